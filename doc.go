@@ -1,13 +1,14 @@
-// Package weir is a storage gateway. Hosts attach volumes over iSCSI or NBD. Every write is classified, logged,
-// packaged at the granularity that suits it, and replicated to a Raft-backed provider cluster, which keeps recovery
-// points and applies them to the disks of destination VMs.
+// Package weir is a storage gateway. Hosts attach volumes over iSCSI or NBD. Every write is
+// classified, logged, packaged at the granularity that suits it, and replicated to a Raft-backed
+// provider cluster, which keeps recovery points and applies them to the disks of destination VMs.
 //
-// docs/architecture.md follows a write through the packages, and docs/concepts.md defines the terms.
+// docs/architecture.md follows a write through the packages, and docs/concepts.md defines the
+// terms.
 //
 // # Allowed imports
 //
-// Imports point one way. A top-level directory may import its own packages and those listed beside it, and nothing
-// else of this module. A test in tests/lint checks the tree against this table.
+// Imports point one way. A top-level directory may import its own packages and those listed beside
+// it, and nothing else of this module. A test in tests/lint checks the tree against this table.
 //
 //	target      -
 //	classify    target
@@ -20,10 +21,11 @@
 //	cmd         appliance, admin, target/shell, target/textfile
 //	tests       everything
 //
-// Test code in any package may also import tests/testenv. Only test code may import a package whose name ends in
-// "test".
+// Test code in any package may also import tests/testenv. Only test code may import a package whose
+// name ends in "test".
 //
-// Package admin knows the system only through the interfaces that it declares, and package appliance implements them.
+// Package admin knows the system only through the interfaces that it declares, and package
+// appliance implements them.
 //
 // # Shared building blocks
 //

@@ -15,11 +15,14 @@ type Alerter interface {
 	SiteReport() (api.SiteReport, error)
 	// TestAlerts sends a test message to each receiver, and returns when all have answered.
 	TestAlerts(ctx context.Context) (api.AlertTest, error)
-	// AddAlertReceiver sends a test message to a new receiver, and adds it durably if the message is accepted.
+	// AddAlertReceiver sends a test message to a new receiver, and adds it durably if the message
+	// is accepted.
 	AddAlertReceiver(ctx context.Context, in api.ReceiverCreate) (api.AlertReceiver, error)
-	// RemoveAlertReceiver durably removes a receiver that AddAlertReceiver has added, and drops the messages that wait for it.
+	// RemoveAlertReceiver durably removes a receiver that AddAlertReceiver has added, and drops the
+	// messages that wait for it.
 	RemoveAlertReceiver(ctx context.Context, id string) error
-	// SilenceAlerts suppresses notifications for a period. by is the caller's name. The silence is durable when the method returns.
+	// SilenceAlerts suppresses notifications for a period. by is the caller's name. The silence is
+	// durable when the method returns.
 	SilenceAlerts(ctx context.Context, s api.SilenceCreate, by string) (api.Silence, error)
 	// EndSilence ends a silence early. The change is durable when the method returns.
 	EndSilence(ctx context.Context, id string) error

@@ -21,8 +21,8 @@ type BackupExporter interface {
 
 // SupportBundler collects diagnostic data for remote support.
 type SupportBundler interface {
-	// SupportBundle writes a gzip-compressed tar archive without secrets. metrics is a Prometheus scrape, and events is the stored
-	// events as JSON.
+	// SupportBundle writes a gzip-compressed tar archive without secrets. metrics is a Prometheus
+	// scrape, and events is the stored events as JSON.
 	SupportBundle(ctx context.Context, w io.Writer, metrics, events []byte) error
 }
 

@@ -28,11 +28,20 @@ func serveItself(t *testing.T) (addr string) {
 
 func serveOn(t *testing.T, l net.Listener) (addr string) {
 	t.Helper()
-	s, err := New(Options{Backend: backendOf(newFake()), Journal: NewJournal(), Logger: slog.New(slog.DiscardHandler), Gate: testGate(t), Dir: t.TempDir(), Loopback: true})
+	s, err := New(Options{
+		Backend:  backendOf(newFake()),
+		Journal:  NewJournal(),
+		Logger:   slog.New(slog.DiscardHandler),
+		Gate:     testGate(t),
+		Dir:      t.TempDir(),
+		Loopback: true,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s.Serve(l)
+
 	t.Cleanup(func() {
 		http.DefaultClient.CloseIdleConnections()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -44,7 +53,8 @@ func serveOn(t *testing.T, l net.Listener) (addr string) {
 	return l.Addr().String()
 }
 
-// raw sends text verbatim and returns the response status, or 0 if the connection closes without a response.
+// raw sends text verbatim and returns the response status, or 0 if the connection closes without a
+// response.
 func raw(t *testing.T, addr, text string) (status int, header http.Header) {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
@@ -52,9 +62,11 @@ func raw(t *testing.T, addr, text string) (status int, header http.Header) {
 		t.Fatal(err)
 	}
 	defer c.Close()
+
 	if err := c.SetDeadline(time.Now().Add(2 * time.Minute)); err != nil {
 		t.Fatal(err)
 	}
+
 	go func() { _, _ = io.WriteString(c, text) }() // the server may answer before it has read everything
 	resp, err := http.ReadResponse(bufio.NewReader(c), nil)
 	if err != nil {
@@ -102,6 +114,7 @@ func TestHostileRequests(t *testing.T) {
 			t.Errorf("%s: sets a cookie", name)
 		}
 	}
+
 	get(t, "http://"+addr+"/api/v1/status")
 }
 
@@ -111,6 +124,7 @@ func TestHostileRequests(t *testing.T) {
 func TestSlowBodies(t *testing.T) {
 	addr := serveItself(t)
 	h := &httptest.Server{URL: "http://" + addr}
+
 	for i := range 50 {
 		c, err := net.Dial("tcp", addr)
 		if err != nil {
@@ -119,6 +133,7 @@ func TestSlowBodies(t *testing.T) {
 		defer c.Close()
 		fmt.Fprintf(c, "PATCH /api/v1/volumes/v HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\nContent-Length: 100\r\n\r\n{\"size\":%d", addr, testToken, i)
 	}
+
 	if resp, text := call(t, h, "POST", "/volumes", `{"name":"v","size":1048576}`); resp.StatusCode != 201 {
 		t.Errorf("%d %s", resp.StatusCode, text)
 	}
@@ -134,6 +149,7 @@ func TestTokenGuesses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	answers := map[string]bool{}
 	for _, guess := range []string{"", " ", "x", tok.Secret[:len(tok.Secret)-1], tok.Secret + "A", "weir_" + strings.Repeat("A", 26), strings.Repeat("x", 30_000)} {
 		for _, scheme := range []string{"Bearer ", "Basic ", "bearer\t", ""} {
@@ -147,6 +163,7 @@ func TestTokenGuesses(t *testing.T) {
 			answers[text] = true
 		}
 	}
+
 	if len(answers) != 1 {
 		t.Errorf("%d different answers", len(answers))
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// auditor writes changes and logins to the audit log, limits how much one caller can write, and publishes an event when entries are
-// missing. The Server owns it. It is safe for concurrent use.
+// auditor writes changes and logins to the audit log, limits how much one caller can write, and
+// publishes an event when entries are missing. The Server owns it. It is safe for concurrent use.
 type auditor struct {
 	*audit.Log
 	flood   auditLimits
@@ -29,10 +29,15 @@ func openAuditor(files durable.Files, dir string, journal *Journal, log *slog.Lo
 	if err != nil {
 		return nil, err
 	}
+
 	l.OnDrop(func(first, last uint64) {
-		journal.Publish(api.Event{Level: "warning", Kind: "audit.dropped",
-			Text: fmt.Sprintf("entries %d to %d of the audit log were removed to make space for newer ones", first, last)})
+		journal.Publish(api.Event{
+			Level: "warning",
+			Kind:  "audit.dropped",
+			Text:  fmt.Sprintf("entries %d to %d of the audit log were removed to make space for newer ones", first, last),
+		})
 	})
+
 	return &auditor{l, newAuditLimits(time.Now), journal, log}, nil
 }
 
@@ -43,7 +48,16 @@ func (a *auditor) routes() []*route {
 			if err != nil {
 				return api.AuditList{}, err
 			}
-			return a.page(audit.Filter{Who: in.Who, Action: in.Action, Target: in.Target, Since: in.Since, Until: in.Until, Failed: in.Failed, Before: before}, in.Limit)
+
+			return a.page(audit.Filter{
+				Who:    in.Who,
+				Action: in.Action,
+				Target: in.Target,
+				Since:  in.Since,
+				Until:  in.Until,
+				Failed: in.Failed,
+				Before: before,
+			}, in.Limit)
 		}),
 	}
 }
@@ -60,12 +74,21 @@ func (a *auditor) page(f audit.Filter, limit int) (api.AuditList, error) {
 // begin logs the start of a change, and returns a function that logs its outcome.
 func (a *auditor) begin(ctx context.Context, action string, req *request, before any) func(status int, err error, after any) {
 	who := auth.From(ctx)
-	seq, err := a.Begin(api.AuditEntry{Who: who.Name, Role: string(who.Role), Via: who.Via, From: who.Address, Action: action,
-		Target: truncate(req.http.URL.RequestURI()), Request: a.detail(who, audit.Redact(req.Body)), Before: a.detail(who, audit.RedactValue(before))})
+	seq, err := a.Begin(api.AuditEntry{
+		Who:     who.Name,
+		Role:    string(who.Role),
+		Via:     who.Via,
+		From:    who.Address,
+		Action:  action,
+		Target:  truncate(req.http.URL.RequestURI()),
+		Request: a.detail(who, audit.Redact(req.Body)),
+		Before:  a.detail(who, audit.RedactValue(before)),
+	})
 	if err != nil {
 		a.reportFailure(action, who, err)
 		return func(int, error, any) {}
 	}
+
 	return func(status int, err error, after any) {
 		problem := ""
 		if err != nil {
@@ -83,14 +106,19 @@ func (a *auditor) begin(ctx context.Context, action string, req *request, before
 // reportFailure reports that an entry could not be written to the audit log.
 func (a *auditor) reportFailure(action string, who auth.Caller, err error) {
 	a.log.Error("the audit log could not be written", "action", action, "who", who.Name, "from", who.Address, "error", err)
-	a.journal.Publish(api.Event{Level: "error", Kind: "audit.failed",
-		Text: fmt.Sprintf("%s by %s from %s is not in the audit log: %v", action, who.Name, who.Address, err)})
+	a.journal.Publish(api.Event{
+		Level: "error",
+		Kind:  "audit.failed",
+		Text:  fmt.Sprintf("%s by %s from %s is not in the audit log: %v", action, who.Name, who.Address, err),
+	})
 }
 
-// recordLogin records a login or logout, or a failed attempt if failed is set. Anybody can cause failures, so beyond a few per minute
-// they are only counted, and the next recorded entry includes the count.
+// recordLogin records a login or logout, or a failed attempt if failed is set. Anybody can cause
+// failures, so beyond a few per minute they are only counted, and the next recorded entry includes
+// the count.
 func (a *auditor) recordLogin(r *http.Request, action, who string, failed error) {
 	caller := auth.Caller{Name: truncate(who), Via: "login", Address: auth.Address(r)}
+
 	status, problem := http.StatusSeeOther, ""
 	if failed != nil {
 		if a.flood.failed.Take("", 1) > 0 {
@@ -103,7 +131,14 @@ func (a *auditor) recordLogin(r *http.Request, action, who string, failed error)
 			problem += fmt.Sprintf(" (%d earlier calls are not in this log)", n)
 		}
 	}
-	seq, err := a.Begin(api.AuditEntry{Who: caller.Name, Via: caller.Via, From: caller.Address, Action: action, Target: r.URL.Path})
+
+	seq, err := a.Begin(api.AuditEntry{
+		Who:    caller.Name,
+		Via:    caller.Via,
+		From:   caller.Address,
+		Action: action,
+		Target: r.URL.Path,
+	})
 	if err == nil {
 		err = a.End(seq, status, problem, nil)
 	}

@@ -21,7 +21,8 @@ const (
 	failedBurst, failedPerSecond   = 60, 0.1          // failed logins of all callers together
 )
 
-// auditLimits bounds how much each caller can write to the audit log, so that nobody can push out other people's entries.
+// auditLimits bounds how much each caller can write to the audit log, so that nobody can push out
+// other people's entries.
 type auditLimits struct {
 	changes, detail, failed *audit.Rate
 	unlogged                *atomic.Uint64 // failed logins that were not logged
@@ -49,7 +50,8 @@ func (e *tooManyChanges) RetryAfter() time.Duration { return e.wait }
 // Unwrap returns api.ErrTooMany.
 func (e *tooManyChanges) Unwrap() error { return api.ErrTooMany }
 
-// checkRate refuses a change if the caller makes too many. The local token is exempt, because its holder can edit the log directly.
+// checkRate refuses a change if the caller makes too many. The local token is exempt, because its
+// holder can edit the log directly.
 func (a *auditor) checkRate(ctx context.Context) error {
 	who := auth.From(ctx)
 	if who.Via == auth.ViaLocal {
@@ -61,7 +63,8 @@ func (a *auditor) checkRate(ctx context.Context) error {
 	return nil
 }
 
-// detail returns a value for the audit log. It is logged in full unless the caller has exceeded its allowance.
+// detail returns a value for the audit log. It is logged in full unless the caller has exceeded its
+// allowance.
 func (a *auditor) detail(who auth.Caller, v json.RawMessage) json.RawMessage {
 	if who.Via == auth.ViaLocal || len(v) == 0 || a.flood.detail.Take(who.Via+" "+who.Name, float64(len(v))) == 0 {
 		return v

@@ -5,10 +5,12 @@ import (
 	"reflect"
 )
 
-// Backend is admin's view of the running system, with one field for each topic. All fields are required.
+// Backend is admin's view of the running system, with one field for each topic. All fields are
+// required.
 //
-// Every method must be safe for concurrent use, even while the system starts or stops. A method returns api.ErrUnsupported if the
-// daemon's role does not offer it, and api.ErrUnavailable if its component is not up yet. Errors wrap the sentinels of admin/api.
+// Every method must be safe for concurrent use, even while the system starts or stops. A method
+// returns api.ErrUnsupported if the daemon's role does not offer it, and api.ErrUnavailable if its
+// component is not up yet. Errors wrap the sentinels of admin/api.
 type Backend struct {
 	Overview       Overview
 	Keeper         BackupExporter
@@ -64,7 +66,8 @@ type Backend struct {
 	Pair           Pair
 }
 
-// check returns an error if a field is not set, so that the omission is found at the start and not by a request.
+// check returns an error if a field is not set, so that the omission is found at the start and not
+// by a request.
 func (b Backend) check() error {
 	v := reflect.ValueOf(b)
 	for i := range v.NumField() {

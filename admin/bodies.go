@@ -22,8 +22,9 @@ const (
 // uploadLanes is the number of uploads of one caller that may be in memory together.
 const uploadLanes = 16
 
-// bodyLimiter limits the size of request bodies. Decoded JSON takes many times the size of its text, so each caller's large requests are
-// read and served one at a time. Uploads of disk data are not decoded, and a few of them run together.
+// bodyLimiter limits the size of request bodies. Decoded JSON takes many times the size of its
+// text, so each caller's large requests are read and served one at a time. Uploads of disk data are
+// not decoded, and a few of them run together.
 type bodyLimiter struct {
 	lists   *http.ServeMux // matches the calls that take lists
 	uploads *http.ServeMux // matches the calls whose body is disk data
@@ -33,8 +34,14 @@ type bodyLimiter struct {
 }
 
 func newBodyLimiter(all []*calls.Spec) bodyLimiter {
-	b := bodyLimiter{lists: http.NewServeMux(), uploads: http.NewServeMux(), streams: http.NewServeMux(),
-		turns: new(keyedMutex), lane: new(atomic.Uint32)}
+	b := bodyLimiter{
+		lists:   http.NewServeMux(),
+		uploads: http.NewServeMux(),
+		streams: http.NewServeMux(),
+		turns:   new(keyedMutex),
+		lane:    new(atomic.Uint32),
+	}
+
 	for _, r := range all {
 		if r.Body != nil && hasList(r.Body) {
 			b.lists.Handle(r.Method+" "+calls.Root+r.Path, http.NotFoundHandler())
@@ -45,6 +52,7 @@ func newBodyLimiter(all []*calls.Spec) bodyLimiter {
 			b.uploads.Handle(r.Method+" "+calls.Root+r.Path, http.NotFoundHandler())
 		}
 	}
+
 	return b
 }
 
@@ -68,7 +76,8 @@ func (b bodyLimiter) limit(r *http.Request, caller auth.Caller) int64 {
 	return bodyBytesMax
 }
 
-// read waits for the caller's turn and reads the body. If it succeeds, call done after the response.
+// read waits for the caller's turn and reads the body. If it succeeds, call done after the
+// response.
 func (b bodyLimiter) read(w http.ResponseWriter, r *http.Request, caller auth.Caller) (done func(), err error) {
 	if _, pattern := b.streams.Handler(r); pattern != "" {
 		if !caller.Role.May(auth.Admin) {
@@ -76,23 +85,28 @@ func (b bodyLimiter) read(w http.ResponseWriter, r *http.Request, caller auth.Ca
 		}
 		return streamBody(w, r)
 	}
+
 	most, turn, done := b.limit(r, caller), caller.Via+" "+caller.Name, func() {}
 	if _, pattern := b.uploads.Handler(r); pattern != "" && (caller.Role == auth.Protector || caller.Role.May(auth.Operator)) {
 		most, turn = api.RoundWriteMax, fmt.Sprint(b.lane.Add(1)%uploadLanes, " ", turn)
 	}
+
 	if most > plainBytesMax && (r.ContentLength < 0 || r.ContentLength > plainBytesMax) {
 		if done, err = b.turns.lock(r.Context(), turn); err != nil {
 			return nil, err
 		}
 	}
+
 	if err := readBody(w, r, most); err != nil {
 		done()
 		return nil, err
 	}
+
 	return done, nil
 }
 
-// entriesMax limits the fields and list entries in a body, because the cost of decoding depends on them more than on the size.
+// entriesMax limits the fields and list entries in a body, because the cost of decoding depends on
+// them more than on the size.
 const entriesMax = 16384
 
 // checkEntries enforces entriesMax by counting the commas outside strings.
@@ -110,5 +124,6 @@ func checkEntries(body []byte) error {
 			}
 		}
 	}
+
 	return nil
 }

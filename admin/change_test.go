@@ -22,14 +22,17 @@ func call(t *testing.T, h *httptest.Server, method, path, body string, headers .
 	t.Helper()
 	r := asking(t, method, h.URL+calls.Root+path, strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")
+
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
 	}
+
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	b, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -45,6 +48,7 @@ func TestETags(t *testing.T) {
 	if first == "" {
 		t.Fatal("no ETag")
 	}
+
 	for i, tc := range []struct {
 		match string
 		size  int
@@ -57,6 +61,7 @@ func TestETags(t *testing.T) {
 			t.Errorf("change %d with %s: %d, ETag %s: %s", i, tc.match, resp.StatusCode, resp.Header.Get("ETag"), body)
 		}
 	}
+
 	if resp, _ := call(t, h, "PATCH", "/volumes/none", `{"size":1}`, "If-Match", "*"); resp.StatusCode != 412 {
 		t.Errorf("change of what is not there: %d", resp.StatusCode)
 	}
@@ -80,6 +85,7 @@ func TestIdempotencyKeys(t *testing.T) {
 	if first.StatusCode != 201 {
 		t.Fatalf("%d %s", first.StatusCode, text)
 	}
+
 	for name, tc := range map[string]struct {
 		body, key string
 		want      int
@@ -101,10 +107,12 @@ func TestIdempotencyKeys(t *testing.T) {
 			t.Errorf("%s: %d %s", name, resp.StatusCode, got)
 		}
 	}
+
 	a, _ := call(t, h, "POST", "/verify", "", "Idempotency-Key", "k1", "Prefer", "respond-async")
 	if a.StatusCode != 422 {
 		t.Errorf("another path: %d", a.StatusCode)
 	}
+
 	a, one := call(t, h, "POST", "/verify", "", "Idempotency-Key", "k3", "Prefer", "respond-async")
 	b, two := call(t, h, "POST", "/verify", "", "Idempotency-Key", "k3", "Prefer", "respond-async")
 	if a.StatusCode != 202 || one != two || a.Header.Get("Location") != b.Header.Get("Location") {
@@ -122,10 +130,12 @@ func TestAuditOfChanges(t *testing.T) {
 	call(t, h, "POST", "/tokens", `{"name":"ci","role":"viewer"}`)
 	call(t, h, "POST", "/verify?volume=broken", "", "Accept", "text/event-stream")
 	call(t, h, "GET", "/volumes", "")
+
 	list, err := c.Audit(ctx, nil, 10)
 	if err != nil || len(list) != 6 {
 		t.Fatalf("%+v, %v", list, err)
 	}
+
 	for i, want := range []struct {
 		action, target, before, after string
 		status                        int
@@ -143,10 +153,19 @@ func TestAuditOfChanges(t *testing.T) {
 			t.Errorf("%+v, before %s, after %s; want %+v", e, e.Before, e.After, want)
 		}
 	}
+
 	if b, err := json.Marshal(list); err != nil || strings.Contains(string(b), "horse") || strings.Contains(string(b), `"secret":"weir_`) {
 		t.Errorf("a secret in %s, %v", b, err)
 	}
-	for q, want := range map[string]int{"action=createUser": 1, "failed=true": 2, "who=adam": 0, "target=volumes": 3, "limit=2": 2, "since=2100-01-01T00:00:00Z": 0} {
+
+	for q, want := range map[string]int{
+		"action=createUser":          1,
+		"failed=true":                2,
+		"who=adam":                   0,
+		"target=volumes":             3,
+		"limit=2":                    2,
+		"since=2100-01-01T00:00:00Z": 0,
+	} {
 		v, err := url.ParseQuery(q)
 		if err != nil {
 			t.Fatal(err)
@@ -157,17 +176,20 @@ func TestAuditOfChanges(t *testing.T) {
 			t.Errorf("%s: %d entries, next %q, %v", q, len(l.Items), l.Next, err)
 		}
 	}
+
 	for _, q := range []string{"limit=0", "limit=x", "cursor=x", "cursor=0", "since=yesterday", "failed=perhaps"} {
 		if resp, _ := call(t, h, "GET", "/audit?"+q, ""); resp.StatusCode != 400 {
 			t.Errorf("%s: %d", q, resp.StatusCode)
 		}
 	}
+
 	if err := s.jobs.Close(); err != nil {
 		t.Error(err)
 	}
 }
 
-// If the audit log cannot be written, operators can still make changes, and an event reports the failure.
+// If the audit log cannot be written, operators can still make changes, and an event reports the
+// failure.
 func TestAuditThatCanNotBeWritten(t *testing.T) {
 	dir := t.TempDir()
 	s, h := startIn(t, dir, newFake(), true)
@@ -189,28 +211,34 @@ func TestPages(t *testing.T) {
 	f := newFake()
 	_, h := start(t, f, true)
 	c, ctx := connect(t, h, testToken), t.Context()
+
 	for n := range 2500 {
 		f.snaps = append(f.snaps, api.Snapshot{Group: "main", Number: uint64(5000 - 2*n), KeptBy: "rule"})
 	}
+
 	all, err := c.Snapshots(ctx, "main")
 	if err != nil || len(all) != 2500 || all[2499].Number != 2 {
 		t.Errorf("%d snapshots, %v", len(all), err)
 	}
+
 	var l api.SnapshotList
 	_, text := call(t, h, "GET", "/groups/main/snapshots?limit=3&cursor=4995", "")
 	if err := json.Unmarshal([]byte(text), &l); err != nil || len(l.Items) != 3 || l.Items[0].Number != 4994 || l.Next != "4990" {
 		t.Errorf("%s, %v", text, err)
 	}
+
 	for _, q := range []string{"/sessions?limit=1", "/jobs?limit=1", "/events?limit=1&cursor=7"} {
 		if resp, text := call(t, h, "GET", q, ""); resp.StatusCode != 200 {
 			t.Errorf("%s: %d %s", q, resp.StatusCode, text)
 		}
 	}
+
 	for _, q := range []string{"/groups/main/snapshots?limit=0", "/groups/main/snapshots?cursor=x", "/groups/main/snapshots?limit=1001", "/sessions?limit=-1"} {
 		if resp, text := call(t, h, "GET", q, ""); resp.StatusCode != 400 {
 			t.Errorf("%s: %d %s", q, resp.StatusCode, text)
 		}
 	}
+
 	if _, err := c.Audit(ctx, url.Values{"since": {"x"}}, 1); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("%v", err)
 	}

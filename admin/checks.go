@@ -11,25 +11,29 @@ import (
 
 // Verifier runs long operations. report may be called from any goroutine until the method returns.
 type Verifier interface {
-	// Wait seals the current epoch and returns when all writes to the volume before the call are committed and on each standby disk.
+	// Wait seals the current epoch and returns when all writes to the volume before the call are
+	// committed and on each standby disk.
 	Wait(ctx context.Context, volume string, report func(api.Progress)) (api.WaitResult, error)
-	// Verify compares a volume between the gateway and the provider, or all volumes if the name is empty.
+	// Verify compares a volume between the gateway and the provider, or all volumes if the name is
+	// empty.
 	Verify(ctx context.Context, volume string, report func(api.Progress)) (api.VerifyResult, error)
-	// RepairVolume compares a volume between the gateway and the provider, and repairs each difference from the side that is right.
+	// RepairVolume compares a volume between the gateway and the provider, and repairs each
+	// difference from the side that is right.
 	RepairVolume(ctx context.Context, volume string, report func(api.Progress)) (api.VolumeRepair, error)
 }
 
 // Scrubber checks the data that the provider stores.
 type Scrubber interface {
-	// Scrub reads every pack and index on every provider node, at the given rate in bytes per second for each node. A rate of 0 means no
-	// limit.
+	// Scrub reads every pack and index on every provider node, at the given rate in bytes per
+	// second for each node. A rate of 0 means no limit.
 	Scrub(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (api.ScrubResult, error)
 }
 
 // IndexRebuilder rebuilds the snapshot index of the local provider node.
 type IndexRebuilder interface {
-	// RebuildIndex restarts this process's provider node, which rebuilds its snapshot index from its packs before it serves again. It
-	// returns once that has begun, and events report the outcome.
+	// RebuildIndex restarts this process's provider node, which rebuilds its snapshot index from
+	// its packs before it serves again. It returns once that has begun, and events report the
+	// outcome.
 	RebuildIndex(ctx context.Context) error
 }
 

@@ -12,7 +12,8 @@ type Clones interface {
 	Clones(ctx context.Context) ([]api.Clone, error)
 	// CreateClone returns when the clone is served and on stable storage; no content is copied.
 	CreateClone(ctx context.Context, c api.CloneCreate) (api.Clone, error)
-	// DeleteClone removes a clone with what was written to it; api.ErrConflict while it is attached, unless forced.
+	// DeleteClone removes a clone with what was written to it; api.ErrConflict while it is
+	// attached, unless forced.
 	DeleteClone(ctx context.Context, name string, force bool) error
 	// FillClone copies the point into the clone, which stays in use.
 	FillClone(ctx context.Context, name string, report func(api.Progress)) (api.Clone, error)

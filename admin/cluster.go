@@ -21,21 +21,23 @@ type Membership interface {
 	RevokeJoinToken(ctx context.Context, id string) error
 	// TransferLead makes another node the leader; the name may be empty.
 	TransferLead(ctx context.Context, node string) (api.Cluster, error)
-	// ReplaceNode removes an unreachable node. For a reachable node it returns api.ErrConflict, unless forced.
+	// ReplaceNode removes an unreachable node. For a reachable node it returns api.ErrConflict,
+	// unless forced.
 	ReplaceNode(ctx context.Context, node string, force bool) (api.Placement, error)
 	Placement(ctx context.Context) (api.Placement, error)
 	// Autopilot returns the settings, after replacing them if set is given.
 	Autopilot(ctx context.Context, set *api.Autopilot) (api.Autopilot, error)
-	// PurgeGroup deletes a group and all its recovery points from the cluster. It returns api.ErrConflict while a gateway, lock, pin or
-	// standby disk needs the group.
+	// PurgeGroup deletes a group and all its recovery points from the cluster. It returns
+	// api.ErrConflict while a gateway, lock, pin or standby disk needs the group.
 	PurgeGroup(ctx context.Context, group string, dryRun bool) (api.GroupPurged, error)
 }
 
-// Rights controls which certificates the cluster accepts and which gateways may access a group. At a gateway, every method returns
-// api.ErrForbidden.
+// Rights controls which certificates the cluster accepts and which gateways may access a group. At
+// a gateway, every method returns api.ErrForbidden.
 type Rights interface {
 	Certificates(ctx context.Context) (api.CertificateList, error)
-	// Revoke revokes all certificates issued for a name so far, and returns the certificates that the cluster knows.
+	// Revoke revokes all certificates issued for a name so far, and returns the certificates that
+	// the cluster knows.
 	Revoke(ctx context.Context, r api.Revocation) (api.CertificateList, error)
 	Grant(ctx context.Context, g api.Grant) (api.Granted, error)
 	Sites(ctx context.Context) (api.SiteList, error)

@@ -9,12 +9,12 @@ import (
 	"sync"
 )
 
-// connsMax limits the connections to the admin port. Each uses a file descriptor, and the write log stops if the process runs out of
-// them.
+// connsMax limits the connections to the admin port. Each uses a file descriptor, and the write log
+// stops if the process runs out of them.
 const connsMax = 1000
 
-// connTracker tracks the connections to the admin port. When there are too many, it closes one that is not serving an authenticated
-// caller. It is safe for concurrent use.
+// connTracker tracks the connections to the admin port. When there are too many, it closes one that
+// is not serving an authenticated caller. It is safe for concurrent use.
 type connTracker struct {
 	mu     sync.Mutex
 	all    map[net.Conn]*conn
@@ -32,7 +32,8 @@ type conn struct {
 
 type connKey struct{}
 
-// connContext is the ConnContext hook of the http.Server. It stores the connection in the request's context.
+// connContext is the ConnContext hook of the http.Server. It stores the connection in the request's
+// context.
 func (s *connTracker) connContext(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
@@ -41,6 +42,7 @@ func (s *connTracker) connContext(ctx context.Context, c net.Conn) context.Conte
 func (s *connTracker) track(c net.Conn, state http.ConnState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	switch state {
 	case http.StateNew:
 		s.addLocked(c)
@@ -58,11 +60,14 @@ func (s *connTracker) addLocked(c net.Conn) {
 		closeAbruptly(c)
 		return
 	}
+
 	if s.all == nil {
 		s.all = make(map[net.Conn]*conn)
 	}
+
 	s.opened++
 	s.all[c] = &conn{from: peerPrefix(c.RemoteAddr()), number: s.opened, silent: true}
+
 	if len(s.all) > connsMax {
 		c := s.victimLocked()
 		delete(s.all, c)
@@ -70,8 +75,9 @@ func (s *connTracker) addLocked(c net.Conn) {
 	}
 }
 
-// victimLocked picks the connection to close when there are too many. Among the connections that serve no authenticated caller,
-// including the newest one, it picks the oldest of the peer that has the most.
+// victimLocked picks the connection to close when there are too many. Among the connections that
+// serve no authenticated caller, including the newest one, it picks the oldest of the peer that has
+// the most.
 func (s *connTracker) victimLocked() (least net.Conn) {
 	count := make(map[netip.Prefix]int)
 	for _, k := range s.all {
@@ -79,6 +85,7 @@ func (s *connTracker) victimLocked() (least net.Conn) {
 			count[k.from]++
 		}
 	}
+
 	for c, k := range s.all {
 		if k.calls > 0 {
 			continue
@@ -87,6 +94,7 @@ func (s *connTracker) victimLocked() (least net.Conn) {
 			least = c
 		}
 	}
+
 	return least
 }
 
@@ -104,8 +112,8 @@ func (s *connTracker) protect(ctx context.Context) (done func()) {
 	return func() { add(-1) }
 }
 
-// close closes the connections that have sent no request, and any that arrive later. http.Server.Shutdown would wait five seconds
-// for them.
+// close closes the connections that have sent no request, and any that arrive later.
+// http.Server.Shutdown would wait five seconds for them.
 func (s *connTracker) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,7 +126,8 @@ func (s *connTracker) close() {
 	}
 }
 
-// closeAbruptly closes a connection without the TLS close_notify, which would block on a peer that does not read.
+// closeAbruptly closes a connection without the TLS close_notify, which would block on a peer that
+// does not read.
 func closeAbruptly(c net.Conn) {
 	if t, ok := c.(*tls.Conn); ok {
 		c = t.NetConn()
@@ -126,7 +135,8 @@ func closeAbruptly(c net.Conn) {
 	_ = c.Close() // unsent data does not matter
 }
 
-// peerPrefix returns the addresses that count as one peer. The holder of an IPv6 address controls its whole /64.
+// peerPrefix returns the addresses that count as one peer. The holder of an IPv6 address controls
+// its whole /64.
 func peerPrefix(a net.Addr) netip.Prefix {
 	at, err := netip.ParseAddrPort(a.String())
 	if err != nil {

@@ -17,8 +17,8 @@ import (
 
 // PointReader reads volumes at points.
 type PointReader interface {
-	// PointContent opens a volume at a recovery point, given by name or end. The point is pinned while it is read and for a minute
-	// afterwards.
+	// PointContent opens a volume at a recovery point, given by name or end. The point is pinned
+	// while it is read and for a minute afterwards.
 	PointContent(ctx context.Context, group, point, volume string) (Content, error)
 }
 
@@ -27,19 +27,22 @@ type Content interface {
 	Size() int64
 	// ReadAt fills p with the content at off.
 	ReadAt(p []byte, off int64) error
-	// DataRanges returns ranges of [off, off+n) outside of which everything is zero, in address order.
+	// DataRanges returns ranges of [off, off+n) outside of which everything is zero, in address
+	// order.
 	DataRanges(off, n int64) ([]api.Range, error)
 }
 
 // PointFiles reads the files of points.
 type PointFiles interface {
-	// PointFiles lists a directory of a volume at a point, given by name or end; at most limit entries.
+	// PointFiles lists a directory of a volume at a point, given by name or end; at most limit
+	// entries.
 	PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error)
-	// PointFile opens a file. It returns api.ErrUnsupported for a file that cannot be read from the blocks alone, because it is
-	// encrypted or damaged. Reads fail once ctx ends.
+	// PointFile opens a file. It returns api.ErrUnsupported for a file that cannot be read from the
+	// blocks alone, because it is encrypted or damaged. Reads fail once ctx ends.
 	PointFile(ctx context.Context, in calls.ReadPointFileIn) (FileContent, error)
-	// PointArchive writes a file or a directory tree as a tar archive. It calls begin once, with the name of the archive's top entry,
-	// when it has found the path. The point is pinned meanwhile.
+	// PointArchive writes a file or a directory tree as a tar archive. It calls begin once, with
+	// the name of the archive's top entry, when it has found the path. The point is pinned
+	// meanwhile.
 	PointArchive(ctx context.Context, in calls.ReadPointArchiveIn, begin func(name string) io.Writer) error
 }
 
@@ -57,8 +60,8 @@ type FileLocator interface {
 
 // Differ compares points.
 type Differ interface {
-	// Diff says what happened to a volume between two of its points, given by name or end; to may be empty for the volume
-	// as it is now. At most limit files are listed.
+	// Diff says what happened to a volume between two of its points, given by name or end; to may
+	// be empty for the volume as it is now. At most limit files are listed.
 	Diff(ctx context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error)
 }
 
@@ -109,7 +112,8 @@ const (
 	rangesSpan = 64 << 30
 )
 
-// partOf returns the requested range of an object of size bytes. Without a length, the range extends to the end.
+// partOf returns the requested range of an object of size bytes. Without a length, the range
+// extends to the end.
 func partOf(p calls.Part, size int64) (off, n int64, err error) {
 	if p.Off > size || p.Len > size-p.Off {
 		return 0, 0, fmt.Errorf("%w: %d bytes at %d of %d", api.ErrInvalid, p.Len, p.Off, size)
@@ -117,12 +121,14 @@ func partOf(p calls.Part, size int64) (off, n int64, err error) {
 	return p.Off, cmp.Or(p.Len, size-p.Off), nil
 }
 
-// sendContent streams a range of a volume or a file. A file is sent as an attachment, so that a browser never renders its content.
+// sendContent streams a range of a volume or a file. A file is sent as an attachment, so that a
+// browser never renders its content.
 func sendContent(ctx context.Context, w http.ResponseWriter, c FileContent, part calls.Part, file string, log *slog.Logger) error {
 	off, n, err := partOf(part, c.Size())
 	if err != nil {
 		return err
 	}
+
 	buf := make([]byte, min(n, contentStep))
 	if err := c.ReadAt(buf, off); err != nil { // before the response starts, so that the client learns why
 		return err
@@ -130,23 +136,29 @@ func sendContent(ctx context.Context, w http.ResponseWriter, c FileContent, part
 	if file != "" {
 		setAttachment(w, path.Base(file))
 	}
+
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
 	w.WriteHeader(http.StatusOK)
+
 	for start, end := off, off+n; off < end && ctx.Err() == nil; {
 		p := buf[:min(end-off, contentStep)]
 		if off > start {
 			err = c.ReadAt(p, off)
 		}
+
 		if err != nil {
 			log.Warn("cannot read the content of a recovery point", "file", file, "offset", off, "err", err)
 			panic(http.ErrAbortHandler) // the response has started, so aborting it is the only way to signal the error
 		}
+
 		if _, err := w.Write(p); err != nil {
 			return nil // the client has disconnected
 		}
+
 		off += int64(len(p))
 	}
+
 	return nil
 }
 
@@ -169,6 +181,7 @@ func sendArchive(ctx context.Context, w http.ResponseWriter, files PointFiles, i
 		log.Warn("the archive of a point's files is incomplete", "point", in.Point, "path", in.Path, "err", err)
 		panic(http.ErrAbortHandler) // the response has started, so aborting it is the only way to signal the error
 	}
+
 	return err
 }
 

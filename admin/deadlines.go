@@ -30,16 +30,19 @@ func (p *deadlineWriter) Write(b []byte) (int, error) {
 // Unwrap lets http.ResponseController through.
 func (p *deadlineWriter) Unwrap() http.ResponseWriter { return p.ResponseWriter }
 
-// readBody reads the whole body up front, with limits on size and time, so that no handler waits for a slow client.
+// readBody reads the whole body up front, with limits on size and time, so that no handler waits
+// for a slow client.
 func readBody(w http.ResponseWriter, r *http.Request, most int64) error {
 	if r.Body == nil || r.Body == http.NoBody || r.ContentLength == 0 {
 		return nil
 	}
+
 	c := http.NewResponseController(w)
 	_ = c.SetReadDeadline(time.Now().Add(bodyTimeout)) // a test recorder does not support deadlines
 	b := bytes.NewBuffer(make([]byte, 0, min(max(r.ContentLength, 0), most)+bytes.MinRead))
 	_, err := b.ReadFrom(http.MaxBytesReader(w, r.Body, most))
 	_ = c.SetReadDeadline(time.Time{})
+
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
@@ -47,6 +50,7 @@ func readBody(w http.ResponseWriter, r *http.Request, most int64) error {
 	case err != nil:
 		return fmt.Errorf("%w: body: %w", api.ErrInvalid, err)
 	}
+
 	r.Body = bufferedBody{b}
 	return nil
 }

@@ -29,7 +29,8 @@ func chooseDisk(ctx context.Context, b Backend, volume string, choice api.DiskCh
 	return b.Disks.AddDisk(ctx, chosen.request(v))
 }
 
-// checkChoice checks a choice for a volume of the given size against the present list of candidates.
+// checkChoice checks a choice for a volume of the given size against the present list of
+// candidates.
 func checkChoice(ctx context.Context, disks Disks, choice api.DiskChoice, size int64) (chosenDisk, error) {
 	all, err := disks.DiskCandidates(ctx)
 	if err != nil {
@@ -56,6 +57,7 @@ func (c chosenDisk) check(size int64) error {
 		err := fmt.Errorf("%w: the disk %s has data, and was left unchanged", api.ErrConflict, c.ID)
 		return api.At("erase", api.Advise(err, "choose another disk; or, if nobody needs that data, confirm that Weir may erase it"))
 	}
+
 	return nil
 }
 

@@ -15,14 +15,15 @@ type Disks interface {
 	DiskCandidates(ctx context.Context) ([]api.DiskCandidate, error)
 	// VerifyDisk reads the whole disk.
 	VerifyDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskReport, error)
-	// DetachDisk stops updating a standby disk, which keeps its current recovery point. Unless forced, it returns api.ErrConflict if the
-	// disk may not match that point.
+	// DetachDisk stops updating a standby disk, which keeps its current recovery point. Unless
+	// forced, it returns api.ErrConflict if the disk may not match that point.
 	DetachDisk(ctx context.Context, id string, force bool) error
 }
 
 // DiskRepairer repairs standby disks.
 type DiskRepairer interface {
-	// RepairDisk reads the whole disk, then saves and rewrites the blocks that differ from its recovery point.
+	// RepairDisk reads the whole disk, then saves and rewrites the blocks that differ from its
+	// recovery point.
 	RepairDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskRepair, error)
 }
 

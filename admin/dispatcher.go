@@ -19,9 +19,9 @@ import (
 	"github.com/weirstor/weir/admin/partial"
 )
 
-// dispatcher serves a request according to its call's declaration. It checks the role, runs the steps in change.go for a change,
-// decodes the input, calls the route and encodes the response. It reaches the system only through the routes. The Server owns it. It
-// is safe for concurrent use.
+// dispatcher serves a request according to its call's declaration. It checks the role, runs the
+// steps in change.go for a change, decodes the input, calls the route and encodes the response. It
+// reaches the system only through the routes. The Server owns it. It is safe for concurrent use.
 type dispatcher struct {
 	routes routeTable
 	audit  *auditor
@@ -37,7 +37,8 @@ type dispatcher struct {
 	onAppliance bool
 }
 
-// problemFor describes the error of a request. On an appliance, a browser gets advice that needs no shell.
+// problemFor describes the error of a request. On an appliance, a browser gets advice that needs no
+// shell.
 func (d *dispatcher) problemFor(r *http.Request, err error) *api.Problem {
 	if d.onAppliance && auth.From(r.Context()).Via == auth.ViaSession {
 		return noshell.Problem(api.ProblemOf(err))
@@ -59,7 +60,8 @@ func (d *dispatcher) serve(w http.ResponseWriter, r *route, req *request) error 
 	return d.answer(w, r, req)
 }
 
-// allowed checks that the caller has the role, or is a protector who makes one of its calls for its own machine.
+// allowed checks that the caller has the role, or is a protector who makes one of its calls for its
+// own machine.
 func allowed(req *request, call *calls.Spec, role string) error {
 	who := auth.From(req.http.Context())
 	if who.Role.May(auth.Role(role)) || who.Role == auth.Protector && call.ForProtector() && req.Path["machine"] == who.Machine {
@@ -76,7 +78,9 @@ func (d *dispatcher) answer(w http.ResponseWriter, r *route, req *request) (err 
 	if err := allowed(req, r.Spec, r.RoleFor(req.in)); err != nil {
 		return err
 	}
+
 	req.status = r.Status
+
 	switch {
 	case r.Bytes, r.Follows && req.wantsStream():
 		return r.write(w, req.http, req.in)
@@ -85,36 +89,43 @@ func (d *dispatcher) answer(w http.ResponseWriter, r *route, req *request) (err 
 	case r.Long && req.wantsStream():
 		return d.asStream(w, r, req)
 	}
+
 	ctx := req.http.Context()
 	if req.result, err = d.callInRequest(r, req, noReport); err != nil {
 		return err
 	}
+
 	if r.Method != http.MethodDelete {
 		if req.after = d.routes.state(ctx, r.Path, req.Path); req.after != nil {
 			w.Header().Set("ETag", etag(req.after))
 		}
 	}
+
 	if r.Out == nil {
 		w.WriteHeader(r.Status)
 		return nil
 	}
+
 	return writeJSON(w, r.Status, req.result)
 }
 
-// callInRequest is call for a client that waits. A change that has passed its point of no return continues if the client disconnects, and
-// an event then reports its failure.
+// callInRequest is call for a client that waits. A change that has passed its point of no return
+// continues if the client disconnects, and an event then reports its failure.
 func (d *dispatcher) callInRequest(r *route, req *request, report func(api.Progress)) (any, error) {
 	if !r.Changes() {
 		return d.call(req.http.Context(), r, req.in, report)
 	}
+
 	ctx, release := noreturn.Bind(req.http.Context(), d.life)
 	defer release()
+
 	v, err := d.call(ctx, r, req.in, report)
 	if err != nil && noreturn.Unattended(ctx) && d.life.Err() == nil {
 		p := api.ProblemOf(err)
 		text := fmt.Sprintf("%s has failed after its caller had disconnected: %s", jobTitle(r, req), p.Detail)
 		d.journal.Publish(api.Event{Level: "error", Kind: "operation.failed", Text: api.Steps(text, p.Action)})
 	}
+
 	return v, err
 }
 
@@ -142,6 +153,7 @@ func (d *dispatcher) asJob(w http.ResponseWriter, r *route, req *request) error 
 	if err != nil {
 		return err
 	}
+
 	short := j
 	short.Log = nil
 	req.status, req.result = http.StatusAccepted, short
@@ -167,13 +179,14 @@ type streamProblem struct {
 	Result any `json:"result,omitempty"` // of the groups that have not failed
 }
 
-// asStream serves a long call as a stream of "progress" events, followed by one "result" or "problem" event. It waits for the
-// goroutine that runs the call.
+// asStream serves a long call as a stream of "progress" events, followed by one "result" or
+// "problem" event. It waits for the goroutine that runs the call.
 func (d *dispatcher) asStream(w http.ResponseWriter, r *route, req *request) error {
 	type outcome struct {
 		v   any
 		err error
 	}
+
 	progress := make(chan api.Progress, 1)
 	done := make(chan outcome, 1)
 	go func() {
@@ -186,9 +199,11 @@ func (d *dispatcher) asStream(w http.ResponseWriter, r *route, req *request) err
 		}()
 		o.v, o.err = d.callInRequest(r, req, func(p api.Progress) { offer(progress, p) })
 	}()
+
 	out := openStream(w)
 	ping := time.NewTicker(streamPing)
 	defer ping.Stop()
+
 	for {
 		select {
 		case p := <-progress:

@@ -1,9 +1,9 @@
-// Package admin serves the admin port of a running Weir: the REST API under /api/v1, the event stream, Prometheus metrics, the
-// health check and the web pages.
+// Package admin serves the admin port of a running Weir: the REST API under /api/v1, the event
+// stream, Prometheus metrics, the health check and the web pages.
 //
-// Each call is declared once, in package calls. The file of the same name in this package has the call's route and the part of
-// Backend that the route needs. Backend is admin's only view of the system, and appliance implements it. openapi.json is generated
-// from the declarations.
+// Each call is declared once, in package calls. The file of the same name in this package has the
+// call's route and the part of Backend that the route needs. Backend is admin's only view of the
+// system, and appliance implements it. openapi.json is generated from the declarations.
 //
 // # Components
 //
@@ -19,11 +19,13 @@
 //
 // # Access control
 //
-// The guard checks every request first. It refuses a request whose Host is neither an IP address nor a known name, so that a
-// malicious page cannot reach a daemon on loopback through DNS rebinding. It also refuses requests from another origin.
+// The guard checks every request first. It refuses a request whose Host is neither an IP address
+// nor a known name, so that a malicious page cannot reach a daemon on loopback through DNS
+// rebinding. It also refuses requests from another origin.
 //
-// Package auth then identifies the caller, by a bearer token (the local token in the data directory, or an API token) or by the
-// session cookie that package login sets. Each call declares the role that it requires. A changing request in a session must carry
-// the session's CSRF token as X-CSRF-Token. Only /healthz, the login pages with their style sheet and, on loopback, /metrics are
-// public. A handler gets the caller from auth.From(ctx).
+// Package auth then identifies the caller, by a bearer token (the local token in the data
+// directory, or an API token) or by the session cookie that package login sets. Each call declares
+// the role that it requires. A changing request in a session must carry the session's CSRF token as
+// X-CSRF-Token. Only /healthz, the login pages with their style sheet and, on loopback, /metrics
+// are public. A handler gets the caller from auth.From(ctx).
 package admin

@@ -22,9 +22,11 @@ func (s *Server) handler(logins http.Handler) http.Handler {
 	e := echo.New()
 	e.HideBanner, e.HidePort = true, true
 	e.HTTPErrorHandler = s.fail
+
 	for _, r := range s.dispatcher.routes {
 		e.Add(r.Method, calls.Root+echoPath(r.Path), adapt(s.dispatcher, r))
 	}
+
 	e.GET(calls.Root+"/openapi.json", func(c echo.Context) error {
 		document, err := describeAPI(c.QueryParam("results"))
 		if err != nil {
@@ -32,11 +34,13 @@ func (s *Server) handler(logins http.Handler) http.Handler {
 		}
 		return c.Blob(http.StatusOK, "application/json", document)
 	})
+
 	e.GET("/healthz", echo.WrapHandler(http.HandlerFunc(s.guard.healthz)))
 	e.GET("/metrics", echo.WrapHandler(metrics.Handler(s.status.get)))
 	for _, p := range []string{"/login", "/login/*", "/setup", "/logout"} {
 		e.Any(p, echo.WrapHandler(logins))
 	}
+
 	addPages(e, s.site)
 	return s.guard.before(e)
 }
@@ -49,10 +53,19 @@ func echoPath(p string) string {
 // adapt turns a route into a framework handler.
 func adapt(d *dispatcher, r *route) echo.HandlerFunc {
 	return func(c echo.Context) error {
-		req := &request{http: c.Request(), Request: calls.Request{Path: map[string]string{}, Query: c.QueryParams(), Header: c.Request().Header}}
+		req := &request{
+			http: c.Request(),
+			Request: calls.Request{
+				Path:   map[string]string{},
+				Query:  c.QueryParams(),
+				Header: c.Request().Header,
+			},
+		}
+
 		for _, name := range r.PathParams() {
 			req.Path[name] = unescaped(c.Param(name))
 		}
+
 		return d.serve(c.Response(), r, req)
 	}
 }
@@ -104,6 +117,7 @@ func (s *Server) fail(err error, c echo.Context) {
 		}
 		err = frameworkProblem(he)
 	}
+
 	p := s.dispatcher.problemFor(c.Request(), err)
 	if p.Status >= http.StatusInternalServerError {
 		s.log.Warn("call failed", "method", c.Request().Method, "path", c.Request().URL.Path, "error", err)

@@ -33,12 +33,14 @@ func (f eventFeed) follow(w http.ResponseWriter, r *http.Request, in calls.ListE
 	seq, _ := strconv.ParseUint(in.After, 10, 64)
 	past, next, stop := f.journal.Follow(seq)
 	defer stop()
+
 	out := openStream(w)
 	for _, e := range past {
 		if out.send("event", e.Seq, e) != nil {
 			return nil // the client has disconnected
 		}
 	}
+
 	var tick <-chan time.Time
 	if r.URL.Query().Has("status") { // the parameter needs no value
 		t := time.NewTicker(max(cmp.Or(in.Status, statusDefault), statusTTL))
@@ -47,6 +49,7 @@ func (f eventFeed) follow(w http.ResponseWriter, r *http.Request, in calls.ListE
 			return nil
 		}
 	}
+
 	f.pump(r, out, next, tick)
 	return nil
 }
@@ -55,6 +58,7 @@ func (f eventFeed) follow(w http.ResponseWriter, r *http.Request, in calls.ListE
 func (f eventFeed) pump(r *http.Request, out *stream, next <-chan api.Event, tick <-chan time.Time) {
 	ping := time.NewTicker(streamPing)
 	defer ping.Stop()
+
 	for {
 		var err error
 		select {
@@ -67,6 +71,7 @@ func (f eventFeed) pump(r *http.Request, out *stream, next <-chan api.Event, tic
 		case <-ping.C:
 			err = out.ping()
 		}
+
 		if err != nil {
 			return
 		}

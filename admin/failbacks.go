@@ -7,13 +7,14 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// FailbackRuns returns VMs from the standby site to their hosts. Its methods return once the request is recorded, and the daemons then
-// carry it out.
+// FailbackRuns returns VMs from the standby site to their hosts. Its methods return once the
+// request is recorded, and the daemons then carry it out.
 type FailbackRuns interface {
 	FailbackRuns(ctx context.Context) ([]api.FailbackRun, error)
 	// RequestFailback can be repeated.
 	RequestFailback(ctx context.Context, in api.FailbackRequest) (api.FailbackRun, error)
-	// CancelFailback returns api.ErrConflict after the switch, unless a machine cannot start at home.
+	// CancelFailback returns api.ErrConflict after the switch, unless a machine cannot start at
+	// home.
 	CancelFailback(ctx context.Context, in api.FailbackCancel) (api.FailbackRun, error)
 }
 

@@ -13,13 +13,24 @@ func (f *fake) ExplainLag(_ context.Context, group string) (api.Lag, error) {
 	if group != "main" && group != "g1" {
 		return api.Lag{}, fmt.Errorf("%w: group %q", api.ErrNotFound, group)
 	}
-	return api.Lag{Group: "main", At: time.Now(), LagSeconds: 12, Behind: true, Bottleneck: api.LagLink, Reason: "the link",
-		Stage: "link", Stages: []api.LagStage{{Stage: "link", Seconds: 50, Share: 0.8}}}, nil
+
+	return api.Lag{
+		Group:      "main",
+		At:         time.Now(),
+		LagSeconds: 12,
+		Behind:     true,
+		Bottleneck: api.LagLink,
+		Reason:     "the link",
+		Stage:      "link",
+		Stages:     []api.LagStage{{Stage: "link", Seconds: 50, Share: 0.8}},
+	}, nil
 }
 
 func (f *fake) Alerts() api.Alerts {
-	return api.Alerts{Items: []api.Alert{{Rule: "lag", Level: "warning", Subject: "main", State: "firing", Text: "behind"}},
-		Rules: []api.AlertRule{{Name: "lag", Level: "warning", Limit: 300, About: "age"}}}
+	return api.Alerts{
+		Items: []api.Alert{{Rule: "lag", Level: "warning", Subject: "main", State: "firing", Text: "behind"}},
+		Rules: []api.AlertRule{{Name: "lag", Level: "warning", Limit: 300, About: "age"}},
+	}
 }
 
 func (f *fake) TestAlerts(context.Context) (api.AlertTest, error) {

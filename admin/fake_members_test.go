@@ -11,10 +11,19 @@ import (
 func (f *fake) CreateJoinToken(_ context.Context, t api.JoinTokenCreate) (api.JoinToken, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if t.Role == "" {
 		return api.JoinToken{}, fmt.Errorf("%w: no role", api.ErrInvalid)
 	}
-	token := api.JoinToken{ID: "0a1b2c3d", Role: t.Role, Name: t.Name, Issuer: "node/n1", Expires: time.Unix(2e9, 0).UTC()}
+
+	token := api.JoinToken{
+		ID:      "0a1b2c3d",
+		Role:    t.Role,
+		Name:    t.Name,
+		Issuer:  "node/n1",
+		Expires: time.Unix(2e9, 0).UTC(),
+	}
+
 	f.tokens = append(f.tokens, token)
 	token.Token = "weir-join-x"
 	return token, nil
@@ -48,7 +57,11 @@ func (f *fake) ReplaceNode(ctx context.Context, node string, force bool) (api.Pl
 }
 
 func (f *fake) Placement(context.Context) (api.Placement, error) {
-	return api.Placement{Replicas: 3, Groups: 2, Moving: []api.PlacementGroup{{ID: "g", Name: "main", Replicas: []string{"a"}, Joining: []string{"b"}}}}, nil
+	return api.Placement{
+		Replicas: 3,
+		Groups:   2,
+		Moving:   []api.PlacementGroup{{ID: "g", Name: "main", Replicas: []string{"a"}, Joining: []string{"b"}}},
+	}, nil
 }
 
 func (f *fake) Autopilot(_ context.Context, set *api.Autopilot) (api.Autopilot, error) {

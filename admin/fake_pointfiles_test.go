@@ -14,8 +14,14 @@ func (f *fake) PointFiles(_ context.Context, _, point, volume, path string, limi
 	if path == "/gone" {
 		return api.PointFiles{}, fmt.Errorf("%w: directory %q", api.ErrNotFound, path)
 	}
-	return api.PointFiles{Volume: volume, Point: point, Path: path, FileSystem: "ext4", Omitted: limit,
-		Items: []api.PointFile{{Name: "a", Path: path + "/a", Type: "file", Size: 5}}}, nil
+	return api.PointFiles{
+		Volume:     volume,
+		Point:      point,
+		Path:       path,
+		FileSystem: "ext4",
+		Omitted:    limit,
+		Items:      []api.PointFile{{Name: "a", Path: path + "/a", Type: "file", Size: 5}},
+	}, nil
 }
 
 // textFile is a file that holds its own path.

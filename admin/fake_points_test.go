@@ -20,10 +20,18 @@ func (f *fake) Clones(context.Context) ([]api.Clone, error) {
 func (f *fake) CreateClone(_ context.Context, in api.CloneCreate) (api.Clone, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	c := api.Clone{Name: in.Name, Group: in.Group, ReadOnly: !in.Writable, Volumes: []api.CloneVolume{{Volume: "v", Export: "v@" + in.Name}}}
+
+	c := api.Clone{
+		Name:     in.Name,
+		Group:    in.Group,
+		ReadOnly: !in.Writable,
+		Volumes:  []api.CloneVolume{{Volume: "v", Export: "v@" + in.Name}},
+	}
+
 	if f.clones == nil {
 		f.clones = map[string]api.Clone{}
 	}
+
 	f.clones[in.Name] = c
 	return c, nil
 }

@@ -10,8 +10,11 @@ import (
 func (f *fake) RepairDisk(_ context.Context, id string, report func(api.Progress)) (api.DiskRepair, error) {
 	report(api.Progress{What: "repairing"})
 	disk := api.Disk{ID: id, Kind: "raw", State: "clean"}
-	return api.DiskRepair{Found: api.DiskReport{Disk: disk, Differ: []api.Range{{Off: 4096, Len: 512}}},
-		After: &api.DiskReport{Disk: disk, Equal: true}, Saved: "/srv/saved"}, nil
+	return api.DiskRepair{
+		Found: api.DiskReport{Disk: disk, Differ: []api.Range{{Off: 4096, Len: 512}}},
+		After: &api.DiskReport{Disk: disk, Equal: true},
+		Saved: "/srv/saved",
+	}, nil
 }
 
 func TestRepairDiskOverTheWire(t *testing.T) {

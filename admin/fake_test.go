@@ -69,13 +69,58 @@ type allTopics interface {
 // backendOf returns a Backend in which f serves every topic.
 func backendOf(f allTopics) Backend {
 	return Backend{
-		Overview: f, Keeper: f, Supporter: f, Alerter: f, Access: f, Groups: f, GroupSettings: f,
-		LagExplainer: f, Volumes: f, Importer: f, Answers: f, Packaging: f, Snapshots: f, PointNames: f,
-		Moments: f, Schedules: f, Retention: f, Retirements: f, Quotas: f, Locks: f, PointReader: f, PointFiles: f, Exporter: f,
-		Explainer: f, Differ: f, Places: f, TopFiler: f, Worker: f, Disks: f, DiskRepairer: f,
-		Machines: f, Scrubber: f, IndexRebuilder: f, Clones: f, Pins: f, Seeds: f, Cluster: f, Membership: f, Rights: f.Rights(),
-		Plans: f, Runs: f, PlanCutovers: f,
-		Mover: f, Migrations: f, Failbacks: f, FailbackRuns: f, Failovers: f, Reverter: f, Protections: f, VMs: f, Restorer: f, Pair: f,
+		Overview:       f,
+		Keeper:         f,
+		Supporter:      f,
+		Alerter:        f,
+		Access:         f,
+		Groups:         f,
+		GroupSettings:  f,
+		LagExplainer:   f,
+		Volumes:        f,
+		Importer:       f,
+		Answers:        f,
+		Packaging:      f,
+		Snapshots:      f,
+		PointNames:     f,
+		Moments:        f,
+		Schedules:      f,
+		Retention:      f,
+		Retirements:    f,
+		Quotas:         f,
+		Locks:          f,
+		PointReader:    f,
+		PointFiles:     f,
+		Exporter:       f,
+		Explainer:      f,
+		Differ:         f,
+		Places:         f,
+		TopFiler:       f,
+		Worker:         f,
+		Disks:          f,
+		DiskRepairer:   f,
+		Machines:       f,
+		Scrubber:       f,
+		IndexRebuilder: f,
+		Clones:         f,
+		Pins:           f,
+		Seeds:          f,
+		Cluster:        f,
+		Membership:     f,
+		Rights:         f.Rights(),
+		Plans:          f,
+		Runs:           f,
+		PlanCutovers:   f,
+		Mover:          f,
+		Migrations:     f,
+		Failbacks:      f,
+		FailbackRuns:   f,
+		Failovers:      f,
+		Reverter:       f,
+		Protections:    f,
+		VMs:            f,
+		Restorer:       f,
+		Pair:           f,
 	}
 }
 
@@ -103,8 +148,13 @@ type fake struct {
 var _ allTopics = (*fake)(nil)
 
 func newFake() *fake {
-	return &fake{health: api.HealthOK, volumes: map[string]api.Volume{}, disks: map[string]api.Disk{},
-		nodes: map[string]string{"n1": "127.0.0.1:1"}, clones: map[string]api.Clone{}}
+	return &fake{
+		health:  api.HealthOK,
+		volumes: map[string]api.Volume{},
+		disks:   map[string]api.Disk{},
+		nodes:   map[string]string{"n1": "127.0.0.1:1"},
+		clones:  map[string]api.Clone{},
+	}
 }
 
 func (f *fake) Health() api.Health {
@@ -117,15 +167,30 @@ func (f *fake) Status() api.Status {
 	h := f.Health()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := api.Status{Version: "1", Role: api.RoleAll, Now: time.Now(), Health: h,
-		Groups: []api.Group{{Name: "main", ID: "g1", Replication: "on", LagSeconds: 1.5,
-			Wire: api.Wire{HostBytes: 1 << 20, CommittedBytes: 1 << 20, SentBytes: 1 << 12, PackBytes: 1 << 12}, Committed: api.Point{End: 7}}}}
+
+	s := api.Status{
+		Version: "1",
+		Role:    api.RoleAll,
+		Now:     time.Now(),
+		Health:  h,
+		Groups: []api.Group{{
+			Name:        "main",
+			ID:          "g1",
+			Replication: "on",
+			LagSeconds:  1.5,
+			Wire:        api.Wire{HostBytes: 1 << 20, CommittedBytes: 1 << 20, SentBytes: 1 << 12, PackBytes: 1 << 12},
+			Committed:   api.Point{End: 7},
+		}},
+	}
+
 	for _, v := range f.volumes {
 		s.Volumes = append(s.Volumes, v)
 	}
+
 	for _, d := range f.disks {
 		s.Disks = append(s.Disks, d)
 	}
+
 	c := f.clusterLocked()
 	s.Cluster = &c
 	s.Store = &api.Store{StorePacks: 2, WrittenBytes: 100, RewrittenBytes: 30}
@@ -137,15 +202,34 @@ func (f *fake) Sessions() []api.Session { return []api.Session{{Door: "nbd", Rem
 func (f *fake) CreateVolume(_ context.Context, v api.VolumeCreate) (api.Volume, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if _, taken := f.volumes[v.Name]; taken {
 		return api.Volume{}, fmt.Errorf("%w: volume %q exists", api.ErrConflict, v.Name)
 	}
 	if v.Size <= 0 {
 		return api.Volume{}, fmt.Errorf("%w: size %d", api.ErrInvalid, v.Size)
 	}
-	f.volumes[v.Name] = api.Volume{Name: v.Name, ID: "id-" + v.Name, Group: "main", Size: v.Size, BlockSize: v.BlockSize,
-		Host:   api.HostCounters{WrittenBytes: 4096, WriteOps: 1},
-		Chunks: []api.ChunkCount{{Class: "SmallData", Encoding: "copy", Chunks: 3, Bytes: 300}, {Class: "LargeData", Encoding: "raw", Chunks: 1, Bytes: 100}}}
+
+	f.volumes[v.Name] = api.Volume{
+		Name:      v.Name,
+		ID:        "id-" + v.Name,
+		Group:     "main",
+		Size:      v.Size,
+		BlockSize: v.BlockSize,
+		Host:      api.HostCounters{WrittenBytes: 4096, WriteOps: 1},
+		Chunks: []api.ChunkCount{{
+			Class:    "SmallData",
+			Encoding: "copy",
+			Chunks:   3,
+			Bytes:    300,
+		}, {
+			Class:    "LargeData",
+			Encoding: "raw",
+			Chunks:   1,
+			Bytes:    100,
+		}},
+	}
+
 	return f.volumes[v.Name], nil
 }
 
@@ -192,6 +276,7 @@ func (f *fake) Snapshots(context.Context, string) ([]api.Snapshot, error) {
 func (f *fake) SnapshotsBefore(_ context.Context, _ string, before uint64, limit int) (page []api.Snapshot, more bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	for _, s := range f.snaps {
 		if before != 0 && s.Number >= before {
 			continue
@@ -201,6 +286,7 @@ func (f *fake) SnapshotsBefore(_ context.Context, _ string, before uint64, limit
 		}
 		page = append(page, s)
 	}
+
 	return page, false, nil
 }
 
@@ -291,9 +377,11 @@ func (f *fake) Wait(ctx context.Context, volume string, report func(api.Progress
 	f.mu.Lock()
 	_, err := f.volumeLocked(volume)
 	f.mu.Unlock()
+
 	if err != nil {
 		return api.WaitResult{}, err
 	}
+
 	report(api.Progress{What: "committing", Done: 0, Total: 1, Unit: "points"})
 	if f.block != nil {
 		select {
@@ -302,6 +390,7 @@ func (f *fake) Wait(ctx context.Context, volume string, report func(api.Progress
 			return api.WaitResult{}, ctx.Err()
 		}
 	}
+
 	return api.WaitResult{Volume: volume, Committed: true, Point: api.Point{End: 7}}, nil
 }
 
@@ -318,7 +407,11 @@ func (f *fake) Verify(_ context.Context, volume string, _ func(api.Progress)) (a
 
 func (f *fake) Diff(_ context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error) {
 	report(api.Progress{What: "comparing"})
-	return api.SnapshotDiff{Volume: volume, Omitted: limit, Files: []api.FileChange{{Change: "created", Path: "/" + from + to, Type: "file"}}}, nil
+	return api.SnapshotDiff{
+		Volume:  volume,
+		Omitted: limit,
+		Files:   []api.FileChange{{Change: "created", Path: "/" + from + to, Type: "file"}},
+	}, nil
 }
 
 func (f *fake) Access(_ context.Context, volume string) (api.Access, error) {

@@ -9,20 +9,25 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Groups manages groups, and takes decisions about those whose history has diverged from the cluster's.
+// Groups manages groups, and takes decisions about those whose history has diverged from the
+// cluster's.
 type Groups interface {
-	// CreateGroup durably creates an empty group, even while no provider is reachable. It returns api.ErrConflict if the name is taken.
+	// CreateGroup durably creates an empty group, even while no provider is reachable. It returns
+	// api.ErrConflict if the name is taken.
 	CreateGroup(ctx context.Context, in api.GroupCreate) (api.Group, error)
-	// DeleteGroup removes a group without destroying any content. It returns api.ErrConflict while the group is in use.
+	// DeleteGroup removes a group without destroying any content. It returns api.ErrConflict while
+	// the group is in use.
 	DeleteGroup(ctx context.Context, group string) error
-	// DecideGroup stores an operator's decision durably. The gateway then reopens the group to carry it out, which disconnects the
-	// group's hosts. It returns api.ErrConflict if there is nothing to decide.
+	// DecideGroup stores an operator's decision durably. The gateway then reopens the group to
+	// carry it out, which disconnects the group's hosts. It returns api.ErrConflict if there is
+	// nothing to decide.
 	DecideGroup(ctx context.Context, group string, act api.GroupAct) (api.GroupDecision, error)
 }
 
 // GroupSettings changes the settings of groups.
 type GroupSettings interface {
-	// SetGroupMode persistently changes when a flush is acknowledged. It also applies to requests that are already waiting.
+	// SetGroupMode persistently changes when a flush is acknowledged. It also applies to requests
+	// that are already waiting.
 	SetGroupMode(ctx context.Context, group string, mode api.GroupMode) (api.GroupMode, error)
 	// ChangeGroup persistently changes the given settings.
 	ChangeGroup(ctx context.Context, group string, change api.GroupChange) (api.Group, error)
@@ -30,7 +35,8 @@ type GroupSettings interface {
 
 // LagExplainer says why groups lag.
 type LagExplainer interface {
-	// ExplainLag takes a group's name or UUID. It takes no lock of the write path and makes no network call.
+	// ExplainLag takes a group's name or UUID. It takes no lock of the write path and makes no
+	// network call.
 	ExplainLag(ctx context.Context, group string) (api.Lag, error)
 }
 

@@ -24,8 +24,8 @@ import (
 // csrfHeader carries the CSRF token of changing requests that a browser makes in its session.
 const csrfHeader = "X-CSRF-Token"
 
-// guard checks every request first. It authenticates the caller through the gate, and limits each caller's connections and memory.
-// The Server owns it.
+// guard checks every request first. It authenticates the caller through the gate, and limits each
+// caller's connections and memory. The Server owns it.
 type guard struct {
 	gate     *auth.Gate
 	sso      bool // users can log in through an identity provider
@@ -36,8 +36,8 @@ type guard struct {
 	health   func() api.Health
 }
 
-// before checks Host and Origin, authenticates the caller, and checks access to the path. API routes check the role themselves.
-// Every other path that is not public requires the viewer role.
+// before checks Host and Origin, authenticates the caller, and checks access to the path. API
+// routes check the role themselves. Every other path that is not public requires the viewer role.
 func (g *guard) before(next http.Handler) http.Handler {
 	origin, bodies := http.NewCrossOriginProtection(), newBodyLimiter(calls.All())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -48,17 +48,20 @@ func (g *guard) before(next http.Handler) http.Handler {
 			refuse(w, err)
 			return
 		}
+
 		caller := g.gate.Identify(r, login.CookieName(r))
 		if err := g.admit(r, caller); err != nil {
 			g.denyOrRedirect(w, r, err)
 			return
 		}
+
 		ctx, done, err := g.gate.Enter(r.Context(), caller)
 		if err != nil {
 			refuse(w, err)
 			return
 		}
 		defer done()
+
 		r = r.WithContext(ctx)
 		answered, err := bodies.read(w, r, caller)
 		if err != nil {
@@ -66,9 +69,11 @@ func (g *guard) before(next http.Handler) http.Handler {
 			return
 		}
 		defer answered()
+
 		if caller.Known() {
 			defer g.conns.protect(ctx)()
 		}
+
 		next.ServeHTTP(w, r)
 	})
 }
@@ -93,15 +98,18 @@ func (g *guard) admit(r *http.Request, caller auth.Caller) error {
 	if g.isPublic(r) {
 		return nil
 	}
+
 	if !caller.Known() && r.Header.Get("Authorization") != "" {
 		return api.WithAdvice(fmt.Errorf("%w: the token is unknown here, or has expired", api.ErrUnauthorized),
 			api.Step("an admin can create a new one", "weir token create NAME --role ROLE"),
 			"the local token in DATA/run/token changes at each start")
 	}
+
 	if !caller.Known() {
 		return api.Advise(fmt.Errorf("%w: this needs a login or a token", api.ErrUnauthorized),
 			"run the command as the user of the daemon, or give --data DIR, --token-file or WEIR_TOKEN")
 	}
+
 	if caller.Role == auth.Protector && !strings.HasPrefix(r.URL.Path, calls.Root+"/protections/") {
 		return forbidden(caller, auth.Viewer)
 	}
@@ -114,7 +122,8 @@ func (g *guard) admit(r *http.Request, caller auth.Caller) error {
 	return caller.CheckCSRF(r.Header.Get(csrfHeader))
 }
 
-// isPublic reports whether a path is public. /logout checks its caller itself, because its form cannot send a header.
+// isPublic reports whether a path is public. /logout checks its caller itself, because its form
+// cannot send a header.
 func (g *guard) isPublic(r *http.Request) bool {
 	path := r.URL.Path
 	switch path {
@@ -145,16 +154,19 @@ func (g *guard) denyOrRedirect(w http.ResponseWriter, r *http.Request, err error
 		refuse(w, err)
 		return
 	}
+
 	to := login.To(r.URL.RequestURI())
 	if !g.gate.HasUsers() && !g.sso {
 		to = "/setup"
 	}
+
 	if r.Header.Get("HX-Request") == "true" {
 		w.Header().Set("HX-Redirect", to)
 	} else if wantsPage(r) {
 		http.Redirect(w, r, to, http.StatusSeeOther)
 		return
 	}
+
 	w.Header().Set("WWW-Authenticate", `Bearer realm="weir"`)
 	refuse(w, err)
 }
@@ -183,8 +195,8 @@ func (g *guard) hostAllowed(host string) bool {
 	return slices.Contains(g.hosts, strings.ToLower(host))
 }
 
-// secureHeaders are set on every response. The referrer is limited to this origin instead of being disabled, because browsers would
-// otherwise send "Origin: null" with forms.
+// secureHeaders are set on every response. The referrer is limited to this origin instead of being
+// disabled, because browsers would otherwise send "Origin: null" with forms.
 func secureHeaders(h http.Header, overTLS bool) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("X-Frame-Options", "DENY")
@@ -210,7 +222,8 @@ func writeJSON(w http.ResponseWriter, status int, v any) error {
 	return nil
 }
 
-// writeProblem responds with problem details. err is the underlying error, which may call for an extra header.
+// writeProblem responds with problem details. err is the underlying error, which may call for an
+// extra header.
 func writeProblem(w http.ResponseWriter, p *api.Problem, err error) {
 	var later interface{ RetryAfter() time.Duration }
 	if errors.As(err, &later) {
@@ -221,8 +234,8 @@ func writeProblem(w http.ResponseWriter, p *api.Problem, err error) {
 	_ = json.NewEncoder(w).Encode(p) // the client may have disconnected
 }
 
-// healthz responds with 200 while the role's frontends are open, and 503 otherwise. Unauthenticated remote callers get only the
-// state, because the reason may name volumes and paths.
+// healthz responds with 200 while the role's frontends are open, and 503 otherwise. Unauthenticated
+// remote callers get only the state, because the reason may name volumes and paths.
 func (g *guard) healthz(w http.ResponseWriter, r *http.Request) {
 	h := g.health()
 	if !g.isLocal(r) && !auth.From(r.Context()).Role.May(auth.Viewer) {

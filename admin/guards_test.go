@@ -44,6 +44,7 @@ func TestViewersSeeNoFileNames(t *testing.T) {
 			t.Errorf("%s: %d %s", role, resp.StatusCode, text)
 		}
 	}
+
 	for _, r := range calls.All() {
 		if auth.Role(r.Role) != auth.Viewer || r.Out == nil || r.ID == "explainVolume" {
 			continue
@@ -52,12 +53,14 @@ func TestViewersSeeNoFileNames(t *testing.T) {
 			t.Errorf("%s gives viewers %v", r.ID, found)
 		}
 	}
+
 	if len(pathsIn(reflect.TypeFor[api.Explanation]())) != 1 {
 		t.Error("an explanation has another path than the one that is left out")
 	}
 }
 
-// pathsIn lists the fields of a type that name files, except those documented as paths on the gateway.
+// pathsIn lists the fields of a type that name files, except those documented as paths on the
+// gateway.
 func pathsIn(t reflect.Type) (found []string) {
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Map:
@@ -72,6 +75,7 @@ func pathsIn(t reflect.Type) (found []string) {
 			}
 		}
 	}
+
 	return found
 }
 
@@ -95,11 +99,13 @@ func TestEachBodyHasALimit(t *testing.T) {
 		if r.Body == nil || r.Upload { // the test of a protector's token checks the limit of uploads
 			continue
 		}
+
 		refused := func(size int) bool {
 			w := httptest.NewRecorder()
 			s.Handler().ServeHTTP(w, asking(t, r.Method, "http://localhost"+calls.Root+wildcard.ReplaceAllString(r.Path, "x"), strings.NewReader(strings.Repeat("x", size))))
 			return w.Code == http.StatusRequestEntityTooLarge
 		}
+
 		if refused(plainBytesMax) || !refused(bodyBytesMax+1) {
 			t.Errorf("%s has the wrong limit", r.ID)
 		}
@@ -107,6 +113,7 @@ func TestEachBodyHasALimit(t *testing.T) {
 			large = append(large, r.ID)
 		}
 	}
+
 	w := httptest.NewRecorder()
 	s.Handler().ServeHTTP(w, asking(t, "PUT", "http://localhost"+calls.Root+"/volumes/v/access", strings.NewReader(`{"hosts":[{}`+strings.Repeat(",{}", entriesMax)+"]}")))
 	if w.Code != http.StatusRequestEntityTooLarge {
@@ -139,9 +146,11 @@ func TestLargeBodiesTakeTurns(t *testing.T) {
 			r := httptest.NewRequestWithContext(ctx, "PUT", calls.Root+"/volumes/v/access", strings.NewReader(strings.Repeat(" ", size)))
 			return b.read(httptest.NewRecorder(), r, auth.Caller{Name: "a", Role: auth.Operator})
 		}
+
 		if _, err := take(bodyBytesMax + 1); !errors.Is(err, api.ErrTooLarge) {
 			t.Fatal(err)
 		}
+
 		done, err := take(bodyBytesMax)
 		if err != nil {
 			t.Fatal(err)
@@ -152,6 +161,7 @@ func TestLargeBodiesTakeTurns(t *testing.T) {
 		if _, err := take(100); err != nil {
 			t.Errorf("a small one: %v", err)
 		}
+
 		done()
 		if _, err := take(bodyBytesMax); err != nil {
 			t.Errorf("in its turn: %v", err)
@@ -167,14 +177,17 @@ func TestBehindAProxy(t *testing.T) {
 		if named {
 			s.guard.proxies = localProxy
 		}
+
 		const password = "a long enough one"
 		if _, err := s.guard.gate.SetUp(t.Context(), s.guard.gate.SetupToken(), "adam", password, "192.0.2.1"); err != nil {
 			t.Fatal(err)
 		}
+
 		proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: "http", Host: h.Listener.Addr().String()})
 			r.SetXForwarded()
 		}}
+
 		through := func(from, method, path string, form url.Values) *httptest.ResponseRecorder {
 			w, r := httptest.NewRecorder(), httptest.NewRequest(method, "https://localhost"+path, strings.NewReader(form.Encode()))
 			r.RemoteAddr = from + ":1234"
@@ -182,12 +195,14 @@ func TestBehindAProxy(t *testing.T) {
 			proxy.ServeHTTP(w, r)
 			return w
 		}
+
 		if w := through("192.0.2.7", "GET", "/metrics", nil); w.Code != 401 {
 			t.Errorf("named %v: a stranger's /metrics: %d", named, w.Code)
 		}
 		if resp, _ := newBrowser(t, h).do("GET", "/metrics", ""); (resp.StatusCode == 200) == named {
 			t.Errorf("named %v: /metrics without a proxy's headers: %d", named, resp.StatusCode)
 		}
+
 		w := through("192.0.2.8", "POST", "/login", url.Values{"name": {"adam"}, "password": {password}})
 		if cookie := w.Header().Get("Set-Cookie"); w.Code != 303 || strings.Contains(cookie, "; Secure") != named {
 			t.Errorf("named %v: login: %d, %s", named, w.Code, cookie)
@@ -203,8 +218,13 @@ func FuzzForwardedFor(f *testing.F) {
 	for _, s := range []string{"", "10.0.0.1", "127.0.0.1, [::1]:80,", "unknown"} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, written string) {
-		for peer, header := range map[string]string{"192.0.2.7:1": written, "127.0.0.1:1": written + ", 192.0.2.7", "127.0.0.1:2": written + ",192.0.2.7:9, 127.0.0.1"} {
+		for peer, header := range map[string]string{
+			"192.0.2.7:1": written,
+			"127.0.0.1:1": written + ", 192.0.2.7",
+			"127.0.0.1:2": written + ",192.0.2.7:9, 127.0.0.1",
+		} {
 			r := &http.Request{RemoteAddr: peer, Header: http.Header{"X-Forwarded-For": {written, header}}}
 			if got := auth.Address(localProxy.original(r)); got != "192.0.2.7" {
 				t.Errorf("%q from %s is taken for %s", header, peer, got)

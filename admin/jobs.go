@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/admin/noshell"
 )
 
-// jobService serves the list of jobs: those of the manager, and the first syncs in the status. The Server owns it.
+// jobService serves the list of jobs: those of the manager, and the first syncs in the status. The
+// Server owns it.
 type jobService struct {
 	manager     *jobs.Manager
 	status      *statusCache
@@ -68,8 +69,9 @@ func (b jobService) cancel(_ context.Context, in calls.OfJob) (api.Job, error) {
 	return api.Job{}, fmt.Errorf("%w: a first sync ends with its volume or its group's replication", api.ErrConflict)
 }
 
-// jobFor returns the view of a job that the caller may see. Results can hold data that only operators may read, such as the names of
-// changed files. On an appliance, a browser gets advice that needs no shell.
+// jobFor returns the view of a job that the caller may see. Results can hold data that only
+// operators may read, such as the names of changed files. On an appliance, a browser gets advice
+// that needs no shell.
 func (b jobService) jobFor(ctx context.Context, j api.Job) api.Job {
 	who := auth.From(ctx)
 	if !who.Role.May(auth.Operator) {
@@ -84,24 +86,30 @@ func (b jobService) jobFor(ctx context.Context, j api.Job) api.Job {
 // jobsPause is the least time between two events of a stream of jobs.
 const jobsPause = 200 * time.Millisecond
 
-// follow calls send immediately and, rate-limited, after each change, until send is done or the client disconnects.
+// follow calls send immediately and, rate-limited, after each change, until send is done or the
+// client disconnects.
 func (b jobService) follow(w http.ResponseWriter, r *http.Request, send func(*stream) (done bool, err error)) error {
 	changed, stop := b.manager.Watch()
 	defer stop()
+
 	out := openStream(w)
 	tick := time.NewTicker(statusDefault) // first syncs send no notifications
 	defer tick.Stop()
+
 	pause := time.NewTicker(jobsPause)
 	defer pause.Stop()
+
 	for {
 		if done, err := send(out); done || err != nil {
 			return nil
 		}
+
 		select {
 		case <-r.Context().Done():
 			return nil
 		case <-pause.C:
 		}
+
 		select {
 		case <-r.Context().Done():
 			return nil
@@ -111,7 +119,8 @@ func (b jobService) follow(w http.ResponseWriter, r *http.Request, send func(*st
 	}
 }
 
-// jobAfter reports whether a job comes after the cursor. First syncs come first, then the numbered jobs in descending order.
+// jobAfter reports whether a job comes after the cursor. First syncs come first, then the numbered
+// jobs in descending order.
 func jobAfter(cursor string, j api.Job) (bool, error) {
 	sync, syncCursor := strings.HasPrefix(j.ID, firstSyncPrefix), strings.HasPrefix(cursor, firstSyncPrefix)
 	switch {
@@ -120,15 +129,18 @@ func jobAfter(cursor string, j api.Job) (bool, error) {
 	case syncCursor || sync:
 		return syncCursor, nil
 	}
+
 	n, err := strconv.ParseUint(j.ID, 10, 64)
 	if err != nil {
 		return false, err
 	}
+
 	at, err := strconv.ParseUint(cursor, 10, 64)
 	return n < at, err
 }
 
-// firstSyncPrefix is the prefix of the job ID for the first sync of an adopted image, which starts without a request.
+// firstSyncPrefix is the prefix of the job ID for the first sync of an adopted image, which starts
+// without a request.
 const firstSyncPrefix = "first-sync-"
 
 // list returns all jobs, with the first syncs at the front.
@@ -144,8 +156,20 @@ func (b jobService) list() []api.Job {
 }
 
 func firstSyncJob(v api.Volume) api.Job {
-	return api.Job{ID: firstSyncPrefix + v.Name, Kind: "firstSync", Title: "first sync of volume " + v.Name, By: "weir", State: api.JobRunning, Fixed: true,
-		Progress: &api.Progress{What: "sending", Done: v.FirstSync.TotalBytes - v.FirstSync.LeftBytes, Total: v.FirstSync.TotalBytes, Unit: "bytes"}}
+	return api.Job{
+		ID:    firstSyncPrefix + v.Name,
+		Kind:  "firstSync",
+		Title: "first sync of volume " + v.Name,
+		By:    "weir",
+		State: api.JobRunning,
+		Fixed: true,
+		Progress: &api.Progress{
+			What:  "sending",
+			Done:  v.FirstSync.TotalBytes - v.FirstSync.LeftBytes,
+			Total: v.FirstSync.TotalBytes,
+			Unit:  "bytes",
+		},
+	}
 }
 
 func (b jobService) job(id string) (api.Job, error) {

@@ -37,9 +37,11 @@ func TestJobs(t *testing.T) {
 	if list, err := c.Jobs(ctx); err != nil || len(list) != 2 || list[0].ID != j.ID || list[0].Log != nil {
 		t.Errorf("%+v, %v", list, err)
 	}
+
 	f.mu.Lock()
 	f.volumes["a"] = api.Volume{Name: "a", FirstSync: &api.FirstSync{TotalBytes: 10, LeftBytes: 4}}
 	f.mu.Unlock()
+
 	s.status.invalidate()
 	if j, err := c.Job(ctx, "first-sync-a"); err != nil || j.Progress.Done != 6 || !j.Fixed {
 		t.Errorf("%+v, %v", j, err)
@@ -60,17 +62,20 @@ func TestCancelledJob(t *testing.T) {
 	if _, err := c.CreateVolume(ctx, api.VolumeCreate{Name: "v", Size: 1 << 20}); err != nil {
 		t.Fatal(err)
 	}
+
 	r := asking(t, http.MethodPost, h.URL+"/api/v1/volumes/v/wait", nil)
 	r.Header.Set("Prefer", "handling=lenient, Respond-Async; wait=10")
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	resp.Body.Close()
 	at := resp.Header.Get("Location")
 	if resp.StatusCode != http.StatusAccepted || at != "/api/v1/jobs/1" || resp.Header.Get("Preference-Applied") != "respond-async" {
 		t.Fatalf("%d %v", resp.StatusCode, resp.Header)
 	}
+
 	seen := 0
 	j, err := c.WaitJob(ctx, "1", func(j api.Job) {
 		if seen++; seen == 1 {

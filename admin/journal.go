@@ -12,7 +12,8 @@ const (
 	subscriberBuffer = 128 // events that a subscriber may fall behind before it loses the oldest
 )
 
-// Journal stores the latest events and delivers new ones to subscribers. It is safe for concurrent use, and Publish never blocks.
+// Journal stores the latest events and delivers new ones to subscribers. It is safe for concurrent
+// use, and Publish never blocks.
 type Journal struct {
 	mu struct {
 		sync.Mutex
@@ -29,18 +30,22 @@ func NewJournal() *Journal {
 	return j
 }
 
-// Publish numbers e, sets its time if it has none, and stores it. A subscriber that is too slow loses its oldest pending event.
+// Publish numbers e, sets its time if it has none, and stores it. A subscriber that is too slow
+// loses its oldest pending event.
 func (j *Journal) Publish(e api.Event) {
 	if e.Time.IsZero() {
 		e.Time = time.Now()
 	}
+
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	j.mu.seq++
 	e.Seq = j.mu.seq
 	if len(j.mu.recent) == journalKept {
 		j.mu.recent = append(j.mu.recent[:0], j.mu.recent[1:]...)
 	}
+
 	j.mu.recent = append(j.mu.recent, e)
 	for c := range j.mu.subs {
 		offer(c, e)
@@ -78,8 +83,8 @@ func (j *Journal) sinceLocked(seq uint64) []api.Event {
 	return nil
 }
 
-// Follow returns the kept events above seq and a channel with all later ones; stop ends the subscription and must be
-// called once.
+// Follow returns the kept events above seq and a channel with all later ones; stop ends the
+// subscription and must be called once.
 func (j *Journal) Follow(seq uint64) (past []api.Event, next <-chan api.Event, stop func()) {
 	c := make(chan api.Event, subscriberBuffer)
 	j.mu.Lock()

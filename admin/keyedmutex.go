@@ -33,14 +33,17 @@ func (t *keyedMutex) lock(ctx context.Context, name string) (done func(), err er
 func (t *keyedMutex) count(name string, users int) *keyedMutexEntry {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if t.byName == nil {
 		t.byName = map[string]*keyedMutexEntry{}
 	}
+
 	one := t.byName[name]
 	if one == nil {
 		one = &keyedMutexEntry{taken: make(chan struct{}, 1)}
 		t.byName[name] = one
 	}
+
 	if one.users += users; one.users == 0 {
 		delete(t.byName, name)
 	}

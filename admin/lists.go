@@ -8,11 +8,12 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// listMax limits the items of a list in a response, unless listLimits has an entry for the item type. It equals the number of
-// groups, standby disks or pins that a cluster allows.
+// listMax limits the items of a list in a response, unless listLimits has an entry for the item
+// type. It equals the number of groups, standby disks or pins that a cluster allows.
 const listMax = 1 << 16
 
-// listLimits holds the limits of lists that are paged, have a limit parameter, or may be longer than listMax.
+// listLimits holds the limits of lists that are paged, have a limit parameter, or may be longer
+// than listMax.
 var listLimits = map[reflect.Type]int{
 	reflect.TypeFor[api.Snapshot]():   calls.ListSnapshots.Limit(),
 	reflect.TypeFor[api.Session]():    calls.ListSessions.Limit(),
@@ -33,8 +34,8 @@ func listLimit(item reflect.Type) int {
 	return listMax
 }
 
-// checkLists refuses a response with a list that exceeds its limit. The code that builds a list should enforce the limit; this is
-// the backstop.
+// checkLists refuses a response with a list that exceeds its limit. The code that builds a list
+// should enforce the limit; this is the backstop.
 func checkLists(v reflect.Value) (err error) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
@@ -58,5 +59,6 @@ func checkLists(v reflect.Value) (err error) {
 		}
 	default: // contains no list
 	}
+
 	return err
 }

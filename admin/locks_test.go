@@ -15,6 +15,7 @@ func TestNoAdminTokenShortensALock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := connect(t, h, token.Secret)
 	if _, err := c.SetLock(t.Context(), "main", api.LockSet{Days: 30}); err != nil {
 		t.Error(err)
@@ -25,6 +26,7 @@ func TestNoAdminTokenShortensALock(t *testing.T) {
 	if _, err := c.SetLock(t.Context(), "main", api.LockSet{Shorten: true}); !errors.Is(err, api.ErrForbidden) {
 		t.Errorf("shortening: %v", err)
 	}
+
 	off := calls.With[api.MinimumRetentionSet]{Body: api.MinimumRetentionSet{Shorten: true}}
 	if _, err := client.Do(t.Context(), c, calls.SetMinimumRetention, off); !errors.Is(err, api.ErrForbidden) {
 		t.Errorf("shortening the minimum retention: %v", err)

@@ -14,14 +14,15 @@ type Machines interface {
 	MachineStatus(name string) (api.MachineStatus, error)
 	// Machine returns a valid definition even for a group that has none stored.
 	Machine(ctx context.Context, in api.MachineRequest) (api.Machine, error)
-	// SetMachine is durable on return, and creates a recovery point. After an error the previous definition stays in force. At a
-	// node it returns api.ErrUnsupported.
+	// SetMachine is durable on return, and creates a recovery point. After an error the previous
+	// definition stays in force. At a node it returns api.ErrUnsupported.
 	SetMachine(ctx context.Context, group string, def api.MachineDefinition) (api.Machine, error)
 }
 
 // Retirements retires machines. At a gateway, its methods return api.ErrForbidden.
 type Retirements interface {
-	// RetireMachine returns when the decision is durable. The deletions follow in the background. The call can be repeated.
+	// RetireMachine returns when the decision is durable. The deletions follow in the background.
+	// The call can be repeated.
 	RetireMachine(ctx context.Context, machine string, in api.MachineRetire) (api.Retirement, error)
 	CancelRetirement(ctx context.Context, machine string) error
 }

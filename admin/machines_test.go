@@ -16,6 +16,7 @@ func TestOperatorsNameNoFilesOfMachines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const path = "/etc/passwd"
 	for name, tc := range map[string]struct {
 		method, path, body string
@@ -50,6 +51,7 @@ func TestResultsOfJobsAreForOperators(t *testing.T) {
 	if err != nil || len(j.Result) == 0 {
 		t.Fatalf("%+v, %v", j, err)
 	}
+
 	for _, role := range auth.Roles {
 		tok, err := s.guard.gate.AddToken("test", api.TokenCreate{Name: string(role), Role: string(role)})
 		if err != nil {

@@ -11,7 +11,8 @@ import (
 type Migrations interface {
 	// Migration returns the group's latest migration, or api.ErrNotFound if there has been none.
 	Migration(ctx context.Context, group string) (api.Migration, error)
-	// StartMigration checks the source and the destination and starts a migration. It returns api.ErrConflict if one is active.
+	// StartMigration checks the source and the destination and starts a migration. It returns
+	// api.ErrConflict if one is active.
 	StartMigration(ctx context.Context, group string, m api.MigrationStart) (api.Migration, error)
 	// Cutover runs the cutover, or resumes one that was interrupted.
 	Cutover(ctx context.Context, group string, report func(api.Progress)) (api.Migration, error)
@@ -23,21 +24,22 @@ type Migrations interface {
 
 // Failovers lets the standby site take over a group whose gateway is lost. Only providers offer it.
 type Failovers interface {
-	// Failovers lists, for each group with a recovery point, the state that a failover would start from or has started from.
+	// Failovers lists, for each group with a recovery point, the state that a failover would start
+	// from or has started from.
 	Failovers(ctx context.Context) ([]api.Failover, error)
-	// Failover fences the group and releases one standby disk for each volume, at the newest recovery point. Calling it again
-	// completes an interrupted failover. If the gateway is still online or a volume has no disk, it returns api.ErrConflict before
-	// fencing anything.
+	// Failover fences the group and releases one standby disk for each volume, at the newest
+	// recovery point. Calling it again completes an interrupted failover. If the gateway is still
+	// online or a volume has no disk, it returns api.ErrConflict before fencing anything.
 	Failover(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error)
-	// FailoverGroups is Failover for several groups. If one of them is refused, none is fenced. After that, a group that fails does
-	// not stop the others.
+	// FailoverGroups is Failover for several groups. If one of them is refused, none is fenced.
+	// After that, a group that fails does not stop the others.
 	FailoverGroups(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error)
 }
 
 // Failbacks brings a group back to the gateway that it was cut over from.
 type Failbacks interface {
-	// StartFailback starts a failback, or returns the one in progress. It returns api.ErrConflict if this gateway already owns the
-	// group.
+	// StartFailback starts a failback, or returns the one in progress. It returns api.ErrConflict
+	// if this gateway already owns the group.
 	StartFailback(ctx context.Context, group string, in api.FailbackStart) (api.Failback, error)
 	// Failback returns the failback that is in progress or has failed, or api.ErrNotFound.
 	Failback(ctx context.Context, group string) (api.Failback, error)

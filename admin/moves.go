@@ -9,12 +9,14 @@ import (
 
 // Mover moves volumes between the groups of a gateway.
 type Mover interface {
-	// MoveVolume returns when the new group has committed the volume and its standby disks are up to date. If ctx or the process ends
-	// during the copy, the move is undone. After the copy, the move is always completed.
+	// MoveVolume returns when the new group has committed the volume and its standby disks are up
+	// to date. If ctx or the process ends during the copy, the move is undone. After the copy, the
+	// move is always completed.
 	MoveVolume(ctx context.Context, volume string, in api.VolumeMove, report func(api.Progress)) (api.VolumeMoved, error)
 }
 
-// Moments creates, finds and deletes snapshots that span several groups. Any of its points identifies a moment.
+// Moments creates, finds and deletes snapshots that span several groups. Any of its points
+// identifies a moment.
 type Moments interface {
 	CreateMoment(ctx context.Context, in api.MomentCreate) (api.Moment, error)
 	Moment(ctx context.Context, group, point string) (api.Moment, error)

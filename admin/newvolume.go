@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// createVolume creates a volume with its group and its standby disk. If a step fails, it undoes the earlier ones.
+// createVolume creates a volume with its group and its standby disk. If a step fails, it undoes the
+// earlier ones.
 func createVolume(ctx context.Context, b Backend, in api.VolumeCreate) (_ api.Volume, err error) {
 	if in.Adopt == "" {
 		in.BlockSize = cmp.Or(in.BlockSize, 512)
@@ -16,12 +17,14 @@ func createVolume(ctx context.Context, b Backend, in api.VolumeCreate) (_ api.Vo
 	if err := checkNewVolume(in); err != nil {
 		return api.Volume{}, err
 	}
+
 	var standby chosenDisk
 	if in.Standby != nil {
 		if standby, err = checkChoice(ctx, b.Disks, *in.Standby, in.Size); err != nil {
 			return api.Volume{}, err
 		}
 	}
+
 	create := func() (api.Volume, error) {
 		v, err := b.Volumes.CreateVolume(ctx, in)
 		if err != nil || in.Standby == nil {
@@ -32,9 +35,11 @@ func createVolume(ctx context.Context, b Backend, in api.VolumeCreate) (_ api.Vo
 		}
 		return v, nil
 	}
+
 	if !in.NewGroup {
 		return create()
 	}
+
 	in.Group = cmp.Or(in.Group, in.Name)
 	return inNewGroup(ctx, b.Groups, in.Group, create)
 }

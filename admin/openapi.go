@@ -25,13 +25,15 @@ func describeAPI(results string) ([]byte, error) {
 	return nil, fmt.Errorf("%w: query parameter results is %.200q, want direct", api.ErrInvalid, results)
 }
 
-// directDocument returns the document without jobs and event streams. OpenAPI cannot say that a request's header selects those
-// responses, so a client generated from the whole document has a union of three types as the result of each long call.
+// directDocument returns the document without jobs and event streams. OpenAPI cannot say that a
+// request's header selects those responses, so a client generated from the whole document has a
+// union of three types as the result of each long call.
 var directDocument = sync.OnceValues(func() ([]byte, error) {
 	var document jsonObject
 	if err := json.Unmarshal(openapiDocument, &document); err != nil {
 		return nil, err
 	}
+
 	err := editMember(document, "paths", func(paths *map[string]map[string]jsonObject) (err error) {
 		for _, path := range *paths {
 			for _, operation := range path {
@@ -46,7 +48,8 @@ var directDocument = sync.OnceValues(func() ([]byte, error) {
 	return json.Marshal(document)
 })
 
-// makeDirect removes the header Prefer from an operation, and the responses with a job or an event stream.
+// makeDirect removes the header Prefer from an operation, and the responses with a job or an event
+// stream.
 func makeDirect(operation jsonObject) error {
 	isPrefer := func(parameter jsonObject) bool { return string(parameter["name"]) == `"Prefer"` }
 	startsJob := false
@@ -58,10 +61,12 @@ func makeDirect(operation jsonObject) error {
 	if err != nil {
 		return err
 	}
+
 	removeStream := func(content *jsonObject) error {
 		delete(*content, "text/event-stream")
 		return nil
 	}
+
 	return editMember(operation, "responses", func(responses *map[string]jsonObject) (err error) {
 		if startsJob {
 			delete(*responses, "202")
@@ -80,6 +85,7 @@ func editMember[T any](o jsonObject, name string, edit func(*T) error) (err erro
 	if o[name] == nil {
 		return nil
 	}
+
 	var member T
 	if err := json.Unmarshal(o[name], &member); err != nil {
 		return err
@@ -87,6 +93,7 @@ func editMember[T any](o jsonObject, name string, edit func(*T) error) (err erro
 	if err := edit(&member); err != nil {
 		return err
 	}
+
 	o[name], err = json.Marshal(member)
 	return err
 }

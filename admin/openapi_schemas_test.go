@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// inputSuffix ends the name of a schema's variant for requests, which requires fewer fields than responses have.
+// inputSuffix ends the name of a schema's variant for requests, which requires fewer fields than
+// responses have.
 const inputSuffix = "Input"
 
 // schemas collects the named types as JSON Schema 2020-12.
@@ -34,6 +35,7 @@ func (s *schemas) of(t reflect.Type) object {
 	case t.Kind() == reflect.Struct:
 		return object{"$ref": "#/components/schemas/" + s.add(t)}
 	}
+
 	return scalar(t)
 }
 
@@ -43,6 +45,7 @@ func (s *schemas) add(t reflect.Type) string {
 	if _, known := s.byName[name]; known {
 		return name
 	}
+
 	s.byName[name] = object{} // breaks cycles
 	schema := s.structure(t)
 	if s.responses != nil {
@@ -51,6 +54,7 @@ func (s *schemas) add(t reflect.Type) string {
 			name += inputSuffix
 		}
 	}
+
 	s.byName[name] = schema
 	return name
 }
@@ -68,6 +72,7 @@ func scalar(t reflect.Type) object {
 	case reflect.Uint32, reflect.Uint64:
 		return object{"type": "integer", "minimum": 0}
 	}
+
 	panic("no schema for " + t.String())
 }
 
@@ -79,6 +84,7 @@ func (s *schemas) structure(t reflect.Type) object {
 		if name == "-" {
 			continue
 		}
+
 		p := s.of(f.Type)
 		if f.Anonymous { // JSON has the fields of an embedded struct in its place
 			continue
@@ -89,12 +95,14 @@ func (s *schemas) structure(t reflect.Type) object {
 		if values := f.Tag.Get("enum"); values != "" {
 			p["enum"] = enum(f.Type, values)
 		}
+
 		props[name] = p
 		optionalInRequest := s.responses != nil && f.Tag.Get("request") == "optional"
 		if opts == "" && !optionalInRequest {
 			required = append(required, name)
 		}
 	}
+
 	return object{"type": "object", "properties": props, "required": required, "additionalProperties": false}
 }
 

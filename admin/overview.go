@@ -10,14 +10,16 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Overview describes the system without blocking: no method takes a lock of the write path or makes a network call.
+// Overview describes the system without blocking: no method takes a lock of the write path or makes
+// a network call.
 type Overview interface {
 	// Health is ok or degraded if and only if all frontends of the role are open.
 	Health() api.Health
 	// Status may report data about other machines that is a few hundred milliseconds old.
 	Status() api.Status
-	// Counters returns the part of Status that the pages sample every second: the time, the cluster's nodes, and the ID and counters of
-	// each group and volume. Its latencies have no quantiles or histograms.
+	// Counters returns the part of Status that the pages sample every second: the time, the
+	// cluster's nodes, and the ID and counters of each group and volume. Its latencies have no
+	// quantiles or histograms.
 	Counters() api.Status
 }
 

@@ -23,7 +23,8 @@ type Packaging interface {
 type Explainer interface {
 	// Explain describes [off, off+n) of a volume, or of VOLUME@POINT; n = 0 means to the end.
 	Explain(ctx context.Context, name string, off, n int64) (api.Explanation, error)
-	// Decisions lists the latest encoding decisions for [off, off+n) of a volume, at most limit. n = 0 means to the end.
+	// Decisions lists the latest encoding decisions for [off, off+n) of a volume, at most limit. n
+	// = 0 means to the end.
 	Decisions(ctx context.Context, volume string, off, n int64, limit int) ([]api.Decision, error)
 	// RecordTrace records the encoding decisions for a period, into a file of limited size.
 	RecordTrace(ctx context.Context, limit time.Duration, bytes int64, report func(api.Progress)) (api.TraceRecorded, error)
@@ -31,7 +32,8 @@ type Explainer interface {
 
 // TopFiler attributes replication traffic to files.
 type TopFiler interface {
-	// TopFiles lists at most limit files of a volume that have caused the most replication traffic since the gateway started.
+	// TopFiles lists at most limit files of a volume that have caused the most replication traffic
+	// since the gateway started.
 	TopFiles(ctx context.Context, volume string, limit int) (api.TopFiles, error)
 }
 

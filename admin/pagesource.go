@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/admin/web"
 )
 
-// pageSource supplies the pages with data from the shared status cache, the journal and the Backend.
+// pageSource supplies the pages with data from the shared status cache, the journal and the
+// Backend.
 type pageSource struct {
 	backend Backend
 	status  *statusCache
@@ -205,7 +206,11 @@ func (p pageSource) PreviewLostFailback(ctx context.Context, scope api.FailbackS
 }
 
 // pageRoles maps the roles of package auth to those of package web.
-var pageRoles = map[auth.Role]web.Role{auth.Viewer: web.RoleViewer, auth.Operator: web.RoleOperator, auth.Admin: web.RoleAdmin}
+var pageRoles = map[auth.Role]web.Role{
+	auth.Viewer:   web.RoleViewer,
+	auth.Operator: web.RoleOperator,
+	auth.Admin:    web.RoleAdmin,
+}
 
 // viewerOf returns the user who requests a page.
 func viewerOf(r *http.Request) web.Viewer {

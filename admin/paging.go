@@ -8,8 +8,9 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// paginate returns the page of all that follows the cursor, and the cursor for the next page. all must be ordered so that after(cursor,
-// item) is true for every item after the cursor's, even if the cursor's item has been deleted.
+// paginate returns the page of all that follows the cursor, and the cursor for the next page. all
+// must be ordered so that after(cursor, item) is true for every item after the cursor's, even if
+// the cursor's item has been deleted.
 func paginate[T any](p calls.Page, all []T, key func(T) string, after func(cursor string, item T) (bool, error)) (page []T, next string, err error) {
 	limit, cursor := p.Limit, p.Cursor
 	if cursor != "" {
@@ -24,8 +25,10 @@ func paginate[T any](p calls.Page, all []T, key func(T) string, after func(curso
 				break
 			}
 		}
+
 		all = all[from:]
 	}
+
 	if len(all) > limit {
 		return all[:limit], key(all[limit-1]), nil
 	}

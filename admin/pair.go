@@ -51,8 +51,8 @@ func pairRoutes(p Pair, board *jobs.Manager) []*route {
 	}
 }
 
-// secondaryAnswers reports whether the secondary of a pair answers a call. It refuses the others, because its data directory belongs
-// to the primary.
+// secondaryAnswers reports whether the secondary of a pair answers a call. It refuses the others,
+// because its data directory belongs to the primary.
 func secondaryAnswers(c *calls.Spec) bool {
 	if strings.HasPrefix(c.Path, calls.GetSystem.Path) { // these concern the secondary's own computer
 		return true

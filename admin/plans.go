@@ -8,24 +8,28 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Plans manages recovery plans, which all nodes share. Only providers offer it. A change is committed when its method returns.
+// Plans manages recovery plans, which all nodes share. Only providers offer it. A change is
+// committed when its method returns.
 type Plans interface {
 	Plans(ctx context.Context) (api.PlanList, error)
 	Plan(ctx context.Context, name string) (api.PlanStatus, error)
-	// DraftPlan returns a plan file for the groups of a gateway, or of all gateways, that are in no other plan.
+	// DraftPlan returns a plan file for the groups of a gateway, or of all gateways, that are in no
+	// other plan.
 	DraftPlan(ctx context.Context, name, gateway string) (api.PlanSet, error)
-	// SetPlan returns api.ErrInvalid for a bad plan, and then changes nothing. A valid plan is stored even if it is not ready.
+	// SetPlan returns api.ErrInvalid for a bad plan, and then changes nothing. A valid plan is
+	// stored even if it is not ready.
 	SetPlan(ctx context.Context, name string, in api.PlanSet) (api.PlanStatus, error)
 	DeletePlan(ctx context.Context, name string, force bool) error
 	CheckPlan(ctx context.Context, name string) (api.PlanStatus, error)
 }
 
-// Runs executes recovery plans. A run belongs to its node, and continues when the caller's ctx ends. A run that fails is a result, not
-// an error.
+// Runs executes recovery plans. A run belongs to its node, and continues when the caller's ctx
+// ends. A run that fails is a result, not an error.
 type Runs interface {
 	// Drill starts a drill or joins the running one, and returns when it is cleaned up or kept.
 	Drill(ctx context.Context, in api.DrillRequest, report func(api.Progress)) (api.Run, error)
-	// FailoverPlan starts a failover, or continues the one that has fenced the groups, and returns when it has a result.
+	// FailoverPlan starts a failover, or continues the one that has fenced the groups, and returns
+	// when it has a result.
 	FailoverPlan(ctx context.Context, in api.PlanFailoverRequest, report func(api.Progress)) (api.Run, error)
 	// ReviewFailover says what FailoverPlan would do, and changes nothing.
 	ReviewFailover(ctx context.Context, in api.PlanFailoverRequest) (api.PlanReview, error)
@@ -40,7 +44,8 @@ type Runs interface {
 
 // PlanCutovers moves the machines of a recovery plan. A gateway moves only its own.
 type PlanCutovers interface {
-	// CutoverPlan fences no group before all are verified. Calling it again continues an interrupted or failed move.
+	// CutoverPlan fences no group before all are verified. Calling it again continues an
+	// interrupted or failed move.
 	CutoverPlan(ctx context.Context, in api.PlanCutoverRequest, report func(api.Progress)) (api.Run, error)
 }
 

@@ -10,53 +10,61 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Snapshots creates, lists and deletes recovery points. A group is given by name or UUID, and a point by name or end sequence
-// number.
+// Snapshots creates, lists and deletes recovery points. A group is given by name or UUID, and a
+// point by name or end sequence number.
 type Snapshots interface {
 	Snapshots(ctx context.Context, group string) ([]api.Snapshot, error)
-	// SnapshotsBefore lists the points numbered below before (0 for no bound), newest first. It returns at most limit points and at most
-	// one page. more reports that there are older ones.
+	// SnapshotsBefore lists the points numbered below before (0 for no bound), newest first. It
+	// returns at most limit points and at most one page. more reports that there are older ones.
 	SnapshotsBefore(ctx context.Context, group string, before uint64, limit int) (list []api.Snapshot, more bool, err error)
 	PointOutline(ctx context.Context, group string) (api.PointOutline, error)
 	// Snapshot describes one point, with what its epoch did to each volume.
 	Snapshot(ctx context.Context, group, point string) (api.Snapshot, error)
-	// SnapshotAt returns the newest stored point that is not after t, with the preview of a newer one in the journal. If only the
-	// journal has such a point, orLater selects the next stored point instead of api.ErrNotFound.
+	// SnapshotAt returns the newest stored point that is not after t, with the preview of a newer
+	// one in the journal. If only the journal has such a point, orLater selects the next stored
+	// point instead of api.ErrNotFound.
 	SnapshotAt(ctx context.Context, group string, t time.Time, orLater bool) (api.Snapshot, error)
-	// AssembleSnapshot returns the newest point that is not after t, and has it assembled if it is only in the journal.
+	// AssembleSnapshot returns the newest point that is not after t, and has it assembled if it is
+	// only in the journal.
 	AssembleSnapshot(ctx context.Context, group string, t time.Time, report func(api.Progress)) (api.Snapshot, error)
-	// JournalActivity returns the changes in consecutive parts of a period. step is at least a second, and steps at most 1440.
+	// JournalActivity returns the changes in consecutive parts of a period. step is at least a
+	// second, and steps at most 1440.
 	JournalActivity(ctx context.Context, group string, from time.Time, step time.Duration, steps int) ([]api.JournalStep, error)
-	// TakeSnapshot returns when the point is committed. It returns api.ErrConflict for a consistent snapshot if there is no freeze hook.
+	// TakeSnapshot returns when the point is committed. It returns api.ErrConflict for a consistent
+	// snapshot if there is no freeze hook.
 	TakeSnapshot(ctx context.Context, group string, in api.SnapshotCreate) (api.Snapshot, error)
 	DeleteSnapshot(ctx context.Context, group, point string) error
 }
 
 // PointNames names points that exist.
 type PointNames interface {
-	// NameSnapshot sets or replaces the name of a point, which exempts the point from retention. An empty name makes it subject to
-	// retention again. The expiry is replaced too.
+	// NameSnapshot sets or replaces the name of a point, which exempts the point from retention. An
+	// empty name makes it subject to retention again. The expiry is replaced too.
 	NameSnapshot(ctx context.Context, group, point string, in api.SnapshotName) (api.Snapshot, error)
 }
 
 // Exporter writes points into images.
 type Exporter interface {
-	// ExportPoint returns when the image is complete, matches the point's state hash and is on stable storage. The file appears under
-	// its name only then, and an error leaves nothing behind. It returns api.ErrConflict if the file exists.
+	// ExportPoint returns when the image is complete, matches the point's state hash and is on
+	// stable storage. The file appears under its name only then, and an error leaves nothing
+	// behind. It returns api.ErrConflict if the file exists.
 	ExportPoint(ctx context.Context, group, point string, in api.Export, report func(api.Progress)) (api.Exported, error)
 }
 
 // Reverter brings volumes back to a point.
 type Reverter interface {
-	// Revert saves the current state as a snapshot, reverts, and returns when the standby disks are up to date. It returns
-	// api.ErrConflict while a host is attached. Once it has begun to write, the revert is completed even if ctx or the process ends.
+	// Revert saves the current state as a snapshot, reverts, and returns when the standby disks are
+	// up to date. It returns api.ErrConflict while a host is attached. Once it has begun to write,
+	// the revert is completed even if ctx or the process ends.
 	Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error)
 }
 
-// pageFetchesMax bounds the memory for one page of recovery points. Each fetch returns about 1 MiB at most.
+// pageFetchesMax bounds the memory for one page of recovery points. Each fetch returns about 1 MiB
+// at most.
 const pageFetchesMax = 8
 
-// fullPage is SnapshotsBefore, repeated until it has limit points, because some clients take a short page for the last one.
+// fullPage is SnapshotsBefore, repeated until it has limit points, because some clients take a
+// short page for the last one.
 func fullPage(ctx context.Context, b Snapshots, group string, before uint64, limit int) (page []api.Snapshot, more bool, err error) {
 	page = []api.Snapshot{}
 	for range pageFetchesMax {
@@ -69,6 +77,7 @@ func fullPage(ctx context.Context, b Snapshots, group string, before uint64, lim
 		}
 		before = part[len(part)-1].Number
 	}
+
 	return page, more, nil
 }
 

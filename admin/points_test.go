@@ -20,6 +20,7 @@ func TestClonesOverTheWire(t *testing.T) {
 	if list, err := c.Clones(t.Context()); err != nil || len(list) != 1 {
 		t.Errorf("%+v, %v", list, err)
 	}
+
 	filled, err := c.FillClone(t.Context(), "a", nil)
 	if err != nil || !filled.Filled {
 		t.Errorf("%+v, %v", filled, err)
@@ -38,14 +39,17 @@ func TestContentOverTheWire(t *testing.T) {
 	if err != nil || len(r.Items) != 1 || r.Next != 8192 {
 		t.Errorf("ranges %+v, %v", r, err)
 	}
+
 	body, err := c.PointContent(t.Context(), "main", "p", "v", 4000, 200)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := io.ReadAll(body)
 	if want := append(bytes.Repeat([]byte{7}, 96), make([]byte, 104)...); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("content % x: %v", got, err)
 	}
+
 	_ = body.Close()
 	if _, err := c.PointContent(t.Context(), "main", "p", "v", 8000, 200); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("behind the end: %v", err)

@@ -7,13 +7,16 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Protections manages a gateway's protected machines. A change is on stable storage when its method returns.
+// Protections manages a gateway's protected machines. A change is on stable storage when its method
+// returns.
 type Protections interface {
 	Protections() ([]api.Protection, error)
 	Protection(machine string) (api.Protection, error)
-	// StartProtection creates the machine's group if necessary. It also restarts a protection that has ended.
+	// StartProtection creates the machine's group if necessary. It also restarts a protection that
+	// has ended.
 	StartProtection(ctx context.Context, machine string, in api.ProtectionStart) (api.Protection, error)
-	// SetProtectionStandby returns before the disks are added. A failure appears among the machine's warnings.
+	// SetProtectionStandby returns before the disks are added. A failure appears among the
+	// machine's warnings.
 	SetProtectionStandby(machine string, in api.ProtectionStandby) (api.Protection, error)
 	// PauseProtection returns once the protector has released the machine.
 	PauseProtection(ctx context.Context, machine string, in api.ProtectionPause) (api.Protection, error)
@@ -22,7 +25,8 @@ type Protections interface {
 	Rounds
 }
 
-// Rounds receives the rounds of protected machines. Target in package appliance/protect documents the methods.
+// Rounds receives the rounds of protected machines. Target in package appliance/protect documents
+// the methods.
 type Rounds interface {
 	Report(ctx context.Context, machine string, in api.ProtectorReport) (api.ProtectorOrders, error)
 	BeginRound(ctx context.Context, machine string, in api.RoundBegin) (api.Round, error)
@@ -37,6 +41,7 @@ func protectionRoutes(b Protections) []*route {
 	disk := func(in calls.RoundRangeIn) api.RoundDiskName {
 		return api.RoundDiskName{Machine: in.Machine, Round: in.Round, Disk: in.Disk, Check: in.Check}
 	}
+
 	return []*route{
 		jsonRoute(calls.ListProtections, func(context.Context, calls.None) (api.ProtectionList, error) {
 			items, err := b.Protections()

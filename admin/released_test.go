@@ -14,16 +14,19 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Programs written against any release keep working: its routes, parameters, fields and their values all still exist.
+// Programs written against any release keep working: its routes, parameters, fields and their
+// values all still exist.
 func TestReleasedAPI(t *testing.T) {
 	now := statementsOf(t, "openapi.json")
 	documents, err := filepath.Glob("testdata/openapi-*.json.gz")
 	if err != nil || len(documents) == 0 {
 		t.Fatalf("no released OpenAPI document: %v", err)
 	}
+
 	for _, document := range documents {
 		for s := range statementsOf(t, document) {
-			// Some releases describe an embedded struct as a property without a name, which no message has.
+			// Some releases describe an embedded struct as a property without a name, which no
+			// message has.
 			if !now[s] && !strings.Contains(s, " properties  ") && !strings.HasSuffix(s, " required = ") {
 				t.Errorf("%s: gone: %s", document, s)
 			}
@@ -31,20 +34,23 @@ func TestReleasedAPI(t *testing.T) {
 	}
 }
 
-// shortFetches is a backend whose nodes send at most ten recovery points at a time, as they do for groups with many volumes.
+// shortFetches is a backend whose nodes send at most ten recovery points at a time, as they do for
+// groups with many volumes.
 type shortFetches struct{ *fake }
 
 func (f shortFetches) SnapshotsBefore(ctx context.Context, group string, before uint64, limit int) ([]api.Snapshot, bool, error) {
 	return f.fake.SnapshotsBefore(ctx, group, before, min(limit, 10))
 }
 
-// A page of recovery points is as long as its limit, as in 0.1.0, until it reaches the bound on its size.
+// A page of recovery points is as long as its limit, as in 0.1.0, until it reaches the bound on its
+// size.
 func TestReleasedPageLength(t *testing.T) {
 	f := shortFetches{newFake()}
 	f.snaps = nil
 	for n := range uint64(200) {
 		f.snaps = append(f.snaps, api.Snapshot{Number: 200 - n})
 	}
+
 	for _, c := range []struct {
 		before      uint64
 		limit, want int
@@ -70,16 +76,19 @@ func statementsOf(t *testing.T, file string) map[string]bool {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	r := io.Reader(f)
 	if strings.HasSuffix(file, ".gz") {
 		if r, err = gzip.NewReader(f); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	var document any
 	if err := json.NewDecoder(r).Decode(&document); err != nil {
 		t.Fatal(err)
 	}
+
 	all := map[string]bool{}
 	var walk func(path string, v any)
 	walk = func(path string, v any) {
@@ -102,6 +111,7 @@ func statementsOf(t *testing.T, file string) map[string]bool {
 			}
 		}
 	}
+
 	walk("", document)
 	return all
 }

@@ -9,10 +9,11 @@ import (
 
 // MachineRestorer puts the machines of a gateway back to recovery points.
 type MachineRestorer interface {
-	// RestoreVM returns when the VM's disks are verified and on stable storage. If ctx or the process ends after the first write, the
-	// gateway finishes the restore by itself.
+	// RestoreVM returns when the VM's disks are verified and on stable storage. If ctx or the
+	// process ends after the first write, the gateway finishes the restore by itself.
 	RestoreVM(ctx context.Context, machine string, in api.MachineRestore, report func(api.Progress)) (api.MachineRestored, error)
-	// PrepareRescue is the gateway's part of a restore whose disks the caller writes. It takes a failed-over server back.
+	// PrepareRescue is the gateway's part of a restore whose disks the caller writes. It takes a
+	// failed-over server back.
 	PrepareRescue(ctx context.Context, machine string, in api.MachineRestore, report func(api.Progress)) (api.MachineRestored, error)
 }
 

@@ -29,12 +29,15 @@ type Quotas interface {
 // Locks protects recovery points against deletion from the source site.
 type Locks interface {
 	Lock(ctx context.Context, group string) (api.Lock, error)
-	// SetLock replaces a group's lock or, in a dry run, reports the space that it needs. At a gateway it returns api.ErrForbidden.
+	// SetLock replaces a group's lock or, in a dry run, reports the space that it needs. At a
+	// gateway it returns api.ErrForbidden.
 	SetLock(ctx context.Context, group string, l api.LockSet) (api.Lock, error)
-	// ThinPoints deletes points of a group, even if the minimum retention locks them. At a gateway it returns api.ErrForbidden.
+	// ThinPoints deletes points of a group, even if the minimum retention locks them. At a gateway
+	// it returns api.ErrForbidden.
 	ThinPoints(ctx context.Context, group string, in api.ThinRequest) (api.Thinned, error)
 	MinimumRetention(ctx context.Context) (api.MinimumRetention, error)
-	// SetMinimumRetention changes the lock that all groups have. At a gateway it returns api.ErrForbidden.
+	// SetMinimumRetention changes the lock that all groups have. At a gateway it returns
+	// api.ErrForbidden.
 	SetMinimumRetention(ctx context.Context, m api.MinimumRetentionSet) (api.MinimumRetention, error)
 }
 
@@ -45,7 +48,8 @@ type Pins interface {
 	ReleasePin(ctx context.Context, id string) error
 }
 
-// checkShorten lets only a local caller shorten a lock. An attacker at the source site may have found the provider site's passwords there.
+// checkShorten lets only a local caller shorten a lock. An attacker at the source site may have
+// found the provider site's passwords there.
 func checkShorten(ctx context.Context, shorten bool, what string) error {
 	if !shorten || auth.From(ctx).Via == auth.ViaLocal {
 		return nil

@@ -22,18 +22,24 @@ type route struct {
 //
 //go:noinline
 func jsonRoute[In, Out any](c calls.Call[In, Out], f func(context.Context, In) (Out, error)) *route {
-	return &route{Spec: c.Spec, serve: func(ctx context.Context, in any, _ func(api.Progress)) (any, error) {
-		return f(ctx, in.(In))
-	}}
+	return &route{
+		Spec: c.Spec,
+		serve: func(ctx context.Context, in any, _ func(api.Progress)) (any, error) {
+			return f(ctx, in.(In))
+		},
+	}
 }
 
 // progressRoute returns the route for a long call that reports progress.
 //
 //go:noinline
 func progressRoute[In, Out any](c calls.Call[In, Out], f func(context.Context, In, func(api.Progress)) (Out, error)) *route {
-	return &route{Spec: c.Spec, serve: func(ctx context.Context, in any, report func(api.Progress)) (any, error) {
-		return f(ctx, in.(In), report)
-	}}
+	return &route{
+		Spec: c.Spec,
+		serve: func(ctx context.Context, in any, report func(api.Progress)) (any, error) {
+			return f(ctx, in.(In), report)
+		},
+	}
 }
 
 // emptyRoute returns the route for a call without a response body.
@@ -67,11 +73,13 @@ func newRouteTable(parts ...[]*route) (routeTable, error) {
 		}
 		t[r.Spec] = r
 	}
+
 	for _, c := range calls.All() {
 		if r := t[c]; r == nil || (r.write != nil) != (c.Bytes || c.Follows) {
 			return nil, fmt.Errorf("admin: call %s has no route of its kind", c.ID)
 		}
 	}
+
 	return t, nil
 }
 

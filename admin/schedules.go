@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Schedules manages the snapshot schedules of a gateway's groups. A change is on stable storage when its method returns.
+// Schedules manages the snapshot schedules of a gateway's groups. A change is on stable storage
+// when its method returns.
 type Schedules interface {
 	Schedules(group string) ([]api.Schedule, error)
 	// SetSchedule creates or replaces a schedule. Existing snapshots keep their expiry.

@@ -10,7 +10,8 @@ import (
 // Seeds manages the disk images that were carried to this computer.
 type Seeds interface {
 	Seeds(ctx context.Context) ([]api.Seed, error)
-	// AddSeed reads the whole image. If that fails or ctx ends, nothing remains. The call can be repeated.
+	// AddSeed reads the whole image. If that fails or ctx ends, nothing remains. The call can be
+	// repeated.
 	AddSeed(ctx context.Context, in api.SeedAdd, report func(api.Progress)) (api.Seed, error)
 	DeleteSeed(ctx context.Context, id string) error
 }

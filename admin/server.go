@@ -33,7 +33,8 @@ type Options struct {
 
 	// SSO is the identity provider for logins, or nil.
 	SSO login.SSO
-	// Loopback makes /metrics public for this machine, unless there are Proxies. Set it if and only if the listener is on loopback.
+	// Loopback makes /metrics public for this machine, unless there are Proxies. Set it if and only
+	// if the listener is on loopback.
 	Loopback bool
 	// Proxies are the reverse proxies whose X-Forwarded-For and X-Forwarded-Proto are trusted.
 	Proxies []netip.Prefix
@@ -41,13 +42,15 @@ type Options struct {
 	Hosts []string
 	// Endpoint goes into the commands that enroll servers.
 	Endpoint Endpoint
-	// Secondary is set on the secondary of a pair. It is the response to all calls that only the primary answers.
+	// Secondary is set on the secondary of a pair. It is the response to all calls that only the
+	// primary answers.
 	Secondary error
 	// SystemSocket is the socket of the appliance's maintenance service, or "" on another computer.
 	SystemSocket string
 }
 
-// Server owns the listeners and the components that the package comment lists. It holds none of the system's state.
+// Server owns the listeners and the components that the package comment lists. It holds none of the
+// system's state.
 type Server struct {
 	guard      *guard
 	dispatcher *dispatcher
@@ -71,14 +74,22 @@ func New(opt Options) (*Server, error) {
 	if err := opt.Backend.check(); err != nil {
 		return nil, err
 	}
+
 	s := &Server{log: opt.Logger, status: &statusCache{read: opt.Backend.Overview.Status}}
 	var err error
 	if s.audit, err = openAuditor(opt.Files, filepath.Join(opt.Dir, "audit"), opt.Journal, opt.Logger); err != nil {
 		return nil, err
 	}
-	if s.jobs, err = jobs.Open(jobs.Options{Files: opt.Files, Dir: filepath.Join(opt.Dir, "jobs"), Logger: opt.Logger, Event: opt.Journal.Publish}); err != nil {
+
+	if s.jobs, err = jobs.Open(jobs.Options{
+		Files:  opt.Files,
+		Dir:    filepath.Join(opt.Dir, "jobs"),
+		Logger: opt.Logger,
+		Event:  opt.Journal.Publish,
+	}); err != nil {
 		return nil, errors.Join(err, s.audit.Close())
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	handler, err := s.assemble(ctx, opt)
@@ -86,6 +97,7 @@ func New(opt Options) (*Server, error) {
 		cancel()
 		return nil, errors.Join(err, s.jobs.Close(), s.audit.Close())
 	}
+
 	s.http = &http.Server{
 		Handler:           handler,
 		ReadHeaderTimeout: 10 * time.Second,
@@ -96,6 +108,7 @@ func New(opt Options) (*Server, error) {
 		ConnState:         s.conns.track,
 		ErrorLog:          slog.NewLogLogger(opt.Logger.Handler(), slog.LevelDebug),
 	}
+
 	return s, nil
 }
 
@@ -111,17 +124,37 @@ func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error
 	if err != nil {
 		return nil, err
 	}
-	s.dispatcher = &dispatcher{routes: routes, audit: s.audit, jobs: s.jobs, status: s.status, once: once.New(time.Now), secondary: opt.Secondary,
-		life: ctx, journal: opt.Journal,
-		onAppliance: opt.SystemSocket != ""}
-	s.guard = &guard{gate: opt.Gate, sso: opt.SSO != nil, loopback: opt.Loopback, proxies: opt.Proxies,
-		hosts: append([]string{"localhost"}, opt.Hosts...), conns: &s.conns, health: b.Overview.Health}
+
+	s.dispatcher = &dispatcher{
+		routes:      routes,
+		audit:       s.audit,
+		jobs:        s.jobs,
+		status:      s.status,
+		once:        once.New(time.Now),
+		secondary:   opt.Secondary,
+		life:        ctx,
+		journal:     opt.Journal,
+		onAppliance: opt.SystemSocket != "",
+	}
+
+	s.guard = &guard{
+		gate:     opt.Gate,
+		sso:      opt.SSO != nil,
+		loopback: opt.Loopback,
+		proxies:  opt.Proxies,
+		hosts:    append([]string{"localhost"}, opt.Hosts...),
+		conns:    &s.conns,
+		health:   b.Overview.Health,
+	}
+
 	logins, err := login.New(opt.Gate, opt.SSO, s.audit.recordLogin)
 	if err != nil {
 		return nil, err
 	}
+
 	s.site, err = web.New(ctx, web.Options{
-		Source: pageSource{b, s.status, opt.Journal, board, opt.Gate, s.audit}, Viewer: viewerOf,
+		Source: pageSource{b, s.status, opt.Journal, board, opt.Gate, s.audit},
+		Viewer: viewerOf,
 		Fail: func(r *http.Request, err error) {
 			s.log.Warn("cannot serve a web page", "path", r.URL.Path, "error", err)
 		},
@@ -129,12 +162,14 @@ func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error
 	if err != nil {
 		return nil, err
 	}
+
 	s.site.System = system
 	logins.OnAppliance = s.dispatcher.onAppliance
 	return s.handler(logins.Handler()), nil
 }
 
-// Audit returns the audit log, for recording changes that do not come through the API. It is open until Close.
+// Audit returns the audit log, for recording changes that do not come through the API. It is open
+// until Close.
 func (s *Server) Audit() *audit.Log { return s.audit.Log }
 
 // Handler returns the server as an http.Handler, for tests and for serving it elsewhere.
@@ -151,7 +186,8 @@ func (s *Server) Serve(l net.Listener) {
 	}()
 }
 
-// Close ends the streams and jobs, lets running calls finish until ctx is done, and closes the listeners.
+// Close ends the streams and jobs, lets running calls finish until ctx is done, and closes the
+// listeners.
 func (s *Server) Close(ctx context.Context) error {
 	s.cancel()
 	s.conns.close()

@@ -42,14 +42,20 @@ func asking(t *testing.T, method, url string, body io.Reader) *http.Request {
 // testGate returns a gate that knows only the local token.
 func testGate(t *testing.T) *auth.Gate {
 	t.Helper()
-	g, err := auth.Open(auth.Options{Dir: t.TempDir(), Local: testToken, Sessions: auth.NewSessions(), Logger: slog.New(slog.DiscardHandler)})
+	g, err := auth.Open(auth.Options{
+		Dir:      t.TempDir(),
+		Local:    testToken,
+		Sessions: auth.NewSessions(),
+		Logger:   slog.New(slog.DiscardHandler),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return g
 }
 
-// start serves f; every exchange of the tests' clients with it is checked against the OpenAPI document.
+// start serves f; every exchange of the tests' clients with it is checked against the OpenAPI
+// document.
 func start(t *testing.T, f allTopics, loopback bool) (*Server, *httptest.Server) {
 	t.Helper()
 	return startIn(t, t.TempDir(), f, loopback)
@@ -57,10 +63,18 @@ func start(t *testing.T, f allTopics, loopback bool) (*Server, *httptest.Server)
 
 func startIn(t *testing.T, dir string, f allTopics, loopback bool) (*Server, *httptest.Server) {
 	t.Helper()
-	s, err := New(Options{Backend: backendOf(f), Journal: NewJournal(), Logger: slog.New(slog.DiscardHandler), Gate: testGate(t), Dir: dir, Loopback: loopback})
+	s, err := New(Options{
+		Backend:  backendOf(f),
+		Journal:  NewJournal(),
+		Logger:   slog.New(slog.DiscardHandler),
+		Gate:     testGate(t),
+		Dir:      dir,
+		Loopback: loopback,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	h := httptest.NewServer(checked(t, s.Handler()))
 	t.Cleanup(func() {
 		s.cancel()
@@ -79,10 +93,12 @@ func checked(t *testing.T, next http.Handler) http.Handler {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	router, err := gorillamux.NewRouter(doc)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		route, params, err := router.FindRoute(r)
 		if err != nil || strings.Contains(r.Header.Get("Accept"), "event-stream") {
@@ -94,23 +110,36 @@ func checked(t *testing.T, next http.Handler) http.Handler {
 }
 
 func checkExchange(t *testing.T, next http.Handler, w http.ResponseWriter, r *http.Request, route *routers.Route, params map[string]string) {
-	in := &openapi3filter.RequestValidationInput{Request: r, PathParams: params, Route: route,
-		Options: &openapi3filter.Options{AuthenticationFunc: openapi3filter.NoopAuthenticationFunc, IncludeResponseStatus: true}}
+	in := &openapi3filter.RequestValidationInput{
+		Request:    r,
+		PathParams: params,
+		Route:      route,
+		Options:    &openapi3filter.Options{AuthenticationFunc: openapi3filter.NoopAuthenticationFunc, IncludeResponseStatus: true},
+	}
+
 	badRequest := openapi3filter.ValidateRequest(r.Context(), in)
 	rec := httptest.NewRecorder()
 	next.ServeHTTP(rec, r)
+
 	if badRequest != nil && rec.Code < 400 {
 		t.Errorf("%s %s: accepted what the document forbids: %v", r.Method, r.URL, badRequest)
 	}
+
 	body := rec.Body.Bytes()
 	err := openapi3filter.ValidateResponse(r.Context(), &openapi3filter.ResponseValidationInput{
-		RequestValidationInput: in, Status: rec.Code, Header: rec.Header(), Body: io.NopCloser(bytes.NewReader(body))})
+		RequestValidationInput: in,
+		Status:                 rec.Code,
+		Header:                 rec.Header(),
+		Body:                   io.NopCloser(bytes.NewReader(body)),
+	})
 	if err != nil {
 		t.Errorf("%s %s: answer %d: %v", r.Method, r.URL, rec.Code, err)
 	}
+
 	for k, v := range rec.Header() {
 		w.Header()[k] = v
 	}
+
 	w.WriteHeader(rec.Code)
 	_, _ = w.Write(body)
 }
@@ -180,10 +209,12 @@ func TestSnapshotsDisksCluster(t *testing.T) {
 	if err := c.DeleteSnapshot(ctx, "main", "before"); err != nil {
 		t.Error(err)
 	}
+
 	d, err := c.AddDisk(ctx, api.DiskAdd{Volume: "v", Kind: "raw", Place: "/d.img"})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	seen := 0
 	rep, err := c.VerifyDisk(ctx, d.ID, func(api.Progress) { seen++ })
 	if err != nil || !rep.Equal {
@@ -229,11 +260,13 @@ func TestWait(t *testing.T) {
 	if _, err := c.CreateVolume(ctx, api.VolumeCreate{Name: "v", Size: 1 << 20}); err != nil {
 		t.Fatal(err)
 	}
+
 	var got []api.Progress
 	r, err := c.Wait(ctx, "v", time.Minute, func(p api.Progress) { got = append(got, p) })
 	if err != nil || !r.Committed || r.Point.End != 7 {
 		t.Errorf("wait: %+v, %v", r, err)
 	}
+
 	f.block = make(chan struct{})
 	if _, err := c.Wait(ctx, "v", 10*time.Millisecond, nil); !errors.Is(err, api.ErrTimeout) {
 		t.Errorf("wait with limit: %v, want timeout", err)
@@ -250,9 +283,11 @@ func TestHealth(t *testing.T) {
 	if _, err := c.Health(t.Context()); err != nil {
 		t.Errorf("healthy: %v", err)
 	}
+
 	f.mu.Lock()
 	f.health = api.HealthStarting
 	f.mu.Unlock()
+
 	if v, err := c.Health(t.Context()); err == nil || v.State != api.HealthStarting {
 		t.Errorf("starting: %+v, %v", v, err)
 	}
@@ -263,6 +298,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 	for _, loopback := range []bool{true, false} {
 		servers[loopback], _ = start(t, newFake(), loopback)
 	}
+
 	for _, tc := range []struct {
 		name         string
 		open         bool
@@ -305,10 +341,12 @@ func TestWhoMayDoWhat(t *testing.T) {
 			if tc.host != "" {
 				r.Host = tc.host
 			}
+
 			r.Header.Set("Authorization", tc.auth)
 			for k, v := range tc.headers {
 				r.Header.Set(k, v)
 			}
+
 			w := httptest.NewRecorder()
 			s.Handler().ServeHTTP(w, r)
 			if w.Code != tc.want {
@@ -340,6 +378,7 @@ func TestUnknownPage(t *testing.T) {
 func TestHealthForStrangers(t *testing.T) {
 	f := newFake()
 	f.health, f.reason = api.HealthDegraded, "disk /srv/payroll.img of volume payroll does not answer"
+
 	for _, loopback := range []bool{true, false} {
 		s, _ := start(t, f, loopback)
 		for _, token := range []string{"", testToken} {
@@ -375,6 +414,7 @@ func TestBadBodies(t *testing.T) {
 			t.Errorf("body %.40q: %d, want %d", body, w.Code, want)
 		}
 	}
+
 	for _, q := range []string{"/api/v1/volumes/v/explain?off=-1", "/api/v1/volumes/v/explain?len=x"} {
 		w := httptest.NewRecorder()
 		r := httptest.NewRequest("GET", "http://127.0.0.1"+q, nil)
@@ -393,10 +433,12 @@ func TestMetrics(t *testing.T) {
 	if _, err := c.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Size: 1 << 20}); err != nil {
 		t.Fatal(err)
 	}
+
 	body := get(t, h.URL+"/metrics")
 	for end := time.Now().Add(time.Minute); !strings.Contains(body, `volume="v"`) && time.Now().Before(end); {
 		body = get(t, h.URL+"/metrics") // a cached status from before the volume is served for a while
 	}
+
 	for _, want := range []string{
 		`weir_host_written_bytes_total{volume="v"} 4096`,
 		`weir_wire_bytes_total{direction="sent",group="main"} 4096`,
@@ -421,9 +463,16 @@ func TestPage(t *testing.T) {
 	if !strings.Contains(body, "Next step: protect a machine") {
 		t.Errorf("page of an empty system lacks the next step: %s", body)
 	}
+
 	f.mu.Lock()
-	f.volumes["x"] = api.Volume{Name: "<script>", ID: "1", Group: "main", Chunks: []api.ChunkCount{{Class: "SmallData", Bytes: 10}}}
+	f.volumes["x"] = api.Volume{
+		Name:   "<script>",
+		ID:     "1",
+		Group:  "main",
+		Chunks: []api.ChunkCount{{Class: "SmallData", Bytes: 10}},
+	}
 	f.mu.Unlock()
+
 	s.status.invalidate()
 	body = get(t, h.URL+"/")
 	if strings.Contains(body, "<script>") || !strings.Contains(body, "&lt;script&gt;") {
@@ -432,6 +481,7 @@ func TestPage(t *testing.T) {
 	if !strings.Contains(body, "256.0\u00a0:\u00a01") {
 		t.Errorf("the page lacks the ratio: %s", body)
 	}
+
 	for _, asset := range []string{"/assets/style.css", "/assets/live.js", "/assets/forms.js", "/assets/charts.js"} {
 		if get(t, h.URL+asset) == "" {
 			t.Errorf("%s is empty", asset)

@@ -25,7 +25,8 @@ type Endpoint struct {
 	Certificate func() []byte // returns the current chain in PEM; nil without TLS
 }
 
-// servers admits the agents of protected servers. It adds the life cycle of their tokens to Protections.
+// servers admits the agents of protected servers. It adds the life cycle of their tokens to
+// Protections.
 type servers struct {
 	protections
 	gate     *auth.Gate
@@ -40,7 +41,11 @@ func (s servers) routes() []*route {
 	return append(protectionRoutes(s),
 		jsonRoute(calls.EnrollServer, s.enroll),
 		emptyRoute(calls.WriteRound, func(ctx context.Context, in calls.WriteRoundIn) error {
-			return s.WriteRound(ctx, api.RoundDiskName{Machine: in.Machine, Round: in.Round, Disk: in.Disk}, in.Body, in.Off)
+			return s.WriteRound(ctx, api.RoundDiskName{
+				Machine: in.Machine,
+				Round:   in.Round,
+				Disk:    in.Disk,
+			}, in.Body, in.Off)
 		}))
 }
 
@@ -52,19 +57,24 @@ func (s servers) enroll(ctx context.Context, in calls.EnrollServerIn) (out api.E
 	if out.Fingerprint, err = s.endpoint.keyFingerprint(); err != nil {
 		return out, err
 	}
+
 	if p, err := s.Protection(in.Machine); err == nil && !p.Ended() && p.Kind != api.SourceServer {
 		return out, api.WithAdvice(fmt.Errorf("%w: machine %s is already protected, and not as a server", api.ErrConflict, in.Machine),
 			api.Step("choose another name, or first run", "weir protect stop "+shell.Word(in.Machine)))
 	}
+
 	start := api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceServer, Every: in.Body.Every}, Reuse: in.Body.Reuse}
 	if _, err := s.StartProtection(ctx, in.Machine, start); err != nil {
 		return out, err
 	}
+
 	token, err := s.gate.AddProtectorToken(auth.From(ctx).Name, in.Machine)
 	if err != nil {
 		return out, err
 	}
-	// The token goes through a pipe, because arguments are visible to all users and are logged by sudo.
+
+	// The token goes through a pipe, because arguments are visible to all users and are logged by
+	// sudo.
 	out.Secret = token.Secret
 	out.Command = fmt.Sprintf("echo %s | sudo weir protect server %s --token-file - --gateway %s", out.Secret, shell.Word(in.Machine), shell.Word(out.Gateway))
 	if out.Fingerprint != "" {
@@ -73,12 +83,14 @@ func (s servers) enroll(ctx context.Context, in calls.EnrollServerIn) (out api.E
 	return out, nil
 }
 
-// url returns the URL for an agent, from the address that the operator has given, or else from the port's own.
+// url returns the URL for an agent, from the address that the operator has given, or else from the
+// port's own.
 func (e Endpoint) url(given string) (string, error) {
 	if e.Certificate == nil && !strings.HasPrefix(given, "https://") {
 		return "", api.Advise(fmt.Errorf("%w: a server sends its disks only over TLS, but this gateway's admin port has none", api.ErrConflict),
 			"start the gateway with --admin 0.0.0.0:8480, or give the https URL of a proxy as --gateway")
 	}
+
 	if given == "" {
 		if at, err := netip.ParseAddrPort(e.Address); err == nil && at.Addr().IsLoopback() {
 			return "", api.Advise(fmt.Errorf("%w: other machines cannot reach the admin port at %s", api.ErrConflict, e.Address),
@@ -86,9 +98,11 @@ func (e Endpoint) url(given string) (string, error) {
 		}
 		given = e.Address
 	}
+
 	if !strings.Contains(given, "://") {
 		given = "https://" + given
 	}
+
 	u, err := url.Parse(given)
 	if err != nil || u.Scheme != "https" || u.Hostname() == "" {
 		return "", api.At("gateway", fmt.Errorf("%w: the gateway's address %q is neither HOST:PORT nor an https URL", api.ErrInvalid, given))
@@ -96,8 +110,8 @@ func (e Endpoint) url(given string) (string, error) {
 	return "https://" + u.Host, nil
 }
 
-// keyFingerprint returns the SHA-256 of the port's public key, which survives the renewal of a generated certificate. It returns ""
-// without TLS.
+// keyFingerprint returns the SHA-256 of the port's public key, which survives the renewal of a
+// generated certificate. It returns "" without TLS.
 func (e Endpoint) keyFingerprint() (string, error) {
 	if e.Certificate == nil {
 		return "", nil
@@ -111,8 +125,9 @@ func (e Endpoint) keyFingerprint() (string, error) {
 	return "", errors.New("the admin port's certificate cannot be read")
 }
 
-// StartProtection lets a server shorten its interval, but not undo a stop, a cutover or a failover. The interval also sets the RPO, so
-// a longer one would let an intruder on the server suppress the alert about missing recovery points.
+// StartProtection lets a server shorten its interval, but not undo a stop, a cutover or a failover.
+// The interval also sets the RPO, so a longer one would let an intruder on the server suppress the
+// alert about missing recovery points.
 func (s servers) StartProtection(ctx context.Context, machine string, in api.ProtectionStart) (api.Protection, error) {
 	p, err := s.Protection(machine)
 	fresh := errors.Is(err, api.ErrNotFound) || err == nil && p.Ended()
@@ -130,6 +145,7 @@ func (s servers) StartProtection(ctx context.Context, machine string, in api.Pro
 	case in.Kind == api.SourceServer: // the interval can be set at the gateway and on the server
 		in.Every = cmp.Or(in.Every, p.Every)
 	}
+
 	return s.protections.StartProtection(ctx, machine, in)
 }
 

@@ -32,11 +32,17 @@ func newBrowser(t *testing.T, h *httptest.Server) *browser {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tr := &http.Transport{}
 	t.Cleanup(tr.CloseIdleConnections)
-	return &browser{t, &http.Client{Jar: jar, Transport: tr, CheckRedirect: func(*http.Request, []*http.Request) error {
-		return http.ErrUseLastResponse
-	}}, h.URL}
+
+	return &browser{t, &http.Client{
+		Jar:       jar,
+		Transport: tr,
+		CheckRedirect: func(*http.Request, []*http.Request) error {
+			return http.ErrUseLastResponse
+		},
+	}, h.URL}
 }
 
 // do makes a same-origin request. headers are name and value pairs.
@@ -46,16 +52,19 @@ func (b *browser) do(method, path, body string, headers ...string) (*http.Respon
 	if err != nil {
 		b.t.Fatal(err)
 	}
+
 	r.Header.Set("Accept", "text/html")
 	r.Header.Set("Origin", b.base)
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
 	}
+
 	resp, err := b.http.Do(r)
 	if err != nil {
 		b.t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		b.t.Fatal(err)
@@ -88,32 +97,39 @@ func TestFirstVisit(t *testing.T) {
 	token := s.guard.gate.SetupToken()
 	resp, _ := b.do("GET", "/", "")
 	b.wants("first visit", resp, 303, "/setup")
+
 	resp, text := b.do("GET", "/setup?token="+token, "")
 	if b.wants("setup", resp, 200, ""); !strings.Contains(text, `value="`+token+`"`) {
 		t.Error("the token is not in the form")
 	}
+
 	resp, text = b.form("/setup", "token", "guess", "name", "admin", "password", goodPassword, "again", goodPassword)
 	if b.wants("wrong token", resp, 401, ""); strings.Contains(text, goodPassword) {
 		t.Error("the answer holds the password")
 	}
+
 	resp, _ = b.form("/setup", "token", token, "name", "admin", "password", goodPassword, "again", "another")
 	b.wants("two passwords", resp, 400, "")
 	resp, _ = b.form("/setup", "token", token, "name", "admin", "password", goodPassword, "again", goodPassword)
 	b.wants("setup", resp, 303, "/")
+
 	c := resp.Cookies()
 	if len(c) != 1 || !c[0].HttpOnly || c[0].SameSite != http.SameSiteLaxMode || c[0].Path != "/" || c[0].Domain != "" || c[0].Secure {
 		t.Errorf("cookies %v", c)
 	}
+
 	resp, _ = b.do("GET", "/", "")
 	b.wants("page", resp, 200, "")
 	resp, _ = b.do("GET", "/setup", "")
 	b.wants("setup again", resp, 303, "/login")
 	resp, text = b.do("GET", "/logout", "")
 	b.wants("logout", resp, 200, "")
+
 	csrf := csrfField.FindStringSubmatch(text)
 	if csrf == nil {
 		t.Fatalf("no CSRF token in %s", text)
 	}
+
 	checkChanges(t, b, csrf[1])
 	resp, _ = b.form("/logout", "csrf", "forged")
 	b.wants("forged logout", resp, 403, "")
@@ -155,9 +171,14 @@ func checkChanges(t *testing.T, b *browser, csrf string) {
 // Only the exact cookie from a login is accepted as a session.
 func TestForgedCookies(t *testing.T) {
 	s, h := start(t, newFake(), true)
-	if _, err := s.guard.gate.AddUser(t.Context(), api.UserCreate{Name: "admin", Role: "admin", Password: goodPassword}); err != nil {
+	if _, err := s.guard.gate.AddUser(t.Context(), api.UserCreate{
+		Name:     "admin",
+		Role:     "admin",
+		Password: goodPassword,
+	}); err != nil {
 		t.Fatal(err)
 	}
+
 	b := newBrowser(t, h)
 	resp, _ := b.form("/login", "name", "admin", "password", goodPassword)
 	cookie := resp.Cookies()[0]
@@ -170,6 +191,7 @@ func TestForgedCookies(t *testing.T) {
 			t.Errorf("cookie %.20q: %d", v, w.Code)
 		}
 	}
+
 	if resp, text := b.do("GET", "/api/v1/me", ""); resp.StatusCode != 200 || !strings.Contains(text, `"admin"`) {
 		t.Errorf("the real one: %d %s", resp.StatusCode, text)
 	}
@@ -182,23 +204,31 @@ func TestStreamEndsWithItsSession(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	for name, role := range map[string]string{"adam": "admin", "eve": "viewer"} {
-		if _, err := s.guard.gate.AddUser(ctx, api.UserCreate{Name: name, Role: role, Password: goodPassword}); err != nil {
+		if _, err := s.guard.gate.AddUser(ctx, api.UserCreate{
+			Name:     name,
+			Role:     role,
+			Password: goodPassword,
+		}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	b := newBrowser(t, h)
 	b.form("/login", "name", "eve", "password", goodPassword)
 	r, err := http.NewRequestWithContext(ctx, "GET", h.URL+"/api/v1/events", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.Header.Set("Accept", "text/event-stream")
 	resp, err := b.http.Do(r)
 	if err != nil || resp.StatusCode != 200 {
 		t.Fatalf("%v %v", resp, err)
 	}
 	defer resp.Body.Close()
+
 	if err := s.guard.gate.DeleteUser("eve"); err != nil {
 		t.Fatal(err)
 	}
@@ -238,6 +268,7 @@ func TestManySetUpAtOnce(t *testing.T) {
 			}
 		})
 	}
+
 	all.Wait()
 	if users := s.guard.gate.Users(); len(users) != 1 || len(in) != 1 || users[0].Name != <-in {
 		t.Errorf("%+v are users, %d more are in", users, len(in))

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// state returns the calls.State of the resource at a path, or nil if the resource has none or does not exist.
+// state returns the calls.State of the resource at a path, or nil if the resource has none or does
+// not exist.
 func (t routeTable) state(ctx context.Context, path string, params map[string]string) any {
 	for _, c := range calls.All() {
 		if c.Path != path || c.State == nil {
@@ -29,24 +30,33 @@ func (t routeTable) state(ctx context.Context, path string, params map[string]st
 	return nil
 }
 
-// resource returns the canonical key of the resource that a call changes. A volume has the same key by name and by ID, and a point
-// by name and by end. Otherwise two concurrent changes could both pass their If-Match check.
+// resource returns the canonical key of the resource that a call changes. A volume has the same key
+// by name and by ID, and a point by name and by end. Otherwise two concurrent changes could both
+// pass their If-Match check.
 func (t routeTable) resource(ctx context.Context, c *calls.Spec, params map[string]string) string {
 	return c.PathWith(func(name string) string { return cmp.Or(t.identity(ctx, name, params), params[name]) })
 }
 
 // finders maps path parameters to the calls that look up a resource with several names.
-var finders = map[string]*calls.Spec{"volume": calls.GetVolume.Spec, "group": calls.GetGroup.Spec, "point": calls.GetSnapshot.Spec, "token": calls.ListTokens.Spec}
+var finders = map[string]*calls.Spec{
+	"volume": calls.GetVolume.Spec,
+	"group":  calls.GetGroup.Spec,
+	"point":  calls.GetSnapshot.Spec,
+	"token":  calls.ListTokens.Spec,
+}
 
-// identity returns the canonical name for a path parameter's value, or "" if the resource has only one name or does not exist.
+// identity returns the canonical name for a path parameter's value, or "" if the resource has only
+// one name or does not exist.
 func (t routeTable) identity(ctx context.Context, name string, params map[string]string) string {
 	if finders[name] == nil {
 		return ""
 	}
+
 	found, err := t.read(ctx, finders[name], params)
 	if err != nil {
 		return ""
 	}
+
 	switch v := found.(type) {
 	case api.Volume:
 		return v.ID
@@ -61,11 +71,12 @@ func (t routeTable) identity(ctx context.Context, name string, params map[string
 			}
 		}
 	}
+
 	return ""
 }
 
-// etag returns the entity tag for a resource's settable state (RFC 9110 section 8.8.3). Counters that change by themselves do not
-// affect it.
+// etag returns the entity tag for a resource's settable state (RFC 9110 section 8.8.3). Counters
+// that change by themselves do not affect it.
 func etag(state any) string {
 	b, err := json.Marshal(state)
 	if err != nil {
@@ -75,7 +86,8 @@ func etag(state any) string {
 	return `"` + hex.EncodeToString(sum[:8]) + `"`
 }
 
-// ifMatch refuses a change if the resource does not match the caller's If-Match (RFC 9110 section 13.1.1).
+// ifMatch refuses a change if the resource does not match the caller's If-Match (RFC 9110 section
+// 13.1.1).
 func ifMatch(req *request, before any, known bool) error {
 	want := req.http.Header.Values("If-Match")
 	if len(want) == 0 {

@@ -19,10 +19,12 @@ func TestLockName(t *testing.T) {
 			t.Fatal(text)
 		}
 	}
+
 	vols := f.Status().Volumes
 	name := func(c *calls.Spec, params map[string]string) string {
 		return s.dispatcher.routes.resource(t.Context(), c, params)
 	}
+
 	v := name(calls.ResizeVolume.Spec, map[string]string{"volume": vols[0].Name})
 	if got := name(calls.ResizeVolume.Spec, map[string]string{"volume": vols[0].ID}); got != v {
 		t.Errorf("by ID %s, by name %s", got, v)
@@ -41,7 +43,8 @@ func TestLockName(t *testing.T) {
 	}
 }
 
-// A call that declares a state supports If-Match, and its audit entry has the state before and after.
+// A call that declares a state supports If-Match, and its audit entry has the state before and
+// after.
 func TestDeclaredStates(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	for path, body := range map[string]string{"/groups/main/quota": `{"quota_bytes":4096}`, "/cluster/autopilot": `{"cleanup":true,"grace_seconds":4096,"keep":0}`} {
@@ -52,6 +55,7 @@ func TestDeclaredStates(t *testing.T) {
 				t.Fatalf("%s: %d %s, want %d", path, resp.StatusCode, text, want)
 			}
 		}
+
 		l, err := s.audit.page(audit.Filter{Target: path}, 2)
 		if err != nil || len(l.Items) != 2 {
 			t.Fatal(l, err)
@@ -60,6 +64,7 @@ func TestDeclaredStates(t *testing.T) {
 			t.Errorf("%s: before %s, after %s", path, e.Before, e.After)
 		}
 	}
+
 	if n := len(s.dispatcher.turns.byName); n != 0 {
 		t.Errorf("%d turns are left over", n)
 	}

@@ -10,8 +10,8 @@ import (
 // statusTTL is how long a cached status is reused.
 const statusTTL = 250 * time.Millisecond
 
-// statusCache shares one status among pages, metrics and streams. Unless a call changes something, they query the system at most
-// four times a second.
+// statusCache shares one status among pages, metrics and streams. Unless a call changes something,
+// they query the system at most four times a second.
 type statusCache struct {
 	read func() api.Status
 	mu   struct {
@@ -21,7 +21,8 @@ type statusCache struct {
 	}
 }
 
-// get returns a status that is at most statusTTL old and newer than the last change. The caller must not modify it.
+// get returns a status that is at most statusTTL old and newer than the last change. The caller
+// must not modify it.
 func (c *statusCache) get() api.Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -32,7 +33,8 @@ func (c *statusCache) get() api.Status {
 	return c.mu.status
 }
 
-// invalidate invalidates the cache. It waits for a query in progress, whose result may predate the change.
+// invalidate invalidates the cache. It waits for a query in progress, whose result may predate the
+// change.
 func (c *statusCache) invalidate() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -35,11 +35,13 @@ func (s *stream) send(kind string, id uint64, v any) error {
 	if err != nil {
 		return err
 	}
+
 	if id != 0 {
 		if _, err := fmt.Fprintf(s.w, "id: %d\n", id); err != nil {
 			return err
 		}
 	}
+
 	if _, err := fmt.Fprintf(s.w, "event: %s\ndata: %s\n\n", kind, b); err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ func TestEvents(t *testing.T) {
 	s.audit.journal.Publish(api.Event{Level: "info", Kind: "volume.created", Text: "early"})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	var texts []string
 	states := 0
 	err := c.Events(ctx, func(e api.Event) {
@@ -51,6 +52,7 @@ func TestPageStream(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.Header.Set("Accept", "text/event-stream")
 	r.Header.Set("Authorization", "Bearer "+testToken)
 	resp, err := http.DefaultClient.Do(r)
@@ -58,6 +60,7 @@ func TestPageStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	sc := bufio.NewScanner(resp.Body)
 	for sc.Scan() {
 		if data, ok := strings.CutPrefix(sc.Text(), "data: "); ok {
@@ -69,6 +72,7 @@ func TestPageStream(t *testing.T) {
 			return
 		}
 	}
+
 	t.Fatalf("no event: %v", sc.Err())
 }
 
@@ -79,12 +83,14 @@ func TestJournal(t *testing.T) {
 	for i := range journalKept + subscriberBuffer {
 		j.Publish(api.Event{Text: fmt.Sprint(i)})
 	}
+
 	if got := j.Since(0); len(got) != journalKept || got[0].Text != fmt.Sprint(subscriberBuffer) {
 		t.Errorf("kept %d events from %q on", len(got), got[0].Text)
 	}
 	if e := <-slow; e.Text != fmt.Sprint(journalKept) {
 		t.Errorf("a slow reader's oldest event is %q, want %d", e.Text, journalKept)
 	}
+
 	stop()
 	if got := j.Since(journalKept + subscriberBuffer); got != nil {
 		t.Errorf("nothing is later than the last event, got %v", got)

@@ -13,8 +13,8 @@ import (
 
 var errUploadTooLarge = fmt.Errorf("%w: an update file has at most %d MiB", api.ErrTooLarge, api.UpdateBytesMax>>20)
 
-// streamedBody is a request body that is too large for the memory. It limits the size, and the time without progress. Another
-// goroutine than the handler's may read it.
+// streamedBody is a request body that is too large for the memory. It limits the size, and the time
+// without progress. Another goroutine than the handler's may read it.
 type streamedBody struct {
 	control *http.ResponseController
 	body    io.Reader
@@ -38,10 +38,13 @@ func streamBody(w http.ResponseWriter, r *http.Request) (done func(), _ error) {
 func (b *streamedBody) Read(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if b.closed {
 		return 0, http.ErrBodyReadAfterClose
 	}
+
 	_ = b.control.SetReadDeadline(time.Now().Add(bodyTimeout)) // a test recorder does not support deadlines
+
 	n, err := b.body.Read(p)
 	switch {
 	case err == nil, errors.Is(err, io.EOF):
@@ -51,6 +54,7 @@ func (b *streamedBody) Read(p []byte) (int, error) {
 	default:
 		b.failed = fmt.Errorf("%w: the upload was cut off: %w", api.ErrInvalid, err)
 	}
+
 	return n, err
 }
 

@@ -18,8 +18,8 @@ import (
 
 var errNoAppliance = api.Unsupported(errors.New("this daemon does not run on the appliance image"))
 
-// systemService serves the calls below /system, and implements web.System. The daemon has no privileges, so it passes the calls that
-// need them to the appliance's maintenance service.
+// systemService serves the calls below /system, and implements web.System. The daemon has no
+// privileges, so it passes the calls that need them to the appliance's maintenance service.
 type systemService struct {
 	socket   string // "" on other computers
 	status   *statusCache
@@ -124,27 +124,32 @@ func (s systemService) sendProgram(_ context.Context, _ calls.None, w http.Respo
 	if s.socket == "" {
 		return errNoAppliance
 	}
+
 	program, err := os.Open("/proc/self/exe")
 	if err != nil {
 		return err
 	}
 	defer program.Close()
+
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Disposition", `attachment; filename="weir"`)
 	_, err = io.Copy(w, program)
 	return err
 }
 
-// copyArchive fetches an archive from a service. All services run as one user, so each can read the local token of the others.
+// copyArchive fetches an archive from a service. All services run as one user, so each can read the
+// local token of the others.
 func (s systemService) copyArchive(ctx context.Context, w io.Writer, service string, call calls.Call[calls.None, calls.Bytes]) error {
 	state, err := s.State(ctx)
 	if err != nil {
 		return err
 	}
+
 	i := slices.IndexFunc(state.Services, func(x api.SystemService) bool { return x.Name == service })
 	if i < 0 {
 		return fmt.Errorf("%w: service %q", api.ErrNotFound, service)
 	}
+
 	daemon, err := client.New(client.Options{Data: state.Services[i].Data})
 	if err != nil {
 		return api.Advise(err, "the log on the page System shows why the service does not run")
@@ -153,7 +158,8 @@ func (s systemService) copyArchive(ctx context.Context, w io.Writer, service str
 	return copyResponse(ctx, w, daemon, call, calls.None{})
 }
 
-// copyResponse reads a whole response before it writes any of it, so that a truncated one cannot pass for complete.
+// copyResponse reads a whole response before it writes any of it, so that a truncated one cannot
+// pass for complete.
 func copyResponse[In any](ctx context.Context, w io.Writer, from *client.Client, call calls.Call[In, calls.Bytes], in In) error {
 	response, _, err := client.Open(ctx, from, call, in)
 	if err != nil {

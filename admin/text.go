@@ -10,11 +10,13 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// secretFields are exempt from checkText, because they are never displayed and users may choose any characters.
+// secretFields are exempt from checkText, because they are never displayed and users may choose any
+// characters.
 var secretFields = []string{"password", "old", "new", "secret"}
 
-// checkText refuses a JSON body with text that would be displayed misleadingly: invalid UTF-8, which the decoder would replace,
-// terminal control characters, and characters that change the writing direction. Invalid JSON is left to the decoder.
+// checkText refuses a JSON body with text that would be displayed misleadingly: invalid UTF-8,
+// which the decoder would replace, terminal control characters, and characters that change the
+// writing direction. Invalid JSON is left to the decoder.
 func checkText(body []byte) error {
 	if !utf8.Valid(body) {
 		return fmt.Errorf("%w: the body is not UTF-8", api.ErrInvalid)
@@ -53,10 +55,12 @@ func checkValue(name string, v any) error {
 			}
 		}
 	}
+
 	return nil
 }
 
-// isControl reports whether a character affects how the text around it is displayed. Line breaks are allowed.
+// isControl reports whether a character affects how the text around it is displayed. Line breaks
+// are allowed.
 func isControl(r rune) bool {
 	return unicode.Is(unicode.Bidi_Control, r) || unicode.IsControl(r) && r != '\n' && r != '\r' && r != '\t'
 }

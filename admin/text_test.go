@@ -24,6 +24,7 @@ func TestTextIsChecked(t *testing.T) {
 			t.Errorf("%q: %d %s", tc.body, resp.StatusCode, text)
 		}
 	}
+
 	if resp, text := call(t, h, "POST", "/users", `{"name":"eve","role":"viewer","password":"correct `+"\u200f"+` horse battery"}`); resp.StatusCode != 201 {
 		t.Errorf("a password may be anything: %d %s", resp.StatusCode, text)
 	}

@@ -53,15 +53,18 @@ func changeUser(ctx context.Context, gate *auth.Gate, name string, in api.UserCh
 	if in.Role == "" && in.Password == "" {
 		return api.User{}, fmt.Errorf("%w: neither role nor password is given", api.ErrInvalid)
 	}
+
 	if in.Role != "" {
 		if _, err := gate.SetRole(name, in.Role); err != nil {
 			return api.User{}, err
 		}
 	}
+
 	if in.Password != "" {
 		if err := gate.SetPassword(ctx, name, in.Password, auth.From(ctx)); err != nil {
 			return api.User{}, err
 		}
 	}
+
 	return gate.User(name)
 }

@@ -9,9 +9,11 @@ import (
 
 // VMProtector copies the VMs of the gateway's host.
 type VMProtector interface {
-	// ProtectVMs returns once the request is on stable storage. It does not wait for the first copy.
+	// ProtectVMs returns once the request is on stable storage. It does not wait for the first
+	// copy.
 	ProtectVMs(ctx context.Context, in api.VMProtect) (api.VMProtectResult, error)
-	// HostVMs lists the VMs of a libvirt daemon. Without a URI, that is one which the gateway already uses, or else the system's.
+	// HostVMs lists the VMs of a libvirt daemon. Without a URI, that is one which the gateway
+	// already uses, or else the system's.
 	HostVMs(ctx context.Context, uri string) (api.HostVMs, error)
 }
 

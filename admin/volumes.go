@@ -17,8 +17,9 @@ type Volumes interface {
 	CreateVolume(ctx context.Context, v api.VolumeCreate) (api.Volume, error)
 	// ResizeVolume grows a volume; a smaller size is api.ErrInvalid.
 	ResizeVolume(ctx context.Context, name string, size int64) (api.Volume, error)
-	// DeleteVolume removes a volume and its content from the gateway. Recovery points that contain it remain. If clients are attached,
-	// it returns api.ErrConflict, or disconnects them if drop is set.
+	// DeleteVolume removes a volume and its content from the gateway. Recovery points that contain
+	// it remain. If clients are attached, it returns api.ErrConflict, or disconnects them if drop
+	// is set.
 	DeleteVolume(ctx context.Context, name string, drop bool) error
 	// VolumeTraffic returns the sums of the last day.
 	VolumeTraffic(ctx context.Context, name string) (api.VolumeTraffic, error)
@@ -28,8 +29,9 @@ type Volumes interface {
 
 // Importer creates volumes from external content.
 type Importer interface {
-	// ImportVolume copies the content and creates the volume only when the copy is complete. If the copy fails or ctx ends, nothing
-	// remains. It returns api.ErrConflict if the name is taken or the source is in use. It ignores NewGroup.
+	// ImportVolume copies the content and creates the volume only when the copy is complete. If the
+	// copy fails or ctx ends, nothing remains. It returns api.ErrConflict if the name is taken or
+	// the source is in use. It ignores NewGroup.
 	ImportVolume(ctx context.Context, name string, in api.VolumeImport, report func(api.Progress)) (api.Volume, error)
 	// SourceDisks lists the whole disks of the gateway's computer.
 	SourceDisks(ctx context.Context) ([]api.GatewayDisk, error)
@@ -39,13 +41,16 @@ type Importer interface {
 type Access interface {
 	// Access returns the rules of a volume, without secrets.
 	Access(ctx context.Context, volume string) (api.Access, error)
-	// SetAccess replaces the rules. When it returns, they are on stable storage and the clients that they exclude are disconnected.
+	// SetAccess replaces the rules. When it returns, they are on stable storage and the clients
+	// that they exclude are disconnected.
 	SetAccess(ctx context.Context, volume string, a api.Access) (api.Access, error)
-	// AttachSteps returns the instructions for hosts. reachedAt is the name or address at which the caller reaches the daemon, or "".
+	// AttachSteps returns the instructions for hosts. reachedAt is the name or address at which the
+	// caller reaches the daemon, or "".
 	AttachSteps(ctx context.Context, in api.AttachRequest, reachedAt string) (api.AttachSteps, error)
 	// DropSession ends a session and returns when it is gone.
 	DropSession(ctx context.Context, id string) error
-	// ForgetHosts durably removes disconnected hosts from the record that keeps a volume from being reverted or replaced.
+	// ForgetHosts durably removes disconnected hosts from the record that keeps a volume from being
+	// reverted or replaced.
 	ForgetHosts(ctx context.Context, in api.ForgetHostsRequest) (api.ForgottenHosts, error)
 	// Sessions lists the connections of hosts. Like the methods of Overview, it does not block.
 	Sessions() []api.Session
@@ -54,8 +59,8 @@ type Access interface {
 // WritePolicy controls when the writes of hosts are acknowledged.
 type WritePolicy interface {
 	Writes(ctx context.Context, volume string) (api.Writes, error)
-	// SetWrites returns when the setting is stored. After a change to api.WritesStable, all writes that were acknowledged earlier are on
-	// stable storage too.
+	// SetWrites returns when the setting is stored. After a change to api.WritesStable, all writes
+	// that were acknowledged earlier are on stable storage too.
 	SetWrites(ctx context.Context, volume string, w api.Writes) (api.Writes, error)
 }
 
@@ -130,11 +135,13 @@ func findVolume(ctx context.Context, b Backend, name string) (api.Volume, error)
 		}
 		st = b.Overview.Status()
 	}
+
 	if i := slices.IndexFunc(st.Volumes, named); i >= 0 {
 		if slices.ContainsFunc(st.Volumes, func(v api.Volume) bool { return named(v) && v.ID != st.Volumes[i].ID }) {
 			return api.Volume{}, api.Advise(fmt.Errorf("%w: several groups have a volume %q", api.ErrConflict, name), "give its UUID; commands also take GATEWAY/%s", name)
 		}
 		return st.Volumes[i], nil
 	}
+
 	return api.Volume{}, fmt.Errorf("%w: volume %q", api.ErrNotFound, name)
 }

@@ -46,38 +46,47 @@ func rule(t *testing.T, s *System, a api.Access) {
 	}
 }
 
-// A writer at one frontend excludes writers at the other. The refusal names the first writer, and an operator can end its session.
+// A writer at one frontend excludes writers at the other. The refusal names the first writer, and
+// an operator can end its session.
 func TestSecondWriter(t *testing.T) {
 	s := oneVolumeSystem(t)
 	n := dial(t, s, "v")
 	defer func() { _ = n.Close() }()
+
 	again := dial(t, s, "v") // another connection of the same client
 	defer func() { _ = again.Close() }()
+
 	if _, err := login(t, s, initiator.Options{Name: hostOne}); err == nil {
 		t.Fatal("an iSCSI writer was let in beside an NBD writer")
 	}
+
 	refused := false
 	for _, e := range s.proc.Journal.Since(0) {
 		refused = refused || e.Kind == "access.refused" && strings.Contains(e.Text, "weir session drop 1")
 	}
+
 	if !refused {
 		t.Error("no event tells of the refusal and of what to do")
 	}
+
 	list := s.frontends.Sessions()
 	if len(list) != 2 || list[0].ID != "1" || list[0].Door != "nbd" || list[0].Volume != "v" || list[0].Since.IsZero() || list[0].ReadOnly {
 		t.Fatalf("sessions %+v", list)
 	}
+
 	for _, x := range list {
 		if err := s.frontends.DropSession(t.Context(), x.ID); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := s.frontends.DropSession(t.Context(), "1"); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("a session that is gone: %v", err)
 	}
 	if err := n.WriteAt(make([]byte, 512), 0, false); err == nil {
 		t.Error("a session that was dropped writes")
 	}
+
 	writer, err := login(t, s, initiator.Options{Name: hostOne})
 	if err != nil {
 		t.Fatalf("after the NBD writer has gone: %v", err)
@@ -85,11 +94,13 @@ func TestSecondWriter(t *testing.T) {
 	if err := writer.WriteAt(make([]byte, 512), 0, false); err != nil {
 		t.Fatal(err)
 	}
+
 	var told *client.OptionError
 	if _, err := client.Dial(s.Addresses().NBD, "v"); !errors.As(err, &told) || !strings.Contains(told.Message, "initiator "+hostOne) ||
 		!strings.Contains(told.Message, "--sharing on") {
 		t.Errorf("an NBD writer beside an iSCSI writer is told: %v", err)
 	}
+
 	rule(t, s, api.Access{Sharing: true})
 	c := dial(t, s, "v")
 	_ = c.Close()
@@ -104,27 +115,48 @@ func TestAccessRules(t *testing.T) {
 		Users:      []api.AccessUser{{Name: "alice", Secret: secret}},
 		Mutual:     &api.AccessUser{Name: "gateway", Secret: secret + "?"},
 	})
+
 	if a, err := s.frontends.Access(t.Context(), "v"); err != nil || len(a.Users) != 1 || a.Users[0].Secret != "" || a.Mutual == nil || a.Mutual.Secret != "" || a.Revision != 1 {
 		t.Errorf("shown: %+v, %v", a, err)
 	}
+
 	for what, opt := range map[string]initiator.Options{
 		"no user":      {Name: hostOne},
 		"wrong secret": {Name: hostOne, User: "alice", Secret: secret + "!"},
 		"wrong name":   {Name: hostOne + "x", User: "alice", Secret: secret},
-		"wrong target": {Name: hostOne, User: "alice", Secret: secret, MutualUser: "gateway", MutualSecret: secret + "!"},
+		"wrong target": {
+			Name:         hostOne,
+			User:         "alice",
+			Secret:       secret,
+			MutualUser:   "gateway",
+			MutualSecret: secret + "!",
+		},
 	} {
 		if _, err := login(t, s, opt); err == nil {
 			t.Errorf("%s: let in", what)
 		}
 	}
-	one, err := login(t, s, initiator.Options{Name: hostOne, User: "alice", Secret: secret, MutualUser: "gateway", MutualSecret: secret + "?"})
+
+	one, err := login(t, s, initiator.Options{
+		Name:         hostOne,
+		User:         "alice",
+		Secret:       secret,
+		MutualUser:   "gateway",
+		MutualSecret: secret + "?",
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	two, err := login(t, s, initiator.Options{Name: hostTwo, User: "alice", Secret: secret}) // a reader does not count as a second writer
+
+	two, err := login(t, s, initiator.Options{
+		Name:   hostTwo,
+		User:   "alice",
+		Secret: secret,
+	}) // a reader does not count as a second writer
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	block := make([]byte, 512)
 	if one.WriteAt(block, 0, false) != nil || two.ReadAt(block, 0) != nil || two.WriteAt(block, 0, false) == nil {
 		t.Error("one shall write, two shall only read")
@@ -132,6 +164,7 @@ func TestAccessRules(t *testing.T) {
 	if c, err := client.Dial(s.Addresses().NBD, "v"); err == nil {
 		t.Error("the NBD server lets in where only iSCSI has rules", c.Close())
 	}
+
 	rule(t, s, api.Access{Initiators: []api.AccessEntry{{Name: hostTwo}}})
 	if one.WriteAt(block, 0, false) == nil || two.ReadAt(block, 0) == nil {
 		t.Error("sessions that the new rules forbid are still active")
@@ -139,6 +172,7 @@ func TestAccessRules(t *testing.T) {
 	if list := s.frontends.Sessions(); len(list) != 0 {
 		t.Errorf("sessions %+v", list)
 	}
+
 	for what, a := range map[string]api.Access{
 		"new user without secret":        {Users: []api.AccessUser{{Name: "bob"}}},
 		"certificates without authority": {TLS: []api.AccessEntry{{Name: "web"}}},
@@ -148,6 +182,7 @@ func TestAccessRules(t *testing.T) {
 			t.Errorf("%s: %v, want invalid", what, err)
 		}
 	}
+
 	if _, err := s.frontends.SetAccess(t.Context(), "v", api.Access{Revision: 1}); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a change of old rules: %v, want conflict", err)
 	}
@@ -161,13 +196,16 @@ func TestRulesOfPoints(t *testing.T) {
 	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
 		t.Fatal(err)
 	}
+
 	rule(t, s, api.Access{Initiators: []api.AccessEntry{{Name: hostOne}}})
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	if n, err := client.Dial(s.Addresses().NBD, "v@one"); err == nil {
 		t.Error("a point is open where its volume is not", n.Close())
 	}
+
 	for _, name := range []string{"v@one", "v:point:one", "V:Point:ONE"} {
 		for host, want := range map[string]bool{hostOne: true, hostTwo: false} {
 			i, err := initiator.Dial(t.Context(), s.Addresses().ISCSI, iscsi.IQN(name), initiator.Options{Name: host})
@@ -189,6 +227,7 @@ func TestDeleteAttached(t *testing.T) {
 	s := oneVolumeSystem(t)
 	n := dial(t, s, "v")
 	defer func() { _ = n.Close() }()
+
 	if err := s.volumes.DeleteVolume(t.Context(), "v", false); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("deleted under a client: %v, want conflict", err)
 	}
@@ -212,15 +251,18 @@ func TestListeners(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	stale.SetUnlinkOnClose(false)
 	_ = stale.Close()
 	c.NBD, c.ISCSI = "127.0.0.1:0,unix:"+socket, "127.0.0.1:0,127.0.0.1:0"
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	a := s.Addresses()
 	if !strings.HasSuffix(a.NBDListeners, ",unix:"+socket) || !strings.HasPrefix(a.NBDListeners, a.NBD+",") {
 		t.Errorf("NBD server at %q, first %q", a.NBDListeners, a.NBD)
 	}
+
 	portals := strings.Split(a.ISCSIListeners, ",")
 	for _, p := range portals {
 		list, err := initiator.Discover(t.Context(), p, initiator.Options{})
@@ -228,13 +270,16 @@ func TestListeners(t *testing.T) {
 			t.Errorf("discovery at %s: %+v, %v", p, list, err)
 		}
 	}
+
 	conn, err := net.Dial("unix", socket)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_ = conn.Close()
 	other := c
 	other.Data = t.TempDir()
+
 	if x, err := Start(t.Context(), api.RoleAll, other, s.proc.Log); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a socket in use was taken over: %v", err)
 		if err == nil {

@@ -29,22 +29,26 @@ func TestBackupMakesTheSame(t *testing.T) {
 		}
 		return b
 	}
+
 	s := start(t, api.RoleAll, c)
 	want := certificate()
 	var b bytes.Buffer
 	err := s.overview.Backup(&b)
 	stop(t, s)
 	c.Data = filepath.Join(t.TempDir(), "new")
+
 	if _, lerr := backup.Load(&b, c.Data); err != nil || lerr != nil {
 		t.Fatal(errors.Join(err, lerr))
 	}
+
 	stop(t, start(t, api.RoleAll, c))
 	if !bytes.Equal(certificate(), want) {
 		t.Error("it has another certificate")
 	}
 }
 
-// A restored node gives its cluster the settings of the backup, and rebuilds a damaged copy of them from the cluster.
+// A restored node gives its cluster the settings of the backup, and rebuilds a damaged copy of them
+// from the cluster.
 func TestBackupHasTheClusterSettings(t *testing.T) {
 	ok, lost := ending(t, nil), t.TempDir()
 	var want, archive bytes.Buffer
@@ -54,6 +58,7 @@ func TestBackupHasTheClusterSettings(t *testing.T) {
 	c, _ := siteConfigs(t)
 	ok(backup.Load(&archive, c.Data))
 	defer stop(t, start(t, api.RoleProvider, c))
+
 	file := filepath.Join(c.Data, backup.ClusterFile)
 	for range 2 {
 		testenv.Eventually(t, "the node has written the settings", func() error {
@@ -66,7 +71,8 @@ func TestBackupHasTheClusterSettings(t *testing.T) {
 	}
 }
 
-// A node that replaces a lost one refuses a revoked certificate from its start, and locks a group again when its gateway has sent it.
+// A node that replaces a lost one refuses a revoked certificate from its start, and locks a group
+// again when its gateway has sent it.
 //
 //weir:extra
 func TestBackupHasRevocationsAndLocks(t *testing.T) {
@@ -78,6 +84,7 @@ func TestBackupHasRevocationsAndLocks(t *testing.T) {
 	authority, err := certs.OpenAuthority(filepath.Join(filepath.Dir(c.Certs), "ca"))
 	ok(nil, err)
 	ok(authority.Issue(stolen, certs.Gateway, "stolen", time.Now()))
+
 	callAsThief := func() error {
 		identity, err := certs.Open(stolen)
 		ok(nil, err)
@@ -87,6 +94,7 @@ func TestBackupHasRevocationsAndLocks(t *testing.T) {
 		_, err = rpc.NewProviderClient(conn).Status(ctx, &rpc.StatusRequest{})
 		return err
 	}
+
 	node := start(t, api.RoleProvider, c)
 	gateway := start(t, api.RoleGateway, gatewayConfig)
 	ok(gateway.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "v", Size: 1 << 20}))
@@ -112,6 +120,7 @@ func TestBackupHasRevocationsAndLocks(t *testing.T) {
 	}
 	defer stop(t, node)
 	defer stop(t, start(t, api.RoleGateway, gatewayConfig))
+
 	testenv.Until(t, "the group is locked", func() bool {
 		l, _ := node.policies.Lock(ctx, "g1/main")
 		return l.Days == 30 && l.QuotaBytes == 64<<20

@@ -37,25 +37,44 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// API assigns a service to each topic of the admin API. Programs that run the system in their own process may call it directly.
+// API assigns a service to each topic of the admin API. Programs that run the system in their own
+// process may call it directly.
 func (s *System) API() admin.Backend {
 	var planCutovers admin.PlanCutovers = s.plans
 	if s.proc.HasGateway() {
 		planCutovers = s.planMover
 	}
+
 	return admin.Backend{
-		Overview: s.overview, Keeper: s.overview, Supporter: s.overview,
-		Alerter:       s.alerting,
-		Access:        s.frontends,
-		Groups:        s.gateway,
-		GroupSettings: s.groupControl, LagExplainer: s.groupControl,
-		Volumes: s.volumes, Importer: s.volumes, Answers: s.volumes, Packaging: s.volumes,
-		Snapshots: s.points, PointNames: s.points, Moments: s.points, Schedules: s.scheduler,
-		Retention: s.policies, Quotas: s.policies, Locks: s.policies,
-		PointReader: s.pointReader, PointFiles: s.pointReader, Exporter: s.pointReader,
-		Explainer: s.inspector, Differ: s.inspector, Places: s.inspector, TopFiler: s.inspector,
-		Worker: s.verifier,
-		Disks:  s.standbyDisks, DiskRepairer: s.standbyDisks,
+		Overview:       s.overview,
+		Keeper:         s.overview,
+		Supporter:      s.overview,
+		Alerter:        s.alerting,
+		Access:         s.frontends,
+		Groups:         s.gateway,
+		GroupSettings:  s.groupControl,
+		LagExplainer:   s.groupControl,
+		Volumes:        s.volumes,
+		Importer:       s.volumes,
+		Answers:        s.volumes,
+		Packaging:      s.volumes,
+		Snapshots:      s.points,
+		PointNames:     s.points,
+		Moments:        s.points,
+		Schedules:      s.scheduler,
+		Retention:      s.policies,
+		Quotas:         s.policies,
+		Locks:          s.policies,
+		PointReader:    s.pointReader,
+		PointFiles:     s.pointReader,
+		Exporter:       s.pointReader,
+		Explainer:      s.inspector,
+		Differ:         s.inspector,
+		Places:         s.inspector,
+		TopFiler:       s.inspector,
+		Worker:         s.verifier,
+		Disks:          s.standbyDisks,
+		DiskRepairer:   s.standbyDisks,
 		Scrubber:       s.scrubber,
 		IndexRebuilder: s.clusterNode,
 		Clones:         s.clones,
@@ -63,17 +82,23 @@ func (s *System) API() admin.Backend {
 		Seeds:          s.seeds,
 		Retirements:    s.retirements,
 		Pins:           s.pins,
-		Cluster:        s.membership, Membership: s.membership,
-		Rights:      s.membership.Rights(),
-		Mover:       s.mover,
-		Migrations:  s.migrations,
-		Failbacks:   s.failbackService,
-		Failovers:   s.failovers,
-		Reverter:    s.reverts,
-		Protections: s.protections, VMs: s.vms, Restorer: s.restores,
-		Pair: s.pair,
+		Cluster:        s.membership,
+		Membership:     s.membership,
+		Rights:         s.membership.Rights(),
+		Mover:          s.mover,
+		Migrations:     s.migrations,
+		Failbacks:      s.failbackService,
+		Failovers:      s.failovers,
+		Reverter:       s.reverts,
+		Protections:    s.protections,
+		VMs:            s.vms,
+		Restorer:       s.restores,
+		Pair:           s.pair,
 
-		Plans: s.plans, Runs: s.plans, PlanCutovers: planCutovers, FailbackRuns: s.failbacks,
+		Plans:        s.plans,
+		Runs:         s.plans,
+		PlanCutovers: planCutovers,
+		FailbackRuns: s.failbacks,
 	}
 }
 
@@ -122,19 +147,45 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.plans = plans.New(p, plans.ClusterOf(c), s.clones, s.failovers, s.machines, nodeGate)
 	s.plans.MissingRule = s.frontends.MissingHypervisorRule
 	s.planMover = migration.NewPlanMover(s.migrations, s.frontends)
-	s.failbacks = failbackservice.New(failbackservice.Components{Proc: p, Cluster: c, Pins: s.pins, Gate: nodeGate, Plans: s.plans, Failovers: s.failovers, Clones: s.clones,
-		AnnounceMove: s.planMover.Announce, Groups: groups, Gateway: s.gateway, Protections: s.protections, VMs: s.vms, Seeds: s.seeds,
-		Returns: s.failbackService})
+
+	s.failbacks = failbackservice.New(failbackservice.Components{
+		Proc:         p,
+		Cluster:      c,
+		Pins:         s.pins,
+		Gate:         nodeGate,
+		Plans:        s.plans,
+		Failovers:    s.failovers,
+		Clones:       s.clones,
+		AnnounceMove: s.planMover.Announce,
+		Groups:       groups,
+		Gateway:      s.gateway,
+		Protections:  s.protections,
+		VMs:          s.vms,
+		Seeds:        s.seeds,
+		Returns:      s.failbackService,
+	})
+
 	s.gateway.Watch(s.restores.Unfinished, s.failbacks.Permitted, s.vms.Adopting)
 	s.machines.Failback = s.failbacks.OfMachine
 	s.clusterNode.Revocations = clustersettings.RestoredRevocations(p.Config.Data)
+
 	s.clusterNode.PlanMover = struct {
 		*plans.Service
 		*failbackservice.Manager
 	}{s.plans, s.failbacks}
+
 	s.reverts = revert.New(groups)
-	s.retirements = &retire.Service{Proc: p, Cluster: c, Gate: nodeGate, Machines: s.machines, Groups: groups, Protections: s.protections, VMs: s.vms,
-		DropCopy: s.gateway.DropRetired}
+
+	s.retirements = &retire.Service{
+		Proc:        p,
+		Cluster:     c,
+		Gate:        nodeGate,
+		Machines:    s.machines,
+		Groups:      groups,
+		Protections: s.protections,
+		VMs:         s.vms,
+		DropCopy:    s.gateway.DropRetired,
+	}
 
 	s.overview, s.alerting = monitor.New(p, c, groups, s.frontends, Version())
 	s.overview.AddChecks(s.clusterNode.Health, s.clones.Health, s.failbacks.Health)

@@ -16,18 +16,21 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// A cutover ends before the fence if the point's state hash differs from the one that the gateway computed.
+// A cutover ends before the fence if the point's state hash differs from the one that the gateway
+// computed.
 func TestCutoverComparesStates(t *testing.T) {
 	conf := testConfig(t)
 	conf.Volumes = []config.Volume{{Name: "v", Size: 4 << 20, BlockSize: 4096}}
 	s := start(t, api.RoleAll, conf)
 	defer stop(t, s)
+
 	for i, name := range []string{"first", "second"} {
 		put(t, s, "v", []byte{31: byte(i + 1), 4095: 0}, 1<<20)
 		if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, name); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	c := migration.NewCutover(s.main(), &migrate.Migration{}, quiet)
 	if err := c.Verify(t.Context(), nil, "second"); err != nil {
 		t.Error(err)
@@ -37,8 +40,9 @@ func TestCutoverComparesStates(t *testing.T) {
 	}
 }
 
-// TestHostsWaitForLittle cuts a group over while a host writes faster than the link can send. The backlog is sent while the host is
-// throttled, so that only a small part of it remains when writes are held.
+// TestHostsWaitForLittle cuts a group over while a host writes faster than the link can send. The
+// backlog is sent while the host is throttled, so that only a small part of it remains when writes
+// are held.
 //
 //weir:extra
 func TestHostsWaitForLittle(t *testing.T) {
@@ -48,7 +52,9 @@ func TestHostsWaitForLittle(t *testing.T) {
 	conf.Limit = "128Mbit"
 	s := start(t, api.RoleAll, conf)
 	defer stop(t, s)
+
 	group := s.main().Path
+
 	noise := make([]byte, 1<<20)
 	seed := rand.NewChaCha8([32]byte{1})
 	write := func(off int64) error { // writes different data each time
@@ -59,6 +65,7 @@ func TestHostsWaitForLittle(t *testing.T) {
 		}
 		return v.WriteAt(noise, off, false)
 	}
+
 	if err := write(0); err != nil { // so that a rate is known
 		t.Fatal(err)
 	}
@@ -68,16 +75,19 @@ func TestHostsWaitForLittle(t *testing.T) {
 	if _, err := s.migrations.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}); err != nil {
 		t.Fatal(err)
 	}
+
 	waiting := func() int64 {
 		p := group.Pending()
 		return p.Bytes + p.ActiveBytes
 	}
+
 	const backlog = 48 << 20
 	for off := int64(0); off < backlog; off += int64(len(noise)) {
 		if err := write(off); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -85,6 +95,7 @@ func TestHostsWaitForLittle(t *testing.T) {
 		}
 	}()
 	defer func() { <-ended }() // the writer fails after the fence
+
 	var left int64
 	m, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, func(p api.Progress) {
 		if p.What == string(migrate.Hold) {
@@ -95,6 +106,7 @@ func TestHostsWaitForLittle(t *testing.T) {
 		group.Fence(err)
 		t.Fatal(err)
 	}
+
 	if left > backlog/2 {
 		t.Errorf("writes were held while %d bytes waited: %+v", left, m.Steps)
 	}
@@ -106,6 +118,7 @@ func TestFailedResumeIsTold(t *testing.T) {
 	if _, err := s.migrations.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}); err != nil {
 		t.Fatal(err)
 	}
+
 	hook(t, s.proc.Config.Data, group.HookQuiesce, "exit 1")
 	for script, want := range map[string]string{"exit 0": "the source keeps running", "exit 1": "may still be stopped"} {
 		hook(t, s.proc.Config.Data, group.HookResume, script)
@@ -116,7 +129,8 @@ func TestFailedResumeIsTold(t *testing.T) {
 	}
 }
 
-// A cutover must not fence the source while the destination lacks a volume that was added after the migration started.
+// A cutover must not fence the source while the destination lacks a volume that was added after the
+// migration started.
 func TestCutoverCoversAllVolumes(t *testing.T) {
 	s, _, _ := withStandbyDisk(t)
 	ctx := t.Context()
@@ -129,10 +143,12 @@ func TestCutoverCoversAllVolumes(t *testing.T) {
 	if _, err := s.migrations.Cutover(ctx, api.DefaultGroup, quiet); !errors.Is(err, api.ErrConflict) || !strings.Contains(api.ProblemOf(err).Action, "weir migrate abort") {
 		t.Fatalf("cutover without volume late: %v", err)
 	}
+
 	put(t, s, "late", make([]byte, 4096), 0)
 	if err := s.volumes.DeleteVolume(ctx, "late", true); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err := s.migrations.Cutover(ctx, api.DefaultGroup, func(p api.Progress) {
 		if p.What != string(migrate.Quiesce) {
 			return
@@ -152,14 +168,18 @@ func TestHandoverNeedsFirstSync(t *testing.T) {
 	c.Limit = "1Mbit"
 	content := make([]byte, 8<<20)
 	_, _ = rand.NewChaCha8([32]byte{2}).Read(content) // never fails
+
 	if err := os.WriteFile(image, content, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	if _, err := s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "v", Adopt: image}); err != nil {
 		t.Fatal(err)
 	}
+
 	handover := migration.NewCutover(s.main(), &migrate.Migration{Handover: true}, quiet)
 	if _, err := handover.Commit(ctx, nil); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("the last commit of a handover during the first sync: %v", err)
@@ -170,7 +190,14 @@ func TestHandoverNeedsFirstSync(t *testing.T) {
 func TestSnapshotsDuringCutover(t *testing.T) {
 	s, _, _ := withStandbyDisk(t)
 	ending(t, nil)(s.migrations.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}))
-	want := map[migrate.Step]error{migrate.Hold: nil, migrate.Commit: nil, migrate.Verify: api.ErrConflict, migrate.Fence: api.ErrConflict}
+
+	want := map[migrate.Step]error{
+		migrate.Hold:   nil,
+		migrate.Commit: nil,
+		migrate.Verify: api.ErrConflict,
+		migrate.Fence:  api.ErrConflict,
+	}
+
 	ending(t, nil)(s.migrations.Cutover(t.Context(), api.DefaultGroup, func(p api.Progress) {
 		if want, ok := want[migrate.Step(p.What)]; ok {
 			if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "at-"+p.What); !errors.Is(err, want) {
@@ -180,7 +207,8 @@ func TestSnapshotsDuringCutover(t *testing.T) {
 	}))
 }
 
-// The disk of a deleted volume is no destination, neither for a new volume of the same name nor in the result.
+// The disk of a deleted volume is no destination, neither for a new volume of the same name nor in
+// the result.
 func TestCutoverMatchesDisksByIdentity(t *testing.T) {
 	s, _, _ := withStandbyDisk(t)
 	ctx, ok, w := t.Context(), ending(t, nil), api.VolumeCreate{Name: "w", Size: 1 << 20}
@@ -191,6 +219,7 @@ func TestCutoverMatchesDisksByIdentity(t *testing.T) {
 	ok(s.volumes.CreateVolume(ctx, w))
 	ending(t, api.ErrConflict)(s.migrations.Cutover(ctx, api.DefaultGroup, atStep(string(migrate.Quiesce), func() { t.Error("the applications were stopped") })))
 	ok(nil, s.volumes.DeleteVolume(ctx, "w", true))
+
 	if m, err := s.migrations.Cutover(ctx, api.DefaultGroup, quiet); err != nil || len(m.Disks) != 1 || m.Disks[0].Volume != "v" {
 		t.Errorf("%+v, %v", m.Disks, err)
 	}
@@ -202,6 +231,7 @@ func TestCutOverGroupStaysReadOnly(t *testing.T) {
 	stop(t, s)
 	off, takeover := c, c
 	off.Replication, takeover.Takeover = false, true
+
 	for name, c := range map[string]config.Config{"--replication off": off, "--takeover": takeover} {
 		s := start(t, api.RoleAll, c)
 		v, _ := s.main().Volume("v")

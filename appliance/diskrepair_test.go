@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// TestRepairDisk writes to a standby disk outside Weir. Verify reports the range, repair rewrites it and saves the foreign data, and the
-// disk continues to receive writes.
+// TestRepairDisk writes to a standby disk outside Weir. Verify reports the range, repair rewrites
+// it and saves the foreign data, and the disk continues to receive writes.
 func TestRepairDisk(t *testing.T) {
 	c := testConfig(t)
 	place := filepath.Join(t.TempDir(), "disk.img")
@@ -20,10 +20,12 @@ func TestRepairDisk(t *testing.T) {
 	c.Disks = []config.Disk{{Volume: "v", Kind: "raw", Place: place, Policy: "refuse"}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	put(t, s, "v", bytes.Repeat([]byte("content "), 8192), 0)
 	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := os.OpenFile(place, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -34,10 +36,12 @@ func TestRepairDisk(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	v, err := s.verifier.Verify(t.Context(), "v", quiet)
 	if err != nil || v.Equal || len(v.Disks) != 1 || len(v.Disks[0].Differ) != 1 || v.Disks[0].Differ[0] != (api.Range{Off: 8192, Len: 4096}) {
 		t.Fatalf("verify: %+v, %v", v, err)
 	}
+
 	r, err := s.standbyDisks.RepairDisk(t.Context(), v.Disks[0].Disk.ID, quiet)
 	if err != nil || r.Found.Equal || r.After == nil || !r.After.Equal {
 		t.Fatalf("repair: %+v, %v", r, err)
@@ -48,6 +52,7 @@ func TestRepairDisk(t *testing.T) {
 	if r, err := s.standbyDisks.RepairDisk(t.Context(), v.Disks[0].Disk.ID, quiet); err != nil || !r.Found.Equal || r.After != nil || r.Saved != "" {
 		t.Errorf("repair of a sound disk: %+v, %v", r, err)
 	}
+
 	put(t, s, "v", bytes.Repeat([]byte("and on it goes. "), 32), 8192)
 	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)

@@ -4,8 +4,9 @@
 //	provider  one node of the provider cluster
 //	all       a gateway and a one-node provider, which run the same code and talk over loopback with mutual TLS
 //
-// The components are the packages below internal. newSystem connects them, System.start starts them, and System.API presents them as
-// the admin API. docs/architecture.md lists the other directories.
+// The components are the packages below internal. newSystem connects them, System.start starts
+// them, and System.API presents them as the admin API. docs/architecture.md lists the other
+// directories.
 //
 // # Start order
 //
@@ -23,8 +24,9 @@
 //	plans       after the frontends, so that a run is interrupted before its machines lose their clones
 //	run files   written when the frontends are open, and removed before they close
 //
-// Run starts the role gateway under the supervisor of package pair. The secondary of a pair opens only the admin port. When the role in
-// the pair changes, Run closes the System and starts another one.
+// Run starts the role gateway under the supervisor of package pair. The secondary of a pair opens
+// only the admin port. When the role in the pair changes, Run closes the System and starts another
+// one.
 //
 // # Data directory
 //

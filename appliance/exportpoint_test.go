@@ -12,13 +12,14 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// An image exported on the daemon's machine has the point's content. Exports into the data directory or over an existing file are refused,
-// and a cancelled one leaves nothing behind.
+// An image exported on the daemon's machine has the point's content. Exports into the data
+// directory or over an existing file are refused, and a cancelled one leaves nothing behind.
 func TestExportPoint(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 4 << 20, BlockSize: 4096}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	content := bytes.Repeat([]byte("content."), 1<<15)
 	put(t, s, "v", content, 1<<20)
 	if _, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil {
@@ -27,7 +28,9 @@ func TestExportPoint(t *testing.T) {
 	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "first"); err != nil {
 		t.Fatal(err)
 	}
+
 	put(t, s, "v", make([]byte, len(content)), 1<<20) // not in the point
+
 	dir := t.TempDir()
 	in := api.Export{Volume: "v", File: filepath.Join(dir, "v.img")}
 	reports := 0
@@ -46,11 +49,13 @@ func TestExportPoint(t *testing.T) {
 	if err != nil || reports == 0 || out.Size != 4<<20 || out.State == "" {
 		t.Fatalf("%+v after %d reports: %v", out, reports, err)
 	}
+
 	want := make([]byte, 4<<20)
 	copy(want[1<<20:], content)
 	if got, err := os.ReadFile(in.File); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the image differs: %v", err)
 	}
+
 	for _, x := range []struct {
 		in   api.Export
 		want error
@@ -66,11 +71,13 @@ func TestExportPoint(t *testing.T) {
 			t.Errorf("%+v: %v, want %v", x.in, err, x.want)
 		}
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	in.File = filepath.Join(dir, "cut.img")
 	if _, err := s.pointReader.ExportPoint(ctx, api.DefaultGroup, "first", in, func(api.Progress) { cancel() }); err == nil {
 		t.Log("the whole image had been read when it was cancelled")
 	}
+
 	left, err := os.ReadDir(dir)
 	if err != nil || len(left) > 2 {
 		t.Errorf("left: %v, %v", left, err)

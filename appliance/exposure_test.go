@@ -13,21 +13,25 @@ import (
 	"github.com/weirstor/weir/appliance/doctor"
 )
 
-// Volumes open to everybody are reported in an event, by doctor and on the page. The system listens on loopback only, and the test fakes a
-// wildcard address.
+// Volumes open to everybody are reported in an event, by doctor and on the page. The system listens
+// on loopback only, and the test fakes a wildcard address.
 func TestOpenVolumesAreTold(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "open", Size: 1 << 20}, {Name: "ruled", Size: 1 << 20}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	if _, err := s.frontends.SetAccess(t.Context(), "ruled", api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.1"}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	s.proc.SetAddresses(func(at *api.Addresses) { at.NBDListeners = "0.0.0.0:10809" })
 	s.frontends.WarnExposed()
+
 	for where, text := range map[string]string{
-		"events": fmt.Sprint(s.proc.Journal.Since(0)), "doctor": fmt.Sprint(doctor.Examine(t.Context(), doctor.Options{Config: c})),
-		"pages": volumePage(t, s, "open") + volumePage(t, s, "ruled"),
+		"events": fmt.Sprint(s.proc.Journal.Since(0)),
+		"doctor": fmt.Sprint(doctor.Examine(t.Context(), doctor.Options{Config: c})),
+		"pages":  volumePage(t, s, "open") + volumePage(t, s, "ruled"),
 	} {
 		if !strings.Contains(text, "anyone who can reach 0.0.0.0:10809 may read and write volume open") || strings.Count(text, "may read and write volume") != 1 ||
 			!strings.Contains(text, "weir volume access set open") {
@@ -42,12 +46,14 @@ func volumePage(t *testing.T, s *System, volume string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.Header.Set("Authorization", "Bearer "+s.adminPort.Token)
 	r.Close = true
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := io.ReadAll(resp.Body)
 	if err = errors.Join(err, resp.Body.Close()); err != nil {
 		t.Fatal(err)
@@ -61,8 +67,13 @@ func TestHugeVolumesAreRefusedPlainly(t *testing.T) {
 	c.Volumes, c.Replication = []config.Volume{{Name: "v", Size: 1 << 20}}, false
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	for _, size := range []int64{1 << 50, 1 << 62} {
-		_, created := s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: fmt.Sprint(size), Size: size, BlockSize: 512})
+		_, created := s.volumes.CreateVolume(t.Context(), api.VolumeCreate{
+			Name:      fmt.Sprint(size),
+			Size:      size,
+			BlockSize: 512,
+		})
 		_, grown := s.volumes.ResizeVolume(t.Context(), "v", size)
 		for _, err := range []error{created, grown} {
 			if t.Log(err); err != nil && (!errors.Is(err, api.ErrInvalid) || strings.Contains(err.Error(), c.Data)) {
@@ -70,6 +81,7 @@ func TestHugeVolumesAreRefusedPlainly(t *testing.T) {
 			}
 		}
 	}
+
 	if err := s.main().Path.Err(); err != nil {
 		t.Error(err)
 	}

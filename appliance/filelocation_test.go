@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 )
 
-// A standby disk cannot be in the data directory or have an unresolvable relative path, and one file cannot be added under two names.
+// A standby disk cannot be in the data directory or have an unresolvable relative path, and one
+// file cannot be added under two names.
 func TestPlaces(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}, {Name: "w", Size: 1 << 20, BlockSize: 512}}
@@ -23,12 +24,19 @@ func TestPlaces(t *testing.T) {
 	if err := os.Symlink(filepath.Join(dir, "v.img"), link); err != nil {
 		t.Fatal(err)
 	}
+
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	added, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: filepath.Join(dir, "v.img")})
+
+	added, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{
+		Volume: "v",
+		Kind:   "raw",
+		Place:  filepath.Join(dir, "v.img"),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, x := range []struct {
 		volume, place string
 		want          error
@@ -39,11 +47,20 @@ func TestPlaces(t *testing.T) {
 		{"w", dir + "/./v.img", api.ErrConflict},
 		{"w", link, api.ErrConflict},
 	} {
-		if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: x.volume, Kind: "raw", Place: x.place}); !errors.Is(err, x.want) {
+		if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{
+			Volume: x.volume,
+			Kind:   "raw",
+			Place:  x.place,
+		}); !errors.Is(err, x.want) {
 			t.Errorf("disk %s for volume %s: %+v, %v, want %v", x.place, x.volume, d, err, x.want)
 		}
 	}
-	if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: link}); err != nil || d.ID != added.ID {
+
+	if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{
+		Volume: "v",
+		Kind:   "raw",
+		Place:  link,
+	}); err != nil || d.ID != added.ID {
 		t.Errorf("the same disk again: %+v, %v, want %s", d, err, added.ID)
 	}
 }
@@ -57,15 +74,18 @@ func TestStartErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
+
 	locked := testConfig(t)
 	lock, err := daemon.LockDataDir(locked.Data)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer lock.Close()
+
 	inside, port := c, c
 	inside.Disks = []config.Disk{{Volume: "v", Kind: "raw", Place: filepath.Join(c.Data, "v.img")}}
 	port.Admin = l.Addr().String()
+
 	for _, x := range []struct {
 		name string
 		cfg  config.Config
@@ -84,6 +104,7 @@ func TestSnapshotNames(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	const tries = 8
 	errs := make(chan error, tries)
 	for range tries {
@@ -92,6 +113,7 @@ func TestSnapshotNames(t *testing.T) {
 			errs <- err
 		}()
 	}
+
 	made := 0
 	for range tries {
 		if err := <-errs; err == nil {
@@ -100,6 +122,7 @@ func TestSnapshotNames(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	if list, err := s.points.Snapshots(t.Context(), api.DefaultGroup); made != 1 || err != nil {
 		t.Errorf("%d points were made, %+v, %v; want one", made, list, err)
 	}

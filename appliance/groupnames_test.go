@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// withDeletedVolume starts a system in which the volume web of group shop was deleted after the point noon.
+// withDeletedVolume starts a system in which the volume web of group shop was deleted after the
+// point noon.
 func withDeletedVolume(t *testing.T) *System {
 	s, ctx, ok := start(t, api.RoleAll, testConfig(t)), t.Context(), ending(t, nil)
 	ok(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: "shop"}))
@@ -33,7 +34,8 @@ func atStep(step string, f func()) func(api.Progress) {
 	}
 }
 
-// A revert that restores a deleted volume does not take its name from a volume that another group has created since.
+// A revert that restores a deleted volume does not take its name from a volume that another group
+// has created since.
 func TestRevertLeavesANameThatWasTaken(t *testing.T) {
 	s, ctx := withDeletedVolume(t), t.Context()
 	defer stop(t, s)
@@ -45,17 +47,21 @@ func TestRevertLeavesANameThatWasTaken(t *testing.T) {
 	hasBlock(t, s, "web", 2)
 }
 
-// A group is not deleted while a revert brings a volume back, and that volume keeps its name when the group is damaged.
+// A group is not deleted while a revert brings a volume back, and that volume keeps its name when
+// the group is damaged.
 func TestRevertedVolumeIsTheGroups(t *testing.T) {
 	s, ctx, ok, conflict := withDeletedVolume(t), t.Context(), ending(t, nil), ending(t, api.ErrConflict)
 	defer func() { stop(t, s) }()
+
 	g, err := s.groups.Find("shop")
 	ok(nil, err)
+
 	ok(s.reverts.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(reverter.StepKeep, func() {
 		if g.Gate.Check(gate.Op{Kind: gate.DeleteGroup}) == nil {
 			t.Error("a group can be deleted while it is reverted")
 		}
 	})))
+
 	hasBlock(t, s, "web", 1)
 	stop(t, s)
 	ok(nil, os.Remove(filepath.Join(g.Home.Dir(), "checkpoint")))
@@ -63,23 +69,31 @@ func TestRevertedVolumeIsTheGroups(t *testing.T) {
 	conflict(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}))
 }
 
-// VOLUME@NAME stays unambiguous after the volume has moved, when its clones and points belong to different groups.
+// VOLUME@NAME stays unambiguous after the volume has moved, when its clones and points belong to
+// different groups.
 func TestCloneHidesNoPointOfAMovedVolume(t *testing.T) {
 	s, ctx, ok, conflict := start(t, api.RoleAll, withGroups(testConfig(t))), t.Context(), ending(t, nil), ending(t, api.ErrConflict)
 	defer stop(t, s)
+
 	put(t, s, "web", blockOf(1), 0)
 	ok(s.points.CreateSnapshot(ctx, "shop", "noon"))
 	ok(s.clones.CreateClone(ctx, api.CloneCreate{Group: "shop", Point: "noon", Name: "test"}))
 	ok(s.mover.MoveVolume(ctx, "web", api.VolumeMove{Group: "mail"}, quiet))
 	put(t, s, "web", blockOf(2), 0)
 	ok(s.points.CreateSnapshot(ctx, "mail", "night"))
+
 	for what, err := range map[string]error{
-		"a point made":  second(s.points.CreateSnapshot(ctx, "mail", "test")),
-		"a clone made":  second(s.clones.CreateClone(ctx, api.CloneCreate{Group: "shop", Point: "noon", Name: "night"})),
+		"a point made": second(s.points.CreateSnapshot(ctx, "mail", "test")),
+		"a clone made": second(s.clones.CreateClone(ctx, api.CloneCreate{
+			Group: "shop",
+			Point: "noon",
+			Name:  "night",
+		})),
 		"a point named": second(s.points.NameSnapshot(ctx, "mail", "night", api.SnapshotName{Name: "test"})),
 	} {
 		t.Run(what, func(t *testing.T) { ending(t, api.ErrConflict)(nil, err) })
 	}
+
 	conflict(s.points.CreateSnapshot(ctx, "shop", "test"))
 	hasBlock(t, s, "web@night", 2)
 	hasBlock(t, s, "web@test", 1)

@@ -36,11 +36,16 @@ func loginTo(t *testing.T, s *System, volume, host, secret string) (*initiator.S
 }
 
 func chapAccess(secret string) api.Access {
-	return api.Access{Users: []api.AccessUser{{Name: "alice", Secret: secret}}, Hosts: []api.AccessEntry{{Name: "127.0.0.0/8"}},
-		Sharing: true, RequireAuth: new(true)}
+	return api.Access{
+		Users:       []api.AccessUser{{Name: "alice", Secret: secret}},
+		Hosts:       []api.AccessEntry{{Name: "127.0.0.0/8"}},
+		Sharing:     true,
+		RequireAuth: new(true),
+	}
 }
 
-// checkCHAP checks that two hosts can write to a volume with the secret, and that nobody gets in without it.
+// checkCHAP checks that two hosts can write to a volume with the secret, and that nobody gets in
+// without it.
 func checkCHAP(t *testing.T, s *System, volume, secret string) {
 	t.Helper()
 	if _, err := loginTo(t, s, volume, hostOne, ""); err == nil {
@@ -49,6 +54,7 @@ func checkCHAP(t *testing.T, s *System, volume, secret string) {
 	if c, err := client.Dial(s.Addresses().NBD, volume); err == nil {
 		t.Fatalf("%s is open over NBD: %v", volume, c.Close())
 	}
+
 	for _, host := range []string{hostOne, hostTwo} {
 		i, err := loginTo(t, s, volume, host, secret)
 		if err != nil {
@@ -87,9 +93,11 @@ func TestSettingsFollowTheGroup(t *testing.T) {
 	ok(gateway.NewSettings(x.g1.groups).SetGroupMode(ctx, "shop", api.GroupMode{Mode: api.ModeSync}))
 	ok(x.g1.volumes.SetWrites(ctx, "db", api.Writes{Writes: api.WritesCached}))
 	ok(x.g1.scheduler.SetSchedule("shop", "nightly", api.ScheduleSet{Zone: "UTC", ExpireSeconds: 30 * 86400}))
+
 	if _, err := rpc.NewClonesClient(x.g2.cluster.Conn).GroupSettings(ctx, &rpc.GroupSettingsRequest{Group: x.shops()[0].GetGroup()}); !errors.Is(err, rpc.ErrDenied) {
 		t.Fatalf("a gateway that does not hold the group asks for its secrets: %v", err)
 	}
+
 	check := func(s *System, mode string, schedules int) {
 		t.Helper()
 		g, db, err := s.groups.Volume("db")
@@ -111,6 +119,7 @@ func TestSettingsFollowTheGroup(t *testing.T) {
 	for _, volume := range []string{"web", "new"} {
 		ok(x.g2.frontends.SetAccess(ctx, volume, chapAccess(second)))
 	}
+
 	ok(gateway.NewSettings(x.g2.groups).SetGroupMode(ctx, "shop", api.GroupMode{Mode: api.ModeAsync}))
 	ok(nil, x.g2.scheduler.DeleteSchedule("shop", "nightly"))
 	x.handOverShop(x.g2)
@@ -121,8 +130,8 @@ func TestSettingsFollowTheGroup(t *testing.T) {
 	check(x.g1, api.ModeAsync, 0)
 }
 
-// A failback takes the group some time before it reopens it. The gateway's outdated rules must not replace the newer ones meanwhile,
-// nor after a failover that has interrupted the failback.
+// A failback takes the group some time before it reopens it. The gateway's outdated rules must not
+// replace the newer ones meanwhile, nor after a failover that has interrupted the failback.
 func TestReturningGatewaySendsNoOutdatedRules(t *testing.T) {
 	x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
 	const secret = "the secret of the standby site"
@@ -134,8 +143,15 @@ func TestReturningGatewaySendsNoOutdatedRules(t *testing.T) {
 	ok(x.g2.frontends.SetAccess(ctx, "web", chapAccess(secret)))
 	x.handOverShop(x.g2)
 
-	ok(g.Remote.OpenSession(ctx, replicate.SessionRequest{Group: g.Path.ID(), GroupName: "shop", Gateway: x.g1.shared.GatewayID,
-		GatewayName: x.g1.proc.CertName, Takeover: true, Replace: true}))
+	ok(g.Remote.OpenSession(ctx, replicate.SessionRequest{
+		Group:       g.Path.ID(),
+		GroupName:   "shop",
+		Gateway:     x.g1.shared.GatewayID,
+		GatewayName: x.g1.proc.CertName,
+		Takeover:    true,
+		Replace:     true,
+	}))
+
 	syncAccess(t, x.g1, "shop")
 
 	stop(t, x.g1)
@@ -147,7 +163,8 @@ func TestReturningGatewaySendsNoOutdatedRules(t *testing.T) {
 	checkCHAP(t, x.g1, "web", secret)
 }
 
-// A gateway that was failed over still has the newest rules, so a change there must reach the nodes.
+// A gateway that was failed over still has the newest rules, so a change there must reach the
+// nodes.
 func TestFailedOverGatewaySendsItsRules(t *testing.T) {
 	x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
 	const secret = "the secret after the failover"
@@ -162,7 +179,8 @@ func TestFailedOverGatewaySendsItsRules(t *testing.T) {
 	checkCHAP(t, x.g2, "web", secret)
 }
 
-// syncAccess makes a gateway read the cluster's state, and send a group's rules as it does periodically.
+// syncAccess makes a gateway read the cluster's state, and send a group's rules as it does
+// periodically.
 func syncAccess(t *testing.T, s *System, group string) {
 	ok := ending(t, nil)
 	g, err := s.groups.Find(group)
@@ -171,7 +189,8 @@ func syncAccess(t *testing.T, s *System, group string) {
 	g.AccessSender.Sync(t.Context())
 }
 
-// A restored volume is closed while the node cannot supply its rules, also across a restart, and if the node has lost them.
+// A restored volume is closed while the node cannot supply its rules, also across a restart, and if
+// the node has lost them.
 //
 //weir:extra
 func TestVolumesAreClosedWithoutSettings(t *testing.T) {
@@ -187,39 +206,46 @@ func TestVolumesAreClosedWithoutSettings(t *testing.T) {
 		ok(nil, errors.Join(os.Rename(file, file+".aside"), os.Mkdir(file, 0o700))) // reading it fails
 		ok(nil, x.restore())
 		x.g2 = restartAfter(t, x.g2, func() {})
+
 		for _, s := range []string{"", secret} {
 			if _, err := loginTo(t, x.g2, "web", hostOne, s); err == nil {
 				t.Fatal("a host has logged in before the rules were loaded")
 			}
 		}
+
 		g, err = x.g2.groups.Find("shop")
 		ok(nil, err)
 		if h := x.g2.overview.Health(); !strings.Contains(h.Reason, "access rules have not been loaded") {
 			t.Errorf("health: %+v", h)
 		}
+
 		x.node = restartAfter(t, x.node, func() {
 			ok(nil, errors.Join(os.Remove(file), os.Rename(file+".aside", file)))
 			if lost {
 				ok(nil, os.RemoveAll(filepath.Join(x.node.proc.Config.Data, "access")))
 			}
 		})
+
 		testenv.Until(t, "the settings are loaded", func() bool { return !g.Record.Get().Arrival.Due })
 		g.AccessSender.Sync(ctx) // waits for the end of the loading
 		if !lost {
 			checkCHAP(t, x.g2, "web", secret)
 			continue
 		}
+
 		x.g2 = restartAfter(t, x.g2, func() {})
 		remote := access.Client{Protocol: access.NBD, Addr: netip.MustParseAddr("192.0.2.1")}
 		if _, err := x.g2.shared.Access.Check(web.ID().UUID, "web", remote); err == nil {
 			t.Error("a volume whose rules are lost is open")
 		}
+
 		ok(x.g2.frontends.SetAccess(ctx, "web", api.Access{}))
 		ok(x.g2.shared.Access.Check(web.ID().UUID, "web", remote))
 	}
 }
 
-// Nodes that join later get the settings, and a node that has missed a change does not bring the old secret back.
+// Nodes that join later get the settings, and a node that has missed a change does not bring the
+// old secret back.
 //
 //weir:extra
 func TestSettingsOfTheNewestNodeCount(t *testing.T) {
@@ -229,6 +255,7 @@ func TestSettingsOfTheNewestNodeCount(t *testing.T) {
 	ok(nil, err)
 	authority, err := certs.OpenAuthority(filepath.Join(x.dir, "ca"))
 	ok(nil, err)
+
 	var last *System
 	for _, name := range []string{"n2", "n3"} {
 		c := testConfig(t)
@@ -242,12 +269,14 @@ func TestSettingsOfTheNewestNodeCount(t *testing.T) {
 			return err
 		})
 	}
+
 	waitForNodes(t, x.g1, 3)
 	defer stop(t, restartAfter(t, last, func() {
 		ok(x.g1.frontends.SetAccess(ctx, "web", chapAccess("the new secret")))
 		x.handOverShop(x.g1)
 		stop(t, x.g1)
 	}))
+
 	waitForNodes(t, x.g2, 3)
 	ok(nil, x.restore())
 	checkCHAP(t, x.g2, "web", "the new secret")

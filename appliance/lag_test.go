@@ -31,19 +31,23 @@ type pacer struct {
 	}
 }
 
-// startPacer listens on loopback. Its socket buffers are small, so that the backlog stays at the sender.
+// startPacer listens on loopback. Its socket buffers are small, so that the backlog stays at the
+// sender.
 func startPacer(t *testing.T) *pacer {
 	t.Helper()
 	conf := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, 16<<10) })
 	}}
+
 	l, err := conf.Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p := &pacer{listener: l}
 	p.wg.Add(1)
 	go p.accept()
+
 	t.Cleanup(func() {
 		_ = l.Close()
 		p.mu.Lock()
@@ -70,22 +74,27 @@ func (p *pacer) set(to string, rate int) {
 
 func (p *pacer) accept() {
 	defer p.wg.Done()
+
 	for {
 		c, err := p.listener.Accept()
 		if err != nil {
 			return
 		}
+
 		p.mu.Lock()
 		to := p.mu.to
 		p.mu.Unlock()
+
 		d, err := net.Dial("tcp", to)
 		if err != nil {
 			_ = c.Close()
 			continue
 		}
+
 		p.mu.Lock()
 		p.mu.conns = append(p.mu.conns, c, d)
 		p.mu.Unlock()
+
 		p.wg.Add(2)
 		go p.carry(d, c)
 		go p.carry(c, d)
@@ -96,6 +105,7 @@ func (p *pacer) accept() {
 func (p *pacer) carry(to, from net.Conn) {
 	defer p.wg.Done()
 	defer func() { _, _ = to.Close(), from.Close() }()
+
 	b := make([]byte, 4<<10)
 	for {
 		n, err := from.Read(b)
@@ -119,6 +129,7 @@ func issued(t *testing.T, nodes ...string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, n := range append(nodes, "g") {
 		role := certs.Node
 		if n == "g" {
@@ -128,6 +139,7 @@ func issued(t *testing.T, nodes ...string) string {
 			t.Fatal(err)
 		}
 	}
+
 	return pki
 }
 
@@ -138,6 +150,7 @@ func lagUntil(t *testing.T, s *System, want string) api.Lag {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	rnd := rand.New(rand.NewPCG(3, 4))
 	p := make([]byte, 256<<10)
 	var l api.Lag
@@ -148,6 +161,7 @@ func lagUntil(t *testing.T, s *System, want string) api.Lag {
 		if l.Behind && l.Bottleneck == want {
 			return nil
 		}
+
 		if l.WaitingBytes < 4<<20 {
 			for i := range p {
 				p[i] = byte(rnd.Uint32())
@@ -156,9 +170,11 @@ func lagUntil(t *testing.T, s *System, want string) api.Lag {
 				t.Fatal(err)
 			}
 		}
+
 		time.Sleep(50 * time.Millisecond) // This limits the rate of the writes.
 		return fmt.Errorf("the lag is %+v", l)
 	})
+
 	return l
 }
 
@@ -185,16 +201,19 @@ func TestLagNamesTheLink(t *testing.T) {
 	link.set(pc.Listen, 0)
 	provider := start(t, api.RoleProvider, pc)
 	defer stop(t, provider)
+
 	gc := testConfig(t)
 	gc.Certs, gc.Providers = filepath.Join(pki, "g"), []string{link.address()}
 	gc.Volumes = []config.Volume{{Name: "v", Size: 8 << 20, BlockSize: 4096}}
 	g := start(t, api.RoleGateway, gc)
 	defer stop(t, g)
+
 	caughtUp(t, g)
 	link.set("", 200<<10)
 	if got := lagUntil(t, g, api.LagLink); got.Reason == "" || got.Action == "" || got.Nodes != 1 {
 		t.Errorf("%+v", got)
 	}
+
 	link.set("", 0)
 	caughtUp(t, g)
 }
@@ -213,15 +232,18 @@ func TestLagNamesTheQuorum(t *testing.T) {
 		nodes = append(nodes, start(t, api.RoleProvider, pc))
 	}
 	defer stop(t, nodes[0])
+
 	gc := testConfig(t)
 	gc.Certs, gc.Providers = filepath.Join(pki, "g"), []string{nodes[0].Addresses().Provider}
 	gc.Volumes = []config.Volume{{Name: "v", Size: 8 << 20, BlockSize: 4096}}
 	g := start(t, api.RoleGateway, gc)
 	defer stop(t, g)
+
 	waitForNodes(t, g, 3)
 	caughtUp(t, g)
 	stop(t, nodes[1])
 	stop(t, nodes[2])
+
 	if got := lagUntil(t, g, api.LagQuorum); got.Reason == "" || got.Action == "" {
 		t.Errorf("%+v", got)
 	}

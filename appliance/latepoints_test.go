@@ -13,13 +13,15 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestLatePoint stops waiting for a snapshot while the provider accepts no data. The name stays reserved, and events report the outcome:
-// created once there is space, or not created if replication stops.
+// TestLatePoint stops waiting for a snapshot while the provider accepts no data. The name stays
+// reserved, and events report the outcome: created once there is space, or not created if
+// replication stops.
 func TestLatePoint(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 8 << 20, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	defer func() { stop(t, s) }()
+
 	d := dial(t, s, "v")
 	write := func(off int64) {
 		t.Helper()
@@ -31,6 +33,7 @@ func TestLatePoint(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	quota := func(bytes int64) (full bool) {
 		t.Helper()
 		q, err := s.policies.SetQuota(t.Context(), api.DefaultGroup, api.QuotaSet{Bytes: bytes})
@@ -39,6 +42,7 @@ func TestLatePoint(t *testing.T) {
 		}
 		return q.Full
 	}
+
 	told := func(kind, name string) func() bool {
 		return func() bool {
 			for _, e := range s.proc.Journal.Since(0) {
@@ -49,6 +53,7 @@ func TestLatePoint(t *testing.T) {
 			return false
 		}
 	}
+
 	giveUp := func(name string) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -60,12 +65,14 @@ func TestLatePoint(t *testing.T) {
 			t.Errorf("another point of the name: %v", err)
 		}
 	}
+
 	write(0)
 	testenv.Until(t, "the group is at its quota", func() bool { return quota(1 << 19) })
 	write(1 << 20)
 	giveUp("first")
 	quota(0)
 	testenv.Until(t, "an event says that the point is made", told("snapshot.created", "first"))
+
 	if _, err := s.points.Snapshot(t.Context(), api.DefaultGroup, "first"); err != nil {
 		t.Error(err)
 	}
@@ -75,6 +82,7 @@ func TestLatePoint(t *testing.T) {
 	giveUp("second")
 	s.main().Path.Fence(errors.New("the test's reason"))
 	testenv.Until(t, "an event says that the point is not made", told("snapshot.failed", "second"))
+
 	if err := d.Close(); err != nil {
 		t.Error(err)
 	}

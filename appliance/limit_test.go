@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// The bandwidth limit is shown, survives restarts, follows its schedule, and can be reset to the configured value.
+// The bandwidth limit is shown, survives restarts, follows its schedule, and can be reset to the
+// configured value.
 func TestLimit(t *testing.T) {
 	c := testConfig(t)
 	c.Limit, c.LimitZone = "unlimited", "UTC"
@@ -15,19 +16,23 @@ func TestLimit(t *testing.T) {
 		g, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: schedule, Zone: zone}})
 		return g.Limit, err
 	}
+
 	s := start(t, api.RoleAll, c)
 	for _, bad := range []string{"", "fast", "20Mbit mon"} {
 		if _, err := change(s, bad, ""); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
+
 	const schedule = "08:00-18:00 mon-fri 20Mbit; else 50Mbit"
 	if l, err := change(s, schedule, "Europe/Vienna"); err != nil || l.Schedule != schedule || l.Zone != "Europe/Vienna" || l.BitsPerSecond < 20e6 || l.Until.IsZero() {
 		t.Errorf("%+v, %v", l, err)
 	}
+
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	if got, err := change(s, api.LimitDefault, ""); err != nil || got.Schedule != "unlimited" || got.BitsPerSecond != 0 || !got.Until.IsZero() {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -36,6 +41,7 @@ func TestLimit(t *testing.T) {
 // The lag alert uses the group's RPO as its limit, immediately and after restarts.
 func TestObjective(t *testing.T) {
 	c := testConfig(t)
+
 	limitOfLag := func(s *System) float64 {
 		for _, r := range s.alerting.Alerts().Rules {
 			if r.Name == "lag" {
@@ -44,20 +50,24 @@ func TestObjective(t *testing.T) {
 		}
 		return -1
 	}
+
 	for round, want := range []float64{300, 20, 40} {
 		s := start(t, api.RoleAll, c)
 		if got := limitOfLag(s); got != want {
 			t.Errorf("start %d: the alert fires at %g s, want %g", round, got, want)
 		}
+
 		next := float64(20 * (round + 1))
 		g, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Objective: &next})
 		if err != nil || g.ObjectiveSeconds != next || limitOfLag(s) != next {
 			t.Errorf("%+v, %v, the alert fires at %g s", g.ObjectiveSeconds, err, limitOfLag(s))
 		}
+
 		wrong := -1.0
 		if _, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Objective: &wrong}); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("an objective of -1 s: %v", err)
 		}
+
 		stop(t, s)
 	}
 }

@@ -18,9 +18,11 @@ func TestLossOfAllRecordsOfAProtection(t *testing.T) {
 	stop(t, s)
 	records, err := filepath.Glob(filepath.Join(c.Data, "groups/vm/*.json*"))
 	ok(nil, err)
+
 	for _, path := range records {
 		ok(nil, os.Remove(path))
 	}
+
 	for range 2 {
 		s = start(t, api.RoleAll, c)
 		if _, err := s.groups.Find("vm"); err == nil || !strings.Contains(err.Error(), "protection.json") {
@@ -37,6 +39,7 @@ func TestLostAccessRulesOpenNoVolume(t *testing.T) {
 	ok(s.frontends.SetAccess(ctx, "v", api.Access{Hosts: []api.AccessEntry{{Name: "127.0.0.2"}}}))
 	stop(t, s)
 	ok(nil, os.RemoveAll(filepath.Join(c.Data, "access")))
+
 	marker := filepath.Join(c.Data, "access/start-empty")
 	for range 2 {
 		s, err := Start(ctx, api.RoleAll, c, slog.New(slog.DiscardHandler))
@@ -48,6 +51,7 @@ func TestLostAccessRulesOpenNoVolume(t *testing.T) {
 			t.Fatalf("%v; %s", err, action)
 		}
 	}
+
 	ok(nil, os.WriteFile(marker, nil, 0o600))
 	for range 2 {
 		stop(t, start(t, api.RoleAll, c))

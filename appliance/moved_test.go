@@ -13,17 +13,19 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A group that was cut over is unprotected until it is marked as needing no protection. From then on it is no problem, also after a
-// restart, and it can still be taken back.
+// A group that was cut over is unprotected until it is marked as needing no protection. From then
+// on it is no problem, also after a restart, and it can still be taken back.
 func TestMovedIsNoTrouble(t *testing.T) {
 	s, c := startToMove(t)
 	if _, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, func(api.Progress) {}); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Until(t, "the group is unprotected", func() bool { return s.overview.Health().Rule == api.RuleUnprotected })
 	if _, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Standby: &api.StandbyPolicy{Mode: api.StandbyNone}}); err != nil {
 		t.Fatal(err)
 	}
+
 	quiet := func() {
 		t.Helper()
 		s.alerting.Evaluate(time.Now())
@@ -33,10 +35,12 @@ func TestMovedIsNoTrouble(t *testing.T) {
 			t.Errorf("after the move: %+v, %+v, %+v", g, st.Health, st.Alerts)
 		}
 	}
+
 	quiet()
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	quiet()
 	if err := s.main().ConfiguredDisks.Wait(t.Context(), "v", func(api.Progress) {}); err != nil {
 		t.Fatal(err)
@@ -57,21 +61,24 @@ func startToMove(t *testing.T) (*System, config.Config) {
 	c.Disks = []config.Disk{{Volume: "v", Kind: "raw", Place: filepath.Join(t.TempDir(), "disk")}}
 	s := start(t, api.RoleAll, c)
 	put(t, s, "v", make([]byte, 4096), 0)
+
 	testenv.Until(t, "a clean disk", func() bool {
 		disks := s.overview.Status().Disks
 		return len(disks) == 1 && disks[0].State == "clean" && !disks[0].Behind
 	})
+
 	if _, err := s.migrations.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}); err != nil {
 		t.Fatal(err)
 	}
 	return s, c
 }
 
-// A cutover that stops after its point of no return is reported as a fault, because an operator must finish it. It is no fault while
-// it runs, or after a later process has finished it.
+// A cutover that stops after its point of no return is reported as a fault, because an operator
+// must finish it. It is no fault while it runs, or after a later process has finished it.
 func TestStoppedMoveIsTrouble(t *testing.T) {
 	s, c := startToMove(t)
 	started := make(chan bool, 1)
+
 	hook := func(text string) {
 		t.Helper()
 		path := s.main().Hooks.Path(group.HookStart)
@@ -82,6 +89,7 @@ func TestStoppedMoveIsTrouble(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	cut := func(s *System) error {
 		_, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, func(p api.Progress) {
 			if p.What == string(migrate.Start) {
@@ -90,6 +98,7 @@ func TestStoppedMoveIsTrouble(t *testing.T) {
 		})
 		return err
 	}
+
 	hook("exit 1")
 	if err := cut(s); err == nil {
 		t.Fatal("a hook that fails was not told of")
@@ -97,17 +106,20 @@ func TestStoppedMoveIsTrouble(t *testing.T) {
 	if !<-started {
 		t.Error("a cutover that has passed its fence is reported as a problem while it is still running")
 	}
+
 	trouble := func(when string) {
 		t.Helper()
 		if st := s.overview.Status(); st.Groups[0].Moved || st.Health.State == api.HealthOK {
 			t.Errorf("%s: %+v, %+v", when, st.Groups[0], st.Health)
 		}
 	}
+
 	trouble("it has stopped")
 	stop(t, s)
 	c.Disks = nil
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	trouble("it has stopped, and the process was restarted")
 	hook("exit 0")
 	if err := cut(s); err != nil {

@@ -22,7 +22,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// moving is a system with the volumes web and db in main, and till in shop. web has random content and a standby disk.
+// moving is a system with the volumes web and db in main, and till in shop. web has random content
+// and a standby disk.
 type moving struct {
 	*System
 	t       *testing.T
@@ -33,10 +34,16 @@ type moving struct {
 
 func startMoving(t *testing.T) *moving {
 	m := &moving{t: t, config: testConfig(t), disk: filepath.Join(t.TempDir(), "web.img"), content: make([]byte, 4<<20)}
-	m.config.Volumes = []config.Volume{{Name: "web", Size: 4 << 20}, {Name: "db", Size: 1 << 20}, {Group: "shop", Name: "till", Size: 1 << 20}}
+	m.config.Volumes = []config.Volume{{Name: "web", Size: 4 << 20}, {Name: "db", Size: 1 << 20}, {
+		Group: "shop",
+		Name:  "till",
+		Size:  1 << 20,
+	}}
+
 	m.config.Disks = []config.Disk{{Volume: "web", Kind: "raw", Place: m.disk}}
 	m.System = start(t, api.RoleAll, m.config)
 	t.Cleanup(func() { stop(t, m.System) })
+
 	m.write(len(m.content))
 	m.isIn("main")
 	return m
@@ -97,6 +104,7 @@ func (m *moving) move(ctx context.Context, group, step string, at func()) (api.V
 func (m *moving) cutOff(group, step string) {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	defer cancel()
+
 	g, _ := m.groups.Find(group)
 	_, err := m.move(ctx, group, step, func() {
 		go g.Gate.Close() // it waits for this move
@@ -106,6 +114,7 @@ func (m *moving) cutOff(group, step string) {
 	if err == nil {
 		m.t.Fatalf("a move went on after %q", step)
 	}
+
 	m.write(4096)
 	stop(m.t, m.System)
 }
@@ -115,6 +124,7 @@ func TestMoveVolume(t *testing.T) {
 	m.ok(m.points.CreateSnapshot(ctx, "main", "noon"))
 	noon := bytes.Clone(m.content)
 	shop, _ := m.groups.Find("shop")
+
 	m.ok(m.move(ctx, "shop", "copying", func() {
 		m.write(8192)
 		m.refused(m.move(ctx, "shop", "", nil))
@@ -126,9 +136,11 @@ func TestMoveVolume(t *testing.T) {
 			t.Errorf("a point of the new group during the copy: %+v, %v", p.Volumes, err)
 		}
 	}))
+
 	if sent := shop.Home.Traffic.Sent.Load(); int(sent) > len(m.content)/8 {
 		t.Errorf("%d bytes have crossed the link for %d that the provider had", sent, len(m.content))
 	}
+
 	m.isIn("shop")
 	m.shows("web@noon", noon)
 	m.ok(m.inspector.Diff(ctx, "web", "noon", "", 10, quiet))
@@ -156,22 +168,27 @@ func TestMoveIsCutOff(t *testing.T) {
 		m.System = start(t, api.RoleAll, m.config)
 		m.isIn(c.want)
 	}
+
 	if v, err := m.verifier.Verify(t.Context(), "", quiet); err != nil || !v.Equal {
 		t.Fatalf("%+v, %v", v, err)
 	}
 
-	// The new group is lost. Hosts get neither an empty volume nor, without a command, the old copy.
+	// The new group is lost. Hosts get neither an empty volume nor, without a command, the old
+	// copy.
 	asItLeft := bytes.Clone(m.content)
 	m.cutOff("shop", "committing")
 	m.ok(nil, os.RemoveAll(filepath.Join(m.config.Data, "groups", "shop")))
 	m.System = start(t, api.RoleAll, m.config)
+
 	if _, _, err := m.groups.Volume("web"); !errors.Is(err, api.ErrUnavailable) {
 		t.Fatalf("a volume whose group is lost: %v", err)
 	}
+
 	m.refused(m.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "web", Size: 1 << 20}))
 	if _, err := m.move(t.Context(), "main", "", nil); !errors.Is(err, api.ErrUnavailable) {
 		t.Fatalf("the old copy is taken back while the new group's directory may only be unmounted: %v", err)
 	}
+
 	m.ok(nil, m.gateway.DeleteGroup(t.Context(), "shop"))
 	m.ok(m.move(t.Context(), "main", "", nil))
 	m.content = asItLeft
@@ -192,17 +209,21 @@ func TestRestoreDuringMove(t *testing.T) {
 	if err == nil {
 		t.Fatal("moved into a group that takes no writes")
 	}
+
 	stop(t, m.System)
 	m.ok(nil, os.RemoveAll(filepath.Join(m.config.Data, "groups", "shop")))
 	m.System = start(t, api.RoleAll, m.config)
+
 	testenv.Until(t, "a restore", func() bool {
 		_, err := m.gateway.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActRestore})
 		return err == nil
 	})
+
 	testenv.Until(t, "the restored group", func() bool {
 		g, err := m.groups.Find("shop")
 		return err == nil && g.CheckReplicating() == nil && g.Gate.Check(gate.Op{Kind: gate.Move}) == nil
 	})
+
 	m.ok(m.move(ctx, "shop", "", nil))
 	m.isIn("shop")
 }
@@ -219,6 +240,7 @@ func TestMoveAdoptedImage(t *testing.T) {
 	m.ok(nil, errors.Join(c.WriteAt(want[:4096], 0, false), c.Close()))
 	m.ok(m.mover.MoveVolume(ctx, "old", api.VolumeMove{Group: "shop", CopyImage: true}, quiet))
 	m.shows("old", want)
+
 	if left, _ := os.ReadFile(image); !bytes.Equal(left, want) {
 		t.Error("the image is not as it was at the move")
 	}
@@ -230,18 +252,21 @@ func TestMoment(t *testing.T) {
 		got, _ := m.points.Moment(ctx, "main", name)
 		return len(got.Points)
 	}
+
 	m.ok(m.points.CreateSnapshot(ctx, "shop", "apart"))
 	m.refused(m.points.CreateMoment(ctx, api.MomentCreate{Name: "apart", Groups: both}))
 	m.ok(m.points.CreateSnapshot(ctx, "main", "apart"))
 
 	noon, log := api.MomentCreate{Name: "noon", Groups: both, Consistent: true}, filepath.Join(t.TempDir(), "hooks")
 	m.refused(m.points.CreateMoment(ctx, noon))
+
 	for _, g := range m.groups.Serving() {
 		for _, hook := range []string{group.HookFreeze, group.HookThaw} {
 			path, script := g.Hooks.Path(hook), "#!/bin/sh\necho "+hook+"-"+g.Name+" >>"+log+"\n"
 			m.ok(nil, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(script), 0o700)))
 		}
 	}
+
 	m.ok(m.points.CreateMoment(ctx, noon))
 	if ran, _ := os.ReadFile(log); strings.Join(strings.Fields(string(ran)), " ") != "freeze-shop freeze-main thaw-main thaw-shop" {
 		t.Errorf("hooks: %s", ran)
@@ -251,9 +276,11 @@ func TestMoment(t *testing.T) {
 	m.refused(m.points.NameSnapshot(ctx, "shop", "noon", api.SnapshotName{}))
 	m.ok(m.clones.CreateClone(ctx, api.CloneCreate{Group: "main", Point: "noon", Name: "drill"}))
 	m.refused(nil, m.points.DeleteMoment(ctx, "main", "noon"))
+
 	if points("noon") != 2 || points("apart") != 1 {
 		t.Fatalf("noon has %d points, apart %d", points("noon"), points("apart"))
 	}
+
 	m.ok(nil, m.clones.DeleteClone(ctx, "drill", false))
 	testenv.Until(t, "the deletion of the moment", func() bool { return m.points.DeleteMoment(ctx, "shop", "noon") == nil })
 	if points("noon") != 0 {
@@ -261,23 +288,28 @@ func TestMoment(t *testing.T) {
 	}
 }
 
-// BenchmarkMove moves 256 MiB of random data while a host writes 4 KiB at a time, and then makes a moment of both groups.
+// BenchmarkMove moves 256 MiB of random data while a host writes 4 KiB at a time, and then makes a
+// moment of both groups.
 func BenchmarkMove(b *testing.B) {
 	const size = 256 << 20
 	c, ctx := testConfig(b), b.Context()
 	c.Volumes = []config.Volume{{Name: "web", Size: size}, {Group: "shop", Name: "till", Size: 1 << 20}}
 	s := start(b, api.RoleAll, c)
 	defer stop(b, s)
+
 	host, p, random := dial(b, s, "web"), make([]byte, 1<<20), rand.NewChaCha8([32]byte{})
 	defer host.Close()
+
 	var err error
 	for off := int64(0); off < size && err == nil; off += int64(len(p)) {
 		_, _ = random.Read(p)
 		err = host.WriteAt(p, off, false)
 	}
+
 	if _, waitErr := s.verifier.Wait(ctx, "web", quiet); err != nil || waitErr != nil {
 		b.Fatal(err, waitErr)
 	}
+
 	writing, cancel := context.WithCancel(ctx)
 	slowest := make(chan time.Duration)
 	go func() {
@@ -291,6 +323,7 @@ func BenchmarkMove(b *testing.B) {
 		}
 		slowest <- most
 	}()
+
 	for groups := []string{"shop", "main"}; b.Loop(); slices.Reverse(groups) {
 		to, _ := s.groups.Find(groups[0])
 		before := to.Home.Traffic.Sent.Load()
@@ -303,6 +336,7 @@ func BenchmarkMove(b *testing.B) {
 		b.ReportMetric(moment.Held*1000, "moment-ms")
 		b.ReportMetric(float64(to.Home.Traffic.Sent.Load()-before)/(1<<20), "link-MiB")
 	}
+
 	cancel()
 	b.ReportMetric((<-slowest).Seconds()*1000, "slowest-write-ms")
 }

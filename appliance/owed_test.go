@@ -53,6 +53,7 @@ func TestThawOwed(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	frozen, thawed := filepath.Join(t.TempDir(), "frozen"), filepath.Join(t.TempDir(), "thawed")
 	hook(t, c.Data, group.HookFreeze, "touch "+frozen)
+
 	if _, err := s.points.ConsistentSnapshot(t.Context(), api.DefaultGroup, "one"); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("without a hook that thaws: %v", err)
 	}
@@ -64,15 +65,18 @@ func TestThawOwed(t *testing.T) {
 	if _, err := s.points.ConsistentSnapshot(t.Context(), api.DefaultGroup, "one"); err == nil {
 		t.Error("a thaw that fails is no error")
 	}
+
 	await(t, frozen)
 	stop(t, s)
 	hook(t, c.Data, group.HookThaw, "touch "+thawed)
 	s = start(t, api.RoleAll, c)
 	await(t, thawed)
 	owesNothing(t, s)
+
 	if _, err := s.points.ConsistentSnapshot(t.Context(), api.DefaultGroup, "two"); err != nil {
 		t.Error(err)
 	}
+
 	owesNothing(t, s)
 
 	err := s.main().WhileFrozen(t.Context(), "other", func() error {
@@ -82,6 +86,7 @@ func TestThawOwed(t *testing.T) {
 	if !errors.Is(err, api.ErrConflict) {
 		t.Errorf("while another one is being made: %v", err)
 	}
+
 	stop(t, s)
 }
 
@@ -91,21 +96,25 @@ func TestFreezeGivenUp(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	dir := t.TempDir()
 	lock, begun, thawed := filepath.Join(dir, "lock"), filepath.Join(dir, "begun"), filepath.Join(dir, "thawed")
 	hook(t, c.Data, group.HookFreeze, "exec 9>"+lock+"; flock 9; touch "+begun+"; sleep 600; true")
 	hook(t, c.Data, group.HookThaw, "touch "+thawed)
+
 	ctx, cancel := context.WithCancel(t.Context())
 	made := make(chan error, 1)
 	go func() {
 		_, err := s.points.ConsistentSnapshot(ctx, api.DefaultGroup, "one")
 		made <- err
 	}()
+
 	await(t, begun)
 	cancel()
 	if err := <-made; err == nil {
 		t.Error("a freeze that was given up made a point")
 	}
+
 	await(t, thawed)
 	owesNothing(t, s)
 	f, err := os.OpenFile(lock, os.O_RDWR, 0)
@@ -113,6 +122,7 @@ func TestFreezeGivenUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	testenv.Eventually(t, "the process that the hook started has ended", func() error {
 		return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	})
@@ -123,14 +133,17 @@ func TestCutOffResumes(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
 	s := start(t, api.RoleAll, c)
+
 	if err := migrate.NewStore(durable.Files{}, c.Data).Save(&migrate.Migration{ID: "00000000-0000-4000-8000-000000000001", State: migrate.Cutting}); err != nil {
 		t.Fatal(err)
 	}
+
 	stop(t, s)
 	resumed := filepath.Join(t.TempDir(), "resumed")
 	hook(t, c.Data, group.HookResume, "touch "+resumed)
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	await(t, resumed)
 	owesNothing(t, s)
 }

@@ -21,7 +21,8 @@ func (o obstacle) Error() string  { return o.reason }
 func (o obstacle) Action() string { return o.advice }
 func (o obstacle) Unwrap() error  { return api.ErrConflict }
 
-// PairConfigObstacles returns an error, with advice, for each setting with which a gateway cannot be one of a pair.
+// PairConfigObstacles returns an error, with advice, for each setting with which a gateway cannot
+// be one of a pair.
 func PairConfigObstacles(role api.Role, cfg config.Config) (found []error) {
 	switch role {
 	case api.RoleAll:
@@ -30,14 +31,17 @@ func PairConfigObstacles(role api.Role, cfg config.Config) (found []error) {
 	case api.RoleProvider:
 		return []error{obstacle{"a provider node cannot be one of a pair", "pair two gateways; to protect the provider, add nodes to its cluster"}}
 	}
+
 	if cfg.Writes == config.WritesCached {
 		found = append(found, obstacle{"the setting writes is cached, and a takeover would lose cached writes",
 			"set writes to stable, or omit --writes, and restart the gateway"})
 	}
+
 	if rel, err := filepath.Rel(cfg.Data, daemon.CertsDir(cfg)); err != nil || !filepath.IsLocal(rel) || daemon.IsLocal(rel) {
 		found = append(found, obstacle{"the certificates in " + cfg.Certs + " would not be mirrored, and both gateways of a pair need them",
 			"move that directory to " + filepath.Join(cfg.Data, "certs") + ", remove the setting certs, and restart the gateway"})
 	}
+
 	listeners, _ := config.ParseListeners(cfg.NBD) // the check of the configuration reports an error
 	for _, l := range listeners {
 		if l.Network == "unix" {
@@ -45,11 +49,12 @@ func PairConfigObstacles(role api.Role, cfg config.Config) (found []error) {
 				"attach its hosts over TCP, remove it from the setting nbd, and restart the gateway"})
 		}
 	}
+
 	return found
 }
 
-// PairObstacles returns an error, with advice, for each setting, volume, clone and file with which the running gateway cannot be one of
-// a pair.
+// PairObstacles returns an error, with advice, for each setting, volume, clone and file with which
+// the running gateway cannot be one of a pair.
 func (s *System) PairObstacles() []error {
 	if err := s.proc.CheckStarted(); err != nil {
 		return []error{err}
@@ -69,6 +74,7 @@ func (s *System) volumeObstacles() (found []error) {
 			found = append(found, obstacle{"group " + entry.Name + " is being restored onto disks outside the data directory",
 				"wait until the restore has ended, and then move its volumes to another group with --copy-image"})
 		}
+
 		if g := entry.Current().Group; g != nil {
 			if g.Path.LocalCopy() != intercept.FullCopy {
 				found = append(found, obstacle{"machine " + entry.Name + " has no complete local copy, which a pair needs",
@@ -78,12 +84,14 @@ func (s *System) volumeObstacles() (found []error) {
 			}
 			continue
 		}
+
 		for _, v := range record.Volumes {
 			if !v.Gone && writes[v.ID] == config.WritesCached {
 				found = append(found, cachedObstacle(v.Name))
 			}
 		}
 	}
+
 	for _, v := range s.groups.Volumes() {
 		if writes[v.ID().UUID] == config.WritesCached {
 			found = append(found, cachedObstacle(v.Name()))
@@ -94,6 +102,7 @@ func (s *System) volumeObstacles() (found []error) {
 					"weir volume move "+shell.Word(v.Name())+" --group GROUP --copy-image")})
 		}
 	}
+
 	return found
 }
 
@@ -114,8 +123,8 @@ func (s *System) cloneObstacles() (found []error) {
 	return found
 }
 
-// linkObstacles finds the symbolic links in the data directory that volumeObstacles does not explain: those of groups that are closed or
-// set aside, and those that an administrator has made.
+// linkObstacles finds the symbolic links in the data directory that volumeObstacles does not
+// explain: those of groups that are closed or set aside, and those that an administrator has made.
 func (s *System) linkObstacles() (found []error) {
 	data, volumes := s.proc.Config.Data, s.groups.Volumes()
 	_ = fs.WalkDir(os.DirFS(data), ".", func(name string, d fs.DirEntry, err error) error {
@@ -125,6 +134,7 @@ func (s *System) linkObstacles() (found []error) {
 		if err != nil || d.Type() != fs.ModeSymlink || daemon.IsLocal(name) {
 			return nil // the mirror reports a directory that it cannot read
 		}
+
 		path := filepath.Join(data, name)
 		to, _ := os.Readlink(path)
 		if !slices.ContainsFunc(volumes, func(v *intercept.Volume) bool { return v.Image() == to }) {
@@ -132,7 +142,9 @@ func (s *System) linkObstacles() (found []error) {
 				"if it belongs to a group that was set aside, move that directory out of the data directory; " +
 					"otherwise stop the gateway, and replace the link with a copy or a mount of its target"})
 		}
+
 		return nil
 	})
+
 	return found
 }

@@ -19,25 +19,34 @@ func (s *System) writtenPlaces(ctx context.Context) []space.Place {
 			}
 		}
 	}
+
 	clones, _ := s.clones.Clones(ctx) // there are none during the start
 	for _, c := range clones {
 		for _, v := range c.Volumes {
 			add(v.Place, api.SpaceClones)
 		}
 	}
+
 	groups := s.groups.Serving()
 	if len(groups) > 0 {
 		shared := groups[0].Shared
-		places = append(places, space.Place{Path: shared.GroupDir(""), Use: api.SpaceData, OutageBytes: uint64(shared.OutageBytes(groups))})
+		places = append(places, space.Place{
+			Path:        shared.GroupDir(""),
+			Use:         api.SpaceData,
+			OutageBytes: uint64(shared.OutageBytes(groups)),
+		})
 	}
+
 	for _, g := range groups {
 		add(g.Home.Dir(), api.SpaceData)
 		for _, v := range g.Path.Volumes() {
 			add(v.Image(), api.SpaceImages)
 		}
 	}
+
 	for _, dir := range s.vms.ScratchDirectories() {
 		add(dir, api.SpaceScratch)
 	}
+
 	return places
 }

@@ -26,10 +26,12 @@ func startTwoSites(t *testing.T, volumes ...string) *twoSites {
 	pc, gc := siteConfigs(t)
 	s := &twoSites{t: t, node: start(t, api.RoleProvider, pc), dir: t.TempDir()}
 	gc.Providers = []string{s.node.Addresses().Provider}
+
 	for _, v := range volumes {
 		group, name, _ := strings.Cut(v, "/")
 		gc.Volumes = append(gc.Volumes, config.Volume{Group: group, Name: name, Size: 1 << 20, BlockSize: 4096})
 	}
+
 	s.gateway = start(t, api.RoleGateway, gc)
 	for _, v := range gc.Volumes {
 		put(t, s.gateway, v.Name, []byte(strings.Repeat(v.Name[:1], 4096)), 0)
@@ -37,12 +39,17 @@ func startTwoSites(t *testing.T, volumes ...string) *twoSites {
 			t.Fatal(err)
 		}
 	}
+
 	return s
 }
 
 func (s *twoSites) addDisk(volume string) api.Disk {
 	s.t.Helper()
-	d, err := s.gateway.standbyDisks.AddDisk(s.t.Context(), api.DiskAdd{Volume: volume, Kind: "raw", Place: filepath.Join(s.dir, volume)})
+	d, err := s.gateway.standbyDisks.AddDisk(s.t.Context(), api.DiskAdd{
+		Volume: volume,
+		Kind:   "raw",
+		Place:  filepath.Join(s.dir, volume),
+	})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -56,7 +63,8 @@ func (s *twoSites) change(group string, c api.GroupChange) {
 	}
 }
 
-// await waits until both sites report a problem under rule whose reason contains text, or are ok if rule is empty.
+// await waits until both sites report a problem under rule whose reason contains text, or are ok if
+// rule is empty.
 func (s *twoSites) await(rule, text string) {
 	s.t.Helper()
 	for _, site := range []*System{s.gateway, s.node} {
@@ -75,12 +83,14 @@ func TestBothSitesReportMissingProtection(t *testing.T) {
 	s := startTwoSites(t, "shop/web", "mail/spool")
 	defer stop(t, s.node)
 	defer stop(t, s.gateway)
+
 	s.await("", "") // a gateway without any standby disk needs none
 
 	disk := s.addDisk("web")
 	if r := shownGroup(s.gateway, "shop").Recovery; r.State != api.RecoveryReady {
 		t.Errorf("just after the disk was added: %+v", r)
 	}
+
 	s.await(api.RuleStandbyMissing, "mail has no standby disk for volume spool")
 	s.change("mail", api.GroupChange{Standby: &api.StandbyPolicy{Mode: api.StandbyNone}})
 	s.await("", "")
@@ -88,10 +98,12 @@ func TestBothSitesReportMissingProtection(t *testing.T) {
 	if _, err := s.gateway.verifier.Wait(t.Context(), "web", quiet); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Until(t, "the gateway remembers the disk", func() bool { return s.gateway.groups.Named("shop").Record.Get().Standby.HadDisk })
 	if err := s.gateway.standbyDisks.DetachDisk(t.Context(), disk.ID, true); err != nil {
 		t.Fatal(err)
 	}
+
 	s.await(api.RuleStandbyMissing, "shop has no standby disk for volume web")
 
 	// Writes that the limit holds back count as lag, and not as saved.
@@ -101,31 +113,38 @@ func TestBothSitesReportMissingProtection(t *testing.T) {
 	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
 	put(t, s.gateway, "spool", random, 0)
 	s.await(api.RuleLag, "more than its limit of 1s; 1 more group is at risk")
+
 	testenv.Eventually(t, "the advice names the limit", func() error {
 		if g := shownGroup(s.gateway, "mail"); !strings.Contains(g.BottleneckText, "own bandwidth limit of 512kbit") || !strings.Contains(g.BottleneckAction, "weir group limit") {
 			return errors.New(g.BottleneckText)
 		}
 		return nil
 	})
+
 	if w := shownGroup(s.gateway, "mail").Wire; w.CommittedBytes != before.CommittedBytes || w.SavedBytes > before.SavedBytes {
 		t.Errorf("with 1 MiB unsent: %+v, before %+v", w, before)
 	}
+
 	s.change("mail", api.GroupChange{Limit: &api.LimitChange{Schedule: "unlimited"}})
 }
 
 func TestFailoverOfAGateway(t *testing.T) {
 	s := startTwoSites(t, "shop/web", "shop/swap", "mail/spool", "wiki/pages")
 	defer stop(t, s.node)
+
 	s.addDisk("web")
 	s.addDisk("spool")
 	s.change("shop", api.GroupChange{Standby: &api.StandbyPolicy{Mode: api.StandbyAuto, Except: []string{"swap"}}})
+
 	failOver := func(in api.FailoverGroupsRequest) ([]api.Failover, error) {
 		return s.node.failovers.FailoverGroups(t.Context(), in, quiet)
 	}
+
 	all, pages := []string{"g1"}, map[string]string{"pages": filepath.Join(s.dir, "pages")}
 	if _, err := failOver(api.FailoverGroupsRequest{Groups: all, Disks: pages}); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("while the gateway is online: %v", err)
 	}
+
 	s.gateway.selfReport.MarkStopped()
 	stop(t, s.gateway)
 
@@ -135,9 +154,15 @@ func TestFailoverOfAGateway(t *testing.T) {
 	if _, err := failOver(api.FailoverGroupsRequest{Groups: []string{"g1/mail", "g2"}}); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("with an unknown gateway: %v", err)
 	}
-	if plans, err := failOver(api.FailoverGroupsRequest{Groups: all, Disks: pages, DryRun: true}); err != nil || len(plans) != 3 {
+
+	if plans, err := failOver(api.FailoverGroupsRequest{
+		Groups: all,
+		Disks:  pages,
+		DryRun: true,
+	}); err != nil || len(plans) != 3 {
 		t.Errorf("dry run: %+v, %v", plans, err)
 	}
+
 	states := func() (out []string) {
 		list, err := s.node.failovers.Failovers(t.Context())
 		if err != nil {
@@ -148,6 +173,7 @@ func TestFailoverOfAGateway(t *testing.T) {
 		}
 		return out
 	}
+
 	if _, err := os.Stat(pages["pages"]); !errors.Is(err, os.ErrNotExist) || !slices.Equal(states(), []string{"standby", "standby", "standby"}) {
 		t.Fatalf("refused requests and the dry run have changed something: %v, %v", states(), err)
 	}
@@ -155,10 +181,12 @@ func TestFailoverOfAGateway(t *testing.T) {
 	if _, err := failOver(api.FailoverGroupsRequest{Groups: []string{"g1/mail"}}); err != nil || !slices.Equal(states(), []string{"done", "standby", "standby"}) {
 		t.Fatalf("after the failover of one group: %v, %v", states(), err)
 	}
+
 	done, err := failOver(api.FailoverGroupsRequest{Groups: []string{"g1", "g1/shop"}, Disks: pages})
 	if err != nil || len(done) != 3 {
 		t.Fatalf("%+v, %v", done, err)
 	}
+
 	for _, f := range done {
 		if f.State != api.FailoverDone || len(f.Disks) != 1 || !strings.HasPrefix(f.Loss.Text(), "nothing, as of the last contact at ") {
 			t.Fatalf("%+v", f)
@@ -167,6 +195,7 @@ func TestFailoverOfAGateway(t *testing.T) {
 			t.Errorf("disk %s lacks its write: %v", f.Disks[0].Place, err)
 		}
 	}
+
 	testenv.Until(t, "the node reports the unprotected groups", func() bool {
 		return s.node.overview.Health().Reason == "group g1/mail was failed over, and nothing protects its machines; 2 more groups are at risk"
 	})

@@ -10,10 +10,12 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A group that was purged behind its gateway's back accepts no volume, can be emptied and deleted, and blocks no other group.
+// A group that was purged behind its gateway's back accepts no volume, can be emptied and deleted,
+// and blocks no other group.
 func TestMoveOutOfPurgedGroup(t *testing.T) {
 	s, ctx, ok := start(t, api.RoleAll, withGroups(testConfig(t))), t.Context(), ending(t, nil)
 	defer stop(t, s)
+
 	put(t, s, "web", blockOf(1), 0)
 	ok(s.verifier.Wait(ctx, "web", quiet))
 	ok(s.points.CreateSnapshot(ctx, "main", "noon"))
@@ -22,6 +24,7 @@ func TestMoveOutOfPurgedGroup(t *testing.T) {
 	ok(s.cluster.Calls.DeleteGroup(ctx, &rpc.DeleteGroupRequest{Group: id.UUID[:]}))
 	put(t, s, "web", blockOf(2), 0)
 	testenv.Until(t, "the gateway notices the purge", shop.Purged)
+
 	if g := shownGroup(s, "shop"); !strings.Contains(g.Health.Action, "weir volume move web") || g.Recovery.State != api.RecoveryUnprotected || !g.Recovery.Time.IsZero() {
 		t.Errorf("the purged group shows %+v and %+v", g.Health, g.Recovery)
 	}
@@ -34,7 +37,8 @@ func TestMoveOutOfPurgedGroup(t *testing.T) {
 	ok(nil, s.gateway.DeleteGroup(ctx, "shop"))
 }
 
-// A group that was cut over and then purged can be taken back, so that its volumes can be protected in another group.
+// A group that was cut over and then purged can be taken back, so that its volumes can be protected
+// in another group.
 func TestTakeoverOfPurgedGroup(t *testing.T) {
 	s, ctx, ok := start(t, api.RoleAll, withGroups(testConfig(t))), t.Context(), ending(t, nil)
 	defer stop(t, s)

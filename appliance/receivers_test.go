@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
 )
 
-// A receiver is added only if it accepts the test message. It gets alerts after a restart, and its secrets are in no other file.
+// A receiver is added only if it accepts the test message. It gets alerts after a restart, and its
+// secrets are in no other file.
 func TestAddAlertReceiver(t *testing.T) {
 	got := make(chan alerts.Message, 16)
 	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -28,15 +29,19 @@ func TestAddAlertReceiver(t *testing.T) {
 		}
 	}))
 	defer hook.Close()
+
 	c, ctx, ok := testConfig(t), t.Context(), ending(t, nil)
 	s := start(t, api.RoleAll, c)
 	defer func() { stop(t, s) }()
+
 	d, err := adminclient.New(adminclient.Options{Data: c.Data})
 	ok(nil, err)
 	defer d.Close()
+
 	add := func(in api.ReceiverCreate) (api.AlertReceiver, error) {
 		return adminclient.Do(ctx, d, calls.AddAlertReceiver, calls.With[api.ReceiverCreate]{Body: in})
 	}
+
 	url, server := hook.URL+"/hush-path", hook.Listener.Addr().String()
 	for field, in := range map[string]api.ReceiverCreate{
 		"webhook_url": {WebhookURL: url, MailServer: server},
@@ -49,9 +54,11 @@ func TestAddAlertReceiver(t *testing.T) {
 			t.Errorf("%+v: %v, want an error about %s", in, err, field)
 		}
 	}
+
 	ending(t, api.ErrConflict)(add(api.ReceiverCreate{WebhookURL: url, Token: "wrong"}))
 	added, err := add(api.ReceiverCreate{WebhookURL: url, Token: "hush-token"})
 	ok(nil, err)
+
 	if m := <-got; m.Status != alerts.StatusTest {
 		t.Errorf("%+v", m)
 	}
@@ -61,16 +68,19 @@ func TestAddAlertReceiver(t *testing.T) {
 	if list := s.alerting.Alerts().Receivers; len(list) != 1 || list[0] != added {
 		t.Fatalf("after a restart: %+v, want %+v", list, added)
 	}
+
 	s.alerting.SetMismatch("volume v", "it differs")
 	s.alerting.Evaluate(time.Now())
 	if m := <-got; m.Status != alerts.StatusFiring {
 		t.Errorf("%+v", m)
 	}
+
 	ok(nil, s.alerting.RemoveAlertReceiver(ctx, added.ID))
 	ending(t, api.ErrNotFound)(nil, s.alerting.RemoveAlertReceiver(ctx, added.ID))
 	if list := s.alerting.Alerts().Receivers; len(list) != 0 {
 		t.Errorf("after the removal: %+v", list)
 	}
+
 	ok(nil, filepath.WalkDir(filepath.Join(c.Data, "admin"), func(path string, _ os.DirEntry, _ error) error {
 		if b, _ := os.ReadFile(path); strings.Contains(string(b), "hush-") {
 			t.Errorf("%s has a secret", path)

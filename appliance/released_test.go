@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/target/iscsi"
 )
 
-// Discovery lists a new volume once, by its name with the ID, as in 0.2.0. A login by the short name of 0.1.0 reaches the same disk.
+// Discovery lists a new volume once, by its name with the ID, as in 0.2.0. A login by the short
+// name of 0.1.0 reaches the same disk.
 func TestReleasedTargetNames(t *testing.T) {
 	s := oneVolumeSystem(t)
 	short := iscsi.IQN(s.overview.Status().Volumes[0].Name)
@@ -22,7 +23,8 @@ func TestReleasedTargetNames(t *testing.T) {
 	}
 }
 
-// A disk that its node cannot open is refused, as in 0.2.0. Nothing is left of the attempt, so a script can repeat it.
+// A disk that its node cannot open is refused, as in 0.2.0. Nothing is left of the attempt, so a
+// script can repeat it.
 func TestReleasedDiskAdd(t *testing.T) {
 	s := oneVolumeSystem(t)
 	dir := filepath.Join(t.TempDir(), "later")

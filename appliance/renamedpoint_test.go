@@ -6,10 +6,12 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// After a snapshot was read and then renamed, its old name must yield the snapshot that has the name now.
+// After a snapshot was read and then renamed, its old name must yield the snapshot that has the
+// name now.
 func TestContentFollowsTheName(t *testing.T) {
 	s, ctx, ok := start(t, api.RoleAll, withGroups(testConfig(t))), t.Context(), ending(t, nil)
 	defer stop(t, s)
+
 	for i, older := range []string{"monday", "tuesday"} {
 		put(t, s, "v", blockOf(byte(i+1)), 0)
 		ok(s.points.CreateSnapshot(ctx, "main", "latest"))

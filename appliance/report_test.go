@@ -14,10 +14,18 @@ import (
 func TestReportsOfAWeek(t *testing.T) {
 	c, server, began := testConfig(t), testenv.Address(t), time.Now().Add(time.Hour)
 	for _, every := range config.ReportIntervals {
-		c.Alerts.SMTP = append(c.Alerts.SMTP, config.SMTP{Server: server, TLS: config.Off, From: "weir@example.com", To: []string{"owner@example.com"}, Report: every})
+		c.Alerts.SMTP = append(c.Alerts.SMTP, config.SMTP{
+			Server: server,
+			TLS:    config.Off,
+			From:   "weir@example.com",
+			To:     []string{"owner@example.com"},
+			Report: every,
+		})
 	}
+
 	s := start(t, api.RoleAll, c)
 	defer func() { stop(t, s) }()
+
 	for day := range 8 {
 		if s.alerting.Evaluate(began.AddDate(0, 0, day)); day == 3 {
 			stop(t, s)
@@ -25,6 +33,7 @@ func TestReportsOfAWeek(t *testing.T) {
 		}
 		s.alerting.Evaluate(began.AddDate(0, 0, day))
 	}
+
 	reports := map[string]int{}
 	for _, q := range s.alerting.Sender.Waiting() {
 		for _, m := range q.Messages {
@@ -33,6 +42,7 @@ func TestReportsOfAWeek(t *testing.T) {
 			}
 		}
 	}
+
 	if len(reports) != 2 || reports["(daily report)"] != 7 || reports["(weekly report)"] != 1 {
 		t.Errorf("reports: %v", reports)
 	}

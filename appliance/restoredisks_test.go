@@ -19,7 +19,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// twoGateways is node n1 with the gateways g1 and g2. Group g1/shop has the volumes web and db, whose first blocks hold 1 and 2.
+// twoGateways is node n1 with the gateways g1 and g2. Group g1/shop has the volumes web and db,
+// whose first blocks hold 1 and 2.
 type twoGateways struct {
 	t            *testing.T
 	node, g1, g2 *System
@@ -31,6 +32,7 @@ func startTwoGateways(t *testing.T) *twoGateways {
 	x, ok := &twoGateways{t: t, dir: t.TempDir(), from: "g1/shop"}, ending(t, nil)
 	authority, err := certs.NewAuthority(filepath.Join(x.dir, "ca"), time.Now())
 	ok(nil, err)
+
 	configure := func(role certs.Role, name string) config.Config {
 		c := testConfig(t)
 		c.Certs = filepath.Join(x.dir, name)
@@ -40,13 +42,16 @@ func startTwoGateways(t *testing.T) *twoGateways {
 		}
 		return c
 	}
+
 	x.node = start(t, api.RoleProvider, configure(certs.Node, "n1"))
 	x.g1, x.g2 = start(t, api.RoleGateway, configure(certs.Gateway, "g1")), start(t, api.RoleGateway, configure(certs.Gateway, "g2"))
+
 	t.Cleanup(func() {
 		for _, s := range []*System{x.g2, x.g1, x.node} {
 			stop(t, s)
 		}
 	})
+
 	ok(x.g1.gateway.CreateGroup(t.Context(), api.GroupCreate{Name: "shop"}))
 	for i, v := range []string{"web", "db"} {
 		ok(x.g1.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: v, Size: 1 << 20, Group: "shop"}))
@@ -55,6 +60,7 @@ func startTwoGateways(t *testing.T) *twoGateways {
 		ok(x.g1.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: v, Kind: "raw", Place: filepath.Join(x.dir, v)}))
 		ok(x.g1.verifier.Wait(t.Context(), v, quiet))
 	}
+
 	return x
 }
 
@@ -64,11 +70,13 @@ func (x *twoGateways) restore(disks ...string) error {
 	for i := 0; i < len(disks); i += 2 {
 		in.Disks[disks[i]] = filepath.Join(x.dir, disks[i+1])
 	}
+
 	d, err := adminclient.New(adminclient.Options{Data: x.g2.proc.Config.Data})
 	if err != nil {
 		return err
 	}
 	defer d.Close()
+
 	decision, err := workflow.Decide(x.t.Context(), d, x.g2.overview.Status(), "shop", in)
 	if err == nil {
 		_, err = decision.Wait(x.t.Context(), func(workflow.Stage) {})
@@ -88,7 +96,8 @@ func (x *twoGateways) shops() (found []*rpc.GroupStatus) {
 	return found
 }
 
-// A refused restore deletes its group right after creating it, while the group may still be registering with the cluster.
+// A refused restore deletes its group right after creating it, while the group may still be
+// registering with the cluster.
 func TestGroupDeletedAtOnceIsNotListed(t *testing.T) {
 	x, ok := startTwoGateways(t), ending(t, nil)
 	for range 30 {
@@ -100,12 +109,14 @@ func TestGroupDeletedAtOnceIsNotListed(t *testing.T) {
 	}
 }
 
-// A restore whose disks or volume names do not fit is refused before it takes the group, whether or not the gateway can see the group's volumes.
+// A restore whose disks or volume names do not fit is refused before it takes the group, whether or
+// not the gateway can see the group's volumes.
 func TestRefusedRestoreChangesNothing(t *testing.T) {
 	x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
 	ok(x.g1.migrations.StartMigration(ctx, "shop", api.MigrationStart{}))
 	ok(x.g1.migrations.Cutover(ctx, "shop", quiet))
 	ok(nil, errors.Join(os.WriteFile(filepath.Join(x.dir, "copy"), make([]byte, 1<<20), 0o600), os.WriteFile(filepath.Join(x.dir, "small"), blockOf(0), 0o600)))
+
 	term := x.shops()[0].GetTerm()
 	refused := func(want string, disks ...string) {
 		t.Helper()
@@ -116,6 +127,7 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 			t.Fatalf("%v: the cluster has %v, want one group at term %d, and none at g2", disks, now, term)
 		}
 	}
+
 	refused("recorded to hold volume db", "web", "db", "db", "web")
 	record := x.g2.groups.Named(api.DefaultGroup).Record // a real volume would cost g2 the right to take a group without a grant
 	ok(nil, record.Change(func(f *group.Record) { f.Volumes = []group.RecordedVolume{{Name: "db"}} }))
@@ -131,19 +143,21 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 	ok(nil, x.restore("web", "web", "db", "db"))
 	hasBlock(t, x.g2, "web", 1)
 	hasBlock(t, x.g2, "db", 2)
+
 	if now := x.shops(); len(now) != 1 {
 		t.Errorf("the restore has left an empty group in the cluster: %v", now)
 	}
 }
 
-// Disks without a record of their volume are told apart by their content. Only the gateway that has had the group can do that before it
-// takes the group.
+// Disks without a record of their volume are told apart by their content. Only the gateway that has
+// had the group can do that before it takes the group.
 func TestSwappedDisksWithoutSidecars(t *testing.T) {
 	x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
 	ok(x.g1.migrations.StartMigration(ctx, "shop", api.MigrationStart{}))
 	testenv.Until(t, "the node shows the migration", func() bool {
 		return slices.ContainsFunc(x.node.overview.Status().Glances(), func(g api.Glance) bool { return g.Name == "shop" && g.Standing == api.Moving })
 	})
+
 	ok(x.g1.migrations.Cutover(ctx, "shop", quiet))
 	web, db := filepath.Join(x.dir, "web"), filepath.Join(x.dir, "db")
 	testenv.Eventually(t, "the node lists the disks of the cutover", func() error {
@@ -153,22 +167,27 @@ func TestSwappedDisksWithoutSidecars(t *testing.T) {
 		}
 		return err
 	})
+
 	ok(nil, errors.Join(os.Remove(web+".weir"), os.Remove(db+".weir")))
 	term := x.shops()[0].GetTerm()
 	_, here := x.g1.gateway.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActRestore, Disks: map[string]string{"web": db, "db": web}})
+
 	if now := x.shops()[0].GetTerm(); now != term {
 		t.Errorf("the term is %d, and was %d", now, term)
 	}
+
 	for _, err := range []error{here, x.restore("web", "db", "db", "web")} {
 		if !errors.Is(err, api.ErrConflict) || !strings.Contains(err.Error(), "seem to be swapped") {
 			t.Fatalf("swapped disks: %v", err)
 		}
 	}
+
 	x.from = shownGroup(x.g1, "shop").ID
 	testenv.Until(t, "both sites say that g2 holds the group without protecting it", func() bool {
 		g, _ := x.node.overview.Status().Group(x.from)
 		return strings.Contains(g.Recovery.Reason, "gateway g2 lacks group shop") && shownGroup(x.g1, "shop").Recovery.AtRisk()
 	})
+
 	ok(nil, x.restore("web", "web", "db", "db"))
 	hasBlock(t, x.g2, "web", 1)
 
@@ -180,15 +199,18 @@ func TestSwappedDisksWithoutSidecars(t *testing.T) {
 		x.shops()[0].GetTerm() != term {
 		t.Errorf("overwrite of a larger volume: %v", err)
 	}
+
 	if list := x.g2.shared.File.Get().Unrestored; len(list) > 0 {
 		t.Errorf("after the restore, %v is still recorded as not restored", list)
 	}
 }
 
-// A restore that waits for the provider can be canceled, also after a restart. The group is then as it was.
+// A restore that waits for the provider can be canceled, also after a restart. The group is then as
+// it was.
 func TestCancelRestore(t *testing.T) {
 	s, ctx, ok := startTwoSites(t, "main/web"), t.Context(), ending(t, nil)
 	defer func() { stop(t, s.gateway) }()
+
 	cancel := api.GroupAct{Act: api.ActCancel}
 	ending(t, api.ErrConflict)(s.gateway.gateway.DecideGroup(ctx, "main", cancel))
 	ok(s.gateway.gateway.CreateGroup(ctx, api.GroupCreate{Name: "other"}))
@@ -197,12 +219,15 @@ func TestCancelRestore(t *testing.T) {
 	ok(nil, s.gateway.main().Record.Change(func(f *group.Record) { f.Act, f.From = group.ActRestore, id }))
 	stop(t, s.gateway)
 	s.gateway = start(t, api.RoleGateway, s.gateway.proc.Config)
+
 	if g := shownGroup(s.gateway, "main"); g.Deciding != api.ActRestore || g.Health.State != api.HealthStarting {
 		t.Fatalf("the group is not being restored: %+v", g)
 	}
+
 	ok(s.gateway.gateway.DecideGroup(ctx, "main", cancel))
 	testenv.Until(t, "the group is served", func() bool { return s.gateway.gateway.Serves("main") })
 	hasBlock(t, s.gateway, "web", 'w')
+
 	if g := shownGroup(s.gateway, "main"); g.Deciding != "" || len(g.Branches) > 0 {
 		t.Errorf("after the cancellation: %+v", g)
 	}

@@ -24,7 +24,8 @@ import (
 
 const revertBytes = 4 << 20 // size of each volume; together they are twice the log
 
-// revertSite has the volumes a and b, a standby disk of a, and the points "old" and "new", which is the present state.
+// revertSite has the volumes a and b, a standby disk of a, and the points "old" and "new", which is
+// the present state.
 type revertSite struct {
 	*System
 	t   *testing.T
@@ -35,7 +36,17 @@ func startRevertSite(t *testing.T, dir string) *revertSite {
 	t.Helper()
 	c := testConfig(t)
 	c.Data, c.KeepLast, c.LogBudget, c.EpochBytes = filepath.Join(dir, "data"), -1, 4<<20, 1<<20
-	c.Volumes = []config.Volume{{Name: "a", Size: revertBytes, BlockSize: 512}, {Name: "b", Size: revertBytes - 512, BlockSize: 512}}
+
+	c.Volumes = []config.Volume{{
+		Name:      "a",
+		Size:      revertBytes,
+		BlockSize: 512,
+	}, {
+		Name:      "b",
+		Size:      revertBytes - 512,
+		BlockSize: 512,
+	}}
+
 	c.Disks = []config.Disk{{Volume: "a", Kind: "raw", Place: filepath.Join(dir, "a.img")}}
 	return &revertSite{start(t, api.RoleAll, c), t, dir}
 }
@@ -54,7 +65,8 @@ func newRevertSite(t *testing.T) *revertSite {
 	return s
 }
 
-// revertContent returns a volume's content at a point. Each point has zeroes where the other has data.
+// revertContent returns a volume's content at a point. Each point has zeroes where the other has
+// data.
 func revertContent(volume, point string) []byte {
 	b := make([]byte, revertBytes-512)
 	_, _ = rand.NewChaCha8([32]byte{volume[0], point[0]}).Read(b)
@@ -79,6 +91,7 @@ func (s *revertSite) shows(a, b string) {
 			s.t.Errorf("volume %s is not that of point %s", volume, point)
 		}
 	}
+
 	if _, err := s.verifier.Wait(s.t.Context(), "a", func(api.Progress) {}); err != nil {
 		s.t.Fatal(err)
 	}
@@ -97,10 +110,12 @@ func (s *revertSite) noMixture() {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	states := map[string]string{}
 	for _, p := range points {
 		states[p.Name] = fmt.Sprint(p.Volumes)
 	}
+
 	for i := 0; points[i].Name != "new"; i++ {
 		if state := fmt.Sprint(points[i].Volumes); state != states["old"] && state != states["new"] {
 			s.t.Errorf("point %d holds a part of a revert", points[i].Point.End)
@@ -108,10 +123,12 @@ func (s *revertSite) noMixture() {
 	}
 }
 
-// revertKill is the variable that gives a child process the directory to revert, and the step and percentage at which to die.
+// revertKill is the variable that gives a child process the directory to revert, and the step and
+// percentage at which to die.
 const revertKill = "WEIR_TEST_REVERT"
 
-// killAt runs a revert to "old" in a child process that dies at the given step. The site is stopped on return.
+// killAt runs a revert to "old" in a child process that dies at the given step. The site is stopped
+// on return.
 func (s *revertSite) killAt(step string, percent int) {
 	s.t.Helper()
 	stop(s.t, s.System)
@@ -128,6 +145,7 @@ func revertUntilKilled(t *testing.T, order string) {
 	if _, err := fmt.Sscanf(order, "%q %q %d", &dir, &step, &percent); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err := startRevertSite(t, dir).reverts.Revert(t.Context(), api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
 		if p.What == step && 100*p.Done >= percent*p.Total {
 			_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
@@ -137,14 +155,16 @@ func revertUntilKilled(t *testing.T, order string) {
 	t.Fatal(err)
 }
 
-// TestRevertIsKilled kills the process at each step of a two-volume revert. After a restart both volumes are unchanged or, once writing has
-// begun, both are reverted. No point ever holds another state.
+// TestRevertIsKilled kills the process at each step of a two-volume revert. After a restart both
+// volumes are unchanged or, once writing has begun, both are reverted. No point ever holds another
+// state.
 //
 //weir:extra
 func TestRevertIsKilled(t *testing.T) {
 	if order := os.Getenv(revertKill); order != "" {
 		revertUntilKilled(t, order)
 	}
+
 	s := newRevertSite(t)
 	for _, c := range []struct {
 		step    string
@@ -161,10 +181,12 @@ func TestRevertIsKilled(t *testing.T) {
 		s.shows(c.want, c.want)
 		s.revert(api.RevertRequest{Point: "new"})
 	}
+
 	s.noMixture()
 }
 
-// If a crash loses the fetched data halfway through a revert, the volumes stay closed, health reports it, and its advice works.
+// If a crash loses the fetched data halfway through a revert, the volumes stay closed, health
+// reports it, and its advice works.
 //
 //weir:extra
 func TestRevertStopsHalfWay(t *testing.T) {
@@ -174,6 +196,7 @@ func TestRevertStopsHalfWay(t *testing.T) {
 	if len(patches) != 1 || os.Truncate(patches[0], 100) != nil {
 		t.Fatalf("patches: %v", patches)
 	}
+
 	*s = *startRevertSite(t, s.dir)
 	testenv.Until(t, "health that tells", func() bool { return strings.Contains(s.overview.Health().Reason, "half way") })
 	if _, err := client.Dial(s.Addresses().NBD, "b"); err == nil || !strings.Contains(err.Error(), "being reverted") {
@@ -182,32 +205,44 @@ func TestRevertStopsHalfWay(t *testing.T) {
 	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "mixture"); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a point of it: %v", err)
 	}
+
 	advice := s.overview.Health().Action
 	s.revert(api.RevertRequest{Volume: "a", Point: advice[strings.LastIndex(advice, "--at ")+len("--at "):]})
 	s.shows("new", "new")
 	s.noMixture()
 }
 
-// A time selects the newest point up to that time, and a name takes precedence. A refused or interrupted revert changes nothing.
+// A time selects the newest point up to that time, and a name takes precedence. A refused or
+// interrupted revert changes nothing.
 func TestRevertChooses(t *testing.T) {
 	s := newRevertSite(t)
 	old := s.revert(api.RevertRequest{Point: "old", Time: time.Now(), DryRun: true}).To
-	if got := s.revert(api.RevertRequest{Point: "14:00", Time: old.Time, DryRun: true}).To; old.Name != "old" || got.Name != "old" {
+	if got := s.revert(api.RevertRequest{
+		Point:  "14:00",
+		Time:   old.Time,
+		DryRun: true,
+	}).To; old.Name != "old" || got.Name != "old" {
 		t.Errorf("by name %+v, by time %+v", old, got)
 	}
+
 	for in, want := range map[api.RevertRequest]error{
-		{Point: "none"}: api.ErrNotFound, {Point: "old", Volume: "c"}: api.ErrNotFound,
-		{Time: old.Time.Add(-time.Hour)}: api.ErrNotFound, {Time: old.Time.Add(time.Hour)}: api.ErrInvalid,
+		{Point: "none"}:                  api.ErrNotFound,
+		{Point: "old", Volume: "c"}:      api.ErrNotFound,
+		{Time: old.Time.Add(-time.Hour)}: api.ErrNotFound,
+		{Time: old.Time.Add(time.Hour)}:  api.ErrInvalid,
 	} {
 		if _, err := s.reverts.Revert(t.Context(), api.DefaultGroup, in, func(api.Progress) {}); !errors.Is(err, want) {
 			t.Errorf("%+v: %v, want %v", in, err, want)
 		}
 	}
+
 	if _, err := s.migrations.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{Handover: true}); err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	_, err := s.reverts.Revert(ctx, api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
 		if p.What == reverter.StepFetch {
 			if _, err := s.migrations.Cutover(t.Context(), api.DefaultGroup, func(api.Progress) {}); !errors.Is(err, api.ErrConflict) {
@@ -219,10 +254,12 @@ func TestRevertChooses(t *testing.T) {
 	if err == nil {
 		t.Error("it was not interrupted")
 	}
+
 	s.shows("new", "new")
 }
 
-// In sync mode, a revert blocks hosts of other volumes only with confirmation, and their concurrent writes are not lost.
+// In sync mode, a revert blocks hosts of other volumes only with confirmation, and their concurrent
+// writes are not lost.
 //
 //weir:extra
 func TestRevertInModeSync(t *testing.T) {
@@ -230,11 +267,13 @@ func TestRevertInModeSync(t *testing.T) {
 	if _, err := s.groupControl.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
 		t.Fatal(err)
 	}
+
 	host, flushed := dial(t, s.System, "b"), make(chan error, 1)
 	in := api.RevertRequest{Volume: "a", Point: "old"}
 	if _, err := s.reverts.Revert(t.Context(), api.DefaultGroup, in, func(api.Progress) {}); !errors.Is(err, api.ErrConflict) {
 		t.Fatalf("without yes: %v", err)
 	}
+
 	in.Yes = true
 	_, err := s.reverts.Revert(t.Context(), api.DefaultGroup, in, func(p api.Progress) {
 		if p.What == reverter.StepWrite && p.Done == 0 {
@@ -247,10 +286,12 @@ func TestRevertInModeSync(t *testing.T) {
 	if err := <-flushed; err != nil {
 		t.Error(err)
 	}
+
 	s.shows("old", "third")
 }
 
-// A grown volume keeps its size, with zeroes after the old end. A deleted volume is restored with its access rules.
+// A grown volume keeps its size, with zeroes after the old end. A deleted volume is restored with
+// its access rules.
 //
 //weir:extra
 func TestRevertGrownAndDeleted(t *testing.T) {
@@ -258,17 +299,21 @@ func TestRevertGrownAndDeleted(t *testing.T) {
 	if _, err := s.volumes.ResizeVolume(t.Context(), "b", 2*revertBytes); err != nil {
 		t.Fatal(err)
 	}
+
 	put(t, s.System, "b", bytes.Repeat([]byte{1}, 1<<16), revertBytes-512)
 	s.revert(api.RevertRequest{Volume: "b", Point: "old"})
 	s.shows("new", "old")
+
 	if !bytes.Equal(get(t, s.System, "b", revertBytes-512, 1<<16), make([]byte, 1<<16)) {
 		t.Error("no zeroes behind the old end")
 	}
+
 	v, _ := s.main().Volume("b")
 	_, err := s.shared.Access.Set(t.Context(), v.ID().UUID, "b", access.Rules{ReadOnly: true})
 	if err := errors.Join(err, s.volumes.DeleteVolume(t.Context(), "b", true)); err != nil {
 		t.Fatal(err)
 	}
+
 	s.revert(api.RevertRequest{Volume: "b", Point: "new"})
 	s.shows("new", "new")
 	if v, _ = s.main().Volume("b"); !s.shared.Access.Rules(v.ID().UUID).ReadOnly {
@@ -276,19 +321,23 @@ func TestRevertGrownAndDeleted(t *testing.T) {
 	}
 }
 
-// A deleted volume is not created during the fetch, so a failure or crash at that stage leaves no empty volume.
+// A deleted volume is not created during the fetch, so a failure or crash at that stage leaves no
+// empty volume.
 func TestRevertOfDeletedFails(t *testing.T) {
 	s := newRevertSite(t)
 	if err := s.volumes.DeleteVolume(t.Context(), "b", true); err != nil {
 		t.Fatal(err)
 	}
+
 	absent := func(when string) {
 		if _, err := s.main().Volume("b"); err == nil {
 			t.Errorf("the volume is there %s the fetch", when)
 		}
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	_, err := s.reverts.Revert(ctx, api.DefaultGroup, api.RevertRequest{Volume: "b", Point: "old"}, func(p api.Progress) {
 		if p.What == reverter.StepFetch {
 			absent("during")
@@ -298,6 +347,7 @@ func TestRevertOfDeletedFails(t *testing.T) {
 	if err == nil {
 		t.Error("it was not interrupted")
 	}
+
 	absent("after")
 }
 
@@ -309,6 +359,7 @@ func TestRevertFindsNameTaken(t *testing.T) {
 	if err := errors.Join(s.volumes.DeleteVolume(t.Context(), "a", true), s.volumes.DeleteVolume(t.Context(), "b", true)); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err := s.reverts.Revert(t.Context(), api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
 		if p.What == reverter.StepFetch {
 			_, _ = s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "b", Size: 1 << 20}) // succeeds once
@@ -325,6 +376,7 @@ func TestRevertMindsLateHost(t *testing.T) {
 	if _, err := s.groupControl.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
 		t.Fatal(err)
 	}
+
 	var host *client.Client
 	_, err := s.reverts.Revert(t.Context(), api.DefaultGroup, api.RevertRequest{Volume: "a", Point: "old"}, func(p api.Progress) {
 		if p.What == reverter.StepFetch && host == nil {
@@ -334,6 +386,7 @@ func TestRevertMindsLateHost(t *testing.T) {
 	if !errors.Is(err, api.ErrConflict) || host == nil {
 		t.Fatalf("with a host that came late: %v", err)
 	}
+
 	_ = host.Close()
 	s.shows("new", "new")
 }

@@ -23,27 +23,37 @@ type Ready struct {
 
 // Ready returns the addresses and credentials of a started system.
 func (s *System) Ready() Ready {
-	return Ready{Addresses: s.Addresses(), Setup: s.adminPort.Setup, Fingerprint: s.adminPort.Fingerprint(), Secondary: s.proc.Secondary != nil}
+	return Ready{
+		Addresses:   s.Addresses(),
+		Setup:       s.adminPort.Setup,
+		Fingerprint: s.adminPort.Fingerprint(),
+		Secondary:   s.proc.Secondary != nil,
+	}
 }
 
-// Run starts a role, and calls ready when its frontends are open. It shuts the role down when ctx ends, or when an essential
-// component fails, whose error it then returns. To rebuild its index, the role is restarted in the same process. With socket
-// activation Run returns instead, and the service manager restarts the process. A gateway in a pair calls ready again whenever
-// its role changes.
+// Run starts a role, and calls ready when its frontends are open. It shuts the role down when ctx
+// ends, or when an essential component fails, whose error it then returns. To rebuild its index,
+// the role is restarted in the same process. With socket activation Run returns instead, and the
+// service manager restarts the process. A gateway in a pair calls ready again whenever its role
+// changes.
 func Run(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger, ready func(Ready)) error {
 	same := newRestartState()
 	same.ownsProcess = true
 	defer watchdog(log)()
+
 	if role == api.RoleGateway {
 		return runGateway(ctx, cfg, log, same, ready)
 	}
+
 	for {
 		s, err := startWith(ctx, role, cfg, log, same)
 		if err != nil {
 			return err
 		}
+
 		ready(s.Ready())
 		s.notify(systemd.Ready)
+
 		var failed error
 		select {
 		case <-ctx.Done():
@@ -52,10 +62,12 @@ func Run(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger
 		case failed = <-s.proc.Failures():
 			log.Warn("shutting down", "reason", failed)
 		}
+
 		restart := errors.Is(failed, daemon.ErrRestart) && ctx.Err() == nil && !isSocketActivated
 		if !restart {
 			s.notify(systemd.Stopping)
 		}
+
 		err = s.Close()
 		if !restart {
 			return errors.Join(failed, err)
@@ -63,11 +75,13 @@ func Run(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger
 		if err != nil {
 			return err
 		}
+
 		cfg = s.sameAddresses()
 	}
 }
 
-// watchdog sends keep-alives to the service manager until end is called, also while the role restarts.
+// watchdog sends keep-alives to the service manager until end is called, also while the role
+// restarts.
 func watchdog(log *slog.Logger) (end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	joined := make(chan struct{})
@@ -115,14 +129,16 @@ func check(role api.Role, cfg *config.Config) error {
 	default:
 		err = fmt.Errorf("role %q must be one of all, gateway, provider", role)
 	}
+
 	if err != nil {
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
 	return nil
 }
 
-// applyLearnedAddresses sets a gateway's provider addresses, if none are configured, to those that joining or the last run stored. A
-// gateway that starts in the data directory of weir up keeps using the certificate that it had there.
+// applyLearnedAddresses sets a gateway's provider addresses, if none are configured, to those that
+// joining or the last run stored. A gateway that starts in the data directory of weir up keeps
+// using the certificate that it had there.
 func applyLearnedAddresses(role api.Role, cfg *config.Config) error {
 	if dir := daemon.GatewayCertsDir(*cfg); role == api.RoleGateway && dir != daemon.CertsDir(*cfg) {
 		cfg.Certs = dir
@@ -130,10 +146,12 @@ func applyLearnedAddresses(role api.Role, cfg *config.Config) error {
 	if role != api.RoleGateway || len(cfg.Providers) > 0 {
 		return nil
 	}
+
 	members, err := certs.Members(daemon.CertsDir(*cfg))
 	if len(members) == 0 && err == nil && cfg.Data != "" {
 		members, err = certs.Members(cfg.Data)
 	}
+
 	cfg.Providers = members
 	return err
 }

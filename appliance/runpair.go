@@ -24,7 +24,8 @@ import (
 // PairJoined is the result of JoinPair.
 type PairJoined = pair.Joined
 
-// JoinPair makes the empty directory data that of the secondary of a pair. linkAddress is IP, IP:PORT or empty.
+// JoinPair makes the empty directory data that of the secondary of a pair. linkAddress is IP,
+// IP:PORT or empty.
 func JoinPair(ctx context.Context, data, token, linkAddress string) (PairJoined, error) {
 	parsed, err := link.ParseToken(token)
 	if err != nil {
@@ -41,19 +42,23 @@ func JoinPair(ctx context.Context, data, token, linkAddress string) (PairJoined,
 // InPair reports whether the gateway in the directory data belongs to a pair.
 func InPair(data string) bool { return pair.IsMember(pairing.Dir(data)) }
 
-// runGateway is Run for the role gateway. It runs the turns that the supervisor orders. A single gateway has only one.
+// runGateway is Run for the role gateway. It runs the turns that the supervisor orders. A single
+// gateway has only one.
 func runGateway(ctx context.Context, cfg config.Config, log *slog.Logger, same restartState, ready func(Ready)) (err error) {
 	if err := checkGateway(&cfg); err != nil {
 		return err
 	}
+
 	lock, err := daemon.LockDataDir(cfg.Data)
 	if err != nil {
 		return startError(api.RoleGateway, cfg, err)
 	}
 	defer lock.Close()
+
 	opt := pairing.Options(cfg, Version(), log, func(level, kind, text string) {
 		daemon.Publish(same.journal, log, api.Event{Level: level, Kind: kind, Text: text})
 	})
+
 	setup, err := pairing.ConfiguredSetup(cfg, opt)
 	if err == nil && setup.Joins() {
 		err, setup = setup.Join(ctx), nil
@@ -65,15 +70,17 @@ func runGateway(ctx context.Context, cfg config.Config, log *slog.Logger, same r
 		return startError(api.RoleGateway, cfg, err)
 	}
 	defer func() { err = errors.Join(err, same.supervisor.Close()) }()
+
 	cfg.Providers = same.supervisor.Providers()
 	for again := true; again && err == nil; setup = nil {
 		again, err = runTurn(ctx, &cfg, log, same, setup, ready)
 	}
+
 	return err
 }
 
-// checkGateway validates the configuration before anything is written. A secondary needs no addresses of providers, because it gets them
-// from the primary.
+// checkGateway validates the configuration before anything is written. A secondary needs no
+// addresses of providers, because it gets them from the primary.
 func checkGateway(cfg *config.Config) error {
 	if err := applyLearnedAddresses(api.RoleGateway, cfg); err != nil {
 		return err
@@ -87,7 +94,8 @@ func checkGateway(cfg *config.Config) error {
 	return check(api.RoleGateway, cfg)
 }
 
-// runTurn runs the gateway or the secondary's admin port until the role changes or the process must end. setup may be nil.
+// runTurn runs the gateway or the secondary's admin port until the role changes or the process must
+// end. setup may be nil.
 func runTurn(ctx context.Context, cfg *config.Config, log *slog.Logger, same restartState, setup *pairing.Setup, ready func(Ready)) (again bool, err error) {
 	supervisor := same.supervisor
 	failed := func(err error) (bool, error) {
@@ -96,10 +104,12 @@ func runTurn(ctx context.Context, cfg *config.Config, log *slog.Logger, same res
 		}
 		return false, err
 	}
+
 	same.turn, err = supervisor.Begin(ctx)
 	if err != nil {
 		return failed(startError(api.RoleGateway, *cfg, err))
 	}
+
 	same.storage = Storage{FS: same.turn.FS(), InPair: same.turn.InPair}
 	s, err := startWith(ctx, api.RoleGateway, *cfg, log, same)
 	if err != nil {
@@ -108,8 +118,10 @@ func runTurn(ctx context.Context, cfg *config.Config, log *slog.Logger, same res
 	if setup != nil {
 		s.proc.Closers.Run("setup of the pair", func(ctx context.Context) { setup.Init(ctx, supervisor) })
 	}
+
 	ready(s.Ready())
 	s.notify(systemd.Ready)
+
 	select {
 	case <-ctx.Done():
 		log.Info("shutting down", "reason", context.Cause(ctx))
@@ -119,9 +131,11 @@ func runTurn(ctx context.Context, cfg *config.Config, log *slog.Logger, same res
 	case <-same.turn.Ended():
 		again = true
 	}
+
 	if !again {
 		s.notify(systemd.Stopping)
 	}
+
 	cfg.Admin = s.sameAddresses().Admin
 	err = errors.Join(err, s.Close())
 	again = again && err == nil && ctx.Err() == nil
@@ -135,7 +149,8 @@ func secondaryRefusal(service netip.Addr) error {
 		api.Step("run the command on the primary, which has the address "+service.String()+"; to see which machine that is", "weir pair status"))
 }
 
-// startSecondary opens only the admin port. The other components stay in the state that they have before a start.
+// startSecondary opens only the admin port. The other components stay in the state that they have
+// before a start.
 func (s *System) startSecondary() error {
 	if err := s.adminPort.Start(s.API()); err != nil {
 		return err
@@ -150,27 +165,31 @@ func (s *System) startSecondary() error {
 	return nil
 }
 
-// isSocketActivated is evaluated at the start of the process, because taking the sockets clears the variable.
+// isSocketActivated is evaluated at the start of the process, because taking the sockets clears the
+// variable.
 var isSocketActivated = os.Getenv("LISTEN_FDS") != ""
 
-// checkPairStart refuses to start a member of a pair with settings that a pair does not support, or without its supervisor or
-// its identity.
+// checkPairStart refuses to start a member of a pair with settings that a pair does not support, or
+// without its supervisor or its identity.
 func checkPairStart(role api.Role, cfg config.Config, l restartState) error {
 	if l.supervisor == nil && InPair(cfg.Data) {
 		return obstacle{cfg.Data + " belongs to a pair of gateways, and its partner may have newer data",
 			api.Step("start it with", "weir gateway --data "+shell.Word(cfg.Data))}
 	}
+
 	if !l.storage.InPair {
 		return nil
 	}
 	if err := joinObstacles(PairConfigObstacles(role, cfg)); err != nil || l.turn == nil {
 		return err
 	}
+
 	identity := recordfile.File(filepath.Join(cfg.Data, "gateway.json"))
 	if _, err := identity.Read(); l.turn.Primary && errors.Is(err, os.ErrNotExist) { // a new identity would replace the partner's
 		return api.Advise(fmt.Errorf("%s and its backup are missing", identity),
 			"the data of the volumes is not affected. Start the other gateway of the pair, or copy the file from there")
 	}
+
 	return checkPairListeners(cfg, l.turn.Address)
 }
 

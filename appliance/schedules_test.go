@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// awaitSnapshots waits until the group main has exactly these snapshots, oldest first. A name counts up to its first dash.
+// awaitSnapshots waits until the group main has exactly these snapshots, oldest first. A name
+// counts up to its first dash.
 func awaitSnapshots(t *testing.T, s *System, want string) (names []string) {
 	t.Helper()
 	testenv.Eventually(t, "the snapshots are "+want, func() error {
@@ -26,11 +27,13 @@ func awaitSnapshots(t *testing.T, s *System, want string) (names []string) {
 				kinds, names = append(kinds, kind), append(names, p.Name)
 			}
 		}
+
 		if err != nil || strings.Join(kinds, " ") != want {
 			return fmt.Errorf("they are %q, %v", names, err)
 		}
 		return nil
 	})
+
 	return names
 }
 
@@ -42,19 +45,28 @@ func TestSchedulesAndExpiry(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	defer func() { stop(t, s) }()
+
 	ctx, ok := t.Context(), ending(t, nil)
 
-	nightly := api.ScheduleSet{At: time.Now().UTC().Add(12 * time.Hour).Format("15:04"), Zone: "UTC", ExpireSeconds: 3 * day, Consistent: true}
+	nightly := api.ScheduleSet{
+		At:            time.Now().UTC().Add(12 * time.Hour).Format("15:04"),
+		Zone:          "UTC",
+		ExpireSeconds: 3 * day,
+		Consistent:    true,
+	}
+
 	ending(t, api.ErrConflict)(s.scheduler.SetSchedule("main", "nightly", nightly))
 	hook(t, c.Data, "freeze", `echo "$WEIR_POINT" >>`+filepath.Join(c.Data, "frozen"))
 	hook(t, c.Data, "thaw", "")
 	ok(s.scheduler.SetSchedule("main", "nightly", nightly))
 	ok(s.points.CreateSnapshot(ctx, "main", "plain"))
+
 	for _, name := range []string{"brief", "rescued", "deleted"} {
 		if p, err := s.points.TakeSnapshot(ctx, "main", api.SnapshotCreate{Name: name, ExpireSeconds: day / 2}); err != nil || p.Expires.IsZero() {
 			t.Fatalf("%+v, %v", p, err)
 		}
 	}
+
 	ok(s.points.NameSnapshot(ctx, "main", "rescued", api.SnapshotName{Name: "rescued"}))
 	ok(nil, s.points.DeleteSnapshot(ctx, "main", "deleted"))
 	ok(s.points.CreateSnapshot(ctx, "main", "deleted"))
@@ -63,6 +75,7 @@ func TestSchedulesAndExpiry(t *testing.T) {
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
 	pass(2) // two scheduled times pass, and give one snapshot
+
 	first := awaitSnapshots(t, s, "plain rescued deleted safety nightly")[4]
 	if b, err := os.ReadFile(filepath.Join(c.Data, "frozen")); err != nil || string(b) != first+"\n" {
 		t.Errorf("the freeze hook ran for %q, want %s: %v", b, first, err)
@@ -73,13 +86,16 @@ func TestSchedulesAndExpiry(t *testing.T) {
 		list, err := s.scheduler.Schedules("main")
 		return err == nil && list[0].Last == first
 	})
+
 	hook(t, c.Data, "freeze", "exit 1")
 	pass(31)
 	awaitSnapshots(t, s, "plain rescued deleted nightly")
+
 	testenv.Until(t, "the schedule reports its failure", func() bool {
 		list, err := s.scheduler.Schedules("main")
 		return err == nil && strings.Contains(list[0].Error, "hook freeze") && list[0].Last == first
 	})
+
 	ok(nil, s.scheduler.DeleteSchedule("main", "nightly"))
 	awaitSnapshots(t, s, "plain rescued deleted")
 }

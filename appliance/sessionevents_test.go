@@ -26,6 +26,7 @@ func textsOfEvents(s *System, kind string) (texts []string) {
 func TestRefusedLoginIsReportedOnce(t *testing.T) {
 	s, ok := oneVolumeSystem(t), ending(t, nil)
 	rule(t, s, chapAccess("the right secret"))
+
 	for range 3 {
 		probe, err := net.Dial("tcp", s.Addresses().ISCSI)
 		ok(nil, err)
@@ -34,6 +35,7 @@ func TestRefusedLoginIsReportedOnce(t *testing.T) {
 			t.Fatal("a wrong secret was accepted")
 		}
 	}
+
 	if got := textsOfEvents(s, "access.refused"); len(got) != 1 || !strings.Contains(got[0], hostOne) || !strings.Contains(got[0], "CHAP failed") {
 		t.Errorf("events: %q", got)
 	}
@@ -48,7 +50,9 @@ func TestHostThatNeverFlushesIsReported(t *testing.T) {
 	ok(nil, err)
 	overNBD := dial(t, s, "v")
 	defer overNBD.Close()
+
 	ok(nil, errors.Join(careless.WriteAt(blockOf(1), 0, false), careful.WriteAt(blockOf(1), 0, true), overNBD.WriteAt(blockOf(1), 0, false)))
+
 	check := func(events, sessions int) {
 		t.Helper()
 		s.frontends.CheckFlushes(time.Now())
@@ -58,6 +62,7 @@ func TestHostThatNeverFlushesIsReported(t *testing.T) {
 			t.Errorf("got the events %q and the sessions %v, want %d and %d", got, warned, events, sessions)
 		}
 	}
+
 	check(0, 0)
 	ok(gateway.NewSettings(s.groups).SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}))
 	check(2, 2)

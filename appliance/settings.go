@@ -14,8 +14,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// warnAboutSettings logs each setting that does not have its intended effect. Such settings do not stop the start, so that one
-// configuration file can serve all roles and an upgrade never leaves hosts without their volumes.
+// warnAboutSettings logs each setting that does not have its intended effect. Such settings do not
+// stop the start, so that one configuration file can serve all roles and an upgrade never leaves
+// hosts without their volumes.
 func warnAboutSettings(s *daemon.Process) {
 	command := string(s.Role)
 	if s.Role == api.RoleAll {
@@ -29,7 +30,8 @@ func warnAboutSettings(s *daemon.Process) {
 	s.Config.Replicas = max(s.Config.Replicas, 0) // the warning promises the default
 }
 
-// explainStart adds to a start error the configuration line that caused it, or advice if files belong to another user.
+// explainStart adds to a start error the configuration line that caused it, or advice if files
+// belong to another user.
 func explainStart(cfg config.Config, err error) error {
 	var file *fs.PathError
 	if errors.Is(err, fs.ErrPermission) && errors.As(err, &file) && strings.HasPrefix(file.Path, filepath.Clean(cfg.Data)+"/") {

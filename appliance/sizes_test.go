@@ -35,7 +35,8 @@ func (c *counted) Invoke(ctx context.Context, method string, args, reply any, op
 	return err
 }
 
-// countedGroups reads recovery points with its own provider client, so that those reads are counted too.
+// countedGroups reads recovery points with its own provider client, so that those reads are counted
+// too.
 type countedGroups struct {
 	*group.Set
 	calls rpc.ProviderClient
@@ -49,12 +50,14 @@ func (g countedGroups) PointDevice(volume, point string) (*pointdev.Device, erro
 	return pointdev.New(g.calls, d.Name, d.Point, d.Volume, d.Size(), d.BlockSize()), nil
 }
 
-// TestCommandsFollowContent uses an 8 TiB volume with 12 KiB of data. No command's cost may depend on the volume's size.
+// TestCommandsFollowContent uses an 8 TiB volume with 12 KiB of data. No command's cost may depend
+// on the volume's size.
 func TestCommandsFollowContent(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 8 << 40, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	n := &counted{ClientConnInterface: s.cluster.Conn}
 	client := cluster.New(s.proc) // the system's own client cannot be changed, because its goroutines use it
 	var traffic rpc.Traffic       // of the comparisons, which do not use Calls
@@ -63,11 +66,13 @@ func TestCommandsFollowContent(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer hangUp()
+
 	client.Conn, client.Calls, client.LocalNode = conn, rpc.NewProviderClient(n), s.cluster.LocalNode
 	verifier, inspector := verify.New(client, s.groups, s.alerting), inspect.New(s.proc, client, countedGroups{s.groups, client.Calls}, s.pins)
 	catalog := points.NewCatalog(s.proc, client, s.groups, s.pins, s.pointReader)
 	d := dial(t, s, "v")
 	defer d.Close()
+
 	block := make([]byte, 4096)
 	for i, off := range []int64{1 << 20, 3 << 40, 8<<40 - 4096} {
 		block[0] = byte(i + 1)
@@ -80,6 +85,7 @@ func TestCommandsFollowContent(t *testing.T) {
 			}
 		}
 	}
+
 	for _, x := range []struct {
 		what string
 		do   func() error
@@ -114,25 +120,39 @@ func TestCommandsFollowContent(t *testing.T) {
 	}
 }
 
-// The hashes for an equal volume take at most 0.005 % of its data. The count is taken before TLS, so the limit is a fifth lower.
+// The hashes for an equal volume take at most 0.005 % of its data. The count is taken before TLS,
+// so the limit is a fifth lower.
 //
 //weir:extra
 func TestVerifySendsFewHashes(t *testing.T) {
 	c := testConfig(t)
-	c.Volumes = []config.Volume{{Name: "small", Size: 64 << 20, BlockSize: 512}, {Name: "large", Size: 256 << 20, BlockSize: 512}}
+	c.Volumes = []config.Volume{{
+		Name:      "small",
+		Size:      64 << 20,
+		BlockSize: 512,
+	}, {
+		Name:      "large",
+		Size:      256 << 20,
+		BlockSize: 512,
+	}}
+
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	var traffic rpc.Traffic
 	conn, hangUp, err := s.cluster.Dial(&traffic)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer hangUp()
+
 	client := cluster.New(s.proc)
 	client.Conn, client.Calls, client.LocalNode = conn, rpc.NewProviderClient(conn), s.cluster.LocalNode
+
 	for _, v := range c.Volumes {
 		d, piece := dial(t, s, v.Name), make([]byte, 1<<20)
 		defer d.Close()
+
 		for off := int64(0); off < int64(v.Size); off += int64(len(piece)) {
 			for at := 4096; at < len(piece); at += 4096 { // the first block is a hole
 				binary.LittleEndian.PutUint64(piece[at:], uint64(off)+uint64(at))
@@ -141,9 +161,11 @@ func TestVerifySendsFewHashes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if _, err := verify.New(s.cluster, s.groups, s.alerting).Verify(t.Context(), v.Name, quiet); err != nil { // waits until the node has the data
 			t.Fatal(err)
 		}
+
 		before := traffic.Sent.Load() + traffic.Received.Load()
 		r, err := verify.New(client, s.groups, s.alerting).Verify(t.Context(), v.Name, quiet)
 		n := traffic.Sent.Load() + traffic.Received.Load() - before

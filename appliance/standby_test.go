@@ -17,7 +17,8 @@ import (
 	"github.com/weirstor/weir/raftstore/disk"
 )
 
-// withStandbyDisk starts a system whose volume v has a standby disk with content, and returns the disk and its file.
+// withStandbyDisk starts a system whose volume v has a standby disk with content, and returns the
+// disk and its file.
 func withStandbyDisk(t *testing.T) (s *System, id, place string) {
 	t.Helper()
 	c := testConfig(t)
@@ -26,6 +27,7 @@ func withStandbyDisk(t *testing.T) (s *System, id, place string) {
 	c.Disks = []config.Disk{{Volume: "v", Kind: "raw", Place: place, Policy: "refuse"}}
 	s = start(t, api.RoleAll, c)
 	t.Cleanup(func() { stop(t, s) })
+
 	put(t, s, "v", bytes.Repeat([]byte("content "), 8192), 0)
 	r, err := s.verifier.Wait(t.Context(), "v", quiet)
 	if err != nil || len(r.Disks) != 1 {
@@ -47,8 +49,8 @@ func writeBeside(t *testing.T, place string) {
 	}
 }
 
-// A disk in an uncertain state is detached only with force. A missing file stays uncertain. A modified file soon becomes a conflict, and
-// may then be detached.
+// A disk in an uncertain state is detached only with force. A missing file stays uncertain. A
+// modified file soon becomes a conflict, and may then be detached.
 //
 //weir:race
 func TestDiskInDoubtIsNotDetached(t *testing.T) {
@@ -64,7 +66,8 @@ func TestDiskInDoubtIsNotDetached(t *testing.T) {
 	}
 }
 
-// A standby disk was modified in a range that the source does not write. A cutover refuses the disk until it is repaired.
+// A standby disk was modified in a range that the source does not write. A cutover refuses the disk
+// until it is repaired.
 //
 //weir:race
 func TestChangedDiskIsNotHandedOver(t *testing.T) {
@@ -96,17 +99,29 @@ func TestPlaceThatCanNotBeUsed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	for place, why := range map[string]string{filepath.Join(dir, "no", "such", "disk"): "no such file", dir: "directory", used: disk.ErrBusy.Error()} {
-		if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: place, Policy: "overwrite"}); err == nil || !strings.Contains(err.Error(), why) {
+
+	for place, why := range map[string]string{
+		filepath.Join(dir, "no", "such", "disk"): "no such file",
+		dir:                                      "directory",
+		used:                                     disk.ErrBusy.Error(),
+	} {
+		if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{
+			Volume: "v",
+			Kind:   "raw",
+			Place:  place,
+			Policy: "overwrite",
+		}); err == nil || !strings.Contains(err.Error(), why) {
 			t.Errorf("%s: %+v, %v", place, d, err)
 		}
 	}
+
 	if list, err := s.standbyDisks.Disks(t.Context()); err != nil || len(list) != 1 {
 		t.Errorf("%+v, %v", list, err)
 	}
 }
 
-// A disk can be added while nothing new reaches the provider, as on a link that is saturated for days.
+// A disk can be added while nothing new reaches the provider, as on a link that is saturated for
+// days.
 //
 //weir:race
 func TestDiskWhileNothingIsCommitted(t *testing.T) {
@@ -114,17 +129,25 @@ func TestDiskWhileNothingIsCommitted(t *testing.T) {
 	if _, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: "512kbit"}}); err != nil {
 		t.Fatal(err)
 	}
+
 	noise := make([]byte, 1<<20)                    // takes about 15 s at this limit
 	_, _ = rand.NewChaCha8([32]byte{7}).Read(noise) // never fails
 	put(t, s, "v", noise, 0)
+
 	end, err := s.main().Path.Seal(t.Context(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	place := filepath.Join(t.TempDir(), "second")
-	if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: place}); err != nil || d.Place != place {
+	if d, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{
+		Volume: "v",
+		Kind:   "raw",
+		Place:  place,
+	}); err != nil || d.Place != place {
 		t.Errorf("%+v, %v", d, err)
 	}
+
 	if s.main().Path.Ledger().Committed.End >= end {
 		t.Error("it was added when the line was free again")
 	}
@@ -136,15 +159,28 @@ func TestVolumeIsNotItsOwnDisk(t *testing.T) {
 	if err := os.WriteFile(image, bytes.Repeat([]byte("a day's "), 64<<10), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	s := start(t, api.RoleAll, testConfig(t))
 	defer stop(t, s)
+
 	if _, err := s.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Adopt: image}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: image}); !errors.Is(err, api.ErrInvalid) {
+
+	if _, err := s.standbyDisks.AddDisk(t.Context(), api.DiskAdd{
+		Volume: "v",
+		Kind:   "raw",
+		Place:  image,
+	}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("added: %v", err)
 	}
-	a := s.main().Disks.StartAdder([]config.Disk{{Volume: "v", Kind: "raw", Place: image}}) // as when the group is opened again
+
+	a := s.main().Disks.StartAdder([]config.Disk{{
+		Volume: "v",
+		Kind:   "raw",
+		Place:  image,
+	}}) // as when the group is opened again
+
 	if err := a.Wait(t.Context(), "v", quiet); err != nil {
 		t.Error(err)
 	}
@@ -158,8 +194,13 @@ func TestVolumeIsNotItsOwnDisk(t *testing.T) {
 
 func TestDiskURIs(t *testing.T) {
 	for place, good := range map[string]bool{
-		"nbd://host/x": true, "nbds://host:99/x?tls-certificates=/etc/pki": true, "nbd+unix:///x?socket=/run/s": true, "nbds+unix:///x?socket=/run/s": true,
-		"nbd+unix:///x": false, "http://host/x": false, "/a/file": false,
+		"nbd://host/x": true,
+		"nbds://host:99/x?tls-certificates=/etc/pki": true,
+		"nbd+unix:///x?socket=/run/s":                true,
+		"nbds+unix:///x?socket=/run/s":               true,
+		"nbd+unix:///x":                              false,
+		"http://host/x":                              false,
+		"/a/file":                                    false,
 	} {
 		d := config.Disk{Volume: "v", Kind: "nbd", Place: place}
 		if err := daemon.CheckDisk(&d, true); (err == nil) != good {

@@ -49,14 +49,17 @@ func (r *replayFS) both(name string, change func(name string) error) error {
 	return nil
 }
 
-// readStatus reads the status while a sync waits, as it does without limit in a pair that is on hold.
+// readStatus reads the status while a sync waits, as it does without limit in a pair that is on
+// hold.
 func (r *replayFS) readStatus(name string) {
 	s := r.system.Load()
 	if s == nil {
 		return
 	}
+
 	read := make(chan api.Status, 1)
 	go func() { read <- s.overview.Status() }()
+
 	select {
 	case <-read:
 	case <-time.After(testenv.WaitLimit):
@@ -120,6 +123,7 @@ func (r *replayFS) open(name string, open func(string) (vfs.File, error)) (vfs.F
 	if err != nil {
 		return nil, err
 	}
+
 	f.File = f.files[0]
 	return f, nil
 }
@@ -167,7 +171,8 @@ func (f *replayFile) Datasync() error {
 
 func (f *replayFile) Close() error { return f.both(vfs.File.Close) }
 
-// mirroredFiles returns a hash of each file in dir that a pair mirrors, and a zero hash for each directory.
+// mirroredFiles returns a hash of each file in dir that a pair mirrors, and a zero hash for each
+// directory.
 func mirroredFiles(t *testing.T, dir string) map[string][32]byte {
 	found := map[string][32]byte{}
 	ending(t, nil)(nil, fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
@@ -181,10 +186,12 @@ func mirroredFiles(t *testing.T, dir string) map[string][32]byte {
 		found[name] = sha256.Sum256(b)
 		return err
 	}))
+
 	return found
 }
 
-// pairConfig starts a provider, and returns the configuration of a gateway that could be one of a pair. It has the volume v.
+// pairConfig starts a provider, and returns the configuration of a gateway that could be one of a
+// pair. It has the volume v.
 func pairConfig(t *testing.T) config.Config {
 	node, c := siteConfigs(t)
 	node.KeepLast = -1
@@ -207,8 +214,8 @@ func startOn(t *testing.T, c config.Config, storage Storage) *System {
 	return s
 }
 
-// The changes that a gateway makes through its file system reproduce its data directory, and another gateway can start from the copy.
-// Its status waits for none of its syncs.
+// The changes that a gateway makes through its file system reproduce its data directory, and
+// another gateway can start from the copy. Its status waits for none of its syncs.
 func TestAllChangesGoThroughTheFileSystem(t *testing.T) {
 	pass, c, ctx, ok := testClock(t), pairConfig(t), t.Context(), ending(t, nil)
 	c.AdminTLS, c.NBDTLS = "on", "allow"
@@ -226,10 +233,12 @@ func TestAllChangesGoThroughTheFileSystem(t *testing.T) {
 	reserve(t, host)
 	before := mirroredFiles(t, filepath.Join(c.Data, "certs"))["node.crt"]
 	pass(400)
+
 	testenv.Until(t, "the certificate is renewed", func() bool {
 		b, _ := os.ReadFile(filepath.Join(c.Data, "certs", "node.crt"))
 		return sha256.Sum256(b) != before
 	})
+
 	replay.system.Store(nil)
 	stop(t, s)
 
@@ -240,9 +249,11 @@ func TestAllChangesGoThroughTheFileSystem(t *testing.T) {
 		}
 		delete(copied, name)
 	}
+
 	for name := range copied {
 		t.Errorf("%s was removed without the file system", name)
 	}
+
 	created := strings.Join(replay.created, "\n")
 	for _, part := range strings.Fields(`gateway.json group-records/ .restoring/ revert-patch- revert.json migration.json protection.json
 		machine.json clones/ access/rules.json access/key reservations/ certs/node.crt /members web/web.crt nbd-tls/ca.key admin/audit/
@@ -255,26 +266,38 @@ func TestAllChangesGoThroughTheFileSystem(t *testing.T) {
 	c.Data = replay.to
 	s = startOn(t, c, Storage{InPair: true})
 	defer stop(t, s)
+
 	for export, want := range map[string]byte{"v": 1, "v@c": 3, "imported": 4} {
 		hasBlock(t, s, export, want)
 	}
+
 	put(t, s, "imported", blockOf(5), 0)
 	ok(s.verifier.Wait(ctx, "imported", quiet))
 }
 
-// changeVolumes leaves the volume v with a block of ones, its clone c with threes, and the volume imported with fours.
+// changeVolumes leaves the volume v with a block of ones, its clone c with threes, and the volume
+// imported with fours.
 func changeVolumes(t *testing.T, s *System) {
 	ctx, ok := t.Context(), ending(t, nil)
 	put(t, s, "v", blockOf(1), 0)
 	ok(s.points.CreateSnapshot(ctx, api.DefaultGroup, "one"))
+
 	for range 6 { // more than the log holds
 		put(t, s, "v", bytes.Repeat(blockOf(2), 256), 0)
 	}
+
 	ok(s.reverts.Revert(ctx, api.DefaultGroup, api.RevertRequest{Point: "one"}, quiet))
+
 	for _, name := range []string{"c", "deleted"} {
-		ok(s.clones.CreateClone(ctx, api.CloneCreate{Group: api.DefaultGroup, Point: "one", Name: name, Writable: true}))
+		ok(s.clones.CreateClone(ctx, api.CloneCreate{
+			Group:    api.DefaultGroup,
+			Point:    "one",
+			Name:     name,
+			Writable: true,
+		}))
 		put(t, s, "v@"+name, blockOf(3), 0)
 	}
+
 	ok(nil, s.clones.DeleteClone(ctx, "deleted", true))
 	image := filepath.Join(t.TempDir(), "image")
 	ok(nil, os.WriteFile(image, bytes.Repeat(blockOf(4), 64), 0o600))
@@ -286,12 +309,14 @@ func changeVolumes(t *testing.T, s *System) {
 	ok(s.machines.SetMachine(ctx, api.DefaultGroup, sweepDefinition(1)))
 }
 
-// changeGroups moves the volume imported to a new group and restores that group. It also migrates one group and deletes another.
+// changeGroups moves the volume imported to a new group and restores that group. It also migrates
+// one group and deletes another.
 func changeGroups(t *testing.T, s *System) {
 	ctx, ok := t.Context(), ending(t, nil)
 	for _, name := range []string{"shop", "empty", "leaving"} {
 		ok(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: name}))
 	}
+
 	ok(s.mover.MoveVolume(ctx, "imported", api.VolumeMove{Group: "shop"}, quiet))
 	ok(s.verifier.Wait(ctx, "imported", quiet))
 	ok(s.gateway.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActRestore, From: "g1/shop"}))
@@ -319,7 +344,15 @@ func changeAdminState(t *testing.T, s *System) {
 func protectMachine(t *testing.T, s *System) {
 	ctx, ok := t.Context(), ending(t, nil)
 	ok(s.protections.StartProtection(ctx, "vm", api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceOther}}))
-	r, err := s.protections.BeginRound(ctx, "vm", api.RoundBegin{Identity: "vm", Disks: []api.SourceDisk{{Name: "vda", Size: 4096, BlockSize: 512}}})
+
+	r, err := s.protections.BeginRound(ctx, "vm", api.RoundBegin{
+		Identity: "vm",
+		Disks: []api.SourceDisk{{
+			Name:      "vda",
+			Size:      4096,
+			BlockSize: 512,
+		}},
+	})
 	ok(nil, err)
 	ok(nil, s.protections.WriteRound(ctx, api.RoundDiskName{Machine: "vm", Round: r.ID, Disk: "vda"}, blockOf(6), 0))
 	ok(s.protections.SealRound(ctx, "vm", r.ID, api.RoundSeal{}))

@@ -28,12 +28,13 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestGatewayDamageSweep lists the data directory of a gateway in each state, and damages each kind of file in each way. Hosts,
-// recovery points, the standby disk and a cutover must then get the right bytes or an error. Blocks may be lost only if the file held
-// their only copy, and a command may be needed only if a message names the file (G8, G9).
+// TestGatewayDamageSweep lists the data directory of a gateway in each state, and damages each kind
+// of file in each way. Hosts, recovery points, the standby disk and a cutover must then get the
+// right bytes or an error. Blocks may be lost only if the file held their only copy, and a command
+// may be needed only if a message names the file (G8, G9).
 //
-// TestNodeDamageSweep in raftstore covers the directory of the node. TestDamageSweep in intercept adds bad sectors, crashes, and damage to
-// a running group.
+// TestNodeDamageSweep in raftstore covers the directory of the node. TestDamageSweep in intercept
+// adds bad sectors, crashes, and damage to a running group.
 //
 //weir:no-race
 func TestGatewayDamageSweep(t *testing.T) {
@@ -42,6 +43,7 @@ func TestGatewayDamageSweep(t *testing.T) {
 	if testing.Short() {
 		states = states[seed%uint64(len(states)):][:1]
 	}
+
 	var counts damagetest.Counts
 	var running sync.WaitGroup // a case mostly waits
 	for i, state := range states {
@@ -49,6 +51,7 @@ func TestGatewayDamageSweep(t *testing.T) {
 			t.Run(state.name, func(t *testing.T) { sweepGateway(t, base, state, seed+uint64(i), &counts) })
 		})
 	}
+
 	running.Wait()
 	t.Log(&counts)
 }
@@ -56,9 +59,25 @@ func TestGatewayDamageSweep(t *testing.T) {
 // sweepGateway builds a state once, and restores a copy of it for each case.
 func sweepGateway(t *testing.T, c config.Config, state sweepState, seed uint64, counts *damagetest.Counts) {
 	root, saved := filepath.Join(t.TempDir(), "site"), filepath.Join(t.TempDir(), "site")
-	built := &sweepSite{t: t, disk: filepath.Join(root, "standby.img"), want: map[string][]byte{}, rng: rand.New(rand.NewPCG(seed, 0))}
+	built := &sweepSite{
+		t:    t,
+		disk: filepath.Join(root, "standby.img"),
+		want: map[string][]byte{},
+		rng:  rand.New(rand.NewPCG(seed, 0)),
+	}
+
 	c.Data, c.KeepLast, c.LogBudget, c.EpochBytes = filepath.Join(root, "data"), -1, 4<<20, 1<<20
-	c.Volumes, c.Disks = []config.Volume{{Name: "v", Size: sweepVolumeBytes, BlockSize: 512}}, []config.Disk{{Volume: "v", Kind: "raw", Place: built.disk}}
+
+	c.Volumes, c.Disks = []config.Volume{{
+		Name:      "v",
+		Size:      sweepVolumeBytes,
+		BlockSize: 512,
+	}}, []config.Disk{{
+		Volume: "v",
+		Kind:   "raw",
+		Place:  built.disk,
+	}}
+
 	built.config = c
 	built.ok(nil, os.Mkdir(root, 0o700))
 	state.build(built)
@@ -69,11 +88,13 @@ func sweepGateway(t *testing.T, c config.Config, state sweepState, seed uint64, 
 		victim string
 		how    damagetest.Damage
 	}
+
 	var cases []sweepCase
 	files := built.files()
 	if files[activityFile] == nil {
 		t.Fatalf("the gateway has not saved %s", activityFile)
 	}
+
 	for _, kind := range files.Kinds() {
 		if state.name != "idle" && sameInEveryState.MatchString(kind) {
 			continue
@@ -84,20 +105,32 @@ func sweepGateway(t *testing.T, c config.Config, state sweepState, seed uint64, 
 			}
 		}
 	}
+
 	if testing.Short() {
 		built.rng.Shuffle(len(cases), func(i, j int) { cases[i], cases[j] = cases[j], cases[i] })
 		cases = cases[:4]
 	}
+
 	for i, c := range cases {
 		t.Run(damagetest.KindOf(c.victim)+"/"+string(c.how), func(t *testing.T) {
-			s := &sweepSite{t: t, config: built.config, disk: built.disk, want: maps.Clone(built.want), since: built.since, rng: rand.New(rand.NewPCG(seed, uint64(i+1)))}
+			s := &sweepSite{
+				t:      t,
+				config: built.config,
+				disk:   built.disk,
+				want:   maps.Clone(built.want),
+				since:  built.since,
+				rng:    rand.New(rand.NewPCG(seed, uint64(i+1))),
+			}
 			defer func() { counts.Add(s.outcome) }()
+
 			copyTree(t, saved, root)
 			files.Apply(t, s.config.Data, c.victim, c.how, built.older, s.rng)
 			defer s.close()
+
 			s.startDamaged(c.victim, files[c.victim])
 			s.checkStatistics()
 			state.check(s)
+
 			switch {
 			case s.lost && !slices.ContainsFunc(state.sole, func(part string) bool { return strings.Contains(c.victim, part) }):
 				t.Fatal("blocks are lost, although a good copy exists")
@@ -108,12 +141,14 @@ func sweepGateway(t *testing.T, c config.Config, state sweepState, seed uint64, 
 			default:
 				s.outcome = damagetest.Automatic
 			}
+
 			t.Log(t.Name(), s.outcome)
 		})
 	}
 }
 
-// sameInEveryState matches the kinds of files that are damaged only in the idle state, because no other state changes them.
+// sameInEveryState matches the kinds of files that are damaged only in the idle state, because no
+// other state changes them.
 var sameInEveryState = regexp.MustCompile(`^(certs:|admin:|access:|idle-logins|lock$)|:(LOCK|spare)$`)
 
 // copyTree replaces the directory to with a copy of from that has the same holes and times.
@@ -129,7 +164,8 @@ func copyTree(t *testing.T, from, to string) {
 
 const sweepVolumeBytes = 256 << 10
 
-// sweepSite is a gateway with its own node and a standby disk, and the content that its exports must have.
+// sweepSite is a gateway with its own node and a standby disk, and the content that its exports
+// must have.
 type sweepSite struct {
 	*System
 	t      *testing.T
@@ -201,6 +237,7 @@ func (s *sweepSite) keepOlder() { s.older = s.files() }
 func (s *sweepSite) open() (refusal string) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), testenv.WaitLimit)
 	defer cancel()
+
 	system, err := Start(ctx, api.RoleAll, s.config, slog.New(slog.NewTextHandler(&s.log, &slog.HandlerOptions{Level: slog.LevelWarn})))
 	if err == nil {
 		s.System = system
@@ -208,21 +245,26 @@ func (s *sweepSite) open() (refusal string) {
 			err = errors.Join(err, entry.Current().Err)
 		}
 	}
+
 	if err == nil {
 		return ""
 	}
+
 	s.close()
 	return fmt.Sprintf("%v; %s", err, api.ProblemOf(err).Action)
 }
 
-// startDamaged starts the system. If that is refused, it does what the message says. good is the content of the undamaged file.
+// startDamaged starts the system. If that is refused, it does what the message says. good is the
+// content of the undamaged file.
 func (s *sweepSite) startDamaged(victim string, good []byte) {
 	refusal := s.open()
 	if refusal == "" {
 		return
 	}
+
 	s.t.Log(refusal)
 	s.commanded = true
+
 	path := filepath.Join(s.config.Data, victim)
 	switch {
 	case victim == activityFile || victim == trafficFile:
@@ -240,6 +282,7 @@ func (s *sweepSite) startDamaged(victim string, good []byte) {
 	default:
 		s.t.Fatal("the message names no step that keeps the data")
 	}
+
 	if refusal = s.open(); refusal != "" {
 		s.t.Fatalf("the advice did not help: %s", refusal)
 	}
@@ -287,6 +330,7 @@ func (s *sweepSite) read(export string, want []byte) (unreadable int) {
 		return len(want) / leaf.BlockSize
 	}
 	defer c.Close()
+
 	got := make([]byte, len(want))
 	if c.ReadAt(got, 0) != nil {
 		for off := 0; off < len(want); off += leaf.BlockSize {
@@ -296,6 +340,7 @@ func (s *sweepSite) read(export string, want []byte) (unreadable int) {
 			}
 		}
 	}
+
 	if !bytes.Equal(got, want) {
 		s.wrong("%s has wrong data", export)
 	}
@@ -321,11 +366,13 @@ func (s *sweepSite) checkDisk(volume string, lost bool) {
 	s.ok(nil, err)
 	got, err := os.ReadFile(s.disk)
 	s.ok(nil, err)
+
 	for off := 0; lost && off < len(got); off += poison.SectorBytes {
 		if sector := got[off:][:poison.SectorBytes]; poison.Check(v.ID(), sector, 0) != nil {
 			copy(sector, s.want[volume][off:])
 		}
 	}
+
 	if !bytes.Equal(got, s.want[volume]) {
 		s.wrong("the standby disk has wrong data")
 	}

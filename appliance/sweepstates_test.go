@@ -50,7 +50,8 @@ func sweepDefinition(cpus int) api.MachineDefinition {
 	return api.MachineDefinition{CPUs: cpus, MemoryBytes: 1 << 30, Firmware: api.FirmwareBIOS}
 }
 
-// replicated starts the system, and replicates one generation of writes before the older version of the files is taken and one after it.
+// replicated starts the system, and replicates one generation of writes before the older version of
+// the files is taken and one after it.
 func (s *sweepSite) replicated(between func()) {
 	s.start(s.config)
 	s.write("v", 0, 192<<10)
@@ -67,11 +68,13 @@ func buildIdle(s *sweepSite) {
 		s.ok(s.frontends.SetAccess(ctx, "v", api.Access{Sharing: true}))
 		s.ok(s.machines.SetMachine(ctx, api.DefaultGroup, sweepDefinition(1)))
 	})
+
 	s.ok(s.frontends.SetAccess(ctx, "v", api.Access{Hosts: []api.AccessEntry{{Name: "127.0.0.0/8"}}}))
 	s.ok(s.machines.SetMachine(ctx, api.DefaultGroup, sweepDefinition(sweepCPUs)))
 	s.ok(s.verifier.Wait(ctx, "v", quiet))
 	reader := s.logInIdly() // it stays attached until the gateway stops, which therefore remembers it
 	s.t.Cleanup(func() { _ = reader.Close() })
+
 	s.ok(nil, reader.ReadAt(make([]byte, 4096), 0))
 	testenv.Until(s.t, "the idle login is recorded", func() bool { return s.files()["idle-logins.json"] != nil })
 }
@@ -105,19 +108,23 @@ func checkVolume(s *sweepSite) {
 	s.ok(s.points.CreateSnapshot(ctx, g.Name, "after"))
 	lost := s.read("v", s.want["v"])
 	s.checkExtents("v")
+
 	if inPoint := s.read("v@after", s.want["v"]); inPoint > 0 && lost == 0 {
 		s.t.Fatalf("the new point lacks %d blocks that the gateway has", inPoint)
 	}
+
 	s.checkDisk("v", lost > 0)
 	_, err = s.migrations.StartMigration(ctx, g.Name, api.MigrationStart{})
 	if err == nil {
 		_, err = s.migrations.Cutover(ctx, g.Name, quiet)
 	}
+
 	if err == nil {
 		s.checkDisk("v", false)
 	} else if lost == 0 {
 		s.t.Fatalf("cutover: %v", err)
 	}
+
 	if lost > 0 {
 		s.reportedLoss()
 	}
@@ -142,6 +149,7 @@ func buildOverflow(s *sweepSite) {
 	offline := s.config
 	offline.Replication = false // every epoch is then destaged without a commit
 	s.start(offline)
+
 	for i := range int64(2) {
 		s.keepOlder()
 		s.write("v", i*64<<10+512, 20<<10)
@@ -157,13 +165,16 @@ func buildOverflow(s *sweepSite) {
 	}
 }
 
-// buildMove interrupts a move after the volume has switched to the new group, and before that group has committed it.
+// buildMove interrupts a move after the volume has switched to the new group, and before that group
+// has committed it.
 func buildMove(s *sweepSite) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	defer cancel()
+
 	s.replicated(func() { s.ok(s.gateway.CreateGroup(ctx, api.GroupCreate{Name: "shop"})) })
 	shop, err := s.groups.Find("shop")
 	s.ok(nil, err)
+
 	_, err = s.mover.MoveVolume(ctx, "v", api.VolumeMove{Group: "shop"}, func(p api.Progress) {
 		if p.What == "committing" {
 			go shop.Gate.Close() // it waits for this move
@@ -195,6 +206,7 @@ func buildRevert(s *sweepSite) {
 		old = bytes.Clone(s.want["v"])
 		s.write("v", 128<<10, 8<<10)
 	})
+
 	r := s.main().Reverter
 	_, err := s.reverts.Revert(s.t.Context(), api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
 		if p.What == reverter.StepWrite && p.Done > 0 {
@@ -208,6 +220,7 @@ func buildRevert(s *sweepSite) {
 	if err == nil || !r.Busy() {
 		s.t.Fatalf("the revert was not interrupted: %v", err)
 	}
+
 	s.want["v"] = old
 }
 
@@ -228,12 +241,18 @@ func checkRevert(s *sweepSite) {
 func buildClone(s *sweepSite) {
 	s.replicated(func() {
 		s.ok(s.points.CreateSnapshot(s.t.Context(), api.DefaultGroup, "old"))
-		s.ok(s.clones.CreateClone(s.t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: "old", Name: "c", Writable: true}))
+		s.ok(s.clones.CreateClone(s.t.Context(), api.CloneCreate{
+			Group:    api.DefaultGroup,
+			Point:    "old",
+			Name:     "c",
+			Writable: true,
+		}))
 		s.want["v@c"] = bytes.Clone(s.want["v"])
 		s.write("v@c", 512, 24<<10)
 		stop(s.t, s.System)
 		s.start(s.config)
 	})
+
 	s.write("v@c", 16<<10, 64<<10)
 }
 
@@ -261,16 +280,25 @@ func checkCutOver(s *sweepSite) {
 
 const sweepMachine, sweepMachineVolume = "vm", "vm-vda"
 
-// round begins a round of the machine, and sends the range that has changed. If the gateway does not know the round since, it sends
-// the whole disk.
+// round begins a round of the machine, and sends the range that has changed. If the gateway does
+// not know the round since, it sends the whole disk.
 func (s *sweepSite) round(since string, off int64, n int) (id string) {
 	ctx := s.t.Context()
-	r, err := s.protections.BeginRound(ctx, sweepMachine, api.RoundBegin{Identity: "vm", Disks: []api.SourceDisk{{Name: "vda", Size: sweepVolumeBytes, BlockSize: 512}}})
+	r, err := s.protections.BeginRound(ctx, sweepMachine, api.RoundBegin{
+		Identity: "vm",
+		Disks: []api.SourceDisk{{
+			Name:      "vda",
+			Size:      sweepVolumeBytes,
+			BlockSize: 512,
+		}},
+	})
 	s.ok(nil, err)
+
 	p := s.change(sweepMachineVolume, off, n)
 	if since == "" || r.Disks[0].Since != since {
 		p, off = s.want[sweepMachineVolume], 0
 	}
+
 	s.ok(nil, s.protections.WriteRound(ctx, api.RoundDiskName{Machine: sweepMachine, Round: r.ID, Disk: "vda"}, p, off))
 	return r.ID
 }
@@ -296,15 +324,18 @@ func buildOpenRound(s *sweepSite) {
 	s.round(s.since, 64<<10, 16<<10)
 }
 
-// checkOpenRound checks that no recovery point and no host ever gets the round that was never sealed.
+// checkOpenRound checks that no recovery point and no host ever gets the round that was never
+// sealed.
 func checkOpenRound(s *sweepSite) {
 	if c, err := client.Dial(s.Addresses().NBD, sweepMachineVolume); err == nil {
 		_ = c.Close()
 		s.wrong("a host can attach a volume that holds part of a round")
 	}
+
 	s.sealRound(s.round(s.since, 64<<10, 32<<10), nil)
 	points, err := s.points.Snapshots(s.t.Context(), sweepMachine)
 	s.ok(nil, err)
+
 	for _, p := range points {
 		export := fmt.Sprintf("%s@%d", sweepMachineVolume, p.Point.End)
 		if want := s.want[export]; want == nil {
@@ -313,6 +344,7 @@ func checkOpenRound(s *sweepSite) {
 			s.t.Fatalf("%s lacks %d blocks", export, lost)
 		}
 	}
+
 	s.checkDisk(sweepMachineVolume, false)
 	s.checkDefinition(sweepMachine)
 }

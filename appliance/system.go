@@ -51,8 +51,8 @@ import (
 	"github.com/weirstor/weir/replicate"
 )
 
-// System is one running role. It starts and closes the components. It is safe for concurrent use, but Close must be called only
-// once.
+// System is one running role. It starts and closes the components. It is safe for concurrent use,
+// but Close must be called only once.
 type System struct {
 	proc *daemon.Process
 
@@ -67,7 +67,8 @@ type System struct {
 
 	clusterSettings *clustersettings.Mirror
 
-	// The services of the admin API. They exist in every role, also before the start; one that does not apply to the role refuses its calls.
+	// The services of the admin API. They exist in every role, also before the start; one that does
+	// not apply to the role refuses its calls.
 	overview        *monitor.Overview
 	alerting        *monitor.Alerter
 	frontends       *frontend.Servers
@@ -101,8 +102,9 @@ type System struct {
 	pair            *pairing.Service
 }
 
-// backgroundWorkers is the number of goroutines that pack, compress and scrub alongside the frontends. They are locked to
-// low-priority threads, so that a host's write does not have to wait for Go to preempt them.
+// backgroundWorkers is the number of goroutines that pack, compress and scrub alongside the
+// frontends. They are locked to low-priority threads, so that a host's write does not have to wait
+// for Go to preempt them.
 const backgroundWorkers = 2
 
 // Start starts a role and returns when its frontends are open. ctx bounds the start only.
@@ -138,17 +140,21 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	if err := checkPairStart(role, cfg, l); err != nil {
 		return nil, err
 	}
+
 	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), runtime.NumCPU()+backgroundWorkers+replicate.Workers()))
 	clock, err := wallclock.FromEnvironment(log)
 	if err != nil {
 		return nil, err
 	}
+
 	p, err := daemon.NewProcess(role, cfg, log, clock, l.journal)
 	if err != nil {
 		return nil, err
 	}
+
 	p.Files = durable.On(l.storage.FS)
 	p.SetInPair(l.storage.InPair)
+
 	if l.supervisor != nil {
 		p.Ballot, p.BeforeReply, p.ServiceAddress = l.supervisor.Ballot, l.supervisor.AwaitLease, l.turn.Address
 		if l.turn.InPair {
@@ -158,6 +164,7 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 			p.Secondary = secondaryRefusal(l.turn.Address)
 		}
 	}
+
 	warnAboutSettings(p)
 	if l.ownsProcess {
 		p.Memory.LimitRuntime()
@@ -184,6 +191,7 @@ func (s *System) startAs(ctx context.Context, l restartState) error {
 		}
 		s.proc.Closers.Add("data directory", lock.Close)
 	}
+
 	s.proc.ReserveForRecords()
 	if l.supervisor != nil && !l.turn.Primary {
 		return s.startSecondary()
@@ -196,15 +204,18 @@ func (s *System) start(ctx context.Context, l restartState) error {
 	if err := s.proc.TakeSockets(); err != nil {
 		return err
 	}
+
 	for i, d := range s.proc.Config.Disks {
 		if err := s.standbyDisks.CheckPlace(d); err != nil {
 			return s.proc.Config.At(fmt.Sprint("disks.", i), err)
 		}
 	}
+
 	node.DropUnusableListen(s.proc)
 	if err := node.RepairOwnCertificates(s.proc); err != nil {
 		return err
 	}
+
 	node, gateway, err := s.certificates()
 	if err != nil {
 		return err
@@ -215,27 +226,33 @@ func (s *System) start(ctx context.Context, l restartState) error {
 	if err := s.adminPort.Start(s.API()); err != nil {
 		return err
 	}
+
 	s.seeds.Start()
 	if s.proc.Role != api.RoleGateway {
 		if err := s.clusterNode.Start(ctx, node, clones.NewNodeService(s.clones, frontend.NewNodeAccess(s.frontends), node.Identity.Name), s.adminPort.Audit); err != nil {
 			return err
 		}
 	}
+
 	if s.proc.Role == api.RoleProvider {
 		gateway = node // a node polls the cluster with its own certificate
 	}
 	if err := s.cluster.Start(gateway, s.clusterNode.Raft, s.selfReport); err != nil {
 		return err
 	}
+
 	s.cluster.OnPoll(s.policies.QuotaWatcher())
 	s.cluster.OnPoll(s.cluster.RecordOldestRelease)
 	s.renewals.RunInBackground(s.cluster.Conn, s.groups.ApplyModes)
 	s.membership.CheckReplicas()
+
 	if err := s.clones.Start(); err != nil {
 		return err
 	}
+
 	s.failovers.ResumeFills()
 	s.proc.Closers.Add("points that are read", s.pointReader.Close)
+
 	if s.proc.HasGateway() {
 		if err := s.gateway.Start(ctx); err != nil {
 			return err
@@ -246,12 +263,14 @@ func (s *System) start(ctx context.Context, l restartState) error {
 		if err := s.vms.Start(); err != nil {
 			return err
 		}
+
 		s.proc.Closers.Run("space for local copies", s.protections.WatchSpace)
 		s.volumes.StartTrafficLog()
 		s.restores.Start()
 		s.scrubber.Start()
 		s.proc.Closers.Run("snapshot schedules", s.scheduler.Run)
 	}
+
 	if err := s.alerting.Start(); err != nil {
 		return err
 	}
@@ -270,6 +289,7 @@ func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 		}
 		return node, gateway, err
 	}
+
 	l, err := certs.Open(dir)
 	if err != nil {
 		return nil, nil, err
@@ -280,6 +300,7 @@ func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 	if s.proc.Config.Name != "" && s.proc.Config.Name != l.Identity.Name {
 		return nil, nil, s.proc.Config.At("name", fmt.Errorf("%w: --name is %q, but the certificate in %s is for %q", api.ErrInvalid, s.proc.Config.Name, dir, l.Identity.Name))
 	}
+
 	want := certs.Node
 	if s.proc.Role == api.RoleGateway {
 		want = certs.Gateway
@@ -287,6 +308,7 @@ func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 	if l.Identity.Role != want {
 		return nil, nil, fmt.Errorf("%w: the certificate in %s is for a %s, want a %s", api.ErrInvalid, dir, l.Identity.Role, want)
 	}
+
 	s.proc.CertName = l.Identity.Name
 	return l, l, nil
 }
@@ -301,30 +323,44 @@ func (s *System) open(l restartState) error {
 	} else if err := s.frontends.StartForClones(); err != nil {
 		return err
 	}
+
 	s.machines.Start()
 	s.retirements.Start()
 	s.failovers.Watch()
 	s.plans.Start()
 	s.proc.Closers.Every("copy of the cluster's settings", cluster.PollInterval, s.clusterSettings.Sync)
+
 	if err := s.adminPort.Announce(); err != nil {
 		return err
 	}
+
 	if l.supervisor != nil {
 		if err := l.supervisor.Started(l.turn, pairedGateway{s}); err != nil {
 			s.adminPort.Withdraw()
 			return err
 		}
 	}
+
 	s.proc.SetPhase(api.HealthOK)
 	s.proc.Closers.Run("cutovers of planned moves", s.planMover.Serve)
 	s.failbacks.Start()
-	orders := &serving.Agent{Proc: s.proc, Cluster: s.cluster, Groups: s.groups, Shared: s.shared, Gateway: s.gateway, Frontends: s.frontends}
+
+	orders := &serving.Agent{
+		Proc:      s.proc,
+		Cluster:   s.cluster,
+		Groups:    s.groups,
+		Shared:    s.shared,
+		Gateway:   s.gateway,
+		Frontends: s.frontends,
+	}
+
 	orders.Start()
 	s.proc.Closers.Add("run files", func() error {
 		s.proc.SetPhase(api.HealthStopping)
 		s.adminPort.Withdraw()
 		return nil
 	})
+
 	s.proc.Event("info", "system.ready", fmt.Sprintf("the %s is ready", s.proc.Role.Words()))
 	return nil
 }

@@ -68,7 +68,8 @@ func (s *System) main() *group.Group { return s.groups.Named(api.DefaultGroup).C
 
 func quiet(api.Progress) {}
 
-// TestWhole writes through one frontend, reads through the other, updates a standby disk, takes a snapshot, and restarts.
+// TestWhole writes through one frontend, reads through the other, updates a standby disk, takes a
+// snapshot, and restarts.
 //
 //weir:race
 func TestWhole(t *testing.T) {
@@ -76,32 +77,40 @@ func TestWhole(t *testing.T) {
 	disk := filepath.Join(t.TempDir(), "v.img")
 	c.Volumes = []config.Volume{{Name: "v", Size: 8 << 20, BlockSize: 512}}
 	c.Disks = []config.Disk{{Volume: "v", Kind: "raw", Place: disk}}
+
 	s := start(t, api.RoleAll, c)
 	if h := s.overview.Health(); h.State != api.HealthOK && h.State != api.HealthDegraded {
 		t.Errorf("health after the start: %+v", h)
 	}
+
 	first := bytes.Repeat([]byte("first..."), 512)
 	second := bytes.Repeat([]byte("second.."), 512)
 	writeAndCheck(t, s, first, disk)
+
 	if _, err := s.points.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
 		t.Fatal(err)
 	}
+
 	writeAndCheck(t, s, second, disk)
 	checkPoint(t, s, first)
 	read := s.overview.Status().Volumes[0].Host.ReadBytes
+
 	if v, err := s.verifier.Verify(t.Context(), "", quiet); err != nil || !v.Equal || len(v.Disks) != 1 || len(v.Disks[0].Want) != 32 || v.Disks[0].Got != v.Disks[0].Want {
 		t.Errorf("verify: %+v, %v", v, err)
 	}
 	if e, err := s.inspector.Explain(t.Context(), "v", 0, 0); err != nil || len(e.Epochs) == 0 || len(e.Chunks) == 0 || e.Changes == nil {
 		t.Errorf("explain: %+v, %v", e, err)
 	}
+
 	explainPoint(t, s, int64(len(first)))
 	if now := s.overview.Status().Volumes[0].Host.ReadBytes; now != read {
 		t.Errorf("%d bytes that Weir read for itself count as read by hosts", now-read)
 	}
+
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	readBack(t, s, second)
 	checkPoint(t, s, first)
 	if w, err := s.verifier.Wait(t.Context(), "v", quiet); err != nil || len(w.Disks) != 1 {
@@ -109,19 +118,22 @@ func TestWhole(t *testing.T) {
 	}
 }
 
-// explainPoint checks the changes that the points report around the n bytes written at offset 4096 before the snapshot.
+// explainPoint checks the changes that the points report around the n bytes written at offset 4096
+// before the snapshot.
 func explainPoint(t *testing.T, s *System, n int64) {
 	t.Helper()
 	list, err := s.points.Snapshots(t.Context(), api.DefaultGroup)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var changed, zeroes int64
 	for _, p := range list {
 		e, err := s.inspector.Explain(t.Context(), "v@"+strconv.FormatUint(p.Point.End, 10), 0, 1<<20)
 		if err != nil || e.Volume != "v" || e.Changes == nil || e.Changes.Point != p.Point || e.Changes.Omitted != 0 {
 			t.Fatalf("explain point at %d: %+v, %v", p.Point.End, e, err)
 		}
+
 		total := int64(0)
 		for _, c := range e.Changes.Chunks {
 			if c.Zero {
@@ -132,14 +144,17 @@ func explainPoint(t *testing.T, s *System, n int64) {
 			}
 			total += c.Length
 		}
+
 		for _, c := range e.Changes.Totals {
 			total -= int64(c.Bytes)
 			changed += int64(c.Bytes)
 		}
+
 		if total != 0 {
 			t.Errorf("point at %d: totals %+v are not those of %+v", p.Point.End, e.Changes.Totals, e.Changes.Chunks)
 		}
 	}
+
 	if changed != 2*n || zeroes != 0 {
 		t.Errorf("points changed %d bytes and made %d ranges zero, written was %d twice", changed, zeroes, n)
 	}
@@ -156,21 +171,26 @@ func writeAndCheck(t *testing.T, s *System, p []byte, disk string) {
 	t.Helper()
 	n := dial(t, s, "v")
 	defer func() { _ = n.Close() }()
+
 	if err := errors.Join(n.WriteAt(p, 4096, false), n.Flush(), n.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	i, err := initiator.Dial(t.Context(), s.Addresses().ISCSI, iscsi.IQN("v"), initiator.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := make([]byte, len(p))
 	if err := errors.Join(i.ReadAt(got, 4096), i.Logout()); err != nil || !bytes.Equal(got, p) {
 		t.Errorf("iSCSI reads something else: %v", err)
 	}
+
 	w, err := s.verifier.Wait(t.Context(), "v", quiet)
 	if err != nil || len(w.Disks) != 1 {
 		t.Fatalf("wait: %+v, %v", w, err)
 	}
+
 	b, err := os.ReadFile(disk)
 	if err != nil || len(b) != 8<<20 || !bytes.Equal(b[4096:4096+len(p)], p) {
 		t.Errorf("disk of %d bytes does not hold what was written: %v", len(b), err)
@@ -192,6 +212,7 @@ func checkPoint(t *testing.T, s *System, want []byte) {
 	t.Helper()
 	n := dial(t, s, "v@one")
 	defer func() { _ = n.Close() }()
+
 	got := make([]byte, len(want))
 	if err := n.ReadAt(got, 4096); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("point holds something else: %v", err)
@@ -199,6 +220,7 @@ func checkPoint(t *testing.T, s *System, want []byte) {
 	if n.Flags&client.FlagReadOnly == 0 || n.WriteAt(want, 0, false) == nil {
 		t.Error("a point takes writes")
 	}
+
 	i, err := initiator.Dial(t.Context(), s.Addresses().ISCSI, iscsi.IQN("v@one"), initiator.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -218,37 +240,53 @@ func TestRolesApart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, role := range map[string]certs.Role{"n1": certs.Node, "g1": certs.Gateway} {
 		if _, err := a.Issue(filepath.Join(pki, name), role, name, time.Now()); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	pc := testConfig(t)
 	pc.Certs, pc.Bootstrap, pc.ServeNBD, pc.ServeISCSI = filepath.Join(pki, "n1"), true, "127.0.0.1:0", "127.0.0.1:0"
 	p := start(t, api.RoleProvider, pc)
 	defer stop(t, p)
+
 	gc := testConfig(t)
 	gc.Certs, gc.Providers = filepath.Join(pki, "g1"), []string{p.Addresses().Provider}
 	gc.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
 	g := start(t, api.RoleGateway, gc)
 	defer stop(t, g)
+
 	disk := filepath.Join(t.TempDir(), "v.img")
-	if d, err := g.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: disk}); err != nil || d.Node != "n1" {
+	if d, err := g.standbyDisks.AddDisk(t.Context(), api.DiskAdd{
+		Volume: "v",
+		Kind:   "raw",
+		Place:  disk,
+	}); err != nil || d.Node != "n1" {
 		t.Fatalf("add disk: %+v, %v", d, err)
 	}
-	if _, err := g.standbyDisks.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: "relative"}); !errors.Is(err, api.ErrInvalid) {
+
+	if _, err := g.standbyDisks.AddDisk(t.Context(), api.DiskAdd{
+		Volume: "v",
+		Kind:   "raw",
+		Place:  "relative",
+	}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("relative path at another machine: %v, want invalid", err)
 	}
+
 	if w, err := g.verifier.Wait(t.Context(), "v", quiet); err != nil || len(w.Disks) != 1 {
 		t.Errorf("wait: %+v, %v", w, err)
 	}
 	if _, err := p.volumes.CreateVolume(t.Context(), api.VolumeCreate{Name: "w", Size: 1 << 20}); !errors.Is(err, api.ErrUnsupported) {
 		t.Errorf("volume at a provider: %v, want unsupported", err)
 	}
+
 	list, err := p.points.Snapshots(t.Context(), api.DefaultGroup)
 	if err != nil || len(list) == 0 {
 		t.Fatalf("points at the provider: %v, %v", list, err)
 	}
+
 	cloneAtProvider(t, p, pointText(list[0]))
 	if cl, err := p.membership.Cluster(t.Context()); err != nil || cl.Leader != "n1" || len(cl.Nodes) != 1 {
 		t.Errorf("cluster: %+v, %v", cl, err)
@@ -267,29 +305,37 @@ func TestFrontendsOpenWithoutProvider(t *testing.T) {
 	if _, err := a.Issue(filepath.Join(pki, "g"), certs.Gateway, "g", time.Now()); err != nil {
 		t.Fatal(err)
 	}
+
 	c := testConfig(t)
 	c.Certs, c.Providers = filepath.Join(pki, "g"), []string{"127.0.0.1:1"}
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
 	c.Disks = []config.Disk{{Volume: "v", Kind: "raw", Place: "/nowhere/v.img"}}
 	s := start(t, api.RoleGateway, c)
 	defer stop(t, s)
+
 	p := bytes.Repeat([]byte{7}, 4096)
 	n := dial(t, s, "v")
 	defer func() { _ = n.Close() }()
+
 	if err := errors.Join(n.WriteAt(p, 4096, true), n.Flush()); err != nil {
 		t.Error(err)
 	}
+
 	readBack(t, s, p)
 	if h := s.overview.Health(); h.State != api.HealthDegraded || h.Action == "" {
 		t.Errorf("health without a provider: %+v, want degraded with advice", h)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
+
 	if _, err := s.verifier.Wait(ctx, "v", quiet); !errors.Is(err, api.ErrTimeout) {
 		t.Errorf("wait without a provider: %v, want timeout", err)
 	}
+
 	soon, cancelSoon := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancelSoon()
+
 	if _, err := s.verifier.Verify(soon, "", quiet); !errors.Is(err, api.ErrUnavailable) {
 		t.Errorf("verify without a provider: %v, want unavailable", err)
 	}
@@ -316,10 +362,12 @@ func TestStartFails(t *testing.T) {
 	if err != nil || d.Addresses != running.Addresses() || d.Token == "" {
 		t.Errorf("run files: %+v, %v", d, err)
 	}
+
 	log := slog.New(slog.DiscardHandler)
 	if _, err := Start(t.Context(), api.RoleAll, c, log); err == nil || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("second system in one folder: %v", err)
 	}
+
 	taken := testConfig(t)
 	taken.ISCSI = running.Addresses().NBD
 	if _, err := Start(t.Context(), api.RoleAll, taken, log); err == nil || !strings.Contains(err.Error(), "iSCSI target") {
@@ -328,6 +376,7 @@ func TestStartFails(t *testing.T) {
 	if _, err := runfile.InDir(taken.Data); !errors.Is(err, runfile.ErrNoDaemon) {
 		t.Errorf("run files after a failed start: %v", err)
 	}
+
 	stop(t, running)
 	if _, err := runfile.InDir(c.Data); !errors.Is(err, runfile.ErrNoDaemon) {
 		t.Errorf("run files after the end: %v", err)
@@ -337,12 +386,14 @@ func TestStartFails(t *testing.T) {
 	}
 }
 
-// A command run by the same user finds the address, token and certificate through the data directory.
+// A command run by the same user finds the address, token and certificate through the data
+// directory.
 func TestAdminOverTLS(t *testing.T) {
 	c := testConfig(t)
 	c.AdminTLS = "on"
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
+
 	for name, opt := range map[string]adminclient.Options{
 		"by folder":  {Data: c.Data},
 		"by address": {Address: s.Addresses().Admin},
@@ -357,15 +408,18 @@ func TestAdminOverTLS(t *testing.T) {
 		}
 		a.Close()
 	}
+
 	other, err := certs.OpenWeb(durable.Files{}, t.TempDir(), []string{"127.0.0.1"}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	a, err := adminclient.New(adminclient.Options{Address: s.Addresses().Page, Certificate: other.PEM})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer a.Close()
+
 	if _, err := a.Status(t.Context()); err == nil {
 		t.Error("a daemon with another certificate is trusted")
 	}

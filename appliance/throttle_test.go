@@ -18,15 +18,18 @@ import (
 func TestChangeGroup(t *testing.T) {
 	s := start(t, api.RoleAll, testConfig(t))
 	defer stop(t, s)
+
 	if s.overview.Status().Groups[0].Rates.Throttle {
 		t.Error("the throttle is on from the start")
 	}
+
 	for _, on := range []bool{true, false} {
 		g, err := s.groupControl.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Throttle: &on})
 		if err != nil || g.Rates.Throttle != on || s.overview.Status().Groups[0].Rates.Throttle != on {
 			t.Errorf("switch %v: %+v, %v", on, g.Rates, err)
 		}
 	}
+
 	if _, err := s.groupControl.ChangeGroup(t.Context(), "other", api.GroupChange{}); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("another group: %v", err)
 	}
@@ -55,6 +58,7 @@ func TestDiskOfUnknownVolume(t *testing.T) {
 	c.Disks = []config.Disk{{Volume: "w", Kind: "raw", Place: t.TempDir() + "/w.img"}}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	s, err := Start(ctx, api.RoleAll, c, slog.New(slog.DiscardHandler))
 	if err == nil {
 		stop(t, s)

@@ -9,10 +9,12 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 )
 
-// release is the version of this source tree. The first section of CHANGELOG.md and VERSION in the Makefile name the same one.
+// release is the version of this source tree. The first section of CHANGELOG.md and VERSION in the
+// Makefile name the same one.
 const release = "0.8.0"
 
-// OldestRelease is the oldest release that can open the data of this build, as long as its cluster has not used the journal.
+// OldestRelease is the oldest release that can open the data of this build, as long as its cluster
+// has not used the journal.
 const OldestRelease = daemon.OldestRelease
 
 // OldestReleaseBelow returns the oldest release that can open all data directories in dir.
@@ -21,15 +23,16 @@ func OldestReleaseBelow(dir string) string {
 	return daemon.OldestReleaseFor(directories...)
 }
 
-// archiveCommit is replaced with the commit's hash by git archive (see .gitattributes), for builds without a repository.
+// archiveCommit is replaced with the commit's hash by git archive (see .gitattributes), for builds
+// without a repository.
 const archiveCommit = "$Format:%H$"
 
-// Version returns the release, followed by the abbreviated commit if it is known, and by "+" if the tree had uncommitted changes:
-// for example "0.8.0-1a2b3c4d+".
+// Version returns the release, followed by the abbreviated commit if it is known, and by "+" if the
+// tree had uncommitted changes: for example "0.8.0-1a2b3c4d+".
 func Version() string { return thisBuild().version() }
 
-// Commit returns the hash of the commit that this program was built from, or "" if it is not known. After go install, only its first
-// twelve digits are known.
+// Commit returns the hash of the commit that this program was built from, or "" if it is not known.
+// After go install, only its first twelve digits are known.
 func Commit() string { return thisBuild().commit }
 
 // buildSource describes the source tree of a build.
@@ -46,10 +49,12 @@ func thisBuild() buildSource {
 	return buildSourceOf(archiveCommit, info)
 }
 
-// pseudoVersion matches the end of a module version that names a commit (go.dev/ref/mod#pseudo-versions).
+// pseudoVersion matches the end of a module version that names a commit
+// (go.dev/ref/mod#pseudo-versions).
 var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})$`)
 
-// buildSourceOf prefers the commit of a source archive, because the archive may have been unpacked inside an unrelated repository.
+// buildSourceOf prefers the commit of a source archive, because the archive may have been unpacked
+// inside an unrelated repository.
 func buildSourceOf(archived string, info *debug.BuildInfo) (b buildSource) {
 	if !strings.HasPrefix(archived, "$") {
 		return buildSource{commit: archived}
@@ -57,6 +62,7 @@ func buildSourceOf(archived string, info *debug.BuildInfo) (b buildSource) {
 	if m := pseudoVersion.FindStringSubmatch(info.Main.Version); m != nil { // go install records no repository
 		b.commit = m[1]
 	}
+
 	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":
@@ -65,6 +71,7 @@ func buildSourceOf(archived string, info *debug.BuildInfo) (b buildSource) {
 			b.modified = s.Value == "true"
 		}
 	}
+
 	return b
 }
 

@@ -18,6 +18,7 @@ func TestVersionNamesTheCommit(t *testing.T) {
 	git := func(modified string) debug.BuildInfo {
 		return debug.BuildInfo{Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: "0123456789abcdef"}, {Key: "vcs.modified", Value: modified}}}
 	}
+
 	module := func(version string) debug.BuildInfo { return debug.BuildInfo{Main: debug.Module{Version: version}} }
 	for name, c := range map[string]struct {
 		archived string
@@ -63,6 +64,7 @@ func TestUsedJournalRaisesTheOldestRelease(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(data, "needs-0.7.0"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	prerm := exec.CommandContext(t.Context(), "sh", "package/deb/prerm", "upgrade", "0.6.0")
 	prerm.Env = append(os.Environ(), "DPKG_ROOT="+root)
 	out, err := prerm.CombinedOutput()
@@ -74,7 +76,13 @@ func TestUsedJournalRaisesTheOldestRelease(t *testing.T) {
 func TestPackageWarnsOfAReleaseThatCannotOpenTheData(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "dpkg")
-	for version, wantWarning := range map[string]bool{release: false, OldestRelease: false, OldestRelease + "~rc1": true, "0.5.0": true} {
+
+	for version, wantWarning := range map[string]bool{
+		release:                false,
+		OldestRelease:          false,
+		OldestRelease + "~rc1": true,
+		"0.5.0":                true,
+	} {
 		out, err := exec.CommandContext(t.Context(), "sh", "package/deb/prerm", "upgrade", version).CombinedOutput()
 		warned := strings.Contains(string(out), "Install release "+OldestRelease)
 		if err != nil || warned != wantWarning {

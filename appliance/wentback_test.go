@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// A provider is rolled back while its running gateway still considers the last point committed. Hosts keep writing, and a wait returns only
-// when the provider has the content again (G15).
+// A provider is rolled back while its running gateway still considers the last point committed.
+// Hosts keep writing, and a wait returns only when the provider has the content again (G15).
 //
 //weir:extra
 func TestProviderPutBackUnderAGateway(t *testing.T) {
@@ -40,6 +40,7 @@ func (c putBack) run(t *testing.T) {
 	pc, gc := siteConfigs(t)
 	p := start(t, api.RoleProvider, pc)
 	defer func() { stop(t, p) }()
+
 	pc.Listen = p.Addresses().Provider
 	earlier := filepath.Join(t.TempDir(), "earlier")
 	backUp := func() {
@@ -49,12 +50,15 @@ func (c putBack) run(t *testing.T) {
 		}
 		p = start(t, api.RoleProvider, pc)
 	}
+
 	if !c.inSession {
 		backUp()
 	}
+
 	gc.Providers, gc.Volumes = []string{pc.Listen}, []config.Volume{{Name: "v", Size: 4 << 20, BlockSize: 4096}}
 	g := start(t, api.RoleGateway, gc)
 	defer stop(t, g)
+
 	wait := func() api.Point {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
@@ -64,9 +68,11 @@ func (c putBack) run(t *testing.T) {
 		}
 		return w.Point
 	}
+
 	if wait(); c.inSession {
 		backUp()
 	}
+
 	put(t, g, "v", bytes.Repeat([]byte{7}, 4096), 0)
 	lost := wait()
 
@@ -76,11 +82,13 @@ func (c putBack) run(t *testing.T) {
 		_, _ = rand.Read(noise) // never fails
 		put(t, g, "v", noise, 1<<20)
 	}
+
 	pc.Data = earlier
 	p = start(t, api.RoleProvider, pc)
 	if now := wait(); now.Timeline == lost.Timeline {
 		t.Errorf("the wait names %+v, though the provider has lost %+v", now, lost)
 	}
+
 	put(t, g, "v", bytes.Repeat([]byte{8}, 4096), 4096)
 	if v, err := g.verifier.Verify(t.Context(), "v", quiet); err != nil || !v.Equal {
 		t.Errorf("verify: %+v, %v", v, err)

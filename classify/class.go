@@ -2,7 +2,8 @@ package classify
 
 import "fmt"
 
-// Class is the kind of a change. Classes are ordered by the amount of data that must be sent, smallest first.
+// Class is the kind of a change. Classes are ordered by the amount of data that must be sent,
+// smallest first.
 type Class uint8
 
 const (

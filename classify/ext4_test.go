@@ -35,14 +35,17 @@ func wanted(t testing.TB, path string) (block int64, kinds []Region) {
 		n, _ := strconv.ParseInt(m[1], 10, 64)
 		return n
 	}
+
 	block = number("Block size")
 	kinds = make([]Region, number("Block count"))
 	for i := range kinds {
 		kinds[i] = Data
 	}
+
 	if number("First block") == 1 {
 		kinds[0] = Superblock // the boot block
 	}
+
 	for _, p := range []struct {
 		re   string
 		kind Region
@@ -59,6 +62,7 @@ func wanted(t testing.TB, path string) (block int64, kinds []Region) {
 			mark(kinds, m[1], m[2], p.kind)
 		}
 	}
+
 	if number("Journal inode") == 8 {
 		for _, b := range strings.Fields(tool(t, "debugfs", "-R", "blocks <8>", path)) {
 			if _, err := strconv.Atoi(b); err == nil {
@@ -66,6 +70,7 @@ func wanted(t testing.TB, path string) (block int64, kinds []Region) {
 			}
 		}
 	}
+
 	for _, dir := range []string{"<2>", "<11>"} { // the root and lost+found
 		for _, b := range strings.Fields(tool(t, "debugfs", "-R", "blocks "+dir, path)) {
 			if _, err := strconv.Atoi(b); err == nil {
@@ -73,6 +78,7 @@ func wanted(t testing.TB, path string) (block int64, kinds []Region) {
 			}
 		}
 	}
+
 	return block, kinds
 }
 
@@ -87,7 +93,8 @@ func mark(kinds []Region, first, last string, kind Region) {
 	}
 }
 
-// TestExt4Regions compares the map of real file systems with what dumpe2fs and debugfs say of each block.
+// TestExt4Regions compares the map of real file systems with what dumpe2fs and debugfs say of each
+// block.
 //
 //weir:race-soak-only
 func TestExt4Regions(t *testing.T) {
@@ -136,6 +143,7 @@ func checkKinds(t *testing.T, m *Map, off, block int64, kinds []Region) {
 			}
 		}
 	}
+
 	if wrong > 5 {
 		t.Errorf("%d blocks of %d differ", wrong, len(kinds))
 	}
@@ -150,30 +158,37 @@ func TestFragmentedJournal(t *testing.T) {
 	for i := range 90 {
 		fill.WriteString("write " + path + "x f" + strconv.Itoa(i) + "\n")
 	}
+
 	if err := os.WriteFile(path+"x", bytes.Repeat([]byte("x"), 1<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for i := 0; i < 90; i += 2 {
 		fill.WriteString("rm f" + strconv.Itoa(i) + "\n")
 	}
+
 	script := path + ".cmd"
 	if err := os.WriteFile(script, []byte(fill.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	tool(t, "debugfs", "-w", "-f", script, path)
 	tool(t, "tune2fs", "-j", "-J", "size=20", path)
 	m, err := ReadMap(fstest.Open(t, path), 100<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	block, kinds := wanted(t, path)
 	checkKinds(t, m, 0, block, kinds)
+
 	pieces := 0
 	for _, k := range m.kind {
 		if k == Journal {
 			pieces++
 		}
 	}
+
 	if pieces < 8 {
 		t.Errorf("the journal is in %d pieces; the test needs more", pieces)
 	}

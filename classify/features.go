@@ -23,15 +23,19 @@ func describe(p []byte, region Region) (x engine.Write) {
 	case region.IsMetadata():
 		x[engine.WriteRegion] = 2
 	}
+
 	if len(p) < 8 {
 		return x
 	}
+
 	var words [sampleWords]uint64
 	for i := range words {
-		// Multiples of the golden ratio cover the write evenly, and do not fall into step with pages or records.
+		// Multiples of the golden ratio cover the write evenly, and do not fall into step with
+		// pages or records.
 		at := uint64(uint32(i)*0x9e3779b9) * uint64(len(p)/8) >> 32
 		words[i] = binary.LittleEndian.Uint64(p[8*at:])
 	}
+
 	const ones = 0x0101010101010101
 	var seen [256]uint8
 	filled, text := 0, 0
@@ -48,6 +52,7 @@ func describe(p []byte, region Region) (x engine.Write) {
 		seen[uint8(w)], seen[uint8(w>>8)], seen[uint8(w>>16)], seen[uint8(w>>24)] = 1, 1, 1, 1
 		seen[uint8(w>>32)], seen[uint8(w>>40)], seen[uint8(w>>48)], seen[uint8(w>>56)] = 1, 1, 1, 1
 	}
+
 	variety := bytes.Count(seen[:], []byte{1})
 	x[engine.WriteZeroes] = float32((sampleWords-filled)&^3) / sampleWords // a few zero words mean nothing
 	x[engine.WriteText] = float32(text) / float32(max(filled, 1))
@@ -55,7 +60,8 @@ func describe(p []byte, region Region) (x engine.Write) {
 	return x
 }
 
-// shape identifies a set of similar writes, by their rounded features. Its low bits, placeMask, do not depend on the content.
+// shape identifies a set of similar writes, by their rounded features. Its low bits, placeMask, do
+// not depend on the content.
 type shape uint16
 
 const (

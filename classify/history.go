@@ -18,7 +18,8 @@ type Outcome struct {
 	Sent     float32 // pack bytes
 }
 
-// history holds the outcomes of a volume's recent writes, by area and by shape. Only the areas change after it is published.
+// history holds the outcomes of a volume's recent writes, by area and by shape. Only the areas
+// change after it is published.
 type history struct {
 	areas  *areas
 	shapes map[shape]totals // also by place
@@ -41,12 +42,14 @@ func (t totals) plus(o totals, weight float32) totals {
 	return t
 }
 
-// recall completes the features x of a write of n bytes at off. It returns the write's shape, and the totals of that shape. h may be nil.
+// recall completes the features x of a write of n bytes at off. It returns the write's shape, and
+// the totals of that shape. h may be nil.
 func (h *history) recall(x *engine.Write, off, n int64) (shape, totals) {
 	x[engine.WriteRewritten], x[engine.WriteLarge] = -1, 1
 	if h == nil {
 		return shapeOf(x), totals{}
 	}
+
 	h.areas.recall(x, off, n)
 	s := shapeOf(x)
 	same, found := h.shapes[s]
@@ -54,6 +57,7 @@ func (h *history) recall(x *engine.Write, off, n int64) (shape, totals) {
 	if !found {
 		similar, found = h.shapes[s&placeMask]
 	}
+
 	if found {
 		c := &similar.classes
 		if data := c[SmallData] + c[MediumData] + c[LargeData]; data > 0 {
@@ -61,6 +65,7 @@ func (h *history) recall(x *engine.Write, off, n int64) (shape, totals) {
 		}
 		x[engine.WriteUnchanged] = similar.classes[ZeroBlock] / similar.written
 	}
+
 	return s, same
 }
 
@@ -69,6 +74,7 @@ func (h *history) with(epoch iter.Seq[Outcome]) *history {
 	if h == nil {
 		h = &history{areas: new(areas), shapes: map[shape]totals{}}
 	}
+
 	recent := map[shape]totals{}
 	for o := range epoch {
 		h.areas.record(o)
@@ -78,10 +84,12 @@ func (h *history) with(epoch iter.Seq[Outcome]) *history {
 			recent[s], recent[s&placeMask] = t.plus(recent[s], 1), t.plus(recent[s&placeMask], 1)
 		}
 	}
+
 	next := &history{areas: h.areas, shapes: maps.Clone(h.shapes)}
 	for s, t := range recent {
 		next.shapes[s] = t.plus(h.shapes[s], decay)
 	}
+
 	return next
 }
 
@@ -94,16 +102,19 @@ const (
 	areaKeyShift = 33
 )
 
-// areas is a direct-mapped cache of the areas that were written last. The low 32 bits of an entry mark the blocks that hold data.
-// They are followed by the bit areaSmall, and by a key that identifies the area.
+// areas is a direct-mapped cache of the areas that were written last. The low 32 bits of an entry
+// mark the blocks that hold data. They are followed by the bit areaSmall, and by a key that
+// identifies the area.
 type areas [areaSlots]atomic.Uint64
 
-// find returns the slot and the key of the area at off, and the bits of its blocks that [off, end) touches.
+// find returns the slot and the key of the area at off, and the bits of its blocks that [off, end)
+// touches.
 func (a *areas) find(off, end int64) (slot *atomic.Uint64, key, blocks uint64) {
 	number, from := uint64(off/areaBytes), off%areaBytes
 	to := min(from+end-off, areaBytes)
 	key = number/areaSlots + 1
-	// The key shifts the slot, because file systems put their busiest blocks at multiples of a power of two.
+	// The key shifts the slot, because file systems put their busiest blocks at multiples of a
+	// power of two.
 	return &a[(number+key*787)%areaSlots], key, 1<<((to+blockBytes-1)/blockBytes) - 1<<(from/blockBytes)
 }
 
@@ -127,6 +138,7 @@ func (a *areas) record(o Outcome) {
 			}
 			entry = key << areaKeyShift
 		}
+
 		switch {
 		case o.Zero:
 			entry &^= blocks
@@ -137,6 +149,7 @@ func (a *areas) record(o Outcome) {
 		default:
 			entry |= areaSmall | blocks
 		}
+
 		slot.Store(entry)
 	}
 }

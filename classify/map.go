@@ -9,15 +9,16 @@ import (
 // maxSpans bounds the memory of a Map, at 16 bytes per span. Further spans are dropped.
 const maxSpans = 1 << 18
 
-// Map records the Region of each byte range of a volume. It is immutable. A nil Map reports every range as Unknown.
+// Map records the Region of each byte range of a volume. It is immutable. A nil Map reports every
+// range as Unknown.
 type Map struct {
 	fs    string
 	start []int64  // sorted, distinct, start[0] == 0
 	kind  []Region // kind[i] applies from start[i] to start[i+1]; the last applies to the rest of the volume
 }
 
-// FileSystem describes the recognised layout for display, such as "ext4" or "gpt: ext4, ext4". It is empty if nothing was
-// recognised.
+// FileSystem describes the recognised layout for display, such as "ext4" or "gpt: ext4, ext4". It
+// is empty if nothing was recognised.
 func (m *Map) FileSystem() string {
 	if m == nil {
 		return ""
@@ -25,12 +26,13 @@ func (m *Map) FileSystem() string {
 	return m.fs
 }
 
-// RegionAt returns the kind of the byte at off and the offset at which that kind ends (math.MaxInt64 if it is the
-// last). It takes tens of nanoseconds.
+// RegionAt returns the kind of the byte at off and the offset at which that kind ends
+// (math.MaxInt64 if it is the last). It takes tens of nanoseconds.
 func (m *Map) RegionAt(off int64) (kind Region, end int64) {
 	if m == nil || len(m.start) == 0 || off < 0 {
 		return Unknown, math.MaxInt64
 	}
+
 	lo, hi := 0, len(m.start) // start[lo] <= off < start[hi]
 	for hi-lo > 1 {
 		mid := int(uint(lo+hi) >> 1)
@@ -40,6 +42,7 @@ func (m *Map) RegionAt(off int64) (kind Region, end int64) {
 			hi = mid
 		}
 	}
+
 	end = math.MaxInt64
 	if hi < len(m.start) {
 		end = m.start[hi]
@@ -47,7 +50,8 @@ func (m *Map) RegionAt(off int64) (kind Region, end int64) {
 	return m.kind[lo], end
 }
 
-// span is a byte range of one Region, used while building a Map. Where spans overlap, the one added later wins.
+// span is a byte range of one Region, used while building a Map. Where spans overlap, the one added
+// later wins.
 type span struct {
 	off, end int64
 	kind     Region
@@ -60,7 +64,8 @@ type builder struct {
 	spans []span
 }
 
-// add records a span of n bytes at off, clipped to the volume. Negative or overflowing ranges are ignored.
+// add records a span of n bytes at off, clipped to the volume. Negative or overflowing ranges are
+// ignored.
 func (b *builder) add(off, n int64, kind Region) {
 	if off < 0 || n <= 0 || off >= b.size || len(b.spans) >= maxSpans {
 		return
@@ -81,6 +86,7 @@ func (b *builder) build(fs string) *Map {
 	slices.SortFunc(b.spans, func(x, y span) int {
 		return cmp.Or(cmp.Compare(x.off, y.off), cmp.Compare(x.order, y.order))
 	})
+
 	var open spanHeap
 	at := int64(0)
 	for i := 0; i < len(b.spans) || len(open) > 0; {
@@ -91,20 +97,25 @@ func (b *builder) build(fs string) *Map {
 		if len(open) > 0 {
 			next = min(next, open[0].end)
 		}
+
 		at = max(at, next)
 		for i < len(b.spans) && b.spans[i].off <= at {
 			open.push(b.spans[i])
 			i++
 		}
+
 		for len(open) > 0 && open[0].end <= at {
 			open.pop()
 		}
+
 		kind := Unknown
 		if len(open) > 0 {
 			kind = open[0].kind
 		}
+
 		m.set(at, kind)
 	}
+
 	return m
 }
 
@@ -145,6 +156,7 @@ func (h *spanHeap) pop() {
 	q[0] = q[last]
 	q = q[:last]
 	*h = q
+
 	for i := 0; ; {
 		c := 2*i + 1
 		if c >= len(q) {
@@ -156,6 +168,7 @@ func (h *spanHeap) pop() {
 		if q[i].order >= q[c].order {
 			return
 		}
+
 		q[i], q[c] = q[c], q[i]
 		i = c
 	}

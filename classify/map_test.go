@@ -44,7 +44,8 @@ func (s shifted) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// TestMapAgainstModel builds maps from random spans: at each byte the latest span that covers it must win.
+// TestMapAgainstModel builds maps from random spans: at each byte the latest span that covers it
+// must win.
 func TestMapAgainstModel(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		const size = 200
@@ -57,6 +58,7 @@ func TestMapAgainstModel(t *testing.T) {
 				model[i] = kind
 			}
 		}
+
 		m := b.build("x")
 		for off := int64(0); off < size; {
 			kind, end := m.RegionAt(off)
@@ -69,6 +71,7 @@ func TestMapAgainstModel(t *testing.T) {
 				}
 			}
 		}
+
 		if kind, end := m.RegionAt(size + 1); kind != Unknown || end != math.MaxInt64 {
 			r.Fatalf("beyond the volume: %v up to %d", kind, end)
 		}
@@ -123,6 +126,7 @@ func TestPartitions(t *testing.T) {
 	logical := make([]byte, 4096)
 	copy(logical, mbr(mbr(nil, 0, 0x83, 9999, 1), 2, 0x0f, 4, 1<<20))
 	copy(logical[2048:], mbr(nil, 0, 0x83, off/512-4, size/512))
+
 	for _, c := range []struct {
 		name string
 		head []byte
@@ -178,7 +182,8 @@ func TestNothingKnown(t *testing.T) {
 	}
 }
 
-// FuzzReadMap corrupts the metadata of real file systems. ReadMap must not panic, fail or exceed its bounds.
+// FuzzReadMap corrupts the metadata of real file systems. ReadMap must not panic, fail or exceed
+// its bounds.
 func FuzzReadMap(f *testing.F) {
 	const size = 8 << 20
 	for _, args := range [][]string{{"-b", "1024"}, {"-b", "1024", "-O", "meta_bg,^resize_inode", "-g", "256"}, {"-b", "1024", "-O", "^extent,^64bit"}} {
@@ -189,8 +194,10 @@ func FuzzReadMap(f *testing.F) {
 		}
 		f.Add(b[:256<<10])
 	}
+
 	f.Add(gpt(512, 100, 1000))
 	f.Add(mbr(nil, 0, 0x05, 1, 100))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, n := range []int64{int64(len(b)), size, 1 << 45} {
 			m, err := ReadMap(memView(b), n)
@@ -200,6 +207,7 @@ func FuzzReadMap(f *testing.F) {
 			if len(m.start) > 2*maxSpans+2 || len(m.start) != len(m.kind) {
 				t.Fatalf("%d boundaries", len(m.start))
 			}
+
 			for i := 1; i < len(m.start); i++ {
 				if m.start[i] <= m.start[i-1] || m.start[i] > n {
 					t.Fatalf("boundary %d at %d behind %d of %d", i, m.start[i], m.start[i-1], n)

@@ -11,7 +11,8 @@ import (
 
 var clusterRun = regexp.MustCompile(`^\s+\d+\s+(\d+)\s+(\d+)\s*$`)
 
-// ntfsRuns returns the clusters that ntfscluster lists for an attribute of a file record, as pairs of first and count.
+// ntfsRuns returns the clusters that ntfscluster lists for an attribute of a file record, as pairs
+// of first and count.
 func ntfsRuns(t *testing.T, path, record, attribute string) [][2]int64 {
 	t.Helper()
 	var out [][2]int64
@@ -25,6 +26,7 @@ func ntfsRuns(t *testing.T, path, record, attribute string) [][2]int64 {
 			in = strings.HasPrefix(trimmed, attribute+" ")
 		}
 	}
+
 	return out
 }
 
@@ -39,6 +41,7 @@ func TestNTFSRegions(t *testing.T) {
 			dir, unmount := fstest.Mount(t, path, "ntfs")
 			fstest.Populate(t, dir, 3)
 			unmount()
+
 			m, err := ReadMap(fstest.Open(t, path), size)
 			if err != nil {
 				t.Fatal(err)
@@ -46,6 +49,7 @@ func TestNTFSRegions(t *testing.T) {
 			if m.FileSystem() != "ntfs" {
 				t.Fatalf("file system is %q", m.FileSystem())
 			}
+
 			looked := 0
 			for _, c := range []struct {
 				record, attribute string
@@ -63,6 +67,7 @@ func TestNTFSRegions(t *testing.T) {
 					}
 				}
 			}
+
 			if looked < 8 {
 				t.Errorf("only %d runs were looked at", looked)
 			}

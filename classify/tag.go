@@ -2,11 +2,12 @@ package classify
 
 import "math"
 
-// Tag is the write path's prediction for a write: its class and its expected size on the link. The zero Tag is ZeroBlock in an
-// unknown region.
+// Tag is the write path's prediction for a write: its class and its expected size on the link. The
+// zero Tag is ZeroBlock in an unknown region.
 //
-// The write log stores the low byte. Its bits 0 to 2 hold the Class, bits 3 to 6 the Region, and bit 7 is set if the write is
-// sequential. The second byte holds the size, bit 16 marks a short write, and the remaining bits hold the shape.
+// The write log stores the low byte. Its bits 0 to 2 hold the Class, bits 3 to 6 the Region, and
+// bit 7 is set if the write is sequential. The second byte holds the size, bit 16 marks a short
+// write, and the remaining bits hold the shape.
 type Tag uint32
 
 const (
@@ -19,14 +20,15 @@ const (
 	tagShapeShift  = 17
 )
 
-// The size is the bytes sent per byte written, as the upper bits of a float32 that count down from 1. That gives 16 steps for
-// each halving.
+// The size is the bytes sent per byte written, as the upper bits of a float32 that count down from
+// 1. That gives 16 steps for each halving.
 const (
 	sizeOne   = 0x3f800000
 	sizeShift = 19
 )
 
-// MakeTag returns the Tag of a long write that is expected to be sent at its full size. c and r must be valid.
+// MakeTag returns the Tag of a long write that is expected to be sent at its full size. c and r
+// must be valid.
 func MakeTag(c Class, r Region, sequential bool) Tag {
 	t := Tag(c) | Tag(r)<<tagRegionShift
 	if sequential {
@@ -62,11 +64,12 @@ func (t Tag) Region() Region {
 // Sequential reports whether the write began where the one before it ended.
 func (t Tag) Sequential() bool { return t&tagSequential != 0 }
 
-// Bulk reports whether the write is LargeData and long. Short writes of new content, such as the commits in a database's journal,
-// are not bulk data.
+// Bulk reports whether the write is LargeData and long. Short writes of new content, such as the
+// commits in a database's journal, are not bulk data.
 func (t Tag) Bulk() bool { return t.Class() == LargeData && t&tagShort == 0 }
 
-// Estimate returns the bytes that are expected on the link for n bytes of the write. It is at most n.
+// Estimate returns the bytes that are expected on the link for n bytes of the write. It is at most
+// n.
 func (t Tag) Estimate(n int64) int64 {
 	if t.Class() == ZeroBlock {
 		return 0

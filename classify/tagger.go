@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// A write is long if it has at least longBytes, or if it is sequential and has more than streamBytes.
+// A write is long if it has at least longBytes, or if it is sequential and has more than
+// streamBytes.
 const (
 	longBytes   = 64 << 10
 	streamBytes = 16 << 10
@@ -42,7 +43,8 @@ func (t *Tagger) SetModel(m *engine.Model, s engine.Sensitivity) {
 	t.sensitivity.Store(uint32(s))
 }
 
-// Learn calibrates later tags with the outcomes of one epoch. Of concurrent calls, only one may have an effect.
+// Learn calibrates later tags with the outcomes of one epoch. Of concurrent calls, only one may
+// have an effect.
 func (t *Tagger) Learn(epoch iter.Seq[Outcome]) { t.history.Store(t.history.Load().with(epoch)) }
 
 // SetMap sets the Map that later calls of Tag use. m may be nil.
@@ -56,7 +58,8 @@ func (t *Tagger) Tag(p []byte, off int64) Tag {
 	return t.Retag(t.TagZero(off, int64(len(p))), p, off)
 }
 
-// Retag is Tag for a write whose region and sequential flag are those of logged. It completes a tag from the write log.
+// Retag is Tag for a write whose region and sequential flag are those of logged. It completes a tag
+// from the write log.
 func (t *Tagger) Retag(logged Tag, p []byte, off int64) Tag {
 	tag := MakeTag(ZeroBlock, logged.Region(), logged.Sequential())
 	if isZero(p) {
@@ -65,6 +68,7 @@ func (t *Tagger) Retag(logged Tag, p []byte, off int64) Tag {
 	if len(p) <= streamBytes || len(p) < longBytes && !tag.Sequential() {
 		tag |= tagShort
 	}
+
 	m, sensitivity := t.model.Load(), engine.Sensitivity(t.sensitivity.Load())
 	x := describe(p, tag.Region())
 	s, same := t.history.Load().recall(&x, off, int64(len(p)))
@@ -73,6 +77,7 @@ func (t *Tagger) Retag(logged Tag, p []byte, off int64) Tag {
 	} else {
 		tag |= sizeBits(m.Size(sensitivity, &x))
 	}
+
 	class := Class(m.Class(sensitivity, &x))
 	if class == ZeroBlock { // clients of weir:class may skip such a range, so this class is never a guess
 		class = SmallData
@@ -80,7 +85,8 @@ func (t *Tagger) Retag(logged Tag, p []byte, off int64) Tag {
 	return tag | Tag(class) | Tag(s)<<tagShapeShift
 }
 
-// Features returns the features from which Tag would classify a write, for training. p must not be empty.
+// Features returns the features from which Tag would classify a write, for training. p must not be
+// empty.
 func (t *Tagger) Features(p []byte, off int64) engine.Write {
 	region, _ := t.known.Load().RegionAt(off)
 	x := describe(p, region)
@@ -96,7 +102,8 @@ func (t *Tagger) TagZero(off, n int64) Tag {
 	return MakeTag(ZeroBlock, region, sequential)
 }
 
-// isZero reports whether p contains only zeroes. It stops at the first step that has a non-zero byte.
+// isZero reports whether p contains only zeroes. It stops at the first step that has a non-zero
+// byte.
 func isZero(p []byte) bool {
 	for len(p) > zeroStep {
 		if !bytes.Equal(p[:zeroStep], zeroes[:]) {

@@ -47,6 +47,7 @@ func TestTagsWithoutHistory(t *testing.T) {
 	b.add(1<<20, 1<<20, InodeTable)
 	tagger, random := NewTagger(), randomBytes(128<<10)
 	tagger.SetMap(b.build("x"))
+
 	for _, c := range []struct {
 		name string
 		p    []byte
@@ -67,6 +68,7 @@ func TestTagsWithoutHistory(t *testing.T) {
 			t.Errorf("%s: tag is %v, want %v; bulk is %v", c.name, got, c.want, got.Bulk())
 		}
 	}
+
 	if got := tagger.TagZero(1<<20, 1<<30); got != MakeTag(ZeroBlock, InodeTable, false) || got.Estimate(1<<30) != 0 {
 		t.Errorf("a discard is %v", got)
 	}
@@ -85,6 +87,7 @@ func TestTaggerCalibratesItself(t *testing.T) {
 			t.Errorf("the tag is %v with %v bytes, want %v with %v", c.Tag, got, c.Class, c.Sent)
 		}
 	}
+
 	for _, n := range []int{1, 7, 8, 9, 511, 4096} {
 		if allocations := testing.AllocsPerRun(10, func() { tagger.Tag(page[:n], off-3) }); allocations != 0 {
 			t.Errorf("tagging %d bytes allocates %v times", n, allocations)
@@ -92,11 +95,13 @@ func TestTaggerCalibratesItself(t *testing.T) {
 	}
 }
 
-// TestTagWhileLearning tags writes while the map and the history are replaced, for the race detector.
+// TestTagWhileLearning tags writes while the map and the history are replaced, for the race
+// detector.
 func TestTagWhileLearning(t *testing.T) {
 	tagger := NewTagger()
 	p := make([]byte, 4096)
 	p[0] = 1
+
 	var wg sync.WaitGroup
 	for i := range 4 {
 		wg.Go(func() {
@@ -106,6 +111,7 @@ func TestTagWhileLearning(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 }
 
@@ -133,15 +139,29 @@ func BenchmarkTag(b *testing.B) {
 	for i := range int64(8192) {
 		bld.add(i<<27, 1<<20, InodeTable)
 	}
+
 	tagger := NewTagger()
 	tagger.SetMap(bld.build("x"))
-	for name, p := range map[string][]byte{"zero 4K": make([]byte, 4096), "data 4K": randomBytes(4096), "data 64K": randomBytes(64 << 10)} {
+
+	for name, p := range map[string][]byte{
+		"zero 4K":  make([]byte, 4096),
+		"data 4K":  randomBytes(4096),
+		"data 64K": randomBytes(64 << 10),
+	} {
 		b.Run(name, func(b *testing.B) {
 			b.SetBytes(int64(len(p)))
 			b.ReportAllocs()
-			tagger.Learn(slices.Values([]Outcome{{Off: 1 << 20, Len: 1 << 30, Tag: tagger.Tag(p, 1<<20), Class: SmallData}}))
+
+			tagger.Learn(slices.Values([]Outcome{{
+				Off:   1 << 20,
+				Len:   1 << 30,
+				Tag:   tagger.Tag(p, 1<<20),
+				Class: SmallData,
+			}}))
+
 			before := processorNanos()
 			defer func() { b.ReportMetric(float64(processorNanos()-before)/float64(b.N), "cpu-ns/op") }()
+
 			for i := int64(0); b.Loop(); i++ {
 				tagger.Tag(p, i*7919<<12&(1<<40-1))
 			}

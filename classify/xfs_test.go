@@ -8,10 +8,20 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-// xfsKinds are the block kinds that xfs_db's blockuse distinguishes. All others are file content or free.
+// xfsKinds are the block kinds that xfs_db's blockuse distinguishes. All others are file content or
+// free.
 var xfsKinds = map[string]Region{
-	"sb": Superblock, "btbno": BlockBitmap, "btcnt": BlockBitmap, "btrmap": BlockBitmap, "btrefcnt": BlockBitmap,
-	"btino": InodeBitmap, "btfino": InodeBitmap, "inode": InodeTable, "log": Journal, "dir": Directory, "btbmapd": ExtentTree,
+	"sb":       Superblock,
+	"btbno":    BlockBitmap,
+	"btcnt":    BlockBitmap,
+	"btrmap":   BlockBitmap,
+	"btrefcnt": BlockBitmap,
+	"btino":    InodeBitmap,
+	"btfino":   InodeBitmap,
+	"inode":    InodeTable,
+	"log":      Journal,
+	"dir":      Directory,
+	"btbmapd":  ExtentTree,
 }
 
 // TestXFSRegions compares the map of populated file systems with xfs_db's report for each block.
@@ -34,11 +44,13 @@ func TestXFSRegions(t *testing.T) {
 			t.Parallel()
 			path := fstest.Empty(t, c.size)
 			fstest.Tool(t, "xfsprogs", "mkfs.xfs", append(append([]string{"-q", "-f"}, c.args...), path)...)
+
 			if c.work {
 				dir, unmount := fstest.Mount(t, path, "xfs")
 				fstest.Populate(t, dir, 3)
 				unmount()
 			}
+
 			view := fstest.Open(t, path)
 			m, err := ReadMap(view, c.size)
 			if err != nil {
@@ -47,6 +59,7 @@ func TestXFSRegions(t *testing.T) {
 			if m.FileSystem() != "xfs" {
 				t.Fatalf("file system is %q", m.FileSystem())
 			}
+
 			checkXFS(t, m, path, view)
 		})
 	}
@@ -65,6 +78,7 @@ func checkXFS(t *testing.T, m *Map, path string, view View) {
 		}
 		return n
 	}
+
 	block, perAG, ags, blocks := number("blocksize"), number("agblocks"), number("agcount"), number("dblocks")
 	cmd := []string{"-r", "-c", "blockget -n"}
 	for ag := range ags {
@@ -72,6 +86,7 @@ func checkXFS(t *testing.T, m *Map, path string, view View) {
 		cmd = append(cmd, "-c", "agf "+strconv.FormatInt(ag, 10), "-c", "daddr "+strconv.FormatInt(ag*perAG*block/512, 10),
 			"-c", "blockuse -c "+strconv.FormatInt(n, 10))
 	}
+
 	wrong, seen, kinds := 0, int64(0), map[Region]int{}
 	for _, f := range blockUse.FindAllStringSubmatch(fstest.Tool(t, "xfsprogs", "xfs_db", append(cmd, path)...), -1) {
 		ag, _ := strconv.ParseInt(f[1], 10, 64)
@@ -83,21 +98,25 @@ func checkXFS(t *testing.T, m *Map, path string, view View) {
 		if n > 0 && n*block < 4*512 {
 			want = GroupDesc // the headers of a group fill several small blocks
 		}
+
 		seen++
 		kinds[want]++
 		got, _ := m.RegionAt((ag*perAG + n) * block)
 		if got == ExtentTree && want == Data && isBmap(t, view, (ag*perAG+n)*block) {
 			continue // xfs_db counts the trees of extents among the data
 		}
+
 		if got != want {
 			if wrong++; wrong <= 5 {
 				t.Errorf("block %d/%d is %v, want %v (%s)", ag, n, got, want, f[3])
 			}
 		}
 	}
+
 	if wrong > 0 || seen != blocks {
 		t.Errorf("%d of %d blocks differ, %d looked at", wrong, blocks, seen)
 	}
+
 	t.Logf("kinds: %v", kinds)
 }
 

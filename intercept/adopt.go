@@ -18,8 +18,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// makeBase durably creates the base of a new volume: an empty file, an import or an adopted image. If info has no size, it gets
-// the size of the import or image.
+// makeBase durably creates the base of a new volume: an empty file, an import or an adopted image.
+// If info has no size, it gets the size of the import or image.
 func (c *catalog) makeBase(info *checkpoint.Volume, spec *VolumeSpec) (*base, error) {
 	path := spec.Adopt
 	if spec.Import != nil {
@@ -28,28 +28,34 @@ func (c *catalog) makeBase(info *checkpoint.Volume, spec *VolumeSpec) (*base, er
 	if path == "" {
 		return createBase(c.dir.fs, c.dir.path, info.Number, info.ID, info.Size)
 	}
+
 	image, err := c.dir.claimImage(info, path)
 	if err != nil {
 		return nil, err
 	}
+
 	m, err := firstTodo(image, info.Size)
 	if err != nil {
 		image.Close()
 		return nil, err
 	}
+
 	b, err := c.dir.adopt(info, image, path, leaf.DefaultUnknown)
 	if err != nil {
 		return nil, err
 	}
+
 	if err := c.firstSyncs.add(b, m); err != nil {
 		b.close()
 		b.remove(c.dir.fs, c.dir.path)
 		return nil, err
 	}
+
 	return b, nil
 }
 
-// inUse makes a vfs.ErrLocked match ErrInUse. Both errors have the same text, so that of ErrInUse is left out.
+// inUse makes a vfs.ErrLocked match ErrInUse. Both errors have the same text, so that of ErrInUse
+// is left out.
 func inUse(locked error) error { return fmt.Errorf("%.0w%w", ErrInUse, locked) }
 
 // claimImage opens an image exclusively and checks that it can be used as a volume.
@@ -57,6 +63,7 @@ func (dir *groupDir) claimImage(info *checkpoint.Volume, path string) (vfs.File,
 	if rel, err := filepath.Rel(dir.path, path); err == nil && !strings.HasPrefix(rel, "..") {
 		return nil, fmt.Errorf("%w: %s is inside the group's directory", ErrImage, path)
 	}
+
 	f, err := dir.fs.Claim(path)
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
@@ -66,10 +73,12 @@ func (dir *groupDir) claimImage(info *checkpoint.Volume, path string) (vfs.File,
 	case err != nil:
 		return nil, err
 	}
+
 	if err := checkImage(f, info, path); err != nil {
 		f.Close()
 		return nil, err
 	}
+
 	return f, nil
 }
 
@@ -79,14 +88,17 @@ func checkImage(f vfs.File, info *checkpoint.Volume, path string) error {
 	if err != nil {
 		return fmt.Errorf("size of %s: %w", path, err)
 	}
+
 	head, tail := make([]byte, diskimage.Sector), make([]byte, diskimage.Sector)
 	if err := errors.Join(readFull(f, head, 0), readFull(f, tail, max(0, size-diskimage.Sector))); err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
+
 	if format := diskimage.Of(head, tail); format != nil {
 		return fmt.Errorf("%w: %s is not a plain disk but %s, and only plain content can be a volume; %s", ErrImage, path, format.Name,
 			shell.Step("convert it", format.Command(path)))
 	}
+
 	switch {
 	case size == 0:
 		return fmt.Errorf("%w: %s is empty", ErrImage, path)
@@ -96,12 +108,13 @@ func checkImage(f vfs.File, info *checkpoint.Volume, path string) error {
 	case info.Size != 0 && info.Size != size:
 		return fmt.Errorf("%w: %s has %d bytes, but %d were requested; omit the size to use that of the image", ErrImage, path, size, info.Size)
 	}
+
 	info.Size = size
 	return nil
 }
 
-// adopt makes the image the base of a volume. It creates a link to the image and an empty leaf table in the
-// group's directory. On failure it closes the image.
+// adopt makes the image the base of a volume. It creates a link to the image and an empty leaf
+// table in the group's directory. On failure it closes the image.
 func (dir *groupDir) adopt(info *checkpoint.Volume, image vfs.File, path string, absent leaf.Default) (*base, error) {
 	raw, leaves := baseNames(dir.path, info.ID)
 	b := &base{number: info.Number, id: info.ID, file: image, path: path}
@@ -109,15 +122,18 @@ func (dir *groupDir) adopt(info *checkpoint.Volume, image vfs.File, path string,
 	if err == nil {
 		err = dir.fs.Link(path, raw)
 	}
+
 	b, err = b.addLeaves(dir.fs, dir.path, raw, leaves, absent, err)
 	if err != nil {
 		_ = dir.fs.Remove(deviceName(dir.path, info.ID)) // leftover files are removed when the group is next opened
 		return nil, fmt.Errorf("base: %w", err)
 	}
+
 	return b, nil
 }
 
-// firstTodo returns the map of the ranges that the first sync must send, which is the whole image except its holes.
+// firstTodo returns the map of the ranges that the first sync must send, which is the whole image
+// except its holes.
 func firstTodo(image vfs.File, size int64) (*firstsync.Map, error) {
 	m := firstsync.New(size)
 	for at := int64(0); at < size; {
@@ -130,11 +146,13 @@ func firstTodo(image vfs.File, size int64) (*firstsync.Map, error) {
 		}
 		at = hole
 	}
+
 	m.Begin()
 	return m, nil
 }
 
-// nextData returns the first allocated range of f at or after the offset at. If there is none, both results are size.
+// nextData returns the first allocated range of f at or after the offset at. If there is none, both
+// results are size.
 func nextData(f vfs.File, at, size int64) (data, hole int64, err error) {
 	data, err = f.NextData(at)
 	if errors.Is(err, io.EOF) || err == nil && data >= size {
@@ -146,26 +164,32 @@ func nextData(f vfs.File, at, size int64) (data, hole int64, err error) {
 	return data, min(hole, size), err
 }
 
-// awaitImage seals the current epoch and waits until it has been destaged, so that the adopted image holds every write.
+// awaitImage seals the current epoch and waits until it has been destaged, so that the adopted
+// image holds every write.
 func (c *catalog) awaitImage(b *base) error {
 	c.burst.waiters.Add(1)
 	defer c.burst.waiters.Add(-1)
+
 	ctx, cancel := context.WithTimeout(context.Background(), c.imageWait)
 	defer cancel()
+
 	end, err := c.sealer.seal(ctx, "")
 	if err != nil {
 		return err
 	}
+
 	for {
 		c.stacks.Lock()
 		changed, first := c.stacks.changed, c.stacks.current.Load().layers[0].first
 		c.stacks.Unlock()
+
 		if err := c.log.Err(); err != nil {
 			return deviceError(err)
 		}
 		if first > end {
 			return nil
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -174,8 +198,8 @@ func (c *catalog) awaitImage(b *base) error {
 	}
 }
 
-// deviceSuffix ends the name of the link that records which block device a volume has adopted. The link's target is the
-// device's identity.
+// deviceSuffix ends the name of the link that records which block device a volume has adopted. The
+// link's target is the device's identity.
 const deviceSuffix = ".device"
 
 // byPath is the prefix of the device names that udev keeps stable across reboots.
@@ -186,9 +210,9 @@ func deviceName(dir string, id ident.VolumeID) string {
 	return strings.TrimSuffix(raw, rawSuffix) + deviceSuffix
 }
 
-// rememberDevice stores the identity of the block device at path in the link name, because a name such as /dev/sdb can refer to
-// another disk after a reboot. It does nothing for a regular file. The link becomes durable with the next sync of the
-// directory.
+// rememberDevice stores the identity of the block device at path in the link name, because a name
+// such as /dev/sdb can refer to another disk after a reboot. It does nothing for a regular file.
+// The link becomes durable with the next sync of the directory.
 func rememberDevice(fs vfs.FS, path, name string) error {
 	id, device, err := fs.Identity(path)
 	switch {
@@ -208,6 +232,7 @@ func sameDevice(fs vfs.FS, path, name string) error {
 	if err != nil || want == "" {
 		return err
 	}
+
 	got, _, err := fs.Identity(path)
 	if err != nil {
 		return err

@@ -24,25 +24,30 @@ func TestAnotherDevice(t *testing.T) {
 	if err := os.WriteFile(image, make([]byte, mib), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	opt := testOptions()
 	opt.FS = plugged{id: "wwid:one"}
 	g, dir := create(t, opt)
 	if _, err := g.CreateVolume(VolumeSpec{Name: "v", Size: mib, BlockSize: 512, Adopt: image}); err != nil {
 		t.Fatal(err)
 	}
+
 	closeGroup(t, g)
 	opt.FS = plugged{id: "wwid:two"}
+
 	if g, err := Open(dir, opt); err == nil || !strings.Contains(err.Error(), "is not the device") {
 		if err == nil {
 			closeGroup(t, g)
 		}
 		t.Errorf("opened with another device: %v", err)
 	}
+
 	opt.FS = plugged{id: "wwid:one"}
 	g, err := Open(dir, opt)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	closeGroup(t, g)
 }
 
@@ -52,11 +57,19 @@ func TestNamelessDevice(t *testing.T) {
 	if err := os.WriteFile(image, make([]byte, mib), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	opt := testOptions()
 	opt.FS = plugged{}
+
 	g, _ := create(t, opt)
-	if _, err := g.CreateVolume(VolumeSpec{Name: "v", Size: mib, BlockSize: 512, Adopt: image}); !errors.Is(err, ErrImage) {
+	if _, err := g.CreateVolume(VolumeSpec{
+		Name:      "v",
+		Size:      mib,
+		BlockSize: 512,
+		Adopt:     image,
+	}); !errors.Is(err, ErrImage) {
 		t.Errorf("adopted: %v", err)
 	}
+
 	closeGroup(t, g)
 }

@@ -10,8 +10,9 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// TestAhead keeps two epochs in flight during an initial sync while a host writes and the log overflows. Then the epochs are returned or
-// power is lost. Each epoch must start from the previous one's state, and in the end the provider has everything.
+// TestAhead keeps two epochs in flight during an initial sync while a host writes and the log
+// overflows. Then the epochs are returned or power is lost. Each epoch must start from the previous
+// one's state, and in the end the provider has everything.
 func TestAhead(t *testing.T) {
 	for seed := range uint64(3) {
 		rng, fs := rand.New(rand.NewPCG(seed, 1)), vfstest.NewMem(seed)
@@ -19,6 +20,7 @@ func TestAhead(t *testing.T) {
 		putImage(t, fs, image)
 		opt := scenarioOptions(fs)
 		opt.SpaceWait = time.Minute
+
 		g, err := Create(scenarioDir, opt)
 		if err != nil {
 			t.Fatal(err)
@@ -26,6 +28,7 @@ func TestAhead(t *testing.T) {
 		if _, err := g.CreateVolume(VolumeSpec{Name: "v", BlockSize: 512, Adopt: imagePath}); err != nil {
 			t.Fatal(err)
 		}
+
 		write := func(times int) {
 			for range times {
 				p, off := fill(byte(rng.Uint32()), 6000), rng.IntN(len(image)-6000)
@@ -36,6 +39,7 @@ func TestAhead(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		f, e, promoted := &follower{t: t, content: map[string][]byte{}}, next(t, g), 0
 		for round := range uint64(14) {
 			write(2)
@@ -46,6 +50,7 @@ func TestAhead(t *testing.T) {
 			if round%5 == seed {
 				write(80) // more than the log holds
 			}
+
 			switch {
 			case round == 6:
 				fs.PowerOff()
@@ -62,23 +67,28 @@ func TestAhead(t *testing.T) {
 				f.take(e)
 				commit(t, g, e)
 			}
+
 			if e = ahead; e == nil {
 				e = next(t, g)
 			} else if promoted++; g.Promote(e) != nil {
 				t.Fatalf("seed %d, round %d: the epoch ahead is not handed out", seed, round)
 			}
 		}
+
 		f.take(e)
 		commit(t, g, e)
 		write(1)
+
 		for last := seal(t, g, ""); e.end < last; { // an epoch that is being destaged is not merged with later ones
 			e = next(t, g)
 			f.take(e)
 			commit(t, g, e)
 		}
+
 		if same(t, "the provider", f.content["v"], image); promoted == 0 {
 			t.Errorf("seed %d: no epoch was taken ahead", seed)
 		}
+
 		closeGroup(t, g)
 	}
 }

@@ -27,10 +27,10 @@ type arrival struct {
 	At  time.Time `json:"at"`
 }
 
-// arrivals stores the arrival times of uncommitted writes that cannot be recovered from the log, because the writes were
-// destaged or were not sealed when the process ended. It keeps one entry for each position at which an epoch can begin. The
-// times are used only to compute the lag, so a group works without the file. Only one goroutine may add at a time; reads may be
-// concurrent.
+// arrivals stores the arrival times of uncommitted writes that cannot be recovered from the log,
+// because the writes were destaged or were not sealed when the process ended. It keeps one entry
+// for each position at which an epoch can begin. The times are used only to compute the lag, so a
+// group works without the file. Only one goroutine may add at a time; reads may be concurrent.
 type arrivals struct {
 	fs     vfs.FS
 	name   string
@@ -46,8 +46,8 @@ func newArrivals(fsys vfs.FS, dir string, logger *slog.Logger) *arrivals {
 
 func bySeq(a arrival, seq ident.Seq) int { return cmp.Compare(a.Seq, seq) }
 
-// upTo returns the last entry at or before seq, or the zero value if there is none. The write seq arrived no earlier than that
-// entry.
+// upTo returns the last entry at or before seq, or the zero value if there is none. The write seq
+// arrived no earlier than that entry.
 func (a *arrivals) upTo(seq ident.Seq) arrival {
 	list := *a.list.Load()
 	if i, _ := slices.BinarySearchFunc(list, seq+1, bySeq); i > 0 {
@@ -56,18 +56,20 @@ func (a *arrivals) upTo(seq ident.Seq) arrival {
 	return arrival{}
 }
 
-// add records an arrival and drops the entries that are not needed after the commit that ends at committed. If the file cannot
-// be written, the entry is still kept in memory.
+// add records an arrival and drops the entries that are not needed after the commit that ends at
+// committed. If the file cannot be written, the entry is still kept in memory.
 func (a *arrivals) add(x arrival, committed ident.Seq) error {
 	needed := a.upTo(committed + 1).Seq
 	list := slices.DeleteFunc(slices.Clone(*a.list.Load()), func(o arrival) bool { return o.Seq < needed || o.Seq == x.Seq })
 	i, _ := slices.BinarySearchFunc(list, x.Seq, bySeq)
 	list = slices.Insert(list, i, x)
 	a.list.Store(&list)
+
 	b, err := json.Marshal(list)
 	if err != nil {
 		return err
 	}
+
 	f, err := durable.Put(a.fs, a.name, a.name+newSuffix, func(f vfs.File) error {
 		_, err := f.WriteAt(b, 0)
 		return err
@@ -94,24 +96,29 @@ func (a *arrivals) load() error {
 		return err
 	}
 	defer f.Close()
+
 	size, err := f.Size()
 	if err != nil {
 		return err
 	}
+
 	b := make([]byte, min(size, arrivalsBytesMax))
 	if err := readFull(f, b, 0); err != nil {
 		return err
 	}
+
 	var list []arrival
 	if err := json.Unmarshal(b, &list); err != nil {
 		return err
 	}
+
 	slices.SortFunc(list, func(x, y arrival) int { return bySeq(x, y.Seq) })
 	a.list.Store(&list)
 	return nil
 }
 
-// logWritten returns the time of the last write to the log in dir, or the current time if the file system does not report it.
+// logWritten returns the time of the last write to the log in dir, or the current time if the file
+// system does not report it.
 func logWritten(fsys vfs.FS, dir string) time.Time {
 	var last time.Time
 	if dated, ok := fsys.(vfs.ModTimeFS); ok {
@@ -125,10 +132,12 @@ func logWritten(fsys vfs.FS, dir string) time.Time {
 			}
 		}
 	}
+
 	return cmp.Or(last, time.Now())
 }
 
-// onClock converts t from the system clock to the clock whose current reading is now. The zero time stays zero.
+// onClock converts t from the system clock to the clock whose current reading is now. The zero time
+// stays zero.
 func onClock(t, now time.Time) time.Time {
 	if t.IsZero() {
 		return t

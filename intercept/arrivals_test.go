@@ -27,30 +27,37 @@ func TestLagOutlivesOverflowAndRestart(t *testing.T) {
 			opt.Now = func() time.Time { return time.Now().Add(time.Duration(hour.Load()) * time.Hour) }
 			g, dir := create(t, opt)
 			v := mustCreateVolume(t, g, "v", mib)
+
 			if committed {
 				seal(t, g, "")
 				commit(t, g, next(t, g))
 			}
+
 			for _, name := range []string{"", "", "third", "", "", "", "", "", "", "", "", "", "", "", "", ""} { // twice the log
 				hour.Add(1)
 				mustWrite(t, v, 0, fill(1, mib))
 				seal(t, g, name)
 			}
+
 			if !g.Pending().Overflow {
 				t.Fatal("no overflow")
 			}
+
 			wantOldest(t, "after the overflow", g, 1)
 			g = reopen(t, g, dir, opt)
 			wantOldest(t, "after a restart", g, 1)
 			commit(t, g, next(t, g))
 			wantOldest(t, "after the named point", g, 4)
+
 			for p := g.Pending(); p.Overflow || p.Epochs > 0; p = g.Pending() {
 				commit(t, g, next(t, g))
 			}
+
 			g = reopen(t, g, dir, opt)
 			if p := g.Pending(); !p.Oldest().IsZero() {
 				t.Errorf("all is committed: %+v", p)
 			}
+
 			closeGroup(t, g)
 		})
 	}
@@ -60,16 +67,19 @@ func TestLagOfWritesThatWereNeverSealed(t *testing.T) {
 	g, dir := create(t, testOptions())
 	mustWrite(t, mustCreateVolume(t, g, "v", mib), 0, fill(1, 4096))
 	closeGroup(t, g)
+
 	segments, _ := filepath.Glob(filepath.Join(dir, "log-*.seg"))
 	for _, name := range segments {
 		if err := os.Chtimes(name, time.Time{}, time.Now().Add(-5*time.Hour)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	g, err := Open(dir, testOptions())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	wantOldest(t, "after a start", g, -5)
 	seal(t, g, "")
 	wantOldest(t, "sealed", g, -5)

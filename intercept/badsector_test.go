@@ -19,7 +19,8 @@ import (
 // badAt is the offset of the unreadable block in a base.
 const badAt = 2 * leaf.BlockSize
 
-// badDisk fails reads of that block until it is overwritten or the given number of reads have failed.
+// badDisk fails reads of that block until it is overwritten or the given number of reads have
+// failed.
 type badDisk struct {
 	*vfstest.Mem
 	mu           sync.Mutex
@@ -65,7 +66,8 @@ func (f badFile) WriteAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// One bad sector does not stop destaging, which would fill the log. A transient read error loses no data.
+// One bad sector does not stop destaging, which would fill the log. A transient read error loses no
+// data.
 func TestBadSector(t *testing.T) {
 	const forever = 1 << 30
 	for _, c := range []struct {
@@ -93,6 +95,7 @@ func TestBadSector(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer closeGroup(t, g)
+
 				v, want := mustCreateVolume(t, g, "v", 64<<10), fill(1, 64<<10)
 				destaged := func(end ident.Seq) {
 					t.Helper()
@@ -100,15 +103,18 @@ func TestBadSector(t *testing.T) {
 						t.Fatal("destaging stands still")
 					}
 				}
+
 				mustWrite(t, v, 0, want)
 				name := ""
 				if c.named {
 					name = "kept"
 				}
+
 				end := seal(t, g, name)
 				if c.committed {
 					commitOne(t, g)
 				}
+
 				g.SetReplication(false)
 				destaged(end)
 
@@ -117,6 +123,7 @@ func TestBadSector(t *testing.T) {
 				if err := v.ReadAt(make([]byte, 512), badAt); !errors.As(err, &medium) || medium.Off != badAt {
 					t.Errorf("a host's read: %v", err)
 				}
+
 				disk.fail(c.passes, c.fails)
 				failing := c.writeFails
 				disk.SetHook(func(op vfstest.Op) error {
@@ -126,16 +133,20 @@ func TestBadSector(t *testing.T) {
 					}
 					return nil
 				})
+
 				mustWrite(t, v, badAt, fill(2, c.written))
 				copy(want[badAt:], fill(2, c.written))
 				destaged(seal(t, g, ""))
+
 				if c.lost {
 					if err := v.ReadAt(make([]byte, 512), badAt+512); !errors.As(err, &medium) {
 						t.Errorf("what was lost reads as %v", err)
 					}
 					mustWrite(t, v, badAt, want[badAt:][:leaf.BlockSize])
 				}
+
 				expect(t, "volume", v, 0, want)
+
 				if c.named {
 					g.SetReplication(true)
 					e, err := g.Next(t.Context())

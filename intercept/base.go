@@ -16,9 +16,10 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// base holds the destaged content of a volume: a sparse raw file and a table of the leaves (hashes) of its blocks. Only the
-// destager writes content to it. A concurrent read may see the old or the new content of a block that is being written. The
-// caller must overlay the layer that is being destaged, which hides the difference.
+// base holds the destaged content of a volume: a sparse raw file and a table of the leaves (hashes)
+// of its blocks. Only the destager writes content to it. A concurrent read may see the old or the
+// new content of a block that is being written. The caller must overlay the layer that is being
+// destaged, which hides the difference.
 type base struct {
 	number uint32
 	id     ident.VolumeID
@@ -35,7 +36,8 @@ type base struct {
 
 	leavesLost atomic.Bool // a leaf may be leaf.Bad, and there is no content to rebuild it from
 
-	// writing is held while blocks and their leaves are updated. A reader that finds a mismatch retries with it held.
+	// writing is held while blocks and their leaves are updated. A reader that finds a mismatch
+	// retries with it held.
 	writing sync.Mutex
 	partial *partialBlocks // guarded by writing; nil if every block matches its leaf
 }
@@ -52,7 +54,8 @@ func baseNames(dir string, id ident.VolumeID) (raw, leaves string) {
 	return stem + rawSuffix, stem + leafSuffix
 }
 
-// createBase creates the files of a new, zero-filled volume. The files and their directory entries are durable on return.
+// createBase creates the files of a new, zero-filled volume. The files and their directory entries
+// are durable on return.
 func createBase(fs vfs.FS, dir string, number uint32, id ident.VolumeID, size int64) (*base, error) {
 	raw, leaves := baseNames(dir, id)
 	b, err := createFiles(fs, dir, raw, leaves, number, id, size, leaf.DefaultZero)
@@ -75,8 +78,8 @@ func createFiles(fs vfs.FS, dir, raw, leaves string, number uint32, id ident.Vol
 	return b.addLeaves(fs, dir, raw, leaves, absent, err)
 }
 
-// addLeaves creates the leaf table of b. err is the result of creating the data file, whose path is raw. If that failed, or
-// addLeaves fails, both files are removed.
+// addLeaves creates the leaf table of b. err is the result of creating the data file, whose path is
+// raw. If that failed, or addLeaves fails, both files are removed.
 func (b *base) addLeaves(fs vfs.FS, dir, raw, leaves string, absent leaf.Default, err error) (*base, error) {
 	if err == nil {
 		err = fs.SyncDir(dir)
@@ -84,16 +87,18 @@ func (b *base) addLeaves(fs vfs.FS, dir, raw, leaves string, absent leaf.Default
 	if err == nil {
 		err = b.putLeaves(fs, leaves, emptyTable(absent))
 	}
+
 	if err != nil {
 		b.close()
 		_, _ = fs.Remove(raw), fs.Remove(leaves) // leftover files are removed when the group is next opened
 		return nil, err
 	}
+
 	return b, nil
 }
 
-// openBase opens the files of a volume, and replaces one that is lost. size is the volume's size, or 0 if it is
-// deleted. s is the checkpoint. For acceptLoss, see Options.
+// openBase opens the files of a volume, and replaces one that is lost. size is the volume's size,
+// or 0 if it is deleted. s is the checkpoint. For acceptLoss, see Options.
 func openBase(dir *groupDir, s *checkpoint.State, number uint32, id ident.VolumeID, size int64, acceptLoss bool) (_ *base, err error) {
 	raw, leaves := baseNames(dir.path, id)
 	b := &base{number: number, id: id}
@@ -103,9 +108,11 @@ func openBase(dir *groupDir, s *checkpoint.State, number uint32, id ident.Volume
 			b.close()
 		}
 	}()
+
 	if err = sameDevice(dir.fs, raw, deviceName(dir.path, id)); err == nil {
 		err = b.openContent(dir.fs, raw)
 	}
+
 	mark, _ := listedMark(s, checkpoint.NoShadow, number)
 	switch {
 	case b.isLostContent(err) && !s.Unlisted && b.openLeaves(dir, leaves, mark, false) == nil:
@@ -118,34 +125,44 @@ func openBase(dir *groupDir, s *checkpoint.State, number uint32, id ident.Volume
 	case err != nil:
 		return nil, &DamageError{Path: raw, Err: err}
 	}
+
 	if err := b.openSaved(dir); err != nil {
 		return nil, err
 	}
+
 	err = b.openLeaves(dir, leaves, mark, s.Unlisted)
 	lost := errors.Is(err, errLostTable)
 	if err != nil && !lost {
 		return nil, err
 	}
+
 	if lost || b.leaves.Default() != leaf.DefaultZero { // no leaf would show that the end of the file is missing
 		if have, err := b.file.Size(); err != nil {
 			return nil, fmt.Errorf("%s: %w", raw, err)
 		} else if have < size {
-			return nil, &DamageError{Path: raw, Off: have, Err: fmt.Errorf("the file ends there, and the volume has %d bytes", size)}
+			return nil, &DamageError{
+				Path: raw,
+				Off:  have,
+				Err:  fmt.Errorf("the file ends there, and the volume has %d bytes", size),
+			}
 		}
 	}
+
 	if lost && dir.lacksContent() {
 		return b, b.replaceLostLeaves(dir)
 	}
+
 	if lost {
 		if err := b.rebuildLeaves(dir, baseState(s, number, id)); err != nil {
 			return nil, err
 		}
 	}
+
 	return b, nil
 }
 
-// baseState returns the state hash of a volume's base according to s, or nil if it is unknown. It is known if the base is
-// exactly at the committed point, and the provider has all of the volume.
+// baseState returns the state hash of a volume's base according to s, or nil if it is unknown. It
+// is known if the base is exactly at the committed point, and the provider has all of the volume.
 func baseState(s *checkpoint.State, number uint32, id ident.VolumeID) *leaf.State {
 	state, ok := s.States[id]
 	if !ok || s.Unlisted || s.Start.Seq != s.Committed.End+1 || len(s.Shadows) > 0 ||
@@ -160,10 +177,12 @@ func (b *base) openContent(fs vfs.FS, raw string) (err error) {
 	if b.path, err = fs.LinkedTo(raw); err != nil {
 		return err
 	}
+
 	open := fs.Open
 	if b.path != "" {
 		open = fs.Claim
 	}
+
 	f, err := open(raw)
 	if err == nil {
 		b.file = f
@@ -171,7 +190,8 @@ func (b *base) openContent(fs vfs.FS, raw string) (err error) {
 	return err
 }
 
-// grow durably extends the file to at least size bytes. A *syncError puts all earlier writes to the file in doubt.
+// grow durably extends the file to at least size bytes. A *syncError puts all earlier writes to the
+// file in doubt.
 func (b *base) grow(size int64) error {
 	have, err := b.file.Size()
 	if err == nil && have < size {
@@ -179,6 +199,7 @@ func (b *base) grow(size int64) error {
 			err = b.sync()
 		}
 	}
+
 	if err != nil && b.path != "" {
 		return fmt.Errorf("%s has %d bytes, but %d are needed; enlarge it first: %w", b.path, have, size, err)
 	}
@@ -188,7 +209,8 @@ func (b *base) grow(size int64) error {
 	return nil
 }
 
-// blank durably zeroes [off, end) of an adopted image, because the space that was added to an image may hold arbitrary data.
+// blank durably zeroes [off, end) of an adopted image, because the space that was added to an image
+// may hold arbitrary data.
 func (b *base) blank(off, end int64) error {
 	if b.path == "" || off == end {
 		return nil
@@ -202,8 +224,8 @@ func (b *base) blank(off, end int64) error {
 // sync makes the data file durable. It fails with a *syncError.
 func (b *base) sync() error { return b.fileSyncs.do("base", b.file.Datasync) }
 
-// syncLeaves syncs the leaf table. Its entries are durable after the next update of the checkpoint. A failure that may have lost
-// entries is a *syncError.
+// syncLeaves syncs the leaf table. Its entries are durable after the next update of the checkpoint.
+// A failure that may have lost entries is a *syncError.
 func (b *base) syncLeaves() error {
 	if _, err := b.leaves.Stamp(); err != nil {
 		return err
@@ -211,7 +233,8 @@ func (b *base) syncLeaves() error {
 	return b.leafSyncs.do("leaf table", b.leaves.Sync)
 }
 
-// writeback and writebackLeaves call vfs.Writeback on the data file and the leaf table. Both fail with a *syncError.
+// writeback and writebackLeaves call vfs.Writeback on the data file and the leaf table. Both fail
+// with a *syncError.
 func (b *base) writeback() error {
 	return b.fileSyncs.do("base", func() error { return vfs.Writeback(b.file) })
 }
@@ -220,8 +243,9 @@ func (b *base) writebackLeaves() error {
 	return b.leafSyncs.do("leaf table", func() error { return vfs.Writeback(b.leafF) })
 }
 
-// syncLatch serializes the syncs of a file that several goroutines write to. Once a sync has failed, all later ones fail too:
-// the failure may have lost another goroutine's data, and the kernel would not report it a second time.
+// syncLatch serializes the syncs of a file that several goroutines write to. Once a sync has
+// failed, all later ones fail too: the failure may have lost another goroutine's data, and the
+// kernel would not report it a second time.
 type syncLatch struct {
 	sync.Mutex
 	failed error
@@ -268,8 +292,8 @@ type syncError struct{ err error }
 func (e *syncError) Error() string { return e.err.Error() }
 func (e *syncError) Unwrap() error { return e.err }
 
-// latchSync returns err. If err is a failed sync, it also fails the log permanently, because the content of the file is then
-// unknown.
+// latchSync returns err. If err is a failed sync, it also fails the log permanently, because the
+// content of the file is then unknown.
 func latchSync(log *wal.Log, err error) error {
 	if errors.As(err, new(*syncError)) {
 		log.Fail(err)
@@ -277,8 +301,8 @@ func latchSync(log *wal.Log, err error) error {
 	return err
 }
 
-// bases holds the open base of every volume that a layer, shadow or view may need, including deleted volumes. It calls no other
-// component.
+// bases holds the open base of every volume that a layer, shadow or view may need, including
+// deleted volumes. It calls no other component.
 type bases struct {
 	dir *groupDir
 

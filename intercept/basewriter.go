@@ -15,9 +15,9 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// baseWriter writes a layer to the bases in three phases. It copies the old content that is still needed to a shadow
-// (shadowcopy.go), writes the redo file (redo.go), and then writes the new content in steps of destageStep bytes. Only the
-// destager uses it.
+// baseWriter writes a layer to the bases in three phases. It copies the old content that is still
+// needed to a shadow (shadowcopy.go), writes the redo file (redo.go), and then writes the new
+// content in steps of destageStep bytes. Only the destager uses it.
 type baseWriter struct {
 	dir        *groupDir
 	log        *wal.Log
@@ -57,8 +57,8 @@ type stepScratch struct {
 
 var stepPool = sync.Pool{New: func() any { return new(stepScratch) }}
 
-// begin prepares to write l and must be followed by end. saves is true if old content is copied to a shadow first. awaited is
-// true if replication will later read l's data from the base.
+// begin prepares to write l and must be followed by end. saves is true if old content is copied to
+// a shadow first. awaited is true if replication will later read l's data from the base.
 func (d *baseWriter) begin(l *layer, saves, awaited bool) {
 	d.stepScratch, d.work, d.done = stepPool.Get().(*stepScratch), 1, 0
 	d.pacer.begin(l.len())
@@ -86,7 +86,8 @@ func workOf(e extent.Entry) int64 {
 	return int64(e.Len)
 }
 
-// sync makes b durable and then pauses, to give the disk to the other groups that the sync has delayed.
+// sync makes b durable and then pauses, to give the disk to the other groups that the sync has
+// delayed.
 func (d *baseWriter) sync(b *base) error {
 	err := d.pacer.sync(b)
 	if err == nil {
@@ -104,11 +105,13 @@ func (d *baseWriter) write(l *layer) error {
 	if err := d.prepareRedo(l); err != nil {
 		return err
 	}
+
 	for i := range l.after.volumes {
 		if err := d.volume(l, &l.after.volumes[i]); err != nil {
 			return fmt.Errorf("volume %q: %w", l.after.volumes[i].Name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -122,6 +125,7 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 	if err := b.grow(info.Size); err != nil {
 		return latchSync(d.log, err)
 	}
+
 	d.ahead = newPrefetcher(sealed, func(off, end int64) {
 		for _, e := range sealed.Append(nil, off, end) {
 			d.content.prefetchEntry(e)
@@ -129,6 +133,7 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 		}
 	})
 	defer func() { d.ahead = nil }()
+
 	steps, from := 0, int64(0)
 	for w := range windows(sealed, info.Size) {
 		if b.path == "" && steps%destageWriteback == 0 {
@@ -136,10 +141,12 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 				return err
 			}
 		}
+
 		d.pacer.beginStep(d.hasSlack())
 		if err := d.window(b, w, info.Size); err != nil {
 			return err
 		}
+
 		if steps++; d.pacer.syncDue() {
 			if err := d.sync(b); err != nil {
 				return err
@@ -148,27 +155,32 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 			b.file.StartWriteback(from, w.end-from)
 			from = w.end
 		}
+
 		for _, e := range w.entries {
 			d.done += workOf(e)
 		}
+
 		d.progress(float64(d.done) / float64(d.work))
 		if d.log.Err() != nil {
 			return d.log.Err()
 		}
 	}
+
 	if err := d.sync(b); err != nil {
 		return err
 	}
 	return latchSync(d.log, b.syncLeaves())
 }
 
-// ensureSpace returns an error if the disk has no free space for writing m to b. If the disk is full, it first applies the
-// discards of m throughout the volume, because they may be the only way to free space.
+// ensureSpace returns an error if the disk has no free space for writing m to b. If the disk is
+// full, it first applies the discards of m throughout the volume, because they may be the only way
+// to free space.
 func (d *baseWriter) ensureSpace(b *base, m *extent.Sealed, size int64) error {
 	err := d.dir.checkSpace()
 	if err == nil {
 		return nil
 	}
+
 	data := false
 	for w := range windows(m, size) {
 		if slices.ContainsFunc(w.entries, func(e extent.Entry) bool { return !e.Zero() }) {
@@ -177,13 +189,15 @@ func (d *baseWriter) ensureSpace(b *base, m *extent.Sealed, size int64) error {
 			return err
 		}
 	}
+
 	if !data {
 		return nil
 	}
 	return d.dir.checkSpace()
 }
 
-// window is the range of whole blocks that one destage step covers, with the layer's writes to them.
+// window is the range of whole blocks that one destage step covers, with the layer's writes to
+// them.
 type window struct {
 	off, end int64 // bytes, multiples of leaf.BlockSize
 	entries  []extent.Entry
@@ -199,16 +213,19 @@ func windows(m *extent.Sealed, size int64) iter.Seq[window] {
 			if !ok || next >= size {
 				return
 			}
+
 			w := window{off: max(at, next/leaf.BlockSize*leaf.BlockSize)}
 			w.end = (w.off/destageStep + 1) * destageStep
 			w.entries = m.Append(scratch[:0], w.off, min(w.end, size))
 			scratch = w.entries
+
 			if end, ok := m.ZeroUntil(w.off); ok && end/leaf.BlockSize*leaf.BlockSize > w.end {
 				w.zero, w.end = true, end/leaf.BlockSize*leaf.BlockSize
 			}
 			if !yield(w) {
 				return
 			}
+
 			at = w.end
 		}
 	}
@@ -218,13 +235,16 @@ func windows(m *extent.Sealed, size int64) iter.Seq[window] {
 func (d *baseWriter) window(b *base, w window, size int64) error {
 	b.writing.Lock()
 	defer b.writing.Unlock()
+
 	if w.zero {
 		if err := b.file.Punch(w.off, min(w.end, size)-w.off); err != nil {
 			return fmt.Errorf("base at %d: %w", w.off, err)
 		}
 		return b.leaves.StoreZero(w.off/leaf.BlockSize, (w.end-w.off)/leaf.BlockSize)
 	}
+
 	d.blocks, d.leaves = d.blocks[:0], d.leaves[:0]
+
 	for i := 0; i < len(w.entries); {
 		off, end := w.entries[i].Off/leaf.BlockSize*leaf.BlockSize, alignUp(w.entries[i].End())
 		j := i + 1
@@ -236,6 +256,7 @@ func (d *baseWriter) window(b *base, w window, size int64) error {
 		}
 		i = j
 	}
+
 	if err := b.leaves.StoreEach(d.blocks, d.leaves); err != nil {
 		return err
 	}
@@ -250,6 +271,7 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 	if err := d.fill(b, p, off, size, entries); err != nil {
 		return err
 	}
+
 	zero := true
 	for i := range len(p) / leaf.BlockSize {
 		block, l := off/leaf.BlockSize+int64(i), leaf.Of(p[i*leaf.BlockSize:(i+1)*leaf.BlockSize])
@@ -263,6 +285,7 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 		zero = zero && l == 0
 		d.blocks, d.leaves = append(d.blocks, block), append(d.leaves, l)
 	}
+
 	d.evictor.note(b, p, off)
 	p = p[:min(int64(len(p)), size-off)]
 	var err error
@@ -271,24 +294,28 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 	} else {
 		_, err = b.file.WriteAt(p, off)
 	}
+
 	if err != nil {
 		return fmt.Errorf("base at %d: %w", off, err)
 	}
 	return d.pacer.wrote(b, len(p))
 }
 
-// fill builds the new content of whole blocks by applying entries on top of the base. Bytes beyond the volume's size are zero,
-// so a short last block that is fully overwritten needs nothing from the base.
+// fill builds the new content of whole blocks by applying entries on top of the base. Bytes beyond
+// the volume's size are zero, so a short last block that is fully overwritten needs nothing from
+// the base.
 func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.Entry) error {
 	d.bad, d.wiped = d.bad[:0], d.wiped[:0]
 	end := min(off+int64(len(p)), size)
 	clear(p[end-off:])
+
 	at, next := off, off
 	for i := 0; i <= len(entries); i++ {
 		gap := end
 		if i < len(entries) {
 			gap = entries[i].Off
 		}
+
 		if at < gap { // read the partly covered blocks first; the entries are applied on top below
 			from := max(next, at/leaf.BlockSize*leaf.BlockSize)
 			next = alignUp(gap)
@@ -296,10 +323,12 @@ func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.E
 				return err
 			}
 		}
+
 		if i < len(entries) {
 			at = entries[i].End()
 		}
 	}
+
 	for _, e := range entries {
 		began := clock()
 		if part := p[e.Off-off : e.End()-off]; d.content.readEntry(e, part) != nil {
@@ -309,10 +338,12 @@ func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.E
 		}
 		d.ahead.read(e.Off, int(e.Len), began)
 	}
+
 	return nil
 }
 
-// salvage reads an entry whose record is damaged into p block by block, and adds the blocks that are lost to d.bad.
+// salvage reads an entry whose record is damaged into p block by block, and adds the blocks that
+// are lost to d.bad.
 func (d *baseWriter) salvage(b *base, e extent.Entry, p []byte) error {
 	for at := e.Off; at < e.End(); at = alignUp(at + 1) {
 		part := e.Clip(at, alignUp(at+1))
@@ -327,10 +358,12 @@ func (d *baseWriter) salvage(b *base, e extent.Entry, p []byte) error {
 		if d.content.postponeLoss(b) {
 			return errAwaitsPartner
 		}
+
 		clear(data)
 		d.bad, d.wiped = append(d.bad, at/leaf.BlockSize), append(d.wiped, at/leaf.BlockSize)
 		d.logger.Error("a write is damaged in the log; its block is unreadable until it is repaired or overwritten", "volume", b.id, "offset", at, "reason", err)
 	}
+
 	return nil
 }
 
@@ -342,11 +375,13 @@ func (d *baseWriter) readExisting(b *base, p []byte, off int64) error {
 		if err := b.leaves.Load(entry[:], block); err != nil {
 			return err
 		}
+
 		var damage error
 		intact := func() bool {
 			damage = b.readBlocks(data, off)
 			return damage == nil && entry[0].Matches(leaf.Of(data))
 		}
+
 		switch {
 		case intact(), b.repairFromPartner(off, len(data)) && intact():
 			continue
@@ -360,8 +395,10 @@ func (d *baseWriter) readExisting(b *base, p []byte, off int64) error {
 		default:
 			return fmt.Errorf("base at %d: %w", off, damage)
 		}
+
 		d.bad = append(d.bad, block)
 		d.logger.Error("a damaged block of the base was partly overwritten; it stays unreadable until it is completely overwritten", "volume", b.id, "offset", off, "reason", damage)
 	}
+
 	return nil
 }

@@ -11,19 +11,22 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// benchVolume returns a 1 GiB volume on the OS file system whose epochs are destaged as soon as they are sealed.
+// benchVolume returns a 1 GiB volume on the OS file system whose epochs are destaged as soon as
+// they are sealed.
 func benchVolume(b *testing.B) *Volume {
 	b.Helper()
 	g, err := Create(filepath.Join(b.TempDir(), "group"), Options{LogBudget: 2 << 30, EpochInterval: time.Second})
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	g.SetReplication(false)
 	b.Cleanup(func() {
 		if err := g.Close(); err != nil {
 			b.Error(err)
 		}
 	})
+
 	v, err := g.CreateVolume(VolumeSpec{Name: "v", Size: 1 << 30})
 	if err != nil {
 		b.Fatal(err)
@@ -63,6 +66,7 @@ func BenchmarkWriteBatch(b *testing.B) {
 			b.SetBytes(4096)
 			b.ReportAllocs()
 			b.ResetTimer()
+
 			for n := 0; n < b.N; n += depth {
 				for i := range ops {
 					ops[i] = target.WriteOp{Data: p, Off: rand.Int64N(v.Size()/4096) * 4096}
@@ -85,6 +89,7 @@ func BenchmarkWriteFlush(b *testing.B) {
 			b.SetParallelism(callers)
 			b.ReportAllocs()
 			b.ResetTimer()
+
 			b.RunParallel(func(pb *testing.PB) {
 				for pb.Next() {
 					if err := v.WriteAt(p, rand.Int64N(v.Size()/4096)*4096, true); err != nil {
@@ -105,22 +110,27 @@ func BenchmarkReadAt(b *testing.B) {
 			big := randomPage(1 << 20)
 			const size = 128 << 20
 			v.group.SetReplication(where == "log")
+
 			for off := int64(0); off < size; off += int64(len(big)) {
 				if err := v.WriteAt(big, off, false); err != nil {
 					b.Fatal(err)
 				}
 			}
+
 			end, err := v.group.Seal(context.Background(), "")
 			if err != nil {
 				b.Fatal(err)
 			}
+
 			for where == "base" && v.group.stacks.current.Load().layers[0].first <= end {
 				time.Sleep(10 * time.Millisecond)
 			}
+
 			p := make([]byte, 4096)
 			b.SetBytes(4096)
 			b.ReportAllocs()
 			b.ResetTimer()
+
 			for b.Loop() {
 				if err := v.ReadAt(p, rand.Int64N(size/4096)*4096); err != nil {
 					b.Fatal(err)
@@ -138,10 +148,12 @@ func BenchmarkRecover(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	v, err := g.CreateVolume(VolumeSpec{Name: "v", Size: 1 << 30})
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	ops := make([]target.WriteOp, 32)
 	p := randomPage(4096)
 	for range (512 << 20) / 4096 / len(ops) {
@@ -150,11 +162,14 @@ func BenchmarkRecover(b *testing.B) {
 		}
 		v.WriteBatch(ops)
 	}
+
 	if err := g.Close(); err != nil {
 		b.Fatal(err)
 	}
+
 	b.SetBytes(512 << 20)
 	b.ResetTimer()
+
 	for b.Loop() {
 		g, err := Open(dir, opt)
 		if err != nil {

@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// TestBulkStaysApart queues twelve 64 KiB epochs, with a threshold at which 128 KiB of large writes stay a separate epoch.
+// TestBulkStaysApart queues twelve 64 KiB epochs, with a threshold at which 128 KiB of large writes
+// stay a separate epoch.
 func TestBulkStaysApart(t *testing.T) {
 	const step = 64 << 10
 	for _, c := range []struct {
@@ -25,6 +26,7 @@ func TestBulkStaysApart(t *testing.T) {
 		opt.LogBudget = 16 * mib
 		g, _ := create(t, opt)
 		g.merger.bulkBytes = 2 * step
+
 		v := mustCreateVolume(t, g, "v", mib)
 		ends := []ident.Seq{seal(t, g, "")}
 		for off := int64(0); off < 12*step; off += c.write {
@@ -32,9 +34,11 @@ func TestBulkStaysApart(t *testing.T) {
 				ends = append(ends, seal(t, g, ""))
 			}
 		}
+
 		if c.span {
 			g.SetSpan(Span{After: ends[0], End: ends[12]})
 		}
+
 		f, got := &follower{t: t, content: map[string][]byte{}}, []int{}
 		for g.Ledger().Committed.End < ends[12] {
 			e := next(t, g)
@@ -42,9 +46,11 @@ func TestBulkStaysApart(t *testing.T) {
 			commit(t, g, e)
 			got = append(got, slices.Index(ends, e.End()))
 		}
+
 		if c.apart && len(got) < 4 || !c.apart && len(got) > 1 {
 			t.Errorf("%s: epochs end after %v of 12", c.name, got)
 		}
+
 		same(t, c.name, f.content["v"], contentOf(t, v))
 		closeGroup(t, g)
 	}

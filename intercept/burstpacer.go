@@ -17,9 +17,10 @@ const (
 	burstDeficitMax = 2 << 20 // the same for a deficit, such as the burst itself
 )
 
-// burstPacer decides when destaging of a large layer pauses for the flushes of the group's own hosts. A flush waits for the destager's
-// writes, so the backlog of a burst would otherwise delay every flush until it is gone. Package fair does the same between groups.
-// Only the destager uses it, except for the atomic fields.
+// burstPacer decides when destaging of a large layer pauses for the flushes of the group's own
+// hosts. A flush waits for the destager's writes, so the backlog of a burst would otherwise delay
+// every flush until it is gone. Package fair does the same between groups. Only the destager uses
+// it, except for the atomic fields.
 type burstPacer struct {
 	flushed atomic.Bool  // a host has flushed since the last pause began
 	waiters atomic.Int32 // callers that wait for a layer to reach the base
@@ -55,7 +56,8 @@ func (p *burstPacer) takePause(logged int64) bool {
 	return true
 }
 
-// shouldYieldToFlushes reports whether the burstPacer asks for a pause, and the log has the space for it.
+// shouldYieldToFlushes reports whether the burstPacer asks for a pause, and the log has the space
+// for it.
 func (d *destager) shouldYieldToFlushes() bool {
 	if d.foreground || !d.burst.takePause(d.log.Logged()) {
 		return false

@@ -40,8 +40,8 @@ func (f slowBase) Datasync() error {
 	return f.File.Datasync()
 }
 
-// While a burst is destaged, few of a host's synced writes find the disk busy with it, unless destaging has a reason to hurry. The log
-// drains in every case.
+// While a burst is destaged, few of a host's synced writes find the disk busy with it, unless
+// destaging has a reason to hurry. The log drains in every case.
 //
 //weir:extra
 func TestFlushesAfterBurst(t *testing.T) {
@@ -62,23 +62,33 @@ func TestFlushesAfterBurst(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk := slowBases{vfstest.NewMem(1), new(atomic.Bool)}
-				g, err := Create(scenarioDir, Options{FS: disk, LogBudget: 100 * mib, SegmentBytes: 4 * mib, Cached: func(ident.VolumeID) bool { return true }})
+				g, err := Create(scenarioDir, Options{
+					FS:           disk,
+					LogBudget:    100 * mib,
+					SegmentBytes: 4 * mib,
+					Cached:       func(ident.VolumeID) bool { return true },
+				})
 				if err != nil {
 					t.Fatal(err)
 				}
 				defer closeGroup(t, g)
+
 				v := mustCreateVolume(t, g, "v", burst)
 				mustWrite(t, v, 0, fill(1, burst))
 				end := uint64(g.log.Watermark())
 				seal(t, g, "")
+
 				for range c.later / mib {
 					mustWrite(t, v, 0, fill(1, mib))
 				}
+
 				time.Sleep(time.Second)
 				if err := v.Flush(); err != nil {
 					t.Fatal(err)
 				}
+
 				g.SetReplication(false)
+
 				if c.awaited {
 					go func() {
 						if err := g.catalog.awaitImage(v.base); err != nil {
@@ -87,6 +97,7 @@ func TestFlushesAfterBurst(t *testing.T) {
 					}()
 					defer time.Sleep(time.Second)
 				}
+
 				writes, delayed := 0, 0
 				for synctest.Wait(); g.ledger.baseEnd.Load() < end; synctest.Wait() {
 					if writes++; writes*c.bytes > 2*burst/3 {
@@ -100,6 +111,7 @@ func TestFlushesAfterBurst(t *testing.T) {
 					}
 					time.Sleep(time.Millisecond)
 				}
+
 				if share := 100 * delayed / max(writes, 1); share < c.least || share > c.most {
 					t.Errorf("%d of %d writes found the disk busy, want %d to %d %%", delayed, writes, c.least, c.most)
 				}

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// catalog creates, grows and deletes the volumes of a group, and guards their list. Each change is a record in the log.
+// catalog creates, grows and deletes the volumes of a group, and guards their list. Each change is
+// a record in the log.
 type catalog struct {
 	dir        *groupDir
 	log        *wal.Log
@@ -71,6 +72,7 @@ func (s *VolumeSpec) check() error {
 	if s.BlockSize == 0 {
 		s.BlockSize = 4096
 	}
+
 	switch {
 	case s.Name == "" || len(s.Name) > checkpoint.NameBytesMax || strings.ContainsAny(s.Name, "/\x00"):
 		return fmt.Errorf("volume name %q: %w", s.Name, ErrArgument)
@@ -84,12 +86,13 @@ func (s *VolumeSpec) check() error {
 	case s.Size <= 0 || s.Size%int64(s.BlockSize) != 0:
 		return fmt.Errorf("size %d, want a positive multiple of %d: %w", s.Size, s.BlockSize, ErrArgument)
 	}
+
 	return nil
 }
 
-// CreateVolume durably creates a volume that is either empty or backed by an existing image. It returns ErrExists if the name
-// is taken, ErrArgument for an invalid spec, ErrImage if the image is unsuitable, and ErrInUse if another process has the image
-// open.
+// CreateVolume durably creates a volume that is either empty or backed by an existing image. It
+// returns ErrExists if the name is taken, ErrArgument for an invalid spec, ErrImage if the image is
+// unsuitable, and ErrInUse if another process has the image open.
 func (g *Group) CreateVolume(spec VolumeSpec) (*Volume, error) { return g.catalog.create(spec) }
 
 func (c *catalog) create(spec VolumeSpec) (*Volume, error) {
@@ -103,32 +106,45 @@ func (c *catalog) create(spec VolumeSpec) (*Volume, error) {
 func (c *catalog) make(spec VolumeSpec) (*Volume, error) {
 	c.changing.Lock()
 	defer c.changing.Unlock()
+
 	if _, err := c.find(spec.Name); err == nil {
 		return nil, fmt.Errorf("volume %q: %w", spec.Name, ErrExists)
 	}
+
 	t := c.stacks.table.Load()
 	if len(t.volumes) >= checkpoint.VolumesMax {
 		return nil, fmt.Errorf("a group has at most %d volumes, so further volumes need another group: %w", checkpoint.VolumesMax, ErrArgument)
 	}
-	info := checkpoint.Volume{Number: t.next, ID: cmp.Or(spec.ID, ident.NewVolumeID()), Name: spec.Name,
-		Size: spec.Size, BlockSize: spec.BlockSize}
+
+	info := checkpoint.Volume{
+		Number:    t.next,
+		ID:        cmp.Or(spec.ID, ident.NewVolumeID()),
+		Name:      spec.Name,
+		Size:      spec.Size,
+		BlockSize: spec.BlockSize,
+	}
+
 	b, err := c.makeBase(&info, &spec)
 	if err != nil {
 		return nil, fmt.Errorf("volume %q: %w", spec.Name, err)
 	}
+
 	b.size.Store(info.Size)
 	c.bases.put(b)
+
 	if c.firstSyncs.find(b.number) != nil { // the checkpoint must list the map and the leaves before the volume exists
 		if err := c.ledger.refresh(); err != nil {
 			return nil, fmt.Errorf("volume %q: %w", spec.Name, deviceError(err))
 		}
 	}
+
 	if err := c.change(tableChange{op: tableCreate, volume: info}); err != nil {
 		if c.log.Err() == nil { // it did not reach the log
 			c.removeBase(b)
 		}
 		return nil, fmt.Errorf("volume %q: %w", spec.Name, err)
 	}
+
 	return c.add(&info), nil
 }
 
@@ -173,6 +189,7 @@ func (c *catalog) change(tc tableChange) error {
 		c.stacks.table.Store(c.stacks.table.Load().with(tc))
 		return nil
 	}
+
 	err := c.log.Append(b)
 	if err == nil {
 		err = c.log.Sync(b.Last())
@@ -183,15 +200,17 @@ func (c *catalog) change(tc tableChange) error {
 	return nil
 }
 
-// DeleteVolume durably deletes a volume, or returns ErrNotFound. Later calls on the Volume fail, and its content is removed
-// once nothing needs it. An adopted image is kept, and first receives everything that was written to the volume. If those
-// writes cannot be destaged within Options.SpaceWait because they are not committed yet, DeleteVolume returns ErrBusy and keeps
-// the volume.
+// DeleteVolume durably deletes a volume, or returns ErrNotFound. Later calls on the Volume fail,
+// and its content is removed once nothing needs it. An adopted image is kept, and first receives
+// everything that was written to the volume. If those writes cannot be destaged within
+// Options.SpaceWait because they are not committed yet, DeleteVolume returns ErrBusy and keeps the
+// volume.
 func (g *Group) DeleteVolume(name string) error { return g.catalog.delete(name) }
 
 func (c *catalog) delete(name string) error {
 	c.changing.Lock()
 	defer c.changing.Unlock()
+
 	v, err := c.find(name)
 	if err == nil {
 		err = v.checkNotMoving()
@@ -199,36 +218,43 @@ func (c *catalog) delete(name string) error {
 	if err != nil {
 		return err
 	}
+
 	info := c.stacks.table.Load().find(v.number)
 	v.gone.Store(true)
+
 	if v.base.path != "" {
 		if err := c.awaitImage(v.base); err != nil {
 			v.gone.Store(false)
 			return fmt.Errorf("volume %q: %w", name, err)
 		}
 	}
+
 	if err := c.change(tableChange{op: tableDelete, volume: *info}); err != nil {
 		v.gone.Store(c.log.Err() != nil) // the volume still exists if the change did not reach the log
 		return fmt.Errorf("volume %q: %w", name, err)
 	}
+
 	c.unlist(v)
 	return nil
 }
 
-// Resize durably grows the volume to size bytes, which must be a multiple of its block size. The added range reads as zeroes.
-// It returns ErrArgument if size is less than the current size.
+// Resize durably grows the volume to size bytes, which must be a multiple of its block size. The
+// added range reads as zeroes. It returns ErrArgument if size is less than the current size.
 func (v *Volume) Resize(size int64) error { return v.group.catalog.resize(v, size) }
 
 func (c *catalog) resize(v *Volume, size int64) error {
 	c.changing.Lock()
 	defer c.changing.Unlock()
+
 	if err := cmp.Or(v.check(0, 0), v.checkNotMoving()); err != nil {
 		return err
 	}
+
 	if size < v.Size() || size%int64(v.blockSize) != 0 {
 		return fmt.Errorf("volume %q has %d bytes and can only grow, by blocks of %d; %d: %w", v.name, v.Size(),
 			v.blockSize, size, ErrArgument)
 	}
+
 	err := v.base.grow(size)
 	if err == nil {
 		err = v.base.blank(v.Size(), size)
@@ -236,12 +262,15 @@ func (c *catalog) resize(v *Volume, size int64) error {
 	if err != nil {
 		return fmt.Errorf("volume %q: %w", v.name, latchSync(c.log, err))
 	}
+
 	v.base.size.Store(size)
 	info := *c.stacks.table.Load().find(v.number)
 	info.Size = size
+
 	if err := c.change(tableChange{op: tableResize, volume: info}); err != nil {
 		return fmt.Errorf("volume %q: %w", v.name, err)
 	}
+
 	v.size.Store(size)
 	return nil
 }
@@ -252,7 +281,8 @@ type table struct {
 	volumes []checkpoint.Volume
 }
 
-// A table record holds one of these operation bytes, followed by the volume's entry after the change.
+// A table record holds one of these operation bytes, followed by the volume's entry after the
+// change.
 const (
 	tableCreate byte = 1
 	tableResize byte = 2
@@ -293,6 +323,7 @@ func (t *table) with(c tableChange) *table {
 	case c.op == tableDelete && i >= 0:
 		n.volumes = slices.Delete(n.volumes, i, i+1)
 	}
+
 	return n
 }
 

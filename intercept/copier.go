@@ -19,8 +19,8 @@ const (
 	copyScanBytes  = 1 << 30  // range covered by one call of Extents
 )
 
-// copier copies a moving volume to its hidden copy by writing to the log of the destination group. It is not safe for
-// concurrent use.
+// copier copies a moving volume to its hidden copy by writing to the log of the destination group.
+// It is not safe for concurrent use.
 type copier struct {
 	from, to *Volume
 	todo     *dirtyBlocks
@@ -44,10 +44,12 @@ func (c *copier) markAllocated(ctx context.Context) error {
 		}
 		off = c.from.DataFrom(off+n, size)
 	}
+
 	return ctx.Err()
 }
 
-// checkSpaceForCopy returns an error if copying n more bytes would use the disk space that is reserved for hosts' writes.
+// checkSpaceForCopy returns an error if copying n more bytes would use the disk space that is
+// reserved for hosts' writes.
 func checkSpaceForCopy(g *Group, n int64) error {
 	spare := importSpare + g.opt.LeaveBytes
 	if free, short := g.dir.lacksSpace(n + spare); short {
@@ -56,8 +58,8 @@ func checkSpaceForCopy(g *Group, n int64) error {
 	return nil
 }
 
-// round makes one pass over the volume. If paced is true, it copies no faster than the destination commits, and everything is
-// committed on return.
+// round makes one pass over the volume. If paced is true, it copies no faster than the destination
+// commits, and everything is committed on return.
 func (c *copier) round(ctx context.Context, paced bool, report func(copied, left int64)) error {
 	g := c.to.group
 	var sealed ident.Seq
@@ -70,16 +72,19 @@ func (c *copier) round(ctx context.Context, paced bool, report func(copied, left
 		if err == nil { // sync now, so that another volume's flush does not wait for a backlog
 			err = g.log.Sync(g.log.Watermark())
 		}
+
 		if err == nil && paced && c.copied >= next {
 			if err = g.awaitCommitted(ctx, sealed); err == nil {
 				sealed, err = g.Seal(ctx, "")
 			}
 			next = c.copied + copyEpochBytes
 		}
+
 		if err != nil {
 			return err
 		}
 	}
+
 	if paced {
 		return g.Commit(ctx)
 	}
@@ -108,6 +113,7 @@ func (c *copier) step(off int64) (end int64, err error) {
 	if c.buf == nil {
 		c.buf = make([]byte, min(copyStepBytes, c.todo.size))
 	}
+
 	ops, used := make([]target.WriteOp, len(ranges)), int64(0)
 	for i, r := range ranges {
 		ops[i] = target.WriteOp{Off: r.Off, Data: c.buf[used : used+r.Len]}
@@ -116,14 +122,17 @@ func (c *copier) step(off int64) (end int64, err error) {
 		}
 		used, end = used+r.Len, r.Off+r.Len
 	}
+
 	turn := c.to.Turn(nil) // no host waits for these writes, so Await is not called
 	turn.WriteBatch(ops)
 	turn.Leave()
+
 	for i := range ops {
 		if ops[i].Err != nil {
 			return 0, ops[i].Err
 		}
 	}
+
 	c.copied += used
 	if used == copyStepBytes && leaf.IsZero(c.buf) {
 		return c.skipHole(end)
@@ -131,25 +140,28 @@ func (c *copier) step(off int64) (end int64, err error) {
 	return end, nil
 }
 
-// skipHole copies the hole at off as a single record and returns its end. This is needed because a host can discard terabytes
-// faster than they can be read.
+// skipHole copies the hole at off as a single record and returns its end. This is needed because a
+// host can discard terabytes faster than they can be read.
 func (c *copier) skipHole(off int64) (end int64, err error) {
 	n, err := c.holeAt(off, min(copyScanBytes, c.todo.size-off))
 	if n == 0 {
 		return off, err
 	}
+
 	c.todo.remove(off, n)
 	still, err := c.holeAt(off, n) // only a check made after the blocks were removed from todo is reliable
 	if err != nil {
 		return 0, err
 	}
+
 	c.todo.add(off+still, n-still)
 	turn := c.to.Turn(nil)
 	defer turn.Leave()
 	return off + still, turn.Trim(off, still, false)
 }
 
-// holeAt returns the length of the hole that starts at off, limited to n bytes and rounded down to whole blocks.
+// holeAt returns the length of the hole that starts at off, limited to n bytes and rounded down to
+// whole blocks.
 func (c *copier) holeAt(off, n int64) (int64, error) {
 	list, err := c.from.Extents(off, n)
 	if len(list) == 0 || list[0].Kind == target.Data {
@@ -158,8 +170,9 @@ func (c *copier) holeAt(off, n int64) (int64, error) {
 	return list[0].Len / leaf.BlockSize * leaf.BlockSize, nil
 }
 
-// dirtyBlocks is the set of blocks in which a moving volume may differ from its copy. Writers add a block after writing it, and
-// the copier removes it before reading it, so no write is missed. It is safe for concurrent use.
+// dirtyBlocks is the set of blocks in which a moving volume may differ from its copy. Writers add a
+// block after writing it, and the copier removes it before reading it, so no write is missed. It is
+// safe for concurrent use.
 type dirtyBlocks struct {
 	size int64 // volume size in bytes
 
@@ -167,7 +180,8 @@ type dirtyBlocks struct {
 	blocks roaring64.Bitmap
 }
 
-// add marks a range as dirty. It ignores a range outside the volume, because that write was rejected.
+// add marks a range as dirty. It ignores a range outside the volume, because that write was
+// rejected.
 func (u *dirtyBlocks) add(off, n int64) {
 	if n == 0 || target.CheckRange(off, n, u.size) != nil {
 		return
@@ -194,6 +208,7 @@ func (u *dirtyBlocks) bytes() int64 {
 func (u *dirtyBlocks) take(off, limit int64) (list []target.Range) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
+
 	first := uint64(alignUp(off) / leaf.BlockSize)
 	end, it := first, u.blocks.Iterator()
 	for it.AdvanceIfNeeded(first); it.HasNext() && limit > 0; limit -= leaf.BlockSize {
@@ -205,6 +220,7 @@ func (u *dirtyBlocks) take(off, limit int64) (list []target.Range) {
 		list[len(list)-1].Len += min(leaf.BlockSize, u.size-at)
 		end = block + 1
 	}
+
 	u.blocks.RemoveRange(first, end)
 	return list
 }

@@ -18,8 +18,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// scenario runs a fixed sequence of operations until it ends or one fails: create, adopt, append, flush, batch, seal, commit with pieces of
-// the initial sync, destage, overflow, recycle, resize, delete, reopen.
+// scenario runs a fixed sequence of operations until it ends or one fails: create, adopt, append,
+// flush, batch, seal, commit with pieces of the initial sync, destage, overflow, recycle, resize,
+// delete, reopen.
 type scenario struct {
 	t   *testing.T
 	fs  *vfstest.Mem
@@ -28,8 +29,8 @@ type scenario struct {
 
 	name string // distinguishes groups on one disk
 	pool *Pool  // nil for no pool
-	// mirror, unless nil, is the file system through which the group uses fs. A mirror refuses adoption, so the volume that is otherwise
-	// adopted is then an ordinary one.
+	// mirror, unless nil, is the file system through which the group uses fs. A mirror refuses
+	// adoption, so the volume that is otherwise adopted is then an ordinary one.
 	mirror vfs.FS
 
 	group     *Group
@@ -50,9 +51,17 @@ type scenario struct {
 const scenarioDir = "/data/group"
 
 func scenarioOptions(m *vfstest.Mem) Options {
-	return Options{FS: m, LogBudget: 6 * 64 << 10, SegmentBytes: 64 << 10, SpaceWait: 500 * time.Millisecond,
-		retry: 10 * time.Millisecond, foreground: true, pieceMin: firstsync.UnitBytesMin, pieceMax: firstsync.UnitBytesMin,
-		Cached: func(ident.VolumeID) bool { return true }} // loses more; TestHostGoesOn covers uncached writes
+	return Options{
+		FS:           m,
+		LogBudget:    6 * 64 << 10,
+		SegmentBytes: 64 << 10,
+		SpaceWait:    500 * time.Millisecond,
+		retry:        10 * time.Millisecond,
+		foreground:   true,
+		pieceMin:     firstsync.UnitBytesMin,
+		pieceMax:     firstsync.UnitBytesMin,
+		Cached:       func(ident.VolumeID) bool { return true },
+	} // loses more; TestHostGoesOn covers uncached writes
 }
 
 func (s *scenario) options(m *vfstest.Mem) Options {
@@ -101,28 +110,34 @@ func (s *scenario) run() (err error) {
 			s.group = nil
 		}
 	}()
+
 	s.step = "create"
 	if s.group, err = Create(scenarioDir+s.name, s.options(s.fs)); err != nil {
 		return err
 	}
+
 	s.created = true
 	if s.pool != nil {
 		defer s.endWaitsAfterFault(s.group)()
 	}
+
 	s.group.SetReplication(!s.local)
 	a, err := s.add(VolumeSpec{Name: "a", Size: 40 << 10, BlockSize: 512})
 	if err != nil {
 		return err
 	}
+
 	b, err := s.add(VolumeSpec{Name: "b", Size: 32<<10 + 512, BlockSize: 512})
 	if err != nil {
 		return err
 	}
+
 	s.step = "adopt"
 	adopted := VolumeSpec{Name: "d", BlockSize: 512, Adopt: imagePath + s.name}
 	if s.mirror != nil {
 		adopted.Adopt, adopted.Size = "", imageUnits*firstsync.UnitBytesMin
 	}
+
 	d, err := s.add(adopted)
 	if err != nil {
 		return err
@@ -130,6 +145,7 @@ func (s *scenario) run() (err error) {
 	if s.outage != nil {
 		return s.runOutage(a, b, d)
 	}
+
 	for round := range 6 {
 		s.step = fmt.Sprintf("round %d: write", round)
 		if err := s.writes(a, b); err != nil {
@@ -138,26 +154,31 @@ func (s *scenario) run() (err error) {
 		if err := s.h.put(d, s.rng.Int64N(d.Size()-5000), s.pattern(1+s.rng.IntN(5000)), false); err != nil {
 			return err
 		}
+
 		if round == 1 {
 			s.step = "resize"
 			if err := b.Resize(40 << 10); err != nil {
 				return err
 			}
 		}
+
 		s.step = fmt.Sprintf("round %d: seal", round)
 		if err := s.seal(map[int]string{2: "named"}[round]); err != nil {
 			return err
 		}
+
 		if round%2 == 1 {
 			s.step = fmt.Sprintf("round %d: commit", round)
 			if err := s.commit(); err != nil {
 				return err
 			}
 		}
+
 		if round == 3 {
 			s.step = "reopen"
 			err := s.group.Close()
 			s.group = nil
+
 			if err != nil {
 				return err
 			}
@@ -167,6 +188,7 @@ func (s *scenario) run() (err error) {
 			if s.pool != nil {
 				defer s.endWaitsAfterFault(s.group)()
 			}
+
 			s.group.SetReplication(!s.local)
 			if a, err = s.group.Volume("a"); err != nil {
 				return err
@@ -179,6 +201,7 @@ func (s *scenario) run() (err error) {
 			}
 		}
 	}
+
 	s.step = "delete"
 	c, err := s.group.CreateVolume(VolumeSpec{Name: "c", Size: 8 << 10})
 	if err != nil {
@@ -196,6 +219,7 @@ func (s *scenario) run() (err error) {
 	if err := s.commit(); err != nil {
 		return err
 	}
+
 	s.step = "close"
 	err = s.group.Close()
 	s.group = nil
@@ -228,6 +252,7 @@ func (s *scenario) writes(a, b *Volume) error {
 			return err
 		}
 	}
+
 	if err := s.h.batch(a, []int64{0, 5000, 4096}, [][]byte{s.pattern(4096), s.pattern(512), s.pattern(1500)}); err != nil {
 		return err
 	}
@@ -243,8 +268,9 @@ func (s *scenario) writes(a, b *Volume) error {
 	return s.h.put(a, 20_000, s.pattern(3000), false)
 }
 
-// endWaitsAfterFault fails the log of g soon after the fault has fired, until the returned function is called. In a pool, a write
-// waits a minute for space, because its neighbours may be slow. After the fault no space becomes free, so it would wait that long.
+// endWaitsAfterFault fails the log of g soon after the fault has fired, until the returned function
+// is called. In a pool, a write waits a minute for space, because its neighbours may be slow. After
+// the fault no space becomes free, so it would wait that long.
 func (s *scenario) endWaitsAfterFault(g *Group) (stop func()) {
 	done := make(chan struct{})
 	var watcher sync.WaitGroup
@@ -260,6 +286,7 @@ func (s *scenario) endWaitsAfterFault(g *Group) (stop func()) {
 		case <-done:
 		}
 	})
+
 	return func() {
 		close(done)
 		watcher.Wait()
@@ -275,6 +302,7 @@ func (s *scenario) commit() error {
 			s.t.Errorf("the group neither made progress nor failed in step %q", s.step)
 		}
 	}()
+
 	if s.local {
 		if err := s.destaged(ctx, s.lastSeal()); err != nil || s.rng.IntN(2) == 0 {
 			return err
@@ -282,11 +310,13 @@ func (s *scenario) commit() error {
 		s.group.SetReplication(true) // catch up occasionally
 		defer s.group.SetReplication(false)
 	}
+
 	e, err := s.group.Next(ctx)
 	if err != nil {
 		return err
 	}
 	defer e.Release()
+
 	p := ident.Point{Group: s.group.ID(), Timeline: s.group.Timeline(), End: e.End()}
 	if err := readAll(e); err != nil {
 		return err
@@ -294,22 +324,27 @@ func (s *scenario) commit() error {
 	if err := s.noteAdopted(e); err != nil {
 		return err
 	}
+
 	if _, known := s.points[e.End()]; !known { // sealed because of its size
 		if err := s.findPoint(e); err != nil {
 			return err
 		}
 	}
+
 	s.sent, s.sentAt = p, s.h.acked
 	if e.End() != s.lastSeal() {
 		s.sentAt = 0 // more was sealed after it
 	}
+
 	if err := s.group.MarkSent(e, p); err != nil {
 		s.sent = ident.Point{}
 		return err
 	}
+
 	if err := s.group.Committed(e, p, nil); err != nil {
 		return err
 	}
+
 	s.committed, s.sent = p, ident.Point{}
 	s.h.flushed = max(s.h.flushed, s.sentAt)
 	e.Release()
@@ -322,12 +357,14 @@ func (s *scenario) destaged(ctx context.Context, seq ident.Seq) error {
 		s.group.stacks.Lock()
 		changed, first := s.group.stacks.changed, s.group.stacks.current.Load().layers[0].first
 		s.group.stacks.Unlock()
+
 		if first > seq {
 			return nil
 		}
 		if err := s.group.Err(); err != nil {
 			return err
 		}
+
 		select {
 		case <-changed:
 		case <-s.stopped:
@@ -357,10 +394,12 @@ func readAll(e *Epoch) error {
 			}
 		}
 	}
+
 	return nil
 }
 
-// findPoint records after how many writes the volumes, except the adopted one, had their content at the end of e.
+// findPoint records after how many writes the volumes, except the adopted one, had their content at
+// the end of e.
 func (s *scenario) findPoint(e *Epoch) error {
 	got, want := make(contents), make(contents)
 	for _, v := range e.Volumes() {
@@ -372,13 +411,16 @@ func (s *scenario) findPoint(e *Epoch) error {
 			return err
 		}
 	}
+
 	n := 0
 	for ; n < len(s.h.writes) && !got.equal(want); n++ {
 		want.apply(s.h.writes[n])
 	}
+
 	if !got.equal(want) {
 		s.t.Errorf("the epoch that ends at %d is no prefix of the writes", e.End())
 	}
+
 	s.points[e.End()] = n
 	return nil
 }
@@ -395,7 +437,8 @@ func (s *scenario) noteAdopted(e *Epoch) error {
 	return nil
 }
 
-// verify opens the group on m and checks its content. least is the number of writes that must have survived.
+// verify opens the group on m and checks its content. least is the number of writes that must have
+// survived.
 func (s *scenario) verify(m *vfstest.Mem, least int, what string) {
 	t := s.t
 	t.Helper()
@@ -411,17 +454,20 @@ func (s *scenario) verify(m *vfstest.Mem, least int, what string) {
 			t.Fatalf("%s: close: %v", what, err)
 		}
 	}()
+
 	for _, name := range s.volumes {
 		if _, err := g.Volume(name); err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
 	}
+
 	n := s.h.prefix(t, g, least, what)
 	if s.outage != nil {
 		s.catchUp(g, what)
 		s.goOn(g, n, what)
 		return
 	}
+
 	s.checkOld(g, what)
 	ledger := g.Ledger()
 	switch {
@@ -431,6 +477,7 @@ func (s *scenario) verify(m *vfstest.Mem, least int, what string) {
 	default:
 		t.Fatalf("%s: ledger %+v, want committed %v and sent %v", what, ledger, s.committed, s.sent)
 	}
+
 	s.goOn(g, n, what)
 }
 
@@ -447,23 +494,29 @@ func (s *scenario) checkOld(g *Group, what string) {
 	if p := g.Pending(); p.Epochs == 0 && !p.Overflow {
 		return
 	}
+
 	writes, ok := s.points[g.Ledger().Committed.End]
 	if !ok {
 		t.Fatalf("%s: committed at %d, which was never sealed", what, g.Ledger().Committed.End)
 	}
+
 	e := next(t, g)
 	defer g.Requeue(e)
+
 	want := make(contents)
 	for _, v := range e.Volumes() {
 		want[v.Name] = make([]byte, v.Size)
 	}
+
 	for _, w := range s.h.writes[:writes] {
 		want.apply(w)
 	}
+
 	if d := want["d"]; d != nil { // the provider may not have all of this volume yet
 		clear(d)
 		copy(d, s.adopted[g.Ledger().Committed.End])
 	}
+
 	for _, v := range e.Volumes() {
 		old, now := make([]byte, v.Size), make([]byte, v.Size)
 		if err := errors.Join(v.Old.ReadAt(old, 0), v.New.ReadAt(now, 0)); err != nil {
@@ -477,8 +530,8 @@ func (s *scenario) checkOld(g *Group, what string) {
 	}
 }
 
-// goOn checks that a recovered group works. It truncates the history to the recovered state, so that a later verify detects lost writes
-// that reappear.
+// goOn checks that a recovered group works. It truncates the history to the recovered state, so
+// that a later verify detects lost writes that reappear.
 func (s *scenario) goOn(g *Group, n int, what string) {
 	t := s.t
 	t.Helper()
@@ -486,6 +539,7 @@ func (s *scenario) goOn(g *Group, n int, what string) {
 	if err != nil {
 		return // the crash came before the volume was created
 	}
+
 	s.h = history{initial: s.h.initial, writes: s.h.writes[:n:n], acked: n, flushed: n}
 	h := &s.h
 	if err := h.put(v, 0, s.pattern(5000), true); err != nil {
@@ -494,6 +548,7 @@ func (s *scenario) goOn(g *Group, n int, what string) {
 	if _, err := g.Seal(context.Background(), ""); err != nil {
 		t.Fatalf("%s: seal after recovery: %v", what, err)
 	}
+
 	h.prefix(t, g, len(h.writes), what+", written on")
 }
 
@@ -514,7 +569,8 @@ func (s *scenario) prepare(m *vfstest.Mem, seed uint64, stopped chan struct{}) {
 	}
 }
 
-// crashAt runs the scenario with operation k failing. fired reports whether that operation was reached.
+// crashAt runs the scenario with operation k failing. fired reports whether that operation was
+// reached.
 func (s *scenario) crashAt(seed uint64, k int, fault error) (fired bool, err error) {
 	n := 0
 	err = s.runWith(seed, func(op vfstest.Op) error {
@@ -531,7 +587,8 @@ func (s *scenario) crashAt(seed uint64, k int, fault error) (fired bool, err err
 	return fired, err
 }
 
-// strideOf returns the distance between the operations that a test fails: n, or 1 when WEIR_SOAK is set.
+// strideOf returns the distance between the operations that a test fails: n, or 1 when WEIR_SOAK is
+// set.
 func strideOf(n int) int {
 	if os.Getenv("WEIR_SOAK") != "" {
 		return 1
@@ -542,19 +599,22 @@ func strideOf(n int) int {
 // firstOf picks the first operation to fail at random.
 func firstOf(t *testing.T, n int) int { return 1 + testenv.Rand(t).IntN(strideOf(n)) }
 
-// nextOf reports that the run with a fault at operation k has ended, and returns the next operation to fail.
+// nextOf reports that the run with a fault at operation k has ended, and returns the next operation
+// to fail.
 func nextOf(t *testing.T, k, n int) int {
 	t.Helper()
 	testenv.Progress(t, "operation %d", k)
 	return k + strideOf(n)
 }
 
-// Power is lost at the k-th operation, for every k. The volumes hold a prefix of the writes that includes all flushed ones (G1, G2).
+// Power is lost at the k-th operation, for every k. The volumes hold a prefix of the writes that
+// includes all flushed ones (G1, G2).
 //
 //weir:race-soak-only
 func TestPowerLossAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
+
 	k := 0
 	for k = firstOf(t, 5); ; k = nextOf(t, k, 5) {
 		s := &scenario{t: t, local: testenv.Rand(t).IntN(2) == 0}
@@ -565,11 +625,13 @@ func TestPowerLossAtEveryOperation(t *testing.T) {
 			}
 			break
 		}
+
 		what := fmt.Sprintf("seed %d, power lost at operation %d, %s, local %v", seed, k, s.step, s.local)
 		m := s.crashInRecovery(s.fs.AfterPowerLoss(), what)
 		s.verify(m, s.h.flushed, what)
 		s.verify(m.AfterPowerLoss(), s.h.flushed, what+", and again")
 	}
+
 	t.Logf("%d operations", k)
 	for range 20 { // runs without replication end earlier, so test the last operations of the others separately
 		k -= strideOf(5)
@@ -592,12 +654,14 @@ func (s *scenario) crashInRecovery(m *vfstest.Mem, what string) *vfstest.Mem {
 		fired = true
 		return vfstest.ErrPowerLost
 	})
+
 	g, err := Open(scenarioDir+s.name, s.options(m))
 	if err == nil {
 		_ = g.Close() // fails if power is lost during Close
 	} else if !errors.Is(err, vfstest.ErrPowerLost) && !errors.Is(err, ErrNotGroup) {
 		s.t.Fatalf("%s: open: %v", what, err)
 	}
+
 	return m.AfterPowerLoss()
 }
 
@@ -608,6 +672,7 @@ func (s *scenario) crashInRecovery(m *vfstest.Mem, what string) *vfstest.Mem {
 func TestKillAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
+
 	for k := firstOf(t, 8); ; k = nextOf(t, k, 8) {
 		s := &scenario{t: t}
 		fired, _ := s.crashAt(seed, k, vfstest.ErrPowerLost)
@@ -621,12 +686,14 @@ func TestKillAtEveryOperation(t *testing.T) {
 	}
 }
 
-// One operation fails, and then the process dies or power is lost. No write that was guaranteed to survive is lost.
+// One operation fails, and then the process dies or power is lost. No write that was guaranteed to
+// survive is lost.
 //
 //weir:race-soak-only
 func TestErrorAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
+
 	for k := firstOf(t, 7); ; k = nextOf(t, k, 7) {
 		s := &scenario{t: t}
 		fault := []error{syscall.EIO, syscall.ENOSPC}[testenv.Rand(t).IntN(2)]
@@ -634,8 +701,10 @@ func TestErrorAtEveryOperation(t *testing.T) {
 		if !fired {
 			break
 		}
+
 		what := fmt.Sprintf("seed %d, %v at operation %d, %s (%v)", seed, fault, k, s.step, err)
 		s.created = s.created || err == nil
+
 		if testenv.Rand(t).IntN(2) == 0 {
 			s.verify(s.fs.AfterPowerLoss(), s.h.flushed, what)
 		} else {

@@ -20,8 +20,8 @@ type Repair struct {
 
 func (r Repair) String() string { return r.Path + " was damaged; " + r.Outcome }
 
-// damageLog remembers which blocks could not be read, and what was repaired. It is kept only in memory, because every read
-// detects damage again. It calls no other component.
+// damageLog remembers which blocks could not be read, and what was repaired. It is kept only in
+// memory, because every read detects damage again. It calls no other component.
 type damageLog struct {
 	logger *slog.Logger
 
@@ -77,14 +77,17 @@ func (d *damageLog) clear(volume uint32, off, end int64) {
 	}
 }
 
-// ranges returns at most limit of the suspect ranges in [off, size) of a volume, and the total size of all its suspect blocks.
+// ranges returns at most limit of the suspect ranges in [off, size) of a volume, and the total size
+// of all its suspect blocks.
 func (d *damageLog) ranges(volume uint32, off, size int64, limit int) (list []target.Range, total int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	blocks := d.unreadable[volume]
 	if blocks == nil {
 		return nil, 0
 	}
+
 	it := blocks.Iterator()
 	for it.AdvanceIfNeeded(uint64(off / leaf.BlockSize)); limit > 0 && it.HasNext(); {
 		at := int64(it.Next()) * leaf.BlockSize
@@ -99,5 +102,6 @@ func (d *damageLog) ranges(volume uint32, off, size int64, limit int) (list []ta
 		}
 		list[len(list)-1].Len += min(leaf.BlockSize, size-at)
 	}
+
 	return list, int64(blocks.GetCardinality()) * leaf.BlockSize
 }

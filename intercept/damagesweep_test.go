@@ -29,13 +29,15 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestDamageSweep damages one file of a group at a time, in every way and in several states. Reads, extent maps and recovery
-// points must then have the right bytes or fail, replication must continue, and files that hold no host data must be repaired (G8, G9).
+// TestDamageSweep damages one file of a group at a time, in every way and in several states. Reads,
+// extent maps and recovery points must then have the right bytes or fail, replication must
+// continue, and files that hold no host data must be repaired (G8, G9).
 //
 //weir:no-race
 func TestDamageSweep(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
+
 	rng := rand.New(rand.NewPCG(seed, 1))
 	var counts damagetest.Counts
 	for _, state := range sweepStates {
@@ -44,11 +46,13 @@ func TestDamageSweep(t *testing.T) {
 			w = newWorld(t)
 			state.build(w)
 		})
+
 		cases := damageCases(t, w, rng)
 		if testing.Short() {
 			rng.Shuffle(len(cases), func(i, j int) { cases[i], cases[j] = cases[j], cases[i] })
 			cases = cases[:12]
 		}
+
 		for _, c := range cases {
 			t.Run(state.name+"/"+c.String(), func(t *testing.T) {
 				outcome := sweepWrong
@@ -63,6 +67,7 @@ func TestDamageSweep(t *testing.T) {
 			})
 		}
 	}
+
 	t.Log(&counts)
 }
 
@@ -146,6 +151,7 @@ func buildRevert(w *world) {
 	w.group.SetReplication(true)
 	w.write()
 	w.stop(true)
+
 	w.resume = func(w *world) error {
 		w.group.SetSpan(span)
 		if err := volume(w.t, w.group, "v").WriteAt(w.want["v"][:64<<10], 0, false); err != nil {
@@ -163,18 +169,22 @@ func (w *world) move() error {
 	if err := v.CheckState(w.t.Context()); err != nil {
 		return err
 	}
+
 	to, err := Create("/data/other", w.options())
 	must(w.t, err)
 	defer closeGroup(w.t, to)
+
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var committing sync.WaitGroup
 	defer committing.Wait()
 	defer cancel()
+
 	committing.Go(func() {
 		for e, err := to.Next(ctx); err == nil; e, err = to.Next(ctx) {
 			commit(w.t, to, e)
 		}
 	})
+
 	if _, err := v.MoveTo(ctx, to, MoveOptions{Lists: new(sync.Mutex), Report: func(_, _ int64) {}}); err != nil {
 		return err
 	}
@@ -193,11 +203,13 @@ func buildFirstSync(w *world) {
 	must(w.t, errors.Join(i.WriteAt(w.want["imported"][5000:], 5000), i.WriteAt(w.want["imported"][:5000], 0)))
 	_, err = w.group.CreateVolume(VolumeSpec{Name: "imported", BlockSize: 512, Import: i})
 	must(w.t, errors.Join(err, i.Close()))
+
 	for range 2 {
 		w.older = w.disk.IfPowerLost()
 		w.write()
 		must(w.t, w.commitNext())
 	}
+
 	w.stop(false)
 }
 
@@ -232,7 +244,13 @@ type world struct {
 }
 
 func newWorld(t *testing.T) *world {
-	return &world{t: t, rng: rand.New(rand.NewPCG(1, 2)), disk: &unreliableDisk{Mem: vfstest.NewMem(1)}, want: contents{}, provider: contents{}}
+	return &world{
+		t:        t,
+		rng:      rand.New(rand.NewPCG(1, 2)),
+		disk:     &unreliableDisk{Mem: vfstest.NewMem(1)},
+		want:     contents{},
+		provider: contents{},
+	}
 }
 
 func cloneContents(c contents) contents {
@@ -245,13 +263,30 @@ func cloneContents(c contents) contents {
 
 // clone returns a copy of a world whose group is stopped.
 func (w *world) clone(t *testing.T) *world {
-	return &world{t: t, rng: rand.New(rand.NewPCG(3, 4)), disk: &unreliableDisk{Mem: w.disk.AfterKill()}, older: w.older,
-		want: w.want, named: w.named, provider: maps.Clone(w.provider), resume: w.resume, finally: w.finally}
+	return &world{
+		t:        t,
+		rng:      rand.New(rand.NewPCG(3, 4)),
+		disk:     &unreliableDisk{Mem: w.disk.AfterKill()},
+		older:    w.older,
+		want:     w.want,
+		named:    w.named,
+		provider: maps.Clone(w.provider),
+		resume:   w.resume,
+		finally:  w.finally,
+	}
 }
 
 func (w *world) options() Options {
-	return Options{FS: w.disk, LogBudget: 2 * mib, SegmentBytes: 128 << 10, retry: 10 * time.Millisecond, foreground: true,
-		pieceMin: 128 << 10, pieceMax: 128 << 10, AcceptLoss: w.acceptLoss}
+	return Options{
+		FS:           w.disk,
+		LogBudget:    2 * mib,
+		SegmentBytes: 128 << 10,
+		retry:        10 * time.Millisecond,
+		foreground:   true,
+		pieceMin:     128 << 10,
+		pieceMax:     128 << 10,
+		AcceptLoss:   w.acceptLoss,
+	}
 }
 
 // worldVolumeBytes takes two pages of a leaf table.
@@ -288,6 +323,7 @@ func (w *world) write() {
 			if i%2 == 1 {
 				off = v.Size() - off - int64(n)
 			}
+
 			p := w.random(n)
 			if i >= 6 {
 				clear(p)
@@ -295,9 +331,11 @@ func (w *world) write() {
 			} else {
 				must(w.t, v.WriteAt(p, off, true))
 			}
+
 			copy(w.want[v.Name()][off:], p)
 		}
 	}
+
 	seal(w.t, w.group, "")
 }
 
@@ -330,17 +368,19 @@ func (w *world) fetch(_ context.Context, _ ident.Point, id ident.VolumeID, p []b
 	return ErrNotFound
 }
 
-// commitNext commits the next epoch as replication does: the provider's content stands in for old content that is damaged, and
-// poison for new content.
+// commitNext commits the next epoch as replication does: the provider's content stands in for old
+// content that is damaged, and poison for new content.
 func (w *world) commitNext() error {
 	e, err := w.group.Next(w.t.Context())
 	if err != nil {
 		return err
 	}
+
 	after, states := contents{}, make(map[ident.VolumeID]leaf.State)
 	for _, v := range e.Volumes() {
 		content := make([]byte, v.Size)
 		copy(content, w.provider[v.Name])
+
 		for _, x := range v.Extents {
 			part, old := content[x.Off:][:x.Len], make([]byte, x.Len)
 			if err = v.Old.ReadAt(old, x.Off); err == nil {
@@ -354,25 +394,30 @@ func (w *world) commitNext() error {
 				return err
 			}
 		}
+
 		var state leaf.State
 		for i, l := range leavesOf(content) {
 			state = state.Replace(v.ID, uint64(i), 0, l)
 		}
+
 		after[v.Name], states[v.ID] = content, state
 		if e.Name() != "" {
 			w.sameOrPoison("named point of "+v.Name, v.ID, content, w.named[v.Name])
 		}
 	}
 	defer e.Release()
+
 	p := ident.Point{Group: w.group.ID(), Timeline: w.group.Timeline(), End: e.End()}
 	if err := w.group.MarkSent(e, p); err != nil {
 		return err
 	}
+
 	w.provider = after
 	return w.group.Committed(e, p, states)
 }
 
-// replicate commits everything and lets it be destaged. The provider must then have the content of all volumes.
+// replicate commits everything and lets it be destaged. The provider must then have the content of
+// all volumes.
 func (w *world) replicate() error {
 	end, err := w.group.Seal(w.t.Context(), "")
 	for failures := 0; err == nil && (w.group.ledger.committedEnd() < end || w.group.firstSyncs.any()); {
@@ -380,10 +425,12 @@ func (w *world) replicate() error {
 			failures, err = failures+1, nil
 		}
 	}
+
 	time.Sleep(time.Second) // long enough for the destager's retries
 	if err != nil {
 		return err
 	}
+
 	for name, want := range w.want {
 		v := volume(w.t, w.group, name)
 		lost := w.sameOrPoison("the provider's copy of "+name, v.id, w.provider[name], want)
@@ -397,10 +444,12 @@ func (w *world) replicate() error {
 			return fmt.Errorf("with %d lost sectors, the check of the state hash says: %v", len(lost), err)
 		}
 	}
+
 	return nil
 }
 
-// sameOrPoison fails the test unless each sector of got has the content in want, or poison. It returns the offsets of the latter.
+// sameOrPoison fails the test unless each sector of got has the content in want, or poison. It
+// returns the offsets of the latter.
 func (w *world) sameOrPoison(what string, id ident.VolumeID, got, want []byte) (lost []int64) {
 	w.t.Helper()
 	got = bytes.Clone(got)
@@ -416,20 +465,24 @@ func (w *world) sameOrPoison(what string, id ident.VolumeID, got, want []byte) (
 
 func (w *world) mustReplicate() { must(w.t, w.replicate()) }
 
-// read checks the content and the extent map of every volume, and returns the first error that they report.
+// read checks the content and the extent map of every volume, and returns the first error that they
+// report.
 func (w *world) read() (first error) {
 	for name, want := range w.want {
 		v := volume(w.t, w.group, name)
 		extents, err := v.Extents(0, v.Size())
 		first = cmp.Or(first, err)
+
 		for _, x := range extents {
 			if x.Kind != target.Data && !leaf.IsZero(want[x.Off:][:x.Len]) {
 				w.t.Fatalf("volume %s has data in the hole %+v", name, x)
 			}
 		}
+
 		if data := v.DataFrom(0, v.Size()); !leaf.IsZero(want[:data]) {
 			w.t.Fatalf("volume %s has data before %d", name, data)
 		}
+
 		buf := make([]byte, 4*leaf.BlockSize)
 		for off := int64(0); off < v.Size(); off += int64(len(buf)) {
 			p := buf[:min(int64(len(buf)), v.Size()-off)]
@@ -440,6 +493,7 @@ func (w *world) read() (first error) {
 			}
 		}
 	}
+
 	return first
 }
 
@@ -467,8 +521,8 @@ func (c damageCase) String() string {
 	return fmt.Sprintf("%s %s at %d, running %t", regexp.MustCompile(uuidPattern).ReplaceAllString(c.file, "ID"), c.kind, c.off, c.running)
 }
 
-// damageCases lists the cases for every file in the group's directory. Of a long file, it takes a sample of the pages that are
-// not empty.
+// damageCases lists the cases for every file in the group's directory. Of a long file, it takes a
+// sample of the pages that are not empty.
 func damageCases(t *testing.T, w *world, rng *rand.Rand) (cases []damageCase) {
 	m := w.disk.AfterKill()
 	for _, name := range slices.Sorted(slices.Values(mustList(t, m))) {
@@ -480,10 +534,13 @@ func damageCases(t *testing.T, w *world, rng *rand.Rand) (cases []damageCase) {
 				cases = append(cases, damageCase{file: name, kind: failReads, off: off, running: running})
 			}
 		}
+
 		if image != "" { // an adopted image has no checksums until the first sync has read it
 			continue
 		}
+
 		cases = append(cases, damageCase{file: name, kind: olderVersion})
+
 		var pages [][]int64 // offsets of the bytes that are not zero, by page
 		for off, b := range readFile(t, m, path) {
 			if b == 0 {
@@ -494,24 +551,33 @@ func damageCases(t *testing.T, w *world, rng *rand.Rand) (cases []damageCase) {
 			}
 			pages[len(pages)-1] = append(pages[len(pages)-1], int64(off))
 		}
+
 		for len(pages) > 5 {
 			i := 1 + rng.IntN(len(pages)-2)
 			pages = slices.Delete(pages, i, i+1)
 		}
+
 		for _, used := range pages {
 			page := used[0] / leaf.BlockSize * leaf.BlockSize
 			for _, running := range []bool{false, true} {
-				cases = append(cases, damageCase{file: name, kind: flipBit, off: used[rng.IntN(len(used))], running: running})
+				cases = append(cases, damageCase{
+					file:    name,
+					kind:    flipBit,
+					off:     used[rng.IntN(len(used))],
+					running: running,
+				})
 				for _, kind := range []damageKind{zeroPage, truncateFile, failReads} {
 					cases = append(cases, damageCase{file: name, kind: kind, off: page, running: running})
 				}
 			}
 		}
 	}
+
 	return cases
 }
 
-// repairable reports whether the group must recover by itself. committed is true if the provider has all data.
+// repairable reports whether the group must recover by itself. committed is true if the provider
+// has all data.
 func (c damageCase) repairable(committed bool) bool {
 	switch {
 	case isSegment(c.file), strings.HasPrefix(c.file, basePrefix) && strings.HasSuffix(c.file, rawSuffix):
@@ -528,7 +594,9 @@ func (c damageCase) apply(w *world) {
 	if errors.Is(err, fs.ErrNotExist) { // Open has removed it
 		return
 	}
+
 	must(t, err)
+
 	switch c.kind {
 	case flipBit:
 		if size, _ := f.Size(); c.off < size {
@@ -548,14 +616,17 @@ func (c damageCase) apply(w *world) {
 	case failReads:
 		w.disk.breakPage(path, c.off)
 	}
+
 	must(t, errors.Join(err, f.Datasync()))
 }
 
-// run damages the world, and then reads, replicates and restarts it. It fails the test if it gets wrong data.
+// run damages the world, and then reads, replicates and restarts it. It fails the test if it gets
+// wrong data.
 func (c damageCase) run(w *world) (outcome sweepOutcome, reason error) {
 	if !c.running {
 		c.apply(w)
 	}
+
 	var stalled error
 	for start := range 2 {
 		err := w.open()
@@ -563,13 +634,16 @@ func (c damageCase) run(w *world) (outcome sweepOutcome, reason error) {
 			w.acceptLoss, outcome = true, sweepAccepted
 			err, w.acceptLoss = w.open(), false
 		}
+
 		if err != nil && c.adopted {
 			must(w.t, w.disk.Link(imagePath, filepath.Join(scenarioDir, c.file)))
 			outcome, err = sweepNeedsFile, w.open()
 		}
+
 		if err != nil {
 			return sweepNotOpened, err
 		}
+
 		func() {
 			defer func() { w.group.Close() }() // a failure is among the errors that the checks return
 			if synctest.Wait(); c.running && start == 0 {
@@ -578,6 +652,7 @@ func (c damageCase) run(w *world) (outcome sweepOutcome, reason error) {
 			if w.resume != nil && start == 0 {
 				stalled = w.resume(w)
 			}
+
 			w.read() // some damage can be repaired only after the next commit
 			stalled, reason = errors.Join(stalled, w.replicate()), w.read()
 			if w.finally != nil && start == 1 {
@@ -585,12 +660,14 @@ func (c damageCase) run(w *world) (outcome sweepOutcome, reason error) {
 			}
 		}()
 	}
+
 	switch {
 	case stalled != nil:
 		return sweepStalled, stalled
 	case reason != nil && outcome != sweepAccepted:
 		return sweepBlocksLost, reason
 	}
+
 	return max(outcome, sweepRepaired), reason
 }
 

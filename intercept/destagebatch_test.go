@@ -16,7 +16,8 @@ import (
 
 const steadyBytes = 64 << 10
 
-// steadyHost writes a few sectors to each of two volumes in every epoch. The commit of an epoch arrives during the next one.
+// steadyHost writes a few sectors to each of two volumes in every epoch. The commit of an epoch
+// arrives during the next one.
 type steadyHost struct {
 	g       *Group
 	volumes [2]*Volume
@@ -63,13 +64,15 @@ func (h *steadyHost) run(t *testing.T, epochs int) {
 	}
 }
 
-// A steady trickle of writes costs few syncs besides those of the log, and is destaged as soon as it ends.
+// A steady trickle of writes costs few syncs besides those of the log, and is destaged as soon as
+// it ends.
 func TestSyncsPerEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const epochs = 40
 		m := vfstest.NewMem(1)
 		h := newSteadyHost(t, m, 1)
 		defer closeGroup(t, h.g)
+
 		h.run(t, 10)
 		var syncs atomic.Int64
 		m.SetHook(func(op vfstest.Op) error {
@@ -78,13 +81,17 @@ func TestSyncsPerEpoch(t *testing.T) {
 			}
 			return nil
 		})
+
 		h.run(t, epochs)
-		// Each epoch writes the checkpoint twice. Each batch syncs the redo file, the checkpoint, and two files for each volume.
-		// A batch is due at the instant at which an epoch ends, so it may miss that epoch.
+
+		// Each epoch writes the checkpoint twice. Each batch syncs the redo file, the checkpoint,
+		// and two files for each volume. A batch is due at the instant at which an epoch ends, so
+		// it may miss that epoch.
 		got := float64(syncs.Load()) / epochs
 		if t.Logf("%.2f syncs per epoch", got); got > 2+6.0/(batchEpochs-1)+0.1 {
 			t.Error("layers are not destaged in batches")
 		}
+
 		commit(t, h.g, next(t, h.g))
 		if synctest.Wait(); ident.Seq(h.g.ledger.baseEnd.Load()) != h.g.log.Watermark() {
 			t.Error("an idle group has writes that are not destaged")
@@ -100,8 +107,8 @@ type fixedFreeSpace struct {
 
 func (f fixedFreeSpace) Free(string) (int64, bool) { return f.bytes, true }
 
-// Large epochs of small writes are batched, so that a hot page reaches the base once. They do not wait on a nearly full disk,
-// where the hosts need their log space.
+// Large epochs of small writes are batched, so that a hot page reaches the base once. They do not
+// wait on a nearly full disk, where the hosts need their log space.
 func TestBatchOfLargeEpochs(t *testing.T) {
 	for _, c := range []struct {
 		writeBytes int
@@ -110,23 +117,31 @@ func TestBatchOfLargeEpochs(t *testing.T) {
 	}{{8 << 10, 1024 * mib, true}, {128 << 10, 1024 * mib, false}, {8 << 10, 100 * mib, false}} {
 		synctest.Test(t, func(t *testing.T) {
 			g, err := Create(scenarioDir, Options{
-				FS: fixedFreeSpace{vfstest.NewMem(1), c.freeBytes}, LogBudget: 512 * mib, SegmentBytes: mib,
-				EpochInterval: time.Second, Cached: func(ident.VolumeID) bool { return true }, foreground: true,
+				FS:            fixedFreeSpace{vfstest.NewMem(1), c.freeBytes},
+				LogBudget:     512 * mib,
+				SegmentBytes:  mib,
+				EpochInterval: time.Second,
+				Cached:        func(ident.VolumeID) bool { return true },
+				foreground:    true,
 			})
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer closeGroup(t, g)
+
 			v := mustCreateVolume(t, g, "v", mib)
 			commit(t, g, next(t, g))
 			synctest.Wait()
+
 			for range batchBytesMax / c.writeBytes {
 				mustWrite(t, v, 0, fill(1, c.writeBytes))
 			}
+
 			e := next(t, g)
 			mustWrite(t, v, 0, fill(2, 512))
 			commit(t, g, e)
 			synctest.Wait()
+
 			destaged := func() bool { return ident.Seq(g.ledger.baseEnd.Load()) == e.End() }
 			if destaged() == c.waits {
 				t.Errorf("%+v: destaged at once is %v", c, destaged())
@@ -161,6 +176,7 @@ func TestBatchPowerLossAtEveryOperation(t *testing.T) {
 			m := vfstest.NewMem(seed + uint64(k))
 			h := newSteadyHost(t, m, seed)
 			h.run(t, batchEpochs)
+
 			last := m.Ops() + k
 			m.SetHook(func(op vfstest.Op) error {
 				if op.Number > last {
@@ -168,19 +184,23 @@ func TestBatchPowerLossAtEveryOperation(t *testing.T) {
 				}
 				return nil
 			})
+
 			time.Sleep(batchEpochs * time.Second)
 			through = m.Ops() <= last
 			after := m.AfterPowerLoss()
 			_ = h.g.Close() // the power is off
+
 			g, err := Open(scenarioDir, steadyOptions(after))
 			if err != nil {
 				t.Fatalf("power lost after %d operations: %v", k, err)
 			}
 			defer closeGroup(t, g)
+
 			synctest.Wait()
 			for i, v := range g.Volumes() {
 				same(t, v.Name(), contentOf(t, v), h.want[i])
 			}
+
 			if through && k < 10 {
 				t.Errorf("the batch had only %d operations", k)
 			}

@@ -34,11 +34,13 @@ func TestDestageYields(t *testing.T) {
 	g, _ := create(t, Options{LogBudget: 64 << 20, EpochBytes: 4 << 20})
 	g.SetReplication(false)
 	defer closeGroup(t, g)
+
 	v := mustCreateVolume(t, g, "v", 16<<20)
 	data := make([]byte, 1<<20)
 	for i := range data {
 		data[i] = byte(i)*3 + 1
 	}
+
 	deadline := time.Now().Add(time.Minute)
 	for i := int64(0); g.ledger.baseEnd.Load() == 0; i++ {
 		if err := v.WriteAt(data, i%16<<20, false); err != nil {

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// outage is a group whose volume v is committed, and whose later epochs are destaged without a commit.
+// outage is a group whose volume v is committed, and whose later epochs are destaged without a
+// commit.
 type outage struct {
 	*follower
 	group *Group
@@ -31,7 +32,8 @@ func (o *outage) discard(name string) {
 
 func (o *outage) destage(point string) { awaitDestaged(o.t, o.group, seal(o.t, o.group, point)) }
 
-// ship commits one epoch, after checking that Uncommitted covers everything that the follower lacks.
+// ship commits one epoch, after checking that Uncommitted covers everything that the follower
+// lacks.
 func (o *outage) ship() {
 	for _, v := range o.group.Volumes() {
 		have, now := make([]byte, v.Size()), contentOf(o.t, v)
@@ -44,12 +46,14 @@ func (o *outage) ship() {
 			o.t.Errorf("volume %s has changed outside of what is uncommitted, %v: %v", v.Name(), list, err)
 		}
 	}
+
 	e := next(o.t, o.group)
 	o.take(e)
 	commit(o.t, o.group, e)
 }
 
-// A volume, or the end of one, that did not exist at the last commit is in no shadow of that commit. It must still be sent.
+// A volume, or the end of one, that did not exist at the last commit is in no shadow of that
+// commit. It must still be sent.
 //
 //weir:race-soak-only
 func TestOverflowOfWhatIsNew(t *testing.T) {
@@ -79,6 +83,7 @@ func TestOverflowOfWhatIsNew(t *testing.T) {
 				g, fs := memGroup(t)
 				o := &outage{&follower{t: t, content: map[string][]byte{}}, g}
 				defer func() { closeGroup(t, o.group) }()
+
 				mustCreateVolume(t, g, "v", size)
 				o.write("v", 0, size)
 				seal(t, g, "")
@@ -86,6 +91,7 @@ func TestOverflowOfWhatIsNew(t *testing.T) {
 				g.SetReplication(false)
 				story(o)
 				o.destage("")
+
 				if restart {
 					closeGroup(t, g)
 					g, err := Open(scenarioDir, scenarioOptions(fs))
@@ -94,9 +100,11 @@ func TestOverflowOfWhatIsNew(t *testing.T) {
 					}
 					o.group = g
 				}
+
 				for o.group.Pending().Overflow {
 					o.ship()
 				}
+
 				for _, v := range o.group.Volumes() {
 					same(t, "what the follower has", o.content[v.Name()], contentOf(t, v))
 				}

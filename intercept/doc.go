@@ -1,7 +1,8 @@
-// Package intercept implements the gateway's write path. Every write to a volume is appended to a local write log before it is
-// acknowledged. The volumes of a group share one log, so their writes have a single order. The package also reads volumes,
-// hands sealed intervals of the log to replication, and destages them, which means moving their data from the log to each
-// volume's base file.
+// Package intercept implements the gateway's write path. Every write to a volume is appended to a
+// local write log before it is acknowledged. The volumes of a group share one log, so their writes
+// have a single order. The package also reads volumes, hands sealed intervals of the log to
+// replication, and destages them, which means moving their data from the log to each volume's base
+// file.
 //
 // # Terms
 //
@@ -20,18 +21,19 @@
 //
 // # The path of a write
 //
-// The volume checks the range and tags the write with its class. wal.Log.Reserve assigns its place in the order, and Write
-// copies the payload to the log's page cache. The write is then inserted into the active layer, where readers find it. Complete
-// returns once all earlier records are written too. Finally, Volume.awaitAck waits for an fdatasync of the log, which all
-// waiting writers share, and applies the throttles.
+// The volume checks the range and tags the write with its class. wal.Log.Reserve assigns its place
+// in the order, and Write copies the payload to the log's page cache. The write is then inserted
+// into the active layer, where readers find it. Complete returns once all earlier records are
+// written too. Finally, Volume.awaitAck waits for an fdatasync of the log, which all waiting
+// writers share, and applies the throttles.
 //
-// If the volume has cached writes (Volume.SetCached), only flushes and writes with FUA always wait for the sync. Other writes
-// wait only when much unsynced data has accumulated.
+// If the volume has cached writes (Volume.SetCached), only flushes and writes with FUA always wait
+// for the sync. Other writes wait only when much unsynced data has accumulated.
 //
 // # Components of a group
 //
-// A Group owns the following components. Each guards its own state and calls only components that are listed before it.
-// Group.assemble connects them.
+// A Group owns the following components. Each guards its own state and calls only components that
+// are listed before it. Group.assemble connects them.
 //
 //	damageLog            the blocks that could not be read, and the repairs that were made
 //	fetcher              reads good copies of damaged blocks from the provider
@@ -53,22 +55,26 @@
 //	floodThrottle        slows large writes that delay the flushes of another volume
 //	destager             writes layers to the bases and frees the log; runs a goroutine
 //
-// The ledger is the exception: before each write, it has Group.listFiles collect the files of bases, shadows and firstSyncs.
+// The ledger is the exception: before each write, it has Group.listFiles collect the files of
+// bases, shadows and firstSyncs.
 //
-// Locks are taken in this order: catalog, sealer, a base's writing lock, merger or shadows, ledger, the log's own locks, stacks.
-// The groups of a gateway are independent of each other and share only a Pool.
+// Locks are taken in this order: catalog, sealer, a base's writing lock, merger or shadows, ledger,
+// the log's own locks, stacks. The groups of a gateway are independent of each other and share only
+// a Pool.
 //
 // # Shadows give way to hosts
 //
-// Each block in a shadow has a purpose (shadowspace.go). When the disk is short of space, the content that only makes packs smaller
-// is given up first, and then the content that the epoch in flight has yet to send. That epoch is abandoned if it meets such a
-// block, and a later one replaces it (abandon.go). The entries of the blocks always remain, because they list the changes.
+// Each block in a shadow has a purpose (shadowspace.go). When the disk is short of space, the
+// content that only makes packs smaller is given up first, and then the content that the epoch in
+// flight has yet to send. That epoch is abandoned if it meets such a block, and a later one
+// replaces it (abandon.go). The entries of the blocks always remain, because they list the changes.
 //
 // # Groups without a local copy
 //
-// The copy of a VM may keep only the leaves of committed blocks (localcopy.go). Every read is verified against a leaf, so a block
-// whose content was evicted fails with ErrNotKept, unless the VM's own disk still has it (leafread.go). A lost leaf is never
-// computed from the hole that eviction has left (lostleaves.go). staging.go bounds the unsent content.
+// The copy of a VM may keep only the leaves of committed blocks (localcopy.go). Every read is
+// verified against a leaf, so a block whose content was evicted fails with ErrNotKept, unless the
+// VM's own disk still has it (leafread.go). A lost leaf is never computed from the hole that
+// eviction has left (lostleaves.go). staging.go bounds the unsent content.
 //
 // # Files in a group's directory
 //

@@ -17,9 +17,9 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// Dump prints path in human-readable form. path may be a log segment, a checkpoint, the leaf table of a base or shadow, a
-// first-sync map or a redo file. If it is a group's directory, Dump prints all such files in it. Dump only reads, so it may run
-// while another process has the group open.
+// Dump prints path in human-readable form. path may be a log segment, a checkpoint, the leaf table
+// of a base or shadow, a first-sync map or a redo file. If it is a group's directory, Dump prints
+// all such files in it. Dump only reads, so it may run while another process has the group open.
 func Dump(w io.Writer, path string) error {
 	st, err := os.Stat(path)
 	if err != nil {
@@ -28,11 +28,13 @@ func Dump(w io.Writer, path string) error {
 	if st.IsDir() {
 		return dumpGroupDir(w, path)
 	}
+
 	if strings.HasSuffix(path, leafSuffix) {
 		err = dumpLeaves(w, path)
 	} else {
 		err = dumpWhole(w, path)
 	}
+
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
@@ -45,6 +47,7 @@ func dumpWhole(w io.Writer, path string) error {
 	if err != nil {
 		return err
 	}
+
 	switch name := filepath.Base(path); {
 	case name == checkpoint.FileName:
 		return checkpoint.Dump(w, b)
@@ -55,6 +58,7 @@ func dumpWhole(w io.Writer, path string) error {
 	case strings.HasPrefix(name, todoPrefix):
 		return firstsync.Dump(w, b)
 	}
+
 	return wal.Dump(w, b)
 }
 
@@ -64,8 +68,10 @@ func dumpRedo(w io.Writer, b []byte) error {
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(w, "redo, format %d: what the destage of everything up to record %d makes of %d blocks that it overwrites in part\n",
 		redoVersion, r.end, len(r.blocks))
+
 	for _, x := range r.blocks {
 		becomes := fmt.Sprintf("%016x", uint64(x.leaf))
 		if x.leaf == leaf.Bad {
@@ -73,16 +79,19 @@ func dumpRedo(w io.Writer, b []byte) error {
 		}
 		fmt.Fprintf(w, "  volume %d block %d: %s\n", x.number, x.block, becomes)
 	}
+
 	return nil
 }
 
-// dumpPatterns matches the files of a group that Dump can decode, in the order in which they are printed.
+// dumpPatterns matches the files of a group that Dump can decode, in the order in which they are
+// printed.
 var dumpPatterns = []string{checkpoint.FileName, "log-*.seg", redoName + "-*", todoPrefix + "*" + todoSuffix, "*" + leafSuffix}
 
 func dumpGroupDir(w io.Writer, dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, checkpoint.FileName)); err != nil {
 		return fmt.Errorf("%s: %w", dir, ErrNotGroup)
 	}
+
 	for _, pattern := range dumpPatterns {
 		paths, err := filepath.Glob(filepath.Join(dir, pattern))
 		if err != nil {
@@ -96,6 +105,7 @@ func dumpGroupDir(w io.Writer, dir string) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -113,7 +123,8 @@ func (f sparseFile) NextData(off int64) (int64, error) {
 	return at, err
 }
 
-// dumpLeaves prints the leaf table at path. The file is sparse and may be too large to read into memory.
+// dumpLeaves prints the leaf table at path. The file is sparse and may be too large to read into
+// memory.
 func dumpLeaves(w io.Writer, path string) error {
 	f, err := os.Open(path)
 	if err != nil {

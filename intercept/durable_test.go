@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A point is never committed beyond the durable log. If power is lost at any time between handing out an epoch and recording its commit,
-// all its writes survive, although no host flushed.
+// A point is never committed beyond the durable log. If power is lost at any time between handing
+// out an epoch and recording its commit, all its writes survive, although no host flushed.
 func TestPointCommittedBeyondDurableLog(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -21,7 +21,8 @@ func TestPointCommittedBeyondDurableLog(t *testing.T) {
 	}
 }
 
-// commitCut cuts the power k operations after an epoch was handed out. It reports whether the commit was recorded first.
+// commitCut cuts the power k operations after an epoch was handed out. It reports whether the
+// commit was recorded first.
 func commitCut(t *testing.T, seed uint64, k int) (through bool) {
 	t.Helper()
 	m := vfstest.NewMem(seed)
@@ -29,6 +30,7 @@ func commitCut(t *testing.T, seed uint64, k int) (through bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	v := mustCreateVolume(t, g, "v", 64<<10)
 	mustWrite(t, v, 0, fill(1, 20_000))
 	mustWrite(t, v, 30_000, fill(2, 20_000))
@@ -36,6 +38,7 @@ func commitCut(t *testing.T, seed uint64, k int) (through bool) {
 	e := next(t, g) // from here on the provider may receive it, whatever happens to the gateway
 	want := take(t, e.Volumes()[0].New, v.Size())
 	p := ident.Point{Group: g.ID(), Timeline: g.Timeline(), End: e.End()}
+
 	start := m.Ops()
 	m.SetHook(func(op vfstest.Op) error {
 		if op.Number > start+k {
@@ -43,6 +46,7 @@ func commitCut(t *testing.T, seed uint64, k int) (through bool) {
 		}
 		return nil
 	})
+
 	if k > 0 {
 		err = g.MarkSent(e, p)
 		if err == nil {
@@ -53,22 +57,28 @@ func commitCut(t *testing.T, seed uint64, k int) (through bool) {
 			t.Fatal(err)
 		}
 	}
+
 	e.Release()
 	m.PowerOff()
 	_ = g.Close()
+
 	if g, err = Open(scenarioDir, scenarioOptions(m.AfterPowerLoss())); err != nil {
 		t.Fatalf("seed %d, operation %d: %v", seed, k, err)
 	}
+
 	g.sealer.Lock()
 	sealed := g.sealer.end
 	g.sealer.Unlock()
+
 	if sealed < p.End {
 		t.Fatalf("seed %d, operation %d: the log goes to %d, the point to %d", seed, k, sealed, p.End)
 	}
+
 	same(t, "what the gateway has of the point", contentOf(t, volume(t, g, "v")), want)
 	if l := g.Ledger(); l.Sent != nil && *l.Sent != p || l.Committed.End > p.End || through && l.Committed != p {
 		t.Fatalf("seed %d, operation %d: ledger %+v, want %v", seed, k, l, p)
 	}
+
 	closeGroup(t, g)
 	return through
 }

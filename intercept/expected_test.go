@@ -13,14 +13,17 @@ func TestExpectedBytes(t *testing.T) {
 	_, _ = rand.NewChaCha8([32]byte{}).Read(random) // never fails
 	mustWrite(t, v, 0, random)
 	once := g.Pending().Expected
+
 	for range 2 {
 		mustWrite(t, v, 0, random)
 	}
+
 	mustWrite(t, v, n, make([]byte, n))
 	seal(t, g, "")
 	before := g.Pending().Expected
 	g = reopen(t, g, dir, testOptions())
 	defer closeGroup(t, g)
+
 	if after := g.Pending().Expected; once == 0 || before != once || after != before {
 		t.Errorf("%d bytes are expected after one write, %d after all, and %d after a restart", once, before, after)
 	}

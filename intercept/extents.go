@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// extentsBaseMax limits how much allocated data of the base one call of Extents examines. The remainder is reported as data.
+// extentsBaseMax limits how much allocated data of the base one call of Extents examines. The
+// remainder is reported as data.
 const extentsBaseMax = 4 << 30
 
 // extentList collects extents in address order and joins adjacent ones of the same kind.
@@ -27,8 +28,8 @@ func (l *extentList) add(off, n int64, kind target.ExtentKind) {
 	}
 }
 
-// Extents implements target.Device. Zeroed and discarded ranges are holes, and so are blocks of the base that its leaf
-// table knows to be zero.
+// Extents implements target.Device. Zeroed and discarded ranges are holes, and so are blocks of the
+// base that its leaf table knows to be zero.
 func (v *Volume) Extents(off, n int64) ([]target.Extent, error) {
 	if err := v.check(off, n); err != nil || n == 0 {
 		return nil, err
@@ -55,10 +56,12 @@ func (w *extentWalk) layer(i int, off, end int64) error {
 	if i < 0 {
 		return w.base(off, end)
 	}
+
 	written := w.stack.layers[i].volume(w.volume.number)
 	if written == nil {
 		return w.layer(i-1, off, end)
 	}
+
 	at := off
 	for _, e := range written.get().Append([]extent.Entry(nil), off, end) {
 		if at < e.Off {
@@ -73,6 +76,7 @@ func (w *extentWalk) layer(i int, off, end int64) error {
 		w.out.add(e.Off, int64(e.Len), kind)
 		at = e.End()
 	}
+
 	if at < end {
 		return w.layer(i-1, at, end)
 	}
@@ -90,16 +94,19 @@ func (w *extentWalk) base(off, end int64) error {
 		if w.out.add(off, data-off, target.Hole); data == end {
 			return nil
 		}
+
 		off = data
 		if w.looked >= extentsBaseMax {
 			w.out.add(off, end-off, target.Data)
 			return nil
 		}
+
 		first := off / leaf.BlockSize
 		last := min((end+leaf.BlockSize-1)/leaf.BlockSize, first+int64(len(entries)))
 		if err := w.volume.base.leaves.Load(entries[:last-first], first); err != nil {
 			return err
 		}
+
 		for _, e := range entries[:last-first] {
 			stop := min(end, (off/leaf.BlockSize+1)*leaf.BlockSize)
 			kind := target.Data
@@ -111,11 +118,13 @@ func (w *extentWalk) base(off, end int64) error {
 			off = stop
 		}
 	}
+
 	return nil
 }
 
-// Occupied wraps a volume for callers that verify its stored content. Its Extents method reports every allocated range of the
-// base file as data, even where the leaf table says zeroes, so that stray writes are found.
+// Occupied wraps a volume for callers that verify its stored content. Its Extents method reports
+// every allocated range of the base file as data, even where the leaf table says zeroes, so that
+// stray writes are found.
 type Occupied struct{ *Volume }
 
 // Extents describes [off, off+n).
@@ -124,12 +133,14 @@ func (o Occupied) Extents(off, n int64) ([]target.Extent, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var out extentList
 	for _, e := range list {
 		if e.Kind == target.Data {
 			out.add(e.Off, e.Len, target.Data)
 			continue
 		}
+
 		for at, end := e.Off, e.Off+e.Len; at < end; {
 			data, err := o.base.file.NextData(at)
 			if errors.Is(err, io.EOF) {
@@ -138,27 +149,32 @@ func (o Occupied) Extents(off, n int64) ([]target.Extent, error) {
 			if err != nil {
 				return nil, err
 			}
+
 			data = min(max(data, at), end)
 			out.add(at, data-at, target.Hole)
 			if at = data; at == end {
 				break
 			}
+
 			hole, err := o.base.file.NextHole(at)
 			if err != nil {
 				return nil, err
 			}
+
 			hole = min(max(hole, at+1), end)
 			out.add(at, hole-at, target.Data)
 			at = hole
 		}
 	}
+
 	return out.list, nil
 }
 
-// Uncommitted returns the last committed point and the ranges of [off, off+n) that may differ from it. The ranges are sorted,
-// do not overlap, and carry the tag of their last write. They cover every uncommitted write that was acknowledged before the
-// call. Ranges that were already destaged are reported as whole blocks tagged LargeData, because only their location is known.
-// During a first sync, the whole range is reported.
+// Uncommitted returns the last committed point and the ranges of [off, off+n) that may differ from
+// it. The ranges are sorted, do not overlap, and carry the tag of their last write. They cover
+// every uncommitted write that was acknowledged before the call. Ranges that were already destaged
+// are reported as whole blocks tagged LargeData, because only their location is known. During a
+// first sync, the whole range is reported.
 func (v *Volume) Uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 	if err := v.check(off, n); err != nil {
 		return nil, ident.Point{}, err
@@ -168,7 +184,8 @@ func (v *Volume) Uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 		if v.group.Ledger().Committed == committed {
 			return list, committed, err
 		}
-		// A concurrent commit may have removed the shadows that listed the destaged blocks, so try again.
+		// A concurrent commit may have removed the shadows that listed the destaged blocks, so try
+		// again.
 	}
 }
 
@@ -177,6 +194,7 @@ func (v *Volume) uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 	g := v.group
 	st := g.stacks.pin() // pin before reading the ledger, so that a committed layer is in the stack or in the point
 	defer g.stacks.unpin(st)
+
 	committed := g.Ledger().Committed
 	m, err := v.destagedSince(committed.End, target.Range{Off: off, Len: n})
 	if err != nil {
@@ -185,6 +203,7 @@ func (v *Volume) uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 	if _, first := v.FirstSync(); first {
 		m.Insert(extent.Entry{Tag: unknownTag}, off, n)
 	}
+
 	for _, l := range g.stacks.after(st, committed.End) {
 		written := l.volume(v.number)
 		if written == nil {
@@ -194,16 +213,24 @@ func (v *Volume) uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 			m.Insert(e, e.Off, int64(e.Len))
 		}
 	}
+
 	var out []Extent
 	for _, e := range m.Append(nil, off, off+n) {
-		out = appendExtent(out, Extent{Off: e.Off, Len: int64(e.Len), Zero: e.Zero() && e.Pos != 0, Tag: classify.Tag(e.Tag)})
+		out = appendExtent(out, Extent{
+			Off:  e.Off,
+			Len:  int64(e.Len),
+			Zero: e.Zero() && e.Pos != 0,
+			Tag:  classify.Tag(e.Tag),
+		})
 	}
+
 	return out, committed, nil
 }
 
 var unknownTag = uint32(classify.MakeTag(classify.LargeData, classify.Unknown, false))
 
-// destagedSince returns the blocks that were destaged after a committed point, because the log ran full or replication was off.
+// destagedSince returns the blocks that were destaged after a committed point, because the log ran
+// full or replication was off.
 func (v *Volume) destagedSince(committed ident.Seq, within target.Range) (*extent.Active, error) {
 	m, g := extent.NewActive(), v.group
 	end := ident.Seq(g.ledger.baseEnd.Load())
@@ -211,12 +238,15 @@ func (v *Volume) destagedSince(committed ident.Seq, within target.Range) (*exten
 	if end <= committed || info == nil {
 		return m, nil
 	}
+
 	dirty, _, err := g.shadows.dirty(v.base, within, info.Size, committed, end)
 	if err != nil {
 		return nil, err
 	}
+
 	for e := range dirty.All() {
 		m.Insert(e, e.Off, int64(e.Len))
 	}
+
 	return m, nil
 }

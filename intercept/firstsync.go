@@ -26,9 +26,10 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// firstSyncs tracks the volumes whose initial content has not been sent to the provider in full. Each epoch carries a piece of
-// the unsent content. Ranges that no epoch has carried yet read as zeroes, both in the epoch's views and at the provider.
-// firstSyncs guards the maps of unsent ranges and their files.
+// firstSyncs tracks the volumes whose initial content has not been sent to the provider in full.
+// Each epoch carries a piece of the unsent content. Ranges that no epoch has carried yet read as
+// zeroes, both in the epoch's views and at the provider. firstSyncs guards the maps of unsent
+// ranges and their files.
 type firstSyncs struct {
 	dir                *groupDir
 	log                *wal.Log
@@ -44,7 +45,8 @@ type firstSyncs struct {
 
 // firstSync is the state of the first sync of one volume.
 //
-// Invariant: current is the map in stored with the highest end that is not after the last committed point.
+// Invariant: current is the map in stored with the highest end that is not after the last committed
+// point.
 type firstSync struct {
 	number  uint32
 	id      ident.VolumeID
@@ -121,8 +123,8 @@ func (s *firstSyncs) find(number uint32) *firstSync {
 	return s.volumes[number]
 }
 
-// unsentAt returns the ranges of a volume that the provider lacks at the point that ends at end, which must not precede the last commit.
-// known is false if their map is lost.
+// unsentAt returns the ranges of a volume that the provider lacks at the point that ends at end,
+// which must not precede the last commit. known is false if their map is lost.
 func (s *firstSyncs) unsentAt(number uint32, end ident.Seq) (unsent *firstsync.Map, known bool) {
 	s.Lock()
 	defer s.Unlock()
@@ -155,10 +157,12 @@ func (s *firstSyncs) files(keep map[string]bool) {
 	}
 }
 
-// list returns the maps that the checkpoint st must list: those that apply at its committed point and at the point in doubt.
+// list returns the maps that the checkpoint st must list: those that apply at its committed point
+// and at the point in doubt.
 func (s *firstSyncs) list(st *checkpoint.State) (list []checkpoint.Map) {
 	s.Lock()
 	defer s.Unlock()
+
 	for number, f := range s.volumes {
 		end := f.at(st.Committed.End)
 		if f.stored[end].done() {
@@ -172,11 +176,12 @@ func (s *firstSyncs) list(st *checkpoint.State) (list []checkpoint.Map) {
 			list = append(list, checkpoint.Map{Volume: number, End: sent, Sum: f.stored[sent].sum})
 		}
 	}
+
 	return list
 }
 
-// add starts the first sync of a volume that is about to be created. m holds the ranges to send. The first sync is durable
-// after the next update of the checkpoint.
+// add starts the first sync of a volume that is about to be created. m holds the ranges to send.
+// The first sync is durable after the next update of the checkpoint.
 func (s *firstSyncs) add(b *base, m *firstsync.Map) error {
 	stored, err := s.storeMap(b.id, 0, m)
 	if err != nil {
@@ -212,6 +217,7 @@ func (s *firstSyncs) load(st *checkpoint.State) (err error) {
 			return err
 		}
 	}
+
 	for _, m := range listed {
 		b := s.bases.get(m.Volume)
 		if b == nil { // the volume was never created, or is deleted
@@ -224,12 +230,15 @@ func (s *firstSyncs) load(st *checkpoint.State) (err error) {
 			return err
 		}
 	}
+
 	for number, f := range s.volumes {
-		// A map for a later point can outlast the others after a completed first sync of a release that lists no maps.
+		// A map for a later point can outlast the others after a completed first sync of a release
+		// that lists no maps.
 		if f.current = f.stored[f.at(st.Committed.End)]; f.current.done() {
 			delete(s.volumes, number)
 		}
 	}
+
 	return nil
 }
 
@@ -239,6 +248,7 @@ func (s *firstSyncs) findMaps() (found []checkpoint.Map, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("map of the first sync: %w", err)
 	}
+
 	for _, b := range s.bases.all() {
 		for _, name := range names {
 			rest, ok := strings.CutPrefix(name, todoPrefix+b.id.String()+"-")
@@ -248,6 +258,7 @@ func (s *firstSyncs) findMaps() (found []checkpoint.Map, err error) {
 			}
 		}
 	}
+
 	return found, nil
 }
 
@@ -258,6 +269,7 @@ func (s *firstSyncs) loadMap(b *base, listed checkpoint.Map, anySum bool) (store
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !unreadable(err) {
 		return storedMap{}, fmt.Errorf("%s: %w", name, err)
 	}
+
 	if sum := xxh3.Hash(content); err == nil && (anySum || sum == listed.Sum) {
 		m, end, err := firstsync.Decode(content)
 		if errors.Is(err, errkind.Version) {
@@ -267,14 +279,17 @@ func (s *firstSyncs) loadMap(b *base, listed checkpoint.Map, anySum bool) (store
 			return storedMap{unsent: m, sum: sum}, nil
 		}
 	}
+
 	size, err := b.file.Size()
 	if err != nil {
 		return storedMap{}, fmt.Errorf("base: %w", err)
 	}
+
 	all, err := firstTodo(b.allocation(), max(cmp.Or(b.size.Load(), size), leaf.BlockSize))
 	if err != nil {
 		return storedMap{}, fmt.Errorf("base: %w", err)
 	}
+
 	s.dir.damage.repaired(name, "the volume is compared with the provider to find the blocks that are not sent yet")
 	return storedMap{unsent: all, sum: listed.Sum, lost: true}, nil
 }
@@ -293,7 +308,8 @@ func readWholeFile(fs vfs.FS, name string) ([]byte, error) {
 	return b, readFull(f, b, 0)
 }
 
-// storePieces makes durable the maps that apply once e is committed, and the leaves that were computed for e's pieces.
+// storePieces makes durable the maps that apply once e is committed, and the leaves that were
+// computed for e's pieces.
 func (s *firstSyncs) storePieces(e *Epoch) error {
 	for number, p := range e.pieces {
 		if err := s.bases.get(number).syncLeaves(); err != nil {
@@ -307,22 +323,26 @@ func (s *firstSyncs) storePieces(e *Epoch) error {
 		p.sync.stored[e.end] = stored
 		s.Unlock()
 	}
+
 	return nil
 }
 
-// advance switches to the maps of the committed point that ends at end, and removes the files that the checkpoint no longer
-// lists.
+// advance switches to the maps of the committed point that ends at end, and removes the files that
+// the checkpoint no longer lists.
 func (s *firstSyncs) advance(end ident.Seq) {
 	var unlisted []string
 	defer func() { s.remove(unlisted) }()
+
 	s.Lock()
 	defer s.Unlock()
+
 	for number, f := range s.volumes {
 		now := f.at(end)
 		if f.current = f.stored[now]; f.current.done() {
 			delete(s.volumes, number)
 			s.logger.Info("the provider has all of the volume", "volume", f.id)
 		}
+
 		f.estimate.keep(f.current.unsent)
 		for stored := range f.stored {
 			if stored < now || f.current.done() {
@@ -337,20 +357,23 @@ func (s *firstSyncs) advance(end ident.Seq) {
 func (s *firstSyncs) forget(b *base) {
 	var unlisted []string
 	defer func() { s.remove(unlisted) }()
+
 	s.Lock()
 	defer s.Unlock()
+
 	f := s.volumes[b.number]
 	if f == nil {
 		return
 	}
+
 	delete(s.volumes, b.number)
 	for end := range f.stored {
 		unlisted = append(unlisted, todoName(s.dir.path, f.id, end))
 	}
 }
 
-// remove removes files of maps. It is called without the lock, so that the status does not wait for the disk. A file that cannot be
-// removed is removed when the group is next opened.
+// remove removes files of maps. It is called without the lock, so that the status does not wait for
+// the disk. A file that cannot be removed is removed when the group is next opened.
 func (s *firstSyncs) remove(names []string) {
 	for _, name := range names {
 		_ = s.dir.fs.Remove(name)
@@ -361,14 +384,17 @@ func (s *firstSyncs) remove(names []string) {
 func (s *firstSyncs) measure(e *Epoch) {
 	s.Lock()
 	defer s.Unlock()
+
 	var total int64
 	for _, p := range e.pieces {
 		total += p.bytes
 	}
+
 	took := time.Since(e.taken).Seconds()
 	if total == 0 || took <= 0 {
 		return
 	}
+
 	for _, p := range e.pieces {
 		rate := float64(p.bytes) / took
 		if p.sync.rate > 0 {
@@ -377,6 +403,7 @@ func (s *firstSyncs) measure(e *Epoch) {
 		p.sync.rate = rate
 		p.sync.estimate.measure(p, took*float64(p.bytes)/float64(total))
 	}
+
 	s.budget = int64(float64(total) / took * pieceTime.Seconds())
 }
 
@@ -389,16 +416,23 @@ type FirstSync struct {
 	SecondsLeft float64 // estimate in which empty space counts only with the time to read it; 0 while it is unknown
 }
 
-// FirstSync returns the progress of the volume's first sync, or false if the provider has all of its initial content. It is
-// safe for concurrent use.
+// FirstSync returns the progress of the volume's first sync, or false if the provider has all of
+// its initial content. It is safe for concurrent use.
 func (v *Volume) FirstSync() (FirstSync, bool) {
 	s := v.group.firstSyncs
 	s.Lock()
 	defer s.Unlock()
+
 	f := s.volumes[v.number]
 	if f == nil {
 		return FirstSync{}, false
 	}
+
 	left := f.current.unsent.Bytes()
-	return FirstSync{Total: f.current.unsent.Total(), Left: left, Rate: f.rate, SecondsLeft: f.estimate.secondsLeft(left)}, true
+	return FirstSync{
+		Total:       f.current.unsent.Total(),
+		Left:        left,
+		Rate:        f.rate,
+		SecondsLeft: f.estimate.secondsLeft(left),
+	}, true
 }

@@ -17,8 +17,9 @@ const (
 	estimateDecay    = 0.7      // weight of the earlier pieces
 )
 
-// syncEstimate predicts the rest of a first sync. A block device or a preallocated image does not tell where it is empty, so its zeroes
-// are among the unsent ranges. They must be read, but cost nothing on the link, so data and zeroes have separate rates.
+// syncEstimate predicts the rest of a first sync. A block device or a preallocated image does not
+// tell where it is empty, so its zeroes are among the unsent ranges. They must be read, but cost
+// nothing on the link, so data and zeroes have separate rates.
 type syncEstimate struct {
 	samples   []blockSample // of the unsent ranges
 	sampledAt int64         // unsent bytes when the samples were taken; 0 if they never were
@@ -33,18 +34,21 @@ type blockSample struct {
 	zero bool
 }
 
-// needsSamples reports whether the unsent ranges have never been sampled, or have since shrunk to a quarter.
+// needsSamples reports whether the unsent ranges have never been sampled, or have since shrunk to a
+// quarter.
 func (e *syncEstimate) needsSamples(unsent int64) bool {
 	return unsent >= estimateBytesMin && (e.sampledAt == 0 || unsent <= e.sampledAt/4)
 }
 
-// sampleUnsent reads one block from each of estimateSamples equal parts of the unsent ranges. An unreadable block counts as data.
+// sampleUnsent reads one block from each of estimateSamples equal parts of the unsent ranges. An
+// unreadable block counts as data.
 func sampleUnsent(unsent *firstsync.Map, size int64, read func(p []byte, off int64) error) (samples []blockSample) {
 	step := float64(unsent.Bytes()) / estimateSamples
 	position := func(i int) int64 {
 		_, jitter := math.Modf(float64(i+1) * math.Phi) // a fixed distance could coincide with that of a file system's metadata
 		return int64((float64(i) + jitter) * step)
 	}
+
 	block := make([]byte, leaf.BlockSize)
 	var passed int64
 	unsent.Within(0, size, func(from, to int64) bool {
@@ -56,6 +60,7 @@ func sampleUnsent(unsent *firstsync.Map, size int64, read func(p []byte, off int
 		passed += to - from
 		return len(samples) < estimateSamples
 	})
+
 	return samples
 }
 
@@ -76,15 +81,18 @@ func (e *syncEstimate) keep(unsent *firstsync.Map) {
 		_, _, pending := unsent.Next(s.off, s.off+1)
 		return !pending
 	})
+
 	if len(e.samples) == 0 {
 		return
 	}
+
 	zeroes := 0
 	for _, s := range e.samples {
 		if s.zero {
 			zeroes++
 		}
 	}
+
 	e.zeroShare = float64(zeroes) / float64(len(e.samples))
 }
 
@@ -93,11 +101,13 @@ func (e *syncEstimate) measure(p *piece, seconds float64) {
 	if p.bytes == 0 {
 		return
 	}
+
 	data := float64(p.bytes - p.zeroBytes)
 	share := float64(p.zeroBytes) / float64(p.bytes)
 	if e.sampledAt == 0 { // the rest is assumed to resemble this piece
 		e.zeroShare = share
 	}
+
 	switch {
 	case share >= nearlyEmpty:
 		e.zeroRate = float64(p.bytes) / seconds
@@ -105,12 +115,14 @@ func (e *syncEstimate) measure(p *piece, seconds float64) {
 	case e.zeroRate == 0: // a piece is read once for its hashes, and once more to be packaged
 		e.zeroRate = float64(p.bytes) / (2 * max(p.hashing, time.Microsecond).Seconds())
 	}
+
 	forData := max(seconds-float64(p.zeroBytes)/e.zeroRate, seconds*data/float64(p.bytes))
 	e.dataBytes = estimateDecay*e.dataBytes + data
 	e.dataSeconds = estimateDecay*e.dataSeconds + forData
 }
 
-// secondsLeft returns the time for the given number of unsent bytes, or 0 if a rate that it needs has not been measured.
+// secondsLeft returns the time for the given number of unsent bytes, or 0 if a rate that it needs
+// has not been measured.
 func (e *syncEstimate) secondsLeft(unsent int64) float64 {
 	switch {
 	case e.dataBytes > 0:

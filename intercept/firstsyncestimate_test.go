@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/intercept/firstsync"
 )
 
-// A disk of 1 GiB has 256 MiB of data, which are sent at 2 MiB/s. Zeroes pass at 128 MiB/s. Wherever the data lies, the estimate
-// stays close to the time that is really left.
+// A disk of 1 GiB has 256 MiB of data, which are sent at 2 MiB/s. Zeroes pass at 128 MiB/s.
+// Wherever the data lies, the estimate stays close to the time that is really left.
 func TestTimeLeftLeavesOutEmptySpace(t *testing.T) {
 	const size, pieceBytes, dataRate, zeroRate = 1 << 30, 32 << 20, 2 << 20, 128 << 20
 	for name, hasData := range map[string]func(off int64) bool{
@@ -24,6 +24,7 @@ func TestTimeLeftLeavesOutEmptySpace(t *testing.T) {
 			}
 			return nil
 		}
+
 		unsent := firstsync.New(size)
 		var e syncEstimate
 		left := float64(size/4)/dataRate + float64(size-size/4)/zeroRate
@@ -32,6 +33,7 @@ func TestTimeLeftLeavesOutEmptySpace(t *testing.T) {
 				e.samples = sampleUnsent(unsent, size, read)
 				e.sampledAt = unsent.Bytes()
 			}
+
 			p := &piece{bytes: pieceBytes, hashing: time.Second / 8}
 			for end := off + pieceBytes; off < end; off += unsent.Unit() {
 				unsent.Done(off)
@@ -39,10 +41,12 @@ func TestTimeLeftLeavesOutEmptySpace(t *testing.T) {
 					p.zeroBytes += unsent.Unit()
 				}
 			}
+
 			took := float64(p.bytes-p.zeroBytes)/dataRate + float64(p.zeroBytes)/zeroRate
 			left -= took
 			e.measure(p, took)
 			e.keep(unsent)
+
 			if got := e.secondsLeft(unsent.Bytes()); math.Abs(got-left) > 2+left/5 {
 				t.Errorf("data %s, after %d MiB: the estimate is %.0f s, but %.0f s are left", name, off>>20, got, left)
 			}

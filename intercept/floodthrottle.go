@@ -15,9 +15,10 @@ const (
 	floodPauseMax = 100 * time.Millisecond
 )
 
-// floodThrottle protects the flushes of one volume from large writes to another volume of the same group. The volumes share a log, so a
-// flush has to sync the large writes before it. The flooded volume then pauses for as long as that flush has waited, which leaves the log
-// to the other volumes for half of the time. Package fair does the same between groups.
+// floodThrottle protects the flushes of one volume from large writes to another volume of the same
+// group. The volumes share a log, so a flush has to sync the large writes before it. The flooded
+// volume then pauses for as long as that flush has waited, which leaves the log to the other
+// volumes for half of the time. Package fair does the same between groups.
 type floodThrottle struct {
 	log    *wal.Log
 	latest atomic.Pointer[flood] // of the volume with the latest large write
@@ -48,7 +49,8 @@ func (t *floodThrottle) wroteLarge(f *flood) {
 	t.latest.Store(f)
 }
 
-// sync syncs the log up to seq for the volume of own, and charges the wait to a flooded volume that has caused it.
+// sync syncs the log up to seq for the volume of own, and charges the wait to a flooded volume that
+// has caused it.
 func (t *floodThrottle) sync(own *flood, seq ident.Seq) error {
 	began, before := time.Now(), t.log.SyncedBytes()
 	err := t.log.Sync(seq)

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// A large write pauses once, and only after it has delayed a flush of another volume. The times are simulated.
+// A large write pauses once, and only after it has delayed a flush of another volume. The times are
+// simulated.
 func TestFloodYieldsToFlushes(t *testing.T) {
 	const syncTime = 10 * time.Millisecond
 	for _, c := range []struct {
@@ -25,19 +26,27 @@ func TestFloodYieldsToFlushes(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			m := vfstest.NewMem(1)
-			g, err := Create(scenarioDir, Options{FS: m, LogBudget: 64 * mib, SegmentBytes: 4 * mib, EpochInterval: time.Hour})
+			g, err := Create(scenarioDir, Options{
+				FS:            m,
+				LogBudget:     64 * mib,
+				SegmentBytes:  4 * mib,
+				EpochInterval: time.Hour,
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer closeGroup(t, g)
+
 			flooded, flushing := mustCreateVolume(t, g, "a", mib), mustCreateVolume(t, g, "b", mib)
 			flooded.cached.Store(true)
 			flushing.cached.Store(true)
 			mustWrite(t, flushing, 0, fill(1, c.neighbour))
 			mustWrite(t, flooded, 0, fill(2, c.flooded))
+
 			if c.ownFlush {
 				flushing = flooded
 			}
+
 			synctest.Wait()
 			m.SetHook(func(op vfstest.Op) error {
 				if strings.HasPrefix(op.Name, "sync") {
@@ -45,10 +54,12 @@ func TestFloodYieldsToFlushes(t *testing.T) {
 				}
 				return nil
 			})
+
 			began := time.Now()
 			if err := flushing.Flush(); err != nil {
 				t.Fatal(err)
 			}
+
 			m.SetHook(nil)
 			syncs := time.Since(began) / syncTime // one for each segment
 			for _, want := range []time.Duration{c.want * syncs, 0} {

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// slowToFree is the OS file system, except that freeing a base or a shadow blocks until freed is closed. As in Linux, the later of removing
-// the name and closing the file does the freeing.
+// slowToFree is the OS file system, except that freeing a base or a shadow blocks until freed is
+// closed. As in Linux, the later of removing the name and closing the file does the freeing.
 type slowToFree struct {
 	vfs.OS
 	freed   chan struct{}
@@ -62,11 +62,13 @@ func TestNothingWaitsForFreeing(t *testing.T) {
 		t.Error("the group waits until a file is freed")
 		free()
 	}).Stop()
+
 	opt := testOptions()
 	opt.FS = disk
 	g, _ := create(t, opt)
 	v := mustCreateVolume(t, g, "v", mib)
 	mustCreateVolume(t, g, "w", mib)
+
 	step := func(content byte, overflow bool) {
 		g.SetReplication(!overflow)
 		mustWrite(t, v, 0, fill(content, 5000))
@@ -77,14 +79,17 @@ func TestNothingWaitsForFreeing(t *testing.T) {
 		commit(t, g, next(t, g))
 		awaitDestaged(t, g, end)
 	}
+
 	step(1, false)
 	step(2, true)
 	if err := g.DeleteVolume("w"); err != nil {
 		t.Fatal(err)
 	}
+
 	for content := byte(3); disk.waiting.Load() < 2 && !t.Failed(); content++ {
 		step(content, false)
 	}
+
 	step(0xff, false)
 	free()
 	closeGroup(t, g)
@@ -94,10 +99,14 @@ func TestNothingWaitsForFreeing(t *testing.T) {
 func TestRoomWaitsForFreeing(t *testing.T) {
 	disk := &shortUntilFreed{asked: make(chan struct{}, 2)}
 	dir := &groupDir{fs: disk, reserveBytes: mib}
-	dir.free(&base{file: &slowFile{File: nothingToClose{}, release: func() {
-		<-disk.asked
-		disk.free.Store(mib)
-	}}})
+	dir.free(&base{file: &slowFile{
+		File: nothingToClose{},
+		release: func() {
+			<-disk.asked
+			disk.free.Store(mib)
+		},
+	}})
+
 	if err := dir.checkSpace(); err != nil {
 		t.Error(err)
 	}

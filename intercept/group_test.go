@@ -124,6 +124,7 @@ func (m *mirror) scribble(n int) {
 			err = m.v.WriteAt(p, off, m.rng.IntN(10) == 0)
 			copy(m.want[off:], p)
 		}
+
 		if err != nil {
 			m.t.Fatal(err)
 		}
@@ -203,6 +204,7 @@ func TestWholePath(t *testing.T) {
 		if e.End() != end || len(e.Volumes()) != 2 {
 			t.Fatalf("epoch ends at %d with %d volumes, want %d", e.End(), len(e.Volumes()), end)
 		}
+
 		va := e.Volumes()[0]
 		old, now := make([]byte, len(before)), make([]byte, len(after))
 		if err := errors.Join(va.Old.ReadAt(old, 0), va.New.ReadAt(now, 0)); err != nil {
@@ -211,8 +213,10 @@ func TestWholePath(t *testing.T) {
 		if round == 0 {
 			same(t, "old view", old, before)
 		}
+
 		same(t, "new view", now, after)
 		commit(t, g, e)
+
 		if round%3 == 2 {
 			g = reopen(t, g, dir, opt)
 			a.v, b.v = volume(t, g, "a"), volume(t, g, "b")
@@ -220,10 +224,12 @@ func TestWholePath(t *testing.T) {
 			same(t, "b reopened", contentOf(t, b.v), b.want)
 		}
 	}
+
 	awaitDestaged(t, g, g.Ledger().Committed.End)
 	same(t, "a", contentOf(t, a.v), a.want)
 	same(t, "b", contentOf(t, b.v), b.want)
 	closeGroup(t, g)
+
 	if _, err := Create(dir, opt); !errors.Is(err, ErrExists) {
 		t.Fatalf("creating over a group: %v", err)
 	}

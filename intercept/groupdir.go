@@ -18,8 +18,8 @@ import (
 
 const lockName = "LOCK"
 
-// groupDir is the directory that holds a group's files, locked against other processes. It calls no other component,
-// and gives them access to the damage log.
+// groupDir is the directory that holds a group's files, locked against other processes. It calls no
+// other component, and gives them access to the damage log.
 type groupDir struct {
 	fs           vfs.FS
 	path         string
@@ -42,7 +42,14 @@ func lockGroupDir(dir string, opt Options) (*groupDir, error) {
 	case err != nil:
 		return nil, fmt.Errorf("group directory: %w", err)
 	}
-	return &groupDir{fs: opt.FS, path: dir, reserveBytes: opt.LeaveBytes, lock: lock, damage: newDamageLog(opt.Logger)}, nil
+
+	return &groupDir{
+		fs:           opt.FS,
+		path:         dir,
+		reserveBytes: opt.LeaveBytes,
+		lock:         lock,
+		damage:       newDamageLog(opt.Logger),
+	}, nil
 }
 
 func (dir *groupDir) unlock() {
@@ -51,7 +58,8 @@ func (dir *groupDir) unlock() {
 	dir.lock = nil
 }
 
-// listIfNotGroup lists a directory that is about to become a group. It returns ErrExists if the directory already holds one.
+// listIfNotGroup lists a directory that is about to become a group. It returns ErrExists if the
+// directory already holds one.
 func (dir *groupDir) listIfNotGroup() ([]string, error) {
 	names, err := dir.fs.List(dir.path)
 	if err != nil {
@@ -76,9 +84,9 @@ func (dir *groupDir) remove(names []string, doomed func(name string) bool) error
 	return nil
 }
 
-// free closes the unlinked files of b in the background. The file system frees their space at the last close, which takes
-// seconds for a file with many extents. If the destager waited for that, hosts would stall on a full log and nothing would be
-// replicated.
+// free closes the unlinked files of b in the background. The file system frees their space at the
+// last close, which takes seconds for a file with many extents. If the destager waited for that,
+// hosts would stall on a full log and nothing would be replicated.
 func (dir *groupDir) free(b *base) {
 	dir.freeing.RLock()
 	go func() {
@@ -98,12 +106,12 @@ func isSegment(name string) bool {
 	return ok
 }
 
-// DefaultLeaveBytes is the default of Options.LeaveBytes. It reserves disk space for the log, the checkpoint and other files
-// without which the gateway cannot run or start.
+// DefaultLeaveBytes is the default of Options.LeaveBytes. It reserves disk space for the log, the
+// checkpoint and other files without which the gateway cannot run or start.
 const DefaultLeaveBytes = 16 << 20
 
-// lacksSpace returns the free disk space and whether it is less than n bytes. Before it reports a shortage, it waits for files
-// that are being freed.
+// lacksSpace returns the free disk space and whether it is less than n bytes. Before it reports a
+// shortage, it waits for files that are being freed.
 func (dir *groupDir) lacksSpace(n int64) (free int64, short bool) {
 	free, ok := dir.fs.Free(dir.path)
 	if ok && free < n {
@@ -127,7 +135,7 @@ var volumeFilePattern = regexp.MustCompile(`^((base|import|shadow-[0-9]+)-` + uu
 
 const uuidPattern = `[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`
 
-// inPlaceFilePattern matches the files that the group overwrites in place, which Open must reread from the disk. The data files
-// of the bases are excluded: their changes since the checkpoint are written again from the log, and the pages that hosts read
-// should stay cached.
+// inPlaceFilePattern matches the files that the group overwrites in place, which Open must reread
+// from the disk. The data files of the bases are excluded: their changes since the checkpoint are
+// written again from the log, and the pages that hosts read should stay cached.
 var inPlaceFilePattern = regexp.MustCompile(`^(` + checkpoint.FileName + `(\.backup)?|log-[0-9]+\.seg|` + redoName + `-[01]|base-.*\.leaf|shadow-.*\.(raw|leaf))$`)

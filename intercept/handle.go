@@ -17,8 +17,9 @@ var (
 	_ target.Queuer      = (*Handle)(nil)
 )
 
-// Handle is the device through which hosts access a volume. It stays the same when the volume moves to another group. During a
-// move all writes must use the Handle, which tracks the blocks that they change and briefly blocks them at the end.
+// Handle is the device through which hosts access a volume. It stays the same when the volume moves
+// to another group. During a move all writes must use the Handle, which tracks the blocks that they
+// change and briefly blocks them at the end.
 type Handle struct {
 	volume  atomic.Pointer[Volume]      // changes only while no writer is inside the gate
 	moving  atomic.Pointer[dirtyBlocks] // nil unless a move is in progress
@@ -41,10 +42,12 @@ func (h *Handle) BlockSize() int { return h.Volume().BlockSize() }
 // ReadOnly implements target.Device.
 func (h *Handle) ReadOnly() bool { return false }
 
-// Fenced reports whether writes fail with target.ErrFenced. The iSCSI target then reports write protection.
+// Fenced reports whether writes fail with target.ErrFenced. The iSCSI target then reports write
+// protection.
 func (h *Handle) Fenced() bool { return errors.Is(h.Volume().group.Err(), target.ErrFenced) }
 
-// Outdated reports whether the volume's group was marked with MarkOutdated. The iSCSI target then reports that the unit is not ready.
+// Outdated reports whether the volume's group was marked with MarkOutdated. The iSCSI target then
+// reports that the unit is not ready.
 func (h *Handle) Outdated() bool { return h.Volume().group.outdated.Load() }
 
 var errOutdated = fmt.Errorf("%w, and the content is outdated", target.ErrFenced)
@@ -55,7 +58,8 @@ func (h *Handle) Waiting() bool { return h.gate.busy.Load() || h.Volume().Waitin
 // Intakes implements target.Queuer.
 func (h *Handle) Intakes() *target.Intakes { return &h.intakes }
 
-// follow runs a call that bypasses the gate, and repeats it if the volume moved to another group meanwhile.
+// follow runs a call that bypasses the gate, and repeats it if the volume moved to another group
+// meanwhile.
 func (h *Handle) follow(call func(*Volume) error) error {
 	for {
 		v := h.Volume()
@@ -88,8 +92,9 @@ func (h *Handle) Extents(off, n int64) (list []target.Extent, err error) {
 // Flush implements target.Device.
 func (h *Handle) Flush() error { return h.follow((*Volume).Flush) }
 
-// wrote marks a range as dirty for the move in progress. It must be called after every write, even a failed one, and before the
-// writer leaves the gate. A move that starts later finds the write in the volume.
+// wrote marks a range as dirty for the move in progress. It must be called after every write, even
+// a failed one, and before the writer leaves the gate. A move that starts later finds the write in
+// the volume.
 func (h *Handle) wrote(off, n int64) {
 	if u := h.moving.Load(); u != nil {
 		u.add(off, n)
@@ -102,9 +107,9 @@ func (h *Handle) wroteAll(ops []target.WriteOp) {
 	}
 }
 
-// enter starts a write for a caller that has no turn. If it returns nil, the caller is inside the gate and writes directly to
-// the volume. During a move it returns a turn, which the caller writes to and then finishes, so that the wait for stable
-// storage happens outside the gate.
+// enter starts a write for a caller that has no turn. If it returns nil, the caller is inside the
+// gate and writes directly to the volume. During a move it returns a turn, which the caller writes
+// to and then finishes, so that the wait for stable storage happens outside the gate.
 func (h *Handle) enter() *handleTurn {
 	t := h.gate.enter()
 	if t == nil && h.moving.Load() == nil {
@@ -147,6 +152,7 @@ func (h *Handle) WriteBatch(ops []target.WriteOp) {
 		h.gate.leave(nil)
 		return
 	}
+
 	t.WriteBatch(ops)
 	err := t.finish(nil, slices.ContainsFunc(ops, func(op target.WriteOp) bool { return op.FUA }))
 	for i := range ops {
@@ -156,7 +162,8 @@ func (h *Handle) WriteBatch(ops []target.WriteOp) {
 	}
 }
 
-// handleTurn is a target.Turn that queues first at the gate and then in the log of the volume's current group.
+// handleTurn is a target.Turn that queues first at the gate and then in the log of the volume's
+// current group.
 type handleTurn struct {
 	*Handle
 	hungUp func() bool
@@ -199,12 +206,14 @@ func (t *handleTurn) admit() error {
 	if t.joined {
 		return nil
 	}
+
 	if t.ticket != nil {
 		<-t.ticket.admitted
 		if t.hungUp != nil && t.hungUp() {
 			return deviceError(wal.ErrHungUp)
 		}
 	}
+
 	t.join()
 	return nil
 }
@@ -220,7 +229,8 @@ func (t *handleTurn) Leave() {
 	t.taken, t.ticket, t.joined = false, nil, false
 }
 
-// Await implements target.Turn. If the volume has moved since the writes, they are already durable in the new group.
+// Await implements target.Turn. If the volume has moved since the writes, they are already durable
+// in the new group.
 func (t *handleTurn) Await(fua bool) error {
 	if t.inner == nil {
 		return nil
@@ -285,9 +295,9 @@ func (t *handleTurn) WriteBatch(ops []target.WriteOp) {
 	t.wroteAll(ops)
 }
 
-// writeGate can block the writes to one volume before they have chosen a log. Blocked writers are then admitted one at a time
-// in arrival order, and no later writer overtakes them (guarantee G12). The zero value is an open gate. It calls no other
-// component.
+// writeGate can block the writes to one volume before they have chosen a log. Blocked writers are
+// then admitted one at a time in arrival order, and no later writer overtakes them (guarantee G12).
+// The zero value is an open gate. It calls no other component.
 type writeGate struct {
 	busy atomic.Bool // the gate is held or has a queue
 
@@ -304,8 +314,8 @@ type ticket struct {
 	inside   bool
 }
 
-// enter admits the caller and returns nil, or queues it and returns a ticket to wait on. It never blocks. In both cases the
-// caller must call leave.
+// enter admits the caller and returns nil, or queues it and returns a ticket to wait on. It never
+// blocks. In both cases the caller must call leave.
 func (g *writeGate) enter() *ticket {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -333,7 +343,8 @@ func (g *writeGate) leave(t *ticket) {
 	}
 }
 
-// hold blocks new writers until release is called. The returned channel is closed when all admitted writers have left.
+// hold blocks new writers until release is called. The returned channel is closed when all admitted
+// writers have left.
 func (g *writeGate) hold() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -35,7 +35,8 @@ func (c contents) apply(w write) {
 	copy(b[w.off:w.off+w.n], w.data)
 }
 
-// history lists the writes submitted to a group in order, and how many of them are guaranteed to survive.
+// history lists the writes submitted to a group in order, and how many of them are guaranteed to
+// survive.
 type history struct {
 	initial contents // for volumes that do not start out zeroed
 	writes  []write
@@ -73,8 +74,8 @@ func (h *history) begin(volume string, size int64) []byte {
 	return b
 }
 
-// prefix returns the length of the longest prefix of h that matches the volumes of g. It fails the test if no prefix of at least least
-// writes matches.
+// prefix returns the length of the longest prefix of h that matches the volumes of g. It fails the
+// test if no prefix of at least least writes matches.
 func (h *history) prefix(t *testing.T, g *Group, least int, what string) int {
 	t.Helper()
 	got := make(contents)
@@ -83,6 +84,7 @@ func (h *history) prefix(t *testing.T, g *Group, least int, what string) int {
 		got[v.Name()] = contentOf(t, v)
 		want[v.Name()] = h.begin(v.Name(), v.Size())
 	}
+
 	found := -1
 	for i := 0; ; i++ {
 		if i >= least && got.equal(want) {
@@ -93,6 +95,7 @@ func (h *history) prefix(t *testing.T, g *Group, least int, what string) int {
 		}
 		want.apply(h.writes[i])
 	}
+
 	if found < 0 {
 		h.explain(t, got, least, what)
 	}
@@ -115,11 +118,13 @@ func (h *history) explain(t *testing.T, got contents, least int, what string) {
 	for name, b := range got {
 		want[name] = h.begin(name, int64(len(b)))
 	}
+
 	best, bestDiff, where := -1, 1<<62, ""
 	for i := 0; i <= len(h.writes); i++ {
 		if i > 0 {
 			want.apply(h.writes[i-1])
 		}
+
 		diff, first := 0, ""
 		for name := range got {
 			for j := range got[name] {
@@ -131,10 +136,12 @@ func (h *history) explain(t *testing.T, got contents, least int, what string) {
 				}
 			}
 		}
+
 		if diff < bestDiff {
 			best, bestDiff, where = i, diff, first
 		}
 	}
+
 	t.Fatalf("%s: not a prefix of at least %d of %d writes (%d acknowledged, %d flushed); nearest is %d, with %d bytes of difference: %s",
 		what, least, len(h.writes), h.acked, h.flushed, best, bestDiff, where)
 }
@@ -151,12 +158,14 @@ func (h *history) batch(v *Volume, offs []int64, data [][]byte) error {
 		ops[i] = target.WriteOp{Data: data[i], Off: offs[i]}
 		h.writes = append(h.writes, write{v.Name(), offs[i], int64(len(data[i])), data[i]})
 	}
+
 	v.WriteBatch(ops)
 	for i := range ops {
 		if ops[i].Err != nil {
 			return ops[i].Err
 		}
 	}
+
 	h.acked = len(h.writes)
 	return nil
 }

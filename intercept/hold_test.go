@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// TestHold holds a group with active writers. The next sealed epoch has all acknowledged writes, no write follows it, and the writers
-// resume on release.
+// TestHold holds a group with active writers. The next sealed epoch has all acknowledged writes, no
+// write follows it, and the writers resume on release.
 func TestHold(t *testing.T) {
 	g, _ := create(t, testOptions())
 	v := mustCreateVolume(t, g, "v", 4*mib)
@@ -33,6 +33,7 @@ func TestHold(t *testing.T) {
 			}
 		}()
 	}
+
 	for range 20 {
 		g.Hold()
 		end, err := g.Seal(context.Background(), "")
@@ -44,12 +45,14 @@ func TestHold(t *testing.T) {
 		}
 		g.Release()
 	}
+
 	close(stop)
 	for range writers {
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	}
+
 	closeGroup(t, g)
 }
 
@@ -61,9 +64,11 @@ func TestHeldWritersAreFenced(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- v.WriteAt([]byte{1}, 0, false) }()
 	g.Fence(errors.New("cut over"))
+
 	if err := <-done; !errors.Is(err, target.ErrFenced) {
 		t.Errorf("a held write ended with %v, want ErrFenced", err)
 	}
+
 	p := []byte{9}
 	if err := v.ReadAt(p, 0); err != nil || p[0] != 0 {
 		t.Errorf("read %d, %v", p[0], err)

@@ -6,8 +6,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// ImageSize returns the size in bytes of an image or block device that could be adopted as a volume. It changes nothing. It returns
-// ErrImage and ErrInUse as CreateVolume does.
+// ImageSize returns the size in bytes of an image or block device that could be adopted as a
+// volume. It changes nothing. It returns ErrImage and ErrInUse as CreateVolume does.
 func ImageSize(path string) (int64, error) {
 	info := &checkpoint.Volume{BlockSize: diskimage.Sector}
 	f, err := (&groupDir{fs: vfs.OS{}}).claimImage(info, path)

@@ -15,13 +15,15 @@ import (
 const (
 	importPrefix = "import-"
 
-	// importSpare is the least number of bytes that an import leaves free on the file system, which it shares with the write log.
+	// importSpare is the least number of bytes that an import leaves free on the file system, which
+	// it shares with the write log.
 	importSpare = 256 << 20
 )
 
-// Import is a temporary file in the group's directory that is filled with content and then becomes a volume. Hosts cannot see
-// it. After a crash, it is removed when the group is next opened. WriteAt is safe for concurrent use. The content
-// is hashed as it is written, so that it is protected against damage before the first sync has read it.
+// Import is a temporary file in the group's directory that is filled with content and then becomes
+// a volume. Hosts cannot see it. After a crash, it is removed when the group is next opened.
+// WriteAt is safe for concurrent use. The content is hashed as it is written, so that it is
+// protected against damage before the first sync has read it.
 type Import struct {
 	dir         *groupDir
 	base        *base // has no number or ID until it is taken
@@ -30,8 +32,8 @@ type Import struct {
 	taken       bool // it has become the base of a volume
 }
 
-// NewImport creates a zero-filled import of size bytes. The caller fills it and passes it to CreateVolume, and must always call
-// Close.
+// NewImport creates a zero-filled import of size bytes. The caller fills it and passes it to
+// CreateVolume, and must always call Close.
 func (g *Group) NewImport(size int64) (*Import, error) {
 	if size <= 0 {
 		return nil, fmt.Errorf("import of %d bytes: %w", size, ErrArgument)
@@ -45,7 +47,8 @@ func (g *Group) NewImport(size int64) (*Import, error) {
 	return i, nil
 }
 
-// CheckSpace returns target.ErrNoSpace if n more bytes would use the disk space that is reserved for hosts' writes.
+// CheckSpace returns target.ErrNoSpace if n more bytes would use the disk space that is reserved
+// for hosts' writes.
 func (i *Import) CheckSpace(n int64) error {
 	spare := max(importSpare, reserve.Measure(i.dir.path).Reserve())
 	if free, short := i.dir.lacksSpace(n + spare); short {
@@ -54,7 +57,8 @@ func (i *Import) CheckSpace(n int64) error {
 	return nil
 }
 
-// WriteAt writes p at off, which must be inside the import. The data becomes durable with Sync or CreateVolume.
+// WriteAt writes p at off, which must be inside the import. The data becomes durable with Sync or
+// CreateVolume.
 func (i *Import) WriteAt(p []byte, off int64) error {
 	if off < 0 || off > i.size-int64(len(p)) {
 		return fmt.Errorf("import of %d bytes: [%d, %d): %w", i.size, off, off+int64(len(p)), ErrArgument)
@@ -74,18 +78,21 @@ func (i *Import) storeLeaves(r target.Range, p []byte) (err error) {
 	} else if from < to {
 		err = i.base.leaves.Store(leavesOf(p[from-r.Off:to-r.Off]), from/leaf.BlockSize)
 	}
+
 	for _, edge := range []int64{r.Off, r.End()} {
 		if err == nil && edge%leaf.BlockSize != 0 {
 			err = i.rehash(edge / leaf.BlockSize)
 		}
 	}
+
 	if err != nil {
 		return fmt.Errorf("import at %d: %w", r.Off, err)
 	}
 	return nil
 }
 
-// rehash stores the leaf of a block that was written in part. Of two writers that share a block, the later one sees both parts.
+// rehash stores the leaf of a block that was written in part. Of two writers that share a block,
+// the later one sees both parts.
 func (i *Import) rehash(block int64) error {
 	i.base.writing.Lock()
 	defer i.base.writing.Unlock()
@@ -107,7 +114,8 @@ func (i *Import) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// Discard punches a hole at r, which must be inside the import. The change becomes durable with Sync or CreateVolume.
+// Discard punches a hole at r, which must be inside the import. The change becomes durable with
+// Sync or CreateVolume.
 func (i *Import) Discard(r target.Range) error {
 	if err := i.base.file.Punch(r.Off, r.Len); err != nil {
 		return fmt.Errorf("import: %w", err)
@@ -141,6 +149,7 @@ func (c *catalog) takeImport(info *checkpoint.Volume, i *Import) (*base, error) 
 	if i.size%int64(info.BlockSize) != 0 || info.Size != 0 && info.Size != i.size {
 		return nil, fmt.Errorf("import of %d bytes for a volume of %d with blocks of %d: %w", i.size, info.Size, info.BlockSize, ErrArgument)
 	}
+
 	info.Size = i.size
 	b := i.base
 	m, err := firstTodo(b.file, info.Size)
@@ -153,18 +162,22 @@ func (c *catalog) takeImport(info *checkpoint.Volume, i *Import) (*base, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	raw, leaves := baseNames(c.dir.path, info.ID)
 	if err := c.dir.fs.Rename(i.raw, raw); err != nil {
 		return nil, fmt.Errorf("import: %w", err)
 	}
+
 	i.taken, b.number, b.id = true, info.Number, info.ID
 	if err = c.dir.fs.Rename(i.leaves, leaves); err == nil {
 		err = c.firstSyncs.add(b, m) // also syncs the directory
 	}
+
 	if err != nil {
 		b.close()
 		b.remove(c.dir.fs, c.dir.path)
 		return nil, fmt.Errorf("import: %w", err)
 	}
+
 	return b, nil
 }

@@ -16,16 +16,19 @@ func importContent(g *Group, content []byte) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, i.Close()) }()
+
 	half := len(content) / 2
 	err = errors.Join(i.WriteAt(content[half:], int64(half)), i.WriteAt(content[:half], 0), i.Sync())
 	if err != nil {
 		return err
 	}
+
 	_, err = g.CreateVolume(VolumeSpec{Name: "v", Import: i})
 	return err
 }
 
-// The group owns an imported file and deletes it with its volume. An abandoned import, or one whose name is taken, leaves no files.
+// The group owns an imported file and deletes it with its volume. An abandoned import, or one whose
+// name is taken, leaves no files.
 func TestImport(t *testing.T) {
 	g, m := memGroup(t)
 	files := func() (n int) {
@@ -36,10 +39,12 @@ func TestImport(t *testing.T) {
 		}
 		return n
 	}
+
 	want := bytes.Repeat([]byte{1, 0, 3, 4}, firstsync.UnitBytesMin)
 	if err := importContent(g, want); err != nil {
 		t.Fatal(err)
 	}
+
 	v := volume(t, g, "v")
 	same(t, "the volume", contentOf(t, v), want)
 	if v.Image() != "" {
@@ -48,10 +53,12 @@ func TestImport(t *testing.T) {
 	if s, going := v.FirstSync(); !going || s.Left != int64(len(want)) {
 		t.Errorf("the first sync is %+v, %v", s, going)
 	}
+
 	there := files()
 	if err := importContent(g, want); !errors.Is(err, ErrExists) {
 		t.Errorf("a name that is taken: %v", err)
 	}
+
 	i, err := g.NewImport(4096)
 	if err != nil {
 		t.Fatal(err)
@@ -71,14 +78,17 @@ func TestImport(t *testing.T) {
 	if err := g.DeleteVolume("v"); err != nil {
 		t.Fatal(err)
 	}
+
 	end := seal(t, g, "gone")
 	e := next(t, g)
 	commit(t, g, e)
 	awaitDestaged(t, g, end)
 	closeGroup(t, g)
+
 	if g, err = Open(scenarioDir, syncOptions(m)); err != nil {
 		t.Fatal(err)
 	}
+
 	closeGroup(t, g)
 	if n := files(); n != 0 {
 		t.Errorf("%d files are left", n)

@@ -31,7 +31,8 @@ func readIndexText(fsys vfs.FS) (text string, err error) {
 	return text, err
 }
 
-// After an error or a power loss at any operation, the index file is the old one or the new one, and can be written again.
+// After an error or a power loss at any operation, the index file is the old one or the new one,
+// and can be written again.
 func TestIndexFileAtEveryOperation(t *testing.T) {
 	for n := 0; ; n++ {
 		mem := vfstest.NewMem(uint64(n))
@@ -39,6 +40,7 @@ func TestIndexFileAtEveryOperation(t *testing.T) {
 		if err := writeIndexText(g, "old index"); err != nil {
 			t.Fatal(err)
 		}
+
 		ops := 0
 		mem.SetHook(func(vfstest.Op) error {
 			if ops++; ops > n {
@@ -46,8 +48,10 @@ func TestIndexFileAtEveryOperation(t *testing.T) {
 			}
 			return nil
 		})
+
 		failed := writeIndexText(g, "new index")
 		mem.SetHook(nil)
+
 		for _, disk := range []*vfstest.Mem{mem.IfPowerLost(), mem} {
 			if text, err := readIndexText(disk); err != nil || text != "new index" && (text != "old index" || failed == nil) {
 				t.Fatalf("operation %d: the file holds %q, error %v", n, text, err)
@@ -56,6 +60,7 @@ func TestIndexFileAtEveryOperation(t *testing.T) {
 				t.Fatalf("operation %d: %v", n, err)
 			}
 		}
+
 		if failed == nil {
 			return
 		}

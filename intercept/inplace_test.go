@@ -24,7 +24,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// inPlaceCase has an outdated group and three states of its volumes. Volume a grows, b is an adopted image, c shrinks, and d is new.
+// inPlaceCase has an outdated group and three states of its volumes. Volume a grows, b is an
+// adopted image, c shrinks, and d is new.
 type inPlaceCase struct {
 	origins  [2]Origin
 	contents [2][][]byte
@@ -54,8 +55,10 @@ func newInPlaceCase(t *testing.T, seed uint64) (*inPlaceCase, *vfstest.Mem) {
 	for i := range c.origins {
 		c.origins[i], c.contents[i] = filled(rng, 24<<10, 20<<10, 12<<10+512, 8<<10)
 	}
+
 	later := &c.origins[1]
 	later.Point.Group = c.origins[0].Point.Group
+
 	for i, content := range c.contents[1] {
 		v := &later.Volumes[i]
 		v.ID, v.State = c.origins[0].Volumes[i].ID, leaf.State{}
@@ -63,21 +66,31 @@ func newInPlaceCase(t *testing.T, seed uint64) (*inPlaceCase, *vfstest.Mem) {
 			v.State = v.State.Replace(v.ID, uint64(block), 0, l)
 		}
 	}
+
 	noError(t, mem.MkdirAll("/images"), durable.On(mem).Create(adoptedImage, c.old[1]))
 	g, err := CreateWithID(outdatedDir, optionsOn(mem), later.Point.Group)
 	noError(t, err)
 	g.SetReplication(false)
+
 	for i, content := range c.old {
-		spec := VolumeSpec{ID: later.Volumes[i].ID, Name: later.Volumes[i].Name, Size: int64(len(content)), BlockSize: 512}
+		spec := VolumeSpec{
+			ID:        later.Volumes[i].ID,
+			Name:      later.Volumes[i].Name,
+			Size:      int64(len(content)),
+			BlockSize: 512,
+		}
+
 		if i == 1 {
 			spec.Adopt = adoptedImage
 		}
+
 		v, err := g.CreateVolume(spec)
 		noError(t, err)
 		if i != 1 {
 			noError(t, v.WriteAt(content, 0, true))
 		}
 	}
+
 	noError(t, g.catalog.awaitImage(volume(t, g, "b").base))
 	g.SetReplication(true)
 	copy(c.old[0][512:], "a write that is only in the log")
@@ -92,9 +105,11 @@ func (c *inPlaceCase) overwrite(ctx context.Context, p *InPlace) error {
 		return err
 	}
 	defer r.Abort()
+
 	if err := c.write(r, 0); err != nil {
 		return err
 	}
+
 	err = r.Keep(func(o Origin) error {
 		p.Kept = o.Point
 		return nil
@@ -130,12 +145,14 @@ func openWith(t *testing.T, fsys vfs.FS, dir string, want [][]byte) *Group {
 	return g
 }
 
-// checkUndo requires that the group becomes writable with its old content, and that the adopted image is exactly as before.
+// checkUndo requires that the group becomes writable with its old content, and that the adopted
+// image is exactly as before.
 func (c *inPlaceCase) checkUndo(t *testing.T, mem *vfstest.Mem) {
 	g := openWith(t, mem, outdatedDir, c.old)
 	if HasSavedBlocks(mem, outdatedDir) && !errors.Is(g.Err(), target.ErrFenced) {
 		t.Fatal("an overwritten group accepts writes")
 	}
+
 	noError(t, g.UndoInPlace(t.Context()))
 	_ = g.Close() // it is fenced
 	mem = mem.AfterPowerLoss()
@@ -143,6 +160,7 @@ func (c *inPlaceCase) checkUndo(t *testing.T, mem *vfstest.Mem) {
 	noError(t, g.Close())
 	f, err := mem.Open(adoptedImage)
 	noError(t, err)
+
 	if image, _ := io.ReadAll(io.NewSectionReader(f, 0, mib)); !bytes.Equal(image, c.old[1]) {
 		t.Fatal("the adopted image is not as before")
 	}
@@ -153,14 +171,17 @@ func (c *inPlaceCase) checkFinish(t *testing.T, mem *vfstest.Mem, kept ident.Poi
 	g := openWith(t, mem, outdatedDir, c.old)
 	r, err := InPlace{Over: g, Kept: kept}.BeginRestore(t.Context(), restoringDir, optionsOn(mem), c.origins[0], nil)
 	noError(t, err)
+
 	if kept.IsZero() {
 		noError(t, c.write(r, 0))
 	}
+
 	noError(t, r.Finish())
 	_ = g.Close() // it is fenced
 	noError(t, MoveBases(mem, outdatedDir, restoringDir), MoveBases(mem, outdatedDir, restoringDir))
 	g = openWith(t, mem.AfterPowerLoss(), restoringDir, c.contents[0])
 	defer closeGroup(t, g)
+
 	shrunk := volume(t, g, "c")
 	noError(t, shrunk.Resize(24<<10))
 	if !leaf.IsZero(contentOf(t, shrunk)[len(c.contents[0][2]):]) || volume(t, g, "b").Image() != adoptedImage {
@@ -168,18 +189,20 @@ func (c *inPlaceCase) checkFinish(t *testing.T, mem *vfstest.Mem, kept ident.Poi
 	}
 }
 
-// After a fault at any operation of a restore in place or of its undo, the outdated group has its old content, and the restore can be
-// both undone and finished.
+// After a fault at any operation of a restore in place or of its undo, the outdated group has its
+// old content, and the restore can be both undone and finished.
 func TestInPlaceFaultAtEveryOperation(t *testing.T) {
 	seed, step := testenv.Seed(t), 1
 	if testing.Short() {
 		step = 23
 	}
+
 	c, start := newInPlaceCase(t, seed)
 	for _, fault := range []error{vfstest.ErrPowerLost, syscall.EIO} {
 		for n, failed := 1+int(seed%uint64(step)), true; failed; n += step {
 			mem := start.IfPowerLost()
 			p := InPlace{Over: openWith(t, mem, outdatedDir, c.old)}
+
 			at := mem.Ops() + n
 			mem.SetHook(func(op vfstest.Op) error {
 				if op.Number == at {
@@ -187,10 +210,12 @@ func TestInPlaceFaultAtEveryOperation(t *testing.T) {
 				}
 				return nil
 			})
+
 			if c.overwrite(t.Context(), &p) == nil {
 				p.Kept = ident.Point{}
 				_ = p.Over.UndoInPlace(t.Context()) // it may meet the fault
 			}
+
 			failed = mem.Ops() >= at
 			after := mem.AfterPowerLoss()
 			_ = p.Over.Close() // its disk is off
@@ -200,12 +225,14 @@ func TestInPlaceFaultAtEveryOperation(t *testing.T) {
 	}
 }
 
-// Damage to the files that preserve the kept point never gives a wrong point, and never prevents the undo. Each list has a backup.
+// Damage to the files that preserve the kept point never gives a wrong point, and never prevents
+// the undo. Each list has a backup.
 func TestKeptPointDamageSweep(t *testing.T) {
 	c, built := newInPlaceCase(t, testenv.Seed(t))
 	p := InPlace{Over: openWith(t, built, outdatedDir, c.old)}
 	noError(t, c.overwrite(t.Context(), &p))
 	_ = p.Over.Close() // it is fenced
+
 	names, err := built.List(restoringDir)
 	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, keptPrefix) })
 	if err != nil || len(names) == 0 {
@@ -214,6 +241,7 @@ func TestKeptPointDamageSweep(t *testing.T) {
 	if testing.Short() {
 		names = names[:3]
 	}
+
 	for _, name := range names {
 		for _, content := range [][]byte{nil, {}, bytes.Repeat([]byte{7}, 32<<10)} {
 			mem, path := built.IfPowerLost(), filepath.Join(restoringDir, name)
@@ -221,15 +249,18 @@ func TestKeptPointDamageSweep(t *testing.T) {
 			if content != nil {
 				noError(t, durable.On(mem).Create(path, content))
 			}
+
 			if !strings.HasSuffix(name, rawSuffix) {
 				c.checkFinish(t, mem, p.Kept)
 				continue
 			}
+
 			g := openWith(t, mem, outdatedDir, c.old)
 			r, err := InPlace{Over: g, Kept: p.Kept}.BeginRestore(t.Context(), restoringDir, optionsOn(mem), c.origins[0], nil)
 			finished := err == nil && r.Finish() == nil
 			_ = g.Close() // it is fenced
 			c.checkUndo(t, mem.IfPowerLost())
+
 			if finished { // the lost blocks may have been zeroes
 				noError(t, MoveBases(mem, outdatedDir, restoringDir))
 				closeGroup(t, openWith(t, mem, restoringDir, c.contents[0]))
@@ -252,20 +283,33 @@ func FuzzSavedList(f *testing.F) {
 	})
 }
 
-// buildFailback kills a group with unsent writes after a restore in place has overwritten parts of its volume. The next start undoes that.
+// buildFailback kills a group with unsent writes after a restore in place has overwritten parts of
+// its volume. The next start undoes that.
 func buildFailback(w *world) {
 	w.start()
 	w.write()
+
 	v := volume(w.t, w.group, "v")
-	o := Origin{Point: w.group.Ledger().Committed, Volumes: []OriginVolume{{ID: v.id, Name: "v", Size: v.Size(), BlockSize: 512}}}
+	o := Origin{
+		Point: w.group.Ledger().Committed,
+		Volumes: []OriginVolume{{
+			ID:        v.id,
+			Name:      "v",
+			Size:      v.Size(),
+			BlockSize: 512,
+		}},
+	}
+
 	r, err := InPlace{Over: w.group}.BeginRestore(w.t.Context(), restoringDir, w.options(), o, nil)
 	must(w.t, err)
 	for i := range int64(2) {
 		w.older = w.disk.IfPowerLost()
 		noError(w.t, r.WriteAt(0, w.random(32<<10), i*48<<10), r.Sync(0))
 	}
+
 	r.Abort()
 	w.stop(true)
+
 	w.resume = func(w *world) error {
 		_ = w.read() // it fails the test for wrong data
 		err := w.group.UndoInPlace(w.t.Context())

@@ -20,8 +20,9 @@ import (
 // inPlaceBatchBytes is the amount of writes for which the old blocks are saved and synced together.
 const inPlaceBatchBytes = 16 << 20
 
-// inPlaceFile is the data file of a volume in a restore in place. It delays WriteAt and Punch until the blocks that they replace are saved.
-// It is not safe for concurrent use, and must be closed after an error.
+// inPlaceFile is the data file of a volume in a restore in place. It delays WriteAt and Punch until
+// the blocks that they replace are saved. It is not safe for concurrent use, and must be closed
+// after an error.
 type inPlaceFile struct {
 	vfs.File
 	fs       vfs.FS
@@ -65,6 +66,7 @@ func (f *inPlaceFile) flush() (err error) {
 	if err := f.saveOld(); err != nil {
 		return fmt.Errorf("saving the blocks that are overwritten: %w", err)
 	}
+
 	for _, w := range f.pending {
 		if w.data == nil {
 			err = f.File.Punch(w.Off, w.Len)
@@ -75,6 +77,7 @@ func (f *inPlaceFile) flush() (err error) {
 			return err
 		}
 	}
+
 	f.pending, f.bytes = nil, 0
 	f.blocks.Clear()
 	return nil
@@ -146,6 +149,7 @@ func (r *Restoring) baseInPlace(number uint32, v *OriginVolume) (b *base, err er
 			return nil, err
 		}
 	}
+
 	f := &inPlaceFile{fs: r.dir.fs}
 	if old == nil {
 		if b, err = r.base(number, v); err != nil {
@@ -162,14 +166,17 @@ func (r *Restoring) baseInPlace(number uint32, v *OriginVolume) (b *base, err er
 			err = b.putLeaves(r.dir.fs, leaves, emptyTable(leaf.DefaultZero))
 		}
 	}
+
 	if err == nil && !r.inPlace.Kept.IsZero() {
 		f.keptStem = r.keptStem(v.ID)
 		f.kept, err = openSavedBlocks(f.fs, f.keptStem, f.File)
 	}
+
 	if err != nil {
 		b.close()
 		return nil, err
 	}
+
 	r.inPlaceFiles = append(r.inPlaceFiles, f)
 	return b, nil
 }
@@ -178,7 +185,8 @@ func (r *Restoring) keptStem(id ident.VolumeID) string {
 	return filepath.Join(r.dir.path, keptName(r.inPlace.Kept)+id.String())
 }
 
-// returnToKept rolls the volumes back to the kept point, as far as that is possible. Complete shows whether it was.
+// returnToKept rolls the volumes back to the kept point, as far as that is possible. Complete shows
+// whether it was.
 func (r *Restoring) returnToKept(ctx context.Context) error {
 	for _, f := range r.inPlaceFiles {
 		if f.kept == nil || f.kept.damage != nil {
@@ -193,27 +201,33 @@ func (r *Restoring) returnToKept(ctx context.Context) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
-// Keep preserves the point that a restore in place has completed, instead of the previous one. It makes the content durable, and then
-// calls record, which must durably store the point for InPlace.Kept.
+// Keep preserves the point that a restore in place has completed, instead of the previous one. It
+// makes the content durable, and then calls record, which must durably store the point for
+// InPlace.Kept.
 func (r *Restoring) Keep(record func(Origin) error) error {
 	if r.inPlace.Kept == r.origin.Point {
 		return nil
 	}
+
 	for i := range r.volumes {
 		if err := r.Sync(i); err != nil {
 			return err
 		}
 	}
+
 	if err := record(r.origin); err != nil {
 		return err
 	}
+
 	r.inPlace.Kept = r.origin.Point
 	for i, f := range r.inPlaceFiles {
 		f.closeKept()
 		f.keptStem = r.keptStem(r.origin.Volumes[i].ID)
 	}
+
 	return removeKept(r.dir.fs, r.dir.path, r.inPlace.Kept)
 }

@@ -7,8 +7,9 @@ import (
 )
 
 const (
-	// LatencyBuckets is the number of buckets in a Latency. Bucket i counts the operations that took less than LatencyBound(i) and
-	// fit no earlier bucket. The last bucket counts all slower ones.
+	// LatencyBuckets is the number of buckets in a Latency. Bucket i counts the operations that
+	// took less than LatencyBound(i) and fit no earlier bucket. The last bucket counts all slower
+	// ones.
 	LatencyBuckets = 23
 
 	latencyShift = 12               // the first bound is 2^12 ns, about 4 µs; the bounds double up to 8.6 s
@@ -33,8 +34,8 @@ var operationNames = [NumOperations]string{"read", "write", "flush"}
 
 func (o Operation) String() string { return operationNames[o] }
 
-// Latency is a histogram of operation times, measured from the frontend's call to the volume until the volume acknowledges it.
-// Each operation in a batch counts with the time of the whole batch.
+// Latency is a histogram of operation times, measured from the frontend's call to the volume until
+// the volume acknowledges it. Each operation in a batch counts with the time of the whole batch.
 type Latency struct {
 	Buckets [LatencyBuckets]uint64 // number of operations
 	Sum     time.Duration
@@ -48,8 +49,8 @@ func (l *Latency) Ops() (n uint64) {
 	return n
 }
 
-// Quantile estimates the q-quantile, for 0 < q <= 1, assuming that operations are spread evenly within a bucket. It returns 0
-// if there are no operations, and never more than the last bound.
+// Quantile estimates the q-quantile, for 0 < q <= 1, assuming that operations are spread evenly
+// within a bucket. It returns 0 if there are no operations, and never more than the last bound.
 func (l *Latency) Quantile(q float64) time.Duration {
 	rank, below := q*float64(l.Ops()), 0.0
 	for i, c := range l.Buckets {
@@ -57,15 +58,18 @@ func (l *Latency) Quantile(q float64) time.Duration {
 			below += float64(c)
 			continue
 		}
+
 		if i == LatencyBuckets-1 {
 			return LatencyBound(i - 1)
 		}
+
 		low := time.Duration(0)
 		if i > 0 {
 			low = LatencyBound(i - 1)
 		}
 		return low + time.Duration((rank-below)/float64(c)*float64(LatencyBound(i)-low))
 	}
+
 	return 0
 }
 
@@ -78,7 +82,8 @@ func (l *Latency) minus(was *Latency) Latency {
 	return d
 }
 
-// latencyHistogram records the durations of one kind of operation. Recording takes two atomic additions and no lock.
+// latencyHistogram records the durations of one kind of operation. Recording takes two atomic
+// additions and no lock.
 type latencyHistogram struct {
 	buckets [LatencyBuckets]atomic.Uint64
 	sum     atomic.Int64 // nanoseconds
@@ -104,7 +109,8 @@ func latencyBucket(took time.Duration) int {
 	return min(bits.Len64(uint64(took)>>latencyShift), LatencyBuckets-1)
 }
 
-// load returns the current counts. A concurrent operation may appear in only one of Buckets and Sum.
+// load returns the current counts. A concurrent operation may appear in only one of Buckets and
+// Sum.
 func (s *latencyHistogram) load() (l Latency) {
 	for i := range l.Buckets {
 		l.Buckets[i] = s.buckets[i].Load()
@@ -128,21 +134,24 @@ func (l *latency) sample(now time.Time) {
 		l.at = now
 		return
 	}
+
 	if took >= 0 && took < latencyEvery {
 		return
 	}
+
 	var grown [NumOperations]Latency
 	for op := range grown {
 		is := l.histograms[op].load()
 		grown[op] = is.minus(&l.was[op])
 		l.was[op] = is
 	}
+
 	l.at = now
 	l.last.Store(&grown)
 }
 
-// Latency returns the histograms for one kind of operation: since the group was opened, and for the last full ten-second
-// interval. It is safe for concurrent use.
+// Latency returns the histograms for one kind of operation: since the group was opened, and for the
+// last full ten-second interval. It is safe for concurrent use.
 func (v *Volume) Latency(op Operation) (all, last Latency) {
 	if p := v.latency.last.Load(); p != nil {
 		last = p[op]

@@ -20,6 +20,7 @@ func TestLatencyBucket(t *testing.T) {
 			t.Errorf("%v is in bucket %d, want %d", bound, got, i+1)
 		}
 	}
+
 	if got := latencyBucket(0); got != 0 {
 		t.Errorf("0 is in bucket %d", got)
 	}
@@ -28,7 +29,8 @@ func TestLatencyBucket(t *testing.T) {
 	}
 }
 
-// A quantile estimate lies in the same bucket as the true value, so it is off by at most a factor of two.
+// A quantile estimate lies in the same bucket as the true value, so it is off by at most a factor
+// of two.
 func TestLatencyQuantile(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		took := rapid.SliceOfN(rapid.Int64Range(0, int64(LatencyBound(LatencyBuckets-2))-1), 1, 50).Draw(t, "took")
@@ -37,6 +39,7 @@ func TestLatencyQuantile(t *testing.T) {
 		for _, d := range took {
 			l.Buckets[latencyBucket(time.Duration(d))]++
 		}
+
 		got := l.Quantile(q)
 		below, to := 0, 0 // operations in buckets below the estimate's, and up to and including it
 		for _, d := range took {
@@ -47,13 +50,16 @@ func TestLatencyQuantile(t *testing.T) {
 				to++
 			}
 		}
+
 		if rank := q * float64(len(took)); float64(below) > rank || float64(to) < rank {
 			t.Fatalf("%v of %v is said to be %v", q, took, got)
 		}
 	})
+
 	if got := (&Latency{}).Quantile(0.5); got != 0 {
 		t.Errorf("without operations: %v", got)
 	}
+
 	var slow Latency
 	slow.Buckets[LatencyBuckets-1] = 1
 	if got := slow.Quantile(0.99); got != LatencyBound(LatencyBuckets-2) {
@@ -70,25 +76,31 @@ func lowerOf(d time.Duration) time.Duration {
 	return 0
 }
 
-// Every completed operation is measured once, including each one of a batch. Rejected operations are not measured.
+// Every completed operation is measured once, including each one of a batch. Rejected operations
+// are not measured.
 func TestLatencyCounts(t *testing.T) {
 	g, _ := create(t, Options{})
 	defer closeGroup(t, g)
+
 	v := mustCreateVolume(t, g, "v", 1<<20)
 	p := make([]byte, 4096)
 	ops := []target.WriteOp{{Data: p}, {Data: p, Off: 4096}, {Data: p, Off: v.Size()}}
 	v.WriteBatch(ops)
+
 	if ops[0].Err != nil || ops[1].Err != nil || ops[2].Err == nil {
 		t.Fatalf("%v, %v, %v", ops[0].Err, ops[1].Err, ops[2].Err)
 	}
+
 	for _, err := range []error{v.WriteAt(p, 0, false), v.WriteAt(p, 0, true), v.ReadAt(p, 0), v.Flush()} {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if v.ReadAt(p, v.Size()) == nil {
 		t.Fatal("a read beyond the end is answered")
 	}
+
 	for op, want := range map[Operation]uint64{OpRead: 1, OpWrite: 4, OpFlush: 1} {
 		if all, _ := v.Latency(op); all.Ops() != want || all.Sum <= 0 {
 			t.Errorf("%v: %d operations in %v, want %d", op, all.Ops(), all.Sum, want)
@@ -104,6 +116,7 @@ func TestLatencyInterval(t *testing.T) {
 		_, last := v.Latency(OpWrite)
 		return last.Ops()
 	}
+
 	steps := []struct {
 		at   time.Duration
 		add  int
@@ -112,12 +125,14 @@ func TestLatencyInterval(t *testing.T) {
 		{0, 4, 0}, {latencyEvery - 1, 0, 0}, {latencyEvery, 0, 4}, {3 * latencyEvery / 2, 1, 4},
 		{2 * latencyEvery, 0, 1}, {3 * latencyEvery, 0, 0}, {latencyEvery, 2, 0}, {2 * latencyEvery, 0, 2},
 	}
+
 	for i, s := range steps {
 		if got := at(s.at); got != s.want {
 			t.Errorf("step %d, at %v: %d operations of late, want %d", i, s.at, got, s.want)
 		}
 		v.latency.histograms[OpWrite].add(clock(), s.add)
 	}
+
 	if all, _ := v.Latency(OpWrite); all.Ops() != 7 {
 		t.Errorf("%d operations, want 7", all.Ops())
 	}

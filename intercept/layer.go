@@ -12,8 +12,9 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// layer indexes the writes in one interval of the log. The newest layer accepts inserts. Sealing ends the interval, and once
-// its last write is complete, the layer's maps are converted to sorted arrays.
+// layer indexes the writes in one interval of the log. The newest layer accepts inserts. Sealing
+// ends the interval, and once its last write is complete, the layer's maps are converted to sorted
+// arrays.
 type layer struct {
 	first  ident.Seq // first sequence number of the interval
 	start  wal.Pos   // no record of the interval is before this position
@@ -22,7 +23,8 @@ type layer struct {
 	mu      sync.Mutex // serializes additions to volumes
 	volumes atomic.Pointer[[]*layerVolume]
 
-	// The following fields are set when the layer is sealed, under the log's lock and the stacks lock. Until then end is 0.
+	// The following fields are set when the layer is sealed, under the log's lock and the stacks
+	// lock. Until then end is 0.
 	end      ident.Seq
 	endPos   wal.Pos
 	after    *table // the volume table at its end
@@ -91,11 +93,14 @@ func (l *layer) writable(number uint32) *layerVolume {
 	if v := l.volume(number); v != nil {
 		return v
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if v := l.volume(number); v != nil {
 		return v
 	}
+
 	list := make([]*layerVolume, max(int(number)+1, len(*l.volumes.Load())))
 	copy(list, *l.volumes.Load())
 	v := new(layerVolume)
@@ -116,7 +121,8 @@ func (v *layerVolume) get() extent.Map {
 	return v.sealed.Load()
 }
 
-// finish converts the layer's maps to sorted arrays. All writes of the interval must have been inserted.
+// finish converts the layer's maps to sorted arrays. All writes of the interval must have been
+// inserted.
 func (l *layer) finish() {
 	for _, v := range *l.volumes.Load() {
 		if v != nil {
@@ -127,7 +133,8 @@ func (l *layer) finish() {
 	l.complete.Store(true)
 }
 
-// sealed returns the sorted map of a volume in a complete layer. It is empty if the layer did not write to the volume.
+// sealed returns the sorted map of a volume in a complete layer. It is empty if the layer did not
+// write to the volume.
 func (l *layer) sealed(number uint32) *extent.Sealed {
 	if v := l.volume(number); v != nil {
 		return v.sealed.Load()
@@ -140,15 +147,18 @@ func mergeLayers(run []*layer) *layer {
 	if len(run) == 1 {
 		return run[0]
 	}
+
 	first, last := run[0], run[len(run)-1]
 	m := newLayer(first.first, first.start, first.before)
 	m.end, m.endPos, m.after = last.end, last.endPos, last.after
 	m.merged = true
 	m.name, m.sealedAt, m.oldest, m.began = last.name, last.sealedAt, first.oldest, first.began
+
 	width := 0
 	for _, l := range run {
 		width = max(width, len(*l.volumes.Load()))
 	}
+
 	list := make([]*layerVolume, width)
 	for number := range list {
 		merged := new(extent.Sealed)
@@ -160,12 +170,14 @@ func mergeLayers(run []*layer) *layer {
 				payload += v.payload.Load()
 			}
 		}
+
 		v := new(layerVolume)
 		m.large += v.seal(merged)
 		v.hostBytes.Store(host)
 		v.payload.Store(payload)
 		list[number] = v
 	}
+
 	m.volumes.Store(&list)
 	m.complete.Store(true)
 	return m

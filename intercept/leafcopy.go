@@ -14,7 +14,8 @@ const (
 	replaceEntries onConflict = true
 )
 
-// copyEntries copies the entries that are set in from, for a volume of size bytes. It does not sync them.
+// copyEntries copies the entries that are set in from, for a volume of size bytes. It does not sync
+// them.
 func copyEntries(ctx context.Context, to, from *leaf.Table, size int64, conflict onConflict) error {
 	var have, want [leaf.PageEntries]leaf.Entry
 	end := alignUp(size) / leaf.BlockSize
@@ -23,6 +24,7 @@ func copyEntries(ctx context.Context, to, from *leaf.Table, size int64, conflict
 		if err != nil || first >= end {
 			return err
 		}
+
 		n := min(end-first, leaf.PageEntries)
 		if err := to.Load(have[:n], first); err != nil {
 			return err
@@ -30,6 +32,7 @@ func copyEntries(ctx context.Context, to, from *leaf.Table, size int64, conflict
 		if err := from.Load(want[:n], first); err != nil {
 			return err
 		}
+
 		var blocks []int64
 		var leaves []leaf.Leaf
 		for i := range n {
@@ -41,10 +44,13 @@ func copyEntries(ctx context.Context, to, from *leaf.Table, size int64, conflict
 			blocks = append(blocks, first+i)
 			leaves = append(leaves, stored)
 		}
+
 		if err := to.StoreEach(blocks, leaves); err != nil {
 			return err
 		}
+
 		at = first + n
 	}
+
 	return ctx.Err()
 }

@@ -13,9 +13,10 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Leaf tables are derived data. That of a base is rebuilt from the base's content. That of a shadow also records which blocks
-// have changed, which its data file does not show, so its lost entries are replaced by leaf.Bad: the block may have changed, and
-// its old content is unknown. Replication then takes the old content from the provider.
+// Leaf tables are derived data. That of a base is rebuilt from the base's content. That of a shadow
+// also records which blocks have changed, which its data file does not show, so its lost entries
+// are replaced by leaf.Bad: the block may have changed, and its old content is unknown. Replication
+// then takes the old content from the provider.
 
 // errLostTable means that a leaf table is missing, or that none of its entries can be trusted.
 var errLostTable = errors.New("the leaf table is lost")
@@ -30,8 +31,9 @@ func listedMark(s *checkpoint.State, shadow, volume uint32) (leaf.Mark, bool) {
 	return leaf.Mark{}, false
 }
 
-// openLeaves opens the leaf table of b in the file name, or returns errLostTable. If unlisted is true, the checkpoint is from a
-// release that does not list tables, and a table in that release's format is converted.
+// openLeaves opens the leaf table of b in the file name, or returns errLostTable. If unlisted is
+// true, the checkpoint is from a release that does not list tables, and a table in that release's
+// format is converted.
 func (b *base) openLeaves(dir *groupDir, name string, mark leaf.Mark, unlisted bool) (err error) {
 	defer func() {
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, leaf.ErrTable) || unreadable(err) && !unlisted {
@@ -44,34 +46,41 @@ func (b *base) openLeaves(dir *groupDir, name string, mark leaf.Mark, unlisted b
 			err = fmt.Errorf("%s: %w", name, err)
 		}
 	}()
+
 	f, err := dir.fs.Open(name)
 	if err != nil {
 		return err
 	}
+
 	version := leaf.TableVersion
 	if unlisted { // a table that is already converted has not been written since, so its own mark is valid
 		version, mark, err = leaf.Inspect(f)
 	}
+
 	if err == nil && version < leaf.TableVersion {
 		defer f.Close()
 		dir.damage.logger.Info("converting a leaf table to the current format", "file", name)
 		return b.putLeaves(dir.fs, name, func(to vfs.File) (*leaf.Table, error) { return leaf.Upgrade(to, f) })
 	}
+
 	if err == nil {
 		err = retryRead(func() (err error) {
 			b.leaves, err = leaf.OpenTable(f, mark)
 			return err
 		})
 	}
+
 	if err != nil {
 		f.Close()
 		return err
 	}
+
 	b.leafF = f
 	return nil
 }
 
-// putLeaves durably creates or replaces the leaf table of b in the file name. The file gets that name only when it is complete.
+// putLeaves durably creates or replaces the leaf table of b in the file name. The file gets that
+// name only when it is complete.
 func (b *base) putLeaves(fs vfs.FS, name string, create func(vfs.File) (*leaf.Table, error)) (err error) {
 	b.leafF, err = durable.Put(fs, name, name+newSuffix, func(f vfs.File) (err error) {
 		b.leaves, err = create(f)
@@ -85,16 +94,18 @@ func emptyTable(absent leaf.Default) func(vfs.File) (*leaf.Table, error) {
 	return func(f vfs.File) (*leaf.Table, error) { return leaf.CreateTable(f, absent) }
 }
 
-// rebuildLeaves replaces the lost leaf table of b by hashing all its content. If want is not nil, it is the state hash that the
-// content must have.
+// rebuildLeaves replaces the lost leaf table of b by hashing all its content. If want is not nil,
+// it is the state hash that the content must have.
 func (b *base) rebuildLeaves(dir *groupDir, want *leaf.State) error {
 	raw, name := baseNames(dir.path, b.id)
 	dir.damage.logger.Warn("a leaf table is lost; reading the whole volume to rebuild it", "file", name)
+
 	err := b.putLeaves(dir.fs, name, func(f vfs.File) (*leaf.Table, error) {
 		t, err := leaf.CreateTable(f, leaf.DefaultUnknown)
 		if err != nil {
 			return nil, err
 		}
+
 		state, err := b.hashAll(t)
 		if err != nil {
 			return nil, &DamageError{Path: raw, Err: err}
@@ -118,12 +129,14 @@ func (b *base) hashAll(t *leaf.Table) (state leaf.State, err error) {
 	if err != nil {
 		return state, err
 	}
+
 	leaves := make([]leaf.Leaf, leaf.PageEntries)
 	for at := int64(0); at < size; {
 		data, hole, err := nextData(b.allocation(), at, size)
 		if err != nil || data == size {
 			return state, err
 		}
+
 		first, end := data/leaf.BlockSize, alignUp(hole)/leaf.BlockSize
 		for at = end * leaf.BlockSize; first < end; first += leaf.PageEntries {
 			run := leaves[:min(leaf.PageEntries, end-first)]
@@ -138,15 +151,16 @@ func (b *base) hashAll(t *leaf.Table) (state leaf.State, err error) {
 			}
 		}
 	}
+
 	return state, nil
 }
 
-// lostBlock is written to the base in place of a block whose content is lost, so that the block is still known to be damaged
-// after its leaf was rebuilt.
+// lostBlock is written to the base in place of a block whose content is lost, so that the block is
+// still known to be damaged after its leaf was rebuilt.
 var lostBlock = bytes.Repeat([]byte("WEIRLOST"), leaf.BlockSize/8)
 
-// hashBlocks is a leaf.Rebuilder that computes leaves from the content of b. A block that is being destaged may get a wrong leaf,
-// which the destager then replaces.
+// hashBlocks is a leaf.Rebuilder that computes leaves from the content of b. A block that is being
+// destaged may get a wrong leaf, which the destager then replaces.
 func (b *base) hashBlocks(leaves []leaf.Leaf, first int64) error {
 	p := make([]byte, len(leaves)*leaf.BlockSize)
 	if err := b.readBlocks(p, first*leaf.BlockSize); err != nil {

@@ -17,16 +17,18 @@ type LeafView interface {
 	DataFrom(off, end int64) int64
 	// Leaves fills dst with the leaves of the blocks from first on. A lost leaf is leaf.Bad.
 	Leaves(dst []leaf.Leaf, first int64) error
-	// ReadAvailable reads those of the blocks from first on that the gateway or the DiskReader has, and reports which they are.
+	// ReadAvailable reads those of the blocks from first on that the gateway or the DiskReader has,
+	// and reports which they are.
 	ReadAvailable(p []byte, first int64) ([]bool, error)
-	// LacksContent reports whether reads of some blocks fail with ErrGivenUp. That can also begin after the call.
+	// LacksContent reports whether reads of some blocks fail with ErrGivenUp. That can also begin
+	// after the call.
 	LacksContent() bool
 }
 
 var _ LeafView = (*view)(nil)
 
-// DiskReader reads the machine's disk of which a volume is the copy. It may return any content, because a block is used only if it
-// matches its leaf. It must be safe for concurrent use.
+// DiskReader reads the machine's disk of which a volume is the copy. It may return any content,
+// because a block is used only if it matches its leaf. It must be safe for concurrent use.
 type DiskReader func(volume ident.VolumeID, p []byte, off int64) error
 
 // SetDiskReader sets where reads look for content that the group does not keep.
@@ -44,12 +46,14 @@ func (v *view) Leaves(dst []leaf.Leaf, first int64) error {
 	})
 }
 
-// eachSent calls visit for each run of the n blocks from first on that the first sync does not hide. from and to count from first.
+// eachSent calls visit for each run of the n blocks from first on that the first sync does not
+// hide. from and to count from first.
 func (v *view) eachSent(first int64, n int, visit func(from, to int) error) error {
 	off := first * leaf.BlockSize
 	if v.unknown {
 		return &target.MediumError{Off: off, Len: int64(n) * leaf.BlockSize, Err: errLostMap}
 	}
+
 	for at := 0; at < n; {
 		hidden, end, ok := v.unsent.Next(off+int64(at)*leaf.BlockSize, off+int64(n)*leaf.BlockSize)
 		if !ok {
@@ -62,15 +66,18 @@ func (v *view) eachSent(first int64, n int, visit func(from, to int) error) erro
 		}
 		at = int(alignUp(end-off) / leaf.BlockSize)
 	}
+
 	return nil
 }
 
 func (v *view) ReadAvailable(p []byte, first int64) ([]bool, error) {
 	v.pin.mu.RLock()
 	defer v.pin.mu.RUnlock()
+
 	if v.pin.released {
 		return nil, target.ErrClosed
 	}
+
 	clear(p)
 	found := slices.Repeat([]bool{true}, len(p)/leaf.BlockSize)
 	err := v.eachSent(first, v.blocksWithin(first, len(found)), func(from, to int) error {
@@ -86,24 +93,27 @@ func (v *view) blocksWithin(first int64, n int) int {
 	return int(max(0, min(int64(n), alignUp(v.size)/leaf.BlockSize-first)))
 }
 
-// Leaves fills dst with the current leaves of the blocks from first on. A block that must be written again, because its leaf is lost
-// or it is Wanted, gets leaf.Bad.
+// Leaves fills dst with the current leaves of the blocks from first on. A block that must be
+// written again, because its leaf is lost or it is Wanted, gets leaf.Bad.
 func (v *Volume) Leaves(dst []leaf.Leaf, first int64) error {
 	g := v.group
 	st := g.stacks.pin()
 	defer g.stacks.unpin(st)
+
 	if err := v.check(0, 0); err != nil {
 		return fmt.Errorf("leaves of volume %q: %w", v.name, err)
 	}
 	if err := g.content.leaves(st, v.base, dst, first, nil); err != nil {
 		return fmt.Errorf("leaves of volume %q: %w", v.name, err)
 	}
+
 	wanted, _ := g.wanted.ranges(v.number, first*leaf.BlockSize, (first+int64(len(dst)))*leaf.BlockSize, len(dst))
 	for _, r := range wanted {
 		for off := r.Off; off < r.End(); off += leaf.BlockSize {
 			dst[off/leaf.BlockSize-first] = leaf.Bad
 		}
 	}
+
 	return nil
 }
 
@@ -114,12 +124,14 @@ func leafOrBad(e leaf.Entry) leaf.Leaf {
 	return leaf.Bad
 }
 
-// leaves is like read for the leaves of whole blocks. It hashes only the blocks that have no stored leaf.
+// leaves is like read for the leaves of whole blocks. It hashes only the blocks that have no stored
+// leaf.
 func (c *contentReader) leaves(st *stack, b *base, dst []leaf.Leaf, first int64, at *pastPoint) error {
 	entries, err := b.entriesAt(first, len(dst), at)
 	if err != nil {
 		return err
 	}
+
 	for _, l := range st.layers {
 		if written := l.volume(b.number); written != nil && len(dst) > 0 {
 			for _, e := range written.get().Append(nil, first*leaf.BlockSize, (first+int64(len(dst)))*leaf.BlockSize) {
@@ -127,6 +139,7 @@ func (c *contentReader) leaves(st *stack, b *base, dst []leaf.Leaf, first int64,
 			}
 		}
 	}
+
 	block := make([]byte, leaf.BlockSize)
 	for i, e := range entries {
 		dst[i] = leafOrBad(e)
@@ -136,6 +149,7 @@ func (c *contentReader) leaves(st *stack, b *base, dst []leaf.Leaf, first int64,
 		if e.Known {
 			continue
 		}
+
 		off := (first + int64(i)) * leaf.BlockSize
 		p := b.withinSize(block, off)
 		if err := c.read(st, b, p, off, at); err == nil {
@@ -144,6 +158,7 @@ func (c *contentReader) leaves(st *stack, b *base, dst []leaf.Leaf, first int64,
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -155,14 +170,17 @@ func (b *base) withinSize(p []byte, off int64) []byte {
 	return p
 }
 
-// entriesAt returns the entries that n blocks of the base had at a point, or their current ones if at is nil.
+// entriesAt returns the entries that n blocks of the base had at a point, or their current ones if
+// at is nil.
 func (b *base) entriesAt(first int64, n int, at *pastPoint) ([]leaf.Entry, error) {
 	entries := make([]leaf.Entry, n)
 	if err := b.leaves.Load(entries, first); err != nil || at == nil {
 		return entries, err
 	}
+
 	at.shadows.reading.RLock()
 	defer at.shadows.reading.RUnlock()
+
 	for _, s := range slices.Backward(*at.shadows.chain.Load()) { // after the base, as in readWhole
 		f := s.file(b.number)
 		if s.end < at.end || f == nil {
@@ -176,6 +194,7 @@ func (b *base) entriesAt(first int64, n int, at *pastPoint) ([]leaf.Entry, error
 			return nil, err
 		}
 	}
+
 	return entries, nil
 }
 
@@ -185,10 +204,12 @@ func (c *contentReader) readAvailable(st *stack, b *base, p []byte, first int64,
 	if err := c.leaves(st, b, leaves, first, at); err != nil {
 		return nil, err
 	}
+
 	clear(p)
 	if disk := c.disks.Load(); disk != nil && slices.ContainsFunc(leaves, func(l leaf.Leaf) bool { return l != 0 }) {
 		_ = (*disk)(b.id, b.withinSize(p, first*leaf.BlockSize), first*leaf.BlockSize) // the leaves show what was read
 	}
+
 	found := make([]bool, len(leaves))
 	for i, l := range leaves {
 		block, off := p[i*leaf.BlockSize:][:leaf.BlockSize], (first+int64(i))*leaf.BlockSize
@@ -197,6 +218,7 @@ func (c *contentReader) readAvailable(st *stack, b *base, p []byte, first int64,
 		}
 		found[i] = l != leaf.Bad && (leaf.Of(block) == l || c.read(st, b, b.withinSize(block, off), off, at) == nil)
 	}
+
 	return found, nil
 }
 

@@ -11,8 +11,9 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// ledger guards the checkpoint and its file. The checkpoint records where the log starts, which point is committed, and which
-// shadows and files exist. The ledger calls only listFiles and the log, which it fails if the checkpoint cannot be written.
+// ledger guards the checkpoint and its file. The checkpoint records where the log starts, which
+// point is committed, and which shadows and files exist. The ledger calls only listFiles and the
+// log, which it fails if the checkpoint cannot be written.
 type ledger struct {
 	log       *wal.Log
 	listFiles func(*checkpoint.State)
@@ -60,11 +61,13 @@ func (lg *ledger) read() Ledger {
 	return l
 }
 
-// committedEnd returns the end of the last committed epoch. To wait for a change, get stacks.changed before calling it.
+// committedEnd returns the end of the last committed epoch. To wait for a change, get
+// stacks.changed before calling it.
 func (lg *ledger) committedEnd() ident.Seq { return ident.Seq(lg.committed.Load()) }
 
-// ends returns the end of the interval that may have been sent (0 if there is none) and the end of the last commit. A point
-// that is committed during the call appears in at least one of the results.
+// ends returns the end of the interval that may have been sent (0 if there is none) and the end of
+// the last commit. A point that is committed during the call appears in at least one of the
+// results.
 func (lg *ledger) ends() (sent, committed ident.Seq) {
 	sent = ident.Seq(lg.sentEnd.Load())
 	return sent, lg.committedEnd()
@@ -74,23 +77,29 @@ func (lg *ledger) ends() (sent, committed ident.Seq) {
 func (lg *ledger) update(fn func(*checkpoint.State)) error {
 	lg.updating.Lock()
 	defer lg.updating.Unlock()
+
 	s := lg.state.Clone()
 	fn(&s)
 	lg.listFiles(&s)
 	s.Start.Synced = max(s.Start.Synced, lg.log.Synced())
+
 	if err := lg.store.Write(&s); err != nil {
 		lg.log.Fail(err)
 		return err
 	}
+
 	lg.Lock()
 	defer lg.Unlock()
+
 	lg.state = s
 	lg.baseEnd.Store(uint64(s.Start.Seq - 1))
 	lg.committed.Store(uint64(s.Committed.End)) // before sentEnd: see ends
+
 	sent := uint64(0)
 	if s.Sent != nil {
 		sent = uint64(s.Sent.Point.End)
 	}
+
 	lg.sentEnd.Store(sent)
 	return nil
 }
@@ -98,7 +107,8 @@ func (lg *ledger) update(fn func(*checkpoint.State)) error {
 // refresh writes the checkpoint with no change other than the current list of files.
 func (lg *ledger) refresh() error { return lg.update(func(*checkpoint.State) {}) }
 
-// noteSynced records outside the log how far it is synced and which records it has, without waiting for the disk.
+// noteSynced records outside the log how far it is synced and which records it has, without waiting
+// for the disk.
 func (lg *ledger) noteSynced() {
 	synced := lg.log.Synced()
 	lg.log.CopyHeaders()
@@ -112,9 +122,9 @@ func (g *Group) Timeline() ident.Timeline {
 	return g.ledger.state.Timeline
 }
 
-// NewTimeline durably starts a new timeline, so that later commits do not continue the earlier points. It clears any interval
-// that is marked as sent, because its outcome on the old timeline no longer matters. It must not be called while an epoch is
-// handed out.
+// NewTimeline durably starts a new timeline, so that later commits do not continue the earlier
+// points. It clears any interval that is marked as sent, because its outcome on the old timeline no
+// longer matters. It must not be called while an epoch is handed out.
 func (g *Group) NewTimeline() (ident.Timeline, error) {
 	t := ident.Timeline{UUID: ident.NewUUID()}
 	return t, g.ledger.update(func(s *checkpoint.State) { s.Timeline, s.Sent = t, nil })

@@ -40,33 +40,40 @@ func (dir *groupDir) lacksContent() bool { return dir.mode() != FullCopy }
 // LocalCopy returns which content the group keeps.
 func (g *Group) LocalCopy() LocalCopy { return g.dir.mode() }
 
-// SetLocalCopy durably changes which content the group keeps. Without FullCopy, writes must consist of whole blocks. FullCopy must be set
-// only after every block was written or refilled in the mode Refilling, and all of that is committed.
+// SetLocalCopy durably changes which content the group keeps. Without FullCopy, writes must consist
+// of whole blocks. FullCopy must be set only after every block was written or refilled in the mode
+// Refilling, and all of that is committed.
 func (g *Group) SetLocalCopy(mode LocalCopy) error {
 	if g.bases.anyAdopted() || g.firstSyncs.any() {
 		return fmt.Errorf("the content of an adopted or imported image must be kept: %w", ErrArgument)
 	}
+
 	d := g.destager
 	d.working.Lock()
 	defer d.working.Unlock()
+
 	// The state is written twice, so that the loss of one slot cannot bring back the previous mode.
 	if err := cmp.Or(g.ledger.update(func(s *checkpoint.State) { s.LocalCopy = mode }), g.ledger.refresh()); err != nil {
 		return deviceError(err)
 	}
+
 	g.dir.localCopy.Store(uint32(mode))
 	d.evictedAt = 0
 	g.stacks.notify()
 	return nil
 }
 
-// evict frees the committed content that the bases hold after an overflow or a change to HashesOnly.
+// evict frees the committed content that the bases hold after an overflow or a change to
+// HashesOnly.
 func (d *destager) evict() {
 	d.working.Lock()
 	defer d.working.Unlock()
+
 	committed := d.ledger.committedEnd()
 	if d.writer.dir.mode() != HashesOnly || committed == d.evictedAt {
 		return
 	}
+
 	d.evictedAt = committed
 	for _, b := range d.bases.all() {
 		if err := d.evictFrom(b, committed); err != nil {
@@ -79,6 +86,7 @@ func (d *destager) evictFrom(b *base, committed ident.Seq) error {
 	if _, err := b.file.NextData(0); errors.Is(err, io.EOF) {
 		return nil
 	}
+
 	size, unsent := b.size.Load(), new(extent.Sealed)
 	if end := ident.Seq(d.ledger.baseEnd.Load()); end > committed {
 		var err error
@@ -87,8 +95,10 @@ func (d *destager) evictFrom(b *base, committed ident.Seq) error {
 			return err
 		}
 	}
+
 	b.writing.Lock()
 	defer b.writing.Unlock()
+
 	var from int64
 	for e := range unsent.All() {
 		if from < e.Off {
@@ -98,6 +108,7 @@ func (d *destager) evictFrom(b *base, committed ident.Seq) error {
 		}
 		from = e.End()
 	}
+
 	if from >= size {
 		return nil
 	}
@@ -112,16 +123,19 @@ func (v *Volume) ReadKept(p []byte, off int64) error {
 	return v.read(p, off)
 }
 
-// Refill stores those blocks of p that match their leaves in the base. That is no change, so nothing is replicated. off must be at a
-// block boundary. The blocks are durable after SyncRefilled.
+// Refill stores those blocks of p that match their leaves in the base. That is no change, so
+// nothing is replicated. off must be at a block boundary. The blocks are durable after
+// SyncRefilled.
 func (v *Volume) Refill(p []byte, off int64) error {
 	b, leaves := v.base, leavesOf(p)
 	entries := make([]leaf.Entry, len(leaves))
 	b.writing.Lock()
 	defer b.writing.Unlock()
+
 	if err := b.leaves.Load(entries, off/leaf.BlockSize); err != nil {
 		return err
 	}
+
 	for i := 0; i < len(leaves); i++ {
 		from := i
 		for i < len(leaves) && leaves[i] != 0 && leafOrBad(entries[i]) == leaves[i] {
@@ -134,6 +148,7 @@ func (v *Volume) Refill(p []byte, off int64) error {
 			return fmt.Errorf("base at %d: %w", off, err)
 		}
 	}
+
 	return nil
 }
 

@@ -23,17 +23,21 @@ func TestLostFiles(t *testing.T) {
 			if err := v.WriteAt(bytes.Repeat([]byte{7}, 4096), 0, true); err != nil {
 				t.Fatal(err)
 			}
+
 			g.SetReplication(false)
 			awaitDestaged(t, g, seal(t, g, ""))
 			closeGroup(t, g)
+
 			found, err := filepath.Glob(filepath.Join(dir, lost))
 			if err != nil || len(found) != 1 {
 				t.Fatalf("%v, %v", found, err)
 			}
+
 			moved := found[0] + ".moved"
 			if err := os.Rename(found[0], moved); err != nil {
 				t.Fatal(err)
 			}
+
 			before := names(t, dir)
 			begin := Open
 			if lost == "checkpoint" {
@@ -52,6 +56,7 @@ func TestLostFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer closeGroup(t, g)
+
 			p := make([]byte, 4096)
 			if err := volume(t, g, "v").ReadAt(p, 0); err != nil || p[0] != 7 {
 				t.Errorf("read %d, %v", p[0], err)

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// Without content, a lost leaf cannot be computed again. It becomes leaf.Bad, which matches no block, until RestoreLeaves fetches
-// it or a round writes the block.
+// Without content, a lost leaf cannot be computed again. It becomes leaf.Bad, which matches no
+// block, until RestoreLeaves fetches it or a round writes the block.
 
 const leavesRefetched = "its hashes are taken from the provider or the machine again, and no data was lost"
 
@@ -28,8 +28,10 @@ func (b *base) replaceLostLeaves(dir *groupDir) error {
 	if err != nil {
 		return err
 	}
+
 	lost := make([]leaf.Leaf, leaf.PageEntries)
 	b.markLost(lost)
+
 	err = b.putLeaves(dir.fs, name, func(f vfs.File) (*leaf.Table, error) {
 		t, err := leaf.CreateTable(f, leaf.DefaultZero)
 		for first, end := int64(0), alignUp(size)/leaf.BlockSize; first < end && err == nil; first += leaf.PageEntries {
@@ -49,8 +51,8 @@ func (b *base) replaceLostLeaves(dir *groupDir) error {
 // LeavesLost reports whether the volume is known to need RestoreLeaves.
 func (v *Volume) LeavesLost() bool { return v.base.leavesLost.Load() }
 
-// RestoreLeaves replaces lost leaves with those that fetch returns for the committed point. It returns ErrBusy if the base is ahead of
-// that point.
+// RestoreLeaves replaces lost leaves with those that fetch returns for the committed point. It
+// returns ErrBusy if the base is ahead of that point.
 func (v *Volume) RestoreLeaves(point ident.Point, fetch func(first, count int64) ([]leaf.Leaf, error)) error {
 	const batch = 1 << 14
 	for first, end := int64(0), alignUp(v.Size())/leaf.BlockSize; ; first += batch {
@@ -58,10 +60,12 @@ func (v *Volume) RestoreLeaves(point ident.Point, fetch func(first, count int64)
 		if first, err = v.base.leaves.Find(first, end, leaf.Entry.Bad); err != nil {
 			return err
 		}
+
 		if first >= end {
 			v.base.leavesLost.Store(false)
 			return nil
 		}
+
 		good, err := fetch(first, min(batch, end-first))
 		if err == nil {
 			err = v.replaceBadLeaves(point, good, first)
@@ -77,13 +81,16 @@ func (v *Volume) replaceBadLeaves(point ident.Point, good []leaf.Leaf, first int
 	g := v.group
 	g.destager.working.Lock()
 	defer g.destager.working.Unlock()
+
 	if l := g.Ledger(); l.Committed != point || l.Staged() || ident.Seq(g.ledger.baseEnd.Load()) > point.End {
 		return fmt.Errorf("restoring the leaves of volume %q: %w", v.name, ErrBusy)
 	}
+
 	entries, err := v.base.entriesAt(first, len(good), nil)
 	if err != nil {
 		return err
 	}
+
 	var blocks []int64
 	var leaves []leaf.Leaf
 	for i, e := range entries {
@@ -91,5 +98,6 @@ func (v *Volume) replaceBadLeaves(point ident.Point, good []leaf.Leaf, first int
 			blocks, leaves = append(blocks, first+int64(i)), append(leaves, good[i])
 		}
 	}
+
 	return v.base.leaves.StoreEach(blocks, leaves)
 }

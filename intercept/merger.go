@@ -17,8 +17,8 @@ type merger struct {
 	bulkBytes int64 // amount of large writes that forms an epoch of its own
 }
 
-// waitingMax is the most layers that wait for a commit, unless named points or large writes (see bulkPerCore) keep them apart.
-// The limit exists because every read searches all layers.
+// waitingMax is the most layers that wait for a commit, unless named points or large writes (see
+// bulkPerCore) keep them apart. The limit exists because every read searches all layers.
 const waitingMax = 3
 
 // compact merges waiting layers, cheapest pair first.
@@ -30,10 +30,12 @@ func (m *merger) compact() {
 	}
 }
 
-// cheapestPair returns the two adjacent layers to merge next, or nil if no merge is needed or allowed.
+// cheapestPair returns the two adjacent layers to merge next, or nil if no merge is needed or
+// allowed.
 func (m *merger) cheapestPair() []*layer {
 	m.stacks.Lock()
 	defer m.stacks.Unlock()
+
 	layers := m.stacks.current.Load().layers
 	waiting, best, cost := 0, -1, 0
 	apart := func(l *layer) bool { return l.large >= m.bulkBytes && len(layers) <= bulkLayers }
@@ -50,15 +52,16 @@ func (m *merger) cheapestPair() []*layer {
 			best, cost = i, n
 		}
 	}
+
 	if waiting <= waitingMax || best < 0 || !m.mayJoin(layers[best-1], layers[best]) {
 		return nil
 	}
 	return []*layer{layers[best-1], layers[best]}
 }
 
-// mayJoin reports whether no commit needs the state between two adjacent layers. An epoch is handed out, then sent, then
-// committed, and these states overlap. Checking them in that order sees at least one of them, even if the epoch advances
-// concurrently.
+// mayJoin reports whether no commit needs the state between two adjacent layers. An epoch is handed
+// out, then sent, then committed, and these states overlap. Checking them in that order sees at
+// least one of them, even if the epoch advances concurrently.
 func (m *merger) mayJoin(a, b *layer) bool {
 	handed := a.handedOut.Load() || b.handedOut.Load()
 	sent, committed := m.ledger.ends()
@@ -68,7 +71,8 @@ func (m *merger) mayJoin(a, b *layer) bool {
 // mergeable reports whether l may be merged with a neighbour; called with the stacks locked.
 func (l *layer) mergeable() bool { return l.complete.Load() && !l.busy && !l.handedOut.Load() }
 
-// mergeOldestIf merges the two oldest layers for as long as nothing needs the state between them and wanted returns true.
+// mergeOldestIf merges the two oldest layers for as long as nothing needs the state between them
+// and wanted returns true.
 func (m *merger) mergeOldestIf(wanted func(pair []*layer) bool) {
 	m.Lock()
 	defer m.Unlock()
@@ -81,26 +85,30 @@ func (m *merger) mergeOldestIf(wanted func(pair []*layer) bool) {
 func (m *merger) oldestPair() []*layer {
 	m.stacks.Lock()
 	defer m.stacks.Unlock()
+
 	layers := m.stacks.current.Load().layers
 	if len(layers) < 2 {
 		return nil
 	}
+
 	a, b := layers[0], layers[1]
 	if !a.complete.Load() || !b.complete.Load() || m.stacks.rounds.keepsEnd(a) || !m.mayJoin(a, b) {
 		return nil
 	}
+
 	for p := range m.stacks.views {
 		if a.end <= p.end && p.end < b.end {
 			return nil
 		}
 	}
+
 	return []*layer{a, b}
 }
 
-// Merging queued epochs avoids sending data that has been overwritten. Large writes are seldom overwritten, however, and a
-// burst of them in a single epoch would reach the provider's store and the standby disks only after its last byte. Writes
-// tagged as bulk data are therefore sent in epochs of bounded size, so that the provider ingests one epoch while the next is
-// packaged.
+// Merging queued epochs avoids sending data that has been overwritten. Large writes are seldom
+// overwritten, however, and a burst of them in a single epoch would reach the provider's store and
+// the standby disks only after its last byte. Writes tagged as bulk data are therefore sent in
+// epochs of bounded size, so that the provider ingests one epoch while the next is packaged.
 const (
 	bulkPerCore = 48 << 20 // epoch bytes per core: enough pieces that few workers wait for the last one
 	bulkLayers  = 32       // most layers to keep unmerged, because every read searches all of them
@@ -113,7 +121,8 @@ func isLarge(e extent.Entry) bool {
 	return !e.Zero() && classify.Tag(e.Tag).Bulk()
 }
 
-// bulkOf returns the shortest prefix of run that has enough large data for an epoch of its own, or all of run.
+// bulkOf returns the shortest prefix of run that has enough large data for an epoch of its own, or
+// all of run.
 func (m *merger) bulkOf(run []*layer) []*layer {
 	var large int64
 	for i, l := range run {
@@ -129,10 +138,12 @@ func (m *merger) bulkOf(run []*layer) []*layer {
 		}
 		break
 	}
+
 	return run
 }
 
-// overwrittenBy returns the number of bytes of l's large data that later layers have overwritten. All layers must be complete.
+// overwrittenBy returns the number of bytes of l's large data that later layers have overwritten.
+// All layers must be complete.
 func (l *layer) overwrittenBy(later []*layer) (n int64) {
 	var over []extent.Entry
 	for number := range uint32(len(*l.volumes.Load())) {
@@ -149,5 +160,6 @@ func (l *layer) overwrittenBy(later []*layer) (n int64) {
 			}
 		}
 	}
+
 	return n
 }

@@ -13,8 +13,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// takeOverAt runs scenarios on the primary of a pair, fails the k-th operation on its disk, and verifies the secondary's disk. In half
-// of the runs the secondary loses power too. It reports whether the operation was reached.
+// takeOverAt runs scenarios on the primary of a pair, fails the k-th operation on its disk, and
+// verifies the secondary's disk. In half of the runs the secondary loses power too. It reports
+// whether the operation was reached.
 func takeOverAt(t *testing.T, seed uint64, k int, fault error, scenarios ...*scenario) (fired bool) {
 	t.Helper()
 	m, stopped := vfstest.NewMem(seed), make(chan struct{})
@@ -23,6 +24,7 @@ func takeOverAt(t *testing.T, seed uint64, k int, fault error, scenarios ...*sce
 		<-pair.Dead()
 		close(stopped)
 	}()
+
 	var ops atomic.Int64
 	m.SetHook(func(vfstest.Op) error {
 		if ops.Add(1) != int64(k) {
@@ -33,26 +35,30 @@ func takeOverAt(t *testing.T, seed uint64, k int, fault error, scenarios ...*sce
 		}
 		return fault
 	})
+
 	var all errgroup.Group
 	for i, s := range scenarios {
 		s.mirror, s.fault = pair, fault
 		s.prepare(m, seed+uint64(i), stopped)
 		all.Go(s.run)
 	}
+
 	err := all.Wait()
 	if fired = ops.Load() >= int64(k); !fired && err != nil {
 		t.Fatalf("without a fault: %v", err)
 	}
+
 	powerLost := (seed+uint64(k))/2%2 == 0
 	after := pair.TakeOver(powerLost)
 	for _, s := range scenarios {
 		s.verify(after, s.h.flushed, fmt.Sprintf("seed %d, %v at operation %d, %s, secondary lost power %v", seed, fault, k, s.step, powerLost))
 	}
+
 	return fired
 }
 
-// The primary of a pair loses power, or finds its disk full, at the k-th operation. The secondary has a prefix of the writes that includes
-// all flushed ones, and every commit that was sent.
+// The primary of a pair loses power, or finds its disk full, at the k-th operation. The secondary
+// has a prefix of the writes that includes all flushed ones, and every commit that was sent.
 //
 //weir:race-soak-only
 //weir:extra
@@ -85,8 +91,8 @@ func TestNeighboursTakeoverAtEveryOperation(t *testing.T) {
 	}
 }
 
-// The primary of a pair loses power at the k-th operation of two moves. On the secondary, one group has the volume with all acknowledged
-// writes.
+// The primary of a pair loses power at the k-th operation of two moves. On the secondary, one group
+// has the volume with all acknowledged writes.
 //
 //weir:race-soak-only
 //weir:extra

@@ -17,7 +17,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// stage is one step of a group's history: the content after it, and the states that a crash during it may leave.
+// stage is one step of a group's history: the content after it, and the states that a crash during
+// it may leave.
 type stage struct {
 	after  contents
 	middle []contents
@@ -64,6 +65,7 @@ func (s *modelDisk) addModel() {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m.group = g
 	first := make(contents)
 	for _, name := range []string{"a", "b"} {
@@ -72,6 +74,7 @@ func (s *modelDisk) addModel() {
 		}
 		first[name] = make([]byte, modelVolume)
 	}
+
 	m.stages = []stage{{after: first}}
 	m.points = map[ident.Seq]contents{0: {"a": make([]byte, modelVolume), "b": make([]byte, modelVolume)}}
 	s.models = append(s.models, m)
@@ -116,16 +119,19 @@ func (m *model) add(after contents, writes []write) {
 	m.stages = append(m.stages, stage{after: after, middle: orders(m.now(), writes, nil)})
 }
 
-// orders returns the results of applying subsets of writes to base in any order. Writes marked in must are always included.
+// orders returns the results of applying subsets of writes to base in any order. Writes marked in
+// must are always included.
 func orders(base contents, writes []write, must []bool) []contents {
 	var out []contents
 	enough := true
 	for _, b := range must {
 		enough = enough && !b
 	}
+
 	if enough {
 		out = append(out, base)
 	}
+
 	for i := range writes {
 		next := base.clone()
 		next.apply(writes[i])
@@ -136,6 +142,7 @@ func orders(base contents, writes []write, must []bool) []contents {
 		}
 		out = append(out, orders(next, rest, restMust)...)
 	}
+
 	return out
 }
 
@@ -171,6 +178,7 @@ func (m *model) batch() {
 		}
 		ops = append(ops, target.WriteOp{Data: w.data, Off: w.off})
 	}
+
 	v.WriteBatch(ops)
 	for _, op := range ops {
 		m.check(op.Err)
@@ -181,19 +189,23 @@ func (m *model) batch() {
 	}
 }
 
-// together submits concurrent writes. The result must match some order of them, and must not change later.
+// together submits concurrent writes. The result must match some order of them, and must not change
+// later.
 func (m *model) together() {
 	writes := make([]write, rapid.IntRange(2, 3).Draw(m.t, "writers"))
 	for i := range writes {
 		writes[i] = m.draw()
 	}
+
 	errs := m.inParallel(writes)
 	m.check(errors.Join(errs...))
 	got := m.read()
+
 	all := make([]bool, len(writes))
 	for i := range all {
 		all[i] = true
 	}
+
 	m.among(got, orders(m.now(), writes, all), "concurrent writes")
 	m.add(got, writes)
 }
@@ -272,16 +284,19 @@ func (m *model) finish(e *Epoch, back bool) {
 		m.group.Requeue(e)
 		return
 	}
+
 	m.check(err)
 	all := slices.Clone(m.past)
 	for _, s := range m.stages {
 		all = append(all, s.after)
 	}
+
 	m.among(got, all, fmt.Sprintf("epoch that ends at %d", e.End()))
 	if back {
 		m.group.Requeue(e)
 		return
 	}
+
 	m.points[e.End()] = got
 	p := ident.Point{Group: m.group.ID(), Timeline: m.group.Timeline(), End: e.End()}
 	m.check(m.group.MarkSent(e, p))
@@ -312,6 +327,7 @@ func (m *model) crash() {
 	for i := range writes {
 		writes[i] = m.draw()
 	}
+
 	at := m.fs.Ops() + rapid.IntRange(1, 8).Draw(m.t, "at")
 	m.fs.SetHook(func(op vfstest.Op) error {
 		if op.Number >= at {
@@ -319,18 +335,22 @@ func (m *model) crash() {
 		}
 		return nil
 	})
+
 	acked := make([]bool, len(writes))
 	for i, err := range m.inParallel(writes) {
 		acked[i] = err == nil
 	}
+
 	m.fs.PowerOff()
 	m.closeAll()
+
 	kill := rapid.Bool().Draw(m.t, "kill")
 	if kill {
 		m.fs = m.fs.AfterKill()
 	} else {
 		m.fs = m.fs.AfterPowerLoss()
 	}
+
 	m.recover(kill, writes, acked)
 	for _, o := range m.models {
 		if o != m {
@@ -351,26 +371,32 @@ func (m *model) recover(kill bool, writes []write, acked []bool) {
 			}
 		}
 	}
+
 	m.open()
 	got := m.read()
 	m.among(got, allowed, fmt.Sprintf("crash (kill %v)", kill))
+
 	for _, s := range m.stages {
 		m.past = append(m.past, s.after)
 	}
+
 	m.stages = []stage{{after: got}}
 	m.flushed = 0
 }
 
-// Random operations, crashes and restarts on one group, or on two that share a pool, match a model of each group.
+// Random operations, crashes and restarts on one group, or on two that share a pool, match a model
+// of each group.
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		testenv.Progress(t, "starting a history")
 		s := &modelDisk{t: rt, fs: vfstest.NewMem(rapid.Uint64().Draw(rt, "seed"))}
 		defer s.closeAll()
+
 		if rapid.Bool().Draw(rt, "neighbours") {
 			s.pool = crowdedPool()
 			s.addModel()
 		}
+
 		s.addModel()
 		actions := map[string]func(*rapid.T){"": func(*rapid.T) {
 			for _, m := range s.models {
@@ -379,6 +405,7 @@ func TestModel(t *testing.T) {
 				}
 			}
 		}}
+
 		for name, fn := range map[string]func(*model){"write": (*model).one, "batch": (*model).batch, "together": (*model).together,
 			"flush": (*model).flush, "seal": (*model).seal, "ship": (*model).ship, "reopen": (*model).reopen, "crash": (*model).crash,
 			"local": (*model).local, "grow": (*model).grow, "create": (*model).create, "discard": (*model).discard,
@@ -388,8 +415,10 @@ func TestModel(t *testing.T) {
 				fn(s.models[rapid.IntRange(0, len(s.models)-1).Draw(st, "group")])
 			}
 		}
+
 		rt.Repeat(actions)
 		s.t = rt
+
 		for _, m := range s.models {
 			for m.overflow(); m.group.Pending().Overflow; {
 				m.shipOne(false)
@@ -410,6 +439,7 @@ func (m *model) overflow() {
 	m.seal()
 	ctx, cancel := context.WithTimeout(context.Background(), testenv.WaitLimit)
 	defer cancel()
+
 	err := testenv.Poll(ctx, func() error {
 		if m.group.Pending().Epochs > 0 {
 			return fmt.Errorf("not destaged: %v", m.group.Err())

@@ -44,23 +44,26 @@ type move struct {
 	inDoubt bool // the source log has failed and may record that the volume has left
 }
 
-// MoveTo moves v to another group while hosts continue to use it. The volume keeps its ID and its Handle. Both groups must be
-// replicating, because the move waits for their commits. The content is written to a hidden copy in the destination as fast as
-// that group commits, and writes are blocked only while the last part is copied.
+// MoveTo moves v to another group while hosts continue to use it. The volume keeps its ID and its
+// Handle. Both groups must be replicating, because the move waits for their commits. The content is
+// written to a hidden copy in the destination as fast as that group commits, and writes are blocked
+// only while the last part is copied.
 //
-// On success the move is durable, calls on v fail, and v's last content remains in the former group as a Hidden. After an error
-// the volume stays where it was, unless a log has failed; in that case RecoverMoves decides. Errors include ErrBusy, ErrExists,
-// ErrArgument and target.ErrNoSpace.
+// On success the move is durable, calls on v fail, and v's last content remains in the former group
+// as a Hidden. After an error the volume stays where it was, unless a log has failed; in that case
+// RecoverMoves decides. Errors include ErrBusy, ErrExists, ErrArgument and target.ErrNoSpace.
 func (v *Volume) MoveTo(ctx context.Context, to *Group, opt MoveOptions) (MoveStats, error) {
 	todo, err := v.group.catalog.beginMove(v, to)
 	if err != nil {
 		return MoveStats{}, err
 	}
 	defer v.handle.moving.Store(nil)
+
 	m := &move{opt: opt, id: ident.NewUUID().String(), from: v, to: to, copier: &copier{from: v, todo: todo}}
 	if err := m.prepare(ctx); err != nil {
 		return MoveStats{}, err
 	}
+
 	err = m.run(ctx)
 	if err != nil && !m.inDoubt && to.Err() == nil {
 		err = errors.Join(err, to.catalog.hidden(m.entry).Drop())
@@ -72,6 +75,7 @@ func (v *Volume) MoveTo(ctx context.Context, to *Group, opt MoveOptions) (MoveSt
 func (c *catalog) beginMove(v *Volume, to *Group) (*dirtyBlocks, error) {
 	c.changing.Lock()
 	defer c.changing.Unlock()
+
 	if err := errors.Join(v.checkWrite(0, 0), v.checkNotMoving()); err != nil {
 		return nil, err
 	}
@@ -81,6 +85,7 @@ func (c *catalog) beginMove(v *Volume, to *Group) (*dirtyBlocks, error) {
 	if slices.ContainsFunc(to.stacks.table.Load().volumes, func(o checkpoint.Volume) bool { return o.ID == v.id }) {
 		return nil, fmt.Errorf("volume %q in the group that it is to move to: %w", v.name, ErrExists)
 	}
+
 	todo := &dirtyBlocks{size: v.Size()}
 	v.handle.moving.Store(todo)
 	return todo, nil
@@ -97,7 +102,13 @@ func (v *Volume) checkNotMoving() error {
 // prepare creates the empty hidden copy.
 func (m *move) prepare(ctx context.Context) error {
 	v := m.from
-	spec := VolumeSpec{ID: v.id, Name: hiddenName(ident.IncomingPrefix, m.id, v.name), Size: v.Size(), BlockSize: v.blockSize}
+	spec := VolumeSpec{
+		ID:        v.id,
+		Name:      hiddenName(ident.IncomingPrefix, m.id, v.name),
+		Size:      v.Size(),
+		BlockSize: v.blockSize,
+	}
+
 	if len(spec.Name) > checkpoint.NameBytesMax {
 		return fmt.Errorf("the name of volume %q is too long for a move: %w", v.name, ErrArgument)
 	}
@@ -110,17 +121,20 @@ func (m *move) prepare(ctx context.Context) error {
 	if err := checkSpaceForCopy(m.to, m.copier.todo.bytes()); err != nil {
 		return err
 	}
+
 	to, err := m.to.catalog.make(spec)
 	if err != nil {
 		return err
 	}
+
 	m.entry, m.copier.to = *m.to.stacks.table.Load().find(to.number), to
 	return nil
 }
 
-// awaitOldCopyRemoved waits until the destination holds nothing from an earlier time when the volume was in that group. Files
-// are named by the volume's ID, and the provider builds on the content that the previous point has under that ID. A restored
-// group does not know the content of its previous point, so at least one point is always committed.
+// awaitOldCopyRemoved waits until the destination holds nothing from an earlier time when the
+// volume was in that group. Files are named by the volume's ID, and the provider builds on the
+// content that the previous point has under that ID. A restored group does not know the content of
+// its previous point, so at least one point is always committed.
 func (m *move) awaitOldCopyRemoved(ctx context.Context) error {
 	again := backoff.Policy{First: time.Millisecond, Max: time.Second}
 	for pause := again.First; ; pause = again.Next(pause) {
@@ -151,6 +165,7 @@ func (g *Group) Commit(ctx context.Context) error {
 func (g *Group) awaitCommitted(ctx context.Context, end ident.Seq) error {
 	failed := time.NewTicker(time.Second) // a log failure does not wake this loop, so poll for it
 	defer failed.Stop()
+
 	for {
 		changed := g.stacks.next()
 		if g.Ledger().Committed.End >= end {
@@ -159,6 +174,7 @@ func (g *Group) awaitCommitted(ctx context.Context, end ident.Seq) error {
 		if err := g.Err(); err != nil {
 			return deviceError(err)
 		}
+
 		select {
 		case <-changed:
 		case <-failed.C:
@@ -168,8 +184,9 @@ func (g *Group) awaitCommitted(ctx context.Context, end ident.Seq) error {
 	}
 }
 
-// run copies in rounds for as long as each round shrinks the remainder. It first copies at the commit rate and then, for a host
-// that writes faster than the link, at the speed of the disk. A host that is faster still is slowed down by repeated holds.
+// run copies in rounds for as long as each round shrinks the remainder. It first copies at the
+// commit rate and then, for a host that writes faster than the link, at the speed of the disk. A
+// host that is faster still is slowed down by repeated holds.
 func (m *move) run(ctx context.Context) error {
 	c := m.copier
 	for _, paced := range []bool{true, false} {
@@ -184,6 +201,7 @@ func (m *move) run(ctx context.Context) error {
 			before = left
 		}
 	}
+
 	for {
 		if done, err := m.tryFinish(ctx); done || err != nil {
 			return err
@@ -193,8 +211,8 @@ func (m *move) run(ctx context.Context) error {
 	}
 }
 
-// tryFinish blocks the volume's writes and completes the move if the remainder is copied in time. A timer ends the hold,
-// because the copy may stall on the destination's log.
+// tryFinish blocks the volume's writes and completes the move if the remainder is copied in time. A
+// timer ends the hold, because the copy may stall on the destination's log.
 func (m *move) tryFinish(ctx context.Context) (done bool, err error) {
 	defer lockCatalogs(m.from.group, m.to)()
 	gate, began := &m.from.handle.gate, time.Now()
@@ -204,26 +222,29 @@ func (m *move) tryFinish(ctx context.Context) (done bool, err error) {
 		m.held = max(m.held, time.Since(began))
 		close(released)
 	}
+
 	timer := time.AfterFunc(moveHoldMax, release)
 	select {
 	case <-empty:
 		err = m.copier.copyRest(released)
 	case <-released:
 	}
+
 	err = errors.Join(err, ctx.Err())
 	if !timer.Stop() {
 		<-released
 		return false, err
 	}
 	defer release()
+
 	if err != nil {
 		return false, err
 	}
 	return true, m.switchGroups()
 }
 
-// lockCatalogs locks the volume tables of two groups. It uses a fixed order, so that moves in opposite directions cannot
-// deadlock.
+// lockCatalogs locks the volume tables of two groups. It uses a fixed order, so that moves in
+// opposite directions cannot deadlock.
 func lockCatalogs(a, b *Group) (unlock func()) {
 	if byID(a, b) > 0 {
 		a, b = b, a
@@ -238,8 +259,8 @@ func lockCatalogs(a, b *Group) (unlock func()) {
 
 func byID(a, b *Group) int { return slices.Compare(a.id.UUID[:], b.id.UUID[:]) }
 
-// switchGroups hides the volume in the source group and makes its identical copy visible in the destination. Each step is
-// durable before the next begins.
+// switchGroups hides the volume in the source group and makes its identical copy visible in the
+// destination. Each step is durable before the next begins.
 func (m *move) switchGroups() error {
 	v, from := m.from, m.from.group
 	if _, err := m.to.Volume(v.name); err == nil {
@@ -249,10 +270,12 @@ func (m *move) switchGroups() error {
 		return deviceError(err)
 	}
 	defer func() { m.inDoubt = from.Err() != nil }()
+
 	left, arrived := *from.stacks.table.Load().find(v.number), m.entry
 	if err := from.catalog.rename(&left, hiddenName(leftPrefix, m.id, v.name)); err != nil {
 		return err
 	}
+
 	err := m.to.catalog.rename(&arrived, v.name)
 	if err != nil && m.to.Err() == nil { // it did not reach the log
 		if back := from.catalog.rename(&left, v.name); back != nil {
@@ -260,6 +283,7 @@ func (m *move) switchGroups() error {
 		}
 		return err
 	}
+
 	m.relist(&arrived) // even if the log has failed, because the next start finds the volume there
 	return err
 }
@@ -277,15 +301,17 @@ func (m *move) relist(entry *checkpoint.Volume) {
 	old.gone.Store(true)
 }
 
-// While a volume moves, the volume tables of both groups contain its ID, but hosts see at most one of the entries. The other
-// has a hidden name, which encodes the stage and the ID of the move. See docs/formats/write-log.md, section 5.5.
+// While a volume moves, the volume tables of both groups contain its ID, but hosts see at most one
+// of the entries. The other has a hidden name, which encodes the stage and the ID of the move. See
+// docs/formats/write-log.md, section 5.5.
 
 // leftPrefix starts the name of the copy that a moved volume leaves in its former group.
 const leftPrefix = "left/"
 
 func hiddenName(prefix, move, name string) string { return prefix + move + "/" + name }
 
-// splitName splits a stored name into the ID of the move and the volume's own name. The ID is empty if the entry is not hidden.
+// splitName splits a stored name into the ID of the move and the volume's own name. The ID is empty
+// if the entry is not hidden.
 func splitName(stored string) (move, name string) {
 	if parts := strings.SplitN(stored, "/", 3); len(parts) == 3 {
 		return parts[1], parts[2]
@@ -293,8 +319,8 @@ func splitName(stored string) (move, name string) {
 	return "", stored
 }
 
-// nameInPoints returns the name under which an entry is committed. A copy that a move left behind appears as an ordinary
-// volume, with the content that it had at the move.
+// nameInPoints returns the name under which an entry is committed. A copy that a move left behind
+// appears as an ordinary volume, with the content that it had at the move.
 func nameInPoints(stored string) string {
 	if ident.IsIncoming(stored) {
 		return stored
@@ -327,7 +353,15 @@ func (g *Group) HiddenVolumes() (list []HiddenVolume) {
 
 func (c *catalog) hidden(entry checkpoint.Volume) HiddenVolume {
 	move, name := splitName(entry.Name)
-	return HiddenVolume{ID: entry.ID, Name: name, Size: entry.Size, Left: !ident.IsIncoming(entry.Name), catalog: c, move: move, entry: entry}
+	return HiddenVolume{
+		ID:      entry.ID,
+		Name:    name,
+		Size:    entry.Size,
+		Left:    !ident.IsIncoming(entry.Name),
+		catalog: c,
+		move:    move,
+		entry:   entry,
+	}
 }
 
 // stillLocked returns ErrNotFound if the copy was dropped or shown after it was listed.
@@ -338,28 +372,34 @@ func (h HiddenVolume) stillLocked() error {
 	return nil
 }
 
-// Drop deletes the copy in the same way as DeleteVolume. A copy that was left behind keeps the volume in its former group's
-// recovery points, so drop it only after the new group has committed the volume.
+// Drop deletes the copy in the same way as DeleteVolume. A copy that was left behind keeps the
+// volume in its former group's recovery points, so drop it only after the new group has committed
+// the volume.
 func (h HiddenVolume) Drop() error {
 	c := h.catalog
 	c.changing.Lock()
 	defer c.changing.Unlock()
+
 	if err := h.stillLocked(); err != nil {
 		return err
 	}
+
 	if b := c.bases.get(h.entry.Number); b.path != "" {
 		if err := c.awaitImage(b); err != nil {
 			return err
 		}
 	}
+
 	return c.change(tableChange{op: tableDelete, volume: h.entry})
 }
 
-// Unhide durably turns the copy into a visible volume of its group. No other group may have the volume.
+// Unhide durably turns the copy into a visible volume of its group. No other group may have the
+// volume.
 func (h HiddenVolume) Unhide() error {
 	c := h.catalog
 	c.changing.Lock()
 	defer c.changing.Unlock()
+
 	if err := h.stillLocked(); err != nil {
 		return err
 	}
@@ -369,6 +409,7 @@ func (h HiddenVolume) Unhide() error {
 	if err := c.rename(&h.entry, h.Name); err != nil {
 		return err
 	}
+
 	c.add(&h.entry)
 	return nil
 }
@@ -379,15 +420,16 @@ func (c *catalog) rename(entry *checkpoint.Volume, name string) error {
 	return c.change(tableChange{op: tableRename, volume: *entry})
 }
 
-// RecoverMoves resolves the moves that a crash interrupted, among groups that were just opened. If a volume had already left
-// its source group, the move is completed. Every other move is rolled back, and its volume's name is returned. No data is lost
-// even if a group is missing, because hosts never write to a hidden copy. Copies that were left behind remain until Drop is
-// called.
+// RecoverMoves resolves the moves that a crash interrupted, among groups that were just opened. If
+// a volume had already left its source group, the move is completed. Every other move is rolled
+// back, and its volume's name is returned. No data is lost even if a group is missing, because
+// hosts never write to a hidden copy. Copies that were left behind remain until Drop is called.
 func RecoverMoves(groups []*Group) (stayed []string, err error) {
 	var all []HiddenVolume
 	for _, g := range groups {
 		all = append(all, g.HiddenVolumes()...)
 	}
+
 	for _, h := range all {
 		switch {
 		case h.Left:
@@ -397,5 +439,6 @@ func RecoverMoves(groups []*Group) (stayed []string, err error) {
 			stayed, err = append(stayed, h.Name), errors.Join(err, h.Drop())
 		}
 	}
+
 	return stayed, err
 }

@@ -6,14 +6,15 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// OldLeaves keeps the leaf table of a volume readable after its group is deleted. The leaves may be outdated, so they are only a
-// starting point for a comparison.
+// OldLeaves keeps the leaf table of a volume readable after its group is deleted. The leaves may be
+// outdated, so they are only a starting point for a comparison.
 type OldLeaves struct {
 	file  vfs.File
 	table *leaf.Table
 }
 
-// OpenOldLeaves opens the file of the table of volume v in a group's directory. The group may still be open.
+// OpenOldLeaves opens the file of the table of volume v in a group's directory. The group may still
+// be open.
 func OpenOldLeaves(fs vfs.FS, dir string, v ident.VolumeID) (*OldLeaves, error) {
 	_, name := baseNames(dir, v)
 	f, err := fs.Open(name)
@@ -23,7 +24,8 @@ func OpenOldLeaves(fs vfs.FS, dir string, v ident.VolumeID) (*OldLeaves, error) 
 	return &OldLeaves{file: f}, nil
 }
 
-// Load reads the table's index, once the group is closed. It must succeed before Leaves and DataFrom are called.
+// Load reads the table's index, once the group is closed. It must succeed before Leaves and
+// DataFrom are called.
 func (o *OldLeaves) Load() error {
 	_, mark, err := leaf.Inspect(o.file)
 	if err == nil {

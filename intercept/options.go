@@ -43,15 +43,16 @@ type Options struct {
 	Logger        *slog.Logger  // nil: nothing is logged
 	FS            vfs.FS        // nil: the operating system's file system
 
-	// AcceptLoss lets Open give up writes that only this gateway had, where it would otherwise fail; see NeedsAcceptLoss.
+	// AcceptLoss lets Open give up writes that only this gateway had, where it would otherwise
+	// fail; see NeedsAcceptLoss.
 	AcceptLoss bool
 
-	// OnDegraded, if set, is called when sync mode stops waiting for commits and when it resumes. No locks are held during the
-	// call.
+	// OnDegraded, if set, is called when sync mode stops waiting for commits and when it resumes.
+	// No locks are held during the call.
 	OnDegraded func(degraded bool, why string)
 
-	// Cached returns the initial Volume.SetCached setting of a volume that is opened or created. If it is nil, no volume has cached
-	// writes.
+	// Cached returns the initial Volume.SetCached setting of a volume that is opened or created. If
+	// it is nil, no volume has cached writes.
 	Cached func(ident.VolumeID) bool
 
 	Now func() time.Time
@@ -83,10 +84,12 @@ func (o Options) withDefaults() Options {
 	if o.LogBudget == 0 {
 		o.LogBudget = o.Pool.budget
 	}
+
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = min(defaultSegmentBytes, o.LogBudget/8) / wal.PageBytes * wal.PageBytes
 		o.SegmentBytes = max(o.SegmentBytes, 16*wal.PageBytes)
 	}
+
 	if o.EpochBytes == 0 {
 		o.EpochBytes = defaultEpochBytes
 	}
@@ -123,7 +126,9 @@ func (o Options) withDefaults() Options {
 // forLog returns the options for the log in dir, whose checkpoint is s.
 func (o Options) forLog(dir string, s *checkpoint.State, disk *fair.User) wal.Options {
 	return wal.Options{
-		FS: o.FS, Dir: dir, Group: s.Group,
+		FS:           o.FS,
+		Dir:          dir,
+		Group:        s.Group,
 		SegmentBytes: s.SegmentBytes,
 		ShortBytes:   min(cmp.Or(o.shortBytes, defaultShortBytes), s.SegmentBytes),
 		Space:        o.Pool.space,
@@ -149,16 +154,18 @@ const (
 	defaultLogBudget   = 4 << 30
 	defaultMemoryBytes = 256 << 20
 
-	// recordMemory is the most index memory that one log record needs, in bytes: its own entry and one for an entry that it splits,
-	// both doubled while layers are merged.
+	// recordMemory is the most index memory that one log record needs, in bytes: its own entry and
+	// one for an entry that it splits, both doubled while layers are merged.
 	recordMemory = 128
 )
 
-// Pool holds the resources that the groups of a gateway share: log space, memory and disk time. It is safe for concurrent use.
+// Pool holds the resources that the groups of a gateway share: log space, memory and disk time. It
+// is safe for concurrent use.
 type Pool struct {
 	budget int64 // bytes
-	// recordCost is the minimum number of budget bytes that a record is charged. A log whose indexes have used up their memory
-	// therefore counts as full, and one mechanism shares out both disk space and memory.
+	// recordCost is the minimum number of budget bytes that a record is charged. A log whose
+	// indexes have used up their memory therefore counts as full, and one mechanism shares out both
+	// disk space and memory.
 	recordCost int64
 	space      *fair.Space
 	disk       *fair.Disk
@@ -168,13 +175,19 @@ type Pool struct {
 func NewPool(opt PoolOptions) *Pool {
 	budget := cmp.Or(opt.LogBudget, defaultLogBudget)
 	records := max(1, cmp.Or(opt.MemoryBytes, defaultMemoryBytes)/recordMemory)
-	return &Pool{budget: budget, recordCost: budget / records, space: fair.NewSpace(budget), disk: cmp.Or(opt.Disk, fair.NewDisk())}
+	return &Pool{
+		budget:     budget,
+		recordCost: budget / records,
+		space:      fair.NewSpace(budget),
+		disk:       cmp.Or(opt.Disk, fair.NewDisk()),
+	}
 }
 
 // Used returns the bytes that the logs use, as of their last epoch or segment, and their budget.
 func (p *Pool) Used() (used, budget int64) { return p.space.Used() }
 
-// SetLogBudget changes the disk space for all logs, to at most PoolOptions.LogBudget. A smaller budget takes effect as the logs shrink.
+// SetLogBudget changes the disk space for all logs, to at most PoolOptions.LogBudget. A smaller
+// budget takes effect as the logs shrink.
 func (p *Pool) SetLogBudget(n int64) { p.space.SetBudget(min(n, p.budget)) }
 
 // SetWeight changes Options.Weight.

@@ -16,12 +16,14 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// outbox hands sealed epochs to replication and records the outcome. An epoch passes through these states:
+// outbox hands sealed epochs to replication and records the outcome. An epoch passes through these
+// states:
 //
 //	sealed ─Next→ handed out ─MarkSent→ sent ─Committed→ committed
 //
-// Requeue takes it back to sealed. NextAfter and Promote perform Next in two steps. After Leave or a restart, a sent epoch stays
-// sent until ResolveSent. The outbox tracks which epoch is handed out, and the ledger holds the durable state.
+// Requeue takes it back to sealed. NextAfter and Promote perform Next in two steps. After Leave or
+// a restart, a sent epoch stays sent until ResolveSent. The outbox tracks which epoch is handed
+// out, and the ledger holds the durable state.
 type outbox struct {
 	log         *wal.Log
 	ledger      *ledger
@@ -45,13 +47,14 @@ type outbox struct {
 	}
 }
 
-// Next blocks until there is a sealed, uncommitted epoch and returns the oldest one. Epochs that are queued behind it are
-// merged into it, but never across a named point or beyond a limit on large writes. The epoch is on stable storage. Data that
-// was destaged before its commit, because the log ran full or replication was off, is reported as whole blocks with a generic
-// tag.
+// Next blocks until there is a sealed, uncommitted epoch and returns the oldest one. Epochs that
+// are queued behind it are merged into it, but never across a named point or beyond a limit on
+// large writes. The epoch is on stable storage. Data that was destaged before its commit, because
+// the log ran full or replication was off, is reported as whole blocks with a generic tag.
 //
-// Only one epoch is handed out at a time: until Committed or Requeue is called, Next fails with errkind.Conflict. It fails with
-// errkind.Unavailable while Ledger().Sent awaits ResolveSent. Any other error comes from ctx or from the group.
+// Only one epoch is handed out at a time: until Committed or Requeue is called, Next fails with
+// errkind.Conflict. It fails with errkind.Unavailable while Ledger().Sent awaits ResolveSent. Any
+// other error comes from ctx or from the group.
 func (g *Group) Next(ctx context.Context) (*Epoch, error) { return g.outbox.next(ctx) }
 
 func (o *outbox) next(ctx context.Context) (*Epoch, error) {
@@ -80,9 +83,9 @@ func (o *outbox) beginTaking() error {
 	return nil
 }
 
-// MarkSent durably records that the commit of e as the point p is about to be sent. The interval is then frozen, even across
-// restarts, until Committed, Requeue or ResolveSent is called. MarkSent may be called again with another p if the previous
-// commit is known not to have happened.
+// MarkSent durably records that the commit of e as the point p is about to be sent. The interval is
+// then frozen, even across restarts, until Committed, Requeue or ResolveSent is called. MarkSent
+// may be called again with another p if the previous commit is known not to have happened.
 func (g *Group) MarkSent(e *Epoch, p ident.Point) error { return g.outbox.markSent(e, p) }
 
 func (o *outbox) markSent(e *Epoch, p ident.Point) error {
@@ -108,8 +111,8 @@ func (o *outbox) checkHanded(e *Epoch) error {
 	return nil
 }
 
-// Committed durably records that e is committed as the point p, with the given state hashes of the volumes. The next epoch may
-// then be taken. e is destaged after it is released.
+// Committed durably records that e is committed as the point p, with the given state hashes of the
+// volumes. The next epoch may then be taken. e is destaged after it is released.
 func (g *Group) Committed(e *Epoch, p ident.Point, states map[ident.VolumeID]leaf.State) error {
 	return g.outbox.committed(e, p, states)
 }
@@ -124,11 +127,13 @@ func (o *outbox) committed(e *Epoch, p ident.Point, states map[ident.VolumeID]le
 	if err := o.record(p, states); err != nil {
 		return err
 	}
+
 	o.firstSyncs.measure(e)
 	o.meter.commit(e.hostBytes(), e.taken, o.now())
 	o.handed.Lock()
 	o.handed.epoch = nil
 	o.handed.Unlock()
+
 	o.commitWaits.noteCommit(e.SealedAt())
 	return nil
 }
@@ -142,6 +147,7 @@ func (o *outbox) record(p ident.Point, states map[ident.VolumeID]leaf.State) err
 	if err != nil {
 		return err
 	}
+
 	o.ledger.stalled.Store(false)
 	o.firstSyncs.advance(p.End)
 	o.shadows.prune()
@@ -149,9 +155,10 @@ func (o *outbox) record(p ident.Point, states map[ident.VolumeID]leaf.State) err
 	return nil
 }
 
-// Requeue releases e and puts it back in the queue, where it may be merged with later epochs. e must be unsent or known not to
-// be committed. If e is not handed out, Requeue only releases it. If reads of e met damage that hosts have since overwritten, later
-// epochs no longer end at e's end, even if that drops a named point.
+// Requeue releases e and puts it back in the queue, where it may be merged with later epochs. e
+// must be unsent or known not to be committed. If e is not handed out, Requeue only releases it. If
+// reads of e met damage that hosts have since overwritten, later epochs no longer end at e's end,
+// even if that drops a named point.
 func (g *Group) Requeue(e *Epoch) { g.outbox.returnEpoch(e) }
 
 func (o *outbox) returnEpoch(e *Epoch) {
@@ -162,8 +169,8 @@ func (o *outbox) returnEpoch(e *Epoch) {
 	o.leave(e)
 }
 
-// MarkUnresolved is like Requeue for an epoch whose commit may or may not have happened. The interval stays frozen until this process or
-// a later one calls ResolveSent.
+// MarkUnresolved is like Requeue for an epoch whose commit may or may not have happened. The
+// interval stays frozen until this process or a later one calls ResolveSent.
 func (g *Group) MarkUnresolved(e *Epoch) { g.outbox.leave(e) }
 
 func (o *outbox) leave(e *Epoch) {
@@ -180,8 +187,8 @@ func (o *outbox) leave(e *Epoch) {
 	o.stacks.notify()
 }
 
-// ResolveSent durably records whether Ledger().Sent was committed and, if so, with which state hashes. It returns ErrArgument
-// if no commit is in doubt.
+// ResolveSent durably records whether Ledger().Sent was committed and, if so, with which state
+// hashes. It returns ErrArgument if no commit is in doubt.
 func (g *Group) ResolveSent(committed bool, states map[ident.VolumeID]leaf.State) error {
 	return g.outbox.resolveSent(committed, states)
 }
@@ -197,12 +204,13 @@ func (o *outbox) resolveSent(committed bool, states map[ident.VolumeID]leaf.Stat
 	return o.ledger.update(func(s *checkpoint.State) { s.Sent = nil })
 }
 
-// NextAfter returns the epoch that follows e, so that it can be packaged while e is being sent. e must be the epoch that is handed
-// out. The Old views of the result show the state at the end of e. The result does not count as handed out until Promote is
-// called, after e is committed. If e is not committed, the result must be passed to Requeue before e is.
+// NextAfter returns the epoch that follows e, so that it can be packaged while e is being sent. e
+// must be the epoch that is handed out. The Old views of the result show the state at the end of e.
+// The result does not count as handed out until Promote is called, after e is committed. If e is
+// not committed, the result must be passed to Requeue before e is.
 //
-// NextAfter does not wait. It returns nil if nothing is sealed, and while the log overflows, because each epoch in flight could
-// then need its own shadow.
+// NextAfter does not wait. It returns nil if nothing is sealed, and while the log overflows,
+// because each epoch in flight could then need its own shadow.
 func (g *Group) NextAfter(ctx context.Context, e *Epoch) (*Epoch, error) {
 	return g.outbox.ahead(ctx, e)
 }
@@ -214,6 +222,7 @@ func (o *outbox) ahead(ctx context.Context, e *Epoch) (*Epoch, error) {
 	if e.layer == nil || !o.sealer.currentSpan().committedBy(e.end) {
 		return nil, nil
 	}
+
 	next := o.gatherAfter(e)
 	if next == nil && e.firstSyncContinues() { // the first sync has data to send even if no host writes
 		if err := o.sealer.sealEmpty(ctx); err != nil {
@@ -221,6 +230,7 @@ func (o *outbox) ahead(ctx context.Context, e *Epoch) (*Epoch, error) {
 		}
 		next = o.gatherAfter(e)
 	}
+
 	if next == nil {
 		return nil, nil
 	}
@@ -231,6 +241,7 @@ func (o *outbox) ahead(ctx context.Context, e *Epoch) (*Epoch, error) {
 func (o *outbox) gatherAfter(e *Epoch) *Epoch {
 	o.merger.Lock()
 	defer o.merger.Unlock()
+
 	for end := o.bulkEnd(e.end); ; {
 		o.stacks.Lock()
 		run := upTo(o.stacks.runLocked(e.end), end)
@@ -238,10 +249,22 @@ func (o *outbox) gatherAfter(e *Epoch) *Epoch {
 			o.stacks.Unlock()
 			return nil
 		}
+
 		if l := run[0]; len(run) == 1 {
 			l.handedOut.Store(true)
-			next := &Epoch{shadows: o.shadows, first: l.first, end: l.end, name: l.name, sealedAt: l.sealedAt, layer: l, before: e.after, after: l.after,
-				old: o.content.pinLocked(e.end, e.after), new: o.content.pinLocked(l.end, l.after)}
+
+			next := &Epoch{
+				shadows:  o.shadows,
+				first:    l.first,
+				end:      l.end,
+				name:     l.name,
+				sealedAt: l.sealedAt,
+				layer:    l,
+				before:   e.after,
+				after:    l.after,
+				old:      o.content.pinLocked(e.end, e.after),
+				new:      o.content.pinLocked(l.end, l.after),
+			}
 			o.stacks.Unlock()
 			return next
 		}
@@ -260,8 +283,8 @@ func (e *Epoch) firstSyncContinues() bool {
 	return false
 }
 
-// Promote hands out an epoch that NextAfter returned, as Next would. It returns ErrArgument unless the epoch directly follows the
-// last commit.
+// Promote hands out an epoch that NextAfter returned, as Next would. It returns ErrArgument unless
+// the epoch directly follows the last commit.
 func (g *Group) Promote(e *Epoch) error { return g.outbox.promote(e) }
 
 func (o *outbox) promote(e *Epoch) error {

@@ -13,27 +13,30 @@ import (
 // errAwaitsPartner postpones the destaging of a damaged block.
 var errAwaitsPartner = errors.New("a block is damaged, and the other gateway of the pair, which may have a good copy, is not connected yet")
 
-// postponeLoss reports whether a damaged block of b's volume must not be given up yet. Waiting keeps the log from being freed, so it
-// ends well before hosts would have to wait too.
+// postponeLoss reports whether a damaged block of b's volume must not be given up yet. Waiting
+// keeps the log from being freed, so it ends well before hosts would have to wait too.
 func (c *contentReader) postponeLoss(b *base) bool {
 	f, ok := b.file.(wal.MirroredFile)
 	used, budget := c.log.Used()
 	return ok && f.PostponeLoss(used < budget/2)
 }
 
-// repairFromPartner replaces each damaged block that overlaps n bytes at off with the partner's, if that matches the block's leaf. It
-// reports whether the partner has answered. The blocks must not be destaged meanwhile.
+// repairFromPartner replaces each damaged block that overlaps n bytes at off with the partner's, if
+// that matches the block's leaf. It reports whether the partner has answered. The blocks must not
+// be destaged meanwhile.
 func (b *base) repairFromPartner(off int64, n int) bool {
 	f, ok := b.file.(wal.MirroredFile)
 	if !ok || b.saved.Load() != nil {
 		return false
 	}
+
 	first := off / leaf.BlockSize
 	entries := make([]leaf.Entry, alignUp(off+int64(n))/leaf.BlockSize-first)
 	theirs, ours := make([]byte, len(entries)*leaf.BlockSize), make([]byte, leaf.BlockSize)
 	if !f.ReadPartner(theirs, first*leaf.BlockSize) || b.leaves.Load(entries, first) != nil {
 		return false
 	}
+
 	for i, e := range entries {
 		block, at := theirs[i*leaf.BlockSize:][:leaf.BlockSize], (first+int64(i))*leaf.BlockSize
 		if !e.Known || !e.Matches(leaf.Of(block)) || b.readBlocks(ours, at) == nil && e.Matches(leaf.Of(ours)) {
@@ -46,17 +49,21 @@ func (b *base) repairFromPartner(off int64, n int) bool {
 			break
 		}
 	}
+
 	return true
 }
 
-// CheckLog reads all writes that are not destaged, which repairs the damaged ones from the partner. It saves the records that only the
-// partner has. A pair calls it before a resync overwrites the partner's log.
+// CheckLog reads all writes that are not destaged, which repairs the damaged ones from the partner.
+// It saves the records that only the partner has. A pair calls it before a resync overwrites the
+// partner's log.
 func (g *Group) CheckLog(ctx context.Context) error {
 	if err := g.log.SaveDropped(); err != nil {
 		return err
 	}
+
 	st := g.stacks.pin()
 	defer g.stacks.unpin(st)
+
 	buf := make([]byte, repairStep)
 	for _, b := range g.bases.all() {
 		for _, l := range st.layers {
@@ -64,6 +71,7 @@ func (g *Group) CheckLog(ctx context.Context) error {
 			if written == nil {
 				continue
 			}
+
 			for _, e := range written.get().Append(nil, 0, g.stacks.table.Load().size(b.number)) {
 				for at := e.Off; !e.Zero() && at < e.End() && ctx.Err() == nil; at += repairStep {
 					part := e.Clip(at, at+repairStep)
@@ -74,11 +82,13 @@ func (g *Group) CheckLog(ctx context.Context) error {
 			}
 		}
 	}
+
 	return ctx.Err()
 }
 
-// CheckFile verifies n bytes at off of the named file in the group's directory, which repairs damaged blocks from the partner. A pair
-// calls it where the copies differ. It ignores files other than log segments, bases, shadows and their leaf tables.
+// CheckFile verifies n bytes at off of the named file in the group's directory, which repairs
+// damaged blocks from the partner. A pair calls it where the copies differ. It ignores files other
+// than log segments, bases, shadows and their leaf tables.
 func (g *Group) CheckFile(name string, off, n int64) {
 	path := filepath.Join(g.dir.path, name)
 	if isSegment(name) {
@@ -115,6 +125,7 @@ func (g *Group) contentFiles() map[string]*base {
 		raw, _ := baseNames(g.dir.path, b.id)
 		files[raw] = b
 	}
+
 	for _, s := range *g.shadows.chain.Load() {
 		s.mu.Lock()
 		for _, b := range s.files {
@@ -123,5 +134,6 @@ func (g *Group) contentFiles() map[string]*base {
 		}
 		s.mu.Unlock()
 	}
+
 	return files
 }

@@ -41,7 +41,8 @@ func join(t *testing.T, dir string, opt Options) (*Group, *Volume) {
 
 const burstWrite = 16 << 10
 
-// burst writes n bytes. After each write it waits until all goroutines in the synctest bubble are blocked.
+// burst writes n bytes. After each write it waits until all goroutines in the synctest bubble are
+// blocked.
 func burst(t *testing.T, v *Volume, n int) {
 	t.Helper()
 	for i := range n / burstWrite {
@@ -50,7 +51,8 @@ func burst(t *testing.T, v *Volume, n int) {
 	}
 }
 
-// logFiles returns the number of log files in dir, and their size without the holes after their headers.
+// logFiles returns the number of log files in dir, and their size without the holes after their
+// headers.
 func logFiles(t *testing.T, m *vfstest.Mem, dir string) (files int, n int64) {
 	t.Helper()
 	names, _ := m.List(dir)
@@ -63,10 +65,12 @@ func logFiles(t *testing.T, m *vfstest.Mem, dir string) (files int, n int64) {
 			files, n = files+1, n+size
 		}
 	}
+
 	return files, n
 }
 
-// A group whose link is down may use log space that others leave free, but returns it on demand, so that they do not overflow.
+// A group whose link is down may use log space that others leave free, but returns it on demand, so
+// that they do not overflow.
 func TestOutageLeavesRoomForNeighbours(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const budget = 4 * mib
@@ -76,9 +80,11 @@ func TestOutageLeavesRoomForNeighbours(t *testing.T) {
 		down, v := join(t, "/down", opt)
 		opt.Weight = 3
 		other, w := join(t, "/other", opt)
+
 		if burst(t, v, budget*55/100); down.Pending().Overflow {
 			t.Fatalf("overflow beside an idle group: %+v", down.Pending())
 		}
+
 		for range 16 {
 			burst(t, w, budget*45/100/16)
 			_, a := logFiles(t, m, "/down")
@@ -86,6 +92,7 @@ func TestOutageLeavesRoomForNeighbours(t *testing.T) {
 				t.Fatalf("%d and %d bytes of files", a, b)
 			}
 		}
+
 		if p := down.Pending(); !p.Overflow || p.LogUsed > budget/4 {
 			t.Errorf("the lighter group has not made room: %+v", p)
 		}
@@ -101,32 +108,38 @@ func TestStuckGroupFailsAlone(t *testing.T) {
 		m := vfstest.NewMem(1)
 		opt := pooled(m, NewPool(PoolOptions{LogBudget: 2 * mib}))
 		_, v := join(t, "/stuck", opt)
+
 		m.SetHook(func(op vfstest.Op) error {
 			if op.Name == "write" && strings.HasPrefix(op.Path, "/stuck/base") {
 				return syscall.EIO
 			}
 			return nil
 		})
+
 		var err error
 		for err == nil {
 			err = v.WriteAt(fill(1, burstWrite), 0, false)
 		}
+
 		if !errors.Is(err, target.ErrNoSpace) {
 			t.Fatal(err)
 		}
+
 		_, w := join(t, "/other", opt)
 		burst(t, w, mib)
 		mustWrite(t, w, 0, fill(2, mib))
 	})
 }
 
-// A group that becomes idle releases its log files without creating a point, and does no more work until it is used again.
+// A group that becomes idle releases its log files without creating a point, and does no more work
+// until it is used again.
 func TestIdleGroupRests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := vfstest.NewMem(1)
 		var looks atomic.Int64
 		opt := pooled(m, NewPool(PoolOptions{LogBudget: 8 * mib}))
 		opt.EpochInterval, opt.Now = time.Second, func() time.Time { looks.Add(1); return time.Now() }
+
 		g, v := join(t, "/g", opt)
 		for round := range 3 {
 			burst(t, v, mib+round*70<<10)
@@ -134,10 +147,12 @@ func TestIdleGroupRests(t *testing.T) {
 			if _, n := logFiles(t, m, "/g"); n < mib {
 				t.Fatalf("%d bytes of files after a burst", n)
 			}
+
 			time.Sleep(3 * defaultIdle)
 			if files, n := logFiles(t, m, "/g"); files != 2 || n > 3*opt.shortBytes {
 				t.Errorf("%d files of %d bytes at rest", files, n)
 			}
+
 			ops, looked := m.Ops(), looks.Load()
 			if time.Sleep(time.Hour); m.Ops() != ops || looks.Load() != looked {
 				t.Errorf("%d operations and %d looks at the clock in an idle hour", m.Ops()-ops, looks.Load()-looked)
@@ -145,6 +160,7 @@ func TestIdleGroupRests(t *testing.T) {
 			if p := g.Pending(); p.Epochs > 0 || p.ActiveBytes > 0 || p.Dirtying > 0 {
 				t.Errorf("at rest: %+v", p)
 			}
+
 			for slot := range int64(2) { // both checkpoint slots must have the log's new start
 				lost := m.IfPowerLost()
 				if err := lost.Corrupt("/g/checkpoint", slot*checkpoint.SlotBytes, 1); err != nil {
@@ -161,7 +177,8 @@ func TestIdleGroupRests(t *testing.T) {
 	})
 }
 
-// Groups that became idle at different times share their wakeups. A group that is written again still seals its epoch on time.
+// Groups that became idle at different times share their wakeups. A group that is written again
+// still seals its epoch on time.
 func TestFadingGroupsWakeTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
@@ -173,6 +190,7 @@ func TestFadingGroupsWakeTogether(t *testing.T) {
 			looks[time.Now().UnixNano()] = true
 			return time.Now()
 		}
+
 		var g *Group
 		var v *Volume
 		for _, dir := range []string{"/a", "/b", "/c", "/d"} {
@@ -181,16 +199,19 @@ func TestFadingGroupsWakeTogether(t *testing.T) {
 			mustWrite(t, v, 0, []byte{1})
 			commit(t, g, next(t, g))
 		}
+
 		time.Sleep(3 * meterEvery)
 		mu.Lock()
 		clear(looks)
 		mu.Unlock()
+
 		time.Sleep(10 * meterEvery)
 		mu.Lock()
 		if len(looks) > 10 {
 			t.Errorf("woken at %d times in 10 s", len(looks))
 		}
 		mu.Unlock()
+
 		wrote := time.Now()
 		mustWrite(t, v, 0, []byte{2})
 		if commit(t, g, next(t, g)); time.Since(wrote) == 0 || time.Since(wrote) > opt.EpochInterval {
@@ -215,7 +236,13 @@ func TestMemoryBoundsRecords(t *testing.T) {
 // Cached writes accumulate only while no group in the pool is flushed.
 func TestFlushFindsLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		opt := Options{FS: vfstest.NewMem(1), Pool: NewPool(PoolOptions{}), SegmentBytes: mib, Cached: func(ident.VolumeID) bool { return true }}
+		opt := Options{
+			FS:           vfstest.NewMem(1),
+			Pool:         NewPool(PoolOptions{}),
+			SegmentBytes: mib,
+			Cached:       func(ident.VolumeID) bool { return true },
+		}
+
 		g, v := join(t, "/flood", opt)
 		_, w := join(t, "/other", opt)
 		if burst(t, v, 3*mib); g.log.Watermark()-g.log.Synced() < 3*mib/burstWrite {
@@ -230,14 +257,15 @@ func TestFlushFindsLittle(t *testing.T) {
 	})
 }
 
-// Three groups share a budget that is too small and constantly go idle. Power is lost or the process dies at the k-th operation of any of
-// them.
+// Three groups share a budget that is too small and constantly go idle. Power is lost or the
+// process dies at the k-th operation of any of them.
 //
 //weir:race-soak-only
 //weir:extra
 func TestNeighboursCrashAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
+
 	for k := firstOf(t, 60); ; k = nextOf(t, k, 60) {
 		m, pool, stopped := vfstest.NewMem(seed), crowdedPool(), make(chan struct{})
 		var groups [3]*scenario
@@ -245,6 +273,7 @@ func TestNeighboursCrashAtEveryOperation(t *testing.T) {
 			groups[i] = &scenario{t: t, name: fmt.Sprint(i), pool: pool, local: i == 0, fault: vfstest.ErrPowerLost}
 			groups[i].prepare(m, seed+uint64(i), stopped)
 		}
+
 		at := m.Ops() + k
 		m.SetHook(func(op vfstest.Op) error {
 			if op.Number != at {
@@ -253,20 +282,24 @@ func TestNeighboursCrashAtEveryOperation(t *testing.T) {
 			close(stopped)
 			return vfstest.ErrPowerLost
 		})
+
 		var all errgroup.Group
 		for _, s := range groups {
 			all.Go(s.run)
 		}
+
 		if err := all.Wait(); m.Ops() < at {
 			if err != nil {
 				t.Fatalf("without a fault: %v", err)
 			}
 			return
 		}
+
 		kill, after := testenv.Rand(t).IntN(3) == 0, m.AfterPowerLoss()
 		if kill {
 			after = m.AfterKill()
 		}
+
 		for _, s := range groups {
 			least := s.h.flushed
 			if kill {

@@ -11,9 +11,9 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// prefetcher issues readahead for callers that read the entries of a map in address order. It stays inactive until a read has
-// waited for the disk, because readahead of cached data would cost half as much as reading it. It is safe for concurrent use,
-// and a nil prefetcher does nothing.
+// prefetcher issues readahead for callers that read the entries of a map in address order. It stays
+// inactive until a read has waited for the disk, because readahead of cached data would cost half
+// as much as reading it. It is safe for concurrent use, and a nil prefetcher does nothing.
 type prefetcher struct {
 	starts []int64       // start offset of each batch of entries, then the end of the last
 	begun  []atomic.Bool // by batch
@@ -25,6 +25,7 @@ func newPrefetcher(m *extent.Sealed, fetch func(off, end int64)) *prefetcher {
 	if m.Len() < 2 {
 		return nil
 	}
+
 	p := &prefetcher{fetch: fetch}
 	i, end := 0, int64(0)
 	for e := range m.All() {
@@ -33,11 +34,13 @@ func newPrefetcher(m *extent.Sealed, fetch func(off, end int64)) *prefetcher {
 		}
 		i, end = i+1, e.End()
 	}
+
 	p.begun, p.starts = make([]atomic.Bool, len(p.starts)), append(p.starts, end)
 	return p
 }
 
-// read records a read of n bytes at off that started at the clock reading began, and starts readahead if it was slow.
+// read records a read of n bytes at off that started at the clock reading began, and starts
+// readahead if it was slow.
 func (p *prefetcher) read(off int64, n int, began time.Duration) {
 	if p == nil || !p.misses.Missed(n, clock()-began) {
 		return
@@ -51,11 +54,13 @@ func (p *prefetcher) read(off int64, n int, began time.Duration) {
 	}
 }
 
-// prefetch starts readahead for reading [off, end) through layers, which the caller must have pinned.
+// prefetch starts readahead for reading [off, end) through layers, which the caller must have
+// pinned.
 func (c *contentReader) prefetch(layers []*layer, b *base, off, end int64, at *pastPoint) {
 	if off >= end {
 		return
 	}
+
 	if len(layers) == 0 {
 		if b.inHole(off, end, at) { // readahead would fill the page cache with zeroes that no read uses
 			b.prefetchLeaves(off, end)
@@ -65,6 +70,7 @@ func (c *contentReader) prefetch(layers []*layer, b *base, off, end int64, at *p
 		c.shadows.prefetch(b.number, off, end, at)
 		return
 	}
+
 	below := layers[:len(layers)-1]
 	if v := layers[len(layers)-1].volume(b.number); v != nil {
 		for _, e := range v.get().Append(nil, off, end) {
@@ -73,6 +79,7 @@ func (c *contentReader) prefetch(layers []*layer, b *base, off, end int64, at *p
 			off = e.End()
 		}
 	}
+
 	c.prefetch(below, b, off, end, at)
 }
 
@@ -105,7 +112,8 @@ func (sh *shadows) prefetch(number uint32, off, end int64, at *pastPoint) {
 	}
 }
 
-// prefetching enables readahead in v along the extents of an epoch. written is the map from which they were built.
+// prefetching enables readahead in v along the extents of an epoch. written is the map from which
+// they were built.
 func (v *view) prefetching(written *extent.Sealed, extents []Extent) {
 	v.ahead = newPrefetcher(written, func(off, end int64) {
 		i := sort.Search(len(extents), func(i int) bool { return extents[i].Off+extents[i].Len > off })

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// coldDisk is the OS file system with a cold cache, so every read of a log or base waits. It counts the reads that touch a page that was
-// not prefetched.
+// coldDisk is the OS file system with a cold cache, so every read of a log or base waits. It counts
+// the reads that touch a page that was not prefetched.
 type coldDisk struct {
 	vfs.OS
 	mu        sync.Mutex
@@ -84,35 +84,43 @@ func (f coldFile) ReadvAt(bufs [][]byte, off int64) error {
 	return f.File.ReadvAt(bufs, off)
 }
 
-// Packaging, saving to a shadow and destaging each wait for their first scattered block only, and prefetch the others.
+// Packaging, saving to a shadow and destaging each wait for their first scattered block only, and
+// prefetch the others.
 func TestScatteredReadsAreAnnounced(t *testing.T) {
 	const blocks, apart = 200, 4 * leaf.BlockSize
 	disk := &coldDisk{announced: map[coldPage]bool{}}
 	g, _ := create(t, Options{FS: disk, LogBudget: 256 * mib, foreground: true})
 	defer closeGroup(t, g)
+
 	v := mustCreateVolume(t, g, "v", blocks*apart)
 	old, fresh := fill(1, blocks*apart), fill(2, leaf.BlockSize)
 	mustWrite(t, v, 0, old)
 	end := seal(t, g, "")
 	commit(t, g, next(t, g))
 	awaitDestaged(t, g, end)
+
 	for off := int64(0); off < blocks*apart; off += apart {
 		mustWrite(t, v, off, fresh)
 	}
+
 	end = seal(t, g, "")
 	e := next(t, g)
 	disk.misses()
+
 	for off := int64(0); off < blocks*apart; off += apart {
 		expect(t, "old content", e.Volumes()[0].Old, off, old[off:][:leaf.BlockSize])
 		expect(t, "new content", e.Volumes()[0].New, off, fresh)
 	}
+
 	if n := disk.misses(); n != 2 {
 		t.Errorf("%d reads of the two views were not announced, want 2", n)
 	}
+
 	g.SetReplication(false)
 	awaitDestaged(t, g, end)
 	if n := disk.misses(); n != 2 {
 		t.Errorf("%d reads of saving and destaging were not announced, want 2", n)
 	}
+
 	commit(t, g, e)
 }

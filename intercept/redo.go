@@ -9,17 +9,18 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// A block that an epoch overwrites only in part keeps some bytes of the base. While the block is being written, its leaf cannot
-// verify it: a crash may leave the old content, the new content, or sectors of both. Before the epoch's first write to the
-// base, the future leaves of such blocks are therefore made durable in a redo file. After a crash, a block must either match
-// its old leaf, or match the new one once the epoch's records are applied again. Anything else is damage, which would otherwise
-// become part of the new content.
+// A block that an epoch overwrites only in part keeps some bytes of the base. While the block is
+// being written, its leaf cannot verify it: a crash may leave the old content, the new content, or
+// sectors of both. Before the epoch's first write to the base, the future leaves of such blocks are
+// therefore made durable in a redo file. After a crash, a block must either match its old leaf, or
+// match the new one once the epoch's records are applied again. Anything else is damage, which
+// would otherwise become part of the new content.
 //
-// The redo file also records which epochs were destaged together. A block that only their combination overwrites completely may
-// hold anything until they are destaged together again.
+// The redo file also records which epochs were destaged together. A block that only their
+// combination overwrites completely may hold anything until they are destaged together again.
 
-// partialBlocks lists the partly overwritten blocks of one volume while a layer is being destaged. The overwritten bytes are
-// read from the log, so only the rest of each block needs to be intact.
+// partialBlocks lists the partly overwritten blocks of one volume while a layer is being destaged.
+// The overwritten bytes are read from the log, so only the rest of each block needs to be intact.
 type partialBlocks struct {
 	content *contentReader
 	number  uint32
@@ -27,16 +28,18 @@ type partialBlocks struct {
 	blocks  []redoBlock // in order
 }
 
-// verifies reports whether a block that does not match e is in h and matches its future leaf once the layer's writes are
-// applied to data. h may be nil.
+// verifies reports whether a block that does not match e is in h and matches its future leaf once
+// the layer's writes are applied to data. h may be nil.
 func (h *partialBlocks) verifies(block int64, data []byte, e leaf.Entry) bool {
 	if h == nil || e.Bad() {
 		return false
 	}
+
 	i, ok := slices.BinarySearchFunc(h.blocks, block, func(x redoBlock, block int64) int { return cmp.Compare(x.block, block) })
 	if !ok {
 		return false
 	}
+
 	p := slices.Clone(data)
 	off := block * leaf.BlockSize
 	for _, e := range h.layer.sealed(h.number).Append(nil, off, off+leaf.BlockSize) {
@@ -44,6 +47,7 @@ func (h *partialBlocks) verifies(block int64, data []byte, e leaf.Entry) bool {
 			return false
 		}
 	}
+
 	return leaf.Of(p) == h.blocks[i].leaf
 }
 
@@ -51,10 +55,12 @@ func (h *partialBlocks) verifies(block int64, data []byte, e leaf.Entry) bool {
 func (d *baseWriter) prepareRedo(l *layer) error {
 	d.redo, d.partials, d.preparingRedo = redo{end: l.end}, nil, true
 	defer func() { d.preparingRedo = false }()
+
 	for i := range l.after.volumes {
 		info := &l.after.volumes[i]
 		b, sealed := d.bases.get(info.Number), l.sealed(info.Number)
 		from := len(d.redo.blocks)
+
 		var err error
 		forEachPartialBlock(sealed, info.Size, func(block int64) bool {
 			off := block * leaf.BlockSize
@@ -63,32 +69,44 @@ func (d *baseWriter) prepareRedo(l *layer) error {
 			if err = d.fill(b, p, off, info.Size, entries); err != nil {
 				return false
 			}
+
 			x := redoBlock{number: info.Number, block: block, leaf: leaf.Of(p)}
 			if len(d.bad) > 0 {
 				x.leaf = leaf.Bad
 			}
+
 			d.redo.blocks = append(d.redo.blocks, x)
 			return true
 		})
+
 		if err != nil {
 			return fmt.Errorf("volume %q: %w", info.Name, err)
 		}
+
 		if n := len(d.redo.blocks); n > from {
-			d.partials = append(d.partials, &partialBlocks{content: d.content, number: info.Number, layer: l, blocks: d.redo.blocks[from:n:n]})
+			d.partials = append(d.partials, &partialBlocks{
+				content: d.content,
+				number:  info.Number,
+				layer:   l,
+				blocks:  d.redo.blocks[from:n:n],
+			})
 		}
 	}
+
 	if len(d.redo.blocks) == 0 && !l.merged {
 		return nil
 	}
+
 	for _, h := range d.partials {
 		d.bases.get(h.number).setPartial(h)
 	}
+
 	return latchSync(d.log, d.redoFiles.store(&d.redo))
 }
 
-// forEachPartialBlock calls fn, in order, for each block below size that m covers only in part, until fn returns false. A short
-// last block always counts as partial, because the volume may grow, and after a crash the epoch may be destaged together with
-// that resize.
+// forEachPartialBlock calls fn, in order, for each block below size that m covers only in part,
+// until fn returns false. A short last block always counts as partial, because the volume may grow,
+// and after a crash the epoch may be destaged together with that resize.
 func forEachPartialBlock(m *extent.Sealed, size int64, fn func(block int64) bool) {
 	last, covered := int64(-1), int64(0) // covered counts the bytes of block last
 	flush := func() bool { return last < 0 || covered >= leaf.BlockSize || fn(last) }
@@ -105,17 +123,20 @@ func forEachPartialBlock(m *extent.Sealed, size int64, fn func(block int64) bool
 				}
 				block = at / leaf.BlockSize
 			}
+
 			if block != last {
 				if !flush() {
 					return
 				}
 				last, covered = block, 0
 			}
+
 			n := min(end, (block+1)*leaf.BlockSize) - at
 			covered += n
 			at += n
 		}
 	}
+
 	flush()
 }
 
@@ -126,7 +147,8 @@ func (b *base) setPartial(h *partialBlocks) {
 	b.partial = h
 }
 
-// of returns the layers that r applies to. The result is empty if the checkpoint already includes them.
+// of returns the layers that r applies to. The result is empty if the checkpoint already includes
+// them.
 func (r *redo) of(layers []*layer) []*layer {
 	n := 0
 	for n < len(layers) && layers[n].end != 0 && layers[n].end <= r.end {
@@ -135,8 +157,9 @@ func (r *redo) of(layers []*layer) []*layer {
 	return layers[:n]
 }
 
-// finishRedo repairs each block of r that does not match its stored leaf, by reapplying the records of the layers up to r.end.
-// A block that then does not match its future leaf is marked as damaged. The result is durable on return.
+// finishRedo repairs each block of r that does not match its stored leaf, by reapplying the records
+// of the layers up to r.end. A block that then does not match its future leaf is marked as damaged.
+// The result is durable on return.
 func (d *baseWriter) finishRedo(r *redo, layers []*layer) error {
 	run := r.of(layers)
 	changed := make(map[uint32]bool)
@@ -144,10 +167,12 @@ func (d *baseWriter) finishRedo(r *redo, layers []*layer) error {
 		if len(run) == 0 {
 			break
 		}
+
 		b := d.bases.get(x.number)
 		if b == nil {
 			continue
 		}
+
 		did, err := d.finishBlock(b, x, run)
 		if err != nil {
 			return err
@@ -156,11 +181,13 @@ func (d *baseWriter) finishRedo(r *redo, layers []*layer) error {
 			changed[x.number] = true
 		}
 	}
+
 	for number := range changed {
 		if err := d.bases.get(number).syncLeaves(); err != nil {
 			return err
 		}
 	}
+
 	if len(changed) == 0 {
 		return nil
 	}
@@ -171,6 +198,7 @@ func (d *baseWriter) finishRedo(r *redo, layers []*layer) error {
 func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, error) {
 	b.writing.Lock()
 	defer b.writing.Unlock()
+
 	off := x.block * leaf.BlockSize
 	p := make([]byte, leaf.BlockSize)
 	if err := b.readBlocks(p, off); unreadable(err) && (x.leaf == leaf.Bad || b.imageOnline(d.dir) && unreadable(b.readBlocks(p, off))) {
@@ -178,6 +206,7 @@ func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, erro
 	} else if err != nil {
 		return false, fmt.Errorf("base at %d: %w", off, err)
 	}
+
 	var entry [1]leaf.Entry
 	if err := b.leaves.Load(entry[:], x.block); err != nil {
 		return false, err
@@ -185,6 +214,7 @@ func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, erro
 	if entry[0].Bad() || entry[0].Matches(leaf.Of(p)) {
 		return false, nil
 	}
+
 	end := off
 	for _, l := range run {
 		for _, e := range l.sealed(x.number).Append(nil, off, off+leaf.BlockSize) {
@@ -195,6 +225,7 @@ func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, erro
 			end = max(end, e.End())
 		}
 	}
+
 	after := leaf.Of(p)
 	if after != x.leaf {
 		d.logger.Error("a block of the base was only partly written; it stays unreadable until it is completely overwritten", "volume", b.id, "offset", off)
@@ -202,6 +233,7 @@ func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, erro
 	} else if err := b.redoWrite(p[:end-off], off); err != nil {
 		return false, err
 	}
+
 	return true, b.leaves.Store([]leaf.Leaf{after}, x.block)
 }
 
@@ -230,8 +262,8 @@ func (d *baseWriter) clearPartial() {
 	}
 }
 
-// resume repairs the blocks that the previous process may have been writing. It returns layers, in which those that the process
-// was destaging together are merged.
+// resume repairs the blocks that the previous process may have been writing. It returns layers, in
+// which those that the process was destaging together are merged.
 func (d *baseWriter) resume(layers []*layer) ([]*layer, error) {
 	r, err := d.redoFiles.load()
 	if r == nil || err != nil {

@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A damaged base block that is partly overwritten stays damaged, even if the process restarts before the write reaches the base.
+// A damaged base block that is partly overwritten stays damaged, even if the process restarts
+// before the write reaches the base.
 func TestDamageIsNotBlessedByRestart(t *testing.T) {
 	g, m := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 64<<10)
@@ -30,15 +31,18 @@ func TestDamageIsNotBlessedByRestart(t *testing.T) {
 	g.SetReplication(true)
 	mustWrite(t, v, 10_000, fill(2, 100))
 	seal(t, g, "")
+
 	raw, _ := baseNames(scenarioDir, v.id)
 	if err := m.Corrupt(raw, 9000, 4); err != nil {
 		t.Fatal(err)
 	}
+
 	closeGroup(t, g)
 	g, err := Open(scenarioDir, scenarioOptions(m))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	v = volume(t, g, "v")
 	damaged := func(what string) {
 		t.Helper()
@@ -47,6 +51,7 @@ func TestDamageIsNotBlessedByRestart(t *testing.T) {
 			t.Fatalf("%s: %v", what, err)
 		}
 	}
+
 	damaged("after the restart")
 	expect(t, "what the log has", v, 10_000, fill(2, 100))
 	g.SetReplication(false)
@@ -55,8 +60,9 @@ func TestDamageIsNotBlessedByRestart(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// Power is lost at each operation while partial block writes are destaged. If a byte that the writes do not cover is corrupted, every read
-// of the block reports damage. Otherwise the block has the written data.
+// Power is lost at each operation while partial block writes are destaged. If a byte that the
+// writes do not cover is corrupted, every read of the block reports damage. Otherwise the block has
+// the written data.
 //
 //weir:race-soak-only
 func TestPowerLossWhileDestaging(t *testing.T) {
@@ -71,7 +77,8 @@ func TestPowerLossWhileDestaging(t *testing.T) {
 	}
 }
 
-// destageCut cuts the power at operation k of a destage. It returns false if the destage finished first.
+// destageCut cuts the power at operation k of a destage. It returns false if the destage finished
+// first.
 func destageCut(t *testing.T, seed uint64, k int, spoil bool) bool {
 	t.Helper()
 	m := vfstest.NewMem(seed)
@@ -79,6 +86,7 @@ func destageCut(t *testing.T, seed uint64, k int, spoil bool) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	v := mustCreateVolume(t, g, "v", 64<<10)
 	g.SetReplication(false)
 	mustWrite(t, v, 0, fill(1, 20_000))
@@ -87,12 +95,14 @@ func destageCut(t *testing.T, seed uint64, k int, spoil bool) bool {
 	mustWrite(t, v, 8192+1000, fill(2, 2000)) // keeps sectors at both ends of the block
 	mustWrite(t, v, 12_288, fill(3, 4096))
 	end := seal(t, g, "")
+
 	if err := v.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	if !destageUntil(m, g, end, k) {
 		return false
 	}
+
 	m = m.AfterPowerLoss()
 	raw, _ := baseNames(scenarioDir, v.id)
 	if spoil {
@@ -100,9 +110,11 @@ func destageCut(t *testing.T, seed uint64, k int, spoil bool) bool {
 			t.Fatal(err)
 		}
 	}
+
 	if g, err = Open(scenarioDir, scenarioOptions(m)); err != nil {
 		t.Fatal(err)
 	}
+
 	v = volume(t, g, "v")
 	want := append(append(fill(1, 1000), fill(2, 2000)...), append(fill(1, 1096), fill(3, 4096)...)...)
 	for _, what := range []string{"after the restart", "after destaging"} {
@@ -118,17 +130,22 @@ func destageCut(t *testing.T, seed uint64, k int, spoil bool) bool {
 		case !errors.As(err, &medium) || medium.Off != 8192:
 			t.Fatalf("%s: %v", what, err)
 		}
+
 		g.SetReplication(false)
 		awaitDestaged(t, g, seal(t, g, "last"))
 	}
+
 	closeGroup(t, g)
 	return true
 }
 
-// destageUntil destages g up to end, cuts the power at operation k, and closes g. It returns false if the destage finished first.
+// destageUntil destages g up to end, cuts the power at operation k, and closes g. It returns false
+// if the destage finished first.
 func destageUntil(m *vfstest.Mem, g *Group, end ident.Seq, k int) bool {
 	start, fired := m.Ops(), make(chan struct{})
-	// Background work can pass operation start+k before the hook is set, so the first failure counts, whatever its number.
+
+	// Background work can pass operation start+k before the hook is set, so the first failure
+	// counts, whatever its number.
 	fire := sync.OnceFunc(func() { close(fired) })
 	m.SetHook(func(op vfstest.Op) error {
 		if op.Number < start+k {
@@ -137,12 +154,15 @@ func destageUntil(m *vfstest.Mem, g *Group, end ident.Seq, k int) bool {
 		fire()
 		return vfstest.ErrPowerLost
 	})
+
 	g.SetReplication(false)
+
 	cut := false
 	for done := false; !done; {
 		g.stacks.Lock()
 		changed, first := g.stacks.changed, g.stacks.current.Load().layers[0].first
 		g.stacks.Unlock()
+
 		select {
 		case <-fired:
 			cut, done = true, true
@@ -157,13 +177,14 @@ func destageUntil(m *vfstest.Mem, g *Group, end ident.Seq, k int) bool {
 			}
 		}
 	}
+
 	m.PowerOff()
 	_ = g.Close()
 	return cut
 }
 
-// A write that covers a volume's short last block replaces it entirely. A crash while it is destaged causes no damage, even if the volume
-// has grown since, and earlier damage is gone.
+// A write that covers a volume's short last block replaces it entirely. A crash while it is
+// destaged causes no damage, even if the volume has grown since, and earlier damage is gone.
 //
 //weir:race-soak-only
 func TestShortLastBlock(t *testing.T) {
@@ -174,15 +195,19 @@ func TestShortLastBlock(t *testing.T) {
 			g.SetReplication(false)
 			mustWrite(t, v, 0, fill(1, int(v.Size())))
 			awaitDestaged(t, g, seal(t, g, ""))
+
 			if raw, _ := baseNames(scenarioDir, v.id); c.spoiled {
 				must(t, m.Corrupt(raw, leaf.BlockSize+100, 4))
 			}
+
 			g.SetReplication(true)
 			mustWrite(t, v, leaf.BlockSize, fill(2, 1024))
 			end := seal(t, g, "")
+
 			if c.grown {
 				must(t, v.Resize(2*leaf.BlockSize))
 			}
+
 			must(t, v.Flush())
 			cut = destageUntil(m, g, end, k)
 			g, err := Open(scenarioDir, scenarioOptions(m.AfterKill()))
@@ -217,8 +242,10 @@ func TestPartly(t *testing.T) {
 				have[j] = true
 			}
 		}
+
 		var got, want []int64
 		forEachPartialBlock(a.Seal(), size, func(block int64) bool { got = append(got, block); return true })
+
 		for b := range int64(blocks) {
 			n := 0
 			for _, h := range have[b*leaf.BlockSize : min(size, (b+1)*leaf.BlockSize)] {
@@ -230,6 +257,7 @@ func TestPartly(t *testing.T) {
 				want = append(want, b)
 			}
 		}
+
 		if fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Fatalf("round %d: %v, want %v", round, got, want)
 		}
@@ -244,8 +272,10 @@ func TestDecodeRedo(t *testing.T) {
 	if err != nil || fmt.Sprint(got) != fmt.Sprint(r) {
 		t.Fatalf("%+v, %v", got, err)
 	}
+
 	for name, change := range map[string]func([]byte) []byte{
-		"empty": func([]byte) []byte { return nil }, "bit": func(b []byte) []byte { b[redoHeaderBytes+9] ^= 1; return b },
+		"empty":   func([]byte) []byte { return nil },
+		"bit":     func(b []byte) []byte { b[redoHeaderBytes+9] ^= 1; return b },
 		"cut off": func(b []byte) []byte { return b[:redoHeaderBytes+5] },
 		"version": func(b []byte) []byte { b[offRedoVersion] ^= 2; return b },
 		"count":   func(b []byte) []byte { b[offRedoCount+6] = 0xff; return b },
@@ -254,6 +284,7 @@ func TestDecodeRedo(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	b[offRedoVersion], b[offRedoCRC] = 2, ^b[offRedoCRC]
 	if _, err := decodeRedo(b); !errors.Is(err, errkind.Version) || !strings.Contains(err.Error(), "format 2") {
 		t.Errorf("newer: %v", err)
@@ -266,9 +297,13 @@ func TestRedoSpecification(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for word, want := range map[string]spec.Field{
-		"magic": {Off: 0, Bytes: len(redoMagic)}, "version": {Off: offRedoVersion, Bytes: 4}, "CRC-32C": {Off: offRedoCRC, Bytes: 4},
-		"last": {Off: offRedoEnd, Bytes: 8}, "number": {Off: offRedoCount, Bytes: 8},
+		"magic":   {Off: 0, Bytes: len(redoMagic)},
+		"version": {Off: offRedoVersion, Bytes: 4},
+		"CRC-32C": {Off: offRedoCRC, Bytes: 4},
+		"last":    {Off: offRedoEnd, Bytes: 8},
+		"number":  {Off: offRedoCount, Bytes: 8},
 	} {
 		if got[word] != want {
 			t.Errorf("%s: %+v in the specification, %+v in the code", word, got[word], want)

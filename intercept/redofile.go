@@ -42,7 +42,8 @@ const (
 	offRedoCount   = 24
 )
 
-// errRedo means that a redo file is incomplete. The file is written before the base, so there is nothing to redo.
+// errRedo means that a redo file is incomplete. The file is written before the base, so there is
+// nothing to redo.
 var errRedo = errors.New("not a whole redo file")
 
 func (r *redo) encode() []byte {
@@ -52,11 +53,13 @@ func (r *redo) encode() []byte {
 	le.PutUint32(b[offRedoVersion:], redoVersion)
 	le.PutUint64(b[offRedoEnd:], uint64(r.end))
 	le.PutUint64(b[offRedoCount:], uint64(len(r.blocks)))
+
 	for _, x := range r.blocks {
 		b = le.AppendUint64(b, uint64(x.number))
 		b = le.AppendUint64(b, uint64(x.block))
 		b = le.AppendUint64(b, uint64(x.leaf))
 	}
+
 	le.PutUint32(b[offRedoCRC:], redoCRC(b))
 	return b
 }
@@ -65,12 +68,14 @@ func redoCRC(b []byte) uint32 {
 	return crc32c.SumBlanked(b, offRedoCRC)
 }
 
-// decodeRedo parses the output of encode. It ignores trailing bytes, which remain from longer earlier content.
+// decodeRedo parses the output of encode. It ignores trailing bytes, which remain from longer
+// earlier content.
 func decodeRedo(b []byte) (*redo, error) {
 	le := binary.LittleEndian
 	if len(b) < redoHeaderBytes || string(b[:len(redoMagic)]) != redoMagic {
 		return nil, errRedo
 	}
+
 	if v := le.Uint32(b[offRedoVersion:]); v > redoVersion {
 		known := slices.Clone(b)
 		le.PutUint32(known[offRedoVersion:], redoVersion)
@@ -79,23 +84,31 @@ func decodeRedo(b []byte) (*redo, error) {
 		}
 		return nil, errkind.Version.Errorf("written by a newer version of weir: redo format %d, this one knows %d", v, redoVersion)
 	}
+
 	n := le.Uint64(b[offRedoCount:])
 	if n > uint64(len(b)-redoHeaderBytes)/redoEntryBytes {
 		return nil, fmt.Errorf("%w: %d entries in %d bytes", errRedo, n, len(b))
 	}
+
 	b = b[:redoHeaderBytes+int(n)*redoEntryBytes]
 	if want, got := le.Uint32(b[offRedoCRC:]), redoCRC(b); want != got {
 		return nil, fmt.Errorf("%w: checksum %08x, want %08x", errRedo, got, want)
 	}
+
 	r := &redo{end: ident.Seq(le.Uint64(b[offRedoEnd:]))}
 	for at := redoHeaderBytes; at < len(b); at += redoEntryBytes {
-		r.blocks = append(r.blocks, redoBlock{number: uint32(le.Uint64(b[at:])), block: int64(le.Uint64(b[at+8:])),
-			leaf: leaf.Leaf(le.Uint64(b[at+16:]))})
+		r.blocks = append(r.blocks, redoBlock{
+			number: uint32(le.Uint64(b[at:])),
+			block:  int64(le.Uint64(b[at+8:])),
+			leaf:   leaf.Leaf(le.Uint64(b[at+16:])),
+		})
 	}
+
 	return r, nil
 }
 
-// redoFiles writes two files alternately, so that the previous content survives a crash during a write.
+// redoFiles writes two files alternately, so that the previous content survives a crash during a
+// write.
 type redoFiles struct {
 	dir   *groupDir
 	files [2]vfs.File // nil until the file is created
@@ -128,12 +141,14 @@ func (s *redoFiles) store(r *redo) error {
 			return fmt.Errorf("redo file: %w", err)
 		}
 	}
+
 	if _, err := f.WriteAt(r.encode(), 0); err != nil {
 		return fmt.Errorf("redo file: %w", err)
 	}
 	if err := f.Datasync(); err != nil {
 		return &syncError{fmt.Errorf("redo file: %w", err)}
 	}
+
 	s.last = slot
 	return nil
 }
@@ -150,7 +165,9 @@ func (s *redoFiles) load() (*redo, error) {
 		if err != nil {
 			return nil, fmt.Errorf("redo file: %w", err)
 		}
+
 		s.files[slot] = f
+
 		r, err := readRedo(f)
 		switch {
 		case errors.Is(err, errRedo):
@@ -166,6 +183,7 @@ func (s *redoFiles) load() (*redo, error) {
 			newest, s.last = r, slot
 		}
 	}
+
 	return newest, nil
 }
 

@@ -17,33 +17,37 @@ import (
 // refillBytes is the size of each read of leftover content.
 const refillBytes = 1 << 20
 
-// BeginRestore starts to fill dir, which is created if necessary, with the state at o. It returns ErrExists if dir holds a group, and
-// ErrInUse if another process has it open.
+// BeginRestore starts to fill dir, which is created if necessary, with the state at o. It returns
+// ErrExists if dir holds a group, and ErrInUse if another process has it open.
 //
-// The volumes start with the content that an earlier attempt left in dir, and otherwise with zeroes. That content is read in
-// full, so that Leaves reflects the actual data and not the earlier attempt's records. report, which may be nil, receives the
-// progress in bytes over all volumes. A link to an adopted image is not reused, because the image belongs to the user.
+// The volumes start with the content that an earlier attempt left in dir, and otherwise with
+// zeroes. That content is read in full, so that Leaves reflects the actual data and not the earlier
+// attempt's records. report, which may be nil, receives the progress in bytes over all volumes. A
+// link to an adopted image is not reused, because the image belongs to the user.
 func BeginRestore(ctx context.Context, dir string, opt Options, o Origin, report func(done, total int64)) (*Restoring, error) {
 	return InPlace{}.BeginRestore(ctx, dir, opt, o, report)
 }
 
-// BeginRestore is like the function BeginRestore, but the volumes that p.Over has start with the content of its bases. The
-// new group also gets the volumes of p.Over that are in their first sync.
+// BeginRestore is like the function BeginRestore, but the volumes that p.Over has start with the
+// content of its bases. The new group also gets the volumes of p.Over that are in their first sync.
 func (p InPlace) BeginRestore(ctx context.Context, dir string, opt Options, o Origin, report func(done, total int64)) (*Restoring, error) {
 	r, err := restore(dir, opt, o, &Restoring{reuse: true, inPlace: p})
 	if err != nil {
 		return nil, err
 	}
+
 	if p.Kept == o.Point {
 		if err := r.returnToKept(ctx); err != nil {
 			r.Abort()
 			return nil, err
 		}
 	}
+
 	done, total := int64(0), int64(0)
 	for _, v := range r.volumes {
 		total += v.size
 	}
+
 	for i := range r.volumes {
 		err := r.volumes[i].reread(ctx, func(at int64) {
 			if report != nil {
@@ -56,19 +60,22 @@ func (p InPlace) BeginRestore(ctx context.Context, dir string, opt Options, o Or
 		}
 		done += r.volumes[i].size
 	}
+
 	if err := r.keepStaying(ctx); err != nil {
 		r.Abort()
 		return nil, err
 	}
+
 	return r, nil
 }
 
-// Retarget changes the point to restore to o. It returns ErrArgument if o has different volumes or sizes. In that case, call BeginRestore
-// again, which reuses the existing content.
+// Retarget changes the point to restore to o. It returns ErrArgument if o has different volumes or
+// sizes. In that case, call BeginRestore again, which reuses the existing content.
 func (r *Restoring) Retarget(o Origin) error {
 	if o.Point.IsZero() || o.Point.Group != r.origin.Point.Group {
 		return fmt.Errorf("point %s: %w", o.Point, ErrArgument)
 	}
+
 	same := slices.EqualFunc(o.Volumes, r.origin.Volumes, func(a, b OriginVolume) bool {
 		a.State, b.State = leaf.State{}, leaf.State{}
 		return a == b
@@ -76,6 +83,7 @@ func (r *Restoring) Retarget(o Origin) error {
 	if !same {
 		return fmt.Errorf("point %s has other volumes: %w", o.Point, ErrArgument)
 	}
+
 	r.origin = o
 	return nil
 }
@@ -87,6 +95,7 @@ func (r *Restoring) Leaves(volume int, first int64, count int) ([]leaf.Leaf, err
 	if err := b.leaves.Load(entries, first); err != nil {
 		return nil, err
 	}
+
 	for i, e := range entries {
 		var known bool
 		if out[i], known = e.Leaf(); known || e.Bad() {
@@ -100,10 +109,12 @@ func (r *Restoring) Leaves(volume int, first int64, count int) ([]leaf.Leaf, err
 		}
 		out[i] = leaf.Of(p)
 	}
+
 	return out, nil
 }
 
-// Complete returns an error for the first volume whose state hash differs from the Origin's, or nil if all match.
+// Complete returns an error for the first volume whose state hash differs from the Origin's, or nil
+// if all match.
 func (r *Restoring) Complete() error {
 	for i, v := range r.origin.Volumes {
 		if got := r.volumes[i].state; got != v.State && r.verifies(v.ID) {
@@ -113,7 +124,8 @@ func (r *Restoring) Complete() error {
 	return nil
 }
 
-// findLeftovers returns the set of names that are base files of the Origin's volumes from an earlier attempt.
+// findLeftovers returns the set of names that are base files of the Origin's volumes from an
+// earlier attempt.
 func (r *Restoring) findLeftovers(names []string) map[string]bool {
 	left := make(map[string]bool)
 	if !r.reuse {
@@ -142,13 +154,15 @@ func (r *Restoring) openLeftover(number uint32, v *OriginVolume) (*base, error) 
 	return b, nil
 }
 
-// reread computes and stores the leaves of the base's existing content. It reports its progress to looked.
+// reread computes and stores the leaves of the base's existing content. It reports its progress to
+// looked.
 func (v *restoringVolume) reread(ctx context.Context, looked func(at int64)) error {
 	buf := make([]byte, refillBytes)
 	for off := int64(0); off < v.size; {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+
 		data, err := v.base.file.NextData(off)
 		if errors.Is(err, io.EOF) || err == nil && data >= v.size {
 			break
@@ -156,6 +170,7 @@ func (v *restoringVolume) reread(ctx context.Context, looked func(at int64)) err
 		if err != nil {
 			return fmt.Errorf("base at %d: %w", off, err)
 		}
+
 		off = max(off, data/leaf.BlockSize*leaf.BlockSize)
 		p := buf[:min(int64(len(buf)), v.size-off)]
 		_, err = v.base.file.ReadAt(p, off)
@@ -165,15 +180,19 @@ func (v *restoringVolume) reread(ctx context.Context, looked func(at int64)) err
 		} else if err != nil {
 			return fmt.Errorf("base at %d: %w", off, err)
 		}
+
 		if err := v.base.leaves.Store(leaves, off/leaf.BlockSize); err != nil {
 			return err
 		}
+
 		for i, l := range leaves {
 			v.replace(off/leaf.BlockSize+int64(i), 0, l)
 		}
+
 		off += int64(len(p))
 		looked(off)
 	}
+
 	looked(v.size)
 	return nil
 }
@@ -192,12 +211,13 @@ func rawName(dir string, v ident.VolumeID) string {
 	return filepath.Base(raw)
 }
 
-// OldContent reads the volume data that remains in a group's directory. The data is unverified, so the caller must check each
-// block's leaf before using it. It is safe for concurrent use until Close.
+// OldContent reads the volume data that remains in a group's directory. The data is unverified, so
+// the caller must check each block's leaf before using it. It is safe for concurrent use until
+// Close.
 type OldContent struct{ files map[ident.VolumeID]vfs.File }
 
-// OpenOldContent opens the bases in dir and skips any that cannot be opened. The group must not be open. A missing directory is
-// treated as empty.
+// OpenOldContent opens the bases in dir and skips any that cannot be opened. The group must not be
+// open. A missing directory is treated as empty.
 func OpenOldContent(fs vfs.FS, dir string) *OldContent {
 	o := &OldContent{files: make(map[ident.VolumeID]vfs.File)}
 	names, _ := fs.List(dir) // without a directory there is nothing to reuse
@@ -212,6 +232,7 @@ func OpenOldContent(fs vfs.FS, dir string) *OldContent {
 			o.files[ident.VolumeID{UUID: id}] = f
 		}
 	}
+
 	return o
 }
 

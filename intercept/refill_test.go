@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestRefill aborts a restore halfway, modifies its files, and resumes it. Existing blocks are judged by their content, and the result is
-// correct even when the target point changes.
+// TestRefill aborts a restore halfway, modifies its files, and resumes it. Existing blocks are
+// judged by their content, and the result is correct even when the target point changes.
 func TestRefill(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -26,10 +26,12 @@ func TestRefill(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	fillFrom(t, r, want[:1])
 	if err := r.Complete(); !errors.Is(err, ErrRestored) {
 		t.Errorf("half of it is complete: %v", err)
 	}
+
 	r.Abort()
 	raw, _ := baseNames(dir, o.Volumes[0].ID)
 	f, err := os.OpenFile(raw, os.O_RDWR, 0)
@@ -42,6 +44,7 @@ func TestRefill(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	looked := int64(0)
 	r, err = BeginRestore(t.Context(), dir, testOptions(), o, func(done, total int64) {
 		if done < looked || done > total {
@@ -52,6 +55,7 @@ func TestRefill(t *testing.T) {
 	if err != nil || looked != 3*mib+300<<10+512 {
 		t.Fatalf("%v, %d bytes were looked at", err, looked)
 	}
+
 	differing(t, r, o, want, 1+nonzero(want[1]))
 	o, want = another(rng, o, want)
 	if err := r.Retarget(o); err != nil {
@@ -63,11 +67,13 @@ func TestRefill(t *testing.T) {
 	if err := r.Finish(); err != nil {
 		t.Fatal(err)
 	}
+
 	g, err := Open(dir, testOptions())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer closeGroup(t, g)
+
 	for i, v := range g.Volumes() {
 		if !bytes.Equal(contentOf(t, v), want[i]) {
 			t.Errorf("volume %s differs", v.Name())
@@ -75,7 +81,8 @@ func TestRefill(t *testing.T) {
 	}
 }
 
-// differing writes the blocks that differ and returns their number, which must equal want unless want is negative.
+// differing writes the blocks that differ and returns their number, which must equal want unless
+// want is negative.
 func differing(t *testing.T, r *Restoring, o Origin, content [][]byte, want int) (n int) {
 	t.Helper()
 	for i, b := range content {
@@ -83,6 +90,7 @@ func differing(t *testing.T, r *Restoring, o Origin, content [][]byte, want int)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for j, l := range have {
 			off := j * leaf.BlockSize
 			block := b[off:min(off+leaf.BlockSize, len(b))]
@@ -95,6 +103,7 @@ func differing(t *testing.T, r *Restoring, o Origin, content [][]byte, want int)
 			}
 		}
 	}
+
 	if want >= 0 && n != want {
 		t.Errorf("%d blocks differ from point %s, want %d", n, o.Point, want)
 	}
@@ -108,9 +117,11 @@ func differing(t *testing.T, r *Restoring, o Origin, content [][]byte, want int)
 func another(rng *rand.Rand, o Origin, content [][]byte) (Origin, [][]byte) {
 	o.Point.End++
 	o.Volumes = append([]OriginVolume(nil), o.Volumes...)
+
 	next := make([][]byte, len(content))
 	for i, b := range content {
 		next[i] = bytes.Clone(b)
+
 		id := o.Volumes[i].ID
 		for off := 0; off < len(b); off += leaf.BlockSize {
 			block := next[i][off:min(off+leaf.BlockSize, len(b))]
@@ -124,6 +135,7 @@ func another(rng *rand.Rand, o Origin, content [][]byte) (Origin, [][]byte) {
 			o.Volumes[i].State = o.Volumes[i].State.Replace(id, uint64(off/leaf.BlockSize), was, leaf.Of(block))
 		}
 	}
+
 	return o, next
 }
 
@@ -143,10 +155,12 @@ func TestRefillLeavesImagesAlone(t *testing.T) {
 	if err := os.WriteFile(image, []byte("somebody's"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	raw, _ := baseNames(dir, o.Volumes[0].ID)
 	if err := os.Symlink(image, raw); err != nil {
 		t.Fatal(err)
 	}
+
 	r, err := BeginRestore(t.Context(), dir, testOptions(), o, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -154,6 +168,7 @@ func TestRefillLeavesImagesAlone(t *testing.T) {
 	if err := r.WriteAt(0, bytes.Repeat([]byte{1}, 4096), 0); err != nil {
 		t.Fatal(err)
 	}
+
 	r.Abort()
 	if b, err := os.ReadFile(image); err != nil || string(b) != "somebody's" {
 		t.Errorf("the image holds %.20q, %v", b, err)
@@ -167,6 +182,7 @@ func TestAimRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Abort()
+
 	for name, change := range map[string]func(*Origin){
 		"larger":        func(o *Origin) { o.Volumes[0].Size *= 2 },
 		"another":       func(o *Origin) { o.Volumes[0].ID = ident.VolumeID{UUID: ident.NewUUID()} },
@@ -181,9 +197,11 @@ func TestAimRefuses(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r.Abort()
+
 	if _, err := BeginRestore(ctx, r.dir.path, testOptions(), o, nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("canceled: %v", err)
 	}

@@ -19,18 +19,20 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// A gateway asks these sources for a damaged block, in this order, and uses a copy only if it is provably right:
+// A gateway asks these sources for a damaged block, in this order, and uses a copy only if it is
+// provably right:
 //
 //  1. The partner of a pair has the same files, including writes that are not replicated. Every read of a log, a base or a shadow asks
 //     it through wal.MirroredFile.
 //  2. The provider has the last committed point. It is the RepairSource.
 //  3. A protected machine has the current content. Its next round reads the ranges that Volume.Unreadable lists.
 
-// RepairSource fills p with the content that a volume has at offset off in a committed point. It must be safe for concurrent use.
+// RepairSource fills p with the content that a volume has at offset off in a committed point. It
+// must be safe for concurrent use.
 type RepairSource func(ctx context.Context, point ident.Point, volume ident.VolumeID, p []byte, off int64) error
 
-// SetRepairSource sets where the group gets good copies of damaged blocks. Without a source, they stay unreadable until a host
-// overwrites them.
+// SetRepairSource sets where the group gets good copies of damaged blocks. Without a source, they
+// stay unreadable until a host overwrites them.
 func (g *Group) SetRepairSource(source RepairSource) { g.fetcher.source.Store(&source) }
 
 const (
@@ -53,17 +55,21 @@ func (f *fetcher) fetch(point ident.Point, b *base, p []byte, off int64) (bool, 
 	f.mu.Lock()
 	paused := !f.failed.IsZero() && time.Since(f.failed) < fetchPause
 	f.mu.Unlock()
+
 	if source == nil || point.IsZero() || paused {
 		return false, nil
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 	defer cancel()
+
 	err := (*source)(ctx, point, b.id, p, off)
 	if err != nil && !errors.Is(err, errkind.Damaged) { // a provider that reports damage is reachable
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.failed = time.Now()
 	}
+
 	return err == nil, err
 }
 
@@ -77,7 +83,8 @@ func (v *Volume) read(p []byte, off int64) error {
 	return v.group.content.read(st, v.base, p, off, nil)
 }
 
-// readUnpoisoned is like Inspect for whole sectors, but fails for poison, and records it in the damage log.
+// readUnpoisoned is like Inspect for whole sectors, but fails for poison, and records it in the
+// damage log.
 func (v *Volume) readUnpoisoned(p []byte, off int64) error {
 	if err := v.Inspect(p, off); err != nil {
 		return err
@@ -90,8 +97,8 @@ func (v *Volume) readUnpoisoned(p []byte, off int64) error {
 	return fmt.Errorf("volume %q: %w", v.name, err)
 }
 
-// repair examines each block that overlaps [off, end). It rewrites the damaged ones of which the provider has a good copy, and
-// updates the damage log.
+// repair examines each block that overlaps [off, end). It rewrites the damaged ones of which the
+// provider has a good copy, and updates the damage log.
 func (v *Volume) repair(off, end int64) {
 	end = min(alignUp(end), v.Size())
 	buf := make([]byte, leaf.BlockSize)
@@ -108,6 +115,7 @@ func (v *Volume) repair(off, end int64) {
 				damaged = append(damaged, at)
 			}
 		}
+
 		if len(damaged) == 0 {
 			continue
 		}
@@ -117,9 +125,9 @@ func (v *Volume) repair(off, end int64) {
 	}
 }
 
-// restoreBlocks fetches the blocks at the given ascending offsets below end from the last committed point, and durably writes
-// those that are provably right to the base. If save is not nil, it also replaces changed blocks of an adopted image, after
-// passing their content to save.
+// restoreBlocks fetches the blocks at the given ascending offsets below end from the last committed
+// point, and durably writes those that are provably right to the base. If save is not nil, it also
+// replaces changed blocks of an adopted image, after passing their content to save.
 func (v *Volume) restoreBlocks(offsets []int64, end int64, save SaveFunc) error {
 	g, b := v.group, v.base
 	point := g.Ledger().Committed
@@ -132,8 +140,10 @@ func (v *Volume) restoreBlocks(offsets []int64, end int64, save SaveFunc) error 
 	} else if !ok {
 		return err
 	}
+
 	b.writing.Lock()
 	defer b.writing.Unlock()
+
 	var blocks []int64
 	var leaves []leaf.Leaf
 	for _, off := range offsets {
@@ -148,9 +158,11 @@ func (v *Volume) restoreBlocks(offsets []int64, end int64, save SaveFunc) error 
 		}
 		blocks, leaves = append(blocks, off/leaf.BlockSize), append(leaves, leaf.Of(content))
 	}
+
 	if len(blocks) == 0 {
 		return nil
 	}
+
 	err := b.sync()
 	if err == nil {
 		err = b.leaves.StoreEach(blocks, leaves)
@@ -161,6 +173,7 @@ func (v *Volume) restoreBlocks(offsets []int64, end int64, save SaveFunc) error 
 	if err != nil {
 		return latchSync(g.log, err)
 	}
+
 	raw, _ := baseNames(g.dir.path, b.id)
 	for _, block := range blocks {
 		off := block * leaf.BlockSize
@@ -172,14 +185,16 @@ func (v *Volume) restoreBlocks(offsets []int64, end int64, save SaveFunc) error 
 			g.dir.damage.clear(v.number, off, off+leaf.BlockSize)
 		}
 	}
+
 	return nil
 }
 
-// SaveFunc durably stores the content that a volume has at offset off, before a repair overwrites it.
+// SaveFunc durably stores the content that a volume has at offset off, before a repair overwrites
+// it.
 type SaveFunc func(p []byte, off int64) error
 
-// Restore repairs the damaged blocks in r, as a read would. It also overwrites blocks of an adopted image that another program has
-// changed, after passing their content to save.
+// Restore repairs the damaged blocks in r, as a read would. It also overwrites blocks of an adopted
+// image that another program has changed, after passing their content to save.
 func (v *Volume) Restore(r target.Range, save SaveFunc) error {
 	end := min(alignUp(r.End()), v.Size())
 	for off := r.Off / leaf.BlockSize * leaf.BlockSize; off < end; off += repairStep {
@@ -194,14 +209,15 @@ func (v *Volume) Restore(r target.Range, save SaveFunc) error {
 	return nil
 }
 
-// mayRestoreLocked reports whether the base's block at off is damaged, and content, which is that block at point, is what it
-// should hold. The base's writing lock must be held.
+// mayRestoreLocked reports whether the base's block at off is damaged, and content, which is that
+// block at point, is what it should hold. The base's writing lock must be held.
 func (v *Volume) mayRestoreLocked(off int64, content []byte, point ident.Point, save SaveFunc) (bool, error) {
 	b := v.base
 	var entry [1]leaf.Entry
 	if err := b.leaves.Load(entry[:], off/leaf.BlockSize); err != nil {
 		return false, err
 	}
+
 	have := make([]byte, leaf.BlockSize)
 	err := b.readBlocks(have, off)
 	foreign := err == nil && b.path != "" // another program may have written to the image, which then has the only copy of that write
@@ -223,10 +239,12 @@ func (v *Volume) mayRestoreLocked(off int64, content []byte, point ident.Point, 
 			return false, err
 		}
 	}
+
 	if foreign && save != nil {
 		err := save(have[:min(leaf.BlockSize, v.Size()-off)], off)
 		return err == nil, err
 	}
+
 	return true, nil
 }
 
@@ -244,14 +262,16 @@ func (v *Volume) inLog(off int64) bool {
 	})
 }
 
-// Unreadable returns the first limit ranges that could not be read when they were last examined, and the total size of all such
-// ranges in bytes. Reads, destaging and Scrub find them. Reads of these ranges fail until they are repaired or overwritten.
+// Unreadable returns the first limit ranges that could not be read when they were last examined,
+// and the total size of all such ranges in bytes. Reads, destaging and Scrub find them. Reads of
+// these ranges fail until they are repaired or overwritten.
 func (v *Volume) Unreadable(limit int) (list []target.Range, total int64) {
 	return v.group.dir.damage.ranges(v.number, 0, v.Size(), limit)
 }
 
-// Recheck examines the unreadable ranges from off on again, and repairs them if that has become possible. It stops when ctx ends,
-// and returns the offset at which to continue, or 0 if it has reached the end.
+// Recheck examines the unreadable ranges from off on again, and repairs them if that has become
+// possible. It stops when ctx ends, and returns the offset at which to continue, or 0 if it has
+// reached the end.
 func (v *Volume) Recheck(ctx context.Context, off int64) int64 {
 	for {
 		list, _ := v.group.dir.damage.ranges(v.number, off, v.Size(), 1)
@@ -283,20 +303,24 @@ func (v *Volume) Scrub(from int64, step func(n, end int64) error) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
-// occupiedFrom returns the start of the first block in [off, end) that may hold data or is allocated in the base, or end.
+// occupiedFrom returns the start of the first block in [off, end) that may hold data or is
+// allocated in the base, or end.
 func (v *Volume) occupiedFrom(off, end int64) int64 {
 	if off >= end || v.group.dir.lacksContent() { // rounds check the leaves, and replication the unsent content
 		return end
 	}
+
 	allocated, err := v.base.file.NextData(off)
 	if errors.Is(err, io.EOF) {
 		allocated = end
 	} else if err != nil {
 		return off
 	}
+
 	if first := v.DataFrom(off, min(allocated, end)); first < end {
 		return max(off, first/leaf.BlockSize*leaf.BlockSize)
 	}

@@ -18,7 +18,8 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// inWorld runs fn on a group whose volume v is committed and destaged, and which repairs from the provider.
+// inWorld runs fn on a group whose volume v is committed and destaged, and which repairs from the
+// provider.
 func inWorld(t *testing.T, fn func(t *testing.T, w *world, v *Volume)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -63,8 +64,8 @@ func (w *world) expectRepair(text string) {
 	}
 }
 
-// A damaged write in the log costs one block, also across a restart. Replication continues, and a snapshot that
-// contains the write has poison for that block.
+// A damaged write in the log costs one block, also across a restart. Replication continues, and a
+// snapshot that contains the write has poison for that block.
 func TestDamagedWriteBeforeSnapshot(t *testing.T) {
 	for _, overflow := range []bool{false, true} {
 		inWorld(t, func(t *testing.T, w *world, v *Volume) {
@@ -77,14 +78,17 @@ func TestDamagedWriteBeforeSnapshot(t *testing.T) {
 			must(t, w.open())
 			v = volume(t, w.group, "v")
 			w.group.SetReplication(!overflow)
+
 			if time.Sleep(time.Second); overflow && len(w.group.stacks.current.Load().layers) > 1 {
 				t.Error("the damaged write stops destaging")
 			}
+
 			w.expectUnreadable(v, target.Range{Off: mib + leaf.BlockSize, Len: leaf.BlockSize})
 			w.mustReplicate()
 			if at, n := poison.Find(v.id, w.provider["v"]); at != mib+leaf.BlockSize || n != leaf.BlockSize {
 				t.Fatalf("the provider has %d bytes of poison at %d", n, at)
 			}
+
 			w.expectUnreadable(v, target.Range{Off: mib + leaf.BlockSize, Len: leaf.BlockSize})
 			w.put(v, mib+leaf.BlockSize, w.random(leaf.BlockSize))
 			w.mustReplicate()
@@ -106,16 +110,19 @@ func TestDamagedCommittedWrite(t *testing.T) {
 		w.provider = cloneContents(w.want)
 		commit(t, w.group, e)
 		synctest.Wait()
+
 		if list, _ := v.Unreadable(10); len(list) == 0 {
 			t.Fatal("destaging has not reported the damage")
 		}
+
 		w.expectUnreadable(v)
 		must(t, w.read())
 		w.expectRepair("restored from the provider")
 	})
 }
 
-// The provider's older content never replaces a block that only the gateway had. The block also stays lost when its leaf is rebuilt.
+// The provider's older content never replaces a block that only the gateway had. The block also
+// stays lost when its leaf is rebuilt.
 func TestRepairNeedsTheSameContent(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, v *Volume) {
 		w.group.SetReplication(false)
@@ -150,7 +157,8 @@ func TestRebuildChecksTheStateHash(t *testing.T) {
 	})
 }
 
-// A change that another program made to an adopted image is reported. Only Restore overwrites it, after saving it.
+// A change that another program made to an adopted image is reported. Only Restore overwrites it,
+// after saving it.
 func TestAdoptedImageIsNotRewritten(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, _ *Volume) {
 		w.want["adopted"] = w.random(64 << 10)
@@ -169,6 +177,7 @@ func TestAdoptedImageIsNotRewritten(t *testing.T) {
 			saved = bytes.Clone(p)
 			return nil
 		}))
+
 		must(t, w.read())
 		if len(saved) != leaf.BlockSize || saved[5000-leaf.BlockSize] != w.want["adopted"][5000]^1 {
 			t.Error("the changed block was not saved")
@@ -185,8 +194,9 @@ func (w *world) truncateLogAt(p []byte) {
 	}
 }
 
-// A log that has lost flushed writes at its end is damaged, and is not taken for a shorter log (G9). After a crash, it may also have
-// lost writes that left no trace, so only an operator can give them up.
+// A log that has lost flushed writes at its end is damaged, and is not taken for a shorter log
+// (G9). After a crash, it may also have lost writes that left no trace, so only an operator can
+// give them up.
 func TestTruncatedLog(t *testing.T) {
 	for _, killed := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -198,6 +208,7 @@ func TestTruncatedLog(t *testing.T) {
 			w.put(v, mib+8192, w.random(leaf.BlockSize))
 			w.stop(killed)
 			w.truncateLogAt(p)
+
 			lost := []target.Range{{Off: mib, Len: leaf.BlockSize}, {Off: mib + 8192, Len: leaf.BlockSize}}
 			if killed {
 				var damage *DamageError
@@ -207,6 +218,7 @@ func TestTruncatedLog(t *testing.T) {
 				w.acceptLoss, lost = true, lost[:1]
 				clear(w.want["v"][mib+8192:][:leaf.BlockSize])
 			}
+
 			for range 2 {
 				must(t, w.open())
 				w.expectUnreadable(volume(t, w.group, "v"), lost...)
@@ -218,8 +230,8 @@ func TestTruncatedLog(t *testing.T) {
 	}
 }
 
-// A damaged header in the writes since the last seal hides what they have changed. An operator can give them up, and the volume then has
-// the earlier writes.
+// A damaged header in the writes since the last seal hides what they have changed. An operator can
+// give them up, and the volume then has the earlier writes.
 func TestDamagedHeaderAfterTheLastSeal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -229,9 +241,11 @@ func TestDamagedHeaderAfterTheLastSeal(t *testing.T) {
 		must(t, errors.Join(v.WriteAt(p, 0, true), v.WriteAt(w.random(512), mib, true)))
 		w.stop(true)
 		w.damageLogged(p, -40)
+
 		if err := w.open(); !NeedsAcceptLoss(err) {
 			t.Fatalf("got %v, want damage that an operator can accept", err)
 		}
+
 		for _, w.acceptLoss = range []bool{true, false} {
 			must(t, w.open())
 			must(t, w.read())
@@ -240,8 +254,8 @@ func TestDamagedHeaderAfterTheLastSeal(t *testing.T) {
 	})
 }
 
-// A bad sector that is about to be overwritten does not stop destaging, even if it is in an adopted image or in a snapshot that only
-// the gateway has.
+// A bad sector that is about to be overwritten does not stop destaging, even if it is in an adopted
+// image or in a snapshot that only the gateway has.
 func TestBadSectorUnderUnsentData(t *testing.T) {
 	for _, name := range []string{"v", "adopted"} {
 		inWorld(t, func(t *testing.T, w *world, _ *Volume) {
@@ -260,10 +274,12 @@ func TestBadSectorUnderUnsentData(t *testing.T) {
 			raw, _ := baseNames(scenarioDir, v.id)
 			w.disk.breakPage(raw, leaf.BlockSize)
 			w.put(v, 512, w.random(leaf.BlockSize))
+
 			end := seal(t, w.group, "")
 			if time.Sleep(time.Second); ident.Seq(w.group.ledger.baseEnd.Load()) < end {
 				t.Fatalf("volume %s: destaging has stopped", name)
 			}
+
 			w.mustReplicate()
 			w.expectUnreadable(v, target.Range{Off: leaf.BlockSize, Len: leaf.BlockSize})
 		})
@@ -281,16 +297,19 @@ func TestOfflineImageIsNotPoisoned(t *testing.T) {
 		must(t, w.open())
 		raw, _ := baseNames(scenarioDir, v.id)
 		w.disk.breakPage(raw, wholeFile)
+
 		if err := w.replicate(); !unreadable(err) {
 			t.Fatalf("got %v, want a read error", err)
 		}
+
 		w.disk.breakPage("", 0)
 		w.mustReplicate()
 		same(t, "the provider's copy", w.provider["adopted"], w.want["adopted"])
 	})
 }
 
-// The state hash that commits carry forward does not show a change that the gateway has lost track of. CheckState does.
+// The state hash that commits carry forward does not show a change that the gateway has lost track
+// of. CheckState does.
 func TestCheckState(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, v *Volume) {
 		w.write()
@@ -308,10 +327,12 @@ func TestRepairContinuesPastABlockThatTheProviderHasLost(t *testing.T) {
 		w.put(v, mib, w.random(3*leaf.BlockSize))
 		w.mustReplicate()
 		synctest.Wait()
+
 		raw, _ := baseNames(scenarioDir, v.id)
 		for i := range int64(3) {
 			must(t, w.disk.Corrupt(raw, mib+i*leaf.BlockSize, 1))
 		}
+
 		w.group.SetRepairSource(func(_ context.Context, _ ident.Point, _ ident.VolumeID, p []byte, off int64) error {
 			if off == mib {
 				return errkind.Damaged.Errorf("the block is lost")
@@ -319,6 +340,7 @@ func TestRepairContinuesPastABlockThatTheProviderHasLost(t *testing.T) {
 			copy(p, w.want["v"][off:])
 			return nil
 		})
+
 		w.expectUnreadable(v, target.Range{Off: mib, Len: leaf.BlockSize})
 	})
 }

@@ -13,8 +13,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// After an I/O error the process exits, the next one opens the group and works, and then power is lost. The second process must not have
-// relied on data that the error left only in the page cache (G1, G2).
+// After an I/O error the process exits, the next one opens the group and works, and then power is
+// lost. The second process must not have relied on data that the error left only in the page cache
+// (G1, G2).
 //
 //weir:race-soak-only
 func TestPowerLossAfterErrorAndRestart(t *testing.T) {
@@ -31,7 +32,8 @@ func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 	}
 }
 
-// The same sequence with a failure of each sync of one kind of file. Sampling all operations hits few of these syncs.
+// The same sequence with a failure of each sync of one kind of file. Sampling all operations hits
+// few of these syncs.
 //
 //weir:race-soak-only
 //weir:extra
@@ -55,7 +57,8 @@ func TestPowerLossAfterFailedSync(t *testing.T) {
 	}
 }
 
-// failSync runs the scenario and fails the k-th sync or write-back of files whose names begin with prefix.
+// failSync runs the scenario and fails the k-th sync or write-back of files whose names begin with
+// prefix.
 func (s *scenario) failSync(seed uint64, prefix string, k int) (fired bool, err error) {
 	n := 0
 	err = s.runWith(seed, func(op vfstest.Op) error {
@@ -71,7 +74,8 @@ func (s *scenario) failSync(seed uint64, prefix string, k int) (fired bool, err 
 	return fired, err
 }
 
-// restartAndLosePower cuts the power while the next process opens the group, and separately while it works. It checks each result.
+// restartAndLosePower cuts the power while the next process opens the group, and separately while
+// it works. It checks each result.
 func (s *scenario) restartAndLosePower(what string) {
 	s.t.Helper()
 	for range 3 {
@@ -87,6 +91,7 @@ func (s *scenario) restartAndLosePower(what string) {
 func (s *scenario) work(m *vfstest.Mem, what string) *vfstest.Mem {
 	t := s.t
 	t.Helper()
+
 	var err error
 	if s.group, err = Open(scenarioDir, scenarioOptions(m)); err != nil {
 		if !s.created && errors.Is(err, ErrNotGroup) {
@@ -94,8 +99,10 @@ func (s *scenario) work(m *vfstest.Mem, what string) *vfstest.Mem {
 		}
 		t.Fatalf("%s: started again: %v", what, err)
 	}
+
 	s.takeOver(what)
 	s.fs, s.stopped = m, make(chan struct{})
+
 	at, lost := m.Ops()+1+s.rng.IntN(250), false
 	m.SetHook(func(op vfstest.Op) error {
 		if op.Number < at {
@@ -107,28 +114,33 @@ func (s *scenario) work(m *vfstest.Mem, what string) *vfstest.Mem {
 		}
 		return vfstest.ErrPowerLost
 	})
+
 	err = s.rounds(4)
 	_ = s.group.Close() // it fails when the power is off
 	s.group = nil
 	after := m.AfterPowerLoss()
+
 	if err != nil && !lost {
 		t.Fatalf("%s: started again: %v", what, err)
 	}
 	return after
 }
 
-// takeOver checks that the group has all guaranteed writes, and continues the history from its state. Everything that recovery has read is
-// durable.
+// takeOver checks that the group has all guaranteed writes, and continues the history from its
+// state. Everything that recovery has read is durable.
 func (s *scenario) takeOver(what string) {
 	t, g := s.t, s.group
 	t.Helper()
 	n := s.h.prefix(t, g, s.h.flushed, what+", started again")
 	s.h = history{initial: s.h.initial, writes: s.h.writes[:n:n], acked: n, flushed: n}
+
 	if _, known := s.points[s.lastSeal()]; !known {
 		s.points[s.lastSeal()] = n // the seal failed, but its record was stored
 	}
+
 	ledger := g.Ledger()
 	s.committed, s.sent, s.sentAt = ledger.Committed, ident.Point{}, 0
+
 	if ledger.Sent != nil {
 		committed := s.rng.IntN(2) == 0
 		if err := g.ResolveSent(committed, nil); err != nil {
@@ -136,6 +148,7 @@ func (s *scenario) takeOver(what string) {
 		}
 		s.committed = g.Ledger().Committed
 	}
+
 	g.SetReplication(!s.local)
 }
 
@@ -146,6 +159,7 @@ func (s *scenario) rounds(n int) error {
 	if errA != nil || errB != nil {
 		return nil // the error came before they were created
 	}
+
 	for range n {
 		if err := s.writes(a, b); err != nil {
 			return err
@@ -157,5 +171,6 @@ func (s *scenario) rounds(n int) error {
 			return err
 		}
 	}
+
 	return nil
 }

@@ -32,8 +32,9 @@ type OriginVolume struct {
 	State     leaf.State     `json:"state"`
 }
 
-// Restoring is a group directory that is being filled from an Origin. It does not become a group until Finish. After a crash,
-// BeginRestoreOn removes its files and BeginRestore reuses them. It is not safe for concurrent use.
+// Restoring is a group directory that is being filled from an Origin. It does not become a group
+// until Finish. After a crash, BeginRestoreOn removes its files and BeginRestore reuses them. It is
+// not safe for concurrent use.
 type Restoring struct {
 	dir       *groupDir
 	opt       Options
@@ -62,15 +63,17 @@ type restoringVolume struct {
 type Image struct {
 	Path string
 
-	// Unwritten says that the disk holds the volume as it is at the Origin, and that no program has written to it since.
+	// Unwritten says that the disk holds the volume as it is at the Origin, and that no program has
+	// written to it since.
 	Unwritten bool
 }
 
-// BeginRestoreOn starts a group in dir whose volumes adopt their entries in images. It returns ErrImage and ErrInUse as CreateVolume
-// does. Nothing may be written to the images.
+// BeginRestoreOn starts a group in dir whose volumes adopt their entries in images. It returns
+// ErrImage and ErrInUse as CreateVolume does. Nothing may be written to the images.
 //
-// The caller passes the leaves of each Unwritten image to StoreLeaves, so that reads of it are verified. Any other image is accepted
-// with the content that it has. If there is such an image, the group diverges from o.
+// The caller passes the leaves of each Unwritten image to StoreLeaves, so that reads of it are
+// verified. Any other image is accepted with the content that it has. If there is such an image,
+// the group diverges from o.
 func BeginRestoreOn(dir string, opt Options, o Origin, images map[ident.VolumeID]Image) (*Restoring, error) {
 	r := &Restoring{images: images}
 	r.diverged = slices.ContainsFunc(o.Volumes, func(v OriginVolume) bool { return !r.verifies(v.ID) })
@@ -90,15 +93,18 @@ func restore(dir string, opt Options, o Origin, r *Restoring) (*Restoring, error
 	if err := opt.FS.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("group directory: %w", err)
 	}
+
 	f, err := lockGroupDir(dir, opt)
 	if err != nil {
 		return nil, err
 	}
+
 	r.dir, r.opt, r.origin = f, opt, o
 	if err := r.begin(); err != nil {
 		r.Abort()
 		return nil, err
 	}
+
 	return r, nil
 }
 
@@ -108,6 +114,7 @@ func (r *Restoring) begin() error {
 	if err != nil {
 		return err
 	}
+
 	r.leftovers = r.findLeftovers(names)
 	err = r.dir.remove(names, func(name string) bool {
 		return (isSegment(name) || name == checkpoint.BackupName || volumeFilePattern.MatchString(name)) && !r.leftovers[name]
@@ -115,10 +122,12 @@ func (r *Restoring) begin() error {
 	if err != nil {
 		return err
 	}
+
 	open := r.base
 	if r.inPlace.Over != nil {
 		open = r.baseInPlace
 	}
+
 	for i, v := range r.origin.Volumes {
 		spec := VolumeSpec{Name: v.Name, Size: v.Size, BlockSize: v.BlockSize}
 		if err := spec.check(); err != nil {
@@ -130,6 +139,7 @@ func (r *Restoring) begin() error {
 		}
 		r.volumes = append(r.volumes, restoringVolume{base: b, size: v.Size})
 	}
+
 	return nil
 }
 
@@ -141,27 +151,33 @@ func (r *Restoring) base(number uint32, v *OriginVolume) (*base, error) {
 	if r.images == nil {
 		return createBase(r.dir.fs, r.dir.path, number, v.ID, v.Size)
 	}
+
 	path := r.images[v.ID].Path
 	if path == "" {
 		return nil, fmt.Errorf("%w: none was given", ErrImage)
 	}
+
 	info := &checkpoint.Volume{Number: number, ID: v.ID, Name: v.Name, Size: v.Size, BlockSize: v.BlockSize}
 	if _, isDevice, _ := r.dir.fs.Identity(path); isDevice { // claimImage reports an error
 		info.Size = 0 // a standby disk on a device is often larger than its volume
 	}
+
 	image, err := r.dir.claimImage(info, path)
 	if err != nil {
 		return nil, err
 	}
+
 	if info.Size < v.Size {
 		image.Close()
 		return nil, fmt.Errorf("%w: %s has %d bytes, but the volume has %d", ErrImage, path, info.Size, v.Size)
 	}
+
 	info.Size = v.Size
 	absent := leaf.DefaultUnknown
 	if r.verifies(v.ID) {
 		absent = leaf.DefaultZero
 	}
+
 	b, err := r.dir.adopt(info, image, path, absent)
 	if err != nil {
 		image.Close()
@@ -169,9 +185,9 @@ func (r *Restoring) base(number uint32, v *OriginVolume) (*base, error) {
 	return b, err
 }
 
-// WriteAt writes p to the volume with the given index in the Origin. off must be a multiple of leaf.BlockSize, and p must end
-// on a block boundary or at the end of the volume. Ranges that are never written are zero. If a range is written twice, the
-// later write wins.
+// WriteAt writes p to the volume with the given index in the Origin. off must be a multiple of
+// leaf.BlockSize, and p must end on a block boundary or at the end of the volume. Ranges that are
+// never written are zero. If a range is written twice, the later write wins.
 func (r *Restoring) WriteAt(volume int, p []byte, off int64) error {
 	v := &r.volumes[volume]
 	if off < 0 || off%leaf.BlockSize != 0 || off+int64(len(p)) > v.size || len(p)%leaf.BlockSize != 0 && off+int64(len(p)) != v.size {
@@ -180,8 +196,8 @@ func (r *Restoring) WriteAt(volume int, p []byte, off int64) error {
 	return r.store(volume, p, off, leavesOf(p))
 }
 
-// StoreLeaves stands in for WriteAt for the blocks from off on, and stores no content. Unless the volumes have images, the group
-// then keeps HashesOnly.
+// StoreLeaves stands in for WriteAt for the blocks from off on, and stores no content. Unless the
+// volumes have images, the group then keeps HashesOnly.
 func (r *Restoring) StoreLeaves(volume int, off int64, leaves []leaf.Leaf) error {
 	if r.images == nil {
 		r.localCopy = HashesOnly
@@ -189,11 +205,13 @@ func (r *Restoring) StoreLeaves(volume int, off int64, leaves []leaf.Leaf) error
 	return r.storeLeaves(volume, off, leaves)
 }
 
-// SetLocalCopy sets the mode of the new group. It must follow the last StoreLeaves, and mode must not be FullCopy.
+// SetLocalCopy sets the mode of the new group. It must follow the last StoreLeaves, and mode must
+// not be FullCopy.
 func (r *Restoring) SetLocalCopy(mode LocalCopy) { r.localCopy = mode }
 
-// MarkLost stands in for WriteAt for the block at off, which has the leaf want but cannot be fetched. The block gets poison and keeps
-// its leaf. It is therefore damaged like any other: reads fail, and it is repaired if a good copy becomes reachable.
+// MarkLost stands in for WriteAt for the block at off, which has the leaf want but cannot be
+// fetched. The block gets poison and keeps its leaf. It is therefore damaged like any other: reads
+// fail, and it is repaired if a good copy becomes reachable.
 func (r *Restoring) MarkLost(volume int, off int64, want leaf.Leaf) error {
 	v := &r.volumes[volume]
 	if off < 0 || off%leaf.BlockSize != 0 || off >= v.size {
@@ -221,9 +239,11 @@ func (r *Restoring) storeLeaves(volume int, off int64, leaves []leaf.Leaf) error
 	if err := v.base.leaves.Store(leaves, off/leaf.BlockSize); err != nil {
 		return err
 	}
+
 	for i, l := range leaves {
 		v.replace(off/leaf.BlockSize+int64(i), was[i], l)
 	}
+
 	return nil
 }
 
@@ -246,9 +266,10 @@ func (r *Restoring) DataBytes() (n int64) {
 	return n
 }
 
-// Finish verifies every volume against the Origin's state hash and makes the content durable. It then turns the directory into
-// a group, on a new timeline that continues from the Origin's point. Use Open to open it. After an error the directory is not a
-// group. A restore in place also needs MoveBases.
+// Finish verifies every volume against the Origin's state hash and makes the content durable. It
+// then turns the directory into a group, on a new timeline that continues from the Origin's point.
+// Use Open to open it. After an error the directory is not a group. A restore in place also needs
+// MoveBases.
 func (r *Restoring) Finish() error {
 	defer r.Abort()
 	if err := r.Complete(); err != nil {
@@ -262,64 +283,95 @@ func (r *Restoring) Finish() error {
 	return r.createGroup()
 }
 
-// Sync makes the content of a volume durable. After an error, r must be aborted, because the next sync would report success for the
-// data that was lost. The base is then removed, unless the restore is in place, which reads it from the disk again.
+// Sync makes the content of a volume durable. After an error, r must be aborted, because the next
+// sync would report success for the data that was lost. The base is then removed, unless the
+// restore is in place, which reads it from the disk again.
 func (r *Restoring) Sync(volume int) error {
 	v := &r.volumes[volume]
 	if v.synced {
 		return nil
 	}
+
 	err := errors.Join(v.base.file.Datasync(), v.base.leaves.Sync())
 	if err == nil {
 		v.synced = true
 		return nil
 	}
+
 	if r.inPlace.Over == nil {
 		raw, _ := baseNames(r.dir.path, v.base.id)
 		err = errors.Join(err, r.dir.fs.Remove(raw))
 	}
+
 	return fmt.Errorf("volume %q: %w", r.origin.Volumes[volume].Name, err)
 }
 
-// Diverge makes Finish create a group without a commit. Its first commit must then describe how the content differs from the
-// provider's newest point.
+// Diverge makes Finish create a group without a commit. Its first commit must then describe how the
+// content differs from the provider's newest point.
 func (r *Restoring) Diverge() { r.diverged = true }
 
 // createGroup creates the log and the checkpoint, which turns the directory into a group.
 func (r *Restoring) createGroup() error {
 	s := checkpoint.State{
-		Group: r.origin.Point.Group, Timeline: ident.Timeline{UUID: ident.NewUUID()}, SegmentBytes: r.opt.SegmentBytes,
-		NextNumber: uint32(len(r.origin.Volumes) + len(r.staying)), Committed: r.origin.Point, States: make(map[ident.VolumeID]leaf.State), LocalCopy: r.localCopy,
+		Group:        r.origin.Point.Group,
+		Timeline:     ident.Timeline{UUID: ident.NewUUID()},
+		SegmentBytes: r.opt.SegmentBytes,
+		NextNumber:   uint32(len(r.origin.Volumes) + len(r.staying)),
+		Committed:    r.origin.Point,
+		States:       make(map[ident.VolumeID]leaf.State),
+		LocalCopy:    r.localCopy,
 	}
+
 	for i, v := range r.origin.Volumes {
-		s.Volumes = append(s.Volumes, checkpoint.Volume{Number: uint32(i), ID: v.ID, Name: v.Name, Size: v.Size, BlockSize: v.BlockSize})
+		s.Volumes = append(s.Volumes, checkpoint.Volume{
+			Number:    uint32(i),
+			ID:        v.ID,
+			Name:      v.Name,
+			Size:      v.Size,
+			BlockSize: v.BlockSize,
+		})
+
 		if r.verifies(v.ID) {
 			s.States[v.ID] = v.State
-			s.Tables = append(s.Tables, checkpoint.Table{Shadow: checkpoint.NoShadow, Volume: uint32(i), Mark: r.volumes[i].base.leaves.Mark()})
+			s.Tables = append(s.Tables, checkpoint.Table{
+				Shadow: checkpoint.NoShadow,
+				Volume: uint32(i),
+				Mark:   r.volumes[i].base.leaves.Mark(),
+			})
 		}
 	}
+
 	for _, v := range r.staying {
 		s.Volumes = append(s.Volumes, v.info)
-		s.Tables = append(s.Tables, checkpoint.Table{Shadow: checkpoint.NoShadow, Volume: v.info.Number, Mark: v.base.leaves.Mark()})
+		s.Tables = append(s.Tables, checkpoint.Table{
+			Shadow: checkpoint.NoShadow,
+			Volume: v.info.Number,
+			Mark:   v.base.leaves.Mark(),
+		})
 		s.Maps = append(s.Maps, v.unsent)
 	}
+
 	if r.diverged {
 		s.Committed, s.States = ident.Point{}, nil
 	}
+
 	log, start, err := wal.CreateFrom(r.opt.forLog(r.dir.path, &s, r.opt.Pool.disk.Join()), r.origin.Point.End+1)
 	if err != nil {
 		return err
 	}
+
 	s.Start = start
 	store, err := checkpoint.Create(r.dir.fs, r.dir.path, &s)
 	if err == nil {
 		store.Close()
 	}
+
 	err = errors.Join(err, log.Abandon())
 	return errors.Join(err, r.dir.fs.SyncDir(filepath.Dir(r.dir.path)))
 }
 
-// Abort closes the files and unlocks the directory without removing anything. After Finish it does nothing.
+// Abort closes the files and unlocks the directory without removing anything. After Finish it does
+// nothing.
 func (r *Restoring) Abort() {
 	if r.dir.lock == nil {
 		return
@@ -333,7 +385,8 @@ func (r *Restoring) Abort() {
 	r.dir.unlock()
 }
 
-// GroupIn returns the ID of the group in dir without opening the group. No process may have it open.
+// GroupIn returns the ID of the group in dir without opening the group. No process may have it
+// open.
 func GroupIn(dir string) (ident.GroupID, error) {
 	state, err := readCheckpoint(dir)
 	return state.Group, err

@@ -15,10 +15,21 @@ import (
 
 // filled returns an Origin with random content, and the content of each volume.
 func filled(rng *rand.Rand, sizes ...int64) (Origin, [][]byte) {
-	o := Origin{Point: ident.Point{Group: ident.GroupID{UUID: ident.NewUUID()}, Timeline: ident.Timeline{UUID: ident.NewUUID()}, End: 4711}}
+	o := Origin{Point: ident.Point{
+		Group:    ident.GroupID{UUID: ident.NewUUID()},
+		Timeline: ident.Timeline{UUID: ident.NewUUID()},
+		End:      4711,
+	}}
+
 	var all [][]byte
 	for i, size := range sizes {
-		v := OriginVolume{ID: ident.VolumeID{UUID: ident.NewUUID()}, Name: string(rune('a' + i)), Size: size, BlockSize: 512}
+		v := OriginVolume{
+			ID:        ident.VolumeID{UUID: ident.NewUUID()},
+			Name:      string(rune('a' + i)),
+			Size:      size,
+			BlockSize: 512,
+		}
+
 		b := make([]byte, size)
 		for off := int64(0); off < size; off += leaf.BlockSize {
 			block := b[off:min(off+leaf.BlockSize, size)]
@@ -29,8 +40,10 @@ func filled(rng *rand.Rand, sizes ...int64) (Origin, [][]byte) {
 			}
 			v.State = v.State.Replace(v.ID, uint64(off/leaf.BlockSize), 0, leaf.Of(block))
 		}
+
 		o.Volumes, all = append(o.Volumes, v), append(all, b)
 	}
+
 	return o, all
 }
 
@@ -59,6 +72,7 @@ func TestRestore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	fillFrom(t, half, want[:1])
 	if err := half.Finish(); !errors.Is(err, ErrRestored) {
 		t.Fatalf("a folder that is half full is finished with %v", err)
@@ -66,10 +80,12 @@ func TestRestore(t *testing.T) {
 	if _, err := Open(dir, testOptions()); !errors.Is(err, ErrNotGroup) {
 		t.Fatalf("a folder that is half full opens with %v", err)
 	}
+
 	r, err := restoreEmpty(dir, testOptions(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	fillFrom(t, r, want)
 	if err := r.Finish(); err != nil {
 		t.Fatal(err)
@@ -80,6 +96,7 @@ func TestRestore(t *testing.T) {
 	if _, err := restoreEmpty(dir, testOptions(), o); !errors.Is(err, ErrExists) {
 		t.Errorf("restoring over a group: %v", err)
 	}
+
 	g, err := Open(dir, testOptions())
 	if err != nil {
 		t.Fatal(err)
@@ -87,14 +104,17 @@ func TestRestore(t *testing.T) {
 	if l := g.Ledger(); l.Committed != o.Point || l.States[o.Volumes[1].ID] != o.Volumes[1].State || g.Timeline() == o.Point.Timeline {
 		t.Errorf("ledger %+v, timeline %s", l, g.Timeline())
 	}
+
 	v := volume(t, g, "a")
 	if err := v.WriteAt(bytes.Repeat([]byte{7}, 512), 1024, true); err != nil {
 		t.Fatal(err)
 	}
+
 	copy(want[0][1024:], bytes.Repeat([]byte{7}, 512))
 	if end, err := g.Seal(t.Context(), ""); err != nil || end <= o.Point.End {
 		t.Errorf("sealed at %d, %v", end, err)
 	}
+
 	e, err := g.Next(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -102,9 +122,11 @@ func TestRestore(t *testing.T) {
 	if e.First() != o.Point.End+1 || len(e.Volumes()[0].Extents) != 1 || len(e.Volumes()[1].Extents) != 0 {
 		t.Errorf("the first epoch begins at %d and changes %+v", e.First(), e.Volumes()[0].Extents)
 	}
+
 	g.Requeue(e)
 	g = reopen(t, g, dir, testOptions())
 	defer closeGroup(t, g)
+
 	for i, v := range g.Volumes() {
 		if !bytes.Equal(contentOf(t, v), want[i]) {
 			t.Errorf("volume %s differs", v.Name())
@@ -119,11 +141,13 @@ func TestRestoreRefusesBadRanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Abort()
+
 	for _, x := range []struct{ off, n int64 }{{512, 4096}, {0, 512}, {8192, 4096}, {-4096, 4096}, {12288, 0}} {
 		if err := r.WriteAt(0, make([]byte, x.n), x.off); !errors.Is(err, ErrArgument) {
 			t.Errorf("%d bytes at %d: %v", x.n, x.off, err)
 		}
 	}
+
 	if err := r.WriteAt(0, make([]byte, 2048), 8192); err != nil {
 		t.Errorf("the short last block: %v", err)
 	}
@@ -136,22 +160,27 @@ func TestRestoreOnUnwrittenImage(t *testing.T) {
 	damaged := bytes.Clone(want[0])
 	damaged[5000] ^= 1
 	noError(t, os.WriteFile(path, damaged, 0o600))
+
 	restoreWith := func(content []byte) error {
 		r, err := BeginRestoreOn(dir, testOptions(), o, map[ident.VolumeID]Image{o.Volumes[0].ID: {Path: path, Unwritten: true}})
 		noError(t, err)
 		noError(t, r.StoreLeaves(0, 0, leavesOf(content)))
 		return r.Finish()
 	}
+
 	if err := restoreWith(damaged); !errors.Is(err, ErrRestored) {
 		t.Fatalf("with other leaves than those of the point: %v", err)
 	}
+
 	noError(t, restoreWith(want[0]))
 	g, err := Open(dir, testOptions())
 	noError(t, err)
 	defer closeGroup(t, g)
+
 	if g.Ledger().Committed != o.Point || g.LocalCopy() != FullCopy {
 		t.Errorf("ledger %+v, local copy %v", g.Ledger(), g.LocalCopy())
 	}
+
 	v, got := volume(t, g, "a"), make([]byte, mib)
 	if err := v.ReadAt(got[:leaf.BlockSize], leaf.BlockSize); !isDamage(err) {
 		t.Errorf("reading the damaged block: %v", err)
@@ -172,6 +201,7 @@ func TestRestoreOn(t *testing.T) {
 	if _, err := BeginRestoreOn(dir, testOptions(), o, images); !errors.Is(err, ErrImage) {
 		t.Fatalf("without images: %v", err)
 	}
+
 	for i, v := range o.Volumes {
 		want[i][100] ^= 1 // the image differs from the point
 		images[v.ID] = Image{Path: filepath.Join(t.TempDir(), v.Name)}
@@ -179,9 +209,11 @@ func TestRestoreOn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	r, err := BeginRestoreOn(dir, testOptions(), o, images)
 	noError(t, err)
 	noError(t, r.Finish())
+
 	g, err := Open(dir, testOptions())
 	if err != nil {
 		t.Fatal(err)
@@ -189,14 +221,17 @@ func TestRestoreOn(t *testing.T) {
 	if l := g.Ledger(); !l.Committed.IsZero() || len(l.States) != 0 {
 		t.Errorf("the group knows commits: %+v", l)
 	}
+
 	for i, v := range g.Volumes() {
 		if _, going := v.FirstSync(); going || v.ID() != o.Volumes[i].ID || v.Image() != images[v.ID()].Path || !bytes.Equal(contentOf(t, v), want[i]) {
 			t.Errorf("volume %s is not its image", v.Name())
 		}
 	}
+
 	if end, err := g.Seal(t.Context(), "first"); err != nil || end <= o.Point.End {
 		t.Errorf("sealed at %d, %v; the point ends at %d", end, err, o.Point.End)
 	}
+
 	closeGroup(t, reopen(t, g, dir, testOptions()))
 }
 
@@ -207,12 +242,15 @@ func TestOldContent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	fillFrom(t, r, want)
 	if err := r.Finish(); err != nil {
 		t.Fatal(err)
 	}
+
 	old := OpenOldContent(testOptions().withDefaults().FS, dir)
 	defer old.Close()
+
 	p := make([]byte, 8192)
 	if !old.ReadAt(o.Volumes[0].ID, p, 4096) || !bytes.Equal(p, want[0][4096:4096+8192]) {
 		t.Error("the base reads something else")

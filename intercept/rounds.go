@@ -10,22 +10,25 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// roundMark is the name in the seal record that ends a round. It makes the end a named point for the log, the merger and the
-// shadows, but it is not sent, and a later round supersedes it.
+// roundMark is the name in the seal record that ends a round. It makes the end a named point for
+// the log, the merger and the shadows, but it is not sent, and a later round supersedes it.
 const roundMark = "/round"
 
 // FirstRound is the value of Rounds.PartialUpTo until the first round is sealed.
 const FirstRound ident.Seq = math.MaxUint64
 
-// ErrRoundOpen is returned for a named point while the volumes hold part of a round. It wraps ErrBusy.
+// ErrRoundOpen is returned for a named point while the volumes hold part of a round. It wraps
+// ErrBusy.
 var ErrRoundOpen = fmt.Errorf("the volumes hold part of a round: %w", ErrBusy)
 
-// Rounds configures a group whose volumes are consistent only at the end of a round, because they are a copy that is updated
-// out of order. Next then hands out only epochs that end where no round is open, however the log is merged, overflows or is
-// recovered. Rounds that are waiting are merged like other epochs, but the newest is never merged with an open one.
+// Rounds configures a group whose volumes are consistent only at the end of a round, because they
+// are a copy that is updated out of order. Next then hands out only epochs that end where no round
+// is open, however the log is merged, overflows or is recovered. Rounds that are waiting are merged
+// like other epochs, but the newest is never merged with an open one.
 //
-// The first copy is the exception, because there is no earlier state to protect: it is sent while it arrives, in epochs whose
-// volumes are all Partial. For the other exception, see Group.StageRound.
+// The first copy is the exception, because there is no earlier state to protect: it is sent while
+// it arrives, in epochs whose volumes are all Partial. For the other exception, see
+// Group.StageRound.
 type Rounds struct {
 	PartialUpTo ident.Seq `json:"partial_up_to"` // epochs that end here or earlier belong to the first copy
 	Began       time.Time `json:"began"`         // a time before the moment of the first round
@@ -52,8 +55,9 @@ func (r *roundEnds) keepsEnd(l *layer) bool {
 	return l.name != "" && l.name != roundMark || r.endsNewest(l)
 }
 
-// endsNewest reports whether l ends the newest round. Such a layer is kept small, and stays in the log for as long as it fits: once it
-// is destaged, only a shadow preserves the round, and the few shadows are freed only by a commit.
+// endsNewest reports whether l ends the newest round. Such a layer is kept small, and stays in the
+// log for as long as it fits: once it is destaged, only a shadow preserves the round, and the few
+// shadows are freed only by a commit.
 func (r *roundEnds) endsNewest(l *layer) bool { return l.name == roundMark && l.end >= r.newest }
 
 // keepsEnd is roundEnds.keepsEnd for a caller that does not hold the lock.
@@ -70,8 +74,8 @@ func (s *stacks) roundEnds() roundEnds {
 	return s.rounds
 }
 
-// NeedsRounds reports whether the group has replicated in rounds before, and SetRounds has not been called since it was opened. Next
-// could then hand out part of a round.
+// NeedsRounds reports whether the group has replicated in rounds before, and SetRounds has not been
+// called since it was opened. Next could then hand out part of a round.
 func (g *Group) NeedsRounds() bool { return g.ledger.inRounds() && !g.stacks.roundEnds().on }
 
 func (lg *ledger) inRounds() bool {
@@ -80,22 +84,27 @@ func (lg *ledger) inRounds() bool {
 	return lg.state.InRounds
 }
 
-// SetRounds makes the group replicate in rounds until it is closed. The setting is not persistent: after a restart it must be set
-// again before the first call of Next. No write may be in progress. Unless the log ends with a sealed round, a round counts as open.
-// moment is the time of the last sealed round, or zero.
+// SetRounds makes the group replicate in rounds until it is closed. The setting is not persistent:
+// after a restart it must be set again before the first call of Next. No write may be in progress.
+// Unless the log ends with a sealed round, a round counts as open. moment is the time of the last
+// sealed round, or zero.
 func (g *Group) SetRounds(r Rounds, moment time.Time) {
 	if !g.ledger.inRounds() {
 		_ = g.ledger.update(func(s *checkpoint.State) { s.InRounds = true }) // an error fails the group, which then accepts no round
 	}
+
 	s, staged := g.sealer, g.Ledger().Staged()
 	s.Lock()
 	defer s.Unlock()
+
 	since, _ := g.log.Since()
 	g.stacks.Lock()
 	defer g.stacks.Unlock()
+
 	ends := roundEnds{Rounds: r, on: true}
 	var named ident.Seq
 	s.moment = moment
+
 	note := func(name string, end ident.Seq, at time.Time) {
 		if name != "" && end > named {
 			named, s.moment = end, at
@@ -104,18 +113,22 @@ func (g *Group) SetRounds(r Rounds, moment time.Time) {
 			ends.newest = max(ends.newest, end)
 		}
 	}
+
 	for _, sh := range *g.shadows.chain.Load() {
 		note(sh.name, sh.end, sh.sealedAt)
 	}
+
 	for _, l := range g.stacks.current.Load().layers {
 		note(l.name, l.end, l.sealedAt)
 	}
+
 	s.roundOpen = since.Records > 0 || s.end != named && (staged || s.end != g.ledger.committedEnd()) || ends.partial(s.end)
 	g.stacks.rounds = ends
 	g.stacks.notifyLocked()
 }
 
-// BeginRound must be called before the first change of a round. A round that is given up stays open, and the next one continues it.
+// BeginRound must be called before the first change of a round. A round that is given up stays
+// open, and the next one continues it.
 func (g *Group) BeginRound() {
 	g.sealer.Lock()
 	defer g.sealer.Unlock()
@@ -129,15 +142,18 @@ func (g *Group) RoundOpen() bool {
 	return g.sealer.roundOpen
 }
 
-// SealRound ends the open round as a point with the given time, and returns its end once it is durable. No write may be in
-// progress. For the first round it first calls store with the Rounds that SetRounds must be given from then on.
+// SealRound ends the open round as a point with the given time, and returns its end once it is
+// durable. No write may be in progress. For the first round it first calls store with the Rounds
+// that SetRounds must be given from then on.
 func (g *Group) SealRound(moment time.Time, store func(Rounds) error) (ident.Seq, error) {
 	s := g.sealer
 	s.Lock()
 	defer s.Unlock()
+
 	if err := g.log.Err(); err != nil {
 		return 0, deviceError(err)
 	}
+
 	if r := g.stacks.roundEnds(); r.PartialUpTo == FirstRound {
 		r.PartialUpTo = g.log.Watermark()
 		if err := store(r.Rounds); err != nil {
@@ -147,9 +163,11 @@ func (g *Group) SealRound(moment time.Time, store func(Rounds) error) (ident.Seq
 		g.stacks.rounds.Rounds = r.Rounds
 		g.stacks.Unlock()
 	}
+
 	if !moment.After(s.moment) { // the provider replaces a time that goes backwards with its own
 		moment = s.moment.Add(1)
 	}
+
 	end, err := s.finishLocked(s.logSeal(roundMark, moment))
 	if err != nil {
 		return 0, err
@@ -157,9 +175,11 @@ func (g *Group) SealRound(moment time.Time, store func(Rounds) error) (ident.Seq
 	if err := g.log.Sync(end); err != nil {
 		return 0, deviceError(err)
 	}
+
 	s.roundOpen, s.moment = false, moment
 	g.stacks.Lock()
 	defer g.stacks.Unlock()
+
 	g.stacks.rounds.newest = end
 	g.stacks.notifyLocked()
 	return end, nil
@@ -168,8 +188,9 @@ func (g *Group) SealRound(moment time.Time, store func(Rounds) error) (ident.Seq
 // LastSeq returns the sequence number of the last complete record in the log.
 func (g *Group) LastSeq() ident.Seq { return g.log.Watermark() }
 
-// markLocked returns the name and the time for a seal that was requested with the given name. Between rounds, the volumes still
-// show the moment of the last one, and every seal may end an epoch.
+// markLocked returns the name and the time for a seal that was requested with the given name.
+// Between rounds, the volumes still show the moment of the last one, and every seal may end an
+// epoch.
 func (s *sealer) markLocked(name string) (string, time.Time) {
 	if !s.stacks.roundEnds().on || s.roundOpen {
 		return name, s.now()
@@ -184,33 +205,40 @@ func (s *sealer) markLocked(name string) (string, time.Time) {
 	return name, s.moment
 }
 
-// heldLocked reports whether what is written now cannot be committed before the open round is sealed.
+// heldLocked reports whether what is written now cannot be committed before the open round is
+// sealed.
 func (s *sealer) heldLocked() bool {
 	return s.roundOpen && s.stacks.roundEnds().PartialUpTo != FirstRound
 }
 
-// namedAfterLocked reports whether a shadow or a complete layer preserves a named point or a round after end. The stacks must be locked.
+// namedAfterLocked reports whether a shadow or a complete layer preserves a named point or a round
+// after end. The stacks must be locked.
 func (sh *shadows) namedAfterLocked(end ident.Seq) bool {
 	return slices.ContainsFunc(*sh.chain.Load(), func(s *shadow) bool { return s.name != "" && s.end > end }) ||
 		slices.ContainsFunc(sh.stacks.current.Load().layers, func(l *layer) bool { return l.complete.Load() && l.name != "" && l.end > end })
 }
 
-// labelRound hides the round mark of e, and marks e if it belongs to the first copy or must be staged.
+// labelRound hides the round mark of e, and marks e if it belongs to the first copy or must be
+// staged.
 func (o *outbox) labelRound(e *Epoch) {
 	if r := o.stacks.roundEnds(); r.on && e.name == "" && !r.partial(e.end) && o.shadows.dir.lacksContent() {
 		o.sealer.Lock()
 		e.staged, e.sealedAt = true, o.sealer.moment
 		o.sealer.Unlock()
 	}
+
 	if e.name == roundMark {
 		e.name = ""
 	}
+
 	r := o.stacks.roundEnds()
 	if e.firstRound = r.partial(e.first); r.partial(e.end) {
-		// The provider's times never go backwards, so these must precede the moment of the first round.
+		// The provider's times never go backwards, so these must precede the moment of the first
+		// round.
 		e.partial, e.sealedAt = true, r.Began.Add(time.Duration(e.end))
 	}
 }
 
-// InFirstRound reports whether e has writes of the first copy of a group with rounds. That includes the epoch that completes the copy.
+// InFirstRound reports whether e has writes of the first copy of a group with rounds. That includes
+// the epoch that completes the copy.
 func (e *Epoch) InFirstRound() bool { return e.firstRound }

@@ -36,14 +36,21 @@ const (
 )
 
 func newRoundModel(t *testing.T, stream uint64) *roundModel {
-	m := &roundModel{t: t, rng: rand.New(rand.NewPCG(testenv.Seed(t), stream)), sealed: map[ident.Seq][]byte{},
-		far: follower{t: t, content: map[string][]byte{}}, moment: time.Unix(1_000_000, 0)}
+	m := &roundModel{
+		t:      t,
+		rng:    rand.New(rand.NewPCG(testenv.Seed(t), stream)),
+		sealed: map[ident.Seq][]byte{},
+		far:    follower{t: t, content: map[string][]byte{}},
+		moment: time.Unix(1_000_000, 0),
+	}
+
 	m.g, m.fs = memGroup(t)
 	m.rounds = Rounds{PartialUpTo: FirstRound, Began: m.moment}
 	m.g.SetRounds(m.rounds, time.Time{})
 	m.g.BeginRound()
 	mustCreateVolume(t, m.g, "a", roundVolumeBytes)
 	mustCreateVolume(t, m.g, "b", roundVolumeBytes)
+
 	t.Cleanup(func() {
 		m.requeue()
 		closeGroup(t, m.g)
@@ -99,7 +106,9 @@ func (m *roundModel) commit() {
 	if e == nil {
 		return
 	}
+
 	m.far.take(e)
+
 	first, second := e.Volumes()[0].Partial, e.Volumes()[len(e.Volumes())-1].Partial
 	switch want := m.sealed[e.End()]; {
 	case e.Name() != "":
@@ -115,6 +124,7 @@ func (m *roundModel) commit() {
 	default:
 		m.partials++
 	}
+
 	commit(m.t, m.g, e)
 	m.inFlight = nil
 }
@@ -146,8 +156,8 @@ func (m *roundModel) catchUp() {
 	}
 }
 
-// Whatever is merged, overflows or is lost in a crash, every epoch shows a sealed round, and the newest round is committed although a
-// later one stays open.
+// Whatever is merged, overflows or is lost in a crash, every epoch shows a sealed round, and the
+// newest round is committed although a later one stays open.
 //
 //weir:race-soak-only
 func TestRoundsAreCommittedWhole(t *testing.T) {
@@ -155,8 +165,10 @@ func TestRoundsAreCommittedWhole(t *testing.T) {
 	if testing.Short() {
 		runs = 6
 	}
+
 	for run := range runs {
 		testenv.Progress(t, "run %d", run)
+
 		m := newRoundModel(t, uint64(run))
 		large := 0 // rounds beyond the log since the last catch-up; each may need a shadow
 		for range 60 {
@@ -182,6 +194,7 @@ func TestRoundsAreCommittedWhole(t *testing.T) {
 				large = 0
 			}
 		}
+
 		m.write(3)
 		m.catchUp()
 	}
@@ -201,15 +214,18 @@ func TestFirstCopyIsSentWhileItArrives(t *testing.T) {
 	m.catchUp()
 }
 
-// Rounds that wait are merged, and the newest stays in the log. A long outage thus needs few layers, and only the shadow of the last commit.
+// Rounds that wait are merged, and the newest stays in the log. A long outage thus needs few
+// layers, and only the shadow of the last commit.
 func TestWaitingRoundsAreMerged(t *testing.T) {
 	m := newRoundModel(t, 0)
 	m.sealRound()
 	m.catchUp()
+
 	for range 200 {
 		m.write(3)
 		m.sealRound()
 	}
+
 	layers, shadows := len(m.g.stacks.current.Load().layers), len(*m.g.shadows.chain.Load())
 	if !m.g.Pending().Overflow || layers > waitingMax+4 || shadows > 1 {
 		for _, s := range *m.g.shadows.chain.Load() {
@@ -217,31 +233,38 @@ func TestWaitingRoundsAreMerged(t *testing.T) {
 		}
 		t.Fatalf("%d layers and %d shadows, with %+v", layers, shadows, m.g.Pending())
 	}
+
 	m.write(writesBeyondLog) // a round that is larger than the log, and is never sealed
 	m.crash()
 	m.catchUp()
+
 	if m.take(); m.inFlight != nil {
 		t.Errorf("an epoch ends at %d, after the last sealed round", m.inFlight.End())
 	}
 }
 
-// Each round that is larger than the log needs a shadow. When they run out, the newest that has one and the next round are committed.
+// Each round that is larger than the log needs a shadow. When they run out, the newest that has one
+// and the next round are committed.
 func TestRoundsBeyondTheShadows(t *testing.T) {
 	m := newRoundModel(t, 0)
 	m.sealRound()
 	m.catchUp()
+
 	var ends []ident.Seq
 	for range checkpoint.ShadowsMax + 1 {
 		m.write(writesBeyondLog)
 		m.sealRound()
 		ends = append(ends, m.newest)
 	}
+
 	m.write(writesBeyondLog)
 	m.inFlight = next(t, m.g)
 	m.commit()
+
 	if end, want := m.g.Ledger().Committed.End, ends[checkpoint.ShadowsMax-shadowsReserved-2]; end != want {
 		t.Errorf("the first commit ends at %d, want the newest round with a shadow, %d, of %d", end, want, ends)
 	}
+
 	m.sealRound()
 	m.catchUp()
 }
@@ -250,6 +273,7 @@ func TestNamesOnlyBetweenRounds(t *testing.T) {
 	m := newRoundModel(t, 0)
 	m.sealRound()
 	m.write(1)
+
 	for range 2 {
 		if _, err := m.g.Seal(t.Context(), "early"); !errors.Is(err, ErrRoundOpen) {
 			t.Errorf("naming a point inside a round: %v", err)
@@ -263,14 +287,18 @@ func TestNamesOnlyBetweenRounds(t *testing.T) {
 		if err := m.g.Flush(); err != nil {
 			t.Fatal(err)
 		}
+
 		m.crash()
 	}
+
 	m.sealRound()
 	m.crash()
 	end := seal(t, m.g, "nightly")
+
 	if names := m.g.PendingNames(); len(names) != 1 || names[0] != "nightly" {
 		t.Errorf("pending names: %q", names)
 	}
+
 	m.catchUp()
 	m.inFlight = next(t, m.g)
 	if e := m.inFlight; e.End() != end || e.Name() != "nightly" || e.SealedAt().Sub(m.moment) > time.Second {

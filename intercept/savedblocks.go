@@ -26,9 +26,10 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// savedBlocks preserves the content of a file that is being overwritten. It consists of a sparse file with the old blocks at their
-// offsets, and two copies of the list of their ranges. docs/formats/failback.md specifies them. The blocks have no checksums here,
-// because their readers verify them against leaves. It is safe for concurrent use.
+// savedBlocks preserves the content of a file that is being overwritten. It consists of a sparse
+// file with the old blocks at their offsets, and two copies of the list of their ranges.
+// docs/formats/failback.md specifies them. The blocks have no checksums here, because their readers
+// verify them against leaves. It is safe for concurrent use.
 type savedBlocks struct {
 	fs     vfs.FS
 	stem   string   // the path of the files, without their suffixes
@@ -76,10 +77,12 @@ func decodeSavedList(list io.ReaderAt, blocks *roaring64.Bitmap) (savedHeader, e
 	if err := readFull(list, b, 0); err != nil {
 		return savedHeader{}, err
 	}
+
 	h := savedHeader{size: int64(le.Uint64(b[8:])), ranges: int64(le.Uint64(b[16:])), sum: le.Uint32(b[24:])}
 	if !bytes.Equal(b, h.encode()) || h.size < 0 || h.ranges < 0 {
 		return h, errSavedList
 	}
+
 	entries := bufio.NewReader(io.NewSectionReader(list, savedRangesStart, math.MaxInt64-savedRangesStart))
 	entry := make([]byte, savedRangeBytes)
 	var sum uint32
@@ -94,14 +97,15 @@ func decodeSavedList(list io.ReaderAt, blocks *roaring64.Bitmap) (savedHeader, e
 		blocks.AddRange(first, first+count)
 		sum = crc32c.Update(sum, entry)
 	}
+
 	if sum != h.sum {
 		return h, errSavedList
 	}
 	return h, nil
 }
 
-// openSavedBlocks returns nil if none of the files exists. It replaces those that are lost. The loss of both lists is not an error,
-// because the overwriting can continue without them.
+// openSavedBlocks returns nil if none of the files exists. It replaces those that are lost. The
+// loss of both lists is not an error, because the overwriting can continue without them.
 func openSavedBlocks(fsys vfs.FS, stem string, origin vfs.File) (*savedBlocks, error) {
 	s := &savedBlocks{fs: fsys, stem: stem, origin: origin}
 	_, err := fsys.Stat(stem + rawSuffix)
@@ -112,6 +116,7 @@ func openSavedBlocks(fsys vfs.FS, stem string, origin vfs.File) (*savedBlocks, e
 		var blocks roaring64.Bitmap
 		h, err := s.openList(i, &blocks)
 		exists = exists || !errors.Is(err, fs.ErrNotExist)
+
 		switch {
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, errSavedList), unreadable(err):
 			continue
@@ -122,23 +127,29 @@ func openSavedBlocks(fsys vfs.FS, stem string, origin vfs.File) (*savedBlocks, e
 			best = i
 			s.header, s.blocks = h, blocks
 		}
+
 		valid[i] = &h
 	}
+
 	if !exists {
 		return nil, nil
 	}
+
 	if best < 0 {
 		s.damage = fmt.Errorf("both lists of the blocks that a failback has saved in %s are lost: %w", stem+rawSuffix, syscall.EIO)
 		return s, nil
 	}
+
 	err = s.openData()
 	if other := 1 - best; err == nil && (valid[other] == nil || *valid[other] != s.header) {
 		err = s.putList(other, io.NewSectionReader(s.lists[best], 0, savedRangesStart+s.header.ranges*savedRangeBytes))
 	}
+
 	if err != nil {
 		s.close()
 		return nil, err
 	}
+
 	return s, nil
 }
 
@@ -166,7 +177,8 @@ func (s *savedBlocks) putList(i int, content io.Reader) (err error) {
 	return err
 }
 
-// openData creates the file if it is missing. Its blocks then do not match their leaves, and are repaired like any damaged block.
+// openData creates the file if it is missing. Its blocks then do not match their leaves, and are
+// repaired like any damaged block.
 func (s *savedBlocks) openData() error {
 	f, err := s.fs.Open(s.stem + rawSuffix)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -186,13 +198,16 @@ func createSavedBlocks(fsys vfs.FS, stem string, origin vfs.File) (_ *savedBlock
 	for i := 0; i < len(s.lists) && err == nil; i++ {
 		err = s.putList(i, bytes.NewReader(s.header.encode()))
 	}
+
 	if err == nil {
 		err = s.openData()
 	}
+
 	if err != nil {
 		s.close()
 		return nil, err
 	}
+
 	return s, nil
 }
 
@@ -213,14 +228,17 @@ func runsOf(blocks *roaring64.Bitmap, size int64) iter.Seq[target.Range] {
 	}
 }
 
-// save durably copies those of the blocks that are not saved yet. They may then be overwritten in the origin.
+// save durably copies those of the blocks that are not saved yet. They may then be overwritten in
+// the origin.
 func (s *savedBlocks) save(blocks *roaring64.Bitmap) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	missing := roaring64.AndNot(blocks, &s.blocks)
 	if s.damage != nil || missing.IsEmpty() {
 		return nil
 	}
+
 	var entries []byte
 	buf := make([]byte, savedRunBlocks*leaf.BlockSize)
 	for r := range runsOf(missing, s.header.size) {
@@ -230,17 +248,20 @@ func (s *savedBlocks) save(blocks *roaring64.Bitmap) error {
 		entries = binary.LittleEndian.AppendUint64(entries, uint64(r.Off/leaf.BlockSize))
 		entries = binary.LittleEndian.AppendUint32(entries, uint32(alignUp(r.Len)/leaf.BlockSize))
 	}
+
 	if len(entries) == 0 { // all blocks are beyond the origin's former end
 		return nil
 	}
 	if err := errors.Join(s.data.Datasync(), s.writeListsLocked(entries, savedRangesStart+s.header.ranges*savedRangeBytes)); err != nil {
 		return err
 	}
+
 	s.header.ranges += int64(len(entries) / savedRangeBytes)
 	s.header.sum = crc32c.Update(s.header.sum, entries)
 	if err := s.writeListsLocked(s.header.encode(), 0); err != nil {
 		return err // the header may be stored all the same, so the next attempt appends to these entries
 	}
+
 	s.blocks.Or(missing)
 	return nil
 }
@@ -257,7 +278,8 @@ func (s *savedBlocks) writeListsLocked(p []byte, off int64) error {
 	return nil
 }
 
-// copyBlocks copies len(buf) bytes at off. Blocks of zeroes become holes, and unreadable blocks become lostBlock.
+// copyBlocks copies len(buf) bytes at off. Blocks of zeroes become holes, and unreadable blocks
+// become lostBlock.
 func copyBlocks(to, from vfs.File, buf []byte, off int64) error {
 	block := func(at int) []byte { return buf[at:min(at+leaf.BlockSize, len(buf))] }
 	if _, err := from.ReadAt(buf, off); err != nil {
@@ -273,21 +295,25 @@ func copyBlocks(to, from vfs.File, buf []byte, off int64) error {
 			}
 		}
 	}
+
 	for start, end := 0, 0; start < len(buf); start = end {
 		zero := leaf.IsZero(block(start))
 		for end < len(buf) && leaf.IsZero(block(end)) == zero {
 			end += len(block(end))
 		}
+
 		var err error
 		if zero {
 			err = to.Punch(off+int64(start), int64(end-start))
 		} else {
 			_, err = to.WriteAt(buf[start:end], off+int64(start))
 		}
+
 		if err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -295,14 +321,17 @@ func copyBlocks(to, from vfs.File, buf []byte, off int64) error {
 func (s *savedBlocks) read(p []byte, off int64) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+
 	if s.damage != nil {
 		return s.damage
 	}
+
 	inside := max(0, min(int64(len(p)), s.header.size-off))
 	clear(p[inside:])
 	if err := readFull(s.origin, p[:inside], off); err != nil {
 		return err
 	}
+
 	for block := range slices.Chunk(p[:inside], leaf.BlockSize) {
 		if s.blocks.Contains(uint64(off / leaf.BlockSize)) {
 			if _, err := s.data.ReadAt(block, off); err != nil {
@@ -311,10 +340,12 @@ func (s *savedBlocks) read(p []byte, off int64) error {
 		}
 		off += leaf.BlockSize
 	}
+
 	return nil
 }
 
-// repair durably changes the start of the block at off in the old content, and leaves the origin as it is.
+// repair durably changes the start of the block at off in the old content, and leaves the origin as
+// it is.
 func (s *savedBlocks) repair(p []byte, off int64) error {
 	if off >= s.header.size {
 		return fmt.Errorf("the file had only %d bytes: %w", s.header.size, ErrBusy)
@@ -322,8 +353,10 @@ func (s *savedBlocks) repair(p []byte, off int64) error {
 	if err := cmp.Or(s.damage, s.save(roaring64.BitmapOf(uint64(off/leaf.BlockSize)))); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if _, err := s.data.WriteAt(p, off); err != nil {
 		return err
 	}
@@ -334,32 +367,39 @@ func (s *savedBlocks) repair(p []byte, off int64) error {
 func (s *savedBlocks) copyBack(ctx context.Context) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+
 	if s.damage != nil {
 		return s.damage
 	}
+
 	buf := make([]byte, savedRunBlocks*leaf.BlockSize)
 	for r := range runsOf(&s.blocks, s.header.size) {
 		if err := cmp.Or(ctx.Err(), copyBlocks(s.origin, s.data, buf[:r.Len], r.Off)); err != nil {
 			return err
 		}
 	}
+
 	return s.origin.Datasync()
 }
 
-// remove durably deletes the files after copyBack. The order keeps an interrupted removal from looking like damage.
+// remove durably deletes the files after copyBack. The order keeps an interrupted removal from
+// looking like damage.
 func (s *savedBlocks) remove() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.blocks.Clear()
 	s.header.ranges, s.header.sum = 0, 0
 	if err := s.writeListsLocked(s.header.encode(), 0); err != nil {
 		return err
 	}
+
 	for _, suffix := range []string{rawSuffix, savedListSuffixes[0], savedListSuffixes[1]} {
 		if err := durable.On(s.fs).Remove(s.stem + suffix); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -380,15 +420,19 @@ type savedAllocation struct {
 func (a savedAllocation) NextData(off int64) (int64, error) {
 	a.saved.mu.RLock()
 	defer a.saved.mu.RUnlock()
+
 	if a.saved.damage != nil {
 		return off, nil
 	}
+
 	data, err := a.File.NextData(off)
 	it := a.saved.blocks.Iterator()
 	it.AdvanceIfNeeded(uint64(off / leaf.BlockSize))
+
 	if !it.HasNext() {
 		return data, err
 	}
+
 	saved := max(off, int64(it.Next())*leaf.BlockSize)
 	if errors.Is(err, io.EOF) {
 		return saved, nil

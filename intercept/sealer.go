@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// sealer ends epochs on request, and by time and size in its own goroutine. Its lock serializes seals.
+// sealer ends epochs on request, and by time and size in its own goroutine. Its lock serializes
+// seals.
 type sealer struct {
 	log         *wal.Log
 	ledger      *ledger
@@ -41,12 +42,14 @@ type sealer struct {
 	moment    time.Time // time of the last point at which no round was open; zero if unknown
 }
 
-// Seal ends the current epoch and returns its last sequence number. Every write that was acknowledged before the call is in
-// that epoch or an earlier one. With a name, the epoch becomes a named point even if it is empty. Without one, an empty epoch
-// is not sealed, and the end of the previous epoch is returned. Seal returns ErrArgument for a name longer than 255 bytes, and
+// Seal ends the current epoch and returns its last sequence number. Every write that was
+// acknowledged before the call is in that epoch or an earlier one. With a name, the epoch becomes a
+// named point even if it is empty. Without one, an empty epoch is not sealed, and the end of the
+// previous epoch is returned. Seal returns ErrArgument for a name longer than 255 bytes, and
 // ErrBusy for any name while a Span is open.
 //
-// While a round is open (see Rounds), Seal returns ErrRoundOpen for any name, and otherwise the end of the last sealed round.
+// While a round is open (see Rounds), Seal returns ErrRoundOpen for any name, and otherwise the end
+// of the last sealed round.
 func (g *Group) Seal(ctx context.Context, name string) (ident.Seq, error) {
 	return g.sealer.seal(ctx, name)
 }
@@ -55,19 +58,23 @@ func (s *sealer) seal(ctx context.Context, name string) (ident.Seq, error) {
 	if len(name) > checkpoint.NameBytesMax || name == roundMark {
 		return 0, fmt.Errorf("name of a point with %d bytes: %w", len(name), ErrArgument)
 	}
+
 	s.Lock()
 	defer s.Unlock()
+
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
 	if err := s.readyLocked(name); err != nil {
 		return 0, err
 	}
+
 	if since, _ := s.log.Since(); since.Records > 0 || name != "" {
 		if _, err := s.sealLocked(name); err != nil {
 			return 0, err
 		}
 	}
+
 	if s.heldLocked() {
 		return max(s.stacks.roundEnds().newest, s.ledger.committedEnd()), nil
 	}
@@ -122,7 +129,13 @@ func (s *sealer) finishLocked(ended *layer, err error) (ident.Seq, error) {
 func (s *sealer) logSeal(name string, now time.Time) (*layer, error) {
 	b := &s.batch
 	b.Control = true
-	b.Records = append(b.Records[:0], wal.Record{Kind: wal.KindSeal, Aux: uint64(now.UnixNano()), Payload: []byte(name)})
+
+	b.Records = append(b.Records[:0], wal.Record{
+		Kind:    wal.KindSeal,
+		Aux:     uint64(now.UnixNano()),
+		Payload: []byte(name),
+	})
+
 	var ended *layer
 	b.OnReserve = func(b *wal.Batch) any {
 		next := newLayer(b.Last()+1, b.End, s.stacks.table.Load())
@@ -134,6 +147,7 @@ func (s *sealer) logSeal(name string, now time.Time) (*layer, error) {
 		s.stacks.pushLocked(next)
 		return next
 	}
+
 	err := s.log.Append(b)
 	return ended, err
 }
@@ -171,7 +185,9 @@ func (s *sealer) runTimers() {
 	if !s.activity.used.Load() { // the wake-up was for a use that has been handled
 		return
 	}
+
 	s.sampleMeter(true)
+
 	epoch, sample := time.Tick(s.interval), time.Tick(meterEvery)
 	for idle := 0; idle < idleSamples || s.due(); {
 		select {
@@ -197,9 +213,9 @@ func (s *sealer) runTimers() {
 	}
 }
 
-// sampleWhileIdle takes the remaining samples of a group that has become idle, and reports whether the group is used again
-// before the last one. It runs no epoch timer, and all groups sample at the same instant, because waking the process costs more
-// than a sample.
+// sampleWhileIdle takes the remaining samples of a group that has become idle, and reports whether
+// the group is used again before the last one. It runs no epoch timer, and all groups sample at the
+// same instant, because waking the process costs more than a sample.
 func (s *sealer) sampleWhileIdle() (used bool) {
 	for idle := 1; idle < idleSamples; {
 		select {
@@ -212,10 +228,12 @@ func (s *sealer) sampleWhileIdle() (used bool) {
 			s.sampleMeter(false)
 			idle++
 		}
+
 		if s.activity.used.Load() || s.due() {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -242,8 +260,9 @@ func (s *sealer) sealOrWarn() {
 // EpochInterval returns Options.EpochInterval.
 func (g *Group) EpochInterval() time.Duration { return g.sealer.interval }
 
-// Span is an interval of the log that is committed atomically: Next hands out no epoch that ends inside it, however long it is.
-// While a span is open, nothing after its start is committed, and Seal rejects names. The zero value means no span.
+// Span is an interval of the log that is committed atomically: Next hands out no epoch that ends
+// inside it, however long it is. While a span is open, nothing after its start is committed, and
+// Seal rejects names. The zero value means no span.
 type Span struct {
 	After ident.Seq `json:"after"` // end of the epoch before it
 	End   ident.Seq `json:"end"`   // 0 while the span is open
@@ -258,8 +277,8 @@ func (s Span) splits(end ident.Seq) bool { return end > s.After && (s.Open() || 
 // committedBy reports whether nothing of the span lies after end.
 func (s Span) committedBy(end ident.Seq) bool { return !s.Open() && s.End <= end }
 
-// BeginSpan durably seals the current epoch and opens a span after it. A group has only one span, so the previous one must be
-// committed.
+// BeginSpan durably seals the current epoch and opens a span after it. A group has only one span,
+// so the previous one must be committed.
 func (g *Group) BeginSpan() (Span, error) { return g.sealer.beginSpan() }
 
 func (s *sealer) beginSpan() (Span, error) {
@@ -276,8 +295,8 @@ func (s *sealer) beginSpan() (Span, error) {
 	return Span{After: after}, nil
 }
 
-// SealSpan durably seals the current epoch and returns the open span with its End set. The group's span stays open until
-// SetSpan is called, so that the caller can persist the result first.
+// SealSpan durably seals the current epoch and returns the open span with its End set. The group's
+// span stays open until SetSpan is called, so that the caller can persist the result first.
 func (g *Group) SealSpan(ctx context.Context) (Span, error) { return g.sealer.sealSpan(ctx) }
 
 func (s *sealer) sealSpan(ctx context.Context) (Span, error) {
@@ -291,8 +310,8 @@ func (s *sealer) sealSpan(ctx context.Context) (Span, error) {
 	return Span{After: s.currentSpan().After, End: end}, nil
 }
 
-// SetSpan replaces the group's span. Spans are not persistent: after a restart, the owner of a span must set it again before
-// the first call of Next.
+// SetSpan replaces the group's span. Spans are not persistent: after a restart, the owner of a span
+// must set it again before the first call of Next.
 func (g *Group) SetSpan(s Span) { g.sealer.setSpan(s) }
 
 func (s *sealer) setSpan(span Span) {
@@ -307,10 +326,11 @@ func (s *sealer) currentSpan() Span {
 	return Span{}
 }
 
-// SealTogether seals the current epochs of several groups at the same instant, as named points with the same time. The points
-// are consistent across the groups: if one includes a write, then every write to any of the groups that was acknowledged before
-// that write was issued is included too. It returns the ends of the points, which are durable, and the longest time for which
-// writes were blocked. After an error, the nonzero ends are still consistent. The errors are those of Seal.
+// SealTogether seals the current epochs of several groups at the same instant, as named points with
+// the same time. The points are consistent across the groups: if one includes a write, then every
+// write to any of the groups that was acknowledged before that write was issued is included too. It
+// returns the ends of the points, which are durable, and the longest time for which writes were
+// blocked. After an error, the nonzero ends are still consistent. The errors are those of Seal.
 func SealTogether(groups []*Group, name string) (ends []ident.Seq, held time.Duration, err error) {
 	ends = make([]ident.Seq, len(groups))
 	ordered := slices.Compact(slices.SortedFunc(slices.Values(groups), byID))
@@ -320,12 +340,14 @@ func SealTogether(groups []*Group, name string) (ends []ident.Seq, held time.Dur
 	if err := lockSealers(ordered, name); err != nil {
 		return ends, 0, err
 	}
+
 	now, began := groups[0].sealer.now(), time.Now()
 	for _, g := range groups {
 		g.log.Pause()
 	}
-	// All logs are paused now, which fixes the instant. Each group resumes after its own seal, so that a group with a full log does
-	// not delay the others.
+
+	// All logs are paused now, which fixes the instant. Each group resumes after its own seal, so
+	// that a group with a full log does not delay the others.
 	errs, waits := make([]error, len(groups)), make([]time.Duration, len(groups))
 	var sealing sync.WaitGroup
 	for i, g := range groups {
@@ -340,11 +362,13 @@ func SealTogether(groups []*Group, name string) (ends []ident.Seq, held time.Dur
 			}
 		})
 	}
+
 	sealing.Wait()
 	return ends, slices.Max(waits), errors.Join(errs...)
 }
 
-// lockSealers locks the sealers of all groups. If one of them cannot create a named point, it leaves none locked.
+// lockSealers locks the sealers of all groups. If one of them cannot create a named point, it
+// leaves none locked.
 func lockSealers(groups []*Group, name string) error {
 	for i, g := range groups {
 		g.sealer.Lock()

@@ -18,8 +18,9 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// shadow preserves the state of the bases at one point after destaging has advanced past it. It holds the old leaf of every
-// block that has changed since, and the old content unless that was given up (shadowspace.go). Only the destager adds to it.
+// shadow preserves the state of the bases at one point after destaging has advanced past it. It
+// holds the old leaf of every block that has changed since, and the old content unless that was
+// given up (shadowspace.go). Only the destager adds to it.
 type shadow struct {
 	id       uint32
 	end      ident.Seq // end of the point
@@ -40,8 +41,14 @@ const shadowPrefix = "shadow-"
 
 // openShadow returns the shadow that a checkpoint entry describes.
 func openShadow(s *checkpoint.Shadow) *shadow {
-	return &shadow{id: s.ID, end: s.End, name: s.Name, sealedAt: time.Unix(0, s.SealedAt),
-		table: &table{next: s.NextNumber, volumes: s.Volumes}, files: make(map[uint32]*base)}
+	return &shadow{
+		id:       s.ID,
+		end:      s.End,
+		name:     s.Name,
+		sealedAt: time.Unix(0, s.SealedAt),
+		table:    &table{next: s.NextNumber, volumes: s.Volumes},
+		files:    make(map[uint32]*base),
+	}
 }
 
 // file returns the shadow's files for one volume, or nil if there are none.
@@ -56,31 +63,37 @@ func (s *shadow) create(dir *groupDir, info *checkpoint.Volume) (*base, error) {
 	if b := s.file(info.Number); b != nil {
 		return b, nil
 	}
+
 	raw, leaves := shadowNames(dir.path, s.id, info.ID)
 	_, _ = dir.fs.Remove(raw), dir.fs.Remove(leaves)
 	b, err := createFiles(dir.fs, dir.path, raw, leaves, info.Number, info.ID, info.Size, leaf.DefaultUnknown)
 	if err != nil {
 		return nil, err
 	}
+
 	b.rebuildAsChanged(dir, leaves)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.files[info.Number] = b
 	return b, nil
 }
 
-// open opens the files that the checkpoint st lists for one volume, and replaces those that are lost.
+// open opens the files that the checkpoint st lists for one volume, and replaces those that are
+// lost.
 func (s *shadow) open(dir *groupDir, st *checkpoint.State, info *checkpoint.Volume) error {
 	mark, listed := listedMark(st, s.id, info.Number)
 	if !listed && !st.Unlisted {
 		return nil
 	}
+
 	raw, leaves := shadowNames(dir.path, s.id, info.ID)
 	b := &base{number: info.Number, id: info.ID}
 	err := b.openLeaves(dir, leaves, mark, st.Unlisted)
 	if st.Unlisted && errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+
 	if errors.Is(err, errLostTable) {
 		if err = b.putLeaves(dir.fs, leaves, emptyTable(leaf.DefaultBad)); err == nil {
 			dir.damage.repaired(leaves, "volume "+info.Name+" is compared with the provider to find the blocks that are not sent yet")
@@ -89,25 +102,29 @@ func (s *shadow) open(dir *groupDir, st *checkpoint.State, info *checkpoint.Volu
 			}
 		}
 	}
+
 	if err != nil {
 		return err
 	}
+
 	b.rebuildAsChanged(dir, leaves)
 	s.files[info.Number] = b
+
 	f, err := dir.fs.Open(raw)
 	if errors.Is(err, fs.ErrNotExist) { // its blocks then do not match their leaves
 		if f, err = dir.fs.Create(raw); err == nil {
 			dir.damage.repaired(raw, "replication takes the old content that it held from the provider")
 		}
 	}
+
 	if err == nil {
 		b.file = f
 	}
 	return err
 }
 
-// readRun reads blocks from b, a file of the shadow, starting at block first, and verifies them against entries. committed is
-// the end of the last commit.
+// readRun reads blocks from b, a file of the shadow, starting at block first, and verifies them
+// against entries. committed is the end of the last commit.
 func (s *shadow) readRun(b *base, p []byte, first int64, entries []leaf.Entry, committed ident.Seq) error {
 	err := s.readRunOnce(b, p, first, entries)
 	if errors.Is(err, ErrGivenUp) && s.end <= committed { // otherwise the hole may be damage to content that only the partner has
@@ -124,22 +141,31 @@ func (s *shadow) readRunOnce(b *base, p []byte, first int64, entries []leaf.Entr
 		clear(p)
 		return nil
 	}
+
 	off := first * leaf.BlockSize
 	if err := readFull(b.file, p, off); err != nil {
 		return readError(err, fmt.Sprint("shadow ", s.id), off, len(p))
 	}
+
 	for i, e := range entries {
 		at := i * leaf.BlockSize
 		found := leaf.Of(p[at : at+leaf.BlockSize])
 		if e.Matches(found) {
 			continue
 		}
+
 		reason := errLeaf
 		if found == 0 && b.leaves.Default() != leaf.DefaultBad {
 			reason = ErrGivenUp
 		}
-		return &target.MediumError{Off: off + int64(at), Len: leaf.BlockSize, Err: fmt.Errorf("%w (shadow %d of volume %s)", reason, s.id, b.id)}
+
+		return &target.MediumError{
+			Off: off + int64(at),
+			Len: leaf.BlockSize,
+			Err: fmt.Errorf("%w (shadow %d of volume %s)", reason, s.id, b.id),
+		}
 	}
+
 	return nil
 }
 
@@ -162,8 +188,9 @@ func (s *shadow) close() {
 	}
 }
 
-// shadows guards the chain of shadows, ordered by their ends. To read a block at a point, use the first shadow at or after the
-// point that has the block, or else the base. A shadow stays in the chain while the ledger lists it or a view needs it.
+// shadows guards the chain of shadows, ordered by their ends. To read a block at a point, use the
+// first shadow at or after the point that has the block, or else the base. A shadow stays in the
+// chain while the ledger lists it or a view needs it.
 type shadows struct {
 	dir    *groupDir
 	ledger *ledger
@@ -212,15 +239,25 @@ func (sh *shadows) appendTables(list []checkpoint.Table) []checkpoint.Table {
 	return list
 }
 
-// add appends a shadow for the current state of the base. It records the shadow and applies change in one checkpoint update.
+// add appends a shadow for the current state of the base. It records the shadow and applies change
+// in one checkpoint update.
 func (sh *shadows) add(s *shadow, change func(*checkpoint.State)) error {
 	sh.Lock()
 	defer sh.Unlock()
+
 	err := sh.ledger.update(func(st *checkpoint.State) {
 		s.id = st.NextShadow
 		st.NextShadow++
-		st.Shadows = append(st.Shadows, checkpoint.Shadow{ID: s.id, End: s.end, Name: s.name,
-			SealedAt: s.sealedAt.UnixNano(), NextNumber: s.table.next, Volumes: slices.Clone(s.table.volumes)})
+
+		st.Shadows = append(st.Shadows, checkpoint.Shadow{
+			ID:         s.id,
+			End:        s.end,
+			Name:       s.name,
+			SealedAt:   s.sealedAt.UnixNano(),
+			NextNumber: s.table.next,
+			Volumes:    slices.Clone(s.table.volumes),
+		})
+
 		if change != nil {
 			change(st)
 		}
@@ -228,12 +265,14 @@ func (sh *shadows) add(s *shadow, change func(*checkpoint.State)) error {
 	if err != nil {
 		return err
 	}
+
 	chain := append(slices.Clone(*sh.chain.Load()), s)
 	sh.chain.Store(&chain)
 	return nil
 }
 
-// prune removes the shadows before the last commit that no view needs, and that the destager is not writing.
+// prune removes the shadows before the last commit that no view needs, and that the destager is not
+// writing.
 func (sh *shadows) prune() {
 	sh.Lock()
 	defer sh.Unlock()
@@ -242,29 +281,34 @@ func (sh *shadows) prune() {
 	}
 }
 
-// unneeded removes from the chain the shadows that prune discards, and returns them. The shadows must be locked.
+// unneeded removes from the chain the shadows that prune discards, and returns them. The shadows
+// must be locked.
 func (sh *shadows) unneeded() []*shadow {
 	sh.stacks.Lock()
 	defer sh.stacks.Unlock()
+
 	needed := sh.ledger.committedEnd()
 	if sh.stacks.saving > 0 {
 		needed = min(needed, sh.stacks.saving)
 	}
+
 	for p := range sh.stacks.views {
 		needed = min(needed, p.end)
 	}
+
 	chain := *sh.chain.Load()
 	keep := 0
 	for keep < len(chain) && chain[keep].end < needed {
 		keep++
 	}
+
 	rest := slices.Clone(chain[keep:])
 	sh.chain.Store(&rest)
 	return chain[:keep]
 }
 
-// keptBeforeLocked returns the newest point before end that must stay readable. It returns 0, the empty state, if nothing needs
-// to be kept. The stacks must be locked.
+// keptBeforeLocked returns the newest point before end that must stay readable. It returns 0, the
+// empty state, if nothing needs to be kept. The stacks must be locked.
 func (sh *shadows) keptBeforeLocked(end ident.Seq) ident.Seq {
 	var kept ident.Seq
 	consider := func(seq ident.Seq) {
@@ -272,22 +316,27 @@ func (sh *shadows) keptBeforeLocked(end ident.Seq) ident.Seq {
 			kept = max(kept, seq)
 		}
 	}
+
 	sent, committed := sh.ledger.ends()
 	consider(sent)
 	consider(committed)
+
 	for p := range sh.stacks.views {
 		consider(p.end)
 	}
+
 	for _, s := range *sh.chain.Load() {
 		consider(s.end)
 	}
+
 	return kept
 }
 
-// keptPointLocked returns the shadow of the first uncommitted point at which an epoch must end although the base has advanced
-// past it, or nil. Normally that is a named point. If at most one more shadow fits in the checkpoint, the end of a returned
-// epoch counts too, because any other end could need a shadow of its own.
-// Points inside span are skipped, and so are rounds that a later point supersedes.
+// keptPointLocked returns the shadow of the first uncommitted point at which an epoch must end
+// although the base has advanced past it, or nil. Normally that is a named point. If at most one
+// more shadow fits in the checkpoint, the end of a returned epoch counts too, because any other end
+// could need a shadow of its own. Points inside span are skipped, and so are rounds that a later
+// point supersedes.
 func (sh *shadows) keptPointLocked(span Span) *shadow {
 	chain := *sh.chain.Load()
 	crowded := len(chain) >= checkpoint.ShadowsMax-1
@@ -302,6 +351,7 @@ func (sh *shadows) keptPointLocked(span Span) *shadow {
 			return s
 		}
 	}
+
 	return nil
 }
 
@@ -312,13 +362,16 @@ func (sh *shadows) keptVolume(number uint32) bool {
 			return true
 		}
 	}
+
 	sh.stacks.Lock()
 	defer sh.stacks.Unlock()
+
 	for p := range sh.stacks.views {
 		if p.table.find(number) != nil {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -327,24 +380,28 @@ func (sh *shadows) tableAtLocked(committed ident.Seq) (*table, error) {
 	if committed == 0 {
 		return new(table), nil
 	}
+
 	for _, l := range sh.stacks.current.Load().layers {
 		if l.first == committed+1 {
 			return l.before, nil
 		}
 	}
+
 	for _, s := range *sh.chain.Load() {
 		if s.end == committed {
 			return s.table, nil
 		}
 	}
+
 	return nil, fmt.Errorf("the state at %d, which is committed, was not kept: %w", committed, ErrNotFound)
 }
 
-// read overwrites the blocks in data that a shadow at or after end holds, and marks them in done. data starts at block first
-// and may be nil.
+// read overwrites the blocks in data that a shadow at or after end holds, and marks them in done.
+// data starts at block first and may be nil.
 func (sh *shadows) read(data []byte, number uint32, first int64, end ident.Seq, done []bool) error {
 	sh.reading.RLock()
 	defer sh.reading.RUnlock()
+
 	entries := make([]leaf.Entry, len(done))
 	for _, s := range *sh.chain.Load() {
 		b := s.file(number)
@@ -354,6 +411,7 @@ func (sh *shadows) read(data []byte, number uint32, first int64, end ident.Seq, 
 		if err := b.leaves.LoadCached(entries, first); err != nil {
 			return readError(err, fmt.Sprint("leaves of shadow ", s.id), first*leaf.BlockSize, len(done)*leaf.BlockSize)
 		}
+
 		for i := 0; i < len(entries); i++ {
 			from := i
 			for ; i < len(entries) && !done[i] && entries[i].Set(); i++ {
@@ -367,18 +425,22 @@ func (sh *shadows) read(data []byte, number uint32, first int64, end ident.Seq, 
 			}
 		}
 	}
+
 	return nil
 }
 
-// dirty returns the blocks in a range of b's volume that destaging may have changed between the points that end at from and to.
-// size is the size of the volume. lost is true if the list of changes was lost, so that nearly all of the range is returned.
+// dirty returns the blocks in a range of b's volume that destaging may have changed between the
+// points that end at from and to. size is the size of the volume. lost is true if the list of
+// changes was lost, so that nearly all of the range is returned.
 //
-// Of the blocks that existed at from, the changed ones are in the shadows between the two points. Blocks that were added by a
-// later resize started as zeroes, and older shadows do not track them. Such a block has changed if it holds data at to. That
-// data is either still in the base or in a shadow at or after to.
+// Of the blocks that existed at from, the changed ones are in the shadows between the two points.
+// Blocks that were added by a later resize started as zeroes, and older shadows do not track them.
+// Such a block has changed if it holds data at to. That data is either still in the base or in a
+// shadow at or after to.
 func (sh *shadows) dirty(b *base, within target.Range, size int64, from, to ident.Seq) (_ *extent.Sealed, lost bool, err error) {
 	sh.reading.RLock()
 	defer sh.reading.RUnlock()
+
 	first, end := within.Off/leaf.BlockSize, alignUp(within.End())/leaf.BlockSize
 	added := first
 	for _, s := range *sh.chain.Load() {
@@ -386,12 +448,14 @@ func (sh *shadows) dirty(b *base, within target.Range, size int64, from, to iden
 			added = max(first, alignUp(s.table.size(b.number))/leaf.BlockSize)
 		}
 	}
+
 	var list extent.Blocks
 	add := func(block, next int64) {
 		if off, stop := block*leaf.BlockSize, min(next*leaf.BlockSize, size); off < stop {
 			list.Add(off, stop-off, unknownTag)
 		}
 	}
+
 	scan := func(of *base, begin int64, wanted func(leaf.Entry) bool) error {
 		if of.leaves.Default() == leaf.DefaultBad {
 			add(begin, end)
@@ -405,10 +469,13 @@ func (sh *shadows) dirty(b *base, within target.Range, size int64, from, to iden
 			return true
 		})
 	}
-	// Scan the base before loading the chain, so that a block which the destager discards meanwhile is found in a shadow.
+
+	// Scan the base before loading the chain, so that a block which the destager discards meanwhile
+	// is found in a shadow.
 	if err := scan(b, added, written); err != nil {
 		return nil, false, err
 	}
+
 	for _, s := range *sh.chain.Load() {
 		switch saved := s.file(b.number); {
 		case s.end < from || saved == nil:
@@ -421,5 +488,6 @@ func (sh *shadows) dirty(b *base, within target.Range, size int64, from, to iden
 			return nil, false, err
 		}
 	}
+
 	return list.Sealed(), lost, nil
 }

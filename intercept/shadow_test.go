@@ -11,11 +11,12 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// An epoch is taken repeatedly while the log overflows, as by a gateway that restarts during each send. It needs no more shadows than the
-// checkpoint can hold, and all its data arrives.
+// An epoch is taken repeatedly while the log overflows, as by a gateway that restarts during each
+// send. It needs no more shadows than the checkpoint can hold, and all its data arrives.
 func TestTakenAgainInOverflow(t *testing.T) {
 	g, m := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 64<<10)
+
 	f := &follower{t: t, content: map[string][]byte{}}
 	ship := func() ident.Seq {
 		e := next(t, g)
@@ -23,29 +24,35 @@ func TestTakenAgainInOverflow(t *testing.T) {
 		commit(t, g, e)
 		return e.End()
 	}
+
 	write := func(id int) {
 		mustWrite(t, v, int64(id)*1000, fill(byte(id), 5000))
 		awaitDestaged(t, g, seal(t, g, ""))
 	}
+
 	mustWrite(t, v, 0, fill(1, 60_000))
 	seal(t, g, "")
 	ship()
 	g.SetReplication(false)
+
 	for i := range 2 * checkpoint.ShadowsMax {
 		write(2 * i)
 		e := next(t, g)
 		write(2*i + 1)
 		g.Requeue(e)
 	}
+
 	last := seal(t, g, "")
 	closeGroup(t, g)
 	g, err := Open(scenarioDir, scenarioOptions(m))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for ship() != last {
 		t.Log("more is left")
 	}
+
 	same(t, "what the follower has", f.content["v"], contentOf(t, volume(t, g, "v")))
 	closeGroup(t, g)
 }
@@ -89,6 +96,7 @@ func TestCommitWhileSaving(t *testing.T) {
 			<-committed
 		})
 	}}
+
 	g, dir := create(t, opt)
 	v := mustCreateVolume(t, g, "v", mib)
 	mustWrite(t, v, 0, fill(1, 5000))
@@ -105,6 +113,7 @@ func TestCommitWhileSaving(t *testing.T) {
 	awaitDestaged(t, g, second)
 	mustWrite(t, v, 0, fill(3, 5000))
 	closeGroup(t, g)
+
 	if left, err := filepath.Glob(filepath.Join(dir, shadowPrefix+"*")); err != nil || len(left) > 0 {
 		t.Errorf("%v stay (%v)", left, err)
 	}

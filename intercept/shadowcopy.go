@@ -10,12 +10,13 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// save durably lists the blocks that l will overwrite in a shadow of the point that ends at kept, and copies their content as far as
-// shadowspace.go allows. It does nothing if kept is 0.
+// save durably lists the blocks that l will overwrite in a shadow of the point that ends at kept,
+// and copies their content as far as shadowspace.go allows. It does nothing if kept is 0.
 func (d *baseWriter) save(l *layer, kept ident.Seq) error {
 	if kept == 0 {
 		return nil
 	}
+
 	chain := *d.shadows.chain.Load()
 	if len(chain) == 0 || chain[len(chain)-1].end < kept {
 		if kept != l.first-1 {
@@ -26,6 +27,7 @@ func (d *baseWriter) save(l *layer, kept ident.Seq) error {
 		}
 		chain = *d.shadows.chain.Load()
 	}
+
 	s, saved := chain[len(chain)-1], false
 	for i := range s.table.volumes {
 		info := &s.table.volumes[i]
@@ -37,6 +39,7 @@ func (d *baseWriter) save(l *layer, kept ident.Seq) error {
 		}
 		saved = true
 	}
+
 	if !saved {
 		return nil
 	}
@@ -47,13 +50,14 @@ const (
 	saveBatch  = 8192 // most blocks to save between two syncs
 	stepBlocks = destageStep / leaf.BlockSize
 
-	// largeDiscard is the length in bytes from which a discard is taken for the trimming of free space. New data seldom resembles the
-	// deleted files there, and copying them would make fstrim use space instead of freeing it.
+	// largeDiscard is the length in bytes from which a discard is taken for the trimming of free
+	// space. New data seldom resembles the deleted files there, and copying them would make fstrim
+	// use space instead of freeing it.
 	largeDiscard = 1 << 20
 )
 
-// shadowCopy is the state of copying one volume's blocks to a shadow. The listed blocks have been written, but their leaves are
-// not stored yet.
+// shadowCopy is the state of copying one volume's blocks to a shadow. The listed blocks have been
+// written, but their leaves are not stored yet.
 type shadowCopy struct {
 	from, to   *base
 	use        *shadowUse
@@ -74,9 +78,17 @@ func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) er
 	if err != nil {
 		return err
 	}
+
 	lastCommit := d.shadows.holdCommitted()
-	sv := &shadowCopy{from: d.bases.get(info.Number), to: to, use: d.useOf(s, info.Number, lastCommit),
-		lastCommit: lastCommit, committed: s.end <= lastCommit, step: -1}
+	sv := &shadowCopy{
+		from:       d.bases.get(info.Number),
+		to:         to,
+		use:        d.useOf(s, info.Number, lastCommit),
+		lastCommit: lastCommit,
+		committed:  s.end <= lastCommit,
+		step:       -1,
+	}
+
 	next, sealed := int64(0), l.sealed(info.Number)
 	d.ahead = newPrefetcher(sealed, func(off, end int64) {
 		for _, e := range sealed.Append(nil, off, end) {
@@ -84,8 +96,10 @@ func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) er
 		}
 	})
 	defer func() { d.ahead = nil }()
+
 	for e := range sealed.All() {
 		d.done += workOf(e)
+
 		end := alignUp(min(e.End(), info.Size)) / leaf.BlockSize
 		discarded := e.Zero() && int64(e.Len) >= largeDiscard
 		for next = max(next, e.Off/leaf.BlockSize); next < end; {
@@ -99,27 +113,31 @@ func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) er
 				}
 				next = data / leaf.BlockSize
 			}
+
 			n := min(end-next, stepBlocks-next%stepBlocks)
 			if err := d.saveBlocks(sv, next, n, discarded); err != nil {
 				return err
 			}
+
 			next += n
 		}
 	}
+
 	if err := d.flushSaved(sv); err != nil {
 		return err
 	}
 	return to.syncLeaves() // also covers entries that a crashed process stored
 }
 
-// saveBlocks saves those of n blocks in one step that are not in the shadow yet. discarded is true if they are part of a large
-// discard.
+// saveBlocks saves those of n blocks in one step that are not in the shadow yet. discarded is true
+// if they are part of a large discard.
 func (d *baseWriter) saveBlocks(sv *shadowCopy, first, n int64, discarded bool) error {
 	if step := first / stepBlocks; step != sv.step {
 		if err := d.beginStep(sv, step); err != nil {
 			return err
 		}
 	}
+
 	at := first % stepBlocks
 	have, want, purposes := sv.have[at:], sv.want[at:], sv.purposes[at:]
 	for i := int64(0); i < n; {
@@ -127,15 +145,18 @@ func (d *baseWriter) saveBlocks(sv *shadowCopy, first, n int64, discarded bool) 
 			i++
 			continue
 		}
+
 		from := i
 		for i < n && !have[i].Set() && purposes[i] == purposes[from] {
 			i++
 		}
+
 		run := oldRun{first: first + from, want: want[from:i], purpose: purposes[from], discarded: discarded}
 		if err := d.saveRun(sv, run); err != nil {
 			return err
 		}
 	}
+
 	if len(sv.blocks) >= saveBatch || d.pacer.syncDue() {
 		return d.flushSaved(sv)
 	}
@@ -157,7 +178,8 @@ func (d *baseWriter) beginStep(sv *shadowCopy, step int64) (err error) {
 	return err
 }
 
-// oldRun is a run of blocks that are about to be overwritten for the first time since the shadow's point.
+// oldRun is a run of blocks that are about to be overwritten for the first time since the shadow's
+// point.
 type oldRun struct {
 	first     int64        // number of the first block
 	want      []leaf.Entry // the blocks' entries in the base
@@ -170,10 +192,12 @@ func (d *baseWriter) saveRun(sv *shadowCopy, r oldRun) error {
 	seldomUseful := r.purpose == forDeltas && r.discarded
 	switch {
 	case r.purpose == forNothing && sv.committed:
-		// The first sync's map already lists the blocks as unsent, and they read as zeroes at this point.
+		// The first sync's map already lists the blocks as unsent, and they read as zeroes at this
+		// point.
 		return nil
 	case r.purpose == forNothing:
-		// An epoch that ends at this point again may carry other pieces, and must not take the later content for theirs.
+		// An epoch that ends at this point again may carry other pieces, and must not take the
+		// later content for theirs.
 		for i := range r.want {
 			sv.list(r.first+int64(i), leaf.Bad)
 		}
@@ -181,11 +205,12 @@ func (d *baseWriter) saveRun(sv *shadowCopy, r oldRun) error {
 	case r.purpose < sv.affordable || seldomUseful:
 		return d.saveLeaves(sv, r)
 	}
+
 	return d.saveContent(sv, r)
 }
 
-// saveLeaves lists the blocks of r without their content. It reads the base only if its leaves do not suffice, so that a discard
-// of a large volume does not hold up the log.
+// saveLeaves lists the blocks of r without their content. It reads the base only if its leaves do
+// not suffice, so that a discard of a large volume does not hold up the log.
 func (d *baseWriter) saveLeaves(sv *shadowCopy, r oldRun) error {
 	end := r.first + int64(len(r.want))
 	damaged, _ := d.dir.damage.ranges(sv.from.number, r.first*leaf.BlockSize, end*leaf.BlockSize, 1)
@@ -200,12 +225,14 @@ func (d *baseWriter) saveLeaves(sv *shadowCopy, r oldRun) error {
 	return nil
 }
 
-// saveContent lists the blocks of r, and writes them to the shadow. Its file is sparse, so blocks of zeroes are left out.
+// saveContent lists the blocks of r, and writes them to the shadow. Its file is sparse, so blocks
+// of zeroes are left out.
 func (d *baseWriter) saveContent(sv *shadowCopy, r oldRun) error {
 	p, err := d.readOld(sv, r)
 	if err != nil {
 		return err
 	}
+
 	for at := 0; at < len(p); at += leaf.BlockSize {
 		from := at
 		for at < len(p) && !leaf.IsZero(p[at:at+leaf.BlockSize]) {
@@ -219,6 +246,7 @@ func (d *baseWriter) saveContent(sv *shadowCopy, r oldRun) error {
 		}
 		d.held.lowest = min(d.held.lowest, r.purpose)
 	}
+
 	return nil
 }
 
@@ -235,8 +263,8 @@ func (d *baseWriter) writeOld(sv *shadowCopy, p []byte, off int64) error {
 	return d.pacer.wrote(sv.to, len(p))
 }
 
-// readOld reads the blocks of r from the base, lists them with their leaves, and returns the content for the shadow. The result is
-// valid until the next call.
+// readOld reads the blocks of r from the base, lists them with their leaves, and returns the
+// content for the shadow. The result is valid until the next call.
 func (d *baseWriter) readOld(sv *shadowCopy, r oldRun) ([]byte, error) {
 	p, off, began := d.buf[:len(r.want)*leaf.BlockSize], r.first*leaf.BlockSize, clock()
 	var badSectors []int
@@ -245,10 +273,13 @@ func (d *baseWriter) readOld(sv *shadowCopy, r oldRun) ([]byte, error) {
 		d.logger.Error("content that is about to be overwritten cannot be read", "volume", sv.from.id, "replicated", sv.committed, "reason", err)
 		badSectors, err = sv.from.readAround(p, off)
 	}
+
 	if err != nil {
 		return nil, err
 	}
+
 	d.ahead.read(off, len(p), began)
+
 	for i, want := range r.want {
 		number, block := r.first+int64(i), p[i*leaf.BlockSize:][:leaf.BlockSize]
 		l := leaf.Of(block)
@@ -259,10 +290,12 @@ func (d *baseWriter) readOld(sv *shadowCopy, r oldRun) ([]byte, error) {
 		}
 		sv.list(number, l)
 	}
+
 	return p, nil
 }
 
-// mayLose reports whether blocks that cannot be read may be saved as damaged, although the disk might only be offline for a moment.
+// mayLose reports whether blocks that cannot be read may be saved as damaged, although the disk
+// might only be offline for a moment.
 func (d *baseWriter) mayLose(sv *shadowCopy) bool {
 	if sv.committed { // the provider has them
 		return true
@@ -270,18 +303,20 @@ func (d *baseWriter) mayLose(sv *shadowCopy) bool {
 	return d.readFailures >= readFailuresMax && d.hasBadSectors(sv.from)
 }
 
-// replaceOld handles a block of the base that does not match its entry. It puts the content for the shadow into block, and returns
-// the leaf for the shadow.
+// replaceOld handles a block of the base that does not match its entry. It puts the content for the
+// shadow into block, and returns the leaf for the shadow.
 func (d *baseWriter) replaceOld(sv *shadowCopy, block []byte, number int64, want leaf.Entry) (leaf.Leaf, error) {
 	off := number * leaf.BlockSize
 	if d.dir.lacksContent() { // the content was evicted, so only its leaf is known
 		clear(block)
 		return leafOrBad(want), nil
 	}
+
 	repaired := sv.from.repairFromPartner(off, len(block)) && sv.from.readBlocks(block, off) == nil && want.Matches(leaf.Of(block))
 	if repaired {
 		return leaf.Of(block), nil
 	}
+
 	onlyPartnerHasIt := !sv.committed && !want.Bad()
 	if onlyPartnerHasIt && d.content.postponeLoss(sv.from) {
 		return 0, errAwaitsPartner
@@ -298,7 +333,8 @@ func (sv *shadowCopy) list(block int64, l leaf.Leaf) {
 	sv.leaves = append(sv.leaves, l)
 }
 
-// flushSaved makes the blocks durable and stores their entries. The entries must be durable before the base changes.
+// flushSaved makes the blocks durable and stores their entries. The entries must be durable before
+// the base changes.
 func (d *baseWriter) flushSaved(sv *shadowCopy) error {
 	if len(sv.blocks) == 0 {
 		return nil

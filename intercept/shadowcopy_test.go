@@ -23,11 +23,13 @@ func TestDiscardThatIsNotCommitted(t *testing.T) {
 	disk := &tightDisk{FS: vfs.OS{}}
 	opt := scenarioOptions(nil)
 	opt.FS = disk
+
 	g, err := Create(t.TempDir()+"/g", opt)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer closeGroup(t, g)
+
 	v := mustCreateVolume(t, g, "v", size)
 	mustWrite(t, v, at, fill(7, 8192))
 	end := seal(t, g, "")
@@ -39,11 +41,13 @@ func TestDiscardThatIsNotCommitted(t *testing.T) {
 	if err := v.Trim(0, size, false); err != nil {
 		t.Fatal(err)
 	}
+
 	awaitDestaged(t, g, seal(t, g, ""))
 	disk.tight.Store(false)
 	if err := v.Trim(0, 512, false); err != nil { // ends in a block that is written to
 		t.Fatal(err)
 	}
+
 	mustWrite(t, v, 512, fill(9, 512))
 	awaitDestaged(t, g, seal(t, g, ""))
 
@@ -53,12 +57,14 @@ func TestDiscardThatIsNotCommitted(t *testing.T) {
 	for _, x := range changed.Extents {
 		bytes += x.Len
 	}
+
 	if bytes < 3*leaf.BlockSize || bytes > destageStep+leaf.BlockSize {
 		t.Errorf("%d bytes count as changed, of three blocks that were", bytes)
 	}
 	if err := changed.Old.ReadAt(make([]byte, 8192), at); !errors.Is(err, ErrGivenUp) {
 		t.Errorf("reading the discarded blocks at the committed point: %v", err)
 	}
+
 	expect(t, "the committed point", changed.Old, 0, make([]byte, 4096))
 	expect(t, "the next point", changed.New, at, make([]byte, 8192))
 	commit(t, g, e)

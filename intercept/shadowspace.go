@@ -11,14 +11,17 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// A shadow's entries list the changed blocks, so they are always kept. The content of the blocks is kept only while the disk has
-// space for it. An entry whose content is a hole in the shadow's file was given up.
+// A shadow's entries list the changed blocks, so they are always kept. The content of the blocks is
+// kept only while the disk has space for it. An entry whose content is a hole in the shadow's file
+// was given up.
 
-// ErrGivenUp is wrapped by the *target.MediumError of a view for a block of which a shadow has kept no content. The provider has that
-// content unless the epoch must send it. In that case, the caller must call Group.Abandon.
+// ErrGivenUp is wrapped by the *target.MediumError of a view for a block of which a shadow has kept
+// no content. The provider has that content unless the epoch must send it. In that case, the caller
+// must call Group.Abandon.
 var ErrGivenUp = errors.New("the gateway has not kept the block's earlier content")
 
-// purpose says what the content of a block in a shadow is needed for. Content is given up in this order.
+// purpose says what the content of a block in a shadow is needed for. Content is given up in this
+// order.
 type purpose uint8
 
 const (
@@ -45,14 +48,15 @@ type shadowUse struct {
 	unsent purpose        // of the content that the provider lacks
 	hidden *firstsync.Map // the ranges that read as zeroes at the shadow's point
 
-	// These fields describe the last committed point. They are set only if unsent is above forDeltas.
+	// These fields describe the last committed point. They are set only if unsent is above
+	// forDeltas.
 	blocks  int64          // the size of the volume
 	lacking *firstsync.Map // the ranges that the first sync had not sent
 	changed []*base        // the shadows that list the blocks written between that point and this shadow's
 }
 
-// holdCommitted returns the end of the last commit, and keeps the shadows from there on until stacks.saved is called. Only the
-// destager calls it.
+// holdCommitted returns the end of the last commit, and keeps the shadows from there on until
+// stacks.saved is called. Only the destager calls it.
 func (sh *shadows) holdCommitted() ident.Seq {
 	sh.stacks.Lock()
 	defer sh.stacks.Unlock()
@@ -70,12 +74,15 @@ func (d *baseWriter) useOf(s *shadow, number uint32, committed ident.Seq) *shado
 		hidden, _ := d.firstSyncs.unsentAt(number, s.end)
 		return &shadowUse{unsent: unsent, hidden: hidden}
 	}
+
 	u := &shadowUse{unsent: unsent, hidden: offered}
 	lacking, known := d.firstSyncs.unsentAt(number, committed)
 	if !known || d.shadows.ledger.committedEnd() != committed { // a commit removes the earlier map
 		return u
 	}
+
 	u.lacking = lacking
+
 	for _, earlier := range *d.shadows.chain.Load() {
 		if earlier.end == committed {
 			u.blocks = alignUp(earlier.table.size(number)) / leaf.BlockSize
@@ -84,14 +91,16 @@ func (d *baseWriter) useOf(s *shadow, number uint32, committed ident.Seq) *shado
 			u.changed = append(u.changed, f)
 		}
 	}
+
 	return u
 }
 
-// awaited returns the purpose of the content in s that the provider lacks. If an epoch in flight ends at s, hidden has the ranges of
-// a volume that its first sync leaves for later.
+// awaited returns the purpose of the content in s that the provider lacks. If an epoch in flight
+// ends at s, hidden has the ranges of a volume that its first sync leaves for later.
 func (sh *shadows) awaited(s *shadow, number uint32, committed ident.Seq) (_ purpose, hidden *firstsync.Map) {
 	sh.stacks.Lock()
 	defer sh.stacks.Unlock()
+
 	served := func(end ident.Seq) bool { return committed < end && end <= s.end }
 	named := slices.ContainsFunc(*sh.chain.Load(), func(at *shadow) bool {
 		return at.name != "" && at.end > sh.stacks.skipped && served(at.end)
@@ -99,6 +108,7 @@ func (sh *shadows) awaited(s *shadow, number uint32, committed ident.Seq) (_ pur
 	if named || (sh.stacks.rounds.on && served(s.end)) {
 		return forSnapshot, nil
 	}
+
 	unsent := forDeltas
 	for p := range sh.stacks.views {
 		if served(p.end) {
@@ -108,6 +118,7 @@ func (sh *shadows) awaited(s *shadow, number uint32, committed ident.Seq) (_ pur
 			hidden = piece.next
 		}
 	}
+
 	return unsent, hidden
 }
 
@@ -119,6 +130,7 @@ func (u *shadowUse) classify(dst []purpose, first int64) error {
 			dst[i] = u.unsent
 		}
 	}
+
 	end := first + int64(len(dst))
 	for _, f := range u.changed {
 		err := f.leaves.Scan(first, end, func(block int64, _ leaf.Entry) bool {
@@ -129,6 +141,7 @@ func (u *shadowUse) classify(dst []purpose, first int64) error {
 			return err
 		}
 	}
+
 	mark := func(m *firstsync.Map, p purpose) {
 		m.Within(first*leaf.BlockSize, end*leaf.BlockSize, func(from, to int64) bool {
 			for block := from / leaf.BlockSize; block < alignUp(to)/leaf.BlockSize; block++ {
@@ -137,6 +150,7 @@ func (u *shadowUse) classify(dst []purpose, first int64) error {
 			return true
 		})
 	}
+
 	mark(u.lacking, u.unsent)
 	mark(u.hidden, forNothing)
 	return nil
@@ -161,8 +175,8 @@ func (sh *shadows) needs(committed ident.Seq) contentNeeds {
 	return contentNeeds{committed: committed, skipped: sh.stacks.skipped, rounds: sh.stacks.rounds.on}
 }
 
-// releaseIfShort frees the content of the shadows for which the disk has no space. It returns the lowest purpose for which more
-// content may be saved. committed is the result of holdCommitted.
+// releaseIfShort frees the content of the shadows for which the disk has no space. It returns the
+// lowest purpose for which more content may be saved. committed is the result of holdCommitted.
 func (d *baseWriter) releaseIfShort(committed ident.Seq) (purpose, error) {
 	if free, known := d.dir.fs.Free(d.dir.path); !known || free >= d.limits.save { // not worth waiting for files that are being freed
 		return forDeltas, nil
@@ -179,13 +193,14 @@ func (d *baseWriter) releaseIfShort(committed ident.Seq) (purpose, error) {
 	return forSnapshot, d.releaseBelow(forSnapshot, committed)
 }
 
-// releaseBelow frees the content in all shadows whose purpose is lower than keep. That need not be durable, because a block is
-// valid with and without its content.
+// releaseBelow frees the content in all shadows whose purpose is lower than keep. That need not be
+// durable, because a block is valid with and without its content.
 func (d *baseWriter) releaseBelow(keep purpose, committed ident.Seq) error {
 	needs := d.shadows.needs(committed)
 	if d.held.needs == needs && d.held.lowest >= keep {
 		return nil
 	}
+
 	var freed int64
 	for _, s := range *d.shadows.chain.Load() {
 		for _, v := range s.table.volumes {
@@ -200,6 +215,7 @@ func (d *baseWriter) releaseBelow(keep purpose, committed ident.Seq) error {
 			freed += n
 		}
 	}
+
 	d.held = heldContent{needs: needs, lowest: keep}
 	if freed > 0 {
 		d.logger.Info("the disk is short of space, so the earlier content of overwritten blocks was freed; more bytes will be sent", "bytes", freed)
@@ -207,53 +223,64 @@ func (d *baseWriter) releaseBelow(keep purpose, committed ident.Seq) error {
 	return nil
 }
 
-// release punches the blocks of f whose purpose is lower than keep, and returns their size in bytes.
+// release punches the blocks of f whose purpose is lower than keep, and returns their size in
+// bytes.
 func (u *shadowUse) release(f *base, keep purpose) (freed int64, err error) {
 	size, err := f.file.Size()
 	if err != nil {
 		return 0, err
 	}
+
 	var step [stepBlocks]purpose
 	for at := int64(0); ; {
 		data, hole, err := nextData(f.file, at, size)
 		if err != nil || data == size {
 			return freed, err
 		}
+
 		first := data / leaf.BlockSize
 		purposes := step[:min(alignUp(hole)/leaf.BlockSize-first, stepBlocks)]
 		if err := u.classify(purposes, first); err != nil {
 			return freed, err
 		}
+
 		for i := 0; i < len(purposes); i++ {
 			from := i
 			for i < len(purposes) && purposes[i] < keep {
 				i++
 			}
+
 			if from == i {
 				continue
 			}
+
 			off := (first + int64(from)) * leaf.BlockSize
 			n := min(int64(i-from)*leaf.BlockSize, size-off)
 			if err := f.file.Punch(off, n); err != nil {
 				return freed, err
 			}
+
 			freed += n
 		}
+
 		at = min((first+int64(len(purposes)))*leaf.BlockSize, size)
 	}
 }
 
-// tendShadows removes the shadows of abandoned epochs, and frees content if the disk has become short of space for any reason. It
-// reports whether shadows remain, in which case the destager must call it again even while the group is idle.
+// tendShadows removes the shadows of abandoned epochs, and frees content if the disk has become
+// short of space for any reason. It reports whether shadows remain, in which case the destager must
+// call it again even while the group is idle.
 func (d *destager) tendShadows() bool {
 	if len(*d.shadows.chain.Load()) == 0 {
 		return false
 	}
+
 	committed := d.shadows.holdCommitted()
 	_, err := d.writer.releaseIfShort(committed)
 	err = errors.Join(err, d.shadows.foldAbandoned(committed))
 	d.stacks.saved()
 	d.shadows.prune()
+
 	if latchSync(d.log, err) != nil {
 		d.logger.Warn("the space of a shadow was not freed; trying again", "reason", err)
 	}
@@ -263,9 +290,10 @@ func (d *destager) tendShadows() bool {
 // tableDivisor is the size of some content divided by that of its leaf table.
 const tableDivisor = leaf.PageEntries
 
-// OutageBytes returns how much more the files in the group's directory can grow for an adopted volume while nothing is committed: by
-// the leaves that the first sync has yet to compute, and by those of two shadows. It is 0 for any other volume. It excludes the log, and
-// the content of snapshots that are not sent yet.
+// OutageBytes returns how much more the files in the group's directory can grow for an adopted
+// volume while nothing is committed: by the leaves that the first sync has yet to compute, and by
+// those of two shadows. It is 0 for any other volume. It excludes the log, and the content of
+// snapshots that are not sent yet.
 func (v *Volume) OutageBytes() int64 {
 	if v.Image() == "" {
 		return 0
@@ -274,7 +302,8 @@ func (v *Volume) OutageBytes() int64 {
 	return (sync.Left + 2*v.Size()) / tableDivisor
 }
 
-// LacksContent implements LeafView. It reads only the allocation of the shadows' files and the entries of their holes.
+// LacksContent implements LeafView. It reads only the allocation of the shadows' files and the
+// entries of their holes.
 func (v *view) LacksContent() bool {
 	sh := v.pin.shadows
 	sh.reading.RLock()
@@ -288,8 +317,8 @@ func (v *view) LacksContent() bool {
 	})
 }
 
-// hasEntryInHole reports whether a block below the offset end has the leaf of some data, but lies in a hole of the file. Errors
-// are left for reads to report.
+// hasEntryInHole reports whether a block below the offset end has the leaf of some data, but lies
+// in a hole of the file. Errors are left for reads to report.
 func (b *base) hasEntryInHole(end int64) bool {
 	for at := int64(0); at < end; {
 		data, hole, err := nextData(b.file, at, end)
@@ -303,5 +332,6 @@ func (b *base) hasEntryInHole(end int64) bool {
 		}
 		at = hole
 	}
+
 	return false
 }

@@ -30,11 +30,13 @@ func newShortGroup(t *testing.T) *shortGroup {
 	g := &shortGroup{t: t}
 	opt := g.free.apply(scenarioOptions(m))
 	opt.SpaceWait = testenv.WaitLimit
+
 	var err error
 	if g.Group, err = Create(scenarioDir, opt); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { closeGroup(t, g.Group) })
+
 	g.SetReplication(false)
 	if g.v, err = g.CreateVolume(VolumeSpec{Name: "v", BlockSize: 512, Adopt: imagePath}); err != nil {
 		t.Fatal(err)
@@ -87,7 +89,8 @@ func (g *shortGroup) expectSaved(want int64) {
 	}
 }
 
-// Nothing is saved for blocks that the first sync has neither sent nor put into the epoch in flight.
+// Nothing is saved for blocks that the first sync has neither sent nor put into the epoch in
+// flight.
 func TestFirstSyncSavesNothing(t *testing.T) {
 	g := newShortGroup(t)
 	g.deliver(next(t, g.Group))
@@ -101,7 +104,8 @@ func TestFirstSyncSavesNothing(t *testing.T) {
 	g.catchUp()
 }
 
-// An idle group frees the content that the provider has when something else fills the disk, and keeps what is still to be sent.
+// An idle group frees the content that the provider has when something else fills the disk, and
+// keeps what is still to be sent.
 func TestIdleGroupFreesOldContent(t *testing.T) {
 	g := newShortGroup(t)
 	g.catchUp()
@@ -109,6 +113,7 @@ func TestIdleGroupFreesOldContent(t *testing.T) {
 	e := next(t, g.Group)
 	g.overwrite(3, shortSize, "")
 	g.expectSaved(shortUnit + shortSize)
+
 	old := e.Volumes()[0].Old.(LeafView)
 	if old.LacksContent() {
 		t.Error("content is lacking on an empty disk")
@@ -119,11 +124,13 @@ func TestIdleGroupFreesOldContent(t *testing.T) {
 	if !old.LacksContent() {
 		t.Error("the view does not know that content was given up")
 	}
+
 	g.deliver(e)
 	g.catchUp()
 }
 
-// A snapshot that is not sent yet keeps its content on the fullest disk, except for the blocks that the provider has.
+// A snapshot that is not sent yet keeps its content on the fullest disk, except for the blocks that
+// the provider has.
 func TestSnapshotKeepsItsContent(t *testing.T) {
 	g := newShortGroup(t)
 	g.catchUp()
@@ -137,7 +144,8 @@ func TestSnapshotKeepsItsContent(t *testing.T) {
 	g.catchUp()
 }
 
-// The content of a snapshot is freed when the snapshot is dropped, although nothing has been committed.
+// The content of a snapshot is freed when the snapshot is dropped, although nothing has been
+// committed.
 func TestDroppedSnapshotFreesItsContent(t *testing.T) {
 	g := newShortGroup(t)
 	g.catchUp()
@@ -152,12 +160,14 @@ func TestDroppedSnapshotFreesItsContent(t *testing.T) {
 	g.catchUp()
 }
 
-// More epochs can be abandoned in a row than the checkpoint has shadows, and none is replaced by poison.
+// More epochs can be abandoned in a row than the checkpoint has shadows, and none is replaced by
+// poison.
 func TestManyEpochsAreAbandoned(t *testing.T) {
 	g := newShortGroup(t)
 	g.catchUp()
 	g.free.Store(lastFree)
 	g.overwrite(2, 4096, "")
+
 	for i := range 2 * checkpoint.ShadowsMax {
 		e := next(t, g.Group)
 		g.overwrite(byte(3+i), (2+i)*4096, "")
@@ -168,6 +178,7 @@ func TestManyEpochsAreAbandoned(t *testing.T) {
 		g.Requeue(e)
 		testenv.Until(t, "one shadow is left", func() bool { return len(*g.shadows.chain.Load()) == 1 })
 	}
+
 	g.expectSaved(0)
 	g.catchUp()
 }
@@ -179,17 +190,21 @@ func TestLogOverflowsOnSmallDisk(t *testing.T) {
 	opt := scenarioOptions(m)
 	opt.FS = fixedFreeSpace{m, 1 << 20}
 	opt.LogBudget, opt.SpaceWait = 64<<20, testenv.WaitLimit
+
 	g, err := Create(scenarioDir, opt)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer closeGroup(t, g)
+
 	v, err := g.CreateVolume(VolumeSpec{Name: "v", BlockSize: 512, Adopt: imagePath})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for value := range byte(40) {
 		mustWrite(t, v, 0, fill(2+value, shortUnit/2))
 	}
+
 	expect(t, "the volume", v, 0, fill(41, shortUnit/2))
 }

@@ -10,16 +10,17 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// stack is an immutable list of the layers above the base, oldest first. The layers are contiguous, and everything before the
-// first one is in the base. A reader must hold a pin.
+// stack is an immutable list of the layers above the base, oldest first. The layers are contiguous,
+// and everything before the first one is in the base. A reader must hold a pin.
 type stack struct {
 	layers []*layer
 	pins   atomic.Int64
 	view   bool // belongs to a pinnedPoint, whose end determines what it needs from the base
 }
 
-// stacks holds the current stack and the older ones that are still pinned. Its lock also guards the ends of layers. Components
-// that wait for each other do so through its changed channel. It calls no other component.
+// stacks holds the current stack and the older ones that are still pinned. Its lock also guards the
+// ends of layers. Components that wait for each other do so through its changed channel. It calls
+// no other component.
 type stacks struct {
 	sync.Mutex
 	current atomic.Pointer[stack]
@@ -33,7 +34,11 @@ type stacks struct {
 }
 
 func newStacks() *stacks {
-	return &stacks{live: make(map[*stack]struct{}), views: make(map[*pinnedPoint]struct{}), changed: make(chan struct{})}
+	return &stacks{
+		live:    make(map[*stack]struct{}),
+		views:   make(map[*pinnedPoint]struct{}),
+		changed: make(chan struct{}),
+	}
 }
 
 // install makes layers the current stack.
@@ -106,7 +111,8 @@ func (s *stacks) pushLocked(l *layer) {
 	s.installLocked(append(slices.Clone(s.current.Load().layers), l))
 }
 
-// replace substitutes m for the layers of run. It returns false if the destager has started on one of them meanwhile.
+// replace substitutes m for the layers of run. It returns false if the destager has started on one
+// of them meanwhile.
 func (s *stacks) replace(run []*layer, m *layer) bool {
 	s.Lock()
 	defer s.Unlock()
@@ -119,7 +125,8 @@ func (s *stacks) replace(run []*layer, m *layer) bool {
 	return true
 }
 
-// drop removes the oldest layer, which is in the base now, from the current stack and from those of views.
+// drop removes the oldest layer, which is in the base now, from the current stack and from those of
+// views.
 func (s *stacks) drop(l *layer) {
 	s.Lock()
 	layers := s.current.Load().layers
@@ -134,8 +141,9 @@ func (s *stacks) drop(l *layer) {
 	}
 }
 
-// olderThanLocked reports whether any live stack ends before seq and so depends on the current content of the base. If shadows
-// is true, views are ignored, because shadows preserve their content.
+// olderThanLocked reports whether any live stack ends before seq and so depends on the current
+// content of the base. If shadows is true, views are ignored, because shadows preserve their
+// content.
 func (s *stacks) olderThanLocked(seq ident.Seq, shadows bool) bool {
 	if !shadows {
 		for p := range s.views {
@@ -144,10 +152,12 @@ func (s *stacks) olderThanLocked(seq ident.Seq, shadows bool) bool {
 			}
 		}
 	}
+
 	for st := range s.live {
 		if st.view {
 			continue
 		}
+
 		end := ident.Seq(0)
 		if n := len(st.layers); n > 0 {
 			end = st.layers[n-1].end
@@ -155,10 +165,12 @@ func (s *stacks) olderThanLocked(seq ident.Seq, shadows bool) bool {
 				continue // the layer is still open
 			}
 		}
+
 		if end < seq {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -189,15 +201,16 @@ func (s *stacks) oldestPosLocked() wal.Pos {
 	return oldest
 }
 
-// next returns a channel that is closed at the next change. A waiter must get it before checking its condition.
+// next returns a channel that is closed at the next change. A waiter must get it before checking
+// its condition.
 func (s *stacks) next() <-chan struct{} {
 	s.Lock()
 	defer s.Unlock()
 	return s.changed
 }
 
-// runLocked returns the oldest complete layers after committed, up to a named one. In a group with rounds, they end where an
-// epoch may end.
+// runLocked returns the oldest complete layers after committed, up to a named one. In a group with
+// rounds, they end where an epoch may end.
 func (s *stacks) runLocked(committed ident.Seq) []*layer {
 	var run []*layer
 	for _, l := range s.current.Load().layers {
@@ -212,9 +225,11 @@ func (s *stacks) runLocked(committed ident.Seq) []*layer {
 			break
 		}
 	}
+
 	for n := len(run); n > 0 && !s.rounds.mayEnd(run[n-1].name, run[n-1].end); n-- {
 		run = run[:n-1]
 	}
+
 	return run
 }
 

@@ -17,12 +17,15 @@ import (
 // ErrStateDiffers means that a volume does not have the content that the gateway has replicated.
 var ErrStateDiffers = errkind.Conflict.Errorf("the gateway's copy does not have the state hash of the last recovery point")
 
-// CheckState computes the volume's state hash at the last committed point from its leaves, and returns ErrStateDiffers unless the
-// commit has the same one. Commits only update that hash with the changes that they carry, so they cannot notice a change that the
-// gateway has lost track of. CheckState reads the leaf table, but only those blocks that have no current leaf. It checks nothing
-// during a first sync. Hosts can write meanwhile; if they fill half of the log, it gives up with ErrBusy.
+// CheckState computes the volume's state hash at the last committed point from its leaves, and
+// returns ErrStateDiffers unless the commit has the same one. Commits only update that hash with
+// the changes that they carry, so they cannot notice a change that the gateway has lost track of.
+// CheckState reads the leaf table, but only those blocks that have no current leaf. It checks
+// nothing during a first sync. Hosts can write meanwhile; if they fill half of the log, it gives up
+// with ErrBusy.
 //
-// If the hash is right, but the volume has content that was lost before it was replicated, CheckState returns poison.ErrLost.
+// If the hash is right, but the volume has content that was lost before it was replicated,
+// CheckState returns poison.ErrLost.
 func (v *Volume) CheckState(ctx context.Context) error {
 	if _, partial := v.FirstSync(); partial {
 		return nil
@@ -30,12 +33,14 @@ func (v *Volume) CheckState(ctx context.Context) error {
 	if v.group.Ledger().Staged() {
 		return fmt.Errorf("volume %q: %w", v.name, ErrRoundOpen)
 	}
+
 	at, want, err := v.pinCommitted()
 	if at == nil {
 		return err
 	}
 	defer v.group.shadows.prune()
 	defer at.pin.release()
+
 	var got leaf.State
 	var leaves [stepBlocks]leaf.Leaf
 	var lost error
@@ -45,18 +50,21 @@ func (v *Volume) CheckState(ctx context.Context) error {
 		if used, budget := v.group.log.Used(); used > budget/2 { // the pinned point keeps the log from being freed
 			return fmt.Errorf("volume %q: hosts write too much for a check of its state hash: %w", v.name, ErrBusy)
 		}
+
 		first := off / leaf.BlockSize
 		run := leaves[:min(stepBlocks, alignUp(at.size)/leaf.BlockSize-first)]
 		missing, err := at.storedLeaves(run, first)
 		if err != nil || ctx.Err() != nil {
 			return cmp.Or(err, ctx.Err())
 		}
+
 		suspects, _ := v.group.dir.damage.ranges(v.number, first*leaf.BlockSize, (first+int64(len(run)))*leaf.BlockSize, len(run))
 		for i, l := range run {
 			off := (first + int64(i)) * leaf.BlockSize
 			if !missing[i] && l != poisoned && !slices.ContainsFunc(suspects, func(r target.Range) bool { return r.Off <= off && off < r.End() }) {
 				continue
 			}
+
 			if err := at.ReadAt(buf, off); IsUnavailable(err) { // replication has used the provider's copy too
 				clear(buf)
 				if ok, failed := v.group.fetcher.fetch(want.point, v.base, buf[:min(leaf.BlockSize, at.size-off)], off); !ok {
@@ -65,15 +73,19 @@ func (v *Volume) CheckState(ctx context.Context) error {
 			} else if err != nil {
 				return err
 			}
+
 			if run[i] = leaf.Of(buf); lost == nil && poison.Check(v.id, buf, off) != nil {
 				lost = v.stillLost(off)
 			}
 		}
+
 		for i, l := range run {
 			got = got.Replace(v.id, uint64(first)+uint64(i), 0, l)
 		}
+
 		off = (first + int64(len(run))) * leaf.BlockSize
 	}
+
 	if got != want.state {
 		return fmt.Errorf("volume %q: %w: %s instead of %s", v.name, ErrStateDiffers, got, want.state)
 	}
@@ -94,7 +106,8 @@ type committedState struct {
 	state leaf.State
 }
 
-// pinCommitted returns a view of the volume at the last committed point, or nil if that has no state hash of it.
+// pinCommitted returns a view of the volume at the last committed point, or nil if that has no
+// state hash of it.
 func (v *Volume) pinCommitted() (*view, committedState, error) {
 	g := v.group
 	for {
@@ -109,7 +122,8 @@ func (v *Volume) pinCommitted() (*view, committedState, error) {
 	}
 }
 
-// pinIfCommitted pins the point that ends at end. current is false if that is no longer the last committed point.
+// pinIfCommitted pins the point that ends at end. current is false if that is no longer the last
+// committed point.
 func (v *Volume) pinIfCommitted(end ident.Seq) (at *view, current bool, err error) {
 	g := v.group
 	g.stacks.Lock()
@@ -124,19 +138,22 @@ func (v *Volume) pinIfCommitted(end ident.Seq) (at *view, current bool, err erro
 	return &view{pin: g.content.pinLocked(end, t), base: v.base, size: t.size(v.number)}, true, nil
 }
 
-// storedLeaves fills leaves from the base's table, starting at block first. missing marks the blocks for which the table
-// does not have the leaf at the view's point.
+// storedLeaves fills leaves from the base's table, starting at block first. missing marks the
+// blocks for which the table does not have the leaf at the view's point.
 func (v *view) storedLeaves(leaves []leaf.Leaf, first int64) (missing []bool, err error) {
 	v.pin.mu.RLock()
 	defer v.pin.mu.RUnlock()
+
 	entries := make([]leaf.Entry, len(leaves))
 	if err := v.base.leaves.Load(entries, first); err != nil {
 		return nil, err
 	}
+
 	changed, err := v.pin.read(nil, v.base.number, first, len(leaves)) // after the base, as in readWhole
 	if err != nil {
 		return nil, err
 	}
+
 	changed = slices.Concat(changed, make([]bool, len(leaves)-len(changed)))
 	for _, l := range v.pin.stack.layers {
 		for _, e := range l.sealed(v.base.number).Append(nil, first*leaf.BlockSize, (first+int64(len(leaves)))*leaf.BlockSize) {
@@ -145,10 +162,12 @@ func (v *view) storedLeaves(leaves []leaf.Leaf, first int64) (missing []bool, er
 			}
 		}
 	}
+
 	for i, e := range entries {
 		var known bool
 		leaves[i], known = e.Leaf()
 		changed[i] = changed[i] || !known
 	}
+
 	return changed, nil
 }

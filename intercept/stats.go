@@ -49,16 +49,23 @@ func (s *stats) zeroed(n int64)                { s.zeroes.add(n) }
 func (s *stats) trimmed(n int64)               { s.trims.add(n) }
 func (s *stats) flushed()                      { s.flushes.Add(1) }
 
-// Stats returns the volume's request counts since the group was opened. It is safe for concurrent use.
+// Stats returns the volume's request counts since the group was opened. It is safe for concurrent
+// use.
 func (v *Volume) Stats() Stats {
-	s := Stats{Reads: v.stats.reads.load(), Zeroes: v.stats.zeroes.load(), Trims: v.stats.trims.load(),
-		Flushes: v.stats.flushes.Load()}
+	s := Stats{
+		Reads:   v.stats.reads.load(),
+		Zeroes:  v.stats.zeroes.load(),
+		Trims:   v.stats.trims.load(),
+		Flushes: v.stats.flushes.Load(),
+	}
+
 	for i := range s.Tags {
 		c := v.stats.tags[i].load()
 		s.Tags[i] = c
 		s.Writes.Ops += c.Ops
 		s.Writes.Bytes += c.Bytes
 	}
+
 	return s
 }
 
@@ -81,8 +88,8 @@ type Pending struct {
 	FullSince    time.Time // when writes began to wait for log space; zero if they are not waiting
 }
 
-// Oldest returns the arrival time of the oldest uncommitted write, or zero if everything is committed. For a write from before
-// the last restart, the time may be up to one epoch too late.
+// Oldest returns the arrival time of the oldest uncommitted write, or zero if everything is
+// committed. For a write from before the last restart, the time may be up to one epoch too late.
 func (p *Pending) Oldest() time.Time {
 	return cmp.Or(p.OldestWrite, p.OldestSealed, p.OldestActive)
 }
@@ -98,11 +105,14 @@ func (g *Group) Pending() Pending {
 	p.Overflow = g.ledger.baseEnd.Load() > g.ledger.committed.Load()
 	g.stacks.Lock()
 	defer g.stacks.Unlock()
+
 	committed, layers := g.ledger.committedEnd(), g.stacks.current.Load().layers
 	if layers[0].first > committed+1 {
 		p.OldestWrite = g.arrivals.upTo(committed + 1).At
 	}
+
 	p.OldestActive = cmp.Or(g.stacks.topLocked().began, p.OldestActive)
+
 	for _, l := range layers {
 		if l.end == 0 || l.end > committed {
 			p.Expected += l.expected()
@@ -110,20 +120,24 @@ func (g *Group) Pending() Pending {
 		if l.end == 0 || l.end <= committed {
 			continue
 		}
+
 		p.Epochs++
 		if p.OldestSealed.IsZero() {
 			p.OldestSealed, p.OldestWrite = l.oldest, cmp.Or(p.OldestWrite, l.began)
 		}
+
 		for _, v := range *l.volumes.Load() {
 			if v != nil {
 				p.Bytes += v.hostBytes.Load()
 			}
 		}
 	}
+
 	return p
 }
 
-// rateMeter measures the rate at which hosts write and the rate at which their writes are committed.
+// rateMeter measures the rate at which hosts write and the rate at which their writes are
+// committed.
 type rateMeter struct {
 	sync.Mutex
 	wrote      uint64 // bytes at the last sample
@@ -152,6 +166,7 @@ func blend(old, fresh float64) float64 {
 func (m *rateMeter) sample(wrote uint64, now time.Time) {
 	m.Lock()
 	defer m.Unlock()
+
 	took := now.Sub(m.at).Seconds()
 	if !m.at.IsZero() && took > 0 && wrote >= m.wrote {
 		rate := float64(wrote-m.wrote) / took
@@ -162,6 +177,7 @@ func (m *rateMeter) sample(wrote uint64, now time.Time) {
 			m.writeRate = 0
 		}
 	}
+
 	m.wrote, m.at = wrote, now
 }
 
@@ -171,7 +187,8 @@ func (m *rateMeter) resume(now time.Time) {
 	m.at = now
 }
 
-// commit records the commit of an epoch that was handed out at taken and holds the given number of host bytes.
+// commit records the commit of an epoch that was handed out at taken and holds the given number of
+// host bytes.
 func (m *rateMeter) commit(bytes int64, taken, now time.Time) {
 	m.Lock()
 	defer m.Unlock()
@@ -190,8 +207,8 @@ func (m *rateMeter) rates() (dirtying, draining float64) {
 	return m.writeRate, m.commitRate
 }
 
-// sampleMeter samples the write rate and the latencies. Only the sealer calls it. woken is true after an idle period, which is
-// then left out of the measurement.
+// sampleMeter samples the write rate and the latencies. Only the sealer calls it. woken is true
+// after an idle period, which is then left out of the measurement.
 func (g *Group) sampleMeter(woken bool) {
 	var wrote uint64
 	now := g.opt.Now()
@@ -203,6 +220,7 @@ func (g *Group) sampleMeter(woken bool) {
 		}
 		v.latency.sample(now)
 	}
+
 	if woken {
 		g.meter.resume(now)
 	} else {
@@ -210,15 +228,15 @@ func (g *Group) sampleMeter(woken bool) {
 	}
 }
 
-// activity records whether the group is in use, so that the sealer can stop its timers while it is idle. Recording a use
-// normally costs one atomic load.
+// activity records whether the group is in use, so that the sealer can stop its timers while it is
+// idle. Recording a use normally costs one atomic load.
 type activity struct {
 	used atomic.Bool   // set if the group was used since the sealer last checked
 	wake chan struct{} // signalled when used becomes true
 }
 
-// idleSamples is the number of idle samples after which the timers stop. By then the recent rates and latencies have decayed to
-// zero.
+// idleSamples is the number of idle samples after which the timers stop. By then the recent rates
+// and latencies have decayed to zero.
 const idleSamples = int(2*latencyEvery/meterEvery) + 3
 
 func newActivity() *activity { return &activity{wake: make(chan struct{}, 1)} }

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A disk can stop at any operation, and so can a pair that is on hold. The status and the alerts are needed most at that time.
+// A disk can stop at any operation, and so can a pair that is on hold. The status and the alerts
+// are needed most at that time.
 func TestStatusDoesNotWaitForTheDisk(t *testing.T) {
 	g, m := memGroup(t)
 	var operations atomic.Int64
@@ -20,13 +21,16 @@ func TestStatusDoesNotWaitForTheDisk(t *testing.T) {
 			defer close(read)
 			readStatus(g)
 		}()
+
 		select {
 		case <-read:
 		case <-time.After(testenv.WaitLimit):
 			t.Errorf("the status waits for the %s of %s", op.Name, op.Path)
 		}
+
 		return nil
 	})
+
 	v := mustCreateVolume(t, g, "v", 64<<10)
 	for i := range 3 {
 		mustWrite(t, v, int64(i)*8192, fill(byte(i+1), 4096))
@@ -34,6 +38,7 @@ func TestStatusDoesNotWaitForTheDisk(t *testing.T) {
 		commitOne(t, g)
 		awaitDestaged(t, g, end)
 	}
+
 	m.SetHook(nil)
 	closeGroup(t, g)
 	if operations.Load() == 0 {

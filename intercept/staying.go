@@ -12,9 +12,10 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// A volume that was in its first sync when its group was failed over exists only in the outdated group. A restore in place gives it to
-// the new group, with its base, its leaves and the writes in the outdated log. The provider's part of it is gone or outdated by then, so
-// its first sync starts again.
+// A volume that was in its first sync when its group was failed over exists only in the outdated
+// group. A restore in place gives it to the new group, with its base, its leaves and the writes in
+// the outdated log. The provider's part of it is gone or outdated by then, so its first sync starts
+// again.
 
 // stayingVolume is such a volume in a restore.
 type stayingVolume struct {
@@ -23,8 +24,8 @@ type stayingVolume struct {
 	unsent checkpoint.Map
 }
 
-// StayingName returns the name under which v remains after a restore in place that brings volumes with the given names. That is its
-// own name, unless the other site has given it to a new volume.
+// StayingName returns the name under which v remains after a restore in place that brings volumes
+// with the given names. That is its own name, unless the other site has given it to a new volume.
 func StayingName(v *Volume, names []string) string {
 	if slices.Contains(names, v.name) {
 		return fmt.Sprintf("%.55s-%.8s", v.name, v.id.String())
@@ -32,15 +33,18 @@ func StayingName(v *Volume, names []string) string {
 	return v.name
 }
 
-// keepStaying adds the volumes of the outdated group that are in their first sync, unless the Origin has all of them.
+// keepStaying adds the volumes of the outdated group that are in their first sync, unless the
+// Origin has all of them.
 func (r *Restoring) keepStaying(ctx context.Context) error {
 	if r.inPlace.Over == nil {
 		return nil
 	}
+
 	var names []string
 	for _, v := range r.origin.Volumes {
 		names = append(names, v.Name)
 	}
+
 	for _, v := range r.inPlace.Over.Volumes() {
 		_, unfinished := v.FirstSync()
 		returns := slices.ContainsFunc(r.origin.Volumes, func(o OriginVolume) bool { return o.ID == v.id })
@@ -51,6 +55,7 @@ func (r *Restoring) keepStaying(ctx context.Context) error {
 			return fmt.Errorf("keeping volume %q, which is in its first sync: %w", v.name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -59,10 +64,12 @@ func (r *Restoring) addStaying(ctx context.Context, v *Volume, name string) erro
 	if number >= checkpoint.VolumesMax {
 		return fmt.Errorf("a group has at most %d volumes: %w", checkpoint.VolumesMax, ErrArgument)
 	}
+
 	old, err := r.inPlace.Over.shareBase(v.id)
 	if err != nil {
 		return err
 	}
+
 	file := &inPlaceFile{File: old.file, fs: r.dir.fs, original: old.saved.Load()}
 	b := &base{number: number, id: v.id, file: file, path: old.path}
 	sum, err := r.fillStaying(ctx, b, v)
@@ -70,11 +77,13 @@ func (r *Restoring) addStaying(ctx context.Context, v *Volume, name string) erro
 		b.close()
 		return err
 	}
+
 	r.staying = append(r.staying, stayingVolume{
 		info:   checkpoint.Volume{Number: number, ID: v.id, Name: name, Size: v.Size(), BlockSize: v.blockSize},
 		base:   b,
 		unsent: checkpoint.Map{Volume: number, Sum: sum},
 	})
+
 	return nil
 }
 
@@ -87,6 +96,7 @@ func (r *Restoring) fillStaying(ctx context.Context, b *base, v *Volume) (uint64
 	if err := copyEntries(ctx, b.leaves, v.base.leaves, v.Size(), replaceEntries); err != nil {
 		return 0, err
 	}
+
 	for _, x := range v.blocksInLog() {
 		for off := x.Off; off < x.End(); off += refillBytes {
 			if err := errors.Join(ctx.Err(), b.copyFrom(v, off, min(refillBytes, x.End()-off))); err != nil {
@@ -94,13 +104,16 @@ func (r *Restoring) fillStaying(ctx context.Context, b *base, v *Volume) (uint64
 			}
 		}
 	}
+
 	if err := errors.Join(b.file.Datasync(), b.leaves.Sync()); err != nil {
 		return 0, err
 	}
+
 	unsent, err := firstTodo(b.file, v.Size())
 	if err != nil {
 		return 0, err
 	}
+
 	stored, err := (&firstSyncs{dir: r.dir}).storeMap(b.id, 0, unsent)
 	return stored.sum, err
 }
@@ -109,6 +122,7 @@ func (r *Restoring) fillStaying(ctx context.Context, b *base, v *Volume) (uint64
 func (v *Volume) blocksInLog() (blocks ranges.Set) {
 	st := v.group.stacks.pin()
 	defer v.group.stacks.unpin(st)
+
 	for _, l := range st.layers {
 		written := l.volume(v.number)
 		if written == nil {
@@ -119,10 +133,12 @@ func (v *Volume) blocksInLog() (blocks ranges.Set) {
 			blocks.Add(off, min(alignUp(e.End()), v.Size())-off)
 		}
 	}
+
 	return blocks
 }
 
-// copyFrom writes the blocks of v in a range to b, with their leaves. A damaged block stays damaged.
+// copyFrom writes the blocks of v in a range to b, with their leaves. A damaged block stays
+// damaged.
 func (b *base) copyFrom(v *Volume, off, n int64) error {
 	p := make([]byte, n)
 	err := v.read(p, off)
@@ -137,6 +153,7 @@ func (b *base) copyFrom(v *Volume, off, n int64) error {
 	case err != nil:
 		return err
 	}
+
 	if err := writeSparse(b.file, p, off); err != nil {
 		return err
 	}

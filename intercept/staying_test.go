@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A restore in place keeps a volume that is in its first sync, with the writes that are only in the log, and sends all of it again.
-// The point has another volume of the same name.
+// A restore in place keeps a volume that is in its first sync, with the writes that are only in the
+// log, and sends all of it again. The point has another volume of the same name.
 func TestVolumeInItsFirstSyncStays(t *testing.T) {
 	seed := testenv.Seed(t)
 	rng, mem := rand.New(rand.NewPCG(seed, 0)), vfstest.NewMem(seed)
@@ -27,11 +27,13 @@ func TestVolumeInItsFirstSyncStays(t *testing.T) {
 	v, err := old.CreateVolume(VolumeSpec{Name: "a", Adopt: adoptedImage, BlockSize: 512})
 	noError(t, err)
 	noError(t, v.base.storeMissingLeaves(old.dir, make([]byte, 4*leaf.BlockSize), 0))
+
 	want := bytes.Clone(image)
 	for _, off := range []int64{512, 100 << 10, 200 << 10} {
 		copy(want[off:], "a write that is only in the log")
 		noError(t, v.WriteAt(want[off:off+512], off, true))
 	}
+
 	begin := func() *Restoring {
 		r, err := InPlace{Over: old}.BeginRestore(t.Context(), restoringDir, optionsOn(mem), origin, nil)
 		noError(t, err)
@@ -50,10 +52,12 @@ func TestVolumeInItsFirstSyncStays(t *testing.T) {
 	noError(t, MoveBases(mem, outdatedDir, restoringDir))
 	g := openWith(t, mem.AfterPowerLoss(), restoringDir, [][]byte{returning[0], want})
 	defer closeGroup(t, g)
+
 	stayed := g.Volumes()[1]
 	if stayed.ID() != v.ID() || stayed.Image() != adoptedImage || !strings.HasPrefix(stayed.Name(), "a-") {
 		t.Errorf("volume %s has the ID %s and the image %q", stayed.Name(), stayed.ID(), stayed.Image())
 	}
+
 	entries := make([]leaf.Entry, 5)
 	if noError(t, stayed.base.leaves.Load(entries, 0)); !entries[3].Known || entries[4].Known {
 		t.Errorf("the leaves are not those of the outdated group: %+v", entries)
@@ -62,13 +66,16 @@ func TestVolumeInItsFirstSyncStays(t *testing.T) {
 	e, err := g.Next(t.Context())
 	noError(t, err)
 	defer g.Requeue(e)
+
 	first, sent := e.Volumes()[1], make([]byte, len(want))
 	if noError(t, first.Old.ReadAt(sent, 0)); !leaf.IsZero(sent) {
 		t.Fatal("the first sync counts on content at the provider")
 	}
+
 	for _, x := range first.Extents {
 		noError(t, first.New.ReadAt(sent[x.Off:x.Off+x.Len], x.Off))
 	}
+
 	if first.Partial || !bytes.Equal(sent, want) {
 		t.Error("the first sync does not send the volume")
 	}

@@ -12,13 +12,14 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// SyncMode determines when a Flush or a write with FUA returns (guarantee G3). If On is false, it returns once the local log is
-// on stable storage. If On is true, it also waits until the data is in a committed point.
+// SyncMode determines when a Flush or a write with FUA returns (guarantee G3). If On is false, it
+// returns once the local log is on stable storage. If On is true, it also waits until the data is
+// in a committed point.
 type SyncMode struct {
 	On bool
 
-	// DegradeAfter is the longest time to wait for a commit. After that the group stops waiting until commits keep up again. Zero
-	// means no limit.
+	// DegradeAfter is the longest time to wait for a commit. After that the group stops waiting
+	// until commits keep up again. Zero means no limit.
 	DegradeAfter time.Duration
 }
 
@@ -44,7 +45,8 @@ type commitWaits struct {
 	released bool
 }
 
-// SetSync changes the sync mode, also for calls that are already waiting. The setting is not persistent.
+// SetSync changes the sync mode, also for calls that are already waiting. The setting is not
+// persistent.
 func (g *Group) SetSync(m SyncMode) { g.commitWaits.set(m) }
 
 func (w *commitWaits) set(m SyncMode) {
@@ -63,8 +65,8 @@ func (w *commitWaits) status() SyncStatus {
 	return w.SyncStatus
 }
 
-// ReleaseSync fails all current and future calls that wait for a commit, so that the frontends can be closed while the provider
-// is unreachable.
+// ReleaseSync fails all current and future calls that wait for a commit, so that the frontends can
+// be closed while the provider is unreachable.
 func (g *Group) ReleaseSync() { g.commitWaits.release() }
 
 func (w *commitWaits) release() {
@@ -74,16 +76,20 @@ func (w *commitWaits) release() {
 	w.stacks.notify()
 }
 
-// await waits until all records up to seq are committed, if the mode requires that. The records must already be durable
-// locally. If hungUp is not nil, await fails once it reports that the host has disconnected. Otherwise the waiting call would
-// lock other hosts out of the volume for as long as the provider is unreachable.
+// await waits until all records up to seq are committed, if the mode requires that. The records
+// must already be durable locally. If hungUp is not nil, await fails once it reports that the host
+// has disconnected. Otherwise the waiting call would lock other hosts out of the volume for as long
+// as the provider is unreachable.
 func (w *commitWaits) await(seq ident.Seq, hungUp func() bool) error {
 	if ok, _, err := w.decide(seq, 0); ok || err != nil {
 		return err
 	}
+
 	w.addWaiting(1)
 	defer w.addWaiting(-1)
+
 	w.sealer.requestSeal() // seq is already reserved, so the sealed epoch includes it
+
 	began := time.Now()
 	for {
 		changed := w.stacks.next()
@@ -91,12 +97,14 @@ func (w *commitWaits) await(seq ident.Seq, hungUp func() bool) error {
 		if ok || err != nil {
 			return err
 		}
+
 		if hungUp != nil {
 			if time.Since(began) >= hungUpEvery && hungUp() {
 				return fmt.Errorf("%w: the host disconnected while its flush was waiting for a commit", target.ErrClosed)
 			}
 			left = min(cmp.Or(left, hungUpEvery), hungUpEvery)
 		}
+
 		waitChange(changed, left)
 	}
 }
@@ -117,12 +125,13 @@ func waitChange(changed <-chan struct{}, left time.Duration) {
 	}
 }
 
-// decide reports whether a call that covers seq may return after it has waited for the given time. If not, left is the time
-// after which to check again even if nothing changes, or 0 for no timeout.
+// decide reports whether a call that covers seq may return after it has waited for the given time.
+// If not, left is the time after which to check again even if nothing changes, or 0 for no timeout.
 func (w *commitWaits) decide(seq ident.Seq, waited time.Duration) (ok bool, left time.Duration, err error) {
 	w.Lock()
 	m, released := w.SyncStatus, w.released
 	w.Unlock()
+
 	switch {
 	case !m.On || m.Degraded || !w.ledger.replicating.Load() || w.ledger.committedEnd() >= seq:
 		return true, 0, nil
@@ -135,6 +144,7 @@ func (w *commitWaits) decide(seq ident.Seq, waited time.Duration) (ok bool, left
 	case waited < m.DegradeAfter:
 		return false, m.DegradeAfter - waited, nil
 	}
+
 	w.degrade(true, fmt.Sprintf("a flush has waited %v for its commit", m.DegradeAfter))
 	return true, 0, nil
 }
@@ -153,17 +163,21 @@ func (w *commitWaits) degrade(on bool, why string) {
 		w.Degraded = on
 	}
 	w.Unlock()
+
 	if !changed {
 		return
 	}
+
 	w.logger.Warn("sync mode has entered or left the degraded state", "degraded", on, "reason", why)
 	if w.onDegraded != nil {
 		w.onDegraded(on, why)
 	}
+
 	w.stacks.notify()
 }
 
-// noteCommit ends the degraded state if the epoch was committed within DegradeAfter of being sealed.
+// noteCommit ends the degraded state if the epoch was committed within DegradeAfter of being
+// sealed.
 func (w *commitWaits) noteCommit(sealed time.Time) {
 	st := w.status()
 	if took := w.now().Sub(sealed); st.Degraded && took < st.DegradeAfter {

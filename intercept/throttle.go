@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-// replicationThrottle slows hosts to below the commit rate, so that a lagging group catches up while they keep writing. It
-// delays only the acknowledgements, so writes keep their arrival order.
+// replicationThrottle slows hosts to below the commit rate, so that a lagging group catches up
+// while they keep writing. It delays only the acknowledgements, so writes keep their arrival order.
 type replicationThrottle struct {
 	log    *wal.Log
 	ledger *ledger
@@ -29,21 +29,23 @@ const (
 	hurryFraction    = 0.25    // the fraction while SetHardThrottle is on
 	throttleRateMin  = 1 << 20 // hosts are never slowed below this many bytes per second
 
-	// throttleWaitMax is the longest delay of an acknowledgement. Hosts treat a request as lost after 30 s, and a closing frontend
-	// waits for the delay.
+	// throttleWaitMax is the longest delay of an acknowledgement. Hosts treat a request as lost
+	// after 30 s, and a closing frontend waits for the delay.
 	throttleWaitMax = 10 * time.Second
 )
 
-// SetThrottle sets whether hosts are slowed down while the group lags. It is off by default. Hosts are limited to 0.8 times the
-// recent commit rate, but get at least 1 MiB/s. A group lags if it overflows or half of its log is used. Hosts are not slowed
-// before the first commit, and no acknowledgement is delayed for more than 10 s, however many are waiting.
+// SetThrottle sets whether hosts are slowed down while the group lags. It is off by default. Hosts
+// are limited to 0.8 times the recent commit rate, but get at least 1 MiB/s. A group lags if it
+// overflows or half of its log is used. Hosts are not slowed before the first commit, and no
+// acknowledgement is delayed for more than 10 s, however many are waiting.
 func (g *Group) SetThrottle(on bool) { g.replicationThrottle.set(&g.replicationThrottle.on, on) }
 
 // Throttle returns whether SetThrottle is on.
 func (g *Group) Throttle() bool { return g.replicationThrottle.on.Load() }
 
-// SetHardThrottle sets whether hosts are limited to a quarter of the recent commit rate, but at least 1 MiB/s, however small the lag is.
-// It is for callers that wait for the backlog to drain almost completely. It is off by default and is not persistent.
+// SetHardThrottle sets whether hosts are limited to a quarter of the recent commit rate, but at
+// least 1 MiB/s, however small the lag is. It is for callers that wait for the backlog to drain
+// almost completely. It is off by default and is not persistent.
 func (g *Group) SetHardThrottle(on bool) { g.replicationThrottle.set(&g.replicationThrottle.hurry, on) }
 
 // set sets t.on or t.hurry. If both are then off, it wakes all waiters.
@@ -66,16 +68,20 @@ func (t *replicationThrottle) delay(n int64) {
 	if !t.on.Load() && !t.hurry.Load() {
 		return
 	}
+
 	rate := t.allowed()
 	if rate == 0 {
 		return
 	}
+
 	wait, lifted := t.take(n, rate, time.Now())
 	if wait <= 0 {
 		return
 	}
+
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
+
 	select {
 	case <-timer.C:
 	case <-lifted:
@@ -98,8 +104,8 @@ func (t *replicationThrottle) allowed() float64 {
 	return max(draining*throttleFraction, throttleRateMin)
 }
 
-// take reserves n bytes at rate. It returns the delay, which is at most throttleWaitMax, and a channel that is closed when
-// throttling is turned off.
+// take reserves n bytes at rate. It returns the delay, which is at most throttleWaitMax, and a
+// channel that is closed when throttling is turned off.
 func (t *replicationThrottle) take(n int64, rate float64, now time.Time) (time.Duration, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -118,10 +124,11 @@ const (
 	destageDelayMax           = 400 * time.Millisecond // longest delay of one acknowledgement
 )
 
-// destageThrottle keeps hosts from filling the log, which would stall them all until a whole layer is destaged. While the log
-// is more than half full and a layer is being destaged, it delays acknowledgements so that the free space lasts until the layer
-// is done. The rate depends on the local disk, never on the replication link. The destager reports its progress to the
-// throttle, which calls no other component.
+// destageThrottle keeps hosts from filling the log, which would stall them all until a whole layer
+// is destaged. While the log is more than half full and a layer is being destaged, it delays
+// acknowledgements so that the free space lasts until the layer is done. The rate depends on the
+// local disk, never on the replication link. The destager reports its progress to the throttle,
+// which calls no other component.
 type destageThrottle struct {
 	used func() (used, limit int64) // returns the usage of the log
 	on   atomic.Bool                // a layer is being destaged
@@ -135,11 +142,13 @@ type destageThrottle struct {
 	delayed     time.Time // when an acknowledgement was last delayed
 }
 
-// schedule spaces out acknowledgements. It holds the time at which the next one is due. A rate.Limiter does not fit here:
-// the rate changes with every write, and a token bucket would charge earlier writes again at the new rate.
+// schedule spaces out acknowledgements. It holds the time at which the next one is due. A
+// rate.Limiter does not fit here: the rate changes with every write, and a token bucket would
+// charge earlier writes again at the new rate.
 type schedule struct{ next time.Time }
 
-// take returns the delay, capped at most, for acknowledging n bytes at rate bytes per second. Idle time earns no credit.
+// take returns the delay, capped at most, for acknowledging n bytes at rate bytes per second. Idle
+// time earns no credit.
 func (s *schedule) take(n int64, rate float64, now time.Time, most time.Duration) time.Duration {
 	wait := min(max(s.next.Sub(now), 0), most)
 	s.next = now.Add(wait + time.Duration(float64(n)/rate*float64(time.Second)))
@@ -161,7 +170,8 @@ func (b *destageThrottle) advance(share float64) {
 	b.done = b.bytes * min(share, 1)
 }
 
-// excludePause leaves a voluntary pause out of the measured rate, because it says nothing about the speed of the disk.
+// excludePause leaves a voluntary pause out of the measured rate, because it says nothing about the
+// speed of the disk.
 func (b *destageThrottle) excludePause(d time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -178,18 +188,22 @@ func (b *destageThrottle) end(now time.Time) {
 	}
 }
 
-// wait returns the delay for acknowledging n bytes. own is the schedule of the volume, and volumes is the number of volumes in
-// the group. A volume that writes less than its share of the rate is not delayed because of the others.
+// wait returns the delay for acknowledging n bytes. own is the schedule of the volume, and volumes
+// is the number of volumes in the group. A volume that writes less than its share of the rate is
+// not delayed because of the others.
 func (b *destageThrottle) wait(n int64, own *schedule, volumes int, now time.Time) time.Duration {
 	used, limit := b.used()
 	if used < limit/4 || used < limit/2 && !b.delayedRecently(now) {
 		return 0
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if b.pastBytes+b.done == 0 {
 		return 0 // no rate is known yet
 	}
+
 	destaging := (b.pastBytes + b.done) / max(b.pastTime+now.Sub(b.began), 1).Seconds()
 	lasts := float64(limit-used) / (b.bytes - b.done + float64(limit)/destageThrottleMargin)
 	rate := max(destaging*min(lasts, destageThrottleMaxFactor), destaging/destageThrottleMinDivisor, throttleRateMin)
@@ -197,6 +211,7 @@ func (b *destageThrottle) wait(n int64, own *schedule, volumes int, now time.Tim
 	if wait < destageDelayMin {
 		return 0
 	}
+
 	b.delayed = now
 	return wait
 }

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A host ten times as fast as the destager is throttled to the destager's rate and never fills the log, for any layer size. A lightly
-// written volume beside it is not delayed.
+// A host ten times as fast as the destager is throttled to the destager's rate and never fills the
+// log, for any layer size. A lightly written volume beside it is not delayed.
 func TestBrake(t *testing.T) {
 	const limit, rate = 4096 * mib, 200 * mib
 	for _, layer := range []int64{64 * mib, 1024 * mib, 2048 * mib} {
@@ -28,11 +28,13 @@ func TestBrake(t *testing.T) {
 				}
 				now, longest = now.Add(wait+time.Second*mib/(10*rate)), max(longest, wait)
 			}
+
 			b.end(now)
 			if used -= layer; used < limit/4 {
 				t.Fatalf("layers of %d: slowed down below the rate of destaging", layer)
 			}
 		}
+
 		if even := time.Second * mib / rate; longest > 3*even {
 			t.Errorf("layers of %d: a wait of %v, where %v would be even", layer, longest, even)
 		}
@@ -51,6 +53,7 @@ func TestBrakeAfterRest(t *testing.T) {
 		b.wait(4*mib, &own, 1, now)
 		return b.wait(4*mib, &own, 1, now)
 	}
+
 	if got, want := waitAfter(8*time.Second), waitAfter(0); got != want || want == 0 {
 		t.Errorf("a write waits %v after a rest, and %v without", got, want)
 	}

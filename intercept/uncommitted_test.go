@@ -10,11 +10,12 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// Writes since the last commit are reported at every stage: in the current epoch, sealed, and destaged with replication off. After the
-// commit they are no longer reported.
+// Writes since the last commit are reported at every stage: in the current epoch, sealed, and
+// destaged with replication off. After the commit they are no longer reported.
 func TestUncommitted(t *testing.T) {
 	g, _ := memGroup(t)
 	defer closeGroup(t, g)
+
 	v := mustCreateVolume(t, g, "v", 1<<20)
 	told := func(what string, committed ident.Seq, want ...Extent) {
 		t.Helper()
@@ -28,6 +29,7 @@ func TestUncommitted(t *testing.T) {
 			}
 		}
 	}
+
 	told("nothing written", 0)
 	mustWrite(t, v, 5000, fill(1, 100))
 	told("written", 0, Extent{Off: 5000, Len: 100})
@@ -40,11 +42,13 @@ func TestUncommitted(t *testing.T) {
 	if err := v.Trim(200<<10, 4096, false); err != nil {
 		t.Fatal(err)
 	}
+
 	written, trimmed := Extent{Off: 100 << 10, Len: 512}, Extent{Off: 200 << 10, Len: 4096, Zero: true}
 	told("written and trimmed", first, written, trimmed)
 	second := seal(t, g, "")
 	g.SetReplication(false)
 	awaitDestaged(t, g, second)
+
 	whole := Extent{Off: 100 << 10, Len: 4096} // only the blocks are known
 	got, _, err := v.Uncommitted(0, v.Size())
 	if err != nil || len(got) < 1 || got[0].Off != whole.Off || got[0].Len != whole.Len {
@@ -55,24 +59,29 @@ func TestUncommitted(t *testing.T) {
 	}
 }
 
-// A concurrent commit does not make the result incomplete: it names either the new point, or all changes since the old one.
+// A concurrent commit does not make the result incomplete: it names either the new point, or all
+// changes since the old one.
 //
 //weir:race-soak-only
 //weir:extra
 func TestUncommittedWhileCommitting(t *testing.T) {
 	g, _ := create(t, testOptions())
 	defer closeGroup(t, g)
+
 	v := mustCreateVolume(t, g, "v", 1<<20)
 	mustWrite(t, v, 0, fill(1, 1<<20))
 	seal(t, g, "")
 	commit(t, g, next(t, g))
 	g.SetReplication(false)
+
 	type written struct {
 		off int64
 		end ident.Seq
 	}
+
 	var last atomic.Pointer[written]
 	last.Store(new(written))
+
 	ask := func() error {
 		w := last.Load()
 		got, p, err := v.Uncommitted(0, v.Size())
@@ -81,6 +90,7 @@ func TestUncommittedWhileCommitting(t *testing.T) {
 		}
 		return fmt.Errorf("byte %d, written up to %d, is not told since %d: %+v", w.off, w.end, p.End, got)
 	}
+
 	stop, asked := make(chan struct{}), make(chan error, 1)
 	go func() {
 		for {
@@ -96,6 +106,7 @@ func TestUncommittedWhileCommitting(t *testing.T) {
 			}
 		}
 	}()
+
 	for i := range int64(100) {
 		off := i * leaf.BlockSize
 		mustWrite(t, v, off, fill(byte(i), 100))
@@ -104,6 +115,7 @@ func TestUncommittedWhileCommitting(t *testing.T) {
 		last.Store(&written{off, end})
 		commit(t, g, next(t, g))
 	}
+
 	close(stop)
 	if err := <-asked; err != nil {
 		t.Error(err)

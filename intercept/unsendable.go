@@ -10,11 +10,13 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// An epoch cannot be committed while its new content is damaged in a way that Salvage does not get past. Returned epochs are normally merged with later ones, so
-// replication continues once a host has overwritten the damage. That does not happen if the epoch must end where it does, as at a
+// An epoch cannot be committed while its new content is damaged in a way that Salvage does not get
+// past. Returned epochs are normally merged with later ones, so replication continues once a host
+// has overwritten the damage. That does not happen if the epoch must end where it does, as at a
 // named point. The outbox then skips that point.
 
-// failedReads collects the damaged ranges that reads of a view have met. It is safe for concurrent use.
+// failedReads collects the damaged ranges that reads of a view have met. It is safe for concurrent
+// use.
 type failedReads struct {
 	mu     sync.Mutex
 	ranges []target.Range
@@ -44,7 +46,8 @@ func (f *failedReads) take() []target.Range {
 	return list
 }
 
-// skipIfUnsendable gives up the end of e, which is not released yet, if e cannot be sent but a later epoch may be.
+// skipIfUnsendable gives up the end of e, which is not released yet, if e cannot be sent but a
+// later epoch may be.
 func (o *outbox) skipIfUnsendable(e *Epoch) {
 	for i := range e.vols {
 		if !o.damagedAndOverwritten(&e.vols[i]) || !o.stacks.skip(e.end) {
@@ -61,8 +64,8 @@ func (o *outbox) skipIfUnsendable(e *Epoch) {
 	}
 }
 
-// damagedAndOverwritten reports whether a range that the epoch must send is still unreadable at the epoch's end, and is
-// readable in the current content of the volume.
+// damagedAndOverwritten reports whether a range that the epoch must send is still unreadable at the
+// epoch's end, and is readable in the current content of the volume.
 func (o *outbox) damagedAndOverwritten(v *EpochVolume) bool {
 	now := v.New.(*view)
 	for _, r := range now.failed.take() {
@@ -72,18 +75,23 @@ func (o *outbox) damagedAndOverwritten(v *EpochVolume) bool {
 			if from >= to {
 				break
 			}
+
 			p := make([]byte, to-from)
 			if !isDamage(now.ReadAt(p, from)) {
 				continue
 			}
+
 			st := o.stacks.pin()
 			err := o.content.read(st, now.base, p, from, nil)
 			o.stacks.unpin(st)
+
 			if err == nil {
 				return true
 			}
+
 			o.shadows.dir.damage.suspect(now.base.number, from, to-from)
 		}
 	}
+
 	return false
 }

@@ -13,8 +13,9 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// View is the content of one volume at one log position. Reads beyond the volume's size at that position return zeroes. A View
-// is safe for concurrent use and is valid until its epoch is released.
+// View is the content of one volume at one log position. Reads beyond the volume's size at that
+// position return zeroes. A View is safe for concurrent use and is valid until its epoch is
+// released.
 type View interface {
 	ReadAt(p []byte, off int64) error
 }
@@ -41,11 +42,14 @@ func (v *view) ReadAt(p []byte, off int64) error {
 	if v.unknown {
 		return &target.MediumError{Off: off, Len: n, Err: errLostMap}
 	}
+
 	v.pin.mu.RLock()
 	defer v.pin.mu.RUnlock()
+
 	if v.pin.released {
 		return target.ErrClosed
 	}
+
 	p, at, began := p[:n], off, clock()
 	var err error
 	read := func(to int64) {
@@ -53,12 +57,14 @@ func (v *view) ReadAt(p []byte, off int64) error {
 			err = v.pin.content.readOrRecover(v.pin.stack, v.base, p[at-off:to-off], at, &v.pin.pastPoint)
 		}
 	}
+
 	v.unsent.Within(off, off+n, func(from, to int64) bool {
 		read(from)
 		clear(p[from-off : to-off])
 		at = to
 		return err == nil
 	})
+
 	read(off + n)
 	v.ahead.read(off, len(p), began)
 	if err != nil {
@@ -67,8 +73,8 @@ func (v *view) ReadAt(p []byte, off int64) error {
 	return err
 }
 
-// pinnedPoint is a point that several views share. It consists of the layers up to the point, on top of the base and its
-// shadows. Reads fail after release.
+// pinnedPoint is a point that several views share. It consists of the layers up to the point, on
+// top of the base and its shadows. Reads fail after release.
 type pinnedPoint struct {
 	pastPoint
 	content *contentReader
@@ -80,7 +86,8 @@ type pinnedPoint struct {
 	released bool
 }
 
-// pinLocked pins the point that ends at end, including its layers that are not destaged. The stacks must be locked.
+// pinLocked pins the point that ends at end, including its layers that are not destaged. The stacks
+// must be locked.
 func (c *contentReader) pinLocked(end ident.Seq, t *table) *pinnedPoint {
 	var layers []*layer
 	for _, l := range c.stacks.current.Load().layers {
@@ -88,7 +95,14 @@ func (c *contentReader) pinLocked(end ident.Seq, t *table) *pinnedPoint {
 			layers = append(layers, l)
 		}
 	}
-	p := &pinnedPoint{pastPoint: pastPoint{shadows: c.shadows, end: end}, content: c, table: t, stack: c.stacks.newLocked(layers)}
+
+	p := &pinnedPoint{
+		pastPoint: pastPoint{shadows: c.shadows, end: end},
+		content:   c,
+		table:     t,
+		stack:     c.stacks.newLocked(layers),
+	}
+
 	p.stack.view = true
 	c.stacks.views[p] = struct{}{}
 	return p
@@ -108,7 +122,8 @@ func (p *pinnedPoint) release() {
 	p.content.stacks.unpin(p.stack)
 }
 
-// rebase drops l, which has just been destaged, from p's stack, so that its log segments can be reused.
+// rebase drops l, which has just been destaged, from p's stack, so that its log segments can be
+// reused.
 func (p *pinnedPoint) rebase(l *layer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -123,8 +138,9 @@ func (p *pinnedPoint) rebase(l *layer) {
 	p.content.stacks.unpin(old)
 }
 
-// contentReader reads the content of volumes. Ranges that a layer of the stack covers come from the log. The rest comes from
-// the base, or from a shadow if the base has advanced past the requested point. It modifies nothing.
+// contentReader reads the content of volumes. Ranges that a layer of the stack covers come from the
+// log. The rest comes from the base, or from a shadow if the base has advanced past the requested
+// point. It modifies nothing.
 type contentReader struct {
 	log     *wal.Log
 	stacks  *stacks
@@ -140,12 +156,14 @@ type readScratch struct {
 
 var readerPool = sync.Pool{New: func() any { return new(readScratch) }}
 
-// read fills p with the content at off of b's volume, as seen through st. The caller must have pinned st. If at is not nil, the
-// base is read as it was at that point.
+// read fills p with the content at off of b's volume, as seen through st. The caller must have
+// pinned st. If at is not nil, the base is read as it was at that point.
 func (c *contentReader) read(st *stack, b *base, p []byte, off int64, at *pastPoint) error {
 	r := readerPool.Get().(*readScratch)
 	defer readerPool.Put(r)
+
 	r.todo = append(r.todo[:0], target.Range{Off: off, Len: int64(len(p))})
+
 	for i := len(st.layers) - 1; i >= 0 && len(r.todo) > 0; i-- {
 		v := st.layers[i].volume(b.number)
 		if v == nil {
@@ -155,6 +173,7 @@ func (c *contentReader) read(st *stack, b *base, p []byte, off int64, at *pastPo
 			return err
 		}
 	}
+
 	for _, s := range r.todo {
 		err := b.read(p[s.Off-off:s.End()-off], s.Off, at)
 		if (errors.Is(err, errLeaf) || errors.Is(err, ErrGivenUp)) && c.shadows.dir.lacksContent() {
@@ -164,15 +183,18 @@ func (c *contentReader) read(st *stack, b *base, p []byte, off int64, at *pastPo
 			return err
 		}
 	}
+
 	return nil
 }
 
 // readLayer reads the parts of r.todo that m covers, and leaves the other parts in r.todo.
 func (c *contentReader) readLayer(r *readScratch, m extent.Map, p []byte, off int64) error {
 	r.next = r.next[:0]
+
 	for _, s := range r.todo {
 		at := s.Off
 		r.entries = m.Append(r.entries[:0], s.Off, s.End())
+
 		for _, e := range r.entries {
 			if at < e.Off {
 				r.next = append(r.next, target.Range{Off: at, Len: e.Off - at})
@@ -182,10 +204,12 @@ func (c *contentReader) readLayer(r *readScratch, m extent.Map, p []byte, off in
 				return err
 			}
 		}
+
 		if at < s.End() {
 			r.next = append(r.next, target.Range{Off: at, Len: s.End() - at})
 		}
 	}
+
 	r.todo, r.next = r.next, r.todo
 	return nil
 }

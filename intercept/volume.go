@@ -21,7 +21,8 @@ var (
 	_ target.Queuer      = (*Volume)(nil)
 )
 
-// Volume is one volume of a group. It is a target.Device; every mutating call goes to the group's log.
+// Volume is one volume of a group. It is a target.Device; every mutating call goes to the group's
+// log.
 type Volume struct {
 	group            *Group
 	number           uint32
@@ -77,13 +78,14 @@ func (v *Volume) checkWrite(off, n int64) error {
 	return nil
 }
 
-// ReadAt implements target.Device. The data is verified. Damage is repaired from the RepairSource if possible, and is otherwise
-// reported as a *target.MediumError.
+// ReadAt implements target.Device. The data is verified. Damage is repaired from the RepairSource
+// if possible, and is otherwise reported as a *target.MediumError.
 func (v *Volume) ReadAt(p []byte, off int64) error {
 	began := clock()
 	if err := v.check(off, int64(len(p))); err != nil || len(p) == 0 {
 		return err
 	}
+
 	err := poison.InSectors(p, off, v.readUnpoisoned)
 	if err != nil && (off|int64(len(p)))%poison.SectorBytes != 0 && !errors.Is(err, poison.ErrLost) {
 		err = v.Inspect(p, off) // the damage may be in the rest of a sector
@@ -91,25 +93,29 @@ func (v *Volume) ReadAt(p []byte, off int64) error {
 	if err != nil {
 		return err
 	}
+
 	v.group.activity.note()
 	v.stats.read(int64(len(p)))
 	v.latency.histograms[OpRead].add(began, 1)
 	return nil
 }
 
-// Inspect is ReadAt for Weir's own reads, such as comparisons with the provider. They do not count in the volume's statistics,
-// and return poison sectors as content.
+// Inspect is ReadAt for Weir's own reads, such as comparisons with the provider. They do not count
+// in the volume's statistics, and return poison sectors as content.
 func (v *Volume) Inspect(p []byte, off int64) error {
 	if err := v.check(off, int64(len(p))); err != nil || len(p) == 0 {
 		return err
 	}
+
 	st := v.group.stacks.pin()
 	err := v.group.content.readOrRecover(st, v.base, p, off, nil)
 	v.group.stacks.unpin(st)
+
 	if err != nil && isDamage(err) {
 		v.repair(off, off+int64(len(p)))
 		err = v.read(p, off)
 	}
+
 	if err != nil {
 		return fmt.Errorf("volume %q: %w", v.name, err)
 	}
@@ -127,8 +133,8 @@ func (v *Volume) writeAt(at *turn, p []byte, off int64, fua bool) error {
 	return w.one[0].Err
 }
 
-// WriteBatch implements target.BatchWriter. All ops that fit are reserved together and appended with one vectored write. If any
-// op requests FUA, the whole batch is made durable.
+// WriteBatch implements target.BatchWriter. All ops that fit are reserved together and appended
+// with one vectored write. If any op requests FUA, the whole batch is made durable.
 func (v *Volume) WriteBatch(ops []target.WriteOp) { v.writeBatch(nil, ops) }
 
 func (v *Volume) writeBatch(at *turn, ops []target.WriteOp) {
@@ -137,7 +143,8 @@ func (v *Volume) writeBatch(at *turn, ops []target.WriteOp) {
 	w.write(v, ops)
 }
 
-// WriteZeroes implements target.Device. It is one record, whatever the length, so ZeroFast is always honoured.
+// WriteZeroes implements target.Device. It is one record, whatever the length, so ZeroFast is
+// always honoured.
 func (v *Volume) WriteZeroes(off, n int64, flags target.ZeroFlags) error {
 	return v.writeZeroes(nil, off, n, flags)
 }
@@ -186,16 +193,25 @@ func (v *Volume) flush(hungUp func() bool) error {
 func (v *Volume) Image() string { return v.base.path }
 
 func (g *Group) newVolume(info *checkpoint.Volume, b *base) *Volume {
-	v := &Volume{group: g, number: info.Number, id: info.ID, name: info.Name, blockSize: info.BlockSize, base: b,
-		tagger: classify.NewTagger(), handle: new(Handle)}
+	v := &Volume{
+		group:     g,
+		number:    info.Number,
+		id:        info.ID,
+		name:      info.Name,
+		blockSize: info.BlockSize,
+		base:      b,
+		tagger:    classify.NewTagger(),
+		handle:    new(Handle),
+	}
+
 	v.handle.volume.Store(v)
 	v.size.Store(info.Size)
 	v.cached.Store(g.opt.Cached != nil && g.opt.Cached(v.id))
 	return v
 }
 
-// turn implements target.Turn, through which a frontend submits several requests that arrived together. Reads go directly to
-// the embedded Volume.
+// turn implements target.Turn, through which a frontend submits several requests that arrived
+// together. Reads go directly to the embedded Volume.
 type turn struct {
 	*Volume
 	queued      wal.Turn
@@ -228,6 +244,7 @@ func (p *turn) Await(fua bool) error {
 	if p.last == 0 {
 		return nil
 	}
+
 	owed := p.unthrottled
 	p.unthrottled = 0
 	if err := p.awaitAck(p.last, owed, fua, p.queued.HungUp); err != nil {
@@ -236,6 +253,7 @@ func (p *turn) Await(fua bool) error {
 	if fua {
 		p.plain, p.fua = p.plain+p.fua, 0
 	}
+
 	p.latency.histograms[OpWrite].add(p.began, p.plain)
 	p.plain = 0
 	return nil

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// recordBytesMax is the largest write that is logged atomically as one record. A longer write is split into several records,
-	// and a crash may keep only a prefix of them.
+	// recordBytesMax is the largest write that is logged atomically as one record. A longer write
+	// is split into several records, and a crash may keep only a prefix of them.
 	recordBytesMax = 4 << 20
 	batchRecords   = 256  // most records in one batch
 	zeroRecordMin  = 4096 // an all-zero write of at least this many bytes is logged without its payload
@@ -71,6 +71,7 @@ func (w *writer) write(v *Volume, ops []target.WriteOp) {
 			w.add(v, op)
 		}
 	}
+
 	w.submit(v, false)
 	err := w.await(v)
 	for i := range ops {
@@ -78,10 +79,12 @@ func (w *writer) write(v *Volume, ops []target.WriteOp) {
 			ops[i].Err = err
 		}
 	}
+
 	if w.turn != nil {
 		w.turn.stored(began, ops)
 		return
 	}
+
 	plain, fua := succeeded(ops)
 	v.latency.histograms[OpWrite].add(began, plain+fua)
 }
@@ -130,12 +133,15 @@ func (w *writer) append(v *Volume, rec wal.Record, tag classify.Tag, op *target.
 	w.fua = w.fua || fua
 }
 
-// submit logs the batch and, on failure, sets the error of its ops. If more is true, the call keeps its turn in the log.
+// submit logs the batch and, on failure, sets the error of its ops. If more is true, the call keeps
+// its turn in the log.
 func (w *writer) submit(v *Volume, more bool) {
 	if len(w.ops) == 0 {
 		return
 	}
+
 	w.batch.More = more || w.turn != nil
+
 	if err := w.log(v); err != nil {
 		err = deviceError(err)
 		for _, op := range w.ops {
@@ -144,20 +150,24 @@ func (w *writer) submit(v *Volume, more bool) {
 	} else {
 		w.last, w.logged = w.batch.Last(), w.logged+w.bytes
 	}
+
 	w.reset()
 }
 
-// log reserves the batch's place in the log, writes it, inserts it into the active layer, and marks it complete.
+// log reserves the batch's place in the log, writes it, inserts it into the active layer, and marks
+// it complete.
 func (w *writer) log(v *Volume) error {
 	g, b := v.group, &w.batch
 	if err := g.log.Reserve(b); err != nil {
 		return err
 	}
+
 	err := g.log.Write(b)
 	if err == nil {
 		insert(b.Context.(*layer), v.number, b.Records, w.tags)
 		v.noteSupplied(b.Records)
 	}
+
 	g.activity.note()
 	if most := g.log.Limit() / 4; b.Since.Bytes >= min(g.opt.EpochBytes, most) || b.Since.Records*g.opt.Pool.recordCost >= most {
 		g.sealer.requestSeal()
@@ -168,7 +178,8 @@ func (w *writer) log(v *Volume) error {
 	return err
 }
 
-// await waits until the logged writes may be acknowledged. If the frontend has a turn, the wait is deferred to turn.Await.
+// await waits until the logged writes may be acknowledged. If the frontend has a turn, the wait is
+// deferred to turn.Await.
 func (w *writer) await(v *Volume) error {
 	if w.last == 0 {
 		return nil
@@ -191,6 +202,7 @@ func insert(l *layer, number uint32, recs []wal.Record, tags []classify.Tag) {
 		host, expected = host+r.Len, expected+tags[i].Estimate(r.Len)
 		payload += int64(len(r.Payload))
 	}
+
 	v.hostBytes.Add(host)
 	v.payload.Add(payload)
 	v.expected.Add(expected)
@@ -201,13 +213,16 @@ func (v *Volume) zero(p *turn, off, n int64, flags wal.Flags, fua bool) error {
 	if err := v.checkWrite(off, n); err != nil || n == 0 {
 		return err
 	}
+
 	w := v.newWriter(p)
 	defer w.done(v)
+
 	tag := v.tagger.TagZero(off, n)
 	w.append(v, wal.Record{Kind: wal.KindZero, Flags: flags, Volume: v.number, Off: off, Len: n}, tag, &w.one[0], fua)
 	w.batch.Frees = true
 	w.submit(v, false)
 	w.batch.Frees = false
+
 	if err := w.one[0].Err; err != nil {
 		return err
 	}
@@ -227,17 +242,19 @@ func deviceError(err error) error {
 	return fmt.Errorf("%w: %w", target.ErrIO, err)
 }
 
-// A host cannot detect that the gateway has lost its page cache. It treats every acknowledged write as stored, and its next
-// flush succeeds because there is nothing left to sync. Writes are therefore made durable before they are acknowledged, unless
-// the user has enabled cached writes for the volume.
+// A host cannot detect that the gateway has lost its page cache. It treats every acknowledged write
+// as stored, and its next flush succeeds because there is nothing left to sync. Writes are
+// therefore made durable before they are acknowledged, unless the user has enabled cached writes
+// for the volume.
 
 // Cached reports whether writes without FUA are acknowledged before they are on stable storage.
 func (v *Volume) Cached() bool { return v.cached.Load() }
 
-// SetCached turns cached writes on or off; they are off by default. When they are on, a write without FUA is acknowledged as
-// soon as it is in the log's page cache. It then survives a crash of the process, but survives a power loss only after a later
-// Flush has returned. When they are off, every acknowledged write is on stable storage, including those acknowledged before
-// this call. The setting is not persistent; see Options.Cached.
+// SetCached turns cached writes on or off; they are off by default. When they are on, a write
+// without FUA is acknowledged as soon as it is in the log's page cache. It then survives a crash of
+// the process, but survives a power loss only after a later Flush has returned. When they are off,
+// every acknowledged write is on stable storage, including those acknowledged before this call. The
+// setting is not persistent; see Options.Cached.
 func (v *Volume) SetCached(on bool) error {
 	v.cached.Store(on)
 	if on {
@@ -250,13 +267,14 @@ func (v *Volume) SetCached(on bool) error {
 	return nil
 }
 
-// awaitAck blocks until n bytes of writes that end at seq may be acknowledged: they are as durable as promised, and all
-// throttling delays have passed. hungUp may be nil.
+// awaitAck blocks until n bytes of writes that end at seq may be acknowledged: they are as durable
+// as promised, and all throttling delays have passed. hungUp may be nil.
 func (v *Volume) awaitAck(seq ident.Seq, n int64, fua bool, hungUp func() bool) (err error) {
 	g, large := v.group, n >= largeWriteBytes
 	if large {
 		g.floodThrottle.wroteLarge(&v.flood)
 	}
+
 	switch {
 	case fua:
 		err = g.durable(&v.flood, seq, hungUp)
@@ -268,9 +286,11 @@ func (v *Volume) awaitAck(seq ident.Seq, n int64, fua bool, hungUp func() bool) 
 	case g.log.NeedsSync():
 		large, err = true, g.log.SyncOldest()
 	}
+
 	if err != nil {
 		return deviceError(err)
 	}
+
 	var wait time.Duration
 	if large {
 		wait = max(g.disk.Pause(), v.flood.pause())
@@ -278,16 +298,18 @@ func (v *Volume) awaitAck(seq ident.Seq, n int64, fua bool, hungUp func() bool) 
 	if g.destageThrottle.on.Load() {
 		wait = max(wait, g.destageThrottle.wait(n, &v.throttleSchedule, len(g.stacks.table.Load().volumes), time.Now()))
 	}
+
 	time.Sleep(wait)
 	g.replicationThrottle.delay(n)
 	return v.check(0, 0) // if the volume was deleted meanwhile, its image may have been released without these writes
 }
 
-// largeWriteBytes is the size from which a batch of writes is subject to the pauses that share the disk fairly.
+// largeWriteBytes is the size from which a batch of writes is subject to the pauses that share the
+// disk fairly.
 const largeWriteBytes = 64 << 10
 
-// durable waits until all records up to seq are on stable storage and, in sync mode, committed. own belongs to the volume
-// that waits, and is nil for the whole group.
+// durable waits until all records up to seq are on stable storage and, in sync mode, committed. own
+// belongs to the volume that waits, and is nil for the whole group.
 func (g *Group) durable(own *flood, seq ident.Seq, hungUp func() bool) error {
 	g.noteFlush()
 	if err := g.floodThrottle.sync(own, seq); err != nil {

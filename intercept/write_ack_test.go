@@ -19,7 +19,8 @@ const (
 	hostLosses = 8  // power losses per host
 )
 
-// hostWriter is one thread of a host that keeps running while the gateway's machine loses power. It has its own blocks.
+// hostWriter is one thread of a host that keeps running while the gateway's machine loses power. It
+// has its own blocks.
 type hostWriter struct {
 	rng   *rand.Rand
 	first int64 // block
@@ -33,6 +34,7 @@ func (w *hostWriter) write(v *Volume) {
 		n := 1 + w.rng.IntN(3)
 		ops := make([]target.WriteOp, 0, n)
 		w.sent = make(map[int][]byte)
+
 		for _, i := range w.rng.Perm(hostBlocks)[:n] {
 			p := make([]byte, hostBlock)
 			if w.rng.IntN(5) > 0 {
@@ -43,6 +45,7 @@ func (w *hostWriter) write(v *Volume) {
 			w.sent[i] = p
 			ops = append(ops, target.WriteOp{Data: p, Off: (w.first + int64(i)) * hostBlock})
 		}
+
 		var err error
 		switch w.rng.IntN(4) {
 		case 0:
@@ -58,9 +61,11 @@ func (w *hostWriter) write(v *Volume) {
 				err = errors.Join(err, op.Err)
 			}
 		}
+
 		if err != nil {
 			return
 		}
+
 		for i, p := range w.sent {
 			w.holds[i] = p
 		}
@@ -85,11 +90,12 @@ func (w *hostWriter) lost(t *testing.T, v *Volume) (n int) {
 		}
 		w.holds[i] = p
 	}
+
 	return n
 }
 
-// goesOn runs a host through gateway power losses at random operations. It returns the number of blocks that lacked an acknowledged write
-// after a successful flush.
+// goesOn runs a host through gateway power losses at random operations. It returns the number of
+// blocks that lacked an acknowledged write after a successful flush.
 func goesOn(t *testing.T, seed uint64, cached bool) (lost int) {
 	t.Helper()
 	m, rng := vfstest.NewMem(seed), rand.New(rand.NewPCG(seed, 2))
@@ -98,10 +104,12 @@ func goesOn(t *testing.T, seed uint64, cached bool) (lost int) {
 		o.Cached = func(ident.VolumeID) bool { return cached }
 		return o
 	}
+
 	g, err := Create(scenarioDir, opt(m))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	writers := make([]*hostWriter, 4)
 	for i := range writers {
 		writers[i] = &hostWriter{rng: rand.New(rand.NewPCG(seed, uint64(10+i))), first: int64(i * hostBlocks)}
@@ -109,7 +117,9 @@ func goesOn(t *testing.T, seed uint64, cached bool) (lost int) {
 			writers[i].holds[b] = make([]byte, hostBlock)
 		}
 	}
+
 	mustCreateVolume(t, g, "v", int64(len(writers))*hostBlocks*hostBlock)
+
 	for range hostLosses {
 		v, cut := volume(t, g, "v"), m.Ops()+1+rng.IntN(300)
 		m.SetHook(func(op vfstest.Op) error {
@@ -118,36 +128,43 @@ func goesOn(t *testing.T, seed uint64, cached bool) (lost int) {
 			}
 			return nil
 		})
+
 		var host sync.WaitGroup
 		for _, w := range writers {
 			host.Go(func() { w.write(v) })
 		}
+
 		host.Wait()
 		m.PowerOff()
 		_ = g.Close()
+
 		m = m.AfterPowerLoss()
 		if g, err = Open(scenarioDir, opt(m)); err != nil {
 			t.Fatal(err)
 		}
+
 		v = volume(t, g, "v")
 		if err := v.Flush(); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, w := range writers {
 			lost += w.lost(t, v)
 		}
 	}
+
 	closeGroup(t, g)
 	return lost
 }
 
-// No flush succeeds for lost writes: a host that is unaware of a power loss finds every write acknowledged before it. With cached writes,
-// the same host detects a loss.
+// No flush succeeds for lost writes: a host that is unaware of a power loss finds every write
+// acknowledged before it. With cached writes, the same host detects a loss.
 //
 //weir:race-soak-only
 func TestHostGoesOn(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
+
 	found := 0
 	for round := range uint64(3) {
 		if lost := goesOn(t, seed+round, false); lost > 0 {
@@ -155,6 +172,7 @@ func TestHostGoesOn(t *testing.T) {
 		}
 		found += goesOn(t, seed+round, true)
 	}
+
 	if found == 0 {
 		t.Error("no loss was found with cached writes either: the test sees nothing")
 	}
@@ -167,6 +185,7 @@ func TestSafetyIsChosenAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	v := mustCreateVolume(t, g, "v", 64<<10)
 	mustWrite(t, v, 0, fill(1, 20_000))
 	if g.log.Synced() == g.log.Watermark() || !v.Cached() {
@@ -175,5 +194,6 @@ func TestSafetyIsChosenAgain(t *testing.T) {
 	if err := v.SetCached(false); err != nil || g.log.Synced() != g.log.Watermark() {
 		t.Errorf("%v; synced up to %d of %d", err, g.log.Synced(), g.log.Watermark())
 	}
+
 	closeGroup(t, g)
 }

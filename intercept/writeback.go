@@ -13,20 +13,20 @@ const (
 	runBytesMin      = 16 << 10  // bytes that a disk could write in the time of one seek
 	unsyncedBytesMax = 128 << 20 // limit while no host flushes; bounds the first flush and the backlog unknown to the throttle
 
-	// trickleBytes is the amount that is submitted at a time when trickling. More would delay flushes, and less would not speed
-	// them up.
+	// trickleBytes is the amount that is submitted at a time when trickling. More would delay
+	// flushes, and less would not speed them up.
 	trickleBytes = 2 * runBytesMin
 	trickleSteps = 2 // steps per writeback of leaves; their leaves take one or two pages of the table
 
-	// trickleRunsMax is the most runs that a layer can trickle in those amounts before the next one is due. A layer with more runs
-	// submits a multiple, because each writeback waits for the disk.
+	// trickleRunsMax is the most runs that a layer can trickle in those amounts before the next one
+	// is due. A layer with more runs submits a multiple, because each writeback waits for the disk.
 	trickleRunsMax = 2048
 )
 
-// writebackPacer limits how much of the baseWriter's dirty data is submitted to the disk at once, because a host's flush has to
-// wait for all of it. While no host flushes, the limit is large. Otherwise it is one fair.SyncSizer, or only a trickle if
-// destaging has time to spare. Leaves count too, because on a large volume each scattered block dirties its own page of the
-// leaf table.
+// writebackPacer limits how much of the baseWriter's dirty data is submitted to the disk at once,
+// because a host's flush has to wait for all of it. While no host flushes, the limit is large.
+// Otherwise it is one fair.SyncSizer, or only a trickle if destaging has time to spare. Leaves
+// count too, because on a large volume each scattered block dirties its own page of the leaf table.
 type writebackPacer struct {
 	log  *wal.Log
 	disk *fair.User
@@ -90,11 +90,12 @@ const (
 	evictRunBytesMin   = 256 << 10 // shortest run to evict, and distance between the blocks sampled for compressibility
 )
 
-// cacheEvictor drops data from the page cache once it is on the disk, because allocating new pages costs several times the CPU
-// time of reusing them. It applies only to incompressible data that a burst of large writes has put into an empty part of a
-// base. Overwritten data stays cached, because it may be overwritten again and is then read for comparison. Compressible data
-// stays too, because packaging copies from it and would have to wait for a disk that is busy writing. Only the baseWriter uses
-// it.
+// cacheEvictor drops data from the page cache once it is on the disk, because allocating new pages
+// costs several times the CPU time of reusing them. It applies only to incompressible data that a
+// burst of large writes has put into an empty part of a base. Overwritten data stays cached,
+// because it may be overwritten again and is then read for comparison. Compressible data stays too,
+// because packaging copies from it and would have to wait for a disk that is busy writing. Only the
+// baseWriter uses it.
 type cacheEvictor struct {
 	on   bool           // eviction applies to the current layer
 	runs []target.Range // adjacent runs are joined, because Linux keeps a large page that a range covers only in part
@@ -105,10 +106,12 @@ func (p *cacheEvictor) note(b *base, content []byte, off int64) {
 	if !p.on || len(content) < evictRunBytesMin || compresses(content) {
 		return
 	}
+
 	end := off + int64(len(content))
 	if data, err := b.dataFrom(off, end); err != nil || data < end {
 		return // an error only keeps them cached
 	}
+
 	if n := len(p.runs); n > 0 && p.runs[n-1].End() == off {
 		p.runs[n-1].Len += end - off
 	} else {

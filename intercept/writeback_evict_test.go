@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// cacheUse is the OS file system. For bases and shadows it counts the bytes that are read, prefetched and dropped from the page cache,
-// and hole lookups.
+// cacheUse is the OS file system. For bases and shadows it counts the bytes that are read,
+// prefetched and dropped from the page cache, and hole lookups.
 type cacheUse struct {
 	vfs.OS
 	read, prefetched, dropped, asked atomic.Int64
@@ -54,13 +54,14 @@ func cacheUseGroup(t *testing.T) (*Group, *Volume, *cacheUse) {
 	return g, mustCreateVolume(t, g, "v", 3*evictLayerBytesMin), use
 }
 
-// A burst that fills a volume with incompressible data is evicted from the page cache. Overwrites, compressible data and a few large writes
-// stay cached.
+// A burst that fills a volume with incompressible data is evicted from the page cache. Overwrites,
+// compressible data and a few large writes stay cached.
 //
 //weir:race-soak-only
 func TestFillPassesThroughTheCache(t *testing.T) {
 	g, v, use := cacheUseGroup(t)
 	defer closeGroup(t, g)
+
 	random := randomPage(evictLayerBytesMin + 1)
 	for _, c := range []struct {
 		what         string
@@ -83,10 +84,12 @@ func TestFillPassesThroughTheCache(t *testing.T) {
 	}
 }
 
-// After a fill has overflowed, the previous point's zeroes are read from neither the shadow nor the base.
+// After a fill has overflowed, the previous point's zeroes are read from neither the shadow nor the
+// base.
 func TestOverflowedFillReadsNoOldContent(t *testing.T) {
 	g, v, use := cacheUseGroup(t)
 	defer closeGroup(t, g)
+
 	seal(t, g, "")
 	commit(t, g, next(t, g))
 	g.SetReplication(false)
@@ -95,35 +98,43 @@ func TestOverflowedFillReadsNoOldContent(t *testing.T) {
 	e := next(t, g)
 	use.read.Store(0)
 	expect(t, "the previous point", e.Volumes()[0].Old, 0, make([]byte, 4*mib))
+
 	if n := use.read.Load(); n > 0 {
 		t.Errorf("%d bytes were read", n)
 	}
+
 	commit(t, g, e)
 }
 
 func (f cacheUser) Prefetch(_, n int64) { f.of.prefetched.Add(n) }
 
-// Small reads of a point put no page of a hole into the page cache, but still find data that has appeared where the leaves are zero.
+// Small reads of a point put no page of a hole into the page cache, but still find data that has
+// appeared where the leaves are zero.
 func TestSmallReadsSkipHoles(t *testing.T) {
 	const page, pages = 2 * leaf.BlockSize, 20
 	g, v, use := cacheUseGroup(t)
 	defer closeGroup(t, g)
+
 	seal(t, g, "")
 	commit(t, g, next(t, g))
 	for i := range int64(pages) {
 		mustWrite(t, v, 2*i*page, fill(1, page))
 	}
+
 	seal(t, g, "")
 	e := next(t, g)
 	defer commit(t, g, e)
+
 	_, err := v.base.file.WriteAt(fill(2, page), 4*mib)
 	must(t, err)
 	old := e.Volumes()[0].Old.(*view)
 	use.read.Store(0)
 	old.pin.content.prefetch(nil, old.base, 0, page, &old.pin.pastPoint)
+
 	for i := range int64(pages) {
 		expect(t, "a hole", old, 2*i*page, make([]byte, page))
 	}
+
 	if read, prefetched := use.read.Load(), use.prefetched.Load(); read > 0 || prefetched > 0 {
 		t.Errorf("%d bytes were read, and %d were prefetched", read, prefetched)
 	}
@@ -139,6 +150,7 @@ func TestOverflowedFillStaysCached(t *testing.T) {
 	use := new(cacheUse)
 	g, _ := create(t, Options{FS: use, LogBudget: 4 * evictLayerBytesMin, EpochBytes: 128 * mib, foreground: true})
 	defer closeGroup(t, g)
+
 	const size = 8 * evictLayerBytesMin
 	v, content := mustCreateVolume(t, g, "v", size), randomPage(evictLayerBytesMin)
 	var first ident.Seq
@@ -146,6 +158,7 @@ func TestOverflowedFillStaysCached(t *testing.T) {
 		mustWrite(t, v, off, content)
 		first = cmp.Or(first, seal(t, g, ""))
 	}
+
 	awaitDestaged(t, g, first)
 	if n := use.dropped.Load(); n > 0 {
 		t.Errorf("%d bytes were dropped", n)
@@ -156,6 +169,7 @@ func TestOverflowedFillStaysCached(t *testing.T) {
 func TestHoleIsAskedForOnce(t *testing.T) {
 	g, v, use := cacheUseGroup(t)
 	defer closeGroup(t, g)
+
 	seal(t, g, "")
 	commit(t, g, next(t, g))
 	content := fill(1, mib)
@@ -163,12 +177,15 @@ func TestHoleIsAskedForOnce(t *testing.T) {
 	end := seal(t, g, "")
 	e := next(t, g)
 	use.asked.Store(0)
+
 	for off := int64(0); off < 4*mib; off += holeMin {
 		expect(t, "a hole", e.Volumes()[0].New, off, make([]byte, holeMin))
 	}
+
 	if n := use.asked.Load(); n != 1 {
 		t.Errorf("the file was asked %d times", n)
 	}
+
 	g.SetReplication(false)
 	awaitDestaged(t, g, end)
 	expect(t, "what was a hole", e.Volumes()[0].New, 8*mib, content)

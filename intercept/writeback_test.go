@@ -21,19 +21,28 @@ func scatteredAt(i int) int64 { return int64(i) * scatteredSteps * destageStep /
 // scatteredGroup returns a group with one scattered layer in its log. No host has flushed.
 func scatteredGroup(t *testing.T, m *vfstest.Mem, budget int64) (*Group, *Volume) {
 	t.Helper()
-	g, err := Create(scenarioDir, Options{FS: m, LogBudget: budget, SegmentBytes: 256 << 10, foreground: true, Cached: func(ident.VolumeID) bool { return true }})
+	g, err := Create(scenarioDir, Options{
+		FS:           m,
+		LogBudget:    budget,
+		SegmentBytes: 256 << 10,
+		foreground:   true,
+		Cached:       func(ident.VolumeID) bool { return true },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	v := mustCreateVolume(t, g, "v", scatteredSteps*destageStep)
 	for i := range scatteredRuns {
 		mustWrite(t, v, scatteredAt(i), fill(byte(1+i%255), leaf.BlockSize))
 	}
+
 	seal(t, g, "")
 	return g, v
 }
 
-// kindOf returns the suffix of op's file. A newly created leaf table is still open under its temporary name.
+// kindOf returns the suffix of op's file. A newly created leaf table is still open under its
+// temporary name.
 func kindOf(op vfstest.Op) string { return filepath.Ext(strings.TrimSuffix(op.Path, newSuffix)) }
 
 // Destaging limits how many writes to a base and to its leaf table it submits to the disk at once.
@@ -60,11 +69,13 @@ func TestWhatDestagingPutsBeforeAFlush(t *testing.T) {
 					mustWrite(t, v, 0, fill(1, leaf.BlockSize))
 					seal(t, g, "")
 				}
+
 				if c.flushes {
 					if err := v.Flush(); err != nil {
 						t.Fatal(err)
 					}
 				}
+
 				waiting, most := map[string]int{}, map[string]int{}
 				m.SetHook(func(op vfstest.Op) error {
 					switch kind := kindOf(op); op.Name {
@@ -76,10 +87,13 @@ func TestWhatDestagingPutsBeforeAFlush(t *testing.T) {
 					}
 					return nil
 				})
+
 				g.SetReplication(false)
 				synctest.Wait()
 				closeGroup(t, g)
-				// A step can touch two pages of the leaf table, and a sync adds the index and the header.
+
+				// A step can touch two pages of the leaf table, and a sync adds the index and the
+				// header.
 				if n := most[leafSuffix]; most[rawSuffix] != c.content || n < c.leaves || n > 2*c.leaves+2 {
 					t.Errorf("%d writes of content and %d of leaves; want %d, and the leaves of %d steps", most[rawSuffix], most[leafSuffix], c.content, c.leaves)
 				}
@@ -88,7 +102,8 @@ func TestWhatDestagingPutsBeforeAFlush(t *testing.T) {
 	}
 }
 
-// A failed write-back may have lost data, and the next sync would not report that. The group therefore fails, and the log keeps the layer.
+// A failed write-back may have lost data, and the next sync would not report that. The group
+// therefore fails, and the log keeps the layer.
 //
 //weir:race-soak-only
 func TestFailedWritebackLosesNothing(t *testing.T) {
@@ -100,6 +115,7 @@ func TestFailedWritebackLosesNothing(t *testing.T) {
 				if err := v.Flush(); err != nil {
 					t.Fatal(err)
 				}
+
 				fault := error(syscall.EIO)
 				m.SetHook(func(op vfstest.Op) (err error) {
 					if op.Name == "writeback" && kindOf(op) == kind {
@@ -107,17 +123,20 @@ func TestFailedWritebackLosesNothing(t *testing.T) {
 					}
 					return err
 				})
+
 				g.SetReplication(false)
 				synctest.Wait()
 				if err := g.log.Err(); !errors.Is(err, syscall.EIO) {
 					t.Errorf("the group continues: %v", err)
 				}
+
 				_ = g.Close() // it tells of the failure again
 				g, err := Open(scenarioDir, Options{FS: m.AfterPowerLoss()})
 				if err != nil {
 					t.Fatal(err)
 				}
 				defer closeGroup(t, g)
+
 				for i := range scatteredRuns {
 					expect(t, "volume", volume(t, g, "v"), scatteredAt(i), fill(byte(1+i%255), leaf.BlockSize))
 				}

@@ -19,7 +19,8 @@ func (n *Node) IsOnlyMember() bool {
 	return len(all) == 1 && string(all[0].ID) == n.raft.ID()
 }
 
-// ClockErrors returns how far the clock of each gateway was ahead of the cluster's at its newest point.
+// ClockErrors returns how far the clock of each gateway was ahead of the cluster's at its newest
+// point.
 func (n *Node) ClockErrors() map[string]time.Duration {
 	return consensus.View(n.raft, (*meta.State).ClockErrors)
 }
@@ -29,13 +30,14 @@ func (n *Node) Dial() (*rpc.Client, error) {
 	return rpc.Dial(rpc.ClientOptions{Addresses: []string{n.raft.Address()}, TLS: n.opt.TLS})
 }
 
-// DialAs returns a client with the node's identity, for a process that is also a gateway. The caller closes it.
+// DialAs returns a client with the node's identity, for a process that is also a gateway. The
+// caller closes it.
 func DialAs(n *Node) (*rpc.Client, error) {
 	return n.Dial()
 }
 
-// Device returns a volume at a point as a read-only device, from this node's copy. Errors: replica.ErrNotIngested when
-// the copy does not have the point, replica.ErrNoVolume.
+// Device returns a volume at a point as a read-only device, from this node's copy. Errors:
+// replica.ErrNotIngested when the copy does not have the point, replica.ErrNoVolume.
 func (n *Node) Device(p ident.Point, v ident.VolumeID) (target.Device, error) {
 	rd, err := n.store.Copies.Point(p)
 	if err != nil {
@@ -44,8 +46,8 @@ func (n *Node) Device(p ident.Point, v ident.VolumeID) (target.Device, error) {
 	return rd.Device(v)
 }
 
-// LocalReader returns a reader of a volume at a point, which saves this process the calls to the cluster for content that the node
-// has on its own disks. It may still be used after Close.
+// LocalReader returns a reader of a volume at a point, which saves this process the calls to the
+// cluster for content that the node has on its own disks. It may still be used after Close.
 func (n *Node) LocalReader(p ident.Point, v ident.VolumeID) *replica.LocalReader {
 	return n.store.Copies.LocalReader(p, v)
 }
@@ -93,35 +95,41 @@ func (n *Node) WaitReady(ctx context.Context) error { return n.raft.WaitReady(ct
 // Removed reports whether the cluster has notified this node that it is no longer a member.
 func (n *Node) Removed() bool { return n.raft.Discovery.Removed() }
 
-// Contact asks all members when a gateway last called them. It takes two seconds if a member does not answer.
+// Contact asks all members when a gateway last called them. It takes two seconds if a member does
+// not answer.
 func (n *Node) Contact(ctx context.Context, gateway string) contact.Contact {
 	return n.members.Reports.Contact(ctx, gateway)
 }
 
-// KnownContact is like Contact, but makes no call. It relies on the calls that the other members have relayed with their reports.
+// KnownContact is like Contact, but makes no call. It relies on the calls that the other members
+// have relayed with their reports.
 func (n *Node) KnownContact(gateway string) contact.Contact {
 	return n.contacts.Of(gateway, n.contacts.ListeningTime())
 }
 
-// ApplyReplicationFactor applies Options.ReplicationFactor to a cluster whose only member is this node, so that a cluster
-// that was created with a single copy can grow. The change is committed on return.
+// ApplyReplicationFactor applies Options.ReplicationFactor to a cluster whose only member is this
+// node, so that a cluster that was created with a single copy can grow. The change is committed on
+// return.
 func (n *Node) ApplyReplicationFactor(ctx context.Context) error {
 	return n.members.Membership.ApplyReplicationFactor(ctx)
 }
 
-// Status describes the cluster as this node knows it. It asks the other nodes for their reports. A node that does not
-// answer within two seconds counts as unreachable.
+// Status describes the cluster as this node knows it. It asks the other nodes for their reports. A
+// node that does not answer within two seconds counts as unreachable.
 func (n *Node) Status(ctx context.Context) (*rpc.StatusReply, error) {
 	return n.services.status.Describe(ctx, meta.Subject{}, nil)
 }
 
-// IndexErr returns an error with advice if the snapshot index was found to be damaged while the node was running.
+// IndexErr returns an error with advice if the snapshot index was found to be damaged while the
+// node was running.
 func (n *Node) IndexErr() error { return n.store.Copies.IndexErr() }
 
-// BucketErr returns the error that keeps this node from using the bucket. It is nil if no bucket is configured.
+// BucketErr returns the error that keeps this node from using the bucket. It is nil if no bucket is
+// configured.
 func (n *Node) BucketErr() error { return n.store.BucketErr() }
 
-// BucketUse returns this node's use of the bucket, or nil if none is configured. It sends no request.
+// BucketUse returns this node's use of the bucket, or nil if none is configured. It sends no
+// request.
 func (n *Node) BucketUse() *BucketUse { return n.store.BucketUse() }
 
 // ProbeBucket writes, reads and deletes a test object. It returns nil if no bucket is configured.

@@ -16,21 +16,24 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// gatewayMethods lists the methods that the table of rights permits to a gateway. The table does not say which of them only read.
+// gatewayMethods lists the methods that the table of rights permits to a gateway. The table does
+// not say which of them only read.
 func gatewayMethods() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(rights.Methods)), func(method string) bool {
 		return !slices.Contains(rights.Methods[method].Who, rights.Gateway)
 	})
 }
 
-// requestMaker builds requests about the objects of an estate from the names of their fields, so that a new method needs no code here.
+// requestMaker builds requests about the objects of an estate from the names of their fields, so
+// that a new method needs no code here.
 type requestMaker struct {
 	*estate
 	rng   *rand.Rand
 	point *rpc.Point
 }
 
-// call sends a request for a method as the estate's gateway. It gives up on a call that waits, such as for a disk.
+// call sends a request for a method as the estate's gateway. It gives up on a call that waits, such
+// as for a disk.
 func (m requestMaker) call(method string) error {
 	request := m.requests()[method] // the bulk calls have no descriptors
 	if d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName("weir.v1." + strings.Replace(method, "/", ".", 1))); err == nil {
@@ -49,6 +52,7 @@ func (m requestMaker) fill(message protoreflect.Message) protoreflect.Message {
 	if _, ok := message.Interface().(*rpc.Point); ok {
 		return m.point.ProtoReflect()
 	}
+
 	fields := message.Descriptor().Fields()
 	for i := range fields.Len() {
 		switch f := fields.Get(i); {
@@ -60,6 +64,7 @@ func (m requestMaker) fill(message protoreflect.Message) protoreflect.Message {
 			message.Set(f, m.value(f, message.NewField(f)))
 		}
 	}
+
 	return message
 }
 
@@ -75,12 +80,28 @@ func (m requestMaker) value(f protoreflect.FieldDescriptor, zero protoreflect.Va
 	case protoreflect.Uint64Kind:
 		return protoreflect.ValueOf(map[protoreflect.Name]uint64{"term": g.term, "bytes": 1}[f.Name()])
 	case protoreflect.StringKind:
-		return protoreflect.ValueOf(map[protoreflect.Name]string{"gateway": "gw", "gateway_name": "gw", "group_name": "renamed", "role": rights.Gateway,
-			"name": []string{"", "gw"}[m.rng.IntN(2)], "node": "n1", "kind": "raw", "place": m.dir + "/d.img"}[f.Name()])
+		return protoreflect.ValueOf(map[protoreflect.Name]string{
+			"gateway":      "gw",
+			"gateway_name": "gw",
+			"group_name":   "renamed",
+			"role":         rights.Gateway,
+			"name":         []string{"", "gw"}[m.rng.IntN(2)],
+			"node":         "n1",
+			"kind":         "raw",
+			"place":        m.dir + "/d.img",
+		}[f.Name()])
 	case protoreflect.BytesKind:
-		return protoreflect.ValueOf(map[protoreflect.Name][]byte{"group": g.group.UUID[:], "from": g.group.UUID[:], "volume": g.volume.UUID[:],
-			"gateway": g.id[:], "id": m.id, "copy": m.id, "data": make([]byte, 4096),
-			"definition": []byte(`{"suspect_points":[{"found":"2100-01-01T00:00:00Z"}]}`)}[f.Name()])
+		return protoreflect.ValueOf(map[protoreflect.Name][]byte{
+			"group":      g.group.UUID[:],
+			"from":       g.group.UUID[:],
+			"volume":     g.volume.UUID[:],
+			"gateway":    g.id[:],
+			"id":         m.id,
+			"copy":       m.id,
+			"data":       make([]byte, 4096),
+			"definition": []byte(`{"suspect_points":[{"found":"2100-01-01T00:00:00Z"}]}`),
+		}[f.Name()])
 	}
+
 	return zero
 }

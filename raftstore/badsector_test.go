@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/intercept/durable/damagetest"
 )
 
-// badSectors is a file system on which one page of a file can be unreadable, until the page is overwritten or the file is replaced.
+// badSectors is a file system on which one page of a file can be unreadable, until the page is
+// overwritten or the file is replaced.
 type badSectors struct {
 	vfs.FS
 	pages sync.Map // *badPage by path
@@ -26,8 +27,8 @@ type badPage struct {
 	read, healed atomic.Bool
 }
 
-// installBadSectors replaces the default file system until the test ends. It does not reach the files that a node reads with
-// package os; see add.
+// installBadSectors replaces the default file system until the test ends. It does not reach the
+// files that a node reads with package os; see add.
 func installBadSectors(t *testing.T) *badSectors {
 	b := &badSectors{FS: vfs.Default}
 	vfs.Default = b
@@ -35,8 +36,9 @@ func installBadSectors(t *testing.T) *badSectors {
 	return b
 }
 
-// add makes the page at off unreadable. A file of one page that is only ever replaced as a whole is made unreadable for package os too:
-// it becomes a link to this process's memory, where a read of address 0 fails with EIO.
+// add makes the page at off unreadable. A file of one page that is only ever replaced as a whole is
+// made unreadable for package os too: it becomes a link to this process's memory, where a read of
+// address 0 fails with EIO.
 func (b *badSectors) add(path string, off int64) error {
 	page := &badPage{off: off / damagetest.PageBytes * damagetest.PageBytes}
 	b.pages.Store(path, page)
@@ -127,6 +129,7 @@ func (f *badFile) WriteAt(p []byte, off int64) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	end := off + int64(len(p))
 	switch {
 	case f.page.healed.Load() || off >= f.page.off+damagetest.PageBytes || end <= f.page.off:
@@ -135,5 +138,6 @@ func (f *badFile) WriteAt(p []byte, off int64) (int, error) {
 	default:
 		return 0, &fs.PathError{Op: "write", Path: f.path, Err: syscall.EIO}
 	}
+
 	return f.File.WriteAt(p, off)
 }

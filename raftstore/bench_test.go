@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// BenchmarkCommits commits small epochs with inline packs for a thousand concurrent groups, on three loopback nodes.
+// BenchmarkCommits commits small epochs with inline packs for a thousand concurrent groups, on
+// three loopback nodes.
 func BenchmarkCommits(b *testing.B) {
 	c := startCluster(b, 3)
 	const groups = 1000
@@ -18,10 +19,12 @@ func BenchmarkCommits(b *testing.B) {
 		g.mustOpen()
 		gateways = append(gateways, g)
 	}
+
 	b.ResetTimer()
 	cpu := spent(b)
 	var left atomic.Int64
 	left.Store(int64(b.N))
+
 	var wg sync.WaitGroup
 	for _, g := range gateways {
 		wg.Add(1)
@@ -36,6 +39,7 @@ func BenchmarkCommits(b *testing.B) {
 			}
 		}()
 	}
+
 	wg.Wait()
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "commits/s")
 	b.ReportMetric(float64(b.N)/(spent(b)-cpu).Seconds(), "commits/cpu-s")
@@ -52,6 +56,7 @@ func BenchmarkPut(b *testing.B) {
 	var wg sync.WaitGroup
 	var left atomic.Int64
 	left.Store(int64(b.N))
+
 	for range 4 {
 		wg.Add(1)
 		go func() {
@@ -64,5 +69,6 @@ func BenchmarkPut(b *testing.B) {
 			}
 		}()
 	}
+
 	wg.Wait()
 }

@@ -25,8 +25,9 @@ func onServer(s *buckettest.Server) func(*Bucket) {
 	}
 }
 
-// TestBucketServer runs three nodes with a real S3 server. Points read back on each node, the bucket has an outage, and space is freed. An
-// object deleted and one damaged outside Weir are reported with their points and ranges.
+// TestBucketServer runs three nodes with a real S3 server. Points read back on each node, the
+// bucket has an outage, and space is freed. An object deleted and one damaged outside Weir are
+// reported with their points and ranges.
 //
 //weir:extra
 func TestBucketServer(t *testing.T) {
@@ -35,6 +36,7 @@ func TestBucketServer(t *testing.T) {
 	c := startBucketCluster(t, 3, nil, onServer(s))
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
+
 	kept := map[ident.Point][]byte{}
 	epochs := func(n int) (head ident.Point) {
 		t.Helper()
@@ -44,6 +46,7 @@ func TestBucketServer(t *testing.T) {
 		}
 		return head
 	}
+
 	check := func() {
 		t.Helper()
 		for name, n := range c.nodes {
@@ -55,14 +58,17 @@ func TestBucketServer(t *testing.T) {
 			}
 		}
 	}
+
 	w.sameEverywhere(c, epochs(4))
 	c.inBucket()
 	check()
+
 	for name, n := range c.nodes {
 		if err := n.ProbeBucket(t.Context()); err != nil {
 			t.Errorf("%s: probe: %v", name, err)
 		}
 	}
+
 	testenv.Progress(t, "the first points are in the bucket")
 	s.Stop()
 	head := epochs(3)
@@ -70,33 +76,41 @@ func TestBucketServer(t *testing.T) {
 	w.sameEverywhere(c, head)
 	c.inBucket()
 	check()
+
 	for name, n := range c.nodes {
 		testenv.Until(t, name+" says that the bucket works", func() bool { return n.BucketErr() == nil })
 	}
+
 	testenv.Progress(t, "the outage is over")
 	lost := head
 	w.keepLast(1)
+
 	all, packs := w.writeAt("", 0, int64(len(w.now)))
 	if _, err := w.send(all, packs...); err != nil {
 		t.Fatal(err)
 	}
+
 	w.sameEverywhere(c, all.Point())
 	c.inBucket()
 	testenv.Until(t, "space is freed in the bucket", func() bool {
 		known := consensus.View(c.nodes[c.leader()].raft, func(st *meta.State) []meta.Object { return st.Objects.All() })
 		return known[0].Newest >= 8 && len(s.Objects("/packs/")) == len(known)
 	})
+
 	w.sameEverywhere(c, w.epoch(""))
 	c.inBucket()
 	c.collected()
 	testenv.Progress(t, "the space is freed")
+
 	for _, name := range []string{"n1", "n2", "n3"} { // restart to empty the memory caches
 		c.stop(name)
 		c.start(name)
 	}
+
 	if _, err := w.read(c.nodes[c.leader()], lost); err == nil {
 		t.Error("a point that is not kept is read")
 	}
+
 	damageAndScrub(t, c, w, s)
 }
 
@@ -128,14 +142,17 @@ func damageAndScrub(t *testing.T, c *testCluster, w *writer, s *buckettest.Serve
 	if err := buckettest.Flip(files[1], 200); err != nil {
 		t.Fatal(err)
 	}
+
 	r, err := rpc.NewPointsClient(w.cl).Scrub(w.ctx(), &rpc.ScrubRequest{Everywhere: true})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, n := range r.GetNodes() {
 		if n.GetError() != "" || len(n.GetDamages()) == 0 {
 			t.Errorf("scrub of %s: %q, damages %v", n.GetNode(), n.GetError(), n.GetDamages())
 		}
+
 		bad := make([]bool, len(w.now)/4096)
 		for _, d := range n.GetDamages() {
 			if len(d.GetEnds()) == 0 {
@@ -145,17 +162,20 @@ func damageAndScrub(t *testing.T, c *testCluster, w *writer, s *buckettest.Serve
 				bad[i] = true
 			}
 		}
+
 		w.readsAsNamed(t, c.nodes[n.GetNode()], bad)
 	}
 }
 
-// readsAsNamed reads each block of the head at a node. Exactly the blocks reported as damaged must fail.
+// readsAsNamed reads each block of the head at a node. Exactly the blocks reported as damaged must
+// fail.
 func (w *writer) readsAsNamed(t *testing.T, n *Node, bad []bool) {
 	t.Helper()
 	p, err := n.store.Copies.Point(w.head)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range bad {
 		b := make([]byte, 4096)
 		err := p.ReadAt(w.volume, b, int64(i)*4096)
@@ -168,8 +188,8 @@ func (w *writer) readsAsNamed(t *testing.T, n *Node, bad []bool) {
 	}
 }
 
-// TestBucketSteps fails and stops a node at each step of storing, registering and deleting an object. Every point stays readable, and no
-// orphan remains in the bucket.
+// TestBucketSteps fails and stops a node at each step of storing, registering and deleting an
+// object. Every point stays readable, and no orphan remains in the bucket.
 //
 //weir:extra
 func TestBucketSteps(t *testing.T) {
@@ -182,6 +202,7 @@ func TestBucketSteps(t *testing.T) {
 			w := newWriter(t, c.gateway(), 512<<10, testenv.Seed(t))
 			w.mustOpen()
 			w.keepLast(1)
+
 			leader := c.leader()
 			who := leader // the leader does the deleting
 			if at != fault.BeforeObjectDelete && at != fault.AfterObjectDelete {
@@ -192,6 +213,7 @@ func TestBucketSteps(t *testing.T) {
 					}
 				}
 			}
+
 			died := c.arm(who, at)
 			var head ident.Point
 			for dead := false; !dead; {
@@ -203,6 +225,7 @@ func TestBucketSteps(t *testing.T) {
 				case <-time.After(100 * time.Millisecond):
 				}
 			}
+
 			c.stop(who)
 			c.disarm()
 			head = w.epoch("")

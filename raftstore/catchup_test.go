@@ -38,7 +38,8 @@ func (c *testCluster) thinned(group ident.GroupID, points int) {
 	})
 }
 
-// TestNodeGetsAllKeptPoints starts an empty node when some points are deleted, some have no wire packs, and the newest still has them.
+// TestNodeGetsAllKeptPoints starts an empty node when some points are deleted, some have no wire
+// packs, and the newest still has them.
 //
 //weir:extra
 func TestNodeGetsAllKeptPoints(t *testing.T) {
@@ -50,11 +51,13 @@ func TestNodeGetsAllKeptPoints(t *testing.T) {
 			w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 			w.mustOpen()
 			w.keepLast(3)
+
 			want := map[ident.Point][]byte{}
 			for _, name := range []string{"", "", "named", "", "", "", "", ""} {
 				p := w.epoch(name)
 				want[p] = bytes.Clone(w.now)
 			}
+
 			c.thinned(w.group, 4)
 			for _, n := range c.nodes {
 				if tc.snapshot {
@@ -63,17 +66,20 @@ func TestNodeGetsAllKeptPoints(t *testing.T) {
 					}
 				}
 			}
+
 			if !tc.joins {
 				c.stop("n3")
 				if err := os.RemoveAll(filepath.Join(c.dir, "n3", "replica")); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			head := w.epoch("")
 			want[head] = bytes.Clone(w.now)
 			n := c.start("n3")
 			w.sameEverywhere(c, head)
 			c.thinned(w.group, 4)
+
 			for _, e := range consensus.View(c.nodes[c.leader()].raft, func(s *meta.State) []meta.Entry { return s.PointsOf(w.group).List(0) }) {
 				r, err := n.store.Copies.Point(e.Point)
 				got := make([]byte, len(w.now))
@@ -119,9 +125,11 @@ func TestPointThatIsCopiedStays(t *testing.T) {
 	g := c.gateway()
 	g.mustOpen()
 	copier.lack.Store(&replica.MissingPoints{Needs: []uint64{2}})
+
 	for range 4 {
 		g.commit("")
 	}
+
 	testenv.Until(t, "the leader has heard of it", func() bool { return c.nodes[c.leader()].members.Reports.PointInUse(g.group, 2) })
 	g.keepLast(1)
 	c.thinned(g.group, 2)
@@ -136,16 +144,19 @@ func shortfalls(t *testing.T, cl *rpc.Client) (out []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, n := range st.GetNodes() {
 		for _, f := range n.GetShortfalls() {
 			out = append(out, fmt.Sprintf("%s: behind %d, passed %d, lost %d from %s", n.GetName(), f.GetBehind(), f.GetPassed(), f.GetLost(), f.GetOldestLost()))
 		}
 	}
+
 	slices.Sort(out)
 	return out
 }
 
-// The status reports points that nodes have skipped, and the only node with a copy of a point cannot be removed.
+// The status reports points that nodes have skipped, and the only node with a copy of a point
+// cannot be removed.
 //
 //weir:race
 func TestGapsAreToldAndGuarded(t *testing.T) {
@@ -156,16 +167,20 @@ func TestGapsAreToldAndGuarded(t *testing.T) {
 	c.startLacking("n3", replica.Gap{First: 1, Last: 1})
 	g := c.gateway()
 	g.mustOpen()
+
 	for _, name := range []string{"lost", "rare", "", ""} {
 		g.commit(name)
 	}
+
 	c.balanced()
 	calls := rpc.NewProviderClient(c.operator())
 	want := []string{"n1: behind 7, passed 2, lost 1 from lost", "n2: behind 0, passed 1, lost 1 from lost", "n3: behind 0, passed 0, lost 1 from lost"}
 	testenv.Until(t, fmt.Sprintf("the status says %q", want), func() bool { return slices.Equal(shortfalls(t, g.cl), want) })
+
 	if got := shortfalls(t, c.clientAs(c.ca.Issue(rights.Gateway, "stranger"))); len(got) > 0 {
 		t.Errorf("another gateway is told %q", got)
 	}
+
 	_, err := calls.Remove(t.Context(), &rpc.RemoveRequest{Name: "n3"})
 	wantErr(t, err, rpc.ErrInUse)
 	if _, err = calls.Remove(t.Context(), &rpc.RemoveRequest{Name: "n2"}); err != nil {
@@ -173,20 +188,24 @@ func TestGapsAreToldAndGuarded(t *testing.T) {
 	}
 }
 
-// TestOnlyCopyOfAnOldPointStays: neither a new node nor the autopilot takes a group from the only node that has its first point.
+// TestOnlyCopyOfAnOldPointStays: neither a new node nor the autopilot takes a group from the only
+// node that has its first point.
 func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 	t.Parallel()
 	c, first := newTestCluster(t), replica.Gap{First: 1, Last: 1}
 	c.startLacking("n1", first)
 	c.startLacking("n2", first)
 	c.start("n3")
+
 	for range 16 {
 		g := c.gateway()
 		g.mustOpen()
 		g.commit("")
 		g.commit("")
 	}
+
 	c.startLacking("n4", first)
+
 	leader := c.nodes[c.leader()]
 	testenv.Until(t, "all else has moved", func() bool {
 		return consensus.View(leader.raft, func(s *meta.State) bool {
@@ -196,6 +215,7 @@ func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 			})
 		})
 	})
+
 	for g, replicas := range c.placement() {
 		if !slices.Contains(replicas, "n3") {
 			t.Errorf("group %s is on %v", g, replicas)
@@ -206,28 +226,34 @@ func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 	if _, err := c.operatorCalls().Autopilot(t.Context(), &rpc.AutopilotRequest{Set: set}); err != nil {
 		t.Fatal(err)
 	}
+
 	id := c.nodes["n3"].ID()
 	c.stop("n3")
 	delete(c.addrs, "n3")
 	leader = c.nodes[c.leader()]
 	testenv.Until(t, "the leader notices", func() bool { return leader.members.Reports.IsUnreachable(id) })
+
 	removed := func() bool {
 		_, known := consensus.Try(leader.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named("n3") })
 		return !known
 	}
+
 	c.ahead.Add(int64(time.Hour))
 	if err := leader.members.Membership.CleanUp(); err != nil || removed() {
 		t.Fatalf("the autopilot removes the node: %v", err)
 	}
+
 	for _, n := range c.nodes {
 		if l, ok := n.store.Copies.(*lacking); ok {
 			l.lack.Store(&replica.MissingPoints{})
 		}
 	}
+
 	testenv.Until(t, "the node is removed once others have all", removed)
 }
 
-// A node that has no gap only because it has not reached a point yet does not count as a copy of that point.
+// A node that has no gap only because it has not reached a point yet does not count as a copy of
+// that point.
 func TestNodeThatIsBehindHasNoOldPoint(t *testing.T) {
 	t.Parallel()
 	c, contents := startStalling(t, 2)
@@ -239,6 +265,7 @@ func TestNodeThatIsBehindHasNoOldPoint(t *testing.T) {
 	contents["n2"].stop(true)
 	g.commit("")
 	g.commit("")
+
 	leader := c.nodes[c.leader()]
 	stranded := func() int {
 		leader.members.Reports.Collect(t.Context())
@@ -246,6 +273,7 @@ func TestNodeThatIsBehindHasNoOldPoint(t *testing.T) {
 			return leader.members.Reports.CountUnavailable(s, s.Groups()[0], []string{"n2", "n3"})
 		})
 	}
+
 	testenv.Until(t, "the second point counts as being on n1 alone", func() bool { return stranded() == 1 })
 	contents["n2"].stop(false)
 	testenv.Until(t, "n2 has it too", func() bool { return stranded() == 0 })
@@ -260,10 +288,12 @@ func TestNowhereTakesAllAnswers(t *testing.T) {
 	unknown := w.epoch("")
 	w.sameEverywhere(c, unknown)
 	unknown.End++
+
 	ask := func() error {
 		_, err := c.nodes["n1"].remote.Extents(t.Context(), unknown, w.volume, 0, 1)
 		return err
 	}
+
 	wantErr(t, ask(), replica.ErrNoReplica)
 	c.stop("n3")
 	if err := ask(); err == nil || errors.Is(err, replica.ErrNoReplica) {
@@ -271,7 +301,8 @@ func TestNowhereTakesAllAnswers(t *testing.T) {
 	}
 }
 
-// A peer lists the changes between points. No other test would notice a failure, because copying then compares everything and succeeds.
+// A peer lists the changes between points. No other test would notice a failure, because copying
+// then compares everything and succeeds.
 func TestPeerListsChanges(t *testing.T) {
 	t.Parallel()
 	c := startRealCluster(t, 2)
@@ -283,11 +314,13 @@ func TestPeerListsChanges(t *testing.T) {
 	last := w.epoch("")
 	w.sameEverywhere(c, last)
 	c.balanced()
+
 	size := int64(len(w.now))
 	x, err := c.nodes["n1"].remote.Changes(t.Context(), last, first, w.volume, 0, size)
 	if err != nil || x.End != size || x.Omitted != 0 {
 		t.Fatalf("%+v, %v", x, err)
 	}
+
 	for off := int64(0); off < size; off += leaf.BlockSize {
 		listed := slices.ContainsFunc(x.Changes, func(c replica.Change) bool { return c.Off <= off && off < c.Off+c.Len })
 		if differs := !bytes.Equal(before[off:off+leaf.BlockSize], w.now[off:off+leaf.BlockSize]); listed != differs {

@@ -68,7 +68,14 @@ type testCluster struct {
 
 func newTestCluster(t testing.TB) *testCluster {
 	t.Helper()
-	c := &testCluster{t: t, ca: porttest.NewCA(t), dir: t.TempDir(), nodes: map[string]*Node{}, addrs: map[string]string{}, fakes: map[string]*fakeDisk{}}
+	c := &testCluster{
+		t:     t,
+		ca:    porttest.NewCA(t),
+		dir:   t.TempDir(),
+		nodes: map[string]*Node{},
+		addrs: map[string]string{},
+		fakes: map[string]*fakeDisk{},
+	}
 	t.Cleanup(c.close)
 	return c
 }
@@ -109,9 +116,14 @@ func (c *testCluster) start(name string) *Node {
 
 func (c *testCluster) options(name string) Options {
 	opt := Options{
-		Name: name, DataDir: filepath.Join(c.dir, name), TLS: c.ca.Issue(rights.Node, name),
-		Logger: testLogger(c.t), orphanAge: c.orphanAge, voterGoneAfter: c.voterGoneAfter, copies: c.openFakeCopies,
-		clock: func() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) },
+		Name:           name,
+		DataDir:        filepath.Join(c.dir, name),
+		TLS:            c.ca.Issue(rights.Node, name),
+		Logger:         testLogger(c.t),
+		orphanAge:      c.orphanAge,
+		voterGoneAfter: c.voterGoneAfter,
+		copies:         c.openFakeCopies,
+		clock:          func() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) },
 		fault: func(s fault.Step) error {
 			c.mu.Lock()
 			f := c.faults[name]
@@ -122,6 +134,7 @@ func (c *testCluster) options(name string) Options {
 			return f(s)
 		},
 	}
+
 	if c.real {
 		opt.copies = nil
 	}
@@ -140,11 +153,13 @@ func (c *testCluster) options(name string) Options {
 	if c.addrs[name] == "" && len(c.addrs) == 0 {
 		opt.Bootstrap = true
 	}
+
 	for other, a := range c.addrs {
 		if other != name {
 			opt.Join = append(opt.Join, a)
 		}
 	}
+
 	return opt
 }
 
@@ -159,14 +174,17 @@ func (c *testCluster) openWith(name string, opt Options) *Node {
 	if addr == "" {
 		addr = testenv.Address(c.t)
 	}
+
 	var err error
 	if opt.Listener, err = net.Listen("tcp", addr); err != nil {
 		c.t.Fatal(err)
 	}
+
 	n, err := Open(opt)
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	c.nodes[name], c.addrs[name] = n, n.Address()
 	return n
 }
@@ -193,12 +211,14 @@ func (c *testCluster) close() {
 	wg.Wait()
 }
 
-// arm makes a node fail at a step. The call fails, and died is closed so that the test can stop the node.
+// arm makes a node fail at a step. The call fails, and died is closed so that the test can stop the
+// node.
 func (c *testCluster) arm(name string, at fault.Step) (died chan struct{}) {
 	died = make(chan struct{})
 	var once sync.Once
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.faults = map[string]func(fault.Step) error{name: func(s fault.Step) error {
 		if s != at {
 			return nil
@@ -206,6 +226,7 @@ func (c *testCluster) arm(name string, at fault.Step) (died chan struct{}) {
 		once.Do(func() { close(died) })
 		return status.Error(codes.Unavailable, "the node dies here")
 	}}
+
 	return died
 }
 

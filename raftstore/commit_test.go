@@ -14,19 +14,25 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Of 256 volumes, only the changed one is sent and stored in the Raft log. A commit whose response was lost is still recognized when
-// repeated.
+// Of 256 volumes, only the changed one is sent and stored in the Raft log. A commit whose response
+// was lost is still recognized when repeated.
 func TestUnchangedVolumesAreLeftOut(t *testing.T) {
 	const commits, bytesMax = 20, 1000
 	c := startCluster(t, 1)
 	g, n := c.gateway(), c.nodes["n1"]
 	g.mustOpen()
+
 	var traffic rpc.Traffic
-	cl, err := rpc.Dial(rpc.ClientOptions{Addresses: []string{n.Address()}, TLS: c.ca.Issue(rights.Gateway, "gw"), Traffic: &traffic})
+	cl, err := rpc.Dial(rpc.ClientOptions{
+		Addresses: []string{n.Address()},
+		TLS:       c.ca.Issue(rights.Gateway, "gw"),
+		Traffic:   &traffic,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer cl.Close()
+
 	remote, volumes := replicate.NewRemote(cl), manyVolumes()
 	commit := func(i int, twice bool) {
 		volumes[i].State.Lo++
@@ -41,30 +47,36 @@ func TestUnchangedVolumesAreLeftOut(t *testing.T) {
 		}
 		g.head = next.Point()
 	}
+
 	commit(0, false)
 	sent, first := traffic.Sent.Load(), n.raft.Core().LastIndex()+1
 	for i := range commits {
 		commit(1+i, false)
 	}
+
 	sent = (traffic.Sent.Load() - sent) / commits
 	commit(1+commits, true)
 	last := n.raft.Core().LastIndex()
 	c.stop("n1")
+
 	log, err := raftdisk.Open(raftdisk.Options{Dir: filepath.Join(c.dir, "n1/raft/log"), Logger: hclog.NewNullLogger()})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	largest := 0
 	for i := first; i <= last; i++ {
 		var l raft.Log
 		wantErr(t, log.GetLog(i, &l), nil)
 		largest = max(largest, len(l.Data))
 	}
+
 	wantErr(t, log.Close(), nil)
 	whole := len((&chain.Commit{Volumes: volumes}).Encode())
 	if t.Logf("of %d bytes %d are sent, %d logged", whole, sent, largest); sent > bytesMax || largest > bytesMax {
 		t.Errorf("want at most %d", bytesMax)
 	}
+
 	n = c.start("n1")
 	commit(2+commits, false)
 }

@@ -20,18 +20,22 @@ func TestEveryNodeKnowsThatAGatewayLeft(t *testing.T) {
 	g := c.gateway()
 	g.mustOpen()
 	g.commit("")
+
 	last := &rpc.GatewayReport{Group: g.group.UUID[:], LagMs: 42_000, Leaving: true}
 	if _, err := rpc.NewProviderClient(g.cl).Status(g.ctx(), &rpc.StatusRequest{Gateway: last}); err != nil {
 		t.Fatal(err)
 	}
+
 	var names []string
 	for name, n := range c.nodes {
 		names = append(names, name)
 		testenv.Until(t, name+" knows of it unasked", func() bool { return len(n.contacts.Calls()) == 1 })
 	}
+
 	for _, name := range names {
 		c.stop(name)
 	}
+
 	n := c.open(names[0])
 	calls := n.contacts.Calls()
 	if len(calls) != 1 {
@@ -47,10 +51,12 @@ func TestGatewaysThatAreNotAwaited(t *testing.T) {
 	g := c.gateway()
 	g.mustOpen()
 	g.commit("")
+
 	var n *Node
 	for _, only := range c.nodes {
 		n = only
 	}
+
 	want := func(what string, told *contact.Report, state contact.State) {
 		t.Helper()
 		silent := contact.Contact{State: contact.Unreachable, Call: contact.Call{Report: told}}
@@ -59,6 +65,7 @@ func TestGatewaysThatAreNotAwaited(t *testing.T) {
 			t.Errorf("%s: %s, want %s", what, got.GetState(), state)
 		}
 	}
+
 	want("at first", nil, contact.Unreachable)
 	g.id = ident.NewUUID()
 	wantErr(t, g.open(true), nil)

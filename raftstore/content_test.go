@@ -44,8 +44,12 @@ func (m memory) ReadAt(p []byte, off int64) error {
 func newWriter(t testing.TB, g *testGateway, size int, seed uint64) *writer {
 	t.Logf("seed %d", seed)
 	return &writer{
-		testGateway: g, rng: rand.New(rand.NewPCG(seed, 7)), encoder: codec.NewEncoder(codec.Options{}),
-		old: make(memory, size), now: make(memory, size), first: true,
+		testGateway: g,
+		rng:         rand.New(rand.NewPCG(seed, 7)),
+		encoder:     codec.NewEncoder(codec.Options{}),
+		old:         make(memory, size),
+		now:         make(memory, size),
+		first:       true,
 	}
 }
 
@@ -61,10 +65,16 @@ func (w *writer) writeAt(name string, off, n int64) (*chain.Commit, []pack.Pack)
 	for i := range n {
 		w.now[off+i] = byte(w.rng.Uint32())
 	}
+
 	change := codec.VolumeChange{
-		Volume: w.volume, Size: int64(len(w.now)), Extents: []codec.Extent{{Off: off, Len: n}},
-		Old: w.old, New: w.now, State: w.state,
+		Volume:  w.volume,
+		Size:    int64(len(w.now)),
+		Extents: []codec.Extent{{Off: off, Len: n}},
+		Old:     w.old,
+		New:     w.now,
+		State:   w.state,
 	}
+
 	var packs []pack.Pack
 	sum, err := w.encoder.Encode(w.t.Context(), []codec.VolumeChange{change}, func(p pack.Pack) error {
 		packs = append(packs, p)
@@ -73,6 +83,7 @@ func (w *writer) writeAt(name string, off, n int64) (*chain.Commit, []pack.Pack)
 	if err != nil {
 		w.t.Fatal(err)
 	}
+
 	w.encoder.Accept()
 	w.state = sum.Volumes[0].State
 	copy(w.old[off:off+n], w.now[off:off+n])
@@ -102,20 +113,26 @@ func (w *writer) read(n *Node, p ident.Point) ([]byte, error) {
 		w.t.Fatal(err)
 	}
 	defer cc.Close()
+
 	var out []byte
 	for off := 0; off < len(w.now); off += 1 << 20 {
 		r, err := rpc.NewProviderClient(cc).ReadPoint(w.ctx(), &rpc.ReadPointRequest{
-			Point: rpc.FromPoint(p), Volume: w.volume.UUID[:], Offset: int64(off), Length: uint32(min(1<<20, len(w.now)-off)),
+			Point:  rpc.FromPoint(p),
+			Volume: w.volume.UUID[:],
+			Offset: int64(off),
+			Length: uint32(min(1<<20, len(w.now)-off)),
 		})
 		if err != nil {
 			return nil, rpc.FromStatus(err)
 		}
 		out = append(out, r.GetData()...)
 	}
+
 	return out, nil
 }
 
-// sameEverywhere waits until each node holds a point itself, and compares the content. All of them must be replicas of the group.
+// sameEverywhere waits until each node holds a point itself, and compares the content. All of them
+// must be replicas of the group.
 func (w *writer) sameEverywhere(c *testCluster, p ident.Point) {
 	w.t.Helper()
 	w.sameOn(c, p, slices.Collect(maps.Keys(c.nodes))...)
@@ -138,16 +155,20 @@ func TestContentOnThreeNodes(t *testing.T) {
 	c := startRealCluster(t, 3)
 	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))
 	w.mustOpen()
+
 	var head ident.Point
 	for range 10 {
 		head = w.epoch("")
 	}
+
 	w.sameEverywhere(c, head)
 	leader := c.leader()
 	c.stop(leader)
+
 	for range 5 {
 		w.epoch("")
 	}
+
 	c.start(leader)
 	head = w.epoch("")
 	w.sameEverywhere(c, head)
@@ -158,50 +179,66 @@ func TestDiskFollows(t *testing.T) {
 	w := newWriter(t, c.gateway(), 2<<20, testenv.Seed(t))
 	w.mustOpen()
 	w.epoch("")
+
 	calls := rpc.NewProviderClient(w.cl)
 	path := filepath.Join(t.TempDir(), "disk")
 	added, err := calls.AddDisk(w.ctx(), &rpc.AddDiskRequest{Disk: &rpc.Disk{
-		Group: w.group.UUID[:], Volume: w.volume.UUID[:], VolumeName: "v", Node: c.follower(), Kind: "raw", Place: path,
+		Group:      w.group.UUID[:],
+		Volume:     w.volume.UUID[:],
+		VolumeName: "v",
+		Node:       c.follower(),
+		Kind:       "raw",
+		Place:      path,
 	}})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var head ident.Point
 	for range 8 {
 		head = w.epoch("")
 	}
+
 	if _, err := calls.WaitPoint(w.ctx(), &rpc.WaitPointRequest{Point: rpc.FromPoint(head), Disks: true}); err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := os.ReadFile(path)
 	if err != nil || !bytes.Equal(got, w.now) {
 		t.Fatalf("disk of %d bytes differs from the volume: %v", len(got), err)
 	}
+
 	list, err := calls.Disks(w.ctx(), &rpc.DisksRequest{})
 	if err != nil || len(list.GetDisks()) != 1 || list.GetDisks()[0].GetState() != "clean" {
 		t.Errorf("disks: %v, %v", list, err)
 	}
+
 	state := w.state.Bytes()
 	v, err := calls.VerifyDisk(w.ctx(), &rpc.VerifyDiskRequest{Id: added.GetDisk().GetId()})
 	if err != nil || len(v.GetDifferences()) > 0 || v.GetBlocks() != 512 ||
 		!bytes.Equal(v.GetStateHashWant(), state[:]) || !bytes.Equal(v.GetStateHashGot(), state[:]) {
 		t.Errorf("verify: %v, %v; want state hash %x", v, err, state)
 	}
+
 	if _, err := calls.RemoveDisk(w.ctx(), &rpc.RemoveDiskRequest{Id: added.GetDisk().GetId()}); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestNewNodeCopies replaces a node with an empty one after the wire packs were released. It must get the content from its peers.
+// TestNewNodeCopies replaces a node with an empty one after the wire packs were released. It must
+// get the content from its peers.
 func TestNewNodeCopies(t *testing.T) {
 	c := startRealCluster(t, 3)
 	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))
 	w.mustOpen()
+
 	var head ident.Point
 	for range 5 {
 		head = w.epoch("")
 	}
+
 	w.sameEverywhere(c, head)
+
 	testenv.Until(t, "wire packs are released and deleted everywhere", func() bool {
 		for _, n := range c.nodes {
 			if count, _ := n.store.Packs.Usage(); count > 0 {
@@ -210,15 +247,18 @@ func TestNewNodeCopies(t *testing.T) {
 		}
 		return true
 	})
+
 	gone := c.follower()
 	c.stop(gone)
 	if err := os.RemoveAll(filepath.Join(c.dir, gone)); err != nil {
 		t.Fatal(err)
 	}
+
 	c.start(gone)
 	w.sameEverywhere(c, head)
 	head = w.epoch("")
 	w.sameEverywhere(c, head)
+
 	if n := len(c.nodes[gone].raft.Voters()); n != 3 {
 		t.Errorf("%d voters after the node was replaced, want 3", n)
 	}

@@ -13,9 +13,10 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
-// BenchmarkDecades detects epochs that get slower as their number grows. It commits b.N small epochs of 200 groups on one node with default
-// retention. At 1,000, 10,000, … and at the end it logs the time per epoch since the previous mark, and the storage sizes. Run it with
-// -benchtime 100000x, or 1000000x and -timeout 1h.
+// BenchmarkDecades detects epochs that get slower as their number grows. It commits b.N small
+// epochs of 200 groups on one node with default retention. At 1,000, 10,000, … and at the end it
+// logs the time per epoch since the previous mark, and the storage sizes. Run it with -benchtime
+// 100000x, or 1000000x and -timeout 1h.
 func BenchmarkDecades(b *testing.B) {
 	c := startCluster(b, 1)
 	const groups = 200
@@ -27,8 +28,10 @@ func BenchmarkDecades(b *testing.B) {
 		g.mustOpen()
 		gateways = append(gateways, g)
 	}
+
 	d := &decades{b: b, dir: c.dir, node: c.nodes["n1"], next: 1000, at: time.Now(), cpu: spent(b)}
 	b.ResetTimer()
+
 	var sent atomic.Int64
 	var wg sync.WaitGroup
 	for _, g := range gateways {
@@ -43,6 +46,7 @@ func BenchmarkDecades(b *testing.B) {
 			}
 		})
 	}
+
 	wg.Wait()
 }
 
@@ -63,9 +67,11 @@ type decades struct {
 func (d *decades) commit() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if d.made++; d.made < d.next && d.made < d.b.N || d.made < 1000 {
 		return
 	}
+
 	n := float64(d.made - d.last)
 	took, cpu := time.Since(d.at), spent(d.b)-d.cpu
 	var m runtime.MemStats

@@ -1,10 +1,12 @@
-// Package raftstore is a node of the provider cluster. The nodes use Raft only for metadata (package meta): groups, session
-// terms, recovery points, retention rules and standby disks. Bulk data bypasses Raft. A commit may name a pack only after a
-// quorum of its group's replicas has the pack on stable storage (package packs).
+// Package raftstore is a node of the provider cluster. The nodes use Raft only for metadata
+// (package meta): groups, session terms, recovery points, retention rules and standby disks. Bulk
+// data bypasses Raft. A commit may name a pack only after a quorum of its group's replicas has the
+// pack on stable storage (package packs).
 //
 // # Parts
 //
-// This package only composes a Node from the following parts, in node.go and server.go. No part knows the Node.
+// This package only composes a Node from the following parts, in node.go and server.go. No part
+// knows the Node.
 //
 //	port                  the TCP port, the identity of callers, and connections to other nodes
 //	consensus             Raft and the replicated State
@@ -39,7 +41,8 @@
 //
 // # Which node answers
 //
-// The leader answers calls that change or list metadata. Other nodes return rpc.ErrNotLeader with the leader's address.
-// Any node accepts packs, and any node reads a point or forwards the read to a replica that has it. The state machine
-// (package meta) makes the final decision on each command; the leader's earlier checks only save work.
+// The leader answers calls that change or list metadata. Other nodes return rpc.ErrNotLeader with
+// the leader's address. Any node accepts packs, and any node reads a point or forwards the read to
+// a replica that has it. The state machine (package meta) makes the final decision on each command;
+// the leader's earlier checks only save work.
 package raftstore

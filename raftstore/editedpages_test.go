@@ -38,7 +38,13 @@ const (
 )
 
 func newVMGateway(t *testing.T) *vmGateway {
-	g := &vmGateway{t: t, c: startRealCluster(t, 1), disk: noise(1, vmDiskBytes), rnd: rand.New(rand.NewPCG(testenv.Seed(t), 0))}
+	g := &vmGateway{
+		t:    t,
+		c:    startRealCluster(t, 1),
+		disk: noise(1, vmDiskBytes),
+		rnd:  rand.New(rand.NewPCG(testenv.Seed(t), 0)),
+	}
+
 	traffic := new(rpc.Traffic)
 	traffic.SetScheduler(func(conn, socket net.Conn) net.Conn {
 		if g.socket.Swap(socket) != nil {
@@ -46,10 +52,16 @@ func newVMGateway(t *testing.T) *vmGateway {
 		}
 		return conn
 	})
-	client, err := rpc.Dial(rpc.ClientOptions{Addresses: slices.Collect(maps.Values(g.c.addrs)), TLS: g.c.ca.Issue("gateway", "gw"), Traffic: traffic})
+
+	client, err := rpc.Dial(rpc.ClientOptions{
+		Addresses: slices.Collect(maps.Values(g.c.addrs)),
+		TLS:       g.c.ca.Issue("gateway", "gw"),
+		Traffic:   traffic,
+	})
 	g.must(err)
 	g.remote = replicate.NewRemote(client)
 	t.Cleanup(func() { g.must(client.Close()) })
+
 	g.Machine = gatewaytest.NewMachine(t, vmDiskBytes)
 	g.Start(g.remote)
 	g.Update(g.disk, 0, vmDiskBytes)
@@ -65,7 +77,8 @@ func (g *vmGateway) must(err error) {
 	}
 }
 
-// linkBytes returns the bytes of the connection in both directions, with TLS and the headers of TCP and IP.
+// linkBytes returns the bytes of the connection in both directions, with TLS and the headers of TCP
+// and IP.
 func (g *vmGateway) linkBytes() int {
 	const headerBytes = 52
 	raw, err := g.socket.Load().(syscall.Conn).SyscallConn()
@@ -121,6 +134,7 @@ func (s oneStepSigner) SignBlocks(ctx context.Context, q *rpc.SignBlocksRequest)
 //weir:extra
 func TestBytesPerEditedPage(t *testing.T) {
 	const half = vmDiskBytes / 2
+
 	g := newVMGateway(t)
 	measure := func(name string, most int, round func()) {
 		before := g.linkBytes()
@@ -133,14 +147,17 @@ func TestBytesPerEditedPage(t *testing.T) {
 			t.Errorf("%s: want at most %d bytes", name, most)
 		}
 	}
+
 	measure("small round", 200, func() {
 		g.edit(0, half)
 		g.Update(g.disk, 0, half)
 	})
+
 	measure("staged round", 200, func() {
 		g.edit(0, vmDiskBytes)
 		g.stage(0, vmDiskBytes)
 	})
+
 	measure("after an outage", 200, func() {
 		g.Stop()
 		for off := 0; off < half; off += half / 4 { // these rounds overflow the log
@@ -152,6 +169,7 @@ func TestBytesPerEditedPage(t *testing.T) {
 		g.Start(g.remote)
 		g.stage(0, vmDiskBytes)
 	})
+
 	measure("full read after a restart in a staged round", 200, func() {
 		g.edit(0, vmDiskBytes)
 		g.stage(0, half)
@@ -160,6 +178,7 @@ func TestBytesPerEditedPage(t *testing.T) {
 		g.Start(g.remote)
 		g.stage(0, vmDiskBytes)
 	})
+
 	measure("staged round with the signatures of release 0.4.0", 460, func() {
 		g.Stop()
 		g.Start(oneStepSigner{g.remote})
@@ -182,6 +201,7 @@ func TestDiskGrowsInStagedRound(t *testing.T) {
 	g.stage(0, len(g.disk))
 	g.Seal()
 	g.verify()
+
 	if perPage := (g.linkBytes() - before) / g.edits; perPage > 200 {
 		t.Errorf("%d bytes for each edited page", perPage)
 	}

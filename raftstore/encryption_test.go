@@ -18,9 +18,10 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestEncryptedCluster encrypts on two of three nodes, each with its own key file. Content and disks are unaffected, and no content is
-// readable in those nodes' directories. A node restarted with the wrong key fails without damage, naming the group and key. Keys are
-// rotated while it is down.
+// TestEncryptedCluster encrypts on two of three nodes, each with its own key file. Content and
+// disks are unaffected, and no content is readable in those nodes' directories. A node restarted
+// with the wrong key fails without damage, naming the group and key. Keys are rotated while it is
+// down.
 func TestEncryptedCluster(t *testing.T) {
 	c := newTestCluster(t)
 	c.real = true
@@ -29,10 +30,12 @@ func TestEncryptedCluster(t *testing.T) {
 	c.startNodes(3)
 	w := newWriter(t, c.gateway(), 2<<20, testenv.Seed(t))
 	w.mustOpen()
+
 	var head ident.Point
 	for range 4 {
 		head = w.epoch("")
 	}
+
 	w.sameEverywhere(c, head)
 	at := bytes.IndexFunc(w.now, func(r rune) bool { return r != 0 })
 	text := string(w.now[at+1000 : at+1032])
@@ -49,9 +52,11 @@ func TestEncryptedCluster(t *testing.T) {
 		c.start(down)
 		down = map[string]string{"n1": "n2", "n2": "n1", "n3": "n1"}[c.leader()]
 	}
+
 	c.stop(down)
 	wrong := c.options(down)
 	wrong.Encryption.KeyFile = keystest.File(t, "9")
+
 	for _, e := range []Encryption{{}, wrong.Encryption} {
 		opt := wrong
 		opt.Encryption = e
@@ -63,19 +68,22 @@ func TestEncryptedCluster(t *testing.T) {
 			t.Fatalf("opened with %+v: %v", e, err)
 		}
 	}
+
 	head = w.epoch("")
 	rotateKeys(t, c, down, w.group, files)
 	c.start(down)
 	w.sameEverywhere(c, head)
 	head = w.epoch("")
 	w.sameEverywhere(c, head)
+
 	r, err := c.nodes[down].store.Copies.Scrub(t.Context(), 0)
 	if err != nil || len(r.Damages)+len(r.Locked) > 0 || r.Packs == 0 {
 		t.Errorf("scrub: %+v, %v", r, err)
 	}
 }
 
-// rotateKeys gives the group a new data key on a node that is down, and replaces the node's wrapping key.
+// rotateKeys gives the group a new data key on a node that is down, and replaces the node's
+// wrapping key.
 func rotateKeys(t *testing.T, c *testCluster, name string, group ident.GroupID, files map[string]string) {
 	t.Helper()
 	next := keystest.File(t, "8")
@@ -96,6 +104,7 @@ func rotateKeys(t *testing.T, c *testCluster, name string, group ident.GroupID, 
 	if err := ring.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	files[name] = next
 	_, err = OpenKeyRing(t.Context(), t.TempDir(), Encryption{KeyFile: next}, false, slog.New(slog.DiscardHandler))
 	if !errors.Is(err, fs.ErrNotExist) {

@@ -49,12 +49,14 @@ var way = []waypoint{
 // errDies simulates the gateway's death at one of its own steps.
 var errDies = errors.New("the gateway dies here")
 
-// TestExactlyOnceWalk kills the gateway, the leader and a follower at each step of an epoch, from seal to destage. Each time exactly one
-// point is added after the previous one, with the written content on every node. Nodes die at every fourth step, chosen by the seed, or at
-// every step if WEIR_SOAK is set. TestCommitWalk kills them at their own steps.
+// TestExactlyOnceWalk kills the gateway, the leader and a follower at each step of an epoch, from
+// seal to destage. Each time exactly one point is added after the previous one, with the written
+// content on every node. Nodes die at every fourth step, chosen by the seed, or at every step if
+// WEIR_SOAK is set. TestCommitWalk kills them at their own steps.
 func TestExactlyOnceWalk(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
+
 	w := newWalk(t, seed)
 	for i, at := range way {
 		who := []string{"gateway", "leader", "follower"}
@@ -89,6 +91,7 @@ func newWalk(t *testing.T, seed uint64) *walk {
 	w.reader.group, w.reader.volume = w.gateway.Group(), w.gateway.Volume()
 	w.write()
 	w.balanced()
+
 	all := &rpc.SetRuleRequest{Group: w.reader.group.UUID[:], Rule: &rpc.RetentionRule{Last: 1000}}
 	if _, err := rpc.NewPointsClient(w.reader.cl).SetRule(w.reader.ctx(), all); err != nil {
 		t.Fatal(err)
@@ -115,14 +118,17 @@ func (w *walk) epoch(at waypoint, dies string) {
 	w.arm(at, dies, victim, reached, gone)
 	sealed := make(chan error, 1)
 	go func() { sealed <- w.gateway.Seal() }()
+
 	select {
 	case <-reached:
 	case <-time.After(2 * time.Minute):
 		w.t.Fatal("the step is not reached")
 	}
+
 	if dies != "gateway" {
 		w.cluster.stop(victim)
 	}
+
 	close(gone)
 	err := <-sealed
 	if dies == "gateway" {
@@ -130,11 +136,13 @@ func (w *walk) epoch(at waypoint, dies string) {
 	} else if err != nil {
 		w.t.Fatal(err)
 	}
+
 	w.cluster.disarm()
 	w.balanced()
 	if dies != "gateway" {
 		w.cluster.start(victim)
 	}
+
 	w.check()
 }
 
@@ -162,6 +170,7 @@ func (w *walk) arm(at waypoint, dies, victim string, reached, gone chan struct{}
 		})
 		return
 	}
+
 	var once sync.Once
 	faults := map[string]func(fault.Step) error{}
 	for name := range w.cluster.nodes {
@@ -169,19 +178,23 @@ func (w *walk) arm(at waypoint, dies, victim string, reached, gone chan struct{}
 			if s != at.node {
 				return nil
 			}
+
 			once.Do(func() {
 				if dies == "gateway" {
 					w.gateway.Die()
 				}
 				close(reached)
 			})
+
 			if name == victim {
 				return status.Error(codes.Unavailable, "the node dies here")
 			}
+
 			<-gone
 			return nil
 		}
 	}
+
 	w.cluster.mu.Lock()
 	defer w.cluster.mu.Unlock()
 	w.cluster.faults = faults
@@ -194,21 +207,25 @@ func (w *walk) balanced() {
 	}
 }
 
-// check compares the cluster's points with those the gateway knows, and every node's content with the written data.
+// check compares the cluster's points with those the gateway knows, and every node's content with
+// the written data.
 func (w *walk) check() {
 	w.t.Helper()
 	copy(w.reader.now, w.want)
 	w.reader.sameEverywhere(w.cluster, w.points[len(w.points)-1])
+
 	list := w.reader.points()
 	if len(list) != len(w.points) {
 		w.t.Fatalf("%d points, the gateway knows %d", len(list), len(w.points))
 	}
+
 	for i, info := range list {
 		p, err := rpc.ToPoint(info.GetPoint())
 		if err != nil || p != w.points[i] || info.GetNumber() != uint64(i+1) {
 			w.t.Fatalf("point %d is %s with number %d, want %s: %v", i, p, info.GetNumber(), w.points[i], err)
 		}
 	}
+
 	if !bytes.Equal(w.gateway.Content(), w.want) {
 		w.t.Fatal("the gateway's content is not what was written")
 	}

@@ -33,12 +33,15 @@ func (w *writer) sameChanges(r *rpc.ExplainPointReply, before, now []byte) {
 		}
 		listed += uint64(c.GetLength())
 	}
+
 	for _, t := range r.GetTotals() {
 		listed -= t.GetBytes()
 	}
+
 	if listed != 0 {
 		w.t.Errorf("totals %v are not those of the chunks %v", r.GetTotals(), r.GetChunks())
 	}
+
 	for i := range got {
 		if want := !bytes.Equal(before[i*4096:][:4096], now[i*4096:][:4096]); got[i] != want {
 			w.t.Fatalf("block %d: explained as changed: %v, want %v", i, got[i], want)
@@ -50,13 +53,16 @@ func TestExplainPoint(t *testing.T) {
 	c := startRealCluster(t, 3)
 	w := newWriter(t, c.gateway(), 2<<20, testenv.Seed(t))
 	w.mustOpen()
+
 	var points []ident.Point
 	contents := [][]byte{make([]byte, 2<<20)}
 	for range 3 {
 		points = append(points, w.epoch(""))
 		contents = append(contents, bytes.Clone(w.now))
 	}
+
 	w.sameEverywhere(c, points[2])
+
 	for i, p := range points {
 		q := &rpc.ExplainPointRequest{Point: rpc.FromPoint(p), Volume: w.volume.UUID[:]}
 		for name, n := range c.nodes {
@@ -70,34 +76,46 @@ func TestExplainPoint(t *testing.T) {
 			w.sameChanges(r, contents[i], contents[i+1])
 		}
 	}
-	q := &rpc.ExplainPointRequest{Point: rpc.FromPoint(points[2]), Volume: w.volume.UUID[:], Since: rpc.FromPoint(points[0])}
+
+	q := &rpc.ExplainPointRequest{
+		Point:  rpc.FromPoint(points[2]),
+		Volume: w.volume.UUID[:],
+		Since:  rpc.FromPoint(points[0]),
+	}
+
 	if r, err := w.explain(c.nodes[c.follower()], q); err != nil || !proto.Equal(r.GetSince(), q.Since) {
 		t.Errorf("since the first point: %v, %v", r, err)
 	} else {
 		w.sameChanges(r, contents[1], contents[3])
 	}
+
 	q.Point, q.Since = q.Since, q.Point
 	_, err := w.explain(c.nodes[c.follower()], q)
 	wantErr(t, err, rpc.ErrBadRequest)
+
 	// Once the point in between is deleted, the explanation covers both epochs and says so.
 	if _, err := rpc.NewProviderClient(w.cl).DeletePoints(w.ctx(), &rpc.DeletePointsRequest{Points: []*rpc.Point{rpc.FromPoint(points[1])}}); err != nil {
 		t.Fatal(err)
 	}
+
 	q = &rpc.ExplainPointRequest{Point: rpc.FromPoint(points[2]), Volume: w.volume.UUID[:]}
 	n := c.nodes[c.leader()]
 	testenv.Until(t, "the node forgets a point", func() bool {
 		_, err := n.store.Copies.Point(points[1])
 		return err != nil
 	})
+
 	r, err := w.explain(n, q)
 	if err != nil || r.GetComplete() || !proto.Equal(r.GetSince(), rpc.FromPoint(points[0])) {
 		t.Fatalf("without the point before: %v, %v", r, err)
 	}
+
 	w.sameChanges(r, contents[1], contents[3])
 	q.Limit, q.Offset, q.Length = 1, r.GetChunks()[0].GetOffset()+4096, 100
 	if r, err = w.explain(n, q); err != nil || len(r.GetChunks()) > 1 || r.GetEnd() != q.Offset+100 {
 		t.Errorf("a range: %v, %v", r, err)
 	}
+
 	q.Offset = 2 << 20
 	_, err = w.explain(n, q)
 	wantErr(t, err, rpc.ErrBadRequest)
@@ -114,14 +132,17 @@ func TestExplainPasses(t *testing.T) {
 	commit, _ := g.commit("")
 	q := &rpc.ExplainPointRequest{Point: rpc.FromPoint(commit.Point()), Volume: g.volume.UUID[:]}
 	w := &writer{testGateway: g}
+
 	for _, n := range c.nodes {
 		testenv.Until(t, "nodes take the point in", func() bool { return n.store.Copies.Verified(g.group) == commit.Point() })
 	}
+
 	n := c.nodes[c.follower()]
 	f := n.store.Copies.(*fakeCopies)
 	f.mu.Lock()
 	delete(f.verified, g.group)
 	f.mu.Unlock()
+
 	if r, err := w.explain(n, q); err != nil || len(r.GetVolumes()) != 1 {
 		t.Errorf("passed on: %v, %v", r, err)
 	}

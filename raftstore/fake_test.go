@@ -19,7 +19,8 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// fakeCopies ingests points without decoding them. A point counts as verified once all its packs are stored.
+// fakeCopies ingests points without decoding them. A point counts as verified once all its packs
+// are stored.
 type fakeCopies struct {
 	n      *Node
 	ctx    context.Context
@@ -47,6 +48,7 @@ func (c *testCluster) openFakeCopies(n *Node) (store.Copies, error) {
 		c.fakes[n.raft.ID()] = disk
 	}
 	c.mu.Unlock()
+
 	f := &fakeCopies{n: n, fakeDisk: disk, wake: make(chan struct{}, 1)}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	f.wg.Add(1)
@@ -56,16 +58,19 @@ func (c *testCluster) openFakeCopies(n *Node) (store.Copies, error) {
 
 func (f *fakeCopies) run() {
 	defer f.wg.Done()
+
 	for {
 		select {
 		case <-f.wake:
 		case <-f.ctx.Done():
 			return
 		}
+
 		f.mu.Lock()
 		queue := f.queue
 		f.queue = nil
 		f.mu.Unlock()
+
 		for _, e := range queue {
 			f.take(e)
 		}
@@ -76,9 +81,11 @@ func (f *fakeCopies) take(e replica.Entry) {
 	f.mu.Lock()
 	known := e.Number <= f.numbers[e.Commit.Group]
 	f.mu.Unlock()
+
 	if known {
 		return
 	}
+
 	for _, ref := range e.Commit.Packs {
 		for !f.n.store.Packs.Has(ref.ID) && f.ctx.Err() == nil && !f.released(e) {
 			b, err := f.n.remote.FetchPack(f.ctx, e.Commit.Group, ref.ID)
@@ -90,12 +97,14 @@ func (f *fakeCopies) take(e replica.Entry) {
 			}
 		}
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.verified[e.Commit.Group], f.numbers[e.Commit.Group] = e.Commit.Point(), e.Number
 }
 
-// released reports whether a point no longer has wire packs, so that a node must copy it from another node.
+// released reports whether a point no longer has wire packs, so that a node must copy it from
+// another node.
 func (f *fakeCopies) released(e replica.Entry) bool {
 	g, _ := consensus.Try(f.n.raft, func(s *meta.State) (meta.Group, error) { return s.Group(e.Commit.Group) })
 	return e.Number <= g.Released

@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// While storing a term waits for disk space, Raft answers no call. The node still shuts down, fails those calls, and has done nothing in
-// that term.
+// While storing a term waits for disk space, Raft answers no call. The node still shuts down, fails
+// those calls, and has done nothing in that term.
 //
 //weir:race
 func TestCloseWhileATermWaitsForRoom(t *testing.T) {
@@ -24,6 +24,7 @@ func TestCloseWhileATermWaitsForRoom(t *testing.T) {
 		t.Run(role, func(t *testing.T) {
 			c := newTestCluster(t)
 			c.start("n1")
+
 			var full, refused atomic.Bool
 			opt := c.options("n2")
 			opt.termFault = func() error {
@@ -33,11 +34,14 @@ func TestCloseWhileATermWaitsForRoom(t *testing.T) {
 				refused.Store(true)
 				return syscall.ENOSPC
 			}
+
 			n := c.openWith("n2", opt)
 			if err := n.WaitReady(t.Context()); err != nil {
 				t.Fatal(err)
 			}
+
 			testenv.Until(t, "both nodes vote", func() bool { return len(n.raft.Voters()) == 2 })
+
 			passLead := func() { // does not wait for a leader, because none can be elected once n2 cannot store a term
 				for _, node := range c.nodes {
 					if node.Leading() {
@@ -46,6 +50,7 @@ func TestCloseWhileATermWaitsForRoom(t *testing.T) {
 					}
 				}
 			}
+
 			testenv.Until(t, "n2 leads, or n1 does and can call it to stand", func() bool {
 				if (c.leader() == "n2") == (role == "leader") {
 					return true
@@ -53,6 +58,7 @@ func TestCloseWhileATermWaitsForRoom(t *testing.T) {
 				passLead()
 				return false
 			})
+
 			term := n.raft.CurrentTerm()
 			full.Store(true)
 			testenv.Until(t, "n2 has to write a term", func() bool { passLead(); return refused.Load() })
@@ -71,10 +77,12 @@ func TestCloseWhileATermWaitsForRoom(t *testing.T) {
 					}
 				})
 			}
+
 			begun.Wait()
 			delete(c.nodes, "n2")
 			closed := make(chan error, 1)
 			go func() { closed <- n.Close() }()
+
 			select {
 			case err := <-closed:
 				if err != nil {
@@ -83,9 +91,11 @@ func TestCloseWhileATermWaitsForRoom(t *testing.T) {
 			case <-time.After(time.Minute):
 				t.Fatal("the node does not end")
 			}
+
 			if now := n.raft.CurrentTerm(); now != term || c.nodes["n1"].raft.CurrentTerm() > term && c.nodes["n1"].Leading() {
 				t.Errorf("n2 has gone on, or voted, in a term that it has not written: %d, before %d", now, term)
 			}
+
 			c.start("n2")
 			c.leader()
 		})

@@ -29,8 +29,12 @@ type testGateway struct {
 
 func (c *testCluster) gateway() *testGateway {
 	return &testGateway{
-		t: c.t, cl: c.client(), id: ident.NewUUID(), group: ident.GroupID{UUID: ident.NewUUID()},
-		volume: ident.VolumeID{UUID: ident.NewUUID()}, timeline: ident.Timeline{UUID: ident.NewUUID()},
+		t:        c.t,
+		cl:       c.client(),
+		id:       ident.NewUUID(),
+		group:    ident.GroupID{UUID: ident.NewUUID()},
+		volume:   ident.VolumeID{UUID: ident.NewUUID()},
+		timeline: ident.Timeline{UUID: ident.NewUUID()},
 	}
 }
 
@@ -42,11 +46,17 @@ func (g *testGateway) ctx() context.Context {
 
 func (g *testGateway) open(takeover bool) error {
 	r, err := rpc.NewProviderClient(g.cl).OpenSession(g.ctx(), &rpc.OpenSessionRequest{
-		Group: g.group.UUID[:], GroupName: "grp", Gateway: g.id[:], GatewayName: "gw", Takeover: takeover, Replace: true,
+		Group:       g.group.UUID[:],
+		GroupName:   "grp",
+		Gateway:     g.id[:],
+		GatewayName: "gw",
+		Takeover:    takeover,
+		Replace:     true,
 	})
 	if err != nil {
 		return err
 	}
+
 	g.term = r.GetTerm()
 	g.head, err = rpc.ToPoint(r.GetHead())
 	return err
@@ -74,13 +84,28 @@ func randomPack(size int) pack.Pack {
 // next returns the commit after the head, with packs.
 func (g *testGateway) next(name string, packs ...pack.Pack) *chain.Commit {
 	g.end += 10
+
 	c := &chain.Commit{
-		Group: g.group, Timeline: g.timeline, Previous: g.head, First: g.end - 9, End: g.end, Time: 1000, Name: name,
-		Volumes: []chain.VolumeState{{Volume: g.volume, Name: "v", Size: 1 << 20, BlockSize: 4096, State: leaf.State{Lo: uint64(g.end)}}},
+		Group:    g.group,
+		Timeline: g.timeline,
+		Previous: g.head,
+		First:    g.end - 9,
+		End:      g.end,
+		Time:     1000,
+		Name:     name,
+		Volumes: []chain.VolumeState{{
+			Volume:    g.volume,
+			Name:      "v",
+			Size:      1 << 20,
+			BlockSize: 4096,
+			State:     leaf.State{Lo: uint64(g.end)},
+		}},
 	}
+
 	for _, p := range packs {
 		c.Packs = append(c.Packs, p.Ref)
 	}
+
 	return c
 }
 

@@ -12,8 +12,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestRecoverForgetsNothing recovers a single node whose group has a retention rule, a quota and a name assigned later. All are restored,
-// with or without the Raft directory. If they were never recorded, as with an older build, every point is kept.
+// TestRecoverForgetsNothing recovers a single node whose group has a retention rule, a quota and a
+// name assigned later. All are restored, with or without the Raft directory. If they were never
+// recorded, as with an older build, every point is kept.
 //
 //weir:extra
 func TestRecoverForgetsNothing(t *testing.T) {
@@ -36,9 +37,11 @@ func TestRecoverForgetsNothing(t *testing.T) {
 			n := c.nodes["n1"]
 			w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 			w.mustOpen()
+
 			if _, err := n.raft.Propose(&meta.SetRule{Group: w.group, Rule: rule}); err != nil {
 				t.Fatal(err)
 			}
+
 			kept := map[ident.Point][]byte{}
 			var named ident.Point
 			for i := range points {
@@ -48,25 +51,30 @@ func TestRecoverForgetsNothing(t *testing.T) {
 					named = p
 				}
 			}
+
 			w.sameEverywhere(c, w.head)
 			for _, cmd := range []meta.Command{&meta.SetQuota{Group: w.group, Bytes: quota}, &meta.NamePoint{Point: named, Name: "audit"}} {
 				if r, err := n.raft.Propose(cmd); err != nil || r.Err != nil {
 					t.Fatal(err, r.Err)
 				}
 			}
+
 			c.stop("n1") // at once, before the notes are due to be written
 			for _, f := range lost.files {
 				if err := os.RemoveAll(filepath.Join(c.dir, "n1", f)); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			if out, err := c.recover("n1", lost.forced); err != nil || out.Points != points {
 				t.Fatalf("recovered %+v, %v", out, err)
 			}
+
 			n = c.start("n1")
 			w.cl = c.client()
 			w.mustOpen()
 			kept[w.epoch("")] = bytes.Clone(w.now)
+
 			n.raft.Read(func(s *meta.State) {
 				if gone := s.Excess(w.group, points, func(uint64) bool { return false }); len(gone) > 0 {
 					t.Errorf("%d points are to be deleted", len(gone))
@@ -81,6 +89,7 @@ func TestRecoverForgetsNothing(t *testing.T) {
 					t.Errorf("the named point is %q, %v", e.Name, err)
 				}
 			})
+
 			if got := w.reads(n, kept); got != points+1 {
 				t.Errorf("%d points, want %d", got, points+1)
 			}

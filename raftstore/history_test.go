@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A group's metadata is linearizable: concurrent sessions, commits and reads by several gateways, during leader changes and node restarts,
-// have a sequential order that explains every response.
+// A group's metadata is linearizable: concurrent sessions, commits and reads by several gateways,
+// during leader changes and node restarts, have a sequential order that explains every response.
 
 // groupState is the model's state of the group.
 type groupState struct {
@@ -66,6 +66,7 @@ func stepGroup(s groupState, op operation, a answer) []groupState {
 		}
 		return nil
 	}
+
 	return stepCommit(s, op, a)
 }
 
@@ -84,6 +85,7 @@ func stepCommit(s groupState, op operation, a answer) []groupState {
 	case errors.Is(a.err, rpc.ErrNotHead) && op.term == s.term && op.prev != s.head:
 		return []groupState{s}
 	}
+
 	return nil
 }
 
@@ -166,10 +168,17 @@ func (v *rival) run(nodes []*Node, ops int) {
 
 func (v *rival) openOnce(ctx context.Context, calls rpc.ProviderClient) {
 	a := v.r.do(v.n, operation{kind: opOpen}, func() answer {
-		r, err := calls.OpenSession(ctx, &rpc.OpenSessionRequest{Group: v.group.UUID[:], Gateway: v.id[:], GatewayName: "gw", Takeover: true, Replace: true})
+		r, err := calls.OpenSession(ctx, &rpc.OpenSessionRequest{
+			Group:       v.group.UUID[:],
+			Gateway:     v.id[:],
+			GatewayName: "gw",
+			Takeover:    true,
+			Replace:     true,
+		})
 		if err != nil {
 			return answer{unknown: true}
 		}
+
 		head, err := rpc.ToPoint(r.GetHead())
 		return answer{term: r.GetTerm(), head: head, err: err}
 	})
@@ -183,6 +192,7 @@ func (v *rival) commitOnce(ctx context.Context, calls rpc.ProviderClient) {
 	c := v.next("")
 	c.Name = "" // two rivals may use the same end, but not the same commit
 	c.Time = int64(v.n)
+
 	op := operation{kind: opCommit, term: v.term, prev: v.head, made: c.Point()}
 	a := v.r.do(v.n, op, func() answer {
 		r, err := calls.Commit(ctx, &rpc.CommitRequest{Group: v.group.UUID[:], Term: v.term, Commit: c.Encode()})
@@ -215,15 +225,18 @@ func TestHistoryIsLinearizable(t *testing.T) {
 	c := startCluster(t, 3)
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
+
 	var nodes []*Node
 	for _, n := range c.nodes {
 		nodes = append(nodes, n)
 	}
+
 	group := c.gateway()
 	rec := &recorder{began: time.Now()}
 	var wg sync.WaitGroup
 	stop := make(chan struct{})
 	wg.Add(1)
+
 	go func() {
 		defer wg.Done()
 		for {
@@ -237,6 +250,7 @@ func TestHistoryIsLinearizable(t *testing.T) {
 			}
 		}
 	}()
+
 	var rivals sync.WaitGroup
 	for i := range 4 {
 		g := c.gateway()
@@ -248,15 +262,18 @@ func TestHistoryIsLinearizable(t *testing.T) {
 			v.run(nodes, 60)
 		}()
 	}
+
 	rivals.Wait()
 	close(stop)
 	wg.Wait()
+
 	unknown := 0
 	for _, op := range rec.ops {
 		if op.Output.(answer).unknown {
 			unknown++
 		}
 	}
+
 	t.Logf("%d operations, %d of unknown outcome", len(rec.ops), unknown)
 	model := groupModel.ToModel()
 	switch result, _ := porcupine.CheckOperationsVerbose(model, rec.ops, time.Minute); result {

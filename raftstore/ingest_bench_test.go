@@ -29,13 +29,15 @@ func (nowhere) FetchPack(context.Context, *rpc.FetchPackRequest) (*rpc.PackData,
 	return nil, rpc.ErrUnknown
 }
 
-// serveNowhere returns a client of a server without a store, with the cluster's certificates and the options of a node.
+// serveNowhere returns a client of a server without a store, with the cluster's certificates and
+// the options of a node.
 func (c *testCluster) serveNowhere(b *testing.B) *rpc.Client {
 	b.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	s := grpc.NewServer(append(rpc.ServerOptions(), grpc.Creds(credentials.NewTLS(c.ca.Issue(rights.Node, "nowhere"))))...)
 	rpc.RegisterBulkServer(s, nowhere{})
 	done := make(chan struct{})
@@ -43,10 +45,12 @@ func (c *testCluster) serveNowhere(b *testing.B) *rpc.Client {
 		defer close(done)
 		_ = s.Serve(ln)
 	}()
+
 	b.Cleanup(func() {
 		s.Stop()
 		<-done
 	})
+
 	cl, err := rpc.Dial(rpc.ClientOptions{Addresses: []string{ln.Addr().String()}, TLS: c.ca.Issue("gateway", "gw")})
 	if err != nil {
 		b.Fatal(err)
@@ -71,8 +75,9 @@ const (
 	ingestAtOnce    = 4
 )
 
-// BenchmarkIngest puts 128 MiB of packs, four at a time, alternately to a server without a store and to a cluster of one or three nodes. It
-// reports the cluster's throughput, and its bytes per CPU second, as a fraction of that server's. Client and nodes share one process.
+// BenchmarkIngest puts 128 MiB of packs, four at a time, alternately to a server without a store
+// and to a cluster of one or three nodes. It reports the cluster's throughput, and its bytes per
+// CPU second, as a fraction of that server's. Client and nodes share one process.
 func BenchmarkIngest(b *testing.B) {
 	for _, nodes := range []int{1, 3} {
 		name := map[int]string{1: "one", 3: "three"}[nodes]
@@ -98,11 +103,13 @@ func benchIngest(b *testing.B, nodes int) {
 			}
 			packs = append(packs, w.Finish())
 		}
+
 		took, cpu := putAll(b, none, g, packs)
 		passed, passedCPU = passed+took, passedCPU+cpu
 		took, cpu = putAll(b, g.cl, g, packs)
 		stored, storedCPU = stored+took, storedCPU+cpu
 	}
+
 	mib := float64(b.N) * ingestPacks * ingestPackBytes / (1 << 20)
 	b.ReportMetric(mib/stored.Seconds(), "MiB/s")
 	b.ReportMetric(mib/passed.Seconds(), "grpc-MiB/s")
@@ -118,19 +125,27 @@ func putAll(b *testing.B, cl *rpc.Client, g *testGateway, packs []pack.Pack) (to
 	for _, p := range packs {
 		next <- p
 	}
+
 	close(next)
 	cpu = spent(b)
 	began := time.Now()
+
 	var wg sync.WaitGroup
 	for range ingestAtOnce {
 		wg.Go(func() {
 			for p := range next {
-				if _, err := rpc.PutPack(b.Context(), cl, &rpc.PutPackRequest{Group: g.group, Term: g.term, ID: p.ID, Data: p.Bytes}); err != nil {
+				if _, err := rpc.PutPack(b.Context(), cl, &rpc.PutPackRequest{
+					Group: g.group,
+					Term:  g.term,
+					ID:    p.ID,
+					Data:  p.Bytes,
+				}); err != nil {
 					b.Error(err)
 				}
 			}
 		})
 	}
+
 	wg.Wait()
 	return time.Since(began), spent(b) - cpu
 }

@@ -60,6 +60,7 @@ func (w *writer) storedBy(n *Node, m moment) {
 		}
 		return r.ReadAt(w.volume, got, 0)
 	})
+
 	if !bytes.Equal(got, m.content) {
 		w.t.Fatalf("%s has other content at point %d", n.Name(), m.info.GetNumber())
 	}
@@ -69,8 +70,9 @@ func (c *testCluster) awaitLevel(level uint32) {
 	testenv.Until(c.t, "the level is enabled", func() bool { return consensus.View(c.nodes[c.leader()].raft, (*meta.State).Level) == level })
 }
 
-// In a cluster of three, a second is assembled while a node is down. It becomes an ordinary point, which that node gets from a peer
-// because it has lost its journal. A deleted point does not return, although that node has missed the deletion (guarantee G42).
+// In a cluster of three, a second is assembled while a node is down. It becomes an ordinary point,
+// which that node gets from a peer because it has lost its journal. A deleted point does not
+// return, although that node has missed the deletion (guarantee G42).
 //
 //weir:race
 func TestJournalOfThreeNodes(t *testing.T) {
@@ -90,10 +92,12 @@ func TestJournalOfThreeNodes(t *testing.T) {
 	if got := w.assembleAt(all[5]); got.GetNumber() != all[4].info.GetNumber() {
 		t.Fatalf("the time of the deleted point gives %v", got)
 	}
+
 	got := w.assembleAt(all[2])
 	if got.GetNumber() != all[2].info.GetNumber() || got.GetTime() != all[2].info.GetTime() {
 		t.Fatalf("assembled %v, want %v", got, all[2].info)
 	}
+
 	_, err = rpc.NewProviderClient(w.cl).NamePoint(w.ctx(), &rpc.NamePointRequest{Point: got.GetPoint(), Name: "before"})
 	wantErr(t, err, nil)
 
@@ -101,34 +105,39 @@ func TestJournalOfThreeNodes(t *testing.T) {
 	c.start(away)
 	w.moments(2)
 	testenv.Until(t, "retention has kept only the head and the assembled points", func() bool { return len(w.points()) == 3 })
+
 	for _, n := range c.nodes {
 		w.storedBy(n, all[2])
 		w.storedBy(n, all[4])
 	}
 }
 
-// Retention spares the stored point that a time has just selected, and the search says so if that point is already gone.
+// Retention spares the stored point that a time has just selected, and the search says so if that
+// point is already gone.
 func TestSelectedPointOutlastsRetention(t *testing.T) {
 	c := startRealCluster(t, 1)
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	all := w.moments(4)
+
 	selectPoint := func(m moment) error {
 		request := &rpc.JournalRequest{Group: w.group.UUID[:], Time: m.info.GetTime(), Above: m.info.GetNumber()}
 		_, err := rpc.NewJournalClient(w.cl).FindInJournal(w.ctx(), request)
 		return err
 	}
+
 	wantErr(t, selectPoint(all[1]), nil)
 	w.setRule(&rpc.RetentionRule{Last: 1})
 	testenv.Until(t, "retention has deleted the other points", func() bool {
 		wantErr(t, selectPoint(all[1]), nil)
 		return len(w.points()) == 2
 	})
+
 	wantErr(t, selectPoint(all[2]), rpc.ErrUnknown)
 }
 
-// The default rule has a journal without a new feature level, so that the cluster can go back to the previous release. A gateway cannot
-// shorten the journal within the minimum retention.
+// The default rule has a journal without a new feature level, so that the cluster can go back to
+// the previous release. A gateway cannot shorten the journal within the minimum retention.
 func TestDefaultJournal(t *testing.T) {
 	c := startRealCluster(t, 1)
 	c.awaitLevel(meta.LevelServing) // the default rule has no journal before that
@@ -136,11 +145,13 @@ func TestDefaultJournal(t *testing.T) {
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	all := w.moments(3)
+
 	kept := func() *rpc.Kept {
 		st, err := rpc.NewProviderClient(w.cl).Status(w.ctx(), &rpc.StatusRequest{})
 		wantErr(t, err, nil)
 		return st.GetGroups()[slices.IndexFunc(st.GetGroups(), func(g *rpc.GroupStatus) bool { return bytes.Equal(g.GetGroup(), w.group.UUID[:]) })].GetKept()
 	}
+
 	testenv.Until(t, "the status has the journal", func() bool { return kept().GetJournalSince() == all[1].info.GetTime() })
 	if level := consensus.View(n.raft, (*meta.State).Level); level != meta.LevelServing || kept().GetRule().GetJournalSeconds() != 24*3600 {
 		t.Errorf("level %d, rule %v", level, kept().GetRule())
@@ -151,11 +162,13 @@ func TestDefaultJournal(t *testing.T) {
 	if rule := kept().GetRule(); rule.GetDaily() != 30 || rule.GetJournalSeconds() != 24*3600 {
 		t.Errorf("the gateway has set the rule %v", rule)
 	}
+
 	request := &rpc.SetRuleRequest{Group: w.group.UUID[:], Rule: &rpc.RetentionRule{Last: 1, Daily: 30}}
 	wantErr(t, c.ask(c.clientAs(n.opt.TLS), "Points/SetRule", request), nil)
 	if rule := kept().GetRule(); rule.GetJournalSeconds() != 0 {
 		t.Errorf("a node has set the rule %v", rule)
 	}
+
 	request.Rule.JournalSeconds = 31 * 24 * 3600
 	wantErr(t, c.ask(c.clientAs(n.opt.TLS), "Points/SetRule", request), rpc.ErrBadRequest)
 }

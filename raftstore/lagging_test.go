@@ -17,7 +17,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// gated blocks its node at the next change of the standby disks. The node applies no Raft entries while the gate is closed.
+// gated blocks its node at the next change of the standby disks. The node applies no Raft entries
+// while the gate is closed.
 type gated struct {
 	store.Copies
 	mu   sync.Mutex
@@ -52,6 +53,7 @@ func (g *gated) shut() (open func()) {
 func startGated(t *testing.T, nodes int) (*testCluster, map[string]*gated) {
 	c, gates := newTestCluster(t), make(map[string]*gated)
 	c.real = true
+
 	for i := range nodes {
 		name := fmt.Sprintf("n%d", i+1)
 		opt := c.options(name)
@@ -64,56 +66,71 @@ func startGated(t *testing.T, nodes int) (*testCluster, map[string]*gated) {
 			t.Fatal(err)
 		}
 	}
+
 	return c, gates
 }
 
-// TestDiskOfLaggingNode adds a standby disk on a node that is behind in applying the Raft log. The disk must still be listed and
-// waited for.
+// TestDiskOfLaggingNode adds a standby disk on a node that is behind in applying the Raft log. The
+// disk must still be listed and waited for.
 func TestDiskOfLaggingNode(t *testing.T) {
 	c, gates := startGated(t, 3)
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	point := w.epoch("")
 	w.sameEverywhere(c, point)
+
 	calls := rpc.NewProviderClient(w.cl)
 	dir := t.TempDir()
 	add := func(node, place string) []byte {
 		t.Helper()
 		r, err := calls.AddDisk(w.ctx(), &rpc.AddDiskRequest{Disk: &rpc.Disk{
-			Group: w.group.UUID[:], Volume: w.volume.UUID[:], VolumeName: "v", Node: node, Kind: "raw", Place: filepath.Join(dir, place),
+			Group:      w.group.UUID[:],
+			Volume:     w.volume.UUID[:],
+			VolumeName: "v",
+			Node:       node,
+			Kind:       "raw",
+			Place:      filepath.Join(dir, place),
 		}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return r.GetDisk().GetId()
 	}
+
 	wait := func(ctx context.Context) error {
 		_, err := calls.WaitPoint(ctx, &rpc.WaitPointRequest{Point: rpc.FromPoint(point), Disks: true})
 		return err
 	}
+
 	lagging := c.follower()
 	open := gates[lagging].shut()
 	defer func() { open() }()
+
 	add(c.leader(), "first") // blocks the lagging node
 	add(lagging, "second")   // which therefore does not apply this one
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
+
 	if err := wait(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("waiting ended with %v before the disk is there", err)
 	}
+
 	list, err := calls.Disks(w.ctx(), &rpc.DisksRequest{})
 	if err != nil || len(list.GetDisks()) != 2 {
 		t.Fatalf("disks: %v, %v; want two", list, err)
 	}
+
 	for _, d := range list.GetDisks() {
 		if d.GetDisk().GetNode() == lagging && d.GetState() != "new" {
 			t.Errorf("disk that its node does not know: %v", d)
 		}
 	}
+
 	open()
 	if err := wait(w.ctx()); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, place := range []string{"first", "second"} {
 		if got, err := os.ReadFile(filepath.Join(dir, place)); err != nil || !bytes.Equal(got, w.now) {
 			t.Errorf("disk %s of %d bytes differs from the volume: %v", place, len(got), err)
@@ -124,12 +141,14 @@ func TestDiskOfLaggingNode(t *testing.T) {
 	third := add(lagging, "third")
 	done := make(chan error, 1)
 	go func() { done <- wait(w.ctx()) }()
+
 	if _, err := calls.RemoveDisk(w.ctx(), &rpc.RemoveDiskRequest{Id: third}); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-done; err != nil {
 		t.Errorf("waiting for a disk that was removed: %v", err)
 	}
+
 	open()
 
 	cc, err := rpc.DialNode(c.nodes[lagging].Address(), c.nodes[lagging].opt.TLS, nil)
@@ -137,6 +156,7 @@ func TestDiskOfLaggingNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cc.Close()
+
 	_, err = rpc.NewProviderClient(cc).Disks(w.ctx(), &rpc.DisksRequest{})
 	wantErr(t, rpc.FromStatus(err), rpc.ErrNotLeader)
 }

@@ -60,36 +60,42 @@ func startStalling(t *testing.T, nodes int) (*testCluster, map[string]*stalled) 
 			t.Fatal(err)
 		}
 	}
+
 	return c, contents
 }
 
-// TestAutopilotLastCopy stops the only node that has ingested the newest point. It may come back, so the autopilot keeps it as a member
-// until another node has its data.
+// TestAutopilotLastCopy stops the only node that has ingested the newest point. It may come back,
+// so the autopilot keeps it as a member until another node has its data.
 func TestAutopilotLastCopy(t *testing.T) {
 	c, contents := startStalling(t, 5)
 	g := c.gateway()
 	g.mustOpen()
 	g.commit("")
 	c.balanced()
+
 	set := &rpc.AutopilotSettings{Cleanup: true, Grace: int64(meta.GraceMin)}
 	if _, err := c.operatorCalls().Autopilot(t.Context(), &rpc.AutopilotRequest{Set: set}); err != nil {
 		t.Fatal(err)
 	}
+
 	replicas, _ := c.replicas(g.group)
 	leader := c.leader()
 	dead := replicas[slices.IndexFunc(replicas, func(n string) bool { return n != leader })]
 	for name, content := range contents {
 		content.stop(name != dead)
 	}
+
 	g.commit("")
 	n, id := c.nodes[leader], c.nodes[dead].ID()
 	c.stop(dead)
 	delete(c.addrs, dead)
 	testenv.Until(t, "the leader notices", func() bool { return !n.members.Reports.IsReachable(id) })
+
 	known := func() bool {
 		_, ok := consensus.Try(n.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(dead) })
 		return ok
 	}
+
 	for range 3 {
 		c.ahead.Add(int64(2 * meta.GraceMin))
 		if err := n.members.Membership.CleanUp(); err != nil {
@@ -99,9 +105,11 @@ func TestAutopilotLastCopy(t *testing.T) {
 			t.Fatalf("%s, which alone has the newest point, was removed", dead)
 		}
 	}
+
 	for _, content := range contents {
 		content.stop(false)
 	}
+
 	testenv.Until(t, "the dead node is removed", func() bool {
 		c.ahead.Add(int64(2 * meta.GraceMin))
 		return !known()

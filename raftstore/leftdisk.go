@@ -6,8 +6,8 @@ import (
 	"github.com/weirstor/weir/raftstore/replica"
 )
 
-// LeftDisk returns the standby disk of a volume that this node has most recently detached at a recovery point, or the zero value. It
-// does not check what the disk holds now.
+// LeftDisk returns the standby disk of a volume that this node has most recently detached at a
+// recovery point, or the zero value. It does not check what the disk holds now.
 func (n *Node) LeftDisk(v ident.VolumeID) (disk.Left, error) {
 	return replica.LeftDisk(n.folder.Path("replica"), v)
 }

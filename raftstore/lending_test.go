@@ -36,16 +36,19 @@ func (c *testCluster) borrowingGateway(name string, size int64, change func(*own
 	for _, a := range c.addrs {
 		addrs = append(addrs, a)
 	}
+
 	client, err := rpc.Dial(rpc.ClientOptions{Addresses: addrs, TLS: c.ca.Issue("gateway", name), Traffic: &g.traffic})
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	c.t.Cleanup(func() { _ = client.Close() })
+
 	remote := &ownGroup{replicate.NewRemote(client), "g-" + ident.NewUUID().String(), name}
 	var provider replicate.Provider = remote
 	if change != nil {
 		provider = change(remote)
 	}
+
 	g.Gateway = gatewaytest.New(c.t, provider, size, 1)
 	return g
 }
@@ -61,7 +64,8 @@ func (o *ownGroup) OpenSession(ctx context.Context, q replicate.SessionRequest) 
 	return o.Remote.OpenSession(ctx, q)
 }
 
-// write writes p at off as an epoch of its own, and returns what went over the wire in both directions.
+// write writes p at off as an epoch of its own, and returns what went over the wire in both
+// directions.
 func (g *borrowingGateway) write(p []byte, off int64) int {
 	g.t.Helper()
 	before := g.traffic.Sent.Load() + g.traffic.Received.Load()
@@ -101,8 +105,9 @@ func noise(seed uint64, n int) []byte {
 // lentBytes is somewhat more than what is worth a question.
 const lentBytes = 1536 << 10
 
-// TestBorrowAcrossGroups ships content that another gateway's group has stored already: a few bytes go over the wire, and
-// each node shows it all. Blocks are elsewhere on the second volume, and some are its own.
+// TestBorrowAcrossGroups ships content that another gateway's group has stored already: a few bytes
+// go over the wire, and each node shows it all. Blocks are elsewhere on the second volume, and some
+// are its own.
 func TestBorrowAcrossGroups(t *testing.T) {
 	c := startRealCluster(t, 3)
 	first := c.borrowingGateway("a", 8<<20, nil)
@@ -110,6 +115,7 @@ func TestBorrowAcrossGroups(t *testing.T) {
 	if n := first.write(content, 4096); n < lentBytes {
 		t.Fatalf("%d bytes for the first", n)
 	}
+
 	first.shows(c, append(make([]byte, 4096), content...))
 	own := noise(2, 64<<10)
 	want := append(append(append([]byte{}, content[512<<10:]...), own...), content[:512<<10]...)
@@ -117,6 +123,7 @@ func TestBorrowAcrossGroups(t *testing.T) {
 	if n := second.write(want, 5*4096); n > lentBytes/2 { // what a question in time does not answer is sent, a frame as a whole
 		t.Errorf("%d bytes for the second", n)
 	}
+
 	second.shows(c, append(make([]byte, 5*4096), want...))
 	third := c.borrowingGateway("c", 16<<20, func(r *ownGroup) replicate.Provider { return struct{ replicate.Provider }{r} })
 	if n := third.write(content, 0); n < lentBytes {
@@ -133,15 +140,17 @@ func TestBorrowFromOlderPoint(t *testing.T) {
 	g.shows(c, content)
 	g.write(noise(2, lentBytes), 0)
 	g.shows(c, noise(2, lentBytes))
-	g.Restart(false)                               // one that does not remember that it asked in vain
+	g.Restart(false) // one that does not remember that it asked in vain
+
 	if n := g.write(content, 0); n > lentBytes/2 { // as above
 		t.Errorf("%d bytes for content of an older point", n)
 	}
+
 	g.shows(c, content)
 }
 
-// TestLendingDomains writes the same content through two gateways, where they may, or may not, know of each other's. Both
-// say that they are "gw"; what counts is the certificate.
+// TestLendingDomains writes the same content through two gateways, where they may, or may not, know
+// of each other's. Both say that they are "gw"; what counts is the certificate.
 func TestLendingDomains(t *testing.T) {
 	for _, d := range []struct {
 		name, second string
@@ -161,17 +170,21 @@ func TestLendingDomains(t *testing.T) {
 			n := c.openWith("n1", opt)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
+
 			if err := n.WaitReady(ctx); err != nil {
 				t.Fatal(err)
 			}
+
 			content := noise(1, lentBytes)
 			a := c.borrowingGateway("gw", 8<<20, nil)
 			a.write(content, 0)
 			a.shows(c, content)
+
 			b := c.borrowingGateway(d.second, 8<<20, nil)
 			if n := b.write(content, 0); (n < lentBytes/2) != d.lends {
 				t.Errorf("%d bytes for what another gateway has stored", n)
 			}
+
 			b.shows(c, content)
 		})
 	}
@@ -193,7 +206,8 @@ func (f *forgetful) PutBorrowed(ctx context.Context, group ident.GroupID, term u
 	return err
 }
 
-// TestBorrowIsRefused has content change its place, or the node its secret, between question and pack: the pack is put whole.
+// TestBorrowIsRefused has content change its place, or the node its secret, between question and
+// pack: the pack is put whole.
 func TestBorrowIsRefused(t *testing.T) {
 	for name, change := range map[string]func(l *replicate.DedupChallenge, p *pack.Pack){
 		"other content": func(_ *replicate.DedupChallenge, p *pack.Pack) { p.Lent[0].From.Block++ },
@@ -206,11 +220,13 @@ func TestBorrowIsRefused(t *testing.T) {
 			a := c.borrowingGateway("a", 8<<20, nil)
 			a.write(content, 0)
 			a.shows(c, content)
+
 			f := &forgetful{change: change}
 			b := c.borrowingGateway("b", 8<<20, func(r *ownGroup) replicate.Provider {
 				f.ownGroup = r
 				return f
 			})
+
 			b.write(content, 0)
 			b.shows(c, content)
 			if f.refused.Load() == 0 {
@@ -220,8 +236,8 @@ func TestBorrowIsRefused(t *testing.T) {
 	}
 }
 
-// TestGuessedContent asks for a pack of content that the caller knows the leaves and even the pack's name of, but does not
-// have: no proof that can be made without the content is taken.
+// TestGuessedContent asks for a pack of content that the caller knows the leaves and even the
+// pack's name of, but does not have: no proof that can be made without the content is taken.
 func TestGuessedContent(t *testing.T) {
 	c := startRealCluster(t, 1)
 	secret := noise(1, lentBytes)
@@ -230,27 +246,38 @@ func TestGuessedContent(t *testing.T) {
 	a.shows(c, secret)
 	g := c.gateway()
 	g.mustOpen()
+
 	leaves := make([]leaf.Leaf, lentBytes/leaf.BlockSize)
 	for i := range leaves {
 		leaves[i] = leaf.Of(secret[i*leaf.BlockSize:][:leaf.BlockSize])
 	}
+
 	places := make([]pack.Location, len(leaves))
 	r := replicate.NewRemote(g.cl)
 	loan, err := r.Find(g.ctx(), g.group, g.term, leaves, places)
 	if err != nil || places[0].IsZero() {
 		t.Fatalf("found %v, %v", places[0], err)
 	}
+
 	w := packtest.NewWriter(pack.Wire)
 	if _, err := w.Append(1, secret[:leaf.BlockSize]); err != nil {
 		t.Fatal(err)
 	}
+
 	real := w.Finish()
 	loan.Cluster = c.nodes["n1"].Cluster()
-	guess := pack.Pack{Ref: real.Ref, Bytes: bytes.Clone(real.Bytes), Lent: []pack.DedupRange{{At: len(real.Bytes) - leaf.BlockSize, Blocks: 1, From: places[0]}}}
+
+	guess := pack.Pack{
+		Ref:   real.Ref,
+		Bytes: bytes.Clone(real.Bytes),
+		Lent:  []pack.DedupRange{{At: len(real.Bytes) - leaf.BlockSize, Blocks: 1, From: places[0]}},
+	}
+
 	clear(guess.Bytes[len(guess.Bytes)-leaf.BlockSize:])
 	if err := r.PutBorrowed(g.ctx(), g.group, g.term, loan, guess); !errors.Is(err, rpc.ErrMissing) {
 		t.Errorf("borrowed without the content: %v", err)
 	}
+
 	guess.Bytes = real.Bytes
 	if err := r.PutBorrowed(g.ctx(), g.group, g.term, loan, guess); err != nil {
 		t.Errorf("not borrowed with the content: %v", err)

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestLockHoldsAgainstTheGateway tries each call with which a gateway could destroy a point, under a leader that did not set the lock.
+// TestLockHoldsAgainstTheGateway tries each call with which a gateway could destroy a point, under
+// a leader that did not set the lock.
 //
 //weir:race
 func TestLockHoldsAgainstTheGateway(t *testing.T) {
@@ -23,10 +24,12 @@ func TestLockHoldsAgainstTheGateway(t *testing.T) {
 	w.mustOpen()
 	locked, id := w.epoch("good"), w.group.UUID[:]
 	want := map[ident.Point][]byte{locked: append([]byte(nil), w.now...)}
+
 	operator := rpc.NewPointsClient(c.clientAs(c.ca.Issue(rights.Operator, "olga")))
 	if _, err := operator.SetLock(w.ctx(), &rpc.SetLockRequest{Group: id, Days: 7, QuotaBytes: 16 << 20}); err != nil {
 		t.Fatal(err)
 	}
+
 	w.sameEverywhere(c, w.epoch(""))
 	c.stop(c.leader())
 	want[w.epoch("")] = w.now
@@ -45,9 +48,11 @@ func TestLockHoldsAgainstTheGateway(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	if _, err := calls.SetRetention(w.ctx(), &rpc.SetRetentionRequest{Group: id, KeepLast: 1}); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Until(t, "the rule has deleted what it may", func() bool { return len(w.points()) == 2 })
 	w.sameEverywhere(c, w.head)
 	if got := w.reads(c.nodes[c.leader()], want); got != 2 {
@@ -55,7 +60,8 @@ func TestLockHoldsAgainstTheGateway(t *testing.T) {
 	}
 }
 
-// TestLockRoom replaces 1 MiB of 8 MiB of incompressible data in half a day. Then the node's clock jumps by a year.
+// TestLockRoom replaces 1 MiB of 8 MiB of incompressible data in half a day. Then the node's clock
+// jumps by a year.
 func TestLockRoom(t *testing.T) {
 	const mib = 1 << 20
 	c := newTestCluster(t)
@@ -67,6 +73,7 @@ func TestLockRoom(t *testing.T) {
 	w, other := newWriter(t, c.gateway(), 16*mib, testenv.Seed(t)), c.gateway()
 	w.mustOpen()
 	other.mustOpen()
+
 	for _, size := range []int64{8 * mib, mib} {
 		ahead.Add(int64(12 * time.Hour))
 		commit, packs := w.writeAt("", 0, size)
@@ -80,28 +87,40 @@ func TestLockRoom(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	w.balanced(c, w.head, 0)
+
 	operator := rpc.NewPointsClient(c.clientAs(c.ca.Issue(rights.Operator, "olga")))
 	set := func(g ident.GroupID, quota uint64, dry bool) (*rpc.LockRoom, error) {
-		r, err := operator.SetLock(w.ctx(), &rpc.SetLockRequest{Group: g.UUID[:], Days: 10, QuotaBytes: quota, DryRun: dry})
+		r, err := operator.SetLock(w.ctx(), &rpc.SetLockRequest{
+			Group:      g.UUID[:],
+			Days:       10,
+			QuotaBytes: quota,
+			DryRun:     dry,
+		})
 		return r.GetRoom(), err
 	}
+
 	r, err := set(w.group, 0, true)
 	days := consensus.View(n.raft, func(s *meta.State) uint32 { g, _ := s.Group(w.group); return g.LockDays })
 	if err != nil || r.Content != 8*mib || (r.Daily+mib/8)/(mib/4) != 8 || r.Least != 18*mib || r.Advised != 42*mib || days != 0 {
 		t.Fatalf("room %v, %v", r, err)
 	}
+
 	for _, quota := range []uint64{0, r.Least - 1, 1 << 60} {
 		_, err = set(w.group, quota, false)
 		wantErr(t, err, rpc.ErrBadRequest)
 	}
+
 	if _, err := set(w.group, r.Most/10*7, false); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = set(other.group, r.Most/10*7, false)
 	wantErr(t, err, rpc.ErrBadRequest)
 
 	locked := w.head
+
 	for range 3 {
 		ahead.Add(int64(120 * 24 * time.Hour))
 		w.epoch("")
@@ -110,6 +129,7 @@ func TestLockRoom(t *testing.T) {
 		}
 		testenv.Until(t, "the rule has deleted what it may", func() bool { return len(w.points()) <= 2 })
 	}
+
 	if p := w.points()[0]; p.GetPoint().GetEnd() != uint64(locked.End) || p.GetLockedSeconds() < 9*86400 {
 		t.Errorf("the oldest point is %v", p)
 	}

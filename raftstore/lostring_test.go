@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A node that has lost its key ring does not create a new one while it has packs that need the old one. With the ring restored it resumes.
+// A node that has lost its key ring does not create a new one while it has packs that need the old
+// one. With the ring restored it resumes.
 func TestLostRing(t *testing.T) {
 	c := newTestCluster(t)
 	c.real = true
@@ -24,15 +25,18 @@ func TestLostRing(t *testing.T) {
 	head := w.epoch("")
 	w.sameEverywhere(c, head)
 	c.stop("n1")
+
 	ring := filepath.Join(c.dir, "n1", "keys")
 	if err := os.Rename(ring, ring+".away"); err != nil {
 		t.Fatal(err)
 	}
+
 	opt := c.options("n1")
 	var err error
 	if opt.Listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 		t.Fatal(err)
 	}
+
 	n, err := Open(opt)
 	if !errors.Is(err, keys.ErrKey) {
 		if err == nil {
@@ -40,12 +44,14 @@ func TestLostRing(t *testing.T) {
 		}
 		t.Fatalf("opened without its ring: %v", err)
 	}
+
 	if _, err := os.Stat(ring); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a new ring was begun: %v", err)
 	}
 	if err := os.Rename(ring+".away", ring); err != nil {
 		t.Fatal(err)
 	}
+
 	c.start("n1")
 	w.sameEverywhere(c, head)
 }

@@ -68,8 +68,8 @@ func TestEveryListHasALimit(t *testing.T) {
 	}
 }
 
-// A node with very many points of 256 volumes lists, opens and deletes them, restarts, and applies a shorter retention rule. No response
-// exceeds 1 MiB.
+// A node with very many points of 256 volumes lists, opens and deletes them, restarts, and applies
+// a shorter retention rule. No response exceeds 1 MiB.
 //
 //weir:extra
 func TestManyPoints(t *testing.T) {
@@ -78,27 +78,40 @@ func TestManyPoints(t *testing.T) {
 	g.mustOpen()
 	operator := c.clientAs(c.ca.Issue(rights.Operator, "op"))
 	calls, rules, group := rpc.NewProviderClient(operator), rpc.NewPointsClient(operator), g.group.UUID[:]
+
 	check := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	check(rules.SetRule(g.ctx(), &rpc.SetRuleRequest{Group: group}))
 	took := processorTime(t)
 	next := growVolumes(t, c, g)
 	next(points)
 	took(fmt.Sprintf("%d points ingested", points))
 
-	page, err := calls.Points(g.ctx(), &rpc.PointsRequest{Group: group, Paged: true, Before: uint64(points/2 + 1), Limit: 50})
+	page, err := calls.Points(g.ctx(), &rpc.PointsRequest{
+		Group:  group,
+		Paged:  true,
+		Before: uint64(points/2 + 1),
+		Limit:  50,
+	})
 	if err != nil || len(page.GetPoints()) != 50 || !page.GetMore() {
 		t.Fatalf("a page of %d points: %v", len(page.GetPoints()), err)
 	}
+
 	took("a page of 50 listed")
 	old := page.GetPoints()[0].GetPoint()
-	if one, err := calls.Points(g.ctx(), &rpc.PointsRequest{Group: group, Paged: true, Called: strconv.FormatUint(old.GetEnd(), 10)}); len(one.GetPoints()) != 1 {
+	if one, err := calls.Points(g.ctx(), &rpc.PointsRequest{
+		Group:  group,
+		Paged:  true,
+		Called: strconv.FormatUint(old.GetEnd(), 10),
+	}); len(one.GetPoints()) != 1 {
 		t.Fatalf("point %d is not found: %v", old.GetEnd(), err)
 	}
+
 	check(calls.ReadPoint(g.ctx(), &rpc.ReadPointRequest{Point: old, Volume: g.volume.UUID[:], Length: 4096}))
 	took("one opened and read")
 	check(calls.DeletePoints(g.ctx(), &rpc.DeletePointsRequest{Points: []*rpc.Point{old}}))
@@ -110,24 +123,29 @@ func TestManyPoints(t *testing.T) {
 	check(nil, c.open("n1").WaitReady(t.Context()))
 	g.mustOpen()
 	took("started again")
+
 	rule := &rpc.RetentionRule{Last: 24}
 	if plan, err := rules.Rule(g.ctx(), &rpc.RuleRequest{Group: group, Instead: rule}); len(plan.GetDrops())+int(plan.GetUnlisted()) != points-1-24 {
 		t.Fatalf("%d and %d points would go: %v", len(plan.GetDrops()), plan.GetUnlisted(), err)
 	}
+
 	check(rules.SetRule(g.ctx(), &rpc.SetRuleRequest{Group: group, Rule: rule}))
 	took("retention set")
 	check(nil, c.nodes["n1"].raft.Wait(t.Context(), func(s *meta.State) (bool, error) {
 		info, err := s.Group(g.group)
 		return info.Points == 24, err
 	}))
+
 	next(1)
 	took("down to 24, and the next one ingested")
 }
 
-// growVolumes returns a function that commits points of 256 volumes, each growing one volume, and waits until n1 has ingested them.
+// growVolumes returns a function that commits points of 256 volumes, each growing one volume, and
+// waits until n1 has ingested them.
 func growVolumes(t *testing.T, c *testCluster, g *testGateway) func(points int) {
 	volumes := manyVolumes()
 	g.volume = volumes[0].Volume
+
 	var before []byte
 	return func(points int) {
 		n := c.nodes["n1"]
@@ -139,6 +157,7 @@ func growVolumes(t *testing.T, c *testCluster, g *testGateway) func(points int) 
 			whole, cmd := commit.Encode(), &meta.DeltaCommit{}
 			cmd.Commit, before = meta.Commit{Group: g.group, Term: g.term, Data: chain.Delta(whole, before)}, whole
 			applied := n.raft.Core().Apply(meta.Encode(cmd), 0)
+
 			if i%256 != 0 && i != points { // keep many in flight, more than a gateway would
 				continue
 			}
@@ -158,15 +177,22 @@ func growVolumes(t *testing.T, c *testCluster, g *testGateway) func(points int) 
 	}
 }
 
-// askEverything makes every call whose response has a list, for the group, its head and a volume, using the first role that is allowed.
+// askEverything makes every call whose response has a list, for the group, its head and a volume,
+// using the first role that is allowed.
 func askEverything(t *testing.T, c *testCluster, g *testGateway) {
 	known := map[string]protoreflect.Value{
-		"group bytes": protoreflect.ValueOf(g.group.UUID[:]), "volume bytes": protoreflect.ValueOf(g.volume.UUID[:]), "term uint64": protoreflect.ValueOf(g.term),
-		"point message": protoreflect.ValueOf(rpc.FromPoint(g.head).ProtoReflect()), "length int64": protoreflect.ValueOf(int64(1 << 40)),
-		"paged bool": protoreflect.ValueOf(true), "instead message": protoreflect.ValueOf((&rpc.RetentionRule{Last: 1}).ProtoReflect()),
-		"gateway bytes": protoreflect.ValueOf(g.id[:]), "gateway_name string": protoreflect.ValueOf("gw"),
-		"known_head message": protoreflect.ValueOf(rpc.FromPoint(g.head).ProtoReflect()),
+		"group bytes":         protoreflect.ValueOf(g.group.UUID[:]),
+		"volume bytes":        protoreflect.ValueOf(g.volume.UUID[:]),
+		"term uint64":         protoreflect.ValueOf(g.term),
+		"point message":       protoreflect.ValueOf(rpc.FromPoint(g.head).ProtoReflect()),
+		"length int64":        protoreflect.ValueOf(int64(1 << 40)),
+		"paged bool":          protoreflect.ValueOf(true),
+		"instead message":     protoreflect.ValueOf((&rpc.RetentionRule{Last: 1}).ProtoReflect()),
+		"gateway bytes":       protoreflect.ValueOf(g.id[:]),
+		"gateway_name string": protoreflect.ValueOf("gw"),
+		"known_head message":  protoreflect.ValueOf(rpc.FromPoint(g.head).ProtoReflect()),
 	}
+
 	clients := []*rpc.Client{g.cl, c.clientAs(c.nodes["n1"].opt.TLS)}
 	var refused []protoreflect.Name // calls that need a disk, a clone, a token or a pack
 	answered, largest := 0, 0
@@ -174,6 +200,7 @@ func askEverything(t *testing.T, c *testCluster, g *testGateway) {
 		if len(listsOf(call.Output())) == 0 {
 			continue
 		}
+
 		ask, reply := dynamicpb.NewMessage(call.Input()), dynamicpb.NewMessage(call.Output())
 		for i := range call.Input().Fields().Len() {
 			f := call.Input().Fields().Get(i)
@@ -181,6 +208,7 @@ func askEverything(t *testing.T, c *testCluster, g *testGateway) {
 				ask.Set(f, v)
 			}
 		}
+
 		if !slices.ContainsFunc(clients, func(cl *rpc.Client) bool {
 			err := cl.Invoke(g.ctx(), fmt.Sprintf("/%s/%s", call.Parent().FullName(), call.Name()), ask, reply)
 			if code := status.Code(err); code == codes.ResourceExhausted || code == codes.Internal {
@@ -191,20 +219,24 @@ func askEverything(t *testing.T, c *testCluster, g *testGateway) {
 			refused = append(refused, call.Name())
 			continue
 		}
+
 		if term := call.Output().Fields().ByName("term"); term != nil {
 			known["term uint64"] = reply.Get(term)
 		}
+
 		answered, largest = answered+1, max(largest, proto.Size(reply))
 		if proto.Size(reply) > 1<<20 {
 			t.Errorf("%s is answered by %d bytes", call.Name(), proto.Size(reply))
 		}
 	}
+
 	if t.Logf("%d calls with lists answered, by %d bytes at most; refused: %v", answered, largest, refused); answered < 14 {
 		t.Error("too few are answered")
 	}
 }
 
-// processorTime returns a function that logs the CPU time used since its last call, and the heap size.
+// processorTime returns a function that logs the CPU time used since its last call, and the heap
+// size.
 func processorTime(t *testing.T) func(what string) {
 	last := processorUsed(t)
 	return func(what string) {
@@ -229,7 +261,12 @@ func processorUsed(t testing.TB) time.Duration {
 func manyVolumes() []chain.VolumeState {
 	volumes := make([]chain.VolumeState, 256)
 	for i := range volumes {
-		volumes[i] = chain.VolumeState{Volume: ident.VolumeID{UUID: ident.NewUUID()}, Name: fmt.Sprintf("volume-%d", i), Size: 1 << 40, BlockSize: 512}
+		volumes[i] = chain.VolumeState{
+			Volume:    ident.VolumeID{UUID: ident.NewUUID()},
+			Name:      fmt.Sprintf("volume-%d", i),
+			Size:      1 << 40,
+			BlockSize: 512,
+		}
 	}
 	return volumes
 }

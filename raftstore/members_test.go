@@ -19,6 +19,7 @@ func TestTransfer(t *testing.T) {
 	g := c.gateway()
 	g.mustOpen()
 	g.commit("")
+
 	calls := rpc.NewClusterClient(c.client())
 	to := ""
 	testenv.Until(t, "the lead passes", func() bool {
@@ -32,14 +33,17 @@ func TestTransfer(t *testing.T) {
 		}
 		return true
 	})
+
 	if r, err := calls.Transfer(t.Context(), &rpc.TransferRequest{Name: to}); err != nil || r.GetLeader() != to {
 		t.Fatalf("transfer to %s, which leads: %v, %v", to, r.GetLeader(), err)
 	}
+
 	g.commit("")
 	r, err := calls.Transfer(t.Context(), &rpc.TransferRequest{})
 	if err != nil || r.GetLeader() == to {
 		t.Errorf("transfer to any other: %v, %v", r.GetLeader(), err)
 	}
+
 	g.commit("")
 	_, err = calls.Transfer(t.Context(), &rpc.TransferRequest{Name: "n9"})
 	wantErr(t, err, rpc.ErrUnknown)
@@ -62,8 +66,9 @@ func (c *testCluster) idOf(name string) string {
 	return node.ID
 }
 
-// TestReplace removes a dead node out of four with one call, and its groups move with their content to the fourth node. A machine with the
-// same name and an empty disk then joins and receives groups again.
+// TestReplace removes a dead node out of four with one call, and its groups move with their content
+// to the fourth node. A machine with the same name and an empty disk then joins and receives groups
+// again.
 func TestReplace(t *testing.T) {
 	c := startRealCluster(t, 4)
 	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))
@@ -78,26 +83,31 @@ func TestReplace(t *testing.T) {
 	wantErr(t, err, rpc.ErrInUse)
 	c.stop(dead)
 	delete(c.addrs, dead)
+
 	r, err := calls.Replace(w.ctx(), &rpc.ReplaceRequest{Name: dead}) // before the leader's next periodic report
 	if err != nil || r.GetMoving() != 1 {
 		t.Fatalf("replace: %v, %v", r, err)
 	}
+
 	head := w.epoch("")
 	c.balanced()
 	now, _ := c.replicas(w.group)
 	if len(now) != 3 || slices.Contains(now, dead) {
 		t.Errorf("the group is on %v", now)
 	}
+
 	w.sameEverywhere(c, head)
 	_, err = calls.Replace(w.ctx(), &rpc.ReplaceRequest{Name: dead})
 	wantErr(t, err, rpc.ErrUnknown)
 	opt := c.options(dead)
 	opt.DataDir = t.TempDir()
 	c.openWith(dead, opt)
+
 	testenv.Until(t, "the group is on the new machine", func() bool {
 		now, joining := c.replicas(w.group)
 		return len(joining) == 0 && slices.Equal(now, before)
 	})
+
 	w.sameOn(c, w.epoch(""), before...) // the fourth node leaves the group, so it may or may not ingest more
 }
 
@@ -116,8 +126,8 @@ func (c *testCluster) placement() map[ident.GroupID][]string {
 	return out
 }
 
-// TestRebalance adds a fifth node to four that hold sixteen groups, and removes another. Only groups that the new node wins or the removed
-// node had are moved, and only that replica changes.
+// TestRebalance adds a fifth node to four that hold sixteen groups, and removes another. Only
+// groups that the new node wins or the removed node had are moved, and only that replica changes.
 //
 //weir:extra
 func TestRebalance(t *testing.T) {
@@ -128,10 +138,12 @@ func TestRebalance(t *testing.T) {
 		w.mustOpen()
 		w.epoch("")
 	}
+
 	c.balanced()
 	before := c.placement()
 	c.start("n5")
 	c.balanced()
+
 	after := c.placement()
 	moved := 0
 	for id, old := range before {
@@ -143,21 +155,25 @@ func TestRebalance(t *testing.T) {
 		if slices.Equal(old, now) {
 			continue
 		}
+
 		moved++
 		stays := slices.DeleteFunc(slices.Clone(now), func(n string) bool { return n == "n5" })
 		if len(stays) != 2 || slices.ContainsFunc(stays, func(n string) bool { return !slices.Contains(old, n) }) {
 			t.Errorf("group moved from %v to %v", old, now)
 		}
 	}
+
 	t.Logf("%d of %d groups moved to the fifth node", moved, groups)
 
 	gone := c.follower()
 	if _, err := rpc.NewProviderClient(c.operator()).Remove(t.Context(), &rpc.RemoveRequest{Name: gone}); err != nil {
 		t.Fatal(err)
 	}
+
 	c.stop(gone)
 	delete(c.addrs, gone)
 	c.balanced()
+
 	for id, now := range c.placement() {
 		was := after[id]
 		if !slices.Contains(was, gone) && !slices.Equal(was, now) {
@@ -169,7 +185,8 @@ func TestRebalance(t *testing.T) {
 	}
 }
 
-// With the autopilot enabled, the leader removes a node that has been unreachable for the grace period. The test skips that period.
+// With the autopilot enabled, the leader removes a node that has been unreachable for the grace
+// period. The test skips that period.
 func TestAutopilot(t *testing.T) {
 	c := startCluster(t, 4)
 	g := c.gateway()
@@ -185,17 +202,20 @@ func TestAutopilot(t *testing.T) {
 	id := c.nodes[dead].ID()
 	c.stop(dead)
 	delete(c.addrs, dead)
+
 	set := &rpc.AutopilotSettings{Cleanup: true, Grace: int64(meta.GraceMin)}
 	r, err := op.Autopilot(ctx, &rpc.AutopilotRequest{Set: set})
 	if err != nil || !r.GetSettings().GetCleanup() || r.GetSettings().GetKeep() != 3 {
 		t.Fatalf("settings %v, %v", r.GetSettings(), err)
 	}
+
 	n := c.nodes[leader]
 	testenv.Until(t, "the dead node is removed", func() bool {
 		c.ahead.Add(int64(2 * meta.GraceMin))
 		_, known := consensus.Try(n.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(dead) })
 		return !known
 	})
+
 	c.balanced()
 	g.commit("")
 	second := c.follower()
@@ -203,6 +223,7 @@ func TestAutopilot(t *testing.T) {
 	c.stop(second)
 	testenv.Until(t, "the leader notices", func() bool { return !n.members.Reports.IsReachable(id) })
 	c.ahead.Add(int64(2 * meta.GraceMin))
+
 	if err := n.members.Membership.CleanUp(); err != nil {
 		t.Error(err)
 	}

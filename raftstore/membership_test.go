@@ -29,21 +29,26 @@ func (c *testCluster) replicas(g ident.GroupID) (replicas, joining []string) {
 	return slices.Sorted(slices.Values(info.Replicas)), info.Joining
 }
 
-// TestGrow starts with one node and adds two. The group and its content spread to all three, and survive the loss of the first.
+// TestGrow starts with one node and adds two. The group and its content spread to all three, and
+// survive the loss of the first.
 func TestGrow(t *testing.T) {
 	c := startRealCluster(t, 1)
 	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))
 	w.mustOpen()
+
 	for range 3 {
 		w.epoch("")
 	}
+
 	c.start("n2")
 	c.start("n3")
 	head := w.epoch("")
+
 	testenv.Until(t, "the new nodes become replicas", func() bool {
 		r, joining := c.replicas(w.group)
 		return len(r) == 3 && len(joining) == 0
 	})
+
 	w.sameEverywhere(c, head)
 	c.stop("n1")
 	w.cl = c.client() // give the gateway the new nodes' addresses
@@ -69,24 +74,29 @@ func TestRemoveNode(t *testing.T) {
 	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))
 	w.mustOpen()
 	w.epoch("")
+
 	before, _ := c.replicas(w.group)
 	gone := before[0]
 	calls := rpc.NewProviderClient(c.operator())
 	if _, err := calls.Remove(w.ctx(), &rpc.RemoveRequest{Name: gone}); err != nil {
 		t.Fatal(err)
 	}
+
 	c.stop(gone)
 	delete(c.addrs, gone)
 	head := w.epoch("")
+
 	testenv.Until(t, "another node takes over", func() bool {
 		r, joining := c.replicas(w.group)
 		return len(r) == 3 && len(joining) == 0 && !slices.Contains(r, gone)
 	})
+
 	w.sameEverywhere(c, head)
 	st, err := calls.Status(w.ctx(), &rpc.StatusRequest{})
 	if err != nil || len(st.GetNodes()) != 3 {
 		t.Errorf("status after removal: %v, %v", st.GetNodes(), err)
 	}
+
 	_, err = calls.Remove(w.ctx(), &rpc.RemoveRequest{Name: gone})
 	wantErr(t, err, rpc.ErrUnknown)
 }
@@ -101,6 +111,7 @@ func TestNewAddress(t *testing.T) {
 		moved := c.leader()
 		c.stop(moved)
 		delete(c.addrs, moved)
+
 		if n == 1 {
 			c.addrs["unused"] = "127.0.0.1:1" // so that the node does not bootstrap again
 			opt := c.options(moved)
@@ -109,6 +120,7 @@ func TestNewAddress(t *testing.T) {
 		} else {
 			c.open(moved)
 		}
+
 		node := c.nodes[moved]
 		testenv.Until(t, "the others know the new address", func() bool {
 			for _, o := range c.nodes {
@@ -119,6 +131,7 @@ func TestNewAddress(t *testing.T) {
 			}
 			return true
 		})
+
 		delete(c.addrs, "unused")
 		g.cl = c.client()
 		last, _ := g.commit("")
@@ -133,11 +146,14 @@ func TestFoldersAreNotMixed(t *testing.T) {
 	c := startCluster(t, 1)
 	opt := c.options("n1")
 	opt.Listen = "127.0.0.1:0"
+
 	if n, err := Open(opt); err == nil {
 		t.Error("a folder in use was opened again")
 		_ = n.Close()
 	}
+
 	c.stop("n1")
+
 	for what, change := range map[string]func(*Options){
 		"another name":         func(o *Options) { o.Name = "n2"; o.TLS = c.ca.Issue(rights.Node, "n2") },
 		"another cluster":      func(o *Options) { o.TLS = porttest.NewCA(t).Issue(rights.Node, "n1") },
@@ -159,6 +175,7 @@ func TestFoldersAreNotMixed(t *testing.T) {
 			_ = n.Close()
 		}
 	}
+
 	c.start("n1")
 }
 
@@ -180,18 +197,22 @@ func TestSnapshotTravels(t *testing.T) {
 	c := startRealCluster(t, 1)
 	w := newWriter(t, c.gateway(), 2<<20, testenv.Seed(t))
 	w.mustOpen()
+
 	for range 5 {
 		w.epoch("")
 	}
+
 	n := c.nodes["n1"]
 	rc := n.raft.Core().ReloadableConfig()
 	rc.TrailingLogs = 0
+
 	if err := n.raft.Core().ReloadConfig(rc); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.raft.Core().Snapshot().Error(); err != nil {
 		t.Fatal(err)
 	}
+
 	c.start("n2")
 	c.start("n3")
 	head := w.epoch("")
@@ -199,11 +220,13 @@ func TestSnapshotTravels(t *testing.T) {
 	c.stop("n1")
 	c.start("n1")
 	var states [][]byte
+
 	for _, n := range c.nodes {
 		testenv.Until(t, "all have applied the same", func() bool {
 			return consensus.View(n.raft, func(s *meta.State) bool { return s.PointsOf(w.group).Head().Point == head })
 		})
 	}
+
 	testenv.Until(t, "equal states", func() bool {
 		states = nil
 		for _, n := range c.nodes {

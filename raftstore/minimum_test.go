@@ -21,7 +21,8 @@ import (
 
 const minimumDays = 7
 
-// retainedHistory is a real node with a minimum retention, and the states of a group that it must keep.
+// retainedHistory is a real node with a minimum retention, and the states of a group that it must
+// keep.
 type retainedHistory struct {
 	*estate
 	w     *writer
@@ -118,15 +119,18 @@ func (h *retainedHistory) harmfulCommits() []func() {
 	}
 }
 
-// thin removes everything else that keeps a point, and waits until only the locked points and the head are left.
+// thin removes everything else that keeps a point, and waits until only the locked points and the
+// head are left.
 func (h *retainedHistory) thin() {
 	_ = h.ask(h.gw.cl, "Points/RemovePin", &rpc.RemovePinRequest{Id: h.id}) // these may not exist
 	_ = h.ask(h.gw.cl, "Provider/RemoveDisk", &rpc.RemoveDiskRequest{Id: h.id})
+
 	for _, p := range h.gw.points() {
 		if p.Name != "" {
 			wantErr(h.t, h.ask(h.gw.cl, "Provider/NamePoint", &rpc.NamePointRequest{Point: p.Point}), nil)
 		}
 	}
+
 	h.propose(&meta.SetRetention{Group: h.gw.group, KeepLast: 1})
 	testenv.Until(h.t, "the rule has deleted the unlocked points", func() bool {
 		points := h.gw.points()
@@ -144,8 +148,9 @@ func (h *retainedHistory) restoreAll(when string) {
 	}
 }
 
-// TestNoGatewayCallDestroysHistory makes every call that a gateway may make, on each day of a week and in random order. The state from
-// before each day's calls must then be readable at the node, also after the loss of Raft's state.
+// TestNoGatewayCallDestroysHistory makes every call that a gateway may make, on each day of a week
+// and in random order. The state from before each day's calls must then be readable at the node,
+// also after the loss of Raft's state.
 func TestNoGatewayCallDestroysHistory(t *testing.T) {
 	h := newRetainedHistory(t, newTestCluster(t))
 	rng, permitted := h.w.rng, map[string]bool{}
@@ -154,22 +159,27 @@ func TestNoGatewayCallDestroysHistory(t *testing.T) {
 		err := requestMaker{h.estate, rng, rpc.FromPoint(h.good[rng.IntN(len(h.good))].point)}.call(method)
 		permitted[method] = permitted[method] || !errors.Is(err, rpc.ErrDenied)
 	}
+
 	for range minimumDays {
 		h.work()
 		var steps []func()
 		for _, commit := range h.harmfulCommits() {
 			steps = append(steps, func() { h.resume(); commit() })
 		}
+
 		for _, method := range slices.Repeat(gatewayMethods(), 3) {
 			steps = append(steps, func() { call(method) })
 		}
+
 		rng.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
 		for _, step := range steps {
 			step()
 		}
+
 		wantErr(t, h.ask(h.gw.cl, "Provider/DeleteGroup", &rpc.DeleteGroupRequest{Group: h.gw.group.UUID[:]}), rpc.ErrInUse)
 		h.pass(23)
 	}
+
 	for _, method := range gatewayMethods() {
 		for attempt := 0; !permitted[method]; attempt++ {
 			if call(method); attempt == 200 {
@@ -177,10 +187,12 @@ func TestNoGatewayCallDestroysHistory(t *testing.T) {
 			}
 		}
 	}
+
 	st, err := rpc.NewProviderClient(h.operator()).Status(h.gw.ctx(), &rpc.StatusRequest{})
 	if err != nil || st.Groups[0].Kept.GetRefused().GetGateway() != "gw" {
 		t.Errorf("the node reports no attempt: %v, %v", st, err)
 	}
+
 	h.resume()
 	h.thin()
 	h.w.sameEverywhere(h.testCluster, h.gw.head)
@@ -204,7 +216,8 @@ func TestNoGatewayCallDestroysHistory(t *testing.T) {
 	}
 }
 
-// TestFullStoreKeepsHistory lets a gateway fill the node's file system with locked points. Only a node can then free the space.
+// TestFullStoreKeepsHistory lets a gateway fill the node's file system with locked points. Only a
+// node can then free the space.
 //
 //weir:extra
 func TestFullStoreKeepsHistory(t *testing.T) {
@@ -212,9 +225,11 @@ func TestFullStoreKeepsHistory(t *testing.T) {
 	c := newTestCluster(t)
 	wantErr(t, syscall.Mount("tmpfs", c.dir, "tmpfs", 0, "size=128m"), nil)
 	t.Cleanup(func() { c.close(); wantErr(t, syscall.Unmount(c.dir, syscall.MNT_DETACH), nil) })
+
 	h := newRetainedHistory(t, c)
 	h.work()
 	h.work()
+
 	var flood []*rpc.Point
 	var err error
 	for err == nil {
@@ -223,10 +238,12 @@ func TestFullStoreKeepsHistory(t *testing.T) {
 			h.pass(1)
 		}
 	}
+
 	wantErr(t, err, rpc.ErrFull)
 	if st, err := rpc.NewProviderClient(h.operator()).Status(h.gw.ctx(), &rpc.StatusRequest{}); err != nil || !st.Nodes[0].Full {
 		t.Errorf("the node does not report that it is full: %v, %v", st.GetNodes(), err)
 	}
+
 	h.thin()
 	h.restoreAll("with a full store")
 

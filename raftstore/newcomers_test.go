@@ -63,12 +63,13 @@ func (c *testCluster) entered(r *enroll.Reply, key *ecdsa.PrivateKey) *tls.Confi
 	return conf
 }
 
-// TestEnter joins a node and a gateway by token through a follower, while only another follower has the CA key. The node becomes a member,
-// and the gateway commits.
+// TestEnter joins a node and a gateway by token through a follower, while only another follower has
+// the CA key. The node becomes a member, and the gateway commits.
 func TestEnter(t *testing.T) {
 	c := admitting(t, 3, "n2")
 	token := c.token("node", "", time.Minute)
 	token.Addresses = []string{c.addrs[c.follower()]}
+
 	key := c.ca.NewKey()
 	reply, err := enroll.Enroll(t.Context(), token, "n4", key)
 	if err != nil {
@@ -77,9 +78,11 @@ func TestEnter(t *testing.T) {
 	if len(reply.Addresses) != 3 || len(reply.Key) == 0 {
 		t.Errorf("a node gets %d addresses and %d bytes of the authority's key", len(reply.Addresses), len(reply.Key))
 	}
+
 	opt := c.options("n4")
 	opt.TLS, opt.Join = c.entered(reply, key), reply.Addresses
 	c.openWith("n4", opt)
+
 	if err := c.nodes["n4"].WaitReady(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -92,6 +95,7 @@ func TestEnter(t *testing.T) {
 	if len(reply.Key) != 0 {
 		t.Error("a gateway got the authority's key")
 	}
+
 	g := c.gateway()
 	g.cl = c.clientAs(c.entered(reply, key))
 	g.mustOpen()
@@ -110,38 +114,46 @@ func TestTokenIsRefused(t *testing.T) {
 	if _, err := enroll.Enroll(t.Context(), used, "n8", key); err != nil {
 		t.Errorf("the same machine again, after a lost answer: %v", err)
 	}
+
 	ended := c.endedToken()
 	revoked := c.token("node", "", time.Minute)
 	ids, err := c.operatorCalls().Tokens(t.Context(), &rpc.TokensRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	last := ids.GetTokens()[len(ids.GetTokens())-1]
 	if _, err := c.operatorCalls().RemoveToken(t.Context(), &rpc.RemoveTokenRequest{Id: last.GetId()}); err != nil {
 		t.Fatal(err)
 	}
+
 	wrongCA := c.token("node", "", time.Minute)
 	wrongCA.Addresses = []string{other.addrs["n1"]}
 	foreign := other.token("node", "", time.Minute)
 	foreign.Addresses, foreign.Fingerprint = []string{c.addrs["n1"]}, used.Fingerprint
 	asNode := c.token("gateway", "", time.Minute)
 	asNode.Role = "node"
+
 	for what, tc := range map[string]struct {
 		token enroll.Token
 		name  string
 		want  error
 		says  string
 	}{
-		"replayed":                  {used, "n9", enroll.ErrRefused, "node n8 has used it"},
-		"replayed for the same":     {used, "n8", enroll.ErrRefused, "node n8 has used it"},
-		"ended":                     {ended, "n9", enroll.ErrRefused, "it expired"},
-		"revoked":                   {revoked, "n9", enroll.ErrRefused, "revoked"},
-		"of another cluster":        {foreign, "n9", enroll.ErrRefused, "has not issued"},
-		"answered by another":       {wrongCA, "n9", enroll.ErrAuthority, other.ca.Cluster.String()},
-		"for another role":          {asNode, "n9", enroll.ErrRefused, "for a gateway"},
-		"for another name":          {c.token("node", "n7", time.Minute), "n9", enroll.ErrRefused, `for node "n7"`},
-		"for a node that is there":  {c.token("node", "", time.Minute), "n1", enroll.ErrRefused, "is a member"},
-		"of a secret that is wrong": {enroll.Token{Role: "node", Fingerprint: used.Fingerprint, Addresses: used.Addresses}, "n1", enroll.ErrRefused, "has not issued"},
+		"replayed":                 {used, "n9", enroll.ErrRefused, "node n8 has used it"},
+		"replayed for the same":    {used, "n8", enroll.ErrRefused, "node n8 has used it"},
+		"ended":                    {ended, "n9", enroll.ErrRefused, "it expired"},
+		"revoked":                  {revoked, "n9", enroll.ErrRefused, "revoked"},
+		"of another cluster":       {foreign, "n9", enroll.ErrRefused, "has not issued"},
+		"answered by another":      {wrongCA, "n9", enroll.ErrAuthority, other.ca.Cluster.String()},
+		"for another role":         {asNode, "n9", enroll.ErrRefused, "for a gateway"},
+		"for another name":         {c.token("node", "n7", time.Minute), "n9", enroll.ErrRefused, `for node "n7"`},
+		"for a node that is there": {c.token("node", "", time.Minute), "n1", enroll.ErrRefused, "is a member"},
+		"of a secret that is wrong": {enroll.Token{
+			Role:        "node",
+			Fingerprint: used.Fingerprint,
+			Addresses:   used.Addresses,
+		}, "n1", enroll.ErrRefused, "has not issued"},
 	} {
 		_, err := enroll.Enroll(t.Context(), tc.token, tc.name, c.ca.NewKey())
 		if !errors.Is(err, tc.want) || !strings.Contains(err.Error(), tc.says) {
@@ -163,6 +175,7 @@ func TestTokenOnce(t *testing.T) {
 			errs <- err
 		}()
 	}
+
 	admitted := 0
 	for range machines {
 		err := <-errs
@@ -172,6 +185,7 @@ func TestTokenOnce(t *testing.T) {
 			t.Errorf("refused by %v", err)
 		}
 	}
+
 	if admitted != 1 {
 		t.Errorf("%d machines have entered with one token", admitted)
 	}
@@ -208,6 +222,10 @@ func TestSnapshotKeepsTokens(t *testing.T) {
 
 func TestOldNodeDoesNotJoinAnUpgradedCluster(t *testing.T) {
 	c := startCluster(t, 1)
-	_, err := rpc.NewProviderClient(c.clientAs(c.ca.Issue(rights.Node, "old"))).Join(t.Context(), &rpc.JoinRequest{Id: "old/1", Name: "old", Address: "127.0.0.1:1"})
+	_, err := rpc.NewProviderClient(c.clientAs(c.ca.Issue(rights.Node, "old"))).Join(t.Context(), &rpc.JoinRequest{
+		Id:      "old/1",
+		Name:    "old",
+		Address: "127.0.0.1:1",
+	})
 	wantErr(t, err, rpc.ErrTooOld)
 }

@@ -23,8 +23,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Node is one member of the provider cluster. It opens, connects and closes the parts that the package comment lists. All
-// methods are safe for concurrent use.
+// Node is one member of the provider cluster. It opens, connects and closes the parts that the
+// package comment lists. All methods are safe for concurrent use.
 type Node struct {
 	opt Options
 	log *slog.Logger
@@ -48,9 +48,9 @@ type Node struct {
 	once   sync.Once
 }
 
-// Open starts a node on its data directory, and returns once the node answers on its port. Use WaitReady to wait for the
-// cluster. With a new directory, the node creates a cluster (Bootstrap), keeps trying in the background to join one (Join),
-// or waits to be added.
+// Open starts a node on its data directory, and returns once the node answers on its port. Use
+// WaitReady to wait for the cluster. With a new directory, the node creates a cluster (Bootstrap),
+// keeps trying in the background to join one (Join), or waits to be added.
 func Open(opt Options) (*Node, error) {
 	if err := opt.complete(); err != nil {
 		return nil, errors.Join(err, closeListener(opt.Listener))
@@ -74,24 +74,54 @@ func (n *Node) open() error {
 	if err := n.openPort(); err != nil {
 		return err
 	}
+
 	o := &n.opt
 	n.keepContacts()
 	n.remote = store.NewRemoteReplicas(n.raft, n.peers)
+
 	n.store = store.New(n.raft, n.folder, n.remote, store.Options{
-		PackBytesMax: o.PackBytesMax, ReserveBytes: o.ReserveBytes, MemoryBytes: o.MemoryBytes, Encryption: o.Encryption,
-		DiskPlace: o.DiskPlace, DiskPlaces: o.DiskPlaces, Logger: o.Logger, RebuildIndex: n.rebuildIndex, Writeback: o.Writeback,
-		Domain: o.Lending.StoreDomain(n.raft), ColdAfter: o.coldAfter,
+		PackBytesMax: o.PackBytesMax,
+		ReserveBytes: o.ReserveBytes,
+		MemoryBytes:  o.MemoryBytes,
+		Encryption:   o.Encryption,
+		DiskPlace:    o.DiskPlace,
+		DiskPlaces:   o.DiskPlaces,
+		Logger:       o.Logger,
+		RebuildIndex: n.rebuildIndex,
+		Writeback:    o.Writeback,
+		Domain:       o.Lending.StoreDomain(n.raft),
+		ColdAfter:    o.coldAfter,
 	})
+
 	report := status.NewReporter(n.raft, n.store, n.contacts, status.ReporterOptions{
-		DataDir: o.DataDir, ReserveBytes: o.ReserveBytes, OrphanAge: o.orphanAge, KeepLastSet: o.keepLastSet,
-		Damages: func() []*rpc.Damage { return n.services.scrubs.Damages() },
+		DataDir:      o.DataDir,
+		ReserveBytes: o.ReserveBytes,
+		OrphanAge:    o.orphanAge,
+		KeepLastSet:  o.keepLastSet,
+		Damages:      func() []*rpc.Damage { return n.services.scrubs.Damages() },
 	}, n.log)
+
 	m := members.New(n.ctx, n.raft, n.port, n.peers, members.Options{
-		TLS: o.TLS, Join: o.Join, ReplicationFactor: o.ReplicationFactor, KeepLast: o.KeepLast, KeepLastSet: o.keepLastSet,
-		VoterGoneAfter: o.voterGoneAfter, AuthorityCertificate: o.AuthorityCertificate, Authority: o.Authority, Renew: o.Renew, Issued: o.Issued,
-		RestoredRoster: restoredRoster(o.Revocations),
-		SavedRoster:    n.folder.SavedRoster(), Report: report.Local, Contacts: n.contacts, Audit: o.Audit, Now: o.Now, Clock: o.clock, Logger: n.log,
+		TLS:                  o.TLS,
+		Join:                 o.Join,
+		ReplicationFactor:    o.ReplicationFactor,
+		KeepLast:             o.KeepLast,
+		KeepLastSet:          o.keepLastSet,
+		VoterGoneAfter:       o.voterGoneAfter,
+		AuthorityCertificate: o.AuthorityCertificate,
+		Authority:            o.Authority,
+		Renew:                o.Renew,
+		Issued:               o.Issued,
+		RestoredRoster:       restoredRoster(o.Revocations),
+		SavedRoster:          n.folder.SavedRoster(),
+		Report:               report.Local,
+		Contacts:             n.contacts,
+		Audit:                o.Audit,
+		Now:                  o.Now,
+		Clock:                o.clock,
+		Logger:               n.log,
 	})
+
 	n.members = m
 	objects := cloud.NewCollector(n.raft, m.Reports, m.Levels, o.fault, n.log)
 	if o.Bucket.Enabled() {
@@ -100,18 +130,26 @@ func (n *Node) open() error {
 			return err
 		}
 	}
+
 	if err := n.store.Open(n.ctx, n.bucket, func() (store.Copies, error) { return o.copies(n) }, n.log); err != nil {
 		return err
 	}
+
 	n.services = n.newServices()
+
 	keeper := leader.New(n.raft, m.Membership, m.Reports, objects, &n.selections, n.log)
 	err := n.raft.Start(consensus.Hooks{
-		Observer: store.NewApplyNotifier(o.Name, n.store.Deleter, n.store.Copies, n.log), Admit: m.Admission.Stream, Empty: n.store.Copies.Empty,
-		InitLeader: m.Membership.InitCluster, Lead: keeper.Run, Proposed: o.proposed,
+		Observer:   store.NewApplyNotifier(o.Name, n.store.Deleter, n.store.Copies, n.log),
+		Admit:      m.Admission.Stream,
+		Empty:      n.store.Copies.Empty,
+		InitLeader: m.Membership.InitCluster,
+		Lead:       keeper.Run,
+		Proposed:   o.proposed,
 	})
 	if err != nil {
 		return err
 	}
+
 	n.serve(report, objects)
 	n.wg.Go(m.Enrolment.Serve)
 	n.wg.Go(m.Membership.JoinOrAnnounce)
@@ -120,7 +158,8 @@ func (n *Node) open() error {
 	return nil
 }
 
-// openPort opens the data directory and the port. The node owns the listener from here on, even after a failure.
+// openPort opens the data directory and the port. The node owns the listener from here on, even
+// after a failure.
 func (n *Node) openPort() (err error) {
 	o, ln := &n.opt, n.opt.Listener
 	if ln == nil {
@@ -128,6 +167,7 @@ func (n *Node) openPort() (err error) {
 			return err
 		}
 	}
+
 	self, err := port.OwnIdentity(o.TLS, o.Name)
 	if err == nil {
 		n.folder, err = consensus.OpenDataDir(o.DataDir, self, false, n.log)
@@ -135,12 +175,23 @@ func (n *Node) openPort() (err error) {
 	if err != nil {
 		return errors.Join(err, ln.Close())
 	}
+
 	n.port, n.peers = port.New(ln, o.TLS, self.Cluster, o.AuthorityCertificate, n.log), port.NewPeers(o.TLS)
+
 	n.raft = consensus.New(n.ctx, n.folder, n.port, consensus.Options{
-		Identity: self, Address: cmp.Or(o.Advertise, ln.Addr().String()), TLS: o.TLS, Bootstrap: o.Bootstrap, Join: o.Join,
-		SegmentBytes: store.SegmentBytes(o.ReserveBytes), Spare: o.ReserveBytes > 0, Stall: o.raftStall, Fault: o.termFault, Logger: n.log,
-		Repaired: n.repaired,
+		Identity:     self,
+		Address:      cmp.Or(o.Advertise, ln.Addr().String()),
+		TLS:          o.TLS,
+		Bootstrap:    o.Bootstrap,
+		Join:         o.Join,
+		SegmentBytes: store.SegmentBytes(o.ReserveBytes),
+		Spare:        o.ReserveBytes > 0,
+		Stall:        o.raftStall,
+		Fault:        o.termFault,
+		Logger:       n.log,
+		Repaired:     n.repaired,
 	})
+
 	return nil
 }
 
@@ -152,7 +203,8 @@ func (n *Node) repaired(text string) {
 	}
 }
 
-// keepContacts loads the record of the gateways' last calls, and keeps saving it until the node closes.
+// keepContacts loads the record of the gateways' last calls, and keeps saving it until the node
+// closes.
 func (n *Node) keepContacts() {
 	path := n.folder.Path(contactsFile)
 	n.contacts = contact.NewTracker(time.Now)
@@ -165,15 +217,17 @@ func (n *Node) keepContacts() {
 // contactsFile is where a node keeps its contact.Tracker.
 const contactsFile = "gateways.json"
 
-// Close stops the node. It ends running calls and transfers leadership if another node can take it. Everything that was
-// acknowledged is on stable storage. It returns when all of the node's goroutines have ended.
+// Close stops the node. It ends running calls and transfers leadership if another node can take it.
+// Everything that was acknowledged is on stable storage. It returns when all of the node's
+// goroutines have ended.
 func (n *Node) Close() error {
 	var errs []error
 	n.once.Do(func() { errs = n.close() })
 	return errors.Join(errs...)
 }
 
-// ScrubOverdue says why the node's scheduled scrub has not finished within Options.ScrubEvery, or returns "".
+// ScrubOverdue says why the node's scheduled scrub has not finished within Options.ScrubEvery, or
+// returns "".
 func (n *Node) ScrubOverdue() string { return n.services.scrubs.Overdue() }
 
 func ignoreClosed(err error) error {
@@ -183,17 +237,20 @@ func ignoreClosed(err error) error {
 	return err
 }
 
-// close shuts down in the reverse order of open: first the server, then Raft, then the parts that Raft drives.
+// close shuts down in the reverse order of open: first the server, then Raft, then the parts that
+// Raft drives.
 func (n *Node) close() []error {
 	n.cancel()
 	if n.raft == nil {
 		return nil
 	}
+
 	n.store.StopWaitingForSpace()
 	if n.raft.Elected() && len(n.raft.Voters()) > 1 {
 		n.members.Membership.TryTransferLeadership()
 	}
 	defer n.raft.DisconnectSoon()()
+
 	n.stopServing()
 	n.wg.Wait()
 	return []error{n.raft.Close(), ignoreClosed(n.port.Close()), n.store.Close(), n.peers.Close(), n.folder.Close()}

@@ -17,6 +17,7 @@ func TestOneNode(t *testing.T) {
 	c := startCluster(t, 1)
 	g := c.gateway()
 	g.mustOpen()
+
 	p := randomPack(5000)
 	if err := g.put(p); err != nil {
 		t.Fatal(err)
@@ -24,6 +25,7 @@ func TestOneNode(t *testing.T) {
 	if n, err := g.send(g.next("", p)); err != nil || n != 1 {
 		t.Fatalf("commit: number %d, %v", n, err)
 	}
+
 	last, n := g.commit("named")
 	if n != 2 {
 		t.Fatalf("second point has number %d", n)
@@ -31,12 +33,14 @@ func TestOneNode(t *testing.T) {
 	if again, err := g.send(last); err != nil || again != 2 {
 		t.Errorf("the same commit again: number %d, %v", again, err)
 	}
+
 	c.stop("n1")
 	c.start("n1")
 	points := g.points()
 	if len(points) != 2 || points[1].GetName() != "named" || points[1].GetNumber() != 2 {
 		t.Errorf("points after restart: %v", points)
 	}
+
 	g.commit("")
 	wantErr(t, func() error { _, err := g.send(g.next("", randomPack(10))); return err }(), rpc.ErrMissing)
 }
@@ -45,15 +49,19 @@ func TestThreeNodes(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()
 	g.mustOpen()
+
 	for range 5 {
 		g.commit("")
 	}
+
 	leader := c.leader()
 	c.stop(leader)
 	g.commit("after the leader's death")
+
 	if n := len(g.points()); n != 6 {
 		t.Errorf("%d points, want 6", n)
 	}
+
 	c.start(leader)
 	last, _ := g.commit("")
 	testenv.Until(t, "the node that was away catches up", func() bool {
@@ -61,7 +69,8 @@ func TestThreeNodes(t *testing.T) {
 	})
 }
 
-// The store is closed after Raft and may propose until then. Its proposals fail and do not block the node's shutdown.
+// The store is closed after Raft and may propose until then. Its proposals fail and do not block
+// the node's shutdown.
 //
 //weir:race
 func TestProposalsWhileClosing(t *testing.T) {
@@ -70,6 +79,7 @@ func TestProposalsWhileClosing(t *testing.T) {
 	n := c.nodes["n1"]
 	w := newWriter(t, c.gateway(), 1<<20, 1)
 	w.mustOpen()
+
 	const callers = 32
 	closed, ended := make(chan struct{}), make(chan error, callers)
 	for range callers {
@@ -88,8 +98,10 @@ func TestProposalsWhileClosing(t *testing.T) {
 			}
 		}()
 	}
+
 	c.stop("n1")
 	close(closed)
+
 	for range callers {
 		select {
 		case err := <-ended:
@@ -102,13 +114,15 @@ func TestProposalsWhileClosing(t *testing.T) {
 	}
 }
 
-// A leader whose follower responds but stores nothing cannot commit, yet keeps its lease. It must still shut down.
+// A leader whose follower responds but stores nothing cannot commit, yet keeps its lease. It must
+// still shut down.
 //
 //weir:race
 func TestCloseBesideAFollowerThatStoresNothing(t *testing.T) {
 	c := startCluster(t, 2)
 	leader := c.nodes[c.leader()]
 	testenv.Until(t, "both nodes vote", func() bool { return len(leader.raft.Voters()) == 2 })
+
 	for name, n := range c.nodes {
 		if delete(c.nodes, name); n == leader {
 			continue
@@ -118,6 +132,7 @@ func TestCloseBesideAFollowerThatStoresNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	answered, ended := make(chan struct{}, 1), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -132,6 +147,7 @@ func TestCloseBesideAFollowerThatStoresNothing(t *testing.T) {
 			}
 		}
 	}()
+
 	for stuck := false; !stuck; {
 		select {
 		case <-answered:
@@ -139,8 +155,10 @@ func TestCloseBesideAFollowerThatStoresNothing(t *testing.T) {
 			stuck = true
 		}
 	}
+
 	closed := make(chan error, 1)
 	go func() { closed <- leader.Close() }()
+
 	select {
 	case err := <-closed:
 		if <-ended; err != nil {

@@ -36,24 +36,27 @@ type Options struct {
 	Listen    string       // HOST:PORT, used without Listener
 	Advertise string       // HOST:PORT at which others reach this node; default: the listener's address
 
-	// TLS is used as client and as server. Certificates holds the node's certificate with its identity URI, ClientCAs and
-	// RootCAs hold the cluster's CA, and ServerName is the DNS name in every node's certificate. The Node sets the protocols and
-	// requires client certificates, without modifying this value.
+	// TLS is used as client and as server. Certificates holds the node's certificate with its
+	// identity URI, ClientCAs and RootCAs hold the cluster's CA, and ServerName is the DNS name in
+	// every node's certificate. The Node sets the protocols and requires client certificates,
+	// without modifying this value.
 	TLS *tls.Config
 
-	// AuthorityCertificate is the cluster's CA certificate in DER form. It enables enrollment by token. Authority signs
-	// certificates, and is set only on nodes that have the CA's key. Tokens need at least one such node.
+	// AuthorityCertificate is the cluster's CA certificate in DER form. It enables enrollment by
+	// token. Authority signs certificates, and is set only on nodes that have the CA's key. Tokens
+	// need at least one such node.
 	AuthorityCertificate []byte
 	Authority            members.Authority
-	// Renew extends a certificate and returns it in DER form. Issued lists the certificates that were issued manually on this
-	// machine. Both are nil on a node without the CA's key.
+	// Renew extends a certificate and returns it in DER form. Issued lists the certificates that
+	// were issued manually on this machine. Both are nil on a node without the CA's key.
 	Renew  func(*x509.Certificate) ([]byte, error)
 	Issued func() []*x509.Certificate
 
 	Audit port.Audit // records each change and who requested it; may be nil
 
-	// Repaired receives a message for the operator when Open has repaired damaged files. RebuildProgress receives the bytes of
-	// packs read so far, and their total, while Open rebuilds a damaged index. Both may be nil.
+	// Repaired receives a message for the operator when Open has repaired damaged files.
+	// RebuildProgress receives the bytes of packs read so far, and their total, while Open rebuilds
+	// a damaged index. Both may be nil.
 	Repaired        func(text string)
 	RebuildProgress func(done, of int64)
 
@@ -67,7 +70,8 @@ type Options struct {
 
 	Revocations []byte // Node.Revocations from a restored backup; these certificates are refused from the start
 
-	// Writeback paces the writes of packs and standby disks that share a disk with a gateway in the same process. It may be nil.
+	// Writeback paces the writes of packs and standby disks that share a disk with a gateway in the
+	// same process. It may be nil.
 	Writeback *writeback.Pacer
 
 	MemoryBytes int64 // two thirds of this limit the caches, the index and the points being ingested; default 384 MiB
@@ -82,8 +86,8 @@ type Options struct {
 	Encryption Encryption // of packs at rest; the zero value does not encrypt
 	Bucket     Bucket     // where store packs are uploaded; the zero value keeps them on the nodes
 
-	// DiskPlace returns an error if a path on this machine must not be a standby disk. It is called before each open. nil allows
-	// all.
+	// DiskPlace returns an error if a path on this machine must not be a standby disk. It is called
+	// before each open. nil allows all.
 	DiskPlace func(path string) error
 	// DiskPlaces are the locations that the node's administrator allows for standby disks.
 	DiskPlaces disk.Allowlist
@@ -117,12 +121,14 @@ func (o *Options) complete() error {
 	case o.ReplicationFactor < 0 || o.ReplicationFactor > 15:
 		return fmt.Errorf("%w: replication factor %d is not in 1..15", port.ErrOptions, o.ReplicationFactor)
 	}
+
 	if err := o.Lending.Check(); err != nil {
 		return err
 	}
 	if o.ReplicationFactor == 0 {
 		o.ReplicationFactor = DefaultReplicationFactor
 	}
+
 	o.keepLastSet = o.KeepLast != 0
 	switch {
 	case o.KeepLast == 0:
@@ -130,21 +136,25 @@ func (o *Options) complete() error {
 	case o.KeepLast < 0:
 		o.KeepLast = 0
 	}
+
 	if o.voterGoneAfter == 0 {
 		o.voterGoneAfter = members.VoterGoneAfter
 	}
 	if o.raftStall == 0 {
 		o.raftStall = port.RaftStallMax
 	}
+
 	o.Bucket.SetDefaults()
 	if o.fault == nil {
 		o.fault = fault.None
 	}
+
 	if o.copies == nil {
 		o.copies = func(n *Node) (store.Copies, error) {
 			return n.store.OpenCopies(n.ctx, store.RebuildHooks{Progress: n.opt.RebuildProgress, Done: n.repaired})
 		}
 	}
+
 	if o.Audit == nil {
 		o.Audit = noAudit{}
 	}

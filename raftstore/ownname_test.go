@@ -14,14 +14,15 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestLostIdentity starts a node whose node.json is missing, empty or foreign. The node recovers its identity from the Raft log, or says
-// what to do.
+// TestLostIdentity starts a node whose node.json is missing, empty or foreign. The node recovers
+// its identity from the Raft log, or says what to do.
 func TestLostIdentity(t *testing.T) {
 	c := newTestCluster(t)
 	c.real = true
 	c.startNodes(1)
 	w := newWriter(t, c.gateway(), 1<<20, 1)
 	w.mustOpen()
+
 	id, file := c.nodes["n1"].ID(), filepath.Join(c.dir, "n1", consensus.IdentityFile)
 	for _, lose := range []func() error{
 		func() error { return os.Remove(file) },
@@ -39,12 +40,14 @@ func TestLostIdentity(t *testing.T) {
 		w.cl = c.client()
 		w.mustOpen()
 	}
+
 	c.stop("n1")
 
 	// Earlier builds do not store the node's identity in the Raft log.
 	forget(t, c)
 	opt := c.options("n1")
 	opt.Bootstrap, opt.Listen = true, "127.0.0.1:0"
+
 	refused := func(why string) {
 		t.Helper()
 		n, err := Open(opt)
@@ -55,6 +58,7 @@ func TestLostIdentity(t *testing.T) {
 			t.Fatalf("%s: %v", why, err)
 		}
 	}
+
 	whole, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -62,18 +66,22 @@ func TestLostIdentity(t *testing.T) {
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
+
 	refused("without its identity")
 	if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a node that was refused has an identity now: %v", err)
 	}
+
 	var other consensus.DirIdentity
 	if err := json.Unmarshal(whole, &other); err != nil {
 		t.Fatal(err)
 	}
+
 	other.ID = ident.NewUUID()
 	if err := consensus.WriteIdentity(filepath.Dir(file), other); err != nil {
 		t.Fatal(err)
 	}
+
 	refused("with an identity that its cluster does not know")
 	forget(t, c)
 	if err := os.WriteFile(file, whole, 0o600); err != nil {
@@ -82,6 +90,7 @@ func TestLostIdentity(t *testing.T) {
 	if got := c.start("n1").ID(); got != id {
 		t.Fatalf("with its file back the node is %s, it was %s", got, id)
 	}
+
 	c.stop("n1")
 
 	forget(t, c)
@@ -94,14 +103,15 @@ func TestLostIdentity(t *testing.T) {
 	if out, err := c.recover("n1", true); err != nil || len(out.Groups) != 1 || out.Groups[0].Head != w.head {
 		t.Fatalf("recovered %+v, %v", out, err)
 	}
+
 	c.start("n1")
 	w.cl = c.client()
 	w.mustOpen()
 	w.sameEverywhere(c, w.epoch(""))
 }
 
-// TestChangedIdentityInRaftLog damages the identity in Raft's log so that it is still valid JSON. A node with peers rejoins by itself.
-// A single node refuses to start until it is recovered.
+// TestChangedIdentityInRaftLog damages the identity in Raft's log so that it is still valid JSON. A
+// node with peers rejoins by itself. A single node refuses to start until it is recovered.
 //
 //weir:no-race
 //weir:extra
@@ -117,14 +127,17 @@ func TestChangedIdentityInRaftLog(t *testing.T) {
 				s := newSweepCase(t, nodes, "refuse", 1)
 				f, err := consensus.ReadIdentity(s.dir)
 				change(&f)
+
 				b, jsonErr := json.Marshal(f)
 				if err := errors.Join(err, jsonErr); err != nil {
 					t.Fatal(err)
 				}
+
 				setIdentityInLog(t, s.c, b)
 				if step := s.start(); step != want {
 					t.Fatalf("the node needed the step %q, want %q", step, want)
 				}
+
 				s.g.Write(noise(3, 512), 0)
 				testenv.Eventually(t, "n1 has the newest point", func() error { return s.read(s.g.Commit(), s.g.Content()) })
 			})

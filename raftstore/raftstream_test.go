@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// halfSnapshot has a peer start sending a snapshot and then stall. It returns once the node is waiting for the rest.
+// halfSnapshot has a peer start sending a snapshot and then stall. It returns once the node is
+// waiting for the rest.
 func halfSnapshot(t *testing.T, c *testCluster, n *Node) {
 	t.Helper()
 	stream := port.NewRaftStream(port.NewProtocolListener(&net.TCPAddr{}), n.opt.TLS, "127.0.0.1:1", port.RaftStallMax, nil) // only members speak Raft
@@ -27,21 +28,33 @@ func halfSnapshot(t *testing.T, c *testCluster, n *Node) {
 		wg.Wait()
 		_ = sender.Close()
 	})
+
 	req := &raft.InstallSnapshotRequest{
-		RPCHeader:       raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("n9"), Addr: []byte(sender.LocalAddr())},
-		SnapshotVersion: raft.SnapshotVersionMax, Term: 1000, LastLogIndex: 1 << 20, LastLogTerm: 999, Size: 64 << 20,
-		Configuration: raft.EncodeConfiguration(raft.Configuration{}),
+		RPCHeader: raft.RPCHeader{
+			ProtocolVersion: raft.ProtocolVersionMax,
+			ID:              []byte("n9"),
+			Addr:            []byte(sender.LocalAddr()),
+		},
+		SnapshotVersion: raft.SnapshotVersionMax,
+		Term:            1000,
+		LastLogIndex:    1 << 20,
+		LastLogTerm:     999,
+		Size:            64 << 20,
+		Configuration:   raft.EncodeConfiguration(raft.Configuration{}),
 	}
+
 	wg.Go(func() {
 		err := sender.InstallSnapshot(raft.ServerID(n.ID()), raft.ServerAddress(n.Address()), req, &raft.InstallSnapshotResponse{}, rest)
 		if err == nil {
 			t.Error("half a snapshot is installed")
 		}
 	})
+
 	testenv.Until(t, "the node takes the snapshot", func() bool { return n.LeaderAddress() == string(sender.LocalAddr()) })
 }
 
-// TestCloseInTheMiddleOfASnapshot closes a node that waits for the rest of a snapshot whose sender is silent.
+// TestCloseInTheMiddleOfASnapshot closes a node that waits for the rest of a snapshot whose sender
+// is silent.
 func TestCloseInTheMiddleOfASnapshot(t *testing.T) {
 	c := newTestCluster(t)
 	opt := c.options("n1")
@@ -49,11 +62,13 @@ func TestCloseInTheMiddleOfASnapshot(t *testing.T) {
 	n := c.openWith("n1", opt)
 	testenv.Until(t, "leads", n.Leading)
 	halfSnapshot(t, c, n)
+
 	closed := make(chan struct{})
 	go func() {
 		defer close(closed)
 		c.stop("n1")
 	}()
+
 	select {
 	case <-closed:
 	case <-time.After(2 * time.Minute):

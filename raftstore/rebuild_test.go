@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestRebuildIndex rebuilds the lost index of a stopped node, which then serves all its points and ingests new ones.
+// TestRebuildIndex rebuilds the lost index of a stopped node, which then serves all its points and
+// ingests new ones.
 func TestRebuildIndex(t *testing.T) {
 	for _, encrypted := range []bool{false, true} {
 		c := newTestCluster(t)
@@ -19,26 +20,32 @@ func TestRebuildIndex(t *testing.T) {
 		if encrypted {
 			e.KeyFile = keystest.File(t, "1")
 		}
+
 		c.encryption = func(string) Encryption { return e }
 		c.startNodes(1)
 		w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 		w.mustOpen()
+
 		for range 20 {
 			w.epoch("")
 		}
+
 		head := w.epoch("")
 		w.sameEverywhere(c, head)
 		c.stop("n1")
 		dir := filepath.Join(c.dir, "n1")
 		damageIndex(t, filepath.Join(dir, "replica", "index"))
+
 		out, err := RebuildIndex(t.Context(), dir, e, Bucket{}, slog.New(slog.DiscardHandler), func(int64, int64) {})
 		if err != nil || out.Points < 21 || len(out.Damaged) > 0 {
 			t.Fatalf("rebuilt %+v, %v", out, err)
 		}
+
 		c.start("n1")
 		if _, err := RebuildIndex(t.Context(), dir, e, Bucket{}, slog.New(slog.DiscardHandler), func(int64, int64) {}); err == nil {
 			t.Error("rebuilt under a node that runs")
 		}
+
 		w.sameEverywhere(c, head)
 		w.sameEverywhere(c, w.epoch(""))
 	}

@@ -28,7 +28,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// sharedStore is a lone node n1 with snapshots of two groups that share blocks. It has no standby disk that could repair them.
+// sharedStore is a lone node n1 with snapshots of two groups that share blocks. It has no standby
+// disk that could repair them.
 type sharedStore struct {
 	t         *testing.T
 	c         *testCluster
@@ -63,7 +64,8 @@ func hasDeltas(name string, content []byte) bool {
 	return strings.HasSuffix(name, ".pack") && err == nil && head.HasDeltas()
 }
 
-// awaitDeltas restarts n1, so that its open pack can become cold, and waits until it has stored deltas.
+// awaitDeltas restarts n1, so that its open pack can become cold, and waits until it has stored
+// deltas.
 func (c *testCluster) awaitDeltas() {
 	c.stop("n1")
 	opt := c.options("n1")
@@ -107,13 +109,16 @@ func newSharedStore(t *testing.T, withBucket bool) *sharedStore {
 	if withBucket {
 		s.useBucket(0)
 	}
+
 	opt := s.c.options("n1")
 	opt.coldAfter = 50 * time.Millisecond
 	n := s.c.openWith("n1", opt)
 	s.must(n.WaitReady(t.Context()))
+
 	if withBucket {
 		testenv.Until(t, "references are enabled", n.bucket.AllowsReferences)
 	}
+
 	for range 2 {
 		g := s.c.borrowingGateway("gw", sweepVolumeBytes, nil)
 		s.gateways = append(s.gateways, g)
@@ -121,9 +126,11 @@ func newSharedStore(t *testing.T, withBucket bool) *sharedStore {
 		s.snapshot(g, "first")
 		s.settle()
 	}
+
 	testenv.Until(t, "the groups share their blocks", func() bool {
 		return len(s.c.objects()) == 1 || !withBucket && n.StoreUsage().PackBytes < 2*sharedBytes
 	})
+
 	s.gateways[0].Write(noise(2, sweepVolumeBytes-sweepBulkAt), sweepBulkAt)
 	for i, g := range s.gateways {
 		g.Write(noise(uint64(3+i), 96<<10), 96<<10)
@@ -132,6 +139,7 @@ func newSharedStore(t *testing.T, withBucket bool) *sharedStore {
 		g.Write(noise(uint64(5+i), 8<<10), 100<<10)
 		s.snapshot(g, "third")
 	}
+
 	s.settle()
 	s.c.stop("n1")
 	return s
@@ -147,7 +155,13 @@ func (s *sharedStore) must(errs ...error) {
 func (s *sharedStore) useBucket(localMax int64) {
 	s.mem = buckettest.New()
 	s.c.bucket = func(string) Bucket {
-		return Bucket{Client: s.mem, LiftAfter: 40 * time.Millisecond, CacheBytes: -1, LocalMax: localMax, OrphanInterval: time.Millisecond}
+		return Bucket{
+			Client:         s.mem,
+			LiftAfter:      40 * time.Millisecond,
+			CacheBytes:     -1,
+			LocalMax:       localMax,
+			OrphanInterval: time.Millisecond,
+		}
 	}
 }
 
@@ -164,8 +178,10 @@ func (s *sharedStore) settle() {
 	if s.mem == nil {
 		return
 	}
+
 	for _, w := range s.snapshots {
 		s.c.told("n1", w.point.Group)
+
 		testenv.Until(s.t, "the manifest names the snapshot", func() bool {
 			r, err := manifest.Open(s.t.Context(), s.c.nodes["n1"].bucket, w.point.Group, nil)
 			if err != nil {
@@ -198,15 +214,18 @@ func (s *sharedStore) files() damagetest.Files {
 		}
 		return files
 	}
+
 	for _, name := range s.mem.Names("") {
 		b, err := s.mem.Get(s.t.Context(), name, 0, -1)
 		s.must(err)
 		files[name] = b
 	}
+
 	return files
 }
 
-// damage damages a file or object whose kind contains part. With shared, it prefers the one with the shared blocks.
+// damage damages a file or object whose kind contains part. With shared, it prefers the one with
+// the shared blocks.
 func (s *sharedStore) damage(part string, how damagetest.Damage, shared bool, rng *rand.Rand, sectors *badSectors) {
 	files := s.files()
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(files)), func(name string) bool {
@@ -220,19 +239,23 @@ func (s *sharedStore) damage(part string, how damagetest.Damage, shared bool, rn
 	if len(names) == 0 {
 		s.t.Fatalf("no such file among %s", slices.Collect(maps.Keys(files)))
 	}
+
 	name := names[rng.IntN(len(names))]
 	if i := slices.IndexFunc(names, func(name string) bool { return bytes.Contains(files[name], noise(1, 64)) }); shared && i >= 0 {
 		name = names[i]
 	}
+
 	content, path := files[name], name
 	s.hitDeltas = part == deltaPack
 	if s.mem != nil {
 		path = filepath.Join(s.t.TempDir(), "object")
 		s.must(os.WriteFile(path, content, 0o600))
 	}
+
 	at := int(damagetest.Files{path: content}.Apply(s.t, "", path, how, nil, rng))
 	const reach = storepack.SlotBytes + 2*damagetest.PageBytes
 	s.destroyed = content[max(0, at-reach):min(len(content), at+reach)]
+
 	switch how {
 	case damagetest.Delete:
 		s.destroyed = content
@@ -241,6 +264,7 @@ func (s *sharedStore) damage(part string, how damagetest.Damage, shared bool, rn
 	case damagetest.FailReads:
 		s.must(sectors.add(path, int64(at)))
 	}
+
 	if s.mem != nil {
 		s.mem.Lose(name)
 		if b, err := os.ReadFile(path); err == nil {
@@ -255,22 +279,26 @@ func (s *sharedStore) recover(force Force) (Recovered, error) {
 	return Recover(s.t.Context(), opt, force, func(int64, int64) {})
 }
 
-// check compares each block of each snapshot on one node with what was written. Only a destroyed block may fail, and then a scrub
-// must list it, and so must result unless that is nil. check returns the number of such blocks.
+// check compares each block of each snapshot on one node with what was written. Only a destroyed
+// block may fail, and then a scrub must list it, and so must result unless that is nil. check
+// returns the number of such blocks.
 func (s *sharedStore) check(node string, result *Rebuilt) (lost int) {
 	n, block := s.c.nodes[node], make([]byte, leaf.BlockSize)
 	testenv.Until(s.t, node+" has caught up", n.raft.CaughtUp)
 	report, err := n.store.Copies.Scrub(s.t.Context(), 0)
 	s.must(err)
+
 	for _, w := range s.snapshots {
 		r, err := n.store.Copies.Point(w.point)
 		if e, _ := n.Find(w.point); err != nil || e.Name != w.name {
 			s.t.Fatalf("snapshot %s is called %q on %s: %v", w.name, e.Name, node, err)
 		}
+
 		for off := int64(0); off < sweepVolumeBytes; off += leaf.BlockSize {
 			covers := func(d replica.Damage) bool {
 				return d.Off <= off && off < d.Off+d.Len && slices.Contains(d.Points, w.point)
 			}
+
 			switch want, err := w.content[off:][:leaf.BlockSize], r.ReadStored(w.volume, block, off); {
 			case err == nil && bytes.Equal(block, want):
 			case err == nil:
@@ -286,6 +314,7 @@ func (s *sharedStore) check(node string, result *Rebuilt) (lost int) {
 			}
 		}
 	}
+
 	return lost
 }
 
@@ -298,7 +327,8 @@ const (
 	stepSwitch       = "switch" // the node is switched to a bucket, and recovered from that alone
 )
 
-// follow takes a step, and returns the node to check and the result of the step's command, if it has one.
+// follow takes a step, and returns the node to check and the result of the step's command, if it
+// has one.
 func (s *sharedStore) follow(step string) (node string, result *Rebuilt) {
 	switch step {
 	case stepRebuild:
@@ -314,10 +344,12 @@ func (s *sharedStore) follow(step string) (node string, result *Rebuilt) {
 		for _, g := range s.gateways {
 			testenv.Until(s.t, "n2 has copied the group", func() bool { return n.store.Copies.Verified(g.Group()) == g.Commit() })
 		}
+
 		s.check("n2", nil)
 		testenv.Until(s.t, "the manifests are written", func() bool {
 			return n.store.Copies.PendingManifests()+s.c.nodes["n1"].store.Copies.PendingManifests() == 0
 		})
+
 		s.c.stop("n2")
 		s.remove("n2/replica/index")
 		s.c.start("n2")
@@ -334,11 +366,13 @@ func (s *sharedStore) follow(step string) (node string, result *Rebuilt) {
 			s.remove("n1")
 		}
 	}
+
 	s.remove("n1/raft")
 	out, err := s.recover(Force{})
 	if err != nil || out.IndexKept != (step == stepRecover) {
 		s.t.Fatalf("recovered %+v, %v", out.Outcome, err)
 	}
+
 	s.c.start("n1")
 	return "n1", &out.Result
 }
@@ -360,6 +394,7 @@ func recoveryJobs() (jobs []recoveryJob) {
 			{false, deltaPack, damagetest.Flip, stepSwitch},
 		}
 	}
+
 	for _, step := range []string{stepRecover, stepRecoverPacks, stepRebuild, stepJoin, stepSwitch} {
 		for _, how := range []damagetest.Damage{damagetest.Flip, damagetest.Zero, damagetest.Truncate, damagetest.Delete, damagetest.FailReads} {
 			for _, part := range []string{"N.pack", "linked.pack", ".refs", ".heads", deltaPack} {
@@ -374,11 +409,13 @@ func recoveryJobs() (jobs []recoveryJob) {
 			}
 		}
 	}
+
 	return jobs
 }
 
-// TestRecoveryDamageSweep damages each kind of file of a store or a bucket in each way, before a recovery, a rebuild, a joining node
-// or a switch to a bucket. Every snapshot must keep all undamaged blocks, and replication must continue.
+// TestRecoveryDamageSweep damages each kind of file of a store or a bucket in each way, before a
+// recovery, a rebuild, a joining node or a switch to a bucket. Every snapshot must keep all
+// undamaged blocks, and replication must continue.
 //
 //weir:no-race
 //weir:extra
@@ -387,32 +424,39 @@ func TestRecoveryDamageSweep(t *testing.T) {
 	var counts damagetest.Counts
 	var running errgroup.Group
 	running.SetLimit(8) // a case mostly waits for elections
+
 	for i, j := range recoveryJobs() {
 		running.Go(func() error {
 			t.Run(fmt.Sprintf("%s/%s/%s", j.step, strings.Trim(j.part, "/."), j.how), func(t *testing.T) {
 				outcome := damagetest.Failed
 				defer func() { counts.Add(outcome) }()
+
 				s := newSharedStore(t, j.withBucket)
 				if !j.withBucket {
 					s.addDeltas()
 				}
+
 				s.damage(j.part, j.how, (seed+uint64(i))%2 == 1, rand.New(rand.NewPCG(seed, uint64(i))), sectors)
 				node, result := s.follow(j.step)
 				if j.withBucket && (j.how == damagetest.Flip || j.how == damagetest.Zero) {
 					result = nil // the commands download no content
 				}
+
 				lost := s.check(node, result)
 				for _, g := range s.gateways {
 					g.Write(noise(9, sweepBulkAt), 0)
 					g.shows(s.c, noise(9, sweepBulkAt))
 				}
+
 				if outcome = damagetest.ByCommand; lost > 0 {
 					outcome = damagetest.BlocksLost
 				}
 			})
+
 			return nil
 		})
 	}
+
 	_ = running.Wait() // the cases report through t
 	t.Log(&counts)
 }

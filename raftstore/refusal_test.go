@@ -40,27 +40,31 @@ func TestStaleGatewayIsFenced(t *testing.T) {
 	taker := c.gateway()
 	taker.group, taker.timeline, taker.volume, taker.end = old.group, old.timeline, old.volume, old.end
 	wantErr(t, taker.open(false), rpc.ErrOwned)
+
 	if err := taker.open(true); err != nil {
 		t.Fatal(err)
 	}
+
 	p := randomPack(100)
 	wantErr(t, old.put(p), rpc.ErrStaleTerm)
 	_, err := old.send(old.next("", p), p)
 	wantErr(t, err, rpc.ErrStaleTerm)
 	wantErr(t, old.open(false), rpc.ErrOwned)
+
 	for name, n := range c.nodes {
 		if n.store.Packs.Has(p.ID) {
 			t.Errorf("%s stored a pack of the stale session", name)
 		}
 	}
+
 	taker.commit("")
 	if n := len(taker.points()); n != 2 {
 		t.Errorf("%d points, want 2", n)
 	}
 }
 
-// A former leader that was suspended knows nothing of later terms and points, so it must redirect a gateway. Only the leader returns the
-// errors that fence a gateway permanently.
+// A former leader that was suspended knows nothing of later terms and points, so it must redirect a
+// gateway. Only the leader returns the errors that fence a gateway permanently.
 func TestOnlyTheLeaderRefusesHistories(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()
@@ -68,22 +72,26 @@ func TestOnlyTheLeaderRefusesHistories(t *testing.T) {
 	g.commit("")
 	follower := c.nodes[c.follower()]
 	behind := follower.services.sessions
+
 	testenv.Until(t, "the follower knows the group", func() bool {
 		return consensus.View(follower.raft, func(s *meta.State) bool { return s.PointsOf(g.group).Head().Point == g.head })
 	})
+
 	later := g.next("").Point()
 	later.Timeline.UUID = ident.NewUUID()
 	session := &meta.OpenSession{Group: g.group, Gateway: g.id}
 	wantErr(t, behind.CheckHistory(session, &rpc.OpenSessionRequest{KnownHead: rpc.FromPoint(later)}), rpc.ErrNotLeader)
 	session.Gateway = ident.NewUUID()
 	wantErr(t, behind.CheckHistory(session, &rpc.OpenSessionRequest{}), rpc.ErrNotLeader)
+
 	for _, term := range []uint64{g.term - 1, g.term + 1} {
 		_, _, err := behind.CheckCommit(term, g.next(""))
 		wantErr(t, err, rpc.ErrNotLeader)
 	}
 }
 
-// heldCopies blocks the application of Raft entries from a group's first point until it is released.
+// heldCopies blocks the application of Raft entries from a group's first point until it is
+// released.
 type heldCopies struct {
 	store.Copies
 	group ident.GroupID
@@ -97,37 +105,46 @@ func (h *heldCopies) Advance(e replica.Entry) {
 	h.Copies.Advance(e)
 }
 
-// A commit whose response was lost is still in flight when the gateway retries, and no node claims the pack any more. The pack must not be
-// reported missing, or the gateway would repackage an epoch that is already a point.
+// A commit whose response was lost is still in flight when the gateway retries, and no node claims
+// the pack any more. The pack must not be reported missing, or the gateway would repackage an epoch
+// that is already a point.
 func TestMissingMeansNotCommitted(t *testing.T) {
 	c := newTestCluster(t)
 	held := &heldCopies{group: ident.GroupID{UUID: ident.NewUUID()}, free: make(chan struct{})}
 	release := sync.OnceFunc(func() { close(held.free) })
 	defer release()
+
 	opt := c.options("n1")
 	opt.copies = func(n *Node) (_ store.Copies, err error) {
 		held.Copies, err = c.openFakeCopies(n)
 		return held, err
 	}
+
 	n := c.openWith("n1", opt)
 	if err := n.WaitReady(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	g, other := c.gateway(), c.gateway()
 	other.group = held.group
 	g.mustOpen()
 	other.mustOpen()
+
 	p := randomPack(300)
 	if err := g.put(p); err != nil {
 		t.Fatal(err)
 	}
+
 	var holding sync.WaitGroup
 	defer holding.Wait()
+
 	holding.Go(func() { _, _ = other.send(other.next("")) }) // answered once released
 	testenv.Until(t, "the other group's point holds up Raft", func() bool {
 		return consensus.View(n.raft, func(s *meta.State) bool { return !s.PointsOf(other.group).Head().Point.IsZero() })
 	})
+
 	next := g.next("", p)
+
 	failOnce := func(at fault.Step, do func() error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -138,21 +155,25 @@ func TestMissingMeansNotCommitted(t *testing.T) {
 			return do()
 		}}
 	}
+
 	failOnce(fault.Proposed, func() error { return errors.New("the answer is lost") })
 	if _, err := g.send(next); err == nil {
 		t.Fatal("the first attempt was answered")
 	}
+
 	n.services.packs.ForgetAcks(next.Packs)
 	if err := n.store.Packs.Delete(p.ID); err != nil {
 		t.Fatal(err)
 	}
+
 	failOnce(fault.Put, func() error { release(); return nil })
 	if _, err := g.send(next); err != nil {
 		t.Errorf("the commit that was agreed on is answered: %v", err)
 	}
 }
 
-// TestCommitOnceAcrossLeaders repeats each commit during leader changes. Each becomes exactly one point.
+// TestCommitOnceAcrossLeaders repeats each commit during leader changes. Each becomes exactly one
+// point.
 //
 //weir:race
 func TestCommitOnceAcrossLeaders(t *testing.T) {
@@ -162,6 +183,7 @@ func TestCommitOnceAcrossLeaders(t *testing.T) {
 	var wg sync.WaitGroup
 	stop := make(chan struct{})
 	wg.Add(1)
+
 	go func() {
 		defer wg.Done()
 		for {
@@ -175,6 +197,7 @@ func TestCommitOnceAcrossLeaders(t *testing.T) {
 			}
 		}
 	}()
+
 	const commits = 40
 	for range commits {
 		p := randomPack(200)
@@ -188,6 +211,7 @@ func TestCommitOnceAcrossLeaders(t *testing.T) {
 			t.Fatalf("again: number %d, want %d: %v", again, first, err)
 		}
 	}
+
 	close(stop)
 	wg.Wait()
 	points := g.points()
@@ -205,6 +229,7 @@ func TestForeignersAreRefused(t *testing.T) {
 	bare.Certificates = nil
 	old := n.opt.TLS.Clone()
 	old.MaxVersion = tls.VersionTLS12
+
 	for name, conf := range map[string]*tls.Config{"another CA": foreign, "no certificate": bare, "TLS 1.2": old} {
 		conf.NextProtos = []string{port.ProtoRPC}
 		conn, err := tls.Dial("tcp", n.Address(), conf)
@@ -216,6 +241,7 @@ func TestForeignersAreRefused(t *testing.T) {
 			t.Errorf("%s: let in", name)
 		}
 	}
+
 	gateway := c.ca.Issue("gateway", "gw")
 	gateway.NextProtos = []string{port.ProtoRaft}
 	conn, err := tls.Dial("tcp", n.Address(), gateway)
@@ -223,6 +249,7 @@ func TestForeignersAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	_ = conn.SetReadDeadline(time.Now().Add(10 * time.Second))
 	if _, err := conn.Read(make([]byte, 1)); err == nil || errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a gateway speaks Raft: %v", err)
@@ -240,6 +267,7 @@ func TestNodeOnlyCalls(t *testing.T) {
 	wantErr(t, err, rpc.ErrBadRequest)
 	_, err = rpc.NewProviderClient(cl).Join(ctx, &rpc.JoinRequest{Id: "x/1", Name: "x", Address: "127.0.0.1:1"})
 	wantErr(t, err, rpc.ErrBadRequest)
+
 	for name, ask := range map[string]func(peer.PeerClient) error{
 		"has":    func(p peer.PeerClient) error { _, err := p.Has(ctx, &peer.HasRequest{}); return err },
 		"report": func(p peer.PeerClient) error { _, err := p.Report(ctx, &peer.ReportRequest{}); return err },
@@ -250,7 +278,8 @@ func TestNodeOnlyCalls(t *testing.T) {
 	}
 }
 
-// TestBadInput sends malformed requests. Each is refused with the right error, and the node keeps running.
+// TestBadInput sends malformed requests. Each is refused with the right error, and the node keeps
+// running.
 //
 //weir:race
 func TestBadInput(t *testing.T) {
@@ -273,7 +302,12 @@ func TestBadInput(t *testing.T) {
 			return err
 		}},
 		"session, endless name": {rpc.ErrBadRequest, func() error {
-			_, err := calls.OpenSession(ctx, &rpc.OpenSessionRequest{Group: g.group.UUID[:], Gateway: g.id[:], GatewayName: "gw", GroupName: big})
+			_, err := calls.OpenSession(ctx, &rpc.OpenSessionRequest{
+				Group:       g.group.UUID[:],
+				Gateway:     g.id[:],
+				GatewayName: "gw",
+				GroupName:   big,
+			})
 			return err
 		}},
 		"commit of nothing": {rpc.ErrBadRequest, func() error { _, err := calls.Commit(ctx, &rpc.CommitRequest{}); return err }},
@@ -287,7 +321,11 @@ func TestBadInput(t *testing.T) {
 			return err
 		}},
 		"have, short ID": {rpc.ErrBadRequest, func() error {
-			_, err := calls.HavePacks(ctx, &rpc.HavePacksRequest{Group: g.group.UUID[:], Term: g.term, Packs: []*rpc.PackRef{{Id: short}}})
+			_, err := calls.HavePacks(ctx, &rpc.HavePacksRequest{
+				Group: g.group.UUID[:],
+				Term:  g.term,
+				Packs: []*rpc.PackRef{{Id: short}},
+			})
 			return err
 		}},
 		"put, wrong ID":       {rpc.ErrBadRequest, func() error { p := randomPack(9); p.ID[5]++; return g.put(p) }},
@@ -331,18 +369,33 @@ func TestBadInput(t *testing.T) {
 		"explain unknown": {rpc.ErrUnknown, func() error { _, err := calls.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: point}); return err }},
 		"disk of nothing": {rpc.ErrBadRequest, func() error { _, err := calls.AddDisk(ctx, &rpc.AddDiskRequest{}); return err }},
 		"disk of unknown kind": {rpc.ErrBadRequest, func() error {
-			_, err := calls.AddDisk(ctx, &rpc.AddDiskRequest{Disk: &rpc.Disk{Group: g.group.UUID[:], Volume: g.id[:], Kind: "tape", Place: "x"}})
+			_, err := calls.AddDisk(ctx, &rpc.AddDiskRequest{Disk: &rpc.Disk{
+				Group:  g.group.UUID[:],
+				Volume: g.id[:],
+				Kind:   "tape",
+				Place:  "x",
+			}})
 			return err
 		}},
 		"disk at unknown node": {rpc.ErrUnknown, func() error {
-			_, err := calls.AddDisk(ctx, &rpc.AddDiskRequest{Disk: &rpc.Disk{Group: g.group.UUID[:], Volume: g.id[:], Kind: "raw", Place: "x", Node: "nowhere"}})
+			_, err := calls.AddDisk(ctx, &rpc.AddDiskRequest{Disk: &rpc.Disk{
+				Group:  g.group.UUID[:],
+				Volume: g.id[:],
+				Kind:   "raw",
+				Place:  "x",
+				Node:   "nowhere",
+			}})
 			return err
 		}},
 		"remove unknown disk": {rpc.ErrUnknown, func() error { _, err := calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: g.id[:]}); return err }},
 		"verify unknown disk": {rpc.ErrUnknown, func() error { _, err := calls.VerifyDisk(ctx, &rpc.VerifyDiskRequest{Id: g.id[:]}); return err }},
 		"remove unknown node": {rpc.ErrUnknown, func() error { return c.ask(c.operator(), "Provider/Remove", &rpc.RemoveRequest{Name: "nobody"}) }},
 		"wait for no group": {rpc.ErrUnknown, func() error {
-			_, err := calls.WaitPoint(ctx, &rpc.WaitPointRequest{Point: &rpc.Point{Group: g.id[:], Timeline: g.id[:], Digest: make([]byte, 32)}})
+			_, err := calls.WaitPoint(ctx, &rpc.WaitPointRequest{Point: &rpc.Point{
+				Group:    g.id[:],
+				Timeline: g.id[:],
+				Digest:   make([]byte, 32),
+			}})
 			return err
 		}},
 	} {
@@ -350,6 +403,7 @@ func TestBadInput(t *testing.T) {
 			t.Errorf("%s: error is %v, want %v", name, err, tc.want)
 		}
 	}
+
 	g.end, g.head = 0, ident.Point{}
 	g.commit("")
 }
@@ -360,6 +414,7 @@ func TestRandomBytes(t *testing.T) {
 	n := c.nodes["n1"]
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
+
 	rng := rand.New(rand.NewPCG(seed, 1))
 	rubbish := func() []byte {
 		b := make([]byte, 1+rng.IntN(4000))
@@ -368,20 +423,24 @@ func TestRandomBytes(t *testing.T) {
 		}
 		return b
 	}
+
 	for i := range 60 {
 		raw, err := net.Dial("tcp", n.Address())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		conn := raw
 		if i%3 > 0 {
 			conf := c.ca.Issue(rights.Node, "n1")
 			conf.NextProtos = []string{[]string{port.ProtoRPC, port.ProtoRaft}[i%2]}
 			conn = tls.Client(raw, conf)
 		}
+
 		_, _ = conn.Write(rubbish()) // the node may hang up at any byte
 		_ = conn.Close()
 	}
+
 	g := c.gateway()
 	g.mustOpen()
 	g.commit("")
@@ -396,17 +455,24 @@ func TestPanicIsContained(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cc.Close()
+
 	g := c.gateway()
 	g.mustOpen()
 	p := g.next("")
 	if _, err := g.send(p); err != nil {
 		t.Fatal(err)
 	}
+
 	n.store.Copies.(*fakeCopies).panics.Store(true)
-	_, err = rpc.NewProviderClient(cc).ReadPoint(t.Context(), &rpc.ReadPointRequest{Point: rpc.FromPoint(p.Point()), Volume: g.volume.UUID[:], Length: 1})
+	_, err = rpc.NewProviderClient(cc).ReadPoint(t.Context(), &rpc.ReadPointRequest{
+		Point:  rpc.FromPoint(p.Point()),
+		Volume: g.volume.UUID[:],
+		Length: 1,
+	})
 	if status.Code(err) != codes.Internal {
 		t.Errorf("error is %v, want Internal", err)
 	}
+
 	n.store.Copies.(*fakeCopies).panics.Store(false)
 	g.commit("")
 }

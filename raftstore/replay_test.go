@@ -11,24 +11,27 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// restarted runs before, takes a Raft snapshot, runs behind, and restarts the node. The node starts from the snapshot and replays the rest
-// once there is a leader.
+// restarted runs before, takes a Raft snapshot, runs behind, and restarts the node. The node starts
+// from the snapshot and replays the rest once there is a leader.
 func restarted(t *testing.T, before, behind func(c *testCluster, w *writer)) (*testCluster, *writer) {
 	t.Helper()
 	c := startRealCluster(t, 1)
 	w := newWriter(t, c.gateway(), 2<<20, testenv.Seed(t))
 	w.mustOpen()
 	before(c, w)
+
 	if err := c.nodes["n1"].raft.Core().Snapshot().Error(); err != nil {
 		t.Fatal(err)
 	}
+
 	behind(c, w)
 	c.stop("n1")
 	c.start("n1")
 	return c, w
 }
 
-// A restarted node keeps the points that were committed after the Raft snapshot from which it starts.
+// A restarted node keeps the points that were committed after the Raft snapshot from which it
+// starts.
 func TestPointsBehindASnapshot(t *testing.T) {
 	want := map[ident.Point][]byte{}
 	epochs := func(c *testCluster, w *writer) {
@@ -38,8 +41,10 @@ func TestPointsBehindASnapshot(t *testing.T) {
 			want[p] = bytes.Clone(w.now)
 		}
 	}
+
 	c, w := restarted(t, epochs, epochs)
 	epochs(c, w)
+
 	for _, p := range w.points() {
 		at, err := rpc.ToPoint(p.GetPoint())
 		if err != nil {
@@ -51,19 +56,26 @@ func TestPointsBehindASnapshot(t *testing.T) {
 	}
 }
 
-// A node that starts from a Raft snapshot does not touch a standby disk that was detached after the snapshot, because a guest may be
-// running on it.
+// A node that starts from a Raft snapshot does not touch a standby disk that was detached after the
+// snapshot, because a guest may be running on it.
 func TestDetachedBehindASnapshot(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "disk")
 	var id, guest []byte
 	c, w := restarted(t, func(_ *testCluster, w *writer) {
 		head := w.epoch("")
+
 		r, err := rpc.NewProviderClient(w.cl).AddDisk(w.ctx(), &rpc.AddDiskRequest{Disk: &rpc.Disk{
-			Group: w.group.UUID[:], Volume: w.volume.UUID[:], VolumeName: "v", Node: "n1", Kind: "raw", Place: path,
+			Group:      w.group.UUID[:],
+			Volume:     w.volume.UUID[:],
+			VolumeName: "v",
+			Node:       "n1",
+			Kind:       "raw",
+			Place:      path,
 		}})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		id = r.GetDisk().GetId()
 		if _, err := rpc.NewProviderClient(w.cl).WaitPoint(w.ctx(), &rpc.WaitPointRequest{Point: rpc.FromPoint(head), Disks: true}); err != nil {
 			t.Fatal(err)
@@ -78,6 +90,7 @@ func TestDetachedBehindASnapshot(t *testing.T) {
 		}
 		w.sameEverywhere(c, w.epoch(""))
 	})
+
 	w.sameEverywhere(c, w.epoch(""))
 	if now, err := os.ReadFile(path); err != nil || !bytes.Equal(now, guest) {
 		t.Errorf("a disk that does not follow any more was written to: %v", err)

@@ -70,19 +70,22 @@ func pointInfo(t testing.TB, calls rpc.ProviderClient, p ident.Point) *rpc.Point
 	return nil
 }
 
-// TestResyncAfterDamagedBlock damages the same frame on every node, and then writes a sector into it.
+// TestResyncAfterDamagedBlock damages the same frame on every node, and then writes a sector into
+// it.
 func TestResyncAfterDamagedBlock(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			if nodes > 1 && testing.Short() {
 				t.Skip("three nodes are for the full tier")
 			}
+
 			c := startRealCluster(t, nodes)
 			g := c.borrowingGateway("gw", 1<<20, nil)
 			calls, volume := rpc.NewProviderClient(c.client()), g.Volume()
 			g.Write(noise(1, 128<<10), 0)
 			g.shows(c, g.Content())
 			before := g.Commit()
+
 			c.restartAll(func() {
 				for name := range c.addrs {
 					flipBit(t, filepath.Join(c.dir, name, "replica", "store", "00000001.pack"), 2200)
@@ -99,9 +102,15 @@ func TestResyncAfterDamagedBlock(t *testing.T) {
 			testenv.Until(t, "the skipped point is deleted", func() bool { return pointInfo(t, calls, lost) == nil })
 
 			read := func(off int64) ([]byte, error) {
-				r, err := calls.ReadPoint(t.Context(), &rpc.ReadPointRequest{Point: rpc.FromPoint(before), Volume: volume.UUID[:], Offset: off, Length: 64 << 10})
+				r, err := calls.ReadPoint(t.Context(), &rpc.ReadPointRequest{
+					Point:  rpc.FromPoint(before),
+					Volume: volume.UUID[:],
+					Offset: off,
+					Length: 64 << 10,
+				})
 				return r.GetData(), err
 			}
+
 			if _, err := read(0); !errors.Is(err, rpc.ErrDamaged) {
 				t.Errorf("reading the lost range of the earlier point: %v, want %v", err, rpc.ErrDamaged)
 			}
@@ -111,6 +120,7 @@ func TestResyncAfterDamagedBlock(t *testing.T) {
 			if _, err := rpc.NewPointsClient(c.client()).Scrub(t.Context(), &rpc.ScrubRequest{Everywhere: true}); err != nil {
 				t.Fatal(err)
 			}
+
 			testenv.Until(t, "the earlier point is marked", func() bool { return pointInfo(t, calls, before).GetDamaged() })
 			if head := pointInfo(t, calls, g.Commit()); head.GetDamaged() || head.GetLost() {
 				t.Errorf("the newest point is marked: %v", head)
@@ -119,10 +129,12 @@ func TestResyncAfterDamagedBlock(t *testing.T) {
 	}
 }
 
-// TestResyncAfterLostWirePack loses the wire packs of the first point, so that the resync has no base.
+// TestResyncAfterLostWirePack loses the wire packs of the first point, so that the resync has no
+// base.
 func TestResyncAfterLostWirePack(t *testing.T) {
 	c := startRealCluster(t, 1)
 	g := c.borrowingGateway("gw", 1<<20, nil)
+
 	store := c.nodes["n1"].store
 	var once sync.Once
 	c.mu.Lock()
@@ -137,16 +149,19 @@ func TestResyncAfterLostWirePack(t *testing.T) {
 		return err
 	}}
 	c.mu.Unlock()
+
 	g.Write(noise(1, 64<<10), 4096)
 	lost := g.Commit()
 	awaitVerified(t, rpc.NewProviderClient(c.client()), lost)
 	g.shows(c, g.Content())
+
 	if g.Commit() == lost {
 		t.Error("the point was ingested without its wire packs")
 	}
 }
 
-// TestStuckOnStateMismatch commits a snapshot with a wrong state hash, and then plays the gateway's part of a resync.
+// TestStuckOnStateMismatch commits a snapshot with a wrong state hash, and then plays the gateway's
+// part of a resync.
 func TestStuckOnStateMismatch(t *testing.T) {
 	c := startRealCluster(t, 1)
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
@@ -156,6 +171,7 @@ func TestStuckOnStateMismatch(t *testing.T) {
 	w.sameEverywhere(c, base)
 	w.state = w.state.Plus(leaf.State{Lo: 1})
 	lost := w.epoch("evening")
+
 	stuck := func() *rpc.Stuck {
 		r, err := calls.HavePacks(w.ctx(), &rpc.HavePacksRequest{Group: w.group.UUID[:], Term: w.term})
 		if err != nil {
@@ -163,21 +179,31 @@ func TestStuckOnStateMismatch(t *testing.T) {
 		}
 		return r.GetStuck()
 	}
+
 	testenv.Until(t, "the group is stuck", func() bool { return stuck() != nil })
 	if s := stuck(); s.GetBase().GetEnd() != uint64(base.End) || s.GetNumber() != 1 || s.GetKnown() != 2 || len(s.GetVolumes()) != 1 {
 		t.Errorf("stuck: %v, want base 1 and known 2", s)
 	}
+
 	checkLost := func() {
 		t.Helper()
 		if _, err := w.read(c.nodes["n1"], lost); !errors.Is(err, rpc.ErrLost) || !pointInfo(t, calls, lost).GetLost() {
 			t.Errorf("reading the snapshot: %v; want %v, and a mark in the list", err, rpc.ErrLost)
 		}
 	}
+
 	checkLost()
 
 	var packs []pack.Pack
 	size := int64(len(w.now))
-	change := codec.VolumeChange{Volume: w.volume, Size: size, Extents: []codec.Extent{{Len: size}}, New: w.now, Whole: true}
+	change := codec.VolumeChange{
+		Volume:  w.volume,
+		Size:    size,
+		Extents: []codec.Extent{{Len: size}},
+		New:     w.now,
+		Whole:   true,
+	}
+
 	sum, err := codec.NewEncoder(codec.Options{}).Encode(t.Context(), []codec.VolumeChange{change}, func(p pack.Pack) error {
 		packs = append(packs, p)
 		return nil
@@ -185,26 +211,32 @@ func TestStuckOnStateMismatch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	resync := w.next("", packs...)
 	resync.Volumes[0].State = sum.Volumes[0].State
 	resync.MarkResync()
+
 	if _, err := w.send(resync, packs...); err != nil {
 		t.Fatal(err)
 	}
+
 	w.sameEverywhere(c, resync.Point())
 	testenv.Until(t, "the node reports the gap", func() bool { return stuck() == nil && len(c.nodes["n1"].store.Copies.MissingPoints(w.group).Gaps) == 1 })
 	checkLost()
 }
 
-// A node retries a failed fetch for ever. It copies the point from a peer, or asks for a resync, only if the wire pack counts as missing.
+// A node retries a failed fetch for ever. It copies the point from a peer, or asks for a resync,
+// only if the wire pack counts as missing.
 func TestDamagedWirePackCountsAsMissing(t *testing.T) {
 	c := startCluster(t, 3)
 	g, p := c.gateway(), randomPack(256<<10)
 	g.mustOpen()
+
 	n, holders := c.nodes["n1"], []string{"n2", "n3"}
 	for _, name := range holders {
 		wantErr(t, c.nodes[name].store.Packs.Put(g.group, p.ID, p.Bytes), nil)
 	}
+
 	for _, name := range holders {
 		testenv.Eventually(t, "an intact copy is fetched", func() error {
 			_, err := n.remote.FetchPack(t.Context(), g.group, p.ID)
@@ -213,6 +245,7 @@ func TestDamagedWirePackCountsAsMissing(t *testing.T) {
 		id := p.ID.String()
 		flipBit(t, filepath.Join(c.dir, name, "packs", id[2:4], id), 1000)
 	}
+
 	_, err := n.remote.FetchPack(t.Context(), g.group, p.ID)
 	wantErr(t, err, packs.ErrNotFound)
 

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestAllNodesMoveAtOnce restarts all nodes at new addresses, each knowing at most one other's new address. They find each other, keep all
-// points, and need no hints on the next start.
+// TestAllNodesMoveAtOnce restarts all nodes at new addresses, each knowing at most one other's new
+// address. They find each other, keep all points, and need no hints on the next start.
 //
 //weir:extra
 func TestAllNodesMoveAtOnce(t *testing.T) {
@@ -22,28 +22,34 @@ func TestAllNodesMoveAtOnce(t *testing.T) {
 			g := c.gateway()
 			g.mustOpen()
 			g.commit("kept")
+
 			moved := c.moveAll(told)
 			for name, n := range c.nodes {
 				testenv.Until(t, name+" knows where all are", func() bool { return c.allAt(n, moved) })
 			}
+
 			g.cl = c.client()
 			if n := len(g.points()); n != 1 {
 				t.Errorf("%d points, want 1", n)
 			}
+
 			for _, name := range []string{"n1", "n2", "n3"} {
 				c.stop(name)
 			}
+
 			for _, name := range []string{"n1", "n2", "n3"} {
 				opt := c.options(name)
 				opt.Join = nil
 				c.openWith(name, opt)
 			}
+
 			c.leader()
 		})
 	}
 }
 
-// moveAll restarts all nodes at new addresses. told maps a node to the node whose new address it is given.
+// moveAll restarts all nodes at new addresses. told maps a node to the node whose new address it is
+// given.
 func (c *testCluster) moveAll(told map[string]string) (moved map[string]string) {
 	c.t.Helper()
 	moved = map[string]string{}
@@ -57,12 +63,15 @@ func (c *testCluster) moveAll(told map[string]string) (moved map[string]string) 
 		hold = append(hold, ln)
 		moved[name] = ln.Addr().String()
 	}
+
 	for _, ln := range hold {
 		if err := ln.Close(); err != nil {
 			c.t.Fatal(err)
 		}
 	}
+
 	c.addrs = moved
+
 	for name := range moved {
 		opt := c.options(name)
 		opt.Join = nil
@@ -71,6 +80,7 @@ func (c *testCluster) moveAll(told map[string]string) (moved map[string]string) 
 		}
 		c.openWith(name, opt)
 	}
+
 	return moved
 }
 
@@ -82,10 +92,12 @@ func (c *testCluster) allAt(n *Node, where map[string]string) bool {
 			return false
 		}
 	}
+
 	for _, node := range n.raft.Nodes() {
 		if where[node.Name] != node.Address {
 			return false
 		}
 	}
+
 	return len(members) == len(where)
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Revocations returns the cluster's roster of keys for a backup, or nil if no certificate was ever revoked. A revocation covers all
-// keys of a name that the roster does not list as accepted, so those are included.
+// Revocations returns the cluster's roster of keys for a backup, or nil if no certificate was ever
+// revoked. A revocation covers all keys of a name that the roster does not list as accepted, so
+// those are included.
 func (n *Node) Revocations() []byte {
 	all := n.members.Registrar.Roster().AsCommand()
 	if len(all.Bans) == 0 {
@@ -18,7 +19,8 @@ func (n *Node) Revocations() []byte {
 	return meta.Encode(&all)
 }
 
-// RestoreRevocations adds the result of Revocations to the roster. The node must lead. It returns rpc.ErrBadRequest for damaged data.
+// RestoreRevocations adds the result of Revocations to the roster. The node must lead. It returns
+// rpc.ErrBadRequest for damaged data.
 func (n *Node) RestoreRevocations(ctx context.Context, saved []byte) error {
 	cmd, err := decodeRevocations(saved)
 	if err != nil {
@@ -35,7 +37,8 @@ func decodeRevocations(saved []byte) (*meta.SetKeys, error) {
 	return nil, fmt.Errorf("%w: the list of revoked certificates is damaged", rpc.ErrBadRequest)
 }
 
-// restoredRoster returns the zero Roster for missing or damaged data. RestoreRevocations reports the damage.
+// restoredRoster returns the zero Roster for missing or damaged data. RestoreRevocations reports
+// the damage.
 func restoredRoster(saved []byte) (r meta.Roster) {
 	if cmd, err := decodeRevocations(saved); err == nil {
 		return r.With(cmd)

@@ -45,6 +45,7 @@ func TestEverythingOnThePortHasRights(t *testing.T) {
 			}
 		}
 	}
+
 	same(served(t, n), slices.Collect(maps.Keys(rights.Methods)))
 	same(n.port.Protocols(), slices.Collect(maps.Keys(rights.Protocols)))
 	wantErr(t, rights.Of("/weir.v1.Provider/New").Who.Allow(n.raft.Identity().Key.Subject), rpc.ErrDenied)
@@ -97,11 +98,13 @@ func newEstate(t *testing.T) *estate {
 	e.gw.group.UUID = id
 	e.gw.mustOpen()
 	e.gw.commit("")
+
 	for _, method := range []string{"Points/AddPin", "Provider/AddDisk"} {
 		if err := e.ask(e.gw.cl, method, e.requests()[method]); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	return e
 }
 
@@ -116,7 +119,14 @@ func (c *testCluster) ask(cl *rpc.Client, method string, request any) error {
 
 func (e *estate) take(name string) *rpc.OpenSessionRequest {
 	id := ident.NewUUID()
-	return &rpc.OpenSessionRequest{Group: e.gw.group.UUID[:], Gateway: id[:], GatewayName: name, Takeover: true, Replace: true, Force: true}
+	return &rpc.OpenSessionRequest{
+		Group:       e.gw.group.UUID[:],
+		Gateway:     id[:],
+		GatewayName: name,
+		Takeover:    true,
+		Replace:     true,
+		Force:       true,
+	}
 }
 
 // requests returns a request about gw's objects for each method that takes one.
@@ -124,15 +134,20 @@ func (e *estate) requests() map[string]any {
 	group, term, point, volume := e.gw.group.UUID[:], e.gw.term, rpc.FromPoint(e.gw.head), e.gw.volume.UUID[:]
 	clone, disk := &rpc.FindCloneRequest{Name: "c"}, &rpc.VerifyDiskRequest{Id: e.id}
 	return map[string]any{
-		"Provider/OpenSession":   e.take("gw"),
-		"Provider/HavePacks":     &rpc.HavePacksRequest{Group: group, Term: term},
-		"Provider/Commit":        &rpc.CommitRequest{Group: group, Term: term, Commit: e.gw.next("").Encode()},
-		"Bulk/PutPack":           &rpc.PutPackRequest{Group: e.gw.group, Term: term},
-		"Lending/Find":           &rpc.FindRequest{Group: group, Term: term},
-		"Lending/PutBorrowed":    &rpc.PutBorrowedRequest{Group: group, Term: term},
-		"Points/Mend":            &rpc.MendRequest{Group: group, Volume: volume},
-		"Provider/Points":        &rpc.PointsRequest{Group: group},
-		"Signatures/SignBlocks":  &rpc.SignBlocksRequest{Point: point, Volume: volume, Runs: []uint64{0, 1}, Size: 4096},
+		"Provider/OpenSession": e.take("gw"),
+		"Provider/HavePacks":   &rpc.HavePacksRequest{Group: group, Term: term},
+		"Provider/Commit":      &rpc.CommitRequest{Group: group, Term: term, Commit: e.gw.next("").Encode()},
+		"Bulk/PutPack":         &rpc.PutPackRequest{Group: e.gw.group, Term: term},
+		"Lending/Find":         &rpc.FindRequest{Group: group, Term: term},
+		"Lending/PutBorrowed":  &rpc.PutBorrowedRequest{Group: group, Term: term},
+		"Points/Mend":          &rpc.MendRequest{Group: group, Volume: volume},
+		"Provider/Points":      &rpc.PointsRequest{Group: group},
+		"Signatures/SignBlocks": &rpc.SignBlocksRequest{
+			Point:  point,
+			Volume: volume,
+			Runs:   []uint64{0, 1},
+			Size:   4096,
+		},
 		"Provider/ReadPoint":     &rpc.ReadPointRequest{Point: point, Volume: volume, Length: 16},
 		"Provider/PointExtents":  &rpc.PointExtentsRequest{Point: point, Volume: volume},
 		"Provider/Leaves":        &rpc.LeavesRequest{Point: point, Volume: volume},
@@ -154,22 +169,28 @@ func (e *estate) requests() map[string]any {
 		"Points/Machine":         &rpc.MachineRequest{Group: group},
 		"Points/AddPin":          &rpc.AddPinRequest{Pin: &rpc.Pin{Id: e.id, Point: point}},
 		"Points/RemovePin":       &rpc.RemovePinRequest{Id: e.id, Force: true},
-		"Provider/AddDisk":       &rpc.AddDiskRequest{Disk: &rpc.Disk{Id: e.id, Group: group, Volume: volume, Kind: "raw", Place: e.dir + "/d.img"}},
-		"Provider/RemoveDisk":    &rpc.RemoveDiskRequest{Id: e.id},
-		"Provider/VerifyDisk":    disk,
-		"Points/MoveDisks":       &rpc.MoveDisksRequest{From: group, Group: volume, Volume: volume},
-		"Points/Together":        &rpc.TogetherRequest{Point: point},
-		"Points/RepairDisk":      disk,
-		"Provider/Disks":         &rpc.DisksRequest{Group: group},
-		"Clones/ServeClone":      &rpc.ServeCloneRequest{Name: "c", Point: &rpc.Point{Group: volume}},
-		"Witness/Vote":           &rpc.VoteRequest{Gateway: "gw"},
-		"Plans/MovePlan":         &rpc.MovePlanRequest{Gateway: "gw", Plan: "shop"},
-		"Clones/GroupSettings":   &rpc.GroupSettingsRequest{Group: group},
-		"Clones/SetAccess":       &rpc.SetAccessRequest{Group: group},
-		"Clones/FindClone":       clone,
-		"Clones/FillClone":       clone,
-		"Clones/DeleteClone":     clone,
-		"Cluster/Autopilot":      &rpc.AutopilotRequest{Set: &rpc.AutopilotSettings{}},
+		"Provider/AddDisk": &rpc.AddDiskRequest{Disk: &rpc.Disk{
+			Id:     e.id,
+			Group:  group,
+			Volume: volume,
+			Kind:   "raw",
+			Place:  e.dir + "/d.img",
+		}},
+		"Provider/RemoveDisk":  &rpc.RemoveDiskRequest{Id: e.id},
+		"Provider/VerifyDisk":  disk,
+		"Points/MoveDisks":     &rpc.MoveDisksRequest{From: group, Group: volume, Volume: volume},
+		"Points/Together":      &rpc.TogetherRequest{Point: point},
+		"Points/RepairDisk":    disk,
+		"Provider/Disks":       &rpc.DisksRequest{Group: group},
+		"Clones/ServeClone":    &rpc.ServeCloneRequest{Name: "c", Point: &rpc.Point{Group: volume}},
+		"Witness/Vote":         &rpc.VoteRequest{Gateway: "gw"},
+		"Plans/MovePlan":       &rpc.MovePlanRequest{Gateway: "gw", Plan: "shop"},
+		"Clones/GroupSettings": &rpc.GroupSettingsRequest{Group: group},
+		"Clones/SetAccess":     &rpc.SetAccessRequest{Group: group},
+		"Clones/FindClone":     clone,
+		"Clones/FillClone":     clone,
+		"Clones/DeleteClone":   clone,
+		"Cluster/Autopilot":    &rpc.AutopilotRequest{Set: &rpc.AutopilotSettings{}},
 
 		"Journal/FindInJournal":   &rpc.JournalRequest{Group: group},
 		"Journal/AssemblePoint":   &rpc.JournalRequest{Group: group},
@@ -177,7 +198,8 @@ func (e *estate) requests() map[string]any {
 	}
 }
 
-// TestOtherGatewayGetsNothing calls every method with another gateway's certificate, except the few that refer to no object.
+// TestOtherGatewayGetsNothing calls every method with another gateway's certificate, except the few
+// that refer to no object.
 func TestOtherGatewayGetsNothing(t *testing.T) {
 	e := newEstate(t)
 	other, ctx := e.clientAs(e.ca.Issue(rights.Gateway, "gb")), t.Context()
@@ -190,8 +212,10 @@ func TestOtherGatewayGetsNothing(t *testing.T) {
 			t.Errorf("%s: %v; want a refusal that is in the audit log", method, err)
 		}
 	}
+
 	_, err := rpc.NewProviderClient(other).Disks(port.Forward(ctx), &rpc.DisksRequest{})
 	wantErr(t, err, rpc.ErrDenied)
+
 	for cl, want := range map[*rpc.Client]int{other: 0, e.gw.cl: 4} {
 		status, err1 := rpc.NewProviderClient(cl).Status(ctx, &rpc.StatusRequest{})
 		points, err2 := rpc.NewProviderClient(cl).Points(ctx, &rpc.PointsRequest{})
@@ -206,13 +230,15 @@ func TestOtherGatewayGetsNothing(t *testing.T) {
 	}
 }
 
-// Every method is either listed as making no administrative change, or records its caller in the audit log.
+// Every method is either listed as making no administrative change, or records its caller in the
+// audit log.
 func TestEveryChangeIsAudited(t *testing.T) {
 	e := newEstate(t)
 	node := e.clientAs(e.nodes["n1"].opt.TLS)
 	silent := strings.Fields(`HavePacks Commit PutPack Find PutBorrowed FindInSeeds ReadSeed FetchPack Points ReadPoint SignBlocks PointExtents Leaves WaitPoint ExplainPoint Rule Machine Pins
 		SumBlocks CompareBlocks ReadBlocks ChangedBlocks Together VerifyDisk Disks FindClone Status Lead Placement Scrubbed Tokens Keys Has Report Here Share Enroll Sign ChangePlans ExchangeFailbacks
 		FindInJournal JournalActivity`)
+
 	for _, method := range served(t, e.nodes["n1"]) {
 		if slices.Contains(silent, path.Base(method)) || rights.Methods[method].Audit == rights.WhenChanged {
 			continue
@@ -225,19 +251,27 @@ func TestEveryChangeIsAudited(t *testing.T) {
 			t.Errorf("%s (%v) is not in the audit log", method, err)
 		}
 	}
+
 	if !e.audit.has("gw addDisk gw/grp") {
 		t.Error("the audit log does not name the group")
 	}
 }
 
-// TestWhoMayTakeAGroup moves a group from its gateway to a standby gateway, and to one that was granted it.
+// TestWhoMayTakeAGroup moves a group from its gateway to a standby gateway, and to one that was
+// granted it.
 func TestWhoMayTakeAGroup(t *testing.T) {
 	const open = "Provider/OpenSession"
 	e := newEstate(t)
 	standby, operator := e.clientAs(e.ca.Issue(rights.Gateway, "standby")), e.operator()
 	busy := e.gateway()
 	busy.cl, busy.term = e.clientAs(e.ca.Issue(rights.Gateway, "busy")), 1
-	wantErr(t, e.ask(busy.cl, open, &rpc.OpenSessionRequest{Group: busy.group.UUID[:], Gateway: busy.id[:], GatewayName: "busy"}), nil)
+
+	wantErr(t, e.ask(busy.cl, open, &rpc.OpenSessionRequest{
+		Group:       busy.group.UUID[:],
+		Gateway:     busy.id[:],
+		GatewayName: "busy",
+	}), nil)
+
 	busy.commit("")
 
 	asked := make(chan error, 1)
@@ -245,26 +279,45 @@ func TestWhoMayTakeAGroup(t *testing.T) {
 	for len(asked) == 0 && backoff.Sleep(t.Context(), 100*time.Millisecond) == nil {
 		wantErr(t, e.ask(e.gw.cl, "Provider/Status", nil), nil)
 	}
+
 	wantErr(t, <-asked, rpc.ErrDenied) // its gateway is still running
 
 	wantErr(t, e.ask(e.gw.cl, "Provider/Status", &rpc.StatusRequest{Gateway: &rpc.GatewayReport{Leaving: true}}), nil)
 	wantErr(t, e.ask(busy.cl, open, e.take("busy")), rpc.ErrDenied)
-	sameFolder := &rpc.OpenSessionRequest{Group: e.gw.group.UUID[:], Gateway: e.gw.id[:], GatewayName: "busy", KnownHead: rpc.FromPoint(e.gw.head)}
+
+	sameFolder := &rpc.OpenSessionRequest{
+		Group:       e.gw.group.UUID[:],
+		Gateway:     e.gw.id[:],
+		GatewayName: "busy",
+		KnownHead:   rpc.FromPoint(e.gw.head),
+	}
+
 	wantErr(t, e.ask(busy.cl, open, sameFolder), rpc.ErrOwned)
 	wantErr(t, e.ask(standby, open, e.take("standby")), nil)
 
 	for method, want := range map[string]error{
-		"Provider/Commit": rpc.ErrStaleTerm, "Provider/Points": nil, "Points/AddPin": nil,
-		"Provider/DeletePoints": rpc.ErrDenied, "Provider/RemoveDisk": rpc.ErrDenied, "Points/SetRule": rpc.ErrDenied,
+		"Provider/Commit":       rpc.ErrStaleTerm,
+		"Provider/Points":       nil,
+		"Points/AddPin":         nil,
+		"Provider/DeletePoints": rpc.ErrDenied,
+		"Provider/RemoveDisk":   rpc.ErrDenied,
+		"Points/SetRule":        rpc.ErrDenied,
 	} {
 		if err := e.ask(e.gw.cl, method, e.requests()[method]); !errors.Is(err, want) {
 			t.Errorf("%s by the gateway that has held the group: %v, want %v", method, err, want)
 		}
 	}
+
 	testenv.Until(t, "holders are agreed on", func() bool { return len(consensus.View(e.nodes["n1"].raft, (*meta.State).UnsavedOwners)) == 0 })
 	wantErr(t, e.ask(operator, "Rights/Grant", &rpc.GrantRequest{Group: e.gw.group.UUID[:], Gateway: "busy"}), nil)
 	wantErr(t, e.ask(busy.cl, open, e.take("busy")), nil)
-	wantErr(t, e.ask(operator, "Rights/Grant", &rpc.GrantRequest{Group: e.gw.group.UUID[:], Gateway: "gw", Withdraw: true}), nil)
+
+	wantErr(t, e.ask(operator, "Rights/Grant", &rpc.GrantRequest{
+		Group:    e.gw.group.UUID[:],
+		Gateway:  "gw",
+		Withdraw: true,
+	}), nil)
+
 	wantErr(t, e.ask(e.gw.cl, open, e.take("gw")), rpc.ErrDenied)
 }
 

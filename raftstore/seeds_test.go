@@ -40,12 +40,14 @@ func (s *memorySeed) Read(_ context.Context, gateway string, seed, first uint64,
 	return nil
 }
 
-// The seed is at a follower of an encrypted cluster. Its first third is outdated, and its last third is read wrongly.
+// The seed is at a follower of an encrypted cluster. Its first third is outdated, and its last
+// third is read wrongly.
 //
 //weir:extra
 func TestSeedAtAnotherNode(t *testing.T) {
 	c, seed, key := newTestCluster(t), &memorySeed{content: noise(1, 3*lentBytes)}, keystest.File(t, "1")
 	c.real = true
+
 	for _, name := range []string{"n1", "n2"} {
 		opt := c.options(name)
 		if opt.Encryption.KeyFile = key; name == "n2" {
@@ -55,13 +57,16 @@ func TestSeedAtAnotherNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	testenv.Until(t, "the leader lists both nodes", func() bool { return len(c.nodes["n1"].raft.Nodes()) == 2 })
 	content, g := bytes.Clone(seed.content), c.borrowingGateway("gw", 3*lentBytes, nil)
 	copy(content, noise(2, lentBytes))
 	g.write(content[:lentBytes], 0)
+
 	if n := g.write(content[lentBytes:2*lentBytes], lentBytes); n > lentBytes/100 {
 		t.Errorf("%d bytes for content that the seed has", n)
 	}
+
 	seed.wrong.Store(true)
 	g.write(content[2*lentBytes:], 2*lentBytes)
 	g.shows(c, content)

@@ -62,8 +62,9 @@ func (n *Node) newServices() (s services) {
 	return s
 }
 
-// serve starts the gRPC server. The methods of one gRPC service are spread over several parts, so an anonymous struct
-// combines them for registration. A missing or ambiguous method is a compile error.
+// serve starts the gRPC server. The methods of one gRPC service are spread over several parts, so
+// an anonymous struct combines them for registration. A missing or ambiguous method is a compile
+// error.
 func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 	s, m := n.services, n.members
 	g := interceptor.New(n.ctx, n.raft, m, s.clones, n.opt.Audit, n.opt.Now, n.log)
@@ -73,6 +74,7 @@ func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 		grpc.UnaryInterceptor(g.Intercept),
 		grpc.WaitForHandlers(true),
 	)...)
+
 	rpc.RegisterProviderServer(n.server, struct {
 		rpc.UnsafeProviderServer
 		*commit.SessionService
@@ -83,6 +85,7 @@ func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 		*status.Service
 		*members.Membership
 	}{nil, s.sessions, s.packs, s.points, s.reads, s.disks, s.status, m.Membership})
+
 	rpc.RegisterPointsServer(n.server, struct {
 		rpc.UnsafePointsServer
 		*points.PointService
@@ -90,11 +93,13 @@ func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 		*standby.DiskService
 		*scrub.Service
 	}{nil, s.points, s.locks, s.disks, s.scrubs})
+
 	rpc.RegisterClusterServer(n.server, struct {
 		rpc.UnsafeClusterServer
 		*members.Membership
 		*members.Enrolment
 	}{nil, m.Membership, m.Enrolment})
+
 	peer.RegisterPeerServer(n.server, struct {
 		peer.UnsafePeerServer
 		*commit.PackService
@@ -103,18 +108,22 @@ func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 		*members.Enrolment
 		*consensus.Discovery
 	}{nil, s.packs, report, objects, m.Enrolment, n.raft.Discovery})
+
 	rpc.RegisterJournalServer(n.server, assembly.New(n.raft, n.peers, m.Levels, n.store.Copies, &n.selections, n.opt.Now))
 	rpc.RegisterClonesServer(n.server, s.clones)
 	rpc.RegisterPlansServer(n.server, plans.New(n.raft, m.Levels, n.peers, n.opt.PlanMover))
+
 	rpc.RegisterWitnessServer(n.server, struct {
 		rpc.UnsafeWitnessServer
 		*commit.SessionService
 	}{nil, s.sessions})
+
 	rpc.RegisterBlocksServer(n.server, blocksync.Server{Points: s.reads, Frames: s.reads.StoredFrames})
 	rpc.RegisterLendingServer(n.server, s.lending)
 	rpc.RegisterSignaturesServer(n.server, points.SignatureService{Reads: s.reads})
 	rpc.RegisterBulkServer(n.server, s.packs)
 	rpc.RegisterRightsServer(n.server, m.Rights)
+
 	n.wg.Go(func() {
 		if err := n.server.Serve(n.port.RPC); err != nil && !errors.Is(err, net.ErrClosed) && !errors.Is(err, grpc.ErrServerStopped) {
 			n.log.Error("the RPC server has failed", "err", err)

@@ -10,20 +10,27 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// When many gateways take a group from the same holder at once, one wins. It may repeat the request after a lost response, and the others
-// learn who owns the group.
+// When many gateways take a group from the same holder at once, one wins. It may repeat the request
+// after a lost response, and the others learn who owns the group.
 func TestTakenFromOneGateway(t *testing.T) {
 	c := startCluster(t, 3)
 	first := c.gateway()
 	first.mustOpen()
 	first.commit("")
+
 	calls := rpc.NewProviderClient(first.cl)
 	take := func(id ident.UUID) error {
 		_, err := calls.OpenSession(first.ctx(), &rpc.OpenSessionRequest{
-			Group: first.group.UUID[:], Gateway: id[:], GatewayName: "gw", Takeover: true, Replace: true, Holder: first.id[:],
+			Group:       first.group.UUID[:],
+			Gateway:     id[:],
+			GatewayName: "gw",
+			Takeover:    true,
+			Replace:     true,
+			Holder:      first.id[:],
 		})
 		return err
 	}
+
 	var wg sync.WaitGroup
 	var winner atomic.Pointer[ident.UUID]
 	for range 16 {
@@ -37,6 +44,7 @@ func TestTakenFromOneGateway(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if winner.Load() == nil {
 		t.Fatal("nobody got the group")

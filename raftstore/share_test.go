@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// One gateway writes some content once, and another group writes it twice. The setting lending decides how many copies remain.
+// One gateway writes some content once, and another group writes it twice. The setting lending
+// decides how many copies remain.
 //
 //weir:race-soak-only
 func TestStoreSharesWithinLendingDomains(t *testing.T) {
@@ -31,10 +32,12 @@ func TestStoreSharesWithinLendingDomains(t *testing.T) {
 			c.real = true
 			opt := c.options("n1")
 			opt.Lending, opt.coldAfter = d.scope, 50*time.Millisecond
+
 			n := c.openWith("n1", opt)
 			if err := n.WaitReady(t.Context()); err != nil {
 				t.Fatal(err)
 			}
+
 			const size = 256 << 10
 			a, b := c.borrowingGateway("gw", 1<<20, nil), c.borrowingGateway(d.second, 1<<20, nil)
 			once := noise(1, size)
@@ -50,12 +53,14 @@ func TestStoreSharesWithinLendingDomains(t *testing.T) {
 	}
 }
 
-// A cluster enables references by itself, keeps one of three copies in its bucket, and is recovered from there.
+// A cluster enables references by itself, keeps one of three copies in its bucket, and is recovered
+// from there.
 //
 //weir:race-soak-only
 func TestRecoverSharedBlocks(t *testing.T) {
 	c := startBucketCluster(t, 1, buckettest.New(), nil)
 	testenv.Until(t, "references are enabled", c.nodes["n1"].bucket.AllowsReferences)
+
 	const size = 256 << 10
 	g, content := c.borrowingGateway("gw", 1<<20, nil), noise(1, size)
 	for i := range 3 {
@@ -63,34 +68,40 @@ func TestRecoverSharedBlocks(t *testing.T) {
 		g.shows(c, slices.Repeat(content, i+1))
 		c.inBucket()
 	}
+
 	head := g.Commit()
 	testenv.Until(t, "the objects without content are deleted", func() bool { return len(c.objects()) == 1 })
 	c.told("n1", g.Group())
 	c.stop("n1")
+
 	if err := os.RemoveAll(filepath.Join(c.dir, "n1")); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.recover("n1", false); err != nil {
 		t.Fatal(err)
 	}
+
 	d, err := c.start("n1").Device(head, g.Volume())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := make([]byte, 3*size)
 	if err := d.ReadAt(got, 0); err != nil || !slices.Equal(got, slices.Repeat(content, 3)) {
 		t.Errorf("the recovered point has other content: %v", err)
 	}
 }
 
-// Two groups keep one copy in the bucket, and are recovered from it. The group that uploaded the copy is then deleted. Its object is
-// removed once the other group has its own, and that group can still be recovered.
+// Two groups keep one copy in the bucket, and are recovered from it. The group that uploaded the
+// copy is then deleted. Its object is removed once the other group has its own, and that group can
+// still be recovered.
 //
 //weir:race-soak-only
 func TestGroupsShareObjects(t *testing.T) {
 	mem := buckettest.New()
 	c := startBucketCluster(t, 1, mem, nil)
 	testenv.Until(t, "references are enabled", c.nodes["n1"].bucket.AllowsReferences)
+
 	content := noise(1, 256<<10)
 	a, b := c.borrowingGateway("gw", 1<<20, nil), c.borrowingGateway("other", 1<<20, nil)
 	for _, g := range []*borrowingGateway{a, b} {
@@ -99,13 +110,16 @@ func TestGroupsShareObjects(t *testing.T) {
 		c.inBucket()
 		c.told("n1", g.Group())
 	}
+
 	onlyOf := func(g *borrowingGateway) func() bool {
 		return func() bool {
 			left := c.objects()
 			return len(left) == 1 && left[0].Group == g.Group() && len(mem.Names("/packs/")) == 1
 		}
 	}
+
 	testenv.Until(t, "one object has the content", onlyOf(a))
+
 	head := b.Commit()
 	readsBack := func() {
 		t.Helper()
@@ -115,6 +129,7 @@ func TestGroupsShareObjects(t *testing.T) {
 			t.Fatalf("the point has other content: %v", err)
 		}
 	}
+
 	loseCluster := func() {
 		t.Helper()
 		c.stop("n1")
@@ -127,14 +142,17 @@ func TestGroupsShareObjects(t *testing.T) {
 		if err := c.start("n1").WaitReady(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		readsBack()
 	}
+
 	loseCluster() // both manifests list the object
 	raft := c.nodes[c.leader()].raft
 	term := consensus.View(raft, func(s *meta.State) uint64 { g, _ := s.Group(a.Group()); return g.Term })
 	if _, err := raft.Propose(&meta.DeleteGroup{Group: a.Group(), Term: term}); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Until(t, "the other group has its own object", onlyOf(b))
 	readsBack()
 	loseCluster()

@@ -31,7 +31,8 @@ type sweepJob struct {
 	how   damagetest.Damage
 }
 
-// sweepJobs returns all combinations of the cluster sizes, the parts and the damages that need no older version of a file.
+// sweepJobs returns all combinations of the cluster sizes, the parts and the damages that need no
+// older version of a file.
 func sweepJobs(sizes []int, parts ...string) (jobs []sweepJob) {
 	for _, nodes := range sizes {
 		for _, part := range parts {
@@ -43,16 +44,19 @@ func sweepJobs(sizes []int, parts ...string) (jobs []sweepJob) {
 	return jobs
 }
 
-// runSweep runs a seeded sample of at most limit jobs, or one with -short. run receives the case's seed.
+// runSweep runs a seeded sample of at most limit jobs, or one with -short. run receives the case's
+// seed.
 func runSweep(t *testing.T, jobs []sweepJob, limit int, run func(*testing.T, sweepJob, uint64) *sweepCase) {
 	seed := testenv.Seed(t)
 	rand.New(rand.NewPCG(seed, 1)).Shuffle(len(jobs), func(i, j int) { jobs[i], jobs[j] = jobs[j], jobs[i] })
 	if testing.Short() {
 		limit = 1
 	}
+
 	var counts damagetest.Counts
 	var running errgroup.Group
 	running.SetLimit(8) // a case mostly waits for elections
+
 	for i, j := range jobs[:min(len(jobs), limit)] {
 		running.Go(func() error {
 			t.Run(fmt.Sprintf("%d/%s/%s", j.nodes, j.part, j.how), func(t *testing.T) {
@@ -64,6 +68,7 @@ func runSweep(t *testing.T, jobs []sweepJob, limit int, run func(*testing.T, swe
 			return nil
 		})
 	}
+
 	_ = running.Wait() // the cases report through t
 	t.Log(&counts)
 }
@@ -80,24 +85,32 @@ func (s *sweepCase) runJob(j sweepJob) {
 	s.run(kinds[s.rng.IntN(len(kinds))], j.how, nil)
 }
 
-// checkRepairs runs a scrub. Afterwards, the store must have each block of each snapshot that the standby disk had at the time of
-// the damage, and must name the other blocks that it cannot read.
+// checkRepairs runs a scrub. Afterwards, the store must have each block of each snapshot that the
+// standby disk had at the time of the damage, and must name the other blocks that it cannot read.
 func (s *sweepCase) checkRepairs() {
 	if s.outcome != damagetest.BlocksLost {
 		return
 	}
+
 	s.scrub()
 	s.outcome = damagetest.ByCommand
+
 	volume, block := s.g.Volume(), make([]byte, leaf.BlockSize)
 	for p, want := range s.points {
 		r, err := s.c.nodes["n1"].store.Copies.Point(p)
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		named, err := rpc.NewProviderClient(s.client).PointExtents(s.t.Context(), &rpc.PointExtentsRequest{Point: rpc.FromPoint(p), Volume: volume.UUID[:], Lost: true})
+
+		named, err := rpc.NewProviderClient(s.client).PointExtents(s.t.Context(), &rpc.PointExtentsRequest{
+			Point:  rpc.FromPoint(p),
+			Volume: volume.UUID[:],
+			Lost:   true,
+		})
 		if err != nil {
 			s.t.Fatal(err)
 		}
+
 		for off := int64(0); off < sweepVolumeBytes; off += leaf.BlockSize {
 			err := r.ReadStored(volume, block, off)
 			isNamed := slices.ContainsFunc(named.GetLost(), func(x *rpc.Extent) bool { return x.GetOffset() <= off && off < x.GetOffset()+x.GetLength() })
@@ -113,6 +126,7 @@ func (s *sweepCase) checkRepairs() {
 			}
 		}
 	}
+
 	if r, err := s.c.nodes["n1"].store.Copies.ScrubLocal(s.t.Context(), replica.ScheduledScrub{}); err != nil || s.outcome == damagetest.BlocksLost && len(r.Damages) == 0 {
 		s.t.Fatalf("a scheduled scrub does not report the loss: %v", err)
 	}
@@ -134,7 +148,8 @@ type idleCopies struct{ store.Copies }
 func (idleCopies) Advance(replica.Entry)                    {}
 func (idleCopies) Reconcile(ident.GroupID, []replica.Entry) {}
 
-// TestBulkPackDamageSweep damages a bulk pack that is committed, but not ingested. Another replica or the gateway must supply its blocks.
+// TestBulkPackDamageSweep damages a bulk pack that is committed, but not ingested. Another replica
+// or the gateway must supply its blocks.
 //
 //weir:no-race
 func TestBulkPackDamageSweep(t *testing.T) {
@@ -145,19 +160,23 @@ func TestBulkPackDamageSweep(t *testing.T) {
 			copies, err := n.store.OpenCopies(n.ctx, store.RebuildHooks{})
 			return idleCopies{copies}, err
 		}
+
 		if err := s.c.openWith("n1", opt).WaitReady(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if j.nodes > 1 { // the majority that stores the pack must include n1
 			s.c.stop("n3")
 		}
+
 		bulk := noise(6, sweepVolumeBytes-sweepBulkAt)
 		s.g.Write(bulk, sweepBulkAt)
 		s.g.Commit()
 		s.c.stop("n1")
+
 		if j.nodes > 1 {
 			s.c.start("n3")
 		}
+
 		s.holding = bulk[len(bulk)/2:][:64]
 		if s.runJob(j); s.outcome != damagetest.Automatic {
 			t.Fatal(s.outcome)
@@ -166,7 +185,8 @@ func TestBulkPackDamageSweep(t *testing.T) {
 	})
 }
 
-// TestDeltaDamageSweep damages the packs and the index of a node whose newest snapshot has deltas against a linked pack.
+// TestDeltaDamageSweep damages the packs and the index of a node whose newest snapshot has deltas
+// against a linked pack.
 //
 //weir:extra
 //weir:no-race
@@ -178,6 +198,7 @@ func TestDeltaDamageSweep(t *testing.T) {
 		for off := int64(sweepBulkAt); off < sweepVolumeBytes; off += 16 << 10 {
 			s.g.Write(noise(uint64(off), 512), off)
 		}
+
 		s.awaitDisk(s.snapshot("edited"))
 		s.c.awaitDeltas()
 		s.c.stop("n1")
@@ -188,7 +209,8 @@ func TestDeltaDamageSweep(t *testing.T) {
 	})
 }
 
-// TestEncryptedBucketDamageSweep damages the files of a real S3 server in which a lone node keeps its encrypted packs, keys and manifests.
+// TestEncryptedBucketDamageSweep damages the files of a real S3 server in which a lone node keeps
+// its encrypted packs, keys and manifests.
 //
 //weir:extra
 //weir:no-race
@@ -207,13 +229,15 @@ func TestEncryptedBucketDamageSweep(t *testing.T) {
 	})
 }
 
-// recoverFromBucket destroys the node and its standby disk. The repaired bucket alone must have the newest point.
+// recoverFromBucket destroys the node and its standby disk. The repaired bucket alone must have the
+// newest point.
 func (s *sweepCase) recoverFromBucket() {
 	s.g.Write(noise(8, 512), 0)
 	newest := s.snapshot("repaired")
 	s.c.inBucket()
 	s.c.told("n1", s.g.Group())
 	s.c.stop("n1")
+
 	err := errors.Join(os.RemoveAll(filepath.Join(s.c.dir, "n1")), os.Remove(s.disk))
 	if err == nil {
 		_, err = s.c.recover("n1", false)
@@ -221,14 +245,17 @@ func (s *sweepCase) recoverFromBucket() {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	s.c.start("n1")
 	if _, err := s.c.nodes["n1"].store.Copies.Point(newest); err != nil {
 		s.t.Fatal(err)
 	}
+
 	testenv.Eventually(s.t, "the recovered node has the newest point", func() error { return s.read(newest, s.points[newest]) })
 }
 
-// TestDamageWithPowerLossSweep damages a file of the only node, and cuts the power of the gateway while it has unsent writes.
+// TestDamageWithPowerLossSweep damages a file of the only node, and cuts the power of the gateway
+// while it has unsent writes.
 //
 //weir:no-race
 func TestDamageWithPowerLossSweep(t *testing.T) {
@@ -245,31 +272,44 @@ func TestDamageWithPowerLossSweep(t *testing.T) {
 	})
 }
 
-// Every node loses its copy of a bulk pack. The standby disk of n1 fills a new disk at n2, and repairs all nodes.
+// Every node loses its copy of a bulk pack. The standby disk of n1 fills a new disk at n2, and
+// repairs all nodes.
 //
 //weir:no-race
 func TestStandbyDiskRepairsOtherNodes(t *testing.T) {
 	s := newSweepCase(t, 3, "refuse", 1)
 	s.c.stop("n2")
 	s.c.stop("n3")
+
 	linked, _ := filepath.Glob(filepath.Join(s.c.dir, "n?", "replica", "store", "*-*.pack"))
 	for _, name := range linked {
 		if err := os.Remove(name); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for name := range s.c.addrs {
 		s.c.openWith(name, s.c.options(name))
 	}
+
 	p, group, volume := s.g.Commit(), s.g.Group(), s.g.Volume()
 	s.awaitDisk(p)
 	s.disk += "2"
+
 	_, err := rpc.NewProviderClient(s.client).AddDisk(t.Context(), &rpc.AddDiskRequest{Disk: &rpc.Disk{
-		Group: group.UUID[:], Volume: volume.UUID[:], VolumeName: "v", Node: "n2", Kind: "raw", Place: s.disk}})
+		Group:      group.UUID[:],
+		Volume:     volume.UUID[:],
+		VolumeName: "v",
+		Node:       "n2",
+		Kind:       "raw",
+		Place:      s.disk,
+	}})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Eventually(t, "the new disk is filled", s.checkDisk)
+
 	for name, n := range s.c.nodes {
 		testenv.Eventually(t, name+" is repaired", func() error {
 			if r, err := n.store.Copies.Scrub(t.Context(), 0); err != nil || len(r.Damages) > 0 {

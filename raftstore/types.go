@@ -46,8 +46,9 @@ type (
 	KeyRing = store.KeyRing
 )
 
-// OpenKeyRing opens the key ring in a stopped node's data directory, and locks the directory until Close. With rewrap, every data key
-// is wrapped again. It returns keys.ErrKey if a key cannot be unwrapped, and fs.ErrNotExist if the directory is not a node's.
+// OpenKeyRing opens the key ring in a stopped node's data directory, and locks the directory until
+// Close. With rewrap, every data key is wrapped again. It returns keys.ErrKey if a key cannot be
+// unwrapped, and fs.ErrNotExist if the directory is not a node's.
 func OpenKeyRing(ctx context.Context, dataDir string, e Encryption, rewrap bool, log *slog.Logger) (*KeyRing, error) {
 	return store.OpenKeyRing(ctx, dataDir, e, rewrap, log)
 }

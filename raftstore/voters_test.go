@@ -17,6 +17,7 @@ func TestVotePassesOn(t *testing.T) {
 	c := newTestCluster(t)
 	c.voterGoneAfter = time.Millisecond
 	c.startNodes(6)
+
 	voters := func() map[string]bool {
 		m := map[string]bool{}
 		for _, v := range c.nodes[c.leader()].raft.Voters() {
@@ -24,16 +25,19 @@ func TestVotePassesOn(t *testing.T) {
 		}
 		return m
 	}
+
 	five := voters()
 	if len(five) != 5 {
 		t.Fatalf("voters are %v, want five", five)
 	}
+
 	leader, gone := c.leader(), ""
 	for name := range five {
 		if name != leader {
 			gone = name
 		}
 	}
+
 	c.stop(gone)
 	testenv.Until(t, "the sixth node votes", func() bool { v := voters(); return len(v) == 5 && !v[gone] })
 	g := c.gateway()
@@ -43,7 +47,8 @@ func TestVotePassesOn(t *testing.T) {
 	testenv.Until(t, "the node that came back follows", func() bool { return c.nodes[gone].LeaderAddress() != "" })
 }
 
-// A non-voter that lost its disk joins again under its old name. Its removal frees no vote, so five nodes still vote.
+// A non-voter that lost its disk joins again under its old name. Its removal frees no vote, so five
+// nodes still vote.
 func TestReplacedNonVoterGetsNoVote(t *testing.T) {
 	c := startCluster(t, 6)
 	var nonVoter string
@@ -52,13 +57,16 @@ func TestReplacedNonVoterGetsNoVote(t *testing.T) {
 			nonVoter = port.NodeName(m)
 		}
 	}
+
 	if nonVoter == "" {
 		t.Fatal("all six nodes vote")
 	}
+
 	c.stop(nonVoter)
 	if err := os.RemoveAll(filepath.Join(c.dir, nonVoter)); err != nil {
 		t.Fatal(err)
 	}
+
 	c.start(nonVoter)
 	leader := c.nodes[c.leader()].raft
 	if members, voters := len(leader.Members()), len(leader.Voters()); members != 6 || voters != 5 {

@@ -33,8 +33,9 @@ func snapshotAll(t *testing.T, n *Node) {
 	}
 }
 
-// TestLostPart deletes each part of one node's directory in turn, while a second node lacks the last point and the third reboots. That
-// point must end up on all nodes. If the damaged node voted under its old identity, the second could become the leader without the point.
+// TestLostPart deletes each part of one node's directory in turn, while a second node lacks the
+// last point and the third reboots. That point must end up on all nodes. If the damaged node voted
+// under its old identity, the second could become the leader without the point.
 //
 //weir:extra
 func TestLostPart(t *testing.T) {
@@ -42,6 +43,7 @@ func TestLostPart(t *testing.T) {
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	w.sameEverywhere(c, w.epoch(""))
+
 	for _, part := range partsOfFolder {
 		testenv.Progress(t, "losing %s", part)
 		whole, lossy, away := c.threeNodes()
@@ -49,15 +51,18 @@ func TestLostPart(t *testing.T) {
 		snapshotAll(t, c.nodes[lossy])
 		point := w.epoch(part)
 		c.stop(lossy)
+
 		if err := os.RemoveAll(filepath.Join(c.dir, lossy, part)); err != nil {
 			t.Fatal(err)
 		}
+
 		c.stop(whole)
 		c.open(away)
 		c.open(lossy)
 		time.Sleep(2 * time.Second) // give the two time to elect a leader, if they can
 		c.open(whole)
 		c.leader()
+
 		testenv.Until(t, part+" lost: all nodes have the point", func() bool {
 			for _, n := range c.nodes {
 				if !n.has(point) {
@@ -66,11 +71,13 @@ func TestLostPart(t *testing.T) {
 			}
 			return true
 		})
+
 		w.cl = c.client()
 		w.mustOpen()
 		if w.head != point {
 			t.Fatalf("%s lost: the cluster's head is %v, want %v", part, w.head, point)
 		}
+
 		w.sameEverywhere(c, w.epoch(""))
 		testenv.Until(t, part+" lost: all three vote, and hold the group", func() bool {
 			replicas, joining := c.replicas(w.group)
@@ -94,7 +101,8 @@ func (c *testCluster) threeNodes() (leader, second, third string) {
 	return leader, second, third
 }
 
-// putBack replaces a node's directory with an earlier state: as a copy or, with inPlace, as a rolled-back VM disk would.
+// putBack replaces a node's directory with an earlier state: as a copy or, with inPlace, as a
+// rolled-back VM disk would.
 func (c *testCluster) putBack(name, before string, inPlace bool) {
 	c.t.Helper()
 	dir := filepath.Join(c.dir, name)
@@ -108,9 +116,10 @@ func (c *testCluster) putBack(name, before string, inPlace bool) {
 	}
 }
 
-// TestFolderPutBack rolls one of three nodes back while a second lacks the last point and the third reboots. A copied directory does not
-// vote until it has caught up. A rollback of the whole disk is undetectable, so a leader without the last point is elected; the node that
-// has the point then stops following and says what to do.
+// TestFolderPutBack rolls one of three nodes back while a second lacks the last point and the third
+// reboots. A copied directory does not vote until it has caught up. A rollback of the whole disk is
+// undetectable, so a leader without the last point is elected; the node that has the point then
+// stops following and says what to do.
 func TestFolderPutBack(t *testing.T) {
 	for _, inPlace := range []bool{false, true} {
 		c := startRealCluster(t, 3)
@@ -119,10 +128,12 @@ func TestFolderPutBack(t *testing.T) {
 		w.sameEverywhere(c, w.epoch(""))
 		whole, lossy, away := c.threeNodes()
 		c.stop(lossy)
+
 		before := filepath.Join(t.TempDir(), "before")
 		if err := os.CopyFS(before, os.DirFS(filepath.Join(c.dir, lossy))); err != nil {
 			t.Fatal(err)
 		}
+
 		c.start(lossy)
 		c.stop(away)
 		point := w.epoch("")
@@ -131,6 +142,7 @@ func TestFolderPutBack(t *testing.T) {
 		c.stop(whole)
 		c.putBack(lossy, before, inPlace)
 		c.open(away)
+
 		n := c.open(lossy)
 		if inPlace {
 			c.leader()
@@ -141,15 +153,19 @@ func TestFolderPutBack(t *testing.T) {
 			testenv.Until(t, "nor after a restart", func() bool { return errors.Is(n.Err(), consensus.ErrDiverged) })
 			c.close()
 			clear(c.nodes)
+
 			if out, err := c.recover(whole, true); err != nil || len(out.Groups) != 1 || out.Groups[0].Head != point {
 				t.Errorf("recovered %+v, %v, want %v", out, err, point)
 			}
+
 			continue
 		}
+
 		testenv.Until(t, "the others are asked", func() bool { _, heard := n.raft.Abstains(); return heard > 0 })
 		time.Sleep(2 * time.Second) // give the two time to elect a leader, if they can
 		c.open(whole)
 		c.leader()
+
 		testenv.Until(t, "all nodes have the point, and vote", func() bool {
 			for _, n := range c.nodes {
 				if abstains, _ := n.raft.Abstains(); abstains || !n.has(point) {
@@ -167,10 +183,12 @@ func TestClusterCopied(t *testing.T) {
 	g := c.gateway()
 	g.mustOpen()
 	point, _ := g.commit("")
+
 	names := []string{"n1", "n2", "n3"}
 	for _, name := range names {
 		c.stop(name)
 	}
+
 	for _, name := range names {
 		before := filepath.Join(t.TempDir(), name)
 		if err := os.Rename(filepath.Join(c.dir, name), before); err != nil {
@@ -179,11 +197,14 @@ func TestClusterCopied(t *testing.T) {
 		c.putBack(name, before, false)
 		c.open(name)
 	}
+
 	c.leader()
 	g.cl = c.client()
 	g.mustOpen()
+
 	if g.head != point.Point() {
 		t.Errorf("the head is %v, want %v", g.head, point.Point())
 	}
+
 	g.commit("")
 }

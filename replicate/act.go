@@ -26,17 +26,20 @@ const (
 	Restored Act = "restored"
 )
 
-// overwrittenHead describes the provider's head that is being overwritten with the gateway's content.
+// overwrittenHead describes the provider's head that is being overwritten with the gateway's
+// content.
 type overwrittenHead struct {
 	head    ident.Point
 	volumes []chain.VolumeState
 }
 
-// errOverwritePartial means that an overwrite needs the whole content of a volume whose first sync is not complete.
+// errOverwritePartial means that an overwrite needs the whole content of a volume whose first sync
+// is not complete.
 var errOverwritePartial = fmt.Errorf("the cluster's content cannot be overwritten: %w", chain.ErrPartial)
 
-// CheckNotShrunk returns an error if a volume of group is smaller than in head, the volumes of the cluster's newest point. An overwrite
-// is then impossible, because a volume cannot shrink from one point to the next. The error wraps rpc.ErrHistory.
+// CheckNotShrunk returns an error if a volume of group is smaller than in head, the volumes of the
+// cluster's newest point. An overwrite is then impossible, because a volume cannot shrink from one
+// point to the next. The error wraps rpc.ErrHistory.
 func CheckNotShrunk(group *intercept.Group, head []chain.VolumeState) error {
 	for _, there := range head {
 		for _, v := range group.Volumes() {
@@ -50,6 +53,7 @@ func CheckNotShrunk(group *intercept.Group, head []chain.VolumeState) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -65,8 +69,9 @@ func (e grownError) Error() string {
 
 func (grownError) Unwrap() error { return rpc.ErrHistory }
 
-// checkOverwritable repeats the check of the decision, which may have been made while the cluster was unreachable. It runs before the
-// session is opened, so that an impossible overwrite leaves the group with its present gateway.
+// checkOverwritable repeats the check of the decision, which may have been made while the cluster
+// was unreachable. It runs before the session is opened, so that an impossible overwrite leaves the
+// group with its present gateway.
 func (s *Shipper) checkOverwritable(ctx context.Context) error {
 	provider, ok := s.opt.Provider.(headReader)
 	if !ok || s.act != Overwrite {
@@ -76,7 +81,8 @@ func (s *Shipper) checkOverwritable(ctx context.Context) error {
 	return CheckNotShrunk(s.opt.Group, head.Volumes)
 }
 
-// finishAct durably records that the operator's Act has been carried out. It does nothing while an overwrite is pending.
+// finishAct durably records that the operator's Act has been carried out. It does nothing while an
+// overwrite is pending.
 func (s *Shipper) finishAct() error {
 	if s.act == None || s.overwriting != nil {
 		return nil
@@ -91,12 +97,13 @@ func (s *Shipper) finishAct() error {
 	return nil
 }
 
-// replace starts overwriting the session's head. The next epoch becomes a point on a new timeline and includes all writes
-// so far. The old head is kept as a snapshot.
+// replace starts overwriting the session's head. The next epoch becomes a point on a new timeline
+// and includes all writes so far. The old head is kept as a snapshot.
 func (s *Shipper) replace(ctx context.Context, head Head) error {
 	if err := CheckNotShrunk(s.opt.Group, head.Volumes); err != nil {
 		return err
 	}
+
 	if !head.Point.IsZero() {
 		name := fmt.Sprintf("replaced-%s-%d", head.Point.Timeline.String()[:8], head.Point.End)
 		if err := s.opt.Content.Retain(ctx, head.Point, name); err != nil {
@@ -107,31 +114,38 @@ func (s *Shipper) replace(ctx context.Context, head Head) error {
 			return err
 		}
 	}
+
 	if s.mustRebase() {
 		return s.opt.Rebase(ctx, head)
 	}
+
 	requeued := s.overwriting != nil && s.returned
 	s.overwriting = &overwrittenHead{head: head.Point, volumes: head.Volumes}
 	if s.current != nil { // left from an earlier session, and not committed
 		s.current.commit, s.current.inline, s.current.sent = nil, nil, false
 		return nil
 	}
+
 	if requeued { // an earlier session has sealed the epoch, and given it back because of damage
 		return nil
 	}
+
 	group := s.opt.Group
 	if _, err := group.NewTimeline(); err != nil {
 		return fmt.Errorf("beginning a new timeline: %w", err)
 	}
+
 	// While a round is open, the epoch of the next sealed round replaces the head.
 	if _, err := group.Seal(ctx, "overwrite"); err != nil && !errors.Is(err, intercept.ErrRoundOpen) {
 		return fmt.Errorf("sealing the epoch that replaces %s: %w", head.Point, err)
 	}
+
 	s.opt.Logger.Warn("this gateway's content replaces the cluster's head", "group", s.opt.GroupName, "head", head.Point)
 	return nil
 }
 
-// packOverwrite starts packaging the current epoch as the difference between the replaced head and the group's content.
+// packOverwrite starts packaging the current epoch as the difference between the replaced head and
+// the group's content.
 func (s *Shipper) packOverwrite(ctx context.Context, term uint64) error {
 	e := s.current.epoch
 	states := make(map[ident.VolumeID]leaf.State)
@@ -139,6 +153,7 @@ func (s *Shipper) packOverwrite(ctx context.Context, term uint64) error {
 	for _, v := range s.overwriting.volumes {
 		was[v.Volume], states[v.Volume] = v, v.State
 	}
+
 	volumes := append([]intercept.EpochVolume(nil), e.Volumes()...)
 	recoverable := slices.ContainsFunc(s.overwriting.volumes, func(v chain.VolumeState) bool { return !v.Partial })
 	restored := s.opt.Act == Restored // it has all of each volume that the head has
@@ -147,20 +162,23 @@ func (s *Shipper) packOverwrite(ctx context.Context, term uint64) error {
 			return fmt.Errorf("%w for volume %s; restore the group, which keeps this gateway's content as a branch", errOverwritePartial, volumes[i].Name)
 		}
 	}
+
 	if stuck := s.resync.stuck(); stuck != nil { // the head cannot be read
 		return s.packResync(ctx, term, stuck, s.overwriting.head)
 	}
+
 	for i := range volumes {
 		if err := s.compare(ctx, &volumes[i], was[volumes[i].ID]); err != nil {
 			return fmt.Errorf("volume %s: comparing with %s: %w", volumes[i].Name, s.overwriting.head, err)
 		}
 	}
+
 	s.pack(ctx, s.current, s.separatePackager(remoteCrew{2}), term, volumes, s.overwriting.head, states)
 	return nil
 }
 
-// separatePackager returns a packager for one epoch that does not build on the gateway's previous point. It has no index of
-// earlier content, so it reads only the blocks that differ.
+// separatePackager returns a packager for one epoch that does not build on the gateway's previous
+// point. It has no index of earlier content, so it reads only the blocks that differ.
 func (s *Shipper) separatePackager(crew codec.WorkerPool) *packager {
 	opt := s.opt.Codec
 	opt.IndexBytes, opt.Crew = -1, crew
@@ -169,8 +187,8 @@ func (s *Shipper) separatePackager(crew codec.WorkerPool) *packager {
 	return &p
 }
 
-// remoteCrew is the codec.WorkerPool for an epoch whose old content is read from the provider. It mostly waits for replies, so it
-// does not take worker slots from other groups.
+// remoteCrew is the codec.WorkerPool for an epoch whose old content is read from the provider. It
+// mostly waits for replies, so it does not take worker slots from other groups.
 type remoteCrew struct{ codec.Goroutines }
 
 func (remoteCrew) Start(_ context.Context, _ int64, work func()) (func(), error) {
@@ -178,8 +196,8 @@ func (remoteCrew) Start(_ context.Context, _ int64, work func()) (func(), error)
 	return func() {}, nil
 }
 
-// compare rewrites v to describe the change from was, the volume at the replaced head, to the current content. was is
-// zero if the head does not have the volume.
+// compare rewrites v to describe the change from was, the volume at the replaced head, to the
+// current content. was is zero if the head does not have the volume.
 func (s *Shipper) compare(ctx context.Context, v *intercept.EpochVolume, was chain.VolumeState) error {
 	if was.Size > v.Size {
 		return grownError{v.Name, was.Size, v.Size}

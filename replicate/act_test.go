@@ -82,6 +82,7 @@ func (c storeConn) Invoke(ctx context.Context, method string, request, reply any
 		}
 		return err
 	}
+
 	return status.Error(codes.Unimplemented, method)
 }
 
@@ -107,8 +108,14 @@ func (r *rig) restored(name string) *rig {
 	r.t.Helper()
 	o := &rig{t: r.t, dir: r.t.TempDir() + "/" + name, store: r.store, gateway: ident.NewUUID(), act: Restored}
 	_, err := Restore(r.t.Context(), RestoreOptions{
-		Group: r.group.ID(), GroupName: "g", Provider: r.store, Content: r.store, Gateway: o.gateway, GatewayName: name,
-		Dir: o.dir, Intercept: intercept.Options{LogBudget: 64 << 20},
+		Group:       r.group.ID(),
+		GroupName:   "g",
+		Provider:    r.store,
+		Content:     r.store,
+		Gateway:     o.gateway,
+		GatewayName: name,
+		Dir:         o.dir,
+		Intercept:   intercept.Options{LogBudget: 64 << 20},
 	})
 	if err != nil {
 		r.t.Fatal(err)
@@ -120,7 +127,8 @@ func (r *rig) restored(name string) *rig {
 	return o
 }
 
-// fenced waits until the shipper stops by itself with want, and checks that the group rejects writes.
+// fenced waits until the shipper stops by itself with want, and checks that the group rejects
+// writes.
 func (r *rig) fenced(want error) {
 	r.t.Helper()
 	err := <-r.done
@@ -134,8 +142,9 @@ func (r *rig) fenced(want error) {
 	}
 }
 
-// TestRestoreAndOverwrite has two gateways take a group from each other. The second restores it and continues. The first is fenced, also
-// after a restart, and then commits its own diverged content as the next point.
+// TestRestoreAndOverwrite has two gateways take a group from each other. The second restores it and
+// continues. The first is fenced, also after a restart, and then commits its own diverged content
+// as the next point.
 //
 //weir:race-soak-only
 func TestRestoreAndOverwrite(t *testing.T) {
@@ -157,19 +166,23 @@ func TestRestoreAndOverwrite(t *testing.T) {
 		}
 		second.same(v)
 	}
+
 	first.fenced(rpc.ErrStaleTerm)
 	second.start()
+
 	for range 3 {
 		scribble(t, rnd, second.group.Volumes()[0], 20)
 		second.commit()
 		second.same(second.group.Volumes()[0])
 	}
+
 	second.reopen()
 	second.act = None
 	second.start()
 	scribble(t, rnd, second.group.Volumes()[1], 5)
 	second.commit()
 	second.same(second.group.Volumes()[1])
+
 	if second.acted != 1 || second.group.Timeline() == before.Timeline {
 		t.Errorf("acted %d times, timeline %s", second.acted, second.group.Timeline())
 	}
@@ -180,6 +193,7 @@ func TestRestoreAndOverwrite(t *testing.T) {
 	first.reopen()
 	first.act = Overwrite
 	replaced := second.group.Ledger().Committed
+
 	faults := 0
 	first.store.fault = func(call string, after bool) error { // lose the response to the commit once
 		if call == "commit" && after && faults == 0 {
@@ -188,22 +202,27 @@ func TestRestoreAndOverwrite(t *testing.T) {
 		}
 		return nil
 	}
+
 	first.start()
 	scribble(t, rnd, first.group.Volumes()[0], 10)
 	first.commit()
+
 	for _, v := range first.group.Volumes() {
 		first.same(v)
 	}
+
 	if faults != 1 || first.acted != 1 {
 		t.Errorf("%d faults, acted %d times", faults, first.acted)
 	}
 	if len(first.store.kept) == 0 || first.store.kept[0] != replaced {
 		t.Errorf("kept are %v, replaced was %s", first.store.kept, replaced)
 	}
+
 	second.fenced(rpc.ErrStaleTerm)
 }
 
-// A gateway that dies around the overwriting commit resumes after a restart, whether or not the commit took effect.
+// A gateway that dies around the overwriting commit resumes after a restart, whether or not the
+// commit took effect.
 //
 //weir:race-soak-only
 func TestOverwriteSurvivesARestart(t *testing.T) {
@@ -222,6 +241,7 @@ func TestOverwriteSurvivesARestart(t *testing.T) {
 
 		first.reopen()
 		first.act = Overwrite
+
 		died := make(chan struct{})
 		first.store.fault = func(call string, when bool) error {
 			if call != "commit" || when != after {
@@ -234,11 +254,13 @@ func TestOverwriteSurvivesARestart(t *testing.T) {
 			}
 			return errors.New("the link broke")
 		}
+
 		first.start()
 		<-died
 		first.store.mu.Lock()
 		first.store.fault = nil
 		first.store.mu.Unlock()
+
 		first.reopen()
 		first.start()
 		scribble(t, rnd, first.group.Volumes()[0], 10)
@@ -252,14 +274,17 @@ func TestRestoreChecksWhatItGets(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)
 	r.start()
+
 	if err := v.WriteAt([]byte{1, 2, 3, 511: 4}, 4096, false); err != nil {
 		t.Fatal(err)
 	}
+
 	r.commit()
 	_ = r.halt()
 	r.store.mu.Lock()
 	r.store.content[v.ID()][4096]++
 	r.store.mu.Unlock()
+
 	dir := t.TempDir() + "/x"
 	opt := RestoreOptions{Group: r.group.ID(), Provider: r.store, Content: r.store, Gateway: ident.NewUUID(), Dir: dir}
 	if _, err := Restore(t.Context(), opt); !errors.Is(err, intercept.ErrRestored) {
@@ -268,15 +293,18 @@ func TestRestoreChecksWhatItGets(t *testing.T) {
 	if _, err := intercept.Open(dir, intercept.Options{}); !errors.Is(err, intercept.ErrNotGroup) {
 		t.Fatalf("the directory of a restore that failed opens with %v", err)
 	}
+
 	r.store.mu.Lock()
 	r.store.content[v.ID()][4096]--
 	r.store.mu.Unlock()
+
 	if _, err := Restore(t.Context(), opt); err != nil {
 		t.Fatalf("restored again: %v", err)
 	}
 }
 
-// A group whose initial sync is incomplete stays with its gateway, because nobody else has all its data.
+// A group whose initial sync is incomplete stays with its gateway, because nobody else has all its
+// data.
 func TestPartialIsNotTaken(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)
@@ -287,12 +315,22 @@ func TestPartialIsNotTaken(t *testing.T) {
 	r.store.commits[len(r.store.commits)-1].Volumes[0].Partial = true
 	term := r.store.term
 	r.store.mu.Unlock()
-	opt := RestoreOptions{Group: r.group.ID(), Provider: r.store, Content: r.store, Gateway: ident.NewUUID(), Dir: t.TempDir() + "/x"}
+
+	opt := RestoreOptions{
+		Group:    r.group.ID(),
+		Provider: r.store,
+		Content:  r.store,
+		Gateway:  ident.NewUUID(),
+		Dir:      t.TempDir() + "/x",
+	}
+
 	if _, err := Restore(t.Context(), opt); !errors.Is(err, chain.ErrPartial) {
 		t.Errorf("restored with %v", err)
 	}
+
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
+
 	if r.store.term != term {
 		t.Error("the group was taken from its gateway")
 	}
@@ -303,31 +341,44 @@ func TestRestoreTakesWhatIsNear(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)
 	r.start()
+
 	p := make([]byte, 1<<20)
 	for i := range p {
 		p[i] = byte(i>>12) ^ byte(i*7) | 1
 	}
+
 	if err := v.WriteAt(p, 0, false); err != nil {
 		t.Fatal(err)
 	}
+
 	r.commit()
 	_ = r.halt()
 	near := bytes.Clone(p)
 	for _, block := range []int{0, 17, 18, 255} {
 		near[block*4096+99] ^= 0x10
 	}
-	opt := RestoreOptions{Group: r.group.ID(), Provider: r.store, Content: r.store, Gateway: ident.NewUUID(), Dir: t.TempDir() + "/x",
+
+	opt := RestoreOptions{
+		Group:    r.group.ID(),
+		Provider: r.store,
+		Content:  r.store,
+		Gateway:  ident.NewUUID(),
+		Dir:      t.TempDir() + "/x",
 		Near: func(id ident.VolumeID, b []byte, off int64) bool {
 			return id == v.ID() && copy(b, near[off:]) == len(b)
-		}}
+		},
+	}
+
 	done, err := Restore(t.Context(), opt)
 	if err != nil || done.Fetched != 4*4096 || done.Near != 1<<20-4*4096 {
 		t.Errorf("%+v, %v", done, err)
 	}
+
 	opt.Near = func(ident.VolumeID, []byte, int64) bool { return false }
 	opt.Dir = t.TempDir() + "/x"
 	var told []string
 	opt.Report = func(step string, done, total int64) { told = append(told, fmt.Sprintf("%s %d/%d", step, done, total)) }
+
 	if done, err := Restore(t.Context(), opt); err != nil || done.Fetched != 1<<20 {
 		t.Errorf("with nothing near: %+v, %v", done, err)
 	}
@@ -336,7 +387,8 @@ func TestRestoreTakesWhatIsNear(t *testing.T) {
 	}
 }
 
-// An overwrite that would shrink a volume ends, and fences the gateway. It takes the group only if the cluster's head was unknown.
+// An overwrite that would shrink a volume ends, and fences the gateway. It takes the group only if
+// the cluster's head was unknown.
 func TestOverwriteOfGrownVolumeEnds(t *testing.T) {
 	for _, headKnown := range []bool{true, false} {
 		first, rnd := newRig(t), rand.New(rand.NewPCG(5, 5))
@@ -347,9 +399,11 @@ func TestOverwriteOfGrownVolumeEnds(t *testing.T) {
 		second := first.restored("second")
 		first.fenced(rpc.ErrStaleTerm)
 		second.start()
+
 		if err := second.group.Volumes()[0].Resize(2 << 20); err != nil {
 			t.Fatal(err)
 		}
+
 		second.commit()
 		_ = second.halt()
 
@@ -360,25 +414,30 @@ func TestOverwriteOfGrownVolumeEnds(t *testing.T) {
 			}
 			return nil
 		}
+
 		first.reopen()
 		first.act = Overwrite
 		first.start()
 		first.fenced(grownError{"v", 2 << 20, 1 << 20})
+
 		if taken := first.store.term != term; taken == headKnown || len(first.store.kept) > 0 || first.store.headLocked() != second.group.Ledger().Committed {
 			t.Errorf("head known: %v; group taken: %v; snapshots: %v; head: %s", headKnown, taken, first.store.kept, first.store.headLocked())
 		}
 	}
 }
 
-// The copy that a moved volume has left in a group is part of the group's points, so it cannot shrink either.
+// The copy that a moved volume has left in a group is part of the group's points, so it cannot
+// shrink either.
 func TestCheckNotShrunkIncludesMovedVolumes(t *testing.T) {
 	from, to := newRig(t), newRig(t)
 	v := from.volume("v", 1<<20)
 	from.start()
 	to.start()
+
 	if _, err := v.MoveTo(t.Context(), to.group, intercept.MoveOptions{Lists: new(sync.Mutex), Report: func(_, _ int64) {}}); err != nil {
 		t.Fatal(err)
 	}
+
 	for size, want := range map[int64]error{1 << 20: nil, 2 << 20: grownError{"v", 2 << 20, 1 << 20}} {
 		if err := CheckNotShrunk(from.group, []chain.VolumeState{{Volume: v.ID(), Size: size}}); err != want {
 			t.Errorf("%d bytes in the cluster: %v, want %v", size, err, want)
@@ -386,7 +445,8 @@ func TestCheckNotShrunkIncludesMovedVolumes(t *testing.T) {
 	}
 }
 
-// An overwrite during a first sync waits for an operator instead of retrying. It still notices when another gateway takes the group.
+// An overwrite during a first sync waits for an operator instead of retrying. It still notices when
+// another gateway takes the group.
 //
 //weir:full-only
 func TestOverwriteDuringFirstSyncEnds(t *testing.T) {
@@ -407,20 +467,29 @@ func TestOverwriteDuringFirstSyncEnds(t *testing.T) {
 	if err := os.WriteFile(image, bytes.Repeat([]byte{7}, 48<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := first.group.CreateVolume(intercept.VolumeSpec{Name: "late", Adopt: image, BlockSize: 512}); err != nil {
+
+	if _, err := first.group.CreateVolume(intercept.VolumeSpec{
+		Name:      "late",
+		Adopt:     image,
+		BlockSize: 512,
+	}); err != nil {
 		t.Fatal(err)
 	}
+
 	first.act = Overwrite
 	first.start()
+
 	testenv.Eventually(t, "the shipper is blocked", func() error {
 		if st := first.ship.Status(); st.State != Blocked || !strings.Contains(st.Reason, "volume late") {
 			return fmt.Errorf("%s: %s", st.State, st.Reason)
 		}
 		return nil
 	})
+
 	if head := first.store.headLocked(); head != second.group.Ledger().Committed {
 		t.Errorf("the cluster's head is %s, want the other gateway's newest point", head)
 	}
+
 	second.reopen()
 	second.act = Takeover
 	second.start()

@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// burst seals epochs of one pack each. Each also copies from the previous epoch and overwrites part of it.
+// burst seals epochs of one pack each. Each also copies from the previous epoch and overwrites part
+// of it.
 func (r *rig) burst(epochs int) *intercept.Volume {
 	const fresh, copied = inlineBytesMax + 4096, 64 << 10
 	v := r.volume("v", int64(epochs+1)*fresh)
@@ -31,6 +32,7 @@ func (r *rig) burst(epochs int) *intercept.Volume {
 			r.t.Fatal(err)
 		}
 	}
+
 	r.burstMin = 1
 	return v
 }
@@ -47,6 +49,7 @@ func (s *lateStore) Commit(ctx context.Context, term uint64, c *chain.Commit, in
 		s.once.Do(func() {
 			ctx, cancel := context.WithTimeout(ctx, testenv.WaitLimit)
 			defer cancel()
+
 			err := testenv.Poll(ctx, func() error {
 				s.mu.Lock()
 				defer s.mu.Unlock()
@@ -60,6 +63,7 @@ func (s *lateStore) Commit(ctx context.Context, term uint64, c *chain.Commit, in
 			}
 		})
 	}
+
 	return s.store.Commit(ctx, term, c, inline)
 }
 
@@ -75,8 +79,8 @@ func TestNextEpochTravelsBeforeTheCommit(t *testing.T) {
 	}
 }
 
-// TestBurstBreaksAtEveryCall fails each call, before and after its effect, while two epochs are in flight. Each point is committed once, in
-// order.
+// TestBurstBreaksAtEveryCall fails each call, before and after its effect, while two epochs are in
+// flight. Each point is committed once, in order.
 func TestBurstBreaksAtEveryCall(t *testing.T) {
 	const first, last = 7, 14 // after the session and the first epoch, two puts and two commits
 	for k := first; k <= last; k++ {
@@ -94,9 +98,11 @@ func TestBurstBreaksAtEveryCall(t *testing.T) {
 					}
 					return nil
 				}
+
 				r.start()
 				r.commit()
 				r.same(v)
+
 				if err := r.halt(); err != nil || calls < k || len(r.store.commits) != 3 {
 					t.Errorf("%d calls, %d commits, %v", calls, len(r.store.commits), err)
 				}

@@ -21,8 +21,9 @@ func (r *Remote) ballot() *rpc.Ballot {
 	return r.Ballot()
 }
 
-// ConfirmFence returns rpc.ErrOutvoted if err is rpc.ErrStaleTerm and the gateway's partner has taken over. Otherwise it returns err.
-// Such a gateway is about to exit, and must not fence the group meanwhile, because its hosts would get I/O errors.
+// ConfirmFence returns rpc.ErrOutvoted if err is rpc.ErrStaleTerm and the gateway's partner has
+// taken over. Otherwise it returns err. Such a gateway is about to exit, and must not fence the
+// group meanwhile, because its hosts would get I/O errors.
 func (r *Remote) ConfirmFence(ctx context.Context, gateway string, err error) error {
 	held := r.ballot()
 	if held == nil || !errors.Is(err, rpc.ErrStaleTerm) {

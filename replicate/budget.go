@@ -10,10 +10,12 @@ import (
 )
 
 const (
-	// budgetShare is the part of the available cores at which packaging is under codec.MaxPressure. The rest is left for serving hosts.
+	// budgetShare is the part of the available cores at which packaging is under codec.MaxPressure.
+	// The rest is left for serving hosts.
 	budgetShare = 0.5
 
-	// availableMin is the part of all cores that counts as available to a group, however busy the other groups are.
+	// availableMin is the part of all cores that counts as available to a group, however busy the
+	// other groups are.
 	availableMin = 0.25
 
 	// loadMemory is the time constant of a loadAverage.
@@ -23,10 +25,12 @@ const (
 	pauseMin = 2 * time.Second
 )
 
-// processorBudget measures the processor time that one group's packaging uses, and turns it into the pressure for the next epoch.
-// More pressure means less work, so the two settle where the work fits the budget.
+// processorBudget measures the processor time that one group's packaging uses, and turns it into
+// the pressure for the next epoch. More pressure means less work, so the two settle where the work
+// fits the budget.
 //
-// Elapsed time is not charged. It grows when other programs keep the cores busy, and sending more bytes would not free those cores.
+// Elapsed time is not charged. It grows when other programs keep the cores busy, and sending more
+// bytes would not free those cores.
 type processorBudget struct {
 	now   func() time.Time
 	cores float64
@@ -35,7 +39,8 @@ type processorBudget struct {
 	last  time.Time    // when the last epoch was charged
 }
 
-// charge accounts for a committed epoch. Time spent waiting for the link is credited, because less work would lengthen that wait.
+// charge accounts for a committed epoch. Time spent waiting for the link is credited, because less
+// work would lengthen that wait.
 func (b *processorBudget) charge(e *stages.Epoch) {
 	b.last = b.now()
 	used := max(0, e.CPU-e.LinkTime())
@@ -55,7 +60,8 @@ func (b *processorBudget) pressure() codec.Pressure {
 	return min(codec.Pressure(own/(available*budgetShare)), codec.MaxPressure)
 }
 
-// loadAverage is an exponential moving average of the number of cores in use. It is safe for concurrent use.
+// loadAverage is an exponential moving average of the number of cores in use. It is safe for
+// concurrent use.
 type loadAverage struct {
 	mu      sync.Mutex
 	cores   float64

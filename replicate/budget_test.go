@@ -28,6 +28,7 @@ func (g *steadyGroup) settle(t *testing.T) codec.Pressure {
 		g.now = time.Unix(1e9, 0)
 		g.pacer = newPacer(func() time.Time { return g.now }, 2, &g.all)
 	}
+
 	var previous, e effort
 	for range 30 {
 		previous = e
@@ -42,6 +43,7 @@ func (g *steadyGroup) settle(t *testing.T) codec.Pressure {
 		g.pacer.committed(e, stages.Epoch{Times: times, CPU: time.Duration(cpu), PackBytes: 500e3})
 		g.now = g.now.Add(max(0, time.Second-times.Busy()))
 	}
+
 	if math.Abs(float64(e.Pressure-previous.Pressure)) > 0.01 {
 		t.Fatalf("the pressure still moves from %.2f to %.2f", previous.Pressure, e.Pressure)
 	}

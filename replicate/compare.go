@@ -21,15 +21,17 @@ type comparisons struct {
 	volumes map[ident.VolumeID]*ident.Point // the point after which the epoch compares; nil until an epoch has been chosen
 }
 
-// SendDifferences makes the provider's copy of a volume equal to the gateway's, whatever the gateway has recorded about their
-// differences. An epoch compares all blocks and sends those that differ. SendDifferences returns when that epoch is committed. If the
-// comparison failed, the epoch has only the hosts' writes, so the caller must check the result.
+// SendDifferences makes the provider's copy of a volume equal to the gateway's, whatever the
+// gateway has recorded about their differences. An epoch compares all blocks and sends those that
+// differ. SendDifferences returns when that epoch is committed. If the comparison failed, the epoch
+// has only the hosts' writes, so the caller must check the result.
 func (s *Shipper) SendDifferences(ctx context.Context, v ident.VolumeID) error {
 	c := &s.resync.comparisons
 	c.mu.Lock()
 	if c.volumes == nil {
 		c.volumes = make(map[ident.VolumeID]*ident.Point)
 	}
+
 	c.volumes[v] = nil
 	c.mu.Unlock()
 	defer func() {
@@ -37,6 +39,7 @@ func (s *Shipper) SendDifferences(ctx context.Context, v ident.VolumeID) error {
 		defer c.mu.Unlock()
 		delete(c.volumes, v)
 	}()
+
 	for {
 		if err := s.opt.Group.SealEmpty(ctx); err != nil {
 			return err
@@ -44,9 +47,11 @@ func (s *Shipper) SendDifferences(ctx context.Context, v ident.VolumeID) error {
 		if err := s.opt.Group.Commit(ctx); err != nil {
 			return err
 		}
+
 		c.mu.Lock()
 		after := c.volumes[v]
 		c.mu.Unlock()
+
 		if after != nil && *after != s.opt.Group.Ledger().Committed {
 			return nil
 		}
@@ -56,8 +61,8 @@ func (s *Shipper) SendDifferences(ctx context.Context, v ident.VolumeID) error {
 	}
 }
 
-// comparisonDue reports whether the epoch that follows previous must compare the volume with that point. An epoch that is packaged
-// ahead cannot, because the provider does not have the point yet.
+// comparisonDue reports whether the epoch that follows previous must compare the volume with that
+// point. An epoch that is packaged ahead cannot, because the provider does not have the point yet.
 func (s *Shipper) comparisonDue(v ident.VolumeID, previous ident.Point) bool {
 	c := &s.resync.comparisons
 	c.mu.Lock()
@@ -80,7 +85,8 @@ type ComparisonWatcher interface {
 func (s *Shipper) localOf(v *intercept.EpochVolume) blocksync.Local {
 	local := blocksync.Local{Size: v.Size, Leaves: s.leavesOf(v), Reads: s.hasCopy()}
 	if stored, ok := v.New.(intercept.LeafView); ok && s.overwriting != nil && v.HasLeaves && !v.Partial {
-		// Only the blocks that differ are read, so damage in any other block neither stops the overwrite nor becomes part of it.
+		// Only the blocks that differ are read, so damage in any other block neither stops the
+		// overwrite nor becomes part of it.
 		local.Leaves, local.Reads = blockdiff.Stored(stored.Leaves), false
 	}
 	if sparse, ok := v.New.(codec.Sparse); ok {
@@ -89,8 +95,9 @@ func (s *Shipper) localOf(v *intercept.EpochVolume) blocksync.Local {
 	return local
 }
 
-// differences compares v with the same volume at a point, and returns the ranges that differ, and the state hash of the blocks that do
-// not. Apart from the result, its memory use does not depend on the size of the volume.
+// differences compares v with the same volume at a point, and returns the ranges that differ, and
+// the state hash of the blocks that do not. Apart from the result, its memory use does not depend
+// on the size of the volume.
 func (s *Shipper) differences(ctx context.Context, v *intercept.EpochVolume, there *blocksync.Source, mode blocksync.Mode) (out []intercept.Extent, same leaf.State, err error) {
 	var done int64
 	err = there.Scan(ctx, blocksync.Comparison{Local: s.localOf(v), Mode: mode}, func(b *blocksync.Batch) error {
@@ -107,6 +114,7 @@ func (s *Shipper) differences(ctx context.Context, v *intercept.EpochVolume, the
 				out = append(out, x)
 			}
 		}
+
 		done += b.Bytes
 		if w, ok := s.opt.Content.(ComparisonWatcher); ok {
 			w.Compared(v.ID, done)
@@ -116,5 +124,6 @@ func (s *Shipper) differences(ctx context.Context, v *intercept.EpochVolume, the
 	return out, same, err
 }
 
-// unknownTag is the neutral tag for a difference found by comparison, where the original write is unknown.
+// unknownTag is the neutral tag for a difference found by comparison, where the original write is
+// unknown.
 var unknownTag = classify.MakeTag(classify.LargeData, classify.Unknown, false)

@@ -12,10 +12,11 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Content reads the content of points from the provider. Every call blocks until it is answered or ctx ends. It is safe
-// for concurrent use.
+// Content reads the content of points from the provider. Every call blocks until it is answered or
+// ctx ends. It is safe for concurrent use.
 type Content interface {
-	// Leaves returns count leaves of a volume at a point, starting at block first. The range must lie within the volume.
+	// Leaves returns count leaves of a volume at a point, starting at block first. The range must
+	// lie within the volume.
 	Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)
 
 	// ReadPoint returns n bytes of a volume at a point, at most readBytesMax.
@@ -24,8 +25,8 @@ type Content interface {
 	// Source returns the volume v at a point, as blocksync.SourceAt does.
 	Source(p ident.Point, v chain.VolumeState, near blocksync.Reader) *blocksync.Source
 
-	// Retain names p, the newest point of its group, so that retention does not delete it. If p already has a name, the
-	// name stays unchanged.
+	// Retain names p, the newest point of its group, so that retention does not delete it. If p
+	// already has a name, the name stays unchanged.
 	Retain(ctx context.Context, p ident.Point, name string) error
 }
 
@@ -36,10 +37,16 @@ var _ Content = (*Remote)(nil)
 
 // Leaves implements Content.
 func (r *Remote) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
-	reply, err := r.calls.Leaves(ctx, &rpc.LeavesRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], First: first, Count: uint32(count)})
+	reply, err := r.calls.Leaves(ctx, &rpc.LeavesRequest{
+		Point:  rpc.FromPoint(p),
+		Volume: v.UUID[:],
+		First:  first,
+		Count:  uint32(count),
+	})
 	if err != nil {
 		return nil, fmt.Errorf("leaves of volume %s at block %d: %w", v, first, err)
 	}
+
 	b := reply.GetLeaves()
 	if len(b) != 8*count {
 		return nil, fmt.Errorf("%w: %d bytes for %d leaves of volume %s", rpc.ErrDamaged, len(b), count, v)
@@ -49,7 +56,12 @@ func (r *Remote) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, fi
 
 // ReadPoint implements Content.
 func (r *Remote) ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error) {
-	reply, err := r.calls.ReadPoint(ctx, &rpc.ReadPointRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], Offset: off, Length: uint32(n)})
+	reply, err := r.calls.ReadPoint(ctx, &rpc.ReadPointRequest{
+		Point:  rpc.FromPoint(p),
+		Volume: v.UUID[:],
+		Offset: off,
+		Length: uint32(n),
+	})
 	if err != nil {
 		return nil, fmt.Errorf("volume %s at %d+%d: %w", v, off, n, err)
 	}
@@ -70,11 +82,13 @@ func (r *Remote) Retain(ctx context.Context, p ident.Point, name string) error {
 	if err != nil {
 		return fmt.Errorf("looking for point %s: %w", p, err)
 	}
+
 	for _, known := range reply.GetPoints() {
 		if at, err := rpc.ToPoint(known.GetPoint()); err == nil && at == p && known.GetName() != "" {
 			return nil
 		}
 	}
+
 	if _, err = r.calls.NamePoint(ctx, &rpc.NamePointRequest{Point: rpc.FromPoint(p), Name: name}); err != nil {
 		return fmt.Errorf("keeping point %s: %w", p, err)
 	}
@@ -90,7 +104,8 @@ type PointView struct {
 	size    int64 // bytes
 }
 
-// NewPointView returns a view of volume v, which has size bytes at point p. Its reads end when ctx does.
+// NewPointView returns a view of volume v, which has size bytes at point p. Its reads end when ctx
+// does.
 func NewPointView(ctx context.Context, calls rpc.ProviderClient, p ident.Point, v ident.VolumeID, size int64) *PointView {
 	return &PointView{ctx, &Remote{calls: calls}, p, v, size}
 }
@@ -99,6 +114,7 @@ func NewPointView(ctx context.Context, calls rpc.ProviderClient, p ident.Point, 
 func (v *PointView) ReadAt(p []byte, off int64) error {
 	n := max(0, min(int64(len(p)), v.size-off))
 	clear(p[n:])
+
 	for p = p[:n]; len(p) > 0; {
 		step := min(len(p), readBytesMax)
 		b, err := v.content.ReadPoint(v.ctx, v.point, v.volume, off, step)
@@ -108,6 +124,7 @@ func (v *PointView) ReadAt(p []byte, off int64) error {
 		copy(p, b)
 		p, off = p[step:], off+int64(step)
 	}
+
 	return nil
 }
 

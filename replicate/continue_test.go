@@ -20,16 +20,19 @@ func (p sessionHook) OpenSession(context.Context, SessionRequest) (Session, erro
 	return Session{}, p.open()
 }
 
-// Of two gateways that continue on the same disk at once, the second is refused before it takes the group.
+// Of two gateways that continue on the same disk at once, the second is refused before it takes the
+// group.
 func TestContinueLocksImagesFirst(t *testing.T) {
 	paths := map[string]string{"v": filepath.Join(t.TempDir(), "v.img")}
 	if err := os.WriteFile(paths["v"], make([]byte, 4096), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	attempt := func(open func() error) error {
 		_, err := Continue(t.Context(), RestoreOptions{Provider: sessionHook{open: open}}, paths)
 		return err
 	}
+
 	asked := errors.New("the provider was asked for the group")
 	second := func() error { return attempt(func() error { return asked }) }
 	if err := attempt(second); !errors.Is(err, intercept.ErrInUse) {

@@ -9,31 +9,37 @@ import (
 	"github.com/weirstor/weir/replicate/blocksync"
 )
 
-// Similar finds local versions of the volumes of a restore without content, so that only the leaves that differ cross the link.
+// Similar finds local versions of the volumes of a restore without content, so that only the leaves
+// that differ cross the link.
 type Similar interface {
 	// Find returns a version of v. It may have any size and content, and may fail.
 	Find(v intercept.OriginVolume) (_ blocksync.Local, ok bool)
 }
 
-// similarTo returns the leaves with which the provider's are compared to fill dst, the destination of v.
+// similarTo returns the leaves with which the provider's are compared to fill dst, the destination
+// of v.
 func (s *IncrementalRestore) similarTo(v intercept.OriginVolume, dst blocksync.Destination) blocksync.Local {
 	own := blocksync.Local{Size: v.Size, Leaves: dst.Leaves, DataFrom: dst.DataFrom}
 	if s.opt.Similar == nil {
 		return own
 	}
+
 	similar, ok := s.opt.Similar.Find(v)
 	if !ok {
 		return own
 	}
+
 	padded := blockdiff.Padded(similar.Leaves, similar.Size)
-	return blocksync.Local{Size: v.Size,
+	return blocksync.Local{
+		Size:     v.Size,
 		DataFrom: func(off, end int64) int64 { return dst.DataFrom(off, similar.DataFrom(off, end)) }, // an earlier attempt may have left data
 		Leaves: func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
 			if leaves, err := padded(ctx, first, count); err == nil {
 				return leaves, nil
 			}
 			return make([]leaf.Leaf, count), ctx.Err()
-		}}
+		},
+	}
 }
 
 // copyLeaves gives dst, which is volume number i, the leaves of source without its content.
@@ -44,6 +50,7 @@ func (s *IncrementalRestore) copyLeaves(ctx context.Context, source *blocksync.S
 			if err != nil {
 				return err
 			}
+
 			for at, run := range blockdiff.Runs(b.Want[from:to], have) {
 				if off := b.Blocks[from+at] * leaf.BlockSize; run[0] == 0 {
 					err = dst.Write(off, min(int64(len(run))*leaf.BlockSize, dst.Size-off), nil)
@@ -55,6 +62,7 @@ func (s *IncrementalRestore) copyLeaves(ctx context.Context, source *blocksync.S
 				}
 			}
 		}
+
 		dst.Progress(b.Bytes)
 		return nil
 	})

@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// Parameters of the deduplication queries, which ask the provider for blocks that it already stores.
+// Parameters of the deduplication queries, which ask the provider for blocks that it already
+// stores.
 const (
 	dedupMinBytes    = 1 << 20  // an epoch with fewer written bytes makes no queries
 	dedupAlwaysBytes = 64 << 20 // an epoch with this many bytes always does, even after queries without hits
@@ -45,7 +46,8 @@ type dedupPolicy struct {
 	expected atomic.Pointer[expectedPoint] // see Shipper.ExpectPoint
 }
 
-// seedState says whether the cluster had seeds at the latest reply. With seeds, queries that miss or fail say nothing about the next ones.
+// seedState says whether the cluster had seeds at the latest reply. With seeds, queries that miss
+// or fail say nothing about the next ones.
 type seedState int
 
 const (
@@ -74,7 +76,9 @@ func (b *dedupPolicy) record(l *epochDedup) {
 	if l == nil {
 		return
 	}
+
 	b.seeds = l.seeds
+
 	switch {
 	case l.off:
 		b.off = true
@@ -86,7 +90,8 @@ func (b *dedupPolicy) record(l *epochDedup) {
 	}
 }
 
-// startDedup returns the deduplication state for an epoch with n written bytes, or nil if the epoch makes no queries.
+// startDedup returns the deduplication state for an epoch with n written bytes, or nil if the epoch
+// makes no queries.
 func (s *Shipper) startDedup(term uint64, n int64, probe bool) *epochDedup {
 	var expected uint64
 	if p := s.dedup.expected.Load(); p != nil && s.opt.Group.Ledger().Committed.End < p.until {
@@ -95,8 +100,17 @@ func (s *Shipper) startDedup(term uint64, n int64, probe bool) *epochDedup {
 	if !s.dedup.shouldQuery(n, expected != 0) {
 		return nil
 	}
-	return &epochDedup{lender: s.dedup.lender, group: s.opt.Group.ID(), term: term, loan: DedupChallenge{Cluster: s.cluster()}, stages: s.stages,
-		probe: probe && expected == 0, expected: expected, seeds: s.dedup.seeds}
+
+	return &epochDedup{
+		lender:   s.dedup.lender,
+		group:    s.opt.Group.ID(),
+		term:     term,
+		loan:     DedupChallenge{Cluster: s.cluster()},
+		stages:   s.stages,
+		probe:    probe && expected == 0,
+		expected: expected,
+		seeds:    s.dedup.seeds,
+	}
 }
 
 // epochDedup is the deduplication state of one epoch. The epoch's pieces use it concurrently.
@@ -141,17 +155,19 @@ type volumeDedup struct {
 	metadata bool // the kind of blocks that the current call of Stored considers
 }
 
-// Stored implements codec.Stored. It queries a sample of the blocks first, and then the neighbours of each hit. If a
-// query fails, the remaining blocks count as not stored.
+// Stored implements codec.Stored. It queries a sample of the blocks first, and then the neighbours
+// of each hit. If a query fails, the remaining blocks count as not stored.
 func (b volumeDedup) Stored(ctx context.Context, off, end int64, metadata bool) (map[int64]pack.Location, error) {
 	if b.metadata = metadata; metadata && !b.mayHaveSeeds() { // other volumes rarely have the same metadata
 		return nil, nil
 	}
+
 	if b.probe && !metadata {
 		if hit, err := b.probeHits(ctx, off, end); !hit {
 			return nil, cmp.Or(err, ctx.Err())
 		}
 	}
+
 	stored := make(map[int64]pack.Location)
 	for _, open := b.terms(); open && off < end && ctx.Err() == nil; _, open = b.terms() {
 		blocks, leaves, err := b.next(off, end)
@@ -166,6 +182,7 @@ func (b volumeDedup) Stored(ctx context.Context, off, end int64, metadata bool) 
 		}
 		off = (blocks[len(blocks)-1] + 1) * leaf.BlockSize
 	}
+
 	return stored, ctx.Err()
 }
 
@@ -187,8 +204,9 @@ func hooksOf(leaves []leaf.Leaf) (hooks []int) {
 	return hooks
 }
 
-// probeHits reports whether the provider stores a block in a few short parts of [off, end). It spares new data a second pass of
-// reading and hashing, and may miss duplicates that are shorter than probeStep.
+// probeHits reports whether the provider stores a block in a few short parts of [off, end). It
+// spares new data a second pass of reading and hashing, and may miss duplicates that are shorter
+// than probeStep.
 func (b volumeDedup) probeHits(ctx context.Context, off, end int64) (bool, error) {
 	var blocks []int64
 	var leaves []leaf.Leaf
@@ -197,24 +215,29 @@ func (b volumeDedup) probeHits(ctx context.Context, off, end int64) (bool, error
 		if len(written) == 0 {
 			break
 		}
+
 		if x := written[0]; x.Zero { // a discard can be very long
 			off = x.Off + x.Len - probeStep
 			continue
 		}
+
 		off = max(off, written[0].Off)
 		numbers, part, err := b.next(off, min(end, off+probeBytes))
 		if err != nil {
 			return false, err
 		}
+
 		blocks, leaves = append(blocks, numbers...), append(leaves, part...)
 	}
+
 	return len(b.find(ctx, blocks, leaves, hooksOf(leaves), func(int, pack.Location) {})) > 0, nil
 }
 
 // hashBlocks is the number of blocks read at a time, few enough to stay in the CPU cache.
 const hashBlocks = 64
 
-// next returns the numbers and leaves of the first written blocks in [off, end), at most queryBlocks of them.
+// next returns the numbers and leaves of the first written blocks in [off, end), at most
+// queryBlocks of them.
 func (b volumeDedup) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, err error) {
 	var buf []byte
 	at := off / leaf.BlockSize
@@ -222,6 +245,7 @@ func (b volumeDedup) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, e
 		if x.Zero {
 			continue
 		}
+
 		stop := blockdiff.Blocks(min(x.Off+x.Len, end))
 		for at = max(at, x.Off/leaf.BlockSize); at < stop && len(blocks) < queryBlocks; {
 			kind, regionEnd := b.change.Map.RegionAt(at * leaf.BlockSize)
@@ -230,20 +254,24 @@ func (b volumeDedup) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, e
 				at = last
 				continue
 			}
+
 			n := int(min(last-at, hashBlocks, int64(queryBlocks-len(blocks))))
 			buf = slices.Grow(buf[:0], n*leaf.BlockSize)[:n*leaf.BlockSize]
 			if err := b.change.New.ReadAt(buf, at*leaf.BlockSize); err != nil {
 				return nil, nil, fmt.Errorf("content at %d+%d: %w", at*leaf.BlockSize, len(buf), err)
 			}
+
 			for i := range n {
 				blocks, leaves, at = append(blocks, at), append(leaves, leaf.Of(blockdiff.Block(buf, i))), at+1
 			}
 		}
 	}
+
 	return blocks, leaves, nil
 }
 
-// nearHits returns the indexes of the non-zero blocks within queryRadius of a hit, including the hits.
+// nearHits returns the indexes of the non-zero blocks within queryRadius of a hit, including the
+// hits.
 func nearHits(hits []int, leaves []leaf.Leaf) (out []int) {
 	done := 0
 	for _, h := range hits {
@@ -257,18 +285,21 @@ func nearHits(hits []int, leaves []leaf.Leaf) (out []int) {
 	return out
 }
 
-// find queries the leaves at the indexes in wanted. It calls found for each one that the provider stores, and returns
-// those indexes. Unless the cluster has seeds, a failed query disables deduplication for the rest of the epoch.
+// find queries the leaves at the indexes in wanted. It calls found for each one that the provider
+// stores, and returns those indexes. Unless the cluster has seeds, a failed query disables
+// deduplication for the rest of the epoch.
 func (b volumeDedup) find(ctx context.Context, blocks []int64, leaves []leaf.Leaf, wanted []int, found func(int, pack.Location)) (hits []int) {
 	if len(wanted) == 0 {
 		return nil
 	}
 	defer b.stages.Await()()
+
 	q, got := make([]leaf.Leaf, len(wanted)), make([]pack.Location, len(wanted))
 	at := BlockQuery{volume: b.change.Volume, blocks: make([]int64, len(wanted)), point: b.expected}
 	for i, w := range wanted {
 		q[i], at.blocks[i] = leaves[w], blocks[w]
 	}
+
 	var loan DedupChallenge
 	err := timed(ctx, b.stages, func(ctx context.Context) (err error) {
 		limited, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -280,24 +311,29 @@ func (b volumeDedup) find(ctx context.Context, blocks []int64, leaves []leaf.Lea
 		}
 		return err
 	})
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	b.queried += len(wanted)
 	if err != nil || loan.Challenge == nil {
 		b.off = b.off || err == nil || status.Code(err) == codes.Unimplemented
 		b.failed = b.off || b.seeds != seedsPresent
 		return nil
 	}
+
 	b.loan.Challenge, b.seeds = loan.Challenge, seedsAbsent
 	if loan.Seeded {
 		b.seeds = seedsPresent
 	}
+
 	for i, w := range wanted {
 		if !got[i].IsZero() {
 			hits = append(hits, w)
 			found(w, got[i])
 		}
 	}
+
 	b.found += len(hits)
 	return hits
 }

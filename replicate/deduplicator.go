@@ -12,20 +12,21 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Deduplicator is implemented by a Provider that supports deduplication: it reports blocks that it already stores, so that they
-// need not be sent. It is safe for concurrent use.
+// Deduplicator is implemented by a Provider that supports deduplication: it reports blocks that it
+// already stores, so that they need not be sent. It is safe for concurrent use.
 type Deduplicator interface {
-	// Find sets locations[i] to the location of a stored 4 KiB block whose hash is leaves[i], or to the zero Location. It
-	// accepts at most blockref.LeavesMax leaves. Pass loan to PutBorrowed. A loan without a challenge means that
-	// deduplication is off for the group.
+	// Find sets locations[i] to the location of a stored 4 KiB block whose hash is leaves[i], or to
+	// the zero Location. It accepts at most blockref.LeavesMax leaves. Pass loan to PutBorrowed. A
+	// loan without a challenge means that deduplication is off for the group.
 	Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Location) (loan DedupChallenge, err error)
 
-	// PutBorrowed is like PutPack for a pack that references stored blocks. It returns rpc.ErrMissing if those blocks are
-	// no longer available.
+	// PutBorrowed is like PutPack for a pack that references stored blocks. It returns
+	// rpc.ErrMissing if those blocks are no longer available.
 	PutBorrowed(ctx context.Context, group ident.GroupID, term uint64, loan DedupChallenge, p pack.Pack) error
 }
 
-// DedupChallenge holds the values that a session needs to prove that it has the content of the blocks it references.
+// DedupChallenge holds the values that a session needs to prove that it has the content of the
+// blocks it references.
 type DedupChallenge struct {
 	Cluster   ident.ClusterID
 	Challenge []byte // blockref.ChallengeBytes
@@ -39,7 +40,8 @@ func (r *Remote) Find(ctx context.Context, group ident.GroupID, term uint64, lea
 	return r.find(ctx, &rpc.FindRequest{Group: group.UUID[:], Term: term}, leaves, locations)
 }
 
-// BlockQuery gives the positions of the leaves in a query. The provider looks at those positions in its seeds, or in a point of the group.
+// BlockQuery gives the positions of the leaves in a query. The provider looks at those positions in
+// its seeds, or in a point of the group.
 type BlockQuery struct {
 	volume ident.VolumeID
 	blocks []int64 // ascending
@@ -66,6 +68,7 @@ func (r *Remote) find(ctx context.Context, q *rpc.FindRequest, leaves []leaf.Lea
 	for _, l := range leaves {
 		q.Leaves = binary.LittleEndian.AppendUint64(q.Leaves, uint64(l))
 	}
+
 	reply, err := rpc.NewLendingClient(r.client).Find(ctx, q)
 	if err != nil {
 		return DedupChallenge{}, fmt.Errorf("asking for %d blocks: %w", len(leaves), rpc.FromStatus(err))
@@ -84,8 +87,14 @@ func (r *Remote) PutBorrowed(ctx context.Context, group ident.GroupID, term uint
 	proof := blockref.Proof(loan.Cluster, group, loan.Challenge)
 	literals, parts := blockref.Split(p, proof)
 	_, err := rpc.NewLendingClient(r.client).PutBorrowed(ctx, &rpc.PutBorrowedRequest{
-		Group: group.UUID[:], Term: term, Id: p.ID[:], Size: p.Size, Challenge: loan.Challenge, Proof: proof.Sum(nil),
-		Literals: literals, Parts: parts,
+		Group:     group.UUID[:],
+		Term:      term,
+		Id:        p.ID[:],
+		Size:      p.Size,
+		Challenge: loan.Challenge,
+		Proof:     proof.Sum(nil),
+		Literals:  literals,
+		Parts:     parts,
 	})
 	return rpc.FromStatus(err)
 }

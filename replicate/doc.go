@@ -1,9 +1,11 @@
-// Package replicate sends a group's sealed epochs to the provider and commits them as recovery points.
+// Package replicate sends a group's sealed epochs to the provider and commits them as recovery
+// points.
 //
-// The Shipper takes each sealed epoch from the write path and encodes it (replicate/codec) into content-addressed packs
-// (replicate/pack). It uploads the packs to the provider (replicate/rpc), commits them as a point under its session term,
-// and reports the outcome to the write path. A commit (replicate/chain) is the small record that goes through Raft; its
-// digest is part of the point's identity.
+// The Shipper takes each sealed epoch from the write path and encodes it (replicate/codec) into
+// content-addressed packs (replicate/pack). It uploads the packs to the provider (replicate/rpc),
+// commits them as a point under its session term, and reports the outcome to the write path. A
+// commit (replicate/chain) is the small record that goes through Raft; its digest is part of the
+// point's identity.
 //
 // The main types are:
 //
@@ -18,8 +20,10 @@
 //	indexer       adds existing volume content to the encoder's index
 //	Pool          shares workers, buffers, the link (share.go) and index memory (indexbudget.go) among shippers
 //
-// Restore and IncrementalRestore copy data in the other direction, from the provider to the gateway, with replicate/blocksync.
+// Restore and IncrementalRestore copy data in the other direction, from the provider to the
+// gateway, with replicate/blocksync.
 //
-// The head is a group's newest point. A leaf is the hash of one 4 KiB block (intercept/leaf). The ledger is the write
-// path's durable record of the last committed point and of a commit that may have been sent.
+// The head is a group's newest point. A leaf is the hash of one 4 KiB block (intercept/leaf). The
+// ledger is the write path's durable record of the last committed point and of a commit that may
+// have been sent.
 package replicate

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// rotten is a rig whose volume ends with a short block. The volume is fully committed and then damaged in the base; no shipper runs.
+// rotten is a rig whose volume ends with a short block. The volume is fully committed and then
+// damaged in the base; no shipper runs.
 type rotten struct {
 	*rig
 	v    *intercept.Volume
@@ -30,6 +31,7 @@ func newRotten(t *testing.T) *rotten {
 	testenv.Until(t, "the log is destaged", func() bool { return bytes.HasPrefix(r.base(), r.want) })
 	r.reopen()
 	r.v = r.group.Volumes()[0]
+
 	if err := os.WriteFile(r.baseName(), bytes.Repeat([]byte{0xee}, len(r.want)), 0); err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +72,8 @@ func (r *rotten) arrives() {
 	}
 }
 
-// Every host write to blocks that are damaged on the gateway reaches the provider, with the rest of each block unchanged.
+// Every host write to blocks that are damaged on the gateway reaches the provider, with the rest of
+// each block unchanged.
 func TestProviderStandsInForDamage(t *testing.T) {
 	for name, change := range map[string]func(*rotten) error{
 		"a whole block": func(r *rotten) error { r.write(leaf.BlockSize, bytes.Repeat([]byte{1}, leaf.BlockSize)); return nil },
@@ -101,15 +104,17 @@ func TestProviderStandsInForDamage(t *testing.T) {
 	}
 }
 
-// A write that was destaged into a damaged block of the base is lost. Replication continues, and the provider gets poison for that
-// block until a host rewrites it.
+// A write that was destaged into a damaged block of the base is lost. Replication continues, and
+// the provider gets poison for that block until a host rewrites it.
 func TestLostBlockIsPoisoned(t *testing.T) {
 	r := newRotten(t)
 	r.group.SetReplication(false)
 	r.write(0, bytes.Repeat([]byte{1}, 512))
+
 	if _, err := r.group.Seal(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Until(t, "the write leaves the log", func() bool { return r.group.Pending().Overflow })
 	r.group.SetReplication(true)
 	r.start()

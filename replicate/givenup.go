@@ -11,8 +11,9 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// givenUpOld is the codec.Partial of a volume whose old content the gateway has partly given up. Blocks that replace such content are
-// sent whole. It asks for no signatures, because they need memory for each block, and the epoch may have terabytes.
+// givenUpOld is the codec.Partial of a volume whose old content the gateway has partly given up.
+// Blocks that replace such content are sent whole. It asks for no signatures, because they need
+// memory for each block, and the epoch may have terabytes.
 type givenUpOld struct {
 	*partialOld
 
@@ -29,23 +30,27 @@ func newGivenUpOld(remote *PointView, local intercept.LeafView) *givenUpOld {
 	return &givenUpOld{partialOld: newPartialOld(remote, local, nil), samples: map[int64]bool{}}
 }
 
-// Compressible uses a sample in place of content that was given up, so that a full disk neither silences the ransomware alert nor
-// raises it.
+// Compressible uses a sample in place of content that was given up, so that a full disk neither
+// silences the ransomware alert nor raises it.
 func (o *givenUpOld) Compressible(block int64) bool {
 	p := make([]byte, leaf.BlockSize)
 	if o.ReadAt(p, block*leaf.BlockSize) == nil {
 		return codec.Compressible(p)
 	}
+
 	region := block / sampledRegionBlocks
 	o.samplesMu.Lock()
 	compressible, sampled := o.samples[region]
 	o.samplesMu.Unlock()
+
 	if sampled {
 		return compressible
 	}
+
 	compressible = o.fetch(p, block) != nil || codec.Compressible(p)
 	o.samplesMu.Lock()
 	defer o.samplesMu.Unlock()
+
 	o.samples[region] = compressible
 	return compressible
 }
@@ -61,8 +66,8 @@ func hashedOrStored(hashed blockdiff.Source, view intercept.LeafView) blockdiff.
 	}
 }
 
-// abandon gives the current epoch back to the write path, which replaces it with a later one. Packaging has failed, so the epoch is
-// not committed.
+// abandon gives the current epoch back to the write path, which replaces it with a later one.
+// Packaging has failed, so the epoch is not committed.
 func (s *Shipper) abandon() {
 	s.opt.Logger.Warn("the disk had no space to keep an epoch until it was sent; it is merged with the later writes", "group", s.opt.GroupName)
 	s.opt.Group.Abandon(s.current.epoch)

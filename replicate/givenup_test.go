@@ -30,7 +30,8 @@ type reportingDisk struct {
 
 func (d *reportingDisk) Free(string) (int64, bool) { return d.free.Load(), true }
 
-// outageRig is a rig with one committed volume, whose later writes are destaged before their commit. No shipper runs.
+// outageRig is a rig with one committed volume, whose later writes are destaged before their
+// commit. No shipper runs.
 type outageRig struct {
 	*rig
 	disk    reportingDisk
@@ -40,24 +41,40 @@ type outageRig struct {
 }
 
 func newOutageRig(t *testing.T, content []byte) *outageRig {
-	r := &outageRig{rig: &rig{t: t, dir: t.TempDir() + "/group", store: newStore(), gateway: ident.NewUUID()}, want: make([]byte, len(content))}
+	r := &outageRig{
+		rig: &rig{
+			t:       t,
+			dir:     t.TempDir() + "/group",
+			store:   newStore(),
+			gateway: ident.NewUUID(),
+		},
+		want: make([]byte, len(content)),
+	}
+
 	r.disk.free.Store(plentyFree)
 	var err error
-	r.group, err = intercept.Create(r.dir, intercept.Options{FS: &r.disk, LogBudget: 64 << 20, SpareBytes: 4 * littleFree})
+	r.group, err = intercept.Create(r.dir, intercept.Options{
+		FS:         &r.disk,
+		LogBudget:  64 << 20,
+		SpareBytes: 4 * littleFree,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = r.halt(); _ = r.group.Close() })
+
 	r.v = r.volume("v", int64(len(content)))
 	r.write(0, content)
 	r.catchUp()
 	r.group.SetReplication(false)
+
 	r.store.fault = func(call string, after bool) error {
 		if call == "read" && after {
 			r.fetches++
 		}
 		return nil
 	}
+
 	return r
 }
 
@@ -80,15 +97,18 @@ func (r *outageRig) catchUp() (_ Status, sent int64) {
 	earlier := len(r.store.commits)
 	r.start()
 	r.commit()
+
 	if err := r.halt(); err != nil {
 		r.t.Fatal(err)
 	}
 	if !bytes.Equal(r.store.content[r.v.ID()], r.want) {
 		r.t.Fatal("the provider has other content")
 	}
+
 	for _, c := range r.store.commits[earlier:] {
 		sent += c.PackBytes()
 	}
+
 	return r.ship.Status(), sent
 }
 
@@ -123,6 +143,7 @@ func TestOutageCost(t *testing.T) {
 	if testing.Short() {
 		size = 1 << 20
 	}
+
 	for name, change := range map[string]func(*outageRig){
 		"random":  func(r *outageRig) { r.write(0, randomContent(1, size)) },
 		"rows":    func(r *outageRig) { r.write(0, tableRows(2, size)) },
@@ -142,6 +163,7 @@ func TestOutageCost(t *testing.T) {
 					t.Errorf("the provider's content was read %d times", r.fetches)
 				}
 			}
+
 			t.Logf("%d MiB written: %d KiB sent with the old content, %d KiB without", size>>20, sent[0]>>10, sent[1]>>10)
 			if name == "edits" && sent[0]*4 > sent[1] {
 				t.Error("the old content was not used, or not given up")
@@ -150,7 +172,8 @@ func TestOutageCost(t *testing.T) {
 	}
 }
 
-// Encrypting data counts towards the ransomware alert also without the old content. Replacing data that was incompressible does not.
+// Encrypting data counts towards the ransomware alert also without the old content. Replacing data
+// that was incompressible does not.
 func TestScramblingIsSeenWithoutOldContent(t *testing.T) {
 	const size = 1 << 20
 	for scrambles, content := range map[bool][]byte{true: tableRows(1, size), false: randomContent(1, size)} {
@@ -171,25 +194,30 @@ func TestOldContentIsFreedDuringPackaging(t *testing.T) {
 	r := newOutageRig(t, before)
 	r.editEveryBlock()
 	r.destage()
+
 	e, err := r.group.Next(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.group.Requeue(e)
+
 	old := r.ship.withFallbacks(t.Context(), e.Volumes(), r.group.Ledger().Committed)[0].Old
 	r.disk.free.Store(littleFree)
 	got := make([]byte, len(before))
 	testenv.Until(t, "the old content is freed", func() bool { return e.Volumes()[0].Old.ReadAt(got, 0) != nil })
+
 	if err := old.ReadAt(got, 0); err != nil || !bytes.Equal(got, before) {
 		t.Errorf("the old content differs: %v", err)
 	}
 }
 
-// An epoch whose content hosts have overwritten on a full disk is merged with those writes. That is not reported as damage.
+// An epoch whose content hosts have overwritten on a full disk is merged with those writes. That is
+// not reported as damage.
 func TestOvertakenEpochIsAbandoned(t *testing.T) {
 	r := newOutageRig(t, tableRows(1, 1<<20))
 	r.write(0, tableRows(2, 1<<19))
 	r.destage()
+
 	var overtake sync.Once
 	r.store.fault = func(call string, _ bool) (err error) {
 		if call != "commit" {
@@ -203,6 +231,7 @@ func TestOvertakenEpochIsAbandoned(t *testing.T) {
 		})
 		return err
 	}
+
 	if status, _ := r.catchUp(); status.Damage != nil || len(r.store.commits) != 2 {
 		t.Errorf("%d points, damage: %v", len(r.store.commits), status.Damage)
 	}

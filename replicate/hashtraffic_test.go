@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// comparingConn adds the calls that compare blocks to a storeConn, and counts the bytes of all calls that carry hashes.
+// comparingConn adds the calls that compare blocks to a storeConn, and counts the bytes of all
+// calls that carry hashes.
 type comparingConn struct {
 	storeConn
 	blocksync.Points
@@ -43,10 +44,12 @@ func (c comparingConn) Invoke(ctx context.Context, method string, request, reply
 	default:
 		return c.storeConn.Invoke(ctx, method, request, reply)
 	}
+
 	if err == nil {
 		c.store.hashBytes.Add(int64(proto.Size(request.(proto.Message)) + proto.Size(result)))
 		proto.Merge(reply.(proto.Message), result)
 	}
+
 	return err
 }
 
@@ -58,13 +61,23 @@ func (v similarVolume) Find(intercept.OriginVolume) (blocksync.Local, bool) {
 }
 
 func similarImage(size int, read func(p []byte, off int64) error) similarVolume {
-	return similarVolume{Size: int64(size), Leaves: blockdiff.Hashed(read, int64(size), make([]byte, readBytesMax)),
-		DataFrom: func(off, _ int64) int64 { return off }}
+	return similarVolume{
+		Size:     int64(size),
+		Leaves:   blockdiff.Hashed(read, int64(size), make([]byte, readBytesMax)),
+		DataFrom: func(off, _ int64) int64 { return off },
+	}
 }
 
-// adopt fetches the leaves of the head into a new directory, which checks them against the state hash.
+// adopt fetches the leaves of the head into a new directory, which checks them against the state
+// hash.
 func (r *vmRig) adopt(similar Similar) {
-	s := NewIncrementalRestore(RestoreOptions{Group: r.group.ID(), Content: r.store, Dir: r.t.TempDir(), HashesOnly: true, Similar: similar})
+	s := NewIncrementalRestore(RestoreOptions{
+		Group:      r.group.ID(),
+		Content:    r.store,
+		Dir:        r.t.TempDir(),
+		HashesOnly: true,
+		Similar:    similar,
+	})
 	defer s.Close()
 	head, err := r.store.Head(r.t.Context(), r.group.ID())
 	r.must(errors.Join(err, s.Advance(r.t.Context(), head)))
@@ -78,6 +91,7 @@ func TestHashesFollowTheDifferences(t *testing.T) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			r := newVMRigOf(t, size)
 			r.store.compares.Store(true)
+
 			step := func(name string, limit int64, do func()) {
 				r.overwrite(size/3, 3*leaf.BlockSize, 16)
 				r.store.hashBytes.Store(0)
@@ -88,30 +102,36 @@ func TestHashesFollowTheDifferences(t *testing.T) {
 					t.Errorf("%s: want at most %d bytes", name, limit)
 				}
 			}
+
 			step("a staged round", 512, func() {
 				r.stage(int64(size))
 				r.settle()
 			})
+
 			step("a staged round with a restart", 1536, func() {
 				r.stage(int64(size))
 				r.must(r.halt())
 				r.start()
 				r.settle()
 			})
+
 			step("an adoption with similar hashes", 1536, func() { r.adopt(similarImage(size, flat(r.disk).ReadAt)) })
 			step("a rebase", 1536, func() {
 				r.send(int64(size))
 				r.must(CreateRebased(t.Context(), r.group, r.head(), r.store, t.TempDir(), intercept.Options{}))
 			})
+
 			r.settle()
 			r.store.mu.Lock()
 			r.store.fault = nil // other gateways write from here on
 			r.store.mu.Unlock()
+
 			other := r.restored("other")
 			r.fenced(rpc.ErrStaleTerm)
 			other.start()
 			r.must(other.group.Volumes()[0].WriteAt(r.disk[:5120], 1<<20, false))
 			other.commit()
+
 			step("a failback with the hashes of the deleted copy", 2048, func() {
 				old, err := intercept.OpenOldLeaves(vfs.OS{}, r.dir, r.id)
 				r.must(err)
@@ -121,11 +141,13 @@ func TestHashesFollowTheDifferences(t *testing.T) {
 				r.must(errors.Join(os.RemoveAll(r.dir), old.Load()))
 				r.adopt(similarVolume{Size: int64(size), Leaves: blockdiff.Stored(old.Leaves), DataFrom: old.DataFrom})
 			})
+
 			third := other.restored("third")
 			other.fenced(rpc.ErrStaleTerm)
 			third.start()
 			r.must(third.group.Volumes()[0].WriteAt(r.disk[:5120], 2<<20, false))
 			third.commit()
+
 			step("an overwrite", 1536, func() {
 				other.reopen()
 				other.act = Overwrite

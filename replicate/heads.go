@@ -18,13 +18,16 @@ type Head struct {
 	Gateway ident.UUID // the owner; zero if the provider does not report it
 	Name    string     // the owner's name
 
-	// Readable is the newest point that can be read, if the provider cannot ingest Point. Otherwise it is zero.
+	// Readable is the newest point that can be read, if the provider cannot ingest Point. Otherwise
+	// it is zero.
 	Readable RetainedPoint
-	// Stall is why the provider cannot ingest Point at present. It is empty if the provider can, or if the cause is damage.
+	// Stall is why the provider cannot ingest Point at present. It is empty if the provider can, or
+	// if the cause is damage.
 	Stall string
 }
 
-// HandedOver reports whether the last owner handed the group over, with all of its writes included in h.Point.
+// HandedOver reports whether the last owner handed the group over, with all of its writes included
+// in h.Point.
 func (h Head) HandedOver() bool { return chain.HandedOver(h.Point, h.Gateway) }
 
 // RetainedPoint is a point that the provider keeps, with its volumes.
@@ -41,22 +44,26 @@ func RetainedPointOf(m *rpc.PointInfo) (k RetainedPoint, err error) {
 	return k, err
 }
 
-// Head returns the newest point of a group, or rpc.ErrUnknown if the cluster does not know the group.
+// Head returns the newest point of a group, or rpc.ErrUnknown if the cluster does not know the
+// group.
 func (r *Remote) Head(ctx context.Context, group ident.GroupID) (Head, error) {
 	st, err := r.calls.Status(ctx, &rpc.StatusRequest{Only: group.UUID[:]})
 	if err != nil {
 		return Head{}, fmt.Errorf("asking for group %s: %w", group, err)
 	}
+
 	for _, g := range st.GetGroups() {
 		if id, err := rpc.ToUUID(g.GetGroup()); err != nil || id != group.UUID {
 			continue
 		}
+
 		h := Head{Name: g.GetGatewayName(), Time: time.Unix(0, g.GetHeadTime())}
 		if len(g.GetGateway()) > 0 {
 			if h.Gateway, err = rpc.ToUUID(g.GetGateway()); err != nil {
 				return h, fmt.Errorf("gateway of group %s: %w", group, err)
 			}
 		}
+
 		if h.Point, err = rpc.ToPoint(g.GetHead()); err == nil {
 			h.Volumes, err = toVolumes(g.GetVolumes())
 		}
@@ -68,5 +75,6 @@ func (r *Remote) Head(ctx context.Context, group ident.GroupID) (Head, error) {
 		}
 		return h, err
 	}
+
 	return Head{}, fmt.Errorf("%w: group %s", rpc.ErrUnknown, group)
 }

@@ -10,8 +10,8 @@ import (
 // bulkBytesMin is the amount of bulk data below which an epoch is important whatever else it holds.
 const bulkBytesMin = 1 << 20
 
-// important reports whether an epoch consists mostly of metadata and small changes, according to its tags. An epoch is committed
-// as a whole, so its writes cannot have different priorities.
+// important reports whether an epoch consists mostly of metadata and small changes, according to
+// its tags. An epoch is committed as a whole, so its writes cannot have different priorities.
 func important(volumes []intercept.EpochVolume) bool {
 	var bulk int64
 	for i := range volumes {
@@ -32,8 +32,8 @@ func (s *share) setImportant(important bool) {
 	}
 }
 
-// Schedule wraps one of the group's connections to the provider, so that important epochs overtake the bulk data of the Pool's other
-// groups. It is an rpc.Scheduler.
+// Schedule wraps one of the group's connections to the provider, so that important epochs overtake
+// the bulk data of the Pool's other groups. It is an rpc.Scheduler.
 func (s *Shipper) Schedule(conn, socket net.Conn) net.Conn {
 	return s.share.pool.sockets.Wrap(conn, socket, s.share.link, s.share.limited)
 }

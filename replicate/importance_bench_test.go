@@ -95,14 +95,23 @@ func (b *linkBench) startGroup(spec intercept.VolumeSpec) *intercept.Group {
 	b.traffic = append(b.traffic, traffic)
 	client, err := rpc.Dial(rpc.ClientOptions{Addresses: []string{b.address}, TLS: b.tls, Traffic: traffic})
 	b.must(err)
-	s := NewShipper(Options{Group: g, Provider: linkProvider{newStore(), NewRemote(client)}, Pool: b.pool, Carried: traffic.Delivered,
-		Logger: slog.New(slog.DiscardHandler)})
+
+	s := NewShipper(Options{
+		Group:    g,
+		Provider: linkProvider{newStore(), NewRemote(client)},
+		Pool:     b.pool,
+		Carried:  traffic.Delivered,
+		Logger:   slog.New(slog.DiscardHandler),
+	})
+
 	if b.ignoreTags {
 		s.important = func([]intercept.EpochVolume) bool { return false }
 	}
+
 	traffic.SetScheduler(s.Schedule)
 	var running sync.WaitGroup
 	running.Go(func() { _ = s.Run(b.Context()) })
+
 	b.Cleanup(func() {
 		running.Wait()
 		_, _ = client.Close(), g.Close()
@@ -117,12 +126,14 @@ func (b *linkBench) delivered() (n int64) {
 	return n
 }
 
-// run lets a database write scattered pages of random data, at a third of the link's rate, beside first copies.
+// run lets a database write scattered pages of random data, at a third of the link's rate, beside
+// first copies.
 func (b *linkBench) run(copies int) {
 	const pageBytes, databaseBytes, duration = 8 << 10, 256 << 20, 30 * time.Second
 	b.startNode()
 	random := rand.NewChaCha8([32]byte{})
 	database := b.startGroup(intercept.VolumeSpec{Name: "database", Size: databaseBytes})
+
 	var images []string
 	for range copies {
 		image, err := os.Create(filepath.Join(b.TempDir(), "image"))
@@ -132,12 +143,15 @@ func (b *linkBench) run(copies int) {
 		b.must(image.Close())
 		images = append(images, image.Name())
 	}
+
 	for _, image := range images {
 		b.startGroup(intercept.VolumeSpec{Name: "copy", Adopt: image})
 	}
+
 	for b.delivered() < int64(copies)<<20 {
 		time.Sleep(100 * time.Millisecond)
 	}
+
 	var lags []float64
 	page, began, before := make([]byte, pageBytes), time.Now(), b.delivered()
 	for due := began; due.Sub(began) < duration; due = due.Add(3 * pageBytes * time.Second / slowLinkRate) {
@@ -148,6 +162,7 @@ func (b *linkBench) run(copies int) {
 			lags = append(lags, time.Since(p.Oldest()).Seconds())
 		}
 	}
+
 	slices.Sort(lags)
 	b.ReportMetric(lags[len(lags)/2], "lag-median-s")
 	b.ReportMetric(lags[len(lags)*95/100], "lag-p95-s")
@@ -155,8 +170,8 @@ func (b *linkBench) run(copies int) {
 	b.ReportMetric(100*float64(b.delivered()-before)/time.Since(began).Seconds()/slowLinkRate, "payload-%")
 }
 
-// BenchmarkImportance measures the lag of a database at 20 Mbit/s. That is either the gateway's limit, or the rate of a link that
-// the gateway knows nothing about. The latter needs root.
+// BenchmarkImportance measures the lag of a database at 20 Mbit/s. That is either the gateway's
+// limit, or the rate of a link that the gateway knows nothing about. The latter needs root.
 func BenchmarkImportance(b *testing.B) {
 	const inNamespace = "WEIR_TEST_SLOW_LOOPBACK"
 	for _, name := range []string{"limit-alone", "limit-tags", "limit-ignored", "link-alone", "link-tags", "link-ignored"} {
@@ -175,6 +190,7 @@ func BenchmarkImportance(b *testing.B) {
 				bench.must(cmd.Run())
 				return
 			}
+
 			if variant == "alone" {
 				bench.run(0)
 			} else {

@@ -65,9 +65,11 @@ func (u *uploader) run(ctx context.Context, pool *Pool, packBytes uint32) {
 	for _, f := range s.share.all() {
 		f.SetWeight(u.weight)
 	}
+
 	s.share.setImportant(u.important)
 	u.conn = make(chan net.Conn, 1)
 	u.conn <- s.Schedule(&u.socket, nil)
+
 	piece := func(out *outbox, size uint32) error {
 		free, err := s.share.buffers.Take(ctx, int64(size), false)
 		if err != nil {
@@ -76,6 +78,7 @@ func (u *uploader) run(ctx context.Context, pool *Pool, packBytes uint32) {
 		defer free()
 		return out.put(pack.Pack{Ref: pack.Ref{Size: size}})
 	}
+
 	for sealed := time.Now(); ctx.Err() == nil; sealed = sealed.Add(time.Second) {
 		time.Sleep(time.Until(sealed))
 		out := newOutbox(ctx, u, ident.GroupID{}, 1, nil, s.share)
@@ -87,11 +90,13 @@ func (u *uploader) run(ctx context.Context, pool *Pool, packBytes uint32) {
 	}
 }
 
-// shareLink runs groups for a simulated minute, and returns the fraction of the link that each has used.
+// shareLink runs groups for a simulated minute, and returns the fraction of the link that each has
+// used.
 func shareLink(t *testing.T, packBytes uint32, groups ...*uploader) (used []float64) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
+
 		pool, link := NewPool(PoolOptions{MemoryBytes: poolBytesMin}), make(chan struct{}, 1)
 		var all sync.WaitGroup
 		for _, u := range groups {
@@ -99,12 +104,15 @@ func shareLink(t *testing.T, packBytes uint32, groups ...*uploader) (used []floa
 			all.Go(func() { u.run(ctx, pool, packBytes) })
 			synctest.Wait()
 		}
+
 		<-ctx.Done()
 		for _, u := range groups {
 			used = append(used, float64(u.socket.sent.Load())/60/slowLinkRate)
 		}
+
 		all.Wait()
 	})
+
 	return used
 }
 
@@ -114,10 +122,12 @@ func TestDatabaseOvertakesFirstCopies(t *testing.T) {
 		for range 8 {
 			groups = append(groups, &uploader{weight: 100})
 		}
+
 		database, total := &uploader{weight: 100, important: tags, perSecond: 833e3}, 0.0
 		for _, used := range shareLink(t, pack.MaxBytes, append(groups, database)...) {
 			total += used
 		}
+
 		t.Logf("with tags %v: the slowest epoch took %v, and %.3f of the link was used", tags, database.slowest, total)
 		if (database.slowest < time.Second) != tags || total < 0.95 {
 			t.Error("the link must be full, and only the tags must keep the database from falling behind")
@@ -145,34 +155,41 @@ func TestImportanceKeepsWeightsAndLimits(t *testing.T) {
 	}
 }
 
-// Epochs of real writes get their importance from the tags. The results of packaging then calibrate the tags and the estimate.
+// Epochs of real writes get their importance from the tags. The results of packaging then calibrate
+// the tags and the estimate.
 func TestTagsFollowPackaging(t *testing.T) {
 	const size = 4 << 20
 	r := newRig(t)
 	v, content := r.volume("v", size), make([]byte, size)
 	r.start()
 	r.commit()
+
 	random := rand.NewChaCha8([32]byte{})
 	epoch := func(writeBytes, changedPerBlock int) (expected, sent int64, isImportant bool) {
 		for off := 0; off < size; off += 4096 {
 			_, _ = random.Read(content[off+100:][:changedPerBlock]) // never fails
 		}
+
 		for off := 0; off < size; off += writeBytes {
 			if err := v.WriteAt(content[off:][:writeBytes], int64(off), false); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		extents, _, err := v.Uncommitted(0, size)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		expected, before := r.group.Pending().Expected, r.ship.Status().PackBytes
 		r.commit()
 		return expected, int64(r.ship.Status().PackBytes - before), important([]intercept.EpochVolume{{Extents: extents}})
 	}
+
 	if err := v.SetCached(true); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct {
 		name                        string
 		epochs, writeBytes, changed int
@@ -190,8 +207,10 @@ func TestTagsFollowPackaging(t *testing.T) {
 			t.Errorf("%s: important is %v; %d bytes were expected and %d sent", c.name, isImportant, expected, sent)
 		}
 	}
+
 	if r.group.Pending().Expected != 0 || v.Stats().Tags[classify.SmallData].Bytes < size {
 		t.Errorf("after the last commit: %+v, %+v", r.group.Pending(), v.Stats())
 	}
+
 	r.same(v)
 }

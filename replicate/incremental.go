@@ -17,14 +17,16 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// IncrementalRestore copies successive points of a group into a local directory while another gateway still serves the group, and
-// finally takes the group over. It compares blocks by hash, so it reuses correct data left by an earlier IncrementalRestore. Its
-// methods must not be called concurrently.
+// IncrementalRestore copies successive points of a group into a local directory while another
+// gateway still serves the group, and finally takes the group over. It compares blocks by hash, so
+// it reuses correct data left by an earlier IncrementalRestore. Its methods must not be called
+// concurrently.
 type IncrementalRestore struct {
 	opt RestoreOptions
 	at  ident.Point // the point that the directory fully contains; zero: none
 
-	// skipDamage marks the blocks that the provider cannot read as lost. It is off for a failback, whose source still has them.
+	// skipDamage marks the blocks that the provider cannot read as lost. It is off for a failback,
+	// whose source still has them.
 	skipDamage bool
 
 	near, fetched int64 // as in Filled
@@ -48,12 +50,13 @@ func (s *IncrementalRestore) Filled() Filled {
 	return Filled{Point: s.at, Near: s.near, Fetched: s.fetched, Lost: s.lost}
 }
 
-// Advance updates the directory to the point h, without taking the group over. The provider must keep both h and At until
-// Advance returns. It ignores the volumes that are in their first sync.
+// Advance updates the directory to the point h, without taking the group over. The provider must
+// keep both h and At until Advance returns. It ignores the volumes that are in their first sync.
 func (s *IncrementalRestore) Advance(ctx context.Context, h Head) error {
 	if h.Point.IsZero() {
 		return fmt.Errorf("%w: %s", ErrEmpty, s.opt.Group)
 	}
+
 	start, err := startAt(h.Point, RetainedPoint{h.Point, h.Volumes})
 	if err != nil {
 		return err
@@ -61,6 +64,7 @@ func (s *IncrementalRestore) Advance(ctx context.Context, h Head) error {
 	if err := s.advance(ctx, start.origin()); err != nil || s.opt.InPlace.Over == nil {
 		return err
 	}
+
 	err = s.into.Keep(func(o intercept.Origin) error {
 		err := s.opt.Keep(o)
 		if err == nil {
@@ -77,11 +81,12 @@ func (s *IncrementalRestore) Advance(ctx context.Context, h Head) error {
 // AcceptLoss sets RestoreOptions.LossAccepted.
 func (s *IncrementalRestore) AcceptLoss(head ident.Point) { s.opt.LossAccepted = head }
 
-// Finish takes the group over, which fences its current gateway, and turns the directory into that group at its newest
-// point. If holder is not zero and another gateway owns the group, Finish returns rpc.ErrOwned.
+// Finish takes the group over, which fences its current gateway, and turns the directory into that
+// group at its newest point. If holder is not zero and another gateway owns the group, Finish
+// returns rpc.ErrOwned.
 //
-// Before Finish is called again, whether after an error or not, the directory must no longer be a group. Its content is
-// then read again.
+// Before Finish is called again, whether after an error or not, the directory must no longer be a
+// group. Its content is then read again.
 func (s *IncrementalRestore) Finish(ctx context.Context, holder ident.UUID) (Filled, error) {
 	start, err := takeForRestore(ctx, s.opt, holder)
 	if err != nil {
@@ -90,11 +95,13 @@ func (s *IncrementalRestore) Finish(ctx context.Context, holder ident.UUID) (Fil
 	if err := s.advance(ctx, start.origin()); err != nil {
 		return Filled{}, err
 	}
+
 	leftOut := slices.DeleteFunc(slices.Clone(start.partial), s.stays)
 	restartsFirstSync := len(leftOut) < len(start.partial) // the provider's part of the volume must be replaced
 	if start.point != start.head || restartsFirstSync {
 		s.into.Diverge()
 	}
+
 	start.partial = leftOut
 	filled := s.Filled()
 	start.noteLoss(&filled)
@@ -103,7 +110,8 @@ func (s *IncrementalRestore) Finish(ctx context.Context, holder ident.UUID) (Fil
 	return filled, err
 }
 
-// stays reports whether a restore in place keeps the outdated group's copy of a volume that is in its first sync.
+// stays reports whether a restore in place keeps the outdated group's copy of a volume that is in
+// its first sync.
 func (s *IncrementalRestore) stays(partial chain.VolumeState) bool {
 	over := s.opt.InPlace.Over
 	return over != nil && slices.ContainsFunc(over.Volumes(), func(v *intercept.Volume) bool {
@@ -124,15 +132,18 @@ func (s *IncrementalRestore) advance(ctx context.Context, o intercept.Origin) er
 	if s.at == o.Point {
 		return nil
 	}
+
 	since := s.at
 	s.at = ident.Point{}
 	if err := s.setTarget(ctx, o); err != nil {
 		return err
 	}
+
 	if s.into.Complete() == nil { // the new point has the same content
 		s.reached(o.Point)
 		return nil
 	}
+
 	err := s.fill(ctx, o, since)
 	if err == nil && !since.IsZero() && s.into.Complete() != nil { // the list of changes was incomplete
 		err = s.fill(ctx, o, ident.Point{})
@@ -160,6 +171,7 @@ func (s *IncrementalRestore) setTarget(ctx context.Context, o intercept.Origin) 
 		s.Close()
 		s.failed = false
 	}
+
 	if s.into != nil {
 		if err = s.into.Retarget(o); !errors.Is(err, intercept.ErrArgument) {
 			return err
@@ -167,10 +179,12 @@ func (s *IncrementalRestore) setTarget(ctx context.Context, o intercept.Origin) 
 		s.into.Abort() // a volume was added, removed or grown
 		s.into = nil
 	}
+
 	begin := intercept.BeginRestore
 	if s.opt.InPlace.Over != nil {
 		begin = s.opt.InPlace.BeginRestore
 	}
+
 	s.into, err = begin(ctx, s.opt.Dir, s.opt.Intercept, o, func(done, total int64) {
 		if s.opt.Report != nil {
 			s.opt.Report(StepRereading, done, total)
@@ -179,8 +193,9 @@ func (s *IncrementalRestore) setTarget(ctx context.Context, o intercept.Origin) 
 	return err
 }
 
-// fill copies the blocks that differ from o. Unless since is zero, it compares only those that have changed since that point. The caller
-// checks the state hashes, which the directory computes itself.
+// fill copies the blocks that differ from o. Unless since is zero, it compares only those that have
+// changed since that point. The caller checks the state hashes, which the directory computes
+// itself.
 func (s *IncrementalRestore) fill(ctx context.Context, o intercept.Origin, since ident.Point) error {
 	var done, total int64
 	progress := func(n int64) {
@@ -188,19 +203,28 @@ func (s *IncrementalRestore) fill(ctx context.Context, o intercept.Origin, since
 			s.opt.Report(StepFilling, done, total)
 		}
 	}
+
 	sources, changes := make([]*blocksync.Source, len(o.Volumes)), make([]*blocksync.Changes, len(o.Volumes))
 	for i, v := range o.Volumes {
-		sources[i] = s.opt.Content.Source(o.Point, chain.VolumeState{Volume: v.ID, Size: v.Size, State: v.State}, nearVolume{s.opt.Near, v.ID})
+		sources[i] = s.opt.Content.Source(o.Point, chain.VolumeState{
+			Volume: v.ID,
+			Size:   v.Size,
+			State:  v.State,
+		}, nearVolume{s.opt.Near, v.ID})
+
 		if !since.IsZero() {
 			changes[i], _ = sources[i].ChangesSince(ctx, rpc.FromPoint(since)) // a full comparison finds the changes too
 		}
+
 		if changes[i] != nil {
 			total += changes[i].Bytes
 		} else {
 			total += v.Size
 		}
 	}
+
 	progress(0) // the first blocks may take a while
+
 	for i, v := range o.Volumes {
 		var err error
 		if dst := s.destination(i, v, progress); s.opt.HashesOnly {
@@ -208,16 +232,19 @@ func (s *IncrementalRestore) fill(ctx context.Context, o intercept.Origin, since
 		} else {
 			err = sources[i].Sync(ctx, dst, changes[i])
 		}
+
 		fetched, near := sources[i].Totals()
 		s.fetched, s.near = s.fetched+fetched, s.near+near
 		if err != nil && !errors.Is(err, blocksync.ErrMismatch) {
 			return fmt.Errorf("restoring volume %s from %s: %w", v.Name, o.Point, err)
 		}
+
 		if err := s.into.Sync(i); err != nil {
 			s.failed = true
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -251,6 +278,7 @@ func (s *IncrementalRestore) destination(i int, v intercept.OriginVolume, progre
 			return s.into.Leaves(i, first, int(count))
 		},
 	}
+
 	if s.skipDamage {
 		dst.Lost = func(block target.Range, want leaf.Leaf) error {
 			s.mu.Lock()
@@ -259,6 +287,7 @@ func (s *IncrementalRestore) destination(i int, v intercept.OriginVolume, progre
 			return s.into.MarkLost(i, block.Off, want)
 		}
 	}
+
 	return dst
 }
 
@@ -267,13 +296,16 @@ func (s *IncrementalRestore) write(i int, v intercept.OriginVolume, off, n int64
 	if data == nil {
 		data = make([]byte, n)
 	}
+
 	if needsSpace && s.opt.CheckSpace != nil {
 		if err := s.opt.CheckSpace(n); err != nil {
 			return err
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for at := 0; ; { // the point may have blocks that its gateway had lost
 		skip, length := poison.Find(v.ID, data[at:])
 		if length == 0 || !s.skipDamage {

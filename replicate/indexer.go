@@ -12,12 +12,14 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// indexer maintains the encoder's index of earlier content across restarts. It saves the index to a file and loads it for
-// the first epoch (indexfile.go). It also scans the parts of the volumes that the file lacks. The scan starts after the first
-// commit, so a group without writes is never scanned.
+// indexer maintains the encoder's index of earlier content across restarts. It saves the index to a
+// file and loads it for the first epoch (indexfile.go). It also scans the parts of the volumes that
+// the file lacks. The scan starts after the first commit, so a group without writes is never
+// scanned.
 //
-// Only one indexer in the process reads at a time, on a low-priority thread. After each read it pauses for indexPause
-// times the duration of the read, so it slows down when the disk or CPU is busy.
+// Only one indexer in the process reads at a time, on a low-priority thread. After each read it
+// pauses for indexPause times the duration of the read, so it slows down when the disk or CPU is
+// busy.
 type indexer struct {
 	group   *intercept.Group
 	encoder *codec.Encoder
@@ -27,8 +29,9 @@ type indexer struct {
 
 	saveDelay time.Duration // the constant saveDelay, except in tests
 
-	// encoderLock guards the encoder. The Shipper holds it from taking an epoch until the epoch is committed or returned,
-	// because packs that are rebuilt after a broken session must equal those already sent.
+	// encoderLock guards the encoder. The Shipper holds it from taking an epoch until the epoch is
+	// committed or returned, because packs that are rebuilt after a broken session must equal those
+	// already sent.
 	encoderLock sync.Mutex
 }
 
@@ -40,7 +43,14 @@ var indexingSlot = make(chan struct{}, 1)
 func newIndexer(group *intercept.Group, encoder *codec.Encoder, memory *indexClaim, log *slog.Logger) *indexer {
 	limit, _ := memory.report(0)
 	encoder.LimitIndex(limit)
-	return &indexer{group: group, encoder: encoder, memory: memory, log: log, epoch: make(chan struct{}, 1), saveDelay: saveDelay}
+	return &indexer{
+		group:     group,
+		encoder:   encoder,
+		memory:    memory,
+		log:       log,
+		epoch:     make(chan struct{}, 1),
+		saveDelay: saveDelay,
+	}
 }
 
 // committed signals that there is a point whose content can be indexed. It does not block.
@@ -57,7 +67,8 @@ func (l *indexer) unlock() bool {
 	return l.enforceBudget()
 }
 
-// enforceBudget keeps the index within its budget, and reports whether the index was dropped. The caller must hold l.encoderLock.
+// enforceBudget keeps the index within its budget, and reports whether the index was dropped. The
+// caller must hold l.encoderLock.
 func (l *indexer) enforceBudget() bool {
 	limit, drop := l.memory.report(l.encoder.IndexMemory())
 	if l.encoder.LimitIndex(limit); drop {
@@ -67,11 +78,12 @@ func (l *indexer) enforceBudget() bool {
 	return drop
 }
 
-// run indexes content and saves the index until ctx ends, and then saves it once more. It occupies a thread only while it
-// reads or writes.
+// run indexes content and saves the index until ctx ends, and then saves it once more. It occupies
+// a thread only while it reads or writes.
 func (l *indexer) run(ctx context.Context) {
 	defer l.memory.report(0)
 	defer l.save(func(time.Duration) error { return nil })
+
 	var due <-chan time.Time // nil: no save is scheduled
 	var earliest time.Time
 	for ctx.Err() == nil {
@@ -92,7 +104,8 @@ func (l *indexer) run(ctx context.Context) {
 	}
 }
 
-// indexAll indexes all volume content that the encoder has not seen yet. It stops early if ctx ends or the index is evicted.
+// indexAll indexes all volume content that the encoder has not seen yet. It stops early if ctx ends
+// or the index is evicted.
 func (l *indexer) indexAll(ctx context.Context) {
 	began, known := time.Now(), int64(0)
 	saveAt := began.Add(savePause)
@@ -100,12 +113,14 @@ func (l *indexer) indexAll(ctx context.Context) {
 		l.encoderLock.Lock()
 		s := l.encoder.Scan(l.volumes(), math.MaxInt64)
 		l.encoderLock.Unlock()
+
 		if s == nil {
 			break
 		}
 		if inBackground(func() error { return l.read(ctx, s) }) != nil {
 			return
 		}
+
 		l.encoderLock.Lock()
 		if known += l.encoder.AddScan(s); l.unlock() {
 			return
@@ -114,6 +129,7 @@ func (l *indexer) indexAll(ctx context.Context) {
 			saveAt = time.Now().Add(l.saveIfChanged(ctx))
 		}
 	}
+
 	if known > 0 {
 		l.log.Info("earlier content is indexed, so copies of it are found", "group", l.group.ID(), "bytes", known, "took", time.Since(began))
 	}
@@ -132,6 +148,7 @@ func (l *indexer) read(ctx context.Context, s *codec.Scan) error {
 		_ = backoff.Sleep(ctx, indexPause*time.Since(began)) // the loop checks ctx
 		<-indexingSlot
 	}
+
 	return ctx.Err()
 }
 
@@ -146,8 +163,8 @@ func (l *indexer) volumes() (list []codec.VolumeChange) {
 	return list
 }
 
-// liveView is a view of a volume's live content. The encoder verifies index hits against the previous point, so an entry
-// for content that differs from that point merely fails to match.
+// liveView is a view of a volume's live content. The encoder verifies index hits against the
+// previous point, so an entry for content that differs from that point merely fails to match.
 type liveView struct{ volume *intercept.Volume }
 
 // ReadAt implements codec.View.

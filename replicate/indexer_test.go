@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// After a restart without an index file and a rescan of its volumes, a gateway sends copies of earlier data for almost nothing. The rescan
-// does not count as host reads.
+// After a restart without an index file and a rescan of its volumes, a gateway sends copies of
+// earlier data for almost nothing. The rescan does not count as host reads.
 func TestCopiesAfterRestart(t *testing.T) {
 	const size, file, from, to = 24 << 20, 1 << 20, 3<<20 + 4096, 17 << 20
 	r := newRig(t)
@@ -17,25 +17,31 @@ func TestCopiesAfterRestart(t *testing.T) {
 	content := make([]byte, file)
 	noise := rand.NewChaCha8([32]byte{9})
 	_, _ = noise.Read(content) // never fails
+
 	if err := v.WriteAt(content, from, false); err != nil {
 		t.Fatal(err)
 	}
+
 	r.start()
 	r.commit()
 	r.reopen()
+
 	if err := os.Remove(r.indexFile()); err != nil {
 		t.Fatal(err)
 	}
+
 	v = r.group.Volumes()[0]
 	r.start()
 	if err := v.WriteAt([]byte("the first epoch of the new process"), 0, false); err != nil {
 		t.Fatal(err)
 	}
+
 	r.commit()
 	r.learned()
 	if err := v.WriteAt(content, to, false); err != nil {
 		t.Fatal(err)
 	}
+
 	r.commit()
 	r.same(v)
 	if wire := r.store.commits[len(r.store.commits)-1].PackBytes(); wire > 2000 {
@@ -57,7 +63,8 @@ func (r *rig) learned() {
 	})
 }
 
-// TestStopWhileLearning stops shippers while they are indexing. Run returns and no goroutine leaks (checked by TestMain).
+// TestStopWhileLearning stops shippers while they are indexing. Run returns and no goroutine leaks
+// (checked by TestMain).
 func TestStopWhileLearning(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 32<<20)
@@ -69,8 +76,10 @@ func TestStopWhileLearning(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	r.start()
 	r.commit()
+
 	for range 3 {
 		r.reopen()
 		if err := os.Remove(r.indexFile()); err != nil {
@@ -81,6 +90,7 @@ func TestStopWhileLearning(t *testing.T) {
 		scribble(t, rand.New(rand.NewPCG(1, 1)), v, 2)
 		r.commit()
 	}
+
 	if err := r.halt(); err != nil {
 		t.Errorf("Run returned %v", err)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// The index is saved when the Shipper stops, and from time to time while it runs, so that a crash loses only the newest
-// entries.
+// The index is saved when the Shipper stops, and from time to time while it runs, so that a crash
+// loses only the newest entries.
 const (
 	saveDelay   = 10 * time.Second // from a commit until the index may be saved
 	savePause   = time.Minute      // minimum time between two saves
@@ -22,16 +22,18 @@ const (
 	saveWrite   = 256 << 10        // minimum bytes per write
 )
 
-// load reads the saved index if the encoder has none. A file that cannot be used only costs bytes on the link, until the
-// volumes are scanned. The caller must hold l.encoderLock.
+// load reads the saved index if the encoder has none. A file that cannot be used only costs bytes
+// on the link, until the volumes are scanned. The caller must hold l.encoderLock.
 func (l *indexer) load() {
 	if !l.encoder.WantsIndex() {
 		return
 	}
+
 	var volumes []codec.VolumeChange
 	for _, v := range l.group.Volumes() {
 		volumes = append(volumes, codec.VolumeChange{Volume: v.ID(), Size: v.Size()})
 	}
+
 	var current bool
 	err := l.group.ReadIndex(func(file io.Reader) (err error) {
 		current, err = l.encoder.LoadIndex(file, volumes, l.group.Ledger().Committed)
@@ -46,24 +48,29 @@ func (l *indexer) load() {
 	}
 }
 
-// saveIfChanged saves the index in the background if enough of it is new. It returns the time until the next save may begin.
+// saveIfChanged saves the index in the background if enough of it is new. It returns the time until
+// the next save may begin.
 func (l *indexer) saveIfChanged(ctx context.Context) (pause time.Duration) {
 	l.encoderLock.Lock()
 	all, unsaved := l.encoder.IndexEntries()
 	l.encoderLock.Unlock()
+
 	if unsaved < max(all/saveShare, saveMinimum) {
 		return 0
 	}
+
 	var size int64
 	_ = inBackground(func() error {
 		size = l.save(func(worked time.Duration) error { return backoff.Sleep(ctx, indexPause*worked) })
 		return nil
 	})
+
 	return max(savePause, time.Duration(size/saveRate)*time.Second)
 }
 
-// save writes the index to the group's directory, logs a failure, and returns the size of the file. It holds l.encoderLock
-// for one record at a time. After each write it calls pause with the time that it has worked.
+// save writes the index to the group's directory, logs a failure, and returns the size of the file.
+// It holds l.encoderLock for one record at a time. After each write it calls pause with the time
+// that it has worked.
 func (l *indexer) save(pause func(worked time.Duration) error) (size int64) {
 	l.encoderLock.Lock()
 	w := l.encoder.SaveIndex(l.group.Ledger().Committed)
@@ -71,9 +78,11 @@ func (l *indexer) save(pause func(worked time.Duration) error) (size int64) {
 		size = w.Size()
 	}
 	l.encoderLock.Unlock()
+
 	if w == nil {
 		return 0
 	}
+
 	err := l.group.WriteIndex(size, func(file io.Writer) error { return l.write(file, w, pause) })
 	switch {
 	case err == nil:
@@ -83,6 +92,7 @@ func (l *indexer) save(pause func(worked time.Duration) error) (size int64) {
 	case !errors.Is(err, context.Canceled) && !errors.Is(err, codec.ErrIndexReplaced):
 		l.log.Warn("the index of earlier content was not saved; no data is affected, but more bytes are sent after a restart", "reason", err)
 	}
+
 	return size
 }
 
@@ -95,20 +105,25 @@ func (l *indexer) write(file io.Writer, w *codec.IndexWriter, pause func(worked 
 		began := time.Now()
 		buf, more, err = w.Next(buf)
 		l.encoderLock.Unlock()
+
 		if err != nil {
 			return err
 		}
+
 		if more && len(buf) < saveWrite {
 			worked += time.Since(began)
 			continue
 		}
+
 		if _, err := file.Write(buf); err != nil {
 			return err
 		}
 		if err := pause(worked + time.Since(began)); err != nil {
 			return err
 		}
+
 		buf, worked = buf[:0], 0
 	}
+
 	return nil
 }

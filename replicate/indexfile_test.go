@@ -12,7 +12,8 @@ import (
 
 const indexedBytes = 1 << 20
 
-// writeNoise writes the random file with the given seed at off, commits it, and returns the bytes of its packs.
+// writeNoise writes the random file with the given seed at off, commits it, and returns the bytes
+// of its packs.
 func (r *rig) writeNoise(seed byte, off int64) int64 {
 	r.t.Helper()
 	content := make([]byte, indexedBytes)
@@ -52,23 +53,27 @@ func TestIndexAfterCrash(t *testing.T) {
 	r.saveAtOnce = true
 	r.start()
 	r.writeNoise(1, 0)
+
 	var saved []byte
 	testenv.Eventually(t, "the running shipper saves the index", func() (err error) {
 		saved, err = os.ReadFile(r.indexFile())
 		return err
 	})
+
 	r.writeNoise(2, 2<<20)
 	r.reopen()
 	if err := os.WriteFile(r.indexFile(), saved, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	r.start()
 	if wire := r.writeNoise(1, 4<<20+512); wire > 2000 {
 		t.Errorf("a copy of content from before the save took %d bytes of packs", wire)
 	}
 }
 
-// An index file that is missing, damaged or from another group costs only bytes, and the scan rebuilds the index.
+// An index file that is missing, damaged or from another group costs only bytes, and the scan
+// rebuilds the index.
 //
 //weir:race-soak-only
 func TestUnusableIndexFile(t *testing.T) {
@@ -81,11 +86,13 @@ func TestUnusableIndexFile(t *testing.T) {
 			return os.WriteFile(name, f(b), 0o600)
 		}
 	}
+
 	other := newRig(t)
 	other.volume("v", 8<<20)
 	other.start()
 	other.writeNoise(1, 1<<20)
 	other.reopen()
+
 	for name, damage := range map[string]func(name string) error{
 		"missing":       os.Remove,
 		"truncated":     change(func(b []byte) []byte { return b[:len(b)/2] }),
@@ -99,12 +106,15 @@ func TestUnusableIndexFile(t *testing.T) {
 			r.start()
 			r.writeNoise(1, 0)
 			r.reopen()
+
 			if err := damage(r.indexFile()); err != nil {
 				t.Fatal(err)
 			}
+
 			r.start()
 			r.writeNoise(2, 2<<20)
 			r.learned()
+
 			if wire := r.writeNoise(1, 4<<20+512); wire > 2000 {
 				t.Errorf("a copy took %d bytes of packs", wire)
 			}

@@ -6,17 +6,18 @@ import (
 )
 
 const (
-	// fastRate is the link rate, in bytes per second, from which a burst is sent sooner with less compression.
+	// fastRate is the link rate, in bytes per second, from which a burst is sent sooner with less
+	// compression.
 	fastRate = 50e6
 
-	// slowRate is the link rate, in bytes per second, that the strongest compressor fills on two cores. It is measured with epochs
-	// that send at least slowSample bytes.
+	// slowRate is the link rate, in bytes per second, that the strongest compressor fills on two
+	// cores. It is measured with epochs that send at least slowSample bytes.
 	slowRate   = 3e6
 	slowSample = 1 << 20
 )
 
-// linkMeter compares the speed of the link with that of packaging. A burst has no processor budget: it should end soon, so the slower
-// of the two decides its pressure.
+// linkMeter compares the speed of the link with that of packaging. A burst has no processor budget:
+// it should end soon, so the slower of the two decides its pressure.
 type linkMeter struct {
 	sent, waited  float64 // decaying sums over large epochs: pack bytes, and seconds spent waiting for the link
 	slow          bool    // the link is slower than slowRate
@@ -25,8 +26,8 @@ type linkMeter struct {
 
 func (m *linkMeter) fast() bool { return m.sent > 0 && m.sent >= fastRate*m.waited }
 
-// noteRate decides whether the link is slow. Stronger compression shortens the wait for the link, so the link counts as slow
-// until packaging takes most of the time.
+// noteRate decides whether the link is slow. Stronger compression shortens the wait for the link,
+// so the link counts as slow until packaging takes most of the time.
 func (m *linkMeter) noteRate(e *stages.Epoch) {
 	if e.PackBytes < slowSample {
 		return
@@ -39,15 +40,18 @@ func (m *linkMeter) noteRate(e *stages.Epoch) {
 	m.slow = link > waitMin && float64(e.PackBytes) < slowRate*(link+packaging).Seconds()
 }
 
-// noteBottleneck updates burstPressure from a large epoch. At codec.MaxPressure, packaging takes less than half the time and produces a
-// third more bytes, so the thresholds are far apart to avoid oscillation.
+// noteBottleneck updates burstPressure from a large epoch. At codec.MaxPressure, packaging takes
+// less than half the time and produces a third more bytes, so the thresholds are far apart to avoid
+// oscillation.
 func (m *linkMeter) noteBottleneck(used codec.Effort, e *stages.Epoch) {
 	link, packaging := e.Times[stages.Link], e.Times[stages.Packaging]
 	m.sent = m.sent/2 + float64(e.PackBytes)
 	m.waited = m.waited/2 + link.Seconds()
+
 	switch {
 	case link < packaging/4 && m.fast():
-		// Expensive content makes any link look fast, so a link that was the bottleneck first gets bulk packs with zstd.
+		// Expensive content makes any link look fast, so a link that was the bottleneck first gets
+		// bulk packs with zstd.
 		if used.Bulk || used.Pressure > codec.BusyLink {
 			m.burstPressure = codec.MaxPressure
 		}

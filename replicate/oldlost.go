@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// errOldLost means that an epoch cannot be encoded as a delta. The next attempt sends its blocks whole.
+// errOldLost means that an epoch cannot be encoded as a delta. The next attempt sends its blocks
+// whole.
 var errOldLost = errors.New("a write has replaced content of which neither the gateway nor the provider has a good copy")
 
 // oldView is the provider's previous point as the old content of an epoch.
@@ -28,8 +29,8 @@ func (v oldView) ReadAt(p []byte, off int64) error {
 	return err
 }
 
-// packWhole starts packaging the current epoch as a resync commit of only the blocks that it has changed. That needs the leaves of
-// the previous point, but none of its content.
+// packWhole starts packaging the current epoch as a resync commit of only the blocks that it has
+// changed. That needs the leaves of the previous point, but none of its content.
 func (s *Shipper) packWhole(ctx context.Context, term uint64, previous ident.Point, before map[ident.VolumeID]leaf.State) error {
 	volumes, states := slices.Clone(s.current.epoch.Volumes()), map[ident.VolumeID]leaf.State{}
 	for i := range volumes {
@@ -40,6 +41,7 @@ func (s *Shipper) packWhole(ctx context.Context, term uint64, previous ident.Poi
 			return fmt.Errorf("volume %s: reading the leaves of %s: %w", v.Name, previous, err)
 		}
 	}
+
 	p := s.separatePackager(s.share)
 	p.resync = true
 	s.pack(ctx, s.current, p, term, volumes, previous, states)
@@ -49,8 +51,8 @@ func (s *Shipper) packWhole(ctx context.Context, term uint64, previous ident.Poi
 // wholeWindow is the number of leaves that wholeBlocks requests at a time.
 const wholeWindow = 4096
 
-// wholeBlocks widens the extents of v to whole blocks, and leaves out the discarded blocks that were zero already. It removes the
-// old leaves of the resulting blocks from state.
+// wholeBlocks widens the extents of v to whole blocks, and leaves out the discarded blocks that
+// were zero already. It removes the old leaves of the resulting blocks from state.
 func wholeBlocks(ctx context.Context, v *intercept.EpochVolume, old blockdiff.Source, state leaf.State) (out []intercept.Extent, _ leaf.State, err error) {
 	var blocks ranges.Set
 	var leaves []leaf.Leaf
@@ -69,8 +71,10 @@ func wholeBlocks(ctx context.Context, v *intercept.EpochVolume, old blockdiff.So
 			}
 		}
 	}
+
 	for _, r := range blocks.Within(0, v.Size) {
 		out = append(out, intercept.Extent{Off: r.Off, Len: r.Len, Tag: unknownTag})
 	}
+
 	return out, state, nil
 }

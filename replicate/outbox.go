@@ -10,9 +10,9 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// outbox uploads the packs of one epoch, a few at a time, while the epoch is still being encoded. It holds back a small
-// first pack: if no other follows, that pack is sent with the commit, which saves a round trip. An outbox is used by one
-// goroutine.
+// outbox uploads the packs of one epoch, a few at a time, while the epoch is still being encoded.
+// It holds back a small first pack: if no other follows, that pack is sent with the commit, which
+// saves a round trip. An outbox is used by one goroutine.
 type outbox struct {
 	ctx      context.Context
 	puts     *errgroup.Group
@@ -30,6 +30,7 @@ func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint6
 	o, m := &outbox{share: s, dedup: dedup}, s.stages
 	o.puts, o.ctx = errgroup.WithContext(ctx)
 	o.puts.SetLimit(s.pool.puts)
+
 	o.send = func(ctx context.Context, p pack.Pack, on DedupChallenge) error {
 		return timed(ctx, m, func(ctx context.Context) error {
 			if o.resuming {
@@ -38,6 +39,7 @@ func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint6
 					return nil
 				} // if the check failed, send the pack; the upload reports any lasting error
 			}
+
 			if len(p.Lent) > 0 {
 				if err := dedup.lender.PutBorrowed(ctx, group, term, on, p); err == nil || ctx.Err() != nil {
 					for _, l := range p.Lent {
@@ -46,39 +48,48 @@ func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint6
 					return err
 				} // deduplication failed, so fall back to sending the whole pack
 			}
+
 			m.PackQueued(int64(p.Size))
 			return to.PutPack(ctx, group, term, p)
 		})
 	}
+
 	return o
 }
 
-// put queues p for upload. It blocks while too many uploads are in flight, and fails once any upload has failed.
+// put queues p for upload. It blocks while too many uploads are in flight, and fails once any
+// upload has failed.
 func (o *outbox) put(p pack.Pack) error {
 	if o.ctx.Err() != nil {
 		return context.Cause(o.ctx)
 	}
+
 	if !o.begun && len(o.held) == 0 && p.Size <= inlineBytesMax && len(p.Lent) == 0 {
 		o.held = append(o.held, p)
 		return nil
 	}
+
 	before := o.share.stages.Enter(stages.Sending) // while waiting for an upload slot
 	defer o.share.stages.Enter(before)
+
 	for _, k := range append(o.held, p) {
 		var on DedupChallenge
 		if len(k.Lent) > 0 {
 			on, _ = o.dedup.terms()
 		}
+
 		end, err := o.share.send(o.ctx, int64(k.Size), !o.begun)
 		if err != nil {
 			return context.Cause(o.ctx)
 		}
+
 		o.begun = true
 		o.puts.Go(func() error {
 			defer end()
 			return o.send(o.ctx, k, on)
 		})
 	}
+
 	o.held = nil
 	return nil
 }

@@ -9,31 +9,35 @@ import (
 )
 
 const (
-	// burstMin is the size in bytes from which an epoch is large enough to show the bottleneck, and from which a backlog
-	// counts as a burst.
+	// burstMin is the size in bytes from which an epoch is large enough to show the bottleneck, and
+	// from which a backlog counts as a burst.
 	burstMin = 16 << 20
 
-	// An epoch of large writes continues a steady stream if it is below steadyMax bytes, and those before it have caused steadyPressure.
+	// An epoch of large writes continues a steady stream if it is below steadyMax bytes, and those
+	// before it have caused steadyPressure.
 	steadyPressure = 0.1
 	steadyMax      = 48 << 20
 
 	// firstRoundBacklog is the least that is assumed to follow an epoch of a machine's first copy.
 	firstRoundBacklog = 64 << 20
 
-	// overlapMax is the epoch duration from which the gap between two epochs is negligible, so they are not overlapped.
+	// overlapMax is the epoch duration from which the gap between two epochs is negligible, so they
+	// are not overlapped.
 	overlapMax = 10 * time.Second
 
-	// An epoch of a database has at least scatteredWrites writes, of less than scatteredBytes on average. Writes are counted
-	// instead of extents, because the appends to a journal form one extent.
+	// An epoch of a database has at least scatteredWrites writes, of less than scatteredBytes on
+	// average. Writes are counted instead of extents, because the appends to a journal form one
+	// extent.
 	scatteredWrites = 128
 	scatteredBytes  = 128 << 10
 
-	// Commits that copy whole pages to a journal are long enough to be bulk data, but their tags predict that they shrink by this factor.
+	// Commits that copy whole pages to a journal are long enough to be bulk data, but their tags
+	// predict that they shrink by this factor.
 	journalGain = 10
 )
 
-// pacer chooses the effort for each epoch. A steady stream of writes is held to the processor budget, and a burst adapts to the link.
-// It is used by Run's goroutine.
+// pacer chooses the effort for each epoch. A steady stream of writes is held to the processor
+// budget, and a burst adapts to the link. It is used by Run's goroutine.
 type pacer struct {
 	budget processorBudget
 	link   linkMeter
@@ -44,7 +48,8 @@ type pacer struct {
 	lastBulk time.Time     // when the last epoch was sealed, if it could use bulk packs
 }
 
-// newPacer returns a pacer for a group that shares the given cores with others. all is the load of all of them.
+// newPacer returns a pacer for a group that shares the given cores with others. all is the load of
+// all of them.
 func newPacer(now func() time.Time, cores int, all *loadAverage) *pacer {
 	return &pacer{least: burstMin, budget: processorBudget{now: now, cores: float64(cores), all: all}}
 }
@@ -68,8 +73,8 @@ func (d demand) scattered() bool {
 	return shortWrites && !newContent && !d.firstSync
 }
 
-// effort holds the packaging settings of an epoch. They stay fixed for that epoch, so that packs rebuilt after a broken
-// session equal those already sent.
+// effort holds the packaging settings of an epoch. They stay fixed for that epoch, so that packs
+// rebuilt after a broken session equal those already sent.
 type effort struct {
 	codec.Effort
 	bytes int64 // size of the epoch
@@ -80,20 +85,24 @@ func (p *pacer) choose(d demand) effort {
 	if d.firstRound { // all of it is one burst, although the gateway sees no more backlog than it lets the machine write
 		return effort{p.burstEffort(max(d.backlog, firstRoundBacklog)), d.bytes}
 	}
+
 	large := d.bytes >= p.least && !d.scattered() && !d.accumulated
 	e := codec.Effort{Pressure: p.budget.pressure()}
 	continues := e.Pressure > steadyPressure && d.bytes < steadyMax
 	e.Steady = !large || continues
+
 	switch {
 	case large && (p.inBurst(d) || e.Pressure >= codec.MaxPressure):
 		e = p.burstEffort(max(p.burst+d.backlog, p.least))
 	case p.link.slow && (e.Pressure == 0 || !d.scattered()):
 		e.Pressure = codec.SlowLink
 	}
+
 	p.burst += d.bytes
 	if d.backlog < p.least {
 		p.burst = 0
 	}
+
 	p.lastBulk = time.Time{}
 	if e.Bulk {
 		p.lastBulk = d.sealed
@@ -101,8 +110,9 @@ func (p *pacer) choose(d demand) effort {
 	return effort{e, d.bytes}
 }
 
-// inBurst reports whether a large epoch is one of several. A burst with bulk packs continues without a backlog while hosts write at
-// fastRate or more. Otherwise it would end whenever replication catches up, and the next epoch would fall behind again.
+// inBurst reports whether a large epoch is one of several. A burst with bulk packs continues
+// without a backlog while hosts write at fastRate or more. Otherwise it would end whenever
+// replication catches up, and the next epoch would fall behind again.
 func (p *pacer) inBurst(d demand) bool {
 	fastWriter := !p.lastBulk.IsZero() && float64(d.bytes) >= fastRate*d.sealed.Sub(p.lastBulk).Seconds()
 	return d.backlog >= p.least || p.burst > 0 || fastWriter
@@ -147,6 +157,7 @@ func (p *pacer) demandOf(g *intercept.Group, epochs ...*intercept.Epoch) demand 
 		firstRound: e.InFirstRound(),
 		firstSync:  firstSyncLeft(g) > 0,
 	}
+
 	for _, v := range e.Volumes() {
 		for _, x := range v.Extents {
 			switch {
@@ -158,12 +169,14 @@ func (p *pacer) demandOf(g *intercept.Group, epochs ...*intercept.Epoch) demand 
 			}
 		}
 	}
+
 	fromLog := !pending.Overflow && !d.firstSync && d.bytes <= pending.Bytes
 	d.accumulated = fromLog && pending.Bytes < int64(pending.Epochs)*p.least/4
 	return d
 }
 
-// dataBytes returns the number of bytes to package in the volumes of an epoch, excluding zero extents.
+// dataBytes returns the number of bytes to package in the volumes of an epoch, excluding zero
+// extents.
 func dataBytes(volumes []intercept.EpochVolume) (n int64) {
 	for i := range volumes {
 		for _, x := range volumes[i].Extents {
@@ -184,7 +197,8 @@ func firstSyncLeft(g *intercept.Group) (left int64) {
 	return left
 }
 
-// backlog estimates the bytes that wait behind the given epochs in flight, in sealed epochs and unfinished first syncs.
+// backlog estimates the bytes that wait behind the given epochs in flight, in sealed epochs and
+// unfinished first syncs.
 func backlog(g *intercept.Group, epochs ...*intercept.Epoch) int64 {
 	sealed, left := g.Pending().Bytes, firstSyncLeft(g)
 	for _, e := range epochs {

@@ -20,12 +20,24 @@ func TestSteadyWritesAreNoBurst(t *testing.T) {
 		demand
 		steady bool
 	}{
-		"a copy in short writes":         {demand{writes: large / (24 << 10), bulk: large * 3 / 4, bulkExpected: large / 8}, false},
-		"a copy of known files":          {demand{writes: large / (200 << 10), bulk: large, bulkExpected: large / 100}, false},
+		"a copy in short writes": {demand{
+			writes:       large / (24 << 10),
+			bulk:         large * 3 / 4,
+			bulkExpected: large / 8,
+		}, false},
+		"a copy of known files": {demand{
+			writes:       large / (200 << 10),
+			bulk:         large,
+			bulkExpected: large / 100,
+		}, false},
 		"a first sync beside a database": {demand{writes: large / (8 << 10), firstSync: true}, false},
 		"pages":                          {demand{writes: large / (8 << 10)}, true},
-		"a journal with whole pages":     {demand{writes: large / (80 << 10), bulk: large, bulkExpected: large / 30}, true},
-		"a slow writer after a delay":    {demand{writes: large / (1 << 20), accumulated: true}, true},
+		"a journal with whole pages": {demand{
+			writes:       large / (80 << 10),
+			bulk:         large,
+			bulkExpected: large / 30,
+		}, true},
+		"a slow writer after a delay": {demand{writes: large / (1 << 20), accumulated: true}, true},
 	} {
 		p := stoppedPacer()
 		p.committed(effort{bytes: large}, stages.Epoch{PackBytes: large, Times: stages.Times{stages.Packaging: time.Second}})
@@ -58,7 +70,8 @@ func TestPacerNoticesASlowLink(t *testing.T) {
 	}
 }
 
-// If the packaging of a burst falls behind a link that was the bottleneck, the searches are given up before the compression is.
+// If the packaging of a burst falls behind a link that was the bottleneck, the searches are given
+// up before the compression is.
 func TestPacerLowersTheEffortInSteps(t *testing.T) {
 	p := stoppedPacer()
 	p.link.burstPressure = codec.BusyLink
@@ -94,6 +107,7 @@ func TestPacer(t *testing.T) {
 		}
 		p.committed(e, stages.Epoch{PackBytes: step.bytes, Times: stages.Times{stages.Packaging: 100, stages.Link: step.link}})
 	}
+
 	p = stoppedPacer()
 	if p.committed(effort{bytes: large}, stages.Epoch{PackBytes: 10e6, Times: stages.Times{stages.Packaging: time.Minute, stages.Link: time.Second}}); p.link.burstPressure != 0 {
 		t.Errorf("a dear epoch on a link of 10 MB/s leads to pressure %v", p.link.burstPressure)
@@ -125,11 +139,13 @@ func TestPacerChoosesBulk(t *testing.T) {
 	}
 }
 
-// Replication that catches up with a fast writer keeps using bulk packs, until the writer slows down.
+// Replication that catches up with a fast writer keeps using bulk packs, until the writer slows
+// down.
 func TestBurstContinuesWithFastWriter(t *testing.T) {
 	const large = 4 * burstMin
 	p, sealed := stoppedPacer(), time.Now()
 	p.committed(effort{bytes: large}, stages.Epoch{PackBytes: large, Times: stages.Times{stages.Packaging: time.Second}})
+
 	for i, step := range []struct {
 		after   time.Duration
 		backlog int64

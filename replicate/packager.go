@@ -13,8 +13,9 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// packager turns a sealed epoch into packs and the commit that lists them. It keeps the state that outlives an epoch: the
-// encoder's index of earlier content and each volume's file-system map. It is used by one goroutine.
+// packager turns a sealed epoch into packs and the commit that lists them. It keeps the state that
+// outlives an epoch: the encoder's index of earlier content and each volume's file-system map. It
+// is used by one goroutine.
 type packager struct {
 	encoder   *codec.Encoder
 	maps      map[ident.VolumeID]*classify.Map
@@ -31,11 +32,13 @@ type packager struct {
 	scrambled map[ident.VolumeID]uint64               // bytes, also for the last epoch
 }
 
-// mapHeadBytes is the size of the area at the start of a volume that holds the partition table and the first superblock.
+// mapHeadBytes is the size of the area at the start of a volume that holds the partition table and
+// the first superblock.
 const mapHeadBytes = 2 << 20
 
-// pack encodes the given volumes of e against the previous point, and passes each pack to put in stream order. states
-// holds the state hashes at the previous point. The commit lists every volume of the group at the epoch's end.
+// pack encodes the given volumes of e against the previous point, and passes each pack to put in
+// stream order. states holds the state hashes at the previous point. The commit lists every volume
+// of the group at the epoch's end.
 func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []intercept.EpochVolume, previous ident.Point, group ident.GroupID,
 	timeline ident.Timeline, states map[ident.VolumeID]leaf.State, put func(pack.Pack) error) (*chain.Commit, error) {
 	sensitivity, traced := p.settings.current()
@@ -52,10 +55,12 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 			changes[i].Sensitivity = &s
 		}
 	}
+
 	p.encoder.Record(nil)
 	if traced != nil && !inFirstSync(volumes) { // the decisions of a first sync would fill the trace, and slow the sync down
 		p.encoder.Record(traced)
 	}
+
 	sum, err := p.encoder.Encode(ctx, changes, put)
 	if err != nil {
 		return nil, fmt.Errorf("packaging the epoch that ends at %d: %w", e.End(), err)
@@ -63,21 +68,31 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 	if err := p.tracer.record(ctx, traced, e.SealedAt(), volumes, changes, sum.Packs); err != nil {
 		return nil, fmt.Errorf("packaging the epoch that ends at %d: %w", e.End(), err)
 	}
+
 	p.calibrate(p.encoder, changes)
 	c := newCommit(e, group, timeline, previous)
 	c.Packs = sum.Packs
+
 	if p.resync {
 		c.MarkResync()
 	}
+
 	p.encodings = make(map[ident.VolumeID]codec.EncodingCounts)
 	p.scrambled = make(map[ident.VolumeID]uint64)
+
 	for i, v := range volumes {
 		p.encodings[v.ID], p.scrambled[v.ID] = sum.Volumes[i].Encodings, sum.Volumes[i].Scrambled
 		c.Volumes = append(c.Volumes, chain.VolumeState{
-			Volume: v.ID, Name: v.Name, Size: v.Size, BlockSize: v.BlockSize,
-			State: sum.Volumes[i].State, Counts: sum.Volumes[i].Counts, Partial: v.Partial,
+			Volume:    v.ID,
+			Name:      v.Name,
+			Size:      v.Size,
+			BlockSize: v.BlockSize,
+			State:     sum.Volumes[i].State,
+			Counts:    sum.Volumes[i].Counts,
+			Partial:   v.Partial,
 		})
 	}
+
 	if p.amend != nil {
 		p.amend(c)
 	}
@@ -86,7 +101,15 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 
 // newCommit returns the commit of e without packs and volumes.
 func newCommit(e *intercept.Epoch, group ident.GroupID, timeline ident.Timeline, previous ident.Point) *chain.Commit {
-	return &chain.Commit{Group: group, Timeline: timeline, Previous: previous, First: e.First(), End: e.End(), Time: e.SealedAt().UnixNano(), Name: e.Name()}
+	return &chain.Commit{
+		Group:    group,
+		Timeline: timeline,
+		Previous: previous,
+		First:    e.First(),
+		End:      e.End(),
+		Time:     e.SealedAt().UnixNano(),
+		Name:     e.Name(),
+	}
 }
 
 func codecExtents(list []intercept.Extent) []codec.Extent {
@@ -110,22 +133,25 @@ func (p *packager) change(v intercept.EpochVolume, state leaf.State) codec.Volum
 	return ch
 }
 
-// mapEpochs is the minimum number of epochs for which the map of a recognised file system is reused. A busy file system
-// changes its group descriptors in every epoch, and scanning its directories takes many reads.
+// mapEpochs is the minimum number of epochs for which the map of a recognised file system is
+// reused. A busy file system changes its group descriptors in every epoch, and scanning its
+// directories takes many reads.
 const mapEpochs = 16
 
-// fileSystemMap returns the file-system map of v. It rereads the map if the epoch may have changed the layout, subject to
-// mapEpochs.
+// fileSystemMap returns the file-system map of v. It rereads the map if the epoch may have changed
+// the layout, subject to mapEpochs.
 func (p *packager) fileSystemMap(v intercept.EpochVolume) *classify.Map {
 	m, known := p.maps[v.ID]
 	p.ages[v.ID]++
 	if known && (m.FileSystem() != "" && p.ages[v.ID] < mapEpochs || !touchesLayout(m, v.Extents)) {
 		return m
 	}
+
 	fresh, err := classify.ReadMap(v.New, v.Size)
 	if err != nil {
 		return m // a stale map affects only classification, not replication
 	}
+
 	p.maps[v.ID], p.ages[v.ID] = fresh, 0
 	if p.learn != nil {
 		p.learn(v.ID, fresh)
@@ -146,5 +172,6 @@ func touchesLayout(m *classify.Map, written []intercept.Extent) bool {
 			return true
 		}
 	}
+
 	return false
 }

@@ -16,8 +16,9 @@ const (
 	cachedPages = 256 // for each volume, while an epoch is packaged
 )
 
-// partialOld is the codec.Partial of a volume without a local copy. Of a block that the epoch overwrites, it knows the parts that
-// signatures have located in the new content. Other blocks are known if the machine's disk still has them.
+// partialOld is the codec.Partial of a volume without a local copy. Of a block that the epoch
+// overwrites, it knows the parts that signatures have located in the new content. Other blocks are
+// known if the machine's disk still has them.
 type partialOld struct {
 	remote *PointView
 	local  intercept.LeafView // nil if the gateway's old state is not the provider's
@@ -59,8 +60,15 @@ var _ codec.Partial = (*partialOld)(nil)
 var errOldUnknown = errors.New("the old content is unknown")
 
 func newPartialOld(remote *PointView, local intercept.LeafView, new intercept.View) *partialOld {
-	return &partialOld{remote: remote, local: local, new: new, leaves: map[int64]leaf.Leaf{}, overwritten: map[int64]*oldBlock{},
-		compressible: map[int64]bool{}, known: map[int64]uint8{}}
+	return &partialOld{
+		remote:       remote,
+		local:        local,
+		new:          new,
+		leaves:       map[int64]leaf.Leaf{},
+		overwritten:  map[int64]*oldBlock{},
+		compressible: map[int64]bool{},
+		known:        map[int64]uint8{},
+	}
 }
 
 func (o *partialOld) Compressible(block int64) bool { return o.compressible[block] }
@@ -80,9 +88,11 @@ func (o *partialOld) Leaves(dst []leaf.Leaf, first int64) error {
 		}
 		return nil
 	}
+
 	if err := o.local.Leaves(dst, first); err != nil || !slices.Contains(dst, leaf.Bad) {
 		return err
 	}
+
 	for _, v := range o.holders() {
 		theirs, err := v.Leaves()(v.ctx, first, int64(len(dst)))
 		if err != nil {
@@ -94,6 +104,7 @@ func (o *partialOld) Leaves(dst []leaf.Leaf, first int64) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -144,7 +155,8 @@ func (o *partialOld) ReadAt(p []byte, off int64) (err error) {
 	return err
 }
 
-// readOverwritten reads from byte at of an overwritten block, as far as its cells are adjacent in the new content.
+// readOverwritten reads from byte at of an overwritten block, as far as its cells are adjacent in
+// the new content.
 func (o *partialOld) readOverwritten(b *oldBlock, p []byte, at int) (n int, err error) {
 	off := b.offset(at)
 	if off < 0 {
@@ -165,11 +177,14 @@ func (o *partialOld) readUnchanged(p []byte, off int64) error {
 		clear(p)
 		return nil
 	}
+
 	if o.local == nil || off < 0 {
 		return errOldUnknown
 	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	number := off / pageBytes
 	page := &o.pages[number%cachedPages]
 	if page.data == nil || page.number != number {
@@ -180,25 +195,30 @@ func (o *partialOld) readUnchanged(p []byte, off int64) error {
 		}
 		*page = oldPage{number, data}
 	}
+
 	if o.known[number]>>(off%pageBytes/leaf.BlockSize)&1 == 0 {
 		return errOldUnknown
 	}
+
 	copy(p, page.data[off%pageBytes:])
 	return nil
 }
 
-// loadLocked reads a page. If a block that the encoder may have used is no longer available, it takes the page from the provider.
+// loadLocked reads a page. If a block that the encoder may have used is no longer available, it
+// takes the page from the provider.
 func (o *partialOld) loadLocked(data []byte, number int64) error {
 	found, err := o.local.ReadAvailable(data, number*pageBlocks)
 	if err != nil {
 		return err
 	}
+
 	var available uint8
 	for i, ok := range found {
 		if ok {
 			available |= 1 << i
 		}
 	}
+
 	known := o.known[number]
 	if known&^available != 0 {
 		return o.fetch(data, number*pageBlocks)

@@ -25,8 +25,8 @@ const (
 	checkEveryMax   = 9 * time.Second // a node pings a connection after 10 s of silence, which costs about as much as a check
 )
 
-// Pool holds the resources that the shippers of one gateway share by weighted fair queuing. It is safe for concurrent
-// use.
+// Pool holds the resources that the shippers of one gateway share by weighted fair queuing. It is
+// safe for concurrent use.
 type Pool struct {
 	buffers *fair.Queue // one slot is the memory for one piece
 	workers *fair.Queue // one slot is one CPU
@@ -47,8 +47,10 @@ type Pool struct {
 // NewPool returns a Pool. It needs no closing.
 func NewPool(opt PoolOptions) *Pool {
 	memory := max(cmp.Or(opt.MemoryBytes, codec.DefaultMemory()), poolBytesMin)
-	// One group can keep all workers busy while one of its pieces waits for the link, and still leave the memory for one
-	// piece to the other groups. While bulk data holds all buffers, important work gets one piece beyond the budget.
+
+	// One group can keep all workers busy while one of its pieces waits for the link, and still
+	// leave the memory for one piece to the other groups. While bulk data holds all buffers,
+	// important work gets one piece beyond the budget.
 	pieces := min(Workers()+2, int(memory/4*3/codec.PieceMemory))
 	puts := putsInFlight(Workers(), memory)
 	return &Pool{
@@ -61,14 +63,14 @@ func NewPool(opt PoolOptions) *Pool {
 	}
 }
 
-// putsInFlight returns the number of packs that may wait for their acknowledgement. It grows with the rate at which the workers can
-// produce them, as far as a quarter of the memory holds them.
+// putsInFlight returns the number of packs that may wait for their acknowledgement. It grows with
+// the rate at which the workers can produce them, as far as a quarter of the memory holds them.
 func putsInFlight(workers int, memory int64) int {
 	return max(putsMin, min(2*workers, int(memory/4/pack.MaxBytes)))
 }
 
-// nextCheck returns the time until the next check of an idle session. All groups check at the same time, because waking
-// the two processes costs several times as much as the check itself.
+// nextCheck returns the time until the next check of an idle session. All groups check at the same
+// time, because waking the two processes costs several times as much as the check itself.
 func (p *Pool) nextCheck() time.Duration {
 	p.round.Lock()
 	defer p.round.Unlock()

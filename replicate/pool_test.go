@@ -51,7 +51,8 @@ func (s *sender) run(ctx context.Context, p *Pool) {
 	_, _ = out.wait() // it was cancelled
 }
 
-// TestLinkIsShared counts how many of 1000 packs a group of weight 100 gets to send, on a simulated clock.
+// TestLinkIsShared counts how many of 1000 packs a group of weight 100 gets to send, on a simulated
+// clock.
 func TestLinkIsShared(t *testing.T) {
 	for name, c := range map[string]struct {
 		neighbour *sender
@@ -65,6 +66,7 @@ func TestLinkIsShared(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Second)
 			defer cancel()
+
 			pool, own, link := NewPool(PoolOptions{}), &sender{weight: 100}, make(chan struct{}, 1)
 			var all sync.WaitGroup
 			for _, s := range []*sender{c.neighbour, own} {
@@ -72,6 +74,7 @@ func TestLinkIsShared(t *testing.T) {
 				all.Go(func() { s.run(ctx, pool) })
 				synctest.Wait()
 			}
+
 			all.Wait()
 			if got := own.packs.Load(); got < c.want-30 || got > c.want+30 {
 				t.Errorf("beside a neighbour that is %s: %d packs, want %d", name, got, c.want)
@@ -80,12 +83,14 @@ func TestLinkIsShared(t *testing.T) {
 	}
 }
 
-// TestIdleSessionsAreCheckedTogether counts how often 200 groups that fell idle at different times wake the process in a minute.
+// TestIdleSessionsAreCheckedTogether counts how often 200 groups that fell idle at different times
+// wake the process in a minute.
 func TestIdleSessionsAreCheckedTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const groups = 200
 		pool, end := NewPool(PoolOptions{}), time.Now().Add(time.Minute)
 		pool.running.Store(groups)
+
 		var mu sync.Mutex
 		var idle sync.WaitGroup
 		checks := make(map[int64]int)
@@ -103,6 +108,7 @@ func TestIdleSessionsAreCheckedTogether(t *testing.T) {
 				}
 			})
 		}
+
 		idle.Wait()
 		if rounds := int(time.Minute/checkEveryMax) + 1; len(checks) != rounds {
 			t.Errorf("sessions are checked at %d times, want %d", len(checks), rounds)
@@ -115,6 +121,7 @@ func TestIdleStatusIsShared(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)
 	r.start()
+
 	var seen []Status
 	for i := range 2 {
 		if err := v.WriteAt([]byte("written"), int64(i)<<12, false); err != nil {
@@ -127,6 +134,7 @@ func TestIdleStatusIsShared(t *testing.T) {
 			t.Error("the counts are copied although nothing was committed")
 		}
 	}
+
 	if seen[0].Encodings[v.ID()] == seen[1].Encodings[v.ID()] {
 		t.Error("the counts before and after a commit are the same")
 	}
@@ -137,12 +145,14 @@ func TestIndexBudget(t *testing.T) {
 	b := newIndexBudget(800, func() time.Time { return now })
 	idle, heavy, light := b.claim(), b.claim(), b.claim()
 	heavy.setWeight(400)
+
 	expect := func(what string, c *indexClaim, bytes, limit int64, drop bool) {
 		t.Helper()
 		if l, d := c.report(bytes); l != limit || d != drop {
 			t.Errorf("%s: limit %d, drop %v; want %d, %v", what, l, d, limit, drop)
 		}
 	}
+
 	idle.touch()
 	now = now.Add(24 * time.Hour)
 	heavy.touch()
@@ -158,7 +168,8 @@ func TestIndexBudget(t *testing.T) {
 	expect("when it is not", light, 100, 400, false)
 }
 
-// Even if the budget fits all idle indexes, only the latest of 200 small ones stay. A large one stays however old it is.
+// Even if the budget fits all idle indexes, only the latest of 200 small ones stay. A large one
+// stays however old it is.
 func TestManyIdleIndexes(t *testing.T) {
 	now := time.Now()
 	b := newIndexBudget(64<<30, func() time.Time { return now })
@@ -169,6 +180,7 @@ func TestManyIdleIndexes(t *testing.T) {
 		c.report(bytes)
 		claims, now = append(claims, c), now.Add(indexIdle)
 	}
+
 	b.dropIdle()
 	for i, c := range claims {
 		if c.evicted != (i > 0 && i <= 190) {
@@ -183,6 +195,7 @@ func TestIndexIsGivenBackAndLearnedAgain(t *testing.T) {
 	v, file := r.volume("v", 1<<20), make([]byte, 128<<10)
 	_, _ = rand.NewChaCha8([32]byte{3}).Read(file) // never fails
 	r.start()
+
 	write := func(p []byte, off int64) {
 		if err := v.WriteAt(p, off, false); err != nil {
 			t.Fatal(err)
@@ -190,22 +203,27 @@ func TestIndexIsGivenBackAndLearnedAgain(t *testing.T) {
 		r.commit()
 		r.learned()
 	}
+
 	write(file, 0)
 	l, budget := r.ship.indexer, r.ship.opt.Pool.indexes
 	budget.mu.Lock()
 	budget.now = func() time.Time { return time.Now().Add(time.Hour) }
 	budget.mu.Unlock()
+
 	neighbour := budget.claim()
 	neighbour.touch()
 	neighbour.report(budget.bytes)
+
 	testenv.Until(t, "the index is dropped", func() bool {
 		l.encoderLock.Lock()
 		defer l.encoderLock.Unlock()
 		return l.encoder.IndexMemory() == 0
 	})
+
 	neighbour.report(0)
 	write([]byte("awake"), 256<<10)
 	write(file, 512<<10)
+
 	if r.same(v); r.store.commits[len(r.store.commits)-1].PackBytes() > 1000 {
 		t.Error("a copy of what was known travels as new")
 	}

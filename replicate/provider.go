@@ -14,25 +14,26 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Provider is the Shipper's interface to the provider cluster. Every call is idempotent, and blocks until it is answered
-// or ctx ends. The errors are defined in replicate/rpc.
+// Provider is the Shipper's interface to the provider cluster. Every call is idempotent, and blocks
+// until it is answered or ctx ends. The errors are defined in replicate/rpc.
 type Provider interface {
 	// OpenSession opens a session for the group under the next session term.
 	OpenSession(ctx context.Context, r SessionRequest) (Session, error)
 
-	// PutPack returns when a quorum of the group's replicas has the pack on stable storage. It does not retain p.Bytes.
-	// If p is Pooled, the caller must not use p.Bytes afterwards.
+	// PutPack returns when a quorum of the group's replicas has the pack on stable storage. It does
+	// not retain p.Bytes. If p is Pooled, the caller must not use p.Bytes afterwards.
 	PutPack(ctx context.Context, group ident.GroupID, term uint64, p pack.Pack) error
 
-	// HasPack reports whether a quorum of the group's replicas has the pack on stable storage already.
+	// HasPack reports whether a quorum of the group's replicas has the pack on stable storage
+	// already.
 	HasPack(ctx context.Context, group ident.GroupID, term uint64, p pack.Ref) (bool, error)
 
-	// CheckSession returns nil if term is the group's current session term, and rpc.ErrStaleTerm if it is not. It returns
-	// rpc.ErrUnknown if the cluster has lost the term or the point head.
+	// CheckSession returns nil if term is the group's current session term, and rpc.ErrStaleTerm if
+	// it is not. It returns rpc.ErrUnknown if the cluster has lost the term or the point head.
 	CheckSession(ctx context.Context, group ident.GroupID, term uint64, head ident.Point) error
 
-	// Commit turns c into a point, exactly once however often it is called. inline holds the packs of c that were not
-	// uploaded with PutPack.
+	// Commit turns c into a point, exactly once however often it is called. inline holds the packs
+	// of c that were not uploaded with PutPack.
 	Commit(ctx context.Context, term uint64, c *chain.Commit, inline []pack.Pack) (number uint64, err error)
 }
 
@@ -73,16 +74,18 @@ var _ Provider = (*Remote)(nil)
 
 // Remote is a Provider that calls the cluster through an rpc.Client.
 type Remote struct {
-	// Now is the clock that commit times come from. Its reading is sent with each commit, so that the provider can
-	// correct for clock skew. If Now is nil, no reading is sent. Set it before the first call.
+	// Now is the clock that commit times come from. Its reading is sent with each commit, so that
+	// the provider can correct for clock skew. If Now is nil, no reading is sent. Set it before the
+	// first call.
 	Now func() time.Time
 
-	// Ballot returns the ballot that the primary of a pair holds, or nil. It is sent with each request for a session, which fails with
-	// rpc.ErrOutvoted once the partner has taken over. Ballot may be nil. Set it before the first call.
+	// Ballot returns the ballot that the primary of a pair holds, or nil. It is sent with each
+	// request for a session, which fails with rpc.ErrOutvoted once the partner has taken over.
+	// Ballot may be nil. Set it before the first call.
 	Ballot func() *rpc.Ballot
 
-	// OnHandover is called when a reply says that another gateway waits for the group. It must not block, and may be nil. Set it before
-	// the first call.
+	// OnHandover is called when a reply says that another gateway waits for the group. It must not
+	// block, and may be nil. Set it before the first call.
 	OnHandover func()
 
 	client *rpc.Client
@@ -119,6 +122,7 @@ func (r *Remote) OpenSession(ctx context.Context, q SessionRequest) (Session, er
 	if err != nil {
 		return Session{}, err
 	}
+
 	r.stuck.Store(q.Group, reply.GetStuck())
 	r.learnNodes(ctx)
 	s := Session{Term: reply.GetTerm(), FormatMax: reply.GetFormatMax(), States: make(map[ident.VolumeID]leaf.State)}
@@ -131,9 +135,11 @@ func (r *Remote) OpenSession(ctx context.Context, q SessionRequest) (Session, er
 	if s.Volumes, err = toVolumes(reply.GetVolumes()); err != nil {
 		return Session{}, fmt.Errorf("volume in session reply: %w", err)
 	}
+
 	for _, v := range s.Volumes {
 		s.States[v.Volume] = v.State
 	}
+
 	return s, nil
 }
 
@@ -145,16 +151,23 @@ func toVolumes(list []*rpc.VolumeState) ([]chain.VolumeState, error) {
 		if err != nil || len(v.GetStateHash()) != 16 {
 			return nil, fmt.Errorf("%w: ID of %d, state hash of %d bytes", rpc.ErrBadRequest, len(v.GetVolume()), len(v.GetStateHash()))
 		}
+
 		out = append(out, chain.VolumeState{
-			Volume: ident.VolumeID{UUID: id}, Name: v.GetName(), Size: v.GetSize(), BlockSize: int(v.GetBlockSize()),
-			State: leaf.StateOf([16]byte(v.GetStateHash())), Partial: v.GetPartial(),
+			Volume:    ident.VolumeID{UUID: id},
+			Name:      v.GetName(),
+			Size:      v.GetSize(),
+			BlockSize: int(v.GetBlockSize()),
+			State:     leaf.StateOf([16]byte(v.GetStateHash())),
+			Partial:   v.GetPartial(),
 		})
 	}
+
 	return out, nil
 }
 
-// learnNodes fetches the addresses of all cluster nodes, so that a gateway that was configured with only one node can
-// find the next leader. If the call fails, the client keeps the addresses that it has.
+// learnNodes fetches the addresses of all cluster nodes, so that a gateway that was configured with
+// only one node can find the next leader. If the call fails, the client keeps the addresses that it
+// has.
 func (r *Remote) learnNodes(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
 	defer cancel()
@@ -186,13 +199,20 @@ func (r *Remote) PutPack(ctx context.Context, group ident.GroupID, term uint64, 
 }
 
 func (r *Remote) HasPack(ctx context.Context, group ident.GroupID, term uint64, p pack.Ref) (bool, error) {
-	reply, err := r.calls.HavePacks(ctx, &rpc.HavePacksRequest{Group: group.UUID[:], Term: term,
-		Packs: []*rpc.PackRef{{Id: p.ID[:], Size: p.Size}}})
+	reply, err := r.calls.HavePacks(ctx, &rpc.HavePacksRequest{
+		Group: group.UUID[:],
+		Term:  term,
+		Packs: []*rpc.PackRef{{Id: p.ID[:], Size: p.Size}},
+	})
 	return err == nil && len(reply.GetMissing()) == 0, err
 }
 
 func (r *Remote) CheckSession(ctx context.Context, group ident.GroupID, term uint64, head ident.Point) error {
-	reply, err := r.calls.HavePacks(ctx, &rpc.HavePacksRequest{Group: group.UUID[:], Term: term, KnownHead: rpc.FromPoint(head)})
+	reply, err := r.calls.HavePacks(ctx, &rpc.HavePacksRequest{
+		Group:     group.UUID[:],
+		Term:      term,
+		KnownHead: rpc.FromPoint(head),
+	})
 	r.stuck.Store(group, reply.GetStuck())
 	r.noteHandover(reply.GetHandoverWanted())
 	return err
@@ -204,10 +224,16 @@ func (r *Remote) noteHandover(wanted bool) {
 	}
 }
 
-// ReportHandover tells the leader that this gateway holds its hosts' writes and, with drained, that all earlier ones are committed.
-// It reports whether another gateway still waits for the group. The error is rpc.ErrStaleTerm once that gateway has taken it.
+// ReportHandover tells the leader that this gateway holds its hosts' writes and, with drained, that
+// all earlier ones are committed. It reports whether another gateway still waits for the group. The
+// error is rpc.ErrStaleTerm once that gateway has taken it.
 func (r *Remote) ReportHandover(ctx context.Context, group ident.GroupID, term uint64, drained bool) (wanted bool, _ error) {
-	reply, err := r.calls.HavePacks(ctx, &rpc.HavePacksRequest{Group: group.UUID[:], Term: term, Draining: true, Drained: drained})
+	reply, err := r.calls.HavePacks(ctx, &rpc.HavePacksRequest{
+		Group:    group.UUID[:],
+		Term:     term,
+		Draining: true,
+		Drained:  drained,
+	})
 	return reply.GetHandoverWanted(), err
 }
 
@@ -216,13 +242,16 @@ func (r *Remote) Commit(ctx context.Context, term uint64, c *chain.Commit, inlin
 	if r.Now != nil {
 		q.Clock = r.Now().UnixNano()
 	}
+
 	for _, p := range inline {
 		q.Packs = append(q.Packs, p.Bytes)
 	}
+
 	reply, err := r.commits.send(ctx, r.calls, q, c)
 	if err != nil {
 		return 0, err
 	}
+
 	r.stuck.Store(c.Group, reply.GetStuck())
 	r.noteHandover(reply.GetHandoverWanted())
 	return reply.GetNumber(), nil

@@ -29,23 +29,32 @@ func (s *Shipper) packPublished(ctx context.Context, term uint64, ledger interce
 	if errors.Is(err, errNotListed) {
 		c, copier, err = s.publish(ctx, ledger, false)
 	}
+
 	if errors.Is(err, errNotStaged) {
 		return s.packUnstaged(ctx, term, ledger)
 	} else if err != nil {
 		return err
 	}
-	k := &packing{out: newOutbox(ctx, s.opt.Provider, group.ID(), term, nil, s.share), cancel: func() {}, done: make(chan struct{}), commit: c}
+
+	k := &packing{
+		out:    newOutbox(ctx, s.opt.Provider, group.ID(), term, nil, s.share),
+		cancel: func() {},
+		done:   make(chan struct{}),
+		commit: c,
+	}
+
 	h.packing, h.accept = k, func() {}
 	s.stages.Begin(0, 0, s.opt.Carried)
 	for _, p := range copier.Packs() {
 		c.Packs, k.err = append(c.Packs, p.Ref), cmp.Or(k.err, k.out.put(p))
 	}
+
 	close(k.done)
 	return nil
 }
 
-// publish encodes the current epoch as copies from the staging volumes. With listed, it asks the provider only about the blocks that the
-// round has written, where those are known.
+// publish encodes the current epoch as copies from the staging volumes. With listed, it asks the
+// provider only about the blocks that the round has written, where those are known.
 func (s *Shipper) publish(ctx context.Context, ledger intercept.Ledger, listed bool) (*chain.Commit, *codec.Copier, error) {
 	epoch, copier := s.current.epoch, codec.NewCopier()
 	c := newCommit(epoch, s.opt.Group.ID(), s.opt.Group.Timeline(), ledger.Committed)
@@ -54,6 +63,7 @@ func (s *Shipper) publish(ctx context.Context, ledger intercept.Ledger, listed b
 		if listed {
 			comparison.Only = s.writtenInRound(ledger.Committed, &v)
 		}
+
 		state, err := s.copyStaged(ctx, copier, v.ID, comparison, ledger.States[v.ID])
 		if err == nil && comparison.Only != nil {
 			err = checkListed(ctx, v.ID, comparison.Local, state)
@@ -61,12 +71,21 @@ func (s *Shipper) publish(ctx context.Context, ledger intercept.Ledger, listed b
 		if err != nil {
 			return nil, nil, fmt.Errorf("volume %s: completing a staged round: %w", v.Name, err)
 		}
-		c.Volumes = append(c.Volumes, chain.VolumeState{Volume: v.ID, Name: v.Name, Size: v.Size, BlockSize: v.BlockSize, State: state})
+
+		c.Volumes = append(c.Volumes, chain.VolumeState{
+			Volume:    v.ID,
+			Name:      v.Name,
+			Size:      v.Size,
+			BlockSize: v.BlockSize,
+			State:     state,
+		})
 	}
+
 	return c, copier, nil
 }
 
-// writtenInRound returns the blocks of v that are staged at head or written after it, or nil if a restart has lost that list.
+// writtenInRound returns the blocks of v that are staged at head or written after it, or nil if a
+// restart has lost that list.
 func (s *Shipper) writtenInRound(head ident.Point, v *intercept.EpochVolume) *roaring64.Bitmap {
 	held, ok := s.lastPart.heldAt(head, s.headVolumes, v.ID)
 	if !ok {
@@ -94,14 +113,15 @@ func checkListed(ctx context.Context, id ident.VolumeID, local blocksync.Local, 
 		}
 		off = local.DataFrom(min((first+step)*leaf.BlockSize, local.Size), local.Size)
 	}
+
 	if state != want {
 		return errNotListed
 	}
 	return nil
 }
 
-// copyStaged adds the blocks in which a volume differs from the provider's to copier. It takes the volume's old state hash, and returns
-// the new one.
+// copyStaged adds the blocks in which a volume differs from the provider's to copier. It takes the
+// volume's old state hash, and returns the new one.
 func (s *Shipper) copyStaged(ctx context.Context, copier *codec.Copier, id ident.VolumeID, c blocksync.Comparison, state leaf.State) (leaf.State, error) {
 	copied := roaring64.New()
 	err := s.headView(ctx, id).source().WithTimeout(resyncCallTimeout).Scan(ctx, c, func(b *blocksync.Batch) error {
@@ -118,6 +138,7 @@ func (s *Shipper) copyStaged(ctx context.Context, copier *codec.Copier, id ident
 				}
 			}
 		}
+
 		return nil
 	})
 	if err != nil || copied.IsEmpty() {
@@ -126,7 +147,8 @@ func (s *Shipper) copyStaged(ctx context.Context, copier *codec.Copier, id ident
 	return state, checkStaged(ctx, s.headView(ctx, id.Staging()), blocksync.Comparison{Local: c.Local, Only: copied})
 }
 
-// checkStaged returns errNotStaged unless the staging volume has the gateway's content in the blocks of c.
+// checkStaged returns errNotStaged unless the staging volume has the gateway's content in the
+// blocks of c.
 func checkStaged(ctx context.Context, staging *PointView, c blocksync.Comparison) error {
 	if staging.size != c.Size {
 		return errNotStaged

@@ -12,8 +12,9 @@ type requeueRequest struct {
 	cancel  context.CancelFunc // ends the latest session; nil before the first
 }
 
-// Requeue makes the shipper stop uploading and give its epochs back to the write path, which may merge them with later ones. An
-// epoch whose commit has been sent may still become a point. Requeue does not block, and is safe for concurrent use.
+// Requeue makes the shipper stop uploading and give its epochs back to the write path, which may
+// merge them with later ones. An epoch whose commit has been sent may still become a point. Requeue
+// does not block, and is safe for concurrent use.
 func (s *Shipper) Requeue() {
 	r := &s.requeue
 	r.mu.Lock()
@@ -24,7 +25,8 @@ func (s *Shipper) Requeue() {
 	}
 }
 
-// begin registers the function that ends the next session, and reports whether Requeue was called since the previous one began.
+// begin registers the function that ends the next session, and reports whether Requeue was called
+// since the previous one began.
 func (r *requeueRequest) begin(cancel context.CancelFunc) (requested bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -32,8 +34,9 @@ func (r *requeueRequest) begin(cancel context.CancelFunc) (requested bool) {
 	return requested
 }
 
-// sessions is like session, but opens a new session whenever Requeue ends one. Requeue does not cancel the opening, because the
-// provider could then grant the abandoned request after the next one, which would fence this gateway.
+// sessions is like session, but opens a new session whenever Requeue ends one. Requeue does not
+// cancel the opening, because the provider could then grant the abandoned request after the next
+// one, which would fence this gateway.
 func (s *Shipper) sessions(ctx context.Context) error {
 	for {
 		session, cancel := context.WithCancel(ctx)

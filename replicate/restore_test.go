@@ -9,16 +9,23 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// A restore gives up unreadable points, or a volume in its first sync, only by force or as it was decided for that newest point.
+// A restore gives up unreadable points, or a volume in its first sync, only by force or as it was
+// decided for that newest point.
 func TestPlannedMoveLosesNothing(t *testing.T) {
 	self, timeline := ident.NewUUID(), ident.Timeline{UUID: ident.NewUUID()}
 	earlier, newest := ident.Point{Timeline: timeline, End: 10}, ident.Point{Timeline: timeline, End: 20}
 	whole, partial := chain.VolumeState{Name: "old"}, chain.VolumeState{Name: "new", Partial: true}
-	damaged := Head{Point: newest, Volumes: []chain.VolumeState{whole}, Readable: RetainedPoint{earlier, []chain.VolumeState{whole}}}
+	damaged := Head{
+		Point:    newest,
+		Volumes:  []chain.VolumeState{whole},
+		Readable: RetainedPoint{earlier, []chain.VolumeState{whole}},
+	}
+
 	stalled := damaged
 	stalled.Stall = "the provider's disk is full"
 	taken := stalled
 	taken.Gateway = self
+
 	for name, c := range map[string]struct {
 		head    Head
 		planned error
@@ -36,6 +43,7 @@ func TestPlannedMoveLosesNothing(t *testing.T) {
 				t.Errorf("%s, loss accepted at %d: %v, want %v", name, opt.LossAccepted.End, err, c.planned)
 			}
 		}
+
 		for _, opt := range []RestoreOptions{{Gateway: self, Force: true}, {Gateway: self, LossAccepted: newest}} {
 			start, err := opt.chooseStart(c.head)
 			if (err != nil) != c.from.IsZero() {
@@ -44,6 +52,7 @@ func TestPlannedMoveLosesNothing(t *testing.T) {
 			if err != nil {
 				continue
 			}
+
 			var f Filled
 			start.noteLoss(&f)
 			reported := !f.Unreadable.IsZero() || len(f.LeftOut) > 0

@@ -12,29 +12,34 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// CheckSpaceForHead refuses a restore that does not fit, before it fences the group's gateway. It passes if the provider does not
-// describe the group until it is taken.
+// CheckSpaceForHead refuses a restore that does not fit, before it fences the group's gateway. It
+// passes if the provider does not describe the group until it is taken.
 func (opt *RestoreOptions) CheckSpaceForHead(ctx context.Context) error {
 	remote, ok := opt.Content.(*Remote)
 	if !ok || opt.CheckSpace == nil {
 		return nil
 	}
+
 	h, err := remote.Head(ctx, opt.Group)
 	if err != nil {
 		return nil // taking the group reports it
 	}
+
 	h.Volumes = slices.DeleteFunc(h.Volumes, func(v chain.VolumeState) bool { return v.Partial })
 	size := int64(0)
 	for _, v := range h.Volumes {
 		size += v.Size
 	}
+
 	if opt.CheckSpace(size) == nil {
 		return nil
 	}
+
 	need := -allocatedIn(opt.Dir) // an earlier attempt's blocks are reused
 	for _, v := range h.Volumes {
 		need += remote.dataBytes(ctx, h.Point, v.Volume, v.Size)
 	}
+
 	return opt.CheckSpace(need)
 }
 
@@ -43,16 +48,23 @@ func (r *Remote) dataBytes(ctx context.Context, p ident.Point, v ident.VolumeID,
 	const step = 1 << 30 // its extents always fit into one reply
 	source := r.Source(p, chain.VolumeState{Volume: v, Size: size}, nil)
 	for off := source.DataFrom(ctx, 0, size); off < size; off = source.DataFrom(ctx, off+step, size) {
-		reply, err := r.calls.PointExtents(ctx, &rpc.PointExtentsRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], Offset: off, Length: min(step, size-off)})
+		reply, err := r.calls.PointExtents(ctx, &rpc.PointExtentsRequest{
+			Point:  rpc.FromPoint(p),
+			Volume: v.UUID[:],
+			Offset: off,
+			Length: min(step, size-off),
+		})
 		if err != nil {
 			break
 		}
+
 		for _, x := range reply.GetExtents() {
 			if target.ExtentKind(x.GetKind()) == target.Data {
 				n += x.GetLength()
 			}
 		}
 	}
+
 	return n
 }
 

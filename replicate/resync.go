@@ -16,15 +16,17 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Each point is a delta against the previous one, so a point that no node can ingest blocks all later ones. The provider
-// then reports the group as stuck, and names the newest point that it has verified. The Shipper compares the volumes with
-// that point, and sends the next epoch as a resync commit: every block that differs, or that the provider cannot read, in
-// full. The points in between are lost, but their writes are in the resync commit.
+// Each point is a delta against the previous one, so a point that no node can ingest blocks all
+// later ones. The provider then reports the group as stuck, and names the newest point that it has
+// verified. The Shipper compares the volumes with that point, and sends the next epoch as a resync
+// commit: every block that differs, or that the provider cannot read, in full. The points in
+// between are lost, but their writes are in the resync commit.
 
 // Resyncer is implemented by a Provider that reports stuck groups. It is safe for concurrent use.
 type Resyncer interface {
 	Content
-	// Stuck returns the report in the latest reply to OpenSession, Commit or CheckSession, or nil. It does not block.
+	// Stuck returns the report in the latest reply to OpenSession, Commit or CheckSession, or nil.
+	// It does not block.
 	Stuck(group ident.GroupID) *rpc.Stuck
 }
 
@@ -46,7 +48,8 @@ type Resync struct {
 	Reason string      // why the provider was stuck
 }
 
-// resyncPause spaces out resync commits that follow each other, because each one reads all volumes on both sides.
+// resyncPause spaces out resync commits that follow each other, because each one reads all volumes
+// on both sides.
 var resyncPause = backoff.Policy{First: time.Second, Max: time.Hour}
 
 // resyncPolicy decides when the next epoch becomes a resync commit. It is owned by Shipper.Run.
@@ -89,6 +92,7 @@ func (s *Shipper) packResync(ctx context.Context, term uint64, stuck *rpc.Stuck,
 	if err != nil {
 		return fmt.Errorf("base of a resync: %w", err)
 	}
+
 	s.opt.Logger.Warn("no provider node can ingest the next point; comparing all volumes to resend the affected blocks",
 		"group", s.opt.GroupName, "base", base, "reason", stuck.GetReason())
 	volumes := slices.Clone(s.current.epoch.Volumes())
@@ -96,6 +100,7 @@ func (s *Shipper) packResync(ctx context.Context, term uint64, stuck *rpc.Stuck,
 	if err != nil {
 		return err
 	}
+
 	states := make(map[ident.VolumeID]leaf.State, len(volumes))
 	for i := range volumes {
 		v := &volumes[i]
@@ -109,6 +114,7 @@ func (s *Shipper) packResync(ctx context.Context, term uint64, stuck *rpc.Stuck,
 			return fmt.Errorf("volume %s: comparing with %s for a resync: %w", v.Name, base, err)
 		}
 	}
+
 	s.resync.pending, s.resync.oldLost = Resync{Base: base, Reason: stuck.GetReason()}, false
 	p := s.separatePackager(s.share)
 	p.resync = true
@@ -116,45 +122,51 @@ func (s *Shipper) packResync(ctx context.Context, term uint64, stuck *rpc.Stuck,
 	return nil
 }
 
-// baseSizes returns the sizes of the volumes at the base of a resync. If a volume has shrunk since, the nodes start from an
-// empty group, and the result is nil.
+// baseSizes returns the sizes of the volumes at the base of a resync. If a volume has shrunk since,
+// the nodes start from an empty group, and the result is nil.
 func baseSizes(stuck *rpc.Stuck, now []intercept.EpochVolume) (map[ident.VolumeID]int64, error) {
 	was, err := toVolumes(stuck.GetVolumes())
 	if err != nil {
 		return nil, fmt.Errorf("base of a resync: %w", err)
 	}
+
 	sizes := make(map[ident.VolumeID]int64, len(was))
 	for _, v := range was {
 		sizes[v.Volume] = v.Size
 	}
+
 	if slices.ContainsFunc(now, func(v intercept.EpochVolume) bool { return v.Size < sizes[v.ID] }) {
 		return nil, nil
 	}
 	return sizes, nil
 }
 
-// resynced records and reports that the resync commit c became the point with the given number, which is 0 if unknown.
+// resynced records and reports that the resync commit c became the point with the given number,
+// which is 0 if unknown.
 func (s *Shipper) resynced(c *chain.Commit, number uint64) {
 	p := &s.resync
 	if p.oldLost { // no point was skipped
 		p.oldLost = false
 		return
 	}
+
 	if time.Since(p.last) > 2*resyncPause.Max {
 		p.pause = 0
 	}
+
 	p.number, p.last, p.pause = number, time.Now(), resyncPause.Next(p.pause)
 	r := p.pending
 	r.Point, r.Bytes = c.Point(), c.PackBytes()
 	p.latest.Store(&r)
 	s.opt.Logger.Warn("the affected blocks were resent", "group", s.opt.GroupName, "base", r.Base, "point", r.Point, "bytes", r.Bytes)
+
 	if s.opt.OnResync != nil {
 		s.opt.OnResync(r)
 	}
 }
 
-// Readable returns the committed point p, or the point of the latest resync commit if p is one of those that it has made up for. It is
-// safe for concurrent use.
+// Readable returns the committed point p, or the point of the latest resync commit if p is one of
+// those that it has made up for. It is safe for concurrent use.
 func (s *Shipper) Readable(p ident.Point) ident.Point {
 	r := s.resync.latest.Load()
 	if r != nil && p.Timeline == r.Point.Timeline && p.End < r.Point.End && (p.Timeline != r.Base.Timeline || p.End > r.Base.End) {
@@ -163,5 +175,6 @@ func (s *Shipper) Readable(p ident.Point) ident.Point {
 	return p
 }
 
-// resyncCallTimeout limits a call about a point that may be deleted or never be ingested, because a call for a missing point is retried.
+// resyncCallTimeout limits a call about a point that may be deleted or never be ingested, because a
+// call for a missing point is retried.
 const resyncCallTimeout = 2 * time.Minute

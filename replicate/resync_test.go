@@ -6,7 +6,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// The points that a resync commit has made up for cannot be read, so users are given that commit's point.
+// The points that a resync commit has made up for cannot be read, so users are given that commit's
+// point.
 func TestReadable(t *testing.T) {
 	timeline := ident.Timeline{UUID: ident.NewUUID()}
 	at := func(end ident.Seq) ident.Point { return ident.Point{Timeline: timeline, End: end} }

@@ -11,18 +11,19 @@ import (
 )
 
 const (
-	// smallPieceBytes is the size up to which a piece does not queue behind another group's long piece, because a flush may be
-	// waiting for it.
+	// smallPieceBytes is the size up to which a piece does not queue behind another group's long
+	// piece, because a flush may be waiting for it.
 	smallPieceBytes = 1 << 20
 
 	// stallTime is how long a group keeps its link slots while none of its bytes get through.
 	stallTime = time.Second
 )
 
-// share is one group's part of a Pool, and the codec.WorkerPool of its encoder. It is safe for concurrent use.
+// share is one group's part of a Pool, and the codec.WorkerPool of its encoder. It is safe for
+// concurrent use.
 //
-// A group with its own bandwidth limit may need minutes for a pack. Such a group therefore takes no link slots, and its
-// finished pieces do not count against the pool's memory.
+// A group with its own bandwidth limit may need minutes for a pack. Such a group therefore takes no
+// link slots, and its finished pieces do not count against the pool's memory.
 type share struct {
 	buffers, workers, link *fair.Share
 
@@ -63,11 +64,13 @@ func (s *share) Start(ctx context.Context, bytes int64, work func()) (free func(
 	if free, err = s.buffers.Take(ctx, min(bytes, codec.PieceMemory), bytes <= smallPieceBytes); err != nil {
 		return nil, err
 	}
+
 	goBackground(func() {
 		if work(); s.limited() {
 			free()
 		}
 	})
+
 	return free, nil
 }
 
@@ -79,6 +82,7 @@ func (s *share) AcquireCPU(ctx context.Context, bytes int64) (func(), error) {
 		rest()
 		return nil, err
 	}
+
 	before := threadTime()
 	return func() {
 		cpu := threadTime() - before
@@ -89,26 +93,29 @@ func (s *share) AcquireCPU(ctx context.Context, bytes int64) (func(), error) {
 	}, nil
 }
 
-// send waits for a link slot for one pack. The caller must call end once the upload is answered. The first pack of an
-// epoch, usually the only one, is queued as brief.
+// send waits for a link slot for one pack. The caller must call end once the upload is answered.
+// The first pack of an epoch, usually the only one, is queued as brief.
 func (s *share) send(ctx context.Context, bytes int64, first bool) (end func(), err error) {
 	if s.limited() {
 		return func() {}, nil
 	}
+
 	leave, err := s.link.Take(ctx, bytes, first)
 	if err != nil || s.linkBytes == nil {
 		return leave, err
 	}
+
 	answered := make(chan struct{})
 	go func() {
 		defer leave()
 		s.waitForLink(answered)
 	}()
+
 	return func() { close(answered) }, nil
 }
 
-// waitForLink blocks until the upload is answered or is no longer waiting for the link, for example because the group's
-// nodes lack a quorum.
+// waitForLink blocks until the upload is answered or is no longer waiting for the link, for example
+// because the group's nodes lack a quorum.
 func (s *share) waitForLink(answered <-chan struct{}) {
 	for before := s.linkBytes(); ; {
 		select {

@@ -20,8 +20,9 @@ import (
 //
 //	taken ─pack→ packing ─prepare→ put (commit is set) ─commit→ sent ─committed→ done
 //
-// It returns to taken if packaging or an upload fails, or if the provider reports missing packs. During a burst the next
-// shipment is already packing (ahead.go), but it goes no further until it becomes the current one.
+// It returns to taken if packaging or an upload fails, or if the provider reports missing packs.
+// During a burst the next shipment is already packing (ahead.go), but it goes no further until it
+// becomes the current one.
 type shipment struct {
 	epoch   *intercept.Epoch
 	volumes []intercept.EpochVolume // as they were last packaged
@@ -37,8 +38,8 @@ type shipment struct {
 	scrambled map[ident.VolumeID]uint64 // bytes
 }
 
-// packing tracks the encoding of a shipment and the upload of its packs. Until done is closed, its goroutine owns the
-// packager and Shipper.dedup.
+// packing tracks the encoding of a shipment and the upload of its packs. Until done is closed, its
+// goroutine owns the packager and Shipper.dedup.
 type packing struct {
 	out    *outbox
 	cancel context.CancelFunc
@@ -47,7 +48,8 @@ type packing struct {
 	err    error
 }
 
-// wait waits for the encoding and all uploads, and returns the pack that the outbox held back, if any.
+// wait waits for the encoding and all uploads, and returns the pack that the outbox held back, if
+// any.
 func (p *packing) wait() ([]pack.Pack, error) {
 	defer p.cancel()
 	<-p.done
@@ -83,8 +85,8 @@ func (s *Shipper) release() {
 	s.indexer.unlock()
 }
 
-// drop gives the current epoch back to the write path. If its commit may have been sent, the next session finds out
-// whether it took effect.
+// drop gives the current epoch back to the write path. If its commit may have been sent, the next
+// session finds out whether it took effect.
 func (s *Shipper) drop() {
 	if s.current == nil {
 		return
@@ -98,7 +100,8 @@ func (s *Shipper) drop() {
 	s.release()
 }
 
-// prepare starts packaging the current epoch, unless that has already begun, and waits until its packs are uploaded.
+// prepare starts packaging the current epoch, unless that has already begun, and waits until its
+// packs are uploaded.
 func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 	h := s.current
 	if h.packing == nil {
@@ -106,21 +109,26 @@ func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 			return err
 		}
 	}
+
 	if err := s.lookAhead(ctx, term); err != nil {
 		return err
 	}
+
 	p := h.packing
 	inline, err := p.wait()
 	h.packing = nil
+
 	if s.enter(stages.Log); err != nil {
 		s.resync.oldLost = s.resync.oldLost || errors.Is(err, errOldLost)
 		return s.wantMissing(err)
 	}
+
 	h.commit, h.point, h.inline, h.sent = p.commit, p.commit.Point(), inline, false
 	return nil
 }
 
-// startPacking chooses how the current epoch relates to the provider's newest point, and starts packaging it.
+// startPacking chooses how the current epoch relates to the provider's newest point, and starts
+// packaging it.
 func (s *Shipper) startPacking(ctx context.Context, term uint64) error {
 	h, ledger := s.current, s.opt.Group.Ledger()
 	switch stuck := s.resync.due(); {
@@ -135,12 +143,13 @@ func (s *Shipper) startPacking(ctx context.Context, term uint64) error {
 	case s.resync.oldLost:
 		return s.packWhole(ctx, term, ledger.Committed, ledger.States)
 	}
+
 	s.pack(ctx, h, s.packager, term, h.epoch.Volumes(), ledger.Committed, ledger.States)
 	return nil
 }
 
-// pack starts encoding volumes against the previous point and uploading the packs for h, in the background. states holds
-// the state hashes at the previous point.
+// pack starts encoding volumes against the previous point and uploading the packs for h, in the
+// background. states holds the state hashes at the previous point.
 func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint64, volumes []intercept.EpochVolume, previous ident.Point,
 	states map[ident.VolumeID]leaf.State) {
 	group := s.opt.Group
@@ -148,21 +157,30 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	p.encoder.SetEffort(h.effort.Effort)
 	p.encoder.WriteUpTo(s.format)
 	p.dedup = s.startDedup(term, dataBytes(volumes), h.effort.Bulk)
+
 	ctx, cancel := context.WithCancel(ctx)
-	k := &packing{out: newOutbox(ctx, s.opt.Provider, group.ID(), term, p.dedup, s.share), cancel: cancel, done: make(chan struct{})}
+	k := &packing{
+		out:    newOutbox(ctx, s.opt.Provider, group.ID(), term, p.dedup, s.share),
+		cancel: cancel,
+		done:   make(chan struct{}),
+	}
+
 	if s.hasCopy() {
 		volumes = s.withFallbacks(k.out.ctx, volumes, previous)
 	} else if !p.resync {
 		volumes = s.withPartialOld(k.out.ctx, volumes, previous)
 	}
+
 	h.volumes = volumes
 	k.out.resuming, h.packing, h.accept = s.resuming, k, p.encoder.Accept
 	s.stages.Enter(stages.Packaging)
 	s.stages.Begin(hostBytes(h.epoch), h.epoch.ExpectedBytes(), s.opt.Carried)
+
 	put := func(made pack.Pack) error {
 		s.stages.PackFinished(int64(made.Size), p.encoder.Progress())
 		return k.out.put(made)
 	}
+
 	go func() {
 		defer close(k.done)
 		k.err = s.learnOld(term, volumes)
@@ -175,8 +193,8 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	}()
 }
 
-// enter records the start of a commit stage. It does nothing while the next epoch is being packaged, because that epoch
-// then determines the stage.
+// enter records the start of a commit stage. It does nothing while the next epoch is being
+// packaged, because that epoch then determines the stage.
 func (s *Shipper) enter(stage stages.Stage) {
 	if s.ahead == nil {
 		s.stages.Apportion(stage)
@@ -196,25 +214,30 @@ func statesOf(c *chain.Commit) map[ident.VolumeID]leaf.State {
 func (s *Shipper) commit(ctx context.Context, term uint64) error {
 	h := s.current
 	s.enter(stages.Log)
+
 	if !h.sent {
 		if err := s.opt.Group.MarkSent(h.epoch, h.point); err != nil {
 			return fmt.Errorf("making the intent to commit %s durable: %w", h.point, err)
 		}
 		h.sent = true
 	}
+
 	s.enter(stages.Sending)
 	if s.opt.BeforeCommit != nil {
 		s.opt.BeforeCommit(ctx, term, h.point.End)
 	}
+
 	number, err := s.answeredCommit(ctx, term)
 	s.enter(stages.Log)
+
 	if errors.Is(err, rpc.ErrMissing) {
-		// The commit certainly did not happen. Rebuild the packs. They may differ, so the intent to commit is recorded
-		// again too.
+		// The commit certainly did not happen. Rebuild the packs. They may differ, so the intent to
+		// commit is recorded again too.
 		s.dropAhead()
 		h.commit, h.inline, s.resuming = nil, nil, false
 		return s.prepare(ctx, term)
 	}
+
 	if err != nil {
 		return fmt.Errorf("commit of %s: %w", h.point, err)
 	}
@@ -237,15 +260,18 @@ func (s *Shipper) committed(number uint64) error {
 	if err := s.opt.Group.Committed(h.epoch, h.point, statesOf(h.commit)); err != nil {
 		return fmt.Errorf("recording that %s is committed: %w", h.point, err)
 	}
+
 	end := s.stages.End
 	if s.ahead != nil {
 		end = s.stages.EndEarlier
 	}
+
 	measured := end(hostBytes(h.epoch), h.commit.PackBytes())
 	s.pacer.committed(h.effort, measured)
 	if h.commit.IsResync() {
 		s.resynced(h.commit, number)
 	}
+
 	h.epoch.Release()
 	s.headVolumes = h.commit.Volumes
 	s.overwriting, s.resuming, s.returned = nil, false, false

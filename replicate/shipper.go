@@ -48,24 +48,27 @@ type Options struct {
 	Codec       codec.Options
 	Logger      *slog.Logger
 
-	// ConfirmFence may replace the error that has ended a session, before the error fences the group. It may be nil.
+	// ConfirmFence may replace the error that has ended a session, before the error fences the
+	// group. It may be nil.
 	ConfirmFence func(ctx context.Context, gatewayName string, err error) error
 
-	// OnEmpty is called before the group is sent again to a provider that has lost all of its points. It may be nil.
+	// OnEmpty is called before the group is sent again to a provider that has lost all of its
+	// points. It may be nil.
 	OnEmpty func() error
 
-	// Rebase has a group without a local copy replaced by the result of CreateRebased, and returns only if that fails or ctx ends. If it is
-	// nil, such a group overwrites the head like any other.
+	// Rebase has a group without a local copy replaced by the result of CreateRebased, and returns
+	// only if that fails or ctx ends. If it is nil, such a group overwrites the head like any
+	// other.
 	Rebase func(ctx context.Context, head Head) error
 
-	// BeforeCommit is called before each attempt to commit the point with the given end, after all earlier points are committed.
-	// It may be nil.
+	// BeforeCommit is called before each attempt to commit the point with the given end, after all
+	// earlier points are committed. It may be nil.
 	BeforeCommit func(ctx context.Context, term uint64, end ident.Seq)
 }
 
-// Shipper turns the sealed epochs of one group into points at the provider, in order and exactly once each. After a
-// failure it compares the head that the new session reports with the write path's ledger, which names the one epoch whose
-// commit may have been sent.
+// Shipper turns the sealed epochs of one group into points at the provider, in order and exactly
+// once each. After a failure it compares the head that the new session reports with the write
+// path's ledger, which names the one epoch whose commit may have been sent.
 type Shipper struct {
 	opt      Options
 	share    *share
@@ -82,8 +85,8 @@ type Shipper struct {
 
 	important func([]intercept.EpochVolume) bool // a benchmark replaces it
 
-	// current is the epoch being shipped; it outlives a broken session. Owned by Run, as are act and over.
-	// Invariant: while current is not nil, Run holds indexer.encoderLock.
+	// current is the epoch being shipped; it outlives a broken session. Owned by Run, as are act
+	// and over. Invariant: while current is not nil, Run holds indexer.encoderLock.
 	current     *shipment
 	ahead       *shipment           // the shipment after current; dropped when the session ends; nil: none
 	headVolumes []chain.VolumeState // at the provider's newest point
@@ -118,15 +121,29 @@ func NewShipper(opt Options) *Shipper {
 	if opt.Codec.WarmBytes == 0 {
 		opt.Codec.WarmBytes = -1 // the indexer fills the index in the background, so packaging never waits for that
 	}
-	s := &Shipper{opt: opt, pacer: newPacer(time.Now, Workers(), &opt.Pool.load), important: important,
-		settings: &liveSettings{}, stages: stages.NewMeter(time.Now), act: opt.Act, term: opt.Term, retry: make(chan struct{}, 1), began: time.Now(), resuming: true}
+
+	s := &Shipper{
+		opt:       opt,
+		pacer:     newPacer(time.Now, Workers(), &opt.Pool.load),
+		important: important,
+		settings:  &liveSettings{},
+		stages:    stages.NewMeter(time.Now),
+		act:       opt.Act,
+		term:      opt.Term,
+		retry:     make(chan struct{}, 1),
+		began:     time.Now(),
+		resuming:  true,
+	}
+
 	s.share = newShare(opt, s.stages)
 	if !opt.SendAll {
 		s.dedup.lender, _ = opt.Provider.(Deduplicator)
 	}
+
 	s.resync.group = opt.Group.ID()
 	s.resync.provider, _ = opt.Provider.(Resyncer)
 	s.opt.Codec.Crew = s.share
+
 	s.packager = &packager{
 		encoder:   codec.NewEncoder(s.opt.Codec),
 		maps:      make(map[ident.VolumeID]*classify.Map),
@@ -136,10 +153,19 @@ func NewShipper(opt Options) *Shipper {
 		settings:  s.settings,
 		tracer:    tracer{options: s.opt.Codec, interval: opt.Group.EpochInterval()},
 	}
+
 	s.indexer = newIndexer(opt.Group, s.packager.encoder, opt.Pool.indexes.claim(), opt.Logger)
 	s.SetWeight(opt.Weight)
-	s.mu.status = Status{State: Connecting, Cluster: opt.Cluster, Head: opt.Group.Ledger().Committed,
-		Volumes: make(map[ident.VolumeID]codec.ClassCounts), Encodings: make(map[ident.VolumeID]codec.EncodingCounts), Scrambled: make(map[ident.VolumeID]uint64)}
+
+	s.mu.status = Status{
+		State:     Connecting,
+		Cluster:   opt.Cluster,
+		Head:      opt.Group.Ledger().Committed,
+		Volumes:   make(map[ident.VolumeID]codec.ClassCounts),
+		Encodings: make(map[ident.VolumeID]codec.EncodingCounts),
+		Scrambled: make(map[ident.VolumeID]uint64),
+	}
+
 	return s
 }
 
@@ -152,7 +178,8 @@ func (s *Shipper) publishMap(id ident.VolumeID, m *classify.Map) {
 	}
 }
 
-// calibrate passes the results of packaging an epoch, and the settings in force, to the write path's taggers.
+// calibrate passes the results of packaging an epoch, and the settings in force, to the write
+// path's taggers.
 func (s *Shipper) calibrate(encoder *codec.Encoder, changes []codec.VolumeChange) {
 	volumes := s.opt.Group.Volumes()
 	for i := range changes {
@@ -168,15 +195,21 @@ func (s *Shipper) calibrate(encoder *codec.Encoder, changes []codec.VolumeChange
 	}
 }
 
-// Status returns the current state of the Shipper. Callers share the maps in the result and must not modify them. It is
-// safe for concurrent use.
+// Status returns the current state of the Shipper. Callers share the maps in the result and must
+// not modify them. It is safe for concurrent use.
 func (s *Shipper) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	st := s.mu.status
 	if s.mu.shown == nil {
-		s.mu.shown = &Status{Volumes: maps.Clone(st.Volumes), Encodings: maps.Clone(st.Encodings), Scrambled: maps.Clone(st.Scrambled)}
+		s.mu.shown = &Status{
+			Volumes:   maps.Clone(st.Volumes),
+			Encodings: maps.Clone(st.Encodings),
+			Scrambled: maps.Clone(st.Scrambled),
+		}
 	}
+
 	st.Volumes, st.Encodings, st.Scrambled = s.mu.shown.Volumes, s.mu.shown.Encodings, s.mu.shown.Scrambled
 	return st
 }
@@ -201,17 +234,18 @@ func (s *Shipper) setState(state State, reason error) {
 	}
 }
 
-// Run ships epochs until ctx ends, and then returns nil. If the group is fenced or fails, Run returns the reason.
-// Uncommitted epochs stay sealed in the write log.
+// Run ships epochs until ctx ends, and then returns nil. If the group is fenced or fails, Run
+// returns the reason. Uncommitted epochs stay sealed in the write log.
 //
-// Run also fences a group to which another gateway has written, because local writes could never be committed. To resume,
-// reopen the group and give a new Shipper an operator's Act. A rollback of the cluster does not fence the group: no other
-// gateway has written, so hosts continue.
+// Run also fences a group to which another gateway has written, because local writes could never be
+// committed. To resume, reopen the group and give a new Shipper an operator's Act. A rollback of
+// the cluster does not fence the group: no other gateway has written, so hosts continue.
 func (s *Shipper) Run(ctx context.Context) error {
 	s.opt.Pool.running.Add(1)
 	defer s.opt.Pool.running.Add(-1)
 	defer s.startIndexer(ctx)()
 	defer s.drop()
+
 	delay := reconnectDelayMin
 	for {
 		began := time.Now()
@@ -219,7 +253,9 @@ func (s *Shipper) Run(ctx context.Context) error {
 		if s.opt.ConfirmFence != nil {
 			err = s.opt.ConfirmFence(ctx, s.opt.GatewayName, err)
 		}
+
 		s.stages.Apportion(stages.Connecting)
+
 		switch {
 		case ctx.Err() != nil:
 			s.setState(Stopped, nil)
@@ -243,30 +279,35 @@ func (s *Shipper) Run(ctx context.Context) error {
 			s.awaitOperator(ctx)
 			continue
 		}
+
 		s.resuming = true
 		if errors.Is(err, intercept.ErrGivenUp) && s.current != nil {
 			s.abandon()
 		}
+
 		tooLarge := errors.Is(err, rpc.ErrFull) && s.overwriting == nil
 		if (tooLarge || damaged(err)) && s.current != nil && !s.current.sent {
 			s.returned = true
 			s.drop() // hosts may discard or overwrite data, so merged with later writes the epoch may fit or avoid the damage
 		}
+
 		s.refused(err)
 		s.noteDamage(err)
 		s.setState(Connecting, err)
 		s.opt.Logger.Warn("session ended; trying again", "group", s.opt.GroupName, "reason", err)
+
 		if time.Since(began) > reconnectDelayMax {
 			delay = reconnectDelayMin
 		}
+
 		_ = backoff.Sleep(ctx, delay) // the loop checks ctx
 		delay = backoff.Policy{First: reconnectDelayMin, Max: reconnectDelayMax}.Next(delay)
 	}
 }
 
-// refused records err in the status if it means that the provider accepts no points: rpc.ErrFull, rpc.ErrQuota, rpc.ErrDenied or
-// rpc.ErrNoQuorum. The status lasts until a point is committed, because the next session opens successfully even if its
-// epoch is then refused again.
+// refused records err in the status if it means that the provider accepts no points: rpc.ErrFull,
+// rpc.ErrQuota, rpc.ErrDenied or rpc.ErrNoQuorum. The status lasts until a point is committed,
+// because the next session opens successfully even if its epoch is then refused again.
 func (s *Shipper) refused(err error) {
 	for _, e := range []error{rpc.ErrFull, rpc.ErrQuota, rpc.ErrDenied, rpc.ErrNoQuorum} {
 		if errors.Is(err, e) {
@@ -281,7 +322,8 @@ func (s *Shipper) setRefused(err error) {
 	s.mu.status.Refused = err
 }
 
-// noteDamage records err in the status if damaged data ended the session. The status lasts until a point is committed.
+// noteDamage records err in the status if damaged data ended the session. The status lasts until a
+// point is committed.
 func (s *Shipper) noteDamage(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -300,13 +342,14 @@ func diverged(err error) bool {
 	return false
 }
 
-// needsOperator reports whether err cannot be resolved by retrying, although no other gateway is known to have written.
+// needsOperator reports whether err cannot be resolved by retrying, although no other gateway is
+// known to have written.
 func needsOperator(err error) bool {
 	return errors.Is(err, ErrStateMismatch) || errors.Is(err, rpc.ErrForgotten) || errors.Is(err, errOverwritePartial)
 }
 
-// awaitOperator waits for Retry. It also returns if another gateway takes the group, so that the next attempt to open a session
-// fences the group.
+// awaitOperator waits for Retry. It also returns if another gateway takes the group, so that the
+// next attempt to open a session fences the group.
 func (s *Shipper) awaitOperator(ctx context.Context) {
 	for {
 		select {
@@ -333,7 +376,8 @@ func (s *Shipper) startIndexer(ctx context.Context) (end func()) {
 	return func() { cancel(); <-ended }
 }
 
-// session opens one session under the context opening, and ships epochs under ctx until an error occurs, which it returns.
+// session opens one session under the context opening, and ships epochs under ctx until an error
+// occurs, which it returns.
 func (s *Shipper) session(opening, ctx context.Context) error {
 	term, err := s.open(opening)
 	if err != nil {
@@ -343,10 +387,12 @@ func (s *Shipper) session(opening, ctx context.Context) error {
 		s.dropAhead()
 		s.current.abandon()
 	}()
+
 	s.setState(Following, nil)
 	if s.current == nil && !s.returned { // no epoch is pending that could be refused again
 		s.setRefused(nil)
 	}
+
 	for {
 		if s.current == nil {
 			s.stages.Enter(stages.Idle)
@@ -356,6 +402,7 @@ func (s *Shipper) session(opening, ctx context.Context) error {
 			}
 			s.begin(e)
 		}
+
 		if s.current.commit == nil {
 			err = s.prepare(ctx, term)
 		}
@@ -371,8 +418,9 @@ func (s *Shipper) session(opening, ctx context.Context) error {
 	}
 }
 
-// next waits for the next epoch. Meanwhile it checks the session periodically, so that an idle gateway notices a takeover
-// before hosts write, and sends data again after a rollback of the cluster or when the nodes are stuck.
+// next waits for the next epoch. Meanwhile it checks the session periodically, so that an idle
+// gateway notices a takeover before hosts write, and sends data again after a rollback of the
+// cluster or when the nodes are stuck.
 func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, error) {
 	for {
 		if s.overwriting == nil && s.resync.due() != nil { // a resync commit needs an epoch, even if no host writes
@@ -380,15 +428,18 @@ func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, erro
 				return nil, fmt.Errorf("sealing an epoch for a resync: %w", err)
 			}
 		}
+
 		wait, cancel := context.WithTimeout(ctx, cmp.Or(s.opt.CheckEvery, s.opt.Pool.nextCheck()))
 		e, err := s.opt.Group.Next(wait)
 		cancel()
+
 		if err == nil {
 			return e, nil
 		}
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return nil, fmt.Errorf("next epoch: %w", err)
 		}
+
 		var head ident.Point
 		if s.overwriting == nil { // during an overwrite the cluster is known to have a different head
 			head = s.opt.Group.Ledger().Committed

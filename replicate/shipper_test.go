@@ -28,7 +28,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// store is an in-memory Provider that decodes the packs it receives and keeps the content of every point.
+// store is an in-memory Provider that decodes the packs it receives and keeps the content of every
+// point.
 type store struct {
 	mu      sync.Mutex
 	term    uint64
@@ -47,19 +48,25 @@ type store struct {
 }
 
 func newStore() *store {
-	return &store{cluster: ident.ClusterID{UUID: ident.NewUUID()}, packs: map[pack.ID][]byte{},
-		content: map[ident.VolumeID][]byte{}}
+	return &store{
+		cluster: ident.ClusterID{UUID: ident.NewUUID()},
+		packs:   map[pack.ID][]byte{},
+		content: map[ident.VolumeID][]byte{},
+	}
 }
 
-// around runs f between the two points at which a call may fail, which lose either its effect or only its response.
+// around runs f between the two points at which a call may fail, which lose either its effect or
+// only its response.
 func (s *store) around(call string, f func() error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.fault != nil {
 		if err := s.fault(call, false); err != nil {
 			return err
 		}
 	}
+
 	if err := f(); err != nil {
 		return err
 	}
@@ -81,6 +88,7 @@ func (s *store) OpenSession(_ context.Context, q SessionRequest) (r Session, err
 		if !q.Holder.IsZero() && s.owner != q.Holder && s.owner != q.Gateway {
 			return rpc.ErrOwned
 		}
+
 		s.term, s.owner = s.term+1, q.Gateway
 		r = Session{Cluster: s.cluster, Term: s.term, Head: s.headLocked(), States: map[ident.VolumeID]leaf.State{}}
 		if n := len(s.commits); n > 0 {
@@ -89,6 +97,7 @@ func (s *store) OpenSession(_ context.Context, q SessionRequest) (r Session, err
 				r.States[v.Volume] = v.State
 			}
 		}
+
 		return nil
 	})
 	return r, err
@@ -135,19 +144,24 @@ func (s *store) Commit(_ context.Context, term uint64, c *chain.Commit, inline [
 		if err := s.checkLocked(term); err != nil {
 			return err
 		}
+
 		if c.Point() == s.headLocked() {
 			number = uint64(len(s.commits))
 			return nil
 		}
+
 		if c.Previous != s.headLocked() {
 			return fmt.Errorf("%w: builds on %s, head is %s", rpc.ErrNotHead, c.Previous, s.headLocked())
 		}
+
 		for _, p := range inline {
 			s.packs[p.ID] = bytes.Clone(p.Bytes)
 		}
+
 		if err := s.applyLocked(c); err != nil {
 			return err
 		}
+
 		s.commits = append(s.commits, c)
 		number = uint64(len(s.commits))
 		return nil
@@ -165,11 +179,13 @@ func (s *store) applyLocked(c *chain.Commit) error {
 		}
 		packs = append(packs, b)
 	}
+
 	next := map[ident.VolumeID][]byte{}
 	for _, v := range c.Volumes {
 		next[v.Volume] = make([]byte, v.Size)
 		copy(next[v.Volume], s.content[v.Volume])
 	}
+
 	err := codec.Decode(context.Background(), codec.Packs(packs...), codec.Target{
 		Volumes: c.VolumeIDs(),
 		Old:     func(id ident.VolumeID) codec.View { return flat(s.content[id]) },
@@ -189,11 +205,13 @@ func (s *store) applyLocked(c *chain.Commit) error {
 	if err != nil {
 		return err
 	}
+
 	for _, v := range c.Volumes {
 		if got := stateOf(v.Volume, next[v.Volume]); got != v.State {
 			return fmt.Errorf("volume %s: state is %s, commit says %s", v.Name, got, v.State)
 		}
 	}
+
 	s.content = next
 	return nil
 }
@@ -264,14 +282,27 @@ func (r *rig) start() {
 	if r.slow != nil {
 		provider = r.slow
 	}
-	r.ship = NewShipper(Options{Group: r.group, GroupName: "g", Provider: provider, Gateway: r.gateway,
-		GatewayName: "gw", Logger: slog.New(slog.DiscardHandler), CheckEvery: 10 * time.Millisecond,
-		Term: r.term, OnTerm: func(term uint64) error { r.term = term; return nil },
-		Act: r.act, Content: r.store, OnAct: func() error { r.acted++; return nil }})
+
+	r.ship = NewShipper(Options{
+		Group:       r.group,
+		GroupName:   "g",
+		Provider:    provider,
+		Gateway:     r.gateway,
+		GatewayName: "gw",
+		Logger:      slog.New(slog.DiscardHandler),
+		CheckEvery:  10 * time.Millisecond,
+		Term:        r.term,
+		OnTerm:      func(term uint64) error { r.term = term; return nil },
+		Act:         r.act,
+		Content:     r.store,
+		OnAct:       func() error { r.acted++; return nil },
+	})
+
 	r.ship.pacer.least = cmp.Or(r.burstMin, burstMin)
 	if r.saveAtOnce {
 		r.ship.indexer.saveDelay = 0
 	}
+
 	go func() { r.done <- r.ship.Run(ctx) }()
 }
 
@@ -335,6 +366,7 @@ func scribble(t *testing.T, rnd *rand.Rand, v target.Device, writes int) {
 		for i := range p {
 			p[i] = byte(rnd.IntN(3))
 		}
+
 		off := rnd.Int64N((v.Size()-int64(len(p)))/512) * 512
 		var err error
 		switch rnd.IntN(6) {
@@ -343,6 +375,7 @@ func scribble(t *testing.T, rnd *rand.Rand, v target.Device, writes int) {
 		default:
 			err = v.WriteAt(p, off, false)
 		}
+
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -358,6 +391,7 @@ func TestShipperFollows(t *testing.T) {
 	r := newRig(t)
 	a, b := r.volume("a", 4<<20), r.volume("b", 1<<20)
 	r.start()
+
 	for range 8 {
 		scribble(t, rnd, a, 20)
 		scribble(t, rnd, b, 5)
@@ -365,13 +399,14 @@ func TestShipperFollows(t *testing.T) {
 		r.same(a)
 		r.same(b)
 	}
+
 	if st := r.ship.Status(); st.State != Following || st.Commits == 0 || st.Head != r.group.Ledger().Committed {
 		t.Errorf("status is %+v", st)
 	}
 }
 
-// TestExactlyOnce fails calls before or after their effect, with occasional gateway restarts. Every point is committed once, in order, with
-// the right content.
+// TestExactlyOnce fails calls before or after their effect, with occasional gateway restarts. Every
+// point is committed once, in order, with the right content.
 //
 //weir:race-soak-only
 func TestExactlyOnce(t *testing.T) {
@@ -380,6 +415,7 @@ func TestExactlyOnce(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	r := newRig(t)
 	v := r.volume("v", 2<<20)
+
 	faults := rand.New(rand.NewPCG(seed, 1)) // used under the store's lock
 	r.store.fault = func(string, bool) error {
 		if faults.IntN(5) == 0 {
@@ -387,9 +423,11 @@ func TestExactlyOnce(t *testing.T) {
 		}
 		return nil
 	}
+
 	for round := range 12 {
 		r.start()
 		scribble(t, rnd, v, 10)
+
 		if round%3 == 0 {
 			if _, err := r.group.Seal(t.Context(), ""); err != nil {
 				t.Fatal(err)
@@ -398,10 +436,12 @@ func TestExactlyOnce(t *testing.T) {
 			v = r.group.Volumes()[0]
 			continue
 		}
+
 		r.commit()
 		r.same(v)
 		_ = r.halt()
 	}
+
 	var last ident.Point
 	for _, c := range r.store.commits {
 		if c.Previous != last {
@@ -411,11 +451,12 @@ func TestExactlyOnce(t *testing.T) {
 	}
 }
 
-// TestStopWhileCommitIsOpen stops a gateway that does not know whether its last commit succeeded. It did, and the restarted gateway
-// continues from it.
+// TestStopWhileCommitIsOpen stops a gateway that does not know whether its last commit succeeded.
+// It did, and the restarted gateway continues from it.
 func TestStopWhileCommitIsOpen(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)
+
 	broken := make(chan struct{})
 	r.store.fault = func(call string, after bool) error {
 		select {
@@ -429,17 +470,21 @@ func TestStopWhileCommitIsOpen(t *testing.T) {
 		}
 		return nil
 	}
+
 	r.start()
 	rnd := rand.New(rand.NewPCG(2, 2))
 	scribble(t, rnd, v, 3)
+
 	if _, err := r.group.Seal(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
+
 	<-broken
 	r.reopen()
 	r.store.mu.Lock()
 	r.store.fault = nil
 	r.store.mu.Unlock()
+
 	v = r.group.Volumes()[0]
 	r.start()
 	scribble(t, rnd, v, 3)
@@ -454,12 +499,14 @@ func TestFencedGatewayRefusesWrites(t *testing.T) {
 	r.start()
 	scribble(t, rand.New(rand.NewPCG(1, 1)), v, 3)
 	r.commit()
+
 	if _, err := r.store.OpenSession(t.Context(), SessionRequest{}); err != nil { // another gateway
 		t.Fatal(err)
 	}
 	if err := <-r.done; !errors.Is(err, rpc.ErrStaleTerm) {
 		t.Fatalf("Run returned %v", err)
 	}
+
 	r.stop()
 	r.stop = nil
 	if err := v.WriteAt(make([]byte, 512), 0, false); !errors.Is(err, target.ErrFenced) {
@@ -473,6 +520,7 @@ func TestFencedGatewayRefusesWrites(t *testing.T) {
 func TestMissingPacksAreSentAgain(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 4<<20)
+
 	lost := false
 	r.store.fault = func(call string, after bool) error {
 		if call == "commit" && !after && !lost {
@@ -482,26 +530,32 @@ func TestMissingPacksAreSentAgain(t *testing.T) {
 		}
 		return nil
 	}
+
 	noise := make([]byte, 2<<20)
 	rnd := rand.New(rand.NewPCG(3, 3))
 	for i := range noise {
 		noise[i] = byte(rnd.Uint32())
 	}
+
 	if err := v.WriteAt(noise, 0, false); err != nil {
 		t.Fatal(err)
 	}
+
 	r.start()
 	r.commit()
 	r.same(v)
+
 	if !lost {
 		t.Error("the fault did not fire")
 	}
 }
 
-// The provider reports missing packs and the link breaks, but the next session finds that the commit succeeded.
+// The provider reports missing packs and the link breaks, but the next session finds that the
+// commit succeeded.
 func TestCommittedAllTheSame(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 4<<20)
+
 	told, broken := false, false
 	r.store.fault = func(call string, after bool) error {
 		switch {
@@ -514,14 +568,17 @@ func TestCommittedAllTheSame(t *testing.T) {
 		}
 		return nil
 	}
+
 	noise := make([]byte, 2<<20)
 	_, _ = rand.NewChaCha8([32]byte{6}).Read(noise) // never fails
 	if err := v.WriteAt(noise, 0, false); err != nil {
 		t.Fatal(err)
 	}
+
 	r.start()
 	r.commit()
 	r.same(v)
+
 	if !broken {
 		t.Error("the fault did not fire")
 	}
@@ -532,9 +589,11 @@ func TestRefusedUntilCommitted(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)
 	scribble(t, rand.New(rand.NewPCG(5, 5)), v, 10)
+
 	if _, err := r.group.Seal(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
+
 	full, sessions, again := true, 0, make(chan struct{})
 	r.store.fault = func(call string, after bool) error {
 		switch {
@@ -548,34 +607,40 @@ func TestRefusedUntilCommitted(t *testing.T) {
 		}
 		return nil
 	}
+
 	r.start()
 	<-again
 	if got := r.ship.Status().Refused; !errors.Is(got, rpc.ErrFull) {
 		t.Errorf("while the provider is full: %v", got)
 	}
+
 	r.store.mu.Lock()
 	full = false
 	r.store.mu.Unlock()
+
 	r.commit()
 	if got := r.ship.Status().Refused; got != nil {
 		t.Errorf("once a point is committed: %v", got)
 	}
+
 	r.same(v)
 }
 
-// The provider has no space for packs, and hosts discard their content. The refused epoch is merged with the discards, and the remainder is
-// inlined in a commit.
+// The provider has no space for packs, and hosts discard their content. The refused epoch is merged
+// with the discards, and the remainder is inlined in a commit.
 func TestRefusedMakesRoom(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 4<<20)
 	noise := make([]byte, 2<<20)
 	_, _ = rand.NewChaCha8([32]byte{8}).Read(noise) // never fails
+
 	if err := v.WriteAt(noise, 0, false); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := r.group.Seal(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
+
 	var once sync.Once
 	refused := make(chan struct{})
 	r.store.fault = func(call string, _ bool) error {
@@ -585,16 +650,19 @@ func TestRefusedMakesRoom(t *testing.T) {
 		once.Do(func() { close(refused) })
 		return rpc.ErrFull
 	}
+
 	r.start()
 	<-refused
 	if err := v.Trim(0, int64(len(noise)), false); err != nil {
 		t.Fatal(err)
 	}
+
 	r.commit()
 	r.same(v)
 }
 
-// A long epoch completes over a link that keeps breaking, because each session sends only the packs that are still missing.
+// A long epoch completes over a link that keeps breaking, because each session sends only the packs
+// that are still missing.
 //
 //weir:race-soak-only
 //weir:extra
@@ -610,6 +678,7 @@ func TestBrokenEpochGoesOn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	broken := errors.New("the link broke")
 	left, breaks := 0, 0
 	r.store.fault = func(call string, after bool) error {
@@ -622,15 +691,19 @@ func TestBrokenEpochGoesOn(t *testing.T) {
 		case call == "put" && after:
 			left--
 		}
+
 		if breaks > 3*packs {
 			t.Error("sessions send the same packs again and again")
 			r.store.fault = nil
 		}
+
 		return nil
 	}
+
 	r.start()
 	r.commit()
 	r.same(v)
+
 	if breaks == 0 {
 		t.Error("no session broke")
 	}

@@ -30,7 +30,8 @@ func (r *Remote) SignBlocks(ctx context.Context, q *rpc.SignBlocksRequest) (*rpc
 // fetchesInFlight is the number of concurrent reads from a node that computes no signatures.
 const fetchesInFlight = 16
 
-// signsInFlight is the number of concurrent requests for signatures, which hide the delay of the link.
+// signsInFlight is the number of concurrent requests for signatures, which hide the delay of the
+// link.
 const signsInFlight = 4
 
 // errNoAnswer means that the provider is unreachable, or has not ingested the point yet.
@@ -49,8 +50,11 @@ func (s *Shipper) blockLeaves(v *PointView, blocks []int64) ([]leaf.Leaf, error)
 
 // compareBlocks compares ascending blocks of v with new content by their signatures.
 func (s *Shipper) compareBlocks(v *PointView, new codec.View, blocks []int64) ([]signature.Result, error) {
-	comparison := signature.Comparison{New: new, Seed: signature.Seed(rpc.FromPoint(v.point)),
-		Ask: func(q *rpc.SignBlocksRequest) ([]byte, error) { return s.signBlocks(v, q) }}
+	comparison := signature.Comparison{
+		New:  new,
+		Seed: signature.Seed(rpc.FromPoint(v.point)),
+		Ask:  func(q *rpc.SignBlocksRequest) ([]byte, error) { return s.signBlocks(v, q) },
+	}
 	return inBatches(blocks, comparison.Run)
 }
 
@@ -59,6 +63,7 @@ func inBatches[T leaf.Leaf | signature.Result](blocks []int64, ask func([]int64)
 	out := make([]T, len(blocks))
 	calls, failed := errgroup.WithContext(context.Background())
 	calls.SetLimit(signsInFlight)
+
 	for at := 0; at < len(blocks); at += signature.BlocksMax {
 		calls.Go(func() error {
 			if failed.Err() != nil {
@@ -69,6 +74,7 @@ func inBatches[T leaf.Leaf | signature.Result](blocks []int64, ask func([]int64)
 			return err
 		})
 	}
+
 	if err := calls.Wait(); err != nil {
 		return nil, err
 	}
@@ -80,6 +86,7 @@ func (s *Shipper) signBlocks(v *PointView, q *rpc.SignBlocksRequest) ([]byte, er
 	defer s.stages.Await()()
 	ctx, cancel := context.WithTimeout(v.ctx, resyncCallTimeout) // the call is retried until a node has ingested the point
 	defer cancel()
+
 	q.Point, q.Volume, q.Size = rpc.FromPoint(v.point), v.volume.UUID[:], v.size
 	reply, err := s.askSigner(ctx, v, q)
 	switch {
@@ -88,6 +95,7 @@ func (s *Shipper) signBlocks(v *PointView, q *rpc.SignBlocksRequest) ([]byte, er
 	case ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded):
 		return nil, fmt.Errorf("hashes of volume %s at %s: %w: %s", v.volume, v.point, errNoAnswer, err.Error())
 	}
+
 	return nil, fmt.Errorf("hashes of volume %s at %s: %s", v.volume, v.point, err.Error()) // not wrapped: it is no error of the session
 }
 

@@ -27,15 +27,17 @@ func (v *stagingVolume) NoteChanged(block int64) {
 	v.changed.Add(uint64(block))
 }
 
-// stagedPart remembers which blocks a round has staged, up to the part that was packaged last. It is not stored.
+// stagedPart remembers which blocks a round has staged, up to the part that was packaged last. It
+// is not stored.
 type stagedPart struct {
 	previous ident.Point
 	point    ident.Point                       // zero until the part is packaged
 	volumes  map[ident.VolumeID]*stagingVolume // by the real volume; only those of which all staged blocks are known
 }
 
-// heldAt returns all blocks of volume id that are staged at head, which has the given volumes. The gateway's own content at that point is
-// then the staging volume's in these blocks, and the real volume's in all others. If that is not known, ok is false.
+// heldAt returns all blocks of volume id that are staged at head, which has the given volumes. The
+// gateway's own content at that point is then the staging volume's in these blocks, and the real
+// volume's in all others. If that is not known, ok is false.
 func (p *stagedPart) heldAt(head ident.Point, volumes []chain.VolumeState, id ident.VolumeID) (held *roaring64.Bitmap, ok bool) {
 	if !slices.ContainsFunc(volumes, func(v chain.VolumeState) bool { return v.Volume == id.Staging() }) {
 		return roaring64.New(), true

@@ -38,7 +38,8 @@ func (s *slowStore) Commit(ctx context.Context, term uint64, c *chain.Commit, in
 	return s.store.Commit(ctx, term, c, inline)
 }
 
-// TestStages slows one stage of the real path at a time, and checks that the time is attributed to it.
+// TestStages slows one stage of the real path at a time, and checks that the time is attributed to
+// it.
 //
 //weir:race-soak-only
 //weir:extra
@@ -47,6 +48,7 @@ func TestStages(t *testing.T) {
 		late   = time.Second // per call
 		epochs = 2           // each makes at least one call
 	)
+
 	for _, tc := range []struct {
 		want stages.Stage
 		late time.Duration
@@ -62,16 +64,19 @@ func TestStages(t *testing.T) {
 			r.slow = &slowStore{r.store, tc.late, tc.says}
 			v := r.volume("v", 32<<20)
 			r.start()
+
 			rnd := rand.New(rand.NewPCG(1, 2))
 			for range epochs {
 				scribble(t, rnd, v, 100)
 				r.commit()
 			}
+
 			s := r.ship.Stages()
 			got := s.Totals.Times
 			if least := epochs * tc.late; got[tc.want] < least {
 				t.Errorf("%v took %v, it was made to take %v at least", tc.want, got[tc.want], least)
 			}
+
 			for _, other := range []stages.Stage{stages.Packaging, stages.Link, stages.ProviderDisk, stages.Quorum} {
 				if other == stages.Packaging && tc.late > 0 {
 					continue // depends on the CPU, so it is unbounded on a loaded machine
@@ -80,6 +85,7 @@ func TestStages(t *testing.T) {
 					t.Errorf("%v took %v, %v took %v", other, got[other], tc.want, got[tc.want])
 				}
 			}
+
 			if s.Totals.CPU <= 0 || s.Totals.HostBytes == 0 || s.Totals.PackBytes == 0 {
 				t.Errorf("%+v", s.Totals)
 			}

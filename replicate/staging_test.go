@@ -76,18 +76,22 @@ func TestStagedPartsAreDeltas(t *testing.T) {
 	r, provider := newVMRig(t), new(signingStore)
 	r.sign(provider)
 	original := slices.Clone(r.disk)
+
 	restart := func() {
 		r.close()
 		r.must(r.open(intercept.Open))
 		r.start()
 	}
+
 	copyOf := func(to, from int) func() {
 		return func() { r.change(func() { copy(r.disk[to:], r.disk[from:][:200_000]) }) }
 	}
+
 	discard := func(off, n int64) {
 		r.change(func() { clear(r.disk[off:][:n]) })
 		r.must(r.group.Volumes()[0].WriteZeroes(off, n, 0))
 	}
+
 	for _, step := range []struct {
 		name   string
 		most   int64
@@ -110,9 +114,11 @@ func TestStagedPartsAreDeltas(t *testing.T) {
 			t.Errorf("%s took %d bytes, want at most %d", step.name, r.packBytes()-before, step.most)
 		}
 	}
+
 	r.store.mu.Lock()
 	counts := r.store.commits[len(r.store.commits)-1].Volumes[0].Counts
 	r.store.mu.Unlock()
+
 	if counts[classify.SmallData].HostBytes < 95*leaf.BlockSize {
 		t.Errorf("the edits are not classified as small: %+v", counts)
 	}
@@ -129,10 +135,12 @@ func TestStagedPartsAreDeltas(t *testing.T) {
 	r.overwrite(0, fresh, 1)
 	r.settle()
 	r.overwrite(0, fresh, 16)
+
 	before := provider.calls.Load()
 	if r.stage(vmDiskBytes); provider.calls.Load() != before {
 		t.Error("the gateway has asked for hashes of empty blocks")
 	}
+
 	r.settle()
 }
 

@@ -41,8 +41,8 @@ type Status struct {
 	Volumes map[ident.VolumeID]codec.ClassCounts `json:"volumes"`
 	// Encodings is the same by class and encoding.
 	Encodings map[ident.VolumeID]codec.EncodingCounts `json:"-"`
-	// Scrambled estimates, for each volume, the bytes of compressible data that were overwritten with incompressible
-	// data.
+	// Scrambled estimates, for each volume, the bytes of compressible data that were overwritten
+	// with incompressible data.
 	Scrambled map[ident.VolumeID]uint64 `json:"-"`
 }
 

@@ -14,19 +14,21 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// A sample of a volume consists of sampleRuns evenly spaced runs of sampleBlocks blocks. The first run has the partition table and
-// the superblocks, and the last one the backup of a GPT.
+// A sample of a volume consists of sampleRuns evenly spaced runs of sampleBlocks blocks. The first
+// run has the partition table and the superblocks, and the last one the backup of a GPT.
 const (
 	sampleRuns   = 16
 	sampleBlocks = 512
 )
 
-// CheckSwapped returns intercept.ErrImage if the content of the images shows that they are given for the wrong volumes. It covers
-// the images that chain.MatchImages cannot tell apart: those of one size without a record of their volume, such as block devices.
-// paths maps volume names to the images, and volumes describes the point head. It reads at most 32 MiB of each image.
+// CheckSwapped returns intercept.ErrImage if the content of the images shows that they are given
+// for the wrong volumes. It covers the images that chain.MatchImages cannot tell apart: those of
+// one size without a record of their volume, such as block devices. paths maps volume names to the
+// images, and volumes describes the point head. It reads at most 32 MiB of each image.
 //
-// An image counts as swapped if it resembles another volume more than its own, and that volume's image does not resemble that
-// volume most. A disk that was rewritten, or copied from another one, therefore passes.
+// An image counts as swapped if it resembles another volume more than its own, and that volume's
+// image does not resemble that volume most. A disk that was rewritten, or copied from another one,
+// therefore passes.
 func CheckSwapped(ctx context.Context, content Content, head ident.Point, volumes []chain.VolumeState, images []chain.Image, paths map[string]string) error {
 	bySize := map[int64][]chain.VolumeState{}
 	for _, v := range volumes {
@@ -34,14 +36,17 @@ func CheckSwapped(ctx context.Context, content Content, head ident.Point, volume
 			bySize[v.Size] = append(bySize[v.Size], v)
 		}
 	}
+
 	for _, alike := range bySize {
 		if len(alike) < 2 {
 			continue
 		}
+
 		closest, err := closestVolumes(ctx, content, head, alike, paths)
 		if err != nil {
 			return err
 		}
+
 		for i, j := range closest {
 			if j >= 0 && j != i && closest[j] != j {
 				return fmt.Errorf("%w: the disks seem to be swapped: %s is given for volume %s, but its content resembles volume %s. "+
@@ -49,16 +54,19 @@ func CheckSwapped(ctx context.Context, content Content, head ident.Point, volume
 			}
 		}
 	}
+
 	return nil
 }
 
-// closestVolumes returns for the image of each volume the index of the volume with which it shares the most sampled blocks, or -1 if
-// it shares none. Blocks of zeroes do not count. In a tie, the image's own volume wins. All volumes must have the same size.
+// closestVolumes returns for the image of each volume the index of the volume with which it shares
+// the most sampled blocks, or -1 if it shares none. Blocks of zeroes do not count. In a tie, the
+// image's own volume wins. All volumes must have the same size.
 func closestVolumes(ctx context.Context, content Content, head ident.Point, volumes []chain.VolumeState, paths map[string]string) ([]int, error) {
 	shared := make([][]int, len(volumes)) // by image and volume
 	for i := range shared {
 		shared[i] = make([]int, len(volumes))
 	}
+
 	blocks, zero := volumes[0].Size/leaf.BlockSize, leaf.Of(leaf.ZeroPage[:])
 	count, runs := min(blocks, sampleBlocks), min((blocks+sampleBlocks-1)/sampleBlocks, sampleRuns)
 	for run := range runs {
@@ -70,6 +78,7 @@ func closestVolumes(ctx context.Context, content Content, head ident.Point, volu
 				return nil, fmt.Errorf("comparing the disk of volume %s with its newest point: %w", v.Name, err)
 			}
 		}
+
 		for i, v := range volumes {
 			found, err := imageLeaves(paths[v.Name], first, count)
 			if err != nil {
@@ -84,6 +93,7 @@ func closestVolumes(ctx context.Context, content Content, head ident.Point, volu
 			}
 		}
 	}
+
 	closest := make([]int, len(volumes))
 	for i, row := range shared {
 		switch most := slices.Max(row); most {
@@ -95,6 +105,7 @@ func closestVolumes(ctx context.Context, content Content, head ident.Point, volu
 			closest[i] = slices.Index(row, most)
 		}
 	}
+
 	return closest, nil
 }
 
@@ -105,13 +116,16 @@ func imageLeaves(path string, first, count int64) ([]leaf.Leaf, error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	b := make([]byte, count*leaf.BlockSize)
 	if _, err := f.ReadAt(b, first*leaf.BlockSize); err != nil {
 		return nil, err
 	}
+
 	leaves := make([]leaf.Leaf, 0, count)
 	for block := range slices.Chunk(b, leaf.BlockSize) {
 		leaves = append(leaves, leaf.Of(block))
 	}
+
 	return leaves, nil
 }

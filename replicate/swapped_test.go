@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// letterVolumes is the content of volumes that have a letter for each block. The first byte of a volume's ID is its index.
+// letterVolumes is the content of volumes that have a letter for each block. The first byte of a
+// volume's ID is its index.
 type letterVolumes struct {
 	Content
 	volumes []string
@@ -58,13 +59,21 @@ func TestCheckSwapped(t *testing.T) {
 			for _, letter := range []byte(disk) {
 				content = append(content, letterBlock(letter)...)
 			}
+
 			paths[name] = filepath.Join(dir, name)
 			if err := os.WriteFile(paths[name], content, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			volumes = append(volumes, chain.VolumeState{Volume: ident.VolumeID{UUID: ident.UUID{byte(i)}}, Name: name, Size: int64(len(content))})
+
+			volumes = append(volumes, chain.VolumeState{
+				Volume: ident.VolumeID{UUID: ident.UUID{byte(i)}},
+				Name:   name,
+				Size:   int64(len(content)),
+			})
+
 			images = append(images, chain.Image{Name: name, Size: int64(len(content))})
 		}
+
 		err := CheckSwapped(t.Context(), letterVolumes{volumes: c.volumes}, ident.Point{}, volumes, images, paths)
 		if errors.Is(err, intercept.ErrImage) != c.swapped || !c.swapped && err != nil {
 			t.Errorf("%s: %v", c.what, err)

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// timed makes one call to the provider, and records in m its duration and the provider's breakdown of that time.
+// timed makes one call to the provider, and records in m its duration and the provider's breakdown
+// of that time.
 func timed(ctx context.Context, m *stages.Meter, call func(context.Context) error) error {
 	var account rpc.Account
 	began := time.Now()

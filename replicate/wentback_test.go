@@ -23,8 +23,8 @@ func (s *store) state() (putBack func()) {
 	}
 }
 
-// TestProviderGoesBack repeatedly rolls the provider back, also to before its first point, with the gateway running and stopped. Hosts keep
-// writing, and the provider gets their content again.
+// TestProviderGoesBack repeatedly rolls the provider back, also to before its first point, with the
+// gateway running and stopped. Hosts keep writing, and the provider gets their content again.
 //
 //weir:race-soak-only
 //weir:extra
@@ -41,25 +41,30 @@ func TestProviderGoesBack(t *testing.T) {
 	early := r.store.state()
 	scribble(t, rnd, v, 20)
 	r.commit()
+
 	for i, back := range []func(){early, early, early, origin} {
 		was := r.group.Ledger().Committed
 		if i >= 2 {
 			r.reopen()
 			v = r.group.Volumes()[0]
 		}
+
 		back()
 		if i >= 2 {
 			r.start()
 		}
+
 		scribble(t, rnd, v, 20)
 		r.commit()
 		r.same(v)
+
 		if w := r.ship.Status().WentBack; w == nil || w.Committed != was {
 			t.Errorf("%d: the status says %+v, committed was %s", i, w, was)
 		}
 		if now := r.group.Ledger().Committed; now.Timeline == was.Timeline {
 			t.Errorf("%d: the old timeline is still in use, although it has had other points", i)
 		}
+
 		scribble(t, rnd, v, 5)
 		r.commit()
 		r.same(v)
@@ -76,12 +81,14 @@ func (f forgetful) OpenSession(ctx context.Context, q SessionRequest) (Session, 
 	return Session{}, rpc.ErrForgotten
 }
 
-// A gateway whose takeover the cluster has forgotten waits for a decision, while its hosts keep writing.
+// A gateway whose takeover the cluster has forgotten waits for a decision, while its hosts keep
+// writing.
 func TestForgottenTakeover(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)
 	r.slow = forgetful{r.store}
 	r.start()
+
 	for r.ship.Status().State != Blocked {
 		select {
 		case err := <-r.done:
@@ -89,10 +96,12 @@ func TestForgottenTakeover(t *testing.T) {
 		default:
 		}
 	}
+
 	scribble(t, rand.New(rand.NewPCG(1, 1)), v, 5)
 	if err := errors.Join(v.Flush(), r.halt()); err != nil {
 		t.Fatal(err)
 	}
+
 	r.act = Overwrite
 	r.start()
 	r.commit()

@@ -27,7 +27,8 @@ func inFirstCopy(e *intercept.Epoch) bool {
 	return slices.ContainsFunc(e.Volumes(), func(v intercept.EpochVolume) bool { return v.Partial })
 }
 
-// leavesOf returns the source of the new leaves of v. With a local copy they are computed, so that the content is checked too.
+// leavesOf returns the source of the new leaves of v. With a local copy they are computed, so that
+// the content is checked too.
 func (s *Shipper) leavesOf(v *intercept.EpochVolume) blockdiff.Source {
 	stored, ok := v.New.(intercept.LeafView)
 	if ok && !s.hasCopy() {
@@ -55,10 +56,12 @@ func (s *Shipper) withPartialOld(ctx context.Context, volumes []intercept.EpochV
 		}
 		v.Old = newPartialOld(remote, local, v.New)
 	}
+
 	return volumes
 }
 
-// blocksOf returns the blocks below size that the extents touch. It includes discarded ones only if zeroes is set.
+// blocksOf returns the blocks below size that the extents touch. It includes discarded ones only if
+// zeroes is set.
 func blocksOf(extents []intercept.Extent, size int64, zeroes bool) (blocks []int64) {
 	var next int64
 	for _, x := range extents {
@@ -97,6 +100,7 @@ func (s *Shipper) learnOld(term uint64, volumes []intercept.EpochVolume) error {
 		if err := s.fetchLeaves(o, &v); err != nil {
 			return err
 		}
+
 		sign := !v.Partial // the previous point of a first copy may not be committed yet
 		for written := range slices.Chunk(blocksOf(v.Extents, v.Size, false), searchBlocks) {
 			blocks, err := o.markOverwritten(written, !v.Partial)
@@ -115,15 +119,18 @@ func (s *Shipper) learnOld(term uint64, volumes []intercept.EpochVolume) error {
 			if intercept.IsUnavailable(err) || errors.Is(err, errNoAnswer) && s.unreachable(o.remote.ctx, term) {
 				return err
 			}
+
 			sign = false
 			s.opt.Logger.Warn("the provider has sent no signatures, so changed blocks are sent whole", "group", s.opt.GroupName, "reason", err)
 		}
 	}
+
 	return nil
 }
 
-// awaitIngestion lets a staged part wait until a node has ingested the previous one, because whole blocks would not end the round sooner.
-// It asks for the leaf of one old block, and returns errNoAnswer if the part must be packaged again.
+// awaitIngestion lets a staged part wait until a node has ingested the previous one, because whole
+// blocks would not end the round sooner. It asks for the leaf of one old block, and returns
+// errNoAnswer if the part must be packaged again.
 func (s *Shipper) awaitIngestion(o *partialOld, block int64) error {
 	if o.staging == nil || o.local == nil { // without local, fetchLeaves has waited
 		return nil
@@ -137,28 +144,32 @@ func (s *Shipper) awaitIngestion(o *partialOld, block int64) error {
 // reachTimeout is the time after which the provider counts as unreachable.
 const reachTimeout = 5 * time.Second
 
-// unreachable reports whether signatures are missing because of an outage, during which whole blocks could not be sent either.
+// unreachable reports whether signatures are missing because of an outage, during which whole
+// blocks could not be sent either.
 func (s *Shipper) unreachable(ctx context.Context, term uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	return s.opt.Provider.CheckSession(ctx, s.opt.Group.ID(), term, ident.Point{}) != nil
 }
 
-// fetchLeaves fetches the old leaves of the written blocks, unless the gateway has them. A staging volume holds those that are not zero
-// there.
+// fetchLeaves fetches the old leaves of the written blocks, unless the gateway has them. A staging
+// volume holds those that are not zero there.
 func (s *Shipper) fetchLeaves(o *partialOld, v *intercept.EpochVolume) error {
 	if o.local != nil {
 		return nil
 	}
+
 	for _, block := range blocksOf(v.Extents, v.Size, false) {
 		o.leaves[block] = 0
 	}
+
 	for _, from := range o.holders() {
 		blocks := o.heldBy(o.remote, blocksOf(v.Extents, from.size, true))
 		leaves, err := s.blockLeaves(from, blocks)
 		if err != nil {
 			return err
 		}
+
 		for i, l := range leaves {
 			if l == 0 {
 				continue
@@ -168,11 +179,13 @@ func (s *Shipper) fetchLeaves(o *partialOld, v *intercept.EpochVolume) error {
 			}
 		}
 	}
+
 	return nil
 }
 
-// markOverwritten marks the written blocks that held data as unknown, and returns them. With suspect they count as compressible until
-// a signature says otherwise, so that a failure cannot silence the ransomware alert.
+// markOverwritten marks the written blocks that held data as unknown, and returns them. With
+// suspect they count as compressible until a signature says otherwise, so that a failure cannot
+// silence the ransomware alert.
 func (o *partialOld) markOverwritten(written []int64, suspect bool) (blocks []int64, err error) {
 	err = eachRun(written, func(first int64, n int) error {
 		leaves := make([]leaf.Leaf, n)
@@ -188,7 +201,8 @@ func (o *partialOld) markOverwritten(written []int64, suspect bool) (blocks []in
 	return blocks, err
 }
 
-// locateOld finds the old content of blocks in the new content: at its own address, or anywhere in the written blocks.
+// locateOld finds the old content of blocks in the new content: at its own address, or anywhere in
+// the written blocks.
 func (s *Shipper) locateOld(o *partialOld, blocks, written []int64) error {
 	var compared []int64
 	var results []signature.Result
@@ -203,7 +217,8 @@ func (s *Shipper) locateOld(o *partialOld, blocks, written []int64) error {
 	return inBackground(func() error { return o.locateGrains(compared, results, written) })
 }
 
-// locateGrains records the results for blocks, and searches the written blocks for the grains that differ.
+// locateGrains records the results for blocks, and searches the written blocks for the grains that
+// differ.
 func (o *partialOld) locateGrains(blocks []int64, results []signature.Result, written []int64) error {
 	var moved []uint64
 	for i := range results {
@@ -211,6 +226,7 @@ func (o *partialOld) locateGrains(blocks []int64, results []signature.Result, wr
 			moved = append(moved, results[i].Grains[g])
 		}
 	}
+
 	finder := signature.NewFinder(moved, signature.Seed(rpc.FromPoint(o.remote.point)))
 	buf := make([]byte, min(readBytesMax, len(written)*leaf.BlockSize))
 	err := eachRun(written, func(first int64, n int) error {
@@ -221,29 +237,33 @@ func (o *partialOld) locateGrains(blocks []int64, results []signature.Result, wr
 	if err != nil {
 		return err
 	}
+
 	for i, block := range blocks {
 		r := &results[i]
 		b := &oldBlock{known: r.Equal}
 		for g := range b.offsets {
 			b.offsets[g] = block*leaf.BlockSize + int64(g)*signature.GrainBytes
 		}
+
 		for g := range r.Differing.All() {
 			if off := finder.Offset(r.Grains[g]); off >= 0 {
 				b.offsets[g], b.known = off, b.known|signature.GrainSet(1<<g).Cells()
 			}
 		}
+
 		if o.compressible[block] = r.Compressible; b.known != 0 {
 			o.overwritten[block] = b
 		}
 	}
+
 	return nil
 }
 
 // errNeedsRound means that the current epoch can be sent only together with a later round.
 var errNeedsRound = errors.New("replication waits for the machine's next round")
 
-// wantMissing returns errNeedsRound if packaging has failed with err for lack of new content, and asks for that content. Otherwise it
-// returns err.
+// wantMissing returns errNeedsRound if packaging has failed with err for lack of new content, and
+// asks for that content. Otherwise it returns err.
 func (s *Shipper) wantMissing(err error) error {
 	if s.hasCopy() || !intercept.IsUnavailable(err) {
 		return err
@@ -259,8 +279,8 @@ func (s *Shipper) wantMissing(err error) error {
 // roundPoll is the time between two checks for the end of a round.
 const roundPoll = 250 * time.Millisecond
 
-// awaitRound returns the current epoch to the write path, and waits until rounds have supplied all wanted blocks. The epoch is known not to
-// be committed.
+// awaitRound returns the current epoch to the write path, and waits until rounds have supplied all
+// wanted blocks. The epoch is known not to be committed.
 func (s *Shipper) awaitRound(ctx context.Context, term uint64, reason error) error {
 	group := s.opt.Group
 	firstCopy := inFirstCopy(s.current.epoch)
@@ -271,6 +291,7 @@ func (s *Shipper) awaitRound(ctx context.Context, term uint64, reason error) err
 	group.Stall()
 	s.setState(Following, reason)
 	defer s.setState(Following, nil)
+
 	for polls := 1; ; polls++ {
 		err := cmp.Or(backoff.Sleep(ctx, roundPoll), group.Err())
 		if err == nil && polls%int(checkEveryDefault/roundPoll) == 0 {

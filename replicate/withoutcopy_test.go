@@ -21,7 +21,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// vmRig copies a simulated disk in rounds to a group without a local copy. Every commit must show a state that a round has sealed.
+// vmRig copies a simulated disk in rounds to a group without a local copy. Every commit must show a
+// state that a round has sealed.
 type vmRig struct {
 	*rig
 	rnd    *rand.Rand
@@ -39,8 +40,14 @@ const vmDiskBytes = 2<<20 + 512
 func newVMRig(t *testing.T) *vmRig { return newVMRigOf(t, vmDiskBytes) }
 
 func newVMRigOf(t *testing.T, size int) *vmRig {
-	r := &vmRig{rig: &rig{t: t, dir: t.TempDir(), store: newStore(), gateway: ident.NewUUID()}, rnd: rand.New(rand.NewPCG(testenv.Seed(t), 0)),
-		rounds: intercept.Rounds{PartialUpTo: intercept.FirstRound, Began: time.Now()}, sealed: map[leaf.State]bool{}, disk: make([]byte, size)}
+	r := &vmRig{
+		rig:    &rig{t: t, dir: t.TempDir(), store: newStore(), gateway: ident.NewUUID()},
+		rnd:    rand.New(rand.NewPCG(testenv.Seed(t), 0)),
+		rounds: intercept.Rounds{PartialUpTo: intercept.FirstRound, Began: time.Now()},
+		sealed: map[leaf.State]bool{},
+		disk:   make([]byte, size),
+	}
+
 	r.store.fault = func(call string, after bool) error {
 		if call == "commit" && after {
 			if v := r.store.commits[len(r.store.commits)-1].Volumes[0]; v.Volume != r.id || !r.sealed[v.State] && (!v.Partial || len(r.sealed) > 1) {
@@ -49,6 +56,7 @@ func newVMRigOf(t *testing.T, size int) *vmRig {
 		}
 		return nil
 	}
+
 	r.must(r.open(intercept.Create))
 	t.Cleanup(r.close)
 	r.must(r.group.SetLocalCopy(intercept.HashesOnly))
@@ -71,7 +79,9 @@ func (r *vmRig) open(open func(string, intercept.Options) (*intercept.Group, err
 	if r.group, err = open(r.dir, intercept.Options{LogBudget: 1 << 20}); err != nil {
 		return err
 	}
+
 	r.group.SetRounds(r.rounds, time.Time{})
+
 	r.group.SetDiskReader(func(_ ident.VolumeID, p []byte, off int64) error {
 		r.diskMu.Lock()
 		defer r.diskMu.Unlock()
@@ -80,6 +90,7 @@ func (r *vmRig) open(open func(string, intercept.Options) (*intercept.Group, err
 		}
 		return flat(r.disk).ReadAt(p, off)
 	})
+
 	return nil
 }
 
@@ -142,25 +153,30 @@ func (r *vmRig) stage(end int64) {
 	})
 }
 
-// settle runs rounds until the provider has the disk's content, and returns the size of the last commit's packs.
+// settle runs rounds until the provider has the disk's content, and returns the size of the last
+// commit's packs.
 func (r *vmRig) settle() int64 {
 	r.t.Helper()
 	r.round()
+
 	testenv.Eventually(r.t, "the round is committed", func() error {
 		if len(r.group.Volumes()[0].Wanted(1)) > 0 {
 			r.round()
 		}
 		return r.allCommitted()
 	})
+
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
+
 	if len(r.store.content) != 1 || !bytes.Equal(r.store.content[r.id], r.disk) {
 		r.t.Fatalf("the provider has %d volumes, or not the disk's content", len(r.store.content))
 	}
 	return r.store.commits[len(r.store.commits)-1].PackBytes()
 }
 
-// checkReads checks that the gateway returns the disk's content and leaves, or admits that it lacks them.
+// checkReads checks that the gateway returns the disk's content and leaves, or admits that it lacks
+// them.
 func (r *vmRig) checkReads() {
 	v, leaves := r.group.Volumes()[0], make([]leaf.Leaf, blockdiff.Blocks(vmDiskBytes))
 	r.must(v.Leaves(leaves, 0))
@@ -186,6 +202,7 @@ func (r *vmRig) awaitEviction() {
 func TestWithoutCopyFindsOldContent(t *testing.T) {
 	r := newVMRig(t)
 	r.awaitEviction()
+
 	for _, step := range []struct {
 		name   string
 		most   int64
@@ -232,11 +249,13 @@ func TestWithoutCopyRandom(t *testing.T) {
 	if testing.Short() {
 		steps = 25
 	}
+
 	for step := range steps {
 		testenv.Progress(t, "step %d", step)
 		off, n := r.rnd.IntN(vmDiskBytes), 1<<r.rnd.IntN(21)
 		r.overwrite(off, n, 1<<(4*r.rnd.IntN(3)))
 		r.change(func() { copy(r.disk[r.rnd.IntN(vmDiskBytes):], r.disk[off/2:][:n/2]) })
+
 		switch r.rnd.IntN(10) {
 		case 0:
 			r.send(int64(off))
@@ -266,11 +285,13 @@ func TestWithoutCopyRandom(t *testing.T) {
 			r.round()
 		}
 	}
+
 	r.settle()
 	r.awaitEviction()
 }
 
-// Damage to any file is refused at the start or repaired by rounds. It never yields wrong content, not even zeroes.
+// Damage to any file is refused at the start or repaired by rounds. It never yields wrong content,
+// not even zeroes.
 //
 //weir:race-soak-only
 //weir:extra
@@ -280,6 +301,7 @@ func TestWithoutCopyDamageSweep(t *testing.T) {
 		"staged":    func(r *vmRig) { r.stage(vmDiskBytes) },
 		"unsent":    func(r *vmRig) { r.must(r.halt()); r.round() },
 	}
+
 	for name, reach := range states {
 		r := newVMRig(t)
 		older := damagetest.Read(t, r.dir, 4<<20)
@@ -288,6 +310,7 @@ func TestWithoutCopyDamageSweep(t *testing.T) {
 		r.change(func() { r.hidden = true })
 		r.close()
 		r.group = nil
+
 		files, source, putBack, term := damagetest.Read(t, r.dir, 4<<20), r.dir, r.store.state(), r.term
 		for _, kind := range files.Kinds() {
 			for _, how := range damagetest.Changes {
@@ -295,12 +318,15 @@ func TestWithoutCopyDamageSweep(t *testing.T) {
 				if len(victims) == 0 || testing.Short() && (!strings.HasPrefix(kind, "base") || name != "committed") {
 					continue
 				}
+
 				t.Run(fmt.Sprint(name, "/", kind, "/", how), func(sub *testing.T) {
 					r.t, r.dir, r.term = sub, sub.TempDir(), term
 					defer func() { r.t, r.group = t, nil }()
+
 					putBack()
 					r.must(os.CopyFS(r.dir, os.DirFS(source)))
 					files.Apply(sub, r.dir, victims[r.rnd.IntN(len(victims))], how, older, r.rnd)
+
 					if err := r.open(intercept.Open); err != nil && strings.HasPrefix(kind, "log") {
 						sub.Log("refused:", err)
 						return
@@ -308,6 +334,7 @@ func TestWithoutCopyDamageSweep(t *testing.T) {
 						sub.Fatal(err)
 					}
 					defer r.close()
+
 					r.checkReads()
 					r.start()
 					r.settle()
@@ -322,8 +349,17 @@ func TestRestoreHashesOnly(t *testing.T) {
 	r := newVMRig(t)
 	r.overwrite(0, 100_000, 16)
 	r.stage(vmDiskBytes) // the new gateway inherits this staging volume
-	opt := RestoreOptions{Group: r.group.ID(), Provider: r.store, Content: r.store, Gateway: ident.NewUUID(), Dir: t.TempDir(), HashesOnly: true,
-		Intercept: intercept.Options{LogBudget: 1 << 20}}
+
+	opt := RestoreOptions{
+		Group:      r.group.ID(),
+		Provider:   r.store,
+		Content:    r.store,
+		Gateway:    ident.NewUUID(),
+		Dir:        t.TempDir(),
+		HashesOnly: true,
+		Intercept:  intercept.Options{LogBudget: 1 << 20},
+	}
+
 	r.close()
 	filled, err := Restore(t.Context(), opt)
 	r.dir, r.gateway, r.act = opt.Dir, opt.Gateway, Restored
@@ -331,6 +367,7 @@ func TestRestoreHashesOnly(t *testing.T) {
 	r.awaitEviction()
 	r.start()
 	r.stage(50_000)
+
 	if sent := r.settle(); filled.Fetched > 0 || sent > 100_000 {
 		t.Errorf("%d bytes were fetched, and %d sent", filled.Fetched, sent)
 	}

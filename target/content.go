@@ -9,21 +9,23 @@ type Sparse interface {
 	Extents(off, n int64) ([]Extent, error)
 }
 
-// Bounds on the number of bytes per Extents call in Content. The step is small where there is data, because a device
-// may report data coarsely, and grows with each result that contains none.
+// Bounds on the number of bytes per Extents call in Content. The step is small where there is data,
+// because a device may report data coarsely, and grows with each result that contains none.
 const (
 	contentStepMin = 1 << 30
 	contentStepMax = 1 << 40
 )
 
-// Content calls f for each range of [off, off+n) in which at least one of the devices may hold non-zero data. The
-// ranges are in address order and at most most bytes long. A range that is a hole in all devices is skipped in one
-// step, whatever its size. A device holds no data beyond its end.
+// Content calls f for each range of [off, off+n) in which at least one of the devices may hold
+// non-zero data. The ranges are in address order and at most most bytes long. A range that is a
+// hole in all devices is skipped in one step, whatever its size. A device holds no data beyond its
+// end.
 func Content(off, n, most int64, f func(off, n int64) error, devices ...Sparse) error {
 	sides := make([]extentCursor, len(devices))
 	for i, d := range devices {
 		sides[i].device = d
 	}
+
 	for end := off + n; off < end; {
 		first, stop := end, end
 		for i := range sides {
@@ -33,6 +35,7 @@ func Content(off, n, most int64, f func(off, n int64) error, devices ...Sparse) 
 			}
 			first = min(first, max(s.off, off))
 		}
+
 		for i := range sides { // stop at the next offset where data begins or ends on any device
 			if s := &sides[i]; s.off > first {
 				stop = min(stop, s.off)
@@ -40,14 +43,17 @@ func Content(off, n, most int64, f func(off, n int64) error, devices ...Sparse) 
 				stop = min(stop, s.end)
 			}
 		}
+
 		if first == end {
 			return nil
 		}
+
 		off = min(stop, first+most)
 		if err := f(first, off-first); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -60,7 +66,8 @@ type extentCursor struct {
 	step     int64    // length of the next Extents call
 }
 
-// seek advances to the first run of data that ends after at. If there is none, s.off is at least end.
+// seek advances to the first run of data that ends after at. If there is none, s.off is at least
+// end.
 func (s *extentCursor) seek(at, end int64) error {
 	for s.end <= at && s.off < end {
 		if len(s.known) == 0 {
@@ -74,11 +81,14 @@ func (s *extentCursor) seek(at, end int64) error {
 			}
 			continue
 		}
+
 		if e := s.known[0]; e.Kind == Data {
 			s.off, s.end = e.Off, e.Off+e.Len
 		}
+
 		s.known = s.known[1:]
 	}
+
 	return nil
 }
 
@@ -89,12 +99,14 @@ func (s *extentCursor) fetch(from, stop int64) error {
 	if err != nil {
 		return err
 	}
+
 	s.known, s.asked, s.step = list, from+n, min(4*n, contentStepMax)
 	if len(list) > 0 && list[len(list)-1].Kind == Data {
 		last := &list[len(list)-1]
 		last.Len = min(last.Len, contentStepMin)
 		s.asked = last.Off + last.Len
 	}
+
 	if slices.ContainsFunc(list, func(e Extent) bool { return e.Kind == Data }) {
 		s.step = contentStepMin
 	}

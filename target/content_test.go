@@ -22,6 +22,7 @@ func (p *patchy) Extents(off, n int64) (out []Extent, _ error) {
 	if len(p.data) == 0 {
 		return []Extent{{Off: off, Len: n, Kind: Hole}}, nil
 	}
+
 	for end := off + n; off < end; {
 		stop := min(end, (off/patchUnit+1)*patchUnit)
 		kind := Hole
@@ -31,13 +32,16 @@ func (p *patchy) Extents(off, n int64) (out []Extent, _ error) {
 				stop = end
 			}
 		}
+
 		if last := len(out) - 1; last >= 0 && out[last].Kind == kind {
 			out[last].Len += stop - off
 		} else {
 			out = append(out, Extent{Off: off, Len: stop - off, Kind: kind})
 		}
+
 		off = stop
 	}
+
 	return out, nil
 }
 
@@ -52,6 +56,7 @@ func TestContent(t *testing.T) {
 				sides[i].data[rng.Int64N(sides[i].size/patchUnit)] = true
 			}
 		}
+
 		size := max(sides[0].size, sides[1].size)
 		from := rng.Int64N(size/patchUnit) * patchUnit
 		found, at := map[int64]bool{}, from
@@ -69,6 +74,7 @@ func TestContent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for u := from / patchUnit; u < size/patchUnit; u++ {
 			want := false
 			for _, s := range sides {

@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// The errors that a Device may return, for frontends to translate. Anything else is treated as ErrIO.
+// The errors that a Device may return, for frontends to translate. Anything else is treated as
+// ErrIO.
 var (
 	ErrOutOfRange = errors.New("range lies outside the device")
 	ErrReadOnly   = errors.New("device is read-only")

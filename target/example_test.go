@@ -30,10 +30,12 @@ func ExampleDevice() {
 	if err := device.Flush(); err != nil {
 		log.Fatal(err)
 	}
+
 	read := make([]byte, 5)
 	if err := device.ReadAt(read, 4096); err != nil {
 		log.Fatal(err)
 	}
+
 	fmt.Printf("%s after %d flush\n", read, device.flushes.Load())
 	// Output: hello after 1 flush
 }

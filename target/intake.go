@@ -14,27 +14,30 @@ import (
 )
 
 const (
-	// intakeTimeout bounds how long a new connection waits for older ones. A longer delay is not caused by scheduling:
-	// either their writes are queued in the device, or their client is not reading replies.
+	// intakeTimeout bounds how long a new connection waits for older ones. A longer delay is not
+	// caused by scheduling: either their writes are queued in the device, or their client is not
+	// reading replies.
 	intakeTimeout = 3 * time.Second
-	// intakeRounds bounds how often catchUp checks for more received data. One check is not enough, because a full
-	// socket buffer refills as it is read. A bound is needed because a busy socket is never empty.
+	// intakeRounds bounds how often catchUp checks for more received data. One check is not enough,
+	// because a full socket buffer refills as it is read. A bound is needed because a busy socket
+	// is never empty.
 	intakeRounds = 8
 )
 
-// Intakes tracks the connections that may write to one device, across all servers, oldest first. The zero value is
-// empty.
+// Intakes tracks the connections that may write to one device, across all servers, oldest first.
+// The zero value is empty.
 //
-// A write that has arrived at a socket has no place in the write order until it reaches the device. On a busy machine
-// that can take longer than a client needs to reconnect, retry the write and write newer data, which the old write
-// would then overwrite. A new connection therefore writes only after the older connections have stored the writes that
-// they had already received.
+// A write that has arrived at a socket has no place in the write order until it reaches the device.
+// On a busy machine that can take longer than a client needs to reconnect, retry the write and
+// write newer data, which the old write would then overwrite. A new connection therefore writes
+// only after the older connections have stored the writes that they had already received.
 type Intakes struct {
 	mu  sync.Mutex
 	all []*Intake
 }
 
-// Intake tracks how much of its received data one connection has processed. The methods of a nil Intake do nothing.
+// Intake tracks how much of its received data one connection has processed. The methods of a nil
+// Intake do nothing.
 type Intake struct {
 	of    *Intakes
 	older []*Intake    // connections that AwaitOlder must wait for; owned by the reader
@@ -48,12 +51,12 @@ type Intake struct {
 	tickets []Ticket // outstanding tickets, in ascending order
 }
 
-// Ticket represents writes that the connection's reader has handed off and that may not be stored yet. The zero Ticket
-// represents no writes.
+// Ticket represents writes that the connection's reader has handed off and that may not be stored
+// yet. The zero Ticket represents no writes.
 type Ticket uint64
 
-// Join registers a connection. It must be called before the client is told that it may send requests. The caller must
-// call Leave later.
+// Join registers a connection. It must be called before the client is told that it may send
+// requests. The caller must call Leave later.
 func (s *Intakes) Join() *Intake {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,8 +66,8 @@ func (s *Intakes) Join() *Intake {
 	return in
 }
 
-// Open starts counting the bytes that are read. The connection's reader calls it once. socket must call do with the
-// connection's file descriptor, and is used until Leave.
+// Open starts counting the bytes that are read. The connection's reader calls it once. socket must
+// call do with the connection's file descriptor, and is used until Leave.
 func (in *Intake) Open(socket func(do func(fd int))) {
 	if in == nil {
 		return
@@ -75,8 +78,9 @@ func (in *Intake) Open(socket func(do func(fd int))) {
 	in.mu.Unlock()
 }
 
-// AwaitOlder blocks until the older connections have stored the writes that they have received, or for at most
-// intakeTimeout. The reader calls it before the first write. Later calls return immediately.
+// AwaitOlder blocks until the older connections have stored the writes that they have received, or
+// for at most intakeTimeout. The reader calls it before the first write. Later calls return
+// immediately.
 func (in *Intake) AwaitOlder() {
 	if in == nil || len(in.older) == 0 {
 		return
@@ -92,6 +96,7 @@ func (in *Intake) AwaitOlder() {
 func (in *Intake) catchUp(limit time.Time) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
+
 	await := func(done func() bool) bool {
 		for !in.left && !done() && time.Now().Before(limit) {
 			in.mu.Unlock()
@@ -100,9 +105,11 @@ func (in *Intake) catchUp(limit time.Time) {
 		}
 		return !in.left && done()
 	}
+
 	if !await(func() bool { return in.socket != nil }) {
 		return
 	}
+
 	for round, before := 0, int64(-1); round < intakeRounds; round++ {
 		var arrived int64
 		in.socket(func(fd int) {
@@ -115,12 +122,13 @@ func (in *Intake) catchUp(limit time.Time) {
 		}
 		before = arrived
 	}
+
 	next := in.next
 	await(func() bool { return len(in.tickets) == 0 || in.tickets[0] >= next })
 }
 
-// Read calls read, which must read directly from the socket, and counts the bytes. The caller must have stored, or
-// taken a ticket for, every complete request that it has read so far.
+// Read calls read, which must read directly from the socket, and counts the bytes. The caller must
+// have stored, or taken a ticket for, every complete request that it has read so far.
 func (in *Intake) Read(read func([]byte) (int, error), p []byte) (int, error) {
 	if in == nil {
 		return read(p)
@@ -131,8 +139,8 @@ func (in *Intake) Read(read func([]byte) (int, error), p []byte) (int, error) {
 	return n, err
 }
 
-// Begin returns a ticket for writes that may be stored after the reader has continued reading. The caller must call End
-// with it.
+// Begin returns a ticket for writes that may be stored after the reader has continued reading. The
+// caller must call End with it.
 func (in *Intake) Begin() Ticket {
 	if in == nil {
 		return 0
@@ -156,8 +164,8 @@ func (in *Intake) End(t Ticket) {
 	}
 }
 
-// Leave records that the connection will store no more writes. It must be called before the socket is closed, and may
-// be called more than once.
+// Leave records that the connection will store no more writes. It must be called before the socket
+// is closed, and may be called more than once.
 func (in *Intake) Leave() {
 	if in == nil {
 		return
@@ -170,8 +178,8 @@ func (in *Intake) Leave() {
 	in.of.all = slices.DeleteFunc(in.of.all, func(o *Intake) bool { return o == in })
 }
 
-// Tap is a net.Conn whose reads go through Intake, once that is set. It is placed underneath a buffered reader or a TLS
-// connection.
+// Tap is a net.Conn whose reads go through Intake, once that is set. It is placed underneath a
+// buffered reader or a TLS connection.
 type Tap struct {
 	net.Conn
 	Intake *Intake
@@ -195,8 +203,8 @@ func (t *Tap) Socket(do func(fd int)) {
 	}
 }
 
-// socketArrived returns the total bytes that a TCP socket has received. It returns 0 for a Unix socket, whose client
-// cannot disconnect unnoticed.
+// socketArrived returns the total bytes that a TCP socket has received. It returns 0 for a Unix
+// socket, whose client cannot disconnect unnoticed.
 func socketArrived(fd int) int64 {
 	info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 	if err != nil {
@@ -205,8 +213,8 @@ func socketArrived(fd int) int64 {
 	return int64(info.Bytes_received)
 }
 
-// socketRead returns the total bytes that have been read from a TCP socket. The loop ends at the latest when the
-// receive buffer is full, because nothing reads from the socket meanwhile.
+// socketRead returns the total bytes that have been read from a TCP socket. The loop ends at the
+// latest when the receive buffer is full, because nothing reads from the socket meanwhile.
 func socketRead(fd int) int64 {
 	for {
 		arrived := socketArrived(fd)

@@ -1,4 +1,5 @@
-// Package tests holds the tests of the whole system and the tools that run them. Unit tests stand beside their code.
+// Package tests holds the tests of the whole system and the tools that run them. Unit tests stand
+// beside their code.
 //
 //	runner/     builds and runs all tests; `make test` calls it
 //	suite/      decides which tests run in which tier
@@ -25,5 +26,6 @@
 //	peers/      other NBD and iSCSI servers, for benchmarks
 //	s3server/   the S3 server that tests use
 //
-// packages.txt lists the Debian packages that the tests need. install.sh installs them, and the npm packages of browser/.
+// packages.txt lists the Debian packages that the tests need. install.sh installs them, and the npm
+// packages of browser/.
 package tests

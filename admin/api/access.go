@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// Access says who may attach a volume. If it has no entries, everybody may. A client must match every kind of entry that its
-// protocol can check. If a protocol can check none of the kinds that are set, the volume is closed to that protocol.
+// Access says who may attach a volume. If it has no entries, everybody may. A client must match
+// every kind of entry that its protocol can check. If a protocol can check none of the kinds that
+// are set, the volume is closed to that protocol.
 type Access struct {
 	Hosts      []AccessEntry `json:"hosts" request:"optional" doc:"addresses and networks, and unix for the Unix sockets; NBD and iSCSI"`
 	Initiators []AccessEntry `json:"initiators" request:"optional" doc:"iSCSI names; iSCSI"`
@@ -97,7 +98,8 @@ func DescribeHosts(hosts []AttachedHost) string {
 	return strings.Join(parts, "; ")
 }
 
-// ForgetHostsRequest states that disconnected hosts have been restarted, or have unmounted a volume.
+// ForgetHostsRequest states that disconnected hosts have been restarted, or have unmounted a
+// volume.
 type ForgetHostsRequest struct {
 	Volume string `path:"volume"`
 	Host   string `query:"host" doc:"the name of one host; absent: all disconnected hosts of the volume"`

@@ -7,8 +7,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Step returns advice that consists of a sentence and the commands that it introduces. Each command is on its own line, indented by
-// two spaces, so that a terminal user can paste it and the pages can offer to copy it. The caller quotes the arguments.
+// Step returns advice that consists of a sentence and the commands that it introduces. Each command
+// is on its own line, indented by two spaces, so that a terminal user can paste it and the pages
+// can offer to copy it. The caller quotes the arguments.
 func Step(text string, commands ...string) string { return shell.Step(text, commands...) }
 
 // Steps joins several pieces of advice.
@@ -20,8 +21,9 @@ type AdviceLine struct {
 	Command bool
 }
 
-// AdviceLines splits advice into its sentences and commands. Besides the lines that Step makes, it finds the commands that daemons of
-// release 0.6.0 and earlier put after a colon in a sentence, as in "finish it with: weir migrate cutover; or cancel it".
+// AdviceLines splits advice into its sentences and commands. Besides the lines that Step makes, it
+// finds the commands that daemons of release 0.6.0 and earlier put after a colon in a sentence, as
+// in "finish it with: weir migrate cutover; or cancel it".
 func AdviceLines(advice string) (lines []AdviceLine) {
 	for line := range strings.Lines(legacytext.AdviceSteps(advice)) {
 		if text, isCommand := shell.CutCommand(strings.TrimSuffix(line, "\n")); text != "" {
@@ -36,10 +38,12 @@ func QuotaAction(group string) string {
 	return Step("replication pauses at the quota, and resumes below it; delete snapshots, shorten retention, or raise the quota", "weir group quota "+shell.Word(group)+" BYTES")
 }
 
-// FullNodeAction is the advice for a machine or group that a full provider node holds up. Only a node knows the sizes of all machines.
+// FullNodeAction is the advice for a machine or group that a full provider node holds up. Only a
+// node knows the sizes of all machines.
 var FullNodeAction = Step("free space at the provider, and replication resumes automatically; to see how, run on a provider node", "weir status")
 
-// Obstacle returns the text of a field that says why an operation waits. Its first line is the cause, and the other lines are advice.
+// Obstacle returns the text of a field that says why an operation waits. Its first line is the
+// cause, and the other lines are advice.
 func Obstacle(cause, advice string) string {
 	return strings.TrimSuffix(strings.Join(strings.Fields(cause), " ")+"\n"+advice, "\n")
 }

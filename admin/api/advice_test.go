@@ -16,10 +16,12 @@ func TestAdviceLines(t *testing.T) {
 		"a: weir x, or b: weir y. --z":      {{"a:", false}, {"weir x", true}, {"or b:", false}, {"weir y. --z", true}},
 		`set: weir group limit "a; b"; end`: {{"set:", false}, {`weir group limit "a; b"`, true}, {"end", false}},
 	}
+
 	for _, path := range []string{"/a; b", "/it's, here", `/a\`, `/"a. b`, "/a\n'; b"} {
 		command := "weir disk add web raw " + shell.Word(path)
 		cases["add: "+command+"; or not"] = []AdviceLine{{"add:", false}, {command, true}, {"or not", false}}
 	}
+
 	for advice, want := range cases {
 		if got := AdviceLines(advice); !slices.Equal(got, want) {
 			t.Errorf("%q: got %v, want %v", advice, got, want)

@@ -83,7 +83,8 @@ type AlertReceiver struct {
 	Error string `json:"error,omitempty" doc:"why the latest message did not get there"`
 }
 
-// ReceiverCreate is the request to add a receiver of alerts: a webhook, or a mail server with its recipients.
+// ReceiverCreate is the request to add a receiver of alerts: a webhook, or a mail server with its
+// recipients.
 type ReceiverCreate struct {
 	WebhookURL string `json:"webhook_url,omitempty" doc:"an http or https address that gets each alert as JSON"`
 	Token      string `json:"token,omitempty" doc:"sent to the webhook as a bearer token"`

@@ -1,7 +1,8 @@
 package api
 
-// UnsentPoint takes the place of a point in the export name VOLUME@_unsent. That read-only export has the content of an outdated volume,
-// including the writes that its gateway has not sent. No snapshot or clone can have this name.
+// UnsentPoint takes the place of a point in the export name VOLUME@_unsent. That read-only export
+// has the content of an outdated volume, including the writes that its gateway has not sent. No
+// snapshot or clone can have this name.
 const UnsentPoint = "_unsent"
 
 // AttachSteps describe how hosts attach a volume.

@@ -44,7 +44,8 @@ type DiskCandidateList struct {
 	Items []DiskCandidate `json:"items"`
 }
 
-// DiskChoice is the request to use a DiskCandidate for a standby disk. In a directory, a new file is created.
+// DiskChoice is the request to use a DiskCandidate for a standby disk. In a directory, a new file
+// is created.
 type DiskChoice struct {
 	Candidate string `json:"candidate" doc:"its id"`
 	Erase     bool   `json:"erase,omitempty" doc:"confirms that the data on the disk is overwritten"`

@@ -9,7 +9,8 @@ import (
 // DiskConflict is the State of a standby disk that another writer has changed.
 const DiskConflict = "conflict"
 
-// WayOut tells the operator how to resolve the disk's conflict. It returns "" if there is no conflict.
+// WayOut tells the operator how to resolve the disk's conflict. It returns "" if there is no
+// conflict.
 func (d Disk) WayOut() string {
 	switch {
 	case d.State != DiskConflict:
@@ -23,7 +24,8 @@ func (d Disk) WayOut() string {
 		Step("otherwise, to write the recovery point to the disk again, and save what that replaces", resolve+" --keep ours"))
 }
 
-// AddAgain returns the command that adds a detached disk again and saves the content that it overwrites.
+// AddAgain returns the command that adds a detached disk again and saves the content that it
+// overwrites.
 func (d Disk) AddAgain() string {
 	args := []string{"weir", "disk", "add", d.Volume, d.Kind, d.Place}
 	if d.Node != "" {
@@ -37,11 +39,21 @@ func (d Disk) Health() Health {
 	name := "standby disk " + d.Place + " of volume " + d.Volume
 	switch d.State {
 	case DiskConflict:
-		return Health{State: HealthDegraded, Rule: RuleConflict, Reason: name + " was changed by another program, and is no longer updated", Action: d.WayOut()}
+		return Health{
+			State:  HealthDegraded,
+			Rule:   RuleConflict,
+			Reason: name + " was changed by another program, and is no longer updated",
+			Action: d.WayOut(),
+		}
 	case "failed":
-		return Health{State: HealthDegraded, Rule: RuleDiskFailed, Reason: name + " cannot be written: " + d.Error,
-			Action: Step("check its path and node "+d.Node+"; Weir retries automatically. To stop using the disk", "weir disk detach "+shell.Word(d.ID))}
+		return Health{
+			State:  HealthDegraded,
+			Rule:   RuleDiskFailed,
+			Reason: name + " cannot be written: " + d.Error,
+			Action: Step("check its path and node "+d.Node+"; Weir retries automatically. To stop using the disk", "weir disk detach "+shell.Word(d.ID)),
+		}
 	}
+
 	if len(d.Lost) > 0 {
 		return Health{State: HealthDegraded, Reason: name + " " + d.LostText(), Action: LostAction}
 	}

@@ -35,8 +35,8 @@ const (
 // stoppedGrace is how long a gateway may stay stopped before it counts as missing.
 const stoppedGrace = 24 * time.Hour
 
-// currentFor is how long a gateway's last report counts as current. A gateway reports every second, or every four seconds while a
-// node hangs.
+// currentFor is how long a gateway's last report counts as current. A gateway reports every second,
+// or every four seconds while a node hangs.
 const currentFor = 8 * time.Second
 
 // Current reports whether the gateway has reported recently.
@@ -67,10 +67,12 @@ func (c GatewayContact) Text() string {
 	case c.Heard.IsZero():
 		return "it is not known whether " + who + " is running"
 	}
+
 	return fmt.Sprintf("it is not known whether %s is running: it was last online %s ago", who, Age(c.UnheardSeconds))
 }
 
-// FullName returns GATEWAY/NAME at a provider, which holds the groups of several gateways, and the plain name elsewhere.
+// FullName returns GATEWAY/NAME at a provider, which holds the groups of several gateways, and the
+// plain name elsewhere.
 func (g Group) FullName() string {
 	if g.Gateway == nil || g.Gateway.Name == "" {
 		return g.Name
@@ -78,20 +80,23 @@ func (g Group) FullName() string {
 	return g.Gateway.Name + "/" + g.Name
 }
 
-// Awaited reports whether a provider expects contact from the group's gateway. It does if the group has data to fail over and has
-// neither moved nor been retired, and the gateway has not been revoked.
+// Awaited reports whether a provider expects contact from the group's gateway. It does if the group
+// has data to fail over and has neither moved nor been retired, and the gateway has not been
+// revoked.
 func (g Group) Awaited() bool {
 	c := g.Gateway
 	return c != nil && c.Name != "" && c.State != GatewayMoved && c.State != GatewayRevoked && !c.Retired && len(g.Volumes) > 0
 }
 
-// GatewayMissed reports whether the group's gateway is expected, but is unreachable or has been stopped for more than a day.
+// GatewayMissed reports whether the group's gateway is expected, but is unreachable or has been
+// stopped for more than a day.
 func (g Group) GatewayMissed() bool {
 	c := g.Gateway
 	return g.Awaited() && (c.State == GatewaySilent || c.State == GatewayStopped && c.UnheardSeconds > stoppedGrace.Seconds())
 }
 
-// ContactText says, for a group at a provider, when its gateway last made contact and which recovery point a failover would use.
+// ContactText says, for a group at a provider, when its gateway last made contact and which
+// recovery point a failover would use.
 func (g Group) ContactText() string {
 	c := g.Gateway
 	text := c.Text()
@@ -101,10 +106,12 @@ func (g Group) ContactText() string {
 	return fmt.Sprintf("%s; newest point %d, taken %s (%s ago)", text, g.Committed.End, TimeText(g.Committed.Time), Age(c.PointAgeSeconds))
 }
 
-// FailoverAction returns the advice for a group's missing gateway. It covers all groups of that gateway.
+// FailoverAction returns the advice for a group's missing gateway. It covers all groups of that
+// gateway.
 func (g Group) FailoverAction() string { return MissedGateway{g}.Action(nil) }
 
-// MissedGateway is a gateway that a provider expects but cannot reach, with the groups that depend on it.
+// MissedGateway is a gateway that a provider expects but cannot reach, with the groups that depend
+// on it.
 type MissedGateway []Group
 
 // MissedGateways returns the missing gateways of groups, in the order of their first group.
@@ -120,6 +127,7 @@ func MissedGateways(groups []Group) (out []MissedGateway) {
 		}
 		out[i] = append(out[i], g)
 	}
+
 	return out
 }
 
@@ -135,7 +143,8 @@ func (m MissedGateway) Text() string {
 	return fmt.Sprintf("%s; its %d groups are not being replicated: %s", m[0].Gateway.Text(), len(m), ShortList(slices.Sorted(slices.Values(names)), 8))
 }
 
-// Action returns the advice for the missing gateway. It offers those of the plans that contain one of its groups.
+// Action returns the advice for the missing gateway. It offers those of the plans that contain one
+// of its groups.
 func (m MissedGateway) Action(plans []PlanSummary) string {
 	commands := FailoverCommands(plans, m)
 	steps, text := []string{"check the gateway and the link"}, "if its site is lost, see what each group would lose, then fail over"
@@ -143,6 +152,7 @@ func (m MissedGateway) Action(plans []PlanSummary) string {
 		steps = append(steps, Step("if its site is lost, fail over its recovery plans, which starts their machines", commands...))
 		text = "or see what each group would lose, then fail over without starting machines"
 	}
+
 	if slices.ContainsFunc(m, func(g Group) bool {
 		plan, _ := PlanOf(plans, g.ID)
 		return g.Attached() && g.Home() == "" && plan == ""
@@ -150,12 +160,14 @@ func (m MissedGateway) Action(plans []PlanSummary) string {
 		steps = append(steps, Step("if its site is lost, serve its attached volumes at the standby site", ServeCommand(m[0].Gateway.Name)))
 		text = "or see what each group would lose, then fail over to plain disks"
 	}
+
 	quoted := shell.Word(m[0].Gateway.Name)
 	return Steps(append(steps, Step(text, "weir failover "+quoted+" --dry-run", "weir failover "+quoted),
 		Step("if the gateway is retired", "weir cluster revoke "+quoted))...)
 }
 
-// FailoverCommands returns a command for each plan that has one of the lost groups. It leaves the machines of other hosts alone.
+// FailoverCommands returns a command for each plan that has one of the lost groups. It leaves the
+// machines of other hosts alone.
 func FailoverCommands(plans []PlanSummary, lost []Group) (commands []string) {
 	for _, p := range plans {
 		var hosts []string
@@ -168,6 +180,7 @@ func FailoverCommands(plans []PlanSummary, lost []Group) (commands []string) {
 			commands = append(commands, p.FailoverCommand(hosts...))
 		}
 	}
+
 	return commands
 }
 

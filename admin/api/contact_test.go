@@ -14,6 +14,7 @@ func TestMissedGatewayOffersItsPlans(t *testing.T) {
 			commands = append(commands, line.Text)
 		}
 	}
+
 	want := []string{"weir failover --plan shop", "weir failover gw1 --serve", "weir failover gw1 --dry-run", "weir failover gw1", "weir cluster revoke gw1"}
 	if !slices.Equal(commands, want) {
 		t.Errorf("the commands are %q, want %q", commands, want)

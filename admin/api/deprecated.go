@@ -6,7 +6,8 @@ package api
 const MovedAction = "its servers run on their disks, which weir migrate domain describes; back with what they write there: weir group restore --disk VOLUME=PATH; " +
 	"back to how it was at the cutover: weir group takeover; when another gateway has the group: weir migrate failback"
 
-// ReachLeaderAction is the advice for a gateway that can reach provider nodes, but not their leader.
+// ReachLeaderAction is the advice for a gateway that can reach provider nodes, but not their
+// leader.
 //
 // Deprecated: Use LeaderUnreachableAction, which has its command on a line of its own.
 const ReachLeaderAction = "check the route and the firewall between this gateway and that node; " +

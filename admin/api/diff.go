@@ -1,6 +1,7 @@
 package api
 
-// SnapshotDiff describes how a volume changed between two recovery points. It lists files if the file system is known.
+// SnapshotDiff describes how a volume changed between two recovery points. It lists files if the
+// file system is known.
 type SnapshotDiff struct {
 	Volume     string       `json:"volume"`
 	From       Point        `json:"from"`
@@ -14,7 +15,8 @@ type SnapshotDiff struct {
 	Complete   bool         `json:"complete" doc:"false: the file system has more files or a longer journal than are looked at, or is damaged"`
 }
 
-// FileChange is a file that differs. Renaming a directory does not cause the files below it to be listed.
+// FileChange is a file that differs. Renaming a directory does not cause the files below it to be
+// listed.
 type FileChange struct {
 	Change  string       `json:"change" enum:"created,deleted,renamed,modified,metadata"`
 	Path    string       `json:"path"`

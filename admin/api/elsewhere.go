@@ -38,7 +38,8 @@ func (e Elsewhere) detail() string {
 	return "nothing protects its machines"
 }
 
-// ProtectorAdvice says how to adapt the command from ProtectCommand for a machine that does not attach Weir volumes.
+// ProtectorAdvice says how to adapt the command from ProtectCommand for a machine that does not
+// attach Weir volumes.
 const ProtectorAdvice = "for a machine that keeps running on those disks, omit --disk, and then protect it with --reuse"
 
 // Action tells the operator how to protect the machines and how to bring them back.
@@ -57,19 +58,23 @@ func (e Elsewhere) Action() string {
 	if e.Holder != "" {
 		return Step("to bring the server home, run this on "+e.ReturnPlace(), e.ReturnCommand())
 	}
+
 	protect := Steps(Step("to protect the machines again, run this on a gateway that can reach their disks", e.Command()), ProtectorAdvice)
 	if e.FailedOver {
 		protect = Steps(Step("to serve the volumes at the standby site, protected again, run this on the node that has the disks", ServeCommand(e.From)),
 			Step("for a machine that keeps running on those disks, run this on a gateway instead, and then protect it with --reuse", ProtectCommand(e.From, Migration{})))
 	}
+
 	return Steps(protect,
 		Step("to undo the move and discard what they have written since, stop them and run this on the old gateway", "weir group takeover"+group))
 }
 
-// isServer reports whether the group is known to be the copy of a physical server. VM is set only together with FailedOver.
+// isServer reports whether the group is known to be the copy of a physical server. VM is set only
+// together with FailedOver.
 func (e Elsewhere) isServer() bool { return e.Machine != "" && e.FailedOver && !e.VM }
 
-// ReturnCommand returns the command that brings the machines home, once a gateway protects them at the standby site.
+// ReturnCommand returns the command that brings the machines home, once a gateway protects them at
+// the standby site.
 func (e Elsewhere) ReturnCommand() string {
 	if e.isServer() {
 		_, group, _ := strings.Cut(e.From, "/")
@@ -94,7 +99,8 @@ func ServerReturnCommand(group string) string {
 // ServerReturnPlace says where to run ServerReturnCommand.
 const ServerReturnPlace = "a rescue system on the server, once its copy is shut down"
 
-// Command returns the command that protects the machines again, for callers that do not know the disks.
+// Command returns the command that protects the machines again, for callers that do not know the
+// disks.
 func (e Elsewhere) Command() string {
 	switch {
 	case e.VM:
@@ -105,8 +111,8 @@ func (e Elsewhere) Command() string {
 	return ProtectCommand(e.From, Migration{}) + " --disk VOLUME=PATH"
 }
 
-// ProtectCommand returns the shell command with which a gateway resumes replicating the group named by from, using the destination
-// disks of m.
+// ProtectCommand returns the shell command with which a gateway resumes replicating the group named
+// by from, using the destination disks of m.
 func ProtectCommand(from string, m Migration) string {
 	command, named := "weir group restore --from "+shell.Word(from), map[string]bool{}
 	add := func(volume, place string) {
@@ -114,13 +120,16 @@ func ProtectCommand(from string, m Migration) string {
 			command, named[volume] = command+" --disk "+shell.Word(volume+"="+place), true
 		}
 	}
+
 	for _, d := range m.Disks {
 		add(d.Volume, d.Place)
 	}
+
 	if m.Clone != nil {
 		for _, v := range m.Clone.Volumes {
 			add(v.Volume, v.Place)
 		}
 	}
+
 	return command
 }

@@ -12,7 +12,8 @@ type Estimate struct {
 	High  float64 `json:"high_seconds,omitempty"`
 }
 
-// Add returns the estimate for two steps in sequence. If one is unknown, the other still gives a lower bound.
+// Add returns the estimate for two steps in sequence. If one is unknown, the other still gives a
+// lower bound.
 func (e Estimate) Add(f Estimate) Estimate {
 	out := Estimate{Known: e.Known && f.Known, Low: e.Low + f.Low}
 	if out.Known {
@@ -21,12 +22,13 @@ func (e Estimate) Add(f Estimate) Estimate {
 	return out
 }
 
-// Text formats the estimate, such as "not known yet", "at least 3 min", "0.2 to 1.1 s" or "3 to 5 min". Rounding only widens the
-// range.
+// Text formats the estimate, such as "not known yet", "at least 3 min", "0.2 to 1.1 s" or "3 to 5
+// min". Rounding only widens the range.
 func (e Estimate) Text() string {
 	if !e.Known && e.Low == 0 {
 		return "not known yet"
 	}
+
 	unit, name := 1.0, " s"
 	switch longest := max(e.Low, e.High); {
 	case longest >= 2*3600:
@@ -34,9 +36,11 @@ func (e Estimate) Text() string {
 	case longest >= 120:
 		unit, name = 60, " min"
 	}
+
 	if !e.Known {
 		return "at least " + figure(e.Low/unit, math.Floor) + name
 	}
+
 	low, high := figure(e.Low/unit, math.Floor), figure(e.High/unit, math.Ceil)
 	if low == high {
 		return high + name

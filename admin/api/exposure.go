@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Exposure returns a warning and advice if other machines can attach a volume without authentication. Otherwise both are empty.
+// Exposure returns a warning and advice if other machines can attach a volume without
+// authentication. Otherwise both are empty.
 func Exposure(volume string, a Access, at Addresses) (text, action string) {
 	open := at.OpenToOthers()
 	if len(open) > 0 && a.Warning != "" {
@@ -17,10 +18,12 @@ func Exposure(volume string, a Access, at Addresses) (text, action string) {
 	if len(open) == 0 || a.LocalOnly || len(a.Hosts)+len(a.Initiators)+len(a.Users)+len(a.TLS) > 0 {
 		return "", ""
 	}
+
 	may := "read and write"
 	if a.ReadOnly {
 		may = "read"
 	}
+
 	return fmt.Sprintf("anyone who can reach %s may %s volume %s", strings.Join(open, " or "), may, volume),
 		fmt.Sprintf("weir volume access set %s --host ADDRESS", shell.Word(volume))
 }
@@ -36,6 +39,7 @@ func (a Addresses) OpenToOthers() []string {
 	if !a.NBDCertified {
 		all = a.NBDListeners + "," + all
 	}
+
 	var open []string
 	for l := range strings.SplitSeq(all, ",") {
 		if rest, ok := strings.CutPrefix(l, ":"); ok {
@@ -45,10 +49,12 @@ func (a Addresses) OpenToOthers() []string {
 			open = append(open, l)
 		}
 	}
+
 	return open
 }
 
-// NewVolumesExposed is like Exposure, for volumes that do not exist yet. at is the result of OpenToOthers.
+// NewVolumesExposed is like Exposure, for volumes that do not exist yet. at is the result of
+// OpenToOthers.
 func NewVolumesExposed(at []string) string {
 	return Step("everybody who reaches "+strings.Join(at, " or ")+" may read and write each volume until it has access rules", "weir volume access set")
 }

@@ -45,7 +45,8 @@ func (s FailbackScope) Command() string {
 	return "weir failback " + shell.Word(s.Machine)
 }
 
-// Find returns the failback of the scope in a list. If no machine has the name, it may be that of a plan, a group or a volume.
+// Find returns the failback of the scope in a list. If no machine has the name, it may be that of a
+// plan, a group or a volume.
 func (s FailbackScope) Find(runs []FailbackRun) (FailbackRun, error) {
 	missing := fmt.Errorf("%w: this daemon has no part in a failback of %s", ErrNotFound, s.Title())
 	for _, r := range runs {
@@ -56,6 +57,7 @@ func (s FailbackScope) Find(runs []FailbackRun) (FailbackRun, error) {
 			return FailbackRun{}, Advise(missing, "%s", Step("the machine returns together with its plan", r.Command()+" --status"))
 		}
 	}
+
 	var named []FailbackRun
 	var commands []string
 	for _, r := range runs {
@@ -69,6 +71,7 @@ func (s FailbackScope) Find(runs []FailbackRun) (FailbackRun, error) {
 			named, commands = append(named, r), append(commands, r.Command()+" --status")
 		}
 	}
+
 	if len(named) > 1 {
 		return FailbackRun{}, Advise(fmt.Errorf("%w: %q is ambiguous", ErrConflict, s.Machine), "%s", Step("use one of these names", commands...))
 	}
@@ -99,13 +102,15 @@ const (
 	ReclaimUndo    = "undo"
 )
 
-// FailbackCancel ends a failback before its switch, or returns the machines that cannot start at home to the standby site.
+// FailbackCancel ends a failback before its switch, or returns the machines that cannot start at
+// home to the standby site.
 type FailbackCancel struct {
 	FailbackScope
 	Force bool `json:"force,omitempty" doc:"at a node: give up at any stage, and leave all machines as they are"`
 }
 
-// FailbackRun is the return of VMs and attached volumes from the standby site to their original hosts.
+// FailbackRun is the return of VMs and attached volumes from the standby site to their original
+// hosts.
 type FailbackRun struct {
 	ID string `json:"id"`
 	FailbackScope
@@ -149,7 +154,8 @@ func (r FailbackRun) OnlyVolumes() bool {
 	return len(r.Machines) > 0 && !slices.ContainsFunc(r.Machines, func(m FailbackMachine) bool { return !m.Served })
 }
 
-// Title is like FailbackScope.Title, but returns "group GATEWAY/GROUP" for a group of attached volumes.
+// Title is like FailbackScope.Title, but returns "group GATEWAY/GROUP" for a group of attached
+// volumes.
 func (r FailbackRun) Title() string {
 	if r.Plan == "" && r.OnlyVolumes() {
 		return "group " + r.Machines[0].Title()
@@ -177,10 +183,12 @@ func (r FailbackRun) HostSteps() (steps []string) {
 			}
 		}
 	}
+
 	return steps
 }
 
-// Obstacle returns why the failback cannot proceed, and what to do. The cause is empty if it proceeds, or only waits for hosts.
+// Obstacle returns why the failback cannot proceed, and what to do. The cause is empty if it
+// proceeds, or only waits for hosts.
 func (r FailbackRun) Obstacle() (cause, advice string) {
 	cause, advice = r.firstError(false)
 	if cause != "" && advice == "" {
@@ -189,7 +197,8 @@ func (r FailbackRun) Obstacle() (cause, advice string) {
 	return cause, advice
 }
 
-// wayOut returns Action, unless that is only the next step of a failback that waits for an operator.
+// wayOut returns Action, unless that is only the next step of a failback that waits for an
+// operator.
 func (r FailbackRun) wayOut() string {
 	if len(r.WaitsFor) > 0 || r.Stage == StageHeld {
 		return ""
@@ -197,7 +206,8 @@ func (r FailbackRun) wayOut() string {
 	return r.Action
 }
 
-// Advice returns what to do about the obstacle, or else about the hosts for which the failback waits. It may be empty.
+// Advice returns what to do about the obstacle, or else about the hosts for which the failback
+// waits. It may be empty.
 func (r FailbackRun) Advice() string {
 	cause, advice := r.Obstacle()
 	if cause == "" {
@@ -227,10 +237,17 @@ func (r FailbackRun) Health() Health {
 	if way := r.wayOut(); way != "" && way != advice {
 		advice = Steps(advice, way)
 	}
-	return Health{State: HealthDegraded, Reason: "the failback of " + r.Title() + " is held up: " + cause, Action: advice, Failback: r.FailbackScope.Title()}
+
+	return Health{
+		State:    HealthDegraded,
+		Reason:   "the failback of " + r.Title() + " is held up: " + cause,
+		Action:   advice,
+		Failback: r.FailbackScope.Title(),
+	}
 }
 
-// Text returns the stage and its meaning. An obstacle, or the hosts for which the failback waits, replace that meaning.
+// Text returns the stage and its meaning. An obstacle, or the hosts for which the failback waits,
+// replace that meaning.
 func (r FailbackRun) Text() string {
 	if cause, _ := r.Obstacle(); cause != "" {
 		return "held up in the stage " + r.Stage + ": " + cause
@@ -238,10 +255,12 @@ func (r FailbackRun) Text() string {
 	if hosts, _ := r.firstError(true); hosts != "" {
 		return r.Stage + "; it waits for hosts to detach: " + hosts
 	}
+
 	texts := stageTexts
 	if r.OnlyVolumes() {
 		texts = servedStageTexts
 	}
+
 	text := r.Stage + "; " + texts[r.Stage] + r.Reason
 	if names := r.LeftOut(); len(names) > 0 && r.Reason == "" {
 		text += "; left at the standby site: " + strings.Join(names, ", ")
@@ -307,7 +326,8 @@ func (m FailbackMachine) Cause() string {
 	return cause
 }
 
-// UnsentWrites are the blocks in which a machine's original images differed from a snapshot before a failback overwrote them.
+// UnsentWrites are the blocks in which a machine's original images differed from a snapshot before
+// a failback overwrote them.
 type UnsentWrites struct {
 	Bytes    int64    `json:"bytes"`
 	Files    []string `json:"files" doc:"on the home host, a qcow2 overlay for each disk that differed"`

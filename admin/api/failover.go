@@ -96,7 +96,8 @@ type FailoverRequest struct {
 	SkipCompare bool              `query:"skip_compare" doc:"do not read block devices and NBD exports as a whole first"`
 }
 
-// FailoverGroupsRequest is the request for a failover of several groups. All are checked before any is fenced.
+// FailoverGroupsRequest is the request for a failover of several groups. All are checked before any
+// is fenced.
 type FailoverGroupsRequest struct {
 	Groups      []string          `query:"group" required:"true" doc:"GATEWAY/GROUP, a group's UUID, or GATEWAY for all groups that it still has; may be repeated"`
 	Disks       map[string]string `query:"disk" doc:"VOLUME=PATH of one of its standby disks, or of a new one at this node; may be repeated"`
@@ -115,12 +116,14 @@ type FailoverGroupsRequest struct {
 	Gateway string `query:"gateway" doc:"with serve: that gateway; absent: one in the site of this node"`
 }
 
-// Blocking returns the volumes for which a failover needs a disk, or permission to continue without one.
+// Blocking returns the volumes for which a failover needs a disk, or permission to continue without
+// one.
 func (f Failover) Blocking() []string {
 	return slices.DeleteFunc(slices.Clone(f.Lacking), func(name string) bool { return slices.Contains(f.Exempt, name) })
 }
 
-// NeedsForce reports whether the group's machines may still be running, so that a failover must be forced.
+// NeedsForce reports whether the group's machines may still be running, so that a failover must be
+// forced.
 func (f Failover) NeedsForce() bool {
 	gone := f.Contact == GatewaySilent || f.Contact == GatewayStopped || f.Contact == GatewayRevoked
 	return !gone && f.State != FailoverFenced && f.State != FailoverDone
@@ -131,14 +134,15 @@ func (f Failover) StartCommand() string {
 	return "weir migrate domain --failover " + shell.Word(f.Name) + " --name " + shell.Word(f.Name[strings.LastIndex(f.Name, "/")+1:])
 }
 
-// Destination returns the released disks in the form of a migration, because the steps that follow are the same for both.
+// Destination returns the released disks in the form of a migration, because the steps that follow
+// are the same for both.
 func (f Failover) Destination() (m Migration) {
 	for _, d := range f.Disks {
 		m.Disks = append(m.Disks, MigrationDisk{ID: d.ID, Volume: d.Volume, Kind: d.Kind, Place: d.Place, Node: d.Node})
 	}
 	if f.Clone != nil {
-		// The machine stays on the clone for as long as that is served, so that the node knows that it is running, and so that
-		// no write bypasses the clone's checksums.
+		// The machine stays on the clone for as long as that is served, so that the node knows that
+		// it is running, and so that no write bypasses the clone's checksums.
 		m.Clone = new(*f.Clone)
 		m.Clone.Filled = m.Clone.Filled && !slices.ContainsFunc(m.Clone.Volumes, func(v MigrationCloneVolume) bool { return v.Attach.NBD != "" })
 	}

@@ -6,8 +6,16 @@ import (
 )
 
 var escapedPaths = map[string]string{
-	"/etc/motd": "/etc/motd", "Données": "Données", `back\slash`: `back\slash`, "two\nlines": "two\nlines", "\ufffd": "\ufffd",
-	`dev-disk-by\x2duuid`: `dev-disk-by\x2duuid`, "caf\xe9": `caf\xe9`, `caf\xe9`: `caf\x5cxe9`, `\x5c`: `\x5cx5c`, "\\\xe9": `\\xe9`,
+	"/etc/motd":           "/etc/motd",
+	"Données":             "Données",
+	`back\slash`:          `back\slash`,
+	"two\nlines":          "two\nlines",
+	"\ufffd":              "\ufffd",
+	`dev-disk-by\x2duuid`: `dev-disk-by\x2duuid`,
+	"caf\xe9":             `caf\xe9`,
+	`caf\xe9`:             `caf\x5cxe9`,
+	`\x5c`:                `\x5cx5c`,
+	"\\\xe9":              `\\xe9`,
 }
 
 func TestEscapePath(t *testing.T) {

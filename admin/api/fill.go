@@ -2,12 +2,12 @@ package api
 
 import "reflect"
 
-// Fill replaces every nil slice in the value that p points to with an empty one, so that a list is encoded as [] and never as null.
-// Fields tagged omitempty are still omitted.
+// Fill replaces every nil slice in the value that p points to with an empty one, so that a list is
+// encoded as [] and never as null. Fields tagged omitempty are still omitted.
 func Fill[T any](p *T) { fill(reflect.ValueOf(p).Elem()) }
 
-// Filled returns a copy of v after Fill. The copy shares its slice elements with v and they are filled in place, so the caller must
-// own v.
+// Filled returns a copy of v after Fill. The copy shares its slice elements with v and they are
+// filled in place, so the caller must own v.
 func Filled(v any) any {
 	c := reflect.New(reflect.TypeOf(v)).Elem()
 	c.Set(reflect.ValueOf(v))

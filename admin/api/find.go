@@ -7,13 +7,14 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Called reports whether name is the group's name, its UUID, GATEWAY/NAME here or at its home, or the name of its machine.
+// Called reports whether name is the group's name, its UUID, GATEWAY/NAME here or at its home, or
+// the name of its machine.
 func (g Group) Called(name string) bool {
 	return name == g.Name || name == g.ID || name == g.FullName() || (name != "" && (name == g.Machine || name == g.Home()))
 }
 
-// Matching returns the groups that a name may stand for. The name of a VM counts only if no group is called so, and a retired machine
-// only if no other one matches.
+// Matching returns the groups that a name may stand for. The name of a VM counts only if no group
+// is called so, and a retired machine only if no other one matches.
 func (s Status) Matching(name string) []Group {
 	for _, retired := range []bool{false, true} {
 		for _, matches := range []func(Group, string) bool{Group.Called, Group.hasVM} {
@@ -28,8 +29,8 @@ func (s Status) Matching(name string) []Group {
 
 func (g Group) hasVM(name string) bool { return name != "" && name == g.VMName }
 
-// Group returns the group with the given name. It returns ErrNotFound if there is none, and ErrConflict if there are several, which
-// can happen at a provider.
+// Group returns the group with the given name. It returns ErrNotFound if there is none, and
+// ErrConflict if there are several, which can happen at a provider.
 func (s Status) Group(name string) (Group, error) {
 	found := s.Matching(name)
 	if own := slices.DeleteFunc(slices.Clone(found), func(g Group) bool { return g.Machine != name }); len(own) == 1 && s.Role == RoleProvider {
@@ -37,17 +38,20 @@ func (s Status) Group(name string) (Group, error) {
 	} else if i := slices.IndexFunc(found, func(g Group) bool { return g.Gateway == nil && g.Name == name }); i >= 0 {
 		found = found[i : i+1] // a gateway's own names take precedence
 	}
+
 	switch len(found) {
 	case 0:
 		return Group{}, WithAdvice(fmt.Errorf("%w: group %q", ErrNotFound, name), Step("to see the groups, run", "weir group list"))
 	case 1:
 		return found[0], nil
 	}
+
 	return Group{}, Advise(fmt.Errorf("%w: %d groups are called %q", ErrConflict, len(found), name),
 		"name one as GATEWAY/GROUP or by its UUID, such as %s or %s", found[0].FullName(), found[0].ID)
 }
 
-// NameOf returns an unambiguous name for a group: its full name, or its UUID if several groups share that name.
+// NameOf returns an unambiguous name for a group: its full name, or its UUID if several groups
+// share that name.
 func (s Status) NameOf(g Group) string {
 	if found, err := s.Group(g.FullName()); err != nil || found.ID != g.ID || g.Name == "" {
 		return g.ID
@@ -63,8 +67,9 @@ func (g Group) Has(v Volume) bool {
 	return v.Group == g.Name
 }
 
-// GroupArgument returns the text to append to a suggested command for a group: a space and the name. It returns "" for main, because
-// a command needs no name if main is the only group, and asks for one otherwise.
+// GroupArgument returns the text to append to a suggested command for a group: a space and the
+// name. It returns "" for main, because a command needs no name if main is the only group, and asks
+// for one otherwise.
 func GroupArgument(name string) string {
 	if name == DefaultGroup || name == "" {
 		return ""

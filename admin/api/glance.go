@@ -23,7 +23,8 @@ func Standings() []Standing {
 	return []Standing{NeedsPerson, Moving, Lagging, InStep, MovedAway, Unused}
 }
 
-// Label returns the words in which commands and pages show the standing. The values themselves are fixed by the metrics.
+// Label returns the words in which commands and pages show the standing. The values themselves are
+// fixed by the metrics.
 func (s Standing) Label() string {
 	switch s {
 	case NeedsPerson:
@@ -36,7 +37,8 @@ func (s Standing) Label() string {
 	return string(s)
 }
 
-// InStepSeconds is the largest lag at which a group counts as up to date, unless its RPO is shorter.
+// InStepSeconds is the largest lag at which a group counts as up to date, unless its RPO is
+// shorter.
 const InStepSeconds = 5
 
 // Glance is the one-row summary of a group.
@@ -48,16 +50,19 @@ type Glance struct {
 	Disks    int    // standby disks
 }
 
-// Glances returns all groups, the most urgent first. Ties are sorted by name so that rows do not jump between refreshes.
+// Glances returns all groups, the most urgent first. Ties are sorted by name so that rows do not
+// jump between refreshes.
 func (s Status) Glances() []Glance {
 	all, index := make([]Glance, len(s.Groups)), make(map[string]int, 2*len(s.Groups))
 	for i, g := range s.Groups {
 		all[i].Group, index[g.FullName()], index[g.ID] = g, i, i
 	}
+
 	disks, notes := map[string]int{}, make([]groupNotes, len(all))
 	for _, d := range s.Disks {
 		disks[d.VolumeID]++
 	}
+
 	for _, v := range s.Volumes {
 		if i, ok := index[cmp.Or(v.GroupID, v.Group)]; ok {
 			all[i].Bytes += v.Size
@@ -70,21 +75,25 @@ func (s Status) Glances() []Glance {
 			}
 		}
 	}
+
 	for _, a := range s.Alerts {
 		if i, ok := index[a.Group]; ok && a.Group != "" && a.Level == "error" && !a.Clearing {
 			notes[i].alert = a.Text
 		}
 	}
+
 	for i := range all {
 		all[i].Standing, all[i].Why = all[i].standing(notes[i])
 		if p := all[i].Protection; p != nil && (p.Unprotected() || p.State == ProtectionFailing) && all[i].Standing != NeedsPerson {
 			all[i].Standing, all[i].Why = NeedsPerson, cmp.Or(p.Reason, all[i].Why, "its machine is not protected")
 		}
 	}
+
 	order := Standings()
 	slices.SortStableFunc(all, func(a, b Glance) int {
 		return cmp.Or(slices.Index(order, a.Standing)-slices.Index(order, b.Standing), cmp.Compare(a.FullName(), b.FullName()))
 	})
+
 	return all
 }
 
@@ -92,7 +101,8 @@ func (s Status) Glances() []Glance {
 type groupNotes struct{ alert, firstSync, move string }
 
 func (g Group) standing(n groupNotes) (Standing, string) {
-	// Check the expected reasons for a fence first: after a cutover or during a failback it is not a fault.
+	// Check the expected reasons for a fence first: after a cutover or during a failback it is not
+	// a fault.
 	switch {
 	case g.Health.State == HealthFailed:
 		return NeedsPerson, g.Health.Reason
@@ -119,6 +129,7 @@ func (g Group) standing(n groupNotes) (Standing, string) {
 	case g.Gateway != nil && g.Gateway.Retired && len(g.Volumes) > 0:
 		return MovedAway, g.Gateway.Text()
 	}
+
 	lags := cmp.Or(g.lagReason(), n.firstSync)
 	switch fault := cmp.Or(g.fault(), n.alert); {
 	case fault != "":
@@ -134,6 +145,7 @@ func (g Group) standing(n groupNotes) (Standing, string) {
 	case lags != "":
 		return Lagging, lags
 	}
+
 	return InStep, ""
 }
 
@@ -157,6 +169,7 @@ func (g Group) fault() string {
 	case g.Gateway != nil:
 		return g.Error
 	}
+
 	return ""
 }
 
@@ -178,5 +191,6 @@ func (g Group) lagReason() string {
 	case g.LagSeconds > InStepSeconds && g.Protection == nil && g.RoundSeconds == 0: // a machine's copy lags by up to its interval
 		return cmp.Or(g.BottleneckText, g.Error, "writes are waiting to be sent")
 	}
+
 	return cmp.Or(g.Error, g.BottleneckText)
 }

@@ -83,7 +83,8 @@ type GroupCreate struct {
 	Weight int    `json:"weight,omitempty" doc:"1 to 1000; 100 when absent"`
 }
 
-// Branch is the directory with the local history that a restore has set aside. It is never replayed.
+// Branch is the directory with the local history that a restore has set aside. It is never
+// replayed.
 type Branch struct {
 	Name   string    `json:"name"`
 	Path   string    `json:"path" doc:"directory on the gateway"`
@@ -135,7 +136,8 @@ type Pending struct {
 	OldestSealed  time.Time `json:"oldest_sealed,omitzero"`
 }
 
-// Rates show whether a lagging group is catching up. It is, while hosts write more slowly than data is committed.
+// Rates show whether a lagging group is catching up. It is, while hosts write more slowly than data
+// is committed.
 type Rates struct {
 	DirtyingBytes float64 `json:"dirtying_bytes_per_second" doc:"recent rate of the hosts' writes"`
 	DrainingBytes float64 `json:"draining_bytes_per_second" doc:"recent rate at which the hosts' writes were committed; 0 if none were"`

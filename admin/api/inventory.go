@@ -72,7 +72,8 @@ type MachineStatus struct {
 	FirstCopy bool `json:"-"` // the reason is that its first copy is not complete
 }
 
-// MachinePlace is the place of one copy of a machine. It has either a gateway or a node, unless it is not known.
+// MachinePlace is the place of one copy of a machine. It has either a gateway or a node, unless it
+// is not known.
 type MachinePlace struct {
 	Gateway  string             `json:"gateway,omitempty"`
 	Node     string             `json:"node,omitempty"`
@@ -112,6 +113,7 @@ func (p MachinePlace) Text() string {
 	for _, d := range p.Disks {
 		paths = append(paths, d.Path)
 	}
+
 	switch {
 	case p.ServedBy != "":
 		return "gateway " + p.ServedBy
@@ -122,10 +124,12 @@ func (p MachinePlace) Text() string {
 	case len(paths) > 0:
 		return p.Where() + " (" + ShortList(paths, 4) + ")"
 	}
+
 	return p.Where()
 }
 
-// MachineList lists the machines by name. A node lists those of all hosts, and a gateway those that it protects or has protected.
+// MachineList lists the machines by name. A node lists those of all hosts, and a gateway those that
+// it protects or has protected.
 type MachineList struct {
 	Items []MachineStatus `json:"items"`
 	Hosts []MachineHost   `json:"hosts"`
@@ -142,7 +146,8 @@ type MachineHost struct {
 	Unprotected []UnprotectedVM `json:"unprotected_vms,omitempty"`
 }
 
-// LatestPoint is the name that selects a group's newest recovery point, unless a snapshot has that name.
+// LatestPoint is the name that selects a group's newest recovery point, unless a snapshot has that
+// name.
 const LatestPoint = "latest"
 
 // OtherProblems returns the machine's problems, except the one that is the reason for its state.

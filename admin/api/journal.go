@@ -10,7 +10,8 @@ import (
 // JournalMax is the longest journal that a retention rule may keep.
 const JournalMax = 30 * 24 * time.Hour
 
-// JournalPoint is the recovery point that a time selects, if it is only in the journal. A node must assemble it before it can be used.
+// JournalPoint is the recovery point that a time selects, if it is only in the journal. A node must
+// assemble it before it can be used.
 type JournalPoint struct {
 	Time            time.Time `json:"time"`
 	ChangedBytes    int64     `json:"changed_bytes" doc:"the changes that the node must replay"`
@@ -27,7 +28,8 @@ func (j JournalPoint) Estimate() time.Duration {
 	return max(time.Duration(j.EstimateSeconds*float64(time.Second)).Round(time.Second), time.Second)
 }
 
-// Text states the cost of the assembly and names the nearest stored point, with the times in the given zone.
+// Text states the cost of the assembly and names the nearest stored point, with the times in the
+// given zone.
 func (j JournalPoint) Text(zone *time.Location) string {
 	text := func(t time.Time) string { return t.In(zone).Format(time.DateTime + " MST") }
 	if j.Unusable != "" {

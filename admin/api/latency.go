@@ -1,6 +1,7 @@
 package api
 
-// Latency is the duration of one kind of host request, from when a frontend passes it to the volume until the volume completes it.
+// Latency is the duration of one kind of host request, from when a frontend passes it to the volume
+// until the volume completes it.
 type Latency struct {
 	Operation string  `json:"operation" enum:"read,write,flush"`
 	Ops       uint64  `json:"ops" doc:"since the process started"`

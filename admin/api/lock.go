@@ -34,8 +34,9 @@ func (k Kept) LockText() string {
 	return fmt.Sprintf("a lock of %d days (locked points: %d)", k.LockDays, k.LockedPoints)
 }
 
-// Lock is the retention lock of a group. Once an hour the cluster locks the group's newest recovery point for two days, and once a
-// day it locks one for Days. No action at the gateway can delete a locked point.
+// Lock is the retention lock of a group. Once an hour the cluster locks the group's newest recovery
+// point for two days, and once a day it locks one for Days. No action at the gateway can delete a
+// locked point.
 type Lock struct {
 	Group      string    `json:"group"`
 	Days       uint32    `json:"days" doc:"0: no lock"`

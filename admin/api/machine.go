@@ -60,7 +60,8 @@ const (
 	ClockLocal Clock = "localtime"
 )
 
-// PCIBridge is the kind of device that provides a PCI bus. It decides whether Linux names an interface after its bus or its slot.
+// PCIBridge is the kind of device that provides a PCI bus. It decides whether Linux names an
+// interface after its bus or its slot.
 type PCIBridge string
 
 // The kinds of PCI bridges, with libvirt's names.
@@ -77,9 +78,10 @@ type PCIPosition struct {
 	Bridge PCIBridge `json:"bridge,omitempty" yaml:"bridge,omitempty" enum:"pcie-root-port,pci-bridge,pcie-to-pci-bridge" doc:"absent on bus 0"`
 }
 
-// MachineDefinition is the hardware of the machine whose disks are the volumes of a group. It comes from the source site, which the
-// standby site does not trust. Therefore no field may name a file, a device, a network or a command of a hypervisor. Domain is the
-// exception, and no drill or failover reads it.
+// MachineDefinition is the hardware of the machine whose disks are the volumes of a group. It comes
+// from the source site, which the standby site does not trust. Therefore no field may name a file,
+// a device, a network or a command of a hypervisor. Domain is the exception, and no drill or
+// failover reads it.
 type MachineDefinition struct {
 	CPUs          int           `json:"cpus"`
 	MemoryBytes   int64         `json:"memory_bytes"`

@@ -26,7 +26,8 @@ type Migration struct {
 	Hosts []AttachedHost `json:"hosts,omitempty" doc:"the hosts that have not detached the volumes at the source, or had not when the cutover paused writes; it does not move the data in their caches"`
 }
 
-// Trial returns a volume of the group and the destination node, for a test on a clone. Both are empty for a handover.
+// Trial returns a volume of the group and the destination node, for a test on a clone. Both are
+// empty for a handover.
 func (m Migration) Trial() (volume, node string) {
 	switch {
 	case len(m.Disks) > 0:
@@ -65,6 +66,7 @@ func (p MigrationPart) Text() string {
 	case "drain":
 		return "sending the backlog first"
 	}
+
 	return "hook " + p.Part
 }
 

@@ -8,7 +8,8 @@ import (
 // DefaultMinimumDays is the minimum retention that weir setup gives to a new cluster.
 const DefaultMinimumDays = 7
 
-// MinimumRetention is the time for which the cluster keeps recovery points of every group, whatever their gateways request.
+// MinimumRetention is the time for which the cluster keeps recovery points of every group, whatever
+// their gateways request.
 type MinimumRetention struct {
 	Days uint32 `json:"days" doc:"0: none"`
 }
@@ -35,7 +36,8 @@ type MinimumRetentionSet struct {
 	Shorten bool   `json:"shorten,omitempty" doc:"allow fewer days than now; only with the token in the data directory of a provider node"`
 }
 
-// RefusedDeletion is a gateway's attempt to delete recovery points that the minimum retention keeps.
+// RefusedDeletion is a gateway's attempt to delete recovery points that the minimum retention
+// keeps.
 type RefusedDeletion struct {
 	Gateway string    `json:"gateway"`
 	Action  string    `json:"action" doc:"what the gateway has tried, in words"`

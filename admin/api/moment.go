@@ -8,7 +8,8 @@ type MomentCreate struct {
 	ExpireSeconds int64    `json:"expire_seconds,omitempty" doc:"the gateway deletes the snapshot after this time; absent: never"`
 }
 
-// Moment is a set of snapshots that are consistent across groups: if one contains a write, the others contain every earlier write.
+// Moment is a set of snapshots that are consistent across groups: if one contains a write, the
+// others contain every earlier write.
 type Moment struct {
 	Name   string     `json:"name"`
 	Points []Snapshot `json:"points" doc:"one for each group"`

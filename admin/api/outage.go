@@ -2,8 +2,8 @@ package api
 
 import "time"
 
-// Outage reports that no node of the provider cluster is reachable, with the last known state. Standby disks and recovery points are
-// unknown during an outage.
+// Outage reports that no node of the provider cluster is reachable, with the last known state.
+// Standby disks and recovery points are unknown during an outage.
 type Outage struct {
 	LastSeen time.Time `json:"last_seen,omitzero" doc:"the cluster's latest answer; absent: none since this process started"`
 	Reason   string    `json:"reason,omitempty" doc:"why the latest attempt failed; absent during the first attempt"`
@@ -12,13 +12,15 @@ type Outage struct {
 	Points   uint64    `json:"points,omitempty" doc:"number of points of this gateway's group that the cluster had at that time"`
 }
 
-// DiskUnknown is the state of a standby disk for which the cluster gives no report. Its point is the last known one.
+// DiskUnknown is the state of a standby disk for which the cluster gives no report. Its point is
+// the last known one.
 const DiskUnknown = "unknown"
 
 // ReconnectAction is the advice for an unreachable provider cluster.
 const ReconnectAction = "check the provider nodes and the link; replication resumes automatically when they are back"
 
-// LeaderUnreachableAction is the advice for a gateway that can reach provider nodes, but not their leader.
+// LeaderUnreachableAction is the advice for a gateway that can reach provider nodes, but not their
+// leader.
 var LeaderUnreachableAction = Step("check the route and the firewall between this gateway and that node; "+
 	"to resume replication meanwhile, run this on a node", "weir cluster transfer")
 

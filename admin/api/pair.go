@@ -87,6 +87,7 @@ func (p Pair) MemberText(i int) string {
 	case p.State == PairResyncing:
 		return "catching up"
 	}
+
 	return "waiting"
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// The errors that a Backend returns, wrapped with details, and that the client returns in turn. Each has a problem code and an HTTP
-// status. Any other error is reported as internal.
+// The errors that a Backend returns, wrapped with details, and that the client returns in turn.
+// Each has a problem code and an HTTP status. Any other error is reported as internal.
 var (
 	ErrInvalid      = errors.New("invalid request")
 	ErrUnauthorized = errors.New("not authorized")
@@ -49,7 +49,8 @@ var kinds = []struct {
 	{ErrInternal, "internal", http.StatusInternalServerError},
 }
 
-// Problem is the body of every error response: RFC 9457 problem details, with media type application/problem+json.
+// Problem is the body of every error response: RFC 9457 problem details, with media type
+// application/problem+json.
 type Problem struct {
 	Type   string `json:"type" doc:"urn:weir:problem:CODE"`
 	Title  string `json:"title"`
@@ -64,13 +65,14 @@ const ProblemMediaType = "application/problem+json"
 
 const problemPrefix = "urn:weir:problem:"
 
-// ProblemOf converts err to a Problem. An error that wraps none of the sentinels is internal. If err has an Action or a Field
-// method, the Problem includes the advice or the field.
+// ProblemOf converts err to a Problem. An error that wraps none of the sentinels is internal. If
+// err has an Action or a Field method, the Problem includes the advice or the field.
 func ProblemOf(err error) *Problem {
 	var p *Problem
 	if errors.As(err, &p) {
 		return p
 	}
+
 	k := kinds[len(kinds)-1]
 	for _, c := range kinds {
 		if errors.Is(err, c.err) {
@@ -78,11 +80,13 @@ func ProblemOf(err error) *Problem {
 			break
 		}
 	}
+
 	p = &Problem{Type: problemPrefix + k.code, Title: k.err.Error(), Status: k.status, Detail: err.Error()}
 	var a interface{ Action() string }
 	if errors.As(err, &a) {
 		p.Action = a.Action()
 	}
+
 	var f interface{ Field() string }
 	if errors.As(err, &f) {
 		p.Field = f.Field()
@@ -95,6 +99,7 @@ func (p *Problem) Error() string {
 	if s == "" {
 		s = p.Title
 	}
+
 	switch {
 	case p.Action == "":
 	case strings.Contains(p.Action, "\n"), shell.HasCommand(s): // a parenthesis would become part of the last command
@@ -102,6 +107,7 @@ func (p *Problem) Error() string {
 	default:
 		s += " (" + p.Action + ")"
 	}
+
 	return s
 }
 
@@ -119,7 +125,8 @@ func TextWithAdvice(err error) string {
 	return shell.Append(err.Error(), advice)
 }
 
-// Unwrap returns the sentinel that p stands for, so that errors.Is works on errors received over the API.
+// Unwrap returns the sentinel that p stands for, so that errors.Is works on errors received over
+// the API.
 func (p *Problem) Unwrap() error {
 	for _, k := range kinds {
 		if p.Type == problemPrefix+k.code {
@@ -134,7 +141,8 @@ type unsupportedError struct{ error }
 
 func (e unsupportedError) Unwrap() []error { return []error{ErrUnsupported, e.error} }
 
-// Unsupported returns err as an ErrUnsupported, with its text unchanged. It is for input that no role of the daemon supports.
+// Unsupported returns err as an ErrUnsupported, with its text unchanged. It is for input that no
+// role of the daemon supports.
 func Unsupported(err error) error { return unsupportedError{err} }
 
 // adviceError is an error with advice.
@@ -151,7 +159,8 @@ func Advise(err error, format string, args ...any) error {
 	return adviceError{err, fmt.Sprintf(format, args...)}
 }
 
-// WithAdvice is like Advise, for advice that has commands. Each of steps is a sentence or a result of Step.
+// WithAdvice is like Advise, for advice that has commands. Each of steps is a sentence or a result
+// of Step.
 func WithAdvice(err error, steps ...string) error { return adviceError{err, Steps(steps...)} }
 
 // fieldError is an error that concerns one field of a request.
@@ -163,7 +172,8 @@ type fieldError struct {
 func (e fieldError) Field() string { return e.field }
 func (e fieldError) Unwrap() error { return e.error }
 
-// At returns err with the name of the request field that it concerns, so that a form can show it there. It returns nil for nil.
+// At returns err with the name of the request field that it concerns, so that a form can show it
+// there. It returns nil for nil.
 func At(field string, err error) error {
 	if err == nil {
 		return nil

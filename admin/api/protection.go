@@ -36,7 +36,8 @@ const (
 	StandbyDisksUnknown    = "unknown" // the provider is unreachable
 )
 
-// MachineVolume returns the name of the volume that holds the copy of a machine's disk. It is the same at every gateway.
+// MachineVolume returns the name of the volume that holds the copy of a machine's disk. It is the
+// same at every gateway.
 func MachineVolume(machine, disk string) string { return UnqualifiedName(machine) + "-" + disk }
 
 // Protection is a running machine whose disks are copied to a group of the same name.
@@ -77,7 +78,8 @@ func (p Protection) Ended() bool {
 	return p.State == ProtectionStopped || p.State == ProtectionPromoted
 }
 
-// SuspectPoints are the recovery points between the last good comparison and one that found an untracked change.
+// SuspectPoints are the recovery points between the last good comparison and one that found an
+// untracked change.
 type SuspectPoints struct {
 	After time.Time `json:"after,omitzero" doc:"time of the last good comparison; absent if there was none"`
 	Found time.Time `json:"found" doc:"when the difference was found; later points are not affected"`
@@ -166,7 +168,8 @@ type ProtectorReport struct {
 	Parked ParkedPeriod `json:"parked,omitzero" doc:"only from the gateway's own protectors"`
 }
 
-// ParkedPeriod is the latest period in which a machine was shut off and unchanged, and got no rounds.
+// ParkedPeriod is the latest period in which a machine was shut off and unchanged, and got no
+// rounds.
 type ParkedPeriod struct {
 	Since  time.Time `json:"since"`
 	Until  time.Time `json:"until"`

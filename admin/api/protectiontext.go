@@ -58,7 +58,8 @@ func (p Protection) Failing() bool {
 	return p.State == ProtectionFailing || p.State == ProtectionOffline || p.State == ProtectionWaiting
 }
 
-// Unprotected reports whether a machine that should be protected is overdue for a recovery point, or has none and is not getting one.
+// Unprotected reports whether a machine that should be protected is overdue for a recovery point,
+// or has none and is not getting one.
 func (p Protection) Unprotected() bool {
 	switch {
 	case p.Ended():

@@ -48,7 +48,8 @@ func (a Access) authenticates(protocol string) bool {
 	return len(a.TLS) > 0
 }
 
-// Unauthenticated returns the protocol that admits hosts without credentials although the other one requires them, or "".
+// Unauthenticated returns the protocol that admits hosts without credentials although the other one
+// requires them, or "".
 func (a Access) Unauthenticated() string {
 	for _, protocol := range []string{ProtocolNBD, ProtocolISCSI} {
 		if a.hasCredentials() && a.Admits(protocol) && !a.authenticates(protocol) {

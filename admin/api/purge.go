@@ -1,6 +1,7 @@
 package api
 
-// GroupPurge is the request to delete a group that no gateway uses, with all its recovery points, from the provider.
+// GroupPurge is the request to delete a group that no gateway uses, with all its recovery points,
+// from the provider.
 type GroupPurge struct {
 	Group  string `json:"group" doc:"GATEWAY/NAME or UUID; at its former gateway also NAME"`
 	DryRun bool   `json:"dry_run,omitempty" doc:"only report what would be deleted"`

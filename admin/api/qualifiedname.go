@@ -4,8 +4,8 @@ import "regexp"
 
 var qualifier = regexp.MustCompile(`\.id-[0-9a-f]{8}$`)
 
-// QualifiedName returns the name under which a gateway holds the group of a machine from another host, if the group's own name stands
-// for a different machine. groupID is the group's UUID.
+// QualifiedName returns the name under which a gateway holds the group of a machine from another
+// host, if the group's own name stands for a different machine. groupID is the group's UUID.
 func QualifiedName(group, groupID string) string {
 	return UnqualifiedName(group) + ".id-" + groupID[:min(len(groupID), 8)]
 }

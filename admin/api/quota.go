@@ -1,7 +1,8 @@
 package api
 
-// Quota limits the bytes that a group's recovery points may use on each node that stores them. It counts the compressed store packs
-// that retained points need, or the objects in the bucket if there is one.
+// Quota limits the bytes that a group's recovery points may use on each node that stores them. It
+// counts the compressed store packs that retained points need, or the objects in the bucket if
+// there is one.
 type Quota struct {
 	Group string `json:"group"`
 	Bytes int64  `json:"quota_bytes" doc:"0: none is set"`

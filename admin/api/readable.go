@@ -1,7 +1,7 @@
 package api
 
-// NewestReadable returns the newest recovery point that is neither lost nor stalled. page lists up to limit points, newest first, whose
-// numbers are below before unless that is 0.
+// NewestReadable returns the newest recovery point that is neither lost nor stalled. page lists up
+// to limit points, newest first, whose numbers are below before unless that is 0.
 func NewestReadable(page func(before uint64, limit int) (list []Snapshot, more bool, err error)) (_ Snapshot, found bool, _ error) {
 	const laterPages = 1000
 	var before uint64

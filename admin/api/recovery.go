@@ -90,6 +90,7 @@ func (r Recovery) StandbyText() string {
 	case r.StandbyRequired:
 		return "missing"
 	}
+
 	return "none"
 }
 

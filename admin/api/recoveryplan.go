@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// RecoveryPlan says on which hypervisors and in which order the machines of an application start at the standby site.
+// RecoveryPlan says on which hypervisors and in which order the machines of an application start at
+// the standby site.
 type RecoveryPlan struct {
 	Name             string            `json:"name"`
 	Networks         map[string]string `json:"networks,omitempty" doc:"the bridge at the standby site, by the name of the network in the machines' definitions"`
@@ -23,13 +24,15 @@ type RecoveryPlan struct {
 	SameNetworks bool        `json:"same_networks,omitempty" doc:"a network that is not in networks is connected to the bridge or libvirt network of the same name"`
 }
 
-// PlanOthers is the entry "all other machines" of a plan. Its PlanMachine has their step and settings, and no group.
+// PlanOthers is the entry "all other machines" of a plan. Its PlanMachine has their step and
+// settings, and no group.
 type PlanOthers struct {
 	PlanMachine
 	Hosts []string `json:"hosts,omitempty" doc:"only the machines of these gateways; absent: of every gateway that no other plan lists here"`
 }
 
-// Timetable lists times that recur every day or every week. Its fields are those of a snapshot schedule.
+// Timetable lists times that recur every day or every week. Its fields are those of a snapshot
+// schedule.
 type Timetable struct {
 	EverySeconds int64    `json:"every_seconds,omitempty" doc:"whole minutes that divide a day; a day when absent"`
 	At           string   `json:"at,omitempty" doc:"one of the times of day, as HH:MM; 00:00 when absent"`
@@ -131,7 +134,8 @@ type PlanGroup struct {
 	LastFailover string `json:"last_failover,omitempty" enum:"passed,started,defined,failed,skipped" doc:"its result in the plan's newest failover"`
 }
 
-// OfHosts returns the selection of the plan's machines on the given hosts. It selects all if they have all of its machines, or none.
+// OfHosts returns the selection of the plan's machines on the given hosts. It selects all if they
+// have all of its machines, or none.
 func (p PlanSummary) OfHosts(hosts ...string) Selection {
 	if !slices.ContainsFunc(p.Groups, func(g PlanGroup) bool { return g.Host != "" && !slices.Contains(hosts, g.Host) }) {
 		return Selection{}
@@ -142,12 +146,14 @@ func (p PlanSummary) OfHosts(hosts ...string) Selection {
 	return Selection{Hosts: strings.Join(own, ",")}
 }
 
-// FailoverCommand returns the command that fails over the plan's machines on the given hosts, and no others.
+// FailoverCommand returns the command that fails over the plan's machines on the given hosts, and
+// no others.
 func (p PlanSummary) FailoverCommand(hosts ...string) string {
 	return "weir failover --plan " + shell.Word(p.Name) + p.OfHosts(hosts...).Flags()
 }
 
-// DrilledPoints returns the time of the oldest of the points that are kept because they passed a drill, or the zero time.
+// DrilledPoints returns the time of the oldest of the points that are kept because they passed a
+// drill, or the zero time.
 func (p PlanSummary) DrilledPoints() (oldest time.Time) {
 	for _, g := range p.Groups {
 		if t := g.Passed.Time; !t.IsZero() && (oldest.IsZero() || t.Before(oldest)) {
@@ -157,7 +163,8 @@ func (p PlanSummary) DrilledPoints() (oldest time.Time) {
 	return oldest
 }
 
-// PlanOf returns the plan that has the group with the given ID, and the group's entry in it. The name is empty if there is none.
+// PlanOf returns the plan that has the group with the given ID, and the group's entry in it. The
+// name is empty if there is none.
 func PlanOf(plans []PlanSummary, groupID string) (name string, _ PlanGroup) {
 	for _, p := range plans {
 		for _, g := range p.Groups {
@@ -178,7 +185,8 @@ type Readiness struct {
 	Cause string `json:"cause,omitempty" doc:"the first problem without its advice"`
 }
 
-// AddProblem adds a problem, unless it is already listed. The cause has no full stop, and the advice is empty or whole sentences.
+// AddProblem adds a problem, unless it is already listed. The cause has no full stop, and the
+// advice is empty or whole sentences.
 func (r *Readiness) AddProblem(cause, advice string) {
 	if len(r.Problems) == 0 {
 		r.Cause = cause
@@ -211,7 +219,8 @@ type PlanList struct {
 	Unplanned []string     `json:"unplanned,omitempty" doc:"the groups that are in no plan, as GATEWAY/GROUP"`
 }
 
-// PlanPoints selects the recovery points that a plan's machines start from. Without a field, they are the newest.
+// PlanPoints selects the recovery points that a plan's machines start from. Without a field, they
+// are the newest.
 type PlanPoints struct {
 	At      string    `query:"at" doc:"the name of a snapshot that each group has"`
 	Time    time.Time `query:"time" doc:"RFC 3339; without at, or for a group without that snapshot: the newest point that is not after it"`
@@ -226,7 +235,8 @@ type DrillRequest struct {
 	Selection
 }
 
-// PlanFailoverRequest is the request to fail over the groups of a plan, and to start their machines.
+// PlanFailoverRequest is the request to fail over the groups of a plan, and to start their
+// machines.
 type PlanFailoverRequest struct {
 	Plan string `path:"plan"`
 	PlanPoints

@@ -8,7 +8,8 @@ const (
 	ReportWeekly = "weekly"
 )
 
-// SiteReport summarizes the protection of a site. A node reports on all hosts, and a gateway on its own.
+// SiteReport summarizes the protection of a site. A node reports on all hosts, and a gateway on its
+// own.
 type SiteReport struct {
 	Made     time.Time       `json:"made"`
 	Summary  string          `json:"summary" doc:"the situation in one sentence"`

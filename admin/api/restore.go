@@ -24,7 +24,8 @@ type MachineRestore struct {
 	CompareFirst bool `json:"compare_first,omitempty" doc:"compare the whole disks with the point while the VM is off, instead of relying on change tracking"`
 }
 
-// OnlyDisks returns the names in Only. That field is not a slice, because programs may compare requests with ==.
+// OnlyDisks returns the names in Only. That field is not a slice, because programs may compare
+// requests with ==.
 func (r MachineRestore) OnlyDisks() []string {
 	return strings.Fields(strings.ReplaceAll(r.Only, ",", " "))
 }

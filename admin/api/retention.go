@@ -9,9 +9,10 @@ import (
 	"github.com/dustin/go-humanize/english"
 )
 
-// Retention says which unnamed recovery points of a group are kept: the newest ones, and the newest point in each of the most recent
-// minutes, hours, days, weeks (from Monday), months and years that have points, in UTC. If all these counts are 0, everything is kept.
-// Named and locked points, the head, and points that a standby disk holds or that are served are always kept.
+// Retention says which unnamed recovery points of a group are kept: the newest ones, and the newest
+// point in each of the most recent minutes, hours, days, weeks (from Monday), months and years that
+// have points, in UTC. If all these counts are 0, everything is kept. Named and locked points, the
+// head, and points that a standby disk holds or that are served are always kept.
 type Retention struct {
 	Last    uint32 `json:"keep_last" request:"optional" doc:"0 is stored as 1 if another part is not 0"`
 	Hourly  uint32 `json:"keep_hourly" request:"optional"`
@@ -45,6 +46,7 @@ func (r Retention) Text() string {
 			parts = append(parts, fmt.Sprintf("%d %s", x.n, x.what))
 		}
 	}
+
 	if len(parts) == 0 {
 		parts = []string{"every point"}
 	}
@@ -54,8 +56,9 @@ func (r Retention) Text() string {
 	return strings.Join(parts, ", ")
 }
 
-// DeletedVolumeLifetime returns how long a group must have had no new point until the unnamed points that contain a deleted
-// volume expire. That is the longest period of the rule, and at least a week. It is 0, for never, if the rule only counts points.
+// DeletedVolumeLifetime returns how long a group must have had no new point until the unnamed
+// points that contain a deleted volume expire. That is the longest period of the rule, and at least
+// a week. It is 0, for never, if the rule only counts points.
 func (r Retention) DeletedVolumeLifetime() time.Duration {
 	const day, most = 24 * 60, 100 * 366 * 24 * 60 // in minutes
 	minutes := max(int64(r.Minutely), int64(r.Hourly)*60, int64(r.Daily)*day, int64(r.Weekly)*7*day, int64(r.Monthly)*31*day, int64(r.Yearly)*366*day)

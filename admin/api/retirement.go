@@ -26,7 +26,8 @@ type Retirement struct {
 	KeptDisks    []string `json:"kept_disks,omitempty" doc:"disks at the standby site that are not deleted: devices, exports, and those of a machine that has run there"`
 }
 
-// MachineTitle returns the name of a machine for people. vmName is the name of its VM if that differs, or else empty.
+// MachineTitle returns the name of a machine for people. vmName is the name of its VM if that
+// differs, or else empty.
 func MachineTitle(name, vmName string) string {
 	if vmName == "" {
 		return name

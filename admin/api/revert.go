@@ -2,7 +2,8 @@ package api
 
 import "time"
 
-// RevertRequest is the request to revert volumes to a recovery point. Without Volume, it applies to all volumes in the point.
+// RevertRequest is the request to revert volumes to a recovery point. Without Volume, it applies to
+// all volumes in the point.
 type RevertRequest struct {
 	Volume string    `query:"volume" doc:"the volume to revert"`
 	Point  string    `query:"point" doc:"name or end sequence"`

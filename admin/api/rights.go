@@ -2,7 +2,8 @@ package api
 
 import "time"
 
-// Certificate is a certificate that the cluster has seen or issued. A renewed certificate counts as the same one.
+// Certificate is a certificate that the cluster has seen or issued. A renewed certificate counts as
+// the same one.
 type Certificate struct {
 	Name   string    `json:"name"`
 	Role   string    `json:"role" enum:"node,gateway,operator"`

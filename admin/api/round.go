@@ -12,7 +12,8 @@ const (
 	RoundHashesMax  = 256 << 20 // covered by one request for hashes
 )
 
-// RoundProtocol is the revision of the protocol that has checks, pauses, RoundBegin.Allocated and RoundSeal.ShutOff.
+// RoundProtocol is the revision of the protocol that has checks, pauses, RoundBegin.Allocated and
+// RoundSeal.ShutOff.
 const RoundProtocol = 1
 
 // RoundProtocolUnbootable is the revision that adds MachineDefinition.Unbootable.
@@ -38,7 +39,8 @@ type Round struct {
 	MaySkip bool `json:"may_skip,omitempty" doc:"if no disk has changed, the round may be sealed as skipped"`
 }
 
-// RoundCheck says what a round must read of one disk besides its changes. All ranges consist of whole chunks.
+// RoundCheck says what a round must read of one disk besides its changes. All ranges consist of
+// whole chunks.
 type RoundCheck struct {
 	Range Range   `json:"range" doc:"to be compared with the source; it may be empty"`
 	Lost  []Range `json:"lost,omitempty" doc:"the gateway cannot read these ranges, so they must be sent again"`

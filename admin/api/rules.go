@@ -2,7 +2,8 @@ package api
 
 import "github.com/weirstor/weir/admin/rules"
 
-// The names of the alert rules. The rules about provider nodes are named by the kinds of a ClusterFault.
+// The names of the alert rules. The rules about provider nodes are named by the kinds of a
+// ClusterFault.
 const (
 	RuleLag                = "lag"
 	RuleLogBudget          = "log_budget"
@@ -37,8 +38,8 @@ const (
 	RuleHealth             = "health"
 )
 
-// RunbookOf returns the page of the manual that says what to do when a rule fires, relative to ManualPath. It returns "" for an
-// unknown rule.
+// RunbookOf returns the page of the manual that says what to do when a rule fires, relative to
+// ManualPath. It returns "" for an unknown rule.
 func RunbookOf(rule string) string { return rules.Named(rule).Runbook }
 
 // ManualPath is where the admin port serves the manual.

@@ -106,16 +106,19 @@ func (r Run) Progress() Progress {
 			busy = append(busy, m.Phase+" "+m.Group)
 		}
 	}
+
 	if len(busy) > 0 && r.State == RunRunning {
 		if p.What = strings.Join(busy[:min(len(busy), 2)], ", "); len(busy) > 2 {
 			p.What += fmt.Sprintf(" and %d more", len(busy)-2)
 		}
 	}
+
 	return p
 }
 
-// Run is one execution of a recovery plan. It is the journal from which an interrupted run resumes, and afterwards its report. It
-// has all that it needs of the plan, so that a later change of the plan does not affect it.
+// Run is one execution of a recovery plan. It is the journal from which an interrupted run resumes,
+// and afterwards its report. It has all that it needs of the plan, so that a later change of the
+// plan does not affect it.
 type Run struct {
 	RunSummary
 	Scheduled   bool              `json:"scheduled,omitempty" doc:"the plan's schedule has started it"`

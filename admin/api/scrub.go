@@ -37,7 +37,8 @@ type ScrubNode struct {
 	JournalDamaged uint64 `json:"journal_damaged_points,omitempty" doc:"damaged points that were removed from the node's journal; no stored point depends on them"`
 }
 
-// ScrubDamage is a range of a volume that a node cannot read from its own store. Reads go to another replica.
+// ScrubDamage is a range of a volume that a node cannot read from its own store. Reads go to
+// another replica.
 type ScrubDamage struct {
 	Volume   string   `json:"volume"`
 	VolumeID string   `json:"volume_id"`

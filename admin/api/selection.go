@@ -6,8 +6,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Selection limits an operation to the named machines and to all machines of the named hosts. The zero value selects every machine.
-// The lists are strings, so that requests stay comparable.
+// Selection limits an operation to the named machines and to all machines of the named hosts. The
+// zero value selects every machine. The lists are strings, so that requests stay comparable.
 type Selection struct {
 	Machines string `json:"machines,omitempty" query:"machines" joined:"true" doc:"only these machines, separated by commas; each by its name, GATEWAY/GROUP or group UUID"`
 	Hosts    string `json:"hosts,omitempty" query:"hosts" joined:"true" doc:"only the machines whose home is one of these gateways, separated by commas; they are added to machines"`

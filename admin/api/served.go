@@ -6,7 +6,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Served describes how a gateway of the standby site serves a group of attached volumes. After a dry run, it has no volumes.
+// Served describes how a gateway of the standby site serves a group of attached volumes. After a
+// dry run, it has no volumes.
 type Served struct {
 	Gateway  string         `json:"gateway"`
 	Group    string         `json:"group,omitempty" doc:"the name of the group at that gateway"`
@@ -17,7 +18,8 @@ type Served struct {
 	Warnings []string       `json:"warnings,omitempty"`
 }
 
-// HostSteps says how one kind of host detaches a volume from one gateway, and attaches it at another.
+// HostSteps says how one kind of host detaches a volume from one gateway, and attaches it at
+// another.
 type HostSteps struct {
 	Volume string   `json:"volume"`
 	On     string   `json:"on" doc:"the kind of host"`
@@ -53,14 +55,17 @@ const ServedHostAdvice = "A host that still has a volume attached from the old g
 // FailbackCommand returns the command that brings the group home.
 func (s Served) FailbackCommand() string { return "weir failback " + shell.Word(s.Home) }
 
-// ServeCommand returns the command that fails over a group of attached volumes, or all such groups of a gateway, and serves them.
+// ServeCommand returns the command that fails over a group of attached volumes, or all such groups
+// of a gateway, and serves them.
 func ServeCommand(name string) string { return "weir failover " + shell.Word(name) + " --serve" }
 
-// Attached reports whether hosts attach the group's volumes, as opposed to a protector copying a machine into them.
+// Attached reports whether hosts attach the group's volumes, as opposed to a protector copying a
+// machine into them.
 func (g Group) Attached() bool { return g.RoundSeconds == 0 && g.Protection == nil }
 
-// Title returns the name under which a group is shown. That is its name at home, also while the standby site serves it. Daemons other
-// than the home gateway put that gateway in front, as in GATEWAY/GROUP.
+// Title returns the name under which a group is shown. That is its name at home, also while the
+// standby site serves it. Daemons other than the home gateway put that gateway in front, as in
+// GATEWAY/GROUP.
 func (g Group) Title() string { return cmp.Or(g.ServedFor, g.Home(), g.FullName()) }
 
 // Home returns GatewayContact.Home, which only a provider knows.

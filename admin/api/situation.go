@@ -41,7 +41,8 @@ const (
 	StepFailBack SiteStep = "fail-back"
 )
 
-// Situation states what is happening at a site, and what to do next. A node describes all hosts, and a gateway its own.
+// Situation states what is happening at a site, and what to do next. A node describes all hosts,
+// and a gateway its own.
 type Situation struct {
 	Stage  SiteStage `json:"stage" enum:"host-lost,failing-over,not-started,failed-over,host-back,failing-back,failback-stalled,unknown,empty,copying,at-risk,moved,untested,protected"`
 	Level  string    `json:"level" enum:"info,warning,error"`
@@ -61,7 +62,8 @@ type Situation struct {
 	Explains []string `json:"explains,omitempty" doc:"the firing alerts that only follow from an incident, each as RULE SUBJECT"`
 }
 
-// URL returns Link as a full address, given that of the daemon's console. It returns "" if there is none.
+// URL returns Link as a full address, given that of the daemon's console. It returns "" if there is
+// none.
 func (s Situation) URL(page string) string {
 	switch {
 	case !strings.HasPrefix(s.Link, "/"):

@@ -49,7 +49,8 @@ type SnapshotName struct {
 	ExpireSeconds int64  `json:"expire_seconds,omitempty" doc:"the gateway deletes the snapshot after this time; absent: never"`
 }
 
-// PointRanges lists ranges of a volume at a recovery point, in address order. The bytes between them are zero.
+// PointRanges lists ranges of a volume at a recovery point, in address order. The bytes between
+// them are zero.
 type PointRanges struct {
 	Items []Range `json:"items"`
 	Next  int64   `json:"next" doc:"where the description ends: ask again from here on unless it is the end of the range"`

@@ -78,7 +78,8 @@ type Status struct {
 	UnprotectedVMs []UnprotectedVM `json:"unprotected_vms,omitempty" doc:"at a gateway that protects VMs of libvirt: the other VMs"`
 }
 
-// Addresses are the addresses that a process listens on, with the actual ports. It is also the content of DATA/run/addresses.json.
+// Addresses are the addresses that a process listens on, with the actual ports. It is also the
+// content of DATA/run/addresses.json.
 type Addresses struct {
 	Admin    string `json:"admin,omitempty" doc:"REST API, metrics and page, HOST:PORT"`
 	Page     string `json:"page,omitempty" doc:"URL of the page at the admin port"`

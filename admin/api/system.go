@@ -52,7 +52,8 @@ const (
 	ChangeFailed  = "failed"
 )
 
-// SystemChange is a change that continues after its call has returned, because it can interrupt the caller's connection.
+// SystemChange is a change that continues after its call has returned, because it can interrupt the
+// caller's connection.
 type SystemChange struct {
 	Title   string    `json:"title"`
 	State   string    `json:"state" enum:"running,done,failed"`
@@ -93,7 +94,8 @@ type SystemRecover struct {
 	AcceptLoss    bool `json:"accept_loss,omitempty" doc:"drop the retained points that cannot be recovered"`
 }
 
-// LacksMajority reports whether the status is that of a provider node whose cluster has lost its majority.
+// LacksMajority reports whether the status is that of a provider node whose cluster has lost its
+// majority.
 func (s Status) LacksMajority() bool {
 	if s.Role != RoleProvider || s.Cluster == nil {
 		return false

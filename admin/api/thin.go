@@ -1,6 +1,7 @@
 package api
 
-// ThinRequest asks to delete all but one of a group's recovery points of each day, even if the minimum retention has locked them.
+// ThinRequest asks to delete all but one of a group's recovery points of each day, even if the
+// minimum retention has locked them.
 type ThinRequest struct {
 	Days   uint32 `json:"days,omitempty" doc:"keep a point of only this many days that have points; absent: of every day"`
 	DryRun bool   `json:"dry_run,omitempty" doc:"change nothing: only show what would be deleted"`

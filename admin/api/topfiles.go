@@ -15,7 +15,8 @@ type TopFiles struct {
 	Notes     []string    `json:"notes,omitempty"`
 }
 
-// TopFile is the traffic caused by one file's content, inode and extent tree, or by the blocks of a directory.
+// TopFile is the traffic caused by one file's content, inode and extent tree, or by the blocks of a
+// directory.
 type TopFile struct {
 	Path    string       `json:"path"`
 	Inode   uint64       `json:"inode"`

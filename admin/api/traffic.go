@@ -2,7 +2,8 @@ package api
 
 import "time"
 
-// VolumeTraffic says what each class of change has cost during the last day. It includes the time before a restart of the gateway.
+// VolumeTraffic says what each class of change has cost during the last day. It includes the time
+// before a restart of the gateway.
 type VolumeTraffic struct {
 	Since   time.Time      `json:"since" doc:"the start of the period: a full hour, between 24 and 25 hours ago"`
 	Classes []ClassTraffic `json:"classes"`
@@ -15,7 +16,8 @@ type ClassTraffic struct {
 	Sent    uint64 `json:"sent_bytes" doc:"bytes in packs"`
 }
 
-// GatewayTraffic describes the last day of all volumes of a gateway. It includes the time before a restart.
+// GatewayTraffic describes the last day of all volumes of a gateway. It includes the time before a
+// restart.
 type GatewayTraffic struct {
 	VolumeTraffic
 	Minutes []TrafficMinute `json:"minutes" doc:"the last 24 hours, oldest first; a minute is absent if the gateway was not running, or has not saved it before a crash"`

@@ -1,7 +1,7 @@
 package api
 
-// VMProtect is the request to protect QEMU virtual machines on the gateway's host. For a VM that is already protected, it
-// replaces the settings.
+// VMProtect is the request to protect QEMU virtual machines on the gateway's host. For a VM that is
+// already protected, it replaces the settings.
 type VMProtect struct {
 	Name    string `json:"name,omitempty" doc:"the VM's name in libvirt; with qmp, any name"`
 	All     bool   `json:"all,omitempty" doc:"instead of name: every VM that libvirt knows now or later, unless it is or was protected"`
@@ -55,7 +55,8 @@ func (u UnprotectedVM) Text() string {
 	return "VM " + u.Name + " is not protected: " + u.Reason
 }
 
-// HostVMs lists the VMs of a libvirt daemon on a gateway's host, with the settings that earlier requests have given for it.
+// HostVMs lists the VMs of a libvirt daemon on a gateway's host, with the settings that earlier
+// requests have given for it.
 type HostVMs struct {
 	Libvirt      string
 	Scratch      string

@@ -1,6 +1,7 @@
 package api
 
-// Progress is a progress report of a long operation. Done and Total are in Unit, and a Total of 0 means unknown.
+// Progress is a progress report of a long operation. Done and Total are in Unit, and a Total of 0
+// means unknown.
 type Progress struct {
 	What  string `json:"what"`
 	Done  int64  `json:"done"`
@@ -43,14 +44,16 @@ type VerifyVolume struct {
 	Right *RightSide `json:"right,omitempty" doc:"which side has the right content of the listed ranges; absent if none differs"`
 }
 
-// RightSide divides the bytes that differ between the gateway and the provider by the side that has the right content.
+// RightSide divides the bytes that differ between the gateway and the provider by the side that has
+// the right content.
 type RightSide struct {
 	Gateway  int64 `json:"gateway_bytes" doc:"the gateway can read them, so hosts have used this content"`
 	Provider int64 `json:"provider_bytes" doc:"only the provider can read them"`
 	Neither  int64 `json:"lost_bytes" doc:"no side can read them"`
 }
 
-// VolumeRepair is the result of repairing the differences of a volume between the gateway and the provider.
+// VolumeRepair is the result of repairing the differences of a volume between the gateway and the
+// provider.
 type VolumeRepair struct {
 	After    VerifyVolume `json:"after" doc:"the comparison after the repair"`
 	Snapshot string       `json:"snapshot,omitempty" doc:"the snapshot that keeps the provider's content from before the repair"`

@@ -67,19 +67,23 @@ func Open(files durable.Files, dir string, now func() time.Time) (*Log, error) {
 	if err := files.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("audit log: %w", err)
 	}
+
 	l := &Log{fs: files.FS(), dir: dir, now: now, limit: segmentBytes}
 	list, err := segments(dir)
 	if err != nil {
 		return nil, err
 	}
+
 	l.mu.segments = list
 	if len(list) == 0 {
 		return l, l.beginLocked(1)
 	}
+
 	newest := list[len(list)-1]
 	if l.mu.last, l.mu.size, err = recoverEnd(l.path(newest)); err != nil {
 		return nil, err
 	}
+
 	l.mu.last = max(l.mu.last, newest-1)
 	return l, l.reopenLocked()
 }
@@ -94,22 +98,26 @@ func segments(dir string) (out []uint64, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("audit log: %w", err)
 	}
+
 	for _, e := range entries {
 		name, ok := strings.CutSuffix(e.Name(), suffix)
 		if n, err := strconv.ParseUint(name, 10, 64); ok && err == nil && len(name) == 20 {
 			out = append(out, n)
 		}
 	}
+
 	slices.Sort(out)
 	return out, nil
 }
 
-// recoverEnd truncates a file after its last complete line, and returns its newest entry and its size.
+// recoverEnd truncates a file after its last complete line, and returns its newest entry and its
+// size.
 func recoverEnd(path string) (last uint64, size int64, err error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return 0, 0, fmt.Errorf("audit log: %w", err)
 	}
+
 	n := bytes.LastIndexByte(b, '\n') + 1
 	if n == len(b) && n > 0 {
 		start := bytes.LastIndexByte(b[:n-1], '\n') + 1
@@ -117,12 +125,14 @@ func recoverEnd(path string) (last uint64, size int64, err error) {
 			n = start // a torn write whose end reached the disk; only one line at a time is unsynced
 		}
 	}
+
 	b = b[:n]
 	for text := range strings.Lines(string(b)) {
 		if x, ok := parse([]byte(strings.TrimSuffix(text, "\n"))); ok && x.Begin != nil {
 			last = max(last, x.Begin.Seq)
 		}
 	}
+
 	return last, int64(len(b)), nil
 }
 
@@ -132,6 +142,7 @@ func (l *Log) reopenLocked() error {
 	if err != nil {
 		return fmt.Errorf("audit log: %w", err)
 	}
+
 	err = f.Truncate(l.mu.size)
 	if err == nil {
 		err = f.Datasync()
@@ -139,12 +150,13 @@ func (l *Log) reopenLocked() error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("audit log: %w", err), f.Close())
 	}
+
 	l.mu.file = f
 	return nil
 }
 
-// OnDrop registers f to receive the numbers of entries that are removed to free space. Call it once, before the first Begin. f must
-// not call the Log.
+// OnDrop registers f to receive the numbers of entries that are removed to free space. Call it
+// once, before the first Begin. f must not call the Log.
 func (l *Log) OnDrop(f func(first, last uint64)) { l.dropped = f }
 
 // beginLocked begins a segment with entry first, and removes the oldest ones.
@@ -153,15 +165,18 @@ func (l *Log) beginLocked(first uint64) error {
 	if err == nil {
 		err = l.fs.SyncDir(l.dir)
 	}
+
 	if err != nil {
 		if f != nil {
 			err = errors.Join(err, f.Close(), l.fs.Remove(l.path(first)))
 		}
 		return fmt.Errorf("audit log: %w", err)
 	}
+
 	if l.mu.file != nil {
 		_ = l.mu.file.Close() // every line of it was synced
 	}
+
 	l.mu.file, l.mu.size = f, 0
 	l.mu.segments = append(l.mu.segments, first)
 	return l.dropLocked()
@@ -181,24 +196,30 @@ func (l *Log) dropLocked() error {
 		if l.dropped != nil {
 			l.dropped(l.mu.segments[0], l.mu.segments[1]-1)
 		}
+
 		l.mu.segments = l.mu.segments[1:]
 	}
+
 	return nil
 }
 
-// Begin assigns e its number and time and writes it. The entry is on stable storage when Begin returns.
+// Begin assigns e its number and time and writes it. The entry is on stable storage when Begin
+// returns.
 func (l *Log) Begin(e api.AuditEntry) (seq uint64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	e.Seq, e.Time = l.mu.last+1, l.now()
 	if l.mu.size >= l.limit {
 		if err := l.beginLocked(e.Seq); err != nil {
 			return 0, err
 		}
 	}
+
 	if err := l.appendLocked(line{Version: formatVersion, Begin: &e}); err != nil {
 		return 0, err
 	}
+
 	l.mu.last = e.Seq
 	return e.Seq, nil
 }
@@ -207,7 +228,11 @@ func (l *Log) Begin(e api.AuditEntry) (seq uint64, err error) {
 func (l *Log) End(seq uint64, status int, problem string, after json.RawMessage) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.appendLocked(line{Version: formatVersion, Seq: seq, End: &end{Time: l.now(), Status: status, Problem: problem, After: after}})
+	return l.appendLocked(line{
+		Version: formatVersion,
+		Seq:     seq,
+		End:     &end{Time: l.now(), Status: status, Problem: problem, After: after},
+	})
 }
 
 // appendLocked writes one line. A partial line left by an error is truncated before the next write.
@@ -216,20 +241,24 @@ func (l *Log) appendLocked(x line) error {
 	if err != nil {
 		return fmt.Errorf("audit log: %w", err)
 	}
+
 	if l.mu.file == nil {
 		if err := l.reopenLocked(); err != nil {
 			return err
 		}
 	}
+
 	_, err = l.mu.file.WriteAt(b, l.mu.size)
 	if err == nil {
 		err = l.mu.file.Datasync()
 	}
+
 	if err != nil {
 		err = errors.Join(fmt.Errorf("audit log: %w", err), l.mu.file.Close())
 		l.mu.file = nil
 		return err
 	}
+
 	l.mu.size += int64(len(b))
 	return nil
 }

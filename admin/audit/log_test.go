@@ -31,7 +31,12 @@ func open(t *testing.T, dir string) *Log {
 
 func note(t *testing.T, l *Log, who, action string, status int) uint64 {
 	t.Helper()
-	seq, err := l.Begin(api.AuditEntry{Who: who, Action: action, Target: "/" + action, Before: json.RawMessage(`{"n":1}`)})
+	seq, err := l.Begin(api.AuditEntry{
+		Who:    who,
+		Action: action,
+		Target: "/" + action,
+		Before: json.RawMessage(`{"n":1}`),
+	})
 	if err == nil && status != 0 {
 		err = l.End(seq, status, "", json.RawMessage(`{"n":2}`))
 	}
@@ -57,15 +62,19 @@ func TestQuery(t *testing.T) {
 	l := open(t, t.TempDir())
 	note(t, l, "adam", "createVolume", 201)
 	note(t, l, "eve", "deleteVolume", 409)
+
 	seq, err := l.Begin(api.AuditEntry{Who: "eve", Action: "scrub"})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	note(t, l, "adam", "createVolume", 201)
 	if err := l.End(seq, 200, "", nil); err != nil {
 		t.Fatal(err)
 	}
+
 	note(t, l, "adam", "createUser", 0)
+
 	for name, tc := range map[string]struct {
 		f    Filter
 		want string
@@ -83,6 +92,7 @@ func TestQuery(t *testing.T) {
 			t.Errorf("%s: %s, more %v, damaged %d; want %s", name, got, more, damaged, tc.want)
 		}
 	}
+
 	if got, more, _ := query(t, l, Filter{}, 2); got != "5 adam createUser 0; 4 adam createVolume 201; " || !more {
 		t.Errorf("a page of two: %s, more %v", got, more)
 	}
@@ -95,24 +105,29 @@ func TestEveryPrefix(t *testing.T) {
 	for i := range 2 {
 		note(t, l, "adam", fmt.Sprint("a", i), 200)
 	}
+
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	name := fmt.Sprintf("%020d.log", 1)
 	whole, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for n := range len(whole) + 1 {
 		edge := n == 0 || n == len(whole) || strings.Contains(string(whole[max(0, n-2):min(n+1, len(whole))]), "\n")
 		for _, rest := range []string{"", "\x00\x00", "00000000 {}\n"} {
 			if !edge && (n%13 != 0 || rest != "") {
 				continue
 			}
+
 			cut := t.TempDir()
 			if err := os.WriteFile(filepath.Join(cut, name), append(whole[:n:n], rest...), 0o600); err != nil {
 				t.Fatal(err)
 			}
+
 			l := open(t, cut)
 			begun := strings.Count(string(whole[:strings.LastIndexByte(string(whole[:n]), '\n')+1]), `"begin"`)
 			list, _, damaged, err := l.Query(Filter{}, 10)
@@ -125,6 +140,7 @@ func TestEveryPrefix(t *testing.T) {
 			if list, _, damaged, err = l.Query(Filter{}, 10); err != nil || len(list) != begun+1 || list[0].Status != 200 || damaged != 0 {
 				t.Fatalf("%d bytes: %+v, %v", n, list, err)
 			}
+
 			_ = l.Close()
 		}
 	}
@@ -137,11 +153,13 @@ func TestDamage(t *testing.T) {
 	for i := range 3 {
 		note(t, l, "adam", fmt.Sprint("a", i), 200)
 	}
+
 	path := filepath.Join(dir, fmt.Sprintf("%020d.log", 1))
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	at := strings.Index(string(b), `"a1"`)
 	b[at+1] ^= 1
 	if err := os.WriteFile(path, b, 0o600); err != nil {
@@ -156,6 +174,7 @@ func TestRotation(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	l.limit = 4 << 10
+
 	body := json.RawMessage(`"` + strings.Repeat("x", 1<<10) + `"`)
 	fill := func(n int) []uint64 {
 		for range n * 4 {
@@ -169,6 +188,7 @@ func TestRotation(t *testing.T) {
 		}
 		return list
 	}
+
 	next := uint64(1) // the next entry to be dropped
 	l.OnDrop(func(first, last uint64) {
 		if first != next || last < first {
@@ -176,22 +196,26 @@ func TestRotation(t *testing.T) {
 		}
 		next = last + 1
 	})
+
 	if list := fill(segmentsKept + 4); len(list) < segmentsKept+2 || list[0] != 1 {
 		t.Errorf("%d young segments from %d on: some are gone", len(list), list[0])
 	}
 	if list := fill(segmentsMax); len(list) != segmentsMax || list[0] != next || next == 1 {
 		t.Errorf("%d segments from %d on, want %d from %d on", len(list), list[0], segmentsMax, next)
 	}
+
 	l.now = func() time.Time { return time.Now().Add(keptFor + time.Hour) }
 	list := fill(2)
 	if len(list) != segmentsKept || list[0] != next {
 		t.Fatalf("%d segments of old entries from %d on, want %d from %d on", len(list), list[0], segmentsKept, next)
 	}
+
 	first := list[0]
 	got, _, _, err := l.Query(Filter{}, 1<<20)
 	if err != nil || got[len(got)-1].Seq != first || len(got) != int(got[0].Seq-first+1) {
 		t.Errorf("%d entries from %d to %d, the oldest segment begins at %d, %v", len(got), got[len(got)-1].Seq, got[0].Seq, first, err)
 	}
+
 	last := got[0].Seq
 	_ = l.Close()
 	if seq := note(t, open(t, dir), "eve", "next", 200); seq != last+1 {
@@ -205,14 +229,17 @@ func TestFullDisk(t *testing.T) {
 	l := open(t, dir)
 	note(t, l, "adam", "a", 200)
 	good := l.mu.file
+
 	half, err := os.OpenFile(filepath.Join(dir, fmt.Sprintf("%020d.log", 1)), os.O_RDONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l.mu.file = vfs.FromOS(half) // refuses writes
 	if _, err := l.Begin(api.AuditEntry{Who: "eve"}); err == nil {
 		t.Fatal("an entry was written to a file that refuses it")
 	}
+
 	_ = good.Close()
 	if seq := note(t, l, "eve", "b", 200); seq != 2 {
 		t.Errorf("entry %d, want 2", seq)
@@ -224,7 +251,10 @@ func TestFullDisk(t *testing.T) {
 
 func TestRedact(t *testing.T) {
 	for in, want := range map[string]string{
-		"": "", " ": "", "{": `"(not JSON)"`, `"` + strings.Repeat("x", bodyBytesMax) + `"`: `"(too long to keep)"`,
+		"":  "",
+		" ": "",
+		"{": `"(not JSON)"`,
+		`"` + strings.Repeat("x", bodyBytesMax) + `"`:                  `"(too long to keep)"`,
 		`{"name":"a","password":"p"}`:                                  `{"name":"a","password":"(hidden)"}`,
 		`{"old":"a","new":"b"}`:                                        `{"new":"(hidden)","old":"(hidden)"}`,
 		`{"users":[{"name":"a","secret":"s"}]}`:                        `{"users":[{"name":"a","secret":"(hidden)"}]}`,
@@ -242,8 +272,10 @@ func FuzzParse(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(b[:len(b)-1])
 	f.Add([]byte("00000000 {}"))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if x, ok := parse(b); ok {
 			if again, err := encode(x); err != nil || len(again) == 0 {

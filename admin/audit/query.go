@@ -27,8 +27,8 @@ func (f Filter) matches(e *api.AuditEntry) bool {
 		(!f.Failed || e.Status == 0 || e.Status >= 400) && (f.Before == 0 || e.Seq < f.Before)
 }
 
-// Query returns at most limit entries, newest first. more reports that older entries match, and damaged counts the unreadable lines
-// that were skipped.
+// Query returns at most limit entries, newest first. more reports that older entries match, and
+// damaged counts the unreadable lines that were skipped.
 func (l *Log) Query(f Filter, limit int) (out []api.AuditEntry, more bool, damaged int, err error) {
 	list, newest, size := l.extent()
 	ends := make(map[uint64]*end)
@@ -43,6 +43,7 @@ func (l *Log) Query(f Filter, limit int) (out []api.AuditEntry, more bool, damag
 		if list[i] == newest && int64(len(b)) > size {
 			b = b[:size] // the rest is still being written
 		}
+
 		lines := bytes.Split(bytes.TrimSuffix(b, []byte("\n")), []byte("\n"))
 		for _, text := range slices.Backward(lines) {
 			x, ok := parse(text)
@@ -64,6 +65,7 @@ func (l *Log) Query(f Filter, limit int) (out []api.AuditEntry, more bool, damag
 			}
 		}
 	}
+
 	return out, false, damaged, nil
 }
 

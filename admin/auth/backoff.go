@@ -26,9 +26,9 @@ type counter struct {
 	latest   time.Time
 }
 
-// backoff delays logins after failures. It counts failures for each address (an IPv6 /64 counts as one) and for each account. An
-// address that has logged in to an account before is judged only by its own failures for that account. It is safe for concurrent
-// use.
+// backoff delays logins after failures. It counts failures for each address (an IPv6 /64 counts as
+// one) and for each account. An address that has logged in to an account before is judged only by
+// its own failures for that account. It is safe for concurrent use.
 type backoff struct {
 	mu struct {
 		sync.Mutex
@@ -57,16 +57,18 @@ func (e *TooMany) RetryAfter() time.Duration { return e.Wait }
 // Unwrap returns api.ErrTooMany.
 func (e *TooMany) Unwrap() error { return api.ErrTooMany }
 
-// begin checks whether account may try to log in from address now. The attempt counts as failed until succeed is called, so that
-// concurrent attempts cannot use the same free try.
+// begin checks whether account may try to log in from address now. The attempt counts as failed
+// until succeed is called, so that concurrent attempts cannot use the same free try.
 func (b *backoff) begin(account, address string, now time.Time) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	a, u := "address "+network(address), "account "+account
 	_, known := b.mu.familiar[pair(account, address)]
 	if known { // others may share the address, behind a proxy or NAT
 		a = "pair " + pair(account, address)
 	}
+
 	wait := b.waitLocked(a, freeTries, waitMax, now)
 	if !known {
 		wait = max(wait, b.waitLocked(u, freeAccount, waitAccount, now))
@@ -74,6 +76,7 @@ func (b *backoff) begin(account, address string, now time.Time) error {
 	if wait > 0 {
 		return &TooMany{wait}
 	}
+
 	b.failLocked(a, now)
 	if !known {
 		b.failLocked(u, now)
@@ -106,8 +109,8 @@ func (b *backoff) failLocked(key string, now time.Time) {
 	b.mu.counters[key] = c
 }
 
-// evictLocked frees many counters at once. It drops those that are old or have few failures, and an arbitrary half if that is not
-// enough.
+// evictLocked frees many counters at once. It drops those that are old or have few failures, and an
+// arbitrary half if that is not enough.
 func (b *backoff) evictLocked(now time.Time) {
 	for k, c := range b.mu.counters {
 		if now.Sub(c.latest) > forgetAfter || c.failures <= freeTries {
@@ -126,16 +129,20 @@ func (b *backoff) evictLocked(now time.Time) {
 func (b *backoff) succeed(account, address string, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	delete(b.mu.counters, "address "+network(address))
 	delete(b.mu.counters, "pair "+pair(account, address))
+
 	if u := "account " + account; b.mu.counters[u].failures > 1 {
 		b.mu.counters[u] = counter{b.mu.counters[u].failures - 1, b.mu.counters[u].latest}
 	} else {
 		delete(b.mu.counters, u)
 	}
+
 	if len(b.mu.familiar) >= familiarsMax {
 		clear(b.mu.familiar) // these addresses are then treated like any unknown address
 	}
+
 	b.mu.familiar[pair(account, address)] = now
 }
 

@@ -16,6 +16,7 @@ func TestBackoffOfAnAddress(t *testing.T) {
 			t.Fatalf("try %d: %v", i, err)
 		}
 	}
+
 	var last time.Duration
 	for range 12 {
 		var wait *TooMany
@@ -25,31 +26,37 @@ func TestBackoffOfAnAddress(t *testing.T) {
 		if wait.Wait < last || wait.Wait > waitMax {
 			t.Errorf("wait %v after %v", wait.Wait, last)
 		}
+
 		last = wait.Wait
 		if err := b.begin("x", "192.0.2.2", now); err != nil {
 			t.Errorf("another address: %v", err)
 		}
+
 		b.succeed("x", "192.0.2.2", now)
 		now = now.Add(wait.Wait)
 		if err := b.begin("y", "192.0.2.1", now); err != nil {
 			t.Errorf("after the wait: %v", err)
 		}
 	}
+
 	if last != waitMax {
 		t.Errorf("the wait has grown to %v, want %v", last, waitMax)
 	}
+
 	b.succeed("y", "192.0.2.1", now)
 	if err := b.begin("y", "192.0.2.1", now); err != nil {
 		t.Errorf("after a success: %v", err)
 	}
 }
 
-// Guessing from many addresses slows down strangers, but not the account's owner at a familiar address.
+// Guessing from many addresses slows down strangers, but not the account's owner at a familiar
+// address.
 func TestBackoffOfAnAccount(t *testing.T) {
 	b, now := newBackoff(), time.Unix(1_800_000_000, 0)
 	if err := b.begin("adam", "192.0.2.1", now); err != nil {
 		t.Fatal(err)
 	}
+
 	b.succeed("adam", "192.0.2.1", now)
 	refused := 0
 	for i := range 3 * freeAccount {
@@ -57,6 +64,7 @@ func TestBackoffOfAnAccount(t *testing.T) {
 			refused++
 		}
 	}
+
 	if refused != 2*freeAccount {
 		t.Errorf("%d guesses were refused, want %d", refused, 2*freeAccount)
 	}
@@ -73,8 +81,11 @@ func TestBackoffOfAnAccount(t *testing.T) {
 
 func TestNetworks(t *testing.T) {
 	for in, want := range map[string]string{
-		"192.0.2.1": "192.0.2.1", "::ffff:192.0.2.1": "192.0.2.1", "2001:db8::1": "2001:db8::/64", "2001:db8::ffff:1": "2001:db8::/64",
-		"fe80::1%eth0": "fe80::/64",
+		"192.0.2.1":        "192.0.2.1",
+		"::ffff:192.0.2.1": "192.0.2.1",
+		"2001:db8::1":      "2001:db8::/64",
+		"2001:db8::ffff:1": "2001:db8::/64",
+		"fe80::1%eth0":     "fe80::/64",
 	} {
 		if got := network(in); got != want {
 			t.Errorf("%s counts as %s, want %s", in, got, want)
@@ -90,6 +101,7 @@ func TestBackoffIsBounded(t *testing.T) {
 		_ = b.begin(fmt.Sprint("u", i), fmt.Sprintf("10.%d.%d.%d", i>>16, i>>8&255, i&255), now)
 		b.succeed(fmt.Sprint("u", i), "10.255.0.1", now)
 	}
+
 	if n := len(b.mu.counters); n > countersMax+2 {
 		t.Errorf("%d counters", n)
 	}
@@ -101,14 +113,17 @@ func TestBackoffIsBounded(t *testing.T) {
 func TestLoginSlowsDown(t *testing.T) {
 	g, c := open(t, t.TempDir())
 	add(t, g, "adam", Admin)
+
 	for i := range freeTries {
 		if _, err := g.Login(t.Context(), "adam", "wrong password", "192.0.2.9"); !errors.Is(err, api.ErrUnauthorized) {
 			t.Fatalf("try %d: %v", i, err)
 		}
 	}
+
 	if _, err := g.Login(t.Context(), "adam", good, "192.0.2.9"); !errors.Is(err, api.ErrTooMany) {
 		t.Errorf("the right password at once: %v", err)
 	}
+
 	c.pass(waitFirst)
 	if _, err := g.Login(t.Context(), "adam", good, "192.0.2.9"); err != nil {
 		t.Errorf("after the wait: %v", err)

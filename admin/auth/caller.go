@@ -19,7 +19,8 @@ type Caller struct {
 	Machine string // the only machine for which a Protector may act
 	Via     string // ViaLocal, ViaToken or ViaSession
 	Address string // of the peer, without port
-	// External is true for a caller who was authenticated by an identity provider and has no local password.
+	// External is true for a caller who was authenticated by an identity provider and has no local
+	// password.
 	External bool
 	CSRF     string // the X-CSRF-Token that a session's changing requests must carry; empty without a session
 

@@ -26,7 +26,8 @@ type Options struct {
 	Logger   *slog.Logger     // required
 	Now      func() time.Time // the clock; time.Now when nil
 
-	// Follow is set on the secondary of a pair. The gate then writes nothing, and uses the users and tokens that the primary puts into Dir.
+	// Follow is set on the secondary of a pair. The gate then writes nothing, and uses the users
+	// and tokens that the primary puts into Dir.
 	Follow bool
 }
 
@@ -53,19 +54,31 @@ func Open(o Options) (*Gate, error) {
 	if o.Dir == "" || o.Local == "" || o.Sessions == nil || o.Logger == nil {
 		return nil, fmt.Errorf("auth: Dir, Local, Sessions and Logger are required")
 	}
+
 	st, err := followStore(o.Dir), error(nil)
 	if !o.Follow {
 		if st, err = openStore(o.Files, o.Dir); err != nil {
 			return nil, err
 		}
 	}
+
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	return &Gate{local: sum(o.Local), store: st, sessions: o.Sessions, backoff: newBackoff(), turns: newLoginQueue(), log: o.Logger, now: o.Now}, nil
+
+	return &Gate{
+		local:    sum(o.Local),
+		store:    st,
+		sessions: o.Sessions,
+		backoff:  newBackoff(),
+		turns:    newLoginQueue(),
+		log:      o.Logger,
+		now:      o.Now,
+	}, nil
 }
 
-// SetupToken returns a one-time token for creating the first user, and invalidates any earlier one. It returns "" if users exist.
+// SetupToken returns a one-time token for creating the first user, and invalidates any earlier one.
+// It returns "" if users exist.
 func (g *Gate) SetupToken() string {
 	if g.HasUsers() || g.store.follows {
 		return ""
@@ -77,8 +90,9 @@ func (g *Gate) SetupToken() string {
 	return t
 }
 
-// SetUp creates the first user, an admin, for the holder of the setup token. It also starts their session, because a separate login
-// could be delayed by other people's failures from the same address. It returns api.ErrConflict if users exist.
+// SetUp creates the first user, an admin, for the holder of the setup token. It also starts their
+// session, because a separate login could be delayed by other people's failures from the same
+// address. It returns api.ErrConflict if users exist.
 func (g *Gate) SetUp(ctx context.Context, setupToken, name, password, address string) (cookie string, err error) {
 	if g.HasUsers() {
 		return "", fmt.Errorf("%w: the system is already set up", api.ErrConflict)
@@ -86,14 +100,22 @@ func (g *Gate) SetUp(ctx context.Context, setupToken, name, password, address st
 	if err := g.backoff.begin("", address, g.now()); err != nil {
 		return "", err
 	}
+
 	g.setup.Lock()
 	defer g.setup.Unlock()
+
 	if g.setup.token == "" || !same(sum(setupToken), g.setup.token) {
 		return "", api.Advise(fmt.Errorf("%w: this is not the setup token", api.ErrUnauthorized),
 			"weir prints a new token at each start")
 	}
+
 	g.backoff.succeed("", address, g.now())
-	_, err = g.addUser(ctx, api.UserCreate{Name: name, Password: password, Role: string(Admin)}, func(c *content) error {
+
+	_, err = g.addUser(ctx, api.UserCreate{
+		Name:     name,
+		Password: password,
+		Role:     string(Admin),
+	}, func(c *content) error {
 		if len(c.Users) > 0 {
 			return fmt.Errorf("%w: the system is already set up", api.ErrConflict)
 		}
@@ -102,13 +124,15 @@ func (g *Gate) SetUp(ctx context.Context, setupToken, name, password, address st
 	if err != nil {
 		return "", err
 	}
+
 	g.setup.token = ""
 	return g.startLocalSession(name, address), nil
 }
 
 func same(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
-// dummyHash is the hash that is checked for an unknown user, so that the response time does not reveal which users exist.
+// dummyHash is the hash that is checked for an unknown user, so that the response time does not
+// reveal which users exist.
 var dummyHash = sync.OnceValues(func() (string, error) { return hashPassword(context.Background(), rand.Text()) })
 
 // checkLogin verifies a password. It returns api.ErrUnauthorized or a *TooMany on failure.
@@ -119,6 +143,7 @@ func (g *Gate) checkLogin(ctx context.Context, name, password, address string) e
 	if err := g.backoff.begin(name, address, g.now()); err != nil {
 		return err
 	}
+
 	if !g.backoff.familiar(name, address) {
 		done, err := g.turns.take(ctx, address)
 		if err != nil {
@@ -126,6 +151,7 @@ func (g *Gate) checkLogin(ctx context.Context, name, password, address string) e
 		}
 		defer done()
 	}
+
 	u, ok := g.store.user(name)
 	if !ok {
 		var err error
@@ -133,21 +159,25 @@ func (g *Gate) checkLogin(ctx context.Context, name, password, address string) e
 			return err
 		}
 	}
+
 	right, err := matches(ctx, u.Hash, password)
 	if err != nil {
 		return err
 	}
+
 	if !ok || !right {
 		g.log.Warn("login refused", "user", name, "from", address)
 		return wrongLogin()
 	}
+
 	g.backoff.succeed(name, address, g.now())
 	return nil
 }
 
 func wrongLogin() error { return fmt.Errorf("%w: name or password is wrong", api.ErrUnauthorized) }
 
-// Login starts a session and returns its cookie. It returns api.ErrUnauthorized, or a *TooMany that wraps api.ErrTooMany.
+// Login starts a session and returns its cookie. It returns api.ErrUnauthorized, or a *TooMany that
+// wraps api.ErrTooMany.
 func (g *Gate) Login(ctx context.Context, name, password, address string) (cookie string, err error) {
 	if err := g.checkLogin(ctx, name, password, address); err != nil {
 		return "", err
@@ -169,7 +199,8 @@ func (g *Gate) startSession(n session) (cookie string) {
 	return cookie
 }
 
-// Admit starts a session for a user whom an identity provider has authenticated, and returns its cookie.
+// Admit starts a session for a user whom an identity provider has authenticated, and returns its
+// cookie.
 func (g *Gate) Admit(name string, role Role, address string) (cookie string) {
 	g.log.Info("login", "user", name, "role", role, "from", address, "by", "identity provider")
 	now := g.now()
@@ -209,6 +240,7 @@ func (g *Gate) Cookie(cookie string) Caller {
 	if !ok {
 		return Caller{}
 	}
+
 	role := x.role
 	if !x.external {
 		u, ok := g.store.user(x.user)
@@ -217,11 +249,20 @@ func (g *Gate) Cookie(cookie string) Caller {
 		}
 		role = u.Role
 	}
-	return Caller{Name: x.user, Role: role, Via: ViaSession, External: x.external, CSRF: csrfOf(cookie), key: sessionKey(sum(cookie)), until: x.end()}
+
+	return Caller{
+		Name:     x.user,
+		Role:     role,
+		Via:      ViaSession,
+		External: x.external,
+		CSRF:     csrfOf(cookie),
+		key:      sessionKey(sum(cookie)),
+		until:    x.end(),
+	}
 }
 
-// Identify authenticates a request by its bearer token, or else by the cookie with the given name. A request with an invalid bearer
-// token is unauthenticated even if its cookie is valid.
+// Identify authenticates a request by its bearer token, or else by the cookie with the given name.
+// A request with an invalid bearer token is unauthenticated even if its cookie is valid.
 func (g *Gate) Identify(r *http.Request, name string) (c Caller) {
 	if h := r.Header.Get("Authorization"); h != "" {
 		if scheme, secret, ok := strings.Cut(h, " "); ok && strings.EqualFold(scheme, "Bearer") {
@@ -243,8 +284,8 @@ func Address(r *http.Request) string {
 	return host
 }
 
-// CheckCSRF refuses a session's changing request unless it carries the CSRF token, either in the header or, for pages that work
-// without JavaScript, in a form field.
+// CheckCSRF refuses a session's changing request unless it carries the CSRF token, either in the
+// header or, for pages that work without JavaScript, in a form field.
 func (c Caller) CheckCSRF(given string) error {
 	if c.Via != ViaSession || same(given, c.CSRF) {
 		return nil
@@ -255,8 +296,9 @@ func (c Caller) CheckCSRF(given string) error {
 // callsMax limits the concurrent requests of one user or token. An open page counts as one.
 const callsMax = 100
 
-// Enter returns a context that is cancelled when the caller's session, token or user expires or is removed. The caller must call
-// done. Enter returns api.ErrTooMany if callsMax requests are already running; the local token has no limit.
+// Enter returns a context that is cancelled when the caller's session, token or user expires or is
+// removed. The caller must call done. Enter returns api.ErrTooMany if callsMax requests are already
+// running; the local token has no limit.
 func (g *Gate) Enter(ctx context.Context, c Caller) (bound context.Context, done func(), err error) {
 	keys, most := []string{c.key}, callsMax
 	if c.Via == ViaSession {
@@ -265,15 +307,18 @@ func (g *Gate) Enter(ctx context.Context, c Caller) (bound context.Context, done
 	if c.key == "" {
 		most = math.MaxInt
 	}
+
 	bound, cancel := context.WithCancel(With(ctx, c))
 	if !c.until.IsZero() {
 		bound, cancel = withExpiry(bound, cancel, c.until.Sub(g.now()))
 	}
+
 	out, ok := g.streams.add(cancel, most, keys...)
 	if !ok {
 		cancel()
 		return nil, nil, api.Advise(fmt.Errorf("%w: %d requests of %s are already running", api.ErrTooMany, most, c.Name), "close some pages, or wait for a response before you send more requests")
 	}
+
 	return bound, func() { out(); cancel() }, nil
 }
 

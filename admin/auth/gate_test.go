@@ -67,12 +67,14 @@ func TestSetUpOnce(t *testing.T) {
 			t.Errorf("token %q, name %q, password %q: %v, want %v", tc.token, tc.name, tc.password, err, tc.want)
 		}
 	}
+
 	if g.SetupToken() != "" {
 		t.Error("a setup token is made although there are users")
 	}
 	if u := g.Users(); len(u) != 1 || u[0].Role != string(Admin) {
 		t.Errorf("users %+v", u)
 	}
+
 	g, _ = open(t, dir)
 	if c := g.Cookie(login(t, g, "admin", good)); c.Role != Admin || c.Name != "admin" || c.Via != ViaSession || c.CSRF == "" {
 		t.Errorf("after a restart: %+v", c)
@@ -158,10 +160,12 @@ func TestStreamsEndWithTheirCaller(t *testing.T) {
 	g, _ := open(t, t.TempDir())
 	add(t, g, "adam", Admin)
 	add(t, g, "eve", Operator)
+
 	tok, err := g.AddToken("adam", api.TokenCreate{Name: "ci", Role: "viewer"})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, tc := range map[string]struct {
 		caller Caller
 		end    func() error
@@ -181,6 +185,7 @@ func TestStreamsEndWithTheirCaller(t *testing.T) {
 		if err := tc.end(); err != nil && name != "role" {
 			t.Fatalf("%s: %v", name, err)
 		}
+
 		_, gone := g.store.user("eve")
 		if name != "role" || gone {
 			<-ctx.Done()
@@ -188,9 +193,11 @@ func TestStreamsEndWithTheirCaller(t *testing.T) {
 		if other.Err() != nil {
 			t.Errorf("%s: somebody else's stream ended", name)
 		}
+
 		done()
 		otherDone()
 	}
+
 	if n := len(g.streams.mu.byKey); n != 0 {
 		t.Errorf("%d keys are left", n)
 	}
@@ -206,19 +213,27 @@ func TestTokens(t *testing.T) {
 	if _, err := g.AddToken("adam", api.TokenCreate{Name: "ci", Role: "viewer"}); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("the same name: %v", err)
 	}
-	for _, bad := range []api.TokenCreate{{Name: "", Role: "viewer"}, {Name: "a\nb", Role: "viewer"}, {Name: "x", Role: "king"}, {Name: "x", Role: "viewer", Days: -1}} {
+
+	for _, bad := range []api.TokenCreate{{Name: "", Role: "viewer"}, {Name: "a\nb", Role: "viewer"}, {Name: "x", Role: "king"}, {
+		Name: "x",
+		Role: "viewer",
+		Days: -1,
+	}} {
 		if _, err := g.AddToken("adam", bad); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
+
 	if who := g.Bearer(tok.Secret); who.Role != Operator || who.Via != ViaToken || who.Name != "ci" {
 		t.Errorf("%+v", who)
 	}
+
 	for _, s := range []string{"", "weir_", tok.Secret + "x", tok.Secret[:len(tok.Secret)-1], strings.ToLower(tok.Secret), tok.Token.ID} {
 		if who := g.Bearer(s); who.Known() {
 			t.Errorf("%q is %+v", s, who)
 		}
 	}
+
 	b, err := os.ReadFile(filepath.Join(dir, storeName))
 	if err != nil || strings.Contains(string(b), strings.TrimPrefix(tok.Secret, tokenPrefix)) {
 		t.Errorf("the file holds the secret, %v", err)
@@ -226,6 +241,7 @@ func TestTokens(t *testing.T) {
 	if i, err := os.Stat(filepath.Join(dir, storeName)); err != nil || i.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v", i.Mode(), err)
 	}
+
 	c.pass(48*time.Hour + time.Second)
 	if g.Bearer(tok.Secret).Known() {
 		t.Error("a token is good after its end")
@@ -236,6 +252,7 @@ func TestTheLastAdminStays(t *testing.T) {
 	g, _ := open(t, t.TempDir())
 	add(t, g, "adam", Admin)
 	add(t, g, "eve", Operator)
+
 	if err := g.DeleteUser("adam"); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("delete: %v", err)
 	}
@@ -259,6 +276,7 @@ func TestDamagedFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, text := range []string{"", "{", `{"version":2}`, `{"version":1,"later":1}`, `{"version":1,"users":[{"name":"a","role":"admin","hash":"x"}]}`,
 		fmt.Sprintf(`{"version":1,"users":[{"name":"a","role":"king","hash":%q}]}`, h)} {
 		dir := t.TempDir()
@@ -312,10 +330,12 @@ func TestHeldUntilTheEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	forever, err := g.AddToken("test", api.TokenCreate{Name: "ever", Role: string(Viewer)})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	external := g.Admit("sso:eve", Viewer, "192.0.2.1")
 	made := c.now()
 	own := login(t, g, "adam", good)
@@ -333,10 +353,12 @@ func TestHeldUntilTheEnd(t *testing.T) {
 		if tc.after > 0 {
 			c.at = made.Add(tc.after - 10*time.Millisecond)
 		}
+
 		ctx, done := hold(t, g, who)
 		if !who.Known() {
 			t.Errorf("%s: nobody", name)
 		}
+
 		if tc.after == 0 {
 			if _, ends := ctx.Deadline(); ends {
 				t.Errorf("%s: ends by itself", name)
@@ -344,6 +366,7 @@ func TestHeldUntilTheEnd(t *testing.T) {
 		} else if !endsSoon(ctx) {
 			t.Errorf("%s: the held context was not canceled", name)
 		}
+
 		done()
 		if ctx.Err() == nil {
 			t.Errorf("%s: done ends nothing", name)

@@ -9,8 +9,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// loginQueue queues the logins that come from addresses which are new for their account. Each network gets one place in the queue, and
-// one login runs at a time, so that a flood can neither fill the queue nor use all hashing capacity. It is safe for concurrent use.
+// loginQueue queues the logins that come from addresses which are new for their account. Each
+// network gets one place in the queue, and one login runs at a time, so that a flood can neither
+// fill the queue nor use all hashing capacity. It is safe for concurrent use.
 type loginQueue struct {
 	front chan struct{}
 
@@ -46,10 +47,12 @@ func (t *loginQueue) take(ctx context.Context, address string) (done func(), err
 func (t *loginQueue) join(site netip.Prefix) (l *networkQueue, leave func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if l = t.networks[site]; l == nil {
 		l = &networkQueue{front: make(chan struct{}, 1)}
 		t.networks[site] = l
 	}
+
 	l.logins++
 	return l, func() {
 		t.mu.Lock()
@@ -70,8 +73,8 @@ func occupy(ctx context.Context, places chan<- struct{}) error {
 	}
 }
 
-// siteOf returns the network that one party typically controls: a /24 for IPv4 and a /48 for IPv6. Anything that is not an IP
-// address counts as a single network.
+// siteOf returns the network that one party typically controls: a /24 for IPv4 and a /48 for IPv6.
+// Anything that is not an IP address counts as a single network.
 func siteOf(address string) netip.Prefix {
 	a, _ := netip.ParseAddr(address)
 	if a = a.Unmap(); a.Is4() {

@@ -35,7 +35,13 @@ func (c *clock) pass(d time.Duration) {
 func open(t *testing.T, dir string) (*Gate, *clock) {
 	t.Helper()
 	c := &clock{at: time.Unix(1_800_000_000, 0).UTC()}
-	g, err := Open(Options{Dir: dir, Local: localToken, Sessions: NewSessions(), Logger: slog.New(slog.DiscardHandler), Now: c.now})
+	g, err := Open(Options{
+		Dir:      dir,
+		Local:    localToken,
+		Sessions: NewSessions(),
+		Logger:   slog.New(slog.DiscardHandler),
+		Now:      c.now,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

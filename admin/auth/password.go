@@ -34,7 +34,8 @@ const (
 	passwordMax = 512
 )
 
-// hashing limits concurrent password hashing, and with it the memory and CPU taken from the frontends.
+// hashing limits concurrent password hashing, and with it the memory and CPU taken from the
+// frontends.
 var hashing = make(chan struct{}, 2)
 
 // CheckPassword refuses a password that is too easy to guess or is not valid text.
@@ -84,6 +85,7 @@ func parseHash(s string) (h hash, err error) {
 	if len(part) != 6 || part[0] != "" || part[1] != "argon2id" || part[2] != fmt.Sprintf("v=%d", argon2.Version) {
 		return h, fmt.Errorf("hash of a password: not argon2id version %d", argon2.Version)
 	}
+
 	var tail string
 	n, _ := fmt.Sscanf(part[3], "m=%d,t=%d,p=%d%s", &h.kib, &h.time, &h.threads, &tail)
 	if n != 3 || h.kib == 0 || h.kib > hashKiBMax || h.time == 0 || h.time > hashTimeMax || h.threads == 0 {

@@ -17,8 +17,8 @@ const (
 	Admin    Role = "admin"
 )
 
-// Protector is the role of the token of a protected server. It includes none of the other roles, and permits only the calls that
-// copy the server's own disks.
+// Protector is the role of the token of a protected server. It includes none of the other roles,
+// and permits only the calls that copy the server's own disks.
 const Protector Role = "protector"
 
 // Roles lists the roles of users and ordinary tokens, the weakest first.

@@ -26,8 +26,8 @@ type session struct {
 	used     time.Time
 }
 
-// Sessions holds the browser sessions, keyed by the SHA-256 of their cookie. The sessions survive a restart of the daemon's role
-// within the process. It is safe for concurrent use.
+// Sessions holds the browser sessions, keyed by the SHA-256 of their cookie. The sessions survive a
+// restart of the daemon's role within the process. It is safe for concurrent use.
 type Sessions struct {
 	mu struct {
 		sync.Mutex
@@ -52,12 +52,14 @@ func (s *Sessions) add(n session) (cookie string, ended []string) {
 	return cookie, ended
 }
 
-// evictLocked removes expired sessions, and the oldest ones if there are too many. It returns their keys.
+// evictLocked removes expired sessions, and the oldest ones if there are too many. It returns their
+// keys.
 func (s *Sessions) evictLocked(user string, now time.Time) (dropped []string) {
 	drop := func(h string) {
 		delete(s.mu.byHash, h)
 		dropped = append(dropped, sessionKey(h))
 	}
+
 	var own, oldest string
 	count := 0
 	older := func(a, b string) bool { return b == "" || s.mu.byHash[a].used.Before(s.mu.byHash[b].used) }
@@ -66,9 +68,11 @@ func (s *Sessions) evictLocked(user string, now time.Time) (dropped []string) {
 			drop(h)
 			continue
 		}
+
 		if older(h, oldest) {
 			oldest = h
 		}
+
 		if x.user == user {
 			count++
 			if older(h, own) {
@@ -76,11 +80,13 @@ func (s *Sessions) evictLocked(user string, now time.Time) (dropped []string) {
 			}
 		}
 	}
+
 	if count >= sessionsPerUser {
 		drop(own)
 	} else if len(s.mu.byHash) >= sessionsMax {
 		drop(oldest)
 	}
+
 	return dropped
 }
 
@@ -100,15 +106,18 @@ func (x *session) end() time.Time {
 func (s *Sessions) use(cookie string, now time.Time) (session, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	h := sum(cookie)
 	x, ok := s.mu.byHash[h]
 	if !ok {
 		return session{}, false
 	}
+
 	if x.ended(now) {
 		delete(s.mu.byHash, h)
 		return session{}, false
 	}
+
 	x.used = now
 	return *x, true
 }

@@ -85,11 +85,13 @@ func (s *store) load() (content, error) {
 	if c.Version != storeVersion {
 		return c, fmt.Errorf("users: %s has version %d, want %d", s.path, c.Version, storeVersion)
 	}
+
 	for _, u := range c.Users {
 		if _, err := parseHash(u.Hash); err != nil || !u.Role.May(Viewer) {
 			return c, fmt.Errorf("users: %s is damaged at user %q with role %q: %w", s.path, u.Name, u.Role, err)
 		}
 	}
+
 	return c, nil
 }
 
@@ -109,14 +111,22 @@ func (s *store) read(look func(c *content)) {
 	look(&s.mu.content)
 }
 
-// change calls edit on a copy of the content and saves the result durably. If edit fails, nothing changes.
+// change calls edit on a copy of the content and saves the result durably. If edit fails, nothing
+// changes.
 func (s *store) change(edit func(c *content) error) error {
 	if s.follows {
 		return errFollows
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	next := content{Version: storeVersion, Users: slices.Clone(s.mu.content.Users), Tokens: slices.Clone(s.mu.content.Tokens)}
+
+	next := content{
+		Version: storeVersion,
+		Users:   slices.Clone(s.mu.content.Users),
+		Tokens:  slices.Clone(s.mu.content.Tokens),
+	}
+
 	if err := edit(&next); err != nil {
 		return err
 	}
@@ -126,6 +136,7 @@ func (s *store) change(edit func(c *content) error) error {
 	if err := s.files.ReplaceJSON(s.path, next); err != nil {
 		return fmt.Errorf("users: %w", err)
 	}
+
 	s.adoptLocked(next)
 	return nil
 }

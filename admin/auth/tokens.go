@@ -34,8 +34,16 @@ func (g *Gate) Tokens() (out []api.Token) {
 }
 
 func (g *Gate) public(t token) api.Token {
-	return api.Token{ID: t.ID, Name: t.Name, Role: string(t.Role), Machine: t.Machine, By: t.By, Created: t.Created, Expires: t.Expires,
-		LastUsed: g.used.at(t.ID)}
+	return api.Token{
+		ID:       t.ID,
+		Name:     t.Name,
+		Role:     string(t.Role),
+		Machine:  t.Machine,
+		By:       t.By,
+		Created:  t.Created,
+		Expires:  t.Expires,
+		LastUsed: g.used.at(t.ID),
+	}
 }
 
 // AddToken creates a token durably. Its secret is returned once and is not stored.
@@ -47,6 +55,7 @@ func (g *Gate) AddToken(by string, in api.TokenCreate) (api.TokenCreated, error)
 	if err := checkTokenName(in.Name); err != nil {
 		return api.TokenCreated{}, err
 	}
+
 	t, secret := g.newToken(by, in.Name, role)
 	switch {
 	case in.Days < 0 || in.Days > 36_500:
@@ -54,6 +63,7 @@ func (g *Gate) AddToken(by string, in api.TokenCreate) (api.TokenCreated, error)
 	case in.Days > 0:
 		t.Expires = t.Created.Add(time.Duration(in.Days) * 24 * time.Hour)
 	}
+
 	err = g.store.change(func(c *content) error {
 		if slices.ContainsFunc(c.Tokens, func(o token) bool { return o.Name == t.Name }) {
 			return api.At("name", fmt.Errorf("%w: a token called %q exists", api.ErrConflict, t.Name))
@@ -66,11 +76,18 @@ func (g *Gate) AddToken(by string, in api.TokenCreate) (api.TokenCreated, error)
 
 func (g *Gate) newToken(by, name string, role Role) (t token, secret string) {
 	secret = tokenPrefix + rand.Text()
-	return token{ID: strings.ToLower(rand.Text()[:10]), Name: name, Role: role, SHA256: sum(secret), By: by, Created: g.now()}, secret
+	return token{
+		ID:      strings.ToLower(rand.Text()[:10]),
+		Name:    name,
+		Role:    role,
+		SHA256:  sum(secret),
+		By:      by,
+		Created: g.now(),
+	}, secret
 }
 
-// AddProtectorToken durably creates the token with which a machine's protector acts, and revokes the machine's earlier one. The
-// token does not expire, because that would end the protection.
+// AddProtectorToken durably creates the token with which a machine's protector acts, and revokes
+// the machine's earlier one. The token does not expire, because that would end the protection.
 func (g *Gate) AddProtectorToken(by, machine string) (api.TokenCreated, error) {
 	t, secret := g.newToken(by, "protector of "+machine, Protector)
 	t.Machine = machine

@@ -67,10 +67,12 @@ func (g *Gate) addUser(ctx context.Context, in api.UserCreate, also func(*conten
 	if err := CheckPassword(in.Name, in.Password); err != nil {
 		return api.User{}, api.At("password", err)
 	}
+
 	h, err := hashPassword(ctx, in.Password)
 	if err != nil {
 		return api.User{}, err
 	}
+
 	now := g.now()
 	u := user{Name: in.Name, Role: role, Hash: h, Created: now, Changed: now}
 	err = g.store.change(func(c *content) error {
@@ -87,12 +89,14 @@ func (g *Gate) addUser(ctx context.Context, in api.UserCreate, also func(*conten
 	return u.public(), err
 }
 
-// SetRole changes a user's role, with immediate effect on open sessions. It returns api.ErrConflict for demoting the last admin.
+// SetRole changes a user's role, with immediate effect on open sessions. It returns api.ErrConflict
+// for demoting the last admin.
 func (g *Gate) SetRole(name, role string) (api.User, error) {
 	r, err := ParseRole(role)
 	if err != nil {
 		return api.User{}, err
 	}
+
 	var u user
 	err = g.store.change(func(c *content) error {
 		i := c.find(name)
@@ -130,10 +134,12 @@ func (g *Gate) SetPassword(ctx context.Context, name, password string, except Ca
 	if err := CheckPassword(name, password); err != nil {
 		return api.At("password", err)
 	}
+
 	h, err := hashPassword(ctx, password)
 	if err != nil {
 		return err
 	}
+
 	err = g.store.change(func(c *content) error {
 		i := c.find(name)
 		if i < 0 {

@@ -9,7 +9,9 @@ import (
 // The audit log.
 var (
 	ListAudit = declare[ListAuditIn, api.AuditList]("listAudit", "GET /audit", Spec{
-		Summary: "The audit log of changes, with their authors and the old and new values, newest first", Role: Admin})
+		Summary: "The audit log of changes, with their authors and the old and new values, newest first",
+		Role:    Admin,
+	})
 )
 
 // ListAuditIn is the input of ListAudit.

@@ -45,8 +45,8 @@ type Spec struct {
 
 // Call is an API call with input In and response Out.
 //
-// The compiler generates each method of Call and of Spec several times for every declared call, and again in importing packages.
-// Helpers are therefore functions, and the methods are not inlined.
+// The compiler generates each method of Call and of Spec several times for every declared call, and
+// again in importing packages. Helpers are therefore functions, and the methods are not inlined.
 type Call[In, Out any] struct{ *Spec }
 
 // None is the type of an empty input or response.
@@ -73,6 +73,7 @@ func declareSpec(id, route string, s *Spec, in, out reflect.Type) *Spec {
 	s.In = in
 	s.Method, s.Path, _ = strings.Cut(route, " ")
 	s.Params = paramsOf(s.In)
+
 	if f, ok := s.In.FieldByName("Body"); ok && f.Type == reflect.TypeFor[[]byte]() {
 		s.Upload = true
 	} else if ok && f.Type == reflect.TypeFor[io.Reader]() {
@@ -80,6 +81,7 @@ func declareSpec(id, route string, s *Spec, in, out reflect.Type) *Spec {
 	} else if ok {
 		s.Body = f.Type
 	}
+
 	switch out {
 	case reflect.TypeFor[None]():
 		s.Status = http.StatusNoContent
@@ -88,9 +90,11 @@ func declareSpec(id, route string, s *Spec, in, out reflect.Type) *Spec {
 	default:
 		s.Out = out
 	}
+
 	if s.Method == http.MethodGet {
 		s.Role = cmp.Or(s.Role, Viewer)
 	}
+
 	s.Role, s.Status = cmp.Or(s.Role, Operator), cmp.Or(s.Status, http.StatusOK)
 	if err := checkSpec(s); err != nil {
 		panic(fmt.Sprintf("calls: %s: %v", id, err))
@@ -98,6 +102,7 @@ func declareSpec(id, route string, s *Spec, in, out reflect.Type) *Spec {
 	if s.State == noState {
 		s.State = nil
 	}
+
 	declared = append(declared, s)
 	return s
 }
@@ -110,6 +115,7 @@ func checkSpec(s *Spec) error {
 		_, isList := s.Out.FieldByName("Items")
 		hasNext = ok && next.Type.Kind() == reflect.String && (paged || isList)
 	}
+
 	switch {
 	case slices.ContainsFunc(declared, func(o *Spec) bool { return o.ID == s.ID || o.Method == s.Method && o.Path == s.Path }):
 		return errors.New("it is declared twice")
@@ -122,11 +128,12 @@ func checkSpec(s *Spec) error {
 	case paged != hasNext:
 		return errors.New("a list in pages takes a Page and answers with Next")
 	}
+
 	return nil
 }
 
-// adminIf restricts some inputs to admins. This includes inputs that name a file or device, because the daemon would read or
-// overwrite it with rights that the caller may not have on that machine.
+// adminIf restricts some inputs to admins. This includes inputs that name a file or device, because
+// the daemon would read or overwrite it with rights that the caller may not have on that machine.
 func adminIf[In any](is func(In) bool) func(in any) bool {
 	return func(in any) bool { return is(in.(In)) }
 }

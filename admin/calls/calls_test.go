@@ -37,14 +37,17 @@ func TestInputsTravel(t *testing.T) {
 					f.SetInt(rapid.Int64Range(1, cmp.Or(p.most, 1e15)).Draw(t, p.Name))
 				}
 			}
+
 			r, err := s.Encode(in.Interface())
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			u, err := url.Parse(s.URL(r))
 			if err != nil || strings.Count(u.EscapedPath(), "/") != strings.Count(Root+s.Path, "/") {
 				t.Fatalf("%s: %s: %v", s.ID, s.URL(r), err)
 			}
+
 			r.Query = u.Query()
 			if got, err := s.Decode(r); err != nil || !reflect.DeepEqual(got, in.Interface()) {
 				t.Fatalf("%s: sent %+v, got %+v, %v", s.ID, in, got, err)
@@ -53,11 +56,13 @@ func TestInputsTravel(t *testing.T) {
 	})
 }
 
-// FuzzDecode checks that a request is either rejected as invalid or within its call's declared limits.
+// FuzzDecode checks that a request is either rejected as invalid or within its call's declared
+// limits.
 func FuzzDecode(f *testing.F) {
 	for _, query := range []string{"", "limit=-1", "limit=1048577&from=a", "timeout=NaN&off=-1", "disk=a&group=g&time=now&force=1"} {
 		f.Add(query, []byte("{}"))
 	}
+
 	f.Fuzz(func(t *testing.T, query string, body []byte) {
 		q, _ := url.ParseQuery(query)
 		for _, s := range All() {
@@ -67,6 +72,7 @@ func FuzzDecode(f *testing.F) {
 			} else if err != nil {
 				t.Fatalf("%s: %v", s.ID, err)
 			}
+
 			for _, p := range s.Params {
 				v := reflect.ValueOf(in).FieldByIndex(p.index)
 				if p.required && v.IsZero() || v.CanInt() && (v.Int() < p.least || p.most != 0 && v.Int() > p.most) {

@@ -9,18 +9,24 @@ import (
 // Clones of recovery points.
 var (
 	ListClones = declare[None, api.CloneList]("listClones", "GET /clones", Spec{
-		Summary: "The clones, with the amount of data that each stores"})
+		Summary: "The clones, with the amount of data that each stores",
+	})
 
 	CreateClone = declare[With[api.CloneCreate], api.Clone]("createClone", "POST /clones", Spec{
-		Summary: "Serve a point, read-only or as a writable clone, over NBD and iSCSI; nothing is copied", Status: http.StatusCreated,
+		Summary:   "Serve a point, read-only or as a writable clone, over NBD and iSCSI; nothing is copied",
+		Status:    http.StatusCreated,
 		forAdmins: adminIf(func(in With[api.CloneCreate]) bool { return len(in.Body.Places) > 0 }),
 	})
 
 	DeleteClone = declare[DeleteCloneIn, None]("deleteClone", "DELETE /clones/{clone}", Spec{
-		Summary: "Stop serving a clone, and discard what was written to it", State: cloneState})
+		Summary: "Stop serving a clone, and discard what was written to it",
+		State:   cloneState,
+	})
 
 	FillClone = declare[OfClone, api.Clone]("fillClone", "POST /clones/{clone}/fill", Spec{
-		Summary: "Copy the point into the clone while it is in use, so that it becomes a plain disk", Long: true})
+		Summary: "Copy the point into the clone while it is in use, so that it becomes a plain disk",
+		Long:    true,
+	})
 )
 
 var cloneState = listed(ListClones, "clone", func(l api.CloneList, name string) any {

@@ -4,29 +4,42 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// The content of volumes. Reading data and file names requires the operator role; viewers see only state.
+// The content of volumes. Reading data and file names requires the operator role; viewers see only
+// state.
 var (
 	ListPointRanges = declare[ListPointRangesIn, api.PointRanges]("listPointRanges", "GET /groups/{group}/snapshots/{point}/volumes/{volume}/ranges", Spec{
-		Summary: "List the ranges of a volume that are not zero at a point"})
+		Summary: "List the ranges of a volume that are not zero at a point",
+	})
 
 	ReadPoint = declare[ReadPointIn, Bytes]("readPoint", "GET /groups/{group}/snapshots/{point}/volumes/{volume}/content", Spec{
-		Summary: "Read bytes of a volume at a point; for operators", Role: Operator})
+		Summary: "Read bytes of a volume at a point; for operators",
+		Role:    Operator,
+	})
 
 	ListPointFiles = declare[ListPointFilesIn, api.PointFiles]("listPointFiles", "GET /groups/{group}/snapshots/{point}/files", Spec{
-		Summary: "List a directory of a volume at a point", Role: Operator})
+		Summary: "List a directory of a volume at a point",
+		Role:    Operator,
+	})
 
 	ReadPointFile = declare[ReadPointFileIn, Bytes]("readPointFile", "GET /groups/{group}/snapshots/{point}/file", Spec{
-		Summary: "Read a file at a point", Role: Operator})
+		Summary: "Read a file at a point",
+		Role:    Operator,
+	})
 
 	ReadPointArchive = declare[ReadPointArchiveIn, Bytes]("readPointArchive", "GET /groups/{group}/snapshots/{point}/archive", Spec{
 		Summary: "A file or a directory tree at a point, with its metadata, as a tar archive; weir-skipped-files.txt in it lists the files that could not be read",
-		Role:    Operator})
+		Role:    Operator,
+	})
 
 	PlaceFile = declare[PlaceFileIn, api.FilePlace]("placeFile", "GET /volumes/{volume}/file", Spec{
-		Summary: "Show where a file is stored on a volume, or on VOLUME@POINT", Role: Operator})
+		Summary: "Show where a file is stored on a volume, or on VOLUME@POINT",
+		Role:    Operator,
+	})
 
 	DiffVolume = declare[DiffVolumeIn, api.SnapshotDiff]("diffVolume", "POST /volumes/{volume}/diff", Spec{
-		Summary: "Which files of a volume were created, changed, renamed or deleted between two points", Long: true})
+		Summary: "Which files of a volume were created, changed, renamed or deleted between two points",
+		Long:    true,
+	})
 )
 
 // ListPointRangesIn is the input of ListPointRanges.

@@ -35,16 +35,19 @@ func (s *Spec) Decode(r Request) (any, error) {
 			}
 		}
 	}
+
 	if s.Streamed {
 		v.FieldByName("Body").Set(reflect.ValueOf(&r.Stream).Elem())
 	} else if s.Upload {
 		v.FieldByName("Body").SetBytes(r.Body)
 	}
+
 	if s.Body != nil {
 		if err := decodeBody(r.Body, v.FieldByName("Body").Addr().Interface()); err != nil {
 			return nil, err
 		}
 	}
+
 	return v.Interface(), nil
 }
 
@@ -57,6 +60,7 @@ func (p Param) read(f reflect.Value, given []string) error {
 	} else if p.required {
 		return errors.New("is required")
 	}
+
 	if p.preset != 0 && f.IsZero() {
 		f.SetInt(p.preset)
 	}
@@ -110,10 +114,12 @@ func (p Param) parse(f reflect.Value, given []string) (want string) {
 		}
 		f.SetInt(n)
 	}
+
 	return ""
 }
 
-// decodeBody reads one JSON value without unknown fields. The body may be a file with a byte order mark.
+// decodeBody reads one JSON value without unknown fields. The body may be a file with a byte order
+// mark.
 func decodeBody(body []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(textfile.Decode(body)))
 	d.DisallowUnknownFields()
@@ -139,5 +145,6 @@ func bodyError(err error) error {
 		}
 		return api.Advise(fmt.Errorf("%w: %s cannot be a JSON %s", api.ErrInvalid, what, wrong.Value), "see "+Root+"/openapi.json")
 	}
+
 	return fmt.Errorf("%w: body: %w", api.ErrInvalid, err)
 }

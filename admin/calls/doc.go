@@ -1,6 +1,7 @@
-// Package calls declares each call of the REST API once: its method, path, input, response and required role, and the state that it
-// changes. The server's routes and role checks (admin), the OpenAPI document, the client (client.Do) and the command line are
-// derived from these declarations.
+// Package calls declares each call of the REST API once: its method, path, input, response and
+// required role, and the state that it changes. The server's routes and role checks (admin), the
+// OpenAPI document, the client (client.Do) and the command line are derived from these
+// declarations.
 //
 // # Input
 //
@@ -11,9 +12,11 @@
 //	header:"Name"    in that header
 //	a field Body     as JSON
 //
-// A query parameter has a doc tag and may be required. An integer may have a default (used when it is absent or 0), a min and a max.
-// A field of the body is required unless it has omitempty, omitzero or the tag request:"optional". A state needs an enum tag.
-// The input for a list that can grow embeds Page, and the response has Items and Next.
+// A query parameter has a doc tag and may be required. An integer may have a default (used when it
+// is absent or 0), a min and a max. A field of the body is required unless it has omitempty,
+// omitzero or the tag request:"optional". A state needs an enum tag. The input for a list that can
+// grow embeds Page, and the response has Items and Next.
 //
-// A declaration that is inconsistent, or that changes a resource without naming its State, panics at startup.
+// A declaration that is inconsistent, or that changes a resource without naming its State, panics
+// at startup.
 package calls

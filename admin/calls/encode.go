@@ -28,6 +28,7 @@ func (s *Spec) Encode(in any) (r Request, err error) {
 			r.Query[p.Name] = texts(f.Interface())
 		}
 	}
+
 	if s.Upload {
 		switch body := v.FieldByName("Body").Interface().(type) {
 		case []byte:
@@ -37,6 +38,7 @@ func (s *Spec) Encode(in any) (r Request, err error) {
 		}
 		r.Header.Set("Content-Type", "application/octet-stream")
 	}
+
 	if s.Body != nil {
 		r.Body, err = json.Marshal(v.FieldByName("Body").Interface())
 	}
@@ -57,6 +59,7 @@ func texts(v any) (out []string) {
 	case time.Time:
 		return []string{v.Format(time.RFC3339Nano)}
 	}
+
 	return []string{fmt.Sprint(v)}
 }
 

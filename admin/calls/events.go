@@ -10,7 +10,8 @@ import (
 var (
 	ListEvents = declare[ListEventsIn, api.EventList]("listEvents", "GET /events", Spec{
 		Summary: "List the retained events; as server-sent events (Accept: text/event-stream) also all later ones, starting at Last-Event-ID, and with ?status the status at the given interval in seconds",
-		Follows: true})
+		Follows: true,
+	})
 )
 
 // ListEventsIn is the input of ListEvents.

@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// A call describes its route, and turns its input into a request. Function Do of package admin/client also sends the request.
+// A call describes its route, and turns its input into a request. Function Do of package
+// admin/client also sends the request.
 func ExampleCall() {
 	call := calls.GetQuota
 	request, err := call.Encode(calls.OfGroup{Group: "shop"})

@@ -7,11 +7,14 @@ import (
 // The system as a whole.
 var (
 	GetStatus = declare[None, api.Status]("getStatus", "GET /status", Spec{
-		Summary: "The status of the whole system"})
+		Summary: "The status of the whole system",
+	})
 
 	GetSiteReport = declare[None, api.SiteReport]("getSiteReport", "GET /report", Spec{
-		Summary: "Each machine's possible loss, last drill and space, the unprotected VMs, and when storage will be full"})
+		Summary: "Each machine's possible loss, last drill and space, the unprotected VMs, and when storage will be full",
+	})
 
 	ListSessions = declare[Page, api.SessionList]("listSessions", "GET /sessions", Spec{
-		Summary: "Connections of hosts"})
+		Summary: "Connections of hosts",
+	})
 )

@@ -29,9 +29,14 @@ type Param struct {
 func (p Param) Required() bool { return p.required || p.In == "path" }
 
 var kinds = map[reflect.Type]string{
-	reflect.TypeFor[string](): "string", reflect.TypeFor[[]string](): "string", reflect.TypeFor[map[string]string](): "string",
-	reflect.TypeFor[time.Time](): "string", reflect.TypeFor[bool](): "boolean", reflect.TypeFor[int](): "integer", reflect.TypeFor[int64](): "integer",
-	reflect.TypeFor[time.Duration](): "number",
+	reflect.TypeFor[string]():            "string",
+	reflect.TypeFor[[]string]():          "string",
+	reflect.TypeFor[map[string]string](): "string",
+	reflect.TypeFor[time.Time]():         "string",
+	reflect.TypeFor[bool]():              "boolean",
+	reflect.TypeFor[int]():               "integer",
+	reflect.TypeFor[int64]():             "integer",
+	reflect.TypeFor[time.Duration]():     "number",
 }
 
 func paramsOf(t reflect.Type) (all []Param) {
@@ -39,6 +44,7 @@ func paramsOf(t reflect.Type) (all []Param) {
 		if f.Anonymous || f.Name == "Body" {
 			continue
 		}
+
 		number := func(tag string) int64 {
 			n, err := strconv.ParseInt(cmp.Or(f.Tag.Get(tag), "0"), 10, 64)
 			if err != nil {
@@ -46,13 +52,24 @@ func paramsOf(t reflect.Type) (all []Param) {
 			}
 			return n
 		}
-		p := Param{Kind: kinds[f.Type], Doc: f.Tag.Get("doc"), index: f.Index, required: f.Tag.Get("required") != "", joined: f.Tag.Get("joined") != "",
-			preset: number("default"), least: number("min"), most: number("max")}
+
+		p := Param{
+			Kind:     kinds[f.Type],
+			Doc:      f.Tag.Get("doc"),
+			index:    f.Index,
+			required: f.Tag.Get("required") != "",
+			joined:   f.Tag.Get("joined") != "",
+			preset:   number("default"),
+			least:    number("min"),
+			most:     number("max"),
+		}
+
 		for _, in := range []string{"path", "query", "header"} {
 			if name := f.Tag.Get(in); name != "" {
 				p.Name, p.In = name, in
 			}
 		}
+
 		if p.Name == "" || p.Kind == "" {
 			panic(fmt.Sprintf("calls: %v.%s has no tag path, query or header, or a type that cannot travel there", t, f.Name))
 		}
@@ -65,8 +82,10 @@ func paramsOf(t reflect.Type) (all []Param) {
 		if p.preset != 0 {
 			p.Doc += fmt.Sprintf("; %d when absent", p.preset)
 		}
+
 		all = append(all, p)
 	}
+
 	return all
 }
 

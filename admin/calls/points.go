@@ -10,32 +10,47 @@ import (
 // Recovery points.
 var (
 	ListSnapshots = declare[ListSnapshotsIn, api.SnapshotList]("listSnapshots", "GET /groups/{group}/snapshots", Spec{
-		Summary: "List the retained points of a group, newest first"})
+		Summary: "List the retained points of a group, newest first",
+	})
 
 	CreateSnapshot = declare[ToGroup[api.SnapshotCreate], api.Snapshot]("createSnapshot", "POST /groups/{group}/snapshots", Spec{
-		Summary: "Create a snapshot of the group; responds when it is committed", Status: http.StatusCreated})
+		Summary: "Create a snapshot of the group; responds when it is committed",
+		Status:  http.StatusCreated,
+	})
 
 	GetSnapshot = declare[OfPoint, api.Snapshot]("getSnapshot", "GET /groups/{group}/snapshots/{point}", Spec{
-		Summary: "Show one point, by name or number, with its changes to each volume"})
+		Summary: "Show one point, by name or number, with its changes to each volume",
+	})
 
 	GetSnapshotAt = declare[GetSnapshotAtIn, api.Snapshot]("getSnapshotAt", "GET /groups/{group}/snapshot-at", Spec{
-		Summary: "The newest stored point that is not after a time, and a preview of a newer one in the journal"})
+		Summary: "The newest stored point that is not after a time, and a preview of a newer one in the journal",
+	})
 
 	AssembleSnapshot = declare[AssembleSnapshotIn, api.Snapshot]("assembleSnapshot", "POST /groups/{group}/snapshot-at", Spec{
-		Summary: "The newest point that is not after a time; if it is only in the journal, a node assembles it, and keeps it for a day", Long: true})
+		Summary: "The newest point that is not after a time; if it is only in the journal, a node assembles it, and keeps it for a day",
+		Long:    true,
+	})
 
 	NameSnapshot = declare[ToPoint[api.SnapshotName], api.Snapshot]("nameSnapshot", "PATCH /groups/{group}/snapshots/{point}", Spec{
-		Summary: "Name an existing point, so that it is kept; with an empty name, the retention rule applies to it again", State: pointState})
+		Summary: "Name an existing point, so that it is kept; with an empty name, the retention rule applies to it again",
+		State:   pointState,
+	})
 
 	DeleteSnapshot = declare[OfPoint, None]("deleteSnapshot", "DELETE /groups/{group}/snapshots/{point}", Spec{
-		Summary: "Delete a point, by name or end sequence", State: pointState})
+		Summary: "Delete a point, by name or end sequence",
+		State:   pointState,
+	})
 
 	ExportSnapshot = declare[ToPoint[api.Export], api.Exported]("exportSnapshot", "POST /groups/{group}/snapshots/{point}/export", Spec{
 		Summary: "Export a point of a volume to a new image on the daemon's computer, and verify it against the point's state hash",
-		Role:    Admin, Long: true})
+		Role:    Admin,
+		Long:    true,
+	})
 
 	Revert = declare[RevertIn, api.Revert]("revert", "POST /groups/{group}/revert", Spec{
-		Summary: "Revert one volume or all to a point; the present state is kept as a snapshot", Long: true})
+		Summary: "Revert one volume or all to a point; the present state is kept as a snapshot",
+		Long:    true,
+	})
 )
 
 var pointState = part(GetSnapshot, func(p api.Snapshot) any {

@@ -9,48 +9,78 @@ import (
 // Protecting running machines.
 var (
 	ListProtections = declare[None, api.ProtectionList]("listProtections", "GET /protections", Spec{
-		Summary: "The machines that this gateway protects"})
+		Summary: "The machines that this gateway protects",
+	})
 
 	GetProtection = declare[OfMachine, api.Protection]("getProtection", "GET /protections/{machine}", Spec{
-		Summary: "The state of a protected machine"})
+		Summary: "The state of a protected machine",
+	})
 
 	StartProtection = declare[StartProtectionIn, api.Protection]("startProtection", "POST /protections/{machine}", Spec{
-		Summary: "Create the group of a machine and accept its rounds, or change the interval between them", State: protectionState})
+		Summary: "Create the group of a machine and accept its rounds, or change the interval between them",
+		State:   protectionState,
+	})
 
 	SetProtectionStandby = declare[SetProtectionStandbyIn, api.Protection]("setProtectionStandby", "PUT /protections/{machine}/standby", Spec{
-		Summary: "Add a standby disk to every present and future volume of a protected machine", Role: Admin, State: protectionState})
+		Summary: "Add a standby disk to every present and future volume of a protected machine",
+		Role:    Admin,
+		State:   protectionState,
+	})
 
 	PauseProtection = declare[PauseProtectionIn, api.Protection]("pauseProtection", "PUT /protections/{machine}/pause", Spec{
-		Summary: "Suspend the rounds of a machine and wait until its protector has released it, or resume them", State: protectionState})
+		Summary: "Suspend the rounds of a machine and wait until its protector has released it, or resume them",
+		State:   protectionState,
+	})
 
 	StopProtection = declare[OfMachine, api.Protection]("stopProtection", "DELETE /protections/{machine}", Spec{
-		Summary: "Stop protecting a machine, and have its protector clean the source; the recovery points stay", State: protectionState})
+		Summary: "Stop protecting a machine, and have its protector clean the source; the recovery points stay",
+		State:   protectionState,
+	})
 )
 
 // The calls of a protector. A round makes many of them, so they are not recorded in the audit log.
 var (
 	ReportProtector = declare[ReportProtectorIn, api.ProtectorOrders]("reportProtector", "POST /protections/{machine}/report", Spec{
-		Summary: "Report a protector's progress, renew the lease of its round, and receive orders", Passive: true})
+		Summary: "Report a protector's progress, renew the lease of its round, and receive orders",
+		Passive: true,
+	})
 
 	BeginRound = declare[BeginRoundIn, api.Round]("beginRound", "POST /protections/{machine}/rounds", Spec{
-		Summary: "Begin a round, and abort any that is open", Status: http.StatusCreated, Passive: true})
+		Summary: "Begin a round, and abort any that is open",
+		Status:  http.StatusCreated,
+		Passive: true,
+	})
 
 	RoundHashes = declare[RoundRangeIn, api.RoundHashes]("roundHashes", "POST /protections/{machine}/rounds/{round}/disks/{disk}/hashes", Spec{
-		Summary: "The chunk hashes of a range of a disk's copy; the disk must then be compared until a round is sealed", Passive: true})
+		Summary: "The chunk hashes of a range of a disk's copy; the disk must then be compared until a round is sealed",
+		Passive: true,
+	})
 
 	ZeroRound = declare[RoundRangeIn, None]("zeroRound", "POST /protections/{machine}/rounds/{round}/disks/{disk}/zero", Spec{
-		Summary: "Make a range of a disk's copy read as zeroes", Passive: true})
+		Summary: "Make a range of a disk's copy read as zeroes",
+		Passive: true,
+	})
 
 	SealRound = declare[SealRoundIn, api.SealedRound]("sealRound", "POST /protections/{machine}/rounds/{round}/seal", Spec{
-		Summary: "Make a round durable, and make it a recovery point", Passive: true})
+		Summary: "Make a round durable, and make it a recovery point",
+		Passive: true,
+	})
 
 	AbortRound = declare[AbortRoundIn, None]("abortRound", "POST /protections/{machine}/rounds/{round}/abort", Spec{
-		Summary: "End a round without a recovery point", Passive: true})
+		Summary: "End a round without a recovery point",
+		Passive: true,
+	})
 )
 
 var protectionState = part(GetProtection, func(p api.Protection) any {
-	return fields{"machine": p.Machine, "kind": p.Kind, "every_seconds": p.Every, "standby": p.Standby, "ended": p.Ended(),
-		"paused": p.State == api.ProtectionPaused}
+	return fields{
+		"machine":       p.Machine,
+		"kind":          p.Kind,
+		"every_seconds": p.Every,
+		"standby":       p.Standby,
+		"ended":         p.Ended(),
+		"paused":        p.State == api.ProtectionPaused,
+	}
 })
 
 // OfMachine names a protected machine.

@@ -7,13 +7,18 @@ import (
 // Snapshot schedules.
 var (
 	ListSchedules = declare[OfGroup, api.ScheduleList]("listSchedules", "GET /groups/{group}/schedules", Spec{
-		Summary: "The snapshot schedules of a group"})
+		Summary: "The snapshot schedules of a group",
+	})
 
 	SetSchedule = declare[SetScheduleIn, api.Schedule]("setSchedule", "PUT /groups/{group}/schedules/{schedule}", Spec{
-		Summary: "Create or replace a snapshot schedule", State: scheduleState})
+		Summary: "Create or replace a snapshot schedule",
+		State:   scheduleState,
+	})
 
 	DeleteSchedule = declare[OfSchedule, None]("deleteSchedule", "DELETE /groups/{group}/schedules/{schedule}", Spec{
-		Summary: "Delete a snapshot schedule; its snapshots stay until they expire", State: scheduleState})
+		Summary: "Delete a snapshot schedule; its snapshots stay until they expire",
+		State:   scheduleState,
+	})
 )
 
 var scheduleState = &State{ListSchedules.Spec, func(answer any, path func(string) string) any {

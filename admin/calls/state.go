@@ -1,11 +1,13 @@
 package calls
 
-// State is the settable part of a resource, without the fields that change by themselves. It provides the ETag for If-Match, and
-// "before" and "after" in the audit log. Calls that have a State are serialized for each resource.
+// State is the settable part of a resource, without the fields that change by themselves. It
+// provides the ETag for If-Match, and "before" and "after" in the audit log. Calls that have a
+// State are serialized for each resource.
 type State struct {
 	// Read is the call that shows the resource. It is given the path parameters of the change.
 	Read *Spec
-	// Of extracts the state from the response of Read. It returns nil if the resource does not exist.
+	// Of extracts the state from the response of Read. It returns nil if the resource does not
+	// exist.
 	Of func(answer any, path func(name string) string) any
 }
 

@@ -9,34 +9,58 @@ import (
 // Users and API tokens. Admins manage all of them, and every user can change their own password.
 var (
 	GetMe = declare[None, api.Me]("getMe", "GET /me", Spec{
-		Summary: "Who the caller is"})
+		Summary: "Who the caller is",
+	})
 
 	ChangePassword = declare[With[api.PasswordChange], None]("changePassword", "POST /me/password", Spec{
-		Summary: "Replace the caller's own password; their other sessions end", Role: Viewer})
+		Summary: "Replace the caller's own password; their other sessions end",
+		Role:    Viewer,
+	})
 
 	ListUsers = declare[None, api.UserList]("listUsers", "GET /users", Spec{
-		Summary: "Users", Role: Admin})
+		Summary: "Users",
+		Role:    Admin,
+	})
 
 	CreateUser = declare[With[api.UserCreate], api.User]("createUser", "POST /users", Spec{
-		Summary: "Add a user", Role: Admin, Status: http.StatusCreated})
+		Summary: "Add a user",
+		Role:    Admin,
+		Status:  http.StatusCreated,
+	})
 
 	GetUser = declare[OfUser, api.User]("getUser", "GET /users/{user}", Spec{
-		Summary: "One user", Role: Admin})
+		Summary: "One user",
+		Role:    Admin,
+	})
 
 	ChangeUser = declare[ChangeUserIn, api.User]("changeUser", "PATCH /users/{user}", Spec{
-		Summary: "Change a user's role or password; a new password ends the user's sessions", Role: Admin, State: whole(GetUser)})
+		Summary: "Change a user's role or password; a new password ends the user's sessions",
+		Role:    Admin,
+		State:   whole(GetUser),
+	})
 
 	DeleteUser = declare[OfUser, None]("deleteUser", "DELETE /users/{user}", Spec{
-		Summary: "Remove a user; their sessions end", Role: Admin, State: whole(GetUser)})
+		Summary: "Remove a user; their sessions end",
+		Role:    Admin,
+		State:   whole(GetUser),
+	})
 
 	ListTokens = declare[None, api.TokenList]("listTokens", "GET /tokens", Spec{
-		Summary: "API tokens, without their secrets", Role: Admin})
+		Summary: "API tokens, without their secrets",
+		Role:    Admin,
+	})
 
 	CreateToken = declare[With[api.TokenCreate], api.TokenCreated]("createToken", "POST /tokens", Spec{
-		Summary: "Create an API token; its secret is shown only in this response", Role: Admin, Status: http.StatusCreated})
+		Summary: "Create an API token; its secret is shown only in this response",
+		Role:    Admin,
+		Status:  http.StatusCreated,
+	})
 
 	DeleteToken = declare[OfToken, None]("deleteToken", "DELETE /tokens/{token}", Spec{
-		Summary: "Revoke a token, by ID or name, at once", Role: Admin, State: tokenState})
+		Summary: "Revoke a token, by ID or name, at once",
+		Role:    Admin,
+		State:   tokenState,
+	})
 )
 
 var tokenState = listed(ListTokens, "token", func(l api.TokenList, name string) any {

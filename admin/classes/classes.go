@@ -13,7 +13,8 @@ type Class struct {
 	SentAs string `json:"-"` // completes "sent as"
 }
 
-// Zero is the ID of the class that includes discards. A host can discard terabytes at once, so totals leave this class out.
+// Zero is the ID of the class that includes discards. A host can discard terabytes at once, so
+// totals leave this class out.
 const Zero = "ZeroBlock"
 
 // All lists the classes in the order in which they are shown.

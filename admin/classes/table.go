@@ -93,7 +93,8 @@ func (t Table) Result() string {
 // barCells is the width of a bar in characters. With it, a line fits into 80 columns.
 const barCells = 10
 
-// Print writes the table and its result as text. On a terminal, the bars have the colours of the classes, unless NO_COLOR is set.
+// Print writes the table and its result as text. On a terminal, the bars have the colours of the
+// classes, unless NO_COLOR is set.
 func (t Table) Print(out io.Writer) error {
 	f, isFile := out.(*os.File)
 	colored := isFile && isatty.IsTerminal(f.Fd()) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
@@ -105,6 +106,7 @@ func (t Table) text(colored bool) string {
 	const line = "%-17s %8s %8s %6s  %s  %s\n"
 	var b strings.Builder
 	fmt.Fprintf(&b, line, "CLASS", "CHANGED", "SENT", "SAVED", "SHARE SENT", "SENT AS")
+
 	for _, r := range t {
 		bar := r.bar()
 		if colored {
@@ -113,6 +115,7 @@ func (t Table) text(colored bool) string {
 		}
 		fmt.Fprintf(&b, line, r.Name, humanize.IBytes(r.Changed), humanize.IBytes(r.Sent), r.Saved(), bar, r.SentAs)
 	}
+
 	return b.String() + "\n" + t.Result() + "\n"
 }
 

@@ -22,8 +22,25 @@ func TestEachClassHasItsOwnColor(t *testing.T) {
 }
 
 func TestTableText(t *testing.T) {
-	table := OfChunks([]api.ChunkCount{{Class: "LargeData", Bytes: 3 << 20, WireBytes: 1 << 20}, {Class: "LargeData", Bytes: 1 << 20, WireBytes: 1 << 20},
-		{Class: "SmallData", Bytes: 16, WireBytes: 31}, {Class: Zero, Bytes: 1 << 40, WireBytes: 9}, {Class: "unknown", Bytes: 1 << 30}})
+	table := OfChunks([]api.ChunkCount{{
+		Class:     "LargeData",
+		Bytes:     3 << 20,
+		WireBytes: 1 << 20,
+	}, {
+		Class:     "LargeData",
+		Bytes:     1 << 20,
+		WireBytes: 1 << 20,
+	},
+		{
+			Class:     "SmallData",
+			Bytes:     16,
+			WireBytes: 31,
+		}, {
+			Class:     Zero,
+			Bytes:     1 << 40,
+			WireBytes: 9,
+		}, {Class: "unknown", Bytes: 1 << 30}})
+
 	const want = `CLASS              CHANGED     SENT  SAVED  SHARE SENT  SENT AS
 Metadata               0 B      0 B      -              the changed fields
 Small changes         16 B     31 B    0 %  ██████████  the difference
@@ -33,6 +50,7 @@ Zero or unchanged  1.0 TiB      9 B 99.9 %  ░░░░░░░░░░  a sh
 
 Hosts changed 4.0 MiB, and Weir sent 2.0 MiB: 50 % less.
 `
+
 	var out strings.Builder
 	if err := table.Print(&out); err != nil || out.String() != want {
 		t.Errorf("%v\n%s", err, &out)

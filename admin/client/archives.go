@@ -13,7 +13,8 @@ func (c *Client) Backup(ctx context.Context, w io.Writer) error {
 	return c.copyArchive(ctx, calls.TakeBackup, w, func(r io.Reader) io.Reader { return r })
 }
 
-// SupportBundle writes a support bundle to w. watch wraps the download, for example to show progress.
+// SupportBundle writes a support bundle to w. watch wraps the download, for example to show
+// progress.
 func (c *Client) SupportBundle(ctx context.Context, w io.Writer, watch func(io.Reader) io.Reader) error {
 	return c.copyArchive(ctx, calls.GetSupportBundle, w, watch)
 }

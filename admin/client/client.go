@@ -49,8 +49,8 @@ type Client struct {
 	http  *http.Client
 }
 
-// New finds the daemon: by Data when given, else at Address, else at DefaultAddress. Token and certificate of a daemon of
-// the same user are found in its run files.
+// New finds the daemon: by Data when given, else at Address, else at DefaultAddress. Token and
+// certificate of a daemon of the same user are found in its run files.
 func New(opt Options) (*Client, error) {
 	if opt.Data != "" && opt.Address == "" {
 		d, err := runfile.InDir(opt.Data)
@@ -61,21 +61,26 @@ func New(opt Options) (*Client, error) {
 		opt.Address = d.Addresses.Admin
 		opt.adopt(d)
 	}
+
 	if opt.Address == "" {
 		opt.Address = DefaultAddress
 	}
+
 	host, err := hostOf(opt.Address)
 	if err != nil {
 		return nil, err
 	}
+
 	given := opt.Token != ""
 	if d, err := runfile.At(host); err == nil {
 		opt.adopt(d)
 	}
+
 	if given && !strings.Contains(opt.Address, "://") && len(opt.Certificate) == 0 && opt.Fingerprint == "" && !loopback(host) {
 		return nil, api.Advise(fmt.Errorf("%w: the token would be sent to %s unencrypted, because no way to verify its certificate was given", api.ErrInvalid, opt.Address),
 			"give --fingerprint or --ca; or https://%s if this computer trusts its certificate authority; or http://%s if it has no TLS, as behind a proxy", host, host)
 	}
+
 	c := &Client{base: strings.TrimSuffix(opt.Address, "/"), token: opt.Token}
 	if !strings.Contains(c.base, "://") {
 		c.base = "http://" + c.base
@@ -83,10 +88,12 @@ func New(opt Options) (*Client, error) {
 			c.base = "https://" + host
 		}
 	}
+
 	conf, err := trusted(opt)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
+
 	c.http = &http.Client{Transport: &http.Transport{
 		DialContext:         (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
 		TLSClientConfig:     conf,
@@ -94,6 +101,7 @@ func New(opt Options) (*Client, error) {
 		IdleConnTimeout:     30 * time.Second,
 		MaxIdleConnsPerHost: 20, // for the concurrent writes of a round
 	}}
+
 	return c, nil
 }
 
@@ -133,10 +141,12 @@ func trusted(opt Options) (*tls.Config, error) {
 	if opt.Fingerprint == "" {
 		return trust(opt.Certificate)
 	}
+
 	want, err := hex.DecodeString(strings.TrimPrefix(strings.ReplaceAll(strings.ToLower(opt.Fingerprint), ":", ""), "sha256"))
 	if err != nil || len(want) != sha256.Size {
 		return nil, fmt.Errorf("fingerprint %q is not a SHA-256 of 64 hexadecimal digits", opt.Fingerprint)
 	}
+
 	return pin(func(c *x509.Certificate) error {
 		key := sha256.Sum256(c.RawSubjectPublicKeyInfo)
 		if got := sha256.Sum256(c.Raw); !bytes.Equal(got[:], want) && !bytes.Equal(key[:], want) {
@@ -146,7 +156,8 @@ func trusted(opt Options) (*tls.Config, error) {
 	}), nil
 }
 
-// pin returns a TLS configuration that accepts any certificate that check accepts, regardless of the host name.
+// pin returns a TLS configuration that accepts any certificate that check accepts, regardless of
+// the host name.
 func pin(check func(*x509.Certificate) error) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
@@ -160,26 +171,31 @@ func pin(check func(*x509.Certificate) error) *tls.Config {
 	}
 }
 
-// trust returns a TLS configuration for a PEM certificate. A daemon's certificate is accepted under any host name, and an
-// authority's certificate admits whatever it has signed. Without a certificate, the system's roots apply.
+// trust returns a TLS configuration for a PEM certificate. A daemon's certificate is accepted under
+// any host name, and an authority's certificate admits whatever it has signed. Without a
+// certificate, the system's roots apply.
 func trust(certificate []byte) (*tls.Config, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS13}
 	if len(certificate) == 0 {
 		return conf, nil
 	}
+
 	block, _ := pem.Decode(certificate)
 	if block == nil || block.Type != "CERTIFICATE" {
 		return nil, errors.New("the given file contains no certificate")
 	}
+
 	pinned, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
 		return nil, err
 	}
+
 	if pinned.IsCA {
 		conf.RootCAs = x509.NewCertPool()
 		conf.RootCAs.AddCert(pinned)
 		return conf, nil
 	}
+
 	return pin(func(c *x509.Certificate) error {
 		if !c.Equal(pinned) {
 			return errors.New("the daemon's certificate is not the one that is trusted")
@@ -214,10 +230,12 @@ func (c *Client) send(ctx context.Context, method, path string, r calls.Request)
 	if r.Stream != nil {
 		body = io.NopCloser(r.Stream) // the caller owns it
 	}
+
 	req, err := http.NewRequestWithContext(ctx, method, c.base+path, body)
 	if err != nil {
 		return nil, err
 	}
+
 	req.Header.Set("Accept", "application/json")
 	maps.Copy(req.Header, r.Header)
 	if r.Body != nil && req.Header.Get("Content-Type") == "" {
@@ -226,6 +244,7 @@ func (c *Client) send(ctx context.Context, method, path string, r calls.Request)
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
+
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, c.unreachable(ctx, err)
@@ -248,7 +267,8 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 	return err
 }
 
-// rootCause removes the URL that net/http adds to an error, because the message already names the address.
+// rootCause removes the URL that net/http adds to an error, because the message already names the
+// address.
 func rootCause(err error) error {
 	var u *url.Error
 	if errors.As(err, &u) {

@@ -92,20 +92,25 @@ func TestLostConnectionIsNamed(t *testing.T) {
 
 func TestAddresses(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+
 	for in, want := range map[string]string{
-		"": "http://" + DefaultAddress, "127.0.0.1:1": "http://127.0.0.1:1", "https://h:2/": "https://h:2",
+		"":             "http://" + DefaultAddress,
+		"127.0.0.1:1":  "http://127.0.0.1:1",
+		"https://h:2/": "https://h:2",
 	} {
 		c, err := New(Options{Address: in})
 		if err != nil || c.Address() != want {
 			t.Errorf("%q becomes %q, %v; want %q", in, c.Address(), err, want)
 		}
 	}
+
 	if _, err := New(Options{Address: "http://"}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("address without host: %v", err)
 	}
 	if _, err := New(Options{Certificate: []byte("no")}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("certificate that is none: %v", err)
 	}
+
 	c, err := New(Options{Address: "127.0.0.1:1"})
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,8 @@ func (c *Client) Cluster(ctx context.Context) (api.Cluster, error) {
 	return Do(ctx, c, calls.GetCluster, calls.None{})
 }
 
-// RemoveNode removes a node from the cluster. With force, it does so even if too few other nodes have its data.
+// RemoveNode removes a node from the cluster. With force, it does so even if too few other nodes
+// have its data.
 func (c *Client) RemoveNode(ctx context.Context, name string, force bool) (api.Cluster, error) {
 	return Do(ctx, c, calls.RemoveNode, calls.RemoveNodeIn{Node: name, Force: force})
 }

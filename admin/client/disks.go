@@ -23,12 +23,14 @@ func (c *Client) VerifyDisk(ctx context.Context, id string, report func(api.Prog
 	return Follow(ctx, c, calls.VerifyDisk, calls.OfDisk{Disk: id}, report)
 }
 
-// RepairDisk saves and then rewrites the blocks of a standby disk that differ from its recovery point. report may be nil.
+// RepairDisk saves and then rewrites the blocks of a standby disk that differ from its recovery
+// point. report may be nil.
 func (c *Client) RepairDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskRepair, error) {
 	return Follow(ctx, c, calls.RepairDisk, calls.OfDisk{Disk: id}, report)
 }
 
-// DetachDisk stops updating a standby disk. It returns api.ErrConflict if the disk may not match its recovery point.
+// DetachDisk stops updating a standby disk. It returns api.ErrConflict if the disk may not match
+// its recovery point.
 func (c *Client) DetachDisk(ctx context.Context, id string) error {
 	_, err := Do(ctx, c, calls.DetachDisk, calls.DetachDiskIn{Disk: id})
 	return err

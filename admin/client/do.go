@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// The generic functions of this file are compiled once for each call and each importer, so they only pass their work on.
+// The generic functions of this file are compiled once for each call and each importer, so they
+// only pass their work on.
 
 // Do makes a call and returns its response.
 func Do[In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out], in In) (Out, error) {
@@ -31,8 +32,8 @@ func (c *Client) do(ctx context.Context, call *calls.Spec, in, out any) error {
 	return decodeAnswer(resp, out)
 }
 
-// Follow is like Do, and passes the progress of a long call to report, which may be nil. If the call fails for only some
-// groups, it returns the result of the others together with the error.
+// Follow is like Do, and passes the progress of a long call to report, which may be nil. If the
+// call fails for only some groups, it returns the result of the others together with the error.
 func Follow[In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out], in In, report func(api.Progress)) (out Out, err error) {
 	err = c.follow(ctx, call.Spec, in, &out, report)
 	return out, err
@@ -42,6 +43,7 @@ func (c *Client) follow(ctx context.Context, call *calls.Spec, in, out any, repo
 	if !call.Long {
 		return c.do(ctx, call, in, out)
 	}
+
 	finished := false
 	err := c.stream(ctx, call, in, func(kind string, data []byte) (bool, error) {
 		switch kind {
@@ -57,6 +59,7 @@ func (c *Client) follow(ctx context.Context, call *calls.Spec, in, out any, repo
 			finished = true
 			return true, json.Unmarshal(data, out)
 		}
+
 		return false, nil
 	})
 	if err == nil && !finished {
@@ -73,7 +76,8 @@ func Start[In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out]
 	return answer[api.Job](c.call(ctx, call.Spec, in, "Prefer", "respond-async"))
 }
 
-// Open makes a call that returns bytes. size is -1 if it is unknown. The caller must close the reader.
+// Open makes a call that returns bytes. size is -1 if it is unknown. The caller must close the
+// reader.
 func Open[In any](ctx context.Context, c *Client, call calls.Call[In, calls.Bytes], in In) (content io.ReadCloser, size int64, err error) {
 	resp, err := c.call(ctx, call.Spec, in, "Accept", "*/*")
 	if err != nil {
@@ -92,10 +96,12 @@ func all[T, In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out
 		Items []T
 		Next  string
 	}
+
 	r, err := call.Encode(in)
 	if err != nil {
 		return nil, err
 	}
+
 	for {
 		p, err := answer[page](c.send(ctx, call.Method, call.URL(r), r))
 		if err != nil {

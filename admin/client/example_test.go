@@ -12,17 +12,20 @@ import (
 	"github.com/weirstor/weir/admin/client"
 )
 
-// This example lists the volumes of a daemon on the same computer. It finds the address and the token in the data directory.
+// This example lists the volumes of a daemon on the same computer. It finds the address and the
+// token in the data directory.
 func Example() {
 	c, err := client.New(client.Options{Data: "/var/lib/weir/up"})
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer c.Close()
+
 	status, err := c.Status(context.Background())
 	if err != nil {
 		log.Fatal(err)
 	}
+
 	for _, v := range status.Volumes {
 		fmt.Println(v.Name, v.Size)
 	}
@@ -39,6 +42,7 @@ func ExampleDo() {
 		log.Fatal(err)
 	}
 	defer c.Close()
+
 	in := calls.ToGroup[api.QuotaSet]{Group: "shop", Body: api.QuotaSet{Bytes: 500 << 30}}
 	quota, err := client.Do(context.Background(), c, calls.SetQuota, in)
 	switch {

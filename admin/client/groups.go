@@ -23,7 +23,8 @@ func (c *Client) ChangeGroup(ctx context.Context, group string, change api.Group
 	return Do(ctx, c, calls.ChangeGroup, calls.ToGroup[api.GroupChange]{Group: group, Body: change})
 }
 
-// DecideGroup sends a decision about a read-only group. The gateway reopens the group, and calls about it may fail in the meantime.
+// DecideGroup sends a decision about a read-only group. The gateway reopens the group, and calls
+// about it may fail in the meantime.
 func (c *Client) DecideGroup(ctx context.Context, group string, act api.GroupAct) (api.GroupDecision, error) {
 	return Do(ctx, c, calls.DecideGroup, calls.ToGroup[api.GroupAct]{Group: group, Body: act})
 }

@@ -48,17 +48,26 @@ func (c *Client) WaitJob(ctx context.Context, id string, report func(api.Job)) (
 	return j, err
 }
 
-// Background starts a long call as a job: "verify", "scrub", "fill", "diff", "cutover", "import" or "verify-disk", with the call's
-// subject and query parameters.
+// Background starts a long call as a job: "verify", "scrub", "fill", "diff", "cutover", "import" or
+// "verify-disk", with the call's subject and query parameters.
 func (c *Client) Background(ctx context.Context, what, of string, query url.Values) (api.Job, error) {
-	call := map[string]*calls.Spec{"verify": calls.Verify.Spec, "scrub": calls.Scrub.Spec, "fill": calls.FillClone.Spec, "diff": calls.DiffVolume.Spec,
-		"cutover": calls.Cutover.Spec, "verify-disk": calls.VerifyDisk.Spec, "import": calls.ImportVolume.Spec}[what]
+	call := map[string]*calls.Spec{
+		"verify":      calls.Verify.Spec,
+		"scrub":       calls.Scrub.Spec,
+		"fill":        calls.FillClone.Spec,
+		"diff":        calls.DiffVolume.Spec,
+		"cutover":     calls.Cutover.Spec,
+		"verify-disk": calls.VerifyDisk.Spec,
+		"import":      calls.ImportVolume.Spec,
+	}[what]
 	if call == nil {
 		return api.Job{}, fmt.Errorf("%w: %q is not a job", api.ErrInvalid, what)
 	}
+
 	r := calls.Request{Path: map[string]string{}, Query: query, Header: http.Header{"Prefer": {"respond-async"}}}
 	for _, name := range call.PathParams() {
 		r.Path[name] = of
 	}
+
 	return answer[api.Job](c.send(ctx, call.Method, call.URL(r), r))
 }

@@ -42,13 +42,14 @@ func (c *Client) TestAlerts(ctx context.Context) (api.AlertTest, error) {
 	return Do(ctx, c, calls.TestAlerts, calls.None{})
 }
 
-// Audit returns at most limit entries of the audit log, the newest first. filter has who, action, target, since, until,
-// failed.
+// Audit returns at most limit entries of the audit log, the newest first. filter has who, action,
+// target, since, until, failed.
 func (c *Client) Audit(ctx context.Context, filter url.Values, limit int) ([]api.AuditEntry, error) {
 	decoded, err := calls.ListAudit.Decode(calls.Request{Query: filter})
 	if err != nil {
 		return nil, err
 	}
+
 	var out []api.AuditEntry
 	for in := decoded.(calls.ListAuditIn); ; {
 		in.Limit = min(max(limit-len(out), 1), in.Limit)
@@ -62,13 +63,14 @@ func (c *Client) Audit(ctx context.Context, filter url.Values, limit int) ([]api
 	}
 }
 
-// Events calls event for each stored event and each new one. If state is not nil, it receives the status once a second. Events
-// returns when ctx ends or the daemon stops.
+// Events calls event for each stored event and each new one. If state is not nil, it receives the
+// status once a second. Events returns when ctx ends or the daemon stops.
 func (c *Client) Events(ctx context.Context, event func(api.Event), state func(api.Status)) error {
 	var in calls.ListEventsIn
 	if state != nil {
 		in.Status = time.Second
 	}
+
 	return c.stream(ctx, calls.ListEvents.Spec, in, func(kind string, data []byte) (bool, error) {
 		switch kind {
 		case "event":
@@ -86,6 +88,7 @@ func (c *Client) Events(ctx context.Context, event func(api.Event), state func(a
 				state(s)
 			}
 		}
+
 		return false, nil
 	})
 }
@@ -97,9 +100,11 @@ func (c *Client) Health(ctx context.Context) (api.Health, error) {
 		return api.Health{}, err
 	}
 	defer resp.Body.Close()
+
 	var h api.Health
 	healthy := resp.StatusCode == http.StatusOK
 	resp.StatusCode = http.StatusOK // the body is a Health in both cases
+
 	if err := decodeAnswer(resp, &h); err != nil {
 		return h, err
 	}

@@ -13,8 +13,8 @@ func (c *Client) Snapshots(ctx context.Context, group string) ([]api.Snapshot, e
 	return all[api.Snapshot](ctx, c, calls.ListSnapshots, calls.ListSnapshotsIn{Group: group})
 }
 
-// SnapshotsBefore returns one page of a group's recovery points, newest first. It returns at most limit points, numbered below
-// before unless before is 0. more reports that there are older ones.
+// SnapshotsBefore returns one page of a group's recovery points, newest first. It returns at most
+// limit points, numbered below before unless before is 0. more reports that there are older ones.
 func (c *Client) SnapshotsBefore(ctx context.Context, group string, before uint64, limit int) (list []api.Snapshot, more bool, err error) {
 	in := calls.ListSnapshotsIn{Group: group, Page: calls.Page{Limit: min(limit, calls.ListSnapshots.Limit())}}
 	if before != 0 {
@@ -52,5 +52,9 @@ func (c *Client) ExportJob(ctx context.Context, group, point string, in api.Expo
 
 // Revert reverts volumes of a group to a recovery point. report may be nil.
 func (c *Client) Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error) {
-	return Follow(ctx, c, calls.Revert, calls.RevertIn{Group: group, AllVolumes: in.Volume == "", RevertRequest: in}, report)
+	return Follow(ctx, c, calls.Revert, calls.RevertIn{
+		Group:         group,
+		AllVolumes:    in.Volume == "",
+		RevertRequest: in,
+	}, report)
 }

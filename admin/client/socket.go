@@ -6,7 +6,8 @@ import (
 	"net/http"
 )
 
-// OnSocket returns a client for the maintenance service of an appliance, which answers calls below /system on a Unix socket.
+// OnSocket returns a client for the maintenance service of an appliance, which answers calls below
+// /system on a Unix socket.
 func OnSocket(path string) *Client {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", path)

@@ -26,6 +26,7 @@ func (c *Client) stream(ctx context.Context, call *calls.Spec, in any, visit fun
 		return err
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode != http.StatusOK {
 		return decodeAnswer(resp, nil)
 	}
@@ -35,10 +36,12 @@ func (c *Client) stream(ctx context.Context, call *calls.Spec, in any, visit fun
 	return err
 }
 
-// readStream parses server-sent events (WHATWG HTML, section 9.2.6) of one data line each until visit says stop.
+// readStream parses server-sent events (WHATWG HTML, section 9.2.6) of one data line each until
+// visit says stop.
 func readStream(r io.Reader, visit func(kind string, data []byte) (stop bool, err error)) error {
 	sc := bufio.NewScanner(r)
 	sc.Buffer(make([]byte, 64<<10), eventBytesMax)
+
 	var kind string
 	var data []byte
 	for sc.Scan() {
@@ -52,6 +55,7 @@ func readStream(r io.Reader, visit func(kind string, data []byte) (stop bool, er
 			kind, data = "", nil
 			continue
 		}
+
 		field, value, _ := strings.Cut(line, ":")
 		value = strings.TrimPrefix(value, " ")
 		switch field {
@@ -61,6 +65,7 @@ func readStream(r io.Reader, visit func(kind string, data []byte) (stop bool, er
 			data = []byte(value)
 		}
 	}
+
 	err := sc.Err()
 	if err == nil || errors.Is(err, bufio.ErrTooLong) {
 		return err

@@ -49,11 +49,13 @@ func (c Context) Check() error {
 	case c.Fingerprint != "" && !validFingerprint.MatchString(c.Fingerprint):
 		return fmt.Errorf("context %s: fingerprint %q is not a SHA-256 of 64 hexadecimal digits", c.Name, c.Fingerprint)
 	}
+
 	for key, file := range map[string]string{"ca_file": c.CAFile, "token_file": c.TokenFile} {
 		if file != "" && !filepath.IsAbs(file) {
 			return fmt.Errorf("context %s: %s %q is not an absolute path", c.Name, key, file)
 		}
 	}
+
 	return c.checkAddress()
 }
 
@@ -62,6 +64,7 @@ func (c Context) checkAddress() error {
 	if !strings.Contains(address, "://") {
 		address = "http://" + address
 	}
+
 	u, err := url.Parse(address)
 	if err != nil || u.Host == "" || u.User != nil || u.Scheme != "http" && u.Scheme != "https" {
 		return fmt.Errorf("context %s: admin %q is neither HOST:PORT nor an http or https URL", c.Name, c.Admin)
@@ -89,6 +92,7 @@ func (s *Set) Add(c Context, replace bool) error {
 	if err := c.Check(); err != nil {
 		return err
 	}
+
 	i := s.index(c.Name)
 	switch {
 	case i < 0:
@@ -98,10 +102,12 @@ func (s *Set) Add(c Context, replace bool) error {
 	default:
 		s.Contexts[i] = c
 	}
+
 	return nil
 }
 
-// Use makes the named context the current one, or returns ErrUnknown. An empty name clears the current context.
+// Use makes the named context the current one, or returns ErrUnknown. An empty name clears the
+// current context.
 func (s *Set) Use(name string) error {
 	if name != "" && s.index(name) < 0 {
 		return fmt.Errorf("%w: %q", ErrUnknown, name)
@@ -110,7 +116,8 @@ func (s *Set) Use(name string) error {
 	return nil
 }
 
-// Remove deletes a context, or returns ErrUnknown. If it was the current context, there is none afterwards.
+// Remove deletes a context, or returns ErrUnknown. If it was the current context, there is none
+// afterwards.
 func (s *Set) Remove(name string) error {
 	i := s.index(name)
 	if i < 0 {

@@ -17,6 +17,7 @@ func TestLife(t *testing.T) {
 	if err != nil || len(s.Contexts) != 0 {
 		t.Fatalf("a file that is not there: %+v, %v", s, err)
 	}
+
 	office := Context{Name: "office", Admin: "https://10.0.0.5:8480", Fingerprint: fingerprint, TokenFile: "/t"}
 	home := Context{Name: "home", Admin: "127.0.0.1:8480"}
 	for _, c := range []Context{office, home} {
@@ -24,6 +25,7 @@ func TestLife(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := s.Use("home"); err != nil {
 		t.Fatal(err)
 	}
@@ -33,6 +35,7 @@ func TestLife(t *testing.T) {
 	if st, err := os.Stat(path); err != nil || st.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v", st.Mode(), err)
 	}
+
 	again, err := Read(path)
 	if err != nil || !reflect.DeepEqual(again, s) {
 		t.Errorf("read %+v, %v; wrote %+v", again, err, s)
@@ -84,6 +87,7 @@ func TestMode(t *testing.T) {
 	if err := os.WriteFile(path, []byte("contexts: []\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, mode := range []os.FileMode{0o640, 0o604, 0o620} {
 		if err := os.Chmod(path, mode); err != nil {
 			t.Fatal(err)
@@ -94,11 +98,13 @@ func TestMode(t *testing.T) {
 	}
 }
 
-// FuzzParse checks that any file is either parsed or rejected, and that parsed contexts survive a round trip.
+// FuzzParse checks that any file is either parsed or rejected, and that parsed contexts survive a
+// round trip.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("current: a\ncontexts:\n- {name: a, admin: 'h:1'}\n"))
 	f.Add([]byte("x: &x {contexts: [{name: a}]}\n<<: *x\n"))
 	f.Add([]byte("contexts: &a [*a]\n"))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := parse(b)
 		if err != nil {

@@ -17,7 +17,8 @@ import (
 // fileBytesMax bounds the file.
 const fileBytesMax = 1 << 20
 
-// Path returns the path of the file: weir/contexts.yaml in the user's configuration directory (XDG_CONFIG_HOME or ~/.config).
+// Path returns the path of the file: weir/contexts.yaml in the user's configuration directory
+// (XDG_CONFIG_HOME or ~/.config).
 func Path() (string, error) {
 	dir, err := os.UserConfigDir()
 	if err != nil {
@@ -26,7 +27,8 @@ func Path() (string, error) {
 	return filepath.Join(dir, "weir", "contexts.yaml"), nil
 }
 
-// Read loads the file. A missing file gives an empty Set. Invalid content or an unsafe file mode gives ErrInvalid.
+// Read loads the file. A missing file gives an empty Set. Invalid content or an unsafe file mode
+// gives ErrInvalid.
 func Read(path string) (*Set, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -36,14 +38,17 @@ func Read(path string) (*Set, error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	st, err := f.Stat()
 	if err != nil {
 		return nil, err
 	}
+
 	if mode := st.Mode().Perm(); mode&0o077 != 0 {
 		return nil, fmt.Errorf("%w: %s has mode %04o, others may read or write it; %s", ErrInvalid, path, mode,
 			shell.Step("run", "chmod 600 "+shell.Word(path)))
 	}
+
 	b, err := io.ReadAll(io.LimitReader(f, fileBytesMax+1))
 	if err != nil {
 		return nil, err
@@ -51,6 +56,7 @@ func Read(path string) (*Set, error) {
 	if len(b) > fileBytesMax {
 		return nil, fmt.Errorf("%w: %s is larger than %d bytes", ErrInvalid, path, fileBytesMax)
 	}
+
 	s, err := parse(b)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrInvalid, path, err)
@@ -68,6 +74,7 @@ func parse(b []byte) (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	lines := linesOf(root)
 	seen := make(map[string]bool)
 	for i, c := range s.Contexts {
@@ -80,6 +87,7 @@ func parse(b []byte) (*Set, error) {
 		}
 		seen[c.Name] = true
 	}
+
 	if s.Current != "" && !seen[s.Current] {
 		return nil, fmt.Errorf("line %d: the current context %q is not defined", lines.current, s.Current)
 	}
@@ -113,10 +121,12 @@ func linesOf(root *yaml.Node) (out lines) {
 			}
 		}
 	}
+
 	return out
 }
 
-// Write replaces the file durably with mode 0600, and creates its directory if necessary. Comments in the file are lost.
+// Write replaces the file durably with mode 0600, and creates its directory if necessary. Comments
+// in the file are lost.
 func Write(path string, s *Set) error {
 	b, err := yaml.Marshal(s)
 	if err != nil {

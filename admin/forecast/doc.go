@@ -1,3 +1,3 @@
-// Package forecast predicts when a file system will be full, and describes its space in the same words for the status, the alerts, the
-// web pages and weir doctor.
+// Package forecast predicts when a file system will be full, and describes its space in the same
+// words for the status, the alerts, the web pages and weir doctor.
 package forecast

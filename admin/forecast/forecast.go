@@ -66,7 +66,8 @@ func Text(s api.Space) string {
 	return fmt.Sprintf("%s; full in about %s if all programs together keep adding %s per hour", text, english.Plural(max(1, int(math.Round(left))), unit, ""), humanize.IBytes(uint64(s.GrowthBytes*3600)))
 }
 
-// Outage describes the free space that adopted disks need. action is empty if the file system has that much.
+// Outage describes the free space that adopted disks need. action is empty if the file system has
+// that much.
 func Outage(s api.Space) (text, action string) {
 	text = fmt.Sprintf("to keep the adopted disks writable during an outage, the gateway needs %s of free space in %s, which has %s",
 		humanize.IBytes(s.OutageBytes), s.Path, humanize.IBytes(s.FreeBytes))

@@ -56,16 +56,19 @@ func (f files) remove(id uint64) error {
 	return nil
 }
 
-// read returns the stored jobs. An unreadable file is reported and left in place, and its ID is not reused. It does not cause an
-// error, because a job's record is not worth failing the daemon's start.
+// read returns the stored jobs. An unreadable file is reported and left in place, and its ID is not
+// reused. It does not cause an error, because a job's record is not worth failing the daemon's
+// start.
 func (f files) read(log *slog.Logger) (map[uint64]api.Job, error) {
 	if err := f.disk.MkdirAll(f.dir); err != nil {
 		return nil, fmt.Errorf("jobs: %w", err)
 	}
+
 	entries, err := os.ReadDir(f.dir)
 	if err != nil {
 		return nil, fmt.Errorf("jobs: %w", err)
 	}
+
 	out := make(map[uint64]api.Job)
 	for _, e := range entries {
 		name, ok := strings.CutSuffix(e.Name(), fileSuffix)
@@ -73,17 +76,26 @@ func (f files) read(log *slog.Logger) (map[uint64]api.Job, error) {
 		if !ok || err != nil {
 			continue
 		}
+
 		var r record
 		err = durable.ReadJSON(f.path(id), fileBytesMax, &r)
 		if err == nil && (r.Version != fileVersion || r.Job.ID != name) {
 			err = fmt.Errorf("version %d of job %q, want %d of %s", r.Version, r.Job.ID, fileVersion, name)
 		}
+
 		if err != nil {
 			log.Warn("a job's file cannot be read", "file", f.path(id), "error", err)
-			r.Job = api.Job{ID: name, Kind: "unknown", Title: "a job whose file cannot be read", State: api.JobFailed,
-				Problem: api.ProblemOf(err)}
+			r.Job = api.Job{
+				ID:      name,
+				Kind:    "unknown",
+				Title:   "a job whose file cannot be read",
+				State:   api.JobFailed,
+				Problem: api.ProblemOf(err),
+			}
 		}
+
 		out[id] = r.Job
 	}
+
 	return out, nil
 }

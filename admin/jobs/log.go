@@ -12,8 +12,8 @@ const (
 	logTextsMax = 1 << 10 // bytes of one line
 )
 
-// appendLog appends a line to the job's log. If the log is too long, lines in the middle are dropped, so that the beginning and the end
-// remain.
+// appendLog appends a line to the job's log. If the log is too long, lines in the middle are
+// dropped, so that the beginning and the end remain.
 func (j *job) appendLog(at time.Time, text string) {
 	if len(text) > logTextsMax {
 		text = text[:logTextsMax]

@@ -27,7 +27,8 @@ var (
 	errClosing   = errors.New("the daemon ends")
 )
 
-// Work is the body of a job. It must return soon after ctx ends. report may be called from any goroutine until Work returns.
+// Work is the body of a job. It must return soon after ctx ends. report may be called from any
+// goroutine until Work returns.
 type Work func(ctx context.Context, report func(api.Progress)) (result any, err error)
 
 // Options of a Manager.
@@ -74,14 +75,17 @@ func Open(o Options) (*Manager, error) {
 	if o.Event == nil {
 		o.Event = func(api.Event) {}
 	}
+
 	m := &Manager{opt: o, files: files{o.Files, o.Dir}}
 	m.mu.byID = make(map[uint64]*job)
 	m.mu.watchers = make(map[chan struct{}]struct{})
 	m.ctx, m.cancel = context.WithCancelCause(context.Background())
+
 	kept, err := m.files.read(o.Logger)
 	if err != nil {
 		return nil, err
 	}
+
 	for id, k := range kept {
 		j := &job{Job: k, id: id, cancel: func(error) {}}
 		m.mu.byID[id] = j
@@ -92,6 +96,7 @@ func Open(o Options) (*Manager, error) {
 			}
 		}
 	}
+
 	m.pruneLocked()
 	return m, nil
 }
@@ -100,12 +105,16 @@ func Open(o Options) (*Manager, error) {
 func (m *Manager) interrupted(j *job) error {
 	j.State, j.Ended = api.JobInterrupted, m.opt.Now()
 	j.appendLog(j.Ended, "interrupted: the process ended while the job ran")
-	m.opt.Event(api.Event{Level: "warning", Kind: "job.interrupted", Text: fmt.Sprintf("job %s, %s, was interrupted by the end of the process", j.ID, j.Title)})
+	m.opt.Event(api.Event{
+		Level: "warning",
+		Kind:  "job.interrupted",
+		Text:  fmt.Sprintf("job %s, %s, was interrupted by the end of the process", j.ID, j.Title),
+	})
 	return m.writeUnlessFull(j)
 }
 
-// writeUnlessFull stores a job. On a full disk it keeps the job only in memory, because that must prevent neither a failover nor the
-// daemon's start.
+// writeUnlessFull stores a job. On a full disk it keeps the job only in memory, because that must
+// prevent neither a failover nor the daemon's start.
 func (m *Manager) writeUnlessFull(j *job) error {
 	err := m.files.write(&j.Job)
 	if vfs.IsNoSpace(err) {
@@ -115,45 +124,68 @@ func (m *Manager) writeUnlessFull(j *job) error {
 	return err
 }
 
-// Start runs work as a job. The job is on stable storage when Start returns, unless the disk is full. It returns api.ErrTooMany if too
-// many jobs are running.
+// Start runs work as a job. The job is on stable storage when Start returns, unless the disk is
+// full. It returns api.ErrTooMany if too many jobs are running.
 func (m *Manager) Start(kind, title, by string, work Work) (api.Job, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if m.ctx.Err() != nil {
 		return api.Job{}, fmt.Errorf("%w: %w", api.ErrUnavailable, errClosing)
 	}
+
 	running := 0
 	for _, j := range m.mu.byID {
 		if !j.Over() {
 			running++
 		}
 	}
+
 	if running >= runningMax {
 		return api.Job{}, api.WithAdvice(fmt.Errorf("%w: %d jobs are already running", api.ErrTooMany, running),
 			api.Step("wait for one, or cancel it; to list them, run", "weir job list"))
 	}
+
 	id := m.mu.last + 1
 	now := m.opt.Now()
-	j := &job{id: id, Job: api.Job{ID: strconv.FormatUint(id, 10), Kind: kind, Title: title, By: by, State: api.JobRunning, Started: now}}
+	j := &job{
+		id: id,
+		Job: api.Job{
+			ID:      strconv.FormatUint(id, 10),
+			Kind:    kind,
+			Title:   title,
+			By:      by,
+			State:   api.JobRunning,
+			Started: now,
+		},
+	}
+
 	j.appendLog(now, "started by "+by)
 	if err := m.writeUnlessFull(j); err != nil {
 		return api.Job{}, fmt.Errorf("%w: job: %w", api.ErrUnavailable, err)
 	}
+
 	wanted, cancel := context.WithCancelCause(m.ctx)
 	ctx, release := noreturn.Bind(wanted, m.ctx)
 	j.cancel = cancel
 	j.passed = func() bool { return noreturn.Passed(ctx) }
 	m.mu.byID[id], m.mu.last = j, id
 	m.all.Add(1)
+
 	go func() {
 		defer m.all.Done()
 		defer cancel(nil)
 		defer release()
 		m.run(ctx, j, work)
 	}()
+
 	m.notifyLocked()
-	m.opt.Event(api.Event{Level: "info", Kind: "job.started", Text: fmt.Sprintf("job %s: %s, requested by %s", j.ID, title, by)})
+	m.opt.Event(api.Event{
+		Level: "info",
+		Kind:  "job.started",
+		Text:  fmt.Sprintf("job %s: %s, requested by %s", j.ID, title, by),
+	})
+
 	return j.copy(), nil
 }
 
@@ -191,6 +223,7 @@ func (m *Manager) report(j *job, p api.Progress) {
 func (m *Manager) end(ctx context.Context, j *job, result json.RawMessage, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	cause := context.Cause(ctx)
 	level := "info"
 	switch {
@@ -203,17 +236,25 @@ func (m *Manager) end(ctx context.Context, j *job, result json.RawMessage, err e
 	default:
 		j.State, j.Problem, level = api.JobFailed, api.ProblemOf(err), "warning"
 	}
+
 	j.Ended = m.opt.Now()
 	text := j.State
 	if err != nil {
 		text += ": " + err.Error()
 	}
+
 	j.appendLog(j.Ended, text)
 	if werr := m.files.write(&j.Job); werr != nil {
 		m.opt.Logger.Error("the result of a job could not be saved", "job", j.ID, "error", werr)
 		j.appendLog(m.opt.Now(), "this result could not be saved: "+werr.Error())
 	}
-	m.opt.Event(api.Event{Level: level, Kind: "job." + j.State, Text: fmt.Sprintf("job %s, %s: %s", j.ID, j.Title, text)})
+
+	m.opt.Event(api.Event{
+		Level: level,
+		Kind:  "job." + j.State,
+		Text:  fmt.Sprintf("job %s, %s: %s", j.ID, j.Title, text),
+	})
+
 	m.pruneLocked()
 	m.notifyLocked()
 }
@@ -226,6 +267,7 @@ func (m *Manager) pruneLocked() {
 			over = append(over, id)
 		}
 	}
+
 	slices.Sort(over)
 	for _, id := range over[:max(0, len(over)-jobsKept)] {
 		if err := m.files.remove(id); err != nil {
@@ -236,11 +278,12 @@ func (m *Manager) pruneLocked() {
 	}
 }
 
-// Cancel asks a job to stop; its state shows when it has. A job that is past its point of no return continues, and is returned as Fixed.
-// Cancel returns api.ErrConflict if the job has already ended.
+// Cancel asks a job to stop; its state shows when it has. A job that is past its point of no return
+// continues, and is returned as Fixed. Cancel returns api.ErrConflict if the job has already ended.
 func (m *Manager) Cancel(id string) (api.Job, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	j, err := m.findLocked(id)
 	if err != nil {
 		return api.Job{}, err
@@ -248,12 +291,14 @@ func (m *Manager) Cancel(id string) (api.Job, error) {
 	if j.Over() {
 		return api.Job{}, fmt.Errorf("%w: job %s is %s already", api.ErrConflict, id, j.State)
 	}
+
 	j.appendLog(m.opt.Now(), "cancellation requested")
 	j.cancel(errCancelled)
 	if j.passed() {
 		j.Fixed = true
 		j.appendLog(m.opt.Now(), "the job continues, because it is past its point of no return")
 	}
+
 	m.notifyLocked()
 	return j.copy(), nil
 }
@@ -281,18 +326,22 @@ func (m *Manager) findLocked(id string) (*job, error) {
 func (m *Manager) List() []api.Job {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	ids := make([]uint64, 0, len(m.mu.byID))
 	for id := range m.mu.byID {
 		ids = append(ids, id)
 	}
+
 	slices.Sort(ids)
 	slices.Reverse(ids)
+
 	out := make([]api.Job, 0, len(ids))
 	for _, id := range ids {
 		j := m.mu.byID[id].copy()
 		j.Log, j.Result = nil, nil
 		out = append(out, j)
 	}
+
 	return out
 }
 

@@ -41,6 +41,7 @@ func over(t *testing.T, m *Manager, id string) api.Job {
 	t.Helper()
 	changed, stop := m.Watch()
 	defer stop()
+
 	for {
 		j, err := m.Get(id)
 		if err != nil {
@@ -87,11 +88,13 @@ func TestOutcomes(t *testing.T) {
 			if err != nil || j.Over() {
 				t.Fatalf("%+v, %v", j, err)
 			}
+
 			if tc.cancel {
 				if _, err := m.Cancel(j.ID); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			j = over(t, m, j.ID)
 			if j.State != tc.state || tc.problem != nil && !errors.Is(j.Problem, tc.problem) || (tc.problem == nil) != (j.Problem == nil) {
 				t.Errorf("%+v", j)
@@ -99,6 +102,7 @@ func TestOutcomes(t *testing.T) {
 			if _, err := m.Cancel(j.ID); !errors.Is(err, api.ErrConflict) {
 				t.Errorf("cancel at the end: %v", err)
 			}
+
 			again, err := open(t, dir).Get(j.ID)
 			if err != nil || again.State != j.State || strings.Join(strings.Fields(string(again.Result)), "") != string(j.Result) || len(again.Log) != len(j.Log) {
 				t.Errorf("kept %+v, %v; was %+v", again, err, j)
@@ -107,13 +111,15 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-// A job that was running at a shutdown or crash is reported as interrupted, and its number is not reused.
+// A job that was running at a shutdown or crash is reported as interrupted, and its number is not
+// reused.
 func TestRestart(t *testing.T) {
 	dir, copied := t.TempDir(), t.TempDir()
 	m := open(t, dir)
 	if _, err := m.Start("scrub", "scrub", "eve", until); err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := os.ReadFile(filepath.Join(dir, "1.json")) // as a crash leaves it
 	if err != nil {
 		t.Fatal(err)
@@ -127,6 +133,7 @@ func TestRestart(t *testing.T) {
 	if _, err := m.Start("scrub", "scrub", "eve", until); !errors.Is(err, api.ErrUnavailable) {
 		t.Errorf("a job begins after the end: %v", err)
 	}
+
 	for _, d := range []string{dir, copied} {
 		m := open(t, d)
 		if j, err := m.Get("1"); err != nil || j.State != api.JobInterrupted || j.Ended.IsZero() {
@@ -140,11 +147,17 @@ func TestRestart(t *testing.T) {
 
 func TestDamagedFile(t *testing.T) {
 	dir := t.TempDir()
-	for name, text := range map[string]string{"3.json": "{", "4.json": `{"version":2,"job":{}}`, "x.json": "?", "5.txt": "?"} {
+	for name, text := range map[string]string{
+		"3.json": "{",
+		"4.json": `{"version":2,"job":{}}`,
+		"x.json": "?",
+		"5.txt":  "?",
+	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	m := open(t, dir)
 	list := m.List()
 	if len(list) != 2 || list[0].ID != "4" || list[0].State != api.JobFailed || list[1].Problem == nil {
@@ -166,11 +179,13 @@ func TestBounds(t *testing.T) {
 		}
 		over(t, m, j.ID)
 	}
+
 	list := m.List()
 	files, err := os.ReadDir(dir)
 	if err != nil || len(list) != jobsKept || len(files) != jobsKept || list[0].ID != fmt.Sprint(jobsKept+5) {
 		t.Errorf("%d jobs, %d files, newest %s, %v", len(list), len(files), list[0].ID, err)
 	}
+
 	var long sync.WaitGroup
 	for range runningMax {
 		long.Add(1)
@@ -181,12 +196,14 @@ func TestBounds(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if _, err := m.Start("scrub", "scrub", "eve", until); !errors.Is(err, api.ErrTooMany) {
 		t.Errorf("one too many: %v", err)
 	}
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	long.Wait()
 }
 
@@ -202,6 +219,7 @@ func TestLogKeepsBothEnds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	j = over(t, m, j.ID)
 	if n := len(j.Log); n != logLines || !strings.HasPrefix(j.Log[1].Text, "step 0 ") || !strings.HasPrefix(j.Log[n-2].Text, fmt.Sprintf("step %d ", 10*logLines-1)) || len(j.Log[5].Text) > logTextsMax {
 		t.Errorf("%d lines", n)
@@ -247,9 +265,11 @@ func TestCancellationAfterThePointOfNoReturn(t *testing.T) {
 		}
 		return j.ID
 	}
+
 	finish := make(chan struct{})
 	finished, stuck := startAndCancel(finish), startAndCancel(nil)
 	close(finish)
+
 	if j := over(t, m, finished); j.State != api.JobDone {
 		t.Errorf("the job is %s, want done", j.State)
 	}
@@ -272,6 +292,7 @@ func TestJobRunsOnAFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer m.Close()
+
 	j, err := m.Start("failover", "failover", "ann", func(context.Context, func(api.Progress)) (any, error) { return 1, nil })
 	if err != nil {
 		t.Fatal(err)

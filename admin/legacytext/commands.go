@@ -8,18 +8,21 @@ import (
 )
 
 var (
-	// commandInAdvice matches the start of a command in a sentence of advice. The group is the colon before the command.
+	// commandInAdvice matches the start of a command in a sentence of advice. The group is the
+	// colon before the command.
 	commandInAdvice = regexp.MustCompile(`(:) (?:weir|virsh) `)
 
-	// commandInCause is stricter, because a colon alone would also match the error "unavailable: weir is stopping".
+	// commandInCause is stricter, because a colon alone would also match the error "unavailable:
+	// weir is stopping".
 	commandInCause = regexp.MustCompile(`\b(?:run|with)(:) weir `)
 )
 
-// AdviceSteps rewrites advice of release 0.6.0 or earlier, whose sentences contain commands, in the form of shell.Step.
+// AdviceSteps rewrites advice of release 0.6.0 or earlier, whose sentences contain commands, in the
+// form of shell.Step.
 func AdviceSteps(advice string) string { return toSteps(advice, commandInAdvice) }
 
-// CauseSteps is like AdviceSteps, for the text of an error. It leaves a command inside parentheses where it is, because the closing
-// parenthesis would become part of the command.
+// CauseSteps is like AdviceSteps, for the text of an error. It leaves a command inside parentheses
+// where it is, because the closing parenthesis would become part of the command.
 func CauseSteps(cause string) string {
 	if at := commandInCause.FindStringIndex(cause); at != nil && strings.Count(cause[:at[0]], "(") > strings.Count(cause[:at[0]], ")") {
 		return cause
@@ -49,7 +52,8 @@ func lineSteps(line string, start *regexp.Regexp) []string {
 	return steps
 }
 
-// splitAfterCommand splits s after the command with which it starts. Punctuation in a quoted argument does not end the command.
+// splitAfterCommand splits s after the command with which it starts. Punctuation in a quoted
+// argument does not end the command.
 func splitAfterCommand(s string) (command, rest string) {
 	var quote byte
 	for i := 0; i < len(s); i++ {
@@ -67,5 +71,6 @@ func splitAfterCommand(s string) (command, rest string) {
 			return s[:i], s[i+2:]
 		}
 	}
+
 	return s, ""
 }

@@ -15,6 +15,7 @@ func TestReleasedTexts(t *testing.T) {
 			t.Errorf("%q is about %q, want %q", alert, got, want)
 		}
 	}
+
 	if got := PlanCause("Hypervisor a.b has no bridge br0. Create it."); got != "Hypervisor a.b has no bridge br0" {
 		t.Errorf("the cause is %q", got)
 	}

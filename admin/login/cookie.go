@@ -5,8 +5,8 @@ import (
 	"net/http"
 )
 
-// CookieName returns the name of the session cookie for a request. Under TLS, its prefix makes the browser refuse a cookie that this
-// host did not set over TLS (RFC 6265bis section 4.1.3.2).
+// CookieName returns the name of the session cookie for a request. Under TLS, its prefix makes the
+// browser refuse a cookie that this host did not set over TLS (RFC 6265bis section 4.1.3.2).
 func CookieName(r *http.Request) string {
 	port := ""
 	if _, p, err := net.SplitHostPort(r.Host); err == nil {
@@ -20,7 +20,15 @@ func CookieName(r *http.Request) string {
 
 // cookie returns the session cookie with the given value. An empty value clears it.
 func cookie(r *http.Request, name, value string) *http.Cookie {
-	c := &http.Cookie{Name: name, Value: value, Path: "/", HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteLaxMode}
+	c := &http.Cookie{
+		Name:     name,
+		Value:    value,
+		Path:     "/",
+		HttpOnly: true,
+		Secure:   r.TLS != nil,
+		SameSite: http.SameSiteLaxMode,
+	}
+
 	if value == "" {
 		c.MaxAge = -1
 	}

@@ -34,16 +34,19 @@ type Pages struct {
 type SSO interface {
 	// Name returns the display name.
 	Name() string
-	// Begin redirects the browser to the identity provider. next is the page to show after the login.
+	// Begin redirects the browser to the identity provider. next is the page to show after the
+	// login.
 	Begin(w http.ResponseWriter, r *http.Request, next string) error
 	// Finish completes the login and returns the user and the page to continue to.
 	Finish(w http.ResponseWriter, r *http.Request) (name string, role auth.Role, next string, err error)
 }
 
-// Note receives each login attempt and logout. action is setup, login or logout, and failed is the error, if any.
+// Note receives each login attempt and logout. action is setup, login or logout, and failed is the
+// error, if any.
 type Note func(r *http.Request, action, who string, failed error)
 
-// New returns the pages for a gate. sso is the identity provider that /login offers at /login/sso, or nil.
+// New returns the pages for a gate. sso is the identity provider that /login offers at /login/sso,
+// or nil.
 func New(g *auth.Gate, sso SSO, note Note) (*Pages, error) {
 	t, err := template.ParseFS(files, "web/*.html")
 	if err != nil {
@@ -67,10 +70,12 @@ func (p *Pages) Handler() http.Handler {
 	m.HandleFunc("POST /setup", p.setUp)
 	m.HandleFunc("GET /logout", p.showLogout)
 	m.HandleFunc("POST /logout", p.logout)
+
 	if p.sso != nil {
 		m.HandleFunc("GET /login/sso", p.begin)
 		m.HandleFunc("GET /login/sso/callback", p.finish)
 	}
+
 	m.Handle("GET /login/style.css", http.StripPrefix("/login/", http.HandlerFunc(style)))
 	return m
 }
@@ -118,7 +123,8 @@ func (p *Pages) login(w http.ResponseWriter, r *http.Request) {
 	p.startSession(w, r, session, v.Next)
 }
 
-// startSession sets the cookie of a new session, ends the browser's previous session and redirects it.
+// startSession sets the cookie of a new session, ends the browser's previous session and redirects
+// it.
 func (p *Pages) startSession(w http.ResponseWriter, r *http.Request, session, next string) {
 	name := CookieName(r)
 	if old, err := r.Cookie(name); err == nil {
@@ -180,6 +186,7 @@ func (p *Pages) setUp(w http.ResponseWriter, r *http.Request) {
 	v := view{Token: r.PostFormValue("token"), Name: r.PostFormValue("name")}
 	password, address := r.PostFormValue("password"), auth.Address(r)
 	var session string
+
 	var err error
 	if password != r.PostFormValue("again") {
 		err = fmt.Errorf("%w: the two passwords differ", api.ErrInvalid)
@@ -187,11 +194,13 @@ func (p *Pages) setUp(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		session, err = p.gate.SetUp(r.Context(), v.Token, v.Name, password, address)
 	}
+
 	if err != nil {
 		p.note(r, "setup", v.Name, err)
 		p.refuse(w, err, "setup.html", v)
 		return
 	}
+
 	p.note(r, "setup", v.Name, nil)
 	p.startSession(w, r, session, "/")
 }
@@ -212,11 +221,17 @@ func (p *Pages) logout(w http.ResponseWriter, r *http.Request) {
 	if given == "" {
 		given = r.PostFormValue("csrf")
 	}
+
 	c := auth.From(r.Context())
 	if err := c.CheckCSRF(given); err != nil {
-		p.show(w, http.StatusForbidden, "logout.html", view{Name: c.Name, CSRF: c.CSRF, Error: api.ProblemOf(err).Error()})
+		p.show(w, http.StatusForbidden, "logout.html", view{
+			Name:  c.Name,
+			CSRF:  c.CSRF,
+			Error: api.ProblemOf(err).Error(),
+		})
 		return
 	}
+
 	name := CookieName(r)
 	if k, err := r.Cookie(name); err == nil {
 		p.gate.Logout(k.Value)
@@ -224,6 +239,7 @@ func (p *Pages) logout(w http.ResponseWriter, r *http.Request) {
 	if c.Known() {
 		p.note(r, "logout", c.Name, nil)
 	}
+
 	http.SetCookie(w, cookie(r, name, ""))
 	http.Redirect(w, r, "/login", http.StatusSeeOther)
 }

@@ -19,20 +19,24 @@ func (s samples) bucket(b *api.Bucket) {
 	if b == nil {
 		return
 	}
+
 	s.counter(bucketBytesMetric, b.WrittenBytes, "written")
 	s.counter(bucketBytesMetric, b.ReadBytes, "read")
 	for _, c := range b.Calls {
 		s.counter(bucketErrorsMetric, c.Errors, c.Kind)
 		s.addHistogram(bucketLatencyMetric, c.Histogram, c.Seconds, c.Kind)
 	}
+
 	s.counter(bucketHitsMetric, b.CacheHits)
 	s.gauge(bucketCacheMetric, float64(b.CacheBytes))
 	s.gauge(bucketStoredMetric, float64(b.Bytes))
 	s.gauge(bucketObjectsMetric, float64(b.Objects))
 	s.gauge(bucketWaitingMetric, float64(b.WaitingBytes))
+
 	up := 0.0
 	if b.Error == "" {
 		up = 1
 	}
+
 	s.gauge(bucketUpMetric, up)
 }

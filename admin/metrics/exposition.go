@@ -37,9 +37,10 @@ func newMetric(name, help, kind string, labels []string) *metric {
 	return m
 }
 
-// exposition collects the samples of one scrape in the Prometheus text format 0.0.4. It is hand-written for speed: a thousand
-// volumes have about 100,000 samples, for which the client library takes ten times the CPU time (BenchmarkMetrics). It is not safe
-// for concurrent use. After reset, the next scrape reuses its buffers.
+// exposition collects the samples of one scrape in the Prometheus text format 0.0.4. It is
+// hand-written for speed: a thousand volumes have about 100,000 samples, for which the client
+// library takes ten times the CPU time (BenchmarkMetrics). It is not safe for concurrent use. After
+// reset, the next scrape reuses its buffers.
 type exposition struct {
 	lines map[*metric][]byte
 	rest  []byte // of the last histogram
@@ -82,6 +83,7 @@ func appendEscaped(b []byte, s string) []byte {
 	if strings.IndexByte(s, '\\') < 0 && strings.IndexByte(s, '"') < 0 && strings.IndexByte(s, '\n') < 0 {
 		return append(b, s...)
 	}
+
 	for i := range len(s) {
 		switch c := s[i]; c {
 		case '\\', '"':
@@ -92,6 +94,7 @@ func appendEscaped(b []byte, s string) []byte {
 			b = append(b, c)
 		}
 	}
+
 	return b
 }
 
@@ -109,6 +112,7 @@ func (e *exposition) writeTo(w io.Writer, list []*metric) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -119,7 +123,8 @@ func (e *exposition) reset() {
 	}
 }
 
-// expositionCache caches the buffers of the last scrape for the next one. It is safe for concurrent use.
+// expositionCache caches the buffers of the last scrape for the next one. It is safe for concurrent
+// use.
 type expositionCache struct {
 	mu   sync.Mutex
 	last *exposition

@@ -19,10 +19,12 @@ func (s samples) latency(v api.Volume) {
 	}
 }
 
-// addHistogram writes the cumulative buckets, the sum and the count of a histogram. The text that the samples share is built only
-// once, because a gateway with a thousand volumes has 75,000 of them.
+// addHistogram writes the cumulative buckets, the sum and the count of a histogram. The text that
+// the samples share is built only once, because a gateway with a thousand volumes has 75,000 of
+// them.
 func (e *exposition) addHistogram(m *metric, h api.Histogram, sum float64, values ...string) {
 	e.rest = m.appendLabels(e.rest[:0], values)
+
 	b, rest, n := e.lines[m], e.rest, uint64(0)
 	for i, c := range h.Counts {
 		n += c
@@ -34,6 +36,7 @@ func (e *exposition) addHistogram(m *metric, h api.Histogram, sum float64, value
 		b = strconv.AppendUint(b, n, 10)
 		b = append(b, '\n')
 	}
+
 	b = append(b, m.name...)
 	b = append(b, "_sum{"...)
 	b = append(b, rest...)

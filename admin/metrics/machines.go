@@ -16,14 +16,17 @@ func (s samples) machine(p *api.Protection) {
 	if p == nil {
 		return
 	}
+
 	for _, state := range []string{api.ProtectionWaiting, api.ProtectionFirstCopy, api.ProtectionActive, api.ProtectionComparing,
 		api.ProtectionFailing, api.ProtectionOffline, api.ProtectionStopped, api.ProtectionPromoted, api.ProtectionShutOff, api.ProtectionPaused} {
 		s.gauge(machineStateMetric, boolValue(p.State == state), p.Machine, state)
 	}
+
 	s.gauge(machineAgeMetric, unlessUnknown(p.PointAge, p.Point == nil), p.Machine)
 	var left int64
 	if p.Round != nil {
 		left = max(p.Round.Total-p.Round.Done, 0)
 	}
+
 	s.gauge(machineLeftMetric, float64(left), p.Machine)
 }

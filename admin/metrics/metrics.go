@@ -16,16 +16,19 @@ import (
 func Handler(read func() api.Status) http.Handler {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+
 	var memory expositionCache
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		format := expfmt.NewFormat(expfmt.TypeTextPlain)
 		w.Header().Set("Content-Type", string(format))
 		e := memory.take()
 		defer memory.put(e)
+
 		expose(e, read())
 		if e.writeTo(w, allMetrics) != nil {
 			return // the client has disconnected
 		}
+
 		families, _ := r.Gather() // on an error, serve the partial result
 		enc := expfmt.NewEncoder(w, format)
 		for _, f := range families {
@@ -45,7 +48,8 @@ func Text(st api.Status) []byte {
 	return b.Bytes()
 }
 
-// The metrics, in the order of the write path. Dashboards and alert rules depend on the names and labels, so they must not change.
+// The metrics, in the order of the write path. Dashboards and alert rules depend on the names and
+// labels, so they must not change.
 var (
 	infoMetric     = gauge("info", "Always 1; version and role are labels.", "version", "role")
 	healthMetric   = gauge("health", "1 for the present state, 0 for the others.", "state")
@@ -112,18 +116,22 @@ func expose(e *exposition, st api.Status) {
 	for _, state := range []string{api.HealthOK, api.HealthStarting, api.HealthDegraded, api.HealthFailed, api.HealthStopping} {
 		out.gauge(healthMetric, boolValue(st.Health.State == state), state)
 	}
+
 	if st.Role == api.RoleProvider {
 		out.provider(st.Glances(), st.Volumes)
 	} else {
 		out.source(st.Glances(), st.Volumes)
 	}
+
 	for _, g := range st.Groups {
 		out.contact(g)
 	}
+
 	for _, d := range st.Disks {
 		out.gauge(behindMetric, unlessUnknown(boolValue(d.Behind), d.State == api.DiskUnknown), d.Volume, d.Node, d.Place)
 		out.gauge(diskMetric, unlessUnknown(boolValue(d.State == "clean"), d.State == api.DiskUnknown), d.Volume, d.Node, d.Place)
 	}
+
 	for _, a := range st.Alerts {
 		out.gauge(alertMetric, 1, a.Rule, a.Subject, a.Level)
 		duplicate := func(b api.Alert) bool { return b.Rule == a.Alias && b.Subject == a.Subject }
@@ -131,12 +139,14 @@ func expose(e *exposition, st api.Status) {
 			out.gauge(alertMetric, 1, a.Alias, a.Subject, a.Level)
 		}
 	}
+
 	out.gauge(startMetric, float64(st.Started.UnixMilli())/1000)
 	out.store(st.Store)
 	out.space(st.Space)
 	out.outage(&st)
 	out.plans(&st)
 	out.pair(st.Pair)
+
 	if st.Cluster != nil {
 		for _, n := range st.Cluster.Nodes {
 			out.gauge(nodeMetric, boolValue(n.Reachable), n.Name)
@@ -162,6 +172,7 @@ func (s samples) source(groups []api.Glance, volumes []api.Volume) {
 		s.volume(v)
 		s.hosts(v)
 	}
+
 	for _, g := range groups {
 		s.gauge(groupNameMetric, 1, g.Name, g.Name)
 		s.group(g)
@@ -174,6 +185,7 @@ func (s samples) hosts(v api.Volume) {
 	if v.FirstSync != nil {
 		s.gauge(firstMetric, float64(v.FirstSync.LeftBytes), v.Name)
 	}
+
 	s.counter(scrambledMetric, v.Scrambled, v.Name)
 	s.counter(readMetric, v.Host.ReadBytes, v.Name)
 	s.counter(writtenMetric, v.Host.WrittenBytes, v.Name)
@@ -183,6 +195,7 @@ func (s samples) hosts(v api.Volume) {
 	s.counter(opsMetric, v.Host.ZeroOps, v.Name, "zero")
 	s.counter(opsMetric, v.Host.FlushOps, v.Name, "flush")
 	s.latency(v)
+
 	for _, t := range v.Tags {
 		s.counter(tagMetric, t.Ops, v.Name, t.Tag)
 	}
@@ -191,18 +204,21 @@ func (s samples) hosts(v api.Volume) {
 func (s samples) volume(v api.Volume) {
 	s.gauge(memberMetric, 1, v.Name, v.Group)
 	s.gauge(sizeMetric, float64(v.Size), v.Name)
+
 	for i, c := range v.Chunks {
 		s.counter(bytesMetric, c.Bytes, v.Name, c.Class, c.Encoding)
 		same := func(x api.ChunkCount) bool { return x.Class == c.Class }
 		if slices.ContainsFunc(v.Chunks[:i], same) {
 			continue // counted with the first of its class
 		}
+
 		n := uint64(0)
 		for _, x := range v.Chunks[i:] {
 			if same(x) {
 				n += x.Chunks
 			}
 		}
+
 		s.counter(chunksMetric, n, v.Name, c.Class)
 	}
 }
@@ -231,17 +247,21 @@ func (s samples) replication(g api.Group) {
 	s.gauge(drainMetric, g.Rates.DrainingBytes, g.Name)
 	s.gauge(overMetric, boolValue(g.Rates.Overflow), g.Name)
 	s.gauge(noSpaceMetric, boolValue(g.Log.NoSpace != ""), g.Name)
+
 	for _, t := range g.Stages {
 		s.add(stageMetric, t.Seconds, g.Name, t.Stage)
 	}
+
 	s.add(cpuMetric, g.PackagingCPU, g.Name)
 	now := g.Replication
 	if g.Moved { // the fence is intended, so it must not trigger alert rules
 		now = "moved"
 	}
+
 	for _, state := range []string{"on", "off", "blocked", "fenced", "stopped", "moved"} {
 		s.gauge(replMetric, boolValue(now == state), g.Name, state)
 	}
+
 	if g.ObjectiveSeconds > 0 {
 		s.gauge(objectiveMetric, g.ObjectiveSeconds, g.Name)
 	}

@@ -23,18 +23,22 @@ func (s samples) pair(p *api.Pair) {
 	if p == nil || p.State == api.PairSingle {
 		return
 	}
+
 	for _, state := range api.PairStates {
 		s.gauge(pairStateMetric, boolValue(p.State == state), state)
 	}
+
 	s.gauge(pairPrimaryMetric, boolValue(p.Role == api.PairPrimary))
 	s.gauge(pairTakeoverMetric, boolValue(p.Takeover))
 	s.gauge(pairWitnessMetric, unlessUnknown(boolValue(p.Witness == api.WitnessReachable), p.Witness == api.WitnessUnknown))
 	s.gauge(pairGenerationMetric, float64(p.Generation))
 	s.gauge(pairRoundTripMetric, p.RoundTripSeconds)
+
 	left := int64(0)
 	if r := p.Resync; r != nil {
 		left = max(r.Total-r.Done, 0)
 	}
+
 	s.gauge(pairResyncMetric, float64(left))
 	s.counter(pairCopiedMetric, uint64(p.CopiedBytes))
 	for _, rule := range []string{api.RuleNotPaired, api.RuleWitness, api.RulePairDiffers, api.RulePairSettings} {

@@ -10,14 +10,16 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Each metric of each release still has its name, its type and exactly its labels. A release's list is the first three columns of the
-// table in its docs/metrics.md, which TestMetricsPage compares with the endpoint.
+// Each metric of each release still has its name, its type and exactly its labels. A release's list
+// is the first three columns of the table in its docs/metrics.md, which TestMetricsPage compares
+// with the endpoint.
 func TestReleasedMetrics(t *testing.T) {
 	t.Parallel()
 	lists, err := filepath.Glob("testdata/metrics-*.list")
 	if err != nil || len(lists) == 0 {
 		t.Fatalf("no list of released metrics: %v", err)
 	}
+
 	now := rows(t, exposed(t, everything()))
 	for _, list := range lists {
 		text, err := os.ReadFile(list)
@@ -33,18 +35,24 @@ func TestReleasedMetrics(t *testing.T) {
 	}
 }
 
-// Queries written for 0.1.0 find a failed disk as disk_conflict, and groups and volumes by their plain names.
+// Queries written for 0.1.0 find a failed disk as disk_conflict, and groups and volumes by their
+// plain names.
 func TestReleasedLabelValues(t *testing.T) {
 	t.Parallel()
-	st := api.Status{Role: api.RoleProvider, Alerts: []api.Alert{
-		{Rule: "disk_failed", Alias: "disk_conflict", Subject: "/a", Level: "error"},
-		{Rule: "disk_failed", Alias: "disk_conflict", Subject: "/b", Level: "error"},
-		{Rule: "disk_conflict", Subject: "/b", Level: "error"},
-	}}
+	st := api.Status{
+		Role: api.RoleProvider,
+		Alerts: []api.Alert{
+			{Rule: "disk_failed", Alias: "disk_conflict", Subject: "/a", Level: "error"},
+			{Rule: "disk_failed", Alias: "disk_conflict", Subject: "/b", Level: "error"},
+			{Rule: "disk_conflict", Subject: "/b", Level: "error"},
+		},
+	}
+
 	for _, gateway := range []string{"gw1", "gw2"} {
 		st.Groups = append(st.Groups, api.Group{ID: gateway, Name: "main", Gateway: &api.GatewayContact{Name: gateway}})
 		st.Volumes = append(st.Volumes, api.Volume{Name: "web", GroupID: gateway})
 	}
+
 	text := string(exposed(t, st))
 	for _, series := range []string{
 		`weir_alert_firing{level="error",rule="disk_failed",subject="/a"}`,

@@ -14,7 +14,8 @@ var (
 	pointAgeMetric = gauge("point_age_seconds", "At a provider: age of the newest point of a group. It grows too while hosts write nothing.", "gateway", "group", "id")
 )
 
-// outage keeps the nodes' series while none of them is reachable, because an alert rule does not fire on a missing series.
+// outage keeps the nodes' series while none of them is reachable, because an alert rule does not
+// fire on a missing series.
 func (s samples) outage(st *api.Status) {
 	if st.Cluster != nil || st.Outage != nil {
 		s.gauge(providerMetric, boolValue(st.Outage == nil || st.Outage.Slow))

@@ -15,6 +15,7 @@ func (s samples) store(u *api.Store) {
 	if u == nil {
 		return
 	}
+
 	s.gauge(storeBytesMetric, float64(u.WirePackBytes), "wire")
 	s.gauge(storeBytesMetric, float64(u.LandingBytes), "landing")
 	s.gauge(storeBytesMetric, float64(u.StorePackBytes), "store")

@@ -16,8 +16,8 @@ type binding struct {
 
 type bindingKey struct{}
 
-// Bind returns the context for an operation, which has the values of caller. It ends with daemon, and until Pass also with caller.
-// release must be called when the operation has returned.
+// Bind returns the context for an operation, which has the values of caller. It ends with daemon,
+// and until Pass also with caller. release must be called when the operation has returned.
 func Bind(caller, daemon context.Context) (_ context.Context, release func()) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(caller))
 	b := &binding{caller: caller, cancel: cancel}
@@ -43,19 +43,22 @@ func (b *binding) callerEnded() {
 	}
 }
 
-// Pass marks the point of no return, and may be repeated. If the caller has gone before the first call, Pass returns an error and ctx has
-// ended, so the operation must roll back.
+// Pass marks the point of no return, and may be repeated. If the caller has gone before the first
+// call, Pass returns an error and ctx has ended, so the operation must roll back.
 func Pass(ctx context.Context) error {
 	b := bindingOf(ctx)
 	if b == nil {
 		return nil
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if err := b.caller.Err(); err != nil && !b.passed {
 		b.cancel(context.Cause(b.caller))
 		return err
 	}
+
 	b.passed = true
 	return nil
 }
@@ -76,7 +79,8 @@ func Unattended(ctx context.Context) bool {
 	return Passed(ctx) && bindingOf(ctx).caller.Err() != nil
 }
 
-// WhileAttended returns a context that also ends when the caller goes, even after Pass. It is for a wait that only completes the response.
+// WhileAttended returns a context that also ends when the caller goes, even after Pass. It is for a
+// wait that only completes the response.
 func WhileAttended(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	b := bindingOf(ctx)

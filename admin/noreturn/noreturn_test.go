@@ -21,10 +21,13 @@ func TestOnlyTheDaemonEndsAnOperationAfterThePoint(t *testing.T) {
 		caller, leave := context.WithCancel(t.Context())
 		daemon, stop := context.WithCancel(t.Context())
 		defer stop()
+
 		ctx, release := Bind(caller, daemon)
 		defer release()
+
 		waiting, stopWaiting := WhileAttended(ctx)
 		defer stopWaiting()
+
 		if err := Pass(ctx); err != nil || Unattended(ctx) {
 			t.Errorf("with its caller: %v, unattended %t", err, Unattended(ctx))
 		}

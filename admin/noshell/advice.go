@@ -26,12 +26,14 @@ var ruleNotes = map[string]string{
 		"To change files, attach the data disk to another VM.",
 }
 
-// Advice returns advice as it applies on an appliance. It changes no sentence, and only adds some. rule is the alert rule that the
-// advice belongs to, or "". Advice that is already adapted is returned unchanged.
+// Advice returns advice as it applies on an appliance. It changes no sentence, and only adds some.
+// rule is the alert rule that the advice belongs to, or "". Advice that is already adapted is
+// returned unchanged.
 func Advice(rule, advice string) string {
 	if advice == "" {
 		return ""
 	}
+
 	var lines, ways []string // ways has the alternatives to the commands since the last sentence
 	notes := []string{ruleNotes[rule]}
 	remote := false
@@ -48,6 +50,7 @@ func Advice(rule, advice string) string {
 			notes = append(notes, flagNote)
 		}
 	}
+
 	lines = appendNew(append(lines, ways...), notes...)
 	if remote {
 		lines = append(lines, RemoteNote)

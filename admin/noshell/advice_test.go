@@ -55,6 +55,7 @@ func TestNamedControlsExist(t *testing.T) {
 		}
 		console.Write(b)
 	}
+
 	ways := slices.AppendSeq(slices.Collect(maps.Values(buttons)), maps.Values(replaced))
 	quoted := regexp.MustCompile(`“(.*?)”`)
 	for _, way := range append(ways, Way{RemoteNote, CommandsPath}, Way{growthNote, byGrowth.Link}) {
@@ -63,6 +64,7 @@ func TestNamedControlsExist(t *testing.T) {
 				t.Errorf("no page has the label %s", label[0])
 			}
 		}
+
 		page, id, found := strings.Cut(way.Link, "#")
 		if file, inManual := strings.CutPrefix(page, api.ManualPath); inManual {
 			if _, err := os.Stat(filepath.Join("../../docs", file)); err != nil {

@@ -24,7 +24,8 @@ var (
 	byGrowth   = Way{"An appliance does not shorten a lock or the minimum retention, so enlarge its data disk instead.", "/system#capacity"}
 )
 
-// buttons lists the commands that a control of the console replaces, if they are given without flags other than those of the failover page.
+// buttons lists the commands that a control of the console replaces, if they are given without
+// flags other than those of the failover page.
 var buttons = map[string]Way{
 	"weir alert list":         {"On an appliance, use “Alerts” on the page Settings instead.", ""},
 	"weir cluster remove":     {"On an appliance, use “Remove a node” on the page Cluster of a node instead.", ""},
@@ -51,7 +52,8 @@ var buttons = map[string]Way{
 	"weir status":             {"On an appliance, open the page Overview instead.", ""},
 }
 
-// replaced lists the commands that are replaced whatever their flags are. Most of them need the daemon's own computer.
+// replaced lists the commands that are replaced whatever their flags are. Most of them need the
+// daemon's own computer.
 var replaced = map[string]Way{
 	"chown":                 byRescue,
 	"touch":                 byRescue,
@@ -79,6 +81,7 @@ func WayOf(command string) Way {
 	if slices.Contains(words, "--shorten") {
 		return byGrowth
 	}
+
 	for n := min(len(words), 3); n > 0; n-- {
 		name := strings.Join(words[:n], " ")
 		if way, found := replaced[name]; found {
@@ -88,6 +91,7 @@ func WayOf(command string) Way {
 			return way
 		}
 	}
+
 	return Way{}
 }
 
@@ -95,7 +99,8 @@ func isOtherFlag(word string) bool {
 	return strings.HasPrefix(word, "--") && word != "--serve" && word != "--dry-run"
 }
 
-// IsRemote reports whether a command has no alternative, and has to reach the appliance from another computer.
+// IsRemote reports whether a command has no alternative, and has to reach the appliance from
+// another computer.
 func IsRemote(command string) bool {
 	forOthers := slices.ContainsFunc(elsewhere, func(name string) bool { return strings.HasPrefix(command+" ", name+" ") })
 	return strings.HasPrefix(command, "weir ") && !forOthers && WayOf(command) == Way{}

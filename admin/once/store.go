@@ -48,16 +48,19 @@ func New(now func() time.Time) *Store {
 	return s
 }
 
-// Begin looks up a caller's idempotency key. If the same request was made before, it returns the stored response. Otherwise it
-// returns finish, which must be called once: with the response, or with nil if the call may be repeated. Begin returns
-// api.ErrKeyReused if the key was used for a different request, and api.ErrConflict while the first call is running.
+// Begin looks up a caller's idempotency key. If the same request was made before, it returns the
+// stored response. Otherwise it returns finish, which must be called once: with the response, or
+// with nil if the call may be repeated. Begin returns api.ErrKeyReused if the key was used for a
+// different request, and api.ErrConflict while the first call is running.
 func (s *Store) Begin(caller, key string, request []byte) (earlier *Answer, finish func(*Answer), err error) {
 	if err := checkKey(key); err != nil {
 		return nil, nil, err
 	}
+
 	k, sum := caller+"\x00"+key, sha256.Sum256(request)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	now := s.now()
 	if c := s.mu.calls[k]; c != nil && (c.answer == nil || now.Sub(c.at) < keptFor) {
 		switch {
@@ -68,9 +71,11 @@ func (s *Store) Begin(caller, key string, request []byte) (earlier *Answer, fini
 		}
 		return c.answer, nil, nil
 	}
+
 	s.evictLocked(now)
 	c := &call{request: sum, at: now}
 	s.mu.calls[k] = c
+
 	return nil, func(a *Answer) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -94,11 +99,13 @@ func checkKey(key string) error {
 	return nil
 }
 
-// evictLocked removes expired entries, and the oldest ones if there are too many. It keeps the entries of running calls.
+// evictLocked removes expired entries, and the oldest ones if there are too many. It keeps the
+// entries of running calls.
 func (s *Store) evictLocked(now time.Time) {
 	if len(s.mu.calls) < keptMax {
 		return
 	}
+
 	oldest := ""
 	for k, c := range s.mu.calls {
 		switch {
@@ -109,6 +116,7 @@ func (s *Store) evictLocked(now time.Time) {
 			oldest = k
 		}
 	}
+
 	if len(s.mu.calls) >= keptMax {
 		delete(s.mu.calls, oldest)
 	}

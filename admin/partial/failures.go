@@ -10,8 +10,9 @@ import (
 // failures holds at least one error.
 type failures struct{ errs []error }
 
-// Join is like errors.Join for the errors of the parts of a request. The result has the text and the advice of all of them, but wraps
-// only the first, which therefore decides the HTTP status and the exit code.
+// Join is like errors.Join for the errors of the parts of a request. The result has the text and
+// the advice of all of them, but wraps only the first, which therefore decides the HTTP status and
+// the exit code.
 func Join(errs ...error) error {
 	errs = slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return err == nil })
 	if len(errs) == 0 {
@@ -20,7 +21,8 @@ func Join(errs ...error) error {
 	return &failures{errs}
 }
 
-// Is reports whether err is from Join, so that the result that came with it is valid for the parts that have not failed.
+// Is reports whether err is from Join, so that the result that came with it is valid for the parts
+// that have not failed.
 func Is(err error) bool { return errors.As(err, new(*failures)) }
 
 func (f *failures) Error() string { return errors.Join(f.errs...).Error() }

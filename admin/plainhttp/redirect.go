@@ -13,9 +13,10 @@ import (
 // headerBytesMax limits the request that is read without TLS.
 const headerBytesMax = 16 << 10
 
-// Redirect wraps a listener that is passed to tls.NewListener. A connection that begins with a GET request for a page gets a redirect,
-// and ends. All other bytes reach the TLS server, so a program that calls the API without TLS still fails and notices its mistake.
-// The request is read within the TLS handshake, whose deadline applies.
+// Redirect wraps a listener that is passed to tls.NewListener. A connection that begins with a GET
+// request for a page gets a redirect, and ends. All other bytes reach the TLS server, so a program
+// that calls the API without TLS still fails and notices its mistake. The request is read within
+// the TLS handshake, whose deadline applies.
 func Redirect(l net.Listener) net.Listener { return listener{l} }
 
 type listener struct{ net.Listener }
@@ -55,14 +56,24 @@ func (c *conn) examine() error {
 	if err != nil || string(method) != "GET " {
 		return err
 	}
+
 	r, err := http.ReadRequest(in)
 	if err != nil || !isForPage(r) {
 		return nil // the TLS server refuses it
 	}
+
 	to := url.URL{Scheme: "https", Host: r.Host, Path: r.URL.Path, RawPath: r.URL.RawPath, RawQuery: r.URL.RawQuery}
-	// The redirect is temporary, because browsers would remember a permanent one after TLS is turned off.
-	reply := http.Response{StatusCode: http.StatusTemporaryRedirect, ProtoMajor: 1, ProtoMinor: 1, Close: true,
-		Header: http.Header{"Location": {to.String()}}}
+
+	// The redirect is temporary, because browsers would remember a permanent one after TLS is
+	// turned off.
+	reply := http.Response{
+		StatusCode: http.StatusTemporaryRedirect,
+		ProtoMajor: 1,
+		ProtoMinor: 1,
+		Close:      true,
+		Header:     http.Header{"Location": {to.String()}},
+	}
+
 	if err := reply.Write(c.Conn); err != nil {
 		return err
 	}

@@ -13,10 +13,12 @@ func TestRedirect(t *testing.T) {
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(w, "over TLS: "+r.URL.RequestURI())
 	}))
+
 	server.Listener = Redirect(server.Listener)
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
 	defer server.Close()
+
 	plain := "http://" + server.Listener.Addr().String()
 	for _, c := range []struct{ method, url, want string }{
 		{http.MethodGet, server.URL + "/api/v1/status", "over TLS: /api/v1/status"},
@@ -29,10 +31,12 @@ func TestRedirect(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		reply, err := server.Client().Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		body, _ := io.ReadAll(reply.Body)
 		reply.Body.Close()
 		if !strings.Contains(string(body), c.want) {

@@ -1,2 +1,3 @@
-// Package pointtime reads the times by which users choose recovery points, and prints times so that they can be read back.
+// Package pointtime reads the times by which users choose recovery points, and prints times so that
+// they can be read back.
 package pointtime

@@ -23,23 +23,33 @@ var ErrNoTime = errors.New("not a time")
 
 var (
 	ago   = regexp.MustCompile(`^(\d{1,4} ?|AN? )(S|SECS?|SECONDS?|M|MINS?|MINUTES?|H|HOURS?|D|DAYS?|W|WEEKS?) AGO$`)
-	units = map[byte]time.Duration{'S': time.Second, 'M': time.Minute, 'H': time.Hour, 'D': 24 * time.Hour, 'W': 7 * 24 * time.Hour}
+	units = map[byte]time.Duration{
+		'S': time.Second,
+		'M': time.Minute,
+		'H': time.Hour,
+		'D': 24 * time.Hour,
+		'W': 7 * 24 * time.Hour,
+	}
 
-	// absolute matches a day, a time of day, an offset and the name of a zone. Only the time of day is required.
+	// absolute matches a day, a time of day, an offset and the name of a zone. Only the time of day
+	// is required.
 	absolute = regexp.MustCompile(`^(?:(.+?)[ T])?(\d\d?:\d\d(?::\d\d(?:\.\d+)?)?) ?([+-]\d\d(?::?\d\d)?)? ?([A-Z]{1,5})?$`)
 )
 
-// Parse reads a time in the zone of now. A time of day means today even if it is in the future, so that a mistaken zone does not
-// select a point of the day before. A time with whole seconds means the end of that second, so that the time shown for a point selects
-// that point; only RFC 3339 is exact.
+// Parse reads a time in the zone of now. A time of day means today even if it is in the future, so
+// that a mistaken zone does not select a point of the day before. A time with whole seconds means
+// the end of that second, so that the time shown for a point selects that point; only RFC 3339 is
+// exact.
 //
-// A local time that a change of the clocks repeats or skips gives api.ErrInvalid with both readings.
+// A local time that a change of the clocks repeats or skips gives api.ErrInvalid with both
+// readings.
 func Parse(text string, now time.Time) (time.Time, error) {
 	for _, layout := range []string{time.RFC3339, "20060102T150405Z0700"} {
 		if t, err := time.Parse(layout, text); err == nil {
 			return t, nil
 		}
 	}
+
 	upper := strings.Join(strings.Fields(strings.ToUpper(text)), " ")
 	if m := ago.FindStringSubmatch(upper); m != nil {
 		n, err := strconv.Atoi(strings.TrimSpace(m[1]))
@@ -48,18 +58,22 @@ func Parse(text string, now time.Time) (time.Time, error) {
 		}
 		return now.Add(-time.Duration(n) * units[m[2][0]]), nil
 	}
+
 	m := absolute.FindStringSubmatch(upper)
 	if m == nil {
 		return time.Time{}, ErrNoTime
 	}
+
 	day, clock, offset, zone := m[1], m[2], m[3], m[4]
 	if fixed, ok := fixedZone(offset, zone); ok {
 		now, zone = now.In(fixed), ""
 	}
+
 	wall, ok := wallClock(day, clock, now)
 	if !ok {
 		return time.Time{}, ErrNoTime
 	}
+
 	t, err := inZone(wall, now.Location(), zone)
 	if err == nil && strings.Count(clock, ":") == 2 && !strings.Contains(clock, ".") {
 		t = t.Add(time.Second - 1)
@@ -85,14 +99,17 @@ func wallClock(day, clock string, now time.Time) (time.Time, bool) {
 	case "YESTERDAY":
 		day = wallOf(now).AddDate(0, 0, -1).Format(time.DateOnly)
 	}
+
 	if strings.Count(clock, ":") == 1 {
 		clock += ":00"
 	}
+
 	for _, layout := range []string{time.DateOnly, "2 Jan 2006", "Mon, 2 Jan 2006"} {
 		if t, err := time.Parse(layout+" "+time.TimeOnly, day+" "+clock); err == nil {
 			return t, true
 		}
 	}
+
 	return time.Time{}, false
 }
 
@@ -101,8 +118,8 @@ func wallOf(t time.Time) time.Time {
 	return t.UTC().Add(time.Duration(offset) * time.Second)
 }
 
-// readings interprets a wall clock with each offset that loc has around that time, and says at which of these instants the clocks in
-// loc really show it.
+// readings interprets a wall clock with each offset that loc has around that time, and says at
+// which of these instants the clocks in loc really show it.
 func readings(wall time.Time, loc *time.Location) (all, shown []time.Time) {
 	for _, near := range []time.Time{wall.AddDate(0, 0, -1), wall.AddDate(0, 0, 1)} {
 		name, offset := near.In(loc).Zone()
@@ -117,7 +134,8 @@ func readings(wall time.Time, loc *time.Location) (all, shown []time.Time) {
 	return all, shown
 }
 
-// inZone returns the instant at which the clocks in loc show wall. name is the abbreviation that the user gave for the zone, or "".
+// inZone returns the instant at which the clocks in loc show wall. name is the abbreviation that
+// the user gave for the zone, or "".
 func inZone(wall time.Time, loc *time.Location, name string) (time.Time, error) {
 	all, shown := readings(wall, loc)
 	if name != "" {
@@ -126,13 +144,16 @@ func inZone(wall time.Time, loc *time.Location, name string) (time.Time, error) 
 		}
 		return time.Time{}, api.Advise(fmt.Errorf("%w: %s is not this machine's time zone on that day", api.ErrInvalid, name), "give an offset instead, such as +0100")
 	}
+
 	if len(shown) == 1 {
 		return shown[0].In(loc), nil
 	}
+
 	what := "occurred twice, because the clocks were set back"
 	if len(shown) == 0 {
 		what = "did not occur, because the clocks were set forward"
 	}
+
 	return time.Time{}, api.Advise(fmt.Errorf("%w: the local time %s %s", api.ErrInvalid, wall.Format(time.DateTime), what),
 		"give the offset too: %q or %q", all[0].Format(WithOffset), all[len(all)-1].Format(WithOffset))
 }

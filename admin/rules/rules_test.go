@@ -14,6 +14,7 @@ func TestTableIsConsistent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, r := range rules.All {
 		if rules.Named(r.Name).About != r.About || r.Judged && r.Subject != rules.Group {
 			t.Errorf("rule %s is listed twice, or is judged without concerning a group", r.Name)
@@ -27,6 +28,7 @@ func TestTableIsConsistent(t *testing.T) {
 			}
 		}
 	}
+
 	if got := rules.Named(api.RuleLag).Limit; got != api.DefaultLagLimit.Seconds() {
 		t.Errorf("the alert's limit for lag is %v s, and that of the status %v", got, api.DefaultLagLimit)
 	}

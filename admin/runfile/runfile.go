@@ -50,37 +50,44 @@ func (a *Announcement) SetCertificate(pem []byte) error {
 	return a.write(filepath.Join(a.dir, certName), pem)
 }
 
-// Announce writes the addresses and the token into the data directory, and a pointer to that directory into the user's cache. An
-// unwritable cache is not an error, but commands then need --data.
+// Announce writes the addresses and the token into the data directory, and a pointer to that
+// directory into the user's cache. An unwritable cache is not an error, but commands then need
+// --data.
 //
-// replace writes one file atomically. The daemon passes durable.Replace, which this package does not import because the
-// API client would then link Pebble's file system and its dependencies.
+// replace writes one file atomically. The daemon passes durable.Replace, which this package does
+// not import because the API client would then link Pebble's file system and its dependencies.
 func Announce(data string, d Daemon, replace func(path string, b []byte) error) (*Announcement, error) {
 	dir := filepath.Join(data, runDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("run directory: %w", err)
 	}
+
 	b, err := json.MarshalIndent(d.Addresses, "", "  ")
 	if err != nil {
 		return nil, err
 	}
+
 	a := &Announcement{dir: dir, replace: replace}
 	if err := a.write(filepath.Join(dir, tokenName), []byte(d.Token+"\n")); err != nil {
 		return nil, err
 	}
+
 	certificate := filepath.Join(dir, certName)
 	if err := os.Remove(certificate); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("run file: %w", err) // left over from an earlier start
 	}
+
 	if len(d.Certificate) > 0 {
 		if err := a.write(certificate, d.Certificate); err != nil {
 			return nil, err
 		}
 	}
+
 	if err := a.write(filepath.Join(dir, addressesName), append(b, '\n')); err != nil {
 		a.Withdraw()
 		return nil, err
 	}
+
 	if p, err := pointerPath(d.Addresses.Admin); err == nil && d.Addresses.Admin != "" {
 		a.writePointer(p, data)
 	}
@@ -148,28 +155,34 @@ func InDir(data string) (Daemon, error) {
 	if err := json.Unmarshal(b, &d.Addresses); err != nil {
 		return d, fmt.Errorf("addresses of the daemon: %w", err)
 	}
+
 	d.Certificate, err = os.ReadFile(filepath.Join(data, runDir, certName))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return d, fmt.Errorf("certificate of the daemon: %w", err)
 	}
+
 	d.Token, err = readToken(filepath.Join(data, runDir, tokenName))
 	return d, err
 }
 
-// At reads the run files of the current user's daemon that listens on address. It returns ErrNoDaemon if there is none.
+// At reads the run files of the current user's daemon that listens on address. It returns
+// ErrNoDaemon if there is none.
 func At(address string) (Daemon, error) {
 	path, err := pointerPath(address)
 	if err != nil {
 		return Daemon{}, fmt.Errorf("%w: %w", ErrNoDaemon, err)
 	}
+
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return Daemon{}, fmt.Errorf("%w at %s", ErrNoDaemon, address)
 	}
+
 	var p pointer
 	if err := json.Unmarshal(b, &p); err != nil {
 		return Daemon{}, fmt.Errorf("%s: %w", path, err)
 	}
+
 	d, err := InDir(p.Data)
 	if err == nil && d.Addresses.Admin != address {
 		return Daemon{}, fmt.Errorf("%w at %s", ErrNoDaemon, address)
@@ -185,6 +198,7 @@ func readToken(path string) (string, error) {
 	if !info.Mode().IsRegular() || info.Size() > tokenBytesMax {
 		return "", fmt.Errorf("token of the daemon: %s is not a token file", path)
 	}
+
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return "", fmt.Errorf("token of the daemon: %w", err)

@@ -23,8 +23,15 @@ func announce(t *testing.T, data string, d Daemon) *Announcement {
 func TestFound(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	data := t.TempDir()
-	want := Daemon{Addresses: api.Addresses{Admin: "127.0.0.1:8480", NBD: "127.0.0.1:10809"}, Token: NewToken(), Certificate: []byte("PEM")}
+
+	want := Daemon{
+		Addresses:   api.Addresses{Admin: "127.0.0.1:8480", NBD: "127.0.0.1:10809"},
+		Token:       NewToken(),
+		Certificate: []byte("PEM"),
+	}
+
 	a := announce(t, data, want)
+
 	for name, find := range map[string]func() (Daemon, error){
 		"by folder":  func() (Daemon, error) { return InDir(data) },
 		"by address": func() (Daemon, error) { return At("127.0.0.1:8480") },
@@ -34,6 +41,7 @@ func TestFound(t *testing.T) {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
+
 	err := filepath.Walk(data, func(path string, info os.FileInfo, err error) error {
 		if err == nil && info.Mode().IsRegular() && info.Mode().Perm() != 0o600 {
 			t.Errorf("%s has mode %v", path, info.Mode())
@@ -43,6 +51,7 @@ func TestFound(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
+
 	a.Withdraw()
 	if _, err := InDir(data); !errors.Is(err, ErrNoDaemon) {
 		t.Errorf("after withdrawal: %v", err)
@@ -52,7 +61,8 @@ func TestFound(t *testing.T) {
 	}
 }
 
-// A pointer left by a killed daemon must not lead to the daemon that now uses the directory at another address.
+// A pointer left by a killed daemon must not lead to the daemon that now uses the directory at
+// another address.
 func TestStalePointer(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	data := t.TempDir()
@@ -80,6 +90,7 @@ func TestDamagedFiles(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	data := t.TempDir()
 	announce(t, data, Daemon{Addresses: api.Addresses{Admin: "127.0.0.1:1"}, Token: "a"})
+
 	token := filepath.Join(data, runDir, tokenName)
 	if err := os.WriteFile(token, []byte(strings.Repeat("x", tokenBytesMax+1)), 0o600); err != nil {
 		t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 func Text(r api.SiteReport) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\nAs of %s.\n", r.Summary, api.TimeText(r.Made))
+
 	section := func(title string, lines []string) {
 		if len(lines) > 0 {
 			fmt.Fprintf(&b, "\n%s:\n", title)
@@ -26,7 +27,9 @@ func Text(r api.SiteReport) string {
 			fmt.Fprintf(&b, "  %s\n", strings.Join(strings.Fields(line), " "))
 		}
 	}
+
 	section("Alerts", r.Problems)
+
 	if len(r.Machines) > 0 {
 		table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 		fmt.Fprintln(table, "\nMACHINE\tHOST\tSTATE\tPOSSIBLE LOSS\tLAST DRILL\tDISKS\tSTORED")
@@ -40,21 +43,25 @@ func Text(r api.SiteReport) string {
 		}
 		_ = table.Flush() // writing to memory cannot fail
 	}
+
 	var unprotected, storage []string
 	for _, h := range r.Hosts {
 		for _, vm := range h.Unprotected {
 			unprotected = append(unprotected, h.Gateway+": "+vm.Text())
 		}
 	}
+
 	for _, s := range r.Storage {
 		storage = append(storage, s.Host+": "+forecast.Name(s.Space)+": "+forecast.Text(s.Space))
 	}
+
 	section("Unprotected VMs", unprotected)
 	section("Storage", storage)
 	return b.String()
 }
 
-// loss includes the time since the host's last contact, during which the machine may have kept running.
+// loss includes the time since the host's last contact, during which the machine may have kept
+// running.
 func loss(l api.Loss, now time.Time) string {
 	if !l.Known {
 		return "unknown"

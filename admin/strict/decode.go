@@ -12,9 +12,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Decode decodes the single YAML document in b into the struct that v points to. Fields that the document omits keep
-// their values. Unknown keys, duplicate keys and malformed values are errors that name their line. All unknown keys and
-// type mismatches are reported together. After an error, v may be partly modified. A single value is accepted for a list.
+// Decode decodes the single YAML document in b into the struct that v points to. Fields that the
+// document omits keep their values. Unknown keys, duplicate keys and malformed values are errors
+// that name their line. All unknown keys and type mismatches are reported together. After an error,
+// v may be partly modified. A single value is accepted for a list.
 func Decode(b []byte, v any) error {
 	root, err := Parse(b)
 	if err != nil {
@@ -37,20 +38,24 @@ func Parse(b []byte) (*yaml.Node, error) {
 	if err == nil {
 		return root, nil
 	}
+
 	lines := bytes.SplitAfter(b, []byte("\n"))
 	if cause := checkPasteArtifacts(lines); cause != nil || strings.Contains(err.Error(), "line ") {
 		return nil, errors.Join(cause, err)
 	}
-	// The library gives no line number for errors on the first line, bad encodings and unknown anchors. Bisect to find
-	// the line that causes the error.
+
+	// The library gives no line number for errors on the first line, bad encodings and unknown
+	// anchors. Bisect to find the line that causes the error.
 	before := sort.Search(len(lines), func(i int) bool {
 		_, e := parse(bytes.Join(lines[:i+1], nil))
 		return e != nil && e.Error() == err.Error()
 	})
+
 	return nil, fmt.Errorf("line %d: %w", before+1, err)
 }
 
-// checkPasteArtifacts detects leftovers of copying from a web page: Markdown fences, no-break spaces and tabs.
+// checkPasteArtifacts detects leftovers of copying from a web page: Markdown fences, no-break
+// spaces and tabs.
 func checkPasteArtifacts(lines [][]byte) error {
 	for i, line := range lines {
 		if bytes.HasPrefix(line, []byte("```")) {
@@ -63,6 +68,7 @@ func checkPasteArtifacts(lines [][]byte) error {
 			return fmt.Errorf("line %d: it is indented with a tab; YAML allows only spaces", i+1)
 		}
 	}
+
 	return nil
 }
 

@@ -31,6 +31,7 @@ type settings struct {
 
 func TestDecode(t *testing.T) {
 	share := 1.0
+
 	got := settings{LogBudget: "kept"}
 	err := Decode([]byte(`
 servers:
@@ -47,15 +48,23 @@ verbose: true
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got.Rest = yaml.Node{}
+
 	x := server{"x", 16, []string{"1", "b"}}
 	want := settings{
-		LogBudget: "kept", Servers: []server{x, x}, Best: &server{"y", 16, []string{"1", "b"}}, Share: &share,
-		Notes: map[string]string{"a": "1"}, Output: Output{true},
+		LogBudget: "kept",
+		Servers:   []server{x, x},
+		Best:      &server{"y", 16, []string{"1", "b"}},
+		Share:     &share,
+		Notes:     map[string]string{"a": "1"},
+		Output:    Output{true},
 	}
+
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("read %+v\nwant %+v", got, want)
 	}
+
 	for _, empty := range []string{"", "\n", "# nothing\n", "servers:\n"} {
 		if err := Decode([]byte(empty), &settings{}); err != nil {
 			t.Errorf("%q: %v", empty, err)

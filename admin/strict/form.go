@@ -26,8 +26,8 @@ func check(n *yaml.Node, v any) error {
 	return errors.Join(f.errs...)
 }
 
-// shapeChecker collects mismatches between a document and a Go type. The type bounds its recursion, even if the document has
-// cyclic aliases.
+// shapeChecker collects mismatches between a document and a Go type. The type bounds its recursion,
+// even if the document has cyclic aliases.
 type shapeChecker struct {
 	errs []error
 }
@@ -42,15 +42,18 @@ func (f *shapeChecker) value(slot **yaml.Node, t reflect.Type, name string) {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
+
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
+
 	if t == nodeType || n.ShortTag() == "!!null" {
 		return
 	}
 	if reflect.PointerTo(t).Implements(unmarshaler) && (n.Kind == yaml.ScalarNode || t.Kind() != reflect.Struct) {
 		return // the type's UnmarshalYAML validates the value
 	}
+
 	switch t.Kind() {
 	case reflect.Struct:
 		f.fields(n, t, name)
@@ -63,8 +66,8 @@ func (f *shapeChecker) value(slot **yaml.Node, t reflect.Type, name string) {
 	}
 }
 
-// list validates n, to which slot leads, against the slice type t. It puts a single value into a list. The list gets a node of its
-// own, because an alias may refer to the value.
+// list validates n, to which slot leads, against the slice type t. It puts a single value into a
+// list. The list gets a node of its own, because an alias may refer to the value.
 func (f *shapeChecker) list(slot **yaml.Node, n *yaml.Node, t reflect.Type, name string) {
 	if n.Kind == yaml.ScalarNode && (n.Value == "" || strings.Contains(n.Value, ",")) { // it could mean no value, or several
 		f.want(n, name, "a list, such as [a, b]")
@@ -87,6 +90,7 @@ func (f *shapeChecker) fields(n *yaml.Node, t reflect.Type, name string) {
 		f.want(n, name, "keys with values: "+listKeys(known))
 		return
 	}
+
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
 		if field, ok := known[key.Value]; ok {
@@ -111,6 +115,7 @@ func (f *shapeChecker) entries(n *yaml.Node, t reflect.Type, name string) {
 
 func (f *shapeChecker) scalar(n *yaml.Node, t reflect.Type, name string) {
 	retype(n, t.Kind())
+
 	tag := n.ShortTag()
 	text, readsText := reflect.New(t).Interface().(encoding.TextUnmarshaler)
 	switch {
@@ -129,8 +134,8 @@ func (f *shapeChecker) scalar(n *yaml.Node, t reflect.Type, name string) {
 	}
 }
 
-// retype converts a string such as "50" or yes to a number or Boolean, if the field has that kind. It makes a number with leading
-// zeroes decimal, which YAML 1.1 would read as octal.
+// retype converts a string such as "50" or yes to a number or Boolean, if the field has that kind.
+// It makes a number with leading zeroes decimal, which YAML 1.1 would read as octal.
 func retype(n *yaml.Node, want reflect.Kind) {
 	if digits := Decimal(n.Value); digits != n.Value && want >= reflect.Int && want <= reflect.Float64 {
 		n.Tag, n.Style, n.Value = "!!int", 0, digits
@@ -138,6 +143,7 @@ func retype(n *yaml.Node, want reflect.Kind) {
 	if n.ShortTag() != "!!str" {
 		return
 	}
+
 	if on, ok := Bool(n.Value); ok && want == reflect.Bool {
 		n.Tag, n.Value = "!!bool", strconv.FormatBool(on)
 	} else if i, err := strconv.Atoi(n.Value); err == nil && want == reflect.Int {
@@ -149,7 +155,8 @@ func retype(n *yaml.Node, want reflect.Kind) {
 
 var leadingZeroes = regexp.MustCompile(`^([-+]?)0[0_]*([0-9][0-9_]*)$`)
 
-// Decimal removes the leading zeroes of a whole number, so that no parser takes it for octal. It returns other text unchanged.
+// Decimal removes the leading zeroes of a whole number, so that no parser takes it for octal. It
+// returns other text unchanged.
 func Decimal(s string) string { return leadingZeroes.ReplaceAllString(s, "$1$2") }
 
 // Bool parses on, true, yes, off, false and no, ignoring case.
@@ -182,7 +189,8 @@ const (
 	similarPrefixMin = 3 // minimum common prefix for suggesting a key
 )
 
-// suggestion returns the suffix for an error about an unknown key: the most similar known key, or a list of known keys.
+// suggestion returns the suffix for an error about an unknown key: the most similar known key, or a
+// list of known keys.
 func suggestion(key string, known map[string]reflect.Type) string {
 	key = strings.ReplaceAll(strings.ToLower(key), "-", "_") // flags use dashes where keys use underscores
 	best, alike := "", similarPrefixMin-1

@@ -44,20 +44,26 @@ func rulesOf(a api.Access) (out []string) {
 		}
 		out = append(out, fmt.Sprintf("%s %s", kind, name))
 	}
+
 	if a.LocalOnly {
 		add("clients", "on this computer", false)
 	}
+
 	for _, e := range a.Hosts {
 		add("host", e.Name, e.ReadOnly)
 	}
+
 	for _, e := range a.Initiators {
 		add("initiator", e.Name, e.ReadOnly)
 	}
+
 	for _, e := range a.Users {
 		add("CHAP user", e.Name, e.ReadOnly)
 	}
+
 	for _, e := range a.TLS {
 		add("certificate of", e.Name, e.ReadOnly)
 	}
+
 	return out
 }

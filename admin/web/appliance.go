@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/admin/noshell"
 )
 
-// applianceFunctions returns the template functions that depend on whether the daemon runs on the appliance image.
+// applianceFunctions returns the template functions that depend on whether the daemon runs on the
+// appliance image.
 func applianceFunctions(onAppliance bool) template.FuncMap {
 	if !onAppliance {
 		return template.FuncMap{
@@ -15,6 +16,7 @@ func applianceFunctions(onAppliance bool) template.FuncMap {
 			"adapted":   func(text string) string { return text },
 		}
 	}
+
 	return template.FuncMap{
 		"appliance": func() bool { return true },
 		"advice":    adviceLines,
@@ -25,7 +27,8 @@ func applianceFunctions(onAppliance bool) template.FuncMap {
 	}
 }
 
-// adviceLines splits advice for a page. The page puts its own note, with a link, below each command that needs one.
+// adviceLines splits advice for a page. The page puts its own note, with a link, below each command
+// that needs one.
 func adviceLines(advice string) []api.AdviceLine {
 	return noshell.Lines(noshell.Advice("", advice))
 }

@@ -38,6 +38,7 @@ var allAssets = sync.OnceValues(readAssets)
 func readAssets() (*assets, error) {
 	a := &assets{byName: map[string]asset{}}
 	a.add("classes.css", []byte(classes.Stylesheet))
+
 	return a, fs.WalkDir(files, "assets", func(p string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
@@ -79,13 +80,16 @@ func (a *assets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 		return
 	}
+
 	h := w.Header()
 	h.Set("Content-Type", f.kind)
 	h.Set("ETag", `"`+f.fingerprint+`"`)
 	h.Set("Cache-Control", "no-cache")
+
 	if r.URL.Query().Get("v") == f.fingerprint {
 		h.Set("Cache-Control", "max-age=31536000, immutable")
 	}
+
 	h.Add("Vary", "Accept-Encoding")
 	body := f.plain
 	if takesGzip(r) {
@@ -93,5 +97,6 @@ func (a *assets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.Set("ETag", `"`+f.fingerprint+`-gzip"`)
 		body = f.zip()
 	}
+
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
 }

@@ -37,20 +37,24 @@ func attachViewOf(ctx context.Context, v *visit, volume string) attachView {
 	if v.http.Header.Get("X-Forwarded-For") == "" { // a reverse proxy does not forward iSCSI or NBD
 		reachedAt = (&url.URL{Host: v.http.Host}).Hostname()
 	}
+
 	steps, err := v.site.opt.Source.AttachSteps(ctx, api.AttachRequest{Volume: volume, Address: out.Address}, reachedAt)
 	if err != nil {
 		out.Problem = api.ProblemOf(err)
 		return out
 	}
+
 	for _, kind := range hostKinds {
 		if i := slices.IndexFunc(steps.Steps, func(r api.AttachRecipe) bool { return r.ID == kind.id }); i >= 0 {
 			out.Recipes = append(out.Recipes, titledRecipe{steps.Steps[i], kind.title})
 		}
 	}
+
 	if u, err := url.Parse(cmp.Or(steps.ISCSI, steps.NBD)); err == nil {
 		out.Host = u.Hostname()
 		out.Loopback = isLoopback(out.Host)
 	}
+
 	return out
 }
 

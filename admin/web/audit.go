@@ -18,7 +18,11 @@ const (
 )
 
 func (s *Site) auditPage() *page {
-	return &page{path: "/audit", file: "audit.html", nav: "events", role: RoleAdmin,
+	return &page{
+		path: "/audit",
+		file: "audit.html",
+		nav:  "events",
+		role: RoleAdmin,
 		open: func(_ context.Context, v *visit) error {
 			v.title = "Audit log"
 			return nil
@@ -26,12 +30,20 @@ func (s *Site) auditPage() *page {
 		parts: func(_ context.Context, v *visit) ([]part, error) {
 			list, err := cachedCall(v, "audit", auditEvery, func() (api.AuditList, error) { return v.site.opt.Source.Audit(0, auditShown) })
 			return []part{{"changes", "changelist", list}}, err
-		}}
+		},
+	}
 }
 
 // olderAudit returns the fragment with the next rows of the audit log.
 func (s *Site) olderAudit() *page {
-	return &page{path: "/audit/older", file: "olderaudit.html", nav: "events", role: RoleAdmin, fragment: true, open: openAudit}
+	return &page{
+		path:     "/audit/older",
+		file:     "olderaudit.html",
+		nav:      "events",
+		role:     RoleAdmin,
+		fragment: true,
+		open:     openAudit,
+	}
 }
 
 func openAudit(_ context.Context, v *visit) error {
@@ -47,8 +59,8 @@ func openAudit(_ context.Context, v *visit) error {
 	return err
 }
 
-// changesOf lists the fields that an entry changed, with their old and new values. For a new resource, it lists the request's
-// fields.
+// changesOf lists the fields that an entry changed, with their old and new values. For a new
+// resource, it lists the request's fields.
 func changesOf(e api.AuditEntry) (out []string) {
 	before, after, asked := fieldsOf(e.Before), fieldsOf(e.After), fieldsOf(e.Request)
 	if before == nil || after == nil {
@@ -57,11 +69,13 @@ func changesOf(e api.AuditEntry) (out []string) {
 		}
 		return out
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		if before[name] != after[name] {
 			out = append(out, fmt.Sprintf("%s: %s → %s", name, before[name], after[name]))
 		}
 	}
+
 	return out
 }
 

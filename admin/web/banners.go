@@ -35,7 +35,8 @@ func bannersOf(h api.Health, alerts []api.Alert) (out banners) {
 			out.add(n)
 			continue
 		}
-		// This rule reports every problem that has no rule of its own, so its alerts need not be related.
+		// This rule reports every problem that has no rule of its own, so its alerts need not be
+		// related.
 		for _, a := range append([]api.Alert{n.Alert}, n.Related...) {
 			out.add(api.Notice{Alert: a})
 		}
@@ -43,17 +44,20 @@ func bannersOf(h api.Health, alerts []api.Alert) (out banners) {
 	return out
 }
 
-// systemBanners returns the situation, and one banner for each other problem. With neither, it says whether the groups are ready for a failover.
+// systemBanners returns the situation, and one banner for each other problem. With neither, it says
+// whether the groups are ready for a failover.
 func systemBanners(st api.Status) banners {
 	h := st.Health
 	if s := situationOf(st); s != nil && h.State != api.HealthStarting && h.State != api.HealthStopping {
 		return s.banners(st)
 	}
+
 	if h.State == api.HealthOK && len(api.Notices(h, st.Alerts)) == 0 && len(st.Groups) > 0 {
 		if g := st.Glances()[0]; g.Standing == api.NeedsPerson {
 			h = api.Health{State: api.HealthDegraded, Reason: "group " + g.Group.Title() + " needs attention: " + g.Why}
 		}
 	}
+
 	out := bannersOf(h, st.Alerts)
 	switch {
 	case h.State == api.HealthStarting:
@@ -65,6 +69,7 @@ func systemBanners(st api.Status) banners {
 	case len(out.Notices) == 0:
 		out.Summary = stateLabel{Mark: "ok", Text: "No problems." + readiness(st.Groups)}
 	}
+
 	return out
 }
 
@@ -74,6 +79,7 @@ func readiness(groups []api.Group) (text string) {
 	for _, g := range groups {
 		count[g.Recovery.State]++
 	}
+
 	if n := count[api.RecoveryPointsOnly]; n > 0 {
 		text += " " + english.Plural(n, "group has", "groups have") + " recovery points, but no standby disks."
 	}

@@ -40,6 +40,7 @@ func capacityOf(st api.Status) capacityCard {
 	for _, s := range st.Space {
 		rows = append(rows, capacityRow{s, "This computer", strings.Join(s.Uses, ", ")})
 	}
+
 	if st.Cluster != nil {
 		for _, n := range st.Cluster.Nodes {
 			isLocal := st.Role == api.RoleAll || (st.Role == api.RoleProvider && n.Name == st.Node)
@@ -48,9 +49,11 @@ func capacityOf(st api.Status) capacityCard {
 			}
 		}
 	}
+
 	if len(rows) <= capacityRowsMax {
 		return capacityCard{Rows: rows}
 	}
+
 	slices.SortStableFunc(rows, func(a, b capacityRow) int { return cmp.Compare(b.Used(), a.Used()) })
 	return capacityCard{rows[:capacityRowsMax], len(rows) - capacityRowsMax}
 }

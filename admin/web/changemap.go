@@ -51,6 +51,7 @@ func (m *changeMap) fill(list []api.Decision) {
 	for _, d := range list {
 		m.Chunks++
 		m.Bytes += d.Length
+
 		class := classIndex(d.Class)
 		for off, end := d.Offset, min(d.Offset+d.Length, m.Size); off < end; {
 			cell := off / m.Each
@@ -62,11 +63,13 @@ func (m *changeMap) fill(list []api.Decision) {
 			off = stop
 		}
 	}
+
 	for i := int64(0); i < mapColumns*mapRows; i++ {
 		t := cells[i]
 		if t == nil {
 			continue
 		}
+
 		c := mapCell{X: int(i % mapColumns), Y: int(i / mapColumns), Off: i * m.Each}
 		most := 0
 		for class, n := range t.by {
@@ -75,12 +78,14 @@ func (m *changeMap) fill(list []api.Decision) {
 				most = class
 			}
 		}
+
 		c.Class, c.Heat = classes.All[most].ID, heat(c.Bytes, m.Each)
 		m.Cells = append(m.Cells, c)
 	}
 }
 
-// heat grades how much of a cell changed: 1 for less than 1 %, 2 for less than a third, and 3 for more.
+// heat grades how much of a cell changed: 1 for less than 1 %, 2 for less than a third, and 3 for
+// more.
 func heat(bytes, each int64) int {
 	switch {
 	case bytes*100 < each:

@@ -11,12 +11,17 @@ import (
 )
 
 func (s *Site) clusterPage() *page {
-	return &page{path: "/cluster", file: "cluster.html", nav: "cluster", role: RoleViewer,
+	return &page{
+		path: "/cluster",
+		file: "cluster.html",
+		nav:  "cluster",
+		role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
 			v.title, v.model = "Cluster", clusterFrame{HasNode: v.status.Role != api.RoleGateway}
 			return nil
 		},
-		parts: clusterParts}
+		parts: clusterParts,
+	}
 }
 
 // clusterFrame is the static content of the cluster page.
@@ -43,8 +48,17 @@ type clusterView struct {
 const placementEvery = 5 * time.Second
 
 func clusterParts(ctx context.Context, v *visit) ([]part, error) {
-	view := clusterView{Cluster: v.status.Cluster, Store: v.status.Store, Disks: v.status.Disks, Admin: v.viewer.MayAdminister(), Role: v.status.Role,
-		Health: v.status.Health, Volumes: v.status.Volumes, Space: v.status.Space}
+	view := clusterView{
+		Cluster: v.status.Cluster,
+		Store:   v.status.Store,
+		Disks:   v.status.Disks,
+		Admin:   v.viewer.MayAdminister(),
+		Role:    v.status.Role,
+		Health:  v.status.Health,
+		Volumes: v.status.Volumes,
+		Space:   v.status.Space,
+	}
+
 	if view.Cluster != nil {
 		for _, n := range view.Cluster.Nodes {
 			if n.Reachable {
@@ -53,10 +67,12 @@ func clusterParts(ctx context.Context, v *visit) ([]part, error) {
 			view.Nodes = append(view.Nodes, nodeRow{n, v.site.history.forecastNode(n)})
 		}
 	}
+
 	view.Work = runningChecks(v.site.opt.Source.Jobs())
 	view.Placement, _ = cachedCall(v, "placement", placementEvery, func() (api.Placement, error) { // none without a cluster
 		return v.site.opt.Source.Placement(ctx)
 	})
+
 	return []part{{"nodes", "nodes", view}, {"placement", "placement", view}, {"work", "work", view}, {"store", "store", view}, {"disks", "clusterdisks", view}}, nil
 }
 
@@ -91,6 +107,7 @@ func (h *history) recordStoresLocked(st api.Status) {
 	if st.Cluster == nil {
 		return
 	}
+
 	there := make(map[string]bool)
 	for _, n := range st.Cluster.Nodes {
 		there[n.Name] = true
@@ -101,5 +118,6 @@ func (h *history) recordStoresLocked(st api.Status) {
 		trend.Add(st.Now, n.DiskBytes-n.FreeBytes)
 		h.mu.nodes[n.Name] = trend
 	}
+
 	maps.DeleteFunc(h.mu.nodes, func(name string, _ forecast.Trend) bool { return !there[name] })
 }

@@ -25,6 +25,7 @@ func dayParts(ctx context.Context, v *visit) []part {
 	if v.atNode() {
 		return []part{{"node-day", "nodeday", v.nodeDay(ctx)}}
 	}
+
 	traffic, err := v.gatewayTraffic(ctx)
 	now := presentRatesOf(v)
 	return []part{
@@ -55,6 +56,7 @@ func presentRatesOf(v *visit) presentRates {
 	for _, x := range v.status.Volumes {
 		now.Writing += float64(v.site.history.volumeRate(x.ID, v.status.Now).Written)
 	}
+
 	for _, g := range v.status.Groups {
 		now.Link += v.site.history.linkRate(g.ID)
 		if g.Elsewhere != nil || len(g.Choices) > 0 { // its writes are never sent
@@ -64,6 +66,7 @@ func presentRatesOf(v *visit) presentRates {
 		now.Overflow = now.Overflow || g.Rates.Overflow
 		now.Lag = max(now.Lag, g.LagSeconds)
 	}
+
 	return now
 }
 
@@ -97,12 +100,14 @@ type dayBar struct {
 	Missing bool     `json:"missing"` // the gateway was restarted, or a minute has no figures
 }
 
-// dayBars divides the time from the first minute to the last into bars. It adds empty bars at the end of a short period.
+// dayBars divides the time from the first minute to the last into bars. It adds empty bars at the
+// end of a short period.
 func dayBars(minutes []api.TrafficMinute) []dayBar {
 	bars := []dayBar{}
 	if len(minutes) == 0 {
 		return bars
 	}
+
 	first, last := minutes[0].Start, minutes[len(minutes)-1].Start
 	step := dayStep(last.Sub(first))
 	expected := first // the minute that follows if none is missing
@@ -120,17 +125,21 @@ func dayBars(minutes []api.TrafficMinute) []dayBar {
 			sum.Sent += m.Sent
 			sum.LagSeconds = max(sum.LagSeconds, m.LagSeconds)
 		}
+
 		if len(minutes) > 0 && expected.Before(end) {
 			bar.Missing = true
 			expected = end
 		}
+
 		if sum.Seconds > 0 {
 			bar.Written = new(float64(sum.Written) / sum.Seconds)
 			bar.Sent = new(float64(sum.Sent) / sum.Seconds)
 			bar.Lag = &sum.LagSeconds
 		}
+
 		bars = append(bars, bar)
 	}
+
 	return bars
 }
 

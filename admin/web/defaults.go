@@ -54,7 +54,14 @@ type defaultsPreview struct {
 
 // defaultsFragment says what new defaults would delete, with the form that sets them.
 func (s *Site) defaultsFragment() *page {
-	return &page{path: "/settings/defaults", file: "defaults.html", nav: "settings", role: RoleAdmin, fragment: true, long: previewDefaults}
+	return &page{
+		path:     "/settings/defaults",
+		file:     "defaults.html",
+		nav:      "settings",
+		role:     RoleAdmin,
+		fragment: true,
+		long:     previewDefaults,
+	}
 }
 
 func previewDefaults(ctx context.Context, v *visit, _ func(api.Progress)) (any, error) {
@@ -67,10 +74,12 @@ func previewDefaults(ctx context.Context, v *visit, _ func(api.Progress)) (any, 
 		}
 		*c.Value = n
 	}
+
 	hours, err := strconv.ParseFloat(cmp.Or(v.query("retention.keep_journal_seconds"), "0"), 64) // the form's field is in hours
 	if valid := hours >= 0 && hours <= api.JournalMax.Hours(); err != nil || !valid {
 		return nil, fmt.Errorf("%w: the journal must have between 0 and %.0f hours", api.ErrInvalid, api.JournalMax.Hours())
 	}
+
 	in.Retention.JournalSeconds = uint32(math.Round(hours * 3600))
 	present, err := v.site.opt.Source.Defaults(ctx)
 	if err != nil {
@@ -79,6 +88,7 @@ func previewDefaults(ctx context.Context, v *visit, _ func(api.Progress)) (any, 
 	if dir := v.query("standby_directory"); dir != present.StandbyDirectory { // setting it again would move it to this node
 		in.StandbyDirectory = &dir
 	}
+
 	d, err := v.site.opt.Source.PreviewDefaults(ctx, in)
 	return defaultsPreview{d, counts, in.StandbyDirectory != nil}, err
 }

@@ -12,7 +12,12 @@ import (
 )
 
 func (s *Site) failbackPage() *page {
-	return &page{path: "/failback", file: "failback.html", nav: "machines", role: RoleViewer, parts: failbackParts,
+	return &page{
+		path:  "/failback",
+		file:  "failback.html",
+		nav:   "machines",
+		role:  RoleViewer,
+		parts: failbackParts,
 		open: func(ctx context.Context, v *visit) error {
 			scope := v.failbackScope()
 			if scope == (api.FailbackScope{}) {
@@ -21,7 +26,8 @@ func (s *Site) failbackPage() *page {
 			v.title = "Fail back " + v.failbackTitle(scope)
 			v.model = v.lostFailback(ctx, scope)
 			return nil
-		}}
+		},
+	}
 }
 
 // failbackTitle is like scope.Title, but names attached volumes by their group.
@@ -62,7 +68,8 @@ func canFailBack(m api.MachineStatus) bool {
 	return m.Away && (m.Kind == api.SourceVM || m.Live.ServedBy != "")
 }
 
-// failbackActions says what the viewer can do next. It has no changing figures, so that a form is not replaced while it is filled in.
+// failbackActions says what the viewer can do next. It has no changing figures, so that a form is
+// not replaced while it is filled in.
 type failbackActions struct {
 	Scope         api.FailbackScope
 	Title         string          // of the scope
@@ -89,9 +96,17 @@ func failbackParts(ctx context.Context, v *visit) ([]part, error) {
 	if err != nil {
 		return []part{{"health", "nothing", nil}, {"progress", "problem", api.ProblemOf(err)}, {"actions", "nothing", nil}, {"cancellation", "nothing", nil}}, nil
 	}
+
 	run := latestFailback(runs, scope)
-	next := failbackActions{Scope: scope, Active: run != nil && run.Ended.IsZero(), AtNode: v.atNode(), Admin: v.viewer.MayAdminister()}
+	next := failbackActions{
+		Scope:  scope,
+		Active: run != nil && run.Ended.IsZero(),
+		AtNode: v.atNode(),
+		Admin:  v.viewer.MayAdminister(),
+	}
+
 	next.Ended, next.Back = run != nil && !next.Active, v.wayBack()
+
 	if next.Active {
 		next.Scope, next.Held = run.FailbackScope, run.Stage == api.StageHeld
 		beforeSwitch := slices.Contains([]string{api.StageWaiting, api.StageCopying, api.StageHeld, api.StageStopping}, run.Stage)
@@ -107,6 +122,7 @@ func failbackParts(ctx context.Context, v *visit) ([]part, error) {
 	} else {
 		next.Away = selectionOf(awayMachines(list, scope), v.wantedFailback())
 	}
+
 	next.describe(v, run)
 	var outcome *situation
 	if next.AtNode && next.Ended && len(next.Away) == 0 {
@@ -124,6 +140,7 @@ func (a *failbackActions) describe(v *visit, run *api.FailbackRun) {
 			a.HasMachines = true
 		}
 	}
+
 	a.Title = v.failbackTitle(a.Scope)
 	if a.Active {
 		a.Title = run.Title()
@@ -131,11 +148,13 @@ func (a *failbackActions) describe(v *visit, run *api.FailbackRun) {
 			add(m.GroupID, m.Served)
 		}
 	}
+
 	for _, host := range a.Away {
 		for _, m := range host.Machines {
 			add(m.GroupID, isServed(m.MachineStatus))
 		}
 	}
+
 	_, a.Word, _ = strings.Cut(a.Title, " ")
 }
 
@@ -147,16 +166,19 @@ type lostFailback struct {
 	Review  *failbackReview // once the user has asked for it
 }
 
-// lostFailback returns nil unless another gateway serves a group of the scope, whose home is this gateway.
+// lostFailback returns nil unless another gateway serves a group of the scope, whose home is this
+// gateway.
 func (v *visit) lostFailback(ctx context.Context, scope api.FailbackScope) *lostFailback {
 	g, found := v.strandedGroup(scope)
 	if !found || !v.viewer.MayAdminister() || v.streams() {
 		return nil
 	}
+
 	lost := &lostFailback{Scope: api.FailbackScope{Machine: g.Name}, Holder: g.Elsewhere.Holder, Volumes: g.Volumes}
 	if v.query("lost") == "" {
 		return lost
 	}
+
 	run, err := v.site.opt.Source.PreviewLostFailback(ctx, lost.Scope)
 	lost.Review = &failbackReview{FailbackRun: run}
 	if err != nil {
@@ -165,7 +187,8 @@ func (v *visit) lostFailback(ctx context.Context, scope api.FailbackScope) *lost
 	return lost
 }
 
-// wantedFailback returns the machines that the address names, or else those of the hosts that have returned.
+// wantedFailback returns the machines that the address names, or else those of the hosts that have
+// returned.
 func (v *visit) wantedFailback() api.Selection {
 	wanted := v.requested()
 	if s := v.status.Situation; wanted.All() && s != nil && s.Stage == api.SiteHostBack {
@@ -174,7 +197,8 @@ func (v *visit) wantedFailback() api.Selection {
 	return wanted
 }
 
-// latestFailback returns the newest failback of a scope, or nil. A machine may have returned with its plan.
+// latestFailback returns the newest failback of a scope, or nil. A machine may have returned with
+// its plan.
 func latestFailback(runs []api.FailbackRun, scope api.FailbackScope) *api.FailbackRun {
 	named := func(m api.FailbackMachine) bool { return m.Name == scope.Machine || m.Title() == scope.Machine }
 	for _, r := range runs {

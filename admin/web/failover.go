@@ -9,10 +9,18 @@ import (
 )
 
 func (s *Site) failoverPage() *page {
-	return &page{path: "/failover", file: "failover.html", nav: "failover", role: RoleViewer, open: openFailover, parts: failoverDiskParts}
+	return &page{
+		path:  "/failover",
+		file:  "failover.html",
+		nav:   "failover",
+		role:  RoleViewer,
+		open:  openFailover,
+		parts: failoverDiskParts,
+	}
 }
 
-// failoverForm shows either the selection or its review, never both, so that the button cannot act on ticks that were not reviewed.
+// failoverForm shows either the selection or its review, never both, so that the button cannot act
+// on ticks that were not reviewed.
 type failoverForm struct {
 	runForm
 	Start, LeaveOff []string // the group IDs whose power state is overridden
@@ -40,10 +48,12 @@ func openFailover(ctx context.Context, v *visit) error {
 	if v.streams() { // only the disks are live
 		return nil
 	}
+
 	wanted, reviews := v.wantedFailover()
 	form := failoverForm{Start: v.queryList("start"), LeaveOff: v.queryList("leave_off")}
 	list, _ := v.site.opt.Source.MachineList() // runForm reports the error
 	form.HasMachines = len(v.status.Plans) > 0 || slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.Kind != "" })
+
 	form.HasVolumes = slices.ContainsFunc(v.status.Groups, func(g api.Group) bool {
 		if g.Home() != "" {
 			return true
@@ -51,6 +61,7 @@ func openFailover(ctx context.Context, v *visit) error {
 		plan, _ := api.PlanOf(v.status.Plans, g.ID)
 		return plan == "" && len(g.Volumes) > 0 && !slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.GroupID == g.ID && m.Kind != "" })
 	})
+
 	var err error
 	form.runForm, err = v.runForm(ctx, wanted)
 	if form.Plan != nil && reviews && v.viewer.MayAdminister() {
@@ -59,6 +70,7 @@ func openFailover(ctx context.Context, v *visit) error {
 	if err != nil {
 		form.Problem = api.ProblemOf(v.explainOutage(err))
 	}
+
 	query := v.http.URL.Query()
 	query.Set("choose", "1")
 	form.Change = "/failover?" + query.Encode()
@@ -66,7 +78,8 @@ func openFailover(ctx context.Context, v *visit) error {
 	return nil
 }
 
-// wantedFailover returns the machines that the address names, or else those that the situation advises, and whether to review them at once.
+// wantedFailover returns the machines that the address names, or else those that the situation
+// advises, and whether to review them at once.
 func (v *visit) wantedFailover() (wanted api.Selection, reviews bool) {
 	wanted = v.requested()
 	if s := v.status.Situation; wanted.All() && s != nil && s.Step == api.StepFailOver {
@@ -87,29 +100,40 @@ func (v *visit) reviewFailover(ctx context.Context, form failoverForm, wanted ap
 			ids = append(ids, m.GroupID)
 		}
 	}
+
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	review, err := v.site.opt.Source.ReviewFailover(ctx, api.PlanFailoverRequest{Plan: form.Plan.Name, PlanPoints: form.Points,
-		Selection: api.Selection{Machines: strings.Join(ids, ",")}, Start: form.Start, LeaveOff: form.LeaveOff})
+
+	review, err := v.site.opt.Source.ReviewFailover(ctx, api.PlanFailoverRequest{
+		Plan:       form.Plan.Name,
+		PlanPoints: form.Points,
+		Selection:  api.Selection{Machines: strings.Join(ids, ",")},
+		Start:      form.Start,
+		LeaveOff:   form.LeaveOff,
+	})
 	if err != nil {
 		return nil, err
 	}
+
 	out := &failoverReview{PlanReview: review}
 	for _, m := range review.Machines {
 		m.Name = homeName(v.status.Groups, m.Name)
 		out.add(m, v.volumesOf(m.GroupID))
 	}
+
 	for _, m := range list.Items {
 		if selects(wanted, m) && !slices.Contains(ids, m.GroupID) && !m.Away && m.State != api.MachineRetired {
 			out.Unplanned = append(out.Unplanned, m.Name)
 		}
 	}
+
 	for _, g := range v.status.Groups {
 		if g.Attached() && g.Awaited() && slices.Contains(wanted.HostNames(), g.Gateway.Name) && !slices.Contains(ids, g.ID) {
 			out.Unplanned = append(out.Unplanned, g.Title())
 		}
 	}
+
 	return out, nil
 }
 
@@ -134,5 +158,6 @@ func (r *failoverReview) add(m api.ReviewMachine, volumes []string) {
 	default:
 		r.Blocked = append(r.Blocked, m.Name)
 	}
+
 	r.Rows = append(r.Rows, m)
 }

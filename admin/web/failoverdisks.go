@@ -57,8 +57,8 @@ func (f failoverView) WithNewDisks() string {
 	return shell.Join(words...)
 }
 
-// failoverDiskParts returns two parts for each gateway. The second has no changing figures, so that its form is replaced only when the
-// choices change.
+// failoverDiskParts returns two parts for each gateway. The second has no changing figures, so that
+// its form is replaced only when the choices change.
 func failoverDiskParts(ctx context.Context, v *visit) (parts []part, _ error) {
 	list, err := cachedCall(v, "failovers", time.Second, func() ([]api.Failover, error) { return v.site.opt.Source.Failovers(ctx) })
 	switch {
@@ -67,6 +67,7 @@ func failoverDiskParts(ctx context.Context, v *visit) (parts []part, _ error) {
 	case len(list) == 0:
 		return []part{{"empty", "nofailovers", nil}}, nil
 	}
+
 	machines, _ := v.site.opt.Source.MachineList() // without it, the addresses of the gateways are not known
 	views := make([]failoverView, len(list))
 	for i, f := range list {
@@ -75,10 +76,12 @@ func failoverDiskParts(ctx context.Context, v *visit) (parts []part, _ error) {
 			views[i].Console = v.gatewayLink(machines, f.Served.Gateway)
 		}
 	}
+
 	for _, g := range byGateway(views) {
 		g.Admin = v.viewer.MayAdminister()
 		parts = append(parts, part{"groups-" + g.ID, "failovergroups", g}, part{"acts-" + g.ID, "failoveracts", g})
 	}
+
 	return parts, nil
 }
 
@@ -88,6 +91,7 @@ func byGateway(list []failoverView) (out []gatewayFailover) {
 		if len(out) == 0 || out[len(out)-1].Name != f.Gateway {
 			out = append(out, gatewayFailover{Name: f.Gateway, ID: fmt.Sprint(len(out))})
 		}
+
 		g := &out[len(out)-1]
 		g.Groups = append(g.Groups, f)
 		if f.Contact != api.GatewayMoved { // a group that has left says nothing about the gateway
@@ -96,13 +100,16 @@ func byGateway(list []failoverView) (out []gatewayFailover) {
 		if f.Served != nil && f.NeedsForce() { // its gateway at this site is working
 			continue
 		}
+
 		if f.Kind == "" && f.Served == nil && f.State != api.FailoverMoved && !f.Retired {
 			g.ToServe = append(g.ToServe, f)
 			g.ServeForced = g.ServeForced || f.NeedsForce()
 		}
+
 		if (f.State == api.FailoverStandby && !f.Retired) || f.State == api.FailoverFenced {
 			g.Open, g.NeedsForce = append(g.Open, f), g.NeedsForce || f.NeedsForce()
 		}
 	}
+
 	return out
 }

@@ -10,6 +10,12 @@ func (f *fake) Failovers(context.Context) ([]api.Failover, error) {
 	return []api.Failover{
 		{Name: "a/main", ID: "a", Gateway: "a", State: api.FailoverStandby, Lacking: []string{"web"}},
 		{Name: "b/main", ID: "b", Gateway: "b", State: api.FailoverFenced},
-		{Name: "c/main", ID: "c", Gateway: "c", State: api.FailoverDone, Disks: []api.Disk{{Volume: "web", Place: "/my disk"}}},
+		{
+			Name:    "c/main",
+			ID:      "c",
+			Gateway: "c",
+			State:   api.FailoverDone,
+			Disks:   []api.Disk{{Volume: "web", Place: "/my disk"}},
+		},
 	}, nil
 }

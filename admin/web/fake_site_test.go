@@ -18,11 +18,31 @@ func (f *fake) MachineStatus(name string) (api.MachineStatus, error) {
 }
 
 func (f *fake) SiteReport() (api.SiteReport, error) {
-	r := api.SiteReport{Made: time.Now(), Summary: "All machines are protected.", Hosts: f.machines.Hosts,
-		Storage: []api.ReportStorage{{Host: "p1", Space: api.Space{Path: "/srv/standby", FreeBytes: 1 << 30, SizeBytes: 1 << 40, FullSeconds: 12 * day.Seconds()}}}}
-	for _, m := range f.machines.Items {
-		r.Machines = append(r.Machines, api.ReportMachine{Name: m.Name, State: m.State, Loss: m.Recovery.Loss, LastDrill: m.LastDrill, StoredBytes: 3 << 30})
+	r := api.SiteReport{
+		Made:    time.Now(),
+		Summary: "All machines are protected.",
+		Hosts:   f.machines.Hosts,
+		Storage: []api.ReportStorage{{
+			Host: "p1",
+			Space: api.Space{
+				Path:        "/srv/standby",
+				FreeBytes:   1 << 30,
+				SizeBytes:   1 << 40,
+				FullSeconds: 12 * day.Seconds(),
+			},
+		}},
 	}
+
+	for _, m := range f.machines.Items {
+		r.Machines = append(r.Machines, api.ReportMachine{
+			Name:        m.Name,
+			State:       m.State,
+			Loss:        m.Recovery.Loss,
+			LastDrill:   m.LastDrill,
+			StoredBytes: 3 << 30,
+		})
+	}
+
 	return r, nil
 }
 
@@ -31,10 +51,19 @@ func (f *fake) Defaults(context.Context) (api.Defaults, error) {
 }
 
 func (f *fake) PreviewDefaults(_ context.Context, in api.DefaultsSet) (api.Defaults, error) {
-	return api.Defaults{Retention: *in.Retention, StandbyDirectory: *cmp.Or(in.StandbyDirectory, new(string)), Drops: 12}, nil
+	return api.Defaults{
+		Retention:        *in.Retention,
+		StandbyDirectory: *cmp.Or(in.StandbyDirectory, new(string)),
+		Drops:            12,
+	}, nil
 }
 
 func (f *fake) PreviewRetirement(_ context.Context, machine string, in api.MachineRetire) (api.Retirement, error) {
 	days := uint32(api.RetiredDays)
-	return api.Retirement{Machine: "web0", GroupID: machine, KeepDays: *cmp.Or(in.KeepDays, &days), FreeAt: time.Unix(1700000000, 0)}, nil
+	return api.Retirement{
+		Machine:  "web0",
+		GroupID:  machine,
+		KeepDays: *cmp.Or(in.KeepDays, &days),
+		FreeAt:   time.Unix(1700000000, 0),
+	}, nil
 }

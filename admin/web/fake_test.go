@@ -72,20 +72,60 @@ func (f *fake) Decisions(context.Context, string, int64, int64, int) ([]api.Deci
 
 // manyGroups is a status of n groups, each with a volume and a disk.
 func manyGroups(n int) api.Status {
-	st := api.Status{Version: "1", Role: api.RoleAll, Node: "p1", Now: time.Now(), Health: api.Health{State: api.HealthOK},
-		Addresses: api.Addresses{NBD: "0.0.0.0:10809", ISCSI: "127.0.0.1:3260"}}
+	st := api.Status{
+		Version:   "1",
+		Role:      api.RoleAll,
+		Node:      "p1",
+		Now:       time.Now(),
+		Health:    api.Health{State: api.HealthOK},
+		Addresses: api.Addresses{NBD: "0.0.0.0:10809", ISCSI: "127.0.0.1:3260"},
+	}
+
 	for i := range n {
 		group, volume := fmt.Sprintf("gateway-%d/main", i), fmt.Sprintf("vm%d", i)
-		st.Groups = append(st.Groups, api.Group{Name: group, ID: fmt.Sprintf("g%d", i), Volumes: []string{volume}, Replication: "on",
-			Committed: api.Point{Timeline: "t", End: uint64(1000 * i), Digest: "d", Time: st.Now}, LagSeconds: float64(i) / 10,
-			Log:      api.Log{UsedBytes: 1 << 20, BudgetBytes: 1 << 30},
-			Wire:     api.Wire{HostBytes: 4 << 30, CommittedBytes: 1 << 30, SentBytes: 1 << 26, PackBytes: 1 << 26},
-			Recovery: api.Recovery{State: api.RecoveryReady, Time: st.Now, Loss: api.Loss{Known: true}, StandbyVolumes: 1}})
-		st.Volumes = append(st.Volumes, api.Volume{Name: volume, ID: fmt.Sprintf("v%d", i), Group: group, Size: 1 << 40, BlockSize: 512,
-			Attach: api.Attach{NBD: "nbd://0.0.0.0:10809/" + volume, ISCSI: "iscsi://127.0.0.1:3260/iqn.2026-11.io.weir:" + volume + "/0"},
-			Chunks: []api.ChunkCount{{Class: "SmallData", Bytes: 300, WireBytes: 30}, {Class: "LargeData", Bytes: 700, WireBytes: 500}}})
-		st.Disks = append(st.Disks, api.Disk{ID: fmt.Sprintf("d%d", i), Volume: volume, VolumeID: fmt.Sprintf("v%d", i), State: "clean"})
+		st.Groups = append(st.Groups, api.Group{
+			Name:        group,
+			ID:          fmt.Sprintf("g%d", i),
+			Volumes:     []string{volume},
+			Replication: "on",
+			Committed:   api.Point{Timeline: "t", End: uint64(1000 * i), Digest: "d", Time: st.Now},
+			LagSeconds:  float64(i) / 10,
+			Log:         api.Log{UsedBytes: 1 << 20, BudgetBytes: 1 << 30},
+			Wire:        api.Wire{HostBytes: 4 << 30, CommittedBytes: 1 << 30, SentBytes: 1 << 26, PackBytes: 1 << 26},
+			Recovery: api.Recovery{
+				State:          api.RecoveryReady,
+				Time:           st.Now,
+				Loss:           api.Loss{Known: true},
+				StandbyVolumes: 1,
+			},
+		})
+
+		st.Volumes = append(st.Volumes, api.Volume{
+			Name:      volume,
+			ID:        fmt.Sprintf("v%d", i),
+			Group:     group,
+			Size:      1 << 40,
+			BlockSize: 512,
+			Attach:    api.Attach{NBD: "nbd://0.0.0.0:10809/" + volume, ISCSI: "iscsi://127.0.0.1:3260/iqn.2026-11.io.weir:" + volume + "/0"},
+			Chunks: []api.ChunkCount{{
+				Class:     "SmallData",
+				Bytes:     300,
+				WireBytes: 30,
+			}, {
+				Class:     "LargeData",
+				Bytes:     700,
+				WireBytes: 500,
+			}},
+		})
+
+		st.Disks = append(st.Disks, api.Disk{
+			ID:       fmt.Sprintf("d%d", i),
+			Volume:   volume,
+			VolumeID: fmt.Sprintf("v%d", i),
+			State:    "clean",
+		})
 	}
+
 	return st
 }
 
@@ -95,20 +135,27 @@ func newSite(t testing.TB, f *fake) http.Handler {
 	if f.viewer.Role == RoleNone {
 		f.viewer.Role = RoleAdmin
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
-	s, err := New(ctx, Options{Source: f, Viewer: func(*http.Request) Viewer { return f.viewer },
-		Fail: func(r *http.Request, err error) { t.Errorf("%s: %v", r.URL.Path, err) }})
+	s, err := New(ctx, Options{
+		Source: f,
+		Viewer: func(*http.Request) Viewer { return f.viewer },
+		Fail:   func(r *http.Request, err error) { t.Errorf("%s: %v", r.URL.Path, err) },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		cancel()
 		s.Wait()
 	})
+
 	mux := http.NewServeMux()
 	for _, r := range s.Routes() {
 		mux.Handle("GET "+r.Path, r.Handler)
 	}
+
 	return mux
 }
 

@@ -14,12 +14,24 @@ const filesShown = 1000
 
 // filesPage shows a directory of a volume at a point.
 func (s *Site) filesPage() *page {
-	return &page{path: "/groups/{group}/points/{point}/files", file: "files.html", nav: "points", role: RoleOperator, open: openFiles}
+	return &page{
+		path: "/groups/{group}/points/{point}/files",
+		file: "files.html",
+		nav:  "points",
+		role: RoleOperator,
+		open: openFiles,
+	}
 }
 
 // machineFilesPage is filesPage for the disks of a machine.
 func (s *Site) machineFilesPage() *page {
-	return &page{path: "/machines/{machine}/files", file: "files.html", nav: "machines", role: RoleOperator, open: openMachineFiles}
+	return &page{
+		path: "/machines/{machine}/files",
+		file: "files.html",
+		nav:  "machines",
+		role: RoleOperator,
+		open: openMachineFiles,
+	}
 }
 
 // filesView is a directory.
@@ -52,19 +64,23 @@ func openMachineFiles(ctx context.Context, v *visit) error {
 	if err != nil {
 		return err
 	}
+
 	p, err := v.chosenPoint(ctx, m)
 	if err != nil {
 		return err
 	}
+
 	disks := m.disksAt(p)
 	if len(disks) == 0 {
 		return fmt.Errorf("%w: the recovery point has no disk", api.ErrNotFound)
 	}
+
 	point, volume := fmt.Sprint(p.Point.End), cmp.Or(v.query("volume"), disks[0].Volume)
 	view, err := v.files(ctx, m.GroupID, point, volume)
 	if err != nil { // the other disks may be readable
 		view.Volume, view.Problem = volume, api.ProblemOf(v.explainOutage(err))
 	}
+
 	view.Back = breadcrumb{m.Title(), "/machines/" + m.GroupID + "?point=" + point}
 	view.Page, view.Disks = "/machines/"+m.GroupID+"/files?point="+point+"&volume=", disks
 	v.title, v.model = "Files of "+m.Title()+" as of "+momentText(p.Time), view
@@ -77,15 +93,23 @@ func (v *visit) files(ctx context.Context, group, point, volume string) (filesVi
 	if err != nil {
 		return filesView{}, err
 	}
+
 	base, query, verb := "/api/v1/groups/"+url.PathEscape(group)+"/snapshots/"+url.PathEscape(point), "?volume="+url.QueryEscape(f.Volume), "Download"
 	if f.Unreplayed != "" {
 		query, verb = query+"&ignore_journal=true", "Download anyway"
 	}
-	return filesView{PointFiles: f, Way: breadcrumbs(f.Path), Verb: verb,
-		File: base + "/file" + query + "&path=", Tar: base + "/archive" + query + "&path="}, nil
+
+	return filesView{
+		PointFiles: f,
+		Way:        breadcrumbs(f.Path),
+		Verb:       verb,
+		File:       base + "/file" + query + "&path=",
+		Tar:        base + "/archive" + query + "&path=",
+	}, nil
 }
 
-// breadcrumbs splits a path into breadcrumbs. On a volume with several file systems, the first one is the file system.
+// breadcrumbs splits a path into breadcrumbs. On a volume with several file systems, the first one
+// is the file system.
 func breadcrumbs(path string) []breadcrumb {
 	label, rest, labelled := strings.Cut(path, ":/")
 	way := []breadcrumb{{"/", "/"}}
@@ -95,6 +119,7 @@ func breadcrumbs(path string) []breadcrumb {
 		label += ":"
 		way = append(way, breadcrumb{label + "/", label + "/"})
 	}
+
 	at := label
 	for _, name := range strings.Split(rest, "/") {
 		if name != "" {
@@ -102,5 +127,6 @@ func breadcrumbs(path string) []breadcrumb {
 			way = append(way, breadcrumb{name, at})
 		}
 	}
+
 	return way
 }

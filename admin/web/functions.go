@@ -81,8 +81,8 @@ func (s *Site) functions() template.FuncMap {
 	}
 }
 
-// groupRef returns the name of a group for use in a path. At a provider it returns the ID, because groups of different gateways can
-// have the same name.
+// groupRef returns the name of a group for use in a path. At a provider it returns the ID, because
+// groups of different gateways can have the same name.
 func groupRef(g api.Group) string {
 	if g.Gateway != nil {
 		return g.ID
@@ -152,7 +152,8 @@ func lagText(s float64) string {
 	return spanText(s)
 }
 
-// bareSubject matches a detail that only names its subject, such as `volume "a"` or `volume "a" in point 4`.
+// bareSubject matches a detail that only names its subject, such as `volume "a"` or `volume "a" in
+// point 4`.
 var bareSubject = regexp.MustCompile(`^[a-z]+ "(\\.|[^"\\])*"($|;| in | with )`)
 
 // detailText returns a problem's detail without the prefix that names its kind.

@@ -17,7 +17,8 @@ type gatewayLink struct {
 	back string // the page that has the link
 }
 
-// Address returns the address of a page at the gateway. At another daemon, that page gets a link back.
+// Address returns the address of a page at the gateway. At another daemon, that page gets a link
+// back.
 func (l gatewayLink) Address(path string) string {
 	u, err := url.Parse(l.Base + path)
 	if err != nil || l.Here {
@@ -35,8 +36,8 @@ func (v *visit) ownAddress() string {
 	return u.RequestURI()
 }
 
-// wayBack returns the page of another console from which the user has come, or nil. A gateway cannot verify that address, so it never
-// redirects to it, and names its host in the link.
+// wayBack returns the page of another console from which the user has come, or nil. A gateway
+// cannot verify that address, so it never redirects to it, and names its host in the link.
 func (v *visit) wayBack() *url.URL {
 	u, err := url.Parse(v.query("back"))
 	if err != nil || v.atNode() || u.Host == "" || u.User != nil || u.Scheme != "http" && u.Scheme != "https" {
@@ -45,13 +46,15 @@ func (v *visit) wayBack() *url.URL {
 	return u
 }
 
-// gatewayLink returns the link to a gateway. Unless the browser runs on the same computer, a loopback address would lead to the wrong daemon.
+// gatewayLink returns the link to a gateway. Unless the browser runs on the same computer, a
+// loopback address would lead to the wrong daemon.
 func (v *visit) gatewayLink(list api.MachineList, name string) gatewayLink {
 	link := gatewayLink{Name: name}
 	i := slices.IndexFunc(list.Hosts, func(h api.MachineHost) bool { return h.Gateway == name })
 	if i < 0 {
 		return link
 	}
+
 	link.Here = !v.atNode() // a gateway lists only itself
 	u, err := url.Parse(list.Hosts[i].Page)
 	if link.Here || err != nil || u.Scheme != "http" && u.Scheme != "https" {
@@ -60,10 +63,12 @@ func (v *visit) gatewayLink(list api.MachineList, name string) gatewayLink {
 	if net.ParseIP(u.Hostname()).IsUnspecified() {
 		u.Host = net.JoinHostPort(list.Hosts[i].Hostname, u.Port())
 	}
+
 	own := url.URL{Scheme: "http", Host: v.http.Host}
 	if v.http.TLS != nil {
 		own.Scheme = "https"
 	}
+
 	link.back = own.String() + v.ownAddress()
 	if !isLoopback(u.Hostname()) || isLoopback(own.Hostname()) && own.Port() != u.Port() {
 		link.Base = u.Scheme + "://" + u.Host

@@ -7,12 +7,18 @@ import (
 )
 
 func (s *Site) groupPage() *page {
-	return &page{path: "/groups/{group}", file: "group.html", nav: "points", role: RoleViewer, parts: groupParts,
+	return &page{
+		path:  "/groups/{group}",
+		file:  "group.html",
+		nav:   "points",
+		role:  RoleViewer,
+		parts: groupParts,
 		open: func(_ context.Context, v *visit) error {
 			g, err := v.group()
 			v.title, v.model = "Group "+g.Title(), g
 			return err
-		}}
+		},
+	}
 }
 
 // group returns the group that the page is about.
@@ -23,14 +29,17 @@ func groupParts(ctx context.Context, v *visit) ([]part, error) {
 	if err != nil {
 		return []part{{"gone", "gone", v.http.PathValue("group")}}, nil
 	}
+
 	view := groupViews(v, g)[0]
 	view.OwnPage = true
+
 	var events []api.Event
 	for _, e := range v.site.opt.Source.Events(0) {
 		if e.Group != "" && g.Called(e.Group) {
 			events = append(events, e)
 		}
 	}
+
 	parts := append(pointsParts(ctx, v, g), v.journalParts(ctx, g)...)
 	if g.Protection != nil {
 		parts = append(parts, part{"machine", "machine", machineView{*g.Protection, machineLabel(g)}})

@@ -33,23 +33,32 @@ type groupRow struct {
 	Drill lastDrill
 }
 
-// groupRowOf states first whether the group is protected. A protected machine has its own state, unless its group has a worse problem.
+// groupRowOf states first whether the group is protected. A protected machine has its own state,
+// unless its group has a worse problem.
 func groupRowOf(st api.Status, g api.Glance) groupRow {
-	row := groupRow{Glance: g, Word: stateLabel{standingMark(g.Standing), sentence(g.Standing.Label())}, Drill: lastDrillOf(st, g.Group)}
+	row := groupRow{
+		Glance: g,
+		Word:   stateLabel{standingMark(g.Standing), sentence(g.Standing.Label())},
+		Drill:  lastDrillOf(st, g.Group),
+	}
+
 	if g.Why != "" {
 		row.Notes = []string{g.Why}
 	}
+
 	p := g.Protection
 	if p == nil {
 		switch r := g.Recovery; {
 		case g.Standing == api.InStep:
 			row.Word.Text, row.Notes = "Protected", []string{g.Standing.Label()}
 		case g.Standing == api.Lagging && r.State == api.RecoveryReady && g.Gateway != nil && g.Gateway.Current() && !g.LagUnknown:
-			// A node cannot tell a slow link from the interval between the rounds of a protected machine.
+			// A node cannot tell a slow link from the interval between the rounds of a protected
+			// machine.
 			row.Word, row.Notes = stateLabel{"ok", "Protected"}, []string{"within its RPO of " + spanText(r.LagLimitSeconds)}
 		}
 		return row
 	}
+
 	machine := machineLabel(g.Group)
 	groupIsWorse := g.Standing == api.NeedsPerson || g.Standing == api.Moving || g.Standing == api.Lagging && (machine.Mark == "ok" || g.CutOff)
 	if machine.Mark == "bad" || !groupIsWorse {
@@ -81,13 +90,16 @@ func fleetOf(st api.Status, row func(rank int, g api.Glance) bool) fleet {
 			f.Rest = append(f.Rest, g)
 		}
 	}
+
 	for _, s := range api.Standings() {
 		f.Counts = append(f.Counts, standingCount{s, count[s]})
 	}
+
 	return f
 }
 
-// overviewRow returns the test for which of the groups get a row on the overview: all if they are few, and else the most urgent.
+// overviewRow returns the test for which of the groups get a row on the overview: all if they are
+// few, and else the most urgent.
 func overviewRow(groups int) func(rank int, g api.Glance) bool {
 	return func(rank int, g api.Glance) bool {
 		if groups <= rowsMax {
@@ -110,7 +122,11 @@ func (f groupFilter) fits(_ int, g api.Glance) bool {
 }
 
 func (s *Site) groupsPage() *page {
-	return &page{path: "/groups", file: "groups.html", nav: "points", role: RoleViewer,
+	return &page{
+		path: "/groups",
+		file: "groups.html",
+		nav:  "points",
+		role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
 			q := v.http.URL.Query()
 			v.title, v.model = "Groups", groupFilter{strings.TrimSpace(q.Get("find")), api.Standing(q.Get("state")), q.Has("enroll")}
@@ -118,10 +134,16 @@ func (s *Site) groupsPage() *page {
 		},
 		parts: func(_ context.Context, v *visit) ([]part, error) {
 			return []part{{"groups", "grouplist", fleetOf(v.status, v.model.(groupFilter).fits)}}, nil
-		}}
+		},
+	}
 }
 
-var standingMarks = map[api.Standing]string{api.NeedsPerson: "bad", api.Moving: "busy", api.Lagging: "warn", api.InStep: "ok"}
+var standingMarks = map[api.Standing]string{
+	api.NeedsPerson: "bad",
+	api.Moving:      "busy",
+	api.Lagging:     "warn",
+	api.InStep:      "ok",
+}
 
 func standingMark(s api.Standing) string { return cmp.Or(standingMarks[s], "idle") }
 

@@ -13,10 +13,17 @@ func TestManyGroups(t *testing.T) {
 	for i := range st.Groups {
 		st.Groups[i].LagSeconds = 0
 	}
+
 	st.Groups[150].LagSeconds, st.Groups[160].Migration, st.Groups[170].StalledDisks = 60, "following", 1
+
 	site := newSite(t, &fake{status: st})
 	row := regexp.MustCompile(`<th scope="row" class="wrap"><a [^>]*>gateway-(\d+)`)
-	for path, want := range map[string][]string{"/": {"170", "160", "150"}, "/groups?state=lags": {"150"}, "/groups?find=VM77": {"77"}, "/groups?find=%3Cb%3E": nil} {
+	for path, want := range map[string][]string{
+		"/":                    {"170", "160", "150"},
+		"/groups?state=lags":   {"150"},
+		"/groups?find=VM77":    {"77"},
+		"/groups?find=%3Cb%3E": nil,
+	} {
 		body := get(t, site, path).Body.String()
 		var got []string
 		for _, m := range row.FindAllStringSubmatch(body, -1) {
@@ -26,6 +33,7 @@ func TestManyGroups(t *testing.T) {
 			t.Errorf("%s has rows for %v, want %v, and 197 in sync", path, got, want)
 		}
 	}
+
 	if strings.Contains(get(t, site, "/").Body.String(), "No problems") {
 		t.Error("no problem is shown although a group needs attention")
 	}

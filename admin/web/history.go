@@ -18,8 +18,8 @@ const (
 	rateOver    = 5 * time.Second  // the period over which a displayed rate is averaged
 )
 
-// history records the recent activity of volumes and groups. It samples their counters once a second, even if nobody has a page
-// open.
+// history records the recent activity of volumes and groups. It samples their counters once a
+// second, even if nobody has a page open.
 type history struct {
 	mu struct {
 		sync.Mutex
@@ -107,11 +107,13 @@ func (h *history) run(ctx context.Context, read func() api.Status) {
 func (h *history) record(st api.Status) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	there := make(map[string]bool, len(st.Volumes)+len(st.Groups))
 	for _, v := range st.Volumes {
 		there[v.ID] = true
 		h.recordVolumeLocked(v, st.Now)
 	}
+
 	for _, g := range st.Groups {
 		there[g.ID] = true
 		r := h.mu.groups[g.ID]
@@ -121,12 +123,14 @@ func (h *history) record(st api.Status) {
 		}
 		r.add(wireSample{st.Now, g.Wire.SentBytes, g.Wire.HostBytes})
 	}
+
 	h.recordStoresLocked(st)
 	for id := range h.mu.volumes {
 		if !there[id] {
 			delete(h.mu.volumes, id)
 		}
 	}
+
 	for id := range h.mu.groups {
 		if !there[id] {
 			delete(h.mu.groups, id)
@@ -137,35 +141,47 @@ func (h *history) record(st api.Status) {
 func (h *history) recordVolumeLocked(v api.Volume, now time.Time) {
 	x := h.mu.volumes[v.ID]
 	if x == nil {
-		x = &volumeHistory{samples: ring[sample]{kept: sampleKept}, mixes: ring[mix]{kept: mixKept}, mixAt: now, mixLast: classBytes(v.Chunks)}
+		x = &volumeHistory{
+			samples: ring[sample]{kept: sampleKept},
+			mixes:   ring[mix]{kept: mixKept},
+			mixAt:   now,
+			mixLast: classBytes(v.Chunks),
+		}
 		h.mu.volumes[v.ID] = x
 	}
+
 	if sec := float32(now.Sub(x.lastAt).Seconds()); !x.lastAt.IsZero() && sec > 0 {
 		s := sampleOf(x.last.Host, v.Host, now, sec)
 		s.ReadWait, s.WriteWait = waitOf(x.last, v, "read"), waitOf(x.last, v, "write")
 		x.samples.add(s)
 	}
+
 	x.last, x.lastAt = v, now
 	if now.Sub(x.mixAt) < mixEvery {
 		return
 	}
+
 	m, sum := mix{At: now}, classBytes(v.Chunks)
 	for i := range sum {
 		m.Bytes[i] = float32(counterIncrease(x.mixLast[i], sum[i]))
 	}
+
 	x.mixes.add(m)
 	x.mixAt, x.mixLast = now, sum
 }
 
 func sampleOf(was, is api.HostCounters, now time.Time, sec float32) sample {
 	return sample{
-		At:   now,
-		Read: float32(counterIncrease(was.ReadBytes, is.ReadBytes)) / sec, Written: float32(counterIncrease(was.WrittenBytes, is.WrittenBytes)) / sec,
-		ReadOps: float32(counterIncrease(was.ReadOps, is.ReadOps)) / sec, WriteOps: float32(counterIncrease(was.WriteOps, is.WriteOps)) / sec,
+		At:       now,
+		Read:     float32(counterIncrease(was.ReadBytes, is.ReadBytes)) / sec,
+		Written:  float32(counterIncrease(was.WrittenBytes, is.WrittenBytes)) / sec,
+		ReadOps:  float32(counterIncrease(was.ReadOps, is.ReadOps)) / sec,
+		WriteOps: float32(counterIncrease(was.WriteOps, is.WriteOps)) / sec,
 	}
 }
 
-// waitOf returns the mean latency of one kind of operation between two states of a volume, in milliseconds.
+// waitOf returns the mean latency of one kind of operation between two states of a volume, in
+// milliseconds.
 func waitOf(was, is api.Volume, operation string) float32 {
 	then, now := latencyOf(was, operation), latencyOf(is, operation)
 	if now.Ops < then.Ops {
@@ -187,7 +203,8 @@ func latencyOf(v api.Volume, operation string) api.Latency {
 	return api.Latency{}
 }
 
-// counterIncrease returns the increase of a counter. After a reset, the increase is the counter's value.
+// counterIncrease returns the increase of a counter. After a reset, the increase is the counter's
+// value.
 func counterIncrease(was, is uint64) uint64 {
 	if is < was {
 		return is
@@ -229,17 +246,21 @@ func (h *history) mixes(volume string, after time.Time) []mix {
 func (h *history) linkRate(group string) float64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	r := h.mu.groups[group]
 	if r == nil || len(r.items) == 0 {
 		return 0
 	}
+
 	var first, last wireSample
 	r.each(func(s wireSample) { last = s })
+
 	r.each(func(s wireSample) {
 		if first.At.IsZero() && last.At.Sub(s.At) <= rateOver {
 			first = s
 		}
 	})
+
 	if sec := last.At.Sub(first.At).Seconds(); sec > 0 {
 		return float64(counterIncrease(first.Sent, last.Sent)) / sec
 	}
@@ -258,6 +279,7 @@ func (h *history) volumeRate(volume string, now time.Time) (mean sample) {
 		mean.WriteWait += s.WriteWait
 		n++
 	}
+
 	if n > 0 {
 		mean = sample{now, mean.Read / n, mean.Written / n, mean.ReadOps / n, mean.WriteOps / n, mean.ReadWait / n, mean.WriteWait / n}
 	}

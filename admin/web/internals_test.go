@@ -35,7 +35,8 @@ func withoutDetails(page string) string {
 	}
 }
 
-// walk visits one page for each path that can be reached without opening the details or the manual, and again with a selected point.
+// walk visits one page for each path that can be reached without opening the details or the manual,
+// and again with a selected point.
 func walk(t *testing.T, site http.Handler, visit func(path, page string)) {
 	seen := map[string]bool{}
 	for queue := []*url.URL{{Path: "/"}}; len(queue) > 0 && !t.Failed(); queue = queue[1:] {
@@ -46,9 +47,11 @@ func walk(t *testing.T, site http.Handler, visit func(path, page string)) {
 		if seen[key] || strings.HasPrefix(key, api.ManualPath) || strings.HasPrefix(key, "/api/") || key == "/metrics" {
 			continue
 		}
+
 		seen[key] = true
 		page := withoutDetails(get(t, site, at.String()).Body.String())
 		visit(at.String(), page)
+
 		for _, m := range linkOrForm.FindAllStringSubmatch(page, -1) {
 			if to, err := at.Parse(html.UnescapeString(m[1])); err == nil && !strings.HasPrefix(m[2], "Details") {
 				to.Fragment = ""
@@ -56,16 +59,19 @@ func walk(t *testing.T, site http.Handler, visit func(path, page string)) {
 			}
 		}
 	}
+
 	if !t.Failed() && (!seen["/machines/g0/files?point"] || !seen["/settings"]) {
 		t.Errorf("the walk has only reached %v", seen)
 	}
 }
 
-// The templates show no internals where only machines are protected. In tests/browser, the same is checked with the texts of real daemons.
+// The templates show no internals where only machines are protected. In tests/browser, the same is
+// checked with the texts of real daemons.
 func TestSiteOfMachinesShowsNoInternals(t *testing.T) {
 	for _, role := range []api.Role{api.RoleProvider, api.RoleGateway} {
 		f := withMachines(role, 2)
 		f.machines.Items[1].Away, f.machines.Items[1].State = true, api.MachineFailedOver
+
 		walk(t, newSite(t, f), func(path, page string) {
 			text := tag.ReplaceAllString(page, " ")
 			for _, at := range internals.FindAllStringIndex(text, -1) {

@@ -28,7 +28,8 @@ type journalZoom struct {
 	steps int
 }
 
-// journalZooms lists the scales, coarsest first. Selecting a bar leads to the next one, and in the last one selects the second.
+// journalZooms lists the scales, coarsest first. Selecting a bar leads to the next one, and in the
+// last one selects the second.
 var journalZooms = []journalZoom{{15 * time.Minute, 96}, {15 * time.Second, 80}, {time.Second, 60}}
 
 // axis returns the period with center in its middle, or else the latest one.
@@ -42,7 +43,8 @@ func (z journalZoom) axis(center, now time.Time) timeAxis {
 	return timeAxis{to.Add(-length), to, z.step}
 }
 
-// journalChart shows the changed bytes of each class. The query parameters zoom and around choose the period.
+// journalChart shows the changed bytes of each class. The query parameters zoom and around choose
+// the period.
 type journalChart struct {
 	From, To  time.Time
 	Ticks     []tick
@@ -74,7 +76,8 @@ func journalPath(zoom int, around time.Time) string {
 	return "?" + q.Encode() + "#h-journal"
 }
 
-// journalSection returns the scale and the middle of the period that the request asks for. A picked time is shown by the second.
+// journalSection returns the scale and the middle of the period that the request asks for. A picked
+// time is shown by the second.
 func (v *visit) journalSection() (zoom int, center time.Time) {
 	if picked, err := time.Parse(time.RFC3339, v.query("time")); err == nil {
 		zoom, center = len(journalZooms)-1, picked
@@ -95,11 +98,13 @@ func (v *visit) journalChart(ctx context.Context, g api.Group) *journalChart {
 	if !hasJournal(g) || v.status.Outage.Unreached() {
 		return nil
 	}
+
 	if !v.streams() { // as in timeline
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, outagePatience)
 		defer cancel()
 	}
+
 	chart, err := cachedCall(v, "journal", journalEvery, func() (*journalChart, error) { return v.drawJournal(ctx, g) })
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -107,6 +112,7 @@ func (v *visit) journalChart(ctx context.Context, g api.Group) *journalChart {
 	case err != nil:
 		return &journalChart{Problem: api.ProblemOf(err)}
 	}
+
 	return chart
 }
 
@@ -118,8 +124,10 @@ func (v *visit) drawJournal(ctx context.Context, g api.Group) (*journalChart, er
 	if err != nil {
 		return nil, err
 	}
+
 	c := journalChartOf(axis, steps)
 	c.InSeconds = zoom == len(journalZooms)-1
+
 	picked, _ := time.Parse(time.RFC3339, v.query("time")) // the zero time selects no bar
 	for i := range c.Bars {
 		bar := &c.Bars[i]
@@ -131,6 +139,7 @@ func (v *visit) drawJournal(ctx context.Context, g api.Group) (*journalChart, er
 			bar.Path = "?" + url.Values{"time": {end}, "around": {fmt.Sprint(axis.middle().Unix())}}.Encode() + "#h-journal"
 		}
 	}
+
 	c.link(zoom, axis, g.Kept.JournalSince, v.status.Now)
 	return &c, nil
 }
@@ -141,6 +150,7 @@ func journalChartOf(axis timeAxis, steps []api.JournalStep) journalChart {
 	for _, step := range steps {
 		c.Largest = max(c.Largest, changedIn(step))
 	}
+
 	for i, step := range steps {
 		start := axis.from.Add(time.Duration(i) * axis.slot)
 		bar := c.bar(start, step)
@@ -148,6 +158,7 @@ func journalChartOf(axis timeAxis, steps []api.JournalStep) journalChart {
 		c.HasGaps = c.HasGaps || bar.Gap
 		c.Bars = append(c.Bars, bar)
 	}
+
 	return c
 }
 
@@ -158,7 +169,8 @@ func changedIn(step api.JournalStep) (bytes uint64) {
 	return bytes
 }
 
-// bar stacks the classes of a step. Its height grows with the square root, so that a first copy does not flatten all other bars.
+// bar stacks the classes of a step. Its height grows with the square root, so that a first copy
+// does not flatten all other bars.
 func (c *journalChart) bar(start time.Time, step api.JournalStep) journalBar {
 	bar := journalBar{ID: fmt.Sprint("second-", start.Unix()), Gap: !step.Covered}
 	total := float64(changedIn(step))
@@ -175,9 +187,11 @@ func (c *journalChart) bar(start time.Time, step api.JournalStep) journalBar {
 		bar.Parts = append(bar.Parts, journalPart{class.ID, top, share})
 		words = append(words, class.Name+": "+humanize.IBytes(bytes))
 	}
+
 	if bar.Gap {
 		words = append(words, "Not in the journal")
 	}
+
 	bar.Label = strings.Join(words, ". ")
 	return bar
 }
@@ -186,13 +200,27 @@ func (c *journalChart) bar(start time.Time, step api.JournalStep) journalBar {
 func (c *journalChart) link(zoom int, axis timeAxis, since, now time.Time) {
 	length := axis.to.Sub(axis.from)
 	if since.Before(axis.from) {
-		c.Links = append(c.Links, timelineLink{ID: "journal-earlier", Text: "‹ Before", Path: journalPath(zoom, axis.middle().Add(-length))})
+		c.Links = append(c.Links, timelineLink{
+			ID:   "journal-earlier",
+			Text: "‹ Before",
+			Path: journalPath(zoom, axis.middle().Add(-length)),
+		})
 	}
+
 	if axis.to.Before(now) {
-		c.Links = append(c.Links, timelineLink{ID: "journal-later", Text: "After ›", Path: journalPath(zoom, axis.middle().Add(length))})
+		c.Links = append(c.Links, timelineLink{
+			ID:   "journal-later",
+			Text: "After ›",
+			Path: journalPath(zoom, axis.middle().Add(length)),
+		})
 	}
+
 	if zoom > 0 {
-		c.Links = append(c.Links, timelineLink{ID: "journal-out", Text: "Zoom out", Path: journalPath(zoom-1, axis.middle())})
+		c.Links = append(c.Links, timelineLink{
+			ID:   "journal-out",
+			Text: "Zoom out",
+			Path: journalPath(zoom-1, axis.middle()),
+		})
 	}
 }
 
@@ -212,7 +240,8 @@ func (p pickedTime) Stored() bool { return p.Problem == nil && !p.Point.Journal.
 // Distance says how far a point lies before the picked time.
 func (p pickedTime) Distance(point time.Time) string { return pointtime.Gap(point, p.Time) }
 
-// pickedTime returns nil if the request has no time. It asks the cluster only once, so that its form is not replaced while it runs.
+// pickedTime returns nil if the request has no time. It asks the cluster only once, so that its
+// form is not replaced while it runs.
 func (v *visit) pickedTime(ctx context.Context, groupID string) *pickedTime {
 	text := v.query("time")
 	if text == "" {
@@ -233,10 +262,12 @@ func (v *visit) pickTime(ctx context.Context, groupID, text string) (*pickedTime
 	if err != nil {
 		return nil, err
 	}
+
 	point, err := v.site.opt.Source.SnapshotAt(ctx, groupID, at)
 	if err != nil {
 		return nil, err
 	}
+
 	query := url.Values{"time": {at.Format(time.RFC3339Nano)}}
 	page := v.http.URL.EscapedPath() + "?" + query.Encode() + "#h-journal"
 	return &pickedTime{Time: at, Group: groupID, Point: point, Viewer: v.viewer, Page: page}, nil

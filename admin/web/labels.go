@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// stateLabel is a short state with its severity: ok, busy, warn, bad or idle. Advice belongs in a banner.
+// stateLabel is a short state with its severity: ok, busy, warn, bad or idle. Advice belongs in a
+// banner.
 type stateLabel struct {
 	Mark string
 	Text string
@@ -57,6 +58,7 @@ func groupLabel(g api.Group) stateLabel {
 	case g.Rates.Overflow && !g.Recovery.AtRisk():
 		return stateLabel{"warn", "Resyncing: the write log filled up"}
 	}
+
 	return protectionLabel(g)
 }
 
@@ -90,6 +92,7 @@ func protectionLabel(g api.Group) stateLabel {
 	case g.Rates.CatchUp < 0 && g.Rates.DirtyingBytes > 0:
 		return stateLabel{"warn", "The lag is growing: hosts write " + rateText(g.Rates.DirtyingBytes)}
 	}
+
 	return stateLabel{"busy", "Catching up"}
 }
 
@@ -110,6 +113,7 @@ func diskLabel(d api.Disk) stateLabel {
 	case "failed":
 		return stateLabel{"bad", "failed"}
 	}
+
 	return stateLabel{"busy", "being updated"}
 }
 
@@ -121,6 +125,7 @@ func standbyLabel(g groupView, v api.Volume) stateLabel {
 			best = l
 		}
 	}
+
 	switch {
 	case best.Text != "":
 		return best
@@ -129,6 +134,7 @@ func standbyLabel(g groupView, v api.Volume) stateLabel {
 	case g.Recovery.StandbyRequired && slices.Contains(g.Recovery.Lacking, v.Name):
 		return stateLabel{"bad", "missing"}
 	}
+
 	return stateLabel{"idle", "none"}
 }
 
@@ -171,5 +177,6 @@ func spanText(sec float64) string {
 	case sec < 3650*24*3600:
 		return fmt.Sprintf("%.0f days", d.Hours()/24)
 	}
+
 	return "years"
 }

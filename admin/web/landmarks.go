@@ -24,27 +24,32 @@ func (l landmark) Symbol() string {
 
 func samePoint(a, b api.Point) bool { return a.Timeline == b.Timeline && a.End == b.End }
 
-// landmarks lists the landmarks among a group's points, newest first. Those of a query that fails are left out until it is repeated.
+// landmarks lists the landmarks among a group's points, newest first. Those of a query that fails
+// are left out until it is repeated.
 func (v *visit) landmarks(ctx context.Context, g api.Group, points []api.Snapshot) (out []landmark) {
 	add := func(l landmark) {
 		if !slices.ContainsFunc(out, func(o landmark) bool { return o.Kind == l.Kind && samePoint(o.Point, l.Point) }) {
 			out = append(out, l)
 		}
 	}
+
 	for _, p := range points {
 		if p.Name != "" {
 			add(landmark{"snapshot", "Snapshot " + p.Name, p.Time, p.Point})
 		}
 	}
+
 	plan, drilled := api.PlanOf(v.status.Plans, g.ID)
 	if p := drilled.Passed; !p.Time.IsZero() {
 		add(landmark{"drill", "Passed a drill", p.Time, p})
 	}
+
 	for _, p := range v.passedPoints(ctx, plan, g.ID) {
 		if slices.ContainsFunc(points, func(kept api.Snapshot) bool { return samePoint(kept.Point, p) }) {
 			add(landmark{"drill", "Passed a drill", p.Time, p})
 		}
 	}
+
 	alerts, _ := cachedCall(v, "alerts", pointsEvery, func() (api.Alerts, error) { return v.site.opt.Source.Alerts(), nil })
 	for _, a := range alerts.Items {
 		if a.Rule != api.RuleScrambled || a.Group == "" || !g.Called(a.Group) {
@@ -56,15 +61,18 @@ func (v *visit) landmarks(ctx context.Context, g api.Group, points []api.Snapsho
 		}
 		add(l)
 	}
+
 	slices.SortStableFunc(out, func(a, b landmark) int { return b.At.Compare(a.At) })
 	return out
 }
 
-// passedPoints returns the points from which a machine has passed a drill. Retention may have removed them since.
+// passedPoints returns the points from which a machine has passed a drill. Retention may have
+// removed them since.
 func (v *visit) passedPoints(ctx context.Context, plan, groupID string) (out []api.Point) {
 	if plan == "" {
 		return nil
 	}
+
 	runs, _ := cachedCall(v, "drills", drillsEvery, func() ([]api.Run, error) { return v.site.opt.Source.Runs(ctx, plan) })
 	for _, r := range runs {
 		for _, x := range r.Machines {
@@ -73,5 +81,6 @@ func (v *visit) passedPoints(ctx context.Context, plan, groupID string) (out []a
 			}
 		}
 	}
+
 	return out
 }

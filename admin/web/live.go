@@ -13,14 +13,17 @@ const (
 	livePing  = 5 * time.Second // the longest pause between events; with them, both ends detect a lost connection
 )
 
-// follow streams a page's changes as server-sent events (WHATWG HTML, section 9.2) until the client disconnects or the site stops. A
-// "parts" event carries the parts that changed, "page" tells the browser to reload because the layout changed, and "samples"
-// carries data for the charts. The browser names the layout that it shows, which may be outdated before the stream opens.
+// follow streams a page's changes as server-sent events (WHATWG HTML, section 9.2) until the client
+// disconnects or the site stops. A "parts" event carries the parts that changed, "page" tells the
+// browser to reload because the layout changed, and "samples" carries data for the charts. The
+// browser names the layout that it shows, which may be outdated before the stream opens.
 func (v *visit) follow(w http.ResponseWriter) {
 	out := openStream(w, v.http)
 	defer out.close()
+
 	tick := time.NewTicker(liveEvery)
 	defer tick.Stop()
+
 	seen, shown, quiet := map[string]string{}, v.http.URL.Query().Get("layout"), time.Now()
 	for {
 		parts, err := v.render(v.http.Context())
@@ -28,11 +31,13 @@ func (v *visit) follow(w http.ResponseWriter) {
 			v.site.opt.Fail(v.http, err)
 			return
 		}
+
 		now := v.layout(parts)
 		if shown != "" && shown != now {
 			_ = out.send("page", nil)
 			return
 		}
+
 		shown = now
 		sent, err := v.sendChanges(out, parts, seen)
 		if err == nil && !sent && time.Since(quiet) > livePing {
@@ -44,6 +49,7 @@ func (v *visit) follow(w http.ResponseWriter) {
 		if sent {
 			quiet = time.Now()
 		}
+
 		select {
 		case <-v.http.Context().Done():
 			return
@@ -64,11 +70,13 @@ func (v *visit) sendChanges(out *stream, parts []rendered, seen map[string]strin
 			changed = append(changed, p)
 		}
 	}
+
 	if len(changed) > 0 {
 		if err := out.send("parts", changed); err != nil {
 			return false, err
 		}
 	}
+
 	if v.page.samples == nil {
 		return len(changed) > 0, nil
 	}
@@ -78,7 +86,8 @@ func (v *visit) sendChanges(out *stream, parts []rendered, seen map[string]strin
 	return len(changed) > 0, nil
 }
 
-// layout returns a hash of what a stream cannot update in place: the set of parts, and the page's variant.
+// layout returns a hash of what a stream cannot update in place: the set of parts, and the page's
+// variant.
 func (v *visit) layout(parts []rendered) string {
 	names := idsOf(parts)
 	if v.page.variant != nil {

@@ -24,12 +24,14 @@ func openEvents(t *testing.T, base, path string) <-chan [2]string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.Header.Set("Accept", "text/event-stream")
 	r.Header.Set("Accept-Encoding", "gzip")
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	out := make(chan [2]string, 64)
 	go func() {
 		defer close(out)
@@ -37,6 +39,7 @@ func openEvents(t *testing.T, base, path string) <-chan [2]string {
 		if err != nil {
 			return
 		}
+
 		kind := ""
 		for sc := bufio.NewScanner(z); sc.Scan(); {
 			if k, ok := strings.CutPrefix(sc.Text(), "event: "); ok {
@@ -46,6 +49,7 @@ func openEvents(t *testing.T, base, path string) <-chan [2]string {
 			}
 		}
 	}()
+
 	t.Cleanup(func() {
 		cancel()
 		_ = resp.Body.Close()
@@ -65,11 +69,13 @@ func ids(t *testing.T, data string) []string {
 	return idsOf(parts)
 }
 
-// The stream sends all parts first, then only the changed ones, and ends when the set of parts changes.
+// The stream sends all parts first, then only the changed ones, and ends when the set of parts
+// changes.
 func TestStream(t *testing.T) {
 	f := &fake{status: manyGroups(2)}
 	h := httptest.NewServer(newSite(t, f))
 	t.Cleanup(h.Close)
+
 	events := openEvents(t, h.URL, "/")
 	next := func() (event [2]string) {
 		for event = range events {
@@ -79,18 +85,22 @@ func TestStream(t *testing.T) {
 		}
 		return event
 	}
+
 	first := next()
 	if want := []string{"health", "day-classes", "day-writes", "day-link", "day-lag", "group-g0", "group-g1", "next", "latest"}; first[0] != "parts" || !slices.Equal(ids(t, first[1]), want) {
 		t.Fatalf("first %q, want parts %v", first, want)
 	}
+
 	f.change(func(st *api.Status) {
 		st.Groups = slices.Clone(st.Groups)
 		st.Groups[1].Error = "the link is down"
 	})
+
 	second := next()
 	if got := ids(t, second[1]); !slices.Equal(got, []string{"group-g1"}) || !strings.Contains(second[1], "the link is down") {
 		t.Errorf("after a change of one group: %q", second)
 	}
+
 	f.change(func(st *api.Status) { st.Groups = st.Groups[:1] })
 	if third := next(); third[0] != "page" {
 		t.Errorf("after a group has gone: %q, want page", third)
@@ -105,6 +115,7 @@ func TestStreamOfSettings(t *testing.T) {
 	f := &fake{status: manyGroups(1), viewer: Viewer{Name: "a", Role: RoleAdmin}}
 	h := httptest.NewServer(newSite(t, f))
 	t.Cleanup(h.Close)
+
 	g, v := f.status.Groups[0].ID, f.status.Volumes[0].ID
 	for path, want := range map[string][]string{
 		"/settings":              {"sens-of-" + v, "rule-of-" + g, "mode-of-" + g, "quota-of-" + g, "lock-of-" + g, "alerts", "users", "tokens"},
@@ -116,15 +127,18 @@ func TestStreamOfSettings(t *testing.T) {
 			t.Errorf("%s: first %q, want parts %v", path, first, want)
 		}
 	}
+
 	events := openEvents(t, h.URL, "/settings")
 	<-events
 	f.change(func(st *api.Status) { st.Groups = manyGroups(2).Groups })
+
 	if next := <-events; next[0] != "page" {
 		t.Errorf("after a group was added: %q, want page", next)
 	}
 }
 
-// A page is reloaded if its parts or its forms changed while it had no stream, for example in a hidden tab or during a takeover.
+// A page is reloaded if its parts or its forms changed while it had no stream, for example in a
+// hidden tab or during a takeover.
 func TestStreamOfOutdatedPage(t *testing.T) {
 	for path, change := range map[string]func(*api.Status){
 		"/":     func(st *api.Status) { st.Groups = manyGroups(3).Groups },
@@ -135,11 +149,13 @@ func TestStreamOfOutdatedPage(t *testing.T) {
 		site, page := newSite(t, f), httptest.NewRecorder()
 		h := httptest.NewServer(site)
 		t.Cleanup(h.Close)
+
 		site.ServeHTTP(page, httptest.NewRequest(http.MethodGet, path, nil))
 		layout := regexp.MustCompile(`data-layout="(\w+)"`).FindStringSubmatch(page.Body.String())
 		if layout == nil {
 			t.Fatalf("%s has no layout: %s", path, page.Body)
 		}
+
 		for _, want := range []string{"parts", "page"} {
 			if first := <-openEvents(t, h.URL, path+"?layout="+layout[1]); first[0] != want {
 				t.Errorf("%s: the first event is %q, want %s", path, first, want)
@@ -153,6 +169,7 @@ func TestSamples(t *testing.T) {
 	f := &fake{status: manyGroups(1)}
 	h := httptest.NewServer(newSite(t, f))
 	t.Cleanup(h.Close)
+
 	events := openEvents(t, h.URL, "/volumes/vm0")
 	for e := range events {
 		var s series
@@ -167,6 +184,7 @@ func TestSamples(t *testing.T) {
 			st.Volumes[0].Host.WrittenBytes += 1 << 20
 		})
 	}
+
 	t.Fatal("the stream ended before it told a rate")
 }
 
@@ -174,15 +192,18 @@ func TestSamples(t *testing.T) {
 func TestLongFragment(t *testing.T) {
 	h := httptest.NewServer(newSite(t, &fake{status: manyGroups(1)}))
 	t.Cleanup(h.Close)
+
 	var kinds []string
 	for e := range openEvents(t, h.URL, "/groups/g0/diff?volume=vm0&from=a&to=b") {
 		if kinds = append(kinds, e[0]); e[0] == "content" && !strings.Contains(e[1], "hosts") {
 			t.Errorf("found %s", e[1])
 		}
 	}
+
 	if last := len(kinds) - 1; last < 0 || kinds[last] != "content" {
 		t.Errorf("events %v", kinds)
 	}
+
 	for e := range openEvents(t, h.URL, "/groups/g0/diff?volume=vm0&from=gone") {
 		if e[0] != "progress" && (e[0] != "problem" || !strings.Contains(e[1], "not found")) {
 			t.Errorf("of a point that is gone: %q", e)

@@ -11,7 +11,14 @@ import (
 )
 
 func (s *Site) machinePage() *page {
-	return &page{path: "/machines/{machine}", file: "machine.html", nav: "machines", role: RoleViewer, open: openMachine, parts: machineParts}
+	return &page{
+		path:  "/machines/{machine}",
+		file:  "machine.html",
+		nav:   "machines",
+		role:  RoleViewer,
+		open:  openMachine,
+		parts: machineParts,
+	}
 }
 
 // machineDetail is a machine on its own page.
@@ -47,8 +54,8 @@ func (m machineDetail) HasPoints() bool {
 // CopiedHere reports whether this daemon receives the machine's rounds.
 func (m machineDetail) CopiedHere() bool { return isCopied(m.Own) }
 
-// Restorable reports whether the machine's gateway can put it back to a recovery point. At the standby site, that is the gateway
-// that has taken over its protection.
+// Restorable reports whether the machine's gateway can put it back to a recovery point. At the
+// standby site, that is the gateway that has taken over its protection.
 func (m machineDetail) Restorable() bool {
 	return m.Kind == api.SourceVM && m.State != api.MachineRetired && (!m.Away || m.Protector != "" && m.Protector != m.Home.Gateway)
 }
@@ -62,18 +69,27 @@ func (v *visit) machine() (machineDetail, error) {
 	if err != nil {
 		return machineDetail{}, err
 	}
+
 	name := v.http.PathValue("machine")
 	if opened, ok := v.model.(machineDetail); ok { // its VM may be renamed while the page is open
 		name = opened.GroupID
 	}
+
 	m, err := v.site.opt.Source.MachineStatus(name)
 	if err != nil {
 		return machineDetail{}, err
 	}
+
 	gateway, _, _ := strings.Cut(m.Group, "/")
 	own, _ := v.status.Group(m.GroupID) // a gateway also lists machines that have left it
-	return machineDetail{machineRow: v.machineRow(m), Own: own, Gateway: v.gatewayLink(list, gateway), Viewer: v.viewer,
-		Disks: v.disksOf(own), Retirable: v.status.Role != api.RoleGateway && v.viewer.MayAdminister()}, nil
+	return machineDetail{
+		machineRow: v.machineRow(m),
+		Own:        own,
+		Gateway:    v.gatewayLink(list, gateway),
+		Viewer:     v.viewer,
+		Disks:      v.disksOf(own),
+		Retirable:  v.status.Role != api.RoleGateway && v.viewer.MayAdminister(),
+	}, nil
 }
 
 // chosenPoint returns the recovery point that the request names, or else the newest readable one.
@@ -95,6 +111,7 @@ func openMachine(ctx context.Context, v *visit) error {
 	if err != nil {
 		return err
 	}
+
 	if v.query("point") != "" {
 		if p, err := v.chosenPoint(ctx, m); err != nil {
 			m.Problem = api.ProblemOf(v.explainOutage(err))
@@ -102,33 +119,40 @@ func openMachine(ctx context.Context, v *visit) error {
 			m.Point = &p
 		}
 	}
+
 	if picked := v.pickedTime(ctx, m.GroupID); picked != nil && picked.Stored() {
 		m.Point = &picked.Point
 	} else if picked != nil {
 		m.Unready = true
 	}
+
 	v.title, v.model = m.Title(), m
 	return nil
 }
 
-// machineParts keeps changing figures out of the parts "selected" and "manage", so that their forms are not replaced while in use.
+// machineParts keeps changing figures out of the parts "selected" and "manage", so that their forms
+// are not replaced while in use.
 func machineParts(ctx context.Context, v *visit) ([]part, error) {
 	m, err := v.machine()
 	if err != nil {
 		return []part{{"alerts", "problem", api.ProblemOf(err)}}, nil
 	}
+
 	opened := v.model.(machineDetail)
 	m.Point, m.Problem = opened.Point, opened.Problem
 	m.Unready = opened.Unready
 	g := m.Own
 	g.ID = m.GroupID
+
 	parts := []part{{"alerts", "banners", m.banners(v.status)}, {"activity", "activity", activityOf(v.status, m.GroupID)},
 		{"state", "machinestate", m}, {"actions", "machineactions", m}, {"timeline", "timeline", v.timeline(ctx, g, m.Point)},
 		{"selected", "selectedpoint", m}, {"manage", "managemachine", m}}
+
 	return append(parts, v.journalParts(ctx, g)...), nil
 }
 
-// banners returns the machine's problems. If an incident concerns it, the site's situation takes the place of those that it explains.
+// banners returns the machine's problems. If an incident concerns it, the site's situation takes
+// the place of those that it explains.
 func (m machineDetail) banners(st api.Status) banners {
 	s := situationOf(st)
 	if s == nil || !s.isIncident() || !slices.Contains(s.Machines, m.Name) {
@@ -145,16 +169,31 @@ type restorePreview struct {
 	Request api.MachineRestore
 }
 
-// restoreFragment describes what a restore would do, with the form that carries out exactly that request.
+// restoreFragment describes what a restore would do, with the form that carries out exactly that
+// request.
 func (s *Site) restoreFragment() *page {
-	return &page{path: "/machines/{machine}/restore", file: "restore.html", nav: "machines", role: RoleAdmin, fragment: true,
+	return &page{
+		path:     "/machines/{machine}/restore",
+		file:     "restore.html",
+		nav:      "machines",
+		role:     RoleAdmin,
+		fragment: true,
 		long: func(ctx context.Context, v *visit, _ func(api.Progress)) (any, error) {
 			m, err := v.machine()
 			if err != nil {
 				return nil, err
 			}
-			in := api.MachineRestore{Point: v.query("point"), Digest: v.query("digest"), As: v.query("as"), Start: v.query("start") != "",
-				CompareFirst: v.query("compare_first") != "", Directory: v.query("directory"), Only: v.query("only")}
+
+			in := api.MachineRestore{
+				Point:        v.query("point"),
+				Digest:       v.query("digest"),
+				As:           v.query("as"),
+				Start:        v.query("start") != "",
+				CompareFirst: v.query("compare_first") != "",
+				Directory:    v.query("directory"),
+				Only:         v.query("only"),
+			}
+
 			if in.Point == "" { // the confirmation is for the reviewed point, even if a newer one arrives
 				p, err := v.chosenPoint(ctx, m)
 				if err != nil {
@@ -162,8 +201,10 @@ func (s *Site) restoreFragment() *page {
 				}
 				in.Point, in.Digest = fmt.Sprint(p.Point.End), p.Point.Digest
 			}
+
 			plan, err := s.opt.Source.PreviewRestore(ctx, m.Own.Name, in)
 			in.Stop = plan.Running && in.As == ""
 			return restorePreview{plan, m.Own.Name, in}, err
-		}}
+		},
+	}
 }

@@ -19,7 +19,13 @@ func TestMachinePage(t *testing.T) {
 
 func TestMachineAtTheStandbySite(t *testing.T) {
 	f := withMachines(api.RoleProvider, 1)
-	f.status.Situation = &api.Situation{Stage: api.SiteFailedOver, Level: "warning", Text: "It was failed over.", Machines: []string{"web0"}}
+	f.status.Situation = &api.Situation{
+		Stage:    api.SiteFailedOver,
+		Level:    "warning",
+		Text:     "It was failed over.",
+		Machines: []string{"web0"},
+	}
+
 	f.machines.Hosts = append(f.machines.Hosts, api.MachineHost{Gateway: "dr", Page: "https://dr:8482/"})
 	m, site := &f.machines.Items[0], newSite(t, f)
 	m.Away = true

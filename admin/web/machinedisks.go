@@ -14,7 +14,8 @@ type machineDisk struct {
 	Size         int64
 }
 
-// platformDisks are the names under which a VM's UEFI variables, firmware and TPM are copied. They hold no files.
+// platformDisks are the names under which a VM's UEFI variables, firmware and TPM are copied. They
+// hold no files.
 var platformDisks = []string{"nvram", "uefi", "tpm"}
 
 // appendDisk adds the disk that a volume of a group holds, unless that is one of platformDisks.

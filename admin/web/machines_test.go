@@ -8,13 +8,15 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// expectPage checks that a page has the texts in this order. A text that begins with "!" must occur nowhere.
+// expectPage checks that a page has the texts in this order. A text that begins with "!" must occur
+// nowhere.
 func expectPage(t *testing.T, site http.Handler, path string, texts ...string) {
 	t.Helper()
 	body := get(t, site, path).Body.String()
 	if m := inline.FindString(body); m != "" || strings.Contains(body, "ZgotmplZ") {
 		t.Errorf("%s has inline code %q, or a value that the template has refused", path, m)
 	}
+
 	rest := body
 	for _, text := range texts {
 		if unwanted, ok := strings.CutPrefix(text, "!"); ok {
@@ -70,9 +72,11 @@ func TestOnlyActionsThatApply(t *testing.T) {
 	expectPage(t, site, "/volumes/vm0", "Sensitivity", "!Attach it", "!Grow to", "!Move the volume")
 	expectPage(t, site, "/protect?vm=db", "POST /api/v1/vms", "checked> db", `"joined"> mail`, "it is outdated", `!value="u3"`)
 	f.viewer.Role = RoleOperator
+
 	for _, path := range []string{"/machines/g0/restore?point=500", "/plan-editor?name=shop"} {
 		expectPage(t, site, path, "needs the role admin")
 	}
+
 	f.viewer.Role = RoleViewer
 	for _, path := range []string{"/machines/web0?point=500", "/protect", "/failback?plan=shop"} {
 		expectPage(t, site, path, "you need the role", `!data-call="POST`, "!data-show")
@@ -94,7 +98,14 @@ func TestFailbackPage(t *testing.T) {
 	node.machines.Items[0].Away = true
 	expectPage(t, atNode, "/recovery/shop", path)
 	expectPage(t, atNode, path, "Start failback")
-	runs := []api.FailbackRun{{FailbackScope: api.FailbackScope{Plan: "shop"}, Stage: api.StageWaiting, WaitsFor: []string{"gw1"}, Machines: []api.FailbackMachine{{Name: "web0"}}}}
+
+	runs := []api.FailbackRun{{
+		FailbackScope: api.FailbackScope{Plan: "shop"},
+		Stage:         api.StageWaiting,
+		WaitsFor:      []string{"gw1"},
+		Machines:      []api.FailbackMachine{{Name: "web0"}},
+	}}
+
 	node.failbacks, gateway.failbacks = runs, runs
 	expectPage(t, atNode, path, "https://gw1.example:8480"+path, "Cancel failback", "!Start failback", "!Authorize failback")
 	expectPage(t, atGateway, "/failback?machine=web0", "is powered off", `name="plan" value="shop"`, `value="7/digest"`, `data-confirm="shop"`)

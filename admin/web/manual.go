@@ -50,33 +50,44 @@ func currentName(name string) string {
 }
 
 func (s *Site) manualPage() *page {
-	// The headings get the same anchors as on GitHub. Cell alignment would need inline styles, which the content security policy forbids.
+	// The headings get the same anchors as on GitHub. Cell alignment would need inline styles,
+	// which the content security policy forbids.
 	markdown := goldmark.New(goldmark.WithParserOptions(parser.WithAutoHeadingID()),
 		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignNone))))
-	return &page{path: api.ManualPath + "{file...}", file: "manual.html", nav: "manual", role: RoleViewer,
+	return &page{
+		path: api.ManualPath + "{file...}",
+		file: "manual.html",
+		nav:  "manual",
+		role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
 			name := currentName(v.http.PathValue("file"))
 			source, err := docs.Manual.ReadFile(name)
 			if err != nil {
 				return fmt.Errorf("%w: the manual has no page %s", api.ErrNotFound, name)
 			}
+
 			var html bytes.Buffer
 			tree := markdown.Parser().Parse(text.NewReader(source))
 			resolveLinks(tree, path.Dir(name))
+
 			if err := markdown.Renderer().Render(&html, source, tree); err != nil {
 				return fmt.Errorf("page %s of the manual: %w", name, err)
 			}
+
 			heading, _, _ := strings.Cut(string(source), "\n")
 			v.title, v.model = strings.TrimLeft(heading, "# "), template.HTML(html.String()) //nolint:gosec // embedded text, and goldmark omits raw HTML
 			return nil
-		}}
+		},
+	}
 }
 
-// resolveLinks makes links absolute, because a moved page is also served at its old address. It turns links to files that only the
-// source tree has into plain text. dir is the directory of the page.
+// resolveLinks makes links absolute, because a moved page is also served at its old address. It
+// turns links to files that only the source tree has into plain text. dir is the directory of the
+// page.
 func resolveLinks(n ast.Node, dir string) {
 	for child := n.FirstChild(); child != nil; {
 		next := child.NextSibling()
+
 		if link, ok := child.(*ast.Link); ok && !canFollow(dir, string(link.Destination)) {
 			for link.HasChildren() {
 				n.InsertBefore(n, link, link.FirstChild())
@@ -88,6 +99,7 @@ func resolveLinks(n ast.Node, dir string) {
 			}
 			resolveLinks(child, dir)
 		}
+
 		child = next
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// printedSections are the sections of the guide to which the messages, pages and alert rules of a release refer.
+// printedSections are the sections of the guide to which the messages, pages and alert rules of a
+// release refer.
 var printedSections = []url.URL{
 	{Path: "attach.md", Fragment: "one-writer-at-a-time"},
 	{Path: "console.md", Fragment: "links-to-gateways"},
@@ -23,7 +24,8 @@ var printedSections = []url.URL{
 	{Path: "troubleshooting.md", Fragment: "lag-grows"},
 }
 
-// Every link that can be reached from the index of the manual leads to a page and a heading that the daemon itself serves.
+// Every link that can be reached from the index of the manual leads to a page and a heading that
+// the daemon itself serves.
 func TestManualWorksOffline(t *testing.T) {
 	site := newSite(t, &fake{status: manyGroups(1)})
 	link := regexp.MustCompile(`<a href="([^":]+)"`)
@@ -37,6 +39,7 @@ func TestManualWorksOffline(t *testing.T) {
 			if pages[u.Path] = article; w.Code != http.StatusOK {
 				t.Errorf("%s links to %s, which has status %d", from, u, w.Code)
 			}
+
 			for _, m := range link.FindAllStringSubmatch(article, -1) {
 				next, err := u.Parse(html.UnescapeString(m[1]))
 				if err != nil {
@@ -45,21 +48,26 @@ func TestManualWorksOffline(t *testing.T) {
 				visit(u.Path, next)
 			}
 		}
+
 		if u.Fragment != "" && !strings.Contains(pages[u.Path], ` id="`+u.Fragment+`"`) {
 			t.Errorf("%s links to %s, which has no such heading", from, u)
 		}
 	}
+
 	visit("the navigation", &url.URL{Path: api.ManualPath})
 	for old := range movedPages {
 		visit("an earlier release", &url.URL{Path: api.ManualPath + old})
 	}
+
 	for _, section := range printedSections {
 		section.Path = api.ManualPath + "guide/" + section.Path
 		visit("a released message", &section)
 	}
+
 	for format := range strings.FieldsSeq("admin clone index keys lending meta mirror pack pair recovery rounds store token trace vm write-log") {
 		visit("release 0.3.0", &url.URL{Path: api.ManualPath + "format-" + format + ".md"})
 	}
+
 	if index := pages[api.ManualPath]; pages[api.ManualPath+"runbooks/ransomware.md"] == "" || !strings.Contains(index, "See Contributing, the <a") {
 		t.Errorf("the index must lead to the runbooks, and name CONTRIBUTING.md without a link:\n%s", index)
 	}

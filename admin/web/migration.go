@@ -11,7 +11,11 @@ import (
 )
 
 func (s *Site) migrationsPage() *page {
-	return &page{path: "/migrations", file: "migrations.html", nav: "migrations", role: RoleViewer,
+	return &page{
+		path: "/migrations",
+		file: "migrations.html",
+		nav:  "migrations",
+		role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
 			v.title = "Migration"
 			return nil
@@ -22,17 +26,23 @@ func (s *Site) migrationsPage() *page {
 				return slices.Index(order, a.Migration) - slices.Index(order, b.Migration)
 			})
 			return []part{{"migrations", "migrationlist", list}}, nil
-		}}
+		},
+	}
 }
 
 func (s *Site) migrationPage() *page {
-	return &page{path: "/groups/{group}/migration", file: "migration.html", nav: "migrations", role: RoleViewer,
+	return &page{
+		path: "/groups/{group}/migration",
+		file: "migration.html",
+		nav:  "migrations",
+		role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
 			g, err := v.group()
 			v.title, v.model = "Migration of "+g.Title(), g
 			return err
 		},
-		parts: migrationParts}
+		parts: migrationParts,
+	}
 }
 
 // migrationView is a group with its latest migration.
@@ -77,8 +87,8 @@ func migrationParts(ctx context.Context, v *visit) ([]part, error) {
 	return []part{{"where", "where", m}, {"hint", "hint", m}, {"act", "act", next}, {"steps", "steps", m}}, nil
 }
 
-// migrationActions holds the actions that are available for a migration. It contains no changing figures, so that its forms are replaced only
-// when the actions change.
+// migrationActions holds the actions that are available for a migration. It contains no changing
+// figures, so that its forms are replaced only when the actions change.
 type migrationActions struct {
 	Group     string
 	Volumes   []string
@@ -99,17 +109,27 @@ type migrationActions struct {
 }
 
 func migrationActionsOf(m migrationView) migrationActions {
-	a := migrationActions{Group: m.Group.Name, Volumes: m.Group.Volumes, Disks: len(m.Group.Disks), Moved: m.Group.Moved, Operator: m.Operator, Problem: m.Problem}
+	a := migrationActions{
+		Group:    m.Group.Name,
+		Volumes:  m.Group.Volumes,
+		Disks:    len(m.Group.Disks),
+		Moved:    m.Group.Moved,
+		Operator: m.Operator,
+		Problem:  m.Problem,
+	}
+
 	a.Elsewhere, a.Outage = m.Group.Elsewhere, m.Outage
 	if m.Migration != nil {
 		a.Protect = m.Migration.Protect
 		a.Closed = m.Migration.Closed
 		a.Devices = slices.DeleteFunc(slices.Clone(m.Migration.Disks), func(d api.MigrationDisk) bool { return d.Kind != "block" })
 	}
+
 	if m.Active() {
 		a.State, a.Moved, a.Elsewhere = m.Migration.State, false, nil
 		a.Trial.Volume, a.Trial.Node = m.Migration.Trial()
 	}
+
 	for _, name := range m.Group.Volumes {
 		if !slices.ContainsFunc(m.Group.Disks, func(d api.Disk) bool { return d.Volume == name }) {
 			a.Lacking = append(a.Lacking, name)
@@ -117,5 +137,6 @@ func migrationActionsOf(m migrationView) migrationActions {
 			a.FileOnly = append(a.FileOnly, name)
 		}
 	}
+
 	return a
 }

@@ -12,7 +12,8 @@ type siteScope struct {
 	Volumes  bool // that hosts attach
 }
 
-// OnlyMachines reports whether groups, volumes and point numbers are details that users need not see.
+// OnlyMachines reports whether groups, volumes and point numbers are details that users need not
+// see.
 func (s siteScope) OnlyMachines() bool { return s.Machines && !s.Volumes }
 
 func (v *visit) scope() (s siteScope) {
@@ -50,6 +51,7 @@ func (s layoutData) Navigation() []navEntry {
 	if pairOf(s.Status).Role == api.PairSecondary {
 		return append([]navEntry{pair, events}, last...)
 	}
+
 	out := []navEntry{link("machines", "/machines", "Machines")}
 	storage := link("storage", "/overview", "Storage", link("overview", "/overview", "Overview"), link("volumes", "/volumes", "Volumes"),
 		link("points", "/groups", "Groups"), link("cluster", "/cluster", "Cluster"), link("migrations", "/migrations", "Migration"))
@@ -59,13 +61,16 @@ func (s layoutData) Navigation() []navEntry {
 	case api.RoleGateway:
 		storage.Below = append(storage.Below, pair)
 	}
+
 	if s.Scope.Machines {
 		out = append(out, link("report", "/report", "Report"))
 	}
+
 	jobs, settings := link("jobs", "/jobs", "Jobs"), link("settings", "/settings", "Settings")
 	if s.Scope.OnlyMachines() {
 		storage.Text, storage.Below = "Details", append(storage.Below, jobs, events)
 		return slices.Concat(out, []navEntry{settings, storage}, last)
 	}
+
 	return slices.Concat(out, []navEntry{storage, jobs, events, settings}, last)
 }

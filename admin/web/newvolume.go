@@ -15,7 +15,8 @@ import (
 // candidatesTimeout bounds the time for which a page waits for the nodes' lists of disks.
 const candidatesTimeout = 5 * time.Second
 
-// The sources of a new volume, as values of the query parameter from. Without one, the volume is empty.
+// The sources of a new volume, as values of the query parameter from. Without one, the volume is
+// empty.
 const (
 	fromAdoption = "disk"
 	fromImport   = "copy"
@@ -39,12 +40,14 @@ func openVolumes(ctx context.Context, v *visit) error {
 			continue
 		}
 		form.Groups = append(form.Groups, g)
-		// A group fails over as a whole, so only the first volume goes into the default group without being asked to.
+		// A group fails over as a whole, so only the first volume goes into the default group
+		// without being asked to.
 		isFirst := wanted == "" && g.Name == api.DefaultGroup && len(g.Volumes) == 0
 		if isFirst || g.Name == wanted {
 			form.Group = g.Name
 		}
 	}
+
 	from := v.query("from")
 	switch {
 	case v.atNode() || v.streams():
@@ -58,6 +61,7 @@ func openVolumes(ctx context.Context, v *visit) error {
 	default:
 		form.Offer = diskOfferOf(ctx, v)
 	}
+
 	v.title, v.model = "Volumes", form
 	return nil
 }
@@ -86,8 +90,10 @@ func diskOfferOf(ctx context.Context, v *visit) diskOffer {
 	if !v.viewer.MayAdminister() || v.streams() || v.status.Outage != nil { // a stream does not render the forms
 		return diskOffer{Unknown: true}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, candidatesTimeout)
 	defer cancel()
+
 	all, err := v.site.opt.Source.DiskCandidates(ctx)
 	offer := diskOffer{Unknown: err != nil}
 	for _, c := range all {
@@ -101,5 +107,6 @@ func diskOfferOf(ctx context.Context, v *visit) diskOffer {
 			offer.NoSerial = true
 		}
 	}
+
 	return offer
 }

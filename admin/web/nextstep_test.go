@@ -10,6 +10,7 @@ func TestNextSteps(t *testing.T) {
 	pointsOnly := func(st *api.Status) {
 		st.Disks, st.Groups[0].Recovery = nil, api.Recovery{State: api.RecoveryPointsOnly, Lacking: []string{"vm0"}}
 	}
+
 	for name, c := range map[string]struct {
 		role   api.Role
 		change func(*api.Status)

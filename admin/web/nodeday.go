@@ -8,14 +8,16 @@ import (
 	"github.com/weirstor/weir/admin/classes"
 )
 
-// A node's first page is needed in an emergency, so it neither waits for the journals nor reads all of them at once.
+// A node's first page is needed in an emergency, so it neither waits for the journals nor reads all
+// of them at once.
 const (
 	journalsPerRendering = 4
 	journalsPatience     = 2 * time.Second
 	journalPause         = 2 * time.Second // for each group, until the same journal is read again
 )
 
-// nodeDay is the last day as a node knows it. The journals have what hosts changed, but neither what was sent nor the lag.
+// nodeDay is the last day as a node knows it. The journals have what hosts changed, but neither
+// what was sent nor the lag.
 type nodeDay struct {
 	Capacity capacityCard
 	Journals int // the groups that have one
@@ -24,7 +26,8 @@ type nodeDay struct {
 	Chart    journalChart
 }
 
-// Share returns the changed bytes of a class as a fraction of the total. Zero or unchanged blocks, which that leaves out, count at most as 1.
+// Share returns the changed bytes of a class as a fraction of the total. Zero or unchanged blocks,
+// which that leaves out, count at most as 1.
 func (d nodeDay) Share(row classes.Row) float64 {
 	return min(float64(row.Changed)/float64(max(d.Classes.Total().Changed, 1)), 1)
 }
@@ -44,40 +47,48 @@ func (v *visit) nodeDay(ctx context.Context) nodeDay {
 			groups = append(groups, g.ID)
 		}
 	}
+
 	scale := journalZooms[0]
 	axis := scale.axis(time.Time{}, v.status.Now)
 	if !v.status.Outage.Unreached() {
 		v.readJournals(ctx, groups, axis)
 	}
+
 	d := nodeDay{Capacity: capacityOf(v.status), Journals: len(groups)}
 	sums := make([]api.JournalStep, scale.steps)
 	for i := range sums {
 		sums[i] = api.JournalStep{Changed: map[string]uint64{}}
 	}
+
 	for _, id := range groups {
 		if v.journals[id].steps == nil {
 			d.Unread++
 		}
 		v.journals[id].addTo(sums, axis)
 	}
+
 	var changed []api.ClassTraffic
 	for _, step := range sums {
 		for class, bytes := range step.Changed {
 			changed = append(changed, api.ClassTraffic{Class: class, Changed: bytes})
 		}
 	}
+
 	d.Classes = classes.OfTraffic(changed)
 	d.Chart = journalChartOf(axis, sums)
 	return d
 }
 
-// readJournals renews a few of the readings that are due. After a failure, a group keeps its earlier reading.
+// readJournals renews a few of the readings that are due. After a failure, a group keeps its
+// earlier reading.
 func (v *visit) readJournals(ctx context.Context, groups []string, axis timeAxis) {
 	ctx, cancel := context.WithTimeout(ctx, journalsPatience)
 	defer cancel()
+
 	if v.journals == nil {
 		v.journals = map[string]journalReading{}
 	}
+
 	every := max(journalEvery, time.Duration(len(groups))*journalPause)
 	left := journalsPerRendering
 	for _, id := range groups {
@@ -85,13 +96,16 @@ func (v *visit) readJournals(ctx context.Context, groups []string, axis timeAxis
 		if time.Since(reading.tried) < every {
 			continue
 		}
+
 		steps, err := v.site.opt.Source.JournalActivity(ctx, id, axis.from, axis.slot, journalZooms[0].steps)
 		if err == nil {
 			reading = journalReading{from: axis.from, steps: steps}
 		}
+
 		reading.tried = time.Now()
 		v.journals[id] = reading
 		left--
+
 		if left == 0 || ctx.Err() != nil {
 			return
 		}

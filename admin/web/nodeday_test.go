@@ -34,11 +34,13 @@ func TestNodeReadsFewJournalsAtOnce(t *testing.T) {
 		if d := v.nodeDay(t.Context()); d.Unread != 1 || d.Classes.Total().Changed != journalsPerRendering*4<<20 {
 			t.Errorf("at first, %d are unread, and the total is %+v", d.Unread, d.Classes.Total())
 		}
+
 		v.status.Now = v.status.Now.Add(time.Hour)
 		d := v.nodeDay(t.Context())
 		if d.Unread != 0 || d.Classes.Total().Changed != (journalsPerRendering+1)*4<<20 {
 			t.Errorf("then, %d are unread, and the total is %+v", d.Unread, d.Classes.Total())
 		}
+
 		bars := d.Chart.Bars
 		if earlier, latest := bars[len(bars)-5], bars[len(bars)-1]; len(earlier.Parts) != 2 || len(latest.Parts) != 2 {
 			t.Errorf("the readings are not at their times: %+v, %+v", earlier, latest)

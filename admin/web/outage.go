@@ -10,10 +10,12 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// outagePatience is how long a page waits for its data while the cluster is unreachable. It suffices for the daemon's own state.
+// outagePatience is how long a page waits for its data while the cluster is unreachable. It
+// suffices for the daemon's own state.
 const outagePatience = 500 * time.Millisecond
 
-// limitDuringOutage keeps a page from waiting for an unreachable cluster. Fragments are exempt, because they may do slow local work.
+// limitDuringOutage keeps a page from waiting for an unreachable cluster. Fragments are exempt,
+// because they may do slow local work.
 func (v *visit) limitDuringOutage(ctx context.Context) (context.Context, context.CancelFunc) {
 	if v.status.Outage.Unreached() && !v.page.fragment {
 		return context.WithTimeout(ctx, outagePatience)

@@ -9,12 +9,18 @@ import (
 )
 
 func (s *Site) overviewPage() *page {
-	return &page{path: "/overview", file: "overview.html", nav: "overview", role: RoleViewer,
+	return &page{
+		path: "/overview",
+		file: "overview.html",
+		nav:  "overview",
+		role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
 			v.title = "Overview"
 			return nil
 		},
-		parts: overviewParts, samples: daySamples}
+		parts:   overviewParts,
+		samples: daySamples,
+	}
 }
 
 // groupView is a group on the overview.
@@ -41,7 +47,8 @@ type volumeRow struct {
 	Standby stateLabel // of its best standby disk
 }
 
-// overviewParts shows a few groups as cards, and many groups or any protected machines as one table.
+// overviewParts shows a few groups as cards, and many groups or any protected machines as one
+// table.
 func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	groups := groupViews(v, v.status.Groups...)
 	parts := []part{{"health", "banners", systemBanners(v.status).withServed(v.servedGroups())}}
@@ -50,6 +57,7 @@ func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	if incomplete && isNew {
 		parts = append(parts, part{"next", "nextsteps", steps})
 	}
+
 	parts = append(parts, dayParts(ctx, v)...)
 	switch {
 	case len(groups) == 0 && !incomplete:
@@ -63,6 +71,7 @@ func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 			}
 		}
 	}
+
 	if incomplete && !isNew {
 		parts = append(parts, part{"next", "nextsteps", steps})
 	}
@@ -78,19 +87,29 @@ func groupViews(v *visit, groups ...api.Group) []groupView {
 		volumes[g] = append(volumes[g], volumeRow{Volume: x})
 		groupOf[x.ID] = g
 	}
+
 	for _, d := range v.status.Disks {
 		g := groupOf[d.VolumeID]
 		disks[g] = append(disks[g], d)
 	}
+
 	out := make([]groupView, 0, len(groups))
 	for _, g := range groups {
-		x := groupView{Group: g, Word: groupLabel(g), Waiting: g.Pending.Bytes + g.Pending.ActiveBytes,
-			Link: v.site.history.linkRate(g.ID),
-			Vols: slices.Concat(volumes[g.ID], volumes[g.Name]), Disks: slices.Concat(disks[g.ID], disks[g.Name]), Outage: v.status.Outage != nil,
-			Drill: lastDrillOf(v.status, g)}
+		x := groupView{
+			Group:   g,
+			Word:    groupLabel(g),
+			Waiting: g.Pending.Bytes + g.Pending.ActiveBytes,
+			Link:    v.site.history.linkRate(g.ID),
+			Vols:    slices.Concat(volumes[g.ID], volumes[g.Name]),
+			Disks:   slices.Concat(disks[g.ID], disks[g.Name]),
+			Outage:  v.status.Outage != nil,
+			Drill:   lastDrillOf(v.status, g),
+		}
+
 		if g.Log.BudgetBytes > 0 {
 			x.LogFill = 100 * float64(g.Log.UsedBytes) / float64(g.Log.BudgetBytes)
 		}
+
 		for i := range x.Vols {
 			w := &x.Vols[i]
 			w.Now = v.site.history.volumeRate(w.ID, v.status.Now)
@@ -103,7 +122,9 @@ func groupViews(v *visit, groups ...api.Group) []groupView {
 				x.Unused = ""
 			}
 		}
+
 		out = append(out, x)
 	}
+
 	return out
 }

@@ -24,11 +24,14 @@ type page struct {
 	open func(ctx context.Context, v *visit) error
 	// parts returns the live parts. It is called once a second, and is nil for a static page.
 	parts func(ctx context.Context, v *visit) ([]part, error)
-	// variant, if not nil, names the state on which the content outside the parts depends. The browser reloads the page when it changes.
+	// variant, if not nil, names the state on which the content outside the parts depends. The
+	// browser reloads the page when it changes.
 	variant func(v *visit) string
-	// long replaces parts for a slow operation. It reports progress and returns the data for "content".
+	// long replaces parts for a slow operation. It reports progress and returns the data for
+	// "content".
 	long func(ctx context.Context, v *visit, report func(api.Progress)) (any, error)
-	// samples returns the new chart data since the last call, or nil. The field is nil for a page without charts.
+	// samples returns the new chart data since the last call, or nil. The field is nil for a page
+	// without charts.
 	samples func(v *visit) any
 
 	tmpl templates
@@ -117,11 +120,19 @@ func (s layoutData) Part(id string) template.HTML {
 // serve serves a page as HTML, or its changes as a stream.
 func (s *Site) serve(p *page) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		v := &visit{site: s, http: r, page: p, viewer: s.opt.Viewer(r), status: s.opt.Source.Status(), memory: map[string]cachedResult{}}
+		v := &visit{
+			site:   s,
+			http:   r,
+			page:   p,
+			viewer: s.opt.Viewer(r),
+			status: s.opt.Source.Status(),
+			memory: map[string]cachedResult{},
+		}
 		if v.onlyAtPrimary() {
 			http.Redirect(w, r, pairPath, http.StatusSeeOther)
 			return
 		}
+
 		err := v.begin(r.Context())
 		streams := v.streams()
 		switch {
@@ -134,14 +145,17 @@ func (s *Site) serve(p *page) http.Handler {
 		case err == nil && p.long != nil:
 			v.model, err = p.long(r.Context(), v, func(api.Progress) {})
 		}
+
 		var sh layoutData
 		if err == nil {
 			sh, err = v.show(r.Context())
 		}
+
 		if err != nil {
 			s.serveError(w, v, err)
 			return
 		}
+
 		s.write(w, r, p.tmpl, sh, http.StatusOK, p.fragment)
 	})
 }
@@ -162,10 +176,20 @@ func (v *visit) begin(ctx context.Context) error {
 
 // show renders the parts and the frame around them.
 func (v *visit) show(ctx context.Context) (layoutData, error) {
-	sh := layoutData{Status: v.status, Viewer: v.viewer, Title: v.title, Nav: v.page.nav, Model: v.model, Scope: v.scope(), Back: v.wayBack()}
+	sh := layoutData{
+		Status: v.status,
+		Viewer: v.viewer,
+		Title:  v.title,
+		Nav:    v.page.nav,
+		Model:  v.model,
+		Scope:  v.scope(),
+		Back:   v.wayBack(),
+	}
+
 	if v.page.parts == nil {
 		return sh, nil
 	}
+
 	parts, err := v.render(ctx)
 	sh.Parts, sh.Layout = parts, v.layout(parts)
 	return sh, err
@@ -175,10 +199,12 @@ func (v *visit) show(ctx context.Context) (layoutData, error) {
 func (v *visit) render(ctx context.Context) ([]rendered, error) {
 	ctx, cancel := v.limitDuringOutage(ctx)
 	defer cancel()
+
 	parts, err := v.page.parts(ctx, v)
 	if err != nil {
 		return nil, err
 	}
+
 	out := make([]rendered, 0, len(parts))
 	for _, p := range parts {
 		html, err := execute(v.page.tmpl, p.Template, p.Data)
@@ -187,6 +213,7 @@ func (v *visit) render(ctx context.Context) ([]rendered, error) {
 		}
 		out = append(out, rendered{p.ID, html})
 	}
+
 	return out, nil
 }
 
@@ -196,12 +223,14 @@ func (s *Site) write(w http.ResponseWriter, r *http.Request, t templates, sh lay
 	if fragment {
 		name = "content"
 	}
+
 	html, err := execute(t, name, sh)
 	if err != nil {
 		s.opt.Fail(r, err)
 		http.Error(w, "the page could not be rendered; see the log", http.StatusInternalServerError)
 		return
 	}
+
 	h := w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("Cache-Control", "no-store")
@@ -223,6 +252,16 @@ func (s *Site) serveError(w http.ResponseWriter, v *visit, err error) {
 	if p.Status >= http.StatusInternalServerError && !errors.Is(err, api.ErrUnsupported) && !errors.Is(err, api.ErrUnavailable) {
 		s.opt.Fail(v.http, err)
 	}
-	sh := layoutData{Status: v.status, Viewer: v.viewer, Title: p.Title, Nav: v.page.nav, Model: p, Scope: v.scope(), Back: v.wayBack()}
+
+	sh := layoutData{
+		Status: v.status,
+		Viewer: v.viewer,
+		Title:  p.Title,
+		Nav:    v.page.nav,
+		Model:  p,
+		Scope:  v.scope(),
+		Back:   v.wayBack(),
+	}
+
 	s.write(w, v.http, s.problem, sh, p.Status, v.page.fragment)
 }

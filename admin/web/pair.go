@@ -11,7 +11,11 @@ import (
 const pairPath = "/pair"
 
 func (s *Site) pairPage() *page {
-	return &page{path: pairPath, file: "pair.html", nav: "pair", role: RoleViewer,
+	return &page{
+		path: pairPath,
+		file: "pair.html",
+		nav:  "pair",
+		role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
 			if v.status.Role != api.RoleGateway {
 				return fmt.Errorf("%w: only weir gateway can belong to a pair", api.ErrUnsupported)
@@ -28,7 +32,8 @@ func (s *Site) pairPage() *page {
 		},
 		parts: func(_ context.Context, v *visit) ([]part, error) {
 			return []part{{"pair", "pair", pairOf(v.status)}}, nil
-		}}
+		},
+	}
 }
 
 func pairOf(st api.Status) api.Pair {
@@ -38,7 +43,8 @@ func pairOf(st api.Status) api.Pair {
 	return *st.Pair
 }
 
-// onlyAtPrimary reports whether this is the secondary of a pair, and the page needs the primary's data.
+// onlyAtPrimary reports whether this is the secondary of a pair, and the page needs the primary's
+// data.
 func (v *visit) onlyAtPrimary() bool {
 	return pairOf(v.status).Role == api.PairSecondary && !slices.Contains([]string{"pair", "events", "system", "manual"}, v.page.nav)
 }

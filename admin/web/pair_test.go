@@ -10,8 +10,23 @@ import (
 )
 
 func TestPairPage(t *testing.T) {
-	members := []api.PairMember{{Name: "gw1", Role: api.PairPrimary, Online: true}, {Name: "<gw2>", Role: api.PairSecondary, Online: true}}
-	behind := api.Health{State: api.HealthDegraded, Rule: api.RuleNotPaired, Reason: "the secondary is catching up", Action: api.Step("see", "weir pair status")}
+	members := []api.PairMember{{
+		Name:   "gw1",
+		Role:   api.PairPrimary,
+		Online: true,
+	}, {
+		Name:   "<gw2>",
+		Role:   api.PairSecondary,
+		Online: true,
+	}}
+
+	behind := api.Health{
+		State:  api.HealthDegraded,
+		Rule:   api.RuleNotPaired,
+		Reason: "the secondary is catching up",
+		Action: api.Step("see", "weir pair status"),
+	}
+
 	for _, c := range []struct {
 		pair         *api.Pair
 		want, absent []string
@@ -19,10 +34,24 @@ func TestPairPage(t *testing.T) {
 		{nil, []string{"single gateway", "/pair/init"}, []string{"/pair/switch", "/pair/remove", "/pair/force"}},
 		{&api.Pair{State: api.PairPaired, Role: api.PairPrimary, Takeover: true, Members: members},
 			[]string{"Takeover is possible", "&lt;gw2&gt;", "in sync", "/pair/switch", "/pair/verify", "/pair/remove"}, []string{"/pair/init", "/pair/force"}},
-		{&api.Pair{State: api.PairResyncing, Role: api.PairSecondary, Members: members, Resync: &api.Progress{Done: 1, Total: 4}, Problems: []api.Health{behind}},
+		{&api.Pair{
+			State:    api.PairResyncing,
+			Role:     api.PairSecondary,
+			Members:  members,
+			Resync:   &api.Progress{Done: 1, Total: 4},
+			Problems: []api.Health{behind},
+		},
 			[]string{"Takeover is not possible", "catching up, 25 %", "runbooks/pair.md", "/pair/force"}, []string{"/pair/switch", "/pair/remove"}},
-		{&api.Pair{State: api.PairAlone, Role: api.PairPrimary, Members: members}, []string{"Replace a lost secondary", "/pair/init"}, []string{"/pair/force"}},
-		{&api.Pair{State: api.PairDisconnected, Role: api.PairPrimary, Members: members}, []string{"/pair/force"}, []string{"/pair/init", "/pair/switch"}},
+		{&api.Pair{
+			State:   api.PairAlone,
+			Role:    api.PairPrimary,
+			Members: members,
+		}, []string{"Replace a lost secondary", "/pair/init"}, []string{"/pair/force"}},
+		{&api.Pair{
+			State:   api.PairDisconnected,
+			Role:    api.PairPrimary,
+			Members: members,
+		}, []string{"/pair/force"}, []string{"/pair/init", "/pair/switch"}},
 	} {
 		site := newSite(t, &fake{status: api.Status{Role: api.RoleGateway, Pair: c.pair}})
 		page := get(t, site, pairPath).Body.String()

@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// planEditor is the form of a plan. assets/planform.js applies its fields to Plan, so the settings that have no field are kept.
+// planEditor is the form of a plan. assets/planform.js applies its fields to Plan, so the settings
+// that have no field are kept.
 type planEditor struct {
 	Plan     api.RecoveryPlan
 	Source   string
@@ -44,6 +45,7 @@ func openPlanEditor(ctx context.Context, v *visit) error {
 	if err != nil {
 		return err
 	}
+
 	name, src := cmp.Or(v.query("name"), "site"), v.site.opt.Source
 	e := planEditor{AsFile: v.query("file") != "", Networks: map[string]string{}}
 	var groups []api.PlanGroup
@@ -64,12 +66,14 @@ func openPlanEditor(ctx context.Context, v *visit) error {
 		v.title, e.Source, e.Draft = "New plan "+name, draft.Source, true
 		e.Plan, e.AsFile = *cmp.Or(draft.Plan, &api.RecoveryPlan{}), e.AsFile || draft.Plan == nil
 	}
+
 	e.Plan.Name = name
 	maps.Copy(e.Networks, e.Plan.Networks)
 	list, err := src.MachineList()
 	if err != nil {
 		return fmt.Errorf("listing the machines: %w", err)
 	}
+
 	e.addRows(list, groups, plans.Unplanned)
 	v.model = e
 	return nil
@@ -81,6 +85,7 @@ func (e *planEditor) addRows(list api.MachineList, groups []api.PlanGroup, unpla
 	for _, g := range groups {
 		ids[g.Name] = g.ID
 	}
+
 	add := func(row planRow) {
 		id := cmp.Or(ids[row.Group], row.Group)
 		row.Name = row.Group
@@ -94,22 +99,28 @@ func (e *planEditor) addRows(list api.MachineList, groups []api.PlanGroup, unpla
 			listed[id], e.Rows = true, append(e.Rows, row)
 		}
 	}
+
 	for _, m := range e.Plan.Machines {
 		add(planRow{PlanMachine: m})
 	}
+
 	for _, name := range e.Plan.Exclude {
 		add(planRow{PlanMachine: api.PlanMachine{Group: name}, Excluded: true})
 	}
+
 	for _, name := range unplanned {
 		add(planRow{PlanMachine: api.PlanMachine{Group: name}})
 	}
+
 	last := len(e.Rows) + 1
 	for _, row := range e.Rows {
 		last = max(last, row.Step)
 	}
+
 	if e.Plan.Others != nil {
 		last = max(last, e.Plan.Others.Step)
 	}
+
 	for step := range last {
 		e.Steps = append(e.Steps, step+1)
 	}

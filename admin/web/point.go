@@ -13,7 +13,14 @@ import (
 const pointEvery = 3 * time.Second // interval between cluster queries for one viewer
 
 func (s *Site) pointPage() *page {
-	return &page{path: "/groups/{group}/points/{point}", file: "point.html", nav: "points", role: RoleViewer, open: openPoint, parts: pointParts}
+	return &page{
+		path:  "/groups/{group}/points/{point}",
+		file:  "point.html",
+		nav:   "points",
+		role:  RoleViewer,
+		open:  openPoint,
+		parts: pointParts,
+	}
 }
 
 // pointView is one point.
@@ -44,10 +51,12 @@ func openPoint(ctx context.Context, v *visit) error {
 			view.Moment = m.Points
 		}
 	}
+
 	for i, p := range view.Moment {
 		g, _ := v.status.Group(p.GroupID) // a deleted group keeps the name that its point has
 		view.Moment[i].Group = cmp.Or(g.Title(), p.Group)
 	}
+
 	v.title, v.model = "Point "+view.Key, view
 	return err
 }
@@ -59,34 +68,41 @@ func pointOf(ctx context.Context, v *visit) (pointView, error) {
 	if err != nil {
 		return view, err
 	}
+
 	view.Snapshot, view.Ref = p, p.Group
 	if g, err := v.group(); err == nil && g.Gateway != nil {
 		view.Ref, view.Scope = g.ID, v.status.NameOf(g)+"/"
 	} else if err == nil && slices.ContainsFunc(p.Volumes, func(x api.SnapshotVolume) bool { return !slices.Contains(g.Volumes, x.Name) }) {
 		view.Scope = g.Name + "/"
 	}
+
 	g, _ := v.group() // the points of a deleted group can still be shown
 	view.Of = cmp.Or(g.Title(), p.Group)
 	if g.Protection != nil || g.RoundSeconds > 0 {
 		view.Machine = g.ID
 	}
+
 	view.Revertible = !v.atNode() && !isCopied(g) && !g.Moved && g.Elsewhere == nil
 	for _, x := range p.Volumes {
 		view.Rows = append(view.Rows, pointVolume{x, barOf(x.Chunks)})
 	}
+
 	clones, err := cachedCall(v, "clones", pointEvery, func() ([]api.Clone, error) { return src.Clones(ctx) })
 	if err != nil && !errors.Is(err, api.ErrUnsupported) {
 		return view, err
 	}
+
 	for _, c := range clones {
 		if c.Point.End == p.Point.End && c.Point.Timeline == p.Point.Timeline {
 			view.Clones = append(view.Clones, c)
 		}
 	}
+
 	return view, nil
 }
 
-// pointParts returns the live parts of a point: why it is kept, whether it was verified, its clones, and whether it was deleted.
+// pointParts returns the live parts of a point: why it is kept, whether it was verified, its
+// clones, and whether it was deleted.
 func pointParts(ctx context.Context, v *visit) ([]part, error) {
 	view, err := pointOf(ctx, v)
 	out := pointProblem{Key: view.Key}
@@ -98,6 +114,7 @@ func pointParts(ctx context.Context, v *visit) ([]part, error) {
 	default:
 		v.model = view
 	}
+
 	last, _ := v.model.(pointView) // keep the last state while the cluster is unreachable
 	return []part{{"trouble", "pointtrouble", out}, {"about", "pointabout", last}, {"open", "pointclones", last}}, nil
 }

@@ -39,7 +39,14 @@ type sourceHosts struct {
 }
 
 func (s *Site) protectPage() *page {
-	return &page{path: "/protect", file: "protect.html", nav: "machines", role: RoleViewer, open: openProtect, parts: protectParts}
+	return &page{
+		path:  "/protect",
+		file:  "protect.html",
+		nav:   "machines",
+		role:  RoleViewer,
+		open:  openProtect,
+		parts: protectParts,
+	}
 }
 
 func openProtect(ctx context.Context, v *visit) error {
@@ -58,6 +65,7 @@ func openProtect(ctx context.Context, v *visit) error {
 		}
 		form.Standby = v.usualStandby(ctx)
 	}
+
 	v.title, v.model = "Protect machines", form
 	return nil
 }
@@ -78,16 +86,19 @@ func protectParts(_ context.Context, v *visit) ([]part, error) {
 	if !v.atNode() {
 		return nil, nil
 	}
+
 	list, err := v.site.opt.Source.MachineList()
 	if err != nil {
 		return []part{{"hosts", "problem", api.ProblemOf(err)}}, nil
 	}
+
 	machines, hosts := map[string]int{}, sourceHosts{Complete: true}
 	for _, m := range list.Items {
 		if m.State != api.MachineRetired && !isServed(m) {
 			machines[m.Home.Gateway]++
 		}
 	}
+
 	for _, h := range list.Hosts {
 		n := machines[h.Gateway]
 		if h.Standby && n == 0 {
@@ -98,5 +109,6 @@ func protectParts(_ context.Context, v *visit) ([]part, error) {
 		hosts.Items = append(hosts.Items, sourceHost{v.gatewayLink(list, h.Gateway), n, unprotected, hosts.Complete && !complete})
 		hosts.Complete = hosts.Complete && complete
 	}
+
 	return []part{{"hosts", "sourcehosts", hosts}}, nil
 }

@@ -8,7 +8,8 @@ type machineView struct {
 	Word stateLabel
 }
 
-// lastDrill is the result of a group in the last drill of its recovery plan. Only provider nodes have the plans.
+// lastDrill is the result of a group in the last drill of its recovery plan. Only provider nodes
+// have the plans.
 type lastDrill struct {
 	Plan string // empty if the group is in no plan
 	api.PlanGroup
@@ -39,8 +40,10 @@ func machineLabel(g api.Group) stateLabel {
 	case p.State == api.ProtectionShutOff:
 		return stateLabel{"ok", "Protected; " + p.StateText()}
 	}
+
 	return stateLabel{"ok", "Protected"}
 }
 
-// isCopied reports whether a protector writes the volumes of a group, so that hosts and operators cannot change them.
+// isCopied reports whether a protector writes the volumes of a group, so that hosts and operators
+// cannot change them.
 func isCopied(g api.Group) bool { return g.Protection != nil && !g.Protection.Ended() }

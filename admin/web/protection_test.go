@@ -10,10 +10,30 @@ import (
 func TestProtectedMachines(t *testing.T) {
 	st := manyGroups(3)
 	point := &api.Point{End: 7, Time: st.Now}
-	st.Groups[0].Protection = &api.Protection{Machine: "web", State: api.ProtectionActive, Point: point, PointAge: 12, StandbyState: api.StandbyDisksReady}
-	st.Groups[1].Protection = &api.Protection{Machine: "mail", State: api.ProtectionFirstCopy, Round: &api.RoundProgress{Done: 1 << 20, Total: 4 << 20}}
-	st.Groups[2].Protection = &api.Protection{Machine: "db", State: api.ProtectionOffline, Reason: "no <answer>", Point: point, Overdue: true}
+	st.Groups[0].Protection = &api.Protection{
+		Machine:      "web",
+		State:        api.ProtectionActive,
+		Point:        point,
+		PointAge:     12,
+		StandbyState: api.StandbyDisksReady,
+	}
+
+	st.Groups[1].Protection = &api.Protection{
+		Machine: "mail",
+		State:   api.ProtectionFirstCopy,
+		Round:   &api.RoundProgress{Done: 1 << 20, Total: 4 << 20},
+	}
+
+	st.Groups[2].Protection = &api.Protection{
+		Machine: "db",
+		State:   api.ProtectionOffline,
+		Reason:  "no <answer>",
+		Point:   point,
+		Overdue: true,
+	}
+
 	st.Groups[1].Protection.Reason, st.Groups[1].Recovery.State = "the first copy is running", api.RecoveryFirstSync
+
 	site := newSite(t, &fake{status: st})
 	for path, inOrder := range map[string][]string{
 		"/":          {"Not protected: offline", "no &lt;answer&gt;", "Not protected yet: first copy, 25 %", "none yet", "<span>Protected<", "12s old", "ready"},
@@ -43,7 +63,8 @@ func TestWaitingServerNeedsAttention(t *testing.T) {
 	}
 }
 
-// A provider node shows the last drill of every group, on cards and in the table, also for 40 healthy machines.
+// A provider node shows the last drill of every group, on cards and in the table, also for 40
+// healthy machines.
 func TestLastDrill(t *testing.T) {
 	for _, n := range []int{3, 40} {
 		st := manyGroups(n)
@@ -51,9 +72,22 @@ func TestLastDrill(t *testing.T) {
 		for i := range st.Groups {
 			st.Groups[i].Gateway = &api.GatewayContact{Name: "gw", State: api.GatewayHeard}
 		}
-		st.Plans = []api.PlanSummary{{Name: "shop", Groups: []api.PlanGroup{{ID: "g0", LastDrill: "failed", Drilled: st.Now}, {ID: "g1"}}}}
+
+		st.Plans = []api.PlanSummary{{
+			Name: "shop",
+			Groups: []api.PlanGroup{{
+				ID:        "g0",
+				LastDrill: "failed",
+				Drilled:   st.Now,
+			}, {ID: "g1"}},
+		}}
+
 		page := get(t, newSite(t, &fake{status: st}), "/").Body.String()
-		for text, want := range map[string]int{`href="/recovery/shop" class="failed">failed<`: 1, `href="/recovery/shop">never<`: 1, "in no plan": n - 2} {
+		for text, want := range map[string]int{
+			`href="/recovery/shop" class="failed">failed<`: 1,
+			`href="/recovery/shop">never<`:                 1,
+			"in no plan":                                   n - 2,
+		} {
 			if got := strings.Count(page, text); got != want {
 				t.Errorf("%d groups: the overview has %q %d times, want %d", n, text, got, want)
 			}
@@ -65,7 +99,12 @@ func TestLastDrill(t *testing.T) {
 func TestLagWithinRPOIsProtected(t *testing.T) {
 	g := manyGroups(1).Groups[0]
 	g.LagSeconds, g.Recovery.LagLimitSeconds = 25, 300
-	for gateway, want := range map[string]string{api.GatewayHeard: "Protected", api.GatewayStopped: "Lagging", api.GatewaySilent: "Needs attention"} {
+
+	for gateway, want := range map[string]string{
+		api.GatewayHeard:   "Protected",
+		api.GatewayStopped: "Lagging",
+		api.GatewaySilent:  "Needs attention",
+	} {
 		g.Gateway = &api.GatewayContact{Name: "gw", State: gateway}
 		st := api.Status{Groups: []api.Group{g}}
 		if got := groupRowOf(st, st.Glances()[0]).Word.Text; got != want {

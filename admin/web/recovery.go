@@ -10,7 +10,11 @@ import (
 )
 
 func (s *Site) recoveryPage() *page {
-	return &page{path: "/recovery", file: "recovery.html", nav: "recovery", role: RoleViewer,
+	return &page{
+		path: "/recovery",
+		file: "recovery.html",
+		nav:  "recovery",
+		role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
 			v.title = "Recovery"
 			return nil
@@ -21,7 +25,8 @@ func (s *Site) recoveryPage() *page {
 				return []part{{"problem", "problem", api.ProblemOf(err)}}, nil
 			}
 			return []part{{"plans", "plans", list}}, nil
-		}}
+		},
+	}
 }
 
 func (v *visit) plans(ctx context.Context) (api.PlanList, error) {
@@ -33,12 +38,18 @@ func (v *visit) runs(ctx context.Context) ([]api.Run, error) {
 }
 
 func (s *Site) planPage() *page {
-	return &page{path: "/recovery/{plan}", file: "recovery.html", nav: "recovery", role: RoleViewer, parts: planParts,
+	return &page{
+		path:  "/recovery/{plan}",
+		file:  "recovery.html",
+		nav:   "recovery",
+		role:  RoleViewer,
+		parts: planParts,
 		open: func(ctx context.Context, v *visit) error {
 			v.title = "Plan " + v.http.PathValue("plan")
 			_, err := v.runs(ctx)
 			return err
-		}}
+		},
+	}
 }
 
 // planActions says which operations a plan's page offers.
@@ -65,6 +76,7 @@ func planParts(ctx context.Context, v *visit) ([]part, error) {
 	if err == nil {
 		runs, err = v.runs(ctx)
 	}
+
 	i := slices.IndexFunc(list.Items, func(p api.PlanStatus) bool { return p.Name == v.http.PathValue("plan") })
 	if err == nil && i < 0 {
 		err = fmt.Errorf("%w: the plan has been deleted", api.ErrNotFound)
@@ -72,15 +84,18 @@ func planParts(ctx context.Context, v *visit) ([]part, error) {
 	if err != nil {
 		return []part{{"problem", "problem", api.ProblemOf(err)}}, nil
 	}
+
 	p := list.Items[i]
 	var latest *runView
 	if len(runs) > 0 {
 		latest = v.runView(runs[0])
 	}
+
 	actions, readiness := v.planActions(p, runs), part{"readiness", "readiness", p}
 	if actions.FailedOver {
 		readiness.Template = "nothing"
 	}
+
 	return []part{{"health", "situation", v.nextStep()}, {"latest", "run", latest}, readiness, {"actions", "planactions", actions},
 		{"runs", "runs", runs}, {"source", "plansource", p.Source}}, nil
 }
@@ -96,7 +111,12 @@ func (s *Site) runPage() *page {
 		}
 		return api.Run{}, fmt.Errorf("%w: run %q; only the newest reports of a plan are kept", api.ErrNotFound, v.http.PathValue("run"))
 	}
-	return &page{path: "/recovery/{plan}/runs/{run}", file: "recovery.html", nav: "recovery", role: RoleViewer,
+
+	return &page{
+		path: "/recovery/{plan}/runs/{run}",
+		file: "recovery.html",
+		nav:  "recovery",
+		role: RoleViewer,
 		open: func(ctx context.Context, v *visit) error {
 			v.title = "Report of plan " + v.http.PathValue("plan")
 			_, err := find(ctx, v)
@@ -108,7 +128,8 @@ func (s *Site) runPage() *page {
 				return []part{{"problem", "problem", api.ProblemOf(err)}}, nil
 			}
 			return []part{{"health", "situation", v.nextStep()}, {"report", "run", v.runView(run)}}, nil
-		}}
+		},
+	}
 }
 
 // runView is a run with what the viewer may do with it.

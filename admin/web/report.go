@@ -10,11 +10,17 @@ import (
 const reportEvery = 5 * time.Second
 
 func (s *Site) reportPage() *page {
-	return &page{path: "/report", file: "report.html", nav: "report", role: RoleViewer, parts: reportParts,
+	return &page{
+		path:  "/report",
+		file:  "report.html",
+		nav:   "report",
+		role:  RoleViewer,
+		parts: reportParts,
 		open: func(_ context.Context, v *visit) error {
 			v.title = "Report"
 			return nil
-		}}
+		},
+	}
 }
 
 // reportView is the site report.

@@ -8,7 +8,12 @@ import (
 
 // retireFragment says what retiring a machine deletes and when, with the form that retires it.
 func (s *Site) retireFragment() *page {
-	return &page{path: "/machines/{machine}/retire", file: "retire.html", nav: "machines", role: RoleAdmin, fragment: true,
+	return &page{
+		path:     "/machines/{machine}/retire",
+		file:     "retire.html",
+		nav:      "machines",
+		role:     RoleAdmin,
+		fragment: true,
 		long: func(ctx context.Context, v *visit, _ func(api.Progress)) (any, error) {
 			var in api.MachineRetire
 			if text := v.query("keep_days"); text != "" {
@@ -19,5 +24,6 @@ func (s *Site) retireFragment() *page {
 				in.KeepDays = &days
 			}
 			return s.opt.Source.PreviewRetirement(ctx, v.http.PathValue("machine"), in)
-		}}
+		},
+	}
 }

@@ -29,21 +29,31 @@ func (v *visit) runForm(ctx context.Context, wanted api.Selection) (f runForm, e
 }
 
 func (s *Site) drillPage() *page {
-	return &page{path: "/drill", file: "drill.html", nav: "recovery", role: RoleOperator,
+	return &page{
+		path: "/drill",
+		file: "drill.html",
+		nav:  "recovery",
+		role: RoleOperator,
 		open: func(ctx context.Context, v *visit) error {
 			form, err := v.runForm(ctx, v.requested())
 			v.title, v.model = "Run a drill", form
 			return err
-		}}
+		},
+	}
 }
 
 func (s *Site) movePage() *page {
-	return &page{path: "/move", file: "move.html", nav: "recovery", role: RoleOperator,
+	return &page{
+		path: "/move",
+		file: "move.html",
+		nav:  "recovery",
+		role: RoleOperator,
 		open: func(ctx context.Context, v *visit) error {
 			form, err := v.runForm(ctx, v.requested())
 			failedOver := func(m api.MachineStatus) bool { return m.State == api.MachineFailedOver }
 			form.Selection = selectionOf(slices.DeleteFunc(form.members, failedOver), v.requested())
 			v.title, v.model = "Planned move", form
 			return err
-		}}
+		},
+	}
 }

@@ -55,7 +55,8 @@ func selectionOf(machines []api.MachineStatus, ticked api.Selection) (out select
 	return out
 }
 
-// membersOf returns the machines of a plan that are not retired. A group of attached volumes gets an entry with only its names.
+// membersOf returns the machines of a plan that are not retired. A group of attached volumes gets
+// an entry with only its names.
 func membersOf(p api.PlanSummary, list api.MachineList) (out []api.MachineStatus) {
 	for _, g := range p.Groups {
 		m := api.MachineStatus{Name: g.Name, Group: g.Name, GroupID: g.ID}
@@ -84,10 +85,12 @@ func (v *visit) choosePlan(ctx context.Context, wanted api.Selection) (out planC
 	if err != nil {
 		return out, err
 	}
+
 	list, err := v.site.opt.Source.MachineList()
 	if err != nil {
 		return out, err
 	}
+
 	name, query := v.query("plan"), v.http.URL.Query()
 	for _, p := range plans.Items {
 		members := membersOf(p.PlanSummary, list)
@@ -96,11 +99,13 @@ func (v *visit) choosePlan(ctx context.Context, wanted api.Selection) (out planC
 			out = planChoice{&p, append(out.Links, planLink{p.Name, v.http.URL.Path + "?" + query.Encode()}), members}
 		}
 	}
+
 	switch {
 	case len(out.Links) > 1:
 		return planChoice{Links: out.Links}, nil
 	case out.Plan == nil && name != "":
 		return out, fmt.Errorf("%w: plan %q", api.ErrNotFound, name)
 	}
+
 	return out, nil
 }

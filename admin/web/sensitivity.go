@@ -1,6 +1,7 @@
 package web
 
-// sensitivity describes an encoding setting. Its measured cost is in docs/reference/sizing.md, "Packaging effort".
+// sensitivity describes an encoding setting. Its measured cost is in docs/reference/sizing.md,
+// "Packaging effort".
 type sensitivity struct {
 	Name  string
 	About string

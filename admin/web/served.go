@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// homeName returns the title of a group that is served at the standby site, given the name that it or its record has there. It returns
-// any other name unchanged.
+// homeName returns the title of a group that is served at the standby site, given the name that it
+// or its record has there. It returns any other name unchanged.
 func homeName(groups []api.Group, name string) string {
 	for i := range groups {
 		g := &groups[i]
@@ -44,27 +44,40 @@ func (v *visit) servedGroups() (out []servedGroup) {
 	if !v.atNode() {
 		return nil
 	}
+
 	list, _ := v.site.opt.Source.MachineList() // a daemon that has not started serves nothing
 	for _, m := range list.Items {
 		g, err := v.status.Group(m.GroupID)
 		if err != nil || !isServed(m) {
 			continue
 		}
-		served := servedGroup{ID: g.ID, Name: g.Title(), Volumes: g.Volumes, Gateway: m.Live.ServedBy, Since: m.Live.Since,
-			Planned: m.Live.Planned, Failback: api.FailbackScope{Machine: m.Name}, machine: m.Name}
+
+		served := servedGroup{
+			ID:       g.ID,
+			Name:     g.Title(),
+			Volumes:  g.Volumes,
+			Gateway:  m.Live.ServedBy,
+			Since:    m.Live.Since,
+			Planned:  m.Live.Planned,
+			Failback: api.FailbackScope{Machine: m.Name},
+			machine:  m.Name,
+		}
+
 		if runs := activityOf(v.status, g.ID).Failbacks; len(runs) > 0 {
 			served.Failback = runs[0].FailbackScope
 			served.Running = true
 		}
+
 		out = append(out, served)
 	}
+
 	return out
 }
 
 func isServed(m api.MachineStatus) bool { return m.Kind == "" && canFailBack(m) }
 
-// withServed adds the groups that this site serves, unless the situation is about them. With such groups, the site is not in its normal
-// state, even if it has no problem.
+// withServed adds the groups that this site serves, unless the situation is about them. With such
+// groups, the site is not in its normal state, even if it has no problem.
 func (b banners) withServed(groups []servedGroup) banners {
 	b.Served = groups
 	if s := b.Situation; s != nil && (s.isIncident() || s.Stage == api.SiteMoved) {
@@ -76,7 +89,8 @@ func (b banners) withServed(groups []servedGroup) banners {
 	return b
 }
 
-// strandedGroup returns the group of a gateway that a failback's scope names, if another gateway serves its volumes.
+// strandedGroup returns the group of a gateway that a failback's scope names, if another gateway
+// serves its volumes.
 func (v *visit) strandedGroup(scope api.FailbackScope) (api.Group, bool) {
 	run := latestFailback(v.status.Failbacks, scope)
 	for _, g := range v.status.Groups {
@@ -91,7 +105,8 @@ func (v *visit) strandedGroup(scope api.FailbackScope) (api.Group, bool) {
 	return api.Group{}, false
 }
 
-// servedElsewhere reports, at a gateway, whether another gateway has taken over the attached volumes of a group.
+// servedElsewhere reports, at a gateway, whether another gateway has taken over the attached
+// volumes of a group.
 func servedElsewhere(g api.Group) bool {
 	e := g.Elsewhere
 	return g.Gateway == nil && g.Attached() && e != nil && e.Holder != "" && e.Machine == ""

@@ -17,20 +17,38 @@ func TestServedGroupAtANode(t *testing.T) {
 	g.Name, g.Machine = "home-main", "home-main"
 	g.Gateway = &api.GatewayContact{Name: "gw2", Home: "home/main", State: api.GatewayHeard}
 	st.Volumes[0].GroupID = g.ID
-	f := &fake{status: st, machines: api.MachineList{Items: []api.MachineStatus{
-		{Name: "home-main", GroupID: g.ID, Away: true, Live: api.MachinePlace{ServedBy: "gw2"}}}}}
+
+	f := &fake{
+		status: st,
+		machines: api.MachineList{Items: []api.MachineStatus{
+			{Name: "home-main", GroupID: g.ID, Away: true, Live: api.MachinePlace{ServedBy: "gw2"}}}},
+	}
+
 	site := newSite(t, f)
 	for _, path := range []string{"/", "/machines"} {
 		expectPage(t, site, path, "Group home/main is failed over", "gw2 has served volume vm0", `href="/failback?machine=home-main"`, "!No problems", "!>home-main")
 	}
+
 	for _, path := range []string{"/", "/groups", "/groups/g0", "/volumes", "/volumes/v0", "/migrations", "/groups/g0/migration",
 		"/groups/g0/settings", "/groups/g0/points/9990"} {
 		expectPage(t, site, path, "home/main")
 		expectNoName(t, site, path, "home-main")
 	}
+
 	expectPage(t, site, "/failback?machine=home-main", "Fail back group home/main", "stops serving volume vm0", `data-confirm="home/main"`, "!the machines", "!is lost")
-	f.failbacks = []api.FailbackRun{{FailbackScope: api.FailbackScope{Machine: "home-main"}, Stage: api.StageHeld, Machines: []api.FailbackMachine{
-		{Name: "home-main", GroupID: g.ID, Served: true, Aliases: []string{g.ID, "main", "home/main", "gw2/home-main", "vm0"}}}}}
+
+	f.failbacks = []api.FailbackRun{{
+		FailbackScope: api.FailbackScope{Machine: "home-main"},
+		Stage:         api.StageHeld,
+		Machines: []api.FailbackMachine{
+			{
+				Name:    "home-main",
+				GroupID: g.ID,
+				Served:  true,
+				Aliases: []string{g.ID, "main", "home/main", "gw2/home-main", "vm0"},
+			}},
+	}}
+
 	expectPage(t, site, "/failback?machine=home-main", "stops serving volume vm0", "Failback of group home/main", "!he machines", "!>home-main")
 }
 
@@ -53,12 +71,22 @@ func TestServedGroupAtItsGateway(t *testing.T) {
 	st.Role = api.RoleGateway
 	st.Groups[0].Name, st.Groups[0].ServedFor = "home-main", "home/main"
 	st.Volumes[0].Group = "home-main"
-	site := newSite(t, &fake{status: st, events: []api.Event{{Level: "info", Group: "home-main", Text: "group home-main was created"}}})
+
+	site := newSite(t, &fake{
+		status: st,
+		events: []api.Event{{
+			Level: "info",
+			Group: "home-main",
+			Text:  "group home-main was created",
+		}},
+	})
+
 	for _, path := range []string{"/", "/events", "/volumes", "/volumes/vm0", "/volumes/vm1", "/groups", "/groups/g0", "/migrations",
 		"/groups/g0/migration", "/groups/g0/settings", "/groups/g0/points/9990"} {
 		expectPage(t, site, path, "home/main")
 		expectNoName(t, site, path, "home-main")
 	}
+
 	expectPage(t, site, "/groups/g0", "call it <code>home-main</code>", `data-call="POST /api/v1/groups/home-main/snapshots"`)
 }
 

@@ -11,7 +11,12 @@ import (
 const settingsEvery = 3 * time.Second // interval between cluster queries for one viewer
 
 func (s *Site) settingsPage() *page {
-	return &page{path: "/settings", file: "settings.html", nav: "settings", role: RoleViewer, parts: settingsParts,
+	return &page{
+		path:  "/settings",
+		file:  "settings.html",
+		nav:   "settings",
+		role:  RoleViewer,
+		parts: settingsParts,
 		open: func(ctx context.Context, v *visit) error {
 			view := settingsOf(ctx, v)
 			if len(view.Groups) == 0 || v.atNode() { // otherwise the rule of the only group is all that matters
@@ -20,16 +25,23 @@ func (s *Site) settingsPage() *page {
 			}
 			v.title, v.model = "Settings", view
 			return nil
-		}}
+		},
+	}
 }
 
 func (s *Site) groupSettingsPage() *page {
-	return &page{path: "/groups/{group}/settings", file: "settings.html", nav: "points", role: RoleViewer, parts: settingsParts,
+	return &page{
+		path:  "/groups/{group}/settings",
+		file:  "settings.html",
+		nav:   "points",
+		role:  RoleViewer,
+		parts: settingsParts,
 		open: func(ctx context.Context, v *visit) error {
 			g, err := v.group()
 			v.title, v.model = "Settings of "+g.Title(), settingsOf(ctx, v)
 			return err
-		}}
+		},
+	}
 }
 
 // settingsView is the content of the settings page.
@@ -57,8 +69,8 @@ type groupSetting struct {
 // Counts returns the fields of the form for the retention rule.
 func (g groupSetting) Counts() []keepCount { return keepCounts(&g.Rule) }
 
-// Zone returns the time zone of the group's bandwidth limit. It returns "" for the machine's zone, which the status describes in
-// words.
+// Zone returns the time zone of the group's bandwidth limit. It returns "" for the machine's zone,
+// which the status describes in words.
 func (g groupSetting) Zone() string {
 	if g.Limit == nil || strings.Contains(g.Limit.Zone, " ") {
 		return ""
@@ -77,6 +89,7 @@ func settingsOf(ctx context.Context, v *visit) settingsView {
 	} else if len(v.status.Groups) == 1 && !v.scope().OnlyMachines() {
 		groups = v.status.Groups
 	}
+
 	for _, x := range v.status.Volumes {
 		if len(groups) == 0 || !groups[0].Has(x) {
 			continue
@@ -86,19 +99,21 @@ func settingsOf(ctx context.Context, v *visit) settingsView {
 			view.Volumes = append(view.Volumes, volumeSetting{x.ID, x.Name, p.Sensitivity})
 		}
 	}
+
 	for _, g := range groups {
 		plan, err := cachedCall(v, "retention "+g.ID, settingsEvery, func() (api.RetentionPlan, error) { return src.Retention(ctx, g.ID) })
 		view.Groups = append(view.Groups, groupSetting{g, plan.Retention, err == nil, plan.Default})
 	}
+
 	if v.viewer.MayAdminister() {
 		view.Users, view.Tokens = src.Users(), src.Tokens()
 	}
 	return view
 }
 
-// settingsParts returns the current values, which are shown next to their forms. A new volume or group reloads the page, and so does
-// a retention rule that becomes known, because it gets a form. A rule that is temporarily unknown causes no reload, so that the
-// input in its form is kept.
+// settingsParts returns the current values, which are shown next to their forms. A new volume or
+// group reloads the page, and so does a retention rule that becomes known, because it gets a form.
+// A rule that is temporarily unknown causes no reload, so that the input in its form is kept.
 func settingsParts(ctx context.Context, v *visit) ([]part, error) {
 	view, had := settingsOf(ctx, v), map[string]bool{}
 	if opened, ok := v.model.(settingsView); ok {
@@ -106,10 +121,12 @@ func settingsParts(ctx context.Context, v *visit) ([]part, error) {
 			had[g.ID] = g.Known
 		}
 	}
+
 	var parts []part
 	for _, x := range view.Volumes {
 		parts = append(parts, part{"sens-of-" + x.ID, "sensnow", x})
 	}
+
 	for _, g := range view.Groups {
 		known := "rule-of-"
 		if !g.Known && !had[g.ID] {
@@ -118,9 +135,11 @@ func settingsParts(ctx context.Context, v *visit) ([]part, error) {
 		parts = append(parts, part{known + g.ID, "rulenow", g}, part{"mode-of-" + g.ID, "modenow", g}, part{"quota-of-" + g.ID, "quotanow", g},
 			part{"lock-of-" + g.ID, "locknow", g})
 	}
+
 	if view.OfGroup {
 		return parts, nil
 	}
+
 	parts = append(parts, part{"alerts", "alertsnow", view.Alerts})
 	if v.viewer.MayAdminister() {
 		parts = append(parts, part{"users", "usersnow", view.Users}, part{"tokens", "tokensnow", view.Tokens})

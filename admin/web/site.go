@@ -23,7 +23,8 @@ type Site struct {
 	work    sync.WaitGroup
 }
 
-// Route is a path of the site, in the form of http.ServeMux; the handler finds its wildcards by PathValue.
+// Route is a path of the site, in the form of http.ServeMux; the handler finds its wildcards by
+// PathValue.
 type Route struct {
 	Path    string
 	Handler http.Handler
@@ -36,16 +37,19 @@ func New(ctx context.Context, opt Options) (*Site, error) {
 	if s.assets, err = allAssets(); err != nil {
 		return nil, fmt.Errorf("web: %w", err)
 	}
+
 	s.pages = s.allPages()
 	for _, p := range s.pages {
 		p.tmpl = s.parseOnce(p.file)
 	}
+
 	s.problem = s.parseOnce("problem.html")
 	s.work.Add(1)
 	go func() {
 		defer s.work.Done()
 		s.history.run(ctx, opt.Source.Counters)
 	}()
+
 	return s, nil
 }
 
@@ -66,8 +70,8 @@ func (s *Site) Routes() []Route {
 // templates returns the templates of a page: the layout, what pages share, and its own.
 type templates func() (*template.Template, error)
 
-// parseOnce parses a page's templates when they are first needed. Parsing all pages would be most of the work of a daemon's start, for
-// which hosts wait during a takeover.
+// parseOnce parses a page's templates when they are first needed. Parsing all pages would be most
+// of the work of a daemon's start, for which hosts wait during a takeover.
 func (s *Site) parseOnce(file string) templates {
 	return sync.OnceValues(func() (*template.Template, error) {
 		names := []string{"templates/layout.html", "templates/parts.html", "templates/groupparts.html", "templates/machineparts.html",

@@ -19,13 +19,36 @@ var inline = regexp.MustCompile(`<style|\sstyle=|\son[a-z]+=|javascript:|<script
 func TestPages(t *testing.T) {
 	st := manyGroups(3)
 	st.Groups[1].Migration, st.Groups[2].Migration = "following", "aborted"
-	st.Space = []api.Space{{Path: "/srv/standby", Uses: []string{api.SpaceStandby}, SizeBytes: 100 << 30, FreeBytes: 9 << 30, GrowthBytes: 1 << 15, FullSeconds: 9 << 15}}
+
+	st.Space = []api.Space{{
+		Path:        "/srv/standby",
+		Uses:        []string{api.SpaceStandby},
+		SizeBytes:   100 << 30,
+		FreeBytes:   9 << 30,
+		GrowthBytes: 1 << 15,
+		FullSeconds: 9 << 15,
+	}}
+
 	st.Store = &api.Store{DiskBytes: 100 << 30, FreeBytes: 25 << 30}
-	st.Cluster = &api.Cluster{Leader: "p1", Nodes: []api.Node{{Name: "p1", Leader: true, Voter: true, Reachable: true}, {Name: "p2", Voter: true}, {Name: "p3", Reachable: true}}}
+
+	st.Cluster = &api.Cluster{
+		Leader: "p1",
+		Nodes: []api.Node{{
+			Name:      "p1",
+			Leader:    true,
+			Voter:     true,
+			Reachable: true,
+		}, {Name: "p2", Voter: true}, {Name: "p3", Reachable: true}},
+	}
+
 	st.Cluster.Faults = []api.ClusterFault{{Kind: api.FaultNodeDown, Node: "p2", Action: "weir cluster replace p2"}}
-	f := &fake{status: st, sessions: []api.Session{{Volume: "vm1@point", Remote: "10.0.0.7:5", Door: "iscsi"}},
+	f := &fake{
+		status:    st,
+		sessions:  []api.Session{{Volume: "vm1@point", Remote: "10.0.0.7:5", Door: "iscsi"}},
 		decisions: []api.Decision{{Offset: 1 << 39, Length: 4096, Class: "SmallData"}},
-		events:    []api.Event{{Seq: 1, Level: "warning", Text: "first"}, {Seq: 2, Level: "info", Text: "second"}}}
+		events:    []api.Event{{Seq: 1, Level: "warning", Text: "first"}, {Seq: 2, Level: "info", Text: "second"}},
+	}
+
 	site := newSite(t, f)
 	for _, c := range []struct {
 		path string
@@ -65,11 +88,13 @@ func TestPages(t *testing.T) {
 		if w.Code != http.StatusOK {
 			t.Errorf("%s: %d: %s", c.path, w.Code, body)
 		}
+
 		for _, s := range c.want {
 			if !strings.Contains(body, s) {
 				t.Errorf("%s lacks %q", c.path, s)
 			}
 		}
+
 		if m := inline.FindString(body); m != "" {
 			t.Errorf("%s has %q, which the content security policy forbids", c.path, m)
 		}
@@ -109,27 +134,38 @@ func TestRolesAndEmptyStates(t *testing.T) {
 			t.Errorf("%s: a viewer is shown a form, or not who is logged in", path)
 		}
 	}
+
 	for _, path := range []string{"/groups/g0/points/9990/files?volume=vm0", "/groups/g0/diff?volume=vm0&from=9990", "/audit"} {
 		if w := get(t, site, path); w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), "role") {
 			t.Errorf("%s: a viewer gets %d", path, w.Code)
 		}
 	}
+
 	f.change(func(st *api.Status) {
 		*st = api.Status{Role: api.RoleProvider, Health: st.Health, Addresses: api.Addresses{Provider: "p1:7000"}}
 	})
+
 	if body := get(t, site, "/").Body.String(); !strings.Contains(body, "It joins with a token") {
 		t.Error("an empty provider does not say how a gateway joins")
 	}
+
 	f.change(func(st *api.Status) {
-		*st = api.Status{Role: api.RoleAll, Health: st.Health, Groups: []api.Group{{ID: "g", Name: "main", Replication: "on"}}}
+		*st = api.Status{
+			Role:   api.RoleAll,
+			Health: st.Health,
+			Groups: []api.Group{{ID: "g", Name: "main", Replication: "on"}},
+		}
 	})
+
 	if body := get(t, site, "/").Body.String(); !strings.Contains(body, "Enroll a server") {
 		t.Error("an empty gateway does not say how a volume is made")
 	}
+
 	f.change(func(st *api.Status) { st.Volumes = []api.Volume{{ID: "v", Name: "vm9", Group: "main"}} })
 	if body := get(t, site, "/").Body.String(); !strings.Contains(body, "How to attach vm9") {
 		t.Error("a gateway that nobody uses does not say how a volume is attached")
 	}
+
 	f.change(func(st *api.Status) { st.Volumes[0].Host.ReadOps = 1 })
 	if body := get(t, site, "/").Body.String(); strings.Contains(body, "How to attach vm9") {
 		t.Error("a volume that a host uses is said to be unused")
@@ -143,12 +179,14 @@ func TestAssets(t *testing.T) {
 	if len(found) < 5 {
 		t.Fatalf("the page names %d assets", len(found))
 	}
+
 	for _, m := range found {
 		plain, zip := get(t, site, m[1]), get(t, site, m[1], "Accept-Encoding", "br, gzip")
 		z, err := gzip.NewReader(zip.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		b, err := io.ReadAll(z)
 		if err != nil || string(b) != plain.Body.String() || plain.Code != http.StatusOK || len(b) == 0 {
 			t.Errorf("%s: %d, %d and %d bytes, %v", m[1], plain.Code, plain.Body.Len(), len(b), err)
@@ -160,6 +198,7 @@ func TestAssets(t *testing.T) {
 			t.Errorf("%s: %d to one who has it", m[1], w.Code)
 		}
 	}
+
 	if w := get(t, site, "/assets/style.css", "Accept-Encoding", "gzip;q=0"); w.Header().Get("Content-Encoding") != "" {
 		t.Error("compressed although it was refused")
 	}

@@ -6,7 +6,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// providerLabel returns a group's state as a provider sees it. The group counts as up to date only while its gateway reports that.
+// providerLabel returns a group's state as a provider sees it. The group counts as up to date only
+// while its gateway reports that.
 func providerLabel(g api.Group) stateLabel {
 	c := g.Gateway
 	contact := sentence(c.Text())
@@ -27,6 +28,7 @@ func providerLabel(g api.Group) stateLabel {
 	case g.LagUnknown:
 		return stateLabel{"busy", contact + ", but does not report this group's lag"}
 	}
+
 	return protectionLabel(g)
 }
 

@@ -18,11 +18,13 @@ func wantPages(t *testing.T, st api.Status, pages map[string][]string, forbidden
 		if w.Code != http.StatusOK {
 			t.Errorf("%s: %d: %s", path, w.Code, w.Body)
 		}
+
 		for _, s := range texts {
 			if !strings.Contains(w.Body.String(), s) {
 				t.Errorf("%s lacks %q", path, s)
 			}
 		}
+
 		for _, s := range forbidden {
 			if strings.Contains(w.Body.String(), s) {
 				t.Errorf("%s says %q", path, s)
@@ -37,6 +39,7 @@ func TestPagesInAnOutage(t *testing.T) {
 	g := &st.Groups[0]
 	g.CutOff, g.LagSeconds, g.Rates.Overflow, g.Error = true, 69, true, "rpc error"
 	g.Recovery.StandbyUnknown, g.Recovery.Loss.Seconds = true, 69
+
 	wantPages(t, st, map[string][]string{
 		"/":                    {"No provider is reachable", "up to 1m9s", "<dd>unknown</dd>", "more than"},
 		"/groups/g0":           {"12</strong> points when last seen"},
@@ -52,10 +55,20 @@ func TestPagesOfAProvider(t *testing.T) {
 	for i := range st.Groups {
 		st.Groups[i].Name, st.Volumes[i].Group, st.Volumes[i].GroupID = "main", "main", st.Groups[i].ID
 	}
+
 	slow, dead := &st.Groups[0], &st.Groups[1]
 	slow.Gateway, slow.LagSeconds = &api.GatewayContact{Name: "slow", State: api.GatewayHeard}, 42
-	dead.Gateway = &api.GatewayContact{Name: "dead", State: api.GatewaySilent, Heard: time.Now(), UnheardSeconds: 70, PointAgeSeconds: 75}
+
+	dead.Gateway = &api.GatewayContact{
+		Name:            "dead",
+		State:           api.GatewaySilent,
+		Heard:           time.Now(),
+		UnheardSeconds:  70,
+		PointAgeSeconds: 75,
+	}
+
 	dead.LagUnknown, dead.Recovery.Loss = true, api.Loss{Known: true, Seconds: 600, AsOf: time.Now()}
+
 	wantPages(t, st, map[string][]string{
 		"/":                      {"42 s of lag at gateway slow", "Gateway dead has been unreachable for 1m10s", "up to 10m0s", "as of the last contact", "1 of 1"},
 		"/volumes":               {"dead/main", `href="/volumes/v1"`},

@@ -6,7 +6,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// situation is the first banner: the state of the site in one sentence, with the button for the next step.
+// situation is the first banner: the state of the site in one sentence, with the button for the
+// next step.
 type situation struct {
 	api.Situation
 	Mark         string
@@ -15,7 +16,8 @@ type situation struct {
 
 var situationMarks = map[string]string{"info": "busy", "warning": "warn", "error": "bad"}
 
-// situationOf returns nil if the daemon states no situation, or if its first step need not be to protect a VM.
+// situationOf returns nil if the daemon states no situation, or if its first step need not be to
+// protect a VM.
 func situationOf(st api.Status) *situation {
 	if st.Situation == nil || st.Situation.Stage == api.SiteEmpty && (st.Role != api.RoleProvider || len(st.Groups) == 0) {
 		return nil
@@ -42,26 +44,31 @@ func (s *situation) banners(st api.Status) banners {
 			others = append(others, a)
 		}
 	}
+
 	// The health repeats an incident. If it has another cause, that cause's alert gets a banner.
 	shown, folded := st.Health, api.Health{}
 	if s.isIncident() {
 		shown, folded = folded, shown
 	}
+
 	for _, b := range bannersOf(folded, explained).Notices {
 		b.ID, b.OffersFailover = "explained-"+b.ID, false
 		s.Consequences = append(s.Consequences, b)
 	}
+
 	out := bannersOf(shown, others)
 	if s.Stage == api.SiteAtRisk && len(out.Notices) > 0 { // the banners below have the cause and the advice
 		if s.Advice = ""; s.Link == "/events" {
 			s.Label = ""
 		}
 	}
+
 	out.Situation = s
 	return out
 }
 
-// nextStep returns the situation for a page on which a step ends. It has no button that leads to the same page.
+// nextStep returns the situation for a page on which a step ends. It has no button that leads to
+// the same page.
 func (v *visit) nextStep() *situation {
 	s := situationOf(v.status)
 	if s != nil && s.Link == v.ownAddress() {

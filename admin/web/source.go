@@ -8,12 +8,14 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Source provides the data for the pages. Its methods must be safe for concurrent use. Errors wrap the sentinels of admin/api, and a
-// method that the daemon's role does not offer returns api.ErrUnsupported.
+// Source provides the data for the pages. Its methods must be safe for concurrent use. Errors wrap
+// the sentinels of admin/api, and a method that the daemon's role does not offer returns
+// api.ErrUnsupported.
 type Source interface {
 	// Status may be some hundred milliseconds old; the caller must not change it.
 	Status() api.Status
-	// Counters returns only the fields of the status that the history samples. It is cheap even with many groups and volumes.
+	// Counters returns only the fields of the status that the history samples. It is cheap even
+	// with many groups and volumes.
 	Counters() api.Status
 	// Events returns the kept events with a number above seq, oldest first.
 	Events(seq uint64) []api.Event
@@ -26,18 +28,21 @@ type Source interface {
 	SourceDisks(ctx context.Context) ([]api.GatewayDisk, error)
 	DiskCandidates(ctx context.Context) ([]api.DiskCandidate, error)
 	Packaging(ctx context.Context, volume string) (api.Packaging, error)
-	// Decisions lists the latest encoding decisions for [off, off+n) of a volume, at most limit. n = 0 means to the end.
+	// Decisions lists the latest encoding decisions for [off, off+n) of a volume, at most limit. n
+	// = 0 means to the end.
 	Decisions(ctx context.Context, volume string, off, n int64, limit int) ([]api.Decision, error)
 	TopFiles(ctx context.Context, volume string, limit int) (api.TopFiles, error)
 	ExplainLag(ctx context.Context, group string) (api.Lag, error)
 
 	// Snapshots lists the kept points of a group, newest first.
 	Snapshots(ctx context.Context, group string) ([]api.Snapshot, error)
-	// SnapshotsBefore lists at most limit points, numbered below before unless before is 0. more reports that there are older ones.
+	// SnapshotsBefore lists at most limit points, numbered below before unless before is 0. more
+	// reports that there are older ones.
 	SnapshotsBefore(ctx context.Context, group string, before uint64, limit int) (list []api.Snapshot, more bool, err error)
 	PointOutline(ctx context.Context, group string) (api.PointOutline, error)
 	Snapshot(ctx context.Context, group, point string) (api.Snapshot, error)
-	// SnapshotAt previews the point that a time selects. With a usable Journal, the result is only the nearest stored point.
+	// SnapshotAt previews the point that a time selects. With a usable Journal, the result is only
+	// the nearest stored point.
 	SnapshotAt(ctx context.Context, group string, t time.Time) (api.Snapshot, error)
 	JournalActivity(ctx context.Context, group string, from time.Time, step time.Duration, steps int) ([]api.JournalStep, error)
 	// Moment returns a point and those that were made together with it.
@@ -45,7 +50,8 @@ type Source interface {
 	Clones(ctx context.Context) ([]api.Clone, error)
 	Retention(ctx context.Context, group string) (api.RetentionPlan, error)
 	Defaults(ctx context.Context) (api.Defaults, error)
-	// PreviewDefaults and PreviewRetirement describe what a request would delete. They change nothing.
+	// PreviewDefaults and PreviewRetirement describe what a request would delete. They change
+	// nothing.
 	PreviewDefaults(ctx context.Context, in api.DefaultsSet) (api.Defaults, error)
 	PreviewRetirement(ctx context.Context, machine string, in api.MachineRetire) (api.Retirement, error)
 	Diff(ctx context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error)
@@ -75,7 +81,8 @@ type Source interface {
 	HostVMs(ctx context.Context, uri string) (api.HostVMs, error)
 	// FailbackRuns lists the latest failbacks, the newest first.
 	FailbackRuns(ctx context.Context) ([]api.FailbackRun, error)
-	// PreviewRestore and PreviewFailback describe what a request would do to a gateway's host. They change nothing.
+	// PreviewRestore and PreviewFailback describe what a request would do to a gateway's host. They
+	// change nothing.
 	PreviewRestore(ctx context.Context, machine string, in api.MachineRestore) (api.MachineRestored, error)
 	PreviewFailback(ctx context.Context, scope api.FailbackScope, dir string) (api.FailbackRun, error)
 	// PreviewLostFailback does the same for a failback without the gateway that serves the volumes.
@@ -104,7 +111,8 @@ var roleNames = [...]string{"none", "viewer", "operator", "admin"}
 
 func (r Role) String() string { return roleNames[r] }
 
-// MayOperate reports whether the user may create, change and delete resources, and read their content.
+// MayOperate reports whether the user may create, change and delete resources, and read their
+// content.
 func (v Viewer) MayOperate() bool { return v.Role >= RoleOperator }
 
 // MayAdminister reports whether the person may change users and settings.

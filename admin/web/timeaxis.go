@@ -16,7 +16,8 @@ type timeAxis struct {
 	slot     time.Duration
 }
 
-// axisOf returns an axis that includes both times. Its slots begin at round times, so that a new point does not regroup the others.
+// axisOf returns an axis that includes both times. Its slots begin at round times, so that a new
+// point does not regroup the others.
 func axisOf(first, last time.Time) timeAxis {
 	span := max(last.Sub(first), axisMin)
 	slot := roundStep(span / (slotsMax - 2))
@@ -65,7 +66,9 @@ func (a timeAxis) ticks() (out []tick) {
 		case wall%day == 0:
 			layout = "2 Jan"
 		}
-		// A label at the edge would be cut off, and a time that the clocks have skipped would repeat another.
+
+		// A label at the edge would be cut off, and a time that the clocks have skipped would
+		// repeat another.
 		if x := a.percent(t); x > 4 && x < 96 && (len(out) == 0 || x > out[len(out)-1].X) {
 			out = append(out, tick{x, t.Format(layout)})
 		}

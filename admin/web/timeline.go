@@ -21,7 +21,8 @@ const (
 	barHeightMax   = 80  // pixels
 )
 
-// period is a length of the timeline that a user can choose. The length 0 stands for the whole history.
+// period is a length of the timeline that a user can choose. The length 0 stands for the whole
+// history.
 type period struct {
 	Name   string
 	length time.Duration
@@ -29,7 +30,8 @@ type period struct {
 
 var periods = []period{{"Hour", time.Hour}, {"Day", day}, {"Week", 7 * day}, {"Month", 31 * day}, {"All", 0}}
 
-// timeline shows the recovery points of a machine or a group on a time axis. The query parameters period and until choose the section.
+// timeline shows the recovery points of a machine or a group on a time axis. The query parameters
+// period and until choose the section.
 type timeline struct {
 	All, Named     int
 	Oldest, Newest time.Time
@@ -88,19 +90,23 @@ func (v *visit) timeline(ctx context.Context, g api.Group, selected *api.Snapsho
 	if v.status.Outage.Unreached() {
 		return timeline{Problem: api.ProblemOf(outageError(v.status.Outage))}
 	}
+
 	if !v.streams() { // an outage may not have been detected yet, and the stream supplies what is missing
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, outagePatience)
 		defer cancel()
 	}
+
 	outline, err := cachedCall(v, "outline", pointsEvery, func() (api.PointOutline, error) { return v.site.opt.Source.PointOutline(ctx, g.ID) })
 	if err != nil {
 		return timeline{Loading: ctx.Err() != nil, Problem: api.ProblemOf(err)}
 	}
+
 	points := slices.DeleteFunc(slices.Clone(outline.Points), func(p api.Snapshot) bool { return p.Time.IsZero() })
 	if len(points) == 0 {
 		return timeline{}
 	}
+
 	out := timeline{All: outline.All, Named: outline.Named}
 	axis := out.chooseSection(v, points, selected)
 	if out.Sampled = outline.All > len(points) && len(points) > slotsMax; out.Sampled {
@@ -110,6 +116,7 @@ func (v *visit) timeline(ctx context.Context, g api.Group, selected *api.Snapsho
 		}
 		points = append(points, more...)
 	}
+
 	slices.SortStableFunc(points, func(a, b api.Snapshot) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.Number, a.Number)) })
 	points = slices.CompactFunc(points, func(a, b api.Snapshot) bool { return samePoint(a.Point, b.Point) })
 	marks := v.landmarks(ctx, g, points)
@@ -120,11 +127,13 @@ func (v *visit) timeline(ctx context.Context, g api.Group, selected *api.Snapsho
 	return out
 }
 
-// chooseSection returns the axis that the request asks for, and sets the links to other sections. A selected point is always on it.
+// chooseSection returns the axis that the request asks for, and sets the links to other sections. A
+// selected point is always on it.
 func (t *timeline) chooseSection(v *visit, points []api.Snapshot, selected *api.Snapshot) timeAxis {
 	byTime := func(a, b api.Snapshot) int { return a.Time.Compare(b.Time) } // a provider's clock may have gone back
 	oldest, newest := slices.MinFunc(points, byTime).Time, slices.MaxFunc(points, byTime).Time
 	t.Oldest, t.Newest, t.section = oldest, newest, url.Values{}
+
 	name, end := v.requestedSection(points)
 	var length time.Duration
 	for _, p := range periods {
@@ -137,9 +146,11 @@ func (t *timeline) chooseSection(v *visit, points []api.Snapshot, selected *api.
 			t.Periods = append(t.Periods, timelineLink{"period-" + p.Name, p.Name, path, current})
 		}
 	}
+
 	if length == 0 {
 		return axisOf(oldest, newest)
 	}
+
 	until := newest
 	if seconds, err := strconv.ParseInt(end, 10, 64); err == nil {
 		until = time.Unix(min(max(seconds, oldest.Unix()), newest.Unix()), 0)
@@ -147,6 +158,7 @@ func (t *timeline) chooseSection(v *visit, points []api.Snapshot, selected *api.
 	if selected != nil && !axisOf(until.Add(-length), until).contains(selected.Time) {
 		until = selected.Time.Add(min(length/2, newest.Sub(selected.Time)))
 	}
+
 	axis := axisOf(until.Add(-length), until)
 	t.section = url.Values{"period": {name}, "until": {fmt.Sprint(until.Unix())}}
 	if oldest.Before(axis.from) {
@@ -158,7 +170,8 @@ func (t *timeline) chooseSection(v *visit, points []api.Snapshot, selected *api.
 	return axis
 }
 
-// requestedSection returns the parameters period and until. Addresses of release 0.4.0 have the number of a later point instead.
+// requestedSection returns the parameters period and until. Addresses of release 0.4.0 have the
+// number of a later point instead.
 func (v *visit) requestedSection(points []api.Snapshot) (name, until string) {
 	before, _ := strconv.ParseUint(v.query("before"), 10, 64) // 0 matches no point
 	if i := slices.IndexFunc(points, func(p api.Snapshot) bool { return p.Number < before }); i >= 0 {
@@ -171,8 +184,9 @@ func (t *timeline) addMove(id, text, path string) {
 	t.Moves = append(t.Moves, timelineLink{ID: id, Text: text, Path: path})
 }
 
-// fillGaps reads the points that a sample leaves out wherever a slot would wrongly appear empty, and around the selected point. The
-// sample is spread evenly by count, so it lacks most of the old points, which retention has thinned out.
+// fillGaps reads the points that a sample leaves out wherever a slot would wrongly appear empty,
+// and around the selected point. The sample is spread evenly by count, so it lacks most of the old
+// points, which retention has thinned out.
 func (s *Site) fillGaps(ctx context.Context, groupID string, sample []api.Snapshot, axis timeAxis, selected *api.Snapshot) (out []api.Snapshot, err error) {
 	before := sample[0].Number
 	for i, older := range sample[1:] {
@@ -188,12 +202,14 @@ func (s *Site) fillGaps(ctx context.Context, groupID string, sample []api.Snapsh
 			}
 		}
 	}
+
 	return out, nil
 }
 
 // draw sets the axis and the bars. The points are sorted newest first.
 func (t *timeline) draw(axis timeAxis, points []api.Snapshot, marks []landmark, selected *api.Snapshot) {
 	t.From, t.To, t.Ticks, t.Width = axis.from, axis.to, axis.ticks(), axis.percent(axis.from.Add(axis.slot))
+
 	for _, p := range slices.Backward(points) {
 		if !axis.contains(p.Time) {
 			continue
@@ -201,16 +217,19 @@ func (t *timeline) draw(axis timeAxis, points []api.Snapshot, marks []landmark, 
 		if x := axis.percent(p.Time.Truncate(axis.slot)); len(t.Bars) == 0 || x > t.Bars[len(t.Bars)-1].X {
 			t.Bars = append(t.Bars, pointBar{X: x})
 		}
+
 		bar := &t.Bars[len(t.Bars)-1]
 		bar.Snapshot, bar.Sent, t.Largest = p, max(bar.Sent, p.PackBytes), max(t.Largest, p.PackBytes)
 		bar.Trouble = bar.Trouble || p.Lost || p.Stalled || p.Damaged || p.Suspect
 		bar.Selected = bar.Selected || selected != nil && samePoint(selected.Point, p.Point)
+
 		for _, l := range marks {
 			if samePoint(l.Point, p.Point) && !slices.ContainsFunc(bar.Marks, func(o landmark) bool { return o.Kind == l.Kind }) {
 				bar.Marks = append(bar.Marks, l)
 			}
 		}
 	}
+
 	for i, bar := range t.Bars { // on a linear scale, the first copy would flatten all other bars
 		t.Bars[i].Height = math.Round(barHeightMax * max(math.Sqrt(float64(bar.Sent)/float64(max(t.Largest, 1))), 0.1))
 	}

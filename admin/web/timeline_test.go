@@ -17,12 +17,23 @@ func TestTimeline(t *testing.T) {
 	passed := all[5].Point
 	passed.Time = all[5].Time
 	f.status.Plans = []api.PlanSummary{{Name: "shop", Groups: []api.PlanGroup{{ID: "g0", Passed: passed}}}}
-	f.alerts = []api.Alert{{Rule: api.RuleScrambled, Group: "web0", Since: all[2].Time.Add(time.Second)}, {Rule: api.RuleScrambled, Group: "other", Since: all[3].Time}}
+
+	f.alerts = []api.Alert{{
+		Rule:  api.RuleScrambled,
+		Group: "web0",
+		Since: all[2].Time.Add(time.Second),
+	}, {
+		Rule:  api.RuleScrambled,
+		Group: "other",
+		Since: all[3].Time,
+	}}
+
 	site := newSite(t, f)
 	for _, page := range []string{"/machines/web0", "/groups/g0"} {
 		expectPage(t, site, page+"?period=Hour", "Earlier", ">15:30<", "bar-9950", "landmark drill", "bar-9960", "bar-9980", "landmark alert", "bar-9990",
 			"landmark snapshot", "Snapshot name-100<", "!alert-9970", `!class="trouble"`, "!Later")
 	}
+
 	expectPage(t, site, "/machines/web0?point=500&before=510", "point=490", "Previous point", "bar-500", `aria-current="true"`,
 		"https://gw1.example:8480/machines/g0?point=500", "/machines/g0/files?point=500", `value="2023-11-14T23:03:20Z"`, "!Review restore")
 	expectPage(t, site, "/machines/web0?point=3", "Current state", "There is no point")
@@ -58,10 +69,16 @@ func TestTimelineOfAMonth(t *testing.T) {
 			at = at.Add(-day)
 		}
 	}
+
 	for _, period := range periods {
 		for _, selected := range []*api.Snapshot{nil, &h.points[5000], &h.points[len(h.points)-5]} {
 			h.read = 0
-			v := &visit{site: &Site{opt: Options{Source: h}}, http: httptest.NewRequest(http.MethodGet, "/?period="+period.Name, nil), memory: map[string]cachedResult{}}
+			v := &visit{
+				site:   &Site{opt: Options{Source: h}},
+				http:   httptest.NewRequest(http.MethodGet, "/?period="+period.Name, nil),
+				memory: map[string]cachedResult{},
+			}
+
 			line := v.timeline(t.Context(), api.Group{}, selected)
 			slot := time.Duration(float64(line.To.Sub(line.From)) * line.Width / 100).Round(time.Second)
 			slots, damaged := map[time.Duration]bool{}, false
@@ -70,12 +87,14 @@ func TestTimelineOfAMonth(t *testing.T) {
 					slots[p.Time.Sub(line.From)/slot], damaged = true, damaged || p.Damaged
 				}
 			}
+
 			if len(line.Bars) != len(slots) || len(slots) > slotsMax || h.read > 3*gapPage || line.HasTrouble() != damaged {
 				t.Errorf("%s: %d bars for %d slots with points, after reading %d points; red: %v", period.Name, len(line.Bars), len(slots), h.read, line.HasTrouble())
 			}
 			if selected == nil {
 				continue
 			}
+
 			next := line.Moves[len(line.Moves)-1].Path
 			if !slices.ContainsFunc(line.Bars, func(b pointBar) bool { return b.Selected }) || next != line.Link(api.Point{End: selected.Number + 1}) {
 				t.Errorf("%s: point %d is not marked, or is not followed by %s", period.Name, selected.Number, next)

@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/admin/pointtime"
 )
 
-// zone is the daemon's time zone at one moment. All pages show and read times in it, as do the daemon's messages and mails.
+// zone is the daemon's time zone at one moment. All pages show and read times in it, as do the
+// daemon's messages and mails.
 type zone struct {
 	Name   string
 	Offset int // seconds east of UTC
@@ -29,10 +30,12 @@ func (z zone) String() string {
 	return z.Name + time.Time{}.In(time.FixedZone("", z.Offset)).Format(" (UTC-07:00)")
 }
 
-// momentText formats a time in full. Entering the text for a recovery point in a form selects that point.
+// momentText formats a time in full. Entering the text for a recovery point in a form selects that
+// point.
 func momentText(t time.Time) string { return t.Local().Format("2 Jan 2006 15:04:05 MST") }
 
-// dateText is a shorter form of momentText. It leaves out the date if that is today, and otherwise the seconds.
+// dateText is a shorter form of momentText. It leaves out the date if that is today, and otherwise
+// the seconds.
 func dateText(t time.Time) string {
 	switch t = t.Local(); {
 	case t.IsZero():
@@ -43,21 +46,25 @@ func dateText(t time.Time) string {
 	return t.Format("2 Jan 2006 15:04 MST")
 }
 
-// serveTime converts the text of a time field to RFC 3339 for assets/forms.js. It accepts the same forms as the commands.
+// serveTime converts the text of a time field to RFC 3339 for assets/forms.js. It accepts the same
+// forms as the commands.
 func serveTime(w http.ResponseWriter, r *http.Request) {
 	text := r.URL.Query().Get("text")
 	t, err := pointtime.Parse(text, time.Now())
 	if errors.Is(err, pointtime.ErrNoTime) {
 		err = api.Advise(fmt.Errorf("%w: %q is not a time", api.ErrInvalid, text), "write it like %s", pointtime.Forms)
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
+
 	if err != nil {
 		p := api.ProblemOf(err)
 		w.WriteHeader(p.Status)
 		_ = json.NewEncoder(w).Encode(p) // the client may have disconnected
 		return
 	}
+
 	_ = json.NewEncoder(w).Encode(t.Local().Format(time.RFC3339Nano))
 }
 

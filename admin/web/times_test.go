@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// A time that a page shows is read as the same second, also while the clocks change. TestMain has set the zone.
+// A time that a page shows is read as the same second, also while the clocks change. TestMain has
+// set the zone.
 func TestShownTimesAreReadBack(t *testing.T) {
 	site := newSite(t, &fake{})
 	for _, night := range []time.Time{time.Date(2026, 3, 28, 22, 0, 7, 5, time.UTC), time.Date(2026, 10, 24, 22, 0, 7, 5, time.UTC)} {
@@ -19,9 +20,15 @@ func TestShownTimesAreReadBack(t *testing.T) {
 			}
 		}
 	}
-	for text, want := range map[string]string{"2026-07-01 14:00": "14:00:00+02:00", "2026-10-25 02:30": "occurred twice",
-		"2026-03-29 02:30": "did not occur", "noon": "is not a time"} {
+
+	for text, want := range map[string]string{
+		"2026-07-01 14:00": "14:00:00+02:00",
+		"2026-10-25 02:30": "occurred twice",
+		"2026-03-29 02:30": "did not occur",
+		"noon":             "is not a time",
+	} {
 		expectPage(t, site, "/time?text="+url.QueryEscape(text), want)
 	}
+
 	expectPage(t, site, "/", "Times in CE")
 }

@@ -11,7 +11,11 @@ import (
 )
 
 func (s *Site) volumesPage() *page {
-	return &page{path: "/volumes", file: "volumes.html", nav: "volumes", role: RoleViewer,
+	return &page{
+		path: "/volumes",
+		file: "volumes.html",
+		nav:  "volumes",
+		role: RoleViewer,
 		open: openVolumes,
 		parts: func(_ context.Context, v *visit) ([]part, error) {
 			if v.status.Role == api.RoleProvider {
@@ -22,12 +26,20 @@ func (s *Site) volumesPage() *page {
 				rows = append(rows, g.Vols...)
 			}
 			return []part{{"volumes", "volumelist", rows}}, nil
-		}}
+		},
+	}
 }
 
 func (s *Site) volumePage() *page {
-	return &page{path: "/volumes/{volume}", file: "volume.html", nav: "volumes", role: RoleViewer,
-		open: openVolume, parts: volumeParts, samples: volumeSamples}
+	return &page{
+		path:    "/volumes/{volume}",
+		file:    "volume.html",
+		nav:     "volumes",
+		role:    RoleViewer,
+		open:    openVolume,
+		parts:   volumeParts,
+		samples: volumeSamples,
+	}
 }
 
 // volumeFrame is what the frame of a volume's page shows.
@@ -42,7 +54,8 @@ type volumeFrame struct {
 	Open      openSections
 }
 
-// openSections says which sections of a volume's page are expanded at first, because they need attention.
+// openSections says which sections of a volume's page are expanded at first, because they need
+// attention.
 type openSections struct{ Attach, Disks, Hosts, Access bool }
 
 func openVolume(ctx context.Context, v *visit) error {
@@ -50,13 +63,22 @@ func openVolume(ctx context.Context, v *visit) error {
 	if err != nil {
 		return err
 	}
+
 	v.title = x.Name
 	g := groupOfVolume(v, x)
-	f := volumeFrame{Volume: x, Steps: attachViewOf(ctx, v, x.Name), Offer: diskOfferOf(ctx, v), Copied: isCopied(g.Group), Away: g.Elsewhere != nil}
+	f := volumeFrame{
+		Volume: x,
+		Steps:  attachViewOf(ctx, v, x.Name),
+		Offer:  diskOfferOf(ctx, v),
+		Copied: isCopied(g.Group),
+		Away:   g.Elsewhere != nil,
+	}
+
 	f.Packaging, _ = v.site.opt.Source.Packaging(ctx, x.Name) // a role without packaging shows no choice
 	if a, err := v.site.opt.Source.Access(ctx, x.Name); err == nil {
 		f.Access = &a
 	}
+
 	unattached := len(sessionsOf(v, x)) == 0 && !f.Away
 	standby := standbyLabel(g, x).Mark
 	f.Open = openSections{
@@ -65,6 +87,7 @@ func openVolume(ctx context.Context, v *visit) error {
 		Hosts:  len(x.Disconnected) > 0,
 		Access: v.query("open") == "access" || accessOf(ctx, v, x.Name).Exposed != "",
 	}
+
 	v.model = f
 	return nil
 }
@@ -115,19 +138,28 @@ func volumeParts(ctx context.Context, v *visit) ([]part, error) {
 	if err != nil {
 		return []part{{"gone", "gone", name}}, nil // shows that the volume was deleted
 	}
+
 	view := volumeView{Group: groupOfVolume(v, x), Sessions: sessionsOf(v, x), Operator: v.viewer.MayOperate()}
-	view.volumeRow = volumeRow{Volume: x, Now: v.site.history.volumeRate(x.ID, v.status.Now), Standby: standbyLabel(view.Group, x)}
+	view.volumeRow = volumeRow{
+		Volume:  x,
+		Now:     v.site.history.volumeRate(x.ID, v.status.Now),
+		Standby: standbyLabel(view.Group, x),
+	}
+
 	view.OneSite = v.status.Role == api.RoleAll
 	view.Safety = safetyOf(view.Group, view.Standby)
+
 	for _, d := range v.status.Disks {
 		if d.VolumeID == x.ID {
 			view.Disks = append(view.Disks, d)
 		}
 	}
+
 	parts := []part{{"state", "volumestate", view}, {"disks", "volumedisks", view}, {"detach", "detachdisks", view}}
 	if v.atNode() {
 		return parts, nil
 	}
+
 	view.Map, _ = cachedCall(v, "map", 3*time.Second, func() (changeMap, error) { return v.site.changeMap(ctx, x) })
 	return append(parts, []part{
 		{"classes", "volumeclasses", classTableOf(v.site.opt.Source.VolumeTraffic(ctx, x.Name))}, {"wait", "volumewait", x.Latency}, {"map", "volumemap", view.Map},
@@ -135,7 +167,8 @@ func volumeParts(ctx context.Context, v *visit) ([]part, error) {
 	}...), nil
 }
 
-// safetyOf says in a sentence whether a volume of g would survive the loss of its gateway. standby is the state of its best disk.
+// safetyOf says in a sentence whether a volume of g would survive the loss of its gateway. standby
+// is the state of its best disk.
 func safetyOf(g groupView, standby stateLabel) stateLabel {
 	replicates := g.Word.Mark == "ok" || g.Word.Mark == "busy"
 	recoverable := g.Recovery.State == api.RecoveryReady || g.Recovery.State == api.RecoveryPointsOnly
@@ -149,10 +182,12 @@ func safetyOf(g groupView, standby stateLabel) stateLabel {
 	case standby.Mark != "ok" && standby.Mark != "busy":
 		return stateLabel{"warn", "Protected by recovery points, but without a usable standby disk"}
 	}
+
 	return stateLabel{"ok", "Protected by recovery points and a standby disk"}
 }
 
-// series is the data for a volume's charts. Each row is a time in seconds, followed by the values in the chart's order.
+// series is the data for a volume's charts. Each row is a time in seconds, followed by the values
+// in the chart's order.
 type series struct {
 	Rate [][7]float64 `json:"rate"` // time, read and written bytes, read and write operations, both waits in ms
 	Mix  [][6]float64 `json:"mix"`  // time, bytes by class
@@ -165,12 +200,14 @@ func volumeSamples(v *visit) any {
 	if err != nil {
 		return out
 	}
+
 	after := v.cursor
 	for _, s := range v.site.history.samples(x.ID, after) {
 		out.Rate = append(out.Rate, [7]float64{seconds(s.At), float64(s.Read), float64(s.Written), float64(s.ReadOps), float64(s.WriteOps),
 			float64(s.ReadWait), float64(s.WriteWait)})
 		v.cursor = s.At
 	}
+
 	for _, m := range v.site.history.mixes(x.ID, after) {
 		row := [6]float64{seconds(m.At)}
 		for i, n := range m.Bytes {
@@ -178,6 +215,7 @@ func volumeSamples(v *visit) any {
 		}
 		out.Mix = append(out.Mix, row)
 	}
+
 	return out
 }
 

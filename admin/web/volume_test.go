@@ -15,7 +15,15 @@ func (f *fake) AttachSteps(_ context.Context, in api.AttachRequest, reachedAt st
 }
 
 func (f *fake) VolumeTraffic(context.Context, string) (api.VolumeTraffic, error) {
-	return api.VolumeTraffic{Classes: []api.ClassTraffic{{Class: "SmallData", Changed: 1000, Sent: 30}, {Class: "LargeData", Changed: 1000, Sent: 770},
+	return api.VolumeTraffic{Classes: []api.ClassTraffic{{
+		Class:   "SmallData",
+		Changed: 1000,
+		Sent:    30,
+	}, {
+		Class:   "LargeData",
+		Changed: 1000,
+		Sent:    770,
+	},
 		{Class: "ZeroBlock", Changed: 1 << 30}}}, nil
 }
 
@@ -94,12 +102,18 @@ func TestOnlyARecoverableVolumeIsCalledProtected(t *testing.T) {
 // A volume in its first sync cannot be recovered, however small the lag of its writes is.
 func TestFirstSyncPromisesNoRecovery(t *testing.T) {
 	st := manyGroups(1)
-	st.Groups[0].Recovery = api.Recovery{State: api.RecoveryFirstSync, Reason: "its first sync is running", Loss: api.Loss{Known: true, Seconds: 5}}
+	st.Groups[0].Recovery = api.Recovery{
+		State:  api.RecoveryFirstSync,
+		Reason: "its first sync is running",
+		Loss:   api.Loss{Known: true, Seconds: 5},
+	}
+
 	st.Volumes[0].FirstSync = &api.FirstSync{TotalBytes: 8 << 30, LeftBytes: 6 << 30, SecondsLeft: 600}
 	site := newSite(t, &fake{status: st})
 	for _, path := range []string{"/", "/volumes/vm0"} {
 		expectPage(t, site, path, "6.0 GiB of 8.0 GiB left", "about 10 min left")
 		expectPage(t, site, path, "<dd>not protected yet", "!up to 5s")
 	}
+
 	expectPage(t, site, "/groups", "!up to 5s")
 }

@@ -6,14 +6,17 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// work runs a slow operation and streams "progress" events, followed by one "content" event with HTML or one "problem" event.
+// work runs a slow operation and streams "progress" events, followed by one "content" event with
+// HTML or one "problem" event.
 func (v *visit) work(w http.ResponseWriter) {
 	out := openStream(w, v.http)
 	defer out.close()
+
 	type outcome struct {
 		model any
 		err   error
 	}
+
 	reports, done := make(chan api.Progress, 1), make(chan outcome, 1)
 	go func() {
 		var o outcome
@@ -25,6 +28,7 @@ func (v *visit) work(w http.ResponseWriter) {
 		})
 		done <- o
 	}()
+
 	for {
 		select {
 		case p := <-reports:

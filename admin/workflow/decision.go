@@ -35,8 +35,9 @@ type Decision struct {
 	accepted api.GroupDecision
 }
 
-// Decide sends a decision about the named group. st must be the gateway's status from just before the call. For a restore from
-// another group, Decide creates the group if it does not exist, and deletes it again if the restore is refused.
+// Decide sends a decision about the named group. st must be the gateway's status from just before
+// the call. For a restore from another group, Decide creates the group if it does not exist, and
+// deletes it again if the restore is refused.
 func Decide(ctx context.Context, d Decider, st api.Status, name string, in api.GroupAct) (*Decision, error) {
 	g, err := st.Group(name)
 	created := errors.Is(err, api.ErrNotFound) && in.From != ""
@@ -46,6 +47,7 @@ func Decide(ctx context.Context, d Decider, st api.Status, name string, in api.G
 	if err != nil {
 		return nil, err
 	}
+
 	accepted, err := d.DecideGroup(ctx, name, in)
 	if err != nil {
 		// After an interruption without an answer, the gateway may have accepted the decision.
@@ -56,11 +58,12 @@ func Decide(ctx context.Context, d Decider, st api.Status, name string, in api.G
 		}
 		return nil, err
 	}
+
 	return &Decision{gateway: d, created: created, was: g, before: incarnationOf(st, g), accepted: accepted}, nil
 }
 
-// Wait returns the group once the gateway has reopened it and it replicates, or an error that says why it does not. It calls report
-// for each new stage and for each progress update.
+// Wait returns the group once the gateway has reopened it and it replicates, or an error that says
+// why it does not. It calls report for each new stage and for each progress update.
 func (d *Decision) Wait(ctx context.Context, report func(Stage)) (api.Group, error) {
 	g, err := awaitDecision(ctx, d.gateway, d.before, d.accepted, report)
 	if (err == nil || errors.Is(err, api.ErrConflict)) && d.leftUnchanged(g) {
@@ -74,20 +77,23 @@ func (d *Decision) Wait(ctx context.Context, report func(Stage)) (api.Group, err
 	return g, err
 }
 
-// leftUnchanged reports whether a group was to be restored from its own newest point, and is still as it was. Its UUID stays the same
-// in any case, so only a new branch shows that the restore has happened. A group that had failed may have had nothing to set aside.
+// leftUnchanged reports whether a group was to be restored from its own newest point, and is still
+// as it was. Its UUID stays the same in any case, so only a new branch shows that the restore has
+// happened. A group that had failed may have had nothing to set aside.
 func (d *Decision) leftUnchanged(g api.Group) bool {
 	return d.accepted.Act == api.ActRestore && g.ID == d.accepted.Group && g.ID == d.was.ID && !g.Opened.IsZero() &&
 		d.was.Health.State != api.HealthFailed && len(g.Branches) <= len(d.was.Branches)
 }
 
-// restored reports whether a restore has replaced the group. Another gateway or a failover may have taken it since.
+// restored reports whether a restore has replaced the group. Another gateway or a failover may have
+// taken it since.
 func (d *Decision) restored(g api.Group) bool {
 	return d.accepted.Act == api.ActRestore && g.ID == d.accepted.Group && (g.ID != d.was.ID || len(g.Branches) > len(d.was.Branches))
 }
 
-// RestoreTarget returns the default local group for a restore from GATEWAY/NAME, which is NAME. It returns "" if a local group of
-// that name holds the volumes of other machines, because the restore would replace them.
+// RestoreTarget returns the default local group for a restore from GATEWAY/NAME, which is NAME. It
+// returns "" if a local group of that name holds the volumes of other machines, because the restore
+// would replace them.
 func RestoreTarget(st api.Status, from string) string {
 	_, name, _ := strings.Cut(from, "/")
 	if g, err := st.Group(name); err == nil && len(g.Volumes) > 0 && from != st.Node+"/"+name && (g.Elsewhere == nil || g.Elsewhere.From != from) {
@@ -96,14 +102,15 @@ func RestoreTarget(st api.Status, from string) string {
 	return name
 }
 
-// incarnation identifies the period for which a group is open. A restart or a decision begins a new one.
+// incarnation identifies the period for which a group is open. A restart or a decision begins a new
+// one.
 type incarnation struct {
 	group string // the name, because a restore changes the UUID
 	at    time.Time
 }
 
-// incarnationOf returns the current incarnation of g. An older daemon does not report when it opened a group and restarts as a whole
-// for a decision, so its start time is used.
+// incarnationOf returns the current incarnation of g. An older daemon does not report when it
+// opened a group and restarts as a whole for a decision, so its start time is used.
 func incarnationOf(st api.Status, g api.Group) incarnation {
 	if g.Opened.IsZero() {
 		return incarnation{g.Name, st.Started}
@@ -125,21 +132,24 @@ type Stage struct {
 	Progress *api.Progress
 }
 
-// awaitDecision polls until the group has been reopened and replicates, or has failed to. It calls report for each new stage and for
-// each progress update.
+// awaitDecision polls until the group has been reopened and replicates, or has failed to. It calls
+// report for each new stage and for each progress update.
 func awaitDecision(ctx context.Context, d Observer, before incarnation, decision api.GroupDecision, report func(Stage)) (api.Group, error) {
 	tick := time.NewTicker(decisionPoll)
 	defer tick.Stop()
+
 	last := ""
 	for {
 		g, now, err := pollDecision(ctx, d, before, decision)
 		if err != nil || now.Text == "" {
 			return g, err
 		}
+
 		if now.Text != last || now.Progress != nil {
 			report(now)
 			last = now.Text
 		}
+
 		select {
 		case <-ctx.Done():
 			advice := api.Step("the gateway continues; to follow it", "weir group show "+shell.Word(before.group))
@@ -152,7 +162,8 @@ func awaitDecision(ctx context.Context, d Observer, before incarnation, decision
 	}
 }
 
-// restoreError returns the reason for a failed restore. It looks for the failure event of the incarnation that began at started.
+// restoreError returns the reason for a failed restore. It looks for the failure event of the
+// incarnation that began at started.
 func restoreError(ctx context.Context, d Observer, group string, started time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -179,6 +190,7 @@ func pollDecision(ctx context.Context, d Observer, before incarnation, decision 
 	case st.Health.State == api.HealthStarting || len(st.Groups) == 0:
 		return g, Stage{cmp.Or(st.Health.Reason, "the gateway starts"), st.Health.Progress}, nil
 	}
+
 	switch g, err = st.Group(before.group); {
 	case err != nil:
 		return g, now, err
@@ -193,5 +205,6 @@ func pollDecision(ctx context.Context, d Observer, before incarnation, decision 
 	case g.Deciding != "":
 		return g, Stage{"synchronizing the group with the provider", g.DecidingProgress}, nil
 	}
+
 	return g, now, nil
 }

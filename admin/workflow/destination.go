@@ -20,6 +20,7 @@ func FinishedFailover(ctx context.Context, d FailoverLister, name string) (api.F
 	if err != nil {
 		return api.Failover{}, err
 	}
+
 	for _, f := range list {
 		switch {
 		case f.Name != name && f.ID != name && f.Machine != name:
@@ -29,6 +30,7 @@ func FinishedFailover(ctx context.Context, d FailoverLister, name string) (api.F
 			return f, nil
 		}
 	}
+
 	return api.Failover{}, api.Advise(fmt.Errorf("%w: this node has not failed %q over", api.ErrNotFound, name), "weir failover lists the groups")
 }
 
@@ -47,15 +49,23 @@ func CloneDestination(ctx context.Context, d CloneLister, name string) (m api.Mi
 		if c.Name != name {
 			continue
 		}
+
 		m.Clone = &api.MigrationClone{Filled: c.Filled}
+
 		for _, v := range c.Volumes {
 			if v.Attach.NBD == "" && (!c.Filled || v.Place == "") {
 				return m, api.Advise(fmt.Errorf("%w: clone %s has no NBD address, so no machine can use it", api.ErrConflict, name), "%s", cmp.Or(c.Error, ServeAdvice))
 			}
-			m.Clone.Volumes = append(m.Clone.Volumes, api.MigrationCloneVolume{Volume: v.Volume, Place: v.Place, Attach: v.Attach})
+			m.Clone.Volumes = append(m.Clone.Volumes, api.MigrationCloneVolume{
+				Volume: v.Volume,
+				Place:  v.Place,
+				Attach: v.Attach,
+			})
 		}
+
 		return m, nil
 	}
+
 	return m, errors.Join(err, fmt.Errorf("%w: clone %q", api.ErrNotFound, name))
 }
 
@@ -65,17 +75,20 @@ type Cloner interface {
 	DeleteClone(ctx context.Context, name string, force bool) error
 }
 
-// CloneMoment serves one clone for each group of a moment that has volumes. Of in, it uses Point, which is the moment's name,
-// Writable, and Name, to which it appends each group's name. If one clone fails, it deletes those that it has created.
+// CloneMoment serves one clone for each group of a moment that has volumes. Of in, it uses Point,
+// which is the moment's name, Writable, and Name, to which it appends each group's name. If one
+// clone fails, it deletes those that it has created.
 func CloneMoment(ctx context.Context, d Cloner, m api.Moment, in api.CloneCreate) (created []api.Clone, err error) {
 	for _, p := range m.Points {
 		if len(p.Volumes) == 0 {
 			continue
 		}
+
 		one := api.CloneCreate{Group: p.GroupID, Point: in.Point, Writable: in.Writable}
 		if in.Name != "" {
 			one.Name = in.Name + "-" + p.Group
 		}
+
 		clone, err := d.CreateClone(ctx, one)
 		if err != nil {
 			for _, x := range created {
@@ -83,7 +96,9 @@ func CloneMoment(ctx context.Context, d Cloner, m api.Moment, in api.CloneCreate
 			}
 			return nil, err
 		}
+
 		created = append(created, clone)
 	}
+
 	return created, nil
 }

@@ -15,13 +15,14 @@ type DiskManager interface {
 	ForceDetachDisk(ctx context.Context, id string) error
 }
 
-// DiskConflicts lists the standby disks that another writer has changed. With an ID it returns only that disk, or api.ErrConflict if
-// the disk has no conflict.
+// DiskConflicts lists the standby disks that another writer has changed. With an ID it returns only
+// that disk, or api.ErrConflict if the disk has no conflict.
 func DiskConflicts(ctx context.Context, d DiskManager, id string) ([]api.Disk, error) {
 	all, err := d.Disks(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	var out []api.Disk
 	for _, x := range all {
 		switch {
@@ -32,6 +33,7 @@ func DiskConflicts(ctx context.Context, d DiskManager, id string) ([]api.Disk, e
 			return nil, fmt.Errorf("%w: disk %s is not in conflict, it is %s", api.ErrConflict, x.Place, x.State)
 		}
 	}
+
 	if id != "" && len(out) == 0 {
 		return nil, fmt.Errorf("%w: disk %q", api.ErrNotFound, id)
 	}
@@ -52,9 +54,11 @@ func (v *Verification) Repair(ctx context.Context, d DiskManager, report func(ap
 	for _, m := range v.Machines { // a completed comparison has repaired the copy
 		equal = equal && m.Error == ""
 	}
+
 	for _, x := range v.Volumes {
 		equal = equal && v.volumeEqual(x)
 	}
+
 	var errs []error
 	for _, x := range v.Disks {
 		if x.Equal {
@@ -68,6 +72,7 @@ func (v *Verification) Repair(ctx context.Context, d DiskManager, report func(ap
 		v.Repairs = append(v.Repairs, r)
 		equal = equal && repaired(r)
 	}
+
 	v.Equal = equal && errs == nil
 	return partial.Join(errs...)
 }
@@ -93,12 +98,13 @@ type Resolution struct {
 	Repair *api.DiskRepair `json:"repair,omitempty"`
 }
 
-// ResolveConflict ends the conflict on a standby disk. With KeepOurs it rewrites the changed ranges, and with KeepTheirs it detaches
-// the disk and leaves its content as it is.
+// ResolveConflict ends the conflict on a standby disk. With KeepOurs it rewrites the changed
+// ranges, and with KeepTheirs it detaches the disk and leaves its content as it is.
 func ResolveConflict(ctx context.Context, d DiskManager, id, keep string, report func(api.Progress)) (Resolution, error) {
 	if keep != KeepOurs && keep != KeepTheirs {
 		return Resolution{}, fmt.Errorf("%w: keep is %q, want ours or theirs", api.ErrInvalid, keep)
 	}
+
 	list, err := DiskConflicts(ctx, d, id)
 	if err != nil {
 		return Resolution{}, err
@@ -106,14 +112,17 @@ func ResolveConflict(ctx context.Context, d DiskManager, id, keep string, report
 	if len(list) == 0 {
 		return Resolution{}, fmt.Errorf("%w: disk %q", api.ErrNotFound, id)
 	}
+
 	done := Resolution{Disk: list[0], Keep: keep}
 	if keep == KeepTheirs {
 		return done, d.ForceDetachDisk(ctx, id)
 	}
+
 	if done.Disk.Point == (api.Point{}) {
 		return done, api.Advise(fmt.Errorf("%w: disk %s has no recovery point that could be written to it again", api.ErrConflict, done.Disk.Place),
 			"%s", done.Disk.WayOut())
 	}
+
 	repair, err := d.RepairDisk(ctx, id, report)
 	done.Repair = &repair
 	return done, err

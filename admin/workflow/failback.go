@@ -28,9 +28,11 @@ type Source interface {
 
 // FailbackOptions say how a group returns.
 type FailbackOptions struct {
-	// Source, if not nil, is asked to hand the group over as soon as the gateway has caught up. Otherwise an operator must do that.
+	// Source, if not nil, is asked to hand the group over as soon as the gateway has caught up.
+	// Otherwise an operator must do that.
 	Source Source
-	// Lost means that the gateway serving the group is gone, so the group returns at its newest recovery point.
+	// Lost means that the gateway serving the group is gone, so the group returns at its newest
+	// recovery point.
 	Lost bool
 }
 
@@ -56,24 +58,27 @@ type Failback struct {
 	handoverFrom  string    // the gateway that was asked to hand over
 }
 
-// StartFailback starts the failback of a group, or joins one that is running. The gateway then fetches the data by itself; only the
-// handover needs a caller of Wait.
+// StartFailback starts the failback of a group, or joins one that is running. The gateway then
+// fetches the data by itself; only the handover needs a caller of Wait.
 func StartFailback(ctx context.Context, gateway Returner, group string, opt FailbackOptions) (*Failback, error) {
 	st, err := gateway.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	g, err := st.Group(group)
 	if err != nil {
 		return nil, err
 	}
-	// A group that was already handed over returns at once, so the source must be checked first. If the cluster has a point of the
-	// gateway's own group, that is the group which returns.
+
+	// A group that was already handed over returns at once, so the source must be checked first. If
+	// the cluster has a point of the gateway's own group, that is the group which returns.
 	if opt.Source != nil && g.Quota != nil && g.Committed.End > 0 {
 		if err := checkSource(ctx, opt.Source, g.ID); err != nil {
 			return nil, err
 		}
 	}
+
 	state, err := gateway.StartFailback(ctx, group, api.FailbackStart{Lost: opt.Lost})
 	if err != nil {
 		return nil, err
@@ -87,27 +92,44 @@ func StartFailback(ctx context.Context, gateway Returner, group string, opt Fail
 	if err != nil {
 		return nil, err
 	}
-	return &Failback{gateway: gateway, source: opt.Source, group: group, gatewayName: st.Node, before: incarnationOf(st, g), state: state}, nil
+
+	return &Failback{
+		gateway:     gateway,
+		source:      opt.Source,
+		group:       group,
+		gatewayName: st.Node,
+		before:      incarnationOf(st, g),
+		state:       state,
+	}, nil
 }
 
-// JoinFailback follows the failback of a gateway's own group, which another call has started. before is the status from before that call.
+// JoinFailback follows the failback of a gateway's own group, which another call has started.
+// before is the status from before that call.
 func JoinFailback(gateway Returner, before api.Status, group string) (*Failback, error) {
 	g, err := before.Group(group)
 	if err != nil {
 		return nil, err
 	}
-	return &Failback{gateway: gateway, group: group, gatewayName: before.Node, before: incarnationOf(before, g), state: api.Failback{Group: g.ID}}, nil
+	return &Failback{
+		gateway:     gateway,
+		group:       group,
+		gatewayName: before.Node,
+		before:      incarnationOf(before, g),
+		state:       api.Failback{Group: g.ID},
+	}, nil
 }
 
 // State returns the state that the gateway reported last.
 func (fb *Failback) State() api.Failback { return fb.state }
 
-// Wait requests the handover if there is a source, and returns when the group is back and replicates. Each call of report has either
-// a text or a measure of progress.
+// Wait requests the handover if there is a source, and returns when the group is back and
+// replicates. Each call of report has either a text or a measure of progress.
 func (fb *Failback) Wait(ctx context.Context, report func(Stage)) (FailbackResult, error) {
 	tick := time.NewTicker(decisionPoll)
 	defer tick.Stop()
+
 	fb.report = report
+
 	for {
 		reopened, err := fb.poll(ctx)
 		if err != nil {
@@ -116,12 +138,14 @@ func (fb *Failback) Wait(ctx context.Context, report func(Stage)) (FailbackResul
 		if reopened {
 			break
 		}
+
 		select {
 		case <-ctx.Done():
 			return FailbackResult{Failback: &fb.state}, fmt.Errorf("%w: %w; the gateway continues", api.ErrTimeout, ctx.Err())
 		case <-tick.C:
 		}
 	}
+
 	g, err := awaitDecision(ctx, fb.gateway, fb.before, api.GroupDecision{Act: api.ActRestore, Group: fb.state.Group}, func(s Stage) { fb.reportText(s.Text) })
 	out := FailbackResult{Failback: &fb.state, Group: &g}
 	if !fb.handoverBegan.IsZero() {
@@ -130,7 +154,8 @@ func (fb *Failback) Wait(ctx context.Context, report func(Stage)) (FailbackResul
 	return out, err
 }
 
-// poll checks the failback once and takes the next step. reopened is true once the gateway has begun to reopen the group.
+// poll checks the failback once and takes the next step. reopened is true once the gateway has
+// begun to reopen the group.
 func (fb *Failback) poll(ctx context.Context) (reopened bool, err error) {
 	f, err := fb.gateway.Failback(ctx, fb.group)
 	switch {
@@ -145,22 +170,31 @@ func (fb *Failback) poll(ctx context.Context) (reopened bool, err error) {
 	case err != nil:
 		return false, err
 	}
+
 	fb.state = f
+
 	switch f.State {
 	case api.FailbackFailed:
 		return false, fmt.Errorf("%w: %s", api.ErrConflict, f.Error)
 	case api.FailbackFilling, api.FailbackReturning:
-		fb.report(Stage{Progress: &api.Progress{What: "comparing with point " + fmt.Sprint(f.Head.End), Done: f.Done, Total: f.Total, Unit: "bytes"}})
+		fb.report(Stage{Progress: &api.Progress{
+			What:  "comparing with point " + fmt.Sprint(f.Head.End),
+			Done:  f.Done,
+			Total: f.Total,
+			Unit:  "bytes",
+		}})
 	case api.FailbackFollowing:
 		return false, fb.handleFollowing(ctx, f)
 	}
+
 	if f.Error != "" {
 		fb.reportText(f.Error)
 	}
 	return false, nil
 }
 
-// handleFollowing acts once the gateway has caught up: it requests the handover, or tells the operator how to do that.
+// handleFollowing acts once the gateway has caught up: it requests the handover, or tells the
+// operator how to do that.
 func (fb *Failback) handleFollowing(ctx context.Context, f api.Failback) error {
 	switch {
 	case f.Error != "":
@@ -181,6 +215,7 @@ func (fb *Failback) handleFollowing(ctx context.Context, f api.Failback) error {
 		}
 		_, _ = fb.gateway.StartFailback(ctx, fb.group, api.FailbackStart{}) // makes the gateway check now, not at its next poll
 	}
+
 	return nil
 }
 
@@ -191,8 +226,9 @@ func (fb *Failback) reportText(text string) {
 	}
 }
 
-// checkSource returns an error unless source serves the group that is failing back. It compares UUIDs, because gateways often have
-// groups of the same name, and handing over the wrong one would take it from its hosts.
+// checkSource returns an error unless source serves the group that is failing back. It compares
+// UUIDs, because gateways often have groups of the same name, and handing over the wrong one would
+// take it from its hosts.
 func checkSource(ctx context.Context, source Source, group string) error {
 	st, err := source.Status(ctx)
 	if err != nil {
@@ -207,8 +243,9 @@ func checkSource(ctx context.Context, source Source, group string) error {
 		api.Step("give --from the gateway that serves the group now; to see which one that is, run this on a provider node", "weir status"))
 }
 
-// handOver cuts over the group with this UUID without a destination, so that another gateway can take it. It resumes a handover that
-// has already begun, and aborts one that it has started if the cutover is rolled back.
+// handOver cuts over the group with this UUID without a destination, so that another gateway can
+// take it. It resumes a handover that has already begun, and aborts one that it has started if the
+// cutover is rolled back.
 func handOver(ctx context.Context, source Source, group string) error {
 	m, err := source.Migration(ctx, group)
 	started := false
@@ -220,6 +257,7 @@ func handOver(ctx context.Context, source Source, group string) error {
 		return api.WithAdvice(fmt.Errorf("%w: another migration is active there", api.ErrConflict),
 			api.Step("end it there first", "weir migrate abort"+api.GroupArgument(m.Group)))
 	}
+
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// sites simulates two gateways. The group shop has caught up at home, and returns there as soon as standby cuts it over.
+// sites simulates two gateways. The group shop has caught up at home, and returns there as soon as
+// standby cuts it over.
 type sites struct {
 	standbyGroup string // UUID of the group shop at standby
 	migration    *api.Migration
@@ -105,7 +106,8 @@ func TestFailbackHandsOver(t *testing.T) {
 	}
 }
 
-// A failback must not cut over another group of the same name, nor complete a migration that is not a handover.
+// A failback must not cut over another group of the same name, nor complete a migration that is not
+// a handover.
 func TestFailbackRefusesWrongCutover(t *testing.T) {
 	for name, s := range map[string]*sites{
 		"other group":     {standbyGroup: "other"},
@@ -120,7 +122,8 @@ func TestFailbackRefusesWrongCutover(t *testing.T) {
 	}
 }
 
-// A group that was already handed over cannot be stopped on its way back, so a wrong source is refused before the failback starts.
+// A group that was already handed over cannot be stopped on its way back, so a wrong source is
+// refused before the failback starts.
 func TestFailbackChecksTheSourceFirst(t *testing.T) {
 	s := &sites{standbyGroup: "other", known: true}
 	if _, _, err := failBack(t, s); !errors.Is(err, api.ErrConflict) || s.started {
@@ -128,7 +131,8 @@ func TestFailbackChecksTheSourceFirst(t *testing.T) {
 	}
 }
 
-// A handover that is rolled back leaves no migration at the source, unless an operator had started it there.
+// A handover that is rolled back leaves no migration at the source, unless an operator had started
+// it there.
 func TestFailbackAbortsItsOwnMigration(t *testing.T) {
 	for want, before := range map[string]*api.Migration{"aborted": nil, "following": {Handover: true, State: "following"}} {
 		s := &sites{standbyGroup: "moved", migration: before, refusal: api.ErrConflict}

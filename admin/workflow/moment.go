@@ -10,12 +10,14 @@ import (
 	"github.com/weirstor/weir/admin/client"
 )
 
-// FindMoment returns the moment that the named points of all groups share, and the points of the moment's other groups. groups must
-// not be empty. It returns api.ErrConflict if the points were not made together.
+// FindMoment returns the moment that the named points of all groups share, and the points of the
+// moment's other groups. groups must not be empty. It returns api.ErrConflict if the points were
+// not made together.
 func FindMoment(ctx context.Context, d *client.Client, groups []string, name string) (m api.Moment, others []api.Snapshot, err error) {
 	if m, err = client.Do(ctx, d, calls.GetMoment, calls.OfPoint{Group: groups[0], Point: name}); err != nil {
 		return m, nil, err
 	}
+
 	others = slices.Clone(m.Points)
 	for _, group := range groups {
 		p, err := d.Snapshot(ctx, group, name)
@@ -29,5 +31,6 @@ func FindMoment(ctx context.Context, d *client.Client, groups []string, name str
 		}
 		others = slices.DeleteFunc(others, same)
 	}
+
 	return m, others, nil
 }

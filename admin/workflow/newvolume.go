@@ -26,20 +26,24 @@ type ProtectedVolume struct {
 	Steps       []api.AttachRecipe `json:"steps"`
 }
 
-// CreateProtectedVolume creates a volume with a standby disk, and its group unless that exists. The group is named after the volume if
-// in names none. standby is a directory or a blank disk that a node offers, as PLACE or NODE:PLACE; "" selects the usual directory.
+// CreateProtectedVolume creates a volume with a standby disk, and its group unless that exists. The
+// group is named after the volume if in names none. standby is a directory or a blank disk that a
+// node offers, as PLACE or NODE:PLACE; "" selects the usual directory.
 //
-// If the volume was created before an error, the result describes it, because its secret cannot be read again.
+// If the volume was created before an error, the result describes it, because its secret cannot be
+// read again.
 func CreateProtectedVolume(ctx context.Context, d *client.Client, in api.VolumeCreate, standby string) (v ProtectedVolume, err error) {
 	choice, err := chooseStandby(ctx, d, standby)
 	if err != nil {
 		return v, err
 	}
+
 	in.Group = cmp.Or(in.Group, in.Name)
 	status, err := d.Status(ctx)
 	if err != nil {
 		return v, err
 	}
+
 	in.NewGroup = !slices.ContainsFunc(status.Groups, func(g api.Group) bool { return g.Name == in.Group })
 	if in.Adopt == "" { // the gateway then undoes everything if the disk cannot be added
 		in.Standby = &choice
@@ -47,11 +51,14 @@ func CreateProtectedVolume(ctx context.Context, d *client.Client, in api.VolumeC
 	if v.Volume, err = d.CreateVolume(ctx, in); err != nil {
 		return v, err
 	}
+
 	steps, err := client.Do(ctx, d, calls.GetAttachSteps, api.AttachRequest{Volume: v.Name})
 	if err != nil {
 		return v, err
 	}
+
 	v.Steps = steps.Steps
+
 	if in.Standby == nil {
 		disk, err := client.Do(ctx, d, calls.ChooseDisk, calls.ToVolume[api.DiskChoice]{Volume: v.Name, Body: choice})
 		if err != nil {
@@ -61,6 +68,7 @@ func CreateProtectedVolume(ctx context.Context, d *client.Client, in api.VolumeC
 		v.StandbyDisk = &disk
 		return v, nil
 	}
+
 	disks, err := d.Disks(ctx)
 	if i := slices.IndexFunc(disks, func(disk api.Disk) bool { return disk.VolumeID == v.ID }); i >= 0 {
 		v.StandbyDisk = &disks[i]
@@ -68,8 +76,8 @@ func CreateProtectedVolume(ctx context.Context, d *client.Client, in api.VolumeC
 	return v, err
 }
 
-// chooseStandby returns the wanted place, or else the cluster's default directory, or else the first directory. It never chooses a
-// disk for the user.
+// chooseStandby returns the wanted place, or else the cluster's default directory, or else the
+// first directory. It never chooses a disk for the user.
 func chooseStandby(ctx context.Context, d *client.Client, wanted string) (api.DiskChoice, error) {
 	all, err := diskCandidates(ctx, d)
 	if err != nil {
@@ -78,18 +86,22 @@ func chooseStandby(ctx context.Context, d *client.Client, wanted string) (api.Di
 	if wanted != "" {
 		return findCandidate(all, wanted)
 	}
+
 	directories := slices.DeleteFunc(all, func(c api.DiskCandidate) bool { return c.State != api.CandidateDirectory })
 	if len(directories) == 0 {
 		return api.DiskChoice{}, api.Advise(fmt.Errorf("%w: no node offers a directory for standby disks; nothing was created", api.ErrConflict), "%s",
 			api.Step("to create one, run on the standby host", "weir setup standby"))
 	}
+
 	defaults, err := client.Do(ctx, d, calls.GetDefaults, calls.None{})
 	if err != nil {
 		return api.DiskChoice{}, err
 	}
+
 	usual := slices.IndexFunc(directories, func(c api.DiskCandidate) bool {
 		return c.Node == defaults.StandbyNode && c.Place == defaults.StandbyDirectory
 	})
+
 	return api.DiskChoice{Candidate: directories[max(usual, 0)].ID}, nil
 }
 
@@ -104,6 +116,7 @@ func findCandidate(all []api.DiskCandidate, wanted string) (api.DiskChoice, erro
 		}
 		offered = append(offered, c.ID)
 	}
+
 	return api.DiskChoice{}, api.Advise(fmt.Errorf("%w: %s is not a directory or a blank disk that a node offers; nothing was created", api.ErrInvalid, wanted),
 		"the nodes offer %s", cmp.Or(shell.Join(offered...), "none; list them in their setting disk_places"))
 }

@@ -15,14 +15,15 @@ type VolumeRepairer interface {
 	Scrub(ctx context.Context, rate int64, report func(api.Progress)) (api.ScrubResult, error)
 }
 
-// RepairVolumes repairs the volumes that differ between the gateway and the provider. Damage in the provider's store is left to a scrub,
-// which also repairs it in earlier points.
+// RepairVolumes repairs the volumes that differ between the gateway and the provider. Damage in the
+// provider's store is left to a scrub, which also repairs it in earlier points.
 func (v *Verification) RepairVolumes(ctx context.Context, d VolumeRepairer, report func(api.Progress)) error {
 	if slices.ContainsFunc(v.Volumes, func(x api.VerifyVolume) bool { return slices.Contains(x.Damaged, "provider") }) {
 		if _, err := d.Scrub(ctx, 0, report); err != nil {
 			return err
 		}
 	}
+
 	var errs []error
 	for _, x := range v.Volumes {
 		if x.Equal {
@@ -35,6 +36,7 @@ func (v *Verification) RepairVolumes(ctx context.Context, d VolumeRepairer, repo
 		}
 		v.VolumeRepairs = append(v.VolumeRepairs, r)
 	}
+
 	return partial.Join(errs...)
 }
 

@@ -21,8 +21,9 @@ type VolumeWaiter interface {
 // concurrentWaitsMax keeps the calls of WaitForVolumes below the daemon's limit for one caller.
 const concurrentWaitsMax = 16
 
-// WaitForVolume waits until the writes to a volume so far are committed and on its standby disks. A limit of 0 means none. If ctx
-// ends first, the daemon gives no reason, so the error includes the last progress message.
+// WaitForVolume waits until the writes to a volume so far are committed and on its standby disks. A
+// limit of 0 means none. If ctx ends first, the daemon gives no reason, so the error includes the
+// last progress message.
 func WaitForVolume(ctx context.Context, d VolumeWaiter, volume string, limit time.Duration, report func(api.Progress)) (api.WaitResult, error) {
 	var last string
 	w, err := d.Wait(ctx, volume, limit, func(p api.Progress) {
@@ -37,18 +38,21 @@ func WaitForVolume(ctx context.Context, d VolumeWaiter, volume string, limit tim
 	return w, err
 }
 
-// WaitForVolumes waits for several volumes concurrently, with one time limit for all. It returns the results of those that
-// finished, and the errors of the others. report may be called from several goroutines.
+// WaitForVolumes waits for several volumes concurrently, with one time limit for all. It returns
+// the results of those that finished, and the errors of the others. report may be called from
+// several goroutines.
 func WaitForVolumes(ctx context.Context, d VolumeWaiter, volumes []string, limit time.Duration, report func(api.Progress)) ([]api.WaitResult, error) {
 	if limit > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, limit, fmt.Errorf("not done after %v", limit))
 		defer cancel()
 	}
+
 	results, errs := make([]api.WaitResult, len(volumes)), make([]error, len(volumes))
 	var done atomic.Int64
 	var work errgroup.Group
 	work.SetLimit(concurrentWaitsMax)
+
 	for i, name := range volumes {
 		work.Go(func() error {
 			if results[i], errs[i] = WaitForVolume(ctx, d, name, 0, func(api.Progress) {}); errs[i] != nil {
@@ -58,10 +62,12 @@ func WaitForVolumes(ctx context.Context, d VolumeWaiter, volumes []string, limit
 			return nil
 		})
 	}
+
 	first := work.Wait()
 	if first == nil {
 		return results, nil
 	}
+
 	var finished []api.WaitResult
 	var left []string
 	failed := []error{first}
@@ -75,6 +81,7 @@ func WaitForVolumes(ctx context.Context, d VolumeWaiter, volumes []string, limit
 			failed = append(failed, fmt.Errorf("%s: %w", volumes[i], err))
 		}
 	}
+
 	return finished, fmt.Errorf("%d of %d volumes are not replicated yet (%s); %w", len(left), len(volumes), api.ShortList(left, 8), partial.Join(failed...))
 }
 
@@ -86,7 +93,8 @@ type MigrationReader interface {
 // syncPoll is the polling interval of WaitForFirstSync.
 const syncPoll = time.Second
 
-// WaitForFirstSync returns the migration once its first sync is complete or the migration has ended.
+// WaitForFirstSync returns the migration once its first sync is complete or the migration has
+// ended.
 func WaitForFirstSync(ctx context.Context, d MigrationReader, m api.Migration, report func(api.Progress)) (api.Migration, error) {
 	for m.Sync != nil {
 		for _, x := range m.Sync.Parts {
@@ -94,16 +102,19 @@ func WaitForFirstSync(ctx context.Context, d MigrationReader, m api.Migration, r
 				report(api.Progress{What: x.Text() + ", " + x.Time.Text(), Done: x.Done, Total: x.Total, Unit: "bytes"})
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 			return m, fmt.Errorf("%w: %w; the migration continues", api.ErrTimeout, ctx.Err())
 		case <-time.After(syncPoll):
 		}
+
 		var err error
 		if m, err = d.Migration(ctx, m.Group); err != nil {
 			return m, err
 		}
 	}
+
 	return m, nil
 }
 
@@ -123,8 +134,15 @@ func WaitForPlacement(ctx context.Context, d PlacementReader, report func(api.Pr
 		if err != nil || len(p.Moving) == 0 {
 			return p, err
 		}
+
 		most = max(most, len(p.Moving))
-		report(api.Progress{What: "groups that move", Done: int64(most - len(p.Moving)), Total: int64(most), Unit: "groups"})
+		report(api.Progress{
+			What:  "groups that move",
+			Done:  int64(most - len(p.Moving)),
+			Total: int64(most),
+			Unit:  "groups",
+		})
+
 		select {
 		case <-ctx.Done():
 			return p, ctx.Err()

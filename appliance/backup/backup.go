@@ -32,7 +32,8 @@ const (
 // parts lists the files and directory trees in a data directory that hold configuration.
 var parts = []string{"gateway.json", "gateway.json.backup", "group-records", "vms.json", "vms.json.backup", "access", "admin", certsPart, "hooks", "nbd-tls", "web"}
 
-// A node keeps a copy of its cluster's settings in ClusterFile. Load stores it as RestoredClusterFile, which the node applies once.
+// A node keeps a copy of its cluster's settings in ClusterFile. Load stores it as
+// RestoredClusterFile, which the node applies once.
 const (
 	ClusterFile         = "admin/cluster.json"
 	RestoredClusterFile = "admin/cluster.restored.json"
@@ -55,8 +56,9 @@ type entry struct {
 // certsPart is the only part that may be stored outside the data directory.
 const certsPart = "certs"
 
-// Save writes a backup of the configuration in dir. It reads the certificates from certs, or from dir if certs is
-// empty. It is safe to call while the daemon runs, because the daemon replaces each file atomically.
+// Save writes a backup of the configuration in dir. It reads the certificates from certs, or from
+// dir if certs is empty. It is safe to call while the daemon runs, because the daemon replaces each
+// file atomically.
 func Save(w io.Writer, dir, certs string, now time.Time) error {
 	c := content{Version: version, Made: now.UTC()}
 	for _, p := range parts {
@@ -64,6 +66,7 @@ func Save(w io.Writer, dir, certs string, now time.Time) error {
 		if p == certsPart && certs != "" {
 			root = certs
 		}
+
 		err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
 			if errors.Is(err, fs.ErrNotExist) {
 				return nil
@@ -77,6 +80,7 @@ func Save(w io.Writer, dir, certs string, now time.Time) error {
 			return fmt.Errorf("backup: %w", err)
 		}
 	}
+
 	if len(c.Files) == 0 {
 		return fmt.Errorf("backup: %s holds no configuration: %w", dir, fs.ErrNotExist)
 	}
@@ -92,14 +96,17 @@ func (c *content) add(part, root, name string) error {
 	if st.Size() > fileMax {
 		return fmt.Errorf("%s has %d bytes, and the limit for configuration is %d", name, st.Size(), fileMax)
 	}
+
 	b, err := os.ReadFile(name)
 	if err != nil {
 		return err
 	}
+
 	rel, err := filepath.Rel(root, name)
 	if err != nil {
 		return err
 	}
+
 	c.Files = append(c.Files, entry{path.Join(part, filepath.ToSlash(rel)), st.Mode().Perm(), fmt.Sprintf("%x", sha256.Sum256(b)), b})
 	return nil
 }
@@ -109,9 +116,17 @@ func (c *content) write(w io.Writer) error {
 	if err != nil {
 		return err
 	}
+
 	t := tar.NewWriter(w)
 	for _, f := range append([]entry{{Name: contentName, Mode: 0o600, data: head}}, c.Files...) {
-		h := &tar.Header{Name: f.Name, Mode: int64(f.Mode), Size: int64(len(f.data)), ModTime: c.Made, Typeflag: tar.TypeReg}
+		h := &tar.Header{
+			Name:     f.Name,
+			Mode:     int64(f.Mode),
+			Size:     int64(len(f.data)),
+			ModTime:  c.Made,
+			Typeflag: tar.TypeReg,
+		}
+
 		if err := t.WriteHeader(h); err != nil {
 			return err
 		}
@@ -119,21 +134,25 @@ func (c *content) write(w io.Writer) error {
 			return err
 		}
 	}
+
 	return t.Close()
 }
 
-// Load restores a backup into dir, which must not contain a configuration, and returns the names of the restored files.
-// It verifies the whole backup before it writes the first file. All files are on stable storage on return.
+// Load restores a backup into dir, which must not contain a configuration, and returns the names of
+// the restored files. It verifies the whole backup before it writes the first file. All files are
+// on stable storage on return.
 func Load(r io.Reader, dir string) ([]string, error) {
 	c, err := read(r)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, p := range append([]string{"groups", "provider"}, parts...) {
 		if _, err := os.Lstat(filepath.Join(dir, p)); err == nil {
 			return nil, fmt.Errorf("%w: %s; restore into an empty directory", ErrInUse, filepath.Join(dir, p))
 		}
 	}
+
 	var names []string
 	for _, f := range c.Files {
 		if f.Name == ClusterFile {
@@ -144,6 +163,7 @@ func Load(r io.Reader, dir string) ([]string, error) {
 		}
 		names = append(names, f.Name)
 	}
+
 	return names, nil
 }
 
@@ -154,16 +174,19 @@ func read(r io.Reader) (*content, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var c content
 	if err := json.Unmarshal(head, &c); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrDamaged, contentName, err)
 	}
+
 	switch {
 	case c.Version != version:
 		return nil, fmt.Errorf("the backup has version %d, and this build reads version %d", c.Version, version)
 	case len(c.Files) > filesMax:
 		return nil, fmt.Errorf("%w: %d files", ErrDamaged, len(c.Files))
 	}
+
 	for i := range c.Files {
 		f := &c.Files[i]
 		top, _, _ := strings.Cut(f.Name, "/")
@@ -177,6 +200,7 @@ func read(r io.Reader) (*content, error) {
 			return nil, fmt.Errorf("%w: %s has SHA-256 %s, want %s", ErrDamaged, f.Name, got, f.Sum)
 		}
 	}
+
 	return &c, nil
 }
 
@@ -189,6 +213,7 @@ func next(t *tar.Reader, name string) ([]byte, error) {
 	if h.Name != name || h.Typeflag != tar.TypeReg || h.Size > fileMax {
 		return nil, fmt.Errorf("%w: %q of %d bytes where %s should be", ErrDamaged, h.Name, h.Size, name)
 	}
+
 	b, err := io.ReadAll(t)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrDamaged, name, err)
@@ -201,14 +226,17 @@ func put(dir string, f entry) error {
 	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		return err
 	}
+
 	file, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, f.Mode&0o700)
 	if err != nil {
 		return err
 	}
+
 	_, err = file.Write(f.data)
 	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
 		return err
 	}
+
 	for at := filepath.Dir(name); ; at = filepath.Dir(at) {
 		d, err := os.Open(at)
 		if err != nil {

@@ -13,7 +13,13 @@ import (
 func sample(t testing.TB) (dir string, archive []byte) {
 	t.Helper()
 	dir = t.TempDir()
-	for name, text := range map[string]string{"gateway.json": "{}", "certs/ca/ca.key": "secret", "hooks/start": "#!/bin/sh\n", "groups/main/log": "data", "lock": ""} {
+	for name, text := range map[string]string{
+		"gateway.json":    "{}",
+		"certs/ca/ca.key": "secret",
+		"hooks/start":     "#!/bin/sh\n",
+		"groups/main/log": "data",
+		"lock":            "",
+	} {
 		p := filepath.Join(dir, name)
 		mode := fs.FileMode(0o600)
 		if name == "hooks/start" {
@@ -23,6 +29,7 @@ func sample(t testing.TB) (dir string, archive []byte) {
 			t.Fatal(err)
 		}
 	}
+
 	var b bytes.Buffer
 	if err := Save(&b, dir, "", time.Unix(0, 0)); err != nil {
 		t.Fatal(err)
@@ -54,7 +61,8 @@ func TestBackup(t *testing.T) {
 	}
 }
 
-// TestDamagedBackups corrupts and truncates a backup at many offsets. Loading must fail or return exactly the saved content.
+// TestDamagedBackups corrupts and truncates a backup at many offsets. Loading must fail or return
+// exactly the saved content.
 func TestDamagedBackups(t *testing.T) {
 	_, archive := sample(t)
 	for i := 0; i < len(archive); i += 7 {
@@ -73,6 +81,7 @@ func TestDamagedBackups(t *testing.T) {
 func FuzzRead(f *testing.F) {
 	_, archive := sample(f)
 	f.Add(archive)
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := read(bytes.NewReader(b))
 		if err != nil {
@@ -86,17 +95,20 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// Certificates outside the data directory are included in the backup, and restored to the default location.
+// Certificates outside the data directory are included in the backup, and restored to the default
+// location.
 func TestBackupOfCertificatesElsewhere(t *testing.T) {
 	dir, _ := sample(t)
 	elsewhere := filepath.Join(t.TempDir(), "pki")
 	if err := os.Rename(filepath.Join(dir, "certs"), elsewhere); err != nil {
 		t.Fatal(err)
 	}
+
 	var b bytes.Buffer
 	if err := Save(&b, dir, elsewhere, time.Unix(0, 0)); err != nil {
 		t.Fatal(err)
 	}
+
 	to := filepath.Join(t.TempDir(), "new")
 	if _, err := Load(&b, to); err != nil {
 		t.Fatal(err)

@@ -31,6 +31,7 @@ func issue(t *testing.T, a *Authority, role Role, name string) *Loaded {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := Load(dir, time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -45,6 +46,7 @@ func issue(t *testing.T, a *Authority, role Role, name string) *Loaded {
 func handshake(client, server *tls.Config) (clientErr, serverErr error) {
 	c, s := net.Pipe()
 	defer c.Close()
+
 	done := make(chan error, 1)
 	go func() {
 		defer s.Close()
@@ -55,11 +57,13 @@ func handshake(client, server *tls.Config) (clientErr, serverErr error) {
 		}
 		done <- err
 	}()
+
 	conn := tls.Client(c, client)
 	clientErr = conn.Handshake()
 	if clientErr == nil {
 		_, clientErr = io.ReadFull(conn, make([]byte, 1)) // TLS 1.3: the server's verdict comes after the handshake
 	}
+
 	c.Close()
 	return clientErr, <-done
 }
@@ -86,6 +90,7 @@ func TestWhoTrustsWhom(t *testing.T) {
 			}
 		})
 	}
+
 	bare := gateway.TLS()
 	bare.Certificates = nil
 	if ce, se := handshake(bare, node.TLS()); ce == nil && se == nil {
@@ -99,6 +104,7 @@ func TestExpiry(t *testing.T) {
 	if _, err := a.Issue(dir, Node, "n", time.Now()); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err := Load(dir, time.Now().AddDate(3, 0, 0))
 	if err == nil || !strings.Contains(err.Error(), "weir cert issue") {
 		t.Errorf("expired certificate: %v, want advice", err)
@@ -113,6 +119,7 @@ func TestNothingIsOverwritten(t *testing.T) {
 	if _, err := NewAuthority(dir, time.Now()); !errors.Is(err, os.ErrExist) {
 		t.Errorf("second authority in one folder: %v", err)
 	}
+
 	node := filepath.Join(t.TempDir(), "n")
 	if _, err := a.Issue(node, Node, "n", time.Now()); err != nil {
 		t.Fatal(err)
@@ -120,10 +127,12 @@ func TestNothingIsOverwritten(t *testing.T) {
 	if _, err := a.Issue(node, Node, "n", time.Now()); !errors.Is(err, os.ErrExist) {
 		t.Errorf("second identity in one folder: %v", err)
 	}
+
 	again, err := OpenAuthority(dir)
 	if err != nil || again.Cluster != a.Cluster {
 		t.Errorf("reopened authority of %v: %v", a.Cluster, err)
 	}
+
 	info, err := os.Stat(filepath.Join(node, certKeyFile))
 	if err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("mode of the key: %v, %v", info.Mode(), err)
@@ -137,6 +146,7 @@ func TestBadInput(t *testing.T) {
 			t.Errorf("name %q: %v, want %v", name, err, ErrIdentity)
 		}
 	}
+
 	if _, err := a.Issue(filepath.Join(t.TempDir(), "x"), "root", "n", time.Now()); !errors.Is(err, ErrIdentity) {
 		t.Errorf("role root: %v, want %v", err, ErrIdentity)
 	}
@@ -149,14 +159,15 @@ func TestBadInput(t *testing.T) {
 	if _, err := Show(filepath.Join(dir, "bad.crt")); err == nil {
 		t.Error("a file that is no certificate was shown")
 	}
+
 	infos, err := Show(filepath.Join(dir, caFile))
 	if err != nil || len(infos) != 1 || !infos[0].Authority || len(infos[0].Fingerprint) != 64 {
 		t.Errorf("show: %+v, %v", infos, err)
 	}
 }
 
-// The NBD server's certificate is signed by a CA that is kept when the certificate is renewed. A certificate from an earlier version is
-// kept too.
+// The NBD server's certificate is signed by a CA that is kept when the certificate is renewed. A
+// certificate from an earlier version is kept too.
 func TestNBDCertificate(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
 	for i, at := range []time.Time{now, now.AddDate(0, 0, leafDays-5)} {
@@ -172,6 +183,7 @@ func TestNBDCertificate(t *testing.T) {
 			t.Errorf("certificate %d: %v", i, err)
 		}
 	}
+
 	old := t.TempDir()
 	before, err := OpenWeb(durable.Files{}, old, nil, now)
 	if err != nil {

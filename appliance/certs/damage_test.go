@@ -22,8 +22,8 @@ func material(c *tls.Certificate) []byte {
 	return slices.Concat(c.Leaf.Raw, key)
 }
 
-// TestFlipAtEveryByte flips a bit in each byte of each certificate and key. Loading must name the file, or yield exactly the same
-// certificates and keys (G9).
+// TestFlipAtEveryByte flips a bit in each byte of each certificate and key. Loading must name the
+// file, or yield exactly the same certificates and keys (G9).
 //
 //weir:no-race
 func TestFlipAtEveryByte(t *testing.T) {
@@ -35,6 +35,7 @@ func TestFlipAtEveryByte(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	server := func(open func(durable.Files, string, []string, time.Time) (*Web, error)) func(string) ([]byte, error) {
 		return func(dir string) ([]byte, error) {
 			w, err := open(durable.Files{}, dir, []string{"localhost"}, now)
@@ -44,6 +45,7 @@ func TestFlipAtEveryByte(t *testing.T) {
 			return material(&w.Certificate), nil
 		}
 	}
+
 	loaders := map[string]func(dir string) ([]byte, error){
 		"web": server(OpenWeb),
 		"nbd": server(OpenNBD),
@@ -62,6 +64,7 @@ func TestFlipAtEveryByte(t *testing.T) {
 			return slices.Concat(material(l.current.Load()), l.Authority()), nil
 		},
 	}
+
 	named, harmless := 0, 0
 	for name, load := range loaders {
 		dir := filepath.Join(root, name)
@@ -70,6 +73,7 @@ func TestFlipAtEveryByte(t *testing.T) {
 		if err := errors.Join(err, listErr); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, file := range files {
 			flipEachByte(t, filepath.Join(dir, file.Name()), seed, func(at int) {
 				switch got, err := load(dir); {
@@ -83,6 +87,7 @@ func TestFlipAtEveryByte(t *testing.T) {
 			})
 		}
 	}
+
 	t.Logf("%d flips were named, and %d changed nothing that is loaded", named, harmless)
 }
 
@@ -94,6 +99,7 @@ func flipEachByte(t *testing.T, path string, seed uint64, check func(at int)) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	for at, b := range good {
 		_, flipErr := f.WriteAt([]byte{b ^ 1<<((seed+uint64(at))%7)}, int64(at))
 		check(at)
@@ -104,7 +110,8 @@ func flipEachByte(t *testing.T, path string, seed uint64, check func(at int)) {
 	}
 }
 
-// A CA certificate with a damaged name still verifies the signatures of its certificates, but no TLS handshake succeeds with it.
+// A CA certificate with a damaged name still verifies the signatures of its certificates, but no
+// TLS handshake succeeds with it.
 func TestDamagedNameOfAuthorityIsRepaired(t *testing.T) {
 	node := filepath.Join(t.TempDir(), "node")
 	own := Own{Authority: t.TempDir(), Identities: []string{node}}
@@ -115,6 +122,7 @@ func TestDamagedNameOfAuthorityIsRepaired(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	der, path := bytes.Clone(a.cert.Raw), filepath.Join(node, caFile)
 	der[bytes.LastIndex(der, []byte(clusterSubject))] ^= 1
 	if err := replaceCert(path, der); err != nil {
@@ -123,6 +131,7 @@ func TestDamagedNameOfAuthorityIsRepaired(t *testing.T) {
 	if _, err := Open(node); err == nil {
 		t.Error("the damage was not detected")
 	}
+
 	repaired, err := own.RepairAuthority()
 	if _, openErr := Open(node); repaired != path || err != nil || openErr != nil {
 		t.Errorf("repaired %q: %v, %v", repaired, err, openErr)

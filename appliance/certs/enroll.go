@@ -19,7 +19,8 @@ import (
 // membersFile lists the addresses of the cluster's members, one HOST:PORT per line.
 const membersFile = "members"
 
-// InitCluster sets up dir for the first node of a new cluster. It creates the CA, including its key, and the node's identity.
+// InitCluster sets up dir for the first node of a new cluster. It creates the CA, including its
+// key, and the node's identity.
 func InitCluster(dir, name string, now time.Time) (Identity, error) {
 	return ReinitCluster(ident.ClusterID{UUID: ident.NewUUID()}, dir, name, now)
 }
@@ -36,12 +37,14 @@ func ReinitCluster(cluster ident.ClusterID, dir, name string, now time.Time) (Id
 	return a.Issue(dir, Node, name, now)
 }
 
-// PrepareKey returns the private key in dir, and creates it if needed. It reuses an existing key, because a repeated
-// certificate request must use the same key. It returns os.ErrExist if dir already contains a certificate.
+// PrepareKey returns the private key in dir, and creates it if needed. It reuses an existing key,
+// because a repeated certificate request must use the same key. It returns os.ErrExist if dir
+// already contains a certificate.
 func PrepareKey(dir string) (*ecdsa.PrivateKey, error) {
 	if _, err := os.Stat(filepath.Join(dir, certFile)); err == nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, certFile), os.ErrExist)
 	}
+
 	path := filepath.Join(dir, certKeyFile)
 	key, err := readKey(path)
 	if !errors.Is(err, os.ErrNotExist) {
@@ -64,17 +67,19 @@ type Enrollment struct {
 	Members     []string // HOST:PORT
 }
 
-// Adopt stores the cluster's response in the directory that PrepareKey set up. It writes the certificate last, because
-// that file marks the directory as complete.
+// Adopt stores the cluster's response in the directory that PrepareKey set up. It writes the
+// certificate last, because that file marks the directory as complete.
 func Adopt(dir string, e Enrollment) (Identity, error) {
 	ca, err := x509.ParseCertificate(e.Authority)
 	if err != nil {
 		return Identity{}, fmt.Errorf("certificate of the authority: %w", err)
 	}
+
 	cert, err := x509.ParseCertificate(e.Certificate)
 	if err != nil {
 		return Identity{}, fmt.Errorf("certificate: %w", err)
 	}
+
 	id, err := IdentityOf(cert)
 	if err != nil {
 		return Identity{}, err
@@ -85,16 +90,19 @@ func Adopt(dir string, e Enrollment) (Identity, error) {
 	if err := SaveMembers(durable.Files{}, dir, e.Members); err != nil {
 		return id, err
 	}
+
 	if len(e.Key) > 0 {
 		err := writePEM(filepath.Join(dir, caKeyFile), "PRIVATE KEY", e.Key, 0o600)
 		if err != nil && !errors.Is(err, os.ErrExist) {
 			return id, err
 		}
 	}
+
 	return id, writeCert(filepath.Join(dir, certFile), cert)
 }
 
-// ignoreSameCA returns err, unless err is os.ErrExist and the existing CA certificate in dir equals ca.
+// ignoreSameCA returns err, unless err is os.ErrExist and the existing CA certificate in dir equals
+// ca.
 func ignoreSameCA(err error, dir string, ca *x509.Certificate) error {
 	if !errors.Is(err, os.ErrExist) {
 		return err
@@ -106,13 +114,15 @@ func ignoreSameCA(err error, dir string, ca *x509.Certificate) error {
 	return err
 }
 
-// SaveMembers durably stores the addresses of the cluster's members. It replaces the file atomically, because without
-// the list the gateway or node could not find its cluster after a crash.
+// SaveMembers durably stores the addresses of the cluster's members. It replaces the file
+// atomically, because without the list the gateway or node could not find its cluster after a
+// crash.
 func SaveMembers(files durable.Files, dir string, members []string) error {
 	return files.Replace(filepath.Join(dir, membersFile), []byte(strings.Join(members, "\n")+"\n"))
 }
 
-// Members returns the addresses that SaveMembers stored. The list is empty if dir was not set up by joining a cluster.
+// Members returns the addresses that SaveMembers stored. The list is empty if dir was not set up by
+// joining a cluster.
 func Members(dir string) ([]string, error) {
 	b, err := os.ReadFile(filepath.Join(dir, membersFile))
 	if errors.Is(err, os.ErrNotExist) {

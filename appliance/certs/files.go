@@ -50,7 +50,8 @@ func writeCert(path string, c *x509.Certificate) error {
 	return writePEM(path, "CERTIFICATE", c.Raw, durable.ForAll)
 }
 
-// writePEM creates a PEM file. It never replaces a file, because an overwritten key cannot be recovered.
+// writePEM creates a PEM file. It never replaces a file, because an overwritten key cannot be
+// recovered.
 func writePEM(path, kind string, der []byte, mode os.FileMode) error {
 	return durable.Create(path, mode, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
 }
@@ -91,8 +92,9 @@ func readCert(path string) (*x509.Certificate, error) {
 	return c, nil
 }
 
-// readAuthority reads a CA certificate, and checks its own signature if Weir has created it. TLS does not check the signature of a
-// root, so damage to its name or dates would only show as handshakes that fail.
+// readAuthority reads a CA certificate, and checks its own signature if Weir has created it. TLS
+// does not check the signature of a root, so damage to its name or dates would only show as
+// handshakes that fail.
 func readAuthority(path string) (*x509.Certificate, error) {
 	c, err := readCert(path)
 	if err != nil || !namesWeir(c) {
@@ -104,7 +106,8 @@ func readAuthority(path string) (*x509.Certificate, error) {
 	return c, nil
 }
 
-// namesWeir reports whether the subject or the issuer of c is one that Weir generates. Damage to one leaves the other.
+// namesWeir reports whether the subject or the issuer of c is one that Weir generates. Damage to
+// one leaves the other.
 func namesWeir(c *x509.Certificate) bool {
 	return slices.ContainsFunc([]string{c.Subject.CommonName, c.Issuer.CommonName}, func(name string) bool {
 		return strings.HasPrefix(name, clusterSubject) || name == nbdSubject || name == webSubject
@@ -123,10 +126,12 @@ func readKey(path string) (*ecdsa.PrivateKey, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	k, err := x509.ParsePKCS8PrivateKey(der)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+
 	key, ok := k.(*ecdsa.PrivateKey)
 	if !ok {
 		return nil, fmt.Errorf("%s: key is a %T, want ECDSA", path, k)

@@ -6,7 +6,8 @@ import (
 	"encoding/pem"
 )
 
-// Fingerprint returns the SHA-256 of the first certificate in a PEM file, hexadecimal; empty when there is none.
+// Fingerprint returns the SHA-256 of the first certificate in a PEM file, hexadecimal; empty when
+// there is none.
 func Fingerprint(chain []byte) string {
 	for block, rest := pem.Decode(chain); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "CERTIFICATE" {

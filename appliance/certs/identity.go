@@ -51,7 +51,8 @@ func (id Identity) URI() *url.URL {
 
 func (id Identity) String() string { return id.URI().String() }
 
-// ServerName is the DNS name in the certificate of every provider node of the cluster, for tls.Config.ServerName.
+// ServerName is the DNS name in the certificate of every provider node of the cluster, for
+// tls.Config.ServerName.
 func ServerName(cluster ident.ClusterID) string {
 	return "provider." + cluster.String() + ".weir.internal"
 }
@@ -69,6 +70,7 @@ func IdentityOf(c *x509.Certificate) (Identity, error) {
 		}
 		found = append(found, id)
 	}
+
 	if len(found) != 1 {
 		return Identity{}, fmt.Errorf("%w: %d weir:// names, want 1", ErrIdentity, len(found))
 	}

@@ -28,7 +28,8 @@ type Loaded struct {
 // Authority returns the certificate of the authority, DER.
 func (l *Loaded) Authority() []byte { return l.ca.Raw }
 
-// Load reads the identity in dir, and checks that the CA certificate in dir signed it and that it is valid at now.
+// Load reads the identity in dir, and checks that the CA certificate in dir signed it and that it
+// is valid at now.
 func Load(dir string, now time.Time) (*Loaded, error) {
 	l, err := Open(dir)
 	if err == nil {
@@ -46,10 +47,12 @@ func Open(dir string) (*Loaded, error) {
 	if err != nil {
 		return nil, missing(dir, err)
 	}
+
 	cert, err := readCert(filepath.Join(dir, certFile))
 	if err != nil {
 		return nil, missing(dir, err)
 	}
+
 	key, err := readKey(filepath.Join(dir, certKeyFile))
 	if err != nil {
 		return nil, missing(dir, err)
@@ -57,23 +60,33 @@ func Open(dir string) (*Loaded, error) {
 	if !key.PublicKey.Equal(cert.PublicKey) {
 		return nil, fmt.Errorf("%s: node.key does not belong to node.crt; %s", dir, replaceAdvice)
 	}
+
 	roots := x509.NewCertPool()
 	roots.AddCert(ca)
 	if err := cert.CheckSignatureFrom(ca); err != nil {
 		return nil, fmt.Errorf("%s is not signed by the authority beside it: %w; %s", filepath.Join(dir, certFile), err, replaceAdvice)
 	}
+
 	id, err := IdentityOf(cert)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, certFile), err)
 	}
-	l := &Loaded{Identity: id, dir: dir, NotAfter: cert.NotAfter, ca: ca, config: &tls.Config{
-		MinVersion:   tls.VersionTLS13,
-		Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}},
-		RootCAs:      roots,
-		ServerName:   ServerName(id.Cluster),
-		ClientCAs:    roots,
-		ClientAuth:   tls.RequireAndVerifyClientCert,
-	}}
+
+	l := &Loaded{
+		Identity: id,
+		dir:      dir,
+		NotAfter: cert.NotAfter,
+		ca:       ca,
+		config: &tls.Config{
+			MinVersion:   tls.VersionTLS13,
+			Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}},
+			RootCAs:      roots,
+			ServerName:   ServerName(id.Cluster),
+			ClientCAs:    roots,
+			ClientAuth:   tls.RequireAndVerifyClientCert,
+		},
+	}
+
 	l.current.Store(&l.config.Certificates[0])
 	return l, nil
 }
@@ -97,7 +110,8 @@ const issueCommand = "weir cert issue --ca DIR --out DIR --role ROLE --name NAME
 var replaceAdvice = shell.Step("the stored data is not affected; restore the file from a backup, or replace the certificates "+
 	"where the authority's key is, with", issueCommand)
 
-// Valid returns an error with advice if the certificate is not yet valid at now, or if it or the CA has expired.
+// Valid returns an error with advice if the certificate is not yet valid at now, or if it or the CA
+// has expired.
 func (l *Loaded) Valid(now time.Time) error {
 	cert, file := l.leaf(), certFile
 	var advice string
@@ -113,12 +127,14 @@ func (l *Loaded) Valid(now time.Time) error {
 	default:
 		return nil
 	}
+
 	return fmt.Errorf("%s: valid from %s to %s, and it is %s; %s", filepath.Join(l.dir, file),
 		cert.NotBefore.Format(time.RFC3339), cert.NotAfter.Format(time.RFC3339), now.UTC().Format(time.RFC3339), advice)
 }
 
-// TLS returns a configuration for both ends of a connection to the provider port. As a client, it accepts only the
-// cluster's provider nodes. As a server, it requires a certificate from the cluster's CA. The caller owns the result.
+// TLS returns a configuration for both ends of a connection to the provider port. As a client, it
+// accepts only the cluster's provider nodes. As a server, it requires a certificate from the
+// cluster's CA. The caller owns the result.
 func (l *Loaded) TLS() *tls.Config { return l.config.Clone() }
 
 // At sets the clock against which configurations from later calls of TLS check certificates.
@@ -140,14 +156,17 @@ func Show(path string) ([]Info, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if !st.IsDir() {
 		i, err := showFile(path)
 		return []Info{i}, err
 	}
+
 	files, err := filepath.Glob(filepath.Join(path, "*.crt"))
 	if err != nil {
 		return nil, err
 	}
+
 	var out []Info
 	for _, f := range files {
 		i, err := showFile(f)
@@ -156,6 +175,7 @@ func Show(path string) ([]Info, error) {
 		}
 		out = append(out, i)
 	}
+
 	if out == nil {
 		return nil, fmt.Errorf("%s: no certificate in it", path)
 	}
@@ -167,8 +187,16 @@ func showFile(path string) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
+
 	sum := sha256.Sum256(c.Raw)
-	i := Info{File: path, NotBefore: c.NotBefore, NotAfter: c.NotAfter, Fingerprint: hex.EncodeToString(sum[:]), Authority: c.IsCA}
+	i := Info{
+		File:        path,
+		NotBefore:   c.NotBefore,
+		NotAfter:    c.NotAfter,
+		Fingerprint: hex.EncodeToString(sum[:]),
+		Authority:   c.IsCA,
+	}
+
 	if len(c.URIs) == 1 {
 		i.Identity = c.URIs[0].String()
 	}

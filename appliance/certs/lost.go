@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// lostFile lists the clusters that the cluster of a gateway's certificate replaces, one UUID per line.
+// lostFile lists the clusters that the cluster of a gateway's certificate replaces, one UUID per
+// line.
 const lostFile = "lost-clusters"
 
 // SaveLostClusters durably records in dir that an operator has declared the clusters lost.

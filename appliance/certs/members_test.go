@@ -15,6 +15,7 @@ func TestSaveMembers(t *testing.T) {
 	if err := SaveMembers(durable.Files{}, dir, []string{"a:1", "b:2"}); err != nil {
 		t.Fatal(err)
 	}
+
 	before := filepath.Join(dir, "before") // the file of the first list
 	if err := os.Link(filepath.Join(dir, membersFile), before); err != nil {
 		t.Fatal(err)

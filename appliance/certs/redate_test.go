@@ -24,20 +24,28 @@ func TestRedate(t *testing.T) {
 		if err := own.Redate(c.start); err != nil {
 			t.Fatal(err)
 		}
+
 		after, err := Open(before.dir)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		verify := func(cert, trusting *Loaded, at time.Time) {
-			options := x509.VerifyOptions{Roots: trusting.config.RootCAs, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+			options := x509.VerifyOptions{
+				Roots:       trusting.config.RootCAs,
+				CurrentTime: at,
+				KeyUsages:   []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+			}
 			if _, err := cert.leaf().Verify(options); err != nil || own.Misdated(at) {
 				t.Errorf("%s: at %v: %v", what, at, err)
 			}
 		}
+
 		verify(after, after, c.start)
 		verify(after, after, right)
 		verify(before, after, c.setUp) // a gateway that has joined
 		verify(after, before, c.setUp)
+
 		if string(after.leaf().AuthorityKeyId) != string(before.leaf().AuthorityKeyId) || after.Identity != before.Identity ||
 			string(after.leaf().RawSubjectPublicKeyInfo) != string(before.leaf().RawSubjectPublicKeyInfo) {
 			t.Errorf("%s: the cluster would not recognize the certificate", what)

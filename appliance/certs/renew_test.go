@@ -21,6 +21,7 @@ func renewable(t *testing.T, at time.Time) (*Authority, *Loaded) {
 	if _, err := a.Issue(filepath.Join(dir, "gw"), Gateway, "gw", at); err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := Open(filepath.Join(dir, "gw"))
 	if err != nil {
 		t.Fatal(err)
@@ -40,6 +41,7 @@ func TestRenewalByAWrongClock(t *testing.T) {
 			t.Errorf("renewed by a clock that is %d years off: ends %v, %v", years, info.NotAfter, err)
 		}
 	}
+
 	if err := l.Valid(now.AddDate(-1, 0, 0)); err == nil || !strings.Contains(err.Error(), "set the clock") {
 		t.Errorf("before it begins: %v", err)
 	}
@@ -63,15 +65,21 @@ func TestRenewedByHand(t *testing.T) {
 	conf, offline := l.TLS(), errors.New("offline")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	r := Renewer{Loaded: l, AuthorityDir: l.dir, Now: time.Now,
-		Ask: func(context.Context, *tls.Config) ([]byte, error) { return nil, offline },
+
+	r := Renewer{
+		Loaded:       l,
+		AuthorityDir: l.dir,
+		Now:          time.Now,
+		Ask:          func(context.Context, *tls.Config) ([]byte, error) { return nil, offline },
 		Tell: func(_ time.Time, err error) {
 			if !errors.Is(err, offline) {
 				cancel()
 			} else if _, err := a.RenewIn(l.dir, time.Now()); err != nil {
 				t.Error(err)
 			}
-		}}
+		},
+	}
+
 	r.Run(ctx)
 	if shown, _ := conf.GetClientCertificate(nil); shown.Leaf.NotAfter.Before(time.Now()) {
 		t.Errorf("a configuration of before the renewal shows a certificate that ended %v", shown.Leaf.NotAfter)

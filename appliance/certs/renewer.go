@@ -17,13 +17,14 @@ import (
 const (
 	renewBefore  = leafDays / 2 * 24 * time.Hour // remaining lifetime at which renewal starts
 	pollInterval = time.Second                   // polls the clock, because it may be stepped
-	// The retry delay doubles up to these limits, for a valid and an expired certificate respectively.
+	// The retry delay doubles up to these limits, for a valid and an expired certificate
+	// respectively.
 	retryValidMax = time.Hour
 	retryEndedMax = 10 * time.Second
 )
 
-// Renewer renews a certificate halfway through its lifetime. All exported fields are required. It is not safe for
-// concurrent use.
+// Renewer renews a certificate halfway through its lifetime. All exported fields are required. It
+// is not safe for concurrent use.
 type Renewer struct {
 	Loaded       *Loaded
 	Files        durable.Files                                      // stores the new certificate
@@ -35,18 +36,20 @@ type Renewer struct {
 	failing bool
 }
 
-// Run renews the certificate whenever renewal is due, until ctx ends. It also picks up a certificate that another
-// process has renewed on disk.
+// Run renews the certificate whenever renewal is due, until ctx ends. It also picks up a
+// certificate that another process has renewed on disk.
 func (r *Renewer) Run(ctx context.Context) {
 	var tried time.Time
 	for wait := pollInterval; ; {
 		if backoff.Sleep(ctx, pollInterval) != nil {
 			return
 		}
+
 		left := r.Loaded.leaf().NotAfter.Sub(r.Now())
 		if left < 0 {
 			wait = min(wait, retryEndedMax)
 		}
+
 		if left > renewBefore || r.reread() {
 			wait = pollInterval
 		} else if time.Since(tried) >= wait {
@@ -65,7 +68,8 @@ func (r *Renewer) reread() bool {
 	return true
 }
 
-// Renew makes one attempt to renew. It uses the CA's key if that is available locally, and otherwise asks the cluster.
+// Renew makes one attempt to renew. It uses the CA's key if that is available locally, and
+// otherwise asks the cluster.
 func (r *Renewer) Renew(ctx context.Context) {
 	if err := r.renew(ctx); ctx.Err() == nil {
 		r.report(err)
@@ -87,9 +91,11 @@ func (r *Renewer) renew(ctx context.Context) error {
 	} else if errors.Is(err, os.ErrNotExist) {
 		der, err = r.Ask(ctx, r.Loaded.TLS())
 	}
+
 	if err != nil {
 		return err
 	}
+
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		return err
@@ -97,6 +103,7 @@ func (r *Renewer) renew(ctx context.Context) error {
 	if err := r.Loaded.use(cert); err != nil {
 		return err
 	}
+
 	r.failing = false
 	path := filepath.Join(r.Loaded.dir, certFile)
 	if there, err := readCert(path); err == nil && string(there.RawSubjectPublicKeyInfo) != string(cert.RawSubjectPublicKeyInfo) {

@@ -9,13 +9,15 @@ import (
 	"strings"
 )
 
-// RepairAuthority rewrites the missing or damaged copies of the authority's certificate from an intact one. It returns the paths of
-// the repaired files as a list for a message, or "" if there is no damage or no good copy.
+// RepairAuthority rewrites the missing or damaged copies of the authority's certificate from an
+// intact one. It returns the paths of the repaired files as a list for a message, or "" if there is
+// no damage or no good copy.
 func (o Own) RepairAuthority() (repaired string, err error) {
 	key, err := readKey(filepath.Join(o.Authority, caKeyFile))
 	if err != nil {
 		return "", nil // OpenAuthority reports it
 	}
+
 	var good *x509.Certificate
 	var damaged []string
 	for _, dir := range slices.Concat(o.Identities, []string{o.Authority}) {
@@ -29,13 +31,16 @@ func (o Own) RepairAuthority() (repaired string, err error) {
 			damaged = append(damaged, path)
 		}
 	}
+
 	if good == nil {
 		return "", nil
 	}
+
 	for _, path := range damaged {
 		if err := replaceCert(path, good.Raw); err != nil {
 			return path, err
 		}
 	}
+
 	return strings.Join(damaged, ", "), nil
 }

@@ -46,7 +46,8 @@ func (r *RuleName) UnmarshalYAML(n *yaml.Node) error { return scalar(n, r) }
 
 func limitKey(r rules.Rule) string { return "alerts.rules." + r.Name + ".limit" }
 
-// checkFractions rejects limits outside 0 to 1, with which an alert would never fire or never resolve.
+// checkFractions rejects limits outside 0 to 1, with which an alert would never fire or never
+// resolve.
 func (a *Alerts) checkFractions() error {
 	var errs []error
 	for _, r := range rules.All {
@@ -85,8 +86,8 @@ type SMTP struct {
 	OAuth        OAuth    `yaml:"oauth"`  // if set, PasswordFile holds the client secret
 }
 
-// OAuth configures how tokens for an SMTP login are obtained (RFC 6749, section 4.4). The zero value selects login by
-// password.
+// OAuth configures how tokens for an SMTP login are obtained (RFC 6749, section 4.4). The zero
+// value selects login by password.
 type OAuth struct {
 	TokenURL string `yaml:"token_url"`
 	ClientID string `yaml:"client_id"`
@@ -122,6 +123,7 @@ func (s *SMTP) check() error {
 	if s.TLS == "" {
 		s.TLS = SMTPModes[0]
 	}
+
 	var errs []error
 	if host, port, err := net.SplitHostPort(s.Server); err != nil || host == "" || port == "" {
 		errs = append(errs, in(fmt.Errorf("alerts: mail server %q is not HOST:PORT", s.Server), "server"))
@@ -144,10 +146,12 @@ func (s *SMTP) check() error {
 	if len(s.To) == 0 {
 		errs = append(errs, in(fmt.Errorf("alerts: mail server %s: no recipients", s.Server), "to"))
 	}
+
 	for _, a := range append([]string{s.From}, s.To...) {
 		if _, err := mail.ParseAddress(a); err != nil {
 			errs = append(errs, fmt.Errorf("alerts: mail server %s: %q is not a mail address", s.Server, a))
 		}
 	}
+
 	return all(errs...)
 }

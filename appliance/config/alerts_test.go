@@ -27,6 +27,7 @@ alerts:
 	if err := c.CheckUp(); err != nil {
 		t.Fatal(err)
 	}
+
 	if a := c.Alerts; *a.Rules["capacity"].Limit != 0.95 || time.Duration(*a.Rules["lag"].For) != 2*time.Minute || !a.Rules["node_down"].Off ||
 		a.SMTP[0].TLS != "starttls" || time.Duration(c.RPO) != 30*time.Second {
 		t.Errorf("%+v", a)

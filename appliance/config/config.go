@@ -20,7 +20,8 @@ import (
 // Off is the address that disables a listener.
 const Off = "off"
 
-// Config holds all settings. If only some commands use a field, its "for" tag lists them; see Ineffective.
+// Config holds all settings. If only some commands use a field, its "for" tag lists them; see
+// Ineffective.
 type Config struct {
 	Data  string `yaml:"data"`  // directory for all persistent state
 	Name  string `yaml:"name"`  // of this gateway or node
@@ -109,21 +110,35 @@ type Disk struct {
 // Default returns the configuration before the file and the flags are applied.
 func Default() Config {
 	return Config{
-		Admin: "127.0.0.1:8480", AdminTLS: "auto", NBD: "127.0.0.1:10809", ISCSI: "127.0.0.1:3260", Listen: "127.0.0.1:8481",
-		Epoch: Duration(time.Second), EpochBytes: 64 << 20, LogBudget: 4 << 30, Replication: true, Writes: WritesStable,
-		ServeNBD: Off, ServeISCSI: Off, Lending: "cluster", Encryption: Encryption{NewPacks: true}, S3: defaultS3(),
-		ScrubEvery: Duration(7 * 24 * time.Hour),
-		Frontends:  Frontends{NBDTLS: Off},
-		Pair:       defaultPair(),
+		Admin:       "127.0.0.1:8480",
+		AdminTLS:    "auto",
+		NBD:         "127.0.0.1:10809",
+		ISCSI:       "127.0.0.1:3260",
+		Listen:      "127.0.0.1:8481",
+		Epoch:       Duration(time.Second),
+		EpochBytes:  64 << 20,
+		LogBudget:   4 << 30,
+		Replication: true,
+		Writes:      WritesStable,
+		ServeNBD:    Off,
+		ServeISCSI:  Off,
+		Lending:     "cluster",
+		Encryption:  Encryption{NewPacks: true},
+		S3:          defaultS3(),
+		ScrubEvery:  Duration(7 * 24 * time.Hour),
+		Frontends:   Frontends{NBDTLS: Off},
+		Pair:        defaultPair(),
 	}
 }
 
-// DefaultBlockSize is the default logical block size of a volume, in bytes. Every client and guest can boot from it.
+// DefaultBlockSize is the default logical block size of a volume, in bytes. Every client and guest
+// can boot from it.
 const DefaultBlockSize = 512
 
 var volumeName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,63}$`)
 
-// CheckVolumeName accepts only names that are also valid in NBD export names, iSCSI names and file names.
+// CheckVolumeName accepts only names that are also valid in NBD export names, iSCSI names and file
+// names.
 func CheckVolumeName(name string) error {
 	if !volumeName.MatchString(name) {
 		return fmt.Errorf("volume name %q: want 1 to 64 of a-z, 0-9, dot, dash and underscore, beginning with a letter or digit", name)
@@ -137,10 +152,12 @@ func ParseVolume(s string) (Volume, error) {
 	if len(part) < 2 || len(part) > 3 {
 		return Volume{}, fmt.Errorf("volume %q: want NAME:SIZE, for example v:2G", s)
 	}
+
 	size, err := ParseSize(part[1])
 	if err != nil {
 		return Volume{}, fmt.Errorf("volume %q: %w", s, err)
 	}
+
 	v := Volume{Name: part[0], Size: size}
 	if group, name, ok := strings.Cut(v.Name, "/"); ok {
 		if err := CheckGroupName(group); err != nil {
@@ -148,6 +165,7 @@ func ParseVolume(s string) (Volume, error) {
 		}
 		v.Group, v.Name = group, name
 	}
+
 	if len(part) == 3 {
 		b, err := ParseSize(part[2])
 		if err != nil {
@@ -155,10 +173,12 @@ func ParseVolume(s string) (Volume, error) {
 		}
 		v.BlockSize = int(b)
 	}
+
 	return v, v.check()
 }
 
-// UnmarshalYAML implements yaml.Unmarshaler. It accepts a mapping, or a string in the syntax of ParseVolume.
+// UnmarshalYAML implements yaml.Unmarshaler. It accepts a mapping, or a string in the syntax of
+// ParseVolume.
 func (v *Volume) UnmarshalYAML(n *yaml.Node) (err error) {
 	if n.Kind != yaml.ScalarNode {
 		type keys Volume
@@ -205,7 +225,8 @@ var (
 	DiskPolicies = []string{"refuse", "resync", "overwrite", "erase"}
 )
 
-// UnmarshalYAML implements yaml.Unmarshaler. It accepts a mapping, or a string in the syntax of ParseDisk.
+// UnmarshalYAML implements yaml.Unmarshaler. It accepts a mapping, or a string in the syntax of
+// ParseDisk.
 func (d *Disk) UnmarshalYAML(n *yaml.Node) (err error) {
 	if n.Kind != yaml.ScalarNode {
 		type keys Disk
@@ -221,6 +242,7 @@ func (d *Disk) check() error {
 	if d.Policy == "" {
 		d.Policy = DiskPolicies[0]
 	}
+
 	switch {
 	case d.Volume == "":
 		return errors.New("disk without volume")
@@ -231,6 +253,7 @@ func (d *Disk) check() error {
 	case !slices.Contains(DiskPolicies, d.Policy):
 		return fmt.Errorf("disk of volume %s: policy %q must be one of %s", d.Volume, d.Policy, strings.Join(DiskPolicies, ", "))
 	}
+
 	return nil
 }
 
@@ -240,14 +263,17 @@ func (c *Config) check() error {
 	for name, addr := range map[string]string{"admin": c.Admin, "listen": c.Listen, "serve_iscsi": c.ServeISCSI} {
 		errs = append(errs, in(checkAddress(name, addr), name))
 	}
+
 	if !strings.HasPrefix(c.ServeNBD, unixPrefix) {
 		errs = append(errs, in(checkAddress("serve_nbd", c.ServeNBD), "serve_nbd"))
 	} else if _, err := ParseListeners(c.ServeNBD); err != nil {
 		errs = append(errs, in(fmt.Errorf("serve_nbd: %w", err), "serve_nbd"))
 	}
+
 	if c.Scratch != "" && !filepath.IsAbs(c.Scratch) {
 		errs = append(errs, in(fmt.Errorf("scratch: %q is not an absolute path", c.Scratch), "scratch"))
 	}
+
 	errs = append(errs, c.checkFrontends(), c.checkSurface(), in(c.Encryption.check(), "encryption"), in(c.S3.check(), "s3"))
 	errs = append(errs, in(c.Alerts.check(), "alerts"), in(c.Pair.check(), "pair"))
 	for i, p := range c.Providers {
@@ -255,13 +281,16 @@ func (c *Config) check() error {
 			errs = append(errs, in(in(fmt.Errorf("providers: %q is not HOST:PORT, such as p1.example:8481", p), item("", i)), "providers"))
 		}
 	}
+
 	errs = append(errs, c.checkGroups(), c.checkRecovery())
 	for i := range c.Disks {
 		errs = append(errs, in(c.Disks[i].check(), item("disks", i)))
 	}
+
 	if !slices.Contains([]string{"auto", "on", "off"}, c.AdminTLS) {
 		errs = append(errs, in(fmt.Errorf("admin TLS is %q, want auto, on or off", c.AdminTLS), "admin_tls"))
 	}
+
 	errs = append(errs, in(checkDedupScope(c.Lending), "lending"))
 	if _, err := c.DiskAllowlist(); err != nil {
 		errs = append(errs, in(err, "disk_places"))

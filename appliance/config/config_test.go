@@ -19,6 +19,7 @@ func TestParseSize(t *testing.T) {
 			t.Errorf("%q is %d, %v; want %d", in, got, err, want)
 		}
 	}
+
 	for _, in := range []string{"", "x", "-1", "1X", "G", "1.3", "1e30", "NaN", "Inf", "99999P", "1 2", "+10M", "20i", "1Gib2"} {
 		if got, err := ParseSize(in); err == nil {
 			t.Errorf("%q was read as %d", in, got)
@@ -34,15 +35,18 @@ func TestParseVolumeAndDisk(t *testing.T) {
 	if v, err = ParseVolume("db-1:512M:4096"); err != nil || v.BlockSize != 4096 {
 		t.Errorf("db-1:512M:4096 is %+v, %v", v, err)
 	}
+
 	for _, in := range []string{"v", "v:", ":1G", "v:1000", "v:1G:1024", "V:1G", "a/b/c:1G", "/b:1G", "A/b:1G", "main.restoring/b:1G", "v:1G:512:1"} {
 		if v, err := ParseVolume(in); err == nil {
 			t.Errorf("%q was read as %+v", in, v)
 		}
 	}
+
 	d, err := ParseDisk("v:nbd:nbd://host:10809/x")
 	if err != nil || d.Place != "nbd://host:10809/x" || d.Policy != "refuse" {
 		t.Errorf("disk %+v, %v", d, err)
 	}
+
 	for _, in := range []string{"v", "v:raw", "v:raw:", "v:qcow:/x", ":raw:/x"} {
 		if d, err := ParseDisk(in); err == nil {
 			t.Errorf("%q was read as %+v", in, d)
@@ -73,13 +77,26 @@ disks:
 	if err := c.CheckUp(); err != nil {
 		t.Fatal(err)
 	}
+
 	want := Default()
 	want.Data, want.Epoch, want.EpochBytes, want.Replication = "/srv/weir", Duration(250*time.Millisecond), 8<<20, false
 	want.ScrubEvery = 0
 	want.Volumes = []Volume{{"v", "", 2 << 30, 512}, {"w", "", 1 << 30, 4096}}
+
 	want.Disks = []Disk{
-		{Volume: "v", Kind: "raw", Place: "/srv/v.img", Policy: "refuse"}, {Volume: "w", Kind: "raw", Place: "/srv/w.img", Policy: "refuse"},
+		{
+			Volume: "v",
+			Kind:   "raw",
+			Place:  "/srv/v.img",
+			Policy: "refuse",
+		}, {
+			Volume: "w",
+			Kind:   "raw",
+			Place:  "/srv/w.img",
+			Policy: "refuse",
+		},
 	}
+
 	if !reflect.DeepEqual(c, want) {
 		t.Errorf("read %+v\nwant %+v", c, want)
 	}
@@ -107,10 +124,12 @@ func TestFileErrorsNameTheLine(t *testing.T) {
 			t.Errorf("%q: a refused file changed the configuration", tc.text)
 		}
 	}
+
 	path := filepath.Join(t.TempDir(), "big")
 	if err := os.WriteFile(path, make([]byte, fileBytesMax+1), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	c := Default()
 	if err := c.ReadFile(path); err == nil || !strings.Contains(err.Error(), "larger") {
 		t.Errorf("a large file: %v", err)
@@ -122,17 +141,23 @@ func TestContradictions(t *testing.T) {
 		set   func(*Config)
 		check func(*Config) error
 	}{
-		"no data":             {func(c *Config) { c.Data = "" }, (*Config).CheckUp},
-		"bad address":         {func(c *Config) { c.NBD = "nowhere" }, (*Config).CheckUp},
-		"odd TLS":             {func(c *Config) { c.AdminTLS = "perhaps" }, (*Config).CheckUp},
-		"short epoch":         {func(c *Config) { c.Epoch = 1 }, (*Config).CheckUp},
-		"small log":           {func(c *Config) { c.LogBudget = 1 << 20 }, (*Config).CheckUp},
-		"up with providers":   {func(c *Config) { c.Providers = []string{"a:1"} }, (*Config).CheckUp},
-		"same volume twice":   {func(c *Config) { c.Volumes = []Volume{{"v", "", 4096, 0}, {"v", "", 4096, 0}} }, (*Config).CheckUp},
-		"gateway alone":       {func(*Config) {}, (*Config).CheckGateway},
-		"bootstrap and join":  {func(c *Config) { c.Bootstrap, c.Join = true, "a:1" }, (*Config).CheckProvider},
-		"provider off":        {func(c *Config) { c.Listen = Off }, (*Config).CheckProvider},
-		"provider with disks": {func(c *Config) { c.Disks = []Disk{{Volume: "v", Kind: "raw", Place: "/x"}} }, (*Config).CheckProvider},
+		"no data":            {func(c *Config) { c.Data = "" }, (*Config).CheckUp},
+		"bad address":        {func(c *Config) { c.NBD = "nowhere" }, (*Config).CheckUp},
+		"odd TLS":            {func(c *Config) { c.AdminTLS = "perhaps" }, (*Config).CheckUp},
+		"short epoch":        {func(c *Config) { c.Epoch = 1 }, (*Config).CheckUp},
+		"small log":          {func(c *Config) { c.LogBudget = 1 << 20 }, (*Config).CheckUp},
+		"up with providers":  {func(c *Config) { c.Providers = []string{"a:1"} }, (*Config).CheckUp},
+		"same volume twice":  {func(c *Config) { c.Volumes = []Volume{{"v", "", 4096, 0}, {"v", "", 4096, 0}} }, (*Config).CheckUp},
+		"gateway alone":      {func(*Config) {}, (*Config).CheckGateway},
+		"bootstrap and join": {func(c *Config) { c.Bootstrap, c.Join = true, "a:1" }, (*Config).CheckProvider},
+		"provider off":       {func(c *Config) { c.Listen = Off }, (*Config).CheckProvider},
+		"provider with disks": {func(c *Config) {
+			c.Disks = []Disk{{
+				Volume: "v",
+				Kind:   "raw",
+				Place:  "/x",
+			}}
+		}, (*Config).CheckProvider},
 	} {
 		c := Default()
 		c.Data = "/x"

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// Encryption configures how a provider encrypts its packs at rest. It is off unless a key file or a command is set.
+// Encryption configures how a provider encrypts its packs at rest. It is off unless a key file or a
+// command is set.
 type Encryption struct {
 	KeyFile  string          `yaml:"key_file"`  // wraps the data keys: 64 hexadecimal digits, or 32 bytes
 	Command  []string        `yaml:"command"`   // alternative to KeyFile: program and arguments that wrap and unwrap
@@ -13,7 +14,8 @@ type Encryption struct {
 	NewPacks Switch          `yaml:"new_packs"` // off: new packs are unencrypted, and old ones stay readable
 }
 
-// EncryptionOlder lists the previous key files or command. They unwrap the data keys that are still to be rewrapped.
+// EncryptionOlder lists the previous key files or command. They unwrap the data keys that are still
+// to be rewrapped.
 type EncryptionOlder struct {
 	KeyFiles []string `yaml:"key_files"`
 	Command  []string `yaml:"command"`

@@ -13,14 +13,15 @@ import (
 // fileBytesMax is the maximum size of a configuration file.
 const fileBytesMax = 1 << 20
 
-// ReadFile applies the settings in the YAML file at path to c. Unknown and duplicate keys are errors that name their
-// line. On error, c is unchanged.
+// ReadFile applies the settings in the YAML file at path to c. Unknown and duplicate keys are
+// errors that name their line. On error, c is unchanged.
 func (c *Config) ReadFile(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return fmt.Errorf("configuration: %w", err)
 	}
 	defer f.Close()
+
 	b, err := io.ReadAll(io.LimitReader(f, fileBytesMax+1))
 	if err != nil {
 		return fmt.Errorf("configuration: %w", err)
@@ -47,15 +48,18 @@ func (c *Config) read(b []byte) (map[string]entry, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	entries := make(map[string]entry)
 	walk(root, "", func(path string, line int, value *yaml.Node) {
 		normalize(path, value)
 		entries[path] = entry{line, value.Value, value.ShortTag() == "!!null"}
 	})
+
 	next := *c
 	if err := strict.DecodeNode(root, &next); err != nil {
 		return nil, err
 	}
+
 	*c = next
 	return entries, nil
 }

@@ -15,11 +15,12 @@ import (
 
 var listIndex = regexp.MustCompile(`\.\d+`)
 
-// listsOfMappings are the keys whose single entry must be put into a list early, so that its own values are normalized too.
+// listsOfMappings are the keys whose single entry must be put into a list early, so that its own
+// values are normalized too.
 var listsOfMappings = []string{"groups", "volumes", "disks", "alerts.smtp", "alerts.webhooks"}
 
-// normalize rewrites an unambiguous alternative spelling of a value into the form that its field parses. It leaves
-// other values for the decoder to reject.
+// normalize rewrites an unambiguous alternative spelling of a value into the form that its field
+// parses. It leaves other values for the decoder to reject.
 func normalize(path string, n *yaml.Node) {
 	key := strings.ReplaceAll(listIndex.ReplaceAllString(path, "[]"), "<<.", "")
 	if key == "disk_places" && n.Kind != yaml.MappingNode && len(n.Content) == 0 && (n.Value == "" || n.ShortTag() == "!!null") {
@@ -28,11 +29,13 @@ func normalize(path string, n *yaml.Node) {
 	if n.ShortTag() == "!!null" {
 		return
 	}
+
 	key = strings.TrimPrefix(key, "groups[].") // a group's settings have the forms of the top level
 	if n.Kind == yaml.MappingNode && slices.Contains(listsOfMappings, key) {
 		only := *n
 		*n = yaml.Node{Kind: yaml.SequenceNode, Line: n.Line, Content: []*yaml.Node{&only}}
 	}
+
 	switch key {
 	case "volumes", "providers", "hosts", "groups", "proxies":
 		toList(n, strings.Split(n.Value, ","))
@@ -56,6 +59,7 @@ func normalize(path string, n *yaml.Node) {
 	case "alerts.rules.lag.limit":
 		rewrite(n, inSeconds)
 	}
+
 	if slices.ContainsFunc(rules.All, func(r rules.Rule) bool { return r.Fraction && path == limitKey(r) }) {
 		rewrite(n, asFraction)
 	}
@@ -72,9 +76,16 @@ func toList(n *yaml.Node, items []string) {
 	if n.Kind != yaml.ScalarNode {
 		return
 	}
+
 	*n = yaml.Node{Kind: yaml.SequenceNode, Line: n.Line}
+
 	for _, s := range items {
-		n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: strings.TrimSpace(s), Line: n.Line})
+		n.Content = append(n.Content, &yaml.Node{
+			Kind:  yaml.ScalarNode,
+			Tag:   "!!str",
+			Value: strings.TrimSpace(s),
+			Line:  n.Line,
+		})
 	}
 }
 
@@ -93,10 +104,16 @@ func toCommas(n *yaml.Node) {
 	*n = yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: strings.Join(items, ","), Line: n.Line}
 }
 
-// toWord rewrites "web: 20G", which YAML parses as a mapping, to the scalar "web:20G", unless "web" is one of keys.
+// toWord rewrites "web: 20G", which YAML parses as a mapping, to the scalar "web:20G", unless "web"
+// is one of keys.
 func toWord(n *yaml.Node, keys ...string) {
 	if n.Kind == yaml.MappingNode && len(n.Content) == 2 && n.Content[1].Kind == yaml.ScalarNode && !slices.Contains(keys, n.Content[0].Value) {
-		*n = yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: n.Content[0].Value + ":" + n.Content[1].Value, Line: n.Line}
+		*n = yaml.Node{
+			Kind:  yaml.ScalarNode,
+			Tag:   "!!str",
+			Value: n.Content[0].Value + ":" + n.Content[1].Value,
+			Line:  n.Line,
+		}
 	}
 }
 
@@ -128,8 +145,8 @@ func inSeconds(s string) string {
 	return s
 }
 
-// asFraction rewrites 95% and 95 to 0.95. It leaves a number between 1 and 10 unchanged, because that may be meant as a
-// fraction that is never reached.
+// asFraction rewrites 95% and 95 to 0.95. It leaves a number between 1 and 10 unchanged, because
+// that may be meant as a fraction that is never reached.
 func asFraction(s string) string {
 	number, percent := strings.CutSuffix(s, "%")
 	if f, err := strconv.ParseFloat(strings.TrimSpace(number), 64); err == nil && (percent || f >= 10 && f <= 100) {

@@ -40,11 +40,13 @@ const (
 	listenersMax = 16
 )
 
-// ParseListeners reads the addresses of a frontend: off, or a list of HOST:PORT and unix:/PATH separated by commas.
+// ParseListeners reads the addresses of a frontend: off, or a list of HOST:PORT and unix:/PATH
+// separated by commas.
 func ParseListeners(s string) ([]Listener, error) {
 	if s == Off {
 		return nil, nil
 	}
+
 	var out []Listener
 	for part := range strings.SplitSeq(s, ",") {
 		l, err := parseListener(strings.TrimSpace(part))
@@ -56,6 +58,7 @@ func ParseListeners(s string) ([]Listener, error) {
 		}
 		out = append(out, l)
 	}
+
 	if len(out) > listenersMax {
 		return nil, fmt.Errorf("%d addresses, at most %d", len(out), listenersMax)
 	}
@@ -69,6 +72,7 @@ func parseListener(s string) (Listener, error) {
 		}
 		return Listener{"unix", filepath.Clean(path)}, nil
 	}
+
 	_, port, err := net.SplitHostPort(s)
 	if err != nil {
 		return Listener{}, fmt.Errorf("%q is neither HOST:PORT (an IPv6 address in brackets) nor unix:/PATH: %w", s, err)
@@ -108,11 +112,13 @@ func (d *Frontends) check() error {
 	if d.ISCSIPortals == "" {
 		return all(errs...)
 	}
+
 	for part := range strings.SplitSeq(d.ISCSIPortals, ",") {
 		host, port, err := net.SplitHostPort(part)
 		if err != nil || host == "" || port == "" || port == "0" {
 			errs = append(errs, in(fmt.Errorf("iSCSI portal %q: want HOST:PORT as initiators reach it", part), "iscsi_portals"))
 		}
 	}
+
 	return all(errs...)
 }

@@ -18,6 +18,7 @@ func TestParseListeners(t *testing.T) {
 			t.Errorf("%q: %v, %v; want %v", in, got, err, want)
 		}
 	}
+
 	for _, in := range []string{"", "off,127.0.0.1:1", "127.0.0.1", "::1:10809", "unix:", "unix:relative", "a:1,", "a:1,a:1", "a:",
 		"unix:/" + strings.Repeat("x", 107), strings.Repeat("a:0,", 16) + "a:0"} {
 		if got, err := ParseListeners(in); err == nil {

@@ -17,7 +17,8 @@ import (
 // GroupsMax is the maximum number of groups on a gateway, including main.
 const GroupsMax = 256
 
-// Group configures a group, which is created if none of that name exists. Zero fields use the gateway's settings.
+// Group configures a group, which is created if none of that name exists. Zero fields use the
+// gateway's settings.
 type Group struct {
 	Name    string   `yaml:"name"`
 	Volumes []Volume `yaml:"volumes"`
@@ -37,8 +38,8 @@ func (g *Group) UnmarshalYAML(n *yaml.Node) error {
 	return n.Decode((*keys)(g))
 }
 
-// CheckGroupName applies the rules for volume names, and also rejects names that look like a UUID or like a directory
-// that a restore creates.
+// CheckGroupName applies the rules for volume names, and also rejects names that look like a UUID
+// or like a directory that a restore creates.
 func CheckGroupName(name string) error {
 	switch _, err := ident.ParseUUID(name); {
 	case !volumeName.MatchString(api.UnqualifiedName(name)):
@@ -59,7 +60,8 @@ func (c *Config) Group(name string) Group {
 	return Group{}
 }
 
-// GroupNames returns the sorted names of main, the configured groups and the groups that volumes refer to.
+// GroupNames returns the sorted names of main, the configured groups and the groups that volumes
+// refer to.
 func (c *Config) GroupNames() []string {
 	names := []string{api.DefaultGroup}
 	for _, g := range c.Groups {
@@ -94,13 +96,15 @@ func (c *Config) checkGroups() error {
 		}
 		groups[g.Name] = true
 	}
+
 	if n := len(c.GroupNames()); n > GroupsMax {
 		errs = append(errs, in(fmt.Errorf("%d groups with main: a gateway has at most %d", n, GroupsMax), "groups", "volumes"))
 	}
 	return all(errs...)
 }
 
-// checkVolumes validates the volumes listed under group ("" for the top level), and adds their names to seen.
+// checkVolumes validates the volumes listed under group ("" for the top level), and adds their
+// names to seen.
 func checkVolumes(list []Volume, group string, seen map[string]bool) error {
 	var errs []error
 	for i := range list {
@@ -114,6 +118,7 @@ func checkVolumes(list []Volume, group string, seen map[string]bool) error {
 		}
 		seen[v.Name] = true
 	}
+
 	return all(errs...)
 }
 

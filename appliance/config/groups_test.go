@@ -24,10 +24,12 @@ func TestGroups(t *testing.T) {
 	if err != nil || !slices.Equal(c.AllVolumes(), want) || fmt.Sprint(c.GroupNames()) != "[mail main shop spare]" || c.Group("shop").Weight != 300 {
 		t.Errorf("%+v in %v: %v", c.AllVolumes(), c.GroupNames(), err)
 	}
+
 	many := "groups:\n"
 	for i := range GroupsMax {
 		many += fmt.Sprintf("- g%d\n", i)
 	}
+
 	for text, want := range map[string]string{
 		"groups:\n- a\n- a": "line 4: group a is named twice",
 		"volumes: [v:1M]\ngroups:\n- name: a\n  volumes: [v:1M]": "line 5: volume v is named twice",

@@ -15,20 +15,22 @@ import (
 	"github.com/weirstor/weir/appliance/config/bandwidth"
 )
 
-// Ineffective returns an error that lists, with line numbers, the settings that would not have their intended effect
-// under command (up, gateway or provider). Unlike errors from the Check methods, these do not stop a daemon from
-// starting.
+// Ineffective returns an error that lists, with line numbers, the settings that would not have
+// their intended effect under command (up, gateway or provider). Unlike errors from the Check
+// methods, these do not stop a daemon from starting.
 func (c *Config) Ineffective(command string) error {
 	errs := []error{c.otherRoles(command), c.source.checkAmbiguous(), c.Alerts.checkFractions()}
 	if command != "provider" {
 		errs = append(errs, c.checkLimit(), in(checkPortals(c.ISCSIPortals), "iscsi_portals"))
 	}
+
 	if command != "gateway" {
 		errs = append(errs, c.checkAdvertised())
 		if c.S3.URL == "" && c.S3 != defaultS3() {
 			errs = append(errs, in(errors.New("s3 has no effect without url"), "s3"))
 		}
 	}
+
 	if command == "up" && !c.Listens() && c.Advertise != "" {
 		errs = append(errs, in(errors.New("advertise has no effect without listen: HOST:PORT"), "advertise"))
 	}
@@ -44,12 +46,14 @@ func (c *Config) Ineffective(command string) error {
 	return c.source.locate(all(errs...), "", 0)
 }
 
-// Listens reports whether the provider node of weir up has a fixed port at which other nodes can join.
+// Listens reports whether the provider node of weir up has a fixed port at which other nodes can
+// join.
 func (c *Config) Listens() bool {
 	return (c.source.given("listen") || c.Listen != Default().Listen) && c.Listen != Off && !strings.HasSuffix(c.Listen, ":0")
 }
 
-// otherRoles reports settings that command does not use. It ignores those that are empty, off or at their default.
+// otherRoles reports settings that command does not use. It ignores those that are empty, off or at
+// their default.
 func (c *Config) otherRoles(command string) error {
 	var errs []error
 	set, defaults := reflect.ValueOf(*c), reflect.ValueOf(Default())
@@ -65,11 +69,12 @@ func (c *Config) otherRoles(command string) error {
 		}
 		errs = append(errs, in(fmt.Errorf("%s has no effect for weir %s: remove it, or move it to the file of weir %s", key, command, users[0]), key))
 	})
+
 	return all(errs...)
 }
 
-// checkAmbiguous reports entries that YAML interprets differently from what the author probably meant: addresses without a
-// value, and typographic quotes.
+// checkAmbiguous reports entries that YAML interprets differently from what the author probably
+// meant: addresses without a value, and typographic quotes.
 func (s *source) checkAmbiguous() error {
 	var errs []error
 	for _, key := range s.keys() {
@@ -88,6 +93,7 @@ func (c *Config) checkLimit() error {
 	if _, err := time.LoadLocation(c.LimitZone); err != nil {
 		return in(fmt.Errorf("limit_zone: %q is not a time zone such as Europe/Vienna or UTC", c.LimitZone), "limit_zone")
 	}
+
 	check := func(limit string) error {
 		s, err := bandwidth.Parse(cmp.Or(limit, "unlimited"), c.LimitZone)
 		if err = cmp.Or(err, s.CheckReachable()); err != nil {
@@ -95,10 +101,12 @@ func (c *Config) checkLimit() error {
 		}
 		return nil
 	}
+
 	errs := []error{check(c.Limit)}
 	for i, g := range c.Groups {
 		errs = append(errs, in(check(g.Limit), item("groups", i)))
 	}
+
 	return all(errs...)
 }
 
@@ -130,7 +138,8 @@ func checkPeer(key, addr string) error {
 	return nil
 }
 
-// Wildcard reports whether HOST:PORT stands for every address of the machine, as 0.0.0.0:8481, [::]:8481 and :8481 do.
+// Wildcard reports whether HOST:PORT stands for every address of the machine, as 0.0.0.0:8481,
+// [::]:8481 and :8481 do.
 func Wildcard(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	ip, _ := netip.ParseAddr(host)

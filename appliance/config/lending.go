@@ -2,8 +2,8 @@ package config
 
 import "fmt"
 
-// checkDedupScope validates the scope of deduplication. On a gateway, every value except off leaves the scope to the
-// provider.
+// checkDedupScope validates the scope of deduplication. On a gateway, every value except off leaves
+// the scope to the provider.
 func checkDedupScope(l string) error {
 	switch l {
 	case "", "cluster", "gateway", Off:

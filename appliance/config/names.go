@@ -20,8 +20,8 @@ func HasHostName(addr string) bool {
 	return err == nil && notIP != nil && host != "" && !strings.EqualFold(host, "localhost")
 }
 
-// LoopbackNames returns an error that lists the addresses of a node whose DNS name resolves to a loopback address. Debian's installer
-// gives the computer's own name the address 127.0.1.1.
+// LoopbackNames returns an error that lists the addresses of a node whose DNS name resolves to a
+// loopback address. Debian's installer gives the computer's own name the address 127.0.1.1.
 func (c *Config) LoopbackNames(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
@@ -44,6 +44,7 @@ func (c *Config) loopbackNames(resolve func(host string) []netip.Addr) error {
 		}
 		return in(fmt.Errorf("%s: %s resolves to the loopback address %s on this computer, %s", key, host, ips[i].Unmap(), effect), key)
 	}
+
 	found := check("listen", c.Listen, "so other computers cannot reach the node; correct /etc/hosts, or listen on 0.0.0.0 and put the name in advertise")
 	if found == nil && !Wildcard(c.Listen) { // a node that listens everywhere is reachable under its name anyway
 		found = check("advertise", c.Advertise, "where the node may not be listening; correct /etc/hosts")

@@ -9,8 +9,11 @@ import (
 func TestLoopbackNames(t *testing.T) {
 	const name = "p1:8481"
 	hosts := map[string][]netip.Addr{
-		"p1": {netip.MustParseAddr("127.0.1.1")}, "p2": {netip.MustParseAddr("10.0.0.2")}, "localhost": {netip.IPv6Loopback()},
+		"p1":        {netip.MustParseAddr("127.0.1.1")},
+		"p2":        {netip.MustParseAddr("10.0.0.2")},
+		"localhost": {netip.IPv6Loopback()},
 	}
+
 	for _, c := range []struct{ listen, advertise, want string }{
 		{name, "", "listen: p1 resolves to the loopback address 127.0.1.1"},
 		{"10.0.0.1:8481", name, "advertise: p1 resolves to the loopback address"},

@@ -12,7 +12,8 @@ type Pair struct {
 	Timeout    Duration `yaml:"timeout"`     // how long the partner may be silent before it counts as failed
 	ResyncRate Size     `yaml:"resync_rate"` // bytes per second that a resync may read; 0: no limit
 
-	// These set up a pair without commands. They apply only to a gateway that has never belonged to one.
+	// These set up a pair without commands. They apply only to a gateway that has never belonged to
+	// one.
 	Address    string `yaml:"address"`     // the service address, in CIDR notation
 	Join       string `yaml:"join"`        // IP or IP:PORT of the primary's end of the link; empty on the primary
 	Link       string `yaml:"link"`        // IP or IP:PORT of this gateway's end of the link

@@ -18,7 +18,8 @@ func (c *Config) DiskAllowlist() (disk.Allowlist, error) {
 	return p, nil
 }
 
-// StandbyDirectories returns the entries of DiskPlaces that are not devices, single files or NBD servers.
+// StandbyDirectories returns the entries of DiskPlaces that are not devices, single files or NBD
+// servers.
 func (c *Config) StandbyDirectories() (dirs []string) {
 	for _, place := range c.DiskPlaces {
 		if !filepath.IsAbs(place) || strings.HasPrefix(place+"/", "/dev/") {

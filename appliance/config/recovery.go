@@ -22,10 +22,12 @@ func (c *Config) checkRecovery() error {
 			errs = append(errs, in(fmt.Errorf("hypervisor %s: libvirt: %w", name, err), below("hypervisors", name)))
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(c.CheckHooks)) {
 		if path := c.CheckHooks[name]; !filepath.IsAbs(path) {
 			errs = append(errs, in(fmt.Errorf("check hook %s: %q is not the absolute path of a program", name, path), below("check_hooks", name)))
 		}
 	}
+
 	return all(errs...)
 }

@@ -20,12 +20,14 @@ func TestReference(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	documented := make(map[string]bool)
 	for _, row := range regexp.MustCompile("(?m)^\\| (`[^|]*) \\|").FindAllSubmatch(page, -1) {
 		for key := range strings.SplitSeq(strings.ReplaceAll(string(row[1]), "`", ""), ", ") {
 			documented[key] = true
 		}
 	}
+
 	known := make(map[string]bool)
 	strict.Keys(reflect.TypeFor[Config](), func(key string, field reflect.StructField) {
 		known[key] = true
@@ -37,6 +39,7 @@ func TestReference(t *testing.T) {
 			strict.Keys(part, func(inner string, _ reflect.StructField) { known[key+"."+inner] = true })
 		}
 	})
+
 	if !maps.Equal(documented, known) {
 		t.Errorf("the page has\n%v\nthere are\n%v", slices.Sorted(maps.Keys(documented)), slices.Sorted(maps.Keys(known)))
 	}
@@ -48,11 +51,13 @@ func TestReferenceExamples(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	examples := regexp.MustCompile(`(?m)^    data: .*\n(    .*\n)+`).FindAll(page, -1)
 	checks := []func(*Config) error{(*Config).CheckUp, (*Config).CheckGateway, (*Config).CheckProvider}
 	if len(examples) != len(checks) {
 		t.Fatalf("%d examples, want %d", len(examples), len(checks))
 	}
+
 	for i, check := range checks {
 		c := Default()
 		if err := c.parse(examples[i]); err != nil {

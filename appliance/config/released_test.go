@@ -15,7 +15,8 @@ import (
 
 var writeKeys = flag.String("write-keys", "", "record the configuration keys as those of release `VERSION`")
 
-// A daemon refuses a file with an unknown key, so every released key must remain, with the same kind of value.
+// A daemon refuses a file with an unknown key, so every released key must remain, with the same
+// kind of value.
 func TestReleasedKeys(t *testing.T) {
 	now := keyLines("", reflect.TypeFor[Config]())
 	if slices.Sort(now); *writeKeys != "" {
@@ -23,10 +24,12 @@ func TestReleasedKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	lists, err := filepath.Glob("testdata/keys-*.list")
 	if err != nil || len(lists) == 0 {
 		t.Fatalf("no list of released keys: %v", err)
 	}
+
 	for _, list := range lists {
 		text, err := os.ReadFile(list)
 		if err != nil {
@@ -40,7 +43,8 @@ func TestReleasedKeys(t *testing.T) {
 	}
 }
 
-// keyLines returns a line for each value in a setting of type t, and one for the name of each alert rule.
+// keyLines returns a line for each value in a setting of type t, and one for the name of each alert
+// rule.
 func keyLines(path string, t reflect.Type) (lines []string) {
 	switch t.Kind() {
 	case reflect.Pointer:
@@ -60,5 +64,6 @@ func keyLines(path string, t reflect.Type) (lines []string) {
 		})
 		return lines
 	}
+
 	return []string{path + ": " + t.Kind().String() + "\n"}
 }

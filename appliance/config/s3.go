@@ -9,9 +9,9 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket"
 )
 
-// S3 configures the bucket in which a provider keeps its store packs. It is off if URL is empty. The access keys are
-// never part of the configuration. They come from the environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), a file or
-// the instance's IAM role.
+// S3 configures the bucket in which a provider keeps its store packs. It is off if URL is empty.
+// The access keys are never part of the configuration. They come from the environment
+// (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), a file or the instance's IAM role.
 type S3 struct {
 	URL          string   `yaml:"url"`           // http[s]://HOST[:PORT]/BUCKET[/PREFIX]
 	Region       string   `yaml:"region"`        // empty: the region that the server reports
@@ -45,6 +45,7 @@ func (s *S3) check() error {
 	case s.Cache < 0:
 		return in(errors.New("s3: cache is negative; 0 disables the cache"), "cache")
 	}
+
 	if _, err := bucket.ParseAddress(s.URL); err != nil {
 		return in(fmt.Errorf("s3: %w", err), "url")
 	}

@@ -13,6 +13,7 @@ func TestS3(t *testing.T) {
 		change(&c)
 		return c
 	}
+
 	for _, c := range []struct {
 		name   string
 		change func(*Config)

@@ -38,8 +38,8 @@ var unitSeconds = map[string]float64{
 	"w": 7 * 86400, "week": 7 * 86400, "weeks": 7 * 86400,
 }
 
-// partInSeconds converts one number and unit to seconds for time.ParseDuration. It leaves the unit M to be rejected,
-// because many people would mean months.
+// partInSeconds converts one number and unit to seconds for time.ParseDuration. It leaves the unit
+// M to be rejected, because many people would mean months.
 func partInSeconds(part string) string {
 	m := durationPart.FindStringSubmatch(part)
 	n, err := strconv.ParseFloat(m[1], 64)

@@ -10,7 +10,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Size is a number of bytes, written as 4096, 512MiB, 2G (2 GiB, as in qemu-img and truncate), 2Gi (as in Kubernetes) or 2GB (2·10⁹).
+// Size is a number of bytes, written as 4096, 512MiB, 2G (2 GiB, as in qemu-img and truncate), 2Gi
+// (as in Kubernetes) or 2GB (2·10⁹).
 type Size int64
 
 var units = map[string]int64{
@@ -36,6 +37,7 @@ func ParseSize(s string) (Size, error) {
 	case v != math.Trunc(v):
 		return 0, fmt.Errorf("size %q is not a whole number of bytes", s)
 	}
+
 	return Size(v), nil
 }
 

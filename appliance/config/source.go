@@ -28,8 +28,8 @@ type entry struct {
 	empty bool   // the key has no value
 }
 
-// walk calls visit for every value below n, with its path and the line of its key. If visit modifies the value, walk
-// descends into the modified value.
+// walk calls visit for every value below n, with its path and the line of its key. If visit
+// modifies the value, walk descends into the modified value.
 func walk(n *yaml.Node, path string, visit func(path string, line int, value *yaml.Node)) {
 	for i, value := range n.Content {
 		name, line := strconv.Itoa(i), value.Line
@@ -46,7 +46,8 @@ func walk(n *yaml.Node, path string, visit func(path string, line int, value *ya
 	}
 }
 
-// pathBytesMax exceeds the length of every valid key path. It bounds the work on a very deeply nested file.
+// pathBytesMax exceeds the length of every valid key path. It bounds the work on a very deeply
+// nested file.
 const pathBytesMax = 128
 
 func below(path, key string) string { return strings.TrimPrefix(path+"."+key, ".") }
@@ -60,8 +61,8 @@ func (s *source) given(key string) bool {
 	return ok && !e.empty || slices.Contains(s.flags, key)
 }
 
-// keyError associates an error with the first of keys that the file contains. The keys of a nested keyError are
-// relative to the key of the outer one.
+// keyError associates an error with the first of keys that the file contains. The keys of a nested
+// keyError are relative to the key of the outer one.
 type keyError struct {
 	error
 	keys []string
@@ -78,8 +79,8 @@ func in(err error, keys ...string) error {
 // item returns the key path of item i of a list.
 func item(list string, i int) string { return below(list, strconv.Itoa(i)) }
 
-// locate prefixes each error in err with its file and line. path and line belong to the enclosing key, and are "" and 0
-// at the top level.
+// locate prefixes each error in err with its file and line. path and line belong to the enclosing
+// key, and are "" and 0 at the top level.
 func (s *source) locate(err error, path string, line int) error {
 	switch e := err.(type) {
 	case nil:
@@ -102,6 +103,7 @@ func (s *source) locate(err error, path string, line int) error {
 		}
 		return errors.Join(located...)
 	}
+
 	return s.at(line, err)
 }
 
@@ -125,10 +127,12 @@ func all(errs ...error) error {
 	return findings(errs)
 }
 
-// At prefixes err with the file and line of key, a path such as name or disks.0, if the file has set that key.
+// At prefixes err with the file and line of key, a path such as name or disks.0, if the file has
+// set that key.
 func (c *Config) At(key string, err error) error { return c.source.locate(in(err, key), "", 0) }
 
-// LocateError prefixes a startup error about a file or a port with the configuration line that names that file or port.
+// LocateError prefixes a startup error about a file or a port with the configuration line that
+// names that file or port.
 func (c *Config) LocateError(err error) error {
 	var file *fs.PathError
 	var port *net.OpError
@@ -139,6 +143,7 @@ func (c *Config) LocateError(err error) error {
 	case errors.As(err, &port) && port.Op == "listen" && port.Addr != nil:
 		about = []string{port.Addr.String()}
 	}
+
 	for _, value := range about {
 		for _, key := range c.source.keys() {
 			if slices.Contains(strings.Split(c.source.entries[key].value, ","), value) {
@@ -146,6 +151,7 @@ func (c *Config) LocateError(err error) error {
 			}
 		}
 	}
+
 	return err
 }
 

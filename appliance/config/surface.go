@@ -29,6 +29,7 @@ func (s *Surface) ProxyNetworks() ([]netip.Prefix, error) {
 		}
 		out = append(out, n)
 	}
+
 	return out, nil
 }
 
@@ -68,6 +69,7 @@ func (o *OIDC) check() error {
 	if o.Issuer == "" || o.ClientID == "" {
 		errs = append(errs, errors.New("oidc: issuer and client_id are required"))
 	}
+
 	groups := 0
 	for role, list := range o.Roles {
 		if !slices.Contains([]string{"viewer", "operator", "admin"}, role) {
@@ -75,6 +77,7 @@ func (o *OIDC) check() error {
 		}
 		groups += len(list)
 	}
+
 	if groups == 0 {
 		errs = append(errs, in(errors.New("oidc: roles names no group, so nobody could log in"), "roles"))
 	}

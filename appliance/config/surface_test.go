@@ -14,6 +14,7 @@ func TestSurface(t *testing.T) {
 	if err := c.check(); err != nil || len(c.OIDC.Roles["viewer"]) != 2 {
 		t.Errorf("%+v, %v", c.OIDC, err)
 	}
+
 	for name, tc := range map[string]struct{ old, new, want string }{
 		"no key":        {"admin_tls_key: /k\n", "", "give both the certificate and the key"},
 		"off":           {"admin_tls: on", "admin_tls: \"off\"", "is off"},

@@ -21,6 +21,7 @@ func load(t *testing.T, command, text string) (Config, error) {
 	if err := os.WriteFile(path, []byte("data: /x\n"+text+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	c := Default()
 	if command == "gateway" {
 		c.Providers = []string{"p1:8481"}
@@ -28,6 +29,7 @@ func load(t *testing.T, command, text string) (Config, error) {
 	if err := c.ReadFile(path); err != nil {
 		return c, err
 	}
+
 	check := map[string]func() error{"up": c.CheckUp, "gateway": c.CheckGateway, "provider": c.CheckProvider}[command]
 	err := all(check(), c.Ineffective(command))
 	return c, err
@@ -130,12 +132,19 @@ func TestBlame(t *testing.T) {
 func TestParseDuration(t *testing.T) {
 	const day = 24 * time.Hour
 	for in, want := range map[string]time.Duration{
-		"0": 0, "250ms": time.Second / 4, "7d": 7 * day, "1.5 days": 36 * time.Hour, "2w": 14 * day, "1d 12h": 36 * time.Hour, "5 Min": 5 * time.Minute,
+		"0":        0,
+		"250ms":    time.Second / 4,
+		"7d":       7 * day,
+		"1.5 days": 36 * time.Hour,
+		"2w":       14 * day,
+		"1d 12h":   36 * time.Hour,
+		"5 Min":    5 * time.Minute,
 	} {
 		if got, err := ParseDuration(in); err != nil || time.Duration(got) != want {
 			t.Errorf("%q is %v, %v; want %v", in, got, err, want)
 		}
 	}
+
 	for _, in := range []string{"", "30", "-1d", "1M", "1 month", "1,5h", "d", "1 2d", "99999999w"} {
 		if got, err := ParseDuration(in); err == nil {
 			t.Errorf("%q was read as %v", in, got)

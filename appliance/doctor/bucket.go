@@ -14,7 +14,8 @@ import (
 // bucketTimeout is the timeout of the bucket check.
 const bucketTimeout = 30 * time.Second
 
-// bucketSlow is the time to write, read and delete a probe object above which a bucket is reported as slow.
+// bucketSlow is the time to write, read and delete a probe object above which a bucket is reported
+// as slow.
 const bucketSlow = 2 * time.Second
 
 // bucket writes, reads and deletes a small, uniquely named object in the configured bucket.
@@ -22,32 +23,48 @@ func (r *report) bucket(ctx context.Context, cfg config.Config) {
 	if cfg.S3.URL == "" {
 		return
 	}
+
 	a, err := bucket.ParseAddress(cfg.S3.URL)
 	if err != nil {
 		r.add("bucket", Error, "correct s3: url: in the settings, or --s3", "%v", err)
 		return
 	}
-	keys, err := bucket.Account{File: cfg.S3.Credentials, Role: cfg.S3.Role, RoleEndpoint: cfg.S3.RoleEndpoint}.Credentials()
+
+	keys, err := bucket.Account{
+		File:         cfg.S3.Credentials,
+		Role:         cfg.S3.Role,
+		RoleEndpoint: cfg.S3.RoleEndpoint,
+	}.Credentials()
 	if err != nil {
 		r.add("bucket", Error, "give the keys of an account that may read, write, list and delete in the bucket", "%v", err)
 		return
 	}
+
 	client, err := bucket.NewS3(bucket.S3Options{Address: a, Keys: keys, Region: cfg.S3.Region, CAFile: cfg.S3.CAFile})
 	if err != nil {
 		r.add("bucket", Error, "", "%v", err)
 		return
 	}
+
 	r.probe(ctx, a, client)
 }
 
 func (r *report) probe(ctx context.Context, a bucket.Address, client bucket.Client) {
 	ctx, cancel := context.WithTimeout(ctx, bucketTimeout)
 	defer cancel()
-	b, err := bucket.New(bucket.Options{Client: client, Cluster: ident.ClusterID{UUID: ident.NewUUID()}, Node: "doctor", Prefix: a.Prefix, Tries: 2})
+
+	b, err := bucket.New(bucket.Options{
+		Client:  client,
+		Cluster: ident.ClusterID{UUID: ident.NewUUID()},
+		Node:    "doctor",
+		Prefix:  a.Prefix,
+		Tries:   2,
+	})
 	if err != nil {
 		r.add("bucket", Error, "", "%v", err)
 		return
 	}
+
 	began := time.Now()
 	err = b.Probe(ctx)
 	took := time.Since(began)

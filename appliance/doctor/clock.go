@@ -35,14 +35,17 @@ func (r *report) clock() {
 func (r *report) peer(ctx context.Context, base string) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
+
 	urls := []string{base}
 	if !strings.Contains(base, "://") { // an admin port uses TLS, except on loopback
 		urls = []string{"https://" + base, "http://" + base}
 	}
+
 	if _, err := url.Parse(urls[0]); err != nil {
 		r.add("clock", Error, "give HOST:PORT or a URL of an admin port", "peer %s: %v", base, err)
 		return
 	}
+
 	var date string
 	var err error
 	for _, base = range urls {
@@ -50,24 +53,29 @@ func (r *report) peer(ctx context.Context, base string) {
 			break
 		}
 	}
+
 	if err != nil {
 		r.add("clock", Warning, "check the network, and that the peer is running", "peer %s: %v", base, err)
 		return
 	}
+
 	at, err := http.ParseTime(date)
 	if err != nil {
 		r.add("clock", Warning, "give its admin port, 8480 by default", "peer %s does not report its time", base)
 		return
 	}
+
 	off := time.Since(at).Round(time.Second)
 	if off.Abs() > clockSkewMax {
 		r.add("clock", Warning, "run chrony or systemd-timesyncd on both", "the clock of %s differs by %v", base, off)
 		return
 	}
+
 	r.add("clock", OK, "", "the clock of %s agrees", base)
 }
 
-// dateOf returns the Date header of the server at base. Nothing secret is sent, so its certificate is not checked.
+// dateOf returns the Date header of the server at base. Nothing secret is sent, so its certificate
+// is not checked.
 func dateOf(ctx context.Context, base string) (string, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(base, "/")+"/healthz", nil)
 	if err != nil {

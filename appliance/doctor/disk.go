@@ -23,7 +23,8 @@ const (
 	syncBounds        = 5 * time.Second // time limit for all syncs together
 )
 
-// fileSystems maps magic numbers (statfs(2)) to known file systems and their drawbacks for the write log.
+// fileSystems maps magic numbers (statfs(2)) to known file systems and their drawbacks for the
+// write log.
 var fileSystems = map[int64]struct{ name, level, why string }{
 	unix.EXT4_SUPER_MAGIC:      {"ext4", OK, ""},
 	unix.XFS_SUPER_MAGIC:       {"XFS", OK, ""},
@@ -51,14 +52,17 @@ func (r *report) disk(ctx context.Context, data string) {
 		r.add("disk", Error, "", "%s: %v", dir, err)
 		return
 	}
+
 	f, known := fileSystems[int64(st.Type)]
 	if !known {
 		f.name, f.level, f.why = fmt.Sprintf("a file system of type %#x", st.Type), Note, "Weir is tested with ext4 and XFS"
 	}
+
 	r.add("disk", f.level, f.why, "%s is on %s", dir, f.name)
 	if isRotational(dir) {
 		r.add("disk", Note, "put the data directory on an SSD if flushes are slow", "%s is on a rotating disk", dir)
 	}
+
 	took, err := syncSpeed(ctx, dir)
 	switch {
 	case err != nil:
@@ -77,19 +81,23 @@ func isRotational(dir string) bool {
 	if unix.Stat(dir, &st) != nil {
 		return false
 	}
+
 	at, err := filepath.EvalSymlinks(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev)))
 	if err != nil {
 		return false
 	}
+
 	for _, p := range []string{at, filepath.Dir(at)} { // a partition uses the queue of its disk
 		if b, err := os.ReadFile(filepath.Join(p, "queue", "rotational")); err == nil {
 			return strings.TrimSpace(string(b)) == "1"
 		}
 	}
+
 	return false
 }
 
-// syncSpeed returns the median time of a 4 KiB write plus fdatasync. The file is zeroed first, like the write log.
+// syncSpeed returns the median time of a 4 KiB write plus fdatasync. The file is zeroed first, like
+// the write log.
 func syncSpeed(ctx context.Context, dir string) (time.Duration, error) {
 	f, err := os.CreateTemp(dir, ".weir-doctor-")
 	if err != nil {
@@ -99,6 +107,7 @@ func syncSpeed(ctx context.Context, dir string) (time.Duration, error) {
 		_ = f.Close()
 		_ = os.Remove(f.Name())
 	}()
+
 	page := make([]byte, 4096)
 	if _, err := f.Write(make([]byte, syncs*len(page))); err != nil {
 		return 0, err
@@ -106,7 +115,9 @@ func syncSpeed(ctx context.Context, dir string) (time.Duration, error) {
 	if err := f.Sync(); err != nil {
 		return 0, err
 	}
+
 	page[0] = 1
+
 	var took []time.Duration
 	for i, began := 0, time.Now(); i < syncs && time.Since(began) < syncBounds && ctx.Err() == nil; i++ {
 		one := time.Now()
@@ -118,9 +129,11 @@ func syncSpeed(ctx context.Context, dir string) (time.Duration, error) {
 		}
 		took = append(took, time.Since(one))
 	}
+
 	if len(took) == 0 {
 		return 0, ctx.Err()
 	}
+
 	slices.Sort(took)
 	return took[len(took)/2], nil
 }
@@ -131,10 +144,12 @@ func (r *report) certificates(c config.Config) {
 	if dir == "" {
 		dir = filepath.Join(c.Data, "certs")
 	}
+
 	places := []string{dir, filepath.Join(c.Data, "web"), filepath.Join(c.Data, "nbd-tls")}
 	if subs, err := filepath.Glob(filepath.Join(dir, "*", "*.crt")); err == nil {
 		places = append(places, subs...)
 	}
+
 	found := false
 	for _, p := range places {
 		list, _ := certs.Show(p) // not every role has all of them
@@ -143,6 +158,7 @@ func (r *report) certificates(c config.Config) {
 			r.certificate(i, time.Now())
 		}
 	}
+
 	if !found {
 		r.add("certificates", Note, api.Step("weir up creates its own; for a cluster, run", "weir cluster init"), "there is none in %s", dir)
 	}

@@ -33,8 +33,8 @@ type Options struct {
 	Peers  []string      // base URLs of admin ports whose clocks are compared
 }
 
-// Examine runs all checks. It returns the findings in the order of the checks, and within a check the most severe
-// first.
+// Examine runs all checks. It returns the findings in the order of the checks, and within a check
+// the most severe first.
 func Examine(ctx context.Context, opt Options) []Finding {
 	var r report
 	r.kernel()
@@ -43,14 +43,17 @@ func Examine(ctx context.Context, opt Options) []Finding {
 	r.ports(opt.Config)
 	r.access(ctx, opt.Config)
 	r.clock()
+
 	for _, p := range opt.Peers {
 		r.peer(ctx, p)
 	}
+
 	r.bucket(ctx, opt.Config)
 	if opt.Config.Data == "" {
 		r.add("disk", Note, "give --data DIR to check the disk, the certificates and the permissions", "no data directory is named")
 		return r.sorted()
 	}
+
 	r.dataDirectory(ctx, opt.Config)
 	return r.sorted()
 }
@@ -89,7 +92,13 @@ func (r *report) add(check, level, action, format string, args ...any) {
 	if level == OK {
 		action = ""
 	}
-	r.findings = append(r.findings, Finding{Check: check, Level: level, Text: fmt.Sprintf(format, args...), Action: action})
+
+	r.findings = append(r.findings, Finding{
+		Check:  check,
+		Level:  level,
+		Text:   fmt.Sprintf(format, args...),
+		Action: action,
+	})
 }
 
 func (r *report) sorted() []Finding {

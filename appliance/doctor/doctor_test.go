@@ -43,18 +43,22 @@ func TestExamine(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(c.Data, "x.key"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = l.Close() }()
+
 	c.NBD, c.Admin, c.ISCSI, c.Listen = l.Addr().String(), "127.0.0.1:0", "192.0.2.1:1", "off"
 	late := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Date", time.Now().Add(-time.Hour).UTC().Format(http.TimeFormat))
 	}))
 	defer late.Close()
+
 	same := httptest.NewTLSServer(http.NotFoundHandler())
 	defer same.Close()
+
 	all := Examine(t.Context(), Options{Config: c, Peers: []string{late.URL, same.URL, "http://127.0.0.1:1"}})
 	for _, want := range []struct{ check, text, level string }{
 		{"kernel", "Linux", OK}, {"limits", "open files", ""}, {"modules", "nbd", ""},
@@ -67,9 +71,11 @@ func TestExamine(t *testing.T) {
 			t.Errorf("%s, %s: %s, want %s", want.check, want.text, got, want.level)
 		}
 	}
+
 	if Worst(all) != Error || Worst(nil) != OK {
 		t.Error(Worst(all))
 	}
+
 	left, err := filepath.Glob(filepath.Join(c.Data, ".weir-doctor-*"))
 	if err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)

@@ -19,7 +19,8 @@ import (
 // image is a local file or device of a VM.
 type image struct{ vm, path, format string }
 
-// images opens the images of all VMs. Rounds of a running VM do not need them, so a failure is only a warning.
+// images opens the images of all VMs. Rounds of a running VM do not need them, so a failure is only
+// a warning.
 func (r *report) images(ctx context.Context, conn *virt.Conn) {
 	var all []image
 	err := conn.Do(ctx, func(l *libvirt.Libvirt) error {
@@ -33,6 +34,7 @@ func (r *report) images(ctx context.Context, conn *virt.Conn) {
 	if err != nil {
 		r.add("images", Warning, "", "some images could not be located: %v", err)
 	}
+
 	usable := 0
 	for _, i := range all {
 		action := "the service cannot use files in /tmp or /var/tmp, or on a file server that refuses the user " + service.User + "; otherwise, " + setUpAgain()
@@ -44,6 +46,7 @@ func (r *report) images(ctx context.Context, conn *virt.Conn) {
 			usable++
 		}
 	}
+
 	if usable > 0 {
 		r.add("images", OK, "", "the service can read and write %s of VMs", english.Plural(usable, "image", ""))
 	}
@@ -58,6 +61,7 @@ func imagesOf(l *libvirt.Libvirt, d libvirt.Domain) (images []image, err error) 
 	if err = cmp.Or(err, domain.Unmarshal(text)); err != nil || domain.Devices == nil {
 		return nil, err
 	}
+
 	for _, disk := range domain.Devices.Disks {
 		if disk.Device != "disk" || disk.Source == nil || disk.Driver == nil || disk.ReadOnly != nil {
 			continue
@@ -68,11 +72,13 @@ func imagesOf(l *libvirt.Libvirt, d libvirt.Domain) (images []image, err error) 
 			images = append(images, image{d.Name, path, cmp.Or(disk.Driver.Type, "raw")})
 		}
 	}
+
 	if domain.OS != nil && domain.OS.NVRam != nil {
 		if _, err := os.Stat(domain.OS.NVRam.NVRam); !errors.Is(err, os.ErrNotExist) { // libvirt creates it at the first start
 			images = append(images, image{d.Name, domain.OS.NVRam.NVRam, "raw"})
 		}
 	}
+
 	return images, err
 }
 
@@ -89,7 +95,8 @@ func pathOf(l *libvirt.Libvirt, source *libvirtxml.DomainDiskSource) (string, er
 	return virt.VolumePath(l, source.Volume.Pool, source.Volume.Volume)
 }
 
-// mayWrite asks the kernel instead of opening the file, because udev scans a block device again when a writer closes it.
+// mayWrite asks the kernel instead of opening the file, because udev scans a block device again
+// when a writer closes it.
 func mayWrite(path string) error {
 	if err := unix.Faccessat(unix.AT_FDCWD, path, unix.W_OK, unix.AT_EACCESS); err != nil {
 		return &os.PathError{Op: "write", Path: path, Err: err}

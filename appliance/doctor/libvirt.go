@@ -30,6 +30,7 @@ func (r *report) virtualization(ctx context.Context, c config.Config) {
 			r.images(ctx, conn)
 		})
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(c.Hypervisors)) {
 		r.withLibvirt(ctx, c.Hypervisors[name].Libvirt, func(conn *virt.Conn) {
 			for _, dir := range c.StandbyDirectories() {
@@ -64,6 +65,7 @@ func (r *report) withLibvirt(ctx context.Context, uri string, checks func(*virt.
 func tryScratch(ctx context.Context, conn *virt.Conn, dir string) error {
 	socket := filepath.Join(dir, fmt.Sprintf("weir-doctor-%018x.sock", rand.Uint64())) // as long as the name in a round
 	defer os.Remove(socket)
+
 	return withTrialVM(ctx, conn, dir, func(vm trialVM) error {
 		if err := vm.monitor("nbd-server-start", qmp.Args{"addr": socketAddress(socket)}); err != nil {
 			return err
@@ -97,8 +99,8 @@ type trialVM struct {
 const trialDomain = `<domain type='qemu'><name>drill-%08x-doctor</name><memory unit='MiB'>16</memory><os><type>hvm</type></os>
 <devices><controller type='usb' model='none'/><memballoon model='none'/>%s</devices></domain>`
 
-// withTrialVM runs try while a transient VM exists. Unless dir is empty, the VM has a temporary disk there. libvirt also removes the VM
-// if this process is killed.
+// withTrialVM runs try while a transient VM exists. Unless dir is empty, the VM has a temporary
+// disk there. libvirt also removes the VM if this process is killed.
 func withTrialVM(ctx context.Context, conn *virt.Conn, dir string, try func(trialVM) error) error {
 	var disk, path string
 	if dir != "" {
@@ -113,6 +115,7 @@ func withTrialVM(ctx context.Context, conn *virt.Conn, dir string, try func(tria
 		}
 		disk = fmt.Sprintf("<disk type='file'><driver type='raw'/><source file='%s'/><target dev='vda'/></disk>", html.EscapeString(path))
 	}
+
 	return conn.Do(ctx, func(l *libvirt.Libvirt) error {
 		domain, err := l.DomainCreateXML(fmt.Sprintf(trialDomain, rand.Uint32(), disk), libvirt.DomainStartPaused|libvirt.DomainStartAutodestroy)
 		if err != nil {

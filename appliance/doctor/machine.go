@@ -23,20 +23,22 @@ const (
 	filesMin    = 4096
 )
 
-// kernel checks the kernel's version. Netlink attach with reconnect and reliable fdatasync errors need Linux 4.16, and
-// Weir is tested with 5.4 and later.
+// kernel checks the kernel's version. Netlink attach with reconnect and reliable fdatasync errors
+// need Linux 4.16, and Weir is tested with 5.4 and later.
 func (r *report) kernel() {
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {
 		r.add("kernel", Warning, "", "it does not report its version: %v", err)
 		return
 	}
+
 	release := unix.ByteSliceToString(u.Release[:])
 	var major, minor int
 	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err != nil || major > 5 || major == 5 && minor >= 4 {
 		r.add("kernel", OK, "", "Linux %s", release)
 		return
 	}
+
 	r.add("kernel", Warning, "use Linux 5.4 or newer", "Linux %s is older than what Weir is tested with", release)
 }
 
@@ -87,6 +89,7 @@ func (r *report) ports(c config.Config) {
 	if err := c.LoopbackNames(context.Background()); err != nil {
 		r.add("ports", Warning, "restart the node after the change", "%v", err)
 	}
+
 	running := make(map[string]bool)
 	if c.Data != "" {
 		if d, err := runfile.InDir(c.Data); err == nil {
@@ -99,6 +102,7 @@ func (r *report) ports(c config.Config) {
 			}
 		}
 	}
+
 	for _, p := range []struct{ name, setting string }{{"admin", c.Admin}, {"nbd", c.NBD}, {"iscsi", c.ISCSI}, {"listen", c.Listen}} {
 		list, err := config.ParseListeners(p.setting)
 		if err != nil {
@@ -127,25 +131,30 @@ func (r *report) port(name, addr string, ours bool) {
 	}
 }
 
-// permissions checks the owner and mode of the data directory, and the modes of the secret files in it.
+// permissions checks the owner and mode of the data directory, and the modes of the secret files in
+// it.
 func (r *report) permissions(dir string) {
 	st, err := os.Stat(dir)
 	if err != nil {
 		r.add("permissions", Note, "weir creates it at the first start", "%s: %v", dir, err)
 		return
 	}
+
 	others := os.FileMode(0o077)
 	if account, err := service.LookupUser(); err == nil && int(st.Sys().(*syscall.Stat_t).Gid) == account.GID {
 		others = 0o027 // the units let the service's own group read the directory
 	}
+
 	if st.Mode().Perm()&others != 0 {
 		r.add("permissions", Warning, "chmod 700 "+shell.Word(dir), "%s can be used by others (mode %04o)", dir, st.Mode().Perm())
 	} else {
 		r.add("permissions", OK, "", "%s is accessible only to its owner", dir)
 	}
+
 	if s, ok := st.Sys().(*syscall.Stat_t); ok && int(s.Uid) != os.Geteuid() && os.Geteuid() != 0 {
 		r.add("permissions", Error, "run Weir as the user that owns it, or change its owner", "%s belongs to user %d, this is user %d", dir, s.Uid, os.Geteuid())
 	}
+
 	_ = filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !secret(path) {
 			return nil

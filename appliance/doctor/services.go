@@ -18,14 +18,17 @@ import (
 // SandboxFlag is the flag of weir doctor that prints the result of ExamineInSandbox as JSON.
 const SandboxFlag = "in-sandbox"
 
-// ExamineServices checks the computer, and each configured service as its user and in its sandbox. It needs root.
+// ExamineServices checks the computer, and each configured service as its user and in its sandbox.
+// It needs root.
 func ExamineServices(ctx context.Context, peers []string) []Finding {
 	var r report
 	r.kernel()
 	r.clock()
+
 	for _, p := range peers {
 		r.peer(ctx, p)
 	}
+
 	all := r.sorted()
 	for _, role := range service.Configured() {
 		for _, f := range examineService(ctx, role) {
@@ -33,6 +36,7 @@ func ExamineServices(ctx context.Context, peers []string) []Finding {
 			all = append(all, f)
 		}
 	}
+
 	return all
 }
 
@@ -46,6 +50,7 @@ func examineService(ctx context.Context, role service.Role) []Finding {
 	default:
 		r.add("service", OK, "", "%s is running, and starts at boot", unit)
 	}
+
 	var inside []Finding
 	out, err := role.RunInSandbox(ctx, "doctor", "--"+SandboxFlag, string(role))
 	if err = cmp.Or(err, json.Unmarshal(out, &inside)); err != nil {
@@ -62,17 +67,20 @@ func ExamineInSandbox(ctx context.Context, role service.Role) []Finding {
 		r.add("service", Error, "correct the file", "%v", err)
 		return r.findings
 	}
+
 	c.Data = role.Data()
 	if role == service.Provider {
 		c.NBD, c.ISCSI = c.ServeNBD, c.ServeISCSI
 	} else if role.IsGateway() || !c.Listens() {
 		c.Listen = config.Off
 	}
+
 	r.limits()
 	r.ports(c)
 	if role.IsGateway() {
 		r.providers(ctx, c)
 	}
+
 	r.access(ctx, c)
 	r.bucket(ctx, c)
 	r.dataDirectory(ctx, c)
@@ -94,6 +102,7 @@ func (r *report) providers(ctx context.Context, c config.Config) {
 			return
 		}
 	}
+
 	if err != nil {
 		r.add("ports", Error, "check that the node is running, and that firewalls allow its port", "no provider node is reachable: %v", err)
 	}

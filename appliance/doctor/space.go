@@ -43,7 +43,8 @@ func (r *report) outage(s api.Space) {
 	r.add("disk", level, action, "%s", text)
 }
 
-// measureSpace prefers the answer of a running daemon, which has the forecasts and knows places that the configuration does not name.
+// measureSpace prefers the answer of a running daemon, which has the forecasts and knows places
+// that the configuration does not name.
 func measureSpace(ctx context.Context, c config.Config) []api.Space {
 	if daemon, err := client.New(client.Options{Data: c.Data}); err == nil {
 		defer daemon.Close()

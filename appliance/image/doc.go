@@ -1,5 +1,5 @@
-// Package image holds Weir's bootable appliance image and the code that runs only in that image. No daemon depends on
-// it.
+// Package image holds Weir's bootable appliance image and the code that runs only in that image. No
+// daemon depends on it.
 //
 //	builder      builds the disk image, ISO, OVA and update file
 //	firstboot    configures the appliance from boot settings in cloud-init's format

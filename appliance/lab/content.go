@@ -51,14 +51,18 @@ func text(rnd *rand.Rand, n int) []byte {
 			line := b[from:min(len(b), from+20+rnd.IntN(60))]
 			b = append(b, line...)
 		}
+
 		for range rnd.IntN(4) {
 			b = append(b, '\t')
 		}
+
 		for range rnd.IntN(4) {
 			b = append(b, phrases[int(float64(len(phrases))*math.Pow(rnd.Float64(), 2))]...)
 		}
+
 		b = append(b, '\n')
 	}
+
 	return b[:n]
 }
 
@@ -84,6 +88,7 @@ func noise(rnd *rand.Rand, n int) []byte {
 func page(rnd *rand.Rand, number int) []byte {
 	b := make([]byte, 8192)
 	binary.LittleEndian.PutUint64(b, uint64(number)*7919)
+
 	at := len(b)
 	for i := range 40 + rnd.IntN(20) {
 		n := 60 + rnd.IntN(60)
@@ -93,10 +98,12 @@ func page(rnd *rand.Rand, number int) []byte {
 		binary.LittleEndian.PutUint32(b[at+8:], uint32(number*60+i))
 		copy(b[at+12:at+n], fmt.Sprintf("%x %s", rnd.Uint64(), words()[rnd.IntN(len(words()))]))
 	}
+
 	return b
 }
 
-// program returns n bytes that resemble machine code, with few distinct instructions and many addresses.
+// program returns n bytes that resemble machine code, with few distinct instructions and many
+// addresses.
 func program(rnd *rand.Rand, n int) []byte {
 	b := make([]byte, 0, n+16)
 	for len(b) < n {

@@ -11,10 +11,16 @@ func Counts(c *codec.EncodingCounts) (out []api.ChunkCount) {
 	for class := range c {
 		for e, n := range c[class] {
 			if n != (codec.EncodingCount{}) {
-				out = append(out, api.ChunkCount{Class: classify.Class(class).String(), Encoding: codec.Encoding(e).String(),
-					Chunks: n.Chunks, Bytes: n.Bytes, WireBytes: n.Wire})
+				out = append(out, api.ChunkCount{
+					Class:     classify.Class(class).String(),
+					Encoding:  codec.Encoding(e).String(),
+					Chunks:    n.Chunks,
+					Bytes:     n.Bytes,
+					WireBytes: n.Wire,
+				})
 			}
 		}
 	}
+
 	return out
 }

@@ -44,6 +44,7 @@ func (d *disk) seal() (xs []codec.Extent) {
 		}
 		xs = append(xs, codec.Extent{Off: off, Len: blockBytes})
 	}
+
 	return xs
 }
 

@@ -29,6 +29,7 @@ func dumpPack(w io.Writer, path string) error {
 		return err
 	}
 	defer f.Close()
+
 	b, err := io.ReadAll(io.LimitReader(f, pack.MaxBytes+1))
 	if err != nil {
 		return err
@@ -36,13 +37,16 @@ func dumpPack(w io.Writer, path string) error {
 	if len(b) > pack.MaxBytes {
 		return fmt.Errorf("%s: %w: more than %d bytes", path, pack.ErrCorrupt, pack.MaxBytes)
 	}
+
 	kind, err := pack.KindOf(b)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
+
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintf(t, "pack\t%s\nkind\t%s\nbytes\t%d\n", pack.Sum(b), kind, len(b))
 	fmt.Fprintln(t, "FRAME AT\tTYPE\tPAYLOAD BYTES")
+
 	err = pack.Frames(b, func(fr pack.Frame) error {
 		_, err := fmt.Fprintf(t, "%d\t%d\t%d\n", fr.At, fr.Type, len(fr.Payload))
 		return err

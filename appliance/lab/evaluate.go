@@ -26,7 +26,8 @@ type Row struct {
 	OfOracle    float64            `json:"of_oracle"`   // processor time, as a fraction of the oracle's
 }
 
-// Evaluation compares a model with an oracle that tries every option, and with fixed rules that always choose the same.
+// Evaluation compares a model with an oracle that tries every option, and with fixed rules that
+// always choose the same.
 type Evaluation struct {
 	Model  string              `json:"model"`
 	Rows   []Row               `json:"rows"`
@@ -38,7 +39,8 @@ type Evaluation struct {
 	Tags *tagging.Evaluation `json:"tags,omitempty"`
 }
 
-// Evaluate evaluates m on generated volumes whose seeds differ from those that Generated uses for training.
+// Evaluate evaluates m on generated volumes whose seeds differ from those that Generated uses for
+// training.
 func Evaluate(ctx context.Context, m *engine.Model, seeds, rounds int, report func(done, total int)) (*Evaluation, error) {
 	e := &Evaluation{Model: m.Name, Scenes: make(map[string][2]int64), Seeds: seeds, Rounds: rounds}
 	rows := e.plan(m)
@@ -53,6 +55,7 @@ func Evaluate(ctx context.Context, m *engine.Model, seeds, rounds int, report fu
 			}
 		}
 	}
+
 	for i, r := range rows {
 		row := r.row
 		for k, c := range all[i].costs {
@@ -61,12 +64,14 @@ func Evaluate(ctx context.Context, m *engine.Model, seeds, rounds int, report fu
 		}
 		e.Rows = append(e.Rows, row)
 	}
+
 	for i := range e.Rows {
 		r := &e.Rows[i]
 		r.OverOracle = float64(r.Wire)/float64(e.Rows[0].Wire) - 1
 		r.OverRest = float64(r.Wire-e.Rows[0].Raw)/float64(e.Rows[0].Wire-e.Rows[0].Raw) - 1
 		r.OfOracle = float64(r.Work) / float64(e.Rows[0].Work)
 	}
+
 	return e, nil
 }
 
@@ -80,8 +85,13 @@ type planned struct {
 func (e *Evaluation) plan(m *engine.Model) (list []planned) {
 	list = append(list, planned{Row{Name: "oracle: everything tried", Kind: "oracle"}, codec.Options{Model: m, TryAll: true}})
 	for _, s := range []engine.Sensitivity{engine.Fast, engine.Balanced, engine.Thorough} {
-		list = append(list, planned{Row{Name: "model, " + s.String(), Kind: "model", Sensitivity: s}, codec.Options{Model: m, Sensitivity: s}})
+		list = append(list, planned{Row{
+			Name:        "model, " + s.String(),
+			Kind:        "model",
+			Sensitivity: s,
+		}, codec.Options{Model: m, Sensitivity: s}})
 	}
+
 	for a := range engine.NumSearch {
 		for b := engine.SqueezeS2; b < engine.NumSqueeze; b++ {
 			kind := "rule"
@@ -92,6 +102,7 @@ func (e *Evaluation) plan(m *engine.Model) (list []planned) {
 			list = append(list, planned{Row{Name: f.Name, Kind: kind}, codec.Options{Model: f}})
 		}
 	}
+
 	return list
 }
 
@@ -104,16 +115,18 @@ func (e *Evaluation) note(scene string, r Row, wire int64) {
 	case r.Kind != "oracle":
 		return
 	}
+
 	v, ok := e.Scenes[scene]
 	if !ok {
 		e.order = append(e.order, scene)
 	}
+
 	v[at] += wire
 	e.Scenes[scene] = v
 }
 
-// BestRule returns the fixed rule with the fewest wire bytes among those within the processor time limit, or false if
-// there is none.
+// BestRule returns the fixed rule with the fewest wire bytes among those within the processor time
+// limit, or false if there is none.
 func (e *Evaluation) BestRule(limit time.Duration) (best Row, ok bool) {
 	for _, r := range e.Rows {
 		if (r.Kind == "rule" || r.Kind == "single") && r.Work <= limit && (!ok || r.Wire < best.Wire) {
@@ -123,8 +136,8 @@ func (e *Evaluation) BestRule(limit time.Duration) (best Row, ok bool) {
 	return best, ok
 }
 
-// CheapestRule returns the fixed rule with the least processor time among those that send at most wire bytes, or false
-// if there is none.
+// CheapestRule returns the fixed rule with the least processor time among those that send at most
+// wire bytes, or false if there is none.
 func (e *Evaluation) CheapestRule(wire int64) (best Row, ok bool) {
 	for _, r := range e.Rows {
 		if (r.Kind == "rule" || r.Kind == "single") && r.Wire <= wire && (!ok || r.Work < best.Work) {
@@ -142,12 +155,14 @@ func (e *Evaluation) Print(out io.Writer) error {
 		}
 		fmt.Fprintln(out)
 	}
+
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "model: %s\n\nDECIDES\tWIRE, KiB\tOVER ORACLE\tWITHOUT RAW\tCPU\tOF ORACLE'S\tMB/s\n", e.Model)
 	for _, r := range e.Rows {
 		fmt.Fprintf(w, "%s\t%d\t%+.1f %%\t%+.1f %%\t%.2f s\t%.2f\t%.0f\n", r.Name, r.Wire/1024, 100*r.OverOracle, 100*r.OverRest, r.Work.Seconds(),
 			r.OfOracle, float64(r.Host)/1e6/r.Work.Seconds())
 	}
+
 	for _, r := range e.Rows {
 		if r.Kind != "model" {
 			continue
@@ -158,6 +173,7 @@ func (e *Evaluation) Print(out io.Writer) error {
 				100*(1-float64(r.Wire-e.Rows[0].Raw)/float64(best.Wire-e.Rows[0].Raw)))
 		}
 	}
+
 	for _, r := range e.Rows {
 		if r.Kind != "model" {
 			continue
@@ -169,9 +185,11 @@ func (e *Evaluation) Print(out io.Writer) error {
 			fmt.Fprintf(w, "\n%s: no rule has as few bytes", r.Name)
 		}
 	}
+
 	fmt.Fprint(w, "\n\nSCENE\tORACLE, KiB\tMODEL, KiB\n")
 	for _, s := range e.order {
 		fmt.Fprintf(w, "%s\t%d\t%d\n", s, e.Scenes[s][0]/1024, e.Scenes[s][1]/1024)
 	}
+
 	return w.Flush()
 }

@@ -26,17 +26,26 @@ func allScenes() []scene {
 	return append(scenes[:len(scenes):len(scenes)], scene{mixed, playMixed})
 }
 
-// play runs the scenes in list for the given number of rounds, on a volume generated from seed. It packages each scene
-// as one epoch and passes the cost to seen.
+// play runs the scenes in list for the given number of rounds, on a volume generated from seed. It
+// packages each scene as one epoch and passes the cost to seen.
 func play(ctx context.Context, seed uint64, list []scene, rounds int, opt codec.Options, seen func(scene string, c cost)) error {
 	runtime.LockOSThread() // so that threadTime measures only this goroutine
 	defer runtime.UnlockOSThread()
+
 	s := newStage(seed)
 	e := codec.NewEncoder(opt)
-	ch := []codec.VolumeChange{{Volume: ident.VolumeID{UUID: ident.UUID{1}}, Size: diskBytes, Old: memory(s.old), New: memory(s.new)}}
+
+	ch := []codec.VolumeChange{{
+		Volume: ident.VolumeID{UUID: ident.UUID{1}},
+		Size:   diskBytes,
+		Old:    memory(s.old),
+		New:    memory(s.new),
+	}}
+
 	if err := e.Prepare(ctx, ch); err != nil {
 		return err
 	}
+
 	for round := range rounds {
 		for i, sc := range list {
 			sc.play(s, rand.New(rand.NewPCG(seed, uint64(round*100+i))))
@@ -45,24 +54,29 @@ func play(ctx context.Context, seed uint64, list []scene, rounds int, opt codec.
 			for _, x := range ch[0].Extents {
 				c.host += x.Len
 			}
+
 			begin := threadTime()
 			sum, err := e.Encode(ctx, ch, func(p pack.Pack) error { c.wire += int64(len(p.Bytes)); return nil })
 			if err != nil {
 				return fmt.Errorf("scene %s: %w", sc.name, err)
 			}
+
 			e.Accept()
 			c.work = threadTime() - begin
 			for class := range sum.Volumes[0].Encodings {
 				c.raw += int64(sum.Volumes[0].Encodings[class][codec.EncodedRaw].Wire)
 			}
+
 			s.next()
 			seen(sc.name, c)
 		}
 	}
+
 	return nil
 }
 
-// judgeTimes is how often each workload is timed. The minimum counts, because other load can only add time.
+// judgeTimes is how often each workload is timed. The minimum counts, because other load can only
+// add time.
 const judgeTimes = 2
 
 // sceneCosts holds the cost of each scene under one strategy, in the order of execution.
@@ -86,6 +100,7 @@ func (j *sceneCosts) play(ctx context.Context, seeds, rounds int, opt codec.Opti
 			return err
 		}
 	}
+
 	return nil
 }
 

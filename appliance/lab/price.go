@@ -38,26 +38,30 @@ func (p *Prices) fixed(list []codec.FixedCost) {
 	}
 }
 
-// Images estimates the cost of transferring the difference between two images of a volume, which may be files or
-// devices. It compares whole blocks, Weir's packaging at each sensitivity with the whole old image indexed, and zstd
-// --patch-from if zstd is installed. Only transferred bytes count, and the images are not modified. model is the path
-// of a model file, or "" for the built-in model.
+// Images estimates the cost of transferring the difference between two images of a volume, which
+// may be files or devices. It compares whole blocks, Weir's packaging at each sensitivity with the
+// whole old image indexed, and zstd --patch-from if zstd is installed. Only transferred bytes
+// count, and the images are not modified. model is the path of a model file, or "" for the built-in
+// model.
 func Images(ctx context.Context, old, new, model string) (*Prices, error) {
 	m, err := modelOf(model)
 	if err != nil {
 		return nil, err
 	}
+
 	opt := codec.Options{Model: m}
 	a, size, err := openImage(old)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = a.Close() }()
+
 	b, size2, err := openImage(new)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = b.Close() }()
+
 	p := &Prices{}
 	all := []engine.Sensitivity{engine.Fast, engine.Balanced, engine.Thorough}
 	for i, s := range all {
@@ -66,15 +70,19 @@ func Images(ctx context.Context, old, new, model string) (*Prices, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		if i == 0 {
 			p.Changed, p.FileSystem = m.Changed, m.FileSystem
 			p.fixed(m.Fixed)
 		}
+
 		if s == engine.Balanced {
 			p.Classes = Counts(&m.Encodings)
 		}
+
 		p.Rows = append(p.Rows, Price{Way: "weir, " + s.String(), Bytes: m.Wire, Work: m.Encode})
 	}
+
 	p.Rows = append(p.Rows, patchFrom(ctx, old, new))
 	return p, nil
 }
@@ -86,13 +94,16 @@ func patchFrom(ctx context.Context, old, new string) Price {
 		p.Note = "zstd is not installed"
 		return p
 	}
+
 	cmd := exec.CommandContext(ctx, "zstd", "-q", "-9", "--long=31", "--patch-from="+old, "-c", new)
 	var n counter
 	cmd.Stdout = &n
+
 	if err := cmd.Run(); err != nil {
 		p.Note = err.Error()
 		return p
 	}
+
 	p.Bytes, p.Work = int64(n), cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime()
 	return p
 }
@@ -124,6 +135,7 @@ func openImage(path string) (*os.File, int64, error) {
 	if err != nil {
 		return nil, 0, err
 	}
+
 	size, err := f.Seek(0, io.SeekEnd)
 	if err == nil && size == 0 {
 		err = errors.New("it is empty")

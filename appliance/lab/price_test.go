@@ -15,6 +15,7 @@ func TestImages(t *testing.T) {
 	new := append([]byte(nil), old...)
 	copy(new[5000:], "edited")
 	copy(new[700<<10:], old[100<<10:200<<10])
+
 	dir := t.TempDir()
 	a, b := filepath.Join(dir, "old"), filepath.Join(dir, "new")
 	for path, content := range map[string][]byte{a: old, b: new} {
@@ -22,10 +23,12 @@ func TestImages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	p, err := Images(t.Context(), a, b, "")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cost := make(map[string]int64)
 	for _, r := range p.Rows {
 		cost[r.Way] = r.Bytes
@@ -33,12 +36,14 @@ func TestImages(t *testing.T) {
 			t.Errorf("%s: %d bytes", r.Way, r.Bytes)
 		}
 	}
+
 	if cost["blocks of 4 KiB"] != p.Changed || p.Changed != 104<<10 || cost["blocks of 1024 KiB"] != 1<<20 || len(cost) != 10 {
 		t.Errorf("%d changed; %+v", p.Changed, cost)
 	}
 	if len(p.Classes) == 0 {
 		t.Error("no classes")
 	}
+
 	for _, pair := range [][2]string{{a, dir + "/none"}, {dir + "/none", b}, {os.DevNull, b}} {
 		if _, err := Images(t.Context(), pair[0], pair[1], ""); err == nil {
 			t.Errorf("priced %v", pair)

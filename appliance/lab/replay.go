@@ -26,6 +26,7 @@ func readTraces(paths []string) (*trace.Trace, error) {
 		all.Runs, all.Columns, all.Epochs = append(all.Runs, t.Runs...), append(all.Columns, t.Columns...), append(all.Epochs, t.Epochs...)
 		all.Dropped, all.Complete = all.Dropped+t.Dropped, all.Complete && t.Complete
 	}
+
 	return all, nil
 }
 
@@ -39,8 +40,8 @@ type Replayed struct {
 	Complete bool    `json:"complete"` // false if a trace was truncated
 }
 
-// Replay computes the cost of traces as whole blocks, as actually sent, and under other strategies for each decision.
-// Traces contain no data, so only Images can compare with zstd --patch-from.
+// Replay computes the cost of traces as whole blocks, as actually sent, and under other strategies
+// for each decision. Traces contain no data, so only Images can compare with zstd --patch-from.
 //
 // model is the path of a model file, or "" for the built-in model.
 func Replay(model string, paths []string) (*Replayed, error) {
@@ -48,10 +49,12 @@ func Replay(model string, paths []string) (*Replayed, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	t, err := readTraces(paths)
 	if err != nil {
 		return nil, err
 	}
+
 	r := &Replayed{Epochs: len(t.Epochs), Dropped: t.Dropped, Complete: t.Complete}
 	var fixed []codec.FixedCost
 	sent := Price{Way: "weir, as it was sent"}
@@ -65,14 +68,17 @@ func Replay(model string, paths []string) (*Replayed, error) {
 			fixed[i].Raw, fixed[i].Zstd = fixed[i].Raw+f.Raw, fixed[i].Zstd+f.Zstd
 		}
 	}
+
 	r.fixed(fixed)
 	r.Rows = append(r.Rows, sent)
 	r.Runs = priceAnswers(&engine.SearchQuestion, t.Runs, func(s engine.Sensitivity, x []float32) int {
 		return int(m.Search(s, (*engine.Run)(x)))
 	})
+
 	r.Columns = priceAnswers(&engine.SqueezeQuestion, t.Columns, func(s engine.Sensitivity, x []float32) int {
 		return int(m.Squeeze(s, (*engine.Column)(x)))
 	})
+
 	return r, nil
 }
 
@@ -82,9 +88,11 @@ func priceAnswers(q *engine.Question, samples []engine.Sample, answer func(engin
 	for s := range engine.NumSensitivities {
 		rows = append(rows, Price{Way: "model, " + s.String()})
 	}
+
 	for _, a := range q.Answers {
 		rows = append(rows, Price{Way: "always " + a})
 	}
+
 	for _, x := range samples {
 		best, all := x.Outcomes[0], int64(0)
 		for i, o := range x.Outcomes {
@@ -94,12 +102,14 @@ func priceAnswers(q *engine.Question, samples []engine.Sample, answer func(engin
 			all += o.Work
 			rows[1+int(engine.NumSensitivities)+i].add(o.Bytes, o.Work)
 		}
+
 		rows[0].add(best.Bytes, all)
 		for s := range engine.NumSensitivities {
 			o := x.Outcomes[answer(s, x.Features)]
 			rows[1+s].add(o.Bytes, o.Work)
 		}
 	}
+
 	return rows
 }
 

@@ -35,24 +35,35 @@ type stage struct {
 
 // newStage returns a volume with initial content, at the start of its first epoch.
 func newStage(seed uint64) *stage {
-	s := &stage{disk: newDisk(diskBytes), rnd: rand.New(rand.NewPCG(seed, 1)), free: freeAt, deflate: deflate.NewCompressor()}
+	s := &stage{
+		disk:    newDisk(diskBytes),
+		rnd:     rand.New(rand.NewPCG(seed, 1)),
+		free:    freeAt,
+		deflate: deflate.NewCompressor(),
+	}
+
 	for at := inodesAt; at < journalAt; at += 256 {
 		binary.LittleEndian.PutUint64(s.new[at:], s.rnd.Uint64N(1<<20))
 		binary.LittleEndian.PutUint32(s.new[at+16:], 0x6920a000+s.rnd.Uint32N(1<<16))
 		binary.LittleEndian.PutUint32(s.new[at+40:], s.rnd.Uint32())
 	}
+
 	for at := textAt; at < pagesAt; at += fileBytes {
 		copy(s.new[at:], text(s.rnd, fileBytes/4+s.rnd.IntN(fileBytes*3/4)))
 	}
+
 	for at := pagesAt; at < programAt; at += 8192 {
 		copy(s.new[at:], page(s.rnd, at/8192))
 	}
+
 	copy(s.new[programAt:], program(s.rnd, noiseAt-programAt))
 	copy(s.new[noiseAt:], noise(s.rnd, objectsAt-noiseAt))
 	for at := objectsAt; at < freeAt; at += objectSlotBytes {
 		copy(s.new[at:], object(s.deflate, text(s.rnd, 4096+s.rnd.IntN(40000))))
 	}
+
 	s.journal, s.log = journalAt, s.allocate(2<<20)
+
 	for at := freeAt + 8<<20; at < diskBytes; at += 1 << 20 { // remains of deleted files
 		switch s.rnd.IntN(4) {
 		case 0:
@@ -61,13 +72,14 @@ func newStage(seed uint64) *stage {
 			copy(s.new[at:], noise(s.rnd, 1<<20))
 		}
 	}
+
 	s.touch(0, diskBytes)
 	s.next()
 	return s
 }
 
-// allocate allocates n bytes, rounded up to whole blocks, and returns their offset. It wraps around at the end of the
-// volume.
+// allocate allocates n bytes, rounded up to whole blocks, and returns their offset. It wraps around
+// at the end of the volume.
 func (s *stage) allocate(n int) int {
 	n = (n + blockBytes - 1) / blockBytes * blockBytes
 	if s.free+n > len(s.new) {
@@ -255,6 +267,7 @@ var scenes = []scene{
 					b = append(b, page(rnd, at+len(b))...)
 				}
 			}
+
 			b = b[:min(len(b), end-at)]
 			s.write(at, b)
 			at += len(b)

@@ -32,11 +32,11 @@ func (s *Samples) ColumnSample(x *engine.Column, out *[engine.NumSqueeze]engine.
 	s.Columns = append(s.Columns, engine.Sample{Features: append([]float32(nil), x[:]...), Outcomes: append([]engine.Outcome(nil), out[:]...)})
 }
 
-// Generated returns training samples from the volumes generated with seeds 1 to seeds. The result is deterministic. If
-// report is not nil, it receives the progress.
+// Generated returns training samples from the volumes generated with seeds 1 to seeds. The result
+// is deterministic. If report is not nil, it receives the progress.
 //
-// One feature is the gain of recent runs, which depends on earlier decisions. So the first half of the volumes is
-// packaged with every search, and the second half with a model trained on the first.
+// One feature is the gain of recent runs, which depends on earlier decisions. So the first half of
+// the volumes is packaged with every search, and the second half with a model trained on the first.
 func Generated(ctx context.Context, seeds, rounds int, report func(done, total int)) (*Samples, error) {
 	s := &Samples{}
 	model := engine.Fixed(engine.SearchInner, engine.SqueezeNormal)
@@ -52,6 +52,7 @@ func Generated(ctx context.Context, seeds, rounds int, report func(done, total i
 			return nil, fmt.Errorf("volume of seed %d: %w", seed, err)
 		}
 	}
+
 	return s, nil
 }
 
@@ -65,8 +66,9 @@ type TrainOptions struct {
 	Report        func(api.Progress)
 }
 
-// Train trains a model and evaluates it. If judged is not empty, Train skips the training and loads that model file, or
-// the built-in model for "shipped". The trees for tags are still trained if o.Writes is set.
+// Train trains a model and evaluates it. If judged is not empty, Train skips the training and loads
+// that model file, or the built-in model for "shipped". The trees for tags are still trained if
+// o.Writes is set.
 func Train(ctx context.Context, o TrainOptions, judged string) (*engine.Model, *Evaluation, error) {
 	m, err := o.model(ctx, judged)
 	if err == nil && o.Writes != "" {
@@ -75,6 +77,7 @@ func Train(ctx context.Context, o TrainOptions, judged string) (*engine.Model, *
 	if err != nil || o.JudgeSeeds == 0 && o.JudgeWrites == "" {
 		return m, nil, err
 	}
+
 	e := &Evaluation{Model: m.Name}
 	if o.JudgeSeeds != 0 {
 		e, err = Evaluate(ctx, m, o.JudgeSeeds, 1, o.reporter("judging"))
@@ -92,6 +95,7 @@ func (o *TrainOptions) model(ctx context.Context, judged string) (*engine.Model,
 	case judged != "":
 		return engine.Load(judged)
 	}
+
 	if len(o.Traces) > 0 {
 		t, err := readTraces(o.Traces)
 		if err != nil {
@@ -102,10 +106,12 @@ func (o *TrainOptions) model(ctx context.Context, judged string) (*engine.Model,
 		}
 		return engine.Train(fmt.Sprintf("traces: %d runs, %d columns", len(t.Runs), len(t.Columns)), t.Runs, t.Columns), nil
 	}
+
 	s, err := Generated(ctx, o.Seeds, o.Rounds, o.reporter("generating"))
 	if err != nil {
 		return nil, err
 	}
+
 	name := fmt.Sprintf("generated volumes 1 to %d, %d rounds: %d runs, %d columns", o.Seeds, o.Rounds, len(s.Runs), len(s.Columns))
 	return engine.Train(name, s.Runs, s.Columns), nil
 }

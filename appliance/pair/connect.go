@@ -23,7 +23,8 @@ const (
 	listenInterval = time.Second
 )
 
-// dials reports whether this member opens the link. Only one member does, so that they never open two at once.
+// dials reports whether this member opens the link. Only one member does, so that they never open
+// two at once.
 func (seen *snapshot) dials() bool {
 	st := seen.state
 	return st.hasPartner() && st.Record.State != vote.Retired && bytes.Compare(st.Record.Copy[:], st.Partner.ID[:]) < 0
@@ -46,14 +47,17 @@ func (s *Supervisor) dial() {
 	}
 }
 
-// listen accepts links and joins on l until stopListening. If l is nil, it opens the member's link address, and keeps trying, because a
-// primary must serve hosts even if the link's network is down. The caller holds the mutex.
+// listen accepts links and joins on l until stopListening. If l is nil, it opens the member's link
+// address, and keeps trying, because a primary must serve hosts even if the link's network is down.
+// The caller holds the mutex.
 func (s *Supervisor) listen(l net.Listener) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	done, st := make(chan struct{}), s.state
 	s.stopListening, s.listening = cancel, done
+
 	s.tasks.Go(func() {
 		defer close(done)
+
 		for l == nil {
 			var err error
 			if l, err = net.Listen("tcp", st.Link.String()); err != nil {
@@ -62,6 +66,7 @@ func (s *Supervisor) listen(l net.Listener) {
 				}
 			}
 		}
+
 		if err := link.Serve(ctx, l, st.Key, mirror.Conns, acceptor{s}); err != nil {
 			s.noteFault(err)
 		}
@@ -97,12 +102,21 @@ func (s acceptor) Admit(id link.ID, a link.Applicant) (link.Welcome, *link.Refus
 	if refusal := s.checkApplicant(a); refusal != nil {
 		return link.Welcome{}, refusal
 	}
+
 	gateway, refusal := s.recordPartner(partner{ID: id, Name: a.Name, Link: a.Link})
 	if refusal != nil {
 		return link.Welcome{}, refusal
 	}
+
 	s.opt.Event("info", "pair.joined", fmt.Sprintf("%s at %s has joined the pair", a.Name, a.Link))
-	gateway.Audit(api.AuditEntry{Who: a.Name, Via: "token", From: a.Link.Addr().String(), Action: "joinPair", Target: "/pair"})
+	gateway.Audit(api.AuditEntry{
+		Who:    a.Name,
+		Via:    "token",
+		From:   a.Link.Addr().String(),
+		Action: "joinPair",
+		Target: "/pair",
+	})
+
 	providers, _ := certs.Members(s.opt.Data) // the configured ones are enough
 	if len(providers) == 0 {
 		providers = s.Providers()
@@ -121,20 +135,28 @@ func (s acceptor) checkApplicant(a link.Applicant) *link.Refusal {
 	case len(a.Name) > nameBytesMax || checkLink(a.Link, st.Address) != nil || a.Link == st.Link:
 		return &link.Refusal{Reason: fmt.Sprintf("%s cannot be the second gateway's end of the link", a.Link), Advice: "give its own address with --link"}
 	case a.FreeBytes < needed:
-		return &link.Refusal{Advice: "give the second gateway a data disk that is as large as the primary's",
-			Reason: fmt.Sprintf("the primary stores %s, and the second gateway has only %s free", humanize.IBytes(uint64(needed)), humanize.IBytes(uint64(max(a.FreeBytes, 0))))}
+		return &link.Refusal{
+			Advice: "give the second gateway a data disk that is as large as the primary's",
+			Reason: fmt.Sprintf("the primary stores %s, and the second gateway has only %s free", humanize.IBytes(uint64(needed)), humanize.IBytes(uint64(max(a.FreeBytes, 0)))),
+		}
 	}
+
 	return nil
 }
 
-// recordPartner replaces the partner. A former one cannot take over any more, because this member is alone in a later generation.
+// recordPartner replaces the partner. A former one cannot take over any more, because this member
+// is alone in a later generation.
 func (s acceptor) recordPartner(p partner) (Gateway, *link.Refusal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if !s.turn.isStarted() || s.state.Record.State != vote.Alone || s.session != nil || s.state.Invitation.secretFor(p.ID) == "" {
-		return nil, &link.Refusal{Reason: "the gateway that created the token is starting, has a partner again, or is no longer the primary",
-			Advice: api.Step("to see its state, run there", "weir pair status")}
+		return nil, &link.Refusal{
+			Reason: "the gateway that created the token is starting, has a partner again, or is no longer the primary",
+			Advice: api.Step("to see its state, run there", "weir pair status"),
+		}
 	}
+
 	s.state.Partner, s.state.Invitation.UsedBy = p, p.ID
 	s.mustSave()
 	s.publish()

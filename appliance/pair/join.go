@@ -17,7 +17,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// joinKeyName is the file that holds the key of a machine until it has joined, so that an interrupted join can be repeated.
+// joinKeyName is the file that holds the key of a machine until it has joined, so that an
+// interrupted join can be repeated.
 const joinKeyName = "join-key"
 
 // Joined is the result of Join.
@@ -27,17 +28,20 @@ type Joined struct {
 	Link    string `json:"link"`    // this machine's end of the link
 }
 
-// Join makes the empty data directory opt.Data the secondary of the pair that has created the token. linkAddress is IP, IP:PORT or
-// empty. Of the options, Join uses only Data, Dir, IsLocal, Name and AddressHook.
+// Join makes the empty data directory opt.Data the secondary of the pair that has created the
+// token. linkAddress is IP, IP:PORT or empty. Of the options, Join uses only Data, Dir, IsLocal,
+// Name and AddressHook.
 func Join(ctx context.Context, opt Options, token link.Token, linkAddress string) (Joined, error) {
 	if err := checkEmpty(opt); err != nil {
 		return Joined{}, err
 	}
+
 	if opt.AddressHook(token.Address) == nil {
 		if err := checkAttached(token.Address); err != nil {
 			return Joined{}, err
 		}
 	}
+
 	own, err := ParseLink(linkAddress, netip.AddrPortFrom(netip.Addr{}, token.Primary.Port()))
 	if err == nil && own.Addr().IsValid() {
 		err = checkListen(own, token.Address)
@@ -45,12 +49,15 @@ func Join(ctx context.Context, opt Options, token link.Token, linkAddress string
 	if err != nil {
 		return Joined{}, err
 	}
+
 	key, err := joinKey(opt.Dir)
 	if err != nil {
 		return Joined{}, err
 	}
+
 	applicant := link.Applicant{Name: opt.Name, Link: own, Address: token.Address}
 	applicant.FreeBytes, _ = vfs.OS{}.Free(opt.Data) // the primary refuses an unknown amount
+
 	welcome, err := link.Join(ctx, key, token, &applicant)
 	if _, refused := errors.AsType[*link.Refusal](err); refused {
 		return Joined{}, fmt.Errorf("%w: %w", api.ErrConflict, err)
@@ -58,16 +65,25 @@ func Join(ctx context.Context, opt Options, token link.Token, linkAddress string
 		return Joined{}, api.Advise(fmt.Errorf("%w: the primary does not answer at %s: %w", api.ErrUnavailable, token.Primary, err),
 			"check that it is running, and that no firewall blocks TCP port %d between the two gateways", token.Primary.Port())
 	}
-	file, err := createState(opt.Dir, state{Key: key, Address: token.Address, Link: applicant.Link, Providers: welcome.Providers,
-		Partner: partner{ID: welcome.ID, Name: welcome.Name, Link: token.Primary}, Record: vote.Join(vote.Copy(key.ID()))})
+
+	file, err := createState(opt.Dir, state{
+		Key:       key,
+		Address:   token.Address,
+		Link:      applicant.Link,
+		Providers: welcome.Providers,
+		Partner:   partner{ID: welcome.ID, Name: welcome.Name, Link: token.Primary},
+		Record:    vote.Join(vote.Copy(key.ID())),
+	})
 	if err != nil {
 		return Joined{}, err
 	}
+
 	joined := Joined{Primary: welcome.Name, Address: token.Address.String(), Link: applicant.Link.String()}
 	return joined, errors.Join(file.f.Close(), os.Remove(filepath.Join(opt.Dir, joinKeyName)))
 }
 
-// HasState reports whether dir holds the state of a gateway that belongs, or once belonged, to a pair.
+// HasState reports whether dir holds the state of a gateway that belongs, or once belonged, to a
+// pair.
 func HasState(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, stateName))
 	return err == nil
@@ -79,16 +95,19 @@ func checkEmpty(opt Options) error {
 	if err != nil {
 		return err
 	}
+
 	const advice = "nothing was changed. The secondary's copy replaces everything in its data directory, so give an empty one"
 	if HasState(opt.Dir) {
 		return api.Advise(fmt.Errorf("%w: %s has already joined a pair", api.ErrConflict, opt.Data), "%s",
 			api.Steps(api.Step("to start its gateway", shell.Join("weir", "gateway", "--data", opt.Data)), "to join again, give an empty directory"))
 	}
+
 	for _, e := range entries {
 		if !opt.IsLocal(e.Name()) {
 			return api.Advise(fmt.Errorf("%w: %s is not empty: it contains %s", api.ErrConflict, opt.Data, e.Name()), advice)
 		}
 	}
+
 	return nil
 }
 

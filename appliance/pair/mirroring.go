@@ -15,9 +15,11 @@ import (
 )
 
 const (
-	// mirrorTimeoutFactor times Options.Timeout is how long the secondary's disk may lag behind the primary's.
+	// mirrorTimeoutFactor times Options.Timeout is how long the secondary's disk may lag behind the
+	// primary's.
 	mirrorTimeoutFactor = 5
-	// resyncPauseMax bounds the pause before a resync that follows failed ones. The secondary waits longer than this for its start.
+	// resyncPauseMax bounds the pause before a resync that follows failed ones. The secondary waits
+	// longer than this for its start.
 	resyncPauseMax  = 20 * time.Second
 	handoverTimeout = time.Minute
 )
@@ -34,8 +36,8 @@ type mirrorRun struct {
 	err  error         // set before done is closed
 }
 
-// beginMirror claims the session's data connections. If they were used before, it breaks the link instead: the next link has new ones,
-// and the rules repeat their order.
+// beginMirror claims the session's data connections. If they were used before, it breaks the link
+// instead: the next link has new ones, and the rules repeat their order.
 func (s *Supervisor) beginMirror() (context.Context, *mirrorRun, [mirror.Conns]net.Conn) {
 	c := s.session
 	if c.spent {
@@ -53,8 +55,10 @@ func (s *Supervisor) startResync(id uint64, full bool) {
 	if run == nil {
 		return
 	}
+
 	turn, pause := s.turn, min(time.Duration(s.failedResyncs*s.failedResyncs)*time.Second/2, resyncPauseMax)
 	run.fs = turn.fs
+
 	s.tasks.Go(func() {
 		if backoff.Sleep(ctx, pause) != nil {
 			return
@@ -76,32 +80,38 @@ func (s *Supervisor) resync(ctx context.Context, run *mirrorRun, g Gateway, conn
 		run.link.Store(l)
 		err = s.rescue(ctx, l, g, full)
 	}
+
 	if err == nil {
 		check := func(path string, off, n int64) error { return g.CheckRange(ctx, path, off, n) }
 		err = l.Resync(ctx, mirror.ResyncOptions{ScanOptions: mirror.ScanOptions{Rate: s.opt.ResyncRate, Check: check}, UseMap: !full})
 		s.copiedBytes.Add(l.Stats().Resync.CopiedBytes)
 	}
+
 	if err != nil {
 		s.noteFault(err)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.failedResyncs++
 	}
+
 	return err
 }
 
 func (s *Supervisor) resynced(run *mirrorRun, id uint64, full bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.mirror != run {
 		return
 	}
+
 	s.failedResyncs, s.lossDeadline = 0, time.Time{}
 	s.fault.Store(new(""))
 	if full || s.state.Compared.IsZero() {
 		s.state.Compared, s.state.Differ = time.Now(), false
 		s.verified.Store(nil)
 	}
+
 	p := run.link.Load().Stats().Resync
 	s.opt.Log.Info("the secondary has caught up", "whole_copy_compared", full, "compared_bytes", p.DoneBytes, "copied_bytes", p.CopiedBytes)
 	s.run(s.machine.Resynced(id))
@@ -128,23 +138,27 @@ func (s *Supervisor) detachMirror() {
 	}
 }
 
-// handOver makes both copies equal and durable after the gateway has closed, and reports whether that has succeeded.
+// handOver makes both copies equal and durable after the gateway has closed, and reports whether
+// that has succeeded.
 func (s *Supervisor) handOver() bool {
 	seen := s.seen.Load()
 	if !seen.view.InSync || seen.mirror == nil {
 		return false
 	}
+
 	c := seen.session
 	c.handover.Store(true)
 	c.send(message{Handover: true})
 	c.flush()
 	ctx, cancel := context.WithTimeout(s.ctx, handoverTimeout)
 	defer cancel()
+
 	if err := seen.mirror.link.Load().Handover(ctx); err != nil {
 		c.fail(fmt.Errorf("handing over: %w", err))
 		<-c.ended // a partner whose disk may have failed must not get the role
 		return false
 	}
+
 	return true
 }
 
@@ -162,22 +176,25 @@ func (s *Supervisor) serveMirror() {
 	})
 }
 
-// stopServingMirror returns when the primary can no longer change the data directory. A secondary whose disk has failed must not take
-// over, so it ends the process.
+// stopServingMirror returns when the primary can no longer change the data directory. A secondary
+// whose disk has failed must not take over, so it ends the process.
 func (s *Supervisor) stopServingMirror() {
 	run := s.mirror
 	if run == nil {
 		return
 	}
+
 	run.cancel()
 	<-run.done
 	s.mirror = nil
+
 	if !isDiskError(run.err) {
 		return
 	}
 	if now := s.state.Record.State; now == vote.Paired || now == vote.Alone {
 		s.yieldForDisk(run.err)
 	}
+
 	s.noteFault(run.err)
 }
 
@@ -186,8 +203,8 @@ func isDiskError(err error) bool {
 	return is
 }
 
-// mirrorEnded breaks the link after a fault of its data connections. An end that a step has caused, or that the partner has announced,
-// is no fault.
+// mirrorEnded breaks the link after a fault of its data connections. An end that a step has caused,
+// or that the partner has announced, is no fault.
 func (s *Supervisor) mirrorEnded(run *mirrorRun, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

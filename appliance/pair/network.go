@@ -38,7 +38,8 @@ func asAPIError(err error) error {
 	return err
 }
 
-// holdAddress makes the gateway listen at the service address, and takes that address. The caller holds the mutex.
+// holdAddress makes the gateway listen at the service address, and takes that address. The caller
+// holds the mutex.
 func (s *Supervisor) holdAddress() error {
 	t := s.turn
 	if err := t.gateway.ListenAt(s.state.Address.Addr()); err != nil {
@@ -52,8 +53,8 @@ func (s *Supervisor) holdAddress() error {
 	return nil
 }
 
-// resetHosts makes the hosts of the former primary reconnect. Without it, a host that only waits for a reply notices nothing until its
-// own timeout. The caller holds the mutex.
+// resetHosts makes the hosts of the former primary reconnect. Without it, a host that only waits
+// for a reply notices nothing until its own timeout. The caller holds the mutex.
 func (s *Supervisor) resetHosts() {
 	hosts, service := s.partnerHosts, s.service
 	if s.session != nil {
@@ -61,9 +62,11 @@ func (s *Supervisor) resetHosts() {
 			hosts = list.Connections
 		}
 	}
+
 	if s.partnerHosts = nil; len(hosts) == 0 {
 		return
 	}
+
 	s.tasks.Go(func() {
 		if err := service.Reset(s.ctx, hosts); err != nil && s.ctx.Err() == nil {
 			s.opt.Log.Warn("the hosts' old connections could not be reset, so hosts reconnect only after their own timeout", "error", err)
@@ -71,21 +74,25 @@ func (s *Supervisor) resetHosts() {
 	})
 }
 
-// watchNetwork keeps s.network up to date. A primary that has lost the hosts' network yields, if its partner still has it.
+// watchNetwork keeps s.network up to date. A primary that has lost the hosts' network yields, if
+// its partner still has it.
 func (s *Supervisor) watchNetwork() {
 	for lost := 0; backoff.Sleep(s.ctx, beatInterval) == nil; {
 		seen := s.await(s.ctx, func(seen *snapshot) bool { return seen.state.isMember() })
 		if s.ctx.Err() != nil {
 			return
 		}
+
 		next := &network{}
 		next.carrier, _ = seen.service.Carrier() // an interface that is gone has no carrier
+
 		if seen.view.Serving {
 			next.hosts = s.network.Load().hosts
 			if list, err := seen.service.Connections(); err == nil && (next.hosts == nil || !slices.Equal(list, next.hosts.Connections)) {
 				next.hosts = &hostList{list}
 			}
 		}
+
 		s.network.Store(next)
 		if lost++; next.carrier {
 			lost = 0

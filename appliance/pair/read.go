@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/intercept/mirror"
 )
 
-// The mirror is attached only after the primary has started. Until then, the primary reads the partner's copy on the control connection.
+// The mirror is attached only after the primary has started. Until then, the primary reads the
+// partner's copy on the control connection.
 
 type readRequest struct {
 	Path string `json:"path"`
@@ -20,16 +21,20 @@ type readReply struct {
 	Bytes []byte `json:"bytes,omitempty"` // empty if the range cannot be read
 }
 
-// readPartner implements mirror.Options.ReadUnattached. It does not read a copy that has continued on its own.
+// readPartner implements mirror.Options.ReadUnattached. It does not read a copy that has continued
+// on its own.
 func (s *Supervisor) readPartner(path string, p []byte, off int64) bool {
 	seen := s.seen.Load()
 	c, other := seen.session, seen.view.Partner
 	if c == nil || other == nil || !other.TakesBack || other.State != vote.Stale && other.State != vote.Paired && other.State != vote.Resyncing {
 		return false
 	}
+
 	c.reading.Lock()
 	defer c.reading.Unlock()
+
 	c.send(message{Read: &readRequest{path, off, int64(len(p))}})
+
 	select {
 	case reply := <-c.replies:
 		clear(p[copy(p, reply.Bytes):])
@@ -38,6 +43,7 @@ func (s *Supervisor) readPartner(path string, p []byte, off int64) bool {
 		c.fail(errors.New("the partner has not answered a read"))
 	case <-c.broken:
 	}
+
 	return false
 }
 
@@ -53,7 +59,8 @@ func (s *Supervisor) answerReads(c *session) {
 	}
 }
 
-// offer queues v, unless it is nil. The queue is full only if the partner has more than one read in progress, which is not allowed.
+// offer queues v, unless it is nil. The queue is full only if the partner has more than one read in
+// progress, which is not allowed.
 func offer[T any](queue chan<- *T, v *T) {
 	if v != nil {
 		select {

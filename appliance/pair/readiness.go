@@ -12,10 +12,12 @@ import (
 
 var obstacleAdvice = api.Step("remove the cause on the secondary. If it is a damaged file in the data directory, run on the primary", "weir pair verify")
 
-// confirmPause lets a change of several files finish, such as the renewal of a certificate, before a check of them is repeated.
+// confirmPause lets a change of several files finish, such as the renewal of a certificate, before
+// a check of them is repeated.
 const confirmPause = 500 * time.Millisecond
 
-// watchCopies checks that both members could start a gateway, as soon as the pair is in sync and then regularly.
+// watchCopies checks that both members could start a gateway, as soon as the pair is in sync and
+// then regularly.
 func (s *Supervisor) watchCopies() {
 	for {
 		seen := s.await(s.ctx, func(seen *snapshot) bool { return seen.view.InSync })
@@ -29,15 +31,18 @@ func (s *Supervisor) watchCopies() {
 				s.recordVerification(api.PairVerification{Time: time.Now(), Differ: []string{path + ": missing on the secondary"}})
 			}
 		}
+
 		pause, cancel := context.WithTimeout(s.ctx, vote.TickInterval)
 		if !s.await(pause, func(now *snapshot) bool { return !now.view.InSync }).view.InSync {
 			s.obstacle.Store(new("")) // a resync may remove it
 		}
+
 		cancel()
 	}
 }
 
-// checkStart updates the secondary's obstacle. It holds the mutex, so that it occupies no port during a takeover.
+// checkStart updates the secondary's obstacle. It holds the mutex, so that it occupies no port
+// during a takeover.
 func (s *Supervisor) checkStart() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,7 +71,8 @@ func (t *Turn) checkFiles() error {
 	return t.gateway.CheckCertificate()
 }
 
-// yieldIfDamaged returns an error if this primary has lost a file. It then switches to the secondary, whose resync restores the file.
+// yieldIfDamaged returns an error if this primary has lost a file. It then switches to the
+// secondary, whose resync restores the file.
 func (s *Supervisor) yieldIfDamaged(seen *snapshot) error {
 	damage := s.checkFiles(seen.turn)
 	if damage == nil || isClosed(seen.turn.ended) {
@@ -79,7 +85,8 @@ func (s *Supervisor) yieldIfDamaged(seen *snapshot) error {
 	return damage
 }
 
-// checkBeforeLink refuses a link that would make the partner give up its copy for one that could not be started.
+// checkBeforeLink refuses a link that would make the partner give up its copy for one that could
+// not be started.
 func (s *Supervisor) checkBeforeLink() error {
 	seen := s.seen.Load()
 	if seen.view.State != vote.Alone {

@@ -45,6 +45,7 @@ func (s *Supervisor) checkPartnerRelease(seen *snapshot) error {
 func (s *Supervisor) beginSwitch(check func(*snapshot) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if !s.state.isMember() {
 		return errSingle
 	}
@@ -60,6 +61,7 @@ func (s *Supervisor) beginSwitch(check func(*snapshot) error) error {
 	if obstacle := s.session.report.Load().Obstacle; obstacle != "" {
 		return api.Advise(fmt.Errorf("%w: %s could not take over: %s", api.ErrConflict, s.state.Partner.Name, obstacle), "%s", obstacleAdvice)
 	}
+
 	s.turn.end()
 	return nil
 }
@@ -74,13 +76,16 @@ func compareReleases(a, b string) int {
 	return slices.Compare(numbers(a), numbers(b))
 }
 
-// Force makes this member the primary without the witness. The gateway's audit log gets the entry by once the gateway has started.
+// Force makes this member the primary without the witness. The gateway's audit log gets the entry
+// by once the gateway has started.
 func (s *Supervisor) Force(by api.AuditEntry) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if !s.state.isMember() {
 		return errSingle
 	}
+
 	step, err := s.machine.Force()
 	if err != nil {
 		return refusal(err)
@@ -88,15 +93,18 @@ func (s *Supervisor) Force(by api.AuditEntry) error {
 	if !s.turn.Primary {
 		s.forcedBy = &by
 	}
+
 	s.opt.Event("warning", "pair.forced", by.Who+" has made this gateway the primary without the witness")
 	s.run(step)
 	return nil
 }
 
-// Remove ends the pair, and lets this gateway continue as a single one. It keeps the service address unless releaseAddress is set.
+// Remove ends the pair, and lets this gateway continue as a single one. It keeps the service
+// address unless releaseAddress is set.
 func (s *Supervisor) Remove(releaseAddress bool) error {
 	s.requests.Lock()
 	defer s.requests.Unlock()
+
 	seen := s.seen.Load()
 	switch {
 	case !seen.state.isMember() && (!releaseAddress || seen.service == nil):
@@ -104,11 +112,13 @@ func (s *Supervisor) Remove(releaseAddress bool) error {
 	case !seen.turn.isStarted():
 		return fmt.Errorf("%w: the gateway is starting", api.ErrUnavailable)
 	}
+
 	if releaseAddress {
 		if err := checkNoHosts(seen); err != nil {
 			return err
 		}
 	}
+
 	var err error
 	if seen.state.isMember() {
 		if err := s.leave(); err != nil {
@@ -117,6 +127,7 @@ func (s *Supervisor) Remove(releaseAddress bool) error {
 		seen.turn.fs.Disable()
 		err = seen.turn.gateway.LeavePair()
 	}
+
 	if releaseAddress {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -125,6 +136,7 @@ func (s *Supervisor) Remove(releaseAddress bool) error {
 		err = errors.Join(err, s.releaseAddress())
 		s.publish()
 	}
+
 	return err
 }
 
@@ -143,8 +155,8 @@ func checkNoHosts(seen *snapshot) error {
 	return nil
 }
 
-// checkPartnerIsOutranked refuses to forget an unreachable partner that could still win a vote, as after Force. The caller holds the
-// mutex.
+// checkPartnerIsOutranked refuses to forget an unreachable partner that could still win a vote, as
+// after Force. The caller holds the mutex.
 func (s *Supervisor) checkPartnerIsOutranked() error {
 	if !s.state.hasPartner() || s.session != nil || s.granted == s.machine.Held() {
 		return nil
@@ -160,12 +172,14 @@ func (s *Supervisor) leave() error {
 		s.mu.Unlock()
 		return err
 	}
+
 	step, err := s.machine.Remove()
 	c, listening := s.session, s.listening
 	if err == nil {
 		s.run(step)
 	}
 	s.mu.Unlock()
+
 	if err != nil {
 		return refusal(err)
 	}
@@ -175,6 +189,7 @@ func (s *Supervisor) leave() error {
 	if c != nil {
 		<-c.ended
 	}
+
 	<-listening
 	return nil
 }

@@ -20,24 +20,29 @@ const (
 	lostMax         = 32              // entries of state.Lost, which must fit the state file
 )
 
-// rescue runs before a resync changes the secondary. It fetches or sets aside the data that only the secondary still has.
+// rescue runs before a resync changes the secondary. It fetches or sets aside the data that only
+// the secondary still has.
 func (s *Supervisor) rescue(ctx context.Context, l *mirror.Link, g Gateway, full bool) error {
 	if err := g.CheckLogs(ctx); err != nil {
 		return err
 	}
+
 	missing, err := l.Rescue(s.saveFile)
 	if err != nil {
 		return err
 	}
+
 	clones, err := g.DamagedClones(ctx, full)
 	if err != nil {
 		return err
 	}
+
 	st := s.seen.Load().state
 	lost, err := s.expandLost(st.Lost)
 	if err != nil {
 		return err
 	}
+
 	for _, dir := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(lost, missing, clones, g.FailedGroups())))) {
 		kept, err := l.Keep(dir)
 		if err != nil {
@@ -48,6 +53,7 @@ func (s *Supervisor) rescue(ctx context.Context, l *mirror.Link, g Gateway, full
 				dir, st.Partner.Name, kept, api.RunbookOf(api.RuleNotPaired)))
 		}
 	}
+
 	if len(st.Lost) > 0 {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -55,6 +61,7 @@ func (s *Supervisor) rescue(ctx context.Context, l *mirror.Link, g Gateway, full
 		s.mustSave()
 		s.publish()
 	}
+
 	return nil
 }
 
@@ -64,19 +71,22 @@ func (s *Supervisor) expandLost(lost []string) ([]string, error) {
 	if i < 0 {
 		return lost, nil
 	}
+
 	groups, err := os.ReadDir(filepath.Join(s.opt.Data, s.opt.Groups))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
+
 	dirs := slices.Concat(lost[:i], lost[i+1:])
 	for _, g := range groups {
 		dirs = append(dirs, filepath.Join(s.opt.Groups, g.Name()))
 	}
+
 	return dirs, nil
 }
 
-// noteLost durably adds directories to state.Lost. Beyond lostMax, the directory of the groups stands for all of them.
-// The caller holds the mutex.
+// noteLost durably adds directories to state.Lost. Beyond lostMax, the directory of the groups
+// stands for all of them. The caller holds the mutex.
 func (s *Supervisor) noteLost(dirs ...string) {
 	for _, dir := range dirs {
 		if len(s.state.Lost) >= lostMax {
@@ -94,18 +104,22 @@ func (s *Supervisor) noteLost(dirs ...string) {
 func (s *Supervisor) postponeLoss(path string, canWait bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if !s.state.hasPartner() {
 		return false
 	}
+
 	dir := filepath.Dir(path)
 	if s.lossDeadline.IsZero() {
 		s.lossDeadline = time.Now().Add(lossWait)
 		s.opt.Event("warning", "pair.awaited", fmt.Sprintf("a block in %s is damaged, and %s may have a good copy; start that gateway, because the block "+
 			"is given up after at most %v", dir, s.state.Partner.Name, lossWait))
 	}
+
 	if canWait && time.Now().Before(s.lossDeadline) {
 		return true
 	}
+
 	s.noteLost(dir)
 	return false
 }

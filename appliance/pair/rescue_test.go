@@ -15,6 +15,7 @@ func TestMoreLostGroupsThanTheStateFileHolds(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.f.Close()
+
 	s := &Supervisor{opt: Options{Data: dir, Groups: "groups"}, file: file, state: testState(4)}
 	var want []string
 	for i := range 200 {
@@ -23,11 +24,13 @@ func TestMoreLostGroupsThanTheStateFileHolds(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	s.noteLost(want...)
 	stored, _, err := readState(file.f)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := s.expandLost(stored.Lost)
 	if slices.Sort(got); err != nil || !slices.Equal(slices.Compact(got), want) {
 		t.Errorf("a resync would keep %q, %v", got, err)

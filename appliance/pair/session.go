@@ -94,7 +94,8 @@ func (c *session) fail(err error) {
 	})
 }
 
-// send sends a message, or breaks the link. If it blocks, the partner is silent, and the link breaks after its timeout.
+// send sends a message, or breaks the link. If it blocks, the partner is silent, and the link
+// breaks after its timeout.
 func (c *session) send(m message) {
 	if err := link.Send(c.link, m); err != nil {
 		c.fail(err)
@@ -118,28 +119,34 @@ func (c *session) post(event func()) {
 	}
 }
 
-// receive reads the control connection until the link breaks. It answers heartbeats itself, and passes each status to received.
+// receive reads the control connection until the link breaks. It answers heartbeats itself, and
+// passes each status to received.
 func (c *session) receive(received func(vote.Status)) {
 	silence := time.AfterFunc(c.timeout, func() { c.fail(fmt.Errorf("no heartbeat for %v", c.timeout)) })
 	defer silence.Stop()
+
 	for {
 		m, err := link.Receive[message](c.link)
 		if err == nil && m.Status != nil && m.Status.Copy != vote.Copy(c.partner) {
 			err = errors.New("the partner has sent the record of another copy")
 		}
+
 		if err != nil {
 			c.fail(err)
 			return
 		}
+
 		silence.Reset(c.timeout)
 		storeIfSet(&c.hello, m.Hello)
 		storeIfSet(&c.report, m.Report)
 		storeIfSet(&c.hosts, m.Hosts)
 		offer(c.reads, m.Read)
 		offer(c.replies, m.Data)
+
 		if m.Handover {
 			c.handover.Store(true)
 		}
+
 		if m.Status != nil {
 			select { // a yield that has arrived must count even if the link has broken since
 			case c.inbox <- func() { received(*m.Status) }:
@@ -147,10 +154,12 @@ func (c *session) receive(received func(vote.Status)) {
 				c.post(func() { received(*m.Status) })
 			}
 		}
+
 		if now := sinceBoot(); int64(m.Echo) > c.echoed.Load() && m.Echo <= now {
 			c.echoed.Store(int64(m.Echo))
 			c.roundTrip.Store(int64(now - m.Echo))
 		}
+
 		if m.Beat != 0 {
 			c.lastBeat = time.Now()
 			c.send(message{Echo: m.Beat})
@@ -164,34 +173,49 @@ func storeIfSet[T any](p *atomic.Pointer[T], v *T) {
 	}
 }
 
-// runSession runs a link until it breaks, and returns the reason. It first breaks the previous link, which the partner has given up.
+// runSession runs a link until it breaks, and returns the reason. It first breaks the previous
+// link, which the partner has given up.
 func (s *Supervisor) runSession(partner link.ID, l *link.Link) error {
-	c := &session{link: l, partner: partner, timeout: s.opt.Timeout, inbox: make(chan func(), inboxMax), broken: make(chan struct{}), ended: make(chan struct{}),
-		reads: make(chan *readRequest, 1), replies: make(chan *readReply, 1)}
+	c := &session{
+		link:    l,
+		partner: partner,
+		timeout: s.opt.Timeout,
+		inbox:   make(chan func(), inboxMax),
+		broken:  make(chan struct{}),
+		ended:   make(chan struct{}),
+		reads:   make(chan *readRequest, 1),
+		replies: make(chan *readReply, 1),
+	}
 	defer close(c.ended)
+
 	if old := s.newest.Swap(c); old != nil {
 		old.fail(errReplaced)
 	}
+
 	received := make(chan struct{})
 	s.tasks.Go(func() {
 		defer close(received)
 		c.receive(func(p vote.Status) { s.event(func(m *vote.Machine) vote.Step { return m.Receive(p) }) })
 	})
+
 	s.tasks.Go(func() { s.sendBeats(c) })
 	s.tasks.Go(func() { s.sendHellos(c) })
 	s.tasks.Go(func() { s.answerReads(c) })
 
 	s.inSession.Lock()
 	defer s.inSession.Unlock()
+
 	if err := s.checkBeforeLink(); err != nil {
 		s.noteFault(err)
 		c.fail(err)
 		return err
 	}
+
 	if !s.linkUp(c) {
 		c.fail(errRemoved)
 		return c.err
 	}
+
 	for !isClosed(received) || len(c.inbox) > 0 {
 		select {
 		case event := <-c.inbox:
@@ -199,6 +223,7 @@ func (s *Supervisor) runSession(partner link.ID, l *link.Link) error {
 		case <-received:
 		}
 	}
+
 	s.linkDown(c)
 	return c.err
 }
@@ -206,13 +231,16 @@ func (s *Supervisor) runSession(partner link.ID, l *link.Link) error {
 func (s *Supervisor) linkUp(c *session) (accepted bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.state.Partner.ID != c.partner {
 		return false
 	}
+
 	if s.state.Invitation.UsedBy == c.partner {
 		s.state.Invitation = invitation{}
 		s.mustSave()
 	}
+
 	s.session = c
 	s.run(s.machine.LinkUp())
 	return true
@@ -221,17 +249,20 @@ func (s *Supervisor) linkUp(c *session) (accepted bool) {
 func (s *Supervisor) linkDown(c *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	view := s.machine.View()
 	if view.InSync {
 		s.lastInSync = c.lastBeat
 		s.opt.Event("warning", "pair.link_lost", fmt.Sprintf("the link to %s is broken: %v", s.state.Partner.Name, c.err))
 	}
+
 	if hosts := c.hosts.Load(); hosts != nil {
 		s.partnerHosts = hosts.Connections
 	}
 	if c.err != errSpent && c.err != errReplaced {
 		s.noteFault(c.err)
 	}
+
 	s.session = nil
 	s.run(s.machine.LinkDown())
 }
@@ -247,14 +278,24 @@ func (s *Supervisor) noteFault(err error) {
 func (s *Supervisor) sendBeats(c *session) {
 	tick := time.NewTicker(beatInterval)
 	defer tick.Stop()
+
 	var sent *hostList
 	for {
 		n := s.network.Load()
-		m := message{Beat: sinceBoot(), Report: &report{Carrier: n.carrier, Witness: s.reachable.Load().state, Resync: s.seen.Load().resyncProgress(),
-			Obstacle: *s.obstacle.Load()}}
+		m := message{
+			Beat: sinceBoot(),
+			Report: &report{
+				Carrier:  n.carrier,
+				Witness:  s.reachable.Load().state,
+				Resync:   s.seen.Load().resyncProgress(),
+				Obstacle: *s.obstacle.Load(),
+			},
+		}
+
 		if n.hosts != sent {
 			m.Hosts, sent = n.hosts, n.hosts
 		}
+
 		c.send(m)
 		select {
 		case <-tick.C:
@@ -270,6 +311,7 @@ func (s *Supervisor) sendBeats(c *session) {
 func (s *Supervisor) sendHellos(c *session) {
 	tick := time.NewTicker(vote.TickInterval)
 	defer tick.Stop()
+
 	for {
 		own := &hello{Name: s.opt.Name, Version: s.opt.Version, Settings: s.opt.Settings()}
 		s.ownHello.Store(own)

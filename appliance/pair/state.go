@@ -38,7 +38,8 @@ type state struct {
 	Compared time.Time `json:"compared,omitzero"` // when this member, as the primary, last compared both copies in full
 	Differ   bool      `json:"differ,omitzero"`   // that comparison found a difference, so the next resync must not use the dirty map
 
-	// Lost lists the directories in which this member has lost data that the partner may have. The next resync keeps the partner's copies.
+	// Lost lists the directories in which this member has lost data that the partner may have. The
+	// next resync keeps the partner's copies.
 	Lost []string `json:"lost,omitempty"`
 }
 
@@ -49,7 +50,8 @@ type partner struct {
 	Link netip.AddrPort `json:"link"`
 }
 
-// invitation lets one machine join. It is kept until that machine opens its first link, so that it can repeat an interrupted join.
+// invitation lets one machine join. It is kept until that machine opens its first link, so that it
+// can repeat an interrupted join.
 type invitation struct {
 	Secret  string    `json:"secret"`
 	Expires time.Time `json:"expires,omitzero"`
@@ -61,8 +63,9 @@ func (st state) hasPartner() bool { return st.Partner != partner{} }
 // isMember reports whether the gateway belongs to a pair, or waits for a partner.
 func (st state) isMember() bool { return st.Key != nil && st.Record.State != vote.Single }
 
-// stateFile stores a state twice, in two slots of a fixed size. It is overwritten in place, because a member must be able to yield when
-// its disk is full. The slots are written one after the other, so one of them is intact after a power loss.
+// stateFile stores a state twice, in two slots of a fixed size. It is overwritten in place, because
+// a member must be able to yield when its disk is full. The slots are written one after the other,
+// so one of them is intact after a power loss.
 type stateFile struct{ f *os.File }
 
 func encodeSlot(st state) ([]byte, error) {
@@ -112,6 +115,7 @@ func createState(dir string, st state) (*stateFile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("saving the state of the pair: %w", err)
 	}
+
 	file, _, err := openState(dir)
 	return file, err
 }
@@ -120,12 +124,14 @@ func makeDir(dir string) error {
 	return errors.Join(os.MkdirAll(dir, 0o700), durable.SyncOSDir(filepath.Dir(dir)))
 }
 
-// openState opens the state file in dir, and makes both slots equal and durable. It returns os.ErrNotExist if there is no file.
+// openState opens the state file in dir, and makes both slots equal and durable. It returns
+// os.ErrNotExist if there is no file.
 func openState(dir string) (*stateFile, state, error) {
 	f, err := os.OpenFile(filepath.Join(dir, stateName), os.O_RDWR, 0)
 	if err != nil {
 		return nil, state{}, err
 	}
+
 	file := &stateFile{f}
 	st, intact, err := readState(f)
 	if err == nil {
@@ -154,6 +160,7 @@ func readState(f *os.File) (st state, slot int, err error) {
 			break
 		}
 	}
+
 	return state{}, 0, fmt.Errorf("%s cannot be read: %w", f.Name(), err)
 }
 
@@ -173,7 +180,8 @@ func (file *stateFile) write(st state, to ...int) error {
 	return err
 }
 
-// IsMember reports whether dir holds the state of a gateway that belongs to a pair. A state that cannot be read counts as such.
+// IsMember reports whether dir holds the state of a gateway that belongs to a pair. A state that
+// cannot be read counts as such.
 func IsMember(dir string) bool {
 	f, err := os.Open(filepath.Join(dir, stateName))
 	if err != nil {

@@ -17,9 +17,20 @@ import (
 
 func testState(generation uint64) state {
 	key := link.Key(bytes.Repeat([]byte{7}, 32))
-	return state{Version: stateVersion, Key: key, Address: netip.MustParsePrefix("10.0.0.50/24"), Link: netip.MustParseAddrPort("10.0.0.1:8482"),
+	return state{
+		Version: stateVersion,
+		Key:     key,
+		Address: netip.MustParsePrefix("10.0.0.50/24"),
+		Link:    netip.MustParseAddrPort("10.0.0.1:8482"),
 		Partner: partner{ID: link.ID{1}, Name: "gw2", Link: netip.MustParseAddrPort("10.0.0.2:8482")},
-		Record:  vote.Record{Copy: vote.Copy(key.ID()), Partner: vote.Copy{1}, State: vote.Paired, Generation: generation, Count: 3}}
+		Record: vote.Record{
+			Copy:       vote.Copy(key.ID()),
+			Partner:    vote.Copy{1},
+			State:      vote.Paired,
+			Generation: generation,
+			Count:      3,
+		},
+	}
 }
 
 func slotOf(t testing.TB, st state) []byte {
@@ -31,7 +42,8 @@ func slotOf(t testing.TB, st state) []byte {
 	return slot
 }
 
-// After a power loss at any point of a save, and after damage to one slot, the state is the old or the new one. Opening repairs the file.
+// After a power loss at any point of a save, and after damage to one slot, the state is the old or
+// the new one. Opening repairs the file.
 func TestStateSurvivesATornSave(t *testing.T) {
 	old, next := slotOf(t, testState(4)), slotOf(t, testState(5))
 	torn := append(bytes.Clone(next[:100]), old[100:]...)
@@ -39,14 +51,20 @@ func TestStateSurvivesATornSave(t *testing.T) {
 		first, second []byte
 		generation    uint64 // 0: refused
 	}{
-		"first torn": {torn, old, 4}, "first written": {next, old, 5}, "second torn": {next, torn, 5}, "first zeroed": {make([]byte, slotBytes), next, 5},
-		"truncated": {next, nil, 5}, "both damaged": {torn, torn, 0}, "empty": {nil, nil, 0},
+		"first torn":    {torn, old, 4},
+		"first written": {next, old, 5},
+		"second torn":   {next, torn, 5},
+		"first zeroed":  {make([]byte, slotBytes), next, 5},
+		"truncated":     {next, nil, 5},
+		"both damaged":  {torn, torn, 0},
+		"empty":         {nil, nil, 0},
 	} {
 		dir := t.TempDir()
 		path, content := filepath.Join(dir, stateName), append(bytes.Clone(c.first), c.second...)
 		if err := os.WriteFile(path, content, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		file, st, err := openState(dir)
 		if (err != nil) != (c.generation == 0) || st.Record.Generation != c.generation || !IsMember(dir) {
 			t.Errorf("%s: generation %d, %v", name, st.Record.Generation, err)

@@ -22,19 +22,32 @@ func (s *Supervisor) Status() api.Pair {
 	if !st.isMember() {
 		return p
 	}
+
 	p.State, p.Role, p.Generation = seen.pairState(), roleOf(seen.view.Serving), st.Record.Generation
 	p.Witness, p.CopiedBytes, p.Verified, p.Resync = s.reachable.Load().state, s.copiedBytes.Load(), s.verified.Load(), seen.resyncProgress()
-	p.Members = []api.PairMember{{Name: s.opt.Name, Role: p.Role, Link: st.Link.String(), Version: s.opt.Version, Online: true}}
+
+	p.Members = []api.PairMember{{
+		Name:    s.opt.Name,
+		Role:    p.Role,
+		Link:    st.Link.String(),
+		Version: s.opt.Version,
+		Online:  true,
+	}}
 
 	other, condition := seen.partnerReports()
 	if st.hasPartner() {
-		m := api.PairMember{Name: cmp.Or(other.Name, st.Partner.Name), Link: st.Partner.Link.String(), Version: other.Version}
+		m := api.PairMember{
+			Name:    cmp.Or(other.Name, st.Partner.Name),
+			Link:    st.Partner.Link.String(),
+			Version: other.Version,
+		}
 		if partner := seen.view.Partner; partner != nil {
 			m.Online, m.Role = true, roleOf(partner.Serving)
 			p.RoundTripSeconds = time.Duration(seen.session.roundTrip.Load()).Seconds()
 		}
 		p.Members = append(p.Members, m)
 	}
+
 	secondary := condition
 	if !seen.view.Serving {
 		secondary = report{Carrier: s.network.Load().carrier, Witness: p.Witness, Obstacle: *s.obstacle.Load()}
@@ -42,11 +55,13 @@ func (s *Supervisor) Status() api.Pair {
 			p.Resync = condition.Resync
 		}
 	}
+
 	p.Takeover = p.State == api.PairPaired && secondary.Carrier && secondary.Witness == api.WitnessReachable && secondary.Obstacle == "" && !st.Differ
 	p.Problems = slices.Concat(s.syncProblems(seen, p, secondary), s.witnessProblems(p, secondary), s.settingProblems(seen, other))
 	for i := range p.Problems {
 		p.Problems[i].State = cmp.Or(p.Problems[i].State, api.HealthDegraded)
 	}
+
 	return p
 }
 
@@ -78,18 +93,25 @@ func (seen *snapshot) pairState() string {
 	case !seen.state.hasPartner():
 		return api.PairWaiting
 	}
+
 	return api.PairAlone
 }
 
 // syncProblems explains why the secondary's copy could not be served.
 func (s *Supervisor) syncProblems(seen *snapshot, p api.Pair, secondary report) (found []api.Health) {
 	if seen.state.Differ {
-		found = append(found, api.Health{Rule: api.RulePairDiffers, Reason: "the copies of the two gateways differ", Action: api.PairDiffersAction})
+		found = append(found, api.Health{
+			Rule:   api.RulePairDiffers,
+			Reason: "the copies of the two gateways differ",
+			Action: api.PairDiffersAction,
+		})
 	}
+
 	h, other, fault := api.Health{Rule: api.RuleNotPaired}, seen.state.Partner, *s.fault.Load()
 	if fault != "" {
 		fault = " (last error: " + fault + ")"
 	}
+
 	switch p.State {
 	case api.PairPaired:
 		if secondary.Obstacle != "" {
@@ -123,6 +145,7 @@ func (s *Supervisor) syncProblems(seen *snapshot, p api.Pair, secondary report) 
 		}
 		return slices.Insert(found, 0, h)
 	}
+
 	return append(found, h)
 }
 
@@ -138,35 +161,46 @@ func (s *Supervisor) witnessProblems(p api.Pair, secondary report) []api.Health 
 	default:
 		return nil
 	}
+
 	return []api.Health{h}
 }
 
-// sessionSettleTime is how long a session must exist before the list of connections is sure to include it.
+// sessionSettleTime is how long a session must exist before the list of connections is sure to
+// include it.
 const sessionSettleTime = 3 * time.Second
 
 // settingProblems lists what would behave differently after a takeover.
 func (s *Supervisor) settingProblems(seen *snapshot, other hello) (found []api.Health) {
 	if own := s.ownHello.Load(); own != nil {
 		if names := differingSettings(*own, other); len(names) > 0 {
-			found = append(found, api.Health{Rule: api.RulePairSettings, Reason: "the gateways differ in " + strings.Join(names, ", ") + ", which a takeover would change",
-				Action: "make them equal on both; a setting takes effect when that gateway restarts"})
+			found = append(found, api.Health{
+				Rule:   api.RulePairSettings,
+				Reason: "the gateways differ in " + strings.Join(names, ", ") + ", which a takeover would change",
+				Action: "make them equal on both; a setting takes effect when that gateway restarts",
+			})
 		}
 	}
+
 	hosts := s.network.Load().hosts
 	if hosts == nil || !seen.turn.isStarted() || seen.blocked() {
 		return found
 	}
+
 	for _, session := range seen.turn.gateway.Sessions() {
 		if time.Since(session.Since) > sessionSettleTime && !isAmong(hosts.Connections, session) {
-			return append(found, api.Health{Rule: api.RulePairSettings,
+			return append(found, api.Health{
+				Rule:   api.RulePairSettings,
 				Reason: fmt.Sprintf("host %s is attached at this machine's own address, so it would lose its volume in a takeover", session.Remote),
-				Action: api.Step("attach it at "+seen.state.Address.Addr().String()+" instead; to list the hosts", "weir session list")})
+				Action: api.Step("attach it at "+seen.state.Address.Addr().String()+" instead; to list the hosts", "weir session list"),
+			})
 		}
 	}
+
 	return found
 }
 
-// differingSettings returns the sorted names of the settings that differ. A setting that only one release knows does not count.
+// differingSettings returns the sorted names of the settings that differ. A setting that only one
+// release knows does not count.
 func differingSettings(own, other hello) (names []string) {
 	for _, name := range slices.Sorted(maps.Keys(own.Settings)) {
 		if digest, known := other.Settings[name]; known && digest != own.Settings[name] {

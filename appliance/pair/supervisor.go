@@ -29,7 +29,8 @@ type Options struct {
 
 	Groups string                         // the directory of the groups, relative to Data
 	Guard  func(name string) mirror.Guard // says how a file of the data directory is protected from a resync
-	// CheckStart returns the reason why the secondary could not start a gateway, as far as that is known without a start.
+	// CheckStart returns the reason why the secondary could not start a gateway, as far as that is
+	// known without a start.
 	CheckStart func() error
 
 	Name     string                   // of this machine
@@ -103,19 +104,22 @@ type snapshot struct {
 	replaced   chan struct{} // closed when there is a newer snapshot
 }
 
-// Open loads the member's state, if there is any, and starts to look for the partner. stop is the context of the process: once it has
-// ended, a primary that can neither continue nor shut down ends the process.
+// Open loads the member's state, if there is any, and starts to look for the partner. stop is the
+// context of the process: once it has ended, a primary that can neither continue nor shut down ends
+// the process.
 func Open(stop context.Context, opt Options) (*Supervisor, error) {
 	s := &Supervisor{opt: opt, lastInSync: time.Now(), cancelVote: func() {}, stopListening: func() {}}
 	var err error
 	if s.file, s.state, err = openState(opt.Dir); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, api.Advise(fmt.Errorf("state of the pair: %w", err), "the volumes are not affected; see %s", api.RunbookOf(api.RuleNotPaired))
 	}
+
 	if s.state.Address.IsValid() {
 		if s.service, err = s.findAddress(s.state.Address); err != nil {
 			return nil, errors.Join(err, s.file.f.Close())
 		}
 	}
+
 	s.witness.opt = opt
 	s.witness.opt.Providers = s.Providers()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -127,22 +131,27 @@ func Open(stop context.Context, opt Options) (*Supervisor, error) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.beginTurn(s.file == nil)
 	if s.file == nil {
 		s.publish()
 		return s, nil
 	}
+
 	var first vote.Step
 	s.machine, first = vote.Start(s.state.Record)
 	s.run(first)
+
 	if s.state.isMember() && s.state.Record.State != vote.Retired {
 		s.listen(nil)
 	}
+
 	s.startTasks()
 	return s, nil
 }
 
-// Providers returns the configured addresses of provider nodes, or else those that the primary has sent when this member joined.
+// Providers returns the configured addresses of provider nodes, or else those that the primary has
+// sent when this member joined.
 func (s *Supervisor) Providers() []string {
 	if len(s.opt.Providers) > 0 {
 		return s.opt.Providers
@@ -176,7 +185,8 @@ func (s *Supervisor) Close() error {
 	return errors.Join(s.witness.close(), s.file.f.Close())
 }
 
-// Ballot returns the ballot under which the gateway opens sessions at the provider, or zero for a single gateway.
+// Ballot returns the ballot under which the gateway opens sessions at the provider, or zero for a
+// single gateway.
 func (s *Supervisor) Ballot() vote.Ballot {
 	s.endProbation()
 	return s.seen.Load().ballot
@@ -192,6 +202,7 @@ func (s *Supervisor) event(f func(*vote.Machine) vote.Step) {
 // run carries out a step. The caller holds the mutex.
 func (s *Supervisor) run(step vote.Step) {
 	before := s.state.Record
+
 	if step.Save != nil {
 		s.state.Record = *step.Save
 		if s.state.Record.State == vote.Resyncing { // the partner's copy replaces this one
@@ -201,23 +212,29 @@ func (s *Supervisor) run(step vote.Step) {
 		}
 		s.mustSave()
 	}
+
 	if slices.Contains(step.Actions, vote.Exit) { // before publish, which would release the replies that wait for the lease
 		s.exit("The other gateway of the pair has taken over, so this one stops serving hosts. " + s.machine.View().Text())
 	}
+
 	now := s.state.Record
 	changed := now.State != before.State || now.Generation != before.Generation
 	if changed {
 		s.cancelVote()
 	}
+
 	if changed && (now.State == vote.Stale || now.State == vote.Single) && step.Send != nil {
-		// The actions close the data connections. The partner must know the reason by then, or it breaks the link and needs the witness.
+		// The actions close the data connections. The partner must know the reason by then, or it
+		// breaks the link and needs the witness.
 		s.session.send(message{Status: step.Send})
 		s.session.flush()
 		step.Send = nil
 	}
+
 	for _, a := range step.Actions {
 		s.act(a, step)
 	}
+
 	s.publish()
 	if changed {
 		s.reportChange(before)
@@ -249,16 +266,26 @@ func (s *Supervisor) act(a vote.Action, step vote.Step) {
 
 // publish makes the current state visible to the goroutines that do not take the mutex.
 func (s *Supervisor) publish() {
-	next := &snapshot{state: s.state, service: s.service, turn: s.turn, session: s.session, mirror: s.mirror, startError: s.startError,
-		replaced: make(chan struct{})}
+	next := &snapshot{
+		state:      s.state,
+		service:    s.service,
+		turn:       s.turn,
+		session:    s.session,
+		mirror:     s.mirror,
+		startError: s.startError,
+		replaced:   make(chan struct{}),
+	}
+
 	if s.machine != nil {
 		next.view, next.ballot = s.machine.View(), s.machine.Held()
 	}
+
 	if !next.view.NeedsLease {
 		s.leased.Store(nil)
 	} else if next.view.InSync {
 		s.leased.Store(s.session)
 	}
+
 	if old := s.seen.Swap(next); old != nil {
 		close(old.replaced)
 	}
@@ -301,8 +328,8 @@ func (s *Supervisor) diskFailed(err error) {
 	s.yieldForDisk(err)
 }
 
-// yieldForDisk ends the process. It first tries to mark a paired copy as stale, because the member would otherwise compete for the
-// primary's role after its restart. The caller holds the mutex.
+// yieldForDisk ends the process. It first tries to mark a paired copy as stale, because the member
+// would otherwise compete for the primary's role after its restart. The caller holds the mutex.
 func (s *Supervisor) yieldForDisk(err error) {
 	if s.state.Record.State == vote.Paired {
 		s.state.Record.State = vote.Stale
@@ -326,10 +353,12 @@ func (s *Supervisor) exit(reason string) {
 	os.Exit(1)
 }
 
-// blockedStopTimeout is how long a primary that is asked to stop waits for the witness or its partner.
+// blockedStopTimeout is how long a primary that is asked to stop waits for the witness or its
+// partner.
 const blockedStopTimeout = 5 * time.Second
 
-// exitIfBlocked ends the process if the gateway's writes wait for a decision that does not come. Such a gateway cannot close its files.
+// exitIfBlocked ends the process if the gateway's writes wait for a decision that does not come.
+// Such a gateway cannot close its files.
 func (s *Supervisor) exitIfBlocked() {
 	for s.ctx.Err() == nil {
 		s.await(s.ctx, (*snapshot).blocked)

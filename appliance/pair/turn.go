@@ -16,31 +16,38 @@ import (
 
 // Gateway is the running gateway of a primary's turn.
 type Gateway interface {
-	// EnterPair refuses if the gateway has something that cannot be mirrored. Otherwise the gateway refuses such things from now on.
+	// EnterPair refuses if the gateway has something that cannot be mirrored. Otherwise the gateway
+	// refuses such things from now on.
 	EnterPair() error
 	// LeavePair undoes EnterPair.
 	LeavePair() error
-	// ListenAt makes the gateway accept hosts at the service address, which the machine need not have yet. The zero address undoes that.
+	// ListenAt makes the gateway accept hosts at the service address, which the machine need not
+	// have yet. The zero address undoes that.
 	ListenAt(netip.Addr) error
 	// Sessions lists the hosts that are attached.
 	Sessions() []api.Session
 	// Audit records a change that did not come through the gateway's API.
 	Audit(api.AuditEntry)
 
-	// FailedGroups returns the directories, relative to the data directory, of the groups that could not be opened.
+	// FailedGroups returns the directories, relative to the data directory, of the groups that
+	// could not be opened.
 	FailedGroups() []string
-	// DamagedClones returns the files, relative to the data directory, of the clones that have lost data. It can scrub them first.
+	// DamagedClones returns the files, relative to the data directory, of the clones that have lost
+	// data. It can scrub them first.
 	DamagedClones(ctx context.Context, scrub bool) ([]string, error)
-	// CheckCertificate returns an error if the gateway's certificate would be unusable at its next start.
+	// CheckCertificate returns an error if the gateway's certificate would be unusable at its next
+	// start.
 	CheckCertificate() error
 	// CheckLogs verifies the write logs, and repairs them from the partner.
 	CheckLogs(context.Context) error
-	// CheckRange does the same for n bytes at off of a file, whose path is relative to the data directory.
+	// CheckRange does the same for n bytes at off of a file, whose path is relative to the data
+	// directory.
 	CheckRange(ctx context.Context, path string, off, n int64) error
 }
 
-// Turn is a period in which the process has one role. The caller starts the role, calls Supervisor.Started, waits for Ended or for the
-// end of the process, closes the role, and calls Supervisor.End. After a failed start, it calls Supervisor.StartFailed instead.
+// Turn is a period in which the process has one role. The caller starts the role, calls
+// Supervisor.Started, waits for Ended or for the end of the process, closes the role, and calls
+// Supervisor.End. After a failed start, it calls Supervisor.StartFailed instead.
 type Turn struct {
 	Primary bool
 	InPair  bool       // false for a single gateway
@@ -56,7 +63,8 @@ type Turn struct {
 	releaseAddress func()  // guarded by the Supervisor's mutex
 }
 
-// FS returns the file system through which a primary must change the data directory. It is nil for a secondary.
+// FS returns the file system through which a primary must change the data directory. It is nil for
+// a secondary.
 func (t *Turn) FS() vfs.FS {
 	if t.fs == nil {
 		return nil
@@ -86,19 +94,38 @@ func (s *Supervisor) beginTurn(primary bool) {
 	if s.turn != nil {
 		s.turn.end()
 	}
-	t := &Turn{Primary: primary, InPair: s.state.isMember(), Address: s.state.Address.Addr(), started: make(chan struct{}), ended: make(chan struct{}),
-		releaseAddress: func() {}}
+
+	t := &Turn{
+		Primary:        primary,
+		InPair:         s.state.isMember(),
+		Address:        s.state.Address.Addr(),
+		started:        make(chan struct{}),
+		ended:          make(chan struct{}),
+		releaseAddress: func() {},
+	}
+
 	t.end = sync.OnceFunc(func() { close(t.ended) })
+
 	if primary {
-		t.fs = mirror.New(vfs.OS{}, s.opt.Data, mirror.Options{Local: s.opt.IsLocal, DiskFailed: s.diskFailed, Timeout: mirrorTimeoutFactor * s.opt.Timeout,
-			ReadUnattached: s.readPartner, SaveDropped: s.saveDropped, Guard: s.opt.Guard, Repaired: s.repairReporter(), PostponeLoss: s.postponeLoss})
+		t.fs = mirror.New(vfs.OS{}, s.opt.Data, mirror.Options{
+			Local:          s.opt.IsLocal,
+			DiskFailed:     s.diskFailed,
+			Timeout:        mirrorTimeoutFactor * s.opt.Timeout,
+			ReadUnattached: s.readPartner,
+			SaveDropped:    s.saveDropped,
+			Guard:          s.opt.Guard,
+			Repaired:       s.repairReporter(),
+			PostponeLoss:   s.postponeLoss,
+		})
 		t.notBefore = time.Now().Add(min(time.Duration(max(s.failedStarts-1, 0))*time.Second, partnerWait))
 	}
+
 	s.turn = t
 }
 
-// Begin returns the turn that the process must take now. A member that was alone first waits for one vote, which takes a few seconds
-// at most, because it almost always continues as the primary. An error is a failed start of the returned turn.
+// Begin returns the turn that the process must take now. A member that was alone first waits for
+// one vote, which takes a few seconds at most, because it almost always continues as the primary.
+// An error is a failed start of the returned turn.
 func (s *Supervisor) Begin(ctx context.Context) (*Turn, error) {
 	t := s.await(ctx, func(seen *snapshot) bool {
 		return seen.view.State != vote.Alone || seen.view.Serving || seen.view.Resting
@@ -113,11 +140,12 @@ func (s *Supervisor) Begin(ctx context.Context) (*Turn, error) {
 	return t, nil
 }
 
-// Started reports that the gateway of a primary's turn accepts hosts. It takes the service address, and makes the hosts of the former
-// primary reconnect.
+// Started reports that the gateway of a primary's turn accepts hosts. It takes the service address,
+// and makes the hosts of the former primary reconnect.
 func (s *Supervisor) Started(t *Turn, g Gateway) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	t.gateway = g
 	if s.service != nil {
 		if err := s.holdAddress(); err != nil {
@@ -125,42 +153,51 @@ func (s *Supervisor) Started(t *Turn, g Gateway) error {
 		}
 		s.resetHosts()
 	}
+
 	if forced := s.forcedBy; forced != nil {
 		s.forcedBy = nil
 		s.tasks.Go(func() { g.Audit(*forced) })
 	}
+
 	if s.machine != nil {
 		s.failedStarts, s.startError = 0, ""
 		s.noteLost(g.FailedGroups()...)
 		s.run(s.machine.Opened())
 	}
+
 	close(t.started)
 	return nil
 }
 
-// End reports that the role of a turn is closed. clean means that it closed without an error. A primary yields if its partner is in
-// sync. If the process is exiting, a secondary yields too. The partner then needs no witness.
+// End reports that the role of a turn is closed. clean means that it closed without an error. A
+// primary yields if its partner is in sync. If the process is exiting, a secondary yields too. The
+// partner then needs no witness.
 func (s *Supervisor) End(t *Turn, clean, exiting bool) {
 	s.mu.Lock()
 	member, release := s.machine != nil, t.releaseAddress
 	s.mu.Unlock()
+
 	release()
 	if !member || !t.Primary && !exiting {
 		return
 	}
+
 	clean = clean && t.Primary && s.handOver()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	clean = clean && !s.state.Differ
 	if t.Primary {
 		s.beginTurn(false)
 	}
+
 	if exiting {
 		s.run(s.machine.Shutdown(clean))
 		s.cancelVote()
 	} else {
 		s.run(s.machine.Yield(clean))
 	}
+
 	if t.Primary {
 		s.detachMirror()
 		t.fs.Disable()

@@ -18,8 +18,8 @@ const (
 	progressInterval = time.Second / 4
 )
 
-// Verify compares both copies while hosts keep writing, and repairs the primary's blocks. If differences remain,
-// the next resync compares everything.
+// Verify compares both copies while hosts keep writing, and repairs the primary's blocks. If
+// differences remain, the next resync compares everything.
 func (s *Supervisor) Verify(ctx context.Context, report func(api.Progress)) (api.PairVerification, error) {
 	return s.verify(ctx, s.opt.ResyncRate, report)
 }
@@ -32,10 +32,12 @@ func (s *Supervisor) verify(ctx context.Context, rate int64, report func(api.Pro
 	case !seen.mirrors():
 		return api.PairVerification{}, refusal(vote.ErrNotInSync)
 	}
+
 	if err := s.yieldIfDamaged(seen); err != nil {
 		return api.PairVerification{}, api.Advise(fmt.Errorf("%w: this gateway's copy is damaged, so it hands the hosts to the secondary: %v", api.ErrDiffers, err),
 			"%s", api.Step("keep the secondary running; to follow the repair", "weir pair status --watch"))
 	}
+
 	l := seen.mirror.link.Load()
 	reporting, stop := context.WithCancel(ctx)
 	var reporter sync.WaitGroup
@@ -45,19 +47,26 @@ func (s *Supervisor) verify(ctx context.Context, rate int64, report func(api.Pro
 			report(api.Progress{What: "comparing the copies", Done: p.DoneBytes, Total: p.TotalBytes, Unit: "bytes"})
 		}
 	})
-	found, err := l.Verify(ctx, mirror.ScanOptions{Rate: rate, Check: func(path string, off, n int64) error {
-		_ = seen.turn.gateway.CheckRange(ctx, path, off, n) // a group that is closing is only compared
-		return nil
-	}})
+
+	found, err := l.Verify(ctx, mirror.ScanOptions{
+		Rate: rate,
+		Check: func(path string, off, n int64) error {
+			_ = seen.turn.gateway.CheckRange(ctx, path, off, n) // a group that is closing is only compared
+			return nil
+		},
+	})
+
 	stop()
 	reporter.Wait()
 	if err != nil {
 		return api.PairVerification{}, fmt.Errorf("%w: the comparison was interrupted: %w", api.ErrUnavailable, err)
 	}
+
 	result := api.PairVerification{Time: time.Now(), Bytes: found.Bytes}
 	for _, d := range found.Differences {
 		result.Differ = append(result.Differ, d.String())
 	}
+
 	s.recordVerification(result)
 	return result, nil
 }

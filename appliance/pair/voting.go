@@ -17,7 +17,8 @@ const (
 	probeRetry  = time.Second            // between two probes while the witness does not answer
 )
 
-// witnessCache keeps a client of the witness for the current directory of the gateway's certificate.
+// witnessCache keeps a client of the witness for the current directory of the gateway's
+// certificate.
 type witnessCache struct {
 	opt Options
 
@@ -76,19 +77,23 @@ func (s *Supervisor) noteWitness(err error) {
 	s.reachable.Store(contact)
 }
 
-// ask casts a ballot in the background, not before the given time, instead of any earlier one. The caller holds the mutex.
+// ask casts a ballot in the background, not before the given time, instead of any earlier one. The
+// caller holds the mutex.
 func (s *Supervisor) ask(b vote.Ballot, notBefore time.Time) {
 	s.cancelVote()
 	ctx, cancel := context.WithCancel(s.ctx)
 	s.cancelVote = cancel
+
 	s.tasks.Go(func() {
 		defer cancel()
 		if backoff.Sleep(ctx, time.Until(notBefore)) != nil {
 			return
 		}
+
 		retry := time.Now().Add(voteRetry)
 		call, end := context.WithTimeout(ctx, voteTimeout)
 		defer end()
+
 		latest, err := s.witness.vote(call, b)
 		if err == nil {
 			s.event(func(m *vote.Machine) vote.Step {
@@ -103,23 +108,28 @@ func (s *Supervisor) ask(b vote.Ballot, notBefore time.Time) {
 	})
 }
 
-// probeWitness checks that a secondary in sync could vote. The primary learns that from its own votes.
+// probeWitness checks that a secondary in sync could vote. The primary learns that from its own
+// votes.
 func (s *Supervisor) probeWitness() {
 	for {
 		s.await(s.ctx, func(seen *snapshot) bool { return seen.view.InSync && !seen.view.Serving })
 		if s.ctx.Err() != nil {
 			return
 		}
+
 		call, cancel := context.WithTimeout(s.ctx, voteTimeout)
 		_, err := s.witness.latest(call)
 		cancel()
+
 		if !s.seen.Load().view.Serving { // for a member that has become the primary meanwhile, only an answer to its vote counts
 			s.noteWitness(err)
 		}
+
 		pause := vote.TickInterval
 		if err != nil {
 			pause = probeRetry
 		}
+
 		_ = backoff.Sleep(s.ctx, pause)
 	}
 }

@@ -2,9 +2,11 @@ package protect
 
 import "context"
 
-// DiskReader is a Source whose disks the gateway can read between rounds, so that it needs no copy of them.
+// DiskReader is a Source whose disks the gateway can read between rounds, so that it needs no copy
+// of them.
 type DiskReader interface {
-	// ReadDisk fills p from a disk as it is now. The content need not be consistent. It is safe for concurrent use with all methods.
+	// ReadDisk fills p from a disk as it is now. The content need not be consistent. It is safe for
+	// concurrent use with all methods.
 	ReadDisk(disk string, p []byte, off int64) error
 }
 
@@ -16,11 +18,13 @@ type LocalTarget interface {
 	Backlog(machine, round string, disks DiskReader) (Backlog, error)
 }
 
-// Backlog bounds the unsent data at a gateway that keeps no copy of the machine. No write may be in progress during its calls.
+// Backlog bounds the unsent data at a gateway that keeps no copy of the machine. No write may be in
+// progress during its calls.
 type Backlog interface {
 	// Full reports whether the source must call Drain before it writes more.
 	Full() bool
-	// Drain waits until the provider has most of the data. That may take days, so the source must hold no snapshot.
+	// Drain waits until the provider has most of the data. That may take days, so the source must
+	// hold no snapshot.
 	Drain(ctx context.Context) error
 	// Widen doubles the bound for this round, which otherwise cannot catch up with the machine.
 	Widen()

@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Filter receives single chunks that differ from the copy, in address order, and returns those that no tracked change explains.
-// The source must send the others whole.
+// Filter receives single chunks that differ from the copy, in address order, and returns those that
+// no tracked change explains. The source must send the others whole.
 type Filter func(ctx context.Context, differing []target.Range) (untracked []target.Range, err error)
 
 // DifferenceError reports that the copy differs from the source where no change was tracked.
@@ -33,8 +33,8 @@ func (d *Disk) Unchecked() target.Range {
 	return target.Range{Off: d.check.Off + done, Len: d.check.Len - done}
 }
 
-// checkYields reports whether the rest of the check is left to a later round. A background check makes some progress in each round, however
-// short the interval is.
+// checkYields reports whether the rest of the check is left to a later round. A background check
+// makes some progress in each round, however short the interval is.
 func (d *Disk) checkYields() bool {
 	r := d.round
 	if d.background {
@@ -43,18 +43,21 @@ func (d *Disk) checkYields() bool {
 	return d.check.Len < d.Size && r.hurried.Load()
 }
 
-// MarkCompared records that the round has compared the whole disk and sent what differed, which leaves nothing to check.
+// MarkCompared records that the round has compared the whole disk and sent what differed, which
+// leaves nothing to check.
 func (d *Disk) MarkCompared() { d.checked.Store(d.Size) }
 
-// Check compares the first limit bytes of Unchecked, rounded up to whole chunks, with src. It writes nothing. With a nil filter, all
-// changes up to the state of src must have been sent. Source.Copy must return its error, which may be a *DifferenceError. Calls for
-// one disk must not overlap.
+// Check compares the first limit bytes of Unchecked, rounded up to whole chunks, with src. It
+// writes nothing. With a nil filter, all changes up to the state of src must have been sent.
+// Source.Copy must return its error, which may be a *DifferenceError. Calls for one disk must not
+// overlap.
 func (d *Disk) Check(ctx context.Context, src io.ReaderAt, limit int64, untracked Filter) error {
 	r := d.Unchecked()
 	r.Len = min(r.Len, chunks(min(limit, r.Len))*ChunkBytes)
 	if d.checked.Load() == 0 && r.Len > 0 {
 		d.round.Expect(d.check.Len)
 	}
+
 	for off := r.Off; off < r.End(); off += api.RoundHashesMax {
 		window := target.Range{Off: off, Len: min(api.RoundHashesMax, r.End()-off)}
 		differing, err := d.differing(ctx, src, window, d.Lost)
@@ -64,6 +67,7 @@ func (d *Disk) Check(ctx context.Context, src io.ReaderAt, limit int64, untracke
 		if err != nil {
 			return err
 		}
+
 		if len(differing) > 0 {
 			found := &DifferenceError{api.RoundDifference{Disk: d.Name}}
 			for _, c := range differing[:min(len(differing), reportedMax)] {
@@ -72,12 +76,15 @@ func (d *Disk) Check(ctx context.Context, src io.ReaderAt, limit int64, untracke
 			d.round.difference.Store(&found.RoundDifference)
 			return found
 		}
+
 		d.checked.Add(window.Len)
 	}
+
 	return nil
 }
 
-// Matches reports whether the copy equals src in a range of whole chunks. Unlike Check, it does not blame the copy for a difference.
+// Matches reports whether the copy equals src in a range of whole chunks. Unlike Check, it does not
+// blame the copy for a difference.
 func (d *Disk) Matches(ctx context.Context, src io.ReaderAt, r target.Range) (bool, error) {
 	d.round.Expect(r.Len)
 	differing, err := d.differing(ctx, src, r, nil)
@@ -87,10 +94,12 @@ func (d *Disk) Matches(ctx context.Context, src io.ReaderAt, r target.Range) (bo
 // reportedMax limits the chunks in a DifferenceError.
 const reportedMax = 256
 
-// differing returns the chunks of r that differ between src and the copy, except for those in ignored.
+// differing returns the chunks of r that differ between src and the copy, except for those in
+// ignored.
 func (d *Disk) differing(ctx context.Context, src io.ReaderAt, r target.Range, ignored []target.Range) (list []target.Range, err error) {
 	at := d.name
 	at.Check = true
+
 	var mu sync.Mutex
 	err = d.scan(ctx, src, r, at, func(_ context.Context, p []byte, off int64, have []uint64) error {
 		for chunk := range slices.Chunk(p, ChunkBytes) {
@@ -103,6 +112,7 @@ func (d *Disk) differing(ctx context.Context, src io.ReaderAt, r target.Range, i
 		}
 		return nil
 	})
+
 	slices.SortFunc(list, func(a, b target.Range) int { return cmp.Compare(a.Off, b.Off) })
 	return list, err
 }

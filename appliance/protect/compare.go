@@ -27,8 +27,8 @@ const (
 	pieceBytes = 1 << 20 // the most that is read at once
 	workers    = 8       // pieces in flight for each disk
 
-	// localHashBytes is covered by one request for hashes where that costs no round trip. The gateway then hashes its copy while the
-	// previous pieces are being read.
+	// localHashBytes is covered by one request for hashes where that costs no round trip. The
+	// gateway then hashes its copy while the previous pieces are being read.
 	localHashBytes = workers / 2 * pieceBytes
 )
 
@@ -55,7 +55,8 @@ func HashOfLeaves(leaves []leaf.Leaf) uint64 {
 
 // Holes is an optional interface of the io.ReaderAt that Compare reads.
 type Holes interface {
-	// Data returns the parts of [off, off+n) that may not be zero, in address order. Compare reads no other chunks.
+	// Data returns the parts of [off, off+n) that may not be zero, in address order. Compare reads
+	// no other chunks.
 	Data(ctx context.Context, off, n int64) ([]target.Range, error)
 }
 
@@ -64,8 +65,10 @@ func (d *Disk) Send(ctx context.Context, src io.ReaderAt, ranges []target.Range)
 	for _, r := range ranges {
 		d.round.Expect(r.Len)
 	}
+
 	g, running := errgroup.WithContext(ctx)
 	g.SetLimit(workers)
+
 	for _, r := range ranges {
 		for off := r.Off; off < r.End() && running.Err() == nil; off += pieceBytes {
 			g.Go(func() error {
@@ -76,11 +79,13 @@ func (d *Disk) Send(ctx context.Context, src io.ReaderAt, ranges []target.Range)
 			})
 		}
 	}
+
 	return cmp.Or(g.Wait(), ctx.Err())
 }
 
-// Compare reads all of src concurrently, and sends the chunks that differ from the copy. reason says why the source cannot send
-// only the changes since d.Since; the gateway's reason is used if there is no Since.
+// Compare reads all of src concurrently, and sends the chunks that differ from the copy. reason
+// says why the source cannot send only the changes since d.Since; the gateway's reason is used if
+// there is no Since.
 func (d *Disk) Compare(ctx context.Context, src io.ReaderAt, reason string) error {
 	d.round.Expect(d.Size)
 	if err := d.CompareRange(ctx, src, target.Range{Len: d.Size}, reason); err != nil {
@@ -90,7 +95,8 @@ func (d *Disk) Compare(ctx context.Context, src io.ReaderAt, reason string) erro
 	return nil
 }
 
-// CompareRange is Compare for a range of whole chunks. The caller calls Round.Expect, and MarkCompared after the last range.
+// CompareRange is Compare for a range of whole chunks. The caller calls Round.Expect, and
+// MarkCompared after the last range.
 func (d *Disk) CompareRange(ctx context.Context, src io.ReaderAt, r target.Range, reason string) error {
 	d.round.Comparing(cmp.Or(d.Reason, reason))
 	return d.scan(ctx, src, r, d.name, func(ctx context.Context, p []byte, off int64, have []uint64) error {
@@ -99,10 +105,12 @@ func (d *Disk) CompareRange(ctx context.Context, src io.ReaderAt, r target.Range
 	})
 }
 
-// visitor receives the source's content at off, with the hashes of the copy's chunks there. It must not keep or modify p.
+// visitor receives the source's content at off, with the hashes of the copy's chunks there. It must
+// not keep or modify p.
 type visitor func(ctx context.Context, p []byte, off int64, have []uint64) error
 
-// scan calls visit concurrently for the pieces of r, except for holes of src in which the copy is zero too.
+// scan calls visit concurrently for the pieces of r, except for holes of src in which the copy is
+// zero too.
 func (d *Disk) scan(ctx context.Context, src io.ReaderAt, r target.Range, at api.RoundDiskName, visit visitor) error {
 	g, running := errgroup.WithContext(ctx)
 	g.SetLimit(workers + 1)
@@ -128,10 +136,12 @@ func (d *Disk) scanWindow(ctx context.Context, g *errgroup.Group, src io.ReaderA
 			return fmt.Errorf("listing the data of disk %s at %d: %w", d.Name, start, err)
 		}
 	}
+
 	batch := n
 	if _, local := d.target.(LocalTarget); local {
 		batch = localHashBytes
 	}
+
 	var have []uint64 // from off on
 	for off := start; off < start+n && ctx.Err() == nil; off += pieceBytes {
 		if len(have) == 0 {
@@ -139,23 +149,29 @@ func (d *Disk) scanWindow(ctx context.Context, g *errgroup.Group, src io.ReaderA
 				return err
 			}
 		}
+
 		size := min(pieceBytes, start+n-off)
 		hashes := have[:chunks(size)]
 		have = have[len(hashes):]
+
 		for len(data) > 0 && data[0].End() <= off {
 			data = data[1:]
 		}
+
 		if len(data) > 0 && data[0].Off < off+size {
 			g.Go(func() error {
 				return d.readPiece(src, off, size, func(p []byte) error { return visit(ctx, p, off, hashes) })
 			})
 			continue
 		}
+
 		if slices.Max(hashes) != 0 {
 			g.Go(func() error { return visit(ctx, hole[:size], off, hashes) })
 		}
+
 		d.round.Advance(size)
 	}
+
 	return nil
 }
 
@@ -175,8 +191,9 @@ func (d *Disk) readPiece(src io.ReaderAt, off, n int64, use func([]byte) error) 
 	return use(buf[:n])
 }
 
-// SendDiffering sends the chunks of p, which was read at off, whose hashes differ from have. With a nil have it sends all. Chunks
-// of zeroes are sent without their data. It returns the number of bytes that differed.
+// SendDiffering sends the chunks of p, which was read at off, whose hashes differ from have. With a
+// nil have it sends all. Chunks of zeroes are sent without their data. It returns the number of
+// bytes that differed.
 func (d *Disk) SendDiffering(ctx context.Context, p []byte, off int64, have []uint64) (differed int64, err error) {
 	type action int
 	const (
@@ -184,6 +201,7 @@ func (d *Disk) SendDiffering(ctx context.Context, p []byte, off int64, have []ui
 		write
 		zero
 	)
+
 	pending, from := skip, 0
 	flush := func(to int) error {
 		if pending == skip {
@@ -195,6 +213,7 @@ func (d *Disk) SendDiffering(ctx context.Context, p []byte, off int64, have []ui
 		}
 		return d.Write(ctx, p[from:to], off+int64(from))
 	}
+
 	for at := 0; at < len(p); at += ChunkBytes {
 		chunk, next := p[at:min(at+ChunkBytes, len(p))], write
 		if have != nil && have[at/ChunkBytes] == ChunkHash(chunk) {
@@ -202,6 +221,7 @@ func (d *Disk) SendDiffering(ctx context.Context, p []byte, off int64, have []ui
 		} else if leaf.IsZero(chunk) {
 			next = zero
 		}
+
 		if next != pending {
 			if err := flush(at); err != nil {
 				return differed, err
@@ -209,6 +229,7 @@ func (d *Disk) SendDiffering(ctx context.Context, p []byte, off int64, have []ui
 			pending, from = next, at
 		}
 	}
+
 	err = flush(len(p))
 	return differed, err
 }

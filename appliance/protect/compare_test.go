@@ -71,10 +71,12 @@ func TestCompareSendsOnlyWhatDiffers(t *testing.T) {
 	clear(src.content[src.hole.Off:src.hole.End()])
 	clear(src.content[2*ChunkBytes : 3*ChunkBytes])
 	src.content[ChunkBytes], src.content[len(src.content)-1] = 2, 2
+
 	r := gateway.round()
 	if err := r.Disks[0].Compare(t.Context(), src, "a reboot"); err != nil {
 		t.Fatal(err)
 	}
+
 	var report api.ProtectorReport
 	r.progress(&report)
 	if size := int64(len(src.content)); !bytes.Equal(gateway.content, src.content) || gateway.written != ChunkBytes+512 ||
@@ -90,6 +92,7 @@ func TestIncompleteCopyFails(t *testing.T) {
 	short, whole := bytes.NewReader(make([]byte, pieceBytes-1)), bytes.NewReader(make([]byte, pieceBytes))
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
+
 	for name, c := range map[string]struct{ got, want error }{
 		"compare a short disk": {d.Compare(t.Context(), short, ""), io.EOF},
 		"send a short disk":    {d.Send(t.Context(), short, all), io.EOF},

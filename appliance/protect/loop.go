@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// ErrEnded is returned by Run after the gateway has ended the protection and Source.Remove has succeeded.
+// ErrEnded is returned by Run after the gateway has ended the protection and Source.Remove has
+// succeeded.
 var ErrEnded = errors.New("protection has ended")
 
 // errPaused interrupts a round for a pause.
@@ -45,8 +46,9 @@ const (
 
 var retryDelays = backoff.Policy{First: 250 * time.Millisecond, Max: 30 * time.Second}
 
-// Run copies the machine in rounds until ctx is done or the gateway ends the protection, which must have been started
-// (calls.StartProtection). It retries after every failure. It returns ErrEnded or the error of ctx.
+// Run copies the machine in rounds until ctx is done or the gateway ends the protection, which must
+// have been started (calls.StartProtection). It retries after every failure. It returns ErrEnded or
+// the error of ctx.
 func Run(ctx context.Context, opt Options) error {
 	l := &loop{Options: opt, changed: make(chan struct{}, 1)}
 	l.Logger = cmp.Or(opt.Logger, slog.New(slog.DiscardHandler)).With("machine", opt.Machine)
@@ -58,7 +60,8 @@ func Run(ctx context.Context, opt Options) error {
 	return l.run(ctx)
 }
 
-// loop is the state of Run. One goroutine runs the rounds, and another one reports and receives orders.
+// loop is the state of Run. One goroutine runs the rounds, and another one reports and receives
+// orders.
 type loop struct {
 	Options
 	changed chan struct{} // signalled when the orders have changed
@@ -90,7 +93,8 @@ type schedule struct {
 	compareAt time.Time // when a background check is due to begin or continue
 }
 
-// compareDelay lets a restored machine boot, and its first point reach the provider, before a background check competes with them.
+// compareDelay lets a restored machine boot, and its first point reach the provider, before a
+// background check competes with them.
 const compareDelay = 15 * time.Second
 
 // idleWait is the wait while only new orders can lead to a step.
@@ -99,16 +103,19 @@ const idleWait = time.Hour
 func (l *loop) run(ctx context.Context) error {
 	var s schedule
 	_, s.quiesced = l.Source.(Quiescer)
+
 	for ctx.Err() == nil {
 		l.mu.Lock()
 		orders := l.orders
 		l.mu.Unlock()
+
 		if orders.Pause != s.pause { // neither a pause nor its end waits for the retry of an earlier step
 			s.pause, s.retryAt = orders.Pause, time.Time{}
 		}
 		if orders.Compare != s.compare {
 			s.compare, s.compareAt = orders.Compare, time.Now().Add(compareDelay)
 		}
+
 		step, due := l.next(&s, orders)
 		if wait := time.Until(due); wait > 0 {
 			select {
@@ -118,6 +125,7 @@ func (l *loop) run(ctx context.Context) error {
 			}
 			continue
 		}
+
 		err := step(ctx)
 		if errors.Is(err, ErrEnded) {
 			return err
@@ -128,10 +136,12 @@ func (l *loop) run(ctx context.Context) error {
 		if errors.Is(err, errPaused) {
 			continue
 		}
+
 		if errors.Is(err, errPostponed) {
 			s.retryAt = time.Now().Add(restartGrace(orders) / 8)
 			continue
 		}
+
 		if l.setFailure(err, s.tried); err == nil {
 			s.retryAt, s.delay = time.Time{}, 0
 		} else {
@@ -139,6 +149,7 @@ func (l *loop) run(ctx context.Context) error {
 			s.retryAt = time.Now().Add(min(s.delay, max(interval(orders), retryDelays.First)))
 		}
 	}
+
 	return ctx.Err()
 }
 
@@ -154,19 +165,23 @@ func (l *loop) next(s *schedule, orders api.ProtectorOrders) (step func(context.
 		if orders.Request == "" { // a request may cut the check short
 			defer func() { s.compareAt = time.Now().Add(compareDelay) }()
 		}
+
 		if orders.Quiesce && q != nil {
 			s.quiesced = true // a failed Quiesce may have had an effect
 			if err := q.Quiesce(ctx); err != nil {
 				return fmt.Errorf("stopping the machine for the cutover: %w", err)
 			}
 		}
+
 		err := l.runRound(ctx, orders)
 		if errors.As(err, new(*DifferenceError)) {
 			l.Logger.Warn("repairing the copy", "reason", err)
 			return l.runRound(ctx, orders)
 		}
+
 		return err
 	}
+
 	switch {
 	case orders.Version == "":
 		return nil, time.Now().Add(idleWait)
@@ -188,6 +203,7 @@ func (l *loop) next(s *schedule, orders api.ProtectorOrders) (step func(context.
 	case orders.Quiesce:
 		return nil, time.Now().Add(idleWait)
 	}
+
 	due = nextRound(l.Machine, s.began, interval(orders))
 	if s.compare && s.compareAt.Before(due) {
 		due = s.compareAt
@@ -195,8 +211,9 @@ func (l *loop) next(s *schedule, orders api.ProtectorOrders) (step func(context.
 	return round, cmp.Or(s.retryAt, due)
 }
 
-// nextRound returns when the round after the one that began then is due. Each machine has its own phase within the interval, so that
-// machines which start together drift apart. Rounds reach it by beginning up to a quarter of the interval early, and never late.
+// nextRound returns when the round after the one that began then is due. Each machine has its own
+// phase within the interval, so that machines which start together drift apart. Rounds reach it by
+// beginning up to a quarter of the interval early, and never late.
 func nextRound(machine string, began time.Time, every time.Duration) time.Time {
 	if began.IsZero() || every <= 0 {
 		return began
@@ -221,6 +238,7 @@ func (l *loop) setFailure(err error, request string) {
 	text := failureText(err)
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	switch {
 	case text == l.failure:
 	case err != nil:
@@ -229,6 +247,7 @@ func (l *loop) setFailure(err error, request string) {
 	default:
 		l.Logger.Info("rounds succeed again")
 	}
+
 	if l.failure, l.failed = text, ""; err != nil {
 		l.failed = request
 	}
@@ -238,8 +257,10 @@ func (l *loop) setFailure(err error, request string) {
 func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 	copying, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	l.setRound(nil, cancel)
 	defer l.setRound(nil, nil)
+
 	m, done, err := l.describe(copying, orders.Request != "")
 	if errors.Is(err, errNoRound) {
 		return nil
@@ -247,25 +268,31 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 		return err
 	}
 	defer done()
+
 	l.mu.Lock()
 	l.warnings = m.Warnings
 	l.mu.Unlock()
+
 	if !m.MayRestart {
 		l.stopped = time.Time{}
 	} else if l.stopped = cmp.Or(l.stopped, time.Now()); orders.Request == "" && time.Since(l.stopped) < restartGrace(orders) {
 		return errPostponed
 	}
+
 	begin := api.RoundBegin{Identity: m.Identity, Disks: m.Disks, Request: orders.Request}
 	if orders.Protocol >= api.RoundProtocol {
 		begin.Allocated = m.Allocated
 	}
+
 	begun, err := l.Target.BeginRound(copying, l.Machine, begin)
 	if err != nil {
 		return cmp.Or(context.Cause(copying), err)
 	}
+
 	r := NewRound(l.Target, l.Machine, begun)
 	r.Last, r.Requested, r.spareUntil = orders.Quiesce, orders.Request != "", time.Now().Add(interval(orders)*3/4)
 	l.setRound(r, cancel)
+
 	result, err := l.copy(copying, r)
 	difference := r.difference.Load()
 	if difference != nil && err == nil {
@@ -273,6 +300,7 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 	} else if !errors.As(err, new(*DifferenceError)) {
 		difference = nil // the source's own error, such as a broken snapshot, may explain it
 	}
+
 	if err == nil {
 		var last api.ProtectorReport
 		r.progress(&last)
@@ -286,6 +314,7 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 		}
 		_, err = l.Target.SealRound(copying, l.Machine, r.ID, seal)
 	}
+
 	if err != nil {
 		err = cmp.Or(context.Cause(copying), err)
 		aborting, done := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
@@ -293,13 +322,15 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 		_ = l.Target.AbortRound(aborting, l.Machine, r.ID, api.RoundAbort{Reason: err.Error(), Difference: difference}) // otherwise the lease ends it
 		return err
 	}
+
 	l.mu.Lock()
 	l.findings = result.Warnings
 	l.mu.Unlock()
 	return l.Source.Sealed(ctx, r.ID)
 }
 
-// forGateway returns def without the fields that a gateway with an earlier revision of the protocol would refuse.
+// forGateway returns def without the fields that a gateway with an earlier revision of the protocol
+// would refuse.
 func forGateway(def *api.MachineDefinition, protocol int) *api.MachineDefinition {
 	if def == nil || protocol >= api.RoundProtocolUnbootable {
 		return def
@@ -344,13 +375,21 @@ func (l *loop) end(ctx context.Context, why string) error {
 	return fmt.Errorf("%w: machine %s was %s", ErrEnded, l.Machine, why)
 }
 
-// report sends reports and receives orders until ctx is done. It interrupts the open round when protection ends or the gateway
-// stops answering, so that the source does not hold a snapshot for nothing.
+// report sends reports and receives orders until ctx is done. It interrupts the open round when
+// protection ends or the gateway stops answering, so that the source does not hold a snapshot for
+// nothing.
 func (l *loop) report(ctx context.Context) {
 	var delay time.Duration
 	for answered := time.Now(); ctx.Err() == nil; {
 		l.mu.Lock()
-		in := api.ProtectorReport{Error: l.failure, Failed: l.failed, Warnings: slices.Concat(l.findings, l.warnings), Seen: l.orders.Version, Parked: l.parked}
+		in := api.ProtectorReport{
+			Error:    l.failure,
+			Failed:   l.failed,
+			Warnings: slices.Concat(l.findings, l.warnings),
+			Seen:     l.orders.Version,
+			Parked:   l.parked,
+		}
+
 		if l.orders.Pause == l.released {
 			in.Paused = l.released
 		}
@@ -358,20 +397,24 @@ func (l *loop) report(ctx context.Context) {
 			l.round.progress(&in)
 		}
 		l.mu.Unlock()
+
 		call, cancel := context.WithTimeout(ctx, reportTimeout)
 		orders, err := l.Target.Report(call, l.Machine, in)
 		cancel()
+
 		if err == nil {
 			answered, delay = time.Now(), 0
 			l.setOrders(orders)
 			continue
 		}
+
 		if delay == 0 && ctx.Err() == nil {
 			l.Logger.Warn("cannot report to the gateway; retrying", "reason", err)
 		}
 		if time.Since(answered) >= reportTimeout {
 			l.interrupt(fmt.Errorf("the gateway does not answer: %w", err))
 		}
+
 		delay = min(retryDelays.Next(delay), 2*time.Second)
 		_ = backoff.Sleep(ctx, delay)
 	}
@@ -385,11 +428,13 @@ func (l *loop) setOrders(orders api.ProtectorOrders) {
 		l.round.awaited.Store(true)
 	}
 	l.mu.Unlock()
+
 	if orders.Stop != "" {
 		l.interrupt(fmt.Errorf("machine %s was %s", l.Machine, orders.Stop))
 	} else if orders.Pause != "" {
 		l.interrupt(errPaused)
 	}
+
 	if changed {
 		select {
 		case l.changed <- struct{}{}:

@@ -24,6 +24,7 @@ func TestRoundsDriftApart(t *testing.T) {
 		}
 		perSecond[at.Unix()%30]++
 	}
+
 	if slices.Max(perSecond[:]) > 12 {
 		t.Errorf("rounds in each second of the interval: %v", perSecond)
 	}

@@ -10,8 +10,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// DiskNames maps the names that disks have in a source to those that they have in the machine's recovery points. The names differ in
-// the copy of a physical server, whose disk vda may be the server's nvme0n1. The values are distinct.
+// DiskNames maps the names that disks have in a source to those that they have in the machine's
+// recovery points. The names differ in the copy of a physical server, whose disk vda may be the
+// server's nvme0n1. The values are distinct.
 type DiskNames map[string]string
 
 // addedSuffix ends the name of an added disk whose own name belongs to another disk in the points.

@@ -7,12 +7,15 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// ErrParked is the error of Source.Describe for a machine that is shut off, and whose disks can be read only after Opener.Open.
+// ErrParked is the error of Source.Describe for a machine that is shut off, and whose disks can be
+// read only after Opener.Open.
 var ErrParked = errors.New("only its hypervisor can open it")
 
-// Opener is a Source for which reading a parked machine is too expensive or intrusive to do in every round.
+// Opener is a Source for which reading a parked machine is too expensive or intrusive to do in
+// every round.
 type Opener interface {
-	// Open decides whether the round reads the parked machine. requested says that an operation waits for the round.
+	// Open decides whether the round reads the parked machine. requested says that an operation
+	// waits for the round.
 	Open(ctx context.Context, requested bool) (Opening, error)
 }
 
@@ -26,7 +29,8 @@ type Opening struct {
 // errNoRound means that a parked machine needs no round.
 var errNoRound = errors.New("the machine is parked")
 
-// describe calls Source.Describe, and opens a parked machine if that is due. Unless it fails, the caller calls done after the round.
+// describe calls Source.Describe, and opens a parked machine if that is due. Unless it fails, the
+// caller calls done after the round.
 func (l *loop) describe(ctx context.Context, requested bool) (_ Machine, done func(), _ error) {
 	m, err := l.Source.Describe(ctx)
 	opener, ok := l.Source.(Opener)
@@ -34,8 +38,10 @@ func (l *loop) describe(ctx context.Context, requested bool) (_ Machine, done fu
 		l.noteParked(api.ParkedPeriod{})
 		return m, func() {}, err
 	}
+
 	opening, err := opener.Open(ctx, requested)
 	l.noteParked(opening.Period)
+
 	switch {
 	case err != nil:
 		return m, nil, err
@@ -44,15 +50,17 @@ func (l *loop) describe(ctx context.Context, requested bool) (_ Machine, done fu
 	case opening.Close == nil:
 		return m, nil, errNoRound
 	}
+
 	if m, err = l.Source.Describe(ctx); err != nil {
 		opening.Close()
 	}
+
 	m.MayRestart = false // the Opener has waited for that
 	return m, opening.Close, err
 }
 
-// noteParked records a period for the next report. The zero value ends the latest one, which still counts until the next round is
-// committed.
+// noteParked records a period for the next report. The zero value ends the latest one, which still
+// counts until the next round is committed.
 func (l *loop) noteParked(p api.ParkedPeriod) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Round is an open round as a Source sees it. Its methods and those of its disks are safe for concurrent use.
+// Round is an open round as a Source sees it. Its methods and those of its disks are safe for
+// concurrent use.
 type Round struct {
 	ID    string  // 16 hexadecimal digits
 	Disks []*Disk // in the order of Machine.Disks
@@ -53,8 +54,14 @@ type Disk struct {
 func NewRound(t Target, machine string, begun api.Round) *Round {
 	r := &Round{ID: begun.ID, MaySkip: begun.MaySkip, Backlog: unbounded{}, hasChecks: len(begun.Checks) > 0}
 	for _, d := range begun.Disks {
-		r.Disks = append(r.Disks, &Disk{RoundDisk: d, round: r, target: t, name: api.RoundDiskName{Machine: machine, Round: r.ID, Disk: d.Name}})
+		r.Disks = append(r.Disks, &Disk{
+			RoundDisk: d,
+			round:     r,
+			target:    t,
+			name:      api.RoundDiskName{Machine: machine, Round: r.ID, Disk: d.Name},
+		})
 	}
+
 	for i, c := range begun.Checks[:min(len(begun.Checks), len(r.Disks))] {
 		d := r.Disks[i]
 		d.check, d.background = target.Range{Off: c.Range.Off, Len: c.Range.Len}, c.Background
@@ -62,10 +69,12 @@ func NewRound(t Target, machine string, begun api.Round) *Round {
 			d.Lost = append(d.Lost, target.Range{Off: lost.Off, Len: lost.Len})
 		}
 	}
+
 	return r
 }
 
-// Expect adds n bytes to the amount that the round has to read. Disk.Compare and Disk.Send call it themselves.
+// Expect adds n bytes to the amount that the round has to read. Disk.Compare and Disk.Send call it
+// themselves.
 func (r *Round) Expect(n int64) { r.total.Add(n) }
 
 // Advance records that n more bytes were read. Disk.Compare and Disk.Send call it themselves.
@@ -74,13 +83,15 @@ func (r *Round) Advance(n int64) { r.done.Add(n) }
 // Queued records that the round waits while another machine has its turn.
 func (r *Round) Queued() { r.queued.Add(1) }
 
-// Hurry records that the machine is down until the round ends. The round then leaves out the checks that a later one can do.
+// Hurry records that the machine is down until the round ends. The round then leaves out the checks
+// that a later one can do.
 func (r *Round) Hurry() { r.hurried.Store(true) }
 
 // Urgent reports whether the machine is waiting for the round, which must then not be throttled.
 func (r *Round) Urgent() bool { return r.Last || r.hurried.Load() }
 
-// Comparing gives the operator the reason why whole disks are read, such as "the VM was restarted". The first reason is kept.
+// Comparing gives the operator the reason why whole disks are read, such as "the VM was restarted".
+// The first reason is kept.
 func (r *Round) Comparing(reason string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -89,7 +100,8 @@ func (r *Round) Comparing(reason string) {
 	}
 }
 
-// Waiting gives the operator the reason why a round that stays open cannot be sealed yet. An empty reason withdraws it.
+// Waiting gives the operator the reason why a round that stays open cannot be sealed yet. An empty
+// reason withdraws it.
 func (r *Round) Waiting(reason string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -105,7 +117,8 @@ func (r *Round) progress(in *api.ProtectorReport) {
 	in.Checked = r.hasChecks && !slices.ContainsFunc(r.Disks, func(d *Disk) bool { return d.Unchecked().Len > 0 })
 }
 
-// Write writes p, of any length, at off. Overlapping writes that are in flight together take effect in any order.
+// Write writes p, of any length, at off. Overlapping writes that are in flight together take effect
+// in any order.
 func (d *Disk) Write(ctx context.Context, p []byte, off int64) error {
 	for part := range slices.Chunk(p, api.RoundWriteMax) {
 		if err := d.target.WriteRound(ctx, d.name, part, off); err != nil {
@@ -121,8 +134,9 @@ func (d *Disk) Zero(ctx context.Context, off, n int64) error {
 	return d.target.ZeroRound(ctx, d.name, off, n)
 }
 
-// Hashes returns the ChunkHash of each chunk of the copy's current content in [off, off+n). off must be a multiple of ChunkBytes,
-// and n at most api.RoundHashesMax. If the round is then aborted, the next one has no Since for this disk.
+// Hashes returns the ChunkHash of each chunk of the copy's current content in [off, off+n). off
+// must be a multiple of ChunkBytes, and n at most api.RoundHashesMax. If the round is then aborted,
+// the next one has no Since for this disk.
 func (d *Disk) Hashes(ctx context.Context, off, n int64) ([]uint64, error) {
 	return d.target.RoundHashes(ctx, d.name, off, n)
 }

@@ -17,10 +17,12 @@ import (
 	"github.com/weirstor/weir/appliance/setup/service"
 )
 
-// AutoHost is the value of Options.Console that keeps the console's host name, or else selects the address on the default route.
+// AutoHost is the value of Options.Console that keeps the console's host name, or else selects the
+// address on the default route.
 const AutoHost = "auto"
 
-// firstAdminPort is the admin port of a host's first service. Further services count down, because the node listens on the next one.
+// firstAdminPort is the admin port of a host's first service. Further services count down, because
+// the node listens on the next one.
 const firstAdminPort = 8480
 
 func checkConsoleHost(host string) error {
@@ -30,7 +32,8 @@ func checkConsoleHost(host string) error {
 	return nil
 }
 
-// configureAdmin gives a new service an admin port of its own, and opens the port to the network if that was asked for.
+// configureAdmin gives a new service an admin port of its own, and opens the port to the network if
+// that was asked for.
 func (p *planner) configureAdmin(s *settings) error {
 	host, port, off := net.SplitHostPort(s.Admin)
 	if !s.exists || off != nil && p.Console != "" {
@@ -38,6 +41,7 @@ func (p *planner) configureAdmin(s *settings) error {
 	} else if off != nil {
 		return nil
 	}
+
 	if ip, _ := netip.ParseAddr(host); p.Console != "" && (ip.IsLoopback() || host == "localhost" || p.Console != AutoHost) {
 		host = ""
 	}
@@ -50,6 +54,7 @@ func (p *planner) configureAdmin(s *settings) error {
 	if p.Console == "" || p.Console == AutoHost && len(s.Hosts) > 0 {
 		return nil
 	}
+
 	name := strings.ToLower(p.Console)
 	if p.Console == AutoHost {
 		name = config.OwnAddress()
@@ -57,6 +62,7 @@ func (p *planner) configureAdmin(s *settings) error {
 	if name == "" {
 		return api.Advise(fmt.Errorf("%w: this computer has no obvious address", api.ErrInvalid), "give the one at which browsers reach it, as --console=HOST")
 	}
+
 	others := slices.DeleteFunc(slices.Clone(s.Hosts), func(h string) bool { return h == name })
 	s.set("hosts", list(slices.Insert(others, 0, name)...)) // links use the first
 	return nil
@@ -95,17 +101,21 @@ func consoles(ctx context.Context, role hostRole) (all []Console) {
 		if err != nil || running.Addresses.Page == "" {
 			continue
 		}
+
 		listener, _ := netip.ParseAddrPort(running.Addresses.Admin)
 		c := Console{Service: r, URL: running.Addresses.Page, Local: listener.Addr().IsLoopback()}
 		if len(running.Certificate) > 0 {
 			c.Fingerprint = certs.Fingerprint(running.Certificate)
 		}
+
 		if daemon, err := client.New(client.Options{Data: r.Data()}); err == nil {
 			users, _ := daemon.Users(ctx) // at worst, the advice to add one is unnecessary
 			c.HasUsers = len(users) > 0
 			daemon.Close()
 		}
+
 		all = append(all, c)
 	}
+
 	return all
 }

@@ -9,12 +9,14 @@ import (
 	"github.com/weirstor/weir/appliance/setup/service"
 )
 
-// setStandbyDirectory gives all machines of a new cluster standby disks. It leaves a cluster alone that has groups or such a default.
+// setStandbyDirectory gives all machines of a new cluster standby disks. It leaves a cluster alone
+// that has groups or such a default.
 func (p *planner) setStandbyDirectory() {
 	dirs := p.node.StandbyDirectories()
 	if len(dirs) == 0 {
 		return
 	}
+
 	dir := dirs[len(dirs)-1] // the one that this set-up has added, if any
 	p.add(func(ctx context.Context) error {
 		return atNode(ctx, service.Provider.Data(), func(ctx context.Context, node *client.Client) error {
@@ -31,7 +33,8 @@ func (p *planner) setStandbyDirectory() {
 	}, "If the cluster is new, give every machine standby disks in %s.", dir)
 }
 
-// HasStandbyDirectory reports whether the cluster of this source host is known to have a default directory for standby disks.
+// HasStandbyDirectory reports whether the cluster of this source host is known to have a default
+// directory for standby disks.
 func HasStandbyDirectory(ctx context.Context) bool {
 	gateway, err := client.New(client.Options{Data: servicesOf(sourceHost)[0].Data()})
 	if err != nil {

@@ -22,11 +22,13 @@ const (
 
 var standardPorts = map[Protocol]int{ISCSI: 3260, NBD: 10809}
 
-// portsTried is the number of ports, from the standard one on, among which a gateway gets the first free one.
+// portsTried is the number of ports, from the standard one on, among which a gateway gets the first
+// free one.
 const portsTried = 10
 
-// ForVolume returns the changes that let the gateway of this source host serve a new volume over a protocol, and the gateway's data
-// directory. With adopt, they also give it access to existing disks. After a set-up without libvirt, no change is needed.
+// ForVolume returns the changes that let the gateway of this source host serve a new volume over a
+// protocol, and the gateway's data directory. With adopt, they also give it access to existing
+// disks. After a set-up without libvirt, no change is needed.
 func ForVolume(ctx context.Context, protocol Protocol, adopt bool) (_ []Change, data string, err error) {
 	p := &planner{}
 	if p.user, err = service.LookupUser(); err != nil {
@@ -38,11 +40,13 @@ func ForVolume(ctx context.Context, protocol Protocol, adopt bool) (_ []Change, 
 	if err := p.loadGateways(sourceHost); err != nil {
 		return nil, "", err
 	}
+
 	g := p.gateway
 	if !g.exists {
 		return nil, "", api.Advise(fmt.Errorf("%w: this computer is not a source host", api.ErrConflict),
 			"run the command on the gateway of the source site, or choose a gateway with --data or --context")
 	}
+
 	if err := p.open(protocol); err != nil {
 		return nil, "", err
 	}
@@ -58,35 +62,42 @@ func ForVolume(ctx context.Context, protocol Protocol, adopt bool) (_ []Change, 
 	return p.changes, g.role.Data(), err
 }
 
-// configureFrontends chooses the protocols of the gateway. An existing gateway that has either protocol keeps its addresses.
+// configureFrontends chooses the protocols of the gateway. An existing gateway that has either
+// protocol keeps its addresses.
 //
-// The gateway of a standby host gets iSCSI, so that a failover needs no change of its settings. It gets NBD only on request, because NBD
-// has no secrets, and could admit hosts that the gateway at home did not. A source host without libvirt gets both, because opening one
-// later needs a restart.
+// The gateway of a standby host gets iSCSI, so that a failover needs no change of its settings. It
+// gets NBD only on request, because NBD has no secrets, and could admit hosts that the gateway at
+// home did not. A source host without libvirt gets both, because opening one later needs a restart.
 func (p *planner) configureFrontends(role hostRole) error {
 	g := p.gateway
 	closed := g.ISCSI == config.Off && g.NBD == config.Off
 	standbyNeedsISCSI := role == standbyHost && (closed || !g.exists)
 	sourceNeedsBoth := role == sourceHost && p.volumesOnly && !g.exists
+
 	if !g.exists {
 		g.ISCSI, g.NBD = config.Off, config.Off
 	}
-	// If all ports are taken, iSCSI stays off. The readiness of a plan that serves volumes then reports that.
+
+	// If all ports are taken, iSCSI stays off. The readiness of a plan that serves volumes then
+	// reports that.
 	if standbyNeedsISCSI || sourceNeedsBoth {
 		g.ISCSI = p.unusedAddress(ISCSI)
 	}
 	if sourceNeedsBoth {
 		g.NBD = p.unusedAddress(NBD)
 	}
+
 	if p.NBD {
 		if err := p.open(NBD); err != nil {
 			return err
 		}
 	}
+
 	if !g.exists || standbyNeedsISCSI {
 		g.set("nbd", scalar(g.NBD))
 		g.set("iscsi", scalar(g.ISCSI))
 	}
+
 	return nil
 }
 
@@ -118,6 +129,7 @@ func (p *planner) unusedAddress(protocol Protocol) string {
 	if p.otherGateway.exists {
 		configured += "," + *p.otherGateway.address(protocol)
 	}
+
 	for i := range portsTried {
 		address := fmt.Sprint(":", standardPorts[protocol]+i)
 		if strings.Contains(configured+",", address+",") {
@@ -127,5 +139,6 @@ func (p *planner) unusedAddress(protocol Protocol) string {
 			return address
 		}
 	}
+
 	return config.Off
 }

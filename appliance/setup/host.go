@@ -40,18 +40,21 @@ func qemuAccount(ctx context.Context) (a service.Account, err error) {
 		text, err := l.ConnectGetCapabilities()
 		return cmp.Or(err, caps.Unmarshal(text))
 	})
+
 	for _, model := range caps.Host.SecModel {
 		if model.Name == "dac" && len(model.Labels) > 0 {
 			_, err = fmt.Sscanf(model.Labels[0].Value, "+%d:+%d", &a.UID, &a.GID)
 			return a, err
 		}
 	}
+
 	return a, cmp.Or(err, errors.New("libvirt does not say which user runs QEMU"))
 }
 
 var hostName = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$`)
 
-// chooseName returns the name in an existing certificate, or the wanted one, or the host name without its domain.
+// chooseName returns the name in an existing certificate, or the wanted one, or the host name
+// without its domain.
 func chooseName(wanted string, existing *certs.Loaded) (string, error) {
 	if existing != nil {
 		if wanted != "" && wanted != existing.Identity.Name {
@@ -59,6 +62,7 @@ func chooseName(wanted string, existing *certs.Loaded) (string, error) {
 		}
 		return existing.Identity.Name, nil
 	}
+
 	host, _ := os.Hostname() // an empty name is refused below
 	host, _, _ = strings.Cut(strings.ToLower(host), ".")
 	name := cmp.Or(wanted, host)
@@ -107,26 +111,32 @@ func resolveLinks(path string) string {
 // plainPath matches the paths that have no special meaning for systemd or AppArmor.
 var plainPath = regexp.MustCompile(`^(/[\w.+-]+)+$`)
 
-// unusable lists the directories that the sandbox hides or protects, that QEMU cannot enter, or that a reboot empties.
+// unusable lists the directories that the sandbox hides or protects, that QEMU cannot enter, or
+// that a reboot empties.
 var unusable = []string{"/boot", "/dev", "/etc", "/home", "/proc", "/root", "/run", "/sys", "/tmp", "/usr", "/var/lib/weir", "/var/tmp"}
 
-// checkNewDirectory refuses a directory that cannot work, and one with the files of another user, which Weir must not take over.
+// checkNewDirectory refuses a directory that cannot work, and one with the files of another user,
+// which Weir must not take over.
 func checkNewDirectory(flag, dir string) error {
 	refuse := func(why string) error {
 		return api.Advise(fmt.Errorf("%w: the directory %s cannot be used: %s", api.ErrInvalid, dir, why), "nothing was changed; give a new or empty directory with %s", flag)
 	}
+
 	if !plainPath.MatchString(dir) {
 		return refuse("its path must be absolute, and consist of letters, digits and the characters _.+-")
 	}
+
 	for _, parent := range unusable {
 		if strings.HasPrefix(resolveLinks(dir)+"/", parent+"/") {
 			return refuse("the service and QEMU cannot share files in " + parent)
 		}
 	}
+
 	account, unknown := service.LookupUser()
 	if owner, mode, _ := ownerOf(dir); unknown == nil && mode.IsDir() && owner == account { // as after a purge
 		return nil
 	}
+
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return refuse(err.Error())

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/raftstore/enroll"
 )
 
-// ErrOtherCluster means that a gateway or node has a certificate from another cluster than that of the token.
+// ErrOtherCluster means that a gateway or node has a certificate from another cluster than that of
+// the token.
 var ErrOtherCluster = errors.New("it belongs to another cluster")
 
 // Member is a stopped gateway or node of the appliance image.
@@ -25,8 +26,9 @@ type Member struct {
 // JoinFunc exchanges a token for certificates, and stores them in dir.
 type JoinFunc func(ctx context.Context, dir, token, name string, via []string) error
 
-// Join makes m a member of the token's cluster. If it is one already, the token is not used, so it may be used up or expired.
-// With replace, a gateway gives up a cluster that does not answer. The caller must correct the owner of the new files.
+// Join makes m a member of the token's cluster. If it is one already, the token is not used, so it
+// may be used up or expired. With replace, a gateway gives up a cluster that does not answer. The
+// caller must correct the owner of the new files.
 func (m Member) Join(ctx context.Context, join JoinFunc, t enroll.Token, replace bool) error {
 	g := &settings{Config: m.Config, identity: m.Identity}
 	keepUser := func(string) func() { return func() {} }
@@ -39,6 +41,7 @@ func (m Member) Join(ctx context.Context, join JoinFunc, t enroll.Token, replace
 	case !replace:
 		return ErrOtherCluster
 	}
+
 	if address := g.firstAnswering(ctx, g.knownNodes(g.Data)); address != "" {
 		return fmt.Errorf("%w: the previous standby site is not lost: it answers at %s; to give it up, shut it down first", api.ErrConflict, address)
 	}
@@ -51,7 +54,8 @@ func (m Member) Join(ctx context.Context, join JoinFunc, t enroll.Token, replace
 	return g.saveNodes(g.Data, t.Addresses)
 }
 
-// PrepareSite gives a new cluster its minimum retention, and puts a gateway into the site of the node that runs in data.
+// PrepareSite gives a new cluster its minimum retention, and puts a gateway into the site of the
+// node that runs in data.
 func PrepareSite(ctx context.Context, data, nodeName, gatewayName string) error {
 	return atNode(ctx, data, func(ctx context.Context, node *client.Client) error {
 		return cmp.Or(ensureMinimumRetention(ctx, node), addToSite(ctx, node, nodeName, gatewayName))

@@ -23,7 +23,8 @@ import (
 const (
 	libvirtGroup = "libvirt"
 
-	// libvirt includes these files in the profile of every VM, which it loads again when a backup begins.
+	// libvirt includes these files in the profile of every VM, which it loads again when a backup
+	// begins.
 	appArmorProfile = "/etc/apparmor.d/abstractions/libvirt-qemu"
 	appArmorLocal   = "/etc/apparmor.d/local/abstractions/libvirt-qemu"
 	appArmorDropIn  = "/etc/apparmor.d/abstractions/libvirt-qemu.d/weir"
@@ -45,14 +46,17 @@ func newPlanner(ctx context.Context, o Options, role hostRole) (*planner, error)
 	if !service.Manageable() {
 		return nil, fmt.Errorf("%w: the set-up must run as root, on a computer with systemd", api.ErrInvalid)
 	}
+
 	account, err := service.LookupUser()
 	if err != nil {
 		return nil, api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "install Weir's Debian package first")
 	}
+
 	if slices.Contains(service.Configured(), service.Up) {
 		return nil, api.Advise(fmt.Errorf("%w: this computer is configured for %s", api.ErrConflict, service.Up.Unit()),
 			"if that service is no longer needed, stop it, and remove %s", service.Up.ConfigFile())
 	}
+
 	p := &planner{Options: o, user: account}
 	if err := p.inspectLibvirt(ctx); err != nil {
 		return nil, err
@@ -66,11 +70,13 @@ func newPlanner(ctx context.Context, o Options, role hostRole) (*planner, error)
 	if err := cmp.Or(checkAddress(o.Address), checkConsoleHost(o.Console)); err != nil {
 		return nil, err
 	}
+
 	p.Name, err = chooseName(o.Name, cmp.Or(p.node.identity, p.gateway.identity, p.otherGateway.identity))
 	return p, err
 }
 
-// inspectLibvirt refuses a libvirt that is installed but does not work, because the host would otherwise be left unprepared for its VMs.
+// inspectLibvirt refuses a libvirt that is installed but does not work, because the host would
+// otherwise be left unprepared for its VMs.
 func (p *planner) inspectLibvirt(ctx context.Context) (err error) {
 	if !HasLibvirt() {
 		p.volumesOnly = true
@@ -94,6 +100,7 @@ func (p *planner) libvirtAccess() {
 	if p.volumesOnly {
 		return
 	}
+
 	u, uerr := user.Lookup(service.User)
 	g, gerr := user.LookupGroup(libvirtGroup)
 	if uerr == nil && gerr == nil {
@@ -101,6 +108,7 @@ func (p *planner) libvirtAccess() {
 			return
 		}
 	}
+
 	p.node.stale, p.gateway.stale = true, true
 	p.add(func(ctx context.Context) error {
 		return service.Run(ctx, "/usr/sbin/usermod", "-aG", libvirtGroup, service.User)
@@ -124,7 +132,8 @@ func (p *planner) directory(dir string, owner service.Account, mode os.FileMode,
 
 func dropInOf(r service.Role) string { return "/etc/systemd/system/" + r.Unit() + ".d/50-setup.conf" }
 
-// overridePermissions are the lines of a drop-in that let a service use the files and devices of other users.
+// overridePermissions are the lines of a drop-in that let a service use the files and devices of
+// other users.
 var overridePermissions = []string{"CapabilityBoundingSet=CAP_DAC_OVERRIDE", "AmbientCapabilities=CAP_DAC_OVERRIDE"}
 
 // allowAllDisks lets the gateway use the images of VMs, and the disks that it adopts.
@@ -133,7 +142,8 @@ func (p *planner) allowAllDisks() {
 	p.dropIn(p.gateway, "lets the gateway read and write all disks and images", slices.Concat(overridePermissions, lines))
 }
 
-// dropIn widens the sandbox of a service. It also makes the service stop before libvirt, so that it can end its backup jobs.
+// dropIn widens the sandbox of a service. It also makes the service stop before libvirt, so that it
+// can end its backup jobs.
 func (p *planner) dropIn(s *settings, purpose string, lines []string) {
 	path := dropInOf(s.role)
 	text := "# weir setup replaces this file. Use systemctl edit for your own settings.\n[Unit]\nAfter=libvirtd.service virtqemud.service remote-fs.target\n\n" +
@@ -161,10 +171,12 @@ func (p *planner) save(s *settings) error {
 	} else if owner, mode, err := ownerOf(path); err == nil && owner.UID != p.user.UID && mode.Perm() == 0o600 {
 		p.add(func(context.Context) error { return service.Own(path) }, "Give %s to the user %s.", path, service.User)
 	}
+
 	return nil
 }
 
-// allowSockets lets a confined QEMU use the sockets. It adds the rules of AppArmor even if that is turned off, because it may be turned on later.
+// allowSockets lets a confined QEMU use the sockets. It adds the rules of AppArmor even if that is
+// turned off, because it may be turned on later.
 func (p *planner) allowSockets() error {
 	if p.volumesOnly {
 		return nil
@@ -172,23 +184,28 @@ func (p *planner) allowSockets() error {
 	if selinux.Enabled() {
 		return p.labelSockets()
 	}
+
 	profile, err := os.ReadFile(appArmorProfile)
 	if err != nil {
 		return nil
 	}
+
 	path := rulesFile(string(profile))
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
+
 	if wanted := withRules(string(text), p.sockets); wanted != string(text) {
 		p.add(func(context.Context) error { return service.WriteFile(path, 0o644, []byte(wanted)) },
 			"Allow QEMU to use %s, in %s.", strings.Join(p.sockets, " and "), path)
 	}
+
 	return nil
 }
 
-// rulesFile returns the file for additions to libvirt's profile. Debian 13 has deprecated the local file in favour of a directory.
+// rulesFile returns the file for additions to libvirt's profile. Debian 13 has deprecated the local
+// file in favour of a directory.
 func rulesFile(profile string) string {
 	if strings.Contains(profile, "include if exists <abstractions/libvirt-qemu.d>") {
 		return appArmorDropIn
@@ -196,7 +213,8 @@ func rulesFile(profile string) string {
 	return appArmorLocal
 }
 
-// withRules appends the missing rules to an AppArmor profile. The package's postrm recognizes them by their comment.
+// withRules appends the missing rules to an AppArmor profile. The package's postrm recognizes them
+// by their comment.
 func withRules(profile string, sockets []string) string {
 	for _, socket := range sockets {
 		rule := fmt.Sprintf("%q rw, # weir setup", resolveLinks(socket))
@@ -217,6 +235,7 @@ func (p *planner) start(ctx context.Context, s *settings) error {
 	if !s.role.Enabled(ctx) {
 		p.add(func(ctx context.Context) error { return service.Run(ctx, "systemctl", "enable", "--no-reload", unit) }, "Enable %s, so that it starts at boot.", unit)
 	}
+
 	if !s.role.Active(ctx) {
 		verb = "Start"
 		if err := checkPorts(s); err != nil {
@@ -227,16 +246,19 @@ func (p *planner) start(ctx context.Context, s *settings) error {
 	} else if err := checkNoClients(ctx, s.role); err != nil {
 		return err
 	}
+
 	p.add(func(ctx context.Context) error {
 		if err := cmp.Or(service.Run(ctx, "systemctl", "daemon-reload"), service.Run(ctx, "systemctl", "restart", unit)); err != nil {
 			return api.Advise(err, "%s", api.Step("to see why the service has not started", "journalctl -e -u "+unit))
 		}
 		return nil
 	}, "%s %s.", verb, unit)
+
 	return nil
 }
 
-// changedSinceStart notices the files of a set-up that was interrupted before its restart. A daemon writes its token at each start.
+// changedSinceStart notices the files of a set-up that was interrupted before its restart. A daemon
+// writes its token at each start.
 func changedSinceStart(r service.Role) bool {
 	started, err := os.Stat(filepath.Join(r.Data(), "run", "token"))
 	return err == nil && slices.ContainsFunc([]string{r.ConfigFile(), dropInOf(r)}, func(path string) bool {
@@ -264,6 +286,7 @@ func checkPorts(s *settings) error {
 	if s.role == service.Provider {
 		addresses = append(addresses, s.Listen)
 	}
+
 	for _, address := range addresses {
 		if address == config.Off {
 			continue
@@ -274,5 +297,6 @@ func checkPorts(s *settings) error {
 		}
 		l.Close()
 	}
+
 	return nil
 }

@@ -21,22 +21,26 @@ import (
 // probeTimeout is how long a node of the former cluster has to show that it is not lost.
 const probeTimeout = 10 * time.Second
 
-// replaceStandby moves a gateway that has joined a cluster to the standby host of a token. That host has the same authority if it was
-// restored from a backup. Each group then finds that the provider lacks its points, and sends its data again.
+// replaceStandby moves a gateway that has joined a cluster to the standby host of a token. That
+// host has the same authority if it was restored from a backup. Each group then finds that the
+// provider lacks its points, and sends its data again.
 func (p *planner) replaceStandby(ctx context.Context, token string, via []string) error {
 	g := p.gateway
 	t, err := enroll.Parse(token)
 	if err != nil {
 		return api.Advise(fmt.Errorf("%w: --replace-standby needs the token of the new standby host", api.ErrInvalid), "%s", tokenAdvice)
 	}
+
 	former, restored := g.knownNodes(g.role.Data()), g.belongsTo(t)
 	if restored {
 		former = slices.DeleteFunc(former, func(a string) bool { return slices.Contains(t.Addresses, a) || slices.Contains(via, a) })
 	}
+
 	if address := g.firstAnswering(ctx, former); address != "" {
 		return api.Advise(fmt.Errorf("%w: the standby host of this gateway is not lost: it answers at %s; nothing was changed", api.ErrConflict, address),
 			"check that the token is meant for this computer. To give up that host and its recovery points, shut it down, and repeat the command")
 	}
+
 	addresses := t.Addresses
 	if len(via) > 0 {
 		addresses = via
@@ -47,8 +51,10 @@ func (p *planner) replaceStandby(ctx context.Context, token string, via []string
 	if !restored { // first, so that a refused token leaves nothing to undo
 		p.add(func(ctx context.Context) error { return p.joinBeside(ctx, token, t, via) }, "Join the new cluster as gateway %s.", p.Name)
 	}
+
 	g.set("providers", list(addresses...))
 	g.stale = true
+
 	p.add(func(ctx context.Context) error {
 		err := service.Run(ctx, "systemctl", "stop", g.role.Unit()) // it would store its addresses and certificate again
 		if err == nil && !restored {
@@ -60,6 +66,7 @@ func (p *planner) replaceStandby(ctx context.Context, token string, via []string
 		defer p.ActAsOwner(g.role.Data())()
 		return g.saveNodes(g.role.Data(), addresses)
 	}, "Stop %s, and give up the lost standby host with its recovery points. All data is then sent to %s.", g.role.Unit(), addresses[0])
+
 	return nil
 }
 
@@ -79,7 +86,8 @@ func (s *settings) saveNodes(data string, addresses []string) error {
 	return errors.Join(certs.SaveMembers(durable.Files{}, s.certs(), addresses), certs.SaveMembers(durable.Files{}, data, addresses))
 }
 
-// firstAnswering returns an address at which a node proves that it belongs to the gateway's cluster, or "".
+// firstAnswering returns an address at which a node proves that it belongs to the gateway's
+// cluster, or "".
 func (s *settings) firstAnswering(ctx context.Context, addresses []string) string {
 	for _, address := range addresses {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -93,12 +101,14 @@ func (s *settings) firstAnswering(ctx context.Context, addresses []string) strin
 	return ""
 }
 
-// certsOf returns the directory that keeps the gateway's certificates from an authority while it uses those of another one.
+// certsOf returns the directory that keeps the gateway's certificates from an authority while it
+// uses those of another one.
 func (s *settings) certsOf(authority [sha256.Size]byte) string {
 	return fmt.Sprintf("%s.%x", filepath.Clean(s.certs()), authority[:4])
 }
 
-// joinBeside obtains a certificate without touching the present one. It reuses that of an interrupted set-up or of an earlier membership.
+// joinBeside obtains a certificate without touching the present one. It reuses that of an
+// interrupted set-up or of an earlier membership.
 func (p *planner) joinBeside(ctx context.Context, token string, t enroll.Token, via []string) error {
 	g := p.gateway
 	dir := g.certsOf(t.Fingerprint)
@@ -108,16 +118,19 @@ func (p *planner) joinBeside(ctx context.Context, token string, t enroll.Token, 
 			next, err = certs.Open(dir)
 		}
 	}
+
 	if err != nil {
 		return err
 	}
 	if sha256.Sum256(next.Authority()) != t.Fingerprint {
 		return fmt.Errorf("%w: %s holds the certificates of another cluster; move it away", api.ErrConflict, dir)
 	}
+
 	lost, err := certs.LostClusters(g.certs())
 	if err != nil {
 		return err
 	}
+
 	lost = slices.DeleteFunc(append(lost, g.identity.Identity.Cluster), func(id ident.ClusterID) bool { return id == next.Identity.Cluster })
 	defer p.ActAsOwner(dir)()
 	return certs.SaveLostClusters(durable.Files{}, dir, lost)
@@ -131,7 +144,8 @@ func (s *settings) exchangeCerts(t enroll.Token) error {
 	return durable.Rename(s.certsOf(t.Fingerprint), s.certs())
 }
 
-// join gives a gateway without certificates those that an interrupted exchangeCerts has left, or else new ones.
+// join gives a gateway without certificates those that an interrupted exchangeCerts has left, or
+// else new ones.
 func (p *planner) join(ctx context.Context, token string, via []string) error {
 	g := p.gateway
 	t, _ := enroll.Parse(token) // checkToken has accepted it

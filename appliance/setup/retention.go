@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/appliance/setup/service"
 )
 
-// setMinimumRetention protects the history of a new cluster before any gateway joins it. It leaves a cluster alone that has
-// groups or a minimum retention.
+// setMinimumRetention protects the history of a new cluster before any gateway joins it. It leaves
+// a cluster alone that has groups or a minimum retention.
 func (p *planner) setMinimumRetention() {
 	p.add(func(ctx context.Context) error { return atNode(ctx, service.Provider.Data(), ensureMinimumRetention) },
 		"If the cluster is new, keep recovery points for at least %d days, so that no source host can delete them.", api.DefaultMinimumDays)

@@ -15,16 +15,19 @@ const (
 	standbyHost hostRole = "standby host"
 )
 
-// loadGateways chooses the gateway for a role. A host that gains a role keeps its present gateway unchanged.
+// loadGateways chooses the gateway for a role. A host that gains a role keeps its present gateway
+// unchanged.
 func (p *planner) loadGateways(role hostRole) error {
 	first, err := loadSettings(service.Gateway)
 	if err != nil {
 		return err
 	}
+
 	second, err := loadSettings(service.SecondGateway)
 	if err != nil {
 		return err
 	}
+
 	hasNode := p.node.exists || p.node.identity != nil
 	switch linked := service.SourceGateway(); {
 	case linked != "":
@@ -34,6 +37,7 @@ func (p *planner) loadGateways(role hostRole) error {
 	case second.identity != nil, role == sourceHost && p.node.exists:
 		p.sourceGateway = service.SecondGateway
 	}
+
 	p.gateway, p.otherGateway = first, second
 	if role == sourceHost && p.sourceGateway == service.SecondGateway || role == standbyHost && p.sourceGateway == service.Gateway {
 		p.gateway, p.otherGateway = second, first
@@ -45,7 +49,8 @@ func sameCluster(a, b *settings) bool {
 	return a.identity != nil && b.identity != nil && a.identity.Identity.Cluster == b.identity.Identity.Cluster
 }
 
-// linkSource records which gateway has which role. It precedes the configuration files, from which loadGateways could not tell that.
+// linkSource records which gateway has which role. It precedes the configuration files, from which
+// loadGateways could not tell that.
 func (p *planner) linkSource(role hostRole) {
 	if p.sourceGateway != service.SourceGateway() {
 		p.add(func(context.Context) error { return os.Symlink(string(p.sourceGateway), service.SourceLink) },

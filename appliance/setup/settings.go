@@ -35,6 +35,7 @@ func loadSettings(r service.Role) (*settings, error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
+
 	s := &settings{Config: config.Default(), role: r, exists: err == nil}
 	if err := s.parse(text); err != nil {
 		return nil, api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "nothing was changed; correct the file, and repeat the command")
@@ -42,6 +43,7 @@ func loadSettings(r service.Role) (*settings, error) {
 	if _, err := os.Stat(filepath.Join(s.certs(), "node.crt")); errors.Is(err, os.ErrNotExist) {
 		return s, nil
 	}
+
 	s.identity, err = certs.Open(s.certs())
 	return s, err
 }
@@ -65,11 +67,13 @@ func (s *settings) set(key string, value *yaml.Node) {
 	for i < len(top.Content) && top.Content[i].Value != key {
 		i += 2
 	}
+
 	if i == len(top.Content) {
 		top.Content = append(top.Content, scalar(key), value)
 	} else if sameValue(top.Content[i+1], value) {
 		return
 	}
+
 	value.LineComment, top.Content[i+1] = top.Content[i+1].LineComment, value
 	text, _ := yaml.Marshal(value) // encode reports errors
 	s.changed = append(s.changed, key+": "+strings.TrimSpace(string(text)))

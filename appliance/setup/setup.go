@@ -34,7 +34,8 @@ const (
 	leaderWait  = time.Minute
 )
 
-// Options are the administrator's choices. An empty one keeps the current setting, or selects the default.
+// Options are the administrator's choices. An empty one keeps the current setting, or selects the
+// default.
 type Options struct {
 	Name    string // of the gateway and the node; it cannot be changed later
 	Scratch string
@@ -59,7 +60,8 @@ type Change struct {
 	Apply func(context.Context) error
 }
 
-// Source returns the changes that make this computer a source host. The token may be empty if its gateway has already joined.
+// Source returns the changes that make this computer a source host. The token may be empty if its
+// gateway has already joined.
 func Source(ctx context.Context, o Options, token string) ([]Change, error) {
 	p, err := newPlanner(ctx, o, sourceHost)
 	if err != nil {
@@ -68,11 +70,13 @@ func Source(ctx context.Context, o Options, token string) ([]Change, error) {
 	if err := p.checkToken(token); err != nil {
 		return nil, err
 	}
+
 	var via []string
 	if o.Address != "" {
 		via = []string{withPort(o.Address)}
 		p.gateway.set("providers", list(via...))
 	}
+
 	if p.gateway.identity == nil { // first, so that a refused token leaves nothing to undo
 		p.add(func(ctx context.Context) error { return p.join(ctx, token, via) }, "Join the cluster as gateway %s.", p.Name)
 	} else if o.ReplaceStandby {
@@ -80,6 +84,7 @@ func Source(ctx context.Context, o Options, token string) ([]Change, error) {
 			return nil, err
 		}
 	}
+
 	p.linkSource(sourceHost)
 	p.libvirtAccess()
 	if err := p.configureGateway(sourceHost); err != nil {
@@ -98,6 +103,7 @@ func (p *planner) checkToken(token string) error {
 	if token == "" && gateway.identity != nil {
 		return nil
 	}
+
 	t, err := enroll.Parse(token)
 	switch {
 	case token == "":
@@ -112,6 +118,7 @@ func (p *planner) checkToken(token string) error {
 	case gateway.identity != nil && !gateway.belongsTo(t) && !p.ReplaceStandby:
 		return api.Advise(otherCluster(gateway), "if its standby host is lost, repeat the command with --replace-standby, which keeps the protections and settings")
 	}
+
 	return nil
 }
 
@@ -125,16 +132,19 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	node, gateway := p.node, p.gateway
 	if gateway.identity != nil && !sameCluster(node, gateway) {
 		return nil, api.Advise(otherCluster(gateway), "if that cluster and the gateway's data are no longer needed, stop the service, move %s and %s away, and repeat the command",
 			gateway.role.Data(), gateway.role.ConfigFile())
 	}
+
 	p.linkSource(standbyHost)
 	p.libvirtAccess()
 	if err := p.configureNode(); err != nil {
 		return nil, err
 	}
+
 	local := node.Listen // the advertised address may be that of a router, which does not forward from inside
 	if _, port, _ := net.SplitHostPort(local); config.Wildcard(local) {
 		local = net.JoinHostPort("127.0.0.1", port)
@@ -145,6 +155,7 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 	if err := p.configureGateway(standbyHost); err != nil {
 		return nil, err
 	}
+
 	if node.identity == nil {
 		if entries, _ := os.ReadDir(node.role.Data()); !node.Bootstrap || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == "provider" }) {
 			return nil, api.Advise(fmt.Errorf("%w: the node of this computer is meant for an existing cluster, but has no certificate in %s", api.ErrConflict, node.certs()),
@@ -152,13 +163,16 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 		}
 		p.add(func(context.Context) error { return o.InitCluster(node.certs(), p.Name) }, "Create a cluster with the node %s.", p.Name)
 	}
+
 	if err := errors.Join(p.allowSockets(), p.start(ctx, node)); err != nil {
 		return nil, err
 	}
+
 	if node.identity == nil || node.Bootstrap && gateway.exists && gateway.identity == nil { // the first set-up, which may have been interrupted
 		p.setMinimumRetention()
 		p.setStandbyDirectory()
 	}
+
 	if gateway.identity == nil {
 		p.add(func(ctx context.Context) error {
 			t, err := GatewayToken(ctx, service.Provider.Data(), "")
@@ -168,13 +182,14 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 			return o.Join(ctx, gateway.certs(), t.Token, p.Name, []string{local})
 		}, "Join it as gateway %s, which serves volumes and protects machines after a failover.", p.Name)
 	}
+
 	err = p.start(ctx, gateway)
 	p.joinSite(ctx)
 	return p.changes, err
 }
 
-// SourceToken returns a token with which any number of source hosts can join the cluster of this standby host, and the addresses
-// to which they connect.
+// SourceToken returns a token with which any number of source hosts can join the cluster of this
+// standby host, and the addresses to which they connect.
 func SourceToken(ctx context.Context) (api.JoinToken, []string, error) {
 	t, err := GatewayToken(ctx, service.Provider.Data(), enroll.NewGateways)
 	if err != nil {
@@ -184,10 +199,15 @@ func SourceToken(ctx context.Context) (api.JoinToken, []string, error) {
 	return t, parsed.Addresses, err
 }
 
-// GatewayToken asks the node that runs in data for a join token. name may be empty, or enroll.NewGateways.
+// GatewayToken asks the node that runs in data for a join token. name may be empty, or
+// enroll.NewGateways.
 func GatewayToken(ctx context.Context, data, name string) (t api.JoinToken, err error) {
 	err = atNode(ctx, data, func(ctx context.Context, node *client.Client) error {
-		t, err = node.CreateJoinToken(ctx, api.JoinTokenCreate{Role: string(certs.Gateway), Name: name, Seconds: int64(tokenLife.Seconds())})
+		t, err = node.CreateJoinToken(ctx, api.JoinTokenCreate{
+			Role:    string(certs.Gateway),
+			Name:    name,
+			Seconds: int64(tokenLife.Seconds()),
+		})
 		return err
 	})
 	return t, err
@@ -200,8 +220,10 @@ func atNode(ctx context.Context, data string, call func(context.Context, *client
 		return err
 	}
 	defer node.Close()
+
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
+
 	for {
 		if err := call(ctx, node); !errors.Is(err, api.ErrUnavailable) || backoff.Sleep(ctx, time.Second) != nil {
 			return err
@@ -220,6 +242,7 @@ func (p *planner) configureGateway(role hostRole) error {
 	if err := p.configureScratch(); err != nil {
 		return err
 	}
+
 	p.allowAllDisks()
 	return p.save(g)
 }
@@ -230,22 +253,27 @@ func (p *planner) configureScratch() error {
 		return api.Advise(fmt.Errorf("%w: only VMs need a scratch directory, and libvirt is not installed", api.ErrInvalid),
 			"nothing was changed; leave out --scratch, or install libvirt")
 	}
+
 	if p.volumesOnly {
 		return nil
 	}
+
 	standard := DefaultScratch
 	if g.role == service.SecondGateway {
 		standard += "2"
 	}
+
 	scratch := filepath.Clean(cmp.Or(p.Scratch, g.Scratch, standard))
 	if scratch == p.otherGateway.Scratch {
 		return api.Advise(fmt.Errorf("%w: %s is the scratch directory of %s", api.ErrInvalid, scratch, p.otherGateway.role.Unit()), "nothing was changed; give another one with --scratch")
 	}
+
 	if scratch != g.Scratch && scratch != standard {
 		if err := checkNewDirectory("--scratch", scratch); err != nil {
 			return err
 		}
 	}
+
 	g.set("scratch", scalar(scratch))
 	p.directory(scratch, service.Account{UID: p.qemu.UID, GID: p.user.GID}, os.ModeSetgid|0o770, "scratch space")
 	p.sockets = append(p.sockets, filepath.Join(scratch, "*.sock"))
@@ -258,9 +286,11 @@ func (p *planner) configureNode() error {
 		return api.Advise(fmt.Errorf("%w: gateways may choose any path for a standby disk on this node, so it is unsafe to give the node more rights", api.ErrConflict),
 			"list the directories and devices of its standby disks as disk_places in %s, and repeat the command", n.role.ConfigFile())
 	}
+
 	if err := p.configureAdmin(n); err != nil {
 		return err
 	}
+
 	address := p.Address
 	if !n.exists {
 		n.set("listen", scalar(":"+nodePort))
@@ -271,31 +301,36 @@ func (p *planner) configureNode() error {
 			return api.Advise(fmt.Errorf("%w: this computer has no obvious address", api.ErrInvalid), "give the one at which the source hosts reach it with --address")
 		}
 	}
+
 	if address != "" {
 		n.set("advertise", scalar(withPort(address)))
 	}
 	if len(n.Hypervisors) == 0 && !p.volumesOnly {
 		n.set("hypervisors", mapping(p.Name, mapping("libvirt", scalar(virt.SystemURI))))
 	}
+
 	writable, err := p.standbyDirectories()
 	if err != nil {
 		return err
 	}
+
 	var lines []string
 	if !p.volumesOnly {
 		writable = append(writable, p.serveClones()...)
 		p.platformDirectories()
 		lines = slices.Clone(overridePermissions)
 	}
+
 	for _, dir := range writable {
 		lines = append(lines, fmt.Sprintf("ReadWritePaths=%q", "-"+dir))
 	}
+
 	p.dropIn(n, "lets the node write standby disks", lines)
 	return p.save(n)
 }
 
-// serveClones lets the node serve clones to QEMU, unless it has an address of the administrator's choice. It returns the directories
-// to which the node must write for that.
+// serveClones lets the node serve clones to QEMU, unless it has an address of the administrator's
+// choice. It returns the directories to which the node must write for that.
 func (p *planner) serveClones() []string {
 	if p.node.ServeNBD != config.Off && p.node.ServeNBD != "unix:"+cloneSocket {
 		return nil
@@ -307,7 +342,8 @@ func (p *planner) serveClones() []string {
 	return []string{dir}
 }
 
-// standbyDirectories adds the chosen directory to the node's disk_places, and returns all directories among them.
+// standbyDirectories adds the chosen directory to the node's disk_places, and returns all
+// directories among them.
 func (p *planner) standbyDirectories() ([]string, error) {
 	places := slices.DeleteFunc(slices.Clone(p.node.DiskPlaces), func(place string) bool { return place == config.Off })
 	dirs, added := p.node.StandbyDirectories(), ""
@@ -318,11 +354,14 @@ func (p *planner) standbyDirectories() ([]string, error) {
 		dirs, added = append(dirs, chosen), chosen
 		p.node.set("disk_places", list(append(places, chosen)...))
 	}
+
 	for _, dir := range dirs {
-		// Any other directory is the administrator's. If it is missing, its file system may not be mounted.
+		// Any other directory is the administrator's. If it is missing, its file system may not be
+		// mounted.
 		if owner, _, err := ownerOf(dir); dir == added || dir == DefaultStandby || err == nil && owner == p.user {
 			p.directory(dir, p.user, 0o711, "standby disks")
 		}
 	}
+
 	return dirs, nil
 }

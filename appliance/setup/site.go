@@ -13,18 +13,21 @@ import (
 
 const standbySite = "standby"
 
-// joinSite puts the gateway into its node's site, because a node grants failed-over machines only to those gateways.
+// joinSite puts the gateway into its node's site, because a node grants failed-over machines only
+// to those gateways.
 func (p *planner) joinSite(ctx context.Context) {
 	gateway := p.Name
 	if p.gateway.identity != nil {
 		gateway = p.gateway.identity.Identity.Name
 	}
+
 	if node, err := client.New(client.Options{Data: service.Provider.Data()}); err == nil {
 		defer node.Close()
 		if site, _ := siteOf(ctx, node, p.Name); slices.Contains(site.Gateways, gateway) {
 			return
 		}
 	}
+
 	p.add(func(ctx context.Context) error {
 		return atNode(ctx, service.Provider.Data(), func(ctx context.Context, node *client.Client) error {
 			return addToSite(ctx, node, p.Name, gateway)

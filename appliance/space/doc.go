@@ -1,2 +1,3 @@
-// Package space measures the file systems to which a daemon writes, and forecasts when each will be full.
+// Package space measures the file systems to which a daemon writes, and forecasts when each will be
+// full.
 package space

@@ -11,7 +11,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// samples returns synthetic samples in which searching pays for runs that the index knows, and a deeper search pays for long streams.
+// samples returns synthetic samples in which searching pays for runs that the index knows, and a
+// deeper search pays for long streams.
 func samples(rnd *rand.Rand, n int) (runs, columns []Sample) {
 	for range n {
 		x := Run{RunKnown: rnd.Float32(), RunStreams: rnd.Float32(), RunLength: 12 + 8*rnd.Float32(), RunEpoch: 26}
@@ -22,13 +23,18 @@ func samples(rnd *rand.Rand, n int) (runs, columns []Sample) {
 		if x[RunStreams] > 0.75 {
 			out[SearchInner].Bytes = 10
 		}
+
 		runs = append(runs, Sample{Features: x[:], Outcomes: out})
 		c := Column{ColumnRatio: rnd.Float32(), ColumnLength: 16, ColumnDone: 24}
 		size := int64(65536 * c[ColumnRatio])
-		columns = append(columns, Sample{Features: c[:], Outcomes: []Outcome{
-			{65536, 0}, {size, 100000}, {size, 200000}, {size, 250000}, {size - size/8, 300000}, {size - size/7, 400000}, {size - size/6, 900000}, {size - size/5, 60000000},
-		}})
+		columns = append(columns, Sample{
+			Features: c[:],
+			Outcomes: []Outcome{
+				{65536, 0}, {size, 100000}, {size, 200000}, {size, 250000}, {size - size/8, 300000}, {size - size/7, 400000}, {size - size/6, 900000}, {size - size/5, 60000000},
+			},
+		})
 	}
+
 	return runs, columns
 }
 
@@ -49,7 +55,17 @@ func TestLearn(t *testing.T) {
 			t.Errorf("known %v, streams %v, %v: %v, want %v; %v", c.known, c.streams, c.s, got, c.want, m.ExplainSearch(c.s, &x))
 		}
 	}
-	text, dull := Column{ColumnRatio: 0.3, ColumnLength: 16, ColumnDone: 24}, Column{ColumnRatio: 0.999, ColumnLength: 16, ColumnDone: 24}
+
+	text, dull := Column{
+		ColumnRatio:  0.3,
+		ColumnLength: 16,
+		ColumnDone:   24,
+	}, Column{
+		ColumnRatio:  0.999,
+		ColumnLength: 16,
+		ColumnDone:   24,
+	}
+
 	if got := m.Squeeze(Fast, &text); got != SqueezeS2 {
 		t.Errorf("text, fast: %v", got)
 	}
@@ -61,7 +77,8 @@ func TestLearn(t *testing.T) {
 	}
 }
 
-// Training twice on the same samples gives the same model, which survives a round trip through its file.
+// Training twice on the same samples gives the same model, which survives a round trip through its
+// file.
 func TestLearnTwice(t *testing.T) {
 	var files [2][]byte
 	for i := range files {
@@ -72,13 +89,16 @@ func TestLearnTwice(t *testing.T) {
 		}
 		files[i] = b
 	}
+
 	if string(files[0]) != string(files[1]) {
 		t.Errorf("learned\n%s\nthen\n%s", files[0], files[1])
 	}
+
 	m, err := Parse(files[0])
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	again, err := json.Marshal(m)
 	if err != nil || string(again) != string(files[0]) {
 		t.Errorf("read as\n%s\nwritten as\n%s, %v", files[0], again, err)
@@ -93,10 +113,12 @@ func TestShipped(t *testing.T) {
 		for i := range x {
 			x[i] = rapid.Float32().Draw(t, SearchQuestion.Features[i])
 		}
+
 		var c Column
 		for i := range c {
 			c[i] = rapid.Float32().Draw(t, SqueezeQuestion.Features[i])
 		}
+
 		for s := range NumSensitivities {
 			if m.Search(s, &x) >= NumSearch || m.Squeeze(s, &c) >= NumSqueeze {
 				t.Fatalf("%v: %v, %v", s, m.Search(s, &x), m.Squeeze(s, &c))
@@ -118,6 +140,7 @@ func TestParseRefuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct{ name, from, to string }{
 		{"another version", `"version":2`, `"version":3`},
 		{"another format", `"weir-model"`, `"weir"`},
@@ -133,6 +156,7 @@ func TestParseRefuses(t *testing.T) {
 			t.Errorf("%s: accepted", c.name)
 		}
 	}
+
 	path := filepath.Join(t.TempDir(), "model")
 	if err := os.WriteFile(path, good, 0o600); err != nil {
 		t.Fatal(err)
@@ -153,8 +177,10 @@ func FuzzParse(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(b)
 	f.Add(shipped)
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := Parse(b)
 		if err != nil {
@@ -181,6 +207,7 @@ func TestModelWithoutTags(t *testing.T) {
 	if err := json.Unmarshal(shipped, &f); err != nil {
 		t.Fatal(err)
 	}
+
 	delete(f.Trees, ClassQuestion.Name)
 	delete(f.Trees, SizeQuestion.Name)
 	b, err := json.Marshal(f)

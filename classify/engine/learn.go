@@ -19,17 +19,18 @@ type Sample struct {
 
 }
 
-// Recorder receives samples. Several encoders may call its methods concurrently. The methods must not retain their
-// arguments.
+// Recorder receives samples. Several encoders may call its methods concurrently. The methods must
+// not retain their arguments.
 type Recorder interface {
 	RunSample(x *Run, out *[NumSearch]Outcome)
 	ColumnSample(x *Column, out *[NumSqueeze]Outcome)
 }
 
-// halfEffortBytes holds, for each Sensitivity, the epoch size in bytes that may spend twice as much CPU time per saved byte as a
-// very large epoch. Smaller epochs may spend more, because they finish quickly anyway; for larger ones the bonus soon
-// vanishes. The search for copies gets a larger bonus than compression, because a match saves most of its bytes while a
-// better compressor saves only a few. For the search, the size counts bytes that hosts wrote; for compression, bytes that
+// halfEffortBytes holds, for each Sensitivity, the epoch size in bytes that may spend twice as much
+// CPU time per saved byte as a very large epoch. Smaller epochs may spend more, because they finish
+// quickly anyway; for larger ones the bonus soon vanishes. The search for copies gets a larger
+// bonus than compression, because a match saves most of its bytes while a better compressor saves
+// only a few. For the search, the size counts bytes that hosts wrote; for compression, bytes that
 // are compressed.
 type halfEffortBytes [NumSensitivities]float64
 
@@ -38,7 +39,8 @@ var (
 	columnSpare = halfEffortBytes{Fast: 1 << 20, Balanced: 20 << 20, Thorough: 8 << 20}
 )
 
-// price converts an outcome to a single cost in bytes, by adding the byte equivalent of its CPU time.
+// price converts an outcome to a single cost in bytes, by adding the byte equivalent of its CPU
+// time.
 func (s Sensitivity) price(o Outcome, epoch float64, more *halfEffortBytes) float64 {
 	r := more[s] / max(epoch, 1<<16)
 	gain := min(r, r*r)
@@ -55,8 +57,9 @@ const (
 	learnGain  = 0.0004 // fraction of the total price that a split must save
 )
 
-// epochs lists the epoch sizes (log2 of bytes) that augment uses for copies of a sample. The copies are valid because the
-// epoch size does not change the cost of an answer, only the weight of its CPU time.
+// epochs lists the epoch sizes (log2 of bytes) that augment uses for copies of a sample. The copies
+// are valid because the epoch size does not change the cost of an answer, only the weight of its
+// CPU time.
 var epochs = []float32{16, 18, 20, 22, 24, 26, 28, 30}
 
 // Train trains the trees for packaging. The same samples in the same order give the same model.
@@ -70,7 +73,8 @@ func Train(name string, runs, columns []Sample) *Model {
 	return m
 }
 
-// augment returns each sample together with two copies that have other epoch sizes, never below the sample's own length.
+// augment returns each sample together with two copies that have other epoch sizes, never below the
+// sample's own length.
 func augment(samples []Sample, epoch, length int) (out []Sample) {
 	for i, x := range samples {
 		out = append(out, x)
@@ -96,6 +100,7 @@ func learn(s Sensitivity, q *Question, samples []Sample, epoch int, more *halfEf
 	if len(samples) == 0 {
 		return constant(len(q.Answers) / 2)
 	}
+
 	l := &learner{q: q, samples: samples}
 	for _, x := range samples {
 		p := make([]float64, len(q.Answers))
@@ -104,6 +109,7 @@ func learn(s Sensitivity, q *Question, samples []Sample, epoch int, more *halfEf
 		}
 		l.prices = append(l.prices, p)
 	}
+
 	return l.tree(learnGain)
 }
 
@@ -144,18 +150,22 @@ func (l *learner) grow(list []int, depth int) int {
 	at := len(l.nodes)
 	answer, price := l.best(list)
 	l.nodes = append(l.nodes, node{feature: -1, answer: answer})
+
 	if depth == learnDepth || len(list) < 2*learnLeaf {
 		return at
 	}
+
 	feature, limit, split := -1, float32(0), price-l.least
 	for f := range l.q.Features {
 		if v, p := l.split(list, f); p < split {
 			feature, limit, split = f, v, p
 		}
 	}
+
 	if feature < 0 {
 		return at
 	}
+
 	var less, more []int
 	for _, i := range list {
 		if l.samples[i].Features[feature] < limit {
@@ -164,6 +174,7 @@ func (l *learner) grow(list []int, depth int) int {
 			more = append(more, i)
 		}
 	}
+
 	n := node{feature: feature, limit: limit}
 	n.less = l.grow(less, depth+1)
 	n.more = l.grow(more, depth+1)
@@ -171,19 +182,21 @@ func (l *learner) grow(list []int, depth int) int {
 	return at
 }
 
-// split finds the threshold on feature f that minimises the total price when each side gets its best answer. It returns
-// the threshold and that price.
+// split finds the threshold on feature f that minimises the total price when each side gets its
+// best answer. It returns the threshold and that price.
 func (l *learner) split(list []int, f int) (limit float32, price float64) {
 	sorted := slices.Clone(list)
 	slices.SortStableFunc(sorted, func(a, b int) int {
 		return cmp.Compare(l.samples[a].Features[f], l.samples[b].Features[f])
 	})
+
 	low, high := make([]float64, len(l.q.Answers)), make([]float64, len(l.q.Answers))
 	for _, i := range sorted {
 		for k, p := range l.prices[i] {
 			high[k] += p
 		}
 	}
+
 	price = math.Inf(1)
 	for n, i := range sorted {
 		if n >= learnLeaf && len(sorted)-n >= learnLeaf {
@@ -196,11 +209,13 @@ func (l *learner) split(list []int, f int) (limit float32, price float64) {
 				}
 			}
 		}
+
 		for k, p := range l.prices[i] {
 			low[k] += p
 			high[k] -= p
 		}
 	}
+
 	return limit, price
 }
 

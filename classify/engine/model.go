@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/target/textfile"
 )
 
-// ModelVersion is the version of the model file. It changes when a question's features or answers change. Versions from
-// oldestModel on can be read, because no feature or answer has been removed.
+// ModelVersion is the version of the model file. It changes when a question's features or answers
+// change. Versions from oldestModel on can be read, because no feature or answer has been removed.
 const ModelVersion = 2
 
 const oldestModel = 1
@@ -21,7 +21,8 @@ const oldestModel = 1
 // maxModelBytes bounds a model file.
 const maxModelBytes = 4 << 20
 
-// Model contains a tree for each question and sensitivity. It is immutable and safe for concurrent use.
+// Model contains a tree for each question and sensitivity. It is immutable and safe for concurrent
+// use.
 type Model struct {
 	Name   string // describes the training data, for display
 	search [NumSensitivities]*Tree
@@ -30,7 +31,8 @@ type Model struct {
 	size   [NumSensitivities]*Tree
 }
 
-// newModel returns a model that tags writes like the embedded one, and has no trees for packaging yet.
+// newModel returns a model that tags writes like the embedded one, and has no trees for packaging
+// yet.
 func newModel(name string) *Model {
 	return &Model{Name: name, class: Shipped().class, size: Shipped().size}
 }
@@ -108,10 +110,12 @@ func Load(path string) (*Model, error) {
 	if f.Size() > maxModelBytes {
 		return nil, fmt.Errorf("model %s has %d bytes, at most %d are read", path, f.Size(), maxModelBytes)
 	}
+
 	b, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
+
 	m, err := Parse(b)
 	if err != nil {
 		return nil, fmt.Errorf("model %s: %w", path, err)
@@ -119,8 +123,8 @@ func Load(path string) (*Model, error) {
 	return m, nil
 }
 
-// Parse decodes a model file. It rejects names that this build does not know and trees with cycles. A file without
-// trees for tags gets the embedded ones.
+// Parse decodes a model file. It rejects names that this build does not know and trees with cycles.
+// A file without trees for tags gets the embedded ones.
 func Parse(b []byte) (*Model, error) { return parse(b, newModel("")) }
 
 // parse decodes a model file into m. The file may omit the questions for which m has trees.
@@ -128,13 +132,16 @@ func parse(b []byte, m *Model) (*Model, error) {
 	var f modelFile
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
+
 	if err := d.Decode(&f); err != nil {
 		return nil, err
 	}
 	if f.Format != modelFormat || f.Version < oldestModel || f.Version > ModelVersion {
 		return nil, fmt.Errorf("format %q version %d, this build reads %q versions %d to %d", f.Format, f.Version, modelFormat, oldestModel, ModelVersion)
 	}
+
 	m.Name = f.Name
+
 	for _, q := range Questions {
 		if f.Trees[q.Name] == nil && m.trees(q)[Balanced] != nil {
 			continue
@@ -147,6 +154,7 @@ func parse(b []byte, m *Model) (*Model, error) {
 			m.trees(q)[s] = t
 		}
 	}
+
 	return m, nil
 }
 
@@ -164,14 +172,22 @@ func toTree(q *Question, list []asNode) (*Tree, error) {
 		}
 		t.nodes = append(t.nodes, n)
 	}
+
 	return t, t.check(q)
 }
 
 // MarshalJSON implements json.Marshaler. Its output is a model file.
 func (m *Model) MarshalJSON() ([]byte, error) {
-	f := modelFile{Format: modelFormat, Version: ModelVersion, Name: m.Name, Trees: make(map[string]map[string][]asNode)}
+	f := modelFile{
+		Format:  modelFormat,
+		Version: ModelVersion,
+		Name:    m.Name,
+		Trees:   make(map[string]map[string][]asNode),
+	}
+
 	for _, q := range Questions {
 		f.Trees[q.Name] = make(map[string][]asNode)
+
 		for s := range NumSensitivities {
 			var list []asNode
 			for _, n := range m.trees(q)[s].nodes {
@@ -184,5 +200,6 @@ func (m *Model) MarshalJSON() ([]byte, error) {
 			f.Trees[q.Name][s.String()] = list
 		}
 	}
+
 	return json.Marshal(f)
 }

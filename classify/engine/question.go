@@ -1,7 +1,7 @@
 package engine
 
-// Question describes a decision that a tree makes: the names of its input features and of its possible answers, in index
-// order.
+// Question describes a decision that a tree makes: the names of its input features and of its
+// possible answers, in index order.
 type Question struct {
 	Name     string
 	Features []string

@@ -14,8 +14,9 @@ const (
 
 var sensitivityNames = [NumSensitivities]string{"balanced", "fast", "thorough"}
 
-// nanosPerSavedByte is the CPU time, in nanoseconds on one core, that a large epoch may spend to save one byte on the wire. Fast thus
-// suits a link of 100 MB/s, Balanced 12 MB/s and Thorough 1 MB/s. See price for small epochs.
+// nanosPerSavedByte is the CPU time, in nanoseconds on one core, that a large epoch may spend to
+// save one byte on the wire. Fast thus suits a link of 100 MB/s, Balanced 12 MB/s and Thorough 1
+// MB/s. See price for small epochs.
 var nanosPerSavedByte = [NumSensitivities]float64{Fast: 10, Balanced: 80, Thorough: 1000}
 
 func (s Sensitivity) String() string {

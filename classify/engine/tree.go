@@ -13,7 +13,8 @@ type Tree struct {
 	nodes []node
 }
 
-// node is either a leaf with an answer or an inner node that tests whether a feature is below limit.
+// node is either a leaf with an answer or an inner node that tests whether a feature is below
+// limit.
 type node struct {
 	feature    int // -1: leaf
 	limit      float32
@@ -56,6 +57,7 @@ func (t *Tree) check(q *Question) error {
 	if len(t.nodes) == 0 || len(t.nodes) > maxNodes {
 		return fmt.Errorf("tree of %d nodes, want 1 to %d", len(t.nodes), maxNodes)
 	}
+
 	depth := make([]int, len(t.nodes))
 	for i, n := range t.nodes {
 		if n.feature < 0 {
@@ -64,9 +66,11 @@ func (t *Tree) check(q *Question) error {
 			}
 			continue
 		}
+
 		if n.feature >= len(q.Features) || n.limit != n.limit {
 			return fmt.Errorf("node %d: feature %d below %v", i, n.feature, n.limit)
 		}
+
 		for _, next := range []int{n.less, n.more} {
 			if next <= i || next >= len(t.nodes) {
 				return fmt.Errorf("node %d: goes to node %d of %d", i, next, len(t.nodes))
@@ -76,5 +80,6 @@ func (t *Tree) check(q *Question) error {
 			}
 		}
 	}
+
 	return nil
 }

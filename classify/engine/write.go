@@ -5,8 +5,8 @@ import "math"
 // Write holds the features of a host's write. None of them needs the old content.
 type Write [NumWriteFeatures]float32
 
-// Features of a write. The last three describe how similar writes to the volume were packaged. Without such writes,
-// they assume LargeData.
+// Features of a write. The last three describe how similar writes to the volume were packaged.
+// Without such writes, they assume LargeData.
 const (
 	WriteLength    = iota // log2 of its length in bytes, rounded down
 	WriteRegion           // 0 for data or an unknown region, 1 for a journal, 2 for other metadata
@@ -33,7 +33,8 @@ var ClassQuestion = Question{
 
 const largeData = 4 // an answer to ClassQuestion
 
-// SizeQuestion is asked for a write unless similar ones have been packaged. Its answers are bytes sent per byte written.
+// SizeQuestion is asked for a write unless similar ones have been packaged. Its answers are bytes
+// sent per byte written.
 var SizeQuestion = Question{
 	Name:     "size",
 	Features: writeFeatures[:WriteLarge],
@@ -48,24 +49,28 @@ func (m *Model) Class(s Sensitivity, x *Write) int { return m.class[s].Answer(x[
 // Size predicts the bytes that are sent for each byte of a write.
 func (m *Model) Size(s Sensitivity, x *Write) float32 { return sizeRatios[m.size[s].Answer(x[:])] }
 
-// WriteSample records how a write was packaged. All amounts are bytes, scaled by the weight of the sample.
+// WriteSample records how a write was packaged. All amounts are bytes, scaled by the weight of the
+// sample.
 type WriteSample struct {
 	Features Write
 	Classes  [largeData + 1]float64 // written, by their true class
 	Sent     float64
 }
 
-// falseLargePrice is the price of wrongly tagging a byte as LargeData, if any other mistake costs 1. During a burst, LargeData is
-// packaged with less effort. Fast therefore leans towards that class, and Thorough away from it.
+// falseLargePrice is the price of wrongly tagging a byte as LargeData, if any other mistake costs
+// 1. During a burst, LargeData is packaged with less effort. Fast therefore leans towards that
+// class, and Thorough away from it.
 var falseLargePrice = [NumSensitivities]float64{Fast: 1. / 3, Balanced: 1, Thorough: 3}
 
-// These replace learnGain for writes. They are higher, so that the trees do not learn the details of single workloads.
+// These replace learnGain for writes. They are higher, so that the trees do not learn the details
+// of single workloads.
 const (
 	classGain = 0.02
 	sizeGain  = 0.006
 )
 
-// TrainWrites returns a copy of m that tags writes as learned from samples, which must not be empty.
+// TrainWrites returns a copy of m that tags writes as learned from samples, which must not be
+// empty.
 func (m *Model) TrainWrites(samples []WriteSample) *Model {
 	out := *m
 	size := learnWrites(&SizeQuestion, samples, sizeGain, sizePrice)
@@ -83,7 +88,8 @@ func (s Sensitivity) classPrice(x *WriteSample, answer int) float64 {
 	return wrong
 }
 
-// sizePrice is the Poisson deviance. It is lowest for the answer whose estimates add up to the bytes sent.
+// sizePrice is the Poisson deviance. It is lowest for the answer whose estimates add up to the
+// bytes sent.
 func sizePrice(x *WriteSample, answer int) float64 {
 	expected := x.written() * float64(sizeRatios[answer])
 	if x.Sent == 0 {

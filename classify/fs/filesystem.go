@@ -7,23 +7,26 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// FileSystem is a file system found on a View. Offsets are relative to that View. Each call reads the View's current
-// content, and the methods are safe for concurrent use if the View's ReadAt is. Invalid structures are skipped without
-// an error. Errors come only from the View, except for ErrDamaged where a method documents it.
+// FileSystem is a file system found on a View. Offsets are relative to that View. Each call reads
+// the View's current content, and the methods are safe for concurrent use if the View's ReadAt is.
+// Invalid structures are skipped without an error. Errors come only from the View, except for
+// ErrDamaged where a method documents it.
 type FileSystem interface {
 	Locator
 	// Kind returns "ext4", "xfs" or "ntfs".
 	Kind() string
 	// Size returns the number of bytes that the file system covers, from the start of its View.
 	Size() int64
-	// BackupInPlace reports whether the last copy of the superblock or boot sector is where the file system's geometry says. If it is not,
-	// the View may hold only some pieces of the file system. It returns true for a file system that keeps no copy.
+	// BackupInPlace reports whether the last copy of the superblock or boot sector is where the
+	// file system's geometry says. If it is not, the View may hold only some pieces of the file
+	// system. It returns true for a file system that keeps no copy.
 	BackupInPlace() (bool, error)
-	// Regions calls add for each range of the file system with its kind. A later call overrides an earlier one where they
-	// overlap. fuel limits the reads spent on finding directories and trees; those not reached are reported as Data.
+	// Regions calls add for each range of the file system with its kind. A later call overrides an
+	// earlier one where they overlap. fuel limits the reads spent on finding directories and trees;
+	// those not reached are reported as Data.
 	Regions(fuel *ReadBudget, add func(off, n int64, kind Region)) error
-	// Inodes calls visit for each inode in use, in order of inode number, until visit returns false. visit may retain the
-	// Inode. Its runs are sorted by file offset.
+	// Inodes calls visit for each inode in use, in order of inode number, until visit returns
+	// false. visit may retain the Inode. Its runs are sorted by file offset.
 	Inodes(visit func(*Inode) bool) error
 	// Inode returns the inode with the given number, or nil if it is not in use.
 	Inode(number uint64) (*Inode, error)
@@ -31,12 +34,14 @@ type FileSystem interface {
 	Root() uint64
 	// Reserved reports whether an inode is internal to the file system rather than a user's file.
 	Reserved(number uint64) bool
-	// ReadDir calls visit for each entry of a directory except "." and "..", until visit returns false. The name is valid
-	// only during the call. If ReadDir has to skip entries, it sets dir.Partial.
+	// ReadDir calls visit for each entry of a directory except "." and "..", until visit returns
+	// false. The name is valid only during the call. If ReadDir has to skip entries, it sets
+	// dir.Partial.
 	ReadDir(dir *Inode, visit func(name []byte, child uint64) bool) error
 	// Readlink returns the target of a symbolic link, or ErrDamaged.
 	Readlink(link *Inode) (string, error)
-	// Xattrs returns the extended attributes of an inode as Linux presents them, including POSIX ACLs, or ErrDamaged.
+	// Xattrs returns the extended attributes of an inode as Linux presents them, including POSIX
+	// ACLs, or ErrDamaged.
 	Xattrs(ino *Inode) ([]Xattr, error)
 }
 

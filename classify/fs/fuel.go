@@ -1,7 +1,7 @@
 package fs
 
-// ReadBudget is a budget of block reads for one walk over a file system. It ensures that the walk ends even if the structures
-// form a cycle.
+// ReadBudget is a budget of block reads for one walk over a file system. It ensures that the walk
+// ends even if the structures form a cycle.
 type ReadBudget struct{ left int64 }
 
 // NewReadBudget returns a budget of n reads.

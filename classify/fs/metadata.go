@@ -5,7 +5,8 @@ import (
 	"errors"
 )
 
-// ErrDamaged reports that the structures that hold a link's target or a file's extended attributes are invalid.
+// ErrDamaged reports that the structures that hold a link's target or a file's extended attributes
+// are invalid.
 var ErrDamaged = errors.New("its metadata is damaged")
 
 // Unix holds the owner, mode and device number of an inode.
@@ -31,11 +32,13 @@ func (u Unix) IsDevice() bool { return u.Mode&ModeType == ModeChar || u.Mode&Mod
 func (u Unix) ModeText() string {
 	text := []byte("?rwxrwxrwx")
 	text[0] = "?pc?d?b?-?l?s???"[u.Mode>>12]
+
 	for i := range 9 {
 		if u.Mode&(0o400>>i) == 0 {
 			text[1+i] = '-'
 		}
 	}
+
 	for i, letters := range []string{"sS", "sS", "tT"} {
 		switch at := 3 + 3*i; {
 		case u.Mode&(0o4000>>i) == 0:
@@ -45,6 +48,7 @@ func (u Unix) ModeText() string {
 			text[at] = letters[1]
 		}
 	}
+
 	return string(text)
 }
 

@@ -18,6 +18,7 @@ func TestRangesAreSets(t *testing.T) {
 		for i := range 5 {
 			units |= min(a>>(8+4*i)&15, 1) << i
 		}
+
 		for name, c := range map[string][2]ranges.Set{
 			"union":   {ranges.Union(set(a), set(b)), set(a | b)},
 			"without": {set(a).Without(set(b)), set(a &^ b)},

@@ -2,7 +2,8 @@ package fs
 
 import "fmt"
 
-// Region says what a file system or volume manager stores in a range of a volume. It fits in four bits.
+// Region says what a file system or volume manager stores in a range of a volume. It fits in four
+// bits.
 type Region uint8
 
 const (
@@ -32,6 +33,6 @@ func (r Region) String() string {
 	return fmt.Sprintf("Region(%d)", uint8(r))
 }
 
-// IsMetadata reports whether the region holds structures of the file system rather than file content. A journal
-// counts: it holds copies of metadata blocks.
+// IsMetadata reports whether the region holds structures of the file system rather than file
+// content. A journal counts: it holds copies of metadata blocks.
 func (r Region) IsMetadata() bool { return r != Unknown && r != Data && r < NumRegions }

@@ -8,14 +8,16 @@ type View interface {
 	ReadAt(p []byte, off int64) error
 }
 
-// Run is an extent of a file: the Len bytes at file offset File are stored at offset Off of the volume. Unwritten extents
-// have no Run, because they read as zeroes regardless of the data on disk.
+// Run is an extent of a file: the Len bytes at file offset File are stored at offset Off of the
+// volume. Unwritten extents have no Run, because they read as zeroes regardless of the data on
+// disk.
 type Run struct{ File, Off, Len int64 }
 
-// ReadRuns fills p from offset off of a file whose runs are sorted by file offset. It reports whether the runs cover all of p.
-// Holes read as zeroes.
+// ReadRuns fills p from offset off of a file whose runs are sorted by file offset. It reports
+// whether the runs cover all of p. Holes read as zeroes.
 func ReadRuns(v View, runs []Run, p []byte, off int64) (covered bool, err error) {
 	clear(p)
+
 	end, read := off+int64(len(p)), int64(0)
 	first := sort.Search(len(runs), func(i int) bool { return runs[i].File+runs[i].Len > off })
 	for _, r := range runs[first:] {
@@ -31,5 +33,6 @@ func ReadRuns(v View, runs []Run, p []byte, off int64) (covered bool, err error)
 		}
 		read += to - from
 	}
+
 	return read == int64(len(p)), nil
 }

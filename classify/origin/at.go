@@ -14,7 +14,8 @@ type Origin struct {
 	Off  int64     // offset in the file's content, or -1 if the byte is not content
 }
 
-// At returns the origin of the byte at off, and the end of the contiguous range that shares this origin.
+// At returns the origin of the byte at off, and the end of the contiguous range that shares this
+// origin.
 func (t *Tree) At(off int64) (o Origin, end int64) {
 	kind, end := t.regions.RegionAt(off)
 	o = Origin{Kind: kind, Off: -1}
@@ -36,8 +37,10 @@ func (t *Tree) content(o Origin, off, end int64) (Origin, int64) {
 		}
 		return o, end
 	}
+
 	w := t.owned[i]
 	o.File = w.of
+
 	switch {
 	case w.file < 0:
 		o.Kind = fs.ExtentTree
@@ -46,6 +49,7 @@ func (t *Tree) content(o Origin, off, end int64) (Origin, int64) {
 	default:
 		o.Kind, o.Off = fs.Data, w.file+off-w.off
 	}
+
 	return o, min(end, w.off+w.n)
 }
 
@@ -62,7 +66,8 @@ func (t *Tree) inode(o Origin, off, end int64) (Origin, int64) {
 	return o, end
 }
 
-// around compares a range with an offset for a binary search. It returns 0 if the range contains the offset.
+// around compares a range with an offset for a binary search. It returns 0 if the range contains
+// the offset.
 func around(off, n, at int64) int {
 	switch {
 	case off+n <= at:
@@ -73,7 +78,8 @@ func around(off, n, at int64) int {
 	return 0
 }
 
-// SplitByOrigin splits [off, off+n) into parts that each have one origin, and calls f for each part.
+// SplitByOrigin splits [off, off+n) into parts that each have one origin, and calls f for each
+// part.
 func (t *Tree) SplitByOrigin(off, n int64, f func(o Origin, off, n int64)) {
 	for stop := off + min(n, math.MaxInt64-off); off < stop; {
 		o, end := t.At(off)

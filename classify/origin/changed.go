@@ -18,24 +18,27 @@ type Moment struct {
 	Size int64
 }
 
-// ReadChanged builds two Trees for use with Compare only. They contain the files that differ between two states of a
-// volume, and their ancestor directories. changed must list all ranges that differ. All inodes of a file system are read
-// only if it is new or has moved, or if the owner of a changed block or the directory of a changed file is not found
-// among the changed inodes or nearby.
+// ReadChanged builds two Trees for use with Compare only. They contain the files that differ
+// between two states of a volume, and their ancestor directories. changed must list all ranges that
+// differ. All inodes of a file system are read only if it is new or has moved, or if the owner of a
+// changed block or the directory of a changed file is not found among the changed inodes or nearby.
 func ReadChanged(ctx context.Context, old, new Moment, changed []ClassedRange) (before, after *Tree, err error) {
 	was, err := layout.Find(old.View, old.Size, true, nil)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	var list []target.Range
 	for _, r := range changed {
 		list = append(list, target.Range{Off: r.Off, Len: r.Len})
 	}
+
 	ranges := ranges.Union(list)
 	earlier := map[fs.FileSystem]inodes{}
 	for _, s := range was.Systems {
 		earlier[s.FileSystem] = s.Inodes
 	}
+
 	after, err = read(ctx, new.View, new.Size, func(t *Tree, found layout.Found, s *system) error {
 		each := found.Inodes
 		if i := slices.IndexFunc(was.Systems, func(o layout.Found) bool { return sameSystem(o, found) }); i >= 0 {
@@ -52,6 +55,7 @@ func ReadChanged(ctx context.Context, old, new Moment, changed []ClassedRange) (
 	if err != nil {
 		return nil, nil, err
 	}
+
 	before, err = build(ctx, was, nil, func(t *Tree, found layout.Found, s *system) error {
 		return t.addInodes(ctx, found, s, earlier[found.FileSystem], everyInode)
 	})
@@ -75,8 +79,8 @@ type pair struct {
 	differ   map[uint64]bool // numbers of the inodes that differ between the two
 }
 
-// search collects the inodes that differ, the owners of changed content, and their ancestor directories, for both
-// moments. The ranges are in volume offsets.
+// search collects the inodes that differ, the owners of changed content, and their ancestor
+// directories, for both moments. The ranges are in volume offsets.
 func (p *pair) search(ctx context.Context, changed, content ranges.Set) error {
 	if err := p.compareInodes(inSystem(p.new.on, changed)); err != nil {
 		return err
@@ -96,15 +100,16 @@ func (p *pair) search(ctx context.Context, changed, content ranges.Set) error {
 	return p.copyUnchanged(p.old, p.new)
 }
 
-// compareInodes collects the inodes that differ. An inode can change even though its bytes on the volume do not: the
-// change may be in the journal, or its inode table may have been allocated or freed (XFS does not write the inodes of a
-// table that it frees).
+// compareInodes collects the inodes that differ. An inode can change even though its bytes on the
+// volume do not: the change may be in the journal, or its inode table may have been allocated or
+// freed (XFS does not write the inodes of a table that it frees).
 func (p *pair) compareInodes(changed ranges.Set) error {
 	oldTables, errOld := p.old.on.Tables()
 	newTables, errNew := p.new.on.Tables()
 	if err := cmp.Or(errOld, errNew); err != nil {
 		return err
 	}
+
 	changed = ranges.Union(changed, p.old.on.Replayed.Over, p.new.on.Replayed.Over, oldTables.Without(newTables), newTables.Without(oldTables))
 	was, room := map[uint64]*fs.Inode{}, fs.NewReadBudget(maxFiles)
 	errOld = p.old.on.InodesAt(changed, func(ino *fs.Inode) {
@@ -112,6 +117,7 @@ func (p *pair) compareInodes(changed ranges.Set) error {
 			was[ino.Number] = ino
 		}
 	})
+
 	errNew = p.new.on.InodesAt(changed, func(ino *fs.Inode) {
 		if o := was[ino.Number]; o != nil && o.Digest == ino.Digest && slices.Equal(o.Runs, ino.Runs) {
 			delete(was, ino.Number)
@@ -120,18 +126,21 @@ func (p *pair) compareInodes(changed ranges.Set) error {
 			p.new.keep(ino)
 		}
 	})
+
 	if !room.Use(0) {
 		return errNotNear
 	}
+
 	for number, ino := range was {
 		p.differ[number] = true
 		p.old.keep(ino)
 	}
+
 	return cmp.Or(errOld, errNew)
 }
 
-// copyUnchanged adds the unchanged inodes that one search has collected to the other search. Otherwise Compare would
-// report them as created or deleted.
+// copyUnchanged adds the unchanged inodes that one search has collected to the other search.
+// Otherwise Compare would report them as created or deleted.
 func (p *pair) copyUnchanged(from, to *search) error {
 	for number := range from.inodes {
 		if p.differ[number] || to.inodes[number] != nil {

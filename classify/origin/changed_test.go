@@ -36,7 +36,8 @@ func changedIn(t *testing.T, old, new fstest.FileView) (out []ClassedRange) {
 	}
 }
 
-// checkChanged compares the result of ReadChanged with a comparison of all files. It returns the bytes that each method read.
+// checkChanged compares the result of ReadChanged with a comparison of all files. It returns the
+// bytes that each method read.
 func checkChanged(t *testing.T, oldPath, newPath string, size int64) (some, all int64) {
 	t.Helper()
 	a, b := fstest.Open(t, oldPath), fstest.Open(t, newPath)
@@ -52,6 +53,7 @@ func checkChanged(t *testing.T, oldPath, newPath string, size int64) (some, all 
 		read, old.bytes, new.bytes = old.bytes+new.bytes, 0, 0
 		return d, read, len(after.systems[0].files)
 	}
+
 	before, errOld := Read(t.Context(), old, size)
 	after, errNew := Read(t.Context(), new, size)
 	want, all, files := compare(before, after, errors.Join(errOld, errNew))
@@ -81,34 +83,41 @@ func TestChangedAnswerAsAllFilesDo(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			path := m.image(t)
 			dir, unmount := fstest.Mount(t, path, m.kind)
 			for i := range 1200 {
 				name := fmt.Sprintf("%s/%d/sub/%d", dir, i/300, i%300)
 				must(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, bytes.Repeat([]byte("x"), 5000), 0o600))
 			}
+
 			unmount()
 			first := copyImage(t, path)
 			dir, unmount = fstest.Mount(t, path, m.kind)
 			must(os.Rename(dir+"/1/sub/1", dir+"/2/moved"), os.Rename(dir+"/2/sub", dir+"/1/other"), os.Truncate(dir+"/3/sub/9", 10),
 				os.Link(dir+"/3/sub/2", dir+"/link"), os.WriteFile(dir+"/1/new", bytes.Repeat([]byte("y"), 90000), 0o600), os.RemoveAll(dir+"/0"))
+
 			if m.kind != "ntfs" { // the changes are in the journal only
 				fstest.Tool(t, "coreutils", "sync", "-f", dir)
 				checkChanged(t, first, copyImage(t, path), m.size)
 			}
+
 			unmount()
 			checkChanged(t, first, path, m.size)
 
-			// Content changes before its inode does, and so do blocks that are still listed as free.
+			// Content changes before its inode does, and so do blocks that are still listed as
+			// free.
 			second := copyImage(t, path)
 			all, err := Read(t.Context(), fstest.Open(t, path), m.size)
 			must(err)
 			image, err := os.OpenFile(path, os.O_WRONLY, 0)
 			must(err)
+
 			for _, off := range []int64{all.Runs(all.File("/3/sub/77"))[0].Off, m.size - 2<<20} {
 				_, err = image.WriteAt([]byte("changed"), off)
 				must(err)
 			}
+
 			must(image.Close())
 			checkChanged(t, second, path, m.size)
 		})

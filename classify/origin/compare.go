@@ -12,7 +12,8 @@ import (
 // Change is the way in which a file changed.
 type Change string
 
-// The kinds of change. A file that was both renamed and written to is Renamed, and its changed bytes are still counted.
+// The kinds of change. A file that was both renamed and written to is Renamed, and its changed
+// bytes are still counted.
 const (
 	Created  Change = "created"
 	Deleted  Change = "deleted"
@@ -55,8 +56,8 @@ type ClassedRange struct {
 	Class    classify.Class
 }
 
-// Compare reports the files that differ between two moments of a volume. changed must list all ranges that differ, in
-// address order. Files are matched by inode number and generation.
+// Compare reports the files that differ between two moments of a volume. changed must list all
+// ranges that differ, in address order. Files are matched by inode number and generation.
 func Compare(ctx context.Context, old, new *Tree, changed []ClassedRange) (*Difference, error) {
 	c := comparison{old: old, new: new, bytes: map[*File]*[classify.NumClasses]int64{}}
 	d := &Difference{Complete: old.Complete && new.Complete}
@@ -66,17 +67,21 @@ func Compare(ctx context.Context, old, new *Tree, changed []ClassedRange) (*Diff
 		}
 		new.SplitByOrigin(r.Off, r.Len, func(o Origin, _, n int64) { c.count(d, o, n, r.Class) })
 	}
+
 	for _, s := range new.systems {
 		c.system(d, old.matchingSystem(s), s)
 	}
+
 	for _, s := range old.systems {
 		if new.matchingSystem(s) == nil {
 			c.system(d, s, nil)
 		}
 	}
+
 	slices.SortFunc(d.Files, func(a, b FileChange) int {
 		return cmp.Or(cmp.Compare(b.Sum(), a.Sum()), cmp.Compare(a.Path, b.Path))
 	})
+
 	return d, nil
 }
 
@@ -118,19 +123,23 @@ func (c *comparison) system(d *Difference, old, new *system) {
 			if old != nil {
 				before = old.files[number]
 			}
+
 			if before != nil && before.Generation != f.Generation {
 				d.Files = append(d.Files, deleted(before))
 				before = nil
 			}
+
 			if ch, ok := c.file(before, f); ok {
 				ch.Path = f.Path()
 				d.Files = append(d.Files, ch)
 			}
 		}
 	}
+
 	if old == nil {
 		return
 	}
+
 	for number, f := range old.files {
 		if new == nil || new.files[number] == nil {
 			d.Files = append(d.Files, deleted(f))
@@ -142,17 +151,21 @@ func deleted(f *File) FileChange {
 	return FileChange{Change: Deleted, Path: f.Path(), Type: f.Type, Number: f.Number, OldSize: f.Size}
 }
 
-// file compares f with its earlier state, which is nil for a new file. It returns false if nothing differs.
+// file compares f with its earlier state, which is nil for a new file. It returns false if nothing
+// differs.
 func (c *comparison) file(before, f *File) (FileChange, bool) {
 	out := FileChange{Type: f.Type, Number: f.Number, Size: f.Size}
 	if b := c.bytes[f]; b != nil {
 		out.Bytes = *b
 	}
+
 	if before == nil {
 		out.Change = Created
 		return out, true
 	}
+
 	out.OldSize = before.Size
+
 	switch {
 	case !sameNames(before, f):
 		out.Change, out.OldPath = Renamed, before.Path()
@@ -163,11 +176,12 @@ func (c *comparison) file(before, f *File) (FileChange, bool) {
 	default:
 		return out, false
 	}
+
 	return out, true
 }
 
-// sameNames reports whether two files have the same entries in the same directories. A file below a directory that was
-// renamed keeps its own names: only the directory is reported.
+// sameNames reports whether two files have the same entries in the same directories. A file below a
+// directory that was renamed keeps its own names: only the directory is reported.
 func sameNames(a, b *File) bool {
 	if len(a.names) != len(b.names) {
 		return false

@@ -34,18 +34,22 @@ func TestCompare(t *testing.T) {
 			dir, unmount := fstest.Mount(t, path, m.kind)
 			fstest.Populate(t, dir, 11)
 			unmount()
+
 			before, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			dir, unmount = fstest.Mount(t, path, m.kind)
 			at := func(p string) string { return filepath.Join(dir, p) }
+
 			must := func(err error) {
 				t.Helper()
 				if err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			must(os.Rename(at("after"), at("deep/moved")))
 			must(os.Remove(at("tiny")))
 			must(os.WriteFile(at("new"), bytes.Repeat([]byte("new"), 50000), 0o600))
@@ -54,19 +58,23 @@ func TestCompare(t *testing.T) {
 			_, err = f.WriteAt(bytes.Repeat([]byte("x"), 300000), 1<<20)
 			must(err)
 			must(f.Close())
+
 			if m.kind != "ntfs" { // ntfs-3g keeps no mode by itself
 				must(os.Chmod(at("sparse"), 0o400))
 			}
+
 			unmount()
 			after, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			d := compare(t, before, after)
 			checkChange(t, d, "/deep/moved", Renamed, "/after", 0, 0)
 			checkChange(t, d, "/tiny", Deleted, "", 0, 0)
 			checkChange(t, d, "/new", Created, "", 150000, 170000)
 			checkChange(t, d, "/big", Modified, "", 300000, 320000)
+
 			if m.kind != "ntfs" {
 				checkChange(t, d, "/sparse", Metadata, "", 0, 0)
 			}
@@ -76,6 +84,7 @@ func TestCompare(t *testing.T) {
 			if d.Elsewhere[fs.InodeTable] == 0 {
 				t.Error("no inode is said to have changed")
 			}
+
 			for _, c := range d.Files {
 				if c.Type == fs.File && c.Change != Metadata && !known[c.Path] {
 					t.Errorf("%s is said to be %s", c.Path, c.Change)
@@ -104,10 +113,12 @@ func compare(t *testing.T, before, after []byte) *Difference {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	now, err := Read(ctx, memView(after), int64(len(after)))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d, err := Compare(ctx, old, now, changedRanges(before, after))
 	if err != nil {
 		t.Fatal(err)

@@ -12,21 +12,24 @@ import (
 )
 
 var (
-	// ErrUnreadable is wrapped by the error for a file that cannot be reconstructed from the blocks of its volume.
+	// ErrUnreadable is wrapped by the error for a file that cannot be reconstructed from the blocks
+	// of its volume.
 	ErrUnreadable = errors.New("cannot be read")
 	// ErrJournal is wrapped, in addition, if Files.IgnoreJournal would allow the read.
 	ErrJournal = errors.New("the file system may have newer changes")
 )
 
-// Content reads one file of a volume that does not change. It is safe for concurrent use only if the View is.
+// Content reads one file of a volume that does not change. It is safe for concurrent use only if
+// the View is.
 type Content struct {
 	ino  *fs.Inode
 	view fs.View
 	runs []fs.Run
 }
 
-// Check returns an error that wraps ErrUnreadable if the file is encrypted, compressed, damaged or too fragmented, or if journal
-// entries that were not replayed may have changed it. A damaged directory passes, because its other entries can be read.
+// Check returns an error that wraps ErrUnreadable if the file is encrypted, compressed, damaged or
+// too fragmented, or if journal entries that were not replayed may have changed it. A damaged
+// directory passes, because its other entries can be read.
 func (f *FileAt) Check() error {
 	if why := unreadable(f.Inode); why != "" && (f.Inode.Type != fs.Dir || f.Inode.Opaque != "") {
 		return fmt.Errorf("%w: %s", ErrUnreadable, why)
@@ -37,7 +40,8 @@ func (f *FileAt) Check() error {
 	return nil
 }
 
-// Content returns a reader for a regular file that passes Check. Otherwise the error wraps ErrUnreadable.
+// Content returns a reader for a regular file that passes Check. Otherwise the error wraps
+// ErrUnreadable.
 func (f *FileAt) Content() (*Content, error) {
 	if f.Inode.Type != fs.File {
 		return nil, fmt.Errorf("%w: it is of type %s", ErrUnreadable, f.Inode.Type)
@@ -48,7 +52,8 @@ func (f *FileAt) Content() (*Content, error) {
 	return newContent(f.Inode, f.on.View), nil
 }
 
-// Readlink returns the target of a symbolic link. The error wraps ErrUnreadable if the link is encrypted or damaged.
+// Readlink returns the target of a symbolic link. The error wraps ErrUnreadable if the link is
+// encrypted or damaged.
 func (f *FileAt) Readlink() (string, error) {
 	if why := unreadable(f.Inode); why != "" {
 		return "", fmt.Errorf("%w: %s", ErrUnreadable, why)
@@ -82,7 +87,8 @@ func newContent(ino *fs.Inode, view fs.View) *Content {
 	return c
 }
 
-// unreadable explains why an inode's content cannot be read from its blocks. It returns "" if it can.
+// unreadable explains why an inode's content cannot be read from its blocks. It returns "" if it
+// can.
 func unreadable(ino *fs.Inode) string {
 	switch {
 	case ino.Opaque != "":
@@ -108,11 +114,13 @@ func (c *Content) DataRanges() ranges.Set {
 	return ranges.Union(places).Within(0, c.ino.Size-c.ino.Unwritten)
 }
 
-// ReadAt fills p from offset off of the file. The range must lie within the file. Holes read as zeroes.
+// ReadAt fills p from offset off of the file. The range must lie within the file. Holes read as
+// zeroes.
 func (c *Content) ReadAt(p []byte, off int64) error {
 	if off < 0 || int64(len(p)) > c.ino.Size-off {
 		return fmt.Errorf("%d bytes at %d of a file of %d", len(p), off, c.ino.Size)
 	}
+
 	clear(p)
 	if c.ino.Inline != nil {
 		if off < int64(len(c.ino.Inline)) {
@@ -120,6 +128,7 @@ func (c *Content) ReadAt(p []byte, off int64) error {
 		}
 		return nil
 	}
+
 	written := min(int64(len(p)), max(c.ino.Size-c.ino.Unwritten-off, 0))
 	_, err := fs.ReadRuns(c.view, c.runs, p[:written], off)
 	return err

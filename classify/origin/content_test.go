@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/classify/fs/layout"
 )
 
-// TestContentAgainstKernel reads files as the kernel (NTFS: ntfs-3g) wrote them, and lists their directories.
+// TestContentAgainstKernel reads files as the kernel (NTFS: ntfs-3g) wrote them, and lists their
+// directories.
 //
 //weir:extra
 func TestContentAgainstKernel(t *testing.T) {
@@ -24,11 +25,13 @@ func TestContentAgainstKernel(t *testing.T) {
 			fstest.Populate(t, dir, 7)
 			want := fstest.Walk(t, dir)
 			unmount()
+
 			view := fstest.Open(t, image)
 			files, err := OpenFiles(t.Context(), view, m.size)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			checkLists(t, files, want)
 			left := 30
 			for p, e := range want {
@@ -50,11 +53,13 @@ func checkLists(t *testing.T, files *Files, want map[string]fstest.Entry) {
 			in[path.Dir(p)]++
 		}
 	}
+
 	for dir, n := range in {
 		got, err := files.List(t.Context(), dir)
 		if got == nil || err != nil {
 			t.Fatal(dir, err)
 		}
+
 		found := 0
 		for _, e := range got.Entries {
 			if w, there := want[e.Path]; there && (e.Inode.Type == fs.Dir) == w.Mode.IsDir() {
@@ -63,10 +68,12 @@ func checkLists(t *testing.T, files *Files, want map[string]fstest.Entry) {
 				t.Errorf("%s lists %s, which is not there", dir, e.Path)
 			}
 		}
+
 		if got.Partial || found != n {
 			t.Errorf("%s lists %d of %d entries", dir, found, n)
 		}
 	}
+
 	if l, err := files.List(t.Context(), "/no/such"); l != nil || err != nil {
 		t.Errorf("a directory that is not there is listed, %v", err)
 	}
@@ -79,11 +86,13 @@ func checkReads(t *testing.T, files *Files, p string, e fstest.Entry) {
 		t.Errorf("%s is not found, %v", p, err)
 		return
 	}
+
 	c, err := f.Content()
 	if err != nil {
 		t.Errorf("%s: %v", p, err)
 		return
 	}
+
 	b := make([]byte, c.Size())
 	const step = 7 * 4096 // not a divisor of most things
 	for off := 0; off < len(b); off += step {
@@ -91,6 +100,7 @@ func checkReads(t *testing.T, files *Files, p string, e fstest.Entry) {
 			t.Fatal(err)
 		}
 	}
+
 	if sha256.Sum256(b) != e.Sum {
 		t.Errorf("%s: %d bytes are not what was written", p, len(b))
 	}
@@ -120,7 +130,11 @@ func TestUnreadable(t *testing.T) {
 
 // Unwritten ranges read as zeroes, regardless of the data on disk.
 func TestUnwrittenEnd(t *testing.T) {
-	c := &Content{ino: &fs.Inode{Size: 10, Unwritten: 4}, view: ones{}, runs: []fs.Run{{File: 0, Off: 100, Len: 4}, {File: 5, Off: 200, Len: 5}}}
+	c := &Content{
+		ino:  &fs.Inode{Size: 10, Unwritten: 4},
+		view: ones{},
+		runs: []fs.Run{{File: 0, Off: 100, Len: 4}, {File: 5, Off: 200, Len: 5}},
+	}
 	b := make([]byte, 10)
 	if err := c.ReadAt(b, 0); err != nil || string(b) != "\x01\x01\x01\x01\x00\x01\x00\x00\x00\x00" {
 		t.Errorf("%v %v", b, err)

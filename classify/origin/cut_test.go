@@ -13,7 +13,8 @@ type emptySystem struct{ fs.FileSystem }
 func (emptySystem) Kind() string { return "xfs" }
 func (emptySystem) Root() uint64 { return 1 }
 
-// If a journal is only partly replayed, the tree is marked incomplete, so that missing files are not taken as deleted.
+// If a journal is only partly replayed, the tree is marked incomplete, so that missing files are
+// not taken as deleted.
 func TestCutReplayIsTold(t *testing.T) {
 	for _, cut := range []string{"", "its journal is on another device"} {
 		tree := &Tree{Complete: true}

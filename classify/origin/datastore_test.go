@@ -16,17 +16,20 @@ func linuxRoot(t *testing.T, hostname, uuid, device string) string {
 	return withFiles(t, 4<<20, "", uuid, map[string]string{"etc/fstab": device + " / ext4 defaults\n", "etc/hostname": hostname})
 }
 
-// checkAmbiguous checks that paths without a label are refused, and that the choices lead to the machines with these names.
+// checkAmbiguous checks that paths without a label are refused, and that the choices lead to the
+// machines with these names.
 func checkAmbiguous(t *testing.T, files *Files, hostnames ...string) {
 	t.Helper()
 	if _, err := files.List(t.Context(), "/etc"); !errors.As(err, new(*AmbiguousError)) {
 		t.Errorf("listing /etc: %v", err)
 	}
+
 	_, err := files.Find(t.Context(), "/etc/hostname")
 	ambiguous, ok := errors.AsType[*AmbiguousError](err)
 	if !ok || len(ambiguous.Choices) != len(hostnames) {
 		t.Fatalf("/etc/hostname gives %#v, want a choice of %v", err, hostnames)
 	}
+
 	for i, choice := range ambiguous.Choices {
 		checkFiles(t, files, choice, hostnames[i])
 	}
@@ -99,9 +102,17 @@ func TestDatastore(t *testing.T) {
 	store.LVM("lvcreate", "-an", "-Zn", "-Wn", "-n", "striped", "--stripes", "2", "-l", "2", "san")
 	files := machineOf(t, store.Disks...)
 	checkAmbiguous(t, files, "web", "db")
-	for name, original := range map[string]string{"san/web": web, "lvm san/web": web, "san/opaque": opaque, "san/db": db, "san/far": web} {
+
+	for name, original := range map[string]string{
+		"san/web":     web,
+		"lvm san/web": web,
+		"san/opaque":  opaque,
+		"san/db":      db,
+		"san/far":     web,
+	} {
 		checkImage(t, files, name, original)
 	}
+
 	checkRefusedImage(t, files, "san/striped", "not linear")
 	checkRefusedImage(t, machineOf(t, store.Disks[0]), "san/db", "a disk that is not read")
 
@@ -111,6 +122,7 @@ func TestDatastore(t *testing.T) {
 	if !ok || !slices.Equal(ambiguous.Choices, []string{"web-vdb: lvm san/far", "web-vdc: lvm san/far"}) {
 		t.Fatalf("a logical volume on two copies of a disk gives %#v", err)
 	}
+
 	checkImage(t, twice, ambiguous.Choices[1], web)
 }
 
@@ -128,7 +140,8 @@ func TestGuestWithItsOwnLVM(t *testing.T) {
 	checkImage(t, files, "san/web", web)
 }
 
-// TestDoubtfulImagesAreRefused covers logical volumes whose linear segments do not give their content.
+// TestDoubtfulImagesAreRefused covers logical volumes whose linear segments do not give their
+// content.
 //
 //weir:extra
 func TestDoubtfulImagesAreRefused(t *testing.T) {

@@ -14,10 +14,12 @@ import (
 	"github.com/weirstor/weir/classify/fs/layout"
 )
 
-// Files looks up the files of a volume by path. It reads only the directories along the path, however many files there
-// are. The volume must not change while Files is in use. It is safe for concurrent use only if the View is.
+// Files looks up the files of a volume by path. It reads only the directories along the path,
+// however many files there are. The volume must not change while Files is in use. It is safe for
+// concurrent use only if the View is.
 type Files struct {
-	// IgnoreJournal allows reading from a file system whose journal was not replayed completely. Content may then be outdated or wrong.
+	// IgnoreJournal allows reading from a file system whose journal was not replayed completely.
+	// Content may then be outdated or wrong.
 	IgnoreJournal bool
 
 	name      string
@@ -38,27 +40,38 @@ func OpenFiles(ctx context.Context, r fs.View, size int64) (*Files, error) {
 	return newFiles(ctx, found, make([]layout.Disk, 1))
 }
 
-// OpenMachine is OpenFiles for the first of a machine's disks, with the file systems and parts of logical volumes that it uses on the
-// others. It reads those disks only if the first one refers to them.
+// OpenMachine is OpenFiles for the first of a machine's disks, with the file systems and parts of
+// logical volumes that it uses on the others. It reads those disks only if the first one refers to
+// them.
 func OpenMachine(ctx context.Context, disks []layout.Disk) (*Files, error) {
 	alone, err := OpenFiles(ctx, disks[0], disks[0].Size)
 	if err != nil || !alone.needsOtherDisks(ctx) {
 		return alone, err
 	}
+
 	found, err := layout.FindOnDisks(disks)
 	if err != nil {
 		return nil, err
 	}
+
 	f, err := newFiles(ctx, found, disks)
 	if err == nil && f.mounts == nil && f.rivals == nil && alone.mounts != nil {
 		alone.images = f.images
 		return alone, nil
 	}
+
 	return f, err
 }
 
 func newFiles(ctx context.Context, found *layout.Layout, disks []layout.Disk) (*Files, error) {
-	f := &Files{name: found.Name(), systems: found.Systems, unread: found.Unread, images: found.Images, locations: describeSystems(found)}
+	f := &Files{
+		name:      found.Name(),
+		systems:   found.Systems,
+		unread:    found.Unread,
+		images:    found.Images,
+		locations: describeSystems(found),
+	}
+
 	root, rivals, err := rootOf(ctx, found, f.locations)
 	f.rivals = rivals
 	if root != nil {
@@ -70,11 +83,12 @@ func newFiles(ctx context.Context, found *layout.Layout, disks []layout.Disk) (*
 // FileSystem summarizes the volume's layout for the user. It returns "" if nothing was recognized.
 func (f *Files) FileSystem() string { return f.name }
 
-// SeveralSystems reports whether the volume may hold several machines, so that every path must start with a label.
+// SeveralSystems reports whether the volume may hold several machines, so that every path must
+// start with a label.
 func (f *Files) SeveralSystems() bool { return f.rivals != nil }
 
-// ReplayWarning explains to the user why a file system's journal was not replayed completely. It returns "" if none has this
-// problem.
+// ReplayWarning explains to the user why a file system's journal was not replayed completely. It
+// returns "" if none has this problem.
 func (f *Files) ReplayWarning() string {
 	for _, s := range f.systems {
 		if s.Replayed.Cut != "" {
@@ -93,8 +107,8 @@ func (f *Files) Unreadable() []string {
 	return out
 }
 
-// PathWarning explains to the user why the machine may see other files at path p than Files does. It returns "" if there is no
-// sign of that.
+// PathWarning explains to the user why the machine may see other files at path p than Files does.
+// It returns "" if there is no sign of that.
 func (f *Files) PathWarning(p string) string {
 	switch file, err := f.locate(p); {
 	case err != nil:
@@ -117,20 +131,24 @@ type Entry struct {
 type Listing struct {
 	Entries []Entry // sorted by name, with directories first
 	Partial bool    // entries are missing, because the directory is damaged or too large
-	// Unreplayed explains why the journal of the directory's file system was not replayed completely. It is "" if it was.
+	// Unreplayed explains why the journal of the directory's file system was not replayed
+	// completely. It is "" if it was.
 	Unreplayed string
 }
 
-// List returns the content of a directory, or nil if it does not exist. The listing of "/" also includes the file systems whose
-// mount points are unknown, and the logical volumes if there is no root. Its errors are those of Find.
+// List returns the content of a directory, or nil if it does not exist. The listing of "/" also
+// includes the file systems whose mount points are unknown, and the logical volumes if there is no
+// root. Its errors are those of Find.
 func (f *Files) List(ctx context.Context, dir string) (*Listing, error) {
 	if f.SeveralSystems() && path.IsAbs(dir) && path.Clean(dir) != "/" {
 		return nil, f.ambiguous(dir)
 	}
+
 	dir, err := f.follow(ctx, cmp.Or(dir, "/"))
 	if err != nil {
 		return nil, err
 	}
+
 	d, err := f.at(ctx, dir)
 	isRoot, out := path.Clean(dir) == "/", &Listing{}
 	switch {
@@ -142,14 +160,17 @@ func (f *Files) List(ctx context.Context, dir string) (*Listing, error) {
 	case !isRoot:
 		return nil, nil
 	}
+
 	if isRoot && err == nil {
 		var others []Entry
 		others, err = f.unmounted()
 		out.Entries = slices.Concat(out.Entries, others, f.imageEntries())
 	}
+
 	slices.SortFunc(out.Entries, func(a, b Entry) int {
 		return cmp.Or(cmp.Compare(b2i(b.Inode.Type == fs.Dir), b2i(a.Inode.Type == fs.Dir)), cmp.Compare(a.Name, b.Name))
 	})
+
 	return out, err
 }
 
@@ -158,12 +179,14 @@ func (l *Listing) add(name string, file *FileAt) (err error) {
 		l.Partial = true
 		return nil
 	}
+
 	e := Entry{Name: name, Path: file.Path, Inode: file.Inode}
 	if file.Inode.Type == fs.Symlink {
 		if e.Target, err = file.Readlink(); err != nil && !errors.Is(err, ErrUnreadable) {
 			return err
 		}
 	}
+
 	e.Inode.Runs, e.Inode.Nodes, e.Inode.Inline = nil, nil, nil // save memory, because a directory can have many entries
 	l.Entries = append(l.Entries, e)
 	return nil
@@ -176,8 +199,9 @@ func b2i(b bool) int {
 	return 0
 }
 
-// children calls visit for each entry of a directory, in order of name. A mount point stands for the root of the mounted file
-// system. An entry whose inode is not in use has no Inode. If entries are missing or have invalid names, dir.Inode.Partial is set.
+// children calls visit for each entry of a directory, in order of name. A mount point stands for
+// the root of the mounted file system. An entry whose inode is not in use has no Inode. If entries
+// are missing or have invalid names, dir.Inode.Partial is set.
 func (f *Files) children(ctx context.Context, dir *FileAt, visit func(name string, file *FileAt) error) error {
 	names := map[string]uint64{}
 	err := dir.on.ReadDir(dir.Inode, func(name []byte, child uint64) bool {
@@ -193,10 +217,12 @@ func (f *Files) children(ctx context.Context, dir *FileAt, visit func(name strin
 	if err != nil {
 		return err
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+
 		file := f.fileIn(dir.mount, path.Join(dir.inner, name), path.Join(dir.Path, name))
 		if m := f.mounts[file.Path]; m != nil && m.unresolved == nil {
 			file = f.fileIn(m, m.inner, file.Path)
@@ -204,6 +230,7 @@ func (f *Files) children(ctx context.Context, dir *FileAt, visit func(name strin
 		} else {
 			file.Inode, err = file.on.Inode(names[name])
 		}
+
 		if err == nil {
 			err = visit(name, file)
 		}
@@ -211,6 +238,7 @@ func (f *Files) children(ctx context.Context, dir *FileAt, visit func(name strin
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -234,6 +262,7 @@ func (f *Files) unmounted() ([]Entry, error) {
 			out = append(out, Entry{Name: f.locations[i].label, Path: f.locations[i].outside("/"), Inode: root})
 		}
 	}
+
 	return out, nil
 }
 
@@ -261,8 +290,9 @@ type FileID struct {
 // ID returns the file's identity.
 func (f *FileAt) ID() FileID { return FileID{f.mount.system, f.Inode.Number} }
 
-// Find returns the file at path p, or nil if there is none. It follows symbolic links in all but the last component,
-// and in the last one too if p ends with a slash. The error may be a MountError or an AmbiguousError.
+// Find returns the file at path p, or nil if there is none. It follows symbolic links in all but
+// the last component, and in the last one too if p ends with a slash. The error may be a MountError
+// or an AmbiguousError.
 func (f *Files) Find(ctx context.Context, p string) (*FileAt, error) {
 	if f.SeveralSystems() && path.IsAbs(p) {
 		return nil, f.ambiguous(p)
@@ -290,20 +320,28 @@ func (f *Files) at(ctx context.Context, p string) (*FileAt, error) {
 func (f *FileAt) Runs() []fs.Run {
 	var out []fs.Run
 	for _, r := range f.Inode.Runs {
-		f.on.OnVolume(r.Off, r.Len, func(in, at, n int64) { out = append(out, fs.Run{File: r.File + in - r.Off, Off: at, Len: n}) })
+		f.on.OnVolume(r.Off, r.Len, func(in, at, n int64) {
+			out = append(out, fs.Run{
+				File: r.File + in - r.Off,
+				Off:  at,
+				Len:  n,
+			})
+		})
 	}
+
 	slices.SortFunc(out, func(a, b fs.Run) int { return cmp.Compare(a.Off, b.Off) })
 	return out
 }
 
-// lookUp returns the inode at the clean path p of a file system, or nil if there is none. It does not follow symbolic
-// links.
+// lookUp returns the inode at the clean path p of a file system, or nil if there is none. It does
+// not follow symbolic links.
 func lookUp(ctx context.Context, s layout.Found, p string) (*fs.Inode, error) {
 	at, err := s.Inode(s.Root())
 	for rest := p; err == nil && at != nil && rest != "/" && rest != ""; {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
+
 		var name string
 		name, rest = first(rest)
 		child, found := uint64(0), false
@@ -316,8 +354,10 @@ func lookUp(ctx context.Context, s layout.Found, p string) (*fs.Inode, error) {
 		if err != nil || !found {
 			return nil, err
 		}
+
 		at, err = s.Inode(child)
 	}
+
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p, err)
 	}

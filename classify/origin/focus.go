@@ -13,11 +13,13 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// ReadRanges returns a Tree with only the files in the given ranges of a volume of size bytes. If first is positive, the
-// Tree is valid only for that many parts (see Tree.SplitByOrigin) at the start of the ranges. It must not be passed to Compare.
+// ReadRanges returns a Tree with only the files in the given ranges of a volume of size bytes. If
+// first is positive, the Tree is valid only for that many parts (see Tree.SplitByOrigin) at the
+// start of the ranges. It must not be passed to Compare.
 //
-// Regions that cannot hold files are skipped, and the owner of a block is first searched for among nearby inodes. If that
-// fails, all inodes are read, but only directories and the requested files are kept in memory.
+// Regions that cannot hold files are skipped, and the owner of a block is first searched for among
+// nearby inodes. If that fails, all inodes are read, but only directories and the requested files
+// are kept in memory.
 func ReadRanges(ctx context.Context, r fs.View, size int64, places []target.Range, first int) (*Tree, error) {
 	asked := ranges.Union(places)
 	return read(ctx, r, size, func(t *Tree, found layout.Found, s *system) error {
@@ -25,11 +27,13 @@ func ReadRanges(ctx context.Context, r fs.View, size int64, places []target.Rang
 		if len(in) == 0 {
 			return nil
 		}
+
 		near, err := newFocus(found, in, first).search(ctx, t.regions, asked)
 		if errors.Is(err, errNotNear) {
 			f := newFocus(found, in, first)
 			return t.addInodes(ctx, found, s, found.Inodes, func(ino *fs.Inode) bool { return f.needs(ino) || ino.Type == fs.Dir })
 		}
+
 		if err != nil {
 			return err
 		}
@@ -51,8 +55,8 @@ func newFocus(on layout.Found, in ranges.Set, first int) *focus {
 	return &focus{on: on, in: in, first: first, horizon: math.MaxInt64}
 }
 
-// search resolves the requested ranges of the volume in steps of growing size, until it has found the first f.first
-// parts.
+// search resolves the requested ranges of the volume in steps of growing size, until it has found
+// the first f.first parts.
 func (f *focus) search(ctx context.Context, regions *classify.Map, asked ranges.Set) (*search, error) {
 	s := newSearch(f.on)
 	take := func(ino *fs.Inode) {
@@ -60,6 +64,7 @@ func (f *focus) search(ctx context.Context, regions *classify.Map, asked ranges.
 			s.keep(ino)
 		}
 	}
+
 	for n := int64(nearBytes); len(asked) > 0 && asked[0].Off < f.horizon; n *= 4 {
 		step := asked.Within(asked[0].Off, n)
 		if err := f.on.InodesAt(inSystem(f.on, step), take); err != nil {
@@ -70,27 +75,32 @@ func (f *focus) search(ctx context.Context, regions *classify.Map, asked ranges.
 		}
 		asked = asked.Without(step)
 	}
+
 	return s, s.paths(ctx)
 }
 
-// needs reports whether an inode is needed for the result, and lowers the horizon once enough parts are known.
+// needs reports whether an inode is needed for the result, and lowers the horizon once enough parts
+// are known.
 func (f *focus) needs(ino *fs.Inode) bool {
 	start := int64(math.MaxInt64)
 	for _, p := range append(blocksIn(f.in, ino), f.in.Within(ino.Record.Off, ino.Record.Len)...) {
 		f.on.OnVolume(p.Off, p.Len, func(_, out, _ int64) { start = min(start, out) })
 	}
+
 	if start >= f.horizon {
 		return false
 	}
 	if f.first == 0 {
 		return true
 	}
+
 	if f.starts = append(f.starts, start); len(f.starts) > 2*f.first {
 		slices.Sort(f.starts)
 		if f.starts = slices.Compact(f.starts); len(f.starts) > f.first {
 			f.starts, f.horizon = f.starts[:f.first], f.starts[f.first]+1 // keep the next part, which ends the last one
 		}
 	}
+
 	return true
 }
 
@@ -115,10 +125,12 @@ func ofKinds(regions *classify.Map, places ranges.Set, wanted func(fs.Region) bo
 			off = end
 		}
 	}
+
 	return ranges.Union(out)
 }
 
-// inSystem returns the parts of the volume's ranges that lie in a file system, converted to file system offsets.
+// inSystem returns the parts of the volume's ranges that lie in a file system, converted to file
+// system offsets.
 func inSystem(on layout.Found, places ranges.Set) ranges.Set {
 	var own []target.Range
 	on.OnVolume(0, on.Size(), func(in, out, n int64) {

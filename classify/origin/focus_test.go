@@ -39,16 +39,19 @@ func TestRangesAnswerAsAllFilesDo(t *testing.T) {
 			dir, unmount := fstest.Mount(t, path, m.kind)
 			fstest.Populate(t, dir, 5)
 			unmount()
+
 			view, rnd := fstest.Open(t, path), rand.New(rand.NewPCG(1, 2))
 			all, err := Read(t.Context(), view, m.size)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			ranges := []target.Range{{Len: m.size}, {Len: 512}, {Off: m.size - 8192, Len: 4096}}
 			for range 8 {
 				ranges = append(ranges, all.records[rnd.IntN(len(all.records))].record,
 					target.Range{Off: all.owned[rnd.IntN(len(all.owned))].off, Len: 512 << rnd.IntN(10)})
 			}
+
 			for _, r := range ranges {
 				got, err := ReadRanges(t.Context(), view, m.size, []target.Range{r}, 40)
 				if err != nil {
@@ -82,6 +85,7 @@ func TestRangeAmongManyFiles(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			unmount()
 			view := &counted{View: fstest.Open(t, path)}
 			cost := view.cost(t)
@@ -90,24 +94,29 @@ func TestRangeAmongManyFiles(t *testing.T) {
 			r := target.Range{Off: all.Runs(all.File(asked))[0].Off, Len: 4096}
 			got, near := cost(ReadRanges(t.Context(), view, m.size, []target.Range{r}, 0))
 			sameParts(t, got, all, r, 1)
+
 			files, err := OpenFiles(t.Context(), view, m.size)
 			if err == nil {
 				_, err = files.Find(t.Context(), asked)
 			}
+
 			_, byPath := cost(nil, err)
 			t.Logf("%d files; KiB read: by path %d, regions %d, with a range %d, with all files %d", *manyFiles, byPath>>10, regions>>10, near>>10, whole>>10)
 			if kept := len(got.systems[0].files); kept != 4 || 3*(near-regions) > whole-regions {
 				t.Errorf("%d inodes are kept, want a file and three directories, for a third of the reading at most", kept)
 			}
+
 			_, free := cost(ReadRanges(t.Context(), view, m.size, []target.Range{{Off: m.size - 1<<20, Len: 4096}}, 0))
 			before := copyImage(t, path)
 			dir, unmount = fstest.Mount(t, path, m.kind)
 			if err := os.WriteFile(dir+asked, []byte("changed"), 0o600); err != nil {
 				t.Fatal(err)
 			}
+
 			unmount()
 			diff, both := checkChanged(t, before, path, m.size)
 			t.Logf("KiB read: for a free block %d; for one changed file %d, with all files twice %d", free>>10, diff>>10, both>>10)
+
 			if 4*(free-regions) > whole-regions || 2*(diff-regions-byPath) > both-2*regions {
 				t.Error("a free block or a changed file takes too much reading")
 			}
@@ -115,7 +124,8 @@ func TestRangeAmongManyFiles(t *testing.T) {
 	}
 }
 
-// NTFS records are not stored near their blocks, so records are read up to the owner's. None is read for a free block.
+// NTFS records are not stored near their blocks, so records are read up to the owner's. None is
+// read for a free block.
 func TestRangeOnNTFS(t *testing.T) {
 	m := systems[6]
 	path := m.image(t)
@@ -130,6 +140,7 @@ func TestRangeOnNTFS(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	unmount()
 	view := &counted{View: fstest.Open(t, path)}
 	cost := view.cost(t)

@@ -74,7 +74,8 @@ func parseFstab(text string) (table []fstabEntry) {
 	return table
 }
 
-// parseMountUnit parses a file in the form of systemd.mount(5). The entry is optional, because the unit need not be enabled.
+// parseMountUnit parses a file in the form of systemd.mount(5). The entry is optional, because the
+// unit need not be enabled.
 func parseMountUnit(text string) []fstabEntry {
 	values := map[string]string{}
 	for line := range strings.Lines(text) {

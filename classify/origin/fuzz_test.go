@@ -40,6 +40,7 @@ func (d *damaged) patched(patches []byte) memView {
 			at -= s.Len
 		}
 	}
+
 	return out
 }
 
@@ -59,15 +60,18 @@ func FuzzRead(f *testing.F) {
 			}
 			fstest.Tool(f, "e2fsprogs", "debugfs", "-w", "-f", script, path)
 		}
+
 		b, err := os.ReadFile(path)
 		if err != nil {
 			f.Fatal(err)
 		}
+
 		d := &damaged{memView: b}
 		found, err := layout.Find(d.memView, int64(len(b)), false, nil)
 		if err != nil || len(found.Systems) != 1 {
 			f.Fatalf("%v, %v", found, err)
 		}
+
 		err = found.Systems[0].Regions(fs.NewReadBudget(1000), func(off, n int64, kind fs.Region) {
 			if kind.IsMetadata() {
 				d.spans = append(d.spans, target.Range{Off: off, Len: n})
@@ -77,19 +81,24 @@ func FuzzRead(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
+
 		images = append(images, d)
 	}
+
 	f.Add(byte(0), []byte{0x38, 4, 0, 0, 1, 1})
 	f.Add(byte(1), []byte{0x20, 4, 0, 0, 255, 255, 1, 2, 3, 4, 5, 6})
 	f.Add(byte(2), []byte{0x30, 0, 0, 0, 1, 1})
+
 	f.Fuzz(func(t *testing.T, which byte, patches []byte) {
 		view := images[int(which)%len(images)].patched(patches)
 		checkUnused(t, view)
 		checkWalk(t, view)
+
 		tree, err := Read(context.Background(), view, int64(len(view)))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		tree.SplitByOrigin(0, int64(len(view)), func(o Origin, _, n int64) {
 			if n <= 0 {
 				t.Fatalf("%d bytes of %+v", n, o)
@@ -98,11 +107,13 @@ func FuzzRead(f *testing.F) {
 				_ = o.File.Path()
 			}
 		})
+
 		for _, o := range tree.owned[:min(len(tree.owned), 8)] {
 			if _, err := ReadRanges(context.Background(), view, int64(len(view)), []target.Range{{Off: o.off, Len: 512}}, 2); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		at := Moment{view, int64(len(view))}
 		before, after, err := ReadChanged(t.Context(), at, at, []ClassedRange{{Len: at.Size}})
 		if err != nil {
@@ -140,10 +151,12 @@ func (reader) Visit(name string, file *FileAt) error {
 	if _, err := file.Xattrs(); err != nil || file.Inode.Type == fs.Dir {
 		return err
 	}
+
 	if file.Inode.Type == fs.Symlink {
 		_, err := file.Readlink()
 		return err
 	}
+
 	c, err := file.Content()
 	if err != nil || len(c.DataRanges()) == 0 {
 		return err
@@ -157,6 +170,7 @@ func checkWalk(t *testing.T, view memView) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	files.IgnoreJournal = true
 	root, err := files.Find(t.Context(), "/")
 	if root != nil {

@@ -12,8 +12,9 @@ import (
 // linksMax limits the symbolic links that are followed in one path, as in Linux.
 const linksMax = 40
 
-// follow resolves the symbolic links in a path, such as /lib to /usr/lib. Targets are resolved in the machine's directory
-// tree or, if the mount point of the link's file system is unknown, within that file system.
+// follow resolves the symbolic links in a path, such as /lib to /usr/lib. Targets are resolved in
+// the machine's directory tree or, if the mount point of the link's file system is unknown, within
+// that file system.
 func (f *Files) follow(ctx context.Context, p string) (string, error) {
 	label, rest := "", p
 	if !path.IsAbs(p) {
@@ -23,6 +24,7 @@ func (f *Files) follow(ctx context.Context, p string) (string, error) {
 		}
 		label, rest = p[:end+1], p[end+1:]
 	}
+
 	at := "/"
 	for links := 0; rest != ""; {
 		var name string
@@ -38,6 +40,7 @@ func (f *Files) follow(ctx context.Context, p string) (string, error) {
 			at = path.Join(at, name)
 			continue
 		}
+
 		target, err := next.Readlink()
 		switch {
 		case errors.Is(err, ErrUnreadable):
@@ -47,8 +50,10 @@ func (f *Files) follow(ctx context.Context, p string) (string, error) {
 		case path.IsAbs(target):
 			at = "/"
 		}
+
 		rest = target + "/" + rest
 		links++
 	}
+
 	return label + at, nil
 }

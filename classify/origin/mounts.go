@@ -21,7 +21,8 @@ type location struct {
 	mirrored bool // as in layout.Found
 }
 
-// outside converts a path within the file system to a path of the volume, by prefixing the mount point or the label.
+// outside converts a path within the file system to a path of the volume, by prefixing the mount
+// point or the label.
 func (s *location) outside(p string) string {
 	switch {
 	case s.mount == "/" || s.mount == "" && s.label == "":
@@ -36,14 +37,16 @@ func (s *location) outside(p string) string {
 	return s.mount + "/" + p
 }
 
-// locationsOf finds the mount points of the file systems in the machine's fstab(5), so that paths look as they do on the
-// machine. File systems that fstab does not list are addressed by their label.
+// locationsOf finds the mount points of the file systems in the machine's fstab(5), so that paths
+// look as they do on the machine. File systems that fstab does not list are addressed by their
+// label.
 func locationsOf(ctx context.Context, found *layout.Layout) ([]location, error) {
 	locations := describeSystems(found)
 	root, _, err := rootOf(ctx, found, locations)
 	if root == nil {
 		return locations, err
 	}
+
 	locations[root.index].mount = "/"
 	top := rootDevice(root.table)
 	for _, e := range root.table {
@@ -51,6 +54,7 @@ func locationsOf(ctx context.Context, found *layout.Layout) ([]location, error) 
 			locations[i].mount = e.dir
 		}
 	}
+
 	return locations, nil
 }
 
@@ -66,8 +70,9 @@ func describeSystems(found *layout.Layout) []location {
 
 var partitionName = regexp.MustCompile(`^/dev/([^/]*?\d+p|[^/]*?[^\d/])(\d+)$`)
 
-// named returns the index of the file system that an fstab device field refers to, or -1. top is the device field of the root. Copies
-// have the same names, so there must be only one match, or the members of one mirror. Matches on the root's disk take precedence.
+// named returns the index of the file system that an fstab device field refers to, or -1. top is
+// the device field of the root. Copies have the same names, so there must be only one match, or the
+// members of one mirror. Matches on the root's disk take precedence.
 func named(locations []location, device, top string, root location) int {
 	is := matcher(device, top, root.label)
 	onRootDisk := slices.ContainsFunc(locations, func(s location) bool { return s.disk == root.disk && is(s) })
@@ -81,6 +86,7 @@ func named(locations []location, device, top string, root location) int {
 			return -1
 		}
 	}
+
 	return match
 }
 
@@ -89,8 +95,8 @@ func (s *location) mirrors(other location) bool {
 	return s.uuid == other.uuid && s.mirrored && other.mirrored
 }
 
-// matcher returns the test for an fstab device field. A name like /dev/sda2 matches only if it is on the same disk as top, and top's
-// partition number agrees with the root's label.
+// matcher returns the test for an fstab device field. A name like /dev/sda2 matches only if it is
+// on the same disk as top, and top's partition number agrees with the root's label.
 func matcher(device, top, root string) func(location) bool {
 	if link := deviceLink(device); link != "" {
 		return func(s location) bool { return !strings.HasSuffix(link, "/") && slices.Contains(s.links, link) }
@@ -116,13 +122,15 @@ func deviceLink(device string) (link string) {
 	default: // /dev/GROUP/VOLUME
 		link = "by-id/dm-name-" + strings.ReplaceAll(strings.ReplaceAll(rest, "-", "--"), "/", "-")
 	}
+
 	if strings.HasPrefix(link, "by-uuid/") || strings.HasPrefix(link, "by-partuuid/") {
 		return strings.ToLower(link)
 	}
 	return link
 }
 
-// identity returns a file system's UUID and label, or empty strings if its reader does not provide them.
+// identity returns a file system's UUID and label, or empty strings if its reader does not provide
+// them.
 func identity(s fs.FileSystem) (uuid, name string) {
 	if i, ok := s.(interface{ Identity() (uuid, name string) }); ok {
 		return i.Identity()

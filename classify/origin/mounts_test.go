@@ -24,6 +24,7 @@ func withFiles(t *testing.T, size int64, label, uuid string, files map[string]st
 			t.Fatal(err)
 		}
 	}
+
 	image := fstest.Empty(t, size)
 	fstest.Tool(t, "e2fsprogs", "mkfs.ext4", "-q", "-F", "-L", label, "-U", uuid, "-d", dir, image)
 	return image
@@ -39,14 +40,17 @@ func partitioned(t *testing.T, images ...string) (fs.View, int64) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	table := make([]byte, 512)
 	table[510], table[511] = 0x55, 0xaa
+
 	for i, image := range images {
 		off := int64(start + i*size)
 		e := table[446+16*i:]
 		e[4] = 0x83
 		binary.LittleEndian.PutUint32(e[8:], uint32(off/512))
 		binary.LittleEndian.PutUint32(e[12:], size/512)
+
 		content, err := os.Open(image)
 		if err != nil {
 			t.Fatal(err)
@@ -54,8 +58,10 @@ func partitioned(t *testing.T, images ...string) (fs.View, int64) {
 		if _, err := io.Copy(io.NewOffsetWriter(f, off), content); err != nil {
 			t.Fatal(err)
 		}
+
 		content.Close()
 	}
+
 	if _, err := f.WriteAt(table, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -68,6 +74,7 @@ func listed(t *testing.T, files *Files, dir string) map[string]string {
 	if l == nil || err != nil {
 		t.Fatalf("%s does not exist: %v", dir, err)
 	}
+
 	out := map[string]string{}
 	for _, e := range l.Entries {
 		out[e.Name] = e.Path
@@ -75,6 +82,7 @@ func listed(t *testing.T, files *Files, dir string) map[string]string {
 			t.Errorf("%s is %+v by its path, %v", e.Path, f, err)
 		}
 	}
+
 	return out
 }
 
@@ -85,6 +93,7 @@ func pathOf(t *testing.T, files *Files, tree *Tree, p string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	one, other := "", ""
 	if f != nil {
 		one = f.Path
@@ -100,26 +109,34 @@ func pathOf(t *testing.T, files *Files, tree *Tree, p string) string {
 
 const uuidOfRoot, uuidOfHome, uuidOfData = "11111111-2222-3333-4444-555555555555", "aaaaaaaa-2222-3333-4444-555555555555", "bbbbbbbb-2222-3333-4444-555555555555"
 
-// TestPathsOfTheMachine checks that files have the same paths as on the machine, on a disk with one partition and on one whose fstab
-// mounts several. Paths that start with the partition's number work too.
+// TestPathsOfTheMachine checks that files have the same paths as on the machine, on a disk with one
+// partition and on one whose fstab mounts several. Paths that start with the partition's number
+// work too.
 func TestPathsOfTheMachine(t *testing.T) {
 	const size = 32 << 20
 	alone, tree := ofPartitions(t, withFiles(t, size, "", uuidOfRoot, map[string]string{"etc/hostname": "web"}))
 	if l := listed(t, alone, "/"); l["etc"] != "/etc" {
 		t.Errorf("one partition: %v", l)
 	}
+
 	for _, p := range []string{"/etc/hostname", "partition 1:/etc/hostname"} {
 		if got := pathOf(t, alone, tree, p); got != "/etc/hostname" {
 			t.Errorf("%s is %q", p, got)
 		}
 	}
+
 	table := "# <file system> <mount point>\nUUID=" + uuidOfRoot + " / ext4 defaults 0 1\n" +
 		"LABEL=people /home ext4 defaults 0 2\n/dev/sdb1 /elsewhere ext4 defaults 0 2\n/dev/disk/by-uuid/" + uuidOfData + " /srv/my\\040data ext4 defaults 0 2\n"
 	several, tree := ofPartitions(t,
 		withFiles(t, size, "", "cccccccc-2222-3333-4444-555555555555", map[string]string{"spare": ""}),
-		withFiles(t, size, "", uuidOfRoot, map[string]string{"etc/fstab": table, "home/hidden": "", "srv/my data/hidden": ""}),
+		withFiles(t, size, "", uuidOfRoot, map[string]string{
+			"etc/fstab":          table,
+			"home/hidden":        "",
+			"srv/my data/hidden": "",
+		}),
 		withFiles(t, size, "people", uuidOfHome, map[string]string{"alice/notes": "x"}),
 		withFiles(t, size, "", uuidOfData, map[string]string{"db/1": "x"}))
+
 	top := listed(t, several, "/")
 	if top["etc"] != "/etc" || top["home"] != "/home" || top["partition 1"] != "partition 1:/" || top["partition 2"] != "" {
 		t.Errorf("root: %v", top)
@@ -127,9 +144,15 @@ func TestPathsOfTheMachine(t *testing.T) {
 	if l := listed(t, several, "/home"); l["alice"] != "/home/alice" || l["hidden"] != "" {
 		t.Errorf("/home: %v", l)
 	}
+
 	for p, want := range map[string]string{
-		"/home/alice/notes": "/home/alice/notes", "partition 3:/alice/notes": "/home/alice/notes", "/srv/my data/db/1": "/srv/my data/db/1",
-		"partition 1:/spare": "partition 1:/spare", "/home": "/home", "/homeless": "", "/spare": "",
+		"/home/alice/notes":        "/home/alice/notes",
+		"partition 3:/alice/notes": "/home/alice/notes",
+		"/srv/my data/db/1":        "/srv/my data/db/1",
+		"partition 1:/spare":       "partition 1:/spare",
+		"/home":                    "/home",
+		"/homeless":                "",
+		"/spare":                   "",
 	} {
 		if got := pathOf(t, several, tree, p); got != want {
 			t.Errorf("%s is %q, want %q", p, got, want)

@@ -20,15 +20,16 @@ const mountsMax = 1024
 // wholeVolume is the label by which a path names a file system that fills its volume.
 const wholeVolume = "volume"
 
-// mount says what the machine sees at a mount point: the path inner of a file system, unless the mount is unresolved.
+// mount says what the machine sees at a mount point: the path inner of a file system, unless the
+// mount is unresolved.
 type mount struct {
 	system     int
 	inner      string
 	unresolved *MountError
 }
 
-// MountError is the error for a path at or below a mount point whose content is not known. The files that such a mount hides are not
-// those that the machine has seen.
+// MountError is the error for a path at or below a mount point whose content is not known. The
+// files that such a mount hides are not those that the machine has seen.
 type MountError struct {
 	entry fstabEntry
 	why   string
@@ -40,7 +41,8 @@ func (e *MountError) Error() string {
 
 func unresolved(e fstabEntry, why string) *mount { return &mount{unresolved: &MountError{e, why}} }
 
-// resolve returns the mount that contains the absolute path p, or nil, and p's path within the mounted file system.
+// resolve returns the mount that contains the absolute path p, or nil, and p's path within the
+// mounted file system.
 func (f *Files) resolve(p string) (*mount, string) {
 	p = path.Clean(p)
 	for dir := p; path.IsAbs(dir); dir = path.Dir(dir) {
@@ -53,7 +55,8 @@ func (f *Files) resolve(p string) (*mount, string) {
 	return nil, ""
 }
 
-// locate returns the file at path p, without its inode, or nil. A path that starts with a label is not affected by mounts.
+// locate returns the file at path p, without its inode, or nil. A path that starts with a label is
+// not affected by mounts.
 func (f *Files) locate(p string) (*FileAt, error) {
 	for i, s := range f.locations {
 		label := cmp.Or(s.label, wholeVolume) + ":"
@@ -65,6 +68,7 @@ func (f *Files) locate(p string) (*FileAt, error) {
 			return f.fileIn(&mount{system: i}, rest, label+rest), nil
 		}
 	}
+
 	switch m, inner := f.resolve(p); {
 	case m == nil:
 		return nil, nil
@@ -82,6 +86,7 @@ func (f *Files) mountAll(ctx context.Context, root int, disks []layout.Disk) err
 	if err != nil {
 		return err
 	}
+
 	top := rootDevice(table)
 	table = slices.DeleteFunc(table, func(e fstabEntry) bool { return e.dir == "/" })
 	for _, e := range inMountOrder(table) {
@@ -97,6 +102,7 @@ func (f *Files) mountAll(ctx context.Context, root int, disks []layout.Disk) err
 			f.mounts[e.dir] = unresolved(e, "which cannot be read: "+err.Error())
 		}
 	}
+
 	return ctx.Err()
 }
 
@@ -111,13 +117,16 @@ func (f *Files) readMounts(ctx context.Context) (table []fstabEntry, _ error) {
 		table = append(table, parse(text)...)
 		return err
 	}
+
 	if err := read("/etc/fstab", parseFstab); err != nil {
 		return nil, err
 	}
+
 	units, err := f.Find(ctx, "/etc/systemd/system/")
 	if units == nil || units.Inode.Type != fs.Dir {
 		return table, err
 	}
+
 	err = f.children(ctx, units, func(name string, unit *FileAt) error {
 		if path.Ext(name) != ".mount" {
 			return nil
@@ -127,20 +136,24 @@ func (f *Files) readMounts(ctx context.Context) (table []fstabEntry, _ error) {
 	return table, err
 }
 
-// inMountOrder puts each entry behind those that hold its mount point or the source of its bind mount, as systemd does.
+// inMountOrder puts each entry behind those that hold its mount point or the source of its bind
+// mount, as systemd does.
 func inMountOrder(table []fstabEntry) (ordered []fstabEntry) {
 	pending := map[string][]fstabEntry{}
 	for _, e := range table {
 		pending[e.dir] = append(pending[e.dir], e)
 	}
+
 	var require func(p string)
 	require = func(p string) {
 		if len(p) <= 1 || len(p) > pathMax {
 			return
 		}
+
 		require(path.Dir(p))
 		entries := pending[p]
 		delete(pending, p)
+
 		for _, e := range entries {
 			if e.binds() {
 				require(path.Clean(e.device))
@@ -148,6 +161,7 @@ func inMountOrder(table []fstabEntry) (ordered []fstabEntry) {
 			ordered = append(ordered, e)
 		}
 	}
+
 	for _, binds := range []bool{false, true} { // A symbolic link can hide that a bind mount depends on a device.
 		for _, e := range table {
 			if e.binds() == binds {
@@ -155,20 +169,23 @@ func inMountOrder(table []fstabEntry) (ordered []fstabEntry) {
 			}
 		}
 	}
+
 	return ordered
 }
 
 // pathMax is the length of the longest path that Linux accepts.
 const pathMax = 4096
 
-// byKernelName returns the file system that a device such as /dev/vdb1 names, or -1. The kernel numbers disks in its own order, so the
-// disk's name must agree, and no other disk may have a file system of that type in the same place.
+// byKernelName returns the file system that a device such as /dev/vdb1 names, or -1. The kernel
+// numbers disks in its own order, so the disk's name must agree, and no other disk may have a file
+// system of that type in the same place.
 func (f *Files) byKernelName(e fstabEntry, disks []layout.Disk) int {
 	disk, isDevice := strings.CutPrefix(e.device, "/dev/")
 	place, match := "", -1
 	if m := partitionName.FindStringSubmatch(e.device); m != nil {
 		disk, place = m[1], "partition "+m[2]
 	}
+
 	for i, s := range f.systems {
 		name := disks[s.Disk].Name
 		sameKind := e.kind == "auto" || strings.HasPrefix(e.kind, strings.TrimSuffix(s.Kind(), "4"))
@@ -180,6 +197,7 @@ func (f *Files) byKernelName(e fstabEntry, disks []layout.Disk) int {
 			match = i
 		}
 	}
+
 	return match
 }
 
@@ -189,7 +207,9 @@ func (f *Files) addMount(ctx context.Context, e fstabEntry, system int) error {
 	if err != nil && !errors.As(err, new(*MountError)) {
 		return err
 	}
+
 	e.dir = dir
+
 	added := map[string]*mount{dir: {system: system, inner: "/"}}
 	switch {
 	case e.binds():
@@ -199,6 +219,7 @@ func (f *Files) addMount(ctx context.Context, e fstabEntry, system int) error {
 	case system < 0 || strings.Contains(e.options, "X-mount.subdir="):
 		added[dir] = unresolved(e, "which is not found among the file systems that are read")
 	}
+
 	if earlier := f.mounts[dir]; earlier != nil && *earlier != *added[dir] {
 		added = map[string]*mount{dir: unresolved(e, "and also something else")}
 	} else if earlier == nil && e.optional() && added[dir].unresolved == nil {
@@ -206,6 +227,7 @@ func (f *Files) addMount(ctx context.Context, e fstabEntry, system int) error {
 			added = map[string]*mount{dir: unresolved(e, "but only on request, and the directory has files of its own")}
 		}
 	}
+
 	maps.Copy(f.mounts, added)
 	if m := added[dir]; m.inner == "/" && f.locations[m.system].mount == "" {
 		f.locations[m.system].mount = dir
@@ -235,11 +257,13 @@ func (f *Files) needsOtherDisks(ctx context.Context) bool {
 			return true
 		}
 	}
+
 	isBoot := func(s layout.Found) bool {
 		grub, _ := lookUp(ctx, s, "/grub") // An unreadable directory is reported when a path leads through it.
 		grub2, _ := lookUp(ctx, s, "/grub2")
 		return grub != nil || grub2 != nil
 	}
+
 	return slices.ContainsFunc(f.unread, func(u layout.Unreadable) bool { return u.Kind == layout.LogicalVolume }) ||
 		f.mounts["/boot"] == nil && slices.ContainsFunc(f.systems, isBoot)
 }

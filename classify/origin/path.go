@@ -5,11 +5,13 @@ import (
 	"strings"
 )
 
-// maxPathDepth limits the number of directories in a path, so that a cycle of directories cannot cause an endless loop.
+// maxPathDepth limits the number of directories in a path, so that a cycle of directories cannot
+// cause an endless loop.
 const maxPathDepth = 256
 
-// Path returns the file's first path as the machine sees it, such as "/home/a". If the mount point is unknown, the path
-// starts with the file system's label: "partition 2:/home/a". A file without a name is "<inode N>".
+// Path returns the file's first path as the machine sees it, such as "/home/a". If the mount point
+// is unknown, the path starts with the file system's label: "partition 2:/home/a". A file without a
+// name is "<inode N>".
 func (f *File) Path() string { return f.system.outside(f.system.path(f)) }
 
 func (s *system) path(f *File) string {

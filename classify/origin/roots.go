@@ -13,8 +13,9 @@ type rootSystem struct {
 	table []fstabEntry
 }
 
-// rootOf returns the root file system of the volume's only machine, or nil. If the volume may hold several machines, none of them owns
-// the path "/", and rivals has the labels of the roots that can be read.
+// rootOf returns the root file system of the volume's only machine, or nil. If the volume may hold
+// several machines, none of them owns the path "/", and rivals has the labels of the roots that can
+// be read.
 func rootOf(ctx context.Context, found *layout.Layout, locations []location) (root *rootSystem, rivals []string, err error) {
 	roots, err := findRoots(ctx, found, locations)
 	if err != nil {
@@ -26,14 +27,17 @@ func rootOf(ctx context.Context, found *layout.Layout, locations []location) (ro
 	if len(roots) == 1 && !mayHaveOtherMachines(found, locations[roots[0].index].label) {
 		return &roots[0], nil, nil
 	}
+
 	for _, r := range roots {
 		rivals = append(rivals, locations[r.index].label)
 	}
+
 	return nil, rivals, nil
 }
 
-// findRoots returns the file systems that contain Windows, or an fstab with a root. A backup copy, whose fstab mounts another file system
-// of the volume at "/", is left out. A root on another disk counts only if the first disk has its /boot, and no root that mounts itself.
+// findRoots returns the file systems that contain Windows, or an fstab with a root. A backup copy,
+// whose fstab mounts another file system of the volume at "/", is left out. A root on another disk
+// counts only if the first disk has its /boot, and no root that mounts itself.
 func findRoots(ctx context.Context, found *layout.Layout, locations []location) (roots []rootSystem, _ error) {
 	firstHasRoot := false
 	for i, s := range found.Systems {
@@ -46,16 +50,19 @@ func findRoots(ctx context.Context, found *layout.Layout, locations []location) 
 			boot := named(locations, e.device, top, locations[i])
 			return boot >= 0 && locations[boot].disk == 0
 		}
+
 		if s.Disk != 0 && (firstHasRoot || !slices.ContainsFunc(table, bootsFromFirst)) {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
+
 		windows, err := hasWindows(ctx, s)
 		if err != nil {
 			return nil, err
 		}
+
 		mountsItself := top != "" && named(locations[i:i+1], top, top, locations[i]) >= 0
 		mountsUnknown := top != "" && named(locations, top, top, locations[i]) < 0
 		mirrored := slices.ContainsFunc(roots, func(r rootSystem) bool { return locations[r.index].mirrors(locations[i]) })
@@ -66,6 +73,7 @@ func findRoots(ctx context.Context, found *layout.Layout, locations []location) 
 			firstHasRoot = true
 		}
 	}
+
 	return roots, nil
 }
 
@@ -77,7 +85,8 @@ func hasWindows(ctx context.Context, s layout.Found) (bool, error) {
 	return dir != nil, err
 }
 
-// soleFileSystem returns the only file system of the first disk, unless the root could be in a part that cannot be read.
+// soleFileSystem returns the only file system of the first disk, unless the root could be in a part
+// that cannot be read.
 func soleFileSystem(found *layout.Layout) (own []rootSystem) {
 	for i, s := range found.Systems {
 		if s.Disk == 0 {
@@ -90,8 +99,9 @@ func soleFileSystem(found *layout.Layout) (own []rootSystem) {
 	return own
 }
 
-// mayHaveOtherMachines reports whether the volume with this root may also have machines whose files cannot be read. A logical volume
-// with a partition table is the disk of a VM. If the root is on such a disk, any other logical volume may belong to another VM.
+// mayHaveOtherMachines reports whether the volume with this root may also have machines whose files
+// cannot be read. A logical volume with a partition table is the disk of a VM. If the root is on
+// such a disk, any other logical volume may belong to another VM.
 func mayHaveOtherMachines(found *layout.Layout, root string) bool {
 	for _, disk := range found.Images {
 		if !disk.Partitioned || disk.Disk != 0 {
@@ -106,12 +116,14 @@ func mayHaveOtherMachines(found *layout.Layout, root string) bool {
 			return true
 		}
 	}
+
 	return false
 }
 
 // AmbiguousError is the error for a name that could belong to several machines on one volume.
 type AmbiguousError struct {
-	// Choices has the unambiguous form of the name for each machine that can be read. It is not empty.
+	// Choices has the unambiguous form of the name for each machine that can be read. It is not
+	// empty.
 	Choices []string
 }
 

@@ -21,7 +21,8 @@ const (
 // errNotNear means that a search has failed and the caller must read all inodes instead.
 var errNotNear = errors.New("not found nearby")
 
-// search finds the owners of ranges, and their paths, without reading all inodes. It uses file system offsets.
+// search finds the owners of ranges, and their paths, without reading all inodes. It uses file
+// system offsets.
 type search struct {
 	on      layout.Found
 	inodes  map[uint64]*fs.Inode // the inodes found so far, and their ancestor directories
@@ -30,7 +31,12 @@ type search struct {
 }
 
 func newSearch(on layout.Found) *search {
-	return &search{on: on, inodes: map[uint64]*fs.Inode{}, unnamed: map[uint64]bool{}, fuel: fs.NewReadBudget(searchSteps)}
+	return &search{
+		on:      on,
+		inodes:  map[uint64]*fs.Inode{},
+		unnamed: map[uint64]bool{},
+		fuel:    fs.NewReadBudget(searchSteps),
+	}
 }
 
 func (s *search) keep(ino *fs.Inode) {
@@ -43,11 +49,13 @@ func (s *search) keep(ino *fs.Inode) {
 	}
 }
 
-// near visits the inodes near off until visit returns true. It returns errNotNear if that does not happen.
+// near visits the inodes near off until visit returns true. It returns errNotNear if that does not
+// happen.
 func (s *search) near(ctx context.Context, off int64, visit func(*fs.Inode) (done bool)) error {
 	if !s.fuel.Use(1) {
 		return errNotNear
 	}
+
 	done := false
 	err := s.on.InodesNear(off, func(ino *fs.Inode) bool {
 		s.fuel.Use(1)
@@ -60,7 +68,8 @@ func (s *search) near(ctx context.Context, off int64, visit func(*fs.Inode) (don
 	return errNotNear
 }
 
-// owners calls found for the inodes that own blocks in the ranges. Blocks of inodes in s.inodes are not searched for.
+// owners calls found for the inodes that own blocks in the ranges. Blocks of inodes in s.inodes are
+// not searched for.
 func (s *search) owners(ctx context.Context, left ranges.Set, found func(*fs.Inode)) error {
 	left, err := s.unexplained(left)
 	for err == nil && len(left) > 0 {
@@ -75,21 +84,26 @@ func (s *search) owners(ctx context.Context, left ranges.Set, found func(*fs.Ino
 		})
 		left = left.Without(ranges.Union(owned))
 	}
+
 	return err
 }
 
-// unexplained returns the ranges without free space, inode tables and the blocks of the inodes in s.inodes.
+// unexplained returns the ranges without free space, inode tables and the blocks of the inodes in
+// s.inodes.
 func (s *search) unexplained(in ranges.Set) (ranges.Set, error) {
 	known, err := s.on.Tables()
 	if err != nil {
 		return nil, err
 	}
+
 	for _, ino := range s.inodes {
 		known = append(known, blocksIn(in, ino)...)
 	}
+
 	if in = in.Without(ranges.Union(known)); len(in) == 0 {
 		return nil, nil
 	}
+
 	free, err := s.on.Free(in)
 	return in.Without(free), err
 }
@@ -106,14 +120,15 @@ func blocksIn(in ranges.Set, ino *fs.Inode) ranges.Set {
 	return ranges.Union(out)
 }
 
-// paths collects directories until every inode has a path to the root. It goes up one level at a time, so that a
-// directory is not read again for each of its entries.
+// paths collects directories until every inode has a path to the root. It goes up one level at a
+// time, so that a directory is not read again for each of its entries.
 func (s *search) paths(ctx context.Context) error {
 	for _, ino := range s.inodes {
 		if err := cmp.Or(ctx.Err(), s.readDir(ino)); err != nil {
 			return err
 		}
 	}
+
 	for len(s.unnamed) > 0 {
 		nameless := slices.Sorted(maps.Keys(s.unnamed))
 		for _, number := range nameless {
@@ -122,6 +137,7 @@ func (s *search) paths(ctx context.Context) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -130,6 +146,7 @@ func (s *search) findDir(ctx context.Context, ino *fs.Inode) error {
 	if !s.unnamed[ino.Number] {
 		return nil
 	}
+
 	number, err := s.on.Parent(ino)
 	switch {
 	case err != nil:
@@ -144,6 +161,7 @@ func (s *search) findDir(ctx context.Context, ino *fs.Inode) error {
 		delete(s.unnamed, ino.Number)
 		return nil
 	}
+
 	dir, err := s.on.Inode(number)
 	if err == nil && dir != nil {
 		err = s.readDir(dir)
@@ -160,10 +178,12 @@ func (s *search) readDir(dir *fs.Inode) error {
 	if dir.Type != fs.Dir || before == 0 {
 		return nil
 	}
+
 	err := s.on.ReadDir(dir, func(_ []byte, child uint64) bool {
 		delete(s.unnamed, child)
 		return len(s.unnamed) > 0
 	})
+
 	if len(s.unnamed) < before {
 		s.keep(dir)
 	}

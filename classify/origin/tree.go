@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Size limits of a Tree. Files and runs beyond them are omitted, and Tree.Complete is then false. A run takes 32 bytes of
-// memory and a file about 200.
+// Size limits of a Tree. Files and runs beyond them are omitted, and Tree.Complete is then false. A
+// run takes 32 bytes of memory and a file about 200.
 const (
 	maxFiles = 2 << 20
 	maxRuns  = 8 << 20
@@ -22,7 +22,8 @@ const (
 
 // Tree is an index of a volume's files at one moment. It is immutable once built.
 type Tree struct {
-	// Complete is false if files or runs are missing because of a limit, damage or an incomplete journal replay.
+	// Complete is false if files or runs are missing because of a limit, damage or an incomplete
+	// journal replay.
 	Complete bool
 
 	name    string
@@ -70,8 +71,8 @@ type owned struct {
 	of     *File
 }
 
-// read builds a Tree for a volume of size bytes, calling fill to add the files of each file system. Errors come only from
-// r and ctx; invalid structures are skipped.
+// read builds a Tree for a volume of size bytes, calling fill to add the files of each file system.
+// Errors come only from r and ctx; invalid structures are skipped.
 func read(ctx context.Context, r fs.View, size int64, fill func(*Tree, layout.Found, *system) error) (*Tree, error) {
 	regions, found, err := classify.ReadReplayed(r, size)
 	if err != nil {
@@ -80,26 +81,29 @@ func read(ctx context.Context, r fs.View, size int64, fill func(*Tree, layout.Fo
 	return build(ctx, found, regions, fill)
 }
 
-// build is like read for file systems that were already found. If regions is nil, the Tree cannot look up offsets.
+// build is like read for file systems that were already found. If regions is nil, the Tree cannot
+// look up offsets.
 func build(ctx context.Context, found *layout.Layout, regions *classify.Map, fill func(*Tree, layout.Found, *system) error) (*Tree, error) {
 	t := &Tree{Complete: true, name: found.Name(), regions: regions}
 	locations, err := locationsOf(ctx, found)
 	if err != nil {
 		return nil, err
 	}
+
 	for i, s := range found.Systems {
 		if err := fill(t, s, t.addSystem(s, locations[i])); err != nil {
 			return nil, fmt.Errorf("%s %s: %w", s.Kind(), s.Label, err)
 		}
 	}
+
 	slices.SortFunc(t.owned, func(a, b owned) int { return cmp.Compare(a.off, b.off) })
 	t.owned = dropOverlaps(t.owned)
 	slices.SortFunc(t.records, func(a, b *File) int { return cmp.Compare(a.record.Off, b.record.Off) })
 	return t, nil
 }
 
-// dropOverlaps keeps only the first of overlapping runs. Runs overlap if files share blocks or the file system is
-// damaged.
+// dropOverlaps keeps only the first of overlapping runs. Runs overlap if files share blocks or the
+// file system is damaged.
 func dropOverlaps(runs []owned) []owned {
 	out, end := runs[:0], int64(math.MinInt64)
 	for _, o := range runs {
@@ -116,7 +120,13 @@ func (t *Tree) FileSystem() string { return t.name }
 
 // addSystem adds a file system without its files.
 func (t *Tree) addSystem(found layout.Found, at location) *system {
-	s := &system{location: at, kind: found.Kind(), root: found.Root(), files: map[uint64]*File{}, replayed: found.Replayed.Blocks}
+	s := &system{
+		location: at,
+		kind:     found.Kind(),
+		root:     found.Root(),
+		files:    map[uint64]*File{},
+		replayed: found.Replayed.Blocks,
+	}
 	t.Complete = t.Complete && found.Replayed.Cut == ""
 	t.systems = append(t.systems, s)
 	return s
@@ -127,7 +137,8 @@ type inodes = func(visit func(*fs.Inode) bool) error
 
 func everyInode(*fs.Inode) bool { return true }
 
-// addInodes adds the inodes from each that wanted accepts, and then reads their names from the directories among them.
+// addInodes adds the inodes from each that wanted accepts, and then reads their names from the
+// directories among them.
 func (t *Tree) addInodes(ctx context.Context, found layout.Found, s *system, each inodes, wanted func(*fs.Inode) bool) error {
 	var dirs []*fs.Inode
 	err := each(func(ino *fs.Inode) bool {
@@ -135,13 +146,16 @@ func (t *Tree) addInodes(ctx context.Context, found layout.Found, s *system, eac
 			t.Complete = false
 			return false
 		}
+
 		if found.Reserved(ino.Number) {
 			return true
 		}
+
 		if !wanted(ino) {
 			t.Complete = t.Complete && !ino.Partial
 			return ctx.Err() == nil
 		}
+
 		s.files[ino.Number] = t.add(s, found, ino)
 		if ino.Type == fs.Dir {
 			dirs = append(dirs, ino)
@@ -151,10 +165,12 @@ func (t *Tree) addInodes(ctx context.Context, found layout.Found, s *system, eac
 	if err := cmp.Or(err, ctx.Err()); err != nil {
 		return err
 	}
+
 	for _, d := range dirs {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+
 		err := found.ReadDir(d, func(b []byte, child uint64) bool {
 			if f := s.files[child]; f != nil && len(f.names) < 64 {
 				f.names = append(f.names, name{d.Number, string(b)})
@@ -165,23 +181,37 @@ func (t *Tree) addInodes(ctx context.Context, found layout.Found, s *system, eac
 			return err
 		}
 	}
+
 	return nil
 }
 
 // add records an inode and the ranges of the volume that it owns.
 func (t *Tree) add(s *system, found layout.Found, ino *fs.Inode) *File {
-	f := &File{Number: ino.Number, Generation: ino.Generation, Type: ino.Type, Size: ino.Size, Links: ino.Links,
-		ModifiedNs: ino.Modified.UnixNano(), system: s, digest: ino.Digest, record: ino.Record}
+	f := &File{
+		Number:     ino.Number,
+		Generation: ino.Generation,
+		Type:       ino.Type,
+		Size:       ino.Size,
+		Links:      ino.Links,
+		ModifiedNs: ino.Modified.UnixNano(),
+		system:     s,
+		digest:     ino.Digest,
+		record:     ino.Record,
+	}
+
 	found.OnVolume(ino.Record.Off, 1, func(_, out, _ int64) { f.record.Off = out })
 	t.records = append(t.records, f)
 	t.Complete = t.Complete && !ino.Partial
+
 	for _, r := range ino.Runs {
 		f.layout = f.layout*31 + uint64(r.File)*7 + uint64(r.Off)*3 + uint64(r.Len)
 		found.OnVolume(r.Off, r.Len, func(in, out, n int64) { t.own(owned{out, n, r.File + in - r.Off, f}) })
 	}
+
 	for _, n := range ino.Nodes {
 		found.OnVolume(n.Off, n.Len, func(_, out, n int64) { t.own(owned{out, n, -1, f}) })
 	}
+
 	return f
 }
 

@@ -40,8 +40,9 @@ func (m made) image(t testing.TB) string {
 	return path
 }
 
-// TestTreeAgainstKernel fills file systems through the kernel (NTFS through ntfs-3g) and compares a Tree with a walk: every path, inode and
-// size, and each file's bytes as read from the image by its runs.
+// TestTreeAgainstKernel fills file systems through the kernel (NTFS through ntfs-3g) and compares a
+// Tree with a walk: every path, inode and size, and each file's bytes as read from the image by its
+// runs.
 //
 //weir:extra
 func TestTreeAgainstKernel(t *testing.T) {
@@ -53,11 +54,13 @@ func TestTreeAgainstKernel(t *testing.T) {
 			fstest.Populate(t, dir, 5)
 			want := fstest.Walk(t, dir)
 			unmount()
+
 			view := fstest.Open(t, path)
 			tree, err := Read(context.Background(), view, m.size)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			checkTree(t, tree, view, want)
 		})
 	}
@@ -72,12 +75,15 @@ func checkTree(t *testing.T, tree *Tree, view fs.View, want map[string]fstest.En
 			got[p] = f
 		}
 	}
+
 	for p, e := range want {
 		f := got[p]
 		if p == "/" {
 			f = tree.File("/")
 		}
+
 		delete(got, p)
+
 		switch {
 		case f == nil:
 			t.Errorf("%s is not known", p)
@@ -89,6 +95,7 @@ func checkTree(t *testing.T, tree *Tree, view fs.View, want map[string]fstest.En
 			checkContent(t, tree, view, f, p, e)
 		}
 	}
+
 	for p, f := range got {
 		if p != "/lost+found" && !f.system.isReserved(f) {
 			t.Errorf("%s is too much", p)
@@ -105,6 +112,7 @@ func checkContent(t *testing.T, tree *Tree, view fs.View, f *File, p string, e f
 		t.Errorf("%s has %d bytes, want %d", p, f.Size, e.Size)
 		return
 	}
+
 	runs := tree.Runs(f)
 	if len(runs) == 0 && e.Size > 0 {
 		if e.Size > 2000 {
@@ -112,6 +120,7 @@ func checkContent(t *testing.T, tree *Tree, view fs.View, f *File, p string, e f
 		}
 		return // the data is inline in the inode
 	}
+
 	b := make([]byte, e.Size)
 	for _, r := range runs {
 		n := min(r.Len, e.Size-r.File)
@@ -125,13 +134,14 @@ func checkContent(t *testing.T, tree *Tree, view fs.View, f *File, p string, e f
 			t.Errorf("%s: byte %d is said to be %+v up to %d, want offset %d up to %d", p, r.Off, o, end, r.File, r.Off+r.Len)
 		}
 	}
+
 	if sha256.Sum256(b) != e.Sum {
 		t.Errorf("%s: its runs hold other bytes", p)
 	}
 }
 
-// TestJournalIsReplayed copies the image of a mounted ext4 whose changes have reached its journal only: the tree must
-// show them as the next mount would.
+// TestJournalIsReplayed copies the image of a mounted ext4 whose changes have reached its journal
+// only: the tree must show them as the next mount would.
 func TestJournalIsReplayed(t *testing.T) {
 	for _, opt := range [][]string{nil, {"-O", "^metadata_csum,^64bit"}, {"-b", "1024"}} {
 		t.Run(fmt.Sprint(opt), func(t *testing.T) {
@@ -142,12 +152,14 @@ func TestJournalIsReplayed(t *testing.T) {
 			dir, unmount := fstest.Mount(t, path, m.kind)
 			fstest.Populate(t, dir, 9)
 			fstest.Tool(t, "coreutils", "sync", "-f", dir)
+
 			for i := range 40 {
 				old := filepath.Join(dir, "many", fmt.Sprintf("file-with-a-rather-long-name-%04d", 3*i+1))
 				if err := os.Rename(old, filepath.Join(dir, fmt.Sprintf("renamed%d", i))); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			f, err := os.OpenFile(filepath.Join(dir, "big"), os.O_APPEND|os.O_WRONLY, 0)
 			if err != nil {
 				t.Fatal(err)
@@ -158,11 +170,13 @@ func TestJournalIsReplayed(t *testing.T) {
 			if err := f.Sync(); err != nil { // commits the journal; inodes and directories stay where they were
 				t.Fatal(err)
 			}
+
 			f.Close()
 			crashed := filepath.Join(t.TempDir(), "crashed")
 			if out, err := exec.Command("cp", "--sparse=always", path, crashed).CombinedOutput(); err != nil {
 				t.Fatalf("cp: %v: %s", err, out)
 			}
+
 			want := fstest.Walk(t, dir)
 			unmount()
 			view := fstest.Open(t, crashed)
@@ -173,6 +187,7 @@ func TestJournalIsReplayed(t *testing.T) {
 			if tree.systems[0].replayed == 0 {
 				t.Error("no block of the journal was used: the test shows nothing")
 			}
+
 			checkTree(t, tree, view, want)
 		})
 	}

@@ -55,17 +55,19 @@ func (t *Tree) Runs(f *File) []fs.Run {
 	return out
 }
 
-// inside is the inverse of outside. It finds the file system for a path of the volume by label or mount point, and
-// returns its index and the path within it. The index is -1 if there is none.
+// inside is the inverse of outside. It finds the file system for a path of the volume by label or
+// mount point, and returns its index and the path within it. The index is -1 if there is none.
 func inside(locations []location, p string) (int, string) {
 	for i, s := range locations {
 		if rest, ok := strings.CutPrefix(p, s.label+":"); ok && s.label != "" && strings.HasPrefix(rest, "/") {
 			return i, path.Clean(rest)
 		}
 	}
+
 	if !strings.HasPrefix(p, "/") {
 		return -1, ""
 	}
+
 	p = path.Clean(p)
 	found := -1
 	for i, s := range locations {
@@ -74,6 +76,7 @@ func inside(locations []location, p string) (int, string) {
 			found = i
 		}
 	}
+
 	if found < 0 || len(locations[found].mount) <= 1 {
 		return found, p
 	}

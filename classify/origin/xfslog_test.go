@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-// TestLogIsReplayed copies the image of a mounted XFS most of whose changes have reached its log only: the tree must show them
-// as the next mount would, inode by inode.
+// TestLogIsReplayed copies the image of a mounted XFS most of whose changes have reached its log
+// only: the tree must show them as the next mount would, inode by inode.
 //
 //weir:full-only
 func TestLogIsReplayed(t *testing.T) {
@@ -35,10 +35,12 @@ func TestLogIsReplayed(t *testing.T) {
 			force(t, filepath.Join(dir, "tiny"), c.syncs)
 			churn(t, dir, 4)
 			fstest.Tool(t, "coreutils", "sync", "-f", dir)
+
 			crashed := filepath.Join(t.TempDir(), "crashed")
 			if out, err := exec.Command("cp", "--sparse=always", path, crashed).CombinedOutput(); err != nil {
 				t.Fatalf("cp: %v: %s", err, out)
 			}
+
 			want := fstest.Walk(t, dir)
 			unmount()
 			view := fstest.Open(t, crashed)
@@ -46,23 +48,27 @@ func TestLogIsReplayed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			t.Logf("%d sectors of the log were used", tree.systems[0].replayed)
 			if tree.systems[0].replayed < 100 {
 				t.Error("the test shows nothing")
 			}
+
 			checkTree(t, tree, view, want)
 			checkRecovered(t, crashed, m, tree)
 		})
 	}
 }
 
-// checkRecovered lets the kernel recover a file system, and compares all inodes with the tree read before.
+// checkRecovered lets the kernel recover a file system, and compares all inodes with the tree read
+// before.
 func checkRecovered(t *testing.T, path string, m made, before *Tree) {
 	t.Helper()
 	copied := path + ".recovered"
 	fstest.Tool(t, "coreutils", "cp", "--sparse=always", path, copied)
 	_, unmount := fstest.Mount(t, copied, m.kind)
 	unmount()
+
 	after, err := Read(context.Background(), fstest.Open(t, copied), m.size)
 	if err != nil {
 		t.Fatal(err)
@@ -70,12 +76,14 @@ func checkRecovered(t *testing.T, path string, m made, before *Tree) {
 	if n := after.systems[0].replayed; n != 0 {
 		t.Errorf("%d sectors of a log that was unmounted lie over it", n)
 	}
+
 	changed := compared(t, before, after)
 	for i, c := range changed {
 		if i < 10 {
 			t.Errorf("%s %s: recovered otherwise than it was read", c.Change, c.Path)
 		}
 	}
+
 	if len(changed) > 10 {
 		t.Errorf("%d of %d files were recovered otherwise", len(changed), len(after.systems[0].files))
 	}
@@ -95,18 +103,22 @@ func compared(t *testing.T, a, b *Tree) []FileChange {
 func churn(t *testing.T, dir string, seed uint64) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 77))
+
 	do := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	sub := filepath.Join(dir, fmt.Sprintf("churn%d", seed%3))
 	do(os.RemoveAll(sub))
 	do(os.MkdirAll(filepath.Join(sub, "deeper"), 0o755))
+
 	for i := range 900 {
 		p := filepath.Join(sub, fmt.Sprintf("f%d-%d", seed, i))
 		do(os.WriteFile(p, make([]byte, rng.IntN(3000)), 0o600))
+
 		switch rng.IntN(5) {
 		case 0:
 			do(os.Rename(p, filepath.Join(sub, "deeper", fmt.Sprintf("moved%d", i))))
@@ -118,12 +130,14 @@ func churn(t *testing.T, dir string, seed uint64) {
 			do(os.Symlink(fmt.Sprintf("to-%0*d", 1+rng.IntN(600), i), p+"l"))
 		}
 	}
+
 	f, err := os.OpenFile(filepath.Join(dir, "pieces/0"), os.O_WRONLY, 0)
 	do(err)
 	for range 200 {
 		_, err := f.WriteAt([]byte("weir"), rng.Int64N(1<<30)&^4095)
 		do(err)
 	}
+
 	do(f.Close())
 }
 
@@ -136,6 +150,7 @@ func force(t *testing.T, path string, n int) {
 			err = f.Sync()
 		}
 	}
+
 	if err == nil {
 		err = f.Close()
 	}

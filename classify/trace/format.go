@@ -18,8 +18,8 @@ const MaxBytes = 64 << 20
 // maxLine is the maximum length of a line in bytes.
 const maxLine = 64 << 10
 
-// ErrCorrupt is returned by Read for a file that is not a valid trace. A trace of another version yields errkind.Version
-// instead.
+// ErrCorrupt is returned by Read for a file that is not a valid trace. A trace of another version
+// yields errkind.Version instead.
 var ErrCorrupt = errors.New("damaged trace")
 
 // line is one line of the file; exactly one field is set.
@@ -40,13 +40,15 @@ type Header struct {
 	Features int    `json:"features_version"` // version of the model file that has the same features and answers
 }
 
-// runLine records one decision: the value of each feature, and the bytes and CPU time of each answer.
+// runLine records one decision: the value of each feature, and the bytes and CPU time of each
+// answer.
 type runLine struct {
 	X   []float32  `json:"x"`
 	Out [][2]int64 `json:"out"`
 }
 
-// Epoch records the size of an epoch as sent, and the size that sending whole blocks would have had.
+// Epoch records the size of an epoch as sent, and the size that sending whole blocks would have
+// had.
 type Epoch struct {
 	Host    int64   `json:"host_bytes"`    // leaf blocks that hosts wrote
 	Changed int64   `json:"changed_bytes"` // the subset of those blocks whose content changed
@@ -69,7 +71,8 @@ type FirstCopy struct {
 	Wire int64 `json:"wire_bytes"` // compressed
 }
 
-// appendix is a second object on the end line. Releases before 0.7.0 refuse unknown keys, but read only the first object of a line.
+// appendix is a second object on the end line. Releases before 0.7.0 refuse unknown keys, but read
+// only the first object of a line.
 type appendix struct {
 	FirstCopy *FirstCopy `json:"first_copy"`
 }

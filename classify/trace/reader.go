@@ -12,24 +12,27 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Read parses a trace. If the trace was cut off after a line, Read returns the lines up to there and leaves Complete
-// false. It returns ErrCorrupt for more than MaxBytes.
+// Read parses a trace. If the trace was cut off after a line, Read returns the lines up to there
+// and leaves Complete false. It returns ErrCorrupt for more than MaxBytes.
 func Read(r io.Reader) (*Trace, error) {
 	t := &Trace{}
 	limited := &io.LimitedReader{R: r, N: MaxBytes + 1}
 	s := bufio.NewScanner(limited)
 	s.Buffer(nil, maxLine)
+
 	for n := 1; s.Scan(); n++ {
 		if err := t.add(n, s.Bytes()); err != nil {
 			return nil, fmt.Errorf("line %d: %w", n, err)
 		}
 	}
+
 	switch {
 	case s.Err() != nil:
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, s.Err())
 	case limited.N == 0:
 		return nil, fmt.Errorf("%w: more than %d bytes", ErrCorrupt, MaxBytes)
 	}
+
 	return t, nil
 }
 
@@ -38,6 +41,7 @@ func (t *Trace) add(n int, b []byte) error {
 	var l line
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
+
 	if err := d.Decode(&l); err != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
@@ -47,6 +51,7 @@ func (t *Trace) add(n int, b []byte) error {
 	if t.Complete && l.End != nil { // other lines may follow the end line in a trace of release 0.1.0 or 0.2.0
 		return fmt.Errorf("%w: a second end line", ErrCorrupt)
 	}
+
 	switch {
 	case l.Header != nil:
 		if *l.Header != (Header{Format, Version, engine.ModelVersion}) {
@@ -65,6 +70,7 @@ func (t *Trace) add(n int, b []byte) error {
 	default:
 		return fmt.Errorf("%w: an empty line", ErrCorrupt)
 	}
+
 	return nil
 }
 
@@ -86,6 +92,7 @@ func addSample(to *[]engine.Sample, q *engine.Question, l *runLine) error {
 		return fmt.Errorf("%w: %d features and %d answers of %s, want %d and %d", ErrCorrupt, len(l.X), len(l.Out), q.Name,
 			len(q.Features), len(q.Answers))
 	}
+
 	s := engine.Sample{Features: l.X}
 	for _, o := range l.Out {
 		if o[0] < 0 || o[1] < 0 {
@@ -93,6 +100,7 @@ func addSample(to *[]engine.Sample, q *engine.Question, l *runLine) error {
 		}
 		s.Outcomes = append(s.Outcomes, engine.Outcome{Bytes: o[0], Work: o[1]})
 	}
+
 	*to = append(*to, s)
 	return nil
 }

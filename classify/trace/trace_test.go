@@ -20,6 +20,7 @@ func fill(t testing.TB, n int, limit int64) []byte {
 		w.RunSample(&engine.Run{engine.RunLength: float32(i)}, &[engine.NumSearch]engine.Outcome{{Bytes: int64(i), Work: 7}})
 		w.ColumnSample(&engine.Column{engine.ColumnRatio: 0.5}, &[engine.NumSqueeze]engine.Outcome{})
 	}
+
 	w.Epoch(Epoch{Host: 8192, Changed: 4096, Wire: 100, Fixed: []Fixed{{4096, 4096, 900}}})
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
@@ -64,10 +65,12 @@ func TestNothingIsWrittenAfterClose(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	text, counts := b.String(), w.Counts()
 	w.RunSample(&engine.Run{}, &[engine.NumSearch]engine.Outcome{})
 	w.ColumnSample(&engine.Column{}, &[engine.NumSqueeze]engine.Outcome{})
 	w.Epoch(Epoch{})
+
 	if err := w.Close(); err != nil || b.String() != text || w.Counts() != counts {
 		t.Errorf("error %v, counts %+v, trace:\n%s", err, w.Counts(), &b)
 	}
@@ -108,6 +111,7 @@ func TestReadRefuses(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}
+
 	cut := good[:strings.LastIndex(strings.TrimSpace(good), "\n")+1]
 	if got, err := Read(strings.NewReader(cut)); err != nil || got.Complete || len(got.Runs) != 2 {
 		t.Errorf("cut off: %v", err)
@@ -116,6 +120,7 @@ func TestReadRefuses(t *testing.T) {
 
 func FuzzRead(f *testing.F) {
 	f.Add(fill(f, 2, 0))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		got, err := Read(bytes.NewReader(b))
 		if err != nil {
@@ -129,7 +134,8 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// The estimate of the first copy is optional, and a reader that takes only the first object of each line sees nothing new.
+// The estimate of the first copy is optional, and a reader that takes only the first object of each
+// line sees nothing new.
 func TestFirstCopy(t *testing.T) {
 	const earlier = `{"end":{"dropped":0}}`
 	for _, want := range []*FirstCopy{nil, {Data: 3 << 40, Wire: 1 << 40}} {
@@ -144,6 +150,7 @@ func TestFirstCopy(t *testing.T) {
 		if !bytes.Contains(b.Bytes(), []byte("\n"+earlier)) {
 			t.Errorf("the last line does not begin with %s:\n%s", earlier, &b)
 		}
+
 		got, err := Read(&b)
 		if err != nil || !got.Complete || !reflect.DeepEqual(got.FirstCopy, want) {
 			t.Errorf("got %+v, %v; want %+v", got, err, want)

@@ -9,13 +9,15 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// reserve sets aside 1/reserve of the size limit for epoch lines and the end line. Decisions cannot use that space.
+// reserve sets aside 1/reserve of the size limit for epoch lines and the end line. Decisions cannot
+// use that space.
 const reserve = 16
 
 // endBytes is the space reserved for the end line.
 const endBytes = 128
 
-// Writer writes a trace, dropping lines that would exceed its size limit. It is safe for concurrent use.
+// Writer writes a trace, dropping lines that would exceed its size limit. It is safe for concurrent
+// use.
 type Writer struct {
 	mu      sync.Mutex
 	out     io.Writer
@@ -46,20 +48,24 @@ func NewWriter(out io.Writer, limit int64) *Writer {
 	return w
 }
 
-// write appends a line if at least kept bytes of the limit remain afterwards, and reports whether it did.
+// write appends a line if at least kept bytes of the limit remain afterwards, and reports whether
+// it did.
 func (w *Writer) write(l line, kept int64) bool {
 	if w.closed || w.err != nil {
 		return false
 	}
+
 	b, err := l.marshal()
 	if err != nil {
 		w.err = err
 		return false
 	}
+
 	if int64(len(b)+1) > w.left-kept {
 		w.dropped++
 		return false
 	}
+
 	n, err := w.out.Write(append(b, '\n'))
 	w.left -= int64(n)
 	w.counts.Bytes += int64(n)
@@ -127,8 +133,8 @@ func (w *Writer) Counts() Counts {
 	return c
 }
 
-// Close writes the end line. Later records, which come from an epoch that is still being packaged, are ignored. Close does not close the
-// underlying io.Writer.
+// Close writes the end line. Later records, which come from an epoch that is still being packaged,
+// are ignored. Close does not close the underlying io.Writer.
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

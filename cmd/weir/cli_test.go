@@ -41,8 +41,14 @@ func scriptParams() testscript.Params {
 			e.Setenv("HOME", e.WorkDir)
 			return nil
 		},
-		Cmds: map[string]func(*testscript.TestScript, bool, []string){"exits": exits, "ready": ready, "opening": opening,
-			"jsonhas": jsonHas, "where": where, "tells": tells},
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){
+			"exits":   exits,
+			"ready":   ready,
+			"opening": opening,
+			"jsonhas": jsonHas,
+			"where":   where,
+			"tells":   tells,
+		},
 	}
 }
 
@@ -61,7 +67,8 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// ready DIR waits until a daemon in the background has written its addresses below DIR and has finished starting.
+// ready DIR waits until a daemon in the background has written its addresses below DIR and has
+// finished starting.
 func ready(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: ready DIR")
@@ -76,7 +83,8 @@ func ready(ts *testscript.TestScript, neg bool, args []string) {
 	})
 }
 
-// opening DIR GROUP waits until a gateway in the background lists GROUP, which may still be starting.
+// opening DIR GROUP waits until a gateway in the background lists GROUP, which may still be
+// starting.
 func opening(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: opening DIR GROUP")
@@ -90,7 +98,8 @@ func opening(ts *testscript.TestScript, neg bool, args []string) {
 	})
 }
 
-// jsonHas FIELD checks that the latest standard output is a JSON object, or a list of them, with FIELD.
+// jsonHas FIELD checks that the latest standard output is a JSON object, or a list of them, with
+// FIELD.
 func jsonHas(ts *testscript.TestScript, neg bool, args []string) {
 	var v any
 	if err := json.Unmarshal([]byte(ts.ReadFile("stdout")), &v); err != nil {
@@ -107,8 +116,12 @@ func jsonHas(ts *testscript.TestScript, neg bool, args []string) {
 
 func TestExitCodes(t *testing.T) {
 	for err, want := range map[error]int{
-		nil: exit.OK, api.ErrTimeout: exit.Timeout, api.ErrDiffers: exit.Differs, api.ErrNotFound: exit.NotFound,
-		fmt.Errorf("x: %w", api.ErrConflict): exit.Conflict, os.ErrClosed: exit.Failed,
+		nil:                                      exit.OK,
+		api.ErrTimeout:                           exit.Timeout,
+		api.ErrDiffers:                           exit.Differs,
+		api.ErrNotFound:                          exit.NotFound,
+		fmt.Errorf("x: %w", api.ErrConflict):     exit.Conflict,
+		os.ErrClosed:                             exit.Failed,
 		error(api.ProblemOf(api.ErrUnavailable)): exit.Unavailable,
 	} {
 		if got := exit.Code(err); got != want {
@@ -131,6 +144,7 @@ func TestHelp(t *testing.T) {
 			}
 		}
 	}
+
 	if code := run([]string{"--help"}, &out, &out); code != exit.OK || !strings.Contains(out.String(), "Exit codes:") {
 		t.Errorf("--help exits with %d: %s", code, &out)
 	}

@@ -56,6 +56,7 @@ func TestEveryCallHasACommand(t *testing.T) {
 		}
 		return text
 	}
+
 	commands := source("*.go") + source("internal/*/*.go") + source("../../admin/workflow/*.go") + source("../../appliance/transfer/export/*.go") +
 		source("../../appliance/protect/remote/*.go") + source("../../appliance/protect/server/*.go")
 	used := commands
@@ -64,6 +65,7 @@ func TestEveryCallHasACommand(t *testing.T) {
 			used += m[0]
 		}
 	}
+
 	for _, c := range calls.All() {
 		name := "calls." + strings.ToUpper(c.ID[:1]) + c.ID[1:]
 		if made := strings.Contains(used, name+",") || strings.Contains(used, name+"."); made == slices.Contains(withoutCommand, c.ID) {

@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// where DIR NAME sets the variable NAME to the admin address that the daemon recorded in the data directory DIR.
+// where DIR NAME sets the variable NAME to the admin address that the daemon recorded in the data
+// directory DIR.
 func where(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: where DIR NAME")

@@ -17,6 +17,7 @@ func TestDoctorCommand(t *testing.T) {
 	if err := os.Chmod(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	var out, errOut bytes.Buffer
 	code := run([]string{"doctor", "--json", "--data", dir}, &out, &errOut)
 	var found []doctor.Finding
@@ -29,14 +30,17 @@ func TestDoctorCommand(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "x.key"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	out.Reset()
 	if code := run([]string{"doctor", "--data", dir}, &out, &errOut); code != exit.Failed || !strings.Contains(out.String(), "chmod 600") {
 		t.Errorf("a key that others can read: exit code %d\n%s", code, out.String())
 	}
+
 	bad := filepath.Join(dir, "weir.yaml")
 	if err := os.WriteFile(bad, []byte("data: /x\nepocs: 1s\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	errOut.Reset()
 	if code := run([]string{"doctor", "--config", bad}, &out, &errOut); code != exit.Usage || !strings.Contains(errOut.String(), "line 2") {
 		t.Errorf("an unknown key: exit code %d\n%s", code, errOut.String())

@@ -27,7 +27,8 @@ func errorText(err error) string {
 	return cause + indent("\n"+advice)
 }
 
-// splitAdvice returns the text of err without its advice, and the advice. If text follows the advice, the advice stays in the cause.
+// splitAdvice returns the text of err without its advice, and the advice. If text follows the
+// advice, the advice stays in the cause.
 func splitAdvice(err error) (cause, advice string) {
 	text, advice := err.Error(), api.ProblemOf(err).Action
 	if !includesAdvice(err) {
@@ -41,7 +42,8 @@ func splitAdvice(err error) (cause, advice string) {
 	return text, ""
 }
 
-// includesAdvice reports whether the text of err includes its advice, as that of a daemon's reply does.
+// includesAdvice reports whether the text of err includes its advice, as that of a daemon's reply
+// does.
 func includesAdvice(err error) bool { return errors.As(err, new(*api.Problem)) }
 
 // indent indents every line of text but the first.

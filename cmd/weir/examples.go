@@ -10,7 +10,8 @@ import (
 //go:embed examples.txt
 var examples string
 
-// lifeExamples replicate a volume, and then follow a machine from its protection to its return after a failover.
+// lifeExamples replicate a volume, and then follow a machine from its protection to its return
+// after a failover.
 const lifeExamples = `  weir setup standby                    # on the standby host; prints TOKEN
   weir setup source TOKEN               # on the gateway, or each host with VMs
   weir volume create web 20G --protect  # prints the steps for a host
@@ -27,12 +28,13 @@ const lifeExamples = `  weir setup standby                    # on the standby h
 // groupExamples is the number of examples in the help of a command that only groups other commands.
 const groupExamples = 3
 
-// examplesOf returns the examples that c declares. Without any, it returns the lines of examples.txt that run c, or else the first
-// ones that run a command below it.
+// examplesOf returns the examples that c declares. Without any, it returns the lines of
+// examples.txt that run c, or else the first ones that run a command below it.
 func examplesOf(c *cobra.Command) string {
 	if c.Example != "" {
 		return c.Example
 	}
+
 	var own, below []string
 	for line := range strings.SplitSeq(examples, "\n") {
 		if !strings.HasPrefix(line+" ", c.CommandPath()+" ") {
@@ -44,6 +46,7 @@ func examplesOf(c *cobra.Command) string {
 			below = append(below, "  "+line)
 		}
 	}
+
 	if len(own) == 0 {
 		own = below
 	}

@@ -16,7 +16,8 @@ var (
 	shellWord      = regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`)
 )
 
-// TestExamples checks that the help of every command has an example, and that weir accepts its flags and arguments.
+// TestExamples checks that the help of every command has an example, and that weir accepts its
+// flags and arguments.
 func TestExamples(t *testing.T) {
 	lines := map[string]bool{}
 	var walk func(*cobra.Command)
@@ -24,23 +25,29 @@ func TestExamples(t *testing.T) {
 		if c.Name() == "completion" || c.Name() == "help" { // cobra's own
 			return
 		}
+
 		var help strings.Builder
 		c.SetOut(&help)
 		_ = c.Help()
+
 		if c.Example == "" || !strings.Contains(help.String(), c.Example) {
 			t.Errorf("%s has no example; add one to examples.txt", c.CommandPath())
 		}
+
 		for line := range strings.Lines(c.Example) {
 			lines[strings.TrimSpace(line)] = true
 		}
+
 		for _, sub := range c.Commands() {
 			walk(sub)
 		}
 	}
+
 	walk(newRoot(io.Discard, io.Discard))
 	for line := range strings.SplitSeq(examples, "\n") {
 		lines[line] = true
 	}
+
 	for line := range lines {
 		if err := parseExample(line); err != nil {
 			t.Errorf("%s: %v", line, err)
@@ -54,9 +61,11 @@ func parseExample(line string) error {
 	if len(words) == 0 || words[0] != "weir" {
 		return nil // a comment, or another program
 	}
+
 	for i, w := range words {
 		words[i] = strings.Trim(w, `"'`)
 	}
+
 	c, rest, err := newRoot(io.Discard, io.Discard).Find(words[1:])
 	if err == nil {
 		err = c.ParseFlags(rest)

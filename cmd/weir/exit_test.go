@@ -18,7 +18,8 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
-// answering starts a fake daemon that answers every request with v, or with a problem if v is an error.
+// answering starts a fake daemon that answers every request with v, or with a problem if v is an
+// error.
 func answering(t *testing.T, v any) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -58,7 +59,11 @@ func TestExitCodesOverTheWire(t *testing.T) {
 // The exit code of weir status --check reports the health.
 func TestExitCodeOfHealth(t *testing.T) {
 	for state, want := range map[string]int{
-		api.HealthOK: exit.OK, api.HealthStarting: exit.Unhealthy, api.HealthDegraded: exit.Unhealthy, api.HealthFailed: exit.Unhealthy, api.HealthStopping: exit.Unhealthy,
+		api.HealthOK:       exit.OK,
+		api.HealthStarting: exit.Unhealthy,
+		api.HealthDegraded: exit.Unhealthy,
+		api.HealthFailed:   exit.Unhealthy,
+		api.HealthStopping: exit.Unhealthy,
 	} {
 		for flags, want := range map[string]int{"": exit.OK, "--check": want, "--check --json": want} {
 			var out, errOut bytes.Buffer
@@ -76,6 +81,7 @@ func TestExitCodesAreDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for code := exit.OK; code <= exit.Interrupted; code++ {
 		if code > exit.Unhealthy && code < exit.Interrupted {
 			continue
@@ -89,11 +95,17 @@ func TestExitCodesAreDocumented(t *testing.T) {
 	}
 }
 
-// With --json, an error goes to the standard error in the API's problem format. That includes usage errors.
+// With --json, an error goes to the standard error in the API's problem format. That includes usage
+// errors.
 func TestErrorsAsJSON(t *testing.T) {
 	for command, want := range map[string]api.Problem{
-		"volume show v --json": {Type: "urn:weir:problem:not-found", Status: 404, Detail: "not found: because", Action: "look"},
-		"volume show --json":   {Type: "urn:weir:problem:invalid", Status: 400},
+		"volume show v --json": {
+			Type:   "urn:weir:problem:not-found",
+			Status: 404,
+			Detail: "not found: because",
+			Action: "look",
+		},
+		"volume show --json": {Type: "urn:weir:problem:invalid", Status: 400},
 	} {
 		var out, errOut bytes.Buffer
 		daemon := answering(t, api.Advise(fmt.Errorf("%w: because", api.ErrNotFound), "look"))
@@ -153,14 +165,17 @@ func TestInterrupt(t *testing.T) {
 			cancel(errors.New("interrupt signal received"))
 			<-done
 		}))
+
 		var out bytes.Buffer
 		code := execute(ctx, append(strings.Fields(command), "--admin", daemon.URL), &out, &out)
 		if code != exit.Interrupted || !strings.Contains(out.String(), want) || strings.Contains(out.String(), "timed out") {
 			t.Errorf("weir %s: exit code %d, output %q; want %d and %q", command, code, &out, exit.Interrupted, want)
 		}
+
 		close(done)
 		daemon.Close()
 	}
+
 	root := newRoot(io.Discard, io.Discard)
 	for path := range cli.AfterInterrupt {
 		if c, _, _ := root.Find(strings.Fields(path)[1:]); c.CommandPath() != path {

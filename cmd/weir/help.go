@@ -9,13 +9,15 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
-// tuningTask is the heading of the commands that few users need. The first help screen gives only their names.
+// tuningTask is the heading of the commands that few users need. The first help screen gives only
+// their names.
 const tuningTask = "Measure and tune"
 
 const manualHelp = `The manual is under "Manual" in the web interface, by default at http://127.0.0.1:8480/manual/.
 The Debian package also installs it: start with /usr/share/doc/weir/guide.md.`
 
-// unlisted has the commands that the help and the completion omit. They work, and have their own help and man pages.
+// unlisted has the commands that the help and the completion omit. They work, and have their own
+// help and man pages.
 var unlisted = []string{
 	// The appliance's services run these.
 	"appliance confirm", "appliance console", "appliance setup", "appliance system", "appliance welcome",
@@ -32,7 +34,8 @@ func hideUnlisted(root *cobra.Command) {
 	}
 }
 
-// setHelp gives weir itself its own help screen, and adds the examples to the help of all other commands.
+// setHelp gives weir itself its own help screen, and adds the examples to the help of all other
+// commands.
 func setHelp(root *cobra.Command) {
 	standard := root.HelpFunc()
 	root.SetHelpFunc(func(c *cobra.Command, args []string) {
@@ -48,6 +51,7 @@ func setHelp(root *cobra.Command) {
 func printRootHelp(root *cobra.Command) {
 	w := root.OutOrStdout()
 	fmt.Fprintf(w, "%s\n\nUsage:\n  weir COMMAND [flags]\n\nExamples:\n%s\n", root.Long, root.Example)
+
 	for _, task := range tasksOf(root) {
 		var names, lines []string
 		for _, c := range task.commands {
@@ -57,12 +61,14 @@ func printRootHelp(root *cobra.Command) {
 			names = append(names, c.Name())
 			lines = append(lines, fmt.Sprintf("  %-*s %s", c.NamePadding(), c.Name(), c.Short))
 		}
+
 		if task.title == tuningTask {
 			fmt.Fprintf(w, "\n%s: %s\n", task.title, strings.Join(names, ", "))
 		} else {
 			fmt.Fprintf(w, "\n%s:\n%s\n", task.title, strings.Join(lines, "\n"))
 		}
 	}
+
 	fmt.Fprintf(w, "\n%s\n\nUse \"weir COMMAND --help\" for more information about a command.\n%s\n", exit.Help, manualHelp)
 }
 

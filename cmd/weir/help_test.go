@@ -13,29 +13,34 @@ import (
 func TestFirstHelpScreen(t *testing.T) {
 	var out strings.Builder
 	run([]string{"--help"}, &out, &out)
+
 	wanted := []string{api.ManualPath, "--standby", "\nMeasure and tune: bench, explain, plan, trace, train\n"}
 	for _, c := range newRoot(io.Discard, io.Discard).Commands() {
 		if c.GroupID != tuningTask && !c.Hidden {
 			wanted = append(wanted, "\n  "+c.Name()+" ")
 		}
 	}
+
 	for _, want := range wanted {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the help lacks %q:\n%s", want, &out)
 		}
 	}
+
 	if name := manPagesCommand().Name(); strings.Contains(out.String(), name) {
 		t.Errorf("the help shows the internal command %s", name)
 	}
 }
 
-// TestUnlistedCommands checks that an unlisted command has its own help, but does not appear in that of its parent.
+// TestUnlistedCommands checks that an unlisted command has its own help, but does not appear in
+// that of its parent.
 func TestUnlistedCommands(t *testing.T) {
 	help := func(words []string) string {
 		var out strings.Builder
 		run(slices.Concat(words, []string{"--help"}), &out, &out)
 		return out.String()
 	}
+
 	for _, path := range unlisted {
 		words := strings.Fields(path)
 		if own := help(words); !strings.Contains(own, "Usage:\n  weir "+path) {

@@ -40,6 +40,7 @@ func TestJSONScriptHasEveryCommand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	root, covered := newRoot(io.Discard, io.Discard), map[*cobra.Command]bool{}
 	for line := range strings.Lines(string(script)) {
 		if words := strings.Fields(line); slices.Contains(words, "--json") && words[0] != "#" {
@@ -48,6 +49,7 @@ func TestJSONScriptHasEveryCommand(t *testing.T) {
 			covered[c] = true
 		}
 	}
+
 	var walk func(*cobra.Command)
 	walk = func(c *cobra.Command) {
 		if c.Flag("json") != nil && !c.HasSubCommands() && !covered[c] {
@@ -57,10 +59,12 @@ func TestJSONScriptHasEveryCommand(t *testing.T) {
 			walk(sub)
 		}
 	}
+
 	walk(root)
 }
 
-// printsJSON is the script command "json args...". weir must succeed and print exactly one JSON object or list.
+// printsJSON is the script command "json args...". weir must succeed and print exactly one JSON
+// object or list.
 func printsJSON(ts *testscript.TestScript, neg bool, args []string) {
 	exits(ts, neg, append([]string{"0"}, args...))
 	if out := ts.ReadFile("stdout"); !json.Valid([]byte(out)) || !strings.ContainsAny(out[:1], "{[") {
@@ -68,7 +72,8 @@ func printsJSON(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// printsJSONError is the script command "jsonerror args...". weir must fail, and print only a problem on the standard error.
+// printsJSONError is the script command "jsonerror args...". weir must fail, and print only a
+// problem on the standard error.
 func printsJSONError(ts *testscript.TestScript, _ bool, args []string) {
 	var p api.Problem
 	if ts.Exec("weir", args...) == nil || ts.ReadFile("stdout") != "" || json.Unmarshal([]byte(ts.ReadFile("stderr")), &p) != nil || p.Detail == "" {
@@ -76,7 +81,8 @@ func printsJSONError(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// jsonField is the script command "field VARIABLE STEP...". It stores a value from the last output. Each step is a key or an index.
+// jsonField is the script command "field VARIABLE STEP...". It stores a value from the last output.
+// Each step is a key or an index.
 func jsonField(ts *testscript.TestScript, _ bool, args []string) {
 	value := json.RawMessage(ts.ReadFile("stdout"))
 	for _, step := range args[1:] {
@@ -90,12 +96,14 @@ func jsonField(ts *testscript.TestScript, _ bool, args []string) {
 			ts.Check(fmt.Errorf("no %q in %s", step, value))
 		}
 	}
+
 	var text string
 	ts.Check(json.Unmarshal(value, &text))
 	ts.Setenv(args[0], text)
 }
 
-// TestRemainingCommandsPrintJSON covers commands that fail in the script, because it lacks a bucket, more nodes, a long job or a pair.
+// TestRemainingCommandsPrintJSON covers commands that fail in the script, because it lacks a
+// bucket, more nodes, a long job or a pair.
 func TestRemainingCommandsPrintJSON(t *testing.T) {
 	daemon := answering(t, api.Status{Store: &api.Store{Bucket: &api.Bucket{}}})
 	for _, command := range []string{"cluster bucket", "cluster transfer p2", "cluster remove p2", "cluster replace p2", "job cancel 1", "pin release 1",

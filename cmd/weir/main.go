@@ -41,7 +41,8 @@ func main() {
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// run executes one command line. The first SIGINT or SIGTERM cancels the command's context, and the second ends the process.
+// run executes one command line. The first SIGINT or SIGTERM cancels the command's context, and the
+// second ends the process.
 func run(args []string, out, errOut io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
@@ -52,7 +53,8 @@ func run(args []string, out, errOut io.Writer) int {
 	return execute(ctx, args, out, errOut)
 }
 
-// execute executes one command line and returns its exit code. Canceling ctx interrupts the command.
+// execute executes one command line and returns its exit code. Canceling ctx interrupts the
+// command.
 func execute(ctx context.Context, args []string, out, errOut io.Writer) int {
 	root := newRoot(out, errOut)
 	root.AddCommand(manPagesCommand())
@@ -93,9 +95,11 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
+
 	root.SetOut(out)
 	root.SetErr(errOut)
 	root.SetFlagErrorFunc(cli.FlagError)
+
 	add := func(task string, cmds ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: task, Title: task + ":"})
 		for _, c := range cmds {
@@ -103,6 +107,7 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
+
 	add("Protect and recover machines", setup.Command(), protect.Command(), recovery.MachineCommand(), status.Command(), points.SnapshotCommand(),
 		restore.Command(), recovery.PlansCommand(), recovery.DrillCommand(), recovery.FailoverCommand(), recovery.FailbackCommand(), standby.SeedCommand())
 	add("Run Weir", daemon.DemoCommand(), daemon.UpCommand(), daemon.GatewayCommand(), daemon.ProviderCommand())
@@ -123,7 +128,8 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 	return root
 }
 
-// writesDataDir reports whether the arguments start a daemon, or a command that works in the data directory of a stopped node.
+// writesDataDir reports whether the arguments start a daemon, or a command that works in the data
+// directory of a stopped node.
 func writesDataDir(args []string) bool {
 	c, _, _ := newRoot(io.Discard, io.Discard).Find(args) // run reports invalid arguments
 	for c.HasParent() && c.Parent().HasParent() {

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
-// manPagesCommand returns the hidden command with which the package's build writes the man pages. It is not a stable interface.
-// cobra's own generator would link two more modules.
+// manPagesCommand returns the hidden command with which the package's build writes the man pages.
+// It is not a stable interface. cobra's own generator would link two more modules.
 func manPagesCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    "__man DIR DATE",
@@ -25,10 +25,12 @@ func manPagesCommand() *cobra.Command {
 	}
 }
 
-// writeManPages writes weir.1, and one page for each top-level command, which also describes its subcommands.
+// writeManPages writes weir.1, and one page for each top-level command, which also describes its
+// subcommands.
 func writeManPages(root *cobra.Command, dir, date string) error {
 	index := newManPage(root, date)
 	index.macro("SH", "COMMANDS")
+
 	for _, task := range tasksOf(root) {
 		index.macro("SS", task.title)
 		for _, c := range task.commands {
@@ -41,6 +43,7 @@ func writeManPages(root *cobra.Command, dir, date string) error {
 			index.item(page.name+"(1)", c.Short)
 		}
 	}
+
 	index.section("EXIT STATUS", exit.Help)
 	index.section("SEE ALSO", manualHelp)
 	return index.save(dir)
@@ -52,7 +55,8 @@ type manPage struct {
 	source strings.Builder
 }
 
-// roffEscaper keeps characters from being interpreted, or replaced with typographic ones that cannot be pasted into a shell.
+// roffEscaper keeps characters from being interpreted, or replaced with typographic ones that
+// cannot be pasted into a shell.
 var roffEscaper = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, `"`, `\(dq`, "`", `\(ga`, "~", `\(ti`, "^", `\(ha`)
 
 // newManPage starts a page with the description of c itself.
@@ -80,12 +84,14 @@ func (p *manPage) describe(c *cobra.Command, heading func(title string)) {
 	if c.HasAvailableSubCommands() {
 		p.text("\n" + c.CommandPath() + " COMMAND [flags]")
 	}
+
 	heading("Description")
 	p.text(cmp.Or(c.Long, c.Short+"."))
 	if c.HasAvailableLocalFlags() {
 		heading("Options")
 		c.LocalFlags().VisitAll(p.flag)
 	}
+
 	if lines := examplesOf(c); lines != "" {
 		heading("Examples")
 		p.text(lines)

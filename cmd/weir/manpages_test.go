@@ -16,7 +16,8 @@ import (
 
 func withoutSpace(text string) string { return strings.Join(strings.Fields(text), "") }
 
-// formatManPage returns the text that groff displays for a page, without white space. A warning fails the test.
+// formatManPage returns the text that groff displays for a page, without white space. A warning
+// fails the test.
 func formatManPage(t *testing.T, path string) string {
 	t.Helper()
 	var warnings strings.Builder
@@ -29,7 +30,8 @@ func formatManPage(t *testing.T, path string) string {
 	return withoutSpace(string(out))
 }
 
-// TestManPages checks that the formatted pages contain the usage, description, flags and examples of every command unchanged.
+// TestManPages checks that the formatted pages contain the usage, description, flags and examples
+// of every command unchanged.
 //
 //weir:full-only
 func TestManPages(t *testing.T) {
@@ -38,6 +40,7 @@ func TestManPages(t *testing.T) {
 	if code := run([]string{"__man", dir, "2026-01-01"}, t.Output(), t.Output()); code != exit.OK {
 		t.Fatalf("exit code %d", code)
 	}
+
 	var check func(c *cobra.Command, page string)
 	check = func(c *cobra.Command, page string) {
 		for _, want := range []string{c.UseLine(), cmp.Or(c.Long, c.Short), c.LocalFlags().FlagUsages(), examplesOf(c)} {
@@ -49,6 +52,7 @@ func TestManPages(t *testing.T) {
 			check(sub, page)
 		}
 	}
+
 	index := formatManPage(t, filepath.Join(dir, "weir.1"))
 	for _, c := range newRoot(io.Discard, io.Discard).Commands() {
 		if !strings.Contains(index, "weir-"+c.Name()+"(1)") {

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/admin/noshell"
 )
 
-// An appliance tells its owner to run some commands from another computer. Each of those that a page, an alert or an error mentions must
-// be able to reach a remote daemon.
+// An appliance tells its owner to run some commands from another computer. Each of those that a
+// page, an alert or an error mentions must be able to reach a remote daemon.
 func TestAdvisedCommandsWorkWithAnAppliance(t *testing.T) {
 	root := newRoot(io.Discard, io.Discard)
 	mention := regexp.MustCompile(`(?m)^\s*//.*|\bweir(?: [a-z][a-z-]*){1,3}`)
@@ -23,6 +23,7 @@ func TestAdvisedCommandsWorkWithAnAppliance(t *testing.T) {
 		if err != nil || !(isSource || strings.HasSuffix(path, ".html")) {
 			return err
 		}
+
 		text, err := os.ReadFile(path)
 		for _, command := range mention.FindAllString(string(text), -1) {
 			if !noshell.IsRemote(command) {
@@ -37,13 +38,16 @@ func TestAdvisedCommandsWorkWithAnAppliance(t *testing.T) {
 				t.Errorf("%s mentions %s, which needs a shell on the appliance; add its replacement to package noshell", path, c.CommandPath())
 			}
 		}
+
 		return err
 	}
+
 	for _, dir := range []string{"admin", "appliance/internal", "appliance/pair", "appliance/recovery"} {
 		if err := filepath.WalkDir(filepath.Join("../..", dir), check); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if t.Logf("%d mentions", checked); checked < 100 {
 		t.Error("too few commands were found")
 	}

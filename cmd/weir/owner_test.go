@@ -20,9 +20,11 @@ func TestFilesBelongToTheDirectorysOwner(t *testing.T) {
 	const nobody = 65534
 	dir := t.TempDir()
 	t.Chdir(dir)
+
 	if err := errors.Join(os.Chmod(dir, 0o755), os.Chmod(filepath.Dir(dir), 0o755)); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct{ owned, command string }{
 		{"first", "cluster init --data first --name p1"},
 		{"issued", "cert issue --ca first/certs --out issued/certs --role gateway --name gw"},
@@ -34,6 +36,7 @@ func TestFilesBelongToTheDirectorysOwner(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		var out bytes.Buffer
 		if code := run(strings.Fields(c.command), &out, &out); code != exit.OK {
 			t.Fatalf("weir %s: exit code %d: %s", c.command, code, &out)
@@ -41,6 +44,7 @@ func TestFilesBelongToTheDirectorysOwner(t *testing.T) {
 		if c.owned == "" {
 			continue
 		}
+
 		keys := 0
 		err := filepath.Walk(c.owned, func(path string, info fs.FileInfo, err error) error {
 			if err == nil && info.Sys().(*syscall.Stat_t).Uid != nobody {

@@ -18,9 +18,11 @@ func TestAlertAddMail(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var server sync.WaitGroup
 	var received string
 	server.Go(func() { received = receiveMail(l) })
+
 	t.Cleanup(func() {
 		_ = l.Close()
 		server.Wait()
@@ -30,6 +32,7 @@ func TestAlertAddMail(t *testing.T) {
 			}
 		}
 	})
+
 	p := scriptParams()
 	p.Files = []string{"testdata/mail/add.txtar"}
 	setUp := p.Setup
@@ -37,17 +40,21 @@ func TestAlertAddMail(t *testing.T) {
 		e.Setenv("MAIL_SERVER", l.Addr().String())
 		return setUp(e)
 	}
+
 	testscript.Run(t, p)
 }
 
-// receiveMail serves one SMTP connection, and returns the commands and the message that the client has sent.
+// receiveMail serves one SMTP connection, and returns the commands and the message that the client
+// has sent.
 func receiveMail(l net.Listener) (received string) {
 	conn, err := l.Accept()
 	if err != nil {
 		return ""
 	}
+
 	c := textproto.NewConn(conn)
 	defer c.Close()
+
 	for reply := "220 ready"; c.PrintfLine("%s", reply) == nil; {
 		line, err := c.ReadLine()
 		if err != nil {
@@ -61,5 +68,6 @@ func receiveMail(l net.Listener) (received string) {
 			received += string(message)
 		}
 	}
+
 	return received
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
-// Scripts written against any release keep working: each of its commands still exists, with each of its flags. A list has one line
-// for each command, with the flags that its help shows.
+// Scripts written against any release keep working: each of its commands still exists, with each of
+// its flags. A list has one line for each command, with the flags that its help shows.
 func TestReleasedCommands(t *testing.T) {
 	lists, err := filepath.Glob("testdata/commands-*.list")
 	if err != nil || len(lists) == 0 {
@@ -30,6 +30,7 @@ func checkReleasedCommands(t *testing.T, list string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	root := newRoot(io.Discard, io.Discard)
 	for line := range strings.Lines(string(released)) {
 		name, flags, _ := strings.Cut(line, ":")
@@ -38,6 +39,7 @@ func checkReleasedCommands(t *testing.T, list string) {
 			t.Errorf("weir %s is gone: %v", name, err)
 			continue
 		}
+
 		c.Flags().AddFlagSet(c.InheritedFlags())
 		for _, flag := range strings.Fields(flags) {
 			if long, ok := strings.CutPrefix(flag, "--"); ok && c.Flag(long) == nil || !ok && c.Flags().ShorthandLookup(flag[1:]) == nil {
@@ -47,12 +49,14 @@ func checkReleasedCommands(t *testing.T, list string) {
 	}
 }
 
-// Scripts parse the output of weir version, so its shape and its JSON fields are those of the releases.
+// Scripts parse the output of weir version, so its shape and its JSON fields are those of the
+// releases.
 func TestReleasedVersionOutput(t *testing.T) {
 	var text, asJSON bytes.Buffer
 	if run([]string{"version"}, &text, io.Discard) != exit.OK || run([]string{"version", "--json"}, &asJSON, io.Discard) != exit.OK {
 		t.Fatal("weir version failed")
 	}
+
 	var fields map[string]string
 	if err := json.Unmarshal(asJSON.Bytes(), &fields); err != nil {
 		t.Fatal(err)

@@ -26,7 +26,8 @@ func waitFor(ts *testscript.TestScript, path string) {
 	})
 }
 
-// tells PATTERN CODE args... repeats exits until the output matches: the daemon may not know a reason yet.
+// tells PATTERN CODE args... repeats exits until the output matches: the daemon may not know a
+// reason yet.
 func tells(ts *testscript.TestScript, neg bool, args []string) {
 	want := regexp.MustCompile(args[0])
 	eventually(ts, func() error {

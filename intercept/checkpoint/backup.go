@@ -22,9 +22,10 @@ const (
 	offMarkSynced = 32
 )
 
-// backup is a second file with the newest checkpoint, and with a sequence number up to which the log was synced. Everything
-// in it was durable elsewhere before it was written. The file therefore needs no sync of its own, and errors can be ignored:
-// if it is missing, torn or out of date, only redundancy is lost. It is safe for concurrent use.
+// backup is a second file with the newest checkpoint, and with a sequence number up to which the
+// log was synced. Everything in it was durable elsewhere before it was written. The file therefore
+// needs no sync of its own, and errors can be ignored: if it is missing, torn or out of date, only
+// redundancy is lost. It is safe for concurrent use.
 type backup struct {
 	fs   vfs.FS
 	name string
@@ -34,13 +35,15 @@ type backup struct {
 	synced ident.Seq // in the sync mark that this process wrote last
 }
 
-// read returns the copy of the checkpoint, which is nil if there is no valid one, and the sync mark.
+// read returns the copy of the checkpoint, which is nil if there is no valid one, and the sync
+// mark.
 func (b *backup) read() (s *State, group ident.GroupID, synced ident.Seq) {
 	f, err := b.fs.Open(b.name)
 	if err != nil {
 		return nil, group, 0
 	}
 	defer f.Close()
+
 	mark := make([]byte, syncMarkBytes)
 	if n, _ := f.ReadAt(mark, 0); n == len(mark) {
 		group, synced = decodeSyncMark(mark)
@@ -65,9 +68,11 @@ func decodeSyncMark(b []byte) (group ident.GroupID, synced ident.Seq) {
 func (b *backup) writeSyncMark(group ident.GroupID, synced ident.Seq) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if synced <= b.synced {
 		return
 	}
+
 	b.synced = synced
 	mark, le := make([]byte, syncMarkBytes), binary.LittleEndian
 	copy(mark, syncMarkMagic)
@@ -84,7 +89,8 @@ func (b *backup) writeSlot(slot []byte) {
 	b.writeLocked(slot, BackupSlotOffset)
 }
 
-// writeLocked removes the file if it cannot be written, so that it does not fall further and further behind.
+// writeLocked removes the file if it cannot be written, so that it does not fall further and
+// further behind.
 func (b *backup) writeLocked(p []byte, off int64) {
 	if b.file == nil {
 		f, err := b.fs.Open(b.name)
@@ -97,6 +103,7 @@ func (b *backup) writeLocked(p []byte, off int64) {
 		}
 		b.file = f
 	}
+
 	if _, err := b.file.WriteAt(p, off); err != nil {
 		b.file.Close()
 		b.file, b.synced = nil, 0

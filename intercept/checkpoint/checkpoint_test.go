@@ -27,17 +27,32 @@ func TestSpecification(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := map[string]int{"Version": Version, "SlotBytes": SlotBytes, "HeaderBytes": HeaderBytes,
-		"VolumesMax": VolumesMax, "NameBytesMax": NameBytesMax, "ShadowsMax": ShadowsMax}
+
+	want := map[string]int{
+		"Version":      Version,
+		"SlotBytes":    SlotBytes,
+		"HeaderBytes":  HeaderBytes,
+		"VolumesMax":   VolumesMax,
+		"NameBytesMax": NameBytesMax,
+		"ShadowsMax":   ShadowsMax,
+	}
+
 	if !maps.Equal(got, want) {
 		t.Errorf("the specification says %v, the code %v", got, want)
 	}
+
 	layout, err := spec.Layout(specFile, "Slot")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, off := range map[string]int{"version": offVersion, "CRC-32C": offCRC, "generation": offGeneration,
-		"length": offLength, "content": HeaderBytes} {
+
+	for name, off := range map[string]int{
+		"version":    offVersion,
+		"CRC-32C":    offCRC,
+		"generation": offGeneration,
+		"length":     offLength,
+		"content":    HeaderBytes,
+	} {
 		if layout[name].Off != off {
 			t.Errorf("%s is at %d in the code, specification: %+v", name, off, layout[name])
 		}
@@ -47,21 +62,46 @@ func TestSpecification(t *testing.T) {
 // full returns a state in which every field is set.
 func full() State {
 	id := ident.VolumeID{UUID: ident.NewUUID()}
-	p := ident.Point{Group: ident.GroupID{UUID: ident.NewUUID()}, Timeline: ident.Timeline{UUID: ident.NewUUID()}, End: 9}
+	p := ident.Point{
+		Group:    ident.GroupID{UUID: ident.NewUUID()},
+		Timeline: ident.Timeline{UUID: ident.NewUUID()},
+		End:      9,
+	}
+
 	p.Digest[3] = 7
 	next := p
 	next.End = 12
+
 	return State{
-		Group: p.Group, Timeline: p.Timeline, SegmentBytes: 1 << 20,
-		Start:      wal.Start{Pos: 1<<20 + 4096, Seq: 10, Synced: 11, Cuts: []wal.Cut{{Segment: 1, End: 8192, Next: 4, Seq: 11}}},
+		Group:        p.Group,
+		Timeline:     p.Timeline,
+		SegmentBytes: 1 << 20,
+		Start: wal.Start{
+			Pos:    1<<20 + 4096,
+			Seq:    10,
+			Synced: 11,
+			Cuts:   []wal.Cut{{Segment: 1, End: 8192, Next: 4, Seq: 11}},
+		},
 		NextNumber: 3,
 		Volumes:    []Volume{{Number: 2, ID: id, Name: "data", Size: 1 << 30, BlockSize: 512}},
-		Committed:  p, States: map[ident.VolumeID]leaf.State{id: {Hi: 1, Lo: 2}},
-		Sent: &Sent{First: 10, Point: next}, NextShadow: 5,
-		Shadows: []Shadow{{ID: 3, End: 9, NextNumber: 2}, {ID: 4, End: 20, Name: "monday", SealedAt: 7, NextNumber: 3,
-			Volumes: []Volume{{Number: 2, ID: id, Name: "data", Size: 4096, BlockSize: 512}}}},
-		Tables: []Table{{Shadow: NoShadow, Volume: 2, Mark: leaf.Mark{ID: 8, Generation: 7, Pages: 6}}, {Shadow: 4, Volume: 2}},
-		Maps:   []Map{{Volume: 2, End: 9, Sum: 5}},
+		Committed:  p,
+		States:     map[ident.VolumeID]leaf.State{id: {Hi: 1, Lo: 2}},
+		Sent:       &Sent{First: 10, Point: next},
+		NextShadow: 5,
+		Shadows: []Shadow{{ID: 3, End: 9, NextNumber: 2}, {
+			ID:         4,
+			End:        20,
+			Name:       "monday",
+			SealedAt:   7,
+			NextNumber: 3,
+			Volumes:    []Volume{{Number: 2, ID: id, Name: "data", Size: 4096, BlockSize: 512}},
+		}},
+		Tables: []Table{{
+			Shadow: NoShadow,
+			Volume: 2,
+			Mark:   leaf.Mark{ID: 8, Generation: 7, Pages: 6},
+		}, {Shadow: 4, Volume: 2}},
+		Maps: []Map{{Volume: 2, End: 9, Sum: 5}},
 	}
 }
 
@@ -77,7 +117,8 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// The newest valid slot or backup counts. A file without any is refused, and a newer version is refused by name.
+// The newest valid slot or backup counts. A file without any is refused, and a newer version is
+// refused by name.
 func TestSlots(t *testing.T) {
 	fs := vfstest.NewMem(1)
 	s := full()
@@ -85,12 +126,14 @@ func TestSlots(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for range 3 {
 		s.NextNumber++
 		if err := store.Write(&s); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	expect := func(want uint32) {
 		t.Helper()
 		_, got, err := Open(fs, "/d")
@@ -98,32 +141,38 @@ func TestSlots(t *testing.T) {
 			t.Fatalf("next number %d, %v, want %d", got.NextNumber, err, want)
 		}
 	}
+
 	corrupt := func(off int64) {
 		t.Helper()
 		if err := fs.Corrupt("/d/checkpoint", off, 0x40); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	expect(6)
 	corrupt(100) // generation 4 is in slot 0
 	expect(6)
 	corrupt(SlotBytes + offVersion + 1)
 	expect(6)
 	corrupt(SlotBytes + offVersion + 1)
+
 	if err := fs.Remove("/d/" + BackupName); err != nil {
 		t.Fatal(err)
 	}
+
 	expect(5)
 	corrupt(SlotBytes + HeaderBytes + 3)
 	if _, _, err := Open(fs, "/d"); !errors.Is(err, ErrCorrupt) {
 		t.Fatalf("both slots damaged: %v", err)
 	}
+
 	corrupt(100)
 	expect(6)
 	newer := make([]byte, HeaderBytes)
 	copy(newer, magic)
 	newer[offVersion] = VersionOverwritten + 1
 	binary.LittleEndian.PutUint32(newer[offCRC:], slotCRC(newer))
+
 	if _, err := store.file.WriteAt(newer, SlotBytes); err != nil {
 		t.Fatal(err)
 	}
@@ -149,6 +198,7 @@ func TestDecodeRefuses(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	good := full()
 	b := good.Encode()
 	for n := range b {
@@ -156,6 +206,7 @@ func TestDecodeRefuses(t *testing.T) {
 			t.Fatalf("%d of %d bytes: %v", n, len(b), err)
 		}
 	}
+
 	if _, err := Decode(append(b, 0)); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("a byte too many: %v", err)
 	}
@@ -167,18 +218,22 @@ func TestDump(t *testing.T) {
 	if _, err := Create(fs, "/d", &s); err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := fs.Open("/d/checkpoint")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b := make([]byte, 2*SlotBytes)
 	if _, err := f.ReadAt(b, 0); err != nil {
 		t.Fatal(err)
 	}
+
 	var out strings.Builder
 	if err := Dump(&out, b); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, want := range []string{"slot 0: checkpoint is damaged", "slot 1: generation 1", `"data"`, `shadow 4 keeps the state at 20 "monday"`, "sent"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, out.String())
@@ -192,15 +247,19 @@ func FuzzDecodeSlot(f *testing.F) {
 	if _, err := Create(fs, "/d", &s); err != nil {
 		f.Fatal(err)
 	}
+
 	file, err := fs.Open("/d/checkpoint")
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	b := make([]byte, 1024)
 	if _, err := file.ReadAt(b, SlotBytes); err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(b)
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _ = DecodeSlot(b)
 		_, _ = decodeSyncMark(b)
@@ -230,15 +289,18 @@ func TestUnreadableStateIsNotWritten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	bad := s.Clone()
 	for i := range ShadowsMax {
 		bad.Shadows = append(bad.Shadows, Shadow{ID: uint32(5 + i), End: ident.Seq(21 + i)})
 	}
+
 	for range 2 { // both slots
 		if err := store.Write(&bad); !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("got %v, want ErrCorrupt", err)
 		}
 	}
+
 	if _, got, err := Open(fs, "/d"); err != nil || got.Generation != s.Generation {
 		t.Errorf("generation %d, %v; want %d", got.Generation, err, s.Generation)
 	}
@@ -275,7 +337,8 @@ func TestUnreadableSlot(t *testing.T) {
 	}
 }
 
-// Both slots are allocated when the file is created, so that they can be written on a disk that has filled up since.
+// Both slots are allocated when the file is created, so that they can be written on a disk that has
+// filled up since.
 func TestWriteOnFullDisk(t *testing.T) {
 	fs, s := vfstest.NewMem(1), full()
 	allocated, diskFull := make(map[int64]int64), false // bytes, by offset
@@ -288,10 +351,12 @@ func TestWriteOnFullDisk(t *testing.T) {
 		}
 		return nil
 	})
+
 	store, err := Create(fs, "/d", &s)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	diskFull = true
 	if err := errors.Join(store.Write(&s), store.Write(&s)); err != nil {
 		t.Fatal(err)

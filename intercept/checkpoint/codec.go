@@ -85,6 +85,7 @@ func (e *encoder) files(tables []Table, maps []Map) {
 		e.u64(t.Mark.Generation)
 		e.u64(uint64(t.Mark.Pages))
 	}
+
 	e.u32(uint32(len(maps)))
 	for _, m := range maps {
 		e.u32(m.Volume)
@@ -181,14 +182,20 @@ func (d *decoder) states() map[ident.VolumeID]leaf.State {
 
 func (d *decoder) files() (tables []Table, maps []Map) {
 	for range d.count(filesMax) {
-		t := Table{Shadow: d.u32(), Volume: d.u32(), Mark: leaf.Mark{ID: d.u64(), Generation: d.u64(), Pages: int64(d.u64())}}
+		t := Table{
+			Shadow: d.u32(),
+			Volume: d.u32(),
+			Mark:   leaf.Mark{ID: d.u64(), Generation: d.u64(), Pages: int64(d.u64())},
+		}
 		if t.Mark.Pages < 0 {
 			d.fail()
 		}
 		tables = append(tables, t)
 	}
+
 	for range d.count(filesMax) {
 		maps = append(maps, Map{Volume: d.u32(), End: ident.Seq(d.u64()), Sum: d.u64()})
 	}
+
 	return tables, maps
 }

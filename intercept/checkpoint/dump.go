@@ -5,8 +5,8 @@ import (
 	"io"
 )
 
-// Dump prints the checkpoint file in b in human-readable form: the state in each valid slot, and the error for each
-// invalid one.
+// Dump prints the checkpoint file in b in human-readable form: the state in each valid slot, and
+// the error for each invalid one.
 func Dump(w io.Writer, b []byte) error {
 	for slot := range 2 {
 		from := min(slot*SlotBytes, len(b))
@@ -41,18 +41,22 @@ func (s *State) dump(w io.Writer) {
 	for _, c := range s.Start.Cuts {
 		fmt.Fprintf(w, "  segment %d was ended at %d; record %d is in segment %d\n", c.Segment, c.End, c.Seq, c.Next)
 	}
+
 	fmt.Fprintf(w, "  committed %s\n", s.Committed)
 	if s.Sent != nil {
 		fmt.Fprintf(w, "  sent, outcome not known: %s, from record %d on\n", s.Sent.Point, s.Sent.First)
 	}
+
 	for _, h := range s.Shadows {
 		fmt.Fprintf(w, "  shadow %d keeps the state at %d %q, %d volumes\n", h.ID, h.End, h.Name, len(h.Volumes))
 	}
+
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		fmt.Fprintf(w, "  volume %d %q: %s, %d bytes in blocks of %d, state %s\n", v.Number, v.Name, v.ID, v.Size,
 			v.BlockSize, s.States[v.ID])
 	}
+
 	for _, t := range s.Tables {
 		of := "the base"
 		if t.Shadow != NoShadow {
@@ -60,6 +64,7 @@ func (s *State) dump(w io.Writer) {
 		}
 		fmt.Fprintf(w, "  leaf table of %s of volume %d: generation %d, %d pages\n", of, t.Volume, t.Mark.Generation, t.Mark.Pages)
 	}
+
 	for _, m := range s.Maps {
 		fmt.Fprintf(w, "  first-sync map of volume %d at %d\n", m.Volume, m.End)
 	}

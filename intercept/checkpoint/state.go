@@ -13,12 +13,13 @@ import (
 // Version of the format. Version 1 has no State.Tables and no State.Maps.
 const Version = 2
 
-// VersionWithoutCopy replaces Version in the slots of a group whose bases lack content. The layout is the same. It keeps out the releases
-// that would rebuild lost leaves from the holes.
+// VersionWithoutCopy replaces Version in the slots of a group whose bases lack content. The layout
+// is the same. It keeps out the releases that would rebuild lost leaves from the holes.
 const VersionWithoutCopy = 3
 
-// VersionOverwritten replaces Version while a failback overwrites the bases. The layout is the same. It keeps out the releases that do not
-// know the saved blocks, and would therefore take the bases for the group's content.
+// VersionOverwritten replaces Version while a failback overwrites the bases. The layout is the
+// same. It keeps out the releases that do not know the saved blocks, and would therefore take the
+// bases for the group's content.
 const VersionOverwritten = 4
 
 // LocalCopy says which content the bases of a group hold.
@@ -52,7 +53,8 @@ type Volume struct {
 	BlockSize int   // bytes
 }
 
-// Sent is a range of records whose commit may have been sent to the provider, with an unknown outcome.
+// Sent is a range of records whose commit may have been sent to the provider, with an unknown
+// outcome.
 type Sent struct {
 	First ident.Seq
 	Point ident.Point // Point.End is the last sequence number of the range
@@ -106,8 +108,8 @@ type Map struct {
 	Sum    uint64    // XXH3-64 of the file
 }
 
-// Shadow describes a copy-on-write snapshot of the base. It preserves the blocks as of End that have since been
-// overwritten in the base.
+// Shadow describes a copy-on-write snapshot of the base. It preserves the blocks as of End that
+// have since been overwritten in the base.
 type Shadow struct {
 	ID         uint32    // appears in the shadow's file names; never reused
 	End        ident.Seq // last sequence number of the preserved state
@@ -125,13 +127,16 @@ func (s *State) Clone() State {
 	c.Shadows = slices.Clone(s.Shadows) // the data that a Shadow refers to is immutable
 	c.Tables, c.Maps = slices.Clone(s.Tables), slices.Clone(s.Maps)
 	c.States = make(map[ident.VolumeID]leaf.State, len(s.States))
+
 	for id, st := range s.States {
 		c.States[id] = st
 	}
+
 	if s.Sent != nil {
 		sent := *s.Sent
 		c.Sent = &sent
 	}
+
 	return c
 }
 
@@ -146,25 +151,30 @@ func (s *State) Encode() []byte {
 	e.u64(uint64(s.Start.Seq))
 	e.u64(uint64(s.Start.Synced))
 	e.u32(uint32(len(s.Start.Cuts)))
+
 	for _, c := range s.Start.Cuts {
 		e.u64(c.Segment)
 		e.u64(uint64(c.End))
 		e.u64(c.Next)
 		e.u64(uint64(c.Seq))
 	}
+
 	e.table(s.NextNumber, s.Volumes)
 	e.point(s.Committed)
 	e.states(s.States)
 	e.bool(s.Sent != nil)
+
 	if s.Sent != nil {
 		e.u64(uint64(s.Sent.First))
 		e.point(s.Sent.Point)
 	}
+
 	e.u32(s.NextShadow)
 	e.u32(uint32(len(s.Shadows)))
 	for i := range s.Shadows {
 		e.shadow(&s.Shadows[i])
 	}
+
 	e.files(s.Tables, s.Maps)
 	return e.b
 }
@@ -182,20 +192,29 @@ func decode(b []byte, version uint32) (State, error) {
 	s.Start.Pos = wal.Pos(d.u64())
 	s.Start.Seq = ident.Seq(d.u64())
 	s.Start.Synced = ident.Seq(d.u64())
+
 	for range d.count(cutsMax) {
-		s.Start.Cuts = append(s.Start.Cuts, wal.Cut{Segment: d.u64(), End: int64(d.u64()), Next: d.u64(),
-			Seq: ident.Seq(d.u64())})
+		s.Start.Cuts = append(s.Start.Cuts, wal.Cut{
+			Segment: d.u64(),
+			End:     int64(d.u64()),
+			Next:    d.u64(),
+			Seq:     ident.Seq(d.u64()),
+		})
 	}
+
 	s.NextNumber, s.Volumes = d.table()
 	s.Committed = d.point()
 	s.States = d.states()
+
 	if d.bool() {
 		s.Sent = &Sent{First: ident.Seq(d.u64()), Point: d.point()}
 	}
+
 	s.NextShadow = d.u32()
 	for range d.count(ShadowsMax) {
 		s.Shadows = append(s.Shadows, d.shadow())
 	}
+
 	if !s.Unlisted {
 		s.Tables, s.Maps = d.files()
 	}
@@ -212,6 +231,7 @@ func (d *decoder) finish(s *State) error {
 	case s.SegmentBytes < wal.SegmentBytesMin || s.SegmentBytes%wal.PageBytes != 0:
 		return fmt.Errorf("%w: segments of %d bytes", ErrCorrupt, s.SegmentBytes)
 	}
+
 	for i := range s.Shadows {
 		if err := checkTable(s.Shadows[i].Volumes); err != nil {
 			return err
@@ -220,10 +240,12 @@ func (d *decoder) finish(s *State) error {
 			return fmt.Errorf("%w: shadows out of order", ErrCorrupt)
 		}
 	}
+
 	return checkTable(s.Volumes)
 }
 
-// checkTable returns an error if a volume is invalid or if two volumes have the same number or name.
+// checkTable returns an error if a volume is invalid or if two volumes have the same number or
+// name.
 func checkTable(volumes []Volume) error {
 	for i := range volumes {
 		if err := volumes[i].check(); err != nil {

@@ -45,7 +45,8 @@ const convert = "qemu-img convert -O raw PATH OUT"
 // seSparse is the signature of an ESXi snapshot delta. Before ESXi 6.5 the signature was COWD.
 const seSparse = "\xbe\xba\xfe\xca\x00\x00\x00\x00"
 
-// formats lists the signatures and their offsets. The first match wins. A negative offset counts from the end of the file.
+// formats lists the signatures and their offsets. The first match wins. A negative offset counts
+// from the end of the file.
 var formats = []struct {
 	off   int
 	magic string
@@ -104,11 +105,12 @@ var formats = []struct {
 	{0, "MSWIM\x00\x00\x00", Format{"a Windows image (WIM)", Foreign, "", "wimlib-imagex apply PATH 1 VOLUME"}},
 }
 
-// blockOfBzip2 is the block signature that follows the compression level. "BZh" alone is too short to identify bzip2.
+// blockOfBzip2 is the block signature that follows the compression level. "BZh" alone is too short
+// to identify bzip2.
 var blockOfBzip2 = []byte("1AY&SY")
 
-// Of detects the format of a file from its first and last sectors, each padded with zeroes. It returns nil if the file may be a
-// raw disk.
+// Of detects the format of a file from its first and last sectors, each padded with zeroes. It
+// returns nil if the file may be a raw disk.
 func Of(head, tail []byte) *Format {
 	for i := range formats {
 		f := &formats[i]
@@ -125,6 +127,7 @@ func Of(head, tail []byte) *Format {
 		}
 		return &f.Format
 	}
+
 	return byStructure(head)
 }
 
@@ -145,8 +148,9 @@ func Names() []string {
 	return out
 }
 
-// Descriptor returns the byte offset of the descriptor that is embedded in a VMDK. ok is false if the file is itself a text
-// descriptor. An extent of a multi-file disk has no descriptor: the offset is 0, or the data there is all zeroes.
+// Descriptor returns the byte offset of the descriptor that is embedded in a VMDK. ok is false if
+// the file is itself a text descriptor. An extent of a multi-file disk has no descriptor: the
+// offset is 0, or the data there is all zeroes.
 func Descriptor(head []byte) (off int64, ok bool) {
 	const sectorsMax = 1 << 50
 	if bytes.HasPrefix(head, []byte("COWD")) || bytes.HasPrefix(head, []byte(seSparse)) {

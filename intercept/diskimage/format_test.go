@@ -9,6 +9,7 @@ import (
 func FuzzOf(f *testing.F) {
 	f.Add([]byte("KDMV"), []byte("conectix"))
 	f.Add([]byte("conectix"), []byte("xconectix"))
+
 	f.Fuzz(func(t *testing.T, first, last []byte) {
 		head, tail := make([]byte, Sector), make([]byte, Sector)
 		copy(head, first)
@@ -32,19 +33,23 @@ func TestOf(t *testing.T) {
 		} else {
 			copy(head[f.off:], f.magic)
 		}
+
 		if f.Name == Bzip2 {
 			if Of(head, tail) != nil {
 				t.Error("three letters pass for an archive")
 			}
 			copy(head[4:], blockOfBzip2)
 		}
+
 		if got := Of(head, tail); got == nil || *got != f.Format {
 			t.Errorf("%q at %d is %+v, want %s", f.magic, f.off, got, f.Name)
 		}
 	}
+
 	if got := Of(plain, plain); got != nil {
 		t.Errorf("an empty disk is %s", got.Name)
 	}
+
 	gzip := &Format{Plain: "gzip -dc PATH > OUT"}
 	if got, want := gzip.Command("/tmp/a b's.img"), `gzip -dc '/tmp/a b'\''s.img' > '/tmp/a b'\''s.raw'`; got != want {
 		t.Errorf("command %s, want %s", got, want)

@@ -8,14 +8,15 @@ import (
 )
 
 var (
-	// ErrCheckpoint means that the image is a differencing image, which holds only the changes from its parent.
+	// ErrCheckpoint means that the image is a differencing image, which holds only the changes from
+	// its parent.
 	ErrCheckpoint = errors.New("it is a checkpoint: it holds only what differs from its parent")
 	// ErrUnknown means that the image uses an unsupported feature of its format.
 	ErrUnknown = errors.New("not known")
 )
 
-// These are the supported flags of the formats for which QEMU ignores unknown ones. For qcow2 and QED, QEMU rejects unknown
-// features itself.
+// These are the supported flags of the formats for which QEMU ignores unknown ones. For qcow2 and
+// QED, QEMU rejects unknown features itself.
 const (
 	vhdFeaturesKnown = 0x3     // temporary; always set
 	vmdkFlagsKnown   = 0x3ffff // the lower 16 bits, which readers may ignore; compressed grains; markers
@@ -29,8 +30,9 @@ const (
 
 var le, be = binary.LittleEndian, binary.BigEndian
 
-// DeclaredSize returns the disk size in bytes that an image declares in its first or last sector, or 0 if it declares none there.
-// format is QEMU's name for the format. It returns ErrCheckpoint or ErrUnknown for an image that cannot be used.
+// DeclaredSize returns the disk size in bytes that an image declares in its first or last sector,
+// or 0 if it declares none there. format is QEMU's name for the format. It returns ErrCheckpoint or
+// ErrUnknown for an image that cannot be used.
 func DeclaredSize(format string, head, tail []byte) (uint64, error) {
 	switch format {
 	case "qcow", "qcow2":
@@ -57,6 +59,7 @@ func DeclaredSize(format string, head, tail []byte) (uint64, error) {
 		}
 		return 0, errors.New("the VHD has no footer: it is truncated")
 	}
+
 	return 0, nil
 }
 

@@ -9,14 +9,16 @@ import (
 )
 
 var (
-	// descriptorStart matches a VMDK descriptor by its first setting, which may follow a byte order mark, comments and empty lines.
+	// descriptorStart matches a VMDK descriptor by its first setting, which may follow a byte order
+	// mark, comments and empty lines.
 	descriptorStart = regexp.MustCompile(`^\x{feff}?(\s*#.*\n)*\s*(# Disk DescriptorFile|version *= *[123]\s|CID *=|createType *=)`)
 	extentLine      = regexp.MustCompile(`(?mi)^\s*(?:RW|RDONLY|NOACCESS)\s+(\S+)`)
 	asciiCpio       = regexp.MustCompile(`^07070[127][[:xdigit:]]{70}`)
 	markup          = regexp.MustCompile(`^\x{feff}?\s*<[?!A-Za-z]`)
 )
 
-// byStructure detects the formats that have no signature at a fixed position, or one that is too short to rely on.
+// byStructure detects the formats that have no signature at a fixed position, or one that is too
+// short to rely on.
 func byStructure(head []byte) *Format {
 	switch {
 	case descriptorStart.Match(head):
@@ -31,7 +33,8 @@ func byStructure(head []byte) *Format {
 	return nil
 }
 
-// isOldTar recognizes a tar header in the V7 format by its checksum, which counts its own field as spaces.
+// isOldTar recognizes a tar header in the V7 format by its checksum, which counts its own field as
+// spaces.
 func isOldTar(head []byte) bool {
 	stated, err := strconv.ParseUint(string(bytes.Trim(head[148:156], " \x00")), 8, 32)
 	sum := uint64(8 * ' ')
@@ -41,14 +44,16 @@ func isOldTar(head []byte) bool {
 	return err == nil && stated == sum
 }
 
-// isBinaryCpio recognizes the default format of GNU cpio by its magic number and the length of the first name.
+// isBinaryCpio recognizes the default format of GNU cpio by its magic number and the length of the
+// first name.
 func isBinaryCpio(head []byte) bool {
 	n := int(le.Uint16(head[20:]))
 	return le.Uint16(head) == 0o070707 && n > 1 && bytes.IndexByte(head[26:], 0) == n-1
 }
 
-// IsText reports whether a file of size bytes that begins with head is a short text, such as a descriptor or an error page that was
-// downloaded instead of the image. A file of whole sectors is not counted, because a raw disk can begin with any bytes.
+// IsText reports whether a file of size bytes that begins with head is a short text, such as a
+// descriptor or an error page that was downloaded instead of the image. A file of whole sectors is
+// not counted, because a raw disk can begin with any bytes.
 func IsText(head []byte, size int64) bool {
 	const textMax = 1 << 20
 	if size > textMax || size%Sector == 0 {
@@ -62,8 +67,9 @@ func IsText(head []byte, size int64) bool {
 	return !binary && (bytes.ContainsAny(head, "\n{") || markup.Match(head))
 }
 
-// ExtentsSize returns the total size in bytes of the extents in a VMDK descriptor. QEMU silently skips the extents that it does not
-// support, such as ZERO and RDONLY, which would move all later data to the wrong offset.
+// ExtentsSize returns the total size in bytes of the extents in a VMDK descriptor. QEMU silently
+// skips the extents that it does not support, such as ZERO and RDONLY, which would move all later
+// data to the wrong offset.
 func ExtentsSize(descriptor []byte) (int64, error) {
 	const sectorsMax = 1 << 50
 	descriptor, _, _ = bytes.Cut(descriptor, []byte{0})

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// GUIDs of regions and of items of metadata, as a VHDX stores them (MS-VHDX, sections 2.2.3.2 and 2.6.2).
+// GUIDs of regions and of items of metadata, as a VHDX stores them (MS-VHDX, sections 2.2.3.2 and
+// 2.6.2).
 const (
 	regionBlocks   = "\x66\x77\xc2\x2d\x23\xf6\x00\x42\x9d\x64\x11\x5e\x9b\xfd\x4a\x08"
 	regionMetadata = "\x06\xa2\x7c\x8b\x90\x47\x9a\x4b\xb8\xfe\x57\x5f\x05\x0f\x88\x6e"
@@ -28,8 +29,8 @@ const (
 	vhdxFlagsKnown = 0x1 | vhdxHasParent // 0x1 is LeaveBlocksAllocated
 )
 
-// VHDX is a Hyper-V disk image. It is parsed here because QEMU cannot read images with 4096-byte sectors and does not explain
-// why it rejects a checkpoint.
+// VHDX is a Hyper-V disk image. It is parsed here because QEMU cannot read images with 4096-byte
+// sectors and does not explain why it rejects a checkpoint.
 type VHDX struct {
 	Size, Block int64 // disk size and allocation block size, in bytes
 	Sector      int   // logical sector size in bytes
@@ -39,15 +40,18 @@ type VHDX struct {
 
 var errVHDX = errors.New("the VHDX is damaged or truncated")
 
-// ReadVHDX reads the metadata of a VHDX. It returns ErrCheckpoint, ErrUnknown or ErrLog for an image that cannot be used.
+// ReadVHDX reads the metadata of a VHDX. It returns ErrCheckpoint, ErrUnknown or ErrLog for an
+// image that cannot be used.
 func ReadVHDX(r io.ReaderAt) (*VHDX, error) {
 	if err := vhdxClosed(r); err != nil {
 		return nil, err
 	}
+
 	table := vhdxPart(r, 3*vhdxTable, vhdxTable, "regi")
 	if table == nil {
 		return nil, errVHDX
 	}
+
 	v := &VHDX{}
 	for i := range min(le.Uint32(table[8:]), vhdxEntriesMax) {
 		e := table[16+32*i:]
@@ -63,15 +67,17 @@ func ReadVHDX(r io.ReaderAt) (*VHDX, error) {
 			return nil, fmt.Errorf("its region %x is %w", id, ErrUnknown)
 		}
 	}
+
 	if v.blocks == nil || v.Size <= 0 || v.Size > vhdxSizeMax || v.Sector != 512 && v.Sector != 4096 ||
 		v.Block < 1<<20 || v.Block > 256<<20 || bits.OnesCount64(uint64(v.Block)) != 1 {
 		return nil, errVHDX
 	}
+
 	return v, nil
 }
 
-// vhdxPart reads a structure that starts with a signature and a checksum. It returns nil if the structure is truncated or
-// corrupt.
+// vhdxPart reads a structure that starts with a signature and a checksum. It returns nil if the
+// structure is truncated or corrupt.
 func vhdxPart(r io.ReaderAt, off, n int64, signature string) []byte {
 	b := make([]byte, n)
 	if _, err := r.ReadAt(b, off); err != nil || string(b[:4]) != signature {
@@ -85,15 +91,18 @@ func vhdxPart(r io.ReaderAt, off, n int64, signature string) []byte {
 	return b
 }
 
-// ErrLog means that a VHDX was not closed cleanly, so its log may hold updates that are missing from its tables.
+// ErrLog means that a VHDX was not closed cleanly, so its log may hold updates that are missing
+// from its tables.
 var ErrLog = errors.New("it was not closed, and has a log to replay")
 
-// vhdxClosed checks in the newer of the two headers that the image was closed cleanly (section 2.2.2).
+// vhdxClosed checks in the newer of the two headers that the image was closed cleanly (section
+// 2.2.2).
 func vhdxClosed(r io.ReaderAt) error {
 	h := vhdxPart(r, vhdxTable, 4096, "head")
 	if other := vhdxPart(r, 2*vhdxTable, 4096, "head"); h == nil || other != nil && le.Uint64(other[8:]) > le.Uint64(h[8:]) {
 		h = other
 	}
+
 	switch {
 	case h == nil:
 		return errVHDX
@@ -102,6 +111,7 @@ func vhdxClosed(r io.ReaderAt) error {
 	case [16]byte(h[48:]) != [16]byte{}:
 		return ErrLog
 	}
+
 	return nil
 }
 
@@ -110,12 +120,14 @@ func (v *VHDX) metadata(region io.ReaderAt) error {
 	if _, err := region.ReadAt(table, 0); err != nil || string(table[:8]) != "metadata" {
 		return errVHDX
 	}
+
 	var unknown error
 	for i := range min(int(le.Uint16(table[10:])), vhdxEntriesMax) {
 		e, item := table[32+32*i:], make([]byte, 8)
 		if _, err := region.ReadAt(item[:min(8, le.Uint32(e[20:]))], int64(le.Uint32(e[16:]))); err != nil {
 			return errVHDX
 		}
+
 		switch id := string(e[:16]); id {
 		case itemParameters:
 			if le.Uint32(item[4:])&vhdxHasParent != 0 {
@@ -133,11 +145,12 @@ func (v *VHDX) metadata(region io.ReaderAt) error {
 			}
 		}
 	}
+
 	return unknown
 }
 
-// Offset maps the disk offset off to a file offset. The rest of the block follows contiguously. It returns 0 if the block reads
-// as zeroes (section 2.5).
+// Offset maps the disk offset off to a file offset. The rest of the block follows contiguously. It
+// returns 0 if the block reads as zeroes (section 2.5).
 func (v *VHDX) Offset(off int64) (int64, error) {
 	const unmapped, present = 3, 6 // states up to unmapped read as zeroes
 	block := off / v.Block
@@ -146,6 +159,7 @@ func (v *VHDX) Offset(off int64) (int64, error) {
 	if _, err := v.blocks.ReadAt(e[:], 8*(block+block/perBitmap)); err != nil {
 		return 0, fmt.Errorf("%w: entry of block %d: %w", errVHDX, block, err)
 	}
+
 	state, at := le.Uint64(e[:])%(1<<20), int64(le.Uint64(e[:])>>20<<20)
 	switch {
 	case state <= unmapped:
@@ -155,5 +169,6 @@ func (v *VHDX) Offset(off int64) (int64, error) {
 	case at <= 0 || at > 2*vhdxSizeMax:
 		return 0, fmt.Errorf("%w: block %d lies at %d", errVHDX, block, at)
 	}
+
 	return at + off%v.Block, nil
 }

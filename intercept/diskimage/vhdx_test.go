@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// madeVHDX returns an image with sevens in its last block. It has 5 GiB, so that its table contains a bitmap entry.
+// madeVHDX returns an image with sevens in its last block. It has 5 GiB, so that its table contains
+// a bitmap entry.
 func madeVHDX(t testing.TB) []byte {
 	testenv.Need(t, "qemu-img")
 	path := filepath.Join(t.TempDir(), "x")
@@ -45,6 +46,7 @@ func FuzzVHDX(f *testing.F) {
 	for _, table := range []uint8{1, 3, 32, 48, 49} {
 		f.Add(table, uint8(3), []byte{0xff})
 	}
+
 	f.Fuzz(func(t *testing.T, table, off uint8, other []byte) {
 		b := bytes.Clone(image)
 		copy(b[int(table%64)*vhdxTable+int(off):], other)

@@ -7,8 +7,9 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// MeansDamage reports whether the failure to open a third-party database is about the content of its files. It is false for an
-// error of the environment, such as a full disk or a missing permission, and for a format that is too new.
+// MeansDamage reports whether the failure to open a third-party database is about the content of
+// its files. It is false for an error of the environment, such as a full disk or a missing
+// permission, and for a format that is too new.
 func MeansDamage(err error) bool {
 	if err == nil || errors.Is(err, errkind.Full) || errors.Is(err, errkind.Version) {
 		return false

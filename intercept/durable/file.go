@@ -15,8 +15,9 @@ const (
 	ForAll    os.FileMode = 0o644
 )
 
-// Replace atomically writes b to path with mode OwnerOnly. On return the content and the directory entry are on stable
-// storage. After an error, path holds either its previous content or b. If calls overlap, one of them wins.
+// Replace atomically writes b to path with mode OwnerOnly. On return the content and the directory
+// entry are on stable storage. After an error, path holds either its previous content or b. If
+// calls overlap, one of them wins.
 func Replace(path string, b []byte) error {
 	return ReplaceWith(path, OwnerOnly, func(w io.Writer) error {
 		_, err := w.Write(b)
@@ -38,13 +39,15 @@ func tempBeside(path string) string {
 	return filepath.Join(filepath.Dir(path), ".new-"+strconv.FormatUint(rand.Uint64(), 36))
 }
 
-// Create writes b to a new file at path. On return the content and the directory entry are on stable storage. It
-// returns os.ErrExist if the file exists. After any other error it leaves no file behind.
+// Create writes b to a new file at path. On return the content and the directory entry are on
+// stable storage. It returns os.ErrExist if the file exists. After any other error it leaves no
+// file behind.
 func Create(path string, mode os.FileMode, b []byte) error {
 	f, err := disk{mode}.Create(path)
 	if err != nil {
 		return err
 	}
+
 	_, err = f.Write(b)
 	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
 		err = SyncOSDir(filepath.Dir(path))

@@ -24,6 +24,7 @@ func entries(t *testing.T, dir string) map[string]os.FileMode {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	modes := make(map[string]os.FileMode)
 	for _, e := range list {
 		info, err := e.Info()
@@ -32,6 +33,7 @@ func entries(t *testing.T, dir string) map[string]os.FileMode {
 		}
 		modes[e.Name()] = info.Mode()
 	}
+
 	return modes
 }
 
@@ -46,6 +48,7 @@ func TestReplace(t *testing.T) {
 			t.Errorf("holds %q, want %q", got, want)
 		}
 	}
+
 	if m := entries(t, dir); len(m) != 1 || m["f"] != OwnerOnly {
 		t.Errorf("the folder has %v, want f alone, for its owner alone", m)
 	}
@@ -58,6 +61,7 @@ func TestReplaceFails(t *testing.T) {
 	if err := Replace(path, []byte("old")); err != nil {
 		t.Fatal(err)
 	}
+
 	broken := errors.New("no more content")
 	err := ReplaceWith(path, ForAll, func(w io.Writer) error {
 		_, err := io.WriteString(w, "half of")
@@ -97,6 +101,7 @@ func TestRename(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := Replace(filepath.Join(dir, "a", "f"), []byte("x")); err != nil {
 		t.Fatal(err)
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// Files changes files through a vfs.FS. A gateway makes every change in its data directory through the Files of its
-// process, so that a mirror can repeat the change on another machine. The zero value uses vfs.OS. New files and
-// directories are accessible only to their owner.
+// Files changes files through a vfs.FS. A gateway makes every change in its data directory through
+// the Files of its process, so that a mirror can repeat the change on another machine. The zero
+// value uses vfs.OS. New files and directories are accessible only to their owner.
 type Files struct {
 	fsys  vfs.FS
 	spare *Spare
@@ -20,10 +20,12 @@ type Files struct {
 // On returns the Files of fsys. nil means vfs.OS.
 func On(fsys vfs.FS) Files { return Files{fsys: fsys} }
 
-// WithSpare returns Files whose Replace, ReplaceJSON, Create, Rename and MkdirAll use spare when the disk is full.
+// WithSpare returns Files whose Replace, ReplaceJSON, Create, Rename and MkdirAll use spare when
+// the disk is full.
 func (d Files) WithSpare(spare *Spare) Files { return Files{d.fsys, spare} }
 
-// FS returns the file system, for files that are written in place and for changes that need not be durable.
+// FS returns the file system, for files that are written in place and for changes that need not be
+// durable.
 func (d Files) FS() vfs.FS {
 	if d.fsys == nil {
 		return vfs.OS{}
@@ -66,6 +68,7 @@ func (d Files) create(path string, b []byte) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = f.WriteAt(b, 0)
 	if err = errors.Join(err, f.Datasync(), f.Close()); err == nil {
 		err = d.FS().SyncDir(filepath.Dir(path))
@@ -99,10 +102,12 @@ func (d Files) Remove(path string) error {
 	return err
 }
 
-// RemoveAll removes path and everything below it. A missing path is not an error. The removal is not durable on return.
+// RemoveAll removes path and everything below it. A missing path is not an error. The removal is
+// not durable on return.
 func (d Files) RemoveAll(path string) error { return vfs.RemoveAll(d.FS(), path) }
 
-// MkdirAll creates dir if it is missing, and makes its name durable. It does the same for a missing parent of dir.
+// MkdirAll creates dir if it is missing, and makes its name durable. It does the same for a missing
+// parent of dir.
 func (d Files) MkdirAll(dir string) error {
 	parent := filepath.Dir(dir)
 	if _, err := d.FS().Stat(parent); errors.Is(err, fs.ErrNotExist) && parent != dir {

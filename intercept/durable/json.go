@@ -16,9 +16,9 @@ func ReplaceJSON(path string, v any) error {
 	return Replace(path, append(b, '\n'))
 }
 
-// ReadJSON decodes a file written by ReplaceJSON into v, reading at most limit bytes. An unknown field is an error,
-// because it means that a later version wrote the file and that rewriting it would lose the field. If the file is
-// missing, the error is os.ErrNotExist.
+// ReadJSON decodes a file written by ReplaceJSON into v, reading at most limit bytes. An unknown
+// field is an error, because it means that a later version wrote the file and that rewriting it
+// would lose the field. If the file is missing, the error is os.ErrNotExist.
 func ReadJSON(path string, limit int64, v any) error {
 	f, err := os.Open(path)
 	if err != nil {

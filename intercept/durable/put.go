@@ -25,20 +25,23 @@ type File interface {
 	Close() error
 }
 
-// ErrUnsynced means that the file was replaced but its directory could not be synced, so a loss of power may undo the
-// replacement.
+// ErrUnsynced means that the file was replaced but its directory could not be synced, so a loss of
+// power may undo the replacement.
 var ErrUnsynced = errors.New("replaced, not durably")
 
-// Put atomically creates or replaces the file name. It removes any file at temp that a crash left behind, creates temp,
-// calls write to fill it, and renames it to name. Both paths must be on the same file system.
+// Put atomically creates or replaces the file name. It removes any file at temp that a crash left
+// behind, creates temp, calls write to fill it, and renames it to name. Both paths must be on the
+// same file system.
 //
-// On success the content and all entries of the directory are on stable storage, and the returned file is still open.
-// After an error, name is unchanged unless the error is ErrUnsynced. Calls with the same temp must not overlap.
+// On success the content and all entries of the directory are on stable storage, and the returned
+// file is still open. After an error, name is unchanged unless the error is ErrUnsynced. Calls with
+// the same temp must not overlap.
 func Put[F File](fsys FS[F], name, temp string, write func(F) error) (F, error) {
 	var none F
 	if err := fsys.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return none, err
 	}
+
 	f, err := fsys.Create(temp)
 	if err != nil {
 		return none, err

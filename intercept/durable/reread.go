@@ -26,21 +26,23 @@ type DirFS[F Cached] interface {
 	SyncDir(dir string) error
 }
 
-// concurrentSyncs is the number of files that Reread syncs concurrently. A disk syncs several files as fast as one.
+// concurrentSyncs is the number of files that Reread syncs concurrently. A disk syncs several files
+// as fast as one.
 const concurrentSyncs = 16
 
-// Reread syncs files in dir and evicts them from the page cache, so that later reads come from the disk. At startup it
-// must be called before reading a directory in which an earlier process wrote files in place. which selects those files
-// by name and must reject subdirectories.
+// Reread syncs files in dir and evicts them from the page cache, so that later reads come from the
+// disk. At startup it must be called before reading a directory in which an earlier process wrote
+// files in place. which selects those files by name and must reject subdirectories.
 //
-// After a failed sync, Linux keeps the unwritten pages in the cache and marks them clean. The next process would read
-// them, sync them successfully, and build on data that a loss of power would erase. That process cannot know of the
-// failure, which may even have happened after the earlier process exited. Reread therefore first writes out the dirty
-// pages, because an acknowledged write must survive a process crash, and then evicts all pages. A file created by Put
-// does not need this, because it got its name only after a successful sync.
+// After a failed sync, Linux keeps the unwritten pages in the cache and marks them clean. The next
+// process would read them, sync them successfully, and build on data that a loss of power would
+// erase. That process cannot know of the failure, which may even have happened after the earlier
+// process exited. Reread therefore first writes out the dirty pages, because an acknowledged write
+// must survive a process crash, and then evicts all pages. A file created by Put does not need
+// this, because it got its name only after a successful sync.
 //
-// An error means that some file did not reach the disk completely. The files are evicted even then, so the next call
-// sees the disk's content, as it would after a loss of power.
+// An error means that some file did not reach the disk completely. The files are evicted even then,
+// so the next call sees the disk's content, as it would after a loss of power.
 func Reread[F Cached](fsys DirFS[F], dir string, which func(name string) bool) error {
 	names, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -52,9 +54,11 @@ func Reread[F Cached](fsys DirFS[F], dir string, which func(name string) bool) e
 	if err != nil {
 		return fmt.Errorf("syncing the files of an earlier process in %s: %w", dir, err)
 	}
+
 	errs := make([]error, len(names))
 	var all errgroup.Group
 	all.SetLimit(concurrentSyncs)
+
 	for i, name := range names {
 		if which(name) {
 			all.Go(func() error {
@@ -63,6 +67,7 @@ func Reread[F Cached](fsys DirFS[F], dir string, which func(name string) bool) e
 			})
 		}
 	}
+
 	_ = all.Wait() // the errors are collected in errs
 	return errors.Join(errs...)
 }

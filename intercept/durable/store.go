@@ -41,9 +41,11 @@ func MkdirAll(fsys vfs.FS, dir string) error {
 			break
 		}
 	}
+
 	if err := fsys.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("make directory %s: %w", dir, err)
 	}
+
 	for _, d := range missing {
 		if parent := fsys.PathDir(d); parent != d {
 			if err := SyncDir(fsys, parent); err != nil {
@@ -51,12 +53,14 @@ func MkdirAll(fsys vfs.FS, dir string) error {
 			}
 		}
 	}
+
 	return nil
 }
 
-// WriteFile atomically replaces the file name with b, by writing and renaming the file temp. After a crash, name has
-// either its old content or all of b. On success, b is on stable storage and the directory of name is synced. name and
-// temp must be on the same file system. WriteFile does not modify or retain b.
+// WriteFile atomically replaces the file name with b, by writing and renaming the file temp. After
+// a crash, name has either its old content or all of b. On success, b is on stable storage and the
+// directory of name is synced. name and temp must be on the same file system. WriteFile does not
+// modify or retain b.
 func WriteFile(fsys vfs.FS, name, temp string, b []byte) error {
 	return WriteChecked(fsys, name, temp, b, func([]byte) error { return nil })
 }
@@ -64,9 +68,9 @@ func WriteFile(fsys vfs.FS, name, temp string, b []byte) error {
 // checkStep is how much WriteChecked writes between two calls of check.
 const checkStep = 1 << 20
 
-// WriteChecked is like WriteFile, but verifies b while writing it. It calls check with the pieces of b in order, each
-// while the disk is writing the earlier ones, and finally with nil for the overall result. If check returns an error,
-// name is left unchanged.
+// WriteChecked is like WriteFile, but verifies b while writing it. It calls check with the pieces
+// of b in order, each while the disk is writing the earlier ones, and finally with nil for the
+// overall result. If check returns an error, name is left unchanged.
 func WriteChecked(fsys vfs.FS, name, temp string, b []byte, check func(piece []byte) error) error {
 	f, err := Put(storeFS{fsys}, name, temp, func(f storeFile) error { return writePieces(f, b, check) })
 	if err != nil {
@@ -75,26 +79,31 @@ func WriteChecked(fsys vfs.FS, name, temp string, b []byte, check func(piece []b
 	return f.Close()
 }
 
-// writePieces writes b and starts writeback of all but the last piece. It does not make the data durable.
+// writePieces writes b and starts writeback of all but the last piece. It does not make the data
+// durable.
 func writePieces(f vfs.File, b []byte, check func([]byte) error) error {
 	for at := 0; at < len(b); at += checkStep {
 		end := min(at+checkStep, len(b))
 		if _, err := f.WriteAt(b[at:end], int64(at)); err != nil {
 			return err
 		}
+
 		if end < len(b) {
 			if _, err := f.SyncTo(int64(end)); err != nil {
 				return err
 			}
 		}
+
 		if err := check(b[at:end]); err != nil {
 			return err
 		}
 	}
+
 	return check(nil)
 }
 
-// Remove removes the file name. A missing file is not an error. The removal is not durable on return.
+// Remove removes the file name. A missing file is not an error. The removal is not durable on
+// return.
 func Remove(fsys vfs.FS, name string) error {
 	if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove %s: %w", name, err)
@@ -109,6 +118,7 @@ func ReadFile(fsys vfs.FS, name string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
@@ -116,6 +126,7 @@ func ReadFile(fsys vfs.FS, name string, limit int64) ([]byte, error) {
 	if info.Size() > limit {
 		return nil, fmt.Errorf("%s has %d bytes, at most %d are read", name, info.Size(), limit)
 	}
+
 	b := make([]byte, info.Size())
 	if _, err := io.ReadFull(f, b); err != nil {
 		return nil, fmt.Errorf("read %s: %w", name, err)
@@ -156,8 +167,8 @@ type storeFile struct{ vfs.File }
 // Datasync makes content and length durable.
 func (f storeFile) Datasync() error { return f.SyncData() }
 
-// Drop evicts the file's clean pages from the page cache. A file without a descriptor is a test double, which may
-// simulate a cache.
+// Drop evicts the file's clean pages from the page cache. A file without a descriptor is a test
+// double, which may simulate a cache.
 func (f storeFile) Drop(off, n int64) {
 	if fd := f.Fd(); fd != vfs.InvalidFd {
 		_ = unix.Fadvise(int(fd), off, n, unix.FADV_DONTNEED) // only a hint

@@ -12,19 +12,20 @@ const (
 	leafMax    = 64       // a leaf with more entries than this is split
 )
 
-// Active is a mutable extent map. All methods are safe for concurrent use. Inserts into different 64 MiB shards of a
-// volume do not block each other.
+// Active is a mutable extent map. All methods are safe for concurrent use. Inserts into different
+// 64 MiB shards of a volume do not block each other.
 type Active struct {
 	mu     sync.RWMutex
 	shards map[int64]*shard
 
-	// long holds the zeroed ranges that cover whole shards, so that discarding a large volume needs few entries.
-	// Overlaps between long and shards are resolved by log position at lookup time.
+	// long holds the zeroed ranges that cover whole shards, so that discarding a large volume needs
+	// few entries. Overlaps between long and shards are resolved by log position at lookup time.
 	long   shard
 	isLong atomic.Bool // long is not empty
 }
 
-// shard holds the entries of one region of a volume as a sorted list of sorted leaves. No leaf is empty.
+// shard holds the entries of one region of a volume as a sorted list of sorted leaves. No leaf is
+// empty.
 type shard struct {
 	mu      sync.Mutex
 	starts  []int64   // Off of the first entry of each leaf
@@ -36,8 +37,9 @@ type shard struct {
 // NewActive returns an empty map.
 func NewActive() *Active { return &Active{shards: make(map[int64]*shard)} }
 
-// Insert maps [off, off+n) to the record that e describes. e.Off and e.Len are ignored, and e.Delta is the payload
-// offset that corresponds to off. Existing entries with a higher log position take precedence.
+// Insert maps [off, off+n) to the record that e describes. e.Off and e.Len are ignored, and e.Delta
+// is the payload offset that corresponds to off. Existing entries with a higher log position take
+// precedence.
 func (m *Active) Insert(e Entry, off, n int64) {
 	delta := int64(e.Delta)
 	for n > 0 {
@@ -48,12 +50,15 @@ func (m *Active) Insert(e Entry, off, n int64) {
 			off, n = off+int64(e.Len), n-int64(e.Len)
 			continue
 		}
+
 		index := off / shardBytes
 		step := min(n, (index+1)*shardBytes-off)
 		e.Off, e.Len = off, uint32(step)
+
 		if !e.Zero() {
 			e.Delta = uint32(delta)
 		}
+
 		m.shard(index).insert(e)
 		off, n, delta = off+step, n-step, delta+step
 	}
@@ -63,15 +68,19 @@ func (m *Active) shard(index int64) *shard {
 	m.mu.RLock()
 	s := m.shards[index]
 	m.mu.RUnlock()
+
 	if s != nil {
 		return s
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if s = m.shards[index]; s == nil {
 		s = new(shard)
 		m.shards[index] = s
 	}
+
 	return s
 }
 
@@ -96,6 +105,7 @@ func (m *Active) appendShort(dst []Entry, off, end int64) []Entry {
 		}
 		off = stop
 	}
+
 	return dst
 }
 
@@ -104,10 +114,12 @@ func (m *Active) First(off, end int64) (Entry, bool) {
 	if off >= end {
 		return Entry{}, false
 	}
+
 	long, isLong := m.long.first(off, end)
 	if isLong {
 		end = long.End()
 	}
+
 	short, isShort := m.firstShort(off, end)
 	switch {
 	case !isShort:
@@ -121,6 +133,7 @@ func (m *Active) First(off, end int64) (Entry, bool) {
 	case short.Pos < long.Pos:
 		return long.Clip(long.Off, min(long.End(), short.End())), true
 	}
+
 	return short, true
 }
 
@@ -137,23 +150,28 @@ func (m *Active) firstShort(off, end int64) (Entry, bool) {
 		}
 		off = m.nextShard(off, end)
 	}
+
 	return Entry{}, false
 }
 
-// nextShard returns the offset of the next shard after the one at off that may hold entries, or end if that is lower.
+// nextShard returns the offset of the next shard after the one at off that may hold entries, or end
+// if that is lower.
 func (m *Active) nextShard(off, end int64) int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	after := off/shardBytes + 1
 	if (end-off)/shardBytes <= int64(len(m.shards)) {
 		return min(after*shardBytes, end)
 	}
+
 	first := end
 	for i := range m.shards {
 		if i >= after {
 			first = min(first, i*shardBytes)
 		}
 	}
+
 	return first
 }
 
@@ -161,13 +179,16 @@ func (m *Active) nextShard(off, end int64) int64 {
 func (m *Active) Seal() *Sealed {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+
 	order := make([]int64, 0, len(m.shards))
 	total := 0
 	for i, s := range m.shards {
 		order = append(order, i)
 		total += s.len()
 	}
+
 	slices.Sort(order)
+
 	list := make([]Entry, 0, total)
 	for _, i := range order {
 		s := m.shards[i]
@@ -177,6 +198,7 @@ func (m *Active) Seal() *Sealed {
 		}
 		s.mu.Unlock()
 	}
+
 	if m.isLong.Load() {
 		list = combine(make([]Entry, 0, total), list, m.long.append(nil, 0, math.MaxInt64))
 	}
@@ -204,7 +226,8 @@ func (s *shard) len() int {
 	return n
 }
 
-// find returns leaf and index of the first entry that ends after off; leaf is len(s.leaves) when there is none.
+// find returns leaf and index of the first entry that ends after off; leaf is len(s.leaves) when
+// there is none.
 func (s *shard) find(off int64) (leaf, index int) {
 	leaf, exact := slices.BinarySearch(s.starts, off)
 	if exact {
@@ -213,6 +236,7 @@ func (s *shard) find(off int64) (leaf, index int) {
 	if leaf == 0 {
 		return 0, 0
 	}
+
 	index = searchEnd(s.leaves[leaf-1], off)
 	if index < len(s.leaves[leaf-1]) {
 		return leaf - 1, index
@@ -248,6 +272,7 @@ func (s *shard) first(off, end int64) (Entry, bool) {
 func (s *shard) append(dst []Entry, off, end int64) []Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	leaf, index := s.find(off)
 	for ; leaf < len(s.leaves); leaf, index = leaf+1, 0 {
 		for _, e := range s.leaves[leaf][index:] {
@@ -257,22 +282,27 @@ func (s *shard) append(dst []Entry, off, end int64) []Entry {
 			dst = append(dst, e.Clip(off, end))
 		}
 	}
+
 	return dst
 }
 
 func (s *shard) insert(e Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if len(s.leaves) == 0 {
 		s.leaves, s.starts = append(s.leaves, append([]Entry(nil), e)), append(s.starts, e.Off)
 		return
 	}
+
 	leaf, index := s.find(e.Off)
 	if leaf == len(s.leaves) {
 		leaf--
 		index = len(s.leaves[leaf])
 	}
-	// Most writes overlap nothing, or exactly replace an earlier write with the same offset and length.
+
+	// Most writes overlap nothing, or exactly replace an earlier write with the same offset and
+	// length.
 	if index < len(s.leaves[leaf]) {
 		if o := &s.leaves[leaf][index]; o.Off == e.Off && o.Len == e.Len {
 			if o.Pos < e.Pos {
@@ -281,7 +311,9 @@ func (s *shard) insert(e Entry) {
 			return
 		}
 	}
+
 	s.old = s.old[:0]
+
 	lastLeaf, lastIndex := leaf, index
 	for l, i := leaf, index; l < len(s.leaves); l, i = l+1, 0 {
 		for ; i < len(s.leaves[l]) && s.leaves[l][i].Off < e.End(); i++ {
@@ -292,11 +324,13 @@ func (s *shard) insert(e Entry) {
 			break
 		}
 	}
+
 	s.scratch = overlay(s.scratch[:0], e, s.old)
 	s.splice(leaf, index, lastLeaf, lastIndex)
 }
 
-// splice replaces the entries from (leaf, index) up to but excluding (lastLeaf, lastIndex) with s.scratch.
+// splice replaces the entries from (leaf, index) up to but excluding (lastLeaf, lastIndex) with
+// s.scratch.
 func (s *shard) splice(leaf, index, lastLeaf, lastIndex int) {
 	if lastLeaf > leaf {
 		s.leaves[leaf] = append(s.leaves[leaf][:index], s.leaves[lastLeaf][lastIndex:]...)
@@ -311,8 +345,8 @@ func (s *shard) splice(leaf, index, lastLeaf, lastIndex int) {
 	}
 }
 
-// split divides an oversized leaf into equal parts. If the leaf grew at its end, the first part is left full, which
-// suits sequential writes.
+// split divides an oversized leaf into equal parts. If the leaf grew at its end, the first part is
+// left full, which suits sequential writes.
 func (s *shard) split(leaf int, atEnd bool) {
 	list := s.leaves[leaf]
 	n := max(2, (len(list)+leafMax*3/4-1)/(leafMax*3/4))
@@ -320,6 +354,7 @@ func (s *shard) split(leaf int, atEnd bool) {
 	if atEnd && len(list) <= 2*leafMax {
 		size = leafMax
 	}
+
 	var parts [][]Entry
 	var starts []int64
 	for len(list) > 0 {
@@ -328,6 +363,7 @@ func (s *shard) split(leaf int, atEnd bool) {
 		parts, starts = append(parts, part), append(starts, part[0].Off)
 		list = list[take:]
 	}
+
 	s.leaves = slices.Replace(s.leaves, leaf, leaf+1, parts...)
 	s.starts = slices.Replace(s.starts, leaf, leaf+1, starts...)
 }

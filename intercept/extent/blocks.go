@@ -1,7 +1,7 @@
 package extent
 
-// Blocks builds a Sealed map from ranges that have no log records. Ranges can be added in any order. The zero value is
-// empty.
+// Blocks builds a Sealed map from ranges that have no log records. Ranges can be added in any
+// order. The zero value is empty.
 type Blocks struct {
 	active *Active
 	run    Entry // the most recent contiguous ranges, coalesced into one entry
@@ -12,14 +12,17 @@ func (b *Blocks) Add(off, n int64, tag uint32) {
 	if b.active == nil {
 		b.active = NewActive()
 	}
+
 	if off != b.run.End() || tag != b.run.Tag || int64(b.run.Len)+n > LenMax {
 		b.endRun()
 		b.run = Entry{Off: off, Tag: tag}
 	}
+
 	if n > LenMax {
 		b.active.Insert(b.run, off, n)
 		return
 	}
+
 	b.run.Len += uint32(n)
 }
 

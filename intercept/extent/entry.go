@@ -2,8 +2,8 @@ package extent
 
 import "github.com/weirstor/weir/intercept/wal"
 
-// Entry maps the range [Off, Off+Len) of a volume to bytes [Delta, Delta+Len) of the payload of the record at Pos, or
-// to zeroes. An Entry is 32 bytes and contains no pointers.
+// Entry maps the range [Off, Off+Len) of a volume to bytes [Delta, Delta+Len) of the payload of the
+// record at Pos, or to zeroes. An Entry is 32 bytes and contains no pointers.
 type Entry struct {
 	Off     int64   // bytes
 	Pos     wal.Pos // position of the record; higher is newer
@@ -32,8 +32,8 @@ func (e Entry) Clip(from, to int64) Entry {
 	return e
 }
 
-// overlay merges e with old, the sorted entries that overlap e, and appends the result to dst. The newer entry wins
-// each overlap.
+// overlay merges e with old, the sorted entries that overlap e, and appends the result to dst. The
+// newer entry wins each overlap.
 func overlay(dst []Entry, e Entry, old []Entry) []Entry {
 	at, end := e.Off, e.End()
 	var tail Entry
@@ -46,6 +46,7 @@ func overlay(dst []Entry, e Entry, old []Entry) []Entry {
 			at = o.End()
 			continue
 		}
+
 		if o.Off < e.Off {
 			dst = append(dst, o.Clip(o.Off, e.Off))
 		}
@@ -53,6 +54,7 @@ func overlay(dst []Entry, e Entry, old []Entry) []Entry {
 			tail = o.Clip(end, o.End())
 		}
 	}
+
 	if at < end {
 		dst = append(dst, e.Clip(at, end))
 	}
@@ -62,24 +64,28 @@ func overlay(dst []Entry, e Entry, old []Entry) []Entry {
 	return dst
 }
 
-// combine merges the sorted lists x and y and appends the result to dst. The newer entry wins each overlap. It modifies
-// x.
+// combine merges the sorted lists x and y and appends the result to dst. The newer entry wins each
+// overlap. It modifies x.
 func combine(dst, x, y []Entry) []Entry {
 	for _, e := range y {
 		for len(x) > 0 && x[0].End() <= e.Off {
 			dst, x = append(dst, x[0]), x[1:]
 		}
+
 		n := 0
 		for n < len(x) && x[n].Off < e.End() {
 			n++
 		}
+
 		dst = overlay(dst, e, x[:n])
 		if last := dst[len(dst)-1]; last.End() > e.End() { // the next entry of y may overlap last
 			n--
 			x[n], dst = last, dst[:len(dst)-1]
 		}
+
 		x = x[n:]
 	}
+
 	return append(dst, x...)
 }
 
@@ -87,7 +93,8 @@ func combine(dst, x, y []Entry) []Entry {
 type Map interface {
 	// Append appends to dst the entries that overlap [off, end), in order, clipped to it.
 	Append(dst []Entry, off, end int64) []Entry
-	// First returns the first entry that overlaps [off, end), clipped to it; false when there is none.
+	// First returns the first entry that overlaps [off, end), clipped to it; false when there is
+	// none.
 	First(off, end int64) (Entry, bool)
 }
 

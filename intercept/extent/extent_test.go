@@ -7,7 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// model stores for each byte the position of the record that wrote it, and the offset within that record.
+// model stores for each byte the position of the record that wrote it, and the offset within that
+// record.
 type model struct {
 	pos   []wal.Pos
 	delta []uint32
@@ -36,11 +37,13 @@ func (m *model) check(t *rapid.T, got []Entry, off, end int64) {
 		if e.Off < at || e.Len == 0 || e.End() > end {
 			t.Fatalf("entry %+v out of order or range %d..%d, at %d", e, off, end, at)
 		}
+
 		for ; at < e.Off; at++ {
 			if m.pos[at] != 0 {
 				t.Fatalf("byte %d is missing", at)
 			}
 		}
+
 		for ; at < e.End(); at++ {
 			delta := uint32(0)
 			if !e.Zero() {
@@ -51,6 +54,7 @@ func (m *model) check(t *rapid.T, got []Entry, off, end int64) {
 			}
 		}
 	}
+
 	for ; at < end; at++ {
 		if m.pos[at] != 0 {
 			t.Fatalf("byte %d is missing", at)
@@ -69,7 +73,8 @@ func drawEntry(t *rapid.T, size int64, pos wal.Pos) (e Entry, off, n int64) {
 	return e, off, n
 }
 
-// Whatever the order of inserts, the newest record wins for each byte, before and after sealing and merging.
+// Whatever the order of inserts, the newest record wins for each byte, before and after sealing and
+// merging.
 func TestMapsAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const size = 2000
@@ -85,19 +90,23 @@ func TestMapsAgainstModel(t *testing.T) {
 				a.Insert(e, base+off, n)
 				m.insert(e, off, n)
 			}
+
 			pos += wal.Pos(len(order))
 			one := a.Seal()
 			if one.Len() != a.Len() {
 				t.Fatalf("sealed %d entries of %d", one.Len(), a.Len())
 			}
+
 			sealed = Merge(one, sealed)
 		}
+
 		off := rapid.Int64Range(0, size-1).Draw(t, "from")
 		end := rapid.Int64Range(off, size).Draw(t, "to")
 		got := sealed.Append(nil, base+off, base+end)
 		for i := range got {
 			got[i].Off -= base
 		}
+
 		m.check(t, got, off, end)
 	})
 }
@@ -119,9 +128,11 @@ func TestActiveMany(t *testing.T) {
 			off := (i * stride % n) * 4096
 			a.Insert(Entry{Pos: wal.Pos(i + 1), Payload: 4096}, off, 4096)
 		}
+
 		if a.Len() != n {
 			t.Fatalf("stride %d: %d entries, want %d", stride, a.Len(), n)
 		}
+
 		at := int64(0)
 		for e := range a.Seal().All() {
 			if e.Off != at || e.Len != 4096 {

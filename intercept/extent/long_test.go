@@ -8,7 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestLongZeroes inserts data and zero ranges that cover whole shards, in any order. Every kind of lookup must return the newest entry.
+// TestLongZeroes inserts data and zero ranges that cover whole shards, in any order. Every kind of
+// lookup must return the newest entry.
 func TestLongZeroes(t *testing.T) {
 	const unit, units = int64(shardBytes / 4), 60
 	rapid.Check(t, func(t *rapid.T) {
@@ -27,6 +28,7 @@ func TestLongZeroes(t *testing.T) {
 				newest[u] = max(newest[u], e.Pos)
 			}
 		}
+
 		from := rapid.Int64Range(0, units-1).Draw(t, "from")
 		to := rapid.Int64Range(from, units).Draw(t, "to")
 		check := func(how string, list []Entry) {
@@ -40,10 +42,12 @@ func TestLongZeroes(t *testing.T) {
 					got[at/unit] = e.Pos
 				}
 			}
+
 			if !slices.Equal(got[from:to], newest[from:to]) {
 				t.Fatalf("%s of %d to %d: %v, want %v", how, from, to, got[from:to], newest[from:to])
 			}
 		}
+
 		sealed := a.Seal()
 		for how, m := range map[string]Map{"active": a, "sealed": sealed} {
 			check(how, m.Append(nil, from*unit, to*unit))
@@ -65,9 +69,11 @@ func TestDiscardIsFewEntries(t *testing.T) {
 	a := NewActive()
 	const size = 64 << 40
 	a.Insert(Entry{Pos: 1, Payload: 4096}, size/2, 4096)
+
 	for off := int64(0); off < size; off += 1 << 30 {
 		a.Insert(Entry{Pos: wal.Pos(off + 2)}, off, 1<<30)
 	}
+
 	a.Insert(Entry{Pos: size + 2, Payload: 4096}, size/3, 4096)
 	if n := len(a.shards); n > 2 {
 		t.Errorf("%d shards", n)

@@ -53,8 +53,8 @@ func (m *Sealed) Next(off int64) (int64, bool) {
 	return max(off, m.list[i].Off), true
 }
 
-// ZeroUntil returns the end of the entry that contains off. It returns false unless that entry exists and reads as
-// zeroes.
+// ZeroUntil returns the end of the entry that contains off. It returns false unless that entry
+// exists and reads as zeroes.
 func (m *Sealed) ZeroUntil(off int64) (int64, bool) {
 	i := searchEnd(m.list, off)
 	if i == len(m.list) || m.list[i].Off > off || !m.list[i].Zero() {
@@ -69,7 +69,8 @@ func (m *Sealed) Overlaps(off, end int64) bool {
 	return off < end && i < len(m.list) && m.list[i].Off < end
 }
 
-// Merge returns the result of laying newer over older. Every entry of newer must be newer than every entry of older.
+// Merge returns the result of laying newer over older. Every entry of newer must be newer than
+// every entry of older.
 func Merge(newer, older *Sealed) *Sealed {
 	switch {
 	case newer.Len() == 0:
@@ -84,7 +85,8 @@ func Merge(newer, older *Sealed) *Sealed {
 	return m
 }
 
-// merge emits, in offset order, the entries of newer and the parts of older that newer does not cover.
+// merge emits, in offset order, the entries of newer and the parts of older that newer does not
+// cover.
 func merge(newer, older []Entry, emit func(Entry)) {
 	at := int64(0) // everything before this offset has been emitted
 	j := 0
@@ -98,12 +100,14 @@ func merge(newer, older []Entry, emit func(Entry)) {
 			}
 			j++
 		}
+
 		emit(e)
 		at = e.End()
 		for j < len(older) && older[j].End() <= at {
 			j++
 		}
 	}
+
 	for ; j < len(older); j++ {
 		if o := older[j]; o.End() > at {
 			emit(o.Clip(at, o.End()))

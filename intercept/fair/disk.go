@@ -7,9 +7,10 @@ import (
 	"time"
 )
 
-// Disk shares the I/O time of one disk among groups. A sync has to wait for all data that any group submitted before
-// it. While hosts are flushing, large amounts are therefore synced in short chunks (see SyncSizer), and a group whose
-// large sync delayed others pauses for a while. Disk is safe for concurrent use.
+// Disk shares the I/O time of one disk among groups. A sync has to wait for all data that any group
+// submitted before it. While hosts are flushing, large amounts are therefore synced in short chunks
+// (see SyncSizer), and a group whose large sync delayed others pauses for a while. Disk is safe for
+// concurrent use.
 type Disk struct {
 	zero     time.Time    // the origin of clock
 	flushing atomic.Int64 // clock time until which hosts count as flushing
@@ -20,17 +21,18 @@ type Disk struct {
 }
 
 const (
-	// LargeBytes is the size from which the duration of a sync depends on the amount of data rather than on the disk's
-	// latency.
+	// LargeBytes is the size from which the duration of a sync depends on the amount of data rather
+	// than on the disk's latency.
 	LargeBytes = 256 << 10
 
 	flushWindow = 2 * time.Second       // how long after a flush hosts count as flushing
 	flushGapMax = 50 * time.Millisecond // the same for FlushingNow
 
-	// pauseRatio is the ratio of a group's pause to the time for which it delayed a small sync of a group with the same
-	// weight. A ratio of 1 would be fair for the disk alone, but the synced data is also packaged and stored, using
-	// CPUs and perhaps a disk that the other groups need. With this value, flushes keep about half their rate next to a
-	// group that writes at full speed (tests/bench, job neighbours).
+	// pauseRatio is the ratio of a group's pause to the time for which it delayed a small sync of a
+	// group with the same weight. A ratio of 1 would be fair for the disk alone, but the synced
+	// data is also packaged and stored, using CPUs and perhaps a disk that the other groups need.
+	// With this value, flushes keep about half their rate next to a group that writes at full speed
+	// (tests/bench, job neighbours).
 	pauseRatio = 12
 	pauseMax   = 400 * time.Millisecond
 )
@@ -40,8 +42,8 @@ func NewDisk() *Disk { return &Disk{zero: time.Now()} }
 
 func (d *Disk) clock() time.Duration { return time.Since(d.zero) }
 
-// FlushingNow reports whether a host has flushed within flushGapMax. The period is short, so that a node does not pace its writes
-// while a cutover holds the hosts.
+// FlushingNow reports whether a host has flushed within flushGapMax. The period is short, so that a
+// node does not pace its writes while a cutover holds the hosts.
 func (d *Disk) FlushingNow() bool {
 	return int64(d.clock()+flushWindow-flushGapMax) < d.flushing.Load()
 }
@@ -104,15 +106,18 @@ func (d *Disk) begin(u *User, n int64, now time.Duration) (id uint64) {
 func (d *Disk) end(id uint64, now time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	i := slices.IndexFunc(d.syncing, func(r running) bool { return r.id == id })
 	r := d.syncing[i]
 	d.syncing = slices.Delete(d.syncing, i, i+1)
+
 	for i := range d.syncing {
 		o := &d.syncing[i]
 		together := max(0, now-max(r.began, o.began))
 		r.addPause(o, together)
 		o.addPause(&r, together)
 	}
+
 	// Cap the pause: syncs that were delayed at the same time share one pause.
 	if owed := time.Duration(min(r.owed, r.factor*float64(now-r.began))); owed > 0 {
 		from := max(now, time.Duration(r.user.resume.Load()))

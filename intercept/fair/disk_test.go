@@ -32,6 +32,7 @@ func TestPauses(t *testing.T) {
 			run := func(u *User, n int64, took time.Duration) {
 				_ = u.Sync(n, new(SyncSizer), func() error { time.Sleep(took); return nil })
 			}
+
 			var all sync.WaitGroup
 			for range c.others {
 				all.Go(func() {
@@ -43,10 +44,12 @@ func TestPauses(t *testing.T) {
 					}
 				})
 			}
+
 			u := d.Join()
 			if run(u, c.own, took); u.Pause() != c.want {
 				t.Errorf("%s: pause of %v, want %v", c.name, u.Pause(), c.want)
 			}
+
 			all.Wait()
 		})
 	}

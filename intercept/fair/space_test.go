@@ -8,14 +8,15 @@ import (
 
 const budget = 1 << 20
 
-// Logs that fill three quarters of their limit converge to limits proportional to their weights, in any arrival order. Idle logs take
-// nothing.
+// Logs that fill three quarters of their limit converge to limits proportional to their weights, in
+// any arrival order. Idle logs take nothing.
 func TestLimitsFollowWeights(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := NewSpace(budget)
 		for range rapid.IntRange(0, 20).Draw(t, "idle") {
 			s.Join(8, budget, func() {})
 		}
+
 		var busy []*Share
 		var weights int64
 		for _, w := range rapid.SliceOfN(rapid.IntRange(1, 5), 2, 6).Draw(t, "weights") {
@@ -31,14 +32,17 @@ func TestLimitsFollowWeights(t *testing.T) {
 				}
 			}
 		}
+
 		for _, h := range busy {
 			if want := budget * h.weight / weights; h.Limit() < want-100 || h.Limit() > want+100 {
 				t.Fatalf("weight %d of %d: limit %d, want %d", h.weight, weights, h.Limit(), want)
 			}
 		}
+
 		for _, h := range busy[1:] {
 			h.SetUsed(0)
 		}
+
 		if got := busy[0].Limit(); got != budget-budget/headroom {
 			t.Fatalf("limit %d beside idle logs", got)
 		}
@@ -69,11 +73,13 @@ func TestLowerBudgetFollowsUsage(t *testing.T) {
 	h := s.Join(8, budget, func() {})
 	h.SetUsed(budget / 2)
 	s.SetBudget(budget / 4)
+
 	for _, step := range [][2]int64{{budget / 2, budget}, {budget / 8, budget / 2}, {budget / 4, budget / 2}, {0, budget / 4}, {budget / 5, budget / 4}} {
 		if h.SetUsed(step[0]); h.Limit() != step[1] {
 			t.Errorf("with %d bytes used, the limit is %d, want %d", step[0], h.Limit(), step[1])
 		}
 	}
+
 	if s.SetBudget(budget); h.Limit() != budget {
 		t.Errorf("the raised limit is %d", h.Limit())
 	}

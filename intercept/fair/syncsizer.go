@@ -5,16 +5,17 @@ import (
 	"time"
 )
 
-// Bounds of a stride. A flush may wait for two strides: the one being synced and the one that holds its own data.
+// Bounds of a stride. A flush may wait for two strides: the one being synced and the one that holds
+// its own data.
 const (
 	syncTimeTarget = 12 * time.Millisecond
 	syncBytesMin   = 2 << 20 // bytes; with less, a high-latency disk would spend most of its time on round trips
 	syncBytesMax   = 32 << 20
 )
 
-// SyncSizer estimates how many bytes of one kind of write the disk can sync within the time that a flush may be delayed.
-// The zero value is the shortest stride. Only one goroutine at a time may sync with a SyncSizer, but any goroutine may
-// read it.
+// SyncSizer estimates how many bytes of one kind of write the disk can sync within the time that a
+// flush may be delayed. The zero value is the shortest stride. Only one goroutine at a time may
+// sync with a SyncSizer, but any goroutine may read it.
 type SyncSizer struct{ bytes atomic.Int64 }
 
 // Bytes is the length of the stride.

@@ -28,7 +28,8 @@ const (
 // ErrCorrupt is returned for a damaged file. A newer format yields errkind.Version instead.
 var ErrCorrupt = errors.New("the first-sync map is damaged")
 
-// Encode returns the file content for m. end is the last sequence number of the recovery point that m describes.
+// Encode returns the file content for m. end is the last sequence number of the recovery point that
+// m describes.
 func (m *Map) Encode(end ident.Seq) []byte {
 	b := make([]byte, headerBytes, headerBytes+8*len(m.words))
 	le := binary.LittleEndian
@@ -38,9 +39,11 @@ func (m *Map) Encode(end ident.Seq) []byte {
 	le.PutUint64(b[offUnit:], uint64(m.unit))
 	le.PutUint64(b[offEnd:], uint64(end))
 	le.PutUint64(b[offTotal:], uint64(m.total))
+
 	for _, w := range m.words {
 		b = le.AppendUint64(b, w)
 	}
+
 	le.PutUint32(b[offCRC:], checksum(b))
 	return b
 }
@@ -61,15 +64,22 @@ func Decode(b []byte) (*Map, ident.Seq, error) {
 	if want, got := le.Uint32(b[offCRC:]), checksum(b); want != got {
 		return nil, 0, fmt.Errorf("%w: checksum %08x, want %08x", ErrCorrupt, got, want)
 	}
-	m := &Map{size: int64(le.Uint64(b[offSize:])), unit: int64(le.Uint64(b[offUnit:])), total: int64(le.Uint64(b[offTotal:]))}
+
+	m := &Map{
+		size:  int64(le.Uint64(b[offSize:])),
+		unit:  int64(le.Uint64(b[offUnit:])),
+		total: int64(le.Uint64(b[offTotal:])),
+	}
 	if m.size <= 0 || m.unit != unitFor(m.size) || int64(len(b)-headerBytes) != (m.units()+wordBits-1)/wordBits*8 {
 		return nil, 0, fmt.Errorf("%w: volume of %d bytes in units of %d, %d bytes of map", ErrCorrupt, m.size, m.unit, len(b)-headerBytes)
 	}
+
 	for at := headerBytes; at < len(b); at += 8 {
 		w := le.Uint64(b[at:])
 		m.words = append(m.words, w)
 		m.left += int64(bits.OnesCount64(w))
 	}
+
 	if m.total < m.Bytes() {
 		return nil, 0, fmt.Errorf("%w: %d bytes are pending, but the total is %d", ErrCorrupt, m.Bytes(), m.total)
 	}

@@ -12,8 +12,8 @@ const (
 	wordBits     = 64
 )
 
-// Map is a bitmap with one bit per unit of a volume, which is set while the unit is pending. A nil Map has nothing
-// pending. A Map must not be modified once it is shared.
+// Map is a bitmap with one bit per unit of a volume, which is set while the unit is pending. A nil
+// Map has nothing pending. A Map must not be modified once it is shared.
 type Map struct {
 	size  int64 // volume size in bytes; anything beyond it counts as done
 	unit  int64 // bytes, a power of two
@@ -27,12 +27,15 @@ func New(size int64) *Map {
 	m := &Map{size: size, unit: unitFor(size)}
 	n := m.units()
 	m.words = make([]uint64, (n+wordBits-1)/wordBits)
+
 	for i := range m.words {
 		m.words[i] = ^uint64(0)
 	}
+
 	if n%wordBits != 0 {
 		m.words[len(m.words)-1] = 1<<(n%wordBits) - 1
 	}
+
 	m.left = n
 	m.total = m.Bytes()
 	return m
@@ -87,14 +90,17 @@ func (m *Map) Next(off, end int64) (from, to int64, ok bool) {
 	if m == nil || m.left == 0 {
 		return 0, 0, false
 	}
+
 	end = min(end, m.size)
 	if off >= end {
 		return 0, 0, false
 	}
+
 	first, ok := m.find(off/m.unit, 0)
 	if !ok || first*m.unit >= end {
 		return 0, 0, false
 	}
+
 	last, ok := m.find(first, ^uint64(0))
 	if !ok {
 		last = m.units()
@@ -102,7 +108,8 @@ func (m *Map) Next(off, end int64) (from, to int64, ok bool) {
 	return max(off, first*m.unit), min(end, last*m.unit), true
 }
 
-// find returns the first unit at or after i whose bit is set, or whose bit is clear if invert is all ones.
+// find returns the first unit at or after i whose bit is set, or whose bit is clear if invert is
+// all ones.
 func (m *Map) find(i int64, invert uint64) (int64, bool) {
 	for w := i / wordBits; w < int64(len(m.words)); w++ {
 		word := m.words[w] ^ invert

@@ -20,15 +20,18 @@ func TestModel(t *testing.T) {
 		for i := range want {
 			want[i] = true
 		}
+
 		for range rapid.IntRange(0, 400).Draw(t, "steps") {
 			off := rapid.Int64Range(0, size-1).Draw(t, "off")
 			m.Done(off)
 			want[off/m.unit] = false
 		}
+
 		m, end, err := Decode(m.Encode(7))
 		if err != nil || end != 7 {
 			t.Fatalf("decode: %v, end %d", err, end)
 		}
+
 		off := rapid.Int64Range(0, size-1).Draw(t, "from")
 		stop := rapid.Int64Range(off, size+5).Draw(t, "to")
 		got := make([]bool, size)
@@ -43,15 +46,18 @@ func TestModel(t *testing.T) {
 			at = to
 			return true
 		})
+
 		var left int64
 		for _, w := range want {
 			if w {
 				left++
 			}
 		}
+
 		if m.Bytes() != left*m.unit {
 			t.Fatalf("%d bytes left, want %d units", m.Bytes(), left)
 		}
+
 		for i := off; i < min(stop, size); i++ {
 			if got[i] != want[i/m.unit] {
 				t.Fatalf("byte %d: to do %v, want %v", i, got[i], want[i/m.unit])
@@ -100,6 +106,7 @@ func resum(b []byte) []byte {
 func FuzzDecode(f *testing.F) {
 	f.Add(New(1 << 20).Encode(1))
 	f.Add(New(100).Encode(0))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) >= headerBytes {
 			b = resum(bytes.Clone(b))

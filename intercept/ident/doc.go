@@ -1,3 +1,3 @@
-// Package ident defines the identifiers of groups, volumes, timelines and recovery points that gateways and the
-// provider share.
+// Package ident defines the identifiers of groups, volumes, timelines and recovery points that
+// gateways and the provider share.
 package ident

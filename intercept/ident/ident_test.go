@@ -25,11 +25,13 @@ func TestParseUUID(t *testing.T) {
 	if u[6]>>4 != 4 || u[8]>>6 != 2 {
 		t.Errorf("%s is not a version 4 UUID", u)
 	}
+
 	for _, bad := range []string{"", "x", u.String()[1:], u.String() + "0", "gggggggg-0000-4000-8000-000000000000"} {
 		if _, err := ParseUUID(bad); err == nil {
 			t.Errorf("%q accepted", bad)
 		}
 	}
+
 	if (Point{}).String() != "origin" || !(Point{}).IsZero() {
 		t.Error("the zero point is the origin")
 	}

@@ -2,9 +2,10 @@ package ident
 
 import "crypto/sha256"
 
-// A volume that is recreated from a recovery point needs a new ID, but is still the same volume for its owner. The IDs show this
-// relation themselves, so that it holds on every gateway and node without any record. The lineage of an ID is its last bytes, masked
-// with a hash of the bytes before them. IDs of one lineage therefore share no visible part.
+// A volume that is recreated from a recovery point needs a new ID, but is still the same volume for
+// its owner. The IDs show this relation themselves, so that it holds on every gateway and node
+// without any record. The lineage of an ID is its last bytes, masked with a hash of the bytes
+// before them. IDs of one lineage therefore share no visible part.
 const lineageBytes = 7
 
 // Recreated returns a fresh random ID that has the same lineage as v.
@@ -17,7 +18,8 @@ func (v VolumeID) Recreated() VolumeID {
 	return id
 }
 
-// SameLineage reports whether v and other are the same volume, or are connected by calls of Recreated.
+// SameLineage reports whether v and other are the same volume, or are connected by calls of
+// Recreated.
 func (v VolumeID) SameLineage(other VolumeID) bool { return v.Lineage() == other.Lineage() }
 
 // Lineage returns the part of the identity that Recreated preserves.

@@ -17,7 +17,8 @@ func TestLineage(t *testing.T) {
 	}
 }
 
-// Stored IDs depend on the formula. For the zero ID it yields the first bytes of the SHA-256 of nine zero bytes.
+// Stored IDs depend on the formula. For the zero ID it yields the first bytes of the SHA-256 of
+// nine zero bytes.
 func TestLineageIsStable(t *testing.T) {
 	if got, want := (VolumeID{}).Lineage(), [lineageBytes]byte{0x3e, 0x70, 0x77, 0xfd, 0x2f, 0x66, 0xd6}; got != want {
 		t.Errorf("the lineage of the zero ID is %x, want %x", got, want)

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// Seq is a sequence number: the position of a record in its group's write order. The first record of a group is 1, and
-// 0 means "before the first record".
+// Seq is a sequence number: the position of a record in its group's write order. The first record
+// of a group is 1, and 0 means "before the first record".
 type Seq uint64
 
 // Digest is the SHA-256 of a commit (chain.Commit); it ties a point to its content.
@@ -27,8 +27,9 @@ func (d *Digest) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// Point identifies a recovery point: the exact state of a group after a prefix of its writes. Two points are the same
-// if and only if all four fields are. The zero Point is the state before the first commit.
+// Point identifies a recovery point: the exact state of a group after a prefix of its writes. Two
+// points are the same if and only if all four fields are. The zero Point is the state before the
+// first commit.
 type Point struct {
 	Group    GroupID  `json:"group"`
 	Timeline Timeline `json:"timeline"`
@@ -39,8 +40,8 @@ type Point struct {
 // IsZero reports whether p stands for "nothing committed yet".
 func (p Point) IsZero() bool { return p == Point{} }
 
-// Behind reports whether p precedes q: p is an earlier point of the same timeline, or p is zero and q is not. The
-// points of a timeline are ordered because a single gateway creates them.
+// Behind reports whether p precedes q: p is an earlier point of the same timeline, or p is zero and
+// q is not. The points of a timeline are ordered because a single gateway creates them.
 func (p Point) Behind(q Point) bool {
 	return p.IsZero() && !q.IsZero() || p.Group == q.Group && p.Timeline == q.Timeline && p.End < q.End
 }

@@ -5,7 +5,8 @@ import "bytes"
 // StagingSuffix ends the ID of every staging volume.
 const StagingSuffix = "staging"
 
-// Staging returns the ID of the hidden volume in which the provider collects the blocks of a large round for v.
+// Staging returns the ID of the hidden volume in which the provider collects the blocks of a large
+// round for v.
 func (v VolumeID) Staging() VolumeID {
 	for i := range v.UUID {
 		v.UUID[i] = ^v.UUID[i]

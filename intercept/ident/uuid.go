@@ -18,8 +18,8 @@ func NewUUID() UUID {
 	return u
 }
 
-// ownNames is the UUID version of the volume IDs for which HasUniqueNames is true. Version 8 is reserved for custom use
-// (RFC 9562, section 5.8).
+// ownNames is the UUID version of the volume IDs for which HasUniqueNames is true. Version 8 is
+// reserved for custom use (RFC 9562, section 5.8).
 const ownNames = 8
 
 // NewVolumeID returns a fresh random ID for a volume.
@@ -29,8 +29,9 @@ func NewVolumeID() VolumeID {
 	return VolumeID{u}
 }
 
-// HasUniqueNames reports whether the names under which hosts see volume u include its ID. It is false for older volumes,
-// which have version 4 IDs and keep the names that their hosts already know.
+// HasUniqueNames reports whether the names under which hosts see volume u include its ID. It is
+// false for older volumes, which have version 4 IDs and keep the names that their hosts already
+// know.
 func (u UUID) HasUniqueNames() bool { return u[6]>>4 == ownNames }
 
 // IsZero reports whether u is the zero UUID.
@@ -69,9 +70,11 @@ func (u *UUID) UnmarshalText(b []byte) error {
 
 // The identifier types are distinct so that the compiler catches mix-ups.
 type (
-	// GroupID identifies a consistency group for its whole life, on the gateway and at the provider.
+	// GroupID identifies a consistency group for its whole life, on the gateway and at the
+	// provider.
 	GroupID struct{ UUID }
-	// VolumeID identifies a volume for its whole life. A volume's name can be reused later, but its ID never is.
+	// VolumeID identifies a volume for its whole life. A volume's name can be reused later, but its
+	// ID never is.
 	VolumeID struct{ UUID }
 	// Timeline names one uninterrupted history of a group.
 	Timeline struct{ UUID }

@@ -6,13 +6,14 @@ import (
 	"syscall"
 )
 
-// Dump prints the table in f in human-readable form: the header, the runs of blocks that have an entry, and the damaged
-// blocks. It shows the pages that existed at the table's last sync.
+// Dump prints the table in f in human-readable form: the header, the runs of blocks that have an
+// entry, and the damaged blocks. It shows the pages that existed at the table's last sync.
 func Dump(w io.Writer, f SparseFile) error {
 	h, err := readHeader(f)
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(w, "leaf table, format %d; blocks of %d bytes without an entry are %s\n", h.version, BlockSize, h.absent)
 	d := dump{w: w, next: -1}
 	if h.version == 1 {
@@ -20,6 +21,7 @@ func Dump(w io.Writer, f SparseFile) error {
 	} else {
 		err = d.current(f, h.mark)
 	}
+
 	d.flush()
 	fmt.Fprintf(w, "%d blocks have an entry, %d of them zero, %d damaged\n", d.all, d.allZero, d.allBad)
 	return err
@@ -68,8 +70,10 @@ func (d *dump) add(index int64, e Entry) {
 		d.flush()
 		d.first, d.zero = index, 0
 	}
+
 	d.next = index + 1
 	d.all++
+
 	switch {
 	case e.Bad():
 		d.allBad++

@@ -1,14 +1,15 @@
 package leaf
 
-// Values of an entry on disk. The value 0 stands for the table's Default, and every other value for the leaf itself.
+// Values of an entry on disk. The value 0 stands for the table's Default, and every other value for
+// the leaf itself.
 const (
 	storedZero = ^uint64(0)     // the block is all zero
 	storedBad  = ^uint64(0) - 1 // see Bad
 	storedMax  = ^uint64(0) - 2 // leaves at or above this value are stored as this value
 )
 
-// Bad can be passed to Store to mark a block that still contains damaged bytes. No leaf matches the block until it is
-// completely rewritten.
+// Bad can be passed to Store to mark a block that still contains damaged bytes. No leaf matches the
+// block until it is completely rewritten.
 const Bad = Leaf(storedBad)
 
 // store returns the on-disk representation of the hash l, which is never 0.
@@ -51,8 +52,8 @@ func (e Entry) Matches(l Leaf) bool { return !e.Known || e.stored == store(l) }
 // Bad reports whether the block was marked with Bad.
 func (e Entry) Bad() bool { return e.stored == storedBad }
 
-// Leaf returns the leaf in e. It returns false if the entry is unknown, is marked Bad, or has the stored value that
-// several leaves share.
+// Leaf returns the leaf in e. It returns false if the entry is unknown, is marked Bad, or has the
+// stored value that several leaves share.
 func (e Entry) Leaf() (Leaf, bool) {
 	if e.stored == storedZero {
 		return 0, e.Known

@@ -20,17 +20,20 @@ var ZeroPage [BlockSize]byte
 // Leaf is the hash of one block. Leaf 0 stands for a block that is all zero, of any length.
 type Leaf uint64
 
-// Of returns the leaf of block b, which is at most BlockSize bytes long. A short block is hashed as if padded with
-// zeroes, so that growing a volume does not change its leaves. A block that is not all zeroes never has leaf 0.
+// Of returns the leaf of block b, which is at most BlockSize bytes long. A short block is hashed as
+// if padded with zeroes, so that growing a volume does not change its leaves. A block that is not
+// all zeroes never has leaf 0.
 func Of(b []byte) Leaf {
 	if IsZero(b) {
 		return 0
 	}
+
 	if len(b) < BlockSize {
 		var whole [BlockSize]byte
 		copy(whole[:], b)
 		b = whole[:]
 	}
+
 	if h := xxh3.Hash(b); h != 0 {
 		return Leaf(h)
 	}
@@ -48,7 +51,8 @@ func IsZero(b []byte) bool {
 	return bytes.Equal(b, ZeroPage[:len(b)])
 }
 
-// State is the state hash of a volume: a 128-bit number. The zero State is that of a volume of zeroes.
+// State is the state hash of a volume: a 128-bit number. The zero State is that of a volume of
+// zeroes.
 type State struct{ Hi, Lo uint64 }
 
 // term returns the contribution of block index of volume v to the state hash.
@@ -64,7 +68,8 @@ func term(v ident.VolumeID, index uint64, l Leaf) (hi, lo uint64) {
 	return h.Hi, h.Lo
 }
 
-// Replace returns s after block index (offset / BlockSize) of volume v changed from leaf before to leaf after.
+// Replace returns s after block index (offset / BlockSize) of volume v changed from leaf before to
+// leaf after.
 func (s State) Replace(v ident.VolumeID, index uint64, before, after Leaf) State {
 	if before == after {
 		return s

@@ -28,11 +28,13 @@ func TestStateFollowsChangesInAnyOrder(t *testing.T) {
 		i := r.IntN(21)
 		b := content[i*BlockSize : min((i+1)*BlockSize, len(content))]
 		before := Of(b)
+
 		if r.IntN(4) == 0 {
 			clear(b)
 		} else {
 			b[r.IntN(len(b))] = byte(r.Uint32())
 		}
+
 		s = s.Replace(v, uint64(i), before, Of(b))
 		if want := stateOf(v, content); s != want {
 			t.Fatalf("state is %v, from scratch %v", s, want)
@@ -44,6 +46,7 @@ func TestStateTellsApart(t *testing.T) {
 	v, w := ident.VolumeID{UUID: ident.NewUUID()}, ident.VolumeID{UUID: ident.NewUUID()}
 	a, b := make([]byte, 2*BlockSize), make([]byte, 2*BlockSize)
 	a[0], b[BlockSize] = 1, 1
+
 	if stateOf(v, a) == stateOf(v, b) {
 		t.Error("the same block at another location has the same state")
 	}
@@ -66,6 +69,7 @@ func TestLeafZeroMeansZero(t *testing.T) {
 			t.Errorf("%d bytes that are not zero have leaf 0", n)
 		}
 	}
+
 	if !IsZero(make([]byte, 3*BlockSize+7)) || IsZero(append(make([]byte, 2*BlockSize), 1)) {
 		t.Error("IsZero is wrong beyond one block")
 	}

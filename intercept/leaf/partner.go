@@ -7,15 +7,15 @@ import (
 
 // MirroredFile is a TableFile of which the other gateway of a pair may have a copy.
 type MirroredFile interface {
-	// ReadInSync fills p from the partner's copy, after all earlier writes. It returns false unless the pair is in sync, because an
-	// outdated sector has a valid checksum too.
+	// ReadInSync fills p from the partner's copy, after all earlier writes. It returns false unless
+	// the pair is in sync, because an outdated sector has a valid checksum too.
 	ReadInSync(p []byte, off int64) bool
 	// Repair writes bytes that the caller has verified.
 	Repair(p []byte, off int64) error
 }
 
-// takeFromPartnerLocked replaces each invalid sector in the page at file offset off with the partner's, if that is valid. It returns the
-// partner's page, or nil.
+// takeFromPartnerLocked replaces each invalid sector in the page at file offset off with the
+// partner's, if that is valid. It returns the partner's page, or nil.
 func (t *Table) takeFromPartnerLocked(page []byte, off int64) []byte {
 	theirs := make([]byte, pageBytes)
 	if f, ok := t.file.(MirroredFile); !ok || !f.ReadInSync(theirs, off) {
@@ -29,20 +29,24 @@ func (t *Table) takeFromPartnerLocked(page []byte, off int64) []byte {
 	return theirs
 }
 
-// RepairFromPartner repairs the page that contains the file offset off. Where both copies have valid but different entries, the one
-// that matches the result of hash is right. The blocks must not be written meanwhile.
+// RepairFromPartner repairs the page that contains the file offset off. Where both copies have
+// valid but different entries, the one that matches the result of hash is right. The blocks must
+// not be written meanwhile.
 func (t *Table) RepairFromPartner(off int64, hash Rebuilder) error {
 	f, ok := t.file.(MirroredFile)
 	if !ok {
 		return nil
 	}
+
 	t.storing.Lock()
 	defer t.storing.Unlock()
+
 	off -= off % pageBytes
 	was := make([]byte, pageBytes)
 	if readPadded(t.file, was, off) != nil {
 		clear(was)
 	}
+
 	page := bytes.Clone(was)
 	theirs := t.takeFromPartnerLocked(page, off)
 	group, place := (off/pageBytes-1)/(1+PageEntries), (off/pageBytes-1)%(1+PageEntries)
@@ -62,9 +66,11 @@ func (t *Table) RepairFromPartner(off int64, hash Rebuilder) error {
 		}
 		sealSectors(page, t.id, off)
 	}
+
 	if bytes.Equal(page, was) {
 		return nil
 	}
+
 	t.changed = true
 	defer t.invalidate(off, len(page))
 	return f.Repair(page, off)

@@ -6,13 +6,16 @@ import (
 	"sync/atomic"
 )
 
-// cachedSectors is the size of sectorCache. The sectors take 4 MiB, and have the leaves of about 2 GiB.
+// cachedSectors is the size of sectorCache. The sectors take 4 MiB, and have the leaves of about 2
+// GiB.
 const cachedSectors = 8192
 
-// sectorCache is a direct-mapped cache of verified sectors. All tables share it, so that its memory does not grow with their number.
+// sectorCache is a direct-mapped cache of verified sectors. All tables share it, so that its memory
+// does not grow with their number.
 var sectorCache [cachedSectors]cacheSlot
 
-// tablesOpened numbers the tables for sectorCache. The ID of a table is not enough, because a copy of its file has the same one.
+// tablesOpened numbers the tables for sectorCache. The ID of a table is not enough, because a copy
+// of its file has the same one.
 var tablesOpened atomic.Uint64
 
 // sectorKey identifies a sector of an open table. The zero value identifies none.
@@ -26,7 +29,8 @@ func (k sectorKey) slot() *cacheSlot {
 	return &sectorCache[(k.table*0x9e3779b97f4a7c15>>32+uint64(k.off/sectorBytes))%cachedSectors]
 }
 
-// cacheSlot holds one sector. Its lock is never held during I/O, so a slow disk cannot delay the readers of another table.
+// cacheSlot holds one sector. Its lock is never held during I/O, so a slow disk cannot delay the
+// readers of another table.
 type cacheSlot struct {
 	mu     sync.Mutex
 	key    sectorKey
@@ -34,7 +38,8 @@ type cacheSlot struct {
 	sector [sectorBytes]byte
 }
 
-// get copies the sector to b if the slot has it. Otherwise, the caller reads the sector and passes writes to put.
+// get copies the sector to b if the slot has it. Otherwise, the caller reads the sector and passes
+// writes to put.
 func (s *cacheSlot) get(key sectorKey, b []byte) (writes uint64, found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,7 +60,8 @@ func (s *cacheSlot) put(key sectorKey, b []byte, writes uint64) {
 	}
 }
 
-// invalidate must be called after each write of n bytes at file offset off, even if the write has failed.
+// invalidate must be called after each write of n bytes at file offset off, even if the write has
+// failed.
 func (t *Table) invalidate(off int64, n int) {
 	for end := off + int64(n); off < end; off += sectorBytes {
 		key := sectorKey{t.serial, off}
@@ -69,14 +75,17 @@ func (t *Table) invalidate(off int64, n int) {
 	}
 }
 
-// LoadCached is like Load, but a short run may come from memory. The entries are current, and their checksum was verified when they
-// were read. A caller that has to notice damage in the file must use Load.
+// LoadCached is like Load, but a short run may come from memory. The entries are current, and their
+// checksum was verified when they were read. A caller that has to notice damage in the file must
+// use Load.
 func (t *Table) LoadCached(entries []Entry, index int64) error {
 	if len(entries) > SectorEntries { // a long run needs few reads, and would displace the sectors of short ones
 		return t.Load(entries, index)
 	}
+
 	buf := pagePool.Get().(*[pageBytes]byte)
 	defer pagePool.Put(buf)
+
 	sector := buf[:sectorBytes]
 	for len(entries) > 0 {
 		from := int(index % SectorEntries)
@@ -91,6 +100,7 @@ func (t *Table) LoadCached(entries []Entry, index int64) error {
 		}
 		entries, index = entries[n:], index+int64(n)
 	}
+
 	return nil
 }
 

@@ -48,11 +48,13 @@ func watchedTable(t *testing.T) (*leaf.Table, *watchedFile) {
 	if err := errors.Join(table.Store([]leaf.Leaf{1}, 0), table.Sync()); err != nil {
 		t.Fatal(err)
 	}
+
 	watched := &watchedFile{File: f}
 	table, err := leaf.OpenTable(watched, table.Mark())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	watched.reads = 0
 	return table, watched
 }
@@ -79,7 +81,8 @@ func TestCacheReadsASectorOnce(t *testing.T) {
 	}
 }
 
-// After any sequence of changes, LoadCached returns the same entries as Load. The pages of a table compete for the same slots.
+// After any sequence of changes, LoadCached returns the same entries as Load. The pages of a table
+// compete for the same slots.
 func TestCacheFollowsChanges(t *testing.T) {
 	const cacheBlocks = 8192 * leaf.SectorEntries
 	rnd := rand.New(rand.NewPCG(1, 1))
@@ -90,6 +93,7 @@ func TestCacheFollowsChanges(t *testing.T) {
 		block := rnd.Int64N(2)*cacheBlocks + rnd.Int64N(4*leaf.PageEntries)
 		n := 1 + rnd.IntN(2*leaf.SectorEntries)
 		got, want := make([]leaf.Entry, n), make([]leaf.Entry, n)
+
 		var err error
 		switch rnd.IntN(8) {
 		case 0:
@@ -99,6 +103,7 @@ func TestCacheFollowsChanges(t *testing.T) {
 		case 2:
 			err = table.StoreZero(block, int64(n))
 		}
+
 		if err := errors.Join(err, table.LoadCached(got, block), table.Load(want, block)); err != nil {
 			t.Fatal(err)
 		}
@@ -123,29 +128,35 @@ func TestCacheDropsAReadThatAStoreHasOvertaken(t *testing.T) {
 func TestCacheAndDamage(t *testing.T) {
 	table, f := watchedTable(t)
 	expectCached(t, table, 0, 1)
+
 	for _, block := range []int64{0, leaf.SectorEntries} {
 		if _, err := f.WriteAt([]byte{0xff}, leaf.EntryOffset(block)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	var e [1]leaf.Entry
 	if err := table.Load(e[:], 0); !errors.Is(err, leaf.ErrTable) {
 		t.Errorf("Load of a cached sector: %v", err)
 	}
+
 	for range 2 {
 		if err := table.LoadCached(e[:], leaf.SectorEntries); !errors.Is(err, leaf.ErrTable) {
 			t.Errorf("LoadCached of another sector: %v", err)
 		}
 	}
+
 	table.SetRebuilder(func(leaves []leaf.Leaf, _ int64) error {
 		leaves[0] = 3
 		return nil
 	})
+
 	expectCached(t, table, leaf.SectorEntries, 3)
 	expectCached(t, table, 0, 3)
 }
 
-// A copy of the file has the same ID, but its own cached sectors. A repair from that copy replaces the cached sector.
+// A copy of the file has the same ID, but its own cached sectors. A repair from that copy replaces
+// the cached sector.
 func TestCacheAndPartner(t *testing.T) {
 	table, f := watchedTable(t)
 	_, _, f.partner = newTable(t, true)
@@ -156,6 +167,7 @@ func TestCacheAndPartner(t *testing.T) {
 	if _, err := f.partner.WriteAt(content, 0); err != nil {
 		t.Fatal(err)
 	}
+
 	partner, err := leaf.OpenTable(f.partner, table.Mark())
 	if err != nil {
 		t.Fatal(err)
@@ -163,6 +175,7 @@ func TestCacheAndPartner(t *testing.T) {
 	if err := partner.Store([]leaf.Leaf{2}, 0); err != nil {
 		t.Fatal(err)
 	}
+
 	expectCached(t, partner, 0, 2)
 	expectCached(t, table, 0, 1)
 	err = table.RepairFromPartner(leaf.EntryOffset(0), func(leaves []leaf.Leaf, _ int64) error {
@@ -172,5 +185,6 @@ func TestCacheAndPartner(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	expectCached(t, table, 0, 2)
 }

@@ -10,11 +10,13 @@ import (
 	"syscall"
 )
 
-// Table stores the leaves of one volume's base: the hash of each block when it was last written or first read. Its
-// methods are safe for concurrent use if the file's are, but the caller must serialize calls for the same block.
+// Table stores the leaves of one volume's base: the hash of each block when it was last written or
+// first read. Its methods are safe for concurrent use if the file's are, but the caller must
+// serialize calls for the same block.
 //
-// The file is sparse, and its index lists the pages that exist. A hole in the file therefore has no meaning: a listed page
-// that reads as zeroes is damaged, and a page that is not listed is never read.
+// The file is sparse, and its index lists the pages that exist. A hole in the file therefore has no
+// meaning: a listed page that reads as zeroes is damaged, and a page that is not listed is never
+// read.
 type Table struct {
 	file    TableFile
 	id      uint64
@@ -33,8 +35,8 @@ type Table struct {
 	synced Mark
 }
 
-// Rebuilder computes replacements for damaged entries: it fills leaves with the leaves of the blocks from first on. It
-// must not call the table.
+// Rebuilder computes replacements for damaged entries: it fills leaves with the leaves of the
+// blocks from first on. It must not call the table.
 type Rebuilder func(leaves []Leaf, first int64) error
 
 // CreateTable writes the header of a new table and syncs it.
@@ -49,9 +51,10 @@ func CreateTable(f TableFile, absent Default) (*Table, error) {
 	return &Table{file: f, id: mark.ID, serial: tablesOpened.Add(1), absent: absent, stamped: mark, synced: mark}, nil
 }
 
-// OpenTable opens a table, given a result of its Mark method, or the zero Mark for its initial state. It reads only the
-// header and the index. Entries that were stored after that mark may be lost. It returns ErrTable if the header or the
-// index is damaged, or if the file is older than the mark.
+// OpenTable opens a table, given a result of its Mark method, or the zero Mark for its initial
+// state. It reads only the header and the index. Entries that were stored after that mark may be
+// lost. It returns ErrTable if the header or the index is damaged, or if the file is older than the
+// mark.
 func OpenTable(f TableFile, mark Mark) (*Table, error) {
 	h, err := readHeader(f)
 	switch {
@@ -62,9 +65,20 @@ func OpenTable(f TableFile, mark Mark) (*Table, error) {
 	case h.mark.Generation < mark.Generation:
 		return nil, fmt.Errorf("%w: it was replaced by an older copy, generation %d instead of %d", ErrTable, h.mark.Generation, mark.Generation)
 	}
+
 	mark.ID = h.mark.ID
+
 	// The file may have entries that no mark covers yet, so it counts as changed.
-	t := &Table{file: f, id: mark.ID, serial: tablesOpened.Add(1), absent: h.absent, changed: true, stamped: h.mark, synced: mark}
+	t := &Table{
+		file:    f,
+		id:      mark.ID,
+		serial:  tablesOpened.Add(1),
+		absent:  h.absent,
+		changed: true,
+		stamped: h.mark,
+		synced:  mark,
+	}
+
 	if err := t.readIndex(mark.Pages); err != nil {
 		return nil, err
 	}
@@ -78,12 +92,14 @@ const pagesMax = 1 << 43
 func (t *Table) readIndex(n int64) error {
 	var page [pageBytes]byte
 	t.tailAt = n - n%SectorEntries
+
 	for at := int64(0); at < n; at += PageEntries {
 		count := int(min(n-at, PageEntries))
 		b := page[:(count+SectorEntries-1)/SectorEntries*sectorBytes]
 		if err := t.readSectors(b, indexOffset(at)); err != nil {
 			return err
 		}
+
 		for i := range count {
 			item := binary.LittleEndian.Uint64(b[slotOffset(i):])
 			if item == 0 || item > pagesMax {
@@ -95,11 +111,12 @@ func (t *Table) readIndex(n int64) error {
 			}
 		}
 	}
+
 	return nil
 }
 
-// SetRebuilder makes the table replace damaged entries with the results of fn. Without it, they cause ErrTable. It must be
-// called before the table is shared.
+// SetRebuilder makes the table replace damaged entries with the results of fn. Without it, they
+// cause ErrTable. It must be called before the table is shared.
 func (t *Table) SetRebuilder(fn Rebuilder) { t.rebuild = fn }
 
 // Default returns what is known about blocks without an entry.
@@ -151,6 +168,7 @@ func sectorsOf(from, to int) (start, end int) {
 func (t *Table) Load(entries []Entry, index int64) error {
 	buf := pagePool.Get().(*[pageBytes]byte)
 	defer pagePool.Put(buf)
+
 	for len(entries) > 0 {
 		page, from := index/PageEntries, int(index%PageEntries)
 		n := min(len(entries), PageEntries-from)
@@ -165,16 +183,19 @@ func (t *Table) Load(entries []Entry, index int64) error {
 				return err
 			}
 		}
+
 		for i := range n {
 			entries[i] = t.absent.entry(binary.LittleEndian.Uint64(buf[slotOffset(from+i):]))
 		}
+
 		entries, index = entries[n:], index+int64(n)
 	}
+
 	return nil
 }
 
-// repairLocked reads an existing page into buf. It rebuilds the sectors that are damaged, and rewrites the whole page,
-// because a part of an unreadable page cannot be written.
+// repairLocked reads an existing page into buf. It rebuilds the sectors that are damaged, and
+// rewrites the whole page, because a part of an unreadable page cannot be written.
 func (t *Table) repairLocked(buf *[pageBytes]byte, page int64) error {
 	off := pageOffset(page)
 	err := t.readSectors(buf[:], off)
@@ -186,7 +207,9 @@ func (t *Table) repairLocked(buf *[pageBytes]byte, page int64) error {
 	case !errors.Is(err, ErrTable):
 		return err
 	}
+
 	t.takeFromPartnerLocked(buf[:], off)
+
 	var leaves [SectorEntries]Leaf
 	for i := range pageSectors {
 		sector := buf[i*sectorBytes:][:sectorBytes]
@@ -200,6 +223,7 @@ func (t *Table) repairLocked(buf *[pageBytes]byte, page int64) error {
 			binary.LittleEndian.PutUint64(sector[j*EntryBytes:], storeOrBad(l))
 		}
 	}
+
 	return t.writeLocked(buf[:], off)
 }
 
@@ -214,13 +238,15 @@ func (t *Table) writeLocked(b []byte, off int64) error {
 	return nil
 }
 
-// update changes entries in [from, to) of a page with one write, and creates the page if necessary. change gets a buffer
-// with the layout of the page.
+// update changes entries in [from, to) of a page with one write, and creates the page if necessary.
+// change gets a buffer with the layout of the page.
 func (t *Table) update(page int64, from, to int, change func(buf []byte)) error {
 	buf := pagePool.Get().(*[pageBytes]byte)
 	defer pagePool.Put(buf)
+
 	t.storing.Lock()
 	defer t.storing.Unlock()
+
 	exists := t.hasPage(page)
 	start, end := sectorsOf(from, to)
 	if !exists {
@@ -231,13 +257,16 @@ func (t *Table) update(page int64, from, to int, change func(buf []byte)) error 
 			return err
 		}
 	}
+
 	change(buf[:])
 	if err := t.writeLocked(buf[start:end], pageOffset(page)+int64(start)); err != nil || exists {
 		return err
 	}
+
 	t.tail = append(t.tail, page)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	t.pages.add(page)
 	return nil
 }
@@ -257,6 +286,7 @@ func (t *Table) storeRun(index, end int64, value func(block int64) uint64) error
 		}
 		index += int64(n)
 	}
+
 	return nil
 }
 
@@ -265,7 +295,8 @@ func (t *Table) Store(leaves []Leaf, index int64) error {
 	return t.storeRun(index, index+int64(len(leaves)), func(block int64) uint64 { return storeOrBad(leaves[block-index]) })
 }
 
-// StoreEach sets the leaves of the given blocks, which must be in ascending order, with one write per page of the file.
+// StoreEach sets the leaves of the given blocks, which must be in ascending order, with one write
+// per page of the file.
 func (t *Table) StoreEach(blocks []int64, leaves []Leaf) error {
 	for len(blocks) > 0 {
 		page := blocks[0] / PageEntries
@@ -280,12 +311,13 @@ func (t *Table) StoreEach(blocks []int64, leaves []Leaf) error {
 		}
 		blocks, leaves = blocks[n:], leaves[n:]
 	}
+
 	return nil
 }
 
-// clearBlocksMin is the number of zeroed blocks from which StoreZero clears their entries instead of storing one per
-// block. The leaves of those blocks become unknown, and the blocks are read when their leaves are needed. The value
-// corresponds to 1 GiB of data and 2 MiB of entries.
+// clearBlocksMin is the number of zeroed blocks from which StoreZero clears their entries instead
+// of storing one per block. The leaves of those blocks become unknown, and the blocks are read when
+// their leaves are needed. The value corresponds to 1 GiB of data and 2 MiB of entries.
 const clearBlocksMin = 1 << 18
 
 // StoreZero records that the caller has zeroed n blocks, starting at block index.
@@ -305,19 +337,21 @@ func (t *Table) StoreZero(index, n int64) error {
 // pageEnd returns the first block of the page after the one that contains block.
 func pageEnd(block int64) int64 { return (block/PageEntries + 1) * PageEntries }
 
-// Scan calls fn for every block in [index, end) whose entry is set, in order, until fn returns false.
+// Scan calls fn for every block in [index, end) whose entry is set, in order, until fn returns
+// false.
 func (t *Table) Scan(index, end int64, fn func(index int64, e Entry) bool) error {
 	_, err := t.walk(index, end, t.absent != DefaultBad, func(index int64, e Entry) bool { return e.set && !fn(index, e) })
 	return err
 }
 
-// Find returns the first block in [index, end) whose entry satisfies fn, or end if there is none. If fn rejects the
-// default entry, Find reads only the pages that exist.
+// Find returns the first block in [index, end) whose entry satisfies fn, or end if there is none.
+// If fn rejects the default entry, Find reads only the pages that exist.
 func (t *Table) Find(index, end int64, fn func(e Entry) bool) (int64, error) {
 	return t.walk(index, end, !fn(t.absent.entry(0)), func(_ int64, e Entry) bool { return fn(e) })
 }
 
-// walk returns the first block in [index, end) for which stop is true, or end. If sparse is true, it skips absent pages.
+// walk returns the first block in [index, end) for which stop is true, or end. If sparse is true,
+// it skips absent pages.
 func (t *Table) walk(index, end int64, sparse bool, stop func(index int64, e Entry) bool) (int64, error) {
 	var entries [PageEntries]Entry
 	for ; ; index = pageEnd(index) {
@@ -327,10 +361,12 @@ func (t *Table) walk(index, end int64, sparse bool, stop func(index int64, e Ent
 		if index >= end {
 			return end, nil
 		}
+
 		part := entries[:min(pageEnd(index), end)-index]
 		if err := t.Load(part, index); err != nil {
 			return index, err
 		}
+
 		for i, e := range part {
 			if stop(index+int64(i), e) {
 				return index + int64(i), nil
@@ -339,23 +375,27 @@ func (t *Table) walk(index, end int64, sparse bool, stop func(index int64, e Ent
 	}
 }
 
-// Stamp is the first step of Sync: it adds the new pages to the index and writes the header. Unlike a failed sync, a failed
-// Stamp loses nothing and can be repeated.
+// Stamp is the first step of Sync: it adds the new pages to the index and writes the header. Unlike
+// a failed sync, a failed Stamp loses nothing and can be repeated.
 func (t *Table) Stamp() (Mark, error) {
 	t.storing.Lock()
 	defer t.storing.Unlock()
+
 	if !t.changed {
 		return t.stamped, nil
 	}
+
 	mark := Mark{ID: t.id, Generation: t.stamped.Generation + 1, Pages: t.tailAt + int64(len(t.tail))}
 	if mark.Pages > t.Mark().Pages {
 		if err := t.writeIndexLocked(); err != nil {
 			return Mark{}, err
 		}
 	}
+
 	if _, err := t.file.WriteAt(header{TableVersion, t.absent, mark}.encode(), 0); err != nil {
 		return Mark{}, fmt.Errorf("header of the leaf table: %w", err)
 	}
+
 	t.stamped, t.changed = mark, false
 	return mark, nil
 }
@@ -364,6 +404,7 @@ func (t *Table) Stamp() (Mark, error) {
 func (t *Table) writeIndexLocked() error {
 	buf := pagePool.Get().(*[pageBytes]byte)
 	defer pagePool.Put(buf)
+
 	for at, items := t.tailAt, t.tail; len(items) > 0; {
 		n := min(len(items), int(pageEnd(at)-at))
 		_, end := sectorsOf(0, n)
@@ -376,13 +417,14 @@ func (t *Table) writeIndexLocked() error {
 		}
 		at, items = at+int64(n), items[n:]
 	}
+
 	whole := len(t.tail) - len(t.tail)%SectorEntries
 	t.tailAt, t.tail = t.tailAt+int64(whole), slices.Clone(t.tail[whole:])
 	return nil
 }
 
-// Sync writes all stored entries to stable storage. They survive a crash once the caller has durably stored the new Mark.
-// Calls of Sync must not overlap.
+// Sync writes all stored entries to stable storage. They survive a crash once the caller has
+// durably stored the new Mark. Calls of Sync must not overlap.
 func (t *Table) Sync() error {
 	mark, err := t.Stamp()
 	if err == nil {

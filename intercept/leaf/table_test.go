@@ -23,8 +23,15 @@ func TestTableSpecification(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := map[string]int{"TableVersion": leaf.TableVersion, "TableHeaderBytes": leaf.TableHeaderBytes,
-		"EntryBytes": leaf.EntryBytes, "SectorEntries": leaf.SectorEntries, "PageEntries": leaf.PageEntries}
+
+	want := map[string]int{
+		"TableVersion":     leaf.TableVersion,
+		"TableHeaderBytes": leaf.TableHeaderBytes,
+		"EntryBytes":       leaf.EntryBytes,
+		"SectorEntries":    leaf.SectorEntries,
+		"PageEntries":      leaf.PageEntries,
+	}
+
 	if !maps.Equal(got, want) {
 		t.Errorf("the specification says %v, the code %v", got, want)
 	}
@@ -38,10 +45,12 @@ func newTable(t *testing.T, zeroKnown bool) (*leaf.Table, *vfstest.Mem, vfs.File
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	absent := leaf.DefaultUnknown
 	if zeroKnown {
 		absent = leaf.DefaultZero
 	}
+
 	table, err := leaf.CreateTable(f, absent)
 	if err != nil {
 		t.Fatal(err)
@@ -49,26 +58,31 @@ func newTable(t *testing.T, zeroKnown bool) (*leaf.Table, *vfstest.Mem, vfs.File
 	return table, fs, f
 }
 
-// Stored entries are read back unchanged. Other entries are unknown or zero, depending on the default.
+// Stored entries are read back unchanged. Other entries are unknown or zero, depending on the
+// default.
 func TestTableEntries(t *testing.T) {
 	block := make([]byte, leaf.BlockSize)
 	for i := range block {
 		block[i] = byte(rand.Uint32() | 1)
 	}
+
 	some := leaf.Of(block)
 	for _, zeroKnown := range []bool{false, true} {
 		table, _, f := newTable(t, zeroKnown)
 		if err := errors.Join(table.Store([]leaf.Leaf{some, 0, ^leaf.Leaf(0), leaf.Bad}, 1000), table.Sync()); err != nil {
 			t.Fatal(err)
 		}
+
 		table, err := leaf.OpenTable(f, table.Mark())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		e := make([]leaf.Entry, 2000)
 		if err := table.Load(e, 0); err != nil {
 			t.Fatal(err)
 		}
+
 		for i, c := range []struct {
 			e    leaf.Entry
 			l    leaf.Leaf
@@ -85,9 +99,11 @@ func TestTableEntries(t *testing.T) {
 				t.Errorf("zero known %v, case %d: %v", zeroKnown, i, got)
 			}
 		}
+
 		if !e[1003].Bad() || e[1002].Bad() {
 			t.Errorf("bad: %v and %v", e[1003].Bad(), e[1002].Bad())
 		}
+
 		var scanned []int64
 		err = table.Scan(0, 1003, func(i int64, e leaf.Entry) bool {
 			scanned = append(scanned, i)
@@ -113,6 +129,7 @@ func TestTableHeader(t *testing.T) {
 			t.Errorf("byte %d changed: %v", off, err)
 		}
 	}
+
 	f, err := vfstest.NewMem(1).Create("/t")
 	if err != nil {
 		t.Fatal(err)
@@ -151,7 +168,8 @@ func (f *countingFile) ReadAt(p []byte, off int64) (int, error) {
 	return f.File.ReadAt(p, off)
 }
 
-// The table of a volume of 64 TiB keeps scattered entries across syncs and restarts, and opening it reads only its index.
+// The table of a volume of 64 TiB keeps scattered entries across syncs and restarts, and opening it
+// reads only its index.
 func TestLargeTable(t *testing.T) {
 	const blocks, rounds, perRound = 64 << 40 / leaf.BlockSize, 6, 200
 	file, err := os.Create(filepath.Join(t.TempDir(), "t"))
@@ -159,6 +177,7 @@ func TestLargeTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
+
 	f, rng, want := &countingFile{File: file}, rand.New(rand.NewPCG(1, 2)), make(map[int64]leaf.Leaf)
 	table, err := leaf.CreateTable(f, leaf.DefaultZero)
 	for round := 0; round < rounds && err == nil; round++ {
@@ -171,6 +190,7 @@ func TestLargeTable(t *testing.T) {
 			table, err = leaf.OpenTable(f, table.Mark())
 		}
 	}
+
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,6 +200,7 @@ func TestLargeTable(t *testing.T) {
 	if err := table.StoreZero(blocks/4, blocks/2); err != nil {
 		t.Fatal(err)
 	}
+
 	maps.DeleteFunc(want, func(block int64, _ leaf.Leaf) bool { return block >= blocks/4 && block < blocks/4*3 })
 	if got := stored(t, table); !maps.Equal(got, want) {
 		t.Errorf("the table has %d entries, which differ from the %d that were stored", len(got), len(want))
@@ -192,6 +213,7 @@ func TestTableNoticesLoss(t *testing.T) {
 	if err := errors.Join(table.Store([]leaf.Leaf{1}, 7), table.Sync(), fs.SyncDir("/")); err != nil {
 		t.Fatal(err)
 	}
+
 	older, err := fs.IfPowerLost().Open("/t")
 	if err = errors.Join(err, table.Store([]leaf.Leaf{2}, 8), table.Sync()); err != nil {
 		t.Fatal(err)
@@ -225,14 +247,17 @@ func TestUpgrade(t *testing.T) {
 		}
 		binary.LittleEndian.PutUint64(old[leaf.TableHeaderBytes+block*leaf.EntryBytes:], uint64(l))
 	}
+
 	from, to := fileWith(t, old), fileWith(t, nil)
 	if _, err := leaf.Upgrade(to, from); err != nil {
 		t.Fatal(err)
 	}
+
 	version, mark, err := leaf.Inspect(to)
 	if err != nil || version != leaf.TableVersion {
 		t.Fatalf("version %d, %v", version, err)
 	}
+
 	table, err := leaf.OpenTable(to, mark)
 	if err != nil {
 		t.Fatal(err)

@@ -17,9 +17,9 @@ type TableFile interface {
 	Datasync() error
 }
 
-// Layout of a table file; docs/formats/write-log.md, section 5, is the specification. After the header come groups of one
-// index page and PageEntries entry pages. Each sector of a page has its own checksum, because a sector is the largest
-// unit that a disk writes atomically.
+// Layout of a table file; docs/formats/write-log.md, section 5, is the specification. After the
+// header come groups of one index page and PageEntries entry pages. Each sector of a page has its
+// own checksum, because a sector is the largest unit that a disk writes atomically.
 const (
 	TableVersion     = 2
 	TableHeaderBytes = 4096
@@ -43,7 +43,8 @@ const (
 var (
 	// ErrTable means that a leaf table is damaged, or is not the file that was last synced.
 	ErrTable = errors.New("leaf table is damaged")
-	// ErrNewerTable means that a leaf table is intact, but has a format that this version cannot read.
+	// ErrNewerTable means that a leaf table is intact, but has a format that this version cannot
+	// read.
 	ErrNewerTable = errors.New("leaf table written by a newer version of weir")
 )
 
@@ -60,8 +61,8 @@ func (d Default) String() string {
 	return [...]string{"not known yet", "zero", "damaged"}[d]
 }
 
-// Mark identifies a durable state of a table. The table's owner stores it in another file, so that OpenTable can detect
-// a table that was truncated, or replaced by an older copy.
+// Mark identifies a durable state of a table. The table's owner stores it in another file, so that
+// OpenTable can detect a table that was truncated, or replaced by an older copy.
 type Mark struct {
 	ID         uint64 // chosen at random when the table is created; never 0
 	Generation uint64 // increases with each sync that follows a change
@@ -98,14 +99,24 @@ func readHeader(f io.ReaderAt) (header, error) {
 	if want, got := le.Uint32(b[offTableCRC:]), crc32c.SumBlanked(b, offTableCRC); want != got {
 		return header{}, fmt.Errorf("%w: header checksum %08x, want %08x", ErrTable, got, want)
 	}
-	h := header{version: le.Uint32(b[offTableVersion:]), absent: Default(b[offTableDefault]),
-		mark: Mark{ID: le.Uint64(b[offTableID:]), Generation: le.Uint64(b[offTableGeneration:]), Pages: int64(le.Uint64(b[offTablePages:]))}}
+
+	h := header{
+		version: le.Uint32(b[offTableVersion:]),
+		absent:  Default(b[offTableDefault]),
+		mark: Mark{
+			ID:         le.Uint64(b[offTableID:]),
+			Generation: le.Uint64(b[offTableGeneration:]),
+			Pages:      int64(le.Uint64(b[offTablePages:])),
+		},
+	}
+
 	switch {
 	case h.version > TableVersion:
 		return header{}, fmt.Errorf("%w: format %d, this one knows %d", ErrNewerTable, h.version, TableVersion)
 	case h.version == 0 || h.absent > DefaultBad || h.mark.Pages < 0:
 		return header{}, fmt.Errorf("%w: invalid header", ErrTable)
 	}
+
 	return h, nil
 }
 
@@ -140,8 +151,8 @@ func EntryOffset(block int64) int64 {
 // slotOffset returns the offset of entry i in a run of sectors.
 func slotOffset(i int) int { return i/SectorEntries*sectorBytes + i%SectorEntries*EntryBytes }
 
-// sectorSum returns the checksum of a sector. It depends on the table's ID and on the sector's file offset, so a sector
-// of another table, or one that was written to the wrong place, is invalid.
+// sectorSum returns the checksum of a sector. It depends on the table's ID and on the sector's file
+// offset, so a sector of another table, or one that was written to the wrong place, is invalid.
 func sectorSum(sector []byte, id uint64, off int64) uint64 {
 	return xxh3.Hash(sector[:SectorEntries*EntryBytes]) ^ id ^ uint64(off)*0x9e3779b97f4a7c15
 }
@@ -153,7 +164,8 @@ func sealSectors(b []byte, id uint64, off int64) {
 	}
 }
 
-// validSectors reports whether all sectors in b, which starts at file offset off, have the right checksum.
+// validSectors reports whether all sectors in b, which starts at file offset off, have the right
+// checksum.
 func validSectors(b []byte, id uint64, off int64) bool {
 	for ; len(b) > 0; b, off = b[sectorBytes:], off+sectorBytes {
 		if binary.LittleEndian.Uint64(b[SectorEntries*EntryBytes:]) != sectorSum(b, id, off) {

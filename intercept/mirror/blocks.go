@@ -35,7 +35,8 @@ func trimZeroes(p []byte) []byte {
 	return p
 }
 
-// readPadded fills p from offset off of f, with zeroes beyond the end of the file. It returns the number of bytes that the file had.
+// readPadded fills p from offset off of f, with zeroes beyond the end of the file. It returns the
+// number of bytes that the file had.
 func readPadded(f io.ReaderAt, p []byte, off int64) (int, error) {
 	n, err := f.ReadAt(p, off)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -45,13 +46,16 @@ func readPadded(f io.ReaderAt, p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// hashBlocks returns the hashes of the blocks in a range of f. n is a multiple of blockBytes, and at most chunkBytes.
+// hashBlocks returns the hashes of the blocks in a range of f. n is a multiple of blockBytes, and
+// at most chunkBytes.
 func hashBlocks(f io.ReaderAt, off, n int64, seed uint64) ([]byte, error) {
 	buf := chunkPool.Get().(*[chunkBytes]byte)
 	defer chunkPool.Put(buf)
+
 	if _, err := readPadded(f, buf[:n], off); err != nil {
 		return nil, err
 	}
+
 	hashes := make([]byte, n/blockBytes*hashBytes)
 	for i := range n / blockBytes {
 		if block := buf[i*blockBytes:][:blockBytes]; !isZero(block) {
@@ -59,13 +63,15 @@ func hashBlocks(f io.ReaderAt, off, n int64, seed uint64) ([]byte, error) {
 			copy(hashes[i*hashBytes:], sum[:])
 		}
 	}
+
 	return hashes, nil
 }
 
 // span is the range [off, end) of a file, in bytes.
 type span struct{ off, end int64 }
 
-// differing returns the ranges in which two lists of hashes differ. Both lists begin with the block at off.
+// differing returns the ranges in which two lists of hashes differ. Both lists begin with the block
+// at off.
 func differing(a, b []byte, off int64) []span {
 	var spans []span
 	for i := 0; i < len(a); i, off = i+hashBytes, off+blockBytes {
@@ -80,7 +86,8 @@ func differing(a, b []byte, off int64) []span {
 	return spans
 }
 
-// nextData returns the first offset at or after off that may hold data, or none if there is no such offset.
+// nextData returns the first offset at or after off that may hold data, or none if there is no such
+// offset.
 func nextData(f vfs.File, off, none int64) (int64, error) {
 	at, err := f.NextData(off)
 	if errors.Is(err, io.EOF) {

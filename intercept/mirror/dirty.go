@@ -8,10 +8,12 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 )
 
-// unitBytes is the resolution of the dirty map. The map takes at most 2 MiB of memory per TiB of a file.
+// unitBytes is the resolution of the dirty map. The map takes at most 2 MiB of memory per TiB of a
+// file.
 const unitBytes = 64 << 10
 
-// changes is a set of ranges of a file. An empty set still means that the file's length or allocation may have changed.
+// changes is a set of ranges of a file. An empty set still means that the file's length or
+// allocation may have changed.
 type changes struct {
 	units      roaring.Bitmap
 	tail       int64 // everything from this offset on belongs to the set
@@ -44,14 +46,15 @@ func (c *changes) spans(size int64) func(yield func(span) bool) {
 			}
 			run.end = min(off+unitBytes, size, tail)
 		}
+
 		if (run.off == run.end || yield(run)) && tail < size {
 			yield(span{tail, size})
 		}
 	}
 }
 
-// dirtyMap holds the changes to a file that are not known to be durable on both disks. Everywhere else the two copies are equal, even
-// if the secondary has lost power.
+// dirtyMap holds the changes to a file that are not known to be durable on both disks. Everywhere
+// else the two copies are equal, even if the secondary has lost power.
 type dirtyMap struct {
 	mu      sync.Mutex
 	recent  *changes   // made after the last sync began; nil if there are none
@@ -70,10 +73,12 @@ func (d *dirtyMap) recentLocked() *changes {
 func (d *dirtyMap) mark(off, n int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	c := d.recentLocked()
 	if off < 0 || n <= 0 {
 		return
 	}
+
 	switch first, last := uint64(off)/unitBytes, (uint64(off)+uint64(n)-1)/unitBytes; {
 	case last > math.MaxUint32:
 		c.tail = min(c.tail, off)
@@ -131,20 +136,24 @@ func (d *dirtyMap) reset() { d.endSync(d.beginSync()) }
 func (d *dirtyMap) snapshot() *changes {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if d.recent == nil && len(d.syncing) == 0 {
 		return nil
 	}
+
 	all := newChanges()
 	for _, c := range d.syncing {
 		all.add(c)
 	}
+
 	if d.recent != nil {
 		all.add(d.recent)
 	}
 	return all
 }
 
-// bytes returns the size of the marked units. A unit that is also part of a running sync counts twice.
+// bytes returns the size of the marked units. A unit that is also part of a running sync counts
+// twice.
 func (d *dirtyMap) bytes() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()

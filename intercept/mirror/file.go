@@ -99,13 +99,16 @@ func (f *file) Punch(off, n int64) error {
 	return f.change(opPunch, off, n, nil, func() error { return f.local.Punch(off, n) })
 }
 
-// change applies a change to the local file, records it in the dirty map, and queues it for the secondary. bufs is the data of a write.
+// change applies a change to the local file, records it in the dirty map, and queues it for the
+// secondary. bufs is the data of a write.
 func (f *file) change(o op, off, n int64, bufs [][]byte, apply func() error) error {
 	f.inUse.RLock()
 	defer f.inUse.RUnlock()
+
 	if f.closed {
 		return fs.ErrClosed
 	}
+
 	node := f.node
 	node.mu.RLock()
 	if !f.fs.enabled.Load() {
@@ -116,18 +119,22 @@ func (f *file) change(o op, off, n int64, bufs [][]byte, apply func() error) err
 
 	l := f.fs.lockFile(node)
 	defer node.mu.Unlock()
+
 	if l != nil && node.dirty.clean() {
 		node.remote.lane = l.lanes[f.laneFor(o)]
 	}
+
 	changed := n // the length of the range whose content may change
 	if o == opAllocate {
 		changed = 0
 	}
+
 	if o == opTruncate {
 		node.dirty.markFrom(off)
 	} else {
 		node.dirty.mark(off, changed)
 	}
+
 	err := f.fs.onDisk(apply)
 	switch remote := node.remote; {
 	case l == nil:
@@ -140,11 +147,12 @@ func (f *file) change(o op, off, n int64, bufs [][]byte, apply func() error) err
 	default:
 		remote.lane.put(message{op: o, handle: remote.handle, off: off, n: n})
 	}
+
 	return err
 }
 
-// laneFor chooses the lane for the changes from o up to the next sync. A new log segment begins with an allocation, and is then filled
-// with zeroes, which must not delay the writes of hosts.
+// laneFor chooses the lane for the changes from o up to the next sync. A new log segment begins
+// with an allocation, and is then filled with zeroes, which must not delay the writes of hosts.
 func (f *file) laneFor(o op) int {
 	if f.isLog && o == opWrite {
 		return logLane
@@ -152,12 +160,14 @@ func (f *file) laneFor(o op) int {
 	return bulkLane
 }
 
-// resend sends the file's length and a range of its content, because a failed change may have been applied in part.
+// resend sends the file's length and a range of its content, because a failed change may have been
+// applied in part.
 func (f *file) resend(remote remoteFile, off, n int64) error {
 	size, err := f.local.Size()
 	if err != nil {
 		return err
 	}
+
 	remote.lane.put(message{op: opTruncate, handle: remote.handle, off: size})
 	if off < 0 || off >= size || n <= 0 {
 		return nil
@@ -165,6 +175,7 @@ func (f *file) resend(remote remoteFile, off, n int64) error {
 	if n = min(n, size-off); n > resendMax {
 		return fmt.Errorf("%d bytes are affected", n)
 	}
+
 	_, err = copyRange(f.local, remote, span{off, off + n}, false)
 	return err
 }
@@ -182,7 +193,8 @@ func (f *file) Datasync() error {
 	return f.fs.flushLocal(f.node, f.local.Datasync)
 }
 
-// Writeback implements vfs.Writebacker. The secondary only starts its write-back, and reports an error at the next sync.
+// Writeback implements vfs.Writebacker. The secondary only starts its write-back, and reports an
+// error at the next sync.
 func (f *file) Writeback() error {
 	f.inUse.RLock()
 	defer f.inUse.RUnlock()

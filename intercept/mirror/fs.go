@@ -16,16 +16,19 @@ import (
 
 // Options configure an FS.
 type Options struct {
-	// Local reports whether a clean path, relative to the root, stays on this machine together with everything below it. The
-	// secondary must use the same rule. lost+found is always local, and so is every path outside the root.
+	// Local reports whether a clean path, relative to the root, stays on this machine together with
+	// everything below it. The secondary must use the same rule. lost+found is always local, and so
+	// is every path outside the root.
 	Local func(rel string) bool
-	// AfterRead is called after each read of a mirrored file while the FS is paired. The read returns when AfterRead does, so a
-	// primary that may have been replaced can withhold the data.
+	// AfterRead is called after each read of a mirrored file while the FS is paired. The read
+	// returns when AfterRead does, so a primary that may have been replaced can withhold the data.
 	AfterRead func()
-	// DiskFailed is called when the local disk fails or hangs while the FS is paired. The link is already closed, and the failed call
-	// returns only after DiskFailed has. A full disk counts as a failure only if a sync reports it.
+	// DiskFailed is called when the local disk fails or hangs while the FS is paired. The link is
+	// already closed, and the failed call returns only after DiskFailed has. A full disk counts as
+	// a failure only if a sync reports it.
 	DiskFailed func(error)
-	// ReadUnattached reads at most ReadMax bytes of the partner's copy while no link is attached, and reports whether it has answered.
+	// ReadUnattached reads at most ReadMax bytes of the partner's copy while no link is attached,
+	// and reports whether it has answered.
 	ReadUnattached func(rel string, p []byte, off int64) bool
 	// SaveDropped implements wal.MirroredFS.
 	SaveDropped func(rel string, segment []byte, synced bool) error
@@ -35,15 +38,16 @@ type Options struct {
 	Repaired func(rel string)
 	// PostponeLoss decides for wal.MirroredFile while the FS is enabled and not paired.
 	PostponeLoss func(rel string, canWait bool) bool
-	// Timeout is how long the secondary may take to answer or to accept data. For a sync it counts from the end of the local sync.
-	// The default is 5 s.
+	// Timeout is how long the secondary may take to answer or to accept data. For a sync it counts
+	// from the end of the local sync. The default is 5 s.
 	Timeout time.Duration
-	// HangTimeout is how long a local call may be pending while no local sync completes. The default is 15 s.
+	// HangTimeout is how long a local call may be pending while no local sync completes. The
+	// default is 15 s.
 	HangTimeout time.Duration
 }
 
-// FS is the primary's file system. It passes all operations to a local file system, and sends those below its root to a secondary
-// while one is attached.
+// FS is the primary's file system. It passes all operations to a local file system, and sends those
+// below its root to a secondary while one is attached.
 type FS struct {
 	local   vfs.FS
 	scope   scope
@@ -87,8 +91,8 @@ func (f *FS) relative(name string) (rel string, mirrored bool) {
 	return rel, err == nil && f.scope.mirrored(rel)
 }
 
-// forward applies an operation on names to the secondary, if one is attached, and waits until it is done. The caller holds the path
-// lock. An error breaks the link, which the next sync notices.
+// forward applies an operation on names to the secondary, if one is attached, and waits until it is
+// done. The caller holds the path lock. An error breaks the link, which the next sync notices.
 func (f *FS) forward(o op, payload string) {
 	l := f.forwarding()
 	if l == nil {
@@ -116,23 +120,28 @@ func (f *FS) MkdirAll(dir string) error {
 		return f.local.MkdirAll(dir)
 	}
 	defer f.names.shared(rel).unlock()
+
 	if !f.enabled.Load() {
 		return f.local.MkdirAll(dir)
 	}
+
 	var missing []string
 	for p := rel; p != "." && !f.exists(p); p = filepath.Dir(p) {
 		missing = append(missing, p)
 	}
+
 	err := f.onDisk(func() error { return f.local.MkdirAll(dir) })
 	if err == nil && rel != "." {
 		f.forward(opMkdir, rel)
 	}
+
 	for _, p := range missing {
 		if err == nil || f.exists(p) {
 			f.tree.markReplaced(p)
 			f.tree.markChanged(p)
 		}
 	}
+
 	return err
 }
 
@@ -148,10 +157,12 @@ func (f *FS) Create(name string) (vfs.File, error) {
 		return f.local.Create(name)
 	}
 	defer f.names.exclusive(rel).unlock()
+
 	local, err := onDisk(f, func() (vfs.File, error) { return f.local.Create(name) })
 	if err != nil {
 		return nil, err
 	}
+
 	f.tree.remove(rel) // left over if another program has removed a file of this name
 	f.forwardCreate(rel)
 	return f.wrap(local, rel), nil
@@ -179,6 +190,7 @@ func (f *FS) Rename(from, to string) error {
 		return f.local.Rename(from, to)
 	}
 	defer f.names.exclusive(source, target).unlock()
+
 	enabled := f.enabled.Load()
 	if enabled && fromMirrored != toMirrored {
 		return fmt.Errorf("renaming %s to %s %w", from, to, ErrUnsupported)
@@ -186,11 +198,13 @@ func (f *FS) Rename(from, to string) error {
 	if err := f.onDisk(func() error { return f.local.Rename(from, to) }); err != nil {
 		return err
 	}
+
 	if fromMirrored != toMirrored {
 		f.tree.remove(source)
 		f.tree.remove(target)
 		return nil
 	}
+
 	f.tree.rename(source, target)
 	if enabled {
 		f.noteRemoved(source)
@@ -199,6 +213,7 @@ func (f *FS) Rename(from, to string) error {
 		f.tree.markChanged(filepath.Dir(source))
 		f.tree.markReplaced(target)
 	}
+
 	return nil
 }
 
@@ -209,15 +224,18 @@ func (f *FS) Remove(name string) error {
 		return f.local.Remove(name)
 	}
 	defer f.names.exclusive(rel).unlock()
+
 	if err := f.onDisk(func() error { return f.local.Remove(name) }); err != nil {
 		return err
 	}
+
 	f.tree.remove(rel)
 	if f.enabled.Load() {
 		f.noteRemoved(rel)
 		f.forward(opRemove, rel)
 		f.tree.markChanged(filepath.Dir(rel))
 	}
+
 	return nil
 }
 
@@ -300,7 +318,8 @@ func (f *FS) LinkedTo(name string) (string, error) { return f.local.LinkedTo(nam
 // Identity implements vfs.FS.
 func (f *FS) Identity(name string) (id string, device bool, err error) { return f.local.Identity(name) }
 
-// Modified implements vfs.ModTimeFS. It returns errors.ErrUnsupported if the local file system records no times.
+// Modified implements vfs.ModTimeFS. It returns errors.ErrUnsupported if the local file system
+// records no times.
 func (f *FS) Modified(name string) (time.Time, error) {
 	if dated, ok := f.local.(vfs.ModTimeFS); ok {
 		return dated.Modified(name)

@@ -51,7 +51,8 @@ func (c *call) wait() error {
 	return c.err
 }
 
-// spy is a disk that calls before ahead of each read, write and sync. Unlike a hook of vfstest.Mem, before may block.
+// spy is a disk that calls before ahead of each read, write and sync. Unlike a hook of vfstest.Mem,
+// before may block.
 type spy struct {
 	vfs.FS
 	before func(op, name string) error
@@ -151,11 +152,13 @@ func TestSyncWaitsForBothDisks(t *testing.T) {
 			if slow == "secondary" {
 				primary.before, secondary.before, fast = nil, s.before, r.a
 			}
+
 			r.fs = mirror.New(primary, root, r.opt)
 			f := create(t, r.fs, root+"/f", nil) // before the secondary is attached
 			r.pairWith(secondary)
 			s.on.Store(true)
 			write(t, f, 0, noise(9000))
+
 			syncing := background(f.Datasync)
 			if !syncing.blocked() {
 				t.Fatalf("the sync did not wait for the %s", slow)
@@ -163,13 +166,15 @@ func TestSyncWaitsForBothDisks(t *testing.T) {
 			if got, _ := content(fast.IfPowerLost(), root+"/f"); sameBytes(got, noise(9000)) != nil {
 				t.Errorf("the other disk has waited for the %s", slow)
 			}
+
 			s.end()
 			must(t, syncing.wait())
 		})
 	}
 }
 
-// After the link has broken, syncs block until the primary may continue alone. No call returns an error.
+// After the link has broken, syncs block until the primary may continue alone. No call returns an
+// error.
 func TestSyncsBlockUntilContinueAlone(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault  func(*rig, *stall)
@@ -190,18 +195,23 @@ func TestSyncsBlockUntilContinueAlone(t *testing.T) {
 				write(t, f, 0, noise(100))
 				syncing := background(f.Datasync)
 				<-r.link.Done()
+
 				if !strings.Contains(r.link.Err().Error(), c.reason) {
 					t.Errorf("the reason is %q, want %q", r.link.Err(), c.reason)
 				}
+
 				must(t, r.fs.Rename(root+"/f", root+"/g"))
 				syncingDir := background(func() error { return r.fs.SyncDir(root) })
 				time.Sleep(time.Hour)
+
 				if !syncing.blocked() || !syncingDir.blocked() {
 					t.Fatal("a sync has returned without the secondary")
 				}
+
 				r.fs.ContinueAlone()
 				must(t, errors.Join(syncing.wait(), syncingDir.wait(), f.Datasync()))
 				s.end()
+
 				if _, disk := errors.AsType[*mirror.DiskError](r.secondary.Wait()); disk != (name == "full" || name == "failed") {
 					t.Errorf("the secondary has ended with %v", r.secondary.Wait())
 				}
@@ -210,21 +220,24 @@ func TestSyncsBlockUntilContinueAlone(t *testing.T) {
 	}
 }
 
-// While the secondary is slow to write a base file, the log is written and synced. The writer of the base file waits for space in the
-// queue, until the link breaks.
+// While the secondary is slow to write a base file, the log is written and synced. The writer of
+// the base file waits for space in the queue, until the link breaks.
 func TestDestagingDoesNotDelayTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, s := newRig(t, 1, mirror.Options{}), newStall(t, "write", root+"/base")
 		r.pairWith(&spy{FS: r.b, before: s.before})
 		log, base := create(t, r.fs, root+"/log.seg", nil), create(t, r.fs, root+"/base", nil)
 		s.on.Store(true)
+
 		destaging := background(func() error { return base.WritevAt([][]byte{noise(12 * mib)}, 0) })
 		if !destaging.blocked() {
 			t.Fatal("the queue has no limit")
 		}
+
 		write(t, log, 0, noise(4096))
 		must(t, log.Datasync())
 		create(t, r.fs, root+"/next.seg", noise(100))
+
 		if !destaging.blocked() || r.link.Err() != nil {
 			t.Fatalf("the log has waited for the base file: %v", r.link.Err())
 		}
@@ -253,10 +266,12 @@ func TestCostOnTheLink(t *testing.T) {
 		r.secondary, conns = mirrortest.Start(t, func(ctx context.Context, conns [mirror.Conns]net.Conn) error {
 			return mirror.ServeStore(ctx, r.b, root, conns, mirror.ServeOptions{})
 		})
+
 		var writes atomic.Int64
 		for i := range conns {
 			conns[i] = countingConn{conns[i], &writes}
 		}
+
 		must(t, r.fs.Enable(false))
 		link, err := r.fs.Attach(conns)
 		must(t, err)
@@ -268,14 +283,17 @@ func TestCostOnTheLink(t *testing.T) {
 		write(t, f, 0, make([]byte, mib))
 		must(t, f.WritevAt([][]byte{noise(64), noise(4096), make([]byte, 4032)}, 0))
 		must(t, f.Datasync())
+
 		if sent := link.Stats().SentBytes - before; writes.Load() != 1 || sent > 4600 {
 			t.Errorf("%d bytes in %d writes", sent, writes.Load())
 		}
+
 		sameTree(t, "the secondary", tree(t, r.b.IfPowerLost(), root), tree(t, r.a, root))
 	})
 }
 
-// Only while the FS is paired, a failure of the primary's disk is reported, before the failed call returns.
+// Only while the FS is paired, a failure of the primary's disk is reported, before the failed call
+// returns.
 func TestLocalDiskFailure(t *testing.T) {
 	for _, c := range []struct {
 		op       string
@@ -289,13 +307,18 @@ func TestLocalDiskFailure(t *testing.T) {
 		var failing atomic.Bool
 		opt := patient
 		opt.DiskFailed = func(err error) { reports = append(reports, err) }
+
 		r := newRig(t, 1, opt)
-		r.fs = mirror.New(&spy{FS: r.a, before: func(op, _ string) error {
-			if op == c.op && failing.Swap(false) {
-				return c.err
-			}
-			return nil
-		}}, root, opt)
+		r.fs = mirror.New(&spy{
+			FS: r.a,
+			before: func(op, _ string) error {
+				if op == c.op && failing.Swap(false) {
+					return c.err
+				}
+				return nil
+			},
+		}, root, opt)
+
 		f := create(t, r.fs, root+"/f", noise(100))
 		fail := func() {
 			failing.Store(true)
@@ -309,9 +332,11 @@ func TestLocalDiskFailure(t *testing.T) {
 				t.Fatalf("%s: got %v, want %v", c.op, err, c.err)
 			}
 		}
+
 		if fail(); len(reports) > 0 {
 			t.Errorf("%s of a single gateway: reported %v", c.op, reports)
 		}
+
 		r.pair(false)
 		if fail(); (len(reports) == 1) != c.reported || (r.link.Err() != nil) != c.reported {
 			t.Errorf("%s with %v: reported %v, and the link has error %v", c.op, c.err, reports, r.link.Err())
@@ -330,11 +355,13 @@ func TestLocalDiskHang(t *testing.T) {
 		time.Sleep(time.Minute) // idle
 		s.on.Store(true)
 		background(slow.Datasync)
+
 		for range 60 {
 			time.Sleep(time.Second)
 			must(t, r.link.Err())
 			must(t, fast.Datasync())
 		}
+
 		began := time.Now()
 		if err := <-reports; !errors.Is(err, mirror.ErrDiskHung) || time.Since(began) > 17*time.Second || r.link.Err() == nil {
 			t.Errorf("after %v: %v; the link has error %v", time.Since(began), err, r.link.Err())
@@ -350,6 +377,7 @@ func TestAfterRead(t *testing.T) {
 	f := create(t, r.fs, root+"/f", noise(4096))
 	direct, err := r.fs.OpenDirect(root + "/f")
 	must(t, err)
+
 	expect := func(state string, want int) {
 		t.Helper()
 		checks = 0
@@ -362,6 +390,7 @@ func TestAfterRead(t *testing.T) {
 			t.Errorf("%s: %d checks, want %d", state, checks, want)
 		}
 	}
+
 	expect("single", 0)
 	r.pair(false)
 	expect("paired", 5)
@@ -378,12 +407,14 @@ func TestFreeIsTheSmaller(t *testing.T) {
 		r.fs = mirror.New(primary, root, r.opt)
 		primary.free.Store(100)
 		secondary.free.Store(60)
+
 		expect := func(dir string, want int64) {
 			t.Helper()
 			if got, ok := r.fs.Free(dir); !ok || got != want {
 				t.Errorf("%s: %d bytes free, want %d", dir, got, want)
 			}
 		}
+
 		r.pairWith(secondary)
 		expect(root, 60)
 		expect("/elsewhere", 100)
@@ -405,17 +436,30 @@ func TestLocalPathsAreLeftAlone(t *testing.T) {
 	for _, name := range []string{"/run/b", "/lost+found/b", "/vm/lock", "/stray"} {
 		create(t, r.b, root+name, nil)
 	}
+
 	for _, name := range []string{root + "/run/a", root + "/vm/state", "/outside/f"} {
 		create(t, r.fs, name, nil)
 	}
+
 	r.pair(false)
 	create(t, r.fs, root+"/run/later", nil)
 	create(t, r.fs, root+"-sibling/f", nil)
-	want := map[string][]byte{"run/": nil, "run/b": nil, "lost+found/": nil, "lost+found/b": nil, "vm/": nil, "vm/lock": nil, "vm/state": nil}
+
+	want := map[string][]byte{
+		"run/":         nil,
+		"run/b":        nil,
+		"lost+found/":  nil,
+		"lost+found/b": nil,
+		"vm/":          nil,
+		"vm/lock":      nil,
+		"vm/state":     nil,
+	}
+
 	sameTree(t, "the secondary", tree(t, r.b, root), want)
 	if err := r.fs.Rename(root+"/run/a", root+"/a"); !errors.Is(err, mirror.ErrUnsupported) {
 		t.Errorf("renaming a local file to a mirrored path: %v", err)
 	}
+
 	must(t, errors.Join(vfs.RemoveAll(r.fs, root+"/vm"), r.link.Err()))
 	if _, err := r.b.Stat(root + "/vm"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a removed directory that holds a local file: %v", err)
@@ -426,14 +470,17 @@ func TestAdoptedDevicesAreRefused(t *testing.T) {
 	r := newRig(t, 1, patient)
 	create(t, r.fs, "/images/disk", nil)
 	must(t, r.fs.Link("/images/disk", root+"/volume.raw"))
+
 	if err := r.fs.Enable(false); !errors.Is(err, mirror.ErrUnsupported) || !strings.Contains(err.Error(), "volume.raw") {
 		t.Errorf("Enable with a link: %v", err)
 	}
+
 	must(t, errors.Join(r.fs.Remove(root+"/volume.raw"), r.fs.Enable(false)))
 	_, claimErr := r.fs.Claim("/images/disk")
 	if err := r.fs.Link("/images/disk", root+"/volume.raw"); !errors.Is(err, mirror.ErrUnsupported) || !errors.Is(claimErr, mirror.ErrUnsupported) {
 		t.Errorf("in a pair: Link: %v; Claim: %v", err, claimErr)
 	}
+
 	r.fs.Disable()
 	must(t, r.fs.Link("/images/disk", root+"/volume.raw"))
 }
@@ -473,15 +520,21 @@ func TestSingleGatewayLosesNothing(t *testing.T) {
 	if n := testing.AllocsPerRun(10, singleGatewayIO(t)); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
+
 	var calls []string
-	f := create(t, mirror.New(&spy{FS: vfstest.NewMem(1), before: func(op, _ string) error {
-		calls = append(calls, op)
-		return nil
-	}}, root, mirror.Options{}), root+"/f", nil)
+	f := create(t, mirror.New(&spy{
+		FS: vfstest.NewMem(1),
+		before: func(op, _ string) error {
+			calls = append(calls, op)
+			return nil
+		},
+	}, root, mirror.Options{}), root+"/f", nil)
+
 	vfs.Prefetch(f, 0, 1)
 	if must(t, vfs.Writeback(f)); strings.Join(calls, " ") != "sync prefetch writeback" {
 		t.Errorf("calls: %v", calls)
 	}
+
 	dir := t.TempDir()
 	if at, err := mirror.New(vfs.OS{}, dir, mirror.Options{}).Modified(dir); err != nil || at.IsZero() {
 		t.Errorf("modified at %v: %v", at, err)

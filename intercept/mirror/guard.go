@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// Guard says how the secondary's version of a path is protected from a resync. It is for losses that no checksum reveals.
+// Guard says how the secondary's version of a path is protected from a resync. It is for losses
+// that no checksum reveals.
 type Guard int
 
 // The guards. A path is missing if the primary lacks it, and this FS has not removed it.
@@ -22,10 +23,12 @@ const (
 	KeepIfMissing
 	// SaveIfMissing is for a small file that has a checksum.
 	SaveIfMissing
-	// SaveIfDifferent is for a small file without one. Either version may be the right one, unless the primary's extends the other.
+	// SaveIfDifferent is for a small file without one. Either version may be the right one, unless
+	// the primary's extends the other.
 	SaveIfDifferent
-	// RestoreIfChanged is SaveIfDifferent for a file that only this FS may change, and only by a rename. If the secondary has the content
-	// that this FS has found or written, the primary's file is repaired.
+	// RestoreIfChanged is SaveIfDifferent for a file that only this FS may change, and only by a
+	// rename. If the secondary has the content that this FS has found or written, the primary's
+	// file is repaired.
 	RestoreIfChanged
 )
 
@@ -76,13 +79,14 @@ func (f *FS) readSmall(rel string, limit int64) []byte {
 	return readRange(f.local, f.scope.join(rel), 0, info.Size())
 }
 
-// Rescue applies Options.Guard to all paths of the secondary. It passes the small files to save, and returns the paths for Keep. It must
-// be called before Resync.
+// Rescue applies Options.Guard to all paths of the secondary. It passes the small files to save,
+// and returns the paths for Keep. It must be called before Resync.
 func (l *Link) Rescue(save func(rel string, content []byte) error) (keep []string, err error) {
 	all, err := l.list(l.slowTimeout())
 	if err != nil {
 		return nil, err
 	}
+
 	here := kinds(all.local)
 	for _, e := range all.remote {
 		switch guard, absent := l.fs.guard(e.rel), here[e.rel] == 0; {
@@ -95,6 +99,7 @@ func (l *Link) Rescue(save func(rel string, content []byte) error) (keep []strin
 			}
 		}
 	}
+
 	return keep, nil
 }
 
@@ -102,15 +107,18 @@ func (l *Link) rescueFile(rel string, guard Guard, save func(rel string, content
 	if more, err := l.holdsMore(rel); !more {
 		return err
 	}
+
 	theirs, err := l.readSmall(rel)
 	if err != nil || bytes.HasPrefix(l.fs.readSmall(rel, savedBytesMax), theirs) {
 		return err
 	}
+
 	if guard == RestoreIfChanged {
 		if restored, err := l.fs.restore(rel, theirs); restored || err != nil {
 			return err
 		}
 	}
+
 	return save(rel, theirs)
 }
 
@@ -121,10 +129,12 @@ func (l *Link) readSmall(rel string) ([]byte, error) {
 		return nil, err
 	}
 	defer l.lanes[logLane].put(message{op: opClose, handle: handle})
+
 	size, err := l.call(message{op: opSize, handle: handle}, l.slowTimeout())
 	if err != nil {
 		return nil, err
 	}
+
 	content, off := make([]byte, min(size.n, savedBytesMax)), int64(0)
 	for part := range slices.Chunk(content, ReadMax) {
 		if !l.read(rel, part, off) {
@@ -132,6 +142,7 @@ func (l *Link) readSmall(rel string) ([]byte, error) {
 		}
 		off += int64(len(part))
 	}
+
 	return content, nil
 }
 
@@ -141,6 +152,7 @@ func (f *FS) restore(rel string, content []byte) (bool, error) {
 	if want, _ := f.own.hashes.Load(rel); want != xxh3.Hash(content) {
 		return false, nil
 	}
+
 	files, name := durable.On(f.local), f.scope.join(rel)
 	if err := cmp.Or(files.MkdirAll(filepath.Dir(name)), files.Replace(name, content)); err != nil {
 		return false, err
@@ -151,7 +163,8 @@ func (f *FS) restore(rel string, content []byte) (bool, error) {
 	return true, nil
 }
 
-// LostFile returns the path of a file that is open and no longer has a name, although this FS has not removed it, or "" if there is none.
+// LostFile returns the path of a file that is open and no longer has a name, although this FS has
+// not removed it, or "" if there is none.
 func (f *FS) LostFile() string {
 	var open []*node
 	f.tree.visit(func(n *node) {
@@ -159,6 +172,7 @@ func (f *FS) LostFile() string {
 			open = append(open, n)
 		}
 	})
+
 	for _, n := range open {
 		if rel, lock := f.lockPath(n); lock != nil {
 			exists := f.exists(rel)
@@ -168,5 +182,6 @@ func (f *FS) LostFile() string {
 			}
 		}
 	}
+
 	return ""
 }

@@ -15,7 +15,8 @@ const (
 	pieceBytes = 256 << 10
 )
 
-// lane is the primary's send queue for one connection. After the link has broken, it discards everything.
+// lane is the primary's send queue for one connection. After the link has broken, it discards
+// everything.
 type lane struct {
 	link *Link
 	conn net.Conn
@@ -44,23 +45,27 @@ func (q *lane) put(m message) {
 	}
 }
 
-// putWrite queues a write of n bytes from bufs. It splits the write at multiples of pieceBytes, so that a broken link never tears a
-// page, and leaves out the zeroes at the end of each piece.
+// putWrite queues a write of n bytes from bufs. It splits the write at multiples of pieceBytes, so
+// that a broken link never tears a page, and leaves out the zeroes at the end of each piece.
 func (q *lane) putWrite(handle uint64, bufs [][]byte, off, n int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	var rest []byte
 	for n > 0 {
 		for len(q.queue) >= queueBytes && !q.link.broken() {
 			q.drained.Wait()
 		}
+
 		if q.link.broken() {
 			return
 		}
+
 		m := message{op: opWrite, handle: handle, off: off, n: min(n, pieceBytes-off%pieceBytes)}
 		header := len(q.queue)
 		start := header + headerBytes
 		q.queue = append(q.queue, zeroes[:headerBytes]...)
+
 		for missing := int(m.n); missing > 0; {
 			if len(rest) == 0 {
 				rest, bufs = bufs[0], bufs[1:]
@@ -68,6 +73,7 @@ func (q *lane) putWrite(handle uint64, bufs [][]byte, off, n int64) {
 			k := min(missing, len(rest))
 			q.queue, rest, missing = append(q.queue, rest[:k]...), rest[k:], missing-k
 		}
+
 		length := len(trimZeroes(q.queue[start:]))
 		q.queue = q.queue[:start+length]
 		m.putHeader(q.queue[header:], length)
@@ -90,7 +96,8 @@ func (q *lane) flushLater() {
 	}
 }
 
-// flush starts sending the queue. The caller sends a short queue itself, which saves a switch of goroutines for each small write.
+// flush starts sending the queue. The caller sends a short queue itself, which saves a switch of
+// goroutines for each small write.
 func (q *lane) flush() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -114,14 +121,17 @@ func (q *lane) run() {
 		}
 		q.mu.Unlock()
 	}
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	q.queue, q.spare = nil, nil
 	q.drained.Broadcast()
 }
 
-// sendLocked writes the queue to the connection, with the lock released meanwhile. It returns false if there is nothing to send, or
-// if another goroutine is sending. That goroutine looks at the queue again afterwards.
+// sendLocked writes the queue to the connection, with the lock released meanwhile. It returns false
+// if there is nothing to send, or if another goroutine is sending. That goroutine looks at the
+// queue again afterwards.
 func (q *lane) sendLocked() bool {
 	if q.sending || len(q.queue) == 0 || q.link.broken() {
 		return false
@@ -142,6 +152,7 @@ func (q *lane) write(p []byte) {
 		_ = q.conn.SetWriteDeadline(time.Now().Add(timeout)) // fails only on a closed connection, and then so does Write
 		n, err := q.conn.Write(p[:min(len(p), payloadMax)])
 		q.link.sentBytes.Add(int64(n))
+
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			q.link.fail(fmt.Errorf("%w: it has accepted no data for %v", ErrStalled, timeout))
@@ -150,6 +161,7 @@ func (q *lane) write(p []byte) {
 			q.link.fail(fmt.Errorf("write to the mirror link: %w", err))
 			return
 		}
+
 		p = p[n:]
 	}
 }

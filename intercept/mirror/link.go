@@ -17,7 +17,8 @@ const (
 	bulkLane = 1 // writes to all other files
 
 	pollInterval = 250 * time.Millisecond
-	// slowFactor multiplies Options.Timeout for requests that may take long on a healthy disk, such as the removal of a large file.
+	// slowFactor multiplies Options.Timeout for requests that may take long on a healthy disk, such
+	// as the removal of a large file.
 	slowFactor = 24
 	listingMax = 256 << 20 // bytes in the reply to a list request
 )
@@ -76,20 +77,30 @@ type Stats struct {
 
 // newLink greets the secondary on each connection, and starts the link's goroutines.
 func newLink(f *FS, conns [Conns]net.Conn) (*Link, error) {
-	l := &Link{fs: f, id: rand.Uint64(), done: make(chan struct{}), released: make(chan struct{}), pending: map[uint64]*request{}}
+	l := &Link{
+		fs:       f,
+		id:       rand.Uint64(),
+		done:     make(chan struct{}),
+		released: make(chan struct{}),
+		pending:  map[uint64]*request{},
+	}
+
 	var decoders [Conns]*decoder
 	var greetings errgroup.Group
 	for i, conn := range conns {
 		l.lanes[i], decoders[i] = newLane(l, conn), newDecoder(conn)
 		greetings.Go(func() error { return l.greet(conn, decoders[i]) })
 	}
+
 	if err := greetings.Wait(); err != nil {
 		return nil, fmt.Errorf("greet the secondary: %w", err)
 	}
+
 	for i, q := range l.lanes {
 		go q.run()
 		go func() { l.fail(l.receive(decoders[i])) }()
 	}
+
 	go l.poll()
 	return l, nil
 }
@@ -101,6 +112,7 @@ func (l *Link) greet(conn net.Conn, d *decoder) error {
 	if _, err := conn.Write(hello(l.id, version)); err != nil {
 		return err
 	}
+
 	id, chosen, err := d.hello()
 	if err != nil {
 		return err
@@ -108,6 +120,7 @@ func (l *Link) greet(conn net.Conn, d *decoder) error {
 	if id != l.id || chosen > version {
 		return fmt.Errorf("%w: the answer is for link %x and version %d, not link %x and version %d", ErrProtocol, id, chosen, l.id, version)
 	}
+
 	l.version.Store(chosen)
 	return conn.SetDeadline(time.Time{})
 }
@@ -127,8 +140,12 @@ func (l *Link) Close() { l.fail(ErrClosed) }
 
 // Stats returns the link's current figures. It does not block.
 func (l *Link) Stats() Stats {
-	return Stats{Resync: l.resync.load(), Verify: l.verify.load(), SentBytes: l.sentBytes.Load(),
-		SyncLatency: time.Duration(l.syncLatency.Load())}
+	return Stats{
+		Resync:      l.resync.load(),
+		Verify:      l.verify.load(),
+		SentBytes:   l.sentBytes.Load(),
+		SyncLatency: time.Duration(l.syncLatency.Load()),
+	}
 }
 
 func (l *Link) broken() bool {
@@ -173,15 +190,18 @@ func (l *Link) request(q *lane, m message) *request {
 	return r
 }
 
-// wait waits for the reply to r. It breaks the link after the timeout. An error is the reason why the link has broken.
+// wait waits for the reply to r. It breaks the link after the timeout. An error is the reason why
+// the link has broken.
 func (l *Link) wait(r *request, timeout time.Duration) error {
 	select {
 	case <-r.answered:
 		return nil
 	default:
 	}
+
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
+
 	select {
 	case <-r.answered:
 		return nil
@@ -217,31 +237,37 @@ func (l *Link) receive(d *decoder) error {
 		if m.op == opFail {
 			return fmt.Errorf("the secondary reports: %q", m.payload)
 		}
+
 		l.mu.Lock()
 		r := l.pending[m.tag]
 		if m.op == opReply {
 			delete(l.pending, m.tag)
 		}
+
 		if r == nil || m.op != opReply && (m.op != opPart || r.op != opList || len(r.reply.payload) > listingMax) {
 			l.mu.Unlock()
 			return fmt.Errorf("%w: unexpected %v with tag %d", ErrProtocol, m.op, m.tag)
 		}
+
 		m.payload = append(r.reply.payload, m.payload...)
 		r.reply = m
 		l.mu.Unlock()
+
 		if m.op == opPart {
 			continue
 		}
+
 		if r.op == opSync {
 			average := l.syncLatency.Load()
 			l.syncLatency.Store(average + (int64(time.Since(r.sent))-average)/8)
 		}
+
 		close(r.answered)
 	}
 }
 
-// poll sends writes that no sync has followed, and keeps track of the secondary's free space. It thereby also notices a secondary
-// that has stopped while the primary is idle.
+// poll sends writes that no sync has followed, and keeps track of the secondary's free space. It
+// thereby also notices a secondary that has stopped while the primary is idle.
 func (l *Link) poll() {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
@@ -256,8 +282,8 @@ func (l *Link) poll() {
 	}
 }
 
-// updateFree records the difference between the free space of the two disks. Mirrored operations change both amounts alike, so the
-// difference stays accurate between two calls.
+// updateFree records the difference between the free space of the two disks. Mirrored operations
+// change both amounts alike, so the difference stays accurate between two calls.
 func (l *Link) updateFree() error {
 	reply, err := l.call(message{op: opFree}, l.timeout())
 	if err != nil {

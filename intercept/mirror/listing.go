@@ -15,9 +15,11 @@ type listings struct {
 	extra         []entry // the reverse, but without the entries of such directories
 }
 
-// list compares the names of the two copies. The result is exact only if the caller holds the lock on the root.
+// list compares the names of the two copies. The result is exact only if the caller holds the lock
+// on the root.
 func (l *Link) list(timeout time.Duration) (listings, error) {
 	var all listings
+
 	var remote []entry
 	var both errgroup.Group
 	both.Go(func() error {
@@ -30,26 +32,32 @@ func (l *Link) list(timeout time.Duration) (listings, error) {
 		}
 		return nil
 	})
+
 	both.Go(func() (err error) {
 		all.local, err = l.fs.scope.walkPrimary(l.fs.local)
 		return err
 	})
+
 	if err := both.Wait(); err != nil {
 		return listings{}, err
 	}
+
 	remote = slices.DeleteFunc(remote, entry.isKept)
 	all.local, all.remote = slices.DeleteFunc(all.local, entry.isKept), remote
+
 	here, there := kinds(all.local), kinds(remote)
 	for _, e := range all.local {
 		if there[e.rel] != e.kind {
 			all.missing = append(all.missing, e)
 		}
 	}
+
 	for _, e := range remote {
 		if here[e.rel] != e.kind && here[filepath.Dir(e.rel)] == kindDir && l.fs.scope.mirrored(e.rel) {
 			all.extra = append(all.extra, e)
 		}
 	}
+
 	return all, nil
 }
 
@@ -61,7 +69,8 @@ func kinds(entries []entry) map[string]kind {
 	return byPath
 }
 
-// Missing returns a path below dir that the paired secondary lacks, or "" if there is none. It reads no file.
+// Missing returns a path below dir that the paired secondary lacks, or "" if there is none. It
+// reads no file.
 func (l *Link) Missing(dir string) (string, error) {
 	find := func(timeout time.Duration) (string, error) {
 		all, err := l.list(timeout)
@@ -70,6 +79,7 @@ func (l *Link) Missing(dir string) (string, error) {
 		}
 		return "", err
 	}
+
 	if rel, err := find(l.slowTimeout()); rel == "" {
 		return "", err
 	}

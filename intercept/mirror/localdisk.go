@@ -6,7 +6,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// onDisk makes a call to the local disk. While the FS is paired, it reports a call that fails or hangs.
+// onDisk makes a call to the local disk. While the FS is paired, it reports a call that fails or
+// hangs.
 func onDisk[T any](f *FS, call func() (T, error)) (T, error) {
 	l := f.paired()
 	if l == nil {
@@ -35,17 +36,20 @@ func read[T any](f *FS, call func() (T, error)) (T, error) {
 	return result, err
 }
 
-// flushLocal runs a local sync or write-back of the file n. After a failure, the file's content is unknown, and the link is broken.
+// flushLocal runs a local sync or write-back of the file n. After a failure, the file's content is
+// unknown, and the link is broken.
 func (f *FS) flushLocal(n *node, flush func() error) error {
 	l := f.link.Load()
 	if l != nil {
 		defer l.watchdog.begin().Add(-1)
 	}
+
 	err := flush()
 	if err != nil {
 		n.dirty.markSyncFailed()
 		l = f.link.Load()
 	}
+
 	switch {
 	case l == nil:
 	case err != nil:
@@ -53,6 +57,7 @@ func (f *FS) flushLocal(n *node, flush func() error) error {
 	default:
 		l.watchdog.syncs.Add(1)
 	}
+
 	return err
 }
 

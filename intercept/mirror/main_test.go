@@ -77,7 +77,8 @@ func (r *rig) disconnect() {
 	r.fs.ContinueAlone()
 }
 
-// handOver ends the link in order, and checks that both disks would have the primary's files after a loss of power.
+// handOver ends the link in order, and checks that both disks would have the primary's files after
+// a loss of power.
 func (r *rig) handOver() {
 	r.t.Helper()
 	must(r.t, r.link.Handover(r.t.Context()))
@@ -130,26 +131,31 @@ func content(fsys vfs.FS, name string) ([]byte, error) {
 	return io.ReadAll(io.NewSectionReader(f, 0, size))
 }
 
-// tree returns the content of each file below dir by its relative path. The paths of directories end with a slash.
+// tree returns the content of each file below dir by its relative path. The paths of directories
+// end with a slash.
 func tree(tb testing.TB, fsys vfs.FS, dir string) map[string][]byte {
 	tb.Helper()
 	all := map[string][]byte{}
 	names, err := fsys.List(dir)
 	must(tb, err)
+
 	for _, name := range names {
 		path := filepath.Join(dir, name)
 		info, err := fsys.Stat(path)
 		must(tb, err)
+
 		if !info.IsDir() {
 			all[name], err = content(fsys, path)
 			must(tb, err)
 			continue
 		}
+
 		all[name+"/"] = nil
 		for below, p := range tree(tb, fsys, path) {
 			all[name+"/"+below] = p
 		}
 	}
+
 	return all
 }
 
@@ -160,6 +166,7 @@ func sameTree(tb testing.TB, what string, got, want map[string][]byte) {
 			tb.Fatalf("%s has the extra name %s", what, name)
 		}
 	}
+
 	for name := range want {
 		if _, ok := got[name]; !ok {
 			tb.Fatalf("%s lacks %s", what, name)

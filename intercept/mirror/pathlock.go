@@ -5,18 +5,20 @@ import (
 	"sync"
 )
 
-// pathLocks orders the operations on names, so that both machines apply dependent operations in the same order. Operations on
-// unrelated paths run concurrently: the slow removal of a large file does not delay the creation of a log segment.
+// pathLocks orders the operations on names, so that both machines apply dependent operations in the
+// same order. Operations on unrelated paths run concurrently: the slow removal of a large file does
+// not delay the creation of a log segment.
 //
-// Locks are granted in the order of the requests, so a goroutine must not request a lock while it holds one.
+// Locks are granted in the order of the requests, so a goroutine must not request a lock while it
+// holds one.
 type pathLocks struct {
 	mu       sync.Mutex
 	unlocked sync.Cond
 	queue    []*pathLock // held and waiting
 }
 
-// pathLock is a lock on some paths. An exclusive lock changes their meaning, and so covers everything below them. A shared lock only
-// keeps their meaning from changing.
+// pathLock is a lock on some paths. An exclusive lock changes their meaning, and so covers
+// everything below them. A shared lock only keeps their meaning from changing.
 type pathLock struct {
 	owner     *pathLocks
 	paths     []string

@@ -18,7 +18,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// worker makes random file operations below one directory. It keeps files open while they are renamed and removed.
+// worker makes random file operations below one directory. It keeps files open while they are
+// renamed and removed.
 type worker struct {
 	fs   vfs.FS
 	dir  string
@@ -69,9 +70,11 @@ func (w *worker) changeNames() error {
 	case 7:
 		return w.fs.SyncDir(w.dir)
 	}
+
 	if err := w.fs.MkdirAll(filepath.Dir(name)); err != nil {
 		return err
 	}
+
 	f, err := w.fs.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		f, err = w.fs.Create(name)
@@ -79,32 +82,39 @@ func (w *worker) changeNames() error {
 	if err != nil {
 		return err
 	}
+
 	if w.open = append(w.open, f); len(w.open) > 4 {
 		i := w.rng.IntN(len(w.open))
 		err = w.open[i].Close()
 		w.open = slices.Delete(w.open, i, i+1)
 	}
+
 	return err
 }
 
-// renames makes the names of renamed files unique. After a loss of power, vfstest.Mem may keep both names of a renamed file, so
-// reusing the old one would create a hard link, which a real file system cannot have.
+// renames makes the names of renamed files unique. After a loss of power, vfstest.Mem may keep both
+// names of a renamed file, so reusing the old one would create a hard link, which a real file
+// system cannot have.
 var renames atomic.Int64
 
-// replace writes a new file and renames it to name, with or without the syncs that would make that safe.
+// replace writes a new file and renames it to name, with or without the syncs that would make that
+// safe.
 func (w *worker) replace(name string) error {
 	temp := filepath.Join(w.subdir(), fmt.Sprint("temp", renames.Add(1)))
 	if err := errors.Join(w.fs.MkdirAll(filepath.Dir(name)), w.fs.MkdirAll(filepath.Dir(temp))); err != nil {
 		return err
 	}
+
 	f, err := w.fs.Create(temp)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	for range 3 {
 		err = errors.Join(err, w.changeFile(f))
 	}
+
 	if renameErr := w.fs.Rename(temp, name); renameErr != nil {
 		return errors.Join(err, renameErr, w.fs.Remove(temp))
 	}
@@ -116,6 +126,7 @@ func (w *worker) changeFile(f vfs.File) error {
 	if err != nil {
 		return err
 	}
+
 	off, n := w.rng.Int64N(300*kib), 1+w.rng.Int64N(1<<w.rng.IntN(16))
 	switch w.rng.IntN(12) {
 	case 0:
@@ -136,6 +147,7 @@ func (w *worker) changeFile(f vfs.File) error {
 	case 7:
 		return f.WritevAt([][]byte{make([]byte, n), nil, random(w.rng, 700), make([]byte, n)}, off)
 	}
+
 	_, err = f.WriteAt(random(w.rng, int(n)), off)
 	return err
 }
@@ -155,7 +167,11 @@ type workload []*worker
 func newWorkload(fsys vfs.FS, seed uint64, workers int) workload {
 	var all workload
 	for i := range workers {
-		all = append(all, &worker{fs: fsys, dir: filepath.Join(root, fmt.Sprint("worker", i)), rng: rand.New(rand.NewPCG(seed, uint64(i)))})
+		all = append(all, &worker{
+			fs:  fsys,
+			dir: filepath.Join(root, fmt.Sprint("worker", i)),
+			rng: rand.New(rand.NewPCG(seed, uint64(i))),
+		})
 	}
 	return all
 }
@@ -182,7 +198,8 @@ func (all workload) reopen(fsys vfs.FS) {
 	}
 }
 
-// failAt makes the k-th operation on m from now on fail. The returned function removes the fault, and reports whether it has fired.
+// failAt makes the k-th operation on m from now on fail. The returned function removes the fault,
+// and reports whether it has fired.
 func failAt(m *vfstest.Mem, k int, fault error) (fired func() bool) {
 	at := m.Ops() + k
 	m.SetHook(func(op vfstest.Op) error {
@@ -197,8 +214,9 @@ func failAt(m *vfstest.Mem, k int, fault error) (fired func() bool) {
 	}
 }
 
-// afterPowerLoss returns m after a loss of power. It creates the directories of files that have reappeared, because vfstest.Mem, unlike a
-// real file system, would otherwise drop such a directory together with its last file.
+// afterPowerLoss returns m after a loss of power. It creates the directories of files that have
+// reappeared, because vfstest.Mem, unlike a real file system, would otherwise drop such a directory
+// together with its last file.
 func afterPowerLoss(t *testing.T, m *vfstest.Mem) *vfstest.Mem {
 	m = m.AfterPowerLoss()
 	for name := range tree(t, m, root) {
@@ -207,7 +225,8 @@ func afterPowerLoss(t *testing.T, m *vfstest.Mem) *vfstest.Mem {
 	return m
 }
 
-// aloneAfterBreak lets the primary continue alone as soon as the link breaks. The returned function stops the secondary.
+// aloneAfterBreak lets the primary continue alone as soon as the link breaks. The returned function
+// stops the secondary.
 func (r *rig) aloneAfterBreak() (stop func()) {
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
@@ -220,8 +239,8 @@ func (r *rig) aloneAfterBreak() (stop func()) {
 	}
 }
 
-// Workers change files and names while links break, disks fill up, either machine restarts or loses power, resyncs are cut off, and the
-// roles are switched. After each resync the copies are equal.
+// Workers change files and names while links break, disks fill up, either machine restarts or loses
+// power, resyncs are cut off, and the roles are switched. After each resync the copies are equal.
 //
 //weir:race-soak-only
 //weir:extra
@@ -240,12 +259,14 @@ func randomFaults(t *testing.T, seed uint64) {
 	r, rng := newRig(t, seed, patient), rand.New(rand.NewPCG(seed, 99))
 	work := newWorkload(r.fs, seed, 3)
 	defer func() { work.reopen(nil) }()
+
 	faults := []error{vfstest.ErrPowerLost, syscall.EIO, syscall.ENOSPC}
 	restartPrimary := func(disk *vfstest.Mem, equal bool) {
 		r.a, r.fs = disk, mirror.New(disk, root, r.opt)
 		work.reopen(r.fs)
 		must(t, r.fs.Enable(equal))
 	}
+
 	restartSecondary := func() {
 		if rng.IntN(3) == 0 {
 			r.b = r.b.AfterKill()
@@ -253,8 +274,10 @@ func randomFaults(t *testing.T, seed uint64) {
 			r.b = afterPowerLoss(t, r.b)
 		}
 	}
+
 	for range 12 {
 		work.during(t, rng.IntN(30), func() {})
+
 		if rng.IntN(3) == 0 { // a resync that is cut off
 			fired := failAt(r.b, 1+rng.IntN(60), faults[rng.IntN(len(faults))])
 			r.attach(r.b)
@@ -264,6 +287,7 @@ func randomFaults(t *testing.T, seed uint64) {
 			fired()
 			restartSecondary()
 		}
+
 		work.during(t, 20, func() { r.pair(rng.IntN(8) != 0) })
 
 		// A full disk on the primary makes writes fail halfway.
@@ -274,11 +298,13 @@ func randomFaults(t *testing.T, seed uint64) {
 			}
 			return nil
 		})
+
 		work.during(t, 20, func() {
 			if report, err := r.link.Verify(t.Context(), mirror.ScanOptions{}); err != nil || report.DifferenceCount > 0 {
 				t.Errorf("verify: %v, %v", report.Differences, err)
 			}
 		})
+
 		r.a.SetHook(nil)
 		if t.Failed() {
 			return
@@ -307,12 +333,13 @@ func randomFaults(t *testing.T, seed uint64) {
 			restartSecondary()
 		}
 	}
+
 	r.pair(true)
 	r.handOver()
 }
 
-// The secondary loses power at the k-th operation of a resync, with and without the dirty map, while the primary is in use. The next
-// resync makes the copies equal.
+// The secondary loses power at the k-th operation of a resync, with and without the dirty map,
+// while the primary is in use. The next resync makes the copies equal.
 //
 //weir:race-soak-only
 //weir:extra
@@ -322,6 +349,7 @@ func TestResyncCutOffAtEveryOperation(t *testing.T) {
 	if testing.Short() {
 		stride = 5
 	}
+
 	for _, useMap := range []bool{false, true} {
 		k := 1 + int(seed%uint64(stride))
 		for cutResync(t, seed, k, useMap) {
@@ -338,6 +366,7 @@ func cutResync(t *testing.T, seed uint64, k int, useMap bool) (fired bool) {
 	r := newRig(t, seed+uint64(k), patient)
 	work := newWorkload(r.fs, seed, 2)
 	defer work.reopen(nil)
+
 	r.pair(false)
 	work.during(t, 60, func() {})
 	r.disconnect()
@@ -350,16 +379,19 @@ func cutResync(t *testing.T, seed uint64, k int, useMap bool) (fired bool) {
 	var err error
 	work.during(t, 10, func() { err = r.link.Resync(t.Context(), mirror.ResyncOptions{UseMap: useMap}) })
 	stop()
+
 	if fired = hasFired(); !fired {
 		must(t, err)
 	}
+
 	r.b = afterPowerLoss(t, r.b)
 	r.pair(true)
 	r.handOver()
 	return fired
 }
 
-// Once Resync has returned, everything that was synced before or during it survives a loss of power on the secondary.
+// Once Resync has returned, everything that was synced before or during it survives a loss of power
+// on the secondary.
 func TestSyncsDuringResyncAreDurable(t *testing.T) {
 	for seed := range uint64(40) {
 		r := newRig(t, seed, patient)
@@ -383,15 +415,18 @@ func TestSyncsDuringResyncAreDurable(t *testing.T) {
 				acked.Store(n)
 			}
 		})
+
 		testenv.Until(t, "the host has begun", func() bool { return acked.Load() > 0 })
 		r.pair(false)
 		least := acked.Load()
 		after := r.b.IfPowerLost()
 		over.Store(true)
 		host.Wait()
+
 		if got, err := content(after, name); err != nil || int64(len(got)) < least {
 			t.Fatalf("the secondary has %d of %d acknowledged changes: %v", len(got), least, err)
 		}
+
 		sameTree(t, "the secondary", tree(t, r.b.IfPowerLost(), root), tree(t, r.a, root))
 	}
 }

@@ -7,16 +7,18 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// remoteFile is the state of a file on a link. The secondary opens a file only when the first change to it is sent.
+// remoteFile is the state of a file on a link. The secondary opens a file only when the first
+// change to it is sent.
 type remoteFile struct {
 	link   *Link
 	handle uint64 // 0 if the file is not open on the secondary
-	// lane carries all messages about the file, which keeps them in order. It can change only while the file is clean, because then
-	// no change is on its way.
+	// lane carries all messages about the file, which keeps them in order. It can change only while
+	// the file is clean, because then no change is on its way.
 	lane *lane
 }
 
-// lockFile locks n.mu. If changes to the file must be sent, it returns the link, on which the file is then open.
+// lockFile locks n.mu. If changes to the file must be sent, it returns the link, on which the file
+// is then open.
 func (f *FS) lockFile(n *node) *Link {
 	for {
 		n.mu.Lock()
@@ -32,7 +34,8 @@ func (f *FS) lockFile(n *node) *Link {
 	}
 }
 
-// lockPath takes a shared lock on the current path of n. It returns a nil lock if n has been removed.
+// lockPath takes a shared lock on the current path of n. It returns a nil lock if n has been
+// removed.
 func (f *FS) lockPath(n *node) (string, *pathLock) {
 	for {
 		rel, exists := f.tree.path(n)
@@ -47,7 +50,8 @@ func (f *FS) lockPath(n *node) (string, *pathLock) {
 	}
 }
 
-// openLocal opens the file n on the local disk. It returns nil without an error if the file has been removed.
+// openLocal opens the file n on the local disk. It returns nil without an error if the file has
+// been removed.
 func (f *FS) openLocal(n *node) (vfs.File, error) {
 	rel, lock := f.lockPath(n)
 	if lock == nil {
@@ -66,32 +70,38 @@ func (f *FS) openLocal(n *node) (vfs.File, error) {
 func (l *Link) open(n *node) {
 	n.opening.Lock()
 	defer n.opening.Unlock()
+
 	n.mu.RLock()
 	open := n.remote.link == l && n.remote.handle != 0
 	n.mu.RUnlock()
+
 	if open {
 		return
 	}
+
 	rel, lock := l.fs.lockPath(n)
 	if lock == nil {
 		return
 	}
+
 	handle := l.lastHandle.Add(1)
 	_, err := l.call(message{op: opOpen, handle: handle, payload: []byte(rel)}, l.timeout())
 	lock.unlock()
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	if err != nil || l.broken() {
 		return
 	}
 	if n.remote.link != l {
 		n.remote = remoteFile{link: l, lane: l.lanes[bulkLane]}
 	}
+
 	n.remote.handle = handle
 }
 
-// withFile calls fn with n locked and open on l. It does nothing if the file has been removed, and returns an error if the link has
-// broken.
+// withFile calls fn with n locked and open on l. It does nothing if the file has been removed, and
+// returns an error if the link has broken.
 func (l *Link) withFile(n *node, fn func(remoteFile) error) error {
 	current := l.fs.lockFile(n)
 	defer n.mu.Unlock()
@@ -107,7 +117,8 @@ type fileRequest struct {
 	link     *Link
 }
 
-// ask sends a request about n, behind the changes that were made to n so far. locked, unless nil, is called before any later change.
+// ask sends a request about n, behind the changes that were made to n so far. locked, unless nil,
+// is called before any later change.
 func (l *Link) ask(n *node, m message, locked func()) fileRequest {
 	r := fileRequest{link: l}
 	var q *lane
@@ -119,6 +130,7 @@ func (l *Link) ask(n *node, m message, locked func()) fileRequest {
 		}
 		return nil
 	})
+
 	if q != nil {
 		q.flush()
 	}
@@ -156,6 +168,7 @@ func (l *Link) syncDir(rel string, timeout time.Duration) (localErr, remoteErr e
 	began := f.tree.beginSync()
 	r := l.request(q, message{op: opSyncDir, payload: []byte(rel)})
 	q.flush()
+
 	localErr = f.onDisk(func() error { return f.local.SyncDir(f.scope.join(rel)) })
 	if remoteErr = l.wait(r, timeout); localErr != nil || remoteErr != nil {
 		return localErr, remoteErr
@@ -163,12 +176,13 @@ func (l *Link) syncDir(rel string, timeout time.Duration) (localErr, remoteErr e
 	if r.reply.handle == 0 {
 		return nil, l.fail(fmt.Errorf("the secondary has no directory %s", rel))
 	}
+
 	f.tree.endSync(rel, began)
 	return nil, nil
 }
 
-// settle returns the result of a sync to the caller of the FS. If only the secondary has failed, it waits until the primary may
-// continue alone.
+// settle returns the result of a sync to the caller of the FS. If only the secondary has failed, it
+// waits until the primary may continue alone.
 func (l *Link) settle(localErr, remoteErr error) error {
 	if localErr == nil && remoteErr != nil {
 		<-l.released

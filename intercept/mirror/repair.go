@@ -46,7 +46,8 @@ func (f *FS) readPartner(rel string, p []byte, off int64) bool {
 	return true
 }
 
-// read works from Attach on, so a secondary can be read before a resync overwrites it. A range that it cannot supply reads as zeroes.
+// read works from Attach on, so a secondary can be read before a resync overwrites it. A range that
+// it cannot supply reads as zeroes.
 func (l *Link) read(rel string, p []byte, off int64) bool {
 	clear(p)
 	if l.version.Load() < versionWithRead {
@@ -105,8 +106,8 @@ func (s *server) read(name string, off, n int64) []byte {
 	return readRange(s.store, name, off, n)
 }
 
-// Read answers the partner's Options.ReadUnattached from the directory dir. It returns nil for a range that is not mirrored or cannot be
-// read. local is as in Options.
+// Read answers the partner's Options.ReadUnattached from the directory dir. It returns nil for a
+// range that is not mirrored or cannot be read. local is as in Options.
 func Read(dir string, local func(rel string) bool, rel string, off, n int64) []byte {
 	if off < 0 || n < 0 || n > ReadMax || !(scope{isLocal: local}).mirrored(rel) {
 		return nil

@@ -18,16 +18,18 @@ const parallelCalls = 16
 // ResyncOptions configure a resync.
 type ResyncOptions struct {
 	ScanOptions
-	// UseMap states that the secondary is the copy that was attached last, or the partner meant by Enable(true), and that nothing but
-	// this FS has changed it since. The resync then compares only the ranges in the dirty map, if the map is complete.
+	// UseMap states that the secondary is the copy that was attached last, or the partner meant by
+	// Enable(true), and that nothing but this FS has changed it since. The resync then compares
+	// only the ranges in the dirty map, if the map is complete.
 	UseMap bool
 }
 
-// Resync makes the secondary equal to the primary, while the primary is in use. It can be called once for each link. The secondary's
-// files are an unusable mixture until it succeeds.
+// Resync makes the secondary equal to the primary, while the primary is in use. It can be called
+// once for each link. The secondary's files are an unusable mixture until it succeeds.
 //
-// If Resync returns nil, the FS is paired: everything that has been synced is durable on the secondary, and every later sync waits for
-// it. After an error, the link is closed and the FS is alone.
+// If Resync returns nil, the FS is paired: everything that has been synced is durable on the
+// secondary, and every later sync waits for it. After an error, the link is closed and the FS is
+// alone.
 func (l *Link) Resync(ctx context.Context, opt ResyncOptions) error {
 	f := l.fs
 	f.mu.Lock()
@@ -35,6 +37,7 @@ func (l *Link) Resync(ctx context.Context, opt ResyncOptions) error {
 		f.mu.Unlock()
 		return errors.New("resync: the mirror link has been used or closed already")
 	}
+
 	f.mapValid = f.mapValid && opt.UseMap
 	useMap := f.mapValid
 	f.mu.Unlock()
@@ -47,31 +50,38 @@ func (l *Link) Resync(ctx context.Context, opt ResyncOptions) error {
 	if err == nil {
 		err = l.becomePaired()
 	}
+
 	if err != nil {
 		l.fail(err)
 		f.detach(l)
 		return fmt.Errorf("resync: %w", err)
 	}
+
 	return nil
 }
 
 func (l *Link) catchUp(ctx context.Context, opt ResyncOptions, useMap bool) error {
-	// The first pass does most of the work without a lock, so that the second one blocks the gateway only briefly.
+	// The first pass does most of the work without a lock, so that the second one blocks the
+	// gateway only briefly.
 	if _, err := l.equalizeNames(l.slowTimeout()); err != nil {
 		return err
 	}
+
 	targets, err := l.startForwarding(useMap)
 	if err != nil {
 		return err
 	}
+
 	s := newScan(l, opt.ScanOptions, &l.resync)
 	if err := s.files(ctx, targets, s.repair); err != nil {
 		return err
 	}
+
 	// Again the first pass does most of the work, before hosts have to wait.
 	if err := l.syncAll(); err != nil {
 		return err
 	}
+
 	l.phase.Store(phaseWaiting)
 	if err := l.syncAll(); err != nil {
 		return err
@@ -83,30 +93,37 @@ func (l *Link) becomePaired() error {
 	f := l.fs
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if err := l.Err(); err != nil {
 		return err
 	}
+
 	f.mapValid = f.enabled.Load()
 	l.phase.Store(phasePaired)
+
 	go func() {
 		if l.watchdog.run(f.opt.HangTimeout, l.released) {
 			l.diskFailed(fmt.Errorf("%w for %v", ErrDiskHung, f.opt.HangTimeout))
 		}
 	}()
+
 	return nil
 }
 
-// equalizeNames removes and creates files and directories on the secondary, and returns the local entries.
+// equalizeNames removes and creates files and directories on the secondary, and returns the local
+// entries.
 func (l *Link) equalizeNames(timeout time.Duration) ([]entry, error) {
 	all, err := l.list(timeout)
 	if err != nil {
 		return nil, err
 	}
+
 	l.fs.mu.Lock()
 	for _, e := range all.missing {
 		l.fs.created[e.rel] = true
 	}
 	l.fs.mu.Unlock()
+
 	for _, step := range []struct {
 		op      op
 		entries []entry
@@ -114,6 +131,7 @@ func (l *Link) equalizeNames(timeout time.Duration) ([]entry, error) {
 	}{{opRemove, all.extra, 0}, {opMkdir, all.missing, kindDir}, {opCreate, all.missing, kindFile}} {
 		var calls errgroup.Group
 		calls.SetLimit(parallelCalls)
+
 		for _, e := range step.entries {
 			if step.kind == 0 || step.kind == e.kind {
 				calls.Go(func() error {
@@ -122,14 +140,17 @@ func (l *Link) equalizeNames(timeout time.Duration) ([]entry, error) {
 				})
 			}
 		}
+
 		if err := calls.Wait(); err != nil {
 			return nil, err
 		}
 	}
+
 	return all.local, nil
 }
 
-// startForwarding makes the names equal and starts sending all operations. It returns the files whose content may differ.
+// startForwarding makes the names equal and starts sending all operations. It returns the files
+// whose content may differ.
 func (l *Link) startForwarding(useMap bool) ([]target, error) {
 	files, err := l.lockAndEqualize(useMap)
 	var targets []target
@@ -143,38 +164,49 @@ func (l *Link) startForwarding(useMap bool) ([]target, error) {
 			targets = append(targets, t)
 		}
 	}
+
 	return targets, err
 }
 
-// lockAndEqualize is the part of startForwarding during which no name can change. It returns all files.
+// lockAndEqualize is the part of startForwarding during which no name can change. It returns all
+// files.
 func (l *Link) lockAndEqualize(useMap bool) ([]target, error) {
 	f := l.fs
 	defer f.names.exclusive(".").unlock()
+
 	entries, err := l.equalizeNames(l.timeout())
 	if err != nil {
 		return nil, err
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if err := l.Err(); err != nil { // a newer link may own f.created
 		return nil, err
 	}
+
 	var files []target
 	f.tree.markChanged(".")
+
 	for _, e := range entries {
 		if f.created[e.rel] {
 			f.tree.markReplaced(e.rel)
 		}
+
 		if e.kind == kindDir {
 			f.tree.markChanged(e.rel)
 			continue
 		}
+
 		n := f.tree.ref(e.rel)
 		if !useMap || f.tree.isReplaced(n) {
 			n.dirty.markFrom(0)
 		}
+
 		files = append(files, target{node: n, size: e.size, preallocated: e.allocated >= e.size})
 	}
+
 	clear(f.created)
 	l.phase.Store(phaseForwarding)
 	return files, nil
@@ -189,6 +221,7 @@ func (s *scan) repair(ctx context.Context, t target, local vfs.File) error {
 	if err := s.announceTruncation(t); err != nil {
 		return err
 	}
+
 	var size int64
 	err := l.withFile(t.node, func(remote remoteFile) (err error) {
 		if size, err = local.Size(); err != nil {
@@ -203,10 +236,12 @@ func (s *scan) repair(ctx context.Context, t target, local vfs.File) error {
 	if err != nil {
 		return err
 	}
+
 	err = s.compare(ctx, t, local, size, func(spans []span) error {
 		if err := s.announce(t, span{spans[0].off, spans[len(spans)-1].end}); err != nil {
 			return err
 		}
+
 		return l.withFile(t.node, func(remote remoteFile) error {
 			for _, r := range spans {
 				n, err := copyRange(local, remote, r, !t.preallocated)
@@ -234,7 +269,8 @@ func (s *scan) announce(t target, r span) error {
 	return nil
 }
 
-// announceTruncation announces the part of the secondary's file that lies beyond the end of the primary's.
+// announceTruncation announces the part of the secondary's file that lies beyond the end of the
+// primary's.
 func (s *scan) announceTruncation(t target) error {
 	reply, err := s.link.ask(t.node, message{op: opSize}, nil).await(s.link.slowTimeout())
 	if reply == nil || reply.n <= t.size {
@@ -243,17 +279,20 @@ func (s *scan) announceTruncation(t target) error {
 	return s.announce(t, span{t.size, reply.n})
 }
 
-// copyRange queues the part of r that lies within the local file, and returns the number of bytes that are not in blocks of zeroes. If
-// sparse is true, such blocks become holes. The caller holds the node's lock.
+// copyRange queues the part of r that lies within the local file, and returns the number of bytes
+// that are not in blocks of zeroes. If sparse is true, such blocks become holes. The caller holds
+// the node's lock.
 func copyRange(local vfs.File, remote remoteFile, r span, sparse bool) (copied int64, err error) {
 	buf := chunkPool.Get().(*[chunkBytes]byte)
 	defer chunkPool.Put(buf)
+
 	for r.off < r.end {
 		end := min(r.end, alignDown(r.off)+chunkBytes)
 		n, err := readPadded(local, buf[:end-r.off], r.off)
 		if err != nil {
 			return copied, fmt.Errorf("read at offset %d: %w", r.off, err)
 		}
+
 		for p, off := buf[:n], r.off; len(p) > 0; {
 			length, zero := leadingRun(p, off)
 			if zero && sparse {
@@ -266,12 +305,15 @@ func copyRange(local vfs.File, remote remoteFile, r span, sparse bool) (copied i
 			}
 			p, off = p[length:], off+length
 		}
+
 		r.off = end
 	}
+
 	return copied, nil
 }
 
-// leadingRun returns the length of the blocks at the start of p that are either all zero or all not zero. p lies at offset off.
+// leadingRun returns the length of the blocks at the start of p that are either all zero or all not
+// zero. p lies at offset off.
 func leadingRun(p []byte, off int64) (length int64, zero bool) {
 	for length < int64(len(p)) {
 		end := min(int64(len(p)), alignUp(off+length+1)-off)
@@ -291,6 +333,7 @@ func (l *Link) syncAll() error {
 	files, dirs := f.tree.unsynced()
 	var syncs errgroup.Group
 	syncs.SetLimit(parallelCalls)
+
 	for _, n := range files {
 		syncs.Go(func() error {
 			defer f.tree.unref(n)
@@ -302,6 +345,7 @@ func (l *Link) syncAll() error {
 			return cmp.Or(l.syncFile(n, local, l.slowTimeout()))
 		})
 	}
+
 	for _, n := range dirs {
 		syncs.Go(func() error {
 			defer f.tree.unref(n)
@@ -310,28 +354,34 @@ func (l *Link) syncAll() error {
 				return nil
 			}
 			defer lock.unlock()
+
 			localErr, remoteErr := l.syncDir(rel, l.slowTimeout())
 			if isGone(localErr) { // removed by another program
 				f.tree.remove(rel)
 				return remoteErr
 			}
+
 			return cmp.Or(localErr, remoteErr)
 		})
 	}
+
 	return syncs.Wait()
 }
 
-// Handover ends a link in order, after the gateway has closed its files. If it returns nil, the two copies are equal and durable, so the
-// secondary may call Enable(true) when it takes over. In every case the link is closed afterwards, and the FS is still paired.
+// Handover ends a link in order, after the gateway has closed its files. If it returns nil, the two
+// copies are equal and durable, so the secondary may call Enable(true) when it takes over. In every
+// case the link is closed afterwards, and the FS is still paired.
 func (l *Link) Handover(ctx context.Context) error {
 	defer l.Close()
 	if l.fs.paired() != l {
 		return errors.New("handover: the secondary is not in sync")
 	}
 	defer l.breakOn(ctx)()
+
 	if err := cmp.Or(l.syncAll(), l.Err()); err != nil {
 		return fmt.Errorf("handover: %w", err)
 	}
+
 	changed := false
 	l.fs.tree.visit(func(n *node) { changed = changed || n.changed != 0 || !n.dirty.clean() })
 	if changed {

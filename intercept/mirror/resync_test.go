@@ -21,32 +21,38 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A returning secondary is compared only in the ranges of the dirty map, and gets only the blocks that differ.
+// A returning secondary is compared only in the ranges of the dirty map, and gets only the blocks
+// that differ.
 //
 //weir:race-soak-only
 func TestResyncCopiesWhatChanged(t *testing.T) {
 	r := newRig(t, 1, patient)
 	f := create(t, r.fs, root+"/base", noise(8*mib))
 	create(t, r.fs, root+"/idle", noise(2*mib))
+
 	expect := func(what string, got mirror.Progress, read, copied int64) {
 		t.Helper()
 		if got.ReadBytes != read || got.CopiedBytes != copied || got.DoneBytes != got.TotalBytes {
 			t.Errorf("%s: %+v, want %d bytes read and %d copied", what, got, read, copied)
 		}
 	}
+
 	expect("first pairing", r.pair(true), 10*mib, 10*mib)
 
 	write(t, f, 7*mib, noise(4096)) // synced on both, so no longer in the map
 	must(t, f.Datasync())
 	r.disconnect()
 	r.b = r.b.AfterPowerLoss()
+
 	for i := range int64(3) {
 		write(t, f, i*mib, noise(4096))
 	}
+
 	must(t, f.Datasync())
 	if n, known := r.fs.DirtyBytes(); !known || n != 3*64*kib {
 		t.Errorf("%d dirty bytes, known %v", n, known)
 	}
+
 	expect("with the map", r.pair(true), 3*64*kib, 3*4096)
 
 	r.disconnect()
@@ -72,15 +78,18 @@ func TestResyncAfterFailedSync(t *testing.T) {
 		f := create(t, r.fs, root+"/f", nil)
 		r.pair(false)
 		stop := r.aloneAfterBreak()
+
 		disk := r.a
 		if side == "secondary" {
 			disk = r.b
 		}
+
 		fired := failAt(disk, 2, syscall.EIO)
 		write(t, f, 0, noise(64*kib))
 		if err := f.Datasync(); (err != nil) != (side == "primary") {
 			t.Fatalf("%s: %v", side, err)
 		}
+
 		stop()
 		fired()
 		r.pair(true)
@@ -88,7 +97,8 @@ func TestResyncAfterFailedSync(t *testing.T) {
 	}
 }
 
-// A resync keeps to its rate and reports its progress. Syncs do not wait for it, not even if it fails.
+// A resync keeps to its rate and reports its progress. Syncs do not wait for it, not even if it
+// fails.
 func TestResyncRateAndCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, s := newRig(t, 1, mirror.Options{}), newStall(t, "sync", root+"/log.seg")
@@ -96,10 +106,12 @@ func TestResyncRateAndCancel(t *testing.T) {
 		log := create(t, r.fs, root+"/log.seg", nil)
 		s.on.Store(true)
 		r.attach(&spy{FS: r.b, before: s.before})
+
 		ctx, cancel := context.WithCancel(t.Context())
 		resync := background(func() error {
 			return r.link.Resync(ctx, mirror.ResyncOptions{ScanOptions: mirror.ScanOptions{Rate: mib}})
 		})
+
 		time.Sleep(4500 * time.Millisecond)
 		if p := r.link.Stats().Resync; p.TotalBytes != 8*mib || p.DoneBytes != 4*mib || p.CopiedBytes != 4*mib {
 			t.Errorf("progress: %+v", p)
@@ -107,15 +119,18 @@ func TestResyncRateAndCancel(t *testing.T) {
 		if write(t, log, 0, noise(100)); background(log.Datasync).blocked() {
 			t.Error("a sync waits during the resync")
 		}
+
 		cancel()
 		if err := resync.wait(); !errors.Is(err, context.Canceled) || background(log.Datasync).blocked() {
 			t.Errorf("after the resync has ended with %v, a sync may wait", err)
 		}
+
 		s.end()
 		r.disconnect()
 		if p := r.pair(true); p.CopiedBytes > 4*mib+100 {
 			t.Errorf("the second resync has copied %d bytes", p.CopiedBytes)
 		}
+
 		r.handOver()
 	})
 }
@@ -130,13 +145,16 @@ func TestMisuse(t *testing.T) {
 		_, err := r.fs.Attach(conns)
 		return err
 	}
+
 	if attach() == nil {
 		t.Error("attached without Enable")
 	}
+
 	r.attach(r.b)
 	if _, err := r.link.Verify(t.Context(), mirror.ScanOptions{}); err == nil || r.link.Handover(t.Context()) == nil {
 		t.Error("Verify or Handover succeeded before the resync")
 	}
+
 	r.pair(false)
 	if r.link.Resync(t.Context(), mirror.ResyncOptions{}) == nil || r.link.Err() != nil {
 		t.Errorf("a second resync was accepted, or has broken the link: %v", r.link.Err())
@@ -152,17 +170,24 @@ func TestVerify(t *testing.T) {
 	for _, name := range []string{"equal", "flipped", "missing", "short", "unreadable"} {
 		create(t, r.fs, root+"/"+name, noise(3*4096))
 	}
+
 	must(t, create(t, r.fs, root+"/hole", nil).Truncate(3*mib))
+
 	var bad atomic.Bool
-	store := &spy{FS: r.b, before: func(op, name string) error {
-		if name == root+"/unreadable" && op == "write" {
-			bad.Store(false)
-		} else if name == root+"/unreadable" && op == "read" && bad.Load() {
-			return syscall.EIO
-		}
-		return nil
-	}}
+	store := &spy{
+		FS: r.b,
+		before: func(op, name string) error {
+			if name == root+"/unreadable" && op == "write" {
+				bad.Store(false)
+			} else if name == root+"/unreadable" && op == "read" && bad.Load() {
+				return syscall.EIO
+			}
+			return nil
+		},
+	}
+
 	r.pairWith(store)
+
 	verify := func() (found []string) {
 		report, err := r.link.Verify(t.Context(), mirror.ScanOptions{})
 		must(t, err)
@@ -172,13 +197,16 @@ func TestVerify(t *testing.T) {
 		slices.Sort(found)
 		return found
 	}
+
 	if found := verify(); len(found) > 0 {
 		t.Fatal(found)
 	}
+
 	bad.Store(true)
 	short, err := r.b.Open(root + "/short")
 	must(t, errors.Join(err, short.Truncate(2*4096), r.b.Corrupt(root+"/flipped", 5000, 1), r.b.Corrupt(root+"/hole", 2*mib, 1), r.b.Remove(root+"/missing")))
 	create(t, r.b, root+"/extra/file", nil)
+
 	want := []string{
 		"extra: exists only on the secondary",
 		"flipped: the content differs in 4096 bytes at offset 4096",
@@ -188,14 +216,17 @@ func TestVerify(t *testing.T) {
 		"short: the content differs in 4096 bytes at offset 8192",
 		"unreadable: the content differs in 12288 bytes at offset 0",
 	}
+
 	if found := verify(); !slices.Equal(found, want) {
 		t.Errorf("found:\n%s", strings.Join(found, "\n"))
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := r.link.Verify(ctx, mirror.ScanOptions{}); !errors.Is(err, context.Canceled) || r.link.Err() != nil {
 		t.Errorf("canceled: %v; the link has error %v", err, r.link.Err())
 	}
+
 	r.disconnect()
 	r.pairWith(store)
 	if found := verify(); len(found) > 0 {
@@ -220,10 +251,12 @@ func serveDir(t *testing.T, fsys *mirror.FS, dir string) (*mirror.Link, *mirrort
 	s, conns := mirrortest.Start(t, func(ctx context.Context, conns [mirror.Conns]net.Conn) error {
 		return mirror.Serve(ctx, dir, conns, mirror.ServeOptions{})
 	})
+
 	t.Cleanup(func() {
 		_ = s.Stop()
 		fsys.ContinueAlone()
 	})
+
 	must(t, fsys.Enable(false))
 	link, err := fsys.Attach(conns)
 	must(t, err)
@@ -231,7 +264,8 @@ func serveDir(t *testing.T, fsys *mirror.FS, dir string) (*mirror.Link, *mirrort
 	return link, s
 }
 
-// On real directories, holes are neither read nor filled, reserved space is reserved on both sides, and no file stays open.
+// On real directories, holes are neither read nor filled, reserved space is reserved on both sides,
+// and no file stays open.
 func TestRealDirectories(t *testing.T) {
 	a, b, outside := t.TempDir(), t.TempDir(), t.TempDir()
 	t.Chdir(filepath.Dir(a))
@@ -252,9 +286,11 @@ func TestRealDirectories(t *testing.T) {
 	if p := link.Stats().Resync; p.ReadBytes > 12*mib || p.CopiedBytes != mib+4096 || p.DoneBytes < huge {
 		t.Errorf("resync: %+v", p)
 	}
+
 	lock, err := fsys.Lock(relative + "/group/lock")
 	must(t, err)
 	defer lock.Close()
+
 	must(t, errors.Join(fsys.Rename(a+"/group", a+"/moved"), sparse.Punch(0, mib/2), sparse.Datasync()))
 	if report, err := link.Verify(t.Context(), mirror.ScanOptions{}); err != nil || report.Files != 3 || report.DifferenceCount > 0 {
 		t.Errorf("verify: %+v, %v", report, err)
@@ -262,6 +298,7 @@ func TestRealDirectories(t *testing.T) {
 	if used, err := mirror.Usage(vfs.OS{}, b, nil); err != nil || used < 2*mib+mib/2 || used > 3*mib {
 		t.Errorf("the secondary uses %d bytes: %v", used, err)
 	}
+
 	sameTree(t, "the target of the symbolic links", tree(t, vfs.OS{}, outside), map[string][]byte{"keep": noise(10)})
 
 	must(t, sparse.Close())
@@ -272,16 +309,19 @@ func TestRealDirectories(t *testing.T) {
 			return strings.HasPrefix(name, b+"/") && strings.HasSuffix(name, "volume.raw")
 		})
 	}
+
 	testenv.Until(t, "the secondary has closed the file", func() bool { return !isOpen() })
 	f, err := fsys.Open(a + "/moved/volume.raw")
 	must(t, errors.Join(err, f.Datasync()))
 	defer f.Close()
+
 	if _ = secondary.Stop(); isOpen() {
 		t.Error("a file is open after Serve has returned")
 	}
 }
 
-// An administrator may create and remove files without the FS. At worst that breaks the link, and the next resync repairs the copy.
+// An administrator may create and remove files without the FS. At worst that breaks the link, and
+// the next resync repairs the copy.
 func TestChangesByOtherPrograms(t *testing.T) {
 	a, b := t.TempDir(), t.TempDir()
 	fsys := mirror.New(vfs.OS{}, a, patient)
@@ -299,7 +339,8 @@ func TestChangesByOtherPrograms(t *testing.T) {
 	sameTree(t, "the secondary", tree(t, vfs.OS{}, b), tree(t, vfs.OS{}, a))
 }
 
-// A file that the secondary has lost is copied although the dirty map does not have it, even if the first attempt is cut off.
+// A file that the secondary has lost is copied although the dirty map does not have it, even if the
+// first attempt is cut off.
 func TestResyncRestoresLostFile(t *testing.T) {
 	r := newRig(t, 1, patient)
 	create(t, r.fs, root+"/dir/f", noise(100))
@@ -308,15 +349,18 @@ func TestResyncRestoresLostFile(t *testing.T) {
 	must(t, vfs.RemoveAll(r.b, root+"/dir"))
 	fired := failAt(r.b, 2, syscall.EIO) // the operation after the creation
 	r.attach(r.b)
+
 	if err := r.link.Resync(t.Context(), mirror.ResyncOptions{UseMap: true}); err == nil || !fired() {
 		t.Fatal("the resync was not cut off")
 	}
+
 	r.disconnect()
 	r.pair(true)
 	r.handOver()
 }
 
-// A handover also syncs a directory that was removed and created again, so that its former entries cannot come back.
+// A handover also syncs a directory that was removed and created again, so that its former entries
+// cannot come back.
 func TestHandoverSyncsNewDirectory(t *testing.T) {
 	r := newRig(t, 1, patient)
 	r.pair(false)

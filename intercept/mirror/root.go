@@ -21,7 +21,8 @@ type Store interface {
 	Stat(name string) (fs.FileInfo, error)
 }
 
-// rootStore is a Store whose names are relative to a directory, which they cannot leave even through a symbolic link.
+// rootStore is a Store whose names are relative to a directory, which they cannot leave even
+// through a symbolic link.
 type rootStore struct{ root *os.Root }
 
 func (s rootStore) MkdirAll(dir string) error { return s.root.MkdirAll(dir, 0o700) }

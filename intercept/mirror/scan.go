@@ -20,10 +20,12 @@ const (
 
 // ScanOptions configure a comparison of the two copies.
 type ScanOptions struct {
-	// Rate limits the bytes per second that are read from each disk, and therefore also the bytes that are copied. 0 means no limit.
+	// Rate limits the bytes per second that are read from each disk, and therefore also the bytes
+	// that are copied. 0 means no limit.
 	Rate int64
-	// Check, unless nil, is called for n bytes at off that seem to differ, before they are overwritten, cut off or reported. The file's
-	// owner can verify its own content, and repair it from the secondary. An error ends the comparison. Calls are concurrent, and hold no locks.
+	// Check, unless nil, is called for n bytes at off that seem to differ, before they are
+	// overwritten, cut off or reported. The file's owner can verify its own content, and repair it
+	// from the secondary. An error ends the comparison. Calls are concurrent, and hold no locks.
 	Check func(rel string, off, n int64) error
 }
 
@@ -39,14 +41,20 @@ type progress struct{ total, done, read, copied atomic.Int64 }
 
 func (p *progress) load() Progress {
 	done := p.done.Load()
-	return Progress{TotalBytes: max(done, p.total.Load()), DoneBytes: done, ReadBytes: p.read.Load(), CopiedBytes: p.copied.Load()}
+	return Progress{
+		TotalBytes:  max(done, p.total.Load()),
+		DoneBytes:   done,
+		ReadBytes:   p.read.Load(),
+		CopiedBytes: p.copied.Load(),
+	}
 }
 
 // scan compares ranges of files with the secondary while they are being written.
 //
-// The two sides need not hash a block at the same moment. All changes are being sent, so the bytes that have changed since the scan
-// began are equal on both sides, and the other bytes are constant. Equal hashes therefore prove that the block is equal. Different
-// hashes prove nothing unless the file was locked.
+// The two sides need not hash a block at the same moment. All changes are being sent, so the bytes
+// that have changed since the scan began are equal on both sides, and the other bytes are constant.
+// Equal hashes therefore prove that the block is equal. Different hashes prove nothing unless the
+// file was locked.
 type scan struct {
 	link     *Link
 	limiter  ratelimit.Limiter
@@ -59,7 +67,13 @@ func newScan(l *Link, opt ScanOptions, p *progress) *scan {
 	for _, counter := range []*atomic.Int64{&p.total, &p.done, &p.read, &p.copied} {
 		counter.Store(0)
 	}
-	return &scan{link: l, limiter: ratelimit.New(opt.Rate), progress: p, slots: make(chan struct{}, scanChunks), check: opt.Check}
+	return &scan{
+		link:     l,
+		limiter:  ratelimit.New(opt.Rate),
+		progress: p,
+		slots:    make(chan struct{}, scanChunks),
+		check:    opt.Check,
+	}
 }
 
 // target is a file to compare. It holds a reference to its node.
@@ -67,7 +81,8 @@ type target struct {
 	node    *node
 	size    int64 // when the scan began
 	changes *changes
-	// preallocated is true if the file has no holes, so that the secondary must reserve its space too.
+	// preallocated is true if the file has no holes, so that the secondary must reserve its space
+	// too.
 	preallocated bool
 }
 
@@ -85,37 +100,46 @@ func (s *scan) files(ctx context.Context, targets []target, fn func(context.Cont
 	for _, t := range targets {
 		s.progress.total.Add(t.bytes(t.size))
 	}
+
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(scanFiles)
+
 	for _, t := range targets {
 		group.Go(func() error {
 			defer f.tree.unref(t.node)
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
+
 			s.progress.total.Add(-t.bytes(t.size)) // compare adds the current amount
 			local, err := f.openLocal(t.node)
 			if local == nil {
 				return err
 			}
 			defer local.Close()
+
 			if err := fn(ctx, t, local); err != nil {
 				rel, _ := f.tree.path(t.node)
 				return fmt.Errorf("%s: %w", rel, err)
 			}
+
 			return nil
 		})
 	}
+
 	return group.Wait()
 }
 
-// compare calls differs, concurrently, with the ranges of each chunk that seem to differ. It skips ranges that are holes on both sides.
+// compare calls differs, concurrently, with the ranges of each chunk that seem to differ. It skips
+// ranges that are holes on both sides.
 func (s *scan) compare(ctx context.Context, t target, local vfs.File, size int64, differs func([]span) error) error {
 	s.progress.total.Add(t.bytes(size))
+
 	// After a failed sync, the secondary's page cache may hold data that its disk lacks.
 	if _, err := s.link.ask(t.node, message{op: opRefresh}, nil).await(s.link.slowTimeout()); err != nil {
 		return err
 	}
+
 	chunks, ctx := errgroup.WithContext(ctx)
 	chunks.Go(func() error {
 		for r := range t.changes.spans(size) {
@@ -124,6 +148,7 @@ func (s *scan) compare(ctx context.Context, t target, local vfs.File, size int64
 				if err != nil {
 					return err
 				}
+
 				s.progress.done.Add(off - r.off)
 				chunk := span{off, min(r.end, off+chunkBytes)}
 				if r.off = chunk.end; chunk.off == chunk.end {
@@ -132,14 +157,17 @@ func (s *scan) compare(ctx context.Context, t target, local vfs.File, size int64
 				if err := s.admit(ctx, chunk.end-chunk.off); err != nil {
 					return err
 				}
+
 				chunks.Go(func() error {
 					defer func() { <-s.slots }()
 					return s.compareChunk(t.node, local, chunk, differs)
 				})
 			}
 		}
+
 		return nil
 	})
+
 	return chunks.Wait()
 }
 
@@ -152,6 +180,7 @@ func (s *scan) skipHoles(n *node, local vfs.File, r span) (int64, error) {
 	if min(here, r.end)-r.off < chunkBytes { // not worth a round trip
 		return r.off, nil
 	}
+
 	reply, err := s.link.ask(n, message{op: opSeek, off: r.off}, nil).await(s.link.slowTimeout())
 	if reply == nil {
 		return r.end, err
@@ -169,9 +198,11 @@ func (s *scan) admit(ctx context.Context, n int64) error {
 			return s.link.Err()
 		}
 	}
+
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+
 	s.slots <- struct{}{}
 	return nil
 }
@@ -202,5 +233,6 @@ func (s *scan) diff(request fileRequest, local vfs.File, r span, timeout time.Du
 	case len(reply.payload) != len(hashes):
 		return nil, s.link.fail(fmt.Errorf("%w: %d bytes of hashes instead of %d", ErrProtocol, len(reply.payload), len(hashes)))
 	}
+
 	return differing(hashes, reply.payload, r.off), nil
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// scope is the set of mirrored paths. Within this package, a variable named rel holds a clean path relative to the root.
+// scope is the set of mirrored paths. Within this package, a variable named rel holds a clean path
+// relative to the root.
 type scope struct {
 	root    string
 	isLocal func(rel string) bool // may be nil
@@ -20,7 +21,8 @@ type scope struct {
 
 func (s scope) join(rel string) string { return filepath.Join(s.root, rel) }
 
-// mirrored reports whether rel is a clean path at or below the root, and neither it nor a directory above it is local.
+// mirrored reports whether rel is a clean path at or below the root, and neither it nor a directory
+// above it is local.
 func (s scope) mirrored(rel string) bool {
 	if !filepath.IsLocal(rel) || filepath.Clean(rel) != rel || strings.ContainsRune(rel, 0) {
 		return false
@@ -57,30 +59,36 @@ type entry struct {
 	allocated int64 // bytes; 0 if unknown
 }
 
-// walk returns the mirrored paths below the root, each directory before its entries. It skips paths that disappear meanwhile.
+// walk returns the mirrored paths below the root, each directory before its entries. It skips paths
+// that disappear meanwhile.
 func (s scope) walk(store Store) ([]entry, error) {
 	var entries []entry
 	var visit func(dir string, names []string) error
 	visit = func(dir string, names []string) error {
 		slices.Sort(names)
+
 		for _, name := range names {
 			rel := filepath.Join(dir, name)
 			if !s.mirrored(rel) {
 				continue
 			}
+
 			e, children, err := s.inspect(store, rel)
 			if isGone(err) {
 				continue
 			} else if err != nil {
 				return err
 			}
+
 			entries = append(entries, e)
 			if err := visit(rel, children); err != nil {
 				return err
 			}
 		}
+
 		return nil
 	}
+
 	names, err := store.List(s.root)
 	if err == nil {
 		err = visit(".", names)
@@ -88,7 +96,8 @@ func (s scope) walk(store Store) ([]entry, error) {
 	return entries, err
 }
 
-// isGone reports whether err means that a path no longer names the file or directory that it named before.
+// isGone reports whether err means that a path no longer names the file or directory that it named
+// before.
 func isGone(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.EISDIR)
 }
@@ -99,6 +108,7 @@ func (s scope) inspect(store Store, rel string) (e entry, names []string, err er
 	if err != nil {
 		return entry{}, nil, err
 	}
+
 	e = entry{rel: rel, kind: kindOther}
 	switch info.Mode().Type() {
 	case 0:
@@ -112,10 +122,12 @@ func (s scope) inspect(store Store, rel string) (e entry, names []string, err er
 		e.kind = kindDir
 		names, err = store.List(s.join(rel))
 	}
+
 	return e, names, err
 }
 
-// walkPrimary is walk for the primary's directory. It leaves out special files, and refuses symbolic links.
+// walkPrimary is walk for the primary's directory. It leaves out special files, and refuses
+// symbolic links.
 func (s scope) walkPrimary(store Store) ([]entry, error) {
 	entries, err := s.walk(store)
 	if err != nil {
@@ -127,7 +139,8 @@ func (s scope) walkPrimary(store Store) ([]entry, error) {
 	return slices.DeleteFunc(entries, func(e entry) bool { return e.kind == kindOther }), nil
 }
 
-// Usage returns the disk space that the mirrored files below root occupy, in bytes. local is as in Options.
+// Usage returns the disk space that the mirrored files below root occupy, in bytes. local is as in
+// Options.
 func Usage(fsys vfs.FS, root string, local func(rel string) bool) (int64, error) {
 	entries, err := scope{root, local}.walk(fsys)
 	var sum int64

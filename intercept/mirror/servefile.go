@@ -14,7 +14,8 @@ type servedFile struct {
 	vfs.File
 	users sync.WaitGroup
 
-	// syncing is held during a sync. Linux reports a write error only once, so a concurrent sync could succeed although data was lost.
+	// syncing is held during a sync. Linux reports a write error only once, so a concurrent sync
+	// could succeed although data was lost.
 	syncing sync.Mutex
 	syncs   atomic.Uint64 // the number of syncs that have begun
 }
@@ -24,16 +25,19 @@ func (s *server) open(name string, handle uint64) error {
 	if err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	inUse := s.files[handle] != nil
 	if !inUse {
 		s.files[handle] = &servedFile{File: f}
 	}
 	s.mu.Unlock()
+
 	if inUse {
 		f.Close()
 		s.fail(fmt.Errorf("%w: handle %d is in use", ErrProtocol, handle))
 	}
+
 	return nil
 }
 
@@ -49,19 +53,23 @@ func (s *server) use(handle uint64) (*servedFile, error) {
 	return f, nil
 }
 
-// close closes a file in the background, because closing a large file that has been removed takes long.
+// close closes a file in the background, because closing a large file that has been removed takes
+// long.
 func (s *server) close(handle uint64) error {
 	s.mu.Lock()
 	f := s.files[handle]
 	delete(s.files, handle)
 	s.mu.Unlock()
+
 	if f == nil {
 		return fmt.Errorf("%w: handle %d is not open", ErrProtocol, handle)
 	}
+
 	s.tasks.Go(func() {
 		f.users.Wait()
 		s.check(f.Close())
 	})
+
 	return nil
 }
 
@@ -72,6 +80,7 @@ func (s *server) change(m message) error {
 		return err
 	}
 	defer f.users.Done()
+
 	switch m.op {
 	case opWrite:
 		err = f.WritevAt([][]byte{m.payload, zeroes[:m.n-int64(len(m.payload))]}, m.off)
@@ -82,6 +91,7 @@ func (s *server) change(m message) error {
 	case opPunch:
 		err = f.Punch(m.off, m.n)
 	}
+
 	if err != nil {
 		return &DiskError{err}
 	}
@@ -109,13 +119,16 @@ func (s *server) fileRequest(p *peer, m message) error {
 	if m.op == opHash && (m.n == 0 || m.n%blockBytes != 0) {
 		return fmt.Errorf("%w: hash of %d bytes", ErrProtocol, m.n)
 	}
+
 	f, err := s.use(m.handle)
 	if err != nil {
 		return err
 	}
+
 	earlier := f.syncs.Load()
 	s.start(p, m, func() (reply message, err error) {
 		defer f.users.Done()
+
 		switch m.op {
 		case opSync:
 			s.sync(f, earlier)
@@ -129,15 +142,19 @@ func (s *server) fileRequest(p *peer, m message) error {
 		case opHash:
 			s.hashing <- struct{}{}
 			defer func() { <-s.hashing }()
-			// An unreadable range gets no hashes. The primary then sends its content, which repairs a bad sector.
+			// An unreadable range gets no hashes. The primary then sends its content, which repairs
+			// a bad sector.
 			reply.payload, _ = hashBlocks(f, m.off, m.n, s.linkID)
 		}
+
 		return reply, err
 	})
+
 	return nil
 }
 
-// sync syncs f, unless a sync has run that began after the request arrived. earlier is the number of syncs that had begun before.
+// sync syncs f, unless a sync has run that began after the request arrived. earlier is the number
+// of syncs that had begun before.
 func (s *server) sync(f *servedFile, earlier uint64) {
 	f.syncing.Lock()
 	defer f.syncing.Unlock()

@@ -15,12 +15,14 @@ func (s *server) pathRequest(p *peer, m message) error {
 	if len(names) > 2 || (len(names) == 2) != (m.op == opRename) {
 		return fmt.Errorf("%w: %v with %d paths", ErrProtocol, m.op, len(names))
 	}
+
 	for i, rel := range names {
 		if !s.scope.mirrored(rel) || rel == "." && m.op != opSyncDir {
 			return fmt.Errorf("%w: %v of %q, which is not a mirrored path", ErrProtocol, m.op, rel)
 		}
 		names[i] = s.scope.join(rel)
 	}
+
 	name := names[0]
 	s.start(p, m, func() (reply message, err error) {
 		switch m.op {
@@ -44,12 +46,15 @@ func (s *server) pathRequest(p *peer, m message) error {
 				err = nil
 			}
 		}
+
 		return reply, err
 	})
+
 	return nil
 }
 
-// create creates an empty file. A file of that name exists only if another program has removed it on the primary.
+// create creates an empty file. A file of that name exists only if another program has removed it
+// on the primary.
 func (s *server) create(name string) error {
 	f, err := s.store.Create(name)
 	if errors.Is(err, fs.ErrExist) {
@@ -78,6 +83,7 @@ func (s *server) removeAll(name string) error {
 		}
 		err = s.store.Remove(name)
 	}
+
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -97,15 +103,18 @@ func (s *server) list(p *peer, tag uint64) (message, error) {
 	if err != nil {
 		return message{}, err
 	}
+
 	var listing []byte
 	for _, e := range entries {
 		listing = appendEntry(listing, e)
 	}
+
 	for ; len(listing) > payloadMax; listing = listing[payloadMax:] {
 		if err := p.send(message{op: opPart, tag: tag, payload: listing[:payloadMax]}); err != nil {
 			s.fail(fmt.Errorf("write to the mirror link: %w", err))
 			break
 		}
 	}
+
 	return message{payload: listing}, nil
 }

@@ -5,31 +5,38 @@ import (
 	"net"
 )
 
-// Enable makes the FS a member of a pair. It starts the dirty map, and from then on refuses operations that cannot be mirrored. It
-// fails with ErrUnsupported if the directory contains a symbolic link. A second call does nothing.
+// Enable makes the FS a member of a pair. It starts the dirty map, and from then on refuses
+// operations that cannot be mirrored. It fails with ErrUnsupported if the directory contains a
+// symbolic link. A second call does nothing.
 //
-// equal states that the partner's copy is durable and equal to this one, so that the map is complete although it is empty. That is so
-// only if the partner's Handover has succeeded, and neither copy has been written since.
+// equal states that the partner's copy is durable and equal to this one, so that the map is
+// complete although it is empty. That is so only if the partner's Handover has succeeded, and
+// neither copy has been written since.
 func (f *FS) Enable(equal bool) error {
 	defer f.names.exclusive(".").unlock()
 	if f.enabled.Load() {
 		return nil
 	}
+
 	entries, err := f.scope.walkPrimary(f.local)
 	if err != nil {
 		return err
 	}
+
 	for _, e := range entries {
 		f.noteContent(e.rel)
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	f.mapValid = equal
 	f.enabled.Store(true)
 	return nil
 }
 
-// Disable returns the FS to the state of a single gateway. It includes ContinueAlone, and discards the dirty map.
+// Disable returns the FS to the state of a single gateway. It includes ContinueAlone, and discards
+// the dirty map.
 func (f *FS) Disable() {
 	f.mu.Lock()
 	f.enabled.Store(false)
@@ -40,8 +47,9 @@ func (f *FS) Disable() {
 	f.tree.reset()
 }
 
-// Attach greets a secondary that runs Serve on the other ends of conns. Files may be open and in use. The caller continues with
-// Link.Resync. Attach takes over the connections, and closes them if it fails.
+// Attach greets a secondary that runs Serve on the other ends of conns. Files may be open and in
+// use. The caller continues with Link.Resync. Attach takes over the connections, and closes them if
+// it fails.
 func (f *FS) Attach(conns [Conns]net.Conn) (*Link, error) {
 	l, err := newLink(f, conns)
 	if err != nil {
@@ -50,8 +58,10 @@ func (f *FS) Attach(conns [Conns]net.Conn) (*Link, error) {
 		}
 		return nil, err
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	old := f.link.Load()
 	switch {
 	case !f.enabled.Load():
@@ -61,12 +71,13 @@ func (f *FS) Attach(conns [Conns]net.Conn) (*Link, error) {
 	case old != nil:
 		close(old.released)
 	}
+
 	f.link.Store(l)
 	return l, nil
 }
 
-// ContinueAlone closes the link, if there is one, and lets syncs return without the secondary. The caller must first make sure that
-// the secondary cannot take over.
+// ContinueAlone closes the link, if there is one, and lets syncs return without the secondary. The
+// caller must first make sure that the secondary cannot take over.
 func (f *FS) ContinueAlone() {
 	if l := f.link.Load(); l != nil {
 		f.detach(l)
@@ -83,8 +94,9 @@ func (f *FS) detach(l *Link) {
 	}
 }
 
-// DirtyBytes returns how much data has been written that is not known to be durable on the secondary, rounded up to the units of the
-// dirty map. known is false if there is no complete map, so that the next resync must compare everything.
+// DirtyBytes returns how much data has been written that is not known to be durable on the
+// secondary, rounded up to the units of the dirty map. known is false if there is no complete map,
+// so that the next resync must compare everything.
 func (f *FS) DirtyBytes() (n int64, known bool) {
 	f.tree.visit(func(file *node) { n += file.dirty.bytes() })
 	f.mu.Lock()

@@ -7,8 +7,9 @@ import (
 	"sync"
 )
 
-// tree holds a node for each path that is open or has changes that are not durable on both disks, and for the directories above it.
-// A node follows its file through renames. Callers hold the path lock for each path that they pass.
+// tree holds a node for each path that is open or has changes that are not durable on both disks,
+// and for the directories above it. A node follows its file through renames. Callers hold the path
+// lock for each path that they pass.
 type tree struct {
 	mu    sync.Mutex
 	root  node
@@ -22,14 +23,16 @@ type node struct {
 	name     string
 	children map[string]*node
 	refs     int
-	// replaced is the clock when the name was given to this file or directory, or 0 if that is durable on both disks. Until then, the
-	// secondary may have any content at this path.
+	// replaced is the clock when the name was given to this file or directory, or 0 if that is
+	// durable on both disks. Until then, the secondary may have any content at this path.
 	replaced uint64
-	// changed is the clock at the last change to the directory's entries, or 0 if they are durable on both disks.
+	// changed is the clock at the last change to the directory's entries, or 0 if they are durable
+	// on both disks.
 	changed uint64
 
-	// mu is held from a local write until it is queued, so that both disks get a file's writes in the same order. Only holders of a
-	// reference may lock it, and they must not wait for a path lock meanwhile.
+	// mu is held from a local write until it is queued, so that both disks get a file's writes in
+	// the same order. Only holders of a reference may lock it, and they must not wait for a path
+	// lock meanwhile.
 	mu      sync.RWMutex
 	remote  remoteFile // guarded by mu
 	opening sync.Mutex // held while the file is being opened on the secondary
@@ -42,6 +45,7 @@ func (t *tree) findLocked(rel string, create bool) *node {
 	if rel == "." {
 		return n
 	}
+
 	for name := range strings.SplitSeq(rel, "/") {
 		child := n.children[name]
 		if child == nil && !create {
@@ -52,6 +56,7 @@ func (t *tree) findLocked(rel string, create bool) *node {
 		}
 		n = child
 	}
+
 	return n
 }
 
@@ -174,6 +179,7 @@ func (t *tree) beginSync() uint64 {
 func (t *tree) endSync(dir string, began uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	n := t.findLocked(dir, false)
 	if n == nil || n.changed == 0 {
 		return
@@ -181,12 +187,14 @@ func (t *tree) endSync(dir string, began uint64) {
 	if n.changed <= began {
 		n.changed = 0
 	}
+
 	for _, child := range n.children {
 		if child.replaced <= began {
 			child.replaced = 0
 			child.prune()
 		}
 	}
+
 	n.prune()
 }
 

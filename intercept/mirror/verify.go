@@ -40,8 +40,9 @@ type verification struct {
 	report Report
 }
 
-// Verify compares the names, lengths and content of the two copies while the FS is paired and in use. Only opt.Check changes them. A
-// resync without the dirty map removes the differences. Ending ctx leaves the link intact.
+// Verify compares the names, lengths and content of the two copies while the FS is paired and in
+// use. Only opt.Check changes them. A resync without the dirty map removes the differences. Ending
+// ctx leaves the link intact.
 func (l *Link) Verify(ctx context.Context, opt ScanOptions) (Report, error) {
 	if l.fs.paired() != l {
 		return Report{}, errors.New("verify: the secondary is not in sync")
@@ -50,6 +51,7 @@ func (l *Link) Verify(ctx context.Context, opt ScanOptions) (Report, error) {
 		return Report{}, errors.New("verify: another verification is running")
 	}
 	defer l.verifying.Unlock()
+
 	v := &verification{scan: newScan(l, opt, &l.verify)}
 	targets, err := v.names()
 	if err == nil {
@@ -58,6 +60,7 @@ func (l *Link) Verify(ctx context.Context, opt ScanOptions) (Report, error) {
 	if err != nil {
 		return Report{}, fmt.Errorf("verify: %w", err)
 	}
+
 	v.report.Files, v.report.Bytes = len(targets), l.verify.read.Load()
 	return v.report, nil
 }
@@ -77,23 +80,28 @@ func (v *verification) names() ([]target, error) {
 		return nil, err
 	}
 	defer f.names.exclusive(".").unlock()
+
 	all, err := v.link.list(v.link.timeout())
 	if err != nil {
 		return nil, err
 	}
+
 	missing := kinds(all.missing)
 	for _, e := range all.missing {
 		v.add(Difference{Path: e.rel, Reason: "missing on the secondary"})
 	}
+
 	for _, e := range all.extra {
 		v.add(Difference{Path: e.rel, Reason: "exists only on the secondary"})
 	}
+
 	var targets []target
 	for _, e := range all.local {
 		if e.kind == kindFile && missing[e.rel] == 0 {
 			targets = append(targets, target{node: f.tree.ref(e.rel), size: e.size, changes: &changes{tail: 0}})
 		}
 	}
+
 	return targets, nil
 }
 
@@ -105,9 +113,11 @@ func (v *verification) file(ctx context.Context, t target, local vfs.File) error
 			v.add(d)
 		}
 	}
+
 	if err := v.announceTruncation(t); err != nil {
 		return err
 	}
+
 	var size int64
 	err := v.locked(t.node, message{op: opSize}, func(r fileRequest) error {
 		reply, err := r.await(l.timeout())
@@ -122,6 +132,7 @@ func (v *verification) file(ctx context.Context, t target, local vfs.File) error
 	if err != nil {
 		return err
 	}
+
 	return v.compare(ctx, t, local, size, func(suspects []span) error {
 		r := span{suspects[0].off, suspects[len(suspects)-1].end}
 		if err := v.announce(t, r); err != nil {
@@ -137,7 +148,8 @@ func (v *verification) file(ctx context.Context, t target, local vfs.File) error
 	})
 }
 
-// locked sends a request about n and passes it to fn. The file cannot change on either side until fn returns.
+// locked sends a request about n and passes it to fn. The file cannot change on either side until
+// fn returns.
 func (v *verification) locked(n *node, m message, fn func(fileRequest) error) error {
 	return v.link.withFile(n, func(remote remoteFile) error {
 		m.handle = remote.handle

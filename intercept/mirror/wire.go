@@ -10,7 +10,8 @@ import (
 	"slices"
 )
 
-// Conns is the number of connections of a link. The write log has one for itself, so that destaging cannot delay a host's write.
+// Conns is the number of connections of a link. The write log has one for itself, so that destaging
+// cannot delay a host's write.
 const Conns = 2
 
 const (
@@ -127,18 +128,27 @@ type decoder struct {
 
 func newDecoder(r io.Reader) *decoder { return &decoder{r: bufio.NewReaderSize(r, 64<<10)} }
 
-// next returns the next message, whose payload is valid until the following call. It checks the header before it allocates memory.
+// next returns the next message, whose payload is valid until the following call. It checks the
+// header before it allocates memory.
 func (d *decoder) next() (message, error) {
 	b := d.header[:]
 	if _, err := io.ReadFull(d.r, b); err != nil {
 		return message{}, fmt.Errorf("read from the mirror link: %w", err)
 	}
+
 	kind, length := binary.LittleEndian.Uint32(b), int64(binary.LittleEndian.Uint32(b[4:]))
 	if kind == 0 || kind >= uint32(len(opSpecs)) {
 		return message{}, fmt.Errorf("%w: unknown type %d", ErrProtocol, kind)
 	}
-	m := message{op: op(kind), tag: binary.LittleEndian.Uint64(b[8:]), handle: binary.LittleEndian.Uint64(b[16:]),
-		off: int64(binary.LittleEndian.Uint64(b[24:])), n: int64(binary.LittleEndian.Uint64(b[32:]))}
+
+	m := message{
+		op:     op(kind),
+		tag:    binary.LittleEndian.Uint64(b[8:]),
+		handle: binary.LittleEndian.Uint64(b[16:]),
+		off:    int64(binary.LittleEndian.Uint64(b[24:])),
+		n:      int64(binary.LittleEndian.Uint64(b[32:])),
+	}
+
 	switch spec := opSpecs[kind]; {
 	case length > int64(spec.payloadMax) || m.op == opWrite && length > m.n:
 		return message{}, fmt.Errorf("%w: %v with a payload of %d bytes", ErrProtocol, m.op, length)
@@ -147,10 +157,12 @@ func (d *decoder) next() (message, error) {
 	case spec.tagged != (m.tag != 0):
 		return message{}, fmt.Errorf("%w: %v with tag %d", ErrProtocol, m.op, m.tag)
 	}
+
 	d.buf = slices.Grow(d.buf[:0], int(length))[:length]
 	if _, err := io.ReadFull(d.r, d.buf); err != nil {
 		return message{}, fmt.Errorf("read from the mirror link: %w", err)
 	}
+
 	m.payload = d.buf
 	return m, nil
 }
@@ -160,7 +172,8 @@ func hello(linkID uint64, version int64) []byte {
 	return (&message{op: opHello, handle: linkID, off: version, payload: []byte(magic)}).appendTo(nil)
 }
 
-// hello reads the first message of a connection, and returns the link's ID and the protocol version in it.
+// hello reads the first message of a connection, and returns the link's ID and the protocol version
+// in it.
 func (d *decoder) hello() (linkID uint64, offered int64, err error) {
 	m, err := d.next()
 	if err == nil && (m.op != opHello || string(m.payload) != magic || m.off == 0) {
@@ -169,7 +182,8 @@ func (d *decoder) hello() (linkID uint64, offered int64, err error) {
 	return m.handle, m.off, err
 }
 
-// abort closes c without waiting. Closing a TLS connection would first write to it, which blocks if the other side has stopped.
+// abort closes c without waiting. Closing a TLS connection would first write to it, which blocks if
+// the other side has stopped.
 func abort(c net.Conn) {
 	if tls, ok := c.(interface{ NetConn() net.Conn }); ok {
 		c = tls.NetConn()

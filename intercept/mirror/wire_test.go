@@ -34,14 +34,45 @@ func onPath(o op, path string) message {
 var session = []message{
 	onPath(opMkdir, "d"), onPath(opCreate, "d/f"), onPath(opOpen, "d/f"), onPath(opRename, "d/f\x00d/g"), onPath(opSyncDir, "."),
 	{op: opWrite, handle: 1, off: 10, n: 100, payload: []byte("data")}, {op: opTruncate, handle: 1, off: 5000},
-	{op: opAllocate, handle: 1, n: 8000}, {op: opPunch, handle: 1, off: 100, n: 10}, {op: opWriteback, handle: 1}, {op: opDrop, handle: 1},
-	{op: opSync, tag: 1, handle: 1}, {op: opRefresh, tag: 1, handle: 1}, {op: opSize, tag: 1, handle: 1}, {op: opSeek, tag: 1, handle: 1},
-	{op: opHash, tag: 1, handle: 1, n: blockBytes}, {op: opFree, tag: 1}, {op: opList, tag: 1}, {op: opClose, handle: 1}, onPath(opRemove, "d"),
+	{
+		op:     opAllocate,
+		handle: 1,
+		n:      8000,
+	}, {
+		op:     opPunch,
+		handle: 1,
+		off:    100,
+		n:      10,
+	}, {op: opWriteback, handle: 1}, {op: opDrop, handle: 1},
+	{
+		op:     opSync,
+		tag:    1,
+		handle: 1,
+	}, {
+		op:     opRefresh,
+		tag:    1,
+		handle: 1,
+	}, {
+		op:     opSize,
+		tag:    1,
+		handle: 1,
+	}, {
+		op:     opSeek,
+		tag:    1,
+		handle: 1,
+	},
+	{
+		op:     opHash,
+		tag:    1,
+		handle: 1,
+		n:      blockBytes,
+	}, {op: opFree, tag: 1}, {op: opList, tag: 1}, {op: opClose, handle: 1}, onPath(opRemove, "d"),
 }
 
 // A message that the decoder accepts has exactly one encoding.
 func FuzzDecoder(f *testing.F) {
 	f.Add(append(hello(7, version), encode(session...)...))
+
 	f.Fuzz(func(t *testing.T, input []byte) {
 		var output []byte
 		for d := newDecoder(bytes.NewReader(input)); ; {
@@ -59,6 +90,7 @@ func FuzzDecoder(f *testing.F) {
 
 func FuzzListing(f *testing.F) {
 	f.Add("dgroup\x00fgroup/log.seg\x00llink\x00")
+
 	f.Fuzz(func(t *testing.T, listing string) {
 		entries, err := parseListing(listing)
 		var again []byte
@@ -73,14 +105,17 @@ func FuzzListing(f *testing.F) {
 	})
 }
 
-// converse runs serve, and sends it each message after the reply to the previous one. It returns the result of serve.
+// converse runs serve, and sends it each message after the reply to the previous one. It returns
+// the result of serve.
 func converse(t *testing.T, serve func(context.Context, [Conns]net.Conn) error, first []byte, messages ...message) error {
 	var near, far [Conns]net.Conn
 	for i := range near {
 		near[i], far[i] = net.Pipe()
 	}
+
 	result := make(chan error)
 	go func() { result <- serve(t.Context(), far) }()
+
 	replies := make(chan op, 2*len(messages)+2)
 	go func() {
 		defer close(replies)
@@ -94,6 +129,7 @@ func converse(t *testing.T, serve func(context.Context, [Conns]net.Conn) error, 
 			}
 		}
 	}()
+
 	_, _ = near[0].Write(first)
 	_, alive := <-replies
 	for _, m := range append(messages, message{op: opFree, tag: 1}) {
@@ -104,9 +140,11 @@ func converse(t *testing.T, serve func(context.Context, [Conns]net.Conn) error, 
 			_, alive = <-replies
 		}
 	}
+
 	for _, conn := range near {
 		conn.Close()
 	}
+
 	return <-result
 }
 
@@ -136,6 +174,7 @@ func (f smallFile) Drop(off, n int64)           { f.File.Drop(off%chunkBytes, n%
 func FuzzServer(f *testing.F) {
 	f.Add(encode(session...))
 	f.Add(encode(onPath(opRemove, "../other"), onPath(opCreate, "pair/key")))
+
 	f.Fuzz(func(t *testing.T, input []byte) {
 		var messages []message
 		for d := newDecoder(bytes.NewReader(input)); ; {
@@ -146,6 +185,7 @@ func FuzzServer(f *testing.F) {
 			m.payload = bytes.Clone(m.payload)
 			messages = append(messages, m)
 		}
+
 		synctest.Test(t, func(t *testing.T) {
 			disk := vfstest.NewMem(1)
 			disk.SetHook(func(op vfstest.Op) error {
@@ -199,19 +239,23 @@ func TestInvalidMessages(t *testing.T) {
 	}
 }
 
-// The secondary refuses paths that leave its directory, also through a symbolic link, and local paths.
+// The secondary refuses paths that leave its directory, also through a symbolic link, and local
+// paths.
 func TestPathsAreConfined(t *testing.T) {
 	top := t.TempDir()
 	dir := top + "/data"
+
 	for _, name := range []string{"outside/secret", "data/pair/key", "data/lost+found/orphan", "data/file"} {
 		path := filepath.Join(top, name)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(name), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := errors.Join(os.Symlink("../outside", dir+"/up"), os.Symlink(top+"/outside", dir+"/absolute")); err != nil {
 		t.Fatal(err)
 	}
+
 	state := func() (all string) {
 		_ = filepath.WalkDir(top, func(path string, _ fs.DirEntry, _ error) error {
 			content, _ := os.ReadFile(path)
@@ -220,6 +264,7 @@ func TestPathsAreConfined(t *testing.T) {
 		})
 		return all
 	}
+
 	before := state()
 	for _, path := range []string{"../outside/secret", top + "/outside/secret", "pair/../../outside/secret", "up/secret", "absolute/secret",
 		"up/new", "pair", "pair/key", "./pair/key", "pair//key", "lost+found/orphan", "", ".", ".."} {
@@ -244,11 +289,13 @@ func TestSpecification(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for number, spec := range opSpecs {
 		if row := fmt.Sprintf("\n| %d | `%s` |", number, spec.name); number > 0 && !bytes.Contains(page, []byte(row)) {
 			t.Errorf("no row %q", row)
 		}
 	}
+
 	example := fmt.Sprintf("% x", encode(message{op: opWrite, handle: 3, off: 8192, n: 4096, payload: []byte("hi")}))
 	if !strings.Contains(strings.Join(strings.Fields(string(page)), " "), example) {
 		t.Errorf("the example should be %s", example)

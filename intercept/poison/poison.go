@@ -19,8 +19,8 @@ const magic = "WEIRGONE"
 // ErrLost is the cause of the *target.MediumError for a poison sector.
 var ErrLost = errors.New("the content was lost on the gateway before it was replicated")
 
-// sector returns the poison sector of a volume. It names the lineage, so that a host can store the image of another volume that
-// has poison sectors.
+// sector returns the poison sector of a volume. It names the lineage, so that a host can store the
+// image of another volume that has poison sectors.
 func sector(v ident.VolumeID) []byte {
 	s := make([]byte, SectorBytes)
 	copy(s, fmt.Sprintf("%s %x: the content of this sector is lost\n", magic, v.Lineage()))
@@ -41,7 +41,8 @@ func BlockLeaf(v ident.VolumeID) leaf.Leaf {
 	return leaf.Of(block)
 }
 
-// Find returns the first run of poison sectors in p, which must begin at a sector boundary of the volume v. n is 0 if there is none.
+// Find returns the first run of poison sectors in p, which must begin at a sector boundary of the
+// volume v. n is 0 if there is none.
 func Find(v ident.VolumeID, p []byte) (at, n int) {
 	var s []byte
 	for ; at+SectorBytes <= len(p); at += SectorBytes {
@@ -51,18 +52,21 @@ func Find(v ident.VolumeID, p []byte) (at, n int) {
 		if s == nil {
 			s = sector(v)
 		}
+
 		for bytes.HasPrefix(p[at+n:], s) {
 			n += SectorBytes
 		}
+
 		if n > 0 {
 			return at, n
 		}
 	}
+
 	return 0, 0
 }
 
-// Check returns a *target.MediumError for the first run of poison sectors in p, which is the content of the volume v at the sector
-// boundary off.
+// Check returns a *target.MediumError for the first run of poison sectors in p, which is the
+// content of the volume v at the sector boundary off.
 func Check(v ident.VolumeID, p []byte, off int64) error {
 	if at, n := Find(v, p); n > 0 {
 		return &target.MediumError{Off: off + int64(at), Len: int64(n), Err: ErrLost}
@@ -70,7 +74,8 @@ func Check(v ident.VolumeID, p []byte, off int64) error {
 	return nil
 }
 
-// Read fills p with the content of the volume v at off, using read, and fails if a sector that p overlaps is poisoned.
+// Read fills p with the content of the volume v at off, using read, and fails if a sector that p
+// overlaps is poisoned.
 func Read(v ident.VolumeID, read func(p []byte, off int64) error, p []byte, off int64) error {
 	return InSectors(p, off, func(p []byte, off int64) error {
 		if err := read(p, off); err != nil {

@@ -14,10 +14,12 @@ func TestRead(t *testing.T) {
 	content := bytes.Repeat([]byte{7}, 8*SectorBytes)
 	Fill(v, content[2*SectorBytes:4*SectorBytes])
 	Fill(ident.NewVolumeID(), content[6*SectorBytes:7*SectorBytes])
+
 	read := func(p []byte, off int64) error {
 		copy(p, content[off:])
 		return nil
 	}
+
 	for _, c := range []struct{ asked, lost target.Range }{
 		{asked: target.Range{Len: 1024}},
 		{asked: target.Range{Off: 1000, Len: 24}},

@@ -25,9 +25,10 @@ func (OS) LinkedTo(name string) (string, error) {
 	return path, err
 }
 
-// Claim opens a block device exclusively, as mounting it would (open(2), O_EXCL), or locks a regular file with
-// flock(2). QEMU honors neither, so Claim also tests QEMU's locks. To detect other processes that have a file open, it
-// requests a write lease. They go undetected where no lease is available; see leaseRefused.
+// Claim opens a block device exclusively, as mounting it would (open(2), O_EXCL), or locks a
+// regular file with flock(2). QEMU honors neither, so Claim also tests QEMU's locks. To detect
+// other processes that have a file open, it requests a write lease. They go undetected where no
+// lease is available; see leaseRefused.
 func (OS) Claim(name string) (File, error) {
 	st, err := os.Stat(name)
 	if err != nil {
@@ -47,6 +48,7 @@ func claimFile(name string) (File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if err := unix.Flock(f.fd(), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		f.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
@@ -54,20 +56,24 @@ func claimFile(name string) (File, error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
+
 	err = checkQEMULocks(f.File, qemuAnyPurpose)
 	if err == nil && leaseRefused(f.File, unix.F_WRLCK) {
 		err = fmt.Errorf("%s is open: %w%s", name, ErrLocked, DescribeHolder(name))
 	}
+
 	if err != nil {
 		f.Close()
 		return nil, err
 	}
+
 	return f, nil
 }
 
-// leaseRefused reports whether the kernel refuses a lease on f because the file is open elsewhere: in any way for F_WRLCK, or for
-// writing for F_RDLCK (fcntl(2), F_SETLEASE). It returns false if no lease is available. That is so for devices, on some file systems,
-// and for another user's file unless the process has CAP_LEASE.
+// leaseRefused reports whether the kernel refuses a lease on f because the file is open elsewhere:
+// in any way for F_WRLCK, or for writing for F_RDLCK (fcntl(2), F_SETLEASE). It returns false if no
+// lease is available. That is so for devices, on some file systems, and for another user's file
+// unless the process has CAP_LEASE.
 func leaseRefused(f *os.File, kind int) bool {
 	refused, _ := probeLease(f, kind)
 	return refused
@@ -83,7 +89,8 @@ func probeLease(f *os.File, kind int) (refused, available bool) {
 	return refused, refused || err == nil
 }
 
-// DetectsAllWriters reports whether Claim and CheckNoWriter notice every program that has the file open, and not only QEMU.
+// DetectsAllWriters reports whether Claim and CheckNoWriter notice every program that has the file
+// open, and not only QEMU.
 func (OS) DetectsAllWriters(name string) bool {
 	f, err := os.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -102,44 +109,52 @@ func claimDevice(name string, st os.FileInfo) (File, error) {
 		}
 		return nil, fmt.Errorf("%s: %w (mounted, swap, or part of another device: lsblk shows which)", name, ErrLocked)
 	}
+
 	if err != nil {
 		return nil, err
 	}
+
 	if err := checkQEMULocks(f.File, qemuAnyPurpose); err != nil {
 		f.Close()
 		return nil, err
 	}
+
 	return f, nil
 }
 
-// mountedAt returns the mount point of a block device, or "" if it is not mounted or that cannot be determined.
+// mountedAt returns the mount point of a block device, or "" if it is not mounted or that cannot be
+// determined.
 func mountedAt(st os.FileInfo) string {
 	dev, ok := st.Sys().(*syscall.Stat_t)
 	if !ok {
 		return ""
 	}
+
 	number := fmt.Sprintf("%d:%d", unix.Major(dev.Rdev), unix.Minor(dev.Rdev))
 	f, err := os.Open("/proc/self/mountinfo")
 	if err != nil {
 		return ""
 	}
 	defer f.Close()
+
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		if field := strings.Fields(lines.Text()); len(field) > 4 && field[2] == number {
 			return field[4]
 		}
 	}
+
 	return ""
 }
 
-// CheckNoWriter returns ErrLocked if some process has the file or device open for writing. Where no lease is available, it
-// detects only QEMU; see leaseRefused.
+// CheckNoWriter returns ErrLocked if some process has the file or device open for writing. Where no
+// lease is available, it detects only QEMU; see leaseRefused.
 func (OS) CheckNoWriter(name string) error {
 	f, err := os.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	if err := checkQEMULocks(f, qemuWriter); err != nil {
 		return err
 	}
@@ -149,13 +164,14 @@ func (OS) CheckNoWriter(name string) error {
 	return nil
 }
 
-// DescribeHolder searches /proc for another process that has the file open. It returns " (process N, NAME)" for use in a
-// message, or "" if it finds none.
+// DescribeHolder searches /proc for another process that has the file open. It returns " (process
+// N, NAME)" for use in a message, or "" if it finds none.
 func DescribeHolder(name string) string {
 	want, err := os.Stat(name)
 	if err != nil {
 		return ""
 	}
+
 	links, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is valid, so Glob cannot fail
 	for _, link := range links {
 		pid := strings.Split(link, "/")[2]
@@ -167,5 +183,6 @@ func DescribeHolder(name string) string {
 			return fmt.Sprintf(" (process %s, %s)", pid, strings.TrimSpace(string(comm)))
 		}
 	}
+
 	return ""
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestImageInUseByQEMU checks as a user who does not own the image, and therefore cannot get a lease on it.
+// TestImageInUseByQEMU checks as a user who does not own the image, and therefore cannot get a
+// lease on it.
 func TestImageInUseByQEMU(t *testing.T) {
 	testenv.NeedRoot(t, "act as another user")
 	testenv.Need(t, "qemu-io")
@@ -27,6 +28,7 @@ func TestImageInUseByQEMU(t *testing.T) {
 	if out, err := exec.Command("qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", raw, overlay).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+
 	var stranger bool
 	if err := asNobody(func() error { stranger = OS{}.DetectsAllWriters(raw); return nil }); err != nil {
 		t.Fatal(err)
@@ -34,6 +36,7 @@ func TestImageInUseByQEMU(t *testing.T) {
 	if owner := (OS{}).DetectsAllWriters(raw); !owner || stranger {
 		t.Errorf("DetectsAllWriters is %v for the owner and %v for another user, want true and false", owner, stranger)
 	}
+
 	for _, c := range []struct {
 		name                string
 		qemuArgs            []string
@@ -48,6 +51,7 @@ func TestImageInUseByQEMU(t *testing.T) {
 			if err := asNobody(func() error { return OS{}.CheckNoWriter(raw) }); !errors.Is(err, c.wantRead) {
 				t.Errorf("CheckNoWriter: got %v, want %v", err, c.wantRead)
 			}
+
 			err := asNobody(func() error {
 				f, err := OS{}.Claim(raw)
 				if err != nil {

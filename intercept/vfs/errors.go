@@ -16,7 +16,8 @@ func IsNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// IsNoFiles reports whether err means that the process or the system has reached its limit of open files.
+// IsNoFiles reports whether err means that the process or the system has reached its limit of open
+// files.
 func IsNoFiles(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }

@@ -29,8 +29,8 @@ func (v *iovecs) set(bufs [][]byte) {
 	}
 }
 
-// release returns v to the pool. It clears the pointers first, so that the pool does not keep the caller's buffers
-// alive.
+// release returns v to the pool. It clears the pointers first, so that the pool does not keep the
+// caller's buffers alive.
 func (v *iovecs) release() {
 	clear(v.list)
 	v.list = v.list[:0]

@@ -30,7 +30,8 @@ func (OS) Create(name string) (File, error) {
 
 func (OS) Open(name string) (File, error) { return opened(openOS(name, os.O_RDWR)) }
 
-// opened converts the result of an open call so that an error comes with a nil File rather than a typed nil pointer.
+// opened converts the result of an open call so that an error comes with a nil File rather than a
+// typed nil pointer.
 func opened[F File](f F, err error) (File, error) {
 	if err != nil {
 		return nil, err
@@ -38,8 +39,8 @@ func opened[F File](f F, err error) (File, error) {
 	return f, nil
 }
 
-// OpenDirect implements FS. If the file system does not support direct I/O (tmpfs), it opens the file normally and
-// drops its cached pages.
+// OpenDirect implements FS. If the file system does not support direct I/O (tmpfs), it opens the
+// file normally and drops its cached pages.
 func (OS) OpenDirect(name string) (Reader, error) {
 	f, err := openOS(name, os.O_RDONLY|unix.O_DIRECT)
 	if errors.Is(err, unix.EINVAL) {
@@ -91,6 +92,7 @@ func (OS) Lock(name string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		f.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
@@ -98,6 +100,7 @@ func (OS) Lock(name string) (io.Closer, error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
+
 	return f, nil
 }
 
@@ -107,8 +110,8 @@ type osFile struct {
 	number atomic.Int64 // the file descriptor; closedFD after Close
 }
 
-// closedFD is an invalid descriptor. It makes calls after Close fail, rather than hit another file that has reused the
-// old number.
+// closedFD is an invalid descriptor. It makes calls after Close fail, rather than hit another file
+// that has reused the old number.
 const closedFD = -1
 
 func (f *osFile) fd() int { return int(f.number.Load()) }
@@ -126,8 +129,8 @@ func openOS(name string, flags int) (*osFile, error) {
 	return newOSFile(f), nil
 }
 
-// FromOS returns a File like those of OS for a file that was opened in another way, such as through an os.Root. Closing
-// the result closes f.
+// FromOS returns a File like those of OS for a file that was opened in another way, such as through
+// an os.Root. Closing the result closes f.
 func FromOS(f *os.File) File { return newOSFile(f) }
 
 func newOSFile(f *os.File) *osFile {
@@ -147,8 +150,8 @@ func (f *osFile) Size() (int64, error) {
 	return f.Seek(0, io.SeekEnd) // a block device; seeking is safe because all other I/O is positioned
 }
 
-// writeBytesMax limits the system calls of WriteAt. Linux caches a write in folios of up to its own size, and ext4 visits every block
-// of a folio whenever one of them is overwritten or written back.
+// writeBytesMax limits the system calls of WriteAt. Linux caches a write in folios of up to its own
+// size, and ext4 visits every block of a folio whenever one of them is overwritten or written back.
 const writeBytesMax = 64 << 10
 
 func (f *osFile) WriteAt(p []byte, off int64) (done int, err error) {
@@ -173,7 +176,9 @@ func (f *osFile) WritevAt(bufs [][]byte, off int64) error {
 func (f *osFile) vector(trap uintptr, name string, bufs [][]byte, off int64) error {
 	v := iovecPool.Get().(*iovecs)
 	defer v.release()
+
 	v.set(bufs)
+
 	for rest := v.list; len(rest) > 0; {
 		n, _, errno := unix.Syscall6(trap, uintptr(f.fd()), uintptr(unsafe.Pointer(&rest[0])),
 			uintptr(min(len(rest), iovecMax)), uintptr(off), uintptr(off>>32), 0)
@@ -185,9 +190,11 @@ func (f *osFile) vector(trap uintptr, name string, bufs [][]byte, off int64) err
 		case n == 0:
 			return fmt.Errorf("%s %s at %d: %w", name, f.Name(), off, io.ErrUnexpectedEOF)
 		}
+
 		off += int64(n)
 		rest = advance(rest, int(n))
 	}
+
 	return nil
 }
 
@@ -236,6 +243,7 @@ func (f *osFile) Allocate(off, n int64) error {
 		}
 		return f.Truncate(max(size, off+n))
 	}
+
 	if err != nil {
 		return fmt.Errorf("allocate %s %d+%d: %w", f.Name(), off, n, err)
 	}

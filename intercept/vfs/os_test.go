@@ -14,6 +14,7 @@ func TestWriteAtInPieces(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want, source := make([]byte, 4*writeBytesMax), rand.NewChaCha8([32]byte{})
 	for _, w := range []struct{ off, n int }{{0, len(want)}, {1, 3 * writeBytesMax}, {writeBytesMax - 1, 2}, {writeBytesMax, 1}, {5, 0}} {
 		p := want[w.off:][:w.n]
@@ -25,6 +26,7 @@ func TestWriteAtInPieces(t *testing.T) {
 			t.Fatalf("%+v: the file differs: %v", w, err)
 		}
 	}
+
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// RemoveAll removes path and everything below it, one name at a time. It does not follow links. A missing path is not an
-// error. The removal is not durable on return.
+// RemoveAll removes path and everything below it, one name at a time. It does not follow links. A
+// missing path is not an error. The removal is not durable on return.
 func RemoveAll(fsys FS, path string) error {
 	err := fsys.Remove(path)
 	if errors.Is(err, syscall.ENOTEMPTY) {
@@ -21,6 +21,7 @@ func RemoveAll(fsys FS, path string) error {
 			err = fsys.Remove(path)
 		}
 	}
+
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

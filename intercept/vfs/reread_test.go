@@ -23,8 +23,10 @@ func TestRereadForgets(t *testing.T) {
 		}
 		files = append(files, f)
 	}
+
 	vfs.Must(t, vfs.OS{}.MkdirAll(filepath.Join(dir, "folder")))
 	vfs.Must(t, durable.Reread(vfs.FS(vfs.OS{}), dir, func(name string) bool { return name == names[0] || name == names[1] }))
+
 	for i, f := range files {
 		if got, want := vfs.Cached(t, f), i == 2; got != want {
 			t.Errorf("%s: cached %v, want %v", names[i], got, want)
@@ -34,5 +36,6 @@ func TestRereadForgets(t *testing.T) {
 			t.Errorf("%s holds %q, %v", names[i], p, err)
 		}
 	}
+
 	vfs.Must(t, durable.Reread(vfs.FS(vfs.OS{}), filepath.Join(dir, "absent"), func(string) bool { return true }))
 }

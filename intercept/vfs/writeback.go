@@ -12,9 +12,10 @@ type Writebacker interface{ Writeback() error }
 
 var _ Writebacker = (*osFile)(nil)
 
-// Writeback writes the dirty pages of f to the disk and waits for them, so that they do not delay the sync of another
-// file. It does not make them durable, and does nothing for files that do not support it. Treat an error like a
-// Datasync error: data may be lost, and the next Datasync would not report that.
+// Writeback writes the dirty pages of f to the disk and waits for them, so that they do not delay
+// the sync of another file. It does not make them durable, and does nothing for files that do not
+// support it. Treat an error like a Datasync error: data may be lost, and the next Datasync would
+// not report that.
 func Writeback(f File) error {
 	if w, ok := f.(Writebacker); ok {
 		return w.Writeback()

@@ -47,13 +47,14 @@ func (g *segmentRead) unreadable(off, end int64) bool {
 	return slices.ContainsFunc(g.bad, func(page int64) bool { return page < end && off < page+PageBytes })
 }
 
-// load returns the content of s, which is valid until the next call, and starts prefetching the segments that most
-// likely follow.
+// load returns the content of s, which is valid until the next call, and starts prefetching the
+// segments that most likely follow.
 func (r *recovery) load(s *segment) (*segmentRead, error) {
 	a := &r.ahead
 	if a.last != nil {
 		a.spare = append(a.spare, a.last.buf)
 	}
+
 	for a.last = nil; len(a.reads) > 0 && a.last == nil; a.reads = a.reads[1:] {
 		if first := a.reads[0]; first.seg == s {
 			a.last = first
@@ -62,16 +63,20 @@ func (r *recovery) load(s *segment) (*segmentRead, error) {
 			a.spare = append(a.spare, first.buf)
 		}
 	}
+
 	if a.last == nil {
 		a.last = r.read(s)
 	}
+
 	end := s.Number
 	if n := len(a.reads); n > 0 {
 		end = a.reads[n-1].seg.Number
 	}
+
 	for next := r.segmentAfter(end); next != nil && len(a.reads) < readAheadMax; next = r.segmentAfter(next.Number) {
 		a.reads = append(a.reads, r.read(next))
 	}
+
 	<-a.last.done
 	return a.last, a.last.err
 }
@@ -82,10 +87,12 @@ func (r *recovery) read(s *segment) *segmentRead {
 	if n := len(r.ahead.spare); n > 0 {
 		g.buf, r.ahead.spare = r.ahead.spare[n-1], r.ahead.spare[:n-1]
 	}
+
 	n := int(s.room - g.from)
 	if cap(g.buf) < n {
 		g.buf = vfs.AlignedBuffer(n)
 	}
+
 	g.buf = g.buf[:n]
 	go func() {
 		defer close(g.done)
@@ -93,6 +100,7 @@ func (r *recovery) read(s *segment) *segmentRead {
 			g.bad, g.err = r.readDirect(s, g.buf, g.from)
 		}
 	}()
+
 	return g
 }
 
@@ -114,21 +122,24 @@ func (r *recovery) segmentAfter(n uint64) (next *segment) {
 	return next
 }
 
-// readDirect fills p from offset from of s, bypassing the page cache. Bytes beyond the end of the file read as zeroes, and so do
-// pages with a bad sector, whose offsets it returns.
+// readDirect fills p from offset from of s, bypassing the page cache. Bytes beyond the end of the
+// file read as zeroes, and so do pages with a bad sector, whose offsets it returns.
 func (r *recovery) readDirect(s *segment, p []byte, from int64) (bad []int64, err error) {
 	f, err := r.log.opt.FS.OpenDirect(s.name)
 	if err != nil {
 		return nil, fmt.Errorf("write log: %w", err)
 	}
 	defer f.Close()
+
 	size, err := f.Size()
 	if err != nil {
 		return nil, fmt.Errorf("write log: %w", err)
 	}
+
 	var mu sync.Mutex
 	var reads errgroup.Group
 	reads.SetLimit(readStripes)
+
 	for off := 0; off < len(p); off += readStripe {
 		part, at := p[off:min(off+readStripe, len(p))], from+int64(off)
 		reads.Go(func() error {
@@ -137,6 +148,7 @@ func (r *recovery) readDirect(s *segment, p []byte, from int64) (bad []int64, er
 			if int64(n) >= min(size-at, int64(len(part))) {
 				return nil
 			}
+
 			for n = n / PageBytes * PageBytes; n < len(part) && at+int64(n) < size; n += PageBytes {
 				page := part[n:][:PageBytes]
 				got, err := f.ReadAt(page, at+int64(n))
@@ -149,14 +161,17 @@ func (r *recovery) readDirect(s *segment, p []byte, from int64) (bad []int64, er
 				}
 				clear(page[got:])
 			}
+
 			return nil
 		})
 	}
+
 	err = reads.Wait()
 	return bad, err
 }
 
-// readSome reads into p at off until p is full or a read fails, and returns the number of bytes read.
+// readSome reads into p at off until p is full or a read fails, and returns the number of bytes
+// read.
 func readSome(f vfs.Reader, p []byte, off int64) (n int) {
 	for n < len(p) {
 		m, err := f.ReadAt(p[n:], off+int64(n))

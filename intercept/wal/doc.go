@@ -1,5 +1,6 @@
-// Package wal implements the write log: append-only segments that hold a group's writes in order. The log makes writes
-// durable on the gateway's own disk. docs/formats/write-log.md is its specification.
+// Package wal implements the write log: append-only segments that hold a group's writes in order.
+// The log makes writes durable on the gateway's own disk. docs/formats/write-log.md is its
+// specification.
 //
 // # Vocabulary
 //
@@ -24,23 +25,26 @@
 //	headerWriter keeps a second copy of the record headers, with which recovery gets past damage
 //	latch        stores the first failure, after which nothing is acknowledged
 //
-// The syncer and the segmentPool have their own locks. The Log's lock must be acquired before either of them.
+// The syncer and the segmentPool have their own locks. The Log's lock must be acquired before
+// either of them.
 //
 // # Life of a write
 //
-// Reserve assigns the batch its place in the log order. It is the only step that holds the lock for more than a few
-// instructions. Write copies headers and payloads to the page cache with one vectored write. Complete returns once the
-// watermark has passed the batch, and Sync makes the batch durable.
+// Reserve assigns the batch its place in the log order. It is the only step that holds the lock for
+// more than a few instructions. Write copies headers and payloads to the page cache with one
+// vectored write. Complete returns once the watermark has passed the batch, and Sync makes the
+// batch durable.
 //
-// A batch never shares a page with another batch in flight, and it pads its last page with zeroes. The kernel therefore
-// never has to read a page of a recycled segment from disk.
+// A batch never shares a page with another batch in flight, and it pads its last page with zeroes.
+// The kernel therefore never has to read a page of a recycled segment from disk.
 //
 // # Record headers are stored twice
 //
-// A lost header would put every block in doubt, so the log copies its headers to header files (docs/formats/write-log.md) at each
-// seal, without a sync.
+// A lost header would put every block in doubt, so the log copies its headers to header files
+// (docs/formats/write-log.md) at each seal, without a sync.
 //
 // Cost: 64 bytes for each record, and one more write for each epoch.
 //
-// Limits: After a crash, the headers of the last epoch have no copy. Damage to them needs an operator's decision.
+// Limits: After a crash, the headers of the last epoch have no copy. Damage to them needs an
+// operator's decision.
 package wal

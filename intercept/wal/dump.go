@@ -20,18 +20,21 @@ func (k Kind) String() string {
 	case KindEnd:
 		return "end"
 	}
+
 	return fmt.Sprintf("kind %d", uint8(k))
 }
 
-// Dump prints the segment file in b in human-readable form: the header, each record up to the first invalid one, and
-// the reason why that record is invalid.
+// Dump prints the segment file in b in human-readable form: the header, each record up to the first
+// invalid one, and the reason why that record is invalid.
 func Dump(w io.Writer, b []byte) error {
 	h, err := DecodeHeader(b)
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(w, "segment %d of group %s: %d bytes, incarnation %016x, made ready when %d was synced\n",
 		h.Number, h.Group, h.Bytes, h.Incarnation, h.Synced)
+
 	b = b[:min(int64(len(b)), h.Bytes)]
 	seed := seedOf(h.Incarnation)
 	for off := int64(PageBytes); off < int64(len(b)); {
@@ -47,9 +50,11 @@ func Dump(w io.Writer, b []byte) error {
 			_, err = fmt.Fprintf(w, "%10d  %v\n", off, err)
 			return err
 		}
+
 		fmt.Fprintf(w, "%10d  %8d  %-5s  %s  synced %d\n", off, r.Seq, r.Kind, r.describe(), r.Synced)
 		off += total
 	}
+
 	return nil
 }
 
@@ -72,5 +77,6 @@ func (r *Record) describe() string {
 	case KindEnd:
 		return fmt.Sprintf("next segment %d, incarnation %016x", r.Aux, r.Aux2)
 	}
+
 	return fmt.Sprintf("%d bytes", len(r.Payload))
 }

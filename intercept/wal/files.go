@@ -28,8 +28,8 @@ func (f *logFile) diskUsage() int64 { return f.room - f.punched }
 
 func segmentName(dir string, i int) string { return filepath.Join(dir, fmt.Sprintf("log-%06d.seg", i)) }
 
-// isOutOfSpace reports whether err means that disk space or file descriptors have run out. Such an error does not damage the
-// log, and a later attempt may succeed.
+// isOutOfSpace reports whether err means that disk space or file descriptors have run out. Such an
+// error does not damage the log, and a later attempt may succeed.
 func isOutOfSpace(err error) bool { return vfs.IsNoSpace(err) || vfs.IsNoFiles(err) }
 
 // fileMaker performs the disk I/O for segmentPool. It has no mutable state.
@@ -39,28 +39,40 @@ type fileMaker struct {
 	hurried func() bool // reports whether to skip pre-zeroing new files
 }
 
-// segment turns f into the segment with the given number and syncs its header. On error it removes the file.
+// segment turns f into the segment with the given number and syncs its header. On error it removes
+// the file.
 func (m fileMaker) segment(f logFile, number uint64) (_ *segment, err error) {
 	defer func() {
 		if err != nil && f.file != nil {
 			m.remove(f)
 		}
 	}()
+
 	if f.file == nil {
 		err = m.create(&f)
 	} else if !f.whole {
 		err = f.file.Allocate(0, f.room)
 	}
+
 	if err != nil {
 		return nil, fmt.Errorf("new segment: %w", err)
 	}
+
 	f.whole, f.cold = true, false
 	var random [8]byte
 	_, _ = rand.Read(random[:]) // never fails: crypto/rand ends the process instead
-	s := &segment{logFile: f, Header: Header{
-		Group: m.opt.Group, Number: number, Incarnation: binary.LittleEndian.Uint64(random[:]),
-		Bytes: m.opt.SegmentBytes, Synced: m.synced(),
-	}}
+
+	s := &segment{
+		logFile: f,
+		Header: Header{
+			Group:       m.opt.Group,
+			Number:      number,
+			Incarnation: binary.LittleEndian.Uint64(random[:]),
+			Bytes:       m.opt.SegmentBytes,
+			Synced:      m.synced(),
+		},
+	}
+
 	s.seed = seedOf(s.Incarnation)
 	if _, err = f.file.WriteAt(s.encode(), 0); err == nil {
 		err = f.file.Datasync()
@@ -74,9 +86,9 @@ func (m fileMaker) segment(f logFile, number uint64) (_ *segment, err error) {
 // zeroes is never written to.
 var zeroes [64 << 10]byte
 
-// create creates and allocates the file and makes its directory entry durable. Unless the log is in a hurry, it fills
-// the file with zeroes. That makes every later fdatasync cheaper, because the file system no longer has to mark blocks
-// as written.
+// create creates and allocates the file and makes its directory entry durable. Unless the log is in
+// a hurry, it fills the file with zeroes. That makes every later fdatasync cheaper, because the
+// file system no longer has to mark blocks as written.
 func (m fileMaker) create(f *logFile) (err error) {
 	if f.file, err = m.opt.FS.Create(f.name); err != nil {
 		return err
@@ -84,6 +96,7 @@ func (m fileMaker) create(f *logFile) (err error) {
 	if err := f.file.Allocate(0, f.room); err != nil {
 		return err
 	}
+
 	var off int64
 	for ; off < f.room && !m.hurried(); off += int64(len(zeroes)) {
 		if _, err := f.file.WriteAt(zeroes[:min(int64(len(zeroes)), f.room-off)], off); err != nil {
@@ -95,6 +108,7 @@ func (m fileMaker) create(f *logFile) (err error) {
 			}
 		}
 	}
+
 	if off < f.room && f.room > m.opt.ShortBytes {
 		f.unwritten = &unwrittenTail{from: off}
 	}

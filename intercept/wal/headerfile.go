@@ -12,13 +12,15 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// A record's header is the only place that says which range the record changes. If it were lost, any block of any volume could
-// be out of date. Each live segment therefore has a header file with a second copy of its headers, so that damage to the
-// segment costs only the blocks whose payload is affected. Header files are never synced and their errors are ignored: if one
-// is missing or incomplete, only redundancy is lost.
+// A record's header is the only place that says which range the record changes. If it were lost,
+// any block of any volume could be out of date. Each live segment therefore has a header file with
+// a second copy of its headers, so that damage to the segment costs only the blocks whose payload
+// is affected. Header files are never synced and their errors are ignored: if one is missing or
+// incomplete, only redundancy is lost.
 
-// Layout of a header file: a sequence of chunks, each a header and entries. An entry is a record header with the record's
-// offset in place of the CRC, followed by the padded payload unless the record is a write.
+// Layout of a header file: a sequence of chunks, each a header and entries. An entry is a record
+// header with the record's offset in place of the CRC, followed by the padded payload unless the
+// record is a write.
 const (
 	headerFilePrefix = "headers-"
 	chunkMagic       = "WEIRHDRS"
@@ -34,7 +36,8 @@ const (
 	offChunkNumber      = 40
 	offChunkIncarnation = 48
 
-	// kindClosed occurs only in header files. It says that the log was closed, and that Seq was its last record.
+	// kindClosed occurs only in header files. It says that the log was closed, and that Seq was its
+	// last record.
 	kindClosed Kind = 0
 )
 
@@ -63,12 +66,14 @@ func (p *pendingHeaders) add(s *segment, off int64, r *Record) {
 	if r.Kind != KindWrite {
 		payload = r.Payload
 	}
+
 	size := HeaderBytes + int(align(int64(len(payload)), recordAlign))
 	if n := len(*p); n == 0 || (*p)[n-1].seg != s {
 		*p = append(*p, chunk{s, make([]byte, chunkHeaderBytes, chunkHeaderBytes+8*size)})
 	} else if last := (*p)[n-1].buf; len(last)+size > cap(last) {
 		*p = append(*p, chunk{s, make([]byte, chunkHeaderBytes, max(chunkBytes, chunkHeaderBytes+size))})
 	}
+
 	c := &(*p)[len(*p)-1]
 	entry := c.buf[len(c.buf):][:size]
 	putHeader(entry, r)
@@ -92,17 +97,20 @@ func (c chunk) encode() []byte {
 	return c.buf
 }
 
-// headerWriter writes and removes the header files. Its lock is taken before the log's, and guards segment.copied.
+// headerWriter writes and removes the header files. Its lock is taken before the log's, and guards
+// segment.copied.
 type headerWriter struct {
 	sync.Mutex
 	opt *Options
 }
 
-// CopyHeaders writes the headers of the records that were reserved since the previous call to the header files. It does not wait
-// for the disk. The owner must call it regularly, because the headers are kept in memory until then.
+// CopyHeaders writes the headers of the records that were reserved since the previous call to the
+// header files. It does not wait for the disk. The owner must call it regularly, because the
+// headers are kept in memory until then.
 func (l *Log) CopyHeaders() {
 	l.headers.Lock()
 	defer l.headers.Unlock()
+
 	l.mu.Lock()
 	chunks := l.mu.headers
 	l.mu.headers = nil
@@ -110,6 +118,7 @@ func (l *Log) CopyHeaders() {
 		chunks = append(chunks, chunk{cur, make([]byte, chunkHeaderBytes)}) // an empty segment is identified too
 	}
 	l.mu.Unlock()
+
 	for len(chunks) > 0 {
 		s := chunks[0].seg
 		var bufs [][]byte
@@ -132,6 +141,7 @@ func (w *headerWriter) appendLocked(s *segment, bufs [][]byte) {
 		s.copied = 0
 	}
 	defer f.Close()
+
 	if f.WritevAt(bufs, s.copied) == nil {
 		for _, b := range bufs {
 			s.copied += int64(len(b))
@@ -139,7 +149,8 @@ func (w *headerWriter) appendLocked(s *segment, bufs [][]byte) {
 	}
 }
 
-// remove deletes the header files of segments that are no longer live. Recovery deletes any that remain.
+// remove deletes the header files of segments that are no longer live. Recovery deletes any that
+// remain.
 func (w *headerWriter) remove(list []*segment) {
 	w.Lock()
 	defer w.Unlock()
@@ -173,7 +184,8 @@ func readHeaderFile(opt *Options, number uint64) headerFile {
 	return decodeHeaderFile(b[:readSome(f, b, 0)], opt.Group, number)
 }
 
-// decodeHeaderFile decodes chunks up to the first one that is invalid or belongs to another segment. The result refers to b.
+// decodeHeaderFile decodes chunks up to the first one that is invalid or belongs to another
+// segment. The result refers to b.
 func decodeHeaderFile(b []byte, group ident.GroupID, number uint64) (h headerFile) {
 	le := binary.LittleEndian
 	for len(b) >= chunkHeaderBytes && string(b[:len(chunkMagic)]) == chunkMagic && le.Uint32(b[offChunkVersion:]) == chunkVersion {
@@ -182,7 +194,9 @@ func decodeHeaderFile(b []byte, group ident.GroupID, number uint64) (h headerFil
 			ident.UUID(b[offChunkGroup:]) != group.UUID || le.Uint64(b[offChunkNumber:]) != number || h.bytes > 0 && incarnation != h.incarnation {
 			break
 		}
+
 		h.bytes, h.file, h.incarnation = h.bytes+n, int(le.Uint32(b[offChunkFile:])), incarnation
+
 		for rest := b[chunkHeaderBytes:n]; len(rest) >= HeaderBytes; {
 			kind, size := Kind(rest[offKind]), int64(HeaderBytes)
 			if kind != KindWrite {
@@ -196,30 +210,35 @@ func decodeHeaderFile(b []byte, group ident.GroupID, number uint64) (h headerFil
 			}
 			rest = rest[size:]
 		}
+
 		b = b[n:]
 	}
+
 	return h
 }
 
 func entrySeq(entry []byte) ident.Seq { return ident.Seq(binary.LittleEndian.Uint64(entry[offSeq:])) }
 
-// record returns the record with the sequence number seq, and its offset in a segment of segmentBytes. The payload of a write
-// has the right length, but not its content.
+// record returns the record with the sequence number seq, and its offset in a segment of
+// segmentBytes. The payload of a write has the right length, but not its content.
 func (h *headerFile) record(seq ident.Seq, segmentBytes int64) (r Record, off int64, ok bool) {
 	i, ok := slices.BinarySearchFunc(h.entries, seq, func(e []byte, seq ident.Seq) int { return cmp.Compare(entrySeq(e), seq) })
 	if !ok {
 		return Record{}, 0, false
 	}
+
 	entry := h.entries[i]
 	r, n := parseHeader(entry)
 	off = int64(binary.LittleEndian.Uint32(entry[offCRC:])) * recordAlign
 	if !r.valid(n) || off < PageBytes || off+RecordBytes(n) > segmentBytes {
 		return Record{}, 0, false
 	}
+
 	if r.Kind == KindWrite {
 		r.Payload, r.Damaged = make([]byte, n), true
 	} else {
 		r.Payload = entry[HeaderBytes:][:n]
 	}
+
 	return r, off, true
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// With the header files, damage to a segment of a closed log costs only payloads, also at the next start.
+// With the header files, damage to a segment of a closed log costs only payloads, also at the next
+// start.
 func TestHeadersOutliveTheirSegment(t *testing.T) {
 	for name, damage := range map[string]func(m *vfstest.Mem, file string) error{
 		"deleted":        func(m *vfstest.Mem, file string) error { return m.Remove(file) },
@@ -28,21 +29,25 @@ func TestHeadersOutliveTheirSegment(t *testing.T) {
 				b := f.mustAppend(id, 9000)
 				files, batches, want = slices.Compact(append(files, b.seg.name)), append(batches, b), append(want, id)
 			}
+
 			f.sync()
 			f.log.mu.Lock()
 			f.log.mu.headers.add(f.log.mu.cur, f.log.mu.off, &Record{Kind: kindClosed, Seq: f.log.Synced()})
 			f.log.mu.Unlock()
+
 			f.log.CopyHeaders()
 			f.start.Synced = f.log.Synced()
 			m := f.fs.AfterKill()
 			if err := damage(m, files[victim]); err != nil {
 				t.Fatal(err)
 			}
+
 			for range 2 {
 				list, found, err := f.recover(m)
 				if err != nil || !bytes.Equal(ids(list), want) || !slices.Equal(found.Patched, files[victim:victim+1]) {
 					t.Fatalf("%s of segment %d: recovered %v, patched %v, %v", name, victim, ids(list), found.Patched, err)
 				}
+
 				for i, b := range batches {
 					p := make([]byte, 9000)
 					err := f.log.ReadPayload(p, b.Records[0].Pos, 9000, 0)
@@ -50,6 +55,7 @@ func TestHeadersOutliveTheirSegment(t *testing.T) {
 						t.Fatalf("%s of segment %d: write %d: %v", name, victim, want[i], err)
 					}
 				}
+
 				m = m.AfterKill()
 			}
 		}
@@ -62,6 +68,7 @@ func TestLogDoesNotEndBeforePublished(t *testing.T) {
 	first := f.mustAppend(1, 100)
 	f.sync()
 	f.mustAppend(2, 100)
+
 	for _, published := range []ident.Seq{0, first.Last()} {
 		m := f.fs.AfterKill()
 		if err := m.Corrupt(first.seg.name, PageBytes+offOff, 1); err != nil {
@@ -83,6 +90,7 @@ func FuzzHeaderFile(f *testing.F) {
 	pending.add(s, PageBytes, &Record{Kind: KindWrite, Seq: 1, Len: 3, Payload: []byte("abc")})
 	pending.add(s, 2*PageBytes, &Record{Kind: KindSeal, Seq: 2, Payload: []byte("name")})
 	f.Add(pending[0].encode())
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) >= chunkHeaderBytes {
 			b = slices.Clone(b)

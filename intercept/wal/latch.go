@@ -2,8 +2,8 @@ package wal
 
 import "sync/atomic"
 
-// latch stores the first failure of a log. No write is acknowledged after it. Any component may set it, but must not
-// hold a lock while doing so.
+// latch stores the first failure of a log. No write is acknowledged after it. Any component may set
+// it, but must not hold a lock while doing so.
 type latch struct {
 	failure atomic.Pointer[error]
 	onFail  func(error) // called once

@@ -17,15 +17,16 @@ var (
 	ErrFull = errors.New("write log is full")
 	// ErrClosed means that Close has been called.
 	ErrClosed = errors.New("write log is closed")
-	// ErrHungUp means that the writer's connection was closed while its batch was queued. See Turn.HungUp.
+	// ErrHungUp means that the writer's connection was closed while its batch was queued. See
+	// Turn.HungUp.
 	ErrHungUp = errors.New("the connection was closed while the write waited")
 )
 
 // maxInFlight bounds the batches between Reserve and Complete.
 const maxInFlight = 1024
 
-// Log is an open write log. It orders the records and owns the other components. All methods are safe for concurrent
-// use.
+// Log is an open write log. It orders the records and owns the other components. All methods are
+// safe for concurrent use.
 type Log struct {
 	opt    Options
 	latch  latch
@@ -79,8 +80,15 @@ func newLog(opt Options) *Log {
 	l.share = opt.Space.Join(filesMin*opt.ShortBytes, opt.BytesMax, func() { signal(l.kick) })
 	l.syncer = syncer{latch: &l.latch, disk: opt.Disk}
 	l.syncer.over.L = &l.syncer.mu
-	l.supply = segmentPool{opt: &l.opt, latch: &l.latch, share: l.share, warm: warmBytes(),
-		maker: fileMaker{opt: &l.opt, synced: l.Synced, hurried: l.supply.urgent}}
+
+	l.supply = segmentPool{
+		opt:   &l.opt,
+		latch: &l.latch,
+		share: l.share,
+		warm:  warmBytes(),
+		maker: fileMaker{opt: &l.opt, synced: l.Synced, hurried: l.supply.urgent},
+	}
+
 	l.queue = queue{opt: &l.opt, latch: &l.latch, room: l, kick: l.kick, mu: &l.mu.Mutex, changed: make(chan struct{})}
 	l.live.Store(&[]*segment{})
 	return l
@@ -101,17 +109,21 @@ func (l *Log) failed(err error) {
 	if !errors.Is(err, ErrClosed) && !errors.Is(err, target.ErrFenced) { // whoever fences the log reports the reason
 		l.opt.Logger.Error("write log failed; no more writes are acknowledged", "dir", l.opt.Dir, "reason", err)
 	}
+
 	l.mu.Lock()
 	for t := l.mu.head; t < l.mu.next; t++ {
 		signal(l.mu.flight[t%maxInFlight].wake)
 	}
+
 	for _, t := range l.queue.turns {
 		signal(t.wake)
 	}
+
 	l.queue.changedLocked()
 	l.mu.Unlock()
 	l.syncer.wake()
 	l.share.Want(false)
+
 	if l.opt.OnFail != nil {
 		l.opt.OnFail()
 	}
@@ -144,18 +156,20 @@ func (l *Log) Tail() Pos {
 // Segment returns the number of the segment that p lies in.
 func (l *Log) Segment(p Pos) uint64 { return uint64(p) / uint64(l.opt.SegmentBytes) }
 
-// Close syncs the log, waits for its goroutine to exit and closes its files. It must not run concurrently with any
-// other method. It returns the latched failure, if any.
+// Close syncs the log, waits for its goroutine to exit and closes its files. It must not run
+// concurrently with any other method. It returns the latched failure, if any.
 func (l *Log) Close() error {
 	err := l.Err()
 	if err == nil {
 		err = l.Sync(l.Watermark())
 	}
+
 	if err == nil {
 		l.mu.Lock()
 		l.mu.headers.add(l.mu.cur, l.mu.off, &Record{Kind: kindClosed, Seq: l.Synced()})
 		l.mu.Unlock()
 	}
+
 	l.CopyHeaders()
 	close(l.done)
 	l.worker.Wait()

@@ -35,9 +35,20 @@ const (
 )
 
 func (f *fixture) options() Options {
-	return Options{FS: f.fs, Dir: "/log", Group: f.group, SegmentBytes: testSegment, ShortBytes: testSegment,
-		Space: fair.NewSpace(testSegments * testSegment), BytesMax: testSegments * testSegment, Disk: fair.NewDisk().Join(), Idle: time.Hour,
-		SpaceWait: 200 * time.Millisecond, Retry: 10 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)}
+	return Options{
+		FS:           f.fs,
+		Dir:          "/log",
+		Group:        f.group,
+		SegmentBytes: testSegment,
+		ShortBytes:   testSegment,
+		Space:        fair.NewSpace(testSegments * testSegment),
+		BytesMax:     testSegments * testSegment,
+		Disk:         fair.NewDisk().Join(),
+		Idle:         time.Hour,
+		SpaceWait:    200 * time.Millisecond,
+		Retry:        10 * time.Millisecond,
+		Logger:       slog.New(slog.DiscardHandler),
+	}
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -74,6 +85,7 @@ func (f *fixture) recover(m *vfstest.Mem) ([]recovered, Recovered, error) {
 	if err != nil {
 		return list, found, err
 	}
+
 	f.log = log
 	f.start.Cuts = found.Cuts
 	log.Begin("again", Usage{})
@@ -95,14 +107,23 @@ func payload(id byte, n int) []byte { return bytes.Repeat([]byte{id}, n) }
 
 // append logs one write.
 func (f *fixture) append(id byte, n int) (*Batch, error) {
-	b := &Batch{Records: []Record{{Kind: KindWrite, Volume: 1, Off: int64(id) << 20, Len: int64(n), Payload: payload(id, n)}}}
+	b := &Batch{Records: []Record{{
+		Kind:    KindWrite,
+		Volume:  1,
+		Off:     int64(id) << 20,
+		Len:     int64(n),
+		Payload: payload(id, n),
+	}}}
+
 	if err := f.log.Reserve(b); err != nil {
 		return b, err
 	}
+
 	if err := f.log.Write(b); err != nil {
 		_ = f.log.Complete(b)
 		return b, err
 	}
+
 	return b, f.log.Complete(b)
 }
 
@@ -132,7 +153,8 @@ func ids(list []recovered) (s []byte) {
 	return s
 }
 
-// Records of every kind and length are recovered in order, across segment boundaries, and their payloads can be read.
+// Records of every kind and length are recovered in order, across segment boundaries, and their
+// payloads can be read.
 func TestAppendAndRecover(t *testing.T) {
 	f := newFixture(t)
 	var want []byte
@@ -141,16 +163,19 @@ func TestAppendAndRecover(t *testing.T) {
 		n := []int{1, 511, 4096, 5000, 12288}[i%5]
 		b := f.mustAppend(id, n)
 		want = append(want, id)
+
 		got := make([]byte, n)
 		if err := f.log.ReadPayload(got, b.Records[0].Pos, int64(n), 0); err != nil || !bytes.Equal(got, payload(id, n)) {
 			t.Fatalf("record %d: %v", id, err)
 		}
+
 		if id%9 == 0 { // the log may hold no more than its segments
 			f.sync()
 			f.log.Free(b.Records[0].Pos, b.First())
 			f.start.Pos, f.start.Seq, want = b.Records[0].Pos, b.Records[0].Seq, []byte{id}
 		}
 	}
+
 	f.sync()
 	list := f.mustRecover(f.fs.AfterPowerLoss())
 	if got := ids(list); !bytes.Equal(got, want) {
@@ -166,10 +191,12 @@ func TestReadPayloadParts(t *testing.T) {
 	for i := range data {
 		data[i] = byte(rng.Uint32())
 	}
+
 	b := &Batch{Records: []Record{{Kind: KindWrite, Len: int64(len(data)), Payload: data}}}
 	if err := errors.Join(f.log.Reserve(b), f.log.Write(b), f.log.Complete(b)); err != nil {
 		t.Fatal(err)
 	}
+
 	pos := b.Records[0].Pos
 	for range 300 {
 		from := rng.Int64N(int64(len(data)))
@@ -178,6 +205,7 @@ func TestReadPayloadParts(t *testing.T) {
 			t.Fatalf("%d+%d: %v", from, len(p), err)
 		}
 	}
+
 	s := f.log.find(f.log.Segment(pos))
 	off := int64(uint64(pos)%testSegment) + prefixBytes(int64(len(data)))
 	if err := f.fs.Corrupt(s.name, off+4096+7, 1); err != nil {
@@ -191,8 +219,8 @@ func TestReadPayloadParts(t *testing.T) {
 	}
 }
 
-// Batches that are in flight together keep their order, share no page, and are acknowledged only when every earlier
-// one is written, so there can be no hole before an acknowledged write.
+// Batches that are in flight together keep their order, share no page, and are acknowledged only
+// when every earlier one is written, so there can be no hole before an acknowledged write.
 func TestHoleBelowAcknowledged(t *testing.T) {
 	f := newFixture(t)
 	batch := func(id byte) *Batch {
@@ -202,6 +230,7 @@ func TestHoleBelowAcknowledged(t *testing.T) {
 		}
 		return b
 	}
+
 	first, second := batch(1), batch(2)
 	if first.Records[0].Pos/PageBytes == second.Records[0].Pos/PageBytes {
 		t.Fatalf("positions %d and %d share a page", first.Records[0].Pos, second.Records[0].Pos)
@@ -209,12 +238,16 @@ func TestHoleBelowAcknowledged(t *testing.T) {
 	if err := f.log.Write(second); err != nil {
 		t.Fatal(err)
 	}
+
 	acked := make(chan error, 1)
 	go func() { acked <- f.log.Complete(second) }()
-	// The process dies before the first batch is written. The second is then lost too, but it was never acknowledged.
+
+	// The process dies before the first batch is written. The second is then lost too, but it was
+	// never acknowledged.
 	if f.log.Watermark() >= second.Last() {
 		t.Fatal("watermark has passed a hole")
 	}
+
 	for range 1000 {
 		runtime.Gosched()
 		select {
@@ -223,6 +256,7 @@ func TestHoleBelowAcknowledged(t *testing.T) {
 		default:
 		}
 	}
+
 	if err := errors.Join(f.log.Write(first), f.log.Complete(first), <-acked); err != nil {
 		t.Fatal(err)
 	}
@@ -241,24 +275,28 @@ func TestHoleEndsLog(t *testing.T) {
 	f.sync()
 	lost := f.mustAppend(2, 5000)
 	f.mustAppend(3, 5000)
+
 	m := f.fs.AfterKill()
 	off := int64(uint64(lost.Records[0].Pos) % testSegment)
 	if err := m.Corrupt("/log/log-000000.seg", off+3000, 0xff); err != nil {
 		t.Fatal(err)
 	}
+
 	list, found, err := f.recover(m)
 	if err != nil || !bytes.Equal(ids(list), []byte{1}) || found.Dropped != 2 {
 		t.Fatalf("recovered %v, dropped %d, %v", ids(list), found.Dropped, err)
 	}
 }
 
-// Records that a recovery has cut off do not reappear, whether the log continues or the segment is reused.
+// Records that a recovery has cut off do not reappear, whether the log continues or the segment is
+// reused.
 func TestCutOffRecordStaysAway(t *testing.T) {
 	f := newFixture(t)
 	f.mustAppend(1, 5000)
 	f.sync()
 	lost := f.mustAppend(2, 3000)
 	f.mustAppend(3, 3000)
+
 	m := f.fs.AfterKill()
 	off := int64(uint64(lost.Records[0].Pos) % testSegment)
 	flip := func(m *vfstest.Mem) {
@@ -266,26 +304,33 @@ func TestCutOffRecordStaysAway(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	flip(m)
 	if got := ids(f.mustRecover(m)); !bytes.Equal(got, []byte{1}) {
 		t.Fatalf("recovered %v", got)
 	}
-	// The lost sector reappears: records 2 and 3 are intact again, and record 4 has the sequence number of record 2.
+
+	// The lost sector reappears: records 2 and 3 are intact again, and record 4 has the sequence
+	// number of record 2.
 	four := f.mustAppend(4, 3000)
 	if four.Last() != lost.Last() {
 		t.Fatalf("sequence %d, want %d", four.Last(), lost.Last())
 	}
+
 	f.sync()
 	m = f.fs.AfterKill()
 	flip(m)
+
 	if got := ids(f.mustRecover(m)); !bytes.Equal(got, []byte{1, 4}) {
 		t.Fatalf("recovered %v", got)
 	}
+
 	// The segment is reused. Its old records lie where new ones may end.
 	five := f.mustAppend(5, 100)
 	f.sync()
 	f.start.Pos, f.start.Seq = five.Records[0].Pos, five.Records[0].Seq
 	f.log.Free(five.Records[0].Pos, five.First())
+
 	want := []byte{5}
 	for id := byte(6); ; id++ {
 		b := f.mustAppend(id, 10)
@@ -298,22 +343,26 @@ func TestCutOffRecordStaysAway(t *testing.T) {
 			want = append(want, id)
 		}
 	}
+
 	if got := ids(f.mustRecover(f.fs.AfterKill())); !bytes.Equal(got, want) {
 		t.Fatalf("recovered %v, want %v", got, want)
 	}
 }
 
-// Records from an earlier use of a segment are invalid, even if they have the sequence number that a recovery expects.
+// Records from an earlier use of a segment are invalid, even if they have the sequence number that
+// a recovery expects.
 func TestIncarnation(t *testing.T) {
 	f := newFixture(t)
 	f.mustAppend(1, 2000)
 	f.mustAppend(2, 2000)
+
 	s := f.log.mu.cur
 	m := f.fs.AfterKill()
 	file, err := m.Open(s.name)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	h := s.Header
 	h.Incarnation++ // the file is used again, as the same segment of a log in which these sequences come next
 	if _, err := file.WriteAt(h.encode(), 0); err != nil {
@@ -349,10 +398,12 @@ func TestBitFlipInFlushedLog(t *testing.T) {
 		batches = append(batches, f.mustAppend(id, 2000))
 		f.sync()
 	}
+
 	last := f.mustAppend(31, 10) // says that all before is synced
 	if f.log.Segment(last.Records[0].Pos) < 2 {
 		t.Fatal("one segment holds everything")
 	}
+
 	for _, b := range batches {
 		seq, pos := b.Last(), b.Records[0].Pos
 		for i := range 5 {
@@ -363,17 +414,21 @@ func TestBitFlipInFlushedLog(t *testing.T) {
 			} else {
 				off += rng.Int64N(RecordBytes(2000))
 			}
+
 			name := b.seg.name
 			if err := m.Corrupt(name, off, bits); err != nil {
 				t.Fatal(err)
 			}
+
 			g := &fixture{t: t, group: f.group, start: f.start}
 			list, _, err := g.recover(m)
 			var damage *DamageError
+
 			at := int64(uint64(pos) % testSegment)
 			if off == at+offKind && bits == byte(KindWrite) { // a kind of zero reads as padding
 				at = align(at, PageBytes)
 			}
+
 			switch {
 			case err == nil && len(ids(list)) == 31: // in the payload, which costs only that write, or in padding
 				inPayload := off-int64(uint64(pos)%testSegment) >= prefixBytes(2000)
@@ -391,7 +446,8 @@ func TestBitFlipInFlushedLog(t *testing.T) {
 	}
 }
 
-// Without a header file, a segment that is missing or has a damaged header is damage when the log needs it.
+// Without a header file, a segment that is missing or has a damaged header is damage when the log
+// needs it.
 func TestMissingSegment(t *testing.T) {
 	f := newFixture(t)
 	var names []string
@@ -401,12 +457,15 @@ func TestMissingSegment(t *testing.T) {
 			names = append(names, b.seg.name)
 		}
 	}
+
 	f.sync()
+
 	for i, name := range names {
 		m := f.fs.AfterKill()
 		if err := m.Remove(headerFileName("/log", 1)); err != nil {
 			t.Fatal(err)
 		}
+
 		if i%2 == 0 {
 			if err := m.Remove(name); err != nil {
 				t.Fatal(err)
@@ -414,6 +473,7 @@ func TestMissingSegment(t *testing.T) {
 		} else if err := m.Corrupt(name, 20, 1); err != nil {
 			t.Fatal(err)
 		}
+
 		g := &fixture{t: t, group: f.group, start: f.start}
 		var damage *DamageError
 		if _, _, err := g.recover(m); !errors.As(err, &damage) {
@@ -434,7 +494,8 @@ func TestNewerVersion(t *testing.T) {
 	}
 }
 
-// In a full log, writes wait and then fail, while control records still fit. Writes succeed again once a segment is freed.
+// In a full log, writes wait and then fail, while control records still fit. Writes succeed again
+// once a segment is freed.
 func TestFull(t *testing.T) {
 	f := newFixture(t)
 	var id byte
@@ -447,18 +508,22 @@ func TestFull(t *testing.T) {
 			last = b
 		}
 	}
+
 	if !errors.Is(err, ErrFull) {
 		t.Fatal(err)
 	}
+
 	b := &Batch{Control: true, Records: []Record{{Kind: KindSeal, Payload: []byte("named")}}}
 	if err := errors.Join(f.log.Reserve(b), f.log.Write(b), f.log.Complete(b)); err != nil {
 		t.Fatalf("control record in a full log: %v", err)
 	}
+
 	waiting := make(chan error)
 	go func() {
 		_, err := f.append(id, 9000)
 		waiting <- err
 	}()
+
 	f.sync()
 	f.log.Free(last.Records[0].Pos, last.First())
 	if err := <-waiting; err != nil {
@@ -469,11 +534,13 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// The first failed write or sync fails the log: nothing more is acknowledged, and waiting writers get the error.
+// The first failed write or sync fails the log: nothing more is acknowledged, and waiting writers
+// get the error.
 func TestFailureLatches(t *testing.T) {
 	for _, op := range []string{"write", "sync"} {
 		f := newFixture(t)
 		f.mustAppend(1, 100)
+
 		var fail bool
 		var mu sync.Mutex
 		f.fs.SetHook(func(o vfstest.Op) error {
@@ -484,25 +551,30 @@ func TestFailureLatches(t *testing.T) {
 			}
 			return nil
 		})
+
 		hole := &Batch{Records: []Record{{Kind: KindWrite, Len: 10, Payload: payload(9, 10)}}}
 		if err := f.log.Reserve(hole); err != nil {
 			t.Fatal(err)
 		}
+
 		waiting := make(chan error, 1)
 		b := &Batch{Records: []Record{{Kind: KindWrite, Len: 10, Payload: payload(8, 10)}}}
 		if err := errors.Join(f.log.Reserve(b), f.log.Write(b)); err != nil {
 			t.Fatal(err)
 		}
+
 		go func() { waiting <- f.log.Complete(b) }()
 		mu.Lock()
 		fail = true
 		mu.Unlock()
+
 		var err error
 		if op == "write" {
 			err = f.log.Write(hole)
 		} else {
 			err = f.log.Sync(f.log.Watermark())
 		}
+
 		if !errors.Is(err, syscall.EIO) {
 			t.Fatalf("%s: %v", op, err)
 		}
@@ -518,23 +590,26 @@ func TestFailureLatches(t *testing.T) {
 	}
 }
 
-// A failed sync may leave its pages in the cache, marked as clean. The next start reads from the disk, so it does not recover
-// records that never reached it.
+// A failed sync may leave its pages in the cache, marked as clean. The next start reads from the
+// disk, so it does not recover records that never reached it.
 func TestFailedSyncIsReadFromDisk(t *testing.T) {
 	for range 30 {
 		f := newFixture(t)
 		f.mustAppend(1, 5000)
 		f.sync()
 		f.mustAppend(2, 9000)
+
 		f.fs.SetHook(func(o vfstest.Op) error {
 			if o.Name == "sync" {
 				return syscall.EIO
 			}
 			return nil
 		})
+
 		if err := f.log.Sync(f.log.Watermark()); err == nil {
 			t.Fatal("sync succeeded")
 		}
+
 		m := f.fs.AfterKill()
 		first := ids(f.mustRecover(m))
 		if again := ids(f.mustRecover(m.AfterPowerLoss())); !bytes.Equal(first, again) {
@@ -548,6 +623,7 @@ func TestGroupCommit(t *testing.T) {
 	f := newFixture(t)
 	const callers, rounds = 8, 6
 	before := f.fs.Ops()
+
 	var wg sync.WaitGroup
 	for c := range callers {
 		wg.Go(func() {
@@ -566,6 +642,7 @@ func TestGroupCommit(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	t.Logf("%d operations for %d writes with a sync each", f.fs.Ops()-before, callers*rounds)
 }
@@ -574,24 +651,33 @@ func TestGroupCommit(t *testing.T) {
 func TestDump(t *testing.T) {
 	f := newFixture(t)
 	f.mustAppend(7, 100)
-	b := &Batch{Control: true, Records: []Record{{Kind: KindSeal, Aux: 1, Payload: []byte("named")},
-		{Kind: KindZero, Flags: FlagTrim, Len: 4096}}}
+
+	b := &Batch{
+		Control: true,
+		Records: []Record{{Kind: KindSeal, Aux: 1, Payload: []byte("named")},
+			{Kind: KindZero, Flags: FlagTrim, Len: 4096}},
+	}
+
 	if err := errors.Join(f.log.Reserve(b), f.log.Write(b), f.log.Complete(b)); err != nil {
 		t.Fatal(err)
 	}
+
 	seg := make([]byte, testSegment)
 	if _, err := f.log.mu.cur.file.ReadAt(seg, 0); err != nil {
 		t.Fatal(err)
 	}
+
 	var out strings.Builder
 	if err := Dump(&out, seg); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, want := range []string{"segment 1 of group", "write", "7340032+100", `name "named"`, "trim", "no further record"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, out.String())
 		}
 	}
+
 	if err := Dump(&out, make([]byte, testSegment)); !errors.Is(err, ErrNotSegment) {
 		t.Errorf("zeroes: %v", err)
 	}
@@ -608,6 +694,7 @@ func FuzzDecodeRecord(f *testing.F) {
 		b = append(b, r.Payload...)
 		f.Add(append(b, make([]byte, 16)...), uint32(9))
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte, seed uint32) {
 		r, total, err := decodeRecord(b, seed)
 		if err != nil {
@@ -636,13 +723,15 @@ func FuzzDecodeHeader(f *testing.F) {
 	})
 }
 
-// A sync makes the requested records durable, and all others that it reports as synced. It does not sync later segments.
+// A sync makes the requested records durable, and all others that it reports as synced. It does not
+// sync later segments.
 func TestSyncStopsAtItsSegment(t *testing.T) {
 	f := newFixture(t)
 	var batches []*Batch
 	for id := range byte(20) {
 		batches = append(batches, f.mustAppend(id+1, 9000))
 	}
+
 	for i, b := range batches {
 		if err := f.log.Sync(b.Last()); err != nil || f.log.Synced() < b.Last() {
 			t.Fatalf("synced %d, want %d: %v", f.log.Synced(), b.Last(), err)

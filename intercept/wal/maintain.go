@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// maintain is the log's only background goroutine. It prepares and removes files, and shrinks the log when it becomes
-// idle. After that no timer runs until maintain is woken again.
+// maintain is the log's only background goroutine. It prepares and removes files, and shrinks the
+// log when it becomes idle. After that no timer runs until maintain is woken again.
 func (l *Log) maintain() {
 	var retry, idle <-chan time.Time
 	limit, spare := l.share.Limit(), false
@@ -22,9 +22,11 @@ func (l *Log) maintain() {
 		case <-idle:
 			idle, shrunk = nil, l.shrink()
 		}
+
 		l.refillPool(shrunk)
 		l.supply.evictFree()
 		spare = spare || l.supply.maker.keepSpare()
+
 		was := limit
 		if limit = l.share.Limit(); limit < was && l.opt.OnSqueeze != nil {
 			l.opt.OnSqueeze()
@@ -38,8 +40,9 @@ func (l *Log) maintain() {
 	}
 }
 
-// refillPool prepares segments and deletes surplus free files, or all free files if the log has just shrunk. Deleting is
-// slow on some disks, so it checks after each file whether writers need a segment.
+// refillPool prepares segments and deletes surplus free files, or all free files if the log has
+// just shrunk. Deleting is slow on some disks, so it checks after each file whether writers need a
+// segment.
 func (l *Log) refillPool(shrunk bool) {
 	for l.Err() == nil {
 		if l.supply.replenish() {
@@ -52,9 +55,9 @@ func (l *Log) refillPool(shrunk bool) {
 	}
 }
 
-// shrink releases the disk space that an idle log does not need: the space before its start, after each cut, and far
-// beyond its tail. It writes no record, so that it does not cause a recovery point. It returns false if the log is not
-// idle.
+// shrink releases the disk space that an idle log does not need: the space before its start, after
+// each cut, and far beyond its tail. It writes no record, so that it does not cause a recovery
+// point. It returns false if the log is not idle.
 func (l *Log) shrink() bool {
 	l.mu.Lock()
 	ready, ok := l.supply.shrink()
@@ -62,6 +65,7 @@ func (l *Log) shrink() bool {
 		l.mu.Unlock()
 		return false
 	}
+
 	files := []shrunkFile{ready}
 	for _, s := range *l.live.Load() {
 		end := s.room
@@ -72,18 +76,21 @@ func (l *Log) shrink() bool {
 		}
 		files = append(files, s.shrink(s.before(l.mu.start), end, l.opt.ShortBytes/2))
 	}
+
 	l.countLocked()
 	l.mu.Unlock()
 	files = slices.DeleteFunc(files, func(t shrunkFile) bool { return t.gain == 0 })
 	if len(files) == 0 || l.Err() != nil || l.opt.BeforeShrink != nil && l.opt.BeforeShrink() != nil {
 		return true
 	}
+
 	for _, t := range files {
 		if err := t.apply(); err != nil { // a failure damages no record
 			l.opt.Logger.Warn("cannot free the unused disk space of an idle write log", "file", t.name, "reason", err)
 		}
 		l.share.Add(-t.gain)
 	}
+
 	return true
 }
 
@@ -93,8 +100,8 @@ type shrunkFile struct {
 	gain int64 // bytes released
 }
 
-// shrink updates f to keep only its header and [from, end), if that releases more than least bytes. It does no I/O: the
-// caller must call apply on the result.
+// shrink updates f to keep only its header and [from, end), if that releases more than least bytes.
+// It does no I/O: the caller must call apply on the result.
 func (f *logFile) shrink(from, end, least int64) shrunkFile {
 	t := shrunkFile{logFile: *f}
 	t.room = min(f.room, end)

@@ -36,8 +36,8 @@ type Options struct {
 	OnFull    func() // a writer starts waiting for space that only the owner can free; must not block
 	OnSqueeze func() // the log's space limit has decreased
 	OnFail    func() // the log has latched a failure; called once, without locks
-	// BeforeShrink is called before the records that precede the current Start are discarded. It must ensure that no
-	// recovery can fall back to an earlier Start.
+	// BeforeShrink is called before the records that precede the current Start are discarded. It
+	// must ensure that no recovery can fall back to an earlier Start.
 	BeforeShrink func() error
 }
 

@@ -64,6 +64,7 @@ func (f pairedFile) Repair(p []byte, off int64) error {
 func (f *fixture) recoverOn(d *pairedDisk) (log *Log, writes []byte) {
 	opt := f.options()
 	opt.FS = d
+
 	log, _, err := Recover(opt, f.start, func(r *Record) error {
 		if id := byte(r.Off >> 20); bytes.Equal(r.Payload, payload(id, int(r.Len))) {
 			writes = append(writes, id)
@@ -87,6 +88,7 @@ func TestPartnerHasTheEndOfTheLog(t *testing.T) {
 		f.mustAppend(id, 5000)
 		f.sync()
 	}
+
 	for kept, disk := range earlier {
 		d := &pairedDisk{Mem: disk.IfPowerLost(), partner: f.fs}
 		if _, got := f.recoverOn(d); !bytes.Equal(got, all) {
@@ -101,6 +103,7 @@ func TestPartnerHasTheEndOfTheLog(t *testing.T) {
 		if log.SaveDropped() == nil {
 			t.Error("a resync may continue without the partner's answer")
 		}
+
 		d.partner = f.fs
 		err := errors.Join(log.SaveDropped(), log.SaveDropped())
 		if lost := len(all) - kept; err != nil || strings.Count(d.saved.String(), " write ") != lost || d.synced != (lost > 1) {
@@ -116,9 +119,11 @@ func TestHeadersAreRepairedFromThePartner(t *testing.T) {
 	f.sync()
 	d, name := &pairedDisk{Mem: f.fs.IfPowerLost(), partner: f.fs}, (*f.log.live.Load())[0].name
 	log, _ := f.recoverOn(d)
+
 	if err := errors.Join(d.Corrupt(name, offHdrNumber, 1), d.Corrupt(name, second+offOff, 1)); err != nil {
 		t.Fatal(err)
 	}
+
 	log.RepairHeaders(name, second/PageBytes*PageBytes, PageBytes)
 	if _, got := f.recoverOn(&pairedDisk{Mem: d.AfterKill()}); len(got) != 2 {
 		t.Errorf("the log has the writes %v", got)

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// queue blocks writers while the log is held or full, and admits them in arrival order. It shares the log's lock, so
-// that leaving the queue and getting a place in the log order are one atomic step.
+// queue blocks writers while the log is held or full, and admits them in arrival order. It shares
+// the log's lock, so that leaving the queue and getting a place in the log order are one atomic
+// step.
 type queue struct {
 	opt   *Options
 	latch *latch
@@ -33,14 +34,14 @@ type logSpace interface {
 	noSpaceLocked(*Batch) error
 }
 
-// Turn is a position in the writer queue. The queue exists only while some writer waits for free space, for the end of
-// a Hold, or for the writers ahead of it. New writers then join at the end, and none overtakes another. A Turn is not
-// safe for concurrent use.
+// Turn is a position in the writer queue. The queue exists only while some writer waits for free
+// space, for the end of a Hold, or for the writers ahead of it. New writers then join at the end,
+// and none overtakes another. A Turn is not safe for concurrent use.
 type Turn struct {
-	// HungUp, if not nil, reports whether the writer's connection is closed, so that the client will never learn the
-	// result. A queued batch is then refused with ErrHungUp, because the client may have retried the write on another
-	// connection and written newer data since. HungUp is called under the log's lock. It must be quick and must not
-	// call the log.
+	// HungUp, if not nil, reports whether the writer's connection is closed, so that the client
+	// will never learn the result. A queued batch is then refused with ErrHungUp, because the
+	// client may have retried the write on another connection and written newer data since. HungUp
+	// is called under the log's lock. It must be quick and must not call the log.
 	HungUp func() bool
 
 	// The following fields are guarded by the log's lock while the turn is queued.
@@ -50,9 +51,9 @@ type Turn struct {
 	wake   chan struct{}
 }
 
-// Take puts t at the end of the writer queue, if there is a queue. Until Leave, batches reserved with t are ordered
-// before those of all later writers. Between Take and Leave the caller must not block on anything but Reserve, because
-// other writers are waiting for it.
+// Take puts t at the end of the writer queue, if there is a queue. Until Leave, batches reserved
+// with t are ordered before those of all later writers. Between Take and Leave the caller must not
+// block on anything but Reserve, because other writers are waiting for it.
 func (l *Log) Take(t *Turn) {
 	if !l.queue.busy.Load() {
 		return
@@ -96,8 +97,9 @@ func (q *queue) leaveLocked(t *Turn) {
 	q.serveLocked()
 }
 
-// serveLocked admits batches from the head of the queue for as long as they fit. It assigns their places in the log
-// order itself. If each writer had to wake up and do that, the queue would rarely drain under load.
+// serveLocked admits batches from the head of the queue for as long as they fit. It assigns their
+// places in the log order itself. If each writer had to wake up and do that, the queue would rarely
+// drain under load.
 func (q *queue) serveLocked() {
 	for len(q.turns) > 0 && !q.held && q.latch.err() == nil {
 		t := q.turns[0]
@@ -105,18 +107,22 @@ func (q *queue) serveLocked() {
 		if b == nil {
 			return // the writer has not submitted its next batch yet
 		}
+
 		if !q.room.fitsLocked(b) {
 			q.fullLocked(b)
 			signal(t.wake) // wake the writer so that it requests space again
 			return
 		}
+
 		if t.HungUp != nil && t.HungUp() {
 			t.err = ErrHungUp
 		} else {
 			q.room.orderLocked(b)
 		}
+
 		t.batch = nil
 		signal(t.wake)
+
 		if !b.More {
 			t.queued = false
 			q.turns = slices.Delete(q.turns, 0, 1)
@@ -125,10 +131,10 @@ func (q *queue) serveLocked() {
 	}
 }
 
-// waitInQueueLocked queues b and blocks until b is admitted or refused. While the log is held there is no timeout. Otherwise
-// each writer waits for Options.SpaceWait from its arrival, regardless of its position. The time that the log has
-// already been full counts toward the timeout, but a writer always waits long enough for one more attempt to find
-// space.
+// waitInQueueLocked queues b and blocks until b is admitted or refused. While the log is held there
+// is no timeout. Otherwise each writer waits for Options.SpaceWait from its arrival, regardless of
+// its position. The time that the log has already been full counts toward the timeout, but a writer
+// always waits long enough for one more attempt to find space.
 func (q *queue) waitInQueueLocked(t *Turn, b *Batch) error {
 	q.enqueueLocked(t)
 	t.batch, t.err = b, nil
@@ -138,30 +144,36 @@ func (q *queue) waitInQueueLocked(t *Turn, b *Batch) error {
 			q.leaveLocked(t)
 		}
 	}()
+
 	q.serveLocked()
+
 	var limit *time.Timer
 	for t.batch != nil {
 		if err := q.latch.err(); err != nil {
 			return err
 		}
+
 		if q.held {
 			q.pauseLocked(t.wake, nil)
 			limit = nil
 			continue
 		}
+
 		if limit == nil {
 			limit = time.NewTimer(q.timeoutLocked())
 			defer limit.Stop()
 		}
+
 		if !q.pauseLocked(t.wake, limit.C) && t.batch != nil && !q.held {
 			return q.room.noSpaceLocked(b)
 		}
 	}
+
 	return t.err
 }
 
-// waitForSpaceLocked blocks until the control batch b fits. A control batch bypasses the queue, because the queued writers may
-// depend on it.
+// waitForSpaceLocked blocks until the control batch b fits. A control batch bypasses the queue,
+// because the queued writers may depend on it.
 func (q *queue) waitForSpaceLocked(b *Batch) error {
 	var limit *time.Timer
 	for {
@@ -171,10 +183,12 @@ func (q *queue) waitForSpaceLocked(b *Batch) error {
 		if q.room.fitsLocked(b) {
 			return nil
 		}
+
 		if limit == nil {
 			limit = time.NewTimer(q.timeoutLocked())
 			defer limit.Stop()
 		}
+
 		q.fullLocked(b)
 		if !q.pauseLocked(q.changed, limit.C) {
 			return q.room.noSpaceLocked(b)
@@ -203,9 +217,11 @@ func (q *queue) pauseLocked(changed <-chan struct{}, late <-chan time.Time) bool
 	signal(q.kick)
 	q.mu.Unlock()
 	defer q.mu.Lock()
+
 	if wanted && q.opt.OnFull != nil {
 		q.opt.OnFull()
 	}
+
 	select {
 	case <-changed:
 		return true

@@ -39,8 +39,11 @@ func (f *fixture) standing(n int) {
 }
 
 func batchOf(id byte, n int, turn *Turn, more bool) *Batch {
-	return &Batch{Turn: turn, More: more,
-		Records: []Record{{Kind: KindWrite, Volume: 1, Off: int64(id) << 20, Len: int64(n), Payload: payload(id, n)}}}
+	return &Batch{
+		Turn:    turn,
+		More:    more,
+		Records: []Record{{Kind: KindWrite, Volume: 1, Off: int64(id) << 20, Len: int64(n), Payload: payload(id, n)}},
+	}
 }
 
 func (f *fixture) store(b *Batch) error {
@@ -50,7 +53,8 @@ func (f *fixture) store(b *Batch) error {
 	return errors.Join(f.log.Write(b), f.log.Complete(b))
 }
 
-// Waiting writers are ordered by their arrival in the queue, each with all its batches, however late it reserves them.
+// Waiting writers are ordered by their arrival in the queue, each with all its batches, however
+// late it reserves them.
 func TestQueueKeepsOrder(t *testing.T) {
 	for _, full := range []bool{false, true} {
 		f := newFixture(t)
@@ -65,6 +69,7 @@ func TestQueueKeepsOrder(t *testing.T) {
 		} else {
 			f.log.Hold()
 		}
+
 		const writers, parts = 20, 3
 		turns, batches := make([]Turn, writers), make([]*Batch, 0, writers*parts)
 		for i := range turns {
@@ -73,6 +78,7 @@ func TestQueueKeepsOrder(t *testing.T) {
 				batches = append(batches, batchOf(byte(i), 100, &turns[i], part < parts-1))
 			}
 		}
+
 		for i := writers - 1; i >= 0; i-- { // the last comes first
 			all.Go(func() {
 				for _, b := range batches[i*parts:][:parts] {
@@ -82,13 +88,16 @@ func TestQueueKeepsOrder(t *testing.T) {
 				}
 			})
 		}
+
 		free()
 		all.Wait()
+
 		for i := 1; i < len(batches); i++ {
 			if batches[i].First() < batches[i-1].Last() {
 				t.Fatalf("full %v: batch %d of writer %d came before the one before it", full, i%parts, i/parts)
 			}
 		}
+
 		if f.log.queue.busy.Load() {
 			t.Error("there is a queue although nobody waits")
 		}
@@ -100,6 +109,7 @@ func TestQueueTimeLimit(t *testing.T) {
 	f := newFixture(t)
 	f.fill()
 	began := time.Now()
+
 	var all sync.WaitGroup
 	const writers = 500
 	for range writers {
@@ -109,19 +119,22 @@ func TestQueueTimeLimit(t *testing.T) {
 			}
 		})
 	}
+
 	all.Wait()
 	if took := time.Since(began); took > writers*f.log.opt.Retry {
 		t.Errorf("%d writers heard of the full log after %v", writers, took)
 	}
 }
 
-// A disconnected client's queued writes are dropped. Its writes that did not have to wait are stored.
+// A disconnected client's queued writes are dropped. Its writes that did not have to wait are
+// stored.
 func TestQueueHungUp(t *testing.T) {
 	f := newFixture(t)
 	gone := &Turn{HungUp: func() bool { return true }}
 	if err := f.store(batchOf(1, 100, gone, false)); err != nil {
 		t.Errorf("nobody waits: %v", err)
 	}
+
 	f.log.Hold()
 	f.log.Take(gone)
 	behind := &Turn{HungUp: func() bool { return false }}
@@ -130,12 +143,14 @@ func TestQueueHungUp(t *testing.T) {
 	go func() { first <- f.store(batchOf(2, 100, gone, false)) }()
 	go func() { second <- f.store(batchOf(3, 100, behind, false)) }()
 	f.log.Release()
+
 	if err := <-first; !errors.Is(err, ErrHungUp) {
 		t.Errorf("a write of a closed connection: %v", err)
 	}
 	if err := <-second; err != nil {
 		t.Error(err)
 	}
+
 	f.sync()
 	if got := string(ids(f.mustRecover(f.fs.AfterKill()))); got != "\x01\x03" {
 		t.Errorf("the log holds %q", got)
@@ -148,15 +163,18 @@ func TestQueueLeave(t *testing.T) {
 	f.log.Hold()
 	var first Turn
 	f.log.Take(&first)
+
 	b := &Batch{Control: true, Records: []Record{{Kind: KindSeal}}}
 	if err := f.store(b); err != nil {
 		t.Error(err)
 	}
+
 	f.log.Release()
 	done := make(chan error)
 	go func() { done <- f.store(batchOf(1, 100, nil, false)) }()
 	f.standing(2)
 	f.log.Leave(&first)
+
 	if err := <-done; err != nil {
 		t.Error(err)
 	}

@@ -29,16 +29,18 @@ func grow(b []byte, n int64) []byte {
 	return b[:n]
 }
 
-// ReadPayload fills p with bytes [delta, delta+len(p)) of the payload of the record at pos and verifies their
-// checksums. payload is the length of the record's whole payload. The caller must keep the segment from being freed
-// during the call.
+// ReadPayload fills p with bytes [delta, delta+len(p)) of the payload of the record at pos and
+// verifies their checksums. payload is the length of the record's whole payload. The caller must
+// keep the segment from being freed during the call.
 func (l *Log) ReadPayload(p []byte, pos Pos, payload, delta int64) error {
 	s := l.find(l.Segment(pos))
 	if s == nil {
 		return fmt.Errorf("log segment was recycled: position %d", pos)
 	}
+
 	sc := readPool.Get().(*readScratch)
 	defer readPool.Put(sc)
+
 	off := int64(uint64(pos) % uint64(s.Bytes))
 	first, end := delta/PayloadBlock, blocksOf(delta+int64(len(p)))
 	from, to := first*PayloadBlock, min(end*PayloadBlock, payload)
@@ -47,12 +49,14 @@ func (l *Log) ReadPayload(p []byte, pos Pos, payload, delta int64) error {
 		sc.edge = grow(sc.edge, to-from)
 		data = sc.edge
 	}
+
 	err := sc.readBlocks(s, off, payload, first, data)
 	if errors.Is(err, errPayload) { // the damage may be in the page cache only
 		start := off / PageBytes * PageBytes
 		s.file.Drop(start, align(off+RecordBytes(payload), PageBytes)-start)
 		err = sc.readBlocks(s, off, payload, first, data)
 	}
+
 	if err != nil && s.repairFromPartner(off, payload, first, to-from) {
 		err = sc.readBlocks(s, off, payload, first, data)
 	}
@@ -65,8 +69,8 @@ func (l *Log) ReadPayload(p []byte, pos Pos, payload, delta int64) error {
 	return nil
 }
 
-// IsDamage reports whether an error of ReadPayload means that the stored bytes are wrong or missing, so that a retry cannot
-// succeed.
+// IsDamage reports whether an error of ReadPayload means that the stored bytes are wrong or
+// missing, so that a retry cannot succeed.
 func IsDamage(err error) bool {
 	return errors.Is(err, errPayload) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
@@ -77,17 +81,20 @@ func (l *Log) PrefetchPayload(n int64, pos Pos, payload, delta int64) {
 	if s == nil {
 		return
 	}
+
 	off, prefix := int64(uint64(pos)%uint64(s.Bytes)), prefixBytes(payload)
 	from, to := delta/PayloadBlock*PayloadBlock, min(blocksOf(delta+n)*PayloadBlock, payload)
 	if from == 0 {
 		vfs.Prefetch(s.file, off, prefix+to)
 		return
 	}
+
 	vfs.Prefetch(s.file, off, prefix)
 	vfs.Prefetch(s.file, off+prefix+from, to-from)
 }
 
-// readBlocks reads whole payload blocks of the record at off into data, starting at block first, and verifies them.
+// readBlocks reads whole payload blocks of the record at off into data, starting at block first,
+// and verifies them.
 func (sc *readScratch) readBlocks(s *segment, off, payload, first int64, data []byte) error {
 	prefix := prefixBytes(payload)
 	if first == 0 { // one call for prefix and payload
@@ -100,6 +107,7 @@ func (sc *readScratch) readBlocks(s *segment, off, payload, first int64, data []
 		}
 		return checkBlocks(sc.prefix[HeaderBytes:], data, s.seed)
 	}
+
 	sc.prefix = grow(sc.prefix, 4*blocksOf(int64(len(data))))
 	if _, err := s.file.ReadAt(sc.prefix, off+HeaderBytes+4*first); err != nil {
 		return err

@@ -65,7 +65,8 @@ type Record struct {
 	Synced ident.Seq
 	Pos    Pos
 
-	// Damaged is set by recovery for a write whose payload may be damaged. ReadPayload reports which parts are.
+	// Damaged is set by recovery for a write whose payload may be damaged. ReadPayload reports
+	// which parts are.
 	Damaged bool
 }
 
@@ -101,14 +102,17 @@ func appendPrefix(dst []byte, r *Record, seed uint32) []byte {
 	for range prefixBytes(n) / recordAlign {
 		dst = append(dst, 0, 0, 0, 0, 0, 0, 0, 0)
 	}
+
 	h := dst[start:]
 	le := binary.LittleEndian
 	putHeader(h, r)
+
 	for i, p := 0, r.Payload; len(p) > 0; i++ {
 		step := min(len(p), PayloadBlock)
 		le.PutUint32(h[HeaderBytes+4*i:], crc32c.Update(seed, p[:step]))
 		p = p[step:]
 	}
+
 	le.PutUint32(h[offCRC:], crc32c.Update(seed, h[offKind:]))
 	return dst
 }
@@ -131,39 +135,49 @@ func putHeader(h []byte, r *Record) {
 func parseHeader(h []byte) (r Record, n int64) {
 	le := binary.LittleEndian
 	return Record{
-		Kind: Kind(h[offKind]), Flags: Flags(h[offFlags]), Tag: h[offTag],
+		Kind:   Kind(h[offKind]),
+		Flags:  Flags(h[offFlags]),
+		Tag:    h[offTag],
 		Volume: le.Uint32(h[offVolume:]),
-		Seq:    ident.Seq(le.Uint64(h[offSeq:])), Synced: ident.Seq(le.Uint64(h[offSynced:])),
-		Off: int64(le.Uint64(h[offOff:])), Len: int64(le.Uint64(h[offLen:])),
-		Aux: le.Uint64(h[offAux:]), Aux2: le.Uint64(h[offAux2:]),
+		Seq:    ident.Seq(le.Uint64(h[offSeq:])),
+		Synced: ident.Seq(le.Uint64(h[offSynced:])),
+		Off:    int64(le.Uint64(h[offOff:])),
+		Len:    int64(le.Uint64(h[offLen:])),
+		Aux:    le.Uint64(h[offAux:]),
+		Aux2:   le.Uint64(h[offAux2:]),
 	}, int64(le.Uint32(h[offPayload:]))
 }
 
-// decodeHeader decodes the record header at the start of b, which extends to the end of the segment. It verifies the
-// header but not the payload. total is the size of the whole record.
+// decodeHeader decodes the record header at the start of b, which extends to the end of the
+// segment. It verifies the header but not the payload. total is the size of the whole record.
 func decodeHeader(b []byte, seed uint32) (r Record, total int64, err error) {
 	if len(b) < HeaderBytes || b[offKind] == 0 {
 		return Record{}, 0, errNoRecord
 	}
+
 	le := binary.LittleEndian
 	n := int64(le.Uint32(b[offPayload:]))
 	total = RecordBytes(n)
 	if total > int64(len(b)) {
 		return Record{}, 0, fmt.Errorf("%w: it claims %d bytes, %d are left", errHeader, total, len(b))
 	}
+
 	want, got := le.Uint32(b[offCRC:]), crc32c.Update(seed, b[offKind:prefixBytes(n)])
 	if want != got {
 		return Record{}, 0, fmt.Errorf("%w: checksum %08x, want %08x", errHeader, got, want)
 	}
+
 	r, _ = parseHeader(b)
 	if !r.valid(n) {
 		return Record{}, 0, fmt.Errorf("%w: kind %d, range %d+%d, payload %d", errHeader, r.Kind, r.Off, r.Len, n)
 	}
+
 	r.Payload = b[prefixBytes(n) : prefixBytes(n)+n : prefixBytes(n)+n]
 	return r, total, nil
 }
 
-// valid reports whether the fields of r are consistent with each other and with a payload of n bytes.
+// valid reports whether the fields of r are consistent with each other and with a payload of n
+// bytes.
 func (r *Record) valid(n int64) bool {
 	switch r.Kind {
 	case KindWrite:

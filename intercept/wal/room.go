@@ -7,12 +7,14 @@ func (l *Log) fitsLocked(b *Batch) bool {
 	if l.mu.next-l.mu.head >= maxInFlight || l.tooManyLocked(b) {
 		return false
 	}
+
 	reserve := reserveBytes(l.mu.cur.room)
 	if b.Control {
 		reserve = 0
 	} else if b.Frees {
 		reserve /= 2
 	}
+
 	left := l.mu.cur.dataEnd() - l.startLocked() - b.need
 	if left < 0 {
 		return l.supply.has(b.need)
@@ -20,8 +22,8 @@ func (l *Log) fitsLocked(b *Batch) bool {
 	return left >= reserve || l.supply.has(0)
 }
 
-// tooManyLocked reports whether b must wait because the log holds as many records as its memory limit allows. As with
-// disk space, discards may use a reserve, and control batches are exempt.
+// tooManyLocked reports whether b must wait because the log holds as many records as its memory
+// limit allows. As with disk space, discards may use a reserve, and control batches are exempt.
 func (l *Log) tooManyLocked(b *Batch) bool {
 	most := l.opt.BytesMax
 	if b.Frees {
@@ -30,8 +32,8 @@ func (l *Log) tooManyLocked(b *Batch) bool {
 	return !b.Control && l.recordsLocked() >= most
 }
 
-// requestSpaceLocked requests space for b and reports whether the log is full. The log does not count as full while a segment is
-// being prepared.
+// requestSpaceLocked requests space for b and reports whether the log is full. The log does not
+// count as full while a segment is being prepared.
 func (l *Log) requestSpaceLocked(b *Batch) bool {
 	l.supply.request(b.need)
 	exhausted, _ := l.supply.shortage()

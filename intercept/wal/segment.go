@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Layout of a segment: a header page, the records, and a last page that is reserved for the end record.
+// Layout of a segment: a header page, the records, and a last page that is reserved for the end
+// record.
 const (
 	PageBytes   = 4096
 	headerMagic = "WEIRLOG\x00"
@@ -27,7 +28,8 @@ const (
 	offHdrSynced      = 56
 )
 
-// SegmentBytesMin is the smallest length of a segment that is accepted; lengths are multiples of PageBytes.
+// SegmentBytesMin is the smallest length of a segment that is accepted; lengths are multiples of
+// PageBytes.
 const SegmentBytesMin = 4 * PageBytes
 
 // Pos is where a record begins: segment number × segment length + offset in the segment.
@@ -42,7 +44,8 @@ type Header struct {
 	Synced      ident.Seq // a sequence number that was durable when the segment was prepared
 }
 
-// ErrNotSegment is returned by DecodeHeader for an invalid header. A newer format yields errkind.Version instead.
+// ErrNotSegment is returned by DecodeHeader for an invalid header. A newer format yields
+// errkind.Version instead.
 var ErrNotSegment = errors.New("not a segment of a write log")
 
 func (h *Header) encode() []byte {
@@ -69,6 +72,7 @@ func DecodeHeader(b []byte) (Header, error) {
 	if len(b) < PageBytes || string(b[:len(headerMagic)]) != headerMagic {
 		return Header{}, ErrNotSegment
 	}
+
 	le := binary.LittleEndian
 	if v := le.Uint32(b[offHdrVersion:]); v > Version {
 		return Header{}, errkind.Version.Errorf("written by a newer version of weir: segment format %d, this one knows %d", v, Version)
@@ -76,12 +80,14 @@ func DecodeHeader(b []byte) (Header, error) {
 	if want, got := le.Uint32(b[offHdrCRC:]), headerCRC(b); want != got {
 		return Header{}, fmt.Errorf("%w: header checksum %08x, want %08x", ErrNotSegment, got, want)
 	}
+
 	h := Header{
 		Number:      le.Uint64(b[offHdrNumber:]),
 		Incarnation: le.Uint64(b[offHdrIncarnation:]),
 		Bytes:       int64(le.Uint64(b[offHdrBytes:])),
 		Synced:      ident.Seq(le.Uint64(b[offHdrSynced:])),
 	}
+
 	copy(h.Group.UUID[:], b[offHdrGroup:])
 	if h.Bytes < SegmentBytesMin || h.Bytes%PageBytes != 0 {
 		return Header{}, fmt.Errorf("%w: length %d", ErrNotSegment, h.Bytes)
@@ -89,7 +95,8 @@ func DecodeHeader(b []byte) (Header, error) {
 	return h, nil
 }
 
-// flippedVersion reports whether a header that names a newer version is a header of this version with a damaged version field.
+// flippedVersion reports whether a header that names a newer version is a header of this version
+// with a damaged version field.
 func flippedVersion(b []byte) bool {
 	b = slices.Clone(b[:PageBytes])
 	binary.LittleEndian.PutUint32(b[offHdrVersion:], Version)

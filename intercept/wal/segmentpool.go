@@ -22,9 +22,9 @@ const (
 //
 //	new or free ─replenish→ ready ─take→ in the log ─give→ free ─shed→ removed
 //
-// segmentPool guards the ready segments and the free files, and calls the fileMaker, the latch and the log's share of the
-// budget. Methods that do disk I/O are called only by the log's goroutine. Ready segments are removed only under the
-// log's lock.
+// segmentPool guards the ready segments and the free files, and calls the fileMaker, the latch and
+// the log's share of the budget. Methods that do disk I/O are called only by the log's goroutine.
+// Ready segments are removed only under the log's lock.
 type segmentPool struct {
 	opt   *Options
 	maker fileMaker
@@ -66,16 +66,17 @@ func (p *segmentPool) request(n int64) {
 	}
 }
 
-// shortage reports whether a segment is needed but cannot be provided. reason is non-nil if the cause is the disk rather
-// than the budget.
+// shortage reports whether a segment is needed but cannot be provided. reason is non-nil if the
+// cause is the disk rather than the budget.
 func (p *segmentPool) shortage() (exhausted bool, reason error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.exhausted, p.reason
 }
 
-// take removes and returns the first ready segment that fits a batch of n bytes. The caller has checked with has that
-// there is one. Ready segments before it are freed, because segment numbers must increase.
+// take removes and returns the first ready segment that fits a batch of n bytes. The caller has
+// checked with has that there is one. Ready segments before it are freed, because segment numbers
+// must increase.
 func (p *segmentPool) take(n int64) *segment {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -116,8 +117,9 @@ func (p *segmentPool) retry() {
 	p.failed = false
 }
 
-// replenish prepares the missing segments concurrently, because a busy disk syncs several headers as fast as one. It
-// reports whether the state has changed, so that waiting writers should be woken.
+// replenish prepares the missing segments concurrently, because a busy disk syncs several headers
+// as fast as one. It reports whether the state has changed, so that waiting writers should be
+// woken.
 func (p *segmentPool) replenish() bool {
 	diskRoom := p.maker.availableBytes()
 	p.mu.Lock()
@@ -126,9 +128,11 @@ func (p *segmentPool) replenish() bool {
 	first, news := p.lastNumber+1, p.exhausted != was
 	p.lastNumber += uint64(len(files))
 	p.mu.Unlock()
+
 	if len(files) == 0 {
 		return news
 	}
+
 	made := make([]*segment, len(files))
 	var all errgroup.Group
 	for i, f := range files {
@@ -139,13 +143,16 @@ func (p *segmentPool) replenish() bool {
 			return err
 		})
 	}
+
 	err := all.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.ready = append(p.ready, slices.DeleteFunc(made, func(s *segment) bool { return s == nil })...)
 	if p.fittingLocked(p.need) >= 0 {
 		p.need = 0
 	}
+
 	p.failed = err != nil
 	p.noteLocked(err)
 	return true
@@ -175,17 +182,20 @@ func (p *segmentPool) noteLocked(reason error) {
 	p.reason = reason
 }
 
-// planLocked chooses the files to prepare: one if no suitable segment is ready, and more according to the write rate as
-// far as space allows. It chooses short files unless the log is busy and its limit allows several full-length ones.
+// planLocked chooses the files to prepare: one if no suitable segment is ready, and more according
+// to the write rate as far as space allows. It chooses short files unless the log is busy and its
+// limit allows several full-length ones.
 func (p *segmentPool) planLocked(diskRoom int64, now time.Time) (files []logFile) {
 	least, limit := p.opt.fileBytesFor(p.need), p.share.Limit()
 	size, missing := least, min(p.appetite.readyBytes(now), limit/readyDivisor)
 	if missing > p.opt.ShortBytes && limit >= filesMin*p.opt.SegmentBytes && p.reason == nil {
 		size = p.opt.SegmentBytes
 	}
+
 	for _, s := range p.ready {
 		missing -= s.room
 	}
+
 	lacking, refused := p.fittingLocked(p.need) < 0, false
 	for lacking || missing > 0 && len(p.ready)+len(files) < readyMax {
 		f, ok := p.obtainLocked(size, &diskRoom)
@@ -199,12 +209,14 @@ func (p *segmentPool) planLocked(diskRoom int64, now time.Time) (files []logFile
 			break
 		}
 	}
+
 	p.exhausted = lacking
 	p.share.Want(refused && p.reason == nil)
 	return files
 }
 
-// obtainLocked returns a free file of at least size bytes, or a new one within the budget and diskRoom.
+// obtainLocked returns a free file of at least size bytes, or a new one within the budget and
+// diskRoom.
 func (p *segmentPool) obtainLocked(size int64, diskRoom *int64) (logFile, bool) {
 	if f, ok := p.reuseLocked(size); ok {
 		return f, true
@@ -216,9 +228,9 @@ func (p *segmentPool) obtainLocked(size int64, diskRoom *int64) (logFile, bool) 
 	return p.nameLocked(size), true
 }
 
-// forceObtainLocked is like obtainLocked, for a log that cannot continue without the file. A log with fewer than
-// filesMin files may exceed the budget. Ready and free files do not count, as they are too short for the waiting
-// batch.
+// forceObtainLocked is like obtainLocked, for a log that cannot continue without the file. A log
+// with fewer than filesMin files may exceed the budget. Ready and free files do not count, as they
+// are too short for the waiting batch.
 func (p *segmentPool) forceObtainLocked(size, diskRoom int64) (logFile, bool) {
 	f, ok := p.obtainLocked(size, &diskRoom)
 	switch {
@@ -232,10 +244,12 @@ func (p *segmentPool) forceObtainLocked(size, diskRoom int64) (logFile, bool) {
 	default:
 		p.reason = nil // the budget is exhausted, not the disk
 	}
+
 	return f, ok
 }
 
-// reuseLocked removes and returns the most recently freed file that has at least size bytes and no hole.
+// reuseLocked removes and returns the most recently freed file that has at least size bytes and no
+// hole.
 func (p *segmentPool) reuseLocked(size int64) (logFile, bool) {
 	for i, f := range slices.Backward(p.free) {
 		if f.room >= size && f.punched == 0 {
@@ -253,8 +267,8 @@ func (p *segmentPool) nameLocked(size int64) logFile {
 	return logFile{name: segmentName(p.opt.Dir, p.nextName-1), room: size}
 }
 
-// first prepares the segment in which a new log begins or a recovered log continues. The segment has at least size
-// bytes and may exceed the budget.
+// first prepares the segment in which a new log begins or a recovered log continues. The segment
+// has at least size bytes and may exceed the budget.
 func (p *segmentPool) first(size int64) (*segment, error) {
 	p.mu.Lock()
 	f, ok := p.reuseLocked(size)
@@ -268,8 +282,8 @@ func (p *segmentPool) first(size int64) (*segment, error) {
 	return p.makeReady(f, number)
 }
 
-// deleteSurplus deletes one free file that is not worth reusing or whose space is needed. If all is set, any free file
-// qualifies. It returns false if no file qualifies.
+// deleteSurplus deletes one free file that is not worth reusing or whose space is needed. If all is
+// set, any free file qualifies. It returns false if no file qualifies.
 func (p *segmentPool) deleteSurplus(all bool) bool {
 	p.mu.Lock()
 	all = all || p.exhausted && p.reason == nil || p.share.ShouldShrink()
@@ -278,16 +292,18 @@ func (p *segmentPool) deleteSurplus(all bool) bool {
 		p.mu.Unlock()
 		return false
 	}
+
 	f := p.free[i]
 	p.free = slices.Delete(p.free, i, i+1)
 	p.mu.Unlock()
+
 	p.maker.remove(f)
 	p.fileRemoved(f)
 	return true
 }
 
-// shrink shortens one ready segment and frees the others. It does nothing and returns false if a segment was started
-// within Options.Idle or a needed segment is missing.
+// shrink shortens one ready segment and frees the others. It does nothing and returns false if a
+// segment was started within Options.Idle or a needed segment is missing.
 func (p *segmentPool) shrink() (shrunkFile, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

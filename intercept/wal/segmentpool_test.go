@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// The faster writers fill segments, the more are prepared ahead. New files are zeroed only for slow writers.
+// The faster writers fill segments, the more are prepared ahead. New files are zeroed only for slow
+// writers.
 func TestAppetite(t *testing.T) {
 	const segment = 32 << 20
 	for _, c := range []struct {
@@ -39,7 +40,8 @@ func TestAppetite(t *testing.T) {
 	}
 }
 
-// A burst that has left a backlog does not write its new files twice. Slow writers and a log that reuses its files still get zeroes.
+// A burst that has left a backlog does not write its new files twice. Slow writers and a log that
+// reuses its files still get zeroes.
 func TestBacklogIsNotZeroed(t *testing.T) {
 	const room = 8 * int64(len(zeroes))
 	for _, c := range []struct {
@@ -55,6 +57,7 @@ func TestBacklogIsNotZeroed(t *testing.T) {
 	} {
 		f := fixture{fs: vfstest.NewMem(1)}
 		opt := f.options()
+
 		writes := 0
 		f.fs.SetHook(func(op vfstest.Op) error {
 			if op.Name == "write" {
@@ -62,6 +65,7 @@ func TestBacklogIsNotZeroed(t *testing.T) {
 			}
 			return nil
 		})
+
 		// The current segment is so large that the time of the test does not lower the rate.
 		appetite := rateEstimator{began: time.Now(), room: 1 << 50, last: c.rate, burst: 1}
 		p := &segmentPool{files: c.files, free: make([]logFile, c.free), appetite: appetite}
@@ -75,7 +79,8 @@ func TestBacklogIsNotZeroed(t *testing.T) {
 	}
 }
 
-// While hosts flush, a new file is zeroed piece by piece. Otherwise it is zeroed at once, which is faster.
+// While hosts flush, a new file is zeroed piece by piece. Otherwise it is zeroed at once, which is
+// faster.
 func TestZeroesTrickle(t *testing.T) {
 	const pieces = 8
 	for flushes, want := range map[bool]int{false: pieces, true: 1} {
@@ -84,6 +89,7 @@ func TestZeroesTrickle(t *testing.T) {
 		if flushes {
 			opt.Disk.Flushes()
 		}
+
 		f.fs.SetHook(func(op vfstest.Op) error {
 			switch op.Name {
 			case "write":
@@ -94,6 +100,7 @@ func TestZeroesTrickle(t *testing.T) {
 			}
 			return nil
 		})
+
 		m := fileMaker{opt: &opt, hurried: func() bool { return false }}
 		if err := m.create(&logFile{name: segmentName(opt.Dir, 0), room: pieces * int64(len(zeroes))}); err != nil || most != want {
 			t.Errorf("flushes %v: %d pieces at once, want %d (%v)", flushes, most, want, err)
@@ -101,7 +108,8 @@ func TestZeroesTrickle(t *testing.T) {
 	}
 }
 
-// ENOSPC on the header of a recycled segment does not reduce the log's budget: once there is space, the log holds as much as before.
+// ENOSPC on the header of a recycled segment does not reduce the log's budget: once there is space,
+// the log holds as much as before.
 func TestNoSpaceKeepsBudget(t *testing.T) {
 	f := newFixture(t)
 	fill := func() (n int, last *Batch) {
@@ -116,60 +124,74 @@ func TestNoSpaceKeepsBudget(t *testing.T) {
 			n, last = n+1, b
 		}
 	}
+
 	room, last := fill()
 	f.sync()
 	var full atomic.Bool
 	full.Store(true)
+
 	f.fs.SetHook(func(op vfstest.Op) error {
 		if full.Load() && (op.Name == "allocate" || op.Name == "write" && op.Off == 0) {
 			return syscall.ENOSPC
 		}
 		return nil
 	})
+
 	f.log.Free(last.Records[0].Pos, last.First())
 	if n, _ := fill(); n >= room {
 		t.Fatalf("%d batches on a full disk, %d before", n, room)
 	}
+
 	full.Store(false)
 	last, err := f.append(1, 9000)
 	for errors.Is(err, ErrFull) { // space is checked every Options.Retry
 		last, err = f.append(1, 9000)
 	}
+
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f.sync()
 	f.log.Free(last.Records[0].Pos, last.First())
 	fill()
+
 	if n, want := len(*f.log.live.Load()), testSegments; n != want { // counts segments, since the first one's fill level varies
 		t.Errorf("full with %d segments with room again, want %d", n, want)
 	}
 }
 
-// When the process runs out of file descriptors, new segments are delayed and no acknowledged write fails.
+// When the process runs out of file descriptors, new segments are delayed and no acknowledged write
+// fails.
 func TestNoFilesIsNoFailure(t *testing.T) {
 	f := newFixture(t)
 	var none atomic.Bool
 	none.Store(true)
+
 	f.fs.SetHook(func(op vfstest.Op) error {
 		if none.Load() && op.Name == "create" {
 			return syscall.EMFILE
 		}
 		return nil
 	})
+
 	_, err := f.append(1, 9000)
 	for err == nil {
 		_, err = f.append(1, 9000)
 	}
+
 	if !errors.Is(err, ErrFull) {
 		t.Fatalf("%v, want %v", err, ErrFull)
 	}
+
 	none.Store(false)
 	for errors.Is(err, ErrFull) { // space is checked every Options.Retry
 		_, err = f.append(1, 9000)
 	}
+
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f.sync()
 }

@@ -10,8 +10,9 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// syncer implements group commit. The first caller that needs a sync runs a round, which also serves all other waiters.
-// syncer guards the list of segments that may need a sync, and calls the latch and the disk's time accounting.
+// syncer implements group commit. The first caller that needs a sync runs a round, which also
+// serves all other waiters. syncer guards the list of segments that may need a sync, and calls the
+// latch and the disk's time accounting.
 type syncer struct {
 	latch  *latch
 	disk   *fair.User
@@ -34,8 +35,8 @@ type dirtySegment struct {
 	logged int64     // bytes logged up to end
 }
 
-// begin records that the log continues in f. end is the sequence number of the previous segment's end record, and
-// logged is the number of bytes logged up to it.
+// begin records that the log continues in f. end is the sequence number of the previous segment's
+// end record, and logged is the number of bytes logged up to it.
 func (s *syncer) begin(f vfs.File, end ident.Seq, logged int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,6 +61,7 @@ func (s *syncer) wake() {
 func (s *syncer) sync(seq ident.Seq) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for s.synced.Load() < uint64(seq) && s.latch.err() == nil {
 		if s.running {
 			s.over.Wait()
@@ -70,12 +72,13 @@ func (s *syncer) sync(seq ident.Seq) error {
 		s.running = false
 		s.over.Broadcast()
 	}
+
 	return s.latch.err()
 }
 
-// roundLocked syncs the oldest dirty segment, releasing the lock during the I/O. It syncs only one segment so that no
-// caller waits for segments written after its own records. A failure is latched before the next round can begin,
-// because a repeated fdatasync would falsely succeed.
+// roundLocked syncs the oldest dirty segment, releasing the lock during the I/O. It syncs only one
+// segment so that no caller waits for segments written after its own records. A failure is latched
+// before the next round can begin, because a repeated fdatasync would falsely succeed.
 func (s *syncer) roundLocked() {
 	logged, reached, d := s.writtenBytes.Load(), ident.Seq(s.watermark.Load()), s.dirty[0]
 	whole := d.end != 0 && d.end <= reached
@@ -83,10 +86,12 @@ func (s *syncer) roundLocked() {
 		logged, reached = d.logged, d.end
 	}
 	s.mu.Unlock()
+
 	err := s.disk.Sync(logged-s.syncedBytes.Load(), &s.stride, d.file.Datasync)
 	if err != nil {
 		_ = s.latch.fail(err)
 	}
+
 	s.mu.Lock()
 	if err != nil {
 		return
@@ -94,12 +99,13 @@ func (s *syncer) roundLocked() {
 	if whole {
 		s.dirty = slices.Delete(s.dirty, 0, 1)
 	}
+
 	s.syncedBytes.Store(logged)
 	s.synced.Store(uint64(reached))
 }
 
-// Sync blocks until every record up to seq is on stable storage. seq must not be above the watermark. Concurrent
-// callers share one fdatasync. An error is latched and fails the log.
+// Sync blocks until every record up to seq is on stable storage. seq must not be above the
+// watermark. Concurrent callers share one fdatasync. An error is latched and fails the log.
 func (l *Log) Sync(seq ident.Seq) error { return l.syncer.sync(seq) }
 
 // Watermark is the sequence up to which every record is completely written.
@@ -108,12 +114,13 @@ func (l *Log) Watermark() ident.Seq { return ident.Seq(l.syncer.watermark.Load()
 // Synced is the sequence up to which every record is on stable storage.
 func (l *Log) Synced() ident.Seq { return ident.Seq(l.syncer.synced.Load()) }
 
-// SyncedBytes returns how many of the bytes that were logged since the log was opened are on stable storage.
+// SyncedBytes returns how many of the bytes that were logged since the log was opened are on stable
+// storage.
 func (l *Log) SyncedBytes() int64 { return l.syncer.syncedBytes.Load() }
 
-// NeedsSync reports whether too much data is unsynced. While hosts are flushing, the threshold is the amount that a flush
-// should have to wait for. Otherwise it is a quarter of the log's limit, because data must reach the disk before its
-// space can be freed.
+// NeedsSync reports whether too much data is unsynced. While hosts are flushing, the threshold is
+// the amount that a flush should have to wait for. Otherwise it is a quarter of the log's limit,
+// because data must reach the disk before its space can be freed.
 func (l *Log) NeedsSync() bool {
 	s := &l.syncer
 	n := s.writtenBytes.Load() - s.syncedBytes.Load()

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Used returns the log's size and its current limit, in bytes. The size is the distance from the start to the tail, or
-// the number of records times Options.RecordCost if that is larger.
+// Used returns the log's size and its current limit, in bytes. The size is the distance from the
+// start to the tail, or the number of records times Options.RecordCost if that is larger.
 func (l *Log) Used() (used, limit int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -32,8 +32,8 @@ func (l *Log) countLocked() {
 	l.share.SetUsed(l.usedLocked())
 }
 
-// BytesBetween returns the number of log bytes between two positions. This can be less than their difference, because
-// positions jump at the end of a short segment.
+// BytesBetween returns the number of log bytes between two positions. This can be less than their
+// difference, because positions jump at the end of a short segment.
 func (l *Log) BytesBetween(from, to Pos) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,8 +54,8 @@ func (l *Log) Logged() int64 {
 	return l.mu.logged
 }
 
-// Full returns the time since which batches have found the log full, or zero if it is not full. reason is non-nil if
-// the disk has no space for another segment.
+// Full returns the time since which batches have found the log full, or zero if it is not full.
+// reason is non-nil if the disk has no space for another segment.
 func (l *Log) Full() (since time.Time, reason error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -66,8 +66,8 @@ func (l *Log) Full() (since time.Time, reason error) {
 	return l.queue.full, reason
 }
 
-// Free releases the log before start. The caller guarantees that no reader needs that part and that no recovery begins
-// in it. Records before seq no longer count toward the log's usage.
+// Free releases the log before start. The caller guarantees that no reader needs that part and that
+// no recovery begins in it. Records before seq no longer count toward the log's usage.
 func (l *Log) Free(start Pos, seq ident.Seq) {
 	if freed := l.free(start, seq); len(freed) > 0 {
 		l.headers.remove(freed)
@@ -78,15 +78,18 @@ func (l *Log) Free(start Pos, seq ident.Seq) {
 func (l *Log) free(start Pos, seq ident.Seq) []*segment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if start <= l.mu.start && seq <= l.mu.startSeq {
 		return nil
 	}
+
 	l.mu.start, l.mu.startSeq = max(start, l.mu.start), max(seq, l.mu.startSeq)
 	live := *l.live.Load()
 	i := 0
 	for live[i].Number < l.Segment(start) && live[i] != l.mu.cur {
 		i++
 	}
+
 	rest := slices.Clone(live[i:])
 	l.live.Store(&rest)
 	l.supply.give(live[:i])

@@ -14,13 +14,15 @@ type dropped struct {
 
 func (d *dropped) Drop(int64, int64) { d.times++ }
 
-// Of many free files, only those to be used next stay in the page cache. Each of the others is dropped once.
+// Of many free files, only those to be used next stay in the page cache. Each of the others is
+// dropped once.
 func TestWarmFiles(t *testing.T) {
 	const segment, more = 32 << 20, 3
 	l := &segmentPool{opt: &Options{SegmentBytes: segment}, warm: warmBytes()}
 	if l.warm < warmMin {
 		t.Fatalf("%d bytes stay in the page cache, at least %d should", l.warm, warmMin)
 	}
+
 	l.warm = warmMin
 	var files []*dropped
 	for range warmMin/segment + more {
@@ -29,6 +31,7 @@ func TestWarmFiles(t *testing.T) {
 		l.free = append(l.free, logFile{file: d})
 		l.evictFree()
 	}
+
 	for i, d := range files {
 		want := 0
 		if i < more {

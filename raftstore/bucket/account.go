@@ -10,35 +10,42 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// Account selects the source of a bucket's credentials. The zero value uses the environment. No metadata service is
-// contacted unless Role is set: missing credentials are an error, never a reason to fall back to the machine's role.
+// Account selects the source of a bucket's credentials. The zero value uses the environment. No
+// metadata service is contacted unless Role is set: missing credentials are an error, never a
+// reason to fall back to the machine's role.
 type Account struct {
 	File         string // a file in the format of LoadCredentials; read again for each call
 	Role         bool   // use the role of the EC2 instance, ECS task or web identity
 	RoleEndpoint string // URL of the only server to ask for role credentials; "" uses the AWS defaults
 }
 
-// Credentials returns the account's credentials, which refresh themselves when the file or role changes. It makes no
-// network call. Its errors wrap ErrCredentials.
+// Credentials returns the account's credentials, which refresh themselves when the file or role
+// changes. It makes no network call. Its errors wrap ErrCredentials.
 func (a Account) Credentials() (Credentials, error) {
 	if !a.Role {
 		c, err := LoadCredentials(a.File)
 		c.file = a.File
 		return c, err
 	}
+
 	only, err := url.Parse(a.RoleEndpoint)
 	if err != nil || a.RoleEndpoint != "" && (only.Host == "" || only.Scheme != "http" && only.Scheme != "https") {
 		return Credentials{}, fmt.Errorf("%w: role_endpoint is not of the form http[s]://HOST[:PORT]", ErrCredentials)
 	}
-	t := &http.Transport{DisableKeepAlives: true, Proxy: func(r *http.Request) (*url.URL, error) {
-		switch {
-		case only.Host != "" && r.URL.Host != only.Host: // the environment or a redirect names another host
-			return nil, fmt.Errorf("%s is not the role_endpoint", r.URL.Host)
-		case r.URL.Scheme == "http": // a metadata service; a proxy would reach that of another machine
-			return nil, nil
-		}
-		return http.ProxyFromEnvironment(r)
-	}}
+
+	t := &http.Transport{
+		DisableKeepAlives: true,
+		Proxy: func(r *http.Request) (*url.URL, error) {
+			switch {
+			case only.Host != "" && r.URL.Host != only.Host: // the environment or a redirect names another host
+				return nil, fmt.Errorf("%s is not the role_endpoint", r.URL.Host)
+			case r.URL.Scheme == "http": // a metadata service; a proxy would reach that of another machine
+				return nil, nil
+			}
+			return http.ProxyFromEnvironment(r)
+		},
+	}
+
 	if only.Path == "/" {
 		only.Path = ""
 	}
@@ -51,8 +58,9 @@ const (
 	roleRetry   = time.Minute      // interval after a failed request, while the old credentials are still accepted
 )
 
-// keyring supplies the current credentials to the S3 client. If it cannot get new ones, for example because the file is
-// being rewritten or the metadata service is busy, it supplies the previous ones, which may still be valid.
+// keyring supplies the current credentials to the S3 client. If it cannot get new ones, for example
+// because the file is being rewritten or the metadata service is busy, it supplies the previous
+// ones, which may still be valid.
 type keyring struct {
 	from Credentials
 
@@ -66,7 +74,12 @@ type keyring struct {
 var _ credentials.Provider = (*keyring)(nil)
 
 func (c Credentials) value() credentials.Value {
-	return credentials.Value{AccessKeyID: c.access, SecretAccessKey: c.secret, SessionToken: c.session, SignerType: credentials.SignatureV4}
+	return credentials.Value{
+		AccessKeyID:     c.access,
+		SecretAccessKey: c.secret,
+		SessionToken:    c.session,
+		SignerType:      credentials.SignatureV4,
+	}
 }
 
 // IsExpired makes the client call Retrieve before each request, unless the credentials are static.
@@ -77,6 +90,7 @@ func (k *keyring) Retrieve() (credentials.Value, error) { return k.RetrieveWithC
 func (k *keyring) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	switch {
 	case k.from.file != "":
 		var now Credentials
@@ -91,6 +105,7 @@ func (k *keyring) RetrieveWithCredContext(cc *credentials.CredContext) (credenti
 			k.keys, k.err = now, nil
 		}
 	}
+
 	if k.keys.AccessKeyID == "" {
 		return k.keys, k.err
 	}
@@ -109,7 +124,8 @@ func (k *keyring) dueLocked() bool {
 	return k.from.role.IsExpired() && (k.err == nil || since > roleRetry)
 }
 
-// refuse records that the server rejected the credentials, and returns the error of the latest refresh, if any.
+// refuse records that the server rejected the credentials, and returns the error of the latest
+// refresh, if any.
 func (k *keyring) refuse() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -23,12 +23,14 @@ type Address struct {
 
 var bucketName = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
 
-// ParseAddress parses http[s]://HOST[:PORT]/BUCKET[/PREFIX]. It rejects an address that contains credentials.
+// ParseAddress parses http[s]://HOST[:PORT]/BUCKET[/PREFIX]. It rejects an address that contains
+// credentials.
 func ParseAddress(s string) (Address, error) {
 	u, err := url.Parse(s)
 	if err != nil {
 		return Address{}, fmt.Errorf("%w: it does not parse as a URL", ErrAddress) // err would quote the address, which may contain secrets
 	}
+
 	name, prefix, _ := strings.Cut(strings.Trim(u.Path, "/"), "/")
 	a := Address{Host: u.Host, TLS: u.Scheme == "https", Bucket: name, Prefix: prefix}
 	switch {
@@ -41,10 +43,12 @@ func ParseAddress(s string) (Address, error) {
 	case !bucketName.MatchString(name):
 		return a, fmt.Errorf("%w: %q is not the name of a bucket: 3 to 63 of a-z, 0-9, dot and dash", ErrAddress, name)
 	}
+
 	return a, nil
 }
 
-// Region returns the region in an Amazon host name, such as s3.eu-central-1.amazonaws.com, or "" for any other host.
+// Region returns the region in an Amazon host name, such as s3.eu-central-1.amazonaws.com, or ""
+// for any other host.
 func (a Address) Region() string { return s3utils.GetRegionFromURL(url.URL{Host: a.Host}) }
 
 // String formats the address as ParseAddress expects it.

@@ -75,9 +75,10 @@ func (b *Bucket) object(id pack.ID) string {
 	return b.name("packs", s[2:4], s)
 }
 
-// Identity returns the ID by which the cluster recognizes the bucket. If the bucket has none, Identity creates it if
-// found is set, and otherwise returns ErrNotFound. Every node would create the same ID, so the order of concurrent or
-// delayed writes does not matter. This is needed because not all servers support conditional writes.
+// Identity returns the ID by which the cluster recognizes the bucket. If the bucket has none,
+// Identity creates it if found is set, and otherwise returns ErrNotFound. Every node would create
+// the same ID, so the order of concurrent or delayed writes does not matter. This is needed because
+// not all servers support conditional writes.
 func (b *Bucket) Identity(ctx context.Context, found bool) (ident.UUID, error) {
 	name := b.name("bucket")
 	var id ident.UUID
@@ -90,6 +91,7 @@ func (b *Bucket) Identity(ctx context.Context, found bool) (ident.UUID, error) {
 		}
 		got, err = b.get(ctx, name, 0, -1)
 	}
+
 	if err != nil {
 		return ident.UUID{}, fmt.Errorf("name of the bucket: %w", err)
 	}
@@ -99,7 +101,8 @@ func (b *Bucket) Identity(ctx context.Context, found bool) (ident.UUID, error) {
 	return ident.UUID(got), nil
 }
 
-// Rename gives the bucket a new identity. Nodes that know the old identity then treat the bucket as foreign.
+// Rename gives the bucket a new identity. Nodes that know the old identity then treat the bucket as
+// foreign.
 func (b *Bucket) Rename(ctx context.Context, id ident.UUID) error {
 	if err := b.overwrite(ctx, b.name("bucket"), id[:]); err != nil {
 		return fmt.Errorf("name the bucket: %w", err)
@@ -119,7 +122,8 @@ func (b *Bucket) Put(ctx context.Context, content []byte) (pack.ID, error) {
 	return id, b.overwrite(ctx, b.object(id), content) // safe, because the name determines the content
 }
 
-// Fetch reads n bytes of an object at off, bypassing the cache. It returns ErrNotFound if there is no such object.
+// Fetch reads n bytes of an object at off, bypassing the cache. It returns ErrNotFound if there is
+// no such object.
 func (b *Bucket) Fetch(ctx context.Context, id pack.ID, off, n uint32) ([]byte, error) {
 	return b.get(ctx, b.object(id), int64(off), int64(n))
 }
@@ -142,8 +146,8 @@ func (b *Bucket) SetCached(id pack.ID, off uint32, content []byte) {
 	b.opt.Cache.put(id, off, content)
 }
 
-// Check reads a whole object and verifies it against its ID and size. It returns ErrNotFound or ErrDamaged if the
-// object is missing or corrupt.
+// Check reads a whole object and verifies it against its ID and size. It returns ErrNotFound or
+// ErrDamaged if the object is missing or corrupt.
 func (b *Bucket) Check(ctx context.Context, id pack.ID, size uint32) error {
 	got, err := b.get(ctx, b.object(id), 0, -1)
 	if err != nil {
@@ -177,7 +181,8 @@ type ListedObject struct {
 	Age  time.Duration // by the server's clock
 }
 
-// List calls f for each store pack in the bucket, until f returns an error. It skips objects with other names.
+// List calls f for each store pack in the bucket, until f returns an error. It skips objects with
+// other names.
 func (b *Bucket) List(ctx context.Context, f func(ListedObject) error) error {
 	now, err := b.clock(ctx)
 	if err != nil {
@@ -207,10 +212,12 @@ func (b *Bucket) clock(ctx context.Context) (time.Time, error) {
 	return i.Changed, b.remove(ctx, name)
 }
 
-// Probe tests the bucket by writing, reading and deleting an object. The error names the step that failed.
+// Probe tests the bucket by writing, reading and deleting an object. The error names the step that
+// failed.
 func (b *Bucket) Probe(ctx context.Context) error {
 	b.probeMu.Lock()
 	defer b.probeMu.Unlock()
+
 	name := b.name("probe", b.opt.Node)
 	want := make([]byte, 4096)
 	if _, err := rand.Read(want); err != nil {
@@ -219,6 +226,7 @@ func (b *Bucket) Probe(ctx context.Context) error {
 	if err := b.overwrite(ctx, name, want); err != nil {
 		return fmt.Errorf("write a probe: %w", err)
 	}
+
 	got, err := b.get(ctx, name, 0, int64(len(want)))
 	if err != nil {
 		return fmt.Errorf("read a probe: %w", err)

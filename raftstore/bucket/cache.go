@@ -13,8 +13,9 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Cache is a size-limited LRU cache of object ranges, stored as files in a local directory. The files are not synced
-// and may be corrupt, so callers must verify the data. A nil *Cache stores nothing. Cache is safe for concurrent use.
+// Cache is a size-limited LRU cache of object ranges, stored as files in a local directory. The
+// files are not synced and may be corrupt, so callers must verify the data. A nil *Cache stores
+// nothing. Cache is safe for concurrent use.
 type Cache struct {
 	dir      string
 	bytesMax int64
@@ -38,17 +39,19 @@ type cachedRange struct {
 // fileCost is the overhead in bytes that is charged for each file.
 const fileCost = 4096
 
-// OpenCache opens the cache in dir, creating the directory if necessary, and adopts the existing entries. It fails if
-// dir contains other files, so that a misconfigured directory is not emptied.
+// OpenCache opens the cache in dir, creating the directory if necessary, and adopts the existing
+// entries. It fails if dir contains other files, so that a misconfigured directory is not emptied.
 func OpenCache(dir string, bytesMax int64) (*Cache, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("cache of the bucket: %w", err)
 	}
+
 	c := &Cache{dir: dir, bytesMax: bytesMax, files: map[rangeKey]*list.Element{}}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("cache of the bucket: %w", err)
 	}
+
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name(), newSuffix) {
 			if err := os.Remove(c.path(e.Name())); err != nil {
@@ -56,6 +59,7 @@ func OpenCache(dir string, bytesMax int64) (*Cache, error) {
 			}
 			continue
 		}
+
 		key, err := parseKey(e.Name())
 		if err != nil {
 			return nil, fmt.Errorf("cache of the bucket: %s: %w", dir, err)
@@ -64,6 +68,7 @@ func OpenCache(dir string, bytesMax int64) (*Cache, error) {
 			c.addLocked(key, info.Size())
 		}
 	}
+
 	return c, nil
 }
 
@@ -84,7 +89,8 @@ func parseKey(name string) (rangeKey, error) {
 
 func (c *Cache) path(name string) string { return filepath.Join(c.dir, name) }
 
-// addLocked registers a file, and evicts the least recently used files until the cache is within its limit.
+// addLocked registers a file, and evicts the least recently used files until the cache is within
+// its limit.
 func (c *Cache) addLocked(k rangeKey, n int64) {
 	if e := c.files[k]; e != nil {
 		c.forgetLocked(e)
@@ -109,6 +115,7 @@ func (c *Cache) get(id pack.ID, off, n uint32) []byte {
 	if c == nil {
 		return nil
 	}
+
 	k := rangeKey{id, off}
 	c.mu.Lock()
 	e := c.files[k]
@@ -116,14 +123,17 @@ func (c *Cache) get(id pack.ID, off, n uint32) []byte {
 		c.order.MoveToFront(e)
 	}
 	c.mu.Unlock()
+
 	if e == nil {
 		return nil
 	}
+
 	b, err := os.ReadFile(c.path(k.String()))
 	if err != nil || len(b) != int(n) {
 		c.drop(id, off)
 		return nil
 	}
+
 	return b
 }
 
@@ -132,11 +142,13 @@ func (c *Cache) put(id pack.ID, off uint32, b []byte) {
 	if c == nil || int64(len(b))+fileCost > c.bytesMax {
 		return
 	}
+
 	k := rangeKey{id, off}
 	f, err := os.CreateTemp(c.dir, "*"+newSuffix)
 	if err != nil {
 		return
 	}
+
 	_, err = f.Write(b)
 	if err = errors.Join(err, f.Close()); err == nil {
 		c.mu.Lock()
@@ -146,6 +158,7 @@ func (c *Cache) put(id pack.ID, off uint32, b []byte) {
 			return
 		}
 	}
+
 	_ = os.Remove(f.Name()) // on failure, the next start removes it
 }
 

@@ -12,7 +12,8 @@ func (b *Bucket) catalogue(id pack.ID) string {
 	return b.name("catalogues", s[2:4], s)
 }
 
-// PutCatalogue stores a second copy of an object's catalogue, from which a recovery learns which blocks a lost object had.
+// PutCatalogue stores a second copy of an object's catalogue, from which a recovery learns which
+// blocks a lost object had.
 func (b *Bucket) PutCatalogue(ctx context.Context, id pack.ID, content []byte) error {
 	return b.overwrite(ctx, b.catalogue(id), content)
 }
@@ -22,7 +23,8 @@ func (b *Bucket) Catalogue(ctx context.Context, id pack.ID) ([]byte, error) {
 	return b.get(ctx, b.catalogue(id), 0, -1)
 }
 
-// Sizes are the sizes of an object and of the copy of its catalogue. A size is 0 if that part is missing.
+// Sizes are the sizes of an object and of the copy of its catalogue. A size is 0 if that part is
+// missing.
 type Sizes struct{ Object, Catalogue uint32 }
 
 // Sizes lists all objects and the copies of their catalogues. It downloads none of them.
@@ -39,6 +41,7 @@ func (b *Bucket) Sizes(ctx context.Context) (map[pack.ID]Sizes, error) {
 		}
 		return nil
 	}
+
 	if err := b.list(ctx, b.name("packs")+"/", add); err != nil {
 		return nil, err
 	}

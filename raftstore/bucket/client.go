@@ -22,13 +22,14 @@ type Info struct {
 	Changed time.Time // by the server's clock
 }
 
-// Client makes individual calls to an S3 server, without retries. It is safe for concurrent use. Canceling the context
-// aborts a call.
+// Client makes individual calls to an S3 server, without retries. It is safe for concurrent use.
+// Canceling the context aborts a call.
 type Client interface {
-	// Put durably stores an object. If fresh is set and the object exists, Put returns ErrExists, provided that the
-	// server can detect that.
+	// Put durably stores an object. If fresh is set and the object exists, Put returns ErrExists,
+	// provided that the server can detect that.
 	Put(ctx context.Context, name string, b []byte, fresh bool) error
-	// Get returns n bytes of an object at off, or everything to its end if n < 0. A short read is ErrDamaged.
+	// Get returns n bytes of an object at off, or everything to its end if n < 0. A short read is
+	// ErrDamaged.
 	Get(ctx context.Context, name string, off, n int64) ([]byte, error)
 	// Stat describes an object.
 	Stat(ctx context.Context, name string) (Info, error)

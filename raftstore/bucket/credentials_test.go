@@ -13,6 +13,7 @@ func TestCredentialProfiles(t *testing.T) {
 	profile := func(name string) string {
 		return "[" + name + "]\r\naws_access_key_id = " + name + "\r\naws_secret_access_key = \"hush\" # note\r\n"
 	}
+
 	for _, c := range []struct{ text, env, want string }{
 		{"\ufeff" + profile("default") + profile("admin"), "", "default"},
 		{profile("default") + profile("admin") + "aws_session_token = of-admin\n", "", "default"},

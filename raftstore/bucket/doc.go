@@ -9,7 +9,8 @@
 //	CLUSTER/probe/NODE        written, read and deleted to test the bucket
 //	CLUSTER/clock/NODE        written and deleted to read the server's clock
 //
-// A store pack in the bucket is immutable. Its name is the digest of its content, which includes a random nonce so that
-// no name is ever reused. A Bucket cancels stalled calls, retries temporary failures, and reports when the server is
-// unreachable. Cache stores ranges of objects on a local disk.
+// A store pack in the bucket is immutable. Its name is the digest of its content, which includes a
+// random nonce so that no name is ever reused. A Bucket cancels stalled calls, retries temporary
+// failures, and reports when the server is unreachable. Cache stores ranges of objects on a local
+// disk.
 package bucket

@@ -14,8 +14,9 @@ const (
 	holdMark = "objects"
 )
 
-// Hold preserves the manifests and objects from before a recovery that has dropped points, so that it can be repeated. An operator
-// ends the hold by deleting its directory. As a source of manifests, a Hold has both the current and the preserved ones.
+// Hold preserves the manifests and objects from before a recovery that has dropped points, so that
+// it can be repeated. An operator ends the hold by deleting its directory. As a source of
+// manifests, a Hold has both the current and the preserved ones.
 type Hold struct{ *Bucket }
 
 // Dir returns the prefix of the names of the hold's objects.
@@ -30,6 +31,7 @@ func (h Hold) Begin(ctx context.Context, last uint32) error {
 	if err := h.overwrite(ctx, h.name(holdDir, holdMark), fmt.Appendf(nil, "%d\n", max(before, last))); err != nil {
 		return err
 	}
+
 	names, err := h.Bucket.Manifests(ctx, "")
 	for i := 0; i < len(names) && err == nil; i++ {
 		var content []byte
@@ -39,11 +41,12 @@ func (h Hold) Begin(ctx context.Context, last uint32) error {
 			err = nil
 		}
 	}
+
 	return err
 }
 
-// LastObject reports whether a hold is active, and up to which number it preserves the objects. If that number is damaged, it
-// preserves all of them.
+// LastObject reports whether a hold is active, and up to which number it preserves the objects. If
+// that number is damaged, it preserves all of them.
 func (h Hold) LastObject(ctx context.Context) (last uint32, active bool, err error) {
 	b, err := h.get(ctx, h.name(holdDir, holdMark), 0, -1)
 	if errors.Is(err, ErrNotFound) {
@@ -66,7 +69,8 @@ func (h Hold) Manifest(ctx context.Context, name string) ([]byte, error) {
 	return b, err
 }
 
-// Manifests lists the current and the preserved parts whose names start with prefix. A name may occur twice.
+// Manifests lists the current and the preserved parts whose names start with prefix. A name may
+// occur twice.
 func (h Hold) Manifests(ctx context.Context, prefix string) ([]string, error) {
 	current, err := h.Bucket.Manifests(ctx, prefix)
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 
 func (b *Bucket) keyName(id keys.ID) string { return b.name("keys", id.String()) }
 
-// PutKey durably stores a wrapped data key under its ID. If fresh is set, an existing key is left unchanged.
+// PutKey durably stores a wrapped data key under its ID. If fresh is set, an existing key is left
+// unchanged.
 func (b *Bucket) PutKey(ctx context.Context, id keys.ID, content []byte, fresh bool) error {
 	if !fresh {
 		return b.overwrite(ctx, b.keyName(id), content)

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/target/stall"
 )
 
-// withStallTimeout runs call, and cancels it if no bytes are transferred for the duration limit. The total time is not
-// limited, because it depends on the speed of the link.
+// withStallTimeout runs call, and cancels it if no bytes are transferred for the duration limit.
+// The total time is not limited, because it depends on the speed of the link.
 func withStallTimeout[T any](ctx context.Context, limit time.Duration, call func(context.Context) (T, error)) (T, error) {
 	ctx, timer := stall.WithLimit(ctx, limit)
 	defer timer.Stop()
@@ -28,11 +28,13 @@ func (t watchedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		r = r.Clone(r.Context())
 		r.Body = watchedBody{r.Body, moved}
 	}
+
 	answer, err := t.next.RoundTrip(r)
 	if err == nil {
 		moved()
 		answer.Body = watchedBody{answer.Body, moved}
 	}
+
 	return answer, err
 }
 

@@ -11,9 +11,9 @@ import (
 	"github.com/weirstor/weir/target/stall"
 )
 
-// bufferedMin is the size above which an upload can appear stalled although it is progressing: network buffers accept
-// megabytes at once, and a slow link then drains them invisibly. After each stall of such an upload, the timeout
-// doubles.
+// bufferedMin is the size above which an upload can appear stalled although it is progressing:
+// network buffers accept megabytes at once, and a slow link then drains them invisibly. After each
+// stall of such an upload, the timeout doubles.
 const bufferedMin = 64 << 10
 
 // permanent reports whether err is permanent, so that a retry is pointless.
@@ -21,8 +21,8 @@ func permanent(err error) bool {
 	return errors.Is(err, ErrNotFound) || errors.Is(err, ErrExists) || errors.Is(err, ErrRefused) || errors.Is(err, ErrDamaged)
 }
 
-// try runs call until it succeeds or fails permanently. It returns ErrUnavailable if all attempts fail. written is the number
-// of bytes that a successful call uploads.
+// try runs call until it succeeds or fails permanently. It returns ErrUnavailable if all attempts
+// fail. written is the number of bytes that a successful call uploads.
 func try[T any](ctx context.Context, b *Bucket, what string, written int, call func(context.Context) (T, error)) (T, error) {
 	again := backoff.Policy{First: b.opt.RetryMin, Max: time.Minute}
 	wait, limit := time.Duration(0), b.opt.CallTimeout
@@ -30,6 +30,7 @@ func try[T any](ctx context.Context, b *Bucket, what string, written int, call f
 		began := time.Now()
 		got, err := withStallTimeout(ctx, limit, call)
 		b.stats.call(what, time.Since(began), err)
+
 		switch {
 		case err == nil:
 			b.stats.written.Add(int64(written))
@@ -41,6 +42,7 @@ func try[T any](ctx context.Context, b *Bucket, what string, written int, call f
 		case n == b.opt.Tries:
 			return got, fmt.Errorf("%w: %d tries: %w", ErrUnavailable, n, err)
 		}
+
 		wait = again.Next(wait)
 		if ended := backoff.Sleep(ctx, wait/2+rand.N(wait/2+1)); ended != nil {
 			return got, fmt.Errorf("%w: %w: %w", ErrUnavailable, ended, err)

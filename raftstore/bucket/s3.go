@@ -49,8 +49,16 @@ func NewS3(opt S3Options) (Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &s3{opt: opt, bucket: opt.Address.Bucket, keys: &keyring{from: opt.Keys, keys: opt.Keys.value()}, transport: watchedTransport{t}}
-	// For Amazon's hosts, the client calls the host of the region that it signs for, whatever the address says.
+
+	s := &s3{
+		opt:       opt,
+		bucket:    opt.Address.Bucket,
+		keys:      &keyring{from: opt.Keys, keys: opt.Keys.value()},
+		transport: watchedTransport{t},
+	}
+
+	// For Amazon's hosts, the client calls the host of the region that it signs for, whatever the
+	// address says.
 	if err := s.signFor(cmp.Or(opt.Region, opt.Address.Region(), "us-east-1")); err != nil {
 		return nil, err
 	}
@@ -59,17 +67,22 @@ func NewS3(opt S3Options) (Client, error) {
 
 func (s *s3) signFor(region string) error {
 	c, err := minio.New(s.opt.Address.Host, &minio.Options{
-		Creds: credentials.New(s.keys), Secure: s.opt.Address.TLS, Transport: s.transport, Region: region, MaxRetries: 1,
+		Creds:      credentials.New(s.keys),
+		Secure:     s.opt.Address.TLS,
+		Transport:  s.transport,
+		Region:     region,
+		MaxRetries: 1,
 	})
 	if err != nil {
 		return fmt.Errorf("S3 client for %s: %w", s.opt.Address, err)
 	}
+
 	s.now.Store(&regional{c, region})
 	return nil
 }
 
-// inRegion runs call, and repeats it once if the server rejects it and names another region. Querying the region in
-// advance would need a permission that the account may not have.
+// inRegion runs call, and repeats it once if the server rejects it and names another region.
+// Querying the region in advance would need a permission that the account may not have.
 func (s *s3) inRegion(call func(*minio.Client) error) error {
 	c := s.now.Load()
 	err := call(c.Client)
@@ -80,6 +93,7 @@ func (s *s3) inRegion(call func(*minio.Client) error) error {
 	case s.opt.Region != "":
 		return fmt.Errorf("%w: the bucket is in region %q; correct s3.region, or leave it out: %w", ErrRefused, r.Region, err)
 	}
+
 	if err := s.signFor(r.Region); err != nil {
 		return err
 	}
@@ -91,19 +105,23 @@ func transport(opt S3Options) (*http.Transport, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	t.ResponseHeaderTimeout = 0 // withStallTimeout enforces the timeout
 	t.MaxIdleConnsPerHost = 16
 	if opt.CAFile == "" {
 		return t, nil
 	}
+
 	pem, err := textfile.Read(opt.CAFile)
 	if err != nil {
 		return nil, fmt.Errorf("certificates for the S3 server: %w", err)
 	}
+
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
 		return nil, fmt.Errorf("certificates for the S3 server: %s contains none", opt.CAFile)
 	}
+
 	t.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
 	return t, nil
 }
@@ -117,6 +135,7 @@ func (s *s3) Put(ctx context.Context, name string, b []byte, fresh bool) error {
 		}
 		opt.SetMatchETagExcept("*")
 	}
+
 	err := s.inRegion(func(c *minio.Client) error {
 		_, err := c.PutObject(ctx, s.bucket, name, bytes.NewReader(b), int64(len(b)), opt)
 		return err
@@ -135,6 +154,7 @@ func (s *s3) Get(ctx context.Context, name string, off, n int64) ([]byte, error)
 			return nil, fmt.Errorf("get %s at %d+%d: %w", name, off, n, err)
 		}
 	}
+
 	var body io.ReadCloser
 	err := s.inRegion(func(c *minio.Client) (err error) {
 		body, _, _, err = minio.Core{Client: c}.GetObject(ctx, s.bucket, name, opt)
@@ -144,10 +164,12 @@ func (s *s3) Get(ctx context.Context, name string, off, n int64) ([]byte, error)
 		return nil, s.named("get", name, err)
 	}
 	defer body.Close()
+
 	limit := int64(objectBytesMax)
 	if n >= 0 {
 		limit = n
 	}
+
 	b, err := io.ReadAll(io.LimitReader(body, limit+1))
 	if err != nil {
 		return nil, s.named("get", name, err)
@@ -158,7 +180,8 @@ func (s *s3) Get(ctx context.Context, name string, off, n int64) ([]byte, error)
 	return b, nil
 }
 
-// Stat implements Client. The reply to HEAD has no body that would show who sent a 404, so GET must confirm that the object is missing.
+// Stat implements Client. The reply to HEAD has no body that would show who sent a 404, so GET must
+// confirm that the object is missing.
 func (s *s3) Stat(ctx context.Context, name string) (Info, error) {
 	info, err := s.head(ctx, name)
 	if errors.Is(err, errForeign404) {
@@ -193,6 +216,7 @@ func (s *s3) Delete(ctx context.Context, name string) error {
 func (s *s3) List(ctx context.Context, prefix string, f func(Info) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	var ended error
 	err := s.inRegion(func(c *minio.Client) error {
 		for o := range c.ListObjects(ctx, s.bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
@@ -208,15 +232,17 @@ func (s *s3) List(ctx context.Context, prefix string, f func(Info) error) error 
 	return cmp.Or(ended, s.named("list", prefix, err), ctx.Err())
 }
 
-// errForeign404 is a 404 that nothing identifies as the S3 server's. A reverse proxy sends one while it has no route to the server. It
-// says nothing about the object, and counts as temporary.
+// errForeign404 is a 404 that nothing identifies as the S3 server's. A reverse proxy sends one
+// while it has no route to the server. It says nothing about the object, and counts as temporary.
 var errForeign404 = errors.New("the reply is 404, but not from an S3 server; check the address, and any proxy in front of the server")
 
-// named translates an error from the server into this package's errors, and adds the operation and object name.
+// named translates an error from the server into this package's errors, and adds the operation and
+// object name.
 func (s *s3) named(what, name string, err error) error {
 	if err == nil {
 		return nil
 	}
+
 	r := minio.ToErrorResponse(err)
 	kind := error(nil)
 	switch {
@@ -241,5 +267,6 @@ func (s *s3) named(what, name string, err error) error {
 	default:
 		return fmt.Errorf("%s %s: %w", what, name, err)
 	}
+
 	return fmt.Errorf("%s %s: %w: %w", what, name, kind, err)
 }

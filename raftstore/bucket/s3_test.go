@@ -46,6 +46,7 @@ func TestWhoSent404(t *testing.T) {
 				_, _ = io.WriteString(w, c.body)
 			}))
 			defer server.Close()
+
 			s, ctx := client(t, server.URL+"/packs", "secret"), t.Context()
 			_, getErr := s.Get(ctx, "a", 0, -1)
 			_, statErr := s.Stat(ctx, "a")
@@ -54,6 +55,7 @@ func TestWhoSent404(t *testing.T) {
 				errs["Put"], errs["Delete"] = s.Put(ctx, "a", []byte("x"), true), s.Delete(ctx, "a")
 				errs["List"] = s.List(ctx, "", func(bucket.Info) error { return nil })
 			}
+
 			for call, err := range errs {
 				temporary := err != nil && strings.Contains(err.Error(), "proxy") && !errors.Is(err, bucket.ErrNotFound) && !errors.Is(err, bucket.ErrRefused)
 				if c.want == nil && !temporary || c.want != nil && !errors.Is(err, c.want) {

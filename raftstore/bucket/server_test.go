@@ -25,12 +25,14 @@ func client(t *testing.T, url, secret string) bucket.Client {
 	return c
 }
 
-// TestServer runs the client against a real server: the conformance checks, wrong keys, a missing bucket, and a restart of the server.
+// TestServer runs the client against a real server: the conformance checks, wrong keys, a missing
+// bucket, and a restart of the server.
 //
 //weir:extra
 func TestServer(t *testing.T) {
 	s := buckettest.StartServer(t)
 	conformance(t, client(t, s.URL(), buckettest.SecretKey))
+
 	for what, c := range map[string]bucket.Client{
 		"a wrong secret": client(t, s.URL(), "a guess"),
 		"no such bucket": client(t, strings.Replace(s.URL(), buckettest.Name, "another", 1), buckettest.SecretKey),
@@ -39,15 +41,22 @@ func TestServer(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	b, err := bucket.New(bucket.Options{Client: client(t, s.URL(), buckettest.SecretKey), Cluster: ident.ClusterID{UUID: ident.UUID{1}},
-		Node: "n", RetryMin: time.Millisecond})
+
+	b, err := bucket.New(bucket.Options{
+		Client:   client(t, s.URL(), buckettest.SecretKey),
+		Cluster:  ident.ClusterID{UUID: ident.UUID{1}},
+		Node:     "n",
+		RetryMin: time.Millisecond,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	id, err := b.Put(t.Context(), []byte("content"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s.Stop()
 	if _, err := b.Fetch(t.Context(), id, 0, 7); !errors.Is(err, bucket.ErrUnavailable) {
 		t.Errorf("fetch from a server that is away: %v", err)
@@ -55,11 +64,13 @@ func TestServer(t *testing.T) {
 	if st := b.Stats(); st.Err == nil || st.Since.IsZero() || st.Calls["get"].Errors != 4 {
 		t.Errorf("stats while the server is away: %+v", st)
 	}
+
 	s.Start()
 	got, err := b.Fetch(t.Context(), id, 0, 7)
 	if err != nil || string(got) != "content" || b.Stats().Err != nil {
 		t.Errorf("fetch from a server that came back: %q, %v", got, err)
 	}
+
 	files := s.Objects(id.String())
 	if len(files) != 1 {
 		t.Fatalf("files %v, want the object's", files)

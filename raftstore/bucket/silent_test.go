@@ -20,6 +20,7 @@ func TestSilentServer(t *testing.T) {
 	}))
 	defer s.Close()
 	defer close(end)
+
 	b := open(t, client(t, s.URL+"/"+buckettest.Name, buckettest.SecretKey), nil)
 	for name, call := range map[string]func(context.Context) error{
 		"put":    func(ctx context.Context) error { _, err := b.Put(ctx, []byte("x")); return err },

@@ -10,8 +10,8 @@ import (
 // Calls are the kinds of calls that are counted.
 var Calls = []string{"put", "get", "stat", "delete"}
 
-// LatencyBounds are the upper bounds, in seconds, of the histogram buckets in CallStats.Latency. One more bucket counts
-// slower calls.
+// LatencyBounds are the upper bounds, in seconds, of the histogram buckets in CallStats.Latency.
+// One more bucket counts slower calls.
 var LatencyBounds = []float64{0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30}
 
 // CallStats count the calls of one kind.
@@ -45,29 +45,35 @@ type stats struct {
 func (s *stats) call(what string, took time.Duration, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.calls == nil {
 		s.calls = map[string]*CallStats{}
 	}
+
 	c := s.calls[what]
 	if c == nil {
 		c = &CallStats{Latency: make([]uint64, len(LatencyBounds)+1)}
 		s.calls[what] = c
 	}
+
 	c.Count++
 	c.Seconds += took.Seconds()
 	class := 0
 	for class < len(LatencyBounds) && took.Seconds() > LatencyBounds[class] {
 		class++
 	}
+
 	c.Latency[class]++
 	if !failed(err) {
 		s.err, s.since = nil, time.Time{}
 		return
 	}
+
 	c.Errors++
 	if s.err == nil {
 		s.since = time.Now()
 	}
+
 	s.err = err
 }
 
@@ -78,14 +84,23 @@ func failed(err error) bool {
 // Stats returns the current statistics.
 func (b *Bucket) Stats() Stats {
 	s := &b.stats
-	out := Stats{Written: s.written.Load(), Read: s.read.Load(), CacheHits: s.hits.Load(), CacheBytes: b.opt.Cache.Bytes(), Calls: map[string]CallStats{}}
+	out := Stats{
+		Written:    s.written.Load(),
+		Read:       s.read.Load(),
+		CacheHits:  s.hits.Load(),
+		CacheBytes: b.opt.Cache.Bytes(),
+		Calls:      map[string]CallStats{},
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for k, c := range s.calls {
 		one := *c
 		one.Latency = append([]uint64(nil), c.Latency...)
 		out.Calls[k] = one
 	}
+
 	out.Err, out.Since = s.err, s.since
 	return out
 }

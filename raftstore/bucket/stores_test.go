@@ -22,8 +22,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestWithoutConditionalWrites uses stores that reject or ignore conditional writes. Concurrent clients must agree on the bucket's
-// identity.
+// TestWithoutConditionalWrites uses stores that reject or ignore conditional writes. Concurrent
+// clients must agree on the bucket's identity.
 //
 //weir:extra
 func TestWithoutConditionalWrites(t *testing.T) {
@@ -46,6 +46,7 @@ func TestWithoutConditionalWrites(t *testing.T) {
 			}
 		})
 	}
+
 	one, err := open(t, buckettest.New(), nil).Identity(t.Context(), true)
 	other, oerr := open(t, buckettest.New(), nil).Identity(t.Context(), true)
 	if err != nil || one != other {
@@ -73,11 +74,13 @@ func clientWith(t *testing.T, server string, opt bucket.S3Options) bucket.Client
 	return c
 }
 
-// TestSlowLine covers an upload that progresses but takes longer than the stall timeout, and one to a server that reads nothing.
+// TestSlowLine covers an upload that progresses but takes longer than the stall timeout, and one to
+// a server that reads nothing.
 func TestSlowLine(t *testing.T) {
 	t.Parallel()
 	end := make(chan struct{})
 	defer close(end)
+
 	server := mock(t, func(_ http.ResponseWriter, r *http.Request) {
 		if r.ContentLength < 1000 {
 			<-end
@@ -88,14 +91,20 @@ func TestSlowLine(t *testing.T) {
 			_, err = io.CopyN(io.Discard, r.Body, 64<<10)
 		}
 	})
+
 	put := func(limit time.Duration, n int) error {
-		b, err := bucket.New(bucket.Options{Client: client(t, server+"/"+buckettest.Name, "secret"), Cluster: ident.ClusterID{UUID: ident.UUID{1}},
-			CallTimeout: limit, Tries: 1})
+		b, err := bucket.New(bucket.Options{
+			Client:      client(t, server+"/"+buckettest.Name, "secret"),
+			Cluster:     ident.ClusterID{UUID: ident.UUID{1}},
+			CallTimeout: limit,
+			Tries:       1,
+		})
 		if err == nil {
 			_, err = b.Put(t.Context(), bytes.Repeat([]byte{1}, n))
 		}
 		return err
 	}
+
 	if err := put(5*time.Second, 40<<20); err != nil { // exceeds the loopback buffers and takes at least 6 s
 		t.Errorf("on a slow line: %v", err)
 	}
@@ -111,6 +120,7 @@ func TestRegion(t *testing.T) {
 			buckettest.Refuse(w, r, http.StatusBadRequest, "AuthorizationHeaderMalformed")
 		}
 	})
+
 	for region, want := range map[string]error{"": nil, "eu-west-1": nil, "us-west-2": bucket.ErrRefused} {
 		c := clientWith(t, server, bucket.S3Options{Keys: bucket.NewCredentials("a", "b", ""), Region: region})
 		if err := c.Put(t.Context(), "x", []byte("x"), false); !errors.Is(err, want) || err != nil && !strings.Contains(err.Error(), "eu-west-1") {
@@ -119,7 +129,8 @@ func TestRegion(t *testing.T) {
 	}
 }
 
-// takesOnly returns a function that puts to a bucket that accepts only the access key "KEY" followed by number.
+// takesOnly returns a function that puts to a bucket that accepts only the access key "KEY"
+// followed by number.
 func takesOnly(t *testing.T, number *atomic.Int32, a bucket.Account) (put func() error) {
 	t.Helper()
 	account, err := a.Credentials()
@@ -168,7 +179,8 @@ func withoutAWS(t *testing.T) {
 	}
 }
 
-// roleService serves the key for number in the manner of EC2's metadata service (version 2), ECS and STS.
+// roleService serves the key for number in the manner of EC2's metadata service (version 2), ECS
+// and STS.
 func roleService(t *testing.T, number *atomic.Int32) string {
 	return mock(t, func(w http.ResponseWriter, r *http.Request) {
 		until := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
@@ -196,6 +208,7 @@ func TestRole(t *testing.T) {
 	if err := os.WriteFile(token, []byte("pass"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	var number atomic.Int32
 	service := roleService(t, &number)
 	for name, env := range map[string]map[string]string{
@@ -215,6 +228,7 @@ func TestRole(t *testing.T) {
 			testenv.Eventually(t, "the new keys are used", put)
 		})
 	}
+
 	t.Run("nobody else is asked", func(t *testing.T) {
 		other := mock(t, func(http.ResponseWriter, *http.Request) {
 			t.Error("a server was asked for keys that the settings do not name")

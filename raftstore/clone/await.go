@@ -1,10 +1,11 @@
 package clone
 
-// AwaitedBase is a Base that may be temporarily unreachable. Hosts should wait for it instead of getting an error.
+// AwaitedBase is a Base that may be temporarily unreachable. Hosts should wait for it instead of
+// getting an error.
 type AwaitedBase interface {
 	Base
-	// AwaitAt is like ReadAt, but waits until the base is reachable. It polls closing, and returns target.ErrClosed if
-	// that returns true.
+	// AwaitAt is like ReadAt, but waits until the base is reachable. It polls closing, and returns
+	// target.ErrClosed if that returns true.
 	AwaitAt(p []byte, off int64, closing func() bool) error
 }
 

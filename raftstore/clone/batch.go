@@ -18,9 +18,11 @@ func (d *Device) WriteBatch(ops []target.WriteOp) {
 			durable = durable || op.FUA
 		}
 	}
+
 	if stored == 0 || !durable {
 		return
 	}
+
 	if err := d.Flush(); err != nil {
 		for i := range ops {
 			if ops[i].Err == nil {
@@ -30,7 +32,8 @@ func (d *Device) WriteBatch(ops []target.WriteOp) {
 	}
 }
 
-// store runs do, which modifies [off, off+n). The change survives a process crash, but is not flushed.
+// store runs do, which modifies [off, off+n). The change survives a process crash, but is not
+// flushed.
 func (d *Device) store(off, n int64, do func(*overlay) error) error {
 	leave, err := d.enter(off, n, true)
 	if err != nil {

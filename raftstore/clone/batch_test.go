@@ -17,6 +17,7 @@ func TestBatchWithFUASurvivesPowerLoss(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		data := bytes.Repeat([]byte{0xfa}, BlockBytes)
 		ops := []target.WriteOp{{Data: data}, {Data: data, Off: BlockBytes}, {Data: data, Off: 2 * BlockBytes}}
 		forced := &ops[seed%3]
@@ -24,9 +25,11 @@ func TestBatchWithFUASurvivesPowerLoss(t *testing.T) {
 		c.Devices()[0].WriteBatch(ops)
 		after := hostSet(t, fs.AfterPowerLoss(), base, true)
 		_ = s.Close() // its disk has lost power
+
 		if got := contentOf(t, after.Find("c").Devices()[0]); forced.Err != nil || !bytes.HasPrefix(got[forced.Off:], data) {
 			t.Errorf("seed %d: the write at %d is lost; its error was %v", seed, forced.Off, forced.Err)
 		}
+
 		mustClose(t, after)
 	}
 }

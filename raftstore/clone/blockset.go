@@ -12,8 +12,8 @@ import (
 // longRun is the minimum number of blocks that are stored as a single run: 1 MiB.
 const longRun = 256
 
-// blockSet is a set of blocks. A long run takes constant space, and scattered blocks take at most two bytes each. The
-// zero value is empty. Concurrent reads are safe.
+// blockSet is a set of blocks. A long run takes constant space, and scattered blocks take at most
+// two bytes each. The zero value is empty. Concurrent reads are safe.
 type blockSet struct {
 	long   btree.Map[uint64, uint64] // maps the end of each long run to its first block; runs are not adjacent
 	inLong uint64                    // number of blocks in long
@@ -22,7 +22,8 @@ type blockSet struct {
 
 func (s *blockSet) count() uint64 { return s.inLong + s.short.GetCardinality() }
 
-// longFrom returns the first long run that ends at or after b. If there is none, both results are math.MaxUint64.
+// longFrom returns the first long run that ends at or after b. If there is none, both results are
+// math.MaxUint64.
 func (s *blockSet) longFrom(b uint64) (first, end uint64) {
 	first, end = math.MaxUint64, math.MaxUint64
 	s.long.Ascend(b, func(e, f uint64) bool {
@@ -39,29 +40,34 @@ func (s *blockSet) add(first, count uint64) {
 		s.short.AddRange(first, end)
 		return
 	}
+
 	s.short.RemoveRange(first, end)
 	for ; f <= end; f, e = s.longFrom(first) {
 		s.long.Delete(e)
 		s.inLong -= e - f
 		first, end = min(first, f), max(end, e)
 	}
+
 	s.long.Set(end, first)
 	s.inLong += end - first
 }
 
-// run reports whether block first is in the set. The same is true of the n blocks starting at first, where 1 <= n <=
-// limit.
+// run reports whether block first is in the set. The same is true of the n blocks starting at
+// first, where 1 <= n <= limit.
 func (s *blockSet) run(first, limit uint64) (in bool, n uint64) {
 	f, e := s.longFrom(first + 1)
 	if f <= first {
 		return true, min(e-first, limit)
 	}
+
 	for n < limit && s.short.Contains(first+n) {
 		n++
 	}
+
 	if n > 0 || limit == 1 {
 		return n > 0, max(n, 1)
 	}
+
 	it := s.short.Iterator()
 	if it.AdvanceIfNeeded(first); it.HasNext() {
 		f = min(f, it.PeekNext())
@@ -81,6 +87,7 @@ func (s *blockSet) each(f func(first, count uint64)) {
 		}
 		run.Count += count
 	}
+
 	short := s.short.Iterator()
 	upTo := func(end, first uint64) bool {
 		for short.HasNext() && short.PeekNext() < first {
@@ -89,6 +96,7 @@ func (s *blockSet) each(f func(first, count uint64)) {
 		put(first, end-first)
 		return true
 	}
+
 	s.long.Scan(upTo)
 	upTo(math.MaxUint64, math.MaxUint64)
 }

@@ -14,7 +14,8 @@ func blocksOf(blocks ...uint64) *blockSet {
 	return s
 }
 
-// TestBlockSet compares a set of short and long runs with a flag per block, near zero and where block numbers exceed 32 bits.
+// TestBlockSet compares a set of short and long runs with a flag per block, near zero and where
+// block numbers exceed 32 bits.
 func TestBlockSet(t *testing.T) {
 	const blocks = 12 * longRun
 	for seed := range uint64(40) {
@@ -25,9 +26,11 @@ func TestBlockSet(t *testing.T) {
 			first := rng.Uint64N(blocks)
 			n := 1 + rng.Uint64N(min(blocks-first, []uint64{1, 40, 2 * longRun}[rng.IntN(3)]))
 			s.add(base+first, n)
+
 			for i := range n {
 				want[first+i] = true
 			}
+
 			var got [blocks]bool
 			count, end := uint64(0), uint64(0)
 			s.each(func(first, n uint64) {
@@ -39,9 +42,11 @@ func TestBlockSet(t *testing.T) {
 					got[first-base+i] = true
 				}
 			})
+
 			if got != want || count != s.count() {
 				t.Fatalf("seed %d: other blocks; %d of them, counted %d", seed, count, s.count())
 			}
+
 			for b := uint64(0); b < blocks; {
 				limit := 1 + rng.Uint64N(blocks-b)
 				in, n := s.run(base+b, limit)

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// Clone is a clone of one recovery point. It is safe for concurrent use, and is immutable except for the content of its
-// devices.
+// Clone is a clone of one recovery point. It is safe for concurrent use, and is immutable except
+// for the content of its devices.
 type Clone struct {
 	spec    *Spec
 	devices []*Device // parallel to Spec.Volumes; nil if err is set
@@ -28,7 +28,8 @@ func (c *Clone) Err() error { return c.err }
 // Devices returns the clone's volumes, or nil if Err is not nil.
 func (c *Clone) Devices() []*Device { return c.devices }
 
-// Device returns the volume that has the given name at the point, or nil if the clone does not serve it.
+// Device returns the volume that has the given name at the point, or nil if the clone does not
+// serve it.
 func (c *Clone) Device(volume string) *Device {
 	for _, d := range c.devices {
 		if d.spec.Name == volume {
@@ -57,8 +58,8 @@ func (c *Clone) Filled() bool {
 	return len(c.devices) > 0
 }
 
-// Unwritten reports whether it is certain that no host has written to the clone. After a crash, that is not known for the regions
-// that were being changed.
+// Unwritten reports whether it is certain that no host has written to the clone. After a crash,
+// that is not known for the regions that were being changed.
 func (c *Clone) Unwritten() bool {
 	for _, d := range c.devices {
 		if d.over != nil && d.over.check.anyHostWrote() {
@@ -112,7 +113,8 @@ func (f files) sums(v *Volume) string {
 	return f.dir + "/" + f.id.String() + "." + v.ID.String() + sumsSuffix
 }
 
-// create creates the overlay of a volume. Its directory entries become durable when the caller syncs the directory.
+// create creates the overlay of a volume. Its directory entries become durable when the caller
+// syncs the directory.
 func (f files) create(v *Volume, base Base) (*overlay, error) {
 	data, err := f.createContent(v)
 	if err != nil {
@@ -129,22 +131,25 @@ func (f files) header(v *Volume) header {
 	return header{clone: f.id, volume: v.ID, size: v.Size}
 }
 
-// createContent creates or opens the data file of a volume: a new or empty file of the volume's size, or a device that
-// is large enough.
+// createContent creates or opens the data file of a volume: a new or empty file of the volume's
+// size, or a device that is large enough.
 func (f files) createContent(v *Volume) (vfs.File, error) {
 	name := f.content(v)
 	data, err := f.fs.Create(name)
 	if v.Place == "" {
 		return f.sized(data, v.Size, err)
 	}
+
 	if err == nil {
 		if err := errors.Join(data.Close(), f.fs.SyncDir(filepath.Dir(name))); err != nil { // callers sync only the clones' directory
 			return nil, fmt.Errorf("content of a clone: %w", err)
 		}
 	}
+
 	if data, err = f.openContent(v); err != nil {
 		return nil, err
 	}
+
 	size, err := data.Size()
 	switch {
 	case err == nil && size == 0:
@@ -156,20 +161,22 @@ func (f files) createContent(v *Volume) (vfs.File, error) {
 	case err == nil && size < v.Size:
 		err = fmt.Errorf("%w: %s has %d bytes, the volume %d", ErrSpec, name, size, v.Size)
 	}
+
 	if err != nil {
 		return nil, errors.Join(err, data.Close())
 	}
 	return data, nil
 }
 
-// openContent opens the data file of a volume. A Place is opened exclusively, because it may have become a gateway's
-// volume, a standby disk or a guest's disk while the clone was not being served.
+// openContent opens the data file of a volume. A Place is opened exclusively, because it may have
+// become a gateway's volume, a standby disk or a guest's disk while the clone was not being served.
 func (f files) openContent(v *Volume) (data vfs.File, err error) {
 	if v.Place == "" {
 		data, err = f.fs.Open(f.content(v))
 	} else {
 		data, err = f.fs.Claim(v.Place)
 	}
+
 	if errors.Is(err, vfs.ErrLocked) {
 		err = fmt.Errorf("%w: its path is in use by another program: %w", ErrSpec, err)
 	}

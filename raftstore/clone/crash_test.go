@@ -45,12 +45,14 @@ func TestPowerLoss(t *testing.T) {
 				}
 				return nil
 			})
+
 			base := newMemory(seed, size)
 			m := newModel(base.b)
 			made, err := m.run(fs, base, rand.New(rand.NewPCG(seed, 1)), 60)
 			if made {
 				reopenTwice(t, seed, k, fs.AfterPowerLoss(), base, m)
 			}
+
 			if err == nil {
 				t.Logf("seed %d: %d operations", seed, k-1)
 				break
@@ -69,33 +71,40 @@ func reopenTwice(t *testing.T, seed uint64, k int, fs *vfstest.Mem, base *memory
 		}
 		return nil
 	})
+
 	if _, err := reopen(fs, base); err != nil && !errors.Is(err, vfstest.ErrPowerLost) {
 		t.Fatalf("seed %d, crash at %d: %v", seed, k, err)
 	}
+
 	o, err := reopen(fs.AfterPowerLoss(), base)
 	if err != nil {
 		t.Fatalf("seed %d, crash at %d: %v", seed, k, err)
 	}
+
 	got := content(t, o)
 	if err := m.afterLoss(got); err != nil {
 		t.Fatalf("seed %d, crash at %d: %v", seed, k, err)
 	}
+
 	checkExtents(t, o, got)
 	if err := o.write([]byte("again"), 3); err != nil || !bytes.Equal(content(t, o)[3:8], []byte("again")) {
 		t.Fatalf("seed %d, crash at %d: write after recovery: %v", seed, k, err)
 	}
 }
 
-// TestModel runs random operations and restarts on a clone, and compares its whole content with a model.
+// TestModel runs random operations and restarts on a clone, and compares its whole content with a
+// model.
 func TestModel(t *testing.T) {
 	for seed := range uint64(3) {
 		fs, rng := vfstest.NewMem(seed), rand.New(rand.NewPCG(seed, 2))
 		base := newMemory(seed, size)
 		m := newModel(base.b)
+
 		o, err := makeOverlay(fs, base)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for i := range 300 {
 			if err := m.step(o, rng); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
@@ -103,6 +112,7 @@ func TestModel(t *testing.T) {
 			if !bytes.Equal(content(t, o), m.now) {
 				t.Fatalf("seed %d, step %d: content differs", seed, i)
 			}
+
 			checkExtents(t, o, m.now)
 			if i%50 == 49 {
 				fs = fs.AfterKill()
@@ -124,6 +134,7 @@ func TestFailedSync(t *testing.T) {
 	if err := o.write(make([]byte, 8192), 0); err != nil {
 		t.Fatal(err)
 	}
+
 	bad := errors.New("disk is gone")
 	fs.SetHook(func(op vfstest.Op) error {
 		if op.Name == "sync" {
@@ -131,31 +142,40 @@ func TestFailedSync(t *testing.T) {
 		}
 		return nil
 	})
+
 	if err := o.flush(); !errors.Is(err, bad) {
 		t.Fatalf("flush: %v", err)
 	}
+
 	fs.SetHook(nil)
-	for name, err := range map[string]error{"flush": o.flush(), "write": o.write([]byte{1}, 0), "zero": o.zero(0, 4096, false)} {
+
+	for name, err := range map[string]error{
+		"flush": o.flush(),
+		"write": o.write([]byte{1}, 0),
+		"zero":  o.zero(0, 4096, false),
+	} {
 		if !errors.Is(err, bad) {
 			t.Errorf("%s after a failed sync: %v", name, err)
 		}
 	}
 }
 
-// TestFullDiskBehindRename fails the directory sync with ENOSPC just after a new map has replaced the old one. No write may then be
-// acknowledged that only the old map would record.
+// TestFullDiskBehindRename fails the directory sync with ENOSPC just after a new map has replaced
+// the old one. No write may then be acknowledged that only the old map would record.
 func TestFullDiskBehindRename(t *testing.T) {
 	fs, base := vfstest.NewMem(1), newMemory(1, size)
 	o, err := makeOverlay(fs, base)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	fs.SetHook(func(op vfstest.Op) error {
 		if op.Name == "syncdir" {
 			return syscall.ENOSPC
 		}
 		return nil
 	})
+
 	want := bytes.Repeat([]byte{7}, BlockBytes)
 	acknowledged := 0
 	for i := range 24 {
@@ -167,13 +187,16 @@ func TestFullDiskBehindRename(t *testing.T) {
 		}
 		acknowledged++
 	}
+
 	if !errors.Is(err, target.ErrIO) || acknowledged == 0 {
 		t.Fatalf("after %d flushes: %v", acknowledged, err)
 	}
+
 	fs.SetHook(nil)
 	if err := o.flush(); err == nil {
 		t.Error("a flush after that is acknowledged")
 	}
+
 	for _, after := range []*vfstest.Mem{fs.AfterKill(), fs.AfterPowerLoss()} {
 		again, err := reopen(after, base)
 		if err != nil {

@@ -27,6 +27,7 @@ type writtenClone struct {
 func newWrittenClone(t *testing.T) *writtenClone {
 	w := &writtenClone{t: t, dir: filepath.Join(t.TempDir(), "clones"), pins: newPins(), base: newMemory(1, size)}
 	w.want = bytes.Clone(w.base.b)
+
 	for session, n := range []int{size / 4, size / 2} {
 		s := w.open()
 		if session == 0 {
@@ -34,15 +35,18 @@ func newWrittenClone(t *testing.T) *writtenClone {
 				t.Fatal(err)
 			}
 		}
+
 		copy(w.want, bytes.Repeat([]byte{byte(0x11 * (session + 1))}, n))
 		if err := s.Find("a").Device("v").WriteAt(w.want[:n], 0, true); err != nil {
 			t.Fatal(err)
 		}
+
 		mustClose(t, s)
 		if session == 0 {
 			w.older = w.files()
 		}
 	}
+
 	return w
 }
 
@@ -76,10 +80,12 @@ func (w *writtenClone) change(suffix string, f func(b, older []byte) []byte) {
 		}
 		return
 	}
+
 	w.t.Fatalf("no file ends in %s", suffix)
 }
 
-// unreadable returns the number of blocks that fail, and checks that all others are right, also where they count as holes.
+// unreadable returns the number of blocks that fail, and checks that all others are right, also
+// where they count as holes.
 func (w *writtenClone) unreadable(d *Device) (n int) {
 	w.t.Helper()
 	for off := int64(0); off < size; off += BlockBytes {
@@ -94,6 +100,7 @@ func (w *writtenClone) unreadable(d *Device) (n int) {
 			w.t.Fatalf("data at %d counts as a hole", off)
 		}
 	}
+
 	return n
 }
 
@@ -115,8 +122,8 @@ var damages = map[string]func(b, older []byte) []byte{
 	"older":    func(_, older []byte) []byte { return older },
 }
 
-// TestDamageSweep damages each file of a clone in each way. Only damage to the data or to a checksum may cost anything,
-// and the clone must then report it.
+// TestDamageSweep damages each file of a clone in each way. Only damage to the data or to a
+// checksum may cost anything, and the clone must then report it.
 func TestDamageSweep(t *testing.T) {
 	for name := range newWrittenClone(t).files() {
 		suffix := filepath.Ext(name)
@@ -126,10 +133,12 @@ func TestDamageSweep(t *testing.T) {
 				w.change(suffix, damage)
 				s := w.open()
 				defer mustClose(t, s)
+
 				c := s.Find("a")
 				if err := s.Scrub(t.Context(), 0); err != nil || c == nil || w.pins.count() != 1 {
 					t.Fatalf("clone %v with %d pins; scrub: %v", c, w.pins.count(), err)
 				}
+
 				reported := c.Fault() != nil
 				lost := c.Err() != nil || w.unreadable(c.Device("v")) > 0
 				want := suffix == dataSuffix || suffix == sumsSuffix && (how == "flip" || how == "zero page")
@@ -141,21 +150,25 @@ func TestDamageSweep(t *testing.T) {
 	}
 }
 
-// The backup of a map lacks the writes of a session that has crashed, so it must not replace the map.
+// The backup of a map lacks the writes of a session that has crashed, so it must not replace the
+// map.
 func TestOutdatedMapBackupIsNotUsed(t *testing.T) {
 	w := newWrittenClone(t)
 	s := w.open()
 	if err := s.Find("a").Device("v").WriteAt(make([]byte, BlockBytes), size/2/BlockBytes*BlockBytes+BlockBytes, true); err != nil {
 		t.Fatal(err)
 	}
+
 	crashed := w.files()
 	mustClose(t, s)
 	for name, b := range crashed {
 		w.change(filepath.Ext(name), func(_, _ []byte) []byte { return b })
 	}
+
 	w.change(mapSuffix, damages["flip"])
 	s = w.open()
 	defer mustClose(t, s)
+
 	if err := s.Find("a").Err(); !errors.Is(err, ErrDamaged) {
 		t.Errorf("%v, want ErrDamaged", err)
 	}
@@ -166,6 +179,7 @@ func TestOverwriteRepairsDamagedBlock(t *testing.T) {
 	w.change(dataSuffix, damages["flip"])
 	s := w.open()
 	defer mustClose(t, s)
+
 	c, d := s.Find("a"), s.Find("a").Device("v")
 	if n := w.unreadable(d); n != 1 || !errors.Is(c.Fault(), ErrDamaged) {
 		t.Fatalf("%d unreadable blocks, want 1; fault: %v", n, c.Fault())
@@ -188,6 +202,7 @@ func TestDataOutlivesBothDescriptions(t *testing.T) {
 	w.change(copySuffix, damages["delete"])
 	s := w.open()
 	defer mustClose(t, s)
+
 	if list := s.List(); len(list) != 1 || !errors.Is(list[0].Fault(), ErrDamaged) || len(w.files()) != len(before)-2 {
 		t.Fatalf("%d clones and %d files; want one damaged clone and %d files", len(list), len(w.files()), len(before)-2)
 	}
@@ -201,12 +216,14 @@ func TestMapOfVersion1(t *testing.T) {
 	w := newWrittenClone(t)
 	w.change(sumsSuffix, damages["delete"])
 	w.change(copySuffix, damages["delete"])
+
 	w.change(mapSuffix, func(b, _ []byte) []byte {
 		b[7] = 1
 		clear(b[68:76])
 		binary.LittleEndian.PutUint32(b[76:], crc32c.Sum(b[:76]))
 		return b
 	})
+
 	for want := range 2 {
 		s := w.open()
 		if n := w.unreadable(s.Find("a").Device("v")); n != want {
@@ -225,14 +242,17 @@ func TestIdleRegionIsCheckedAfterCrash(t *testing.T) {
 	if err := errors.Join(d.WriteAt(w.want[:BlockBytes], 0, true), d.over.checkpoint(false), d.over.checkpoint(false)); err != nil {
 		t.Fatal(err)
 	}
+
 	crashed := w.files()
 	mustClose(t, s)
 	for name, b := range crashed {
 		w.change(filepath.Ext(name), func(_, _ []byte) []byte { return b })
 	}
+
 	w.change(dataSuffix, damages["flip"])
 	s = w.open()
 	defer mustClose(t, s)
+
 	if n := w.unreadable(s.Find("a").Device("v")); n != 1 {
 		t.Errorf("%d unreadable blocks, want 1", n)
 	}

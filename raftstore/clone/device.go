@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Device is one volume of a clone, as served by an NBD or iSCSI frontend. It is safe for concurrent use.
+// Device is one volume of a clone, as served by an NBD or iSCSI frontend. It is safe for concurrent
+// use.
 type Device struct {
 	name  string // VOLUME@CLONE
 	clone ident.UUID
@@ -47,17 +48,20 @@ func (d *Device) enter(off, n int64, change bool) (leave func(), err error) {
 	if err := target.CheckRange(off, n, d.spec.Size); err != nil {
 		return nil, fmt.Errorf("%s: %w", d.name, err)
 	}
+
 	if d.over == nil {
 		if change {
 			return nil, errkind.Invalid.Errorf("%w: %s", target.ErrReadOnly, d.name)
 		}
 		return func() {}, nil
 	}
+
 	d.over.closeMu.RLock()
 	if d.over.closed {
 		d.over.closeMu.RUnlock()
 		return nil, fmt.Errorf("%w: %s", target.ErrClosed, d.name)
 	}
+
 	return d.over.closeMu.RUnlock, nil
 }
 
@@ -133,7 +137,8 @@ func (d *Device) Extents(off, n int64) ([]target.Extent, error) {
 	return d.over.extents(off, n)
 }
 
-// OwnBytes returns how many bytes of the volume have been written or filled since the clone was created.
+// OwnBytes returns how many bytes of the volume have been written or filled since the clone was
+// created.
 func (d *Device) OwnBytes() int64 {
 	if d.over == nil {
 		return 0
@@ -146,24 +151,30 @@ func (d *Device) close() error {
 	if d.over == nil {
 		return nil
 	}
+
 	o := d.over
 	o.closing.Store(true)
 	o.closeMu.Lock()
 	defer o.closeMu.Unlock()
+
 	if o.closed {
 		return nil
 	}
+
 	err := o.flush()
 	if err == nil {
 		err = o.checkpoint(true)
 	}
+
 	if err == nil {
 		o.writeBackup()
 		_ = o.lost.save() // the older list has all lost blocks too
 	}
+
 	if blocks, _ := o.check.damage(); blocks > 0 && err == nil {
 		err = o.recordScrub(0) // the list of damaged blocks is not stored, so the next start must find them again
 	}
+
 	o.closed = true
 	return errors.Join(err, o.maps.close(), o.check.sums.f.Close(), o.data.Close())
 }

@@ -22,11 +22,12 @@ func (o *overlay) extents(off, n int64) ([]target.Extent, error) {
 		}
 		off = stop
 	}
+
 	return out, nil
 }
 
-// part returns the extents of a range whose blocks all have class c. They come from the base for absent blocks, and
-// otherwise from the data file's allocation and the checksums.
+// part returns the extents of a range whose blocks all have class c. They come from the base for
+// absent blocks, and otherwise from the data file's allocation and the checksums.
 func (o *overlay) part(c class, off, end int64) ([]target.Extent, error) {
 	if c == absent {
 		list, err := o.base.Extents(off, end-off)
@@ -35,17 +36,29 @@ func (o *overlay) part(c class, off, end int64) ([]target.Extent, error) {
 		}
 		return list, nil
 	}
+
 	block, err := o.nextContent(uint64(off/BlockBytes), blockCount(end))
 	if err != nil {
 		return nil, fmt.Errorf("%w: extents at %d: %w", target.ErrIO, off, err)
 	}
+
 	if next := min(int64(block)*BlockBytes, end); next > off {
-		return []target.Extent{{Off: off, Len: next - off, Kind: target.Hole}, {Off: next, Len: end - next, Kind: target.Data}}, nil
+		return []target.Extent{{
+			Off:  off,
+			Len:  next - off,
+			Kind: target.Hole,
+		}, {
+			Off:  next,
+			Len:  end - next,
+			Kind: target.Data,
+		}}, nil
 	}
+
 	return []target.Extent{{Off: off, Len: end - off, Kind: target.Data}}, nil
 }
 
-// appendExtent appends e unless it is empty, merging it with the last extent if that is of the same kind.
+// appendExtent appends e unless it is empty, merging it with the last extent if that is of the same
+// kind.
 func appendExtent(list []target.Extent, e target.Extent) []target.Extent {
 	if e.Len == 0 {
 		return list

@@ -8,8 +8,9 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// TestPowerLossAfterErrorAndRestart fails each operation of a history in turn and ends the process. The next process continues with the
-// clone, and then power is lost. All flushed writes of both survive, and no block has data that was never written.
+// TestPowerLossAfterErrorAndRestart fails each operation of a history in turn and ends the process.
+// The next process continues with the clone, and then power is lost. All flushed writes of both
+// survive, and no block has data that was never written.
 //
 //weir:race-soak-only
 func TestPowerLossAfterErrorAndRestart(t *testing.T) {
@@ -24,6 +25,7 @@ func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 				fired = true
 				return syscall.EIO
 			})
+
 			base := newMemory(seed, size)
 			m := newModel(base.b)
 			made, err := m.run(fs, base, rand.New(rand.NewPCG(seed, 1)), 60)
@@ -31,6 +33,7 @@ func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 				t.Logf("seed %d: %d operations, %v", seed, k-1, err)
 				break
 			}
+
 			if made {
 				afterError(t, seed, k, fs.AfterKill(), base, m)
 			}
@@ -45,10 +48,12 @@ func afterError(t *testing.T, seed uint64, k int, fs *vfstest.Mem, base *memory,
 	if err != nil {
 		t.Fatalf("seed %d, error at %d, started again: %v", seed, k, err)
 	}
+
 	got := content(t, o)
 	if err := m.afterLoss(got); err != nil {
 		t.Fatalf("seed %d, error at %d, started again: %v", seed, k, err)
 	}
+
 	m = newModel(got) // an opened clone's content is durable
 	rng := rand.New(rand.NewPCG(seed, uint64(k)))
 	for range rng.IntN(12) {
@@ -56,6 +61,7 @@ func afterError(t *testing.T, seed uint64, k int, fs *vfstest.Mem, base *memory,
 			t.Fatalf("seed %d, error at %d, started again: %v", seed, k, err)
 		}
 	}
+
 	if o, err = reopen(fs.AfterPowerLoss(), base); err != nil {
 		t.Fatalf("seed %d, error at %d, started again, power lost: %v", seed, k, err)
 	}

@@ -15,22 +15,26 @@ const (
 	fillFlush = 256 << 20 // content copied between flushes, so that an interrupted fill loses little progress
 )
 
-// Fill copies all blocks that the overlay lacks from the point, while the volume stays in use. It never overwrites data
-// written to the clone. On success the whole volume is on stable storage in its data file or device, which is then a
-// plain disk, and the point is no longer read. After cancellation or a crash, another Fill resumes where this one
-// stopped. If done is not nil, it is called with the number of bytes in the overlay and the volume's size.
+// Fill copies all blocks that the overlay lacks from the point, while the volume stays in use. It
+// never overwrites data written to the clone. On success the whole volume is on stable storage in
+// its data file or device, which is then a plain disk, and the point is no longer read. After
+// cancellation or a crash, another Fill resumes where this one stopped. If done is not nil, it is
+// called with the number of bytes in the overlay and the volume's size.
 //
-// A damaged block of the point is stored as poison (see Lost), and each later Fill tries it again. Fill stops with
-// target.ErrNoSpace at the file system's reserve, which stays free for the writes of hosts.
+// A damaged block of the point is stored as poison (see Lost), and each later Fill tries it again.
+// Fill stops with target.ErrNoSpace at the file system's reserve, which stays free for the writes
+// of hosts.
 func (d *Device) Fill(ctx context.Context, done func(bytes, size int64)) error {
 	leave, err := d.enter(0, 0, true)
 	if err != nil {
 		return err
 	}
+
 	leave()
 	if err := d.refillLost(ctx); err != nil {
 		return err
 	}
+
 	f := filler{d: d, o: d.over, done: done}
 	for off, n := int64(0), int64(fillRange); off < d.spec.Size; {
 		if err := f.fill(ctx, off, min(off+n, d.spec.Size)); err != nil {
@@ -40,6 +44,7 @@ func (d *Device) Fill(ctx context.Context, done func(bytes, size int64)) error {
 			n, f.busy = fillRange, false
 		}
 	}
+
 	return d.Flush()
 }
 
@@ -68,6 +73,7 @@ func (f *filler) fill(ctx context.Context, off, end int64) error {
 		off = stop
 		f.report()
 	}
+
 	return nil
 }
 
@@ -83,28 +89,33 @@ func (f *filler) absent(ctx context.Context, off, end int64) error {
 	if err != nil {
 		return err
 	}
+
 	for _, e := range list {
 		for at := e.Off; at < e.Off+e.Len; {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
+
 			n, data := f.next(at, e)
 			if data {
 				if err := f.d.space().Check("its next step", n); err != nil {
 					return err
 				}
 			}
+
 			if err := f.step(at, n, data); err != nil {
 				return err
 			}
+
 			at += n
 		}
 	}
+
 	return nil
 }
 
-// next returns the length of the next step within e, starting at offset at, and whether the step must read the base. A
-// block that e covers only partly must be read.
+// next returns the length of the next step within e, starting at offset at, and whether the step
+// must read the base. A block that e covers only partly must be read.
 func (f *filler) next(at int64, e target.Extent) (n int64, data bool) {
 	n = e.Off + e.Len - at
 	switch {
@@ -116,40 +127,46 @@ func (f *filler) next(at int64, e target.Extent) (n int64, data bool) {
 	return f.o.zeroable(at, n-n%BlockBytes), false
 }
 
-// step copies whole blocks. If an extent of the base covers only part of a block, the whole block is copied with its
-// first part.
+// step copies whole blocks. If an extent of the base covers only part of a block, the whole block
+// is copied with its first part.
 func (f *filler) step(off, n int64, data bool) error {
 	leave, err := f.d.enter(off, n, true)
 	if err != nil {
 		return err
 	}
 	defer leave()
+
 	first := uint64(off / BlockBytes)
 	count := blockCount(off+n) - first
 	if data || n <= zeroStep { // a longer step is a hole in both base and data file, and is free to redo
 		f.bytes += n
 	}
+
 	f.busy = f.busy || data
 	if !data {
 		err = f.o.fillZero(first, count)
 	} else {
 		err = f.o.fillData(first, count)
 	}
+
 	if err != nil || f.bytes < fillFlush {
 		return err
 	}
+
 	f.bytes = 0
 	f.report()
 	return f.o.flush()
 }
 
-// fillData copies those of the given blocks that are still absent. It reads the base before taking any lock.
+// fillData copies those of the given blocks that are still absent. It reads the base before taking
+// any lock.
 func (o *overlay) fillData(first, count uint64) error {
 	off := int64(first) * BlockBytes
 	p := make([]byte, min(int64(count)*BlockBytes, o.size-off))
 	if err := o.salvage(p, off); err != nil {
 		return err
 	}
+
 	return o.eachAbsent(first, count, func(b, n uint64) error {
 		at := int64(b-first) * BlockBytes
 		part := p[at:min(at+int64(n)*BlockBytes, int64(len(p)))]
@@ -164,15 +181,19 @@ func (o *overlay) fillZero(first, count uint64) error {
 	return o.eachAbsent(first, count, func(b, n uint64) error { return o.zeroRun(absent, b, n, false) })
 }
 
-// eachAbsent calls f with each run of absent blocks, while holding the locks that exclude other writers.
+// eachAbsent calls f with each run of absent blocks, while holding the locks that exclude other
+// writers.
 func (o *overlay) eachAbsent(first, count uint64, f func(b, n uint64) error) error {
 	last := first + count - 1
 	defer o.stripes.lock(first, last)()
+
 	o.gate.RLock()
 	defer o.gate.RUnlock()
+
 	if err := o.beginChange(first, last); err != nil {
 		return err
 	}
+
 	for b := first; b <= last; {
 		c, n := o.classify(b, last)
 		if c == absent {
@@ -182,5 +203,6 @@ func (o *overlay) eachAbsent(first, count uint64, f func(b, n uint64) error) err
 		}
 		b += n
 	}
+
 	return nil
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// flawedBase fails the reads that touch its first block or its last one, which is short, for as long as err is set.
+// flawedBase fails the reads that touch its first block or its last one, which is short, for as
+// long as err is set.
 type flawedBase struct {
 	*memory
 	err error
@@ -51,6 +52,7 @@ func TestFillContinuesPastLostBlocks(t *testing.T) {
 	if err := d.Fill(t.Context(), nil); err == nil || len(d.Lost()) > 0 {
 		t.Fatalf("with an unreachable point: %v; lost: %v", err, d.Lost())
 	}
+
 	base.err = &target.MediumError{Len: size, Err: ErrDamaged}
 	if err := s.Fill(t.Context(), "c", nil); err != nil {
 		t.Fatal(err)
@@ -59,12 +61,14 @@ func TestFillContinuesPastLostBlocks(t *testing.T) {
 	s, d = openFilling(t, Options{FS: fs.AfterPowerLoss()}, base)
 	want := bytes.Clone(base.b)
 	copy(want[512:], "written by the host")
+
 	if err := d.WriteAt(want[512:1024], 512, true); err != nil {
 		t.Fatal(err)
 	}
 	if lost := (ranges.Set{{Len: BlockBytes}, {Off: lastBlock, Len: size - lastBlock}}); !d.Filled() || !slices.Equal(d.Lost(), lost) || !s.Needs(d.clone) {
 		t.Fatalf("filled: %t; lost: %v; pinned: %t", d.Filled(), d.Lost(), s.Needs(d.clone))
 	}
+
 	for off, p := int64(0), make([]byte, 512); off < size; off += 512 {
 		err, lost := d.ReadAt(p, off), off != 512 && (off < BlockBytes || off >= lastBlock)
 		if isMediumError(err) != lost || !lost && !bytes.HasPrefix(want[off:], p) {
@@ -84,10 +88,12 @@ func TestFillStopsAtTheReserve(t *testing.T) {
 	if err := s.Fill(t.Context(), "c", nil); !errors.Is(err, target.ErrNoSpace) {
 		t.Fatal(err)
 	}
+
 	want := bytes.Clone(base.b)
 	copy(want, "a host may use the reserve")
 	err := d.WriteAt(want[:512], 0, true)
 	space.Free += size
+
 	if err := errors.Join(err, s.Fill(t.Context(), "c", nil)); err != nil || !d.Filled() || !bytes.Equal(contentOf(t, d), want) {
 		t.Errorf("with free space: %v", err)
 	}
@@ -101,6 +107,7 @@ func TestUnwritten(t *testing.T) {
 	if err := errors.Join(s.Fill(t.Context(), "c", nil), s.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	s, d := openFilling(t, Options{FS: fs}, base)
 	if !s.Find("c").Unwritten() {
 		t.Error("the fill counts as a write")

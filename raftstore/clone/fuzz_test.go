@@ -40,6 +40,7 @@ func FuzzMap(f *testing.F) {
 func FuzzRecords(f *testing.F) {
 	f.Add(byte(recordRuns), uint64(3), []byte{0, 4, 2, 1}, byte(recordZero), uint64(9), []byte{1, 0, 0, 0, 0, 0, 0, 0})
 	f.Add(byte(recordData), uint64(1), []byte{1, 2, 3, 4}, byte(recordCommit), uint64(80), []byte{})
+
 	f.Fuzz(func(t *testing.T, k1 byte, f1 uint64, b1 []byte, k2 byte, f2 uint64, b2 []byte) {
 		h := header{clone: cloneID, volume: volumeID, incarnation: ident.UUID{3}, size: size}
 		b := appendCheckpoint(h.encode(), h.seed(), new(blockSet))
@@ -62,6 +63,7 @@ func FuzzSpec(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(b)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if s, err := decodeSpec(b); err == nil && s.valid() != nil || err != nil && !errors.Is(err, ErrDamaged) {
@@ -89,6 +91,7 @@ func TestMapDamage(t *testing.T) {
 			t.Errorf("damage at %d: %v", i, err)
 		}
 	}
+
 	for cut := range b {
 		h, err := decodeHeader(b[:cut])
 		if err == nil {
@@ -106,6 +109,7 @@ func TestSpecification(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, value := range map[string]int{
 		"recordRuns": recordRuns, "recordData": recordData, "recordZero": recordZero, "recordCommit": recordCommit,
 		"recordDurable": recordDurable, "headerBytes": headerBytes, "recordBytes": recordBytes, "recordAlign": recordAlign,
@@ -117,6 +121,7 @@ func TestSpecification(t *testing.T) {
 			t.Errorf("docs/formats/clone.md lacks %q", row)
 		}
 	}
+
 	if mapMagic != "WEIRCLM" || sumsMagic != "WEIRCLS\x01" {
 		t.Errorf("magic is %q", mapMagic)
 	}

@@ -24,13 +24,15 @@ var errChecksum = errors.New("the clone's data does not match its checksum")
 
 // integrity is the state of an overlay's checksums.
 //
-// A block and its checksum cannot be written atomically. Like the write-intent bitmap of a RAID, the map therefore marks a
-// region as dirty before it is changed, and a checkpoint clears the marks of idle regions. After a crash, the checksums of
-// the dirty regions are computed from the data again.
+// A block and its checksum cannot be written atomically. Like the write-intent bitmap of a RAID,
+// the map therefore marks a region as dirty before it is changed, and a checkpoint clears the marks
+// of idle regions. After a crash, the checksums of the dirty regions are computed from the data
+// again.
 type integrity struct {
 	sums *sumFile
 
-	// The checksums of the stale regions are not valid from block staleFrom on, until recompute gets there.
+	// The checksums of the stale regions are not valid from block staleFrom on, until recompute
+	// gets there.
 	stale     *blockSet // never changes
 	staleFrom atomic.Uint64
 
@@ -101,21 +103,26 @@ func (o *overlay) beginChange(first, last uint64) error {
 	if err := o.latched(); err != nil {
 		return err
 	}
+
 	k, region := o.check, first/regionBlocks
 	count := last/regionBlocks - region + 1
 	if k.touch(region, count) {
 		return nil
 	}
+
 	k.marking.Lock()
 	defer k.marking.Unlock()
+
 	if k.touch(region, count) {
 		return nil
 	}
 	if err := o.maps.markDirty(region, count); err != nil {
 		return o.mapError(first, err)
 	}
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	k.dirty.add(region, count)
 	k.recent.add(region, count)
 	return nil
@@ -153,19 +160,22 @@ func (o *overlay) readPresent(p []byte, off int64) error {
 	if n := min(int64(count)*BlockBytes, o.size-start); start != off || n != int64(len(p)) {
 		whole = make([]byte, n)
 	}
+
 	bad, err := o.readBlocks(first, whole)
 	if err == nil && len(bad) > 0 { // a write may have been in progress
 		unlock := o.stripes.lock(first, first+count-1)
 		err = o.readLocked(first, whole)
 		unlock()
 	}
+
 	if err == nil && len(whole) != len(p) {
 		copy(p, whole[off-start:])
 	}
 	return err
 }
 
-// readLocked fills p with verified whole blocks, starting at block b. The caller holds their stripes.
+// readLocked fills p with verified whole blocks, starting at block b. The caller holds their
+// stripes.
 func (o *overlay) readLocked(b uint64, p []byte) error {
 	bad, err := o.readBlocks(b, p)
 	if err != nil || len(bad) == 0 {
@@ -179,7 +189,8 @@ func (o *overlay) readLocked(b uint64, p []byte) error {
 	return &target.MediumError{Off: off, Len: int64(n), Err: errChecksum}
 }
 
-// readBlocks fills p with whole blocks, starting at block b, and returns those that fail their check.
+// readBlocks fills p with whole blocks, starting at block b, and returns those that fail their
+// check.
 func (o *overlay) readBlocks(b uint64, p []byte) (bad []uint64, err error) {
 	staleFrom := o.check.staleFrom.Load()
 	if _, err := o.data.ReadAt(p, int64(b)*BlockBytes); err != nil {
@@ -215,8 +226,8 @@ func (o *overlay) nextContent(b, end uint64) (uint64, error) {
 // checkStep is the number of blocks that recompute and scrub read at a time.
 const checkStep = stripeBlocks
 
-// runAt reports whether block b is present, and how many blocks before end are the same. It counts at most checkStep present
-// blocks.
+// runAt reports whether block b is present, and how many blocks before end are the same. It counts
+// at most checkStep present blocks.
 func (o *overlay) runAt(b, end uint64) (present bool, n uint64) {
 	c, n := o.classify(b, min(b+checkStep, end)-1)
 	if c != absent {
@@ -228,8 +239,9 @@ func (o *overlay) runAt(b, end uint64) (present bool, n uint64) {
 	return false, n
 }
 
-// resum computes the checksums of the blocks [b, end) from the data file, but stops after one hole or run. It
-// returns the next block, and the number of bytes read. The caller excludes changes of the blocks.
+// resum computes the checksums of the blocks [b, end) from the data file, but stops after one hole
+// or run. It returns the next block, and the number of bytes read. The caller excludes changes of
+// the blocks.
 func (o *overlay) resum(b, end uint64) (next uint64, read int64, err error) {
 	if next, err = o.nextData(b, end); err != nil {
 		return 0, 0, err
@@ -237,10 +249,12 @@ func (o *overlay) resum(b, end uint64) (next uint64, read int64, err error) {
 	if next > b {
 		return next, 0, o.check.sums.zero(b, next-b)
 	}
+
 	present, n := o.runAt(b, end)
 	if !present {
 		return b + n, 0, nil
 	}
+
 	off := int64(b) * BlockBytes
 	p := make([]byte, min(int64(n)*BlockBytes, o.size-off))
 	if _, err := o.data.ReadAt(p, off); err != nil {
@@ -249,15 +263,16 @@ func (o *overlay) resum(b, end uint64) (next uint64, read int64, err error) {
 	return b + n, int64(len(p)), o.check.sums.put(b, p)
 }
 
-// resumAfterFailure makes the checksums of n blocks match whatever a failed change has left, as far as that is possible.
+// resumAfterFailure makes the checksums of n blocks match whatever a failed change has left, as far
+// as that is possible.
 func (o *overlay) resumAfterFailure(b, n uint64) {
 	for end, err := b+n, error(nil); b < end && err == nil; {
 		b, _, err = o.resum(b, end)
 	}
 }
 
-// recompute takes one step in computing the stale checksums. It returns the number of bytes read, and whether steps remain.
-// Calls must not overlap.
+// recompute takes one step in computing the stale checksums. It returns the number of bytes read,
+// and whether steps remain. Calls must not overlap.
 func (o *overlay) recompute() (read int64, more bool, err error) {
 	k, blocks := o.check, blockCount(o.size)
 	b := k.staleFrom.Load()
@@ -265,6 +280,7 @@ func (o *overlay) recompute() (read int64, more bool, err error) {
 		k.staleFrom.Store(allRecomputed)
 		return 0, false, nil
 	}
+
 	stale, regions := k.stale.run(b/regionBlocks, regionCount(blocks)-b/regionBlocks)
 	end := min((b/regionBlocks+regions)*regionBlocks, blocks)
 	if stale {
@@ -275,21 +291,24 @@ func (o *overlay) recompute() (read int64, more bool, err error) {
 			return 0, true, fmt.Errorf("computing the checksum of block %d: %w", b, err)
 		}
 	}
+
 	k.staleFrom.Store(end)
 	return read, true, nil
 }
 
-// scrub checks one hole or run, starting at block b. It returns the next block, and the number of bytes read. Damage is
-// recorded, not returned.
+// scrub checks one hole or run, starting at block b. It returns the next block, and the number of
+// bytes read. Damage is recorded, not returned.
 func (o *overlay) scrub(b uint64) (next uint64, read int64, err error) {
 	blocks := blockCount(o.size)
 	if next, err = o.nextContent(b, blocks); err != nil || next > b {
 		return next, 0, err
 	}
+
 	present, n := o.runAt(b, blocks)
 	if !present {
 		return b + n, 0, nil
 	}
+
 	off := int64(b) * BlockBytes
 	p := make([]byte, min(int64(n)*BlockBytes, o.size-off))
 	if err := o.readPresent(p, off); err != nil && !errors.Is(err, errChecksum) { // a bad sector; find the blocks that it affects
@@ -299,6 +318,7 @@ func (o *overlay) scrub(b uint64) (next uint64, read int64, err error) {
 			}
 		}
 	}
+
 	return b + n, int64(len(p)), nil
 }
 
@@ -308,7 +328,8 @@ func (k *integrity) markDamaged(blocks ...uint64) {
 	k.damaged.AddMany(blocks)
 }
 
-// damage returns the number of blocks that are known to be damaged, and the byte offset of the first.
+// damage returns the number of blocks that are known to be damaged, and the byte offset of the
+// first.
 func (k *integrity) damage() (blocks uint64, first int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -318,8 +339,8 @@ func (k *integrity) damage() (blocks uint64, first int64) {
 	return k.damaged.GetCardinality(), int64(k.damaged.Minimum()) * BlockBytes
 }
 
-// checkpoint clears the dirty marks of the regions that were not changed since the previous checkpoint. With final, no change
-// may follow, and it clears the others too.
+// checkpoint clears the dirty marks of the regions that were not changed since the previous
+// checkpoint. With final, no change may follow, and it clears the others too.
 func (o *overlay) checkpoint(final bool) error {
 	k := o.check
 	k.mu.Lock()
@@ -328,11 +349,14 @@ func (o *overlay) checkpoint(final bool) error {
 		k.recent = new(blockSet)
 	}
 	k.mu.Unlock()
+
 	if clean {
 		return nil
 	}
+
 	o.flushMu.Lock()
 	defer o.flushMu.Unlock()
+
 	if err := o.commit(); err != nil { // so that rewrite has little to sync while it blocks changes
 		return err
 	}

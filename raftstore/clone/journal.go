@@ -67,10 +67,12 @@ func decodeHeader(b []byte) (*header, error) {
 	if n := binary.LittleEndian.Uint32(b[8:]); n != BlockBytes {
 		return nil, fmt.Errorf("%w: map has blocks of %d bytes, this build reads %d", ErrDamaged, n, BlockBytes)
 	}
+
 	h := &header{size: int64(binary.LittleEndian.Uint64(b[60:])), generation: binary.LittleEndian.Uint64(b[68:])}
 	copy(h.clone[:], b[12:])
 	copy(h.volume.UUID[:], b[28:])
 	copy(h.incarnation[:], b[44:])
+
 	if h.size < 0 || h.size > sizeMax {
 		return nil, fmt.Errorf("%w: map of a volume of %d bytes", ErrDamaged, h.size)
 	}
@@ -84,7 +86,8 @@ type record struct {
 	body  []byte
 }
 
-// appendRecord appends the encoding of r, for storage at offset at of a file with the given checksum seed.
+// appendRecord appends the encoding of r, for storage at offset at of a file with the given
+// checksum seed.
 func appendRecord(b []byte, seed uint32, at int64, r record) []byte {
 	start := len(b)
 	b = append(b, 0, 0, 0, 0, r.kind, 0, 0, 0)
@@ -105,21 +108,28 @@ func recordSum(b []byte, seed uint32, at int64) uint32 {
 	return crc32c.Update(crc32c.Update(seed, where[:]), b)
 }
 
-// parseRecord parses the record at the start of b and returns its length. ok is false if there is no valid record.
+// parseRecord parses the record at the start of b and returns its length. ok is false if there is
+// no valid record.
 func parseRecord(b []byte, seed uint32, at int64) (r record, n int, ok bool) {
 	if len(b) < recordBytes {
 		return r, 0, false
 	}
+
 	body := int(binary.LittleEndian.Uint32(b[16:]))
 	n = recordBytes + (body+recordAlign-1)/recordAlign*recordAlign
 	if body > bodyBytesMax || n > len(b) || recordSum(b[4:n], seed, at) != binary.LittleEndian.Uint32(b) {
 		return r, 0, false
 	}
-	return record{kind: b[4], first: binary.LittleEndian.Uint64(b[8:]), body: b[recordBytes : recordBytes+body]}, n, true
+
+	return record{
+		kind:  b[4],
+		first: binary.LittleEndian.Uint64(b[8:]),
+		body:  b[recordBytes : recordBytes+body],
+	}, n, true
 }
 
-// dataRecord returns a record with the checksums of the blocks in p, starting at block first. The last block may be
-// short.
+// dataRecord returns a record with the checksums of the blocks in p, starting at block first. The
+// last block may be short.
 func dataRecord(first uint64, p []byte) record {
 	body := make([]byte, 0, 4*((len(p)+BlockBytes-1)/BlockBytes))
 	for len(p) > 0 {
@@ -141,8 +151,8 @@ func dirtyRecord(first, count uint64) record {
 // runsBytes is the approximate maximum size of the body of a recordRuns record.
 const runsBytes = 256 << 10
 
-// appendCheckpoint appends records that list all blocks of set and mark them as durable. b must be the file's content
-// so far.
+// appendCheckpoint appends records that list all blocks of set and mark them as durable. b must be
+// the file's content so far.
 func appendCheckpoint(b []byte, seed uint32, set *blockSet) []byte {
 	encodeRuns(set, func(first uint64, body []byte) {
 		b = appendRecord(b, seed, int64(len(b)), record{kind: recordRuns, first: first, body: body})
@@ -151,8 +161,9 @@ func appendCheckpoint(b []byte, seed uint32, set *blockSet) []byte {
 	return appendRecord(b, seed, int64(len(b)), record{kind: recordDurable, first: uint64(len(b))})
 }
 
-// appendWritten appends at least one record that lists the blocks which a host may have changed. They are durable records for the
-// offset 0, because earlier releases ignore the body of those, and would refuse a new kind.
+// appendWritten appends at least one record that lists the blocks which a host may have changed.
+// They are durable records for the offset 0, because earlier releases ignore the body of those, and
+// would refuse a new kind.
 func appendWritten(b []byte, seed uint32, set *blockSet) []byte {
 	put := func(first uint64, runs []byte) {
 		b = appendRecord(b, seed, int64(len(b)), record{kind: recordDurable, body: append(binary.LittleEndian.AppendUint64(nil, first), runs...)})
@@ -172,6 +183,7 @@ func encodeRuns(set *blockSet, emit func(first uint64, body []byte)) {
 			body = nil
 		}
 	}
+
 	set.each(func(at, count uint64) {
 		if len(body) >= runsBytes {
 			put()
@@ -182,5 +194,6 @@ func encodeRuns(set *blockSet, emit func(first uint64, body []byte)) {
 		body = binary.AppendUvarint(binary.AppendUvarint(body, at-last), count)
 		last = at + count
 	})
+
 	put()
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// killable is a file system whose process dies at a given operation. An interrupted write completes up to some page, because the kernel
-// checks for a fatal signal between pages.
+// killable is a file system whose process dies at a given operation. An interrupted write completes
+// up to some page, because the kernel checks for a fatal signal between pages.
 type killable struct {
 	*vfstest.Mem
 	left int // operations until death
@@ -84,7 +84,8 @@ func (f *killableFile) Datasync() error {
 	return f.File.Datasync()
 }
 
-// TestKill kills the process at each operation of a history, and again during recovery. All acknowledged writes survive.
+// TestKill kills the process at each operation of a history, and again during recovery. All
+// acknowledged writes survive.
 //
 //weir:race-soak-only
 func TestKill(t *testing.T) {

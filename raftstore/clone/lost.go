@@ -14,10 +14,12 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// lostList holds the byte ranges that a fill has stored as poison, because the point had no good copy of them. Reads fail because of
-// the poison itself. The list only names the ranges, and lets a later fill try them again. It is safe for concurrent use.
+// lostList holds the byte ranges that a fill has stored as poison, because the point had no good
+// copy of them. Reads fail because of the poison itself. The list only names the ranges, and lets a
+// later fill try them again. It is safe for concurrent use.
 //
-// Its file has the format of a map. It is written before the poison is, and at a clean shutdown, so after a crash it may list too much.
+// Its file has the format of a map. It is written before the poison is, and at a clean shutdown, so
+// after a crash it may list too much.
 type lostList struct {
 	fs   vfs.FS
 	name string
@@ -31,6 +33,7 @@ type lostList struct {
 func (f files) openLostList(v *Volume) *lostList {
 	l := &lostList{fs: f.fs, name: f.maps(v) + lostSuffix, head: f.header(v)}
 	l.head.generation = 1
+
 	_, r, err := readMap(f.fs, l.name)
 	if err == nil {
 		l.used.Store(true)
@@ -41,6 +44,7 @@ func (f files) openLostList(v *Volume) *lostList {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		f.log.Warn("the list of a clone's lost blocks is damaged; reads of those blocks still fail", "file", l.name, "err", err)
 	}
+
 	return l
 }
 
@@ -97,7 +101,8 @@ func (l *lostList) save() error {
 	return writeFile(l.fs, l.name, encodeMap(l.head, mapState{present: blocks, dirty: new(blockSet)}))
 }
 
-// Lost returns the byte ranges for which a fill has found no good copy, and that have not been overwritten since.
+// Lost returns the byte ranges for which a fill has found no good copy, and that have not been
+// overwritten since.
 func (d *Device) Lost() ranges.Set {
 	if d.over == nil {
 		return nil
@@ -105,14 +110,16 @@ func (d *Device) Lost() ranges.Set {
 	return d.over.lost.list()
 }
 
-// needsPoint reports whether the clone lacks blocks that its point has, or may have again after a repair.
+// needsPoint reports whether the clone lacks blocks that its point has, or may have again after a
+// repair.
 func (c *Clone) needsPoint() bool {
 	return !c.Filled() || slices.ContainsFunc(c.devices, func(d *Device) bool { return len(d.Lost()) > 0 })
 }
 
 func isMediumError(err error) bool { return errors.As(err, new(*target.MediumError)) }
 
-// salvage reads whole blocks of the base, with poison in place of those that are damaged. Any other failure is an error.
+// salvage reads whole blocks of the base, with poison in place of those that are damaged. Any other
+// failure is an error.
 func (o *overlay) salvage(p []byte, off int64) error {
 	switch err := o.base.ReadAt(p, off); {
 	case err == nil:
@@ -123,6 +130,7 @@ func (o *overlay) salvage(p []byte, off int64) error {
 		poison.Fill(o.lost.head.volume, p)
 		return nil
 	}
+
 	half := int64(blockCount(int64(len(p)))/2) * BlockBytes
 	if err := o.salvage(p[:half], off); err != nil {
 		return err
@@ -130,7 +138,8 @@ func (o *overlay) salvage(p []byte, off int64) error {
 	return o.salvage(p[half:], off+half)
 }
 
-// refillLost reads the lost blocks from the point again, because a good copy may have become reachable.
+// refillLost reads the lost blocks from the point again, because a good copy may have become
+// reachable.
 func (d *Device) refillLost(ctx context.Context) error {
 	for _, r := range d.Lost() {
 		for off := r.Off; off < r.Off+r.Len; off += BlockBytes {
@@ -145,7 +154,8 @@ func (d *Device) refillLost(ctx context.Context) error {
 	return nil
 }
 
-// refill replaces the poison sectors of block b with the base's content. Sectors that a host has written stay.
+// refill replaces the poison sectors of block b with the base's content. Sectors that a host has
+// written stay.
 func (o *overlay) refill(b uint64) error {
 	off, size := o.blockRange(b)
 	original, p := make([]byte, size), make([]byte, size)
@@ -153,18 +163,22 @@ func (o *overlay) refill(b uint64) error {
 		return err
 	}
 	defer o.stripes.lock(b, b)()
+
 	o.gate.RLock()
 	defer o.gate.RUnlock()
+
 	c, _ := o.classify(b, b)
 	if c == absent || o.readLocked(b, p) != nil { // the fill copies an absent block, and Fault reports a damaged one
 		return nil
 	}
+
 	for at := 0; at < size; at += poison.SectorBytes {
 		sector := p[at:][:poison.SectorBytes]
 		if _, n := poison.Find(o.lost.head.volume, sector); n > 0 {
 			copy(sector, original[at:])
 		}
 	}
+
 	if err := o.beginChange(b, b); err != nil {
 		return err
 	}

@@ -16,11 +16,13 @@ const (
 	recomputeRate = 32 << 20 // bytes per second; the hosts' I/O has priority
 )
 
-// Fault returns why the clone is not served, has lost blocks or accepts no writes, or nil if it is healthy.
+// Fault returns why the clone is not served, has lost blocks or accepts no writes, or nil if it is
+// healthy.
 func (c *Clone) Fault() error {
 	if c.err != nil {
 		return c.err
 	}
+
 	for _, d := range c.devices {
 		if d.over == nil {
 			continue
@@ -32,11 +34,12 @@ func (c *Clone) Fault() error {
 			return fmt.Errorf("volume %s: %w", d.spec.Name, err)
 		}
 	}
+
 	return nil
 }
 
-// Scrub checks all data that the clones hold, reading at most bytesPerSecond, or without limit if that is 0. Clone.Fault reports
-// the damage that it finds.
+// Scrub checks all data that the clones hold, reading at most bytesPerSecond, or without limit if
+// that is 0. Clone.Fault reports the damage that it finds.
 func (s *Set) Scrub(ctx context.Context, bytesPerSecond int64) error {
 	var errs []error
 	for _, d := range s.writableDevices() {
@@ -70,7 +73,8 @@ func (s *Set) maintain(ctx context.Context, what string, do func(*Device) error)
 	}
 }
 
-// checkpointLoop clears the dirty marks of idle regions, so that their checksums count after a crash.
+// checkpointLoop clears the dirty marks of idle regions, so that their checksums count after a
+// crash.
 func (s *Set) checkpointLoop(ctx context.Context) {
 	if backoff.Sleep(ctx, maintainEvery) != nil {
 		return
@@ -91,14 +95,17 @@ func (s *Set) scrubLoop(ctx context.Context) {
 				return err
 			}
 		}
+
 		now, last := s.opt.Now(), d.over.check.sums.scrubbed()
 		if s.opt.ScrubEvery <= 0 || now.Sub(last).Abs() < s.opt.ScrubEvery {
 			return nil
 		}
+
 		var bytes int64
 		for _, other := range s.writableDevices() {
 			bytes += other.over.presentBytes()
 		}
+
 		return d.scrub(ctx, d.over.check.sums.position(), ratelimit.ScrubRate(bytes, s.opt.ScrubEvery), now)
 	})
 }
@@ -117,7 +124,8 @@ func (d *Device) scrub(ctx context.Context, b uint64, bytesPerSecond int64, now 
 	})
 }
 
-// recordScrub stores the time of the last scrub. The time 0 makes the next scheduled scrub due at once.
+// recordScrub stores the time of the last scrub. The time 0 makes the next scheduled scrub due at
+// once.
 func (o *overlay) recordScrub(at int64) error {
 	o.check.sums.setPosition(0)
 	if err := o.check.sums.update(func(h *sumsHeader) { h.scrubbed = at }); err != nil {
@@ -126,7 +134,8 @@ func (o *overlay) recordScrub(at int64) error {
 	return nil
 }
 
-// paced repeats step until it reports that no more steps remain, and limits the rate of the bytes that it reads.
+// paced repeats step until it reports that no more steps remain, and limits the rate of the bytes
+// that it reads.
 func (d *Device) paced(ctx context.Context, bytesPerSecond int64, step func(*overlay) (read int64, more bool, err error)) error {
 	limiter := ratelimit.New(bytesPerSecond)
 	for more := true; more; {
@@ -142,5 +151,6 @@ func (d *Device) paced(ctx context.Context, bytesPerSecond int64, step func(*ove
 			return err
 		}
 	}
+
 	return nil
 }

@@ -6,10 +6,12 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// Without its map, none of a clone's blocks can be served. A clean shutdown therefore leaves a backup of each map. The backup
-// describes the clone until the next start, which writes a higher generation to the checksum file before it accepts a write.
+// Without its map, none of a clone's blocks can be served. A clean shutdown therefore leaves a
+// backup of each map. The backup describes the clone until the next start, which writes a higher
+// generation to the checksum file before it accepts a write.
 
-// writeBackup stores the final state of a closed overlay. A failure costs only redundancy, because an older backup is not used.
+// writeBackup stores the final state of a closed overlay. A failure costs only redundancy, because
+// an older backup is not used.
 func (o *overlay) writeBackup() {
 	m := o.maps
 	if f, err := replace(m.fs, backupOf(m.name), encodeMap(m.head, mapState{o.present, o.check.dirty, o.check.written})); err == nil {
@@ -19,16 +21,19 @@ func (o *overlay) writeBackup() {
 
 func backupOf(mapName string) string { return mapName + backupSuffix }
 
-// readMapOrBackup reads the map of a volume, or its backup if the map is damaged or older and the backup is current.
+// readMapOrBackup reads the map of a volume, or its backup if the map is damaged or older and the
+// backup is current.
 func (f files) readMapOrBackup(v *Volume) (*header, *replayed, error) {
 	h, r, err := readMap(f.fs, f.maps(v))
 	if err != nil && !durable.MeansDamage(err) {
 		return nil, nil, err
 	}
+
 	current, known := f.sumsGeneration(v)
 	if !known || err == nil && h.generation >= current {
 		return h, r, err
 	}
+
 	saved, savedRecords, savedErr := readMap(f.fs, backupOf(f.maps(v)))
 	if savedErr != nil || saved.generation != current {
 		return h, r, err
@@ -36,11 +41,13 @@ func (f files) readMapOrBackup(v *Volume) (*header, *replayed, error) {
 	if err == nil {
 		err = errors.New("it is an older version")
 	}
+
 	f.log.Warn("the map of a clone is damaged, and is restored from its backup", "file", f.maps(v), "err", err)
 	return saved, savedRecords, nil
 }
 
-// sumsGeneration returns the generation in the header of a volume's checksum file, if that is valid.
+// sumsGeneration returns the generation in the header of a volume's checksum file, if that is
+// valid.
 func (f files) sumsGeneration(v *Volume) (generation uint64, known bool) {
 	file, err := f.fs.Open(f.sums(v))
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// The map is compacted when it exceeds longBytes plus longFactor times its size after the last compaction.
+// The map is compacted when it exceeds longBytes plus longFactor times its size after the last
+// compaction.
 const (
 	longBytes    = 4 << 20
 	longFactor   = 4
@@ -55,12 +56,14 @@ func createMap(fsys vfs.FS, name string, head header, state mapState) (*mapFile,
 	return m, nil
 }
 
-// readMap reads a map from the disk, bypassing the page cache, and returns its header and replayed records.
+// readMap reads a map from the disk, bypassing the page cache, and returns its header and replayed
+// records.
 func readMap(fsys vfs.FS, name string) (*header, *replayed, error) {
 	f, err := fsys.Open(name)
 	if err != nil {
 		return nil, nil, fmt.Errorf("map of a clone: %w", err)
 	}
+
 	var b []byte
 	if err = durable.RereadFile(f); err == nil {
 		b, err = readAll(f)
@@ -68,10 +71,12 @@ func readMap(fsys vfs.FS, name string) (*header, *replayed, error) {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return nil, nil, fmt.Errorf("map of a clone %s: %w", name, err)
 	}
+
 	h, err := decodeHeader(b)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", name, err)
 	}
+
 	r, err := replay(b, h)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", name, err)
@@ -87,6 +92,7 @@ func readAll(f vfs.File) ([]byte, error) {
 	if size > mapBytesMax {
 		return nil, fmt.Errorf("%w: map of %d bytes, at most %d are read", ErrDamaged, size, int64(mapBytesMax))
 	}
+
 	b := make([]byte, size)
 	if n, err := f.ReadAt(b, 0); err != nil && !(errors.Is(err, io.EOF) && n == len(b)) {
 		return nil, err
@@ -117,25 +123,30 @@ func (m *mapFile) appendLocked(r record) error {
 	return nil
 }
 
-// commit durably records that the changes in all records before cut are complete. Calls must not overlap.
+// commit durably records that the changes in all records before cut are complete. Calls must not
+// overlap.
 func (m *mapFile) commit(cut int64) error {
 	m.mu.Lock()
 	if cut == m.committed {
 		m.mu.Unlock()
 		return nil
 	}
+
 	at, f := m.at, m.f
 	err := m.appendLocked(record{kind: recordCommit, first: uint64(cut)})
 	end := m.at
 	m.mu.Unlock()
+
 	if err != nil {
 		return err
 	}
 	if err := m.sync(f); err != nil {
 		return err
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	alone := at == cut && m.at == end // no other record since cut
 	if err := m.appendLocked(record{kind: recordDurable, first: uint64(end)}); err != nil {
 		return err
@@ -146,7 +157,8 @@ func (m *mapFile) commit(cut int64) error {
 	return nil
 }
 
-// markDirty durably records that the checksums of some regions may become out of date. It must not overlap with rewrite.
+// markDirty durably records that the checksums of some regions may become out of date. It must not
+// overlap with rewrite.
 func (m *mapFile) markDirty(first, count uint64) error {
 	m.mu.Lock()
 	f, err := m.f, m.appendLocked(dirtyRecord(first, count))
@@ -183,6 +195,7 @@ func (m *mapFile) long() bool {
 func (m *mapFile) rewrite(state mapState) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	head := m.head
 	head.incarnation, head.generation = ident.NewUUID(), head.generation+1
 	b := encodeMap(head, state)
@@ -193,6 +206,7 @@ func (m *mapFile) rewrite(state mapState) error {
 	if m.f != nil {
 		err = m.f.Close()
 	}
+
 	m.f, m.head = f, head
 	m.at, m.committed, m.short = int64(len(b)), int64(len(b)), int64(len(b))
 	return err

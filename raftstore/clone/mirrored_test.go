@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// The primary of a gateway pair loses power at each operation of a history. The clone on the secondary has every flushed write.
+// The primary of a gateway pair loses power at each operation of a history. The clone on the
+// secondary has every flushed write.
 //
 //weir:race-soak-only
 func TestTakeoverAtEveryOperation(t *testing.T) {
@@ -17,9 +18,11 @@ func TestTakeoverAtEveryOperation(t *testing.T) {
 	if testing.Short() {
 		stride = 5
 	}
+
 	for k := 1; ; k += stride {
 		primary := vfstest.NewMem(seed)
 		pair := mirrortest.NewPair(t, primary, dir, seed+uint64(k))
+
 		cut := primary.Ops() + k
 		primary.SetHook(func(op vfstest.Op) error {
 			if op.Number >= cut {
@@ -27,12 +30,14 @@ func TestTakeoverAtEveryOperation(t *testing.T) {
 			}
 			return nil
 		})
+
 		base := newMemory(seed, size)
 		m := newModel(base.b)
 		made, err := m.run(pair, base, rand.New(rand.NewPCG(seed, 1)), 60)
 		if secondary := pair.TakeOver(k%2 == 0); made {
 			reopenTwice(t, seed, k, secondary, base, m)
 		}
+
 		if err == nil {
 			t.Logf("%d operations", k-1)
 			return

@@ -148,13 +148,16 @@ func (m *model) step(o *overlay, rng *rand.Rand) error {
 	if rng.IntN(3) == 0 {
 		n = sector * (1 + rng.Int64N(16))
 	}
+
 	n = min(n, size)
 	off := rng.Int64N(size - n + 1)
 	if rng.IntN(2) == 0 {
 		off, n = off/BlockBytes*BlockBytes, (n+BlockBytes-1)/BlockBytes*BlockBytes
 		n = min(n, size-off)
 	}
+
 	m.doubt = true
+
 	var err error
 	switch k := rng.IntN(10); {
 	case k < 5:
@@ -176,6 +179,7 @@ func (m *model) step(o *overlay, rng *rand.Rand) error {
 			m.flushed()
 		}
 	}
+
 	if err == nil {
 		m.doubt = false
 	}
@@ -197,6 +201,7 @@ func checkExtents(t testing.TB, o *overlay, want []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	off := int64(0)
 	for _, e := range list {
 		if e.Off != off || e.Len <= 0 {
@@ -207,6 +212,7 @@ func checkExtents(t testing.TB, o *overlay, want []byte) {
 		}
 		off += e.Len
 	}
+
 	if off != o.size {
 		t.Fatalf("extents end at %d of %d", off, o.size)
 	}

@@ -10,22 +10,25 @@ import (
 // headBytes is the size of the start of a volume, which identifies its partitions or file system.
 const headBytes = 1 << 20
 
-// FillMetadata is like Fill, but copies only the data that a guest needs first: the start of the volume and the
-// metadata of its file systems.
+// FillMetadata is like Fill, but copies only the data that a guest needs first: the start of the
+// volume and the metadata of its file systems.
 func (d *Device) FillMetadata(ctx context.Context, done func(bytes, size int64)) error {
 	leave, err := d.enter(0, 0, true)
 	if err != nil {
 		return err
 	}
+
 	leave()
 	layout, err := classify.ReadMap(padded{d}, d.spec.Size)
 	if err != nil {
 		return fmt.Errorf("fill %s: layout: %w", d.name, err)
 	}
+
 	f := filler{d: d, o: d.over, done: done}
 	if err := f.fill(ctx, 0, min(headBytes, d.spec.Size)); err != nil {
 		return fmt.Errorf("fill %s: %w", d.name, err)
 	}
+
 	for at := int64(0); at < d.spec.Size; {
 		kind, end := layout.RegionAt(at)
 		end = min(end, d.spec.Size)
@@ -37,10 +40,12 @@ func (d *Device) FillMetadata(ctx context.Context, done func(bytes, size int64))
 		}
 		at = end
 	}
+
 	return d.Flush()
 }
 
-// padded wraps a Device so that bytes beyond its end read as zeroes. So do damaged ranges, which affects only the order of the fill.
+// padded wraps a Device so that bytes beyond its end read as zeroes. So do damaged ranges, which
+// affects only the order of the fill.
 type padded struct{ d *Device }
 
 func (p padded) ReadAt(b []byte, off int64) error {

@@ -21,25 +21,30 @@ func TestFillMetadata(t *testing.T) {
 	for i := range file {
 		file[i] = byte(rng.Uint32())
 	}
+
 	if err := os.WriteFile(filepath.Join(tree, "file"), file, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if out, err := exec.Command("mke2fs", "-q", "-t", "ext4", "-d", tree, image, "32M").CombinedOutput(); err != nil {
 		t.Fatalf("mke2fs: %v: %s", err, out)
 	}
+
 	content, err := os.ReadFile(image)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	size := int64(len(content))
 	s := mustOpen(t, vfs.OS{}, filepath.Join(t.TempDir(), "clones"), newPins(), &memory{b: content})
 	defer mustClose(t, s)
+
 	spec := specOf("a", "v")
 	spec.Volumes[0].Size = size
 	c, err := s.Create(t.Context(), spec)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := c.Device("v")
 	layout, err := classify.ReadMap(padded{d}, size)
 	if err != nil || layout.FileSystem() != "ext4" {
@@ -48,6 +53,7 @@ func TestFillMetadata(t *testing.T) {
 	if err := d.FillMetadata(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
+
 	metadata := 0
 	for at := int64(0); at < size; {
 		kind, end := layout.RegionAt(at)
@@ -60,6 +66,7 @@ func TestFillMetadata(t *testing.T) {
 		}
 		at = end
 	}
+
 	if metadata == 0 || d.OwnBytes() > size-int64(len(file))/2 {
 		t.Errorf("%d blocks of metadata; %d of %d bytes filled, content of the file among them", metadata, d.OwnBytes(), size)
 	}

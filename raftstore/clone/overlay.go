@@ -28,8 +28,8 @@ type Base interface {
 
 // overlay is a writable copy-on-write layer over a Base. It is safe for concurrent use.
 //
-// Each block is absent (read from the base), open (in the data file, with a record that no commit covers) or committed (in
-// the data file, covered by a commit). A block never becomes absent again.
+// Each block is absent (read from the base), open (in the data file, with a record that no commit
+// covers) or committed (in the data file, covered by a commit). A block never becomes absent again.
 type overlay struct {
 	base  Base
 	size  int64
@@ -56,8 +56,17 @@ type overlay struct {
 }
 
 func newOverlay(base Base, size int64, data vfs.File, maps *mapFile, check *integrity, lost *lostList, present *blockSet) *overlay {
-	return &overlay{base: base, size: size, data: data, maps: maps, check: check, lost: lost, present: present,
-		open: new(blockSet), flushing: new(blockSet)}
+	return &overlay{
+		base:     base,
+		size:     size,
+		data:     data,
+		maps:     maps,
+		check:    check,
+		lost:     lost,
+		present:  present,
+		open:     new(blockSet),
+		flushing: new(blockSet),
+	}
 }
 
 // class is the state of a block.
@@ -69,20 +78,23 @@ const (
 	committed
 )
 
-// classify returns the state of block first, and the length of a run with that state that starts at first and ends at
-// or before last.
+// classify returns the state of block first, and the length of a run with that state that starts at
+// first and ends at or before last.
 func (o *overlay) classify(first, last uint64) (class, uint64) {
 	o.mu.RLock()
 	defer o.mu.RUnlock()
+
 	in, n := o.present.run(first, last-first+1)
 	if !in {
 		return absent, n
 	}
+
 	for _, set := range []*blockSet{o.open, o.flushing} {
 		if in, n = set.run(first, n); in {
 			return open, n
 		}
 	}
+
 	return committed, n
 }
 
@@ -106,11 +118,14 @@ func (o *overlay) read(p []byte, off int64) error {
 		} else {
 			err = o.readPresent(part, off)
 		}
+
 		if err != nil {
 			return ioError("read", off, len(part), err)
 		}
+
 		p, off = p[len(part):], off+int64(len(part))
 	}
+
 	return nil
 }
 
@@ -153,33 +168,38 @@ func (o *overlay) complete() bool {
 	return o.present.count() == blockCount(o.size) && o.open.count() == 0 && o.flushing.count() == 0
 }
 
-// flush returns when all writes acknowledged before the call are on stable storage. Flushes that queue up together
-// share one commit.
+// flush returns when all writes acknowledged before the call are on stable storage. Flushes that
+// queue up together share one commit.
 func (o *overlay) flush() error {
 	ticket := o.flushRequests.Add(1)
 	o.flushMu.Lock()
 	defer o.flushMu.Unlock()
+
 	if o.flushed >= ticket {
 		return o.latched()
 	}
+
 	upTo := o.flushRequests.Load()
 	if err := o.commit(); err != nil {
 		return err
 	}
+
 	o.flushed = upTo
 	return nil
 }
 
-// commit makes all previously acknowledged writes durable and marks their blocks as committed. The caller must hold
-// flushMu.
+// commit makes all previously acknowledged writes durable and marks their blocks as committed. The
+// caller must hold flushMu.
 func (o *overlay) commit() error {
 	if err := o.latched(); err != nil {
 		return err
 	}
+
 	cut := o.cut()
 	if err := o.data.Datasync(); err != nil {
 		return o.fail(err)
 	}
+
 	if err := o.maps.commit(cut); err != nil {
 		o.mu.Lock()
 		o.flushing.each(o.open.add)
@@ -190,17 +210,19 @@ func (o *overlay) commit() error {
 		}
 		return o.fail(err)
 	}
+
 	o.mu.Lock()
 	o.flushing = new(blockSet)
 	o.mu.Unlock()
+
 	if o.maps.long() {
 		return o.rewrite()
 	}
 	return nil
 }
 
-// cut waits for the changes in progress, moves the open blocks to flushing, and returns the end of the map. All records
-// before that offset describe completed changes.
+// cut waits for the changes in progress, moves the open blocks to flushing, and returns the end of
+// the map. All records before that offset describe completed changes.
 func (o *overlay) cut() int64 {
 	o.gate.Lock()
 	defer o.gate.Unlock()
@@ -210,24 +232,29 @@ func (o *overlay) cut() int64 {
 	return o.maps.end()
 }
 
-// rewrite compacts the map and clears the dirty marks of idle regions, blocking all changes meanwhile.
+// rewrite compacts the map and clears the dirty marks of idle regions, blocking all changes
+// meanwhile.
 func (o *overlay) rewrite() error {
 	o.gate.Lock()
 	defer o.gate.Unlock()
+
 	if err := errors.Join(o.data.Datasync(), o.check.sums.sync()); err != nil {
 		return o.fail(err)
 	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	dirty := o.check.stillDirty()
 	if err := o.maps.rewrite(mapState{o.present, dirty, o.check.written}); err != nil {
-		// After ErrUnsynced, the old map has been replaced but the new map's directory entry may not be durable. A
-		// record appended to either file could vanish on power loss.
+		// After ErrUnsynced, the old map has been replaced but the new map's directory entry may
+		// not be durable. A record appended to either file could vanish on power loss.
 		if vfs.IsNoSpace(err) && !errors.Is(err, durable.ErrUnsynced) {
 			return nil // the old map is still valid; the next flush retries
 		}
 		return o.fail(err)
 	}
+
 	o.open, o.flushing = new(blockSet), new(blockSet)
 	o.check.checkpointed(dirty)
 	if err := o.check.sums.update(func(h *sumsHeader) { h.generation = o.maps.generation() }); err != nil {

@@ -25,7 +25,8 @@ func (s *Set) scheduleReconcile() {
 	}
 }
 
-// reconcileLoop reconciles the pins after each scheduleReconcile, and retries after a failure, until ctx is canceled.
+// reconcileLoop reconciles the pins after each scheduleReconcile, and retries after a failure,
+// until ctx is canceled.
 func (s *Set) reconcileLoop(ctx context.Context) {
 	var again <-chan time.Time
 	for {
@@ -43,16 +44,19 @@ func (s *Set) reconcileLoop(ctx context.Context) {
 	}
 }
 
-// reconcilePins reconciles the pins with the clones. It releases the pins of clones that were deleted or filled, or whose
-// creation a crash interrupted. It restores the missing pin of a clone that still needs its point. It keeps the pins of
-// clones that were never in this directory, because their directory may just be unmounted.
+// reconcilePins reconciles the pins with the clones. It releases the pins of clones that were
+// deleted or filled, or whose creation a crash interrupted. It restores the missing pin of a clone
+// that still needs its point. It keeps the pins of clones that were never in this directory,
+// because their directory may just be unmounted.
 func (s *Set) reconcilePins(ctx context.Context) error {
 	s.changes.Lock()
 	defer s.changes.Unlock()
+
 	have, err := s.opt.Pins.Pinned(ctx)
 	if err != nil {
 		return fmt.Errorf("list pins: %w", err)
 	}
+
 	pinned := map[ident.UUID]bool{}
 	wanted := map[ident.UUID]*Spec{}
 	for _, c := range s.List() {
@@ -62,6 +66,7 @@ func (s *Set) reconcilePins(ctx context.Context) error {
 			s.end(c.spec.ID)
 		}
 	}
+
 	var strangers []ident.UUID
 	for _, id := range have {
 		pinned[id] = true
@@ -75,7 +80,9 @@ func (s *Set) reconcilePins(ctx context.Context) error {
 			}
 		}
 	}
+
 	s.warnForeignPins(strangers)
+
 	for id, spec := range wanted {
 		if pinned[id] || spec.Point.IsZero() {
 			continue
@@ -84,10 +91,12 @@ func (s *Set) reconcilePins(ctx context.Context) error {
 			return fmt.Errorf("pin the point of clone %s again: %w", spec.Name, err)
 		}
 	}
+
 	return nil
 }
 
-// Needs reports whether the pin belongs to a clone in this Set that is not yet filled, or has lost blocks.
+// Needs reports whether the pin belongs to a clone in this Set that is not yet filled, or has lost
+// blocks.
 func (s *Set) Needs(id ident.UUID) bool {
 	for _, c := range s.List() {
 		if c.spec.ID == id && c.needsPoint() {

@@ -13,14 +13,16 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// A clone's description is stored twice: as plain JSON, and as a copy with a checksum. Each repairs the other.
+// A clone's description is stored twice: as plain JSON, and as a copy with a checksum. Each repairs
+// the other.
 
 func (f files) specCopy() string { return f.dir + "/" + f.id.String() + copySuffix }
 
 // deleted names the file that marks a deletion in progress.
 func (f files) deleted() string { return f.dir + "/" + f.id.String() + deletedSuffix }
 
-// writeSpec stores the description durably. The clone exists from the moment that the first file does.
+// writeSpec stores the description durably. The clone exists from the moment that the first file
+// does.
 func (f files) writeSpec(spec *Spec) error {
 	b, err := spec.encode()
 	if err != nil {
@@ -44,6 +46,7 @@ func (f files) loadSpec() (*Spec, error) {
 	if n := len(summed) - 4; n > 0 && bytes.Equal(summed, withChecksum(summed[:n])) {
 		b, stale, content, err = summed[:n], f.spec(), summed[:n], nil
 	}
+
 	var spec *Spec
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -51,6 +54,7 @@ func (f files) loadSpec() (*Spec, error) {
 	case err == nil:
 		spec, err = decodeSpec(b)
 	}
+
 	if err == nil && spec.ID != f.id {
 		err = fmt.Errorf("%w: it belongs to clone %s", ErrDamaged, spec.ID)
 	}
@@ -68,6 +72,7 @@ func readSmall(fsys vfs.FS, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	size, err := file.Size()
 	if err == nil && size > specBytesMax {
 		err = fmt.Errorf("%w: %d bytes", ErrDamaged, size)
@@ -75,16 +80,19 @@ func readSmall(fsys vfs.FS, name string) ([]byte, error) {
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
+
 	b, err := readAll(file)
 	return b, errors.Join(err, file.Close())
 }
 
-// abandoned reports whether the clone's files, which have the given names, were left by an interrupted deletion or creation. A
-// missing description is not enough to conclude that, unless nothing was ever written to the clone.
+// abandoned reports whether the clone's files, which have the given names, were left by an
+// interrupted deletion or creation. A missing description is not enough to conclude that, unless
+// nothing was ever written to the clone.
 func (f files) abandoned(names []string) bool {
 	if slices.Contains(names, f.id.String()+deletedSuffix) {
 		return true
 	}
+
 	return !slices.ContainsFunc(names, func(name string) bool {
 		switch path := f.dir + "/" + name; {
 		case strings.HasSuffix(name, mapSuffix), strings.HasSuffix(name, backupSuffix):
@@ -98,12 +106,13 @@ func (f files) abandoned(names []string) bool {
 			defer data.Close()
 			return !allHole(data)
 		}
+
 		return !strings.HasSuffix(name, sumsSuffix)
 	})
 }
 
-// remove removes all files of a clone from the directory. It first turns the description into the mark of a deletion, which
-// needs no free space, so that a later start can finish the work.
+// remove removes all files of a clone from the directory. It first turns the description into the
+// mark of a deletion, which needs no free space, so that a later start can finish the work.
 func (f files) remove() error {
 	if err := f.fs.Rename(f.spec(), f.deleted()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -111,12 +120,14 @@ func (f files) remove() error {
 	if err := f.fs.SyncDir(f.dir); err != nil {
 		return err
 	}
+
 	names, err := f.fs.List(f.dir)
 	for _, name := range names {
 		if strings.HasPrefix(name, f.id.String()+".") && !strings.HasSuffix(name, deletedSuffix) {
 			err = errors.Join(err, removeFile(f.fs, f.dir+"/"+name))
 		}
 	}
+
 	if err = errors.Join(err, f.fs.SyncDir(f.dir)); err != nil {
 		return err
 	}

@@ -12,32 +12,37 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// openOverlay recovers an overlay whose data file is already open. It determines which uncommitted blocks reached the
-// data file, and writes a new map of all present blocks.
+// openOverlay recovers an overlay whose data file is already open. It determines which uncommitted
+// blocks reached the data file, and writes a new map of all present blocks.
 func (f files) openOverlay(v *Volume, base Base, data vfs.File) (*overlay, error) {
 	name, want := f.maps(v), f.header(v)
 	h, r, err := f.readMapOrBackup(v)
 	if err != nil {
 		return nil, err
 	}
+
 	if h.clone != want.clone || h.volume != want.volume || h.size != want.size {
 		return nil, fmt.Errorf("%w: %s is the map of volume %s of clone %s with %d bytes, want %s of %s with %d", ErrDamaged,
 			name, h.volume, h.clone, h.size, want.volume, want.clone, want.size)
 	}
+
 	if err := durable.RereadFile(data); err != nil {
 		return nil, fmt.Errorf("content of a clone: %w", err)
 	}
 	if err := restoreSize(data, h.size, h.generation > 0 && r.dirty.count() == 0); err != nil {
 		return nil, fmt.Errorf("%s: %w", f.content(v), err)
 	}
+
 	k := recovery{data: data, size: h.size, r: r}
 	if err := k.run(); err != nil {
 		return nil, err
 	}
+
 	o, err := f.startOverlay(v, *h, base, data, r.state())
 	if err != nil {
 		return nil, err
 	}
+
 	for read, more := int64(0), true; more && read < recomputeAtOpen; {
 		var n int64
 		if n, more, err = o.recompute(); err != nil {
@@ -45,14 +50,16 @@ func (f files) openOverlay(v *Volume, base Base, data vfs.File) (*overlay, error
 		}
 		read += max(n, BlockBytes)
 	}
+
 	return o, nil
 }
 
-// recomputeAtOpen limits the bytes that a start reads to compute stale checksums. The rest follows in the background.
+// recomputeAtOpen limits the bytes that a start reads to compute stale checksums. The rest follows
+// in the background.
 const recomputeAtOpen = 256 << 20
 
-// restoreSize extends a truncated data file, so that only its missing blocks are lost. That needs checksums which are all valid,
-// because only they tell a lost block from a zero block.
+// restoreSize extends a truncated data file, so that only its missing blocks are lost. That needs
+// checksums which are all valid, because only they tell a lost block from a zero block.
 func restoreSize(data vfs.File, want int64, checksummed bool) error {
 	size, err := data.Size()
 	switch {
@@ -64,13 +71,14 @@ func restoreSize(data vfs.File, want int64, checksummed bool) error {
 	return data.Truncate(want)
 }
 
-// startOverlay opens the checksum file, and writes a new map of the present blocks. The checksums of the dirty regions count as
-// stale, and so do all others if the checksum file is not valid.
+// startOverlay opens the checksum file, and writes a new map of the present blocks. The checksums
+// of the dirty regions count as stale, and so do all others if the checksum file is not valid.
 func (f files) startOverlay(v *Volume, h header, base Base, data vfs.File, state mapState) (*overlay, error) {
 	sums, valid, err := openSums(f.fs, f.sums(v), &h)
 	if err != nil {
 		return nil, err
 	}
+
 	if !valid {
 		state.present.each(func(first, count uint64) {
 			state.dirty.add(first/regionBlocks, regionCount(first+count)-first/regionBlocks)
@@ -79,6 +87,7 @@ func (f files) startOverlay(v *Volume, h header, base Base, data vfs.File, state
 			f.log.Warn("the checksums of a clone are missing or damaged; computing them from its data", "file", f.sums(v))
 		}
 	}
+
 	m, err := createMap(f.fs, f.maps(v), h, state)
 	if err != nil {
 		return nil, errors.Join(err, sums.f.Close())
@@ -89,7 +98,8 @@ func (f files) startOverlay(v *Volume, h header, base Base, data vfs.File, state
 	return newOverlay(base, h.size, data, m, newIntegrity(sums, state), f.openLostList(v), state.present), nil
 }
 
-// recovery finds the uncommitted blocks that reached the data file, and adds them to the committed set.
+// recovery finds the uncommitted blocks that reached the data file, and adds them to the committed
+// set.
 type recovery struct {
 	data vfs.File
 	size int64
@@ -108,11 +118,13 @@ func (k *recovery) run() error {
 			found.add(b, 1)
 		}
 	}
+
 	for _, z := range k.r.zeroes {
 		if err := k.zeroRun(z, found); err != nil {
 			return err
 		}
 	}
+
 	found.each(k.r.committed.add)
 	return nil
 }
@@ -138,11 +150,13 @@ func (k *recovery) zeroRun(z leaf.Run, found *blockSet) error {
 		case err != nil:
 			return fmt.Errorf("content of a clone: %w", err)
 		}
+
 		if data := min(uint64(next)/BlockBytes, z.First+z.Count); data > b {
 			found.add(b, data-b)
 			b = data
 			continue
 		}
+
 		p, err := k.block(b)
 		if err != nil {
 			return err
@@ -150,7 +164,9 @@ func (k *recovery) zeroRun(z leaf.Run, found *blockSet) error {
 		if leaf.IsZero(p) {
 			found.add(b, 1)
 		}
+
 		b++
 	}
+
 	return nil
 }

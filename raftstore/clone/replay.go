@@ -17,13 +17,14 @@ type replayed struct {
 	written   *blockSet           // see mapState; as of the last checkpoint
 }
 
-// replay reads the records of the map file b, whose header is h. The part after the last commit may be truncated
-// anywhere. Corruption before it is ErrDamaged.
+// replay reads the records of the map file b, whose header is h. The part after the last commit may
+// be truncated anywhere. Corruption before it is ErrDamaged.
 func replay(b []byte, h *header) (*replayed, error) {
 	type entry struct {
 		at int64
 		record
 	}
+
 	var list []entry
 	commit := int64(-1)
 	seed, at := h.seed(), int64(headerBytes)
@@ -32,18 +33,22 @@ func replay(b []byte, h *header) (*replayed, error) {
 		if !ok {
 			break
 		}
+
 		if r.kind == recordCommit {
 			if r.first > uint64(at) || int64(r.first) < commit {
 				return nil, fmt.Errorf("%w: commit at %d of the map is of offset %d", ErrDamaged, at, r.first)
 			}
 			commit = int64(r.first)
 		}
+
 		list = append(list, entry{at, r})
 		at += int64(n)
 	}
+
 	if commit < 0 || confirmed(b, seed, at) {
 		return nil, fmt.Errorf("%w: bad record at %d of a map of %d bytes", ErrDamaged, at, len(b))
 	}
+
 	s := &replayed{committed: new(blockSet), dirty: new(blockSet), sums: make(map[uint64][]uint32)}
 	blocks := blockCount(h.size)
 	for _, e := range list {
@@ -51,12 +56,13 @@ func replay(b []byte, h *header) (*replayed, error) {
 			return nil, fmt.Errorf("record at %d of the map: %w", e.at, err)
 		}
 	}
+
 	return s, nil
 }
 
-// confirmed reports whether a later recordDurable proves that offset at had reached stable storage. If so, an invalid
-// record there is damage, not the end of the log. A commit record is no such proof: it may have reached the disk before
-// earlier records when power was lost during the sync.
+// confirmed reports whether a later recordDurable proves that offset at had reached stable storage.
+// If so, an invalid record there is damage, not the end of the log. A commit record is no such
+// proof: it may have reached the disk before earlier records when power was lost during the sync.
 func confirmed(b []byte, seed uint32, at int64) bool {
 	for from := at; at+recordBytes <= int64(len(b)); at += recordAlign {
 		if b[at+4] != recordDurable {
@@ -90,10 +96,12 @@ func (s *replayed) take(r record, committed bool, blocks uint64) error {
 		if len(r.body) != 8 {
 			return fmt.Errorf("%w: run of zeroes in %d bytes", ErrDamaged, len(r.body))
 		}
+
 		n := binary.LittleEndian.Uint64(r.body)
 		if err := inside(r.first, n, blocks); err != nil {
 			return err
 		}
+
 		if committed {
 			s.committed.add(r.first, n)
 		} else {
@@ -117,6 +125,7 @@ func (s *replayed) take(r record, committed bool, blocks uint64) error {
 	default:
 		return fmt.Errorf("%w: kind %d is not known", ErrDamaged, r.kind)
 	}
+
 	return nil
 }
 
@@ -127,6 +136,7 @@ func takeRuns(set *blockSet, r record, blocks uint64) error {
 		if n <= 0 {
 			return fmt.Errorf("%w: bad number in runs", ErrDamaged)
 		}
+
 		count, k := binary.Uvarint(b[n:])
 		if k <= 0 || gap > blocks {
 			return fmt.Errorf("%w: bad number in runs", ErrDamaged)
@@ -134,9 +144,11 @@ func takeRuns(set *blockSet, r record, blocks uint64) error {
 		if err := inside(at+gap, count, blocks); err != nil {
 			return err
 		}
+
 		set.add(at+gap, count)
 		at, b = at+gap+count, b[n+k:]
 	}
+
 	return nil
 }
 
@@ -147,8 +159,8 @@ func inside(first, count, blocks uint64) error {
 	return nil
 }
 
-// state returns the state with which the overlay starts. Where the map cannot say which blocks a host has changed, all present
-// blocks count as changed.
+// state returns the state with which the overlay starts. Where the map cannot say which blocks a
+// host has changed, all present blocks count as changed.
 func (s *replayed) state() mapState {
 	written := cmp.Or(s.written, new(blockSet))
 	s.committed.each(func(first, count uint64) {
@@ -161,5 +173,6 @@ func (s *replayed) state() mapState {
 			first = next
 		}
 	})
+
 	return mapState{present: s.committed, dirty: s.dirty, written: written}
 }

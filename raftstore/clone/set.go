@@ -19,8 +19,8 @@ import (
 
 // Pins protects points in the cluster from deletion. A pin has the ID of its clone.
 type Pins interface {
-	// Pin protects the point from retention until Unpin. It is idempotent. The cluster has committed the pin when Pin
-	// returns.
+	// Pin protects the point from retention until Unpin. It is idempotent. The cluster has
+	// committed the pin when Pin returns.
 	Pin(ctx context.Context, id ident.UUID, p ident.Point, note string) error
 	// Unpin releases a pin. A missing pin is not an error.
 	Unpin(ctx context.Context, id ident.UUID) error
@@ -34,11 +34,12 @@ type Options struct {
 	Pins Pins
 	Base func(p ident.Point, v Volume) Base // returns a reader of a volume at a point; must not block
 
-	// Cached acknowledges writes without FUA before they are on stable storage. If this machine then loses power while
-	// a host keeps running, the host silently loses its unflushed writes.
+	// Cached acknowledges writes without FUA before they are on stable storage. If this machine
+	// then loses power while a host keeps running, the host silently loses its unflushed writes.
 	Cached bool
 
-	// Space measures the file system of a data file, so that fills can leave its reserve free. The default is unlimited space.
+	// Space measures the file system of a data file, so that fills can leave its reserve free. The
+	// default is unlimited space.
 	Space func(path string) reserve.Space
 
 	FS     vfs.FS       // default: the operating system's
@@ -85,17 +86,20 @@ type Set struct {
 	closed bool
 }
 
-// Open opens the clones in opt.Dir, creating the directory if necessary. A clone that cannot be served is listed with
-// its error. Files left by an interrupted creation or deletion are removed. Open does not wait for the cluster.
+// Open opens the clones in opt.Dir, creating the directory if necessary. A clone that cannot be
+// served is listed with its error. Files left by an interrupted creation or deletion are removed.
+// Open does not wait for the cluster.
 func Open(opt Options) (*Set, error) {
 	opt.fill()
 	if opt.Dir == "" || opt.Pins == nil || opt.Base == nil {
 		return nil, errors.New("clones: no directory, pins or base given")
 	}
+
 	s := &Set{opt: opt, wake: make(chan struct{}, 1), ended: map[ident.UUID]bool{}}
 	if err := s.load(); err != nil {
 		return nil, fmt.Errorf("clones: %w", err)
 	}
+
 	var ctx context.Context
 	ctx, s.cancel = context.WithCancel(context.Background())
 	s.loops.Go(func() { s.reconcileLoop(ctx) })
@@ -116,10 +120,12 @@ func (s *Set) load() error {
 	if err := s.opt.FS.SyncDir(filepath.Dir(s.opt.Dir)); err != nil {
 		return err
 	}
+
 	names, err := s.opt.FS.List(s.opt.Dir)
 	if err != nil {
 		return err
 	}
+
 	byClone := map[ident.UUID][]string{}
 	for _, name := range names {
 		prefix, _, _ := strings.Cut(name, ".")
@@ -133,6 +139,7 @@ func (s *Set) load() error {
 			byClone[id] = append(byClone[id], name)
 		}
 	}
+
 	for id, names := range byClone {
 		if f := s.files(id); !f.abandoned(names) {
 			s.insertLocked(s.loadOne(id))
@@ -140,6 +147,7 @@ func (s *Set) load() error {
 			return err
 		}
 	}
+
 	if err := s.loadIdentity(); err != nil {
 		return err
 	}
@@ -152,23 +160,35 @@ func (s *Set) loadOne(id ident.UUID) *Clone {
 	if err != nil {
 		spec = &Spec{ID: id, Name: "damaged-" + id.String()[:8]}
 	}
+
 	var c *Clone
 	if err == nil {
 		c, err = s.assemble(spec, s.files(id).open)
 	}
+
 	if err != nil {
 		s.opt.Logger.Error("clone cannot be served", "clone", spec.Name, "err", err)
 		c = &Clone{spec: spec, err: err}
 	}
+
 	return c
 }
 
-// assemble creates the devices of a clone. It calls overlayOf for the overlay of each writable volume.
+// assemble creates the devices of a clone. It calls overlayOf for the overlay of each writable
+// volume.
 func (s *Set) assemble(spec *Spec, overlayOf func(*Volume, Base) (*overlay, error)) (*Clone, error) {
 	c := &Clone{spec: spec}
 	for i := range spec.Volumes {
 		v := &spec.Volumes[i]
-		d := &Device{name: v.Name + "@" + spec.Name, clone: spec.ID, group: spec.Point.Group, spec: *v, base: s.opt.Base(spec.Point, *v), cached: s.opt.Cached}
+		d := &Device{
+			name:   v.Name + "@" + spec.Name,
+			clone:  spec.ID,
+			group:  spec.Point.Group,
+			spec:   *v,
+			base:   s.opt.Base(spec.Point, *v),
+			cached: s.opt.Cached,
+		}
+
 		d.space = func() reserve.Space { return s.opt.Space(s.files(spec.ID).content(v)) }
 		if !spec.ReadOnly {
 			var err error
@@ -176,8 +196,10 @@ func (s *Set) assemble(spec *Spec, overlayOf func(*Volume, Base) (*overlay, erro
 				return nil, errors.Join(fmt.Errorf("volume %s: %w", v.Name, err), c.close())
 			}
 		}
+
 		c.devices = append(c.devices, d)
 	}
+
 	return c, nil
 }
 
@@ -186,11 +208,13 @@ func (s *Set) insertLocked(c *Clone) {
 	slices.SortFunc(s.clones, func(a, b *Clone) int { return strings.Compare(a.spec.Name, b.spec.Name) })
 }
 
-// Create creates a clone without copying any data. It sets the spec's ID, Version and Created, and chooses a name if
-// Name is empty. The point is pinned first, and the clone is on stable storage on return.
+// Create creates a clone without copying any data. It sets the spec's ID, Version and Created, and
+// chooses a name if Name is empty. The point is pinned first, and the clone is on stable storage on
+// return.
 func (s *Set) Create(ctx context.Context, spec Spec) (*Clone, error) {
 	s.changes.Lock()
 	defer s.changes.Unlock()
+
 	spec.ID, spec.Version, spec.Created = s.newID(), specVersion, s.opt.Now().UTC()
 	spec.Volumes = slices.Clone(spec.Volumes)
 	if spec.Name == "" {
@@ -199,17 +223,21 @@ func (s *Set) Create(ctx context.Context, spec Spec) (*Clone, error) {
 	if err := s.check(&spec); err != nil {
 		return nil, err
 	}
+
 	if err := s.opt.Pins.Pin(ctx, spec.ID, spec.Point, note(&spec)); err != nil {
 		s.scheduleReconcile() // the pin may have been created despite the error
 		return nil, fmt.Errorf("pin the point of clone %s: %w", spec.Name, err)
 	}
+
 	c, err := s.make(&spec)
 	if err != nil {
 		s.scheduleReconcile() // release the pin
 		return nil, fmt.Errorf("make clone %s: %w", spec.Name, err)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.insertLocked(c)
 	return c, nil
 }
@@ -218,11 +246,14 @@ func (s *Set) check(spec *Spec) error {
 	if err := spec.valid(); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.closed {
 		return errkind.Unavailable.Errorf("clones are closed")
 	}
+
 	for _, c := range s.clones {
 		if c.spec.Name == spec.Name {
 			return fmt.Errorf("%w: %s, of point %s", ErrExists, spec.Name, c.spec.Point)
@@ -235,6 +266,7 @@ func (s *Set) check(spec *Spec) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -247,8 +279,8 @@ func (s *Set) freeName() string {
 	}
 }
 
-// make creates the files of a clone. It writes the description last, because the clone exists only once the description
-// does.
+// make creates the files of a clone. It writes the description last, because the clone exists only
+// once the description does.
 func (s *Set) make(spec *Spec) (*Clone, error) {
 	f := s.files(spec.ID)
 	c, err := s.assemble(spec, f.create)
@@ -261,7 +293,8 @@ func (s *Set) make(spec *Spec) (*Clone, error) {
 	return c, nil
 }
 
-// writeFile writes a file atomically. On return the file is durable, as are all other entries of its directory.
+// writeFile writes a file atomically. On return the file is durable, as are all other entries of
+// its directory.
 func writeFile(fsys vfs.FS, name string, b []byte) error {
 	if err := fsys.SyncDir(filepath.Dir(name)); err != nil { // the other entries must be durable first
 		return err
@@ -273,8 +306,9 @@ func writeFile(fsys vfs.FS, name string, b []byte) error {
 	return f.Close()
 }
 
-// Fill copies the point into every volume of a clone, and then releases the point's pin unless blocks are lost. It copies the metadata of all
-// volumes first. See Device.FillMetadata and Device.Fill.
+// Fill copies the point into every volume of a clone, and then releases the point's pin unless
+// blocks are lost. It copies the metadata of all volumes first. See Device.FillMetadata and
+// Device.Fill.
 func (s *Set) Fill(ctx context.Context, name string, done func(volume string, bytes, size int64)) error {
 	c := s.Find(name)
 	if c == nil {
@@ -283,6 +317,7 @@ func (s *Set) Fill(ctx context.Context, name string, done func(volume string, by
 	if c.err != nil {
 		return fmt.Errorf("clone %s cannot be filled: %w", name, c.err)
 	}
+
 	for _, fill := range []func(*Device, context.Context, func(bytes, size int64)) error{(*Device).FillMetadata, (*Device).Fill} {
 		for _, d := range c.devices {
 			report := func(bytes, size int64) {
@@ -295,16 +330,19 @@ func (s *Set) Fill(ctx context.Context, name string, done func(volume string, by
 			}
 		}
 	}
+
 	s.end(c.spec.ID)
 	s.scheduleReconcile()
 	return nil
 }
 
-// Delete removes a clone and all data written to it, except in files or devices given as Place. Its devices then return
-// target.ErrClosed. The pin is released in the background, with retries if the cluster is unreachable.
+// Delete removes a clone and all data written to it, except in files or devices given as Place. Its
+// devices then return target.ErrClosed. The pin is released in the background, with retries if the
+// cluster is unreachable.
 func (s *Set) Delete(name string) error {
 	s.changes.Lock()
 	defer s.changes.Unlock()
+
 	c := s.Find(name)
 	if c == nil {
 		return fmt.Errorf("%w: %s", ErrNotFound, name)
@@ -315,9 +353,11 @@ func (s *Set) Delete(name string) error {
 	if err := s.files(c.spec.ID).remove(); err != nil {
 		return fmt.Errorf("delete clone %s: %w", name, err)
 	}
+
 	s.mu.Lock()
 	s.clones = slices.DeleteFunc(s.clones, func(x *Clone) bool { return x == c })
 	s.mu.Unlock()
+
 	s.end(c.spec.ID)
 	s.scheduleReconcile()
 	return nil
@@ -348,8 +388,10 @@ func (s *Set) Close() error {
 	s.loops.Wait()
 	s.changes.Lock()
 	defer s.changes.Unlock()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.closed = true
 	var errs []error
 	for _, c := range s.clones {
@@ -357,6 +399,7 @@ func (s *Set) Close() error {
 			errs = append(errs, fmt.Errorf("clone %s: %w", c.spec.Name, err))
 		}
 	}
+
 	s.clones = nil
 	return errors.Join(errs...)
 }

@@ -78,18 +78,33 @@ func (p *pins) await(t *testing.T, n int) {
 	})
 }
 
-var point = ident.Point{Group: ident.GroupID{UUID: ident.UUID{9}}, Timeline: ident.Timeline{UUID: ident.UUID{8}}, End: 7}
+var point = ident.Point{
+	Group:    ident.GroupID{UUID: ident.UUID{9}},
+	Timeline: ident.Timeline{UUID: ident.UUID{8}},
+	End:      7,
+}
 
 func specOf(name string, volumes ...string) Spec {
 	s := Spec{Name: name, Group: "main", Point: point}
 	for i, v := range volumes {
-		s.Volumes = append(s.Volumes, Volume{ID: ident.VolumeID{UUID: ident.UUID{byte(i + 1)}}, Name: v, Size: size, BlockSize: 512})
+		s.Volumes = append(s.Volumes, Volume{
+			ID:        ident.VolumeID{UUID: ident.UUID{byte(i + 1)}},
+			Name:      v,
+			Size:      size,
+			BlockSize: 512,
+		})
 	}
 	return s
 }
 
 func openSet(t testing.TB, fs vfs.FS, folder string, p *pins, base *memory) (*Set, error) {
-	return Open(Options{Dir: folder, FS: fs, Pins: p, Base: func(ident.Point, Volume) Base { return base }, Retry: time.Millisecond})
+	return Open(Options{
+		Dir:   folder,
+		FS:    fs,
+		Pins:  p,
+		Base:  func(ident.Point, Volume) Base { return base },
+		Retry: time.Millisecond,
+	})
 }
 
 func mustOpen(t *testing.T, fs vfs.FS, folder string, p *pins, base *memory) *Set {
@@ -117,7 +132,8 @@ func contentOf(t *testing.T, d target.Device) []byte {
 	return b
 }
 
-// TestSeveralClones checks that clones of one point are isolated, survive restarts, and leave no files or pins when deleted.
+// TestSeveralClones checks that clones of one point are isolated, survive restarts, and leave no
+// files or pins when deleted.
 func TestSeveralClones(t *testing.T) {
 	folder, p, base := filepath.Join(t.TempDir(), "clones"), newPins(), newMemory(1, size)
 	s := mustOpen(t, vfs.OS{}, folder, p, base)
@@ -126,11 +142,13 @@ func TestSeveralClones(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	readOnly := specOf("ro", "v")
 	readOnly.ReadOnly = true
 	if _, err := s.Create(t.Context(), readOnly); err != nil {
 		t.Fatal(err)
 	}
+
 	want := map[string][]byte{}
 	for i, c := range s.List() {
 		for _, d := range c.Devices() {
@@ -145,11 +163,13 @@ func TestSeveralClones(t *testing.T) {
 			}
 		}
 	}
+
 	mustClose(t, s)
 	s = mustOpen(t, vfs.OS{}, folder, p, base)
 	if len(want) != 7 || p.count() != 4 {
 		t.Fatalf("%d devices, %d pins", len(want), p.count())
 	}
+
 	for _, c := range s.List() {
 		for _, d := range c.Devices() {
 			if !bytes.Equal(contentOf(t, d), want[d.Name()]) {
@@ -160,12 +180,14 @@ func TestSeveralClones(t *testing.T) {
 			}
 		}
 	}
+
 	used := s.Find("b").Device("v")
 	for _, name := range []string{"b", "clone-1", "clone-2", "ro"} {
 		if err := s.Delete(name); err != nil {
 			t.Error(err)
 		}
 	}
+
 	p.await(t, 0)
 	if err := used.ReadAt(make([]byte, 1), 0); !errors.Is(err, target.ErrClosed) {
 		t.Errorf("read of a deleted clone: %v", err)
@@ -173,6 +195,7 @@ func TestSeveralClones(t *testing.T) {
 	if left, err := os.ReadDir(folder); err != nil || len(left) != 1 || left[0].Name() != identityFile {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
+
 	mustClose(t, s)
 }
 
@@ -180,15 +203,19 @@ func TestRefusals(t *testing.T) {
 	folder, p, base := filepath.Join(t.TempDir(), "clones"), newPins(), newMemory(1, size)
 	s := mustOpen(t, vfs.OS{}, folder, p, base)
 	defer mustClose(t, s)
+
 	if _, err := s.Create(t.Context(), specOf("a", "v")); err != nil {
 		t.Fatal(err)
 	}
+
 	full := filepath.Join(t.TempDir(), "full")
 	if err := os.WriteFile(full, []byte("somebody's"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	placed := specOf("b", "v")
 	placed.Volumes[0].Place = full
+
 	for name, step := range map[string]struct {
 		spec Spec
 		want error
@@ -203,52 +230,62 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, err, step.want)
 		}
 	}
+
 	if b, err := os.ReadFile(full); err != nil || string(b) != "somebody's" {
 		t.Errorf("a refused place was changed: %q, %v", b, err)
 	}
 	if err := s.Delete("never"); !errors.Is(err, ErrNotFound) {
 		t.Errorf("delete of nothing: %v", err)
 	}
+
 	p.mu.Lock()
 	p.away = errors.New("away")
 	p.mu.Unlock()
+
 	if _, err := s.Create(t.Context(), specOf("c", "v")); !errors.Is(err, p.away) || s.Find("c") != nil {
 		t.Errorf("clone without a pin: %v", err)
 	}
 	if err := s.Delete("a"); err != nil {
 		t.Errorf("delete without the cluster: %v", err)
 	}
+
 	p.mu.Lock()
 	p.away = nil
 	p.mu.Unlock()
 	p.await(t, 0)
 }
 
-// TestPinWithoutAnswer checks that a pin is released if its reply was lost and the clone was therefore not created.
+// TestPinWithoutAnswer checks that a pin is released if its reply was lost and the clone was
+// therefore not created.
 func TestPinWithoutAnswer(t *testing.T) {
 	p := newPins()
 	s := mustOpen(t, vfstest.NewMem(1), dir, p, newMemory(8, size))
 	defer mustClose(t, s)
+
 	looked := func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return p.seen > 0
 	}
+
 	testenv.Until(t, "the set has checked the points, as it does when it is opened", looked)
 	if _, err := s.Create(t.Context(), specOf("a", "v")); err != nil {
 		t.Fatal(err)
 	}
+
 	p.mu.Lock()
 	p.lost = context.DeadlineExceeded
 	p.mu.Unlock()
+
 	if _, err := s.Create(t.Context(), specOf("b", "v")); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("made without a pin that is known of: %v", err)
 	}
+
 	p.await(t, 1)
 }
 
-// TestSetPowerLoss cuts the power at every k-th operation while clones are created and deleted. Each clone must be complete
-// or absent, and only existing clones may have pins and files.
+// TestSetPowerLoss cuts the power at every k-th operation while clones are created and deleted.
+// Each clone must be complete or absent, and only existing clones may have pins and files.
 func TestSetPowerLoss(t *testing.T) {
 	for k := 1; ; k++ {
 		fs, p, base := vfstest.NewMem(uint64(k)), newPins(), newMemory(1, size)
@@ -258,6 +295,7 @@ func TestSetPowerLoss(t *testing.T) {
 			}
 			return nil
 		})
+
 		made, deleted, err := work(t, fs, p, base)
 		fs = fs.AfterPowerLoss()
 		s := mustOpen(t, fs, dir, p, base)
@@ -266,6 +304,7 @@ func TestSetPowerLoss(t *testing.T) {
 				t.Fatalf("crash at %d: clone %s is gone, or not served: %v", k, name, c)
 			}
 		}
+
 		files := 1 // the directory's identity file
 		for _, c := range s.List() {
 			if c.Err() != nil {
@@ -273,6 +312,7 @@ func TestSetPowerLoss(t *testing.T) {
 			}
 			files += 2 + 3*len(c.Devices())
 		}
+
 		p.await(t, len(s.List()))
 		names, listErr := fs.List(dir)
 		names = slices.DeleteFunc(names, func(name string) bool { // a clone has them only after a clean shutdown
@@ -281,6 +321,7 @@ func TestSetPowerLoss(t *testing.T) {
 		if listErr != nil || len(names) != files {
 			t.Fatalf("crash at %d: files %v for %d clones: %v", k, names, len(s.List()), listErr)
 		}
+
 		mustClose(t, s)
 		if err == nil {
 			t.Logf("%d operations", k-1)
@@ -289,7 +330,8 @@ func TestSetPowerLoss(t *testing.T) {
 	}
 }
 
-// work creates and deletes clones until an operation fails. A failed deletion may still have taken effect.
+// work creates and deletes clones until an operation fails. A failed deletion may still have taken
+// effect.
 func work(t *testing.T, fs vfs.FS, p *pins, base *memory) (made, deleted map[string]bool, err error) {
 	made, deleted = map[string]bool{}, map[string]bool{}
 	s, err := openSet(t, fs, dir, p, base)
@@ -297,6 +339,7 @@ func work(t *testing.T, fs vfs.FS, p *pins, base *memory) (made, deleted map[str
 		return made, deleted, err
 	}
 	defer func() { _ = s.Close() }()
+
 	for i := range 3 {
 		name := fmt.Sprintf("c%d", i)
 		if _, err := s.Create(t.Context(), specOf(name, "v", "w")); err != nil {
@@ -310,27 +353,32 @@ func work(t *testing.T, fs vfs.FS, p *pins, base *memory) (made, deleted map[str
 			}
 		}
 	}
+
 	return made, deleted, nil
 }
 
-// TestFill copies a point into a clone during concurrent writes. Afterwards, its file is a plain disk image, the pin is
-// released, and the base is no longer read.
+// TestFill copies a point into a clone during concurrent writes. Afterwards, its file is a plain
+// disk image, the pin is released, and the base is no longer read.
 func TestFill(t *testing.T) {
 	place := filepath.Join(t.TempDir(), "disk.img")
 	folder, p, base := filepath.Join(t.TempDir(), "clones"), newPins(), newMemory(5, size)
 	s := mustOpen(t, vfs.OS{}, folder, p, base)
 	spec := specOf("a", "v")
 	spec.Volumes[0].Place = place
+
 	c, err := s.Create(t.Context(), spec)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := c.Device("v")
 	want := bytes.Clone(base.b)
 	copy(want[5000:], "written before")
+
 	if err := d.WriteAt([]byte("written before"), 5000, false); err != nil {
 		t.Fatal(err)
 	}
+
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for i := range 50 {
@@ -342,21 +390,25 @@ func TestFill(t *testing.T) {
 			}
 		}
 	})
+
 	if c.Filled() {
 		t.Error("filled at once")
 	}
 	if err := s.Fill(t.Context(), "a", nil); err != nil {
 		t.Error(err)
 	}
+
 	wg.Wait()
 	if err := d.Flush(); err != nil || !c.Filled() || c.OwnBytes() != size {
 		t.Errorf("filled %v, %d of %d bytes: %v", c.Filled(), c.OwnBytes(), size, err)
 	}
+
 	p.await(t, 0)
 	mustClose(t, s)
 	if b, err := os.ReadFile(place); err != nil || !bytes.Equal(b, want) {
 		t.Errorf("the disk is not what the clone was: %v", err)
 	}
+
 	s = mustOpen(t, vfs.OS{}, folder, p, nil)
 	if !bytes.Equal(contentOf(t, s.Find("a").Device("v")), want) || p.count() != 0 {
 		t.Error("a filled clone reads something else after a restart, or pinned its point again")
@@ -364,13 +416,15 @@ func TestFill(t *testing.T) {
 	if err := s.Delete("a"); err != nil {
 		t.Error(err)
 	}
+
 	mustClose(t, s)
 	if b, err := os.ReadFile(place); err != nil || !bytes.Equal(b, want) {
 		t.Errorf("the disk went with the clone: %v", err)
 	}
 }
 
-// TestDamagedClone checks that a damaged clone is listed with its error, keeps its pin, and can be deleted.
+// TestDamagedClone checks that a damaged clone is listed with its error, keeps its pin, and can be
+// deleted.
 func TestDamagedClone(t *testing.T) {
 	folder, p, base := filepath.Join(t.TempDir(), "clones"), newPins(), newMemory(1, size)
 	s := mustOpen(t, vfs.OS{}, folder, p, base)
@@ -379,24 +433,30 @@ func TestDamagedClone(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	maps := s.files(s.Find("a").Spec().ID).maps(&s.Find("a").Spec().Volumes[0])
 	b := s.files(s.Find("b").Spec().ID)
 	mustClose(t, s)
+
 	for _, name := range []string{maps, backupOf(maps), b.spec(), b.specCopy()} {
 		if err := os.WriteFile(name, []byte("nonsense"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	s = mustOpen(t, vfs.OS{}, folder, p, base)
 	defer mustClose(t, s)
+
 	for _, c := range s.List() {
 		if !errors.Is(c.Err(), ErrDamaged) {
 			t.Errorf("%s: %v", c.Spec().Name, c.Err())
 		}
 	}
+
 	if len(s.List()) != 2 || p.count() != 2 {
 		t.Fatalf("%d clones, %d pins", len(s.List()), p.count())
 	}
+
 	for _, c := range s.List() {
 		if !strings.HasPrefix(c.Spec().Name, "damaged-") && c.Spec().Name != "a" {
 			t.Errorf("damaged clone is called %s", c.Spec().Name)
@@ -405,11 +465,13 @@ func TestDamagedClone(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	p.await(t, 0)
 }
 
-// TestFolderIsNotMounted opens the set on an empty directory, as when the disk with the clones is not mounted. Their points
-// must stay pinned across restarts and while other clones are created and deleted. The real directory still releases its own pins.
+// TestFolderIsNotMounted opens the set on an empty directory, as when the disk with the clones is
+// not mounted. Their points must stay pinned across restarts and while other clones are created and
+// deleted. The real directory still releases its own pins.
 func TestFolderIsNotMounted(t *testing.T) {
 	p, base := newPins(), newMemory(1, size)
 	real, mountpoint := t.TempDir(), t.TempDir()
@@ -419,7 +481,9 @@ func TestFolderIsNotMounted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	mustClose(t, s)
+
 	for range 2 {
 		s = mustOpen(t, vfs.OS{}, mountpoint, p, base)
 		if _, err := s.Create(t.Context(), specOf("c", "v")); err != nil {
@@ -432,6 +496,7 @@ func TestFolderIsNotMounted(t *testing.T) {
 		p.await(t, 2)
 		mustClose(t, s)
 	}
+
 	s = mustOpen(t, vfs.OS{}, real, p, base)
 	for i, name := range []string{"a", "b"} {
 		if c := s.Find(name); c == nil || c.Err() != nil {
@@ -442,5 +507,6 @@ func TestFolderIsNotMounted(t *testing.T) {
 		}
 		p.await(t, 1-i)
 	}
+
 	mustClose(t, s)
 }

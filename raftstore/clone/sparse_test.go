@@ -51,6 +51,7 @@ func TestFillThin(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	v, base := Volume{ID: volumeID, Name: "v", Size: 15 << 40, BlockSize: 512}, &thinBase{at: 5<<40 + 1024}
 	folder := files{fs: vfs.OS{}, dir: t.TempDir(), id: cloneID}
 	o, err := folder.create(&v, base)
@@ -60,21 +61,26 @@ func TestFillThin(t *testing.T) {
 	data := &countedFile{File: o.data}
 	o.data = data
 	ok((&Device{spec: v, over: o, space: func() reserve.Space { return reserve.Space{} }}).Fill(t.Context(), nil))
+
 	if t.Logf("%d questions, %d bytes read, %d punches and syncs", base.asked, base.read, data.calls); base.asked > 40 ||
 		base.read > 4*BlockBytes || data.calls > 60 {
 		t.Error("the work follows the size of the volume")
 	}
+
 	ok((&Device{over: o}).close())
 	o, err = folder.open(&v, base)
 	ok(err)
+
 	if c, n := o.classify(0, blockCount(v.Size)-1); !o.complete() || c != committed || n < blockCount(9<<40) {
 		t.Errorf("%d blocks of class %d, want committed ones up to what was written", n, c)
 	}
+
 	for off, want := range map[int64]byte{base.at - 1: 0, base.at: 7, 9 << 40: 8, 11 << 40: 0, v.Size - 1: 0} {
 		got := []byte{1}
 		if ok(o.read(got, off)); got[0] != want {
 			t.Errorf("%d at %d, want %d", got[0], off, want)
 		}
 	}
+
 	ok((&Device{over: o}).close())
 }

@@ -43,14 +43,14 @@ type Volume struct {
 	Name      string         `json:"name"`
 	Size      int64          `json:"size"`       // bytes
 	BlockSize int            `json:"block_size"` // 512 or 4096
-	// Place is the raw file or block device that holds the volume's data. If it is empty, a file next to the map is
-	// used. A file at Place must not exist or must contain no data. A device is overwritten from its start. Deleting
-	// the clone does not remove Place.
+	// Place is the raw file or block device that holds the volume's data. If it is empty, a file
+	// next to the map is used. A file at Place must not exist or must contain no data. A device is
+	// overwritten from its start. Deleting the clone does not remove Place.
 	Place string `json:"place,omitempty"`
 }
 
-// NamePattern is the syntax of clone names. It ensures that a name cannot be mistaken for a point's end, which is a
-// number, and contains no @.
+// NamePattern is the syntax of clone names. It ensures that a name cannot be mistaken for a point's
+// end, which is a number, and contains no @.
 const NamePattern = `^[a-z][a-z0-9._-]{0,63}$`
 
 var namePattern = regexp.MustCompile(NamePattern)
@@ -67,6 +67,7 @@ func (s *Spec) valid() error {
 	case len(s.Volumes) == 0 || len(s.Volumes) > volumesMax:
 		return fmt.Errorf("%w: %d volumes", ErrSpec, len(s.Volumes))
 	}
+
 	ids, names, places := map[ident.VolumeID]bool{}, map[string]bool{}, map[string]bool{}
 	for _, v := range s.Volumes {
 		switch {
@@ -79,6 +80,7 @@ func (s *Spec) valid() error {
 		}
 		ids[v.ID], names[v.Name], places[v.Place] = true, true, true
 	}
+
 	return nil
 }
 

@@ -14,10 +14,12 @@ func TestStoredListOfChangedBlocks(t *testing.T) {
 	if err = errors.Join(err, headErr); err != nil {
 		t.Fatal(err)
 	}
+
 	r, err := replay(stored, h)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	state := r.state()
 	if in, n := state.written.run(3, 10); !in || n != 2 || state.written.count() != 2 || state.present.count() != 10 {
 		t.Errorf("%d of %d blocks are changed", state.written.count(), state.present.count())

@@ -27,8 +27,8 @@ const (
 	sumBytes        = 4
 )
 
-// blockSum returns the entry for the content of block b. It is 0 only for zeroes, so that the file is as sparse as the data.
-// It includes the block number, so that a misplaced write is found too.
+// blockSum returns the entry for the content of block b. It is 0 only for zeroes, so that the file
+// is as sparse as the data. It includes the block number, so that a misplaced write is found too.
 func blockSum(b uint64, p []byte) uint32 {
 	if leaf.IsZero(p) {
 		return 0
@@ -71,8 +71,9 @@ type sumFile struct {
 
 func sumOffset(b uint64) int64 { return sumsStart + int64(b)*sumBytes }
 
-// openSums opens the checksum file that belongs to the map with the header h. If the file is missing, truncated, older than
-// the map or has a damaged header, openSums empties it and reports that it is not valid.
+// openSums opens the checksum file that belongs to the map with the header h. If the file is
+// missing, truncated, older than the map or has a damaged header, openSums empties it and reports
+// that it is not valid.
 func openSums(fsys vfs.FS, name string, h *header) (s *sumFile, valid bool, err error) {
 	f, err := fsys.Create(name)
 	if errors.Is(err, fs.ErrExist) {
@@ -81,6 +82,7 @@ func openSums(fsys vfs.FS, name string, h *header) (s *sumFile, valid bool, err 
 	if err != nil {
 		return nil, false, fmt.Errorf("checksums of a clone: %w", err)
 	}
+
 	s = &sumFile{f: f, head: sumsHeader{clone: h.clone, volume: h.volume, generation: h.generation}}
 	if valid, err = s.load(h); err != nil {
 		return nil, false, errors.Join(fmt.Errorf("%s: %w", name, err), f.Close())
@@ -92,10 +94,12 @@ func (s *sumFile) load(h *header) (valid bool, err error) {
 	if err := durable.RereadFile(s.f); err != nil {
 		return false, err
 	}
+
 	size, err := s.f.Size()
 	if err != nil {
 		return false, err
 	}
+
 	want, b := sumOffset(blockCount(h.size)), make([]byte, sumsHeaderBytes)
 	if _, err := s.f.ReadAt(b, 0); err == nil && size == want && h.generation > 0 {
 		switch found, ok := decodeSumsHeader(b); {
@@ -107,6 +111,7 @@ func (s *sumFile) load(h *header) (valid bool, err error) {
 			return true, s.update(func(s *sumsHeader) { s.generation = h.generation })
 		}
 	}
+
 	// The header is written only when the map lists all regions as dirty.
 	if err := s.f.Truncate(0); err != nil {
 		return false, err
@@ -146,7 +151,8 @@ func encodePosition(b uint64) []byte {
 	return binary.LittleEndian.AppendUint32(p, crc32c.Sum(p))
 }
 
-// setPosition records the block at which a scrub resumes. If the write is lost, blocks are only read again.
+// setPosition records the block at which a scrub resumes. If the write is lost, blocks are only
+// read again.
 func (s *sumFile) setPosition(b uint64) { _, _ = s.f.WriteAt(encodePosition(b), scrubAt) }
 
 // position returns the argument of setPosition, or 0.
@@ -201,6 +207,7 @@ func (s *sumFile) nextData(b, end uint64) (uint64, error) {
 		if b = uint64(next-sumsStart) / sumBytes; b >= end {
 			break
 		}
+
 		sums := page[:min(end-b, BlockBytes/sumBytes)*sumBytes]
 		if _, err := s.f.ReadAt(sums, sumOffset(b)); err != nil {
 			return 0, fmt.Errorf("checksums: %w", err)
@@ -208,7 +215,9 @@ func (s *sumFile) nextData(b, end uint64) (uint64, error) {
 		if i := slices.IndexFunc(sums, func(c byte) bool { return c != 0 }); i >= 0 {
 			return b + uint64(i/sumBytes), nil
 		}
+
 		b += uint64(len(sums) / sumBytes)
 	}
+
 	return end, nil
 }

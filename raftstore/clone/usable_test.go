@@ -9,11 +9,13 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// The reasons for which Create would refuse a file are reported in advance, without changing the file.
+// The reasons for which Create would refuse a file are reported in advance, without changing the
+// file.
 func TestUsable(t *testing.T) {
 	dir := t.TempDir()
 	s := mustOpen(t, vfs.OS{}, filepath.Join(dir, "clones"), newPins(), newMemory(6, size))
 	defer mustClose(t, s)
+
 	file := func(name string, content string, length int64) string {
 		path := filepath.Join(dir, name)
 		if err := errors.Join(os.WriteFile(path, []byte(content), 0o600), os.Truncate(path, length)); err != nil {
@@ -21,12 +23,14 @@ func TestUsable(t *testing.T) {
 		}
 		return path
 	}
+
 	locked := file("locked", "", 0)
 	other, err := vfs.OS{}.Claim(locked)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer other.Close()
+
 	for _, tc := range []struct {
 		name, place string
 		size        int64
@@ -47,6 +51,7 @@ func TestUsable(t *testing.T) {
 			t.Errorf("%s: %v", tc.name, err)
 		}
 	}
+
 	if _, err := os.Stat(filepath.Join(dir, "new")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the attempt has left something: %v", err)
 	}

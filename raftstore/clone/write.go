@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// edges holds the base's content of the first and last blocks of an unaligned write. A field is nil if the write covers
-// the whole block or the block is not absent.
+// edges holds the base's content of the first and last blocks of an unaligned write. A field is nil
+// if the write covers the whole block or the block is not absent.
 type edges struct{ head, tail []byte }
 
 // blockRange returns the offset and length of block b.
@@ -17,8 +17,8 @@ func (o *overlay) blockRange(b uint64) (off int64, n int) {
 	return off, int(min(BlockBytes, o.size-off))
 }
 
-// readEdges reads the absent blocks that a write of n bytes at off covers only partly. It needs no lock, because the
-// base never changes.
+// readEdges reads the absent blocks that a write of n bytes at off covers only partly. It needs no
+// lock, because the base never changes.
 func (o *overlay) readEdges(off int64, n int) (e edges, err error) {
 	end := off + int64(n)
 	if off%BlockBytes != 0 {
@@ -50,17 +50,22 @@ func (o *overlay) write(p []byte, off int64) error {
 	if len(p) == 0 {
 		return nil
 	}
+
 	e, err := o.readEdges(off, len(p))
 	if err != nil {
 		return err
 	}
+
 	first, last := uint64(off/BlockBytes), uint64(off+int64(len(p))-1)/BlockBytes
 	defer o.stripes.lock(first, last)()
+
 	o.gate.RLock()
 	defer o.gate.RUnlock()
+
 	if err := o.beginHostChange(first, last); err != nil {
 		return err
 	}
+
 	for b := first; b <= last; {
 		c, n := o.classify(b, last)
 		if err := o.writeRun(c, b, n, p, off, e); err != nil {
@@ -68,6 +73,7 @@ func (o *overlay) write(p []byte, off int64) error {
 		}
 		b += n
 	}
+
 	return nil
 }
 
@@ -85,13 +91,15 @@ func (o *overlay) writeRun(c class, b, n uint64, p []byte, off int64, e edges) e
 		copy(whole[from-start:], part)
 		part = whole
 	}
+
 	if c == committed {
 		return o.store(part, start)
 	}
 	return o.install(c, b, part)
 }
 
-// fillEdges fills in the parts of whole that a write to [from, to) leaves unchanged. whole starts at offset start.
+// fillEdges fills in the parts of whole that a write to [from, to) leaves unchanged. whole starts
+// at offset start.
 func (o *overlay) fillEdges(c class, whole []byte, start, from, to int64, e edges) error {
 	if c == absent {
 		if from != start {
@@ -102,6 +110,7 @@ func (o *overlay) fillEdges(c class, whole []byte, start, from, to int64, e edge
 		}
 		return nil
 	}
+
 	end := start + int64(len(whole))
 	for _, at := range []int64{start, (end - 1) / BlockBytes * BlockBytes} {
 		part := whole[at-start : min(at+BlockBytes, end)-start]
@@ -112,12 +121,13 @@ func (o *overlay) fillEdges(c class, whole []byte, start, from, to int64, e edge
 			return ioError("read", at, len(part), err)
 		}
 	}
+
 	return nil
 }
 
-// install writes whole blocks that are not committed. For absent blocks, the data is written before the record, so that
-// a record never refers to a block that was not written. For open blocks, the record is written first, so that the
-// content always matches the checksum of some record.
+// install writes whole blocks that are not committed. For absent blocks, the data is written before
+// the record, so that a record never refers to a block that was not written. For open blocks, the
+// record is written first, so that the content always matches the checksum of some record.
 func (o *overlay) install(c class, b uint64, p []byte) error {
 	off := int64(b) * BlockBytes
 	if c == absent {
@@ -125,18 +135,20 @@ func (o *overlay) install(c class, b uint64, p []byte) error {
 			return err
 		}
 	}
+
 	if err := o.appendToMap(dataRecord(b, p)); err != nil {
 		return err
 	}
 	if c == open {
 		return o.store(p, off)
 	}
+
 	o.add(b, blockCount(int64(len(p))))
 	return nil
 }
 
-// store writes whole blocks and their checksums. The checksums come first, so that a full disk cannot leave new data without
-// space for them.
+// store writes whole blocks and their checksums. The checksums come first, so that a full disk
+// cannot leave new data without space for them.
 func (o *overlay) store(p []byte, off int64) error {
 	b, n := uint64(off/BlockBytes), blockCount(int64(len(p)))
 	err := o.check.sums.put(b, p)
@@ -146,7 +158,8 @@ func (o *overlay) store(p []byte, off int64) error {
 	return o.changed("write", b, n, p, err)
 }
 
-// changed ends a change of n blocks that had the result err. p is their new content, or nil for zeroes.
+// changed ends a change of n blocks that had the result err. p is their new content, or nil for
+// zeroes.
 func (o *overlay) changed(what string, b, n uint64, p []byte, err error) error {
 	if err != nil {
 		o.resumAfterFailure(b, n)
@@ -165,7 +178,8 @@ func (o *overlay) appendToMap(r record) error {
 	return nil
 }
 
-// mapError handles the failure to record a change of block b. Anything but a full disk disables writes.
+// mapError handles the failure to record a change of block b. Anything but a full disk disables
+// writes.
 func (o *overlay) mapError(b uint64, err error) error {
 	if err = ioError("map", int64(b)*BlockBytes, 0, err); !errors.Is(err, target.ErrNoSpace) {
 		return o.fail(err)
@@ -176,8 +190,8 @@ func (o *overlay) mapError(b uint64, err error) error {
 // zeroStep is how many bytes are zeroed at a time.
 const zeroStep = 1 << 30
 
-// zeroable returns how many of the n bytes at off to zero in one step, during which hosts must wait. That is zeroStep,
-// or more if the data file already has a longer hole there.
+// zeroable returns how many of the n bytes at off to zero in one step, during which hosts must
+// wait. That is zeroStep, or more if the data file already has a longer hole there.
 func (o *overlay) zeroable(off, n int64) int64 {
 	if n <= zeroStep {
 		return n
@@ -194,7 +208,8 @@ func (o *overlay) zeroable(off, n int64) int64 {
 
 var zeroes [1 << 20]byte
 
-// zero makes [off, off+n) read as zeroes. If allocated is set, it writes zeroes instead of punching a hole.
+// zero makes [off, off+n) read as zeroes. If allocated is set, it writes zeroes instead of punching
+// a hole.
 func (o *overlay) zero(off, n int64, allocated bool) error {
 	end := off + n
 	for off < end {
@@ -206,6 +221,7 @@ func (o *overlay) zero(off, n int64, allocated bool) error {
 			off += part
 			continue
 		}
+
 		part := min(end-off, zeroStep)
 		if !allocated {
 			part = o.zeroable(off, end-off)
@@ -216,8 +232,10 @@ func (o *overlay) zero(off, n int64, allocated bool) error {
 		if err := o.zeroBlocks(uint64(off/BlockBytes), blockCount(part), allocated); err != nil {
 			return err
 		}
+
 		off += part
 	}
+
 	return nil
 }
 
@@ -225,11 +243,14 @@ func (o *overlay) zero(off, n int64, allocated bool) error {
 func (o *overlay) zeroBlocks(first, count uint64, allocated bool) error {
 	last := first + count - 1
 	defer o.stripes.lock(first, last)()
+
 	o.gate.RLock()
 	defer o.gate.RUnlock()
+
 	if err := o.beginHostChange(first, last); err != nil {
 		return err
 	}
+
 	for b := first; b <= last; {
 		c, n := o.classify(b, last)
 		if err := o.zeroRun(c, b, n, allocated); err != nil {
@@ -237,6 +258,7 @@ func (o *overlay) zeroBlocks(first, count uint64, allocated bool) error {
 		}
 		b += n
 	}
+
 	return nil
 }
 
@@ -247,6 +269,7 @@ func (o *overlay) zeroRun(c class, b, n uint64, allocated bool) error {
 			return err
 		}
 	}
+
 	if err := o.clear(b, n, allocated); err != nil {
 		return err
 	}
@@ -256,6 +279,7 @@ func (o *overlay) zeroRun(c class, b, n uint64, allocated bool) error {
 	if err := o.appendToMap(zeroRecord(b, n)); err != nil {
 		return err
 	}
+
 	o.add(b, n)
 	return nil
 }
@@ -271,6 +295,7 @@ func (o *overlay) clear(b, n uint64, allocated bool) error {
 		}
 		return o.changed("zero", b, n, nil, err)
 	}
+
 	for off < end {
 		part := min(end-off, int64(len(zeroes)))
 		if err := o.store(zeroes[:part], off); err != nil {
@@ -278,5 +303,6 @@ func (o *overlay) clear(b, n uint64, allocated bool) error {
 		}
 		off += part
 	}
+
 	return nil
 }

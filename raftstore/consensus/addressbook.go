@@ -16,9 +16,10 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// addressBook tracks the current addresses of the other nodes. They are normally in Raft's configuration, but changing
-// that needs a quorum of nodes that can reach each other. If most nodes have moved, each reports its own address, which
-// overrides the configuration until that changes. addressBook is safe for concurrent use.
+// addressBook tracks the current addresses of the other nodes. They are normally in Raft's
+// configuration, but changing that needs a quorum of nodes that can reach each other. If most nodes
+// have moved, each reports its own address, which overrides the configuration until that changes.
+// addressBook is safe for concurrent use.
 type addressBook struct {
 	path string
 	self raft.ServerID
@@ -41,22 +42,33 @@ const hintsMax = 64
 
 var _ raft.ServerAddressProvider = (*addressBook)(nil)
 
-// openAddressBook loads the saved addresses. An unreadable file is harmless, because the nodes report them again.
+// openAddressBook loads the saved addresses. An unreadable file is harmless, because the nodes
+// report them again.
 func openAddressBook(path string, self raft.ServerID, own raft.ServerAddress, log *slog.Logger) *addressBook {
-	w := &addressBook{path: path, self: self, own: own, log: log, reported: map[raft.ServerID]reportedAddress{}, hints: map[string]bool{}}
+	w := &addressBook{
+		path:     path,
+		self:     self,
+		own:      own,
+		log:      log,
+		reported: map[raft.ServerID]reportedAddress{},
+		hints:    map[string]bool{},
+	}
+
 	b, err := os.ReadFile(path)
 	if err == nil {
 		err = json.Unmarshal(b, &w.reported)
 	}
+
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		log.Warn("the saved addresses of other nodes cannot be read", "file", path, "err", err)
 		clear(w.reported)
 	}
+
 	return w
 }
 
-// ServerAddr implements raft.ServerAddressProvider. For a peer it returns ID@HOST:PORT, so that the transport can check
-// that the intended server answers.
+// ServerAddr implements raft.ServerAddressProvider. For a peer it returns ID@HOST:PORT, so that the
+// transport can check that the intended server answers.
 func (w *addressBook) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	if id == w.self {
 		return w.own, nil
@@ -73,10 +85,12 @@ func (w *addressBook) member(id raft.ServerID) (raft.Server, bool) {
 	if r == nil {
 		return raft.Server{}, false
 	}
+
 	f := r.GetConfiguration()
 	if f.Error() != nil {
 		return raft.Server{}, false
 	}
+
 	servers := f.Configuration().Servers
 	i := slices.IndexFunc(servers, func(m raft.Server) bool { return m.ID == id })
 	if i < 0 {
@@ -101,8 +115,10 @@ func (w *addressBook) record(id raft.ServerID, address raft.ServerAddress) {
 	if !ok || id == w.self || address == "" {
 		return
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	before, known := w.reported[id]
 	now := reportedAddress{Address: address, Instead: m.Address}
 	switch {
@@ -114,6 +130,7 @@ func (w *addressBook) record(id raft.ServerID, address raft.ServerAddress) {
 		w.reported[id] = now
 		w.log.Info("a node has moved", "id", id, "from", m.Address, "to", address)
 	}
+
 	if err := w.saveLocked(); err != nil {
 		w.log.Warn("a node's new address could not be saved", "file", w.path, "err", err)
 	}

@@ -12,14 +12,14 @@ import (
 // termKey is where Raft keeps the current term.
 var termKey = []byte("CurrentTerm")
 
-// ErrLostRaft means that a data directory has lost its Raft state. Starting a new cluster in it would delete its
-// points.
+// ErrLostRaft means that a data directory has lost its Raft state. Starting a new cluster in it
+// would delete its points.
 var ErrLostRaft = errors.New("the cluster's metadata is missing or incomplete; " + raftdisk.Advice)
 
-// bootstrap bootstraps a cluster with this node as its only member, unless the directory already has log entries or a
-// snapshot. Raft stores the first term before the entry that lists the members. Power loss between the two leaves a
-// term without members, which Raft mistakes for an existing cluster and waits on forever. found therefore resets the
-// term first.
+// bootstrap bootstraps a cluster with this node as its only member, unless the directory already
+// has log entries or a snapshot. Raft stores the first term before the entry that lists the
+// members. Power loss between the two leaves a term without members, which Raft mistakes for an
+// existing cluster and waits on forever. found therefore resets the term first.
 func (s *Server) bootstrap(conf *raft.Config, snaps raft.SnapshotStore) error {
 	if there, err := hasRaftState(s.wal, snaps); err != nil || there {
 		return err

@@ -6,8 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// calls tracks the callers that are waiting for Raft. Raft may be shut down only when there are none and no more can
-// arrive, because hashicorp/raft v1.7.3 never answers requests that are queued at or after shutdown.
+// calls tracks the callers that are waiting for Raft. Raft may be shut down only when there are
+// none and no more can arrive, because hashicorp/raft v1.7.3 never answers requests that are queued
+// at or after shutdown.
 type calls struct {
 	mu      sync.Mutex
 	closed  bool
@@ -36,8 +37,9 @@ func (c *calls) await(call func() raft.Future) error {
 	return c.outcome(func() error { return call().Error() })
 }
 
-// outcome returns the result of wait, or raft.ErrRaftShutdown if Raft is stopped first. In that case it is unknown
-// whether the call took effect, and the waiting goroutine is leaked because a future cannot be canceled.
+// outcome returns the result of wait, or raft.ErrRaftShutdown if Raft is stopped first. In that
+// case it is unknown whether the call took effect, and the waiting goroutine is leaked because a
+// future cannot be canceled.
 func (c *calls) outcome(wait func() error) error {
 	answer := make(chan error, 1)
 	go func() { answer <- wait() }()
@@ -49,8 +51,8 @@ func (c *calls) outcome(wait func() error) error {
 	}
 }
 
-// close rejects new calls and waits for the pending ones. A leader that cannot commit fails them when its lease
-// expires. See DisconnectSoon.
+// close rejects new calls and waits for the pending ones. A leader that cannot commit fails them
+// when its lease expires. See DisconnectSoon.
 func (c *calls) close() {
 	c.mu.Lock()
 	c.closed = true

@@ -10,9 +10,10 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// catchUpTracker tracks whether the node has caught up, that is, has applied the commit index that a leader reported. A node
-// that has just started or was offline replays old entries, and must not act on them: it could write to a standby disk
-// that has since been detached and is in use by a host.
+// catchUpTracker tracks whether the node has caught up, that is, has applied the commit index that
+// a leader reported. A node that has just started or was offline replays old entries, and must not
+// act on them: it could write to a standby disk that has since been detached and is in use by a
+// host.
 type catchUpTracker struct {
 	mu      sync.Mutex
 	reached bool
@@ -30,19 +31,23 @@ const (
 
 func newCatchUpTracker() *catchUpTracker { return &catchUpTracker{named: make(chan struct{}, 1)} }
 
-// observe updates p from a leader's request. A leader's commit index is reliable only once it points to an entry of the
-// leader's own term. If the commit index is beyond the entries sent, this node is behind.
+// observe updates p from a leader's request. A leader's commit index is reliable only once it
+// points to an entry of the leader's own term. If the commit index is beyond the entries sent, this
+// node is behind.
 func (p *catchUpTracker) observe(m *raft.AppendEntriesRequest, log *raftdisk.Store) {
 	commit, now := m.LeaderCommitIndex, time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if !p.lastRequest.IsZero() && max(now.Sub(p.lastRequest), now.Round(0).Sub(p.lastRequest.Round(0))) > absentAfter { // the monotonic clock may stop while a machine is paused
 		p.reached, p.target, p.fresh = false, 0, now.Add(staleTime)
 	}
+
 	p.lastRequest = now
 	if p.reached && commit > m.PrevLogEntry+uint64(len(m.Entries)) {
 		p.reached, p.target = false, 0
 	}
+
 	if !p.reached && p.target == 0 && commit > 0 && now.After(p.fresh) && termAt(commit, m, log) == m.Term {
 		p.target = commit
 		select {
@@ -52,7 +57,8 @@ func (p *catchUpTracker) observe(m *raft.AppendEntriesRequest, log *raftdisk.Sto
 	}
 }
 
-// pendingIndex returns the index that the node must apply to catch up, or 0 if that is unknown or already applied.
+// pendingIndex returns the index that the node must apply to catch up, or 0 if that is unknown or
+// already applied.
 func (p *catchUpTracker) pendingIndex() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,10 +93,12 @@ const (
 	agreedInterval  = 2 * time.Second       // how often the commit index is persisted
 )
 
-// catchUpLoop notifies the node's replicas each time the node catches up, and periodically persists the commit index.
+// catchUpLoop notifies the node's replicas each time the node catches up, and periodically persists
+// the commit index.
 func (s *Server) catchUpLoop() {
 	save := time.NewTicker(agreedInterval)
 	defer save.Stop()
+
 	for {
 		select {
 		case <-s.ctx.Done():
@@ -105,7 +113,8 @@ func (s *Server) catchUpLoop() {
 	}
 }
 
-// catchUp waits until the node has applied the leader's commit index, and then delivers the pending notifications.
+// catchUp waits until the node has applied the leader's commit index, and then delivers the pending
+// notifications.
 func (s *Server) catchUp() {
 	for to := s.progress.pendingIndex(); to > 0; to = s.progress.pendingIndex() {
 		if s.core.AppliedIndex() >= to && s.fsm.has(s.lastCommand(to)) {
@@ -125,8 +134,8 @@ func (s *Server) releaseVoteHold() {
 	}
 }
 
-// lastCommand returns the index of the last command at or before index, or 0 if the log has none. The state machine
-// tracks only commands, not other kinds of entries.
+// lastCommand returns the index of the last command at or before index, or 0 if the log has none.
+// The state machine tracks only commands, not other kinds of entries.
 func (s *Server) lastCommand(index uint64) uint64 {
 	var l raft.Log
 	for ; index > 0 && s.wal.GetLog(index, &l) == nil; index-- {

@@ -16,10 +16,12 @@ func TestPresent(t *testing.T) {
 		}
 		return m
 	}
+
 	commit := func(m *raft.AppendEntriesRequest, index uint64) *raft.AppendEntriesRequest {
 		m.LeaderCommitIndex = index
 		return m
 	}
+
 	for name, tc := range map[string]struct {
 		reached bool
 		sent    *raft.AppendEntriesRequest
@@ -42,12 +44,15 @@ func TestPresent(t *testing.T) {
 			t.Errorf("%s: wants %d, present %v", name, p.pendingIndex(), p.caughtUp())
 		}
 	}
+
 	p := newCatchUpTracker()
 	p.reached, p.lastRequest = true, time.Now().Add(-2*absentAfter)
 	p.observe(commit(entries(10, 5), 9), nil)
+
 	if p.caughtUp() || p.pendingIndex() > 0 {
 		t.Error("after an absence, a request that may have waited is taken for the present")
 	}
+
 	p.fresh = time.Now()
 	p.observe(commit(entries(10, 5), 9), nil)
 	if p.reach(8); p.caughtUp() {

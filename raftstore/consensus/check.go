@@ -17,13 +17,14 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// checkSnapshots returns the index of the newest intact snapshot, or 0 if there is none. It removes newer, damaged snapshots if
-// the log can replace them, and otherwise returns raftdisk.ErrDamaged.
+// checkSnapshots returns the index of the newest intact snapshot, or 0 if there is none. It removes
+// newer, damaged snapshots if the log can replace them, and otherwise returns raftdisk.ErrDamaged.
 func (s *Server) checkSnapshots(snaps raft.SnapshotStore) (covered uint64, err error) {
 	kept, err := snaps.List() // newest first
 	if err != nil {
 		return 0, fmt.Errorf("raft snapshots: %w", err)
 	}
+
 	var damage error
 	intact := 0
 	for ; intact < len(kept); intact++ {
@@ -37,9 +38,11 @@ func (s *Server) checkSnapshots(snaps raft.SnapshotStore) (covered uint64, err e
 		}
 		damage = errors.Join(damage, fmt.Errorf("%s: %w", s.snapshotPath(kept[intact]), err))
 	}
+
 	if damage == nil {
 		return covered, nil
 	}
+
 	first, err1 := s.wal.FirstIndex()
 	last, err2 := s.wal.LastIndex()
 	if err := errors.Join(err1, err2); err != nil {
@@ -48,6 +51,7 @@ func (s *Server) checkSnapshots(snaps raft.SnapshotStore) (covered uint64, err e
 	if first == 0 || first > covered+1 || last < kept[0].Index {
 		return 0, fmt.Errorf("%w: %w; %s", raftdisk.ErrDamaged, damage, raftdisk.Advice)
 	}
+
 	for _, m := range kept[:intact] {
 		if _, err := os.Stat(s.snapshotPath(m)); err != nil { // its name is damaged, so Raft would keep finding it
 			return 0, fmt.Errorf("%w: %w; %s", raftdisk.ErrDamaged, damage, raftdisk.Advice)
@@ -56,6 +60,7 @@ func (s *Server) checkSnapshots(snaps raft.SnapshotStore) (covered uint64, err e
 			return 0, err
 		}
 	}
+
 	s.opt.Repaired(fmt.Sprintf("A damaged snapshot of the cluster's metadata was removed. Raft's log replaces it, so nothing is lost: %v", damage))
 	return covered, nil
 }
@@ -64,8 +69,8 @@ func (s *Server) snapshotPath(m *raft.SnapshotMeta) string {
 	return filepath.Join(s.dataDir.Path("raft/snapshots"), filepath.Base(m.ID))
 }
 
-// checkSnapshot verifies the checksums of a snapshot's description and state. If the description has no checksum, its ID still
-// repeats the term and the index.
+// checkSnapshot verifies the checksums of a snapshot's description and state. If the description
+// has no checksum, its ID still repeats the term and the index.
 func (s *Server) checkSnapshot(snaps raft.SnapshotStore, m *raft.SnapshotMeta) error {
 	sum, _ := os.ReadFile(filepath.Join(s.snapshotPath(m), descriptionSumFile)) // only a valid file counts
 	if len(sum) == 8 && bytes.Equal(sum[:4], sum[4:]) && !leaf.IsZero(sum) && !bytes.Equal(sum, descriptionSum(m)) ||
@@ -79,8 +84,9 @@ func (s *Server) checkSnapshot(snaps raft.SnapshotStore, m *raft.SnapshotMeta) e
 	return state.Close()
 }
 
-// descriptionSumFile is the file in a snapshot's directory that holds the checksum of meta.json, which lists the members. Raft
-// checks only the state. The file has the checksum twice, so that its own damage can be recognized.
+// descriptionSumFile is the file in a snapshot's directory that holds the checksum of meta.json,
+// which lists the members. Raft checks only the state. The file has the checksum twice, so that its
+// own damage can be recognized.
 const descriptionSumFile = "meta.sum"
 
 func descriptionSum(m *raft.SnapshotMeta) []byte {
@@ -106,8 +112,15 @@ func (s summedSnapshots) Create(version raft.SnapshotVersion, index, term uint64
 	if err != nil {
 		return nil, err
 	}
-	return summedSink{sink, s.server, &raft.SnapshotMeta{Version: version, ID: sink.ID(), Index: index, Term: term, Configuration: members,
-		ConfigurationIndex: membersIndex}}, nil
+
+	return summedSink{sink, s.server, &raft.SnapshotMeta{
+		Version:            version,
+		ID:                 sink.ID(),
+		Index:              index,
+		Term:               term,
+		Configuration:      members,
+		ConfigurationIndex: membersIndex,
+	}}, nil
 }
 
 type summedSink struct {

@@ -51,8 +51,8 @@ func (s *Server) Addresses() []string {
 	return l
 }
 
-// ElectSelf starts an election without waiting for the timeout. It is for a node that is the only voter, and so cannot
-// have another leader.
+// ElectSelf starts an election without waiting for the timeout. It is for a node that is the only
+// voter, and so cannot have another leader.
 func (s *Server) ElectSelf() {
 	header := raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax,
@@ -69,12 +69,13 @@ func (s *Server) ElectSelf() {
 // settleTime is how long Raft's goroutines are given to settle before and after an address change.
 const settleTime = 50 * time.Millisecond
 
-// PauseTraffic blocks Raft's traffic to a member whose address is about to change. resume waits for the change and then
-// unblocks the traffic. This avoids a data race in hashicorp/raft v1.7.3, which reads the member without locking when a
-// response from it arrives.
+// PauseTraffic blocks Raft's traffic to a member whose address is about to change. resume waits for
+// the change and then unblocks the traffic. This avoids a data race in hashicorp/raft v1.7.3, which
+// reads the member without locking when a response from it arrives.
 func (s *Server) PauseTraffic(node meta.Node) (resume func()) {
 	release := s.stream.Block(node.Name)
 	_ = backoff.Sleep(s.ctx, settleTime) // if the node is closing, no address will change
+
 	return func() {
 		defer release()
 		for deadline := time.Now().Add(ProposeTimeout); time.Now().Before(deadline); {
@@ -87,16 +88,18 @@ func (s *Server) PauseTraffic(node meta.Node) (resume func()) {
 	}
 }
 
-// Isolated reports whether the node's list of members may be outdated, because it is empty or no leader has been in
-// contact for IsolatedAfter.
+// Isolated reports whether the node's list of members may be outdated, because it is empty or no
+// leader has been in contact for IsolatedAfter.
 func (s *Server) Isolated() bool {
 	return len(s.Members()) == 0 || !s.Elected() && min(time.Since(s.began), time.Since(s.core.LastContact())) > IsolatedAfter
 }
 
-// IsolatedAfter is how long a node may be without a leader before it stops trusting its list of members.
+// IsolatedAfter is how long a node may be without a leader before it stops trusting its list of
+// members.
 const IsolatedAfter = 5 * time.Second
 
-// ReportedAddresses returns the addresses that other nodes have reported, which may be missing from the Raft configuration.
+// ReportedAddresses returns the addresses that other nodes have reported, which may be missing from
+// the Raft configuration.
 func (s *Server) ReportedAddresses() []string { return s.addresses.all() }
 
 // Core returns the underlying Raft instance, so that package members can change its configuration.

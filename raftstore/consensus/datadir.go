@@ -22,8 +22,8 @@ const IdentityFile = "node.json"
 
 var errIdentityDamaged = errors.New("the node's identity file is damaged")
 
-// DataDir is the data directory of a node, locked against other processes. It holds the node's identity and Raft's
-// files.
+// DataDir is the data directory of a node, locked against other processes. It holds the node's
+// identity and Raft's files.
 type DataDir struct {
 	Identity DirIdentity // gets a new ID before Raft starts if the votes were lost
 
@@ -34,27 +34,31 @@ type DataDir struct {
 	log         *slog.Logger
 }
 
-// OpenDataDir locks a data directory for the node self, and creates the identity if the directory has none. It returns
-// ErrNoIdentity if the directory has Raft state but has lost its identity. If aside is set, it moves Raft's files aside
-// and starts with a new identity instead.
+// OpenDataDir locks a data directory for the node self, and creates the identity if the directory
+// has none. It returns ErrNoIdentity if the directory has Raft state but has lost its identity. If
+// aside is set, it moves Raft's files aside and starts with a new identity instead.
 func OpenDataDir(dir string, self port.Identity, aside bool, log *slog.Logger) (*DataDir, error) {
 	cluster, err := ident.ParseUUID(self.Cluster)
 	if err != nil {
 		return nil, fmt.Errorf("cluster in the node's certificate: %w", err)
 	}
+
 	d := &DataDir{dir: dir, log: log}
 	if d.lock, err = LockDataDir(dir); err != nil {
 		return nil, err
 	}
+
 	identify := func() (err error) {
 		d.Identity, d.fresh, err = openIdentity(dir, self.Name, ident.ClusterID{UUID: cluster}, log)
 		return err
 	}
+
 	if err = identify(); errors.Is(err, ErrNoIdentity) && aside {
 		if err = errors.Join(d.putRaftAside(), removeIfThere(d.Path(IdentityFile))); err == nil {
 			err = identify()
 		}
 	}
+
 	if err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
@@ -77,8 +81,8 @@ type DirIdentity struct {
 // Server returns the node's Raft server ID.
 func (f DirIdentity) Server() string { return f.Name + "/" + f.ID.String() }
 
-// ReadIdentity reads the identity of a data directory. It returns fs.ErrNotExist if the file is missing and
-// errIdentityDamaged if it is corrupt.
+// ReadIdentity reads the identity of a data directory. It returns fs.ErrNotExist if the file is
+// missing and errIdentityDamaged if it is corrupt.
 func ReadIdentity(dir string) (f DirIdentity, err error) {
 	path := filepath.Join(dir, IdentityFile)
 	b, err := os.ReadFile(path)
@@ -87,6 +91,7 @@ func ReadIdentity(dir string) (f DirIdentity, err error) {
 	} else if err != nil {
 		return f, err
 	}
+
 	if err = json.Unmarshal(b, &f); err == nil && f.ID.IsZero() {
 		err = errors.New("it names no node")
 	}
@@ -96,9 +101,9 @@ func ReadIdentity(dir string) (f DirIdentity, err error) {
 	return f, nil
 }
 
-// openIdentity reads the directory's identity, or durably creates one and returns fresh = true. If the file is missing
-// or damaged, the identity is restored from the copy that is stored with Raft's votes. If that fails too, openIdentity
-// returns ErrNoIdentity.
+// openIdentity reads the directory's identity, or durably creates one and returns fresh = true. If
+// the file is missing or damaged, the identity is restored from the copy that is stored with Raft's
+// votes. If that fails too, openIdentity returns ErrNoIdentity.
 func openIdentity(dir, name string, cluster ident.ClusterID, log *slog.Logger) (f DirIdentity, fresh bool, err error) {
 	path := filepath.Join(dir, IdentityFile)
 	f, lost := ReadIdentity(dir)
@@ -112,10 +117,12 @@ func openIdentity(dir, name string, cluster ident.ClusterID, log *slog.Logger) (
 			log.Warn("the node's identity file was rebuilt from Raft's log", "file", path, "err", lost)
 		}
 	}
+
 	if f.Name != name || f.Cluster != cluster {
 		return DirIdentity{}, false, fmt.Errorf("%w: %s belongs to node %q of cluster %s, but the certificate is that of %q of %s; "+
 			"use the right data directory, or remove this file if it is damaged", port.ErrOptions, path, f.Name, f.Cluster, name, cluster)
 	}
+
 	if lost == nil {
 		return f, false, nil
 	}

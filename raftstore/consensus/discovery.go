@@ -25,8 +25,8 @@ const (
 	lostAfter = 30 * time.Second
 )
 
-// Discovery contacts the other nodes while this node has no leader, to find them after their addresses have changed, or
-// to learn that this node was removed. It is owned by a Server.
+// Discovery contacts the other nodes while this node has no leader, to find them after their
+// addresses have changed, or to learn that this node was removed. It is owned by a Server.
 type Discovery struct {
 	raft    *Server
 	removed atomic.Bool // see checkMembership
@@ -40,20 +40,29 @@ func (re *Discovery) Here(ctx context.Context, r *peer.HereRequest) (*peer.HereR
 			return nil, err
 		}
 	}
+
 	if who := port.Caller(ctx); who.Name != port.NodeName(raft.Server{ID: id}) {
 		return nil, fmt.Errorf("%w: node %s cannot announce the address of another node, %q", rpc.ErrBadRequest, who.Name, id)
 	}
+
 	re.raft.addresses.record(id, raft.ServerAddress(r.GetAddress()))
 	end := re.raft.logEnd()
-	return &peer.HereReply{Id: re.raft.ID(), Address: re.raft.Address(), Addresses: re.raft.Addresses(), LastTerm: end.term, LastIndex: end.index}, nil
+	return &peer.HereReply{
+		Id:        re.raft.ID(),
+		Address:   re.raft.Address(),
+		Addresses: re.raft.Addresses(),
+		LastTerm:  end.term,
+		LastIndex: end.index,
+	}, nil
 }
 
-// run exchanges addresses with the other nodes whenever this node has no leader or its address in the configuration
-// is outdated. It runs until the node closes.
+// run exchanges addresses with the other nodes whenever this node has no leader or its address in
+// the configuration is outdated. It runs until the node closes.
 func (re *Discovery) run() {
 	lost, said := time.Now(), false
 	for {
 		re.checkMembership()
+
 		switch {
 		case re.connected(), re.Removed():
 			lost, said = time.Now(), false
@@ -68,14 +77,15 @@ func (re *Discovery) run() {
 				}
 			}
 		}
+
 		if backoff.Sleep(re.raft.ctx, discoveryInterval) != nil {
 			return
 		}
 	}
 }
 
-// connected reports whether there is a leader and the configuration has this node's current address. It also returns
-// true if this node is not a member.
+// connected reports whether there is a leader and the configuration has this node's current
+// address. It also returns true if this node is not a member.
 func (re *Discovery) connected() bool {
 	m, ok := re.raft.addresses.member(raft.ServerID(re.raft.ID()))
 	return !ok || m.Address == raft.ServerAddress(re.raft.Address()) && re.raft.LeaderAddress() != ""
@@ -112,10 +122,12 @@ func (re *Discovery) announce(ctx context.Context, addr string) error {
 		return err
 	}
 	defer func() { _ = cc.Close() }() // the call has finished
+
 	r, err := peer.NewPeerClient(cc).Here(ctx, &peer.HereRequest{Id: re.raft.ID(), Address: re.raft.Address()})
 	if err != nil {
 		return err
 	}
+
 	re.raft.addresses.record(raft.ServerID(r.GetId()), raft.ServerAddress(r.GetAddress()))
 	re.raft.addresses.hint(r.GetAddresses())
 	re.raft.voteHold.recordLogEnd(raft.ServerID(r.GetId()), logEnd{r.GetLastTerm(), r.GetLastIndex()})
@@ -125,15 +137,17 @@ func (re *Discovery) announce(ctx context.Context, addr string) error {
 // Removed reports whether the cluster has reported that this node is no longer a member.
 func (re *Discovery) Removed() bool { return re.removed.Load() && re.raft.LeaderAddress() == "" }
 
-// checkMembership asks the other nodes whether this node is still a member, if it has no leader. Raft does not notify a
-// server that was removed while it was offline.
+// checkMembership asks the other nodes whether this node is still a member, if it has no leader.
+// Raft does not notify a server that was removed while it was offline.
 func (re *Discovery) checkMembership() {
 	if re.raft.LeaderAddress() != "" {
 		re.removed.Store(false)
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(re.raft.ctx, hereTimeout)
 	defer cancel()
+
 	var wg sync.WaitGroup
 	for _, addr := range re.candidates() {
 		wg.Go(func() {
@@ -142,6 +156,7 @@ func (re *Discovery) checkMembership() {
 			}
 		})
 	}
+
 	wg.Wait()
 }
 
@@ -152,19 +167,22 @@ func (re *Discovery) NoteRemoved(addr string) {
 	}
 }
 
-// rejectedBy reports whether the node at addr rejects this node's certificate, or leads a cluster that does not include
-// this node. The latter does not count for a node that has never been a member and is waiting to join.
+// rejectedBy reports whether the node at addr rejects this node's certificate, or leads a cluster
+// that does not include this node. The latter does not count for a node that has never been a
+// member and is waiting to join.
 func (re *Discovery) rejectedBy(ctx context.Context, addr string) bool {
 	cc, err := rpc.DialNode(addr, re.raft.opt.TLS, nil)
 	if err != nil {
 		return false
 	}
 	defer func() { _ = cc.Close() }() // the calls have finished
+
 	wasMember := len(re.raft.Members()) > 0
 	lead, err := rpc.NewClusterClient(cc).Lead(ctx, &rpc.LeadRequest{})
 	if !lead.GetLeading() || !wasMember {
 		return errors.Is(rpc.FromStatus(err), rpc.ErrRevoked)
 	}
+
 	st, err := rpc.NewProviderClient(cc).Status(ctx, &rpc.StatusRequest{})
 	if err != nil { // a removed node may still call Lead, so that it can rejoin, but not Status
 		return errors.Is(rpc.FromStatus(err), rpc.ErrRevoked)

@@ -1,5 +1,5 @@
-// Package consensus runs Raft for one node and guards the replicated meta.State. It knows nothing about packs or disks,
-// and calls the rest of the node only through Hooks. Its main types are:
+// Package consensus runs Raft for one node and guards the replicated meta.State. It knows nothing
+// about packs or disks, and calls the rest of the node only through Hooks. Its main types are:
 //
 //	DataDir      the data directory: its lock, its identity, Raft's files, and recovery when they are lost
 //	Server       the Raft server, through which other packages read the State and propose commands. It owns:

@@ -13,14 +13,14 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
-// Observer is notified of applied commands and restored snapshots. Its methods are called one at a time, with the State
-// locked.
+// Observer is notified of applied commands and restored snapshots. Its methods are called one at a
+// time, with the State locked.
 type Observer interface {
 	Committed(s *meta.State, index uint64, r meta.Result)
 	Restored(s *meta.State)
 
-	// Take returns a function that acts on the notifications so far, and that is called without the lock. present is
-	// false while the node is still replaying the Raft log.
+	// Take returns a function that acts on the notifications so far, and that is called without the
+	// lock. present is false while the node is still replaying the Raft log.
 	Take(present bool) (tell func())
 }
 
@@ -66,6 +66,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			out[i] = r
 		}
 	}
+
 	f.changedLocked()
 	f.mu.Unlock()
 	f.log.SetCommitted(logs[len(logs)-1].Index)
@@ -111,12 +112,14 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if err = errors.Join(err, r.Close()); err != nil {
 		return err
 	}
+
 	f.mu.Lock()
 	f.state, f.err = s, nil
 	f.index = max(f.index, f.installing.Load())
 	f.observer.Restored(s)
 	f.changedLocked()
 	f.mu.Unlock()
+
 	f.deliver()
 	return nil
 }
@@ -155,7 +158,8 @@ func Try[A, B any](s *Server, look func(*meta.State) (A, B)) (A, B) {
 	return look(s.fsm.state)
 }
 
-// Applied returns the index of the last applied command and, if the state machine has stopped, the reason.
+// Applied returns the index of the last applied command and, if the state machine has stopped, the
+// reason.
 func (s *Server) Applied() (uint64, error) {
 	s.fsm.mu.RLock()
 	defer s.fsm.mu.RUnlock()
@@ -177,8 +181,8 @@ func (f *fsm) fail(err error) {
 	f.changedLocked()
 }
 
-// Wait calls done now and after each change of the State, until done returns true or an error, the state machine stops,
-// or ctx is canceled.
+// Wait calls done now and after each change of the State, until done returns true or an error, the
+// state machine stops, or ctx is canceled.
 func (s *Server) Wait(ctx context.Context, done func(*meta.State) (bool, error)) error {
 	f := s.fsm
 	for {
@@ -186,12 +190,14 @@ func (s *Server) Wait(ctx context.Context, done func(*meta.State) (bool, error))
 		ok, err := done(f.state)
 		broken, changed := f.err, f.changed
 		f.mu.RUnlock()
+
 		if ok || err != nil {
 			return err
 		}
 		if broken != nil {
 			return broken
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():

@@ -36,12 +36,14 @@ func (l *leadership) stop() {
 func (l *leadership) run() {
 	cancel, done := func() {}, make(chan struct{})
 	close(done)
+
 	for {
 		select {
 		case leads := <-l.server.core.LeaderCh():
 			cancel()
 			<-done
 			l.set(false)
+
 			if leads {
 				var ctx context.Context
 				ctx, cancel = context.WithCancel(context.Background())
@@ -72,9 +74,11 @@ func (l *leadership) lead(ctx context.Context) {
 			return
 		}
 	}
+
 	if ctx.Err() != nil {
 		return
 	}
+
 	l.set(true)
 	l.server.log.Info("leading the cluster")
 	l.server.hooks.Lead(ctx)
@@ -108,19 +112,21 @@ func (s *Server) initLeader() error {
 	return s.hooks.InitLeader()
 }
 
-// RequireLeader returns a NotLeader error unless this node is the leader. On a new leader it waits until the node is
-// ready to serve requests.
+// RequireLeader returns a NotLeader error unless this node is the leader. On a new leader it waits
+// until the node is ready to serve requests.
 func (s *Server) RequireLeader(ctx context.Context) error {
 	for {
 		s.lead.mu.Lock()
 		led, changed := s.lead.led, s.lead.changed
 		s.lead.mu.Unlock()
+
 		if !s.Elected() {
 			return s.NotLeader()
 		}
 		if led {
 			return nil
 		}
+
 		select {
 		case <-changed:
 		case <-time.After(leaderRetryDelay): // check again that Raft still has this node as leader
@@ -130,9 +136,10 @@ func (s *Server) RequireLeader(ctx context.Context) error {
 	}
 }
 
-// ConfirmRefusal returns err, a rejection based on the local State, after verifying that this node is still the leader.
-// Otherwise it returns NotLeader. A paused former leader could reject a request based on stale state, and a gateway
-// that is told that it was replaced or has diverged stops accepting writes until an operator intervenes.
+// ConfirmRefusal returns err, a rejection based on the local State, after verifying that this node
+// is still the leader. Otherwise it returns NotLeader. A paused former leader could reject a
+// request based on stale state, and a gateway that is told that it was replaced or has diverged
+// stops accepting writes until an operator intervenes.
 func (s *Server) ConfirmRefusal(err error) error {
 	if err != nil && s.verifyLeader() != nil {
 		return s.NotLeader()
@@ -149,17 +156,19 @@ func (s *Server) NotLeader() error {
 	return &rpc.NotLeader{Address: addr}
 }
 
-// Propose commits cmd through Raft and returns the result of applying it. After a NotLeader error it is unknown whether
-// cmd took effect. Commands may be proposed again.
+// Propose commits cmd through Raft and returns the result of applying it. After a NotLeader error
+// it is unknown whether cmd took effect. Commands may be proposed again.
 func (s *Server) Propose(cmd meta.Command) (meta.Result, error) {
 	if !s.calls.begin() {
 		return meta.Result{}, s.NotLeader()
 	}
 	defer s.calls.end()
+
 	f := s.core.Apply(meta.Encode(cmd), ProposeTimeout)
 	if err := s.hooks.Proposed(cmd.Kind()); err != nil {
 		return meta.Result{}, err
 	}
+
 	if err := s.calls.outcome(f.Error); err != nil {
 		if errors.Is(err, raft.ErrEnqueueTimeout) {
 			return meta.Result{}, fmt.Errorf("%w: %w", rpc.ErrNoQuorum, err)
@@ -167,6 +176,7 @@ func (s *Server) Propose(cmd meta.Command) (meta.Result, error) {
 		s.log.Debug("proposal failed", "kind", cmd.Kind(), "err", err)
 		return meta.Result{}, s.NotLeader()
 	}
+
 	r, ok := f.Response().(meta.Result)
 	if !ok {
 		return meta.Result{}, fmt.Errorf("answer to a proposal is a %T", f.Response())
@@ -174,8 +184,8 @@ func (s *Server) Propose(cmd meta.Command) (meta.Result, error) {
 	return r, r.Err
 }
 
-// Consistent returns nil if this node is the verified leader and has applied all committed entries, so that reads of
-// its State are up to date.
+// Consistent returns nil if this node is the verified leader and has applied all committed entries,
+// so that reads of its State are up to date.
 func (s *Server) Consistent(ctx context.Context) error {
 	if err := s.RequireLeader(ctx); err != nil {
 		return err

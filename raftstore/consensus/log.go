@@ -12,26 +12,30 @@ import (
 	"github.com/weirstor/weir/raftstore/raftdisk"
 )
 
-// openLog opens Raft's log and votes. A server ID is valid only together with them. A node that lost them but kept its
-// ID could vote twice, or help elect a leader that lacks entries which the node had acknowledged. Such a node therefore
-// gets a new ID and rejoins with its existing packs, and so does one whose files are damaged. If it knows no node to join,
-// openLog returns ErrLostRaft or raftdisk.ErrDamaged.
+// openLog opens Raft's log and votes. A server ID is valid only together with them. A node that
+// lost them but kept its ID could vote twice, or help elect a leader that lacks entries which the
+// node had acknowledged. Such a node therefore gets a new ID and rejoins with its existing packs,
+// and so does one whose files are damaged. If it knows no node to join, openLog returns ErrLostRaft
+// or raftdisk.ErrDamaged.
 func (s *Server) openLog() error {
 	if _, err := os.Stat(s.dataDir.Path(votesFile)); errors.Is(err, fs.ErrNotExist) && !s.dataDir.fresh {
 		if err := s.renew(); err != nil {
 			return err
 		}
 	}
+
 	lost, err := s.openRaftDisk()
 	if errors.Is(err, raftdisk.ErrDamaged) && !s.alone() {
 		s.log.Error("Raft's files are damaged; this node rejoins its cluster", "err", err)
 		s.dataDir.raftDamaged, lost, err = true, true, nil
 	}
+
 	if err == nil && lost && (!s.dataDir.fresh || s.dataDir.raftDamaged) {
 		if err = s.renew(); err == nil {
 			_, err = s.openRaftDisk()
 		}
 	}
+
 	if err != nil {
 		return err
 	}
@@ -44,11 +48,17 @@ const votesFile = "raft/log/wal-meta.db"
 // openRaftDisk opens Raft's log and reports whether part of the log or of the snapshots is missing.
 func (s *Server) openRaftDisk() (lost bool, err error) {
 	log := raftLogger(s.log)
-	s.wal, err = raftdisk.Open(raftdisk.Options{Dir: s.dataDir.Path("raft/log"), SegmentBytes: s.opt.SegmentBytes,
-		Spare: s.opt.Spare, Logger: log, Fault: s.opt.Fault})
+	s.wal, err = raftdisk.Open(raftdisk.Options{
+		Dir:          s.dataDir.Path("raft/log"),
+		SegmentBytes: s.opt.SegmentBytes,
+		Spare:        s.opt.Spare,
+		Logger:       log,
+		Fault:        s.opt.Fault,
+	})
 	if err != nil {
 		return false, err
 	}
+
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(s.dataDir.Path("raft"), snapshotsKept, log)
 	if err != nil {
 		return false, fmt.Errorf("raft snapshots: %w", err)
@@ -56,6 +66,7 @@ func (s *Server) openRaftDisk() (lost bool, err error) {
 	if err := s.checkStoredIdentity(); err != nil {
 		return false, err
 	}
+
 	covered, err := s.checkSnapshots(snaps)
 	if err == nil {
 		err = s.wal.Check(covered)
@@ -69,17 +80,20 @@ func (s *Server) openRaftDisk() (lost bool, err error) {
 // alone reports whether the node knows no other node through which it could rejoin its cluster.
 func (s *Server) alone() bool { return s.opt.Bootstrap || len(s.opt.Join) == 0 }
 
-// partLost reports whether Raft's store is incomplete: it has neither an identity nor entries (older builds stored only
-// entries), it has lost its only snapshot, or there is a gap between the newest snapshot and the start of the log.
+// partLost reports whether Raft's store is incomplete: it has neither an identity nor entries
+// (older builds stored only entries), it has lost its only snapshot, or there is a gap between the
+// newest snapshot and the start of the log.
 func partLost(wal *raftdisk.Store, snaps raft.SnapshotStore) (bool, error) {
 	id, err := wal.Get(identityKey)
 	if err != nil {
 		return false, err
 	}
+
 	first, err := wal.FirstIndex()
 	if err != nil {
 		return false, err
 	}
+
 	kept, err := snaps.List() // newest first
 	covered := uint64(0)
 	if len(kept) > 0 {
@@ -91,8 +105,8 @@ func partLost(wal *raftdisk.Store, snaps raft.SnapshotStore) (bool, error) {
 	return first > covered+1, err
 }
 
-// renew gives a new server ID to a directory that has lost its votes. It returns ErrLostRaft if the node has data but
-// knows no node to join.
+// renew gives a new server ID to a directory that has lost its votes. It returns ErrLostRaft if the
+// node has data but knows no node to join.
 func (s *Server) renew() error {
 	if wal := s.wal; wal != nil {
 		s.wal = nil
@@ -100,6 +114,7 @@ func (s *Server) renew() error {
 			return err
 		}
 	}
+
 	there, err := s.dataDir.HasRaftState()
 	if err != nil {
 		return err
@@ -110,10 +125,12 @@ func (s *Server) renew() error {
 	if err := s.dataDir.resetIdentity(); err != nil {
 		return err
 	}
+
 	if there {
 		s.opt.Repaired(fmt.Sprintf("The files in %s were damaged or incomplete. They were moved aside, and the node rejoins its cluster with its stored data.",
 			s.dataDir.Path("raft")))
 	}
+
 	return nil
 }
 

@@ -19,9 +19,10 @@ func raftLogger(log *slog.Logger) hclog.Logger {
 
 type slogSink struct{ log *slog.Logger }
 
-// Accept implements hclog.SinkAdapter. Raft logs every election and every unreachable peer, so its messages are demoted
-// to debug level and its errors to warnings. Failures that matter reach callers as errors anyway. Errors from
-// connections that this node closed are logged at debug level.
+// Accept implements hclog.SinkAdapter. Raft logs every election and every unreachable peer, so its
+// messages are demoted to debug level and its errors to warnings. Failures that matter reach
+// callers as errors anyway. Errors from connections that this node closed are logged at debug
+// level.
 func (s slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	to := slog.LevelDebug
 	if level >= hclog.Error && !closedByUs(args) {

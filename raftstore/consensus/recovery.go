@@ -14,11 +14,12 @@ import (
 	"github.com/weirstor/weir/raftstore/raftdisk"
 )
 
-// OldRaftDir is the subdirectory to which Recover moves the remains of Raft's directory. A number is appended if the
-// name is taken.
+// OldRaftDir is the subdirectory to which Recover moves the remains of Raft's directory. A number
+// is appended if the name is taken.
 const OldRaftDir = "raft.before"
 
-// HasRaftState reports whether the directory has Raft log entries or snapshots. An unreadable log counts as present.
+// HasRaftState reports whether the directory has Raft log entries or snapshots. An unreadable log
+// counts as present.
 func (d *DataDir) HasRaftState() (bool, error) {
 	if _, err := os.Stat(d.Path("raft")); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -26,11 +27,13 @@ func (d *DataDir) HasRaftState() (bool, error) {
 	if d.raftDamaged {
 		return true, nil
 	}
+
 	log := raftLogger(d.log)
 	wal, err := raftdisk.Open(raftdisk.Options{Dir: d.Path("raft/log"), Logger: log})
 	if err != nil {
 		return true, nil
 	}
+
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(d.Path("raft"), snapshotsKept, log)
 	there := true
 	if err == nil {
@@ -39,20 +42,23 @@ func (d *DataDir) HasRaftState() (bool, error) {
 	return there, errors.Join(err, wal.Close())
 }
 
-// BootstrapFrom creates a cluster with this node as its only member and s as its state. It does so atomically, by writing a
-// Raft snapshot. Existing Raft files are moved aside.
+// BootstrapFrom creates a cluster with this node as its only member and s as its state. It does so
+// atomically, by writing a Raft snapshot. Existing Raft files are moved aside.
 func (d *DataDir) BootstrapFrom(s *meta.State, address string) error {
 	if err := d.putRaftAside(); err != nil {
 		return fmt.Errorf("put Raft's directory aside: %w", err)
 	}
+
 	log := raftLogger(d.log)
 	if err := d.recordIdentity(log); err != nil {
 		return err
 	}
+
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(d.Path("raft"), snapshotsKept, log)
 	if err != nil {
 		return fmt.Errorf("raft snapshots: %w", err)
 	}
+
 	at := raft.ServerAddress(address)
 	_, transport := raft.NewInmemTransport(at) // encodes the address
 	members := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(d.Identity.Server()), Address: at}}}
@@ -92,8 +98,8 @@ func (d *DataDir) putRaftAside() error {
 	return removeIfThere(d.Path("freed"))
 }
 
-// moveRaftAside clears the path of Raft's directory. It renames the directory if that has any state, and otherwise
-// removes it.
+// moveRaftAside clears the path of Raft's directory. It renames the directory if that has any
+// state, and otherwise removes it.
 func (d *DataDir) moveRaftAside() error {
 	there, err := d.HasRaftState()
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 	"github.com/weirstor/weir/raftstore/raftdisk"
 )
 
-// Raft's timing and snapshot settings. A node starts an election after a second without contact, which is long enough
-// for a machine that is busy compressing.
+// Raft's timing and snapshot settings. A node starts an election after a second without contact,
+// which is long enough for a machine that is busy compressing.
 const (
 	heartbeatTimeout = time.Second
 	ElectionTimeout  = time.Second
@@ -59,8 +59,9 @@ type Hooks struct {
 	Proposed   func(meta.Kind) error  // runs once Raft has received a command; Propose returns its error
 }
 
-// Server is this node's Raft server. It guards the State, which is read with View, Try, Read and Wait, and changed with
-// Propose. Its owner calls New, Start and Close. Until Start, the State is empty and no leader is known.
+// Server is this node's Raft server. It guards the State, which is read with View, Try, Read and
+// Wait, and changed with Propose. Its owner calls New, Start and Close. Until Start, the State is
+// empty and no leader is known.
 type Server struct {
 	Discovery *Discovery
 
@@ -88,7 +89,16 @@ type Server struct {
 
 // New returns a Server that has not been started. Its background work ends when ctx is canceled.
 func New(ctx context.Context, f *DataDir, p *port.Port, opt Options) *Server {
-	s := &Server{ctx: ctx, opt: opt, log: opt.Logger, dataDir: f, port: p, began: time.Now(), progress: newCatchUpTracker()}
+	s := &Server{
+		ctx:      ctx,
+		opt:      opt,
+		log:      opt.Logger,
+		dataDir:  f,
+		port:     p,
+		began:    time.Now(),
+		progress: newCatchUpTracker(),
+	}
+
 	s.fsm = &fsm{progress: s.progress, state: meta.New(), changed: make(chan struct{})}
 	s.fsm.roster.Store(&meta.Roster{})
 	s.Discovery = &Discovery{raft: s}
@@ -109,9 +119,9 @@ func (s *Server) Start(h Hooks) error {
 	return nil
 }
 
-// DisconnectSoon closes Raft's connections after ProposeTimeout, unless cancel is called first. A closing node waits for its
-// proposals, which would hang forever on a leader whose followers respond but store nothing. Once disconnected, the
-// leader steps down and fails them.
+// DisconnectSoon closes Raft's connections after ProposeTimeout, unless cancel is called first. A
+// closing node waits for its proposals, which would hang forever on a leader whose followers
+// respond but store nothing. Once disconnected, the leader steps down and fails them.
 func (s *Server) DisconnectSoon() (cancel func() bool) {
 	if !s.Running() {
 		return func() bool { return false }
@@ -119,21 +129,25 @@ func (s *Server) DisconnectSoon() (cancel func() bool) {
 	return time.AfterFunc(ProposeTimeout, s.stream.Shutdown).Stop
 }
 
-// Close stops Raft and returns when no more commands are applied. The context passed to New must already be canceled.
+// Close stops Raft and returns when no more commands are applied. The context passed to New must
+// already be canceled.
 func (s *Server) Close() (err error) {
 	s.wg.Wait()
 	s.lead.stop()
+
 	if s.core != nil {
 		s.calls.close()
 		stopped := s.core.Shutdown()
 		s.stream.Shutdown() // Raft waits for its goroutines, which may be blocked on unresponsive peers
 		err = stopped.Error()
 	}
+
 	if s.transport != nil {
 		s.transport.stop()
 		s.transport.CloseStreams()
 		err = errors.Join(err, s.transport.Close())
 	}
+
 	if s.wal != nil {
 		err = errors.Join(err, s.wal.Close())
 	}
@@ -167,35 +181,42 @@ func (s *Server) openRaft() error {
 	if err := s.openLog(); err != nil {
 		return err
 	}
+
 	if doubtful, err := s.voteHold.begin(s.dataDir.Path(OriginFile)); err != nil {
 		return err
 	} else if doubtful {
 		s.log.Warn("this node starts without voting", "err", errVoteHeld)
 	}
+
 	conf := s.raftConfig()
 	s.port.SetServerID(conf.LocalID)
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(s.dataDir.Path("raft"), snapshotsKept, conf.Logger)
 	if err != nil {
 		return fmt.Errorf("raft snapshots: %w", err)
 	}
+
 	s.stream = port.NewRaftStream(s.port.Raft, s.opt.TLS, s.Address(), s.opt.Stall, s.hooks.Admit)
 	s.addresses = openAddressBook(s.dataDir.Path("whereabouts.json"), conf.LocalID, raft.ServerAddress(s.Address()), s.log)
 	s.transport = newInspectingTransport(s, port.NewRaftTransport(s.stream, s.addresses, conf.Logger))
 	s.fsm.observer, s.fsm.log = s.hooks.Observer, s.wal
+
 	if kept, err := snaps.List(); err == nil && len(kept) > 0 { // newest first
 		s.fsm.installing.Store(kept[0].Index)
 	}
+
 	if s.opt.Bootstrap {
 		if err := s.bootstrap(conf, snaps); err != nil {
 			return fmt.Errorf("found a cluster: %w", err)
 		}
 	}
+
 	if s.core, err = raft.NewRaft(conf, s.fsm, s.wal, s.wal, summedSnapshots{snaps, s}, s.transport); err != nil {
 		return err
 	}
 	if err := s.checkOwnID(); err != nil {
 		return err
 	}
+
 	s.calls.ended = s.wal.WaitAborted()
 	context.AfterFunc(s.ctx, s.wal.AbortWaits) // not in Close, which runs after waiting for callers that may be blocked on a full disk
 	s.wal.EnableWaits()
@@ -225,8 +246,10 @@ func (s *Server) WaitReady(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("waiting until node %s is a member of the cluster: %w", s.Name(), err)
 	}
+
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
+
 	for s.LeaderAddress() == "" {
 		select {
 		case <-tick.C:
@@ -234,5 +257,6 @@ func (s *Server) WaitReady(ctx context.Context) error {
 			return fmt.Errorf("waiting for a leader: %w", ctx.Err())
 		}
 	}
+
 	return nil
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// inspectingTransport wraps Raft's transport, so that the Server can inspect incoming requests before Raft handles them.
+// inspectingTransport wraps Raft's transport, so that the Server can inspect incoming requests
+// before Raft handles them.
 type inspectingTransport struct {
 	*raft.NetworkTransport
 	server      *Server
@@ -53,8 +54,9 @@ func (h *inspectingTransport) RequestPreVote(id raft.ServerID, at raft.ServerAdd
 	return h.NetworkTransport.RequestPreVote(id, at, m, r)
 }
 
-// SetHeartbeatHandler implements raft.Transport. Raft handles heartbeats on the transport's goroutines and does not
-// wait for them at shutdown, when its log may be closed. The wrapper lets stop wait for them.
+// SetHeartbeatHandler implements raft.Transport. Raft handles heartbeats on the transport's
+// goroutines and does not wait for them at shutdown, when its log may be closed. The wrapper lets
+// stop wait for them.
 func (h *inspectingTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	h.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		h.heartbeatMu.RLock()
@@ -112,11 +114,12 @@ func (s *Server) inspect(command any) error {
 	case *raft.InstallSnapshotRequest:
 		s.fsm.installing.Store(m.LastLogIndex)
 	}
+
 	return nil
 }
 
-// termAt returns the term of the entry at index, taken from the request or else from the local log. It returns 0 if the
-// term is unknown.
+// termAt returns the term of the entry at index, taken from the request or else from the local log.
+// It returns 0 if the term is unknown.
 func termAt(index uint64, m *raft.AppendEntriesRequest, log *raftdisk.Store) uint64 {
 	if index == m.PrevLogEntry {
 		return m.PrevLogTerm
@@ -138,20 +141,23 @@ func storedTerm(index uint64, log *raftdisk.Store) uint64 {
 	return l.Term
 }
 
-// ErrDiverged means that the logs have diverged: the other nodes have lost entries that this node knows to be committed.
-// Raft rules this out, unless a node was restored to an earlier state and then voted.
+// ErrDiverged means that the logs have diverged: the other nodes have lost entries that this node
+// knows to be committed. Raft rules this out, unless a node was restored to an earlier state and
+// then voted.
 var ErrDiverged = errors.New(shell.Steps(
 	shell.Step("the cluster has lost entries that this node had committed, because another node was restored to an earlier state; "+
 		"nothing is changed here. To continue with this node's data, stop the other nodes, and here run", "weir provider recover --force"),
 	shell.Step("then empty their data directories and let them join. To continue with their data, on one of them run", "weir cluster remove NAME"),
 	"then empty this node's data directory and let it join again"))
 
-// checkDiverged returns ErrDiverged if the leader's log conflicts with committed entries of this node, which Raft would
-// otherwise truncate. Once it has done so, it returns ErrDiverged for all later requests.
+// checkDiverged returns ErrDiverged if the leader's log conflicts with committed entries of this
+// node, which Raft would otherwise truncate. Once it has done so, it returns ErrDiverged for all
+// later requests.
 func (s *Server) checkDiverged(m *raft.AppendEntriesRequest) error {
 	if _, err := s.Applied(); errors.Is(err, ErrDiverged) {
 		return err
 	}
+
 	agreed := s.wal.Committed()
 	for i := m.PrevLogEntry; i > 0 && i <= min(agreed, m.PrevLogEntry+uint64(len(m.Entries))); i++ {
 		theirs, ours := termAt(i, m, s.wal), storedTerm(i, s.wal)
@@ -162,5 +168,6 @@ func (s *Server) checkDiverged(m *raft.AppendEntriesRequest) error {
 			return err
 		}
 	}
+
 	return nil
 }

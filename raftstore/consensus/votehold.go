@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OriginFile is a file that contains its own birth time. A copy has a different birth time, which cannot be set, so the
-// file reveals a data directory that was copied or restored from a backup. Nothing is detected if the file is missing
-// or the file system does not record birth times.
+// OriginFile is a file that contains its own birth time. A copy has a different birth time, which
+// cannot be set, so the file reveals a data directory that was copied or restored from a backup.
+// Nothing is detected if the file is missing or the file system does not record birth times.
 const OriginFile = "raft/place"
 
 // birthTime returns a file's birth time, or "" if the file system does not record it.
@@ -42,21 +42,24 @@ func copied(path string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	born, err := birthTime(path)
 	said := strings.TrimSpace(string(b))
 	return born != "" && said != "" && said != born, err
 }
 
-// markOriginal recreates the OriginFile at path, marking this directory as the original. If it is interrupted, it
-// leaves no file or an empty one, and neither indicates a copy.
+// markOriginal recreates the OriginFile at path, marking this directory as the original. If it is
+// interrupted, it leaves no file or an empty one, and neither indicates a copy.
 func markOriginal(path string) error {
 	if err := removeIfThere(path); err != nil {
 		return err
 	}
+
 	f, err := os.Create(path)
 	if err != nil {
 		return err
 	}
+
 	born, err := birthTime(path)
 	if err == nil {
 		_, err = f.WriteString(born + "\n")
@@ -64,10 +67,10 @@ func markOriginal(path string) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// voteHold stops a node from voting while its data directory may be an old copy. Such a node may have cast votes and
-// stored entries that it no longer knows about. The hold ends when the node has applied the commit index of a leader
-// that the others elected. If there is no leader, the node asks all other voters, and may then vote for the candidate
-// with the newest log of all.
+// voteHold stops a node from voting while its data directory may be an old copy. Such a node may
+// have cast votes and stored entries that it no longer knows about. The hold ends when the node has
+// applied the commit index of a leader that the others elected. If there is no leader, the node
+// asks all other voters, and may then vote for the candidate with the newest log of all.
 type voteHold struct {
 	mu      sync.Mutex
 	on      bool
@@ -121,9 +124,11 @@ func (d *voteHold) recordLogEnd(id raft.ServerID, end logEnd) {
 func (d *voteHold) allows(end logEnd, others []raft.Server) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if !d.on {
 		return nil
 	}
+
 	for _, o := range others {
 		said, ok := d.logEnds[o.ID]
 		if !ok {
@@ -133,6 +138,7 @@ func (d *voteHold) allows(end logEnd, others []raft.Server) error {
 			return fmt.Errorf("%w; %s has a newer log", errVoteHeld, o.ID)
 		}
 	}
+
 	return nil
 }
 
@@ -148,26 +154,30 @@ func (d *voteHold) end(path string) error {
 	return err
 }
 
-// mayElect returns an error if this node must not help elect a candidate, including itself, whose log ends at term and
-// index.
+// mayElect returns an error if this node must not help elect a candidate, including itself, whose
+// log ends at term and index.
 func (s *Server) mayElect(term, index uint64) error {
 	if !s.voteHold.active() {
 		return nil
 	}
+
 	r := s.addresses.raft.Load()
 	if r == nil {
 		return errVoteHeld
 	}
+
 	f := r.GetConfiguration()
 	if err := f.Error(); err != nil {
 		return err
 	}
+
 	var others []raft.Server
 	for _, m := range f.Configuration().Servers {
 		if m.Suffrage == raft.Voter && m.ID != raft.ServerID(s.ID()) {
 			others = append(others, m)
 		}
 	}
+
 	return s.voteHold.allows(logEnd{term, index}, others)
 }
 
@@ -177,11 +187,13 @@ func (s *Server) logEnd() logEnd {
 	if r == nil {
 		return logEnd{}
 	}
+
 	stats := r.Stats()
 	number := func(key string) uint64 {
 		v, _ := strconv.ParseUint(stats[key], 10, 64) // Raft formats these numbers itself
 		return v
 	}
+
 	log, snapshot := logEnd{number("last_log_term"), number("last_log_index")}, logEnd{number("last_snapshot_term"), number("last_snapshot_index")}
 	if log.before(snapshot) {
 		return snapshot
@@ -189,8 +201,8 @@ func (s *Server) logEnd() logEnd {
 	return log
 }
 
-// Abstains reports whether the node refuses to vote because its data directory is a copy, and how many other nodes have
-// reported where their logs end.
+// Abstains reports whether the node refuses to vote because its data directory is a copy, and how
+// many other nodes have reported where their logs end.
 func (s *Server) Abstains() (abstains bool, heard int) {
 	s.voteHold.mu.Lock()
 	defer s.voteHold.mu.Unlock()

@@ -6,7 +6,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// UnreachableAfter is how long a listening cluster may go without a call from a gateway before the gateway counts as Unreachable.
+// UnreachableAfter is how long a listening cluster may go without a call from a gateway before the
+// gateway counts as Unreachable.
 const UnreachableAfter = 15 * time.Second
 
 // State is the cluster's view of whether a gateway is online.
@@ -34,7 +35,8 @@ type Report struct {
 	Policies []Policy `json:"policies,omitempty"` // the gateway's default, and the groups that differ from it
 }
 
-// Policy is the protection that a gateway expects for a group. The cluster only stores and relays it.
+// Policy is the protection that a gateway expects for a group. The cluster only stores and relays
+// it.
 type Policy struct {
 	Group    ident.UUID    `json:"group"` // zero for the gateway's default
 	LagLimit time.Duration `json:"lag_limit"`
@@ -50,6 +52,7 @@ func (r *Report) PolicyOf(group ident.UUID) (p Policy, found bool) {
 	if r == nil {
 		return p, false
 	}
+
 	for _, x := range r.Policies {
 		if x.Group == group {
 			return x, true
@@ -58,6 +61,7 @@ func (r *Report) PolicyOf(group ident.UUID) (p Policy, found bool) {
 			p, found = x, true
 		}
 	}
+
 	return p, found
 }
 
@@ -68,7 +72,8 @@ type GroupReport struct {
 	Moved bool          `json:"moved"`
 }
 
-// Of returns the status of one of the gateway's groups, and whether r covers that group. r may be nil.
+// Of returns the status of one of the gateway's groups, and whether r covers that group. r may be
+// nil.
 func (r *Report) Of(group ident.UUID) (GroupReport, bool) {
 	if r == nil {
 		return GroupReport{}, false
@@ -76,11 +81,13 @@ func (r *Report) Of(group ident.UUID) (GroupReport, bool) {
 	if r.Group == group {
 		return GroupReport{group, r.Lag, r.Moved}, true
 	}
+
 	for _, g := range r.More {
 		if g.Group == group {
 			return g, true
 		}
 	}
+
 	return GroupReport{Group: group}, r.Complete
 }
 
@@ -101,7 +108,8 @@ type Contact struct {
 // IsDown reports whether the gateway is known to be stopped or unable to reach the cluster.
 func (c Contact) IsDown() bool { return c.State == Stopped || c.State == Unreachable }
 
-// stateOf derives a gateway's state from its latest call. listened is how long the cluster would have noticed any call.
+// stateOf derives a gateway's state from its latest call. listened is how long the cluster would
+// have noticed any call.
 func stateOf(c Call, listened time.Duration) State {
 	switch {
 	case c.Report != nil && c.Report.Leaving:

@@ -21,7 +21,8 @@ type file struct {
 	Calls []Call    `json:"calls"`
 }
 
-// Load merges the calls that SaveLoop saved at path, if the file exists. The Tracker remains usable after an error.
+// Load merges the calls that SaveLoop saved at path, if the file exists. The Tracker remains usable
+// after an error.
 func (b *Tracker) Load(path string) error {
 	var f file
 	if err := durable.ReadJSON(path, fileBytesMax, &f); errors.Is(err, fs.ErrNotExist) {
@@ -29,10 +30,12 @@ func (b *Tracker) Load(path string) error {
 	} else if err != nil {
 		return err
 	}
+
 	away := max(b.now().Sub(f.Saved), 0)
 	for i := range f.Calls {
 		f.Calls[i].Age += away
 	}
+
 	b.Merge(f.Calls)
 	return nil
 }
@@ -45,11 +48,12 @@ func (b *Tracker) save(path string) error {
 	return durable.ReplaceJSON(path, f)
 }
 
-// SaveLoop saves the Tracker at path until ctx is canceled: within a second after a gateway appears, stops or moves, otherwise
-// every minute, and once more before it returns.
+// SaveLoop saves the Tracker at path until ctx is canceled: within a second after a gateway
+// appears, stops or moves, otherwise every minute, and once more before it returns.
 func (b *Tracker) SaveLoop(ctx context.Context, path string, log *slog.Logger) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
+
 	for saved, ended := b.now(), false; !ended; {
 		select {
 		case <-ctx.Done():

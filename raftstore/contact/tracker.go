@@ -8,10 +8,11 @@ import (
 const (
 	// relaySkew is how much more recent a call may appear because it was relayed between nodes.
 	relaySkew = 5 * time.Second
-	// pauseMax is the longest normal gap between two ticks. After a longer gap, the node was paused and may have missed
-	// calls.
+	// pauseMax is the longest normal gap between two ticks. After a longer gap, the node was paused
+	// and may have missed calls.
 	pauseMax = 10 * time.Second
-	// gatewaysMax is the capacity of a Tracker. Beyond it, the gateway with the oldest contact is evicted.
+	// gatewaysMax is the capacity of a Tracker. Beyond it, the gateway with the oldest contact is
+	// evicted.
 	gatewaysMax = 4096
 )
 
@@ -34,8 +35,8 @@ type entry struct {
 	report *Report
 }
 
-// ended returns the part of a report that must survive a crash of the node. Without it, the cluster would wait for a
-// gateway that has stopped or moved.
+// ended returns the part of a report that must survive a crash of the node. Without it, the cluster
+// would wait for a gateway that has stopped or moved.
 func (e entry) ended() (end ending) {
 	if e.report == nil {
 		return end
@@ -58,14 +59,16 @@ func (e entry) call(gateway string, now time.Time) Call {
 	return Call{Gateway: gateway, Stamp: e.stamp, Age: now.Sub(e.at), Report: e.report}
 }
 
-// NewTracker returns an empty Tracker whose listening period starts now. now must be monotonic, as time.Now is.
+// NewTracker returns an empty Tracker whose listening period starts now. now must be monotonic, as
+// time.Now is.
 func NewTracker(now func() time.Time) *Tracker {
 	b := &Tracker{now: now}
 	b.mu.calls, b.mu.since, b.mu.ticked = make(map[string]entry), now(), now()
 	return b
 }
 
-// Record records a call that has just arrived. r is nil if the call had no report. The Tracker takes ownership of r.
+// Record records a call that has just arrived. r is nil if the call had no report. The Tracker
+// takes ownership of r.
 func (b *Tracker) Record(gateway string, r *Report) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -89,9 +92,9 @@ func (b *Tracker) Merge(calls []Call) {
 	}
 }
 
-// after reports whether e is a later call than o. It compares times if they differ by more than relaySkew, because stamps
-// are based on the clocks of different nodes. A call that is relayed back with the same stamp is never later, since it
-// would otherwise appear more recent with each round.
+// after reports whether e is a later call than o. It compares times if they differ by more than
+// relaySkew, because stamps are based on the clocks of different nodes. A call that is relayed back
+// with the same stamp is never later, since it would otherwise appear more recent with each round.
 func (e entry) after(o entry) bool {
 	if d := e.at.Sub(o.at); e.stamp != o.stamp && d.Abs() > relaySkew {
 		return d > 0
@@ -103,14 +106,17 @@ func (b *Tracker) putLocked(gateway string, e entry) {
 	last, known := b.mu.calls[gateway]
 	b.mu.urgent = b.mu.urgent || !known || last.ended() != e.ended()
 	b.mu.calls[gateway] = e
+
 	if len(b.mu.calls) <= gatewaysMax {
 		return
 	}
+
 	for name, o := range b.mu.calls {
 		if o.at.Before(e.at) {
 			gateway, e = name, o
 		}
 	}
+
 	delete(b.mu.calls, gateway)
 }
 
@@ -125,8 +131,8 @@ func (b *Tracker) Calls() []Call {
 	return calls
 }
 
-// Of returns the state of a gateway, given how long the cluster has been listening. The state is never Moved, which
-// applies only to groups.
+// Of returns the state of a gateway, given how long the cluster has been listening. The state is
+// never Moved, which applies only to groups.
 func (b *Tracker) Of(gateway string, listened time.Duration) Contact {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -137,7 +143,8 @@ func (b *Tracker) Of(gateway string, listened time.Duration) Contact {
 	return Contact{State: stateOf(c, listened), Call: c}
 }
 
-// ListeningTime returns how long this node has been running without a pause. It requires SaveLoop to be running.
+// ListeningTime returns how long this node has been running without a pause. It requires SaveLoop
+// to be running.
 func (b *Tracker) ListeningTime() time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -147,7 +154,8 @@ func (b *Tracker) ListeningTime() time.Duration {
 	return 0
 }
 
-// tick records that the node is running, and reports whether the Tracker should be saved immediately.
+// tick records that the node is running, and reports whether the Tracker should be saved
+// immediately.
 func (b *Tracker) tick() (urgent bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -55,14 +55,17 @@ func TestRestart(t *testing.T) {
 		b := NewTracker(c.now)
 		b.Record("gw", r)
 		b.Record("gw", nil)
+
 		if err := b.save(path); err != nil {
 			t.Fatal(err)
 		}
+
 		c.at = c.at.Add(time.Hour)
 		b = NewTracker(c.now)
 		if err := b.Load(path); err != nil {
 			t.Fatal(err)
 		}
+
 		want(t, b, state, time.Hour)
 		b.Record("gw", nil)
 		want(t, b, Online, 0)
@@ -77,13 +80,16 @@ func TestCallsThatArePassedOn(t *testing.T) {
 		c.run(a, time.Second)
 		to.Merge(calls)
 	}
+
 	a.Record("gw", &Report{})
 	pass(a, ahead)
 	a.Record("gw", &Report{Leaving: true})
+
 	for range 10 {
 		pass(ahead, a)
 		pass(a, ahead)
 	}
+
 	want(t, a, Stopped, 20*time.Second)
 	want(t, ahead, Stopped, 19*time.Second) // younger by one hop, not by ten
 

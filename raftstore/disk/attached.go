@@ -46,13 +46,15 @@ func attachedDisks(root string) []attachedDisk {
 	return slices.DeleteFunc(disks, func(d attachedDisk) bool { return d.use != "" })
 }
 
-// allDisks lists the disks of the machine whose /sys, /dev and /proc are below root. It opens none of them, because an exclusive
-// open would make a concurrent attempt to use the disk fail. See Linux, Documentation/ABI/stable/sysfs-block.
+// allDisks lists the disks of the machine whose /sys, /dev and /proc are below root. It opens none
+// of them, because an exclusive open would make a concurrent attempt to use the disk fail. See
+// Linux, Documentation/ABI/stable/sysfs-block.
 func allDisks(root string) (disks []attachedDisk, _ error) {
 	used, err := mountedDevices(root)
 	if err != nil {
 		return nil, err
 	}
+
 	names := map[string][]string{}
 	links, _ := os.ReadDir(root + stableNames) // it is absent if no disk has a serial number
 	for _, link := range links {
@@ -62,25 +64,33 @@ func allDisks(root string) (disks []attachedDisk, _ error) {
 			names[filepath.Base(target)] = append(names[filepath.Base(target)], name)
 		}
 	}
+
 	entries, _ := os.ReadDir(root + "/sys/block")
 	for _, entry := range entries {
 		dir := filepath.Join(root+"/sys/block", entry.Name())
 		sectors, _ := strconv.ParseInt(sysfsValue(dir, "size"), 10, 64)
 		if sectors > 0 && isWritableHardware(dir) {
-			disks = append(disks, attachedDisk{device: root + "/dev/" + entry.Name(), names: names[entry.Name()], size: sectors * 512,
-				use: systemUse(dir, used)})
+			disks = append(disks, attachedDisk{
+				device: root + "/dev/" + entry.Name(),
+				names:  names[entry.Name()],
+				size:   sectors * 512,
+				use:    systemUse(dir, used),
+			})
 		}
 	}
+
 	return disks, nil
 }
 
-// isWritableHardware excludes virtual devices such as logical volumes, and drives with removable media.
+// isWritableHardware excludes virtual devices such as logical volumes, and drives with removable
+// media.
 func isWritableHardware(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, "device"))
 	return err == nil && sysfsValue(dir, "ro") == "0" && sysfsValue(dir, "removable") != "1"
 }
 
-// systemUse says whether a disk or one of its partitions is mounted, is swap space, or is part of another device. Otherwise it returns "".
+// systemUse says whether a disk or one of its partitions is mounted, is swap space, or is part of
+// another device. Otherwise it returns "".
 func systemUse(dir string, mounted map[string]bool) string {
 	partitions, _ := filepath.Glob(filepath.Join(dir, filepath.Base(dir)+"*"))
 	for _, part := range append(partitions, dir) {
@@ -95,8 +105,8 @@ func systemUse(dir string, mounted map[string]bool) string {
 	return ""
 }
 
-// mountedDevices returns the words of the tables of mounts and swap areas. They include each device's path, and for most file systems
-// also its MAJOR:MINOR (proc_pid_mountinfo(5)).
+// mountedDevices returns the words of the tables of mounts and swap areas. They include each
+// device's path, and for most file systems also its MAJOR:MINOR (proc_pid_mountinfo(5)).
 func mountedDevices(root string) (map[string]bool, error) {
 	mounts, err := os.ReadFile(root + "/proc/self/mountinfo")
 	if err != nil {

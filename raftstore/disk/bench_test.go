@@ -22,7 +22,8 @@ type benchVolume struct {
 	changed []uint64 // blocks; nil: all
 }
 
-// newBenchVolume returns a volume of size bytes whose points differ in the changed blocks, or in all if changed is nil.
+// newBenchVolume returns a volume of size bytes whose points differ in the changed blocks, or in
+// all if changed is nil.
 func newBenchVolume(size int, changed []uint64) *benchVolume {
 	v := &benchVolume{history: newHistory(1), changed: changed}
 	v.add(v.random(size))
@@ -63,8 +64,17 @@ func (p benchPoint) Blocks(first uint64, out []BlockInfo) error {
 func (v *benchVolume) next() {
 	last := v.points[len(v.points)-1]
 	n := last.number + 1
-	v.points = append(v.points[1:], &moment{h: v.history, number: n, content: v.points[0].content,
-		point: ident.Point{Group: v.group, Timeline: last.point.Timeline, End: ident.Seq(n), Digest: ident.Digest{byte(n), byte(n >> 8), 1}}})
+	v.points = append(v.points[1:], &moment{
+		h:       v.history,
+		number:  n,
+		content: v.points[0].content,
+		point: ident.Point{
+			Group:    v.group,
+			Timeline: last.point.Timeline,
+			End:      ident.Seq(n),
+			Digest:   ident.Digest{byte(n), byte(n >> 8), 1},
+		},
+	})
 }
 
 func (v *benchVolume) Newest(...uint64) (Content, error) {
@@ -91,21 +101,29 @@ func (v *benchVolume) Changed(_, to Content, f func(first, count uint64) error) 
 	return nil
 }
 
-// BenchmarkApply brings a raw disk from one point to the next. A full 256 MiB is compared with dd and fdatasync, and 50,000 scattered
-// blocks of 512 MiB with plain pwrite and fdatasync, in the same iteration. Reading from the store is not included.
+// BenchmarkApply brings a raw disk from one point to the next. A full 256 MiB is compared with dd
+// and fdatasync, and 50,000 scattered blocks of 512 MiB with plain pwrite and fdatasync, in the
+// same iteration. Reading from the store is not included.
 func BenchmarkApply(b *testing.B) {
 	b.Run("large", func(b *testing.B) { benchLarge(b, 256<<20) })
 	b.Run("patches", func(b *testing.B) { benchPatches(b, 512<<20, 50000) })
 }
 
 func benchDisk(b *testing.B, v *benchVolume, order *Scheduler) *Disk {
-	d, err := New(Spec{ID: ident.NewUUID(), Group: v.group, Volume: v.volume, Kind: Raw, Place: filepath.Join(b.TempDir(), "disk")}, Options{Dir: b.TempDir(), Precedence: order})
+	d, err := New(Spec{
+		ID:     ident.NewUUID(),
+		Group:  v.group,
+		Volume: v.volume,
+		Kind:   Raw,
+		Place:  filepath.Join(b.TempDir(), "disk"),
+	}, Options{Dir: b.TempDir(), Precedence: order})
 	if err != nil {
 		b.Fatal(err)
 	}
 	if err := d.Follow(context.Background(), v); err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(func() {
 		if err := d.Close(); err != nil {
 			b.Error(err)
@@ -119,6 +137,7 @@ func benchLarge(b *testing.B, size int) {
 	if err != nil {
 		b.Skip("dd is not there")
 	}
+
 	v := newBenchVolume(size, nil)
 	d := benchDisk(b, v, nil)
 	dir := b.TempDir()
@@ -126,23 +145,30 @@ func benchLarge(b *testing.B, size int) {
 	if err := os.WriteFile(from, v.points[0].content, 0o600); err != nil {
 		b.Fatal(err)
 	}
+
 	b.SetBytes(int64(size))
+
 	var ours, theirs time.Duration
 	for b.Loop() {
 		b.StopTimer()
 		v.next()
 		began := time.Now()
+
 		if out, err := exec.Command(dd, "if="+from, "of="+to, "bs=1M", "conv=fdatasync,notrunc").CombinedOutput(); err != nil {
 			b.Fatalf("%v: %s", err, out)
 		}
+
 		theirs += time.Since(began)
 		b.StartTimer()
 		began = time.Now()
+
 		if err := d.Follow(context.Background(), v); err != nil {
 			b.Fatal(err)
 		}
+
 		ours += time.Since(began)
 	}
+
 	b.ReportMetric(theirs.Seconds()/ours.Seconds(), "of-dd")
 }
 
@@ -152,12 +178,14 @@ func benchPatches(b *testing.B, size, count int) {
 	for len(seen) < count {
 		seen[rng.Uint64N(uint64(size/4096))] = true
 	}
+
 	var changed []uint64
 	for i := range uint64(size / 4096) {
 		if seen[i] {
 			changed = append(changed, i)
 		}
 	}
+
 	v := newBenchVolume(size, changed)
 	d := benchDisk(b, v, nil)
 	f, err := os.Create(filepath.Join(b.TempDir(), "plain"))
@@ -165,12 +193,14 @@ func benchPatches(b *testing.B, size, count int) {
 		b.Fatal(err)
 	}
 	defer func() { _ = f.Close() }()
+
 	if _, err := f.Write(v.points[0].content); err != nil {
 		b.Fatal(err)
 	}
 	if err := f.Sync(); err != nil {
 		b.Fatal(err)
 	}
+
 	var ours, theirs, cpu time.Duration
 	for b.Loop() {
 		v.next()
@@ -183,6 +213,7 @@ func benchPatches(b *testing.B, size, count int) {
 		ours += time.Since(began)
 		cpu += spent(b) - used
 	}
+
 	n := float64(count) * float64(b.N)
 	b.ReportMetric(n/ours.Seconds(), "patches/s")
 	b.ReportMetric(n/cpu.Seconds(), "patches/cpu-s")
@@ -190,8 +221,9 @@ func benchPatches(b *testing.B, size, count int) {
 	b.ReportMetric(theirs.Seconds()/ours.Seconds(), "of-pwrites")
 }
 
-// BenchmarkBeside measures the latency of a 16-block change applied ten times a second: alone, while another disk of the node gets
-// continuous large changes, and while that disk uses a separate scheduler.
+// BenchmarkBeside measures the latency of a 16-block change applied ten times a second: alone,
+// while another disk of the node gets continuous large changes, and while that disk uses a separate
+// scheduler.
 func BenchmarkBeside(b *testing.B) {
 	b.Run("nothing", func(b *testing.B) { benchBeside(b, nil, nil) })
 	order := &Scheduler{}
@@ -215,6 +247,7 @@ func (v *benchVolume) follow(b *testing.B, d *Disk) (stop func() int) {
 			}
 		}
 	}()
+
 	return func() int {
 		cancel()
 		return <-ended
@@ -226,6 +259,7 @@ func benchBeside(b *testing.B, own, others *Scheduler) {
 	for i := range uint64(16) {
 		changed = append(changed, i*100)
 	}
+
 	v := newBenchVolume(16<<20, changed)
 	d := benchDisk(b, v, own)
 	stop := func() int { return 0 }
@@ -233,6 +267,7 @@ func benchBeside(b *testing.B, own, others *Scheduler) {
 		large := newBenchVolume(256<<20, nil)
 		stop = large.follow(b, benchDisk(b, large, others))
 	}
+
 	const every = 100 * time.Millisecond
 	var took []time.Duration
 	began := time.Now()
@@ -244,6 +279,7 @@ func benchBeside(b *testing.B, own, others *Scheduler) {
 		}
 		took = append(took, time.Since(due))
 	}
+
 	beside := float64(stop()) * 256 / time.Since(began).Seconds()
 	slices.Sort(took)
 	b.ReportMetric(1000*took[len(took)/2].Seconds(), "median-ms")

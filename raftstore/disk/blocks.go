@@ -13,7 +13,8 @@ func blockRange(first, count uint64) ranges.Set {
 	return ranges.Set{{Off: int64(first), Len: int64(count)}}
 }
 
-// conflictExtents returns the byte ranges of the blocks, at most ConflictsMax, on a disk of size bytes.
+// conflictExtents returns the byte ranges of the blocks, at most ConflictsMax, on a disk of size
+// bytes.
 func conflictExtents(blocks ranges.Set, size int64) (out []target.Extent) {
 	for _, r := range blocks {
 		off := r.Off * leaf.BlockSize
@@ -37,7 +38,8 @@ func eachStep(blocks ranges.Set, f func(first, count uint64) error) error {
 	return nil
 }
 
-// appendRange adds a range to the list of a Status or Report, merging adjacent ranges and keeping at most ConflictsMax.
+// appendRange adds a range to the list of a Status or Report, merging adjacent ranges and keeping
+// at most ConflictsMax.
 func appendRange(list []target.Extent, off, n int64) []target.Extent {
 	if k := len(list) - 1; k >= 0 && list[k].Off+list[k].Len == off {
 		list[k].Len += n

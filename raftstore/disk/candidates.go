@@ -33,12 +33,14 @@ func (c Candidate) Spec() Spec {
 	return Spec{Kind: Block, Place: c.Place}
 }
 
-// Candidates returns the unused whole disks and the directories that the list allows. Without a list it returns nothing, so that
-// gateways learn only what the node's administrator has offered. taken are the paths of disks that are in use.
+// Candidates returns the unused whole disks and the directories that the list allows. Without a
+// list it returns nothing, so that gateways learn only what the node's administrator has offered.
+// taken are the paths of disks that are in use.
 func (p Allowlist) Candidates(taken []string) (out []Candidate) {
 	if len(p.listed) == 0 {
 		return nil
 	}
+
 	for _, d := range attachedDisks(p.root) {
 		i := slices.IndexFunc(d.names, func(name string) bool { return p.wholeDisks || p.contain(name) })
 		switch {
@@ -48,11 +50,17 @@ func (p Allowlist) Candidates(taken []string) (out []Candidate) {
 			out = append(out, Candidate{Place: d.device, State: CandidateNoSerial, Size: d.size})
 		}
 	}
+
 	for _, path := range p.paths {
 		if info, err := os.Stat(path); err == nil && info.IsDir() && !below("/dev", path) {
-			out = append(out, Candidate{Place: path, State: CandidateDirectory, Size: reserve.Measure(path).Available()})
+			out = append(out, Candidate{
+				Place: path,
+				State: CandidateDirectory,
+				Size:  reserve.Measure(path).Available(),
+			})
 		}
 	}
+
 	return out
 }
 
@@ -75,21 +83,25 @@ func (d attachedDisk) hasPath(path string) bool {
 	return err == nil && os.SameFile(own, other)
 }
 
-// signatureBytes is the length of the areas at both ends of a disk that hold partition tables and superblocks.
+// signatureBytes is the length of the areas at both ends of a disk that hold partition tables and
+// superblocks.
 const signatureBytes = 1 << 20
 
-// looksBlank is only a hint for the operator. Under policy Refuse, the whole disk is read before it is written.
+// looksBlank is only a hint for the operator. Under policy Refuse, the whole disk is read before it
+// is written.
 func (d attachedDisk) looksBlank() bool {
 	f, err := os.Open(d.device)
 	if err != nil {
 		return false
 	}
 	defer f.Close()
+
 	area := make([]byte, min(d.size, signatureBytes))
 	for _, off := range []int64{0, d.size - int64(len(area))} {
 		if _, err := f.ReadAt(area, off); err != nil || slices.Max(area) != 0 {
 			return false
 		}
 	}
+
 	return true
 }

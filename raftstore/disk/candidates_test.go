@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// machineTree is a directory with the files in /sys, /dev and /proc that describe a machine's disks.
+// machineTree is a directory with the files in /sys, /dev and /proc that describe a machine's
+// disks.
 type machineTree struct {
 	t    *testing.T
 	root string
@@ -33,12 +34,20 @@ func (m machineTree) write(name, content string) {
 func (m machineTree) attach(device, serial string) {
 	m.write("/dev/"+device, string(make([]byte, treeDiskBytes)))
 	m.write("/dev/"+device+"1", "")
-	for name, value := range map[string]string{"size": fmt.Sprint(treeDiskBytes / 512), "ro": "0", "device/model": "disk", device + "1/partition": "1"} {
+
+	for name, value := range map[string]string{
+		"size":                 fmt.Sprint(treeDiskBytes / 512),
+		"ro":                   "0",
+		"device/model":         "disk",
+		device + "1/partition": "1",
+	} {
 		m.write("/sys/block/"+device+"/"+name, value+"\n")
 	}
+
 	if serial == "" {
 		return
 	}
+
 	name := m.name(serial)
 	if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.Symlink("../../"+device, name), os.Symlink("../../"+device+"1", name+"-part1")); err != nil {
 		m.t.Fatal(err)
@@ -61,6 +70,7 @@ func TestWholeDisks(t *testing.T) {
 	for i, serial := range []string{"boot", "data", "swap", "lvm", "readonly", "blank", "front", "back", "standby", ""} {
 		m.attach(fmt.Sprintf("sd%c", 'a'+i), serial)
 	}
+
 	m.write("/sys/block/sda/sda1/dev", "8:1\n")
 	m.write("/proc/self/mountinfo", "20 1 8:1 / / ro - ext4 /dev/root ro\n21 20 0:33 / /var rw - btrfs /dev/sdb rw\n")
 	m.write("/proc/swaps", "Filename Type Size Used Priority\n/dev/sdc1 partition 1024 0 -2\n")
@@ -79,18 +89,28 @@ func TestWholeDisks(t *testing.T) {
 	for _, c := range list.Candidates([]string{m.root + "/dev/sdi"}) {
 		got[filepath.Base(c.Place)] = c.State
 	}
-	want := map[string]CandidateState{"blank": CandidateBlank, "front": CandidateHasData, "back": CandidateHasData, "standby": CandidateInUse, "sdj": CandidateNoSerial}
+
+	want := map[string]CandidateState{
+		"blank":   CandidateBlank,
+		"front":   CandidateHasData,
+		"back":    CandidateHasData,
+		"standby": CandidateInUse,
+		"sdj":     CandidateNoSerial,
+	}
+
 	if !maps.Equal(got, want) {
 		t.Errorf("candidates %v, want %v", got, want)
 	}
 	if err := list.AllowPath(m.name("blank")); err != nil {
 		t.Error(err)
 	}
+
 	for _, name := range []string{"boot", "boot-part1", "data", "data-part1", "swap", "lvm", "readonly", "blank-part1", "absent", "../../sdf"} {
 		if err := list.AllowPath(m.name(name)); !errors.Is(err, ErrPlace) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	for _, entries := range [][]string{nil, {"off"}, {m.root + "/absent"}} {
 		if got := m.allowlist(entries...).Candidates(nil); len(got) > 0 {
 			t.Errorf("disk_places %v offers %v", entries, got)
@@ -98,12 +118,14 @@ func TestWholeDisks(t *testing.T) {
 	}
 }
 
-// The consent to erase a disk covers the data that it had then, and not what a machine writes to it later.
+// The consent to erase a disk covers the data that it had then, and not what a machine writes to it
+// later.
 func TestEraseAppliesOnce(t *testing.T) {
 	h, p := newHistory(1), newPlatter()
 	if err := errors.Join(p.Grow(64<<10), p.WriteAt(bytes.Repeat([]byte{9}, 64<<10), 0)); err != nil {
 		t.Fatal(err)
 	}
+
 	r := newRig(t, h, p, vfs.NewMem(), Refuse)
 	r.close()
 	r.spec.Kind, r.spec.Policy = Block, Erase
@@ -117,9 +139,11 @@ func TestEraseAppliesOnce(t *testing.T) {
 	h.add(bytes.Repeat([]byte{2}, 64<<10))
 	r.refuses(ErrConflict)
 	r.close()
+
 	if err := r.records.removeSidecar(); err != nil {
 		t.Fatal(err)
 	}
+
 	r.open()
 	r.refuses(ErrConflict)
 	if !bytes.Equal(p.content, written) {

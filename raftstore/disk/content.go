@@ -23,10 +23,12 @@ type Content interface {
 	Size() int64 // bytes
 	State() leaf.State
 
-	// ReadAt fills p with the content at off. Bytes beyond Size read as zeroes. It returns ErrLost if a block is lost.
+	// ReadAt fills p with the content at off. Bytes beyond Size read as zeroes. It returns ErrLost
+	// if a block is lost.
 	ReadAt(p []byte, off int64) error
 
-	// Blocks sets out[i] to the leaf and class of block first+i. Blocks beyond Size yield the zero BlockInfo.
+	// Blocks sets out[i] to the leaf and class of block first+i. Blocks beyond Size yield the zero
+	// BlockInfo.
 	Blocks(first uint64, out []BlockInfo) error
 }
 
@@ -38,20 +40,21 @@ type BlockInfo struct {
 
 // Volume is the history of one volume, as far as its node stores it.
 type Volume interface {
-	// Newest returns the newest point of the volume. It protects that point, and the points with the given numbers,
-	// from deletion until the next call. It returns nil, nil if the volume is not part of the newest point.
+	// Newest returns the newest point of the volume. It protects that point, and the points with
+	// the given numbers, from deletion until the next call. It returns nil, nil if the volume is
+	// not part of the newest point.
 	Newest(needs ...uint64) (Content, error)
 
 	// At returns a point, or ErrPointDeleted.
 	At(p ident.Point) (Content, error)
 
-	// Changed calls f, in ascending order, with runs of blocks that cover all differences between from and to. A nil
-	// from stands for a volume of zeroes.
+	// Changed calls f, in ascending order, with runs of blocks that cover all differences between
+	// from and to. A nil from stands for a volume of zeroes.
 	Changed(from, to Content, f func(first, count uint64) error) error
 }
 
-// Backing is the storage behind a disk: a file, a device or an NBD export. Only one goroutine may use it at a time,
-// except that ReadAt and Close may be called concurrently on an export.
+// Backing is the storage behind a disk: a file, a device or an NBD export. Only one goroutine may
+// use it at a time, except that ReadAt and Close may be called concurrently on an export.
 type Backing interface {
 	ReadAt(p []byte, off int64) error  // fills p; bytes beyond the end read as zeroes
 	WriteAt(p []byte, off int64) error // a failure may be reported only by a later WriteAt or Sync
@@ -59,23 +62,24 @@ type Backing interface {
 	Sync() error                       // everything written is on stable storage on return
 	Close() error                      // makes a call that is waiting for a server return an error
 
-	// Grow ensures that the backing has at least size bytes. Bytes that it adds read as zeroes. Existing bytes are
-	// unchanged.
+	// Grow ensures that the backing has at least size bytes. Bytes that it adds read as zeroes.
+	// Existing bytes are unchanged.
 	Grow(size int64) error
 
 	// Size is the size in bytes.
 	Size() (int64, error)
 
-	// Data calls f, in ascending order, with the parts of r that may contain nonzero bytes. It stops if f returns an
-	// error.
+	// Data calls f, in ascending order, with the parts of r that may contain nonzero bytes. It
+	// stops if f returns an error.
 	Data(r target.Range, f func(target.Range) error) error
 }
 
-// movable is a Backing that can detect that its path was removed or now names another file. Whoever moved the original
-// file may be using it.
+// movable is a Backing that can detect that its path was removed or now names another file. Whoever
+// moved the original file may be using it.
 type movable interface{ moved() bool }
 
-// OpenBackingFunc opens the backing that a Spec names, for exclusive use. It returns ErrBusy if another process is
-// using it. A missing file is created only if isNew is set, and created then reports that. For a disk that has already
-// held a point, a missing file is ErrNoFile. Canceling ctx aborts the call.
+// OpenBackingFunc opens the backing that a Spec names, for exclusive use. It returns ErrBusy if
+// another process is using it. A missing file is created only if isNew is set, and created then
+// reports that. For a disk that has already held a point, a missing file is ErrNoFile. Canceling
+// ctx aborts the call.
 type OpenBackingFunc func(ctx context.Context, s Spec, isNew bool) (b Backing, created bool, err error)

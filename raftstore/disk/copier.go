@@ -9,9 +9,9 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// copier reads, compares and writes the blocks of a disk. It works in steps, and yields to more urgent disks between
-// them. It makes no decisions. Its Disk uses it with the work mutex held. It calls the Backing and the Content of
-// points, and reports progress to the statusHolder.
+// copier reads, compares and writes the blocks of a disk. It works in steps, and yields to more
+// urgent disks between them. It makes no decisions. Its Disk uses it with the work mutex held. It
+// calls the Backing and the Content of points, and reports progress to the statusHolder.
 type copier struct {
 	backing   *timedBacking
 	status    *statusHolder
@@ -25,7 +25,8 @@ type copier struct {
 // steps pools the buffers for one step, so that an idle disk holds none.
 var steps = sync.Pool{New: func() any { return new([stepBlocks * leaf.BlockSize]byte) }}
 
-// withBuffer returns a pooled buffer of n bytes, at most the size of a step. It is valid until done is called.
+// withBuffer returns a pooled buffer of n bytes, at most the size of a step. It is valid until done
+// is called.
 func withBuffer(n int64) (b []byte, done func()) {
 	buf := steps.Get().(*[stepBlocks * leaf.BlockSize]byte)
 	return buf[:n], func() { steps.Put(buf) }
@@ -49,16 +50,18 @@ func (k *copier) writeAll(to Content, blocks, bridges ranges.Set, u priority) er
 	})
 }
 
-// write copies a run of at most stepBlocks blocks from the store to the disk. Bridges in the run are read from the disk
-// instead.
+// write copies a run of at most stepBlocks blocks from the store to the disk. Bridges in the run
+// are read from the disk instead.
 func (k *copier) write(to Content, first, count uint64, bridges ranges.Set) error {
 	off := int64(first) * leaf.BlockSize
 	n := min(int64(count)*leaf.BlockSize, to.Size()-off)
 	if n <= 0 {
 		return nil
 	}
+
 	b, done := withBuffer(n)
 	defer done()
+
 	err := k.gather(to, first, b, bridges)
 	if errors.Is(err, ErrLost) {
 		err = k.gatherAroundLoss(to, first, b)
@@ -66,6 +69,7 @@ func (k *copier) write(to Content, first, count uint64, bridges ranges.Set) erro
 	if err != nil {
 		return err
 	}
+
 	for at := int64(0); at < n; {
 		zero, length := leadingRun(b[at:])
 		if zero {
@@ -78,11 +82,13 @@ func (k *copier) write(to Content, first, count uint64, bridges ranges.Set) erro
 		}
 		at += length
 	}
+
 	k.status.set(func(s *Status) { s.AppliedBytes, s.ChangedBytes = s.AppliedBytes+n, s.ChangedBytes+n })
 	return nil
 }
 
-// leadingRun returns the length of the leading run of blocks in b that are all zero or all nonzero, and which of the two.
+// leadingRun returns the length of the leading run of blocks in b that are all zero or all nonzero,
+// and which of the two.
 func leadingRun(b []byte) (zero bool, n int64) {
 	zero = leaf.IsZero(b[:min(len(b), leaf.BlockSize)])
 	for at := 0; at < len(b); at += leaf.BlockSize {
@@ -99,10 +105,12 @@ func clip(data []byte, block uint64, size int64) []byte {
 	return data[:max(0, min(int64(len(data)), size-int64(block)*leaf.BlockSize))]
 }
 
-// walk calls f for each of the blocks, with its description at point c and the leaf of its data on the disk.
+// walk calls f for each of the blocks, with its description at point c and the leaf of its data on
+// the disk.
 func (k *copier) walk(ctx context.Context, blocks ranges.Set, c Content, f func(block uint64, want BlockInfo, got leaf.Leaf)) error {
 	buf, done := withBuffer(stepBlocks * leaf.BlockSize)
 	defer done()
+
 	var want [stepBlocks]BlockInfo
 	return eachStep(blocks, func(first, n uint64) error {
 		if err := k.job.step(ctx); err != nil {
@@ -114,10 +122,12 @@ func (k *copier) walk(ctx context.Context, blocks ranges.Set, c Content, f func(
 		if err := k.backing.ReadAt(buf[:n*leaf.BlockSize], int64(first)*leaf.BlockSize); err != nil {
 			return err
 		}
+
 		for i := range n {
 			data := buf[i*leaf.BlockSize : (i+1)*leaf.BlockSize]
 			f(first+i, want[i], leaf.Of(clip(data, first+i, c.Size())))
 		}
+
 		return nil
 	})
 }

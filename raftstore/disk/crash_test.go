@@ -19,8 +19,9 @@ type crashed struct {
 	from, to int // point indexes; -1 for none
 }
 
-// TestCrashAtEveryStep checks G6. After a crash before any operation of an apply, the disk holds exactly one of the two points once it is
-// offered again, and until then reports that it holds neither.
+// TestCrashAtEveryStep checks G6. After a crash before any operation of an apply, the disk holds
+// exactly one of the two points once it is offered again, and until then reports that it holds
+// neither.
 func TestCrashAtEveryStep(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Log("seed", seed)
@@ -30,14 +31,17 @@ func TestCrashAtEveryStep(t *testing.T) {
 		p := newPlatter()
 		p.created = true
 		p.step = rec.Step
+
 		var platters []*platter
 		from, to := -1, -1
 		rec.See = func() any {
 			platters = append(platters, p.crash(rng))
 			return [2]int{from, to}
 		}
+
 		r := newRig(t, h, p, rec, Refuse)
 		rec.Start()
+
 		content := make([]byte, 100<<10+512)
 		for i := range 4 {
 			content = h.mutated(content, i%2 == 1)
@@ -47,6 +51,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 			from = i
 			r.shows(h.points[i])
 		}
+
 		for i, c := range rec.Stop() {
 			seen := c.Seen.([2]int)
 			recovered(t, h, crashed{Crash: c, p: platters[i], from: seen[0], to: seen[1]})
@@ -61,6 +66,7 @@ func recovered(t *testing.T, h *history, c crashed) {
 	if c.to < 0 {
 		return
 	}
+
 	r := newRig(t, h, c.p, c.FS, Refuse)
 	side, err := loadSidecar(c.FS, r.records.sidecarPath())
 	if err != nil {
@@ -72,6 +78,7 @@ func recovered(t *testing.T, h *history, c crashed) {
 	if err := r.Follow(context.Background(), h); err != nil {
 		t.Fatalf("operation %d: %v", c.Op, err)
 	}
+
 	r.shows(h.points[c.to])
 	h.head = len(h.points) - 1
 	r.follow()
@@ -79,7 +86,8 @@ func recovered(t *testing.T, h *history, c crashed) {
 	r.close()
 }
 
-// checkExact checks that a disk whose sidecar says clean has exactly that point, before anything repairs it.
+// checkExact checks that a disk whose sidecar says clean has exactly that point, before anything
+// repairs it.
 func checkExact(t *testing.T, h *history, c crashed, m mark) {
 	t.Helper()
 	if m.Point.IsZero() {
@@ -88,6 +96,7 @@ func checkExact(t *testing.T, h *history, c crashed, m mark) {
 		}
 		return
 	}
+
 	i := int(m.Number) - 1
 	if i != c.from && i != c.to {
 		t.Fatalf("operation %d: shows point %d, expected %d or %d", c.Op, i, c.from, c.to)
@@ -97,8 +106,9 @@ func checkExact(t *testing.T, h *history, c crashed, m mark) {
 	}
 }
 
-// TestRedoNeedsItsPoint interrupts an apply and deletes its target point, so the newest point is used instead. If the starting point is
-// gone too, the disk's state cannot be determined, and it needs a repair.
+// TestRedoNeedsItsPoint interrupts an apply and deletes its target point, so the newest point is
+// used instead. If the starting point is gone too, the disk's state cannot be determined, and it
+// needs a repair.
 func TestRedoNeedsItsPoint(t *testing.T) {
 	for _, c := range []struct {
 		name     string
@@ -123,19 +133,23 @@ func TestRedoNeedsItsPoint(t *testing.T) {
 			h.add(content)
 			p.fail = 2
 			r.refuses(errWrite)
+
 			if needs := r.NeededPoints(); !slices.Equal(needs, []uint64{1, 2}) {
 				t.Fatalf("needs %v", needs)
 			}
+
 			r.close()
 			last := h.add(h.mutated(content, true))
 			h.points[0].gone, h.points[1].gone = c.fromGone, true
 			r.open()
+
 			if c.want != nil {
 				r.refuses(c.want)
 				if rep, err := r.Repair(t.Context(), h); err != nil || rep.Saved == "" {
 					t.Fatalf("repair: %+v, %v", rep, err)
 				}
 			}
+
 			r.follow()
 			r.shows(last)
 		})

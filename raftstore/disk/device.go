@@ -13,8 +13,8 @@ import (
 // identityBytesMax is the maximum size of a stored device identity.
 const identityBytesMax = 64 << 10
 
-// identified is a Backing that can identify its device independently of the device's name. The identity is "" if the
-// device reports none.
+// identified is a Backing that can identify its device independently of the device's name. The
+// identity is "" if the device reports none.
 type identified interface{ identity() (string, error) }
 
 // identity implements identified, using the kernel's information about the open device.
@@ -23,17 +23,19 @@ func (b *file) identity() (string, error) {
 	return id, err
 }
 
-// sameDevice returns an error if b is not the device with which the disk was first opened. Names such as /dev/sdb can
-// move between devices on reboot.
+// sameDevice returns an error if b is not the device with which the disk was first opened. Names
+// such as /dev/sdb can move between devices on reboot.
 func (r *records) sameDevice(b Backing) error {
 	device, ok := b.(identified)
 	if !ok || r.spec.Kind != Block {
 		return nil
 	}
+
 	got, err := device.identity()
 	if err != nil {
 		return fmt.Errorf("identity of the device: %w", err)
 	}
+
 	path := r.fs.PathJoin(r.dir, r.spec.ID.String()+".device")
 	want, err := durable.ReadFile(r.fs, path, identityBytesMax)
 	switch {
@@ -48,5 +50,6 @@ func (r *records) sameDevice(b Backing) error {
 		return errkind.Conflict.Errorf("another device has the name of the disk: it is %q, the disk is %q; "+
 			"give the disk its name back, or detach it and add this one", got, want)
 	}
+
 	return nil
 }

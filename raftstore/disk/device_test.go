@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// While the node is down, a block device's path comes to refer to another device. That device is left alone, and the disk resumes once its
-// own device is back.
+// While the node is down, a block device's path comes to refer to another device. That device is
+// left alone, and the disk resumes once its own device is back.
 func TestOtherDevice(t *testing.T) {
 	h := newHistory(1)
 	p := newPlatter()
@@ -29,12 +29,14 @@ func TestOtherDevice(t *testing.T) {
 	r.open()
 	next := h.add(bytes.Repeat([]byte{2}, 64<<10))
 	r.refuses(errkind.Conflict)
+
 	if !bytes.Equal(p.content, bytes.Repeat([]byte{7}, 64<<10)) {
 		t.Error("the other device was written to")
 	}
 	if s := r.Status(); s.State != Failed {
 		t.Errorf("status %+v", s)
 	}
+
 	p.device, p.content = "wwid:naa.1", own
 	r.follow()
 	r.shows(next)
@@ -48,6 +50,7 @@ func TestNamelessDevice(t *testing.T) {
 	r := newRig(t, h, p, vfs.NewMem(), Refuse)
 	r.close()
 	r.spec.Kind = Block
+
 	for i := range 3 {
 		r.open()
 		m := h.add(bytes.Repeat([]byte{byte(1 + i)}, 64<<10))

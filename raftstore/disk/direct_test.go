@@ -34,6 +34,7 @@ func directFile(t *testing.T, size int64) *file {
 func TestDirectWritesKeepTheirOrder(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
+
 	const step = stepBlocks * leaf.BlockSize
 	rng, want := rand.New(rand.NewPCG(seed, 0)), make([]byte, 2*step+3*leaf.BlockSize)
 	f := directFile(t, int64(len(want)))
@@ -43,6 +44,7 @@ func TestDirectWritesKeepTheirOrder(t *testing.T) {
 		copy(want[off:], p)
 		err := f.WriteAt(p, off)
 		clear(p) // the caller owns the buffer again
+
 		off, n = off+n-1-rng.Int64N(9000), 1+rng.Int64N(9000)
 		switch part := want[off : off+n]; rng.IntN(5) {
 		case 0:
@@ -62,10 +64,12 @@ func TestDirectWritesKeepTheirOrder(t *testing.T) {
 				t.Fatalf("step %d finds a hole at %d: %v", i, off, err)
 			}
 		}
+
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	got, err := []byte(nil), f.Close()
 	if err == nil {
 		got, err = os.ReadFile(f.path)
@@ -75,7 +79,8 @@ func TestDirectWritesKeepTheirOrder(t *testing.T) {
 	}
 }
 
-// A write that fails after WriteAt has returned fails the next write or sync, whatever was done between.
+// A write that fails after WriteAt has returned fails the next write or sync, whatever was done
+// between.
 func TestFailedDirectWriteIsTold(t *testing.T) {
 	p := make([]byte, directMin)
 	for name, next := range map[string]func(*file) error{
@@ -88,6 +93,7 @@ func TestFailedDirectWriteIsTold(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		f.direct.f = unwritable
 		if err := errors.Join(f.WriteAt(p, 0), f.ReadAt(p, 0), f.Zero(0, 1)); err != nil {
 			t.Fatal(err)

@@ -26,8 +26,9 @@ type Options struct {
 	Successor   SuccessorFunc   // may be nil if no point is ever deleted
 }
 
-// Disk is one standby disk of a volume. It decides what to do to the disk (see follow.go) and owns the components that
-// do it. Follow, Verify, Repair and Close are mutually exclusive. Status and Peek may be called at any time.
+// Disk is one standby disk of a volume. It decides what to do to the disk (see follow.go) and owns
+// the components that do it. Follow, Verify, Repair and Close are mutually exclusive. Status and
+// Peek may be called at any time.
 type Disk struct {
 	spec   Spec
 	opt    Options
@@ -44,8 +45,8 @@ type Disk struct {
 	side    *sidecar  // nil until the disk is adopted
 	unsaved *sidecar  // equals side while its file names an earlier point; see skipTo
 	began   time.Time // start time of the latest Follow
-	// needsFullCheck is set if another program may have written to the disk, even in blocks that no change would check. The
-	// whole disk is compared before it is reported as clean again.
+	// needsFullCheck is set if another program may have written to the disk, even in blocks that no
+	// change would check. The whole disk is compared before it is reported as clean again.
 	needsFullCheck bool
 	left           ident.UUID // the ID in the sidecar if the disk was detached and added again; zero after a full comparison
 
@@ -80,9 +81,15 @@ func New(spec Spec, opt Options) (*Disk, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
+
 	opt.Logger = opt.Logger.With("disk", spec.ID, "place", spec.Place)
-	d := &Disk{spec: spec, opt: opt, status: statusHolder{status: Status{Spec: spec, State: Fresh}},
-		records: records{spec: spec, fs: opt.FS, dir: opt.Dir, log: opt.Logger}}
+	d := &Disk{
+		spec:    spec,
+		opt:     opt,
+		status:  statusHolder{status: Status{Spec: spec, State: Fresh}},
+		records: records{spec: spec, fs: opt.FS, dir: opt.Dir, log: opt.Logger},
+	}
+
 	d.copier.status, d.copier.checkSpace, d.copier.lost.volume = &d.status, d.checkSpace, spec.Volume
 	d.ctx, d.end = context.WithCancel(context.Background())
 	d.followCtx, d.stopFollowing = context.WithCancel(d.ctx)
@@ -95,8 +102,8 @@ func (d *Disk) Spec() Spec { return d.spec }
 // Status returns the current status of the disk.
 func (d *Disk) Status() Status { return d.status.get() }
 
-// LoadNeededPoints is like NeededPoints, but reads the sidecar if the disk is not open. The points of an unreachable disk must be kept
-// too.
+// LoadNeededPoints is like NeededPoints, but reads the sidecar if the disk is not open. The points
+// of an unreachable disk must be kept too.
 func (d *Disk) LoadNeededPoints() []uint64 {
 	d.work.Lock()
 	defer d.work.Unlock()
@@ -110,8 +117,8 @@ func (d *Disk) LoadNeededPoints() []uint64 {
 	return (&Disk{side: side}).needs()
 }
 
-// NeededPoints returns the numbers of the points that the disk needs in order to continue: the point that it holds and, during
-// a change, the target point.
+// NeededPoints returns the numbers of the points that the disk needs in order to continue: the
+// point that it holds and, during a change, the target point.
 func (d *Disk) NeededPoints() []uint64 {
 	d.work.Lock()
 	defer d.work.Unlock()
@@ -130,12 +137,13 @@ func (d *Disk) needs() []uint64 {
 	return []uint64{d.side.From.Number}
 }
 
-// StopFollowing stops the disk at the point that it holds or is currently changing to: Follow starts no further change. StopFollowing
-// does not block.
+// StopFollowing stops the disk at the point that it holds or is currently changing to: Follow
+// starts no further change. StopFollowing does not block.
 func (d *Disk) StopFollowing() { d.stopFollowing() }
 
-// Close stops using the disk, even in the middle of a change. The disk's content and sidecar remain, unless they are those of
-// a prefill. Later calls fail with errkind.Unavailable, because someone else may own the disk by then.
+// Close stops using the disk, even in the middle of a change. The disk's content and sidecar
+// remain, unless they are those of a prefill. Later calls fail with errkind.Unavailable, because
+// someone else may own the disk by then.
 func (d *Disk) Close() error {
 	d.end()
 	d.work.Lock()
@@ -148,15 +156,17 @@ func (d *Disk) Close() error {
 // ErrTorn means that a disk was detached in the middle of a change between two points.
 var ErrTorn = errors.New("disk was left between two points")
 
-// Detach closes the disk and marks it as detached in its sidecar, so that a node with an outdated list of disks does not
-// use it again. It returns ErrTorn if the disk is between two points.
+// Detach closes the disk and marks it as detached in its sidecar, so that a node with an outdated
+// list of disks does not use it again. It returns ErrTorn if the disk is between two points.
 func (d *Disk) Detach() error {
 	err := d.Close()
 	d.work.Lock()
 	defer d.work.Unlock()
+
 	if d.side == nil || d.side.Disk != d.spec.ID {
 		return err
 	}
+
 	side := *d.side
 	side.LetGo = true
 	err = errors.Join(err, d.records.store(&side), d.records.removeMarker(), d.records.storeLeft(&side))
@@ -166,12 +176,15 @@ func (d *Disk) Detach() error {
 	return err
 }
 
-// Follow brings the disk to the volume's newest point. It returns nil once the disk holds that point, or if there is no
-// point yet. ErrConflict persists until the disk's policy is changed. Other errors may be temporary.
+// Follow brings the disk to the volume's newest point. It returns nil once the disk holds that
+// point, or if there is no point yet. ErrConflict persists until the disk's policy is changed.
+// Other errors may be temporary.
 func (d *Disk) Follow(ctx context.Context, v Volume) error {
 	ctx, end := d.begin(ctx)
 	defer end()
+
 	d.began = time.Now()
+
 	err := d.open(ctx)
 	if err == nil {
 		checking, cancel := context.WithCancel(ctx)
@@ -183,10 +196,12 @@ func (d *Disk) Follow(ctx context.Context, v Volume) error {
 			err = errors.Join(err, d.reconnect())
 		}
 	}
+
 	return d.failed(err)
 }
 
-// reconnect closes an NBD export after an error, because its connection may be broken. The next operation reopens it.
+// reconnect closes an NBD export after an error, because its connection may be broken. The next
+// operation reopens it.
 func (d *Disk) reconnect() error {
 	if d.spec.Kind != NBD {
 		return nil
@@ -221,26 +236,30 @@ func (d *Disk) failed(err error) error {
 	return fmt.Errorf("disk %s at %s: %w", d.spec.ID, d.spec.Place, err)
 }
 
-// pendingChecksMax limits the number of CheckFile calls that can be blocked on an unresponsive file system.
+// pendingChecksMax limits the number of CheckFile calls that can be blocked on an unresponsive file
+// system.
 const pendingChecksMax = 16
 
-// CheckFile checks, without reading the disk, whether its file was removed, replaced or written to since it was reported
-// clean. If so, the disk stops being clean, and the next Follow checks its content. CheckFile also returns true when a
-// missing file has reappeared. It does not wait for other operations on the disk, and detects nothing while Weir itself
-// is writing.
+// CheckFile checks, without reading the disk, whether its file was removed, replaced or written to
+// since it was reported clean. If so, the disk stops being clean, and the next Follow checks its
+// content. CheckFile also returns true when a missing file has reappeared. It does not wait for
+// other operations on the disk, and detects nothing while Weir itself is writing.
 func (d *Disk) CheckFile() (changed bool) {
 	defer d.pendingChecks.Add(-1)
 	if d.pendingChecks.Add(1) > pendingChecksMax {
 		return false
 	}
+
 	st := d.Status()
 	if errors.Is(st.Err, ErrNoFile) {
 		_, err := os.Stat(d.spec.Place)
 		return err == nil
 	}
+
 	if !st.idle() {
 		return false
 	}
+
 	d.watch.inspect(func(differs bool) {
 		d.status.set(func(s *Status) {
 			if changed = differs && s.idle(); changed {
@@ -248,6 +267,7 @@ func (d *Disk) CheckFile() (changed bool) {
 			}
 		})
 	})
+
 	return changed
 }
 
@@ -256,18 +276,20 @@ func (s Status) idle() bool {
 	return (s.State == Clean || s.State == Checking) && !s.Point.IsZero()
 }
 
-// begin locks the disk for one operation, until end is called. The returned context is canceled with ctx and by Close.
-// Cancellation also aborts a call to an unresponsive NBD server.
+// begin locks the disk for one operation, until end is called. The returned context is canceled
+// with ctx and by Close. Cancellation also aborts a call to an unresponsive NBD server.
 func (d *Disk) begin(ctx context.Context) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	closing := context.AfterFunc(d.ctx, cancel)
 	d.work.Lock()
 	d.copier.job, d.copier.finishing = d.opt.Precedence.begin(&d.waiting), ctx
+
 	hung := make(chan struct{})
 	interrupt := context.AfterFunc(ctx, func() {
 		defer close(hung)
 		d.interrupt()
 	})
+
 	return ctx, func() {
 		if !interrupt() { // the connection was closed; the next operation reopens it
 			<-hung
@@ -280,8 +302,8 @@ func (d *Disk) begin(ctx context.Context) (_ context.Context, end func()) {
 	}
 }
 
-// interrupt closes the connection of an NBD export, so that pending calls fail. Calls on files are short and cannot be
-// interrupted anyway.
+// interrupt closes the connection of an NBD export, so that pending calls fail. Calls on files are
+// short and cannot be interrupted anyway.
 func (d *Disk) interrupt() {
 	if b := d.remote.Load(); b != nil {
 		_ = b.Close()

@@ -31,8 +31,20 @@ type realDisk struct {
 func newRealDisk(t *testing.T, policy Policy) *realDisk {
 	t.Helper()
 	h := newHistory(15)
-	r := &realDisk{t: t, h: h, notes: t.TempDir(), spec: Spec{ID: ident.UUID{5}, Group: h.group, Volume: h.volume, Kind: Raw,
-		Place: filepath.Join(t.TempDir(), "disk"), Policy: policy}}
+	r := &realDisk{
+		t:     t,
+		h:     h,
+		notes: t.TempDir(),
+		spec: Spec{
+			ID:     ident.UUID{5},
+			Group:  h.group,
+			Volume: h.volume,
+			Kind:   Raw,
+			Place:  filepath.Join(t.TempDir(), "disk"),
+			Policy: policy,
+		},
+	}
+
 	r.start()
 	t.Cleanup(func() { _ = r.Close() })
 	return r
@@ -81,22 +93,25 @@ func (r *realDisk) scribble(block int64) {
 	}
 }
 
-// A disk's file is missing, as when its file system is not mounted after a restart. No replacement is created, even if the sidecar is
-// missing too, and the disk resumes when the file is back.
+// A disk's file is missing, as when its file system is not mounted after a restart. No replacement
+// is created, even if the sidecar is missing too, and the disk resumes when the file is back.
 func TestFileIsGone(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		r := newRealDisk(t, Refuse)
 		r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
+
 		for _, name := range []string{"", ".weir"} {
 			if err := os.Rename(r.spec.Place+name, r.spec.Place+".away"+name); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		if restart {
 			r.restart()
 		} else if !r.CheckFile() || r.Status().State == Clean {
 			t.Error("a disk without a file is called clean")
 		}
+
 		m := r.h.add(bytes.Repeat([]byte{2}, 64<<10))
 		if err := r.Follow(t.Context(), r.h); !errors.Is(err, ErrNoFile) || r.Status().State != Failed {
 			t.Errorf("follows without its file: %v, %+v", err, r.Status())
@@ -104,20 +119,23 @@ func TestFileIsGone(t *testing.T) {
 		if _, err := os.Stat(r.spec.Place); err == nil {
 			t.Error("another file was made")
 		}
+
 		for _, name := range []string{"", ".weir"} {
 			if err := os.Rename(r.spec.Place+".away"+name, r.spec.Place+name); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		r.shows(m)
 	}
 }
 
-// A disk's file and sidecar are replaced by older copies, from a backup or a mount. The disk is not reported clean until it is back at the
-// newest point, even though that point has not changed.
+// A disk's file and sidecar are replaced by older copies, from a backup or a mount. The disk is not
+// reported clean until it is back at the newest point, even though that point has not changed.
 func TestFilePutBack(t *testing.T) {
 	r := newRealDisk(t, Refuse)
 	r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
+
 	for _, name := range []string{"", ".weir"} {
 		b, err := os.ReadFile(r.spec.Place + name)
 		if err == nil {
@@ -127,16 +145,20 @@ func TestFilePutBack(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	m := r.h.add(bytes.Repeat([]byte{2}, 64<<10))
 	r.shows(m)
+
 	for _, name := range []string{"", ".weir"} {
 		if err := os.Rename(r.spec.Place+".old"+name, r.spec.Place+name); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if !r.CheckFile() || r.Status().State == Clean {
 		t.Errorf("a disk whose file was exchanged is called clean: %+v", r.Status())
 	}
+
 	r.shows(m)
 }
 
@@ -151,10 +173,12 @@ func (v slowVolume) Newest(needs ...uint64) (Content, error) {
 	return v.Volume.Newest(needs...)
 }
 
-// A foreign write is detected during an update of the disk, and finishing the update does not mark the disk clean.
+// A foreign write is detected during an update of the disk, and finishing the update does not mark
+// the disk clean.
 func TestLookBesideWork(t *testing.T) {
 	r := newRealDisk(t, Refuse)
 	r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
+
 	err := r.Follow(t.Context(), slowVolume{r.h, func() {
 		r.scribble(7)
 		if !r.CheckFile() {
@@ -188,6 +212,7 @@ func TestDoubtIsTold(t *testing.T) {
 		r := newRealDisk(t, Refuse)
 		r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
 		r.scribble(7)
+
 		if err := call(r); err != nil && !errors.Is(err, errAway) {
 			t.Fatal(err)
 		}
@@ -224,6 +249,7 @@ func TestDoubtOutlastsAConnection(t *testing.T) {
 	h.add(h.filled(4))
 	r := newRig(t, h, newPlatter(), vfs.NewMem(), Refuse)
 	defer r.close()
+
 	r.follow()
 	r.p.content[0]++
 	if rep, err := r.Verify(t.Context(), h); err != nil || rep.Differing != 1 {
@@ -232,29 +258,35 @@ func TestDoubtOutlastsAConnection(t *testing.T) {
 	if err := r.disconnect(); err != nil {
 		t.Fatal(err)
 	}
+
 	_ = r.refuses(ErrConflict)
 }
 
-// A foreign write in a range that the volume does not change is detected at once, and after a restart.
+// A foreign write in a range that the volume does not change is detected at once, and after a
+// restart.
 func TestForeignWrite(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		for _, policy := range []Policy{Refuse, Resync} {
 			r := newRealDisk(t, policy)
 			m := r.h.add(bytes.Repeat([]byte{1}, 64<<10))
 			r.shows(m)
+
 			if r.CheckFile() {
 				t.Fatal("a disk that nobody wrote to has changed")
 			}
+
 			r.scribble(7)
 			if restart {
 				r.restart()
 			} else if !r.CheckFile() || r.Status().State == Clean {
 				t.Errorf("a disk that was written to is called clean: %+v", r.Status())
 			}
+
 			if policy == Resync {
 				r.shows(m)
 				continue
 			}
+
 			want := target.Extent{Off: 7 * leaf.BlockSize, Len: leaf.BlockSize}
 			if err := r.Follow(t.Context(), r.h); !errors.Is(err, ErrConflict) || !slices.Equal(r.Status().Conflicts, []target.Extent{want}) {
 				t.Errorf("%v, %+v", err, r.Status())
@@ -269,6 +301,7 @@ func TestKnownWithoutReading(t *testing.T) {
 	r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
 	m := r.h.add(bytes.Repeat([]byte{2}, 64<<10))
 	r.shows(m)
+
 	known := func(want bool) {
 		t.Helper()
 		rep, known, err := r.VerifyUnlessKnown(t.Context(), r.h)
@@ -276,40 +309,48 @@ func TestKnownWithoutReading(t *testing.T) {
 			t.Errorf("known %v, %+v, %v", known, rep, err)
 		}
 	}
+
 	known(true)
 	r.restart()
 	known(true)
+
 	other, err := os.OpenFile(r.spec.Place, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	known(false) // another process with the file open may write during an update
 	m = r.h.add(bytes.Repeat([]byte{3}, 64<<10))
 	r.shows(m)
+
 	if err := other.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	known(false) // it may have written
 	known(true)
 	r.scribble(3)
+
 	if rep, known, err := r.VerifyUnlessKnown(t.Context(), r.h); err != nil || known || rep.Differing != 1 || r.Status().State == Clean {
 		t.Errorf("known %v, %+v, %v", known, rep, err)
 	}
 }
 
-// A detached disk belongs to its user. A node that finds it in a stale disk list leaves it alone under every policy. If the same file is
-// added again, it is compared and updated.
+// A detached disk belongs to its user. A node that finds it in a stale disk list leaves it alone
+// under every policy. If the same file is added again, it is compared and updated.
 func TestDetachedDisk(t *testing.T) {
 	r := newRealDisk(t, Overwrite)
 	r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
 	if err := r.Detach(); err != nil {
 		t.Fatal(err)
 	}
+
 	r.scribble(2)
 	want, err := os.ReadFile(r.spec.Place)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m := r.h.add(bytes.Repeat([]byte{2}, 64<<10))
 	r.start()
 	if err := r.Follow(t.Context(), r.h); !errors.Is(err, ErrConflict) {
@@ -318,12 +359,14 @@ func TestDetachedDisk(t *testing.T) {
 	if got, err := os.ReadFile(r.spec.Place); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("a detached disk was written to, %v", err)
 	}
+
 	r.spec.ID = ident.UUID{6}
 	r.restart()
 	r.shows(m)
 }
 
-// A disk that QEMU has open for writing is not written under any policy, and QEMU cannot open an active standby disk.
+// A disk that QEMU has open for writing is not written under any policy, and QEMU cannot open an
+// active standby disk.
 func TestMachineHasTheDisk(t *testing.T) {
 	testenv.Need(t, "qemu-io")
 	r := newRealDisk(t, Overwrite)
@@ -331,11 +374,13 @@ func TestMachineHasTheDisk(t *testing.T) {
 	if err := os.WriteFile(r.spec.Place, content, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	machine := exec.Command("qemu-io", "-f", "raw", r.spec.Place)
 	in, err := machine.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	out, err := machine.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -346,6 +391,7 @@ func TestMachineHasTheDisk(t *testing.T) {
 	if _, err := out.Read(make([]byte, 1)); err != nil { // the prompt shows that the file is open
 		t.Fatal(err)
 	}
+
 	m := r.h.add(bytes.Repeat([]byte{1}, 64<<10))
 	if err := r.Follow(t.Context(), r.h); !errors.Is(err, ErrBusy) || !strings.Contains(err.Error(), "qemu-io") {
 		t.Errorf("a machine has the disk: %v", err)
@@ -353,8 +399,10 @@ func TestMachineHasTheDisk(t *testing.T) {
 	if got, err := os.ReadFile(r.spec.Place); err != nil || !bytes.Equal(got, content) {
 		t.Errorf("the disk of a machine was written to, %v", err)
 	}
+
 	_ = in.Close()
 	_ = machine.Wait()
+
 	for _, again := range []string{"retried", "retried after a restart"} {
 		if err := r.Follow(t.Context(), r.h); !errors.Is(err, ErrBusy) {
 			t.Fatalf("the machine is off, and the refused disk is %s: %v", again, err)
@@ -363,15 +411,18 @@ func TestMachineHasTheDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	added := r.spec
 	added.ID = ident.NewUUID()
 	if r.Disk, err = New(added, r.opt); err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
+
 	r.shows(m)
 	if out, err := exec.Command("qemu-io", "-f", "raw", "-c", "write 0 512", r.spec.Place).CombinedOutput(); err == nil && !strings.Contains(string(out), "lock") {
 		t.Errorf("QEMU writes to a disk that follows: %s", out)
 	}
+
 	r.shows(m)
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// stuck is a device whose reads block until gate opens, like an NBD server that hangs or has hung storage.
+// stuck is a device whose reads block until gate opens, like an NBD server that hangs or has hung
+// storage.
 type stuck struct {
 	target.Device
 	asked chan struct{} // buffers one
@@ -40,7 +41,13 @@ func (s *stuck) List() []nbd.ExportInfo { return nil }
 // exportDisk returns a disk on an NBD server.
 func exportDisk(t *testing.T, h *history, l net.Listener) *Disk {
 	t.Helper()
-	d, err := New(Spec{ID: ident.NewUUID(), Group: h.group, Volume: h.volume, Kind: NBD, Place: "nbd://" + l.Addr().String() + "/v"},
+	d, err := New(Spec{
+		ID:     ident.NewUUID(),
+		Group:  h.group,
+		Volume: h.volume,
+		Kind:   NBD,
+		Place:  "nbd://" + l.Addr().String() + "/v",
+	},
 		Options{Dir: "/disks", FS: vfs.NewMem()})
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +64,8 @@ func listen(t *testing.T) net.Listener {
 	return l
 }
 
-// A disk whose server never answers a request can be released by cancelling its context, or by Close alone.
+// A disk whose server never answers a request can be released by cancelling its context, or by
+// Close alone.
 func TestHungServer(t *testing.T) {
 	for name, end := range map[string]func(cancel func(), d *Disk){
 		"context": func(cancel func(), _ *Disk) { cancel() },
@@ -77,12 +85,14 @@ func TestHungServer(t *testing.T) {
 			go func() { followed <- d.Follow(ctx, h) }()
 			<-dev.asked
 			end(cancel, d)
+
 			if err := <-followed; err == nil {
 				t.Error("a disk that never answered has followed")
 			}
 			if err := d.Close(); err != nil {
 				t.Error(err)
 			}
+
 			cancel()
 			close(dev.gate)
 			_ = s.Close()
@@ -104,18 +114,21 @@ func TestSilentServer(t *testing.T) {
 			_ = conn.Close()
 		}
 	})
+
 	h := newHistory(1)
 	h.add(make([]byte, 4096))
 	d := exportDisk(t, h, l)
 	followed := make(chan error, 1)
 	go func() { followed <- d.Follow(t.Context(), h) }()
 	<-accepted
+
 	if err := d.Close(); err != nil {
 		t.Error(err)
 	}
 	if err := <-followed; err == nil {
 		t.Error("a disk that never answered has followed")
 	}
+
 	_ = l.Close()
 	serving.Wait()
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// RecordedVolume returns the volume that the sidecar next to a raw file names, or the zero ID if the file has no sidecar. It returns
-// ErrSidecar if the sidecar is damaged.
+// RecordedVolume returns the volume that the sidecar next to a raw file names, or the zero ID if
+// the file has no sidecar. It returns ErrSidecar if the sidecar is damaged.
 func RecordedVolume(path string) (ident.VolumeID, error) {
 	r := records{spec: Spec{Kind: Raw, Place: path}}
 	side, err := loadSidecar(vfs.Default, r.sidecarPath())
@@ -23,18 +23,21 @@ func RecordedVolume(path string) (ident.VolumeID, error) {
 	return side.Volume, nil
 }
 
-// Unwritten reports whether it is certain that a raw file was detached with the volume v as it is at the point p, and that no program has
-// written to it since. Damage of the medium does not count as a write. The caller must keep other programs from opening the file.
+// Unwritten reports whether it is certain that a raw file was detached with the volume v as it is
+// at the point p, and that no program has written to it since. Damage of the medium does not count
+// as a write. The caller must keep other programs from opening the file.
 func Unwritten(path string, p ident.Point, v chain.VolumeState) bool {
 	name := (&records{spec: Spec{Kind: Raw, Place: path}}).sidecarPath()
 	side, _ := loadSidecar(vfs.Default, name) // a damaged sidecar proves nothing
 	if side == nil || !side.LetGo || side.Phase != phaseClean || side.Volume != v.Volume || side.From.Size != v.Size {
 		return false
 	}
+
 	sameContent := side.From.State == v.State && v.State != leaf.State{} // release 0.1.0 stores zero for any content
 	if side.From.Point != p && !sameContent {
 		return false
 	}
+
 	var file, record unix.Stat_t
 	var uptime unix.Timespec
 	if errors.Join(unix.Stat(path, &file), unix.Stat(name, &record), unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime)) != nil {
@@ -43,7 +46,9 @@ func Unwritten(path string, p ident.Point, v chain.VolumeState) bool {
 	if seen, whole := side.seen(); !whole || seen != stampOf(&file) {
 		return false
 	}
-	// A program can reset the modification time, but not the time of the inode's last change. A crash can lose both and keep the data.
+
+	// A program can reset the modification time, but not the time of the inode's last change. A
+	// crash can lose both and keep the data.
 	detached := record.Mtim.Nano()
 	booted := time.Now().UnixNano() - uptime.Nano()
 	return file.Ctim.Nano() <= detached && booted < detached

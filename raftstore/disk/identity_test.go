@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// A file counts as unwritten only if nothing can have changed it since the node detached it at the point.
+// A file counts as unwritten only if nothing can have changed it since the node detached it at the
+// point.
 func TestUnwritten(t *testing.T) {
 	write := func(path string) error {
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
@@ -20,6 +21,7 @@ func TestUnwritten(t *testing.T) {
 		_, err = f.WriteAt([]byte("a machine has run"), 0)
 		return errors.Join(err, f.Close())
 	}
+
 	writeAndResetTime := func(path string) error {
 		before, err := os.Stat(path)
 		if err != nil {
@@ -28,6 +30,7 @@ func TestUnwritten(t *testing.T) {
 		time.Sleep(20 * time.Millisecond) // the file system's clock advances in ticks
 		return errors.Join(write(path), os.Chtimes(path, before.ModTime(), before.ModTime()))
 	}
+
 	for name, c := range map[string]struct {
 		attached   bool
 		before     func(path string) error // the detachment
@@ -46,10 +49,12 @@ func TestUnwritten(t *testing.T) {
 		r := newRealDisk(t, Refuse)
 		m := r.h.add(r.h.filled(16))
 		r.shows(m)
+
 		point, v := m.point, chain.VolumeState{Volume: r.spec.Volume, Size: r.side.From.Size, State: r.side.From.State}
 		if c.otherPoint {
 			point, v.State = ident.Point{Group: point.Group, End: point.End + 1}, v.State.Replace(v.Volume, 0, 0, 1)
 		}
+
 		var errs []error
 		if c.before != nil {
 			errs = append(errs, c.before(r.spec.Place))

@@ -13,8 +13,9 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Left describes the disk of a volume that a node has most recently detached at a recovery point. The cluster forgets a detached disk,
-// so this is how the destination of a cutover finds its disks. See docs/formats/store.md.
+// Left describes the disk of a volume that a node has most recently detached at a recovery point.
+// The cluster forgets a detached disk, so this is how the destination of a cutover finds its disks.
+// See docs/formats/store.md.
 type Left struct {
 	ID    ident.UUID  `json:"id"`
 	Kind  Kind        `json:"kind"`
@@ -42,7 +43,8 @@ func (r *records) storeLeft(side *sidecar) error {
 	return durable.WriteFile(r.fs, path, path+"."+r.spec.ID.String()+".tmp", b)
 }
 
-// ReadLeft returns the record of a volume from a node's directory for state files, or the zero Left if there is none.
+// ReadLeft returns the record of a volume from a node's directory for state files, or the zero Left
+// if there is none.
 func ReadLeft(fsys vfs.FS, dir string, v ident.VolumeID) (l Left, err error) {
 	b, err := durable.ReadFile(fsys, leftPath(fsys, dir, v), leftBytesMax)
 	if err == nil {

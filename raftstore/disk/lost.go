@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// lostBlocks lists the blocks in which a disk has poison in place of its point's content, because no good copy was reachable.
+// lostBlocks lists the blocks in which a disk has poison in place of its point's content, because
+// no good copy was reachable.
 type lostBlocks struct {
 	volume ident.VolumeID
 	blocks ranges.Set
@@ -25,7 +26,8 @@ func (l *lostBlocks) leafOf(block uint64, size int64) leaf.Leaf {
 	return leaf.Of(data)
 }
 
-// explains reports whether got, the leaf of a block on the disk, is that of the poison which Weir has written there.
+// explains reports whether got, the leaf of a block on the disk, is that of the poison which Weir
+// has written there.
 func (l *lostBlocks) explains(block uint64, size int64, got leaf.Leaf) bool {
 	return l.blocks.Touches(blockRange(block, 1)...) && got == l.leafOf(block, size)
 }
@@ -44,13 +46,14 @@ func (l *lostBlocks) stateOf(c Content) (leaf.State, error) {
 	return state, err
 }
 
-// gatherAroundLoss fills b with the blocks starting at first, and with poison for those that are lost. It keeps the blocks that
-// the disk already has, because these may be the last good copies.
+// gatherAroundLoss fills b with the blocks starting at first, and with poison for those that are
+// lost. It keeps the blocks that the disk already has, because these may be the last good copies.
 func (k *copier) gatherAroundLoss(to Content, first uint64, b []byte) error {
 	want := make([]BlockInfo, blockCount(int64(len(b))))
 	if err := errors.Join(to.Blocks(first, want), k.backing.ReadAt(b, int64(first)*leaf.BlockSize)); err != nil {
 		return err
 	}
+
 	for i := range want {
 		block, data := int64(first)+int64(i), b[i*leaf.BlockSize:min((i+1)*leaf.BlockSize, len(b))]
 		if leaf.Of(data) == want[i].Leaf {
@@ -63,6 +66,7 @@ func (k *copier) gatherAroundLoss(to Content, first uint64, b []byte) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -72,12 +76,13 @@ func (d *Disk) publishLost() {
 	d.status.set(func(s *Status) { s.Lost = list })
 }
 
-// Refill writes the lost blocks of which a good copy has become reachable. Like Scrub, it lets Follow run between its steps, and
-// ends without an error if the disk is not clean.
+// Refill writes the lost blocks of which a good copy has become reachable. Like Scrub, it lets
+// Follow run between its steps, and ends without an error if the disk is not clean.
 func (d *Disk) Refill(ctx context.Context, v Volume) error {
 	if len(d.Status().Lost) == 0 {
 		return nil
 	}
+
 	var lost ranges.Set
 	err := d.whileClean(ctx, v, func(context.Context, Content) error {
 		lost = slices.Clone(d.copier.lost.blocks)
@@ -88,6 +93,7 @@ func (d *Disk) Refill(ctx context.Context, v Volume) error {
 			return d.whileClean(ctx, v, func(ctx context.Context, c Content) error { return d.refillStep(ctx, c, blockRange(first, count)) })
 		})
 	}
+
 	if errors.Is(err, errScrubEnded) {
 		return nil
 	}

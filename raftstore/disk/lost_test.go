@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// showsLoss checks that the disk holds m with poison in the given block, and that only Verify takes that for a difference.
+// showsLoss checks that the disk holds m with poison in the given block, and that only Verify takes
+// that for a difference.
 func (r *rig) showsLoss(m *moment, block int64) {
 	r.tb.Helper()
 	want := bytes.Clone(m.content)
@@ -33,7 +34,8 @@ func (r *rig) showsLoss(m *moment, block int64) {
 	}
 }
 
-// A lost block costs only itself. It stays listed through updates, growth, a failed write and restarts, until it is good again.
+// A lost block costs only itself. It stays listed through updates, growth, a failed write and
+// restarts, until it is good again.
 func TestFillContinuesPastLostBlock(t *testing.T) {
 	for name, heal := range map[string]func(*rig, []byte) error{
 		"refilled": func(r *rig, _ []byte) error { return r.Refill(t.Context(), r.h) },
@@ -49,6 +51,7 @@ func TestFillContinuesPastLostBlock(t *testing.T) {
 			h.lost = ranges.Set{{Off: 3 * leaf.BlockSize, Len: leaf.BlockSize}}
 			r := newRig(t, h, newPlatter(), vfs.NewMem(), Refuse)
 			defer r.close()
+
 			for step := range 5 {
 				content[0]++
 				if step == 2 {
@@ -56,26 +59,31 @@ func TestFillContinuesPastLostBlock(t *testing.T) {
 				} else if step == 4 { // the lost block becomes a bridge
 					content[4*leaf.BlockSize]++
 				}
+
 				m := h.add(content)
 				if step == 3 {
 					r.p.fail = 1
 					_ = r.refuses(errWrite)
 				}
+
 				r.close()
 				r.open()
 				r.follow()
 				r.showsLoss(m, 3)
 			}
+
 			h.lost = nil
 			if err := heal(r, content); err != nil || len(r.Status().Lost) > 0 {
 				t.Fatalf("lost ranges %v: %v", r.Status().Lost, err)
 			}
+
 			r.shows(h.points[h.head])
 		})
 	}
 }
 
-// The store loses a block that an interrupted change has already written. The disk's copy is then the last one.
+// The store loses a block that an interrupted change has already written. The disk's copy is then
+// the last one.
 func TestRedoKeepsTheLastCopy(t *testing.T) {
 	h := newHistory(1)
 	m := h.add(slices.Concat(bytes.Repeat([]byte{7}, leaf.BlockSize), make([]byte, 8*leaf.BlockSize), bytes.Repeat([]byte{8}, 512)))

@@ -41,15 +41,29 @@ type moment struct {
 }
 
 func newHistory(seed uint64) *history {
-	return &history{group: ident.GroupID{UUID: ident.NewUUID()}, volume: ident.VolumeID{UUID: ident.NewUUID()},
-		rng: rand.New(rand.NewPCG(seed, 3)), head: -1}
+	return &history{
+		group:  ident.GroupID{UUID: ident.NewUUID()},
+		volume: ident.VolumeID{UUID: ident.NewUUID()},
+		rng:    rand.New(rand.NewPCG(seed, 3)),
+		head:   -1,
+	}
 }
 
 // add makes a point out of content.
 func (h *history) add(content []byte) *moment {
 	n := uint64(len(h.points) + 1)
-	m := &moment{h: h, number: n, content: bytes.Clone(content), point: ident.Point{Group: h.group,
-		Timeline: ident.Timeline{UUID: ident.UUID{1}}, End: ident.Seq(n), Digest: ident.Digest{byte(n)}}}
+	m := &moment{
+		h:       h,
+		number:  n,
+		content: bytes.Clone(content),
+		point: ident.Point{
+			Group:    h.group,
+			Timeline: ident.Timeline{UUID: ident.UUID{1}},
+			End:      ident.Seq(n),
+			Digest:   ident.Digest{byte(n)},
+		},
+	}
+
 	h.points = append(h.points, m)
 	h.head = len(h.points) - 1
 	return m
@@ -61,6 +75,7 @@ func (h *history) mutated(content []byte, grow bool) []byte {
 	if grow {
 		c = append(c, make([]byte, 512*(1+h.rng.IntN(40)))...)
 	}
+
 	for range 1 + h.rng.IntN(6) {
 		off := h.rng.IntN(len(c))
 		n := 1 + h.rng.IntN(min(len(c)-off, 20000))
@@ -72,6 +87,7 @@ func (h *history) mutated(content []byte, grow bool) []byte {
 			c[i] = byte(h.rng.Uint32())
 		}
 	}
+
 	return c
 }
 
@@ -97,6 +113,7 @@ func (h *history) Changed(from, to Content, f func(first, count uint64) error) e
 	if o, ok := from.(*moment); ok {
 		old = o.content
 	}
+
 	for i := uint64(0); i*leaf.BlockSize < uint64(len(t.content)); i++ {
 		if blockOf(old, i) != blockOf(t.content, i) || len(old) != len(t.content) {
 			if err := f(i, 1); err != nil {
@@ -104,6 +121,7 @@ func (h *history) Changed(from, to Content, f func(first, count uint64) error) e
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -187,16 +205,19 @@ func (p *platter) WriteAt(b []byte, off int64) error {
 	p.step()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if p.fail--; p.fail == 0 {
 		return errWrite
 	}
 	if off+int64(len(b)) > int64(len(p.content)) {
 		return fmt.Errorf("write at %d+%d of %d bytes", off, len(b), len(p.content))
 	}
+
 	copy(p.content[off:], b)
 	for s := off / sector; s*sector < off+int64(len(b)); s++ {
 		p.dirty[int(s)] = true
 	}
+
 	return nil
 }
 
@@ -242,20 +263,24 @@ func (p *platter) Data(r target.Range, f func(target.Range) error) error {
 	return f(r)
 }
 
-// crash returns the state after a power loss: the synced data, and any subset of the sectors written since.
+// crash returns the state after a power loss: the synced data, and any subset of the sectors
+// written since.
 func (p *platter) crash(rng *rand.Rand) *platter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	c := newPlatter()
 	c.content = bytes.Clone(p.synced)
 	if rng.IntN(2) == 0 && len(p.content) > len(c.content) {
 		c.content = append(c.content, make([]byte, len(p.content)-len(c.content))...)
 	}
+
 	for s := range p.dirty {
 		if from := s * sector; rng.IntN(2) == 0 && from < len(c.content) {
 			copy(c.content[from:min(from+sector, len(c.content))], p.content[from:])
 		}
 	}
+
 	c.synced = bytes.Clone(c.content)
 	return c
 }
@@ -276,8 +301,21 @@ type rig struct {
 
 func newRig(tb testing.TB, h *history, p *platter, fs vfs.FS, policy Policy) *rig {
 	tb.Helper()
-	r := &rig{tb: tb, h: h, p: p, fs: fs, spec: Spec{ID: ident.UUID{5}, Group: h.group, Volume: h.volume, Kind: Raw,
-		Place: "disk", Policy: policy}}
+	r := &rig{
+		tb: tb,
+		h:  h,
+		p:  p,
+		fs: fs,
+		spec: Spec{
+			ID:     ident.UUID{5},
+			Group:  h.group,
+			Volume: h.volume,
+			Kind:   Raw,
+			Place:  "disk",
+			Policy: policy,
+		},
+	}
+
 	r.open()
 	return r
 }
@@ -325,6 +363,7 @@ func (r *rig) shows(m *moment) {
 	if !bytes.Equal(r.p.content, m.content) {
 		r.tb.Fatalf("disk of %d bytes is not point %d of %d bytes", len(r.p.content), m.number, len(m.content))
 	}
+
 	rep, err := r.Verify(context.Background(), r.h)
 	if err != nil || rep.Differing != 0 || !rep.StateMatch() || rep.Point != m.point {
 		r.tb.Fatalf("report %+v, %v", rep, err)

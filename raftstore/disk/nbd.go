@@ -11,15 +11,17 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// Limits of one NBD request, and NBD_FLAG_SEND_WRITE_ZEROES from proto.md, section "Transmission flags".
+// Limits of one NBD request, and NBD_FLAG_SEND_WRITE_ZEROES from proto.md, section "Transmission
+// flags".
 const (
 	nbdRequestMax      = 1 << 20  // payload bytes
 	nbdZeroMax         = 32 << 20 // bytes per WRITE_ZEROES
 	nbdFlagWriteZeroes = 1 << 6
 )
 
-// export is a Backing on an NBD server. NBD offers no exclusive access, so other writers are detected only by comparing
-// leaves. After the connection ends every call fails, and the Disk reopens the export.
+// export is a Backing on an NBD server. NBD offers no exclusive access, so other writers are
+// detected only by comparing leaves. After the connection ends every call fails, and the Disk
+// reopens the export.
 type export struct{ c *client.Client }
 
 // openNBD connects to an export by its URI. All NBD URI schemes are accepted.
@@ -28,18 +30,22 @@ func openNBD(ctx context.Context, uri string) (Backing, bool, error) {
 	if err != nil {
 		return nil, false, fmt.Errorf("%w: %w", ErrSpec, err)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, answerMax) // no I/O has been sent yet, so a retry is safe
 	defer cancel()
+
 	c, err := client.Open(ctx, place)
 	if err != nil {
 		return nil, false, fmt.Errorf("open disk: %w", err)
 	}
+
 	switch {
 	case c.Flags&client.FlagReadOnly != 0:
 		err = fmt.Errorf("%w: %s is read-only", ErrSpec, uri)
 	case c.Flags&client.FlagFlush == 0:
 		err = fmt.Errorf("%w: %s cannot flush, so nothing on it is known to be durable", ErrSpec, uri)
 	}
+
 	if err != nil {
 		return nil, false, errors.Join(err, c.Close())
 	}
@@ -53,6 +59,7 @@ func (e *export) ReadAt(p []byte, off int64) error {
 		clear(p[room:])
 		p = p[:room]
 	}
+
 	for len(p) > 0 {
 		n := min(len(p), nbdRequestMax)
 		if err := e.c.ReadAt(p[:n], off); err != nil {
@@ -60,6 +67,7 @@ func (e *export) ReadAt(p []byte, off int64) error {
 		}
 		p, off = p[n:], off+int64(n)
 	}
+
 	return nil
 }
 
@@ -80,6 +88,7 @@ func (e *export) Zero(off, n int64) error {
 	if !fast {
 		zeroes = make([]byte, min(n, 256*leaf.BlockSize))
 	}
+
 	for n > 0 {
 		k := min(n, nbdZeroMax)
 		var err error
@@ -89,11 +98,14 @@ func (e *export) Zero(off, n int64) error {
 			k = min(n, int64(len(zeroes)))
 			err = e.WriteAt(zeroes[:k], off)
 		}
+
 		if err != nil {
 			return fmt.Errorf("zero disk at %d+%d: %w", off, k, err)
 		}
+
 		off, n = off+k, n-k
 	}
+
 	return nil
 }
 
@@ -104,7 +116,8 @@ func (e *export) Sync() error {
 	return nil
 }
 
-// Close disconnects from the server. It is not an error if the server has already closed the connection.
+// Close disconnects from the server. It is not an error if the server has already closed the
+// connection.
 func (e *export) Close() error {
 	if err := e.c.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 		return fmt.Errorf("close disk: %w", err)
@@ -121,15 +134,16 @@ func (e *export) Grow(size int64) error {
 	return nil
 }
 
-// Data uses the server's block status. Only NBD_STATE_ZERO guarantees zeroes: a hole without that flag may expose a
-// backing file (proto.md, "base:allocation metadata context"). If the query fails, the range is reported as data. A
-// failed server is then detected by the read that follows.
+// Data uses the server's block status. Only NBD_STATE_ZERO guarantees zeroes: a hole without that
+// flag may expose a backing file (proto.md, "base:allocation metadata context"). If the query
+// fails, the range is reported as data. A failed server is then detected by the read that follows.
 func (e *export) Data(r target.Range, f func(target.Range) error) error {
 	for off, end := r.Off, min(r.Off+r.Len, e.size()); off < end; {
 		list, err := e.c.BlockStatus(off, end-off)
 		if err != nil {
 			return f(target.Range{Off: off, Len: end - off})
 		}
+
 		for _, x := range list {
 			if x.Flags&client.ExtentZero == 0 {
 				if err := f(target.Range{Off: off, Len: x.Len}); err != nil {
@@ -139,5 +153,6 @@ func (e *export) Data(r target.Range, f func(target.Range) error) error {
 			off += x.Len
 		}
 	}
+
 	return nil
 }

@@ -24,12 +24,14 @@ func (d *Disk) open(ctx context.Context) error {
 			d.status.markSuspect()
 		}
 	}()
+
 	replaced := d.backing != nil && d.backing.moved()
 	if replaced || d.watch.touched() {
 		if err := d.undoPrefill(true); err != nil {
 			return err
 		}
 	}
+
 	if replaced {
 		d.opt.Logger.Warn("the disk was removed or replaced while it was a standby disk; the file now at its path is used instead")
 		if err := d.disconnect(); err != nil {
@@ -37,14 +39,17 @@ func (d *Disk) open(ctx context.Context) error {
 		}
 		d.side = nil
 	}
+
 	if d.backing != nil {
 		d.needsFullCheck = d.needsFullCheck || d.watch.touched()
 		return nil
 	}
+
 	side, err := d.loadSidecar()
 	if err != nil {
 		return err
 	}
+
 	b, created, err := d.openBacking(ctx, side)
 	if err != nil {
 		return err
@@ -55,6 +60,7 @@ func (d *Disk) open(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, b.Close())
 	}
+
 	d.backing, d.created, d.side, d.left = &timedBacking{b, &d.status.pendingSince}, created, side, ident.UUID{}
 	if d.spec.Kind == NBD {
 		d.remote.Store(d.backing)
@@ -62,46 +68,54 @@ func (d *Disk) open(ctx context.Context) error {
 	if p, ok := b.(peeker); ok {
 		d.local.Store(&p)
 	}
+
 	d.status.set(func(s *Status) { s.Opened = true })
 	d.needsFullCheck, d.copier.backing = d.needsFullCheck || replaced, d.backing
 	d.watch.set(b, stamp{}, false)
 	d.copier.lost.blocks = nil
+
 	if side != nil {
 		d.loadState()
 	}
 	return nil
 }
 
-// loadState loads the state from the sidecar of a newly opened disk, and decides whether the disk needs a full
-// comparison.
+// loadState loads the state from the sidecar of a newly opened disk, and decides whether the disk
+// needs a full comparison.
 func (d *Disk) loadState() {
 	if d.side.Disk != d.spec.ID {
 		d.left, d.needsFullCheck = d.side.Disk, true
 	}
+
 	if d.side.Phase == phaseClean {
 		d.copier.lost.blocks = d.side.Blocks
 		d.publishLost()
 	}
+
 	seen, whole := d.side.seen()
 	if d.watch.set(d.backing.b, seen, whole); d.watch.touched() {
 		d.opt.Logger.Warn("the disk was modified while it was not being updated, so all of it is compared")
 		d.needsFullCheck = true
 	}
+
 	d.status.set(func(s *Status) { s.Point, s.Number = d.side.From.Point, d.side.From.Number })
 }
 
-// openBacking opens the disk's backing. A missing file is not created if the disk has held a point before, because its
-// file system may just not be mounted.
+// openBacking opens the disk's backing. A missing file is not created if the disk has held a point
+// before, because its file system may just not be mounted.
 func (d *Disk) openBacking(ctx context.Context, side *sidecar) (Backing, bool, error) {
 	if err := d.records.checkNotRefused(); err != nil {
 		return nil, false, err
 	}
+
 	shown, err := d.records.everHeldPoint()
 	if err != nil {
 		return nil, false, err
 	}
+
 	isNew := !shown && (side == nil || side.Disk != d.spec.ID)
 	defer asking(&d.status.pendingSince)()
+
 	b, created, err := d.opt.OpenBacking(ctx, d.spec, isNew)
 	if isNew && errors.Is(err, ErrBusy) {
 		err = d.records.refuseBusy(err)
@@ -115,8 +129,8 @@ func (d *Disk) openBacking(ctx context.Context, side *sidecar) (Backing, bool, e
 	return b, created, nil
 }
 
-// matchingSidecar returns side, or nil if the backing is smaller than side records. In that case it is a different file with
-// unknown content, most likely a replacement for one that was removed.
+// matchingSidecar returns side, or nil if the backing is smaller than side records. In that case it
+// is a different file with unknown content, most likely a replacement for one that was removed.
 func (d *Disk) matchingSidecar(side *sidecar, b Backing) (*sidecar, error) {
 	size, err := b.Size()
 	if err != nil || size >= side.From.Size {

@@ -15,7 +15,8 @@ import (
 // PeekBytesMax is the most that one call of Peek reads.
 const PeekBytesMax = 16 * leaf.BlockSize
 
-// peekWaitMax is how long Peek waits for the disk. While any call to the disk has been pending for longer, Peek does not use it.
+// peekWaitMax is how long Peek waits for the disk. While any call to the disk has been pending for
+// longer, Peek does not use it.
 const peekWaitMax = time.Second
 
 // peeker is a Backing that other goroutines can read while its Disk uses it.
@@ -24,11 +25,13 @@ type peeker interface {
 	peekSoon(off, n int64)
 }
 
-// Peek fills p with whatever the disk has at off, and reports whether it did. The disk may be in the middle of a change, or
-// damaged, so the caller must verify the bytes and have another source for them.
+// Peek fills p with whatever the disk has at off, and reports whether it did. The disk may be in
+// the middle of a change, or damaged, so the caller must verify the bytes and have another source
+// for them.
 //
-// Peek may be called at any time, and does not wait for other operations. It fails for an NBD export, for a disk that does not
-// respond, and as soon as Close is called. No read is in progress when Close returns.
+// Peek may be called at any time, and does not wait for other operations. It fails for an NBD
+// export, for a disk that does not respond, and as soon as Close is called. No read is in progress
+// when Close returns.
 func (d *Disk) Peek(p []byte, off int64) bool {
 	b := d.peekable()
 	return b != nil && len(p) <= PeekBytesMax && b.peek(p, off)
@@ -41,7 +44,8 @@ func (d *Disk) Prefetch(off, n int64) {
 	}
 }
 
-// PeekNumber returns the number of the point whose content Peek is likely to return, or 0 if Peek would fail.
+// PeekNumber returns the number of the point whose content Peek is likely to return, or 0 if Peek
+// would fail.
 func (d *Disk) PeekNumber() uint64 {
 	if d.peekable() == nil {
 		return 0
@@ -60,8 +64,9 @@ func (d *Disk) peekable() peeker {
 	return *b
 }
 
-// peekGate admits the reads of Peek to a file. They use the file's own descriptor, because a second one would make
-// file.openElsewhere true. They must therefore be kept apart from direct writes and from Close.
+// peekGate admits the reads of Peek to a file. They use the file's own descriptor, because a second
+// one would make file.openElsewhere true. They must therefore be kept apart from direct writes and
+// from Close.
 type peekGate struct {
 	mu      sync.RWMutex // read-locked by each read
 	closed  bool
@@ -91,8 +96,8 @@ func (g *peekGate) close() {
 
 var peekBuffers = sync.Pool{New: func() any { return new([PeekBytesMax]byte) }}
 
-// readAndLeave reads from f on another goroutine, so that the caller can give up on a disk that hangs. The caller has entered the
-// gate, which is left when the read ends.
+// readAndLeave reads from f on another goroutine, so that the caller can give up on a disk that
+// hangs. The caller has entered the gate, which is left when the read ends.
 func (g *peekGate) readAndLeave(f io.ReaderAt, p []byte, off int64) bool {
 	buf, size := peekBuffers.Get().(*[PeekBytesMax]byte), len(p)
 	result, abandoned := make(chan bool), make(chan struct{})
@@ -106,8 +111,10 @@ func (g *peekGate) readAndLeave(f io.ReaderAt, p []byte, off int64) bool {
 			g.overdue.Add(-1)
 		}
 	}()
+
 	limit := time.NewTimer(peekWaitMax)
 	defer limit.Stop()
+
 	select {
 	case ok := <-result:
 		copy(p, buf[:size])

@@ -12,14 +12,17 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// Peek reads the disk whether or not it is cached, does not count as another program's use of it, and ends with a detach.
+// Peek reads the disk whether or not it is cached, does not count as another program's use of it,
+// and ends with a detach.
 func TestPeek(t *testing.T) {
 	r, got := newRealDisk(t, Refuse), make([]byte, 2*leaf.BlockSize)
 	if r.Peek(got, 0) || r.PeekNumber() != 0 {
 		t.Error("a disk that is not open can be read")
 	}
+
 	m := r.h.add(bytes.Repeat([]byte("content"), 1000))
 	r.shows(m)
+
 	want := append(bytes.Clone(m.content), make([]byte, len(got)-len(m.content))...)
 	for _, cached := range []bool{true, false} {
 		if !cached {
@@ -33,6 +36,7 @@ func TestPeek(t *testing.T) {
 			}
 		}
 	}
+
 	if _, known, err := r.VerifyUnlessKnown(t.Context(), r.h); err != nil || !known {
 		t.Errorf("after Peek the disk must be compared again: %v", err)
 	}
@@ -44,7 +48,8 @@ func TestPeek(t *testing.T) {
 	}
 }
 
-// A direct write waits for the reads in progress and admits no new ones, so that the page cache cannot keep outdated content.
+// A direct write waits for the reads in progress and admits no new ones, so that the page cache
+// cannot keep outdated content.
 func TestPeekBesideDirectWrites(t *testing.T) {
 	f, want, got := directFile(t, directMin), bytes.Repeat([]byte{1}, directMin), make([]byte, PeekBytesMax)
 	if !f.direct.peeks.enter() {
@@ -53,6 +58,7 @@ func TestPeekBesideDirectWrites(t *testing.T) {
 	if err := f.WriteAt(want, 0); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Until(t, "the write waits for the read", func() bool {
 		if !f.peek(got, 0) {
 			return true
@@ -62,10 +68,12 @@ func TestPeekBesideDirectWrites(t *testing.T) {
 		}
 		return false
 	})
+
 	f.direct.peeks.leave()
 	if err := f.Sync(); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Until(t, "the file is read again", func() bool { return f.peek(got, 0) })
 	if !bytes.Equal(got, want[:len(got)]) {
 		t.Error("a read after the write returns outdated content")
@@ -83,7 +91,8 @@ func (h heldReads) ReadAt(p []byte, _ int64) (int, error) {
 	return copy(p, bytes.Repeat([]byte{7}, len(p))), nil
 }
 
-// A read that hangs is abandoned, and the disk is avoided until that read ends. The read still keeps the file from being closed.
+// A read that hangs is abandoned, and the disk is avoided until that read ends. The read still
+// keeps the file from being closed.
 func TestPeekGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g peekGate
@@ -94,6 +103,7 @@ func TestPeekGivesUp(t *testing.T) {
 		if g.enter() || g.mu.TryLock() {
 			t.Fatal("while a read hangs, the file can be read or closed")
 		}
+
 		close(held)
 		synctest.Wait()
 		if !leaf.IsZero(p) {

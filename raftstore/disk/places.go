@@ -20,14 +20,15 @@ var ErrPlace = errors.New("not a place for disks")
 // noPlaces, as the only entry of the list, means that the node allows no disks.
 const noPlaces = "off"
 
-// WholeDisks, as an entry of the list, allows the names in /dev/disk/by-id of the whole disks that the operating system does not use.
-// Listing that directory instead would also allow the unmounted partitions of the system's disk. It has the form of a path, so
-// that a node still starts after a rollback to a release that does not know it.
+// WholeDisks, as an entry of the list, allows the names in /dev/disk/by-id of the whole disks that
+// the operating system does not use. Listing that directory instead would also allow the unmounted
+// partitions of the system's disk. It has the form of a path, so that a node still starts after a
+// rollback to a release that does not know it.
 const WholeDisks = "/dev/whole-disks"
 
-// Allowlist is the allowlist of paths and NBD servers where a node may keep disks. Gateways choose the locations of disks,
-// and must not be able to reach the rest of the machine that way. The zero Allowlist means that no list is configured.
-// Allowlist is safe for concurrent use.
+// Allowlist is the allowlist of paths and NBD servers where a node may keep disks. Gateways choose
+// the locations of disks, and must not be able to reach the rest of the machine that way. The zero
+// Allowlist means that no list is configured. Allowlist is safe for concurrent use.
 type Allowlist struct {
 	listed  []string
 	paths   []string       // directories, files and devices
@@ -37,12 +38,13 @@ type Allowlist struct {
 	root       string // the prefix of /sys, /dev and /proc; empty except in tests
 }
 
-// ParseAllowlist reads a list of absolute paths, NBD URIs and WholeDisks, or the one word "off". A nil list means that no list is configured.
-// An empty one allows nothing, like "off".
+// ParseAllowlist reads a list of absolute paths, NBD URIs and WholeDisks, or the one word "off". A
+// nil list means that no list is configured. An empty one allows nothing, like "off".
 func ParseAllowlist(list []string) (Allowlist, error) {
 	if list != nil && len(list) == 0 {
 		list = []string{noPlaces}
 	}
+
 	p := Allowlist{listed: slices.Clone(list)}
 	for _, entry := range list {
 		switch {
@@ -61,11 +63,12 @@ func ParseAllowlist(list []string) (Allowlist, error) {
 			return Allowlist{}, fmt.Errorf("%q: want absolute paths and NBD URIs, or only %s", entry, noPlaces)
 		}
 	}
+
 	return p, nil
 }
 
-// CheckName returns ErrPlace if a new place contains control characters, which would break line-based listings and the
-// environment of hooks.
+// CheckName returns ErrPlace if a new place contains control characters, which would break
+// line-based listings and the environment of hooks.
 func CheckName(place string) error {
 	if strings.ContainsFunc(place, unicode.IsControl) {
 		return fmt.Errorf("%w: %q contains a line end or another control character", ErrPlace, place)
@@ -73,8 +76,8 @@ func CheckName(place string) error {
 	return nil
 }
 
-// Allow returns ErrPlace unless the node may currently open the disk. Without a list, it rejects only the state files of
-// disks, and a file that would be overwritten and is not a disk image.
+// Allow returns ErrPlace unless the node may currently open the disk. Without a list, it rejects
+// only the state files of disks, and a file that would be overwritten and is not a disk image.
 func (p Allowlist) Allow(s Spec) error {
 	switch {
 	case len(p.listed) == 0 && s.Kind == NBD:
@@ -84,10 +87,12 @@ func (p Allowlist) Allow(s Spec) error {
 	case s.Kind != NBD:
 		return p.AllowPath(s.Place)
 	}
+
 	asked, err := client.ParseURI(s.Place)
 	if err != nil {
 		return err
 	}
+
 	for _, server := range p.servers {
 		if server.Export == "" {
 			server.Export = asked.Export
@@ -96,11 +101,12 @@ func (p Allowlist) Allow(s Spec) error {
 			return nil
 		}
 	}
+
 	return p.refuse(s.Place)
 }
 
-// AllowPath returns ErrPlace if a list is configured and does not cover the file or device, or if the path names a
-// state file of a disk.
+// AllowPath returns ErrPlace if a list is configured and does not cover the file or device, or if
+// the path names a state file of a disk.
 func (p Allowlist) AllowPath(path string) error {
 	if len(p.listed) == 0 || filepath.IsAbs(path) && filepath.Clean(path) == path && p.contain(path) {
 		return refuseStateFile(path)
@@ -126,12 +132,14 @@ func (p Allowlist) refuse(place string) error {
 		ErrPlace, place, strings.Join(p.listed, ", "))
 }
 
-// contain reports whether the list covers both path, next to which sidecars are written, and its symlink target.
+// contain reports whether the list covers both path, next to which sidecars are written, and its
+// symlink target.
 func (p Allowlist) contain(path string) bool {
 	name := resolveDirs(path)
 	if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 		return p.cover(name)
 	}
+
 	real, err := filepath.EvalSymlinks(name)
 	if err != nil {
 		return false // for example, a dangling link that would create a file elsewhere
@@ -142,8 +150,8 @@ func (p Allowlist) contain(path string) bool {
 	return p.cover(name) && p.cover(real)
 }
 
-// cover reports whether path is under a listed entry. It resolves the entries on every call, because file systems and
-// devices come and go while the node runs.
+// cover reports whether path is under a listed entry. It resolves the entries on every call,
+// because file systems and devices come and go while the node runs.
 func (p Allowlist) cover(path string) bool {
 	return slices.ContainsFunc(p.paths, func(entry string) bool {
 		real, err := filepath.EvalSymlinks(entry)
@@ -151,7 +159,8 @@ func (p Allowlist) cover(path string) bool {
 	})
 }
 
-// resolveDirs resolves the symbolic links in the directories of an absolute path, as far as those directories exist.
+// resolveDirs resolves the symbolic links in the directories of an absolute path, as far as those
+// directories exist.
 func resolveDirs(path string) string {
 	dir := filepath.Dir(path)
 	real, err := filepath.EvalSymlinks(dir)

@@ -18,10 +18,12 @@ func TestListedPlaces(t *testing.T) {
 		os.Symlink(in, dir+"/alias")); err != nil {
 		t.Fatal(err)
 	}
+
 	p, err := ParseAllowlist([]string{dir + "/alias/", out + "/one.img", "nbd://a.example", "nbds://b.example:99/web", "nbd+unix:///?socket=" + dir + "/s"})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cases := map[string]bool{
 		in + "/new": true, in + "/text": true, dir + "/alias/a/b": true, out + "/one.img": true,
 		out + "/new": false, out + "/one.img2": false, in + "/../disks2/new": false, in + "/folder/new": false, in + "/folder/../new": false,
@@ -29,11 +31,13 @@ func TestListedPlaces(t *testing.T) {
 		"nbd://a.example:10809/x": true, "nbds://b.example:99/web": true, "nbd+unix:///x?socket=" + dir + "/s": true,
 		"nbd://a.example:22/x": false, "nbds://b.example:99/db": false, "nbd://b.example:99/web": false, "nbd+unix:///x?socket=" + in + "/s": false,
 	}
+
 	// Root alone makes devices. These have a number for local use, and are never opened.
 	if device := int(unix.Mkdev(60, 0)); errors.Join(unix.Mknod(in+"/dev", unix.S_IFBLK, device), unix.Mknod(out+"/dev", unix.S_IFBLK, device),
 		os.Symlink(in+"/dev", out+"/by-id"), os.Symlink(out+"/dev", in+"/by-id")) == nil {
 		cases[in+"/dev"], cases[out+"/by-id"], cases[out+"/dev"], cases[in+"/by-id"] = true, true, false, false
 	}
+
 	none, _ := ParseAllowlist([]string{"off"})
 	empty, _ := ParseAllowlist([]string{})
 	for place, allowed := range cases {
@@ -48,6 +52,7 @@ func TestListedPlaces(t *testing.T) {
 			t.Errorf("off or an empty list allows %s", place)
 		}
 	}
+
 	for _, list := range [][]string{{""}, {"srv"}, {"off", "/srv"}, {"http://a.example"}} {
 		if _, err := ParseAllowlist(list); err == nil {
 			t.Errorf("%q is taken", list)
@@ -62,9 +67,16 @@ func TestStateFilesAreNoPlaces(t *testing.T) {
 	if err = errors.Join(err, os.WriteFile(other.sidecarPath(), nil, 0o600), os.Symlink(other.sidecarPath(), dir+"/link")); err != nil {
 		t.Fatal(err)
 	}
+
 	for place, allowed := range map[string]bool{
-		other.sidecarPath(): false, other.sidecarPath() + ".tmp": false, other.savedPath(): false, dir + "/link": false,
-		dir + "/later.img.weir": false, dir + "/a.img.WEIR": false, dir + "/weir": true, dir + "/a.weir.img": true,
+		other.sidecarPath():          false,
+		other.sidecarPath() + ".tmp": false,
+		other.savedPath():            false,
+		dir + "/link":                false,
+		dir + "/later.img.weir":      false,
+		dir + "/a.img.WEIR":          false,
+		dir + "/weir":                true,
+		dir + "/a.weir.img":          true,
 	} {
 		for _, p := range []Allowlist{listed, {}} {
 			for _, err := range []error{p.Allow(Spec{Kind: Raw, Place: place, Policy: Resync}), p.AllowPath(place)} {
@@ -79,8 +91,16 @@ func TestStateFilesAreNoPlaces(t *testing.T) {
 func TestOtherFilesAreSpared(t *testing.T) {
 	sectors := func(head string) string { return head + strings.Repeat("\x00", 4096-len(head)) }
 	for content, image := range map[string]bool{
-		"": true, "\x00\x00\x00": true, sectors("XFSB"): true, strings.Repeat("\x93\x01\xfe\x7a", 1024): true, strings.Repeat("Z", 512): true,
-		"a note\n": false, strings.Repeat("a line.\n", 512): false, sectors("\x7fELF"): false, sectors("SQLite format 3"): false, "\x01\x02\x03": false,
+		"":                                       true,
+		"\x00\x00\x00":                           true,
+		sectors("XFSB"):                          true,
+		strings.Repeat("\x93\x01\xfe\x7a", 1024): true,
+		strings.Repeat("Z", 512):                 true,
+		"a note\n":                               false,
+		strings.Repeat("a line.\n", 512):         false,
+		sectors("\x7fELF"):                       false,
+		sectors("SQLite format 3"):               false,
+		"\x01\x02\x03":                           false,
 	} {
 		path := filepath.Join(t.TempDir(), "file")
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// bridgeBlocksMax is the maximum length of a bridge: a run of unchanged blocks that is rewritten to join the writes on
-// either side of it. Writing 16 KiB more is cheaper than a separate write.
+// bridgeBlocksMax is the maximum length of a bridge: a run of unchanged blocks that is rewritten to
+// join the writes on either side of it. Writing 16 KiB more is cheaper than a separate write.
 const bridgeBlocksMax = 4
 
 // plan lists the blocks that must be written to bring a disk to a point.
@@ -39,7 +39,8 @@ func (p *plan) written() ranges.Set {
 	return ranges.Union(p.blocks, p.bridges)
 }
 
-// difference finds the blocks in which two points differ, and checks that the disk matches from in those blocks.
+// difference finds the blocks in which two points differ, and checks that the disk matches from in
+// those blocks.
 func (k *copier) difference(ctx context.Context, v Volume, from, to Content) (*plan, error) {
 	c := &comparison{k: k, from: from, to: to, plan: &plan{}}
 	k.job.setPriority(small)
@@ -94,15 +95,18 @@ func (c *comparison) flush(ctx context.Context) error {
 	if err := c.k.job.step(ctx); err != nil {
 		return err
 	}
+
 	was, is := c.was[:w.Count], c.is[:w.Count]
 	if c.from == nil {
 		clear(was)
 	} else if err := c.from.Blocks(w.First, was); err != nil {
 		return err
 	}
+
 	if err := c.to.Blocks(w.First, is); err != nil {
 		return err
 	}
+
 	for i := 0; i < len(is); {
 		if was[i].Leaf == is[i].Leaf {
 			i++
@@ -114,17 +118,19 @@ func (c *comparison) flush(ctx context.Context) error {
 		}
 		i += n
 	}
+
 	return nil
 }
 
-// differing is a run of blocks that is written as one, with the blocks' descriptions at both points.
+// differing is a run of blocks that is written as one, with the blocks' descriptions at both
+// points.
 type differing struct {
 	first   uint64
 	was, is []BlockInfo
 }
 
-// enqueue queues d for comparison with the disk. Ingestion has usually left its blocks in the page cache. Otherwise a short run is
-// prefetched, and waits in the queue while the disk reads it.
+// enqueue queues d for comparison with the disk. Ingestion has usually left its blocks in the page
+// cache. Otherwise a short run is prefetched, and waits in the queue while the disk reads it.
 func (c *comparison) enqueue(d differing) error {
 	n := int64(len(d.is)) * leaf.BlockSize
 	if n >= holeBytesMin || c.cold == 0 {
@@ -148,8 +154,9 @@ func (c *comparison) catchUp(left int) error {
 	return nil
 }
 
-// writeRunLength returns how many blocks to write as one run, given that the first block differs. The run extends over gaps
-// of up to bridgeBlocksMax equal blocks. Zero blocks are never bridged, because they may be a hole.
+// writeRunLength returns how many blocks to write as one run, given that the first block differs.
+// The run extends over gaps of up to bridgeBlocksMax equal blocks. Zero blocks are never bridged,
+// because they may be a hole.
 func writeRunLength(was, is []BlockInfo) int {
 	n := 1
 	for i := 1; i < len(is) && i <= n+bridgeBlocksMax; i++ {
@@ -162,10 +169,12 @@ func writeRunLength(was, is []BlockInfo) int {
 	return n
 }
 
-// compare reads blocks from the disk and adds them to the plan, marking those with unexpected content as foreign.
+// compare reads blocks from the disk and adds them to the plan, marking those with unexpected
+// content as foreign.
 func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 	b, done := withBuffer(int64(len(is)) * leaf.BlockSize)
 	defer done()
+
 	began := time.Now()
 	if err := c.read(b, int64(first)*leaf.BlockSize, was); err != nil {
 		return err
@@ -173,11 +182,13 @@ func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 	if c.misses.Missed(len(b), time.Since(began)) {
 		c.cold = 2 * vfs.PrefetchCount
 	}
+
 	before := c.priority()
 	size := int64(0)
 	if c.from != nil {
 		size = c.from.Size()
 	}
+
 	for i := range is {
 		block, data := first+uint64(i), b[i*leaf.BlockSize:(i+1)*leaf.BlockSize]
 		if was[i].Leaf == is[i].Leaf {
@@ -191,6 +202,7 @@ func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 			c.plan.foreign.Add(int64(block), 1)
 		}
 	}
+
 	c.found += uint64(len(is))
 	if now := c.priority(); now != before {
 		c.k.job.setPriority(now)
@@ -204,8 +216,8 @@ func (c *comparison) priority() priority { return priorityOf(c.found, c.plan.imp
 // holeBytesMin is the length from which checking for a hole is cheaper than reading the range.
 const holeBytesMin = 64 << 10
 
-// read fills b from the disk. If the range should be zero and is a hole, it is not read, to avoid filling the page
-// cache with zeroes.
+// read fills b from the disk. If the range should be zero and is a hole, it is not read, to avoid
+// filling the page cache with zeroes.
 func (c *comparison) read(b []byte, off int64, was []BlockInfo) error {
 	if !c.dense && len(b) >= holeBytesMin && !slices.ContainsFunc(was, func(k BlockInfo) bool { return k.Leaf != 0 }) {
 		data := int64(0)
@@ -219,25 +231,29 @@ func (c *comparison) read(b []byte, off int64, was []BlockInfo) error {
 		}
 		c.dense = data == int64(len(b))
 	}
+
 	return c.k.backing.ReadAt(b, off)
 }
 
-// gather fills b with the blocks starting at first. Bridges are read from the disk if they still match the point, and
-// everything else from the store. Bridges may extend beyond either end of b.
+// gather fills b with the blocks starting at first. Bridges are read from the disk if they still
+// match the point, and everything else from the store. Bridges may extend beyond either end of b.
 func (k *copier) gather(to Content, first uint64, b []byte, bridges ranges.Set) error {
 	if len(bridges) == 0 {
 		return to.ReadAt(b, int64(first)*leaf.BlockSize)
 	}
+
 	end := first + uint64(len(b)+leaf.BlockSize-1)/leaf.BlockSize
 	at := func(block uint64) int { return min(int(block-first)*leaf.BlockSize, len(b)) }
 	from, until := max(uint64(bridges[0].Off), first), min(uint64(bridges[len(bridges)-1].End()), end)
 	var is [stepBlocks]BlockInfo
+
 	if err := k.backing.ReadAt(b[at(from):at(until)], int64(from)*leaf.BlockSize); err != nil {
 		return err
 	}
 	if err := to.Blocks(from, is[:until-from]); err != nil {
 		return err
 	}
+
 	done := first
 	read := func(until uint64) error {
 		if part := b[at(done):at(until)]; len(part) > 0 {
@@ -245,6 +261,7 @@ func (k *copier) gather(to Content, first uint64, b []byte, bridges ranges.Set) 
 		}
 		return nil
 	}
+
 	for _, r := range bridges {
 		lo, hi := max(uint64(r.Off), first), min(uint64(r.End()), end)
 		if lo >= hi || !matches(b[at(lo):at(hi)], is[lo-from:hi-from]) {
@@ -255,6 +272,7 @@ func (k *copier) gather(to Content, first uint64, b []byte, bridges ranges.Set) 
 		}
 		done = hi
 	}
+
 	return read(end)
 }
 

@@ -24,7 +24,8 @@ func (r *rig) tamper(blocks ...int) {
 	}
 }
 
-// TestConflict checks G7: a foreign write to a disk is detected before a delta is applied on top of it.
+// TestConflict checks G7: a foreign write to a disk is detected before a delta is applied on top of
+// it.
 func TestConflict(t *testing.T) {
 	for _, policy := range []Policy{Refuse, Resync, Overwrite} {
 		t.Run(string(policy), func(t *testing.T) {
@@ -39,6 +40,7 @@ func TestConflict(t *testing.T) {
 			r.tamper(3, 4, 9)
 			next := bytes.Clone(base.content)
 			copy(next[3*leaf.BlockSize:], bytes.Repeat([]byte{2}, 2*leaf.BlockSize))
+
 			last := h.add(next)
 			if policy != Refuse {
 				r.follow()
@@ -46,6 +48,7 @@ func TestConflict(t *testing.T) {
 				checkSaved(t, mem, policy, base)
 				return
 			}
+
 			before := bytes.Clone(p.content)
 			r.refuses(ErrConflict)
 			want := []target.Extent{{Off: 3 * leaf.BlockSize, Len: 2 * leaf.BlockSize}}
@@ -55,12 +58,15 @@ func TestConflict(t *testing.T) {
 			if !bytes.Equal(before, p.content) {
 				t.Fatal("a disk in conflict was changed")
 			}
+
 			r.close()
 			r.open()
 			r.refuses(ErrConflict) // the conflict is remembered
+
 			if s := r.Status(); len(s.Conflicts) != 1 || s.Conflicts[0] != want[0] {
 				t.Fatalf("status after a restart %+v", s)
 			}
+
 			r.close()
 			r.spec.Policy = Resync
 			r.open()
@@ -77,22 +83,26 @@ func checkSaved(t *testing.T, mem vfs.FS, policy Policy, base *moment) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var saved string
 	for _, n := range names {
 		if strings.HasPrefix(n, "disk.weir-saved-") {
 			saved = n
 		}
 	}
+
 	if (saved != "") != (policy == Overwrite) {
 		t.Fatalf("policy %s leaves %v", policy, names)
 	}
 	if saved == "" {
 		return
 	}
+
 	b, err := durable.ReadFile(mem, saved, 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := map[uint64][]byte{}
 	for at := savedHeadBytes; at < len(b); {
 		first, count := binary.LittleEndian.Uint64(b[at:]), binary.LittleEndian.Uint64(b[at+8:])
@@ -105,6 +115,7 @@ func checkSaved(t *testing.T, mem vfs.FS, policy Policy, base *moment) {
 		}
 		at += savedRunBytes + len(data)
 	}
+
 	for _, block := range []uint64{3, 4, 9} {
 		want := bytes.Clone(base.content[block*leaf.BlockSize : (block+1)*leaf.BlockSize])
 		want[7] ^= 0x55
@@ -112,6 +123,7 @@ func checkSaved(t *testing.T, mem vfs.FS, policy Policy, base *moment) {
 			t.Errorf("block %d is not saved", block)
 		}
 	}
+
 	if len(got) != 3 {
 		t.Errorf("%d blocks are saved", len(got))
 	}
@@ -138,12 +150,14 @@ func TestAdopt(t *testing.T) {
 			m := h.add(h.mutated(make([]byte, 300<<10), false))
 			p := newPlatter()
 			p.created, p.content = c.created, bytes.Clone(c.content)
+
 			r := newRig(t, h, p, vfs.NewMem(), c.policy)
 			if c.want == nil {
 				r.follow()
 				r.shows(m)
 				return
 			}
+
 			r.refuses(c.want)
 			if !bytes.Equal(p.content, c.content) {
 				t.Error("the disk was changed")
@@ -155,7 +169,8 @@ func TestAdopt(t *testing.T) {
 	}
 }
 
-// A disk's file is removed but its sidecar remains. The new file is not taken to hold any point, even after a crash that left it empty.
+// A disk's file is removed but its sidecar remains. The new file is not taken to hold any point,
+// even after a crash that left it empty.
 func TestRemovedFile(t *testing.T) {
 	for _, created := range []bool{true, false} {
 		h := newHistory(13)
@@ -172,7 +187,8 @@ func TestRemovedFile(t *testing.T) {
 	}
 }
 
-// A disk is detached, used by a guest, and added again. The guest's writes are detected even in ranges that no delta touches.
+// A disk is detached, used by a guest, and added again. The guest's writes are detected even in
+// ranges that no delta touches.
 func TestAddedAnew(t *testing.T) {
 	for _, c := range []struct {
 		written bool
@@ -185,14 +201,17 @@ func TestAddedAnew(t *testing.T) {
 		base := h.add(bytes.Repeat([]byte{1}, 64<<10))
 		r.follow()
 		r.close()
+
 		if c.written {
 			r.tamper(3)
 		}
+
 		next := bytes.Clone(base.content)
 		next[9*leaf.BlockSize]++
 		last := h.add(next)
 		r.spec.ID = ident.UUID{6}
 		r.open()
+
 		if c.written && c.policy == Refuse {
 			r.refuses(ErrConflict)
 			if s := r.Status(); len(s.Conflicts) != 1 || s.Conflicts[0] != (target.Extent{Off: 3 * leaf.BlockSize, Len: leaf.BlockSize}) {
@@ -200,6 +219,7 @@ func TestAddedAnew(t *testing.T) {
 			}
 			continue
 		}
+
 		r.follow()
 		r.shows(last)
 	}
@@ -210,16 +230,19 @@ func TestSkipsToTheNewest(t *testing.T) {
 	p := newPlatter()
 	p.created = true
 	r := newRig(t, h, p, vfs.NewMem(), Refuse)
+
 	content := make([]byte, 90<<10)
 	for range 3 {
 		content = h.mutated(content, true)
 		h.add(content)
 	}
+
 	r.follow()
 	for range 5 {
 		content = h.mutated(content, true)
 		h.add(content)
 	}
+
 	r.follow()
 	r.shows(h.points[7])
 }
@@ -234,10 +257,12 @@ func TestShownPointIsGone(t *testing.T) {
 		r.follow()
 		h.points[0].gone = true
 		m := h.add(h.mutated(h.points[0].content, false))
+
 		if want != nil {
 			r.refuses(want)
 			continue
 		}
+
 		r.follow()
 		r.shows(m)
 	}
@@ -247,19 +272,23 @@ func TestVerifyNamesDifferences(t *testing.T) {
 	h := newHistory(8)
 	p := newPlatter()
 	p.created = true
+
 	r := newRig(t, h, p, vfs.NewMem(), Refuse)
 	if _, err := r.Verify(context.Background(), h); err == nil {
 		t.Error("a disk without a point was verified")
 	}
+
 	h.add(bytes.Repeat([]byte{3}, 40<<10+512))
 	r.follow()
 	r.tamper(2, 3, 10)
+
 	rep, err := r.Verify(context.Background(), h)
 	want := []target.Extent{{Off: 8192, Len: 8192}, {Off: 40960, Len: 512}}
 	if err != nil || rep.Blocks != 11 || rep.Differing != 3 || rep.StateMatch() || len(rep.Differences) != 2 ||
 		rep.Differences[0] != want[0] || rep.Differences[1] != want[1] {
 		t.Fatalf("report %+v, %v", rep, err)
 	}
+
 	newest, err := h.Newest()
 	if err != nil || rep.StateWant != newest.State() || rep.StateGot == (leaf.State{}) {
 		t.Errorf("state hashes %v and %v, commit says %v, %v", rep.StateWant, rep.StateGot, newest.State(), err)
@@ -275,9 +304,11 @@ func TestOneUser(t *testing.T) {
 	r.follow()
 	other := newRig(t, h, p, r.fs, Refuse)
 	other.refuses(ErrBusy)
+
 	if s := other.Status(); s.State != Failed || !errors.Is(s.Err, ErrBusy) {
 		t.Errorf("status %+v", s)
 	}
+
 	r.close()
 	other.follow()
 }
@@ -303,23 +334,34 @@ func TestDamagedSidecar(t *testing.T) {
 	h.add(make([]byte, 8192))
 	r.follow()
 	r.close()
+
 	b, err := durable.ReadFile(mem, "disk.weir", 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b[30] ^= 1
 	if err := durable.WriteFile(mem, "disk.weir", "temp", b); err != nil {
 		t.Fatal(err)
 	}
+
 	r.open()
 	r.refuses(ErrSidecar)
 }
 
 func TestSpecs(t *testing.T) {
-	good := Spec{ID: newHistory(0).group.UUID, Group: newHistory(0).group, Volume: newHistory(0).volume, Kind: Raw, Place: "x"}
+	good := Spec{
+		ID:     newHistory(0).group.UUID,
+		Group:  newHistory(0).group,
+		Volume: newHistory(0).volume,
+		Kind:   Raw,
+		Place:  "x",
+	}
+
 	if err := good.Valid(); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, f := range map[string]func(*Spec){
 		"kind":   func(s *Spec) { s.Kind = "tape" },
 		"place":  func(s *Spec) { s.Place = "" },

@@ -10,9 +10,10 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 )
 
-// An empty raw file is prefilled from the partial points of a first copy, so that little is left to write once the copy is complete.
-// Neither the status nor the sidecar ever names a partial point. The progress is kept only in memory: whatever interrupts a prefill
-// leaves the file empty and without a sidecar, as it was before.
+// An empty raw file is prefilled from the partial points of a first copy, so that little is left to
+// write once the copy is complete. Neither the status nor the sidecar ever names a partial point.
+// The progress is kept only in memory: whatever interrupts a prefill leaves the file empty and
+// without a sidecar, as it was before.
 
 // ArrivingVolume is a Volume that also offers the partial points of its first copy.
 type ArrivingVolume interface {
@@ -26,8 +27,8 @@ type prefillable interface {
 	syncStamp() error // makes the stamp durable, which Sync does not
 }
 
-// prefillMargin is the space above the reserve that a prefill leaves free. The node's store may share the file system, and the rest of
-// the first copy matters more.
+// prefillMargin is the space above the reserve that a prefill leaves free. The node's store may
+// share the file system, and the rest of the first copy matters more.
 const prefillMargin = 4 << 30
 
 // prefill is the state of a prefill.
@@ -48,6 +49,7 @@ func (d *Disk) followArriving(ctx context.Context, v Volume) error {
 	if !ok || !d.prefill.active && !d.mayPrefill() {
 		return nil
 	}
+
 	to, err := arriving.Arrived(d.needs()...)
 	if err != nil || to == nil {
 		return err
@@ -67,7 +69,8 @@ func (d *Disk) mayPrefill() bool {
 	return err == nil && size == 0
 }
 
-// completePrefill brings a prefilled disk to its first point. If that fails, the disk is adopted as if there had been no prefill.
+// completePrefill brings a prefilled disk to its first point. If that fails, the disk is adopted as
+// if there had been no prefill.
 func (d *Disk) completePrefill(ctx context.Context, v Volume, to Content) error {
 	d.status.set(func(s *Status) { s.State, s.Target = Applying, to.Point() })
 	if err := d.prefillTo(ctx, v, to, 0); err != nil {
@@ -76,15 +79,18 @@ func (d *Disk) completePrefill(ctx context.Context, v Volume, to Content) error 
 		}
 		return d.adopt(ctx, v, to)
 	}
+
 	d.needsFullCheck = false
 	if err := d.markClean(markOf(to)); err != nil {
 		return errors.Join(err, d.giveUpPrefill(err)) // the sidecar may already name the point
 	}
+
 	d.prefill = prefill{}
 	return nil
 }
 
-// prefillTo writes and syncs the blocks in which to differs from the file, if that leaves margin bytes above the reserve.
+// prefillTo writes and syncs the blocks in which to differs from the file, if that leaves margin
+// bytes above the reserve.
 func (d *Disk) prefillTo(ctx context.Context, v Volume, to Content, margin int64) (err error) {
 	var from Content
 	if d.prefill.active {
@@ -94,6 +100,7 @@ func (d *Disk) prefillTo(ctx context.Context, v Volume, to Content, margin int64
 	} else {
 		d.side, d.prefill.active, d.watch.whole = d.newSidecar(phaseApplying, mark{Known: true}, mark{}), true, true
 	}
+
 	p, err := d.copier.difference(ctx, v, from, to)
 	switch {
 	case err != nil:
@@ -103,9 +110,11 @@ func (d *Disk) prefillTo(ctx context.Context, v Volume, to Content, margin int64
 	case to.Size() < d.prefill.holds.Size:
 		return errors.New("the volume has become smaller")
 	}
+
 	if err := reserve.Measure(d.spec.Place).Check("the disk", p.blocks.Len()*leaf.BlockSize+margin); err != nil {
 		return err
 	}
+
 	d.prefill.holds = markOf(to)
 	if err := d.storePrefill(stamp{}); err != nil {
 		return err
@@ -116,7 +125,8 @@ func (d *Disk) prefillTo(ctx context.Context, v Volume, to Content, margin int64
 	return d.storePrefill(d.watch.seen)
 }
 
-// storePrefill stores the sidecar of a prefill. Between two writes it has the file's stamp, which reveals a foreign write after a crash.
+// storePrefill stores the sidecar of a prefill. Between two writes it has the file's stamp, which
+// reveals a foreign write after a crash.
 func (d *Disk) storePrefill(seen stamp) error {
 	d.side.To = seen.inSidecar(d.spec.Group, false)
 	return d.records.store(d.side)
@@ -127,6 +137,7 @@ func (d *Disk) writePrefill(to Content, p *plan) error {
 	blocks := p.written()
 	d.status.set(func(s *Status) { s.ChangeBytes, s.ChangedBytes = blocks.Len()*leaf.BlockSize, 0 })
 	defer d.status.set(func(s *Status) { s.ChangeBytes, s.ChangedBytes = 0, 0 })
+
 	err := d.backing.Grow(to.Size())
 	if err == nil {
 		err = d.copier.writeAll(to, blocks, p.bridges, priorityOf(uint64(blocks.Len()), 0))
@@ -134,6 +145,7 @@ func (d *Disk) writePrefill(to Content, p *plan) error {
 	if err == nil && len(d.copier.lost.blocks) > 0 {
 		err = ErrLost
 	}
+
 	err = errors.Join(err, d.backing.Sync()) // even after an error, so that no write of our own changes the new stamp
 	d.watch.checkExclusive()
 	d.watch.fresh()
@@ -149,12 +161,14 @@ func (d *Disk) giveUpPrefill(reason error) error {
 	return d.undoPrefill(errors.Is(reason, ErrConflict))
 }
 
-// undoPrefill empties the file of a prefill, if there is one, and removes its sidecar. It keeps the content if foreign is set or another
-// program may have written it, so that the disk's policy decides about it.
+// undoPrefill empties the file of a prefill, if there is one, and removes its sidecar. It keeps the
+// content if foreign is set or another program may have written it, so that the disk's policy
+// decides about it.
 func (d *Disk) undoPrefill(foreign bool) error {
 	if d.backing == nil || !d.side.isPrefill() {
 		return nil
 	}
+
 	d.prefill = prefill{failed: d.prefill.failed}
 	b, ok := d.backing.b.(prefillable)
 	if ok && !foreign && !d.watch.touched() && !d.backing.moved() && d.side.Disk == d.spec.ID {
@@ -163,9 +177,11 @@ func (d *Disk) undoPrefill(foreign bool) error {
 			return fmt.Errorf("emptying the disk after an incomplete first copy: %w", err)
 		}
 	}
+
 	if err := d.records.removeSidecar(); err != nil {
 		return err
 	}
+
 	d.side, d.created, d.left, d.needsFullCheck, d.copier.lost.blocks = nil, false, ident.UUID{}, false, nil
 	d.watch.set(d.backing.b, stamp{}, false)
 	return nil

@@ -42,7 +42,8 @@ func (h *history) addParts(parts ...byte) *moment {
 	return h.add(content)
 }
 
-// arrive offers the newest point of h as a partial one, and checks that the disk does not present it.
+// arrive offers the newest point of h as a partial one, and checks that the disk does not present
+// it.
 func arrive(t *testing.T, d *Disk, h *history) {
 	t.Helper()
 	if err := d.Follow(t.Context(), arriving{h}); err != nil {
@@ -63,13 +64,15 @@ func TestPrefillWritesEachPartOnce(t *testing.T) {
 			t.Fatalf("after %d parts, %d bytes are written and the points %v are pinned", n, got, r.NeededPoints())
 		}
 	}
+
 	r.shows(r.h.addParts(1, 2, 3, 4))
 	if got := r.Status().AppliedBytes; got != 4*partBytes {
 		t.Errorf("%d bytes are written, want %d", got, 4*partBytes)
 	}
 }
 
-// The complete point zeroes a part that a partial point has filled, so content that survives a crash would show.
+// The complete point zeroes a part that a partial point has filled, so content that survives a
+// crash would show.
 func TestPrefillCrashAtEveryStep(t *testing.T) {
 	h, p, rec, rng := newHistory(1), newPlatter(), durabletest.New(t, 1), rand.New(rand.NewPCG(1, 9))
 	p.step = rec.Step
@@ -78,6 +81,7 @@ func TestPrefillCrashAtEveryStep(t *testing.T) {
 		platters = append(platters, p.crash(rng))
 		return nil
 	}
+
 	r := newRig(t, h, p, rec, Refuse)
 	rec.Start()
 	h.addParts(1)
@@ -90,6 +94,7 @@ func TestPrefillCrashAtEveryStep(t *testing.T) {
 	last := h.addParts(0, 2, 5, 4)
 	r.follow()
 	r.shows(last)
+
 	for i, c := range rec.Stop() {
 		recovered(t, h, crashed{Crash: c, p: platters[i], from: -1, to: 2})
 	}
@@ -125,6 +130,7 @@ func TestPrefillKeepsForeignContent(t *testing.T) {
 			if r.h.addParts(1); when != "written before" {
 				arrive(t, r.Disk, r.h)
 			}
+
 			var err error
 			if when == "replaced" {
 				err = os.Remove(r.spec.Place)
@@ -132,6 +138,7 @@ func TestPrefillKeepsForeignContent(t *testing.T) {
 			if err := errors.Join(err, os.WriteFile(r.spec.Place, foreign, 0o600)); err != nil {
 				t.Fatal(err)
 			}
+
 			arrive(t, r.Disk, r.h)
 			r.h.addParts(1, 2)
 			err = r.Follow(t.Context(), r.h)
@@ -161,15 +168,18 @@ func TestPrefilledFileAfterACrash(t *testing.T) {
 		r := newRealDisk(t, Refuse)
 		r.h.addParts(1)
 		arrive(t, r.Disk, r.h)
+
 		if err := r.disconnect(); err != nil {
 			t.Fatal(err)
 		}
+
 		r.side, r.prefill = nil, prefill{}
 		last := r.h.addParts(0, 2)
 		if !foreign {
 			r.shows(last)
 			continue
 		}
+
 		err := errors.Join(os.WriteFile(r.spec.Place, []byte("foreign"), 0o600), r.Follow(t.Context(), r.h))
 		if got, _ := os.ReadFile(r.spec.Place); !errors.Is(err, ErrConflict) || string(got) != "foreign" {
 			t.Errorf("the file was overwritten, or the error is not a conflict: %v", err)
@@ -177,7 +187,8 @@ func TestPrefilledFileAfterACrash(t *testing.T) {
 	}
 }
 
-// testdata/prefill.weir is the sidecar that release 0.5.0 leaves if it crashes while it writes a partial point.
+// testdata/prefill.weir is the sidecar that release 0.5.0 leaves if it crashes while it writes a
+// partial point.
 func TestPrefillSidecarFormat(t *testing.T) {
 	r := newRealDisk(t, Refuse)
 	fixture, err := os.ReadFile("testdata/prefill.weir")
@@ -185,10 +196,12 @@ func TestPrefillSidecarFormat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	side, err := decodeSidecar(fixture)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.h.group, r.h.volume, r.spec.Group, r.spec.Volume = side.Group, side.Volume, side.Group, side.Volume
 	r.restart()
 	r.shows(r.h.addParts(0, 2))

@@ -32,7 +32,8 @@ func OpenBacking(ctx context.Context, s Spec, isNew bool) (Backing, bool, error)
 	return nil, false, fmt.Errorf("%w: kind %q is not known", ErrSpec, s.Kind)
 }
 
-// Pace routes the buffered writes of b through p. It has no effect on an NBD export. Call it before b is used.
+// Pace routes the buffered writes of b through p. It has no effect on an NBD export. Call it before
+// b is used.
 func Pace(b Backing, p *writeback.Pacer) {
 	if f, ok := b.(*file); ok {
 		f.buffered = p.Writer(f.f)
@@ -52,7 +53,14 @@ type file struct {
 }
 
 func newFile(f *os.File, path string, block bool) *file {
-	return &file{f: f, buffered: f, fd: int(f.Fd()), path: path, block: block, direct: direct{f: f, on: suitsDirect(f, block)}}
+	return &file{
+		f:        f,
+		buffered: f,
+		fd:       int(f.Fd()),
+		path:     path,
+		block:    block,
+		direct:   direct{f: f, on: suitsDirect(f, block)},
+	}
 }
 
 func openRaw(path string, isNew bool) (Backing, bool, error) {
@@ -69,10 +77,12 @@ func openRaw(path string, isNew bool) (Backing, bool, error) {
 			return nil, false, fmt.Errorf("%w: %w", ErrBusy, err)
 		}
 	}
+
 	flags := os.O_RDWR
 	if created {
 		flags |= os.O_CREATE
 	}
+
 	f, err := os.OpenFile(path, flags, 0o600)
 	if created && errors.Is(err, fs.ErrNotExist) { // do not create the directory: its file system may be unmounted
 		return nil, false, fmt.Errorf("open disk: %w; create the directory %s, or mount its file system", err, filepath.Dir(path))
@@ -80,15 +90,18 @@ func openRaw(path string, isNew bool) (Backing, bool, error) {
 	if err != nil {
 		return nil, false, fmt.Errorf("open disk: %w", err)
 	}
+
 	b := newFile(f, path, false)
 	if err := b.lock(path, func(m fs.FileMode) bool { return m.IsRegular() }); err != nil {
 		return nil, false, errors.Join(err, f.Close())
 	}
+
 	if created {
 		if err := durable.SyncOSDir(filepath.Dir(path)); err != nil {
 			return nil, false, errors.Join(fmt.Errorf("sync the directory of a new disk: %w", err), f.Close())
 		}
 	}
+
 	return b, created, nil
 }
 
@@ -100,6 +113,7 @@ func openBlock(path string) (Backing, bool, error) {
 	if err != nil {
 		return nil, false, fmt.Errorf("open disk: %w", err)
 	}
+
 	b := newFile(f, path, true)
 	isBlock := func(m fs.FileMode) bool { return m&fs.ModeDevice != 0 && m&fs.ModeCharDevice == 0 }
 	if err := b.lock(path, isBlock); err != nil {
@@ -116,6 +130,7 @@ func (b *file) lock(path string, fits func(fs.FileMode) bool) error {
 		}
 		return fmt.Errorf("lock disk %s: %w", path, err)
 	}
+
 	info, err := b.f.Stat()
 	if err != nil {
 		return fmt.Errorf("disk %s: %w", path, err)
@@ -162,22 +177,26 @@ func (b *file) WriteAt(p []byte, off int64) error {
 	case started:
 		return nil
 	}
+
 	if _, err := b.buffered.WriteAt(p, off); err != nil {
 		return fmt.Errorf("write disk at %d+%d: %w", off, len(p), err)
 	}
+
 	if b.waiting += int64(len(p)); b.waiting >= writebackBytes {
 		b.waiting = 0
-		// Start writeback while more data is prepared. This is only a hint: durability comes from Sync.
+		// Start writeback while more data is prepared. This is only a hint: durability comes from
+		// Sync.
 		_ = unix.SyncFileRange(int(b.f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE)
 	}
+
 	return nil
 }
 
 // writebackBytes is how many bytes are written before writeback is started.
 const writebackBytes = 8 << 20
 
-// blank implements blanker. On a device it succeeds only if the device guarantees zeroes, unlike a discard
-// (fallocate(2)).
+// blank implements blanker. On a device it succeeds only if the device guarantees zeroes, unlike a
+// discard (fallocate(2)).
 func (b *file) blank(off, n int64) bool {
 	b.direct.wait()
 	return unix.Fallocate(int(b.f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, off, n) == nil
@@ -189,6 +208,7 @@ func (b *file) Zero(off, n int64) error {
 		b.block && unix.Fallocate(int(b.f.Fd()), unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, off, n) == nil {
 		return nil
 	}
+
 	zeroes := make([]byte, min(n, 256*leaf.BlockSize))
 	for n > 0 {
 		k := min(n, int64(len(zeroes)))
@@ -197,6 +217,7 @@ func (b *file) Zero(off, n int64) error {
 		}
 		off, n = off+k, n-k
 	}
+
 	return nil
 }
 
@@ -258,12 +279,14 @@ func (b *file) Data(r target.Range, f func(target.Range) error) error {
 	return err
 }
 
-// nextData returns the first range of data between off and end, or end, end if there is none. Linux cannot report the
-// mapped ranges of a device, and some file systems have no holes. In those cases the whole range counts as data.
+// nextData returns the first range of data between off and end, or end, end if there is none. Linux
+// cannot report the mapped ranges of a device, and some file systems have no holes. In those cases
+// the whole range counts as data.
 func (b *file) nextData(off, end int64) (from, to int64) {
 	if b.block {
 		return off, end
 	}
+
 	b.direct.wait()
 	from, err := b.f.Seek(off, unix.SEEK_DATA)
 	switch {
@@ -272,6 +295,7 @@ func (b *file) nextData(off, end int64) (from, to int64) {
 	case err != nil:
 		return off, end
 	}
+
 	if to, err = b.f.Seek(from, unix.SEEK_HOLE); err != nil || to <= from {
 		return from, end
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// records manages the state files of a disk: the sidecar, the marker that the disk has held a point, the device
-// identity, and copies of overwritten blocks. Its Disk uses it with the work mutex held. It never writes to the disk
-// itself.
+// records manages the state files of a disk: the sidecar, the marker that the disk has held a
+// point, the device identity, and copies of overwritten blocks. Its Disk uses it with the work
+// mutex held. It never writes to the disk itself.
 type records struct {
 	spec         Spec
 	fs           vfs.FS
@@ -34,7 +34,8 @@ func (r *records) removeSidecar() error {
 	return durable.SyncDir(r.fs, r.fs.PathDir(r.sidecarPath()))
 }
 
-// sidecarPath returns the path of the sidecar: next to a raw file, or in the node's directory for other kinds of disk.
+// sidecarPath returns the path of the sidecar: next to a raw file, or in the node's directory for
+// other kinds of disk.
 func (r *records) sidecarPath() string {
 	if r.spec.Kind == Raw {
 		return r.spec.Place + ".weir"
@@ -55,17 +56,20 @@ func (r *records) load() (*sidecar, error) {
 	case side.LetGo && side.Disk == r.spec.ID:
 		return nil, fmt.Errorf("%w: it was detached, and belongs to whoever uses it now; to use it as a standby disk, add it again", ErrConflict)
 	}
+
 	return side, nil
 }
 
 // ErrNoFile means that the file of a disk that has held a point is missing.
 var ErrNoFile = errors.New("the disk's file is gone")
 
-// markerPath returns the path of a marker in the node's directory which records that a raw disk has held a point. The
-// sidecar cannot serve that purpose: it disappears together with the disk when their file system is not mounted.
+// markerPath returns the path of a marker in the node's directory which records that a raw disk has
+// held a point. The sidecar cannot serve that purpose: it disappears together with the disk when
+// their file system is not mounted.
 func (r *records) markerPath() string { return r.fs.PathJoin(r.dir, r.spec.ID.String()+".shown") }
 
-// keepsMarker reports whether the disk has a marker. Under policy Erase, a lost sidecar must not lead to a second erasure.
+// keepsMarker reports whether the disk has a marker. Under policy Erase, a lost sidecar must not
+// lead to a second erasure.
 func (r *records) keepsMarker() bool { return r.spec.Kind == Raw || r.spec.Policy == Erase }
 
 // everHeldPoint reports whether a disk with a marker has ever held a point.
@@ -73,6 +77,7 @@ func (r *records) everHeldPoint() (bool, error) {
 	if !r.keepsMarker() {
 		return false, nil
 	}
+
 	_, err := r.fs.Stat(r.markerPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -80,6 +85,7 @@ func (r *records) everHeldPoint() (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("reading the recorded state of the disk: %w", err)
 	}
+
 	r.markerExists = true
 	return true, nil
 }

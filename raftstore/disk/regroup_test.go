@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/durable/durabletest"
 )
 
-// movedOn fills a disk, and returns the history of its volume in another group, which has none of the earlier points.
+// movedOn fills a disk, and returns the history of its volume in another group, which has none of
+// the earlier points.
 func movedOn(t *testing.T, p *platter, fs vfs.FS) *history {
 	old, h := newHistory(1), newHistory(2)
 	p.created = true
@@ -31,6 +32,7 @@ func TestRegroupCrashAtEveryStep(t *testing.T) {
 	rec.Start()
 	r.follow()
 	r.shows(h.points[0])
+
 	for _, c := range rec.Stop() {
 		r := newRig(t, h, c.Seen.(*platter), c.FS, Refuse)
 		r.follow()
@@ -45,6 +47,7 @@ func TestRegroupNoticesForeignWrite(t *testing.T) {
 	h := movedOn(t, p, fs)
 	p.content[9000]++
 	before := bytes.Clone(p.content)
+
 	r := newRig(t, h, p, fs, Refuse)
 	if _, err := r.Verify(t.Context(), h); !errors.Is(err, ErrNoPoint) {
 		t.Errorf("verified before it has a point of the group: %v", err)
@@ -55,5 +58,6 @@ func TestRegroupNoticesForeignWrite(t *testing.T) {
 	if done, err := r.Repair(t.Context(), h); err != nil || done.Saved == "" {
 		t.Fatalf("%+v, %v", done, err)
 	}
+
 	r.shows(h.points[0])
 }

@@ -12,14 +12,16 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// RemoveFile deletes the raw file of a detached standby disk of a group, and its sidecar. It refuses a file that another program is
-// using or has changed. A gateway has chosen the path, so only the sidecar proves that the file is such a disk. The call can be repeated.
+// RemoveFile deletes the raw file of a detached standby disk of a group, and its sidecar. It
+// refuses a file that another program is using or has changed. A gateway has chosen the path, so
+// only the sidecar proves that the file is such a disk. The call can be repeated.
 func RemoveFile(path string, group ident.GroupID) error {
 	sidePath := (&records{spec: Spec{Kind: Raw, Place: path}}).sidecarPath()
 	side, err := loadSidecar(vfs.Default, sidePath)
 	if err != nil {
 		return err
 	}
+
 	own := side != nil && side.Group == group
 	switch _, err := os.Lstat(path); {
 	case errors.Is(err, fs.ErrNotExist) && !own:
@@ -31,6 +33,7 @@ func RemoveFile(path string, group ident.GroupID) error {
 			return err
 		}
 	}
+
 	return durable.Remove(vfs.Default, sidePath)
 }
 
@@ -40,9 +43,11 @@ func removeUnchanged(path string, side *sidecar) error {
 		return err
 	}
 	defer f.Close()
+
 	if err := (&file{f: f}).lockOutVMs(); err != nil {
 		return err
 	}
+
 	var st unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
 		return err

@@ -32,12 +32,14 @@ func TestRemoveFileKeepsWhatOthersMayNeed(t *testing.T) {
 		var st unix.Stat_t
 		err = errors.Join(err, unix.Stat(path, &st))
 		side := &sidecar{Phase: phaseClean, Group: group, To: stampOf(&st).inSidecar(group, true)}
+
 		if RemoveFile(path, group) == nil {
 			t.Fatal("a file without a sidecar was removed")
 		}
 		if err := errors.Join(err, c.change(f, side), side.store(vfs.Default, (&records{spec: Spec{Kind: Raw, Place: path}}).sidecarPath())); err != nil {
 			t.Fatal(err)
 		}
+
 		err = errors.Join(RemoveFile(path, group), RemoveFile(path, group), f.Close())
 		if left, _ := filepath.Glob(path + "*"); (err != nil) != c.kept || c.kept && len(left) != 2 || !c.kept && len(left) != 0 {
 			t.Errorf("%s: %v is left (%v)", name, left, err)

@@ -20,10 +20,11 @@ type Repair struct {
 	Saved string // file with the overwritten blocks (formats/store.md, 4.1); empty if there were none
 }
 
-// Repair compares the whole disk with the point that it should hold, saves the blocks that differ, rewrites them, and
-// reads the disk again to verify it. After a crash, the next Follow completes the repair like any other change. A disk
-// in conflict becomes clean and is updated again, whatever its policy. If the node lacks the disk's point, for example after it was
-// restored from a copy, Repair uses the newest point. It fails with ErrNoPoint, ErrPointDeleted or an I/O error.
+// Repair compares the whole disk with the point that it should hold, saves the blocks that differ,
+// rewrites them, and reads the disk again to verify it. After a crash, the next Follow completes
+// the repair like any other change. A disk in conflict becomes clean and is updated again, whatever
+// its policy. If the node lacks the disk's point, for example after it was restored from a copy,
+// Repair uses the newest point. It fails with ErrNoPoint, ErrPointDeleted or an I/O error.
 func (d *Disk) Repair(ctx context.Context, v Volume) (Repair, error) {
 	ctx, end := d.begin(ctx)
 	defer end()
@@ -41,27 +42,33 @@ func (d *Disk) repair(ctx context.Context, v Volume) (r Repair, err error) {
 	if d.needsFullCheck || d.watch.seen == (stamp{}) {
 		d.watch.fresh()
 	}
+
 	c, found, p, err := d.compareAll(ctx, v)
 	if errors.Is(err, ErrPointDeleted) || d.cannotRedo() {
 		c, found, p, err = d.compareWithNewest(ctx, v)
 	}
+
 	r.Found = found
 	if err != nil {
 		return r, err
 	}
+
 	recorded := d.side.Phase == phaseClean && d.side.From.Point == c.Point()
 	if found.Differing == 0 && recorded {
 		return r, d.compared()
 	}
+
 	d.watch.whole = true
 	if r.Saved, err = d.records.save(ctx, d.backing, p.blocks); err != nil {
 		return r, err
 	}
+
 	d.needsFullCheck, d.left = false, ident.UUID{}
 	p.blocks = ranges.Union(p.blocks, d.copier.lost.blocks)
 	if err := d.change(ctx, markOf(c), c, p); err != nil {
 		return r, d.failed(err)
 	}
+
 	_, r.After, p, err = d.compareAll(ctx, v)
 	if err == nil && len(p.blocks) > 0 {
 		err = fmt.Errorf("%w: %d blocks differ again after they were written", ErrConflict, p.blocks.Len())

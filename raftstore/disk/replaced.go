@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// ReplacementSuffix takes the place of ".raw" in the name of the file for a volume that replaces another one of the same name.
+// ReplacementSuffix takes the place of ".raw" in the name of the file for a volume that replaces
+// another one of the same name.
 func ReplacementSuffix(volume ident.VolumeID) string { return fmt.Sprintf(".%.8s.raw", volume) }
 
 // Replaces reports whether the name of the file of s marks it as the replacement of old.
@@ -18,7 +19,8 @@ func (s Spec) Replaces(old Spec) bool {
 		(old.Place == stem+".raw" || old.Place == stem+ReplacementSuffix(old.Volume))
 }
 
-// Discard is like Detach, and then deletes the disk's raw file, unless another program has written to it.
+// Discard is like Detach, and then deletes the disk's raw file, unless another program has written
+// to it.
 func (d *Disk) Discard() error {
 	if err := d.Detach(); err != nil {
 		return err

@@ -16,8 +16,8 @@ type Overwritten struct {
 	ReadAt func(p []byte, off int64) error // reads the disk's present content
 }
 
-// RescueFunc stores those of the blocks again that a recovery point needs, and that are damaged in the store. It returns the ones
-// that are needed, but that it could not store.
+// RescueFunc stores those of the blocks again that a recovery point needs, and that are damaged in
+// the store. It returns the ones that are needed, but that it could not store.
 type RescueFunc func(ctx context.Context, o Overwritten) (needed ranges.Set, err error)
 
 // rescue keeps a change from destroying the last good copy of a block of an earlier point.

@@ -12,11 +12,13 @@ import (
 // salvageWaitMax is how long a read for a repair waits for a disk.
 const salvageWaitMax = 10 * time.Second
 
-// Copy fills p with what may be the content of a volume at off, and reports whether it did. The caller must verify the bytes.
+// Copy fills p with what may be the content of a volume at off, and reports whether it did. The
+// caller must verify the bytes.
 type Copy func(p []byte, off int64) bool
 
-// Copies returns the disk itself and the files with its saved blocks, for a block that is damaged in the store. Unlike Peek, they
-// wait for a disk that is busy or slow, and they read an NBD export.
+// Copies returns the disk itself and the files with its saved blocks, for a block that is damaged
+// in the store. Unlike Peek, they wait for a disk that is busy or slow, and they read an NBD
+// export.
 func (d *Disk) Copies() []Copy { return append([]Copy{d.salvage}, d.records.savedCopies()...) }
 
 func (d *Disk) salvage(p []byte, off int64) bool {
@@ -26,8 +28,8 @@ func (d *Disk) salvage(p []byte, off int64) bool {
 	return d.Peek(p, off) || !d.Status().Point.IsZero() && salvage(d.spec.Kind, d.spec.Place, p, off)
 }
 
-// Copies is Disk.Copies for a detached disk. dir is the node's directory for state files. The copies take no lock and write nothing,
-// because a machine may be running on the disk.
+// Copies is Disk.Copies for a detached disk. dir is the node's directory for state files. The
+// copies take no lock and write nothing, because a machine may be running on the disk.
 func (l Left) Copies(fsys vfs.FS, dir string) []Copy {
 	if l.Place == "" {
 		return nil
@@ -36,7 +38,8 @@ func (l Left) Copies(fsys vfs.FS, dir string) []Copy {
 	return append([]Copy{func(p []byte, off int64) bool { return salvage(l.Kind, l.Place, p, off) }}, r.savedCopies()...)
 }
 
-// salvage reads a disk through a descriptor or a connection of its own. Bytes that cannot be read are zero.
+// salvage reads a disk through a descriptor or a connection of its own. Bytes that cannot be read
+// are zero.
 func salvage(kind Kind, place string, p []byte, off int64) bool {
 	return readWithin(place, p, func(p []byte) bool {
 		if kind == NBD {
@@ -56,7 +59,8 @@ func readWithin(place string, p []byte, read func([]byte) bool) bool {
 	return ok
 }
 
-// hungPlaces holds the places with an abandoned call, so that a dead server does not block ever more threads.
+// hungPlaces holds the places with an abandoned call, so that a dead server does not block ever
+// more threads.
 var hungPlaces sync.Map
 
 // within returns the result of call, which accesses place, or the zero value after salvageWaitMax.
@@ -64,6 +68,7 @@ func within[T any](place string, call func() T) (none T) {
 	if _, hung := hungPlaces.Load(place); hung {
 		return none
 	}
+
 	result, abandoned := make(chan T), make(chan struct{})
 	go func() {
 		select {
@@ -72,6 +77,7 @@ func within[T any](place string, call func() T) (none T) {
 			hungPlaces.Delete(place)
 		}
 	}()
+
 	select {
 	case r := <-result:
 		return r
@@ -91,7 +97,8 @@ func readExport(uri string, p []byte, off int64) bool {
 	return b.ReadAt(p, off) == nil
 }
 
-// readStorage reads from a regular file or a block device, and returns the number of bytes before the first error.
+// readStorage reads from a regular file or a block device, and returns the number of bytes before
+// the first error.
 func readStorage(path string, p []byte, off int64) int {
 	if info, err := os.Stat(path); err != nil || info.Mode().Type()&^os.ModeDevice != 0 {
 		return 0

@@ -19,14 +19,15 @@ const (
 const (
 	smallBlocks = 4096 // the largest change that gets priority over bigger ones on other disks: 16 MiB
 
-	// A disk yields for at most yieldMax at a time and then works for workMin regardless of other disks, so it gets
-	// at least a fifth of the time.
+	// A disk yields for at most yieldMax at a time and then works for workMin regardless of other
+	// disks, so it gets at least a fifth of the time.
 	yieldMax = time.Second
 	workMin  = yieldMax / 4
 )
 
-// priorityOf returns the priority of a change of the given number of blocks, of which notBulk hold no bulk data. A disk is unusable
-// until its whole change is written, so all of its blocks have one priority.
+// priorityOf returns the priority of a change of the given number of blocks, of which notBulk hold
+// no bulk data. A disk is unusable until its whole change is written, so all of its blocks have one
+// priority.
 func priorityOf(blocks, notBulk uint64) priority {
 	switch {
 	case blocks <= smallBlocks:
@@ -37,16 +38,17 @@ func priorityOf(blocks, notBulk uint64) priority {
 	return bulk
 }
 
-// Scheduler schedules the disks that share it: between two steps of its work, a disk yields while others have more
-// urgent changes. This affects neither a disk's content nor the order in which its own blocks are written. The zero
-// value is ready for use and is safe for concurrent use.
+// Scheduler schedules the disks that share it: between two steps of its work, a disk yields while
+// others have more urgent changes. This affects neither a disk's content nor the order in which its
+// own blocks are written. The zero value is ready for use and is safe for concurrent use.
 type Scheduler struct {
 	mu      sync.Mutex
 	jobs    map[*job]bool
 	changed chan struct{} // closed when priorities may have changed; nil if nobody is waiting
 }
 
-// job is an operation on one disk. All fields except free are guarded by the mutex of its Scheduler.
+// job is an operation on one disk. All fields except free are guarded by the mutex of its
+// Scheduler.
 type job struct {
 	of           *Scheduler
 	free         time.Time // the job does not yield before this time; owned by the working goroutine
@@ -55,7 +57,8 @@ type job struct {
 	moved        time.Time // start of the latest step; a stalled job delays no other
 }
 
-// begin registers a job, which lasts until its end method is called. *waiting counts the callers waiting for the disk.
+// begin registers a job, which lasts until its end method is called. *waiting counts the callers
+// waiting for the disk.
 func (p *Scheduler) begin(waiting *int) *job {
 	j := &job{of: p, waiting: waiting, moved: time.Now()}
 	p.change(func() {
@@ -83,8 +86,8 @@ func (p *Scheduler) change(f func()) {
 	}
 }
 
-// step must be called before each step. It waits for at most yieldMax while more urgent work is running. It fails
-// only with ctx's error.
+// step must be called before each step. It waits for at most yieldMax while more urgent work is
+// running. It fails only with ctx's error.
 func (j *job) step(ctx context.Context) error {
 	if news := j.outranked(); news != nil {
 		if err := j.yield(ctx, news); err != nil {
@@ -97,6 +100,7 @@ func (j *job) step(ctx context.Context) error {
 func (j *job) yield(ctx context.Context, news <-chan struct{}) error {
 	enough := time.NewTimer(yieldMax)
 	defer enough.Stop()
+
 	for news != nil {
 		select {
 		case <-news:
@@ -108,14 +112,17 @@ func (j *job) yield(ctx context.Context, news <-chan struct{}) error {
 			return ctx.Err()
 		}
 	}
+
 	return nil
 }
 
-// outranked returns nil if j may take a step. Otherwise it returns a channel that is closed when j should check again.
+// outranked returns nil if j may take a step. Otherwise it returns a channel that is closed when j
+// should check again.
 func (j *job) outranked() <-chan struct{} {
 	now, p := time.Now(), j.of
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if now.After(j.free) {
 		for o := range p.jobs {
 			if o.priorityLocked() > j.priorityLocked() && now.Sub(o.moved) < yieldMax {
@@ -126,6 +133,7 @@ func (j *job) outranked() <-chan struct{} {
 			}
 		}
 	}
+
 	j.moved = now
 	return nil
 }
@@ -137,7 +145,8 @@ func (j *job) priorityLocked() priority {
 	return j.basePriority
 }
 
-// Prioritize gives this disk priority over the other disks of its Scheduler until release is called.
+// Prioritize gives this disk priority over the other disks of its Scheduler until release is
+// called.
 func (d *Disk) Prioritize() (release func()) {
 	d.opt.Precedence.change(func() { d.waiting++ })
 	return func() { d.opt.Precedence.change(func() { d.waiting-- }) }

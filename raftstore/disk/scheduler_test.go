@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// race is two disks of one node whose operations each take the duration operation. It records which disk performed each one.
+// race is two disks of one node whose operations each take the duration operation. It records which
+// disk performed each one.
 type race struct {
 	t     *testing.T
 	order *Scheduler
@@ -38,34 +39,46 @@ const (
 	largeBlocks = smallBlocks + 4*stepBlocks // 20 operations
 )
 
-// racer returns a new disk whose volume has one point with the given number of ordinary data blocks.
+// racer returns a new disk whose volume has one point with the given number of ordinary data
+// blocks.
 func (r *race) racer(name string, blocks int) (*rig, context.CancelFunc) {
 	v := newHistory(uint64(blocks))
 	v.add(bytes.Repeat([]byte{7}, blocks*leaf.BlockSize))
 	p := newPlatter()
 	p.created = true
+
 	p.step = func() {
 		time.Sleep(operation)
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.ops = append(r.ops, name)
 	}
-	rig := &rig{tb: r.t, h: v, p: p, spec: Spec{ID: ident.NewUUID(), Group: v.group, Volume: v.volume, Kind: Raw, Place: name}}
+
+	rig := &rig{
+		tb:   r.t,
+		h:    v,
+		p:    p,
+		spec: Spec{ID: ident.NewUUID(), Group: v.group, Volume: v.volume, Kind: Raw, Place: name},
+	}
+
 	d, err := New(rig.spec, Options{FS: vfs.NewMem(), Dir: ".", OpenBacking: p.open, Precedence: r.order})
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	rig.Disk = d
 	ctx, cancel := context.WithCancel(r.t.Context())
 	var volume Volume = &benchVolume{history: v}
 	if name == r.mixed {
 		volume = v
 	}
+
 	go func() {
 		if err := d.Follow(ctx, volume); err != nil && !errors.Is(err, context.Canceled) {
 			r.t.Error(err)
 		}
 	}()
+
 	return rig, cancel
 }
 
@@ -127,15 +140,18 @@ func TestAwaitedDiskGoesFirst(t *testing.T) {
 		began := len(r.made())
 		time.Sleep(10 * operation)
 		release()
+
 		ops := r.made()[began:]
 		if n := len(slices.DeleteFunc(slices.Clone(ops), func(s string) bool { return s == "second" })); n > 1 || len(ops) < 9 {
 			t.Errorf("%d steps of the other disk, of %d", n, len(ops))
 		}
+
 		began = len(r.made())
 		time.Sleep(3 * operation)
 		if !slices.Contains(r.made()[began:], "first") {
 			t.Error("the other disk does not resume when nobody waits any more")
 		}
+
 		time.Sleep(time.Hour)
 		first.shows(first.h.points[0])
 		second.shows(second.h.points[0])
@@ -149,21 +165,26 @@ func TestNoDiskStarves(t *testing.T) {
 		waits := 1
 		urgent := r.order.begin(&waits)
 		large, _ := r.racer("large", 3*largeBlocks)
+
 		for range 2 * (yieldMax + workMin) / operation {
 			if err := urgent.step(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(operation)
 		}
+
 		if n, want := len(r.made()), int(2*workMin/operation); n < want-4 || n > want+4 {
 			t.Errorf("%d steps beside urgent work, want %d", n, want)
 		}
+
 		time.Sleep(yieldMax + workMin) // without a step
 		began := len(r.made())
 		time.Sleep(10 * operation)
+
 		if n := len(r.made()) - began; n < 9 {
 			t.Errorf("%d steps beside work that stands still in the time for 10", n)
 		}
+
 		time.Sleep(time.Hour)
 		large.shows(large.h.points[0])
 		urgent.end()

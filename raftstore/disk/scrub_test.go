@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// TestScrubOfDevice changes two blocks of a disk that cannot tell damage from another program's writes. Only a policy that allows
-// overwriting them lets the scrub repair it.
+// TestScrubOfDevice changes two blocks of a disk that cannot tell damage from another program's
+// writes. Only a policy that allows overwriting them lets the scrub repair it.
 func TestScrubOfDevice(t *testing.T) {
 	for policy, want := range map[Policy]ScrubResult{Refuse: {Differs: true}, Resync: {Repaired: 2 * leaf.BlockSize}} {
 		t.Run(string(policy), func(t *testing.T) {
@@ -22,13 +22,16 @@ func TestScrubOfDevice(t *testing.T) {
 			r := newRig(t, h, p, vfs.NewMem(), policy)
 			point := h.add(bytes.Repeat([]byte{1}, 64<<10))
 			r.follow()
+
 			if got, err := r.Scrub(t.Context(), h, 0, unpaced); err != nil || got != (ScrubResult{}) {
 				t.Fatalf("an intact disk: %+v, %v", got, err)
 			}
+
 			r.tamper(3, 9)
 			if got, err := r.Scrub(t.Context(), h, 0, unpaced); err != nil || got != want {
 				t.Fatalf("got %+v, %v; want %+v", got, err, want)
 			}
+
 			if want.Differs {
 				r.refuses(ErrConflict)
 			} else {
@@ -73,14 +76,17 @@ func TestFollowSkipsPointWithLostBlocks(t *testing.T) {
 	r := newRig(t, h, p, vfs.NewMem(), Refuse)
 	h.add(bytes.Repeat([]byte{1}, 64<<10))
 	r.follow()
+
 	v := lostPoint{h, h.add(bytes.Repeat([]byte{2}, 64<<10)).point}
 	if err := r.Follow(t.Context(), v); !errors.Is(err, target.ErrIO) {
 		t.Fatalf("following a point with lost blocks: %v", err)
 	}
+
 	last := h.add(bytes.Repeat([]byte{3}, 64<<10))
 	if err := r.Follow(t.Context(), v); err != nil {
 		t.Fatal(err)
 	}
+
 	r.shows(last)
 }
 

@@ -71,11 +71,13 @@ func (m *mark) parse(b []byte, g ident.GroupID) error {
 	if b[0] > 1 {
 		return fmt.Errorf("%w: flag %d of a point", ErrSidecar, b[0])
 	}
+
 	m.Known = b[0] == 1
 	m.Number = binary.LittleEndian.Uint64(b[1:])
 	copy(m.Point.Timeline.UUID[:], b[9:])
 	m.Point.End = ident.Seq(binary.LittleEndian.Uint64(b[25:]))
 	copy(m.Point.Digest[:], b[33:])
+
 	if m.Point != (ident.Point{}) {
 		m.Point.Group = g
 	}
@@ -92,13 +94,16 @@ func (s *sidecar) encode() []byte {
 	if s.LetGo {
 		b[10] = 1
 	}
+
 	b = append(b, s.Disk[:]...)
 	b = append(b, s.Group.UUID[:]...)
 	b = append(b, s.Volume.UUID[:]...)
+
 	to := s.To
 	if s.Phase == phaseClean {
 		to.Point.Timeline.UUID = s.From.State.Bytes()
 	}
+
 	b = to.append(s.From.append(b))
 	b = binary.AppendUvarint(b, uint64(len(s.Blocks)))
 	last := uint64(0)
@@ -107,6 +112,7 @@ func (s *sidecar) encode() []byte {
 		b = binary.AppendUvarint(b, uint64(r.Len))
 		last = uint64(r.End())
 	}
+
 	return appendSum(b)
 }
 
@@ -121,6 +127,7 @@ func decodeSidecar(b []byte) (*sidecar, error) {
 	if [8]byte(b[:8]) != sidecarMagic {
 		return nil, fmt.Errorf("%w: magic is %q, want %q", ErrSidecar, b[:8], sidecarMagic[:])
 	}
+
 	body, sum := b[:len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
 	if got := crc32c.Sum(body); got != sum {
 		return nil, fmt.Errorf("%w: checksum is %08x, want %08x", ErrSidecar, got, sum)
@@ -128,25 +135,30 @@ func decodeSidecar(b []byte) (*sidecar, error) {
 	if b[8] != sidecarVersion {
 		return nil, fmt.Errorf("%w: version %d, this build reads %d", ErrSidecar, b[8], sidecarVersion)
 	}
+
 	s := &sidecar{Phase: phase(b[9]), LetGo: b[10] == 1}
 	if s.Phase < phaseClean || s.Phase > phaseConflict {
 		return nil, fmt.Errorf("%w: state %d", ErrSidecar, b[9])
 	}
+
 	copy(s.Disk[:], b[12:])
 	copy(s.Group.UUID[:], b[28:])
 	copy(s.Volume.UUID[:], b[44:])
+
 	if err := s.From.parse(b[60:], s.Group); err != nil {
 		return nil, err
 	}
 	if err := s.To.parse(b[60+markBytes:], s.Group); err != nil {
 		return nil, err
 	}
+
 	if s.Phase == phaseClean {
 		s.From.State, s.To.Point.Timeline = leaf.StateOf(s.To.Point.Timeline.UUID), ident.Timeline{}
 		if s.To.Point == (ident.Point{Group: s.Group}) { // there is no stamp
 			s.To.Point = ident.Point{}
 		}
 	}
+
 	return s, s.parseBlocks(body[sidecarFixed:])
 }
 
@@ -155,6 +167,7 @@ func (s *sidecar) parseBlocks(b []byte) error {
 	if k <= 0 || n > uint64(len(b)) {
 		return fmt.Errorf("%w: %d runs in %d bytes", ErrSidecar, n, len(b))
 	}
+
 	b = b[k:]
 	last := uint64(0)
 	for range n {
@@ -170,6 +183,7 @@ func (s *sidecar) parseBlocks(b []byte) error {
 		last += gap + count
 		b = b[k+j:]
 	}
+
 	if len(b) > 0 {
 		return fmt.Errorf("%w: %d bytes after the list of blocks", ErrSidecar, len(b))
 	}
@@ -185,6 +199,7 @@ func loadSidecar(fsys vfs.FS, path string) (*sidecar, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sidecar: %w", err)
 	}
+
 	s, err := decodeSidecar(b)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)

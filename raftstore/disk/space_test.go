@@ -20,6 +20,7 @@ func TestFirstFillStopsAtTheReserve(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
+
 	m := r.h.add(bytes.Repeat([]byte{1}, 5<<20))
 	for range 2 {
 		err := r.Follow(t.Context(), r.h)
@@ -27,8 +28,10 @@ func TestFirstFillStopsAtTheReserve(t *testing.T) {
 			t.Fatalf("the fill ended with %v, and left %+v", err, space)
 		}
 	}
+
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", syscall.MS_REMOUNT, "size=8m"); err != nil {
 		t.Fatal(err)
 	}
+
 	r.shows(m)
 }

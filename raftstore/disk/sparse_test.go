@@ -95,12 +95,17 @@ func (r *rationed) blank(off, n int64) bool {
 func rationedDisk(t *testing.T, h *history, spec Spec, ration int64) (*Disk, *rationed) {
 	r := &rationed{left: ration}
 	spec.ID, spec.Group, spec.Volume = ident.UUID{5}, h.group, h.volume
-	d, err := New(spec, Options{Dir: t.TempDir(), OpenBacking: func(ctx context.Context, s Spec, isNew bool) (_ Backing, created bool, err error) {
-		r.Backing, created, err = OpenBacking(ctx, s, isNew)
-		return r, created, err
-	}})
+
+	d, err := New(spec, Options{
+		Dir: t.TempDir(),
+		OpenBacking: func(ctx context.Context, s Spec, isNew bool) (_ Backing, created bool, err error) {
+			r.Backing, created, err = OpenBacking(ctx, s, isNew)
+			return r, created, err
+		},
+	})
 	succeeds(t, err)
 	t.Cleanup(func() { succeeds(t, d.Close()) })
+
 	succeeds(t, d.Open(t.Context()))
 	return d, r
 }
@@ -112,12 +117,14 @@ func succeeds(t *testing.T, err error) {
 	}
 }
 
-// TestThinExport adopts, grows and verifies a 4 TiB export while touching only a few MiB, and detects foreign data in its holes.
+// TestThinExport adopts, grows and verifies a 4 TiB export while touching only a few MiB, and
+// detects foreign data in its holes.
 func TestThinExport(t *testing.T) {
 	testenv.Need(t, "qemu-nbd", "qemu-img")
 	const size = 4 << 40
 	h, port := newHistory(1), freePort(t)
 	t.Cleanup(serveQcow2(t, filepath.Join(t.TempDir(), "disk.qcow2"), size, port))
+
 	d, r := rationedDisk(t, h, Spec{Kind: NBD, Place: fmt.Sprintf("nbd://127.0.0.1:%d/disk", port)}, 8<<20)
 	v := &thin{moment: h.add(nil), size: size / 2, blocks: []uint64{0, 1 << 28}}
 	succeeds(t, d.Follow(t.Context(), v))
@@ -128,25 +135,29 @@ func TestThinExport(t *testing.T) {
 	succeeds(t, r.Zero(1<<40, 64<<10))
 	report, err := d.Verify(t.Context(), v)
 	succeeds(t, err)
+
 	if want := []target.Extent{{Off: 1 << 40, Len: leaf.BlockSize}, {Off: 5 << 39, Len: leaf.BlockSize}}; !slices.Equal(report.Differences, want) {
 		t.Fatalf("differences %v, want %v", report.Differences, want)
 	}
 }
 
-// TestThinDevice adopts a used 4 TiB device. Policy resync reads only the point's blocks and zeroes the rest. Policy refuse changes
-// nothing.
+// TestThinDevice adopts a used 4 TiB device. Policy resync reads only the point's blocks and zeroes
+// the rest. Policy refuse changes nothing.
 func TestThinDevice(t *testing.T) {
 	testenv.NeedRoot(t, "use loop devices")
 	const size = 4 << 40
 	f, err := os.Create(filepath.Join(t.TempDir(), "device"))
 	succeeds(t, err)
 	succeeds(t, errors.Join(f.Truncate(size), f.Close()))
+
 	out, err := exec.Command("losetup", "--find", "--show", f.Name()).Output()
 	if err != nil {
 		testenv.Missing(t, "needs a loop device: %v", err)
 	}
+
 	device := strings.TrimSpace(string(out))
 	t.Cleanup(func() { succeeds(t, exec.Command("losetup", "--detach", device).Run()) })
+
 	h := newHistory(1)
 	v := &thin{moment: h.add(nil), size: size - 1<<20, blocks: []uint64{300, 1 << 28}}
 	used, old := []int64{0, 300 << 12, 301 << 12, 2 << 20, 1<<40 - 4096, 3 << 40, v.size - 4096, v.size}, bytes.Repeat([]byte{9}, 4096)
@@ -155,9 +166,11 @@ func TestThinDevice(t *testing.T) {
 		for _, off := range used {
 			succeeds(t, r.WriteAt(old, off))
 		}
+
 		if err := d.Follow(t.Context(), v); (err == nil) != (policy == Resync) || r.blanks > 100 {
 			t.Fatalf("%s: %v, after %d calls to blank", policy, err, r.blanks)
 		}
+
 		for _, off := range used {
 			got, want := make([]byte, 4096), bytes.Clone(old)
 			if policy == Resync && off < v.size {
@@ -167,11 +180,13 @@ func TestThinDevice(t *testing.T) {
 				t.Errorf("%s: %d at %d, want %d", policy, got[0], off, want[0])
 			}
 		}
+
 		succeeds(t, d.Close())
 	}
 }
 
-// New content is written into holes without reading them, but foreign data there is still a conflict.
+// New content is written into holes without reading them, but foreign data there is still a
+// conflict.
 func TestHolesAreNotRead(t *testing.T) {
 	h := newHistory(1)
 	d, r := rationedDisk(t, h, Spec{Kind: Raw, Place: filepath.Join(t.TempDir(), "disk")}, 0)
@@ -181,9 +196,11 @@ func TestHolesAreNotRead(t *testing.T) {
 		h.add(content)
 		return d.Follow(t.Context(), h)
 	}
+
 	succeeds(t, errors.Join(fill(0), fill(1)))
 	r.left = 1 << 20
 	succeeds(t, r.WriteAt([]byte{1}, 3<<20-1))
+
 	if err := fill(2); !errors.Is(err, ErrConflict) {
 		t.Fatalf("got %v, want a conflict", err)
 	}

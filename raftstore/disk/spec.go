@@ -62,6 +62,7 @@ func (s Spec) Valid() error {
 	case !slices.Contains([]Policy{"", Refuse, Resync, Overwrite, Erase}, s.Policy):
 		return fmt.Errorf("%w: policy %q must be one of refuse, resync, overwrite, erase", ErrSpec, s.Policy)
 	}
+
 	return nil
 }
 
@@ -97,7 +98,8 @@ type Status struct {
 	LastChange   time.Duration   // duration of the latest change, including checks; 0 if there was none yet
 }
 
-// ConflictsMax is the maximum number of ranges that a Status or Report lists. Further ranges are only counted.
+// ConflictsMax is the maximum number of ranges that a Status or Report lists. Further ranges are
+// only counted.
 const ConflictsMax = 1024
 
 // Report is the outcome of comparing a whole disk with its point.

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// statusHolder holds the Status of a Disk, so that the Status can be read while the disk is busy or unresponsive. It depends
-// on no other component.
+// statusHolder holds the Status of a Disk, so that the Status can be read while the disk is busy or
+// unresponsive. It depends on no other component.
 type statusHolder struct {
 	pendingSince atomic.Int64 // start time of the pending I/O call; see timedBacking
 
@@ -40,7 +40,8 @@ func (b *statusHolder) set(f func(s *Status)) {
 	f(&b.status)
 }
 
-// hung returns an error if an I/O call has been pending for longer than answerMax. The disk then counts as failed.
+// hung returns an error if an I/O call has been pending for longer than answerMax. The disk then
+// counts as failed.
 func (b *statusHolder) hung() error {
 	since := b.pendingSince.Load()
 	if waits := time.Since(time.Unix(0, since)); since != 0 && waits > answerMax {

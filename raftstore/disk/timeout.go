@@ -8,11 +8,12 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// answerMax is how long an I/O call may take before the disk is reported as failed. The call is not abandoned: its data
-// may still be written, so nothing else may be sent in the meantime.
+// answerMax is how long an I/O call may take before the disk is reported as failed. The call is not
+// abandoned: its data may still be written, so nothing else may be sent in the meantime.
 const answerMax = 30 * time.Second
 
-// timedBacking wraps a Backing and records the start time of the pending call, so that a hung disk can be detected.
+// timedBacking wraps a Backing and records the start time of the pending call, so that a hung disk
+// can be detected.
 type timedBacking struct {
 	b     Backing
 	since *atomic.Int64 // Unix nanoseconds; 0 if no call is pending

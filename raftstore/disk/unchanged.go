@@ -5,14 +5,17 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// A point that does not change the volume is recorded only in memory, so an idle volume causes no writes. After a crash, the sidecar
-// names an earlier point with the same content, which may have been deleted.
+// A point that does not change the volume is recorded only in memory, so an idle volume causes no
+// writes. After a crash, the sidecar names an earlier point with the same content, which may have
+// been deleted.
 
-// SuccessorFunc returns a later point at which the volume v has the given size and state hash, if the point p with the given number
-// is no longer stored. Otherwise, or if there is none, it returns p.
+// SuccessorFunc returns a later point at which the volume v has the given size and state hash, if
+// the point p with the given number is no longer stored. Otherwise, or if there is none, it returns
+// p.
 type SuccessorFunc func(p ident.Point, number uint64, v ident.VolumeID, size int64, state leaf.State) (ident.Point, uint64, error)
 
-// skipTo moves a clean disk to a point for which no block must be written. It returns false if the sidecar needs any other update.
+// skipTo moves a clean disk to a point for which no block must be written. It returns false if the
+// sidecar needs any other update.
 func (d *Disk) skipTo(to Content) bool {
 	from := d.side.From
 	seen, _ := d.side.seen()
@@ -25,7 +28,8 @@ func (d *Disk) skipTo(to Content) bool {
 	return true
 }
 
-// saveSkipped stores the point that skipTo has reached, because releases before 0.4.0 do not look for a successor.
+// saveSkipped stores the point that skipTo has reached, because releases before 0.4.0 do not look
+// for a successor.
 func (d *Disk) saveSkipped() {
 	if d.backing == nil || d.side == nil || d.side != d.unsaved || d.backing.moved() {
 		return
@@ -35,18 +39,22 @@ func (d *Disk) saveSkipped() {
 	}
 }
 
-// loadSidecar is like records.load, but replaces the deleted point of a clean disk with its successor.
+// loadSidecar is like records.load, but replaces the deleted point of a clean disk with its
+// successor.
 func (d *Disk) loadSidecar() (*sidecar, error) {
 	side, err := d.records.load()
 	if side == nil || side.Phase != phaseClean || side.Disk != d.spec.ID || side.Group != d.spec.Group || d.opt.Successor == nil {
 		return side, err
 	}
+
 	from := &side.From
 	stored := from.Point
 	from.Point, from.Number, err = d.opt.Successor(from.Point, from.Number, side.Volume, from.Size, from.State)
+
 	if from.Point != stored {
 		d.unsaved = side
 		d.needsFullCheck = d.needsFullCheck || from.State == leaf.State{} // release 0.1.0 stores zero for any content
 	}
+
 	return side, err
 }

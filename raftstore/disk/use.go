@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// Use says how likely it is that a machine uses the place of a disk. The values are ordered, and are sent between computers.
+// Use says how likely it is that a machine uses the place of a disk. The values are ordered, and
+// are sent between computers.
 type Use uint32
 
 const (
@@ -20,8 +21,8 @@ const (
 	Written  Use = 2 // it was detached, and has been written to since; for a device or an export, that cannot be ruled out
 )
 
-// Inspect returns the use of the place of a disk that has not been added, and the bytes that its file occupies. It does not open
-// the disk. left is the most recently detached disk of the volume.
+// Inspect returns the use of the place of a disk that has not been added, and the bytes that its
+// file occupies. It does not open the disk. left is the most recently detached disk of the volume.
 func Inspect(s Spec, left Left) (use Use, allocated int64) {
 	wasLeft := left.Kind == s.Kind && left.Place == s.Place
 	if s.Kind != Raw {
@@ -30,25 +31,30 @@ func Inspect(s Spec, left Left) (use Use, allocated int64) {
 		}
 		return Occupied, 0
 	}
+
 	var st unix.Stat_t
 	if unix.Stat(s.Place, &st) != nil || st.Size == 0 { // opening the disk reports a path that cannot be used
 		return Unused, 0
 	}
+
 	written := wasLeft
 	if side, err := loadSidecar(vfs.Default, (&records{spec: s}).sidecarPath()); err == nil && side != nil {
 		seen, _ := side.seen()
 		written = side.LetGo && seen != stampOf(&st)
 	}
+
 	if written {
 		return Written, st.Blocks * 512
 	}
 	return Occupied, st.Blocks * 512
 }
 
-// busyPath returns the path of a marker which records that a disk was in use when it was added. The marker holds the reason.
+// busyPath returns the path of a marker which records that a disk was in use when it was added. The
+// marker holds the reason.
 func (r *records) busyPath() string { return r.fs.PathJoin(r.dir, r.spec.ID.String()+".busy") }
 
-// refuseBusy durably refuses a new disk that another process is using. A retry would take the disk when its machine is next off.
+// refuseBusy durably refuses a new disk that another process is using. A retry would take the disk
+// when its machine is next off.
 func (r *records) refuseBusy(cause error) error {
 	r.refusal = fmt.Errorf("%w; %s", cause, busyAdvice)
 	return errors.Join(r.refusal, durable.WriteFile(r.fs, r.busyPath(), r.busyPath()+".tmp", []byte(cause.Error()+"\n")))

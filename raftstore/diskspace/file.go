@@ -16,8 +16,8 @@ type waitingFile struct {
 
 var _ vfs.File = (*waitingFile)(nil)
 
-// write writes all of p, retrying while the disk is full. at writes the remainder p after the first n bytes have been
-// written.
+// write writes all of p, retrying while the disk is full. at writes the remainder p after the first
+// n bytes have been written.
 func (g *waitingFile) write(p []byte, at func(p []byte, n int) (int, error)) (int, error) {
 	n := 0
 	done, err := g.fs.do(func() error {
@@ -41,11 +41,13 @@ func (g *waitingFile) WriteAt(p []byte, off int64) (int, error) {
 	return g.write(p, func(p []byte, n int) (int, error) { return g.f.WriteAt(p, off+int64(n)) })
 }
 
-// preallocateDivisor limits a preallocation to a small part of the free space. Pebble preallocates a whole memtable for each of
-// its logs, and keeps several of them until it is closed, however little they hold.
+// preallocateDivisor limits a preallocation to a small part of the free space. Pebble preallocates
+// a whole memtable for each of its logs, and keeps several of them until it is closed, however
+// little they hold.
 const preallocateDivisor = 64
 
-// Preallocate implements vfs.File. It does nothing if space is short, because the space may never be used.
+// Preallocate implements vfs.File. It does nothing if space is short, because the space may never
+// be used.
 func (g *waitingFile) Preallocate(off, n int64) error {
 	inner := g.fs.inner
 	usage, unknown := inner.GetDiskUsage(inner.PathDir(g.fs.spare.path))
@@ -105,7 +107,8 @@ func (g *waitingFile) Prefetch(off, n int64) error { return g.f.Prefetch(off, n)
 // Stat implements vfs.File.
 func (g *waitingFile) Stat() (vfs.FileInfo, error) { return g.f.Stat() }
 
-// Fd implements vfs.File. Callers must not write through the descriptor, because that would bypass the gate.
+// Fd implements vfs.File. Callers must not write through the descriptor, because that would bypass
+// the gate.
 func (g *waitingFile) Fd() uintptr { return g.f.Fd() }
 
 // discardFile is a file created after the FS was frozen. It discards writes and is always empty.

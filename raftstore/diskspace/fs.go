@@ -17,8 +17,8 @@ const (
 	pollLast  = 500 * time.Millisecond
 )
 
-// FS is a file system whose operations wait for free space instead of failing with ENOSPC. It is safe for concurrent
-// use.
+// FS is a file system whose operations wait for free space instead of failing with ENOSPC. It is
+// safe for concurrent use.
 type FS struct {
 	inner  vfs.FS
 	spare  *Spare
@@ -39,9 +39,9 @@ type FS struct {
 
 var _ vfs.FS = (*FS)(nil)
 
-// NewFS returns an FS that wraps inner and releases spare when the disk is full. If told is not nil, it is called when
-// the FS becomes full or stops being full, and must not use the FS. The FS starts as if StopWaiting had been called. Call
-// ResumeWaiting to make operations wait.
+// NewFS returns an FS that wraps inner and releases spare when the disk is full. If told is not
+// nil, it is called when the FS becomes full or stops being full, and must not use the FS. The FS
+// starts as if StopWaiting had been called. Call ResumeWaiting to make operations wait.
 func NewFS(inner vfs.FS, spare *Spare, told func(full bool)) *FS {
 	f := &FS{inner: inner, spare: spare, notify: told}
 	if told == nil {
@@ -56,11 +56,12 @@ func NewFS(inner vfs.FS, spare *Spare, told func(full bool)) *FS {
 	return f
 }
 
-// Check returns ErrFull while the FS is full. It tries to restore the spare, and the FS stops being full if that
-// succeeds.
+// Check returns ErrFull while the FS is full. It tries to restore the spare, and the FS stops being
+// full if that succeeds.
 func (f *FS) Check() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if !f.mu.full {
 		return nil
 	}
@@ -70,6 +71,7 @@ func (f *FS) Check() error {
 	if err := f.spare.Hold(); err != nil {
 		return err
 	}
+
 	f.mu.full = false
 	f.notify(false)
 	return nil
@@ -82,7 +84,8 @@ func (f *FS) Waiting() int {
 	return f.mu.waiting
 }
 
-// StopWaiting makes current and future operations that find no space freeze the FS instead of waiting.
+// StopWaiting makes current and future operations that find no space freeze the FS instead of
+// waiting.
 func (f *FS) StopWaiting() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -92,7 +95,8 @@ func (f *FS) StopWaiting() {
 	}
 }
 
-// ResumeWaiting undoes StopWaiting, so that operations wait for space again. It has no effect on a frozen FS.
+// ResumeWaiting undoes StopWaiting, so that operations wait for space again. It has no effect on a
+// frozen FS.
 func (f *FS) ResumeWaiting() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -101,16 +105,16 @@ func (f *FS) ResumeWaiting() {
 	}
 }
 
-// Frozen reports whether operations no longer reach the disk. If so, data may be missing even though it was written and
-// synced without an error.
+// Frozen reports whether operations no longer reach the disk. If so, data may be missing even
+// though it was written and synced without an error.
 func (f *FS) Frozen() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.mu.frozen
 }
 
-// do runs op, which modifies the disk, and retries it while the disk is full. It returns false if the FS is frozen and
-// op was not completed.
+// do runs op, which modifies the disk, and retries it while the disk is full. It returns false if
+// the FS is frozen and op was not completed.
 func (f *FS) do(op func() error) (bool, error) {
 	poll := backoff.Policy{First: pollFirst, Max: pollLast}
 	for wait := time.Duration(0); ; wait = poll.Next(wait) {
@@ -128,31 +132,38 @@ func (f *FS) do(op func() error) (bool, error) {
 	}
 }
 
-// awaitSpace releases the spare if it is held. Otherwise it sleeps for wait or, after StopWaiting, freezes the FS.
+// awaitSpace releases the spare if it is held. Otherwise it sleeps for wait or, after StopWaiting,
+// freezes the FS.
 func (f *FS) awaitSpace(wait time.Duration) {
 	f.mu.Lock()
 	if !f.mu.full {
 		f.mu.full = true
 		f.notify(true)
 	}
+
 	if f.spare.Release() {
 		f.mu.Unlock()
 		return
 	}
+
 	f.mu.waiting++
 	left := f.mu.left
 	f.mu.Unlock()
+
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
+
 	leaving := false
 	select {
 	case <-left:
 		leaving = true
 	case <-timer.C:
 	}
+
 	if leaving {
 		f.freeze()
 	}
+
 	f.mu.Lock()
 	f.mu.waiting--
 	f.mu.Unlock()
@@ -173,7 +184,8 @@ func (f *FS) change(op func() error) error {
 	return err
 }
 
-// open is do for operations that open a file for writing. If the FS is frozen, it returns a file that discards writes.
+// open is do for operations that open a file for writing. If the FS is frozen, it returns a file
+// that discards writes.
 func (f *FS) open(op func() (vfs.File, error)) (vfs.File, error) {
 	var file vfs.File
 	done, err := f.do(func() (err error) {
@@ -186,6 +198,7 @@ func (f *FS) open(op func() (vfs.File, error)) (vfs.File, error) {
 	case !done:
 		return discardFile{}, nil
 	}
+
 	return &waitingFile{f, file}, nil
 }
 

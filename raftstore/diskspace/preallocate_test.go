@@ -27,7 +27,8 @@ func (f measuredFile) Preallocate(_, n int64) error {
 	return nil
 }
 
-// The logs of the index do not preallocate the space that a nearly full node needs to free its packs.
+// The logs of the index do not preallocate the space that a nearly full node needs to free its
+// packs.
 func TestPreallocationNeedsPlentyOfSpace(t *testing.T) {
 	const logBytes = 18 << 20
 	for free, want := range map[uint64]int64{40 << 20: 0, 1 << 40: logBytes} {

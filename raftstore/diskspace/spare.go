@@ -23,7 +23,8 @@ func IsFull(err error) bool {
 // spareStep is how much of a spare is written at a time.
 const spareStep = 1 << 20
 
-// Spare reserves space on a file system in the form of a file of zeroes. It is safe for concurrent use.
+// Spare reserves space on a file system in the form of a file of zeroes. It is safe for concurrent
+// use.
 type Spare struct {
 	fs    vfs.FS
 	path  string
@@ -33,8 +34,8 @@ type Spare struct {
 	held bool
 }
 
-// NewSpare reserves the given number of bytes in the file path, reusing a file left by an earlier process. A lack of
-// space is not an error: Held reports whether the reservation succeeded.
+// NewSpare reserves the given number of bytes in the file path, reusing a file left by an earlier
+// process. A lack of space is not an error: Held reports whether the reservation succeeded.
 func NewSpare(fs vfs.FS, path string, bytes int64) (*Spare, error) {
 	s := &Spare{fs: fs, path: path, bytes: bytes}
 	if bytes <= 0 {
@@ -64,28 +65,33 @@ func (s *Spare) Release() bool {
 	return s.fs.Remove(s.path) == nil
 }
 
-// Hold reserves the space if it is not reserved yet. It returns ErrFull unless twice that much is free, so that other
-// writes can continue.
+// Hold reserves the space if it is not reserved yet. It returns ErrFull unless twice that much is
+// free, so that other writes can continue.
 func (s *Spare) Hold() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.held || s.bytes <= 0 {
 		return nil
 	}
+
 	if info, err := s.fs.Stat(s.path); err == nil && info.Size() == s.bytes {
 		s.held = true
 		return nil
 	}
+
 	if u, err := s.fs.GetDiskUsage(s.fs.PathDir(s.path)); err == nil && u.TotalBytes > 0 && u.AvailBytes < 2*uint64(s.bytes) {
 		return fmt.Errorf("%w: %d bytes are free in %s; %d are reserved, and as many more must stay free", ErrFull, u.AvailBytes,
 			s.fs.PathDir(s.path), s.bytes)
 	}
+
 	if err := s.writeLocked(); err != nil {
 		if IsFull(err) {
 			err = fmt.Errorf("%w: %w", ErrFull, err)
 		}
 		return errors.Join(fmt.Errorf("reserving %d bytes of disk space: %w", s.bytes, err), durable.Remove(s.fs, s.path))
 	}
+
 	s.held = true
 	return nil
 }

@@ -54,14 +54,17 @@ func ReadMessage(r io.Reader, m any) error {
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return fmt.Errorf("length of a message: %w", err)
 	}
+
 	n := binary.BigEndian.Uint32(head[:])
 	if n > messageMax {
 		return fmt.Errorf("%w: %d bytes, at most %d", ErrMessage, n, messageMax)
 	}
+
 	b := make([]byte, n)
 	if _, err := io.ReadFull(r, b); err != nil {
 		return fmt.Errorf("message of %d bytes: %w", n, err)
 	}
+
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(m); err != nil {

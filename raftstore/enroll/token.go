@@ -23,7 +23,8 @@ const (
 	addressMax   = 255
 )
 
-// roles maps the role bytes of a token to the role names in certificates. The numbers are part of the format.
+// roles maps the role bytes of a token to the role names in certificates. The numbers are part of
+// the format.
 var roles = map[byte]string{1: "node", 2: "gateway", 3: "operator"}
 
 var (
@@ -41,12 +42,17 @@ type Token struct {
 	Addresses   []string // HOST:PORT of members, at least one
 }
 
-// NewGateways is the name for which a token is issued to admit any number of gateways, each under a name that is new to the cluster.
+// NewGateways is the name for which a token is issued to admit any number of gateways, each under a
+// name that is new to the cluster.
 const NewGateways = "*"
 
 // NewToken returns a token with a new secret.
 func NewToken(role string, authority []byte, addresses []string) (Token, error) {
-	t := Token{Role: role, Fingerprint: sha256.Sum256(authority), Addresses: addresses[:min(len(addresses), AddressesMax)]}
+	t := Token{
+		Role:        role,
+		Fingerprint: sha256.Sum256(authority),
+		Addresses:   addresses[:min(len(addresses), AddressesMax)],
+	}
 	_, err := rand.Read(t.Secret[:])
 	if err != nil {
 		return Token{}, err
@@ -64,11 +70,13 @@ func (t Token) valid() error {
 	if len(t.Addresses) == 0 || len(t.Addresses) > AddressesMax {
 		return fmt.Errorf("%w: %d addresses, want 1 to %d", ErrToken, len(t.Addresses), AddressesMax)
 	}
+
 	for _, a := range t.Addresses {
 		if _, _, err := net.SplitHostPort(a); err != nil || len(a) > addressMax {
 			return fmt.Errorf("%w: address %q is not HOST:PORT", ErrToken, a)
 		}
 	}
+
 	return nil
 }
 
@@ -95,16 +103,19 @@ func (t Token) String() string {
 	return Prefix + base64.RawURLEncoding.EncodeToString(b)
 }
 
-// Parse parses a token, ignoring surrounding white space. It returns ErrToken for a truncated or mistyped token.
+// Parse parses a token, ignoring surrounding white space. It returns ErrToken for a truncated or
+// mistyped token.
 func Parse(s string) (Token, error) {
 	text, ok := strings.CutPrefix(strings.TrimSpace(s), Prefix)
 	if !ok {
 		return Token{}, fmt.Errorf("%w: it must begin with %s", ErrToken, Prefix)
 	}
+
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	if err != nil || len(b) < 5 {
 		return Token{}, fmt.Errorf("%w: truncated or mistyped", ErrToken)
 	}
+
 	body, sum := b[:len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
 	if crc32c.Sum(body) != sum {
 		return Token{}, fmt.Errorf("%w: truncated or mistyped", ErrToken)
@@ -112,12 +123,14 @@ func Parse(s string) (Token, error) {
 	if body[0] != Version {
 		return Token{}, fmt.Errorf("%w: version %d, this build reads version %d", ErrToken, body[0], Version)
 	}
+
 	r := bytes.NewReader(body[1:])
 	t := Token{}
 	role, _ := r.ReadByte()
 	t.Role = roles[role]
 	_, _ = r.Read(t.Fingerprint[:])
 	_, _ = r.Read(t.Secret[:])
+
 	if t.Addresses, err = readAddresses(r); err != nil {
 		return Token{}, err
 	}
@@ -132,6 +145,7 @@ func readAddresses(r *bytes.Reader) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: too short", ErrToken)
 	}
+
 	var list []string
 	for range n {
 		size, err := r.ReadByte()
@@ -142,5 +156,6 @@ func readAddresses(r *bytes.Reader) ([]string, error) {
 		_, _ = r.Read(a)
 		list = append(list, string(a))
 	}
+
 	return list, nil
 }

@@ -28,12 +28,14 @@ func TestToken(t *testing.T) {
 	if other := sample(t); other.Secret == want.Secret {
 		t.Error("two tokens with one secret")
 	}
+
 	text := want.String()
 	for cut := range text {
 		if _, err := Parse(text[:cut]); !errors.Is(err, ErrToken) {
 			t.Fatalf("cut to %d bytes: %v", cut, err)
 		}
 	}
+
 	for i := len(Prefix); i < len(text); i++ {
 		bad := []byte(text)
 		bad[i] = map[bool]byte{true: 'B', false: 'A'}[bad[i] == 'A']
@@ -41,6 +43,7 @@ func TestToken(t *testing.T) {
 			t.Fatalf("letter %d mistyped: %v", i, err)
 		}
 	}
+
 	for name, bad := range map[string]Token{
 		"a role that is none": {Role: "root", Addresses: []string{"a:1"}},
 		"no address":          {Role: "node"},
@@ -51,10 +54,12 @@ func TestToken(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	many := make([]string, AddressesMax+3)
 	for i := range many {
 		many[i] = fmt.Sprintf("n%d:1", i)
 	}
+
 	if token, err := NewToken("gateway", nil, many); err != nil || len(token.Addresses) != AddressesMax {
 		t.Errorf("%d addresses, %v", len(token.Addresses), err)
 	}
@@ -66,16 +71,19 @@ func TestMessage(t *testing.T) {
 	if err := WriteMessage(&b, want); err != nil {
 		t.Fatal(err)
 	}
+
 	whole := bytes.Clone(b.Bytes())
 	var got Request
 	if err := ReadMessage(&b, &got); err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("read %+v, %v", got, err)
 	}
+
 	for cut := range whole {
 		if err := ReadMessage(bytes.NewReader(whole[:cut]), &got); err == nil {
 			t.Fatalf("cut to %d bytes: read", cut)
 		}
 	}
+
 	for name, bad := range map[string]string{
 		"too long":      "\xff\xff\xff\xff",
 		"unknown field": "\x00\x00\x00\x07{\"x\":1}",
@@ -94,6 +102,7 @@ func TestSpecification(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, row := range []string{
 		fmt.Sprintf("| `Prefix` | `%s` |", Prefix), fmt.Sprintf("| `Version` | %d |", Version),
 		fmt.Sprintf("| `SecretBytes` | %d |", SecretBytes), fmt.Sprintf("| `AddressesMax` | %d |", AddressesMax),
@@ -103,6 +112,7 @@ func TestSpecification(t *testing.T) {
 			t.Errorf("docs/formats/token.md has no row %q", row)
 		}
 	}
+
 	for n, role := range roles {
 		if !strings.Contains(string(b), fmt.Sprintf("%d %s", n, role)) {
 			t.Errorf("docs/formats/token.md does not say that role %d is %s", n, role)
@@ -114,6 +124,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(sample(f).String())
 	f.Add(Prefix)
 	f.Add(Prefix + "AQEB")
+
 	f.Fuzz(func(t *testing.T, s string) {
 		token, err := Parse(s)
 		if err != nil {

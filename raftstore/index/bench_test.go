@@ -19,23 +19,36 @@ func benchIndex(b *testing.B, dir string, g ident.GroupID, points int) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	rng := rand.New(rand.NewPCG(1, 1))
 	now := make([]Slot, 1024)
 	for n := uint64(1); n <= uint64(points); n++ {
-		k := &PointWriter{d: db, group: g, number: n, batch: db.db.NewBatch(), usage: usageDelta{}, changed: map[uint32][]uint64{},
-			parts: map[uint32]uint32{}}
+		k := &PointWriter{
+			d:       db,
+			group:   g,
+			number:  n,
+			batch:   db.db.NewBatch(),
+			usage:   usageDelta{},
+			changed: map[uint32][]uint64{},
+			parts:   map[uint32]uint32{},
+		}
+
 		for range 4 {
 			slot := rng.Uint64N(1024)
 			older := now[slot]
-			now[slot][rng.IntN(SlotBlocks)] = Block{Leaf: leaf.Leaf(1 + rng.Uint64N(1<<62)),
-				Loc: Loc{Ref: storepack.Ref{Pack: uint32(1 + n/1000), At: uint32(16 + n), Len: 4000}}}
+			now[slot][rng.IntN(SlotBlocks)] = Block{
+				Leaf: leaf.Leaf(1 + rng.Uint64N(1<<62)),
+				Loc:  Loc{Ref: storepack.Ref{Pack: uint32(1 + n/1000), At: uint32(16 + n), Len: 4000}},
+			}
 			if err := k.PutSlot(1, slot, &older, nil, &now[slot]); err != nil {
 				b.Fatal(err)
 			}
 		}
+
 		if err := k.putLists(); err != nil {
 			b.Fatal(err)
 		}
+
 		p := samplePoint()
 		p.Group, p.Number = g, n
 		if err := k.batch.Set(pointKey(g, n), EncodePoint(p), nil); err != nil {
@@ -48,6 +61,7 @@ func benchIndex(b *testing.B, dir string, g ident.GroupID, points int) {
 			b.Fatal(err)
 		}
 	}
+
 	// Simulate a steady state, with nothing to replay or compact.
 	if err := db.db.(pebbleDB).Compact(b.Context(), []byte{0}, []byte{255}, false); err != nil {
 		b.Fatal(err)
@@ -63,6 +77,7 @@ func BenchmarkPoints(b *testing.B) {
 		dir := b.TempDir()
 		g := ident.GroupID{UUID: ident.NewUUID()}
 		benchIndex(b, dir, g, points)
+
 		b.Run(fmt.Sprintf("open/points=%d", points), func(b *testing.B) {
 			for b.Loop() {
 				db, err := Open(dir, Options{FS: vfs.Default})
@@ -77,6 +92,7 @@ func BenchmarkPoints(b *testing.B) {
 				}
 			}
 		})
+
 		for _, cache := range []int64{32 << 20, 512 << 20} {
 			b.Run(fmt.Sprintf("lookup/points=%d/cache=%dM", points, cache>>20), func(b *testing.B) {
 				benchLookup(b, dir, points, cache)
@@ -92,6 +108,7 @@ func benchLookup(b *testing.B, dir string, points int, cache int64) {
 		b.Fatal(err)
 	}
 	defer db.Close()
+
 	rng := rand.New(rand.NewPCG(2, 2))
 	var s Slot
 	for b.Loop() {

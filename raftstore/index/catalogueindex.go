@@ -17,9 +17,9 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// CatalogueIndex is a temporary index of the catalogues of objects, sorted by slot. A node that is copying a group uses it to
-// find the blocks that are already in the bucket. It has its own directory, uses bounded memory, and is removed by
-// Close. It is not safe for concurrent use.
+// CatalogueIndex is a temporary index of the catalogues of objects, sorted by slot. A node that is
+// copying a group uses it to find the blocks that are already in the bucket. It has its own
+// directory, uses bounded memory, and is removed by Close. It is not safe for concurrent use.
 type CatalogueIndex struct {
 	fs      vfs.FS
 	room    *diskspace.FS // wraps fs for the database; stops all writes once the disk is full
@@ -31,38 +31,59 @@ type CatalogueIndex struct {
 	it      iterator // nil while entries are being added
 }
 
-// bookKeyBytes is the size of a key: volume (4), slot (8), complement of the object's number (4), frame offset (4), mask of
-// the blocks (2), position of the first one (1), number of the point that wrote them (8).
+// bookKeyBytes is the size of a key: volume (4), slot (8), complement of the object's number (4),
+// frame offset (4), mask of the blocks (2), position of the first one (1), number of the point that
+// wrote them (8).
 const bookKeyBytes = 31
 
 // bookBatchBytes is the size at which a batch is committed.
 const bookBatchBytes = 1 << 20
 
-// OpenCatalogueIndex creates an empty CatalogueIndex in dir, removing anything that is already there. The CatalogueIndex leaves reserve bytes of the
-// disk free. OpenCatalogueIndex returns storepack.ErrFull if the disk is full.
+// OpenCatalogueIndex creates an empty CatalogueIndex in dir, removing anything that is already
+// there. The CatalogueIndex leaves reserve bytes of the disk free. OpenCatalogueIndex returns
+// storepack.ErrFull if the disk is full.
 func OpenCatalogueIndex(fs vfs.FS, dir string, reserve int64, log *slog.Logger) (*CatalogueIndex, error) {
 	if err := fs.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("temporary index of bucket objects: %w", err)
 	}
+
 	spare, err := diskspace.NewSpare(fs, "", 0)
 	if err != nil {
 		return nil, fmt.Errorf("temporary index of bucket objects: %w", err)
 	}
-	b := &CatalogueIndex{fs: fs, room: diskspace.NewFS(fs, spare, nil), dir: dir, reserve: reserve, volumes: map[ident.VolumeID]uint32{}}
+
+	b := &CatalogueIndex{
+		fs:      fs,
+		room:    diskspace.NewFS(fs, spare, nil),
+		dir:     dir,
+		reserve: reserve,
+		volumes: map[ident.VolumeID]uint32{},
+	}
+
 	damaged := func(i pebble.DataCorruptionInfo) {
 		log.Debug("the temporary index of bucket objects is damaged", "file", i.Path, "err", i.Details)
 	}
-	db, err := pebble.Open(dir, &pebble.Options{FS: b.room, DisableWAL: true, MemTableSize: 8 << 20, FormatMajorVersion: pebbleFormat,
-		Logger: quietLogger{log}, EventListener: &pebble.EventListener{DataCorruption: damaged}})
+
+	db, err := pebble.Open(dir, &pebble.Options{
+		FS:                 b.room,
+		DisableWAL:         true,
+		MemTableSize:       8 << 20,
+		FormatMajorVersion: pebbleFormat,
+		Logger:             quietLogger{log},
+		EventListener:      &pebble.EventListener{DataCorruption: damaged},
+	})
+
 	b.db = pebbleDB{db}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("temporary index of bucket objects: %w", err), b.lost(), fs.RemoveAll(dir))
 	}
+
 	b.batch = b.db.NewBatch()
 	return b, nil
 }
 
-// Lost reports whether a write failed because the disk was full. After that, only Close may be called.
+// Lost reports whether a write failed because the disk was full. After that, only Close may be
+// called.
 func (b *CatalogueIndex) Lost() bool { return b.room.Frozen() }
 
 func (b *CatalogueIndex) lost() error {
@@ -72,8 +93,8 @@ func (b *CatalogueIndex) lost() error {
 	return nil
 }
 
-// space returns storepack.ErrFull if less than the reserve is free. If the file system cannot report its usage, a full
-// disk is detected only when a write fails.
+// space returns storepack.ErrFull if less than the reserve is free. If the file system cannot
+// report its usage, a full disk is detected only when a write fails.
 func (b *CatalogueIndex) space() error {
 	u, err := b.fs.GetDiskUsage(b.fs.PathDir(b.dir))
 	if err != nil || u.TotalBytes == 0 || int64(min(u.AvailBytes, 1<<62)) >= b.reserve {
@@ -82,11 +103,13 @@ func (b *CatalogueIndex) space() error {
 	return fmt.Errorf("temporary index of bucket objects: %w: %d bytes are free, and %d must stay free", storepack.ErrFull, u.AvailBytes, b.reserve)
 }
 
-// Add adds the nonzero blocks listed in the catalogue of object no. It returns storepack.ErrFull if the disk is full.
+// Add adds the nonzero blocks listed in the catalogue of object no. It returns storepack.ErrFull if
+// the disk is full.
 func (b *CatalogueIndex) Add(no uint32, c *storepack.Catalogue) error {
 	if err := b.closeIter(); err != nil {
 		return err
 	}
+
 	for _, r := range c.Contents(no) {
 		volume := b.number(c.Volumes[r.Head.Volume])
 		for _, run := range r.Runs() {
@@ -97,6 +120,7 @@ func (b *CatalogueIndex) Add(no uint32, c *storepack.Catalogue) error {
 			}
 		}
 	}
+
 	if b.batch.Len() < bookBatchBytes {
 		return nil
 	}
@@ -119,8 +143,8 @@ func bookKey(volume uint32, slot uint64, no, at uint32) []byte {
 	return binary.BigEndian.AppendUint32(k, at)
 }
 
-// bookValue encodes the frame's length (4), the mask of the slot's blocks in the frame (2), the position of the first
-// of them (1), and the class (1) and leaf (8) of each.
+// bookValue encodes the frame's length (4), the mask of the slot's blocks in the frame (2), the
+// position of the first of them (1), and the class (1) and leaf (8) of each.
 func bookValue(frameLen uint32, run storepack.Run) []byte {
 	v := binary.LittleEndian.AppendUint32(nil, frameLen)
 	v = binary.LittleEndian.AppendUint16(v, run.Data)
@@ -136,9 +160,9 @@ func (b *CatalogueIndex) flush() error {
 	return b.space()
 }
 
-// Find looks up the blocks of a slot that have the leaves in want, skipping leaves that are 0. If several usable
-// objects have a block, the one with the highest number wins. Blocks that are not found are zero in the result. Find
-// returns storepack.ErrFull if the CatalogueIndex is Lost.
+// Find looks up the blocks of a slot that have the leaves in want, skipping leaves that are 0. If
+// several usable objects have a block, the one with the highest number wins. Blocks that are not
+// found are zero in the result. Find returns storepack.ErrFull if the CatalogueIndex is Lost.
 func (b *CatalogueIndex) Find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, usable func(no uint32, point uint64) bool) (Slot, error) {
 	out, err := b.find(v, slot, want, usable)
 	return out, errors.Join(err, b.lost())
@@ -149,6 +173,7 @@ func (b *CatalogueIndex) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]l
 	if !known {
 		return out, nil
 	}
+
 	if b.it == nil {
 		if err := b.flush(); err != nil {
 			return out, err
@@ -157,6 +182,7 @@ func (b *CatalogueIndex) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]l
 			return out, fmt.Errorf("temporary index of bucket objects: %w", err)
 		}
 	}
+
 	from := bookKey(volume, slot, ^uint32(0), 0)
 	for ok := b.it.SeekGE(from); ok; ok = b.it.Next() {
 		k := b.it.Key()
@@ -171,6 +197,7 @@ func (b *CatalogueIndex) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]l
 			return out, err
 		}
 	}
+
 	if err := b.it.Error(); err != nil {
 		return out, fmt.Errorf("temporary index of bucket objects: %w", err)
 	}
@@ -182,12 +209,14 @@ func fillFromFrame(k, value []byte, want *[SlotBlocks]leaf.Leaf, usable func(no 
 	if len(value) < 7 {
 		return fmt.Errorf("%w: temporary index of bucket objects: %d bytes for a slot", ErrDamaged, len(value))
 	}
+
 	no := ^binary.BigEndian.Uint32(k[12:])
 	ref := storepack.Ref{Pack: no, At: binary.BigEndian.Uint32(k[16:]), Len: binary.LittleEndian.Uint32(value)}
 	mask, block, heads := binary.LittleEndian.Uint16(value[4:]), value[6], value[7:]
 	if len(heads) != 9*bits.OnesCount16(mask) {
 		return fmt.Errorf("%w: temporary index of bucket objects: %d bytes for mask %04x", ErrDamaged, len(heads), mask)
 	}
+
 	for ; mask != 0; mask &= mask - 1 {
 		i := bits.TrailingZeros16(mask)
 		l := leaf.Leaf(binary.LittleEndian.Uint64(heads[1:]))
@@ -196,6 +225,7 @@ func fillFromFrame(k, value []byte, want *[SlotBlocks]leaf.Leaf, usable func(no 
 		}
 		block, heads = block+1, heads[9:]
 	}
+
 	return nil
 }
 

@@ -33,13 +33,15 @@ func decodeChanged(b []byte, f func(slot uint64)) error {
 			f(last)
 		}
 	}
+
 	if d.err == nil && len(d.b) > 0 {
 		d.err = fmt.Errorf("%w: %d bytes after a list of slots", ErrDamaged, len(d.b))
 	}
 	return d.err
 }
 
-// putChanged sorts slots, writes them as parts numbered from part on, and returns the next part number.
+// putChanged sorts slots, writes them as parts numbered from part on, and returns the next part
+// number.
 func putChanged(b writeBatch, volume uint32, number uint64, part uint32, slots []uint64) (uint32, error) {
 	slices.Sort(slots)
 	slots = slices.Compact(slots)
@@ -54,8 +56,8 @@ func putChanged(b writeBatch, volume uint32, number uint64, part uint32, slots [
 	return part, nil
 }
 
-// Changed returns the slots of the volume that were written by points with numbers in (from, to]. Point from must still
-// be kept, because lists older than the oldest kept point are dropped.
+// Changed returns the slots of the volume that were written by points with numbers in (from, to].
+// Point from must still be kept, because lists older than the oldest kept point are dropped.
 func (d *DB) Changed(volume uint32, from, to uint64) (*roaring64.Bitmap, error) {
 	it, err := d.newLists()
 	if err != nil {
@@ -65,8 +67,8 @@ func (d *DB) Changed(volume uint32, from, to uint64) (*roaring64.Bitmap, error) 
 	return set, errors.Join(err, it.Close())
 }
 
-// newLists returns an iterator over the lists of changed slots. The caller must narrow its bounds first, or it would
-// scan the tombstones of all removed lists.
+// newLists returns an iterator over the lists of changed slots. The caller must narrow its bounds
+// first, or it would scan the tombstones of all removed lists.
 func (d *DB) newLists() (iterator, error) {
 	it, err := d.db.NewIter([]byte{keyChanged}, []byte{keyChanged + 1})
 	if err != nil {
@@ -79,6 +81,7 @@ func (d *DB) newLists() (iterator, error) {
 func changed(it iterator, volume uint32, from, to uint64) (*roaring64.Bitmap, error) {
 	set := roaring64.New()
 	it.SetBounds(changedKey(volume, from+1, 0), changedKey(volume, to+1, 0))
+
 	for ok := it.First(); ok; ok = it.Next() {
 		v, err := it.ValueAndErr()
 		if err == nil {
@@ -88,6 +91,7 @@ func changed(it iterator, volume uint32, from, to uint64) (*roaring64.Bitmap, er
 			return nil, fmt.Errorf("changed slots of volume %d: %w", volume, err)
 		}
 	}
+
 	if err := it.Error(); err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}
@@ -100,10 +104,12 @@ func (d *DB) nextPart(volume uint32, number uint64) (part uint32, err error) {
 	if err != nil {
 		return 0, fmt.Errorf("snapshot index: %w", err)
 	}
+
 	if it.Last() {
 		key := it.Key()
 		part = binary.BigEndian.Uint32(key[len(key)-4:]) + 1
 	}
+
 	if err := errors.Join(it.Error(), it.Close()); err != nil {
 		return 0, fmt.Errorf("snapshot index: %w", err)
 	}

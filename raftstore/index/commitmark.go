@@ -17,9 +17,10 @@ import (
 // commitMarkName is the file of the commitMark in the index's directory.
 const commitMarkName = "COMMITTED"
 
-// commitMark detects that the database has lost the end of its log, which Pebble takes for a write that a crash has interrupted. Each
-// stored point gets a serial number, which is written to the database with the point, and to a file once the point is durable. The file
-// can lag but is never ahead, so it needs no sync, and its errors only weaken the check. It is safe for concurrent use.
+// commitMark detects that the database has lost the end of its log, which Pebble takes for a write
+// that a crash has interrupted. Each stored point gets a serial number, which is written to the
+// database with the point, and to a file once the point is durable. The file can lag but is never
+// ahead, so it needs no sync, and its errors only weaken the check. It is safe for concurrent use.
 type commitMark struct {
 	mu      sync.Mutex
 	file    vfs.File // nil if it could not be opened
@@ -39,6 +40,7 @@ func (m *commitMark) open(db *kv, fs vfs.FS, dir string) error {
 	if err != nil {
 		return err
 	}
+
 	name := fs.PathJoin(dir, commitMarkName)
 	b, _ := durable.ReadFile(fs, name, 12)
 	if len(b) == 12 && crc32c.Sum(b[:8]) == binary.LittleEndian.Uint32(b[8:]) {
@@ -46,24 +48,28 @@ func (m *commitMark) open(db *kv, fs vfs.FS, dir string) error {
 			return fmt.Errorf("%w: the end of its log is lost: %d updates were stored, and it knows of %d", ErrDamaged, stored, m.last)
 		}
 	}
+
 	if f, err := fs.OpenReadWrite(name, durable.Category); err == nil {
 		m.file = f
 	}
 	return nil
 }
 
-// HasNumberedPoints reports whether a build that writes serial numbers has stored a point in the index, or has rebuilt it.
+// HasNumberedPoints reports whether a build that writes serial numbers has stored a point in the
+// index, or has rebuilt it.
 func (d *DB) HasNumberedPoints() bool {
 	d.mark.mu.Lock()
 	defer d.mark.mu.Unlock()
 	return d.mark.last > 0
 }
 
-// Checkpoint is like Sync, and also makes Open detect the loss of anything that was committed before. It precedes the deletion of
-// packs: an index that had silently forgotten a move would treat the only copy of the blocks as garbage.
+// Checkpoint is like Sync, and also makes Open detect the loss of anything that was committed
+// before. It precedes the deletion of packs: an index that had silently forgotten a move would
+// treat the only copy of the blocks as garbage.
 func (d *DB) Checkpoint() error {
 	d.checkpointMu.Lock()
 	defer d.checkpointMu.Unlock()
+
 	b := d.db.NewBatch()
 	serial, err := d.mark.add(b, ident.GroupID{})
 	if err == nil {
@@ -72,6 +78,7 @@ func (d *DB) Checkpoint() error {
 	if err = errors.Join(err, b.Close(), d.lost()); err != nil {
 		return fmt.Errorf("snapshot index: sync: %w", err)
 	}
+
 	d.mark.durable(serial)
 	return nil
 }

@@ -27,10 +27,12 @@ func (d *DB) Contents() (*Contents, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	nonces, err := d.Objects.Indexed()
 	for no := range nonces {
 		c.LastObject = max(c.LastObject, no&^storepack.Shared)
 	}
+
 	for no, u := range d.Packs.All() {
 		if !storepack.IsShared(no) {
 			continue
@@ -40,5 +42,6 @@ func (d *DB) Contents() (*Contents, error) {
 			c.Objects[no] = nonces[no]
 		}
 	}
+
 	return c, err
 }

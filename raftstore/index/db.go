@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// An index starts at format version 1. The version is raised before the store gets something that older builds cannot read, so
-// that they reject the index.
+// An index starts at format version 1. The version is raised before the store gets something that
+// older builds cannot read, so that they reject the index.
 const (
 	versionLoose      = 2 // frames of storepack.TypeLoose
 	versionLinked     = 3 // linked packs
@@ -38,8 +38,9 @@ type Options struct {
 	Logger        *slog.Logger
 }
 
-// DB is the snapshot index of one node. It handles slot entries itself, and has a component for each other kind of key.
-// It is safe for concurrent use, but at most one PointWriter, Mover or Forget may work on a group at a time.
+// DB is the snapshot index of one node. It handles slot entries itself, and has a component for
+// each other kind of key. It is safe for concurrent use, but at most one PointWriter, Mover or
+// Forget may work on a group at a time.
 type DB struct {
 	Points  *Points
 	Volumes *Volumes
@@ -55,8 +56,8 @@ type DB struct {
 	checkpointMu sync.Mutex // keeps the serial numbers of checkpoints in order
 }
 
-// Open opens the index in dir, creating it if necessary. It returns storepack.ErrFull if the disk is too full to open
-// it.
+// Open opens the index in dir, creating it if necessary. It returns storepack.ErrFull if the disk
+// is too full to open it.
 func Open(dir string, opt Options) (*DB, error) {
 	if opt.CacheBytes <= 0 {
 		opt.CacheBytes = 32 << 20
@@ -64,14 +65,19 @@ func Open(dir string, opt Options) (*DB, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
+
 	k := &kv{}
-	d := &DB{kv: k, logger: opt.Logger,
+	d := &DB{
+		kv:      k,
+		logger:  opt.Logger,
 		Points:  &Points{kv: k, records: map[ident.GroupID]*records{}},
 		Volumes: &Volumes{kv: k, named: map[uint32]bool{}, shortLists: map[uint32]bool{}},
 		Packs:   &Packs{kv: k, usage: map[uint32]Usage{}, dead: map[uint32]bool{}},
 		Sizes:   &Sizes{groups: map[ident.GroupID]*counted{}},
 		Digests: &Digests{kv: k},
-		Objects: &Objects{kv: k}}
+		Objects: &Objects{kv: k},
+	}
+
 	if opt.FS == nil {
 		opt.FS = vfs.Default
 	}
@@ -81,20 +87,23 @@ func Open(dir string, opt Options) (*DB, error) {
 	if err := d.openFS(dir, opt); err != nil {
 		return nil, err
 	}
+
 	db, err := openPebble(dir, d.fs, opt)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open snapshot index: %w", err), d.lost())
 	}
+
 	d.db = db
 	if err := errors.Join(d.Volumes.checkFormat(), d.Packs.load(), d.Digests.load(), d.Volumes.loadNames(), d.mark.open(k, opt.FS, dir), d.lost()); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
+
 	d.fs.ResumeWaiting()
 	return d, nil
 }
 
-// inPlace reports whether Pebble keeps appending to a file, as it does to logs and manifests. Tables are excluded:
-// there are many, and each is synced before a manifest refers to it.
+// inPlace reports whether Pebble keeps appending to a file, as it does to logs and manifests.
+// Tables are excluded: there are many, and each is synced before a manifest refers to it.
 func inPlace(name string) bool {
 	return strings.HasSuffix(name, ".log") || strings.HasPrefix(name, "MANIFEST-")
 }

@@ -14,8 +14,8 @@ import (
 
 const digestBytes = 16
 
-// Digest identifies the content of a block. Unlike with a leaf, nobody can find other content for a given Digest. The zero value
-// means unknown.
+// Digest identifies the content of a block. Unlike with a leaf, nobody can find other content for a
+// given Digest. The zero value means unknown.
 type Digest [digestBytes]byte
 
 // DigestOf returns the digest of a block, which is padded with zeroes if it is short.
@@ -29,7 +29,8 @@ func DigestOf(data []byte) Digest {
 // SlotDigests are the digests of the blocks of one entry.
 type SlotDigests [SlotBlocks]Digest
 
-// Digests stores SlotDigests for some entries, until Forget removes the entry. Changes are durable after Sync.
+// Digests stores SlotDigests for some entries, until Forget removes the entry. Changes are durable
+// after Sync.
 type Digests struct {
 	kv   *kv
 	used atomic.Bool // some entry may have digests
@@ -73,9 +74,11 @@ func (d *Digests) Of(volume uint32, slot, number uint64) (s SlotDigests, err err
 	return s, err
 }
 
-// Put stores the digests of those of the committed entries that still exist. No point of their group may be forgotten meanwhile.
+// Put stores the digests of those of the committed entries that still exist. No point of their
+// group may be forgotten meanwhile.
 func (d *Digests) Put(entries map[Written]SlotDigests) error {
 	d.used.Store(true)
+
 	for e, s := range entries {
 		var v []byte
 		for i := range s {
@@ -89,6 +92,7 @@ func (d *Digests) Put(entries map[Written]SlotDigests) error {
 			return fmt.Errorf("snapshot index: %w", err)
 		}
 	}
+
 	return nil
 }
 
@@ -96,7 +100,8 @@ func digestedKey(volume uint32) []byte {
 	return binary.BigEndian.AppendUint32([]byte{keyDigested}, volume)
 }
 
-// Position returns the number of the point up to which the entries of a volume have been given digests.
+// Position returns the number of the point up to which the entries of a volume have been given
+// digests.
 func (d *Digests) Position(volume uint32) (uint64, error) {
 	v, err := d.get(digestedKey(volume), 8)
 	if err != nil {

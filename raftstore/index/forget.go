@@ -12,9 +12,9 @@ import (
 // forgetBatch is the number of entries removed with one batch.
 const forgetBatch = 4096
 
-// entryRemover removes entries and subtracts the blocks that become unreferenced from the usage counts. It deletes key
-// by key: range deletions for successive points would overlap, and every reader would pay a cost quadratic in their
-// number.
+// entryRemover removes entries and subtracts the blocks that become unreferenced from the usage
+// counts. It deletes key by key: range deletions for successive points would overlap, and every
+// reader would pay a cost quadratic in their number.
 type entryRemover struct {
 	d     *DB
 	group ident.GroupID
@@ -47,15 +47,17 @@ func (e *entryRemover) renew() (err error) {
 	return err
 }
 
-// loadNeighbours loads the slot's entry that is visible at point number and, if that entry was written above floor, its
-// neighbours. Every entry is visible at some point, so the older neighbour is found by a lookup at the preceding point.
-// Stepping the iterator instead would scan the tombstones of all forgotten entries in between.
+// loadNeighbours loads the slot's entry that is visible at point number and, if that entry was
+// written above floor, its neighbours. Every entry is visible at some point, so the older neighbour
+// is found by a lookup at the preceding point. Stepping the iterator instead would scan the
+// tombstones of all forgotten entries in between.
 func (e *entryRemover) loadNeighbours(volume uint32, slot, number, floor uint64) (err error) {
 	a := &e.a
 	*a = neighbourhood{}
 	if a.number, err = e.r.find(volume, slot, number, &a.entry); err != nil || a.number <= floor {
 		return err
 	}
+
 	below, err := e.d.Points.below(e.group, a.number)
 	if err == nil {
 		_, err = e.r.find(volume, slot, below, &a.older)
@@ -66,8 +68,9 @@ func (e *entryRemover) loadNeighbours(volume uint32, slot, number, floor uint64)
 	return err
 }
 
-// forgetEntry removes the slot's entry that is visible at point number, if it was written above floor. A block keeps
-// its location until it changes, so it becomes unreferenced unless the older or newer entry has the same location.
+// forgetEntry removes the slot's entry that is visible at point number, if it was written above
+// floor. A block keeps its location until it changes, so it becomes unreferenced unless the older
+// or newer entry has the same location.
 func (e *entryRemover) forgetEntry(volume uint32, slot, number, floor uint64) error {
 	if err := e.loadNeighbours(volume, slot, number, floor); err != nil {
 		return err
@@ -75,6 +78,7 @@ func (e *entryRemover) forgetEntry(volume uint32, slot, number, floor uint64) er
 	if e.a.number <= floor {
 		return nil
 	}
+
 	for i := range e.a.entry {
 		for form, at := range e.a.entry[i].Locs() {
 			older, newer := e.a.older[i].Locs()[form], e.a.newer[i].Locs()[form]
@@ -88,11 +92,13 @@ func (e *entryRemover) forgetEntry(volume uint32, slot, number, floor uint64) er
 			}
 		}
 	}
+
 	if e.d.Digests.used.Load() {
 		if err := e.batch.Delete(digestsKey(volume, slot, e.a.number), nil); err != nil {
 			return fmt.Errorf("snapshot index: %w", err)
 		}
 	}
+
 	return e.remove(appendSlotKey(nil, volume, slot, e.a.number))
 }
 
@@ -110,7 +116,8 @@ func (e *entryRemover) remove(key []byte) error {
 	return e.renew()
 }
 
-// forgetWritten calls forgetEntry for each slot that was written by points with numbers in (from, to].
+// forgetWritten calls forgetEntry for each slot that was written by points with numbers in (from,
+// to].
 func (e *entryRemover) forgetWritten(volume uint32, from, to, number, floor uint64) error {
 	slots, err := changed(e.lists, volume, from, to)
 	if err != nil {
@@ -145,6 +152,7 @@ func (e *entryRemover) commit() error {
 	if err = errors.Join(err, e.closeBatch()); err != nil {
 		return fmt.Errorf("snapshot index: forget: %w", err)
 	}
+
 	e.d.Packs.apply(e.usage)
 	clear(e.usage)
 	e.d.Sizes.apply(e.group, e.size)
@@ -170,22 +178,25 @@ func (e *entryRemover) closeBatch() error {
 	return err
 }
 
-// Forget removes a point and every entry that is visible at no other point of the group. It refuses the newest point;
-// see ForgetLast. Lookups of the point fail from the start of the call. If hidden is not nil, it is called once they
-// do, and before any entry is removed.
+// Forget removes a point and every entry that is visible at no other point of the group. It refuses
+// the newest point; see ForgetLast. Lookups of the point fail from the start of the call. If hidden
+// is not nil, it is called once they do, and before any entry is removed.
 //
-// The removal is not durable until Sync. If a crash interrupts it, Numbers reports the point as being forgotten, and
-// calling Forget again completes it. Afterwards, TakeDead returns the store packs that are no longer needed.
+// The removal is not durable until Sync. If a crash interrupts it, Numbers reports the point as
+// being forgotten, and calling Forget again completes it. Afterwards, TakeDead returns the store
+// packs that are no longer needed.
 func (d *DB) Forget(g ident.GroupID, number uint64, hidden func()) error {
 	return d.forget(g, number, false, hidden)
 }
 
-// ForgetLast is like Forget, but also accepts the newest point. It is for groups that the node no longer stores.
+// ForgetLast is like Forget, but also accepts the newest point. It is for groups that the node no
+// longer stores.
 func (d *DB) ForgetLast(g ident.GroupID, number uint64, hidden func()) error {
 	return d.forget(g, number, true, hidden)
 }
 
-// finishForgetLast completes interrupted ForgetLast calls, whose points lie above the newest kept point.
+// finishForgetLast completes interrupted ForgetLast calls, whose points lie above the newest kept
+// point.
 func (d *DB) finishForgetLast(g ident.GroupID) error {
 	for {
 		p, err := d.Points.Newest(g)
@@ -209,6 +220,7 @@ func (d *DB) forget(g ident.GroupID, number uint64, last bool, hidden func()) er
 	if newest, err := d.Points.isNewest(g, number); err != nil || newest && !last {
 		return errors.Join(err, fmt.Errorf("forget point %d of group %s: it is the newest", number, g))
 	}
+
 	before, next, err := d.Points.neighbours(g, number)
 	if err != nil {
 		return err
@@ -222,34 +234,40 @@ func (d *DB) forget(g ident.GroupID, number uint64, last bool, hidden func()) er
 	if err := d.forgetVolumes(p, before, next); err != nil {
 		return fmt.Errorf("forget point %d of group %s: %w", number, g, err)
 	}
+
 	d.Points.recorded(g, number, false)
 	return nil
 }
 
-// forgetVolumes removes the entries that are visible only at p. The last batch also removes p's record.
+// forgetVolumes removes the entries that are visible only at p. The last batch also removes p's
+// record.
 func (d *DB) forgetVolumes(p, before, next *Point) error {
 	e, err := d.newEntryRemover(p.Group)
 	if err != nil {
 		return err
 	}
+
 	for i := range p.Volumes {
 		if err := e.forgetVolume(&p.Volumes[i], p.Number, before, next); err != nil {
 			return errors.Join(err, e.close())
 		}
 	}
+
 	if err := e.remove(pointKey(p.Group, p.Number)); err != nil {
 		return errors.Join(err, e.close())
 	}
 	if err := e.finish(); err != nil {
 		return err
 	}
+
 	d.Volumes.markListsRemoved(p, before)
 	return nil
 }
 
-// forgetVolume removes a volume's entries that are visible only at point number. These are the entries written after
-// the previous point, in slots that the next point has overwritten, or in all slots if the next point lacks the volume.
-// The lists of changed slots are removed with the volume's oldest point, because nothing older remains to compare with.
+// forgetVolume removes a volume's entries that are visible only at point number. These are the
+// entries written after the previous point, in slots that the next point has overwritten, or in all
+// slots if the next point lacks the volume. The lists of changed slots are removed with the
+// volume's oldest point, because nothing older remains to compare with.
 func (e *entryRemover) forgetVolume(v *Volume, number uint64, before, next *Point) error {
 	floor, end := uint64(0), number
 	if before != nil {
@@ -258,15 +276,18 @@ func (e *entryRemover) forgetVolume(v *Volume, number uint64, before, next *Poin
 	if next != nil {
 		end = next.Number
 	}
+
 	var err error
 	if next.has(v) {
 		err = e.forgetWritten(v.Number, number, end, number, floor)
 	} else {
 		err = e.forgetAll(v.Number, number, floor)
 	}
+
 	if err != nil || before.has(v) {
 		return err
 	}
+
 	first := uint64(0)
 	if e.d.Volumes.hasShortLists(v.Number) {
 		first = number
@@ -279,6 +300,7 @@ func (e *entryRemover) forgetAll(volume uint32, number, floor uint64) error {
 	if err != nil {
 		return err
 	}
+
 	var s Slot
 	slot, ok, err := r.Next(volume, 0, number, &s)
 	for ; ok && err == nil; slot, ok, err = r.Next(volume, slot+1, number, &s) {
@@ -286,5 +308,6 @@ func (e *entryRemover) forgetAll(volume uint32, number, floor uint64) error {
 			break
 		}
 	}
+
 	return errors.Join(err, r.Close())
 }

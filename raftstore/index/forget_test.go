@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// rolling is a group that retains its newest points, plus the point numbered named, if any. Each epoch writes two slots of one volume.
+// rolling is a group that retains its newest points, plus the point numbered named, if any. Each
+// epoch writes two slots of one volume.
 type rolling struct {
 	tb      testing.TB
 	db      *DB
@@ -30,7 +31,11 @@ const rollingKept = 24
 func newRolling(tb testing.TB, db *DB, volumes int) *rolling {
 	r := &rolling{tb: tb, db: db, group: ident.GroupID{UUID: ident.UUID{5}}, now: map[at]Slot{}}
 	for i := range volumes {
-		r.volumes = append(r.volumes, Volume{ID: ident.VolumeID{UUID: ident.UUID{byte(i), 1}}, Number: uint32(i + 1), Size: 1 << 30})
+		r.volumes = append(r.volumes, Volume{
+			ID:     ident.VolumeID{UUID: ident.UUID{byte(i), 1}},
+			Number: uint32(i + 1),
+			Size:   1 << 30,
+		})
 	}
 	return r
 }
@@ -47,14 +52,29 @@ func (r *rolling) take() {
 	r.number++
 	k, err := r.db.Begin(r.group, r.number)
 	r.must(err)
+
 	for _, slot := range []uint64{0, 1 + r.number%1000} { // one with a long history, one that is seldom written
 		a := at{uint32(r.number%uint64(len(r.volumes))) + 1, slot}
 		older := r.now[a]
-		s := Slot{0: {Leaf: leaf.Leaf(r.number), Loc: Loc{Ref: storepack.Ref{Pack: uint32(1 + r.number/1000), At: uint32(16 + r.number), Len: 99}}}}
+
+		s := Slot{0: {
+			Leaf: leaf.Leaf(r.number),
+			Loc: Loc{Ref: storepack.Ref{
+				Pack: uint32(1 + r.number/1000),
+				At:   uint32(16 + r.number),
+				Len:  99,
+			}},
+		}}
+
 		r.must(k.PutSlot(a.volume, a.slot, &older, nil, &s))
 		r.now[a] = s
 	}
-	r.must(k.Commit(&Point{Point: ident.Point{Group: r.group, End: ident.Seq(r.number)}, Number: r.number, Volumes: r.volumes}))
+
+	r.must(k.Commit(&Point{
+		Point:   ident.Point{Group: r.group, End: ident.Seq(r.number)},
+		Number:  r.number,
+		Volumes: r.volumes,
+	}))
 }
 
 // epoch ingests a point and forgets the oldest one other than the named one.
@@ -73,6 +93,7 @@ func fullMemtable(tb testing.TB, db *DB) {
 			tb.Fatal(err)
 		}
 	}
+
 	if err := db.db.Delete([]byte{keyObjectUsed}, pebble.NoSync); err != nil {
 		tb.Fatal(err)
 	}
@@ -84,7 +105,8 @@ func fullMemtable(tb testing.TB, db *DB) {
 	}
 }
 
-// The number of key comparisons per epoch is the same after thousands of forgotten points as at the start, even if an old point is kept.
+// The number of key comparisons per epoch is the same after thousands of forgotten points as at the
+// start, even if an old point is kept.
 //
 //weir:race-soak-only
 //weir:extra
@@ -97,16 +119,19 @@ func countKeys(t *testing.T, named uint64) {
 	var looked atomic.Int64
 	was := comparer
 	defer func() { comparer = was }()
+
 	counting := *was
 	counting.Compare = func(a, b []byte) int { looked.Add(1); return was.Compare(a, b) }
 	counting.Equal = func(a, b []byte) bool { looked.Add(1); return bytes.Equal(a, b) }
 	comparer = &counting
 	db := openDB(t, vfs.NewMem())
 	defer db.Close()
+
 	fullMemtable(t, db)
 	const window = 200
 	r := newRolling(t, db, 5)
 	r.named = named
+
 	epochs := func() int64 {
 		counts := make([]int64, window)
 		for i := range counts {
@@ -117,24 +142,29 @@ func countKeys(t *testing.T, named uint64) {
 		slices.Sort(counts)
 		return counts[window/2] // the median, because of occasional background work
 	}
+
 	for r.number < 2*rollingKept {
 		r.epoch()
 	}
+
 	first, last := epochs(), int64(0)
 	for r.number < 4000 && last <= 3*first {
 		last = epochs()
 	}
+
 	t.Logf("keys compared for an epoch: %d at first, %d after %d points", first, last, r.number)
 	if last > 3*first { // a lookup among more keys needs a few more comparisons
 		t.Errorf("an epoch looks at %d keys in the beginning, and at %d after %d points", first, last, r.number)
 	}
 }
 
-// BenchmarkForget forgets 20,000 points, and reports the cost per epoch for the first and the last thousand.
+// BenchmarkForget forgets 20,000 points, and reports the cost per epoch for the first and the last
+// thousand.
 func BenchmarkForget(b *testing.B) {
 	for b.Loop() {
 		db := openDB(b, vfs.NewMem())
 		fullMemtable(b, db)
+
 		r := newRolling(b, db, 25)
 		thousand := func() float64 {
 			began := time.Now()
@@ -143,10 +173,12 @@ func BenchmarkForget(b *testing.B) {
 			}
 			return float64(time.Since(began).Microseconds()) / 1000
 		}
+
 		b.ReportMetric(thousand(), "µs/first")
 		for r.number < 19000 {
 			r.epoch()
 		}
+
 		b.ReportMetric(thousand(), "µs/last")
 		if err := db.Close(); err != nil {
 			b.Fatal(err)

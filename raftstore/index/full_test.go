@@ -29,6 +29,7 @@ type brim struct {
 func (b *brim) take(op errorfs.Op) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	switch op.Kind {
 	case errorfs.OpRemove:
 		if strings.HasSuffix(op.Path, ".spare") {
@@ -42,6 +43,7 @@ func (b *brim) take(op errorfs.Op) error {
 		b.left--
 		b.full = b.full || b.left == 0
 	}
+
 	return nil
 }
 
@@ -67,7 +69,8 @@ const courseVolume, courseSlots, coursePoints = 1, 6, 12
 
 var courseGroup = ident.GroupID{UUID: ident.UUID{7}}
 
-// slotAt returns slot i's content at a point. Each point writes the slots i for which its number is a multiple of i+1.
+// slotAt returns slot i's content at a point. Each point writes the slots i for which its number is
+// a multiple of i+1.
 func slotAt(i int, number uint64) (s Slot) {
 	for n := number; n > 0; n-- {
 		if n%uint64(i+1) == 0 {
@@ -83,23 +86,31 @@ func (c *course) point(n uint64) error {
 	if err != nil {
 		return err
 	}
+
 	c.note(func() { c.begun = n })
+
 	for i := range courseSlots {
 		if n%uint64(i+1) != 0 {
 			continue
 		}
+
 		older, now := slotAt(i, n-1), slotAt(i, n)
 		if err := k.PutSlot(courseVolume, uint64(i), &older, nil, &now); err != nil {
 			return err
 		}
+
 		if i%3 == 0 {
 			if err := k.Flush(); err != nil {
 				return errors.Join(err, k.Abort())
 			}
 		}
 	}
-	err = k.Commit(&Point{Point: ident.Point{Group: courseGroup, End: ident.Seq(n)}, Number: n,
-		Volumes: []Volume{{Number: courseVolume, Size: courseSlots * SlotBytes}}})
+
+	err = k.Commit(&Point{
+		Point:   ident.Point{Group: courseGroup, End: ident.Seq(n)},
+		Number:  n,
+		Volumes: []Volume{{Number: courseVolume, Size: courseSlots * SlotBytes}},
+	})
 	if err == nil {
 		c.note(func() { c.committed = n })
 	}
@@ -118,6 +129,7 @@ func (c *course) run() error {
 		if err := c.point(n); err != nil {
 			return err
 		}
+
 		if n%4 == 0 {
 			if err := c.db.db.Flush(); err != nil {
 				return err
@@ -127,37 +139,45 @@ func (c *course) run() error {
 				return err
 			}
 		}
+
 		if err := c.db.Sync(); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
-// check verifies that all committed points exist with the right content, and that no others were invented. The course may run concurrently.
+// check verifies that all committed points exist with the right content, and that no others were
+// invented. The course may run concurrently.
 func (c *course) check(t *testing.T) {
 	t.Helper()
 	var committed uint64
 	c.note(func() { committed = c.committed })
+
 	r, err := c.db.NewReader()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = r.Close() }()
+
 	for n := uint64(1); n <= coursePoints; n++ {
 		_, err := c.db.Points.Point(courseGroup, n)
 		var begun uint64
 		gone := false
 		c.note(func() { begun, gone = c.begun, c.forgotten[n] })
+
 		if errors.Is(err, ErrNoPoint) {
 			if n <= committed && !gone {
 				t.Fatalf("point %d was committed and is not there", n)
 			}
 			continue
 		}
+
 		if err != nil || n > begun {
 			t.Fatalf("point %d, the last that was begun is %d: %v", n, begun, err)
 		}
+
 		for i := range courseSlots {
 			var got Slot
 			if _, err := r.Lookup(courseVolume, uint64(i), n, &got); err != nil {
@@ -170,10 +190,12 @@ func (c *course) check(t *testing.T) {
 	}
 }
 
-// await waits until the course has ended, which returns true, or until an index operation waits for space.
+// await waits until the course has ended, which returns true, or until an index operation waits for
+// space.
 func await(db *DB, ended <-chan error) (error, bool) {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
+
 	for {
 		select {
 		case err := <-ended:
@@ -186,13 +208,15 @@ func await(db *DB, ended <-chan error) (error, bool) {
 	}
 }
 
-// awaitRoom waits until the index has noticed the free space. Background work may still be waiting for it.
+// awaitRoom waits until the index has noticed the free space. Background work may still be waiting
+// for it.
 func awaitRoom(t *testing.T, db *DB) {
 	t.Helper()
 	testenv.Eventually(t, "the index accepts writes again", db.Full)
 }
 
-// onBrim runs the course on an index whose disk has space for k more operations. It returns false if the disk did not fill up.
+// onBrim runs the course on an index whose disk has space for k more operations. It returns false
+// if the disk did not fill up.
 func onBrim(t *testing.T, k, spare int, then func(t *testing.T, b *brim, mem vfs.FS, c *course, ended <-chan error, err error, over bool)) (ran bool) {
 	b := &brim{left: plenty, spare: spare}
 	mem := vfs.NewMem()
@@ -201,6 +225,7 @@ func onBrim(t *testing.T, k, spare int, then func(t *testing.T, b *brim, mem vfs
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b.set(k)
 	b.full = k == 0
 	c := &course{db: db, forgotten: map[uint64]bool{}}
@@ -211,8 +236,8 @@ func onBrim(t *testing.T, k, spare int, then func(t *testing.T, b *brim, mem vfs
 	return b.full
 }
 
-// TestFullDiskGoesOn fills the disk at each operation. New work is refused or waits, the process does not exit, and the same index resumes
-// when there is space.
+// TestFullDiskGoesOn fills the disk at each operation. New work is refused or waits, the process
+// does not exit, and the same index resumes when there is space.
 //
 //weir:race-soak-only
 func TestFullDiskGoesOn(t *testing.T) {
@@ -223,12 +248,14 @@ func TestFullDiskGoesOn(t *testing.T) {
 			if !over {
 				err = <-ended
 			}
+
 			for err != nil {
 				if !errors.Is(err, storepack.ErrFull) {
 					t.Fatalf("full at operation %d: %v", k, err)
 				}
 				err = c.run()
 			}
+
 			c.check(t)
 			awaitRoom(t, c.db)
 			if err := c.db.Close(); err != nil {
@@ -237,6 +264,7 @@ func TestFullDiskGoesOn(t *testing.T) {
 		}) {
 			k++
 		}
+
 		t.Logf("spare for %d operations: full at each of %d", spare, k)
 		if k < 20 {
 			t.Errorf("the disk was full at %d operations only", k)
@@ -244,7 +272,8 @@ func TestFullDiskGoesOn(t *testing.T) {
 	}
 }
 
-// TestFullDiskStops closes an index that is waiting on a full disk. After reopening it has exactly the points that it confirmed.
+// TestFullDiskStops closes an index that is waiting on a full disk. After reopening it has exactly
+// the points that it confirmed.
 func TestFullDiskStops(t *testing.T) {
 	k := 0
 	for onBrim(t, k, 2, func(t *testing.T, b *brim, mem vfs.FS, c *course, ended <-chan error, err error, over bool) {
@@ -259,11 +288,13 @@ func TestFullDiskStops(t *testing.T) {
 		if err := c.db.Close(); err != nil {
 			t.Logf("full at operation %d: close: %v", k, err)
 		}
+
 		c.db = openDB(t, mem)
 		c.check(t)
 		if err := c.run(); err != nil {
 			t.Fatalf("full at operation %d, opened again: %v", k, err)
 		}
+
 		c.check(t)
 		if err := c.db.Close(); err != nil {
 			t.Fatal(err)
@@ -271,10 +302,12 @@ func TestFullDiskStops(t *testing.T) {
 	}) {
 		k++
 	}
+
 	t.Logf("full at each of %d operations", k)
 }
 
-// An index that had to release its spare refuses new points until there is space for the spare again.
+// An index that had to release its spare refuses new points until there is space for the spare
+// again.
 func TestFullDiskRefuses(t *testing.T) {
 	b := &brim{left: plenty, spare: 1000}
 	db, err := Open("index", Options{FS: errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(b.take)), SpareBytes: 4096})
@@ -282,27 +315,33 @@ func TestFullDiskRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = db.Close() }()
+
 	c := &course{db: db, forgotten: map[uint64]bool{}}
 	if err := errors.Join(c.point(1), c.point(2), c.point(3)); err != nil {
 		t.Fatal(err)
 	}
+
 	b.set(0)
 	if err := c.point(4); err != nil {
 		t.Fatalf("with the spare to write to: %v", err)
 	}
+
 	b.set(0)
 	if err := c.point(5); !errors.Is(err, storepack.ErrFull) {
 		t.Fatalf("without a spare: %v", err)
 	}
+
 	c.check(t)
 	b.set(100)
 	if err := db.Forget(courseGroup, 2, nil); err != nil {
 		t.Fatalf("forgetting on a full disk: %v", err)
 	}
+
 	c.forgotten[2] = true
 	b.set(plenty)
 	if err := c.point(5); err != nil {
 		t.Fatalf("with space again: %v", err)
 	}
+
 	c.check(t)
 }

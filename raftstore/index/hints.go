@@ -16,8 +16,8 @@ const (
 	hintSweep  = 4 // hints that are checked for each one that is added
 )
 
-// Hints maps a sample of the leaves of one deduplication domain to packs that have a block with that leaf. A hint may be missing or
-// wrong. Hints keeps no state in memory.
+// Hints maps a sample of the leaves of one deduplication domain to packs that have a block with
+// that leaf. A hint may be missing or wrong. Hints keeps no state in memory.
 type Hints struct {
 	d    *DB
 	salt uint64
@@ -55,8 +55,8 @@ func (d *kv) getPackNumber(key []byte) (uint32, error) {
 	return binary.LittleEndian.Uint32(v), nil
 }
 
-// Add records that a pack has blocks with the given leaves. It also removes some hints to packs without live blocks, so that such
-// hints do not accumulate. The changes are durable after Sync.
+// Add records that a pack has blocks with the given leaves. It also removes some hints to packs
+// without live blocks, so that such hints do not accumulate. The changes are durable after Sync.
 func (h Hints) Add(pack uint32, leaves []leaf.Leaf) error {
 	var keys [][]byte
 	for _, l := range leaves {
@@ -64,14 +64,17 @@ func (h Hints) Add(pack uint32, leaves []leaf.Leaf) error {
 			keys = append(keys, h.key(l))
 		}
 	}
+
 	if len(keys) == 0 {
 		return nil
 	}
+
 	b := h.d.db.NewBatch()
 	err := h.sweep(b, keys[0], hintSweep*len(keys)) // the keys are hashes, so this is a random place
 	for _, key := range keys {
 		err = errors.Join(err, b.Set(key, binary.LittleEndian.AppendUint32(nil, pack), nil))
 	}
+
 	if err == nil {
 		err = b.Commit(pebble.NoSync)
 	}
@@ -81,22 +84,26 @@ func (h Hints) Add(pack uint32, leaves []leaf.Leaf) error {
 	return nil
 }
 
-// sweep deletes the outdated ones among count hints of any domain. It starts at the key from, and wraps around once.
+// sweep deletes the outdated ones among count hints of any domain. It starts at the key from, and
+// wraps around once.
 func (h Hints) sweep(b writeBatch, from []byte, count int) error {
 	for _, bounds := range [][2][]byte{{from, {keyHint + 1}}, {{keyHint}, from}} {
 		it, err := h.d.db.NewIter(bounds[0], bounds[1])
 		if err != nil {
 			return err
 		}
+
 		for ok := count > 0 && it.First(); ok && count > 0 && err == nil; ok = it.Next() {
 			count--
 			if v := it.Value(); len(v) != 4 || h.d.Packs.Usage(binary.LittleEndian.Uint32(v)).Live == 0 {
 				err = b.Delete(it.Key(), nil)
 			}
 		}
+
 		if err = errors.Join(err, it.Close()); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }

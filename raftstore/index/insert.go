@@ -11,8 +11,9 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Neighbours returns the points between which a point with the given number would be inserted. before is nil if there is no earlier
-// point. It first completes the interrupted removals at that place. Nothing else may write entries of the group meanwhile.
+// Neighbours returns the points between which a point with the given number would be inserted.
+// before is nil if there is no earlier point. It first completes the interrupted removals at that
+// place. Nothing else may write entries of the group meanwhile.
 func (d *DB) Neighbours(g ident.GroupID, number uint64) (before, next *Point, err error) {
 	own, err := d.Points.anyPoint(g, number)
 	switch {
@@ -26,6 +27,7 @@ func (d *DB) Neighbours(g ident.GroupID, number uint64) (before, next *Point, er
 			return nil, nil, err
 		}
 	}
+
 	for {
 		before, next, err = d.Points.neighbours(g, number)
 		switch {
@@ -39,6 +41,7 @@ func (d *DB) Neighbours(g ident.GroupID, number uint64) (before, next *Point, er
 		default:
 			return before, next, nil
 		}
+
 		if err != nil {
 			return nil, nil, err
 		}
@@ -47,21 +50,23 @@ func (d *DB) Neighbours(g ident.GroupID, number uint64) (before, next *Point, er
 
 // Insertion adds a point between two stored ones, without changing the content of any other point.
 //
-// Until Commit, the point's record is marked as being forgotten. Lookups therefore do not find the point, and Forget removes all that an
-// interrupted Insertion has written. The caller must keep the point and its neighbours from being forgotten, and must exclude the other
-// writers of the group's entries during BeginInsert, Put and Commit. Those writers may run between the calls.
+// Until Commit, the point's record is marked as being forgotten. Lookups therefore do not find the
+// point, and Forget removes all that an interrupted Insertion has written. The caller must keep the
+// point and its neighbours from being forgotten, and must exclude the other writers of the group's
+// entries during BeginInsert, Put and Commit. Those writers may run between the calls.
 type Insertion struct {
 	d            *DB
 	point        Point
 	before, next *Point
 }
 
-// BeginInsert starts the insertion of p between the results of Neighbours. It sets the numbers of p's volumes. It returns
-// storepack.ErrFull if the disk has no space for new points.
+// BeginInsert starts the insertion of p between the results of Neighbours. It sets the numbers of
+// p's volumes. It returns storepack.ErrFull if the disk has no space for new points.
 func (d *DB) BeginInsert(p, before, next *Point) (*Insertion, error) {
 	if err := d.Full(); err != nil {
 		return nil, err
 	}
+
 	for i := range p.Volumes {
 		number, err := d.numberBetween(p.Volumes[i].ID, before, next)
 		if err != nil {
@@ -69,6 +74,7 @@ func (d *DB) BeginInsert(p, before, next *Point) (*Insertion, error) {
 		}
 		p.Volumes[i].Number = number
 	}
+
 	n := &Insertion{d: d, point: *p, before: before, next: next}
 	n.point.Forgetting = true
 	b := d.db.NewBatch()
@@ -77,13 +83,15 @@ func (d *DB) BeginInsert(p, before, next *Point) (*Insertion, error) {
 	if err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}
+
 	d.Volumes.namedVolumes(p)
 	d.Points.recorded(p.Group, p.Number, true)
 	return n, d.lost()
 }
 
-// numberBetween returns the number that a volume gets at an inserted point. The next point's number takes precedence, because a rebuild
-// would derive that point from the inserted one if the two differed.
+// numberBetween returns the number that a volume gets at an inserted point. The next point's number
+// takes precedence, because a rebuild would derive that point from the inserted one if the two
+// differed.
 func (d *DB) numberBetween(id ident.VolumeID, before, next *Point) (uint32, error) {
 	if v := next.Find(id); v != nil {
 		return v.Number, nil
@@ -105,10 +113,12 @@ func (n *Insertion) floor() uint64 {
 // Continues reports whether the previous point has the volume under the same number.
 func (n *Insertion) Continues(v *Volume) bool { return n.before.has(v) }
 
-// Required returns the slots of a volume that the caller must pass to Put, unless Current reports that they have their own, correct entry.
+// Required returns the slots of a volume that the caller must pass to Put, unless Current reports
+// that they have their own, correct entry.
 //
-// Forget assumes that each slot in the lists of changed slots between two points has an entry between them. If the volume does not
-// continue, those lists are gone, and Put must see every slot to write them again.
+// Forget assumes that each slot in the lists of changed slots between two points has an entry
+// between them. If the volume does not continue, those lists are gone, and Put must see every slot
+// to write them again.
 func (n *Insertion) Required(r *Reader, v *Volume) (*roaring64.Bitmap, error) {
 	if n.Continues(v) {
 		return n.d.Changed(v.Number, n.floor(), n.point.Number)
@@ -116,14 +126,16 @@ func (n *Insertion) Required(r *Reader, v *Volume) (*roaring64.Bitmap, error) {
 	return r.Slots(v.Number, n.next.Number)
 }
 
-// Current sets s to the state that a slot has at the point unless it is passed to Put. own reports that a point after the previous one
-// has written that state, which then lasts until the next point.
+// Current sets s to the state that a slot has at the point unless it is passed to Put. own reports
+// that a point after the previous one has written that state, which then lasts until the next
+// point.
 func (n *Insertion) Current(r *Reader, v *Volume, slot uint64, s *Slot) (own bool, err error) {
 	written, err := r.Lookup(v.Number, slot, n.point.Number, s)
 	return written > n.floor(), err
 }
 
-// Later sets s to the state of a slot at the next point, and returns the number of the entry that has this state after a Put.
+// Later sets s to the state of a slot at the next point, and returns the number of the entry that
+// has this state after a Put.
 func (n *Insertion) Later(r *Reader, v *Volume, slot uint64, s *Slot) (number uint64, err error) {
 	number, err = r.Lookup(v.Number, slot, n.next.Number, s)
 	if number <= n.point.Number {
@@ -139,21 +151,32 @@ type SlotChange struct {
 	Blocks  Slot
 }
 
-// Put writes the entries for slots of one volume. The frames of the changed blocks must be durable. blocks and bytes are the number of
-// those blocks that have content, and the size of their frames. Put may be called only once for each slot.
+// Put writes the entries for slots of one volume. The frames of the changed blocks must be durable.
+// blocks and bytes are the number of those blocks that have content, and the size of their frames.
+// Put may be called only once for each slot.
 func (n *Insertion) Put(v *Volume, changes []SlotChange, blocks, bytes int64) (err error) {
 	r, err := n.d.NewReader()
 	if err != nil {
 		return err
 	}
-	w := &insertBatch{Insertion: n, volume: v, r: r, batch: n.d.db.NewBatch(), usage: usageDelta{}, lists: map[uint64][]uint64{}}
+
+	w := &insertBatch{
+		Insertion: n,
+		volume:    v,
+		r:         r,
+		batch:     n.d.db.NewBatch(),
+		usage:     usageDelta{},
+		lists:     map[uint64][]uint64{},
+	}
 	defer func() { err = errors.Join(err, r.Close(), w.batch.Close()) }()
+
 	w.size[Whole] = sizeDelta{fresh: blocks, bytes: bytes}
 	for i := range changes {
 		if err := w.put(&changes[i]); err != nil {
 			return fmt.Errorf("snapshot index: %w", err)
 		}
 	}
+
 	return w.commit()
 }
 
@@ -165,6 +188,7 @@ func (n *Insertion) Commit() error {
 			return err
 		}
 	}
+
 	p.Forgetting = false
 	b := d.db.NewBatch()
 	serial, err := d.mark.add(b, p.Group)
@@ -179,6 +203,7 @@ func (n *Insertion) Commit() error {
 	if err := d.lost(); err != nil {
 		return err
 	}
+
 	d.mark.durable(serial)
 	return nil
 }
@@ -194,32 +219,38 @@ type insertBatch struct {
 	lists  map[uint64][]uint64 // the slots to add to the lists of changed slots, by point number
 }
 
-// put writes the entry of one slot. If the next point has no entry of its own for the slot, it gets one with its present state.
+// put writes the entry of one slot. If the next point has no entry of its own for the slot, it gets
+// one with its present state.
 func (w *insertBatch) put(c *SlotChange) error {
 	volume, number := w.volume.Number, w.point.Number
 	var older, was, later Slot
 	if _, err := w.r.find(volume, c.Slot, w.floor(), &older); err != nil {
 		return err
 	}
+
 	written, err := w.r.Lookup(volume, c.Slot, number, &was)
 	if err != nil {
 		return err
 	}
+
 	now := was
 	for i := range now {
 		if c.Changed>>i&1 != 0 {
 			now[i] = c.Blocks[i]
 		}
 	}
+
 	if written > w.floor() { // no point would see this entry any more
 		err := errors.Join(w.batch.Delete(appendSlotKey(nil, volume, c.Slot, written), nil), w.batch.Delete(digestsKey(volume, c.Slot, written), nil))
 		if err != nil {
 			return err
 		}
 	}
+
 	if err := w.set(c.Slot, number, &now); err != nil {
 		return err
 	}
+
 	w.recount(&was, &older, &now, &older)
 	if !w.next.has(w.volume) {
 		return nil
@@ -229,6 +260,7 @@ func (w *insertBatch) put(c *SlotChange) error {
 	if err != nil {
 		return err
 	}
+
 	w.recount(&later, &was, &later, &now)
 	switch {
 	case writtenLater <= number && now != was:
@@ -236,6 +268,7 @@ func (w *insertBatch) put(c *SlotChange) error {
 	case writtenLater > number && !w.Continues(w.volume):
 		w.lists[writtenLater] = append(w.lists[writtenLater], c.Slot)
 	}
+
 	return nil
 }
 
@@ -245,8 +278,9 @@ func (w *insertBatch) set(slot, number uint64, s *Slot) error {
 	return w.batch.Set(appendSlotKey(nil, w.volume.Number, slot, number), appendSlot(nil, s), nil)
 }
 
-// recount updates the usage counts for an entry that changes from was to now, while the entry before it changes from olderWas to
-// olderNow. A location counts for an entry unless the entry before it has the same one.
+// recount updates the usage counts for an entry that changes from was to now, while the entry
+// before it changes from olderWas to olderNow. A location counts for an entry unless the entry
+// before it has the same one.
 func (w *insertBatch) recount(was, olderWas, now, olderNow *Slot) {
 	for i := range was {
 		for form := range forms {
@@ -260,10 +294,12 @@ func (w *insertBatch) recount(was, olderWas, now, olderNow *Slot) {
 			if removed == added {
 				continue
 			}
+
 			if removed != (Loc{}) {
 				w.usage.removeBlock(removed.Pack)
 				w.size[form].dead++
 			}
+
 			if added != (Loc{}) {
 				w.usage.addBlock(added.Pack)
 				w.size[form].born++
@@ -282,6 +318,7 @@ func (w *insertBatch) commit() error {
 			return err
 		}
 	}
+
 	if err := w.usage.write(w.batch); err != nil {
 		return err
 	}
@@ -291,6 +328,7 @@ func (w *insertBatch) commit() error {
 	if err := w.d.lost(); err != nil {
 		return err
 	}
+
 	w.d.Packs.apply(w.usage)
 	w.d.Sizes.apply(w.point.Group, w.size)
 	return nil

@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// The first byte of a key is its type. docs/formats/store.md has the full table. Numbers in keys are big-endian.
+// The first byte of a key is its type. docs/formats/store.md has the full table. Numbers in keys
+// are big-endian.
 const (
 	keyFormat     = 'f' // format version and allocated volume numbers
 	keyPoint      = 'p' // group, number: a point
@@ -38,8 +39,8 @@ const (
 	slotKeyBytes    = slotPrefixBytes + 8
 )
 
-// comparer orders keys bytewise. It splits off the volume and slot as the bloom filter prefix, so that a lookup in a
-// slot that was never written reads no table.
+// comparer orders keys bytewise. It splits off the volume and slot as the bloom filter prefix, so
+// that a lookup in a slot that was never written reads no table.
 var comparer = func() *pebble.Comparer {
 	c := *pebble.DefaultComparer
 	c.Name = "weir.index.1"

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// kv is the Pebble database that all components of the index share, on a file system whose writes wait for free space.
-// It knows nothing about the key layout.
+// kv is the Pebble database that all components of the index share, on a file system whose writes
+// wait for free space. It knows nothing about the key layout.
 type kv struct {
 	db database
 	fs *diskspace.FS
@@ -24,12 +24,14 @@ func (d *kv) get(key []byte) ([]byte, error) {
 	return v, closer.Close()
 }
 
-// scan calls f, in order, with each key that starts with prefix and its value. Both are valid only during the call.
+// scan calls f, in order, with each key that starts with prefix and its value. Both are valid only
+// during the call.
 func (d *kv) scan(prefix []byte, f func(k, v []byte) error) error {
 	it, err := d.db.NewIter(prefix, after(prefix))
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
+
 	for ok := it.First(); ok; ok = it.Next() {
 		v, err := it.ValueAndErr()
 		if err == nil {
@@ -39,14 +41,15 @@ func (d *kv) scan(prefix []byte, f func(k, v []byte) error) error {
 			return errors.Join(err, it.Close())
 		}
 	}
+
 	if err := errors.Join(it.Error(), it.Close()); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
 	return nil
 }
 
-// lost returns storepack.ErrFull if writes may not have reached the disk because StopWaiting was called while the disk was
-// full.
+// lost returns storepack.ErrFull if writes may not have reached the disk because StopWaiting was
+// called while the disk was full.
 func (d *kv) lost() error {
 	if d.fs.Frozen() {
 		return fmt.Errorf("snapshot index: %w: it was closed before that was written", storepack.ErrFull)

@@ -66,6 +66,7 @@ func (m *model) newest() map[at]Slot {
 // change returns a slot with some blocks rewritten or zeroed.
 func (m *model) change(s Slot) Slot {
 	m.frames++
+
 	ref := storepack.Ref{Pack: 1 + m.frames/5, At: 16 + m.frames, Len: 100}
 	mask := rapid.Uint16Min(1).Draw(m.t, "blocks")
 	n := uint8(0)
@@ -75,11 +76,15 @@ func (m *model) change(s Slot) Slot {
 		case rapid.IntRange(0, 4).Draw(m.t, "zero") == 0:
 			s[i] = Block{}
 		default:
-			s[i] = Block{Leaf: leaf.Leaf(rapid.Uint64Min(1).Draw(m.t, "leaf")), Loc: Loc{Ref: ref, Block: n},
-				Class: classify.LargeData}
+			s[i] = Block{
+				Leaf:  leaf.Leaf(rapid.Uint64Min(1).Draw(m.t, "leaf")),
+				Loc:   Loc{Ref: ref, Block: n},
+				Class: classify.LargeData,
+			}
 			n++
 		}
 	}
+
 	return s
 }
 
@@ -88,11 +93,13 @@ func (m *model) intake(commit bool) {
 	m.number++
 	k, err := m.db.Begin(m.group, m.number)
 	m.must(err)
+
 	older := m.newest()
 	now := maps.Clone(older)
 	if now == nil {
 		now = map[at]Slot{}
 	}
+
 	for part := range rapid.IntRange(1, 3).Draw(m.t, "parts") {
 		seen := map[at]bool{}
 		for range rapid.IntRange(0, 6).Draw(m.t, "slots") {
@@ -100,29 +107,39 @@ func (m *model) intake(commit bool) {
 			if seen[a] {
 				continue
 			}
+
 			seen[a] = true
 			before, was := older[a], now[a]
 			next := m.change(was)
+
 			var own *Slot
 			if part > 0 && m.wrote(a) {
 				own = &was
 			}
+
 			m.must(k.PutSlot(a.volume, a.slot, &before, own, &next))
 			now[a] = next
 		}
+
 		if rapid.Bool().Draw(m.t, "flush") || part > 0 {
 			m.must(k.Flush())
 		} else {
 			break
 		}
 	}
+
 	if !commit {
 		m.must(k.Abort())
 		return
 	}
-	p := &Point{Point: ident.Point{Group: m.group, Timeline: ident.Timeline{UUID: ident.UUID{1}}, End: ident.Seq(m.number)},
-		Number: m.number, Volumes: []Volume{{ID: ident.VolumeID{UUID: ident.UUID{1}}, Number: 1, Size: 1 << 20},
-			{ID: ident.VolumeID{UUID: ident.UUID{2}}, Number: 2, Size: 1 << 20}}}
+
+	p := &Point{
+		Point:  ident.Point{Group: m.group, Timeline: ident.Timeline{UUID: ident.UUID{1}}, End: ident.Seq(m.number)},
+		Number: m.number,
+		Volumes: []Volume{{ID: ident.VolumeID{UUID: ident.UUID{1}}, Number: 1, Size: 1 << 20},
+			{ID: ident.VolumeID{UUID: ident.UUID{2}}, Number: 2, Size: 1 << 20}},
+	}
+
 	m.must(k.Commit(p))
 	m.points[m.number], m.ids[m.number] = now, p
 	m.order = append(m.order, m.number)
@@ -142,6 +159,7 @@ func (m *model) forget() {
 	if len(m.order) < 2 {
 		return
 	}
+
 	i := rapid.IntRange(0, len(m.order)-2).Draw(m.t, "which")
 	n := m.order[i]
 	hidden := false
@@ -151,9 +169,11 @@ func (m *model) forget() {
 			m.t.Fatalf("a point being forgotten is found: %v", err)
 		}
 	}))
+
 	if !hidden {
 		m.t.Fatal("Forget did not call back")
 	}
+
 	m.order = slices.Delete(m.order, i, i+1)
 	delete(m.points, n)
 }
@@ -163,6 +183,7 @@ func (m *model) cutOff() {
 	if len(m.order) < 2 {
 		return
 	}
+
 	i := rapid.IntRange(0, len(m.order)-2).Draw(m.t, "which")
 	n := m.order[i]
 	p, err := m.db.Points.Point(m.group, n)
@@ -203,6 +224,7 @@ func (m *model) checkNothingLeft() {
 			end = number
 			return true
 		}))
+
 		if len(m.order) > 0 && m.db.Volumes.hasShortLists(volume) {
 			old, err := m.db.Changed(volume, 0, m.order[0])
 			m.must(err)
@@ -217,6 +239,7 @@ func (m *model) checkNothingLeft() {
 func (m *model) check() {
 	r, err := m.db.NewReader()
 	m.must(err)
+
 	for _, n := range m.order {
 		for volume := uint32(1); volume <= 2; volume++ {
 			for slot := range uint64(8) {
@@ -230,12 +253,14 @@ func (m *model) check() {
 			m.checkNext(r, volume, n)
 		}
 	}
+
 	m.must(r.Close())
 	for i := range m.order {
 		for j := i + 1; j < len(m.order); j++ {
 			m.checkChanged(m.order[i], m.order[j])
 		}
 	}
+
 	m.checkUsage()
 	m.checkHeld()
 	if len(m.half) == 0 {
@@ -253,6 +278,7 @@ func (m *model) checkNext(r *Reader, volume uint32, n uint64) {
 			m.t.Fatalf("point %d: Next finds another slot %d of volume %d", n, slot, volume)
 		}
 	}
+
 	m.must(err)
 	for a, s := range m.points[n] {
 		if a.volume == volume && s != (Slot{}) && !found[a.slot] {
@@ -274,7 +300,8 @@ func (m *model) checkChanged(from, to uint64) {
 	}
 }
 
-// checkUsage recounts pack usage from all entries: a location counts each time a run of it begins in a block's history.
+// checkUsage recounts pack usage from all entries: a location counts each time a run of it begins
+// in a block's history.
 func (m *model) checkUsage() {
 	want := map[uint32]int64{}
 	var last []byte
@@ -287,14 +314,17 @@ func (m *model) checkUsage() {
 		if string(last) != string(k[:slotPrefixBytes]) {
 			newer = Slot{}
 		}
+
 		for i := range s {
 			if s[i].Loc != (Loc{}) && s[i].Loc != newer[i].Loc {
 				want[s[i].Loc.Pack]++
 			}
 		}
+
 		last, newer = append(last[:0], k[:slotPrefixBytes]...), s
 		return nil
 	}))
+
 	got := m.db.Packs.All()
 	for no, u := range got {
 		if u.Live != want[no] || u.Total < u.Live {
@@ -302,6 +332,7 @@ func (m *model) checkUsage() {
 		}
 		delete(want, no)
 	}
+
 	for no, n := range want {
 		if n != 0 {
 			m.t.Fatalf("pack %d has %d live blocks and no counts", no, n)
@@ -317,10 +348,17 @@ func (m *model) reopen() {
 // TestModel compares the index with maps under random ingesting, forgetting and reopening.
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := &model{t: t, fs: vfs.NewMem(), group: ident.GroupID{UUID: ident.UUID{9}}, points: map[uint64]map[at]Slot{},
-			ids: map[uint64]*Point{}}
+		m := &model{
+			t:      t,
+			fs:     vfs.NewMem(),
+			group:  ident.GroupID{UUID: ident.UUID{9}},
+			points: map[uint64]map[at]Slot{},
+			ids:    map[uint64]*Point{},
+		}
+
 		m.db = openDB(t, m.fs)
 		defer func() { _ = m.db.Close() }()
+
 		for range rapid.IntRange(1, 14).Draw(t, "steps") {
 			switch rapid.IntRange(0, 9).Draw(t, "step") {
 			case 0:
@@ -338,10 +376,12 @@ func TestModel(t *testing.T) {
 				m.intake(true)
 			}
 		}
+
 		m.check()
 		for len(m.half) > 0 {
 			m.complete()
 		}
+
 		m.check()
 	})
 }
@@ -353,6 +393,7 @@ func TestPoints(t *testing.T) {
 	if _, err := db.Points.Newest(g); !errors.Is(err, ErrNoPoint) {
 		t.Fatal(err)
 	}
+
 	var all []*Point
 	for n := uint64(1); n <= 5; n++ {
 		k, err := db.Begin(g, n)
@@ -366,6 +407,7 @@ func TestPoints(t *testing.T) {
 		}
 		all = append(all, p)
 	}
+
 	if err := db.Forget(g, 5, nil); err == nil {
 		t.Error("the newest point was forgotten")
 	}
@@ -378,8 +420,10 @@ func TestPoints(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	db = openDB(t, fs)
 	defer db.Close()
+
 	for _, p := range all {
 		got, err := db.Points.Lookup(p.Point)
 		if p.Number == 2 {
@@ -392,10 +436,12 @@ func TestPoints(t *testing.T) {
 			t.Errorf("point %d: %+v, %v", p.Number, got, err)
 		}
 	}
+
 	groups, err := db.Points.Groups()
 	if err != nil || !slices.Equal(groups, []ident.GroupID{g}) {
 		t.Errorf("groups %v, %v", groups, err)
 	}
+
 	var numbers []uint64
 	if err := db.Points.Numbers(g, func(n uint64, _ bool) error { numbers = append(numbers, n); return nil }); err != nil {
 		t.Fatal(err)
@@ -403,12 +449,14 @@ func TestPoints(t *testing.T) {
 	if !slices.Equal(numbers, []uint64{1, 3, 4, 5}) {
 		t.Errorf("numbers %v", numbers)
 	}
+
 	for range 3 {
 		if err := db.ForgetLast(g, numbers[len(numbers)-1], nil); err != nil {
 			t.Fatal(err)
 		}
 		numbers = numbers[:len(numbers)-1]
 	}
+
 	if p, err := db.Points.Newest(g); err != nil || p.Number != 1 {
 		t.Errorf("newest %+v, %v", p, err)
 	}
@@ -467,7 +515,8 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// Older builds can open an index until loose frames are allowed. The version change survives a power loss.
+// Older builds can open an index until loose frames are allowed. The version change survives a
+// power loss.
 func TestVersionOfLooseFrames(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	for _, want := range []uint32{1, 2} {

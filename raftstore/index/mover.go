@@ -16,8 +16,9 @@ type Entry struct {
 	Slot   Slot
 }
 
-// Mover updates the block locations in entries, so that a store pack can be emptied. Nothing else may write entries of
-// the same volumes between Entries and Commit. A Mover is not safe for concurrent use.
+// Mover updates the block locations in entries, so that a store pack can be emptied. Nothing else
+// may write entries of the same volumes between Entries and Commit. A Mover is not safe for
+// concurrent use.
 type Mover struct {
 	d       *DB
 	r       *Reader
@@ -35,8 +36,8 @@ func (d *DB) NewMover() (*Mover, error) {
 	return &Mover{d: d, r: r, batch: d.db.NewBatch(), usage: usageDelta{}}, nil
 }
 
-// Entries returns the slot's whole history, newest first, as of the Mover's creation or last Commit. The result is
-// valid until the next method call.
+// Entries returns the slot's whole history, newest first, as of the Mover's creation or last
+// Commit. The result is valid until the next method call.
 func (m *Mover) Entries(volume uint32, slot uint64) ([]Entry, error) {
 	m.entries = m.entries[:0]
 	m.r.key = appendSlotKey(m.r.key[:0], volume, slot, 1<<64-1)
@@ -51,8 +52,9 @@ func (m *Mover) Entries(volume uint32, slot uint64) ([]Entry, error) {
 	return m.entries, m.r.failed()
 }
 
-// Move rewrites the block locations in all entries of a slot according to the map to. The new locations must have whole
-// blocks, and must already be durable. Move may be called only once per slot.
+// Move rewrites the block locations in all entries of a slot according to the map to. The new
+// locations must have whole blocks, and must already be durable. Move may be called only once per
+// slot.
 func (m *Mover) Move(volume uint32, slot uint64, to map[Loc]Loc) error {
 	return m.MoveWithDeltas(volume, slot, to, nil)
 }
@@ -63,7 +65,8 @@ type DeltaLoc struct {
 	Base Loc // ignored if the block already is a delta, because its base may have moved meanwhile
 }
 
-// move gives b the new locations of its content and its base. A base never moves to a bucket, which has only whole blocks.
+// move gives b the new locations of its content and its base. A base never moves to a bucket, which
+// has only whole blocks.
 func (b *Block) move(whole map[Loc]Loc, deltas map[Loc]DeltaLoc) {
 	if next, ok := whole[b.Loc]; ok {
 		b.Loc, b.Base = next, Loc{}
@@ -81,6 +84,7 @@ func (m *Mover) MoveWithDeltas(volume uint32, slot uint64, whole map[Loc]Loc, de
 	if err != nil {
 		return err
 	}
+
 	var older, olderNow Slot // the next older entry, before and after the move
 	for k := len(entries) - 1; k >= 0; k-- {
 		e := &entries[k]
@@ -94,6 +98,7 @@ func (m *Mover) MoveWithDeltas(volume uint32, slot uint64, whole map[Loc]Loc, de
 				m.recount(was[i].Locs()[form], older[i].Locs()[form], e.Slot[i].Locs()[form], olderNow[i].Locs()[form])
 			}
 		}
+
 		older, olderNow = was, e.Slot
 		if e.Slot == was {
 			continue
@@ -102,11 +107,13 @@ func (m *Mover) MoveWithDeltas(volume uint32, slot uint64, whole map[Loc]Loc, de
 			return fmt.Errorf("snapshot index: %w", err)
 		}
 	}
+
 	return nil
 }
 
-// recount updates the usage counts for a block of an entry that has moved from was to now. In a span of entries with
-// the same location, only the oldest counts. Two spans merge when both move to the same location.
+// recount updates the usage counts for a block of an entry that has moved from was to now. In a
+// span of entries with the same location, only the oldest counts. Two spans merge when both move to
+// the same location.
 func (m *Mover) recount(was, olderWas, now, olderNow Loc) {
 	before, after := was != (Loc{}) && was != olderWas, now != (Loc{}) && now != olderNow
 	if before && after && was == now {
@@ -129,6 +136,7 @@ func (m *Mover) Commit() error {
 	if err = errors.Join(err, m.Close()); err != nil {
 		return fmt.Errorf("snapshot index: move: %w", err)
 	}
+
 	m.d.Packs.apply(m.usage)
 	clear(m.usage)
 	if m.r, err = m.d.NewReader(); err == nil {

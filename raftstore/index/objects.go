@@ -13,14 +13,14 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// Objects records which objects in the bucket this node has indexed, and which objects each group's history in the
-// bucket (see Manifest) refers to. It keeps no state in memory.
+// Objects records which objects in the bucket this node has indexed, and which objects each group's
+// history in the bucket (see Manifest) refers to. It keeps no state in memory.
 type Objects struct{ kv *kv }
 
 func objectUsedKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyObjectUsed}, no) }
 
-// Indexed returns the objects whose blocks the entries refer to wherever possible, each with its nonce if that is
-// known.
+// Indexed returns the objects whose blocks the entries refer to wherever possible, each with its
+// nonce if that is known.
 func (o *Objects) Indexed() (map[uint32]storepack.Nonce, error) {
 	out := map[uint32]storepack.Nonce{}
 	err := o.kv.scan([]byte{keyObjectUsed}, func(k, v []byte) error {
@@ -35,8 +35,8 @@ func (o *Objects) Indexed() (map[uint32]storepack.Nonce, error) {
 	return out, err
 }
 
-// PutIndexed marks an object as indexed, and stores its nonce unless that is zero. The mark does not become durable
-// before the commits that precede it.
+// PutIndexed marks an object as indexed, and stores its nonce unless that is zero. The mark does
+// not become durable before the commits that precede it.
 func (o *Objects) PutIndexed(no uint32, nonce storepack.Nonce) error {
 	var value []byte
 	if nonce != (storepack.Nonce{}) {

@@ -7,19 +7,22 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestOverlappingRangeDeletions opens a log as builds before December 2026 leave it: for each forgotten point and volume, a range deletion
-// that starts at the first list. The index keeps every point and holds none of these deletions in memory.
+// TestOverlappingRangeDeletions opens a log as builds before December 2026 leave it: for each
+// forgotten point and volume, a range deletion that starts at the first list. The index keeps every
+// point and holds none of these deletions in memory.
 //
 //weir:race-soak-only
 func TestOverlappingRangeDeletions(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	old := openDB(t, fs)
 	defer func() { _ = old.Close() }()
+
 	fullMemtable(t, old)
 	r := newRolling(t, old, 5)
 	for range 30 {
 		r.take()
 	}
+
 	for n := uint64(1); n <= 300; n++ {
 		b := old.db.NewBatch()
 		for _, v := range r.volumes {
@@ -27,22 +30,27 @@ func TestOverlappingRangeDeletions(t *testing.T) {
 		}
 		r.must(b.Commit(pebble.NoSync))
 	}
+
 	r.must(old.Sync())
 
 	db := openDB(t, fs.CrashClone(vfs.CrashCloneCfg{}))
 	defer func() { _ = db.Close() }()
+
 	if m := db.db.(pebbleDB).Metrics(); m.Levels[0].TablesFlushed != 0 {
 		t.Errorf("%d tables were written from a memtable of the full size", m.Levels[0].TablesFlushed)
 	}
+
 	r.db = db
 	for n := uint64(1); n <= r.number; n++ {
 		if _, err := db.Points.Point(r.group, n); err != nil {
 			t.Error(err)
 		}
 	}
+
 	for range 30 {
 		r.epoch()
 	}
+
 	for a, want := range r.now {
 		rd, err := db.NewReader()
 		r.must(err)

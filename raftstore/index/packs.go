@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Packs counts the live blocks of each store pack and object. Code that commits entries reports the resulting changes
-// to it. It guards the in-memory counts, and depends only on the database.
+// Packs counts the live blocks of each store pack and object. Code that commits entries reports the
+// resulting changes to it. It guards the in-memory counts, and depends only on the database.
 type Packs struct {
 	kv *kv
 
@@ -34,8 +34,8 @@ type Usage struct {
 	Total int64 // blocks ever referred to
 }
 
-// CompactDivisor sets when a pack or object is rewritten: when at most one block in this many is live. Compaction therefore
-// rewrites at most one block for each block that has died.
+// CompactDivisor sets when a pack or object is rewritten: when at most one block in this many is
+// live. Compaction therefore rewrites at most one block for each block that has died.
 const CompactDivisor = 2
 
 // setLocked replaces the counts of a pack.
@@ -55,7 +55,8 @@ func include(set *roaring64.Bitmap, no uint32, in bool) {
 	}
 }
 
-// usageMerger sums the changes to a pack's counts, so that points of different groups can be written concurrently.
+// usageMerger sums the changes to a pack's counts, so that points of different groups can be
+// written concurrently.
 var usageMerger = &pebble.Merger{
 	Name: "weir.index.usage.1",
 	Merge: func(_, value []byte) (pebble.ValueMerger, error) {
@@ -136,8 +137,8 @@ func (p *Packs) apply(delta usageDelta) {
 	}
 }
 
-// TakeDead returns, in ascending order, the packs that have lost their last live block since the previous call. A
-// caller that cannot delete one yet returns it with PutDead.
+// TakeDead returns, in ascending order, the packs that have lost their last live block since the
+// previous call. A caller that cannot delete one yet returns it with PutDead.
 func (p *Packs) TakeDead() []uint32 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -173,7 +174,8 @@ func (p *Packs) Sum() Usage {
 	return p.sum
 }
 
-// Sparse returns the counts of the packs that have live blocks, but are worth rewriting. See CompactDivisor.
+// Sparse returns the counts of the packs that have live blocks, but are worth rewriting. See
+// CompactDivisor.
 func (p *Packs) Sparse() map[uint32]Usage {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -234,8 +236,8 @@ func (p *Packs) load() error {
 
 func looseKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyLoose}, no) }
 
-// PutLoose marks a pack as written with fast compression, so that it is recompressed later. The mark lasts until
-// Forget, and becomes durable with the next durable commit.
+// PutLoose marks a pack as written with fast compression, so that it is recompressed later. The
+// mark lasts until Forget, and becomes durable with the next durable commit.
 func (p *Packs) PutLoose(no uint32) error {
 	if err := p.kv.db.Set(looseKey(no), nil, pebble.NoSync); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
@@ -255,8 +257,8 @@ func (p *Packs) Loose() (packs []uint32, err error) {
 	return packs, err
 }
 
-// Register creates zero counts for a pack that has none, to record that the pack is intended even if it holds no blocks.
-// The counts become durable with the next durable commit.
+// Register creates zero counts for a pack that has none, to record that the pack is intended even
+// if it holds no blocks. The counts become durable with the next durable commit.
 func (p *Packs) Register(no uint32) error {
 	p.mu.Lock()
 	u, known := p.usage[no]

@@ -16,7 +16,8 @@ type PackState struct {
 	SavedBytes    int64 // sum of storepack.Reference.Bytes over all references that were made to it
 }
 
-// ReferencesEndUnknown is the recorded end of a reference file that must be written again. No file is that long, so it counts as damaged.
+// ReferencesEndUnknown is the recorded end of a reference file that must be written again. No file
+// is that long, so it counts as damaged.
 const ReferencesEndUnknown = math.MaxInt32
 
 func packStateKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyPackState}, no) }
@@ -31,7 +32,11 @@ func (s PackState) encode() []byte {
 
 func decodePackState(b []byte) (PackState, error) {
 	d := fields{b: b}
-	s := PackState{Cold: d.below(2) == 1, ReferencesEnd: int64(d.below(math.MaxInt64)), SavedBytes: int64(d.below(math.MaxInt64))}
+	s := PackState{
+		Cold:          d.below(2) == 1,
+		ReferencesEnd: int64(d.below(math.MaxInt64)),
+		SavedBytes:    int64(d.below(math.MaxInt64)),
+	}
 	if d.err == nil && len(d.b) > 0 {
 		d.err = fmt.Errorf("%w: %d bytes after the state of a pack", ErrDamaged, len(d.b))
 	}
@@ -50,8 +55,8 @@ func (p *Packs) State(no uint32) (PackState, error) {
 	return decodePackState(v)
 }
 
-// UpdateState registers a pack and changes its state atomically. The change becomes durable no later than any commit that follows.
-// The caller keeps the pack from being deleted.
+// UpdateState registers a pack and changes its state atomically. The change becomes durable no
+// later than any commit that follows. The caller keeps the pack from being deleted.
 func (p *Packs) UpdateState(no uint32, change func(*PackState)) error {
 	p.stateMu.Lock()
 	defer p.stateMu.Unlock()
@@ -77,8 +82,8 @@ func (p *Packs) SetExamined(no uint32) error {
 	return nil
 }
 
-// Inherited returns the number of the last pack from before the node had a bucket. The first call with hasBucket records last as that
-// number, and a call without it removes the record.
+// Inherited returns the number of the last pack from before the node had a bucket. The first call
+// with hasBucket records last as that number, and a call without it removes the record.
 func (p *Packs) Inherited(hasBucket bool, last uint32) (uint32, error) {
 	key := []byte{keyInherited}
 	_, err := p.kv.get(key)
@@ -93,7 +98,8 @@ func (p *Packs) Inherited(hasBucket bool, last uint32) (uint32, error) {
 
 func restoredKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyRestored}, no) }
 
-// SetNotesRestored records that the notes of a damaged pack were written again when it had the given number of intact frames.
+// SetNotesRestored records that the notes of a damaged pack were written again when it had the
+// given number of intact frames.
 func (p *Packs) SetNotesRestored(no, intact uint32) error {
 	if err := p.kv.db.Set(restoredKey(no), binary.LittleEndian.AppendUint32(nil, intact), pebble.NoSync); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
@@ -101,7 +107,8 @@ func (p *Packs) SetNotesRestored(no, intact uint32) error {
 	return nil
 }
 
-// NotesRestored reports whether the last call of SetNotesRestored for the pack is known to have had the same arguments.
+// NotesRestored reports whether the last call of SetNotesRestored for the pack is known to have had
+// the same arguments.
 func (p *Packs) NotesRestored(no, intact uint32) bool {
 	v, err := p.kv.get(restoredKey(no))
 	return err == nil && len(v) == 4 && binary.LittleEndian.Uint32(v) == intact

@@ -18,26 +18,46 @@ func FuzzPast(f *testing.F) {
 		f.Fatal(err)
 	}
 	defer d.Close()
+
 	g := ident.GroupID{UUID: ident.UUID{1}}
 	in, err := d.Begin(g, 1)
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	var older, s Slot
 	for i := range s {
-		s[i] = Block{Leaf: leaf.Leaf(i + 1), Loc: Loc{Ref: storepack.Ref{Pack: storepack.Shared | uint32(i/5+1), At: 100, Len: 50}, Block: uint8(i % 5)}}
+		s[i] = Block{
+			Leaf: leaf.Leaf(i + 1),
+			Loc: Loc{
+				Ref: storepack.Ref{
+					Pack: storepack.Shared | uint32(i/5+1),
+					At:   100,
+					Len:  50,
+				},
+				Block: uint8(i % 5),
+			},
+		}
 	}
+
 	if err := in.PutSlot(1, 7, &older, nil, &s); err != nil {
 		f.Fatal(err)
 	}
-	if err := in.Commit(&Point{Point: ident.Point{Group: g, End: 1}, Number: 1, Volumes: []Volume{{Number: 1, Size: 1 << 20}}}); err != nil {
+
+	if err := in.Commit(&Point{
+		Point:   ident.Point{Group: g, End: 1},
+		Number:  1,
+		Volumes: []Volume{{Number: 1, Size: 1 << 20}},
+	}); err != nil {
 		f.Fatal(err)
 	}
+
 	var b bytes.Buffer
 	objects, err := d.WriteManifest(&b, g, 1, func(*Block) bool { return false })
 	if err != nil || objects.GetCardinality() != 4 {
 		f.Fatalf("objects %v, %v", objects, err)
 	}
+
 	entries := 0
 	read := func(b []byte) error {
 		p := &pastReader{in: bufio.NewReader(bytes.NewReader(b))}
@@ -49,9 +69,11 @@ func FuzzPast(f *testing.F) {
 			return nil
 		})
 	}
+
 	if err := read(b.Bytes()); err != nil || entries != 1 {
 		f.Fatalf("%d entries, %v", entries, err)
 	}
+
 	f.Add(b.Bytes())
 	f.Add(b.Bytes()[:b.Len()-5])
 	f.Fuzz(func(_ *testing.T, b []byte) { _ = read(b) })

@@ -12,8 +12,9 @@ import (
 	"github.com/weirstor/weir/raftstore/diskspace"
 )
 
-// database, writeBatch and iterator keep Pebble's structs out of the fields and methods of this package's exported types. Otherwise the
-// compiler instantiates Pebble's generic code again in each of the 60 packages that can reach a DB, which is a large part of the build.
+// database, writeBatch and iterator keep Pebble's structs out of the fields and methods of this
+// package's exported types. Otherwise the compiler instantiates Pebble's generic code again in each
+// of the 60 packages that can reach a DB, which is a large part of the build.
 type database interface {
 	writer
 	Get(key []byte) ([]byte, io.Closer, error)
@@ -72,9 +73,9 @@ func openPebble(dir string, fs *diskspace.FS, opt Options) (database, error) {
 	return pebbleDB{db}, err
 }
 
-// flushOldLog flushes Pebble's write-ahead log to tables, using small memtables. A log written by a build from before
-// December 2026 has a range deletion for each forgotten point. Replaying those into one full-size memtable takes
-// minutes and gigabytes of memory.
+// flushOldLog flushes Pebble's write-ahead log to tables, using small memtables. A log written by a
+// build from before December 2026 has a range deletion for each forgotten point. Replaying those
+// into one full-size memtable takes minutes and gigabytes of memory.
 func flushOldLog(dir string, o *pebble.Options) error {
 	o.MemTableSize = logFlushBytes
 	db, err := pebble.Open(dir, o)
@@ -90,8 +91,9 @@ const logFlushBytes = 64 << 10
 // memTableBytes is the default size of a memtable.
 const memTableBytes = 16 << 20
 
-// pebbleFormat is the format in which every release stores its Pebble databases. Pebble upgrades a database to the format that it is
-// opened with, and older builds cannot open it then. With pebble.FormatNewest, updating the dependency would do that unnoticed.
+// pebbleFormat is the format in which every release stores its Pebble databases. Pebble upgrades a
+// database to the format that it is opened with, and older builds cannot open it then. With
+// pebble.FormatNewest, updating the dependency would do that unnoticed.
 const pebbleFormat = pebble.FormatValueSeparation
 
 func pebbleOptions(fs *diskspace.FS, opt Options) *pebble.Options {
@@ -100,6 +102,7 @@ func pebbleOptions(fs *diskspace.FS, opt Options) *pebble.Options {
 			opt.Logger.Error("snapshot index: a file is damaged", "file", info.Path, "err", info.Details)
 		}
 	}
+
 	o := &pebble.Options{
 		FS:                          fs,
 		CacheSize:                   opt.CacheBytes,
@@ -111,9 +114,11 @@ func pebbleOptions(fs *diskspace.FS, opt Options) *pebble.Options {
 		Logger:                      quietLogger{opt.Logger},
 		EventListener:               &pebble.EventListener{DataCorruption: damaged},
 	}
+
 	for i := range o.Levels {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
+
 	return o
 }
 
@@ -125,8 +130,8 @@ func (q quietLogger) Errorf(f string, args ...any) {
 	q.l.Error("snapshot index: " + fmt.Sprintf(f, args...))
 }
 func (q quietLogger) Fatalf(f string, args ...any) {
-	// Pebble cannot write its log, so its state is unknown. The node stops here and recovers on restart. A full disk
-	// does not lead here.
+	// Pebble cannot write its log, so its state is unknown. The node stops here and recovers on
+	// restart. A full disk does not lead here.
 	q.l.Error("snapshot index: " + fmt.Sprintf(f, args...))
 	panic("snapshot index: " + fmt.Sprintf(f, args...))
 }

@@ -51,13 +51,15 @@ func (p *Point) has(v *Volume) bool {
 	return goesOn != nil && goesOn.Number == v.Number
 }
 
-// EncodePoint encodes a point record. The result is also the payload of a storepack.TypePoint frame.
+// EncodePoint encodes a point record. The result is also the payload of a storepack.TypePoint
+// frame.
 func EncodePoint(p *Point) []byte {
 	b := make([]byte, 0, 128+len(p.Volumes)*32+len(p.Commit))
 	b = append(b, pointVersion, 0)
 	if p.Forgetting {
 		b[1] = 1
 	}
+
 	b = append(b, p.Group.UUID[:]...)
 	b = append(b, p.Timeline.UUID[:]...)
 	b = binary.LittleEndian.AppendUint64(b, uint64(p.End))
@@ -70,6 +72,7 @@ func EncodePoint(p *Point) []byte {
 		b = binary.AppendUvarint(b, uint64(v.Number))
 		b = binary.AppendUvarint(b, uint64(v.Size))
 	}
+
 	b = binary.AppendUvarint(b, uint64(len(p.Commit)))
 	return append(b, p.Commit...)
 }
@@ -82,10 +85,12 @@ func DecodePoint(b []byte) (*Point, error) {
 	if len(b) < pointFixed {
 		return nil, fmt.Errorf("%w: point record of %d bytes", ErrDamaged, len(b))
 	}
+
 	if b[0] != pointVersion || b[1] > 1 {
 		return nil, fmt.Errorf("%w: point record version %d, flags %x; this build reads version %d", ErrDamaged, b[0], b[1],
 			pointVersion)
 	}
+
 	p := &Point{Forgetting: b[1] == 1}
 	copy(p.Group.UUID[:], b[2:])
 	copy(p.Timeline.UUID[:], b[18:])
@@ -93,6 +98,7 @@ func DecodePoint(b []byte) (*Point, error) {
 	copy(p.Digest[:], b[42:])
 	d := fields{b: b[pointFixed:]}
 	p.Number, p.Base = d.uvarint(), d.uvarint()
+
 	for n := d.below(VolumesMax + 1); n > 0 && d.err == nil; n-- {
 		var v Volume
 		copy(v.ID.UUID[:], d.bytes(16))
@@ -100,6 +106,7 @@ func DecodePoint(b []byte) (*Point, error) {
 		v.Size = int64(d.below(1 << 62))
 		p.Volumes = append(p.Volumes, v)
 	}
+
 	p.Commit = append(p.Commit, d.bytes(int(d.below(CommitBytesMax+1)))...)
 	if d.err == nil && len(d.b) > 0 {
 		d.err = fmt.Errorf("%w: %d bytes after a record", ErrDamaged, len(d.b))

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Points looks up point records, which PointWriter adds and Forget removes. It guards a cache of each group's point numbers,
-// and depends only on the database.
+// Points looks up point records, which PointWriter adds and Forget removes. It guards a cache of
+// each group's point numbers, and depends only on the database.
 type Points struct {
 	kv *kv
 
@@ -20,7 +20,8 @@ type Points struct {
 	records map[ident.GroupID]*records
 }
 
-// Lookup returns the record of a point, or ErrNoPoint if the point is not stored or is being forgotten.
+// Lookup returns the record of a point, or ErrNoPoint if the point is not stored or is being
+// forgotten.
 func (t *Points) Lookup(p ident.Point) (*Point, error) {
 	v, err := t.kv.get(identityKey(p))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -63,12 +64,14 @@ func (t *Points) Newest(g ident.GroupID) (*Point, error) {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}
 	defer it.Close()
+
 	if !it.Last() {
 		if err := it.Error(); err != nil {
 			return nil, fmt.Errorf("snapshot index: %w", err)
 		}
 		return nil, fmt.Errorf("%w: group %s has none", ErrNoPoint, g)
 	}
+
 	v, err := it.ValueAndErr()
 	if err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
@@ -92,7 +95,8 @@ func (t *Points) Before(g ident.GroupID, number uint64) (*Point, error) {
 	}
 }
 
-// Numbers calls f with the number of every point of the group, ascending, those being forgotten included.
+// Numbers calls f with the number of every point of the group, ascending, those being forgotten
+// included.
 func (t *Points) Numbers(g ident.GroupID, f func(number uint64, forgetting bool) error) error {
 	all, err := t.readRecords(g)
 	for i := 0; i < len(all) && err == nil; i++ {
@@ -122,6 +126,7 @@ func (t *Points) groupsOf(kind byte, seen map[ident.GroupID]bool) error {
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
+
 	for ok := it.First(); ok; {
 		k := it.Key()
 		if len(k) < 17 {
@@ -133,6 +138,7 @@ func (t *Points) groupsOf(kind byte, seen map[ident.GroupID]bool) error {
 		next := after(k[:17])
 		ok = next != nil && it.SeekGE(next)
 	}
+
 	if err := errors.Join(it.Error(), it.Close()); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
@@ -151,8 +157,9 @@ func (t *Points) beginForget(p *Point) error {
 	return nil
 }
 
-// neighbours returns the points before and after point number, or nil where there is none. Half-forgotten points left
-// by a crash are included: the entries visible at them are removed when their own Forget completes.
+// neighbours returns the points before and after point number, or nil where there is none.
+// Half-forgotten points left by a crash are included: the entries visible at them are removed when
+// their own Forget completes.
 func (t *Points) neighbours(g ident.GroupID, number uint64) (before, next *Point, err error) {
 	below, err := t.below(g, number)
 	if err == nil && below != 0 {
@@ -161,6 +168,7 @@ func (t *Points) neighbours(g ident.GroupID, number uint64) (before, next *Point
 	if err != nil {
 		return nil, nil, err
 	}
+
 	above, err := t.above(g, number)
 	if err == nil && above != 0 {
 		next, err = t.anyPoint(g, above)

@@ -6,8 +6,9 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 )
 
-// Reader looks up slots in a snapshot of the index taken when the Reader was created. It is not safe for concurrent
-// use. Close it promptly, because it prevents Pebble from reclaiming the data that it can see.
+// Reader looks up slots in a snapshot of the index taken when the Reader was created. It is not
+// safe for concurrent use. Close it promptly, because it prevents Pebble from reclaiming the data
+// that it can see.
 type Reader struct {
 	it     iterator
 	key    []byte
@@ -35,16 +36,18 @@ func (r *Reader) Close() error {
 	return nil
 }
 
-// Lookup sets s to the slot's state at point number, and returns the number of the point that wrote that state. If no
-// point did, it zeroes s and returns 0.
+// Lookup sets s to the slot's state at point number, and returns the number of the point that wrote
+// that state. If no point did, it zeroes s and returns 0.
 func (r *Reader) Lookup(volume uint32, slot, number uint64, s *Slot) (uint64, error) {
 	if r.recent == nil {
 		return r.seek(volume, slot, number, s)
 	}
+
 	key := lookupKey{volume: volume, slot: slot, number: number}
 	if written, ok := r.recent.get(key, s); ok {
 		return written, nil
 	}
+
 	written, err := r.seek(volume, slot, number, s)
 	if err == nil {
 		r.recent.put(key, written, s)
@@ -74,6 +77,7 @@ func (r *Reader) entry(s *Slot) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	v, err := r.it.ValueAndErr()
 	if err != nil {
 		return 0, fmt.Errorf("snapshot index: %w", err)
@@ -84,22 +88,26 @@ func (r *Reader) entry(s *Slot) (uint64, error) {
 	return number, nil
 }
 
-// Next finds the first slot at or after from that has an entry visible at point number, sets s to that entry, and
-// returns the slot. ok is false if there is none. Slots that were written and are now all zero are included.
+// Next finds the first slot at or after from that has an entry visible at point number, sets s to
+// that entry, and returns the slot. ok is false if there is none. Slots that were written and are
+// now all zero are included.
 func (r *Reader) Next(volume uint32, from, number uint64, s *Slot) (slot uint64, ok bool, err error) {
 	for {
 		r.key = appendSlotKey(r.key[:0], volume, from, number)
 		if !r.it.SeekGE(r.key) {
 			return 0, false, r.failed()
 		}
+
 		v, slot, at, err := parseSlotKey(r.it.Key())
 		if err != nil || v != volume {
 			return 0, false, err
 		}
+
 		if at <= number {
 			_, err := r.entry(s)
 			return slot, err == nil, err
 		}
+
 		from = slot
 	}
 }

@@ -36,36 +36,50 @@ type Rebuilt struct {
 	UnknownLoss  bool     // one of them has no summary, so Left may have points that were not deleted
 }
 
-// Rebuild creates a new index in dir, which must not exist, from the store packs and from pasts, in which each group's
-// newest manifest comes first. states returns the state hashes that a point's commit specifies for its volumes. A point whose
-// leaves do not match them is left out. A block whose content is lost keeps its leaf and its location, so that reads of it fail.
-// report is called with the pack bytes read so far and their total. The index is durable on return.
+// Rebuild creates a new index in dir, which must not exist, from the store packs and from pasts, in
+// which each group's newest manifest comes first. states returns the state hashes that a point's
+// commit specifies for its volumes. A point whose leaves do not match them is left out. A block
+// whose content is lost keeps its leaf and its location, so that reads of it fail. report is called
+// with the pack bytes read so far and their total. The index is durable on return.
 func Rebuild(ctx context.Context, dir string, store *storepack.Store, pasts []Manifest, opt Options,
 	states func(*Point) (map[ident.VolumeID]leaf.State, error), report func(done, of int64)) (Rebuilt, error) {
 	d, err := Open(dir, opt)
 	if err != nil {
 		return Rebuilt{}, err
 	}
-	r := &rebuild{ctx: ctx, d: d, store: store, floors: map[uint32]uint64{}, states: states, records: map[ident.GroupID]map[uint64]*Point{}, blocks: map[uint32]int64{},
-		newestInBucket: map[ident.GroupID]uint64{}, batch: d.db.NewBatch()}
+
+	r := &rebuild{
+		ctx:            ctx,
+		d:              d,
+		store:          store,
+		floors:         map[uint32]uint64{},
+		states:         states,
+		records:        map[ident.GroupID]map[uint64]*Point{},
+		blocks:         map[uint32]int64{},
+		newestInBucket: map[ident.GroupID]uint64{},
+		batch:          d.db.NewBatch(),
+	}
+
 	err = r.read(report)
 	for i := range pasts {
 		if err == nil {
 			err = r.past(&pasts[i])
 		}
 	}
+
 	if err == nil {
 		err = r.verifyPoints()
 	}
 	if err == nil {
 		err = r.write()
 	}
+
 	err = errors.Join(err, r.batch.Close(), d.Close())
 	return r.out, err
 }
 
-// rebuild is the state of a running Rebuild. It sorts the contents of frames by writing them to the database under
-// temporary keyFrame keys, which it removes at the end.
+// rebuild is the state of a running Rebuild. It sorts the contents of frames by writing them to the
+// database under temporary keyFrame keys, which it removes at the end.
 type rebuild struct {
 	ctx    context.Context
 	d      *DB
@@ -84,9 +98,10 @@ type rebuild struct {
 	wanted         map[ident.GroupID]map[uint64]map[ident.VolumeID]leaf.State
 }
 
-// keyFrame is the type of the temporary keys for frames. The key holds the volume, slot, point number, rank, pack, frame
-// offset, the index of the first block in the frame, and the mask of the blocks. The value holds the frame's length, the masks, the index of
-// the first block with flagUnreadable, the leaf of a delta's base, and the classes and leaves.
+// keyFrame is the type of the temporary keys for frames. The key holds the volume, slot, point
+// number, rank, pack, frame offset, the index of the first block in the frame, and the mask of the
+// blocks. The value holds the frame's length, the masks, the index of the first block with
+// flagUnreadable, the leaf of a delta's base, and the classes and leaves.
 const keyFrame = 'x'
 
 const (
@@ -95,8 +110,8 @@ const (
 	flagUnreadable  = 0x80
 )
 
-// recordChange stores a change to a slot, from a frame or a past, under a keyFrame key. heads holds the blocks' classes and
-// leaves.
+// recordChange stores a change to a slot, from a frame or a past, under a keyFrame key. heads holds
+// the blocks' classes and leaves.
 func (r *rebuild) recordChange(volume uint32, slot, number uint64, from origin, at Loc, data, zero uint16, heads []storepack.BlockHead) error {
 	key := appendSlotKey(nil, volume, slot, ^number)
 	key[0] = keyFrame
@@ -106,9 +121,11 @@ func (r *rebuild) recordChange(volume uint32, slot, number uint64, from origin, 
 	value := binary.LittleEndian.AppendUint32(nil, at.Len)
 	value = binary.LittleEndian.AppendUint16(value, data)
 	value = binary.LittleEndian.AppendUint16(value, zero)
+
 	if from.unreadable {
 		at.Block |= flagUnreadable
 	}
+
 	value = binary.LittleEndian.AppendUint64(append(value, at.Block), uint64(from.baseLeaf))
 	return r.put(key, appendHeads(value, heads))
 }
@@ -140,11 +157,14 @@ func (r *rebuild) flush(o *pebble.WriteOptions) error {
 	return errors.Join(r.d.lost(), r.ctx.Err())
 }
 
-// verifyPoints determines which points are intact: those whose volumes match the state hashes in their commits.
+// verifyPoints determines which points are intact: those whose volumes match the state hashes in
+// their commits.
 func (r *rebuild) verifyPoints() error {
 	r.good, r.wanted = map[ident.GroupID]map[uint64]bool{}, map[ident.GroupID]map[uint64]map[ident.VolumeID]leaf.State{}
+
 	for g, points := range r.records {
 		r.good[g], r.wanted[g] = map[uint64]bool{}, map[uint64]map[ident.VolumeID]leaf.State{}
+
 		for number, p := range points {
 			want, err := r.states(p)
 			if err != nil {
@@ -153,13 +173,16 @@ func (r *rebuild) verifyPoints() error {
 			}
 			r.good[g][number], r.wanted[g][number] = true, want
 		}
+
 		for _, v := range volumesOf(points) {
 			if err := r.verifyVolume(g, v); err != nil {
 				return err
 			}
 		}
+
 		r.out.Points += len(r.good[g])
 	}
+
 	return nil
 }
 
@@ -168,7 +191,8 @@ func (r *rebuild) skipPoint(p *Point, err error) {
 	r.out.Left = append(r.out.Left, SkippedPoint{Point: p.Point, Number: p.Number, Err: err})
 }
 
-// history is one volume of a group with its points. The volume's number may differ between the points.
+// history is one volume of a group with its points. The volume's number may differ between the
+// points.
 type history struct {
 	id     ident.VolumeID
 	points []*Point // the points that contain the volume, ascending
@@ -202,8 +226,10 @@ func (r *rebuild) verifyVolume(g ident.GroupID, v *history) error {
 			}
 			before = *now
 		}
+
 		return nil
 	})
+
 	var state leaf.State
 	for i, p := range v.points {
 		state = state.Plus(change[i])
@@ -212,6 +238,7 @@ func (r *rebuild) verifyVolume(g ident.GroupID, v *history) error {
 			r.skipPoint(p, fmt.Errorf("volume %s has the state %v, but its commit says %v", v.id, state, want))
 		}
 	}
+
 	return err
 }
 
@@ -221,17 +248,20 @@ func (r *rebuild) write() error {
 	for no, n := range r.blocks {
 		usage[no] = Usage{Total: n}
 	}
+
 	for g, points := range r.records {
 		for number := range points {
 			if err := r.d.Volumes.nameVolumes(r.batch, points[number]); err != nil {
 				return err
 			}
 		}
+
 		for _, v := range volumesOf(points) { // the history that was verified includes the branches of points that are left out
 			if err := r.writeVolume(g, v, usage); err != nil {
 				return err
 			}
 		}
+
 		for number, p := range points {
 			if !r.good[g][number] {
 				continue
@@ -243,17 +273,20 @@ func (r *rebuild) write() error {
 			}
 		}
 	}
+
 	for no, u := range usage {
 		u.Total = max(u.Total, u.Live)
 		if err := r.batch.Merge(packKey(no), encodeUsage(u), nil); err != nil {
 			return fmt.Errorf("snapshot index: %w", err)
 		}
 	}
+
 	for _, kind := range []byte{keyFrame, keyHeads} {
 		if err := r.batch.DeleteRange([]byte{kind}, []byte{kind + 1}, nil); err != nil {
 			return fmt.Errorf("snapshot index: %w", err)
 		}
 	}
+
 	if err := r.flush(pebble.Sync); err != nil {
 		return err
 	}
@@ -263,7 +296,8 @@ func (r *rebuild) write() error {
 	return r.d.Volumes.putFormat(r.highest)
 }
 
-// writeVolume writes the volume's entries that are visible at some point, and its lists of changed slots.
+// writeVolume writes the volume's entries that are visible at some point, and its lists of changed
+// slots.
 func (r *rebuild) writeVolume(g ident.GroupID, v *history, usage map[uint32]Usage) error {
 	lists := map[uint32]map[uint64]*roaring64.Bitmap{} // by volume number, then by point number
 	intact := history{id: v.id, points: slices.DeleteFunc(slices.Clone(v.points), func(p *Point) bool { return !r.good[g][p.Number] })}
@@ -279,20 +313,24 @@ func (r *rebuild) writeVolume(g ident.GroupID, v *history, usage map[uint32]Usag
 				if !intact.sees(number, e.Number, end) {
 					continue
 				}
+
 				written := max(e.Number, r.floors[number])
 				if err := r.put(appendSlotKey(nil, number, slot, written), appendSlot(nil, &e.Slot)); err != nil {
 					return err
 				}
+
 				countLive(usage, &before, &e.Slot)
 				before = e.Slot
 				markChanged(lists, number, written, slot)
 			}
 		}
+
 		return nil
 	})
 	if err != nil {
 		return err
 	}
+
 	for number, points := range lists {
 		for point, set := range points {
 			if _, err := putChanged(r.batch, number, point, 0, set.ToArray()); err != nil {
@@ -300,6 +338,7 @@ func (r *rebuild) writeVolume(g ident.GroupID, v *history, usage map[uint32]Usag
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -326,7 +365,8 @@ func markChanged(lists map[uint32]map[uint64]*roaring64.Bitmap, volume uint32, p
 	lists[volume][point].Add(slot)
 }
 
-// sees reports whether any point with a number in [from, end) has the volume under the given volume number.
+// sees reports whether any point with a number in [from, end) has the volume under the given volume
+// number.
 func (v *history) sees(number uint32, from, end uint64) bool {
 	i, _ := slices.BinarySearchFunc(v.points, from, func(p *Point, n uint64) int {
 		if p.Number < n {
@@ -334,10 +374,12 @@ func (v *history) sees(number uint32, from, end uint64) bool {
 		}
 		return 1
 	})
+
 	for ; i < len(v.points) && v.points[i].Number < end; i++ {
 		if v.points[i].Find(v.id).Number == number {
 			return true
 		}
 	}
+
 	return false
 }

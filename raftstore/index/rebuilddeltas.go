@@ -9,10 +9,12 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// BasePoint is the point number in the address of a block that is named only as a base. No point has that number.
+// BasePoint is the point number in the address of a block that is named only as a base. No point
+// has that number.
 const BasePoint = 0
 
-// recordDeltas records each delta of a slot as a change of its own, because each needs its own base. at is the location of the first one.
+// recordDeltas records each delta of a slot as a change of its own, because each needs its own
+// base. at is the location of the first one.
 func (r *rebuild) recordDeltas(h *storepack.Head, c storepack.SlotChange, at Loc, from origin) error {
 	if err := r.d.AllowDeltas(); err != nil {
 		return err
@@ -38,12 +40,14 @@ type foundBase struct {
 	unreadable bool
 }
 
-// resolveBases gives the deltas among a slot's changes, which are ordered by point, their bases. Only earlier points count, because a
-// later one could forge the leaf. It removes the deltas without a base, as deleted points leave them.
+// resolveBases gives the deltas among a slot's changes, which are ordered by point, their bases.
+// Only earlier points count, because a later one could forge the leaf. It removes the deltas
+// without a base, as deleted points leave them.
 func resolveBases(changes []change) []change {
 	if !slices.ContainsFunc(changes, func(c change) bool { return c.baseLeaf != 0 }) {
 		return changes
 	}
+
 	bases := map[baseKey]foundBase{}
 	offered := 0
 	for i := range changes {
@@ -57,14 +61,17 @@ func resolveBases(changes []change) []change {
 			c.unreadable = c.unreadable || base.unreadable
 		}
 	}
+
 	return slices.DeleteFunc(changes, func(c change) bool { return c.baseLeaf != 0 && c.base == Loc{} })
 }
 
-// offerBases adds the whole, local blocks of c to bases. An unreadable block does not replace another copy.
+// offerBases adds the whole, local blocks of c to bases. An unreadable block does not replace
+// another copy.
 func (c *change) offerBases(bases map[baseKey]foundBase) {
 	if c.baseLeaf != 0 || storepack.IsShared(c.ref.Pack) {
 		return
 	}
+
 	at, heads := Loc{Ref: c.ref, Block: c.first}, c.heads
 	for m := c.data; m != 0; m &= m - 1 {
 		key := baseKey{bits.TrailingZeros16(m), leaf.Leaf(binary.LittleEndian.Uint64(heads[1:]))}

@@ -12,13 +12,14 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// rank orders the changes that one point makes to a slot. A change of a higher rank replaces one of a lower rank.
+// rank orders the changes that one point makes to a slot. A change of a higher rank replaces one of
+// a lower rank.
 type rank uint8
 
 const (
 	rankFrame rank = iota
-	// A reference always has the block's final content at its point, but its pack may be older than a frame that the point has
-	// written and then replaced.
+	// A reference always has the block's final content at its point, but its pack may be older than
+	// a frame that the point has written and then replaced.
 	rankReference
 	// The entries of a manifest show its lost blocks as zero.
 	rankLost
@@ -38,15 +39,18 @@ func (r *rebuild) read(report func(done, of int64)) error {
 			return err
 		}
 	}
+
 	packs, references := r.store.Packs(), r.store.ReferenceFiles()
 	of := int64(0)
 	for _, n := range packs {
 		of += n
 	}
+
 	r.out.Packs = len(packs)
 	for _, no := range r.store.Missing {
 		packs[no] = 0
 	}
+
 	for _, no := range slices.Sorted(maps.Keys(packs)) {
 		scan := packScan{r: r, no: no, intact: map[storepack.Ref]bool{}}
 		if err := scan.run(references[no]); err != nil {
@@ -55,10 +59,12 @@ func (r *rebuild) read(report func(done, of int64)) error {
 		r.out.Bytes += packs[no]
 		report(r.out.Bytes, of)
 	}
+
 	return r.flush(pebble.NoSync)
 }
 
-// packScan reads one pack and its reference file, and takes what they have lost from the pack's summary.
+// packScan reads one pack and its reference file, and takes what they have lost from the pack's
+// summary.
 type packScan struct {
 	r      *rebuild
 	no     uint32
@@ -74,24 +80,29 @@ func (p *packScan) run(referenceBytes int64) (err error) {
 			return err
 		}
 	}
+
 	summary, err := r.store.Summaries.Read(p.no, file.References)
 	if err != nil {
 		return err
 	}
+
 	for _, payload := range summary.Records {
 		if err := p.record(payload); err != nil {
 			return err
 		}
 	}
+
 	err = r.store.Survey(p.no, p.frame, func(_ storepack.Ref, err error) { p.damage = append(p.damage, err) })
 	if errors.Is(err, storepack.ErrDamaged) || errors.Is(err, storepack.ErrNotFound) { // the other packs still count
 		p.damage = append(p.damage, err)
 	} else if err != nil {
 		return err
 	}
+
 	if err := errors.Join(p.unseenFrames(summary.Frames), p.references(file, summary.References)); err != nil || len(p.damage) == 0 {
 		return err
 	}
+
 	r.blocks[p.no] += 0 // the node replaces the lost records of a pack only if the index knows the pack
 	r.out.Damaged, r.out.DamagedPacks = append(r.out.Damaged, p.damage...), append(r.out.DamagedPacks, p.no)
 	r.out.UnknownLoss = r.out.UnknownLoss || len(summary.Frames)+len(summary.Records) == 0
@@ -107,10 +118,12 @@ func (p *packScan) record(payload []byte) error {
 	if r.records[point.Group] == nil {
 		r.records[point.Group] = map[uint64]*Point{}
 	}
+
 	r.records[point.Group][point.Number] = point // if there are duplicates, the last one was committed
 	for _, v := range point.Volumes {
 		r.highest = max(r.highest, v.Number)
 	}
+
 	return nil
 }
 
@@ -119,16 +132,19 @@ func (p *packScan) frame(ref storepack.Ref, typ uint8, payload []byte) error {
 	if typ == storepack.TypePoint {
 		return p.record(payload)
 	}
+
 	h, err := storepack.ParseHead(payload)
 	if err != nil {
 		return err
 	}
+
 	if r := p.r; typ == storepack.TypeLoose && r.loose != ref.Pack {
 		r.loose = ref.Pack
 		if err := errors.Join(r.d.AllowLoose(), r.d.Packs.PutLoose(ref.Pack)); err != nil {
 			return err
 		}
 	}
+
 	return p.head(ref, &h)
 }
 
@@ -136,6 +152,7 @@ func (p *packScan) head(ref storepack.Ref, h *storepack.Head) error {
 	r, first := p.r, 0
 	r.blocks[p.no] += int64(len(h.Blocks))
 	r.highest = max(r.highest, h.Volume)
+
 	for _, c := range h.Slots {
 		n, at := c.DataBlocks(), Loc{Ref: ref, Block: uint8(first)}
 		from := origin{rank: rankFrame, unreadable: !p.intact[ref]}
@@ -145,15 +162,19 @@ func (p *packScan) head(ref storepack.Ref, h *storepack.Head) error {
 		} else {
 			err = r.recordChange(h.Volume, c.Slot, h.Point, from, at, c.Data, c.Zero, h.Blocks[first:first+n])
 		}
+
 		if err != nil {
 			return err
 		}
+
 		first += n
 	}
+
 	return nil
 }
 
-// unseenFrames adds the frames of the summary that the scan has not found. Those behind a destroyed header are still readable.
+// unseenFrames adds the frames of the summary that the scan has not found. Those behind a destroyed
+// header are still readable.
 func (p *packScan) unseenFrames(frames []storepack.FrameAt) error {
 	for i := range frames {
 		ref := storepack.Ref{Pack: p.no, At: frames[i].At, Len: frames[i].Len}
@@ -168,6 +189,7 @@ func (p *packScan) unseenFrames(frames []storepack.FrameAt) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -176,14 +198,17 @@ func (p *packScan) references(file storepack.ReferenceFile, onlyInSummary storep
 	if file.Damage != nil {
 		p.damage = append(p.damage, file.Damage)
 	}
+
 	r, all := p.r, slices.Concat(file.References, onlyInSummary)
 	if len(all) == 0 {
 		return nil
 	}
+
 	state := PackState{ReferencesEnd: file.End}
 	if len(onlyInSummary) > 0 {
 		state.ReferencesEnd = ReferencesEndUnknown
 	}
+
 	for i := range all {
 		state.SavedBytes += int64(all[i].Bytes)
 		r.blocks[p.no] += int64(len(all[i].Positions))
@@ -192,6 +217,7 @@ func (p *packScan) references(file storepack.ReferenceFile, onlyInSummary storep
 			return err
 		}
 	}
+
 	return errors.Join(r.d.AllowReferences(), r.put(packStateKey(p.no), state.encode()))
 }
 

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// slotHistory holds all entries of one slot of a volume, keyed by volume number and in ascending order of points.
+// slotHistory holds all entries of one slot of a volume, keyed by volume number and in ascending
+// order of points.
 type slotHistory struct {
 	entries map[uint32][]Entry
 }
@@ -39,10 +40,12 @@ func (s *slotHistory) at(volume uint32, number uint64) *Slot {
 	case i == 0:
 		return &noSlot
 	}
+
 	return &entries[i-1].Slot
 }
 
-// set makes now the slot's state at point number, which must not be lower than that of any existing entry.
+// set makes now the slot's state at point number, which must not be lower than that of any existing
+// entry.
 func (s *slotHistory) set(volume uint32, number uint64, now *Slot) {
 	entries := s.entries[volume]
 	if n := len(entries); n > 0 && entries[n-1].Number == number {
@@ -52,8 +55,8 @@ func (s *slotHistory) set(volume uint32, number uint64, now *Slot) {
 	s.entries[volume] = append(entries, Entry{Number: number, Slot: *now})
 }
 
-// branch is a point that does not simply continue from its predecessor: either it builds on an older point, or the
-// volume has a different number in it.
+// branch is a point that does not simply continue from its predecessor: either it builds on an
+// older point, or the volume has a different number in it.
 type branch struct {
 	number uint64 // the point's number
 	volume uint32 // the volume's number at the point
@@ -67,12 +70,14 @@ func (r *rebuild) branches(g ident.GroupID, v *history) []branch {
 	for _, p := range v.points {
 		t := branch{number: p.Number, volume: p.Find(v.id).Number, base: p.Base}
 		t.from = t.volume
+
 		if base := r.records[g][p.Base]; base != nil {
 			t.from = 0
 			if old := base.Find(v.id); old != nil {
 				t.from = old.Number
 			}
 		}
+
 		if p.Base == 0 {
 			t.from = 0
 		}
@@ -80,6 +85,7 @@ func (r *rebuild) branches(g ident.GroupID, v *history) []branch {
 			out = append(out, t)
 		}
 	}
+
 	return out
 }
 
@@ -101,20 +107,33 @@ func parseChange(k, v []byte) (change, error) {
 	if len(k) != frameKeyBytes || len(v) < frameValueFixed {
 		return change{}, fmt.Errorf("%w: frame record with a key of %d bytes and a value of %d", ErrDamaged, len(k), len(v))
 	}
-	c := change{volume: binary.BigEndian.Uint32(k[1:]), slot: binary.BigEndian.Uint64(k[5:]), number: binary.BigEndian.Uint64(k[13:])}
-	c.ref = storepack.Ref{Pack: binary.BigEndian.Uint32(k[22:]), At: binary.BigEndian.Uint32(k[26:]), Len: binary.LittleEndian.Uint32(v)}
+
+	c := change{
+		volume: binary.BigEndian.Uint32(k[1:]),
+		slot:   binary.BigEndian.Uint64(k[5:]),
+		number: binary.BigEndian.Uint64(k[13:]),
+	}
+
+	c.ref = storepack.Ref{
+		Pack: binary.BigEndian.Uint32(k[22:]),
+		At:   binary.BigEndian.Uint32(k[26:]),
+		Len:  binary.LittleEndian.Uint32(v),
+	}
+
 	c.data = binary.LittleEndian.Uint16(v[4:])
 	c.zero = binary.LittleEndian.Uint16(v[6:])
 	c.first = v[8] &^ flagUnreadable
 	c.heads = v[frameValueFixed:]
 	c.origin = origin{rank(k[21]), v[8]&flagUnreadable != 0, leaf.Leaf(binary.LittleEndian.Uint64(v[9:]))}
+
 	if len(c.heads) != 9*bits.OnesCount16(c.data) {
 		return change{}, fmt.Errorf("%w: frame record with %d bytes for mask %04x", ErrDamaged, len(c.heads), c.data)
 	}
 	return c, nil
 }
 
-// apply makes the change to a slot. An unreadable block does not replace another copy of the same content.
+// apply makes the change to a slot. An unreadable block does not replace another copy of the same
+// content.
 func (c *change) apply(s *Slot) {
 	block, heads := c.first, c.heads
 	for i := range s {
@@ -136,6 +155,7 @@ func (r *rebuild) slots(g ident.GroupID, v *history, f func(slot uint64, s *slot
 	for _, p := range v.points {
 		numbers[p.Find(v.id).Number] = true
 	}
+
 	branches := r.branches(g, v)
 	var its []*frames
 	defer func() {
@@ -143,6 +163,7 @@ func (r *rebuild) slots(g ident.GroupID, v *history, f func(slot uint64, s *slot
 			err = errors.Join(err, it.it.Close())
 		}
 	}()
+
 	for _, n := range slices.Sorted(maps.Keys(numbers)) {
 		it, err := r.frames(n)
 		if err != nil {
@@ -153,11 +174,13 @@ func (r *rebuild) slots(g ident.GroupID, v *history, f func(slot uint64, s *slot
 			return err
 		}
 	}
+
 	for {
 		slot, ok := lowest(its)
 		if !ok {
 			return r.ctx.Err()
 		}
+
 		var changes []change
 		for _, it := range its {
 			for it.ok && it.now.slot == slot {
@@ -167,6 +190,7 @@ func (r *rebuild) slots(g ident.GroupID, v *history, f func(slot uint64, s *slot
 				}
 			}
 		}
+
 		slices.SortStableFunc(changes, func(a, b change) int {
 			if a.number < b.number {
 				return -1
@@ -176,10 +200,12 @@ func (r *rebuild) slots(g ident.GroupID, v *history, f func(slot uint64, s *slot
 			}
 			return 0
 		})
+
 		changes = slices.DeleteFunc(resolveBases(changes), func(c change) bool {
 			fromManifest := storepack.IsShared(c.ref.Pack) || c.rank == rankLost
 			return c.number <= max(BasePoint, r.newestInBucket[g]) && !fromManifest
 		})
+
 		if err := f(slot, replay(changes, branches)); err != nil {
 			return err
 		}
@@ -202,12 +228,14 @@ func replay(changes []change, branches []branch) *slotHistory {
 			}
 			continue
 		}
+
 		c := &changes[0]
 		changes = changes[1:]
 		now := *s.at(c.volume, c.number)
 		c.apply(&now)
 		s.set(c.volume, c.number, &now)
 	}
+
 	return s
 }
 
@@ -234,16 +262,19 @@ func (f *frames) next() error {
 	} else {
 		f.ok, f.started = f.it.First(), true
 	}
+
 	if !f.ok {
 		if err := f.it.Error(); err != nil {
 			return fmt.Errorf("snapshot index: %w", err)
 		}
 		return nil
 	}
+
 	v, err := f.it.ValueAndErr()
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
+
 	f.now, err = parseChange(f.it.Key(), slices.Clone(v))
 	return err
 }

@@ -5,7 +5,8 @@ import "sync"
 // recentCount covers the lookups between the prefetch of a block and its read.
 const recentCount = 160
 
-// recentLookups is a ring of the latest results of Reader.Lookup. They stay valid, because a Reader sees a snapshot.
+// recentLookups is a ring of the latest results of Reader.Lookup. They stay valid, because a Reader
+// sees a snapshot.
 type recentLookups struct {
 	count   int // results that were ever put
 	keys    [recentCount]lookupKey

@@ -19,7 +19,8 @@ func (c *seekCounter) SeekPrefixGE(key []byte) bool {
 	return c.iterator.SeekPrefixGE(key)
 }
 
-// A Reader that keeps recent lookups saves seeks, and never answers with the result of another lookup or an earlier Reader.
+// A Reader that keeps recent lookups saves seeks, and never answers with the result of another
+// lookup or an earlier Reader.
 func TestKeepRecent(t *testing.T) {
 	const points, lookups = 12, 1000
 	rng := rand.New(rand.NewPCG(testenv.Seed(t), 0))
@@ -34,6 +35,7 @@ func TestKeepRecent(t *testing.T) {
 		counter := &seekCounter{iterator: keeping.it}
 		keeping.it = counter
 		keeping.KeepRecent()
+
 		for range lookups {
 			volume := 1 + rng.Uint32N(2)
 			slot, number := rng.Uint64N(points), rng.Uint64N(points)
@@ -45,11 +47,14 @@ func TestKeepRecent(t *testing.T) {
 				t.Fatalf("volume %d, slot %d at point %d: entry of point %d, want %d: %v", volume, slot, number, written, wantWritten, err)
 			}
 		}
+
 		if counter.seeks > lookups*3/4 {
 			t.Errorf("%d seeks for %d lookups", counter.seeks, lookups)
 		}
+
 		history.must(plain.Close())
 		history.must(keeping.Close())
 	}
+
 	history.must(db.Close())
 }

@@ -10,8 +10,9 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// records caches the numbers of a group's point records in ascending order, including points being forgotten. Asking
-// the database for the preceding record would scan the tombstones of all points forgotten since the last compaction.
+// records caches the numbers of a group's point records in ascending order, including points being
+// forgotten. Asking the database for the preceding record would scan the tombstones of all points
+// forgotten since the last compaction.
 type records struct {
 	mu      sync.Mutex
 	known   bool
@@ -35,7 +36,8 @@ func (t *Points) recordsOf(g ident.GroupID) *records {
 	return r
 }
 
-// readRecords reads a group's records from the database, and caches their numbers for below and above.
+// readRecords reads a group's records from the database, and caches their numbers for below and
+// above.
 func (t *Points) readRecords(g ident.GroupID) ([]record, error) {
 	r := t.recordsOf(g)
 	r.mu.Lock()
@@ -48,25 +50,29 @@ func (r *records) readLocked(d *kv, g ident.GroupID) ([]record, error) {
 	if err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}
+
 	all, err := listRecords(it, g)
 	if err = errors.Join(err, it.Close()); err != nil {
 		return nil, fmt.Errorf("snapshot index: points of group %s: %w", g, err)
 	}
+
 	r.known, r.numbers = true, make([]uint64, len(all))
 	for i := range all {
 		r.numbers[i] = all[i].number
 	}
+
 	return all, nil
 }
 
-// listRecords lists a group's points by their identity keys, because a point record includes all volumes and can be a
-// hundred times larger. A point loses its identity key when Forget starts, so records are read only in the gaps between
-// the numbers found that way.
+// listRecords lists a group's points by their identity keys, because a point record includes all
+// volumes and can be a hundred times larger. A point loses its identity key when Forget starts, so
+// records are read only in the gaps between the numbers found that way.
 func listRecords(it iterator, g ident.GroupID) (all []record, err error) {
 	numbers, err := identityNumbers(it, g)
 	if err != nil {
 		return nil, err
 	}
+
 	from := uint64(0)
 	for _, n := range numbers {
 		if from < n {
@@ -76,6 +82,7 @@ func listRecords(it iterator, g ident.GroupID) (all []record, err error) {
 		}
 		all, from = append(all, record{number: n}), n+1
 	}
+
 	return appendRecords(all, it, pointKey(g, from), after(pointKey(g, 0)[:17]))
 }
 
@@ -83,6 +90,7 @@ func listRecords(it iterator, g ident.GroupID) (all []record, err error) {
 func identityNumbers(it iterator, g ident.GroupID) (numbers []uint64, err error) {
 	prefix := identityKey(ident.Point{Group: g})[:17]
 	it.SetBounds(prefix, after(prefix))
+
 	for ok := it.First(); ok; ok = it.Next() {
 		v, err := it.ValueAndErr()
 		if err != nil {
@@ -93,6 +101,7 @@ func identityNumbers(it iterator, g ident.GroupID) (numbers []uint64, err error)
 		}
 		numbers = append(numbers, binary.BigEndian.Uint64(v))
 	}
+
 	slices.Sort(numbers)
 	return slices.Compact(numbers), it.Error()
 }
@@ -100,6 +109,7 @@ func identityNumbers(it iterator, g ident.GroupID) (numbers []uint64, err error)
 // appendRecords appends the records whose keys are in [from, to).
 func appendRecords(all []record, it iterator, from, to []byte) ([]record, error) {
 	it.SetBounds(from, to)
+
 	for ok := it.First(); ok; ok = it.Next() {
 		v, err := it.ValueAndErr()
 		if err != nil {
@@ -110,11 +120,12 @@ func appendRecords(all []record, it iterator, from, to []byte) ([]record, error)
 		}
 		all = append(all, record{binary.BigEndian.Uint64(it.Key()[17:]), v[1] != 0})
 	}
+
 	return all, it.Error()
 }
 
-// search calls f with the numbers of the group's records, the index at which number is or would be, and whether it is
-// present.
+// search calls f with the numbers of the group's records, the index at which number is or would be,
+// and whether it is present.
 func (t *Points) search(g ident.GroupID, number uint64, f func(numbers []uint64, i int, there bool)) error {
 	r := t.recordsOf(g)
 	r.mu.Lock()
@@ -152,7 +163,8 @@ func (t *Points) above(g ident.GroupID, number uint64) (above uint64, err error)
 	return above, err
 }
 
-// recorded updates the cache after a record's addition (there is true) or removal has been committed.
+// recorded updates the cache after a record's addition (there is true) or removal has been
+// committed.
 func (t *Points) recorded(g ident.GroupID, number uint64, there bool) {
 	r := t.recordsOf(g)
 	r.mu.Lock()

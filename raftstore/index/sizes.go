@@ -11,15 +11,15 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Size is the storage that a group's points use: the nonzero blocks that entries refer to, and an estimate of their
-// size in store packs. A new block adds its share of its frame. A forgotten block subtracts the group's mean block
-// size, because its own compressed size is unknown.
+// Size is the storage that a group's points use: the nonzero blocks that entries refer to, and an
+// estimate of their size in store packs. A new block adds its share of its frame. A forgotten block
+// subtracts the group's mean block size, because its own compressed size is unknown.
 type Size struct {
 	Blocks, Bytes int64
 }
 
-// add adds blocks, of which fresh were newly written and take bytes. The rest are reused from older points, and count
-// with the mean size.
+// add adds blocks, of which fresh were newly written and take bytes. The rest are reused from older
+// points, and count with the mean size.
 func (h *Size) add(blocks, fresh, bytes int64) {
 	h.Bytes = max(0, h.Bytes+bytes+h.meanBytes(blocks-fresh))
 	h.Blocks += blocks
@@ -50,7 +50,8 @@ func (d *sizeDelta) apply(h *Size) {
 	h.remove(d.dead)
 }
 
-// sizeChanges has the changes for each form. Whole blocks and deltas have separate mean sizes, which differ widely.
+// sizeChanges has the changes for each form. Whole blocks and deltas have separate mean sizes,
+// which differ widely.
 type sizeChanges [forms]sizeDelta
 
 func (c *sizeChanges) apply(sizes *[forms]Size) {
@@ -59,8 +60,8 @@ func (c *sizeChanges) apply(sizes *[forms]Size) {
 	}
 }
 
-// Sizes tracks the Size of each group once a Count has measured it. Code that commits entries reports the resulting
-// changes to it. It is kept only in memory and has no dependencies.
+// Sizes tracks the Size of each group once a Count has measured it. Code that commits entries
+// reports the resulting changes to it. It is kept only in memory and has no dependencies.
 type Sizes struct {
 	mu     sync.Mutex
 	groups map[ident.GroupID]*counted
@@ -130,12 +131,14 @@ type Count struct {
 	r       *Reader
 }
 
-// BeginCount starts a Count. The group's entries must not be written during this call, but may be written during Run.
+// BeginCount starts a Count. The group's entries must not be written during this call, but may be
+// written during Run.
 func (d *DB) BeginCount(g ident.GroupID) (*Count, error) {
 	c := &Count{sizes: d.Sizes, group: g, volumes: map[uint32]bool{}}
 	if err := d.Volumes.OfGroup(g, func(v Volume) { c.volumes[v.Number] = true }); err != nil {
 		return nil, err
 	}
+
 	v, err := d.get(intakeKey(g)) // count the entries of a failed PointWriter too; the next PointWriter removes them
 	if err == nil {
 		var left []uint32
@@ -144,18 +147,20 @@ func (d *DB) BeginCount(g ident.GroupID) (*Count, error) {
 			c.volumes[volume] = true
 		}
 	}
+
 	if err != nil && !errors.Is(err, pebble.ErrNotFound) {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}
 	if c.r, err = d.NewReader(); err != nil {
 		return nil, err
 	}
+
 	d.Sizes.begin(g)
 	return c, nil
 }
 
-// Run reads all entries of the group, stores the result in Sizes, and ends the Count. blockBytes returns the size of
-// one block of a pack. If Run fails, the group's size stays unknown.
+// Run reads all entries of the group, stores the result in Sizes, and ends the Count. blockBytes
+// returns the size of one block of a pack. If Run fails, the group's size stays unknown.
 func (c *Count) Run(ctx context.Context, blockBytes func(pack uint32) float64) error {
 	var found [forms]Size
 	var bytes [forms]float64
@@ -168,6 +173,7 @@ func (c *Count) Run(ctx context.Context, blockBytes func(pack uint32) float64) e
 			break
 		}
 	}
+
 	err = errors.Join(err, c.r.Close())
 	c.sizes.end(c.group, found, err == nil)
 	if err != nil {
@@ -179,12 +185,13 @@ func (c *Count) Run(ctx context.Context, blockBytes func(pack uint32) float64) e
 // entriesPerCheck is the number of entries read between checks for cancellation.
 const entriesPerCheck = 1 << 12
 
-// volume calls f with the pack of each block of a volume. As in Usage, a block counts once for each span of points that
-// have it at the same location.
+// volume calls f with the pack of each block of a volume. As in Usage, a block counts once for each
+// span of points that have it at the same location.
 func (c *Count) volume(ctx context.Context, volume uint32, f func(form int, pack uint32)) error {
 	var newer, s Slot
 	last, n := ^uint64(0), 0
 	c.r.key = appendSlotKey(c.r.key[:0], volume, 0, ^uint64(0))
+
 	for ok := c.r.it.SeekGE(c.r.key); ok; ok = c.r.it.Next() {
 		v, slot, _, err := parseSlotKey(c.r.it.Key())
 		if err != nil || v != volume {
@@ -199,6 +206,7 @@ func (c *Count) volume(ctx context.Context, volume uint32, f func(form int, pack
 		if slot != last {
 			newer = Slot{}
 		}
+
 		for i := range s {
 			for form, at := range s[i].Locs() {
 				if at != (Loc{}) && at != newer[i].Locs()[form] {
@@ -206,8 +214,10 @@ func (c *Count) volume(ctx context.Context, volume uint32, f func(form int, pack
 				}
 			}
 		}
+
 		newer, last = s, slot
 	}
+
 	return c.r.failed()
 }
 

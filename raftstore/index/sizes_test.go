@@ -36,10 +36,17 @@ func (m *model) checkHeld() {
 
 func TestSizeWhileCounting(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := &model{t: t, fs: vfs.NewMem(), group: ident.GroupID{UUID: ident.UUID{9}}, points: map[uint64]map[at]Slot{},
-			ids: map[uint64]*Point{}}
+		m := &model{
+			t:      t,
+			fs:     vfs.NewMem(),
+			group:  ident.GroupID{UUID: ident.UUID{9}},
+			points: map[uint64]map[at]Slot{},
+			ids:    map[uint64]*Point{},
+		}
+
 		m.db = openDB(t, m.fs)
 		defer func() { _ = m.db.Close() }()
+
 		for range rapid.IntRange(1, 10).Draw(t, "steps") {
 			switch rapid.IntRange(0, 5).Draw(t, "step") {
 			case 0:
@@ -50,6 +57,7 @@ func TestSizeWhileCounting(t *testing.T) {
 				m.intake(true)
 			}
 		}
+
 		m.count()
 		m.check()
 	})
@@ -78,25 +86,30 @@ func TestSizeBytes(t *testing.T) {
 func TestCountIsCutOff(t *testing.T) {
 	db := openDB(t, vfs.NewMem())
 	defer func() { _ = db.Close() }()
+
 	g := ident.GroupID{UUID: ident.UUID{3}}
 	k, err := db.Begin(g, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for slot := range uint64(2 * entriesPerCheck) {
 		if err := k.PutSlot(1, slot, &Slot{}, nil, &Slot{{Leaf: 1, Loc: Loc{Block: 1}}}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	p := samplePoint()
 	p.Group, p.Number, p.Volumes = g, 1, []Volume{{Number: 1, Size: 1 << 30}}
 	if err := k.Commit(p); err != nil {
 		t.Fatal(err)
 	}
+
 	c, err := db.BeginCount(g)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := c.Run(ctx, func(uint32) float64 { return 1 }); !errors.Is(err, context.Canceled) {

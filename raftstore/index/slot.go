@@ -25,7 +25,8 @@ const (
 	slotVersionDeltas = 2 // written only if the slot has deltas
 )
 
-// Loc is the location of a block: block number Block in the frame at Ref. A block of zeroes has the zero Loc.
+// Loc is the location of a block: block number Block in the frame at Ref. A block of zeroes has the
+// zero Loc.
 type Loc struct {
 	storepack.Ref
 	Block uint8
@@ -52,8 +53,8 @@ const (
 	forms
 )
 
-// Locs returns the locations that the block needs; the others are zero. Usage counts each form separately, so a whole block counts once
-// for itself and the versions that follow it as deltas.
+// Locs returns the locations that the block needs; the others are zero. Usage counts each form
+// separately, so a whole block counts once for itself and the versions that follow it as deltas.
 func (b *Block) Locs() [forms]Loc {
 	if b.IsDelta() {
 		return [forms]Loc{Whole: b.Base, Delta: b.Loc}
@@ -89,7 +90,8 @@ func (s *Slot) deltaMask() (m uint16) {
 	return m
 }
 
-// wholeBlocks returns s with the bases in place of the deltas. A base takes the class of the block before it, which keeps the runs long.
+// wholeBlocks returns s with the bases in place of the deltas. A base takes the class of the block
+// before it, which keeps the runs long.
 func (s Slot) wholeBlocks() Slot {
 	for i := range s {
 		if s[i].IsDelta() {
@@ -109,9 +111,11 @@ func appendSlot(b []byte, s *Slot) []byte {
 		b = appendRuns(append(b, slotVersionDeltas), &whole, mask)
 		b = appendRuns(b, s, deltas)
 	}
+
 	for m := mask; m != 0; m &= m - 1 {
 		b = binary.LittleEndian.AppendUint64(b, uint64(s[bits.TrailingZeros16(m)].Leaf))
 	}
+
 	return b
 }
 
@@ -124,6 +128,7 @@ func appendRuns(b []byte, s *Slot, mask uint16) []byte {
 		blocks[n] = &s[bits.TrailingZeros16(m)]
 		n++
 	}
+
 	for i := 0; i < n; {
 		run := 1
 		for i+run < n && blocks[i+run].follows(blocks[i+run-1]) {
@@ -136,6 +141,7 @@ func appendRuns(b []byte, s *Slot, mask uint16) []byte {
 		b = binary.AppendUvarint(b, uint64(k.Loc.Len))
 		i += run
 	}
+
 	return b
 }
 
@@ -145,10 +151,12 @@ func decodeSlot(b []byte, s *Slot) error {
 	if len(b) < 3 {
 		return fmt.Errorf("%w: slot of %d bytes", ErrDamaged, len(b))
 	}
+
 	version := b[0]
 	if version != slotVersion && version != slotVersionDeltas {
 		return fmt.Errorf("%w: slot version %d, this build reads up to %d", ErrDamaged, version, slotVersionDeltas)
 	}
+
 	mask := binary.LittleEndian.Uint16(b[1:])
 	b, err := decodeRuns(b[3:], mask, s)
 	if err == nil && version == slotVersionDeltas {
@@ -160,6 +168,7 @@ func decodeSlot(b []byte, s *Slot) error {
 	if len(b) != 8*bits.OnesCount16(mask) {
 		return fmt.Errorf("%w: slot has %d bytes of leaves for mask %04x", ErrDamaged, len(b), mask)
 	}
+
 	for m := mask; m != 0; m &= m - 1 {
 		l := leaf.Leaf(binary.LittleEndian.Uint64(b))
 		if l == 0 {
@@ -168,6 +177,7 @@ func decodeSlot(b []byte, s *Slot) error {
 		s[bits.TrailingZeros16(m)].Leaf = l
 		b = b[8:]
 	}
+
 	return nil
 }
 
@@ -176,14 +186,17 @@ func decodeDeltas(b []byte, nonZero uint16, s *Slot) ([]byte, error) {
 	if len(b) < 2 {
 		return nil, fmt.Errorf("%w: the deltas of a slot are truncated", ErrDamaged)
 	}
+
 	deltas := binary.LittleEndian.Uint16(b)
 	if deltas&^nonZero != 0 {
 		return nil, fmt.Errorf("%w: slot has deltas %04x for mask %04x", ErrDamaged, deltas, nonZero)
 	}
+
 	for m := deltas; m != 0; m &= m - 1 {
 		k := &s[bits.TrailingZeros16(m)]
 		k.Base = k.Loc
 	}
+
 	return decodeRuns(b[2:], deltas, s)
 }
 
@@ -194,15 +207,18 @@ func decodeRuns(b []byte, mask uint16, s *Slot) (_ []byte, err error) {
 	return b, err
 }
 
-// decodeRun decodes one run of locations for the lowest blocks in mask m, and returns the rest of b and of m.
+// decodeRun decodes one run of locations for the lowest blocks in mask m, and returns the rest of b
+// and of m.
 func decodeRun(b []byte, m uint16, s *Slot) ([]byte, uint16, error) {
 	if len(b) < 2 {
 		return nil, 0, fmt.Errorf("%w: run of a slot is truncated", ErrDamaged)
 	}
+
 	run, class, block := int(b[0]&15)+1, classify.Class(b[0]>>4), int(b[1])
 	if class >= classify.NumClasses || run > bits.OnesCount16(m) || block+run > storepack.FrameBlocksMax {
 		return nil, 0, fmt.Errorf("%w: run of %d blocks of class %d from block %d, mask %04x", ErrDamaged, run, class, block, m)
 	}
+
 	b = b[2:]
 	var v [3]uint32
 	for i := range v {
@@ -212,11 +228,13 @@ func decodeRun(b []byte, m uint16, s *Slot) ([]byte, uint16, error) {
 		}
 		v[i], b = uint32(x), b[k:]
 	}
+
 	for i := range run {
 		k := &s[bits.TrailingZeros16(m)]
 		k.Class = class
 		k.Loc = Loc{Ref: storepack.Ref{Pack: v[0], At: v[1], Len: v[2]}, Block: uint8(block + i)}
 		m &= m - 1
 	}
+
 	return b, m, nil
 }

@@ -22,15 +22,27 @@ func drawSlot(t *rapid.T) (s Slot) {
 		if mask>>i&1 == 0 {
 			continue
 		}
+
 		if loc.Pack == 0 || loc.Block == storepack.FrameBlocksMax-1 || rapid.IntRange(0, 2).Draw(t, "new frame") == 0 {
-			loc = Loc{Ref: storepack.Ref{Pack: rapid.Uint32Min(1).Draw(t, "pack"), At: rapid.Uint32().Draw(t, "at"),
-				Len: rapid.Uint32().Draw(t, "len")}, Block: rapid.Uint8Max(storepack.FrameBlocksMax-1).Draw(t, "block")}
+			loc = Loc{
+				Ref: storepack.Ref{
+					Pack: rapid.Uint32Min(1).Draw(t, "pack"),
+					At:   rapid.Uint32().Draw(t, "at"),
+					Len:  rapid.Uint32().Draw(t, "len"),
+				},
+				Block: rapid.Uint8Max(storepack.FrameBlocksMax-1).Draw(t, "block"),
+			}
 		} else {
 			loc.Block++
 		}
-		s[i] = Block{Leaf: leaf.Leaf(rapid.Uint64Min(1).Draw(t, "leaf")), Loc: loc,
-			Class: classify.Class(rapid.Uint8Max(classify.NumClasses-1).Draw(t, "class"))}
+
+		s[i] = Block{
+			Leaf:  leaf.Leaf(rapid.Uint64Min(1).Draw(t, "leaf")),
+			Loc:   loc,
+			Class: classify.Class(rapid.Uint8Max(classify.NumClasses-1).Draw(t, "class")),
+		}
 	}
+
 	return s
 }
 
@@ -42,6 +54,7 @@ func TestSlotReadsBack(t *testing.T) {
 				want[i].Base = bases[i].Loc
 			}
 		}
+
 		var got Slot
 		if err := decodeSlot(appendSlot(nil, &want), &got); err != nil {
 			t.Fatal(err)
@@ -74,7 +87,11 @@ func TestStoredDeltaSlot(t *testing.T) {
 func TestSlotSize(t *testing.T) {
 	var s Slot
 	for i := range s {
-		s[i] = Block{Leaf: 1, Class: 4, Loc: Loc{Ref: storepack.Ref{Pack: 70000, At: 5 << 20, Len: 40000}, Block: uint8(i)}}
+		s[i] = Block{
+			Leaf:  1,
+			Class: 4,
+			Loc:   Loc{Ref: storepack.Ref{Pack: 70000, At: 5 << 20, Len: 40000}, Block: uint8(i)},
+		}
 	}
 	if n := len(appendSlot(nil, &s)); n > 160 {
 		t.Errorf("a slot written at once takes %d bytes", n)
@@ -82,11 +99,19 @@ func TestSlotSize(t *testing.T) {
 }
 
 func FuzzDecodeSlot(f *testing.F) {
-	s := Slot{0: {Leaf: 3, Loc: Loc{Ref: storepack.Ref{Pack: 1, At: 16, Len: 99}}}, 7: {Leaf: 4, Class: 2,
-		Loc: Loc{Ref: storepack.Ref{Pack: 2, At: 16, Len: 99}, Block: 15}}}
+	s := Slot{
+		0: {Leaf: 3, Loc: Loc{Ref: storepack.Ref{Pack: 1, At: 16, Len: 99}}},
+		7: {
+			Leaf:  4,
+			Class: 2,
+			Loc:   Loc{Ref: storepack.Ref{Pack: 2, At: 16, Len: 99}, Block: 15},
+		},
+	}
+
 	f.Add(appendSlot(nil, &s))
 	f.Add(storedDeltaSlot)
 	f.Add(appendSlot(nil, &Slot{}))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var s, again Slot
 		if err := decodeSlot(b, &s); err != nil {
@@ -102,13 +127,23 @@ func FuzzDecodeSlot(f *testing.F) {
 }
 
 func samplePoint() *Point {
-	return &Point{Point: ident.Point{Group: ident.GroupID{UUID: ident.NewUUID()}, Timeline: ident.Timeline{UUID: ident.NewUUID()},
-		End: 7, Digest: ident.Digest{1, 2}}, Number: 9, Base: 8, Commit: []byte("commit"),
-		Volumes: []Volume{{ID: ident.VolumeID{UUID: ident.NewUUID()}, Number: 3, Size: 1 << 40}}}
+	return &Point{
+		Point: ident.Point{
+			Group:    ident.GroupID{UUID: ident.NewUUID()},
+			Timeline: ident.Timeline{UUID: ident.NewUUID()},
+			End:      7,
+			Digest:   ident.Digest{1, 2},
+		},
+		Number:  9,
+		Base:    8,
+		Commit:  []byte("commit"),
+		Volumes: []Volume{{ID: ident.VolumeID{UUID: ident.NewUUID()}, Number: 3, Size: 1 << 40}},
+	}
 }
 
 func FuzzDecodePoint(f *testing.F) {
 	f.Add(EncodePoint(samplePoint()))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p, err := DecodePoint(b)
 		if err != nil {
@@ -126,6 +161,7 @@ func FuzzDecodePoint(f *testing.F) {
 
 func FuzzDecodeLists(f *testing.F) {
 	f.Add(appendChanged(nil, []uint64{1, 2, 900, 1 << 40}), encodeIntake(5, []uint32{1, 2, 3}), encodeUsage(Usage{3, 9}))
+
 	f.Fuzz(func(t *testing.T, a, b, c []byte) {
 		var slots []uint64
 		if err := decodeChanged(a, func(s uint64) { slots = append(slots, s) }); err == nil && len(slots) > changedPartMax {
@@ -134,6 +170,7 @@ func FuzzDecodeLists(f *testing.F) {
 		if _, volumes, err := decodeIntake(b); err == nil && len(volumes) > 2*VolumesMax {
 			t.Fatalf("%d volumes", len(volumes))
 		}
+
 		if u, err := decodeUsage(c); err == nil {
 			if again, err := decodeUsage(encodeUsage(u)); err != nil || again != u {
 				t.Fatalf("%+v reads back as %+v, %v", u, again, err)

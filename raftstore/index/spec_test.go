@@ -14,12 +14,14 @@ func TestSpecification(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := map[string]int64{}
 	for _, m := range regexp.MustCompile("(?m)^\\| `index\\.(\\w+)` \\| (\\d+) \\|$").FindAllSubmatch(text, -1) {
 		if got[string(m[1])], err = strconv.ParseInt(string(m[2]), 10, 64); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	want := map[string]int64{
 		"FormatVersion":     FormatVersion,
 		"pebbleFormat":      int64(pebbleFormat),
@@ -35,6 +37,7 @@ func TestSpecification(t *testing.T) {
 
 		"pointVersionReferences": pointVersionReferences,
 	}
+
 	if !maps.Equal(got, want) {
 		t.Errorf("the specification says %v, the code %v", got, want)
 	}

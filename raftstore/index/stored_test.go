@@ -12,6 +12,7 @@ import (
 func TestStoredDigestsAndMarks(t *testing.T) {
 	d := openDB(t, vfs.NewMem())
 	defer d.Close()
+
 	const entry = "\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x02\xff\xff\xff\xff\xff\xff\xff\xfc"
 	for key, value := range map[string]string{
 		"g" + entry:         "\x50\xeb\x2d\x89\x37\xa1\x20\x79\xc5\x40\xa7\x8c\x5f\xb7\x65\xae" + strings.Repeat("\x00", 240),
@@ -22,6 +23,7 @@ func TestStoredDigestsAndMarks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if got, err := d.Digests.Of(1, 2, 3); err != nil || got != (SlotDigests{DigestOf([]byte("weir"))}) {
 		t.Errorf("digests %x: %v", got, err)
 	}

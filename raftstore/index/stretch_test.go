@@ -9,18 +9,21 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// TestStretchesMeet returns a block to an earlier location, and moves two identical blocks to one location. Each location must count once,
-// also after the points in between are forgotten, so that its pack can be deleted with the last point that needs it.
+// TestStretchesMeet returns a block to an earlier location, and moves two identical blocks to one
+// location. Each location must count once, also after the points in between are forgotten, so that
+// its pack can be deleted with the last point that needs it.
 func TestStretchesMeet(t *testing.T) {
 	d, err := Open("index", Options{FS: vfs.NewMem()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer d.Close()
+
 	g := ident.GroupID{UUID: ident.UUID{1}}
 	at := func(pack uint32) Block {
 		return Block{Leaf: 5, Loc: Loc{Ref: storepack.Ref{Pack: pack, At: 10, Len: 50}}}
 	}
+
 	older := Slot{}
 	for i, pack := range []uint32{1, 2, 1, 0, 1, 3} {
 		number := uint64(i + 1)
@@ -28,6 +31,7 @@ func TestStretchesMeet(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var now Slot
 		if pack != 0 {
 			now[3] = at(pack)
@@ -35,12 +39,21 @@ func TestStretchesMeet(t *testing.T) {
 		if err := in.PutSlot(1, 7, &older, nil, &now); err != nil {
 			t.Fatal(err)
 		}
-		p := &Point{Point: ident.Point{Group: g, End: ident.Seq(number)}, Number: number, Base: number - 1, Volumes: []Volume{{Number: 1, Size: 1 << 20}}}
+
+		p := &Point{
+			Point:   ident.Point{Group: g, End: ident.Seq(number)},
+			Number:  number,
+			Base:    number - 1,
+			Volumes: []Volume{{Number: 1, Size: 1 << 20}},
+		}
+
 		if err := in.Commit(p); err != nil {
 			t.Fatal(err)
 		}
+
 		older = now
 	}
+
 	live := func(want ...int64) {
 		t.Helper()
 		for pack, n := range want {
@@ -49,17 +62,20 @@ func TestStretchesMeet(t *testing.T) {
 			}
 		}
 	}
+
 	forget := func(number uint64) {
 		t.Helper()
 		if err := d.Forget(g, number, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	live(3, 1, 1)
 	forget(2)
 	live(2, 0, 1)
 	forget(4)
 	live(1, 0, 1)
+
 	m, err := d.NewMover()
 	if err != nil {
 		t.Fatal(err)
@@ -73,13 +89,16 @@ func TestStretchesMeet(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	live(0, 0, 1)
 	for _, number := range []uint64{1, 3, 5} {
 		forget(number)
 	}
+
 	live(0, 0, 1)
 	if err := d.ForgetLast(g, 6, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	live(0, 0, 0)
 }

@@ -12,11 +12,12 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Volumes allocates the numbers by which entries refer to volumes, and records which volume each number belongs to. It
-// depends only on the database.
+// Volumes allocates the numbers by which entries refer to volumes, and records which volume each
+// number belongs to. It depends only on the database.
 //
-// A volume that reappears gets a new number, but its entries refer to frames that carry the old one. Code that moves
-// those blocks must be able to identify the volume even when no point with the old number remains.
+// A volume that reappears gets a new number, but its entries refer to frames that carry the old
+// one. Code that moves those blocks must be able to identify the volume even when no point with the
+// old number remains.
 type Volumes struct {
 	kv *kv
 
@@ -30,7 +31,8 @@ type Volumes struct {
 
 func volumeKey(number uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyVolume}, number) }
 
-// nameVolumes adds a keyVolume record to the batch for each of p's volume numbers that does not have one yet.
+// nameVolumes adds a keyVolume record to the batch for each of p's volume numbers that does not
+// have one yet.
 func (t *Volumes) nameVolumes(b writeBatch, p *Point) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -69,7 +71,8 @@ func (t *Volumes) Names(f func(g ident.GroupID, v Volume)) error {
 	})
 }
 
-// checkFormat reads the format version and the reserved volume numbers, or initializes them in a new database.
+// checkFormat reads the format version and the reserved volume numbers, or initializes them in a
+// new database.
 func (t *Volumes) checkFormat() error {
 	v, err := t.kv.get([]byte{keyFormat})
 	switch {
@@ -81,9 +84,11 @@ func (t *Volumes) checkFormat() error {
 	case len(v) != 8:
 		return fmt.Errorf("%w: format record of %d bytes", ErrDamaged, len(v))
 	}
+
 	if t.version = binary.LittleEndian.Uint32(v); t.version < 1 || t.version > FormatVersion {
 		return errkind.Version.Errorf("snapshot index is of an unsupported version: %d, this build reads 1 to %d", t.version, FormatVersion)
 	}
+
 	t.leased = binary.LittleEndian.Uint32(v[4:])
 	t.last = t.leased
 	return nil
@@ -98,10 +103,12 @@ func (t *Volumes) putFormat(leased uint32) error {
 	return t.kv.lost()
 }
 
-// AllowLoose raises the version of the format, durably, so that frames of storepack.TypeLoose may be written.
+// AllowLoose raises the version of the format, durably, so that frames of storepack.TypeLoose may
+// be written.
 func (d *DB) AllowLoose() error { return d.Volumes.raiseFormat(versionLoose) }
 
-// AllowLinked raises the version of the format, durably, so that bulk packs may be linked into the store.
+// AllowLinked raises the version of the format, durably, so that bulk packs may be linked into the
+// store.
 func (d *DB) AllowLinked() error { return d.Volumes.raiseFormat(versionLinked) }
 
 // AllowReferences raises the version of the format, durably, so that entries may share blocks.
@@ -122,10 +129,12 @@ func (t *Volumes) hasFormat(version uint32) bool {
 func (t *Volumes) raiseFormat(to uint32) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	was := t.version
 	if was >= to {
 		return nil
 	}
+
 	t.version = to
 	err := t.putFormat(t.leased)
 	if err != nil {
@@ -137,7 +146,8 @@ func (t *Volumes) raiseFormat(to uint32) error {
 // volumeLease is how many volume numbers one durable write reserves.
 const volumeLease = 64
 
-// NewNumber allocates a volume number that has never been used. The number is durably reserved on return.
+// NewNumber allocates a volume number that has never been used. The number is durably reserved on
+// return.
 func (t *Volumes) NewNumber() (uint32, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -151,27 +161,32 @@ func (t *Volumes) NewNumber() (uint32, error) {
 	return t.last, nil
 }
 
-// IsUnused reports whether no volume number has ever been allocated, which means that no point was ever ingested.
+// IsUnused reports whether no volume number has ever been allocated, which means that no point was
+// ever ingested.
 func (t *Volumes) IsUnused() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.leased == 0
 }
 
-// All calls f once for each number that a volume has had, and reports whether the number still has entries. Entries are
-// removed with the volume's last point. All reads point records only if Names does not account for all entries.
+// All calls f once for each number that a volume has had, and reports whether the number still has
+// entries. Entries are removed with the volume's last point. All reads point records only if Names
+// does not account for all entries.
 func (t *Volumes) All(f func(g ident.GroupID, v Volume, entries bool)) error {
 	left, err := t.withEntries()
 	if err != nil {
 		return err
 	}
+
 	tell := func(g ident.GroupID, v Volume) {
 		f(g, v, left[v.Number])
 		delete(left, v.Number)
 	}
+
 	if err := t.Names(tell); err != nil || len(left) == 0 {
 		return err
 	}
+
 	return t.kv.scan([]byte{keyPoint}, func(_, value []byte) error {
 		p, err := DecodePoint(value)
 		if err != nil {
@@ -192,6 +207,7 @@ func (t *Volumes) withEntries() (map[uint32]bool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}
+
 	found := map[uint32]bool{}
 	for ok := it.First(); ok; ok = it.SeekGE(after(it.Key()[:5])) {
 		volume, _, _, err := parseSlotKey(it.Key())
@@ -200,6 +216,7 @@ func (t *Volumes) withEntries() (map[uint32]bool, error) {
 		}
 		found[volume] = true
 	}
+
 	if err := errors.Join(it.Error(), it.Close()); err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}
@@ -215,15 +232,17 @@ func (t *Volumes) OfGroup(g ident.GroupID, f func(v Volume)) error {
 	})
 }
 
-// hasShortLists reports whether the volume is known to have no lists of changed slots below its oldest point. If that
-// is unknown, as after a restart, the next Forget scans their tombstones once.
+// hasShortLists reports whether the volume is known to have no lists of changed slots below its
+// oldest point. If that is unknown, as after a restart, the next Forget scans their tombstones
+// once.
 func (t *Volumes) hasShortLists(volume uint32) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.shortLists[volume]
 }
 
-// markListsRemoved records, for each volume whose oldest point was p, that its lists of changed slots were removed with p.
+// markListsRemoved records, for each volume whose oldest point was p, that its lists of changed
+// slots were removed with p.
 func (t *Volumes) markListsRemoved(p, before *Point) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

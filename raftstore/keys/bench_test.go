@@ -21,6 +21,7 @@ func BenchmarkEncrypt(b *testing.B) {
 				encrypted = s.Encrypt(encrypted[:0], text, []byte("store frame 1"))
 			}
 		})
+
 		b.Run(fmt.Sprintf("open/%d", size), func(b *testing.B) {
 			b.ReportAllocs()
 			b.SetBytes(int64(size))

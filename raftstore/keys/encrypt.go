@@ -47,9 +47,10 @@ func ParseID(s string) (ID, error) {
 	return ID(b), nil
 }
 
-// secret is a key for AES-256-GCM with 24-byte nonces (C2SP XAES-256-GCM). The first half of the nonce derives a
-// per-message key, and the second half is the GCM nonce. Random nonces are therefore safe, without any state, for as
-// many messages as a node will ever write. secret is safe for concurrent use.
+// secret is a key for AES-256-GCM with 24-byte nonces (C2SP XAES-256-GCM). The first half of the
+// nonce derives a per-message key, and the second half is the GCM nonce. Random nonces are
+// therefore safe, without any state, for as many messages as a node will ever write. secret is safe
+// for concurrent use.
 type secret struct {
 	block cipher.Block
 	k1    [aes.BlockSize]byte // first subkey of CMAC, NIST SP 800-38B, 6.1
@@ -60,15 +61,18 @@ func newSecret(key []byte) (*secret, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s := &secret{block: block}
 	block.Encrypt(s.k1[:], s.k1[:])
 	carry := s.k1[0] >> 7
+
 	for i := range s.k1 {
 		s.k1[i] <<= 1
 		if i+1 < len(s.k1) {
 			s.k1[i] |= s.k1[i+1] >> 7
 		}
 	}
+
 	s.k1[len(s.k1)-1] ^= carry * 0x87
 	return s, nil
 }
@@ -85,6 +89,7 @@ func (s *secret) aead(nonce []byte) (cipher.AEAD, error) {
 		}
 		s.block.Encrypt(part, part)
 	}
+
 	block, err := aes.NewCipher(key[:])
 	if err != nil {
 		return nil, err
@@ -114,10 +119,12 @@ func (s *secret) open(encrypted, with []byte) ([]byte, error) {
 	if len(encrypted) < nonceBytes+tagBytes {
 		return nil, fmt.Errorf("%w: %d bytes, at least %d", ErrDamaged, len(encrypted), nonceBytes+tagBytes)
 	}
+
 	a, err := s.aead(encrypted)
 	if err != nil {
 		return nil, err
 	}
+
 	plain, err := a.Open(nil, encrypted[12:nonceBytes], encrypted[nonceBytes:], with)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -133,7 +140,8 @@ func checkValue(key []byte) (c [8]byte) {
 	return c
 }
 
-// Encrypter encrypts one group's data with one of the group's data keys. It is safe for concurrent use.
+// Encrypter encrypts one group's data with one of the group's data keys. It is safe for concurrent
+// use.
 type Encrypter struct {
 	group  ident.GroupID
 	id     ID
@@ -143,8 +151,8 @@ type Encrypter struct {
 // Key returns the data key's ID.
 func (s *Encrypter) Key() ID { return s.id }
 
-// Encrypt appends the ciphertext of plain to dst. with is associated data: Ring.Open must be given the same bytes.
-// Encrypt retains neither plain nor with. dst must not overlap plain.
+// Encrypt appends the ciphertext of plain to dst. with is associated data: Ring.Open must be given
+// the same bytes. Encrypt retains neither plain nor with. dst must not overlap plain.
 func (s *Encrypter) Encrypt(dst, plain, with []byte) []byte {
 	at := len(dst)
 	dst = append(dst, encryptedVersion)
@@ -158,7 +166,8 @@ func bind(head, with []byte) []byte {
 	return append(append(make([]byte, 0, len(head)+len(with)), head...), with...)
 }
 
-// Owner returns the group and data key ID of a ciphertext. b must contain at least its first Overhead bytes.
+// Owner returns the group and data key ID of a ciphertext. b must contain at least its first
+// Overhead bytes.
 func Owner(b []byte) (ident.GroupID, ID, error) {
 	if len(b) < Overhead {
 		return ident.GroupID{}, ID{}, fmt.Errorf("%w: %d bytes, at least %d", ErrDamaged, len(b), Overhead)

@@ -69,6 +69,7 @@ func TestVectors(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		nonce := []byte("ABCDEFGHIJKLMNOPQRSTUVWX")
 		got := s.encryptWith(slices.Clone(nonce), nonce, []byte("XAES-256-GCM"), []byte(c.with))
 		if hex.EncodeToString(got[nonceBytes:]) != c.want {
@@ -90,6 +91,7 @@ func TestEncryptOpen(t *testing.T) {
 		if len(encrypted) != size+Overhead || size > 4 && bytes.Contains(encrypted, text[:4]) {
 			t.Fatalf("%d bytes sealed to %d", size, len(encrypted))
 		}
+
 		got, err := r.Open(encrypted, []byte("here"))
 		if err != nil || !bytes.Equal(got, text) {
 			t.Fatalf("opened %d bytes, %v", len(got), err)
@@ -97,6 +99,7 @@ func TestEncryptOpen(t *testing.T) {
 		if _, err := r.Open(encrypted, []byte("there")); !errors.Is(err, ErrDamaged) {
 			t.Errorf("opened elsewhere: %v", err)
 		}
+
 		for _, i := range []int{1, 20, encryptedFixed, len(encrypted) - 1} {
 			encrypted[i]++
 			if _, err := r.Open(encrypted, []byte("here")); !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrKey) {
@@ -105,28 +108,33 @@ func TestEncryptOpen(t *testing.T) {
 			encrypted[i]--
 		}
 	}
+
 	if encrypter(t, r, a).Key() == encrypter(t, r, b).Key() {
 		t.Error("two groups share a data key")
 	}
+
 	one := encrypter(t, r, a).Encrypt(nil, []byte("same"), nil)
 	if bytes.Equal(one, encrypter(t, r, a).Encrypt(nil, []byte("same"), nil)) {
 		t.Error("a nonce was used twice")
 	}
 }
 
-// TestRotation gives a group a new data key, then replaces the key file. No encrypted data has to be rewritten.
+// TestRotation gives a group a new data key, then replaces the key file. No encrypted data has to
+// be rewritten.
 func TestRotation(t *testing.T) {
 	fs, old, next := vfs.NewMem(), keyFile(t, 1), keyFile(t, 2)
 	r := openRing(t, fs, old)
 	g := newGroup()
 	first := encrypter(t, r, g)
 	encrypted := [][]byte{first.Encrypt(nil, []byte("first"), nil)}
+
 	if _, err := r.Rotate(t.Context(), g); err != nil {
 		t.Fatal(err)
 	}
 	if encrypter(t, r, g).Key() == first.Key() {
 		t.Fatal("the data key is still the old one")
 	}
+
 	encrypted = append(encrypted, encrypter(t, r, g).Encrypt(nil, []byte("second"), nil))
 	for _, step := range []struct {
 		w     Wrapper
@@ -142,6 +150,7 @@ func TestRotation(t *testing.T) {
 			t.Errorf("%d keys", n)
 		}
 	}
+
 	_, err := Open(t.Context(), "keys", Options{FS: fs, Wrapper: old})
 	if !errors.Is(err, ErrKey) || !strings.Contains(err.Error(), g.String()) || !strings.Contains(err.Error(), first.Key().String()) {
 		t.Errorf("the old key file still opens the ring, or group and key are not named: %v", err)
@@ -155,6 +164,7 @@ func TestWrongKeys(t *testing.T) {
 	g := newGroup()
 	id := encrypter(t, r, g).Key()
 	encrypted := encrypter(t, r, g).Encrypt(nil, []byte("text"), nil)
+
 	for name, w := range map[string]Wrapper{"no key": nil, "another key file": keyFile(t, 2)} {
 		_, err := Open(t.Context(), "keys", Options{FS: fs, Wrapper: w})
 		if !errors.Is(err, ErrKey) || !strings.Contains(err.Error(), g.String()) || !strings.Contains(err.Error(), id.String()) {
@@ -164,6 +174,7 @@ func TestWrongKeys(t *testing.T) {
 			t.Errorf("%s looks like damage: %v", name, err)
 		}
 	}
+
 	for name, other := range map[string]*Ring{"no ring": nil, "an empty ring": openRing(t, vfs.NewMem(), keyFile(t, 1))} {
 		_, err := other.Open(encrypted, nil)
 		if !errors.Is(err, ErrKey) || errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), g.String()) || !strings.Contains(err.Error(), id.String()) {
@@ -196,6 +207,7 @@ func TestKeyFiles(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	if _, err := OpenFile(filepath.Join(dir, "absent")); !errors.Is(err, ErrKey) || !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("absent: %v", err)
 	}
@@ -221,6 +233,7 @@ case $2 in wrap) echo encrypted; od -An -v -tx1;; unwrap) read head; xxd -r -p;;
 	if _, err := os.Stat("/usr/bin/xxd"); err != nil {
 		hook = script(t, `case $2 in wrap) printf x; cat;; unwrap) head -c 1 >/dev/null; cat;; esac`)
 	}
+
 	fs := vfs.NewMem()
 	r := openRing(t, fs, hook)
 	g := newGroup()
@@ -228,6 +241,7 @@ case $2 in wrap) echo encrypted; od -An -v -tx1;; unwrap) read head; xxd -r -p;;
 	if got, err := openRing(t, fs, hook).Open(encrypted, nil); err != nil || string(got) != "text" {
 		t.Errorf("%q, %v", got, err)
 	}
+
 	for name, text := range map[string]string{
 		"refuses":     "echo the service is away >&2; exit 3",
 		"says little": "cat >/dev/null",
@@ -237,6 +251,7 @@ case $2 in wrap) echo encrypted; od -An -v -tx1;; unwrap) read head; xxd -r -p;;
 		var log strings.Builder
 		c := script(t, text)
 		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+
 		_, err := Open(t.Context(), "keys", Options{FS: fs, Wrapper: c})
 		if !errors.Is(err, ErrKey) || !strings.Contains(err.Error(), g.String()) {
 			t.Errorf("%s: %v", name, err)
@@ -251,6 +266,7 @@ case $2 in wrap) echo encrypted; od -An -v -tx1;; unwrap) read head; xxd -r -p;;
 			t.Errorf("output without bound is taken: %v", err)
 		}
 	}
+
 	// A command that wraps but cannot unwrap must not create a key that is lost at once.
 	r = openRing(t, vfs.NewMem(), script(t, `cat >/dev/null; echo gone`))
 	if _, err := r.Encrypter(t.Context(), g); !errors.Is(err, ErrKey) {
@@ -264,6 +280,7 @@ func TestDamagedRing(t *testing.T) {
 		fs, w := vfs.NewMem(), keyFile(t, 1)
 		r := openRing(t, fs, w)
 		encrypted := encrypter(t, r, newGroup()).Encrypt(nil, []byte("text"), nil)
+
 		for _, name := range bad {
 			f, err := fs.OpenReadWrite("keys/"+name, "test")
 			if err != nil {
@@ -276,6 +293,7 @@ func TestDamagedRing(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		r, err := Open(t.Context(), "keys", Options{FS: fs, Wrapper: w})
 		if len(bad) == 2 {
 			if !errors.Is(err, ErrRing) {
@@ -283,12 +301,14 @@ func TestDamagedRing(t *testing.T) {
 			}
 			continue
 		}
+
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got, err := r.Open(encrypted, nil); err != nil || string(got) != "text" {
 			t.Errorf("%v damaged: %q, %v", bad, got, err)
 		}
+
 		for _, name := range []string{ringName, copyName} {
 			if _, err := r.read(name); err != nil {
 				t.Errorf("%v damaged: %s was not mended: %v", bad, name, err)
@@ -297,8 +317,8 @@ func TestDamagedRing(t *testing.T) {
 	}
 }
 
-// TestCrash crashes the process and the machine at every operation while keys are created and rewrapped. Data encrypted with any key that
-// Encrypter returned must remain readable.
+// TestCrash crashes the process and the machine at every operation while keys are created and
+// rewrapped. Data encrypted with any key that Encrypter returned must remain readable.
 func TestCrash(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -307,6 +327,7 @@ func TestCrash(t *testing.T) {
 	var encrypted [][]byte
 	rec.See = func() any { return len(encrypted) }
 	rec.Start()
+
 	r := openRing(t, rec, old)
 	for range 3 {
 		g := newGroup()
@@ -315,7 +336,9 @@ func TestCrash(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	openRing(t, rec, next, old)
+
 	for _, c := range rec.Stop() {
 		r, err := Open(t.Context(), "keys", Options{FS: c.FS, Wrapper: next, Older: []Wrapper{old}})
 		if err != nil {
@@ -344,8 +367,17 @@ func TestParseID(t *testing.T) {
 func FuzzRing(f *testing.F) {
 	f.Add([]byte{})
 	f.Add(encodeRing(nil))
-	f.Add(encodeRing([]entry{{group: newGroup(), id: ID{1}, active: true, kind: byFile, by: ID{2}, wrapped: []byte("abc")},
+
+	f.Add(encodeRing([]entry{{
+		group:   newGroup(),
+		id:      ID{1},
+		active:  true,
+		kind:    byFile,
+		by:      ID{2},
+		wrapped: []byte("abc"),
+	},
 		{kind: byCommand, wrapped: make([]byte, 300)}}))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		entries, err := decodeRing(b)
 		if err != nil {
@@ -361,6 +393,7 @@ func FuzzRing(f *testing.F) {
 			}
 			return
 		}
+
 		if again, err := decodeRing(encodeRing(entries)); err != nil || len(again) != len(entries) {
 			t.Fatalf("%d keys become %d: %v", len(entries), len(again), err)
 		}
@@ -372,10 +405,12 @@ func FuzzOpen(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	encrypted := encrypter(f, r, newGroup()).Encrypt(nil, []byte("the only text"), nil)
 	f.Add(encrypted)
 	f.Add(encrypted[:Overhead])
 	f.Add([]byte{encryptedVersion})
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		got, err := r.Open(b, nil)
 		if err == nil && !bytes.Equal(b, encrypted) {

@@ -20,8 +20,8 @@ import (
 // ErrRing means that key data is corrupt, for example that neither file of the ring can be read.
 var ErrRing = errors.New("key ring is damaged")
 
-// The files in the ring's directory. Both have the same content, because losing the ring would make all encrypted data
-// unreadable.
+// The files in the ring's directory. Both have the same content, because losing the ring would make
+// all encrypted data unreadable.
 const (
 	ringName = "ring"
 	copyName = "ring.copy"
@@ -38,7 +38,8 @@ type Options struct {
 	Logger  *slog.Logger     // default: discard
 }
 
-// Ring is the set of a node's data keys. It is safe for concurrent use. Only one Ring may be open on a directory.
+// Ring is the set of a node's data keys. It is safe for concurrent use. Only one Ring may be open
+// on a directory.
 type Ring struct {
 	dir string
 	opt Options
@@ -51,9 +52,9 @@ type Ring struct {
 	active  map[ident.GroupID]ID
 }
 
-// Open opens the ring in dir and unwraps all of its keys. It durably rewraps with opt.Wrapper the keys that another
-// wrapper had wrapped. It returns ErrKey, naming the group and key, if a key cannot be unwrapped, and otherwise ErrRing
-// or ErrVersion.
+// Open opens the ring in dir and unwraps all of its keys. It durably rewraps with opt.Wrapper the
+// keys that another wrapper had wrapped. It returns ErrKey, naming the group and key, if a key
+// cannot be unwrapped, and otherwise ErrRing or ErrVersion.
 func Open(ctx context.Context, dir string, opt Options) (*Ring, error) {
 	if opt.FS == nil {
 		opt.FS = vfs.Default
@@ -64,11 +65,13 @@ func Open(ctx context.Context, dir string, opt Options) (*Ring, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
+
 	r := &Ring{dir: dir, opt: opt, secrets: map[ID]*secret{}, active: map[ident.GroupID]ID{}}
 	stale, err := r.load()
 	if err != nil {
 		return nil, fmt.Errorf("key ring %s: %w", dir, err)
 	}
+
 	changed, err := r.unwrap(ctx)
 	if err == nil && (changed || stale) {
 		err = r.save(r.entries)
@@ -79,7 +82,8 @@ func Open(ctx context.Context, dir string, opt Options) (*Ring, error) {
 	return r, nil
 }
 
-// load reads the ring, from the copy if necessary, and reports whether either file must be rewritten.
+// load reads the ring, from the copy if necessary, and reports whether either file must be
+// rewritten.
 func (r *Ring) load() (stale bool, err error) {
 	first, firstErr := r.read(ringName)
 	second, secondErr := r.read(copyName)
@@ -96,6 +100,7 @@ func (r *Ring) load() (stale bool, err error) {
 		r.entries = second
 		return true, nil
 	}
+
 	return false, errors.Join(firstErr, secondErr)
 }
 
@@ -139,16 +144,19 @@ func (r *Ring) unwrap(ctx context.Context) (changed bool, err error) {
 		if err != nil {
 			return false, err
 		}
+
 		if w != r.opt.Wrapper || r.opt.Rewrap {
 			if *e, err = wrapping(ctx, r.opt.Wrapper, *e, key); err != nil {
 				return false, err
 			}
 			changed = true
 		}
+
 		if err := r.insert(*e, key); err != nil {
 			return false, err
 		}
 	}
+
 	return changed, nil
 }
 
@@ -158,15 +166,18 @@ func (r *Ring) wrapperOf(e *entry) (Wrapper, error) {
 		return nil, fmt.Errorf("%w: group %s, key %s: neither a key file nor a command is configured, and packs here are encrypted: "+
 			"set encryption.key_file or encryption.command (new_packs: off if new packs are to be in the clear)", ErrKey, e.group, e.id)
 	}
+
 	for _, w := range append([]Wrapper{r.opt.Wrapper}, r.opt.Older...) {
 		if w.kind() == e.kind && w.fingerprint() == e.by {
 			return w, nil
 		}
 	}
+
 	by := "a command"
 	if e.kind == byFile {
 		by = fmt.Sprintf("the key file with fingerprint %s", e.by)
 	}
+
 	return nil, fmt.Errorf("%w: group %s, key %s: it is wrapped by %s, configured is %s: give the right one, "+
 		"under encryption.older if it is to be replaced", ErrKey, e.group, e.id, by, r.opt.Wrapper)
 }
@@ -187,8 +198,9 @@ func (r *Ring) insert(e entry, key []byte) error {
 // Encrypting reports whether new packs are encrypted. It returns false for a nil Ring.
 func (r *Ring) Encrypting() bool { return r != nil && r.opt.Encrypt && r.opt.Wrapper != nil }
 
-// Encrypter returns the Encrypter for a group's new packs, or nil if they are not to be encrypted. The first call for a
-// group durably creates its data key. It fails with ErrKey or a file system error.
+// Encrypter returns the Encrypter for a group's new packs, or nil if they are not to be encrypted.
+// The first call for a group durably creates its data key. It fails with ErrKey or a file system
+// error.
 func (r *Ring) Encrypter(ctx context.Context, group ident.GroupID) (*Encrypter, error) {
 	if !r.Encrypting() {
 		return nil, nil
@@ -196,8 +208,10 @@ func (r *Ring) Encrypter(ctx context.Context, group ident.GroupID) (*Encrypter, 
 	if s := r.encrypter(group); s != nil {
 		return s, nil
 	}
+
 	r.addMu.Lock()
 	defer r.addMu.Unlock()
+
 	if s := r.encrypter(group); s != nil {
 		return s, nil
 	}
@@ -217,8 +231,8 @@ func (r *Ring) encrypter(group ident.GroupID) *Encrypter {
 	return &Encrypter{group: group, id: id, secret: r.secrets[id]}
 }
 
-// Rotate creates a new data key for a group, which encrypts its new packs from then on. Existing data stays readable.
-// Rotate fails with ErrKey or a file system error.
+// Rotate creates a new data key for a group, which encrypts its new packs from then on. Existing
+// data stays readable. Rotate fails with ErrKey or a file system error.
 func (r *Ring) Rotate(ctx context.Context, group ident.GroupID) (ID, error) {
 	if r.opt.Wrapper == nil {
 		return ID{}, fmt.Errorf("%w: group %s: neither a key file nor a command is configured", ErrKey, group)
@@ -234,6 +248,7 @@ func (r *Ring) makeKey(ctx context.Context, group ident.GroupID) (ID, error) {
 	for r.known(id) || id == (ID{}) {
 		_, _ = rand.Read(id[:]) // never fails
 	}
+
 	key := make([]byte, KeyBytes)
 	_, _ = rand.Read(key)
 	e := entry{group: group, id: id, created: r.opt.Now().Truncate(time.Second), active: true}
@@ -241,16 +256,20 @@ func (r *Ring) makeKey(ctx context.Context, group ident.GroupID) (ID, error) {
 	if err != nil {
 		return ID{}, err
 	}
+
 	next := slices.Clone(r.entries)
 	for i := range next {
 		next[i].active = next[i].active && next[i].group != group
 	}
+
 	next = append(next, e)
 	if err := r.save(next); err != nil {
 		return ID{}, fmt.Errorf("key ring %s: new key of group %s: %w", r.dir, group, err)
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	r.entries = next
 	r.opt.Logger.Info("new data key", "group", group, "key", id, "wrapped_by", r.opt.Wrapper.String())
 	return id, r.insert(e, key)
@@ -262,17 +281,20 @@ func (r *Ring) known(id ID) bool {
 	return r.secrets[id] != nil
 }
 
-// Open decrypts a ciphertext, given its associated data. The result does not alias encrypted. Open returns ErrKey if
-// the ring is nil or lacks the key, ErrDamaged if the ciphertext is corrupt, or ErrVersion.
+// Open decrypts a ciphertext, given its associated data. The result does not alias encrypted. Open
+// returns ErrKey if the ring is nil or lacks the key, ErrDamaged if the ciphertext is corrupt, or
+// ErrVersion.
 func (r *Ring) Open(encrypted, with []byte) ([]byte, error) {
 	group, id, err := Owner(encrypted)
 	if err != nil {
 		return nil, err
 	}
+
 	s, err := r.secret(group, id)
 	if err != nil {
 		return nil, err
 	}
+
 	plain, err := s.open(encrypted[encryptedFixed:], bind(encrypted[:encryptedFixed], with))
 	if err != nil {
 		return nil, fmt.Errorf("group %s, key %s: %w", group, id, err)
@@ -283,8 +305,8 @@ func (r *Ring) Open(encrypted, with []byte) ([]byte, error) {
 // HeadBytes is how many bytes of a ciphertext Has needs.
 const HeadBytes = Overhead
 
-// Has returns ErrKey if the ring, which may be nil, lacks the key of the ciphertext that starts with head. It returns
-// nil if the ring has the key, or if head is not a valid header.
+// Has returns ErrKey if the ring, which may be nil, lacks the key of the ciphertext that starts
+// with head. It returns nil if the ring has the key, or if head is not a valid header.
 func (r *Ring) Has(head []byte) error {
 	group, id, err := Owner(head)
 	if err != nil {
@@ -320,6 +342,7 @@ type Info struct {
 func (r *Ring) List() []Info {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
+
 	out := make([]Info, 0, len(r.entries))
 	for _, e := range r.entries {
 		by := "command"
@@ -328,6 +351,7 @@ func (r *Ring) List() []Info {
 		}
 		out = append(out, Info{Group: e.group, ID: e.id, Created: e.created, Active: e.active, Wrapped: by})
 	}
+
 	slices.SortStableFunc(out, func(a, b Info) int { return cmp.Compare(a.Group.String(), b.Group.String()) })
 	return out
 }

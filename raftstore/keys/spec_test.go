@@ -23,17 +23,29 @@ func TestSpecification(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := map[string]int64{}
 	for _, m := range regexp.MustCompile("(?m)^\\| `keys\\.(\\w+)` \\| (\\d+) \\|$").FindAllSubmatch(text, -1) {
 		if got[string(m[1])], err = strconv.ParseInt(string(m[2]), 10, 64); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	want := map[string]int64{
-		"KeyBytes": KeyBytes, "encryptedVersion": encryptedVersion, "nonceBytes": nonceBytes, "tagBytes": tagBytes,
-		"encryptedFixed": encryptedFixed, "Overhead": Overhead, "ringVersion": ringVersion, "ringFixed": ringFixed,
-		"entryFixed": entryFixed, "wrappedBytesMax": wrappedBytesMax, "entriesMax": entriesMax, "ringBytesMax": ringBytesMax,
+		"KeyBytes":         KeyBytes,
+		"encryptedVersion": encryptedVersion,
+		"nonceBytes":       nonceBytes,
+		"tagBytes":         tagBytes,
+		"encryptedFixed":   encryptedFixed,
+		"Overhead":         Overhead,
+		"ringVersion":      ringVersion,
+		"ringFixed":        ringFixed,
+		"entryFixed":       entryFixed,
+		"wrappedBytesMax":  wrappedBytesMax,
+		"entriesMax":       entriesMax,
+		"ringBytesMax":     ringBytesMax,
 	}
+
 	if !maps.Equal(got, want) {
 		t.Errorf("the specification says %v, the code %v", got, want)
 	}

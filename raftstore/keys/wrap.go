@@ -18,7 +18,8 @@ import (
 	"github.com/weirstor/weir/target/textfile"
 )
 
-// Wrapper encrypts data keys, so that the ring can safely be stored next to the packs. It is safe for concurrent use.
+// Wrapper encrypts data keys, so that the ring can safely be stored next to the packs. It is safe
+// for concurrent use.
 type Wrapper interface {
 	// Wrap encrypts a data key of a group. The result has at most 16 KiB.
 	Wrap(ctx context.Context, group ident.GroupID, id ID, key []byte) ([]byte, error)
@@ -38,20 +39,24 @@ type File struct {
 	by     ID
 }
 
-// OpenFile reads a wrapping key, given as 64 hexadecimal digits or 32 raw bytes. The file must not be world-accessible.
+// OpenFile reads a wrapping key, given as 64 hexadecimal digits or 32 raw bytes. The file must not
+// be world-accessible.
 func OpenFile(path string) (*File, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("%w: wrapping key: %w", ErrKey, err)
 	}
+
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, fmt.Errorf("%w: wrapping key: %w", ErrKey, err)
 	}
+
 	if info.Mode().Perm()&0o007 != 0 {
 		return nil, fmt.Errorf("%w: wrapping key %s is open to every user (mode %04o); %s", ErrKey, path, info.Mode().Perm(),
 			shell.Step("run", "chmod 600 "+shell.Word(path)))
 	}
+
 	key := b
 	if len(b) != KeyBytes {
 		digits, _ := textfile.Token(b) // "" is refused below
@@ -60,10 +65,12 @@ func OpenFile(path string) (*File, error) {
 				ErrKey, path)
 		}
 	}
+
 	s, err := newSecret(key)
 	if err != nil {
 		return nil, err
 	}
+
 	sum := sha256.Sum256(append([]byte("weir wrapping key "), key...))
 	return &File{path: path, secret: s, by: ID(sum[:8])}, nil
 }
@@ -92,12 +99,13 @@ const (
 	commandPipeWait = 2 * time.Second
 )
 
-// Command wraps keys by running a program, such as the client of a key management service. The program gets "wrap" or
-// "unwrap" as an additional last argument, reads the input from standard input, and writes the result to standard
-// output. The environment variables WEIR_GROUP and WEIR_KEY identify the key. The timeout is 30 seconds.
+// Command wraps keys by running a program, such as the client of a key management service. The
+// program gets "wrap" or "unwrap" as an additional last argument, reads the input from standard
+// input, and writes the result to standard output. The environment variables WEIR_GROUP and
+// WEIR_KEY identify the key. The timeout is 30 seconds.
 //
-// Errors contain only the program's name. Its arguments and output may hold secrets, and errors reach users with the
-// viewer role and support bundles.
+// Errors contain only the program's name. Its arguments and output may hold secrets, and errors
+// reach users with the viewer role and support bundles.
 type Command struct {
 	Logger *slog.Logger // logs the standard error of a failed run; set before the first use
 
@@ -129,6 +137,7 @@ func (c *Command) Unwrap(ctx context.Context, group ident.GroupID, id ID, wrappe
 func (c *Command) run(ctx context.Context, what string, group ident.GroupID, id ID, in []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
+
 	args := append(append([]string(nil), c.args[1:]...), what)
 	cmd := exec.CommandContext(ctx, c.args[0], args...)
 	cmd.Env = append(os.Environ(), "WEIR_GROUP="+group.String(), "WEIR_KEY="+id.String())
@@ -137,6 +146,7 @@ func (c *Command) run(ctx context.Context, what string, group ident.GroupID, id 
 	var out, complaint limitedWriter
 	out.max, complaint.max = wrappedBytesMax, stderrMax
 	cmd.Stdout, cmd.Stderr = &out, &complaint
+
 	err := cmd.Run()
 	switch {
 	case err != nil:
@@ -147,6 +157,7 @@ func (c *Command) run(ctx context.Context, what string, group ident.GroupID, id 
 	case len(out.kept) == 0 || out.more:
 		return nil, fmt.Errorf("it wrote %d bytes or more, want 1 to %d", len(out.kept), out.max)
 	}
+
 	return out.kept, nil
 }
 

@@ -23,8 +23,8 @@ const (
 	flagEncrypted = 2
 )
 
-// associatedData returns the associated data of an encrypted part, which ensures that the part can be decrypted only under its
-// own name.
+// associatedData returns the associated data of an encrypted part, which ensures that the part can
+// be decrypted only under its own name.
 func associatedData(name string) []byte { return []byte("past " + name) }
 
 // encodePart encodes the part with the given name. encrypter may be nil.
@@ -34,12 +34,14 @@ func encodePart(name string, piece []byte, last bool, encrypter *keys.Encrypter)
 	if last {
 		b[9] |= flagLast
 	}
+
 	if encrypter == nil {
 		b = append(b, piece...)
 	} else {
 		b[9] |= flagEncrypted
 		b = encrypter.Encrypt(b, piece, associatedData(name))
 	}
+
 	binary.LittleEndian.PutUint32(b[12:], partSum(b))
 	return b
 }
@@ -49,8 +51,8 @@ func partSum(b []byte) uint32 {
 	return crc32c.Update(crc32c.Sum(b[:12]), b[partHeadBytes:])
 }
 
-// decodePart returns the piece of the stream that a part contains. It decrypts an encrypted part with ring, and passes
-// on ring's errors.
+// decodePart returns the piece of the stream that a part contains. It decrypts an encrypted part
+// with ring, and passes on ring's errors.
 func decodePart(name string, b []byte, ring *keys.Ring) (piece []byte, last bool, err error) {
 	switch {
 	case len(b) < partHeadBytes || string(b[:8]) != partMagic:
@@ -58,14 +60,17 @@ func decodePart(name string, b []byte, ring *keys.Ring) (piece []byte, last bool
 	case b[8] != partVersion:
 		return nil, false, fmt.Errorf("%w: %s is of version %d, this build reads %d", ErrDamaged, name, b[8], partVersion)
 	}
+
 	if got, want := partSum(b), binary.LittleEndian.Uint32(b[12:]); got != want {
 		return nil, false, fmt.Errorf("%w: %s has the checksum %08x, want %08x", ErrDamaged, name, got, want)
 	}
+
 	piece, last = b[partHeadBytes:], b[9]&flagLast != 0
 	if b[9]&flagEncrypted != 0 {
 		if piece, err = ring.Open(piece, associatedData(name)); err != nil {
 			return nil, false, fmt.Errorf("%s: %w", name, err)
 		}
 	}
+
 	return piece, last, nil
 }

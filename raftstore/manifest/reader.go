@@ -36,12 +36,14 @@ func versions(ctx context.Context, b Bucket, prefix string) ([]version, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the manifests of groups: %w", err)
 	}
+
 	var all []version
 	for _, name := range names {
 		if v, ok := parseName(name); ok {
 			all = append(all, v)
 		}
 	}
+
 	slices.SortFunc(all, func(a, b version) int { return cmp.Or(cmp.Compare(b.age, a.age), cmp.Compare(a.name, b.name)) })
 	return slices.Compact(all), nil
 }
@@ -52,7 +54,8 @@ type Ref struct {
 	By   ident.UUID // ID of the data directory of the node that wrote it; zero if unknown
 }
 
-// All returns the manifests of a group, newest first. Older ones are removed when a newer one is complete.
+// All returns the manifests of a group, newest first. Older ones are removed when a newer one is
+// complete.
 func All(ctx context.Context, b Bucket, g ident.GroupID) ([]Ref, error) {
 	all, err := versions(ctx, b, g.String()+"/")
 	out := make([]Ref, len(all))
@@ -69,14 +72,15 @@ type Reader struct {
 	z *zstd.Decoder
 }
 
-// Open opens the newest complete manifest of a group, after reading and verifying all of it. ring decrypts encrypted parts
-// and may be nil. If no manifest is usable, Open returns ErrNone joined with the error of each manifest, which may come from
-// package keys or from the bucket.
+// Open opens the newest complete manifest of a group, after reading and verifying all of it. ring
+// decrypts encrypted parts and may be nil. If no manifest is usable, Open returns ErrNone joined
+// with the error of each manifest, which may come from package keys or from the bucket.
 func Open(ctx context.Context, b Bucket, g ident.GroupID, ring *keys.Ring) (*Reader, error) {
 	all, err := versions(ctx, b, g.String()+"/")
 	if err != nil {
 		return nil, err
 	}
+
 	failed := fmt.Errorf("%w: %s", ErrNone, g)
 	for _, v := range all {
 		r, err := Ref{Name: v.name}.Open(ctx, b, ring)
@@ -85,6 +89,7 @@ func Open(ctx context.Context, b Bucket, g ident.GroupID, ring *keys.Ring) (*Rea
 		}
 		failed = errors.Join(failed, err)
 	}
+
 	return nil, failed
 }
 
@@ -99,6 +104,7 @@ func open(parts func(kind string) io.Reader) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r.About, err = io.ReadAll(z)
 	z.Close()
 	if err == nil {
@@ -110,6 +116,7 @@ func open(parts func(kind string) io.Reader) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r.Reader = bufio.NewReader(r.z)
 	return r, nil
 }
@@ -133,6 +140,7 @@ func (p *parts) Read(b []byte) (int, error) {
 		if p.last {
 			return 0, io.EOF
 		}
+
 		name := p.prefix + strconv.Itoa(p.next)
 		content, err := p.bucket.Manifest(p.ctx, name)
 		if err == nil {
@@ -141,8 +149,10 @@ func (p *parts) Read(b []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
+
 		p.next++
 	}
+
 	n := copy(b, p.piece)
 	p.piece = p.piece[n:]
 	return n, nil

@@ -14,12 +14,14 @@ func TestSpecification(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := map[string]int64{}
 	for _, m := range regexp.MustCompile("(?m)^\\| `past\\.(\\w+)` \\| (\\d+) \\|$").FindAllSubmatch(text, -1) {
 		if got[string(m[1])], err = strconv.ParseInt(string(m[2]), 10, 64); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	want := map[string]int64{"partVersion": partVersion, "partHeadBytes": partHeadBytes, "partBytesMax": partBytesMax}
 	if !maps.Equal(got, want) {
 		t.Errorf("the specification says %v, the code %v", got, want)

@@ -28,7 +28,8 @@ const (
 	aboutStream  = "about-" // stored last
 )
 
-// Writer writes a new manifest of a group. The previous manifest remains until Finish. A Writer is not safe for concurrent use.
+// Writer writes a new manifest of a group. The previous manifest remains until Finish. A Writer is
+// not safe for concurrent use.
 type Writer struct {
 	ctx       context.Context
 	bucket    Bucket
@@ -42,8 +43,8 @@ type Writer struct {
 	older  []string // parts of earlier manifests
 }
 
-// NewWriter starts a manifest of the group. by is the ID of the writing node's data directory. encrypter may be nil.
-// Nothing is uploaded until a part is full or Finish is called.
+// NewWriter starts a manifest of the group. by is the ID of the writing node's data directory.
+// encrypter may be nil. Nothing is uploaded until a part is full or Finish is called.
 func NewWriter(ctx context.Context, b Bucket, g ident.GroupID, by ident.UUID, encrypter *keys.Encrypter) (*Writer, error) {
 	w := &Writer{ctx: ctx, bucket: b, group: g, by: by, encrypter: encrypter}
 	var err error
@@ -54,8 +55,9 @@ func NewWriter(ctx context.Context, b Bucket, g ident.GroupID, by ident.UUID, en
 // Write appends to the stream of data about the points.
 func (w *Writer) Write(p []byte) (int, error) { return w.points.z.Write(p) }
 
-// Finish stores the remaining data and about, the description of the group. On success the new manifest is durable. Finish
-// then removes earlier manifests, and leaves any part that it cannot remove to the next Finish.
+// Finish stores the remaining data and about, the description of the group. On success the new
+// manifest is durable. Finish then removes earlier manifests, and leaves any part that it cannot
+// remove to the next Finish.
 func (w *Writer) Finish(about []byte) error {
 	err := w.points.finish()
 	if err == nil {
@@ -90,8 +92,8 @@ func (w *Writer) remove(names []string) error {
 	return errors.Join(errs...)
 }
 
-// begin chooses a name that is newer than those of all existing manifests of the group. The name is unique, because two
-// nodes may be writing at the same time.
+// begin chooses a name that is newer than those of all existing manifests of the group. The name is
+// unique, because two nodes may be writing at the same time.
 func (w *Writer) begin() (err error) {
 	if w.older, err = w.bucket.Manifests(w.ctx, w.group.String()+"/"); err != nil {
 		return err
@@ -173,16 +175,19 @@ func parseName(name string) (v version, ok bool) {
 	if len(elem) != 3 {
 		return v, false
 	}
+
 	id, err := ident.ParseUUID(elem[0])
 	age, made, found := strings.Cut(elem[1], "-")
 	if err != nil || !found {
 		return v, false
 	}
+
 	if _, by, told := strings.Cut(made, "."); told {
 		if v.by, err = ident.ParseUUID(by); err != nil {
 			return v, false
 		}
 	}
+
 	v.age, err = strconv.ParseUint(age, 16, 64)
 	v.group, v.name = ident.GroupID{UUID: id}, elem[0]+"/"+elem[1]+"/"
 	return v, err == nil

@@ -25,6 +25,7 @@ func (h *Reports) Collect(ctx context.Context) {
 	for _, node := range nodes {
 		addrs[node.Address] = true
 		wg.Add(1)
+
 		go func() {
 			defer wg.Done()
 			r, err := h.reportOf(ctx, node)
@@ -37,13 +38,15 @@ func (h *Reports) Collect(ctx context.Context) {
 			got[node.ID] = readReport(r)
 		}()
 	}
+
 	wg.Wait()
 	h.Replace(got, nodes)
 	h.recordAnswers(nodes, func(id string) bool { _, ok := got[id]; return ok }, h.clock())
 	h.peers.CloseExcept(addrs)
 }
 
-// collectIfMissing calls Collect if any member has not yet reported to this leader. Members that do not respond remain unknown.
+// collectIfMissing calls Collect if any member has not yet reported to this leader. Members that do
+// not respond remain unknown.
 func (h *Reports) collectIfMissing(ctx context.Context) {
 	unknown := slices.ContainsFunc(h.raft.Nodes(), func(node meta.Node) bool {
 		_, known := h.LevelOf(node.ID)
@@ -54,8 +57,8 @@ func (h *Reports) collectIfMissing(ctx context.Context) {
 	}
 }
 
-// reportOf returns the report of a node, which may be this one. The two nodes also exchange their latest contacts with
-// gateways.
+// reportOf returns the report of a node, which may be this one. The two nodes also exchange their
+// latest contacts with gateways.
 func (h *Reports) reportOf(ctx context.Context, node meta.Node) (*peer.ReportReply, error) {
 	if node.ID == h.raft.ID() {
 		return h.report(), nil
@@ -69,37 +72,48 @@ func (h *Reports) reportOf(ctx context.Context, node meta.Node) (*peer.ReportRep
 	})
 }
 
-// NodeStatus returns the status and the report of each member. The report is nil for an unreachable member.
+// NodeStatus returns the status and the report of each member. The report is nil for an unreachable
+// member.
 func (h *Reports) NodeStatus(ctx context.Context, leader string) ([]*rpc.NodeStatus, []*peer.ReportReply) {
 	voters := make(map[string]bool)
 	for _, v := range h.raft.Voters() {
 		voters[string(v.ID)] = true
 	}
+
 	nodes := h.raft.Nodes()
 	out := make([]*rpc.NodeStatus, len(nodes))
 	reports := make([]*peer.ReportReply, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		out[i] = &rpc.NodeStatus{
-			Name: node.Name, Id: node.ID, Address: node.Address, Voter: voters[node.ID], Leader: node.Name == leader,
+			Name:    node.Name,
+			Id:      node.ID,
+			Address: node.Address,
+			Voter:   voters[node.ID],
+			Leader:  node.Name == leader,
 		}
+
 		wg.Add(1)
+
 		go func() {
 			defer wg.Done()
 			rep, err := h.reportOf(ctx, node)
 			if leader == "" && errors.Is(err, rpc.ErrRevoked) {
 				h.discovery.NoteRemoved(node.Address)
 			}
+
 			if err != nil {
 				out[i].Error = err.Error()
 				return
 			}
+
 			reports[i] = rep
 			out[i].Reachable, out[i].Packs, out[i].PackBytes = true, rep.GetPacks(), rep.GetPackBytes()
 			out[i].DiskBytes, out[i].FreeBytes = rep.GetDiskBytes(), rep.GetFreeBytes()
 			out[i].Full, out[i].BucketError, out[i].BucketAdvice = rep.GetFull(), rep.GetBucketError(), rep.GetBucketAdvice()
 		}()
 	}
+
 	wg.Wait()
 	h.raft.Read(func(s *meta.State) { addShortfalls(s, out, reports) })
 	return out, reports
@@ -107,11 +121,20 @@ func (h *Reports) NodeStatus(ctx context.Context, leader string) ([]*rpc.NodeSta
 
 func readReport(r *peer.ReportReply) Report {
 	out := Report{
-		verified: make(map[ident.GroupID]uint64), shown: make(map[ident.GroupID][]uint64), gaps: make(map[ident.GroupID]gaps),
-		level: r.GetLevel(), format: max(r.GetWireFormat(), 1), objects: readObjects(r),
-		Stored: MostStored([]*peer.ReportReply{r}), DiskBytes: r.GetDiskBytes(), FreeBytes: r.GetFreeBytes(), PackBytes: r.GetPackBytes(),
-		keepLastSet: r.GetKeepLastSet(), groups: byGroup(r),
+		verified:    make(map[ident.GroupID]uint64),
+		shown:       make(map[ident.GroupID][]uint64),
+		gaps:        make(map[ident.GroupID]gaps),
+		level:       r.GetLevel(),
+		format:      max(r.GetWireFormat(), 1),
+		objects:     readObjects(r),
+		Stored:      MostStored([]*peer.ReportReply{r}),
+		DiskBytes:   r.GetDiskBytes(),
+		FreeBytes:   r.GetFreeBytes(),
+		PackBytes:   r.GetPackBytes(),
+		keepLastSet: r.GetKeepLastSet(),
+		groups:      byGroup(r),
 	}
+
 	for _, g := range r.GetGroups() {
 		u, err := rpc.ToUUID(g.GetGroup())
 		if err != nil {
@@ -120,11 +143,13 @@ func readReport(r *peer.ReportReply) Report {
 		id := ident.GroupID{UUID: u}
 		out.verified[id], out.shown[id], out.gaps[id] = g.GetVerified(), g.GetPinned(), g.GetGaps()
 	}
+
 	for _, b := range r.GetStrays() {
 		if id, err := rpc.ToPackID(b); err == nil && len(out.orphans) < OrphansPerReport {
 			out.orphans = append(out.orphans, id)
 		}
 	}
+
 	return out
 }
 

@@ -21,11 +21,13 @@ func (ms *Membership) Join(ctx context.Context, r *rpc.JoinRequest) (*rpc.JoinRe
 	if id := port.Caller(ctx); id.Name != node.Name {
 		return nil, fmt.Errorf("%w: node %s asks to join as %q", rpc.ErrBadRequest, id.Name, node.Name)
 	}
+
 	for _, t := range []string{node.Name, node.ID, node.Address} {
 		if err := meta.CheckText("field of a node", t); err != nil {
 			return nil, err
 		}
 	}
+
 	if port.NodeName(raft.Server{ID: raft.ServerID(node.ID)}) != node.Name || node.Address == "" {
 		return nil, fmt.Errorf("%w: node %q with ID %q at %q", rpc.ErrBadRequest, node.Name, node.ID, node.Address)
 	}
@@ -44,6 +46,7 @@ func (ms *Membership) Join(ctx context.Context, r *rpc.JoinRequest) (*rpc.JoinRe
 	if err := ms.registrar.joining(ctx, port.Caller(ctx).Key); err != nil {
 		return nil, err
 	}
+
 	ms.log.Info("node admitted", "name", node.Name, "id", node.ID, "address", node.Address)
 	cluster := ms.raft.Cluster()
 	return &rpc.JoinReply{Cluster: cluster.UUID[:]}, nil
@@ -54,14 +57,17 @@ func (ms *Membership) Remove(ctx context.Context, r *rpc.RemoveRequest) (*rpc.Re
 	if err := ms.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
+
 	if !r.GetForce() {
 		if err := ms.awaitRemovable(ctx, r.GetName()); err != nil {
 			return nil, err
 		}
 	}
+
 	if err := ms.RemoveMember(r.GetName()); err != nil {
 		return nil, err
 	}
+
 	ms.log.Info("node removed", "name", r.GetName())
 	return &rpc.RemoveReply{}, nil
 }
@@ -76,25 +82,30 @@ func (ms *Membership) Replace(ctx context.Context, r *rpc.ReplaceRequest) (*rpc.
 	if err := ms.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
+
 	node, ok := consensus.Try(ms.raft, func(st *meta.State) (meta.Node, bool) { return st.Members.Named(r.GetName()) })
 	if !ok {
 		return nil, fmt.Errorf("%w: node %q", rpc.ErrUnknown, r.GetName())
 	}
+
 	ms.reports.Collect(ctx) // ask now, as the cluster's status does: the node may have died since its last report
 	if !r.GetForce() && (node.ID == ms.raft.ID() || ms.reports.IsReachable(node.ID)) {
 		return nil, fmt.Errorf("%w: node %s is online; stop it first; %s", rpc.ErrInUse, node.Name,
 			shell.Step("or, to remove it, run", "weir cluster remove NAME"))
 	}
+
 	if !r.GetForce() {
 		if err := ms.awaitRemovable(ctx, node.Name); err != nil {
 			return nil, err
 		}
 	}
+
 	// Count first, because a small group may have finished moving by the time RemoveMember returns.
 	moving := consensus.View(ms.raft, func(st *meta.State) uint64 { return groupsToCopy(st, node.Name) })
 	if err := ms.RemoveMember(node.Name); err != nil {
 		return nil, err
 	}
+
 	ms.log.Info("node replaced", "name", node.Name)
 	return &rpc.ReplaceReply{Moving: moving}, nil
 }
@@ -126,11 +137,18 @@ func (ms *Membership) Placement(ctx context.Context, _ *rpc.PlacementRequest) (*
 	if err := ms.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
+
 	replicas, groups := consensus.Try(ms.raft, func(st *meta.State) (uint32, int) { return st.Members.Replicas(), st.GroupCount() })
 	r := &rpc.PlacementReply{Replicas: replicas, Groups: uint64(groups)}
 	for _, g := range ms.Moving() {
-		r.Moving = append(r.Moving, &rpc.PlacementGroup{Group: g.ID.UUID[:], Name: g.Name, Replicas: g.Replicas, Joining: g.Joining})
+		r.Moving = append(r.Moving, &rpc.PlacementGroup{
+			Group:    g.ID.UUID[:],
+			Name:     g.Name,
+			Replicas: g.Replicas,
+			Joining:  g.Joining,
+		})
 	}
+
 	return r, nil
 }
 
@@ -143,20 +161,33 @@ func (ms *Membership) Autopilot(ctx context.Context, r *rpc.AutopilotRequest) (*
 		if err := ms.levels.RequireLevel(ctx, levelTokens); err != nil {
 			return nil, err
 		}
-		cmd := &meta.SetAutopilot{Autopilot: meta.Autopilot{Cleanup: set.GetCleanup(), Grace: time.Duration(set.GetGrace()), Keep: set.GetKeep()}}
+
+		cmd := &meta.SetAutopilot{Autopilot: meta.Autopilot{
+			Cleanup: set.GetCleanup(),
+			Grace:   time.Duration(set.GetGrace()),
+			Keep:    set.GetKeep(),
+		}}
+
 		if _, err := ms.raft.Propose(cmd); err != nil {
 			return nil, err
 		}
 	}
+
 	if err := ms.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
+
 	a := consensus.View(ms.raft, func(st *meta.State) meta.Autopilot { return st.Members.Autopilot() })
-	return &rpc.AutopilotReply{Settings: &rpc.AutopilotSettings{Cleanup: a.Cleanup, Grace: int64(a.Grace), Keep: a.Keep}}, nil
+	return &rpc.AutopilotReply{Settings: &rpc.AutopilotSettings{
+		Cleanup: a.Cleanup,
+		Grace:   int64(a.Grace),
+		Keep:    a.Keep,
+	}}, nil
 }
 
-// ApplyReplicationFactor sets the cluster's replication factor to Options.ReplicationFactor. It is meant for a
-// single-node cluster, so that one that was created with a single replica can grow. The change is committed on return.
+// ApplyReplicationFactor sets the cluster's replication factor to Options.ReplicationFactor. It is
+// meant for a single-node cluster, so that one that was created with a single replica can grow. The
+// change is committed on return.
 func (ms *Membership) ApplyReplicationFactor(ctx context.Context) error {
 	if err := ms.raft.RequireLeader(ctx); err != nil {
 		return err

@@ -27,8 +27,19 @@ func TestNextCleanup(t *testing.T) {
 		"too few are left":  {on, map[string]time.Duration{"a": up, "b": up, "c": long}, ""},
 		"the longest first": {on, map[string]time.Duration{"a": up, "b": up, "c": up, "d": long, "e": long + 1}, "e"},
 		"the last copy":     {on, map[string]time.Duration{"a": up, "b": up, "c": up, "kept": long + 1}, ""},
-		"not the last copy": {on, map[string]time.Duration{"a": up, "b": up, "c": up, "d": long, "kept": long + 1}, "d"},
-		"off":               {meta.Autopilot{Grace: time.Hour, Keep: 3}, map[string]time.Duration{"a": up, "b": up, "c": up, "d": long}, ""},
+		"not the last copy": {on, map[string]time.Duration{
+			"a":    up,
+			"b":    up,
+			"c":    up,
+			"d":    long,
+			"kept": long + 1,
+		}, "d"},
+		"off": {meta.Autopilot{Grace: time.Hour, Keep: 3}, map[string]time.Duration{
+			"a": up,
+			"b": up,
+			"c": up,
+			"d": long,
+		}, ""},
 	} {
 		var nodes []meta.Node
 		for _, n := range strings.Fields("a b c d e kept") {
@@ -48,6 +59,7 @@ func TestNextSuffrage(t *testing.T) {
 		voter  bool
 		silent time.Duration
 	}
+
 	const up, long, short = -1, time.Hour, time.Minute
 	for name, tc := range map[string]struct {
 		members []member
@@ -71,6 +83,7 @@ func TestNextSuffrage(t *testing.T) {
 			members = append(members, s)
 			silent[m.id] = m.silent
 		}
+
 		got := nextVoterChange(members, 3, 5*time.Minute, func(id raft.ServerID) time.Duration { return silent[id] })
 		if got != tc.want {
 			t.Errorf("%s: %+v, want %+v", name, got, tc.want)

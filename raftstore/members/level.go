@@ -11,8 +11,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Feature levels of the metadata. A level determines which commands a node can apply. A node stops at an unknown
-// command, so the leader proposes the commands of a level only when all reachable members support it.
+// Feature levels of the metadata. A level determines which commands a node can apply. A node stops
+// at an unknown command, so the leader proposes the commands of a level only when all reachable
+// members support it.
 const (
 	levelTokens    = 1 // tokens and the autopilot
 	LevelObjects   = 2 // objects in a bucket
@@ -22,16 +23,16 @@ const (
 
 	Level = meta.LevelJournal // the level of this build; also enabled by meta.Upgrade
 
-	// automaticLevel is the highest level that the leader enables unasked. It is that of the previous release, to which a cluster can
-	// therefore go back until it uses a later level.
+	// automaticLevel is the highest level that the leader enables unasked. It is that of the
+	// previous release, to which a cluster can therefore go back until it uses a later level.
 	automaticLevel = meta.LevelServing
 )
 
 // OldKeepLast is the number of points that the default rule keeps in clusters below LevelLocks.
 const OldKeepLast = 24
 
-// Levels tells the leader which commands and formats all members support, and enables new feature levels. It has no
-// state of its own.
+// Levels tells the leader which commands and formats all members support, and enables new feature
+// levels. It has no state of its own.
 type Levels struct {
 	raft        *consensus.Server
 	reports     *Reports
@@ -49,8 +50,9 @@ func (l *Levels) RequireLevel(ctx context.Context, want uint32) error {
 	return nil
 }
 
-// GroupFormat returns the highest wire format version that a gateway may send: the highest that every member that has
-// reported can decode. All members count, because a group may move to any of them during the session.
+// GroupFormat returns the highest wire format version that a gateway may send: the highest that
+// every member that has reported can decode. All members count, because a group may move to any of
+// them during the session.
 func (l *Levels) GroupFormat(ctx context.Context) uint32 {
 	l.reports.collectIfMissing(ctx)
 	format := uint32(FormatMax)
@@ -65,18 +67,19 @@ func (l *Levels) GroupFormat(ctx context.Context) uint32 {
 // FormatMax is the highest wire format version that this build decodes.
 const FormatMax = codec.FrameType
 
-// DefaultRule is the default retention rule, which reaches back a full week. That takes nine daily points, because
-// today counts as one day and only the last point of the oldest day is kept.
+// DefaultRule is the default retention rule, which reaches back a full week. That takes nine daily
+// points, because today counts as one day and only the last point of the oldest day is kept.
 var DefaultRule = meta.Rule{Last: 120, Minutely: 60, Hourly: 24, Daily: 9}
 
-// upgrade enables the highest level that all members are known to support. If a member holds the level below want, it
-// returns rpc.ErrTooOld with that member's name. An unreachable member counts as old, because an old build would stop
-// when it came back. Only the leader may call upgrade.
+// upgrade enables the highest level that all members are known to support. If a member holds the
+// level below want, it returns rpc.ErrTooOld with that member's name. An unreachable member counts
+// as old, because an old build would stop when it came back. Only the leader may call upgrade.
 func (l *Levels) upgrade(want uint32) (err error) {
 	have, rule := consensus.Try(l.raft, func(s *meta.State) (uint32, meta.Rule) { return s.Level(), s.DefaultRule() })
 	if have >= want {
 		return nil
 	}
+
 	cmd, chosen := &meta.Upgrade{Level: automaticLevel}, l.keepLastSet || have >= LevelLocks || rule != meta.Rule{Last: OldKeepLast}
 	for _, node := range l.raft.Nodes() {
 		if node.ID == l.raft.ID() {
@@ -91,18 +94,21 @@ func (l *Levels) upgrade(want uint32) (err error) {
 		}
 		cmd.Level, chosen = min(cmd.Level, r.level), chosen || r.keepLastSet
 	}
+
 	if cmd.Level < LevelLocks || cmd.Level <= have {
 		return err
 	}
 	if !chosen {
 		cmd.Default = DefaultRule
 	}
+
 	_, failed := l.raft.Propose(cmd)
 	return cmp.Or(failed, err)
 }
 
-// EnableJournal enables meta.LevelJournal, unless a member is known not to support it. An unreachable member does not prevent that,
-// because a recovery may need the journal while a site is lost. Only the leader may call it.
+// EnableJournal enables meta.LevelJournal, unless a member is known not to support it. An
+// unreachable member does not prevent that, because a recovery may need the journal while a site is
+// lost. Only the leader may call it.
 func (l *Levels) EnableJournal(ctx context.Context) error {
 	if consensus.View(l.raft, (*meta.State).Level) >= meta.LevelJournal {
 		return nil
@@ -122,8 +128,8 @@ func (l *Levels) CheckJournal(ctx context.Context) error {
 	return l.RequireLevel(ctx, meta.LevelJournal)
 }
 
-// RequireEnabled enables level want, which must lie between LevelLocks and automaticLevel, or returns an error if that is not possible
-// yet. Only the leader may call it.
+// RequireEnabled enables level want, which must lie between LevelLocks and automaticLevel, or
+// returns an error if that is not possible yet. Only the leader may call it.
 func (l *Levels) RequireEnabled(ctx context.Context, want uint32) error {
 	if consensus.View(l.raft, (*meta.State).Level) < want {
 		l.reports.Collect(ctx)

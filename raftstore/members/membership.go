@@ -23,8 +23,8 @@ const votersMax = 5
 // joinTimeout limits one attempt to join. The next attempt may know better addresses.
 const joinTimeout = 10 * time.Second
 
-// Membership adds and removes members, chooses the voters, and transfers leadership. It is the only code that changes
-// Raft's configuration. A node moves through these states:
+// Membership adds and removes members, chooses the voters, and transfers leadership. It is the only
+// code that changes Raft's configuration. A node moves through these states:
 //
 //	non-member -Admit-> non-voter <-adjustVoters-> voter -RemoveMember-> removed
 type Membership struct {
@@ -39,8 +39,8 @@ type Membership struct {
 	transfers transfers // leadership transfers
 }
 
-// JoinOrAnnounce brings a node that has just started into the cluster. A sole voter elects itself at once, a new node asks to
-// join, and a node whose address has changed reports the new one.
+// JoinOrAnnounce brings a node that has just started into the cluster. A sole voter elects itself
+// at once, a new node asks to join, and a node whose address has changed reports the new one.
 func (ms *Membership) JoinOrAnnounce() {
 	members := ms.raft.Members()
 	self := slices.IndexFunc(members, func(s raft.Server) bool { return s.ID == raft.ServerID(ms.raft.ID()) })
@@ -48,18 +48,22 @@ func (ms *Membership) JoinOrAnnounce() {
 		ms.raft.ElectSelf()
 		return
 	}
+
 	if self >= 0 && members[self].Address == raft.ServerAddress(ms.raft.Address()) {
 		return
 	}
+
 	targets := slices.Clone(ms.opt.Join)
 	for i, m := range members {
 		if i != self {
 			targets = append(targets, string(m.Address))
 		}
 	}
+
 	if self < 0 && (len(members) > 0 || len(ms.opt.Join) == 0) {
 		return // removed, or waiting to be made a member
 	}
+
 	ms.join(targets)
 }
 
@@ -71,17 +75,26 @@ func (ms *Membership) join(targets []string) {
 		return
 	}
 	defer func() { _ = c.Close() }() // the calls have finished
+
 	for ms.ctx.Err() == nil {
 		for _, a := range ms.raft.ReportedAddresses() {
 			c.AddFallback(a)
 		}
+
 		ctx, cancel := context.WithTimeout(ms.ctx, joinTimeout)
-		_, err := rpc.NewProviderClient(c).Join(ctx, &rpc.JoinRequest{Level: Level, Id: ms.raft.ID(), Name: ms.raft.Name(), Address: ms.raft.Address()})
+		_, err := rpc.NewProviderClient(c).Join(ctx, &rpc.JoinRequest{
+			Level:   Level,
+			Id:      ms.raft.ID(),
+			Name:    ms.raft.Name(),
+			Address: ms.raft.Address(),
+		})
+
 		cancel()
 		if err == nil {
 			ms.log.Info("joined the cluster", "through", targets)
 			return
 		}
+
 		ms.log.Warn("cannot join the cluster; retrying", "through", targets, "err", err)
 		if backoff.Sleep(ms.ctx, time.Second) != nil {
 			return
@@ -89,12 +102,14 @@ func (ms *Membership) join(targets []string) {
 	}
 }
 
-// Admit adds a node, or updates its address, in both Raft and the State. A member with the same name but another ID has
-// lost its disk and is removed first. If the State would reject the node, nothing changes.
+// Admit adds a node, or updates its address, in both Raft and the State. A member with the same
+// name but another ID has lost its disk and is removed first. If the State would reject the node,
+// nothing changes.
 func (ms *Membership) Admit(node meta.Node) error {
 	if err := consensus.View(ms.raft, func(s *meta.State) error { return s.CheckMember(node) }); err != nil {
 		return err
 	}
+
 	members := ms.raft.Members()
 	voters := 0
 	for _, m := range members {
@@ -108,13 +123,16 @@ func (ms *Membership) Admit(node meta.Node) error {
 			voters++
 		}
 	}
+
 	if err := ms.admitToRaft(node, members, voters); err != nil {
 		return err
 	}
+
 	known, ok := consensus.Try(ms.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(node.Name) })
 	if ok && known == node {
 		return nil
 	}
+
 	_, err := ms.raft.Propose(&meta.SetNode{Node: node})
 	return err
 }
@@ -126,15 +144,18 @@ func (ms *Membership) admitToRaft(node meta.Node, members []raft.Server, voters 
 			return nil
 		}
 	}
+
 	i := slices.IndexFunc(members, func(m raft.Server) bool { return m.ID == id })
 	add := ms.raft.Core().AddNonvoter
 	if i >= 0 && members[i].Suffrage == raft.Voter || voters < votersMax {
 		add = ms.raft.Core().AddVoter
 	}
+
 	resume := func() {}
 	if i >= 0 && node.ID != ms.raft.ID() {
 		resume = ms.raft.PauseTraffic(node)
 	}
+
 	f := add(id, addr, 0, consensus.ProposeTimeout)
 	resume()
 	if err := f.Error(); err != nil {
@@ -143,8 +164,8 @@ func (ms *Membership) admitToRaft(node meta.Node, members []raft.Server, voters 
 	return nil
 }
 
-// RemoveMember removes a node from the cluster and invalidates its certificate. After a failure, calling it again completes
-// the removal.
+// RemoveMember removes a node from the cluster and invalidates its certificate. After a failure,
+// calling it again completes the removal.
 func (ms *Membership) RemoveMember(name string) error {
 	if name == ms.raft.Name() {
 		if len(ms.raft.Voters()) == 1 {
@@ -153,6 +174,7 @@ func (ms *Membership) RemoveMember(name string) error {
 		ms.TryTransferLeadership()
 		return ms.raft.NotLeader() // the caller retries at the next leader
 	}
+
 	found := false
 	if _, ok := consensus.Try(ms.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(name) }); ok {
 		found = true
@@ -160,6 +182,7 @@ func (ms *Membership) RemoveMember(name string) error {
 			return err
 		}
 	}
+
 	for _, m := range ms.raft.Members() {
 		if port.NodeName(m) != name {
 			continue
@@ -172,24 +195,28 @@ func (ms *Membership) RemoveMember(name string) error {
 			return fmt.Errorf("%w: removing %s: %w", rpc.ErrNoQuorum, m.ID, err)
 		}
 	}
+
 	if !found {
 		return fmt.Errorf("%w: node %q", rpc.ErrUnknown, name)
 	}
 	return nil
 }
 
-// InitCluster initializes the cluster if necessary, and registers this node at its current address. A newly elected
-// leader calls it.
+// InitCluster initializes the cluster if necessary, and registers this node at its current address.
+// A newly elected leader calls it.
 func (ms *Membership) InitCluster() error {
 	founded := consensus.View(ms.raft, func(s *meta.State) bool { return !s.Cluster().IsZero() })
 	if !founded {
 		_, err := ms.raft.Propose(&meta.Init{
-			Cluster: ms.raft.Cluster(), Replicas: uint32(ms.opt.ReplicationFactor), KeepLast: uint32(ms.opt.KeepLast),
+			Cluster:  ms.raft.Cluster(),
+			Replicas: uint32(ms.opt.ReplicationFactor),
+			KeepLast: uint32(ms.opt.KeepLast),
 		})
 		if err != nil && !errors.Is(err, rpc.ErrExists) {
 			return fmt.Errorf("founding the cluster: %w", err)
 		}
 	}
+
 	if err := ms.Admit(meta.Node{Name: ms.raft.Name(), ID: ms.raft.ID(), Address: ms.raft.Address()}); err != nil {
 		return err
 	}
@@ -199,8 +226,8 @@ func (ms *Membership) InitCluster() error {
 	return ms.levels.upgrade(automaticLevel)
 }
 
-// Maintain runs one round of the leader's membership housekeeping: it collects reports, adjusts the voters, updates the
-// roster, removes dead members and raises the feature level.
+// Maintain runs one round of the leader's membership housekeeping: it collects reports, adjusts the
+// voters, updates the roster, removes dead members and raises the feature level.
 func (ms *Membership) Maintain(ctx context.Context) {
 	ms.reports.Collect(ctx)
 	if err := errors.Join(ms.adjustVoters(), ms.registrar.maintain(ctx), ms.CleanUp()); err != nil {

@@ -38,13 +38,16 @@ func (e *Enrolment) serveEnrollments() {
 		if err != nil {
 			return
 		}
+
 		select {
 		case running <- struct{}{}:
 		case <-e.ctx.Done():
 			_ = conn.Close()
 			return
 		}
+
 		e.wg.Add(1)
+
 		go func() {
 			defer e.wg.Done()
 			defer func() { <-running }()
@@ -59,10 +62,12 @@ func (e *Enrolment) serveEnrollments() {
 func (e *Enrolment) handleEnrollment(conn net.Conn) error {
 	ctx, cancel := context.WithTimeout(e.ctx, enrollmentTimeout)
 	defer cancel()
+
 	if err := conn.SetDeadline(time.Now().Add(requestTimeout)); err != nil {
 		return err
 	}
 	defer context.AfterFunc(e.ctx, func() { _ = conn.Close() })()
+
 	var req enroll.Request
 	if err := enroll.ReadMessage(conn, &req); err != nil {
 		return err
@@ -70,18 +75,36 @@ func (e *Enrolment) handleEnrollment(conn net.Conn) error {
 	if err := conn.SetDeadline(time.Now().Add(enrollmentTimeout)); err != nil {
 		return err
 	}
-	reply, err := e.admitNewcomer(ctx, &peer.EnrollRequest{Secret: req.Secret, Role: req.Role, Name: req.Name, Csr: req.CSR})
-	change := port.Change{Role: "newcomer", From: conn.RemoteAddr().String(), Action: "enroll", Target: req.Role + "/" + req.Name,
-		Request: map[string]any{"id": meta.TokenHash(enroll.Hash(req.Secret)).String()}}
+
+	reply, err := e.admitNewcomer(ctx, &peer.EnrollRequest{
+		Secret: req.Secret,
+		Role:   req.Role,
+		Name:   req.Name,
+		Csr:    req.CSR,
+	})
+
+	change := port.Change{
+		Role:    "newcomer",
+		From:    conn.RemoteAddr().String(),
+		Action:  "enroll",
+		Target:  req.Role + "/" + req.Name,
+		Request: map[string]any{"id": meta.TokenHash(enroll.Hash(req.Secret)).String()},
+	}
+
 	if err != nil {
 		e.opt.Audit.Refused(change, err)
 		e.log.Warn("join request refused", "peer", conn.RemoteAddr(), "role", req.Role, "name", req.Name, "err", err)
 		return enroll.WriteMessage(conn, enroll.Reply{Error: err.Error()})
 	}
+
 	change.Role, change.Name = req.Role, req.Name
 	port.AuditDone(e.ctx, e.opt.Audit, change)
+
 	return enroll.WriteMessage(conn, enroll.Reply{
-		Certificate: reply.GetCertificate(), Authority: e.opt.AuthorityCertificate, Key: reply.GetKey(), Addresses: reply.GetAddresses(),
+		Certificate: reply.GetCertificate(),
+		Authority:   e.opt.AuthorityCertificate,
+		Key:         reply.GetKey(),
+		Addresses:   reply.GetAddresses(),
 	})
 }
 
@@ -93,13 +116,16 @@ func (e *Enrolment) admitNewcomer(ctx context.Context, r *peer.EnrollRequest) (*
 			return reply, err
 		}
 	}
+
 	var addrs []string
 	for _, m := range e.raft.Members() {
 		addrs = append(addrs, string(m.Address))
 	}
+
 	if len(addrs) == 0 {
 		return nil, fmt.Errorf("%w: node %s is not a member of its cluster yet", rpc.ErrNoQuorum, e.raft.Name())
 	}
+
 	c, err := rpc.Dial(rpc.ClientOptions{Addresses: addrs, TLS: e.opt.TLS})
 	if err != nil {
 		return nil, err
@@ -108,17 +134,20 @@ func (e *Enrolment) admitNewcomer(ctx context.Context, r *peer.EnrollRequest) (*
 	return peer.NewPeerClient(c).Enroll(ctx, r)
 }
 
-// serveRenewals handles certificate renewals. It can do so serially, because it reads nothing from the clients.
+// serveRenewals handles certificate renewals. It can do so serially, because it reads nothing from
+// the clients.
 func (e *Enrolment) serveRenewals() {
 	for {
 		conn, err := e.port.Renew.Accept()
 		if err != nil {
 			return
 		}
+
 		var reply enroll.Reply
 		if reply.Certificate, err = e.renew(conn.(*port.Conn)); err != nil {
 			reply.Error = err.Error()
 		}
+
 		err = errors.Join(conn.SetDeadline(time.Now().Add(requestTimeout)), enroll.WriteMessage(conn, reply), conn.Close())
 		if err != nil {
 			e.log.Debug("renewal", "peer", conn.RemoteAddr(), "err", err)
@@ -138,10 +167,12 @@ func (e *Enrolment) renew(conn *port.Conn) ([]byte, error) {
 	if e.opt.Renew == nil {
 		return nil, errors.New("this node does not have the key of the authority")
 	}
+
 	end, err := e.opt.Audit.Begin(e.ctx, change)
 	if err != nil {
 		return nil, err
 	}
+
 	cert, err := e.opt.Renew(conn.ConnectionState().PeerCertificates[0])
 	end(err)
 	return cert, err

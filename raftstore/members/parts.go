@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Options configure the components of this package. Fields that also exist in raftstore.Options are documented there.
+// Options configure the components of this package. Fields that also exist in raftstore.Options are
+// documented there.
 type Options struct {
 	TLS               *tls.Config
 	Join              []string
@@ -39,8 +40,8 @@ type Options struct {
 	Logger   *slog.Logger
 }
 
-// Parts holds the components of this package, wired together. The node owns them and passes each to the code that needs
-// it.
+// Parts holds the components of this package, wired together. The node owns them and passes each to
+// the code that needs it.
 type Parts struct {
 	Reports    *Reports
 	Levels     *Levels
@@ -55,15 +56,68 @@ type Parts struct {
 func New(ctx context.Context, s *consensus.Server, at *port.Port, others *port.Peers, opt Options) *Parts {
 	log := opt.Logger
 	p := &Parts{}
-	p.Reports = &Reports{raft: s, peers: others, contacts: opt.Contacts, discovery: s.Discovery, report: opt.Report, clock: opt.Clock, log: log}
+	p.Reports = &Reports{
+		raft:      s,
+		peers:     others,
+		contacts:  opt.Contacts,
+		discovery: s.Discovery,
+		report:    opt.Report,
+		clock:     opt.Clock,
+		log:       log,
+	}
+
 	p.Levels = &Levels{raft: s, reports: p.Reports, keepLastSet: opt.KeepLastSet}
-	p.Admission = &Admission{raft: s, audit: opt.Audit, savedRoster: opt.SavedRoster, restored: opt.RestoredRoster,
-		provisional: map[meta.KeyHash]time.Time{}}
-	p.Registrar = &registrar{ctx: ctx, opt: &opt, raft: s, peers: others, admission: p.Admission, levels: p.Levels, log: log}
+	p.Admission = &Admission{
+		raft:        s,
+		audit:       opt.Audit,
+		savedRoster: opt.SavedRoster,
+		restored:    opt.RestoredRoster,
+		provisional: map[meta.KeyHash]time.Time{},
+	}
+
+	p.Registrar = &registrar{
+		ctx:       ctx,
+		opt:       &opt,
+		raft:      s,
+		peers:     others,
+		admission: p.Admission,
+		levels:    p.Levels,
+		log:       log,
+	}
+
 	p.Admission.registrar = p.Registrar
-	p.Membership = &Membership{ctx: ctx, opt: &opt, raft: s, reports: p.Reports, levels: p.Levels, registrar: p.Registrar, log: log}
-	p.Enrolment = &Enrolment{ctx: ctx, opt: &opt, raft: s, port: at, peers: others, admission: p.Admission, registrar: p.Registrar,
-		reports: p.Reports, levels: p.Levels, log: log}
-	p.Rights = rightsServer{raft: s, admission: p.Admission, registrar: p.Registrar, membership: p.Membership, levels: p.Levels, log: log}
+
+	p.Membership = &Membership{
+		ctx:       ctx,
+		opt:       &opt,
+		raft:      s,
+		reports:   p.Reports,
+		levels:    p.Levels,
+		registrar: p.Registrar,
+		log:       log,
+	}
+
+	p.Enrolment = &Enrolment{
+		ctx:       ctx,
+		opt:       &opt,
+		raft:      s,
+		port:      at,
+		peers:     others,
+		admission: p.Admission,
+		registrar: p.Registrar,
+		reports:   p.Reports,
+		levels:    p.Levels,
+		log:       log,
+	}
+
+	p.Rights = rightsServer{
+		raft:       s,
+		admission:  p.Admission,
+		registrar:  p.Registrar,
+		membership: p.Membership,
+		levels:     p.Levels,
+		log:        log,
+	}
+
 	return p
 }

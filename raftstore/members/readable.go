@@ -13,16 +13,16 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Readability says which of a group's committed points can be read. It holds the report of each replica on the group, or
-// nil for a replica that is unreachable.
+// Readability says which of a group's committed points can be read. It holds the report of each
+// replica on the group, or nil for a replica that is unreachable.
 type Readability []*peer.GroupReport
 
-// Stuck returns nil unless damage keeps every reachable replica from ingesting the next point. The result describes the
-// replica that has got furthest.
+// Stuck returns nil unless damage keeps every reachable replica from ingesting the next point. The
+// result describes the replica that has got furthest.
 func (r Readability) Stuck() *rpc.Stuck { return r.furthest((*peer.GroupReport).GetStuck) }
 
-// Stalled is like Stuck, if at least one of the replicas fails for another reason than damage, such as a full disk. The later points
-// become readable when that ends.
+// Stalled is like Stuck, if at least one of the replicas fails for another reason than damage, such
+// as a full disk. The later points become readable when that ends.
 func (r Readability) Stalled() *rpc.Stuck {
 	if !slices.ContainsFunc(r, isStalled) {
 		return nil
@@ -37,7 +37,8 @@ func (r Readability) Stalled() *rpc.Stuck {
 
 func isStalled(m *peer.GroupReport) bool { return len(m.GetStalled()) > 0 }
 
-// StalledReplicas returns those of the replicas' names that are stalled before a point that another replica has verified.
+// StalledReplicas returns those of the replicas' names that are stalled before a point that another
+// replica has verified.
 func (r Readability) StalledReplicas(names []string) (stalled []string) {
 	for i, m := range r {
 		isAhead := func(other *peer.GroupReport) bool { return other.GetVerified() > m.GetVerified() }
@@ -48,14 +49,15 @@ func (r Readability) StalledReplicas(names []string) (stalled []string) {
 	return stalled
 }
 
-// furthest decodes an rpc.Stuck from the report of each reachable replica, and returns the one with the newest base. It returns nil if
-// a report has none.
+// furthest decodes an rpc.Stuck from the report of each reachable replica, and returns the one with
+// the newest base. It returns nil if a report has none.
 func (r Readability) furthest(encoded func(*peer.GroupReport) []byte) *rpc.Stuck {
 	var best *rpc.Stuck
 	for _, m := range r {
 		if m == nil {
 			continue
 		}
+
 		s := &rpc.Stuck{}
 		if len(encoded(m)) == 0 || proto.Unmarshal(encoded(m), s) != nil {
 			return nil
@@ -63,21 +65,24 @@ func (r Readability) furthest(encoded func(*peer.GroupReport) []byte) *rpc.Stuck
 		if best == nil {
 			best = s
 		}
+
 		known := min(best.GetKnown(), s.GetKnown())
 		if s.GetNumber() > best.GetNumber() {
 			best = s
 		}
+
 		best.Known = known
 	}
+
 	return best
 }
 
-// unverifiedMin is the time that ingesting a point may take before it counts as lag. Gateways see the status a second late,
-// so a shorter wait would show as lag when it has already ended.
+// unverifiedMin is the time that ingesting a point may take before it counts as lag. Gateways see
+// the status a second late, so a shorter wait would show as lag when it has already ended.
 const unverifiedMin = 10 * time.Second
 
-// Unverified returns how long the oldest point that no reachable replica has verified has been waiting, or 0 if that is
-// less than unverifiedMin.
+// Unverified returns how long the oldest point that no reachable replica has verified has been
+// waiting, or 0 if that is less than unverifiedMin.
 func (r Readability) Unverified() time.Duration {
 	var best *peer.GroupReport
 	for _, m := range r {
@@ -91,7 +96,8 @@ func (r Readability) Unverified() time.Duration {
 	return 0
 }
 
-// Verified reports whether a reachable replica has ingested and verified the point with the number, or a later one.
+// Verified reports whether a reachable replica has ingested and verified the point with the number,
+// or a later one.
 func (r Readability) Verified(number uint64) bool {
 	return slices.ContainsFunc(r, func(m *peer.GroupReport) bool { return m.GetVerified() >= number })
 }
@@ -123,14 +129,16 @@ func lacks(m *peer.GroupReport, number uint64) bool {
 	return gaps(m.GetGaps()).has(number) || len(m.GetStuck()) > 0 && number > m.GetVerified()
 }
 
-// Damaged reports whether the point is stored, but has a damaged range on every replica that stores it.
+// Damaged reports whether the point is stored, but has a damaged range on every replica that stores
+// it.
 func (r Readability) Damaged(e meta.Entry) bool {
 	return len(r) > 0 && !r.Lost(e.Number) && !slices.ContainsFunc(r, func(m *peer.GroupReport) bool {
 		return !lacks(m, e.Number) && !gaps(m.GetDamaged()).has(uint64(e.Point.End))
 	})
 }
 
-// LostRanges returns the lost ranges of the newest verified point, according to the reachable replica that has the fewest.
+// LostRanges returns the lost ranges of the newest verified point, according to the reachable
+// replica that has the fewest.
 func (r Readability) LostRanges() (list []*rpc.LostRange) {
 	var best *peer.GroupReport
 	for _, m := range r {
@@ -138,15 +146,18 @@ func (r Readability) LostRanges() (list []*rpc.LostRange) {
 			best = m
 		}
 	}
+
 	for _, b := range best.GetLost() {
 		if lost := new(rpc.LostRange); proto.Unmarshal(b, lost) == nil {
 			list = append(list, lost)
 		}
 	}
+
 	return list
 }
 
-// Readability returns the readability of a group according to the latest reports, which only the leader collects regularly.
+// Readability returns the readability of a group according to the latest reports, which only the
+// leader collects regularly.
 func (h *Reports) Readability(s *meta.State, id ident.GroupID) Readability {
 	replicas, _ := s.ReplicasOf(id) // an unknown group has none
 	h.mu.Lock()
@@ -165,8 +176,8 @@ func (h *Reports) AskReadability(ctx context.Context, g meta.Group) Readability 
 	return ReadabilityIn(h.NodeStatus(ctx, h.raft.Name()))(g.ID, g.Replicas)
 }
 
-// ReadabilityIn returns a function that finds the readability of a group, given the names of its replicas, in the results of
-// NodeStatus.
+// ReadabilityIn returns a function that finds the readability of a group, given the names of its
+// replicas, in the results of NodeStatus.
 func ReadabilityIn(nodes []*rpc.NodeStatus, reports []*peer.ReportReply) func(ident.GroupID, []string) Readability {
 	byNode := make(map[string]map[ident.GroupID]*peer.GroupReport, len(nodes))
 	for i, report := range reports {
@@ -174,6 +185,7 @@ func ReadabilityIn(nodes []*rpc.NodeStatus, reports []*peer.ReportReply) func(id
 			byNode[nodes[i].GetName()] = byGroup(report)
 		}
 	}
+
 	return func(id ident.GroupID, replicas []string) Readability {
 		r := make(Readability, len(replicas))
 		for i, name := range replicas {
@@ -185,7 +197,8 @@ func ReadabilityIn(nodes []*rpc.NodeStatus, reports []*peer.ReportReply) func(id
 	}
 }
 
-// reportOn returns a reachable node's report on a group. It is empty if the node does not know the group yet.
+// reportOn returns a reachable node's report on a group. It is empty if the node does not know the
+// group yet.
 func reportOn(groups map[ident.GroupID]*peer.GroupReport, id ident.GroupID) *peer.GroupReport {
 	if m := groups[id]; m != nil {
 		return m

@@ -15,6 +15,7 @@ func TestStalledReplicas(t *testing.T) {
 		b, _ := proto.Marshal(&rpc.Stuck{Number: number, Known: 9})
 		return b
 	}
+
 	full := func(at uint64) *peer.GroupReport { return &peer.GroupReport{Verified: at, Stalled: encode(at)} }
 	damaged := func(at uint64) *peer.GroupReport { return &peer.GroupReport{Verified: at, Stuck: encode(at)} }
 	for name, c := range map[string]struct {

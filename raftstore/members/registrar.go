@@ -18,14 +18,16 @@ import (
 )
 
 const (
-	// RejoinTime is how long a removed node may rejoin with the same key, for example after its data directory was
-	// emptied.
+	// RejoinTime is how long a removed node may rejoin with the same key, for example after its
+	// data directory was emptied.
 	RejoinTime = time.Hour
-	// keyQueryInterval limits how often callers with unknown keys can trigger a query of all members.
+	// keyQueryInterval limits how often callers with unknown keys can trigger a query of all
+	// members.
 	keyQueryInterval = time.Second
 )
 
-// registrar changes the cluster's roster of keys. It runs on the leader and is safe for concurrent use.
+// registrar changes the cluster's roster of keys. It runs on the leader and is safe for concurrent
+// use.
 type registrar struct {
 	ctx       context.Context // canceled when the node closes
 	opt       *Options
@@ -62,6 +64,7 @@ func (r *registrar) localKeys() keyInventory {
 func (r *registrar) collectKeys(ctx context.Context) keyInventory {
 	ctx, cancel := context.WithTimeout(ctx, port.PeerStatusTimeout)
 	defer cancel()
+
 	nodes := r.raft.Nodes()
 	replies := make([]*rpc.KeysReply, len(nodes))
 	var wg sync.WaitGroup
@@ -75,11 +78,13 @@ func (r *registrar) collectKeys(ctx context.Context) keyInventory {
 			})
 		})
 	}
+
 	wg.Wait()
 	c := r.localKeys()
 	for _, reply := range replies {
 		c.keys, c.authority = append(c.keys, toKeys(reply.GetKeys())...), c.authority || reply.GetAuthority()
 	}
+
 	roster := r.Roster()
 	c.keys = roster.With(&meta.SetKeys{Keys: unlisted(roster, c.keys)}).Keys()
 	return c
@@ -87,7 +92,8 @@ func (r *registrar) collectKeys(ctx context.Context) keyInventory {
 
 func (r *registrar) Roster() meta.Roster { return consensus.View(r.raft, (*meta.State).Roster) }
 
-// unlisted returns those of keys that the roster does not list, with the standing that the roster implies for them.
+// unlisted returns those of keys that the roster does not list, with the standing that the roster
+// implies for them.
 func unlisted(roster meta.Roster, keys []meta.Key) (out []meta.Key) {
 	for _, k := range keys {
 		if k, listed := roster.Find(k); !listed {
@@ -97,25 +103,28 @@ func unlisted(roster meta.Roster, keys []meta.Key) (out []meta.Key) {
 	return out
 }
 
-// setLocked commits the effective changes in cmd. It returns rpc.ErrTooOld while a member runs a build that is too old.
+// setLocked commits the effective changes in cmd. It returns rpc.ErrTooOld while a member runs a
+// build that is too old.
 func (r *registrar) setLocked(ctx context.Context, cmd *meta.SetKeys) error {
 	roster := r.Roster()
 	cmd.Keys = slices.DeleteFunc(cmd.Keys, func(k meta.Key) bool {
 		have, listed := roster.Find(k)
 		return listed && have == k
 	})
+
 	if len(cmd.Keys) == 0 && len(cmd.Bans) == 0 && (cmd.Leaked == meta.KeyHash{} || roster.Closed(cmd.Leaked)) {
 		return nil
 	}
 	if err := r.levels.RequireEnabled(ctx, LevelLocks); err != nil {
 		return err
 	}
+
 	_, err := r.raft.Propose(cmd)
 	return err
 }
 
-// QueryKeys adds the keys that members have seen or issued to the roster, because one of them may belong to a current
-// caller.
+// QueryKeys adds the keys that members have seen or issued to the roster, because one of them may
+// belong to a current caller.
 func (r *registrar) QueryKeys(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -136,29 +145,33 @@ func (r *registrar) Enrolled(ctx context.Context, k meta.Key) error {
 	return r.setLocked(ctx, &meta.SetKeys{Keys: []meta.Key{k}})
 }
 
-// LowerKeyStatus lowers the standing of all keys of a bearer to the given one. If the bearer is a node and nodes hold the
-// authority's key, it could sign new certificates for itself. LowerKeyStatus then closes the roster, after listing all keys known
-// so far.
+// LowerKeyStatus lowers the standing of all keys of a bearer to the given one. If the bearer is a
+// node and nodes hold the authority's key, it could sign new certificates for itself.
+// LowerKeyStatus then closes the roster, after listing all keys known so far.
 func (r *registrar) LowerKeyStatus(ctx context.Context, b meta.Subject, to meta.KeyStatus) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	c, now := r.collectKeys(ctx), r.opt.Now().Unix()
 	cmd := &meta.SetKeys{Keys: c.keys}
 	if b.Role == rights.Node {
 		cmd.Leaked = r.leaked(c)
 	}
+
 	for i, k := range cmd.Keys {
 		if k.Subject == b && k.Standing < to {
 			cmd.Keys[i].Standing, cmd.Keys[i].Since = to, now
 		}
 	}
+
 	if to == meta.Revoked {
 		cmd.Bans = []meta.Ban{{Subject: b, Before: now}}
 	}
 	return r.setLocked(ctx, cmd)
 }
 
-// leaked returns the authority whose key a departing node may have, or zero if that key is kept offline.
+// leaked returns the authority whose key a departing node may have, or zero if that key is kept
+// offline.
 func (r *registrar) leaked(c keyInventory) meta.KeyHash {
 	if !c.authority {
 		return meta.KeyHash{}
@@ -171,9 +184,9 @@ func (r *registrar) removed(name string) error {
 	return r.unlessTooOld(name, r.LowerKeyStatus(r.ctx, meta.Subject{Role: rights.Node, Name: name}, meta.Removed))
 }
 
-// Replacing marks a member's other keys as removed before node, with key k, replaces that member. Those keys stay valid
-// as long as the name belongs to a member, so a failed admission locks nobody out. Because the mark is replicated,
-// joining finds it on any later attempt and under any leader.
+// Replacing marks a member's other keys as removed before node, with key k, replaces that member.
+// Those keys stay valid as long as the name belongs to a member, so a failed admission locks nobody
+// out. Because the mark is replicated, joining finds it on any later attempt and under any leader.
 func (r *registrar) Replacing(ctx context.Context, node meta.Node, k meta.Key) error {
 	if before, _ := r.raft.Node(node.Name); before.ID == "" || before.ID == node.ID {
 		return nil
@@ -181,25 +194,31 @@ func (r *registrar) Replacing(ctx context.Context, node meta.Node, k meta.Key) e
 	if err := consensus.View(r.raft, func(s *meta.State) error { return s.CheckMember(node) }); err != nil {
 		return err
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	cmd := &meta.SetKeys{Keys: r.collectKeys(ctx).keys}
 	for i, o := range cmd.Keys {
 		if o.Subject == k.Subject && o.Hash != k.Hash && o.Standing == meta.Accepted {
 			cmd.Keys[i].Standing, cmd.Keys[i].Since = meta.Removed, r.opt.Now().Unix()
 		}
 	}
+
 	return r.unlessTooOld(k.Name, r.setLocked(ctx, cmd))
 }
 
-// joining makes k the only valid key of its node, if the node replaces another machine or rejoins after its removal.
+// joining makes k the only valid key of its node, if the node replaces another machine or rejoins
+// after its removal.
 func (r *registrar) joining(ctx context.Context, k meta.Key) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	removed := slices.ContainsFunc(r.Roster().Keys(), func(o meta.Key) bool { return o.Subject == k.Subject && o.Standing == meta.Removed })
 	if !removed {
 		return nil
 	}
+
 	c := r.collectKeys(ctx)
 	cmd := &meta.SetKeys{Keys: c.keys}
 	for i, o := range cmd.Keys {
@@ -209,10 +228,12 @@ func (r *registrar) joining(ctx context.Context, k meta.Key) error {
 			cmd.Keys[i].Standing, cmd.Keys[i].Since, cmd.Leaked = meta.Revoked, r.opt.Now().Unix(), r.leaked(c)
 		}
 	}
+
 	return r.unlessTooOld(k.Name, r.setLocked(ctx, cmd))
 }
 
-// unlessTooOld turns rpc.ErrTooOld into a warning, so that membership can change during a rolling upgrade.
+// unlessTooOld turns rpc.ErrTooOld into a warning, so that membership can change during a rolling
+// upgrade.
 func (r *registrar) unlessTooOld(name string, err error) error {
 	if errors.Is(err, rpc.ErrTooOld) {
 		r.log.Warn("the certificate of a removed member was not revoked; revoke it when all nodes are upgraded", "name", name, "err", err,
@@ -222,13 +243,14 @@ func (r *registrar) unlessTooOld(name string, err error) error {
 	return err
 }
 
-// maintain is the registrar's housekeeping. It revokes the keys of removed nodes after RejoinTime, lists newly seen keys,
-// and commits the groups' ownership histories.
+// maintain is the registrar's housekeeping. It revokes the keys of removed nodes after RejoinTime,
+// lists newly seen keys, and commits the groups' ownership histories.
 func (r *registrar) maintain(ctx context.Context) error {
 	if !r.Upgraded() || !r.mu.TryLock() {
 		return nil
 	}
 	defer r.mu.Unlock()
+
 	roster := r.Roster()
 	cmd := &meta.SetKeys{Keys: unlisted(roster, r.admission.seen.list())}
 	for _, k := range roster.Keys() {
@@ -237,14 +259,17 @@ func (r *registrar) maintain(ctx context.Context) error {
 			cmd.Keys = append(cmd.Keys, k)
 		}
 	}
+
 	if err := r.setLocked(ctx, cmd); err != nil {
 		return err
 	}
+
 	for _, cmd := range consensus.View(r.raft, (*meta.State).UnsavedOwners) {
 		if _, err := r.raft.Propose(cmd); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 

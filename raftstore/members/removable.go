@@ -16,14 +16,16 @@ import (
 )
 
 const (
-	// removableTimeout is how long the other replicas get to ingest the committed points before a removal is refused.
+	// removableTimeout is how long the other replicas get to ingest the committed points before a
+	// removal is refused.
 	removableTimeout = 8 * time.Second
 	removablePoll    = 100 * time.Millisecond
 )
 
-// awaitRemovable waits until the member called name can be removed safely: for each of its groups, enough other replicas (a
-// quorum, or all that remain) must have verified the current head. Otherwise it returns an error, because after the
-// removal the loss of one more node could lose committed points (G4).
+// awaitRemovable waits until the member called name can be removed safely: for each of its groups,
+// enough other replicas (a quorum, or all that remain) must have verified the current head.
+// Otherwise it returns an error, because after the removal the loss of one more node could lose
+// committed points (G4).
 func (ms *Membership) awaitRemovable(ctx context.Context, name string) error {
 	newest := ms.newestOf(name)
 	for until := time.Now().Add(removableTimeout); ; {
@@ -48,7 +50,8 @@ func (ms *Membership) newestOf(name string) map[ident.GroupID]uint64 {
 	return newest
 }
 
-// checkReplicated returns an error for the first group that has a point on too few replicas other than the member called name.
+// checkReplicated returns an error for the first group that has a point on too few replicas other
+// than the member called name.
 func (ms *Membership) checkReplicated(name string, newest map[ident.GroupID]uint64) (err error) {
 	ms.raft.Read(func(s *meta.State) {
 		nodes := NodeIDs(s)
@@ -63,7 +66,8 @@ func (ms *Membership) checkReplicated(name string, newest map[ident.GroupID]uint
 	return err
 }
 
-// checkNotSoleHolder returns an error if the member is the only reachable replica that has some older points of the group.
+// checkNotSoleHolder returns an error if the member is the only reachable replica that has some
+// older points of the group.
 func (ms *Membership) checkNotSoleHolder(s *meta.State, g meta.Group, name string) error {
 	n := ms.reports.CountUnavailable(s, g, without(g.Replicas, name))
 	if n == 0 {
@@ -88,10 +92,12 @@ func (ms *Membership) lackingOf(g meta.Group, name string, number uint64, nodes 
 			have++
 		}
 	}
+
 	need := min(meta.Quorum(len(g.Replicas)), len(g.Replicas)-1)
 	if have >= need {
 		return nil
 	}
+
 	return fmt.Errorf("%w: without node %s, point %d of group %s is complete on %d nodes, but must be on %d (%s); wait until they have it, "+
 		"or force the removal, after which the loss of one more node can lose committed points", rpc.ErrInUse, name, number, g.Name, have, need, strings.Join(others, ", "))
 }

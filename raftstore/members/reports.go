@@ -21,8 +21,8 @@ const (
 	ObjectsPerReport = 4096
 )
 
-// Reports collects the members' reports and holds the latest one of each. Apart from the State, this is all that a
-// leader knows about the other nodes. It is safe for concurrent use.
+// Reports collects the members' reports and holds the latest one of each. Apart from the State,
+// this is all that a leader knows about the other nodes. It is safe for concurrent use.
 type Reports struct {
 	raft      *consensus.Server
 	peers     *port.Peers
@@ -61,7 +61,8 @@ func (h *Reports) Last(id string) Report {
 	return h.last[id]
 }
 
-// Stored returns a group's size in bytes on the node that stores the most of it, or 0 if that is unknown.
+// Stored returns a group's size in bytes on the node that stores the most of it, or 0 if that is
+// unknown.
 func (h *Reports) Stored(group ident.GroupID) (most uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,8 +72,8 @@ func (h *Reports) Stored(group ident.GroupID) (most uint64) {
 	return most
 }
 
-// PointInUse reports whether, according to the latest reports, a standby disk holds the point or a node needs it to catch
-// up.
+// PointInUse reports whether, according to the latest reports, a standby disk holds the point or a
+// node needs it to catch up.
 func (h *Reports) PointInUse(group ident.GroupID, number uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -91,7 +92,8 @@ func (h *Reports) Verified(node string, group ident.GroupID) uint64 {
 	return h.last[node].verified[group]
 }
 
-// QuorumVerified returns the number of the newest point that a quorum of the named nodes has verified.
+// QuorumVerified returns the number of the newest point that a quorum of the named nodes has
+// verified.
 func (h *Reports) QuorumVerified(group ident.GroupID, names []string, nodes map[string]string) uint64 {
 	var got []uint64
 	for _, name := range names {
@@ -104,11 +106,12 @@ func (h *Reports) QuorumVerified(group ident.GroupID, names []string, nodes map[
 	return got[len(got)-meta.Quorum(len(got))]
 }
 
-// TakeOrphans returns a command that deletes the stray packs that nodes have reported, and clears the lists. Packs that
-// still exist appear again in later reports.
+// TakeOrphans returns a command that deletes the stray packs that nodes have reported, and clears
+// the lists. Packs that still exist appear again in later reports.
 func (h *Reports) TakeOrphans() *meta.DropPacks {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	seen := make(map[pack.ID]bool)
 	cmd := &meta.DropPacks{}
 	for id, r := range h.last {
@@ -121,10 +124,12 @@ func (h *Reports) TakeOrphans() *meta.DropPacks {
 		r.orphans = nil
 		h.last[id] = r
 	}
+
 	return cmd
 }
 
-// Replace stores new reports, keeps the previous report of members without a new one, and drops those of non-members.
+// Replace stores new reports, keeps the previous report of members without a new one, and drops
+// those of non-members.
 func (h *Reports) Replace(reports map[string]Report, members []meta.Node) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -143,6 +148,7 @@ func (h *Reports) Replace(reports map[string]Report, members []meta.Node) {
 func (h *Reports) recordAnswers(members []meta.Node, answered func(id string) bool, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	next := make(map[string]time.Time)
 	for _, m := range members {
 		if answered(m.ID) {
@@ -154,10 +160,12 @@ func (h *Reports) recordAnswers(members []meta.Node, answered func(id string) bo
 		}
 		next[m.ID] = since
 	}
+
 	h.unreachableSince = next
 }
 
-// unreachableFor returns how long a node has been unreachable, or -1 if it is not known to be unreachable.
+// unreachableFor returns how long a node has been unreachable, or -1 if it is not known to be
+// unreachable.
 func (h *Reports) unreachableFor(id string, now time.Time) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -168,7 +176,8 @@ func (h *Reports) unreachableFor(id string, now time.Time) time.Duration {
 	return now.Sub(since)
 }
 
-// IsUnreachable reports whether a node is known to be unreachable. It returns false on a new leader that has not asked yet.
+// IsUnreachable reports whether a node is known to be unreachable. It returns false on a new leader
+// that has not asked yet.
 func (h *Reports) IsUnreachable(id string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -201,11 +210,12 @@ func (h *Reports) formatOf(id string) (uint32, bool) {
 	return r.format, ok
 }
 
-// ReportedObjects applies pick to the ObjectReport of each reachable node. It returns the sorted union of the results, and
-// the individual results by server ID.
+// ReportedObjects applies pick to the ObjectReport of each reachable node. It returns the sorted
+// union of the results, and the individual results by server ID.
 func (h *Reports) ReportedObjects(pick func(ObjectReport) []uint32) (any []uint32, by map[string][]uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	by = make(map[string][]uint32, len(h.last))
 	for id, r := range h.last {
 		if _, silent := h.unreachableSince[id]; silent {
@@ -214,11 +224,13 @@ func (h *Reports) ReportedObjects(pick func(ObjectReport) []uint32) (any []uint3
 		by[id] = pick(r.objects)
 		any = append(any, by[id]...)
 	}
+
 	slices.Sort(any)
 	return slices.Compact(any), by
 }
 
-// ObjectReport is the part of a node's report about objects in the bucket. The slices are in ascending order.
+// ObjectReport is the part of a node's report about objects in the bucket. The slices are in
+// ascending order.
 type ObjectReport struct{ Dead, Confirmed, Needed []uint32 }
 
 // NodeIDs maps the names of the members to their server IDs.

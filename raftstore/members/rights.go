@@ -48,6 +48,7 @@ func (x rightsServer) Revoke(ctx context.Context, r *rpc.RevokeRequest) (*rpc.Ke
 	if err := x.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
+
 	b, err := x.bearer(ctx, r)
 	if err != nil {
 		return nil, err
@@ -55,20 +56,23 @@ func (x rightsServer) Revoke(ctx context.Context, r *rpc.RevokeRequest) (*rpc.Ke
 	if err := x.levels.RequireEnabled(ctx, LevelLocks); err != nil {
 		return nil, err
 	}
+
 	if b.Role == rights.Node && x.admission.known(b) {
 		if _, err := x.membership.Remove(ctx, &rpc.RemoveRequest{Name: b.Name}); err != nil {
 			return nil, fmt.Errorf("node %s is a member, and has to be removed first: %w", b.Name, err)
 		}
 	}
+
 	if err := x.registrar.LowerKeyStatus(ctx, b, meta.Revoked); err != nil {
 		return nil, err
 	}
+
 	x.log.Warn("certificates revoked", "of", b, "by", port.Owner(port.Caller(ctx)))
 	return x.reply(keyInventory{keys: slices.DeleteFunc(x.registrar.Roster().Keys(), func(k meta.Key) bool { return k.Subject != b })}), nil
 }
 
-// bearer resolves the target of a revocation. A name that the cluster has never seen needs an explicit role, because it
-// may be a typo.
+// bearer resolves the target of a revocation. A name that the cluster has never seen needs an
+// explicit role, because it may be a typo.
 func (x rightsServer) bearer(ctx context.Context, r *rpc.RevokeRequest) (meta.Subject, error) {
 	b, roles := meta.Subject{Role: r.GetRole(), Name: r.GetName()}, []string{rights.Node, rights.Gateway, rights.Operator}
 	if slices.Contains(roles, b.Role) {
@@ -77,6 +81,7 @@ func (x rightsServer) bearer(ctx context.Context, r *rpc.RevokeRequest) (meta.Su
 	if b.Role != "" {
 		return b, fmt.Errorf("%w: role %.64q must be one of node, gateway, operator", rpc.ErrBadRequest, b.Role)
 	}
+
 	keys := x.registrar.collectKeys(ctx).keys
 	roles = slices.DeleteFunc(roles, func(role string) bool {
 		b := meta.Subject{Role: role, Name: b.Name}
@@ -89,6 +94,7 @@ func (x rightsServer) bearer(ctx context.Context, r *rpc.RevokeRequest) (meta.Su
 		b.Role = roles[0]
 		return b, nil
 	}
+
 	return b, fmt.Errorf("%w: %s is the name of a %s; choose one with --role", rpc.ErrBadRequest, b.Name, strings.Join(roles, " and of a "))
 }
 
@@ -107,12 +113,15 @@ func (x rightsServer) Grant(ctx context.Context, r *rpc.GrantRequest) (*rpc.Gran
 	if err := x.levels.RequireEnabled(ctx, LevelLocks); err != nil {
 		return nil, err
 	}
+
 	x.registrar.mu.Lock() // otherwise housekeeping could commit an outdated list of owners
 	defer x.registrar.mu.Unlock()
+
 	cmd, err := consensus.Try(x.raft, func(s *meta.State) (*meta.SetOwners, error) { return s.Grant(group, r.GetGateway(), r.GetWithdraw()) })
 	if err != nil {
 		return nil, err
 	}
+
 	_, holder := consensus.Try(x.raft, func(s *meta.State) (ident.UUID, string) { return s.Owner(group) })
 	_, err = x.raft.Propose(cmd)
 	return &rpc.GrantReply{Gateways: append([]string{holder}, cmd.Former...)}, err
@@ -128,8 +137,16 @@ func checkBearer(name string) error {
 func (x rightsServer) reply(c keyInventory) *rpc.KeysReply {
 	r := &rpc.KeysReply{Closed: x.registrar.Roster().Closed(x.raft.Identity().Issuer), Authority: c.authority}
 	for _, k := range c.keys {
-		r.Keys = append(r.Keys, &rpc.Key{Hash: k.Hash[:], Role: k.Role, Name: k.Name, Issued: k.Issued, Standing: k.Standing.String(), Since: k.Since})
+		r.Keys = append(r.Keys, &rpc.Key{
+			Hash:     k.Hash[:],
+			Role:     k.Role,
+			Name:     k.Name,
+			Issued:   k.Issued,
+			Standing: k.Standing.String(),
+			Since:    k.Since,
+		})
 	}
+
 	return r
 }
 
@@ -137,7 +154,11 @@ func (x rightsServer) reply(c keyInventory) *rpc.KeysReply {
 func toKeys(keys []*rpc.Key) (out []meta.Key) {
 	for _, k := range keys {
 		if len(k.GetHash()) == len(meta.KeyHash{}) && max(len(k.GetRole()), len(k.GetName())) <= bearerBytesMax {
-			out = append(out, meta.Key{Hash: meta.KeyHash(k.GetHash()), Subject: meta.Subject{Role: k.GetRole(), Name: k.GetName()}, Issued: k.GetIssued()})
+			out = append(out, meta.Key{
+				Hash:    meta.KeyHash(k.GetHash()),
+				Subject: meta.Subject{Role: k.GetRole(), Name: k.GetName()},
+				Issued:  k.GetIssued(),
+			})
 		}
 	}
 	return out

@@ -26,8 +26,9 @@ func shared(nodes []gaps, number uint64) bool {
 	return !slices.ContainsFunc(nodes, func(l gaps) bool { return !l.has(number) })
 }
 
-// CountUnavailable counts the kept points of a group that no reachable replica would have if only the replicas in stay
-// remained. It considers only points in those replicas' gaps, and excludes points that no replica has at all.
+// CountUnavailable counts the kept points of a group that no reachable replica would have if only
+// the replicas in stay remained. It considers only points in those replicas' gaps, and excludes
+// points that no replica has at all.
 func (h *Reports) CountUnavailable(s *meta.State, g meta.Group, stay []string) (points int) {
 	var all gaps // the gaps of all replicas that stay
 	var staying, leaving []gaps
@@ -41,14 +42,17 @@ func (h *Reports) CountUnavailable(s *meta.State, g meta.Group, stay []string) (
 			all, staying = append(all, r.gaps[g.ID]...), append(staying, append(gaps{ahead}, r.gaps[g.ID]...))
 		}
 	}
+
 	if len(all) == 0 {
 		return 0
 	}
+
 	for _, n := range s.PointsOf(g.ID).History().Numbers() {
 		if all.has(n) && shared(staying, n) && !shared(leaving, n) {
 			points++
 		}
 	}
+
 	return points
 }
 
@@ -72,13 +76,16 @@ func addShortfalls(s *meta.State, nodes []*rpc.NodeStatus, reports []*peer.Repor
 			lacking[id][nodes[i].GetName()] = m
 		}
 	}
+
 	if len(lacking) == 0 {
 		return
 	}
+
 	for _, g := range s.Groups() {
 		for _, n := range nodes {
 			m := lacking[g.ID][n.GetName()]
-			// A joining node is expected to lack points, so it is listed only if it reports an error.
+			// A joining node is expected to lack points, so it is listed only if it reports an
+			// error.
 			if m == nil || len(n.Shortfalls) == shortfallsMax || !slices.Contains(g.Replicas, n.GetName()) && m.GetError() == "" {
 				continue
 			}
@@ -89,17 +96,19 @@ func addShortfalls(s *meta.State, nodes []*rpc.NodeStatus, reports []*peer.Repor
 	}
 }
 
-// shortfallOf summarizes one node's report on a group. all holds the reports of every node that lacks points of the
-// group.
+// shortfallOf summarizes one node's report on a group. all holds the reports of every node that
+// lacks points of the group.
 func shortfallOf(s *meta.State, g meta.Group, own *peer.GroupReport, all map[string]*peer.GroupReport) *rpc.Shortfall {
 	f := &rpc.Shortfall{Group: g.ID.UUID[:], GroupName: g.Name, Behind: own.GetBehind(), Error: own.GetError()}
 	if len(own.GetGaps()) == 0 {
 		return f
 	}
+
 	replicas := make([]gaps, len(g.Replicas))
 	for i, name := range g.Replicas {
 		replicas[i] = all[name].GetGaps()
 	}
+
 	points, lost := s.PointsOf(g.ID), uint64(0)
 	for _, n := range points.History().Numbers() {
 		switch {
@@ -110,11 +119,13 @@ func shortfallOf(s *meta.State, g meta.Group, own *peer.GroupReport, all map[str
 			f.Passed++
 		}
 	}
+
 	if lost > 0 {
 		points.Descend(lost+1, func(e meta.Entry) bool {
 			f.OldestLost = cmp.Or(e.Name, strconv.FormatUint(uint64(e.Point.End), 10))
 			return false
 		})
 	}
+
 	return f
 }

@@ -43,45 +43,58 @@ func (e *Enrolment) AddToken(ctx context.Context, r *rpc.AddTokenRequest) (*rpc.
 	if err := e.levels.RequireLevel(ctx, levelTokens); err != nil {
 		return nil, err
 	}
+
 	secret, err := enroll.NewToken(r.GetRole(), e.opt.AuthorityCertificate, e.raft.Addresses())
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
 	}
+
 	now := e.opt.Now()
 	t := meta.Token{
-		Hash: enroll.Hash(secret.Secret[:]), Role: r.GetRole(), Name: r.GetName(),
-		Issuer: port.Owner(port.Caller(ctx)), Expires: now.Add(life).UnixNano(),
+		Hash:    enroll.Hash(secret.Secret[:]),
+		Role:    r.GetRole(),
+		Name:    r.GetName(),
+		Issuer:  port.Owner(port.Caller(ctx)),
+		Expires: now.Add(life).UnixNano(),
 	}
+
 	if _, err := e.raft.Propose(&meta.AddToken{Token: t, Now: now.UnixNano()}); err != nil {
 		return nil, err
 	}
+
 	e.log.Info("token issued", "token", t.Hash, "role", t.Role, "name", t.Name, "by", t.Issuer, "expires", time.Unix(0, t.Expires))
 	return &rpc.AddTokenReply{Token: secret.String(), Id: t.Hash.String(), Expires: t.Expires}, nil
 }
 
-// ownToken returns the single-use token that admits a newcomer. That is the presented one, unless it is for enroll.NewGateways: then
-// ownToken adds a token for the newcomer's name, which has no secret of its own.
+// ownToken returns the single-use token that admits a newcomer. That is the presented one, unless
+// it is for enroll.NewGateways: then ownToken adds a token for the newcomer's name, which has no
+// secret of its own.
 func (e *Enrolment) ownToken(presented meta.TokenHash, newcomer meta.Key) (meta.TokenHash, error) {
 	get := func(hash meta.TokenHash) (meta.Token, bool) {
 		return consensus.Try(e.raft, func(st *meta.State) (meta.Token, bool) { return st.Tokens.Get(hash) })
 	}
+
 	t, _ := get(presented)
 	now := e.opt.Now().UnixNano()
 	if t.Name != enroll.NewGateways || t.Role != newcomer.Role || now >= t.Expires {
 		return presented, nil // UseToken gives the reason for a refusal
 	}
+
 	t.Hash, t.Name = sha256.Sum256(append(presented[:], newcomer.Name...)), newcomer.Name
 	own, exists := get(t.Hash)
 	if own.Key == newcomer.Hash {
 		return t.Hash, nil // its reply was lost
 	}
+
 	if consensus.View(e.raft, func(st *meta.State) bool { return knowsGateway(st, newcomer.Subject) }) {
 		return t.Hash, fmt.Errorf("%w: the cluster already has a gateway %s; %s", rpc.ErrExists, t.Name,
 			shell.Step("choose another name, or get a token that replaces it", "weir cluster token --role gateway --name "+shell.Word(t.Name)))
 	}
+
 	if exists {
 		return t.Hash, nil
 	}
+
 	_, err := e.raft.Propose(&meta.AddToken{Token: t, Now: now})
 	return t.Hash, err
 }
@@ -99,12 +112,19 @@ func (e *Enrolment) Tokens(ctx context.Context, _ *rpc.TokensRequest) (*rpc.Toke
 	if err := e.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
+
 	r := &rpc.TokensReply{}
 	for _, t := range consensus.View(e.raft, func(st *meta.State) []meta.Token { return st.Tokens.All() }) {
 		r.Tokens = append(r.Tokens, &rpc.TokenStatus{
-			Id: t.Hash.String(), Role: t.Role, Name: t.Name, Issuer: t.Issuer, Expires: t.Expires, Bearer: t.Bearer,
+			Id:      t.Hash.String(),
+			Role:    t.Role,
+			Name:    t.Name,
+			Issuer:  t.Issuer,
+			Expires: t.Expires,
+			Bearer:  t.Bearer,
 		})
 	}
+
 	return r, nil
 }
 

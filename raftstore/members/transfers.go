@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// errUnanswered means that a member has not answered a leadership transfer, and so gets no further attempt in this
-// term.
+// errUnanswered means that a member has not answered a leadership transfer, and so gets no further
+// attempt in this term.
 var errUnanswered = fmt.Errorf("%w: it did not respond to the leadership transfer", rpc.ErrInUse)
 
 // leadershipTransferer is the part of Raft that transfers leadership.
@@ -26,18 +26,20 @@ type leadershipTransferer interface {
 	TransferLead(raft.Server) error
 }
 
-// transfers makes leadership transfers in a way that avoids a deadlock in Raft. It is safe for concurrent use.
+// transfers makes leadership transfers in a way that avoids a deadlock in Raft. It is safe for
+// concurrent use.
 //
-// In hashicorp/raft v1.7.3 (raft.go, leadershipTransfer), an attempt sends a request on a channel of capacity 1 to the
-// member's replication goroutine. While that goroutine is waiting for an unreachable member, nothing receives the
-// request, and the attempt times out. A second attempt then blocks on the full channel without a timeout. If the leader
-// steps down meanwhile and the goroutine exits without reading the channel, the attempt blocks forever, and the
-// transfer-in-progress flag stays set. When the node is elected again, it rejects every proposal with
-// ErrLeadershipTransferInProgress until it is restarted.
+// In hashicorp/raft v1.7.3 (raft.go, leadershipTransfer), an attempt sends a request on a channel
+// of capacity 1 to the member's replication goroutine. While that goroutine is waiting for an
+// unreachable member, nothing receives the request, and the attempt times out. A second attempt
+// then blocks on the full channel without a timeout. If the leader steps down meanwhile and the
+// goroutine exits without reading the channel, the attempt blocks forever, and the
+// transfer-in-progress flag stays set. When the node is elected again, it rejects every proposal
+// with ErrLeadershipTransferInProgress until it is restarted.
 //
-// A member whose attempt has timed out therefore gets no second one in the same term. There is one channel per term and
-// member, so no attempt can block on it. Raft is never allowed to choose the target, because it might choose such a
-// member.
+// A member whose attempt has timed out therefore gets no second one in the same term. There is one
+// channel per term and member, so no attempt can block on it. Raft is never allowed to choose the
+// target, because it might choose such a member.
 type transfers struct {
 	mu         sync.Mutex
 	term       uint64
@@ -51,8 +53,8 @@ func (t *transfers) may(r leadershipTransferer, id raft.ServerID) bool {
 	return t.term != r.CurrentTerm() || !t.unanswered[id]
 }
 
-// attempt makes one attempt to transfer leadership to a member. The transfer may have succeeded even if pass returns an
-// error.
+// attempt makes one attempt to transfer leadership to a member. The transfer may have succeeded
+// even if pass returns an error.
 func (t *transfers) attempt(r leadershipTransferer, to raft.Server) error {
 	term := r.CurrentTerm()
 	if !t.begin(term, to.ID) {
@@ -98,13 +100,15 @@ func (ms *Membership) successor() (raft.Server, error) {
 			found = v
 		}
 	}
+
 	if found.ID == "" {
 		return found, fmt.Errorf("no voter that could lead: %w", errUnanswered)
 	}
 	return found, nil
 }
 
-// TransferLeadership transfers leadership to another voter, if possible. It tries each unresponsive voter at most once per term.
+// TransferLeadership transfers leadership to another voter, if possible. It tries each unresponsive
+// voter at most once per term.
 func (ms *Membership) TransferLeadership() error {
 	var errs []error
 	for ms.raft.Elected() {
@@ -120,6 +124,7 @@ func (ms *Membership) TransferLeadership() error {
 			break // the voter responded, so the caller may try again
 		}
 	}
+
 	return errors.Join(errs...)
 }
 
@@ -143,17 +148,19 @@ func (ms *Membership) Transfer(ctx context.Context, r *rpc.TransferRequest) (*rp
 	return &rpc.TransferReply{Leader: leader}, nil
 }
 
-// transfer makes the voter called name the leader, or any other voter if name is empty. It returns the new leader's
-// name.
+// transfer makes the voter called name the leader, or any other voter if name is empty. It returns
+// the new leader's name.
 func (ms *Membership) transfer(ctx context.Context, name string) (string, error) {
 	if name == ms.raft.Name() {
 		return name, nil
 	}
+
 	for {
 		to, err := ms.candidate(name)
 		if err != nil {
 			return "", err
 		}
+
 		err = ms.transfers.attempt(ms.raft, to)
 		if leader := ms.otherLeader(ctx); err == nil && leader != "" && (name == "" || leader == name) {
 			return leader, nil
@@ -161,6 +168,7 @@ func (ms *Membership) transfer(ctx context.Context, name string) (string, error)
 		if !ms.raft.Elected() {
 			return "", ms.raft.NotLeader() // another node is the leader; the caller retries there
 		}
+
 		ms.log.Debug("leadership transfer", "to", name, "err", err)
 		if backoff.Sleep(ctx, transferDelay) != nil {
 			return "", fmt.Errorf("%w: leadership did not pass to another node in time: %w", rpc.ErrNoQuorum, errors.Join(err, ctx.Err()))
@@ -168,7 +176,8 @@ func (ms *Membership) transfer(ctx context.Context, name string) (string, error)
 	}
 }
 
-// candidate returns the member called name if it can become the leader, or any suitable voter if name is empty.
+// candidate returns the member called name if it can become the leader, or any suitable voter if
+// name is empty.
 func (ms *Membership) candidate(name string) (raft.Server, error) {
 	members := ms.raft.Members()
 	voters := ms.raft.Voters()
@@ -178,6 +187,7 @@ func (ms *Membership) candidate(name string) (raft.Server, error) {
 	if name == "" {
 		return ms.successor()
 	}
+
 	i := slices.IndexFunc(members, func(m raft.Server) bool { return port.NodeName(m) == name })
 	switch {
 	case i < 0:
@@ -189,11 +199,12 @@ func (ms *Membership) candidate(name string) (raft.Server, error) {
 	case !ms.transfers.may(ms.raft, members[i].ID):
 		return raft.Server{}, fmt.Errorf("%w: node %s; choose another one, or try again under another leader", errUnanswered, name)
 	}
+
 	return members[i], nil
 }
 
-// otherLeader waits until another node is the leader and returns its name. It returns "" if this node is the leader or
-// ctx is canceled.
+// otherLeader waits until another node is the leader and returns its name. It returns "" if this
+// node is the leader or ctx is canceled.
 func (ms *Membership) otherLeader(ctx context.Context) string {
 	for !ms.raft.Elected() {
 		if _, id := ms.raft.Core().LeaderWithID(); id != "" && string(id) != ms.raft.ID() {
@@ -206,7 +217,8 @@ func (ms *Membership) otherLeader(ctx context.Context) string {
 	return ""
 }
 
-// TryTransferLeadership is like TransferLeadership, but only logs a failure. Each attempt can take up to Raft's election timeout.
+// TryTransferLeadership is like TransferLeadership, but only logs a failure. Each attempt can take
+// up to Raft's election timeout.
 func (ms *Membership) TryTransferLeadership() {
 	if err := ms.TransferLeadership(); err != nil {
 		ms.log.Info("leadership was not handed over", "err", err)

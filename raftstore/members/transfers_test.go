@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// silentPeer is a Raft transport on which peer does not respond while silent is set, and other is unreachable while cut is set.
+// silentPeer is a Raft transport on which peer does not respond while silent is set, and other is
+// unreachable while cut is set.
 type silentPeer struct {
 	*raft.InmemTransport
 	peer, other raft.ServerAddress
@@ -53,7 +54,8 @@ func (noFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, errSilent }
 
 func (noFSM) Restore(r io.ReadCloser) error { return r.Close() }
 
-// bareRaft starts three Raft members without state. The first is the leader, and its transport is returned.
+// bareRaft starts three Raft members without state. The first is the leader, and its transport is
+// returned.
 func bareRaft(t *testing.T) ([]*raft.Raft, *silentPeer) {
 	t.Helper()
 	var conf raft.Configuration
@@ -63,18 +65,22 @@ func bareRaft(t *testing.T) ([]*raft.Raft, *silentPeer) {
 		all = append(all, trans)
 		conf.Servers = append(conf.Servers, raft.Server{ID: raft.ServerID(addr), Address: addr})
 	}
+
 	lead := &silentPeer{InmemTransport: all[0], peer: "m2", other: "m1", answer: make(chan struct{})}
 	var rafts []*raft.Raft
 	for i, trans := range all {
 		for _, other := range all {
 			trans.Connect(other.LocalAddr(), other)
 		}
+
 		c := raft.DefaultConfig()
 		c.LocalID, c.Logger = conf.Servers[i].ID, hclog.NewNullLogger()
 		c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = consensus.ElectionTimeout, consensus.ElectionTimeout, consensus.ElectionTimeout
+
 		if i > 0 { // the first stands for election first
 			c.HeartbeatTimeout, c.ElectionTimeout = 4*consensus.ElectionTimeout, 4*consensus.ElectionTimeout
 		}
+
 		store := raft.NewInmemStore()
 		snaps := raft.NewInmemSnapshotStore()
 		var on raft.Transport = trans
@@ -84,12 +90,15 @@ func bareRaft(t *testing.T) ([]*raft.Raft, *silentPeer) {
 		if err := raft.BootstrapCluster(c, store, store, snaps, on, conf); err != nil {
 			t.Fatal(err)
 		}
+
 		r, err := raft.NewRaft(c, noFSM{}, store, store, snaps, on)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		rafts = append(rafts, r)
 	}
+
 	t.Cleanup(func() {
 		for _, r := range rafts {
 			if err := r.Shutdown().Error(); err != nil {
@@ -97,38 +106,46 @@ func bareRaft(t *testing.T) ([]*raft.Raft, *silentPeer) {
 			}
 		}
 	})
+
 	testenv.Until(t, "the first leads", func() bool { return rafts[0].State() == raft.Leader })
 	return rafts, lead
 }
 
-// A member that does not answer a leadership transfer gets no second attempt in the same term. A second attempt would wedge Raft: after
-// losing and regaining leadership it would refuse everything.
+// A member that does not answer a leadership transfer gets no second attempt in the same term. A
+// second attempt would wedge Raft: after losing and regaining leadership it would refuse
+// everything.
 func TestUnansweredTransfer(t *testing.T) {
 	rafts, trans := bareRaft(t)
 	r, to := rafts[0], raft.Server{ID: "m2", Address: "m2"}
 	trans.silent.Store(true)
+
 	if err := r.Apply([]byte("an entry that the silent one lacks"), consensus.ProposeTimeout).Error(); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Until(t, "an append waits for the silent member", func() bool { return trans.asked.Load() > 0 })
 	var passing transfers
 	if err := passing.attempt(bare{r}, to); err == nil {
 		t.Fatal("the lead passed to a silent member")
 	}
+
 	term := r.CurrentTerm()
 	for range 2 {
 		if err := passing.attempt(bare{r}, to); r.CurrentTerm() == term && !errors.Is(err, errUnanswered) {
 			t.Fatalf("a second attempt in term %d: %v", term, err)
 		}
 	}
+
 	trans.cut.Store(true)
 	testenv.Until(t, "the lead is lost", func() bool { return r.State() != raft.Leader })
 	trans.silent.Store(false)
 	trans.cut.Store(false)
 	close(trans.answer)
+
 	testenv.Until(t, "it leads again, and takes entries", func() bool {
 		return r.State() == raft.Leader && r.Apply([]byte("another"), time.Second).Error() == nil
 	})
+
 	if !passing.may(bare{r}, to.ID) {
 		t.Error("the member gets no attempt in a later term")
 	}

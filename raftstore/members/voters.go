@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 )
 
-// VoterGoneAfter is how long a voter may be unreachable before a non-voter is promoted in its place. Its groups are not
-// moved, because the node may come back with its data.
+// VoterGoneAfter is how long a voter may be unreachable before a non-voter is promoted in its
+// place. Its groups are not moved, because the node may come back with its data.
 const VoterGoneAfter = 5 * time.Minute
 
 // voterChange is a change to the set of voters.
@@ -18,9 +18,9 @@ type voterChange struct {
 	promote, demote raft.ServerID
 }
 
-// nextVoterChange decides the next change to the voters. Members beyond votersMax are non-voters. If a voter has been
-// unreachable for goneAfter and a non-voter is reachable, they swap roles. silent returns how long a member has been
-// unreachable, or -1 if it is reachable.
+// nextVoterChange decides the next change to the voters. Members beyond votersMax are non-voters.
+// If a voter has been unreachable for goneAfter and a non-voter is reachable, they swap roles.
+// silent returns how long a member has been unreachable, or -1 if it is reachable.
 func nextVoterChange(members []raft.Server, votersMax int, goneAfter time.Duration, silent func(raft.ServerID) time.Duration) voterChange {
 	voters := 0
 	var gone, ready raft.ServerID
@@ -36,6 +36,7 @@ func nextVoterChange(members []raft.Server, votersMax int, goneAfter time.Durati
 			ready = m.ID
 		}
 	}
+
 	switch {
 	case ready == "":
 		return voterChange{}
@@ -53,6 +54,7 @@ func (ms *Membership) adjustVoters() error {
 	due := nextVoterChange(members, votersMax, ms.opt.VoterGoneAfter, func(id raft.ServerID) time.Duration {
 		return ms.reports.unreachableFor(string(id), now)
 	})
+
 	for _, m := range members {
 		var f raft.IndexFuture
 		switch m.ID {
@@ -63,10 +65,13 @@ func (ms *Membership) adjustVoters() error {
 		default:
 			continue
 		}
+
 		if err := f.Error(); err != nil {
 			return fmt.Errorf("vote of %s: %w", m.ID, err)
 		}
+
 		ms.log.Info("votes have changed", "promoted", due.promote, "demoted", due.demote)
 	}
+
 	return nil
 }

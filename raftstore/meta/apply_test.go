@@ -44,6 +44,7 @@ func TestSessions(t *testing.T) {
 			t.Errorf("step %d: term %d, want %d", i, r.Term, step.term)
 		}
 	}
+
 	for term, want := range map[uint64]error{2: rpc.ErrStaleTerm, 3: nil, 4: rpc.ErrUnknown} {
 		if err := c.s.CheckTerm(g, term); want == nil && err != nil || want != nil && err == nil {
 			t.Errorf("term %d: %v, want %v", term, err, want)
@@ -59,11 +60,13 @@ func TestCommitOnce(t *testing.T) {
 	if made.Repeat || made.Point.Number != 1 || made.Point.Point != first.Point() || made.Point.Time != 50 {
 		t.Fatalf("first commit made %+v", made.Point)
 	}
+
 	before := snapshotOf(t, c.s)
 	again := c.must(c.command(first))
 	if !again.Repeat || again.Point != made.Point || string(before) != string(snapshotOf(t, c.s)) {
 		t.Errorf("the same commit again: %+v, repeat %v", again.Point, again.Repeat)
 	}
+
 	fork := c.next(1)
 	fork.Previous, fork.First, fork.End, fork.Name = ident.Point{}, 1, first.End, "other"
 	c.refused(c.command(fork), rpc.ErrFork)
@@ -93,12 +96,15 @@ func TestTimelines(t *testing.T) {
 	c.tl = ident.Timeline{UUID: id(201)}
 	fresh := c.next(1)
 	fresh.First, fresh.End = 1, 5 // numbering restarts
+
 	head := c.must(c.command(fresh)).Point
 	if head.Number != 2 {
 		t.Fatalf("number %d on the second timeline", head.Number)
 	}
+
 	onOld.Previous = head.Point
 	c.refused(c.command(onOld), rpc.ErrFork)
+
 	for _, step := range []struct {
 		p    ident.Point
 		want bool
@@ -108,6 +114,7 @@ func TestTimelines(t *testing.T) {
 			t.Errorf("reached %s: %v, %v", step.p, got, err)
 		}
 	}
+
 	future := head.Point
 	future.End++
 	if got, err := c.s.Reached(future); got || err != nil {
@@ -118,6 +125,7 @@ func TestTimelines(t *testing.T) {
 func TestAcknowledgements(t *testing.T) {
 	c := newCluster(t, 4)
 	c.open(1, 1)
+
 	g, _ := c.s.Group(groupID(1))
 	ack := func(replica int) Ack { return Ack{Node: g.Replicas[replica] + "/1", Freed: c.s.Packs.Freed()} }
 	stranger := Ack{Node: "z/1"}
@@ -155,13 +163,16 @@ func TestAcknowledgementsBeforeADeletion(t *testing.T) {
 	c.must(&DropPacks{Packs: []pack.ID{packID(1)}})
 	c.refused(m, ErrOldAcks)
 	c.must(&DropPacks{Packs: []pack.ID{packID(9)}})
+
 	for i := range m.Acks {
 		m.Acks[i].Freed = c.s.Packs.AckFloor(packID(1))
 	}
+
 	c.must(m)
 	for i := range deletionsMax + 1 {
 		c.must(&DropPacks{Packs: []pack.ID{{1, 1, byte(i), byte(i >> 8)}}})
 	}
+
 	m = c.command(c.next(1, 2))
 	m.Acks[0].Freed, m.Acks[1].Freed = 0, 0
 	c.refused(m, ErrOldAcks) // it is no longer known whether pack 2 was deleted
@@ -179,15 +190,18 @@ func TestAnEmptyDiskAcknowledgesNothing(t *testing.T) {
 func TestNames(t *testing.T) {
 	c := newCluster(t, 1)
 	c.open(1, 1)
+
 	name := func(n string) Entry {
 		rc := c.next(1)
 		rc.Name = n
 		return c.must(c.command(rc)).Point
 	}
+
 	first, second, third := name("x"), name("x"), name("x")
 	if second.Name != "x-2" || third.Name != "x-3" {
 		t.Errorf("names of points made under a name that is taken: %q, %q", second.Name, third.Name)
 	}
+
 	c.refused(&NamePoint{Point: second.Point, Name: "x"}, rpc.ErrExists)
 	c.must(&NamePoint{Point: first.Point, Name: "x"})
 	c.must(&NamePoint{Point: first.Point})
@@ -201,10 +215,12 @@ func TestRetention(t *testing.T) {
 	c := newCluster(t, 1)
 	c.open(1, 1)
 	g := groupID(1)
+
 	var made []Entry
 	for i := range 10 {
 		made = append(made, c.commit(1, byte(i+1)))
 	}
+
 	c.must(&NamePoint{Point: made[1].Point, Name: "keep me"})
 	c.must(&SetRetention{Group: g, KeepLast: 3})
 	pinned := func(n uint64) bool { return n == 4 }
@@ -215,6 +231,7 @@ func TestRetention(t *testing.T) {
 	if part := c.s.Excess(g, 2, pinned); len(part) != 2 {
 		t.Errorf("excess limited to 2 is %v", part)
 	}
+
 	r := c.must(&Prune{Groups: []PruneGroup{{Group: g, Delete: append(excess, 2, 10)}, {Group: groupID(7), Release: 3}}})
 	if len(r.Forgotten) != 1 || !slices.Equal(r.Forgotten[0].Numbers, excess) {
 		t.Errorf("trimmed %v; named 2 and head 10 must stay", r.Forgotten)
@@ -222,6 +239,7 @@ func TestRetention(t *testing.T) {
 	if len(r.Freed) > 0 {
 		t.Errorf("points that are not released freed %v", r.Freed)
 	}
+
 	kept := c.s.PointsOf(g).List(0)
 	chain := c.s.PointsOf(g).Chain()
 	if len(kept) != 5 || len(chain) != 10 {
@@ -230,6 +248,7 @@ func TestRetention(t *testing.T) {
 	if n := c.s.Number(made[4].Point); n != 5 {
 		t.Errorf("hidden point has number %d, want 5", n)
 	}
+
 	r = c.must(&Prune{Groups: []PruneGroup{{Group: g, Release: 8}}})
 	if len(r.Freed) != 8 {
 		t.Errorf("release freed %d packs, want 8", len(r.Freed))
@@ -237,6 +256,7 @@ func TestRetention(t *testing.T) {
 	if chain = c.s.PointsOf(g).Chain(); len(chain) != 2 || c.s.Number(made[4].Point) != 0 {
 		t.Errorf("after release the chain has %d points, want 2", len(chain))
 	}
+
 	c.must(&Prune{Groups: []PruneGroup{{Group: g, Release: 5}, {Group: g, Release: 99}}})
 	if i, _ := c.s.Group(g); i.Released != 8 || i.Points != 5 {
 		t.Errorf("released %d with %d points, want 8 and 5", i.Released, i.Points)
@@ -251,6 +271,7 @@ func TestDeletePoints(t *testing.T) {
 	c.must(&NamePoint{Point: a.Point, Name: "n"})
 	c.must(&DeletePoints{Points: []ident.Point{a.Point, a.Point}})
 	c.refused(&DeletePoints{Points: []ident.Point{a.Point}}, rpc.ErrUnknown)
+
 	if !c.s.Packs.Referenced(packID(1)) {
 		t.Error("pack of a deleted point that is not released counts as unreferenced")
 	}
@@ -260,10 +281,12 @@ func TestDeletePoints(t *testing.T) {
 	if r := c.must(&Prune{Groups: []PruneGroup{{Group: groupID(1), Release: 3}}}); len(r.Freed) != 2 {
 		t.Errorf("released %v, want both packs", r.Freed)
 	}
+
 	c.must(&DeletePoints{Points: []ident.Point{b.Point}})
 	if r := c.must(&DropPacks{Packs: []pack.ID{packID(1), packID(1)}}); len(r.Freed) != 2 {
 		t.Errorf("dropped %v", r.Freed)
 	}
+
 	kept := c.commit(1, 7)
 	if r := c.must(&DropPacks{Packs: []pack.ID{packID(7)}}); len(r.Freed) > 0 {
 		t.Errorf("pack of point %d was dropped", kept.Number)
@@ -277,23 +300,28 @@ func TestPlacement(t *testing.T) {
 	if got := replicas(); !slices.Equal(got, []string{"a"}) {
 		t.Fatalf("on one node: %v", got)
 	}
+
 	for _, n := range []string{"b", "c", "d", "e"} {
 		c.must(&SetNode{Node{Name: n, ID: n + "/1", Address: n + ":1"}})
 	}
+
 	three := replicas()
 	if len(three) != 3 {
 		t.Fatalf("on five nodes: %v", three)
 	}
+
 	gone := three[1]
 	r := c.must(&RemoveNode{Name: gone})
 	now := replicas()
 	if len(now) != 3 || slices.Contains(now, gone) || !slices.Contains(now, three[0]) || len(r.Changed) != 1 {
 		t.Errorf("after %s left %v, the group empty: %v", gone, three, now)
 	}
+
 	c.refused(&Assign{Group: groupID(1), Before: three, After: now}, rpc.ErrInUse)
 	c.refused(&Assign{Group: groupID(1), Before: now, After: []string{"zz"}}, rpc.ErrBadRequest)
 	c.refused(&Assign{Group: groupID(1), Before: now}, rpc.ErrBadRequest)
 	c.must(&Assign{Group: groupID(1), Before: now, After: now[:2]})
+
 	if got := replicas(); !slices.Equal(got, now[:2]) {
 		t.Errorf("placed on %v, want %v", got, now[:2])
 	}
@@ -315,9 +343,11 @@ func TestPlacementIsEvenAndStable(t *testing.T) {
 			moved++
 		}
 	}
+
 	if moved > 0 {
 		t.Errorf("%d groups changed the order of the nodes that stayed", moved)
 	}
+
 	for n, l := range load {
 		if l < 1100 || l > 1300 {
 			t.Errorf("node %s has %d of 6000 replicas, want about 1200", n, l)
@@ -328,16 +358,28 @@ func TestPlacementIsEvenAndStable(t *testing.T) {
 func TestDisks(t *testing.T) {
 	c := newCluster(t, 2)
 	c.open(1, 1)
-	d := Disk{ID: id(1), Group: groupID(1), Volume: ident.VolumeID{UUID: id(50)}, VolumeName: "v", Node: "a", Kind: "raw", Place: "/x"}
+
+	d := Disk{
+		ID:         id(1),
+		Group:      groupID(1),
+		Volume:     ident.VolumeID{UUID: id(50)},
+		VolumeName: "v",
+		Node:       "a",
+		Kind:       "raw",
+		Place:      "/x",
+	}
+
 	c.must(&AddDisk{d})
 	c.must(&AddDisk{d})
 	same := d
 	same.ID = id(2)
 	c.refused(&AddDisk{same}, rpc.ErrExists)
 	same.Node = "b"
+
 	if c.s.Follows("b", groupID(3)) {
 		t.Error("a node follows a group that is not")
 	}
+
 	c.must(&AddDisk{same})
 	bad := same
 	bad.ID, bad.Node = id(3), "z"
@@ -346,9 +388,11 @@ func TestDisks(t *testing.T) {
 	c.refused(&AddDisk{bad}, rpc.ErrUnknown)
 	bad.Place = ""
 	c.refused(&AddDisk{bad}, rpc.ErrBadRequest)
+
 	if n := len(c.s.Disks.All()); n != 2 {
 		t.Errorf("%d disks, want 2", n)
 	}
+
 	c.must(&RemoveDisk{ID: id(1)})
 	c.refused(&RemoveDisk{ID: id(1)}, rpc.ErrUnknown)
 }

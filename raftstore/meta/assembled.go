@@ -10,20 +10,24 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// AssembledLifetime is how long a point that was assembled from the journal is kept without a name. Retention rules neither keep nor
-// count such a point, because they would delete it at once, or let it displace their own points.
+// AssembledLifetime is how long a point that was assembled from the journal is kept without a name.
+// Retention rules neither keep nor count such a point, because they would delete it at once, or let
+// it displace their own points.
 const AssembledLifetime = 24 * time.Hour
 
-// assembledMax limits the unnamed assembled points of a group, and with them the space that a gateway can occupy by assembling.
+// assembledMax limits the unnamed assembled points of a group, and with them the space that a
+// gateway can occupy by assembling.
 const assembledMax = 256
 
-// assembledPoint is a point from InsertPoint. It expires when the time of the group's head passes until.
+// assembledPoint is a point from InsertPoint. It expires when the time of the group's head passes
+// until.
 type assembledPoint struct {
 	number uint64
 	until  int64 // Unix nanoseconds
 }
 
-// InsertPoint makes a point that retention has deleted a kept point again, after a node has assembled it from its journal. It is idempotent.
+// InsertPoint makes a point that retention has deleted a kept point again, after a node has
+// assembled it from its journal. It is idempotent.
 type InsertPoint struct {
 	Group  ident.GroupID
 	Number uint64
@@ -52,6 +56,7 @@ func (m *InsertPoint) apply(s *State, _ uint64) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
+
 	c, err := chain.DecodeCommit(m.Data)
 	if err != nil || c.Group != m.Group {
 		return refuse(rpc.ErrBadRequest, "point number %d is not a commit of group %s", m.Number, m.Group)
@@ -62,6 +67,7 @@ func (m *InsertPoint) apply(s *State, _ uint64) Result {
 	if err := g.CheckAssembledLimit(); err != nil {
 		return Result{Err: err}
 	}
+
 	machines := g.machines
 	if m.HasMachine {
 		machines = g.machinesWith(m.Number, m.Machine)
@@ -69,10 +75,12 @@ func (m *InsertPoint) apply(s *State, _ uint64) Result {
 	if len(machines) > MaxMachineVersions {
 		return refuse(rpc.ErrInUse, "the points of group %s already have %d different machine definitions; delete old snapshots", g.name, MaxMachineVersions)
 	}
+
 	p, ok := g.bringBack(m, c)
 	if !ok {
 		return refuse(rpc.ErrUnknown, "point %s with the number %d is not part of the history of group %s", c.Point(), m.Number, g.name)
 	}
+
 	s.metadataVersion++
 	g.machines = machines
 	i, _ := g.searchAssembled(m.Number)
@@ -81,7 +89,8 @@ func (m *InsertPoint) apply(s *State, _ uint64) Result {
 	return Result{Point: g.entry(p), Changed: []ident.GroupID{g.id}}
 }
 
-// bringBack puts a deleted point into the tree, or reveals it if it is still there. It changes nothing if the point does not fit.
+// bringBack puts a deleted point into the tree, or reveals it if it is still there. It changes
+// nothing if the point does not fit.
 func (ps *Points) bringBack(m *InsertPoint, c *chain.Commit) (_ packedPoint, ok bool) {
 	if p, found := ps.find(c.Point()); found {
 		if p.number() != m.Number || ps.entry(p).Point != c.Point() {
@@ -92,10 +101,12 @@ func (ps *Points) bringBack(m *InsertPoint, c *chain.Commit) (_ packedPoint, ok 
 		ps.tree.Set(p)
 		return p, true
 	}
+
 	timeline := ps.timeline(c.Timeline)
 	if timeline < 0 || m.Number == 0 || m.Number > ps.released {
 		return packedPoint{}, false
 	}
+
 	key, position := packedPoint{timeline: uint32(timeline), end: c.End}, ps.from(m.Number)
 	next, ok := ps.tree.GetAt(position)
 	if !ok || next.number() == m.Number || !packedLess(key, next) {
@@ -104,6 +115,7 @@ func (ps *Points) bringBack(m *InsertPoint, c *chain.Commit) (_ packedPoint, ok 
 	if before, ok := ps.tree.GetAt(position - 1); ok && !packedLess(before, key) {
 		return packedPoint{}, false
 	}
+
 	head := ps.newest
 	p := ps.insert(point{timeline: key.timeline, end: c.End, number: m.Number, time: m.Time, commit: string(m.Data)})
 	ps.newest = head

@@ -18,27 +18,32 @@ func insertion(e Entry) *InsertPoint {
 	return &InsertPoint{Group: e.Point.Group, Number: e.Number, Time: e.Time, Now: e.Time, Data: []byte(e.Data)}
 }
 
-// An assembled point is kept for a day, whether or not its wire packs were released, and displaces no point of the rule.
+// An assembled point is kept for a day, whether or not its wire packs were released, and displaces
+// no point of the rule.
 func TestAssembledPointsAreKeptForADay(t *testing.T) {
 	for _, released := range []bool{false, true} {
 		c := upgraded(t, Rule{Last: 2})
 		at := func(after time.Duration) Entry { return c.dated(noon.Add(after), noon.Add(after)) }
+
 		expect := func(want ...Entry) {
 			t.Helper()
 			if got := c.thinned(); !slices.Equal(got, want) {
 				t.Fatalf("kept the points %v, want %v", pointNumbers(got), pointNumbers(want))
 			}
 		}
+
 		all := []Entry{at(0), at(time.Second), at(2 * time.Second), at(3 * time.Second), at(4 * time.Second)}
 		expect(all[3], all[4])
 		if released {
 			c.must(&Prune{[]PruneGroup{{Group: groupID(1), Release: all[4].Number}}})
 		}
+
 		for _, i := range []int{2, 0, 2} {
 			if got := c.must(insertion(all[i])).Point; got != all[i] {
 				t.Fatalf("inserted %+v, want %+v", got, all[i])
 			}
 		}
+
 		c.must(&NamePoint{all[0].Point, "kept"})
 		all[0].Name = "kept"
 		c.s = restored(t, snapshotOf(t, c.s))
@@ -55,8 +60,10 @@ func TestInsertPointRefusesAnotherPlace(t *testing.T) {
 	for i := range time.Duration(5) {
 		all = append(all, c.dated(noon.Add(i*time.Second), noon.Add(i*time.Second)))
 	}
+
 	c.thinned()
 	c.must(&Prune{[]PruneGroup{{Group: groupID(1), Release: all[4].Number}}})
+
 	for _, number := range []uint64{0, all[3].Number, all[4].Number + 1} {
 		cmd := insertion(all[1])
 		cmd.Number = number
@@ -80,14 +87,17 @@ func TestJournalSnapshotStaysReadable(t *testing.T) {
 		cmd := insertion(first)
 		cmd.HasMachine, cmd.Machine = true, "{}"
 		c.must(cmd)
+
 		if err := os.WriteFile(path, snapshotOf(t, c.s), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := restored(t, b)
 	first, _ := s.MachineAt(groupID(1), 1)
 	second, _ := s.MachineAt(groupID(1), 2)

@@ -12,7 +12,8 @@ const (
 	GraceDefault = time.Hour
 )
 
-// Autopilot configures whether the leader automatically removes unreachable members. The zero value disables removal.
+// Autopilot configures whether the leader automatically removes unreachable members. The zero value
+// disables removal.
 type Autopilot struct {
 	Cleanup bool
 	Grace   time.Duration // how long a member must have been unreachable; at least GraceMin

@@ -11,7 +11,8 @@ import (
 // MaxBallots limits the number of gateway names that have a ballot.
 const MaxBallots = 1 << 16
 
-// Ballot names the copy of a gateway pair's data directory that may serve hosts in a generation. The zero value means no ballot.
+// Ballot names the copy of a gateway pair's data directory that may serve hosts in a generation.
+// The zero value means no ballot.
 type Ballot struct {
 	Generation uint64
 	Copy       ident.UUID
@@ -20,8 +21,9 @@ type Ballot struct {
 // Ballot returns the latest ballot of the pair with the given gateway name.
 func (s *State) Ballot(gateway string) Ballot { return s.ballots[gateway] }
 
-// Vote stores a ballot if its generation is higher than that of the gateway's latest ballot. Each generation is therefore granted to at
-// most one copy. Result.Ballot is the latest ballot after the command.
+// Vote stores a ballot if its generation is higher than that of the gateway's latest ballot. Each
+// generation is therefore granted to at most one copy. Result.Ballot is the latest ballot after the
+// command.
 type Vote struct {
 	Gateway string
 	Ballot  Ballot

@@ -32,11 +32,13 @@ func TestStoredBallots(t *testing.T) {
 	if got, want := string(Encode(vote)[1:]), "\x82\x02gw\x07"+string(vote.Ballot.Copy[:]); got != want {
 		t.Errorf("the command is encoded as %q, want %q", got, want)
 	}
+
 	s.Apply(1, Encode(vote))
 	var snapshot bytes.Buffer
 	if _, err := s.WriteTo(&snapshot); err != nil {
 		t.Fatal(err)
 	}
+
 	stored, err := os.ReadFile("testdata/ballots-0.3.0.snapshot")
 	if err != nil {
 		t.Fatal(err)
@@ -53,10 +55,12 @@ func TestRecoveryKeepsTheNewestBallot(t *testing.T) {
 	newer.Apply(2, Encode(&Vote{"gw", want}))
 	newer.groups[groupID(1)] = newGroup(groupID(1), "g", 0, nil)
 	newer.groups[groupID(1)].gatewayName = "gw"
+
 	manifest, err := newer.ExtractGroup(groupID(1))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, in := range map[string]*RecoveryInput{
 		"saved metadata": {Saved: []*State{newer.GroupMetadata(), older.GroupMetadata()}},
 		"the bucket":     {Manifests: []*State{manifest}, Saved: []*State{older.GroupMetadata()}},

@@ -41,19 +41,33 @@ func (s *benchState) epoch() []byte {
 	n := s.made % benchGroups
 	end := s.heads[n].End + 10
 	rc := &chain.Commit{
-		Group: benchGroup(n), Timeline: s.tl, Previous: s.heads[n], First: end - 9, End: end, Time: 1_800_000_000_000_000_000 + int64(s.made)*1_000_000,
+		Group:    benchGroup(n),
+		Timeline: s.tl,
+		Previous: s.heads[n],
+		First:    end - 9,
+		End:      end,
+		Time:     1_800_000_000_000_000_000 + int64(s.made)*1_000_000,
 		Volumes: []chain.VolumeState{{
-			Volume: ident.VolumeID{UUID: id(50)}, Name: "v", Size: 1 << 30, BlockSize: 512, State: leaf.State{Lo: uint64(end)},
+			Volume:    ident.VolumeID{UUID: id(50)},
+			Name:      "v",
+			Size:      1 << 30,
+			BlockSize: 512,
+			State:     leaf.State{Lo: uint64(end)},
 		}},
 	}
+
 	p := pack.Ref{ID: pack.ID{0: pack.AlgSHA256}, Size: 1000}
 	binary.BigEndian.PutUint64(p.ID[20:], uint64(s.made))
 	rc.Packs = []pack.Ref{p}
 	s.heads[n] = rc.Point()
 	s.made++
+
 	return Encode(&Commit{
-		Group: rc.Group, Term: s.terms[n], Data: rc.Encode(), Masks: []uint64{7},
-		Acks: []Ack{{Node: "a/1", Freed: s.s.Packs.Freed()}, {Node: "b/1", Freed: s.s.Packs.Freed()}, {Node: "c/1", Freed: s.s.Packs.Freed()}},
+		Group: rc.Group,
+		Term:  s.terms[n],
+		Data:  rc.Encode(),
+		Masks: []uint64{7},
+		Acks:  []Ack{{Node: "a/1", Freed: s.s.Packs.Freed()}, {Node: "b/1", Freed: s.s.Packs.Freed()}, {Node: "c/1", Freed: s.s.Packs.Freed()}},
 	})
 }
 
@@ -75,30 +89,34 @@ func (s *benchState) release() {
 	s.must(t)
 }
 
-// BenchmarkApply applies the commit of a small epoch to States that already retain many points in a thousand groups. It also reports the
-// memory per retained epoch.
+// BenchmarkApply applies the commit of a small epoch to States that already retain many points in a
+// thousand groups. It also reports the memory per retained epoch.
 func BenchmarkApply(b *testing.B) {
 	for _, kept := range []int{1_000, 10_000, 100_000, 1_000_000} {
 		b.Run(fmt.Sprintf("kept=%d", kept), func(b *testing.B) {
 			s := newBenchState(b)
 			before := heap()
+
 			for s.made < kept {
 				s.apply(s.epoch())
 				if s.made%(20*benchGroups) == 0 {
 					s.release()
 				}
 			}
+
 			s.release()
 			perEpoch := float64(heap()-before) / float64(kept)
 			entries := make([][]byte, b.N)
 			for i := range entries {
 				entries[i] = s.epoch()
 			}
+
 			b.ReportAllocs()
 			b.ResetTimer()
 			for _, e := range entries {
 				s.apply(e)
 			}
+
 			b.ReportMetric(perEpoch, "B/epoch-kept")
 		})
 	}

@@ -85,15 +85,27 @@ func (c *cluster) next(g byte, packs ...byte) *chain.Commit {
 	if !head.Point.IsZero() {
 		end = head.Point.End + 10
 	}
+
 	rc := &chain.Commit{
-		Group: groupID(g), Timeline: c.tl, Previous: head.Point, First: end - 9, End: end, Time: 50,
+		Group:    groupID(g),
+		Timeline: c.tl,
+		Previous: head.Point,
+		First:    end - 9,
+		End:      end,
+		Time:     50,
 		Volumes: []chain.VolumeState{{
-			Volume: ident.VolumeID{UUID: id(50)}, Name: "v", Size: 1 << 30, BlockSize: 512, State: leaf.State{Lo: uint64(end)},
+			Volume:    ident.VolumeID{UUID: id(50)},
+			Name:      "v",
+			Size:      1 << 30,
+			BlockSize: 512,
+			State:     leaf.State{Lo: uint64(end)},
 		}},
 	}
+
 	for _, p := range packs {
 		rc.Packs = append(rc.Packs, pack.Ref{ID: packID(p), Size: 1000})
 	}
+
 	return rc
 }
 
@@ -104,10 +116,12 @@ func (c *cluster) command(rc *chain.Commit) *Commit {
 	if err != nil {
 		return m
 	}
+
 	for _, n := range g.Replicas {
 		node, _ := c.s.Members.Named(n)
 		m.Acks = append(m.Acks, Ack{Node: node.ID, Freed: c.s.Packs.Freed()})
 	}
+
 	if len(rc.Packs) > 0 {
 		m.Masks = []uint64{1<<len(m.Acks) - 1}
 	}

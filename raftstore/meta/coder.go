@@ -6,11 +6,13 @@ import (
 	"fmt"
 )
 
-// ErrBadEncoding means that the input is not a command or snapshot in a version that this build can read.
+// ErrBadEncoding means that the input is not a command or snapshot in a version that this build can
+// read.
 var ErrBadEncoding = errors.New("not a valid encoding of cluster metadata")
 
-// coder appends fields to b or, if reading is set, consumes them from b. A single code method per type therefore
-// defines both encoding and decoding. After the first error, reads yield zero values.
+// coder appends fields to b or, if reading is set, consumes them from b. A single code method per
+// type therefore defines both encoding and decoding. After the first error, reads yield zero
+// values.
 type coder struct {
 	b       []byte
 	reading bool
@@ -81,7 +83,8 @@ func (c *coder) flag(v *bool) {
 	*v = b[0] == 1
 }
 
-// count encodes or decodes the length of a list of at most limit items, each at least itemBytes long.
+// count encodes or decodes the length of a list of at most limit items, each at least itemBytes
+// long.
 func (c *coder) count(n, limit, itemBytes int) int {
 	u := uint64(n)
 	c.uvarint(&u)
@@ -120,6 +123,7 @@ func list[T any](c *coder, items *[]T, limit, itemBytes int, item func(*T)) {
 			*items = make([]T, n)
 		}
 	}
+
 	for i := range *items {
 		item(&(*items)[i])
 		if c.err != nil {

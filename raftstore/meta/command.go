@@ -97,14 +97,16 @@ type Init struct {
 	KeepLast uint32 // number of unnamed points that a new group keeps; 0 keeps all
 }
 
-// SetNode adds a node or changes its address. If a node has the same name but a different ID, it is replaced: the
-// machine has come back with an empty disk.
+// SetNode adds a node or changes its address. If a node has the same name but a different ID, it is
+// replaced: the machine has come back with an empty disk.
 type SetNode struct{ Node Node }
 
-// RemoveNode removes a node. Other nodes take its place in its groups. Its standby disks stay registered.
+// RemoveNode removes a node. Other nodes take its place in its groups. Its standby disks stay
+// registered.
 type RemoveNode struct{ Name string }
 
-// OpenSession grants a gateway the next session term of a group. The first session creates the group.
+// OpenSession grants a gateway the next session term of a group. The first session creates the
+// group.
 type OpenSession struct {
 	Group       ident.GroupID
 	GroupName   string
@@ -114,7 +116,8 @@ type OpenSession struct {
 	Takeover    bool            // take the group from another gateway
 }
 
-// Commit creates a recovery point. Acks lists the nodes that have the point's packs on stable storage.
+// Commit creates a recovery point. Acks lists the nodes that have the point's packs on stable
+// storage.
 type Commit struct {
 	Group ident.GroupID
 	Term  uint64
@@ -123,7 +126,8 @@ type Commit struct {
 	Masks []uint64 // one per pack; bit i is set if Acks[i] has the pack. A single mask applies to all packs
 }
 
-// Ack records that a node had packs on stable storage after it had executed all pack deletions up to log index Freed.
+// Ack records that a node had packs on stable storage after it had executed all pack deletions up
+// to log index Freed.
 type Ack struct {
 	Node  string // the node's ID, not its name, so that a new, empty disk does not inherit acknowledgements
 	Freed uint64
@@ -141,7 +145,8 @@ type DeletePoints struct{ Points []ident.Point }
 // Prune is the leader's periodic cleanup. One command covers many groups.
 type Prune struct{ Groups []PruneGroup }
 
-// PruneGroup deletes unnamed points of a group by number, and releases the wire packs of all points up to a number.
+// PruneGroup deletes unnamed points of a group by number, and releases the wire packs of all points
+// up to a number.
 type PruneGroup struct {
 	Group   ident.GroupID
 	Delete  []uint64
@@ -287,6 +292,7 @@ func newCommand(k Kind) Command {
 	case KindSetOwners:
 		return &SetOwners{}
 	}
+
 	return nil
 }
 
@@ -297,16 +303,18 @@ func Encode(cmd Command) []byte {
 	return c.b
 }
 
-// Decode is the inverse of Encode. It returns ErrBadEncoding for anything but the canonical encoding of a command. The
-// result does not alias b.
+// Decode is the inverse of Encode. It returns ErrBadEncoding for anything but the canonical
+// encoding of a command. The result does not alias b.
 func Decode(b []byte) (Command, error) {
 	if len(b) < 2 || b[0] != Version {
 		return nil, fmt.Errorf("%w: command %.2x, this build reads version %d", ErrBadEncoding, b[:min(len(b), 2)], Version)
 	}
+
 	cmd := newCommand(Kind(b[1]))
 	if cmd == nil {
 		return nil, fmt.Errorf("%w: unknown kind %d of command", ErrBadEncoding, b[1])
 	}
+
 	c := &coder{b: b[2:], reading: true}
 	cmd.code(c)
 	if c.err != nil {

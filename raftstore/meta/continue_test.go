@@ -20,6 +20,7 @@ func TestMayContinue(t *testing.T) {
 	s.groups[id(1)] = &group{Points: newPoints(id(1)), name: "main", gateway: owner, gatewayName: "gw", term: 3}
 	s.groups[id(1)].head = head
 	s.groups[id(2)] = &group{Points: newPoints(id(2)), name: "main", gatewayName: "gw2"}
+
 	for name, c := range map[string]struct {
 		group       ident.GroupID
 		gateway     string
@@ -47,7 +48,12 @@ func TestMayContinue(t *testing.T) {
 		"the same, apart":                {group: id(3), gateway: "gw", apart: true},
 		"name of a group without points": {group: id(3), gateway: "gw2"},
 	} {
-		err := s.MayContinue(&OpenSession{Group: c.group, Gateway: c.id, GroupName: "main", GatewayName: c.gateway}, c.known, c.sent, c.apart, c.term)
+		err := s.MayContinue(&OpenSession{
+			Group:       c.group,
+			Gateway:     c.id,
+			GroupName:   "main",
+			GatewayName: c.gateway,
+		}, c.known, c.sent, c.apart, c.term)
 		if !errors.Is(err, c.want) || (c.want == nil) != (err == nil) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}

@@ -5,7 +5,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Defaults are the settings that an operator has chosen for all groups and machines that have none of their own.
+// Defaults are the settings that an operator has chosen for all groups and machines that have none
+// of their own.
 type Defaults struct {
 	HasRule bool
 	Rule    Rule
@@ -37,14 +38,15 @@ func (d *storedDefaults) code(c *coder) {
 // Defaults returns what SetDefaults has set. DefaultRule returns the rule that is in force.
 func (s *State) Defaults() Defaults { return s.defaults.Defaults }
 
-// FollowsDefault reports whether a group's rule changes with the default. The rule of a retired machine does not.
+// FollowsDefault reports whether a group's rule changes with the default. The rule of a retired
+// machine does not.
 func (s *State) FollowsDefault(id ident.GroupID) bool {
 	g := s.groups[id]
 	return g != nil && !s.Retired(id) && (g.origin == RuleOutdated || s.hasDefaultRule(g))
 }
 
-// hasDefaultRule reports whether a group has the present default rule. Earlier releases did not record who chose a rule, so one
-// that equals the default counts as the default.
+// hasDefaultRule reports whether a group has the present default rule. Earlier releases did not
+// record who chose a rule, so one that equals the default counts as the default.
 func (s *State) hasDefaultRule(g *group) bool {
 	return g.origin != RuleOutdated && g.origin != RuleOwn && s.RuleOf(g.id) == s.DefaultRule()
 }
@@ -58,6 +60,7 @@ func (m *SetDefaults) apply(s *State, _ uint64) Result {
 	if m.Rule.calendar() && m.Rule.Last == 0 {
 		return refuse(rpc.ErrBadRequest, "the default rule must keep at least the last point")
 	}
+
 	d := &s.defaults
 	if m.HasRule {
 		for id, g := range s.groups {
@@ -70,9 +73,11 @@ func (m *SetDefaults) apply(s *State, _ uint64) Result {
 		d.HasRule, d.Rule = true, m.Rule
 		d.journal = 0
 	}
+
 	if m.HasStandby {
 		d.HasStandby, d.StandbyDirectory, d.StandbyNode = true, m.StandbyDirectory, m.StandbyNode
 	}
+
 	d.version++
 	s.metadataVersion++
 	return Result{}

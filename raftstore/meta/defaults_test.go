@@ -49,13 +49,16 @@ func TestLocksOfARetiredMachineExpire(t *testing.T) {
 	c.tick(2*week-time.Hour, 0)
 	c.refused(&DeleteGroup{id, g.Term}, rpc.ErrInUse)
 	c.tick(time.Hour, 0)
+
 	if c.s.PointsOf(id).WithinMinimum(g.Number) {
 		t.Error("the minimum retention keeps the last point for ever")
 	}
+
 	c.must(&DeleteGroup{id, g.Term})
 }
 
-// A retirement can be canceled, and promises to keep the recovery points until it ends. That includes the points of the journal.
+// A retirement can be canceled, and promises to keep the recovery points until it ends. That
+// includes the points of the journal.
 func TestRetiredMachineKeepsItsJournal(t *testing.T) {
 	c, id := upgraded(t, Rule{Last: 1}), groupID(1)
 	g, _ := c.s.Group(id)
@@ -72,17 +75,20 @@ func TestRetiredMachineKeepsItsJournal(t *testing.T) {
 	}
 }
 
-// TestStoredDefaults reads a snapshot with defaults and a retired machine, and recovers a cluster from it.
+// TestStoredDefaults reads a snapshot with defaults and a retired machine, and recovers a cluster
+// from it.
 func TestStoredDefaults(t *testing.T) {
 	b, err := os.ReadFile("testdata/defaults.snapshot")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s, g := restored(t, b), groupID(1)
 	manifest, err := s.ExtractGroup(g)
 	if err != nil || !bytes.Equal(snapshotOf(t, s), b) {
 		t.Fatalf("the snapshot has changed (%v)", err)
 	}
+
 	want := Defaults{true, Rule{Last: 1, Daily: 7, Weekly: 4}, true, "/srv/standby", "p1"}
 	for _, in := range []RecoveryInput{{Manifests: []*State{manifest}}, {Saved: []*State{s.GroupMetadata()}}} {
 		in.Points = []SurvivingPoint{{g, 1, s.PointsOf(g).Head().Data}}

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// DeleteGroup deletes a group and all of its points. Nodes drop their replicas. The group's objects are condemned, and
-// the leader deletes them later.
+// DeleteGroup deletes a group and all of its points. Nodes drop their replicas. The group's objects
+// are condemned, and the leader deletes them later.
 type DeleteGroup struct {
 	Group ident.GroupID
 	Term  uint64 // the group's term when the deletion was authorized
@@ -31,16 +31,19 @@ func (m *DeleteGroup) apply(s *State, _ uint64) Result {
 	if err := m.Check(s); err != nil {
 		return Result{Err: err}
 	}
+
 	g, r := s.groups[m.Group], Result{Changed: []ident.GroupID{m.Group}}
 	s.release(g, g.numbers, &r)
 	for _, o := range s.Objects.Of(g.id) {
 		s.Objects.known.numbered(o.Number).condemned = true
 		r.Marked = append(r.Marked, o.Number)
 	}
+
 	s.deleted[g.id] = g.founder()
 	if s.Level() >= LevelProtection && g.founder() != "" && g.founder() != g.gatewayName && g.gatewayName != "" {
 		s.lastOwners[g.gatewayName] = true
 	}
+
 	delete(s.groups, g.id)
 	delete(s.Members.preferred, g.id)
 	delete(s.rules, g.id)
@@ -49,7 +52,8 @@ func (m *DeleteGroup) apply(s *State, _ uint64) Result {
 	return r
 }
 
-// Check returns the reason why the group cannot be deleted (rpc.ErrInUse or rpc.ErrUnknown), or nil.
+// Check returns the reason why the group cannot be deleted (rpc.ErrInUse or rpc.ErrUnknown), or
+// nil.
 func (m *DeleteGroup) Check(s *State) error {
 	g, err := s.group(m.Group)
 	switch {
@@ -60,23 +64,27 @@ func (m *DeleteGroup) Check(s *State) error {
 	case g.lock.days > 0 && (!s.Retired(g.id) || len(g.lock.points) > 0):
 		return fmt.Errorf("%w: group %s is locked for %d days; remove the lock first, on a provider node's own computer", rpc.ErrInUse, g.name, g.lock.days)
 	}
+
 	for _, d := range s.Disks.All() {
 		if d.Group == g.id {
 			return fmt.Errorf("%w: disk %s at node %s is a standby disk of group %s; %s", rpc.ErrInUse, d.Place, d.Node, g.name,
 				shell.Step("first run", "weir disk detach "+shell.Word(d.ID.String())))
 		}
 	}
+
 	for _, p := range s.Pins.All() {
 		if p.Point.Group == g.id {
 			return fmt.Errorf("%w: point %d of group %s is kept by %s of %s; end that first", rpc.ErrInUse, p.Point.End, g.name, p.Note, p.Owner)
 		}
 	}
+
 	return nil
 }
 
-// deletedGroup is the permanent tombstone of a group. It lets a node that was offline distinguish a deleted group from
-// one that the cluster has lost, and it prevents the reuse of point numbers under the same ID. It records the founder
-// so that the deletion does not give that gateway the rights of a standby gateway.
+// deletedGroup is the permanent tombstone of a group. It lets a node that was offline distinguish a
+// deleted group from one that the cluster has lost, and it prevents the reuse of point numbers
+// under the same ID. It records the founder so that the deletion does not give that gateway the
+// rights of a standby gateway.
 type deletedGroup struct {
 	id      ident.GroupID
 	founder string

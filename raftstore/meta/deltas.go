@@ -10,13 +10,14 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// wholeEvery bounds the length of delta chains. To save memory, a point stores its commit as a delta against the
-// preceding point in the tree. The first point in each run of wholeEvery numbers stores the full commit, so rebuilding
-// a commit never reads more points than that.
+// wholeEvery bounds the length of delta chains. To save memory, a point stores its commit as a
+// delta against the preceding point in the tree. The first point in each run of wholeEvery numbers
+// stores the full commit, so rebuilding a commit never reads more points than that.
 const wholeEvery = 256
 
-// ErrDelta means that a delta does not describe a commit that builds on the head. The sender must send the full commit
-// to get a definite answer. ErrDelta wraps rpc.ErrBadRequest, which is also the answer of nodes without delta support.
+// ErrDelta means that a delta does not describe a commit that builds on the head. The sender must
+// send the full commit to get a definite answer. ErrDelta wraps rpc.ErrBadRequest, which is also
+// the answer of nodes without delta support.
 var ErrDelta = fmt.Errorf("%w: the commit is a delta, and not one against the head; send it whole", rpc.ErrBadRequest)
 
 // DeltaCommit is a ShiftedCommit whose Data is a delta against the head.
@@ -32,8 +33,8 @@ func (m *DeltaCommit) apply(s *State, _ uint64) Result {
 	return m.makePoint(s, c, whole, m.Shift)
 }
 
-// Next decodes data, which is a full commit or a delta against e, and also returns the commit's canonical encoding. It
-// fails with ErrDelta or rpc.ErrBadRequest.
+// Next decodes data, which is a full commit or a delta against e, and also returns the commit's
+// canonical encoding. It fails with ErrDelta or rpc.ErrBadRequest.
 func (e Entry) Next(data []byte) (c *chain.Commit, whole []byte, err error) {
 	if whole, err = chain.Expand(data, singleCommit(e.Data)); err == nil {
 		c, err = chain.DecodeCommit(whole)
@@ -51,8 +52,8 @@ func singleCommit(commit string) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) { yield([]byte(commit)) }
 }
 
-// expand is chain.Expand for commits that the State has already accepted. If expansion fails, which takes a forged
-// snapshot, it returns the delta unchanged, and decoding that fails later.
+// expand is chain.Expand for commits that the State has already accepted. If expansion fails, which
+// takes a forged snapshot, it returns the delta unchanged, and decoding that fails later.
 func expand(commit string, before iter.Seq[[]byte]) string {
 	if chain.IsDelta(commit) {
 		if b, err := chain.Expand([]byte(commit), before); err == nil {
@@ -103,14 +104,16 @@ func (ps *Points) insert(p point) packedPoint {
 	return s
 }
 
-// newest caches the full commit of the point inserted last, because every commit and status request reads the head.
+// newest caches the full commit of the point inserted last, because every commit and status request
+// reads the head.
 type newest struct {
 	of     packedPoint
 	commit string
 	digest ident.Digest
 }
 
-// remove deletes a point from the tree. If the next point is a delta, the removed commit is merged into it.
+// remove deletes a point from the tree. If the next point is a delta, the removed commit is merged
+// into it.
 func (ps *Points) remove(key packedPoint) {
 	s, _ := ps.tree.Delete(key)
 	if next, ok := ps.after(s); ok && next.delta() {

@@ -22,6 +22,7 @@ func (m *AddDisk) apply(s *State, _ uint64) Result {
 	if _, ok := s.Members.nodes[d.Node]; !ok {
 		return refuse(rpc.ErrUnknown, "node %q", d.Node)
 	}
+
 	for _, o := range s.Disks.byID {
 		if o == d {
 			return Result{}
@@ -30,9 +31,11 @@ func (m *AddDisk) apply(s *State, _ uint64) Result {
 			return refuse(rpc.ErrExists, "disk %s is already a standby disk of %s at %s:%s", o.ID, o.VolumeName, o.Node, o.Place)
 		}
 	}
+
 	if len(s.Disks.byID) == MaxDisks {
 		return refuse(rpc.ErrFull, "%d disks", MaxDisks)
 	}
+
 	s.Disks.byID[d.ID] = d
 	return Result{Disks: true, Changed: []ident.GroupID{d.Group}}
 }

@@ -6,7 +6,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// A damaged log may be readable only up to an entry before a fence. A recovery must then use the notes, which have the later term.
+// A damaged log may be readable only up to an entry before a fence. A recovery must then use the
+// notes, which have the later term.
 func TestRecoveryPrefersTheLaterTerm(t *testing.T) {
 	id := ident.GroupID{UUID: ident.UUID{1}}
 	inTerm := func(term uint64) *State {

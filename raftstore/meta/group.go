@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// group holds the owner, placement and points of one consistency group. Its slices are copy-on-write.
+// group holds the owner, placement and points of one consistency group. Its slices are
+// copy-on-write.
 type group struct {
 	Points
 	name        string
@@ -61,9 +62,22 @@ type Group struct {
 
 func (g *group) info() Group {
 	return Group{
-		ID: g.id, Name: g.name, Term: g.term, Gateway: g.gateway, GatewayName: g.gatewayName, KeepLast: g.keepLast,
-		Replicas: g.replicas, Joining: g.joining, Assigned: g.assigned, Head: g.head, Number: g.numbers, Points: g.tree.Len() - g.hidden, Released: g.released,
-		Named: len(g.names), Origin: g.origin, LockDays: g.lock.days,
+		ID:          g.id,
+		Name:        g.name,
+		Term:        g.term,
+		Gateway:     g.gateway,
+		GatewayName: g.gatewayName,
+		KeepLast:    g.keepLast,
+		Replicas:    g.replicas,
+		Joining:     g.joining,
+		Assigned:    g.assigned,
+		Head:        g.head,
+		Number:      g.numbers,
+		Points:      g.tree.Len() - g.hidden,
+		Released:    g.released,
+		Named:       len(g.names),
+		Origin:      g.origin,
+		LockDays:    g.lock.days,
 	}
 }
 
@@ -94,8 +108,8 @@ func (s *State) Find(p ident.Point) (Entry, error) {
 	return g.kept(p)
 }
 
-// Number returns the number of a point, or 0 if there is no such point. Deleted points are found until they are
-// released.
+// Number returns the number of a point, or 0 if there is no such point. Deleted points are found
+// until they are released.
 func (s *State) Number(p ident.Point) uint64 {
 	g := s.groups[p.Group]
 	if g == nil {
@@ -108,8 +122,8 @@ func (s *State) Number(p ident.Point) uint64 {
 	return found.number()
 }
 
-// Follows reports whether a node keeps a copy of a group. That is the case if the node is a replica, is joining as one,
-// or has a standby disk for one of the group's volumes.
+// Follows reports whether a node keeps a copy of a group. That is the case if the node is a
+// replica, is joining as one, or has a standby disk for one of the group's volumes.
 func (s *State) Follows(node string, id ident.GroupID) bool {
 	g := s.groups[id]
 	if g == nil {
@@ -118,11 +132,13 @@ func (s *State) Follows(node string, id ident.GroupID) bool {
 	if slices.Contains(g.replicas, node) || slices.Contains(g.joining, node) {
 		return true
 	}
+
 	for _, d := range s.Disks.byID {
 		if d.Node == node && d.Group == id {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -134,21 +150,24 @@ func (s *State) FollowedBy(node string) (ids []ident.GroupID) {
 			disks[d.Group] = true
 		}
 	}
+
 	for id, g := range s.groups {
 		if disks[id] || slices.Contains(g.replicas, node) || slices.Contains(g.joining, node) {
 			ids = append(ids, id)
 		}
 	}
+
 	return ids
 }
 
-// Reached reports whether point p, or a later point on its timeline, has been committed. It returns ErrFork if the
-// group left that timeline before p, because p can then never be reached.
+// Reached reports whether point p, or a later point on its timeline, has been committed. It returns
+// ErrFork if the group left that timeline before p, because p can then never be reached.
 func (s *State) Reached(p ident.Point) (bool, error) {
 	g, err := s.group(p.Group)
 	if err != nil {
 		return false, err
 	}
+
 	i := g.timeline(p.Timeline)
 	switch {
 	case i < 0:
@@ -158,5 +177,6 @@ func (s *State) Reached(p ident.Point) (bool, error) {
 	case g.timelines[i].end < p.End:
 		return false, fmt.Errorf("%w: the group left timeline %s at %d, before %d", rpc.ErrFork, p.Timeline, g.timelines[i].end, p.End)
 	}
+
 	return true, nil
 }

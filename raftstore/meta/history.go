@@ -9,8 +9,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// History is an immutable view of a group's kept points. It decodes commits on demand, because all of them together may
-// not fit in memory. It is safe for concurrent use, even while the State changes.
+// History is an immutable view of a group's kept points. It decodes commits on demand, because all
+// of them together may not fit in memory. It is safe for concurrent use, even while the State
+// changes.
 type History struct {
 	group  Points        // only the fields that unpack needs
 	points []packedPoint // includes hidden points, because deltas build on them
@@ -41,6 +42,7 @@ func (h *History) Commit(number uint64) (*chain.Commit, error) {
 	if !ok || h.points[i].hidden {
 		return nil, fmt.Errorf("%w: point number %d of group %s", rpc.ErrUnknown, number, h.group.id)
 	}
+
 	whole := expand(h.group.unpack(h.points[i]).commit, func(yield func([]byte) bool) {
 		for _, p := range slices.Backward(h.points[:i]) {
 			if !yield([]byte(h.group.unpack(p).commit)) {
@@ -48,5 +50,6 @@ func (h *History) Commit(number uint64) (*chain.Commit, error) {
 			}
 		}
 	})
+
 	return chain.DecodeCommit([]byte(whole))
 }

@@ -15,8 +15,9 @@ const (
 	MaxHosts          = 8192
 )
 
-// inventoryEntry is the record of a machine or a host. It keeps the bytes of its command, because builds may encode a message
-// differently, and equal States must give equal snapshots. It is immutable.
+// inventoryEntry is the record of a machine or a host. It keeps the bytes of its command, because
+// builds may encode a message differently, and equal States must give equal snapshots. It is
+// immutable.
 type inventoryEntry[M proto.Message] struct {
 	version uint64
 	data    string
@@ -47,8 +48,8 @@ func newHostEntry(version uint64, data string) (Subject, hostEntry, error) {
 	return Subject{Role: m.GetRole(), Name: m.GetName()}, hostEntry{version, data, m}, err
 }
 
-// ChangeMachine replaces the record of a group's machine, unless the record or the group's term has changed since the leader checked
-// the change.
+// ChangeMachine replaces the record of a group's machine, unless the record or the group's term has
+// changed since the leader checked the change.
 type ChangeMachine struct {
 	Group   ident.GroupID
 	Term    uint64
@@ -64,6 +65,7 @@ func (m *ChangeMachine) code(c *coder) {
 	c.uvarint(&m.Term)
 	c.uvarint(&m.Version)
 	c.text(&m.Record, MaxInventoryBytes)
+
 	withSession := m.Session != nil
 	if c.flag(&withSession); !withSession {
 		return
@@ -71,6 +73,7 @@ func (m *ChangeMachine) code(c *coder) {
 	if c.reading {
 		m.Session = new(OpenSession)
 	}
+
 	m.Session.code(c)
 }
 
@@ -82,19 +85,23 @@ func (m *ChangeMachine) apply(s *State, index uint64) (r Result) {
 	if g.term != m.Term || g.record.version != m.Version {
 		return refuse(rpc.ErrExists, "another version of the record of group %s", g.name)
 	}
+
 	var newest uint64
 	for _, other := range s.groups {
 		newest = max(newest, other.record.version)
 	}
+
 	entry, err := newMachineEntry(newest+1, m.Record)
 	if err != nil {
 		return refuse(rpc.ErrBadRequest, "record of group %s: %v", g.name, err)
 	}
+
 	if m.Session != nil {
 		if r = m.Session.apply(s, index); r.Err != nil {
 			return r
 		}
 	}
+
 	g.record = entry
 	s.metadataVersion++
 	return r
@@ -111,7 +118,8 @@ func (s *State) MachineRecord(id ident.GroupID) *rpc.MachineRecord {
 // Retired reports whether an operator has retired the machine of a group.
 func (s *State) Retired(id ident.GroupID) bool { return s.MachineRecord(id).GetRetirement() != nil }
 
-// ChangeHost replaces the record of a host, unless it has changed since the leader checked the change.
+// ChangeHost replaces the record of a host, unless it has changed since the leader checked the
+// change.
 type ChangeHost struct {
 	Version uint64 // of the record that is replaced; 0 if there is none
 	Record  string // an encoded rpc.HostRecord, whose own version is ignored
@@ -134,6 +142,7 @@ func (m *ChangeHost) apply(s *State, _ uint64) Result {
 	case m.Version == 0 && len(s.hosts) >= MaxHosts:
 		return refuse(rpc.ErrFull, "%d hosts", MaxHosts)
 	}
+
 	s.hosts[host] = entry
 	s.metadataVersion++
 	return Result{}
@@ -142,7 +151,8 @@ func (m *ChangeHost) apply(s *State, _ uint64) Result {
 // HostRecord returns the record of a gateway or a node, or nil. The caller must not modify it.
 func (s *State) HostRecord(host Subject) *rpc.HostRecord { return s.hosts[host].decoded }
 
-// HostRecords returns all records of hosts, sorted by role and name. The caller must not modify them.
+// HostRecords returns all records of hosts, sorted by role and name. The caller must not modify
+// them.
 func (s *State) HostRecords() (out []*rpc.HostRecord) {
 	for _, e := range s.sortedHosts() {
 		out = append(out, e.decoded)
@@ -156,7 +166,8 @@ func (s *State) sortedHosts() []hostEntry {
 	})
 }
 
-// recoverInventory gives s the newest record of each host, and of each of its groups, that one of the states has.
+// recoverInventory gives s the newest record of each host, and of each of its groups, that one of
+// the states has.
 func (s *State) recoverInventory(states []*State) {
 	for _, from := range states {
 		for host, e := range from.hosts {

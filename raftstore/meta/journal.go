@@ -13,7 +13,8 @@ const (
 	MaxJournal     = 30 * 24 * time.Hour
 )
 
-// JournalOf returns for how long the nodes keep the journal of a group. The journal itself is not part of the State.
+// JournalOf returns for how long the nodes keep the journal of a group. The journal itself is not
+// part of the State.
 func (s *State) JournalOf(id ident.GroupID) time.Duration {
 	g := s.groups[id]
 	switch {
@@ -25,8 +26,8 @@ func (s *State) JournalOf(id ident.GroupID) time.Duration {
 	return time.Duration(g.journal) * time.Second
 }
 
-// DefaultJournalLength returns the length of the journal that belongs to DefaultRule. A default that an operator has chosen has only the
-// journal that was set with it.
+// DefaultJournalLength returns the length of the journal that belongs to DefaultRule. A default
+// that an operator has chosen has only the journal that was set with it.
 func (s *State) DefaultJournalLength() time.Duration {
 	switch {
 	case s.defaults.HasRule:
@@ -86,6 +87,7 @@ func (m *SetJournalDefaults) apply(s *State, index uint64) Result {
 	if err := CheckJournalLength(m.Seconds); err != nil {
 		return Result{Err: err}
 	}
+
 	// The previous default becomes a retired machine's own rule, together with its journal.
 	retired := map[*group]time.Duration{}
 	for id, g := range s.groups {
@@ -93,14 +95,17 @@ func (m *SetJournalDefaults) apply(s *State, index uint64) Result {
 			retired[g] = s.JournalOf(id)
 		}
 	}
+
 	r := m.SetDefaults.apply(s, index)
 	if r.Err != nil || !m.HasRule {
 		return r
 	}
+
 	s.defaults.journal = m.Seconds
 	for g, length := range retired {
 		g.journal = uint32(length / time.Second)
 	}
+
 	return r
 }
 

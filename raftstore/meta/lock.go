@@ -20,8 +20,9 @@ const (
 	hourlyDays = 2 // number of days for which hourly points stay locked
 )
 
-// lock is the retention lock of a group. Once an hour it locks the current head, so that nobody can choose which points
-// are locked and their number does not depend on the write load. The zero value means no lock.
+// lock is the retention lock of a group. Once an hour it locks the current head, so that nobody can
+// choose which points are locked and their number does not depend on the write load. The zero value
+// means no lock.
 type lock struct {
 	days   uint32
 	clock  uint64
@@ -34,7 +35,8 @@ type lock struct {
 
 func (l *lock) active() bool { return l.days > 0 || l.minimum > 0 }
 
-// setDays sets the group's own duration and the cluster's minimum. Without either, the lock is removed.
+// setDays sets the group's own duration and the cluster's minimum. Without either, the lock is
+// removed.
 func (l *lock) setDays(own, minimum uint32) {
 	if l.days, l.minimum = own, minimum; !l.active() {
 		*l = lock{}
@@ -51,6 +53,7 @@ type lockedPoint struct {
 func (l *lock) code(c *coder) {
 	c.uint32(&l.days)
 	c.uvarint(&l.clock)
+
 	points := slices.Clone(l.points) // the coder assigns to fields even when encoding, and clones share the list
 	list(c, &points, MaxListItems, 4, func(p *lockedPoint) {
 		c.uvarint(&p.number)
@@ -58,6 +61,7 @@ func (l *lock) code(c *coder) {
 		c.flag(&p.daily)
 		c.uvarint(&p.storedBytes)
 	})
+
 	if c.reading {
 		l.points = points
 	}
@@ -72,7 +76,8 @@ func (l *lock) remaining(p lockedPoint) time.Duration {
 	return time.Duration(max(p.since+uint64(days)*lockDay, l.clock)-l.clock) * time.Second
 }
 
-// remainingOf returns how long the point with the given number stays locked, or 0 if it is not locked.
+// remainingOf returns how long the point with the given number stays locked, or 0 if it is not
+// locked.
 func (l *lock) remainingOf(number uint64) (left time.Duration) {
 	for _, p := range l.points {
 		if p.number == number {
@@ -82,8 +87,8 @@ func (l *lock) remainingOf(number uint64) (left time.Duration) {
 	return left
 }
 
-// restarted returns a copy of the lock in which every point has its full time left. Metadata saved outside Raft uses this
-// form, so that it does not change with every Tick.
+// restarted returns a copy of the lock in which every point has its full time left. Metadata saved
+// outside Raft uses this form, so that it does not change with every Tick.
 func (l *lock) restarted() lock {
 	out := lock{days: l.days, minimum: l.minimum}
 	for _, p := range l.points {
@@ -92,31 +97,39 @@ func (l *lock) restarted() lock {
 	return out
 }
 
-// advanceLock unlocks expired points, and locks the head if no point has been locked in the current hour of the lock's
-// clock. A retired machine gets no new locks, so that its group can be deleted when the last one has expired.
+// advanceLock unlocks expired points, and locks the head if no point has been locked in the current
+// hour of the lock's clock. A retired machine gets no new locks, so that its group can be deleted
+// when the last one has expired.
 func (s *State) advanceLock(g *group, storedBytes uint64) {
 	l := &g.lock
 	points := slices.DeleteFunc(slices.Clone(l.points), func(p lockedPoint) bool { return l.remaining(p) == 0 })
 	hasHour := slices.ContainsFunc(points, func(p lockedPoint) bool { return p.since/lockHour == l.clock/lockHour })
 	hasDay := slices.ContainsFunc(points, func(p lockedPoint) bool { return p.daily && p.since/lockDay == l.clock/lockDay })
 	if head, ok := g.tree.Max(); ok && l.active() && !hasHour && !s.Retired(g.id) && g.usable(head) {
-		points = append(points, lockedPoint{number: head.number(), since: l.clock, daily: !hasDay, storedBytes: storedBytes})
+		points = append(points, lockedPoint{
+			number:      head.number(),
+			since:       l.clock,
+			daily:       !hasDay,
+			storedBytes: storedBytes,
+		})
 	}
+
 	if !slices.Equal(points, l.points) {
 		s.metadataVersion++
 		l.points = points
 	}
 }
 
-// usable reports whether a point has at least one volume whose first sync is complete. One is enough, so that adding a
-// volume does not delay the locking of the others.
+// usable reports whether a point has at least one volume whose first sync is complete. One is
+// enough, so that adding a volume does not delay the locking of the others.
 func (ps *Points) usable(p packedPoint) bool {
 	c, err := chain.DecodeCommit([]byte(ps.fullCommit(p)))
 	return err == nil && slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool { return !v.Partial })
 }
 
-// SetLock sets a group's retention lock together with its quota. Without a quota, a locked group could fill the disks
-// that all groups share. The new duration also applies to points that are already locked.
+// SetLock sets a group's retention lock together with its quota. Without a quota, a locked group
+// could fill the disks that all groups share. The new duration also applies to points that are
+// already locked.
 type SetLock struct {
 	Group   ident.GroupID
 	Days    uint32 // 0 removes the lock
@@ -145,13 +158,15 @@ func (m *SetLock) apply(s *State, _ uint64) Result {
 	case m.Days > 0 && m.Quota == 0:
 		return refuse(rpc.ErrBadRequest, "a locked group needs a quota")
 	}
+
 	s.setQuota(m.Group, m.Quota)
 	g.lock.setDays(m.Days, s.minimum.days)
 	s.advanceLock(g, 0)
 	return Result{}
 }
 
-// Tick advances the clocks of retention locks by an interval that the leader has measured on a monotonic clock.
+// Tick advances the clocks of retention locks by an interval that the leader has measured on a
+// monotonic clock.
 type Tick struct {
 	Seconds uint32
 	Groups  []TickGroup
@@ -200,8 +215,8 @@ func (ps *Points) Locked() (numbers []uint64) {
 	return slices.Compact(numbers)
 }
 
-// Growth returns the growth rate of a locked group over the last day, in bytes per day, given its current size. ok is
-// false until at least an hour of history is available.
+// Growth returns the growth rate of a locked group over the last day, in bytes per day, given its
+// current size. ok is false until at least an hour of history is available.
 func (ps *Points) Growth(storedBytes uint64) (perDay uint64, ok bool) {
 	if storedBytes == 0 {
 		return 0, false
@@ -214,8 +229,8 @@ func (ps *Points) Growth(storedBytes uint64) (perDay uint64, ok bool) {
 	return 0, false
 }
 
-// protected returns the numbers of a group's pinned and locked points. Like named points and the head, these are never
-// deleted by a retention rule.
+// protected returns the numbers of a group's pinned and locked points. Like named points and the
+// head, these are never deleted by a retention rule.
 func (s *State) protected(g *group) map[uint64]bool {
 	out := cloneMap(s.pinned(g.id))
 	for _, p := range g.lock.points {

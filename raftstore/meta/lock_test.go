@@ -21,7 +21,11 @@ func upgraded(t testing.TB, r Rule) *cluster {
 // thinned deletes what the rule of group 1 does not keep, and returns the rest.
 func (c *cluster) thinned() []Entry {
 	g := groupID(1)
-	c.must(&Prune{[]PruneGroup{{Group: g, Delete: c.s.Excess(g, MaxListItems, inUseNever), Release: c.s.groups[g].numbers}}})
+	c.must(&Prune{[]PruneGroup{{
+		Group:   g,
+		Delete:  c.s.Excess(g, MaxListItems, inUseNever),
+		Release: c.s.groups[g].numbers,
+	}}})
 	kept := c.s.PointsOf(g).List(0)
 	return kept
 }
@@ -38,6 +42,7 @@ func TestLockedPointStaysForItsTime(t *testing.T) {
 	c.must(&SetLock{Group: g, Days: 7, Quota: 1})
 	c.refused(&SetLock{Group: g, Days: 6, Quota: 1}, rpc.ErrInUse)
 	c.refused(&SetQuota{Group: g}, rpc.ErrInUse)
+
 	for step := range 2 * 24 * 10 {
 		c.commit(1)
 		if step < 2*24*7 {
@@ -51,12 +56,14 @@ func TestLockedPointStaysForItsTime(t *testing.T) {
 		c.tick(30*time.Minute, uint64(step+1)*1000)
 		c.s = restored(t, snapshotOf(t, c.s))
 	}
+
 	if n := len(c.s.PointsOf(g).Locked()); n != 48+5 {
 		t.Errorf("%d points are locked, want those of 48 hours and 5 days before", n)
 	}
 	if perDay, ok := c.s.PointsOf(g).Growth(480_000); !ok || perDay != 48_000 {
 		t.Errorf("grows by %d a day (%v), want 48000", perDay, ok)
 	}
+
 	c.must(&SetLock{Group: g, Shorten: true})
 	if kept := c.thinned(); len(kept) != 1 {
 		t.Errorf("%d points without the lock", len(kept))
@@ -72,12 +79,15 @@ func TestLockOfAnIdleGroupDoesNotRunOut(t *testing.T) {
 	c.tick(time.Minute, 0)
 	head := c.commit(1)
 	c.tick(time.Minute, 0)
+
 	if got := c.s.PointsOf(g).Locked(); !slices.Equal(got, []uint64{head.Number}) {
 		t.Errorf("locked are %v, want the first complete point", got)
 	}
+
 	for range 24 * 10 {
 		c.tick(time.Hour, 0)
 	}
+
 	if left := c.s.PointsOf(g).LockedFor(head.Number); left != 72*time.Hour {
 		t.Errorf("the head is locked for %v", left)
 	}
@@ -89,29 +99,37 @@ func TestRemnantKeepsLockPinsAndTimes(t *testing.T) {
 	locked := c.dated(noon, noon)
 	c.must(&SetLock{Group: g, Days: 7, Quota: 99})
 	c.tick(30*time.Minute, 0)
+
 	for i := range 20 {
 		c.dated(noon.AddDate(1, 0, 0), noon.Add(time.Duration(i)*time.Hour))
 		c.thinned()
 	}
+
 	want := c.thinned()
 	only, err := c.s.ExtractGroup(g)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	before := snapshotOf(t, c.s.GroupMetadata())
 	if c.tick(time.Minute, 0); !bytes.Equal(before, snapshotOf(t, c.s.GroupMetadata())) {
 		t.Error("a minute has changed the notes")
 	}
+
 	for name, r := range map[string]RecoveryInput{
-		"bucket": {Manifests: []*State{restored(t, snapshotOf(t, only))}}, "notes": {Saved: []*State{restored(t, before)}}, "raft": {Saved: []*State{c.s}},
+		"bucket": {Manifests: []*State{restored(t, snapshotOf(t, only))}},
+		"notes":  {Saved: []*State{restored(t, before)}},
+		"raft":   {Saved: []*State{c.s}},
 	} {
 		for _, e := range want {
 			r.Points = append(r.Points, SurvivingPoint{g, e.Number, e.Data})
 		}
+
 		s, err := r.State()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got := (&cluster{t: t, s: s}).thinned()
 		if !slices.EqualFunc(got, want, func(a, b Entry) bool { return a.Point == b.Point && within(a.Time, b.Time, 1000) }) {
 			t.Errorf("from %s: %d points of %d, or other times", name, len(got), len(want))
@@ -126,12 +144,14 @@ func TestLockedPointIsNotHidden(t *testing.T) {
 	c, g := upgraded(t, Rule{Last: 9}), groupID(1)
 	locked := c.commit(1)
 	c.must(&SetLock{Group: g, Days: 7, Quota: 1})
+
 	finds := func(called string, want Entry) {
 		t.Helper()
 		if e, err := c.s.PointsOf(g).FindByLabel(called); err != nil || e.Point != want.Point {
 			t.Errorf("%s is point %d (%v), want %d", called, e.Number, err, want.Number)
 		}
 	}
+
 	c.must(&NamePoint{Point: c.commit(1).Point, Name: "10"})
 	finds("10", locked)
 	again := c.next(1)

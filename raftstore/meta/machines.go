@@ -13,7 +13,8 @@ const (
 	MaxMachineVersions = 256
 )
 
-// machineVersion is the machine definition of the points from one number up to the next version. The State does not read it.
+// machineVersion is the machine definition of the points from one number up to the next version.
+// The State does not read it.
 type machineVersion struct {
 	from       uint64
 	definition string
@@ -24,8 +25,8 @@ func (v *machineVersion) code(c *coder) {
 	c.text(&v.definition, MaxMachineBytes)
 }
 
-// SetMachine sets the machine definition of the points that a group commits from now on. It cannot change that of an existing point.
-// The command is idempotent.
+// SetMachine sets the machine definition of the points that a group commits from now on. It cannot
+// change that of an existing point. The command is idempotent.
 type SetMachine struct {
 	Group      ident.GroupID
 	Term       uint64
@@ -44,14 +45,17 @@ func (m *SetMachine) apply(s *State, _ uint64) Result {
 	if err := s.CheckTerm(m.Group, m.Term); err != nil {
 		return Result{Err: err}
 	}
+
 	g := s.groups[m.Group]
 	if g.machineAt(g.numbers+1) == m.Definition {
 		return Result{}
 	}
+
 	versions := g.machinesInUse()
 	if len(versions) >= MaxMachineVersions {
 		return refuse(rpc.ErrInUse, "the points of group %s already have %d different machine definitions; delete old snapshots", g.name, MaxMachineVersions)
 	}
+
 	g.machines = append(versions, machineVersion{g.numbers + 1, m.Definition})
 	s.metadataVersion++
 	return Result{}
@@ -76,8 +80,9 @@ func (g *group) machineAt(number uint64) string {
 	return ""
 }
 
-// MachineAt returns the machine definition of a group's point with the given number, or of its newest point if number is 0. The
-// result is empty if the point has no definition. A point that is not kept gives ErrUnknown, unless number is 0.
+// MachineAt returns the machine definition of a group's point with the given number, or of its
+// newest point if number is 0. The result is empty if the point has no definition. A point that is
+// not kept gives ErrUnknown, unless number is 0.
 func (s *State) MachineAt(id ident.GroupID, number uint64) (string, error) {
 	g, err := s.group(id)
 	if err != nil {
@@ -92,7 +97,8 @@ func (s *State) MachineAt(id ident.GroupID, number uint64) (string, error) {
 	return g.machineAt(number), nil
 }
 
-// NewMachine returns the machine definition of a point that was just committed, or that has not been released yet.
+// NewMachine returns the machine definition of a point that was just committed, or that has not
+// been released yet.
 func (s *State) NewMachine(id ident.GroupID, number uint64) string {
 	if g := s.groups[id]; g != nil {
 		return g.machineAt(number)
@@ -100,12 +106,13 @@ func (s *State) NewMachine(id ident.GroupID, number uint64) string {
 	return ""
 }
 
-// machinesWith returns the versions with which an inserted point has the given definition. Its version may have been dropped while no
-// point used it.
+// machinesWith returns the versions with which an inserted point has the given definition. Its
+// version may have been dropped while no point used it.
 func (g *group) machinesWith(number uint64, definition string) []machineVersion {
 	if g.machineAt(number) == definition {
 		return g.machines
 	}
+
 	var earlier, later []machineVersion
 	for _, v := range g.machines {
 		if v.from < number {
@@ -114,6 +121,7 @@ func (g *group) machinesWith(number uint64, definition string) []machineVersion 
 			later = append(later, v)
 		}
 	}
+
 	return slices.Concat(earlier, []machineVersion{{number, definition}, {number + 1, g.machineAt(number + 1)}}, later)
 }
 

@@ -13,10 +13,12 @@ func (c *cluster) setMachine(definition string) *SetMachine {
 	return &SetMachine{Group: groupID(1), Term: c.term[groupID(1)], Definition: definition}
 }
 
-// Each point keeps its definition, also in a snapshot and after a recovery from the replicas or from the bucket.
+// Each point keeps its definition, also in a snapshot and after a recovery from the replicas or
+// from the bucket.
 func TestMachineStaysWithItsPoints(t *testing.T) {
 	c := newCluster(t, 1)
 	c.open(1, 1)
+
 	var points []SurvivingPoint
 	want := []string{"", "bios", "bios", "uefi"}
 	for _, definition := range want {
@@ -25,6 +27,7 @@ func TestMachineStaysWithItsPoints(t *testing.T) {
 		e := c.commit(1)
 		points = append(points, SurvivingPoint{groupID(1), e.Number, e.Data})
 	}
+
 	c.must(c.setMachine("future"))
 	stale := c.setMachine("of the former gateway")
 	c.open(1, 1)
@@ -34,6 +37,7 @@ func TestMachineStaysWithItsPoints(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	states := map[string]*State{"live": c.s, "snapshot": restored(t, snapshotOf(t, c.s))}
 	for name, in := range map[string]*RecoveryInput{
 		"replicas": {Saved: []*State{restored(t, snapshotOf(t, c.s.GroupMetadata()))}, Points: points},
@@ -43,6 +47,7 @@ func TestMachineStaysWithItsPoints(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for name, s := range states {
 		for number, definition := range append([]string{"uefi"}, want...) { // 0 is the newest point
 			if got, err := s.MachineAt(groupID(1), uint64(number)); err != nil || got != definition {
@@ -64,10 +69,12 @@ func TestMachineVersionsAreBounded(t *testing.T) {
 		c.must(c.setMachine(fmt.Sprint(i)))
 		points = append(points, c.commit(1).Point)
 	}
+
 	c.refused(c.setMachine("one more"), rpc.ErrInUse)
 	c.must(&Prune{Groups: []PruneGroup{{Group: groupID(1), Release: MaxMachineVersions}}})
 	c.must(&DeletePoints{Points: points[1 : len(points)-1]})
 	c.must(c.setMachine("one more"))
+
 	if got, err := c.s.MachineAt(groupID(1), 1); got != "0" || len(c.s.groups[groupID(1)].machines) != 3 {
 		t.Errorf("the first point has %q, %v; the group has %v", got, err, c.s.groups[groupID(1)].machines)
 	}

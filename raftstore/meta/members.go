@@ -70,25 +70,30 @@ func (m *Init) apply(s *State, _ uint64) Result {
 	return Result{}
 }
 
-// CheckMember returns the reason why n cannot become or remain a member with this name, ID and address, or nil if it can.
+// CheckMember returns the reason why n cannot become or remain a member with this name, ID and
+// address, or nil if it can.
 func (s *State) CheckMember(n Node) error {
 	if n.Name == "" || n.ID == "" || n.Address == "" {
 		return refuse(rpc.ErrBadRequest, "node %+v", n).Err
 	}
+
 	old, known := s.Members.nodes[n.Name]
 	if !known && len(s.Members.nodes) == MaxNodes {
 		return refuse(rpc.ErrFull, "%d nodes", MaxNodes).Err
 	}
+
 	for _, o := range s.Members.All() {
 		if o.Name != n.Name && (o.ID == n.ID || o.Address == n.Address) {
 			return refuse(rpc.ErrExists, "node %s at %s is %s at %s", o.ID, o.Address, o.Name, o.Address).Err
 		}
 	}
+
 	if known && old.ID != n.ID {
 		if g, sole := s.soleReplica(n.Name); sole {
 			return refuse(rpc.ErrInUse, "node %s cannot rejoin with another data directory: only %s holds group %s", n.Name, old.ID, g).Err
 		}
 	}
+
 	return nil
 }
 

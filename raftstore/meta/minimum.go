@@ -8,11 +8,13 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// minimumHourlyDays is the longest time for which the minimum retention keeps a point of every hour. With only daily points, an attack
-// on a Friday night that is noticed on Monday would cost Friday's work.
+// minimumHourlyDays is the longest time for which the minimum retention keeps a point of every
+// hour. With only daily points, an attack on a Friday night that is noticed on Monday would cost
+// Friday's work.
 const minimumHourlyDays = 7
 
-// minimumRetention is the lock that every group has, in addition to its own. It needs no quota, and does not protect the names of points.
+// minimumRetention is the lock that every group has, in addition to its own. It needs no quota, and
+// does not protect the names of points.
 type minimumRetention struct {
 	version uint64 // counts the changes, so that a recovery can choose the newest value
 	days    uint32
@@ -26,7 +28,8 @@ func (m *minimumRetention) code(c *coder) {
 // MinimumDays returns the minimum retention of all groups, or 0 if there is none.
 func (s *State) MinimumDays() uint32 { return s.minimum.days }
 
-// SetMinimumRetention sets the minimum retention of all present and future groups. A longer one also locks points of the past days.
+// SetMinimumRetention sets the minimum retention of all present and future groups. A longer one
+// also locks points of the past days.
 type SetMinimumRetention struct {
 	Days    uint32 // 0 turns it off
 	Shorten bool   // allow Days to be less than the current value
@@ -47,8 +50,10 @@ func (m *SetMinimumRetention) apply(s *State, _ uint64) Result {
 	case m.Days < before && !m.Shorten:
 		return refuse(rpc.ErrInUse, "the minimum retention is %d days, which is longer", before)
 	}
+
 	s.metadataVersion++
 	s.minimum = minimumRetention{s.minimum.version + 1, m.Days}
+
 	for _, g := range s.groups {
 		g.lock.setDays(g.lock.days, m.Days)
 		s.advanceLock(g, 0)
@@ -56,10 +61,12 @@ func (m *SetMinimumRetention) apply(s *State, _ uint64) Result {
 			g.lockPast(Rule{Daily: m.Days + 1}, 0, lockedPoint{since: g.lock.clock, daily: true}) // today counts as a day
 		}
 	}
+
 	return Result{}
 }
 
-// lockPast locks the usable points that a rule selects among those from number first on. They get the terms of like.
+// lockPast locks the usable points that a rule selects among those from number first on. They get
+// the terms of like.
 func (ps *Points) lockPast(r Rule, first uint64, like lockedPoint) {
 	points, filter := slices.Clone(ps.lock.points), r.filter()
 	ps.tree.Reverse(func(p packedPoint) bool {
@@ -71,6 +78,7 @@ func (ps *Points) lockPast(r Rule, first uint64, like lockedPoint) {
 		}
 		return true
 	})
+
 	slices.SortStableFunc(points, func(a, b lockedPoint) int { return cmp.Compare(a.number, b.number) })
 	ps.lock.points = points
 }
@@ -90,8 +98,8 @@ func (s *State) recoverMinimum(states []*State) {
 	}
 }
 
-// WithinMinimum reports whether a point lies in the period of the minimum retention. That period begins with the oldest locked point,
-// so it depends on no wall clock.
+// WithinMinimum reports whether a point lies in the period of the minimum retention. That period
+// begins with the oldest locked point, so it depends on no wall clock.
 func (ps *Points) WithinMinimum(number uint64) bool {
 	return ps.lock.minimum > 0 && len(ps.lock.points) > 0 && number >= ps.lock.points[0].number
 }
@@ -99,7 +107,8 @@ func (ps *Points) WithinMinimum(number uint64) bool {
 // MinimumOnly reports whether the minimum retention is the group's only lock.
 func (ps *Points) MinimumOnly() bool { return ps.lock.minimum > 0 && ps.lock.days == 0 }
 
-// Undercuts reports whether next keeps less than the group's present rule, and does not reach as far back as the minimum retention.
+// Undercuts reports whether next keeps less than the group's present rule, and does not reach as
+// far back as the minimum retention.
 func (s *State) Undercuts(id ident.GroupID, next Rule) bool {
 	if next.IsZero() || next.reach() >= int64(s.minimum.days) {
 		return false
@@ -109,13 +118,14 @@ func (s *State) Undercuts(id ident.GroupID, next Rule) bool {
 		next.Weekly < r.Weekly || next.Monthly < r.Monthly || next.Yearly < r.Yearly
 }
 
-// reach returns roughly how many days a rule covers. The current week, month or year does not count, because it may just have begun.
+// reach returns roughly how many days a rule covers. The current week, month or year does not
+// count, because it may just have begun.
 func (r Rule) reach() int64 {
 	return max(int64(r.Hourly/24), int64(r.Daily), (int64(r.Weekly)-1)*7, (int64(r.Monthly)-1)*30, (int64(r.Yearly)-1)*365)
 }
 
-// ForceDeletePoints is DeletePoints that overrides the minimum retention, but not a group's own lock. With it, root on a node can free
-// a store that a gateway has filled.
+// ForceDeletePoints is DeletePoints that overrides the minimum retention, but not a group's own
+// lock. With it, root on a node can free a store that a gateway has filled.
 type ForceDeletePoints struct{ DeletePoints }
 
 func (*ForceDeletePoints) Kind() Kind { return KindForceDeletePoints }

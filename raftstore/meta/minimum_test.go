@@ -16,6 +16,7 @@ const week = 7 * 24 * time.Hour
 func TestMinimumKeepsEachHourAndIsBounded(t *testing.T) {
 	c, g := upgraded(t, Rule{Last: 1}), groupID(1)
 	c.must(&SetMinimumRetention{Days: 10})
+
 	var hourly []Entry
 	for range 20 * 24 {
 		c.commit(1)
@@ -23,18 +24,22 @@ func TestMinimumKeepsEachHourAndIsBounded(t *testing.T) {
 		c.tick(time.Hour, 0)
 		c.must(&RecordRefusal{g, Refusal{Gateway: "gw"}})
 	}
+
 	c.must(&SetLock{Group: g}) // removing a group's own lock leaves the minimum
 	c.refused(&SetMinimumRetention{Days: 9}, rpc.ErrInUse)
 	c.s = restored(t, snapshotOf(t, c.s))
+
 	if kept := c.thinned(); len(kept) != 3+7*24 || !slices.Equal(kept[3:], hourly[13*24:]) {
 		t.Errorf("%d points are kept, want three daily ones and each hour of a week", len(kept))
 	}
+
 	force := &ForceDeletePoints{DeletePoints{[]ident.Point{hourly[19*24].Point}}}
 	c.must(&SetLock{Group: g, Days: 1, Quota: 1})
 	c.refused(force, rpc.ErrInUse)
 	c.must(&SetLock{Group: g, Shorten: true})
 	c.refused(&force.DeletePoints, rpc.ErrInUse)
 	c.must(force)
+
 	if c.must(&SetMinimumRetention{Shorten: true}); len(c.thinned()) != 1 || c.s.HasLock(g) {
 		t.Error("points are locked without a minimum")
 	}
@@ -56,9 +61,15 @@ func TestMinimumLocksThePastDays(t *testing.T) {
 func TestWhichRulesUndercutTheMinimum(t *testing.T) {
 	c := upgraded(t, Rule{Last: 24})
 	c.must(&SetMinimumRetention{Days: 7})
+
 	for rule, want := range map[Rule]bool{
-		{}: false, {Last: 48}: false, {Last: 1, Daily: 7}: false, {Last: 12, Hourly: 48, Weekly: 4}: false,
-		{Last: 1}: true, {Last: 1, Daily: 6}: true, {Last: 1, Yearly: 1}: true,
+		{}:                                false,
+		{Last: 48}:                        false,
+		{Last: 1, Daily: 7}:               false,
+		{Last: 12, Hourly: 48, Weekly: 4}: false,
+		{Last: 1}:                         true,
+		{Last: 1, Daily: 6}:               true,
+		{Last: 1, Yearly: 1}:              true,
 	} {
 		if got := c.s.Undercuts(groupID(1), rule); got != want {
 			t.Errorf("%+v: %v", rule, got)
@@ -71,9 +82,11 @@ func TestRefusalKeepsTheLastGoodState(t *testing.T) {
 	c.must(&SetMinimumRetention{Days: 7})
 	c.dated(noon, noon)
 	good := c.dated(noon, noon)
+
 	for range 100 {
 		c.dated(noon.Add(time.Minute), noon.Add(time.Minute))
 	}
+
 	c.must(&RecordRefusal{g, Refusal{"gw", "purge the group", 5}})
 	c.tick(week-time.Hour, 0)
 	if _, reported := c.s.PointsOf(g).Refusal(); reported || !slices.Contains(c.thinned(), good) {
@@ -81,23 +94,32 @@ func TestRefusalKeepsTheLastGoodState(t *testing.T) {
 	}
 }
 
-// TestStoredMinimum reads a snapshot of level 11, and recovers a cluster from it and from an older manifest.
+// TestStoredMinimum reads a snapshot of level 11, and recovers a cluster from it and from an older
+// manifest.
 func TestStoredMinimum(t *testing.T) {
 	b, err := os.ReadFile("testdata/minimum.snapshot")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c, g := &cluster{t: t, s: restored(t, b)}, groupID(1)
 	if r, _ := c.s.PointsOf(g).Refusal(); r != (Refusal{"gw", "purge the group", 5}) || !bytes.Equal(snapshotOf(t, c.s), b) {
 		t.Errorf("the snapshot has changed; its refusal is %+v", r)
 	}
+
 	manifest, err := c.s.ExtractGroup(g)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.must(&SetMinimumRetention{Days: 14})
+
 	for want, saved := range map[time.Duration][]*State{week: nil, 2 * week: {c.s.GroupMetadata()}} {
-		in := RecoveryInput{Manifests: []*State{restored(t, snapshotOf(t, manifest))}, Saved: saved, Points: []SurvivingPoint{{g, 1, c.s.PointsOf(g).Head().Data}}}
+		in := RecoveryInput{
+			Manifests: []*State{restored(t, snapshotOf(t, manifest))},
+			Saved:     saved,
+			Points:    []SurvivingPoint{{g, 1, c.s.PointsOf(g).Head().Data}},
+		}
 		if s, err := in.State(); err != nil || s.PointsOf(g).LockedFor(1) != want {
 			t.Errorf("the recovered point is not locked for %v: %v", want, err)
 		}

@@ -78,10 +78,12 @@ func (m *machine) OpenSession(t *rapid.T) {
 		}
 		return
 	}
+
 	if g == nil {
 		g = &modelGroup{}
 		m.groups[n] = g
 	}
+
 	g.gateway = gateway
 	g.term++
 	if r.Err != nil || r.Term != g.term {
@@ -96,10 +98,12 @@ func (m *machine) Commit(t *rapid.T) {
 	rc.Name = rapid.SampledFrom([]string{"", "", "x"}).Draw(t, "name")
 	stale := rapid.IntRange(0, 5).Draw(t, "stale") == 0
 	m.c.term[groupID(n)] = g.term
+
 	cmd := m.c.command(rc)
 	if stale {
 		cmd.Term--
 	}
+
 	r := m.apply(cmd)
 	if stale {
 		if !errors.Is(r.Err, rpc.ErrStaleTerm) {
@@ -107,13 +111,16 @@ func (m *machine) Commit(t *rapid.T) {
 		}
 		return
 	}
+
 	if r.Err != nil || r.Repeat || r.Point.Point != rc.Point() || r.Point.Number != uint64(len(g.points)+1) {
 		t.Fatalf("commit made %+v: %v", r.Point, r.Err)
 	}
+
 	p := modelPoint{point: rc.Point(), number: r.Point.Number, name: r.Point.Name, kept: true}
 	for _, ref := range rc.Packs {
 		p.packs = append(p.packs, ref.ID)
 	}
+
 	g.points = append(g.points, p)
 }
 
@@ -132,15 +139,22 @@ func (m *machine) CommitAgain(t *rapid.T) {
 func (m *machine) Prune(t *rapid.T) {
 	n, g := m.pick(t)
 	number := rapid.Uint64Range(0, uint64(len(g.points)))
-	cmd := PruneGroup{Group: groupID(n), Delete: rapid.SliceOfN(number, 0, 4).Draw(t, "delete"), Release: number.Draw(t, "release")}
+	cmd := PruneGroup{
+		Group:   groupID(n),
+		Delete:  rapid.SliceOfN(number, 0, 4).Draw(t, "delete"),
+		Release: number.Draw(t, "release"),
+	}
+
 	for i := range g.points {
 		p := &g.points[i]
 		if slices.Contains(cmd.Delete, p.number) && p.name == "" && i != len(g.points)-1 {
 			p.kept = false
 		}
 	}
+
 	before := m.referenced()
 	g.released = max(g.released, cmd.Release)
+
 	after := m.referenced()
 	r := m.apply(&Prune{Groups: []PruneGroup{cmd}})
 	for id := range before {
@@ -155,6 +169,7 @@ func (m *machine) Delete(t *rapid.T) {
 	if len(g.points) == 0 {
 		t.Skip("no point")
 	}
+
 	i := rapid.IntRange(0, len(g.points)-1).Draw(t, "point")
 	r := m.apply(&DeletePoints{Points: []ident.Point{g.points[i].point}})
 	switch {
@@ -217,6 +232,7 @@ func (m *machine) Check(t *rapid.T) {
 			t.Fatalf("pack %d: referenced %v, want %v", n, got, want[packID(n)])
 		}
 	}
+
 	for n, g := range m.groups {
 		kept := m.c.s.PointsOf(groupID(n)).List(0)
 		var model []modelPoint
@@ -225,15 +241,18 @@ func (m *machine) Check(t *rapid.T) {
 				model = append(model, p)
 			}
 		}
+
 		if !slices.EqualFunc(kept, model, func(e Entry, p modelPoint) bool {
 			return e.Point == p.point && e.Number == p.number && e.Name == p.name
 		}) {
 			t.Fatalf("group %d keeps %v, want %v", n, kept, model)
 		}
+
 		info, _ := m.c.s.Group(groupID(n))
 		if info.Points != len(model) || info.Term != g.term || info.Released != g.released {
 			t.Fatalf("group %d is %+v, want %d points, term %d, released %d", n, info, len(model), g.term, g.released)
 		}
+
 		times := slices.IsSortedFunc(kept, func(a, b Entry) int { return int(a.Time - b.Time) })
 		if !times {
 			t.Fatalf("times of group %d go back", n)
@@ -253,6 +272,7 @@ func TestSameLogSameState(t *testing.T) {
 		}
 		c.must(&RemoveNode{Name: "b"})
 	}
+
 	if !bytes.Equal(snapshotOf(t, a.s), snapshotOf(t, b.s)) {
 		t.Error("the same log made two states")
 	}

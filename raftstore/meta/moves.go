@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// MoveDisks reassigns the standby disks of a volume that has moved to another group. The newest point of that group
-// must contain the complete volume. The command is idempotent.
+// MoveDisks reassigns the standby disks of a volume that has moved to another group. The newest
+// point of that group must contain the complete volume. The command is idempotent.
 type MoveDisks struct {
 	Volume   ident.VolumeID
 	From, To ident.GroupID
@@ -33,15 +33,18 @@ func (m *MoveDisks) apply(s *State, _ uint64) Result {
 			return refuse(rpc.ErrInUse, "the disks of group %s, which was failed over", g.Name)
 		}
 	}
+
 	c, err := s.PointsOf(m.To).Head().Commit()
 	if err != nil || !slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool { return v.Volume == m.Volume && !v.Partial }) {
 		return refuse(rpc.ErrUnknown, "volume %s in the newest point of group %s", m.Volume, m.To)
 	}
+
 	for id, d := range s.Disks.byID {
 		if d.Volume == m.Volume && d.Group == m.From {
 			d.Group = m.To
 			s.Disks.byID[id] = d
 		}
 	}
+
 	return Result{Disks: true, Changed: []ident.GroupID{m.From, m.To}}
 }

@@ -15,10 +15,11 @@ const (
 	bansMax         = 1 << 12   // the number of banned objects that are remembered
 )
 
-// Object is a store pack in the bucket that all nodes share. The bucket names it by its ID. Indexes refer to it by its
-// number, which AddObject assigns.
+// Object is a store pack in the bucket that all nodes share. The bucket names it by its ID. Indexes
+// refer to it by its number, which AddObject assigns.
 //
-// Invariant: the object is complete in the bucket from the command that adds it until the command that drops it.
+// Invariant: the object is complete in the bucket from the command that adds it until the command
+// that drops it.
 type Object struct {
 	Number    uint32 // starts at 1 and is never reused
 	Group     ident.GroupID
@@ -60,15 +61,16 @@ func (o *Objects) codeBucket(c *coder) {
 	list(c, &o.bans, bansMax, len(pack.ID{}), func(id *pack.ID) { c.fixed(id[:]) })
 }
 
-// AddObject registers a store pack that is durably stored in the bucket, and assigns its number. Adding the same object
-// again returns the existing number.
+// AddObject registers a store pack that is durably stored in the bucket, and assigns its number.
+// Adding the same object again returns the existing number.
 type AddObject struct {
 	Bucket ident.UUID
 	Object Object // Number must be 0 and Condemned false
 }
 
-// MarkObjects condemns objects that no node references, spares condemned objects that a node does reference, or drops
-// condemned objects that have been deleted from the bucket. It skips unknown objects, and drops only condemned ones.
+// MarkObjects condemns objects that no node references, spares condemned objects that a node does
+// reference, or drops condemned objects that have been deleted from the bucket. It skips unknown
+// objects, and drops only condemned ones.
 type MarkObjects struct {
 	Mark    Mark
 	Numbers []uint32
@@ -84,8 +86,8 @@ const (
 	Drop    Mark = 3
 )
 
-// BanObjects prevents unregistered objects in the bucket from being added later, because they are about to be deleted.
-// Registered objects are skipped. Result.Banned lists the others.
+// BanObjects prevents unregistered objects in the bucket from being added later, because they are
+// about to be deleted. Registered objects are skipped. Result.Banned lists the others.
 type BanObjects struct{ IDs []pack.ID }
 
 func (*AddObject) Kind() Kind   { return KindAddObject }
@@ -113,26 +115,31 @@ func (m *AddObject) apply(s *State, _ uint64) Result {
 	if x.Number != 0 || x.Condemned || m.Bucket.IsZero() || x.Size > pack.MaxBytes || x.Catalogue < pack.HeaderBytes || x.Catalogue >= x.Size {
 		return refuse(rpc.ErrBadRequest, "object %s of %d bytes with its catalogue at %d in bucket %s", x.ID, x.Size, x.Catalogue, m.Bucket)
 	}
+
 	g, err := s.group(x.Group)
 	if err != nil {
 		return Result{Err: err}
 	}
+
 	switch known := o.known.named(x.ID); {
 	case !o.bucket.IsZero() && o.bucket != m.Bucket:
 		return refuse(rpc.ErrForeign, "bucket %s, this cluster's packs are in bucket %s", m.Bucket, o.bucket)
 	case known != nil:
 		return Result{Object: o.known.object(known), Repeat: true}
 	case slices.Contains(o.bans, x.ID):
-		// The object was treated as garbage before it was registered. It must be uploaded again under another ID.
+		// The object was treated as garbage before it was registered. It must be uploaded again
+		// under another ID.
 		return Result{Err: fmt.Errorf("object was deleted as unreferenced: %w: %s", rpc.ErrMissing, x.ID)}
 	case x.Newest > g.numbers:
 		return refuse(rpc.ErrBadRequest, "object %s holds point %d of group %s, which has %d", x.ID, x.Newest, x.Group, g.numbers)
 	case o.last == MaxObjectNumber:
 		return refuse(rpc.ErrFull, "all %d object numbers are used up", MaxObjectNumber)
 	}
+
 	o.bucket = m.Bucket
 	o.last++
 	x.Number = o.last
+
 	if !o.known.add(x) {
 		return refuse(rpc.ErrBadRequest, "object %s would get number %d, but higher numbers are already in use", x.ID, x.Number)
 	}
@@ -143,6 +150,7 @@ func (m *MarkObjects) apply(s *State, _ uint64) Result {
 	if m.Mark < Condemn || m.Mark > Drop {
 		return refuse(rpc.ErrBadRequest, "mark %d of objects", m.Mark)
 	}
+
 	for _, n := range m.Numbers {
 		x := s.Objects.known.numbered(n)
 		switch {
@@ -153,6 +161,7 @@ func (m *MarkObjects) apply(s *State, _ uint64) Result {
 			x.condemned = m.Mark == Condemn
 		}
 	}
+
 	return Result{Marked: m.Numbers}
 }
 
@@ -168,11 +177,13 @@ func (m *BanObjects) apply(s *State, _ uint64) Result {
 			bans = append(bans, id)
 		}
 	}
+
 	s.Objects.bans = bans[max(0, len(bans)-bansMax):]
 	return r
 }
 
-// Bucket returns the ID of the bucket that holds the cluster's store packs, or zero if none has been stored yet.
+// Bucket returns the ID of the bucket that holds the cluster's store packs, or zero if none has
+// been stored yet.
 func (o *Objects) Bucket() ident.UUID { return o.bucket }
 
 // All returns the store packs in the bucket, sorted by number.

@@ -9,16 +9,17 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// objectTable stores objects compactly, since there may be millions. It consists of rows sorted by number and a hash
-// table by ID. A removed row is only marked dead. The table is rebuilt when more than half of its rows are dead.
+// objectTable stores objects compactly, since there may be millions. It consists of rows sorted by
+// number and a hash table by ID. A removed row is only marked dead. The table is rebuilt when more
+// than half of its rows are dead.
 type objectTable struct {
 	chunks [][]objectRow // every chunk but the last has objectChunk rows
 	count  int           // number of rows, including dead ones
 	dead   int           // number of dead rows
 	bytes  int64         // total size of the objects
 
-	// byID is an open-addressed hash table. Each slot holds a row's position plus 1, or 0 if it is empty. Its size is a
-	// power of two, and at least a quarter of the slots are empty.
+	// byID is an open-addressed hash table. Each slot holds a row's position plus 1, or 0 if it is
+	// empty. Its size is a power of two, and at least a quarter of the slots are empty.
 	byID []uint32
 
 	groups  []ident.GroupID // append-only; rows refer to a group by its position here
@@ -38,14 +39,22 @@ type objectRow struct {
 func (t *objectTable) row(i int) *objectRow { return &t.chunks[i/objectChunk][i%objectChunk] }
 
 func (t *objectTable) object(r *objectRow) Object {
-	return Object{Number: r.number, Group: t.groups[r.group], ID: r.id, Size: r.size, Catalogue: r.catalogue, Newest: r.newest, Condemned: r.condemned}
+	return Object{
+		Number:    r.number,
+		Group:     t.groups[r.group],
+		ID:        r.id,
+		Size:      r.size,
+		Catalogue: r.catalogue,
+		Newest:    r.newest,
+		Condemned: r.condemned,
+	}
 }
 
 // len is the number of objects.
 func (t *objectTable) len() int { return t.count - t.dead }
 
-// add adds an object and reports whether it succeeded. The number must be higher than all others, and the ID must be
-// new.
+// add adds an object and reports whether it succeeded. The number must be higher than all others,
+// and the ID must be new.
 func (t *objectTable) add(x Object) bool {
 	if t.count > 0 && t.row(t.count-1).number >= x.Number || t.named(x.ID) != nil {
 		return false
@@ -53,6 +62,7 @@ func (t *objectTable) add(x Object) bool {
 	if (t.count+1)*4 > len(t.byID)*3 {
 		t.rebuild(t.len() + 1)
 	}
+
 	group, ok := t.groupNo[x.Group]
 	if !ok {
 		group = uint32(len(t.groups))
@@ -61,8 +71,19 @@ func (t *objectTable) add(x Object) bool {
 		}
 		t.groups, t.groupNo[x.Group] = append(t.groups, x.Group), group
 	}
+
 	t.bytes += int64(x.Size)
-	t.push(objectRow{number: x.Number, group: group, id: x.ID, size: x.Size, catalogue: x.Catalogue, newest: x.Newest, condemned: x.Condemned})
+
+	t.push(objectRow{
+		number:    x.Number,
+		group:     group,
+		id:        x.ID,
+		size:      x.Size,
+		catalogue: x.Catalogue,
+		newest:    x.Newest,
+		condemned: x.Condemned,
+	})
+
 	return true
 }
 
@@ -86,8 +107,8 @@ func (t *objectTable) enter(row int) {
 	t.byID[i] = uint32(row + 1)
 }
 
-// start returns the first slot to probe for id. Real IDs are digests, but the bits are mixed anyway for the synthetic
-// IDs that tests use.
+// start returns the first slot to probe for id. Real IDs are digests, but the bits are mixed anyway
+// for the synthetic IDs that tests use.
 func (t *objectTable) start(id pack.ID) int {
 	h := binary.LittleEndian.Uint64(id[1:]) ^ binary.LittleEndian.Uint64(id[len(id)-8:])*0x9e3779b97f4a7c15
 	h *= 0x9e3779b97f4a7c15
@@ -132,6 +153,7 @@ func (t *objectTable) rebuild(room int) {
 	for size*3 < room*4+room/2 { // add an eighth, so that the next rebuild is not soon
 		size *= 2
 	}
+
 	t.byID = make([]uint32, size)
 	if t.dead == 0 {
 		for i := range t.count {
@@ -139,8 +161,10 @@ func (t *objectTable) rebuild(room int) {
 		}
 		return
 	}
+
 	old := t.chunks
 	t.chunks, t.count, t.dead = nil, 0, 0
+
 	for _, chunk := range old {
 		for _, r := range chunk {
 			if !r.dead {

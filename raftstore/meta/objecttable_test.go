@@ -13,7 +13,14 @@ import (
 
 // madeObject returns synthetic object n. The IDs differ in only a few bits.
 func madeObject(n uint32) Object {
-	o := Object{Number: n, Group: groupID(byte(n % 7)), ID: pack.ID{0: pack.AlgSHA256}, Size: n + 100, Catalogue: n + 50, Newest: uint64(n) << 20}
+	o := Object{
+		Number:    n,
+		Group:     groupID(byte(n % 7)),
+		ID:        pack.ID{0: pack.AlgSHA256},
+		Size:      n + 100,
+		Catalogue: n + 50,
+		Newest:    uint64(n) << 20,
+	}
 	binary.BigEndian.PutUint32(o.ID[3:], n/3)
 	o.ID[20] = byte(n % 3)
 	return o
@@ -31,10 +38,12 @@ func TestObjectTable(t *testing.T) {
 		if !table.add(madeObject(n)) {
 			t.Fatalf("object %d was not taken", n)
 		}
+
 		want[n] = madeObject(n)
 		if table.add(madeObject(n)) {
 			t.Fatalf("object %d was taken twice", n)
 		}
+
 		for range rng.IntN(3) {
 			k := 1 + rng.Uint32N(n)
 			r := table.numbered(k)
@@ -42,6 +51,7 @@ func TestObjectTable(t *testing.T) {
 			if ok != (r != nil) || ok && (table.object(r) != x || table.named(x.ID) != r) || !ok && table.named(madeObject(k).ID) != nil {
 				t.Fatalf("object %d: %v, want %v", k, r, x)
 			}
+
 			switch {
 			case r == nil:
 			case rng.IntN(2) == 0:
@@ -53,10 +63,12 @@ func TestObjectTable(t *testing.T) {
 				want[k] = x
 			}
 		}
+
 		if n == 20_000 {
 			copied, wantCopied = table.clone(), inOrder(want)
 		}
 	}
+
 	all := func(*objectRow) bool { return true }
 	if got := table.list(all); !slices.Equal(got, inOrder(want)) || table.len() != len(want) {
 		t.Errorf("%d objects, want %d", len(got), len(want))
@@ -73,7 +85,8 @@ func inOrder(m map[uint32]Object) []Object {
 	return sorted(m, func(a, b Object) int { return cmp.Compare(a.Number, b.Number) })
 }
 
-// BenchmarkObjects reports the memory per bucket object, in the worst case just after the table has doubled, and the lookup time.
+// BenchmarkObjects reports the memory per bucket object, in the worst case just after the table has
+// doubled, and the lookup time.
 func BenchmarkObjects(b *testing.B) {
 	for _, n := range []uint32{100_000, 1_000_000} {
 		b.Run(map[uint32]string{100_000: "100k", 1_000_000: "1M"}[n], func(b *testing.B) {
@@ -82,6 +95,7 @@ func BenchmarkObjects(b *testing.B) {
 			for i := uint32(1); i <= n; i++ {
 				s.Objects.known.add(madeObject(i))
 			}
+
 			bytes := float64(heap()-before) / float64(n)
 			i := uint32(0)
 			for b.Loop() {
@@ -90,6 +104,7 @@ func BenchmarkObjects(b *testing.B) {
 					b.Fatal(i % n)
 				}
 			}
+
 			b.ReportMetric(bytes, "B/object")
 		})
 	}

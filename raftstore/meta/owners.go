@@ -15,9 +15,10 @@ const MaxFormer = 16
 
 // owners is the ownership history of a group.
 //
-// Every node derives it from the sessions in its log, including sessions granted by an older build. Nodes whose logs
-// start at different entries may therefore disagree until a SetOwners command sets the same value on all of them. Until
-// then no command depends on it, and it is left out of snapshots, which older builds must still be able to read.
+// Every node derives it from the sessions in its log, including sessions granted by an older build.
+// Nodes whose logs start at different entries may therefore disagree until a SetOwners command sets
+// the same value on all of them. Until then no command depends on it, and it is left out of
+// snapshots, which older builds must still be able to read.
 type owners struct {
 	founder string   // the gateway that created the group; "" means the current owner
 	former  []string // former owners and gateways granted access; oldest first, copy-on-write
@@ -27,25 +28,28 @@ type owners struct {
 
 func (h owners) empty() bool { return h.founder == "" && len(h.former) == 0 && h.cutOver == 0 }
 
-// kept returns h in the form that is saved for a recovery. It is marked as agreed, because a recovered cluster has only
-// one node.
+// kept returns h in the form that is saved for a recovery. It is marked as agreed, because a
+// recovered cluster has only one node.
 func (h owners) kept() owners {
 	h.agreed = !h.empty()
 	return h
 }
 
-// recordOwner updates the ownership history for a session that is about to be granted, and reports whether it changed. A
-// cutover is recognized by its shape: the owner takes over the group, naming it, under a different gateway ID. A
-// failback has the same shape, but starts from a group for which left is true.
+// recordOwner updates the ownership history for a session that is about to be granted, and reports
+// whether it changed. A cutover is recognized by its shape: the owner takes over the group, naming
+// it, under a different gateway ID. A failback has the same shape, but starts from a group for
+// which left is true.
 func (g *group) recordOwner(m *OpenSession) bool {
 	h, other := &g.owners, g.gatewayName != m.GatewayName
 	if g.gateway.IsZero() || !other && g.gateway == m.Gateway && (m.Takeover || h.cutOver == 0) {
 		return false
 	}
+
 	cutOver := !other && m.Takeover && m.GroupName != "" && !g.ownerless()
 	if h.cutOver = 0; cutOver {
 		h.cutOver = g.numbers
 	}
+
 	if other {
 		if h.founder == "" {
 			h.founder = g.gatewayName
@@ -53,6 +57,7 @@ func (g *group) recordOwner(m *OpenSession) bool {
 		h.former = append(without(h.former, g.gatewayName, m.GatewayName), g.gatewayName)
 		h.former = h.former[max(0, len(h.former)-MaxFormer):]
 	}
+
 	return true
 }
 
@@ -65,7 +70,8 @@ func (g *group) ownerless() bool {
 		g.gateway == chain.FailedOver(g.id) || chain.HandedOver(g.head, g.gateway)
 }
 
-// HasNoWriter reports whether no gateway writes to a group: it was cut over, handed over, failed over, or recovered without its owner.
+// HasNoWriter reports whether no gateway writes to a group: it was cut over, handed over, failed
+// over, or recovered without its owner.
 func (s *State) HasNoWriter(id ident.GroupID) bool {
 	g := s.groups[id]
 	return g != nil && g.ownerless()
@@ -82,9 +88,10 @@ func (s *State) OwnedBy(gateway string) []Group {
 	return slices.DeleteFunc(s.Groups(), func(g Group) bool { return !s.HasOwned(g.ID, gateway) })
 }
 
-// MayReplace reports whether a gateway may take over the groups of owner without a grant. That right ends when the gateway has
-// data of its own: a group with a point that it created or deleted, or one that owner has never held. A gateway that has taken
-// one group of owner may therefore take the others, but no group of a third gateway.
+// MayReplace reports whether a gateway may take over the groups of owner without a grant. That
+// right ends when the gateway has data of its own: a group with a point that it created or deleted,
+// or one that owner has never held. A gateway that has taken one group of owner may therefore take
+// the others, but no group of a third gateway.
 func (s *State) MayReplace(gateway, owner string) bool {
 	for id, g := range s.groups {
 		founder := g.founder()
@@ -95,7 +102,8 @@ func (s *State) MayReplace(gateway, owner string) bool {
 	return !s.lastOwners[gateway] && !slices.Contains(slices.Collect(maps.Values(s.deleted)), gateway)
 }
 
-// SetOwners sets the ownership history of a group. It is rejected if a session has been granted since Term.
+// SetOwners sets the ownership history of a group. It is rejected if a session has been granted
+// since Term.
 type SetOwners struct {
 	Group   ident.GroupID
 	Term    uint64
@@ -124,6 +132,7 @@ func (m *SetOwners) apply(s *State, _ uint64) Result {
 	case len(m.Former) > MaxFormer:
 		return refuse(rpc.ErrInUse, "a group can be granted to at most %d gateways besides its owner; revoke one grant", MaxFormer)
 	}
+
 	g.owners = m.owners()
 	s.metadataVersion++
 	return Result{}
@@ -134,10 +143,17 @@ func (m *SetOwners) owners() owners {
 }
 
 func (g *group) setOwners() *SetOwners {
-	return &SetOwners{Group: g.id, Term: g.term, Founder: g.owners.founder, Former: g.owners.former, CutOver: g.owners.cutOver}
+	return &SetOwners{
+		Group:   g.id,
+		Term:    g.term,
+		Founder: g.owners.founder,
+		Former:  g.owners.former,
+		CutOver: g.owners.cutOver,
+	}
 }
 
-// UnsavedOwners returns the commands that persist the ownership histories that this State has only derived locally.
+// UnsavedOwners returns the commands that persist the ownership histories that this State has only
+// derived locally.
 func (s *State) UnsavedOwners() (cmds []Command) {
 	for _, g := range s.groups {
 		if !g.owners.agreed && !g.owners.empty() {
@@ -147,7 +163,8 @@ func (s *State) UnsavedOwners() (cmds []Command) {
 	return cmds
 }
 
-// Grant returns the command that adds a gateway to a group's former owners or, if withdraw is set, removes it.
+// Grant returns the command that adds a gateway to a group's former owners or, if withdraw is set,
+// removes it.
 func (s *State) Grant(id ident.GroupID, gateway string, withdraw bool) (*SetOwners, error) {
 	g, err := s.group(id)
 	switch {
@@ -158,6 +175,7 @@ func (s *State) Grant(id ident.GroupID, gateway string, withdraw bool) (*SetOwne
 	case withdraw && !s.HasOwned(id, gateway):
 		return nil, refuse(rpc.ErrUnknown, "gateway %s has no right to the group", gateway).Err
 	}
+
 	cmd := g.setOwners()
 	if cmd.Former = without(cmd.Former, gateway); !withdraw {
 		cmd.Former = append(cmd.Former, gateway)

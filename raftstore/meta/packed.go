@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// point is one recovery point. A deleted point stays in the tree, hidden, until it is released, because later points
-// are decoded against it.
+// point is one recovery point. A deleted point stays in the tree, hidden, until it is released,
+// because later points are decoded against it.
 type point struct {
 	end      ident.Seq
 	number   uint64
@@ -19,7 +19,8 @@ type point struct {
 	hidden   bool
 }
 
-// packedPoint is the compact in-memory form of a point. A group may have a million of them. The layout of data is:
+// packedPoint is the compact in-memory form of a point. A group may have a million of them. The
+// layout of data is:
 //
 //	uvarint   number
 //	byte      form
@@ -40,8 +41,9 @@ const (
 	shortBelow = 4096 // bytes; a longer commit would save little, and be copied whenever its time is read
 )
 
-// commitHeadBytes is the length of the prefix of an encoded chain.Commit that builds on a point of its own timeline: a
-// version byte, the group, the timeline, the byte 1, and the group and timeline of the previous point.
+// commitHeadBytes is the length of the prefix of an encoded chain.Commit that builds on a point of
+// its own timeline: a version byte, the group, the timeline, the byte 1, and the group and timeline
+// of the previous point.
 const commitHeadBytes = 1 + 16 + 16 + 1 + 16 + 16
 
 func packedLess(a, b packedPoint) bool {
@@ -51,7 +53,8 @@ func packedLess(a, b packedPoint) bool {
 	return a.end < b.end
 }
 
-// commitHead returns that prefix for a commit of this group on timeline t, in the given encoding version.
+// commitHead returns that prefix for a commit of this group on timeline t, in the given encoding
+// version.
 func (ps *Points) commitHead(version byte, t uint32) []byte {
 	id, tl := ps.id.UUID, ps.timelines[t].id.UUID
 	b := append(make([]byte, 0, commitHeadBytes), version)
@@ -62,7 +65,8 @@ func (ps *Points) commitHead(version byte, t uint32) []byte {
 // commitHeadVersion is the encoding version of commits that have this prefix.
 const commitHeadVersion = 1
 
-// pack converts p to its stored form. It uses formWhole if the commit could not be rebuilt from formShort.
+// pack converts p to its stored form. It uses formWhole if the commit could not be rebuilt from
+// formShort.
 func (ps *Points) pack(p point) packedPoint {
 	s := packedPoint{end: p.end, timeline: p.timeline, hidden: p.hidden}
 	form, time, commit := byte(formWhole), p.time, p.commit
@@ -111,12 +115,14 @@ func (s packedPoint) number() uint64 {
 	}
 }
 
-// commitTime reads the time from an encoded commit that starts with a commitHead. The time comes after the previous
-// point's end and digest and the commit's own First and End. ok is false if the commit is too short.
+// commitTime reads the time from an encoded commit that starts with a commitHead. The time comes
+// after the previous point's end and digest and the commit's own First and End. ok is false if the
+// commit is too short.
 func commitTime(commit string) (at int64, ok bool) {
 	if len(commit) < commitHeadBytes {
 		return 0, false
 	}
+
 	b := []byte(commit[commitHeadBytes:min(len(commit), commitHeadBytes+len(ident.Digest{})+4*binary.MaxVarintLen64)])
 	for i := range 3 {
 		_, size := binary.Uvarint(b)
@@ -131,6 +137,7 @@ func commitTime(commit string) (at int64, ok bool) {
 			b = b[len(ident.Digest{}):]
 		}
 	}
+
 	at, size := binary.Varint(b)
 	return at, size > 0
 }

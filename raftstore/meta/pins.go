@@ -46,18 +46,21 @@ func (m *AddPin) apply(s *State, _ uint64) Result {
 	if m.Pin.ID.IsZero() || m.Pin.Owner == "" {
 		return refuse(rpc.ErrBadRequest, "pin %+v", m.Pin)
 	}
+
 	if have, ok := s.Pins.byID[m.Pin.ID]; ok {
 		if have == m.Pin {
 			return Result{}
 		}
 		return refuse(rpc.ErrExists, "pin %s of %s keeps point %s", have.ID, have.Owner, have.Point)
 	}
+
 	if _, err := s.Find(m.Pin.Point); err != nil {
 		return Result{Err: err}
 	}
 	if len(s.Pins.byID) == MaxPins {
 		return refuse(rpc.ErrFull, "%d pins", MaxPins)
 	}
+
 	s.metadataVersion++
 	s.Pins.byID[m.Pin.ID] = m.Pin
 	return Result{}

@@ -15,11 +15,13 @@ const (
 	MaxDocumentBytes = 2 << 20
 )
 
-// PlanKeyPrefix begins the key of a plan itself, as opposed to the records of its runs. Only plans survive the loss of Raft's state.
+// PlanKeyPrefix begins the key of a plan itself, as opposed to the records of its runs. Only plans
+// survive the loss of Raft's state.
 const PlanKeyPrefix = "plan/"
 
-// Plans holds the recovery plans and the records of their runs. They are documents by key, whose content only the nodes' plan service
-// reads. A Plans is immutable, so a copy may be used without the State's lock.
+// Plans holds the recovery plans and the records of their runs. They are documents by key, whose
+// content only the nodes' plan service reads. A Plans is immutable, so a copy may be used without
+// the State's lock.
 type Plans struct {
 	version   uint64
 	documents map[string]string
@@ -60,7 +62,8 @@ type DocumentChange struct {
 	Data   string            // empty deletes the document
 }
 
-// ChangePlans changes several documents atomically, unless one of them is not as expected. The command is idempotent.
+// ChangePlans changes several documents atomically, unless one of them is not as expected. The
+// command is idempotent.
 type ChangePlans struct{ Changes []DocumentChange }
 
 func (*ChangePlans) Kind() Kind { return KindChangePlans }
@@ -77,6 +80,7 @@ func (m *ChangePlans) apply(s *State, _ uint64) Result {
 	if !slices.ContainsFunc(m.Changes, func(d DocumentChange) bool { return s.Plans.Get(d.Key) != d.Data }) {
 		return Result{}
 	}
+
 	next := cloneMap(s.Plans.documents)
 	for _, d := range m.Changes {
 		if sha256.Sum256([]byte(next[d.Key])) != d.Before {
@@ -86,12 +90,14 @@ func (m *ChangePlans) apply(s *State, _ uint64) Result {
 			delete(next, d.Key)
 		}
 	}
+
 	if len(next) > MaxPlanDocuments {
 		return refuse(rpc.ErrFull, "%d plans and runs", MaxPlanDocuments)
 	}
 	if slices.ContainsFunc(m.Changes, func(d DocumentChange) bool { return strings.HasPrefix(d.Key, PlanKeyPrefix) }) {
 		s.metadataVersion++
 	}
+
 	s.Plans = Plans{s.Plans.version + 1, next}
 	return Result{}
 }

@@ -10,14 +10,14 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Points holds the recovery points of one group, with their names, times and lock. Its slices are copy-on-write. A
-// point passes through one of these sequences of states:
+// Points holds the recovery points of one group, with their names, times and lock. Its slices are
+// copy-on-write. A point passes through one of these sequences of states:
 //
 //	kept -delete-> hidden -release-> gone
 //	kept -release-> kept without wire packs -delete-> gone
 //
-// Invariant: in tree order, numbers increase, and so do times unless a leader's clock went back. The head is the last
-// point and is never hidden.
+// Invariant: in tree order, numbers increase, and so do times unless a leader's clock went back.
+// The head is the last point and is never hidden.
 type Points struct {
 	id        ident.GroupID
 	timelines []timeline
@@ -47,8 +47,8 @@ func (s *State) PointsOf(id ident.GroupID) *Points {
 	return new(newPoints(id))
 }
 
-// timeline is one uninterrupted history of a group. end is the last sequence number committed on it, and is set when
-// the next timeline begins.
+// timeline is one uninterrupted history of a group. end is the last sequence number committed on
+// it, and is set when the next timeline begins.
 type timeline struct {
 	id  ident.Timeline
 	end ident.Seq
@@ -75,17 +75,24 @@ func (ps *Points) append(c *chain.Commit, data string, at int64) Entry {
 		}
 		ps.timelines = append(closed, timeline{id: c.Timeline})
 	}
+
 	ps.numbers++
 	p := point{
-		timeline: uint32(len(ps.timelines) - 1), end: c.End, number: ps.numbers,
-		time: at, commit: data,
+		timeline: uint32(len(ps.timelines) - 1),
+		end:      c.End,
+		number:   ps.numbers,
+		time:     at,
+		commit:   data,
 	}
+
 	s := ps.insert(p)
 	ps.noteIfStaged(p.number, c)
 	ps.headTime = p.time
+
 	if c.Name != "" {
 		ps.setName(p.number, ps.freeName(c.Name))
 	}
+
 	e := ps.entry(s)
 	ps.head = e.Point
 	return e
@@ -97,9 +104,13 @@ func (ps *Points) entry(s packedPoint) Entry {
 		n.commit = ps.fullCommit(s)
 		n.digest = sha256.Sum256([]byte(n.commit))
 	}
+
 	return Entry{
 		Point:  ident.Point{Group: ps.id, Timeline: ps.timelines[p.timeline].id, End: p.end, Digest: n.digest},
-		Number: p.number, Time: p.time, Name: ps.names[p.number], Data: n.commit,
+		Number: p.number,
+		Time:   p.time,
+		Name:   ps.names[p.number],
+		Data:   n.commit,
 	}
 }
 
@@ -164,7 +175,8 @@ func (ps *Points) Head() Entry {
 	return ps.entry(p)
 }
 
-// List returns the kept points, oldest first. If limit is not 0, it returns only that many of the newest points.
+// List returns the kept points, oldest first. If limit is not 0, it returns only that many of the
+// newest points.
 func (ps *Points) List(limit int) []Entry {
 	var l []Entry
 	ps.tree.Reverse(func(p packedPoint) bool {
@@ -177,8 +189,8 @@ func (ps *Points) List(limit int) []Entry {
 	return l
 }
 
-// Chain returns the points that may still have wire packs, including deleted ones, oldest first. A replica decodes them
-// in this order to catch up.
+// Chain returns the points that may still have wire packs, including deleted ones, oldest first. A
+// replica decodes them in this order to catch up.
 func (ps *Points) Chain() []Entry {
 	var l []Entry
 	ps.tree.Reverse(func(p packedPoint) bool {

@@ -4,8 +4,9 @@ import "github.com/tidwall/btree"
 
 // pointTree is an ordered set of points with the methods of btree.BTreeG.
 //
-// It is an interface to keep the build fast. The compiler instantiates all methods of a generic type again in each package that can
-// reach the type through a field, and most of Weir's packages can reach Points.
+// It is an interface to keep the build fast. The compiler instantiates all methods of a generic
+// type again in each package that can reach the type through a field, and most of Weir's packages
+// can reach Points.
 type pointTree interface {
 	Len() int
 	Max() (packedPoint, bool)
@@ -25,7 +26,8 @@ type pointTree interface {
 
 type pointBTree struct{ *btree.BTreeG[packedPoint] }
 
-// newPointTree returns an empty tree. Inlining it would show the generic type to the importers again.
+// newPointTree returns an empty tree. Inlining it would show the generic type to the importers
+// again.
 //
 //go:noinline
 func newPointTree() pointTree {

@@ -6,8 +6,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Prefer names the nodes that a group prefers to all others. The leader uses it to move a replica off a node that is short of space.
-// Names that are not those of members have no effect.
+// Prefer names the nodes that a group prefers to all others. The leader uses it to move a replica
+// off a node that is short of space. Names that are not those of members have no effect.
 type Prefer struct {
 	Group ident.GroupID
 	Nodes []string

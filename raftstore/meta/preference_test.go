@@ -15,6 +15,7 @@ func TestStoredPreference(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.must(cmd)
 	var snapshot bytes.Buffer
 	if _, err := c.s.WriteTo(&snapshot); err != nil || !bytes.Contains(snapshot.Bytes(), fields) {

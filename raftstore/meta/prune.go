@@ -12,6 +12,7 @@ func (m *NamePoint) apply(s *State, _ uint64) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
+
 	g := s.groups[m.Point.Group]
 	if e.Name != "" && m.Name != e.Name && !g.MinimumOnly() && g.lock.remainingOf(e.Number) > 0 {
 		return refuse(rpc.ErrInUse, "point %q is locked, and its name with it", e.Name)
@@ -19,6 +20,7 @@ func (m *NamePoint) apply(s *State, _ uint64) Result {
 	if m.Name != "" && m.Name != e.Name && g.named(m.Name) {
 		return refuse(rpc.ErrExists, "a point of group %s is called %q", g.id, m.Name)
 	}
+
 	s.metadataVersion++
 	g.setName(e.Number, m.Name)
 	return Result{}
@@ -42,6 +44,7 @@ func (m *DeletePoints) delete(s *State, force bool) Result {
 		if err != nil {
 			return Result{Err: err}
 		}
+
 		g := s.groups[p.Group]
 		if left := g.LockedFor(e.Number); left > 0 && !(force && g.MinimumOnly()) {
 			return refuse(rpc.ErrInUse, "point %d is locked for %.0f more hours", p.End, math.Ceil(left.Hours()))
@@ -53,7 +56,9 @@ func (m *DeletePoints) delete(s *State, force bool) Result {
 			return refuse(rpc.ErrInUse, "point %s is kept by %s of %s", p, pin.Note, pin.Owner)
 		}
 	}
+
 	s.metadataVersion++
+
 	var r Result
 	for _, p := range m.Points {
 		g := s.groups[p.Group]
@@ -68,6 +73,7 @@ func (m *DeletePoints) delete(s *State, force bool) Result {
 		}
 		r.Forgotten = append(r.Forgotten, Forgotten{Group: g.id, Numbers: []uint64{found.number()}, ByRequest: true})
 	}
+
 	return r
 }
 
@@ -84,8 +90,8 @@ func (ps *Points) forget(p packedPoint) {
 	ps.tree.Set(p)
 }
 
-// apply skips entries that have become invalid since the leader proposed the command, such as deleted groups and points
-// that have been named.
+// apply skips entries that have become invalid since the leader proposed the command, such as
+// deleted groups and points that have been named.
 func (m *Prune) apply(s *State, _ uint64) Result {
 	var r Result
 	for _, t := range m.Groups {
@@ -98,11 +104,12 @@ func (m *Prune) apply(s *State, _ uint64) Result {
 		}
 		s.release(g, t.Release, &r)
 	}
+
 	return r
 }
 
-// prune deletes the points with the given numbers, except named points, protected points and the head. It returns the
-// numbers that it deleted.
+// prune deletes the points with the given numbers, except named points, protected points and the
+// head. It returns the numbers that it deleted.
 func (ps *Points) prune(numbers []uint64, protected map[uint64]bool) (gone []uint64) {
 	for _, n := range slices.Backward(slices.Sorted(slices.Values(numbers))) { // newest first, to avoid merging deltas into doomed points
 		p, ok := ps.tree.GetAt(ps.from(n))
@@ -115,12 +122,13 @@ func (ps *Points) prune(numbers []uint64, protected map[uint64]bool) (gone []uin
 	return gone
 }
 
-// release drops the references to the wire packs of all points up to number upTo. By then, enough replicas have
-// converted them to store packs.
+// release drops the references to the wire packs of all points up to number upTo. By then, enough
+// replicas have converted them to store packs.
 func (s *State) release(g *group, upTo uint64, r *Result) {
 	if upTo <= g.released || upTo > g.numbers {
 		return
 	}
+
 	var hidden []packedPoint
 	g.tree.Reverse(func(p packedPoint) bool {
 		if p.number() <= g.released {
@@ -135,6 +143,7 @@ func (s *State) release(g *group, upTo uint64, r *Result) {
 		}
 		return true
 	})
+
 	g.released = upTo
 	for _, p := range hidden {
 		g.remove(p)

@@ -5,8 +5,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// SetQuota limits the bytes that a group's points may occupy on each replica. Zero means no limit. Data that already
-// exceeds the quota is kept, but the replica accepts no more packs for the group.
+// SetQuota limits the bytes that a group's points may occupy on each replica. Zero means no limit.
+// Data that already exceeds the quota is kept, but the replica accepts no more packs for the group.
 type SetQuota struct {
 	Group ident.GroupID
 	Bytes uint64

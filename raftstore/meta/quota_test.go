@@ -17,10 +17,12 @@ func TestQuota(t *testing.T) {
 	c.must(&SetQuota{groupID(1), 1<<64 - 1})
 	b := snapshotOf(t, c.s)
 	before := c.s.Clone()
+
 	back := restored(t, b)
 	if !bytes.Equal(snapshotOf(t, back), b) || back.QuotaOf(groupID(1)) != 1<<64-1 || back.QuotaOf(groupID(2)) != 1<<40 {
 		t.Errorf("a snapshot has quotas %d and %d", back.QuotaOf(groupID(1)), back.QuotaOf(groupID(2)))
 	}
+
 	c.must(&SetQuota{groupID(1), 0})
 	c.must(&SetQuota{groupID(2), 0})
 	if c.s.QuotaOf(groupID(1)) != 0 || before.QuotaOf(groupID(1)) == 0 {

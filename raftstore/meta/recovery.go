@@ -11,19 +11,22 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// ExtractGroup returns a State with just one group, its objects, and the given objects of other groups. A snapshot of that State is
-// enough to recover the group if the rest of the cluster is lost.
+// ExtractGroup returns a State with just one group, its objects, and the given objects of other
+// groups. A snapshot of that State is enough to recover the group if the rest of the cluster is
+// lost.
 func (s *State) ExtractGroup(id ident.GroupID, foreign ...uint32) (*State, error) {
 	g := s.groups[id]
 	if g == nil {
 		return nil, fmt.Errorf("%w: group %s", rpc.ErrUnknown, id)
 	}
+
 	c := New()
 	c.cluster, c.Members.replicas, c.keepLast = s.cluster, s.Members.replicas, s.keepLast
 	c.upgrade, c.roster, c.minimum, c.defaults = s.upgrade, s.roster, s.minimum, s.defaults
 	c.groups[id] = g.clone()
 	c.groups[id].lock = g.lock.restarted()
 	c.takePins(s, id)
+
 	if b, ok := s.ballots[g.gatewayName]; ok {
 		c.ballots[g.gatewayName] = b
 	}
@@ -33,6 +36,7 @@ func (s *State) ExtractGroup(id ident.GroupID, foreign ...uint32) (*State, error
 	if q := s.quotas[id]; q > 0 {
 		c.quotas[id] = q
 	}
+
 	c.Objects.bucket, c.Objects.last = s.Objects.bucket, s.Objects.last|lastRounding
 	objects := s.Objects.Of(id)
 	for _, number := range foreign {
@@ -42,26 +46,28 @@ func (s *State) ExtractGroup(id ident.GroupID, foreign ...uint32) (*State, error
 		}
 		objects = append(objects, o)
 	}
+
 	slices.SortFunc(objects, byNumber)
 	for _, o := range objects {
 		c.Objects.known.add(o)
 	}
+
 	return c, nil
 }
 
 func byNumber(a, b Object) int { return cmp.Compare(a.Number, b.Number) }
 
-// lastRounding rounds up the last object number, so that the result of ExtractGroup does not change whenever another group adds
-// an object.
+// lastRounding rounds up the last object number, so that the result of ExtractGroup does not change
+// whenever another group adds an object.
 const lastRounding = 1<<16 - 1
 
-// generationShift selects the upper half of a session term, which counts how often the group was recovered from a lost
-// cluster. As a result no term is reused, and gateways with a session from before a recovery are told to open a new
-// one.
+// generationShift selects the upper half of a session term, which counts how often the group was
+// recovered from a lost cluster. As a result no term is reused, and gateways with a session from
+// before a recovery are told to open a new one.
 const generationShift = 32
 
-// staleTerm returns the error for a session whose term is below the group's. rpc.ErrBadRequest makes the gateway open a
-// new session. rpc.ErrStaleTerm means that another gateway has opened one.
+// staleTerm returns the error for a session whose term is below the group's. rpc.ErrBadRequest
+// makes the gateway open a new session. rpc.ErrStaleTerm means that another gateway has opened one.
 func (g *group) staleTerm(term uint64) error {
 	if term>>generationShift < g.term>>generationShift {
 		return fmt.Errorf("%w: session %d of group %s was opened before the cluster was recovered: open another", rpc.ErrBadRequest, term, g.id)
@@ -69,7 +75,8 @@ func (g *group) staleTerm(term uint64) error {
 	return fmt.Errorf("%w: term is %d, session has %d", rpc.ErrStaleTerm, g.term, term)
 }
 
-// RecoveryInput holds the surviving data of a cluster whose Raft state is lost. It is the input for building a new State.
+// RecoveryInput holds the surviving data of a cluster whose Raft state is lost. It is the input for
+// building a new State.
 type RecoveryInput struct {
 	Cluster   ident.ClusterID
 	Node      Node             // the only member
@@ -98,9 +105,10 @@ type SurvivingPoint struct {
 	Commit string // canonical encoding
 }
 
-// State builds the State of the recovered cluster. Points keep their numbers, and no number is reused. A group whose
-// retention rule is in neither Manifests nor Saved keeps every point until it is given a rule. Locks restart with their full
-// duration. There are no sessions, and no standby disks, because the disks may hold points that were lost.
+// State builds the State of the recovered cluster. Points keep their numbers, and no number is
+// reused. A group whose retention rule is in neither Manifests nor Saved keeps every point until it
+// is given a rule. Locks restart with their full duration. There are no sessions, and no standby
+// disks, because the disks may hold points that were lost.
 func (r *RecoveryInput) State() (*State, error) {
 	s := New()
 	s.cluster, s.Members.replicas, s.keepLast = r.Cluster, max(r.Replicas, 1), r.KeepLast
@@ -109,6 +117,7 @@ func (r *RecoveryInput) State() (*State, error) {
 	newest := map[ident.GroupID]uint64{} // per group, the highest point number in any object
 	objects := slices.Clone(r.Unlisted)
 	s.Objects.last = r.LastObject
+
 	for _, t := range r.Manifests {
 		for id := range t.groups {
 			told[id] = t
@@ -121,12 +130,15 @@ func (r *RecoveryInput) State() (*State, error) {
 			s.Objects.last = max(s.Objects.last, t.Objects.last)
 		}
 	}
+
 	s.Objects.bucket, s.Plans = r.Bucket, newestPlans(r.Saved)
 	s.ballots = newestBallots(slices.Concat(r.Manifests, r.Saved))
 	s.roster = NewestRoster(slices.Concat(r.Manifests, r.Saved))
+
 	if s.roster.version > 0 && r.Key != (Key{}) { // nodes that join a closed roster accept only keys that it lists
 		s.roster = s.roster.With(&SetKeys{Keys: []Key{r.Key}})
 	}
+
 	for _, k := range slices.Concat(r.Manifests, r.Saved) {
 		if k.defaults.version > s.defaults.version {
 			s.defaults = k.defaults
@@ -135,15 +147,18 @@ func (r *RecoveryInput) State() (*State, error) {
 			s.upgrade = k.upgrade
 		}
 	}
+
 	if r.KeepLastSet {
 		s.upgrade.Default, s.defaults.HasRule = Rule{}, false
 	}
+
 	known := describe(told, r.Saved)
 	slices.SortFunc(r.Points, func(a, b SurvivingPoint) int { return cmp.Compare(a.Number, b.Number) })
 	for _, saved := range r.Saved {
 		maps.Copy(s.deleted, saved.deleted)
 		maps.Copy(s.lastOwners, saved.lastOwners)
 	}
+
 	for _, p := range r.Points {
 		if s.Deleted(p.Group) {
 			continue
@@ -152,11 +167,13 @@ func (r *RecoveryInput) State() (*State, error) {
 			return nil, err
 		}
 	}
+
 	for id := range r.Dropped {
 		if s.groups[id] == nil { // a new group would reuse the numbers of the dropped points, which could then never come back
 			s.recoverGroup(id, known[id], r)
 		}
 	}
+
 	for _, g := range s.groups {
 		g.finishRecovery(known[g.id], max(newest[g.id], r.Dropped[g.id]))
 		g.restoreNames(r.Earlier)
@@ -164,13 +181,15 @@ func (r *RecoveryInput) State() (*State, error) {
 			s.takePins(k, g.id)
 		}
 	}
+
 	s.recoverMinimum(slices.Concat(r.Manifests, r.Saved))
 	s.recoverInventory(slices.Concat(r.Manifests, r.Saved))
 	return s, s.recoverObjects(objects)
 }
 
-// recoverObjects adds the objects that the manifests list. Several groups may list the same one. An object stays condemned only if its
-// own group is gone, because no replica of that group is left to condemn it again.
+// recoverObjects adds the objects that the manifests list. Several groups may list the same one. An
+// object stays condemned only if its own group is gone, because no replica of that group is left to
+// condemn it again.
 func (s *State) recoverObjects(objects []Object) error {
 	slices.SortFunc(objects, byNumber)
 	for _, o := range objects {
@@ -184,7 +203,8 @@ func (s *State) recoverObjects(objects []Object) error {
 	return nil
 }
 
-// NewestRoster returns the Roster with the highest version among states, which is the one that a recovery uses.
+// NewestRoster returns the Roster with the highest version among states, which is the one that a
+// recovery uses.
 func NewestRoster(states []*State) (newest Roster) {
 	for _, s := range states {
 		if s.roster.version > newest.version {
@@ -194,8 +214,8 @@ func NewestRoster(states []*State) (newest Roster) {
 	return newest
 }
 
-// addSurvivingPoint adds a surviving point to s. Points must be added in ascending order. known holds the metadata of the point's
-// group, or is nil.
+// addSurvivingPoint adds a surviving point to s. Points must be added in ascending order. known
+// holds the metadata of the point's group, or is nil.
 func (s *State) addSurvivingPoint(p SurvivingPoint, known *State, r *RecoveryInput) error {
 	c, err := chain.DecodeCommit([]byte(p.Commit))
 	if err != nil || c.Group != p.Group {
@@ -214,6 +234,7 @@ func (s *State) addSurvivingPoint(p SurvivingPoint, known *State, r *RecoveryInp
 func (s *State) recoverGroup(id ident.GroupID, known *State, r *RecoveryInput) *group {
 	g := newGroup(id, "", 0, []string{r.Node.Name})
 	g.term = 1 << generationShift
+
 	if known != nil {
 		old := known.groups[id]
 		g.name, g.keepLast, g.gateway, g.gatewayName = old.name, old.keepLast, old.gateway, old.gatewayName
@@ -221,6 +242,7 @@ func (s *State) recoverGroup(id ident.GroupID, known *State, r *RecoveryInput) *
 		g.owners, g.machines = old.owners.kept(), old.machines
 		g.journal = old.journal
 		g.term += old.term >> generationShift << generationShift
+
 		if rule, ok := known.rules[id]; ok {
 			s.rules[id] = rule
 		}
@@ -228,14 +250,16 @@ func (s *State) recoverGroup(id ident.GroupID, known *State, r *RecoveryInput) *
 			s.quotas[id] = q
 		}
 	}
+
 	s.groups[id] = g
 	return g
 }
 
-// finishRecovery restores the known names of the surviving points, and advances the group's counter so that no point number
-// is reused. newest is the highest point number in the group's objects.
+// finishRecovery restores the known names of the surviving points, and advances the group's counter
+// so that no point number is reused. newest is the highest point number in the group's objects.
 func (g *group) finishRecovery(known *State, newest uint64) {
 	g.assigned = g.numbers
+
 	if known != nil {
 		old := known.groups[g.id]
 		names := cloneMap(old.names)
@@ -244,29 +268,35 @@ func (g *group) finishRecovery(known *State, newest uint64) {
 				names[number] = name
 			}
 		}
+
 		there := map[uint64]bool{}
 		g.tree.Scan(func(p packedPoint) bool {
 			there[p.number()] = true
 			return true
 		})
+
 		for number := range names {
 			if !there[number] {
 				delete(names, number)
 			}
 		}
+
 		g.names = names
 		g.lock.points = slices.DeleteFunc(g.lock.points, func(p lockedPoint) bool { return !there[p.number] })
 		g.assembled = slices.DeleteFunc(slices.Clone(old.assembled), func(p assembledPoint) bool { return !there[p.number] })
 		g.numbers = max(g.numbers, old.numbers)
 	}
+
 	g.numbers = max(g.numbers, newest)
 	if g.owners.cutOver == g.numbers { // a cutover is in effect only while cutOver equals numbers
 		g.owners.cutOver += numbersLost
 	}
+
 	g.numbers += numbersLost
 	g.released = g.numbers
 }
 
-// numbersLost is the gap that a recovery leaves in the point numbers. It exceeds the number of points that can have
-// been lost after the last surviving one. Objects and packs may still contain the numbers of those points.
+// numbersLost is the gap that a recovery leaves in the point numbers. It exceeds the number of
+// points that can have been lost after the last surviving one. Objects and packs may still contain
+// the numbers of those points.
 const numbersLost = 1 << 20

@@ -29,8 +29,9 @@ func (ps *Points) Refusal() (Refusal, bool) {
 // beforeRefusal selects the points among which the last good state before an attack most likely is.
 var beforeRefusal = Rule{Last: 30, Minutely: 60}
 
-// RecordRefusal stores a Refusal, so that every node reports it. The first one after a quiet day also locks the newest points, before
-// the retention rule replaces them with later ones. They expire with the newest locked point, so a refusal never postpones a purge.
+// RecordRefusal stores a Refusal, so that every node reports it. The first one after a quiet day
+// also locks the newest points, before the retention rule replaces them with later ones. They
+// expire with the newest locked point, so a refusal never postpones a purge.
 type RecordRefusal struct {
 	Group ident.GroupID
 	Refusal

@@ -12,8 +12,8 @@ type Retained struct {
 	Complete bool              // false if only the named and the locked points are known
 }
 
-// RetainedPoints returns the retained points of each group according to the newest of the states. It leaves out the unnamed points
-// that the replicas may not have ingested yet.
+// RetainedPoints returns the retained points of each group according to the newest of the states.
+// It leaves out the unnamed points that the replicas may not have ingested yet.
 func RetainedPoints(states []*State) map[ident.GroupID]Retained {
 	all := map[ident.GroupID]Retained{}
 	for id, s := range describe(map[ident.GroupID]*State{}, states) {
@@ -25,34 +25,41 @@ func RetainedPoints(states []*State) map[ident.GroupID]Retained {
 			}
 			return true
 		})
+
 		if !r.Complete {
 			for _, p := range g.lock.points {
 				r.Points[p.number] = ""
 			}
 		}
+
 		maps.Copy(r.Points, g.names)
 		all[id] = r
 	}
+
 	return all
 }
 
-// restoreNames gives the unnamed points the names that they have in the earlier states, unless those names are in use.
+// restoreNames gives the unnamed points the names that they have in the earlier states, unless
+// those names are in use.
 func (g *group) restoreNames(earlier []*State) {
 	for _, s := range earlier {
 		old := s.groups[g.id]
 		if old == nil {
 			continue
 		}
+
 		names, used := map[uint64]string{}, map[string]bool{}
 		for number, name := range g.names {
 			names[number], used[name] = name, true
 		}
+
 		g.tree.Scan(func(p packedPoint) bool {
 			if name := old.names[p.number()]; name != "" && !used[name] && names[p.number()] == "" {
 				names[p.number()] = name
 			}
 			return true
 		})
+
 		g.names = names
 	}
 }

@@ -26,7 +26,8 @@ func (b *Subject) code(c *coder) {
 	c.text(&b.Name, MaxTextBytes)
 }
 
-// KeyHash is the SHA-256 of a public key in PKIX encoding. It stays the same when a certificate is renewed.
+// KeyHash is the SHA-256 of a public key in PKIX encoding. It stays the same when a certificate is
+// renewed.
 type KeyHash [32]byte
 
 func (h KeyHash) String() string { return hex.EncodeToString(h[:]) }
@@ -62,14 +63,15 @@ func (k *Key) code(c *coder) {
 	}
 }
 
-// Ban revokes those certificates of a bearer that the cluster has never seen and that were issued before the time
-// Before, in Unix seconds.
+// Ban revokes those certificates of a bearer that the cluster has never seen and that were issued
+// before the time Before, in Unix seconds.
 type Ban struct {
 	Subject
 	Before int64
 }
 
-// Roster records which certificates the cluster accepts. It is immutable. The zero Roster accepts all certificates.
+// Roster records which certificates the cluster accepts. It is immutable. The zero Roster accepts
+// all certificates.
 type Roster struct {
 	version uint64
 	leaked  KeyHash
@@ -83,11 +85,12 @@ func (s *State) Roster() Roster { return s.roster }
 // Version returns the number of changes to the Roster. The count survives a recovery.
 func (r Roster) Version() uint64 { return r.version }
 
-// Closed reports whether a machine that held the given certificate authority's key has left the cluster. If so, that
-// authority's signature alone proves nothing.
+// Closed reports whether a machine that held the given certificate authority's key has left the
+// cluster. If so, that authority's signature alone proves nothing.
 func (r Roster) Closed(authority KeyHash) bool { return r.leaked == authority }
 
-// Find returns the entry for k's hash. An unlisted key is returned unchanged, or marked as revoked if a Ban covers it.
+// Find returns the entry for k's hash. An unlisted key is returned unchanged, or marked as revoked
+// if a Ban covers it.
 func (r Roster) Find(k Key) (found Key, listed bool) {
 	if have, ok := r.keys[k.Hash]; ok {
 		return have, true
@@ -155,19 +158,28 @@ func (r *Roster) code(c *coder) {
 
 // With returns the Roster that results from applying m to r.
 func (r Roster) With(m *SetKeys) Roster {
-	next := Roster{version: r.version + 1, leaked: cmp.Or(m.Leaked, r.leaked), keys: cloneMap(r.keys), bans: cloneMap(r.bans)}
+	next := Roster{
+		version: r.version + 1,
+		leaked:  cmp.Or(m.Leaked, r.leaked),
+		keys:    cloneMap(r.keys),
+		bans:    cloneMap(r.bans),
+	}
+
 	for _, k := range m.Keys {
 		if next.keys[k.Hash].Standing != Revoked {
 			next.keys[k.Hash] = k
 		}
 	}
+
 	for _, b := range m.Bans {
 		next.bans[b.Subject] = max(next.bans[b.Subject], b.Before)
 	}
+
 	return next
 }
 
-// SetKeys changes the Roster. A revoked key stays revoked. A ban also deletes the tokens that its bearer issued.
+// SetKeys changes the Roster. A revoked key stays revoked. A ban also deletes the tokens that its
+// bearer issued.
 type SetKeys struct {
 	Keys   []Key
 	Bans   []Ban

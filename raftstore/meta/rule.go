@@ -9,9 +9,10 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Rule is the retention rule for a group's unnamed points. It keeps the Last newest points. For each calendar unit, it
-// also keeps the newest point in each of that many most recent periods that have points. Periods are in UTC, and weeks
-// start on Monday. A point is kept if any part of the rule keeps it. The zero Rule keeps everything.
+// Rule is the retention rule for a group's unnamed points. It keeps the Last newest points. For
+// each calendar unit, it also keeps the newest point in each of that many most recent periods that
+// have points. Periods are in UTC, and weeks start on Monday. A point is kept if any part of the
+// rule keeps it. The zero Rule keeps everything.
 type Rule struct {
 	Last, Hourly, Daily, Weekly, Monthly, Yearly uint32
 	Minutely                                     uint32
@@ -19,8 +20,15 @@ type Rule struct {
 
 // ToRule converts a rule from its protobuf form.
 func ToRule(m *rpc.RetentionRule) Rule {
-	return Rule{Last: m.GetLast(), Minutely: m.GetMinutely(), Hourly: m.GetHourly(), Daily: m.GetDaily(), Weekly: m.GetWeekly(),
-		Monthly: m.GetMonthly(), Yearly: m.GetYearly()}
+	return Rule{
+		Last:     m.GetLast(),
+		Minutely: m.GetMinutely(),
+		Hourly:   m.GetHourly(),
+		Daily:    m.GetDaily(),
+		Weekly:   m.GetWeekly(),
+		Monthly:  m.GetMonthly(),
+		Yearly:   m.GetYearly(),
+	}
 }
 
 // IsZero reports whether the rule keeps everything.
@@ -114,8 +122,9 @@ type periods struct {
 	begun bool
 }
 
-// keeps reports whether a point with time t is kept as the newest in its period. A period that occurs twice because the
-// clock went back counts twice, so that the later points do not displace the earlier ones.
+// keeps reports whether a point with time t is kept as the newest in its period. A period that
+// occurs twice because the clock went back counts twice, so that the later points do not displace
+// the earlier ones.
 func (s *periods) keeps(t time.Time) bool {
 	if s.left == 0 {
 		return false
@@ -135,10 +144,13 @@ type retentionFilter struct {
 }
 
 func (r Rule) filter() *retentionFilter {
-	return &retentionFilter{last: r.Last, parts: [6]periods{
-		{left: r.Minutely, of: minuteOf}, {left: r.Hourly, of: hourOf}, {left: r.Daily, of: dayOf}, {left: r.Weekly, of: weekOf},
-		{left: r.Monthly, of: monthOf}, {left: r.Yearly, of: yearOf},
-	}}
+	return &retentionFilter{
+		last: r.Last,
+		parts: [6]periods{
+			{left: r.Minutely, of: minuteOf}, {left: r.Hourly, of: hourOf}, {left: r.Daily, of: dayOf}, {left: r.Weekly, of: weekOf},
+			{left: r.Monthly, of: monthOf}, {left: r.Yearly, of: yearOf},
+		},
+	}
 }
 
 func (k *retentionFilter) keeps(at int64) bool {
@@ -155,9 +167,9 @@ func (k *retentionFilter) keeps(at int64) bool {
 	return keep
 }
 
-// sealedAt returns the time at which the gateway sealed a point, on the gateway's clock. Retention uses it because,
-// before the first Upgrade, the stored times of points only increase: after a clock that was ahead, all later points
-// fall into the same hour until real time catches up.
+// sealedAt returns the time at which the gateway sealed a point, on the gateway's clock. Retention
+// uses it because, before the first Upgrade, the stored times of points only increase: after a
+// clock that was ahead, all later points fall into the same hour until real time catches up.
 func (ps *Points) sealedAt(s packedPoint) int64 {
 	p := ps.unpack(s)
 	const builds = 1 + 16 + 16 // offset of the byte that is 1 if the commit builds on a point
@@ -178,8 +190,8 @@ func (ps *Points) countsForRule(p packedPoint) bool {
 	return !p.hidden && ps.names[n] == "" && !ps.isStaged(n) && !ps.IsAssembled(n)
 }
 
-// excessByCalendar implements ExcessBy for a rule with calendar units. It returns the oldest points that the rule does
-// not keep.
+// excessByCalendar implements ExcessBy for a rule with calendar units. It returns the oldest points
+// that the rule does not keep.
 func (ps *Points) excessByCalendar(r Rule, limit int, pinned func(number uint64) bool) []uint64 {
 	var drop []uint64 // newest first
 	k := r.filter()
@@ -194,12 +206,14 @@ func (ps *Points) excessByCalendar(r Rule, limit int, pinned func(number uint64)
 		}
 		return true
 	})
+
 	slices.Reverse(drop)
 	return drop[:min(len(drop), limit)]
 }
 
-// Excess returns the numbers of up to limit unnamed points that the group's retention rule does not keep, oldest first.
-// It omits the head, pinned and locked points, and points for which inUse is true.
+// Excess returns the numbers of up to limit unnamed points that the group's retention rule does not
+// keep, oldest first. It omits the head, pinned and locked points, and points for which inUse is
+// true.
 func (s *State) Excess(id ident.GroupID, limit int, inUse func(number uint64) bool) []uint64 {
 	return s.ExcessBy(id, s.RuleOf(id), limit, inUse)
 }
@@ -210,6 +224,7 @@ func (s *State) ExcessBy(id ident.GroupID, r Rule, limit int, inUse func(number 
 	if g == nil || r.IsZero() {
 		return nil
 	}
+
 	pins := s.protected(g)
 	pinned := func(number uint64) bool { return pins[number] || inUse(number) }
 	drop := slices.DeleteFunc(slices.Concat(g.unnamedStaged(), g.expiredAssembled()), func(number uint64) bool { return number == g.numbers || pinned(number) })
@@ -218,6 +233,7 @@ func (s *State) ExcessBy(id ident.GroupID, r Rule, limit int, inUse func(number 
 	} else {
 		drop = append(drop, g.excessByCount(int(r.Last), limit, pinned)...)
 	}
+
 	slices.Sort(drop)
 	return drop[:min(len(drop), limit)]
 }
@@ -240,5 +256,6 @@ func (ps *Points) excessByCount(last, limit int, pinned func(number uint64) bool
 		}
 		return true
 	})
+
 	return l
 }

@@ -11,6 +11,7 @@ func (m *OpenSession) apply(s *State, _ uint64) Result {
 	if err := s.MayOpen(m); err != nil {
 		return Result{Err: err}
 	}
+
 	g := s.groups[m.Group]
 	if g == nil {
 		g = newGroup(m.Group, m.GroupName, s.keepLast, s.Members.IdealPlacement(m.Group))
@@ -18,19 +19,23 @@ func (m *OpenSession) apply(s *State, _ uint64) Result {
 		s.groups[m.Group] = g
 		s.setRule(g, s.DefaultRule())
 	}
+
 	if m.GroupName != "" && m.GroupName != g.name {
 		s.metadataVersion++
 		g.name = m.GroupName
 	}
+
 	if g.recordOwner(m) || g.gateway != m.Gateway {
 		s.metadataVersion++
 	}
+
 	g.gateway, g.gatewayName = m.Gateway, m.GatewayName
 	g.term++
 	return Result{Term: g.term, Changed: []ident.GroupID{m.Group}}
 }
 
-// Owner returns the ID and name of the gateway that owns a group, or zero values if there is no such group.
+// Owner returns the ID and name of the gateway that owns a group, or zero values if there is no
+// such group.
 func (s *State) Owner(id ident.GroupID) (ident.UUID, string) {
 	g := s.groups[id]
 	if g == nil {
@@ -39,9 +44,10 @@ func (s *State) Owner(id ident.GroupID) (ident.UUID, string) {
 	return g.gateway, g.gatewayName
 }
 
-// MayOpen checks that a gateway may open a session: it must expect this cluster, and must own the group or be taking it
-// over. A group that was recovered without an owner (see RecoveryInput) is open to any gateway that continues its history.
-// The errors are ErrForeign, ErrOwned, ErrNoQuorum and ErrBadRequest.
+// MayOpen checks that a gateway may open a session: it must expect this cluster, and must own the
+// group or be taking it over. A group that was recovered without an owner (see RecoveryInput) is
+// open to any gateway that continues its history. The errors are ErrForeign, ErrOwned, ErrNoQuorum
+// and ErrBadRequest.
 func (s *State) MayOpen(m *OpenSession) error {
 	if m.Group.IsZero() || m.Gateway.IsZero() {
 		return fmt.Errorf("%w: session of gateway %s for group %s", rpc.ErrBadRequest, m.Gateway, m.Group)
@@ -55,6 +61,7 @@ func (s *State) MayOpen(m *OpenSession) error {
 	if s.Deleted(m.Group) {
 		return errDeleted(m.Group)
 	}
+
 	g := s.groups[m.Group]
 	if g != nil && !g.gateway.IsZero() && g.gateway != m.Gateway && !m.Takeover {
 		return fmt.Errorf("%w: group %s belongs to %s (%s)", rpc.ErrOwned, m.Group, g.gatewayName, g.gateway)
@@ -62,21 +69,23 @@ func (s *State) MayOpen(m *OpenSession) error {
 	return nil
 }
 
-// RolledBack reports whether the State was rolled back to before m's gateway took over the group. That is the case if the
-// State lists another owner, while m's gateway presents a term that the State has not yet granted, or has granted to
-// that other owner.
+// RolledBack reports whether the State was rolled back to before m's gateway took over the group.
+// That is the case if the State lists another owner, while m's gateway presents a term that the
+// State has not yet granted, or has granted to that other owner.
 func (s *State) RolledBack(m *OpenSession, term uint64) bool {
 	g := s.groups[m.Group]
 	return g != nil && !g.gateway.IsZero() && g.gateway != m.Gateway && term > 0 && term >= g.term
 }
 
-// MayContinue checks that a gateway's history leads to the group's head. known is the last point that the gateway knows
-// to be committed, and sent is a point whose commit it may have sent. Both may be zero. term is the newest term that
-// the gateway was granted. The errors are ErrHistory and ErrOtherGroup.
+// MayContinue checks that a gateway's history leads to the group's head. known is the last point
+// that the gateway knows to be committed, and sent is a point whose commit it may have sent. Both
+// may be zero. term is the newest term that the gateway was granted. The errors are ErrHistory and
+// ErrOtherGroup.
 //
-// A gateway that knows no point must not create a second group with the name of one of its existing groups unless apart
-// is set, because it has most likely lost its data directory. If the State was rolled back, the gateway is ahead of the
-// head. It may then continue, since nobody else has written.
+// A gateway that knows no point must not create a second group with the name of one of its existing
+// groups unless apart is set, because it has most likely lost its data directory. If the State was
+// rolled back, the gateway is ahead of the head. It may then continue, since nobody else has
+// written.
 func (s *State) MayContinue(m *OpenSession, known, sent ident.Point, apart bool, term uint64) error {
 	g := s.groups[m.Group]
 	switch {
@@ -93,15 +102,18 @@ func (s *State) MayContinue(m *OpenSession, known, sent ident.Point, apart bool,
 	case apart:
 		return nil
 	}
+
 	if other := s.groupWithSameName(m); other != nil {
 		return fmt.Errorf("%w: group %s of gateway %s is at %s, this gateway's directory has a new group %s", rpc.ErrOtherGroup,
 			other.id, other.gatewayName, other.head, m.Group)
 	}
+
 	return nil
 }
 
-// groupWithSameName returns another group that has the same group name and gateway name as m, or nil. If there are several, it
-// picks the one with the newest point. It ignores retired machines, and groups whose volumes were all deleted or moved.
+// groupWithSameName returns another group that has the same group name and gateway name as m, or
+// nil. If there are several, it picks the one with the newest point. It ignores retired machines,
+// and groups whose volumes were all deleted or moved.
 func (s *State) groupWithSameName(m *OpenSession) *group {
 	var found *group
 	for _, g := range s.groups {
@@ -113,9 +125,9 @@ func (s *State) groupWithSameName(m *OpenSession) *group {
 	return found
 }
 
-// CheckTerm returns nil if term is the group's current session term. It returns ErrStaleTerm for an older term, and
-// ErrBadRequest for a term from before a recovery. It returns ErrUnknown for an unknown group, and also for a newer
-// term, which means that this State is lagging.
+// CheckTerm returns nil if term is the group's current session term. It returns ErrStaleTerm for an
+// older term, and ErrBadRequest for a term from before a recovery. It returns ErrUnknown for an
+// unknown group, and also for a newer term, which means that this State is lagging.
 func (s *State) CheckTerm(id ident.GroupID, term uint64) error {
 	g, err := s.group(id)
 	switch {
@@ -128,5 +140,6 @@ func (s *State) CheckTerm(id ident.GroupID, term uint64) error {
 	case term > g.term:
 		return fmt.Errorf("%w: term %d of group %s, newest known is %d", rpc.ErrUnknown, term, id, g.term)
 	}
+
 	return nil
 }

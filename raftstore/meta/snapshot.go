@@ -15,9 +15,9 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// A snapshot consists of snapshotMagic followed by records. Each record is a varint length and that many bytes, the
-// first of which is the record type. The last record is recordEnd. It is followed by the little-endian CRC-32C of all
-// preceding bytes.
+// A snapshot consists of snapshotMagic followed by records. Each record is a varint length and that
+// many bytes, the first of which is the record type. The last record is recordEnd. It is followed
+// by the little-endian CRC-32C of all preceding bytes.
 const (
 	snapshotMagic    = "WEIRMETA\x01"
 	maxRecordBytes   = MaxCommitBytes + 1<<20
@@ -70,6 +70,7 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 	e.write([]byte(snapshotMagic))
 	s.writeRecords(e)
 	e.record(recordEnd, func(*coder) {})
+
 	if e.err == nil {
 		_, e.err = buf.Write(binary.LittleEndian.AppendUint32(nil, sum.Sum32()))
 	}
@@ -96,11 +97,14 @@ func (s *State) writeRecords(e *recordWriter) {
 	if s.roster.version > 0 {
 		e.record(recordRoster, s.roster.code)
 	}
+
 	for _, n := range s.Members.All() {
 		e.record(recordNode, n.code)
 	}
+
 	ids := slices.Collect(maps.Keys(s.groups))
 	sortGroups(ids)
+
 	for _, id := range ids {
 		g := s.groups[id]
 		e.record(recordGroup, g.code)
@@ -114,18 +118,23 @@ func (s *State) writeRecords(e *recordWriter) {
 		g.writeMachines(e)
 		g.writePoints(e, s.Level() >= LevelDeltas)
 	}
+
 	for _, id := range s.DeletedGroups() {
 		e.record(recordDeleted, (&deletedGroup{id, s.deleted[id]}).code)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(s.lastOwners)) {
 		e.record(recordLastOwner, func(c *coder) { c.text(&name, MaxTextBytes) })
 	}
+
 	for _, d := range s.Disks.All() {
 		e.record(recordDisk, d.code)
 	}
+
 	for _, p := range s.Pins.All() {
 		e.record(recordPin, p.code)
 	}
+
 	for _, id := range ids {
 		if r, ok := s.rules[id]; r.Minutely > 0 {
 			e.record(recordMinuteRule, (&SetMinuteRule{SetRule{id, r}}).code)
@@ -133,23 +142,28 @@ func (s *State) writeRecords(e *recordWriter) {
 			e.record(recordRule, (&SetRule{id, r}).code)
 		}
 	}
+
 	s.Plans.writeRecords(e)
 	s.writeBallots(e)
 	for _, host := range s.sortedHosts() {
 		e.record(recordHostEntry, host.code)
 	}
+
 	for _, t := range s.Tokens.All() {
 		e.record(recordToken, t.code)
 	}
+
 	if s.Members.autopilot != (Autopilot{}) {
 		e.record(recordAutopilot, s.Members.autopilot.code)
 	}
 	if !s.Objects.bucket.IsZero() || len(s.Objects.bans) > 0 {
 		e.record(recordBucket, s.Objects.codeBucket)
 	}
+
 	for _, o := range s.Objects.All() {
 		e.record(recordObject, o.code)
 	}
+
 	for _, id := range ids {
 		if bytes := s.quotas[id]; bytes > 0 {
 			e.record(recordQuota, (&SetQuota{id, bytes}).code)
@@ -160,8 +174,8 @@ func (s *State) writeRecords(e *recordWriter) {
 	}
 }
 
-// writePoints writes the points in their stored form or, if deltas is false, as full commits for members without delta
-// support.
+// writePoints writes the points in their stored form or, if deltas is false, as full commits for
+// members without delta support.
 func (ps *Points) writePoints(e *recordWriter, deltas bool) {
 	var before string
 	ps.tree.Scan(func(s packedPoint) bool {
@@ -182,9 +196,11 @@ func (g *group) writeRetention(e *recordWriter) {
 	if g.origin != RuleGiven {
 		e.record(recordOrigin, g.codeOrigin)
 	}
+
 	for _, s := range g.shifts {
 		e.record(recordShift, s.code)
 	}
+
 	if g.lock.active() {
 		e.record(recordLock, g.lock.code)
 	}
@@ -216,6 +232,7 @@ func (g *group) code(c *coder) {
 	codeNames(c, &g.replicas)
 	codeNames(c, &g.joining)
 	c.uvarint(&g.assigned)
+
 	list(c, &g.timelines, maxTimelineList, 17, func(t *timeline) {
 		c.fixed(t.id.UUID[:])
 		end := uint64(t.end)
@@ -224,6 +241,7 @@ func (g *group) code(c *coder) {
 			t.end = ident.Seq(end)
 		}
 	})
+
 	c.uvarint(&g.numbers)
 	c.uvarint(&g.released)
 	g.codeNames(c)
@@ -234,14 +252,17 @@ func (g *group) codeNames(c *coder) {
 		number uint64
 		name   string
 	}
+
 	var l []named
 	for _, n := range slices.Sorted(maps.Keys(g.names)) {
 		l = append(l, named{n, g.names[n]})
 	}
+
 	list(c, &l, MaxListItems, 2, func(n *named) {
 		c.uvarint(&n.number)
 		c.text(&n.name, chain.MaxNameSize+MaxTextBytes)
 	})
+
 	if c.reading {
 		g.names = make(map[uint64]string, len(l))
 		for _, n := range l {
@@ -285,8 +306,8 @@ func (e *recordWriter) record(typ byte, code func(*coder)) {
 	e.write(e.c.b)
 }
 
-// Restore reads a snapshot that WriteTo wrote. It returns ErrBadEncoding if the snapshot is damaged or has another
-// version.
+// Restore reads a snapshot that WriteTo wrote. It returns ErrBadEncoding if the snapshot is damaged
+// or has another version.
 func Restore(r io.Reader) (*State, error) {
 	d := &recordReader{r: bufio.NewReaderSize(r, 256<<10), sum: crc32c.New()}
 	magic := make([]byte, len(snapshotMagic))
@@ -296,6 +317,7 @@ func Restore(r io.Reader) (*State, error) {
 	if string(magic) != snapshotMagic {
 		return nil, fmt.Errorf("%w: snapshot begins with %q, want %q", ErrBadEncoding, magic, snapshotMagic)
 	}
+
 	b := &builder{s: New()}
 	for {
 		typ, c, err := d.next()
@@ -309,6 +331,7 @@ func Restore(r io.Reader) (*State, error) {
 			return nil, err
 		}
 	}
+
 	b.finish()
 	return b.s, d.checkSum()
 }
@@ -341,8 +364,11 @@ func (d *recordReader) next() (byte, *coder, error) {
 	if err != nil || n == 0 || n > maxRecordBytes {
 		return 0, nil, fmt.Errorf("%w: snapshot record of %d bytes (%v)", ErrBadEncoding, n, err)
 	}
-	// Grow the buffer as bytes arrive, so that a corrupt length cannot allocate more than the file contains.
+
+	// Grow the buffer as bytes arrive, so that a corrupt length cannot allocate more than the file
+	// contains.
 	d.buf = d.buf[:0]
+
 	for left := int(n); left > 0; {
 		step := min(left, 1<<20)
 		d.buf = slices.Grow(d.buf, step)[:len(d.buf)+step]
@@ -351,6 +377,7 @@ func (d *recordReader) next() (byte, *coder, error) {
 		}
 		left -= step
 	}
+
 	return d.buf[0], &coder{b: d.buf[1:], reading: true}, nil
 }
 
@@ -469,6 +496,7 @@ func (b *builder) take(typ byte, c *coder) error {
 	default:
 		return fmt.Errorf("%w: unknown snapshot record %d", ErrBadEncoding, typ)
 	}
+
 	if c.err == nil && len(c.b) > 0 {
 		c.fail("snapshot record %d is longer than its fields", typ)
 	}
@@ -501,12 +529,14 @@ func (b *builder) point(p point, delta bool) error {
 	if b.g == nil || int(p.timeline) >= len(b.g.timelines) {
 		return fmt.Errorf("%w: point %d outside a group or timeline", ErrBadEncoding, p.number)
 	}
+
 	packs, err := chain.Packs([]byte(p.commit))
 	if last, ok := b.g.tree.Max(); !delta {
 		_, err = chain.DecodeCommit([]byte(p.commit))
 	} else if !chain.IsDelta(p.commit) || !ok || !packedLess(last, packedPoint{timeline: p.timeline, end: p.end}) {
 		err = errors.New("the commit is not a delta, or its base is missing")
 	}
+
 	if err != nil {
 		return fmt.Errorf("%w: point %d: %w", ErrBadEncoding, p.number, err)
 	}
@@ -516,11 +546,13 @@ func (b *builder) point(p point, delta bool) error {
 	if p.hidden {
 		b.g.hidden++
 	}
+
 	if b.s.Level() >= LevelDeltas || delta {
 		b.g.tree.Set(b.g.pack(p))
 	} else {
 		b.g.insert(p)
 	}
+
 	b.g.noteIfStoredAsStaged(p)
 	return nil
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// A staged point carries a part of a large round in hidden volumes, and otherwise repeats the previous point. A round can have
-// hundreds of parts, so retention rules neither keep nor count these points.
+// A staged point carries a part of a large round in hidden volumes, and otherwise repeats the
+// previous point. A round can have hundreds of parts, so retention rules neither keep nor count
+// these points.
 
 // noteIfStaged records the point with the number as staged, if its commit is.
 func (ps *Points) noteIfStaged(number uint64, c *chain.Commit) {
@@ -18,8 +19,9 @@ func (ps *Points) noteIfStaged(number uint64, c *chain.Commit) {
 	}
 }
 
-// noteIfStoredAsStaged is noteIfStaged for a point in the tree. Decoding every point would slow down the loading of a snapshot, so
-// it misses the rare delta in which no staging volume has changed. Such a point then expires like any other.
+// noteIfStoredAsStaged is noteIfStaged for a point in the tree. Decoding every point would slow
+// down the loading of a snapshot, so it misses the rare delta in which no staging volume has
+// changed. Such a point then expires like any other.
 func (ps *Points) noteIfStoredAsStaged(p point) {
 	if p.hidden || !strings.Contains(p.commit, ident.StagingSuffix) {
 		return

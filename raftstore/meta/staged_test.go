@@ -22,12 +22,14 @@ func TestStagedPointsDoNotDisplaceHistory(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := upgraded(t, rule)
 			round := func(hour time.Duration) Entry { return c.dated(noon.Add(hour*time.Hour), noon.Add(hour*time.Hour)) }
+
 			expect := func(want ...Entry) {
 				t.Helper()
 				if got := c.thinned(); !slices.Equal(got, want) {
 					t.Fatalf("kept the points %v, want %v", pointNumbers(got), pointNumbers(want))
 				}
 			}
+
 			first, second, third := round(0), round(1), round(2)
 			for range 5 {
 				expect(first, second, third, c.commitStaged())
@@ -36,10 +38,12 @@ func TestStagedPointsDoNotDisplaceHistory(t *testing.T) {
 			c.commitStaged()
 			inUse, head := c.commitStaged(), c.commitStaged()
 			c.s = restored(t, snapshotOf(t, c.s))
+
 			excess := c.s.Excess(groupID(1), MaxListItems, func(number uint64) bool { return number == inUse.Number })
 			if want := []uint64{inUse.Number - 2, inUse.Number - 1}; !slices.Equal(excess, want) {
 				t.Fatalf("after a restart, the points %v are to be deleted, want %v", excess, want)
 			}
+
 			expect(first, second, third, head)
 			expect(second, third, round(3))
 		})

@@ -11,11 +11,13 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// State is the replicated state of the cluster. Each exported field answers queries on its own topic. State itself
-// holds the groups and enforces the rules that span several fields. Only Apply modifies it.
+// State is the replicated state of the cluster. Each exported field answers queries on its own
+// topic. State itself holds the groups and enforces the rules that span several fields. Only Apply
+// modifies it.
 //
-// A State is not safe for concurrent use: its owner must apply one command at a time and exclude readers meanwhile.
-// Except for those parts of the State itself, values returned by its methods do not change afterwards.
+// A State is not safe for concurrent use: its owner must apply one command at a time and exclude
+// readers meanwhile. Except for those parts of the State itself, values returned by its methods do
+// not change afterwards.
 type State struct {
 	Members Members
 	Disks   Disks
@@ -38,14 +40,15 @@ type State struct {
 	ballots  map[string]Ballot        // by gateway name
 	hosts    map[Subject]hostEntry
 
-	// lastOwners are the gateways that had taken over a group when it was deleted. It is empty below LevelProtection.
+	// lastOwners are the gateways that had taken over a group when it was deleted. It is empty
+	// below LevelProtection.
 	lastOwners map[string]bool
 
 	metadataVersion uint64 // see MetadataVersion; not part of a snapshot
 }
 
-// Result is the outcome of a command. Err is nil if the command was accepted. The other fields are set only by the
-// commands that they apply to.
+// Result is the outcome of a command. Err is nil if the command was accepted. The other fields are
+// set only by the commands that they apply to.
 type Result struct {
 	Err       error
 	Ballot    Ballot          // Vote
@@ -73,8 +76,9 @@ type Forgotten struct {
 // New returns the State of an uninitialized cluster.
 func New() *State { return new(State).Clone() } // Clone allocates all the maps
 
-// Apply executes the encoded command b, which is at the given log index. If the error is ErrBadEncoding, this build
-// does not know the command. The State has then fallen behind the log and must no longer be used.
+// Apply executes the encoded command b, which is at the given log index. If the error is
+// ErrBadEncoding, this build does not know the command. The State has then fallen behind the log
+// and must no longer be used.
 func (s *State) Apply(index uint64, b []byte) Result {
 	cmd, err := Decode(b)
 	if err != nil {
@@ -85,8 +89,8 @@ func (s *State) Apply(index uint64, b []byte) Result {
 	return r
 }
 
-// Clone returns a copy that is unaffected by later commands applied to s. It is cheap, because immutable data is
-// shared.
+// Clone returns a copy that is unaffected by later commands applied to s. It is cheap, because
+// immutable data is shared.
 func (s *State) Clone() *State {
 	c := *s
 	c.Members.nodes = cloneMap(s.Members.nodes)
@@ -104,9 +108,11 @@ func (s *State) Clone() *State {
 	c.Packs.deletions = s.Packs.deletions.clone()
 	c.Objects = s.Objects.clone()
 	c.groups = make(map[ident.GroupID]*group, len(s.groups))
+
 	for id, g := range s.groups {
 		c.groups[id] = g.clone()
 	}
+
 	return &c
 }
 

@@ -11,21 +11,24 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Replicas are the nodes that store a group. A subset is represented as a bit mask in which bit i stands for node i.
+// Replicas are the nodes that store a group. A subset is represented as a bit mask in which bit i
+// stands for node i.
 type Replicas []Node
 
-// ReplicasOf returns the replicas of a group. It returns rpc.ErrUnknown for an unknown group, and rpc.ErrNoQuorum if
-// the group has no replicas.
+// ReplicasOf returns the replicas of a group. It returns rpc.ErrUnknown for an unknown group, and
+// rpc.ErrNoQuorum if the group has no replicas.
 func (s *State) ReplicasOf(id ident.GroupID) (r Replicas, err error) {
 	g, err := s.group(id)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, name := range g.replicas {
 		if n, ok := s.Members.Named(name); ok {
 			r = append(r, n)
 		}
 	}
+
 	if len(r) == 0 {
 		return nil, fmt.Errorf("%w: group %s is kept on no node", rpc.ErrNoQuorum, id)
 	}
@@ -40,13 +43,14 @@ func (r Replicas) Bit(id string) uint64 {
 	return 0
 }
 
-// IsQuorum reports whether set is a quorum. This is the only rule by which a pack counts as durable (G4).
+// IsQuorum reports whether set is a quorum. This is the only rule by which a pack counts as durable
+// (G4).
 func (r Replicas) IsQuorum(set uint64) bool {
 	return bits.OnesCount64(set&(1<<len(r)-1)) >= Quorum(len(r))
 }
 
-// Tally tracks which replicas have which packs of a commit. The leader uses one to find the nodes that it still has to
-// ask. The authoritative Tally is built from the Commit command on each node.
+// Tally tracks which replicas have which packs of a commit. The leader uses one to find the nodes
+// that it still has to ask. The authoritative Tally is built from the Commit command on each node.
 type Tally struct {
 	Replicas Replicas
 
@@ -61,13 +65,16 @@ func (s *State) Tally(id ident.GroupID, packs []pack.Ref) (*Tally, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	t := &Tally{Replicas: r, have: make([]uint64, len(packs)), old: make([]uint64, len(packs))}
 	for _, p := range packs {
 		t.floor = append(t.floor, s.Packs.AckFloor(p.ID))
 	}
+
 	for _, n := range r {
 		t.acks = append(t.acks, Ack{Node: n.ID, Freed: math.MaxUint64})
 	}
+
 	return t, nil
 }
 
@@ -94,8 +101,8 @@ func (t *Tally) Missing() (packs []int) {
 	return packs
 }
 
-// Floor returns the log index up to which a node must have executed deletions for its acknowledgement to count for
-// every pack.
+// Floor returns the log index up to which a node must have executed deletions for its
+// acknowledgement to count for every pack.
 func (t *Tally) Floor() uint64 {
 	if len(t.floor) == 0 {
 		return 0
@@ -119,16 +126,19 @@ func (m *Commit) acknowledged(s *State, packs []pack.Ref) error {
 	if len(m.Acks) > 64 || (len(m.Masks) != 1 && len(m.Masks) != len(packs)) {
 		return fmt.Errorf("%w: %d acknowledgements, %d masks for %d packs", rpc.ErrBadRequest, len(m.Acks), len(m.Masks), len(packs))
 	}
+
 	t, err := s.Tally(m.Group, packs)
 	if err != nil {
 		return err
 	}
+
 	for i, p := range packs {
 		for j, a := range m.Acks {
 			if m.Masks[min(i, len(m.Masks)-1)]&(1<<j) != 0 {
 				t.Count(i, a)
 			}
 		}
+
 		switch {
 		case t.Replicas.IsQuorum(t.have[i]):
 		case t.Replicas.IsQuorum(t.have[i] | t.old[i]):
@@ -137,12 +147,13 @@ func (m *Commit) acknowledged(s *State, packs []pack.Ref) error {
 			return fmt.Errorf("%w: %s: %d of %d replicas acknowledged", rpc.ErrMissing, p.ID, bits.OnesCount64(t.have[i]), len(t.Replicas))
 		}
 	}
+
 	return nil
 }
 
 // Quorum returns how many of n replicas must have a pack before it counts as durable.
 func Quorum(n int) int { return n/2 + 1 }
 
-// ErrOldAcks means that packs were deleted after a commit's acknowledgements were given, so the nodes must be asked
-// again. It wraps rpc.ErrMissing.
+// ErrOldAcks means that packs were deleted after a commit's acknowledgements were given, so the
+// nodes must be asked again. It wraps rpc.ErrMissing.
 var ErrOldAcks = fmt.Errorf("acknowledgements are older than the last deletion: %w", rpc.ErrMissing)

@@ -15,8 +15,8 @@ const (
 	shiftSlack = int64(2 * time.Second)
 )
 
-// ShiftedCommit is a Commit with a correction for the gateway's clock. The point's time is the commit's time plus Shift
-// nanoseconds.
+// ShiftedCommit is a Commit with a correction for the gateway's clock. The point's time is the
+// commit's time plus Shift nanoseconds.
 type ShiftedCommit struct {
 	Commit
 	Shift int64
@@ -31,18 +31,19 @@ func (m *ShiftedCommit) code(c *coder) {
 
 func (m *ShiftedCommit) apply(s *State, _ uint64) Result { return m.applyShifted(s, m.Shift) }
 
-// ShiftFor returns the Shift for a group's next commit, or 0 if a plain Commit is enough. sealed is the time in the
-// commit, sent is the gateway's clock when it sent the commit (0 if unknown), and now is the leader's clock. All are
-// Unix nanoseconds.
+// ShiftFor returns the Shift for a group's next commit, or 0 if a plain Commit is enough. sealed is
+// the time in the commit, sent is the gateway's clock when it sent the commit (0 if unknown), and
+// now is the leader's clock. All are Unix nanoseconds.
 //
-// Whatever the gateway claims, the point's time lies between the head's time and now. A gateway therefore cannot create
-// points in a future hour, or repeat a past one. Only the leader's clock can move time backwards, so that a clock that
-// was once ahead has no lasting effect.
+// Whatever the gateway claims, the point's time lies between the head's time and now. A gateway
+// therefore cannot create points in a future hour, or repeat a past one. Only the leader's clock
+// can move time backwards, so that a clock that was once ahead has no lasting effect.
 func (s *State) ShiftFor(id ident.GroupID, sealed, sent, now int64) int64 {
 	g := s.groups[id]
 	if g == nil || s.Level() == 0 {
 		return 0
 	}
+
 	want, floor := sealed, g.headTime
 	if sent != 0 && !within(sent, now, clockSlack) {
 		want += now - sent
@@ -53,19 +54,21 @@ func (s *State) ShiftFor(id ident.GroupID, sealed, sent, now int64) int64 {
 	if floor > now+clockSlack {
 		floor = 0
 	}
+
 	want = max(want, floor)
 	for _, by := range []int64{0, g.shiftOf(g.numbers)} {
 		if at := sealed + by; at >= floor && within(at, want, shiftSlack) && at <= max(now+shiftSlack, floor) {
 			return by
 		}
 	}
+
 	return want - sealed
 }
 
 func within(a, b, slack int64) bool { return a >= b-slack && a <= b+slack }
 
-// shift is the Shift of all points from a given number up to the next shift. Packs contain only the gateway's times, so
-// a RecoveryInput needs the shifts to restore each point's time.
+// shift is the Shift of all points from a given number up to the next shift. Packs contain only the
+// gateway's times, so a RecoveryInput needs the shifts to restore each point's time.
 type shift struct {
 	from uint64
 	by   int64
@@ -88,7 +91,8 @@ func (ps *Points) shiftOf(number uint64) int64 {
 	return 0
 }
 
-// ClockErrors returns, for each gateway, how far its clock was ahead of the leader's when it committed its newest point.
+// ClockErrors returns, for each gateway, how far its clock was ahead of the leader's when it
+// committed its newest point.
 func (s *State) ClockErrors() map[string]time.Duration {
 	ahead, newest := map[string]time.Duration{}, map[string]int64{}
 	for _, g := range s.groups {
@@ -99,8 +103,8 @@ func (s *State) ClockErrors() map[string]time.Duration {
 	return ahead
 }
 
-// dropShifts removes the shifts that no longer apply to any point. To amortize the cost, it does nothing until shifts
-// far outnumber points.
+// dropShifts removes the shifts that no longer apply to any point. To amortize the cost, it does
+// nothing until shifts far outnumber points.
 func (ps *Points) dropShifts() {
 	if len(ps.shifts) <= 2*ps.tree.Len() {
 		return
@@ -124,8 +128,9 @@ func (s *State) nextTime(g *group, sealed int64) int64 {
 	return max(at, g.headTime+1)
 }
 
-// Oldest returns the time of the oldest kept unnamed point, which shows how far back the retention rule reaches. If all
-// points are named, it returns the head's time. The result is in Unix nanoseconds, or 0 if there is no point.
+// Oldest returns the time of the oldest kept unnamed point, which shows how far back the retention
+// rule reaches. If all points are named, it returns the head's time. The result is in Unix
+// nanoseconds, or 0 if there is no point.
 func (ps *Points) Oldest() int64 {
 	at := ps.headTime
 	ps.tree.Scan(func(p packedPoint) bool {

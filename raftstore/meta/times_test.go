@@ -19,7 +19,8 @@ func (c *cluster) dated(sealed, now time.Time) Entry {
 	return c.must(&ShiftedCommit{*c.command(rc), c.s.ShiftFor(rc.Group, rc.Time, 0, now.UnixNano())}).Point
 }
 
-// Whatever times a gateway claims around the end of an hour, the hourly points of earlier hours are kept.
+// Whatever times a gateway claims around the end of an hour, the hourly points of earlier hours are
+// kept.
 func TestGatewayMakesNoHours(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		c := upgraded(t, Rule{Last: 1, Hourly: 7})
@@ -28,6 +29,7 @@ func TestGatewayMakesNoHours(t *testing.T) {
 			at := noon.Add(time.Duration(i-6) * time.Hour)
 			want = append(want, c.dated(at, at))
 		}
+
 		now := noon.Add(-3 * time.Second)
 		last := c.dated(now, now)
 		for range 40 {
@@ -41,6 +43,7 @@ func TestGatewayMakesNoHours(t *testing.T) {
 				rt.Fatal("the point of an hour is gone")
 			}
 		}
+
 		if g := c.s.groups[groupID(1)]; len(g.shifts) > 2*g.tree.Len()+1 {
 			rt.Fatalf("%d shifts for %d points", len(g.shifts), g.tree.Len())
 		}
@@ -84,6 +87,7 @@ func TestUpgradeLeavesChosenRules(t *testing.T) {
 	for g := range byte(3) {
 		c.open(g+1, 1)
 	}
+
 	c.must(&SetRule{groupID(2), Rule{Last: 24, Daily: 1}})
 	c.must(&Upgrade{Level: 5, Default: week})
 	c.must(&SetRetention{groupID(3), 24})
@@ -91,6 +95,7 @@ func TestUpgradeLeavesChosenRules(t *testing.T) {
 	c.s = restored(t, snapshotOf(t, c.s))
 	c.open(4, 1)
 	c.must(&AdoptDefault{groupID(1)})
+
 	for g, want := range map[byte]Rule{1: week, 2: {Last: 24, Daily: 1}, 3: {Last: 24}, 4: week} {
 		c.refused(&AdoptDefault{groupID(g)}, rpc.ErrExists)
 		if got := c.s.RuleOf(groupID(g)); got != want {

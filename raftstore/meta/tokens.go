@@ -13,8 +13,8 @@ import (
 // MaxTokens is the maximum number of tokens that a cluster stores.
 const MaxTokens = 1024
 
-// tokenKept is how long an expired token is remembered, so that a machine that comes too late learns why it is
-// rejected.
+// tokenKept is how long an expired token is remembered, so that a machine that comes too late
+// learns why it is rejected.
 const tokenKept = 24 * time.Hour
 
 // Tokens holds the cluster's enrollment tokens.
@@ -50,14 +50,15 @@ func (t *Token) code(c *coder) {
 	c.fixed(t.Key[:])
 }
 
-// AddToken creates a token. Now is the leader's clock in Unix nanoseconds, and is used to purge old tokens.
+// AddToken creates a token. Now is the leader's clock in Unix nanoseconds, and is used to purge old
+// tokens.
 type AddToken struct {
 	Token Token
 	Now   int64
 }
 
-// UseToken admits the machine called Name, whose public key has the hash Key. The same machine may repeat the request
-// with the same key, since a response can be lost.
+// UseToken admits the machine called Name, whose public key has the hash Key. The same machine may
+// repeat the request with the same key, since a response can be lost.
 type UseToken struct {
 	Hash TokenHash
 	Role string
@@ -93,6 +94,7 @@ func (m *AddToken) apply(s *State, _ uint64) Result {
 	if t.Role == "" || t.Used() || t.Expires <= m.Now {
 		return refuse(rpc.ErrBadRequest, "token for role %q that ends %s", t.Role, at(t.Expires))
 	}
+
 	s.Tokens.forget(m.Now)
 	if _, ok := s.Tokens.byHash[t.Hash]; ok {
 		return refuse(rpc.ErrExists, "token %s", t.Hash)
@@ -100,6 +102,7 @@ func (m *AddToken) apply(s *State, _ uint64) Result {
 	if len(s.Tokens.byHash) == MaxTokens {
 		return refuse(rpc.ErrFull, "%d tokens; revoke some", MaxTokens)
 	}
+
 	s.Tokens.byHash[t.Hash] = t
 	return Result{}
 }
@@ -128,6 +131,7 @@ func (m *UseToken) apply(s *State, _ uint64) Result {
 	case m.Name == "" || t.Name != "" && t.Name != m.Name:
 		return refuse(rpc.ErrToken, "it is for %s %q, this is %q", t.Role, t.Name, m.Name)
 	}
+
 	t.Bearer, t.Key = m.Name, m.Key
 	s.Tokens.byHash[m.Hash] = t
 	return Result{}

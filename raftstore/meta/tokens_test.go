@@ -14,7 +14,17 @@ const tokenNow = int64(1_800_000_000_000_000_000)
 
 func (c *cluster) token(n byte, role, name string) TokenHash {
 	h := TokenHash{n}
-	c.must(&AddToken{Token: Token{Hash: h, Role: role, Name: name, Issuer: "operator/o", Expires: tokenNow + int64(time.Hour)}, Now: tokenNow})
+	c.must(&AddToken{
+		Token: Token{
+			Hash:    h,
+			Role:    role,
+			Name:    name,
+			Issuer:  "operator/o",
+			Expires: tokenNow + int64(time.Hour),
+		},
+		Now: tokenNow,
+	})
+
 	return h
 }
 
@@ -22,10 +32,18 @@ func (c *cluster) token(n byte, role, name string) TokenHash {
 func TestTokens(t *testing.T) {
 	c := newCluster(t, 3)
 	any, named := c.token(1, "node", ""), c.token(2, "gateway", "gw")
+
 	use := func(h TokenHash, role, name string, key byte, after time.Duration) error {
 		c.index++
-		return c.s.Apply(c.index, Encode(&UseToken{Hash: h, Role: role, Name: name, Key: [32]byte{key}, Now: tokenNow + int64(after)})).Err
+		return c.s.Apply(c.index, Encode(&UseToken{
+			Hash: h,
+			Role: role,
+			Name: name,
+			Key:  [32]byte{key},
+			Now:  tokenNow + int64(after),
+		})).Err
 	}
+
 	for i, tc := range []struct {
 		hash       TokenHash
 		role, name string
@@ -50,17 +68,20 @@ func TestTokens(t *testing.T) {
 			t.Errorf("use %d: %v, want success %v", i, err, tc.ok)
 		}
 	}
+
 	if _, err := c.s.Tokens.Find(any.String()); err != nil {
 		t.Error(err)
 	}
 	if _, err := c.s.Tokens.Find(""); !errors.Is(err, rpc.ErrUnknown) {
 		t.Errorf("no ID: %v", err)
 	}
+
 	c.must(&SetAutopilot{Autopilot{Cleanup: true, Grace: time.Hour, Keep: 5}})
 	again, err := Restore(bytes.NewReader(snapshotOf(t, c.s)))
 	if err != nil || fmt.Sprint(again.Tokens.All()) != fmt.Sprint(c.s.Tokens.All()) || again.Members.Autopilot() != c.s.Members.Autopilot() {
 		t.Errorf("after a snapshot: %v, %v, %v", again.Tokens.All(), again.Members.Autopilot(), err)
 	}
+
 	c.must(&RemoveToken{Hash: any})
 	if err := use(any, "node", "n", 1, 0); !errors.Is(err, rpc.ErrToken) {
 		t.Errorf("a revoked token: %v", err)
@@ -73,13 +94,22 @@ func TestTokensAreForgotten(t *testing.T) {
 	add := func(n int, now int64) error {
 		c.index++
 		h := TokenHash{byte(n), byte(n >> 8), 1}
-		return c.s.Apply(c.index, Encode(&AddToken{Token: Token{Hash: h, Role: "node", Expires: now + 1}, Now: now})).Err
+		return c.s.Apply(c.index, Encode(&AddToken{
+			Token: Token{
+				Hash:    h,
+				Role:    "node",
+				Expires: now + 1,
+			},
+			Now: now,
+		})).Err
 	}
+
 	for n := range MaxTokens {
 		if err := add(n, tokenNow); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := add(MaxTokens, tokenNow); !errors.Is(err, rpc.ErrFull) {
 		t.Errorf("one too many: %v", err)
 	}

@@ -5,8 +5,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// LevelDeltas is the first feature level at which commands and snapshots contain commit deltas and groups can be
-// deleted.
+// LevelDeltas is the first feature level at which commands and snapshots contain commit deltas and
+// groups can be deleted.
 const LevelDeltas = 6
 
 // LevelProtection is the first feature level with machine definitions and recovery plans.
@@ -15,29 +15,32 @@ const LevelProtection = 7
 // LevelPairs is the first feature level at which the cluster is the witness of gateway pairs.
 const LevelPairs = 8
 
-// LevelReferences is the first feature level at which objects in the bucket may refer to blocks instead of repeating them. Those
-// may be blocks of other groups, so from this level on every member confirms the deletion of an object.
+// LevelReferences is the first feature level at which objects in the bucket may refer to blocks
+// instead of repeating them. Those may be blocks of other groups, so from this level on every
+// member confirms the deletion of an object.
 const LevelReferences = 9
 
 // LevelInventory is the first feature level with records of machines and hosts.
 const LevelInventory = 10
 
-// LevelHistory is the first feature level with a minimum retention, defaults that an operator sets, and retired machines.
+// LevelHistory is the first feature level with a minimum retention, defaults that an operator sets,
+// and retired machines.
 const LevelHistory = 11
 
-// LevelServing is the first feature level at which nodes ask gateways to serve groups of attached volumes.
+// LevelServing is the first feature level at which nodes ask gateways to serve groups of attached
+// volumes.
 const LevelServing = 12
 
-// LevelJournal is the first feature level with assembled points, and with rules that set the length of the journal. The journal of the
-// built-in default rule needs no level.
+// LevelJournal is the first feature level with assembled points, and with rules that set the length
+// of the journal. The journal of the built-in default rule needs no level.
 const LevelJournal = 13
 
-// Upgrade records that every member supports the commands of a feature level. From then on, a leader may propose those
-// commands without asking the members, even while one is unreachable.
+// Upgrade records that every member supports the commands of a feature level. From then on, a
+// leader may propose those commands without asking the members, even while one is unreachable.
 type Upgrade struct {
 	Level uint32
-	// Default, unless it is zero, becomes the retention rule for new groups. Existing groups that have the previous
-	// default rule are marked RuleOutdated.
+	// Default, unless it is zero, becomes the retention rule for new groups. Existing groups that
+	// have the previous default rule are marked RuleOutdated.
 	Default Rule
 }
 
@@ -52,16 +55,19 @@ func (m *Upgrade) apply(s *State, _ uint64) Result {
 	if m.Level <= s.upgrade.Level {
 		return Result{}
 	}
+
 	s.metadataVersion++
 	s.upgrade.Level = m.Level
 	if m.Default.IsZero() || s.defaults.HasRule {
 		return Result{}
 	}
+
 	for id, g := range s.groups {
 		if s.RuleOf(id) == s.DefaultRule() {
 			g.origin = RuleOutdated
 		}
 	}
+
 	s.upgrade.Default = m.Default
 	return Result{}
 }

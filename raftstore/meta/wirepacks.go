@@ -35,8 +35,8 @@ func (w *WirePacks) unreference(p point, r *Result) {
 // Referenced reports whether a point that is not released needs the pack.
 func (w *WirePacks) Referenced(id pack.ID) bool { return w.refs[id] > 0 }
 
-// AckFloor returns the log index up to which a node must have executed deletions for its acknowledgement of a pack to
-// count.
+// AckFloor returns the log index up to which a node must have executed deletions for its
+// acknowledgement of a pack to count.
 func (w *WirePacks) AckFloor(id pack.ID) uint64 {
 	if at, ok := w.deletions.at[id]; ok {
 		return at
@@ -65,10 +65,12 @@ func (m *DropPacks) apply(s *State, _ uint64) Result {
 // deletionsMax is the number of deleted packs that are remembered individually.
 const deletionsMax = 1 << 12
 
-// deletions records the log index at which each of the last deletionsMax packs was deleted. This is needed because a
-// node may acknowledge a pack and only afterwards execute a deletion that was meant for an earlier copy of it.
+// deletions records the log index at which each of the last deletionsMax packs was deleted. This is
+// needed because a node may acknowledge a pack and only afterwards execute a deletion that was
+// meant for an earlier copy of it.
 //
-// Invariant: at[id] is the log index of the last item in list with that id. The indexes in list never decrease.
+// Invariant: at[id] is the log index of the last item in list with that id. The indexes in list
+// never decrease.
 type deletions struct {
 	list  []deletion
 	at    map[pack.ID]uint64
@@ -85,6 +87,7 @@ func (d *deletions) note(index uint64, ids []pack.ID) {
 		d.list = append(d.list, deletion{id, index})
 		d.at[id] = index
 	}
+
 	for len(d.list) > deletionsMax {
 		old := d.list[0]
 		d.list = d.list[1:]

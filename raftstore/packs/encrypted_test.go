@@ -22,22 +22,25 @@ func secretPacks(t *testing.T) []pack.Pack {
 	return []pack.Pack{makePack(t, secret), makePack(t, secret+strings.Repeat("x", 2*landedBytesMax))}
 }
 
-// An encrypting store keeps no plaintext on disk, and its packs read back whole and by frame, also after a restart. Older unencrypted packs
-// stay readable.
+// An encrypting store keeps no plaintext on disk, and its packs read back whole and by frame, also
+// after a restart. Older unencrypted packs stay readable.
 func TestEncrypted(t *testing.T) {
 	fs := vfs.NewMem()
 	before := makePack(t, "from before")
 	put(t, open(t, fs, Options{}), before)
+
 	ring := keystest.Ring(t, fs, "keys")
 	packs := secretPacks(t)
 	s := open(t, fs, Options{Keys: ring})
 	for _, p := range packs {
 		put(t, s, p)
 	}
+
 	keystest.Grep(t, fs, "packs", secret)
 	if !keystest.Holds(t, fs, "packs", "from before") {
 		t.Error("the pack from before is not where this test looks")
 	}
+
 	for range 2 {
 		for _, p := range append([]pack.Pack{before}, packs...) {
 			if b, err := s.Get(p.ID); err != nil || !bytes.Equal(b, p.Bytes) {
@@ -48,22 +51,27 @@ func TestEncrypted(t *testing.T) {
 				t.Fatalf("frame: %v", err)
 			}
 		}
+
 		for _, r := range s.List() {
 			if b, err := s.Get(r.ID); err != nil || len(b) != int(r.Size) {
 				t.Errorf("listed with %d bytes: %d, %v", r.Size, len(b), err)
 			}
 		}
+
 		s = open(t, fs, Options{Keys: ring})
 	}
+
 	for _, p := range packs {
 		remove(t, s, p.ID)
 	}
+
 	if n, _ := open(t, fs, Options{Keys: ring}).Usage(); n != 1 {
 		t.Errorf("%d packs are left", n)
 	}
 }
 
-// Packs that cannot be decrypted are reported with their group and key, not treated as damaged. With the key they are all readable.
+// Packs that cannot be decrypted are reported with their group and key, not treated as damaged.
+// With the key they are all readable.
 func TestEncryptedWithoutKey(t *testing.T) {
 	fs := vfs.NewMem()
 	ring := keystest.Ring(t, fs, "keys")
@@ -72,10 +80,12 @@ func TestEncryptedWithoutKey(t *testing.T) {
 	for _, p := range packs {
 		put(t, s, p)
 	}
+
 	encrypter, err := ring.Encrypter(t.Context(), group)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, other := range map[string]*keys.Ring{"no ring": nil, "another ring": keystest.Ring(t, fs, "other")} {
 		s := open(t, fs, Options{Keys: other, segmentBytes: 4096})
 		for _, p := range packs {
@@ -89,6 +99,7 @@ func TestEncryptedWithoutKey(t *testing.T) {
 			}
 		}
 	}
+
 	s = open(t, fs, Options{Keys: ring})
 	for _, p := range packs {
 		if b, err := s.Get(p.ID); err != nil || !bytes.Equal(b, p.Bytes) {
@@ -113,10 +124,12 @@ func TestEncryptedDamage(t *testing.T) {
 			t.Errorf("put again: %v", err)
 		}
 	}
+
 	keystest.Grep(t, fs, "packs", secret)
 }
 
-// Packs that move when log segments are compacted stay encrypted and readable, and are not re-encrypted.
+// Packs that move when log segments are compacted stay encrypted and readable, and are not
+// re-encrypted.
 func TestEncryptedMoves(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs, Options{Keys: keystest.Ring(t, fs, "keys"), segmentBytes: 4096})
@@ -134,13 +147,16 @@ func TestEncryptedMoves(t *testing.T) {
 			s = open(t, fs, Options{Keys: s.opt.Keys, segmentBytes: 4096})
 		}
 	}
+
 	if size := s.LandingBytes(); size > 400*600/2 {
 		t.Errorf("the log has %d bytes for %d packs", size, len(kept))
 	}
+
 	for _, p := range kept {
 		if b, err := s.Get(p.ID); err != nil || !bytes.Equal(b, p.Bytes) {
 			t.Errorf("%v", err)
 		}
 	}
+
 	keystest.Grep(t, fs, "packs", secret)
 }

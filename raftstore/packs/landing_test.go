@@ -36,7 +36,8 @@ func remove(tb testing.TB, s *Store, id pack.ID) {
 	}
 }
 
-// TestSharedSync blocks the first fdatasync until nine more packs wait. One more fdatasync must cover them all.
+// TestSharedSync blocks the first fdatasync until nine more packs wait. One more fdatasync must
+// cover them all.
 func TestSharedSync(t *testing.T) {
 	var syncs atomic.Int32
 	var held atomic.Pointer[chan struct{}]
@@ -49,21 +50,25 @@ func TestSharedSync(t *testing.T) {
 		}
 		return nil
 	}))
+
 	s := open(t, fs, Options{})
 	put(t, s, makePack(t, "the first makes a segment"))
 	before := syncs.Load()
 	gate := make(chan struct{})
 	held.Store(&gate)
+
 	var wg sync.WaitGroup
 	for i := range 10 {
 		wg.Go(func() { put(t, s, makePack(t, fmt.Sprint(i))) })
 		testenv.Until(t, "the first pack is being synced alone", func() bool { return syncs.Load() > before })
 	}
+
 	testenv.Until(t, "the others wait", func() bool {
 		s.landing.mu.Lock()
 		defer s.landing.mu.Unlock()
 		return len(s.landing.waiting) == 9
 	})
+
 	close(gate)
 	wg.Wait()
 	if got := syncs.Load() - before; got > 2 {
@@ -77,6 +82,7 @@ func TestSegmentsAreUsedAgain(t *testing.T) {
 	s := open(t, fs, Options{segmentBytes: 4096})
 	long := makePack(t, "stays")
 	put(t, s, long)
+
 	var last []pack.ID
 	for i := range 1000 {
 		p := makePack(t, fmt.Sprint("number ", i))
@@ -86,23 +92,28 @@ func TestSegmentsAreUsedAgain(t *testing.T) {
 			last = last[1:]
 		}
 	}
+
 	names, err := fs.List("packs/landing")
 	if err != nil || len(names) > finishedMin+sparesMax+2 {
 		t.Errorf("%d files, %v", len(names), err)
 	}
+
 	want := append(last, long.ID)
 	for round := range 2 {
 		if n, _ := s.Usage(); n < len(want) || round == 0 && n > len(want) {
 			t.Errorf("%d packs, want %d", n, len(want))
 		}
+
 		for _, id := range want {
 			if _, err := s.Get(id); err != nil {
 				t.Error(err)
 			}
 		}
+
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
+
 		s = open(t, fs, Options{segmentBytes: 4096})
 	}
 }
@@ -120,7 +131,8 @@ func (r badPageReader) ReadAt(p []byte, off int64) (int, error) {
 	return r.Reader.ReadAt(p, off)
 }
 
-// A bad sector costs only its page. A disk that is offline is an error, so that its packs are not given up.
+// A bad sector costs only its page. A disk that is offline is an error, so that its packs are not
+// given up.
 func TestLandingBadSector(t *testing.T) {
 	content := bytes.Repeat([]byte{7}, 3*4096+100)
 	want := bytes.Clone(content)
@@ -133,7 +145,8 @@ func TestLandingBadSector(t *testing.T) {
 	}
 }
 
-// TestLandingDamage corrupts the landing log and opens the store. Readable packs survive, and the rest is logged.
+// TestLandingDamage corrupts the landing log and opens the store. Readable packs survive, and the
+// rest is logged.
 func TestLandingDamage(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -154,6 +167,7 @@ func TestLandingDamage(t *testing.T) {
 			for _, p := range packs {
 				put(t, s, p)
 			}
+
 			at := int64(3)
 			if c.at >= 0 {
 				at = int64(s.have[packs[1].ID].location.at) + c.at
@@ -161,6 +175,7 @@ func TestLandingDamage(t *testing.T) {
 			if _, err := s.landing.active.f.WriteAt([]byte("spoiled"), at); err != nil {
 				t.Fatal(err)
 			}
+
 			s = open(t, fs, opt)
 			gone := 0
 			for _, p := range packs {
@@ -172,6 +187,7 @@ func TestLandingDamage(t *testing.T) {
 					t.Error(err)
 				}
 			}
+
 			if gone != c.gone || !strings.Contains(log.String(), c.logged) {
 				t.Errorf("%d packs are gone, want %d; log: %s", gone, c.gone, log.String())
 			}
@@ -179,7 +195,8 @@ func TestLandingDamage(t *testing.T) {
 	}
 }
 
-// A segment truncated within its last pack, as by a crash before the fdatasync, does not count as damaged.
+// A segment truncated within its last pack, as by a crash before the fdatasync, does not count as
+// damaged.
 func TestTornEnd(t *testing.T) {
 	h := segmentHead{no: 7, incarnation: 99}
 	b := h.append(nil)
@@ -190,20 +207,24 @@ func TestTornEnd(t *testing.T) {
 			b = b[:len(b)-recordAlign]
 		}
 	}
+
 	records, gaps, synced := scan(b, h)
 	if len(records) != 2 || !records[0].whole || records[1].whole || len(gaps) > 0 || records[1].at < synced {
 		t.Errorf("%+v, gaps %v, synced %d", records, gaps, synced)
 	}
+
 	h.incarnation++
 	if records, _, _ := scan(b, h); len(records) > 0 {
 		t.Errorf("records of another incarnation: %+v", records)
 	}
 }
 
-// TestLandingCrash crashes before each operation while packs are added and deleted and a few segments are reused many times.
+// TestLandingCrash crashes before each operation while packs are added and deleted and a few
+// segments are reused many times.
 func TestLandingCrash(t *testing.T) {
 	const seed = 12
 	t.Log("seed", seed)
+
 	rec := durabletest.New(t, seed)
 	var mu sync.Mutex
 	must := map[pack.ID]bool{}
@@ -212,7 +233,9 @@ func TestLandingCrash(t *testing.T) {
 		defer mu.Unlock()
 		return maps.Clone(must)
 	}
+
 	rec.Start()
+
 	s := open(t, rec, Options{segmentBytes: 4096})
 	var wg sync.WaitGroup
 	for w := range 3 {
@@ -223,9 +246,11 @@ func TestLandingCrash(t *testing.T) {
 				mu.Lock()
 				must[p.ID] = true
 				mu.Unlock()
+
 				if i%8 == 0 {
 					continue
 				}
+
 				mu.Lock()
 				delete(must, p.ID)
 				mu.Unlock()
@@ -233,6 +258,7 @@ func TestLandingCrash(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	checkCrashes(t, rec.Stop())
 }
@@ -243,6 +269,7 @@ func TestLandingModel(t *testing.T) {
 	for i := range all {
 		all[i] = makePack(t, strings.Repeat(fmt.Sprint("pack ", i), 1+i*20))
 	}
+
 	rapid.Check(t, func(rt *rapid.T) {
 		fs := vfs.NewMem()
 		opt := Options{segmentBytes: 16 << 10}
@@ -269,9 +296,11 @@ func TestLandingModel(t *testing.T) {
 				put(t, s, p)
 				want[p.ID] = true
 			}
+
 			if n, _ := s.Usage(); n != len(want) {
 				rt.Fatalf("%d packs, want %d", n, len(want))
 			}
+
 			for id := range want {
 				if _, err := s.Get(id); err != nil {
 					rt.Fatal(err)
@@ -289,9 +318,11 @@ func TestCleanRestart(t *testing.T) {
 	put(t, s, gone)
 	put(t, s, stays)
 	remove(t, s, gone.ID)
+
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	s = open(t, fs, Options{})
 	if s.Has(gone.ID) || !s.Has(stays.ID) {
 		t.Errorf("has what was deleted: %v, has the other: %v", s.Has(gone.ID), s.Has(stays.ID))
@@ -304,6 +335,7 @@ func FuzzScan(f *testing.F) {
 	if _, err := w.Append(1, []byte("payload")); err != nil {
 		f.Fatal(err)
 	}
+
 	p := w.Finish()
 	b := h.append(nil)
 	b = appendRecord(b, h.seed(), record{kind: recordPack, id: p.ID, synced: 64}, p.Bytes)
@@ -311,11 +343,13 @@ func FuzzScan(f *testing.F) {
 	f.Add(b)
 	f.Add(b[:100])
 	f.Add(h.append(nil))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		h, err := parseSegmentHead(b, 1)
 		if err != nil {
 			h = segmentHead{no: 1, incarnation: 5}
 		}
+
 		records, gaps, _ := scan(b, h)
 		end := uint32(segmentHeadBytes)
 		for _, r := range records {
@@ -324,6 +358,7 @@ func FuzzScan(f *testing.F) {
 			}
 			end = r.at + uint32(space(int(r.size)))
 		}
+
 		for _, g := range gaps {
 			if g.from >= g.to {
 				t.Fatalf("gap %+v", g)

@@ -27,11 +27,13 @@ func TestFolderWithoutLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	s := open(t, fs, Options{})
 	spoil(t, s, packs[1].ID, func(b []byte) []byte { return bytes.Repeat([]byte("x"), len(b)) })
 	if _, err := s.Get(packs[1].ID); err == nil {
 		t.Fatal("a damaged pack was read")
 	}
+
 	for range 2 {
 		for _, p := range packs {
 			put(t, s, p)
@@ -44,12 +46,14 @@ func TestFolderWithoutLog(t *testing.T) {
 		}
 		s = open(t, fs, Options{})
 	}
+
 	for _, p := range packs {
 		remove(t, s, p.ID)
 		if _, err := fs.Stat(s.file(p.ID, false)); err == nil {
 			t.Errorf("the file of %s is still there", p.ID)
 		}
 	}
+
 	if n, size := s.Usage(); n != 0 || size != 0 {
 		t.Errorf("usage %d, %d", n, size)
 	}
@@ -63,6 +67,7 @@ func TestGoldenSegment(t *testing.T) {
 	for _, p := range []pack.Pack{stays, gone} {
 		b = appendRecord(b, h.seed(), record{kind: recordPack, id: p.ID, synced: uint32(len(b))}, p.Bytes)
 	}
+
 	b = appendRecord(b, h.seed(), record{kind: recordDeleted, id: gone.ID, synced: uint32(len(b))}, nil)
 	name := filepath.Join("testdata", "00000001.land")
 	if *writeGolden {
@@ -70,6 +75,7 @@ func TestGoldenSegment(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	golden, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
@@ -77,6 +83,7 @@ func TestGoldenSegment(t *testing.T) {
 	if !bytes.Equal(golden, b) {
 		t.Error("this build writes other bytes than version 1 did")
 	}
+
 	dir := t.TempDir()
 	if err := os.MkdirAll(filepath.Join(dir, "landing"), 0o755); err != nil {
 		t.Fatal(err)
@@ -84,6 +91,7 @@ func TestGoldenSegment(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "landing", "00000001.land"), golden, 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := Open(dir, Options{})
 	if err != nil {
 		t.Fatal(err)

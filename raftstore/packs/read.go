@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Get returns the whole pack, verified against its ID. The caller owns the bytes. Get fails with ErrNotFound or
-// ErrDamaged. After ErrDamaged, Has returns false for the pack and Put replaces it.
+// Get returns the whole pack, verified against its ID. The caller owns the bytes. Get fails with
+// ErrNotFound or ErrDamaged. After ErrDamaged, Has returns false for the pack and Put replaces it.
 func (s *Store) Get(id pack.ID) ([]byte, error) {
 	b, e, err := s.stored(nil, id, false)
 	if err != nil {
@@ -26,9 +26,9 @@ func (s *Store) Get(id pack.ID) ([]byte, error) {
 	return s.content(id, b, e)
 }
 
-// Read is a cheaper Get for the node's own use, and reads into buf if that is large enough. A pack that Put has
-// verified since Open is checked against the checksum computed then, which detects the same damage at a tenth of the
-// cost.
+// Read is a cheaper Get for the node's own use, and reads into buf if that is large enough. A pack
+// that Put has verified since Open is checked against the checksum computed then, which detects the
+// same damage at a tenth of the cost.
 func (s *Store) Read(buf []byte, id pack.ID) ([]byte, error) {
 	b, e, err := s.stored(buf, id, true)
 	if err != nil {
@@ -40,14 +40,16 @@ func (s *Store) Read(buf []byte, id pack.ID) ([]byte, error) {
 	return s.content(id, b, e)
 }
 
-// stored returns the pack's stored bytes without verifying them, in buf if that is large enough. last means that the
-// pack is unlikely to be read again, so its file, if it has one, is evicted from the page cache.
+// stored returns the pack's stored bytes without verifying them, in buf if that is large enough.
+// last means that the pack is unlikely to be read again, so its file, if it has one, is evicted
+// from the page cache.
 func (s *Store) stored(buf []byte, id pack.ID, last bool) ([]byte, entry, error) {
 	o, err := s.open(id)
 	if err != nil {
 		return nil, entry{}, err
 	}
 	defer o.release()
+
 	b := slices.Grow(buf[:0], int(o.size))[:o.size]
 	if _, err := io.ReadFull(io.NewSectionReader(o, 0, int64(o.size)), b); err != nil {
 		return nil, o.entry, s.damaged(id, o.entry, err)
@@ -58,8 +60,8 @@ func (s *Store) stored(buf []byte, id pack.ID, last bool) ([]byte, entry, error)
 	return b, o.entry, nil
 }
 
-// content decrypts the stored bytes if necessary and verifies them against id. An unavailable key does not count as
-// damage.
+// content decrypts the stored bytes if necessary and verifies them against id. An unavailable key
+// does not count as damage.
 func (s *Store) content(id pack.ID, b []byte, e entry) ([]byte, error) {
 	var err error
 	if e.encrypted {
@@ -67,6 +69,7 @@ func (s *Store) content(id pack.ID, b []byte, e entry) ([]byte, error) {
 			return nil, fmt.Errorf("pack %s: %w", id, err)
 		}
 	}
+
 	if err == nil {
 		_, err = pack.Open(b, id)
 	}
@@ -76,15 +79,16 @@ func (s *Store) content(id pack.ID, b []byte, e entry) ([]byte, error) {
 	return b, nil
 }
 
-// ReadFrame returns the frame at offset at of the pack, after verifying the frame's checksum. The caller owns the
-// payload. The errors are those of Get. If the pack is not encrypted, only that frame is read, so damage elsewhere is
-// not detected.
+// ReadFrame returns the frame at offset at of the pack, after verifying the frame's checksum. The
+// caller owns the payload. The errors are those of Get. If the pack is not encrypted, only that
+// frame is read, so damage elsewhere is not detected.
 func (s *Store) ReadFrame(id pack.ID, at uint32) (pack.Frame, error) {
 	o, err := s.open(id)
 	if err != nil {
 		return pack.Frame{}, err
 	}
 	defer o.release()
+
 	if o.encrypted {
 		b, err := s.Get(id)
 		if err != nil {
@@ -96,6 +100,7 @@ func (s *Store) ReadFrame(id pack.ID, at uint32) (pack.Frame, error) {
 		}
 		return fr, nil
 	}
+
 	fr, err := pack.ReadFrame(o, o.size, at)
 	if err != nil {
 		return pack.Frame{}, s.damaged(id, o.entry, err)
@@ -103,8 +108,9 @@ func (s *Store) ReadFrame(id pack.ID, at uint32) (pack.Frame, error) {
 	return fr, nil
 }
 
-// MissingKey counts the packs that are encrypted with a key that the key ring lacks. If there are any, err wraps
-// keys.ErrKey and names a group and key. Damaged packs are skipped: they are reported when they are read.
+// MissingKey counts the packs that are encrypted with a key that the key ring lacks. If there are
+// any, err wraps keys.ErrKey and names a group and key. Damaged packs are skipped: they are
+// reported when they are read.
 func (s *Store) MissingKey() (missing int, err error) {
 	s.mu.Lock()
 	var encrypted []pack.ID
@@ -114,6 +120,7 @@ func (s *Store) MissingKey() (missing int, err error) {
 		}
 	}
 	s.mu.Unlock()
+
 	head := make([]byte, keys.HeadBytes)
 	for _, id := range encrypted {
 		o, openErr := s.open(id)
@@ -127,6 +134,7 @@ func (s *Store) MissingKey() (missing int, err error) {
 		}
 		o.release()
 	}
+
 	return missing, err
 }
 
@@ -145,13 +153,16 @@ func (s *Store) open(id pack.ID) (opened, error) {
 		seg = s.landing.pin(e.location)
 	}
 	s.mu.Unlock()
+
 	if !ok {
 		return opened{}, fmt.Errorf("%w: %s", ErrNotFound, id)
 	}
+
 	if seg != nil {
 		r := io.NewSectionReader(seg.f, int64(e.location.at)+recordHeadBytes, int64(e.size))
 		return opened{r, e, func() { s.landing.unpin(seg) }}, nil
 	}
+
 	f, err := s.opt.FS.Open(s.file(id, e.encrypted))
 	if errors.Is(err, fs.ErrNotExist) {
 		return opened{}, s.lost(id, e)
@@ -162,7 +173,8 @@ func (s *Store) open(id pack.ID) (opened, error) {
 	return opened{f, e, func() { _ = f.Close() }}, nil // read only
 }
 
-// lost returns the error for a pack without a file: ErrNotFound if the pack was just deleted, otherwise ErrDamaged.
+// lost returns the error for a pack without a file: ErrNotFound if the pack was just deleted,
+// otherwise ErrDamaged.
 func (s *Store) lost(id pack.ID, e entry) error {
 	s.mu.Lock()
 	_, ok := s.have[id]

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/intercept/durable/durabletest"
 )
 
-// A large pack is dropped from the page cache after the node reads it for itself, but not after another node fetches it.
+// A large pack is dropped from the page cache after the node reads it for itself, but not after
+// another node fetches it.
 func TestReadDropsFromTheCache(t *testing.T) {
 	fs := &durabletest.Drops{FS: vfs.NewMem()}
 	s, p := open(t, fs, Options{}), large(t)

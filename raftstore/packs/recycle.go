@@ -17,8 +17,8 @@ const (
 	newSuffix     = ".new" // a spare file, whose content is irrelevant
 )
 
-// The emptiest segment is compacted when there are at least finishedMin finished segments and less than
-// 1/finishedDivisor of their space is live.
+// The emptiest segment is compacted when there are at least finishedMin finished segments and less
+// than 1/finishedDivisor of their space is live.
 const (
 	finishedMin     = 8
 	finishedDivisor = 4
@@ -75,8 +75,8 @@ func (l *landing) deadLocked(s *segment) bool {
 	return true
 }
 
-// retire renames the files of unused segments to spares, or removes them. If that fails or a crash undoes it, the
-// segment reappears at the next start, and its packs are still intact.
+// retire renames the files of unused segments to spares, or removes them. If that fails or a crash
+// undoes it, the segment reappears at the next start, and its packs are still intact.
 func (l *landing) retire(dead []*segment) {
 	for _, s := range dead {
 		name, spare := l.path(s.no, segmentSuffix), l.path(s.no, newSuffix)
@@ -89,6 +89,7 @@ func (l *landing) retire(dead []*segment) {
 			}
 		}
 		l.mu.Unlock()
+
 		if err == nil && !keep {
 			err = durable.Remove(l.fs, name)
 		}
@@ -98,21 +99,23 @@ func (l *landing) retire(dead []*segment) {
 	}
 }
 
-// deleted queues a deletion record for the next write. If too many are already queued behind a slow write, the record
-// is dropped, because the queue must fit into a segment together with the packs. A pack whose deletion was not written
-// may reappear, intact, at the next start.
+// deleted queues a deletion record for the next write. If too many are already queued behind a slow
+// write, the record is dropped, because the queue must fit into a segment together with the packs.
+// A pack whose deletion was not written may reappear, intact, at the next start.
 func (l *landing) deleted(id pack.ID) {
 	l.mu.Lock()
 	if l.closed || len(l.tombs) == tombsWaitingMax {
 		l.mu.Unlock()
 		return
 	}
+
 	l.tombs = append(l.tombs, id)
 	lead := len(l.tombs) >= tombsMax && !l.running
 	if lead {
 		l.running = true
 	}
 	l.mu.Unlock()
+
 	if lead {
 		l.lead()
 	}
@@ -126,10 +129,12 @@ func (s *Store) LandingBytes() int64 {
 	return int64(len(l.segments)+len(l.spares)) * l.segmentBytes
 }
 
-// victim returns the finished segment that should be compacted. ok is false if the log is dense enough.
+// victim returns the finished segment that should be compacted. ok is false if the log is dense
+// enough.
 func (l *landing) victim() (no uint32, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	var finished []*segment
 	live := int64(0)
 	for _, s := range l.segments {
@@ -138,6 +143,7 @@ func (l *landing) victim() (no uint32, ok bool) {
 			live += s.bytes
 		}
 	}
+
 	if len(finished) < finishedMin || live*finishedDivisor >= int64(len(finished))*l.segmentBytes {
 		return 0, false
 	}
@@ -150,12 +156,14 @@ func (s *Store) condense() {
 	if !ok {
 		return
 	}
+
 	var ids []pack.ID
 	s.mu.Lock()
 	if s.condensing {
 		s.mu.Unlock()
 		return
 	}
+
 	s.condensing = true
 	for id, e := range s.have {
 		if e.location.no == no {
@@ -163,40 +171,48 @@ func (s *Store) condense() {
 		}
 	}
 	s.mu.Unlock()
+
 	for _, id := range ids {
 		if err := s.move(id, no); err != nil {
 			s.opt.Logger.Warn("pack store: cannot move a pack within the landing log", "pack", id, "err", err)
 			break
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.condensing = false
 }
 
-// move rewrites a pack of segment no at the end of the log. A damaged pack is dropped, as if it had never been stored.
+// move rewrites a pack of segment no at the end of the log. A damaged pack is dropped, as if it had
+// never been stored.
 func (s *Store) move(id pack.ID, no uint32) error {
 	defer s.take(id)()
 	s.mu.Lock()
 	here := s.have[id].location.no == no
 	s.mu.Unlock()
+
 	if !here {
 		return nil
 	}
+
 	b, e, err := s.stored(nil, id, false)
 	if err == nil {
 		_, err = s.content(id, b, e)
 	}
+
 	if err != nil {
 		if errors.Is(err, ErrDamaged) {
 			s.drop(id)
 		}
 		return err
 	}
+
 	p, err := s.landing.append(id, e.kind(), b)
 	if err != nil {
 		return err
 	}
+
 	s.enter(id, entry{size: e.size, location: p, encrypted: e.encrypted})
 	return nil
 }

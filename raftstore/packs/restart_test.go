@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TestRestartBeforeSync ends the process between a write and its fsync, and reopens the store. A pack that Put then confirms must survive a
-// power loss.
+// TestRestartBeforeSync ends the process between a write and its fsync, and reopens the store. A
+// pack that Put then confirms must survive a power loss.
 func TestRestartBeforeSync(t *testing.T) {
 	for name, p := range map[string]pack.Pack{"in the landing log": makePack(t, "small"), "with a file of its own": large(t)} {
 		t.Run(name, func(t *testing.T) {
@@ -32,9 +32,11 @@ func TestRestartBeforeSync(t *testing.T) {
 				}
 				return nil
 			}))
+
 			if err := open(t, dying, Options{}).Put(group, p.ID, p.Bytes); !errors.Is(err, fs.ErrClosed) {
 				t.Fatal(err)
 			}
+
 			put(t, open(t, mem, Options{}), p)
 			if _, err := open(t, mem.CrashClone(vfs.CrashCloneCfg{}), Options{}).Get(p.ID); err != nil {
 				t.Error(err)
@@ -43,7 +45,8 @@ func TestRestartBeforeSync(t *testing.T) {
 	}
 }
 
-// TestManyDeletions deletes more packs during one slow write than a segment can record. Packs written afterwards must survive a restart.
+// TestManyDeletions deletes more packs during one slow write than a segment can record. Packs
+// written afterwards must survive a restart.
 func TestManyDeletions(t *testing.T) {
 	mem := vfs.NewMem()
 	var held atomic.Pointer[chan struct{}]
@@ -58,6 +61,7 @@ func TestManyDeletions(t *testing.T) {
 		}
 		return nil
 	}))
+
 	s := open(t, slow, Options{})
 	put(t, s, makePack(t, "the first makes a segment"))
 	gate := make(chan struct{})
@@ -65,14 +69,17 @@ func TestManyDeletions(t *testing.T) {
 	var wg sync.WaitGroup
 	wg.Go(func() { put(t, s, makePack(t, "slow")) })
 	<-entered
+
 	for range segmentBytesMax / recordHeadBytes {
 		s.landing.deleted(pack.ID{1})
 	}
+
 	held.Store(nil)
 	close(gate)
 	wg.Wait()
 	last := makePack(t, fmt.Sprint("after ", segmentBytesMax/recordHeadBytes))
 	put(t, s, last)
+
 	if _, err := open(t, mem, Options{}).Get(last.ID); err != nil {
 		t.Error(err)
 	}

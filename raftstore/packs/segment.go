@@ -65,6 +65,7 @@ func parseSegmentHead(b []byte, no uint32) (segmentHead, error) {
 	if len(b) < segmentHeadBytes || string(b[:8]) != segmentMagic {
 		return segmentHead{}, fmt.Errorf("%w: segment %d of %d bytes begins without its mark", errSegment, no, len(b))
 	}
+
 	sum := binary.LittleEndian.Uint32(b[segmentHeadBytes-4:])
 	if got := crc32c.Sum(b[:segmentHeadBytes-4]); got != sum {
 		return segmentHead{}, fmt.Errorf("%w: segment %d: checksum of the head %08x, want %08x", errSegment, no, got, sum)
@@ -72,6 +73,7 @@ func parseSegmentHead(b []byte, no uint32) (segmentHead, error) {
 	if v := binary.LittleEndian.Uint32(b[8:]); v < 1 || v > segmentVersion {
 		return segmentHead{}, errkind.Version.Errorf("pack store is of an unsupported version: landing log %d, this build reads 1 to %d", v, segmentVersion)
 	}
+
 	h := segmentHead{
 		no:          binary.LittleEndian.Uint32(b[12:]),
 		incarnation: binary.LittleEndian.Uint64(b[16:]),
@@ -79,6 +81,7 @@ func parseSegmentHead(b []byte, no uint32) (segmentHead, error) {
 		beforeEnd:   binary.LittleEndian.Uint32(b[28:]),
 		encrypts:    binary.LittleEndian.Uint32(b[8:]) == segmentVersion,
 	}
+
 	if h.no != no {
 		return h, fmt.Errorf("%w: segment %d says that it is %d", errSegment, no, h.no)
 	}
@@ -127,11 +130,13 @@ func parseRecord(b []byte, seed uint32) (r record, ok bool) {
 	if crc32c.Update(seed, b[:recordHeadBytes-4]) != binary.LittleEndian.Uint32(b[recordHeadBytes-4:]) {
 		return r, false
 	}
+
 	r.kind = b[4]
 	r.size = binary.LittleEndian.Uint32(b[8:])
 	r.sum = binary.LittleEndian.Uint32(b[12:])
 	r.synced = binary.LittleEndian.Uint32(b[16:])
 	r.id = pack.ID(b[20:53])
+
 	switch r.kind {
 	case recordPack:
 		ok = r.size <= landedBytesMax
@@ -140,15 +145,16 @@ func parseRecord(b []byte, seed uint32) (r record, ok bool) {
 	case recordDeleted:
 		ok = r.size == 0
 	}
+
 	return r, ok
 }
 
 // gap is a range of a segment in which no record was found.
 type gap struct{ from, to uint32 }
 
-// scan finds the records in b, which is a whole segment. It skips invalid bytes. These are damage if they lie below the
-// returned synced offset, and otherwise a write that was never synced. Bytes after the last record do not count as a
-// gap.
+// scan finds the records in b, which is a whole segment. It skips invalid bytes. These are damage
+// if they lie below the returned synced offset, and otherwise a write that was never synced. Bytes
+// after the last record do not count as a gap.
 func scan(b []byte, h segmentHead) (records []record, gaps []gap, synced uint32) {
 	seed := h.seed()
 	end := segmentHeadBytes // end of the last record
@@ -158,9 +164,11 @@ func scan(b []byte, h segmentHead) (records []record, gaps []gap, synced uint32)
 			at += recordAlign
 			continue
 		}
+
 		if at > end {
 			gaps = append(gaps, gap{uint32(end), uint32(at)})
 		}
+
 		r.at = uint32(at)
 		data := b[at+recordHeadBytes:]
 		r.whole = len(data) >= int(r.size) && crc32c.Update(seed, data[:r.size]) == r.sum
@@ -169,5 +177,6 @@ func scan(b []byte, h segmentHead) (records []record, gaps []gap, synced uint32)
 		at += space(int(r.size))
 		end = at
 	}
+
 	return records, gaps, max(synced, uint32(segmentHeadBytes))
 }

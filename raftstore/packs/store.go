@@ -39,7 +39,8 @@ type Options struct {
 	segmentBytes int64 // segment size of the landing log; tests make it small
 }
 
-// Store is a directory of packs. Safe for concurrent use. Only one Store may be open on a directory.
+// Store is a directory of packs. Safe for concurrent use. Only one Store may be open on a
+// directory.
 type Store struct {
 	dir     string
 	opt     Options
@@ -84,7 +85,8 @@ func (e entry) kind() byte {
 // encryptedWith returns the associated data that is authenticated with an encrypted pack.
 func encryptedWith(id pack.ID) []byte { return append([]byte("wire pack "), id[:]...) }
 
-// Open opens the store in dir, creating the directory durably if necessary. It removes partial files left by a crash.
+// Open opens the store in dir, creating the directory durably if necessary. It removes partial
+// files left by a crash.
 func Open(dir string, opt Options) (*Store, error) {
 	if opt.FS == nil {
 		opt.FS = vfs.Default
@@ -92,17 +94,21 @@ func Open(dir string, opt Options) (*Store, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
+
 	s := &Store{dir: dir, opt: opt, have: map[pack.ID]entry{}, busy: map[pack.ID]chan struct{}{}}
 	s.landing = newLanding(opt.FS, s.path("landing"), opt.Logger)
 	s.landing.encrypts = opt.Keys != nil
+
 	if opt.segmentBytes > 0 {
 		s.landing.segmentBytes = opt.segmentBytes
 	}
+
 	for _, dir := range []string{s.path("tmp"), s.landing.dir} {
 		if err := durable.MkdirAll(opt.FS, dir); err != nil {
 			return nil, fmt.Errorf("pack store: %w", err)
 		}
 	}
+
 	if err := s.cleanTemp(); err != nil {
 		return nil, fmt.Errorf("pack store: %w", err)
 	}
@@ -112,7 +118,8 @@ func Open(dir string, opt Options) (*Store, error) {
 	return s, nil
 }
 
-// Close closes the files. No other call may be in progress. Packs are durable when Put returns, even without Close.
+// Close closes the files. No other call may be in progress. Packs are durable when Put returns,
+// even without Close.
 func (s *Store) Close() error {
 	if err := s.landing.close(); err != nil {
 		return fmt.Errorf("close pack store: %w", err)
@@ -185,9 +192,11 @@ func (s *Store) take(id pack.ID) (release func()) {
 		<-wait
 		s.mu.Lock()
 	}
+
 	done := make(chan struct{})
 	s.busy[id] = done
 	s.mu.Unlock()
+
 	return func() {
 		s.mu.Lock()
 		delete(s.busy, id)
@@ -196,10 +205,11 @@ func (s *Store) take(id pack.ID) (release func()) {
 	}
 }
 
-// Put verifies that b is the pack id and stores it, encrypted for the group if encryption is enabled. On success the
-// pack and its directory entry are on stable storage. An existing pack is not written again. Put does not retain b. It
-// fails with pack.ErrCorrupt if b does not match id or if the content of a bulk pack does not match its leaves,
-// or with ErrFull, keys.ErrKey, or a file system error.
+// Put verifies that b is the pack id and stores it, encrypted for the group if encryption is
+// enabled. On success the pack and its directory entry are on stable storage. An existing pack is
+// not written again. Put does not retain b. It fails with pack.ErrCorrupt if b does not match id or
+// if the content of a bulk pack does not match its leaves, or with ErrFull, keys.ErrKey, or a file
+// system error.
 func (s *Store) Put(group ident.GroupID, id pack.ID, b []byte) error {
 	late := len(b) > landedBytesMax && len(b) <= pack.MaxBytes && !s.opt.Keys.Encrypting() // verify while writing
 	if !late {
@@ -208,12 +218,14 @@ func (s *Store) Put(group ident.GroupID, id pack.ID, b []byte) error {
 		}
 	}
 	defer s.take(id)()
+
 	if s.Has(id) {
 		if _, err := pack.Open(b, id); late && err != nil {
 			return fmt.Errorf("put pack: %w", err)
 		}
 		return nil
 	}
+
 	err := s.room(int64(len(b)))
 	if err == nil && pack.IsBulk(b) {
 		err = storepack.VerifyBulk(b)
@@ -221,14 +233,17 @@ func (s *Store) Put(group ident.GroupID, id pack.ID, b []byte) error {
 	if err != nil {
 		return fmt.Errorf("put pack %s: %w", id, err)
 	}
+
 	encrypter, err := s.opt.Keys.Encrypter(context.Background(), group)
 	if err != nil {
 		return fmt.Errorf("put pack %s: %w", id, err)
 	}
+
 	e, err := s.write(id, b, encrypter)
 	if errors.Is(err, pack.ErrCorrupt) {
 		return fmt.Errorf("put pack: %w", err) // nothing but a temporary file was touched
 	}
+
 	if err != nil {
 		s.forget(id, e)
 		if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
@@ -236,6 +251,7 @@ func (s *Store) Put(group ident.GroupID, id pack.ID, b []byte) error {
 		}
 		return fmt.Errorf("put pack %s: %w", id, err)
 	}
+
 	e.sum = xxh3.Hash(b)
 	s.enter(id, e)
 	return nil
@@ -272,14 +288,17 @@ func (s *Store) room(n int64) error {
 	if s.opt.ReserveBytes <= 0 {
 		return nil
 	}
+
 	usage, err := s.opt.FS.GetDiskUsage(s.dir)
 	if err != nil {
 		return nil // if usage is unknown, rely on ENOSPC
 	}
+
 	writer := reserve.NewPacks
 	if n <= smallPack {
 		writer = reserve.SmallPacks
 	}
+
 	keep := writer.Leaves(s.opt.ReserveBytes)
 	if avail := int64(min(usage.AvailBytes, 1<<62)); avail-n < keep {
 		return fmt.Errorf("%w: %d bytes free, %d are kept in reserve", ErrFull, avail, keep)
@@ -287,9 +306,9 @@ func (s *Store) room(n int64) error {
 	return nil
 }
 
-// inFolder creates a pack directory, calls write, and makes the directory durable. An existing directory is not
-// necessarily durable, because a concurrent Put may have just created it. The parent is synced last, when the sync of
-// the pack has left the file system little to do.
+// inFolder creates a pack directory, calls write, and makes the directory durable. An existing
+// directory is not necessarily durable, because a concurrent Put may have just created it. The
+// parent is synced last, when the sync of the pack has left the file system little to do.
 func (s *Store) inFolder(dir string, write func() error) error {
 	if _, made := s.made.Load(dir); made {
 		return write()
@@ -303,6 +322,7 @@ func (s *Store) inFolder(dir string, write func() error) error {
 	if err := durable.SyncDir(s.opt.FS, s.dir); err != nil {
 		return err
 	}
+
 	s.made.Store(dir, nil)
 	return nil
 }
@@ -314,16 +334,19 @@ func (s *Store) write(id pack.ID, b []byte, encrypter *keys.Encrypter) (entry, e
 	if e.encrypted {
 		b = encrypter.Encrypt(make([]byte, 0, len(b)+keys.Overhead), b, encryptedWith(id))
 	}
+
 	e.size = uint32(len(b))
 	var err error
 	if lands {
 		e.location, err = s.landing.append(id, e.kind(), b)
 		return e, err
 	}
+
 	s.mu.Lock()
 	s.writes++
 	temp := s.path("tmp", strconv.FormatUint(s.writes, 10))
 	s.mu.Unlock()
+
 	return e, s.inFolder(s.folder(id), func() error {
 		if e.encrypted {
 			return durable.WriteFile(s.opt.FS, s.file(id, true), temp, b)
@@ -349,8 +372,9 @@ func (s *Store) drop(id pack.ID) {
 	}
 }
 
-// Link gives the file of a pack a second name, path, which must be in the same file system. The content is durable, the name is not.
-// The store never modifies the file. Link fails if the pack is encrypted or has no file of its own.
+// Link gives the file of a pack a second name, path, which must be in the same file system. The
+// content is durable, the name is not. The store never modifies the file. Link fails if the pack is
+// encrypted or has no file of its own.
 func (s *Store) Link(id pack.ID, path string) error {
 	defer s.take(id)()
 	s.mu.Lock()
@@ -362,8 +386,8 @@ func (s *Store) Link(id pack.ID, path string) error {
 	return s.opt.FS.Link(s.file(id, false), path)
 }
 
-// Delete removes the pack. A missing pack is not an error. The deletion is not durable on return: after power loss the
-// pack may reappear, intact.
+// Delete removes the pack. A missing pack is not an error. The deletion is not durable on return:
+// after power loss the pack may reappear, intact.
 func (s *Store) Delete(id pack.ID) error {
 	if err := s.remove(id); err != nil {
 		return fmt.Errorf("delete pack %s: %w", id, err)

@@ -57,11 +57,13 @@ func TestPutGet(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, s := range []*Store{s, open(t, fs, Options{})} {
 		b, err := s.Get(p.ID)
 		if err != nil || !bytes.Equal(b, p.Bytes) {
 			t.Fatalf("got %d bytes, %v", len(b), err)
 		}
+
 		f, err := s.ReadFrame(p.ID, pack.HeaderBytes+pack.FrameHeadBytes+3)
 		if err != nil || string(f.Payload) != "two" {
 			t.Fatalf("frame is %q, %v", f.Payload, err)
@@ -73,11 +75,13 @@ func TestPutGet(t *testing.T) {
 			t.Fatalf("list %v", l)
 		}
 	}
+
 	for range 2 {
 		if err := s.Delete(p.ID); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if _, err := s.Get(p.ID); !errors.Is(err, ErrNotFound) {
 		t.Fatal(err)
 	}
@@ -95,6 +99,7 @@ func TestRefused(t *testing.T) {
 	if err := s.Put(group, p.ID, p.Bytes[:5]); !errors.Is(err, pack.ErrCorrupt) {
 		t.Errorf("a pack cut off: %v", err)
 	}
+
 	big := makePack(t, string(make([]byte, 300)))
 	if err := s.Put(group, big.ID, big.Bytes); !errors.Is(err, ErrFull) {
 		t.Errorf("a pack that does not fit: %v", err)
@@ -104,12 +109,14 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestFull stores packs on a nearly full disk. A small pack, which may free space, can use part of the reserve but not all of it.
+// TestFull stores packs on a nearly full disk. A small pack, which may free space, can use part of
+// the reserve but not all of it.
 func TestFull(t *testing.T) {
 	const reserve = 64 << 20
 	mem := vfs.NewMem()
 	s := open(t, mem, Options{ReserveBytes: reserve})
 	small, big := makePack(t, "what hosts have discarded"), makePack(t, string(make([]byte, 2*smallPack)))
+
 	put := func(avail uint64, p pack.Pack, fits bool) {
 		t.Helper()
 		mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: avail})
@@ -117,13 +124,15 @@ func TestFull(t *testing.T) {
 			t.Errorf("%d bytes free, a pack of %d: %v", avail, p.Size, err)
 		}
 	}
+
 	put(reserve, big, false)
 	put(reserve/8*7, small, false)
 	put(reserve, small, true)
 	put(2*reserve, big, true)
 }
 
-// TestFailedWrite fails each operation of a Put in turn. The store does not claim the pack, and the next Put stores it.
+// TestFailedWrite fails each operation of a Put in turn. The store does not claim the pack, and the
+// next Put stores it.
 func TestFailedWrite(t *testing.T) {
 	t.Run("landed", func(t *testing.T) { testFailedWrite(t, makePack(t, "small")) })
 	t.Run("file", func(t *testing.T) { testFailedWrite(t, large(t)) })
@@ -137,6 +146,7 @@ func testFailedWrite(t *testing.T, p pack.Pack) {
 		err := s.Put(group, p.ID, p.Bytes)
 		fired := inj.Load() < 0
 		inj.Store(-1)
+
 		if (err != nil) != !s.Has(p.ID) {
 			t.Fatalf("operation %d: %v, has %v", k, err, s.Has(p.ID))
 		}
@@ -173,6 +183,7 @@ func TestDamage(t *testing.T) {
 			if err := s.Put(group, p.ID, p.Bytes); err != nil {
 				t.Fatal(err)
 			}
+
 			spoil(t, s, p.ID, c.change)
 			if _, err := s.Get(p.ID); !errors.Is(err, ErrDamaged) {
 				t.Errorf("%s: get: %v", c.name, err)
@@ -183,6 +194,7 @@ func TestDamage(t *testing.T) {
 			if err := s.Put(group, p.ID, p.Bytes); err != nil {
 				t.Errorf("%s: replace: %v", c.name, err)
 			}
+
 			for range 2 {
 				if b, err := s.Get(p.ID); err != nil || !bytes.Equal(b, p.Bytes) {
 					t.Errorf("%s: after replacing: %v", c.name, err)
@@ -204,10 +216,12 @@ func spoil(t *testing.T, s *Store, id pack.ID, change func([]byte) []byte) {
 		t.Fatal(err)
 	}
 	defer o.release()
+
 	was := make([]byte, o.size)
 	if _, err := o.ReadAt(was, 0); err != nil {
 		t.Fatal(err)
 	}
+
 	b := change(bytes.Clone(was))
 	if o.location.no == 0 {
 		if err := durable.WriteFile(s.opt.FS, s.file(id, o.encrypted), "temp", b); err != nil {
@@ -215,6 +229,7 @@ func spoil(t *testing.T, s *Store, id pack.ID, change func([]byte) []byte) {
 		}
 		return
 	}
+
 	b = append(b, make([]byte, len(was)-len(b))...)
 	if _, err := s.landing.segments[o.location.no].f.WriteAt(b, int64(o.location.at)+recordHeadBytes); err != nil {
 		t.Fatal(err)
@@ -254,8 +269,10 @@ func TestConcurrentPuts(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	n, size := s.Usage()
+
 	var want int64
 	for _, r := range s.List() {
 		want += int64(r.Size)
@@ -263,15 +280,18 @@ func TestConcurrentPuts(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	if n != len(s.List()) || size != want {
 		t.Errorf("usage %d, %d; list %d, %d", n, size, len(s.List()), want)
 	}
 }
 
-// TestCrash crashes before each operation. Acknowledged packs survive, every listed pack is intact, and no temporary file remains.
+// TestCrash crashes before each operation. Acknowledged packs survive, every listed pack is intact,
+// and no temporary file remains.
 func TestCrash(t *testing.T) {
 	const seed = 11
 	t.Log("seed", seed)
+
 	rec := durabletest.New(t, seed)
 	var mu sync.Mutex
 	acked := map[pack.ID]bool{}
@@ -280,7 +300,9 @@ func TestCrash(t *testing.T) {
 		defer mu.Unlock()
 		return maps.Clone(acked)
 	}
+
 	rec.Start()
+
 	s := open(t, rec, Options{})
 	for i := range 6 {
 		p := makePack(t, fmt.Sprint("pack ", i), strings.Repeat("x", i%2*landedBytesMax))
@@ -291,10 +313,12 @@ func TestCrash(t *testing.T) {
 		acked[p.ID] = true
 		mu.Unlock()
 	}
+
 	checkCrashes(t, rec.Stop())
 }
 
-// TestFolderOfAnother puts a pack into a directory that an earlier Put created but failed to sync. The pack must survive a power loss.
+// TestFolderOfAnother puts a pack into a directory that an earlier Put created but failed to sync.
+// The pack must survive a power loss.
 func TestFolderOfAnother(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	var failing atomic.Bool
@@ -304,6 +328,7 @@ func TestFolderOfAnother(t *testing.T) {
 		}
 		return nil
 	})), Options{})
+
 	seen := map[string]pack.Pack{}
 	for i := 0; ; i++ {
 		p := makePack(t, fmt.Sprint(i), strings.Repeat("x", landedBytesMax))
@@ -312,10 +337,12 @@ func TestFolderOfAnother(t *testing.T) {
 			seen[s.folder(p.ID)] = p
 			continue
 		}
+
 		failing.Store(true)
 		if err := s.Put(group, first.ID, first.Bytes); !errors.Is(err, errorfs.ErrInjected) {
 			t.Fatalf("its directory is not durable: %v", err)
 		}
+
 		failing.Store(false)
 		put(t, s, p)
 		s = open(t, mem.CrashClone(vfs.CrashCloneCfg{}), Options{})
@@ -326,7 +353,8 @@ func TestFolderOfAnother(t *testing.T) {
 	}
 }
 
-// checkCrashes opens the state left by each crash. Seen is the set of packs that must have survived.
+// checkCrashes opens the state left by each crash. Seen is the set of packs that must have
+// survived.
 func checkCrashes(t *testing.T, crashes []durabletest.Crash) {
 	t.Helper()
 	for _, c := range crashes {
@@ -336,11 +364,13 @@ func checkCrashes(t *testing.T, crashes []durabletest.Crash) {
 				t.Fatalf("operation %d: %v", c.Op, err)
 			}
 		}
+
 		for _, r := range s.List() {
 			if _, err := s.Get(r.ID); err != nil {
 				t.Fatalf("operation %d: %v", c.Op, err)
 			}
 		}
+
 		if names, err := c.FS.List("packs/tmp"); err != nil || len(names) > 0 {
 			t.Fatalf("operation %d: left over %v, %v", c.Op, names, err)
 		}
@@ -358,10 +388,12 @@ func TestReadFindsDamage(t *testing.T) {
 	if err := s.Put(group, p.ID, p.Bytes); err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := s.Read(nil, p.ID)
 	if err != nil || !bytes.Equal(b, p.Bytes) {
 		t.Fatalf("other bytes, or %v", err)
 	}
+
 	b[len(b)/2]++
 	if err := durable.WriteFile(fs, s.file(p.ID, false), "changed", b); err != nil {
 		t.Fatal(err)
@@ -371,7 +403,8 @@ func TestReadFindsDamage(t *testing.T) {
 	}
 }
 
-// A bulk pack whose content differs from its leaves is refused, although its ID and its checksums are right.
+// A bulk pack whose content differs from its leaves is refused, although its ID and its checksums
+// are right.
 func TestBulkPackIsVerified(t *testing.T) {
 	s := open(t, vfs.NewMem(), Options{})
 	b := pack.AppendHeader(nil, pack.Bulk)

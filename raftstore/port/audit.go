@@ -6,9 +6,9 @@ import (
 
 // Audit is the audit log of a node. Its methods are safe for concurrent use.
 type Audit interface {
-	// Begin records a change before it is made, and returns a function that records the outcome. It may throttle a
-	// caller that makes very many changes. It fails only if ctx is canceled meanwhile, and the change must then not be
-	// made.
+	// Begin records a change before it is made, and returns a function that records the outcome. It
+	// may throttle a caller that makes very many changes. It fails only if ctx is canceled
+	// meanwhile, and the change must then not be made.
 	Begin(ctx context.Context, c Change) (end func(error), err error)
 	// Refused records a call that was denied.
 	Refused(c Change, why error)

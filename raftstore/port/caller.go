@@ -48,7 +48,8 @@ func RequireNode(ctx context.Context) error {
 	return nil
 }
 
-// Credentials are gRPC transport credentials for connections whose TLS handshake the Port has already completed.
+// Credentials are gRPC transport credentials for connections whose TLS handshake the Port has
+// already completed.
 type Credentials struct {
 	credentials.TransportCredentials
 }

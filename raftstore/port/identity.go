@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/raftstore/rights"
 )
 
-// backdated is how far a certificate's NotBefore precedes its time of issue, to allow for slow clocks.
+// backdated is how far a certificate's NotBefore precedes its time of issue, to allow for slow
+// clocks.
 const backdated = time.Hour
 
 // Identity is the identity in a certificate.
@@ -33,10 +34,16 @@ func IdentityOf(cert *x509.Certificate) (Identity, error) {
 	for _, u := range cert.URIs {
 		r, name, ok := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
 		if u.Scheme == "weir" && ok && name != "" {
-			return Identity{Cluster: u.Host, Role: r, Name: name, Key: KeyIn(cert, meta.Subject{Role: r, Name: name}),
-				Issuer: sha256.Sum256(cert.AuthorityKeyId)}, nil
+			return Identity{
+				Cluster: u.Host,
+				Role:    r,
+				Name:    name,
+				Key:     KeyIn(cert, meta.Subject{Role: r, Name: name}),
+				Issuer:  sha256.Sum256(cert.AuthorityKeyId),
+			}, nil
 		}
 	}
+
 	return Identity{}, errors.New("certificate has no weir://CLUSTER/ROLE/NAME")
 }
 
@@ -47,11 +54,13 @@ func peerIdentity(state tls.ConnectionState) (Identity, error) {
 	return IdentityOf(state.PeerCertificates[0])
 }
 
-// OwnIdentity returns the identity in conf's certificate, after checking that it is the node called name.
+// OwnIdentity returns the identity in conf's certificate, after checking that it is the node called
+// name.
 func OwnIdentity(conf *tls.Config, name string) (Identity, error) {
 	if conf == nil || len(conf.Certificates) == 0 || conf.ClientCAs == nil || conf.RootCAs == nil || conf.ServerName == "" {
 		return Identity{}, fmt.Errorf("%w: TLS lacks a certificate, a CA or the nodes' common name", ErrOptions)
 	}
+
 	leaf := conf.Certificates[0].Leaf
 	if leaf == nil {
 		var err error
@@ -59,6 +68,7 @@ func OwnIdentity(conf *tls.Config, name string) (Identity, error) {
 			return Identity{}, fmt.Errorf("own certificate: %w", err)
 		}
 	}
+
 	id, err := IdentityOf(leaf)
 	if err != nil {
 		return Identity{}, fmt.Errorf("own certificate: %w", err)
@@ -71,7 +81,11 @@ func OwnIdentity(conf *tls.Config, name string) (Identity, error) {
 
 // KeyIn returns the roster key of a certificate whose subject is b.
 func KeyIn(cert *x509.Certificate, b meta.Subject) meta.Key {
-	return meta.Key{Hash: sha256.Sum256(cert.RawSubjectPublicKeyInfo), Subject: b, Issued: cert.NotBefore.Add(backdated).Unix()}
+	return meta.Key{
+		Hash:    sha256.Sum256(cert.RawSubjectPublicKeyInfo),
+		Subject: b,
+		Issued:  cert.NotBefore.Add(backdated).Unix(),
+	}
 }
 
 // ErrOptions means that a node's startup options are inconsistent.

@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// ProtocolListener is the net.Listener for one protocol of a Port. It tracks the connections that it has accepted, and closes
-// them in Close.
+// ProtocolListener is the net.Listener for one protocol of a Port. It tracks the connections that
+// it has accepted, and closes them in Close.
 type ProtocolListener struct {
 	addr  net.Addr
 	conns chan net.Conn
@@ -21,7 +21,12 @@ type ProtocolListener struct {
 
 // NewProtocolListener returns a listener that has no connection yet.
 func NewProtocolListener(addr net.Addr) *ProtocolListener {
-	return &ProtocolListener{addr: addr, conns: make(chan net.Conn), done: make(chan struct{}), live: make(map[*Conn]struct{})}
+	return &ProtocolListener{
+		addr:  addr,
+		conns: make(chan net.Conn),
+		done:  make(chan struct{}),
+		live:  make(map[*Conn]struct{}),
+	}
 }
 
 func (b *ProtocolListener) deliver(ctx context.Context, conn *tls.Conn, peer Identity) {
@@ -32,10 +37,12 @@ func (b *ProtocolListener) deliver(ctx context.Context, conn *tls.Conn, peer Ide
 		b.live[c] = struct{}{}
 	}
 	b.mu.Unlock()
+
 	if closed {
 		_ = conn.Close()
 		return
 	}
+
 	select {
 	case b.conns <- c:
 	case <-b.done:
@@ -61,18 +68,22 @@ func (b *ProtocolListener) Close() error {
 		b.closed = true
 		close(b.done)
 	}
+
 	live := b.live
 	b.live = nil
 	b.mu.Unlock()
+
 	for c := range live {
 		_ = c.Conn.Close() // the connection's user gets an error
 	}
+
 	return nil
 }
 
 func (b *ProtocolListener) Addr() net.Addr { return b.addr }
 
-// Conn is a connection accepted by a ProtocolListener. Closing it removes it from the ProtocolListener.
+// Conn is a connection accepted by a ProtocolListener. Closing it removes it from the
+// ProtocolListener.
 type Conn struct {
 	*tls.Conn
 	Peer   Identity // zero for a machine that joins by token

@@ -31,12 +31,14 @@ func NewPeers(conf *tls.Config) *Peers {
 func (p *Peers) To(addr string) (*grpc.ClientConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if p.closed {
 		return nil, errors.New("node is closed")
 	}
 	if cc := p.conns[addr]; cc != nil {
 		return cc, nil
 	}
+
 	cc, err := rpc.DialNode(addr, p.conf, nil)
 	if err == nil {
 		p.conns[addr] = cc
@@ -69,7 +71,8 @@ func (p *Peers) Close() error {
 	return errors.Join(errs...)
 }
 
-// forwardedKey is the metadata key that marks a call as forwarded by a node. The receiver must not forward it again.
+// forwardedKey is the metadata key that marks a call as forwarded by a node. The receiver must not
+// forward it again.
 const forwardedKey = "weir-forwarded"
 
 // Forward returns a context whose outgoing calls are marked as forwarded.
@@ -82,8 +85,8 @@ func Forwarded(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, forwardedKey)) > 0
 }
 
-// Call makes one call, marked as forwarded, to the node at addr. It converts a gRPC status back into an error of
-// package rpc.
+// Call makes one call, marked as forwarded, to the node at addr. It converts a gRPC status back
+// into an error of package rpc.
 func Call[Rep any](ctx context.Context, p *Peers, addr string, f func(context.Context, grpc.ClientConnInterface) (Rep, error)) (Rep, error) {
 	cc, err := p.To(addr)
 	if err != nil {

@@ -26,6 +26,7 @@ func TestSilentStrangers(t *testing.T) {
 		defer c.Close()
 		silent = append(silent, c)
 	}
+
 	served := make(chan error, 1)
 	go func() {
 		c, err := own.Accept()
@@ -34,14 +35,17 @@ func TestSilentStrangers(t *testing.T) {
 		}
 		served <- err
 	}()
+
 	c, err := other.Dial(raft.ServerAddress(addr), time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
+
 	if err := <-served; err != nil {
 		t.Fatal(err)
 	}
+
 	last := silent[len(silent)-1]
 	if err := last.SetReadDeadline(time.Now().Add(100 * time.Millisecond)); err != nil {
 		t.Fatal(err)

@@ -29,6 +29,7 @@ type stubborn struct {
 // follow answers requests until stop is closed, and closes done.
 func (s *stubborn) follow(stop, done chan struct{}) {
 	defer close(done)
+
 	last := uint64(0)
 	for {
 		select {
@@ -65,10 +66,12 @@ func testStream(t *testing.T, ca *porttest.CA, name string) *RaftStream {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	conf := ca.Issue(rights.Node, name)
 	p := New(ln, conf, ca.Cluster.String(), nil, slog.New(slog.DiscardHandler))
 	p.SetServerID(raft.ServerID(name + "/" + ca.Cluster.String()))
 	t.Cleanup(func() { _ = p.Close() })
+
 	s := NewRaftStream(p.Raft, conf, ln.Addr().String(), RaftStallMax, nil)
 	t.Cleanup(s.Shutdown)
 	return s
@@ -83,8 +86,8 @@ func (nothing) Snapshot() (raft.FSMSnapshot, error) { return nil, errors.New("no
 
 func (nothing) Restore(r io.ReadCloser) error { return r.Close() }
 
-// TestRefusalsDoNotStopReplication has a follower repeatedly reject entries while more are in flight. Replication must continue, and the
-// leader must be able to shut down.
+// TestRefusalsDoNotStopReplication has a follower repeatedly reject entries while more are in
+// flight. Replication must continue, and the leader must be able to shut down.
 //
 //weir:race-soak-only
 func TestRefusalsDoNotStopReplication(t *testing.T) {
@@ -94,6 +97,7 @@ func TestRefusalsDoNotStopReplication(t *testing.T) {
 	follower := &stubborn{transport: NewRaftTransport(other, nil, log)}
 	stop, done := make(chan struct{}), make(chan struct{})
 	go follower.follow(stop, done)
+
 	t.Cleanup(func() {
 		close(stop)
 		<-done
@@ -107,14 +111,17 @@ func TestRefusalsDoNotStopReplication(t *testing.T) {
 		{ID: "n1", Address: transport.LocalAddr()},
 		{ID: "n2", Address: follower.transport.LocalAddr(), Suffrage: raft.Nonvoter},
 	}}
+
 	snaps := raft.NewInmemSnapshotStore()
 	if err := raft.BootstrapCluster(conf, store, store, snaps, transport, members); err != nil {
 		t.Fatal(err)
 	}
+
 	r, err := raft.NewRaft(conf, nothing{}, store, store, snaps, transport)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var wg sync.WaitGroup
 	enough := make(chan struct{})
 	for range 4 {
@@ -129,11 +136,13 @@ func TestRefusalsDoNotStopReplication(t *testing.T) {
 			}
 		})
 	}
+
 	testenv.Until(t, "entries follow after 50 refusals", func() bool { return follower.refused.Load() >= 50 })
 	close(enough)
 	wg.Wait() // Raft never answers requests made during shutdown
 	ended := make(chan error, 1)
 	go func() { ended <- r.Shutdown().Error() }()
+
 	select {
 	case err := <-ended:
 		if err != nil {
@@ -144,12 +153,17 @@ func TestRefusalsDoNotStopReplication(t *testing.T) {
 	}
 }
 
-// The Raft transport rejects a node that answers at another node's address, or whose server ID has changed.
+// The Raft transport rejects a node that answers at another node's address, or whose server ID has
+// changed.
 func TestDialMeetsWhoWasMeant(t *testing.T) {
 	ca := porttest.NewCA(t)
 	own, other := testStream(t, ca, "n1"), testStream(t, ca, "n2")
-	for name, want := range map[string]bool{"": true, "n2/" + ca.Cluster.String() + "@": true, "n3/" + ca.Cluster.String() + "@": false,
-		"n2/" + ident.NewUUID().String() + "@": false} {
+	for name, want := range map[string]bool{
+		"":                                     true,
+		"n2/" + ca.Cluster.String() + "@":      true,
+		"n3/" + ca.Cluster.String() + "@":      false,
+		"n2/" + ident.NewUUID().String() + "@": false,
+	} {
 		conn, err := own.Dial(raft.ServerAddress(name+other.Addr().String()), 0)
 		if (err == nil) != want {
 			t.Errorf("%q: %v", name, err)

@@ -8,11 +8,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// targetPrefix is the prefix of a pseudo-protocol that names the intended Raft server. A Raft client offers it in the
-// TLS handshake, followed by the server's UUID, along with the real protocol. Builds that do not know it ignore it.
+// targetPrefix is the prefix of a pseudo-protocol that names the intended Raft server. A Raft
+// client offers it in the TLS handshake, followed by the server's UUID, along with the real
+// protocol. Builds that do not know it ignore it.
 const targetPrefix = "weir-raft-to/"
 
-// targetProtocols returns the pseudo-protocol to offer when dialing server, or nil if the server's ID has no UUID.
+// targetProtocols returns the pseudo-protocol to offer when dialing server, or nil if the server's
+// ID has no UUID.
 func targetProtocols(server raft.ServerID) []string {
 	if _, id, ok := strings.Cut(string(server), "/"); ok {
 		return []string{targetPrefix + id}
@@ -23,7 +25,8 @@ func targetProtocols(server raft.ServerID) []string {
 // serverID holds the ID of the Raft server behind a port. It is unset until Raft starts.
 type serverID struct{ id atomic.Pointer[raft.ServerID] }
 
-// checkTarget returns an error if the offered protocols name another server. A peer that names no server is accepted.
+// checkTarget returns an error if the offered protocols name another server. A peer that names no
+// server is accepted.
 func (a *serverID) checkTarget(protocols []string) error {
 	for _, p := range protocols {
 		if !strings.HasPrefix(p, targetPrefix) {
@@ -46,8 +49,8 @@ func NodeName(m raft.Server) string {
 	return name
 }
 
-// splitTarget splits an address of the form [ID@]HOST:PORT, as returned by a raft.ServerAddressProvider. server is "" if
-// any server may answer.
+// splitTarget splits an address of the form [ID@]HOST:PORT, as returned by a
+// raft.ServerAddressProvider. server is "" if any server may answer.
 func splitTarget(address raft.ServerAddress) (server raft.ServerID, hostPort string) {
 	i := strings.LastIndexByte(string(address), '@')
 	if i < 0 {

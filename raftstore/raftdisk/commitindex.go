@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 )
 
-// commitIndex persists the highest index known to be committed. Raft forgets that index when the process exits, and would
-// then truncate committed entries for a leader that lacks them. The file may lag but is never ahead. Losing it only
-// weakens the detection of such a leader.
+// commitIndex persists the highest index known to be committed. Raft forgets that index when the
+// process exits, and would then truncate committed entries for a leader that lacks them. The file
+// may lag but is never ahead. Losing it only weakens the detection of such a leader.
 type commitIndex struct {
 	*mark
 	index atomic.Uint64

@@ -23,7 +23,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// memFiles stores segments on a simulated disk, whose page cache keeps data that a failed sync did not write.
+// memFiles stores segments on a simulated disk, whose page cache keeps data that a failed sync did
+// not write.
 type memFiles struct{ *vfstest.Mem }
 
 // ListDir implements types.VFS.
@@ -96,6 +97,7 @@ func (t *memTable) Load(dir string) (types.PersistentState, error) {
 	if err != nil {
 		return t.kept.State, err
 	}
+
 	size, err := f.Size()
 	if err == nil {
 		err = json.NewDecoder(io.NewSectionReader(f, 0, size)).Decode(&t.kept)
@@ -153,7 +155,14 @@ type course struct {
 }
 
 func (c *course) open(m *vfstest.Mem) (*Store, error) {
-	return Open(Options{Dir: "/raft/log", SegmentBytes: segmentBytes, fs: vfs.NewMem(), files: memFiles{m}, disk: m, meta: &memTable{m: m}})
+	return Open(Options{
+		Dir:          "/raft/log",
+		SegmentBytes: segmentBytes,
+		fs:           vfs.NewMem(),
+		files:        memFiles{m},
+		disk:         m,
+		meta:         &memTable{m: m},
+	})
 }
 
 // run stores entries and truncates the log at both ends. It returns the first error.
@@ -163,12 +172,14 @@ func (c *course) run(m *vfstest.Mem, steps int) error {
 		return err
 	}
 	defer func() { _ = s.Close() }() // it fails without power
+
 	c.holds(s, "opened")
 	for range steps {
 		if err := c.step(s); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -198,6 +209,7 @@ func (c *course) step(s *Store) error {
 		}
 		c.last++
 	}
+
 	return nil
 }
 
@@ -208,6 +220,7 @@ func (c *course) holds(s *Store, what string) {
 	if err != nil || last < c.last || last > c.most {
 		c.t.Fatalf("%s: the log ends with %d, %v; want %d to %d", what, last, err, c.last, c.most)
 	}
+
 	first, err := s.FirstIndex()
 	if err != nil || first > max(c.first, c.gone) {
 		c.t.Fatalf("%s: the log begins with %d, %v; want %d", what, first, err, c.first)
@@ -215,6 +228,7 @@ func (c *course) holds(s *Store, what string) {
 	if c.first = max(first, 1); last > 0 {
 		check(c.t, s, c.first, last)
 	}
+
 	c.last, c.most = last, last
 	if term, err := s.GetUint64([]byte("LastVoteTerm")); err != nil || term < c.term || term > c.term+1 {
 		c.t.Fatalf("%s: a vote in term %d, %v; want %d", what, term, err, c.term)
@@ -223,7 +237,8 @@ func (c *course) holds(s *Store, what string) {
 	}
 }
 
-// stride returns the distance between the operations that a test fails, which is 1 when WEIR_SOAK is set.
+// stride returns the distance between the operations that a test fails, which is 1 when WEIR_SOAK
+// is set.
 func stride() int {
 	if os.Getenv("WEIR_SOAK") != "" {
 		return 1
@@ -231,11 +246,12 @@ func stride() int {
 	return 7
 }
 
-// One operation fails and the process ends. Power is then lost, either at once or after another process has continued. Stored entries and
-// votes must survive.
+// One operation fails and the process ends. Power is then lost, either at once or after another
+// process has continued. Stored entries and votes must survive.
 func TestErrorAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
+
 	for k := 1 + testenv.Rand(t).IntN(stride()); ; k += stride() {
 		c := &course{t: t, rng: rand.New(rand.NewPCG(seed, 1)), first: 1}
 		m, fired := vfstest.NewMem(seed), atomic.Bool{}
@@ -246,6 +262,7 @@ func TestErrorAtEveryOperation(t *testing.T) {
 			fired.Store(true)
 			return fmt.Errorf("%s of %s: %w", op.Name, op.Path, syscall.EIO)
 		})
+
 		err := c.run(m, 120)
 		if !fired.Load() {
 			if err != nil {
@@ -253,6 +270,7 @@ func TestErrorAtEveryOperation(t *testing.T) {
 			}
 			break
 		}
+
 		what := fmt.Sprintf("seed %d, error at operation %d (%v)", seed, k, err)
 		if testenv.Rand(t).IntN(4) > 0 {
 			m = m.AfterKill()
@@ -264,15 +282,19 @@ func TestErrorAtEveryOperation(t *testing.T) {
 				lost.Store(true)
 				return vfstest.ErrPowerLost
 			})
+
 			if err := c.run(m, 30); err != nil && !lost.Load() {
 				t.Fatalf("%s, started again: %v", what, err)
 			}
+
 			what += fmt.Sprintf(", started again, power lost at operation %d", at)
 		}
+
 		s, err := c.open(m.AfterPowerLoss())
 		if err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
+
 		c.holds(s, what)
 		if err := s.Close(); err != nil {
 			t.Fatal(err)

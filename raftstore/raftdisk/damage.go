@@ -26,8 +26,8 @@ func damaged(path string, cause error) error {
 
 var errPanic = errors.New("the content is invalid")
 
-// guarded calls f, and turns a panic into errPanic. The database of the segment table has no checksums, and panics or reads
-// beyond its mapping when a page is corrupt.
+// guarded calls f, and turns a panic into errPanic. The database of the segment table has no
+// checksums, and panics or reads beyond its mapping when a page is corrupt.
 func guarded(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -38,8 +38,9 @@ func guarded(f func() error) (err error) {
 	return f()
 }
 
-// checkTable refuses a segment table that is missing although there are segments, or whose list of free pages is damaged. It also
-// refuses one that is still locked by an attempt that panicked, because opening it would wait for ever.
+// checkTable refuses a segment table that is missing although there are segments, or whose list of
+// free pages is damaged. It also refuses one that is still locked by an attempt that panicked,
+// because opening it would wait for ever.
 func checkTable(dir string) error {
 	path := filepath.Join(dir, metadb.FileName)
 	f, err := os.Open(path)
@@ -50,10 +51,12 @@ func checkTable(dir string) error {
 		}
 		return nil
 	}
+
 	if err != nil {
 		return fmt.Errorf("raft log: %w", err)
 	}
 	defer f.Close()
+
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return fmt.Errorf("raft log: %s is still open: %w", path, err)
 	}
@@ -84,20 +87,24 @@ func (s *Store) openWAL() error {
 	default:
 		err = fmt.Errorf("raft log: %w", err)
 	}
+
 	return errors.Join(err, opt.meta.Close()) // raft-wal leaves it open and locked
 }
 
-// Check reads the whole log, the term and the vote, because Raft panics at an entry that it cannot read. It drops damaged entries up to
-// the index covered, which a snapshot makes unnecessary, and returns ErrDamaged for any other damage.
+// Check reads the whole log, the term and the vote, because Raft panics at an entry that it cannot
+// read. It drops damaged entries up to the index covered, which a snapshot makes unnecessary, and
+// returns ErrDamaged for any other damage.
 func (s *Store) Check(covered uint64) error {
 	first, err := s.FirstIndex()
 	if err != nil {
 		return err
 	}
+
 	last, err := s.LastIndex()
 	if err != nil {
 		return err
 	}
+
 	var drop, newestTerm uint64
 	for i := max(first, 1); i <= last; i++ {
 		var l raft.Log
@@ -114,6 +121,7 @@ func (s *Store) Check(covered uint64) error {
 			return damaged(s.opt.Dir, fmt.Errorf("entry %d: %w", i, err))
 		}
 	}
+
 	err = guarded(func() error { return s.checkVotes(newestTerm) })
 	if err != nil {
 		return damaged(filepath.Join(s.opt.Dir, metadb.FileName), err)
@@ -121,6 +129,7 @@ func (s *Store) Check(covered uint64) error {
 	if drop == 0 {
 		return nil
 	}
+
 	s.opt.Logger.Warn("dropping damaged entries that a snapshot covers", "dir", s.opt.Dir, "last", drop)
 	return s.DeleteRange(first, drop)
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/hashicorp/raft-wal/metadb"
 )
 
-// Damage to the list of free pages is found when the store is opened, and not by a panic at the next election.
+// Damage to the list of free pages is found when the store is opened, and not by a panic at the
+// next election.
 func TestDamagedFreelist(t *testing.T) {
 	const flagsAt, countAt, firstAt, freelistFlag = 8, 10, 16, 0x10 // the layout of a page of bbolt
 	for name, change := range map[string]func(page []byte){
@@ -24,6 +25,7 @@ func TestDamagedFreelist(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		err = errors.Join(s.SetUint64([]byte(currentTerm), 7), s.Close())
 		path := filepath.Join(opt.Dir, metadb.FileName)
 		content, readErr := os.ReadFile(path)
@@ -32,6 +34,7 @@ func TestDamagedFreelist(t *testing.T) {
 				change(page)
 			}
 		}
+
 		if err := errors.Join(err, readErr, os.WriteFile(path, content, 0o600)); err != nil {
 			t.Fatal(err)
 		}

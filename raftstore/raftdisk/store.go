@@ -38,7 +38,8 @@ type Options struct {
 	meta  types.MetaStore // the table of segments, and the stable store
 }
 
-// WAL is the part of raft-wal that a Store uses. It is an interface so that importers do not compile raft-wal's generic types again.
+// WAL is the part of raft-wal that a Store uses. It is an interface so that importers do not
+// compile raft-wal's generic types again.
 type WAL interface {
 	raft.LogStore
 	raft.StableStore
@@ -46,7 +47,8 @@ type WAL interface {
 	Close() error
 }
 
-// Store is Raft's log store and stable store. Its methods are safe for concurrent use to the extent that Raft requires.
+// Store is Raft's log store and stable store. Its methods are safe for concurrent use to the extent
+// that Raft requires.
 type Store struct {
 	WAL
 	opt   Options
@@ -97,25 +99,30 @@ func Open(opt Options) (*Store, error) {
 	if opt.disk == nil {
 		opt.disk = disk.OS{}
 	}
+
 	if opt.meta == nil {
 		if err := checkTable(opt.Dir); err != nil {
 			return nil, err
 		}
 		opt.meta = &metadb.BoltMetaDB{}
 	}
+
 	if err := opt.disk.MkdirAll(opt.Dir); err != nil {
 		return nil, err
 	}
 	if err := durable.Reread(opt.disk, opt.Dir, inPlace); err != nil {
 		return nil, fmt.Errorf("raft log: %w", err)
 	}
+
 	s := &Store{opt: opt, left: make(chan struct{}), ended: make(chan struct{})}
 	s.size.Store(int64(opt.SegmentBytes))
 	s.written.Store(int64(opt.SegmentBytes)) // the offset is unknown until the first write, so assume a full segment
+
 	bytes := int64(0)
 	if opt.Spare {
 		bytes = int64(opt.SegmentBytes) + int64(opt.SegmentBytes)/8 // the table of segments grows too
 	}
+
 	var err error
 	if s.spare, err = diskspace.NewSpare(opt.fs, opt.Dir+".spare", bytes); err != nil {
 		return nil, fmt.Errorf("raft log: %w", err)
@@ -143,15 +150,17 @@ func (s *Store) Close() error {
 	return errors.Join(s.WAL.Close(), s.mark.close(), s.committed.close(), s.votes.close())
 }
 
-// EnableWaits signals that Raft is running. From then on, a write of the term waits for free space instead of failing.
+// EnableWaits signals that Raft is running. From then on, a write of the term waits for free space
+// instead of failing.
 func (s *Store) EnableWaits() { s.begun.Store(true) }
 
-// AbortWaits terminates any Raft goroutine that is waiting, or later would wait, for space to write a term. It is called
-// when Raft is being shut down. Raft must not act in a term that it could forget.
+// AbortWaits terminates any Raft goroutine that is waiting, or later would wait, for space to write
+// a term. It is called when Raft is being shut down. Raft must not act in a term that it could
+// forget.
 func (s *Store) AbortWaits() { s.leave.Do(func() { close(s.left) }) }
 
-// WaitAborted returns a channel that is closed when AbortWaits has terminated a Raft goroutine. Requests in Raft's queues may then
-// never be answered.
+// WaitAborted returns a channel that is closed when AbortWaits has terminated a Raft goroutine.
+// Requests in Raft's queues may then never be answered.
 func (s *Store) WaitAborted() <-chan struct{} { return s.ended }
 
 // Full returns diskspace.ErrFull while there is not enough space for the log's next segment.
@@ -167,12 +176,14 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 		n += int64(len(l.Data)+len(l.Extensions)) + entryBytes
 		stored[i] = withChecksum(l)
 	}
+
 	if err := s.admit(n); err != nil {
 		return fmt.Errorf("raft log: %d entries are refused: %w", len(logs), err)
 	}
 	if err := s.WAL.StoreLogs(stored); err != nil || len(logs) == 0 {
 		return err
 	}
+
 	_ = s.mark.set(logs[len(logs)-1].Index, false) // the entries are stored; a lagging mark only detects less
 	return nil
 }
@@ -187,6 +198,7 @@ func (s *Store) admit(n int64) error {
 	if err := s.spare.Hold(); err != nil {
 		return err
 	}
+
 	beyond := end + indexBytes - size // bytes beyond the segment's preallocated space
 	u, err := s.opt.fs.GetDiskUsage(filepath.Dir(s.opt.Dir))
 	if n > size/2 && err == nil && u.TotalBytes > 0 && int64(min(u.AvailBytes, 1<<62)) < beyond {
@@ -195,28 +207,33 @@ func (s *Store) admit(n int64) error {
 	return nil
 }
 
-// DeleteRange implements raft.LogStore. Truncating the end of the log needs space for a new segment.
+// DeleteRange implements raft.LogStore. Truncating the end of the log needs space for a new
+// segment.
 func (s *Store) DeleteRange(from, to uint64) error {
 	first, err := s.FirstIndex()
 	if err != nil {
 		return err
 	}
+
 	if from > first {
 		if err := s.spare.Hold(); err != nil {
 			return fmt.Errorf("raft log: cannot remove the entries from %d on: %w", from, err)
 		}
 	}
+
 	if err := s.lowerMark(from, to); err != nil {
 		return fmt.Errorf("raft log: cannot remove the entries from %d on: %w", from, err)
 	}
 	return s.WAL.DeleteRange(from, to)
 }
 
-// SetUint64 implements raft.StableStore. If the disk is full, a write of the term is retried until there is space,
-// because Raft cannot continue without it. The other nodes elect a leader in the meantime.
+// SetUint64 implements raft.StableStore. If the disk is full, a write of the term is retried until
+// there is space, because Raft cannot continue without it. The other nodes elect a leader in the
+// meantime.
 func (s *Store) SetUint64(key []byte, v uint64) error {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
+
 	for told := false; ; {
 		err := s.WAL.SetUint64(key, v)
 		if err == nil && string(key) == currentTerm {
@@ -225,10 +242,12 @@ func (s *Store) SetUint64(key []byte, v uint64) error {
 		if !diskspace.IsFull(err) || string(key) != currentTerm || !s.begun.Load() {
 			return err
 		}
+
 		if !told {
 			s.opt.Logger.Error("the disk is full; this node takes no part in elections until it has space", "term", v, "err", err)
 			told = true
 		}
+
 		select {
 		case <-tick.C:
 		case <-s.left:
@@ -256,8 +275,8 @@ var _ types.VFS = files{}
 // ListDir implements types.VFS.
 func (f files) ListDir(dir string) ([]string, error) { return f.s.opt.files.ListDir(dir) }
 
-// Create implements types.VFS. It removes a file whose space could not be allocated, because the name will be used
-// again.
+// Create implements types.VFS. It removes a file whose space could not be allocated, because the
+// name will be used again.
 func (f files) Create(dir, name string, size uint64) (types.WritableFile, error) {
 	var w types.WritableFile
 	err := f.s.retryWithSpare(func() (err error) {
@@ -269,6 +288,7 @@ func (f files) Create(dir, name string, size uint64) (types.WritableFile, error)
 	if err != nil {
 		return nil, err
 	}
+
 	f.s.size.Store(int64(size))
 	f.s.written.Store(0)
 	return &file{w, f.s}, nil

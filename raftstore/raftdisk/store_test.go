@@ -83,7 +83,13 @@ const segmentBytes = 64 << 10
 
 func open(t *testing.T, dir string, b *brim) *Store {
 	t.Helper()
-	s, err := Open(Options{Dir: filepath.Join(dir, "log"), SegmentBytes: segmentBytes, Spare: true, fs: b.spareFS(), files: b})
+	s, err := Open(Options{
+		Dir:          filepath.Join(dir, "log"),
+		SegmentBytes: segmentBytes,
+		Spare:        true,
+		fs:           b.spareFS(),
+		files:        b,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,8 +114,8 @@ func check(t *testing.T, s *Store, from, to uint64) {
 	}
 }
 
-// TestFullDisk gives the disk space for k segments. Entries are refused before the log needs a segment that it cannot create, and the same
-// log resumes when there is space.
+// TestFullDisk gives the disk space for k segments. Entries are refused before the log needs a
+// segment that it cannot create, and the same log resumes when there is space.
 func TestFullDisk(t *testing.T) {
 	for k := range 6 {
 		b := &brim{VFS: walfs.New(), free: k + 2}
@@ -120,10 +126,12 @@ func TestFullDisk(t *testing.T) {
 		for i = 1; err == nil && i < 10_000; i++ {
 			err = s.StoreLog(entry(i))
 		}
+
 		accepted := i - 2
 		if !errors.Is(err, diskspace.ErrFull) {
 			t.Fatalf("%d segments: after %d entries: %v", k, accepted, err)
 		}
+
 		t.Logf("space for %d segments beside the first: %d entries accepted", k, accepted)
 		check(t, s, 1, accepted)
 		if err := s.SetUint64([]byte("CurrentTerm"), 7); err != nil {
@@ -132,6 +140,7 @@ func TestFullDisk(t *testing.T) {
 		if err := s.DeleteRange(accepted, accepted); !errors.Is(err, diskspace.ErrFull) {
 			t.Fatalf("an entry taken off the end on a full disk: %v", err)
 		}
+
 		if k%2 == 1 {
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
@@ -139,16 +148,19 @@ func TestFullDisk(t *testing.T) {
 			s = open(t, dir, b)
 			check(t, s, 1, accepted)
 		}
+
 		b.give(100)
 		for i = accepted + 1; i < accepted+200; i++ {
 			if err := s.StoreLog(entry(i)); err != nil {
 				t.Fatalf("with space again: %v", err)
 			}
 		}
+
 		check(t, s, 1, accepted+199)
 		if err := errors.Join(s.DeleteRange(accepted, accepted+199), s.StoreLog(entry(accepted))); err != nil {
 			t.Fatal(err)
 		}
+
 		check(t, s, 1, accepted)
 		if term, err := s.GetUint64([]byte("CurrentTerm")); err != nil || term != 7 {
 			t.Fatalf("term %d, %v", term, err)
@@ -164,6 +176,7 @@ func TestTermWaits(t *testing.T) {
 	b := &brim{VFS: walfs.New(), free: 100}
 	s := open(t, t.TempDir(), b)
 	defer func() { _ = s.Close() }()
+
 	full := true
 	var mu sync.Mutex
 	tries := make(chan struct{}, 100)
@@ -179,13 +192,16 @@ func TestTermWaits(t *testing.T) {
 		}
 		return nil
 	}
+
 	if err := s.SetUint64([]byte("CurrentTerm"), 1); !diskspace.IsFull(err) {
 		t.Fatalf("before Raft runs: %v", err)
 	}
+
 	s.EnableWaits()
 	if err := s.SetUint64([]byte("LastVoteTerm"), 1); !diskspace.IsFull(err) {
 		t.Fatalf("a vote: %v", err)
 	}
+
 	set := func(v uint64) (returned chan error) {
 		returned = make(chan error, 1)
 		go func() {
@@ -194,21 +210,27 @@ func TestTermWaits(t *testing.T) {
 		}()
 		return returned
 	}
+
 	got := set(5)
 	for range 6 {
 		<-tries
 	}
+
 	mu.Lock()
 	full = false
 	mu.Unlock()
+
 	if err := <-got; err != nil {
 		t.Fatal(err)
 	}
+
 	mu.Lock()
 	full = true
 	mu.Unlock()
+
 	got = set(6)
 	s.AbortWaits()
+
 	select {
 	case err, ok := <-got:
 		if ok {
@@ -217,6 +239,7 @@ func TestTermWaits(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("the goroutine is still running")
 	}
+
 	if term, err := s.GetUint64([]byte("CurrentTerm")); err != nil || term != 5 {
 		t.Fatalf("term %d, %v", term, err)
 	}

@@ -12,11 +12,12 @@ const (
 	voteCandidate = "LastVoteCand"
 )
 
-// voteMarks has checksummed copies of the term, and of the term of the last vote, because the database that holds them has no
-// checksums and other releases must be able to read it. A mark is raised after the database is synced, so it is a lower bound.
+// voteMarks has checksummed copies of the term, and of the term of the last vote, because the
+// database that holds them has no checksums and other releases must be able to read it. A mark is
+// raised after the database is synced, so it is a lower bound.
 //
-// That suffices for safety. A node can vote twice only if it forgets its term or that it has voted in that term. With a higher
-// term or another candidate, it only refuses more.
+// That suffices for safety. A node can vote twice only if it forgets its term or that it has voted
+// in that term. With a higher term or another candidate, it only refuses more.
 type voteMarks struct {
 	term, vote *mark
 
@@ -51,7 +52,8 @@ func (s *Store) Set(key, value []byte) error {
 	return nil
 }
 
-// checkVotes returns an error if the database has lost the term or the vote in it. newestTerm is the term of the last entry in the log.
+// checkVotes returns an error if the database has lost the term or the vote in it. newestTerm is
+// the term of the last entry in the log.
 func (s *Store) checkVotes(newestTerm uint64) error {
 	term, err := s.GetUint64([]byte(currentTerm))
 	if err != nil {
@@ -63,10 +65,12 @@ func (s *Store) checkVotes(newestTerm uint64) error {
 	if least := max(s.votes.leastTerm, s.votes.leastVote); term < least {
 		return fmt.Errorf("it has term %d, but the node has been in term %d", term, least)
 	}
+
 	voted, err := s.GetUint64([]byte(voteTerm))
 	if err != nil {
 		return err
 	}
+
 	candidate, err := s.Get([]byte(voteCandidate))
 	if err == nil && term > 0 && s.votes.leastVote == term && (voted != term || len(candidate) == 0) {
 		err = fmt.Errorf("it has lost the node's vote in term %d", term)

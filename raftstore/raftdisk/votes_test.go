@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A node that has lost its term or its vote could vote twice. Changes that only make it refuse more are accepted, because an older
-// release makes them without updating the marks.
+// A node that has lost its term or its vote could vote twice. Changes that only make it refuse more
+// are accepted, because an older release makes them without updating the marks.
 func TestLostVote(t *testing.T) {
 	for name, c := range map[string]struct {
 		change  func(*Store) error

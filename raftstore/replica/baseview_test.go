@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// A node without a peer can ingest a point that replaces or discards damaged blocks, because it needs only their leaves.
+// A node without a peer can ingest a point that replaces or discards damaged blocks, because it
+// needs only their leaves.
 func TestDamagedBlocksCanBeReplaced(t *testing.T) {
 	const size = 1 << 20
 	mem, src := vfs.NewMem(), newSource(t, 92)
@@ -23,15 +24,18 @@ func TestDamagedBlocksCanBeReplaced(t *testing.T) {
 	n.Advance(first.entry)
 	n.wait(first, false)
 	n.close()
+
 	names, err := mem.List("node/replica/store")
 	if err != nil || len(names) == 0 {
 		t.Fatalf("store packs %v: %v", names, err)
 	}
+
 	for _, name := range names {
 		for off := int64(100); off < 900<<10; off += 12 << 10 {
 			damage(t, mem, "node/replica/store/"+name, off)
 		}
 	}
+
 	n.open()
 	v.write(0, src.random(size/2))
 	v.zero(size/2, size/2)
@@ -41,7 +45,8 @@ func TestDamagedBlocksCanBeReplaced(t *testing.T) {
 	n.check(second)
 }
 
-// coldPacks is a file system on which every read of a store pack waits. It counts the prefetch hints.
+// coldPacks is a file system on which every read of a store pack waits. It counts the prefetch
+// hints.
 type coldPacks struct {
 	vfs.FS
 	announced *atomic.Int64
@@ -82,14 +87,18 @@ func TestNodeAnnouncesWhatItPatches(t *testing.T) {
 	n.wait(first, false)
 	n.close()
 	n.open()
+
 	for i := range int64(blocks) {
 		v.write(i*apart+100, bytes.Repeat([]byte{1}, 8))
 	}
+
 	second := src.seal()
 	n.Advance(second.entry)
 	n.wait(second, false)
+
 	if got := disk.announced.Load(); got < blocks-1 {
 		t.Errorf("%d of %d reads were announced", got, blocks)
 	}
+
 	n.check(second)
 }

@@ -28,6 +28,7 @@ func BenchmarkIngest(b *testing.B) {
 			const size = 32 << 20
 			src, _, p := benchSource(b, size, compressible)
 			b.SetBytes(size)
+
 			for b.Loop() {
 				b.StopTimer()
 				n := newNode(b, nil, src, nil)
@@ -36,6 +37,7 @@ func BenchmarkIngest(b *testing.B) {
 						b.Fatal(err)
 					}
 				}
+
 				b.StartTimer()
 				n.Advance(p.entry)
 				n.wait(p, false)
@@ -56,12 +58,14 @@ func BenchmarkSmallEpochs(b *testing.B) {
 				sources[i] = newSource(b, uint64(i))
 				sources[i].addVolume(1 << 20)
 			}
+
 			n := newNode(b, nil, sources[0], nil)
 			for i := range b.N {
 				s := sources[i%groups]
 				s.volumes[0].write(int64(s.rng.IntN(256))*4096, s.random(4096))
 				s.seal()
 			}
+
 			for _, s := range sources {
 				for id, x := range s.packs.all() {
 					if err := n.opt.Packs.Put(s.group, id, x); err != nil {
@@ -69,12 +73,14 @@ func BenchmarkSmallEpochs(b *testing.B) {
 					}
 				}
 			}
+
 			b.ResetTimer()
 			for _, s := range sources {
 				for _, p := range s.points {
 					n.Advance(p.entry)
 				}
 			}
+
 			var wg sync.WaitGroup
 			for _, s := range sources {
 				if k := len(s.points); k > 0 {
@@ -85,13 +91,15 @@ func BenchmarkSmallEpochs(b *testing.B) {
 					})
 				}
 			}
+
 			wg.Wait()
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "epochs/s")
 		})
 	}
 }
 
-// BenchmarkRead reads a point of 64 MiB at random and in order, with frames in memory or read from their packs.
+// BenchmarkRead reads a point of 64 MiB at random and in order, with frames in memory or read from
+// their packs.
 func BenchmarkRead(b *testing.B) {
 	const size = 64 << 20
 	src, v, p := benchSource(b, size, true)
@@ -105,13 +113,16 @@ func BenchmarkRead(b *testing.B) {
 			n := newNode(b, nil, src, func(o *Options) { o.frameCacheBytes = c.cache })
 			n.Advance(p.entry)
 			n.wait(p, false)
+
 			q, err := n.Point(p.point)
 			if err != nil {
 				b.Fatal(err)
 			}
+
 			buf := make([]byte, c.bytes)
 			steps := size / c.bytes
 			b.SetBytes(int64(c.bytes))
+
 			for i := 0; b.Loop(); i++ {
 				k := i % steps
 				if !c.seq {
@@ -125,8 +136,9 @@ func BenchmarkRead(b *testing.B) {
 	}
 }
 
-// BenchmarkCompaction overwrites a random tenth of a 64 MiB volume block by block in each point, retains four points, and compacts. One
-// operation is one point. It reports the write amplification, and the store's size relative to the live data.
+// BenchmarkCompaction overwrites a random tenth of a 64 MiB volume block by block in each point,
+// retains four points, and compacts. One operation is one point. It reports the write
+// amplification, and the store's size relative to the live data.
 func BenchmarkCompaction(b *testing.B) {
 	const size = 64 << 20
 	src, v, p := benchSource(b, size, false)
@@ -135,11 +147,13 @@ func BenchmarkCompaction(b *testing.B) {
 	n.Advance(p.entry)
 	n.wait(p, false)
 	b.SetBytes(size / 10)
+
 	for b.Loop() {
 		b.StopTimer()
 		for range size / 10 / 4096 {
 			v.write(int64(src.rng.IntN(size/4096))*4096, src.random(4096))
 		}
+
 		p := src.seal()
 		points = append(points, p)[max(0, len(points)-3):]
 		b.StartTimer()
@@ -149,6 +163,7 @@ func BenchmarkCompaction(b *testing.B) {
 		n.awaitIdle()
 		n.compact()
 	}
+
 	u := n.Usage()
 	b.ReportMetric(float64(u.WrittenBytes+u.RewrittenBytes)/float64(u.WrittenBytes), "written/new")
 	b.ReportMetric(float64(u.PackBytes)/float64(u.BlocksLive*4096), "stored/live")

@@ -9,16 +9,18 @@ func (s *Set) SetObjects(all []BucketObject) {
 	}
 }
 
-// ChangeObjects reports objects that were added, condemned or spared, and the numbers of those that were deleted.
+// ChangeObjects reports objects that were added, condemned or spared, and the numbers of those that
+// were deleted.
 func (s *Set) ChangeObjects(changed []BucketObject, gone []uint32) {
 	if s.bucket != nil {
 		s.bucket.Change(changed, gone)
 	}
 }
 
-// ObjectUse reports which objects this node no longer references. It examines the groups for which follows returns true, and
-// the condemned objects of all groups. It lists at most limit objects of each kind. While the disk of the index is full, it confirms
-// only objects that it has confirmed before.
+// ObjectUse reports which objects this node no longer references. It examines the groups for which
+// follows returns true, and the condemned objects of all groups. It lists at most limit objects of
+// each kind. While the disk of the index is full, it confirms only objects that it has confirmed
+// before.
 func (s *Set) ObjectUse(follows func(ident.GroupID) bool, limit int) (UnusedObjects, error) {
 	if s.bucket == nil {
 		return UnusedObjects{}, nil
@@ -47,7 +49,8 @@ func (s *Set) BacklogBytes() int64 {
 	return n - inherited - s.deleter.LingeringBytes(last)
 }
 
-// ManifestPoint returns the number of the group's newest point in a manifest that this node has written since Open, or 0.
+// ManifestPoint returns the number of the group's newest point in a manifest that this node has
+// written since Open, or 0.
 func (s *Set) ManifestPoint(id ident.GroupID) uint64 {
 	if s.bucket == nil {
 		return 0
@@ -55,7 +58,8 @@ func (s *Set) ManifestPoint(id ident.GroupID) uint64 {
 	return s.bucket.ManifestPoint(id)
 }
 
-// PendingManifests returns how many of the groups whose manifest this node writes have a point that is newer than their manifest.
+// PendingManifests returns how many of the groups whose manifest this node writes have a point that
+// is newer than their manifest.
 func (s *Set) PendingManifests() (groups int) {
 	if s.bucket == nil {
 		return 0

@@ -79,7 +79,8 @@ func (p *pool) exists(g ident.GroupID) bool {
 	return !deleted
 }
 
-// deleteGroup condemns the objects of a group, as the cluster does, and waits until the node has forgotten its points.
+// deleteGroup condemns the objects of a group, as the cluster does, and waits until the node has
+// forgotten its points.
 func (p *pool) deleteGroup(n *node, g ident.GroupID) {
 	p.deleted.Store(g, true)
 	for no, o := range p.all {
@@ -115,16 +116,24 @@ func (p *pool) mark(no uint32, condemned bool) {
 
 // node adds a node that uploads only when the test calls lift.
 func (p *pool) node(src *source, turn int, change func(*Options)) *node {
-	b, err := bucket.New(bucket.Options{Client: p.mem, Cluster: ident.ClusterID{UUID: ident.UUID{1}}, Node: "n", RetryMin: time.Millisecond, Tries: 2})
+	b, err := bucket.New(bucket.Options{
+		Client:   p.mem,
+		Cluster:  ident.ClusterID{UUID: ident.UUID{1}},
+		Node:     "n",
+		RetryMin: time.Millisecond,
+		Tries:    2,
+	})
 	if err != nil {
 		p.tb.Fatal(err)
 	}
+
 	n := newNode(p.tb, vfs.NewMem(), src, func(o *Options) {
 		o.Bucket, o.LiftAfter, o.noUploader = &member{p, b, turn, ident.NewUUID()}, time.Hour, true
 		if change != nil {
 			change(o)
 		}
 	})
+
 	p.join(n)
 	return n
 }
@@ -176,12 +185,14 @@ func (n *node) local() (blocks int64) {
 	return blocks
 }
 
-// In TestLift one of two nodes uploads the content that both have ingested. Both then read it from the bucket and delete their local packs.
+// In TestLift one of two nodes uploads the content that both have ingested. Both then read it from
+// the bucket and delete their local packs.
 func TestLift(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 51)
 	src.addVolume(1900<<10 + 512)
 	src.addVolume(300 << 10)
+
 	a := p.node(src, 0, func(o *Options) { o.frameCacheBytes = 1 })
 	b := p.node(src, 1, func(o *Options) { o.frameCacheBytes = 1 })
 	for i := range 20 {
@@ -196,7 +207,9 @@ func TestLift(t *testing.T) {
 			a.mustLift()
 		}
 	}
+
 	a.mustLift()
+
 	for _, n := range []*node{a, b} {
 		p.indexed(n)
 		if got := n.local(); got != 0 {
@@ -210,17 +223,21 @@ func TestLift(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	testenv.Until(t, "packs of the nodes are deleted", func() bool {
 		x, _ := a.store.PackStore.Usage()
 		y, _ := b.store.PackStore.Usage()
 		return x+y == 0
 	})
+
 	b.close()
 	b.open()
 	p.join(b)
+
 	for _, q := range src.points {
 		b.check(q)
 	}
+
 	if len(b.bucket.Unindexed()) != 0 {
 		t.Errorf("%d objects are not known to be indexed after a restart", len(b.bucket.Unindexed()))
 	}
@@ -229,8 +246,9 @@ func TestLift(t *testing.T) {
 	}
 }
 
-// TestLiftCrash fails each bucket call in turn, with and without a lost response, and the object's registration, and reopens the node each
-// time. Nothing is lost, and in the end everything is in the bucket.
+// TestLiftCrash fails each bucket call in turn, with and without a lost response, and the object's
+// registration, and reopens the node each time. Nothing is lost, and in the end everything is in
+// the bucket.
 func TestLiftCrash(t *testing.T) {
 	t.Run("in the clear", func(t *testing.T) { liftCrash(t, func(*Options) {}) })
 	t.Run("sealed", func(t *testing.T) { liftCrash(t, func(o *Options) { o.Keys = keystest.Ring(t, o.FS, "node/keys") }) })
@@ -242,6 +260,7 @@ func liftCrash(t *testing.T, change func(*Options)) {
 		p := newPool(t)
 		src := newSource(t, 52)
 		src.addVolume(1 << 20)
+
 		n := p.node(src, 0, change)
 		for range 3 {
 			src.mutate(10)
@@ -249,6 +268,7 @@ func liftCrash(t *testing.T, change func(*Options)) {
 			n.Advance(q.entry)
 			n.wait(q, false)
 		}
+
 		calls, hit := 0, false
 		p.mem.Fault(func(string, string) error {
 			calls++
@@ -261,25 +281,31 @@ func liftCrash(t *testing.T, change func(*Options)) {
 			}
 			return buckettest.ErrInjected
 		})
+
 		err := n.lift()
 		if hit && err == nil && len(p.all) == 0 {
 			t.Errorf("call %d failed and lifting says nothing", k)
 		}
+
 		n.close()
 		p.mem.Away(false)
 		n.open()
 		p.join(n)
+
 		for _, q := range src.points {
 			n.check(q)
 		}
+
 		n.mustLift()
 		p.indexed(n)
 		for _, q := range src.points {
 			n.check(q)
 		}
+
 		if n.local() != 0 {
 			t.Errorf("call %d: %d blocks are not in the bucket", k, n.local())
 		}
+
 		n.close()
 		if !hit {
 			return
@@ -287,7 +313,8 @@ func liftCrash(t *testing.T, change func(*Options)) {
 	}
 }
 
-// If registering an object fails, its blocks stay on the node and are uploaded later under another name.
+// If registering an object fails, its blocks stay on the node and are uploaded later under another
+// name.
 func TestRefusedObject(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 53)
@@ -298,63 +325,76 @@ func TestRefusedObject(t *testing.T) {
 	n.Advance(q.entry)
 	n.wait(q, false)
 	p.deny = errors.New("no leader")
+
 	if err := n.lift(); !errors.Is(err, p.deny) {
 		t.Fatalf("lift: %v", err)
 	}
+
 	p.deny = nil
 	n.mustLift()
 	if got := p.mem.Names("/packs/"); len(got) != 2 {
 		t.Errorf("objects %v, want the stray and the other", got)
 	}
+
 	n.check(q)
 }
 
-// TestLiftBesideDamage damages one frame of a store pack. The other frames are uploaded and the error names the damage. After a repair
-// nothing stays on the node.
+// TestLiftBesideDamage damages one frame of a store pack. The other frames are uploaded and the
+// error names the damage. After a repair nothing stays on the node.
 func TestLiftBesideDamage(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 57)
 	v := src.addVolume(1 << 20)
 	n := p.node(src, 0, func(o *Options) { o.frameCacheBytes = 1 })
+
 	for i := range int64(4) {
 		v.write(i*256<<10, src.random(64<<10))
 	}
+
 	q := src.seal()
 	n.Advance(q.entry)
 	n.wait(q, false)
 	n.awaitIdle()
 	damage(t, n.fs, "node/replica/store/00000001.pack", 5000)
+
 	if err := n.lift(); !errors.Is(err, storepack.ErrDamaged) {
 		t.Fatalf("lift: %v", err)
 	}
+
 	p.indexed(n)
 	if got := n.local(); got != 16 {
 		t.Errorf("%d blocks are on the node, want the 16 of the damaged frame", got)
 	}
+
 	content := make([]byte, 64<<10)
 	copy(content, v.content)
 	if mended, left, err := n.Repair(t.Context(), src.group, v.id, 0, content); mended != 64<<10 || len(left) != 0 || err != nil {
 		t.Fatalf("mended %d, left %v, %v", mended, left, err)
 	}
+
 	n.mustLift()
 	p.indexed(n)
 	if got := n.local(); got != 0 {
 		t.Errorf("%d blocks are on the node", got)
 	}
+
 	n.check(q)
 }
 
-// lifted returns a node whose point is only in the bucket and not cached, and the name of the object.
+// lifted returns a node whose point is only in the bucket and not cached, and the name of the
+// object.
 func lifted(t *testing.T, p *pool, seed uint64, change func(*Options)) (*source, *sourceVolume, *node, string) {
 	t.Helper()
 	src := newSource(t, seed)
 	v := src.addVolume(1 << 20)
+
 	n := p.node(src, 0, func(o *Options) {
 		o.frameCacheBytes = 1
 		if change != nil {
 			change(o)
 		}
 	})
+
 	v.write(128<<10, src.random(64<<10))
 	v.write(512<<10, src.random(64<<10))
 	q := src.seal()
@@ -362,6 +402,7 @@ func lifted(t *testing.T, p *pool, seed uint64, change func(*Options)) (*source,
 	n.wait(q, false)
 	n.mustLift()
 	p.indexed(n)
+
 	names := p.mem.Names("/packs/")
 	if len(names) != 1 {
 		t.Fatalf("objects %v, want one", names)
@@ -369,7 +410,8 @@ func lifted(t *testing.T, p *pool, seed uint64, change func(*Options)) (*source,
 	return src, v, n, names[0]
 }
 
-// TestLostObject deletes one object and damages another. A scrub reports exactly their content, and reads never return wrong data.
+// TestLostObject deletes one object and damages another. A scrub reports exactly their content, and
+// reads never return wrong data.
 func TestLostObject(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -384,6 +426,7 @@ func TestLostObject(t *testing.T) {
 			p := newPool(t)
 			src, v, n, name := lifted(t, p, 54, nil)
 			c.harm(p, name)
+
 			r := mustScrub(t, n)
 			var sum int64
 			for _, d := range r.Damages {
@@ -392,9 +435,11 @@ func TestLostObject(t *testing.T) {
 					t.Errorf("damage %+v", d)
 				}
 			}
+
 			if sum != c.want || r.Damages[0].Off != 128<<10 {
 				t.Errorf("damages %+v, want %d bytes from 128 KiB on", r.Damages, c.want)
 			}
+
 			q, err := n.Point(src.points[0].point)
 			if err != nil {
 				t.Fatal(err)
@@ -409,17 +454,20 @@ func TestLostObject(t *testing.T) {
 	}
 }
 
-// While the bucket is unavailable, cached data stays readable. Other reads report the outage, not damage.
+// While the bucket is unavailable, cached data stays readable. Other reads report the outage, not
+// damage.
 //
 //weir:race
 func TestAway(t *testing.T) {
 	p := newPool(t)
 	src, v, n, _ := lifted(t, p, 55, nil)
 	p.mem.Away(true)
+
 	q, err := n.Point(src.points[0].point)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = q.ReadAt(v.id, make([]byte, leaf.BlockSize), 128<<10)
 	if !errors.Is(err, storepack.ErrUnreachable) || errors.Is(err, storepack.ErrDamaged) || ingest.Repairable(err) {
 		t.Errorf("reading without the bucket: %v", err)
@@ -430,27 +478,31 @@ func TestAway(t *testing.T) {
 	if r, err := n.ScrubLocal(t.Context(), ScheduledScrub{}); err != nil || len(r.Damages) != 0 {
 		t.Errorf("scrub of what is local: %+v, %v", r, err)
 	}
+
 	v.write(0, src.random(64<<10))
 	next := src.seal()
 	n.Advance(next.entry)
 	n.wait(next, false)
+
 	if err := n.lift(); !errors.Is(err, bucket.ErrUnavailable) {
 		t.Errorf("lift without the bucket: %v", err)
 	}
+
 	p.mem.Away(false)
 	n.mustLift()
 	n.check(src.points[0])
 	n.check(next)
 }
 
-// TestRepairFromCache loses an object that is fully cached on the node. A scrub restores the blocks from the cache, and they are uploaded
-// again.
+// TestRepairFromCache loses an object that is fully cached on the node. A scrub restores the blocks
+// from the cache, and they are uploaded again.
 func TestRepairFromCache(t *testing.T) {
 	p := newPool(t)
 	cache, err := bucket.OpenCache(t.TempDir(), 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	src, _, n, name := lifted(t, p, 56, func(o *Options) {
 		b, err := bucket.New(bucket.Options{Client: p.mem, Cluster: ident.ClusterID{UUID: ident.UUID{1}}, Cache: cache})
 		if err != nil {
@@ -458,11 +510,13 @@ func TestRepairFromCache(t *testing.T) {
 		}
 		o.Bucket.(*member).Bucket = b
 	})
+
 	p.mem.Lose(name)
 	n.check(src.points[0])
 	if r := mustScrub(t, n); len(r.Damages) != 0 || r.Repaired != 128<<10 {
 		t.Fatalf("scrub: %+v", r)
 	}
+
 	n.mustLift()
 	p.indexed(n)
 	if r := mustScrub(t, n); len(r.Damages) != 0 || r.Repaired != 0 || n.local() != 0 {
@@ -470,7 +524,8 @@ func TestRepairFromCache(t *testing.T) {
 	}
 }
 
-// TestObjectUse takes an object through its states: needed, dead, condemned and confirmed. A condemned object gets no new references.
+// TestObjectUse takes an object through its states: needed, dead, condemned and confirmed. A
+// condemned object gets no new references.
 func TestObjectUse(t *testing.T) {
 	p := newPool(t)
 	src, v, n, _ := lifted(t, p, 57, nil)
@@ -483,14 +538,17 @@ func TestObjectUse(t *testing.T) {
 		}
 		return u
 	}
+
 	const no = 1 | storepack.Shared
 	if u := use(); len(u.Dead)+len(u.Confirmed)+len(u.Needed) != 0 {
 		t.Fatalf("an object in use: %+v", u)
 	}
+
 	p.mark(no, true)
 	if u := use(); !slices.Equal(u.Needed, []uint32{no}) {
 		t.Fatalf("a condemned object in use: %+v", u)
 	}
+
 	p.mark(no, false)
 	v.write(128<<10, src.random(64<<10))
 	v.write(512<<10, src.random(64<<10))
@@ -501,16 +559,19 @@ func TestObjectUse(t *testing.T) {
 	n.Reconcile(src.group, []Entry{q.entry})
 	testenv.Until(t, "the object is dead", func() bool { return slices.Equal(use().Dead, []uint32{no}) })
 	p.mark(no, true)
+
 	if u := use(); !slices.Equal(u.Confirmed, []uint32{no}) {
 		t.Fatalf("a condemned object: %+v", u)
 	}
 	if n.bucket.Pin(no) {
 		t.Error("a condemned object is referred to")
 	}
+
 	n.ChangeObjects(nil, []uint32{no})
 	if u := use(); len(u.Confirmed) != 0 {
 		t.Errorf("a deleted object: %+v", u)
 	}
+
 	n.check(q)
 }
 
@@ -526,24 +587,29 @@ func TestRefresh(t *testing.T) {
 	n.mustLift()
 	n.Reconcile(src.group, []Entry{q.entry})
 	testenv.Until(t, "the point is forgotten", func() bool { return n.store.Index.Packs.Usage(1|storepack.Shared).Live == 8 })
+
 	if err := cloud.NewUploader(n.bucket, n.groups, n.deleter).RewriteSparse(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	p.indexed(n)
 	if u := n.store.Index.Packs.Usage(1 | storepack.Shared); u.Live != 0 {
 		t.Errorf("%d blocks are left in the old object", u.Live)
 	}
+
 	n.check(q)
 	n.checkCounts(4)
 }
 
-// TestLiftOfReturnedVolume deletes a volume, restores it from an earlier point, and forgets all older points. Its blocks must be uploaded,
-// although their frames use a volume number that no point has any more.
+// TestLiftOfReturnedVolume deletes a volume, restores it from an earlier point, and forgets all
+// older points. Its blocks must be uploaded, although their frames use a volume number that no
+// point has any more.
 func TestLiftOfReturnedVolume(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 61)
 	src.addVolume(100<<10).write(0, src.random(50<<10))
 	src.addVolume(100<<10).write(0, src.random(60<<10))
+
 	n := p.node(src, 0, nil)
 	take := func() *sourcePoint {
 		t.Helper()
@@ -552,6 +618,7 @@ func TestLiftOfReturnedVolume(t *testing.T) {
 		n.wait(q, false)
 		return q
 	}
+
 	first := take()
 	src.dropVolume(1)
 	take()
@@ -560,8 +627,10 @@ func TestLiftOfReturnedVolume(t *testing.T) {
 	n.Reconcile(src.group, kept([]*sourcePoint{last}))
 	n.mustLift()
 	p.indexed(n)
+
 	if left := n.local(); left != 0 {
 		t.Errorf("%d blocks stay on the node", left)
 	}
+
 	n.check(last)
 }

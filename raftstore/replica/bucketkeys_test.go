@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// wrapped opens a key ring in dir. The first digit selects its wrapping key, and further digits select older wrapping keys.
+// wrapped opens a key ring in dir. The first digit selects its wrapping key, and further digits
+// select older wrapping keys.
 func wrapped(t *testing.T, fsys vfs.FS, dir string, digits ...string) *keys.Ring {
 	t.Helper()
 	opt := keys.Options{FS: fsys, Encrypt: true}
@@ -27,6 +28,7 @@ func wrapped(t *testing.T, fsys vfs.FS, dir string, digits ...string) *keys.Ring
 			opt.Older = append(opt.Older, w)
 		}
 	}
+
 	r, err := keys.Open(t.Context(), dir, opt)
 	if err != nil {
 		t.Fatal(err)
@@ -34,9 +36,9 @@ func wrapped(t *testing.T, fsys vfs.FS, dir string, digits ...string) *keys.Ring
 	return r
 }
 
-// TestEncryptedBucket uploads encrypted objects while data keys are rotated. The bucket holds no plaintext of them, and other nodes can
-// read them all, including a later node with a newer wrapping key, which rewraps the bucket's keys. Objects uploaded before encryption stay
-// readable.
+// TestEncryptedBucket uploads encrypted objects while data keys are rotated. The bucket holds no
+// plaintext of them, and other nodes can read them all, including a later node with a newer
+// wrapping key, which rewraps the bucket's keys. Objects uploaded before encryption stay readable.
 func TestEncryptedBucket(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 61)
@@ -57,21 +59,25 @@ func TestEncryptedBucket(t *testing.T) {
 		p.indexed(a)
 		p.indexed(b)
 	}
+
 	next()
 	clear := p.mem.Names("/packs/")
 	if !p.mem.Holds(clear[0], secret) {
 		t.Fatal("the content of objects in the clear is not where this test looks")
 	}
+
 	a.close()
 	a.opt.Keys = wrapped(t, a.opt.FS, "node/keys", "1")
 	a.open()
 	p.join(a)
+
 	for range 3 {
 		next()
 		if _, err := a.opt.Keys.Rotate(t.Context(), src.group); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	encrypted := 0
 	for _, name := range p.mem.Names("/packs/") {
 		if name == clear[0] {
@@ -81,14 +87,17 @@ func TestEncryptedBucket(t *testing.T) {
 			t.Errorf("%s contains content in the clear", name)
 		}
 	}
+
 	if n := len(p.mem.Names("/keys/")); encrypted < 3 || n < 3 {
 		t.Errorf("%d sealed objects, %d keys in the bucket", encrypted, n)
 	}
+
 	for _, n := range []*node{a, b} {
 		for _, q := range src.points {
 			n.check(q)
 		}
 	}
+
 	a.close()
 	a.opt.Keys = wrapped(t, a.opt.FS, "node/keys", "2", "1")
 	a.open()
@@ -98,6 +107,7 @@ func TestEncryptedBucket(t *testing.T) {
 	b.opt.Keys = wrapped(t, vfs.NewMem(), "another", "2")
 	b.open()
 	p.join(b)
+
 	for _, n := range []*node{a, b} {
 		for _, q := range src.points {
 			n.check(q)
@@ -108,8 +118,8 @@ func TestEncryptedBucket(t *testing.T) {
 	}
 }
 
-// A node with no encryption or the wrong wrapping key cannot read encrypted objects. It names the missing key, reports no damage, and
-// uploads nothing.
+// A node with no encryption or the wrong wrapping key cannot read encrypted objects. It names the
+// missing key, reports no damage, and uploads nothing.
 func TestEncryptedBucketWithoutKey(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 62)
@@ -117,24 +127,29 @@ func TestEncryptedBucketWithoutKey(t *testing.T) {
 	a := p.node(src, 0, func(o *Options) { o.frameCacheBytes, o.Keys = 1, wrapped(t, o.FS, "node/keys", "1") })
 	b := p.node(src, 0, func(o *Options) { o.frameCacheBytes, o.Keys = 1, wrapped(t, o.FS, "node/keys", "1") })
 	src.fill(v, 40)
+
 	q := src.seal()
 	for _, n := range []*node{a, b} {
 		n.Advance(q.entry)
 		n.wait(q, false)
 	}
+
 	a.mustLift()
 	p.indexed(b)
 	key := strings.TrimPrefix(p.mem.Names("/keys/")[0], p.mem.Names("/keys/")[0][:len(p.mem.Names("/keys/")[0])-16])
 	before := len(p.mem.Names(""))
+
 	for _, ring := range []*keys.Ring{nil, wrapped(t, vfs.NewMem(), "foreign", "9")} {
 		b.close()
 		b.opt.Keys = ring
 		b.open()
 		p.join(b)
+
 		pt, err := b.Point(q.point)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		err = pt.ReadAt(v.id, make([]byte, 4096), 0)
 		if !errors.Is(err, keys.ErrKey) || errors.Is(err, storepack.ErrDamaged) || !strings.Contains(err.Error(), key) {
 			t.Errorf("read: %v; want %v with %s", err, keys.ErrKey, key)
@@ -143,6 +158,7 @@ func TestEncryptedBucketWithoutKey(t *testing.T) {
 			t.Errorf("lift: %v", err)
 		}
 	}
+
 	if n := len(p.mem.Names("")); n != before {
 		t.Errorf("%d objects and keys in the bucket, %d before", n, before)
 	}

@@ -61,7 +61,8 @@ func (n *node) linkedPack() string {
 	return ""
 }
 
-// The content of a bulk pack is written to the node's disk once. It outlives the wire pack, and reaches the standby disk.
+// The content of a bulk pack is written to the node's disk once. It outlives the wire pack, and
+// reaches the standby disk.
 //
 //weir:race
 func TestBulkPackIsLinked(t *testing.T) {
@@ -71,18 +72,22 @@ func TestBulkPackIsLinked(t *testing.T) {
 	spec := n.rawDisk(src, filepath.Join(t.TempDir(), "standby"), disk.Refuse)
 	v.write(0, src.random(bulkBytes))
 	p := n.ingest(src)
+
 	if got := appended.Load(); got > 2*index.SlotBytes {
 		t.Errorf("%d bytes were appended to store packs", got)
 	}
+
 	testenv.Until(t, "the group's stored bytes count the pack once", func() bool {
 		stored, _ := n.StoredBytes(src.group)
 		return stored > bulkBytes*9/10 && stored < bulkBytes*11/10
 	})
+
 	for _, ref := range p.entry.Commit.Packs {
 		if err := n.opt.Packs.Delete(ref.ID); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	n.wait(p, true)
 	n.shows(spec, p)
 	n.close()
@@ -122,6 +127,7 @@ func TestBulkPackIsCopied(t *testing.T) {
 		}
 		return nil
 	})
+
 	for _, name := range []string{"encrypted", "no links", "landing log"} {
 		t.Run(name, func(t *testing.T) {
 			src, v := bulkSource(t, 2)
@@ -129,6 +135,7 @@ func TestBulkPackIsCopied(t *testing.T) {
 			if name == "no links" {
 				mem = errorfs.Wrap(mem, noLinks)
 			}
+
 			content := src.words(bulkBytes)
 			n := newNode(t, mem, src, func(o *Options) {
 				switch inHurry(o); name {
@@ -141,12 +148,15 @@ func TestBulkPackIsCopied(t *testing.T) {
 				}
 				o.fastWireBytes = 0 // so that only the gateway uses S2
 			})
+
 			copy(content[512<<10:], secret)
 			v.write(0, content)
 			p := n.ingest(src)
+
 			if linked, loose := n.store.PackStore.Linked(), n.framesOfType(storepack.TypeLoose); linked > 0 || loose < 19 {
 				t.Errorf("%d linked packs, %d frames with the gateway's compression", linked, loose)
 			}
+
 			n.rebuild(func(string) {})
 			if n.check(p); name == "encrypted" {
 				n.close()
@@ -167,23 +177,27 @@ func (s *source) hasDeletedVolumeOf(p *sourcePoint) bool {
 	return present < len(p.content)
 }
 
-// TestBulkRandom mixes bulk packs with small changes, several volumes, growth, branches, forgotten points, compaction, recompression and
-// rebuilds of the index. Every retained point reads as the source's, and the counts match the entries.
+// TestBulkRandom mixes bulk packs with small changes, several volumes, growth, branches, forgotten
+// points, compaction, recompression and rebuilds of the index. Every retained point reads as the
+// source's, and the counts match the entries.
 func TestBulkRandom(t *testing.T) {
 	seed := testenv.Seed(t)
 	src, _ := bulkSource(t, seed)
 	src.addVolume(1400 << 10)
+
 	n := newNode(t, vfs.NewMem(), src, func(o *Options) { inHurry(o); o.assemblyBytes = []int64{1, 40 << 10, 8 << 20}[seed%3] })
 	var keep []*sourcePoint
 	linked := 0
 	for i := range 12 {
-		// A rebuild may leave out the points after a branch that brings back a deleted volume; see docs/formats/store.md, section 3.6.
+		// A rebuild may leave out the points after a branch that brings back a deleted volume; see
+		// docs/formats/store.md, section 3.6.
 		src.step(len(keep) > 2, slices.DeleteFunc(slices.Clone(keep), src.hasDeletedVolumeOf))
 		for _, v := range src.volumes {
 			if len(v.content) > bulkBytes && len(v.content) <= 2<<20 && (i == 0 || src.rng.IntN(3) > 0) {
 				src.writeBulk(v)
 			}
 		}
+
 		src.encoder.SetEffort(codec.Effort{Pressure: []codec.Pressure{0, codec.MaxPressure, codec.BusyLink}[i%3]})
 		p := n.ingest(src)
 		linked += n.store.PackStore.Linked()
@@ -191,6 +205,7 @@ func TestBulkRandom(t *testing.T) {
 		n.Reconcile(src.group, kept(keep))
 		n.awaitIdle()
 		n.compact()
+
 		switch i % 4 {
 		case 1:
 			n.repackNow()
@@ -199,10 +214,12 @@ func TestBulkRandom(t *testing.T) {
 			n.Reconcile(src.group, kept(keep))
 			n.awaitIdle()
 		}
+
 		for _, p := range keep {
 			n.check(p)
 		}
 	}
+
 	if r := mustScrub(t, n); len(r.Damages) > 0 || linked == 0 {
 		t.Errorf("damages %+v, %d linked packs", r.Damages, linked)
 	}
@@ -225,8 +242,8 @@ func TestBulkOverGrownTail(t *testing.T) {
 	n.check(second)
 }
 
-// TestBulkCrash loses power before each operation, or every fourth with -short, while bulk packs are stored, linked, replaced and
-// recompressed.
+// TestBulkCrash loses power before each operation, or every fourth with -short, while bulk packs
+// are stored, linked, replaced and recompressed.
 //
 //weir:extra
 func TestBulkCrash(t *testing.T) {
@@ -236,11 +253,13 @@ func TestBulkCrash(t *testing.T) {
 	if testing.Short() {
 		rec.Stride = 4
 	}
+
 	var now atomic.Pointer[kepts]
 	now.Store(&kepts{})
 	rec.See = func() any { return *now.Load() }
 	n := newNode(t, rec, src, inHurry)
 	rec.Start()
+
 	for range 2 {
 		src.writeBulk(v)
 		p := n.ingest(src)
@@ -254,6 +273,7 @@ func TestBulkCrash(t *testing.T) {
 		n.Reconcile(src.group, kept(kepts{p}))
 		n.awaitIdle()
 	}
+
 	n.repackNow()
 	for i, c := range rec.Stop() {
 		after(t, src, c)
@@ -261,7 +281,8 @@ func TestBulkCrash(t *testing.T) {
 	}
 }
 
-// Damage in a linked pack is found and repaired from a peer. The repair does not write into the file, which is also a wire pack.
+// Damage in a linked pack is found and repaired from a peer. The repair does not write into the
+// file, which is also a wire pack.
 func TestLinkedPackIsRepaired(t *testing.T) {
 	src, v := bulkSource(t, 4)
 	good := newNode(t, vfs.NewMem(), src, nil)
@@ -273,12 +294,14 @@ func TestLinkedPackIsRepaired(t *testing.T) {
 	path := n.linkedPack()
 	damage(t, n.fs, path, 200<<10)
 	before := readFile(t, n.fs, path)
+
 	if r := mustScrub(t, n); len(r.Damages) > 0 || r.Repaired != index.SlotBytes {
 		t.Errorf("%d bytes are repaired, left: %+v", r.Repaired, r.Damages)
 	}
 	if !bytes.Equal(before, readFile(t, n.fs, path)) {
 		t.Error("the repair has changed the linked file")
 	}
+
 	n.rebuild(func(string) {})
 	n.check(p)
 }
@@ -301,9 +324,11 @@ func TestLinkedPackIsUploaded(t *testing.T) {
 	n.seal()
 	n.mustLift()
 	bucket.indexed(n)
+
 	if got := n.local(); got != 0 {
 		t.Errorf("%d blocks are still in packs of the node", got)
 	}
+
 	n.check(p)
 }
 
@@ -325,6 +350,7 @@ func TestBulkPackThatDoesNotFit(t *testing.T) {
 			n.failing(src, ErrMismatch)
 			n.close()
 			n.open()
+
 			if _, err := n.Point(c.Point()); !errors.Is(err, ErrNotIngested) || n.Usage().BlocksLive != 0 || n.store.PackStore.Linked() != 0 {
 				t.Errorf("%v, %+v", err, n.Usage())
 			}

@@ -57,7 +57,8 @@ func (p *pickyPeer) Extents(ctx context.Context, q ident.Point, v ident.VolumeID
 	return p.peer.Extents(ctx, q, v, off, n)
 }
 
-// having returns a node that has ingested all points so far and retains the given ones. All wire packs are gone afterwards.
+// having returns a node that has ingested all points so far and retains the given ones. All wire
+// packs are gone afterwards.
 func having(t *testing.T, src *source, kept ...*sourcePoint) *node {
 	t.Helper()
 	n := newNode(t, vfs.NewMem(), src, nil)
@@ -86,6 +87,7 @@ func entriesOf(points []*sourcePoint) (out []Entry) {
 func TestDeletedPointsArePassed(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(1 << 20)
+
 	all := src.seals(7)
 	kept := []*sourcePoint{all[2], all[5], all[6]}
 	from := &pickyPeer{&peer{having(t, src, kept...)}, func(q ident.Point) error {
@@ -94,23 +96,28 @@ func TestDeletedPointsArePassed(t *testing.T) {
 		}
 		return nil
 	}}
+
 	b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = from })
 	for _, p := range all {
 		b.Advance(p.entry)
 	}
+
 	b.keep(src, kept...)
 	for _, p := range kept {
 		b.check(p)
 	}
+
 	if l := b.MissingPoints(src.group); l.Behind != 0 || len(l.Gaps)+len(l.Needs) != 0 {
 		t.Errorf("it has all, and lacks %+v", l)
 	}
 }
 
-// Retained points that no peer stores do not block a node. It reports them as gaps for as long as they are retained.
+// Retained points that no peer stores do not block a node. It reports them as gaps for as long as
+// they are retained.
 func TestLostPointsAreAGap(t *testing.T) {
 	src := newSource(t, 2)
 	src.addVolume(1 << 20)
+
 	all := src.seals(7)
 	a := having(t, src, all[2], all[4], all[6])
 	b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = &peer{a} })
@@ -120,6 +127,7 @@ func TestLostPointsAreAGap(t *testing.T) {
 			t.Errorf("%s: gaps %v, want %v", when, got, want)
 		}
 	}
+
 	b.Reconcile(src.group, entriesOf(all))
 	b.wait(all[6], false)
 	b.awaitIdle()
@@ -138,6 +146,7 @@ func TestLostPointsAreAGap(t *testing.T) {
 func TestSilentPeerMakesNoGap(t *testing.T) {
 	src := newSource(t, 3)
 	src.addVolume(1 << 20)
+
 	all := src.seals(3)
 	from := &peer{having(t, src, all...)}
 	var answers atomic.Bool
@@ -149,18 +158,22 @@ func TestSilentPeerMakesNoGap(t *testing.T) {
 			return nil
 		}}
 	})
+
 	b.Reconcile(src.group, entriesOf(all))
 	failure := b.failing(src, errSilent)
 	g, err := b.groups.Get(src.group)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for range 20 { // enough failures to reach the longest backoff, as after a minute
 		g.MarkFailed(all[0].entry, failure)
 	}
+
 	if l := b.MissingPoints(src.group); l.Behind != 3 || !errors.Is(l.Err, errSilent) {
 		t.Errorf("a node that keeps failing tells %+v", l)
 	}
+
 	answers.Store(true)
 	b.Retry(src.group)
 	b.wait(all[2], false)
@@ -171,6 +184,7 @@ func TestSilentPeerMakesNoGap(t *testing.T) {
 func TestPeerThatLagsMakesNoGap(t *testing.T) {
 	src := newSource(t, 4)
 	src.addVolume(1 << 20)
+
 	all := src.seals(3)
 	from := &peer{having(t, src, all...)}
 	var asked atomic.Bool
@@ -182,6 +196,7 @@ func TestPeerThatLagsMakesNoGap(t *testing.T) {
 			return nil
 		}}
 	})
+
 	b.keep(src, all...)
 	b.check(all[0])
 }
@@ -198,15 +213,18 @@ func TestLonePointWaitsForItsPacks(t *testing.T) {
 	n.Reconcile(src.group, entriesOf(all[1:]))
 	n.Retry(src.group)
 	_ = n.failing(src, ErrNoReplica)
+
 	for id, b := range saved {
 		src.packs.put(id, b)
 	}
+
 	n.Retry(src.group)
 	n.wait(all[1], false)
 	n.check(all[1])
 }
 
-// While a node copies a point, it reports that it needs that point and its own newest one, and how far it is behind.
+// While a node copies a point, it reports that it needs that point and its own newest one, and how
+// far it is behind.
 func TestCopyTellsWhatItNeeds(t *testing.T) {
 	src := newSource(t, 6)
 	src.addVolume(1 << 20)
@@ -218,18 +236,20 @@ func TestCopyTellsWhatItNeeds(t *testing.T) {
 	from.before = func() { seen <- b.MissingPoints(src.group) }
 	b.keep(src, kept...)
 	close(seen)
+
 	var got [][]uint64
 	for l := range seen {
 		got = append(got, append([]uint64{uint64(l.Behind)}, l.Needs...))
 	}
+
 	got = slices.CompactFunc(got, slices.Equal)
 	if want := [][]uint64{{3, 2}, {2, 4, 2}, {1, 5, 4}}; !slices.EqualFunc(got, want, slices.Equal) {
 		t.Errorf("behind by, and needs: %v, want %v", got, want)
 	}
 }
 
-// TestCopyOfAnyHistory copies some points of random histories, from peers that list few changes at a time or no longer have the node's
-// newest point.
+// TestCopyOfAnyHistory copies some points of random histories, from peers that list few changes at
+// a time or no longer have the node's newest point.
 //
 //weir:extra
 func TestCopyOfAnyHistory(t *testing.T) {
@@ -237,6 +257,7 @@ func TestCopyOfAnyHistory(t *testing.T) {
 		testenv.Progress(t, "history %d", seed)
 		src := newSource(t, 100+seed)
 		src.addVolume(2<<20 + 512)
+
 		var kept []*sourcePoint
 		for i := range 12 {
 			src.step(len(kept) > 0, kept)
@@ -244,22 +265,27 @@ func TestCopyOfAnyHistory(t *testing.T) {
 				kept = append(kept, p)
 			}
 		}
+
 		a := having(t, src, kept...)
 		from := &listingPeer{countedPeer{peer: peer{a}}, []int{1, 5, 1 << 16}[seed%3]}
 		b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer, o.assemblyBytes = from, int64(seed%2)*100<<10 })
 		half := (len(kept) + 1) / 2
 		b.keep(src, kept[:half]...)
+
 		if half < len(kept) && seed%4 == 0 {
 			a.keep(src, kept[half:]...)
 		}
+
 		b.keep(src, kept...)
 		for _, p := range kept {
 			b.check(p)
 		}
+
 		b.rebuild(func(dir string) { _ = b.fs.RemoveAll(dir) })
 		for _, p := range kept {
 			b.check(p)
 		}
+
 		a.close()
 		b.close()
 	}
@@ -273,9 +299,11 @@ func TestCopyCostsWhatChanged(t *testing.T) {
 	v := src.addVolume(32 << 20)
 	v.write(0, src.random(32<<20))
 	first := src.seal()
+
 	for i := range int64(3) {
 		v.write(i*10<<20, src.random(leaf.BlockSize))
 	}
+
 	second := src.seal()
 	from := &listingPeer{countedPeer{peer: peer{having(t, src, first, second)}}, 1 << 16}
 	b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = from })
@@ -283,12 +311,14 @@ func TestCopyCostsWhatChanged(t *testing.T) {
 	leaves, content := from.leaves.Load(), from.content.Load()
 	b.keep(src, first, second)
 	b.check(second)
+
 	if leaves, content = from.leaves.Load()-leaves, from.content.Load()-content; leaves != 3*8 || content != 3*leaf.BlockSize {
 		t.Errorf("%d bytes of leaves and %d of content for three blocks", leaves, content)
 	}
 }
 
-// TestScatteredBlocksAreReadSideBySide uses a peer that responds only once ingest.CopyCalls reads are in flight.
+// TestScatteredBlocksAreReadSideBySide uses a peer that responds only once ingest.CopyCalls reads
+// are in flight.
 //
 //weir:race
 func TestScatteredBlocksAreReadSideBySide(t *testing.T) {
@@ -297,6 +327,7 @@ func TestScatteredBlocksAreReadSideBySide(t *testing.T) {
 	for i := range int64(ingest.CopyCalls) {
 		v.write(2*i*leaf.BlockSize, src.random(leaf.BlockSize))
 	}
+
 	p := src.seal()
 	var reads atomic.Int64
 	all := make(chan struct{})
@@ -310,6 +341,7 @@ func TestScatteredBlocksAreReadSideBySide(t *testing.T) {
 			t.Errorf("%d reads are under way", reads.Load())
 		}
 	}}
+
 	b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = from })
 	b.keep(src, p)
 	b.check(p)

@@ -34,6 +34,7 @@ func TestCatchUpKeepsClasses(t *testing.T) {
 	to := &classPeer{peer{newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = from })}}
 	to.n.keep(src, last)
 	to.n.check(last)
+
 	want, err := from.Content(t.Context(), last.point, v.id, 0, 0)
 	if err != nil || want.Totals[classify.SmallData].Chunks == 0 {
 		t.Fatalf("the peer has %+v, %v", want, err)

@@ -56,6 +56,7 @@ func (n *node) countsDiffer(volumes uint32) string {
 		n.tb.Fatal(err)
 	}
 	defer m.Close()
+
 	want := map[uint32]int64{}
 	for v := uint32(1); v <= volumes; v++ {
 		for slot := range uint64(32) {
@@ -63,6 +64,7 @@ func (n *node) countsDiffer(volumes uint32) string {
 			if err != nil {
 				n.tb.Fatal(err)
 			}
+
 			var newer index.Slot
 			for _, e := range entries {
 				for i := range e.Slot {
@@ -74,28 +76,32 @@ func (n *node) countsDiffer(volumes uint32) string {
 			}
 		}
 	}
+
 	for no, u := range n.store.Index.Packs.All() {
 		if u.Live != want[no] {
 			return fmt.Sprintf("pack %d has %d live blocks, %d are referred to", no, u.Live, want[no])
 		}
 	}
+
 	return ""
 }
 
-// TestCompactRandom compacts between random epochs, with branches and volumes that reappear. Every retained point reads as before, counts
-// match the entries, and no mostly dead pack remains.
+// TestCompactRandom compacts between random epochs, with branches and volumes that reappear. Every
+// retained point reads as before, counts match the entries, and no mostly dead pack remains.
 func TestCompactRandom(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run("", func(t *testing.T) {
 			t.Log("seed", seed)
 			src := newSource(t, 100+seed)
 			src.addVolume(600<<10 + 512)
+
 			n := newNode(t, vfs.NewMem(), src, func(o *Options) {
 				o.assemblyBytes, o.compactions = []int64{1, 40 << 10, 8 << 20}[seed%3], 3
 				if seed > 1 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")
 				}
 			})
+
 			var keep []*sourcePoint
 			for range 16 {
 				src.step(len(keep) > 3, keep)
@@ -107,16 +113,20 @@ func TestCompactRandom(t *testing.T) {
 				n.Reconcile(src.group, kept(keep))
 				n.awaitIdle()
 				n.compact()
+
 				if src.rng.IntN(6) == 0 {
 					n.close()
 					n.open()
 				}
+
 				for _, p := range keep {
 					n.check(p)
 				}
 			}
+
 			n.compact()
 			n.checkCounts(64 * 16)
+
 			for no, u := range n.store.Index.Packs.All() {
 				if u.Live > 0 && u.Live*index.CompactDivisor <= u.Total && n.store.PackStore.Closed(no) {
 					t.Errorf("pack %d has %d live blocks of %d", no, u.Live, u.Total)
@@ -126,8 +136,8 @@ func TestCompactRandom(t *testing.T) {
 	}
 }
 
-// TestCompactFreesSpace repeatedly overwrites all but a sixteenth of a volume. Without compaction, that remainder would keep each old pack
-// alive.
+// TestCompactFreesSpace repeatedly overwrites all but a sixteenth of a volume. Without compaction,
+// that remainder would keep each old pack alive.
 func TestCompactFreesSpace(t *testing.T) {
 	src := newSource(t, 21)
 	v := src.addVolume(1 << 20)
@@ -143,10 +153,12 @@ func TestCompactFreesSpace(t *testing.T) {
 		n.awaitIdle()
 		n.compact()
 	}
+
 	u := n.Usage()
 	if u.PackBytes > 3<<20 || u.BlocksLive != 256 || u.RewrittenBytes == 0 || u.RewrittenBytes > u.WrittenBytes {
 		t.Errorf("%+v for a volume of 1 MiB", u)
 	}
+
 	n.check(last)
 }
 
@@ -159,11 +171,13 @@ func TestCompactUnderReaders(t *testing.T) {
 	n := newNode(t, vfs.NewMem(), src, func(o *Options) {
 		o.compactions, o.frameCacheBytes = 3, 1
 	})
+
 	v.write(0, src.random(1<<20))
 	first := src.seal()
 	n.Advance(first.entry)
 	n.wait(first, false)
 	n.seal()
+
 	var done atomic.Bool
 	var wg sync.WaitGroup
 	for range 3 {
@@ -182,6 +196,7 @@ func TestCompactUnderReaders(t *testing.T) {
 			}
 		})
 	}
+
 	// Compact every closed pack, even if it is not mostly dead.
 	for range 8 {
 		for no := range n.store.Index.Packs.All() {
@@ -197,14 +212,17 @@ func TestCompactUnderReaders(t *testing.T) {
 				t.Errorf("%d blocks stay in pack %d", u.Live, no)
 			}
 		}
+
 		n.seal()
 	}
+
 	done.Store(true)
 	wg.Wait()
 	n.check(first)
 }
 
-// TestCompactCrash crashes before each operation of ingesting, forgetting and compacting, and reads every retained point.
+// TestCompactCrash crashes before each operation of ingesting, forgetting and compacting, and reads
+// every retained point.
 func TestCompactCrash(t *testing.T) {
 	const seed = 23
 	t.Log("seed", seed)
@@ -213,6 +231,7 @@ func TestCompactCrash(t *testing.T) {
 	rec := durabletest.New(t, seed)
 	rec.Stride = 5
 	n := newNode(t, rec, src, func(o *Options) { o.compactions = 3 })
+
 	var mu sync.Mutex
 	var must []*sourcePoint
 	rec.See = func() any {
@@ -220,7 +239,9 @@ func TestCompactCrash(t *testing.T) {
 		defer mu.Unlock()
 		return slices.Clone(must)
 	}
+
 	rec.Start()
+
 	for i := range 6 {
 		v.write(0, src.random(256<<10-i<<14))
 		p := src.seal()
@@ -234,8 +255,10 @@ func TestCompactCrash(t *testing.T) {
 		n.awaitIdle()
 		n.compact()
 	}
+
 	crashes := rec.Stop()
 	n.close()
+
 	for _, c := range crashes {
 		for _, p := range c.Seen.([]*sourcePoint) {
 			m := newNode(t, c.FS, src, nil)
@@ -257,6 +280,7 @@ func TestCompactDamaged(t *testing.T) {
 	n.Advance(p.entry)
 	n.wait(p, false)
 	n.seal()
+
 	name := n.fs.PathJoin(n.dir, "replica", "store", "00000001.pack")
 	f, err := n.fs.OpenReadWrite(name, "test")
 	if err != nil {
@@ -265,6 +289,7 @@ func TestCompactDamaged(t *testing.T) {
 	if _, err := f.WriteAt([]byte("spoiled"), 100<<10); err != nil {
 		t.Fatal(err)
 	}
+
 	c := gc.NewCompactor(n.store, n.groups, n.deleter)
 	o, err := n.store.Owners()
 	if err := errors.Join(err, c.CompactPack(context.Background(), o, 1), n.deleter.DeleteDead()); err != nil && !errors.Is(err, storepack.ErrDamaged) {
@@ -276,6 +301,7 @@ func TestCompactDamaged(t *testing.T) {
 	if _, err := n.fs.Stat(name); errors.Is(err, fs.ErrNotExist) {
 		t.Error("the damaged pack is gone")
 	}
+
 	q, err := n.Point(p.point)
 	if err != nil {
 		t.Fatal(err)
@@ -285,10 +311,12 @@ func TestCompactDamaged(t *testing.T) {
 	}
 }
 
-// While store packs cannot grow, the group reports that there is no space. It resumes automatically once there is.
+// While store packs cannot grow, the group reports that there is no space. It resumes automatically
+// once there is.
 func TestDiskFillsUp(t *testing.T) {
 	src := newSource(t, 25)
 	v := src.addVolume(1 << 20)
+
 	var full atomic.Bool
 	disk := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if full.Load() && op.Kind == errorfs.OpFileWriteAt && strings.Contains(op.Path, "/store/") {
@@ -296,6 +324,7 @@ func TestDiskFillsUp(t *testing.T) {
 		}
 		return nil
 	}))
+
 	n := newNode(t, disk, src, nil)
 	v.write(0, src.random(1<<20))
 	first := src.seal()
@@ -305,12 +334,15 @@ func TestDiskFillsUp(t *testing.T) {
 	v.write(4096, src.random(1<<16))
 	second := src.seal()
 	n.Advance(second.entry)
+
 	for n.Err(src.group) == nil {
 		runtime.Gosched()
 	}
+
 	if err := n.Err(src.group); !errors.Is(err, storepack.ErrFull) {
 		t.Errorf("the group says %v", err)
 	}
+
 	n.check(first)
 	full.Store(false)
 	n.Retry(src.group)

@@ -18,8 +18,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// All of a group's data in a store pack is forgotten while another group's point, last appended to the same pack, is being synced. That
-// point is complete before the pack is considered for deletion, and must survive.
+// All of a group's data in a store pack is forgotten while another group's point, last appended to
+// the same pack, is being synced. That point is complete before the pack is considered for
+// deletion, and must survive.
 //
 //weir:race
 func TestDeleteBesideAnIntake(t *testing.T) {
@@ -42,6 +43,7 @@ func TestDeleteBesideAnIntake(t *testing.T) {
 		}
 		return nil
 	}))
+
 	n = newNode(t, disk, a, func(o *Options) {
 		o.Fetch = func(_ context.Context, _ ident.GroupID, id pack.ID) ([]byte, error) {
 			for _, s := range []*source{a, b} {
@@ -53,6 +55,7 @@ func TestDeleteBesideAnIntake(t *testing.T) {
 		}
 	})
 	defer end()
+
 	overwrite := func() *sourcePoint {
 		ours.write(0, a.random(64<<10))
 		p := a.seal()
@@ -60,6 +63,7 @@ func TestDeleteBesideAnIntake(t *testing.T) {
 		n.wait(p, false)
 		return p
 	}
+
 	overwrite()
 	n.seal()
 	overwrite()
@@ -81,6 +85,7 @@ func TestDeleteBesideAnIntake(t *testing.T) {
 func TestDeleteAfterAnError(t *testing.T) {
 	src := newSource(t, 902)
 	v := src.addVolume(64 << 10)
+
 	var failing atomic.Bool
 	disk := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if failing.Load() && op.Kind == errorfs.OpRemove && strings.HasSuffix(op.Path, ".pack") {
@@ -88,6 +93,7 @@ func TestDeleteAfterAnError(t *testing.T) {
 		}
 		return nil
 	}))
+
 	n := newNode(t, disk, src, nil)
 	overwrite := func() *sourcePoint {
 		v.write(0, src.random(64<<10))
@@ -97,9 +103,11 @@ func TestDeleteAfterAnError(t *testing.T) {
 		n.seal()
 		return p
 	}
+
 	for range 4 {
 		overwrite()
 	}
+
 	failing.Store(true)
 	last := overwrite()
 	n.Reconcile(src.group, kept([]*sourcePoint{last}))
@@ -109,6 +117,7 @@ func TestDeleteAfterAnError(t *testing.T) {
 	n.Reconcile(src.group, kept([]*sourcePoint{last}))
 	n.awaitIdle()
 	n.check(last)
+
 	testenv.Eventually(t, "the packs are deleted", func() error { // a compaction in progress postpones that
 		if u := n.Usage(); u.Packs > 1 {
 			return fmt.Errorf("left are %+v", u)
@@ -117,7 +126,8 @@ func TestDeleteAfterAnError(t *testing.T) {
 	})
 }
 
-// A pack that holds only records of retained points is left alone, at startup and later. It is deleted after those points.
+// A pack that holds only records of retained points is left alone, at startup and later. It is
+// deleted after those points.
 func TestPackOfRecords(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(4096)
@@ -125,12 +135,15 @@ func TestPackOfRecords(t *testing.T) {
 	for range 10 {
 		n.Advance(src.seal().entry)
 	}
+
 	n.wait(src.points[9], false)
 	n.close()
 	n.open()
+
 	if err := n.deleter.DeleteNotes(); err != nil || n.store.PackStore.Size(1) == 0 || n.Usage().Packs != 1 {
 		t.Fatalf("the records were written again: %v, %v", n.store.PackStore.Packs(), err)
 	}
+
 	n.Reconcile(src.group, kept(src.points[8:]))
 	n.awaitIdle()
 	if err := n.deleter.DeleteNotes(); err != nil || n.store.PackStore.Size(1) != 0 || n.framesOfType(storepack.TypePoint) != 2 {

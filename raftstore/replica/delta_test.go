@@ -56,7 +56,8 @@ func (n *node) someDelta() index.Block {
 	return index.Block{}
 }
 
-// An edit costs little in the packs and in the quota, whether its base is in the same pack or not. Deleting points frees the space.
+// An edit costs little in the packs and in the quota, whether its base is in the same pack or not.
+// Deleting points frees the space.
 func TestHistoryOfEditsIsSmall(t *testing.T) {
 	for _, samePack := range []bool{false, true} {
 		t.Run(fmt.Sprint("same pack ", samePack), func(t *testing.T) {
@@ -66,6 +67,7 @@ func TestHistoryOfEditsIsSmall(t *testing.T) {
 			src.addVolume(size).write(0, src.random(size))
 			n.ingest(src)
 			n.quotaBytes(src)
+
 			var edits int64
 			for range 12 {
 				if !samePack {
@@ -74,6 +76,7 @@ func TestHistoryOfEditsIsSmall(t *testing.T) {
 				edits += src.edit()
 				n.ingest(src)
 			}
+
 			n.shrink()
 			n.checkEach(src.points)
 			if each := (n.Usage().PackBytes - size) / edits; each > 200 {
@@ -82,12 +85,14 @@ func TestHistoryOfEditsIsSmall(t *testing.T) {
 			if rewritten := n.Usage().RewrittenBytes; !samePack && rewritten > 200*edits {
 				t.Errorf("%d bytes were rewritten for %d edits", rewritten, edits)
 			}
+
 			checkQuota := func(deltas int64) {
 				t.Helper()
 				if got := n.quotaBytes(src); got < size || got > size+200*deltas {
 					t.Errorf("the quota counts %d bytes for %d bytes and %d deltas", got, size, deltas)
 				}
 			}
+
 			checkQuota(edits)
 
 			newest := src.points[12:]
@@ -98,6 +103,7 @@ func TestHistoryOfEditsIsSmall(t *testing.T) {
 
 			src.volumes[0].zero(0, size)
 			n.Reconcile(src.group, kept([]*sourcePoint{n.ingest(src)}))
+
 			testenv.Until(t, "the bases and the deltas are deleted", func() bool {
 				n.closePacks()
 				n.must(errors.Join(n.deleter.DeleteDead(), n.deleter.DeleteNotes()))
@@ -112,10 +118,12 @@ func TestLongHistoryGetsNewBases(t *testing.T) {
 	src := newSource(t, 1)
 	n := newNode(t, vfs.NewMem(), src, nil)
 	n.addCopy(src, src.random(leaf.BlockSize), 0)
+
 	for i := range int64(60) {
 		src.volumes[0].write(i*64, src.random(16))
 		n.ingest(src)
 	}
+
 	n.shrink()
 	n.checkEach(src.points)
 	if bases := len(src.points) - len(n.deltas()); bases < 2 || bases > 5 {
@@ -123,7 +131,8 @@ func TestLongHistoryGetsNewBases(t *testing.T) {
 	}
 }
 
-// A good block does not become a delta against a damaged base, even if the cache still has that base.
+// A good block does not become a delta against a damaged base, even if the cache still has that
+// base.
 func TestDamagedBlockIsNoBase(t *testing.T) {
 	src := newSource(t, 1)
 	n := newNode(t, vfs.NewMem(), src, nil)
@@ -146,23 +155,27 @@ func TestForgedLeafIsNoBase(t *testing.T) {
 	copy(a[1024:], src.random(len(a))) // a common end keeps the leaves equal
 	copy(b[1024:], a[1024:])
 	n.addCopy(src, a, 0)
+
 	for _, next := range [][]byte{slices.Concat(a[:len(a)-16], src.random(16)), src.random(len(a)), b} {
 		src.volumes[0].write(0, next)
 		n.ingest(src)
 	}
+
 	n.shrink()
 	n.someDelta()
 	n.loseIndex()
 	n.checkEach(src.points)
 }
 
-// A standby disk has the only good copy of blocks whose base is damaged. The node stores them again before it overwrites them.
+// A standby disk has the only good copy of blocks whose base is damaged. The node stores them again
+// before it overwrites them.
 func TestStandbyDiskRescuesDeltas(t *testing.T) {
 	src := newSource(t, 1)
 	n := newNode(t, vfs.Default, src, func(o *Options) {
 		unthrottled(o)
 		o.Dir = t.TempDir()
 	})
+
 	n.addCopy(src, src.random(leaf.BlockSize), 0)
 	src.volumes[0].write(0, src.random(16))
 	edited := n.ingest(src)
@@ -176,7 +189,8 @@ func TestStandbyDiskRescuesDeltas(t *testing.T) {
 	n.check(edited)
 }
 
-// A scrub lists the block whose base is damaged, although no point has the base itself, and a repair stores that block whole.
+// A scrub lists the block whose base is damaged, although no point has the base itself, and a
+// repair stores that block whole.
 func TestScrubFindsDamagedBase(t *testing.T) {
 	src := newSource(t, 1)
 	n := newNode(t, vfs.NewMem(), src, unthrottled)
@@ -189,9 +203,11 @@ func TestScrubFindsDamagedBase(t *testing.T) {
 	n.awaitIdle()
 	base := n.someDelta().Base
 	damage(t, n.fs, n.packPath(base.Pack), int64(base.At)+2000)
+
 	if found := mustScrub(t, n).Damages; len(found) != 1 || !slices.Contains(found[0].Points, edited.point) {
 		t.Errorf("the scrub lists %v", found)
 	}
+
 	_, _, err := n.Repair(t.Context(), src.group, v.id, 0, v.content)
 	n.must(err)
 	n.resume(src.points[1:])

@@ -35,13 +35,15 @@ func (h *hangs) Close() error {
 	return nil
 }
 
-// A disk whose server never responds does not block adding or detaching other disks, its own detachment, or the node's shutdown.
+// A disk whose server never responds does not block adding or detaching other disks, its own
+// detachment, or the node's shutdown.
 //
 //weir:race
 func TestHungDiskKeepsNobody(t *testing.T) {
 	asked := make(chan struct{}, 16)
 	src := newSource(t, 31)
 	src.addVolume(1 << 20)
+
 	n := newNode(t, nil, src, func(o *Options) {
 		o.OpenBacking = func(ctx context.Context, s DiskSpec, isNew bool) (disk.Backing, bool, error) {
 			if s.Kind == disk.NBD {
@@ -50,40 +52,49 @@ func TestHungDiskKeepsNobody(t *testing.T) {
 			return disk.OpenBacking(ctx, s, isNew)
 		}
 	})
+
 	spec := func(k disk.Kind, place string) DiskSpec {
 		return DiskSpec{ID: ident.NewUUID(), Group: src.group, Volume: src.volumes[0].id, Kind: k, Place: place}
 	}
+
 	hung, first, second := spec(disk.NBD, "nbd://hangs/v"), spec(disk.Raw, filepath.Join(t.TempDir(), "1")), spec(disk.Raw, filepath.Join(t.TempDir(), "2"))
 	n.SetDisks([]DiskSpec{hung, first})
 	src.mutate(8)
 	p := src.seal()
 	n.Advance(p.entry)
 	<-asked
+
 	if err := n.WaitApplied(t.Context(), p.point, first.ID); err != nil {
 		t.Fatal(err)
 	}
+
 	n.SetDisks([]DiskSpec{hung, second}) // detach one, add another
 	if err := n.WaitApplied(t.Context(), p.point, second.ID); err != nil {
 		t.Fatal(err)
 	}
+
 	n.shows(second, p)
 	n.SetDisks([]DiskSpec{second})
+
 	for has := true; has; {
 		has = false
 		for _, d := range n.Disks() {
 			has = has || d.Spec.ID == hung.ID
 		}
 	}
+
 	hung.ID = ident.NewUUID()
 	n.SetDisks([]DiskSpec{hung, second})
 	<-asked
 	n.close()
 }
 
-// A node that holds a group only for a disk drops the group's last point once the disk is detached or moves away with its volume.
+// A node that holds a group only for a disk drops the group's last point once the disk is detached
+// or moves away with its volume.
 func TestLastPointGoesWithItsDisk(t *testing.T) {
 	src := newSource(t, 32)
 	src.addVolume(1 << 20)
+
 	closing := make(chan struct{})
 	n := newNode(t, nil, src, func(o *Options) {
 		o.OpenBacking = func(ctx context.Context, s DiskSpec, isNew bool) (disk.Backing, bool, error) {
@@ -91,24 +102,29 @@ func TestLastPointGoesWithItsDisk(t *testing.T) {
 			return slowToClose{b, closing}, created, err
 		}
 	})
+
 	n.rawDisk(src, filepath.Join(t.TempDir(), "disk"), "")
 	src.mutate(8)
 	p := src.seal()
 	n.Advance(p.entry)
 	n.wait(p, true)
+
 	g, err := n.groups.Get(src.group)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	news, _ := g.Watch()
 	n.SetDisks(nil)
 	<-news
 	n.Reconcile(src.group, nil)
 	n.awaitIdle()
 	close(closing)
+
 	for len(n.Disks()) > 0 {
 		runtime.Gosched()
 	}
+
 	if n.awaitIdle(); !n.Empty() {
 		t.Error("the node still has the point that the disk showed")
 	}

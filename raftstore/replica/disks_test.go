@@ -15,7 +15,14 @@ import (
 
 // rawDisk gives the node a raw standby disk for the source's first volume.
 func (n *node) rawDisk(src *source, path string, policy disk.Policy) DiskSpec {
-	spec := DiskSpec{ID: ident.NewUUID(), Group: src.group, Volume: src.volumes[0].id, Kind: disk.Raw, Place: path, Policy: policy}
+	spec := DiskSpec{
+		ID:     ident.NewUUID(),
+		Group:  src.group,
+		Volume: src.volumes[0].id,
+		Kind:   disk.Raw,
+		Place:  path,
+		Policy: policy,
+	}
 	n.SetDisks([]DiskSpec{spec})
 	return spec
 }
@@ -30,6 +37,7 @@ func (n *node) shows(spec DiskSpec, p *sourcePoint) {
 	if !bytes.Equal(got, p.content[spec.Volume]) {
 		n.tb.Fatalf("disk of %d bytes is not point %d of %d bytes", len(got), p.entry.Number, len(p.content[spec.Volume]))
 	}
+
 	r, err := n.VerifyDisk(context.Background(), spec.ID)
 	if err != nil {
 		n.tb.Fatal(err)
@@ -55,6 +63,7 @@ func TestDiskFollows(t *testing.T) {
 		n.wait(p, true)
 		n.shows(spec, p)
 	}
+
 	n.close()
 	src.mutate(30)
 	p := src.seal()
@@ -65,7 +74,8 @@ func TestDiskFollows(t *testing.T) {
 	n.shows(spec, p)
 }
 
-// Each part of a first copy is written once, as it arrives, although the earlier partial points are not retained.
+// Each part of a first copy is written once, as it arrives, although the earlier partial points are
+// not retained.
 //
 //weir:race
 func TestDiskFollowsTheFirstCopy(t *testing.T) {
@@ -81,10 +91,12 @@ func TestDiskFollowsTheFirstCopy(t *testing.T) {
 		n.Advance(p.entry)
 		n.keep(src, p)
 		n.wait(p, true)
+
 		testenv.Until(t, "exactly the parts so far are written", func() bool {
 			disks := n.Disks()
 			return len(disks) == 1 && disks[0].AppliedBytes == (i+1)*part
 		})
+
 		if s := n.Disks()[0]; !v.partial {
 			n.shows(spec, p)
 		} else if s.State != disk.Fresh || !s.Point.IsZero() {

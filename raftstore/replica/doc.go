@@ -1,9 +1,10 @@
-// Package replica stores the groups that are placed on one provider node. It ingests committed points, serves every retained point,
-// and keeps the node's standby disks at the newest one. A point becomes visible only after the state hashes of the stored content
-// have matched its commit.
+// Package replica stores the groups that are placed on one provider node. It ingests committed
+// points, serves every retained point, and keeps the node's standby disks at the newest one. A
+// point becomes visible only after the state hashes of the stored content have matched its commit.
 //
-// Set is the entry point. It creates the parts, owns their goroutines and forwards calls to them. The parts are in the following
-// packages below internal, each of which imports only packages above it:
+// Set is the entry point. It creates the parts, owns their goroutines and forwards calls to them.
+// The parts are in the following packages below internal, each of which imports only packages above
+// it:
 //
 //	store        holds the snapshot index and the store packs, reads volumes, and rebuilds a lost index
 //	compression  chooses the compression for points that must be stored fast

@@ -25,8 +25,8 @@ func (s *source) fill(v *sourceVolume, blocks int) {
 	}
 }
 
-// An encrypting node keeps no plaintext in its wire packs or store packs. Points read correctly after a restart, including those stored
-// before encryption was enabled.
+// An encrypting node keeps no plaintext in its wire packs or store packs. Points read correctly
+// after a restart, including those stored before encryption was enabled.
 func TestEncryptedStore(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 50)
@@ -36,21 +36,26 @@ func TestEncryptedStore(t *testing.T) {
 	clear := src.seal()
 	n.Advance(clear.entry)
 	n.wait(clear, false)
+
 	if !keystest.Holds(t, mem, "node/replica/store", secret) {
 		t.Fatal("the content of a store that does not encrypt is not where this test looks")
 	}
+
 	n.close()
 	if err := mem.RemoveAll("node"); err != nil {
 		t.Fatal(err)
 	}
+
 	n.opt.Keys = keystest.Ring(t, mem, "node/keys")
 	n.open()
+
 	points := []*sourcePoint{clear}
 	for range 3 {
 		src.fill(v, 50)
 		src.mutate(3)
 		points = append(points, src.seal())
 	}
+
 	for range 2 {
 		for _, p := range points {
 			n.Advance(p.entry)
@@ -61,21 +66,24 @@ func TestEncryptedStore(t *testing.T) {
 		keystest.Grep(t, mem, "node", secret)
 		n.open()
 	}
+
 	if r := mustScrub(t, n); len(r.Damages) > 0 || len(r.Locked) > 0 {
 		t.Errorf("scrub: %+v", r)
 	}
 }
 
-// TestEncryptedRepair damages encrypted packs across data key rotations. A scrub repairs them from a peer with different keys, and encrypts
-// the repaired data.
+// TestEncryptedRepair damages encrypted packs across data key rotations. A scrub repairs them from
+// a peer with different keys, and encrypts the repaired data.
 func TestEncryptedRepair(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 51)
 	v := src.addVolume(1 << 20)
+
 	good := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Keys = keystest.Ring(t, o.FS, "node/keys") })
 	n := newNode(t, mem, src, func(o *Options) {
 		o.frameCacheBytes, o.Peer, o.Keys = 1, &peer{good}, keystest.Ring(t, o.FS, "node/keys")
 	})
+
 	var points []*sourcePoint
 	for range 3 {
 		src.fill(v, 30)
@@ -88,48 +96,59 @@ func TestEncryptedRepair(t *testing.T) {
 			x.wait(points[len(points)-1], false)
 		}
 	}
+
 	n.close()
 	damage(t, mem, "node/replica/store/00000001.pack", 5000)
 	damage(t, mem, "node/replica/store/00000001.pack", 150000)
 	n.open()
+
 	if r := mustScrub(t, n); len(r.Damages) != 0 || r.Repaired == 0 || len(r.Locked) > 0 {
 		t.Errorf("%d bytes are repaired, left: %+v", r.Repaired, r)
 	}
+
 	for _, p := range points {
 		n.check(p)
 	}
+
 	keystest.Grep(t, mem, "node", secret)
 }
 
-// TestEncryptedWithoutKey opens a node whose key ring was lost. Reads and scrubs name the group and key, and neither report damage nor
-// replace data. With the ring restored, everything is readable.
+// TestEncryptedWithoutKey opens a node whose key ring was lost. Reads and scrubs name the group and
+// key, and neither report damage nor replace data. With the ring restored, everything is readable.
 func TestEncryptedWithoutKey(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 52)
 	v := src.addVolume(1 << 20)
+
 	good := newNode(t, vfs.NewMem(), src, nil)
 	n := newNode(t, mem, src, func(o *Options) {
 		o.frameCacheBytes, o.Peer, o.Keys = 1, &peer{good}, keystest.Ring(t, o.FS, "node/keys")
 	})
+
 	src.fill(v, 30)
 	p := src.seal()
 	for _, x := range []*node{good, n} {
 		x.Advance(p.entry)
 		x.wait(p, false)
 	}
+
 	encrypter, err := n.opt.Keys.Encrypter(t.Context(), src.group)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	named := func(err error) bool {
 		return errors.Is(err, keys.ErrKey) && !errors.Is(err, storepack.ErrDamaged) && !errors.Is(err, target.ErrIO) &&
 			strings.Contains(err.Error(), src.group.String()) && strings.Contains(err.Error(), encrypter.Key().String())
 	}
+
 	ring := n.opt.Keys
+
 	for _, other := range []*keys.Ring{nil, keystest.Ring(t, mem, "node/other")} {
 		n.close()
 		n.opt.Keys = other
 		n.open()
+
 		q, err := n.Point(p.point)
 		if err != nil {
 			t.Fatal(err)
@@ -137,19 +156,23 @@ func TestEncryptedWithoutKey(t *testing.T) {
 		if err := q.ReadAt(v.id, make([]byte, 4096), 0); !named(err) {
 			t.Errorf("read: %v", err)
 		}
+
 		r := mustScrub(t, n)
 		if len(r.Damages) > 0 || r.Repaired > 0 || len(r.Locked) == 0 || !named(r.Locked[0]) {
 			t.Errorf("scrub: %+v", r)
 		}
+
 		v.write(0, bytes.Repeat([]byte{1}, 100))
 		good.Advance(src.seal().entry)
 		for _, p := range src.points[1:] {
 			n.Advance(p.entry)
 		}
+
 		if err := n.failing(src, keys.ErrKey); !named(err) {
 			t.Errorf("the next point: %v", err)
 		}
 	}
+
 	n.close()
 	n.opt.Keys = ring
 	n.open()

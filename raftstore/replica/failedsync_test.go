@@ -17,8 +17,9 @@ type failedSync struct {
 	there int // points that could be read
 }
 
-// TestPowerLossAfterFailedSync fails syncs of a node's index, store packs, assembly log and descriptions, and ends the process. The next
-// process ingests more points, and then power is lost. Every point that either process ingested must be intact.
+// TestPowerLossAfterFailedSync fails syncs of a node's index, store packs, assembly log and
+// descriptions, and ends the process. The next process ingests more points, and then power is lost.
+// Every point that either process ingested must be intact.
 func TestPowerLossAfterFailedSync(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -34,6 +35,7 @@ func TestPowerLossAfterFailedSync(t *testing.T) {
 		defer mu.Unlock()
 		ends = append(ends, failedSync{d.Mem.IfSyncFailed(name), name, there})
 	}
+
 	n := newNode(t, d, src, nil)
 	for i, p := range points[:6] {
 		n.Advance(p.entry)
@@ -42,17 +44,21 @@ func TestPowerLossAfterFailedSync(t *testing.T) {
 		there = i + 1
 		mu.Unlock()
 	}
+
 	n.close()
+
 	for i, end := range ends {
 		t.Run(fmt.Sprintf("%d %s", i, end.file), func(t *testing.T) {
 			n := newNode(t, &durabletest.Disk{Mem: end.mem}, src, nil)
 			for _, p := range points[:end.there] {
 				n.check(p)
 			}
+
 			for _, p := range points {
 				n.Advance(p.entry)
 				n.wait(p, false)
 			}
+
 			lost := newNode(t, &durabletest.Disk{Mem: end.mem.IfPowerLost()}, src, nil)
 			for _, p := range points {
 				lost.check(p)

@@ -62,10 +62,12 @@ func (n *node) failing(src *source, want error) error {
 	n.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
+
 	g, err := n.groups.Get(src.group)
 	if err != nil {
 		n.tb.Fatal(err)
 	}
+
 	for {
 		news, err := g.Watch()
 		if errors.Is(err, want) {
@@ -101,13 +103,16 @@ func TestCatchUp(t *testing.T) {
 		a.Advance(p.entry)
 		b.Advance(p.entry)
 	}
+
 	b.wait(src.points[2], false)
 	v.grow(4<<20 + 1024)
 	src.addVolume(100 << 10)
 	v.zero(1<<20, 1<<20)
+
 	for _, p := range src.seals(4) {
 		a.Advance(p.entry)
 	}
+
 	last := src.points[6]
 	a.wait(last, false)
 	src.packs.forget()
@@ -115,9 +120,11 @@ func TestCatchUp(t *testing.T) {
 	b.wait(last, false)
 	b.check(last)
 	b.gone(src.points[5])
+
 	for _, p := range src.points[:3] {
 		b.check(p)
 	}
+
 	empty := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = &peer{b} })
 	empty.Advance(last.entry)
 	empty.wait(last, false)
@@ -133,6 +140,7 @@ func TestGoneWithoutPeer(t *testing.T) {
 	saved := src.packs.all()
 	src.packs.forget()
 	n.Advance(p.entry)
+
 	err := n.failing(src, ingest.ErrUndecodable)
 	if !errors.Is(err, packs.ErrNotFound) {
 		t.Errorf("the error does not tell what is missing: %v", err)
@@ -140,25 +148,29 @@ func TestGoneWithoutPeer(t *testing.T) {
 	if _, err := n.Point(p.point); !errors.Is(err, ErrNotIngested) {
 		t.Errorf("offered: %v", err)
 	}
+
 	for id, b := range saved {
 		if err := n.opt.Packs.Put(src.group, id, b); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	n.Retry(src.group)
 	n.wait(p, false)
 	n.check(p)
+
 	if err := n.Err(src.group); err != nil {
 		t.Errorf("the error stays: %v", err)
 	}
 }
 
-// TestMismatch corrupts the decoder's output. The point is not offered, the error names the volume and range, and the attempt leaves
-// nothing behind.
+// TestMismatch corrupts the decoder's output. The point is not offered, the error names the volume
+// and range, and the attempt leaves nothing behind.
 func TestMismatch(t *testing.T) {
 	for _, assembly := range []int64{1, 1 << 20} {
 		src := newSource(t, 33)
 		v := src.addVolume(1 << 20)
+
 		lie := false
 		n := newNode(t, vfs.NewMem(), src, func(o *Options) {
 			o.assemblyBytes, o.Workers = assembly, 1
@@ -173,6 +185,7 @@ func TestMismatch(t *testing.T) {
 				return codec.Decode(ctx, read, to)
 			}
 		})
+
 		first := src.seals(1)[0]
 		n.Advance(first.entry)
 		n.wait(first, false)
@@ -181,6 +194,7 @@ func TestMismatch(t *testing.T) {
 		v.write(8192, src.random(20000))
 		p := src.seal()
 		n.Advance(p.entry)
+
 		var m *MismatchError
 		if err := n.failing(src, ErrMismatch); !errors.As(err, &m) || m.Volume != v.id || m.Point != p.point {
 			t.Fatalf("error %v", err)
@@ -188,12 +202,15 @@ func TestMismatch(t *testing.T) {
 		if len(m.Ranges) != 1 || m.Ranges[0].Off != 8192 || m.Ranges[0].Len < 20000 || m.Ranges[0].Len > 24576 {
 			t.Errorf("ranges %v", m.Ranges)
 		}
+
 		n.gone(p)
 		n.check(first)
 		n.awaitIdle()
+
 		if u := n.Usage(); u.BlocksLive != before.BlocksLive {
 			t.Errorf("assembly of %d: %d live blocks, before %d", assembly, u.BlocksLive, before.BlocksLive)
 		}
+
 		n.close()
 		lie = false
 		n.open()
@@ -218,7 +235,8 @@ func TestShrunkVolume(t *testing.T) {
 	n.failing(src, ErrMismatch)
 }
 
-// TestDamageIsNamed corrupts a store pack. Reads of the damaged block fail with its range, and other reads succeed, even in the same frame.
+// TestDamageIsNamed corrupts a store pack. Reads of the damaged block fail with its range, and
+// other reads succeed, even in the same frame.
 func TestDamageIsNamed(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 35)
@@ -230,6 +248,7 @@ func TestDamageIsNamed(t *testing.T) {
 	n.Advance(p.entry)
 	n.wait(p, false)
 	n.close()
+
 	f, err := mem.OpenReadWrite("node/replica/store/00000001.pack", "test")
 	if err != nil {
 		t.Fatal(err)
@@ -240,16 +259,19 @@ func TestDamageIsNamed(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	n.open()
 	q, err := n.Point(p.point)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b := make([]byte, 4096)
 	var m *target.MediumError
 	if err := q.ReadAt(v.id, b, 4096); !errors.As(err, &m) || m.Off != 4096 || m.Len != 4096 {
 		t.Errorf("read of a damaged block: %v", err)
 	}
+
 	for _, off := range []int64{8192, 512 << 10} {
 		if err := q.ReadAt(v.id, b, off); err != nil || !bytes.Equal(b, v.content[off:off+4096]) {
 			t.Errorf("read of a sound block at %d: %v", off, err)
@@ -264,10 +286,12 @@ func TestRefusals(t *testing.T) {
 	p := src.seals(1)[0]
 	n.Advance(p.entry)
 	n.wait(p, false)
+
 	q, err := n.Point(p.point)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	id := src.volumes[0].id
 	b := make([]byte, 100)
 	for name, c := range map[string]struct{ got, want error }{
@@ -282,6 +306,7 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, c.got, c.want)
 		}
 	}
+
 	d, err := q.Device(id)
 	if err != nil {
 		t.Fatal(err)
@@ -289,11 +314,13 @@ func TestRefusals(t *testing.T) {
 	if !d.ReadOnly() || d.Size() != 1<<20 || d.BlockSize() != 512 {
 		t.Errorf("device of %d bytes in blocks of %d, read-only %v", d.Size(), d.BlockSize(), d.ReadOnly())
 	}
+
 	for _, err := range []error{d.WriteAt(b, 0, false), d.Trim(0, 1, false), d.WriteZeroes(0, 1, 0)} {
 		if !errors.Is(err, target.ErrReadOnly) {
 			t.Errorf("a write to a point: %v", err)
 		}
 	}
+
 	if err := d.ReadAt(b, 0); err != nil || d.Flush() != nil {
 		t.Error(err)
 	}

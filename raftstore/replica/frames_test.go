@@ -12,8 +12,9 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// A group shares all blocks of another group's frames, except for the last of the second frame and the first of the third. It gets
-// only the frames that it has in full, and only if it asks for all of their blocks.
+// A group shares all blocks of another group's frames, except for the last of the second frame and
+// the first of the third. It gets only the frames that it has in full, and only if it asks for all
+// of their blocks.
 func TestFramesHaveNoOtherBlocks(t *testing.T) {
 	a := newSource(t, 1)
 	n, b, content := newNode(t, vfs.NewMem(), a, unthrottled), a.sibling(), a.random(copyBytes)
@@ -25,6 +26,7 @@ func TestFramesHaveNoOtherBlocks(t *testing.T) {
 	wantCopies(t, n.Usage().PackBytes, 1)
 	r, err := n.Point(p.point)
 	n.must(err)
+
 	for blocks, want := range map[int64][]int{64: {0, 48}, 63: {0}, 65: nil} {
 		var got []int
 		err := r.Frames(b.volumes[0].id, ranges.Set{{Len: blocks}}, func(first, count int, _ uint8, body []byte) {

@@ -25,7 +25,8 @@ func (d *fillableDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: 1 << 30}, nil
 }
 
-// A node on a full disk reports and keeps its newest point, and asks for no resync. Ingestion and compaction resume by themselves.
+// A node on a full disk reports and keeps its newest point, and asks for no resync. Ingestion and
+// compaction resume by themselves.
 func TestWorkResumesAfterFullDisk(t *testing.T) {
 	t.Parallel()
 	src, disk := newSource(t, 23), &fillableDisk{FS: vfs.NewMem()}
@@ -39,6 +40,7 @@ func TestWorkResumesAfterFullDisk(t *testing.T) {
 		n.wait(stored, false)
 		n.seal()
 	}
+
 	disk.full.Store(true)
 	n.Reconcile(src.group, kept([]*sourcePoint{stored}))
 	testenv.Until(t, "compaction finds no space", func() bool { return disk.refused.Load() > 0 })
@@ -46,9 +48,11 @@ func TestWorkResumesAfterFullDisk(t *testing.T) {
 	next := src.seal()
 	n.Advance(next.entry)
 	testenv.Until(t, "the group is stalled", func() bool { return n.MissingPoints(src.group).Stalled != nil })
+
 	if m := n.MissingPoints(src.group); m.Stuck != nil || m.Stalled.Base.Number != stored.entry.Number || len(m.Needs) != 1 {
 		t.Errorf("%+v, want it stalled at point %d", m, stored.entry.Number)
 	}
+
 	n.check(stored)
 
 	disk.full.Store(false)
@@ -72,6 +76,7 @@ func TestExpiredPointsAreFreedInsideTheReserve(t *testing.T) {
 		n.wait(stored, false)
 		n.seal()
 	}
+
 	disk.full.Store(true)
 	n.Reconcile(src.group, kept([]*sourcePoint{stored}))
 	testenv.Until(t, "the first pack is compacted", func() bool { return n.Usage().PackBytes < 3<<19 })

@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/raftstore/disk"
 )
 
-// BenchmarkIdleGroups measures an idle node with 200 groups, each with one small volume and a standby disk.
+// BenchmarkIdleGroups measures an idle node with 200 groups, each with one small volume and a
+// standby disk.
 func BenchmarkIdleGroups(b *testing.B) {
 	const groups, rest = 200, 4 * time.Second
 	first := newSource(b, 0)
@@ -26,8 +27,16 @@ func BenchmarkIdleGroups(b *testing.B) {
 		v.write(0, src.random(4096))
 		n.Advance(src.seal().entry)
 		points = append(points, src.head)
-		specs = append(specs, DiskSpec{ID: ident.NewUUID(), Group: src.group, Volume: v.id, Kind: disk.Raw, Place: filepath.Join(n.dir, fmt.Sprint(i))})
+
+		specs = append(specs, DiskSpec{
+			ID:     ident.NewUUID(),
+			Group:  src.group,
+			Volume: v.id,
+			Kind:   disk.Raw,
+			Place:  filepath.Join(n.dir, fmt.Sprint(i)),
+		})
 	}
+
 	follow := func() {
 		n.SetDisks(specs)
 		for i, p := range points {
@@ -36,9 +45,11 @@ func BenchmarkIdleGroups(b *testing.B) {
 			}
 		}
 	}
+
 	follow()
 	runtime.GC() // emptying sync.Pools takes two collections
 	heap := heapInUse()
+
 	for b.Loop() {
 		n.close()
 		began := time.Now()
@@ -49,10 +60,12 @@ func BenchmarkIdleGroups(b *testing.B) {
 		time.Sleep(rest)
 		b.ReportMetric(100*(processorTime(b)-before).Seconds()/rest.Seconds(), "%core")
 	}
+
 	files, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.ReportMetric(float64(len(files)), "files")
 	b.ReportMetric(float64(heap)/(1<<20), "MiB-heap")
 }

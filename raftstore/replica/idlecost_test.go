@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A node that restarts after each step of a scrub still finishes it, and reports the damage that an earlier process has found.
+// A node that restarts after each step of a scrub still finishes it, and reports the damage that an
+// earlier process has found.
 func TestScrubResumes(t *testing.T) {
 	c := newStandbyCase(t)
 	other := c.src.sibling()
@@ -19,14 +20,20 @@ func TestScrubResumes(t *testing.T) {
 		c.seal()
 		c.addCopy(other, other.words(copyBytes), 0)
 	}
+
 	damage(t, c.fs, c.files("store", ".pack")[1], 1000)
+
 	var at ScrubPosition
 	for starts := 1; starts < 20; starts++ {
 		ctx, stop := context.WithCancel(t.Context())
-		r, err := c.ScrubLocal(ctx, ScheduledScrub{From: at, Progress: func(p ScrubPosition) {
-			at = p
-			stop()
-		}})
+		r, err := c.ScrubLocal(ctx, ScheduledScrub{
+			From: at,
+			Progress: func(p ScrubPosition) {
+				at = p
+				stop()
+			},
+		})
+
 		stop()
 		if err == nil {
 			if len(r.Damages) != 1 || starts < 4+3 || at.Disk != c.spec.ID {
@@ -34,16 +41,18 @@ func TestScrubResumes(t *testing.T) {
 			}
 			return
 		}
+
 		c.close()
 		c.open()
 		c.SetDisks([]DiskSpec{c.spec})
 		c.wait(c.first, true)
 	}
+
 	t.Errorf("the scrub does not get beyond %+v", at)
 }
 
-// Points without changes write neither the disk nor its sidecar. After a crash, the disk continues although the point in its sidecar
-// was deleted, and the newest point has other content.
+// Points without changes write neither the disk nor its sidecar. After a crash, the disk continues
+// although the point in its sidecar was deleted, and the newest point has other content.
 func TestUnchangedPointWritesNothing(t *testing.T) {
 	c := newStandbyCase(t)
 	state := func() ([]byte, time.Time) {
@@ -52,18 +61,22 @@ func TestUnchangedPointWritesNothing(t *testing.T) {
 		c.must(errors.Join(err, statErr))
 		return sidecar, info.ModTime()
 	}
+
 	sidecar, modified := state()
 	c.ingest(true)
 	same := c.ingest(true)
 	if now, at := state(); !bytes.Equal(now, sidecar) || !at.Equal(modified) || c.Disks()[0].Point != same.point {
 		t.Fatalf("the disk was written, or is behind: %+v", c.Disks())
 	}
+
 	c.Reconcile(c.src.group, kept([]*sourcePoint{same}))
 	testenv.Until(t, "the first point is deleted", func() bool { return second(c.Point(c.first.point)) != nil })
 	c.close()
+
 	if now, _ := state(); bytes.Equal(now, sidecar) {
 		t.Error("a clean shutdown has not updated the sidecar")
 	}
+
 	c.must(os.WriteFile(c.spec.Place+".weir", sidecar, 0o600))
 	c.openWithoutDisks()
 	c.patch()

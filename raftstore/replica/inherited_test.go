@@ -15,8 +15,9 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// uploaderHeap switches a node with the given amount of content to a bucket, and returns by how much the live heap has grown when
-// the first object is sent. The uploader then holds all frames that it has collected.
+// uploaderHeap switches a node with the given amount of content to a bucket, and returns by how
+// much the live heap has grown when the first object is sent. The uploader then holds all frames
+// that it has collected.
 func uploaderHeap(t *testing.T, bytes uint64) (grown int64) {
 	t.Chdir(t.TempDir())
 	src := newSource(t, 1)
@@ -31,6 +32,7 @@ func uploaderHeap(t *testing.T, bytes uint64) (grown int64) {
 	n.opt.Bucket, n.opt.noUploader = p.node(src, 0, nil).opt.Bucket, true
 	n.open()
 	defer n.close()
+
 	live := func() int64 {
 		var m runtime.MemStats
 		runtime.GC()
@@ -38,6 +40,7 @@ func uploaderHeap(t *testing.T, bytes uint64) (grown int64) {
 		runtime.ReadMemStats(&m)
 		return int64(m.HeapAlloc)
 	}
+
 	before := live()
 	p.mem.Fault(func(call, _ string) error {
 		if call != "put" {
@@ -46,13 +49,15 @@ func uploaderHeap(t *testing.T, bytes uint64) (grown int64) {
 		grown = live() - before
 		return buckettest.ErrInjected
 	})
+
 	if err := n.lift(); !errors.Is(err, bucket.ErrUnavailable) {
 		t.Fatal(err)
 	}
 	return grown
 }
 
-// storeSlots adds a point with equal blocks in the first slots of a volume, much faster than ingestion would.
+// storeSlots adds a point with equal blocks in the first slots of a volume, much faster than
+// ingestion would.
 func (n *node) storeSlots(g ident.GroupID, slots uint64) {
 	const slotsPerPack = 512
 	newest, err := n.store.Index.Points.Newest(g)
@@ -61,18 +66,22 @@ func (n *node) storeSlots(g ident.GroupID, slots uint64) {
 	point.Number++
 	w, err := n.store.Index.Begin(g, point.Number)
 	n.must(err)
+
 	blocks, volume := make([]storepack.Block, index.SlotBlocks), point.Volumes[0].Number
 	for i := range blocks {
 		blocks[i] = storepack.Block{Index: uint8(i), Leaf: leaf.Of([]byte{1}), Data: []byte{1}}
 	}
+
 	for first := uint64(1); first <= slots; first += slotsPerPack {
 		b := storepack.Builder{Bulk: true, Hurry: true}
 		b.Start(volume, point.Number)
 		for i := range uint64(slotsPerPack) {
 			b.Add(first+i, blocks)
 		}
+
 		refs, batch, err := n.store.PackStore.Append(&b)
 		n.must(err)
+
 		for i, ref := range refs {
 			var entry index.Slot
 			for k := range entry {
@@ -80,10 +89,12 @@ func (n *node) storeSlots(g ident.GroupID, slots uint64) {
 			}
 			n.must(w.PutSlot(volume, first+uint64(i), new(index.Slot), nil, &entry))
 		}
+
 		n.must(w.Flush())
 		batch.Release()
 		n.seal()
 	}
+
 	n.must(w.Commit(&point))
 }
 
@@ -104,10 +115,12 @@ func TestScheduledScrubNoticesMissingObject(t *testing.T) {
 	n.Advance(point.entry)
 	n.wait(point, false)
 	n.mustLift()
+
 	gets := p.mem.Count("get")
 	if r, err := n.ScrubLocal(t.Context(), ScheduledScrub{}); err != nil || len(r.Damages) > 0 || p.mem.Count("get") > gets {
 		t.Fatalf("scrub of a sound bucket: %+v, %v, with %d downloads", r, err, p.mem.Count("get")-gets)
 	}
+
 	p.mem.Lose(p.mem.Names("/packs/")[0])
 	if r, err := n.ScrubLocal(t.Context(), ScheduledScrub{}); err != nil || len(r.Damages) != 1 || r.Damages[0].Len != 128<<10 {
 		t.Errorf("scrub without the object: %+v, %v", r, err)

@@ -39,8 +39,8 @@ type JournalPoint struct {
 	Assembling bool
 }
 
-// FindInJournal returns the newest point of a group's journal that matches q. Its Number is 0 if there is none. deleted lists the later
-// points up to q.Time that were deleted by request.
+// FindInJournal returns the newest point of a group's journal that matches q. Its Number is 0 if
+// there is none. deleted lists the later points up to q.Time that were deleted by request.
 func (s *Set) FindInJournal(id ident.GroupID, q JournalQuery) (p JournalPoint, deleted []uint64, err error) {
 	err = s.store.WhileOpen(func() (err error) {
 		p.Point, deleted, err = s.journal.Find(id, q)
@@ -51,7 +51,8 @@ func (s *Set) FindInJournal(id ident.GroupID, q JournalQuery) (p JournalPoint, d
 	return p, deleted, err
 }
 
-// Assemble starts or continues the assembly of a point from FindInJournal. See ingest.Backfiller.Assemble.
+// Assemble starts or continues the assembly of a point from FindInJournal. See
+// ingest.Backfiller.Assemble.
 func (s *Set) Assemble(ctx context.Context, id ident.GroupID, number uint64) (*Assembled, AssemblyProgress, error) {
 	g, err := s.groups.Get(id)
 	if err != nil {
@@ -60,7 +61,8 @@ func (s *Set) Assemble(ctx context.Context, id ident.GroupID, number uint64) (*A
 	return s.backfiller.Assemble(ctx, g, number)
 }
 
-// JournalActivity returns how much a group has changed in each of count steps of time, starting at from, in Unix nanoseconds.
+// JournalActivity returns how much a group has changed in each of count steps of time, starting at
+// from, in Unix nanoseconds.
 func (s *Set) JournalActivity(id ident.GroupID, from int64, step time.Duration, count int) ([]JournalStep, error) {
 	return s.journal.Activity(id, from, step, count)
 }
@@ -68,7 +70,8 @@ func (s *Set) JournalActivity(id ident.GroupID, from int64, step time.Duration, 
 // JournalUsage returns the reach and the size of a group's journal. It does not read the disk.
 func (s *Set) JournalUsage(id ident.GroupID) JournalUsage { return s.journal.Usage(id) }
 
-// Delete is Forget for points that were deleted by request, and not by retention. They cannot be assembled again.
+// Delete is Forget for points that were deleted by request, and not by retention. They cannot be
+// assembled again.
 func (s *Set) Delete(id ident.GroupID, numbers ...uint64) {
 	if g, err := s.groups.Get(id); err == nil {
 		s.journal.Delete(g, numbers)

@@ -46,7 +46,8 @@ func (j *journaled) policy(ident.GroupID) JournalPolicy {
 	return JournalPolicy{Known: true, Length: time.Duration(j.length.Load())}
 }
 
-// commit seals the source's changes some time after the previous point, and has the node ingest them.
+// commit seals the source's changes some time after the previous point, and has the node ingest
+// them.
 func (j *journaled) commit(after time.Duration) *sourcePoint {
 	j.tb.Helper()
 	p := j.src.seal()
@@ -93,7 +94,8 @@ func (n *node) tryAssemble(p *sourcePoint) (*Assembled, error) {
 	}
 }
 
-// assemble assembles a point, and compares it with the source. The point stays pinned until endAssemblies.
+// assemble assembles a point, and compares it with the source. The point stays pinned until
+// endAssemblies.
 func (n *node) assemble(p *sourcePoint) {
 	n.tb.Helper()
 	done, err := n.tryAssemble(p)
@@ -120,8 +122,9 @@ func (n *node) awaitGone(p *sourcePoint) {
 
 func byNumber(a, b *sourcePoint) int { return int(a.entry.Number) - int(b.entry.Number) }
 
-// TestJournalWalk ingests random epochs with volumes that come, grow and go, and assembles random earlier points. In between, it forgets
-// points, compacts, restarts, and rebuilds the index. No retained point ever changes, and no block is left at the end (guarantee G42).
+// TestJournalWalk ingests random epochs with volumes that come, grow and go, and assembles random
+// earlier points. In between, it forgets points, compacts, restarts, and rebuilds the index. No
+// retained point ever changes, and no block is left at the end (guarantee G42).
 func TestJournalWalk(t *testing.T) {
 	seeds := uint64(24)
 	if testing.Short() {
@@ -138,6 +141,7 @@ func journalWalk(t *testing.T, seed uint64) {
 			o.Keys = keystest.Ring(t, o.FS, "node/keys")
 		}
 	})
+
 	src, rng := j.src, j.src.rng
 	var keep []*sourcePoint
 	for range 8 {
@@ -151,6 +155,7 @@ func journalWalk(t *testing.T, seed uint64) {
 			keep = append(keep, j.commit(time.Duration(1+rng.IntN(400))*time.Second))
 			j.seal()
 		}
+
 		newest := keep[len(keep)-1]
 		keep = src.forget(src.forget(keep, newest), newest)
 		j.keep(src, keep...)
@@ -161,16 +166,20 @@ func journalWalk(t *testing.T, seed uint64) {
 			if j.find(wanted) != wanted {
 				t.Fatalf("the journal lacks point %d", wanted.entry.Number)
 			}
+
 			j.assemble(wanted)
 			if !slices.Contains(keep, wanted) && rng.IntN(4) > 0 {
 				keep = append(keep, wanted)
 				slices.SortFunc(keep, byNumber)
 				j.keep(src, keep...)
 			}
+
 			j.endAssemblies(src)
 			j.seal()
 		}
+
 		j.checkEach(keep)
+
 		switch rng.IntN(4) {
 		case 0:
 			j.close()
@@ -180,10 +189,12 @@ func journalWalk(t *testing.T, seed uint64) {
 		case 2:
 			j.shrink()
 		}
+
 		j.keep(src, keep...)
 		j.checkEach(keep)
 		j.awaitCounts()
 	}
+
 	for j.length.Store(0); len(keep) > 1; j.checkEach(keep) {
 		j.journal.Expire()
 		i := rng.IntN(len(keep) - 1)
@@ -191,14 +202,15 @@ func journalWalk(t *testing.T, seed uint64) {
 		j.keep(src, keep...)
 		j.compact()
 	}
+
 	j.loseIndex()
 	j.checkEach(keep)
 	j.Reconcile(src.group, nil)
 	testenv.Until(t, "no block is left", func() bool { return j.Usage().BlocksLive == 0 })
 }
 
-// A replica without a journal gets a point that another one has assembled, also if it has skipped the commits around that point, or has no
-// earlier point at all.
+// A replica without a journal gets a point that another one has assembled, also if it has skipped
+// the commits around that point, or has no earlier point at all.
 func TestGapsAreFilledFromAPeer(t *testing.T) {
 	for seed := range uint64(4) {
 		j := newJournaled(t, vfs.NewMem(), 40+seed, nil)
@@ -208,6 +220,7 @@ func TestGapsAreFilledFromAPeer(t *testing.T) {
 			src.volumes[0].write(0, slices.Repeat([]byte{byte(i % 11 % 3)}, 4096)) // the same at both ends
 			j.commit(time.Second)
 		}
+
 		keep := []*sourcePoint{src.points[0], src.points[11]}[seed%2:]
 		j.keep(src, keep...)
 		src.packs.forget()
@@ -227,6 +240,7 @@ func TestGapsAreFilledFromAPeer(t *testing.T) {
 			})
 			other.checkEach(keep)
 		}
+
 		other.awaitCounts()
 		for len(keep) > 1 {
 			i := src.rng.IntN(len(keep) - 1)
@@ -234,6 +248,7 @@ func TestGapsAreFilledFromAPeer(t *testing.T) {
 			other.keep(src, keep...)
 			other.checkEach(keep)
 		}
+
 		other.seal()
 		other.compact()
 		other.loseIndex()
@@ -241,7 +256,8 @@ func TestGapsAreFilledFromAPeer(t *testing.T) {
 	}
 }
 
-// A commit with bulk packs is a gap. A time in it gets the point before, and the points after it can be assembled again.
+// A commit with bulk packs is a gap. A time in it gets the point before, and the points after it
+// can be assembled again.
 func TestJournalContinuesAfterABurst(t *testing.T) {
 	j := newJournaled(t, vfs.NewMem(), 50, nil)
 	before := j.commits(4)[3]
@@ -249,24 +265,30 @@ func TestJournalContinuesAfterABurst(t *testing.T) {
 	var burst []*sourcePoint
 	j.src.encoder = codec.NewEncoder(codec.Options{AlwaysBulk: true, IndexBytes: -1})
 	j.src.large = true
+
 	for range 2 {
 		j.src.writeBulk(v)
 		burst = append(burst, j.commit(time.Second))
 	}
+
 	j.src.encoder = codec.NewEncoder(codec.Options{IndexBytes: -1})
 	j.src.large = false
 	after := j.commits(3)[6]
+
 	if got := j.find(burst[0]); got != before {
 		t.Errorf("a time within the burst gets point %d, want %d", got.entry.Number, before.entry.Number)
 	}
+
 	for _, p := range []*sourcePoint{before, burst[1], after} {
 		if j.find(p) != p {
 			t.Fatalf("the journal lacks point %d", p.entry.Number)
 		}
 		j.assemble(p)
 	}
+
 	steps, err := j.JournalActivity(j.src.group, journalStart.UnixNano(), time.Second, 10)
 	j.must(err)
+
 	for second, want := range map[int]bool{0: false, 3: true, 5: false, 8: true} {
 		if steps[second].Covered != want {
 			t.Errorf("second %d is covered: %v", second, !want)
@@ -285,6 +307,7 @@ func TestJournalActivityHasTheClasses(t *testing.T) {
 	j.wait(p, false)
 	steps, err := j.JournalActivity(j.src.group, journalStart.UnixNano(), time.Minute, 3)
 	j.must(err)
+
 	for i, want := range []uint64{0, 1 << 30, 0} {
 		if got := steps[i].Changed[classify.ZeroBlock]; got != want {
 			t.Errorf("minute %d has %d zeroed bytes, want %d", i, got, want)
@@ -312,6 +335,7 @@ func TestDeletedPointsStayDeleted(t *testing.T) {
 	j := newJournaled(t, vfs.NewMem(), 52, nil)
 	all := j.commits(6)
 	j.Delete(j.src.group, all[3].entry.Number)
+
 	for range 2 {
 		if j.find(all[3]) != all[2] || j.find(all[4]) != all[4] {
 			t.Fatal("the journal offers the deleted point, or lacks its neighbours")
@@ -319,6 +343,7 @@ func TestDeletedPointsStayDeleted(t *testing.T) {
 		j.close()
 		j.open()
 	}
+
 	j.Reconcile(j.src.group, nil)
 	j.awaitGone(all[0])
 	if j.find(all[4]) != nil {
@@ -329,7 +354,8 @@ func TestDeletedPointsStayDeleted(t *testing.T) {
 	}
 }
 
-// The journal keeps the last point of each hour as a base, whatever the rule keeps, and releases it when the hour expires.
+// The journal keeps the last point of each hour as a base, whatever the rule keeps, and releases it
+// when the hour expires.
 func TestJournalExpires(t *testing.T) {
 	j := newJournaled(t, vfs.NewMem(), 53, nil)
 	j.length.Store(int64(2 * time.Hour))
@@ -337,12 +363,15 @@ func TestJournalExpires(t *testing.T) {
 		j.src.mutate(3)
 		j.keep(j.src, j.commit(20*time.Minute))
 	}
+
 	all := j.src.points
 	j.journal.Expire()
 	j.awaitGone(all[4])
+
 	if j.find(all[6]) != nil {
 		t.Error("the journal reaches back too far")
 	}
+
 	j.assemble(all[8]) // exactly two hours before the newest
 	if since := j.JournalUsage(j.src.group).Since; since != all[8].entry.Time {
 		t.Errorf("the journal reaches back to %v", time.Unix(0, since))
@@ -365,23 +394,30 @@ func TestJournalYieldsSpace(t *testing.T) {
 	var shortAbove atomic.Int64 // space is short while the journal has more bytes than this, unless it is 0
 	fs := vfs.NewMem()
 	var j *journaled
-	disk := &shrinkingDisk{FS: fs, free: func() uint64 {
-		if limit := shortAbove.Load(); limit > 0 && j.JournalUsage(j.src.group).Bytes > limit {
-			return reserve * 3 / 2
-		}
-		return 1 << 39
-	}}
+	disk := &shrinkingDisk{
+		FS: fs,
+		free: func() uint64 {
+			if limit := shortAbove.Load(); limit > 0 && j.JournalUsage(j.src.group).Bytes > limit {
+				return reserve * 3 / 2
+			}
+			return 1 << 39
+		},
+	}
+
 	j = newJournaled(t, disk, 54, func(o *Options) { o.ReserveBytes = reserve })
 	for range 9 {
 		j.src.mutate(3)
 		j.keep(j.src, j.commit(20*time.Minute))
 	}
+
 	all := j.src.points
 	j.journal.Flush()
 	shortAbove.Store(j.JournalUsage(j.src.group).Bytes - 1)
 	j.journal.FreeSpace()
+
 	if j.find(all[1]) != nil || j.find(all[3]) != all[3] {
 		t.Error("the journal has not given up exactly its oldest hour")
 	}
+
 	j.awaitGone(all[0])
 }

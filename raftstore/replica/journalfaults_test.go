@@ -18,7 +18,8 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// pointHistory implements the lookup of commits that the State offers with a list of retained points.
+// pointHistory implements the lookup of commits that the State offers with a list of retained
+// points.
 type pointHistory []*sourcePoint
 
 func (h pointHistory) Commit(number uint64) (*chain.Commit, error) {
@@ -57,28 +58,33 @@ func (n *node) readFile(path string) []byte {
 	return b
 }
 
-// newest returns the point that a user gets for the time of p: the journal's, which it assembles, or else nil.
+// newest returns the point that a user gets for the time of p: the journal's, which it assembles,
+// or else nil.
 func (j *journaled) newest(p *sourcePoint) *sourcePoint {
 	for range len(j.src.points) {
 		offered := j.find(p)
 		if offered == nil {
 			return nil
 		}
+
 		_, err := j.tryAssemble(offered)
 		if err == nil {
 			j.check(offered)
 			return offered
 		}
+
 		if !errors.Is(err, ErrJournalDamaged) && !errors.Is(err, ErrNotInJournal) {
 			j.tb.Fatalf("point %d: %v", offered.entry.Number, err)
 		}
 	}
+
 	j.tb.Fatal("the journal keeps offering points that it cannot assemble")
 	return nil
 }
 
-// TestJournalDamageSweep damages each file of the journal in each way. Every point that the journal still offers is right, the scrub
-// reports the damage once, and a wrong byte costs only the points up to the next stored one (guarantee G43).
+// TestJournalDamageSweep damages each file of the journal in each way. Every point that the journal
+// still offers is right, the scrub reports the damage once, and a wrong byte costs only the points
+// up to the next stored one (guarantee G43).
 func TestJournalDamageSweep(t *testing.T) {
 	damages := map[string]func(b []byte) []byte{
 		"a wrong byte": func(b []byte) []byte { b[len(b)*2/5] ^= 1; return b },
@@ -86,6 +92,7 @@ func TestJournalDamageSweep(t *testing.T) {
 		"garbage":      func(b []byte) []byte { return bytes.Repeat([]byte{0xa5}, len(b)) },
 		"missing":      func([]byte) []byte { return nil },
 	}
+
 	for name, damage := range damages {
 		for file := range 2 {
 			for _, scrubFirst := range []bool{false, true} {
@@ -95,12 +102,14 @@ func TestJournalDamageSweep(t *testing.T) {
 						j.src.volumes[0].write(int64(i)*5000, j.src.random(3000))
 						j.commit(time.Second)
 					}
+
 					all := j.src.points
 					j.keep(j.src, all[0], all[8], all[11])
 					j.journal.Flush()
 					path := j.journalFiles()[file]
 					b := damage(j.readFile(path))
 					j.must(j.fs.Remove(path))
+
 					if b != nil {
 						j.must(durable.WriteFile(j.fs, path, "temporary", b))
 					}
@@ -110,6 +119,7 @@ func TestJournalDamageSweep(t *testing.T) {
 						j.must(err)
 						return r.JournalDamaged
 					}
+
 					var reported int64
 					if scrubFirst {
 						reported = scrub()
@@ -123,6 +133,7 @@ func TestJournalDamageSweep(t *testing.T) {
 					if reported += scrub(); reported == 0 || scrub() != 0 {
 						t.Errorf("the scrubs report %d damaged points, or report them again", reported)
 					}
+
 					j.checkEach([]*sourcePoint{all[0], all[8], all[11]})
 				})
 			}
@@ -130,14 +141,16 @@ func TestJournalDamageSweep(t *testing.T) {
 	}
 }
 
-// TestPowerLossWithAJournal loses power at each operation while points are journaled and one is assembled. The stored points stay right,
-// the journal offers only right points, and the remains of the assembly are removed.
+// TestPowerLossWithAJournal loses power at each operation while points are journaled and one is
+// assembled. The stored points stay right, the journal offers only right points, and the remains of
+// the assembly are removed.
 func TestPowerLossWithAJournal(t *testing.T) {
 	rec := durabletest.New(t, 61)
 	rec.Stride = 2
 	if testing.Short() {
 		rec.Stride = 5
 	}
+
 	j := newJournaled(t, rec, 61, func(o *Options) { o.Workers = 1 })
 	all := j.commits(6)
 	j.close()
@@ -150,6 +163,7 @@ func TestPowerLossWithAJournal(t *testing.T) {
 	j.journal.Flush()
 	crashes := rec.Stop()
 	j.close()
+
 	for _, c := range crashes {
 		back := &journaled{src: j.src}
 		back.node = newNode(t, c.FS, j.src, func(o *Options) { o.Journal = j.policy })
@@ -157,11 +171,13 @@ func TestPowerLossWithAJournal(t *testing.T) {
 		back.keep(j.src, all[0], all[5], last)
 		back.awaitGone(all[3])
 		back.awaitCounts()
+
 		for _, p := range []*sourcePoint{all[2], all[3]} {
 			if back.newest(p) != p {
 				t.Fatalf("operation %d: the journal has lost point %d, which was durable", c.Op, p.entry.Number)
 			}
 		}
+
 		back.newest(last)
 		back.checkEach([]*sourcePoint{all[0], all[5], last})
 		back.close()
@@ -175,12 +191,14 @@ func TestJournalIsEncrypted(t *testing.T) {
 				o.Keys = keystest.Ring(t, o.FS, "node/keys")
 			}
 		})
+
 		j.commits(1)
 		secret := j.src.random(64 << 10)
 		j.src.volumes[0].write(0, secret)
 		p := j.commit(time.Second)
 		j.commits(2)
 		j.assemble(p)
+
 		if visible := bytes.Contains(j.readFile(j.journalFiles()[0]), secret[5000:5032]); visible == encrypted {
 			t.Errorf("encrypted: %v, but the content is visible: %v", encrypted, visible)
 		}
@@ -197,6 +215,7 @@ func TestJournalKeepsTheMachineDefinition(t *testing.T) {
 		p.entry.Machine = fmt.Sprint("version ", i/3)
 		j.Advance(p.entry)
 	}
+
 	all := j.src.points
 	j.keep(j.src, all[7])
 	for _, p := range all[1:7] {

@@ -21,7 +21,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// words returns compressible content that compresses clearly better at a high level than at a fast one.
+// words returns compressible content that compresses clearly better at a high level than at a fast
+// one.
 func (s *source) words(n int) []byte {
 	dictionary, b := s.random(512), s.random(n)
 	for i := 0; i+32 <= n; i += 32 {
@@ -50,8 +51,9 @@ func (n *node) framesOfType(want uint8) (count int) {
 	return count
 }
 
-// TestHurry stores a large point with fast compression. It reads the same before and after recompression, which a restart and an index
-// rebuild still know to be pending. Afterwards it is smaller, also in its group's accounting.
+// TestHurry stores a large point with fast compression. It reads the same before and after
+// recompression, which a restart and an index rebuild still know to be pending. Afterwards it is
+// smaller, also in its group's accounting.
 //
 //weir:extra
 func TestHurry(t *testing.T) {
@@ -59,6 +61,7 @@ func TestHurry(t *testing.T) {
 	src.addVolume(6<<20+512).write(700, src.words(5<<20))
 	first := src.seal()
 	src.mutate(10)
+
 	second := src.seal()
 	for _, encrypted := range []bool{false, true} {
 		n := newNode(t, vfs.NewMem(), src, func(o *Options) {
@@ -66,14 +69,17 @@ func TestHurry(t *testing.T) {
 				o.Keys = keystest.Ring(t, o.FS, "node/keys")
 			}
 		})
+
 		n.Advance(first.entry)
 		n.Advance(second.entry)
 		n.wait(second, false)
 		n.check(first)
 		loose := n.Usage().PackBytes
+
 		if got := n.framesOfType(storepack.TypeLoose); got < 80 {
 			t.Fatalf("%d loose frames, want 80", got)
 		}
+
 		stored := func() (bytes int64) {
 			testenv.Until(t, "the group is counted", func() (ok bool) {
 				bytes, ok = n.StoredBytes(src.group)
@@ -81,6 +87,7 @@ func TestHurry(t *testing.T) {
 			})
 			return bytes
 		}
+
 		rebuild := func() {
 			n.close()
 			if out, err := RebuildIndex(t.Context(), n.opt, nil, false, func(int64, int64) {}); err != nil || out.Points != 2 {
@@ -88,32 +95,37 @@ func TestHurry(t *testing.T) {
 			}
 			n.open()
 		}
+
 		if stored(); encrypted {
 			rebuild()
 		} else {
 			n.repackNow()
 		}
+
 		testenv.Until(t, "the loose pack is gone", func() bool { return n.store.PackStore.Size(1) == 0 })
 		if now := n.Usage().PackBytes; n.framesOfType(storepack.TypeLoose) > 0 || now > loose*9/10 || !encrypted && stored() > loose*9/10 {
 			t.Errorf("%d bytes, counted as %d; in a hurry %d", now, stored(), loose)
 		}
+
 		rebuild()
 		n.check(first)
 		n.check(second)
 	}
 }
 
-// TestFloodStarvesNobody stalls more groups in large points than there are workers. Memory stays within the budget, and another group's
-// small points are still ingested.
+// TestFloodStarvesNobody stalls more groups in large points than there are workers. Memory stays
+// within the budget, and another group's small points are still ingested.
 //
 //weir:race
 func TestFloodStarvesNobody(t *testing.T) {
 	quiet := newSource(t, 1)
 	quiet.addVolume(1 << 20)
+
 	var inside atomic.Int64
 	flood := ident.VolumeID{UUID: ident.NewUUID()}
 	n := newNode(t, vfs.NewMem(), quiet, func(o *Options) {
 		o.MemoryBytes = memoryMin
+
 		o.Decode = func(ctx context.Context, read func(int) ([]byte, error), to codec.Target) error {
 			if to.Volumes[0] != flood {
 				return codec.Decode(ctx, read, to)
@@ -126,10 +138,21 @@ func TestFloodStarvesNobody(t *testing.T) {
 			return ctx.Err()
 		}
 	})
+
 	for i := range 4 * ingest.WaitersPerWorker {
-		n.Advance(Entry{Number: 1, Commit: &chain.Commit{Group: ident.GroupID{UUID: ident.NewUUID()}, Timeline: quiet.timeline, First: 1, End: 1,
-			Packs: []pack.Ref{{Size: uint32(i%2) * pack.MaxBytes}}, Volumes: []chain.VolumeState{{Volume: flood, Size: 1 << 30}}}})
+		n.Advance(Entry{
+			Number: 1,
+			Commit: &chain.Commit{
+				Group:    ident.GroupID{UUID: ident.NewUUID()},
+				Timeline: quiet.timeline,
+				First:    1,
+				End:      1,
+				Packs:    []pack.Ref{{Size: uint32(i%2) * pack.MaxBytes}},
+				Volumes:  []chain.VolumeState{{Volume: flood, Size: 1 << 30}},
+			},
+		})
 	}
+
 	testenv.Until(t, "a large point is being ingested", func() bool { return inside.Load() > 0 })
 	for range 3 {
 		quiet.mutate(5)
@@ -138,12 +161,14 @@ func TestFloodStarvesNobody(t *testing.T) {
 		n.wait(p, false)
 		n.check(p)
 	}
+
 	if got := inside.Load(); got != 1 {
 		t.Errorf("%d large points at a time, with memory for one", got)
 	}
 }
 
-// When a volume leaves its group and returns, a disk compares only the written ranges, not the whole volume.
+// When a volume leaves its group and returns, a disk compares only the written ranges, not the
+// whole volume.
 func TestVolumeComesBack(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(4096)
@@ -156,10 +181,12 @@ func TestVolumeComesBack(t *testing.T) {
 	again.id = v.id
 	again.write(5<<20, src.random(100))
 	last := src.seal()
+
 	n := newNode(t, vfs.NewMem(), src, nil)
 	for _, p := range src.points {
 		n.Advance(p.entry)
 	}
+
 	n.wait(last, false)
 	var got []uint64
 	err := n.viewAt(last, v.id).ChangedSince(n.viewAt(first, v.id), func(first, count uint64) error {
@@ -171,13 +198,15 @@ func TestVolumeComesBack(t *testing.T) {
 	}
 }
 
-// TestHurryCrash loses power while a large point is stored in parallel, and while it is recompressed.
+// TestHurryCrash loses power while a large point is stored in parallel, and while it is
+// recompressed.
 func TestHurryCrash(t *testing.T) {
 	src := newSource(t, 2)
 	var content []byte
 	for len(content) <= ingest.SmallChangeBytes {
 		content = append(content, bytes.Repeat(src.random(16), 256)...)
 	}
+
 	src.addVolume(int64(len(content))).write(0, content)
 	p := src.seal()
 	rec := durabletest.New(t, 2)
@@ -192,6 +221,7 @@ func TestHurryCrash(t *testing.T) {
 	testenv.Until(t, "the loose pack is gone", func() bool { return n.store.PackStore.Size(1) == 0 })
 	crashes := rec.Stop()
 	t.Log(len(crashes), "crashes")
+
 	for _, c := range crashes {
 		m := newNode(t, c.FS, src, inHurry)
 		if !c.Seen.(bool) {

@@ -24,8 +24,8 @@ func (n *node) firstPack(t *testing.T) string {
 	return packs[0]
 }
 
-// An update of a standby disk replaces the only good copy of blocks whose damage no read has found yet. Without digests, a locked group
-// keeps them outside the store until the lock is removed.
+// An update of a standby disk replaces the only good copy of blocks whose damage no read has found
+// yet. Without digests, a locked group keeps them outside the store until the lock is removed.
 func TestUpdateKeepsTheLastCopy(t *testing.T) {
 	for _, locked := range []bool{false, true} {
 		c := newStandbyCase(t)
@@ -33,19 +33,23 @@ func TestUpdateKeepsTheLastCopy(t *testing.T) {
 		damage(t, vfs.Default, c.firstPack(t), 1000)
 		c.v.write(0, c.src.random(len(c.v.content)))
 		c.shows(c.spec, c.ingest(true))
+
 		if r := mustScrub(t, c.node); locked != (len(r.Damages) > 0) {
 			t.Errorf("locked %v: the scrub reports %+v", locked, r)
 		}
+
 		c.locked.Store(false)
 		if r := mustScrub(t, c.node); len(r.Damages) > 0 || len(c.store.DamagedPacks.All()) > 0 {
 			t.Errorf("locked %v: damage remains: %+v", locked, r)
 		}
+
 		c.check(c.first)
 	}
 }
 
-// sameLeaf returns two different blocks with one leaf. XXH3 adds each word of a block to one sum, and the product of its halves,
-// each combined with a public constant, to another. Words that cancel half of their constant can therefore be swapped in the other half.
+// sameLeaf returns two different blocks with one leaf. XXH3 adds each word of a block to one sum,
+// and the product of its halves, each combined with a public constant, to another. Words that
+// cancel half of their constant can therefore be swapped in the other half.
 func sameLeaf(t *testing.T) (a, b []byte) {
 	a = bytes.Repeat([]byte{1}, leaf.BlockSize)
 	copy(a, []byte{0xb8, 0xfe, 0x6c, 0x39})
@@ -58,7 +62,8 @@ func sameLeaf(t *testing.T) (a, b []byte) {
 	return a, b
 }
 
-// TestLockedPointIgnoresEqualLeaf checks G18. Later content with the leaf of a locked block is neither read nor stored in its place.
+// TestLockedPointIgnoresEqualLeaf checks G18. Later content with the leaf of a locked block is
+// neither read nor stored in its place.
 func TestLockedPointIgnoresEqualLeaf(t *testing.T) {
 	c := newStandbyCase(t)
 	c.locked.Store(true)
@@ -69,16 +74,19 @@ func TestLockedPointIgnoresEqualLeaf(t *testing.T) {
 	packs, _ := filepath.Glob(filepath.Join(c.opt.Dir, "store", "*.pack"))
 	c.open()
 	c.SetDisks([]DiskSpec{c.spec})
+
 	for _, block := range [][]byte{c.src.random(leaf.BlockSize), later} {
 		c.v.write(0, block)
 		c.ingest(true)
 	}
+
 	c.check(p)
 	for _, name := range packs {
 		if err := os.Truncate(name, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	r := mustScrub(t, c.node)
 	c.readsBut(p, c.v.id, r.Damages)
 }
@@ -92,12 +100,15 @@ func TestNewDiskUsesEverySource(t *testing.T) {
 			if err := os.Rename(c.spec.Place, c.spec.Place+".away"); err != nil {
 				t.Fatal(err)
 			}
+
 			damage(t, vfs.Default, c.firstPack(t), 1000)
 			spec, newest := c.rawDisk(c.src, c.spec.Place+".new", disk.Refuse), c.first
 			c.wait(newest, true)
+
 			if lost := c.Disks()[0].Lost; !slices.Equal(lost, []target.Extent{{Len: 64 << 10}}) {
 				t.Fatalf("the lost ranges are %v, want the first frame", lost)
 			}
+
 			var err error
 			switch content := c.first.content[c.v.id]; source {
 			case "detached disk":
@@ -114,9 +125,11 @@ func TestNewDiskUsesEverySource(t *testing.T) {
 				spec = c.rawDisk(c.src, spec.Place, disk.Refuse)
 				c.wait(newest, true)
 			}
+
 			if r := mustScrub(t, c.node); err != nil || len(r.Damages) > 0 || len(c.Disks()[0].Lost) > 0 {
 				t.Fatalf("scrub %+v, disks %+v: %v", r, c.Disks(), err)
 			}
+
 			c.shows(spec, newest)
 		})
 	}
@@ -145,7 +158,8 @@ func TestLargeUpdateKeepsTheLastCopy(t *testing.T) {
 	n.check(first)
 }
 
-// The stored copy of the replaced blocks is in an object that is damaged, or that never becomes reachable again.
+// The stored copy of the replaced blocks is in an object that is damaged, or that never becomes
+// reachable again.
 func TestUpdateKeepsTheLastCopyOfAnObject(t *testing.T) {
 	for _, fault := range []string{"none", "damaged", "unreachable"} {
 		t.Run(fault, func(t *testing.T) {
@@ -157,12 +171,15 @@ func TestUpdateKeepsTheLastCopyOfAnObject(t *testing.T) {
 			n.wait(first, true)
 			p.uploadAll(n)
 			p.mem.Away(fault == "unreachable")
+
 			if fault == "damaged" {
 				p.mem.Flip(p.mem.Names("/packs/")[0], copyBytes-5000)
 			}
+
 			src.volumes[0].zero(0, copyBytes)
 			n.wait(n.ingest(src), true)
 			n.check(first)
+
 			if (n.local() == 0) != (fault == "none") {
 				t.Errorf("%d blocks were stored again", n.local())
 			}

@@ -30,7 +30,8 @@ func (p *countedPeer) Leaves(ctx context.Context, q ident.Point, v ident.VolumeI
 	return p.peer.Leaves(ctx, q, v, first, n)
 }
 
-// joinable returns a node whose points, except the last, are in the bucket. Their wire packs are gone.
+// joinable returns a node whose points, except the last, are in the bucket. Their wire packs are
+// gone.
 func joinable(t *testing.T, p *pool, seed uint64) (*source, *node) {
 	t.Helper()
 	src := newSource(t, seed)
@@ -38,20 +39,24 @@ func joinable(t *testing.T, p *pool, seed uint64) (*source, *node) {
 	src.addVolume(300 << 10)
 	a := p.node(src, 0, nil)
 	v.write(0, src.random(1<<20))
+
 	for i := range 7 {
 		src.mutate(6)
 		if i == 4 {
 			v.zero(512<<10, 256<<10)
 			v.grow(1800<<10 + 1024)
 		}
+
 		q := src.seal()
 		a.Advance(q.entry)
 		a.wait(q, false)
+
 		if i == 5 {
 			a.mustLift()
 			p.indexed(a)
 		}
 	}
+
 	src.packs.forget()
 	return src, a
 }
@@ -79,8 +84,9 @@ func (n *node) offer(src *source) {
 	n.Reconcile(src.group, entriesOf(src.points))
 }
 
-// TestJoinFromBucket adds a group to an empty node. For content in the bucket it reads only the catalogues, and it fetches the rest from a
-// peer. It then ingests, uploads and scrubs like the others, and its locator is removed.
+// TestJoinFromBucket adds a group to an empty node. For content in the bucket it reads only the
+// catalogues, and it fetches the rest from a peer. It then ingests, uploads and scrubs like the
+// others, and its locator is removed.
 func TestJoinFromBucket(t *testing.T) {
 	for _, assembly := range []int64{0, 100 << 10} {
 		p := newPool(t)
@@ -100,12 +106,15 @@ func TestJoinFromBucket(t *testing.T) {
 		c.takeIn(src)
 		t.Logf("points that hold %d bytes of blocks: %d bytes of content and %d of leaves from the peer, at most %d of catalogues; without the bucket %d and %d",
 			held, from.content.Load(), from.leaves.Load(), read, whole.content.Load(), whole.leaves.Load())
+
 		if got := from.content.Load(); got == 0 || got > held/4 || local > 2*got {
 			t.Errorf("%d bytes were read from the peer, %d are on the node, of %d", got, local, held)
 		}
+
 		for _, q := range src.points {
 			b.check(q)
 		}
+
 		p.indexed(b)
 		b.checkCounts(8)
 		q := src.seals(1)[0]
@@ -113,7 +122,9 @@ func TestJoinFromBucket(t *testing.T) {
 			n.Advance(q.entry)
 			n.wait(q, false)
 		}
+
 		a.mustLift()
+
 		for _, n := range []*node{a, b} {
 			p.indexed(n)
 			for _, q := range src.points {
@@ -126,6 +137,7 @@ func TestJoinFromBucket(t *testing.T) {
 				t.Errorf("scrub: %+v", r)
 			}
 		}
+
 		testenv.Until(t, "the book is removed", func() bool {
 			names, err := b.fs.List(b.opt.Dir)
 			if err != nil {
@@ -136,30 +148,36 @@ func TestJoinFromBucket(t *testing.T) {
 	}
 }
 
-// TestJoinBesideCondemned joins a node while objects are condemned, which it must not use, and while one is damaged.
+// TestJoinBesideCondemned joins a node while objects are condemned, which it must not use, and
+// while one is damaged.
 func TestJoinBesideCondemned(t *testing.T) {
 	p := newPool(t)
 	src, a := joinable(t, p, 72)
 	for no := range p.all {
 		p.mark(no, true)
 	}
+
 	b := p.node(src, 1, func(o *Options) { o.Peer = &peer{a} })
 	b.join(p, src)
+
 	for no, u := range b.store.Index.Packs.All() {
 		if _, there := p.all[no]; there && u.Live > 0 {
 			t.Errorf("entries began to refer to object %d, which is condemned", no)
 		}
 	}
+
 	for no := range p.all {
 		p.mark(no, false)
 	}
+
 	name := p.mem.Names("/packs/")[0]
 	p.mem.Flip(name, p.mem.Size(name)-20)
 	c := p.node(src, 1, func(o *Options) { o.Peer = &peer{a} })
 	c.join(p, src)
 }
 
-// TestJoinCrash crashes the process and the machine while a node joins. After reopening, it gets all points.
+// TestJoinCrash crashes the process and the machine while a node joins. After reopening, it gets
+// all points.
 func TestJoinCrash(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -176,10 +194,12 @@ func TestJoinCrash(t *testing.T) {
 	crashes := rec.Stop()
 	b.close()
 	p.nodes = p.nodes[:1]
+
 	for len(crashes) > 12 { // other seeds cover the rest
 		i := testenv.Rand(t).IntN(len(crashes))
 		crashes = append(crashes[:i], crashes[i+1:]...)
 	}
+
 	for _, c := range crashes {
 		t.Logf("crash at %d", c.Op)
 		n := p.node(src, 1, func(o *Options) { o.Peer = &peer{a} })
@@ -199,17 +219,20 @@ func TestJoinAway(t *testing.T) {
 	src, a := joinable(t, p, 73)
 	var calls atomic.Int64
 	b := p.node(src, 1, func(o *Options) { o.Peer = &peer{a} })
+
 	p.mem.Fault(func(string, string) error {
 		if calls.Add(1)%3 != 0 {
 			return buckettest.ErrInjected
 		}
 		return nil
 	})
+
 	p.join(b)
 	b.offer(src)
 	testenv.Until(t, "the bucket is asked", func() bool { return calls.Load() > 4 })
 	p.mem.Away(false)
 	b.wait(src.points[len(src.points)-1], false)
+
 	for _, q := range src.points {
 		b.check(q)
 	}

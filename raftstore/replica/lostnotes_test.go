@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A pack with a point record and zeroed blocks is damaged. Whether a scrub or the pack's deletion finds that, a rebuild has all points.
+// A pack with a point record and zeroed blocks is damaged. Whether a scrub or the pack's deletion
+// finds that, a rebuild has all points.
 func TestLostNotesAreRestored(t *testing.T) {
 	for _, harm := range []string{"header", "deleted", "emptied"} {
 		for _, finder := range []string{"scrub", "deletion"} {
@@ -23,6 +24,7 @@ func TestLostNotesAreRestored(t *testing.T) {
 				src.volumes[0].zero(leaf.BlockSize, 2*index.SlotBytes)
 				n.ingest(src)
 				n.close()
+
 				switch path := n.files("store", ".pack")[1]; harm {
 				case "header":
 					damage(t, n.fs, path, pack.HeaderBytes+8)
@@ -31,6 +33,7 @@ func TestLostNotesAreRestored(t *testing.T) {
 				case "emptied":
 					n.must(durable.WriteFile(n.fs, path, "temp", nil))
 				}
+
 				n.open()
 				if finder == "scrub" {
 					mustScrub(t, n)
@@ -38,6 +41,7 @@ func TestLostNotesAreRestored(t *testing.T) {
 					n.must(n.deleter.DeleteNotes())
 					testenv.Until(t, "the pack is forgotten", func() bool { return !n.store.Index.Packs.Known(2) })
 				}
+
 				n.loseIndex()
 				n.checkEach(src.points)
 			})
@@ -58,7 +62,8 @@ func TestNotesAreRestoredOnce(t *testing.T) {
 	}
 }
 
-// The history branches, and both the base and the first point of the branch are deleted. The abandoned timeline is still retained.
+// The history branches, and both the base and the first point of the branch are deleted. The
+// abandoned timeline is still retained.
 func TestRebuildAfterADeletedBranch(t *testing.T) {
 	src := newSource(t, 1)
 	n := newNode(t, vfs.NewMem(), src, unthrottled)

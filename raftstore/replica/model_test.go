@@ -23,7 +23,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// source is an in-memory gateway. It records its volumes' content at every point, and the packs and commits that carry the points.
+// source is an in-memory gateway. It records its volumes' content at every point, and the packs and
+// commits that carry the points.
 type source struct {
 	tb       testing.TB
 	group    ident.GroupID
@@ -69,10 +70,13 @@ func (m memoryView) ReadAt(p []byte, off int64) error {
 
 func newSource(tb testing.TB, seed uint64) *source {
 	return &source{
-		tb: tb, group: ident.GroupID{UUID: ident.NewUUID()}, timeline: ident.Timeline{UUID: ident.NewUUID()},
-		rng:     rand.New(rand.NewPCG(seed, 1)),
-		encoder: codec.NewEncoder(codec.Options{IndexBytes: -1}),
-		states:  map[ident.VolumeID]leaf.State{}, packs: newWirePacks(),
+		tb:       tb,
+		group:    ident.GroupID{UUID: ident.NewUUID()},
+		timeline: ident.Timeline{UUID: ident.NewUUID()},
+		rng:      rand.New(rand.NewPCG(seed, 1)),
+		encoder:  codec.NewEncoder(codec.Options{IndexBytes: -1}),
+		states:   map[ident.VolumeID]leaf.State{},
+		packs:    newWirePacks(),
 	}
 }
 
@@ -118,6 +122,7 @@ func (v *sourceVolume) note(off, n int64) {
 	if n == 0 {
 		return
 	}
+
 	end := off + n
 	var out []codec.Extent
 	for _, x := range v.changed {
@@ -127,10 +132,12 @@ func (v *sourceVolume) note(off, n int64) {
 		}
 		off, end = min(off, x.Off), max(end, x.Off+x.Len)
 	}
+
 	out = append(out, codec.Extent{Off: off, Len: end - off})
 	for i := len(out) - 1; i > 0 && out[i].Off < out[i-1].Off; i-- {
 		out[i], out[i-1] = out[i-1], out[i]
 	}
+
 	v.changed = out
 }
 
@@ -174,9 +181,17 @@ func (s *source) seal() *sourcePoint {
 		for k := 0; s.large && k < len(v.changed); k++ {
 			v.changed[k].Tag = classify.MakeTag(classify.LargeData, classify.Unknown, true)
 		}
-		changes[i] = codec.VolumeChange{Volume: v.id, Size: int64(len(v.content)), Extents: v.changed, Old: memoryView(v.old),
-			New: memoryView(v.content), State: s.states[v.id]}
+
+		changes[i] = codec.VolumeChange{
+			Volume:  v.id,
+			Size:    int64(len(v.content)),
+			Extents: v.changed,
+			Old:     memoryView(v.old),
+			New:     memoryView(v.content),
+			State:   s.states[v.id],
+		}
 	}
+
 	sum, err := s.encoder.Encode(context.Background(), changes, func(p pack.Pack) error {
 		s.packs.put(p.ID, p.Bytes)
 		return nil
@@ -184,24 +199,43 @@ func (s *source) seal() *sourcePoint {
 	if err != nil {
 		s.tb.Fatal(err)
 	}
+
 	s.encoder.Accept()
 	first := s.end + 1
 	s.end += 1 + ident.Seq(s.rng.IntN(5))
 	s.number++
-	c := &chain.Commit{Group: s.group, Timeline: s.timeline, Previous: s.head, First: first, End: s.end,
-		Time: int64(s.number), Packs: sum.Packs}
+
+	c := &chain.Commit{
+		Group:    s.group,
+		Timeline: s.timeline,
+		Previous: s.head,
+		First:    first,
+		End:      s.end,
+		Time:     int64(s.number),
+		Packs:    sum.Packs,
+	}
+
 	p := &sourcePoint{content: map[ident.VolumeID][]byte{}}
 	for i, v := range s.volumes {
 		state := sum.Volumes[i].State
 		if want := stateOf(v.id, v.content); state != want {
 			s.tb.Fatalf("encoder says state %v of volume %s at point %d, its content has %v", state, v.id, s.number, want)
 		}
-		c.Volumes = append(c.Volumes, chain.VolumeState{Volume: v.id, Name: fmt.Sprint("v", i), Size: int64(len(v.content)), Partial: v.partial,
-			BlockSize: 512, State: state})
+
+		c.Volumes = append(c.Volumes, chain.VolumeState{
+			Volume:    v.id,
+			Name:      fmt.Sprint("v", i),
+			Size:      int64(len(v.content)),
+			Partial:   v.partial,
+			BlockSize: 512,
+			State:     state,
+		})
+
 		s.states[v.id] = state
 		p.content[v.id] = bytes.Clone(v.content)
 		v.old, v.changed, v.created = nil, nil, false
 	}
+
 	p.entry, p.point = Entry{Number: s.number, Commit: c}, c.Point()
 	s.head = p.point
 	s.points = append(s.points, p)
@@ -244,17 +278,25 @@ func newNode(tb testing.TB, fs vfs.FS, src *source, change func(*Options)) *node
 	if fs == nil {
 		fs, dir = vfs.Default, filepath.Join(tb.TempDir(), "node")
 	}
+
 	n := &node{tb: tb, fs: fs, dir: dir}
-	n.opt = Options{Dir: fs.PathJoin(dir, "replica"), FS: fs, Workers: 2, Domain: func(ident.GroupID) string { return "all" },
+	n.opt = Options{
+		Dir:     fs.PathJoin(dir, "replica"),
+		FS:      fs,
+		Workers: 2,
+		Domain:  func(ident.GroupID) string { return "all" },
 		Fetch: func(_ context.Context, _ ident.GroupID, id pack.ID) ([]byte, error) {
 			if b := src.packs.get(id); b != nil {
 				return b, nil
 			}
 			return nil, packs.ErrNotFound
-		}}
+		},
+	}
+
 	if change != nil {
 		change(&n.opt)
 	}
+
 	n.open()
 	tb.Cleanup(func() {
 		if n.Set != nil {
@@ -302,12 +344,14 @@ func (n *node) wait(p *sourcePoint, disks bool) {
 	n.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
+
 	var ids []ident.UUID
 	if disks {
 		for _, spec := range n.specs {
 			ids = append(ids, spec.ID)
 		}
 	}
+
 	if err := n.WaitApplied(ctx, p.point, ids...); err != nil {
 		n.tb.Fatalf("point %d: %v", p.entry.Number, err)
 	}
@@ -323,6 +367,7 @@ func (n *node) check(p *sourcePoint) {
 	if len(q.Volumes()) != len(p.content) {
 		n.tb.Fatalf("point %d has %d volumes, want %d", p.entry.Number, len(q.Volumes()), len(p.content))
 	}
+
 	for id, want := range p.content {
 		got := make([]byte, len(want))
 		if err := q.ReadAt(id, got, 0); err != nil {
@@ -364,6 +409,7 @@ func (n *node) checkExtents(q *Point, id ident.VolumeID, want []byte) {
 	if err != nil {
 		n.tb.Fatal(err)
 	}
+
 	at := int64(0)
 	for _, x := range list {
 		if x.Off != at || x.Len <= 0 {
@@ -374,6 +420,7 @@ func (n *node) checkExtents(q *Point, id ident.VolumeID, want []byte) {
 		}
 		at += x.Len
 	}
+
 	if at != int64(len(want)) {
 		n.tb.Fatalf("extents end at %d of %d", at, len(want))
 	}

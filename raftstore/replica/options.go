@@ -33,8 +33,9 @@ type Options struct {
 
 	Journal func(ident.GroupID) JournalPolicy // nil if no group has a journal
 
-	// Domain returns a name that is equal for groups that may share blocks, or "" if that is not known yet. If it is nil, nothing is
-	// deduplicated. With Keys, and in the bucket, a group shares only with itself.
+	// Domain returns a name that is equal for groups that may share blocks, or "" if that is not
+	// known yet. If it is nil, nothing is deduplicated. With Keys, and in the bucket, a group
+	// shares only with itself.
 	Domain func(ident.GroupID) string
 
 	Bucket    Bucket        // receives the content of store packs; if nil, they stay in Dir
@@ -59,10 +60,12 @@ type Options struct {
 	fastWireBytes int64 // for tests
 }
 
-// DefaultColdAfter is longer than the trial of an appliance's update, so that the previous release can still open the store after it.
+// DefaultColdAfter is longer than the trial of an appliance's update, so that the previous release
+// can still open the store after it.
 const DefaultColdAfter = 15 * time.Minute
 
-// cores is read before the daemon raises GOMAXPROCS, because the additional threads are meant for the frontends.
+// cores is read before the daemon raises GOMAXPROCS, because the additional threads are meant for
+// the frontends.
 var cores = runtime.GOMAXPROCS(0)
 
 func (o *Options) fill() {
@@ -87,26 +90,56 @@ func (o *Options) fill() {
 	if o.LiftAfter <= 0 {
 		o.LiftAfter = time.Minute
 	}
+
 	o.divide(o.MemoryBytes, o.Workers)
 	o.RepackAfter = cmp.Or(o.RepackAfter, 30*time.Second)
 	o.ColdAfter = cmp.Or(o.ColdAfter, DefaultColdAfter)
 }
 
 func (o *Options) forStore() store.Options {
-	return store.Options{Dir: o.Dir, FS: o.FS, Keys: o.Keys, Logger: o.Logger, Nice: o.Nice, ReserveBytes: o.ReserveBytes,
-		Peer: o.Peer, Locked: o.Locked, HasLock: o.HasLock, Domain: o.Domain,
-		HasBucket: o.Bucket != nil, FrameCacheBytes: o.frameCacheBytes, IndexCacheBytes: o.indexCacheBytes, MemTableBytes: o.memTableBytes}
+	return store.Options{
+		Dir:             o.Dir,
+		FS:              o.FS,
+		Keys:            o.Keys,
+		Logger:          o.Logger,
+		Nice:            o.Nice,
+		ReserveBytes:    o.ReserveBytes,
+		Peer:            o.Peer,
+		Locked:          o.Locked,
+		HasLock:         o.HasLock,
+		Domain:          o.Domain,
+		HasBucket:       o.Bucket != nil,
+		FrameCacheBytes: o.frameCacheBytes,
+		IndexCacheBytes: o.indexCacheBytes,
+		MemTableBytes:   o.memTableBytes,
+	}
 }
 
 func (o *Options) forGC() gc.Options {
-	return gc.Options{Jobs: o.compactions, Workers: o.Workers, Compressors: o.compressors, RepackAfter: o.RepackAfter, ColdAfter: o.ColdAfter,
-		LingerBytes: o.LingerBytes, HasQuota: o.HasQuota}
+	return gc.Options{
+		Jobs:        o.compactions,
+		Workers:     o.Workers,
+		Compressors: o.compressors,
+		RepackAfter: o.RepackAfter,
+		ColdAfter:   o.ColdAfter,
+		LingerBytes: o.LingerBytes,
+		HasQuota:    o.HasQuota,
+	}
 }
 
 func (o *Options) forIngest(storingFast func()) ingest.Options {
-	return ingest.Options{Packs: o.Packs, Fetch: o.Fetch, Peer: o.Peer, Decode: o.Decode, StoringFast: storingFast,
-		SmallPoints: o.smallPoints, LargePoints: o.largePoints, PoolSize: o.poolSize, AssemblyBytes: o.assemblyBytes,
-		FastWireBytes: o.fastWireBytes}
+	return ingest.Options{
+		Packs:         o.Packs,
+		Fetch:         o.Fetch,
+		Peer:          o.Peer,
+		Decode:        o.Decode,
+		StoringFast:   storingFast,
+		SmallPoints:   o.smallPoints,
+		LargePoints:   o.largePoints,
+		PoolSize:      o.poolSize,
+		AssemblyBytes: o.assemblyBytes,
+		FastWireBytes: o.fastWireBytes,
+	}
 }
 
 // The default and minimum of Options.MemoryBytes, and the memory that its consumers need, in bytes.
@@ -122,12 +155,14 @@ const (
 	compressorMemory = 5 << 20  // a further encoder, and its queued frames
 )
 
-// compressorsMax is the number of compressors that the one goroutine which reads and indexes a cold pack can keep busy.
+// compressorsMax is the number of compressors that the one goroutine which reads and indexes a cold
+// pack can keep busy.
 const compressorsMax = 8
 
-// shares is the division of Options.MemoryBytes. Decoded frames, the index cache and small points get an eighth each, the index's
-// memtables up to an eighth, and large points three eighths. The rest is for standby disks, compaction and the bucket. Work waits
-// for its share instead of exceeding it.
+// shares is the division of Options.MemoryBytes. Decoded frames, the index cache and small points
+// get an eighth each, the index's memtables up to an eighth, and large points three eighths. The
+// rest is for standby disks, compaction and the bucket. Work waits for its share instead of
+// exceeding it.
 type shares struct {
 	frameCacheBytes int64
 	indexCacheBytes int64

@@ -18,11 +18,13 @@ func uncache(b *testing.B, dir string) {
 		if err != nil || !info.Mode().IsRegular() {
 			return err
 		}
+
 		f, err := os.Open(path)
 		if err != nil {
 			return err
 		}
 		defer func() { _ = f.Close() }()
+
 		if err := unix.Fdatasync(int(f.Fd())); err != nil {
 			return err
 		}
@@ -33,10 +35,11 @@ func uncache(b *testing.B, dir string) {
 	}
 }
 
-// BenchmarkColdRead reads an uncached 256 MiB point, compressible and not, and a raw file with the same content on the same disk:
-// sequentially in 1 MiB pieces, and 2,000 random 4 KiB blocks. The two alternate part by part, in changing order, so that a busy disk slows
-// both equally. It reports the file's time divided by the point's, and the point's CPU time divided by the file's. The frame cache holds
-// one frame.
+// BenchmarkColdRead reads an uncached 256 MiB point, compressible and not, and a raw file with the
+// same content on the same disk: sequentially in 1 MiB pieces, and 2,000 random 4 KiB blocks. The
+// two alternate part by part, in changing order, so that a busy disk slows both equally. It reports
+// the file's time divided by the point's, and the point's CPU time divided by the file's. The frame
+// cache holds one frame.
 func BenchmarkColdRead(b *testing.B) {
 	const size = 256 << 20
 	for _, compressible := range []bool{false, true} {
@@ -44,10 +47,12 @@ func BenchmarkColdRead(b *testing.B) {
 		n := newNode(b, nil, src, func(o *Options) { o.frameCacheBytes = 1 })
 		n.Advance(p.entry)
 		n.wait(p, false)
+
 		raw := filepath.Join(n.dir, "raw")
 		if err := os.WriteFile(raw, v.content, 0o600); err != nil {
 			b.Fatal(err)
 		}
+
 		for _, c := range []coldRead{{"sequential1m", 1 << 20, size >> 20, 16, nil}, {"random4k", 4096, 2000, 100, rand.New(rand.NewPCG(1, 3))}} {
 			b.Run(fmt.Sprintf("%s/compressible=%v", c.name, compressible), func(b *testing.B) {
 				var ours, theirs timed
@@ -58,10 +63,12 @@ func BenchmarkColdRead(b *testing.B) {
 					if err != nil {
 						b.Fatal(err)
 					}
+
 					q, err := n.Point(p.point)
 					if err != nil {
 						b.Fatal(err)
 					}
+
 					sides := []func(offs []int64){
 						func(offs []int64) {
 							theirs.reads(b, offs, func(off int64) error { _, err := f.ReadAt(buf, off); return err })
@@ -70,16 +77,19 @@ func BenchmarkColdRead(b *testing.B) {
 							ours.reads(b, offs, func(off int64) error { return q.ReadAt(v.id, buf, off) })
 						},
 					}
+
 					for first := 0; first < c.count; first += c.part {
 						offs := c.offsets(first, size)
 						turn := first / c.part % 2
 						sides[turn](offs)
 						sides[1-turn](offs)
 					}
+
 					if err := f.Close(); err != nil {
 						b.Fatal(err)
 					}
 				}
+
 				mib := float64(b.N) * float64(c.bytes) * float64(c.count) / (1 << 20)
 				b.ReportMetric(theirs.took.Seconds()/ours.took.Seconds(), "of-raw")
 				b.ReportMetric(ours.cpu.Seconds()/theirs.cpu.Seconds(), "cpu-of-raw")
@@ -90,7 +100,8 @@ func BenchmarkColdRead(b *testing.B) {
 	}
 }
 
-// coldRead is a read pattern: count reads of the given size, in parts. It is sequential if rng is nil.
+// coldRead is a read pattern: count reads of the given size, in parts. It is sequential if rng is
+// nil.
 type coldRead struct {
 	name               string
 	bytes, count, part int

@@ -25,10 +25,12 @@ func (n *node) rebuild(lose func(dir string)) index.Rebuilt {
 	n.tb.Helper()
 	n.close()
 	lose(n.fs.PathJoin(n.opt.Dir, "index"))
+
 	out, err := RebuildIndex(context.Background(), n.opt, nil, false, func(int64, int64) {})
 	if err != nil {
 		n.tb.Fatal(err)
 	}
+
 	n.open()
 	if err := n.fs.RemoveAll(n.fs.PathJoin(n.opt.Dir, OldStoreDir)); err != nil {
 		n.tb.Fatal(err)
@@ -36,19 +38,22 @@ func (n *node) rebuild(lose func(dir string)) index.Rebuilt {
 	return out
 }
 
-// TestRebuildIndex loses the index between random epochs, with branches, volumes that reappear, forgotten points and compaction. Every
-// retained point reads as before, counts match the entries, and the node continues.
+// TestRebuildIndex loses the index between random epochs, with branches, volumes that reappear,
+// forgotten points and compaction. Every retained point reads as before, counts match the entries,
+// and the node continues.
 func TestRebuildIndex(t *testing.T) {
 	for seed := range uint64(*rebuildSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			src := newSource(t, 700+seed)
 			src.addVolume(600<<10 + 512)
+
 			n := newNode(t, vfs.NewMem(), src, func(o *Options) {
 				o.assemblyBytes, o.compactions = []int64{1, 40 << 10, 8 << 20}[seed%3], 3
 				if seed%2 == 1 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")
 				}
 			})
+
 			var keep []*sourcePoint
 			for i := range 14 {
 				src.step(len(keep) > 3, keep)
@@ -60,24 +65,30 @@ func TestRebuildIndex(t *testing.T) {
 				n.Reconcile(src.group, kept(keep))
 				n.awaitIdle()
 				n.compact()
+
 				if i%5 != 4 {
 					continue
 				}
+
 				out := n.rebuild(func(dir string) {
 					if err := n.fs.RemoveAll(dir); err != nil {
 						t.Fatal(err)
 					}
 				})
+
 				t.Logf("%d packs, %d points, %d of them kept; left out: %v", out.Packs, out.Points, len(keep), out.Left)
 				for _, p := range keep {
 					n.check(p)
 				}
+
 				n.Reconcile(src.group, kept(keep))
 				n.awaitIdle()
 				n.compact()
+
 				for _, p := range keep {
 					n.check(p)
 				}
+
 				n.checkCounts(64 * 16)
 			}
 		})
@@ -97,16 +108,19 @@ func TestRebuildAfterOneThatWasCutOff(t *testing.T) {
 	n.Advance(p.entry)
 	n.wait(p, false)
 	n.seal()
+
 	n.rebuild(func(dir string) {
 		if err := n.fs.Rename(dir, n.fs.PathJoin(n.opt.Dir, store.RebuiltIndexDir)); err != nil {
 			t.Fatal(err)
 		}
 	})
+
 	n.check(p)
 }
 
-// With a bad sector, a rebuild loses only the points that need its pack, even if a frame header is affected. A pack that cannot be opened
-// aborts the rebuild without changes; otherwise running as the wrong user would lose every point.
+// With a bad sector, a rebuild loses only the points that need its pack, even if a frame header is
+// affected. A pack that cannot be opened aborts the rebuild without changes; otherwise running as
+// the wrong user would lose every point.
 func TestRebuildMeetsAnUnreadablePack(t *testing.T) {
 	for _, c := range []struct {
 		what   string
@@ -127,6 +141,7 @@ func TestRebuildMeetsAnUnreadablePack(t *testing.T) {
 				n.wait(p, false)
 				n.seal()
 			}
+
 			n.close()
 			opt := n.opt
 			opt.FS = errorfs.Wrap(n.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -135,6 +150,7 @@ func TestRebuildMeetsAnUnreadablePack(t *testing.T) {
 				}
 				return nil
 			}))
+
 			out, err := RebuildIndex(t.Context(), opt, nil, false, func(int64, int64) {})
 			told, whole := err, src.points
 			if c.goesOn {
@@ -143,6 +159,7 @@ func TestRebuildMeetsAnUnreadablePack(t *testing.T) {
 			if !errors.Is(told, c.fault) || out.Kept != c.goesOn {
 				t.Fatalf("%+v, %v", out, err)
 			}
+
 			n.open()
 			for _, p := range whole {
 				n.check(p)
@@ -151,7 +168,8 @@ func TestRebuildMeetsAnUnreadablePack(t *testing.T) {
 	}
 }
 
-// TestRebuildSyncsWhatItAdopts rebuilds the index from a pack that a killed node has not synced, and then loses power.
+// TestRebuildSyncsWhatItAdopts rebuilds the index from a pack that a killed node has not synced,
+// and then loses power.
 func TestRebuildSyncsWhatItAdopts(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(1<<20).write(0, src.random(1<<20))
@@ -161,16 +179,19 @@ func TestRebuildSyncsWhatItAdopts(t *testing.T) {
 	n.Advance(p.entry)
 	n.wait(p, false)
 	n.close()
+
 	dir := mem.PathJoin(n.opt.Dir, "store")
 	name := mem.PathJoin(dir, storepack.FileName(1))
 	content, err := durable.ReadFile(mem, name, pack.MaxBytes)
 	if err := errors.Join(err, mem.Remove(name), durable.SyncDir(mem, dir)); err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := mem.Create(name, durable.Category)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = f.WriteAt(content, 0)
 	if err := errors.Join(err, f.Close()); err != nil {
 		t.Fatal(err)
@@ -178,5 +199,6 @@ func TestRebuildSyncsWhatItAdopts(t *testing.T) {
 	if out, err := RebuildIndex(t.Context(), n.opt, nil, false, func(int64, int64) {}); err != nil || out.Points != 1 {
 		t.Fatalf("%+v, %v", out, err)
 	}
+
 	newNode(t, mem.CrashClone(vfs.CrashCloneCfg{}), src, nil).check(p)
 }

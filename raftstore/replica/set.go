@@ -21,8 +21,8 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// Set is everything that one node stores for its groups. It owns the parts and their goroutines, and forwards calls to them. It
-// is safe for concurrent use.
+// Set is everything that one node stores for its groups. It owns the parts and their goroutines,
+// and forwards calls to them. It is safe for concurrent use.
 type Set struct {
 	store      *store.Store
 	groups     *group.Table
@@ -41,22 +41,26 @@ type Set struct {
 	wg     sync.WaitGroup
 }
 
-// Open opens the node's store in opt.Dir, creating it if necessary. All ingested points are readable at once. A point whose
-// ingestion was interrupted is ingested again after the next Advance or Reconcile.
+// Open opens the node's store in opt.Dir, creating it if necessary. All ingested points are
+// readable at once. A point whose ingestion was interrupted is ingested again after the next
+// Advance or Reconcile.
 func Open(opt Options) (*Set, error) {
 	opt.fill()
 	if opt.Dir == "" || opt.Packs == nil {
 		return nil, errors.New("replica: no directory or no pack store given")
 	}
+
 	s := newSet(opt)
 	var remote storepack.Remote
 	if s.bucket != nil {
 		remote = s.bucket
 	}
+
 	if err := s.store.Open(remote); err != nil {
 		s.cancel()
 		return nil, fmt.Errorf("replica: %w", err)
 	}
+
 	if err := s.load(); err != nil {
 		if s.cancel(); !errors.Is(err, index.ErrDamaged) && store.IsIndexDamage(err) {
 			s.store.NoteDamage(err)
@@ -64,6 +68,7 @@ func Open(opt Options) (*Set, error) {
 		}
 		return nil, errors.Join(fmt.Errorf("replica: %w", err), s.store.Close())
 	}
+
 	s.start(&opt)
 	return s, nil
 }
@@ -75,6 +80,7 @@ func newSet(opt Options) *Set {
 	if opt.Bucket != nil {
 		s.bucket = cloud.NewObjects(s.store, opt.Bucket, opt.LiftAfter)
 	}
+
 	s.groups = group.NewTable(s.store, s.sched)
 	s.scrubber = scrub.New(s.store, s.groups, s.bucket)
 	s.disks = standby.NewManager(s.store, s.groups, opt.OpenBacking, s.scrubber.Rescue)
@@ -95,10 +101,12 @@ func (s *Set) load() error {
 	if err := s.store.CheckIndex(); err != nil {
 		return err
 	}
+
 	ids, err := s.store.Index.Points.Groups()
 	if err != nil {
 		return err
 	}
+
 	for _, id := range ids {
 		g, err := s.groups.Get(id)
 		if err != nil {
@@ -106,17 +114,20 @@ func (s *Set) load() error {
 		}
 		g.Schedule()
 	}
+
 	if s.bucket != nil {
 		if err := s.bucket.Load(); err != nil {
 			return err
 		}
 	}
+
 	if err := s.store.CheckAgainstPacks(len(ids)); err != nil {
 		return err
 	}
 	if err := errors.Join(s.store.Poisoned.Load(s.store, ids), s.store.DamagedPacks.Load(s.store), s.store.LoadInherited()); err != nil {
 		return err
 	}
+
 	s.journal.Load()
 	s.compactor.Signal()
 	return s.deleter.DeleteDead()
@@ -134,6 +145,7 @@ func (s *Set) start(opt *Options) {
 	s.wg.Go(s.scrubber.RunDigests)
 	s.wg.Go(s.disks.Run)
 	s.wg.Go(s.disks.Watch)
+
 	if s.bucket != nil {
 		s.wg.Go(cloud.NewIndexer(s.bucket, s.groups, s.deleter, s.compactor.Signal).Run)
 		if !opt.noUploader {
@@ -144,22 +156,27 @@ func (s *Set) start(opt *Options) {
 	}
 }
 
-// PrepareClose unblocks a shutdown. From now on, calls that would wait for space on a full disk fail with ErrFull or as if the Set were
-// closed. It has no effect while there is free space. Only Close may follow.
+// PrepareClose unblocks a shutdown. From now on, calls that would wait for space on a full disk
+// fail with ErrFull or as if the Set were closed. It has no effect while there is free space. Only
+// Close may follow.
 func (s *Set) PrepareClose() { s.store.Index.StopWaiting() }
 
-// Close stops all work, waits for it to end, and closes the store. Points must not be read afterwards.
+// Close stops all work, waits for it to end, and closes the store. Points must not be read
+// afterwards.
 func (s *Set) Close() error {
 	s.PrepareClose()
 	if !s.groups.Close() {
 		return nil
 	}
+
 	groups := s.groups.All()
 	s.cancel()
 	s.sched.Close()
+
 	for _, g := range groups {
 		g.StopTimer()
 	}
+
 	s.wg.Wait()
 	s.workers.Release(groups)
 	s.journal.Close()
@@ -176,8 +193,8 @@ func (s *Set) Empty() bool {
 	return true
 }
 
-// Advance queues a committed point for ingestion. The entries of a group must be given in order, and duplicates are ignored.
-// Advance never blocks; Err reports a failure to ingest the point.
+// Advance queues a committed point for ingestion. The entries of a group must be given in order,
+// and duplicates are ignored. Advance never blocks; Err reports a failure to ingest the point.
 func (s *Set) Advance(e Entry) {
 	g, err := s.groups.Get(e.Commit.Group)
 	if err != nil {
@@ -187,7 +204,8 @@ func (s *Set) Advance(e Entry) {
 	g.Enqueue(e)
 }
 
-// Verified returns the group's newest ingested and verified point, or the zero Point if there is none.
+// Verified returns the group's newest ingested and verified point, or the zero Point if there is
+// none.
 func (s *Set) Verified(id ident.GroupID) ident.Point {
 	g, err := s.groups.Get(id)
 	if err != nil {
@@ -224,8 +242,8 @@ type Usage struct {
 	BlocksLive  int64 // 4 KiB blocks that a retained point refers to, before deduplication
 	BlocksTotal int64 // live and dead blocks in all store packs
 
-	// The bytes written since Open for new points and by compaction. Their sum divided by WrittenBytes is the write
-	// amplification.
+	// The bytes written since Open for new points and by compaction. Their sum divided by
+	// WrittenBytes is the write amplification.
 	WrittenBytes, RewrittenBytes int64
 }
 
@@ -238,13 +256,16 @@ func (s *Set) Usage() Usage {
 	return u
 }
 
-// Reconcile sets the retained points of a group, in ascending order. Call it at startup, after SetDisks, and whenever points have
-// been deleted. Entries that are newer than the newest stored point are ingested.
+// Reconcile sets the retained points of a group, in ascending order. Call it at startup, after
+// SetDisks, and whenever points have been deleted. Entries that are newer than the newest stored
+// point are ingested.
 //
-// Points that are not listed are forgotten in the background, except the newest point, pinned points, and points after the last
-// listed one. The cluster never deletes a group's newest point, so the caller cannot have known of those.
+// Points that are not listed are forgotten in the background, except the newest point, pinned
+// points, and points after the last listed one. The cluster never deletes a group's newest point,
+// so the caller cannot have known of those.
 //
-// An empty list means that the node no longer stores the group. The queue is dropped, and the newest point is forgotten too.
+// An empty list means that the node no longer stores the group. The queue is dropped, and the
+// newest point is forgotten too.
 func (s *Set) Reconcile(id ident.GroupID, kept []Entry) {
 	g, err := s.groups.Get(id)
 	if err != nil {
@@ -266,8 +287,8 @@ func (s *Set) Groups() []ident.GroupID {
 	return out
 }
 
-// Forget marks single points, given by number, as no longer retained. It replaces Reconcile when the caller knows what has
-// changed.
+// Forget marks single points, given by number, as no longer retained. It replaces Reconcile when
+// the caller knows what has changed.
 func (s *Set) Forget(id ident.GroupID, numbers ...uint64) {
 	g, err := s.groups.Get(id)
 	if err != nil {

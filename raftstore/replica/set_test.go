@@ -20,6 +20,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestPointsReadBack(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(2<<20 + 512)
+
 	n := newNode(t, vfs.NewMem(), src, nil)
 	for i := range 12 {
 		if i == 3 {
@@ -34,6 +35,7 @@ func TestPointsReadBack(t *testing.T) {
 		n.wait(p, false)
 		n.check(p)
 	}
+
 	n.close()
 	n.open()
 	for _, p := range src.points {
@@ -45,6 +47,7 @@ func TestPointsReadBack(t *testing.T) {
 func TestLeftGroupKeepsNoError(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(1 << 20)
+
 	began, left := make(chan struct{}), make(chan struct{})
 	n := newNode(t, vfs.NewMem(), src, func(o *Options) {
 		o.Decode = func(context.Context, func(int) ([]byte, error), codec.Target) error {
@@ -53,20 +56,24 @@ func TestLeftGroupKeepsNoError(t *testing.T) {
 			return errors.New("no luck")
 		}
 	})
+
 	src.mutate(8)
 	n.Advance(src.seal().entry)
 	<-began
 	n.Reconcile(src.group, nil)
 	close(left)
+
 	if n.awaitIdle(); n.Err(src.group) != nil {
 		t.Error(n.Err(src.group))
 	}
 }
 
-// A node dies while ingesting a point, and the group is deleted or moved before it restarts. The partial point is deleted too.
+// A node dies while ingesting a point, and the group is deleted or moved before it restarts. The
+// partial point is deleted too.
 func TestLeftGroupKeepsNoUnfinishedPoint(t *testing.T) {
 	src := newSource(t, 1)
 	v := src.addVolume(1 << 20)
+
 	fs, crashed := vfs.NewCrashableMem(), make(chan vfs.FS)
 	var n *node
 	n = newNode(t, fs, src, func(o *Options) {
@@ -80,6 +87,7 @@ func TestLeftGroupKeepsNoUnfinishedPoint(t *testing.T) {
 			return err
 		}
 	})
+
 	for i := range 2 {
 		v.write(0, src.random(512<<10))
 		p := src.seal()
@@ -87,12 +95,15 @@ func TestLeftGroupKeepsNoUnfinishedPoint(t *testing.T) {
 			n.wait(p, false)
 		}
 	}
+
 	back := newNode(t, <-crashed, src, nil)
 	if u := back.Usage(); u.BlocksLive <= 128 {
 		t.Fatalf("%d blocks, and none of the second point", u.BlocksLive)
 	}
+
 	back.Reconcile(src.group, nil)
 	back.awaitIdle()
+
 	testenv.Eventually(t, "the packs are deleted", func() error { // a compaction in progress postpones that
 		if u := back.Usage(); u.BlocksLive != 0 || u.Packs != 0 {
 			return fmt.Errorf("left are %+v", u)

@@ -64,7 +64,8 @@ func sharingRules(t *testing.T) map[string]sharingRule {
 	}
 }
 
-// Two groups have two copies each. The rules decide how many are stored, but never what a group's quota counts.
+// Two groups have two copies each. The rules decide how many are stored, but never what a group's
+// quota counts.
 func TestSharingFollowsTheRules(t *testing.T) {
 	for name, c := range sharingRules(t) {
 		t.Run(name, func(t *testing.T) {
@@ -74,11 +75,13 @@ func TestSharingFollowsTheRules(t *testing.T) {
 			for i, src := range []*source{a, b, a, b} {
 				n.addCopy(src, content, int64(i)*leaf.BlockSize)
 			}
+
 			n.shrink()
 			wantCopies(t, n.Usage().PackBytes, c.copies)
 			if u := n.Usage(); u.RewrittenBytes != 0 || u.BlocksLive*leaf.BlockSize != 4*copyBytes || n.store.Index.HasReferences() != (c.copies < 4) {
 				t.Errorf("%+v, references: %v", u, n.store.Index.HasReferences())
 			}
+
 			wantCopies(t, n.quotaBytes(b), 2)
 			n.rewriteAll()
 			wantCopies(t, n.Usage().PackBytes, c.copies)
@@ -103,6 +106,7 @@ func TestSharingAfterAGroupChangesItsDomain(t *testing.T) {
 			return "all"
 		}
 	})
+
 	content := a.random(copyBytes)
 	n.addCopy(a, content, 0)
 	n.shrink()
@@ -112,7 +116,8 @@ func TestSharingAfterAGroupChangesItsDomain(t *testing.T) {
 	wantCopies(t, n.Usage().PackBytes, 2)
 }
 
-// Linked packs with light compression shrink by themselves after a restart. After another restart, no pack is read again.
+// Linked packs with light compression shrink by themselves after a restart. After another restart,
+// no pack is read again.
 //
 //weir:race
 func TestOldStoreShrinksOnce(t *testing.T) {
@@ -124,20 +129,24 @@ func TestOldStoreShrinksOnce(t *testing.T) {
 		}
 		return nil
 	})), 1 << 40}, src, unthrottled)
+
 	content := src.words(bulkBytes)
 	for i := range int64(2) {
 		v.write(i*leaf.BlockSize, content)
 		n.ingest(src)
 	}
+
 	n.linkedPack()
 	before := n.Usage().PackBytes
 	n.close()
 	n.opt.ColdAfter = time.Millisecond
 	n.open()
+
 	testenv.Until(t, "the store has shrunk", func() bool {
 		n.check(src.points[1])
 		return n.Usage().PackBytes < before*45/100
 	})
+
 	for range 3 {
 		n.close()
 		n.opt.ColdAfter = 0
@@ -145,14 +154,17 @@ func TestOldStoreShrinksOnce(t *testing.T) {
 		reads.Store(0)
 		n.shrink()
 	}
+
 	if reads.Load() != 0 {
 		t.Errorf("%d reads of packs that were examined before", reads.Load())
 	}
+
 	n.loseIndex()
 	n.check(src.points[0])
 }
 
-// Blocks with the same leaf are shared only if they have the same bytes, both with stored copies and with each other.
+// Blocks with the same leaf are shared only if they have the same bytes, both with stored copies
+// and with each other.
 func TestEqualLeavesAreNotEnough(t *testing.T) {
 	src := newSource(t, 1)
 	n := newNode(t, vfs.NewMem(), src, nil)
@@ -161,11 +173,14 @@ func TestEqualLeavesAreNotEnough(t *testing.T) {
 	for slot, data := range [][]byte{x, x, y, z, z} {
 		b.Add(uint64(slot), []storepack.Block{{Leaf: 8, Data: data}})
 	}
+
 	refs, batch, err := n.store.PackStore.Append(&b)
 	n.must(err)
 	defer batch.Release()
+
 	w := n.store.NewWriter()
 	defer w.Close()
+
 	w.Copies = store.Copies{8: {Ref: refs[0]}}
 	for i, want := range []bool{true, false, false, true} {
 		n.must(w.Add([]store.Block{{Block: index.Block{Leaf: 8, Loc: index.Loc{Ref: refs[0], Block: uint8(i + 1)}}}}))
@@ -175,7 +190,8 @@ func TestEqualLeavesAreNotEnough(t *testing.T) {
 	}
 }
 
-// The only group with blocks in a pack is deleted just after another group's blocks were compared with them.
+// The only group with blocks in a pack is deleted just after another group's blocks were compared
+// with them.
 //
 //weir:race
 func TestOriginalIsDeletedWhileItIsShared(t *testing.T) {
@@ -189,6 +205,7 @@ func TestOriginalIsDeletedWhileItIsShared(t *testing.T) {
 		}
 		return nil
 	})), a, unthrottled)
+
 	content := a.random(copyBytes)
 	first, p := n.addCopy(a, content, 0), n.addCopy(a.sibling(), content, 0)
 	n.shrink()
@@ -198,7 +215,8 @@ func TestOriginalIsDeletedWhileItIsShared(t *testing.T) {
 	n.check(p)
 }
 
-// One slot returns to the same content so often that its references exceed one step of compaction. A rebuild needs each of them.
+// One slot returns to the same content so often that its references exceed one step of compaction.
+// A rebuild needs each of them.
 //
 //weir:full-only
 func TestSlotWithManyReferences(t *testing.T) {
@@ -209,9 +227,11 @@ func TestSlotWithManyReferences(t *testing.T) {
 		v.write(0, content[i%2*index.SlotBytes:][:index.SlotBytes])
 		n.ingest(src)
 	}
+
 	n.shrink()
 	n.rewriteAll()
 	n.loseIndex()
+
 	for _, p := range src.points[250:] {
 		n.check(p)
 	}
@@ -224,8 +244,8 @@ func (p *pool) objectBytes() (bytes int64) {
 	return bytes
 }
 
-// Four copies are uploaded once. A second replica and a new one use the references, and older builds refuse the manifest. While a
-// member cannot read references, none is written.
+// Four copies are uploaded once. A second replica and a new one use the references, and older
+// builds refuse the manifest. While a member cannot read references, none is written.
 func TestBucketKeepsOneCopy(t *testing.T) {
 	for oldMember, copies := range map[bool]float64{false: 1, true: 4} {
 		p, src := newPool(t), newSource(t, 1)
@@ -236,11 +256,13 @@ func TestBucketKeepsOneCopy(t *testing.T) {
 			b.Advance(a.addCopy(src, content, i*leaf.BlockSize).entry)
 			p.uploadAll(a)
 		}
+
 		wantCopies(t, p.objectBytes(), copies)
 		b.wait(src.points[1], false)
 		src.packs.forget()
 		late := p.node(src, 2, func(o *Options) { o.Peer = &peer{a} })
 		late.Advance(src.points[1].entry)
+
 		for _, n := range []*node{a, b, late} {
 			n.wait(src.points[1], false)
 			p.indexed(n)
@@ -250,22 +272,25 @@ func TestBucketKeepsOneCopy(t *testing.T) {
 				t.Errorf("%d local blocks; references: %v", n.local(), n.store.Index.HasReferences())
 			}
 		}
+
 		if copied := late.Usage().WrittenBytes; copied != 0 {
 			t.Errorf("the new replica has copied %d bytes", copied)
 		}
+
 		a.tell(cloud.NewManifestWriter(a.bucket, a.groups, a.deleter))
 		in := p.pasts(a, src)[0].In
 		size, err := binary.ReadUvarint(in)
 		record := make([]byte, size)
 		a.must(errors.Join(err, second(io.ReadFull(in, record))))
+
 		if _, err := index.DecodePoint(record); (err == nil) != oldMember { // older builds pass the record on unchanged
 			t.Errorf("old member: %v; decoding the manifest's first record: %v", oldMember, err)
 		}
 	}
 }
 
-// A store whose groups may share blocks gets a bucket. The rules decide how many copies are uploaded. Each group is recovered from its
-// own manifest.
+// A store whose groups may share blocks gets a bucket. The rules decide how many copies are
+// uploaded. Each group is recovered from its own manifest.
 func TestBucketSharingFollowsTheRules(t *testing.T) {
 	for name, c := range sharingRules(t) {
 		t.Run(name, func(t *testing.T) {
@@ -289,8 +314,8 @@ func TestBucketSharingFollowsTheRules(t *testing.T) {
 	}
 }
 
-// An object is kept for the manifest of another group after that group has stopped referring to it, even on a node that does not
-// follow the object's own group.
+// An object is kept for the manifest of another group after that group has stopped referring to it,
+// even on a node that does not follow the object's own group.
 func TestManifestKeepsForeignObject(t *testing.T) {
 	p, a := newPool(t), newSource(t, 1)
 	n := p.node(a, 0, unthrottled)
@@ -304,9 +329,11 @@ func TestManifestKeepsForeignObject(t *testing.T) {
 	n.tell(manifests)
 	const shared = 1 | storepack.Shared
 	n.must(cloud.NewUploader(n.bucket, n.groups, n.deleter).RewriteSparse(t.Context()))
+
 	if p.collect(n); n.store.Index.Packs.Usage(shared).Live != 0 || !p.all[shared].Condemned {
 		t.Fatalf("after the rewrite: %+v, %+v", n.store.Index.Packs.Usage(shared), p.all[shared])
 	}
+
 	n.tell(manifests)
 	p.collect(n)
 	wantCopies(t, p.objectBytes(), 1)
@@ -314,7 +341,8 @@ func TestManifestKeepsForeignObject(t *testing.T) {
 	n.check(q)
 }
 
-// A group is deleted while its manifest waits for an upload. The node still removes the pinned point, and releases the objects.
+// A group is deleted while its manifest waits for an upload. The node still removes the pinned
+// point, and releases the objects.
 func TestGroupIsDeletedBeforeItsManifest(t *testing.T) {
 	p, src := newPool(t), newSource(t, 1)
 	n := p.node(src, 0, unthrottled)
@@ -325,6 +353,7 @@ func TestGroupIsDeletedBeforeItsManifest(t *testing.T) {
 	n.addCopy(src, src.random(copyBytes), 0)
 	n.must(manifests.WriteNow(t.Context()))
 	p.deleteGroup(n, src.group)
+
 	testenv.Until(t, "the objects are deleted", func() bool {
 		n.must(manifests.WriteNow(t.Context()))
 		p.collect(n)
@@ -332,7 +361,8 @@ func TestGroupIsDeletedBeforeItsManifest(t *testing.T) {
 	})
 }
 
-// A pack with a full reference file gets no further references. The next copy is stored, and later ones refer to that.
+// A pack with a full reference file gets no further references. The next copy is stored, and later
+// ones refer to that.
 func TestSharingStopsAtAFullPack(t *testing.T) {
 	src := newSource(t, 1)
 	n, content := newNode(t, vfs.NewMem(), src, unthrottled), src.random(copyBytes)
@@ -344,7 +374,8 @@ func TestSharingStopsAtAFullPack(t *testing.T) {
 	wantCopies(t, n.Usage().PackBytes, 2)
 }
 
-// The objects of a deleted group are emptied in many small steps, which together read the other group's entries about once.
+// The objects of a deleted group are emptied in many small steps, which together read the other
+// group's entries about once.
 //
 //weir:extra
 func TestEmptyingObjectsReadsEntriesOnce(t *testing.T) {
@@ -361,13 +392,16 @@ func TestEmptyingObjectsReadsEntriesOnce(t *testing.T) {
 		n.tell(cloud.NewManifestWriter(n.bucket, n.groups, n.deleter))
 		u := cloud.NewUploader(n.bucket, n.groups, n.deleter)
 		u.SearchLimit = 4
+
 		testenv.Until(t, "the object is empty", func() bool {
 			n.must(u.RewriteSparse(t.Context()))
 			return n.store.Index.Packs.Usage(1|storepack.Shared).Live == 0
 		})
+
 		if read := n.store.Searched.Load(); read <= slots || read > slots*3/2 {
 			t.Errorf("the searches have read %d entries for %d slots", read, slots)
 		}
+
 		n.check(q)
 	}
 }

@@ -24,8 +24,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// withDuplicates returns a node with two groups that have the same content, and the points of the second one. That group also repeats
-// a block within a slot, returns to content that it had before, and then edits it, so that the shared blocks become bases.
+// withDuplicates returns a node with two groups that have the same content, and the points of the
+// second one. That group also repeats a block within a slot, returns to content that it had before,
+// and then edits it, so that the shared blocks become bases.
 func withDuplicates(t *testing.T, fs vfs.FS) (n *node, first *source, points []*sourcePoint) {
 	first = newSource(t, 1)
 	src, content := first.sibling(), first.words(128<<10)
@@ -33,14 +34,17 @@ func withDuplicates(t *testing.T, fs vfs.FS) (n *node, first *source, points []*
 	n.addCopy(first, content, 0)
 	content = slices.Concat(content[:leaf.BlockSize], content)
 	n.addCopy(src, content, 0)
+
 	for _, next := range [][]byte{src.words(32 << 10), content} {
 		src.volumes[0].write(0, next)
 		n.ingest(src)
 	}
+
 	for range 2 {
 		src.edit()
 		n.ingest(src)
 	}
+
 	n.seal()
 	return n, first, src.points
 }
@@ -71,7 +75,8 @@ func cloneFS(t *testing.T, from vfs.FS) vfs.FS {
 	return to
 }
 
-// resume checks that a node can finish its work after a fault, and that its packs then suffice for a rebuild.
+// resume checks that a node can finish its work after a fault, and that its packs then suffice for
+// a rebuild.
 func (n *node) resume(points []*sourcePoint) {
 	n.tb.Helper()
 	n.checkEach(points)
@@ -82,13 +87,15 @@ func (n *node) resume(points []*sourcePoint) {
 	n.checkEach(points)
 }
 
-// The power fails while blocks are shared or become deltas, the group with the originals is deleted, the packs are compacted, and a
-// reference file is restored. The other group's points survive, also if the index is lost at the same time.
+// The power fails while blocks are shared or become deltas, the group with the originals is
+// deleted, the packs are compacted, and a reference file is restored. The other group's points
+// survive, also if the index is lost at the same time.
 func TestSharingCrashAtEveryOperation(t *testing.T) {
 	rec := durabletest.New(t, testenv.Seed(t))
 	if testing.Short() {
 		rec.Stride = 7
 	}
+
 	var damaged atomic.Bool
 	rec.See = func() any { return damaged.Load() }
 	n, first, points := withDuplicates(t, rec)
@@ -100,6 +107,7 @@ func TestSharingCrashAtEveryOperation(t *testing.T) {
 	damaged.Store(true)
 	damage(t, n.fs, n.files("store", ".refs")[0], 20)
 	mustScrub(t, n)
+
 	for _, c := range rec.Stop() {
 		t.Run(fmt.Sprint(c.Op), func(t *testing.T) {
 			if !c.Seen.(bool) {
@@ -122,6 +130,7 @@ func TestSharingErrorAtEveryOperation(t *testing.T) {
 	if testing.Short() {
 		stride = 23
 	}
+
 	for op, reached := int64(1), true; reached; op += stride {
 		reached = false
 		t.Run(fmt.Sprint(op), func(t *testing.T) {
@@ -132,13 +141,16 @@ func TestSharingErrorAtEveryOperation(t *testing.T) {
 				}
 				return nil
 			})), first, unthrottled)
+
 			left.Store(op)
 			_, err := n.compactor.ShrinkCold(t.Context(), 0)
 			owners, ownersErr := n.store.Owners()
 			n.must(ownersErr)
+
 			for _, no := range n.closePacks() {
 				err = errors.Join(err, n.compactor.CompactPack(t.Context(), owners, no), n.deleter.DeleteDead())
 			}
+
 			t.Log(err)
 			reached = left.Swap(0) <= 0
 			n.resume(points)
@@ -152,6 +164,7 @@ func (n *node) readable(points []*sourcePoint) map[ident.Point]bool {
 	for _, p := range points {
 		q, err := n.Point(p.point)
 		n.must(err)
+
 		for id, want := range p.content {
 			got := make([]byte, len(want))
 			if q.ReadAt(id, got, 0) != nil {
@@ -163,11 +176,13 @@ func (n *node) readable(points []*sourcePoint) map[ident.Point]bool {
 			}
 		}
 	}
+
 	return good
 }
 
-// Each file with shared content, references or deltas is damaged in several ways. A scrub reports exactly the points that cannot be read, in
-// both groups. After their repair, the packs suffice for a rebuild.
+// Each file with shared content, references or deltas is damaged in several ways. A scrub reports
+// exactly the points that cannot be read, in both groups. After their repair, the packs suffice for
+// a rebuild.
 //
 //weir:extra
 func TestSharedDamageSweep(t *testing.T) {
@@ -176,6 +191,7 @@ func TestSharedDamageSweep(t *testing.T) {
 	n.shrink()
 	deltas := n.packPath(n.someDelta().Loc.Pack)
 	n.close()
+
 	references := n.files("store", ".refs")[0]
 	for _, path := range []string{references, strings.TrimSuffix(references, "refs") + "pack", deltas} {
 		for name, harm := range map[string]func([]byte) []byte{
@@ -191,6 +207,7 @@ func TestSharedDamageSweep(t *testing.T) {
 				if err = errors.Join(err, fs.Remove(path)); err == nil && harm != nil {
 					err = durable.WriteFile(fs, path, "temp", harm(b))
 				}
+
 				n := newNode(t, fs, first, unthrottled)
 				n.must(err)
 				good, report := n.readable(points), mustScrub(t, n)
@@ -198,6 +215,7 @@ func TestSharedDamageSweep(t *testing.T) {
 				if (len(good) == len(points)) != harmless {
 					t.Errorf("%d of %d points can be read", len(good), len(points))
 				}
+
 				for _, p := range points {
 					if reported := slices.ContainsFunc(report.Damages, func(d Damage) bool { return slices.Contains(d.Points, p.point) }); reported == good[p.point] {
 						t.Errorf("point %v: reported %v, readable %v", p.point, reported, good[p.point])
@@ -207,6 +225,7 @@ func TestSharedDamageSweep(t *testing.T) {
 						n.must(err)
 					}
 				}
+
 				n.checkEach(points)
 				n.loseIndex()
 				n.resume(points)
@@ -215,7 +234,8 @@ func TestSharedDamageSweep(t *testing.T) {
 	}
 }
 
-// A good block is not replaced with a reference to a damaged copy, even if the cache still has that copy.
+// A good block is not replaced with a reference to a damaged copy, even if the cache still has that
+// copy.
 func TestDamagedCopyIsNotShared(t *testing.T) {
 	p, src := newPool(t), newSource(t, 1)
 	local, remote := newNode(t, vfs.NewMem(), src, nil), p.node(src, 0, nil)
@@ -233,6 +253,7 @@ func TestDamagedCopyIsNotShared(t *testing.T) {
 			src.dropVolume(0)
 		}
 	}
+
 	for _, n := range []*node{local, remote} {
 		n.close()
 		n.open()
@@ -241,7 +262,8 @@ func TestDamagedCopyIsNotShared(t *testing.T) {
 	}
 }
 
-// The index loses the end of its log after the blocks have moved. The node must not take their new pack for garbage.
+// The index loses the end of its log after the blocks have moved. The node must not take their new
+// pack for garbage.
 func TestLostMoveIsNoticed(t *testing.T) {
 	n, first, points := withDuplicates(t, vfs.NewMem())
 	n.must(n.store.Index.Sync())
@@ -251,29 +273,38 @@ func TestLostMoveIsNoticed(t *testing.T) {
 	n.shrink()
 	n.close()
 	n.must(errors.Join(err, durable.WriteFile(n.fs, path, "temp", before)))
+
 	if s, err := Open(n.opt); !errors.Is(err, index.ErrDamaged) {
 		t.Fatalf("opened with an outdated index: %v, %v", err, s.Close())
 	}
+
 	n.must(second(RebuildIndex(t.Context(), n.opt, nil, false, func(int64, int64) {})))
 	newNode(t, n.fs, first, nil).checkEach(points)
 }
 
-// A point stores blocks and then replaces them with duplicates. A rebuild must prefer the references, although their pack is older.
+// A point stores blocks and then replaces them with duplicates. A rebuild must prefer the
+// references, although their pack is older.
 func TestReferenceReplacesEarlierFrameOfItsPoint(t *testing.T) {
 	a := newSource(t, 1)
 	b, content := a.sibling(), a.random(copyBytes)
 	var n *node
 	n = newNode(t, vfs.NewMem(), a, func(o *Options) {
 		o.assemblyBytes = 1
+
 		o.Decode = func(ctx context.Context, read func(int) ([]byte, error), to codec.Target) (err error) {
 			if len(b.points) > 0 {
 				v := b.volumes[0]
 				early := slices.Concat(v.content[:copyBytes], b.random(leaf.BlockSize))
-				err = errors.Join(to.Emit(codec.Chunk{Volume: v.id, Len: int64(len(early)), Data: early}), n.store.PackStore.FinishPack())
+				err = errors.Join(to.Emit(codec.Chunk{
+					Volume: v.id,
+					Len:    int64(len(early)),
+					Data:   early,
+				}), n.store.PackStore.FinishPack())
 			}
 			return errors.Join(err, codec.Decode(ctx, read, to))
 		}
 	})
+
 	n.addCopy(a, content, 0)
 	p := n.addCopy(b, slices.Concat(b.random(copyBytes), content), 0)
 	n.shrink()

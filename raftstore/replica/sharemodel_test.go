@@ -30,7 +30,8 @@ func (n *node) must(err error) {
 	}
 }
 
-// unthrottled allows concurrent compactions and compressors. It also disables the cache, which would hide missing content.
+// unthrottled allows concurrent compactions and compressors. It also disables the cache, which
+// would hide missing content.
 func unthrottled(o *Options) {
 	o.compactions, o.frameCacheBytes, o.RepackAfter = 3, 1, time.Nanosecond
 	o.Workers = 16 // an eighth of them compress even on a busy computer
@@ -61,7 +62,8 @@ func (n *node) shrink() {
 	n.must(second(n.compactor.ShrinkCold(n.tb.Context(), 0)))
 }
 
-// rewriteAll compacts every pack. That empties a pack only if it names all entries that refer to it.
+// rewriteAll compacts every pack. That empties a pack only if it names all entries that refer to
+// it.
 func (n *node) rewriteAll() {
 	n.tb.Helper()
 	for _, no := range n.closePacks() {
@@ -79,7 +81,8 @@ func (n *node) loseIndex() {
 	n.rebuild(func(dir string) { n.must(n.fs.RemoveAll(dir)) })
 }
 
-// awaitCounts waits until the count of each pack matches the entries. They may differ while the node compacts.
+// awaitCounts waits until the count of each pack matches the entries. They may differ while the
+// node compacts.
 func (n *node) awaitCounts() {
 	n.tb.Helper()
 	testenv.Until(n.tb, "the counts agree with the entries", func() bool {
@@ -96,10 +99,12 @@ func (n *node) awaitCounts() {
 			newer = *s
 			return nil
 		}))
+
 		usage := n.store.Index.Packs.All()
 		if !n.totalsMatch(usage) {
 			return false
 		}
+
 		maps.DeleteFunc(usage, func(_ uint32, u index.Usage) bool { return u.Live == 0 })
 		return maps.EqualFunc(live, usage, func(want int64, u index.Usage) bool { return u.Live == want })
 	})
@@ -115,15 +120,18 @@ func (n *node) totalsMatch(usage map[uint32]index.Usage) bool {
 			sparse[no] = u
 		}
 	}
+
 	for _, sizes := range []map[uint32]int64{n.store.PackStore.Packs(), n.store.PackStore.ReferenceFiles()} {
 		for _, bytes := range sizes {
 			left.PackBytes -= bytes
 		}
 	}
+
 	return left.BlocksLive == 0 && left.BlocksTotal == 0 && left.PackBytes == 0 && maps.Equal(sparse, n.store.Index.Packs.Sparse())
 }
 
-// duplicate writes copies of parts of library, repeated blocks, and content that the same address had earlier.
+// duplicate writes copies of parts of library, repeated blocks, and content that the same address
+// had earlier.
 func (s *source) duplicate(library []byte) {
 	for range 3 {
 		v := s.volumes[s.rng.IntN(len(s.volumes))]
@@ -181,9 +189,11 @@ func (m *shareModel) step() {
 	src.edit()
 	p := m.ingest(src)
 	m.keep[src] = append(m.keep[src], p)
+
 	if m.rng.IntN(2) == 0 {
 		m.shrink()
 	}
+
 	switch op := m.rng.IntN(12); {
 	case op < 5:
 		m.keep[src] = src.forget(m.keep[src], p)
@@ -202,6 +212,7 @@ func (m *shareModel) step() {
 	default:
 		m.loseIndex()
 	}
+
 	m.reconcile()
 }
 
@@ -216,8 +227,9 @@ func (m *shareModel) loseReferenceFiles() {
 	m.must(second(m.Scrub(m.tb.Context(), 0)))
 }
 
-// TestSharingModel ingests duplicates and edits into three groups, and at random deduplicates, deletes points and groups, compacts, restarts, and
-// loses the index or the reference files. Every retained point always equals its plain image. Some seeds also deduplicate concurrently.
+// TestSharingModel ingests duplicates and edits into three groups, and at random deduplicates,
+// deletes points and groups, compacts, restarts, and loses the index or the reference files. Every
+// retained point always equals its plain image. Some seeds also deduplicate concurrently.
 //
 //weir:extra
 func TestSharingModel(t *testing.T) {
@@ -225,7 +237,13 @@ func TestSharingModel(t *testing.T) {
 		seed := testenv.Seed(t) + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			src := newSource(t, seed)
-			m := &shareModel{rng: src.rng, library: append(src.words(96<<10), src.random(96<<10)...), keep: map[*source][]*sourcePoint{}, branches: seed%4 == 0}
+			m := &shareModel{
+				rng:      src.rng,
+				library:  append(src.words(96<<10), src.random(96<<10)...),
+				keep:     map[*source][]*sourcePoint{},
+				branches: seed%4 == 0,
+			}
+
 			m.node = newNode(t, vfs.NewMem(), src, func(o *Options) {
 				unthrottled(o)
 				o.assemblyBytes = []int64{1, 40 << 10, 8 << 20}[seed%3]
@@ -236,6 +254,7 @@ func TestSharingModel(t *testing.T) {
 					o.ColdAfter = time.Millisecond
 				}
 			})
+
 			m.sources = []*source{m.newGroup(src), m.newGroup(src), m.newGroup(src)}
 			shared, deltas := false, 0
 			for range 24 {
@@ -244,17 +263,21 @@ func TestSharingModel(t *testing.T) {
 				shared = shared || len(m.store.PackStore.ReferenceFiles()) > 0
 				deltas += len(m.deltas())
 			}
+
 			if !shared || deltas == 0 {
 				t.Errorf("shared blocks: %v; deltas: %d", shared, deltas)
 			}
+
 			if !m.branches {
 				m.rewriteAll()
 				m.loseIndex()
 				m.checkAll()
 			}
+
 			for src := range m.keep {
 				m.keep[src] = nil
 			}
+
 			m.reconcile()
 			testenv.Until(t, "all files are deleted", func() bool {
 				m.closePacks()
@@ -265,7 +288,8 @@ func TestSharingModel(t *testing.T) {
 	}
 }
 
-// uploadAll uploads until the node has no local block. Packs may be compacted into others meanwhile.
+// uploadAll uploads until the node has no local block. Packs may be compacted into others
+// meanwhile.
 func (p *pool) uploadAll(n *node) {
 	p.tb.Helper()
 	testenv.Until(p.tb, "all blocks are in the bucket", func() bool {
@@ -275,8 +299,8 @@ func (p *pool) uploadAll(n *node) {
 	})
 }
 
-// TestBucketSharingModel uploads duplicates of three groups, deletes points and groups, rewrites and deletes objects, and recovers the
-// node from the bucket alone.
+// TestBucketSharingModel uploads duplicates of three groups, deletes points and groups, rewrites
+// and deletes objects, and recovers the node from the bucket alone.
 //
 //weir:extra
 func TestBucketSharingModel(t *testing.T) {
@@ -284,13 +308,20 @@ func TestBucketSharingModel(t *testing.T) {
 		seed := testenv.Seed(t) + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			p, first := newPool(t), newSource(t, seed)
-			m := &shareModel{rng: first.rng, library: append(first.words(96<<10), first.random(96<<10)...), keep: map[*source][]*sourcePoint{}}
+			m := &shareModel{
+				rng:     first.rng,
+				library: append(first.words(96<<10), first.random(96<<10)...),
+				keep:    map[*source][]*sourcePoint{},
+			}
+
 			m.node = p.node(first, 0, func(o *Options) {
 				if unthrottled(o); seed%2 == 1 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")
 				}
 			})
+
 			m.sources = []*source{m.newGroup(first), m.newGroup(first), m.newGroup(first)}
+
 			for round := range 12 {
 				if round%3 == 2 {
 					i := m.rng.IntN(len(m.sources))
@@ -298,21 +329,26 @@ func TestBucketSharingModel(t *testing.T) {
 					delete(m.keep, m.sources[i])
 					m.sources[i] = m.newGroup(first)
 				}
+
 				for _, src := range m.sources {
 					src.step(len(m.keep[src]) > 2, m.keep[src])
 					src.duplicate(m.library)
 					newest := m.ingest(src)
 					m.keep[src] = src.forget(append(m.keep[src], newest), newest)
 				}
+
 				p.uploadAll(m.node)
 				m.reconcile()
 				m.emptyObjects(p)
+
 				if round%4 == 3 {
 					p.remakeAll(m.node, m.sources, true)
 					p.indexed(m.node)
 				}
+
 				m.checkAll()
 			}
+
 			if !m.store.Index.HasReferences() {
 				t.Error("no block was shared")
 			}
@@ -320,7 +356,8 @@ func TestBucketSharingModel(t *testing.T) {
 	}
 }
 
-// emptyObjects rewrites and deletes objects until none is left that was mostly dead or condemned at the start.
+// emptyObjects rewrites and deletes objects until none is left that was mostly dead or condemned at
+// the start.
 func (m *shareModel) emptyObjects(p *pool) {
 	m.tb.Helper()
 	victims := m.store.Index.Packs.Sparse()

@@ -46,7 +46,8 @@ func (f countedPack) ReadAt(p []byte, off int64) (int, error) {
 	return f.File.ReadAt(p, off)
 }
 
-// standbyCase is a node without a frame cache, whose standby disk holds a point of compressible content.
+// standbyCase is a node without a frame cache, whose standby disk holds a point of compressible
+// content.
 type standbyCase struct {
 	*node
 	src   *source
@@ -63,16 +64,19 @@ const standbySlots = 32
 func newStandbyCase(t *testing.T) *standbyCase {
 	c := &standbyCase{src: newSource(t, testenv.Seed(t)), reads: new(atomic.Int64)}
 	c.v = c.src.addVolume(standbySlots<<16 + 512)
+
 	c.node = newNode(t, nil, c.src, func(o *Options) {
 		o.frameCacheBytes, o.FS = 1, countedPacks{o.FS, c.reads}
 		o.Locked = func(ident.GroupID) bool { return c.locked.Load() }
 		o.HasLock = func(ident.GroupID) bool { return c.digests.Load() }
 	})
+
 	c.spec = c.rawDisk(c.src, filepath.Join(t.TempDir(), "disk.raw"), disk.Refuse)
 	content := make([]byte, len(c.v.content))
 	for off := 0; off < len(content); off += 512 {
 		copy(content[off:], c.src.random(64))
 	}
+
 	c.v.write(0, content)
 	c.first = c.ingest(true)
 	c.reads.Store(0)
@@ -100,6 +104,7 @@ func (n *node) checkRanges(rng *rand.Rand, p *sourcePoint) {
 	if err != nil {
 		n.tb.Fatal(err)
 	}
+
 	for id, content := range p.content {
 		local := n.LocalReader(p.point, id)
 		for range 50 {
@@ -113,23 +118,28 @@ func (n *node) checkRanges(rng *rand.Rand, p *sourcePoint) {
 	}
 }
 
-// Ingesting small changes and reading points uses the store only for the blocks that the standby disk lacks.
+// Ingesting small changes and reading points uses the store only for the blocks that the standby
+// disk lacks.
 func TestStandbyDiskSparesTheStore(t *testing.T) {
 	c := newStandbyCase(t)
 	c.check(c.first)
 	c.checkRanges(c.src.rng, c.first)
+
 	if got := c.reads.Swap(0); got != 0 {
 		t.Errorf("reading the disk's own point took %d reads of the store", got)
 	}
+
 	c.patch()
 	second := c.ingest(true)
 	if got := c.reads.Swap(0); got > standbySlots+standbySlots/8 { // the disk checks the old frames, and reads the new blocks, which share frames
 		t.Errorf("patching %d blocks took %d reads of the store", standbySlots, got)
 	}
+
 	c.check(c.first)
 	if got := c.reads.Swap(0); got != standbySlots {
 		t.Errorf("reading the previous point took %d reads of the store, want one for each of the %d changed blocks", got, standbySlots)
 	}
+
 	c.checkRanges(c.src.rng, c.first)
 	c.shows(c.spec, second)
 }
@@ -156,7 +166,8 @@ func (c *standbyCase) detachAll(t *testing.T) {
 	})
 }
 
-// A detached disk belongs to its new user, and is not read any more, even by a reader that has used it.
+// A detached disk belongs to its new user, and is not read any more, even by a reader that has used
+// it.
 //
 //weir:race
 func TestDetachedDiskIsNotRead(t *testing.T) {
@@ -171,7 +182,8 @@ func TestDetachedDiskIsNotRead(t *testing.T) {
 	}
 }
 
-// TestDamagedStandbyDiskIsNotBelieved checks G9. Whatever happens to an open standby disk, points are ingested and read correctly.
+// TestDamagedStandbyDiskIsNotBelieved checks G9. Whatever happens to an open standby disk, points
+// are ingested and read correctly.
 func TestDamagedStandbyDiskIsNotBelieved(t *testing.T) {
 	inEachSlot := func(p []byte, at int64) func(*os.File) error {
 		return func(f *os.File) (err error) {
@@ -182,6 +194,7 @@ func TestDamagedStandbyDiskIsNotBelieved(t *testing.T) {
 			return err
 		}
 	}
+
 	for name, damage := range map[string]func(*os.File) error{
 		"changed byte": inEachSlot([]byte{1}, leaf.BlockSize+300),
 		"zeroed page":  inEachSlot(leaf.ZeroPage[:], leaf.BlockSize),
@@ -198,6 +211,7 @@ func TestDamagedStandbyDiskIsNotBelieved(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			c.check(c.first)
 			c.checkRanges(c.src.rng, c.first)
 			c.patch()
@@ -216,6 +230,7 @@ func TestStandbyDiskDoesNotHideDamage(t *testing.T) {
 	if err != nil || len(packs) == 0 {
 		t.Fatalf("store packs %v: %v", packs, err)
 	}
+
 	damage(t, vfs.Default, packs[0], 1000)
 	c.check(c.first)
 	q, err := c.Point(c.first.point)
@@ -233,7 +248,8 @@ func TestStandbyDiskDoesNotHideDamage(t *testing.T) {
 	}
 }
 
-// A detached disk stands in for a damaged frame, except for the block that its machine has changed. Only that block is lost.
+// A detached disk stands in for a damaged frame, except for the block that its machine has changed.
+// Only that block is lost.
 func TestRepairFromDetachedDisk(t *testing.T) {
 	c := newStandbyCase(t)
 	c.detachAll(t)
@@ -242,12 +258,14 @@ func TestRepairFromDetachedDisk(t *testing.T) {
 	if err := errors.Join(err, openErr); err != nil || len(packs) == 0 {
 		t.Fatalf("store packs %v: %v", packs, err)
 	}
+
 	damage(t, vfs.Default, packs[0], 1000)
 	c.check(c.first)
 	var bad *target.MediumError
 	if err := q.ReadStored(c.v.id, make([]byte, len(c.v.content)), 0); !errors.As(err, &bad) {
 		t.Fatalf("reading the store: %v, want a medium error", err)
 	}
+
 	changed, theirs := target.Range{Off: bad.Off + leaf.BlockSize, Len: leaf.BlockSize}, bytes.Clone(c.v.content)
 	theirs[changed.Off]++
 	if err := os.WriteFile(c.spec.Place, theirs, 0o600); err != nil {
@@ -256,6 +274,7 @@ func TestRepairFromDetachedDisk(t *testing.T) {
 	if err := q.ReadAt(c.v.id, make([]byte, 512), changed.Off); err == nil {
 		t.Error("the machine's write was returned as content of the point")
 	}
+
 	r, err := c.ScrubLocal(t.Context(), ScheduledScrub{})
 	if err != nil || len(r.Damages) != 1 || r.Damages[0].Off != changed.Off || r.Damages[0].Len != changed.Len {
 		t.Errorf("scrub: %+v, %v; want only %v", r, err, changed)
@@ -277,12 +296,15 @@ func TestLocalReaderFollowsItsPoint(t *testing.T) {
 	if !old.TryRead(got, 0) || old.TryRead(got, int64(len(c.v.content))-1) || early.TryRead(got, 0) {
 		t.Error("want a read of the ingested point only, and only within the volume")
 	}
+
 	c.Advance(second.entry)
 	c.wait(second, true)
 	if !early.TryRead(got, 0) || !bytes.Equal(got, c.v.content[:len(got)]) {
 		t.Error("the point cannot be read after it was ingested")
 	}
+
 	c.Reconcile(c.src.group, kept([]*sourcePoint{second}))
+
 	testenv.Eventually(t, "the first point is forgotten", func() error {
 		if !old.TryRead(got, 0) {
 			return nil
@@ -292,6 +314,7 @@ func TestLocalReaderFollowsItsPoint(t *testing.T) {
 		}
 		return errors.New("it can be read")
 	})
+
 	c.close()
 	if early.TryRead(got, 0) {
 		t.Error("a closed node was read")
@@ -306,6 +329,7 @@ func TestRandomEpochsBesideStandbyDisk(t *testing.T) {
 	src.addVolume(600<<10 + 512)
 	n := newNode(t, nil, src, nil)
 	spec := n.rawDisk(src, filepath.Join(t.TempDir(), "disk.raw"), disk.Refuse)
+
 	for i := range 12 {
 		if i == 5 {
 			src.volumes[0].grow(900 << 10)
@@ -319,27 +343,33 @@ func TestRandomEpochsBesideStandbyDisk(t *testing.T) {
 		n.checkRanges(src.rng, p)
 		n.checkRanges(src.rng, src.points[src.rng.IntN(i+1)])
 	}
+
 	last := src.points[len(src.points)-1]
 	n.wait(last, true)
 	n.shows(spec, last)
 }
 
-// TestCrashBesideStandbyDisk cuts the power before each operation while points are ingested and applied, and leaves the disk with
-// sectors of two points. The restarted node ingests and reads all points correctly while it repairs the disk.
+// TestCrashBesideStandbyDisk cuts the power before each operation while points are ingested and
+// applied, and leaves the disk with sectors of two points. The restarted node ingests and reads all
+// points correctly while it repairs the disk.
 func TestCrashBesideStandbyDisk(t *testing.T) {
 	seed, dir := testenv.Seed(t), t.TempDir()
 	src, rec := newSource(t, seed), durabletest.New(t, seed)
 	v := src.addVolume(128 << 10)
+
 	if err := durable.MkdirAll(rec, dir); err != nil { // for the sidecar; the disk itself is a real file
 		t.Fatal(err)
 	}
+
 	var current atomic.Int64
 	if rec.See = func() any { return int(current.Load()) }; testing.Short() {
 		rec.Stride = 4
 	}
+
 	n := newNode(t, rec, src, func(o *Options) { o.Workers = 1 })
 	spec := n.rawDisk(src, filepath.Join(dir, "disk.raw"), disk.Resync)
 	v.write(0, src.random(len(v.content)))
+
 	for i := range 4 {
 		if current.Store(int64(i)); i == 1 {
 			rec.Start()
@@ -351,8 +381,10 @@ func TestCrashBesideStandbyDisk(t *testing.T) {
 		n.Advance(p.entry)
 		n.wait(p, true)
 	}
+
 	crashes := rec.Stop()
 	n.close()
+
 	for _, c := range crashes {
 		i := c.Seen.(int)
 		torn := slices.Clone(src.points[i-1].content[v.id])
@@ -361,16 +393,20 @@ func TestCrashBesideStandbyDisk(t *testing.T) {
 				copy(torn[at:at+512], src.points[i].content[v.id][at:])
 			}
 		}
+
 		if err := os.WriteFile(spec.Place, torn, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		n := newNode(t, c.FS, src, nil)
 		n.SetDisks([]DiskSpec{spec})
+
 		for _, p := range src.points {
 			n.Advance(p.entry)
 			n.wait(p, false)
 			n.check(p)
 		}
+
 		last := src.points[len(src.points)-1]
 		n.wait(last, true)
 		n.shows(spec, last)

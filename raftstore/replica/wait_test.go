@@ -6,13 +6,15 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// A point in the index counts as reached only once it is the newest point for disks. The previous point may have a partial volume, which no
-// disk receives, so a waiter would wrongly conclude that the disks are up to date.
+// A point in the index counts as reached only once it is the newest point for disks. The previous
+// point may have a partial volume, which no disk receives, so a waiter would wrongly conclude that
+// the disks are up to date.
 //
 //weir:race
 func TestPointBeingTakenIn(t *testing.T) {
 	src := newSource(t, 3)
 	src.addVolume(1 << 20)
+
 	n := newNode(t, nil, src, nil)
 	var newest []*store.Point
 	var points []*sourcePoint
@@ -28,6 +30,7 @@ func TestPointBeingTakenIn(t *testing.T) {
 		newest = append(newest, g.Newest())
 		points = append(points, p)
 	}
+
 	for _, c := range []struct {
 		newest *store.Point
 		point  *sourcePoint

@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// wirePacks holds the wire packs that a source has sent. It is safe for concurrent use, because nodes fetch while the source seals.
+// wirePacks holds the wire packs that a source has sent. It is safe for concurrent use, because
+// nodes fetch while the source seals.
 type wirePacks struct {
 	mu    sync.Mutex
 	packs map[pack.ID][]byte

@@ -12,8 +12,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// ErrNoObject means that a call refers to something that is not in the State. If the State is up to date, the call is
-// harmless and its handler can answer it. Otherwise the object's owner cannot be determined.
+// ErrNoObject means that a call refers to something that is not in the State. If the State is up to
+// date, the call is harmless and its handler can answer it. Otherwise the object's owner cannot be
+// determined.
 var ErrNoObject = errors.New("the call refers to an object that this node does not know")
 
 // Call describes an RPC call to be authorized.
@@ -24,8 +25,8 @@ type Call struct {
 	Gone    string     // name of a gateway that is known to be stopped or unreachable
 }
 
-// Allow returns nil if the call may proceed. Otherwise it returns rpc.ErrDenied, ErrNoObject, or rpc.ErrBadRequest for
-// a malformed ID. For OpenSession it may also return *Taken or rpc.ErrOwned.
+// Allow returns nil if the call may proceed. Otherwise it returns rpc.ErrDenied, ErrNoObject, or
+// rpc.ErrBadRequest for a malformed ID. For OpenSession it may also return *Taken or rpc.ErrOwned.
 func (m Method) Allow(s *meta.State, c Call) error {
 	if err := m.Who.Allow(c.Caller); err != nil || c.Caller.Role != Gateway {
 		return err
@@ -49,8 +50,8 @@ func hasOwned(o object) check {
 	return each(o, func(s *meta.State, g meta.Group, gateway string) bool { return s.HasOwned(g.ID, gateway) })
 }
 
-// each returns a check that requires may to be true for every group of a call. An unknown group does not exempt the
-// others from the check.
+// each returns a check that requires may to be true for every group of a call. An unknown group
+// does not exempt the others from the check.
 func each(o object, may func(s *meta.State, g meta.Group, gateway string) bool) check {
 	return func(s *meta.State, c Call) error {
 		groups, unknown := o(s, c)
@@ -64,6 +65,7 @@ func each(o object, may func(s *meta.State, g meta.Group, gateway string) bool) 
 				return foreign(s, g, c)
 			}
 		}
+
 		return unknown
 	}
 }
@@ -108,8 +110,8 @@ func readsOnly(_ *meta.State, c Call) error {
 	return nil
 }
 
-// namesItself requires that a gateway gives its own name. The node that answers, to which the call may be forwarded, compares that name
-// with the plan's groups.
+// namesItself requires that a gateway gives its own name. The node that answers, to which the call
+// may be forwarded, compares that name with the plan's groups.
 func namesItself(_ *meta.State, c Call) error {
 	if name := c.Request.(interface{ GetGateway() string }).GetGateway(); name != c.Caller.Name {
 		return fmt.Errorf("%w: gateway %s cannot act for gateway %q", rpc.ErrDenied, c.Caller.Name, name)
@@ -117,8 +119,8 @@ func namesItself(_ *meta.State, c Call) error {
 	return nil
 }
 
-// mayUnpin lets a gateway release its own pins, and other gateways' pins in a group that it owns. It may not release a
-// node's pin, which may protect a clone that a server is running on.
+// mayUnpin lets a gateway release its own pins, and other gateways' pins in a group that it owns.
+// It may not release a node's pin, which may protect a clone that a server is running on.
 func mayUnpin(s *meta.State, c Call) error {
 	id := c.Request.(*rpc.RemovePinRequest).GetId()
 	for _, p := range s.Pins.All() {
@@ -131,11 +133,12 @@ func mayUnpin(s *meta.State, c Call) error {
 		}
 		return fmt.Errorf("%w: pin %s belongs to %s; release it at a provider", rpc.ErrDenied, p.ID, p.Owner)
 	}
+
 	return ErrNoObject
 }
 
-// mayAddDisk lets a group's owner add a standby disk, unless the group was failed over. A gateway that returns after a
-// failover could otherwise overwrite the disk of the running server.
+// mayAddDisk lets a group's owner add a standby disk, unless the group was failed over. A gateway
+// that returns after a failover could otherwise overwrite the disk of the running server.
 func mayAddDisk(s *meta.State, c Call) error {
 	g, err := findGroup(s, c.Request.(*rpc.AddDiskRequest).GetDisk().GetGroup())
 	switch {

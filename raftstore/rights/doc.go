@@ -1,5 +1,5 @@
-// Package rights is the authorization policy of a provider node's port. It only makes decisions: the node supplies the
-// facts and enforces the result.
+// Package rights is the authorization policy of a provider node's port. It only makes decisions:
+// the node supplies the facts and enforces the result.
 //
 // The two tables in table.go follow from six rules:
 //

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// SameSite reports whether a and b are the same gateway, or an operator has put them into the same site.
+// SameSite reports whether a and b are the same gateway, or an operator has put them into the same
+// site.
 func SameSite(s *meta.State, a, b string) bool {
 	site := func(name string) string { return s.HostRecord(meta.Subject{Role: Gateway, Name: name}).GetSite() }
 	return a == b || site(a) != "" && site(a) == site(b)
@@ -21,18 +22,21 @@ func isPeer(s *meta.State, g meta.Group, gateway string) bool {
 	return m.GetKind() == "vm" && m.GetHome().GetGateway() != gateway && SameSite(s, m.GetHome().GetGateway(), gateway)
 }
 
-// SeesMachine reports whether a gateway may read the record of a group's machine, and report a sighting of it.
+// SeesMachine reports whether a gateway may read the record of a group's machine, and report a
+// sighting of it.
 func SeesMachine(s *meta.State, g meta.Group, gateway string) bool {
 	return s.HasOwned(g.ID, gateway) || isPeer(s, g, gateway)
 }
 
-// mayFollow reports whether a gateway may take a group because its VM can have been migrated to the gateway's host.
+// mayFollow reports whether a gateway may take a group because its VM can have been migrated to the
+// gateway's host.
 func mayFollow(s *meta.State, g meta.Group, gateway string) bool {
 	return isPeer(s, g, gateway) && s.MachineRecord(g.ID).GetLive() == nil && !s.HasNoWriter(g.ID) && SameSite(s, g.GatewayName, gateway)
 }
 
-// mayPreview is like hasOwned, and also admits a peer that may take the group over now. The dry run of its restore needs the list of
-// points, their definitions and their sizes, but not their content.
+// mayPreview is like hasOwned, and also admits a peer that may take the group over now. The dry run
+// of its restore needs the list of points, their definitions and their sizes, but not their
+// content.
 func mayPreview(o object) check {
 	return func(s *meta.State, c Call) error {
 		refusal := hasOwned(o)(s, c)
@@ -40,12 +44,14 @@ func mayPreview(o object) check {
 		if refusal == nil || len(groups) != 1 {
 			return refusal
 		}
+
 		switch g, err := findGroup(s, groups[0]); {
 		case err != nil || !mayFollow(s, g, c.Caller.Name):
 			return refusal
 		case staysWithHolder(s, g, c):
 			return &Taken{g.GatewayName, refusal}
 		}
+
 		return nil
 	}
 }
@@ -60,14 +66,17 @@ func mayChangeMachine(s *meta.State, c Call) error {
 	if !SeesMachine(s, g, name) {
 		return foreign(s, g, c)
 	}
+
 	old, next := s.MachineRecord(g.ID), r.GetRecord()
 	if next == nil || next.GetVersion() != old.GetVersion() { // the handler changes nothing
 		return nil
 	}
+
 	allowed, asked := new(rpc.MachineRecord), proto.CloneOf(next)
 	proto.Merge(allowed, old)
 	allowed.SetSighting(name, "", nil)
 	asked.SetSighting(name, "", nil)
+
 	atHome := old.GetHome() == nil || old.GetHome().GetGateway() == name
 	if next.GetLive() == nil && (atHome || g.GatewayName == name) { // the place stays in the record as a former one
 		allowed.Live = nil
@@ -75,6 +84,7 @@ func mayChangeMachine(s *meta.State, c Call) error {
 	if w := next.GetWriter(); (atHome || g.GatewayName == name) && (w == nil || w.GetGateway() == name) {
 		allowed.Writer = w
 	}
+
 	if g.GatewayName == name {
 		allowed.Kind, allowed.EveryMs, allowed.Compared = next.GetKind(), next.GetEveryMs(), next.GetCompared()
 		if p := next.GetProtector(); p == "" || p == name {
@@ -84,6 +94,7 @@ func mayChangeMachine(s *meta.State, c Call) error {
 			allowed.Home, allowed.Identity = next.GetHome(), next.GetIdentity()
 		}
 	}
+
 	if !proto.Equal(allowed, asked) || old == nil && g.GatewayName != name {
 		return fmt.Errorf("%w: gateway %s cannot make this change to the machine of group %s", rpc.ErrDenied, name, Title(g))
 	}

@@ -51,8 +51,8 @@ func thePin(_ *meta.State, c Call) ([][]byte, error) {
 
 func theClone(_ *meta.State, c Call) ([][]byte, error) { return groupsOf(c.Clone.GetPoint()), nil }
 
-// pointAndClone returns the groups of the point to be served and of the existing clone of the same name, which the call
-// would replace.
+// pointAndClone returns the groups of the point to be served and of the existing clone of the same
+// name, which the call would replace.
 func pointAndClone(_ *meta.State, c Call) ([][]byte, error) {
 	r := c.Request.(*rpc.ServeCloneRequest)
 	if r.GetPoint() == nil && !r.GetCheck() { // the node would choose a point itself
@@ -102,11 +102,13 @@ func Target(s *meta.State, c Call) string {
 	case withID:
 		groups, _ = theDisk(s, c)
 	}
+
 	for _, id := range groups {
 		if g, err := findGroup(s, id); err == nil {
 			return Title(g)
 		}
 	}
+
 	if r, ok := c.Request.(*rpc.OpenSessionRequest); ok {
 		return r.GetGatewayName() + "/" + r.GetGroupName()
 	}

@@ -9,13 +9,15 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// FilterReply removes from a reply the information about groups that the gateway has never owned. A status reply still lists
-// those groups, with the fields of publicPart, because a standby gateway finds the group to take over by its name.
+// FilterReply removes from a reply the information about groups that the gateway has never owned. A
+// status reply still lists those groups, with the fields of publicPart, because a standby gateway
+// finds the group to take over by its name.
 func FilterReply(s *meta.State, gateway meta.Subject, reply any) {
 	hidden := func(of withGroup) bool {
 		g, err := findGroup(s, of.GetGroup())
 		return err != nil || !s.HasOwned(g.ID, gateway.Name)
 	}
+
 	switch r := reply.(type) {
 	case *rpc.StatusReply:
 		for i, g := range r.Groups {
@@ -26,6 +28,7 @@ func FilterReply(s *meta.State, gateway meta.Subject, reply any) {
 				}
 			}
 		}
+
 		r.Hosts = ordersFor(s, gateway)
 		for _, n := range r.Nodes {
 			n.Shortfalls = slices.DeleteFunc(n.Shortfalls, func(f *rpc.Shortfall) bool { return hidden(f) })
@@ -34,7 +37,8 @@ func FilterReply(s *meta.State, gateway meta.Subject, reply any) {
 		r.Points = slices.DeleteFunc(r.Points, func(p *rpc.PointInfo) bool { return hidden(p.GetPoint()) })
 	case *rpc.DisksReply:
 		r.Disks = slices.DeleteFunc(r.Disks, func(d *rpc.DiskStatus) bool { return hidden(d.GetDisk()) })
-		// An existing file may be another gateway's disk. The space in use on its file system is an upper bound that reveals nothing.
+		// An existing file may be another gateway's disk. The space in use on its file system is an
+		// upper bound that reveals nothing.
 		if p := r.Place; p.GetAllocated() != 0 {
 			r.Place = &rpc.Place{Use: p.Use, Error: p.Error, Size: p.Size, Free: p.Free, Allocated: p.Size - p.Free}
 		}
@@ -49,7 +53,8 @@ func FilterReply(s *meta.State, gateway meta.Subject, reply any) {
 	}
 }
 
-// ordersFor returns the only part of the hosts' records that a gateway sees in the status: its own orders.
+// ordersFor returns the only part of the hosts' records that a gateway sees in the status: its own
+// orders.
 func ordersFor(s *meta.State, gateway meta.Subject) []*rpc.HostRecord {
 	orders := s.HostRecord(gateway).GetOrders()
 	if len(orders) == 0 {
@@ -58,11 +63,21 @@ func ordersFor(s *meta.State, gateway meta.Subject) []*rpc.HostRecord {
 	return []*rpc.HostRecord{{Role: gateway.Role, Name: gateway.Name, Orders: orders}}
 }
 
-// publicPart returns what every gateway may know about a group: enough to find it, and to see whether it can be taken over. It copies
-// the fields that are public instead of clearing the others, so that a new field is hidden.
+// publicPart returns what every gateway may know about a group: enough to find it, and to see
+// whether it can be taken over. It copies the fields that are public instead of clearing the
+// others, so that a new field is hidden.
 func publicPart(g *rpc.GroupStatus) *rpc.GroupStatus {
-	out := &rpc.GroupStatus{Group: g.Group, Name: g.Name, Head: g.Head, HeadTime: g.HeadTime, Term: g.Term,
-		Gateway: g.Gateway, GatewayName: g.GatewayName, Replicas: g.Replicas}
+	out := &rpc.GroupStatus{
+		Group:       g.Group,
+		Name:        g.Name,
+		Head:        g.Head,
+		HeadTime:    g.HeadTime,
+		Term:        g.Term,
+		Gateway:     g.Gateway,
+		GatewayName: g.GatewayName,
+		Replicas:    g.Replicas,
+	}
+
 	if g.Contact != nil {
 		out.Contact = &rpc.Contact{State: g.Contact.State}
 	}

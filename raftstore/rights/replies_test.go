@@ -14,9 +14,10 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
-// replyFields classifies each field of the replies that a gateway gets without naming a group of its own. A visible field may still be
-// set when the whole reply is about another gateway's group, and a hidden one may not. A message is listed through its fields, unless it
-// is hidden as a whole, or its name ends in a dot.
+// replyFields classifies each field of the replies that a gateway gets without naming a group of
+// its own. A visible field may still be set when the whole reply is about another gateway's group,
+// and a hidden one may not. A message is listed through its fields, unless it is hidden as a whole,
+// or its name ends in a dot.
 var replyFields = map[string]struct{ visible, hidden string }{
 	"Provider/Status": {
 		"defaults. cluster node leader leader_address applied_index edition changes level minimum_days nodes.name nodes.id nodes.address nodes.voter nodes.leader " +
@@ -26,7 +27,8 @@ var replyFields = map[string]struct{ visible, hidden string }{
 			"groups.held_bytes groups.kept groups.lost groups.stuck groups.stalled groups.stalled_replicas " +
 			"groups.unverified_ms groups.contact.age_ms groups.contact.lag_ms groups.contact.policy"},
 	"Provider/Points": {"more newest kept named now", "points"}, // the counts are set only for a request that names a group
-	// allocated is replaced by size minus free. Each node omits the candidates that another gateway has claimed.
+	// allocated is replaced by size minus free. Each node omits the candidates that another gateway
+	// has claimed.
 	"Provider/Disks": {"edition changes place.use place.error place.size place.free " +
 		"candidates.node candidates.place candidates.size candidates.state", "disks place.allocated"},
 	"Provider/DeletePoints": {"deleted", ""},
@@ -42,9 +44,15 @@ var replyFields = map[string]struct{ visible, hidden string }{
 const scrubFields = "nodes.node nodes.packs nodes.bytes nodes.omitted nodes.error nodes.repaired nodes.ended nodes.disks_repaired nodes.disks_failed " +
 	"nodes.journal_damaged"
 
-// A new field or a new call fails this test until somebody has decided whether other gateways may see it.
+// A new field or a new call fails this test until somebody has decided whether other gateways may
+// see it.
 func TestRepliesHideOtherGatewaysGroups(t *testing.T) {
-	group, founding := ident.GroupID{UUID: ident.UUID{1}}, meta.RecoveryInput{Node: meta.Node{Name: "n", ID: "n/1", Address: "n:1"}}
+	group, founding := ident.GroupID{UUID: ident.UUID{1}}, meta.RecoveryInput{Node: meta.Node{
+		Name:    "n",
+		ID:      "n/1",
+		Address: "n:1",
+	}}
+
 	s, err := founding.State()
 	if err == nil {
 		err = s.Apply(2, meta.Encode(&meta.OpenSession{Group: group, Gateway: ident.UUID{9}, GatewayName: "owner"})).Err
@@ -52,21 +60,26 @@ func TestRepliesHideOtherGatewaysGroups(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	caller, checked := meta.Subject{Role: Gateway, Name: "other"}, 0
 	for _, name := range slices.Sorted(maps.Keys(Methods)) {
 		d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName("weir.v1." + strings.Replace(name, "/", ".", 1)))
 		if err != nil {
 			continue // the calls between nodes, and the bulk calls, are not described in package rpc
 		}
+
 		method := d.(protoreflect.MethodDescriptor)
 		request, reply := newMessage(t, method.Input()), newMessage(t, method.Output())
 		fill(request, group)
+
 		if !allowed(s, name, caller, request) && (!allowed(s, name, caller, request.New()) || needsObject[name]) {
 			continue
 		}
+
 		fill(reply, group)
 		all := setFields(reply, "")
 		FilterReply(s, caller, reply.Interface())
+
 		left, known := setFields(reply, ""), replyFields[name]
 		for _, path := range all {
 			switch visible, hidden := covers(known.visible, path, ""), covers(known.hidden, path, "."); {
@@ -76,14 +89,17 @@ func TestRepliesHideOtherGatewaysGroups(t *testing.T) {
 				t.Errorf("%s: field %s is visible: %v, want %v", name, path, !visible, visible)
 			}
 		}
+
 		checked++
 	}
+
 	if checked < len(replyFields) {
 		t.Errorf("%d calls were checked, and %d are listed", checked, len(replyFields))
 	}
 }
 
-// needsObject lists the calls whose empty request passes the check of rights, and is refused by the handler.
+// needsObject lists the calls whose empty request passes the check of rights, and is refused by the
+// handler.
 var needsObject = map[string]bool{"Provider/ReadPoint": true, "Provider/PointExtents": true, "Provider/Leaves": true, "Provider/WaitPoint": true,
 	"Blocks/SumBlocks": true, "Blocks/CompareBlocks": true, "Blocks/ReadBlocks": true, "Blocks/ChangedBlocks": true,
 	"Provider/ExplainPoint": true, "Provider/NamePoint": true, "Points/Together": true, "Points/AddPin": true, "Signatures/SignBlocks": true}
@@ -103,7 +119,8 @@ func newMessage(t *testing.T, d protoreflect.MessageDescriptor) protoreflect.Mes
 	return m.New()
 }
 
-// fill sets every field of m, at every depth. Each list gets one element, and each field of bytes the ID of the group.
+// fill sets every field of m, at every depth. Each list gets one element, and each field of bytes
+// the ID of the group.
 func fill(m protoreflect.Message, group ident.GroupID) {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
@@ -147,11 +164,12 @@ func setFields(m protoreflect.Message, prefix string) (paths []string) {
 		}
 		return true
 	})
+
 	return paths
 }
 
-// covers reports whether a list names path, or a message that contains it. The name of such a message must end in a dot after suffix
-// is appended.
+// covers reports whether a list names path, or a message that contains it. The name of such a
+// message must end in a dot after suffix is appended.
 func covers(list, path, suffix string) bool {
 	return slices.ContainsFunc(strings.Fields(list), func(name string) bool {
 		return name == path || strings.HasSuffix(name+suffix, ".") && strings.HasPrefix(path, name+suffix)

@@ -21,8 +21,9 @@ func (h *Taken) Error() string { return h.refusal.Error() }
 
 func (h *Taken) Unwrap() error { return h.refusal }
 
-// inSession allows a call from the group's owner. It also lets a call with an outdated term through, so that the
-// handler returns rpc.ErrStaleTerm. Only that error makes a gateway that has lost its group stop acknowledging writes.
+// inSession allows a call from the group's owner. It also lets a call with an outdated term
+// through, so that the handler returns rpc.ErrStaleTerm. Only that error makes a gateway that has
+// lost its group stop acknowledging writes.
 func inSession(s *meta.State, c Call) error {
 	var id []byte
 	var term uint64
@@ -38,6 +39,7 @@ func inSession(s *meta.State, c Call) error {
 	}:
 		id, term = r.GetGroup(), r.GetTerm()
 	}
+
 	g, err := findGroup(s, id)
 	if err != nil || holds(s, g, c.Caller.Name) || term < g.Term {
 		return err
@@ -60,6 +62,7 @@ func mayOpen(s *meta.State, c Call) error {
 	if _, err := ident.ParseUUID(r.GetGroupName()); err == nil || strings.Contains(r.GetGroupName(), "/") {
 		return fmt.Errorf("%w: the group name %.64q could be mistaken for another group's UUID or full name", rpc.ErrDenied, r.GetGroupName())
 	}
+
 	g, err := findGroup(s, r.GetGroup())
 	switch {
 	case err == nil && (r.GetTakeover() || string(r.GetGateway()) == string(g.Gateway[:])) && staysWithHolder(s, g, c):
@@ -80,11 +83,13 @@ func mayOpen(s *meta.State, c Call) error {
 	case !s.HasNoWriter(g.ID) && c.Gone != g.GatewayName:
 		return &Taken{g.GatewayName, takeoverDenied(r, g, "gateway "+g.GatewayName+" is still running. Stop it, or hand the group over there")}
 	}
+
 	return nil
 }
 
-// staysWithHolder reports whether the caller is a peer of a gateway that still protects the group's VM. It also applies to a peer that
-// has held the group, because migrations soon make that true of every host.
+// staysWithHolder reports whether the caller is a peer of a gateway that still protects the group's
+// VM. It also applies to a peer that has held the group, because migrations soon make that true of
+// every host.
 func staysWithHolder(s *meta.State, g meta.Group, c Call) bool {
 	if g.GatewayName == c.Caller.Name || g.GatewayName == c.Gone || !mayFollow(s, g, c.Caller.Name) {
 		return false
@@ -94,12 +99,13 @@ func staysWithHolder(s *meta.State, g meta.Group, c Call) bool {
 	return seen.GetState() == rpc.SightingProtected || seen == nil && m.GetProtector() == g.GatewayName
 }
 
-// restores reports whether the gateway wants to restore the group into its data directory, as opposed to serving hosts
-// from the data that it has.
+// restores reports whether the gateway wants to restore the group into its data directory, as
+// opposed to serving hosts from the data that it has.
 func restores(r *rpc.OpenSessionRequest) bool { return r.GetReplace() && !r.GetApart() }
 
-// denial returns the kind of error for a denied takeover. It depends on how the gateway should react: rpc.ErrDenied
-// aborts a restore, and rpc.ErrOwned makes a gateway that serves hosts read-only.
+// denial returns the kind of error for a denied takeover. It depends on how the gateway should
+// react: rpc.ErrDenied aborts a restore, and rpc.ErrOwned makes a gateway that serves hosts
+// read-only.
 func denial(r *rpc.OpenSessionRequest) error {
 	if restores(r) {
 		return rpc.ErrDenied
@@ -112,14 +118,15 @@ func takeoverDenied(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
 		shell.Step("or allow it at a provider with", "weir group grant "+shell.Word(Title(g))+" --to "+shell.Word(r.GetGatewayName())))
 }
 
-// partial reports whether the owner has the only complete copy of every volume. Other gateways cannot check that
-// themselves, because FilterReply hides the volumes.
+// partial reports whether the owner has the only complete copy of every volume. Other gateways
+// cannot check that themselves, because FilterReply hides the volumes.
 func partial(s *meta.State, g meta.Group) bool {
 	head := s.PointsOf(g.ID).Head()
 	c, err := head.Commit()
 	if err != nil {
 		return false // there is no point yet
 	}
+
 	inFirstSync := false
 	for _, v := range c.Volumes {
 		if !v.Partial {
@@ -127,5 +134,6 @@ func partial(s *meta.State, g meta.Group) bool {
 		}
 		inFirstSync = inFirstSync || !ident.IsIncoming(v.Name)
 	}
+
 	return inFirstSync
 }

@@ -17,6 +17,7 @@ func TestGroupWithoutHolderGoesToAGatewayWithoutGroup(t *testing.T) {
 		c := chain.Commit{Group: g, Timeline: ident.Timeline(g), First: 1, End: 1}
 		r.Points = append(r.Points, meta.SurvivingPoint{Group: g, Number: 1, Commit: string(c.Encode())})
 	}
+
 	s, err := r.State()
 	if err == nil {
 		err = s.Apply(2, meta.Encode(&meta.OpenSession{Group: first, Gateway: ident.UUID{9}, GatewayName: "a"})).Err
@@ -24,6 +25,7 @@ func TestGroupWithoutHolderGoesToAGatewayWithoutGroup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, want := range map[string]error{"a": rpc.ErrOwned, "b": nil} {
 		c := Call{Caller: meta.Subject{Role: Gateway, Name: name}, Request: &rpc.OpenSessionRequest{Group: second.UUID[:], GatewayName: name}}
 		if err := mayOpen(s, c); !errors.Is(err, want) {
@@ -34,8 +36,19 @@ func TestGroupWithoutHolderGoesToAGatewayWithoutGroup(t *testing.T) {
 
 func TestGroupNameCannotPassForAnotherGroup(t *testing.T) {
 	id := ident.NewUUID()
-	for name, want := range map[string]error{"main": ErrNoObject, "gb/main": rpc.ErrDenied, id.String(): rpc.ErrDenied} {
-		c := Call{Caller: meta.Subject{Role: Gateway, Name: "a"}, Request: &rpc.OpenSessionRequest{Group: id[:], GatewayName: "a", GroupName: name}}
+	for name, want := range map[string]error{
+		"main":      ErrNoObject,
+		"gb/main":   rpc.ErrDenied,
+		id.String(): rpc.ErrDenied,
+	} {
+		c := Call{
+			Caller: meta.Subject{Role: Gateway, Name: "a"},
+			Request: &rpc.OpenSessionRequest{
+				Group:       id[:],
+				GatewayName: "a",
+				GroupName:   name,
+			},
+		}
 		if err := mayOpen(meta.New(), c); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", name, err, want)
 		}

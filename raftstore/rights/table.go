@@ -63,8 +63,8 @@ type Method struct {
 	Audit        Audit
 }
 
-// Methods holds the access rule for every gRPC method of the port, keyed by service and name. Replies that cover
-// several groups are also filtered by FilterReply.
+// Methods holds the access rule for every gRPC method of the port, keyed by service and name.
+// Replies that cover several groups are also filtered by FilterReply.
 var Methods = map[string]Method{
 	"Provider/OpenSession": {everybody, mayOpen, AtLeader},
 	"Provider/HavePacks":   {everybody, inSession, Never},
@@ -164,7 +164,8 @@ var Methods = map[string]Method{
 	"Peer/Sign":      {nodes, nil, Never},
 }
 
-// Of returns the rule for a method, given its full gRPC name. The rule for an unknown method denies everybody.
+// Of returns the rule for a method, given its full gRPC name. The rule for an unknown method denies
+// everybody.
 func Of(fullMethod string) Method { return Methods[strings.TrimPrefix(fullMethod, "/weir.v1.")] }
 
 // Allow returns rpc.ErrDenied unless the caller has one of the roles.

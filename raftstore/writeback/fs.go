@@ -6,8 +6,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// FS returns the operating system's file system, with pacing for WriteAt on the files that OpenReadWrite opens. Packs are
-// written that way.
+// FS returns the operating system's file system, with pacing for WriteAt on the files that
+// OpenReadWrite opens. Packs are written that way.
 func (p *Pacer) FS() vfs.FS {
 	if p == nil {
 		return vfs.Default

@@ -15,7 +15,8 @@ const (
 	writeBytesMin = 16 << 10               // a shorter write counts as this much, because each request has a fixed cost
 	stepPause     = 200 * time.Microsecond // about the time that an SSD needs for one step
 
-	// A node that needs more steps would spend about half its time in pauses, and fall behind. Pacing is then suspended.
+	// A node that needs more steps would spend about half its time in pauses, and fall behind.
+	// Pacing is then suspended.
 	stepsPerSecondMax = 2000
 	suspension        = 10 * time.Second
 )
@@ -32,7 +33,8 @@ type Pacer struct {
 	resume      time.Time // the end of the latest suspension
 }
 
-// NewPacer returns a Pacer for the files on the same file system as dir. flushing reports whether hosts are flushing there.
+// NewPacer returns a Pacer for the files on the same file system as dir. flushing reports whether
+// hosts are flushing there.
 func NewPacer(dir string, flushing func() bool) (*Pacer, error) {
 	var stat unix.Stat_t
 	if err := unix.Stat(dir, &stat); err != nil {
@@ -103,5 +105,6 @@ func (w *writer) WriteAt(b []byte, off int64) (done int, err error) {
 			w.pacer.submit(w.file.Fd())
 		}
 	}
+
 	return done, err
 }

@@ -28,6 +28,7 @@ func newTestPacer(t *testing.T) *testPacer {
 	if p.Pacer, err = NewPacer(dir, func() bool { return !p.idle }); err != nil {
 		t.Fatal(err)
 	}
+
 	p.submit = func(uintptr) { p.submitted++ }
 	if p.file, err = os.Create(filepath.Join(dir, "disk")); err != nil {
 		t.Fatal(err)
@@ -97,6 +98,7 @@ func TestPacedFileIsComplete(t *testing.T) {
 		p.submitted++
 		p.idle = p.submitted == 17 // the hosts stop in the middle of a write
 	}
+
 	_, _ = rand.NewChaCha8([32]byte{}).Read(content)
 	if err := durable.WriteFile(p.FS(), p.file.Name(), p.file.Name()+".tmp", content); err != nil {
 		t.Fatal(err)

@@ -10,14 +10,15 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// Source returns the leaves of count blocks, starting at block first. It must not change a slice that it has returned.
+// Source returns the leaves of count blocks, starting at block first. It must not change a slice
+// that it has returned.
 type Source func(ctx context.Context, first, count int64) ([]leaf.Leaf, error)
 
 // RunBytesMax is the length of the longest run that Runs yields.
 const RunBytesMax = 1 << 20
 
-// Runs yields the runs of want that differ from have, each with the index of its first leaf. The blocks of a run are
-// either all zero or all non-zero in want.
+// Runs yields the runs of want that differ from have, each with the index of its first leaf. The
+// blocks of a run are either all zero or all non-zero in want.
 func Runs(want, have []leaf.Leaf) iter.Seq2[int64, []leaf.Leaf] {
 	return func(yield func(int64, []leaf.Leaf) bool) {
 		for at := 0; at < len(want); {
@@ -33,8 +34,8 @@ func Runs(want, have []leaf.Leaf) iter.Seq2[int64, []leaf.Leaf] {
 	}
 }
 
-// Hashed returns a Source that reads a volume of size bytes through buf and hashes its blocks. The length of buf must be
-// a multiple of the block size.
+// Hashed returns a Source that reads a volume of size bytes through buf and hashes its blocks. The
+// length of buf must be a multiple of the block size.
 func Hashed(read func(p []byte, off int64) error, size int64, buf []byte) Source {
 	return func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
 		out := make([]leaf.Leaf, 0, count)
@@ -50,6 +51,7 @@ func Hashed(read func(p []byte, off int64) error, size int64, buf []byte) Source
 				out = append(out, leaf.Of(block))
 			}
 		}
+
 		return out[:count], nil
 	}
 }
@@ -62,8 +64,8 @@ func Stored(fill func(dst []leaf.Leaf, first int64) error) Source {
 	}
 }
 
-// Sparse returns a Source that does not call s for a request that lies in a hole. dataFrom returns the first offset in [off, end) that
-// may hold data, or end.
+// Sparse returns a Source that does not call s for a request that lies in a hole. dataFrom returns
+// the first offset in [off, end) that may hold data, or end.
 func Sparse(s Source, dataFrom func(off, end int64) int64) Source {
 	return func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
 		if end := (first + count) * leaf.BlockSize; dataFrom(first*leaf.BlockSize, end) == end {
@@ -85,7 +87,8 @@ func Padded(s Source, size int64) Source {
 	}
 }
 
-// Decode returns the leaves in b, which holds eight little-endian bytes for each, as in the provider's replies.
+// Decode returns the leaves in b, which holds eight little-endian bytes for each, as in the
+// provider's replies.
 func Decode(b []byte) []leaf.Leaf {
 	out := make([]leaf.Leaf, len(b)/8)
 	for i := range out {

@@ -24,8 +24,8 @@ const (
 	proofPrefix = "weir lending 1"
 )
 
-// Proof returns a keyed hash, to which the caller writes all content that a pack borrows, in order. The sum proves to the
-// node that issued the challenge that the caller has the content.
+// Proof returns a keyed hash, to which the caller writes all content that a pack borrows, in order.
+// The sum proves to the node that issued the challenge that the caller has the content.
 func Proof(cluster ident.ClusterID, group ident.GroupID, challenge []byte) hash.Hash {
 	key := append([]byte(proofPrefix), cluster.UUID[:]...)
 	key = append(key, group.UUID[:]...)
@@ -47,14 +47,17 @@ func AppendFound(runs []uint64, locations []pack.Location) []uint64 {
 		runs = append(runs, uint64(skipped), uint64(n), uint64(locations[i].Volume), locations[i].Number, locations[i].Block)
 		i, skipped = i+n, 0
 	}
+
 	return runs
 }
 
-// Found decodes the output of AppendFound into locations, which must have one zero entry for each queried leaf.
+// Found decodes the output of AppendFound into locations, which must have one zero entry for each
+// queried leaf.
 func Found(runs []uint64, locations []pack.Location) error {
 	if len(runs)%runNumbers != 0 {
 		return fmt.Errorf("%w: %d numbers", ErrBad, len(runs))
 	}
+
 	at := 0
 	for ; len(runs) > 0; runs = runs[runNumbers:] {
 		r, err := parse(runs, len(locations)-at)
@@ -64,6 +67,7 @@ func Found(runs []uint64, locations []pack.Location) error {
 		if r.blocks == 0 || r.blocks > len(locations)-at-r.before {
 			return fmt.Errorf("%w: %d blocks after %d, %d are left", ErrBad, r.blocks, r.before, len(locations)-at)
 		}
+
 		at += r.before
 		for k := range r.blocks {
 			locations[at] = r.from
@@ -71,11 +75,12 @@ func Found(runs []uint64, locations []pack.Location) error {
 			at++
 		}
 	}
+
 	return nil
 }
 
-// run is a run of stored blocks in a reply or a pack. before counts the leaves (in a reply) or literal bytes (in a pack)
-// between the previous run and this one.
+// run is a run of stored blocks in a reply or a pack. before counts the leaves (in a reply) or
+// literal bytes (in a pack) between the previous run and this one.
 type run struct {
 	before int
 	blocks int

@@ -16,16 +16,21 @@ func locations(t *rapid.T) []pack.Location {
 	var out []pack.Location
 	for range rapid.IntRange(0, 20).Draw(t, "runs") {
 		if rapid.Bool().Draw(t, "held") {
-			p := pack.Location{Volume: rapid.Uint32Range(1, 1<<32-1).Draw(t, "volume"), Number: rapid.Uint64().Draw(t, "number"),
-				Block: rapid.Uint64Range(0, 1<<40).Draw(t, "block")}
+			p := pack.Location{
+				Volume: rapid.Uint32Range(1, 1<<32-1).Draw(t, "volume"),
+				Number: rapid.Uint64().Draw(t, "number"),
+				Block:  rapid.Uint64Range(0, 1<<40).Draw(t, "block"),
+			}
 			for range rapid.IntRange(1, 9).Draw(t, "blocks") {
 				out = append(out, p)
 				p.Block++
 			}
 			continue
 		}
+
 		out = append(out, make([]pack.Location, rapid.IntRange(0, 5).Draw(t, "gap"))...)
 	}
+
 	return out
 }
 
@@ -39,7 +44,8 @@ func TestFound(t *testing.T) {
 	})
 }
 
-// TestSplitJoin splits packs and reassembles them from a store with the right blocks, and from one with different blocks.
+// TestSplitJoin splits packs and reassembles them from a store with the right blocks, and from one
+// with different blocks.
 func TestSplitJoin(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		store := map[pack.Location][]byte{}
@@ -54,6 +60,7 @@ func TestSplitJoin(t *testing.T) {
 			p.Lent = pack.AppendDedupRange(p.Lent, len(p.Bytes), []pack.Location{at})
 			p.Bytes = append(p.Bytes, b...)
 		}
+
 		read := func(from pack.Location, b []byte) error {
 			for ; len(b) > 0; b = b[pack.DedupBlockBytes:] {
 				if copy(b, store[from]) == 0 {
@@ -63,6 +70,7 @@ func TestSplitJoin(t *testing.T) {
 			}
 			return nil
 		}
+
 		key := func() []byte { return bytes.Repeat([]byte{1}, ChallengeBytes) }
 		given, made := Proof(ident.ClusterID{}, ident.GroupID{}, key()), Proof(ident.ClusterID{}, ident.GroupID{}, key())
 		literals, parts := Split(p, given)
@@ -73,6 +81,7 @@ func TestSplitJoin(t *testing.T) {
 		if len(parts) == 0 {
 			return
 		}
+
 		for _, wrong := range []func() error{
 			func() error { _, err := Join(len(p.Bytes)+1, literals, parts, sha256.New(), read); return err },
 			func() error { _, err := Join(len(p.Bytes), append(literals, 0), parts, sha256.New(), read); return err },
@@ -83,9 +92,11 @@ func TestSplitJoin(t *testing.T) {
 				t.Errorf("got %v, want %v", err, ErrBad)
 			}
 		}
+
 		for at := range store {
 			store[at] = bytes.Repeat([]byte{byte(at.Block) + 1}, pack.DedupBlockBytes)
 		}
+
 		other := Proof(ident.ClusterID{}, ident.GroupID{}, key())
 		if _, err := Join(len(p.Bytes), literals, parts, other, read); err != nil || bytes.Equal(other.Sum(nil), given.Sum(nil)) {
 			t.Errorf("other content has the same proof, %v", err)

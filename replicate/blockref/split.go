@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Split removes the borrowed blocks from p and writes them to proof. It returns the remaining bytes as literals, and the
-// parts that tell Join how to reassemble the pack.
+// Split removes the borrowed blocks from p and writes them to proof. It returns the remaining bytes
+// as literals, and the parts that tell Join how to reassemble the pack.
 func Split(p pack.Pack, proof hash.Hash) (literals []byte, parts []uint64) {
 	at := 0
 	for _, l := range p.Lent {
@@ -21,8 +21,8 @@ func Split(p pack.Pack, proof hash.Hash) (literals []byte, parts []uint64) {
 	return append(literals, p.Bytes[at:]...), parts
 }
 
-// Join reassembles a pack of size bytes from the output of Split. It calls read to fill b with the blocks that start at a
-// location, and writes those blocks to proof. An error from read stops it.
+// Join reassembles a pack of size bytes from the output of Split. It calls read to fill b with the
+// blocks that start at a location, and writes those blocks to proof. An error from read stops it.
 func Join(size int, literals []byte, parts []uint64, proof hash.Hash, read func(from pack.Location, b []byte) error) ([]byte, error) {
 	if size < 0 || size > pack.MaxBytes || len(parts)%runNumbers != 0 {
 		return nil, fmt.Errorf("%w: pack of %d bytes in %d numbers", ErrBad, size, len(parts))
@@ -30,21 +30,25 @@ func Join(size int, literals []byte, parts []uint64, proof hash.Hash, read func(
 	if err := check(size, literals, parts); err != nil {
 		return nil, err
 	}
+
 	out := make([]byte, 0, size)
 	for ; len(parts) > 0; parts = parts[runNumbers:] {
 		r, err := parse(parts, size)
 		if err != nil {
 			return nil, err
 		}
+
 		out = append(out, literals[:r.before]...)
 		literals = literals[r.before:]
 		b := out[len(out) : len(out)+r.blocks*pack.DedupBlockBytes]
 		if err := read(r.from, b); err != nil {
 			return nil, err
 		}
+
 		proof.Write(b)
 		out = out[:len(out)+len(b)]
 	}
+
 	return append(out, literals...), nil
 }
 
@@ -61,6 +65,7 @@ func check(size int, literals []byte, parts []uint64) error {
 			return fmt.Errorf("%w: parts of a pack of %d bytes beyond %d bytes of literals", ErrBad, size, len(literals))
 		}
 	}
+
 	if got := len(literals) + blocks*pack.DedupBlockBytes; got != size {
 		return fmt.Errorf("%w: the parts come to %d bytes, want %d", ErrBad, got, size)
 	}

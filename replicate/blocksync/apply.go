@@ -34,19 +34,23 @@ func (s *Source) KnownLost(ctx context.Context, d *Difference) (lost ranges.Set,
 	for _, x := range reply.GetLost() {
 		known.Add(x.GetOffset(), x.GetLength())
 	}
+
 	if len(known) == 0 {
 		return nil, err
 	}
+
 	for r := range d.Ranges() {
 		for _, x := range known.Within(r.Off, r.Len) {
 			lost.Add(x.Off, x.Len)
 		}
 	}
+
 	return lost, nil
 }
 
-// Apply writes the differences to the disk that was compared, flushes them, and reads them back. It writes zeroes in place of the
-// bytes that have no good copy, and returns their ranges. progress is called with the size of each batch, one call at a time.
+// Apply writes the differences to the disk that was compared, flushes them, and reads them back. It
+// writes zeroes in place of the bytes that have no good copy, and returns their ranges. progress is
+// called with the size of each batch, one call at a time.
 func (s *Source) Apply(ctx context.Context, disk Disk, d *Difference, progress func(n int64)) (lost ranges.Set, err error) {
 	written := &verifier{disk: disk, reader: s.destination(disk)}
 	lost, err = s.writeDifference(ctx, d, progress, func(off, n int64, data []byte) error { return written.write(ctx, off, n, data) })
@@ -56,11 +60,13 @@ func (s *Source) Apply(ctx context.Context, disk Disk, d *Difference, progress f
 	return lost, written.verify(ctx, written.pending)
 }
 
-// flushBytes is the interval at which Fill flushes, so that the storage writes while further blocks are fetched.
+// flushBytes is the interval at which Fill flushes, so that the storage writes while further blocks
+// are fetched.
 const flushBytes = 64 << 20
 
-// Fill is like Apply for an image file that was just created. The blocks must have the point's state hash, but are not read back: such
-// an image has no damaged metadata that could misplace them.
+// Fill is like Apply for an image file that was just created. The blocks must have the point's
+// state hash, but are not read back: such an image has no damaged metadata that could misplace
+// them.
 func (s *Source) Fill(ctx context.Context, disk Disk, d *Difference, progress func(n int64)) (lost ranges.Set, err error) {
 	var written atomic.Int64
 	lost, err = s.writeDifference(ctx, d, progress, func(off, n int64, data []byte) error {
@@ -88,7 +94,8 @@ func writeTo(disk Disk, off, n int64, data []byte) (err error) {
 	return nil
 }
 
-// writeDifference passes the point's content of d to store, with zeroes in place of the lost bytes, and checks the state hash.
+// writeDifference passes the point's content of d to store, with zeroes in place of the lost bytes,
+// and checks the state hash.
 func (s *Source) writeDifference(ctx context.Context, d *Difference, progress func(n int64), store func(off, n int64, data []byte) error) (lost ranges.Set, err error) {
 	var mu sync.Mutex
 	noteLost := func(x target.Range) {
@@ -96,6 +103,7 @@ func (s *Source) writeDifference(ctx context.Context, d *Difference, progress fu
 		defer mu.Unlock()
 		lost = append(lost, x)
 	}
+
 	dst := Destination{Size: s.size, Progress: progress}
 	dst.Write = func(off, n int64, data []byte) error {
 		for at, length := poison.Find(s.volume, data); length > 0; at, length = poison.Find(s.volume, data) {
@@ -104,10 +112,12 @@ func (s *Source) writeDifference(ctx context.Context, d *Difference, progress fu
 		}
 		return store(off, n, data)
 	}
+
 	dst.Lost = func(x target.Range, _ leaf.Leaf) error {
 		noteLost(x)
 		return store(x.Off, x.Len, nil)
 	}
+
 	err = s.transfer(ctx, dst, func(_ context.Context, write func(*Difference)) error {
 		write(d)
 		return nil
@@ -118,10 +128,12 @@ func (s *Source) writeDifference(ctx context.Context, d *Difference, progress fu
 	return ranges.Union(lost), nil
 }
 
-// verifyBlocks is the number of blocks that are written before they are read back: 256 MiB, whose list takes 1 MiB.
+// verifyBlocks is the number of blocks that are written before they are read back: 256 MiB, whose
+// list takes 1 MiB.
 const verifyBlocks = 1 << 16
 
-// verifier writes to a disk, and reads the blocks back in batches. That also shows a write that has destroyed an earlier one of its batch.
+// verifier writes to a disk, and reads the blocks back in batches. That also shows a write that has
+// destroyed an earlier one of its batch.
 type verifier struct {
 	disk   Disk
 	reader Destination
@@ -168,9 +180,11 @@ func (v *verifier) verify(ctx context.Context, batch []writtenBlock) error {
 	if err := v.disk.Flush(); err != nil {
 		return err
 	}
+
 	slices.SortFunc(batch, func(a, b writtenBlock) int { return cmp.Compare(a.number, b.number) })
 	readers, reading := errgroup.WithContext(ctx)
 	readers.SetLimit(batchesInFlight)
+
 	for part := range slices.Chunk(batch, readBlocks) {
 		readers.Go(func() error {
 			blocks := make([]int64, len(part))
@@ -186,5 +200,6 @@ func (v *verifier) verify(ctx context.Context, batch []writtenBlock) error {
 			return err
 		})
 	}
+
 	return readers.Wait()
 }

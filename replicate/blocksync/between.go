@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// Include has a range compared although it has not changed. If the disk differs there, Apply returns ErrMismatch.
+// Include has a range compared although it has not changed. If the disk differs there, Apply
+// returns ErrMismatch.
 func (c *Changes) Include(off, n int64) {
 	c.blocks.AddRange(uint64(off/leaf.BlockSize), uint64(blockdiff.Blocks(off+n)))
 }
@@ -30,8 +31,8 @@ func (s *Source) CompareChanges(ctx context.Context, disk SparseReader, changes 
 	return s.difference(ctx, disk, changes, func(int64) {})
 }
 
-// Prefetch passes the first limit bytes of the data in d to store, one call at a time. store may change the data, but not keep it.
-// Prefetch returns the ranges among them that have no good copy.
+// Prefetch passes the first limit bytes of the data in d to store, one call at a time. store may
+// change the data, but not keep it. Prefetch returns the ranges among them that have no good copy.
 func (s *Source) Prefetch(ctx context.Context, d *Difference, limit int64, store func(data []byte, off int64)) (lost ranges.Set, err error) {
 	var mu sync.Mutex
 	dst := Destination{Size: s.size}
@@ -41,14 +42,17 @@ func (s *Source) Prefetch(ctx context.Context, d *Difference, limit int64, store
 		store(data, off)
 		return nil
 	}
+
 	dst.Lost = func(x target.Range, _ leaf.Leaf) error {
 		mu.Lock()
 		defer mu.Unlock()
 		lost = append(lost, x)
 		return nil
 	}
+
 	workers, working := errgroup.WithContext(ctx)
 	workers.SetLimit(batchesInFlight)
+
 	for blocks := range batches(&d.data, readBlocks) {
 		if limit -= sizeOf(blocks, s.size); limit < 0 || working.Err() != nil {
 			break
@@ -58,6 +62,7 @@ func (s *Source) Prefetch(ctx context.Context, d *Difference, limit int64, store
 			return err
 		})
 	}
+
 	if err := workers.Wait(); err != nil {
 		return nil, err
 	}

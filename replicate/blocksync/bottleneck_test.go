@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// simulate fetches batches over a link with 40 ms of delay, from a node that compresses one in 80 ms on each of its two cores. It
-// returns the percentage of fast replies.
+// simulate fetches batches over a link with 40 ms of delay, from a node that compresses one in 80
+// ms on each of its two cores. It returns the percentage of fast replies.
 func simulate(t *testing.T, b *bottleneck, megabits time.Duration) (percent int) {
 	const batches = 1000
 	use := func(resource chan struct{}, d time.Duration) {
@@ -20,6 +20,7 @@ func simulate(t *testing.T, b *bottleneck, megabits time.Duration) (percent int)
 		time.Sleep(d)
 		<-resource
 	}
+
 	cores, link, inFlight, fast := make(chan struct{}, 2), make(chan struct{}, 1), semaphore.NewWeighted(window), 0
 	var calls sync.WaitGroup
 	for range batches {
@@ -27,10 +28,12 @@ func simulate(t *testing.T, b *bottleneck, megabits time.Duration) (percent int)
 		if err := inFlight.Acquire(t.Context(), weight); err != nil {
 			t.Fatal(err)
 		}
+
 		reply, began, sending := &rpc.ReadBlocksReply{Fast: b.isProcessor()}, time.Now(), 10*time.Second/megabits
 		if reply.Fast {
 			fast, sending = fast+1, sending*3/2
 		}
+
 		calls.Go(func() {
 			defer inFlight.Release(weight)
 			if !reply.Fast {
@@ -44,6 +47,7 @@ func simulate(t *testing.T, b *bottleneck, megabits time.Duration) (percent int)
 			b.observe(reply, readBlocks, time.Since(began))
 		})
 	}
+
 	calls.Wait()
 	return fast * 100 / batches
 }

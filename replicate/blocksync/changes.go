@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Changes are the blocks in which a volume differs between two points. They limit the comparison of a disk that holds one of the
-// points with the other.
+// Changes are the blocks in which a volume differs between two points. They limit the comparison of
+// a disk that holds one of the points with the other.
 type Changes struct {
 	Bytes int64      // of the blocks
 	State leaf.State // of the disk; the caller sets it
@@ -21,8 +21,8 @@ type Changes struct {
 	blocks roaring64.Bitmap
 }
 
-// ChangesSince returns the blocks of s that differ at another point of its group, which may be older or newer. The provider lists them
-// from its index.
+// ChangesSince returns the blocks of s that differ at another point of its group, which may be
+// older or newer. The provider lists them from its index.
 func (s *Source) ChangesSince(ctx context.Context, since *rpc.Point) (*Changes, error) {
 	c, err := s.changesBetween(ctx, since, s.point)
 	if errors.Is(err, rpc.ErrBadRequest) { // only the provider knows the order of two points
@@ -39,16 +39,20 @@ func (s *Source) changesBetween(ctx context.Context, older, newer *rpc.Point) (*
 		if err != nil {
 			return nil, err
 		}
+
 		runs, err := decodeRuns(reply.GetBlocks(), blocksMax)
 		if err != nil || reply.GetNext() <= off {
 			return nil, fmt.Errorf("the provider's list of changes at %d is invalid", off)
 		}
+
 		for _, r := range runs.Within(0, blockdiff.Blocks(s.size)) {
 			c.blocks.AddRange(uint64(r.Off), uint64(r.End()))
 			c.Bytes += bytesOf(r, s.size).Len
 		}
+
 		off = reply.GetNext()
 	}
+
 	return c, nil
 }
 

@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// SparseReader is a disk that is compared with a Source. It must be readable up to the size of the volume.
+// SparseReader is a disk that is compared with a Source. It must be readable up to the size of the
+// volume.
 type SparseReader interface {
 	Reader
 	// DataFrom returns the first offset in [off, end) that may hold data, or end.
@@ -82,13 +83,14 @@ func batches(set *roaring64.Bitmap, n int) iter.Seq[[]int64] {
 // batchesInFlight keeps the disk, the link and the node busy at the same time.
 const batchesInFlight = 4
 
-// Compare reads all of a disk, except for its holes. progress is called with the bytes compared so far, one call at a time.
+// Compare reads all of a disk, except for its holes. progress is called with the bytes compared so
+// far, one call at a time.
 func (s *Source) Compare(ctx context.Context, disk SparseReader, progress func(done int64)) (*Difference, error) {
 	return s.difference(ctx, disk, nil, progress)
 }
 
-// CompareSince is like Compare for a disk that holds the volume at the other point since, where its state hash was state. It reads only
-// the blocks that differ between the points.
+// CompareSince is like Compare for a disk that holds the volume at the other point since, where its
+// state hash was state. It reads only the blocks that differ between the points.
 func (s *Source) CompareSince(ctx context.Context, disk SparseReader, since *rpc.Point, state leaf.State) (*Difference, error) {
 	changes, err := s.ChangesSince(ctx, since)
 	if err != nil {
@@ -123,7 +125,8 @@ func sequence(first, end int64) []int64 {
 	return blocks
 }
 
-// compare compares the changes, or everything if changes is nil. It calls visit with the result of each step, one call at a time.
+// compare compares the changes, or everything if changes is nil. It calls visit with the result of
+// each step, one call at a time.
 func (s *Source) compare(ctx context.Context, dst Destination, changes *Changes, visit func(*Difference)) error {
 	c := Comparison{Local: Local{Size: dst.Size, DataFrom: dst.DataFrom, Reads: dst.Leaves == nil}, hash: dst.hash}
 	if changes != nil {
@@ -136,16 +139,24 @@ func (s *Source) compare(ctx context.Context, dst Destination, changes *Changes,
 	})
 }
 
-// stepOf returns the differences in a batch of a disk that has size bytes. The state hash of the result is the share of the equal
-// blocks. If counted is set, the caller already has the share of all blocks, and the result only removes that of the differing ones.
+// stepOf returns the differences in a batch of a disk that has size bytes. The state hash of the
+// result is the share of the equal blocks. If counted is set, the caller already has the share of
+// all blocks, and the result only removes that of the differing ones.
 func (s *Source) stepOf(b *Batch, size int64, counted bool) *Difference {
-	d := &Difference{Compared: int64(len(b.Blocks)) * leaf.BlockSize, size: size, equal: b.Bytes - sizeOf(b.Data, size) - sizeOf(b.Zero, size)}
+	d := &Difference{
+		Compared: int64(len(b.Blocks)) * leaf.BlockSize,
+		size:     size,
+		equal:    b.Bytes - sizeOf(b.Data, size) - sizeOf(b.Zero, size),
+	}
+
 	for _, block := range b.Data {
 		d.data.Add(uint64(block))
 	}
+
 	for _, block := range b.Zero {
 		d.zero.Add(uint64(block))
 	}
+
 	for i, block := range b.Blocks {
 		if !counted {
 			d.Found = d.Found.Replace(s.volume, uint64(block), 0, b.Have[i])
@@ -154,6 +165,7 @@ func (s *Source) stepOf(b *Batch, size int64, counted bool) *Difference {
 			d.state = d.state.Replace(s.volume, uint64(block), b.Have[i], 0)
 		}
 	}
+
 	d.state = d.state.Plus(d.Found)
 	return d
 }
@@ -164,6 +176,7 @@ func (dst Destination) hash(ctx context.Context, blocks []int64) ([]leaf.Leaf, e
 	if source == nil {
 		source = blockdiff.Hashed(dst.Read, dst.Size, make([]byte, min(len(blocks)*leaf.BlockSize, blockdiff.RunBytesMax)))
 	}
+
 	leaves := make([]leaf.Leaf, len(blocks))
 	for at, x := range pieces(blocks, dst.Size) {
 		if dst.Leaves == nil && x.Len == blockdiff.RunBytesMax && dst.DataFrom(x.Off, x.End()) == x.End() {
@@ -177,6 +190,7 @@ func (dst Destination) hash(ctx context.Context, blocks []int64) ([]leaf.Leaf, e
 		}
 		copy(leaves[at/leaf.BlockSize:], part)
 	}
+
 	return leaves, nil
 }
 

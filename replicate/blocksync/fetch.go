@@ -15,13 +15,16 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// ReadAt fills p with the volume's content at off, including any poison. It returns rpc.ErrDamaged for a block that has no good copy.
+// ReadAt fills p with the volume's content at off, including any poison. It returns rpc.ErrDamaged
+// for a block that has no good copy.
 func (s *Source) ReadAt(ctx context.Context, p []byte, off int64) error {
 	if err := target.CheckRange(off, int64(len(p)), s.size); err != nil {
 		return err
 	}
+
 	buf := newBatchBuffer()
 	defer buf.release()
+
 	for blocks := range slices.Chunk(sequence(off/leaf.BlockSize, blockdiff.Blocks(off+int64(len(p)))), readBlocks) {
 		data, err := s.content(ctx, buf, blocks)
 		if err != nil {
@@ -30,6 +33,7 @@ func (s *Source) ReadAt(ctx context.Context, p []byte, off int64) error {
 		n := copy(p, data[off%leaf.BlockSize:])
 		p, off = p[n:], off+int64(n)
 	}
+
 	return nil
 }
 
@@ -48,14 +52,22 @@ func (c compressedReads) ReadPoint(ctx context.Context, r *rpc.ReadPointRequest,
 	if err != nil {
 		return nil, err
 	}
+
 	// The size of the volume is unknown, but only has to cover the read.
-	s := &Source{conn: c.conn, point: r.GetPoint(), volume: ident.VolumeID{UUID: id}, size: r.GetOffset() + int64(r.GetLength())}
+	s := &Source{
+		conn:   c.conn,
+		point:  r.GetPoint(),
+		volume: ident.VolumeID{UUID: id},
+		size:   r.GetOffset() + int64(r.GetLength()),
+	}
+
 	data := make([]byte, r.GetLength())
 	return &rpc.ReadPointReply{Data: data}, s.ReadAt(ctx, data, r.GetOffset())
 }
 
-// pieces yields the byte ranges of some blocks of a volume, split at the multiples of blockdiff.RunBytesMax. Each comes with its offset
-// in a buffer that holds the blocks one after another.
+// pieces yields the byte ranges of some blocks of a volume, split at the multiples of
+// blockdiff.RunBytesMax. Each comes with its offset in a buffer that holds the blocks one after
+// another.
 func pieces(blocks []int64, size int64) iter.Seq2[int64, target.Range] {
 	return func(yield func(int64, target.Range) bool) {
 		start := 0
@@ -79,40 +91,50 @@ func sizeOf(blocks []int64, size int64) (n int64) {
 	return n
 }
 
-// content returns at most readBlocks blocks, one after another in buf. It fetches only those that s.near lacks.
+// content returns at most readBlocks blocks, one after another in buf. It fetches only those that
+// s.near lacks.
 func (s *Source) content(ctx context.Context, buf *batchBuffer, blocks []int64) ([]byte, error) {
 	if s.near == nil {
 		return s.fetch(ctx, buf, blocks)
 	}
+
 	data := buf[:len(blocks)*leaf.BlockSize]
 	clear(data)
 	for at, x := range pieces(blocks, s.size) {
 		_ = s.near.ReadAt(data[at:][:x.Len], x.Off) // the hashes show what is usable
 	}
+
 	if leaf.IsZero(data) {
 		return s.fetch(ctx, buf, blocks)
 	}
+
 	missing, zero, err := s.differing(ctx, blocks, appendLeaves(nil, data))
 	if err != nil {
 		return nil, err
 	}
+
 	other := newBatchBuffer()
 	defer other.release()
+
 	fetched, err := s.fetch(ctx, other, missing)
 	if err != nil {
 		return nil, err
 	}
+
 	s.reused.Add(sizeOf(blocks, s.size) - sizeOf(missing, s.size))
 	place := func(b int64) []byte {
 		i, _ := slices.BinarySearch(blocks, b)
 		return blockdiff.Block(data, i)
 	}
+
 	for i, b := range missing {
 		copy(place(b), blockdiff.Block(fetched, i))
 	}
+
 	for _, b := range zero {
 		clear(place(b))
 	}
+
 	return data, nil
 }
 
@@ -125,18 +147,29 @@ func (s *Source) fetch(ctx context.Context, buf *batchBuffer, blocks []int64) ([
 }
 
 func (s *Source) fetchInto(ctx context.Context, data []byte, blocks []int64, fast bool) error {
-	request := &rpc.ReadBlocksRequest{Point: s.point, Volume: s.volume.UUID[:], Blocks: encodeRuns(runsOf(blocks)), Size: s.size, Fast: fast}
+	request := &rpc.ReadBlocksRequest{
+		Point:  s.point,
+		Volume: s.volume.UUID[:],
+		Blocks: encodeRuns(runsOf(blocks)),
+		Size:   s.size,
+		Fast:   fast,
+	}
+
 	began := time.Now()
 	reply, err := call(ctx, s, request, rpc.BlocksClient.ReadBlocks, Server.ReadBlocks)
 	if err != nil {
 		return err
 	}
+
 	s.bottleneck.observe(reply, len(blocks), time.Since(began))
 	s.fetched.Add(sizeOf(blocks, s.size))
 	s.received.Add(int64(len(reply.GetData()) + len(reply.GetFrames())))
+
 	if err := decodeReply(data, reply); err == nil || !fast {
 		return err
 	}
-	// The node has not decoded the frames. When it does, it finds the damage and looks for another copy.
+
+	// The node has not decoded the frames. When it does, it finds the damage and looks for another
+	// copy.
 	return s.fetchInto(ctx, data, blocks, false)
 }

@@ -74,6 +74,7 @@ func TestNewDiskFromStoredFrames(t *testing.T) {
 	clear(want[10_000:50_000])
 	wrong := slices.Clone(want)
 	wrong[0]++
+
 	for name, c := range map[string]struct {
 		link fastLink
 		want error

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// batchBuffer holds the blocks of one request, in any encoding. Fresh memory would have to be cleared and faulted in each time.
+// batchBuffer holds the blocks of one request, in any encoding. Fresh memory would have to be
+// cleared and faulted in each time.
 type batchBuffer [(readBlocks + 1) * leaf.BlockSize]byte
 
 var batchBuffers = sync.Pool{New: func() any { return new(batchBuffer) }}
@@ -36,7 +37,8 @@ func (f frame) append(b []byte) []byte {
 	return append(binary.LittleEndian.AppendUint32(b, uint32(len(f.body))), f.body...)
 }
 
-// parseFrames decodes the frames for a list of the given number of blocks, and also returns how many blocks they hold.
+// parseFrames decodes the frames for a list of the given number of blocks, and also returns how
+// many blocks they hold.
 func parseFrames(b []byte, listed int) (frames []frame, blocks int, err error) {
 	for len(b) > 0 {
 		if len(b) < frameHeadBytes || int64(binary.LittleEndian.Uint32(b[4:])) > int64(len(b)-frameHeadBytes) {
@@ -56,15 +58,19 @@ func decodeReply(p []byte, reply *rpc.ReadBlocksReply) error {
 	if !reply.GetFast() {
 		return decodeInto(p, pack.BulkZstd, reply.GetData())
 	}
+
 	frames, framed, err := parseFrames(reply.GetFrames(), len(p)/leaf.BlockSize)
 	if err != nil {
 		return err
 	}
-	// The other blocks wait at the end of p. Each moves to its place before a frame can overwrite it.
+
+	// The other blocks wait at the end of p. Each moves to its place before a frame can overwrite
+	// it.
 	rest := p[framed*leaf.BlockSize:]
 	if err := decodeInto(rest, pack.BulkS2, reply.GetData()); err != nil {
 		return err
 	}
+
 	for _, f := range frames {
 		gap, n := copy(p, rest[:f.gap*leaf.BlockSize]), f.count*leaf.BlockSize
 		if err := decodeInto(p[gap:][:n], f.typ, f.body); err != nil {
@@ -72,6 +78,7 @@ func decodeReply(p []byte, reply *rpc.ReadBlocksReply) error {
 		}
 		p, rest = p[gap+n:], rest[gap:]
 	}
+
 	return nil
 }
 
@@ -93,6 +100,7 @@ func decodeInto(p []byte, typ uint8, body []byte) (err error) {
 	default:
 		err = fmt.Errorf("unknown encoding %d", typ)
 	}
+
 	if err != nil || n != len(p) {
 		return fmt.Errorf("%w: compressed data yields %d bytes, want %d (%v)", rpc.ErrBadRequest, n, len(p), err)
 	}

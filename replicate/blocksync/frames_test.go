@@ -22,6 +22,7 @@ func FuzzDecodeReply(f *testing.F) {
 		f.Add(x.append(nil), rest)
 		f.Add(x.append(nil)[:frameHeadBytes], rest)
 	}
+
 	f.Fuzz(func(t *testing.T, frames, data []byte) {
 		reply := &rpc.ReadBlocksReply{Fast: true, Frames: frames, Data: data}
 		a, b := make([]byte, 2*leaf.BlockSize), bytes.Repeat([]byte{1}, 2*leaf.BlockSize)

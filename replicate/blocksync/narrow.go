@@ -16,8 +16,9 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// The lengths of the spans whose sums are compared, from coarse to fine. A difference costs at most 16 sums at each level. A provider
-// that reads its data does so again at each level, so its first spans are short.
+// The lengths of the spans whose sums are compared, from coarse to fine. A difference costs at most
+// 16 sums at each level. A provider that reads its data does so again at each level, so its first
+// spans are short.
 var (
 	storedSpans  = []int{1 << 14, 1 << 10, spanBlocks}
 	readingSpans = []int{256, 16}
@@ -65,32 +66,39 @@ func (c candidates) without(sums []leaf.Leaf, n int) (rest candidates) {
 	return rest
 }
 
-// narrow drops the candidates that sums show to be equal. It takes at most one round trip for each of the spans.
+// narrow drops the candidates that sums show to be equal. It takes at most one round trip for each
+// of the spans.
 func (s *Source) narrow(ctx context.Context, c candidates, mode Mode, spans []int) (candidates, error) {
 	for _, n := range spans {
 		if len(c.blocks) <= n { // the next level is as cheap as a request
 			continue
 		}
+
 		reply, err := rpc.NewBlocksClient(s.conn).SumBlocks(ctx, s.sumRequest(c.blocks, mode, n))
 		if status.Code(err) == codes.Unimplemented {
 			return s.narrowAtOldNode(ctx, c, mode)
 		} else if err != nil {
 			return c, err
 		}
+
 		sums, err := expand(reply.GetSums(), (len(c.blocks)+n-1)/n*8)
 		if err != nil {
 			return c, err
 		}
+
 		c = c.without(blockdiff.Decode(sums), n)
 	}
+
 	return c, nil
 }
 
-// narrowAtOldNode is narrow for a node before release 0.5.0, which sums only stored leaves, in spans of one length.
+// narrowAtOldNode is narrow for a node before release 0.5.0, which sums only stored leaves, in
+// spans of one length.
 func (s *Source) narrowAtOldNode(ctx context.Context, c candidates, mode Mode) (candidates, error) {
 	if mode != Stored {
 		return c, nil
 	}
+
 	var sums []leaf.Leaf
 	for blocks := range slices.Chunk(c.blocks, compareBlocks) {
 		spans, err := s.spans(ctx, blocks, nil)
@@ -101,14 +109,22 @@ func (s *Source) narrowAtOldNode(ctx context.Context, c candidates, mode Mode) (
 			sums = append(sums, leaf.Leaf(x.sum))
 		}
 	}
+
 	return c.without(sums, spanBlocks), nil
 }
 
 func (s *Source) sumRequest(blocks []int64, mode Mode, span int) *rpc.SumBlocksRequest {
-	return &rpc.SumBlocksRequest{Point: s.point, Volume: s.volume.UUID[:], Blocks: encodeRuns(runsOf(blocks)), Span: uint32(span), Mode: uint32(mode)}
+	return &rpc.SumBlocksRequest{
+		Point:  s.point,
+		Volume: s.volume.UUID[:],
+		Blocks: encodeRuns(runsOf(blocks)),
+		Span:   uint32(span),
+		Mode:   uint32(mode),
+	}
 }
 
-// differing returns those of the blocks whose stored leaves at the point are not have, divided by their content at the point.
+// differing returns those of the blocks whose stored leaves at the point are not have, divided by
+// their content at the point.
 func (s *Source) differing(ctx context.Context, blocks []int64, have []leaf.Leaf) (data, zero []int64, err error) {
 	c := candidates{blocks, have}
 	if !blockdiff.AllZero(have) { // the short hashes of an empty disk compress to less than any sums
@@ -116,11 +132,13 @@ func (s *Source) differing(ctx context.Context, blocks []int64, have []leaf.Leaf
 			return nil, nil, err
 		}
 	}
+
 	for _, request := range c.chunks(compareBlocks) {
 		spans, err := s.spans(ctx, request.blocks, request.have)
 		if err != nil {
 			return nil, nil, err
 		}
+
 		for i, part := range request.chunks(spanBlocks) {
 			d, z := spans[i].marked(part.blocks)
 			if sumOf(part.have, spans[i].differs) != spans[i].sum { // two short hashes are equal by chance
@@ -133,6 +151,7 @@ func (s *Source) differing(ctx context.Context, blocks []int64, have []leaf.Leaf
 			data, zero = append(data, d...), append(zero, z...)
 		}
 	}
+
 	return data, zero, nil
 }
 
@@ -146,7 +165,8 @@ func (s *Source) differingByReading(ctx context.Context, c candidates, mode Mode
 	return data, zero, err
 }
 
-// differingAroundDamage compares in small parts, and counts all blocks of a part as different if the provider cannot read it.
+// differingAroundDamage compares in small parts, and counts all blocks of a part as different if
+// the provider cannot read it.
 func (s *Source) differingAroundDamage(ctx context.Context, c candidates) (data, zero []int64, _ error) {
 	for _, part := range c.chunks(readBlocks) {
 		d, z, err := s.differingByReading(ctx, part, Computed)
@@ -160,19 +180,23 @@ func (s *Source) differingAroundDamage(ctx context.Context, c candidates) (data,
 	return data, zero, nil
 }
 
-// wanted returns the stored leaves of c at the point. Unless most are expected to differ, it fetches only those that do.
+// wanted returns the stored leaves of c at the point. Unless most are expected to differ, it
+// fetches only those that do.
 func (s *Source) wanted(ctx context.Context, c candidates, mostDiffer bool) ([]leaf.Leaf, error) {
 	if mostDiffer || blockdiff.AllZero(c.have) {
 		return s.fetchLeaves(ctx, c.blocks, Stored)
 	}
+
 	data, zero, err := s.differing(ctx, c.blocks, c.have)
 	if err != nil {
 		return nil, err
 	}
+
 	fetched, err := s.fetchLeaves(ctx, data, Stored)
 	if err != nil {
 		return nil, err
 	}
+
 	want := slices.Clone(c.have)
 	for i, b := range c.blocks {
 		if len(data) > 0 && data[0] == b {
@@ -181,6 +205,7 @@ func (s *Source) wanted(ctx context.Context, c candidates, mostDiffer bool) ([]l
 			want[i], zero = 0, zero[1:]
 		}
 	}
+
 	return want, nil
 }
 
@@ -197,6 +222,7 @@ func (s *Source) fetchLeaves(ctx context.Context, blocks []int64, mode Mode) (le
 		}
 		leaves = append(leaves, blockdiff.Decode(b)...)
 	}
+
 	return leaves, nil
 }
 
@@ -210,14 +236,17 @@ func (s *Source) spans(ctx context.Context, blocks []int64, have []leaf.Leaf) (s
 		}
 		request.Hashes = compress(hashes)
 	}
+
 	reply, err := call(ctx, s, request, rpc.BlocksClient.CompareBlocks, Server.CompareBlocks)
 	if err != nil {
 		return nil, err
 	}
+
 	b, err := expand(reply.GetSpans(), (len(blocks)+spanBlocks-1)/spanBlocks*spanBytes)
 	for x := range slices.Chunk(b, spanBytes) {
 		spans = append(spans, span{binary.LittleEndian.Uint64(x), binary.LittleEndian.Uint64(x[8:]), binary.LittleEndian.Uint64(x[16:])})
 	}
+
 	return spans, err
 }
 

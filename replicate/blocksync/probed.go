@@ -6,8 +6,8 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// Probed wraps local content that is slow to fail, such as a volume without a local copy. After a failed read, the next one first
-// tries a single block.
+// Probed wraps local content that is slow to fail, such as a volume without a local copy. After a
+// failed read, the next one first tries a single block.
 func Probed(r Reader) Reader { return &probed{reader: r} }
 
 type probed struct {

@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Mode says how the provider obtains its leaves for a comparison. The values are part of the protocol.
+// Mode says how the provider obtains its leaves for a comparison. The values are part of the
+// protocol.
 type Mode uint32
 
 // The modes.
@@ -52,7 +53,8 @@ type Comparison struct {
 	Mode Mode
 	Only *roaring64.Bitmap // the blocks to compare; nil: all, except for long holes that both sides have
 
-	// Fetch asks for Batch.Want. The leaves of the blocks in Only are then fetched at once, because most are expected to differ.
+	// Fetch asks for Batch.Want. The leaves of the blocks in Only are then fetched at once, because
+	// most are expected to differ.
 	Fetch bool
 
 	hash func(context.Context, []int64) ([]leaf.Leaf, error) // replaces Leaves, and is called concurrently
@@ -65,7 +67,8 @@ type Batch struct {
 	Data, Zero []int64     // the blocks that differ, by their content at the point
 	Bytes      int64       // of Blocks, and of the holes that were skipped since the previous batch
 
-	// Damage is set in mode Computed if the provider has failed to read a block. Up to 4 MiB around it are then listed in Data.
+	// Damage is set in mode Computed if the provider has failed to read a block. Up to 4 MiB around
+	// it are then listed in Data.
 	Damage error
 }
 
@@ -76,7 +79,8 @@ func (b *Batch) Differs(block int64) bool {
 	return data || zero
 }
 
-// Runs divides Blocks into runs of consecutive blocks, and yields the index at which each begins and ends.
+// Runs divides Blocks into runs of consecutive blocks, and yields the index at which each begins
+// and ends.
 func (b *Batch) Runs() iter.Seq2[int64, int64] {
 	return func(yield func(from, to int64) bool) {
 		var at int64
@@ -89,11 +93,13 @@ func (b *Batch) Runs() iter.Seq2[int64, int64] {
 	}
 }
 
-// Scan finds the blocks in which a local volume differs from s, and passes them to visit in address order. It calls visit and the
-// functions of c on the caller's goroutine, while the provider works on other batches.
+// Scan finds the blocks in which a local volume differs from s, and passes them to visit in address
+// order. It calls visit and the functions of c on the caller's goroutine, while the provider works
+// on other batches.
 func (s *Source) Scan(ctx context.Context, c Comparison, visit func(*Batch) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	workers, ctx := errgroup.WithContext(ctx)
 	if err := s.scan(ctx, c, workers, visit); err != nil {
 		if ctx.Err() != nil { // a worker may have the cause
@@ -103,6 +109,7 @@ func (s *Source) Scan(ctx context.Context, c Comparison, visit func(*Batch) erro
 		_ = workers.Wait() // they were canceled
 		return err
 	}
+
 	return workers.Wait()
 }
 
@@ -119,14 +126,17 @@ func (s *Source) scan(ctx context.Context, c Comparison, workers *errgroup.Group
 		}
 		return err
 	}
+
 	for b := range s.plan(ctx, c) {
 		if c.hash == nil {
 			if b.Have, err = c.leavesOf(ctx, b.Blocks); err != nil {
 				return err
 			}
 		}
+
 		done := make(chan *Batch, 1)
 		pending = append(pending, done)
+
 		workers.Go(func() error {
 			err := s.compareBatch(ctx, c, b)
 			if err == nil {
@@ -134,10 +144,12 @@ func (s *Source) scan(ctx context.Context, c Comparison, workers *errgroup.Group
 			}
 			return err
 		})
+
 		if err := drain(batchesInFlight - 1); err != nil {
 			return err
 		}
 	}
+
 	return drain(0)
 }
 
@@ -152,6 +164,7 @@ func (s *Source) plan(ctx context.Context, c Comparison) iter.Seq[*Batch] {
 			}
 			return
 		}
+
 		most, holes := sumBlocks, holeFinder{source: s, local: c.Local}
 		if c.Reads || c.Mode != Stored {
 			most = compareBlocks
@@ -159,6 +172,7 @@ func (s *Source) plan(ctx context.Context, c Comparison) iter.Seq[*Batch] {
 		if c.Mode == Readable { // these calls have a time limit, and may read from a slow bucket
 			most /= batchesInFlight
 		}
+
 		for next, end := int64(0), blockdiff.Blocks(c.Size); next < end; {
 			b, first := new(Batch), next
 			for probe := c.DataFrom != nil; next < end && len(b.Blocks) < most; {
@@ -182,7 +196,8 @@ type holeFinder struct {
 	data   int64 // the offset at which the latest local hole ends
 }
 
-// skip returns the end of the hole at block first, or first. useful is false if it has asked the provider in vain.
+// skip returns the end of the hole at block first, or first. useful is false if it has asked the
+// provider in vain.
 func (h *holeFinder) skip(ctx context.Context, first int64) (next int64, useful bool) {
 	off := first * leaf.BlockSize
 	if h.data <= off {
@@ -202,6 +217,7 @@ func (s *Source) compareBatch(ctx context.Context, c Comparison, b *Batch) (err 
 			return err
 		}
 	}
+
 	inside, _ := slices.BinarySearch(b.Blocks, blockdiff.Blocks(s.size))
 	all := candidates{b.Blocks[:inside], b.Have[:inside]}
 	switch {
@@ -218,10 +234,12 @@ func (s *Source) compareBatch(ctx context.Context, c Comparison, b *Batch) (err 
 			b.Data, b.Zero, err = s.differingAroundDamage(ctx, all)
 		}
 	}
+
 	for i := inside; i < len(b.Blocks); i++ {
 		if b.Have[i] != 0 {
 			b.Zero = append(b.Zero, b.Blocks[i])
 		}
 	}
+
 	return err
 }

@@ -45,7 +45,11 @@ func (v table) dataFrom(off, end int64) int64 {
 }
 
 func (v table) local() Local {
-	return Local{Size: v.size(), DataFrom: v.dataFrom, Leaves: func(_ context.Context, first, count int64) ([]leaf.Leaf, error) { return v[first:][:count], nil }}
+	return Local{
+		Size:     v.size(),
+		DataFrom: v.dataFrom,
+		Leaves:   func(_ context.Context, first, count int64) ([]leaf.Leaf, error) { return v[first:][:count], nil },
+	}
 }
 
 // tableNode is a connection to a node that serves a table.
@@ -87,13 +91,19 @@ func (n *tableNode) Invoke(ctx context.Context, method string, request, reply an
 	case *rpc.LeavesRequest:
 		result, err = n.Leaves(ctx, r)
 	case *rpc.PointExtentsRequest:
-		hole := &rpc.Extent{Offset: r.Offset, Length: n.index.dataFrom(r.Offset, r.Offset+r.Length) - r.Offset, Kind: uint32(target.Hole)}
+		hole := &rpc.Extent{
+			Offset: r.Offset,
+			Length: n.index.dataFrom(r.Offset, r.Offset+r.Length) - r.Offset,
+			Kind:   uint32(target.Hole),
+		}
 		result, err = &rpc.PointExtentsReply{Extents: []*rpc.Extent{hole}}, nil
 	}
+
 	if n.calls.Add(1); err == nil {
 		n.bytes.Add(int64(proto.Size(request.(proto.Message)) + proto.Size(result)))
 		proto.Merge(reply.(proto.Message), result)
 	}
+
 	return err
 }
 
@@ -120,7 +130,12 @@ func (n *tableNode) scan(t *testing.T, c Comparison) (all Batch) {
 	return all
 }
 
-var comparisonKinds = map[string]Comparison{"stored": {}, "fetched": {Fetch: true}, "computed": {Mode: Computed}, "readable": {Mode: Readable}}
+var comparisonKinds = map[string]Comparison{
+	"stored":   {},
+	"fetched":  {Fetch: true},
+	"computed": {Mode: Computed},
+	"readable": {Mode: Readable},
+}
 
 //weir:extra
 func TestScanAgreesWithPlainComparison(t *testing.T) {
@@ -132,16 +147,20 @@ func TestScanAgreesWithPlainComparison(t *testing.T) {
 			there = slices.Clone(filled)
 			clear(there[100 : 2*compareBlocks+200])
 		}
+
 		clear(some(there))
 		here := slices.Clone(there)
 		clear(some(here))
 		clear(some(there))
 		copy(some(here), filled[1:])
+
 		for range 20 {
 			here[rng.IntN(len(here))] ^= 1 << rng.IntN(64) // most keep their short hash
 		}
+
 		size := len(there) - rng.IntN(min(len(there), 100)) // the local volume has grown
 		clear(there[size:])
+
 		var only *roaring64.Bitmap
 		if round%4 == 2 {
 			only = roaring64.New()
@@ -149,6 +168,7 @@ func TestScanAgreesWithPlainComparison(t *testing.T) {
 				only.Add(rng.Uint64N(uint64(len(here))))
 			}
 		}
+
 		var data, zero []int64
 		for i := range int64(len(here)) {
 			switch {
@@ -159,6 +179,7 @@ func TestScanAgreesWithPlainComparison(t *testing.T) {
 				data = append(data, i)
 			}
 		}
+
 		for release := 3; release <= 5; release++ {
 			for name, c := range comparisonKinds {
 				c.Local, c.Only = here.local(), only
@@ -181,14 +202,25 @@ func TestScanTrafficFollowsDifferences(t *testing.T) {
 		for i := range differences {
 			here[i*len(here)/differences]++
 		}
+
 		for name, c := range comparisonKinds {
-			equal, changed := &tableNode{release: 5, index: there, data: there}, &tableNode{release: 5, index: there, data: there}
+			equal, changed := &tableNode{
+				release: 5,
+				index:   there,
+				data:    there,
+			}, &tableNode{
+				release: 5,
+				index:   there,
+				data:    there,
+			}
+
 			c.Local = there.local()
 			equal.scan(t, c)
 			c.Local = here.local()
 			found := len(changed.scan(t, c).Data)
 			base, each, calls := equal.bytes.Load()/gib, (changed.bytes.Load()-equal.bytes.Load())/differences, changed.calls.Load()/gib
 			t.Logf("%s, %d GiB: %d bytes and %d calls for each GiB, and %d bytes for each difference", name, gib, base, calls, each)
+
 			if found != differences || each > 512 || base > 16<<10 || c.Mode == Stored && (base > 256 || calls > 5) {
 				t.Errorf("%s: that is too much, or %d differences are wrong", name, found)
 			}
@@ -202,11 +234,13 @@ func TestScanReadsTheProvidersData(t *testing.T) {
 		index := filledTable(t, 5000)
 		n := &tableNode{release: release, index: index, data: slices.Clone(index)}
 		n.data[4500]++
+
 		for _, mode := range []Mode{Computed, Readable} {
 			if got := n.scan(t, Comparison{Local: index.local(), Mode: mode}); !slices.Equal(got.Data, []int64{4500}) || got.Damage != nil {
 				t.Errorf("release 0.%d, mode %d: blocks %v differ: %v", release, mode, got.Data, got.Damage)
 			}
 		}
+
 		n.damaged.Add(1500, 1)
 		if got := n.scan(t, Comparison{Local: index.local(), Mode: Computed}); !slices.Equal(got.Data, append(sequence(1024, 2048), 4500)) || got.Damage == nil {
 			t.Errorf("release 0.%d: %d blocks differ around damage: %v", release, len(got.Data), got.Damage)
@@ -216,7 +250,11 @@ func TestScanReadsTheProvidersData(t *testing.T) {
 
 func TestScanStopsAtAnError(t *testing.T) {
 	v, visits := filledTable(t, 8*compareBlocks), 0
-	err := (&tableNode{release: 5, index: v, data: v}).source().Scan(t.Context(), Comparison{Local: v.local(), Mode: Computed}, func(*Batch) error {
+	err := (&tableNode{
+		release: 5,
+		index:   v,
+		data:    v,
+	}).source().Scan(t.Context(), Comparison{Local: v.local(), Mode: Computed}, func(*Batch) error {
 		visits++
 		return target.ErrIO
 	})
@@ -230,6 +268,7 @@ func TestSumBlocksIsBounded(t *testing.T) {
 	for i := range int64(compareBlocks + 1) {
 		scattered.Add(2*i, 1)
 	}
+
 	for name, r := range map[string]*rpc.SumBlocksRequest{
 		"no span":         {},
 		"unknown mode":    {Span: 1, Mode: 3},

@@ -33,11 +33,13 @@ type Server struct {
 // runsInFlight hides the latency of a point that is on another node or in the bucket.
 const runsInFlight = 8
 
-// gather returns unit bytes for each block of the runs. read fills in those of one run, and is called concurrently.
+// gather returns unit bytes for each block of the runs. read fills in those of one run, and is
+// called concurrently.
 func gather(ctx context.Context, runs ranges.Set, unit int64, read func(context.Context, target.Range, []byte) error) ([]byte, error) {
 	all := make([]byte, runs.Len()*unit)
 	workers, ctx := errgroup.WithContext(ctx)
 	workers.SetLimit(runsInFlight)
+
 	rest := all
 	for _, run := range runs {
 		part := rest[:run.Len*unit]
@@ -49,6 +51,7 @@ func gather(ctx context.Context, runs ranges.Set, unit int64, read func(context.
 			return read(ctx, run, part)
 		})
 	}
+
 	return all, workers.Wait()
 }
 
@@ -62,10 +65,12 @@ func (s Server) CompareBlocks(ctx context.Context, r *rpc.CompareBlocksRequest) 
 	if err != nil {
 		return nil, err
 	}
+
 	all, err := leafReader{s.Points, r.GetPoint(), r.GetVolume(), Stored}.read(ctx, runs)
 	if err != nil {
 		return nil, err
 	}
+
 	for leaves := range slices.Chunk(all, spanBlocks) {
 		var x span
 		for i := 0; i < len(leaves) && len(hashes) > 0; i, hashes = i+1, hashes[2:] {
@@ -77,6 +82,7 @@ func (s Server) CompareBlocks(ctx context.Context, r *rpc.CompareBlocksRequest) 
 			out = binary.LittleEndian.AppendUint64(out, word)
 		}
 	}
+
 	return &rpc.CompareBlocksReply{Spans: compress(out)}, nil
 }
 
@@ -91,14 +97,23 @@ func (s Server) ChangedBlocks(ctx context.Context, r *rpc.ChangedBlocksRequest) 
 	if !bytes.Equal(r.GetSince().GetGroup(), r.GetPoint().GetGroup()) {
 		return nil, fmt.Errorf("%w: the two points belong to different groups", rpc.ErrBadRequest)
 	}
-	// A deleted point would otherwise count as one that is not ingested yet, for which a client waits.
+
+	// A deleted point would otherwise count as one that is not ingested yet, for which a client
+	// waits.
 	if _, err := s.Points.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: r.GetSince()}); err != nil {
 		return nil, err
 	}
-	x, err := s.Points.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: r.GetPoint(), Volume: r.GetVolume(), Since: r.GetSince(), Offset: r.GetOffset()})
+
+	x, err := s.Points.ExplainPoint(ctx, &rpc.ExplainPointRequest{
+		Point:  r.GetPoint(),
+		Volume: r.GetVolume(),
+		Since:  r.GetSince(),
+		Offset: r.GetOffset(),
+	})
 	if err != nil {
 		return nil, err
 	}
+
 	var runs ranges.Set
 	next := x.GetEnd()
 	for _, c := range x.GetChunks() {
@@ -107,5 +122,6 @@ func (s Server) ChangedBlocks(ctx context.Context, r *rpc.ChangedBlocksRequest) 
 			next = c.GetOffset() + c.GetLength()
 		}
 	}
+
 	return &rpc.ChangedBlocksReply{Blocks: encodeRuns(runs), Next: next}, nil
 }

@@ -38,25 +38,41 @@ type Source struct {
 	bottleneck                bottleneck
 }
 
-// SourceAt returns the source for the volume v at a point. Its calls wait for the provider until their context ends. near may be nil.
-// Otherwise, its blocks are used instead of the provider's where their hashes match, so it may have any content, and may change or fail.
+// SourceAt returns the source for the volume v at a point. Its calls wait for the provider until
+// their context ends. near may be nil. Otherwise, its blocks are used instead of the provider's
+// where their hashes match, so it may have any content, and may change or fail.
 func SourceAt(conn grpc.ClientConnInterface, point ident.Point, v chain.VolumeState, near Reader) *Source {
 	return &Source{conn: conn, point: rpc.FromPoint(point), volume: v.Volume, size: v.Size, state: v.State, near: near}
 }
 
-// NewSource is like SourceAt for the provider's description of a volume. Each of its calls fails after callTimeout.
+// NewSource is like SourceAt for the provider's description of a volume. Each of its calls fails
+// after callTimeout.
 func NewSource(conn grpc.ClientConnInterface, point *rpc.Point, v *rpc.VolumeState, near Reader) (*Source, error) {
 	id, err := rpc.ToUUID(v.GetVolume())
 	if err != nil || len(v.GetStateHash()) != 16 {
 		return nil, fmt.Errorf("the provider describes volume %s without a valid ID and state hash", v.GetName())
 	}
-	return &Source{conn: timeoutConn{conn, callTimeout}, point: point, volume: ident.VolumeID{UUID: id}, size: v.GetSize(),
-		state: leaf.StateOf([16]byte(v.GetStateHash())), near: near}, nil
+
+	return &Source{
+		conn:   timeoutConn{conn, callTimeout},
+		point:  point,
+		volume: ident.VolumeID{UUID: id},
+		size:   v.GetSize(),
+		state:  leaf.StateOf([16]byte(v.GetStateHash())),
+		near:   near,
+	}, nil
 }
 
 // WithTimeout returns a source for the same volume, each of whose calls fails after limit.
 func (s *Source) WithTimeout(limit time.Duration) *Source {
-	return &Source{conn: timeoutConn{s.conn, limit}, point: s.point, volume: s.volume, size: s.size, state: s.state, near: s.near}
+	return &Source{
+		conn:   timeoutConn{s.conn, limit},
+		point:  s.point,
+		volume: s.volume,
+		size:   s.size,
+		state:  s.state,
+		near:   s.near,
+	}
 }
 
 type timeoutConn struct {
@@ -76,10 +92,12 @@ func (s *Source) State() leaf.State { return s.state }
 // Received returns the compressed size of the blocks that were fetched so far.
 func (s *Source) Received() int64 { return s.received.Load() }
 
-// Totals returns the uncompressed size of the blocks that came from the provider so far, and of those that came from near.
+// Totals returns the uncompressed size of the blocks that came from the provider so far, and of
+// those that came from near.
 func (s *Source) Totals() (fetched, near int64) { return s.fetched.Load(), s.reused.Load() }
 
-// call makes a call of the service Blocks. For a node that lacks the call, it runs on this side of the link.
+// call makes a call of the service Blocks. For a node that lacks the call, it runs on this side of
+// the link.
 func call[Request, Reply any](ctx context.Context, s *Source, r Request, there func(rpc.BlocksClient, context.Context, Request, ...grpc.CallOption) (Reply, error),
 	here func(Server, context.Context, Request) (Reply, error),
 ) (Reply, error) {
@@ -109,8 +127,9 @@ func (p remotePoints) ExplainPoint(ctx context.Context, r *rpc.ExplainPointReque
 	return p.calls.ExplainPoint(ctx, r)
 }
 
-// DataFrom returns the first offset in [off, end) at which the volume may have data, or end. A range counts as data if the provider
-// gives no usable answer. The requests start small, because the node scans much of the range of each.
+// DataFrom returns the first offset in [off, end) at which the volume may have data, or end. A
+// range counts as data if the provider gives no usable answer. The requests start small, because
+// the node scans much of the range of each.
 func (s *Source) DataFrom(ctx context.Context, off, end int64) int64 {
 	for step, stop := int64(compareBlocks*leaf.BlockSize), min(end, s.size); off < stop; step = min(16*step, extentBytesMax) {
 		reply, err := s.extents(ctx, &rpc.PointExtentsRequest{Offset: off, Length: min(step, stop-off), Limit: 2})
@@ -124,26 +143,34 @@ func (s *Source) DataFrom(ctx context.Context, off, end int64) int64 {
 			off += x.GetLength()
 		}
 	}
+
 	return end
 }
 
 // DataBytes returns the size of the volume without its holes.
 func (s *Source) DataBytes(ctx context.Context) (n int64, _ error) {
 	for off := int64(0); off < s.size; {
-		reply, err := s.extents(ctx, &rpc.PointExtentsRequest{Offset: off, Length: min(extentBytesMax, s.size-off), Limit: 4096})
+		reply, err := s.extents(ctx, &rpc.PointExtentsRequest{
+			Offset: off,
+			Length: min(extentBytesMax, s.size-off),
+			Limit:  4096,
+		})
 		if err != nil {
 			return 0, err
 		}
+
 		start := off
 		for _, x := range reply.GetExtents() {
 			if off += x.GetLength(); target.ExtentKind(x.GetKind()) == target.Data {
 				n += x.GetLength()
 			}
 		}
+
 		if off <= start {
 			return 0, fmt.Errorf("the provider lists no extent at offset %d", start)
 		}
 	}
+
 	return n, nil
 }
 

@@ -21,6 +21,7 @@ func (s Server) SumBlocks(ctx context.Context, r *rpc.SumBlocksRequest) (*rpc.Su
 	if mode == Stored {
 		limit = sumBlocks
 	}
+
 	runs, err := decodeRuns(r.GetBlocks(), limit)
 	if err != nil {
 		return nil, err
@@ -28,10 +29,12 @@ func (s Server) SumBlocks(ctx context.Context, r *rpc.SumBlocksRequest) (*rpc.Su
 	if mode > Readable || span < 1 || span > sumBlocks || len(runs) > compareBlocks || runs.Len() > span*compareBlocks {
 		return nil, fmt.Errorf("%w: %d blocks in %d runs cannot be summed in spans of %d with mode %d", rpc.ErrBadRequest, runs.Len(), len(runs), span, mode)
 	}
+
 	all, err := leafReader{s.Points, r.GetPoint(), r.GetVolume(), mode}.read(ctx, runs)
 	if err != nil {
 		return nil, err
 	}
+
 	var sums []byte
 	for leaves := range slices.Chunk(all, int(span)) {
 		sum := uint64(leaves[0])
@@ -40,6 +43,7 @@ func (s Server) SumBlocks(ctx context.Context, r *rpc.SumBlocksRequest) (*rpc.Su
 		}
 		sums = binary.LittleEndian.AppendUint64(sums, sum)
 	}
+
 	return &rpc.SumBlocksReply{Sums: compress(sums)}, nil
 }
 
@@ -71,18 +75,22 @@ func (r leafReader) read(ctx context.Context, runs ranges.Set) ([]leaf.Leaf, err
 	} else if r.overLink() {
 		gap = gapOverLink
 	}
+
 	blocks := make([]int64, 0, runs.Len())
 	for _, run := range runs {
 		blocks = append(blocks, sequence(run.Off, run.End())...)
 	}
+
 	out := make([]leaf.Leaf, len(blocks))
 	workers, ctx := errgroup.WithContext(ctx)
 	workers.SetLimit(inFlight)
+
 	for next := 0; next < len(blocks); {
 		from, to := next, next+1
 		for to < len(blocks) && blocks[to]-blocks[to-1] <= gap+1 && blocks[to]-blocks[from] < longest {
 			to++
 		}
+
 		next = to
 		workers.Go(func() error {
 			leaves, err := r.readRun(ctx, target.Range{Off: blocks[from], Len: blocks[to-1] + 1 - blocks[from]})
@@ -92,6 +100,7 @@ func (r leafReader) read(ctx context.Context, runs ranges.Set) ([]leaf.Leaf, err
 			return err
 		})
 	}
+
 	return out, workers.Wait()
 }
 
@@ -108,8 +117,15 @@ func (r leafReader) request(ctx context.Context, run target.Range, mode Mode) ([
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	reply, err := r.points.Leaves(ctx, &rpc.LeavesRequest{Point: r.point, Volume: r.volume, First: uint64(run.Off), Count: uint32(run.Len),
-		Read: mode == Computed, Readable: mode == Readable})
+
+	reply, err := r.points.Leaves(ctx, &rpc.LeavesRequest{
+		Point:    r.point,
+		Volume:   r.volume,
+		First:    uint64(run.Off),
+		Count:    uint32(run.Len),
+		Read:     mode == Computed,
+		Readable: mode == Readable,
+	})
 	if err == nil && int64(len(reply.GetLeaves())) != 8*run.Len {
 		err = fmt.Errorf("received %d bytes for %d leaves", len(reply.GetLeaves()), run.Len)
 	}

@@ -18,33 +18,40 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// ErrMismatch means that a destination does not have the point's content after the differences were written.
+// ErrMismatch means that a destination does not have the point's content after the differences were
+// written.
 var ErrMismatch = errors.New("the disk does not match the state hash of the recovery point")
 
-// Destination is a copy of a volume that is made equal to a Source. Its functions are called concurrently, for different blocks.
+// Destination is a copy of a volume that is made equal to a Source. Its functions are called
+// concurrently, for different blocks.
 type Destination struct {
 	Size     int64                           // bytes; at least that of the Source, beyond which it is zeroed
 	DataFrom func(off, end int64) int64      // as in SparseReader
 	Read     func(p []byte, off int64) error // after a target.MediumError, the range counts as different
 	Leaves   blockdiff.Source                // replaces Read if the leaves are stored
 
-	// Write stores n bytes at off, at most blockdiff.RunBytesMax. It may change data, which is nil for zeroes, but not keep it.
+	// Write stores n bytes at off, at most blockdiff.RunBytesMax. It may change data, which is nil
+	// for zeroes, but not keep it.
 	Write func(off, n int64, data []byte) error
 
-	// Lost replaces Write for a block of which the provider has only the leaf. If Lost is nil, such a block causes rpc.ErrDamaged.
+	// Lost replaces Write for a block of which the provider has only the leaf. If Lost is nil, such
+	// a block causes rpc.ErrDamaged.
 	Lost func(block target.Range, want leaf.Leaf) error
 
-	// Progress receives the number of further bytes that were written or found equal, one call at a time.
+	// Progress receives the number of further bytes that were written or found equal, one call at a
+	// time.
 	Progress func(n int64)
 }
 
-// Sync writes the blocks in which dst differs from s. It compares only the changes, or everything if changes is nil. The written
-// content is verified only at the end, so it must not be used after an error. ErrMismatch may mean that the changes were incomplete.
+// Sync writes the blocks in which dst differs from s. It compares only the changes, or everything
+// if changes is nil. The written content is verified only at the end, so it must not be used after
+// an error. ErrMismatch may mean that the changes were incomplete.
 func (s *Source) Sync(ctx context.Context, dst Destination, changes *Changes) error {
 	return s.transfer(ctx, dst, func(ctx context.Context, write func(*Difference)) error { return s.compare(ctx, dst, changes, write) })
 }
 
-// transfer writes the differences while find produces them, and checks the state hash of the result.
+// transfer writes the differences while find produces them, and checks the state hash of the
+// result.
 func (s *Source) transfer(ctx context.Context, dst Destination, find func(ctx context.Context, write func(*Difference)) error) error {
 	var mu sync.Mutex
 	var state leaf.State
@@ -56,6 +63,7 @@ func (s *Source) transfer(ctx context.Context, dst Destination, find func(ctx co
 			dst.Progress(n)
 		}
 	}
+
 	writers, writing := errgroup.WithContext(ctx)
 	inFlight := semaphore.NewWeighted(window)
 	start := func(set *roaring64.Bitmap, write func(context.Context, Destination, []int64) (leaf.State, error)) {
@@ -64,6 +72,7 @@ func (s *Source) transfer(ctx context.Context, dst Destination, find func(ctx co
 			if inFlight.Acquire(writing, weight) != nil {
 				return
 			}
+
 			writers.Go(func() error {
 				defer inFlight.Release(weight)
 				part, err := write(writing, dst, blocks)
@@ -74,6 +83,7 @@ func (s *Source) transfer(ctx context.Context, dst Destination, find func(ctx co
 			})
 		}
 	}
+
 	err := find(writing, func(d *Difference) {
 		finished(d.state, d.equal)
 		start(&d.zero, writeZeroes)
@@ -103,17 +113,21 @@ func (s *Source) writeData(ctx context.Context, dst Destination, blocks []int64)
 		return s.salvage(ctx, dst, blocks)
 	}
 	defer buf.release()
+
 	if err != nil {
 		return state, err
 	}
+
 	for i, b := range blocks {
 		state = state.Replace(s.volume, uint64(b), 0, leaf.Of(blockdiff.Block(data, i)))
 	}
+
 	for at, x := range pieces(blocks, dst.Size) {
 		if err := dst.Write(x.Off, x.Len, data[at:][:x.Len]); err != nil {
 			return state, err
 		}
 	}
+
 	return state, nil
 }
 
@@ -127,6 +141,7 @@ func (s *Source) salvage(ctx context.Context, dst Destination, blocks []int64) (
 		}
 		return state.Replace(s.volume, uint64(blocks[0]), 0, want[0]), dst.Lost(bytesOf(runs[0], dst.Size), want[0])
 	}
+
 	for half := range slices.Chunk(blocks, (len(blocks)+1)/2) {
 		part, err := s.writeData(ctx, dst, half)
 		if err != nil {
@@ -134,5 +149,6 @@ func (s *Source) salvage(ctx context.Context, dst Destination, blocks []int64) (
 		}
 		state = state.Plus(part)
 	}
+
 	return state, nil
 }

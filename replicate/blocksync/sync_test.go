@@ -42,7 +42,8 @@ func random(seed byte, n int) memory {
 	return m
 }
 
-// changed returns a copy of m in which some ranges are overwritten or zeroed, and the number of blocks that differ.
+// changed returns a copy of m in which some ranges are overwritten or zeroed, and the number of
+// blocks that differ.
 func changed(rng *rand.Rand, m memory) (c memory, blocks int64) {
 	c = slices.Clone(m)
 	for i := range 40 {
@@ -53,12 +54,14 @@ func changed(rng *rand.Rand, m memory) (c memory, blocks int64) {
 			copy(part, random(byte(rng.Int()), len(part)))
 		}
 	}
+
 	c[len(c)-1]++
 	for off := 0; off < len(c); off += leaf.BlockSize {
 		if end := min(off+leaf.BlockSize, len(c)); !bytes.Equal(c[off:end], m[off:end]) {
 			blocks++
 		}
 	}
+
 	return c, blocks
 }
 
@@ -82,20 +85,25 @@ func TestOnlyDifferencesAreFetched(t *testing.T) {
 		first, blocks := changed(rng, disk)
 		a, since := commit(p, first, nil)
 		d := must(a.Compare(t.Context(), disk, quiet))
+
 		if !old && p.Bytes.Load() > int64(len(disk))/1000 {
 			t.Errorf("the comparison took %d bytes", p.Bytes.Load())
 		}
+
 		must(a.Apply(t.Context(), disk, d, quiet))
 		if !bytes.Equal(disk, first) || d.Bytes() != blocks*leaf.BlockSize || a.Received() > d.Bytes() {
 			t.Fatalf("%d blocks differed; found %d bytes, and received %d", blocks, d.Bytes(), a.Received())
 		}
+
 		second, blocks := changed(rng, first)
 		b, newer := commit(p, second, nil)
 		d = must(b.CompareSince(t.Context(), disk, since, a.State()))
 		must(b.Apply(t.Context(), disk, d, quiet))
+
 		if !bytes.Equal(disk, second) || d.Compared != blocks*leaf.BlockSize {
 			t.Fatalf("%d blocks changed, and %d bytes were compared", blocks, d.Compared)
 		}
+
 		d = must(a.CompareSince(t.Context(), disk, newer, b.State()))
 		must(a.Apply(t.Context(), disk, d, quiet))
 		if !bytes.Equal(disk, first) || d.Compared != blocks*leaf.BlockSize {
@@ -155,12 +163,14 @@ func TestLostBlocksAreNamed(t *testing.T) {
 	want, disk := random(1, 1<<20), random(2, 1<<20)
 	copy(disk, want[:4096]) // the disk still has this damaged block
 	poison.Fill(pointtest.VolumeID("v"), want[66048:][:1024])
+
 	s, _ := commit(p, want, nil)
 	d := must(s.Compare(t.Context(), disk, quiet))
 	known, lost := must(s.KnownLost(t.Context(), d)), must(s.Apply(t.Context(), disk, d, quiet))
 	for _, r := range lost {
 		clear(want[r.Off:r.End()])
 	}
+
 	if !slices.Equal(known, p.Damaged[1:]) || !slices.Equal(lost, ranges.Set{p.Damaged[1], {Off: 66048, Len: 1024}}) || !bytes.Equal(disk, want) {
 		t.Errorf("known %v, lost %v", known, lost)
 	}
@@ -168,13 +178,18 @@ func TestLostBlocksAreNamed(t *testing.T) {
 
 // destination returns m as a Destination that adds its progress to done.
 func (m memory) destination(done *int64) blocksync.Destination {
-	return blocksync.Destination{Size: int64(len(m)), DataFrom: m.DataFrom, Read: m.ReadAt, Progress: func(n int64) { *done += n },
+	return blocksync.Destination{
+		Size:     int64(len(m)),
+		DataFrom: m.DataFrom,
+		Read:     m.ReadAt,
+		Progress: func(n int64) { *done += n },
 		Write: func(off, n int64, data []byte) error {
 			if n > blockdiff.RunBytesMax {
 				return errors.New("the write is too long")
 			}
 			return errors.Join(m.Zero(off, n), m.WriteAt(data, off))
-		}}
+		},
+	}
 }
 
 // A volume that has grown returns to an older point, with and without the list of changes.
@@ -186,6 +201,7 @@ func TestSyncToOlderPoint(t *testing.T) {
 		b, _ := commit(p, after, nil)
 		listed := must(b.ChangesSince(t.Context(), since))
 		listed.State = b.State()
+
 		for changes, total := range map[*blocksync.Changes]int64{nil: int64(len(after)), listed: listed.Bytes} {
 			disk, done := slices.Clone(after), int64(0)
 			err := a.Sync(t.Context(), disk.destination(&done), changes)
@@ -193,6 +209,7 @@ func TestSyncToOlderPoint(t *testing.T) {
 				t.Errorf("old node %t, with changes %t: progress %d of %d: %v", old, changes != nil, done, total, err)
 			}
 		}
+
 		if err := a.Sync(t.Context(), after.destination(new(int64)), &blocksync.Changes{State: b.State()}); !errors.Is(err, blocksync.ErrMismatch) {
 			t.Errorf("with incomplete changes: %v", err)
 		}
@@ -219,11 +236,17 @@ func TestReadPointIsCompressed(t *testing.T) {
 		p := &pointtest.Provider{Old: old}
 		info := p.Commit(map[string][]byte{"v": text})
 		for _, x := range []target.Range{{Len: int64(len(text))}, {Off: 4095, Len: 2}, {Off: 5000, Len: 70_000}, {Off: 7}} {
-			request := &rpc.ReadPointRequest{Point: info.Point, Volume: info.Volumes[0].Volume, Offset: x.Off, Length: uint32(x.Len)}
+			request := &rpc.ReadPointRequest{
+				Point:  info.Point,
+				Volume: info.Volumes[0].Volume,
+				Offset: x.Off,
+				Length: uint32(x.Len),
+			}
 			if got := must(blocksync.NewProviderClient(p).ReadPoint(t.Context(), request)); !bytes.Equal(got.Data, text[x.Off:x.End()]) {
 				t.Errorf("old node %t: %v has other content", old, x)
 			}
 		}
+
 		if !old && p.Bytes.Load() > 2000 {
 			t.Errorf("the reads took %d bytes", p.Bytes.Load())
 		}

@@ -59,7 +59,8 @@ func decodeRuns(b []byte, limit int64) (runs ranges.Set, err error) {
 	return runs, nil
 }
 
-// span is the result of comparing up to spanBlocks blocks. Bit i of a mask stands for the span's block i.
+// span is the result of comparing up to spanBlocks blocks. Bit i of a mask stands for the span's
+// block i.
 type span struct {
 	differs uint64
 	zero    uint64 // those differing blocks that are zero at the point

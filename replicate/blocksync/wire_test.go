@@ -27,6 +27,7 @@ func FuzzDecode(f *testing.F) {
 	for _, seed := range []string{"\x02\x03\xac\x02\x01", "\x01", "\x00\x00", "\x00\x81\x08", "\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01\x01", string(compress(make([]byte, 1<<20)))} {
 		f.Add([]byte(seed))
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if data, err := expand(b, 64); err == nil && len(data) != 64 {
 			t.Errorf("expanded to %d bytes", len(data))

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Commit is the record that turns an epoch's packs into a point. It is the only part of an epoch that goes through Raft.
-// It must not be modified once its digest has been computed.
+// Commit is the record that turns an epoch's packs into a point. It is the only part of an epoch
+// that goes through Raft. It must not be modified once its digest has been computed.
 type Commit struct {
 	Group    ident.GroupID
 	Timeline ident.Timeline
@@ -47,12 +47,14 @@ const (
 // ErrBadCommit means that the input is not the canonical encoding of a valid commit.
 var ErrBadCommit = errors.New("not a valid commit")
 
-// ErrPartial is returned by operations that need the full content of a volume that is still Partial.
+// ErrPartial is returned by operations that need the full content of a volume that is still
+// Partial.
 var ErrPartial = errors.New("the first sync is not complete")
 
-// IsResync reports whether c restarts a chain that no node could follow. Its packs do not build on Previous. They hold
-// whole blocks, encoded against zeroes, which replace those of the newest point that a node has verified. The state hashes
-// show whether a node has applied them to the right point.
+// IsResync reports whether c restarts a chain that no node could follow. Its packs do not build on
+// Previous. They hold whole blocks, encoded against zeroes, which replace those of the newest point
+// that a node has verified. The state hashes show whether a node has applied them to the right
+// point.
 func (c *Commit) IsResync() bool { return c.First == c.End+1 }
 
 // MarkResync makes c a resync commit.
@@ -98,6 +100,7 @@ func (c *Commit) valid() error {
 	case len(c.Volumes) > MaxVolumes || len(c.Packs) > MaxPacks || len(c.Name) > MaxNameSize:
 		return fmt.Errorf("%w: %d volumes, %d packs, name of %d bytes", ErrBadCommit, len(c.Volumes), len(c.Packs), len(c.Name))
 	}
+
 	seen := make(map[ident.VolumeID]bool, len(c.Volumes))
 	for _, v := range c.Volumes {
 		if seen[v.Volume] || v.Volume.IsZero() {
@@ -111,5 +114,6 @@ func (c *Commit) valid() error {
 			return fmt.Errorf("%w: volume name of %d bytes", ErrBadCommit, len(v.Name))
 		}
 	}
+
 	return nil
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// A commit lists every volume of its group, and its digest covers them all. When the previous commit is available, a
-// commit is sent and stored as a delta, which omits the volume entries that are identical in both. docs/formats/meta.md
-// specifies both encodings.
+// A commit lists every volume of its group, and its digest covers them all. When the previous
+// commit is available, a commit is sent and stored as a delta, which omits the volume entries that
+// are identical in both. docs/formats/meta.md specifies both encodings.
 const (
 	deltaFlag = 0x80 // in the version byte
 	deltaFrom = 512  // bytes; a shorter commit is never encoded as a delta
@@ -20,39 +20,45 @@ const (
 // IsDelta reports whether b is a delta rather than the canonical encoding of a commit.
 func IsDelta[T string | []byte](b T) bool { return len(b) > 0 && b[0]&deltaFlag != 0 }
 
-// Delta encodes whole as a delta against before; both are encoded commits. It returns whole if the delta would not be
-// smaller.
+// Delta encodes whole as a delta against before; both are encoded commits. It returns whole if the
+// delta would not be smaller.
 func Delta(whole, before []byte) []byte {
 	if len(whole) < deltaFrom {
 		return whole
 	}
+
 	var now, then table
 	if now.add(whole) != nil || then.add(before) != nil {
 		return whole
 	}
+
 	for i := range min(len(now.volumes), len(then.volumes)) {
 		if bytes.Equal(now.volumes[i], then.volumes[i]) {
 			now.volumes[i] = nil
 			now.missing++
 		}
 	}
+
 	if delta := now.encode(); len(delta) < len(whole) {
 		return delta
 	}
 	return whole
 }
 
-// Expand fills in the volumes that delta omits. before yields the preceding commits, newest first, as deltas or in full;
-// Expand reads only as many as it needs. If volumes are still missing afterwards, the result is a delta against the
-// commit that precedes all of them. Malformed input yields ErrBadCommit.
+// Expand fills in the volumes that delta omits. before yields the preceding commits, newest first,
+// as deltas or in full; Expand reads only as many as it needs. If volumes are still missing
+// afterwards, the result is a delta against the commit that precedes all of them. Malformed input
+// yields ErrBadCommit.
 func Expand(delta []byte, before iter.Seq[[]byte]) ([]byte, error) {
 	if !IsDelta(delta) {
 		return delta, nil
 	}
+
 	var t table
 	if err := t.add(delta); err != nil {
 		return nil, err
 	}
+
 	for b := range before {
 		if err := t.add(b); err != nil {
 			return nil, err
@@ -61,6 +67,7 @@ func Expand(delta []byte, before iter.Seq[[]byte]) ([]byte, error) {
 			break
 		}
 	}
+
 	return t.encode(), nil
 }
 
@@ -71,15 +78,18 @@ type table struct {
 	missing int
 }
 
-// add fills in the entries that the table lacks from the commit or delta b. The first call also sets the header.
+// add fills in the entries that the table lacks from the commit or delta b. The first call also
+// sets the header.
 func (t *table) add(b []byte) error {
 	d := &commitReader{b: b}
 	version := d.bytes(1)[0] &^ deltaFlag
 	d.header(version, &Commit{})
+
 	count := int(d.below(MaxVolumes + 1))
 	if t.header == nil {
 		t.header, t.volumes, t.missing = b[:len(b)-len(d.b)], make([][]byte, count), count
 	}
+
 	for i := 0; len(d.b) > 0 && d.err == nil; i++ {
 		if IsDelta(b) {
 			i += int(d.below(MaxVolumes))
@@ -92,6 +102,7 @@ func (t *table) add(b []byte) error {
 			t.missing--
 		}
 	}
+
 	return d.err
 }
 
@@ -100,10 +111,12 @@ func (t *table) encode() []byte {
 	for _, v := range t.volumes {
 		size += len(v) + 1
 	}
+
 	b := append(make([]byte, 0, size), t.header...)
 	if b[0] &^= deltaFlag; t.missing > 0 {
 		b[0] |= deltaFlag
 	}
+
 	next := 0
 	for i, v := range t.volumes {
 		if v != nil && t.missing > 0 {
@@ -111,11 +124,12 @@ func (t *table) encode() []byte {
 		}
 		b = append(b, v...)
 	}
+
 	return b
 }
 
-// Packs returns the packs listed in an encoded commit or delta, without parsing the volumes. Malformed input yields
-// ErrBadCommit.
+// Packs returns the packs listed in an encoded commit or delta, without parsing the volumes.
+// Malformed input yields ErrBadCommit.
 func Packs(b []byte) ([]pack.Ref, error) {
 	var c Commit
 	d := &commitReader{b: b}

@@ -16,8 +16,13 @@ func changing(r *rand.Rand, n int) (commits [][]byte) {
 	c := sampleCommit(r)
 	for range n {
 		for len(c.Volumes) < 12 || r.IntN(8) == 0 {
-			c.Volumes = append(c.Volumes, VolumeState{Volume: ident.VolumeID{UUID: ident.NewUUID()}, Name: "v", BlockSize: 512})
+			c.Volumes = append(c.Volumes, VolumeState{
+				Volume:    ident.VolumeID{UUID: ident.NewUUID()},
+				Name:      "v",
+				BlockSize: 512,
+			})
 		}
+
 		i := r.IntN(len(c.Volumes))
 		switch v := &c.Volumes[i]; r.IntN(8) {
 		case 0:
@@ -27,26 +32,32 @@ func changing(r *rand.Rand, n int) (commits [][]byte) {
 		default:
 			v.State.Lo, v.Counts[0].HostBytes, v.Partial = r.Uint64N(2), r.Uint64N(2)<<40, false
 		}
+
 		c.End++
 		commits = append(commits, c.Encode())
 	}
+
 	return commits
 }
 
-// Each commit can be reconstructed from the deltas, whichever of them were folded into their successors.
+// Each commit can be reconstructed from the deltas, whichever of them were folded into their
+// successors.
 func TestDeltas(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	whole := changing(r, 150)
 	slices.Reverse(whole)
+
 	kept := slices.Clone(whole)
 	for i := range len(whole) - 1 {
 		kept[i] = Delta(whole[i], whole[i+1])
 	}
+
 	if all, short := len(bytes.Join(whole, nil)), len(bytes.Join(kept, nil)); short > all*2/3 {
 		t.Errorf("%d bytes of deltas for %d", short, all)
 	}
+
 	for len(kept) > 1 {
 		i := 1 + r.IntN(len(kept)-1)
 		got, err := Expand(kept[i], slices.Values(kept[i+1:]))
@@ -65,6 +76,7 @@ func FuzzExpand(f *testing.F) {
 	for i, c := range commits[1:] {
 		f.Add(Delta(c, commits[i]), commits[i])
 	}
+
 	f.Fuzz(func(t *testing.T, delta, before []byte) {
 		whole, err := Expand(delta, slices.Values([][]byte{before}))
 		if err != nil && !errors.Is(err, ErrBadCommit) {

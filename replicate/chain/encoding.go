@@ -11,21 +11,23 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// The first byte of an encoded commit. Version 2 has, after each volume, a byte that is 1 when the volume is partial; a
-// commit without such a volume has version 1, so that older nodes read it.
+// The first byte of an encoded commit. Version 2 has, after each volume, a byte that is 1 when the
+// volume is partial; a commit without such a volume has version 1, so that older nodes read it.
 const (
 	commitVersion        = 1
 	commitVersionPartial = 2
 )
 
-// Encode returns the canonical encoding: a version byte, then the fields in the order of the struct. IDs and digests
-// are raw bytes, numbers are varints of encoding/binary, strings and lists are preceded by their length.
+// Encode returns the canonical encoding: a version byte, then the fields in the order of the
+// struct. IDs and digests are raw bytes, numbers are varints of encoding/binary, strings and lists
+// are preceded by their length.
 func (c *Commit) Encode() []byte {
 	b := make([]byte, 0, 160+len(c.Packs)*37+len(c.Volumes)*128)
 	version := byte(commitVersion)
 	if c.partial() {
 		version = commitVersionPartial
 	}
+
 	b = append(b, version)
 	b = append(b, c.Group.UUID[:]...)
 	b = append(b, c.Timeline.UUID[:]...)
@@ -39,6 +41,7 @@ func (c *Commit) Encode() []byte {
 		b = append(b, p.ID[:]...)
 		b = binary.AppendUvarint(b, uint64(p.Size))
 	}
+
 	b = binary.AppendUvarint(b, uint64(len(c.Volumes)))
 	for _, v := range c.Volumes {
 		b = appendVolumeState(b, v)
@@ -49,6 +52,7 @@ func (c *Commit) Encode() []byte {
 			b = append(b, 0)
 		}
 	}
+
 	return b
 }
 
@@ -65,6 +69,7 @@ func appendVolumeState(b []byte, v VolumeState) []byte {
 		b = binary.AppendUvarint(b, n.WireBytes)
 		b = binary.AppendUvarint(b, n.ShareBytes)
 	}
+
 	return b
 }
 
@@ -83,19 +88,21 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// DecodeCommit is the inverse of Encode. It returns ErrBadCommit unless b is the canonical encoding of a valid commit, so
-// that equal digests mean equal commits. The result does not alias b.
+// DecodeCommit is the inverse of Encode. It returns ErrBadCommit unless b is the canonical encoding
+// of a valid commit, so that equal digests mean equal commits. The result does not alias b.
 func DecodeCommit(b []byte) (*Commit, error) {
 	d := &commitReader{b: b}
 	version := d.bytes(1)[0]
 	c := &Commit{}
 	d.header(version, c)
+
 	n := d.count(MaxVolumes, 16)
 	for c.Volumes = slices.Grow(c.Volumes, n); n > 0 && d.err == nil; n-- {
 		v := d.volumeState()
 		v.Partial = version == commitVersionPartial && d.bytes(1)[0] != 0
 		c.Volumes = append(c.Volumes, v)
 	}
+
 	if d.err != nil {
 		return nil, d.err
 	}
@@ -180,6 +187,7 @@ func (d *commitReader) point() ident.Point {
 	default:
 		d.fail("bad point")
 	}
+
 	copy(p.Group.UUID[:], d.bytes(16))
 	copy(p.Timeline.UUID[:], d.bytes(16))
 	p.End = ident.Seq(d.uvarint())
@@ -192,6 +200,7 @@ func (d *commitReader) header(version byte, c *Commit) {
 	if d.err == nil && version != commitVersion && version != commitVersionPartial {
 		d.err = fmt.Errorf("%w: version %d, this build reads %d", ErrBadCommit, version, commitVersionPartial)
 	}
+
 	copy(c.Group.UUID[:], d.bytes(16))
 	copy(c.Timeline.UUID[:], d.bytes(16))
 	c.Previous = d.point()
@@ -199,6 +208,7 @@ func (d *commitReader) header(version byte, c *Commit) {
 	c.End = ident.Seq(d.uvarint())
 	c.Time = d.varint()
 	c.Name = d.string()
+
 	for n := d.count(MaxPacks, len(pack.ID{})+1); n > 0 && d.err == nil; n-- {
 		var p pack.Ref
 		copy(p.ID[:], d.bytes(len(p.ID)))
@@ -238,10 +248,12 @@ func (d *commitReader) volumeState() VolumeState {
 	v.Size = int64(d.below(1 << 62))
 	v.BlockSize = int(d.below(1 << 16))
 	v.State = leaf.StateOf([16]byte(d.bytes(16)))
+
 	for i := range v.Counts {
 		n := &v.Counts[i]
 		n.Chunks, n.HostBytes = d.uvarint(), d.uvarint()
 		n.WireBytes, n.ShareBytes = d.uvarint(), d.uvarint()
 	}
+
 	return v
 }

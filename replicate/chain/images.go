@@ -17,19 +17,22 @@ type Image struct {
 	MayBeLarger bool // the disk is a block device, of which the volume may take only the beginning
 }
 
-// MatchImages returns an error unless each volume has exactly one image, of its size, that is not recorded to hold another volume.
-// A Partial volume is not restored, and needs no image. The error has no kind.
+// MatchImages returns an error unless each volume has exactly one image, of its size, that is not
+// recorded to hold another volume. A Partial volume is not restored, and needs no image. The error
+// has no kind.
 func MatchImages(volumes []VolumeState, images []Image) error {
 	volumes = slices.DeleteFunc(slices.Clone(volumes), func(v VolumeState) bool { return v.Partial || ident.IsIncoming(v.Name) })
 	var names []string
 	for _, v := range volumes {
 		names = append(names, v.Name)
 	}
+
 	for _, image := range images {
 		if !slices.Contains(names, image.Name) {
 			return fmt.Errorf("a disk is given for volume %.64q, but the group's volumes are: %s", image.Name, strings.Join(names, ", "))
 		}
 	}
+
 	for _, v := range volumes {
 		i := slices.IndexFunc(images, func(image Image) bool { return image.Name == v.Name })
 		if i < 0 {
@@ -39,6 +42,7 @@ func MatchImages(volumes []VolumeState, images []Image) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -51,6 +55,7 @@ func (image Image) match(v VolumeState, group []VolumeState) error {
 		return fmt.Errorf("the disk that is given for volume %s is recorded to hold %s; check the paths, and if the record is out of date, "+
 			"remove the file beside the disk whose name ends in .weir", v.Name, holds)
 	}
+
 	tooLarge := image.Size > v.Size && !image.MayBeLarger
 	if image.Size < v.Size || tooLarge {
 		return fmt.Errorf("the disk that is given for volume %s has %d bytes, but the volume has %d", v.Name, image.Size, v.Size)

@@ -17,6 +17,7 @@ func maxima(content []byte, lo, sub int) (list []anchor) {
 	for i := range len(content) - anchorBytes + 1 {
 		hs = append(hs, lanes.Pick(content, i))
 	}
+
 	span := min(len(hs), sub-anchorBytes+1)
 	for a := 0; a+span <= len(hs); a++ {
 		at := a
@@ -31,6 +32,7 @@ func maxima(content []byte, lo, sub int) (list []anchor) {
 			list = append(list, anchor{lo + at, h})
 		}
 	}
+
 	return list
 }
 
@@ -54,6 +56,7 @@ func TestAnchorsAreMaxima(t *testing.T) {
 				default:
 					fill(rnd, content[rnd.IntN(n):])
 				}
+
 				x.search(content, 100, sub)
 				if want := maxima(content, 100, sub); !slices.Equal(x.list, want) {
 					t.Fatalf("%d bytes, sub-block %d, round %d: anchors %v, want %v", n, sub, round, x.list, want)
@@ -63,26 +66,37 @@ func TestAnchorsAreMaxima(t *testing.T) {
 	}
 }
 
-// TestZeroPaddingIsNotLookedUp writes random records with zero padding, beside old records with a single non-zero byte.
+// TestZeroPaddingIsNotLookedUp writes random records with zero padding, beside old records with a
+// single non-zero byte.
 func TestZeroPaddingIsNotLookedUp(t *testing.T) {
 	const known, fresh, record = 1 << 20, 1 << 20, 512
 	now, random := make([]byte, known+fresh), rand.NewChaCha8([32]byte{})
 	for r := range slices.Chunk(now[:known], record) {
 		r[100] = byte(random.Uint64())
 	}
+
 	for r := range slices.Chunk(now[known:], record) {
 		_, _ = random.Read(r[:record/2]) // never fails
 	}
+
 	old := append(bytes.Clone(now[:known]), make([]byte, fresh)...)
 	var reads atomic.Int64
-	changes := []VolumeChange{{Volume: volumeID(1), Size: known + fresh, Old: countedReads{old, known, &reads}, New: memView(now)}}
+	changes := []VolumeChange{{
+		Volume: volumeID(1),
+		Size:   known + fresh,
+		Old:    countedReads{old, known, &reads},
+		New:    memView(now),
+	}}
+
 	for off := int64(known); off < known+fresh; off += 4 * blockSize {
 		changes[0].Extents = append(changes[0].Extents, Extent{Off: off, Len: 2 * blockSize})
 	}
+
 	e := NewEncoder(Options{Sensitivity: Thorough})
 	if err := e.Warm(t.Context(), changes, known); err != nil {
 		t.Fatal(err)
 	}
+
 	reads.Store(0)
 	encodeAll(t, e, changes)
 	if n := reads.Load(); n > 5 {

@@ -7,8 +7,9 @@ import (
 	"github.com/weirstor/weir/replicate/codec/lanes"
 )
 
-// A rebuilt program matches the old one except for many addresses, so the matcher finds it as short copies that are a few
-// bytes apart. The approximator extends those copies across their mismatches, and package approx encodes the corrections.
+// A rebuilt program matches the old one except for many addresses, so the matcher finds it as short
+// copies that are a few bytes apart. The approximator extends those copies across their mismatches,
+// and package approx encodes the corrections.
 const (
 	approxMin   = 16      // a shorter copy is not extended
 	approxJoin  = 8       // two copies of one origin are joined across a gap of up to this many bytes
@@ -19,8 +20,8 @@ const (
 	approxSkew  = 6       // mismatches that still count as nearly matching, plus one in sixteen bytes
 )
 
-// The index misses code in which no 32 bytes are unchanged. Gaps between copies are therefore searched for in the old
-// content around the sources of their neighbours.
+// The index misses code in which no 32 bytes are unchanged. Gaps between copies are therefore
+// searched for in the old content around the sources of their neighbours.
 const (
 	nearbyGapMin = 32       // a shorter gap is not searched
 	nearbyLead   = 64       // a shorter copy does not show where to search
@@ -45,8 +46,8 @@ type approximator struct {
 // start resets the approximator for a new job, and frees its buffers.
 func (x *approximator) start(view func(volume int) View) { *x = approximator{view: view} }
 
-// cover replaces the matches of the chunk [a, b) of w with approximate copies, if the chunk seems to hold a rebuilt program.
-// Matches with opInner stay, because inner tokens cannot be nested.
+// cover replaces the matches of the chunk [a, b) of w with approximate copies, if the chunk seems
+// to hold a rebuilt program. Matches with opInner stay, because inner tokens cannot be nested.
 func (x *approximator) cover(w *window, a, b int, matches []match) (out []match) {
 	if !x.programs.rebuilt(w, a, b, matches) {
 		return matches
@@ -61,13 +62,15 @@ func (x *approximator) cover(w *window, a, b int, matches []match) (out []match)
 	}
 }
 
-// stretch appends one match with approximate copies for [a, b) of w to out. It appends matches instead if they are too few,
-// or if a source cannot be read.
+// stretch appends one match with approximate copies for [a, b) of w to out. It appends matches
+// instead if they are too few, or if a source cannot be read.
 func (x *approximator) stretch(out []match, w *window, a, b int, matches []match) []match {
 	if gaps, _ := addressGaps(w, matches); gaps < programGaps {
 		return append(out, matches...)
 	}
+
 	x.copies = x.copies[:0]
+
 	var zeroes []match
 	for _, m := range matches {
 		switch m.op {
@@ -79,12 +82,20 @@ func (x *approximator) stretch(out []match, w *window, a, b int, matches []match
 		}
 		x.add(w, a, m)
 	}
+
 	x.fillGaps(w, a, b)
 	if last := &x.copies[len(x.copies)-1]; extensible(*last) {
 		last.n += x.extend(w, last.from, last.at+last.n, b)
 	}
-	z := &inner{kind: innerApproximate, content: slices.Clone(w.new[a:b]), matches: overlay(zeroes, x.copies),
-		wanted: w.new[a:b], address: w.off + int64(a)}
+
+	z := &inner{
+		kind:    innerApproximate,
+		content: slices.Clone(w.new[a:b]),
+		matches: overlay(zeroes, x.copies),
+		wanted:  w.new[a:b],
+		address: w.off + int64(a),
+	}
+
 	for i := range z.matches {
 		m := &z.matches[i]
 		if fromOld(*m) && !x.read(w, z.content[m.at-a:][:m.n], m.from, m.at) {
@@ -92,6 +103,7 @@ func (x *approximator) stretch(out []match, w *window, a, b int, matches []match
 		}
 		m.at -= a
 	}
+
 	return append(out, match{at: a, n: b - a, op: opInner, inner: z})
 }
 
@@ -108,7 +120,8 @@ func (x *approximator) end(a int) int {
 	return a
 }
 
-// add appends m to x.copies, and extends it and the previous copy into the gap between them. a is the start of the stretch.
+// add appends m to x.copies, and extends it and the previous copy into the gap between them. a is
+// the start of the stretch.
 func (x *approximator) add(w *window, a int, m match) {
 	last := &match{}
 	if n := len(x.copies); n > 0 {
@@ -117,6 +130,7 @@ func (x *approximator) add(w *window, a int, m match) {
 	if fromOld(*last) && m.from != last.from && x.resembles(w, last.from, m) {
 		m.from = last.from
 	}
+
 	same := fromOld(*last) && m.from == last.from
 	if !same || m.at-x.end(a) > approxJoin {
 		if extensible(*last) {
@@ -127,6 +141,7 @@ func (x *approximator) add(w *window, a int, m match) {
 			m.at, m.n = m.at-n, m.n+n
 		}
 	}
+
 	if same && m.at-x.end(a) <= approxJoin {
 		last.n = m.at + m.n - last.at
 	} else {
@@ -143,8 +158,8 @@ func (x *approximator) resembles(w *window, from origin, m match) bool {
 	return x.read(w, x.old, from, m.at) && lanes.Changed(x.old, w.new[m.at:][:m.n]) <= approxSkew+m.n/16
 }
 
-// extend returns the number of bytes from offset start of w towards limit over which the origin from has the best score. limit
-// may lie before start.
+// extend returns the number of bytes from offset start of w towards limit over which the origin
+// from has the best score. limit may lie before start.
 func (x *approximator) extend(w *window, from origin, start, limit int) (best int) {
 	length, score := max(limit-start, start-limit), 0 // score is relative to the best one
 	for done := 0; done < length && score > -approxDrop; done += approxStep {
@@ -156,6 +171,7 @@ func (x *approximator) extend(w *window, from origin, start, limit int) (best in
 		if x.old = extended(x.old[:0], int64(n)); !x.read(w, x.old, from, at) {
 			break
 		}
+
 		for k := range n {
 			if x.old[i] != w.new[at+i] {
 				score--
@@ -165,12 +181,15 @@ func (x *approximator) extend(w *window, from origin, start, limit int) (best in
 			i += direction
 		}
 	}
+
 	return best
 }
 
-// fillGaps adds copies for the gaps between x.copies in [a, b), from near the sources of the copies on both sides.
+// fillGaps adds copies for the gaps between x.copies in [a, b), from near the sources of the copies
+// on both sides.
 func (x *approximator) fillGaps(w *window, a, b int) {
 	x.coarse, x.copies = x.copies, x.coarse[:0]
+
 	var lead match // the last copy that is long enough to show where to search
 	for _, m := range x.coarse {
 		if lead.n > 0 {
@@ -184,17 +203,20 @@ func (x *approximator) fillGaps(w *window, a, b int) {
 		}
 		x.add(w, a, m)
 	}
+
 	if lead.n > 0 {
 		x.searchNearby(w, a, b, lead.from)
 	}
 }
 
-// searchNearby adds copies for the bytes between the last copy and hi, from the old content around the origin from.
+// searchNearby adds copies for the bytes between the last copy and hi, from the old content around
+// the origin from.
 func (x *approximator) searchNearby(w *window, a, hi int, from origin) {
 	lo := x.end(a)
 	if hi-lo < nearbyGapMin {
 		return
 	}
+
 	margin := min(nearbyMargin, nearbyTimes*(hi-lo))
 	start := int(max(int64(lo-margin), -from.disp-w.off)) // the source cannot begin before the volume
 	if hi+margin-start < 8 {
@@ -203,12 +225,14 @@ func (x *approximator) searchNearby(w *window, a, hi int, from origin) {
 	if x.nearby = extended(x.nearby[:0], int64(hi+margin-start)); !x.read(w, x.nearby, from, start) {
 		return
 	}
+
 	hashBits := min(nearbyBits, bits.Len(uint(len(x.nearby)/nearbyStep)))
 	x.table = append(x.table[:0], make([]uint32, 1<<hashBits)...)
 	entry := func(word uint64) *uint32 { return &x.table[word*0x9e3779b97f4a7c15>>(64-hashBits)] }
 	for i := 0; i+8 <= len(x.nearby); i += nearbyStep {
 		*entry(load64(x.nearby, i)) = uint32(i)
 	}
+
 	for p := lo; p+8 <= hi; p++ {
 		word := load64(w.new, p)
 		src := int(*entry(word))
@@ -223,7 +247,8 @@ func (x *approximator) searchNearby(w *window, a, hi int, from origin) {
 	}
 }
 
-// similarPrefix returns the length and the score of the prefix of a that matches b best. Zeroes are too common to score.
+// similarPrefix returns the length and the score of the prefix of a that matches b best. Zeroes are
+// too common to score.
 func similarPrefix(a, b []byte) (n, best int) {
 	for i, score := 0, 0; i < min(len(a), len(b), n+approxStep) && score > best-nearbyScore; i++ {
 		if a[i] != b[i] {
@@ -237,12 +262,14 @@ func similarPrefix(a, b []byte) (n, best int) {
 	return n, best
 }
 
-// read fills p with the bytes that the origin from has for offset at of w, and reports whether they could be read.
+// read fills p with the bytes that the origin from has for offset at of w, and reports whether they
+// could be read.
 func (x *approximator) read(w *window, p []byte, from origin, at int) bool {
 	c := &x.cursor
 	if c.view == nil || c.from.volume != from.volume {
 		c.setOrigin(from, x.view(from.volume), 0)
 	}
+
 	for addr := w.off + int64(at) + from.disp; len(p) > 0 && c.view != nil; {
 		old, err := c.ahead(addr)
 		if err != nil || len(old) == 0 {
@@ -251,5 +278,6 @@ func (x *approximator) read(w *window, p []byte, from origin, at int) bool {
 		n := copy(p, old)
 		p, addr = p[n:], addr+int64(n)
 	}
+
 	return len(p) == 0
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// program returns machine code of the given number of functions that call each other, followed by a table of their addresses.
-// In later versions, some functions are longer.
+// program returns machine code of the given number of functions that call each other, followed by a
+// table of their addresses. In later versions, some functions are longer.
 func program(seed uint64, functions, version int) (code []byte) {
 	starts := make([]int, functions)
 	type call struct{ at, to int }
@@ -33,16 +33,20 @@ func program(seed uint64, functions, version int) (code []byte) {
 			code = append(code, opcodeCall, 0, 0, 0, 0)
 			calls = append(calls, call{len(code), rnd.IntN(functions)})
 		}
+
 		if rnd.IntN(16) == 0 {
 			code = append(code, bytes.Repeat([]byte{0x90}, version*(1+rnd.IntN(40)))...)
 		}
 	}
+
 	for _, c := range calls {
 		binary.LittleEndian.PutUint32(code[c.at-4:], uint32(starts[c.to]-c.at))
 	}
+
 	for _, at := range starts {
 		code = binary.LittleEndian.AppendUint64(code, uint64(0x400000+at))
 	}
+
 	return code
 }
 
@@ -53,8 +57,14 @@ func update(seed uint64, functions, off int) (old, now []byte, c VolumeChange) {
 	copy(old, before)
 	now = bytes.Clone(old)
 	copy(now[off:], after)
-	return old, now, VolumeChange{Volume: volumeID(1), Size: int64(len(now)), Old: memView(old), New: memView(now),
-		Extents: []Extent{{Off: int64(off), Len: int64(len(after))}}}
+
+	return old, now, VolumeChange{
+		Volume:  volumeID(1),
+		Size:    int64(len(now)),
+		Old:     memView(old),
+		New:     memView(now),
+		Extents: []Extent{{Off: int64(off), Len: int64(len(after))}},
+	}
 }
 
 // decodesTo checks that packs turn the first volume from old into now, and returns their size.
@@ -67,7 +77,8 @@ func decodesTo(t testing.TB, packs [][]byte, old, now []byte) (wire int) {
 	return len(bytes.Join(packs, nil))
 }
 
-// A rebuilt program costs a fraction of its exact copies and literals. Older nodes and hurried gateways get those instead.
+// A rebuilt program costs a fraction of its exact copies and literals. Older nodes and hurried
+// gateways get those instead.
 func TestRebuiltProgram(t *testing.T) {
 	for name, off := range map[string]int{"in a new file": 2 << 20, "in place": 0} {
 		old, now, c := update(1, 5000, off)
@@ -78,6 +89,7 @@ func TestRebuiltProgram(t *testing.T) {
 			_, packs := encodeAll(t, e, []VolumeChange{c})
 			return decodesTo(t, packs, old, now)
 		}
+
 		approximate, exact, hurried := encode(FrameType, 0), encode(approximateFrameType-1, 0), encode(FrameType, MaxPressure)
 		if approximate > exact/4 || hurried < exact {
 			t.Errorf("%s: %d bytes, %d for an older node, %d in a hurry", name, approximate, exact, hurried)
@@ -92,8 +104,16 @@ func TestLogsAreNotApproximated(t *testing.T) {
 	for i := 0; len(now) < 512<<10; i++ {
 		now = fmt.Appendf(now, "2026-11-22 INFO the request was served from the cache, id=%04d status=200 in %03d us\n", rnd.IntN(1e4), rnd.IntN(1e3))
 	}
+
 	now = now[:512<<10]
-	c := VolumeChange{Volume: volumeID(1), Size: 512 << 10, Old: memView(now[:256<<10]), New: memView(now), Extents: []Extent{{Off: 256 << 10, Len: 256 << 10}}}
+	c := VolumeChange{
+		Volume:  volumeID(1),
+		Size:    512 << 10,
+		Old:     memView(now[:256<<10]),
+		New:     memView(now),
+		Extents: []Extent{{Off: 256 << 10, Len: 256 << 10}},
+	}
+
 	older := NewEncoder(Options{})
 	older.WriteUpTo(approximateFrameType - 1)
 	_, exact := encodeAll(t, older, []VolumeChange{c})
@@ -102,7 +122,8 @@ func TestLogsAreNotApproximated(t *testing.T) {
 	}
 }
 
-// damagedUpdate encodes a rebuilt program with further changes and unreadable old content, and decodes it.
+// damagedUpdate encodes a rebuilt program with further changes and unreadable old content, and
+// decodes it.
 func damagedUpdate(t *testing.T, seed uint64) {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	old, now, c := update(seed, 50+rnd.IntN(600), rnd.IntN(2)*rnd.IntN(300<<10))
@@ -122,9 +143,11 @@ func damagedUpdate(t *testing.T, seed uint64) {
 			copy(p, deflateAs(deflate.NewCompressor(), nil, old[:len(p)/2], innerZlib|6))
 		}
 	}
+
 	if hole := blockFloor(int64(rnd.IntN(len(old)))); rnd.IntN(3) == 0 && hole+2*cursorBytes < c.Extents[0].Off {
 		c.Old = holedView{memView(old), hole, hole + blockSize}
 	}
+
 	_, packs := encodeAll(t, NewEncoder(Options{Sensitivity: []Sensitivity{Balanced, Thorough}[rnd.IntN(2)]}), []VolumeChange{c})
 	decodesTo(t, packs, old, now)
 }
@@ -141,7 +164,8 @@ func FuzzApproximateRoundTrip(f *testing.F) {
 	f.Fuzz(damagedUpdate)
 }
 
-// approximateFixture returns a pack of frame type 7 with approximate copies, as the first build with that type wrote it.
+// approximateFixture returns a pack of frame type 7 with approximate copies, as the first build
+// with that type wrote it.
 func approximateFixture(t testing.TB) (old, now, b []byte) {
 	old, now, c := update(7, 1500, 1<<20)
 	return old, now, fixture(t, "frame-type-7.pack", func() []byte {
@@ -174,8 +198,14 @@ func TestApproximateBaseMismatch(t *testing.T) {
 func FuzzApproximateFrame(f *testing.F) {
 	old, now, c := update(3, 100, 64<<10)
 	after := now[64<<10:][:4<<10]
-	z := &inner{kind: innerApproximate, content: bytes.Clone(after), wanted: after, address: c.Extents[0].Off,
-		matches: []match{{at: 10, n: 2000, op: opNear, from: origin{0, -64 << 10}}}}
+	z := &inner{
+		kind:    innerApproximate,
+		content: bytes.Clone(after),
+		wanted:  after,
+		address: c.Extents[0].Off,
+		matches: []match{{at: 10, n: 2000, op: opNear, from: origin{0, -64 << 10}}},
+	}
+
 	copy(z.content[10:2010], old[10:])
 	w := &frameWriter{}
 	w.startEpoch()
@@ -183,10 +213,12 @@ func FuzzApproximateFrame(f *testing.F) {
 	w.leaves(0, leaf.Of(after))
 	w.dataChunk(z.address, classify.LargeData, after, 0, []match{{n: len(after), op: opInner, inner: z}})
 	w.closeSegment()
+
 	payload, _, _ := w.appendTo(nil, nil, FrameType, [numColumns]engine.Squeeze{})
 	frame := func(payload []byte) []byte {
 		return pack.AppendFrame(pack.AppendHeader(nil, pack.Wire), FrameType, payload)
 	}
+
 	want := bytes.Clone(old)
 	copy(want[z.address:], after)
 	decodesTo(f, [][]byte{frame(payload)}, old, want)

@@ -5,7 +5,8 @@ import (
 	"encoding/binary"
 )
 
-// Magic numbers of a gzip member (RFC 1952, section 2.3) and a zip entry (APPNOTE.TXT, section 4.3.7).
+// Magic numbers of a gzip member (RFC 1952, section 2.3) and a zip entry (APPNOTE.TXT, section
+// 4.3.7).
 var (
 	gzipMagic = []byte{0x1f, 0x8b, methodDeflate}
 	zipMagic  = []byte("PK\x03\x04")
@@ -27,8 +28,8 @@ type member struct {
 	size     int64 // size of a body that is not deflated, if the header gives it
 }
 
-// firstMember finds the first header that begins within the first n bytes of b. An invalid header with a matching magic
-// number is returned as a member that is not deflated.
+// firstMember finds the first header that begins within the first n bytes of b. An invalid header
+// with a matching magic number is returned as a member that is not deflated.
 func firstMember(b []byte, n int) (m member, ok bool) {
 	read := zipMember
 	at := bytes.Index(b[:min(len(b), n+len(zipMagic)-1)], zipMagic)
@@ -44,6 +45,7 @@ func firstMember(b []byte, n int) (m member, ok bool) {
 	if m = read(b[at:]); m.body == 0 || at+m.body > len(b) {
 		m = member{body: 1}
 	}
+
 	m.body += at
 	return m, true
 }
@@ -52,10 +54,12 @@ func gzipMember(b []byte) member {
 	if len(b) < gzipHeadBytes+2 || b[3]&gzipReserved != 0 {
 		return member{}
 	}
+
 	flags, at := b[3], gzipHeadBytes
 	if flags&gzipExtra != 0 {
 		at += 2 + int(binary.LittleEndian.Uint16(b[at:]))
 	}
+
 	for _, text := range []byte{gzipName, gzipComment} {
 		if flags&text == 0 {
 			continue
@@ -66,6 +70,7 @@ func gzipMember(b []byte) member {
 		}
 		at += n + 1
 	}
+
 	if flags&gzipHeadCRC != 0 {
 		at += 2
 	}

@@ -70,17 +70,20 @@ var workloads = []struct {
 	{"the same again", func(_ *rand.Rand, b []byte) []Extent { return []Extent{{Len: int64(len(b))}} }},
 }
 
-// goFiles fills b with this module's Go files, each aligned to a leaf block as in a file system. It returns the bytes used.
+// goFiles fills b with this module's Go files, each aligned to a leaf block as in a file system. It
+// returns the bytes used.
 func goFiles(b []byte) int64 {
 	at := 0
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || filepath.Ext(path) != ".go" {
 			return err
 		}
+
 		content, err := os.ReadFile(path)
 		if err != nil || at+len(content) > len(b)-blockSize {
 			return err
 		}
+
 		n := copy(b[at:], content)
 		end := int(blockCeil(int64(at + n)))
 		clear(b[at+n : end])
@@ -103,8 +106,9 @@ func benchOld(rnd *rand.Rand) []byte {
 	return old
 }
 
-// BenchmarkEncode packages 16 MiB of one kind of change, including decode-and-compare. MB/s is host bytes per elapsed time. core-MB/s is
-// per CPU time of the packaging thread, which varies less on a busy machine.
+// BenchmarkEncode packages 16 MiB of one kind of change, including decode-and-compare. MB/s is host
+// bytes per elapsed time. core-MB/s is per CPU time of the packaging thread, which varies less on a
+// busy machine.
 func BenchmarkEncode(b *testing.B) {
 	for _, w := range workloads {
 		for _, s := range []Sensitivity{Fast, Balanced, Thorough} {
@@ -123,10 +127,12 @@ func benchEncode(b *testing.B, opt Options, hurry bool, make func(*rand.Rand, []
 	for _, x := range xs {
 		n += x.Len
 	}
+
 	e := NewEncoder(opt)
 	if hurry {
 		e.SetEffort(Effort{Pressure: MaxPressure})
 	}
+
 	ch := []VolumeChange{{Volume: volumeID(1), Size: benchBytes, Extents: xs, Old: memView(old), New: memView(new)}}
 	benchEpochs(b, e, ch, n)
 }
@@ -140,22 +146,27 @@ func benchEpochs(b *testing.B, e *Encoder, ch []VolumeChange, n int64) {
 			b.Fatal(err)
 		}
 	}
+
 	if err := e.Prepare(context.Background(), ch); err != nil {
 		b.Fatal(err)
 	}
+
 	epoch() // warm up the buffers
 	b.SetBytes(n)
 	b.ReportAllocs()
+
 	begin, rounds := processTime(b), int64(0)
 	for b.Loop() {
 		epoch()
 		rounds++
 	}
+
 	b.ReportMetric(float64(n*rounds)/1e6/(processTime(b)-begin).Seconds(), "core-MB/s")
 	b.ReportMetric(float64(wire)/float64(n), "wire/host")
 }
 
-// processTime returns the CPU time of the process, because an epoch is packaged on other goroutines.
+// processTime returns the CPU time of the process, because an epoch is packaged on other
+// goroutines.
 func processTime(b *testing.B) time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t); err != nil {
@@ -164,8 +175,8 @@ func processTime(b *testing.B) time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// BenchmarkScattered packages an epoch of 64 MiB: 16,384 blocks spread over 1 GiB, every second one changed in a few
-// locations, the others new.
+// BenchmarkScattered packages an epoch of 64 MiB: 16,384 blocks spread over 1 GiB, every second one
+// changed in a few locations, the others new.
 func BenchmarkScattered(b *testing.B) {
 	const blocks, step = 16384, 16
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -183,9 +194,16 @@ func BenchmarkScattered(b *testing.B) {
 		old[i*step], now[i*step] = was, is
 		xs = append(xs, Extent{Off: i * step * blockSize, Len: blockSize})
 	}
+
 	for _, s := range []Sensitivity{Fast, Balanced, Thorough} {
 		b.Run(s.String(), func(b *testing.B) {
-			ch := []VolumeChange{{Volume: volumeID(1), Size: blocks * step * blockSize, Extents: xs, Old: old, New: now}}
+			ch := []VolumeChange{{
+				Volume:  volumeID(1),
+				Size:    blocks * step * blockSize,
+				Extents: xs,
+				Old:     old,
+				New:     now,
+			}}
 			benchEpochs(b, NewEncoder(Options{Sensitivity: s}), ch, blocks*blockSize)
 		})
 	}
@@ -215,11 +233,19 @@ func BenchmarkDecode(b *testing.B) {
 			old := benchOld(rnd)
 			new := append([]byte(nil), old...)
 			xs := w.make(rnd, new)
-			ch := []VolumeChange{{Volume: volumeID(1), Size: benchBytes, Extents: xs, Old: memView(old), New: memView(new)}}
+			ch := []VolumeChange{{
+				Volume:  volumeID(1),
+				Size:    benchBytes,
+				Extents: xs,
+				Old:     memView(old),
+				New:     memView(new),
+			}}
+
 			_, packs := encodeAll(b, NewEncoder(Options{}), ch)
 			to := Target{Old: func(ident.VolumeID) View { return memView(old) }, Emit: func(Chunk) error { return nil }}
 			b.SetBytes(benchBytes)
 			b.ReportAllocs()
+
 			for b.Loop() {
 				if err := Decode(context.Background(), Packs(packs...), to); err != nil {
 					b.Fatal(err)
@@ -233,25 +259,37 @@ func BenchmarkDecode(b *testing.B) {
 func BenchmarkSmallEpoch(b *testing.B) {
 	old, new, xs := sample()
 	e := NewEncoder(Options{})
-	ch := []VolumeChange{{Volume: volumeID(1), Size: int64(len(new)), Extents: xs[:2], Old: memView(old), New: memView(new)}}
+
+	ch := []VolumeChange{{
+		Volume:  volumeID(1),
+		Size:    int64(len(new)),
+		Extents: xs[:2],
+		Old:     memView(old),
+		New:     memView(new),
+	}}
+
 	wire := 0
 	b.ReportAllocs()
+
 	for b.Loop() {
 		wire = 0
 		if _, err := e.Encode(context.Background(), ch, func(p pack.Pack) error { wire += len(p.Bytes); return nil }); err != nil {
 			b.Fatal(err)
 		}
 	}
+
 	b.ReportMetric(float64(wire), "wire-bytes")
 }
 
-// BenchmarkScan reads old content into the index, as after a restart. learn-ms is the longest time for which it blocks the Encoder.
+// BenchmarkScan reads old content into the index, as after a restart. learn-ms is the longest time
+// for which it blocks the Encoder.
 func BenchmarkScan(b *testing.B) {
 	const size = scanSubBlocks * minSubBlock
 	old := make([]byte, size)
 	fill(rand.New(rand.NewPCG(1, 2)), old)
 	volumes := []VolumeChange{{Volume: volumeID(1), Size: size, Old: memView(old)}}
 	b.SetBytes(size)
+
 	begin, rounds, longest := processTime(b), int64(0), time.Duration(0)
 	for b.Loop() {
 		e := NewEncoder(Options{})
@@ -263,6 +301,7 @@ func BenchmarkScan(b *testing.B) {
 		longest = max(longest, processTime(b)-at)
 		rounds++
 	}
+
 	b.ReportMetric(float64(size*rounds)/1e6/(processTime(b)-begin).Seconds(), "core-MB/s")
 	b.ReportMetric(longest.Seconds()*1000, "learn-ms")
 }

@@ -5,8 +5,9 @@ const (
 	cachedReadMax = 32 << 10 // a longer read bypasses the cache
 )
 
-// blockCache holds the old blocks that a job has read most recently. The comparison, the searches and the verification read the same
-// blocks, and each read from a volume costs system calls and a checksum.
+// blockCache holds the old blocks that a job has read most recently. The comparison, the searches
+// and the verification read the same blocks, and each read from a volume costs system calls and a
+// checksum.
 type blockCache struct {
 	content []byte // a ring of cachedBlocks blocks
 	keys    [cachedBlocks]blockKey
@@ -25,7 +26,8 @@ func (c *blockCache) reset() {
 	c.next = 0
 }
 
-// view returns old, read through the cache. A Partial is returned as it is, because its blocks cannot be read whole.
+// view returns old, read through the cache. A Partial is returned as it is, because its blocks
+// cannot be read whole.
 func (c *blockCache) view(change int, old View) View {
 	if _, partial := old.(Partial); partial || old == nil {
 		return old
@@ -39,19 +41,23 @@ func (c *blockCache) reserve(n int) int {
 		c.content = make([]byte, cachedBlocks*blockSize)
 		c.slots = make(map[blockKey]int)
 	}
+
 	if c.next+n > cachedBlocks {
 		c.next = 0
 	}
+
 	first := c.next
 	for ; c.next < first+n; c.next++ {
 		if key := c.keys[c.next]; c.slots[key] == c.next {
 			delete(c.slots, key)
 		}
 	}
+
 	return first
 }
 
-// cachedView is the old content of one volume in a blockCache. Unlike other Views, it is not safe for concurrent use.
+// cachedView is the old content of one volume in a blockCache. Unlike other Views, it is not safe
+// for concurrent use.
 type cachedView struct {
 	cache  *blockCache
 	change int
@@ -63,6 +69,7 @@ func (v *cachedView) ReadAt(p []byte, off int64) error {
 	if len(p) > cachedReadMax || off < 0 {
 		return v.old.ReadAt(p, off)
 	}
+
 	for len(p) > 0 {
 		slot, ok := v.cache.slots[blockKey{v.change, blockFloor(off)}]
 		if !ok {
@@ -74,10 +81,12 @@ func (v *cachedView) ReadAt(p []byte, off int64) error {
 		n := copy(p, v.cache.content[slot*blockSize:][off%blockSize:blockSize])
 		p, off = p[n:], off+int64(n)
 	}
+
 	return nil
 }
 
-// load reads the block at off and the missing blocks that follow it before end. It returns the slot of the first.
+// load reads the block at off and the missing blocks that follow it before end. It returns the slot
+// of the first.
 func (v *cachedView) load(off, end int64) (first int, ok bool) {
 	c, n := v.cache, 1
 	for at := off + blockSize; at < end; at += blockSize {
@@ -86,14 +95,17 @@ func (v *cachedView) load(off, end int64) (first int, ok bool) {
 		}
 		n++
 	}
+
 	first = c.reserve(n)
 	if v.old.ReadAt(c.content[first*blockSize:][:n*blockSize], off) != nil {
 		return 0, false
 	}
+
 	for i := range n {
 		key := blockKey{v.change, off + int64(i)*blockSize}
 		c.keys[first+i] = key
 		c.slots[key] = first + i
 	}
+
 	return first, true
 }

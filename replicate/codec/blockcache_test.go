@@ -11,6 +11,7 @@ func TestBlockCacheReturnsTheContent(t *testing.T) {
 	const size = cachedBlocks * blockSize
 	rnd, content := rand.New(rand.NewPCG(5, 6)), make(memView, size+4)
 	fill(rnd, content)
+
 	var cache blockCache
 	buf := make([]byte, cachedReadMax+blockSize)
 	for job := range 2 {

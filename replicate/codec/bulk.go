@@ -13,9 +13,10 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Whole slots of new large data can be sent in bulk packs instead of wire packs. Each slot is compressed by itself, and a node
-// stores the result as it is. The slots are not searched for short copies and are not part of the results stream, which costs
-// bytes on the link. The node verifies bulk packs, so the encoder does not.
+// Whole slots of new large data can be sent in bulk packs instead of wire packs. Each slot is
+// compressed by itself, and a node stores the result as it is. The slots are not searched for short
+// copies and are not part of the results stream, which costs bytes on the link. The node verifies
+// bulk packs, so the encoder does not.
 
 // bulkFrameType is the first frame type whose readers accept bulk packs.
 const bulkFrameType = 7
@@ -41,20 +42,23 @@ func (j *job) startBulk(s stretch) {
 	c, e := &j.changes[s.change], j.enc
 	j.bulk.on = (e.effort.Bulk || e.opt.AlwaysBulk) && e.frameType >= bulkFrameType && s.pass == passData && j.piece.bulk() && !c.Whole &&
 		j.sensitivityOf(c) != Thorough && e.opt.Recorder == nil && !e.opt.TryAll
+
 	if !j.bulk.on {
 		return
 	}
+
 	var written int64
 	for _, x := range c.Within(s.off, s.end) {
 		if !x.Zero {
 			written += min(x.Off+x.Len, s.end) - max(x.Off, s.off)
 		}
 	}
+
 	j.bulk.on, j.bulk.volume = written >= bulkStretchMin, pack.BulkVolumeOf(c.target())
 }
 
-// windowEnd moves the end of the window [at, end) back to a slot boundary if the slot would otherwise be divided. more means that
-// further blocks follow.
+// windowEnd moves the end of the window [at, end) back to a slot boundary if the slot would
+// otherwise be divided. more means that further blocks follow.
 func (b *bulkState) windowEnd(at, end int64, more bool) int64 {
 	if aligned := end - end%pack.SlotBytes; b.on && more && aligned > at {
 		return aligned
@@ -67,10 +71,12 @@ func (j *job) markBulk(i int, w *window) {
 	if !j.bulk.on {
 		return
 	}
+
 	first := int(-w.off & (pack.SlotBytes - 1))
 	if j.frame.empty() && len(j.frame.fresh) > 0 { // a wire frame must list the epoch's volumes for the later pieces
 		first += pack.SlotBytes
 	}
+
 	end := int(min(int64(len(w.new)), j.changes[i].Size-w.off))
 	end -= int((w.off + int64(end)) % pack.SlotBytes)
 	for a := first; a < end; {
@@ -84,6 +90,7 @@ func (j *job) markBulk(i int, w *window) {
 			a = max(b, a+(found.at+found.n-a+pack.SlotBytes-1)/pack.SlotBytes*pack.SlotBytes)
 			continue
 		}
+
 		for ; a < b; a += pack.SlotBytes {
 			j.markSlot(i, w, a)
 		}
@@ -103,27 +110,32 @@ func (j *job) markSlot(i int, w *window, a int) {
 			repeated++
 		}
 	}
+
 	if repeated >= pack.SlotBlocks/2 {
 		return
 	}
 	if _, n := poison.Find(j.changes[i].Volume, w.new[a:][:pack.SlotBytes]); n > 0 { // a node finds poison only in wire packs
 		return
 	}
+
 	for k := range blocks {
 		blocks[k].bulk = true
 		j.bulk.repeats.add(blocks[k].after, 0)
 	}
 }
 
-// sampleCopy looks up a sample of w that starts at a, and returns a match of at least bulkCopyMin bytes that ends at or before
-// end, or a zero match. The sample is long enough to contain an indexed sub-block of any content, at any alignment.
+// sampleCopy looks up a sample of w that starts at a, and returns a match of at least bulkCopyMin
+// bytes that ends at or before end, or a zero match. The sample is long enough to contain an
+// indexed sub-block of any content, at any alignment.
 func (m *matcher) sampleCopy(w *window, a, end int) match {
 	if m.index == nil {
 		return match{}
 	}
+
 	sub := m.index.sub
 	stop := min(end, a+(rawLearned+1)*sub)
 	m.reads = 0
+
 	for at := a; at+sub <= stop; at += anchorStep - sub {
 		m.anchors.search(w.new[at:min(stop, at+anchorStep)], at, sub)
 		m.anchors.sink = m.index.preload(m.anchors.list)
@@ -136,6 +148,7 @@ func (m *matcher) sampleCopy(w *window, a, end int) match {
 			}
 		}
 	}
+
 	return match{}
 }
 
@@ -150,11 +163,13 @@ func (j *job) writeBulk(i int, w *window, from, to int) {
 			raw += pack.SlotBytes
 		}
 	}
+
 	encoding, every := EncodedLiteral, fastLearned
 	if raw > (b-a)/2 {
 		encoding, every = EncodedRaw, rawLearned
 		s.Scrambled += scrambledIn(c, w, a, b)
 	}
+
 	off := w.off + int64(a)
 	j.learn(c.Volume, off, w.new[a:b], every)
 	s.Counts[classify.LargeData].Chunks++
@@ -170,20 +185,24 @@ func (j *job) writeBulk(i int, w *window, from, to int) {
 	j.update.spending = append(j.update.spending, spending{spentKey{d.volume, d.off, int64(d.n), d.class}, spentSum{d.changed, d.out}})
 }
 
-// writeSlot appends the frame for the slot at a in w to the open bulk pack or a new one, and returns the bytes that it has added.
+// writeSlot appends the frame for the slot at a in w to the open bulk pack or a new one, and
+// returns the bytes that it has added.
 func (j *job) writeSlot(w *window, a int) (n int, compressed bool) {
 	k, content := &j.bulk, w.new[a:][:pack.SlotBytes]
 	if k.frames == pack.BulkFramesMax || len(k.open)+pack.BulkHeadBytesMax+s2.MaxEncodedLen(pack.SlotBytes) > pack.MaxBytes {
 		j.closeBulk()
 	}
+
 	before := len(k.open)
 	if before == 0 {
 		k.open = pack.AppendHeader(*pack.Buffers.Get(0), pack.Bulk)
 	}
+
 	var leaves [pack.SlotBlocks]leaf.Leaf
 	for i := range leaves {
 		leaves[i] = w.blocks[a/blockSize+i].after
 	}
+
 	at := len(k.open)
 	head := pack.BeginBulkFrame(k.open, k.volume, uint64(w.off+int64(a))/pack.SlotBytes, &leaves)
 	var typ uint8
@@ -193,8 +212,8 @@ func (j *job) writeSlot(w *window, a int) (n int, compressed bool) {
 	return len(k.open) - before, typ != pack.BulkRaw
 }
 
-// appendSlot appends the content of a slot to b, compressed if that saves an eighth, and returns the frame type. b must have
-// space for S2's worst case.
+// appendSlot appends the content of a slot to b, compressed if that saves an eighth, and returns
+// the frame type. b must have space for S2's worst case.
 func appendSlot(b, content []byte, zstd bool) ([]byte, uint8) {
 	limit := len(b) + len(content) - len(content)/8
 	if zstd {
@@ -224,9 +243,10 @@ func (j *job) closeBulk() {
 // copyEpochMin is the size of an epoch from which new programs are taken for part of a large copy.
 const copyEpochMin = 48 << 20
 
-// copiedIn reports whether the open chunk is unknown content that a large copy writes to empty blocks, while the link is not known
-// to be the bottleneck. That is typical of the first epoch of a first sync. Approximate copies of the old zeroes would triple its
-// processor time, and save only a few percent.
+// copiedIn reports whether the open chunk is unknown content that a large copy writes to empty
+// blocks, while the link is not known to be the bottleneck. That is typical of the first epoch of a
+// first sync. Approximate copies of the old zeroes would triple its processor time, and save only a
+// few percent.
 func (j *job) copiedIn(matches []match) bool {
 	return j.written >= copyEpochMin && j.sensitivity == Balanced && !j.effort().linkBound() && j.traits[engine.RunFresh] == 1 &&
 		!slices.ContainsFunc(matches, fromOld)

@@ -15,8 +15,18 @@ import (
 
 // largeWrite returns the change that one large write of new[off:] makes to old.
 func largeWrite(old, new []byte, off int) []VolumeChange {
-	return []VolumeChange{{Volume: volumeID(1), Size: int64(len(new)), Old: memView(old), New: memView(new), State: stateOf(volumeID(1), old),
-		Extents: []Extent{{Off: int64(off), Len: int64(len(new) - off), Tag: classify.MakeTag(classify.LargeData, classify.Unknown, true)}}}}
+	return []VolumeChange{{
+		Volume: volumeID(1),
+		Size:   int64(len(new)),
+		Old:    memView(old),
+		New:    memView(new),
+		State:  stateOf(volumeID(1), old),
+		Extents: []Extent{{
+			Off: int64(off),
+			Len: int64(len(new) - off),
+			Tag: classify.MakeTag(classify.LargeData, classify.Unknown, true),
+		}},
+	}}
 }
 
 // bulkSlots counts the frames of the bulk packs among packs.
@@ -61,10 +71,12 @@ func TestWhatGoesIntoBulkPacks(t *testing.T) {
 			e, changes := NewEncoder(Options{}), largeWrite(nil, content, 0)
 			e.SetEffort(Effort{Bulk: true})
 			c.change(e, &changes[0])
+
 			sum, packs := encodeAll(t, e, changes)
 			if got := bulkSlots(t, packs); got != c.want {
 				t.Errorf("%d slots are in bulk packs, want %d", got, c.want)
 			}
+
 			v := sum.Volumes[0]
 			if v.State != stateOf(v.Volume, content) {
 				t.Error("the state hash is not that of the content")
@@ -76,7 +88,8 @@ func TestWhatGoesIntoBulkPacks(t *testing.T) {
 	}
 }
 
-// Content of the previous point stays a copy, at any alignment, although the new data around it goes into bulk packs.
+// Content of the previous point stays a copy, at any alignment, although the new data around it
+// goes into bulk packs.
 func TestCopiesStayOutOfBulkPacks(t *testing.T) {
 	const known, fresh = 2 << 20, 1 << 20
 	for _, shift := range []int{0, blockSize, 100_003} {

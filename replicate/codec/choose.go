@@ -17,6 +17,7 @@ func (j *job) volume(ctx context.Context, in stretch) error {
 		j.sensitivity = s
 		j.applySensitivity()
 	}
+
 	for xs := c.Within(in.off, in.end); len(xs) > 0; {
 		lo, hi, n := joined(xs)
 		if err := j.blockRun(ctx, i, pass, max(lo, in.off), min(hi, in.end)); err != nil {
@@ -24,6 +25,7 @@ func (j *job) volume(ctx context.Context, in stretch) error {
 		}
 		xs = xs[n:]
 	}
+
 	return j.closeZeroes(i, pass)
 }
 
@@ -41,8 +43,8 @@ func (ep *epoch) sensitivityOf(c *VolumeChange) Sensitivity {
 	return ep.enc.opt.Sensitivity
 }
 
-// joined merges the leading extents of xs whose leaf blocks are contiguous. It returns the block-aligned range and the
-// number of extents merged.
+// joined merges the leading extents of xs whose leaf blocks are contiguous. It returns the
+// block-aligned range and the number of extents merged.
 func joined(xs []Extent) (lo, hi int64, n int) {
 	lo = blockFloor(xs[0].Off)
 	for hi = lo; n < len(xs) && blockFloor(xs[n].Off) <= hi; n++ {
@@ -60,6 +62,7 @@ func (j *job) blockRun(ctx context.Context, i, pass int, at, end int64) error {
 			at = region
 			continue
 		}
+
 		if hole := min(j.holeAt(i, at, end), region); hole > at {
 			if err := ctx.Err(); err != nil {
 				return err
@@ -68,67 +71,81 @@ func (j *job) blockRun(ctx context.Context, i, pass int, at, end int64) error {
 			at = hole
 			continue
 		}
+
 		next := at + blockSize
 		for next < end && next-at < int64(j.reach) && next < to {
 			next += blockSize
 		}
+
 		next = j.bulk.windowEnd(at, next, next < end && next < to)
 		if err := j.turn(ctx, next-at); err != nil {
 			return err
 		}
+
 		n, err := j.window(i, pass, at, int(next-at), next < end && next < to)
 		if err != nil {
 			return err
 		}
+
 		at += int64(n)
 	}
+
 	return nil
 }
 
-// window encodes n bytes of leaf blocks at off and returns the number of bytes encoded. If more is set, further blocks of
-// the same pass follow, and window may leave a remainder to be encoded with them.
+// window encodes n bytes of leaf blocks at off and returns the number of bytes encoded. If more is
+// set, further blocks of the same pass follow, and window may leave a remainder to be encoded with
+// them.
 func (j *job) window(i, pass int, off int64, n int, more bool) (int, error) {
 	c := &j.changes[i]
 	w := &window{volume: j.frame.number(c.Volume), off: off, old: j.old[:n]}
 	j.allocate(w, n)
+
 	if err := j.classifyWindow(i, w, pass == passMeta); err != nil {
 		return 0, err
 	}
+
 	j.leaveStream(w)
 	if pass == passData {
 		joinRuns(j.blocks)
 	}
+
 	w.blocks = j.blocks
 	j.markDeduplicated(i, pass, w)
 	j.markBulk(i, w)
+
 	from := 0
 	for from < len(w.blocks) {
 		to := from + 1
 		for to < len(w.blocks) && j.sameChunk(from, to) {
 			to++
 		}
+
 		j.doneBytes = j.seen + int64(to)*blockSize
 		if w.blocks[from].class != classify.ZeroBlock {
 			if err := j.closeZeroes(i, pass); err != nil {
 				return 0, err
 			}
 		}
+
 		r := run{change: i, pass: pass, w: w, from: from, to: to, more: more && to == len(w.blocks)}
 		if err := j.encodeRun(&r); err != nil {
 			return 0, err
 		}
+
 		from = r.to
 		if r.to < to { // the rest is encoded with the next window
 			break
 		}
 	}
+
 	j.tally(i, off, w.blocks[:from])
 	j.seen += int64(from) * blockSize
 	return from * blockSize, nil
 }
 
-// allocate provides w with a buffer for n bytes of new content. If the previous window consisted only of data blocks, it
-// uses the memory of the results stream directly, which saves a copy.
+// allocate provides w with a buffer for n bytes of new content. If the previous window consisted
+// only of data blocks, it uses the memory of the results stream directly, which saves a copy.
 func (j *job) allocate(w *window, n int) {
 	if !j.mixed && !j.bulk.on {
 		w.new = j.results.nextBuffer(n)
@@ -138,8 +155,8 @@ func (j *job) allocate(w *window, n int) {
 	}
 }
 
-// leaveStream moves w's new content out of the results stream's memory, unless all of its blocks will be added to that
-// stream.
+// leaveStream moves w's new content out of the results stream's memory, unless all of its blocks
+// will be added to that stream.
 func (j *job) leaveStream(w *window) {
 	j.mixed = false
 	for k := range j.blocks {
@@ -148,6 +165,7 @@ func (j *job) leaveStream(w *window) {
 			break
 		}
 	}
+
 	if w.inStream && j.mixed {
 		w.inStream = false
 		copy(j.new, w.new)
@@ -162,6 +180,7 @@ func (j *job) classifyWindow(i int, w *window, meta bool) error {
 	if old, ok := c.Old.(Partial); ok {
 		return j.classifyPartial(c, old, w, meta)
 	}
+
 	for at := 0; at < len(w.new); at += lookBytes {
 		end := min(at+lookBytes, len(w.new))
 		if err := readView(j.oldViews[i], w.old[at:end], c.Volume, w.off+int64(at)); err != nil {
@@ -170,6 +189,7 @@ func (j *job) classifyWindow(i int, w *window, meta bool) error {
 		if err := readView(c.New, w.new[at:end], c.Volume, w.off+int64(at)); err != nil {
 			return err
 		}
+
 		for k := at; k < end; k += blockSize {
 			if c.Whole {
 				j.blocks = append(j.blocks, wholeBlock(w.new[k:k+blockSize], meta))
@@ -178,6 +198,7 @@ func (j *job) classifyWindow(i int, w *window, meta bool) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -195,6 +216,7 @@ func (j *job) tally(i int, off int64, blocks []block) {
 		n := &s.Counts[b.class]
 		n.HostBytes += uint64(min(blockSize, c.Size-off))
 		n.ShareBytes += uint64(b.changed)
+
 		if b.unchanged {
 			s.Encodings[b.class][EncodedNotice].Bytes += uint64(min(blockSize, c.Size-off))
 			j.notices[i].add(off, min(off+blockSize, c.Size), 1)
@@ -204,6 +226,7 @@ func (j *job) tally(i int, off int64, blocks []block) {
 				c.Staging.NoteChanged(off / blockSize)
 			}
 		}
+
 		off += blockSize
 	}
 }
@@ -217,12 +240,14 @@ func (n *notice) add(off, end, blocks int64) {
 	n.blocks += blocks
 }
 
-// endOf returns the offset in its window at which the last block of r ends, or the volume if that ends first.
+// endOf returns the offset in its window at which the last block of r ends, or the volume if that
+// ends first.
 func (j *job) endOf(r *run) int {
 	return int(min(int64(r.to*blockSize), j.changes[r.change].Size-r.w.off))
 }
 
-// selectChangedBytes narrows r to the bytes from its first change to its last. Inodes of XFS stay whole.
+// selectChangedBytes narrows r to the bytes from its first change to its last. Inodes of XFS stay
+// whole.
 func (j *job) selectChangedBytes(r *run) {
 	r.a = r.from*blockSize + j.blocks[r.from].first
 	r.b = min((r.to-1)*blockSize+j.blocks[r.to-1].last, j.endOf(r))
@@ -237,13 +262,16 @@ func (j *job) findCopies(r *run, deepest engine.Search) []match {
 	if scattered && j.pageBudget.exhausted() {
 		deepest = min(deepest, engine.SearchNear)
 	}
+
 	j.matcher.reads = 0
 	j.chooseSearch(r, deepest)
 	j.matcher.level = j.answer
 	j.matcher.readBudget.cost = 0
+
 	if r.pass == passData {
 		j.matcher.readBudget.cost = j.effort().scale(0, readCostMax)
 	}
+
 	matches := j.matcher.cover(r.w, r.a, r.b)
 	if scattered {
 		j.pageBudget.charge(r.to-r.from, j.matcher, matches)
@@ -251,7 +279,8 @@ func (j *job) findCopies(r *run, deepest engine.Search) []match {
 	return matches
 }
 
-// chooseSearch sets j.traits to the features of r, and j.answer to its search level. Training tries the levels above deepest too.
+// chooseSearch sets j.traits to the features of r, and j.answer to its search level. Training tries
+// the levels above deepest too.
 func (j *job) chooseSearch(r *run, deepest engine.Search) {
 	opt := &j.enc.opt
 	training := opt.Recorder != nil || opt.TryAll
@@ -259,12 +288,14 @@ func (j *job) chooseSearch(r *run, deepest engine.Search) {
 	noReads := deepest < engine.SearchIndex && !training
 	j.traits = j.features(r.change, r.pass, r.w, r.from, r.to, r.a, r.b, noReads || (searchedAnyway && !training))
 	j.answer = min(deepest, j.effort().search(opt.Model.Search(j.sensitivity, &j.traits)))
+
 	if noReads && j.traits[engine.RunRepeated] == 0 { // a database often writes a page twice, first to its journal
 		j.answer = engine.SearchPlain
 	}
 	if !training {
 		return
 	}
+
 	out := j.try(r.w, r.a, r.b, r.pass == passData, r.more)
 	if opt.Recorder != nil {
 		opt.Recorder.RunSample(&j.traits, &out)
@@ -274,8 +305,8 @@ func (j *job) chooseSearch(r *run, deepest engine.Search) {
 	}
 }
 
-// transformInodes derives the XFS inodes in r from the XFS log. They occur in every class, because XFS allocates inodes among the data,
-// where the map may not know them yet.
+// transformInodes derives the XFS inodes in r from the XFS log. They occur in every class, because
+// XFS allocates inodes among the data, where the map may not know them yet.
 func (j *job) transformInodes(r *run, matches []match) []match {
 	if !j.fs.hasInodes(r.change, r.w, r.from, r.to) {
 		return matches
@@ -283,7 +314,8 @@ func (j *job) transformInodes(r *run, matches []match) []match {
 	return j.fs.inodes(r.change, r.w, r.a, r.b, matches)
 }
 
-// approximate replaces the matches with approximate copies if r is part of a rebuilt program, and the effort allows it.
+// approximate replaces the matches with approximate copies if r is part of a rebuilt program, and
+// the effort allows it.
 func (j *job) approximate(r *run, matches []match) []match {
 	if !j.looksDeep(&j.changes[r.change]) || !j.approximates() || j.copiedIn(matches) {
 		return matches
@@ -320,13 +352,14 @@ func (j *job) beginChunk(c *VolumeChange, pass int, w *window, from, to int) {
 	}
 }
 
-// dataChunk writes the chunk [a, b) of w, which touches the blocks [from, to). It reports whether most of the chunk was
-// stored as incompressible literals.
+// dataChunk writes the chunk [a, b) of w, which touches the blocks [from, to). It reports whether
+// most of the chunk was stored as incompressible literals.
 func (j *job) dataChunk(i, pass int, w *window, from, to, a, b int, matches []match) (raw bool) {
 	c, class := &j.changes[i], j.blocks[from].class
 	j.beginChunk(c, pass, w, from, to)
 	j.matcher.end(w, a, b)
 	j.frame.stable = w.inStream
+
 	var encoding Encoding
 	var got [numColumns]int
 	if c.Staging != nil {
@@ -334,6 +367,7 @@ func (j *job) dataChunk(i, pass int, w *window, from, to, a, b int, matches []ma
 	} else {
 		encoding, got = j.frame.dataChunk(w.off+int64(a), class, w.new[a:b], a, matches)
 	}
+
 	j.frame.stable = false
 	every := 1
 	if j.sensitivity == Fast || j.hurriesBulk() {
@@ -342,12 +376,15 @@ func (j *job) dataChunk(i, pass int, w *window, from, to, a, b int, matches []ma
 	if raw = encoding == EncodedRaw && got[colRaw] > (b-a)/2; raw {
 		every = rawLearned
 	}
+
 	j.learn(c.Volume, w.off+int64(from*blockSize), w.new[from*blockSize:to*blockSize], every)
 	s := &j.summary.Volumes[i]
 	s.Counts[class].Chunks++
+
 	if encoding == EncodedRaw {
 		s.Scrambled += scrambledIn(c, w, a, b)
 	}
+
 	n := &s.Encodings[class][encoding]
 	n.Chunks, n.Bytes = n.Chunks+1, n.Bytes+uint64(b-a)
 	j.decided(c.Volume, w.off+int64(a), b-a, j.blocks[from:to], encoding, matches, got)

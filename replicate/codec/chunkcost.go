@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// ChunkCost is the total cost, over committed epochs, of the data chunks with one offset, length and class.
+// ChunkCost is the total cost, over committed epochs, of the data chunks with one offset, length
+// and class.
 type ChunkCost struct {
 	Off, Len int64
 	Class    classify.Class
@@ -16,7 +17,8 @@ type ChunkCost struct {
 	Wire     int64 // pack bytes, including a proportional part of shared columns
 }
 
-// spentMax is the maximum number of individually tracked entries over all volumes, at about 100 bytes each.
+// spentMax is the maximum number of individually tracked entries over all volumes, at about 100
+// bytes each.
 const spentMax = 1 << 16
 
 type spentKey struct {
@@ -27,7 +29,8 @@ type spentKey struct {
 
 type spentSum struct{ changed, wire int64 }
 
-// account sums the cost of chunks by location, so that the most expensive can be reported. It is safe for concurrent use.
+// account sums the cost of chunks by location, so that the most expensive can be reported. It is
+// safe for concurrent use.
 //
 // Invariant: chunks and rest together sum to everything that was added.
 type account struct {
@@ -64,7 +67,9 @@ func (a *account) pruneLocked() {
 	for _, s := range a.chunks {
 		costs = append(costs, s.wire)
 	}
+
 	slices.Sort(costs)
+
 	limit, drop := costs[len(costs)/2], len(costs)/2
 	for k, s := range a.chunks {
 		if s.wire > limit || drop == 0 {
@@ -85,20 +90,23 @@ func (a *account) of(v ident.VolumeID) (list []ChunkCost, rest ChunkCost) {
 			list = append(list, ChunkCost{Off: k.off, Len: k.len, Class: k.class, Changed: s.changed, Wire: s.wire})
 		}
 	}
+
 	r := a.rest[v]
 	a.mu.Unlock()
+
 	slices.SortFunc(list, func(x, y ChunkCost) int {
 		if x.Off != y.Off {
 			return int(max(-1, min(1, x.Off-y.Off)))
 		}
 		return int(max(-1, min(1, x.Len-y.Len)))*8 + int(x.Class) - int(y.Class)
 	})
+
 	return list, ChunkCost{Changed: r.changed, Wire: r.wire}
 }
 
-// ChunkCosts returns the cost of the data chunks of volume v, by address, over all epochs that the Encoder has accepted. Only
-// the most expensive locations are listed; rest is the total of the others. It is safe for concurrent use, including with
-// Encode.
+// ChunkCosts returns the cost of the data chunks of volume v, by address, over all epochs that the
+// Encoder has accepted. Only the most expensive locations are listed; rest is the total of the
+// others. It is safe for concurrent use, including with Encode.
 func (e *Encoder) ChunkCosts(v ident.VolumeID) (list []ChunkCost, rest ChunkCost) {
 	return e.spent.of(v)
 }

@@ -2,10 +2,10 @@ package codec
 
 import "github.com/weirstor/weir/classify"
 
-// Classes compares old and new, the content of one range of a volume at two times. It calls emit, in address order, for
-// each run of changed leaf blocks of one class. The classes are those that a single epoch from old to new would assign.
-// off is the start of the range and must be a multiple of the leaf block size. old and new must have the same length. m
-// may be nil.
+// Classes compares old and new, the content of one range of a volume at two times. It calls emit,
+// in address order, for each run of changed leaf blocks of one class. The classes are those that a
+// single epoch from old to new would assign. off is the start of the range and must be a multiple
+// of the leaf block size. old and new must have the same length. m may be nil.
 func Classes(old, new []byte, off int64, m *classify.Map, emit func(off, n int64, class classify.Class)) {
 	blocks := make([]block, 0, (len(new)+blockSize-1)/blockSize)
 	for at := 0; at < len(new); at += blockSize {
@@ -13,7 +13,9 @@ func Classes(old, new []byte, off int64, m *classify.Map, emit func(off, n int64
 		kind, _ := m.RegionAt(off + int64(at))
 		blocks = append(blocks, classifyBlock(old[at:end], new[at:end], kind.IsMetadata()))
 	}
+
 	joinRuns(blocks)
+
 	for i := 0; i < len(blocks); {
 		j := i + 1
 		for j < len(blocks) && blocks[j].unchanged == blocks[i].unchanged && blocks[j].class == blocks[i].class {

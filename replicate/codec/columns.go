@@ -32,9 +32,9 @@ func (c *columns) capacity() (n int) {
 // uvarint appends v to column i.
 func (c *columns) uvarint(i int, v uint64) { c[i] = binary.AppendUvarint(c[i], v) }
 
-// appendTo appends all columns to dst in the format of frameType, and returns the encoded size of each. A column is
-// compressed as e specifies if that makes it smaller. Frame type 1 has no S2, and types 1 and 2 have no split columns;
-// zstd's fastest level is used instead.
+// appendTo appends all columns to dst in the format of frameType, and returns the encoded size of
+// each. A column is compressed as e specifies if that makes it smaller. Frame type 1 has no S2, and
+// types 1 and 2 have no split columns; zstd's fastest level is used instead.
 func (c *columns) appendTo(dst, scratch []byte, frameType uint8, e [numColumns]engine.Squeeze) (out, kept []byte, size [numColumns]int) {
 	bits := headBits(frameType)
 	for i, col := range c {
@@ -42,6 +42,7 @@ func (c *columns) appendTo(dst, scratch []byte, frameType uint8, e [numColumns]e
 		if frameType == oldestFrameType && e[i] == engine.SqueezeS2 || frameType < splitFrameType && isSplit(e[i]) {
 			e[i] = engine.SqueezeLow
 		}
+
 		method, small := uint64(storeRaw), []byte(nil)
 		switch {
 		case len(col) < minDeflate || e[i] == engine.SqueezeNone:
@@ -57,6 +58,7 @@ func (c *columns) appendTo(dst, scratch []byte, frameType uint8, e [numColumns]e
 			method = storeZstd
 			small, scratch = compress(col, scratch, e[i])
 		}
+
 		if n := len(small); method != storeRaw && n+3 < len(col) {
 			dst = binary.AppendUvarint(dst, uint64(len(col))<<bits|method)
 			dst = binary.AppendUvarint(dst, uint64(n))
@@ -65,8 +67,10 @@ func (c *columns) appendTo(dst, scratch []byte, frameType uint8, e [numColumns]e
 			dst = binary.AppendUvarint(dst, uint64(len(col))<<bits|storeRaw)
 			dst = append(dst, col...)
 		}
+
 		size[i] = len(dst) - at
 	}
+
 	return dst, scratch, size
 }
 
@@ -82,23 +86,26 @@ func headBits(frameType uint8) int {
 	return storeBits
 }
 
-// parse is the inverse of appendTo, and returns the bytes after the columns. Uncompressed columns alias b. Compressed
-// columns are decompressed into buffers.
+// parse is the inverse of appendTo, and returns the bytes after the columns. Uncompressed columns
+// alias b. Compressed columns are decompressed into buffers.
 func (c *columns) parse(b []byte, frameType uint8, buffers *columns, scratch []byte) (rest, kept []byte, err error) {
 	bits := headBits(frameType)
 	if buffers.capacity() > MaxColumnBytes {
 		*buffers = columns{}
 	}
+
 	total := 0
 	for i := range c {
 		var head, n uint64
 		if head, b, err = takeUvarint(b); err != nil {
 			return nil, scratch, err
 		}
+
 		raw, method := head>>bits, head&(1<<bits-1)
 		if raw > MaxColumnBytes || total+int(raw) > MaxColumnBytes {
 			return nil, scratch, corrupt("columns of more than %d bytes", MaxColumnBytes)
 		}
+
 		total += int(raw)
 		n = raw
 		if method != storeRaw {
@@ -106,9 +113,11 @@ func (c *columns) parse(b []byte, frameType uint8, buffers *columns, scratch []b
 				return nil, scratch, err
 			}
 		}
+
 		if n > uint64(len(b)) {
 			return nil, scratch, corrupt("column %d has %d bytes, %d are left", i, n, len(b))
 		}
+
 		switch method {
 		case storeRaw:
 			c[i] = b[:n:n]
@@ -127,15 +136,19 @@ func (c *columns) parse(b []byte, frameType uint8, buffers *columns, scratch []b
 		default:
 			err = corrupt("column %d is stored by method %d", i, method)
 		}
+
 		if err != nil {
 			return nil, scratch, err
 		}
+
 		b = b[n:]
 	}
+
 	return b, scratch, nil
 }
 
-// expandS2 decompresses the S2 block src, which must yield n bytes. It reuses dst if that is large enough.
+// expandS2 decompresses the S2 block src, which must yield n bytes. It reuses dst if that is large
+// enough.
 func expandS2(dst, src []byte, n int) ([]byte, error) {
 	if got, err := s2.DecodedLen(src); err != nil || got != n {
 		return nil, corrupt("S2 column of %d bytes, want %d: %v", got, n, err)

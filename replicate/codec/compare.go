@@ -32,9 +32,11 @@ func matchBackward(a, b []byte) int {
 			return n - i + bits.LeadingZeros64(x)>>3
 		}
 	}
+
 	for i > 0 && a[i-1] == b[i-1] {
 		i--
 	}
+
 	return n - i
 }
 
@@ -52,10 +54,12 @@ func zeroPrefix(b []byte) int {
 	return i
 }
 
-// zeroWord returns the position of the first eight consecutive zero bytes in b, or max(0, len(b)-7) if there are none.
+// zeroWord returns the position of the first eight consecutive zero bytes in b, or max(0, len(b)-7)
+// if there are none.
 func zeroWord(b []byte) int {
 	for i := 0; i+8 <= len(b); {
-		// Every word that starts in [i, i+7] contains b[i+7], so none of them is zero unless that byte is.
+		// Every word that starts in [i, i+7] contains b[i+7], so none of them is zero unless that
+		// byte is.
 		if b[i+7] != 0 {
 			i += 8
 			continue
@@ -65,5 +69,6 @@ func zeroWord(b []byte) int {
 		}
 		i++
 	}
+
 	return max(0, len(b)-7)
 }

@@ -15,12 +15,14 @@ func TestZeroWord(t *testing.T) {
 		for i := range b {
 			b[i] = byte(rnd.IntN(kinds))
 		}
+
 		want := max(0, n-7)
 		for i := n - 8; i >= 0; i-- {
 			if load64(b, i) == 0 {
 				want = i
 			}
 		}
+
 		if got := zeroWord(b); got != want {
 			t.Fatalf("%x: eight zeroes at %d, want %d", b, got, want)
 		}

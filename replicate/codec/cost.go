@@ -1,15 +1,16 @@
 package codec
 
-// recordFrameCost adds the cost of the open frame to the statistics. total is the frame's size in the pack, and size[i] is the size
-// of column i.
+// recordFrameCost adds the cost of the open frame to the statistics. total is the frame's size in
+// the pack, and size[i] is the size of column i.
 func (j *job) recordFrameCost(size [numColumns]int, total int) {
 	j.priceDecisions(size)
 	size[colRaw] -= j.dedup.bytes
 	j.apportion(j.frame.shares, size, total-j.dedup.bytes)
 }
 
-// apportion apportions the total bytes of a frame among volumes, classes and encodings. Column i, of size[i] bytes, is
-// divided by how much each wrote to it. The remaining overhead is divided in proportion to those column costs.
+// apportion apportions the total bytes of a frame among volumes, classes and encodings. Column i,
+// of size[i] bytes, is divided by how much each wrote to it. The remaining overhead is divided in
+// proportion to those column costs.
 func (j *job) apportion(shares map[share]*[numColumns]int, size [numColumns]int, total int) {
 	var sums [numColumns]float64
 	for _, s := range shares {
@@ -17,6 +18,7 @@ func (j *job) apportion(shares map[share]*[numColumns]int, size [numColumns]int,
 			sums[i] += float64(n)
 		}
 	}
+
 	paid := make(map[share]float64, len(shares))
 	all := 0.0
 	for k, s := range shares {
@@ -27,13 +29,16 @@ func (j *job) apportion(shares map[share]*[numColumns]int, size [numColumns]int,
 		}
 		all += paid[k]
 	}
+
 	if all == 0 {
 		return
 	}
+
 	j.charge(paid, all, total)
 }
 
-// charge adds total bytes to the statistics in the proportions of paid. The rounding remainder goes to the largest share.
+// charge adds total bytes to the statistics in the proportions of paid. The rounding remainder goes
+// to the largest share.
 func (j *job) charge(paid map[share]float64, all float64, total int) {
 	left := total
 	var largest share
@@ -46,6 +51,7 @@ func (j *job) charge(paid map[share]float64, all float64, total int) {
 			largest = k
 		}
 	}
+
 	j.addCost(&j.summary, largest, uint64(left))
 	j.largest = largest
 }

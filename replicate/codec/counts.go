@@ -49,8 +49,8 @@ func (c *EncodingCounts) Add(o *EncodingCounts) {
 	}
 }
 
-// encodingOf returns the Encoding of a chunk of n bytes with the given matches. raw means that its literals are not
-// compressed.
+// encodingOf returns the Encoding of a chunk of n bytes with the given matches. raw means that its
+// literals are not compressed.
 func encodingOf(n int, matches []match, raw bool) Encoding {
 	var bytes [NumEncodings]int
 	same := 0
@@ -68,8 +68,10 @@ func encodingOf(n int, matches []match, raw bool) Encoding {
 		default:
 			same += m.n
 		}
+
 		n -= m.n
 	}
+
 	best := EncodedLiteral
 	switch {
 	case same > 0:
@@ -77,11 +79,13 @@ func encodingOf(n int, matches []match, raw bool) Encoding {
 	case raw:
 		best = EncodedRaw
 	}
+
 	bytes[best] = n
 	for e, got := range bytes {
 		if got > bytes[best] {
 			best = Encoding(e)
 		}
 	}
+
 	return best
 }

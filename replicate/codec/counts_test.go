@@ -14,6 +14,7 @@ func TestEncodings(t *testing.T) {
 	old := make([]byte, 1<<20)
 	text(rnd, old[:512<<10])
 	fill(rnd, old[512<<10:768<<10])
+
 	for _, c := range []struct {
 		want Encoding
 		off  int
@@ -29,9 +30,16 @@ func TestEncodings(t *testing.T) {
 	} {
 		new := append([]byte(nil), old...)
 		c.make(new[c.off : c.off+8192])
+
 		e := NewEncoder(Options{Model: engine.Fixed(engine.SearchInner, engine.SqueezeNormal)})
-		sum, packs := encodeAll(t, e, []VolumeChange{{Volume: volumeID(1), Size: int64(len(new)),
-			Extents: []Extent{{Off: int64(c.off), Len: 8192}}, Old: memView(old), New: memView(new)}})
+		sum, packs := encodeAll(t, e, []VolumeChange{{
+			Volume:  volumeID(1),
+			Size:    int64(len(new)),
+			Extents: []Extent{{Off: int64(c.off), Len: 8192}},
+			Old:     memView(old),
+			New:     memView(new),
+		}})
+
 		for class := range classify.Class(classify.NumClasses) {
 			for k, n := range sum.Volumes[0].Encodings[class] {
 				if (n.Chunks > 0) != (Encoding(k) == c.want && n.Wire == uint64(len(packs[0]))) {
@@ -39,6 +47,7 @@ func TestEncodings(t *testing.T) {
 				}
 			}
 		}
+
 		d := e.Decisions(volumeID(1), int64(c.off), 8192, 10)
 		if plain := c.want == EncodedZero || c.want == EncodedNotice; len(d) != 1 && !plain || len(d) > 0 && d[0].Encoding != c.want {
 			t.Errorf("%v: decisions %+v", c.want, d)

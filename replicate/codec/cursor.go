@@ -5,8 +5,8 @@ import "math"
 // cursorBytes is the size of a cursor's buffer.
 const cursorBytes = 8 << 10
 
-// cursor is a buffered reader for one origin: the old content of a volume, or the results stream, at a fixed
-// displacement.
+// cursor is a buffered reader for one origin: the old content of a volume, or the results stream,
+// at a fixed displacement.
 type cursor struct {
 	from  origin
 	view  View
@@ -35,7 +35,8 @@ func (c *cursor) setResultsOrigin(from origin, r *results, base int64) {
 // addr is the source address of offset p in the window.
 func (c *cursor) addr(p int) int64 { return c.base + int64(p) + c.from.disp }
 
-// ahead returns content that starts at addr. The result is empty only if addr is unknown or outside the usable range.
+// ahead returns content that starts at addr. The result is empty only if addr is unknown or outside
+// the usable range.
 func (c *cursor) ahead(addr int64) ([]byte, error) {
 	if addr < c.floor || addr >= c.limit {
 		return nil, nil
@@ -48,7 +49,8 @@ func (c *cursor) ahead(addr int64) ([]byte, error) {
 	return c.buf[addr-c.lo : c.n], nil
 }
 
-// before returns content that ends at addr. The result is empty only if the byte before addr is unknown or outside the usable range.
+// before returns content that ends at addr. The result is empty only if the byte before addr is
+// unknown or outside the usable range.
 func (c *cursor) before(addr int64) ([]byte, error) {
 	if addr <= c.floor || addr > c.limit {
 		return nil, nil
@@ -67,6 +69,7 @@ func (c *cursor) load(lo, addr int64) error {
 	if c.n == 0 && addr < lo+blockSize { // most candidates from the index are rejected after one block
 		buf = buf[:blockSize]
 	}
+
 	c.n = 0
 	if v, ok := c.view.(Partial); ok {
 		return c.loadKnown(v, lo, addr)
@@ -74,6 +77,7 @@ func (c *cursor) load(lo, addr int64) error {
 	if err := c.view.ReadAt(buf, lo); err != nil {
 		return err
 	}
+
 	c.lo, c.n = lo, int(min(int64(len(buf)), c.limit-lo))
 	return nil
 }
@@ -91,10 +95,12 @@ func (c *cursor) extend(new []byte, addr int64) (n int, err error) {
 			break
 		}
 	}
+
 	return n, nil
 }
 
-// extendBack returns the length of the common suffix of new and the source content that ends at addr.
+// extendBack returns the length of the common suffix of new and the source content that ends at
+// addr.
 func (c *cursor) extendBack(new []byte, addr int64) (n int, err error) {
 	for n < len(new) {
 		old, err := c.before(addr - int64(n))
@@ -107,5 +113,6 @@ func (c *cursor) extendBack(new []byte, addr int64) (n int, err error) {
 			break
 		}
 	}
+
 	return n, nil
 }

@@ -35,7 +35,8 @@ type decisions struct {
 	next int
 }
 
-// pendingDecision is the compact form of a Decision. It stores the features instead of the explanation.
+// pendingDecision is the compact form of a Decision. It stores the features instead of the
+// explanation.
 type pendingDecision struct {
 	volume      ident.VolumeID
 	off         int64
@@ -53,19 +54,32 @@ type pendingDecision struct {
 
 // decided records the decision for a chunk of the open frame that touches the given blocks.
 func (j *job) decided(v ident.VolumeID, off int64, n int, blocks []block, e Encoding, matches []match, got [numColumns]int) {
-	d := pendingDecision{volume: v, off: off, n: int32(n), class: blocks[0].class, search: j.answer, encoding: e, sensitivity: j.sensitivity, run: j.traits}
+	d := pendingDecision{
+		volume:      v,
+		off:         off,
+		n:           int32(n),
+		class:       blocks[0].class,
+		search:      j.answer,
+		encoding:    e,
+		sensitivity: j.sensitivity,
+		run:         j.traits,
+	}
+
 	for i := range blocks {
 		d.changed += int64(blocks[i].changed)
 	}
+
 	d.from.Literal = int64(n)
 	for i := range matches {
 		m := &matches[i]
 		d.from.Literal -= int64(m.n)
 		*d.from.of(m) += int64(m.n)
 	}
+
 	for i, b := range got {
 		d.got[i] = int32(b)
 	}
+
 	j.decisions = append(j.decisions, d)
 }
 
@@ -83,11 +97,12 @@ func (s *Shares) of(m *match) *int64 {
 	case m.from.volume == resultsVolume:
 		return &s.Repeat
 	}
+
 	return &s.Copy
 }
 
-// priceDecisions apportions the compressed size of the open frame among its chunks. size[i] is the compressed size of
-// column i.
+// priceDecisions apportions the compressed size of the open frame among its chunks. size[i] is the
+// compressed size of column i.
 func (j *job) priceDecisions(size [numColumns]int) {
 	plain := j.frame.sizes()
 	for i := range j.decisions {
@@ -101,6 +116,7 @@ func (j *job) priceDecisions(size [numColumns]int) {
 		d.out = int64(out + 0.5)
 		j.update.spending = append(j.update.spending, spending{spentKey{d.volume, d.off, int64(d.n), d.class}, spentSum{d.changed, d.out}})
 	}
+
 	j.priced, j.decisions = append(j.priced, j.decisions...), j.decisions[:0]
 }
 
@@ -119,12 +135,14 @@ func (k *decisions) keep(list []pendingDecision) {
 	}
 }
 
-// Decisions returns up to limit recent decisions for chunks of volume v in [off, off+n), newest first. Only the last 4096
-// chunks of the group are remembered. It is safe for concurrent use, including with Encode.
+// Decisions returns up to limit recent decisions for chunks of volume v in [off, off+n), newest
+// first. Only the last 4096 chunks of the group are remembered. It is safe for concurrent use,
+// including with Encode.
 func (e *Encoder) Decisions(v ident.VolumeID, off, n int64, limit int) (out []Decision) {
 	k := &e.decisions
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	for i := range k.ring {
 		d := &k.ring[(k.next+len(k.ring)-1-i)%len(k.ring)]
 		if d.volume != v || d.off >= off+n || d.off+int64(d.n) <= off {
@@ -133,8 +151,19 @@ func (e *Encoder) Decisions(v ident.VolumeID, off, n int64, limit int) (out []De
 		if len(out) == limit {
 			break
 		}
-		out = append(out, Decision{Volume: v, Off: d.off, Len: int64(d.n), Class: d.class, Search: d.search,
-			Why: e.opt.Model.ExplainSearch(d.sensitivity, &d.run), Encoding: d.encoding, From: d.from, Out: d.out})
+
+		out = append(out, Decision{
+			Volume:   v,
+			Off:      d.off,
+			Len:      int64(d.n),
+			Class:    d.class,
+			Search:   d.search,
+			Why:      e.opt.Model.ExplainSearch(d.sensitivity, &d.run),
+			Encoding: d.encoding,
+			From:     d.from,
+			Out:      d.out,
+		})
 	}
+
 	return out
 }

@@ -15,28 +15,30 @@ import (
 
 // Target provides the old content that an epoch is decoded against, and receives the result.
 type Target struct {
-	// Old returns the content of a volume at the previous point. It returns nil for a volume that the point lacks, which
-	// then reads as zeroes.
+	// Old returns the content of a volume at the previous point. It returns nil for a volume that
+	// the point lacks, which then reads as zeroes.
 	Old func(ident.VolumeID) View
-	// Size returns the size in bytes of a volume at the epoch's end. Chunks beyond it are rejected before any work is
-	// done. If Size is nil, chunks up to MaxOffset are accepted.
+	// Size returns the size in bytes of a volume at the epoch's end. Chunks beyond it are rejected
+	// before any work is done. If Size is nil, chunks up to MaxOffset are accepted.
 	Size func(ident.VolumeID) int64
-	// Volumes lists the volumes of the epoch's commit, in any order. Short packs refer to them by number.
+	// Volumes lists the volumes of the epoch's commit, in any order. Short packs refer to them by
+	// number.
 	Volumes []ident.VolumeID
-	// Emit receives the chunks in frame order, each after the digests of its old and new content have been verified. An
-	// error stops the decoding.
+	// Emit receives the chunks in frame order, each after the digests of its old and new content
+	// have been verified. An error stops the decoding.
 	Emit func(Chunk) error
-	// Leaf, if not nil, is called before Emit for each leaf block that the chunks touch, in order, with the block's index
-	// and its old and new leaf. The caller can thus update the state hash without reading the content again.
+	// Leaf, if not nil, is called before Emit for each leaf block that the chunks touch, in order,
+	// with the block's index and its old and new leaf. The caller can thus update the state hash
+	// without reading the content again.
 	Leaf func(v ident.VolumeID, index uint64, before, after leaf.Leaf) error
-	// Parallel, if not nil, decompresses the frames of a pack concurrently, each into its own buffer. All other callbacks
-	// still run in order on the goroutine of Decode.
+	// Parallel, if not nil, decompresses the frames of a pack concurrently, each into its own
+	// buffer. All other callbacks still run in order on the goroutine of Decode.
 	Parallel Parallel
 }
 
-// StoredView is an optional extension of the Views that Target.Old returns. It lets Decode read old content only where a
-// chunk copies from it, and prefetch that content. All methods, including ReadAt, are called only on the goroutine of
-// Decode.
+// StoredView is an optional extension of the Views that Target.Old returns. It lets Decode read old
+// content only where a chunk copies from it, and prefetch that content. All methods, including
+// ReadAt, are called only on the goroutine of Decode.
 type StoredView interface {
 	View
 	// Leaves sets out[i] to the leaf of block first+i.
@@ -57,23 +59,27 @@ func Packs(packs ...[]byte) func(i int) ([]byte, error) {
 	}
 }
 
-// Decode decodes the wire packs of one epoch into chunks. read must return pack number i, in the order in which the
-// Encoder produced the packs, and io.EOF after the last one. The bytes of a pack must not change until the next read.
+// Decode decodes the wire packs of one epoch into chunks. read must return pack number i, in the
+// order in which the Encoder produced the packs, and io.EOF after the last one. The bytes of a pack
+// must not change until the next read.
 //
-// Nothing is emitted from a segment (at most 1 MiB of content and 64 MiB of zeroes) whose base or result digest is wrong.
-// A *BaseMismatchError means that the old content differs from the content that the epoch was encoded against. ErrCorrupt
-// means that the packs are invalid.
+// Nothing is emitted from a segment (at most 1 MiB of content and 64 MiB of zeroes) whose base or
+// result digest is wrong. A *BaseMismatchError means that the old content differs from the content
+// that the epoch was encoded against. ErrCorrupt means that the packs are invalid.
 //
-// For any input, memory is bounded by two packs and MaxColumnBytes, and work is bounded by the volume sizes if
-// Target.Size is set. Besides the columns of one frame, Decode holds two copies of one segment's leaf blocks, MaxRepeat
-// bytes of the results stream, and the S2 block of a split column while reassembling it.
+// For any input, memory is bounded by two packs and MaxColumnBytes, and work is bounded by the
+// volume sizes if Target.Size is set. Besides the columns of one frame, Decode holds two copies of
+// one segment's leaf blocks, MaxRepeat bytes of the results stream, and the S2 block of a split
+// column while reassembling it.
 func Decode(ctx context.Context, read func(i int) ([]byte, error), to Target) error {
 	d := decoders.get()
 	defer func() {
 		d.start(Target{})
 		decoders.put(d)
 	}()
+
 	d.start(to)
+
 	for i := 0; ; i++ {
 		b, err := read(i)
 		if errors.Is(err, io.EOF) {
@@ -119,8 +125,8 @@ type decoder struct {
 	inner      innerDecoder
 }
 
-// decoded is a chunk of the current segment. Its leaf blocks start at offset at in decoder.old and decoder.new, unless
-// whole holds them.
+// decoded is a chunk of the current segment. Its leaf blocks start at offset at in decoder.old and
+// decoder.new, unless whole holds them.
 type decoded struct {
 	chunk Chunk
 	at    int
@@ -164,16 +170,19 @@ func (d *decoder) pack(ctx context.Context, b []byte) error {
 	if d.to.Parallel != nil && d.to.Parallel.Size() > 1 && !pack.IsShort(b) {
 		return d.decodeParallel(ctx, b)
 	}
+
 	return pack.Frames(b, func(f pack.Frame) error {
 		if err := readable(f); err != nil {
 			return err
 		}
+
 		if pack.IsShort(b) {
 			if f.Type < shortFrameType {
 				return corrupt("a short pack with a frame of type %d", f.Type)
 			}
 			return d.shortFrame(ctx, f.Payload)
 		}
+
 		if err := d.frameOf(ctx, f.Type, f.Payload); err != nil {
 			return fmt.Errorf("frame at %d: %w", f.At, err)
 		}
@@ -217,6 +226,7 @@ func (d *decoder) shortFrame(ctx context.Context, payload []byte) (err error) {
 func (d *decoder) content(ctx context.Context) error {
 	d.gapFrom, d.prefetcher = 0, prefetcher{frame: d.frame, head: -1}
 	defer func() { d.inner.corrector = corrector{} }()
+
 	last := -1
 	for range d.frame.segments {
 		err := ctx.Err()
@@ -227,14 +237,17 @@ func (d *decoder) content(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if err := d.notices(); err != nil {
 		return err
 	}
+
 	for i, c := range d.frame.cols {
 		if len(c) > 0 {
 			return corrupt("%d bytes of column %d are left", len(c), i)
 		}
 	}
+
 	return nil
 }
 
@@ -248,14 +261,24 @@ func (d *decoder) notices() error {
 				return err
 			}
 		}
+
 		if v[0] >= uint64(len(d.table)) || v[1] > MaxOffset || v[2] > MaxOffset || v[3] > MaxOffset/blockSize {
 			return corrupt("notice of volume %d, %d bytes at %d", v[0], v[2], v[1])
 		}
-		c := Chunk{Volume: d.table[v[0]], Off: int64(v[1]), Len: int64(v[2]), Class: classify.ZeroBlock, Unchanged: true,
-			Blocks: int64(v[3])}
+
+		c := Chunk{
+			Volume:    d.table[v[0]],
+			Off:       int64(v[1]),
+			Len:       int64(v[2]),
+			Class:     classify.ZeroBlock,
+			Unchanged: true,
+			Blocks:    int64(v[3]),
+		}
+
 		if err := d.to.Emit(c); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }

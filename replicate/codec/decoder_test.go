@@ -29,17 +29,19 @@ func text(rnd *rand.Rand, p []byte) {
 	}
 }
 
-// sample returns old and new content with every kind of change: edits in place, moved data, zeroes, new text and random bytes. It has no
-// known file system.
+// sample returns old and new content with every kind of change: edits in place, moved data, zeroes,
+// new text and random bytes. It has no known file system.
 func sample() (old, new []byte, xs []Extent) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	old = make([]byte, 512<<10)
 	text(rnd, old[:400<<10])
+
 	new = slices.Clone(old)
 	for at := 0; at < 64<<10; at += 4096 {
 		binary.LittleEndian.PutUint32(new[at+100:], rnd.Uint32())
 		xs = append(xs, Extent{Off: int64(at), Len: 4096})
 	}
+
 	copy(new[128<<10:160<<10], old[200<<10+123:])
 	clear(new[160<<10 : 176<<10])
 	text(rnd, new[400<<10:420<<10])
@@ -52,8 +54,14 @@ func sample() (old, new []byte, xs []Extent) {
 func samplePacks(t testing.TB) (old, new []byte, packs [][]byte) {
 	t.Helper()
 	old, new, xs := sample()
-	_, packs = encodeAll(t, NewEncoder(Options{}), []VolumeChange{{Volume: volumeID(1), Size: int64(len(new)), Extents: xs,
-		Old: memView(old), New: memView(new), State: stateOf(volumeID(1), old)}})
+	_, packs = encodeAll(t, NewEncoder(Options{}), []VolumeChange{{
+		Volume:  volumeID(1),
+		Size:    int64(len(new)),
+		Extents: xs,
+		Old:     memView(old),
+		New:     memView(new),
+		State:   stateOf(volumeID(1), old),
+	}})
 	return old, new, packs
 }
 
@@ -81,9 +89,11 @@ func TestDecodeSample(t *testing.T) {
 		state = state.Replace(v, index, before, after)
 		return nil
 	}
+
 	if err := Decode(context.Background(), Packs(packs...), to); err != nil {
 		t.Fatal(err)
 	}
+
 	got := slices.Clone(old)
 	seen := map[classify.Class]int{}
 	for _, c := range chunks {
@@ -95,23 +105,27 @@ func TestDecodeSample(t *testing.T) {
 			t.Errorf("notice of %d unchanged blocks, want 2", c.Blocks)
 		}
 	}
+
 	if !bytes.Equal(got, new) {
 		t.Errorf("content differs at %d", matchForward(got, new))
 	}
 	if want := stateOf(volumeID(1), new); state != want {
 		t.Errorf("state from the leaves is %v, want %v", state, want)
 	}
+
 	for _, c := range []classify.Class{classify.ZeroBlock, classify.SmallData, classify.LargeData} {
 		if seen[c] == 0 {
 			t.Errorf("no chunk of class %v: %v", c, seen)
 		}
 	}
+
 	if n := len(packs[0]); n > 40<<10 {
 		t.Errorf("%d bytes for 20 KiB of random bytes, 20 KiB of text, a move and some edits", n)
 	}
 }
 
-// TestBaseMismatch changes the old content at the receiver. Decoding must fail wherever a delta depends on the changed bytes.
+// TestBaseMismatch changes the old content at the receiver. Decoding must fail wherever a delta
+// depends on the changed bytes.
 func TestBaseMismatch(t *testing.T) {
 	old, new, packs := samplePacks(t)
 	for _, c := range []struct {
@@ -138,7 +152,8 @@ func TestBaseMismatch(t *testing.T) {
 	}
 }
 
-// TestDamage flips bytes within frames and fixes the envelope's checksum. The codec must detect the damage or produce the same result.
+// TestDamage flips bytes within frames and fixes the envelope's checksum. The codec must detect the
+// damage or produce the same result.
 func TestDamage(t *testing.T) {
 	old, new, packs := samplePacks(t)
 	rnd := rand.New(rand.NewPCG(3, 4))
@@ -152,7 +167,8 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// checkHostile decodes an arbitrary frame payload. There must be no panic, no chunk beyond the volume, and only known errors.
+// checkHostile decodes an arbitrary frame payload. There must be no panic, no chunk beyond the
+// volume, and only known errors.
 func checkHostile(t testing.TB, old, new, payload []byte) {
 	t.Helper()
 	for frameType := oldestFrameType; frameType <= FrameType; frameType++ {
@@ -167,12 +183,15 @@ func checkHostileFrame(t testing.TB, old, new, b []byte) {
 	if err != nil && !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrBaseMismatch) {
 		t.Fatalf("error is %v", err)
 	}
+
 	var same []Chunk
 	to := target(old, int64(len(new)), &same)
 	to.Parallel = backwards{}
+
 	if other := Decode(context.Background(), Packs(b), to); (other == nil) != (err == nil) || err == nil && !reflect.DeepEqual(same, chunks) {
 		t.Fatalf("side by side %d chunks and %v, else %d and %v", len(same), other, len(chunks), err)
 	}
+
 	for _, c := range chunks {
 		if c.Unchanged {
 			continue
@@ -193,6 +212,7 @@ func TestRefused(t *testing.T) {
 		b, _, _ := w.appendTo(nil, nil, FrameType, [numColumns]engine.Squeeze{})
 		return b
 	}
+
 	v := volumeID(1)
 	one := []byte("x")
 	for _, c := range []struct {
@@ -221,7 +241,11 @@ func TestRefused(t *testing.T) {
 		})},
 		{"a copy from nowhere", frame(func(w *frameWriter) {
 			w.begin(passData, v, 0, 0)
-			w.dataChunk(0, classify.LargeData, make([]byte, 99), 0, []match{{n: 99, op: opNear, from: origin{0, -5000}}})
+			w.dataChunk(0, classify.LargeData, make([]byte, 99), 0, []match{{
+				n:    99,
+				op:   opNear,
+				from: origin{0, -5000},
+			}})
 		})},
 		{"a copy from no volume", frame(func(w *frameWriter) {
 			w.begin(passData, v, 0, 0)
@@ -267,16 +291,29 @@ func FuzzDecode(f *testing.F) {
 	w.startEpoch()
 	w.begin(passData, volumeID(1), blockSize, 0)
 	w.leaves(leaf.Of(old[:blockSize]), leaf.Of(old[blockSize:2*blockSize]))
-	w.dataChunk(0, classify.LargeData, make([]byte, blockSize), 0, []match{{n: blockSize, op: opNear, from: origin{0, blockSize}}})
+
+	w.dataChunk(0, classify.LargeData, make([]byte, blockSize), 0, []match{{
+		n:    blockSize,
+		op:   opNear,
+		from: origin{0, blockSize},
+	}})
+
 	w.notice(volumeID(2), 0, 4096, 1)
 	w.closeSegment()
 	small, _, _ := w.appendTo(nil, nil, FrameType, [numColumns]engine.Squeeze{})
 	f.Add(small)
+
 	for b := range engine.NumSqueeze {
 		_, _, xs := sample()
-		_, packs := encodeAll(f, NewEncoder(Options{Model: engine.Fixed(engine.SearchIndex, b)}), []VolumeChange{{Volume: volumeID(1),
-			Size: int64(len(new)), Extents: xs, Old: memView(old), New: memView(new)}})
+		_, packs := encodeAll(f, NewEncoder(Options{Model: engine.Fixed(engine.SearchIndex, b)}), []VolumeChange{{
+			Volume:  volumeID(1),
+			Size:    int64(len(new)),
+			Extents: xs,
+			Old:     memView(old),
+			New:     memView(new),
+		}})
 		f.Add(packs[0][pack.HeaderBytes+pack.FrameHeadBytes:])
 	}
+
 	f.Fuzz(func(t *testing.T, payload []byte) { checkHostile(t, old, new, payload) })
 }

@@ -8,17 +8,18 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Stored finds blocks of a volume's new content that the provider already stores, in another volume or an older point.
-// Its answers are hints: the pack always contains the content, and Pack.Lent additionally lists where the provider has
-// it.
+// Stored finds blocks of a volume's new content that the provider already stores, in another volume
+// or an older point. Its answers are hints: the pack always contains the content, and Pack.Lent
+// additionally lists where the provider has it.
 type Stored interface {
-	// Stored returns the locations of the written 4 KiB blocks in [off, end) that the provider stores, keyed by block
-	// number. It considers either the blocks of file-system metadata or the others. It is safe for concurrent use.
+	// Stored returns the locations of the written 4 KiB blocks in [off, end) that the provider
+	// stores, keyed by block number. It considers either the blocks of file-system metadata or the
+	// others. It is safe for concurrent use.
 	Stored(ctx context.Context, off, end int64, metadata bool) (map[int64]pack.Location, error)
 }
 
-// dedupFrame is the maximum bytes of literals in a frame that has deduplicated blocks. The frame must still fit in a pack
-// after adding one last chunk and the control columns.
+// dedupFrame is the maximum bytes of literals in a frame that has deduplicated blocks. The frame
+// must still fit in a pack after adding one last chunk and the control columns.
 const dedupFrame = 5 << 20
 
 // dedupState tracks the blocks of the open frame and pack that the provider already stores.
@@ -50,7 +51,8 @@ func (l *dedupState) query(ctx context.Context, changes []VolumeChange, stretche
 	return nil
 }
 
-// markDeduplicated marks the blocks of w that the provider stores and that would otherwise be sent whole.
+// markDeduplicated marks the blocks of w that the provider stores and that would otherwise be sent
+// whole.
 func (j *job) markDeduplicated(i, pass int, w *window) {
 	stored := j.dedup.stored[pass][i]
 	for k := range w.blocks {
@@ -61,7 +63,8 @@ func (j *job) markDeduplicated(i, pass int, w *window) {
 	}
 }
 
-// deduplicate writes the blocks [from, to) of w as raw literals, and records where the provider stores them.
+// deduplicate writes the blocks [from, to) of w as raw literals, and records where the provider
+// stores them.
 func (j *job) deduplicate(i, pass int, w *window, from, to int) {
 	c, f, class := &j.changes[i], &j.frame, j.blocks[from].class
 	a, b := from*blockSize, to*blockSize
@@ -69,10 +72,12 @@ func (j *job) deduplicate(i, pass int, w *window, from, to int) {
 	j.matcher.end(w, a, b)
 	before, off := f.sizes(), w.off+int64(a)
 	f.cols.uvarint(colGaps, uint64(off-f.end))
+
 	run := dedupRun{at: len(f.cols[colRaw])}
 	for k := from; k < to; k++ {
 		run.locations = append(run.locations, j.dedup.stored[pass][i][w.off/blockSize+int64(k)])
 	}
+
 	f.token(opNone, uint8(class), w.new[a:b], true, 0)
 	f.end = off + int64(b-a)
 	f.account(class, EncodedDedup, before)
@@ -84,16 +89,18 @@ func (j *job) deduplicate(i, pass int, w *window, from, to int) {
 	n := &s.Encodings[class][EncodedDedup]
 	n.Chunks, n.Bytes = n.Chunks+1, n.Bytes+uint64(b-a)
 	j.traits, j.answer = j.features(i, pass, w, from, to, a, b, false), 0
+
 	got := f.sizes()
 	for col := range got {
 		got[col] -= before[col]
 	}
+
 	got[colRaw] = 0
 	j.decided(c.Volume, off, b-a, j.blocks[from:to], EncodedDedup, nil, got)
 }
 
-// literalBytes returns the number of bytes that count against frameLiterals in the open frame. Deduplicated bytes do not count,
-// unless the frame has reached dedupFrame.
+// literalBytes returns the number of bytes that count against frameLiterals in the open frame.
+// Deduplicated bytes do not count, unless the frame has reached dedupFrame.
 func (j *job) literalBytes() int {
 	all := len(j.frame.cols[colData]) + len(j.frame.cols[colRaw])
 	if j.dedup.bytes > 0 && all >= dedupFrame {
@@ -102,7 +109,8 @@ func (j *job) literalBytes() int {
 	return all - j.dedup.bytes
 }
 
-// closeFrame moves the frame's runs to the open pack. raw is the offset of the frame's raw literals in that pack.
+// closeFrame moves the frame's runs to the open pack. raw is the offset of the frame's raw literals
+// in that pack.
 func (l *dedupState) closeFrame(raw int) {
 	for _, r := range l.frame {
 		l.pack = pack.AppendDedupRange(l.pack, raw+r.at, r.locations)

@@ -18,7 +18,8 @@ func fillRecords(p []byte, rnd *rand.Rand) {
 	}
 }
 
-// copyRecords fills page with neighbouring records of old in reverse order, as a database fills a page with the rows from its journal.
+// copyRecords fills page with neighbouring records of old in reverse order, as a database fills a
+// page with the rows from its journal.
 func copyRecords(page, old []byte, rnd *rand.Rand) {
 	from := rnd.IntN(len(old) - len(page))
 	for end := len(page); end > 0; end -= recordBytes {
@@ -26,17 +27,29 @@ func copyRecords(page, old []byte, rnd *rand.Rand) {
 	}
 }
 
-// journalOf returns an epoch that fills a journal of 1 MiB with large writes. appendEntry adds one entry to it, given a table of 4 MiB.
+// journalOf returns an epoch that fills a journal of 1 MiB with large writes. appendEntry adds one
+// entry to it, given a table of 4 MiB.
 func journalOf(appendEntry func(journal, table []byte, rnd *rand.Rand) []byte) VolumeChange {
 	const tableBytes, size = 4 << 20, 5 << 20
 	rnd, old := rand.New(rand.NewPCG(3, 4)), make(memView, size)
 	fillRecords(old[:tableBytes], rnd)
+
 	now := bytes.Clone(old[:tableBytes])
 	for len(now) < size {
 		now = appendEntry(now, old[:tableBytes], rnd)
 	}
-	return VolumeChange{Volume: volumeID(1), Size: size, Old: old, New: memView(now[:size]),
-		Extents: []Extent{{Off: tableBytes, Len: size - tableBytes, Tag: classify.MakeTag(classify.LargeData, classify.Unknown, true)}}}
+
+	return VolumeChange{
+		Volume: volumeID(1),
+		Size:   size,
+		Old:    old,
+		New:    memView(now[:size]),
+		Extents: []Extent{{
+			Off: tableBytes,
+			Len: size - tableBytes,
+			Tag: classify.MakeTag(classify.LargeData, classify.Unknown, true),
+		}},
+	}
 }
 
 // appendEditedPage appends most of a page of the table, with an edit in each record.
@@ -49,12 +62,14 @@ func appendEditedPage(journal, table []byte, rnd *rand.Rand) []byte {
 	return journal
 }
 
-// The index of a large volume has two anchors in a page. The whole page must be found from either, under any pressure.
+// The index of a large volume has two anchors in a page. The whole page must be found from either,
+// under any pressure.
 func TestJournalPagesAreFoundUnderPressure(t *testing.T) {
 	c := journalOf(appendEditedPage)
 	plain := len(appendZstd(nil, c.New.(memView)[c.Extents[0].Off:], engine.SqueezeNormal))
 	e := NewEncoder(Options{})
 	e.index = newIndexOf(maxSubBlock, c.Size, 16*c.Size)
+
 	for _, pressure := range []Pressure{0, 0.25, 0.5, 0.75, MaxPressure} {
 		e.SetEffort(Effort{Pressure: pressure, Steady: true})
 		sent, _ := encodeChecked(t, e, c)
@@ -71,15 +86,18 @@ func TestBytesRiseGraduallyWithThePressure(t *testing.T) {
 		n := 100 + (len(journal)-len(table))/2048 // the later a copy, the more its read saves
 		return append(journal, table[rnd.IntN(len(table)-n):][:n]...)
 	})
+
 	plain := len(appendZstd(nil, c.New.(memView)[c.Extents[0].Off:], engine.SqueezeNormal))
 	e := steadyEncoder(t, c, 0)
 	e.uncached = true
+
 	before, allReads := encodeChecked(t, e, c)
 	for step := range 10 {
 		pressure := Pressure(step+1) / 10
 		e.SetEffort(Effort{Pressure: pressure, Steady: true})
 		sent, reads := encodeChecked(t, e, c)
 		t.Logf("pressure %.1f: %d bytes and %d reads; zstd: %d", pressure, sent, reads, plain)
+
 		switch {
 		case sent > plain || sent > before+plain/3:
 			t.Error("want fewer bytes than zstd, and no step of more than a third of those")
@@ -88,6 +106,7 @@ func TestBytesRiseGraduallyWithThePressure(t *testing.T) {
 		case pressure == MaxPressure && reads > allReads*3/4:
 			t.Errorf("want at most three quarters of %d reads", allReads)
 		}
+
 		before = sent
 	}
 }

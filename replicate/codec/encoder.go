@@ -19,8 +19,8 @@ type Summary struct {
 	Packs   []pack.Ref      // in the order in which they must be decoded; none if nothing was written
 }
 
-// Encoder turns the epochs of one group into packs. It keeps an index of the group's earlier content from epoch to
-// epoch. Not safe for concurrent use.
+// Encoder turns the epochs of one group into packs. It keeps an index of the group's earlier
+// content from epoch to epoch. Not safe for concurrent use.
 type Encoder struct {
 	opt         Options
 	log         *slog.Logger
@@ -42,25 +42,36 @@ type Encoder struct {
 	spent     *account
 }
 
-// NewEncoder returns an Encoder with an empty index. The index is filled from the epochs that are encoded, and from a
-// further part of the old content with each epoch.
+// NewEncoder returns an Encoder with an empty index. The index is filled from the epochs that are
+// encoded, and from a further part of the old content with each epoch.
 func NewEncoder(opt Options) *Encoder {
 	opt.setDefaults()
-	return &Encoder{opt: opt, log: opt.Logger, frameType: FrameType, pieceSize: pieceSize, paths: classPaths,
-		inodeLogs: inodeLogs{of: make(map[ident.VolumeID]*inodeLog)}, hitRates: make(map[ident.VolumeID]*[numPass]hitRates), spent: newAccount()}
+	return &Encoder{
+		opt:       opt,
+		log:       opt.Logger,
+		frameType: FrameType,
+		pieceSize: pieceSize,
+		paths:     classPaths,
+		inodeLogs: inodeLogs{of: make(map[ident.VolumeID]*inodeLog)},
+		hitRates:  make(map[ident.VolumeID]*[numPass]hitRates),
+		spent:     newAccount(),
+	}
 }
 
-// Encode encodes one epoch. changes must list every volume of the group once; volumes without extents serve only as
-// sources of copies. Encode passes the packs to put in order, on the calling goroutine, after decoding and verifying
-// each wire pack. put takes ownership of the pack. If Encode fails, the packs already passed to put are useless.
+// Encode encodes one epoch. changes must list every volume of the group once; volumes without
+// extents serve only as sources of copies. Encode passes the packs to put in order, on the calling
+// goroutine, after decoding and verifying each wire pack. put takes ownership of the pack. If
+// Encode fails, the packs already passed to put are useless.
 //
-// The epoch's updates to the Encoder take effect with Accept. Calling Encode again without Accept discards them.
+// The epoch's updates to the Encoder take effect with Accept. Calling Encode again without Accept
+// discards them.
 func (e *Encoder) Encode(ctx context.Context, changes []VolumeChange, put func(pack.Pack) error) (Summary, error) {
 	e.Forget()
 	e.inodeLogs.keep(changes)
 	if err := e.prepare(ctx, changes); err != nil {
 		return Summary{}, err
 	}
+
 	ep, err := newEpoch(e, changes)
 	if err != nil {
 		return Summary{}, err
@@ -71,6 +82,7 @@ func (e *Encoder) Encode(ctx context.Context, changes []VolumeChange, put func(p
 	if e.pending.openStreams, err = ep.trace(ctx); err != nil {
 		return Summary{}, err
 	}
+
 	c := collector{epoch: ep, put: put}
 	if err := c.run(ctx); err != nil {
 		return Summary{}, err
@@ -78,22 +90,23 @@ func (e *Encoder) Encode(ctx context.Context, changes []VolumeChange, put func(p
 	return c.summary, nil
 }
 
-// WriteUpTo limits the following epochs to the frame type formatMax, the newest that their decoders can read. 0 selects
-// the oldest type.
+// WriteUpTo limits the following epochs to the frame type formatMax, the newest that their decoders
+// can read. 0 selects the oldest type.
 func (e *Encoder) WriteUpTo(formatMax uint32) {
 	e.frameType = uint8(min(max(formatMax, oldestFrameType), FrameType))
 }
 
-// Progress returns the approximate fraction of the epoch covered by the packs passed to put so far. Call it only from
-// put.
+// Progress returns the approximate fraction of the epoch covered by the packs passed to put so far.
+// Call it only from put.
 func (e *Encoder) Progress() float64 { return e.packaged }
 
-// Accept must be called when the last encoded epoch has been committed. Later epochs can then copy from its content.
+// Accept must be called when the last encoded epoch has been committed. Later epochs can then copy
+// from its content.
 func (e *Encoder) Accept() { e.Advance()() }
 
-// Advance is like Accept, but is called before the commit, so that the next epoch can be encoded on top of this one. Call
-// committed after the commit to finish; it may run concurrently with Encode. If the commit never happens, the added index
-// entries merely fail to match.
+// Advance is like Accept, but is called before the commit, so that the next epoch can be encoded on
+// top of this one. Call committed after the commit to finish; it may run concurrently with Encode.
+// If the commit never happens, the added index entries merely fail to match.
 func (e *Encoder) Advance() (committed func()) {
 	e.insertPending()
 	e.learnLog()
@@ -126,17 +139,19 @@ func (e *Encoder) IndexMemory() int64 {
 	return n
 }
 
-// LimitIndex caps the growth of the index at the given number of bytes, even if the options allow more. A lowered limit
-// takes effect only after DropIndex.
+// LimitIndex caps the growth of the index at the given number of bytes, even if the options allow
+// more. A lowered limit takes effect only after DropIndex.
 func (e *Encoder) LimitIndex(bytes int64) { e.indexMax = bytes }
 
-// DropIndex discards the index of earlier content and frees its memory. Scan then starts from the beginning.
+// DropIndex discards the index of earlier content and frees its memory. Scan then starts from the
+// beginning.
 func (e *Encoder) DropIndex() {
 	e.index, e.pending.peaks, e.pending.recent, e.openStreams = nil, nil, nil, nil
 	e.inodeLogs.keep(nil)
 }
 
-// Record sets Options.Recorder, which receives a sample of each decision, for the following epochs. nil stops recording.
+// Record sets Options.Recorder, which receives a sample of each decision, for the following epochs.
+// nil stops recording.
 func (e *Encoder) Record(r engine.Recorder) { e.opt.Recorder = r }
 
 // prepare sizes the index for the volumes and adds the next part of their old content to it.
@@ -174,7 +189,8 @@ func (e *Encoder) indexLimit(volumes []VolumeChange) (limit, total int64) {
 	return limit, total
 }
 
-// withGrowth returns the size for which a new index is made, so that volumes of total bytes can grow a little.
+// withGrowth returns the size for which a new index is made, so that volumes of total bytes can
+// grow a little.
 func withGrowth(total int64) int64 { return total + total/4 }
 
 // Prepare indexes all old content of the volumes in changes, like Warm without a limit.

@@ -27,7 +27,8 @@ func (v holedView) ReadAt(p []byte, off int64) error {
 
 func discard(pack.Pack) error { return nil }
 
-// A copy whose source has become unreadable is sent as literal data. Damage under the write itself is an error.
+// A copy whose source has become unreadable is sent as literal data. Damage under the write itself
+// is an error.
 func TestUnreadableSources(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(9, 9))
 	old := make([]byte, 1<<20)
@@ -35,11 +36,19 @@ func TestUnreadableSources(t *testing.T) {
 	new := slices.Clone(old)
 	copy(new[512<<10:], old[64<<10:128<<10])
 	e := NewEncoder(Options{})
-	ch := []VolumeChange{{Volume: volumeID(1), Size: 1 << 20, Extents: []Extent{{Off: 512 << 10, Len: 64 << 10}},
-		Old: memView(old), New: memView(new)}}
+
+	ch := []VolumeChange{{
+		Volume:  volumeID(1),
+		Size:    1 << 20,
+		Extents: []Extent{{Off: 512 << 10, Len: 64 << 10}},
+		Old:     memView(old),
+		New:     memView(new),
+	}}
+
 	if _, packs := encodeAll(t, e, ch); len(packs[0]) > 1000 {
 		t.Fatalf("%d bytes for a copy", len(packs[0]))
 	}
+
 	ch[0].Old = holedView{memView(old), 60 << 10, 140 << 10}
 	if _, packs := encodeAll(t, e, ch); len(packs[0]) < 64<<10 {
 		t.Fatalf("%d bytes for a copy of what cannot be read", len(packs[0]))
@@ -47,10 +56,12 @@ func TestUnreadableSources(t *testing.T) {
 	if _, packs := encodeAll(t, NewEncoder(Options{}), ch); len(packs[0]) < 64<<10 {
 		t.Fatalf("%d bytes with a new encoder", len(packs[0]))
 	}
+
 	ch[0].Old = holedView{memView(old), 520 << 10, 521 << 10}
 	if _, err := e.Encode(context.Background(), ch, discard); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("old content beneath cannot be read: %v", err)
 	}
+
 	ch[0].Old, ch[0].New = memView(old), holedView{memView(new), 520 << 10, 521 << 10}
 	if _, err := e.Encode(context.Background(), ch, discard); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("new content cannot be read: %v", err)
@@ -60,8 +71,15 @@ func TestUnreadableSources(t *testing.T) {
 func TestEncodeErrors(t *testing.T) {
 	old, new, _ := sample()
 	change := func(xs ...Extent) []VolumeChange {
-		return []VolumeChange{{Volume: volumeID(1), Size: int64(len(new)), Extents: xs, Old: memView(old), New: memView(new)}}
+		return []VolumeChange{{
+			Volume:  volumeID(1),
+			Size:    int64(len(new)),
+			Extents: xs,
+			Old:     memView(old),
+			New:     memView(new),
+		}}
 	}
+
 	for name, xs := range map[string][]Extent{
 		"negative":    {{Off: -1, Len: 5}},
 		"empty":       {{Off: 5}},
@@ -73,11 +91,13 @@ func TestEncodeErrors(t *testing.T) {
 			t.Errorf("extents that are %s: no error", name)
 		}
 	}
+
 	full := errors.New("no space")
 	_, err := NewEncoder(Options{}).Encode(context.Background(), change(Extent{Len: int64(len(new))}), func(pack.Pack) error { return full })
 	if !errors.Is(err, full) {
 		t.Errorf("put fails: %v", err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if _, err := NewEncoder(Options{}).Encode(ctx, change(Extent{Len: 4096}), discard); !errors.Is(err, context.Canceled) {
@@ -87,8 +107,13 @@ func TestEncodeErrors(t *testing.T) {
 
 func TestNothingWritten(t *testing.T) {
 	old, _, _ := sample()
-	sum, packs := encodeAll(t, NewEncoder(Options{}), []VolumeChange{{Volume: volumeID(1), Size: int64(len(old)), Old: memView(old),
-		New: memView(old), State: stateOf(volumeID(1), old)}})
+	sum, packs := encodeAll(t, NewEncoder(Options{}), []VolumeChange{{
+		Volume: volumeID(1),
+		Size:   int64(len(old)),
+		Old:    memView(old),
+		New:    memView(old),
+		State:  stateOf(volumeID(1), old),
+	}})
 	if len(packs) != 0 || sum.Volumes[0].State != stateOf(volumeID(1), old) || sum.Volumes[0].Counts != (ClassCounts{}) {
 		t.Errorf("%d packs, %+v", len(packs), sum)
 	}
@@ -117,13 +142,21 @@ func TestClasses(t *testing.T) {
 		fill(rnd, old[:27000])
 		new := slices.Clone(old)
 		c.change(new)
-		sum, packs := encodeAll(t, NewEncoder(Options{}), []VolumeChange{{Volume: volumeID(1), Size: 64 << 10,
-			Extents: []Extent{{Len: 64 << 10}}, Old: memView(old), New: memView(new)}})
+
+		sum, packs := encodeAll(t, NewEncoder(Options{}), []VolumeChange{{
+			Volume:  volumeID(1),
+			Size:    64 << 10,
+			Extents: []Extent{{Len: 64 << 10}},
+			Old:     memView(old),
+			New:     memView(new),
+		}})
+
 		for k, n := range sum.Volumes[0].Counts {
 			if k != int(classify.ZeroBlock) && (n.Chunks > 0) != (k == int(c.want)) {
 				t.Errorf("%s: %d chunks of class %v, want %v", c.name, n.Chunks, classify.Class(k), c.want)
 			}
 		}
+
 		if c.want == classify.ZeroBlock && len(packs[0]) > 150 {
 			t.Errorf("%s: %d bytes", c.name, len(packs[0]))
 		}
@@ -139,10 +172,12 @@ func TestMetadataGoesFirst(t *testing.T) {
 	if kind, _ := m.RegionAt(0); !kind.IsMetadata() {
 		t.Fatalf("the head is %v", kind)
 	}
+
 	_, packs := encodeAll(t, NewEncoder(Options{}), []VolumeChange{
 		{Volume: volumeID(1), Size: int64(len(new)), Extents: xs, Old: memView(old), New: memView(new)},
 		{Volume: volumeID(2), Size: int64(len(new)), Extents: xs, Old: memView(old), New: memView(new), Map: m},
 	})
+
 	var chunks []Chunk
 	if err := Decode(context.Background(), Packs(packs...), target(old, int64(len(new)), &chunks)); err != nil {
 		t.Fatal(err)

@@ -9,13 +9,13 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// wavePieces is the number of pieces in a wave, which is encoded against one state of the index. It bounds the index
-// entries that wait for Accept: those of earlier waves are inserted immediately, and fail to match until the epoch is
-// committed.
+// wavePieces is the number of pieces in a wave, which is encoded against one state of the index. It
+// bounds the index entries that wait for Accept: those of earlier waves are inserted immediately,
+// and fail to match until the epoch is committed.
 const wavePieces = 64
 
-// epoch is the state shared by the jobs of one epoch. Jobs modify neither this state nor the Encoder, except for
-// Encoder.inodeLogs.
+// epoch is the state shared by the jobs of one epoch. Jobs modify neither this state nor the
+// Encoder, except for Encoder.inodeLogs.
 type epoch struct {
 	enc     *Encoder
 	changes []VolumeChange
@@ -28,10 +28,17 @@ type epoch struct {
 }
 
 func newEpoch(e *Encoder, changes []VolumeChange) (ep *epoch, err error) {
-	ep = &epoch{enc: e, changes: changes, byID: make(map[ident.VolumeID]int, len(changes)), written: e.effort.BurstBytes}
+	ep = &epoch{
+		enc:     e,
+		changes: changes,
+		byID:    make(map[ident.VolumeID]int, len(changes)),
+		written: e.effort.BurstBytes,
+	}
+
 	if ep.pieces, err = cut(changes, e.pieceSize); err != nil {
 		return nil, err
 	}
+
 	for i := range changes {
 		c := &changes[i]
 		ep.byID[c.Volume], ep.volumes = i, append(ep.volumes, c.Volume)
@@ -42,13 +49,15 @@ func newEpoch(e *Encoder, changes []VolumeChange) (ep *epoch, err error) {
 			ep.written += x.Len
 		}
 	}
+
 	if ep.staged() {
 		ep.nameStaging()
 	}
 	return ep, nil
 }
 
-// collector starts the jobs of an epoch and collects their results in order. It is used by the goroutine of Encode.
+// collector starts the jobs of an epoch and collects their results in order. It is used by the
+// goroutine of Encode.
 type collector struct {
 	*epoch
 	put     func(pack.Pack) error
@@ -81,12 +90,15 @@ func (c *collector) run(ctx context.Context) error {
 func (c *collector) wave(ctx context.Context, pieces []piece) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	width := c.enc.opt.Crew.Parallelism()
 	if c.enc.opt.Recorder != nil { // a Recorder needs its samples in order
 		width = 1
 	}
+
 	started, slots := make(chan running, width), make(chan struct{}, width)
 	go c.start(ctx, pieces, slots, started)
+
 	for r := range started {
 		if failed := <-r.ended; err == nil {
 			if err = failed; err == nil {
@@ -99,13 +111,15 @@ func (c *collector) wave(ctx context.Context, pieces []piece) (err error) {
 		r.free()
 		<-slots
 	}
+
 	return err
 }
 
-// start hands pieces to the WorkerPool as slots become free. Pieces acquire memory in order, so later pieces cannot starve the
-// one that the collector waits for.
+// start hands pieces to the WorkerPool as slots become free. Pieces acquire memory in order, so
+// later pieces cannot starve the one that the collector waits for.
 func (ep *epoch) start(ctx context.Context, pieces []piece, slots chan<- struct{}, started chan<- running) {
 	defer close(started)
+
 	for _, p := range pieces {
 		slots <- struct{}{}
 		j, ended := &job{epoch: ep, piece: p}, make(chan error, 1)
@@ -114,11 +128,13 @@ func (ep *epoch) start(ctx context.Context, pieces []piece, slots chan<- struct{
 		if err == nil {
 			free, err = ep.enc.opt.Crew.Start(ctx, p.bytes+p.zeroes, func() { ended <- j.run(ctx) })
 		}
+
 		if err != nil {
 			ended <- err
 			started <- running{j, func() {}, ended}
 			return
 		}
+
 		started <- running{j, free, ended}
 	}
 }
@@ -128,8 +144,10 @@ func (c *collector) take(j *job) error {
 	for i := range j.summary.Volumes {
 		c.summary.Volumes[i].add(&j.summary.Volumes[i])
 	}
+
 	c.enc.pending.add(&j.update)
 	c.enc.decisions.keep(j.priced)
+
 	for i, p := range j.packs {
 		if !p.ID.IsZero() && !pack.IsBulk(p.Bytes) || len(c.small.Bytes) >= packMin { // only wire packs have an order
 			if err := c.putSmall(); err != nil {
@@ -143,6 +161,7 @@ func (c *collector) take(j *job) error {
 			return err
 		}
 	}
+
 	c.done++
 	return nil
 }

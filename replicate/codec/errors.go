@@ -7,15 +7,15 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Errors for invalid packs. Each is wrapped with the frame and details. A format that is too new yields errkind.Version
-// instead.
+// Errors for invalid packs. Each is wrapped with the frame and details. A format that is too new
+// yields errkind.Version instead.
 var (
 	ErrCorrupt      = errors.New("encoded epoch is damaged")
 	ErrBaseMismatch = errors.New("old content differs from what the epoch was encoded against")
 )
 
-// BaseMismatchError is an ErrBaseMismatch with an approximate location: at least one leaf block in the range has
-// different old content.
+// BaseMismatchError is an ErrBaseMismatch with an approximate location: at least one leaf block in
+// the range has different old content.
 type BaseMismatchError struct {
 	Volume   ident.VolumeID
 	Off, Len int64 // bytes

@@ -17,13 +17,14 @@ const (
 	explorationRate = 1.0 / 64 // rate at which the average of an unused search rises, so that it is tried again
 )
 
-// hitRates holds moving averages, for one volume and pass, of the fraction of bytes that each kind of search matched.
+// hitRates holds moving averages, for one volume and pass, of the fraction of bytes that each kind
+// of search matched.
 type hitRates struct {
 	indexed, near, inner float32
 }
 
-// features computes the model's features for the chunk [a, b) of w, which touches the blocks [from, to). With noReads,
-// the chunk is not sampled against the index.
+// features computes the model's features for the chunk [a, b) of w, which touches the blocks [from,
+// to). With noReads, the chunk is not sampled against the index.
 func (j *job) features(i, pass int, w *window, from, to, a, b int, noReads bool) (x engine.Run) {
 	fresh, repeated, changed := 0, 0, 0
 	for k := from; k < to; k++ {
@@ -36,6 +37,7 @@ func (j *job) features(i, pass int, w *window, from, to, a, b int, noReads bool)
 			repeated++
 		}
 	}
+
 	region, _ := j.changes[i].Map.RegionAt(w.off + int64(a))
 	blocks, h := float32(to-from), &j.hitRatesOf(j.changes[i].Volume)[pass]
 	x[engine.RunClass] = float32(j.blocks[from].class)
@@ -45,16 +47,19 @@ func (j *job) features(i, pass int, w *window, from, to, a, b int, noReads bool)
 	x[engine.RunFresh] = coarse(float32(fresh)/blocks, 8)
 	x[engine.RunRepeated] = coarse(float32(repeated)/blocks, 8)
 	x[engine.RunEntropy] = coarse(sampleEntropy(w.new[a:b]), 8)
+
 	if x[engine.RunKnown] = -1; !noReads {
 		x[engine.RunKnown] = j.matcher.known(w, a, b)
 	}
+
 	x[engine.RunStreams] = streamHeads(w.new[a:b], a)
 	x[engine.RunIndexed], x[engine.RunNear], x[engine.RunInner] = coarse(h.indexed, 16), coarse(h.near, 16), coarse(h.inner, 16)
 	x[engine.RunEpoch] = coarse(log2(int(j.written)), 2)
 	return x
 }
 
-// update updates the moving averages with the matches that a search at the given level found in n bytes.
+// update updates the moving averages with the matches that a search at the given level found in n
+// bytes.
 func (h *hitRates) update(level engine.Search, n int, matches []match) {
 	var indexed, near, inner int
 	for i := range matches {
@@ -67,6 +72,7 @@ func (h *hitRates) update(level engine.Search, n int, matches []match) {
 			near += m.n
 		}
 	}
+
 	note := func(v *float32, got int, tried bool) {
 		if tried {
 			*v += (float32(got)/float32(n) - *v) * averageWeight
@@ -74,6 +80,7 @@ func (h *hitRates) update(level engine.Search, n int, matches []match) {
 			*v += (1 - *v) * explorationRate
 		}
 	}
+
 	note(&h.near, near, level >= engine.SearchNear)
 	note(&h.indexed, indexed, level >= engine.SearchIndex)
 	note(&h.inner, inner, level >= engine.SearchInner)
@@ -84,11 +91,13 @@ func coarse(x, n float32) float32 { return float32(math.Round(float64(x*n))) / n
 
 func log2(n int) float32 { return float32(math.Log2(float64(max(n, 1)))) }
 
-// sampleEntropy returns the order-0 entropy of a few samples of b in bits per byte, or -1 if b is too short.
+// sampleEntropy returns the order-0 entropy of a few samples of b in bits per byte, or -1 if b is
+// too short.
 func sampleEntropy(b []byte) float32 {
 	if len(b) < probeMin {
 		return -1
 	}
+
 	var count [256]uint16
 	n := 0
 	step := max(len(b)/samplePieces, samplePiece)
@@ -99,10 +108,12 @@ func sampleEntropy(b []byte) float32 {
 		}
 		n += len(piece)
 	}
+
 	return float32(min(8, entropy(&count, n)+255/(2*float64(n)*math.Ln2)))
 }
 
-// entropy returns the entropy, in bits per byte, of a histogram of n bytes. n must be at most probeStep.
+// entropy returns the entropy, in bits per byte, of a histogram of n bytes. n must be at most
+// probeStep.
 func entropy(count *[256]uint16, n int) float64 {
 	var sum float32
 	for _, c := range count {
@@ -111,8 +122,8 @@ func entropy(count *[256]uint16, n int) float64 {
 	return math.Log2(float64(n)) - float64(sum)/float64(n)
 }
 
-// streamHeads returns the fraction of sampled leaf blocks of b that begin with a zlib header. It checks only block
-// starts, because files begin there. a is the offset of b in its window.
+// streamHeads returns the fraction of sampled leaf blocks of b that begin with a zlib header. It
+// checks only block starts, because files begin there. a is the offset of b in its window.
 func streamHeads(b []byte, a int) float32 {
 	at := int(blockCeil(int64(a))) - a
 	step := max(1, (len(b)-at)/blockSize/sampleHeads) * blockSize
@@ -123,21 +134,24 @@ func streamHeads(b []byte, a int) float32 {
 			heads++
 		}
 	}
+
 	if n == 0 {
 		return 0
 	}
 	return float32(heads) / float32(n)
 }
 
-// known returns the fraction of a few sampled anchors in the chunk [a, b) of w that the index has a match for. It returns
-// -1 if the chunk is short or there is no index.
+// known returns the fraction of a few sampled anchors in the chunk [a, b) of w that the index has a
+// match for. It returns -1 if the chunk is short or there is no index.
 func (m *matcher) known(w *window, a, b int) float32 {
 	if m.index == nil || b-a < sampleKnown {
 		return -1
 	}
+
 	asked, found := 0, 0
 	piece := 2 * m.index.sub
 	m.anchors.start(a, 0)
+
 	for at, step := a, max((b-a)/samplePieces, piece); at+piece <= b; at += step {
 		m.anchors.search(w.new[at:at+piece], at, m.index.sub)
 		for _, x := range m.anchors.list[:min(len(m.anchors.list), sampleAnchors)] {
@@ -147,14 +161,15 @@ func (m *matcher) known(w *window, a, b int) float32 {
 			}
 		}
 	}
+
 	if asked == 0 {
 		return 0
 	}
 	return float32(found) / float32(asked)
 }
 
-// columnFeatures computes the model's features for column col with content b. all estimates the total bytes that the
-// epoch will compress.
+// columnFeatures computes the model's features for column col with content b. all estimates the
+// total bytes that the epoch will compress.
 func columnFeatures(col int, b []byte, all int64, scratch []byte) (x engine.Column, kept []byte) {
 	x[engine.ColumnKind] = float32(col)
 	x[engine.ColumnLength] = coarse(log2(len(b)), 2)

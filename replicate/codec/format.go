@@ -4,8 +4,8 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// FrameType is the newest type of pack frame that this package writes. Any change to the format needs a new number. All
-// types from oldestFrameType on can be read.
+// FrameType is the newest type of pack frame that this package writes. Any change to the format
+// needs a new number. All types from oldestFrameType on can be read.
 const FrameType = 7
 
 // approximateFrameType is the first frame type that supports approximate copies.
@@ -29,7 +29,8 @@ const oldestFrameType = 1
 // splitFrameType is the first frame type that supports split columns.
 const splitFrameType = 3
 
-// Limits of the format, from docs/formats/pack.md. They bound the memory that a decoder allocates and keeps.
+// Limits of the format, from docs/formats/pack.md. They bound the memory that a decoder allocates
+// and keeps.
 const (
 	MaxColumnBytes  = 16 << 20 // all columns of a frame together, decompressed
 	MaxSegmentBytes = 1 << 20  // leaf blocks that the data chunks of a segment touch
@@ -100,8 +101,8 @@ const (
 	numPass  = 2
 )
 
-// Kinds of opInner. For a deflate stream the kind is the compression level, plus innerZlib if the deflate data has a zlib
-// header and trailer (RFC 1950).
+// Kinds of opInner. For a deflate stream the kind is the compression level, plus innerZlib if the
+// deflate data has a zlib header and trailer (RFC 1950).
 const (
 	innerLevels = 9
 	innerZlib   = 16
@@ -112,8 +113,9 @@ const (
 	innerApproximate = 35 // approximate copies with corrections; from frame type 7 on
 )
 
-// origin is the source of a displaced copy. The source address, in the old content of the volume, is the target address
-// plus disp. If volume is resultsVolume, both addresses are positions in the results stream.
+// origin is the source of a displaced copy. The source address, in the old content of the volume,
+// is the target address plus disp. If volume is resultsVolume, both addresses are positions in the
+// results stream.
 type origin struct {
 	volume int // number in the epoch's volume table, or resultsVolume
 	disp   int64

@@ -11,15 +11,17 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// packMin is the size in bytes below which the frames of a piece share a pack with those of neighbouring pieces.
+// packMin is the size in bytes below which the frames of a piece share a pack with those of
+// neighbouring pieces.
 const packMin = 1 << 20
 
-// closeFrame verifies the open frame by decoding it, compresses it into the open pack or a new one, and verifies the
-// compressed form too.
+// closeFrame verifies the open frame by decoding it, compresses it into the open pack or a new one,
+// and verifies the compressed form too.
 func (j *job) closeFrame() error {
 	if j.frame.empty() {
 		return nil
 	}
+
 	j.frame.closeSegment()
 	j.verify.known = j.frame.known
 	if err := j.verify.plainFrame(context.Background(), &j.frame.frameContent); err != nil {
@@ -28,18 +30,22 @@ func (j *job) closeFrame() error {
 	if len(j.open) == 0 {
 		j.open = pack.AppendHeader(j.open, pack.Wire)
 	}
+
 	var size [numColumns]int
 	at, how := len(j.open), j.chooseCompression()
 	j.open, j.scratch, size = j.frame.appendTo(pack.BeginFrame(j.open), j.scratch, j.enc.frameType, how)
 	pack.EndFrame(j.open, at, j.enc.frameType)
+
 	if err := j.check.readsAs(j.open[at+pack.FrameHeadBytes:], j.enc.frameType, &j.frame.frameContent); err != nil {
 		return fmt.Errorf("the compressed data does not decompress to the original: %w", err)
 	}
+
 	j.recordFrameCost(size, len(j.open)-at)
 	if len(j.open) > pack.MaxBytes {
 		j.closePack(j.open[:at])
 		j.open = append(j.open[:pack.HeaderBytes], j.open[at:]...)
 	}
+
 	j.dedup.closeFrame(len(j.open) - len(j.frame.cols[colRaw])) // raw literals are the last column of a frame
 	j.frame.startFrame()
 	j.touched, j.before = 0, j.results.total
@@ -63,8 +69,8 @@ func (c *frameCheck) readsAs(payload []byte, frameType uint8, f *frameContent) (
 	return nil
 }
 
-// closePack adds a copy of b to the packs of the piece. A small pack gets no ID yet, because the collector may append
-// more frames to it.
+// closePack adds a copy of b to the packs of the piece. A small pack gets no ID yet, because the
+// collector may append more frames to it.
 func (j *job) closePack(b []byte) {
 	if len(b) == 0 {
 		return

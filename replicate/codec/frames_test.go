@@ -11,20 +11,29 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// newContent returns an epoch of n bytes of text. If mixed is set, every second 4 MiB is incompressible.
+// newContent returns an epoch of n bytes of text. If mixed is set, every second 4 MiB is
+// incompressible.
 func newContent(n int, mixed bool) []VolumeChange {
 	rnd := rand.NewChaCha8([32]byte{1})
 	b := make([]byte, 0, n)
 	for len(b) < n {
 		b = fmt.Appendf(b, "order %d of customer %d is paid\n", rnd.Uint64()>>40, rnd.Uint64()>>50)
 	}
+
 	for at := 4 << 20; mixed && at < n; at += 8 << 20 {
 		_, _ = rnd.Read(b[at:min(n, at+4<<20)])
 	}
-	return []VolumeChange{{Volume: volumeID(1), Size: int64(n), Extents: []Extent{{Len: int64(n)}}, New: memView(b[:n])}}
+
+	return []VolumeChange{{
+		Volume:  volumeID(1),
+		Size:    int64(n),
+		Extents: []Extent{{Len: int64(n)}},
+		New:     memView(b[:n]),
+	}}
 }
 
-// Packs that are rebuilt after an interruption must equal those already sent, even with a different number of cores.
+// Packs that are rebuilt after an interruption must equal those already sent, even with a different
+// number of cores.
 func TestWorkersChangeNothing(t *testing.T) {
 	changes := newContent(20<<20, true)
 	encode := func(workers int, refusal error) (Summary, []float64, error) {
@@ -34,10 +43,12 @@ func TestWorkersChangeNothing(t *testing.T) {
 		sum, err := e.Encode(t.Context(), changes, func(pack.Pack) error { parts = append(parts, e.Progress()); return refusal })
 		return sum, parts, err
 	}
+
 	want, parts, err := encode(1, nil)
 	if err != nil || len(parts) != 2 || parts[0] < 0.4 || parts[0] > 0.9 || parts[1] != 1 {
 		t.Fatalf("packs that end at %v of the epoch, %v", parts, err)
 	}
+
 	refusal := errors.New("refused")
 	if _, _, err := encode(3, refusal); !errors.Is(err, refusal) {
 		t.Errorf("a pack that is refused: %v", err)

@@ -2,10 +2,11 @@ package codec
 
 import "cmp"
 
-// Fixed-length records that have shifted by whole records resemble the records that were there before. Most of each
-// record matches at the same address, and only the few bytes between those matches show that the data came from
-// elsewhere. Each gap is too short to justify an index lookup. The gaps are therefore summed, and the index is queried
-// near them whenever the sum reaches a threshold.
+// Fixed-length records that have shifted by whole records resemble the records that were there
+// before. Most of each record matches at the same address, and only the few bytes between those
+// matches show that the data came from elsewhere. Each gap is too short to justify an index lookup.
+// The gaps are therefore summed, and the index is queried near them whenever the sum reaches a
+// threshold.
 const (
 	gapThresholdMin = 48  // threshold in bytes, counting tokenCost for each gap
 	gapThresholdMax = 384 // maximum threshold, reached by doubling after unsuccessful queries
@@ -32,8 +33,8 @@ func (t *gapCounter) add(gap int) bool {
 	return t.sum >= t.threshold
 }
 
-// matchAcrossGaps looks for one copy that replaces the same-address matches around p in the chunk [a, b). p is the end of the last
-// match. It returns the new end of the matched content.
+// matchAcrossGaps looks for one copy that replaces the same-address matches around p in the chunk
+// [a, b). p is the end of the last match. It returns the new end of the matched content.
 func (m *matcher) matchAcrossGaps(w *window, a, p, b int) int {
 	t := &m.gaps
 	t.sum, t.threshold = 0, min(2*t.threshold, gapThresholdMax)
@@ -42,14 +43,17 @@ func (m *matcher) matchAcrossGaps(w *window, a, p, b int) int {
 	if hi-lo < in.sub {
 		return p
 	}
+
 	t.anchors.search(w.new[lo:hi], lo, in.sub)
 	m.work += int64(hi-lo) * workAnchor
+
 	for _, x := range t.anchors.list[:min(len(t.anchors.list), gapLookupsMax)] {
 		if best := m.lookupNext(in, w, x, a, b); best.at+best.n > p {
 			t.threshold = gapThresholdMin
 			return m.acceptFound(w, best, a)
 		}
 	}
+
 	return p
 }
 

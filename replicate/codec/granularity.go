@@ -49,10 +49,12 @@ func classifyBlock(old, new []byte, meta bool) block {
 		b.unchanged = true
 		return b
 	}
+
 	b.first = matchForward(old, new)
 	b.last = len(new) - matchBackward(old, new)
 	b.changed = lanes.Changed(old[b.first:b.last], new[b.first:b.last])
 	b.rest = leaf.IsZero(new[b.last:])
+
 	switch {
 	case b.after == 0:
 		b.class = classify.ZeroBlock
@@ -69,6 +71,7 @@ func classifyBlock(old, new []byte, meta bool) block {
 	default:
 		b.class = classify.SmallData
 	}
+
 	return b
 }
 
@@ -84,8 +87,9 @@ func wholeBlock(new []byte, meta bool) block {
 	return b
 }
 
-// joinRuns reclassifies contiguous runs that span several blocks. A short run that begins or ends inside a block becomes
-// MediumData as a whole. In any other run, the fully covered blocks become LargeData.
+// joinRuns reclassifies contiguous runs that span several blocks. A short run that begins or ends
+// inside a block becomes MediumData as a whole. In any other run, the fully covered blocks become
+// LargeData.
 func joinRuns(blocks []block) {
 	for i := 0; i < len(blocks); {
 		j := i + 1
@@ -93,12 +97,15 @@ func joinRuns(blocks []block) {
 			i = j
 			continue
 		}
+
 		for j < len(blocks) && joinable(&blocks[j]) && blocks[j-1].ends() && blocks[j].begins() {
 			j++
 		}
+
 		if j-i > 1 {
 			setRun(blocks[i:j])
 		}
+
 		i = j
 	}
 }
@@ -112,12 +119,14 @@ func setRun(run []block) {
 	for i := range run {
 		n += run[i].last - run[i].first
 	}
+
 	first, last := &run[0], &run[len(run)-1]
 	partial := !first.begins() && first.before != 0 || !last.ends() && last.before != 0
 	class := classify.LargeData
 	if partial && n <= mediumRunMax && n > smallChanged {
 		class = classify.MediumData
 	}
+
 	for i := range run {
 		if class == classify.MediumData || run[i].class == classify.MediumData && run[i].begins() && run[i].ends() {
 			run[i].class = class

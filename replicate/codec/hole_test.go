@@ -36,17 +36,29 @@ func (v holeyView) DataFrom(off, end int64) int64 {
 	return end
 }
 
-// TestDiscardOfNothing discards a 16 TiB volume that contains three blocks, and writes to another volume. Reads are proportional to those
-// blocks, and the whole discarded range is counted.
+// TestDiscardOfNothing discards a 16 TiB volume that contains three blocks, and writes to another
+// volume. Reads are proportional to those blocks, and the whole discarded range is counted.
 func TestDiscardOfNothing(t *testing.T) {
 	const size = 16<<40 + 512
 	var reads int64
 	var asked int
 	old := holeyView{[]int64{1 << 20, 5 << 40, 16<<40 - 4096}, &reads, &asked}
 	ch := []VolumeChange{
-		{Volume: volumeID(1), Size: size, Extents: []Extent{{Len: size, Zero: true}}, Old: old, New: holeyView{nil, &reads, &asked}},
-		{Volume: volumeID(2), Size: 1 << 30, Extents: []Extent{{Off: 4096, Len: 4096}}, New: holeyView{[]int64{4096}, &reads, &asked}},
+		{
+			Volume:  volumeID(1),
+			Size:    size,
+			Extents: []Extent{{Len: size, Zero: true}},
+			Old:     old,
+			New:     holeyView{nil, &reads, &asked},
+		},
+		{
+			Volume:  volumeID(2),
+			Size:    1 << 30,
+			Extents: []Extent{{Off: 4096, Len: 4096}},
+			New:     holeyView{[]int64{4096}, &reads, &asked},
+		},
 	}
+
 	sum, packs := encodeAll(t, NewEncoder(Options{IndexBytes: -1}), ch)
 	if reads > 32<<20 || asked > 64 {
 		t.Errorf("%d bytes were read, in %d steps", reads, asked)
@@ -54,10 +66,12 @@ func TestDiscardOfNothing(t *testing.T) {
 	if n := sum.Volumes[0].Counts[classify.ZeroBlock]; n.HostBytes != size || n.Chunks != 3 {
 		t.Errorf("of %d bytes that were discarded %d are counted, in %d chunks", int64(size), n.HostBytes, n.Chunks)
 	}
+
 	wire := 0
 	for _, p := range packs {
 		wire += len(p)
 	}
+
 	if wire > 500 {
 		t.Errorf("%d bytes on the wire", wire)
 	}

@@ -13,10 +13,11 @@ const (
 	minIndexBytes = 64 << 10
 )
 
-// index finds earlier content of a group by its fingerprint. Its unit is the sub-block, an aligned range of 256 to 4096
-// bytes of a volume. Each sub-block has one 4-byte entry, consisting of its location and a tag, in the bucket selected by
-// the fingerprint of its peak. Nothing else is stored. Every hit is verified against the volume, so a stale entry is only
-// a miss. Memory use grows with the indexed content, not with the size of the volumes.
+// index finds earlier content of a group by its fingerprint. Its unit is the sub-block, an aligned
+// range of 256 to 4096 bytes of a volume. Each sub-block has one 4-byte entry, consisting of its
+// location and a tag, in the bucket selected by the fingerprint of its peak. Nothing else is
+// stored. Every hit is verified against the volume, so a stale entry is only a miss. Memory use
+// grows with the indexed content, not with the size of the volumes.
 type index struct {
 	*locations
 	table   *table
@@ -28,7 +29,8 @@ type index struct {
 	sink    uint32       // unused value that keeps the compiler from removing the loads in insertAll
 }
 
-// newIndex returns an empty index of at most limit bytes, for volumes with a total size of volumeBytes.
+// newIndex returns an empty index of at most limit bytes, for volumes with a total size of
+// volumeBytes.
 func newIndex(limit, volumeBytes int64) *index {
 	return newIndexOf(subBlockFor(limit, volumeBytes), limit, volumeBytes)
 }
@@ -59,11 +61,12 @@ func (x *index) memory() int64 {
 	return n
 }
 
-// fits reports whether the index's sub-block size is still large enough for volumes with a total size of volumeBytes.
+// fits reports whether the index's sub-block size is still large enough for volumes with a total
+// size of volumeBytes.
 func (x *index) fits(limit, volumeBytes int64) bool { return subBlockFor(limit, volumeBytes) <= x.sub }
 
-// subBlockFor returns the smallest sub-block size at which an index of limit bytes has an entry for every sub-block in
-// volumeBytes.
+// subBlockFor returns the smallest sub-block size at which an index of limit bytes has an entry for
+// every sub-block in volumeBytes.
 func subBlockFor(limit, volumeBytes int64) int {
 	entries := int64(1)
 	for entries*2*entryBytes <= max(limit, minIndexBytes) {
@@ -76,7 +79,8 @@ func subBlockFor(limit, volumeBytes int64) int {
 	return sub
 }
 
-// location returns the location of the sub-block at off in volume v, and grows the table if necessary to store it.
+// location returns the location of the sub-block at off in volume v, and grows the table if
+// necessary to store it.
 func (x *index) location(v ident.VolumeID, off int64) uint32 {
 	loc := x.locate(v, off)
 	if end := x.end(); end > x.reached {
@@ -93,7 +97,8 @@ func (x *index) location(v ident.VolumeID, off int64) uint32 {
 // insertGroup is how many entries are inserted at a time.
 const insertGroup = 64
 
-// insertAll inserts a batch of entries. It first touches all of their buckets, so that the cache misses overlap.
+// insertAll inserts a batch of entries. It first touches all of their buckets, so that the cache
+// misses overlap.
 func (x *index) insertAll(group []addition) {
 	x.added += int64(len(group))
 	for _, a := range group {
@@ -104,7 +109,8 @@ func (x *index) insertAll(group []addition) {
 	}
 }
 
-// preload prefetches the buckets for the anchors in list, so that the cache misses overlap. The result is meaningless.
+// preload prefetches the buckets for the anchors in list, so that the cache misses overlap. The
+// result is meaningless.
 func (x *index) preload(list []anchor) (any uint32) {
 	for _, a := range list {
 		any ^= x.table.first(a.h)
@@ -133,10 +139,12 @@ func (x *index) learn(list ...peaks) {
 			}
 		}
 	}
+
 	x.insertAll(group)
 }
 
-// volumesOf returns the volumes sorted by ID, so that work that spans several calls proceeds in a stable order.
+// volumesOf returns the volumes sorted by ID, so that work that spans several calls proceeds in a
+// stable order.
 func volumesOf(changes []VolumeChange) []*VolumeChange {
 	vs := make([]*VolumeChange, len(changes))
 	for i := range changes {

@@ -26,12 +26,12 @@ const (
 // WantsIndex reports whether the Encoder uses an index and has none yet.
 func (e *Encoder) WantsIndex() bool { return e.index == nil && e.opt.IndexBytes >= 0 }
 
-// LoadIndex replaces the index with a file from an IndexWriter. volumes must list all volumes of the group; only their
-// sizes are used. After an error the Encoder is unchanged. For any input, memory stays within the limit of the index, plus
-// one record.
+// LoadIndex replaces the index with a file from an IndexWriter. volumes must list all volumes of
+// the group; only their sizes are used. After an error the Encoder is unchanged. For any input,
+// memory stays within the limit of the index, plus one record.
 //
-// Scan continues where it was. Unless the file is current, which means saved at the given recovery point, the index lacks the newest
-// content. That costs less than reading all volumes again.
+// Scan continues where it was. Unless the file is current, which means saved at the given recovery
+// point, the index lacks the newest content. That costs less than reading all volumes again.
 func (e *Encoder) LoadIndex(file io.Reader, volumes []VolumeChange, point ident.Point) (current bool, err error) {
 	limit, total := e.indexLimit(volumes)
 	r := indexReader{file: file}
@@ -42,15 +42,18 @@ func (e *Encoder) LoadIndex(file io.Reader, volumes []VolumeChange, point ident.
 	if sub < subBlockFor(limit, total) || sub > subBlockFor(limit, withGrowth(total)) {
 		return false, fmt.Errorf("%w: sub-blocks of %d bytes", ErrIndexUnfit, sub)
 	}
+
 	x := newIndexOf(sub, limit, withGrowth(total))
 	for i := range x.table.parts {
 		if err := r.part(x, &x.table.parts[i]); err != nil {
 			return false, err
 		}
 	}
+
 	if err := r.locations(x); err != nil {
 		return false, err
 	}
+
 	e.index = x
 	return saved == point.Digest, nil
 }
@@ -62,17 +65,19 @@ type indexReader struct {
 	slotMax uint32 // the highest slot that an entry refers to
 }
 
-// record returns the payload of the next record, which is valid until the next call. It returns tooLong for a payload of
-// more than limit bytes.
+// record returns the payload of the next record, which is valid until the next call. It returns
+// tooLong for a payload of more than limit bytes.
 func (r *indexReader) record(limit int, tooLong error) ([]byte, error) {
 	var head [indexRecordHead]byte
 	if _, err := io.ReadFull(r.file, head[:]); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrIndexDamaged, err)
 	}
+
 	n := int(binary.LittleEndian.Uint32(head[:]))
 	if n > limit {
 		return nil, fmt.Errorf("%w: a record of %d bytes", tooLong, n)
 	}
+
 	r.buf = slices.Grow(r.buf[:0], n)[:n]
 	if _, err := io.ReadFull(r.file, r.buf); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrIndexDamaged, err)
@@ -111,8 +116,10 @@ func (r *indexReader) part(x *index, p *part) error {
 	case uint(b[0]) > x.table.bitsMax:
 		return fmt.Errorf("%w: a part of %d bits", ErrIndexUnfit, b[0])
 	}
+
 	p.bits, b = uint(b[0]), b[1:]
 	p.entries = make([]uint32, bucketWays<<p.bits)
+
 	low, lowest, highest := uint32(1)<<(leastReach+p.bits)-1, x.per, uint32(0)
 	for bucket := range slices.Chunk(p.entries, bucketWays) {
 		if len(b) == 0 || b[0] > bucketWays || len(b) <= int(b[0])*entryBytes {
@@ -125,9 +132,11 @@ func (r *indexReader) part(x *index, p *part) error {
 		}
 		p.used, b = p.used+n, b[1+n*entryBytes:]
 	}
+
 	if len(b) > 0 || lowest < x.per {
 		return fmt.Errorf("%w: invalid part", ErrIndexDamaged)
 	}
+
 	r.slotMax = max(r.slotMax, highest/x.per)
 	return nil
 }
@@ -138,10 +147,12 @@ func (r *indexReader) locations(x *index) error {
 	if err != nil {
 		return err
 	}
+
 	invalid := fmt.Errorf("%w: invalid locations", ErrIndexDamaged)
 	if len(b) < 8 {
 		return invalid
 	}
+
 	volumes, next := int(binary.LittleEndian.Uint32(b)), int(binary.LittleEndian.Uint32(b[4:]))
 	rest := len(b) - 8 - volumes*indexVolumeBytes
 	slots := 1 + rest/8
@@ -151,6 +162,7 @@ func (r *indexReader) locations(x *index) error {
 	if slots > x.limit {
 		return fmt.Errorf("%w: %d slots", ErrIndexUnfit, slots)
 	}
+
 	for v := range slices.Chunk(b[8:len(b)-rest], indexVolumeBytes) {
 		id, scanned := ident.VolumeID{UUID: ident.UUID(v)}, binary.LittleEndian.Uint64(v[16:])
 		if scanned > MaxOffset {
@@ -158,6 +170,7 @@ func (r *indexReader) locations(x *index) error {
 		}
 		x.numbers[id], x.volumes, x.scanned[id] = uint64(len(x.volumes)), append(x.volumes, id), int64(scanned)
 	}
+
 	for k := range slices.Chunk(b[len(b)-rest:], 8) {
 		s := slot(binary.LittleEndian.Uint64(k))
 		if int(s>>32) >= volumes {
@@ -165,6 +178,7 @@ func (r *indexReader) locations(x *index) error {
 		}
 		x.first[s], x.slots = uint32(len(x.slots)), append(x.slots, s)
 	}
+
 	x.next = next
 	return nil
 }

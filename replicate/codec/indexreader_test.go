@@ -16,7 +16,8 @@ import (
 
 var writeFixtures = flag.Bool("write-fixtures", false, "write the missing files in testdata")
 
-// fixture returns a file of testdata. With -write-fixtures, it creates a missing file with the given content.
+// fixture returns a file of testdata. With -write-fixtures, it creates a missing file with the
+// given content.
 func fixture(t testing.TB, name string, content func() []byte) []byte {
 	t.Helper()
 	b, err := os.ReadFile("testdata/" + name)
@@ -74,13 +75,15 @@ func copyCost(t testing.TB, e *Encoder, volumes []VolumeChange) (wire int) {
 	return wire
 }
 
-// A loaded index equals the saved one. It needs a scan only if epochs were committed after it was saved.
+// A loaded index equals the saved one. It needs a scan only if epochs were committed after it was
+// saved.
 func TestIndexFile(t *testing.T) {
 	e, volumes := indexedVolume(t)
 	file := savedIndex(t, e, func() {})
 	if all, unsaved := e.IndexEntries(); all != indexedBytes/minSubBlock || unsaved != 0 {
 		t.Errorf("%d entries, of which %d are not saved", all, unsaved)
 	}
+
 	for _, point := range []ident.Point{savedAt, {End: 6, Digest: ident.Digest{6}}} {
 		loaded := NewEncoder(Options{WarmBytes: -1})
 		current, err := loaded.LoadIndex(bytes.NewReader(file), volumes, point)
@@ -99,7 +102,8 @@ func TestIndexFile(t *testing.T) {
 	}
 }
 
-// If this test fails after a change to the peaks, the fingerprint or the table, raise indexVersion and add a fixture.
+// If this test fails after a change to the peaks, the fingerprint or the table, raise indexVersion
+// and add a fixture.
 func TestIndexFileVersionOne(t *testing.T) {
 	e, volumes := indexedVolume(t)
 	file := fixture(t, "index-1", func() []byte { return savedIndex(t, e, func() {}) })
@@ -120,9 +124,11 @@ func TestIndexChangesWhileSaved(t *testing.T) {
 		n++
 		e.index.learn(peaks{volumeID(byte(n % 3)), int64(n%20) * slotBytes, minSubBlock, []uint64{n << 20, n<<20 + 1, n<<20 + 2}})
 	})
+
 	if _, unsaved := e.IndexEntries(); unsaved != int64(3*n) {
 		t.Errorf("%d entries count as not saved, want %d", unsaved, 3*n)
 	}
+
 	loaded := NewEncoder(Options{WarmBytes: -1})
 	if _, err := loaded.LoadIndex(bytes.NewReader(file), volumes, savedAt); err != nil {
 		t.Fatal(err)
@@ -130,6 +136,7 @@ func TestIndexChangesWhileSaved(t *testing.T) {
 	if wire := copyCost(t, loaded, volumes); wire > 200 {
 		t.Errorf("a copy takes %d bytes", wire)
 	}
+
 	w := e.SaveIndex(savedAt)
 	e.DropIndex()
 	if _, _, err := w.Next(nil); !errors.Is(err, ErrIndexReplaced) {
@@ -140,6 +147,7 @@ func TestIndexChangesWhileSaved(t *testing.T) {
 func TestIndexFileIsRefused(t *testing.T) {
 	e, volumes := indexedVolume(t)
 	e.index.table.reach(6)
+
 	file := savedIndex(t, e, func() {})
 	refused := func(name string, file []byte, opt Options, size int64, want ...error) {
 		t.Helper()
@@ -149,12 +157,14 @@ func TestIndexFileIsRefused(t *testing.T) {
 			t.Errorf("%s: error is %v, want %v and no index", name, err, want)
 		}
 	}
+
 	size := volumes[0].Size
 	refused("less memory", file, Options{IndexBytes: 128 << 10}, size, ErrIndexUnfit)
 	refused("larger volumes", file, Options{}, 1<<40, ErrIndexUnfit)
 	later := bytes.Clone(file)
 	later[indexRecordHead+len(indexMagic)]++
 	refused("a later version", withChecksums(later), Options{}, size, ErrIndexUnfit)
+
 	for at := 0; at < len(file); at += 1 + at/16 {
 		refused("truncated", file[:at], Options{}, size, ErrIndexDamaged)
 		flipped := bytes.Clone(file)
@@ -173,10 +183,12 @@ func withChecksums(file []byte) []byte {
 	return file
 }
 
-// FuzzLoadIndex loads arbitrary records. An index that is accepted must be safe to look up and to extend.
+// FuzzLoadIndex loads arbitrary records. An index that is accepted must be safe to look up and to
+// extend.
 func FuzzLoadIndex(f *testing.F) {
 	e, volumes := indexedVolume(f)
 	f.Add(savedIndex(f, e, func() {}))
+
 	f.Fuzz(func(t *testing.T, file []byte) {
 		const limit = 256 << 10
 		e := NewEncoder(Options{IndexBytes: limit})
@@ -186,9 +198,11 @@ func FuzzLoadIndex(f *testing.F) {
 			}
 			return
 		}
+
 		for n := range int64(100) {
 			e.index.learn(peaks{volumeID(2), n * slotBytes, minSubBlock, []uint64{uint64(n + 1)}})
 		}
+
 		e.Scan(volumes, 1)
 		for _, p := range e.index.table.parts {
 			for _, entry := range p.entries {
@@ -197,6 +211,7 @@ func FuzzLoadIndex(f *testing.F) {
 				}
 			}
 		}
+
 		if n := e.IndexMemory(); n > limit*9/8 {
 			t.Fatalf("an index of %d bytes", n)
 		}

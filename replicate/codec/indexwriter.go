@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// The format of an index file, from docs/formats/index.md. A change to the choice of peaks, to their fingerprint or to
-// the layout of the table needs a new version.
+// The format of an index file, from docs/formats/index.md. A change to the choice of peaks, to
+// their fingerprint or to the layout of the table needs a new version.
 const (
 	indexMagic       = "WEIRINDX"
 	indexVersion     = 1
@@ -19,11 +19,12 @@ const (
 	indexHeaderBytes = len(indexMagic) + 4 + 4 + len(ident.Digest{})
 )
 
-// ErrIndexReplaced means that the index was dropped or replaced while an IndexWriter was encoding it.
+// ErrIndexReplaced means that the index was dropped or replaced while an IndexWriter was encoding
+// it.
 var ErrIndexReplaced = errors.New("the index was replaced while it was being saved")
 
-// IndexWriter encodes the index of an Encoder as a file, one record at a time. The Encoder may be used between two
-// records, but not during a call.
+// IndexWriter encodes the index of an Encoder as a file, one record at a time. The Encoder may be
+// used between two records, but not during a call.
 type IndexWriter struct {
 	enc   *Encoder
 	index *index
@@ -32,8 +33,8 @@ type IndexWriter struct {
 	next  int   // number of the next record
 }
 
-// SaveIndex returns a writer for the index, or nil if there is no index. point is the newest recovery point whose epoch
-// the Encoder has accepted.
+// SaveIndex returns a writer for the index, or nil if there is no index. point is the newest
+// recovery point whose epoch the Encoder has accepted.
 func (e *Encoder) SaveIndex(point ident.Point) *IndexWriter {
 	if e.index == nil {
 		return nil
@@ -41,7 +42,8 @@ func (e *Encoder) SaveIndex(point ident.Point) *IndexWriter {
 	return &IndexWriter{enc: e, index: e.index, point: point.Digest, added: e.index.added}
 }
 
-// IndexEntries returns the number of entries in the index, and the number that were added since it was saved or loaded.
+// IndexEntries returns the number of entries in the index, and the number that were added since it
+// was saved or loaded.
 func (e *Encoder) IndexEntries() (all, unsaved int64) {
 	if e.index == nil {
 		return 0, 0
@@ -56,13 +58,16 @@ func (w *IndexWriter) Size() int64 {
 	return int64(capacity/bucketWays + used*entryBytes + len(w.index.slots)*8)
 }
 
-// Next appends the next record to dst, and reports whether more follow. A record holds at most 1/256 of the index.
+// Next appends the next record to dst, and reports whether more follow. A record holds at most
+// 1/256 of the index.
 func (w *IndexWriter) Next(dst []byte) (out []byte, more bool, err error) {
 	x := w.index
 	if w.enc.index != x {
 		return dst, false, ErrIndexReplaced
 	}
+
 	at := len(dst)
+
 	dst = append(dst, make([]byte, indexRecordHead)...)
 	switch {
 	case w.next == 0:
@@ -73,6 +78,7 @@ func (w *IndexWriter) Next(dst []byte) (out []byte, more bool, err error) {
 	default: // last, so that it lists the slots of entries that were added meanwhile
 		dst = x.appendLocations(dst)
 	}
+
 	payload := dst[at+indexRecordHead:]
 	binary.LittleEndian.PutUint32(dst[at:], uint32(len(payload)))
 	binary.LittleEndian.PutUint32(dst[at+4:], crc32c.Sum(payload))
@@ -97,6 +103,7 @@ func (p *part) appendTo(dst []byte) []byte {
 			dst[count]++
 		}
 	}
+
 	return dst
 }
 
@@ -108,13 +115,16 @@ func (x *index) appendLocations(dst []byte) []byte {
 			volumes = append(volumes, v)
 		}
 	}
+
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(volumes)))
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(x.next))
 	for _, v := range volumes {
 		dst = binary.LittleEndian.AppendUint64(append(dst, v.UUID[:]...), uint64(x.scanned[v]))
 	}
+
 	for _, s := range x.slots[1:] {
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(s))
 	}
+
 	return dst
 }

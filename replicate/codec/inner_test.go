@@ -20,15 +20,17 @@ func zlibOf(content []byte, level int) []byte {
 	return deflateAs(deflate.NewCompressor(), nil, content, level|innerZlib)
 }
 
-// TestDeflateStreams writes zlib streams of content that the volume already contains, at odd offsets. They must cost almost nothing and
-// decode bit for bit.
+// TestDeflateStreams writes zlib streams of content that the volume already contains, at odd
+// offsets. They must cost almost nothing and decode bit for bit.
 func TestDeflateStreams(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 6))
 	old := make([]byte, 2<<20)
 	text(rnd, old[:1<<20])
+
 	for at := 0; at < 1<<20; at += 50 { // nothing that zstd could do alone
 		old[at] = byte(rnd.Uint32())
 	}
+
 	new := slices.Clone(old)
 	at, n := 1<<20, 0
 	for level := 1; level <= 9; level++ {
@@ -39,9 +41,17 @@ func TestDeflateStreams(t *testing.T) {
 		}
 		at, n = at+copy(new[at:], z), n+len(z)
 	}
+
 	v := volumeID(1)
-	changes := []VolumeChange{{Volume: v, Size: int64(len(new)), Extents: []Extent{{Off: 1 << 20, Len: int64(at - 1<<20)}},
-		Old: memView(old), New: memView(new), State: stateOf(v, old)}}
+	changes := []VolumeChange{{
+		Volume:  v,
+		Size:    int64(len(new)),
+		Extents: []Extent{{Off: 1 << 20, Len: int64(at - 1<<20)}},
+		Old:     memView(old),
+		New:     memView(new),
+		State:   stateOf(v, old),
+	}}
+
 	for _, c := range []struct {
 		s   Sensitivity
 		max int
@@ -51,49 +61,63 @@ func TestDeflateStreams(t *testing.T) {
 		if err := Decode(context.Background(), Packs(packs...), target(old, int64(len(new)), &chunks)); err != nil {
 			t.Fatalf("%v: %v", c.s, err)
 		}
+
 		got := slices.Clone(old)
 		for _, ch := range chunks {
 			if err := put(got, ch); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		if !bytes.Equal(got, new) {
 			t.Errorf("%v: content differs at %d", c.s, matchForward(got, new))
 		}
 		if len(packs[0]) > c.max {
 			t.Errorf("%v: %d bytes for streams of %d bytes, want at most %d", c.s, len(packs[0]), n, c.max)
 		}
+
 		theirs := slices.Clone(old)
 		for i := 0; i < 1<<20; i += 1000 {
 			theirs[i] ^= 1
 		}
+
 		if err := Decode(context.Background(), Packs(packs...), target(theirs, int64(len(new)), &chunks)); c.s != Fast && !errors.Is(err, ErrBaseMismatch) {
 			t.Errorf("%v: other content beneath: %v", c.s, err)
 		}
 	}
 }
 
-// TestHiddenStream writes a stream that starts with the same bytes as one on the volume. Copying those bytes must not hide that the rest
-// also contains known content.
+// TestHiddenStream writes a stream that starts with the same bytes as one on the volume. Copying
+// those bytes must not hide that the rest also contains known content.
 func TestHiddenStream(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(9, 10))
 	old := make([]byte, 2<<20)
 	text(rnd, old[:1<<20])
+
 	for at := 0; at < 1<<20; at += 50 { // nothing that zstd could do alone
 		old[at] = byte(rnd.Uint32())
 	}
+
 	known := zlibOf(slices.Concat(old[:150000], old[200000:240000]), 6)
 	like := zlibOf(slices.Concat(old[:150000], old[400000:440000]), 6)
 	if n := matchForward(known, like); n < 1000 || n > len(like)-10000 {
 		t.Fatalf("the streams share %d of %d bytes", n, len(like))
 	}
+
 	copy(old[1<<20:], known)
 	new := slices.Clone(old)
 	at := 1<<20 + 512<<10
 	n := copy(new[at:], old[700000:700000+2*blockSize]) // the match begins before the stream
 	n += copy(new[at+n:], like)
-	changes := []VolumeChange{{Volume: volumeID(1), Size: int64(len(new)), Extents: []Extent{{Off: int64(at), Len: blockCeil(int64(n))}},
-		Old: memView(old), New: memView(new), State: stateOf(volumeID(1), old)}}
+	changes := []VolumeChange{{
+		Volume:  volumeID(1),
+		Size:    int64(len(new)),
+		Extents: []Extent{{Off: int64(at), Len: blockCeil(int64(n))}},
+		Old:     memView(old),
+		New:     memView(new),
+		State:   stateOf(volumeID(1), old),
+	}}
+
 	_, packs := encodeAll(t, NewEncoder(Options{}), changes)
 	if len(packs) != 1 || len(packs[0]) > 600 {
 		t.Errorf("%d packs, the first of %d bytes, for a stream of %d bytes of known content", len(packs), len(packs[0]), len(like))
@@ -108,6 +132,7 @@ func TestInnerRefused(t *testing.T) {
 	good := func() match {
 		return match{n: len(z), op: opInner, inner: &inner{kind: 6 | innerZlib, content: plain}}
 	}
+
 	for _, c := range []struct {
 		name   string
 		change func(m *match)
@@ -147,7 +172,8 @@ func TestInnerRefused(t *testing.T) {
 	}
 }
 
-// TestMayBegin checks the quick test for the start of a stream against streams of all levels and kinds of content.
+// TestMayBegin checks the quick test for the start of a stream against streams of all levels and
+// kinds of content.
 func TestMayBegin(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 5))
 	random, passed := make([]byte, 64), 0
@@ -159,6 +185,7 @@ func TestMayBegin(t *testing.T) {
 		case 1:
 			fill(rnd, content)
 		}
+
 		if b := zlibOf(content, rnd.IntN(10)); !mayBegin(b[2:]) {
 			t.Fatalf("round %d: the stream of %d bytes begins with %x", round, len(content), b[:min(len(b), 24)])
 		}
@@ -166,6 +193,7 @@ func TestMayBegin(t *testing.T) {
 			passed++
 		}
 	}
+
 	if passed > 4000/3 {
 		t.Errorf("%d of 4000 random beginnings pass", passed)
 	}

@@ -12,8 +12,8 @@ import (
 // inodeLogRead is the maximum number of bytes read when an existing XFS log is first scanned.
 const inodeLogRead = 256 << 20
 
-// Limits on the tracked log entries. inodeLogMax applies per volume, to inodes and to pieces of other metadata
-// separately. inodeLogsMax applies to both together over all volumes of a group.
+// Limits on the tracked log entries. inodeLogMax applies per volume, to inodes and to pieces of
+// other metadata separately. inodeLogsMax applies to both together over all volumes of a group.
 const (
 	inodeLogMax  = 1 << 17
 	inodeLogsMax = 1 << 18
@@ -23,22 +23,26 @@ const (
 
 // inodeLogs holds the inodeLog of each volume of a group.
 //
-// Invariant: known is the total number of inodes and pieces in all logs, and is at most inodeLogsMax.
+// Invariant: known is the total number of inodes and pieces in all logs, and is at most
+// inodeLogsMax.
 type inodeLogs struct {
 	reading sync.Mutex // held by jobs; the first job that needs a log reads it, and no job modifies it afterwards
 	of      map[ident.VolumeID]*inodeLog
 	known   int
 }
 
-// keep drops the logs of volumes that are not in changes, because those volumes have left the group.
+// keep drops the logs of volumes that are not in changes, because those volumes have left the
+// group.
 func (s *inodeLogs) keep(changes []VolumeChange) {
 	if len(s.of) == 0 {
 		return
 	}
+
 	there := make(map[ident.VolumeID]bool, len(changes))
 	for i := range changes {
 		there[changes[i].Volume] = true
 	}
+
 	for v, l := range s.of {
 		if !there[v] {
 			s.known -= len(l.at) + len(l.pieces)
@@ -47,7 +51,8 @@ func (s *inodeLogs) keep(changes []VolumeChange) {
 	}
 }
 
-// add records the item x in l, unless a later change of the same inode is recorded or the limits are reached.
+// add records the item x in l, unless a later change of the same inode is recorded or the limits
+// are reached.
 func (s *inodeLogs) add(l *inodeLog, x logItem) {
 	have, ok := l.at[x.inode]
 	switch {
@@ -59,10 +64,10 @@ func (s *inodeLogs) add(l *inodeLog, x logItem) {
 	}
 }
 
-// inodeLog records where the log of an XFS file system holds the newest core of each inode and the newest content of
-// other metadata. It is only a hint, because the log is a ring that overwrites old entries. The log is read once, and the
-// record is then updated from writes to the log. Cores are recognised by magic and inode number, without parsing log
-// records, so every hit is verified.
+// inodeLog records where the log of an XFS file system holds the newest core of each inode and the
+// newest content of other metadata. It is only a hint, because the log is a ring that overwrites
+// old entries. The log is read once, and the record is then updated from writes to the log. Cores
+// are recognised by magic and inode number, without parsing log records, so every hit is verified.
 type inodeLog struct {
 	at     map[uint64]logItem // by inode number
 	pieces map[uint64]int64   // log address by piece number in the file system
@@ -76,8 +81,9 @@ type logItem struct {
 	addr   int64
 }
 
-// eachItem calls f for each complete inode core in b, which is log content at address addr. Cores start at multiples of
-// four. Where a core crosses a sector boundary, XFS has replaced four of its bytes.
+// eachItem calls f for each complete inode core in b, which is log content at address addr. Cores
+// start at multiples of four. Where a core crosses a sector boundary, XFS has replaced four of its
+// bytes.
 func eachItem(b []byte, addr int64, f func(logItem)) {
 	for p := 0; p+inodeCore <= len(b); p += 4 {
 		if b[p] != 'N' || b[p+1] != 'I' || b[p+4] != 3 {
@@ -126,8 +132,8 @@ func (fm *fsMatcher) hasInodes(i int, w *window, from, to int) bool {
 	return false
 }
 
-// inodeLogOf returns the inodeLog of volume i, and reads the whole log on first use. An epoch's writes to the log are
-// added when the epoch is accepted.
+// inodeLogOf returns the inodeLog of volume i, and reads the whole log on first use. An epoch's
+// writes to the log are added when the epoch is accepted.
 func (fm *fsMatcher) inodeLogOf(i int) *inodeLog {
 	c := &fm.changes[i]
 	fm.logs.reading.Lock()
@@ -152,6 +158,7 @@ func (fm *fsMatcher) readLog(c *VolumeChange, l *inodeLog) {
 		if kind == classify.Superblock {
 			super.look(c, at)
 		}
+
 		if kind == classify.Journal {
 			if l.base < 0 {
 				l.base = super.of(at)
@@ -159,39 +166,48 @@ func (fm *fsMatcher) readLog(c *VolumeChange, l *inodeLog) {
 			end = min(end, at+left)
 			left -= end - at
 		}
+
 		if end == at {
 			break
 		}
+
 		for kind == classify.Journal && at < end {
 			if buf == nil {
 				buf = make([]byte, scanPiece)
 			}
+
 			p := buf[:min(scanPiece, end-at)]
 			if readView(c.Old, p, c.Volume, at) == nil {
 				eachItem(p, at, func(x logItem) { fm.logs.add(l, x) })
 				eachRun(p, at, func(x logRun) { fm.logs.addRun(l, x) })
 			}
+
 			if int64(len(p)) <= inodeCore {
 				break
 			}
+
 			at += int64(len(p)) - blockSize*int64(min(1, len(p)/scanPiece)) // overlap the reads to catch items that cross the end
 		}
+
 		at = end
 	}
 }
 
-// noteLog saves the cores and pieces in the blocks [from, to) of w for Accept, if the blocks belong to an XFS log.
+// noteLog saves the cores and pieces in the blocks [from, to) of w for Accept, if the blocks belong
+// to an XFS log.
 func (fm *fsMatcher) noteLog(i int, w *window, from, to int) {
 	c := &fm.changes[i]
 	if kind, _ := c.Map.RegionAt(w.off + int64(from*blockSize)); kind != classify.Journal || !fm.readsInodes(c) {
 		return
 	}
+
 	lo := max(0, from*blockSize-blockSize)
 	eachItem(w.new[lo:to*blockSize], w.off+int64(lo), func(x logItem) {
 		if len(fm.logged) < inodeLogMax {
 			fm.logged = append(fm.logged, loggedItem{volume: c.Volume, logItem: x})
 		}
 	})
+
 	eachRun(w.new[lo:to*blockSize], w.off+int64(lo), func(x logRun) {
 		if len(fm.logged) < inodeLogMax {
 			fm.logged = append(fm.logged, loggedItem{volume: c.Volume, logRun: x})

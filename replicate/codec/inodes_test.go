@@ -45,13 +45,16 @@ func xfsInode(rnd *rand.Rand, n uint64, bigTime bool) []byte {
 	for i := 8; i < inodeCore; i++ {
 		b[i] = byte(rnd.Uint32())
 	}
+
 	copy(b, "IN\x81\xa4\x03\x02")
 	binary.BigEndian.PutUint64(b[inodeNumber:], n)
 	binary.BigEndian.PutUint64(b[inodeChange:], 7)
 	binary.BigEndian.PutUint64(b[inodeFlags2:], 0)
+
 	if bigTime {
 		binary.BigEndian.PutUint64(b[inodeFlags2:], inodeBigTime)
 	}
+
 	fill(rnd, b[inodeCore:inodeCore+16]) // one extent
 	seal(b)
 	return b
@@ -73,6 +76,7 @@ func TestInodeThereAndBack(t *testing.T) {
 		b := rapid.SliceOfN(rapid.Byte(), inodeBytes, inodeBytes).Draw(t, "inode")
 		copy(b, "IN")
 		b[4] = 3
+
 		var out [inodeBytes]byte
 		if bytes.Equal(b[inodeCRC:inodeCRC+4], sealed(b)[inodeCRC:inodeCRC+4]) == logged(out[:], b) {
 			seal(b)
@@ -83,6 +87,7 @@ func TestInodeThereAndBack(t *testing.T) {
 		if inodesOf(out[:]); !bytes.Equal(out[:], b) {
 			t.Errorf("%x became %x", b, out)
 		}
+
 		b[300]++
 		if logged(out[:], b) {
 			t.Error("an inode whose checksum is wrong")
@@ -96,8 +101,9 @@ func sealed(b []byte) []byte {
 	return c
 }
 
-// TestInodesFromLog writes inodes to a volume's log and then to their home locations. They cost a few bytes each, whether the encoder saw
-// the log being written or reads it later. The older format lacks this saving.
+// TestInodesFromLog writes inodes to a volume's log and then to their home locations. They cost a
+// few bytes each, whether the encoder saw the log being written or reads it later. The older format
+// lacks this saving.
 func TestInodesFromLog(t *testing.T) {
 	const count = 400
 	for _, c := range []struct {
@@ -119,6 +125,7 @@ func TestInodesFromLog(t *testing.T) {
 			if err != nil || known.FileSystem() != "xfs" {
 				t.Fatalf("file system %q, %v", known.FileSystem(), err)
 			}
+
 			logs, home := slices.Clone(old), []byte(nil)
 			at := xfsLog + 4096
 			for n := range uint64(count) {
@@ -130,27 +137,41 @@ func TestInodesFromLog(t *testing.T) {
 				at += copy(logs[at:], it)
 				home = append(home, inode...)
 			}
+
 			changes := func(old, new []byte, off, n int64) []VolumeChange {
-				return []VolumeChange{{Volume: volumeID(1), Size: xfsSize, Old: memView(old), New: memView(new), Map: known, Extents: []Extent{{Off: off, Len: n}}}}
+				return []VolumeChange{{
+					Volume:  volumeID(1),
+					Size:    xfsSize,
+					Old:     memView(old),
+					New:     memView(new),
+					Map:     known,
+					Extents: []Extent{{Off: off, Len: n}},
+				}}
 			}
+
 			e := NewEncoder(Options{})
 			e.WriteUpTo(c.formatMax)
 			encodeAll(t, e, changes(old, logs, xfsLog, 2<<20))
 			e.Accept()
+
 			if c.newEncoder {
 				e = NewEncoder(Options{})
 			}
+
 			after := slices.Clone(logs)
 			copy(after[xfsInodes:], home)
 			after[xfsInodes+5*inodeBytes+inodeCRC]++ // one that is damaged
+
 			_, packs := encodeAll(t, e, changes(logs, after, xfsInodes, int64(len(home))))
 			sum := 0
 			for _, p := range packs {
 				sum += len(p)
 			}
+
 			if sum < c.least || sum > c.atMax {
 				t.Errorf("%d bytes for %d inodes, want %d to %d", sum, count, c.least, c.atMax)
 			}
+
 			got := apply(t, packs, map[ident.VolumeID][]byte{volumeID(1): logs}, map[ident.VolumeID]int64{volumeID(1): xfsSize})
 			if !bytes.Equal(got[volumeID(1)], after) {
 				t.Error("decoded to something else")
@@ -172,6 +193,7 @@ func TestOverlay(t *testing.T) {
 			}
 			return out
 		}
+
 		matches, over := draw("matches"), draw("over")
 		var want [200]byte
 		for k, list := range [][]match{matches, over} {
@@ -181,9 +203,11 @@ func TestOverlay(t *testing.T) {
 				}
 			}
 		}
+
 		for i := range over {
 			over[i].op = opInner
 		}
+
 		var got [200]byte
 		end := 0
 		for _, m := range overlay(slices.Clone(matches), over) {
@@ -197,6 +221,7 @@ func TestOverlay(t *testing.T) {
 				}
 			}
 		}
+
 		if got != want {
 			t.Errorf("got %v, want %v", got, want)
 		}

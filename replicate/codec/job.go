@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Sizes in bytes at which a frame is closed. They are chosen so that two frames fit in a pack and a decoder stays within
-// its memory limit.
+// Sizes in bytes at which a frame is closed. They are chosen so that two frames fit in a pack and a
+// decoder stays within its memory limit.
 const (
 	frameLiterals = 3 << 20
 	frameControl  = 1 << 20
@@ -21,16 +21,17 @@ const (
 	frameRawOnly  = 4 << 10   // frameRaw applies while the other columns total less than this
 )
 
-// windowBytes is the amount of content compared at a time, and rawWindow replaces it for incompressible content. Within a
-// window, lookBytes are read and compared in one step, so that they are still in the CPU cache.
+// windowBytes is the amount of content compared at a time, and rawWindow replaces it for
+// incompressible content. Within a window, lookBytes are read and compared in one step, so that
+// they are still in the CPU cache.
 const (
 	windowBytes = 1 << 20
 	rawWindow   = 256 << 10
 	lookBytes   = 128 << 10
 )
 
-// workspace holds the buffers of a job. Workspaces are pooled across groups, so that epochs of a few KiB do not cost
-// several MiB per group.
+// workspace holds the buffers of a job. Workspaces are pooled across groups, so that epochs of a
+// few KiB do not cost several MiB per group.
 type workspace struct {
 	old, new []byte
 	blocks   []block
@@ -52,13 +53,19 @@ type workspace struct {
 }
 
 var workspaces = newKept(func() *workspace {
-	s := &workspace{verify: &decoder{proven: make(map[proof]int64)}, rows: new(rowFinder), old: make([]byte, windowBytes), new: make([]byte, windowBytes)}
+	s := &workspace{
+		verify: &decoder{proven: make(map[proof]int64)},
+		rows:   new(rowFinder),
+		old:    make([]byte, windowBytes),
+		new:    make([]byte, windowBytes),
+	}
 	s.results.ahead = MaxRepeat
 	s.matcher, s.unpacker = newMatcher(&s.results), newUnpacker(&s.results)
 	return s
 })
 
-// job encodes one piece of an epoch. Its output does not depend on anything that an earlier job left in the workspace.
+// job encodes one piece of an epoch. Its output does not depend on anything that an earlier job
+// left in the workspace.
 type job struct {
 	*epoch
 	*workspace // set only while the job runs
@@ -109,14 +116,17 @@ func (j *job) begin() {
 	j.sensitivity, j.reach = e.opt.Sensitivity, windowBytes
 	j.fs = fsMatcher{changes: j.changes, frameType: e.frameType, logs: &e.inodeLogs}
 	j.frame.startEpoch()
+
 	for _, v := range j.named {
 		j.frame.number(v)
 	}
+
 	j.open = j.open[:0] // a failed epoch may have left data behind
 	j.bulk.open, j.bulk.frames = nil, 0
 	j.bulk.repeats.reset()
 	j.results.reset()
 	j.cache.reset()
+
 	for i := range j.changes {
 		old := j.changes[i].Old
 		if !e.uncached {
@@ -124,16 +134,19 @@ func (j *job) begin() {
 		}
 		j.oldViews = append(j.oldViews, old)
 	}
+
 	j.matcher.start(e.index, j)
 	j.unpacker.start(e.index, j)
 	if j.usesRecent() {
 		j.matcher.recent, j.unpacker.matcher.recent = e.index.recent.index, e.index.recent.index
 	}
+
 	j.rows.start(j.numbered)
 	j.approx.start(j.numbered)
 	j.applySensitivity()
 	j.verify.start(Target{Old: j.oldView, Volumes: j.volumes, Emit: func(Chunk) error { return nil }})
 	j.verify.results.from = &j.results
+
 	if j.piece.from != (position{}) { // only the first piece lists the volumes in its frame
 		j.verify.table, j.frame.fresh = append(j.verify.table, j.named...), j.frame.fresh[:0]
 	}
@@ -150,6 +163,7 @@ func (j *job) release() {
 	clear(j.verify.proven)
 	workspaces.put(j.workspace)
 	j.workspace, j.oldViews = nil, nil
+
 	if j.endTurn != nil {
 		j.endTurn()
 	}
@@ -181,11 +195,12 @@ func (j *job) source(v ident.VolumeID) (number int, old View, ok bool) {
 	return j.frame.number(v), j.oldViews[i], true
 }
 
-// turnMax is the number of bytes after which a job yields the CPU. It is needed because a piece with discards can be
-// arbitrarily long.
+// turnMax is the number of bytes after which a job yields the CPU. It is needed because a piece
+// with discards can be arbitrarily long.
 const turnMax = 32 << 20
 
-// turn ensures that the job holds a CPU for the next n bytes, yielding it after every turnMax bytes.
+// turn ensures that the job holds a CPU for the next n bytes, yielding it after every turnMax
+// bytes.
 func (j *job) turn(ctx context.Context, n int64) (err error) {
 	if j.turnBytes += n; j.endTurn != nil {
 		if j.turnBytes < turnMax {
@@ -207,8 +222,10 @@ func (j *job) run(ctx context.Context) error {
 	if err := j.turn(ctx, 0); err != nil {
 		return err
 	}
+
 	j.begin()
 	defer j.release()
+
 	for _, s := range stretches {
 		j.startBulk(s)
 		if err := j.volume(ctx, s); err != nil {
@@ -216,6 +233,7 @@ func (j *job) run(ctx context.Context) error {
 		}
 		j.closeBulk()
 	}
+
 	j.update.logged = j.fs.logged
 	for i, n := range j.notices {
 		if n.blocks > 0 {
@@ -223,17 +241,20 @@ func (j *job) run(ctx context.Context) error {
 			j.summary.Volumes[i].Encodings[classify.ZeroBlock][EncodedNotice].Chunks++
 		}
 	}
+
 	if done, err := j.closeShort(); done || err != nil {
 		return err
 	}
 	if err := j.closeFrame(); err != nil {
 		return err
 	}
+
 	j.closePack(j.open)
 	return nil
 }
 
-// grown adds touched bytes to the open frame's total, and closes the frame if it has reached a size limit.
+// grown adds touched bytes to the open frame's total, and closes the frame if it has reached a size
+// limit.
 func (j *job) grown(touched int64) error {
 	j.touched += touched
 	c := &j.frame.cols
@@ -243,10 +264,12 @@ func (j *job) grown(touched int64) error {
 			control += len(c[i])
 		}
 	}
+
 	raw := len(c[colRaw]) >= frameRaw && len(c[colData])+control < frameRawOnly
 	if !raw && j.literalBytes() < frameLiterals && control < frameControl && j.touched < frameTouched &&
 		j.results.total-j.before < frameResults {
 		return nil
 	}
+
 	return j.closeFrame()
 }

@@ -5,9 +5,9 @@ import "sync"
 // keptFew is the number of idle values that a kept retains permanently.
 const keptFew = 2
 
-// kept is a pool of values that are expensive to allocate. It retains keptFew of them permanently, so that one epoch per
-// second does not reallocate them after every garbage collection. Further values go into a sync.Pool. It is safe for
-// concurrent use.
+// kept is a pool of values that are expensive to allocate. It retains keptFew of them permanently,
+// so that one epoch per second does not reallocate them after every garbage collection. Further
+// values go into a sync.Pool. It is safe for concurrent use.
 type kept[T any] struct {
 	few  chan *T
 	more sync.Pool

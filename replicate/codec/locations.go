@@ -2,9 +2,10 @@ package codec
 
 import "github.com/weirstor/weir/intercept/ident"
 
-// locations assigns compact numbers, called locations, to the sub-blocks of volumes. It assigns them a slot of adjacent
-// sub-blocks at a time, and only where there is content. When all slots are in use, the oldest is reused, and the index
-// entries for its previous range then point to other content.
+// locations assigns compact numbers, called locations, to the sub-blocks of volumes. It assigns
+// them a slot of adjacent sub-blocks at a time, and only where there is content. When all slots are
+// in use, the oldest is reused, and the index entries for its previous range then point to other
+// content.
 type locations struct {
 	sub     int // bytes of a sub-block
 	per     uint32
@@ -22,7 +23,8 @@ type locations struct {
 	}
 }
 
-// slot identifies slotBytes of a volume. The upper 32 bits are the volume's number, the lower are offset / slotBytes.
+// slot identifies slotBytes of a volume. The upper 32 bits are the volume's number, the lower are
+// offset / slotBytes.
 type slot uint64
 
 const (
@@ -32,8 +34,14 @@ const (
 
 // newLocations returns locations for sub-blocks of sub bytes.
 func newLocations(sub int) *locations {
-	return &locations{sub: sub, per: uint32(slotBytes / sub), numbers: make(map[ident.VolumeID]uint64), slots: make([]slot, 1),
-		first: make(map[slot]uint32), next: 1}
+	return &locations{
+		sub:     sub,
+		per:     uint32(slotBytes / sub),
+		numbers: make(map[ident.VolumeID]uint64),
+		slots:   make([]slot, 1),
+		first:   make(map[slot]uint32),
+		next:    1,
+	}
 }
 
 // allow permits locations below end to be assigned.
@@ -55,6 +63,7 @@ func (p *locations) number(v ident.VolumeID, n int64) uint32 {
 		volume = uint64(len(p.volumes))
 		p.numbers[v], p.volumes = volume, append(p.volumes, v)
 	}
+
 	k := slot(volume<<32 | uint64(n))
 	number, ok := p.first[k]
 	switch {
@@ -71,6 +80,7 @@ func (p *locations) number(v ident.VolumeID, n int64) uint32 {
 		delete(p.first, p.slots[number])
 		p.slots[number] = k
 	}
+
 	p.first[k] = number
 	return number
 }

@@ -6,7 +6,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// TestLocations assigns locations to sub-blocks of two volumes. Each is unique and maps back to its address.
+// TestLocations assigns locations to sub-blocks of two volumes. Each is unique and maps back to its
+// address.
 func TestLocations(t *testing.T) {
 	const size = 100 << 20
 	x := newIndex(1<<20, 2*size)
@@ -25,10 +26,12 @@ func TestLocations(t *testing.T) {
 	}
 }
 
-// TestLocationsServeAnew requests more locations than exist. The latest ones map back, and memory stays bounded.
+// TestLocationsServeAnew requests more locations than exist. The latest ones map back, and memory
+// stays bounded.
 func TestLocationsServeAnew(t *testing.T) {
 	x := newLocations(maxSubBlock)
 	x.allow(1 << 14)
+
 	slots := (1<<14)/(slotBytes/maxSubBlock) - 1 // the first one stays unused
 	at := func(i int) (ident.VolumeID, int64) { return volumeID(byte(1 + i%3)), int64(i) << 33 }
 	for i := range 10 * slots {
@@ -43,19 +46,21 @@ func TestLocationsServeAnew(t *testing.T) {
 			}
 		}
 	}
+
 	if len(x.slots) > slots+1 || len(x.first) > slots {
 		t.Errorf("%d slots, %d of them known, want at most %d", len(x.slots), len(x.first), slots)
 	}
 }
 
-// TestIndexFollowsContent encodes small writes at the ends of volumes that total 1 PiB. The index's size depends only on the few written
-// blocks, and it keeps its entries.
+// TestIndexFollowsContent encodes small writes at the ends of volumes that total 1 PiB. The index's
+// size depends only on the few written blocks, and it keeps its entries.
 func TestIndexFollowsContent(t *testing.T) {
 	e := NewEncoder(Options{})
 	var ch []VolumeChange
 	for i := range 64 {
 		ch = append(ch, VolumeChange{Volume: volumeID(byte(i)), Size: 16 << 40})
 	}
+
 	var first *index
 	for i := range 64 {
 		c := &ch[i]
@@ -69,6 +74,7 @@ func TestIndexFollowsContent(t *testing.T) {
 			first = e.index
 		}
 	}
+
 	room, used := e.index.table.size()
 	if e.index != first || room*entryBytes > 1<<20 || used < 1 {
 		t.Errorf("another index: %v; it has space for %d entries, %d are used", e.index != first, room, used)

@@ -2,8 +2,8 @@ package codec
 
 import "github.com/weirstor/weir/classify"
 
-// Bytes around an inode core in the XFS log. The operation headers and the log item (struct xfs_inode_log_format) precede
-// the core, and the changed parts of the inode's forks follow it.
+// Bytes around an inode core in the XFS log. The operation headers and the log item (struct
+// xfs_inode_log_format) precede the core, and the changed parts of the inode's forks follow it.
 const (
 	itemBefore = opHeader + 56 + opHeader
 	itemAfter  = opHeader + 336
@@ -12,17 +12,20 @@ const (
 	itemCopyMin = 120 // minimum bytes of an item that must be copied
 )
 
-// logItems improves the matches for the chunk [a, b) of w if the chunk is part of an XFS log. Items that were logged
-// before are copied from their previous log entry. Other metadata is copied from its home location on the volume.
+// logItems improves the matches for the chunk [a, b) of w if the chunk is part of an XFS log. Items
+// that were logged before are copied from their previous log entry. Other metadata is copied from
+// its home location on the volume.
 func (fm *fsMatcher) logItems(i int, w *window, a, b int, matches []match) []match {
 	c := &fm.changes[i]
 	if kind, _ := c.Map.RegionAt(w.off + int64(a)); kind != classify.Journal || !fm.readsInodes(c) {
 		return matches
 	}
+
 	first := (a + 3) &^ 3
 	if first > b {
 		return matches
 	}
+
 	l := fm.inodeLogOf(i)
 	over := covering{done: a}
 	var last logItem
@@ -32,10 +35,12 @@ func (fm *fsMatcher) logItems(i int, w *window, a, b int, matches []match) []mat
 			over.add(from, to, fm.logItem(c, w, l, last, from, to))
 		}
 	}
+
 	eachItem(w.new[first:b], int64(first), func(x logItem) {
 		item(int(x.addr) - itemBefore)
 		last = x
 	})
+
 	item(b)
 	matches = over.over(matches)
 	over = covering{done: a}
@@ -50,8 +55,8 @@ type covering struct {
 	ranges  [][2]int
 }
 
-// add records that the matches ms replace those in [from, to). It does nothing if ms is empty or the range starts before
-// the end of the last one.
+// add records that the matches ms replace those in [from, to). It does nothing if ms is empty or
+// the range starts before the end of the last one.
 func (o *covering) add(from, to int, ms []match) {
 	if len(ms) > 0 && from >= o.done {
 		o.done, o.matches, o.ranges = to, append(o.matches, ms...), append(o.ranges, [2]int{from, to})
@@ -66,24 +71,27 @@ func (o *covering) over(matches []match) []match {
 	return overlay(without(matches, o.ranges), o.matches)
 }
 
-// logItem returns copies for [from, to) of w from the previous log entry of x's inode, or nil if they cover too little.
-// x.addr is the offset of the core in w.
+// logItem returns copies for [from, to) of w from the previous log entry of x's inode, or nil if
+// they cover too little. x.addr is the offset of the core in w.
 func (fm *fsMatcher) logItem(c *VolumeChange, w *window, l *inodeLog, x logItem, from, to int) []match {
 	before, ok := l.at[x.inode]
 	disp := before.addr - (w.off + x.addr)
 	if !ok || to-from < itemCopyMin || w.off+int64(from)+disp < 0 {
 		return nil
 	}
+
 	var source [itemBefore + inodeCore + itemAfter]byte
 	p := source[:to-from]
 	if readView(c.Old, p, c.Volume, w.off+int64(from)+disp) != nil {
 		return nil
 	}
+
 	ms := runs(nil, w.new[from:to], p, from, w.volume, disp, itemRunMin)
 	sum := 0
 	for _, m := range ms {
 		sum += m.n
 	}
+
 	if sum < itemCopyMin {
 		return nil
 	}
@@ -97,6 +105,7 @@ func without(matches []match, ranges [][2]int) []match {
 		for len(ranges) > 0 && ranges[0][1] <= m.at {
 			ranges = ranges[1:]
 		}
+
 		for k := 0; k < len(ranges) && m.op != opInner && m.n > 0 && ranges[k][0] < m.at+m.n; k++ {
 			from, to := ranges[k][0], ranges[k][1]
 			if m.at < from {
@@ -108,9 +117,11 @@ func without(matches []match, ranges [][2]int) []match {
 			m.at = min(to, end)
 			m.n = end - m.at
 		}
+
 		if m.n > 0 {
 			out = append(out, m)
 		}
 	}
+
 	return out
 }

@@ -5,8 +5,9 @@ import (
 	"math/bits"
 )
 
-// Layout of other metadata in the XFS log (struct xfs_buf_log_format). An item names the sectors of a buffer and has a
-// bitmap of the 128-byte pieces that changed. Each run of changed pieces follows, after an operation header.
+// Layout of other metadata in the XFS log (struct xfs_buf_log_format). An item names the sectors of
+// a buffer and has a bitmap of the 128-byte pieces that changed. Each run of changed pieces
+// follows, after an operation header.
 const (
 	pieceBytes  = 128
 	pieceItem   = 0x123c // magic number in the item's first two bytes
@@ -17,7 +18,8 @@ const (
 	superblocksRead = 64 // maximum number of superblocks read per volume
 )
 
-// logRun is n consecutive pieces of the file system, starting with piece number first, that the log holds at address at.
+// logRun is n consecutive pieces of the file system, starting with piece number first, that the log
+// holds at address at.
 type logRun struct {
 	first uint64
 	n     int
@@ -38,8 +40,8 @@ func (s *inodeLogs) addRun(l *inodeLog, x logRun) {
 	}
 }
 
-// address returns the volume offset of the newest copy of piece p, in the log or at its home location. It returns false
-// if that is unknown.
+// address returns the volume offset of the newest copy of piece p, in the log or at its home
+// location. It returns false if that is unknown.
 func (l *inodeLog) address(p uint64) (int64, bool) {
 	if at, ok := l.pieces[p]; ok {
 		return at, true
@@ -53,16 +55,19 @@ func eachRun(b []byte, addr int64, f func(logRun)) {
 		if binary.LittleEndian.Uint16(b[p:]) != pieceItem {
 			continue
 		}
+
 		runs := int(binary.LittleEndian.Uint16(b[p+2:])) - 1
 		sectors, sector := binary.LittleEndian.Uint16(b[p+6:]), binary.LittleEndian.Uint64(b[p+8:])
 		words := binary.LittleEndian.Uint32(b[p+16:])
 		if runs <= 0 || sectors == 0 || sectors > 128 || sector > MaxOffset/sectorBytes || words == 0 || words > pieceWords {
 			continue
 		}
+
 		at := p + pieceMap + 4*int(words)
 		if at > len(b) {
 			continue
 		}
+
 		eachRunOf(b[p+pieceMap:at], int(sectors), runs, func(first, n int) bool {
 			at += opHeader
 			if at+n*pieceBytes > len(b) || binary.BigEndian.Uint32(b[at-opHeader+4:]) != uint32(n*pieceBytes) {
@@ -75,7 +80,8 @@ func eachRun(b []byte, addr int64, f func(logRun)) {
 	}
 }
 
-// eachRunOf calls f for up to runs runs of set bits in the bitmap words. It stops when f returns false.
+// eachRunOf calls f for up to runs runs of set bits in the bitmap words. It stops when f returns
+// false.
 func eachRunOf(words []byte, sectors, runs int, f func(first, n int) bool) {
 	set := func(i int) bool { return i < 8*len(words) && words[i/8]>>(i%8)&1 != 0 }
 	for i := 0; i < 8*len(words) && runs > 0; {
@@ -87,13 +93,16 @@ func eachRunOf(words []byte, sectors, runs int, f func(first, n int) bool) {
 			}
 			continue
 		}
+
 		first := i
 		for set(i) {
 			i++
 		}
+
 		if i > sectors*(sectorBytes/pieceBytes) || !f(first, i-first) {
 			return
 		}
+
 		runs--
 	}
 }
@@ -107,11 +116,13 @@ func (fm *fsMatcher) logRun(c *VolumeChange, w *window, l *inodeLog, x logRun, o
 		if !ok || addr < 0 || addr > c.Size-pieceBytes || readView(c.Old, source[:], c.Volume, addr) != nil {
 			continue
 		}
+
 		ms := runs(nil, w.new[from:from+pieceBytes], source[:], from, w.volume, addr-(w.off+int64(from)), itemRunMin)
 		sum := 0
 		for _, m := range ms {
 			sum += m.n - tokenCost
 		}
+
 		if sum > pieceBytes/3 {
 			over.add(from, from+pieceBytes, ms)
 		}

@@ -6,7 +6,8 @@ import (
 	"github.com/weirstor/weir/replicate/codec/lanes"
 )
 
-// Thresholds of the matcher, in bytes. The first four are the minimum sizes at which a copy is worth its token.
+// Thresholds of the matcher, in bytes. The first four are the minimum sizes at which a copy is
+// worth its token.
 const (
 	minZeroRun  = 32       // zeroes within a chunk
 	minRecent   = 8        // copy from a recent origin
@@ -20,7 +21,8 @@ const (
 
 // window holds the old and new content of contiguous leaf blocks of a volume.
 //
-// The uncompressed content of a deflate stream is also a window. Then off is the address of the stream and old is nil.
+// The uncompressed content of a deflate stream is also a window. Then off is the address of the
+// stream and old is nil.
 type window struct {
 	volume   int // number in the epoch's volume table
 	off      int64
@@ -31,12 +33,13 @@ type window struct {
 
 // sources provides the volumes that content can be copied from.
 type sources interface {
-	// source returns the number and old content of a volume, or false if this epoch has no old content for it.
+	// source returns the number and old content of a volume, or false if this epoch has no old
+	// content for it.
 	source(v ident.VolumeID) (number int, old View, ok bool)
 }
 
-// matcher finds copies for new content, in the sources that level selects. It ignores sources that cannot be read. It
-// keeps cursors for the three most recent origins from one chunk to the next.
+// matcher finds copies for new content, in the sources that level selects. It ignores sources that
+// cannot be read. It keeps cursors for the three most recent origins from one chunk to the next.
 type matcher struct {
 	level   engine.Search
 	work    int64  // estimated CPU time so far, in picoseconds
@@ -62,8 +65,8 @@ type matcher struct {
 	overlapLeft int // the remainder of overlapMax for the current chunk
 }
 
-// lastChunk records where the previous chunk ended, and how many of its last bytes were searched without a match. A chunk
-// that starts there inherits the count.
+// lastChunk records where the previous chunk ended, and how many of its last bytes were searched
+// without a match. A chunk that starts there inherits the count.
 type lastChunk struct {
 	volume    int
 	end       int64
@@ -88,8 +91,8 @@ func (m *matcher) start(x *index, volumes sources) {
 	}
 }
 
-// cover returns copies for the chunk [a, b) of w, sorted and not overlapping. They are valid until the next call. The
-// caller must call end afterwards.
+// cover returns copies for the chunk [a, b) of w, sorted and not overlapping. They are valid until
+// the next call. The caller must call end afterwards.
 func (m *matcher) cover(w *window, a, b int) []match {
 	m.begin(w, a, m.results.total-blockFloor(int64(a)))
 	m.search(w, a, b)
@@ -102,11 +105,14 @@ func (m *matcher) search(w *window, a, b int) {
 	seen := -1 // the last leaf block that was looked up in the results stream
 	near, deep := m.level >= engine.SearchNear, m.level >= engine.SearchIndex && m.index != nil
 	m.work += int64(b-a) * workScan
+
 	if near {
 		m.work += int64(b-a) * workNear
 	}
+
 	searched := m.anchors.work + m.fine.work
 	defer func() { m.work += int64(m.anchors.work+m.fine.work-searched) * workAnchor }()
+
 	for p := a; p+8 <= b; {
 		if k := p / blockSize; k > seen {
 			seen = k
@@ -119,6 +125,7 @@ func (m *matcher) search(w *window, a, b int) {
 				continue
 			}
 		}
+
 		stop := min(b-7, (seen+1)*blockSize)
 		if deep {
 			if p-solid < lookupAfter {
@@ -139,14 +146,17 @@ func (m *matcher) search(w *window, a, b int) {
 				continue
 			}
 		}
+
 		if p = m.scan(w, p, stop); p >= stop {
 			continue
 		}
+
 		best := m.here(w, p, b)
 		if best.n == 0 {
 			p++
 			continue
 		}
+
 		gap := best.at - m.covered(a)
 		if p = m.accept(best); best.n >= solidMatch {
 			solid = p
@@ -177,19 +187,21 @@ func (m *matcher) skipAnchors(at int) {
 	m.fine.skip(at)
 }
 
-// begin prepares for a chunk of w that begins at a. stream is the position of the window's first byte in the results
-// stream.
+// begin prepares for a chunk of w that begins at a. stream is the position of the window's first
+// byte in the results stream.
 func (m *matcher) begin(w *window, a int, stream int64) {
 	m.out, m.overlapLeft = m.out[:0], overlapMax
 	unmatched := 0
 	if w.volume == m.last.volume && w.off+int64(a) == m.last.end {
 		unmatched = m.last.unmatched
 	}
+
 	m.anchors.start(a, unmatched)
 	m.fine.start(a, unmatched)
 	m.fine.all, m.fine.raw = m.anchors.all, m.anchors.raw
 	m.gaps.start()
 	m.stream = stream
+
 	for _, c := range m.recents {
 		if c.good, c.base = a, w.off; c.from.volume == resultsVolume {
 			c.setResultsOrigin(c.from, m.results, m.stream)
@@ -212,19 +224,23 @@ func (m *matcher) end(w *window, a, b int) {
 	}
 }
 
-// findRepeat returns a match that starts at p if the leaf block at p already occurs in the results stream.
+// findRepeat returns a match that starts at p if the leaf block at p already occurs in the results
+// stream.
 func (m *matcher) findRepeat(w *window, p, b int) match {
 	k := p / blockSize
 	if w.old == nil {
 		return match{}
 	}
+
 	at, ok := m.repeats.find(w.blocks[k].after)
 	if !ok || !m.results.has(at, blockSize) {
 		return match{}
 	}
+
 	from := origin{resultsVolume, at - m.stream - int64(k*blockSize)}
 	c := m.spare
 	c.setResultsOrigin(from, m.results, m.stream)
+
 	n, err := c.extend(w.new[p:b], c.addr(p))
 	x := match{at: p, n: n, op: opNear, from: from, fresh: true}
 	if err != nil || n < minNew || !gains(w, x) {
@@ -233,10 +249,12 @@ func (m *matcher) findRepeat(w *window, p, b int) match {
 	return x
 }
 
-// scanStep is the number of bytes that one origin is scanned ahead, since another origin may have an earlier match.
+// scanStep is the number of bytes that one origin is scanned ahead, since another origin may have
+// an earlier match.
 const scanStep = 512
 
-// scan returns the first position in [p, stop) at which matcher.here may find a match, or stop if there is none.
+// scan returns the first position in [p, stop) at which matcher.here may find a match, or stop if
+// there is none.
 func (m *matcher) scan(w *window, p, stop int) int {
 	for p < stop {
 		end, hit := stop, stop
@@ -246,20 +264,23 @@ func (m *matcher) scan(w *window, p, stop int) int {
 				hit = scanRecent(c, w, p, min(hit, end))
 			}
 		}
+
 		if new := w.new[p : hit+7]; w.old == nil {
 			p += zeroWord(new)
 		} else {
 			p += lanes.SameWord(w.old[p:][:len(new)], new)
 		}
+
 		if p < end {
 			break
 		}
 	}
+
 	return p
 }
 
-// scanRecent returns the first position in [p, stop) at which c may have a match or must load more content, or stop if
-// there is none.
+// scanRecent returns the first position in [p, stop) at which c may have a match or must load more
+// content, or stop if there is none.
 func scanRecent(c *cursor, w *window, p, stop int) int {
 	reach := min(stop, c.good+recentReach+1)
 	at := c.addr(p) - c.lo
@@ -279,14 +300,17 @@ func (m *matcher) here(w *window, p, b int) (best match) {
 	if w.old != nil && load64(w.old, p) == word {
 		best = match{at: p, n: 8 + matchForward(w.new[p+8:b], w.old[p+8:b]), op: opSelf}
 	}
+
 	if word == 0 && best.n < minZeroRun {
 		if n := 8 + zeroPrefix(w.new[p+8:b]); n >= minZeroRun {
 			return match{at: p, n: n, op: opZero}
 		}
 	}
+
 	if best.n >= goodMatch || m.level < engine.SearchNear {
 		return best
 	}
+
 	for _, c := range m.recents {
 		if c.view == nil || p-c.good > recentReach {
 			continue
@@ -296,30 +320,34 @@ func (m *matcher) here(w *window, p, b int) (best match) {
 			best = match{at: p, n: n, op: opNear, from: c.from}
 		}
 	}
+
 	return best
 }
 
-// recentAt returns the length of the match at p from the origin of c. word holds the eight bytes at p. An origin that
-// cannot be read is dropped.
+// recentAt returns the length of the match at p from the origin of c. word holds the eight bytes at
+// p. An origin that cannot be read is dropped.
 func (m *matcher) recentAt(c *cursor, p, b int, w *window, word uint64) int {
 	addr := c.addr(p)
 	old, err := c.ahead(addr)
 	if err == nil && (len(old) == 0 || old[0] != byte(word) || len(old) >= 8 && load64(old, 0) != word) {
 		return 0
 	}
+
 	n := 0
 	if err == nil {
 		n, err = c.extend(w.new[p:b], addr)
 	}
+
 	if err != nil {
 		c.view = nil
 		return 0
 	}
+
 	return n
 }
 
-// accept appends a match and returns its end. A match from the index may extend backwards over earlier matches, which are
-// then trimmed or removed.
+// accept appends a match and returns its end. A match from the index may extend backwards over
+// earlier matches, which are then trimmed or removed.
 func (m *matcher) accept(x match) int {
 	for len(m.out) > 0 {
 		last := &m.out[len(m.out)-1]
@@ -332,11 +360,13 @@ func (m *matcher) accept(x match) int {
 		}
 		m.out = m.out[:len(m.out)-1]
 	}
+
 	m.out = append(m.out, x)
 	end := x.at + x.n
 	if x.op != opNear {
 		return end
 	}
+
 	for i, c := range m.recents {
 		if c.view != nil && c.from == x.from {
 			copy(m.recents[1:i+1], m.recents[:i])
@@ -345,6 +375,7 @@ func (m *matcher) accept(x match) int {
 			return end
 		}
 	}
+
 	// The index found a new origin; its cursor is the spare one.
 	c := m.spare
 	m.spare = m.recents[2]

@@ -33,30 +33,45 @@ type FixedCost = trace.Fixed
 // fixedBlocks lists the block sizes for which a FixedCost is computed.
 var fixedBlocks = []int{4 << 10, 64 << 10, 1 << 20}
 
-// Measure encodes the difference between two images of size bytes as one epoch, with the whole old image indexed, and
-// discards the packs. It reads both images one extra time to find the differences.
+// Measure encodes the difference between two images of size bytes as one epoch, with the whole old
+// image indexed, and discards the packs. It reads both images one extra time to find the
+// differences.
 func Measure(ctx context.Context, old, new View, size int64, opt Options) (Measurement, error) {
 	var m Measurement
 	for _, n := range fixedBlocks {
 		m.Fixed = append(m.Fixed, FixedCost{BlockBytes: n})
 	}
+
 	extents, err := m.compare(ctx, old, new, size)
 	if err != nil {
 		return m, err
 	}
+
 	known, err := classify.ReadMap(new, size)
 	if err != nil {
 		return m, err
 	}
+
 	m.FileSystem = known.FileSystem()
-	changes := []VolumeChange{{Volume: ident.VolumeID{UUID: ident.UUID{1}}, Size: size, Extents: extents, Old: old, New: new, Map: known}}
+
+	changes := []VolumeChange{{
+		Volume:  ident.VolumeID{UUID: ident.UUID{1}},
+		Size:    size,
+		Extents: extents,
+		Old:     old,
+		New:     new,
+		Map:     known,
+	}}
+
 	e := NewEncoder(opt)
 	begin := time.Now()
 	if err := e.Prepare(ctx, changes); err != nil {
 		return m, err
 	}
+
 	m.Learn = time.Since(begin)
 	begin = time.Now()
+
 	sum, err := e.Encode(ctx, changes, func(p pack.Pack) error {
 		m.Wire += int64(len(p.Bytes))
 		m.Packs++
@@ -65,6 +80,7 @@ func Measure(ctx context.Context, old, new View, size int64, opt Options) (Measu
 	if err != nil {
 		return m, err
 	}
+
 	m.Encode = time.Since(begin)
 	m.Counts, m.Encodings = sum.Volumes[0].Counts, sum.Volumes[0].Encodings
 	return m, nil
@@ -77,6 +93,7 @@ func (m *Measurement) compare(ctx context.Context, old, new View, size int64) (x
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
+
 		n := min(windowBytes, size-off)
 		if err := old.ReadAt(a[:n], off); err != nil {
 			return nil, fmt.Errorf("old image at %d: %w", off, err)
@@ -87,9 +104,11 @@ func (m *Measurement) compare(ctx context.Context, old, new View, size int64) (x
 		if bytes.Equal(a[:n], b[:n]) {
 			continue
 		}
+
 		for i := range m.Fixed {
 			addFixed(&m.Fixed[i], a[:n], b[:n])
 		}
+
 		for at := int64(0); at < n; at += blockSize {
 			end := min(n, at+blockSize)
 			if !bytes.Equal(a[at:end], b[at:end]) {
@@ -98,6 +117,7 @@ func (m *Measurement) compare(ctx context.Context, old, new View, size int64) (x
 			}
 		}
 	}
+
 	return xs, nil
 }
 
@@ -115,7 +135,8 @@ func addFixed(f *FixedCost, old, new []byte) {
 	}
 }
 
-// PriceNew returns the size of the blocks of p that are not zero, and their size when they are compressed together.
+// PriceNew returns the size of the blocks of p that are not zero, and their size when they are
+// compressed together.
 func PriceNew(p []byte) (data, wire int64) {
 	var kept []byte
 	var zero [blockSize]byte
@@ -130,12 +151,13 @@ func PriceNew(p []byte) (data, wire int64) {
 	return int64(len(kept)), int64(min(len(kept), len(appendZstd(nil, kept, engine.SqueezeNormal))))
 }
 
-// PriceFixed computes the cost of sending an epoch as whole blocks of each size in fixedBlocks. It reads the old and new
-// content of every MiB that the epoch wrote to.
+// PriceFixed computes the cost of sending an epoch as whole blocks of each size in fixedBlocks. It
+// reads the old and new content of every MiB that the epoch wrote to.
 func PriceFixed(ctx context.Context, changes []VolumeChange) (e trace.Epoch, err error) {
 	for _, n := range fixedBlocks {
 		e.Fixed = append(e.Fixed, FixedCost{BlockBytes: n})
 	}
+
 	a, b := make([]byte, windowBytes), make([]byte, windowBytes)
 	for i := range changes {
 		c, done := &changes[i], int64(0) // content before done has been counted
@@ -143,6 +165,7 @@ func PriceFixed(ctx context.Context, changes []VolumeChange) (e trace.Epoch, err
 			if !x.Zero {
 				e.Host += blockCeil(x.Off+x.Len) - blockFloor(x.Off)
 			}
+
 			for off := max(done, x.Off/windowBytes*windowBytes); off < x.Off+x.Len; off += windowBytes {
 				if err := ctx.Err(); err != nil {
 					return e, err
@@ -153,14 +176,17 @@ func PriceFixed(ctx context.Context, changes []VolumeChange) (e trace.Epoch, err
 				if err := readView(c.New, b, c.Volume, off); err != nil {
 					return e, err
 				}
+
 				n := min(windowBytes, c.Size-off)
 				for k := range e.Fixed {
 					addFixed(&e.Fixed[k], a[:n], b[:n])
 				}
+
 				done = off + windowBytes
 			}
 		}
 	}
+
 	e.Changed = e.Fixed[0].Raw
 	return e, nil
 }

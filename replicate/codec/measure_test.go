@@ -14,6 +14,7 @@ func TestMeasure(t *testing.T) {
 	if m.Changed == 0 || m.Wire == 0 || m.Packs != 1 || m.FileSystem != "" {
 		t.Errorf("%+v", m)
 	}
+
 	last := m.Changed - 1
 	for _, f := range m.Fixed {
 		if f.Raw <= last && f.BlockBytes > blockSize || f.Zstd > f.Raw || m.Wire >= f.Zstd {
@@ -21,10 +22,12 @@ func TestMeasure(t *testing.T) {
 		}
 		last = f.Raw
 	}
+
 	var wire uint64
 	for _, c := range m.Counts {
 		wire += c.WireBytes
 	}
+
 	if int64(wire) != m.Wire {
 		t.Errorf("classes have %d bytes of %d", wire, m.Wire)
 	}

@@ -18,22 +18,26 @@ func (d *decoder) view(v int) View {
 	return d.views[v]
 }
 
-// replaced returns the old leaves of the whole blocks at off that p spans. The result is valid until the next call. It
-// also reads the old content into p if needed is set, or if the leaves are not available otherwise.
+// replaced returns the old leaves of the whole blocks at off that p spans. The result is valid
+// until the next call. It also reads the old content into p if needed is set, or if the leaves are
+// not available otherwise.
 func (d *decoder) replaced(p []byte, off int64, needed bool) ([]leaf.Leaf, error) {
 	n := len(p) / blockSize
 	d.listed = slices.Grow(d.listed[:0], n)[:n]
+
 	if d.known != nil {
 		d.known = d.known[copy(d.listed, d.known):]
 		if !needed {
 			return d.listed, nil
 		}
 	}
+
 	view := d.view(d.volume)
 	if v, ok := view.(Partial); ok { // the encoder is verifying its own frame, so d.listed is filled
 		clear(p)
 		return d.listed, readKnown(v, p, off, d.listed)
 	}
+
 	stored, isStored := view.(StoredView)
 	var err error
 	switch {
@@ -51,13 +55,15 @@ func (d *decoder) replaced(p []byte, off int64, needed bool) ([]leaf.Leaf, error
 			d.prefetcher.advance(d.prefetch)
 		}
 	}
+
 	if err != nil {
 		return nil, fmt.Errorf("old content of volume %s at %d+%d: %w", d.table[d.volume], off, len(p), err)
 	}
 	return d.listed, nil
 }
 
-// prefetch hints that old content of volume number v will be read. v comes from a frame and may be invalid.
+// prefetch hints that old content of volume number v will be read. v comes from a frame and may be
+// invalid.
 func (d *decoder) prefetch(v uint64, off, n int64) {
 	if v >= uint64(len(d.table)) {
 		return
@@ -74,6 +80,7 @@ func (d *decoder) copyOld(v int, p []byte, off int64) error {
 		clear(p)
 		return nil
 	}
+
 	var err error
 	switch view.(type) {
 	case Partial, *cachedView: // the rest of a cache page is seldom known, or the view has its own cache
@@ -81,6 +88,7 @@ func (d *decoder) copyOld(v int, p []byte, off int64) error {
 	default:
 		err = d.near.read(view, d.table[v], p, off)
 	}
+
 	if err != nil {
 		return fmt.Errorf("old content of volume %s at %d+%d: %w", d.table[v], off, len(p), err)
 	}

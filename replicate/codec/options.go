@@ -24,20 +24,21 @@ const (
 type Options struct {
 	Sensitivity Sensitivity   // default for volumes that do not set their own
 	Model       *engine.Model // chooses searches and compressors; nil: the embedded model
-	// Recorder, if not nil, receives a sample of each decision. Sampling tries every possible answer, which multiplies
-	// the CPU time of packaging.
+	// Recorder, if not nil, receives a sample of each decision. Sampling tries every possible
+	// answer, which multiplies the CPU time of packaging.
 	Recorder engine.Recorder
-	// TryAll ignores the model and picks the answer with the fewest bytes, regardless of CPU time. It is the baseline for
-	// evaluating a model.
+	// TryAll ignores the model and picks the answer with the fewest bytes, regardless of CPU time.
+	// It is the baseline for evaluating a model.
 	TryAll bool
-	// AlwaysBulk acts as if Effort.Bulk were set for every epoch. Tests use it to get bulk packs without a burst.
+	// AlwaysBulk acts as if Effort.Bulk were set for every epoch. Tests use it to get bulk packs
+	// without a burst.
 	AlwaysBulk bool
-	// IndexBytes limits the memory of the index, which grows with the indexed content. If it is 0, the limit is 32 MiB
-	// plus a thousandth of the volumes' size, but at most an eighth of the memory that the process may use. A negative
-	// value disables the index.
+	// IndexBytes limits the memory of the index, which grows with the indexed content. If it is 0,
+	// the limit is 32 MiB plus a thousandth of the volumes' size, but at most an eighth of the
+	// memory that the process may use. A negative value disables the index.
 	IndexBytes int64
-	// WarmBytes is the amount of old content that is indexed with each epoch, until all of it is indexed. 0 means 32 MiB,
-	// and a negative value means none.
+	// WarmBytes is the amount of old content that is indexed with each epoch, until all of it is
+	// indexed. 0 means 32 MiB, and a negative value means none.
 	WarmBytes int64
 	Crew      WorkerPool   // encodes the pieces of an epoch; nil: sequentially
 	Logger    *slog.Logger // nil: none
@@ -50,7 +51,8 @@ const (
 	machineShare      = 8 // divisor of the process's memory limit
 )
 
-// machineBytes returns the memory that the process may use: the smaller of the machine's memory and the cgroup limit.
+// machineBytes returns the memory that the process may use: the smaller of the machine's memory and
+// the cgroup limit.
 var machineBytes = sync.OnceValue(func() int64 {
 	system, err := memlimit.FromSystem()
 	if err != nil || system == 0 {

@@ -7,6 +7,7 @@ func overlay(matches, over []match) []match {
 	if len(over) == 0 {
 		return matches
 	}
+
 	out := make([]match, 0, len(matches)+len(over))
 	for _, o := range over {
 		for len(matches) > 0 && matches[0].at < o.at {
@@ -22,7 +23,9 @@ func overlay(matches, over []match) []match {
 			out = append(out, m)
 			matches = matches[1:]
 		}
+
 		out = append(out, o)
+
 		end := o.at + o.n
 		for len(matches) > 0 && matches[0].at < end {
 			m := &matches[0]
@@ -34,6 +37,7 @@ func overlay(matches, over []match) []match {
 			matches = matches[1:]
 		}
 	}
+
 	return append(out, matches...)
 }
 
@@ -43,8 +47,8 @@ func touching(matches []match, a, b int) []match {
 	return matches[:sort.Search(len(matches), func(i int) bool { return matches[i].at >= b })]
 }
 
-// costOf estimates the size of [a, b) with these matches, before literals are compressed. It counts the unmatched bytes,
-// and a token for each match that lies fully in the range.
+// costOf estimates the size of [a, b) with these matches, before literals are compressed. It counts
+// the unmatched bytes, and a token for each match that lies fully in the range.
 func costOf(matches []match, a, b int) int {
 	cost := b - a
 	for _, m := range touching(matches, a, b) {

@@ -19,35 +19,47 @@ func fillRows(p []byte, rnd *rand.Rand) {
 	}
 }
 
-// encodeScattered lets change rewrite every fourth block of a table, encodes that and checks the result. It returns the reads
-// of old content and the bytes on the link for each changed block.
+// encodeScattered lets change rewrite every fourth block of a table, encodes that and checks the
+// result. It returns the reads of old content and the bytes on the link for each changed block.
 func encodeScattered(t *testing.T, pressure Pressure, change func(block, old []byte, rnd *rand.Rand)) (reads, wire int) {
 	t.Helper()
 	const blocks = 512
 	rnd, v := rand.New(rand.NewPCG(1, 2)), volumeID(1)
 	old := make([]byte, 4*blocks*blockSize)
 	fillRows(old, rnd)
+
 	now := bytes.Clone(old)
 	var counter atomic.Int64
-	c := VolumeChange{Volume: v, Size: int64(len(now)), Old: countedReads{old, int64(len(old)), &counter}, New: memView(now)}
+	c := VolumeChange{
+		Volume: v,
+		Size:   int64(len(now)),
+		Old:    countedReads{old, int64(len(old)), &counter},
+		New:    memView(now),
+	}
+
 	for at := 0; at < len(now); at += 4 * blockSize {
 		change(now[at:][:blockSize], old, rnd)
 		c.Extents = append(c.Extents, Extent{Off: int64(at), Len: blockSize})
 	}
+
 	e := NewEncoder(Options{Sensitivity: Balanced})
 	if err := e.Warm(t.Context(), []VolumeChange{c}, c.Size); err != nil {
 		t.Fatal(err)
 	}
+
 	counter.Store(0)
 	e.uncached = true
 	e.SetEffort(Effort{Pressure: pressure})
+
 	_, packs := encodeAll(t, e, []VolumeChange{c})
 	if got := apply(t, packs, map[ident.VolumeID][]byte{v: old}, map[ident.VolumeID]int64{v: c.Size}); !bytes.Equal(got[v], now) {
 		t.Fatalf("the result differs at %d", matchForward(got[v], now))
 	}
+
 	for _, p := range packs {
 		wire += len(p)
 	}
+
 	return int(counter.Load()) / blocks, wire / blocks
 }
 

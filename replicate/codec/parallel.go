@@ -17,8 +17,8 @@ type Parallel interface {
 	Each(n int, f func(i int))
 }
 
-// openedFrame is a frame whose columns have been decompressed. Decompression is most of the work of decoding, and does
-// not depend on other frames.
+// openedFrame is a frame whose columns have been decompressed. Decompression is most of the work of
+// decoding, and does not depend on other frames.
 type openedFrame struct {
 	reader  frameReader
 	fresh   []ident.VolumeID
@@ -32,6 +32,7 @@ var openedFrames = sync.Pool{New: func() any { return new(openedFrame) }}
 func (d *decoder) decodeParallel(ctx context.Context, b []byte) error {
 	own := d.frame.buffers
 	defer func() { d.frame = frameReader{buffers: own} }()
+
 	var frames []pack.Frame
 	err := pack.Frames(b, func(f pack.Frame) error {
 		err := readable(f)
@@ -53,11 +54,13 @@ func (d *decoder) decodeBatch(ctx context.Context, frames []pack.Frame) error {
 		opened[i] = openedFrames.Get().(*openedFrame)
 		defer openedFrames.Put(opened[i])
 	}
+
 	d.to.Parallel.Each(len(frames), func(i int) {
 		o := opened[i]
 		o.reader = frameReader{buffers: o.reader.buffers}
 		o.fresh, o.scratch, o.err = o.reader.open(frames[i].Payload, frames[i].Type, o.fresh[:0], o.scratch)
 	})
+
 	for i, o := range opened {
 		err := o.err
 		if d.table = append(d.table, o.fresh...); err == nil && len(d.table) > MaxVolumes {
@@ -71,5 +74,6 @@ func (d *decoder) decodeBatch(ctx context.Context, frames []pack.Frame) error {
 			return fmt.Errorf("frame at %d: %w", frames[i].At, err)
 		}
 	}
+
 	return nil
 }

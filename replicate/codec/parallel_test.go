@@ -25,6 +25,7 @@ func (backwards) Each(n int, f func(int)) {
 func TestTogether(t *testing.T) {
 	w, b := &frameWriter{}, pack.AppendHeader(nil, pack.Wire)
 	w.startEpoch()
+
 	for i := range byte(7) {
 		data := bytes.Repeat([]byte{i + 1}, blockSize)
 		w.begin(passData, volumeID(i+1), blockSize, 0)
@@ -35,12 +36,15 @@ func TestTogether(t *testing.T) {
 		b = pack.AppendFrame(b, FrameType, payload)
 		w.startFrame()
 	}
+
 	var chunks []Chunk
 	to := target(nil, blockSize, &chunks)
 	to.Parallel = backwards{}
+
 	if err := Decode(t.Context(), Packs(b), to); err != nil || len(chunks) != 7 {
 		t.Fatalf("%d chunks, %v", len(chunks), err)
 	}
+
 	for i, c := range chunks {
 		if c.Volume != volumeID(byte(i+1)) || c.Data[0] != byte(i+1) {
 			t.Errorf("chunk %d is of volume %s, with %d", i, c.Volume, c.Data[0])

@@ -17,19 +17,22 @@ const (
 	blockCells = 64
 )
 
-// Partial is old content of which the Encoder knows the leaves, but only some bytes. ReadAt fails for a range with unknown bytes. Bytes
-// that were known must stay readable until Encode returns. The packs are decoded against the whole old content, as usual.
+// Partial is old content of which the Encoder knows the leaves, but only some bytes. ReadAt fails
+// for a range with unknown bytes. Bytes that were known must stay readable until Encode returns.
+// The packs are decoded against the whole old content, as usual.
 type Partial interface {
 	View
 	// Leaves fills dst with the leaves of the blocks from first on, which the epoch has written.
 	Leaves(dst []leaf.Leaf, first int64) error
 	// Known has a bit for each known cell of a block, the lowest bit for the first cell.
 	Known(block int64) uint64
-	// Compressible returns the result of the function Compressible for a block that the epoch has written.
+	// Compressible returns the result of the function Compressible for a block that the epoch has
+	// written.
 	Compressible(block int64) bool
 }
 
-// readKnown fills the known parts of the whole blocks at off, whose leaves are given, and leaves the rest of p unchanged.
+// readKnown fills the known parts of the whole blocks at off, whose leaves are given, and leaves
+// the rest of p unchanged.
 func readKnown(v Partial, p []byte, off int64, leaves []leaf.Leaf) error {
 	for i, l := range leaves {
 		block, at := p[i*blockSize:][:blockSize], off+int64(i)*blockSize
@@ -37,6 +40,7 @@ func readKnown(v Partial, p []byte, off int64, leaves []leaf.Leaf) error {
 			clear(block)
 			continue
 		}
+
 		for known := v.Known(at / blockSize); known != 0; {
 			a := bits.TrailingZeros64(known)
 			b := a + bits.TrailingZeros64(^(known >> a))
@@ -46,15 +50,18 @@ func readKnown(v Partial, p []byte, off int64, leaves []leaf.Leaf) error {
 			known = known >> b << b
 		}
 	}
+
 	return nil
 }
 
-// classifyPartial is classifyWindow for a Partial. It takes an unknown old byte for the complement of the new one, so that it never matches.
+// classifyPartial is classifyWindow for a Partial. It takes an unknown old byte for the complement
+// of the new one, so that it never matches.
 func (j *job) classifyPartial(c *VolumeChange, v Partial, w *window, meta bool) error {
 	before := make([]leaf.Leaf, len(w.new)/blockSize)
 	if err := cmp.Or(readView(c.New, w.new, c.Volume, w.off), v.Leaves(before, w.off/blockSize)); err != nil {
 		return err
 	}
+
 	for i, l := range before {
 		old, new := w.old[i*blockSize:][:blockSize], w.new[i*blockSize:][:blockSize]
 		switch {
@@ -70,14 +77,17 @@ func (j *job) classifyPartial(c *VolumeChange, v Partial, w *window, meta bool) 
 				return err
 			}
 		}
+
 		b := classifyBlock(old, new, meta)
 		if b.unchanged && b.after != l { // a false match of a signature
 			complement(old, new)
 			b = classifyBlock(old, new, meta)
 		}
+
 		b.before = l
 		j.blocks = append(j.blocks, b)
 	}
+
 	return nil
 }
 
@@ -94,6 +104,7 @@ func (c *cursor) loadKnown(v Partial, lo, addr int64) error {
 	if known[k]>>cell&1 == 0 {
 		return nil
 	}
+
 	start := k*blockCells + bits.Len64(^known[k]&(1<<cell-1))
 	end := k*blockCells + cell + bits.TrailingZeros64(^(known[k] >> cell))
 	if start == blockCells {
@@ -101,10 +112,12 @@ func (c *cursor) loadKnown(v Partial, lo, addr int64) error {
 	} else if end == blockCells {
 		end += bits.TrailingZeros64(^known[1])
 	}
+
 	lo, n := lo+int64(start)*CellBytes, (end-start)*CellBytes
 	if err := v.ReadAt(c.buf[:n], lo); err != nil {
 		return err
 	}
+
 	c.lo, c.n = lo, n
 	return nil
 }

@@ -16,7 +16,8 @@ type run struct {
 	cut      bool // the run ends before a deflate stream that needs a whole window
 }
 
-// encodeRun encodes r on the path of its class. A path may move r.to to the start or the end of a deflate stream.
+// encodeRun encodes r on the path of its class. A path may move r.to to the start or the end of a
+// deflate stream.
 func (j *job) encodeRun(r *run) error {
 	switch j.pathOf(r) {
 	case classify.ZeroBlock:
@@ -32,7 +33,8 @@ func (j *job) encodeRun(r *run) error {
 	}
 }
 
-// pathOf returns the class whose path r takes. Blocks that the provider already stores are referenced whole, whatever their class.
+// pathOf returns the class whose path r takes. Blocks that the provider already stores are
+// referenced whole, whatever their class.
 func (j *job) pathOf(r *run) classify.Class {
 	first := &j.blocks[r.from]
 	if first.deduplicated {
@@ -41,7 +43,8 @@ func (j *job) pathOf(r *run) classify.Class {
 	return j.enc.paths[first.class]
 }
 
-// classPaths gives each class its own path. BenchmarkClassPaths changes that, to measure what a path saves.
+// classPaths gives each class its own path. BenchmarkClassPaths changes that, to measure what a
+// path saves.
 var classPaths = [numClasses]classify.Class{
 	classify.ZeroBlock, classify.MetadataOnly, classify.SmallData, classify.MediumData, classify.LargeData,
 }
@@ -54,7 +57,8 @@ func (j *job) sendNotice(r *run) error {
 	return j.zero(r.change, r.pass, r.w.off+int64(r.from*blockSize), j.blocks[r.from:r.to])
 }
 
-// sendMetadata sends the changed fields. Inodes and log items are derived from their other forms on the volume.
+// sendMetadata sends the changed fields. Inodes and log items are derived from their other forms on
+// the volume.
 func (j *job) sendMetadata(r *run) error {
 	j.selectChangedBytes(r)
 	matches := j.findCopies(r, engine.SearchInner)
@@ -64,10 +68,12 @@ func (j *job) sendMetadata(r *run) error {
 	return j.writeRun(r, matches)
 }
 
-// deltaEdit is the number of changed bytes in a block up to which a copy from elsewhere saves too little to look for it.
+// deltaEdit is the number of changed bytes in a block up to which a copy from elsewhere saves too
+// little to look for it.
 const deltaEdit = 32
 
-// sendDelta sends the difference from the old content at the same address. Only longer edits are looked up in the index.
+// sendDelta sends the difference from the old content at the same address. Only longer edits are
+// looked up in the index.
 func (j *job) sendDelta(r *run) error {
 	j.selectChangedBytes(r)
 	deepest := engine.SearchNear
@@ -86,7 +92,8 @@ func (j *job) sendChangedRun(r *run) error {
 	return j.sendContent(r)
 }
 
-// sendBlocks sends whole blocks: in a bulk pack, as references to blocks that the provider stores, or as new content.
+// sendBlocks sends whole blocks: in a bulk pack, as references to blocks that the provider stores,
+// or as new content.
 func (j *job) sendBlocks(r *run) error {
 	switch first := &j.blocks[r.from]; {
 	case first.bulk:
@@ -102,13 +109,14 @@ func (j *job) sendBlocks(r *run) error {
 
 // sendContent sends new content, with every search for copies that the effort allows.
 //
-// A deflate stream can be sent as its uncompressed content only if the whole stream lies in one chunk. If a stream reaches past
-// the end of r, sendContent therefore moves that end.
+// A deflate stream can be sent as its uncompressed content only if the whole stream lies in one
+// chunk. If a stream reaches past the end of r, sendContent therefore moves that end.
 func (j *job) sendContent(r *run) error {
 	matches := j.findCopies(r, engine.SearchInner)
 	if j.answer != engine.SearchInner { // the effort allows no search for streams
 		return j.refineAndWrite(r, matches)
 	}
+
 	u := j.unpacker
 	dataEnd := j.dataUpTo(r.to)
 	matches = u.unpack(r.w, r.a, r.b, dataEnd*blockSize, matches, j.matcher.stream)
@@ -127,18 +135,20 @@ func (j *job) sendContent(r *run) error {
 		r.to = u.cut / blockSize
 		r.cut = true
 	case endsInNextWindow && nextWindowHoldsMore:
-		// The run starts with the stream. Nothing is sent now, and a window of the full size starts at the run.
+		// The run starts with the stream. Nothing is sent now, and a window of the full size starts
+		// at the run.
 		j.reach = windowBytes
 		r.to = r.from
 		return nil
 	default:
 		// Every stream ends in the run, or is longer than a window and is sent as it is.
 	}
+
 	return j.refineAndWrite(r, matches)
 }
 
-// refineAndWrite adds to matches the results of the searches for particular content, and writes r. Those searches find inodes,
-// database rows, slices of archives and rebuilt programs.
+// refineAndWrite adds to matches the results of the searches for particular content, and writes r.
+// Those searches find inodes, database rows, slices of archives and rebuilt programs.
 func (j *job) refineAndWrite(r *run, matches []match) error {
 	matches = j.transformInodes(r, matches)
 	if j.findsRows(&j.changes[r.change]) {

@@ -17,8 +17,10 @@ func classExample(t testing.TB, class classify.Class) VolumeChange {
 	if class == classify.MetadataOnly {
 		return touchedInodes(t)
 	}
+
 	rnd, old := rand.New(rand.NewPCG(1, 2)), make(memView, 2<<20)
 	fillRecords(old, rnd)
+
 	now := bytes.Clone(old)
 	c := VolumeChange{Volume: volumeID(1), Size: int64(len(old)), Old: old, New: memView(now)}
 	for at := 0; at < len(now); at += 4 * blockSize {
@@ -33,6 +35,7 @@ func classExample(t testing.TB, class classify.Class) VolumeChange {
 		}
 		c.Extents = append(c.Extents, Extent{Off: int64(at), Len: blockSize})
 	}
+
 	return c
 }
 
@@ -41,13 +44,16 @@ func touchedInodes(t testing.TB) VolumeChange {
 	const size, count = 16 << 20, 512
 	path, old := fstest.Empty(t, size), make(memView, size)
 	fstest.Tool(t, "e2fsprogs", "mkfs.ext4", "-q", "-F", "-b", "4096", path)
+
 	if err := fstest.Open(t, path).ReadAt(old, 0); err != nil {
 		t.Fatal(err)
 	}
+
 	known, err := classify.ReadMap(old, size)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	rnd, now, table := rand.New(rand.NewPCG(7, 2)), bytes.Clone(old), inodeTable(known)
 	for i := range int64(count) {
 		before, after := old[table+i*extInodeBytes:][:extInodeBytes], now[table+i*extInodeBytes:][:extInodeBytes]
@@ -57,8 +63,15 @@ func touchedInodes(t testing.TB) VolumeChange {
 		fill(rnd, after[0x84:0x88])
 		sealExt(after, uint32(i))
 	}
-	return VolumeChange{Volume: volumeID(1), Size: size, Old: old, New: memView(now), Map: known,
-		Extents: []Extent{{Off: table, Len: count * extInodeBytes}}}
+
+	return VolumeChange{
+		Volume:  volumeID(1),
+		Size:    size,
+		Old:     old,
+		New:     memView(now),
+		Map:     known,
+		Extents: []Extent{{Off: table, Len: count * extInodeBytes}},
+	}
 }
 
 // ignoreClass makes e package c as if the class were not distinguished.
@@ -86,7 +99,8 @@ func steadyEncoder(t testing.TB, c VolumeChange, pressure Pressure) *Encoder {
 	return e
 }
 
-// encodeChecked encodes c, whose views are memViews, and checks the result. It returns the size of the packs and the reads of old content.
+// encodeChecked encodes c, whose views are memViews, and checks the result. It returns the size of
+// the packs and the reads of old content.
 func encodeChecked(t *testing.T, e *Encoder, c VolumeChange) (sent, reads int) {
 	t.Helper()
 	var counter atomic.Int64
@@ -117,7 +131,8 @@ func TestEachClassPathSavesBytes(t *testing.T) {
 	}
 }
 
-// BenchmarkClassPaths packages an example of each class on its own path, and with the class ignored.
+// BenchmarkClassPaths packages an example of each class on its own path, and with the class
+// ignored.
 func BenchmarkClassPaths(b *testing.B) {
 	for _, class := range classPaths {
 		for _, ignored := range []bool{false, true} {
@@ -127,11 +142,13 @@ func BenchmarkClassPaths(b *testing.B) {
 				if ignored {
 					ignoreClass(e, &c, class)
 				}
+
 				_, packs := encodeAll(b, e, []VolumeChange{c}) // allocates the buffers
 				began := processTime(b)
 				for b.Loop() {
 					_, packs = encodeAll(b, e, []VolumeChange{c})
 				}
+
 				b.ReportMetric(float64((processTime(b)-began).Microseconds())/float64(b.N), "cpu-µs/op")
 				b.ReportMetric(float64(len(bytes.Join(packs, nil))), "sent-bytes")
 			})

@@ -2,18 +2,20 @@ package codec
 
 import "fmt"
 
-// An epoch is split into pieces, which are encoded in parallel. A piece copies only from itself and from the previous
-// point, and its boundaries depend only on the epoch. The packs are therefore the same regardless of which worker encodes
-// them, and packs rebuilt after a broken session need not be uploaded again.
+// An epoch is split into pieces, which are encoded in parallel. A piece copies only from itself and
+// from the previous point, and its boundaries depend only on the epoch. The packs are therefore the
+// same regardless of which worker encodes them, and packs rebuilt after a broken session need not
+// be uploaded again.
 const (
 	pieceSize = frameResults // bytes of leaf blocks: one frame if little changed, two packs if incompressible
 
-	// A piece holds metaTimes as much metadata as data, because half of all changed metadata blocks equal another block
-	// of the same epoch.
+	// A piece holds metaTimes as much metadata as data, because half of all changed metadata blocks
+	// equal another block of the same epoch.
 	metaTimes = 4
 )
 
-// position identifies a leaf block in the encoding order of an epoch: by pass, then volume, then offset.
+// position identifies a leaf block in the encoding order of an epoch: by pass, then volume, then
+// offset.
 type position struct {
 	pass   int
 	change int // index of the volume's change
@@ -44,6 +46,7 @@ func (p *piece) stretches(changes []VolumeChange) (list []stretch) {
 			at = position{pass: at.pass + 1}
 			continue
 		}
+
 		c := &changes[at.change]
 		s := stretch{at, blockCeil(c.Size)}
 		if at.pass == p.to.pass && at.change == p.to.change {
@@ -52,8 +55,10 @@ func (p *piece) stretches(changes []VolumeChange) (list []stretch) {
 		if s.off < s.end && len(c.Extents) > 0 && (at.pass == passData || c.Map != nil) {
 			list = append(list, s)
 		}
+
 		at = position{at.pass, at.change + 1, 0}
 	}
+
 	return list
 }
 
@@ -64,8 +69,8 @@ type cutter struct {
 	pieces []piece
 }
 
-// cut splits an epoch into pieces of about size bytes. It returns at least one piece, and no empty piece if there are
-// several.
+// cut splits an epoch into pieces of about size bytes. It returns at least one piece, and no empty
+// piece if there are several.
 func cut(changes []VolumeChange, size int64) ([]piece, error) {
 	k := cutter{size: size, free: size, pieces: make([]piece, 1)}
 	for pass := range numPass {
@@ -75,6 +80,7 @@ func cut(changes []VolumeChange, size int64) ([]piece, error) {
 			}
 		}
 	}
+
 	k.pieces[len(k.pieces)-1].to = position{pass: passData, change: len(changes)}
 	for i := 1; i < len(k.pieces) && len(k.pieces) <= wavePieces; i++ { // skipped for longer epochs, which these reads would delay
 		if at := &k.pieces[i].from; at.pass == passData {
@@ -82,12 +88,13 @@ func cut(changes []VolumeChange, size int64) ([]piece, error) {
 			k.pieces[i-1].to = *at
 		}
 	}
+
 	return k.pieces, nil
 }
 
-// fileStart guesses the start of the file that was written at off, by searching backwards for a block that ends in
-// zeroes. It returns off if there is none within reach bytes. Pieces are split there because a deflate stream that spans
-// two pieces would be sent as ordinary bytes.
+// fileStart guesses the start of the file that was written at off, by searching backwards for a
+// block that ends in zeroes. It returns off if there is none within reach bytes. Pieces are split
+// there because a deflate stream that spans two pieces would be sent as ordinary bytes.
 func fileStart(c *VolumeChange, off, reach int64) int64 {
 	scratch := make([]byte, lookBytes) // reading backwards block by block would cost a seek each if the write log is not cached
 	var before []byte                  // content that ends at offset at
@@ -95,16 +102,19 @@ func fileStart(c *VolumeChange, off, reach int64) int64 {
 		if len(c.Within(at-blockSize, at)) == 0 {
 			return at
 		}
+
 		if len(before) == 0 {
 			before = scratch[:min(lookBytes, at)]
 			if readView(c.New, before, c.Volume, at-int64(len(before))) != nil {
 				return at // the job that encodes this range reports the error
 			}
 		}
+
 		if [4]byte(before[len(before)-4:]) == [4]byte{} {
 			return at
 		}
 	}
+
 	return off
 }
 
@@ -115,6 +125,7 @@ func (k *cutter) volume(c *VolumeChange, at position) error {
 		if x.Off < last || x.Len <= 0 || x.Len > c.Size-x.Off {
 			return fmt.Errorf("extent of %d bytes at %d is out of order, or beyond the %d bytes of the volume", x.Len, x.Off, c.Size)
 		}
+
 		last = x.Off + x.Len
 		for at.off = max(at.off, blockFloor(x.Off)); at.off < last; {
 			pass, end := passAt(c.Map, at.off)
@@ -129,6 +140,7 @@ func (k *cutter) volume(c *VolumeChange, at position) error {
 			at.off = end
 		}
 	}
+
 	return nil
 }
 
@@ -138,6 +150,7 @@ func (k *cutter) add(at position, end int64, bulk bool) {
 	if at.pass == passMeta {
 		times = metaTimes
 	}
+
 	for at.off < end {
 		if k.free*times < blockSize {
 			k.pieces[len(k.pieces)-1].to = at

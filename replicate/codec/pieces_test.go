@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TestPiecesOfEverySize cuts volumes with metadata, data and zeroes anywhere, in more than one wave: each block is encoded once, metadata first.
+// TestPiecesOfEverySize cuts volumes with metadata, data and zeroes anywhere, in more than one
+// wave: each block is encoded once, metadata first.
 func TestPiecesOfEverySize(t *testing.T) {
 	old, now := make([]byte, 50*blockSize+512), make([]byte, 50*blockSize+512)
 	text(rand.New(rand.NewPCG(1, 1)), old)
@@ -23,18 +24,33 @@ func TestPiecesOfEverySize(t *testing.T) {
 	copy(now, mbrHead()[:blockSize])
 	const zero, zeroes = 20*blockSize + 512, 6 * blockSize
 	clear(now[zero:][:zeroes])
+
 	size := int64(len(now))
 	m, err := classify.ReadMap(memView(now), size)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var changes []VolumeChange
 	before, sizes := map[ident.VolumeID][]byte{}, map[ident.VolumeID]int64{}
 	for _, v := range []ident.VolumeID{volumeID(2), volumeID(1)} {
 		before[v], sizes[v] = old, size
-		changes = append(changes, VolumeChange{Volume: v, Size: size, Old: memView(old), New: memView(now), State: stateOf(v, old), Map: m,
-			Extents: []Extent{{Len: zero}, {Off: zero, Len: zeroes, Zero: true}, {Off: zero + zeroes, Len: size - zero - zeroes}}})
+
+		changes = append(changes, VolumeChange{
+			Volume: v,
+			Size:   size,
+			Old:    memView(old),
+			New:    memView(now),
+			State:  stateOf(v, old),
+			Map:    m,
+			Extents: []Extent{{Len: zero}, {
+				Off:  zero,
+				Len:  zeroes,
+				Zero: true,
+			}, {Off: zero + zeroes, Len: size - zero - zeroes}},
+		})
 	}
+
 	for _, blocks := range []int64{1, 2, 3, 7, 20, 21, 22, 44, 45} {
 		e := NewEncoder(Options{Sensitivity: Fast, Crew: Goroutines(3)})
 		e.pieceSize = blocks * blockSize
@@ -52,7 +68,11 @@ func TestFileIsNotCut(t *testing.T) {
 	b := make([]byte, 100*blockSize)
 	fill(rand.New(rand.NewPCG(1, 1)), b)
 	clear(b[60*blockSize-100 : 60*blockSize])
-	pieces, err := cut([]VolumeChange{{Size: int64(len(b)), Extents: []Extent{{Len: int64(len(b))}}, New: memView(b)}}, 64*blockSize)
+	pieces, err := cut([]VolumeChange{{
+		Size:    int64(len(b)),
+		Extents: []Extent{{Len: int64(len(b))}},
+		New:     memView(b),
+	}}, 64*blockSize)
 	if err != nil || len(pieces) != 2 || pieces[1].from.off != 60*blockSize {
 		t.Errorf("%+v, %v", pieces, err)
 	}
@@ -69,7 +89,8 @@ func (r *seekCounter) ReadAt(p []byte, off int64) error {
 	return r.View.ReadAt(p, off)
 }
 
-// Cutting an epoch into pieces uses few, long reads, because no worker has started yet and each read may be a seek.
+// Cutting an epoch into pieces uses few, long reads, because no worker has started yet and each
+// read may be a seek.
 func TestCuttingReadsInLongSteps(t *testing.T) {
 	const size, fileEnd = 800 * blockSize, 703 * blockSize
 	b := bytes.Repeat([]byte{1}, 2*size)
@@ -99,10 +120,12 @@ func (c *slowPool) AcquireCPU(context.Context, int64) (func(), error) {
 	return func() { c.out.Add(-1) }, nil
 }
 
-// With eight workers, 24 pieces take three rounds of a simulated clock. A cancelled epoch returns all processors.
+// With eight workers, 24 pieces take three rounds of a simulated clock. A cancelled epoch returns
+// all processors.
 func TestEightSideBySide(t *testing.T) {
 	changes := newContent(24*blockSize, false)
 	decompressor() // create its channel outside the synctest bubble
+
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct{ limit, want time.Duration }{{time.Hour, 3 * time.Second}, {1500 * time.Millisecond, 2 * time.Second}} {
 			crew, began := &slowPool{Goroutines: 8}, time.Now()
@@ -117,10 +140,12 @@ func TestEightSideBySide(t *testing.T) {
 	})
 }
 
-// TestEffortOfABurst checks the order of pack sizes for each pressure. The class of the writes matters only when CPU-bound.
+// TestEffortOfABurst checks the order of pack sizes for each pressure. The class of the writes
+// matters only when CPU-bound.
 func TestEffortOfABurst(t *testing.T) {
 	changes := newContent(256<<10, false)
 	text(rand.New(rand.NewPCG(9, 9)), changes[0].New.(memView))
+
 	size := func(p Pressure, c classify.Class) uint32 {
 		e := NewEncoder(Options{})
 		e.SetEffort(Effort{Pressure: p, BurstBytes: 1 << 30})
@@ -128,6 +153,7 @@ func TestEffortOfABurst(t *testing.T) {
 		sum, _ := encodeAll(t, e, changes)
 		return sum.Packs[0].Size
 	}
+
 	got := []uint32{size(BusyLink, classify.LargeData), size(0, classify.LargeData), size(MaxPressure, classify.SmallData), size(MaxPressure, classify.LargeData)}
 	if !slices.IsSorted(got) || len(slices.Compact(slices.Clone(got))) != 4 || size(0, classify.SmallData) != got[1] {
 		t.Errorf("bytes: %v", got)

@@ -2,8 +2,9 @@ package codec
 
 import "github.com/weirstor/weir/intercept/vfs"
 
-// prefetcher walks the chunks of a frame ahead of the decoder, to prefetch the old content that they need. It does not report
-// errors: it stops at the first invalid input, which the decoder reports when it gets there.
+// prefetcher walks the chunks of a frame ahead of the decoder, to prefetch the old content that
+// they need. It does not report errors: it stops at the first invalid input, which the decoder
+// reports when it gets there.
 type prefetcher struct {
 	frame  frameReader // a copy of the decoder's reader at the start of the frame
 	head   int64       // volume and pass of the current segment; -1 before the first
@@ -12,12 +13,13 @@ type prefetcher struct {
 	lead   int         // number of chunks ahead of the decoder, which decrements it
 }
 
-// advance moves the prefetcher two prefetch batches ahead of the decoder, unless it is still one batch ahead. It calls needs
-// for each range of old content to prefetch.
+// advance moves the prefetcher two prefetch batches ahead of the decoder, unless it is still one
+// batch ahead. It calls needs for each range of old content to prefetch.
 func (s *prefetcher) advance(needs func(volume uint64, off, n int64)) {
 	if s.lead >= vfs.PrefetchCount {
 		return
 	}
+
 	for s.lead < 2*vfs.PrefetchCount {
 		off, self, ok := s.chunk()
 		if !ok {
@@ -37,14 +39,17 @@ func (s *prefetcher) chunk() (off int64, self, ok bool) {
 			return 0, false, false
 		}
 	}
+
 	length, self, used, err := s.frame.span(s.tokens)
 	gap, gapErr := s.frame.uvarint(colGaps)
 	if err != nil || gapErr != nil || gap > MaxOffset || s.end > MaxOffset {
 		return 0, false, false
 	}
+
 	for range used {
 		_, _ = s.frame.next() // span has already validated the token
 	}
+
 	off = s.end + int64(gap)
 	s.tokens, s.end = s.tokens-used, off+length
 	return off, self, true

@@ -2,7 +2,8 @@ package codec
 
 import "math"
 
-// Parameters of the entropy probe. Literals whose bytes are distributed as evenly as random data are stored uncompressed.
+// Parameters of the entropy probe. Literals whose bytes are distributed as evenly as random data
+// are stored uncompressed.
 const (
 	probeStep  = 4096 // bytes classified at a time
 	probeMin   = 256  // fewer bytes are inconclusive
@@ -23,8 +24,8 @@ var xlog2 = func() (t [probeStep + 1]float32) {
 	return t
 }()
 
-// probe returns the length of the longest prefix of lit that is either all compressible or all incompressible, and
-// whether it is incompressible. n is at least 1 unless lit is empty.
+// probe returns the length of the longest prefix of lit that is either all compressible or all
+// incompressible, and whether it is incompressible. n is at least 1 unless lit is empty.
 func probe(lit []byte) (n int, raw bool) {
 	for n < len(lit) {
 		step := lit[n:min(len(lit), n+probeStep)]
@@ -38,12 +39,13 @@ func probe(lit []byte) (n int, raw bool) {
 	return n, raw
 }
 
-// random reports whether b looks like random data. If b is too short to judge, it returns like, the verdict for the
-// preceding bytes.
+// random reports whether b looks like random data. If b is too short to judge, it returns like, the
+// verdict for the preceding bytes.
 func random(b []byte, like bool) bool {
 	if len(b) < probeMin {
 		return like
 	}
+
 	if len(b) >= probeShort {
 		var count [256]uint16
 		if countSample(b, &count) <= probePairs {
@@ -56,16 +58,19 @@ func random(b []byte, like bool) bool {
 			return false
 		}
 	}
+
 	var count [256]uint16
 	for _, c := range b {
 		count[c]++
 	}
+
 	return belowRandom(&count, len(b)) < probeSlack
 }
 
-// countSample adds probeSample bytes from evenly spaced parts of b to the histogram count, and returns the number of
-// pairs of equal bytes. The pairs give the collision entropy (Rényi order 2), a lower bound of the Shannon entropy. A low
-// number of pairs is thus a cheap and sufficient test for random data.
+// countSample adds probeSample bytes from evenly spaced parts of b to the histogram count, and
+// returns the number of pairs of equal bytes. The pairs give the collision entropy (Rényi order 2),
+// a lower bound of the Shannon entropy. A low number of pairs is thus a cheap and sufficient test
+// for random data.
 func countSample(b []byte, count *[256]uint16) (pairs int) {
 	const pieces = probeSample / probePiece
 	for i := range pieces {
@@ -78,7 +83,8 @@ func countSample(b []byte, count *[256]uint16) (pairs int) {
 	return pairs
 }
 
-// belowRandom returns how far the entropy of a histogram of n bytes lies below that of n random bytes, in bits per byte.
+// belowRandom returns how far the entropy of a histogram of n bytes lies below that of n random
+// bytes, in bits per byte.
 func belowRandom(count *[256]uint16, n int) float64 {
 	return 8 - 255/(2*float64(n)*math.Ln2) - entropy(count, n) // Miller's correction
 }

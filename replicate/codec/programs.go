@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/replicate/codec/approx"
 )
 
-// Approximate copies take too long to try them on everything, and make logs and rewritten tables larger. They are used only
-// near signs of a program.
+// Approximate copies take too long to try them on everything, and make logs and rewritten tables
+// larger. They are used only near signs of a program.
 const (
 	addressBytes = 4       // a gap of up to this many bytes between two copies of one origin may be a changed address
 	programGaps  = 16      // a rebuilt program has at least this many such gaps in a chunk
@@ -28,7 +28,8 @@ type programDetector struct {
 	until  int64 // offset in that volume up to which content counts as a program
 }
 
-// rebuilt reports whether the chunk [a, b) of w seems to be part of a program whose addresses have changed.
+// rebuilt reports whether the chunk [a, b) of w seems to be part of a program whose addresses have
+// changed.
 func (d *programDetector) rebuilt(w *window, a, b int, matches []match) bool {
 	gaps, calls := addressGaps(w, matches)
 	if calls >= max(programGaps, gaps/programCalls) || hasProgramMagic(w.new[blockFloor(int64(a)):b]) {
@@ -47,7 +48,8 @@ func hasProgramMagic(b []byte) bool {
 	return false
 }
 
-// addressGaps counts the gaps between matches that may be changed addresses, and those of them that follow a call or a jump.
+// addressGaps counts the gaps between matches that may be changed addresses, and those of them that
+// follow a call or a jump.
 func addressGaps(w *window, matches []match) (gaps, calls int) {
 	for i := 1; i < len(matches); i++ {
 		a, b := &matches[i-1], &matches[i]
@@ -61,11 +63,13 @@ func addressGaps(w *window, matches []match) (gaps, calls int) {
 			calls++
 		}
 	}
+
 	return gaps, calls
 }
 
-// approximates reports whether the open chunk may use approximate copies. They cost about as much time as deflate streams, so
-// they follow the model's answer for those, unless the link is the bottleneck.
+// approximates reports whether the open chunk may use approximate copies. They cost about as much
+// time as deflate streams, so they follow the model's answer for those, unless the link is the
+// bottleneck.
 func (j *job) approximates() bool {
 	return j.enc.frameType >= approximateFrameType && (j.answer == engine.SearchInner || j.effort().linkBound())
 }

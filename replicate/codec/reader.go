@@ -26,7 +26,8 @@ type token struct {
 	copy  uint64
 }
 
-// open parses the header and columns of a frame's payload, and appends the volumes that the frame lists to table.
+// open parses the header and columns of a frame's payload, and appends the volumes that the frame
+// lists to table.
 func (r *frameReader) open(payload []byte, frameType uint8, table []ident.VolumeID, scratch []byte) ([]ident.VolumeID, []byte, error) {
 	n, b, err := takeUvarint(payload)
 	if err != nil {
@@ -35,20 +36,25 @@ func (r *frameReader) open(payload []byte, frameType uint8, table []ident.Volume
 	if n > MaxVolumes || len(table)+int(n) > MaxVolumes {
 		return table, scratch, corrupt("more than %d volumes", MaxVolumes)
 	}
+
 	ids, b, err := take(b, n*16)
 	if err != nil {
 		return table, scratch, fmt.Errorf("volume table: %w", err)
 	}
+
 	for ; len(ids) > 0; ids = ids[16:] {
 		table = append(table, ident.VolumeID{UUID: ident.UUID(ids[:16])})
 	}
+
 	if r.segments, b, err = takeUvarint(b); err != nil {
 		return table, scratch, err
 	}
+
 	r.recent, r.baseDigest = recent{}, digestBytes
 	if r.buffers == nil {
 		r.buffers = new(columns)
 	}
+
 	b, scratch, err = r.cols.parse(b, frameType, r.buffers, scratch)
 	if err == nil && len(b) > 0 {
 		err = corrupt("%d bytes after the columns", len(b))
@@ -83,6 +89,7 @@ func (r *frameReader) next() (t token, err error) {
 	if len(c) == 0 {
 		return t, corrupt("no token is left")
 	}
+
 	ctl := c[0]
 	r.cols[colControl] = c[1:]
 	t = token{op: ctl & opMask, class: ctl >> classShift, raw: ctl&flagRaw != 0}
@@ -108,12 +115,14 @@ func (r *frameReader) literal(t token) (b []byte, err error) {
 	return b, err
 }
 
-// source decodes the origin of t's displaced copy and updates the recent origins. volume is the target volume.
+// source decodes the origin of t's displaced copy and updates the recent origins. volume is the
+// target volume.
 func (r *frameReader) source(t token, volume int) (origin, error) {
 	if t.op >= opLast && t.op <= opLast3 {
 		r.recent.use(int(t.op - opLast))
 		return r.recent[0], nil
 	}
+
 	p := origin{volume: volume}
 	if t.op == opOther {
 		n, err := r.uvarint(colSources)
@@ -122,15 +131,18 @@ func (r *frameReader) source(t token, volume int) (origin, error) {
 		}
 		p.volume = int(n)
 	}
+
 	u, err := r.uvarint(colSources)
 	if err != nil {
 		return p, err
 	}
+
 	if t.op == opResults {
 		p = origin{resultsVolume, -int64(min(u, MaxOffset))}
 		r.recent.push(p)
 		return p, nil
 	}
+
 	p.disp = unzigzag(u)
 	if t.op == opPage {
 		p.disp *= blockSize
@@ -138,12 +150,14 @@ func (r *frameReader) source(t token, volume int) (origin, error) {
 	if t.op != opOther && r.recent[0].volume == volume {
 		p.disp += r.recent[0].disp
 	}
+
 	r.recent.push(p)
 	return p, nil
 }
 
-// span looks ahead at the chunk that starts with the next token, reading at most n tokens. It returns the chunk's length,
-// whether any token copies from the same address, and the number of tokens.
+// span looks ahead at the chunk that starts with the next token, reading at most n tokens. It
+// returns the chunk's length, whether any token copies from the same address, and the number of
+// tokens.
 func (r *frameReader) span(n uint64) (length int64, self bool, used uint64, err error) {
 	ahead := *r // consuming from this shallow copy leaves r unchanged
 	for ; used < n; used++ {
@@ -157,11 +171,13 @@ func (r *frameReader) span(n uint64) (length int64, self bool, used uint64, err 
 		if used > 0 && t.class != classSame {
 			break
 		}
+
 		self = self || t.op == opSelf
 		length += int64(t.lit + t.copy)
 		if length > MaxSegmentZero {
 			return 0, false, 0, corrupt("chunk of more than %d bytes", MaxSegmentZero)
 		}
 	}
+
 	return length, self, used, nil
 }

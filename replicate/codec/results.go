@@ -2,13 +2,13 @@ package codec
 
 import "github.com/weirstor/weir/intercept/leaf"
 
-// results is the results stream: the leaf blocks that the data chunks of an epoch have produced so far. Its last
-// MaxRepeat bytes can be the source of copies. Encoder and decoder build identical streams, starting empty with each
-// epoch.
+// results is the results stream: the leaf blocks that the data chunks of an epoch have produced so
+// far. Its last MaxRepeat bytes can be the source of copies. Encoder and decoder build identical
+// streams, starting empty with each epoch.
 //
-// The decoder that verifies an encoder's frame reads the encoder's stream instead of storing its own. The encoder's
-// stream is ahead by that frame. The part already decoded has been verified by its leaves, so both streams have the same
-// content.
+// The decoder that verifies an encoder's frame reads the encoder's stream instead of storing its
+// own. The encoder's stream is ahead by that frame. The part already decoded has been verified by
+// its leaves, so both streams have the same content.
 type results struct {
 	buf   []byte   // grows up to ring bytes, then is a ring
 	total int64    // total bytes added
@@ -27,6 +27,7 @@ func (r *results) add(b []byte) {
 		r.total += int64(len(b))
 		return
 	}
+
 	ring := int(r.ring())
 	for len(b) > 0 {
 		var n int
@@ -39,13 +40,15 @@ func (r *results) add(b []byte) {
 		} else {
 			n = copy(r.buf[r.total%r.ring():], b)
 		}
+
 		r.total += int64(n)
 		b = b[n:]
 	}
 }
 
-// nextBuffer returns the buffer for the next n bytes of the stream, or nil if they would not be contiguous. The caller fills
-// the buffer and then calls take to add it to the stream. The content stays valid until the ring wraps around to it.
+// nextBuffer returns the buffer for the next n bytes of the stream, or nil if they would not be
+// contiguous. The caller fills the buffer and then calls take to add it to the stream. The content
+// stays valid until the ring wraps around to it.
 func (r *results) nextBuffer(n int) []byte {
 	ring := int(r.ring())
 	at := len(r.buf)
@@ -61,7 +64,8 @@ func (r *results) nextBuffer(n int) []byte {
 	return r.buf[at : at+n]
 }
 
-// take adds to the stream the next n bytes, which the caller has written to the buffer from nextBuffer.
+// take adds to the stream the next n bytes, which the caller has written to the buffer from
+// nextBuffer.
 func (r *results) take(n int) {
 	if end := len(r.buf) + n; end <= int(r.ring()) {
 		r.buf = r.buf[:end]
@@ -74,11 +78,13 @@ func (r *results) has(at, n int64) bool {
 	return at >= 0 && n >= 0 && at >= r.total-MaxRepeat && at+n <= r.total
 }
 
-// ReadAt implements View, so that a cursor can read the stream. Bytes that are not retained read as zeroes.
+// ReadAt implements View, so that a cursor can read the stream. Bytes that are not retained read as
+// zeroes.
 func (r *results) ReadAt(p []byte, at int64) error {
 	if r.from != nil {
 		return r.from.ReadAt(p, at)
 	}
+
 	ring := r.ring()
 	for len(p) > 0 {
 		n := min(int64(len(p)), ring-at%ring)
@@ -93,13 +99,15 @@ func (r *results) ReadAt(p []byte, at int64) error {
 			n = min(n, r.total-at)
 			copy(p[:n], r.buf[at%ring:])
 		}
+
 		p, at = p[n:], at+n
 	}
+
 	return nil
 }
 
-// repeats finds leaf blocks in the results stream by their leaf. It is a direct-mapped table: on a collision, the newer
-// block replaces the older.
+// repeats finds leaf blocks in the results stream by their leaf. It is a direct-mapped table: on a
+// collision, the newer block replaces the older.
 type repeats struct {
 	table []repeat
 }

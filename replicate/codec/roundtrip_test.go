@@ -68,6 +68,7 @@ func apply(t testing.TB, packs [][]byte, old map[ident.VolumeID][]byte, size map
 		out[v] = make([]byte, n)
 		copy(out[v], old[v])
 	}
+
 	err := Decode(context.Background(), Packs(packs...), Target{
 		Volumes: slices.Collect(maps.Keys(size)),
 		Old: func(v ident.VolumeID) View {
@@ -98,6 +99,7 @@ func put(b []byte, c Chunk) error {
 	default:
 		copy(b[c.Off:], c.Data)
 	}
+
 	return nil
 }
 
@@ -133,8 +135,10 @@ func edit(r *rapid.T, b []byte) []Extent {
 				p[i] = "the quick brown fox jumps over the lazy dog\n"[(i+off)%44]
 			}
 		}
+
 		xs = append(xs, x)
 	}
+
 	return flatten(xs)
 }
 
@@ -159,12 +163,16 @@ func flatten(xs []Extent) []Extent {
 	return out
 }
 
-// TestRoundTrip encodes successive epochs of random changes to several volumes with one encoder, and decodes them. Content and state hashes
-// must match.
+// TestRoundTrip encodes successive epochs of random changes to several volumes with one encoder,
+// and decodes them. Content and state hashes must match.
 func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
-		opt := Options{Sensitivity: Sensitivity(rapid.IntRange(0, 2).Draw(r, "sensitivity")), IndexBytes: 64 << 10,
-			WarmBytes: int64(rapid.SampledFrom([]int{-1, 256 << 10, 0}).Draw(r, "warm"))}
+		opt := Options{
+			Sensitivity: Sensitivity(rapid.IntRange(0, 2).Draw(r, "sensitivity")),
+			IndexBytes:  64 << 10,
+			WarmBytes:   int64(rapid.SampledFrom([]int{-1, 256 << 10, 0}).Draw(r, "warm")),
+		}
+
 		switch rapid.IntRange(0, 9).Draw(r, "model") {
 		case 0:
 			opt.TryAll = true
@@ -172,14 +180,17 @@ func TestRoundTrip(t *testing.T) {
 			opt.Model = engine.Fixed(engine.Search(rapid.IntRange(0, int(engine.NumSearch)-1).Draw(r, "search")),
 				engine.Squeeze(rapid.IntRange(0, int(engine.NumSqueeze)-1).Draw(r, "squeeze")))
 		}
+
 		opt.Crew = Goroutines(2)
 		enc := NewEncoder(opt)
 		enc.pieceSize = rapid.SampledFrom([]int64{pieceSize, pieceSize, 5 * blockSize, 16 * blockSize}).Draw(r, "piece")
+
 		content := map[ident.VolumeID][]byte{}
 		ids := []ident.VolumeID{volumeID(1), volumeID(2), volumeID(3)}
 		for _, v := range ids {
 			content[v] = make([]byte, 512*rapid.IntRange(1, 600).Draw(r, "sectors"))
 		}
+
 		for range rapid.IntRange(1, 4).Draw(r, "epochs") {
 			roundTrip(t, r, enc, ids, content)
 		}
@@ -194,22 +205,35 @@ func roundTrip(t *testing.T, r *rapid.T, enc *Encoder, ids []ident.VolumeID, con
 		if rapid.IntRange(0, 5).Draw(r, "grow") == 0 {
 			grown += 512 * rapid.IntRange(1, 40).Draw(r, "by")
 		}
+
 		next[v] = make([]byte, grown)
 		copy(next[v], content[v])
 		size[v] = int64(grown)
+
 		xs := edit(r, next[v])
-		ch := VolumeChange{Volume: v, Size: size[v], Extents: xs, Old: memView(content[v]), New: memView(next[v]), State: stateOf(v, content[v])}
+		ch := VolumeChange{
+			Volume:  v,
+			Size:    size[v],
+			Extents: xs,
+			Old:     memView(content[v]),
+			New:     memView(next[v]),
+			State:   stateOf(v, content[v]),
+		}
+
 		if s := Sensitivity(rapid.IntRange(0, 5).Draw(r, "own sensitivity")); s < engine.NumSensitivities {
 			ch.Sensitivity = &s
 		}
+
 		changes = append(changes, ch)
 	}
+
 	sum, packs := encodeAll(t, enc, changes)
 	got := apply(t, packs, content, size)
 	var wire, total uint64
 	for _, p := range packs {
 		total += uint64(len(p))
 	}
+
 	for i, v := range ids {
 		if !bytes.Equal(got[v], next[v]) {
 			r.Fatalf("volume %d differs at %d", i, matchForward(got[v], next[v]))
@@ -217,6 +241,7 @@ func roundTrip(t *testing.T, r *rapid.T, enc *Encoder, ids []ident.VolumeID, con
 		if want := stateOf(v, next[v]); sum.Volumes[i].State != want {
 			r.Fatalf("volume %d: state is %v, want %v", i, sum.Volumes[i].State, want)
 		}
+
 		for class, c := range sum.Volumes[i].Counts {
 			wire += c.WireBytes
 			var n EncodingCount
@@ -227,16 +252,20 @@ func roundTrip(t *testing.T, r *rapid.T, enc *Encoder, ids []ident.VolumeID, con
 				r.Fatalf("class %d: %d chunks and %d bytes, its encodings %d and %d", class, c.Chunks, c.WireBytes, n.Chunks, n.Wire)
 			}
 		}
+
 		for _, d := range enc.Decisions(v, 0, size[v], 100) {
 			if f := d.From; f.Same+f.Zero+f.Copy+f.Repeat+f.Stream+f.Literal != d.Len || d.Out < 0 || d.Off+d.Len > size[v] {
 				r.Fatalf("decision %+v", d)
 			}
 		}
+
 		content[v] = next[v]
 	}
+
 	if wire != total {
 		r.Fatalf("classes account for %d bytes of %d", wire, total)
 	}
+
 	if rapid.Bool().Draw(r, "accept") {
 		enc.Accept()
 	} else {

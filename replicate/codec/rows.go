@@ -6,9 +6,10 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// When a database table is rewritten, its rows move individually, and most are too short for the index to find. Rows do
-// stay near their neighbours, however. So when the index finds one row, the old pages around it are added to a temporary
-// fine-grained index, in which the other rows are looked up. Each row that is found adds further pages.
+// When a database table is rewritten, its rows move individually, and most are too short for the
+// index to find. Rows do stay near their neighbours, however. So when the index finds one row, the
+// old pages around it are added to a temporary fine-grained index, in which the other rows are
+// looked up. Each row that is found adds further pages.
 const (
 	rowPage  = 8 << 10
 	rowPages = 32
@@ -16,7 +17,8 @@ const (
 	rowWord  = 16 // bytes hashed per lookup, and the minimum that a copy must save
 	rowStep  = 4  // one position in this many is indexed
 
-	// From rowClose bytes after the last row, one position in rowStride is looked up. It has no common factor with rowStep.
+	// From rowClose bytes after the last row, one position in rowStride is looked up. It has no
+	// common factor with rowStep.
 	rowClose  = 128
 	rowStride = 5
 
@@ -36,7 +38,8 @@ const (
 	rowShare    = 64        // bytes of any chunk that earn one position
 	rowLiteral  = 2         // positions that each unmatched byte of a steady stream earns
 
-	// The encoded size within rowNear of a copy that justifies a search, and the same while the budget is below rowCredit.
+	// The encoded size within rowNear of a copy that justifies a search, and the same while the
+	// budget is below rowCredit.
 	rowWorth       = 320
 	rowWorthScarce = 768
 )
@@ -62,7 +65,8 @@ type rowFinder struct {
 	literals, packed []byte
 }
 
-// findsRows reports whether c is searched for moved rows. A steady stream always is, within the budget.
+// findsRows reports whether c is searched for moved rows. A steady stream always is, within the
+// budget.
 func (j *job) findsRows(c *VolumeChange) bool { return j.looksDeep(c) || j.effort().Steady }
 
 // start resets the rowFinder for a new job.
@@ -78,41 +82,51 @@ func rowHash(b []byte, at int) uint64 {
 	return (load64(word[:], 0)*0x9e3779b97f4a7c15 + load64(word[:], rowWord-8)) * 0xbf58476d1ce4e5b9 >> (64 - rowBits)
 }
 
-// cover finds moved rows in the chunk [a, b) of w. It overlays their copies on matches if that saves space.
+// cover finds moved rows in the chunk [a, b) of w. It overlays their copies on matches if that
+// saves space.
 func (r *rowFinder) cover(w *window, a, b int, matches []match, effort Effort) []match {
 	r.found, r.credit = r.found[:0], min(r.credit+(b-a)/rowShare, rowSaved)
 	if effort.Steady { // a search of the literals takes less time than their compression
 		r.credit += effort.scale(costOf(matches, a, b)*rowLiteral, 0)
 	}
+
 	r.times = effort.scale(rowTimes, rowTimesMin)
 	credit := r.credit
 	r.searchAroundCopies(w, a, b, matches)
+
 	if len(r.found) == 0 {
 		return matches
 	}
-	// The search also matches text that all rows share, as in log lines, which compresses to less than its copies cost.
+
+	// The search also matches text that all rows share, as in log lines, which compresses to less
+	// than its copies cost.
 	with, middle := overlay(slices.Clone(matches), r.found), r.found[len(r.found)/2].at
 	if saved := costOf(matches, a, b) - costOf(with, a, b); saved >= len(r.found)*rowCertain {
 		return with
 	}
+
 	lo, hi := max(a, middle-rowSample/2), min(b, middle+rowSample/2)
 	if r.estimateCost(w, lo, hi, with) < r.estimateCost(w, lo, hi, matches) {
 		return with
 	}
+
 	r.credit, r.inRow = min(r.credit, credit-(hi-lo)), false
 	return matches
 }
 
-// searchAroundCopies fills r.found with the rows near those copies in [a, b) that have enough literals beside them.
+// searchAroundCopies fills r.found with the rows near those copies in [a, b) that have enough
+// literals beside them.
 func (r *rowFinder) searchAroundCopies(w *window, a, b int, matches []match) {
 	searched := a // for the pages that are loaded
 	if r.inRow {
 		searched = r.search(w, a, a, b, matches)
 	}
+
 	for _, m := range matches {
 		if r.credit <= 0 {
 			return
 		}
+
 		done, end := a, m.at+m.n // no further row may begin before done
 		if n := len(r.found); n > 0 {
 			done = r.found[n-1].at + r.found[n-1].n
@@ -120,6 +134,7 @@ func (r *rowFinder) searchAroundCopies(w *window, a, b int, matches []match) {
 		if end <= done || !fromOld(m) || m.n < minNew {
 			continue
 		}
+
 		worth := rowWorth
 		if r.credit < rowCredit {
 			worth = rowWorthScarce
@@ -127,11 +142,13 @@ func (r *rowFinder) searchAroundCopies(w *window, a, b int, matches []match) {
 		if costOf(matches, max(done, m.at-rowNear), min(b, end+rowNear)) < worth {
 			continue
 		}
+
 		loaded := r.loaded
 		r.loadAround(w, m, 1)
 		if r.loaded == loaded && m.at < searched {
 			continue
 		}
+
 		searched = r.search(w, max(done, m.at-rowReach), end, b, matches)
 	}
 }
@@ -174,6 +191,7 @@ func (r *rowFinder) load(p oldPage) {
 	if v, ok := r.view(p.volume).(Partial); ok && v.Known(p.off/blockSize)&v.Known(p.off/blockSize+1) != AllCells {
 		return
 	}
+
 	slot := r.loaded % rowPages
 	b := r.content[slot*rowPage:][:rowPage]
 	if r.credit -= rowPage / rowStep; r.view(p.volume).ReadAt(b, p.off) != nil {
@@ -181,6 +199,7 @@ func (r *rowFinder) load(p oldPage) {
 		r.credit = -rowSaved
 		return
 	}
+
 	r.pages[slot] = p
 	r.loaded++
 	for at := 0; at+rowWord <= rowPage; at += rowStep {
@@ -188,8 +207,8 @@ func (r *rowFinder) load(p oldPage) {
 	}
 }
 
-// search looks for rows starting at lo. It stops at b, or rowReach bytes after both lead and the last row that it finds,
-// or at a copy from other pages, and returns that offset.
+// search looks for rows starting at lo. It stops at b, or rowReach bytes after both lead and the
+// last row that it finds, or at a copy from other pages, and returns that offset.
 func (r *rowFinder) search(w *window, lo, lead, b int, matches []match) int {
 	ahead := touching(matches, lo, b)
 	p, before := lo, len(r.found)
@@ -207,6 +226,7 @@ func (r *rowFinder) search(w *window, lo, lead, b int, matches []match) int {
 			ahead, p = ahead[1:], p-1
 			continue
 		}
+
 		r.credit--
 		src := int(r.table[rowHash(w.new, p)])
 		if load64(r.content[:], src) != load64(w.new, p) {
@@ -215,10 +235,12 @@ func (r *rowFinder) search(w *window, lo, lead, b int, matches []match) int {
 			}
 			continue
 		}
+
 		m := r.extend(w, lo, p, b, src)
 		if m.at+m.n-p < rowWord {
 			continue
 		}
+
 		switch {
 		case neighbours(maybe, m):
 			r.add(maybe, matches)
@@ -226,12 +248,14 @@ func (r *rowFinder) search(w *window, lo, lead, b int, matches []match) int {
 			maybe, p = m, max(p, m.at+m.n-rowWord)
 			continue
 		}
+
 		r.add(m, matches)
 		if last, maybe, lo, p = m, (match{}), m.at, m.at+m.n-1; r.credit > 0 {
 			lead = max(lead, p)
 			r.loadAround(w, m, 2) // if a page is filled from its end, the next one begins with a row that is two pages ahead
 		}
 	}
+
 	r.inRow = len(r.found) > before && lead+rowReach >= b
 	return min(p, b)
 }
@@ -255,10 +279,16 @@ func (r *rowFinder) add(m match, matches []match) {
 	}
 }
 
-// extend returns the longest copy within [lo, b) of w that takes the byte at p from position src of r.content.
+// extend returns the longest copy within [lo, b) of w that takes the byte at p from position src of
+// r.content.
 func (r *rowFinder) extend(w *window, lo, p, b, src int) match {
 	page, old, at := r.pages[src/rowPage], r.content[src&^(rowPage-1):][:rowPage], src%rowPage
 	back := matchBackward(w.new[lo:p], old[:at])
-	return match{at: p - back, n: back + matchForward(w.new[p:b], old[at:]), op: opNear, fresh: true,
-		from: origin{page.volume, page.off + int64(at) - w.off - int64(p)}}
+	return match{
+		at:    p - back,
+		n:     back + matchForward(w.new[p:b], old[at:]),
+		op:    opNear,
+		fresh: true,
+		from:  origin{page.volume, page.off + int64(at) - w.off - int64(p)},
+	}
 }

@@ -31,6 +31,7 @@ func TestMovedRows(t *testing.T) {
 			left = append(left, row)
 		}
 	}
+
 	for name, block := range map[string]int{"over itself": 0, "elsewhere": 160} {
 		t.Run(name, func(t *testing.T) {
 			v := newNightVolume(t, pagesOf(rows), 1<<20)
@@ -38,6 +39,7 @@ func TestMovedRows(t *testing.T) {
 			v.commit(0, 4*len(left))
 		})
 	}
+
 	t.Run("half cannot be read", func(t *testing.T) {
 		v := newNightVolume(t, slices.Concat(make([]byte, 100*blockSize), pagesOf(rows)), 1<<20)
 		v.write(0, pagesOf(left))
@@ -47,7 +49,8 @@ func TestMovedRows(t *testing.T) {
 	})
 }
 
-// TestLinesAreNoRows appends log lines that resemble earlier ones. Copying their parts would cost more than it saves.
+// TestLinesAreNoRows appends log lines that resemble earlier ones. Copying their parts would cost
+// more than it saves.
 func TestLinesAreNoRows(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(2, 2))
 	var days [2][]byte

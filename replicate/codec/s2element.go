@@ -1,7 +1,7 @@
 package codec
 
-// elementShort is the fixed size of the fast path for copying a literal or a match; most are no longer. Stream buffers
-// have this much slack after their end.
+// elementShort is the fixed size of the fast path for copying a literal or a match; most are no
+// longer. Stream buffers have this much slack after their end.
 const elementShort = 16
 
 // Kinds of elements of an S2 block: bits 0 and 1 of the tag.
@@ -35,6 +35,7 @@ var elements = func() (list [256]element) {
 			e.n, e.high, e.mask = uint8(1+field), 1, 0xff00
 		}
 	}
+
 	return list
 }()
 
@@ -52,8 +53,8 @@ func literalBytes(tag byte, more []byte) (n int) {
 	return n + 1
 }
 
-// repeatMore returns the number of length bytes after the tag and offset byte of a near copy. Only a repeat of the
-// previous offset has any.
+// repeatMore returns the number of length bytes after the tag and offset byte of a near copy. Only
+// a repeat of the previous offset has any.
 func repeatMore(tag, offset byte) int {
 	if offset|tag>>5 != 0 {
 		return 0
@@ -61,12 +62,13 @@ func repeatMore(tag, offset byte) int {
 	return max(0, int(tag>>2&7)-4)
 }
 
-// repeatBytes returns the length of a copy that repeats the previous offset. more holds the length bytes after its tag
-// and offset byte.
+// repeatBytes returns the length of a copy that repeats the previous offset. more holds the length
+// bytes after its tag and offset byte.
 func repeatBytes(tag byte, more []byte) (n int) {
 	for i, c := range more {
 		n |= int(c) << (8 * i)
 	}
+
 	switch len(more) {
 	case 0:
 		return 4 + int(tag>>2&7)
@@ -75,5 +77,6 @@ func repeatBytes(tag byte, more []byte) (n int) {
 	case 2:
 		return n + 4 + 1<<8
 	}
+
 	return n + 4 + 1<<16
 }

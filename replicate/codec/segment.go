@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// segment decodes one segment and emits its chunks. last is the volume and pass of the segment before it in the frame.
+// segment decodes one segment and emits its chunks. last is the volume and pass of the segment
+// before it in the frame.
 func (d *decoder) segment(last int) (int, error) {
 	head, tokens, digests, err := d.frame.segment()
 	if err != nil {
@@ -22,6 +23,7 @@ func (d *decoder) segment(last int) (int, error) {
 	if err := d.enter(int(head&1), int(head>>1), last != int(head)); err != nil {
 		return 0, err
 	}
+
 	for tokens > 0 {
 		used, err := d.chunk(tokens)
 		if err != nil {
@@ -29,26 +31,31 @@ func (d *decoder) segment(last int) (int, error) {
 		}
 		tokens -= used
 	}
+
 	if err := d.check(digests); err != nil {
 		return 0, err
 	}
 	return int(head), d.emit()
 }
 
-// enter starts a segment, and checks that the segments of the epoch are ordered by pass and then by volume.
+// enter starts a segment, and checks that the segments of the epoch are ordered by pass and then by
+// volume.
 func (d *decoder) enter(pass, volume int, fresh bool) error {
 	if pass < d.pass {
 		return corrupt("pass %d after pass %d", pass, d.pass)
 	}
+
 	if pass != d.pass || volume != d.volume {
 		if pass == d.pass && volume < d.volume {
 			return corrupt("volume %d after volume %d", volume, d.volume)
 		}
 		d.pass, d.volume, d.end = pass, volume, 0
 	}
+
 	if fresh {
 		d.gapFrom = 0
 	}
+
 	d.chunks, d.old, d.new = d.chunks[:0], d.old[:0], d.new[:0]
 	d.leaves, d.base, d.after, d.sources = d.leaves[:0], d.base[:0], d.after[:0], d.sources[:0]
 	d.touched, d.zeroed = 0, 0
@@ -61,15 +68,18 @@ func (d *decoder) chunk(n uint64) (used uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
+
 	d.prefetcher.lead--
 	gap, err := d.frame.uvarint(colGaps)
 	if err != nil {
 		return 0, err
 	}
+
 	off := d.gapFrom + int64(min(gap, MaxOffset))
 	if err := d.advance(off, length); err != nil {
 		return 0, err
 	}
+
 	t, err := d.frame.next()
 	if err != nil {
 		return 0, err
@@ -77,6 +87,7 @@ func (d *decoder) chunk(n uint64) (used uint64, err error) {
 	if t.class >= classify.NumClasses {
 		return 0, corrupt("a segment begins with a token of class %d", t.class)
 	}
+
 	c := Chunk{Volume: d.table[d.volume], Off: off, Len: length, Class: classify.Class(t.class)}
 	if c.Class == classify.ZeroBlock {
 		if t.op != opZero || t.lit != 0 || int64(t.copy) != length {
@@ -84,6 +95,7 @@ func (d *decoder) chunk(n uint64) (used uint64, err error) {
 		}
 		return 1, d.zeroChunk(c)
 	}
+
 	return d.dataChunk(c, t, n, self)
 }
 
@@ -93,18 +105,20 @@ func (d *decoder) advance(off, length int64) error {
 	if d.to.Size != nil {
 		limit = d.to.Size(d.table[d.volume])
 	}
+
 	switch {
 	case length <= 0 || off+length > limit:
 		return corrupt("chunk of %d bytes at %d of volume %s, which ends at %d", length, off, d.table[d.volume], limit)
 	case blockFloor(off) < blockCeil(d.end):
 		return corrupt("chunk at %d in a leaf block that was done at %d", off, d.end)
 	}
+
 	d.end, d.gapFrom = off+length, off+length
 	return nil
 }
 
-// dataChunk decodes a data chunk of at most n tokens, the first of which is t. self is true if any token copies from the
-// old content at the same address.
+// dataChunk decodes a data chunk of at most n tokens, the first of which is t. self is true if any
+// token copies from the old content at the same address.
 func (d *decoder) dataChunk(c Chunk, t token, n uint64, self bool) (used uint64, err error) {
 	lo := blockFloor(c.Off)
 	hull := blockCeil(c.Off+c.Len) - lo
@@ -114,19 +128,24 @@ func (d *decoder) dataChunk(c Chunk, t token, n uint64, self bool) (used uint64,
 	if t.op == opNone && int64(t.lit) == hull {
 		return 1, d.wholeChunk(c, t)
 	}
+
 	at := len(d.old)
 	d.old, d.new = extended(d.old, hull), extended(d.new, hull)
 	a, b := at+int(c.Off-lo), at+int(c.Off-lo+c.Len)
+
 	needed := self || c.Len < hull
 	before, err := d.replaced(d.old[at:], lo, needed)
 	if err != nil {
 		return 0, err
 	}
+
 	if needed {
 		copy(d.new[at:a], d.old[at:])
 		copy(d.new[b:], d.old[b:])
 	}
+
 	d.chunks = append(d.chunks, decoded{chunk: c, at: at})
+
 	old, out := d.old[a:b], d.new[a:b]
 	stream := d.results.total - lo
 	for pos := int64(0); ; {
@@ -139,6 +158,7 @@ func (d *decoder) dataChunk(c Chunk, t token, n uint64, self bool) (used uint64,
 		} else if err := d.apply(t, out[pos:], old[pos:], c.Off+pos, stream); err != nil {
 			return 0, err
 		}
+
 		pos += int64(t.lit + t.copy)
 		used++
 		if pos == c.Len {
@@ -151,35 +171,42 @@ func (d *decoder) dataChunk(c Chunk, t token, n uint64, self bool) (used uint64,
 			return 0, corrupt("token of class %d within a chunk", t.class)
 		}
 	}
+
 	if used > n {
 		return 0, corrupt("chunk of %d tokens, %d are left", used, n)
 	}
+
 	d.results.add(d.new[at:])
 	for i := int64(0); i < hull; i += blockSize {
 		d.pair(lo+i, before[i/blockSize], leaf.Of(d.new[at+int(i):][:blockSize]))
 	}
+
 	return used, nil
 }
 
-// wholeChunk decodes a chunk of whole leaf blocks that consists of a single literal, without copying the literal into
-// d.new.
+// wholeChunk decodes a chunk of whole leaf blocks that consists of a single literal, without
+// copying the literal into d.new.
 func (d *decoder) wholeChunk(c Chunk, t token) error {
 	lit, err := d.frame.literal(t)
 	if err != nil {
 		return err
 	}
+
 	at := len(d.old)
 	grown := extended(d.old, c.Len)
 	d.old = grown[:at]
+
 	before, err := d.replaced(grown[at:], c.Off, false)
 	if err != nil {
 		return err
 	}
+
 	d.chunks = append(d.chunks, decoded{chunk: c, whole: lit})
 	d.results.add(lit)
 	for i := int64(0); i < c.Len; i += blockSize {
 		d.pair(c.Off+i, before[i/blockSize], leaf.Of(lit[i:i+blockSize]))
 	}
+
 	return nil
 }
 
@@ -191,14 +218,17 @@ func extended(b []byte, n int64) []byte {
 	return b[:int64(len(b))+n]
 }
 
-// apply writes the output of token t to the start of out, which is at volume offset off and at position off + stream in
-// the results stream. old is the old content at off; it may be nil unless t is an opSelf.
+// apply writes the output of token t to the start of out, which is at volume offset off and at
+// position off + stream in the results stream. old is the old content at off; it may be nil unless
+// t is an opSelf.
 func (d *decoder) apply(t token, out, old []byte, off, stream int64) error {
 	lit, err := d.frame.literal(t)
 	if err != nil {
 		return err
 	}
+
 	copy(out, lit)
+
 	out, off = out[t.lit:][:t.copy], off+int64(t.lit)
 	switch t.op {
 	case opNone:
@@ -210,10 +240,12 @@ func (d *decoder) apply(t token, out, old []byte, off, stream int64) error {
 		clear(out)
 		return nil
 	}
+
 	p, err := d.frame.source(t, d.volume)
 	if err != nil {
 		return err
 	}
+
 	if p.volume == resultsVolume {
 		src := off + stream + p.disp
 		if !d.results.has(src, int64(t.copy)) {
@@ -221,10 +253,12 @@ func (d *decoder) apply(t token, out, old []byte, off, stream int64) error {
 		}
 		return d.results.ReadAt(out, src)
 	}
+
 	src := off + p.disp
 	if p.volume >= len(d.table) || src < 0 || src > MaxOffset {
 		return corrupt("copy of %d bytes from volume %d at %d", t.copy, p.volume, src)
 	}
+
 	d.sources = append(d.sources, sourceRange{p.volume, src, int64(t.copy)})
 	return d.copyOld(p.volume, out, src)
 }
@@ -232,20 +266,23 @@ func (d *decoder) apply(t token, out, old []byte, off, stream int64) error {
 // zeroStep is the number of bytes of old content read at a time for a zero chunk.
 const zeroStep = 256 << 10
 
-// zeroChunk records the old leaves of the blocks that a zero chunk covers. The chunk must cover whole leaf blocks, except
-// at the end of the volume.
+// zeroChunk records the old leaves of the blocks that a zero chunk covers. The chunk must cover
+// whole leaf blocks, except at the end of the volume.
 func (d *decoder) zeroChunk(c Chunk) error {
 	hull := blockCeil(c.Off+c.Len) - c.Off
 	if d.zeroed += hull; c.Off%blockSize != 0 || d.zeroed > MaxSegmentZero {
 		return corrupt("zero chunk of %d bytes at %d", c.Len, c.Off)
 	}
+
 	c.Zero = true
 	d.chunks = append(d.chunks, decoded{chunk: c})
 	buf := d.scratch[:0]
 	if cap(buf) < zeroStep {
 		buf = make([]byte, 0, zeroStep)
 	}
+
 	d.scratch = buf
+
 	for done := int64(0); done < hull; {
 		p := buf[:min(zeroStep, hull-done)]
 		before, err := d.replaced(p, c.Off+done, done+int64(len(p)) > c.Len)
@@ -259,6 +296,7 @@ func (d *decoder) zeroChunk(c Chunk) error {
 			return corrupt("zero chunk of %d bytes at %d ends within a block that is not zero", c.Len, c.Off)
 		}
 	}
+
 	return nil
 }
 
@@ -276,16 +314,19 @@ func (d *decoder) check(want []byte) error {
 		first, last := d.chunks[0].chunk, d.chunks[len(d.chunks)-1].chunk
 		return &BaseMismatchError{d.table[d.volume], first.Off, last.Off + last.Len - first.Off}
 	}
+
 	if got, want := xxh3.Hash(d.after), binary.LittleEndian.Uint64(want[d.frame.baseDigest:]); got != want {
 		if len(d.sources) > 0 {
 			return d.sourceMismatch()
 		}
 		return corrupt("result digest of volume %s is %016x, want %016x", d.table[d.volume], got, want)
 	}
+
 	return nil
 }
 
-// sourceMismatch returns a BaseMismatchError for the range that spans all copy sources in the volume of the first source.
+// sourceMismatch returns a BaseMismatchError for the range that spans all copy sources in the
+// volume of the first source.
 func (d *decoder) sourceMismatch() error {
 	s := d.sources[0]
 	lo, hi := s.off, s.off+s.len
@@ -306,6 +347,7 @@ func (d *decoder) emit() error {
 			}
 		}
 	}
+
 	for i := range d.chunks {
 		c := d.chunks[i].chunk
 		switch whole := d.chunks[i].whole; {
@@ -319,5 +361,6 @@ func (d *decoder) emit() error {
 			return err
 		}
 	}
+
 	return nil
 }

@@ -48,13 +48,15 @@ func (v *nightVolume) changes() []VolumeChange {
 	return []VolumeChange{c}
 }
 
-// commit ends an epoch, which must decode to the written content and take between least and most bytes.
+// commit ends an epoch, which must decode to the written content and take between least and most
+// bytes.
 func (v *nightVolume) commit(least, most int) [][]byte {
 	v.Helper()
 	id := volumeID(1)
 	_, packs := encodeAll(v, v.enc, v.changes())
 	v.enc.Accept()
 	v.old = apply(v, packs, map[ident.VolumeID][]byte{id: v.old}, map[ident.VolumeID]int64{id: int64(len(v.new))})[id]
+
 	if !bytes.Equal(v.old, v.new) {
 		v.Fatalf("content differs at %d", matchForward(v.old, v.new))
 	}
@@ -87,6 +89,7 @@ func TestGzipFile(t *testing.T) {
 	const k = blockSize
 	known, noise := logLines(1, 200<<10), make([]byte, 8*k)
 	fill(rand.New(rand.NewPCG(1, 1)), noise)
+
 	z := gzipOf(t, known, 6)
 	plain := len(z) * 9 / 10
 	for name, run := range map[string]func(v *nightVolume){
@@ -175,8 +178,11 @@ func TestGzipFile(t *testing.T) {
 			v.write(100, z)
 			theirs := slices.Clone(v.old)
 			theirs[5000] ^= 1
-			err := Decode(context.Background(), Packs(v.commit(0, 200)...), Target{Volumes: []ident.VolumeID{volumeID(1)},
-				Old: func(ident.VolumeID) View { return memView(theirs) }, Emit: func(Chunk) error { return errors.New("a chunk was handed on") }})
+			err := Decode(context.Background(), Packs(v.commit(0, 200)...), Target{
+				Volumes: []ident.VolumeID{volumeID(1)},
+				Old:     func(ident.VolumeID) View { return memView(theirs) },
+				Emit:    func(Chunk) error { return errors.New("a chunk was handed on") },
+			})
 			if !errors.Is(err, ErrBaseMismatch) {
 				v.Errorf("error is %v", err)
 			}
@@ -201,6 +207,7 @@ func TestLongGzipFile(t *testing.T) {
 func TestZipFile(t *testing.T) {
 	known, picture := logLines(3, 200<<10), make([]byte, 30000)
 	fill(rand.New(rand.NewPCG(3, 3)), picture)
+
 	var b bytes.Buffer
 	w := zip.NewWriter(&b)
 	for i := range 20 {
@@ -211,7 +218,12 @@ func TestZipFile(t *testing.T) {
 		case 5:
 			body = deflate.NewCompressor().Append(nil, logLines(4, 2000), 6)
 		}
-		f, err := w.CreateRaw(&zip.FileHeader{Name: fmt.Sprint("file", i), Method: method, CompressedSize64: uint64(len(body))})
+
+		f, err := w.CreateRaw(&zip.FileHeader{
+			Name:             fmt.Sprint("file", i),
+			Method:           method,
+			CompressedSize64: uint64(len(body)),
+		})
 		if err == nil {
 			_, err = f.Write(body)
 		}
@@ -219,9 +231,11 @@ func TestZipFile(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	v := newNightVolume(t, known, 1<<20)
 	v.write(200, b.Next(20*blockSize))
 	v.write(100, b.Bytes())
@@ -242,23 +256,37 @@ func (v *readCounter) ReadAt(p []byte, off int64) error {
 	return v.View.ReadAt(p, off)
 }
 
-// TestTraceInVain limits how much the stream search reads of 16 MiB in which it finds nothing useful.
+// TestTraceInVain limits how much the stream search reads of 16 MiB in which it finds nothing
+// useful.
 func TestTraceInVain(t *testing.T) {
 	text, noise := logLines(5, 128<<10), make([]byte, 128<<10)
 	fill(rand.New(rand.NewPCG(5, 5)), noise)
+
 	for name, c := range map[string]struct {
 		unit []byte
 		most int64
-	}{"text": {text, 100 << 10}, "random": {noise, 150 << 10}, "unknown streams": {gzipOf(t, text, 1), 1 << 20}} {
+	}{
+		"text":            {text, 100 << 10},
+		"random":          {noise, 150 << 10},
+		"unknown streams": {gzipOf(t, text, 1), 1 << 20},
+	} {
 		b := bytes.Repeat(c.unit, 16<<20/len(c.unit))
 		now, e := &readCounter{View: memView(b)}, NewEncoder(Options{})
-		changes := []VolumeChange{{Volume: volumeID(1), Size: 16 << 20, Extents: []Extent{{Len: int64(len(b))}}, Old: memView(nil), New: now}}
+		changes := []VolumeChange{{
+			Volume:  volumeID(1),
+			Size:    16 << 20,
+			Extents: []Extent{{Len: int64(len(b))}},
+			Old:     memView(nil),
+			New:     now,
+		}}
+
 		e.makeIndex(changes)
 		ep, err := newEpoch(e, changes)
 		if err == nil {
 			now.bytes.Store(0) // TestCuttingReadsInLongSteps covers the reads for cutting
 			_, err = ep.trace(context.Background())
 		}
+
 		if n := now.bytes.Load(); err != nil || n == 0 || n > c.most {
 			t.Errorf("%s: %d bytes were read, want at most %d: %v", name, n, c.most, err)
 		}
@@ -287,6 +315,7 @@ func TestSliceRefused(t *testing.T) {
 		w.leaves(0, leaf.Of(page))
 		w.dataChunk(0, classify.LargeData, page[:m.n], 0, []match{m})
 		w.closeSegment()
+
 		payload, _, _ := w.appendTo(nil, nil, FrameType, [numColumns]engine.Squeeze{})
 		err := Decode(context.Background(), Packs(pack.AppendFrame(pack.AppendHeader(nil, pack.Wire), FrameType, payload)),
 			Target{Old: func(ident.VolumeID) View { return nil }, Emit: func(Chunk) error { return nil }})
@@ -296,18 +325,22 @@ func TestSliceRefused(t *testing.T) {
 	}
 }
 
-// FuzzArchives writes parts of a gzip file and arbitrary bytes anywhere, over several epochs. Everything must decode correctly.
+// FuzzArchives writes parts of a gzip file and arbitrary bytes anywhere, over several epochs.
+// Everything must decode correctly.
 func FuzzArchives(f *testing.F) {
 	known := logLines(7, 64<<10)
 	z := deflate.NewCompressor().Append([]byte("\x1f\x8b\x08\x08\x00\x00\x00\x00\x00\x03name\x00"), known, 2)
 	f.Add([]byte{20, 0, 70, 1, 40, 4, 255, 0}, []byte("PK\x03\x04\x14\x00\x00\x00\x08\x00"))
 	f.Add([]byte{20, 0, 255, 2, 30, 0, 50, 3}, []byte("\x1f\x8b\x08\x1e"))
+
 	f.Fuzz(func(t *testing.T, script, other []byte) {
 		if m, ok := firstMember(other, len(other)); ok && (m.body < 1 || m.body > len(other)) {
 			t.Fatalf("a body at %d of %d", m.body, len(other))
 		}
+
 		v := newNightVolume(t, known, 64*blockSize)
 		v.enc.pieceSize = 6 * blockSize
+
 		for s := range slices.Chunk(script[:min(len(script)&^3, 32)], 4) {
 			part := z[int(s[1]%8)*blockSize:]
 			part = part[:min(len(part), int(s[2])*256)]
@@ -318,6 +351,7 @@ func FuzzArchives(f *testing.F) {
 				v.commit(0, 2*len(v.new))
 			}
 		}
+
 		v.commit(0, 2*len(v.new))
 	})
 }

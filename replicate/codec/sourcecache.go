@@ -2,8 +2,8 @@ package codec
 
 import "github.com/weirstor/weir/intercept/ident"
 
-// Size of the decoder's cache of old content for displaced copies. Such copies are often short and close together, and
-// reading each separately would cost more than the copy saves.
+// Size of the decoder's cache of old content for displaced copies. Such copies are often short and
+// close together, and reading each separately would cost more than the copy saves.
 const (
 	sourcePageBytes = 16 << 10
 	sourcePages     = 64
@@ -44,13 +44,15 @@ func (c *sourceCache) read(view View, v ident.VolumeID, p []byte, off int64) err
 		} else if err := view.ReadAt(p[:n], off); err != nil {
 			return err
 		}
+
 		p, off = p[n:], off+n
 	}
+
 	return nil
 }
 
-// page returns the page at off, or nil if it cannot be read. The caller must then read the requested range directly,
-// because the damage may lie elsewhere in the page.
+// page returns the page at off, or nil if it cannot be read. The caller must then read the
+// requested range directly, because the damage may lie elsewhere in the page.
 func (c *sourceCache) page(view View, v ident.VolumeID, off int64) []byte {
 	p := &c.pages[(uint64(off)/sourcePageBytes+uint64(v.UUID[0])*7)%sourcePages]
 	if p.valid && p.off == off && p.volume == v {
@@ -59,10 +61,12 @@ func (c *sourceCache) page(view View, v ident.VolumeID, off int64) []byte {
 	if p.data == nil {
 		p.data = make([]byte, sourcePageBytes)
 	}
+
 	p.valid = false
 	if err := view.ReadAt(p.data, off); err != nil {
 		return nil
 	}
+
 	p.valid, p.volume, p.off = true, v, off
 	return p.data
 }

@@ -28,6 +28,7 @@ func TestSourceCache(t *testing.T) {
 	content := make([]byte, 40*sourcePageBytes)
 	rnd := rand.New(rand.NewPCG(5, 6))
 	fill(rnd, content)
+
 	v := &scarredView{memView: content, bad: 7*sourcePageBytes + 4096}
 	other := memView(bytes.Repeat([]byte{9}, len(content)))
 	var c sourceCache
@@ -40,6 +41,7 @@ func TestSourceCache(t *testing.T) {
 				t.Fatalf("%d bytes at %d of the other volume differ, error %v", n, off, err)
 			}
 		}
+
 		p := make([]byte, n)
 		err := c.read(v, volumeID(1), p, int64(off))
 		scarred := int64(off) < v.bad+512 && int64(off+n) > v.bad
@@ -50,16 +52,20 @@ func TestSourceCache(t *testing.T) {
 			t.Fatalf("%d bytes at %d differ, error %v", n, off, err)
 		}
 	}
+
 	v.reads = 0
 	c.reset()
+
 	for off := range int64(100) {
 		if err := c.read(v, volumeID(1), make([]byte, 100), off*150); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if v.reads > 1 {
 		t.Errorf("%d reads for copies within one page", v.reads)
 	}
+
 	clear(content)
 	c.reset()
 	p := []byte{1}

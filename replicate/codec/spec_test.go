@@ -19,6 +19,7 @@ func TestSpecification(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	spec := string(b)
 	for name, want := range map[string]int64{
 		"pack.MaxBytes": pack.MaxBytes, "pack.HeaderBytes": pack.HeaderBytes, "pack.FrameHeadBytes": pack.FrameHeadBytes,
@@ -35,11 +36,13 @@ func TestSpecification(t *testing.T) {
 			t.Errorf("%s is %d there, %d in the code", name, got, want)
 		}
 	}
+
 	_, ops, _ := strings.Cut(spec, "A token is its literal")
 	ops, _, _ = strings.Cut(ops, "### 2.5")
 	if n := len(regexp.MustCompile(`(?m)^\| \d+ \| `).FindAllString(ops, -1)); n != numOps {
 		t.Errorf("%d ops are specified, %d in the code", n, numOps)
 	}
+
 	for c := range classify.Class(classify.NumClasses) {
 		if !strings.Contains(spec, strconv.Itoa(int(c))+" "+c.String()) {
 			t.Errorf("class %d %v is not in the specification", c, c)

@@ -8,8 +8,8 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// A split column is an S2 block that is split into streams of similar bytes, each of which is Huffman coded. This is a
-// third faster than zstd's fastest level, with nearly the same size.
+// A split column is an S2 block that is split into streams of similar bytes, each of which is
+// Huffman coded. This is a third faster than zstd's fastest level, with nearly the same size.
 const (
 	splitTags = iota // the tag byte of each element
 	splitLits        // the bytes of literals
@@ -40,7 +40,8 @@ type splitter struct {
 
 var splitters = newKept(func() *splitter { return &splitter{} })
 
-// splitKept is the maximum buffer size, in bytes, of a splitter that is pooled. A frame of the usual size needs less.
+// splitKept is the maximum buffer size, in bytes, of a splitter that is pooled. A frame of the
+// usual size needs less.
 const splitKept = 32 << 20
 
 // release returns s to the pool, unless its buffers exceed splitKept.
@@ -54,15 +55,18 @@ func (s *splitter) release() {
 	}
 }
 
-// appendSplit appends col to dst as a split column. better selects S2's more thorough search for matches.
+// appendSplit appends col to dst as a split column. better selects S2's more thorough search for
+// matches.
 func appendSplit(dst, col []byte, better bool) []byte {
 	s := splitters.get()
 	defer s.release()
+
 	if better {
 		s.block = s2.EncodeBetter(s.block[:cap(s.block)], col)
 	} else {
 		s.block = s2.Encode(s.block[:cap(s.block)], col)
 	}
+
 	s.split()
 	for _, b := range s.streams {
 		dst = binary.AppendUvarint(dst, uint64(len(b)))
@@ -70,6 +74,7 @@ func appendSplit(dst, col []byte, better bool) []byte {
 			dst = s.appendPart(dst, b[:min(len(b), splitPart)])
 		}
 	}
+
 	return dst
 }
 
@@ -93,12 +98,14 @@ func (s *splitter) split() {
 	_, at := binary.Uvarint(s.block)
 	end := len(s.block)
 	b := append(s.block, 0) // padding, because a second offset byte is read even for a near copy
+
 	for i := range s.streams {
 		if cap(s.streams[i]) < end+elementShort {
 			s.streams[i] = make([]byte, end+elementShort)
 		}
 		s.streams[i] = s.streams[i][:end+elementShort]
 	}
+
 	tags, lits, low, high := s.streams[splitTags], s.streams[splitLits], s.streams[splitLow], s.streams[splitHigh]
 	var t, l, o, h int // write position in each stream
 	for at < end {
@@ -106,6 +113,7 @@ func (s *splitter) split() {
 		e := &elements[tag]
 		n := int(e.n)
 		tags[t] = tag
+
 		t, at = t+1, at+1
 		switch {
 		case tag&3 == elementLiteral:
@@ -115,11 +123,13 @@ func (s *splitter) split() {
 				o += copy(low[o:], b[at:at+more])
 				at += more
 			}
+
 			if n <= elementShort && at+elementShort <= end {
 				*(*[elementShort]byte)(lits[l:]) = *(*[elementShort]byte)(b[at:])
 			} else {
 				copy(lits[l:], b[at:at+n])
 			}
+
 			l, at = l+n, at+n
 		case n == 0:
 			low[o], low[o+1], high[h], high[h+1] = b[at], b[at+3], b[at+1], b[at+2]
@@ -136,6 +146,7 @@ func (s *splitter) split() {
 			}
 		}
 	}
+
 	s.block = b[:end]
 	s.streams = [numStreams][]byte{tags[:t], lits[:l], low[:o], high[:h]}
 }

@@ -9,7 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// splitContent returns content that needs every kind of element: text, near and far repetition, random bytes and runs of one byte.
+// splitContent returns content that needs every kind of element: text, near and far repetition,
+// random bytes and runs of one byte.
 func splitContent(rnd *rand.Rand, n int) []byte {
 	b := make([]byte, 0, n)
 	for len(b) < n {
@@ -30,8 +31,10 @@ func splitContent(rnd *rand.Rand, n int) []byte {
 				}
 			}
 		}
+
 		b = append(b, p...)
 	}
+
 	return b
 }
 
@@ -63,13 +66,19 @@ func TestSplitRefuses(t *testing.T) {
 	b := splitContent(rand.New(rand.NewPCG(1, 2)), 100000)
 	packed := appendSplit(nil, b, false)
 	for name, src := range map[string][]byte{
-		"nothing": nil, "cut off": packed[:len(packed)-1], "more": append(bytes.Clone(packed), 0), "a huge stream": {0xff, 0xff, 0xff, 0xff, 0x7f},
-		"a part of an unknown kind": {1, 1<<partBits | 3, 0, 0, 0, 0}, "no offset": {1, 1 << partBits, 2, 0, 0, 0}, "no literal": {1, 1 << partBits, 60 << 2, 0, 0, 0},
+		"nothing":                   nil,
+		"cut off":                   packed[:len(packed)-1],
+		"more":                      append(bytes.Clone(packed), 0),
+		"a huge stream":             {0xff, 0xff, 0xff, 0xff, 0x7f},
+		"a part of an unknown kind": {1, 1<<partBits | 3, 0, 0, 0, 0},
+		"no offset":                 {1, 1 << partBits, 2, 0, 0, 0},
+		"no literal":                {1, 1 << partBits, 60 << 2, 0, 0, 0},
 	} {
 		if _, err := expandSplit(nil, src, len(b)); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	if _, err := expandSplit(nil, packed, len(b)+1); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("another length: %v", err)
 	}
@@ -81,10 +90,12 @@ func FuzzSplit(f *testing.F) {
 		b := splitContent(rand.New(rand.NewPCG(seed, 2)), 3000)
 		f.Add(appendSplit(nil, b, seed%2 == 0), len(b))
 	}
+
 	f.Fuzz(func(t *testing.T, src []byte, n int) {
 		if n < 0 || n > 1<<20 {
 			return
 		}
+
 		b, err := expandSplit(nil, src, n)
 		if err == nil && len(b) != n {
 			t.Fatalf("%d bytes, want %d", len(b), n)
@@ -92,6 +103,7 @@ func FuzzSplit(f *testing.F) {
 		if err != nil && !errors.Is(err, ErrCorrupt) {
 			t.Fatal(err)
 		}
+
 		again, err := expandSplit(nil, appendSplit(nil, src, n%2 == 0), len(src))
 		if err != nil || !bytes.Equal(again, src) {
 			t.Fatalf("%d bytes come back as %d: %v", len(src), len(again), err)

@@ -6,12 +6,13 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// Staging redirects the changes of a volume to its staging volume (ident.VolumeID.Staging). They are classified and matched as usual,
-// against old content of which the decoder has some blocks in the staging volume, and the others in the real one. It is safe for
-// concurrent use.
+// Staging redirects the changes of a volume to its staging volume (ident.VolumeID.Staging). They
+// are classified and matched as usual, against old content of which the decoder has some blocks in
+// the staging volume, and the others in the real one. It is safe for concurrent use.
 type Staging interface {
-	// Holds reports whether the staging volume has the old content of a block. Otherwise the real volume has it, and the staging
-	// volume's block is zero. Only written blocks and known old blocks are asked for.
+	// Holds reports whether the staging volume has the old content of a block. Otherwise the real
+	// volume has it, and the staging volume's block is zero. Only written blocks and known old
+	// blocks are asked for.
 	Holds(block int64) bool
 	// NoteChanged is called for each block that the packs write. It must not affect Holds.
 	NoteChanged(block int64)
@@ -36,8 +37,8 @@ func (c *VolumeChange) replaced(off int64, old leaf.Leaf) leaf.Leaf {
 // staged reports whether the epoch writes to staging volumes.
 func (ep *epoch) staged() bool { return len(ep.changes) > 0 && ep.changes[0].Staging != nil }
 
-// nameStaging completes the volume table of a staged epoch. The real volumes have their indexes in changes, and the staging volumes
-// follow in the same order.
+// nameStaging completes the volume table of a staged epoch. The real volumes have their indexes in
+// changes, and the staging volumes follow in the same order.
 func (ep *epoch) nameStaging() {
 	for i := range ep.changes {
 		id := ep.changes[i].target()
@@ -45,8 +46,8 @@ func (ep *epoch) nameStaging() {
 	}
 }
 
-// stagedChunk is frameWriter.dataChunk for the chunk [a, b) of w in a staged epoch. It extends the chunk to whole blocks, because the
-// staging volume may lack their unchanged bytes.
+// stagedChunk is frameWriter.dataChunk for the chunk [a, b) of w in a staged epoch. It extends the
+// chunk to whole blocks, because the staging volume may lack their unchanged bytes.
 func (j *job) stagedChunk(w *window, class classify.Class, a, b int, matches []match) (Encoding, [numColumns]int) {
 	lo, hi := int(blockFloor(int64(a))), int(min(blockCeil(int64(b)), j.changes[w.volume].Size-w.off))
 	out := j.redirect(j.redirected[:0], w.volume, w.off, match{at: lo, n: a - lo, op: opSelf})
@@ -57,8 +58,8 @@ func (j *job) stagedChunk(w *window, class classify.Class, a, b int, matches []m
 	return j.frame.accountChunk(class, b-a, matches, before)
 }
 
-// redirect appends matches to out, and makes each copy of old content name the volume that holds its source. The positions of the
-// matches count from the offset off of the given volume.
+// redirect appends matches to out, and makes each copy of old content name the volume that holds
+// its source. The positions of the matches count from the offset off of the given volume.
 func (j *job) redirect(out []match, volume int, off int64, matches ...match) []match {
 	for _, m := range matches {
 		switch {
@@ -75,6 +76,7 @@ func (j *job) redirect(out []match, volume int, off int64, matches ...match) []m
 			out = append(out, m)
 		}
 	}
+
 	return out
 }
 
@@ -87,13 +89,16 @@ func (j *job) splitByHolder(out []match, off int64, m match) []match {
 		for end < source+int64(m.n) && staging.Holds(end/blockSize) == held {
 			end += blockSize
 		}
+
 		part := m
 		if part.n = min(m.n, int(end-source)); held {
 			part.from.volume += len(j.changes)
 		} else {
 			part.op = opNear
 		}
+
 		out, m.at, m.n = append(out, part), m.at+part.n, m.n-part.n
 	}
+
 	return out
 }

@@ -32,7 +32,8 @@ func (v allKnown) Leaves(dst []leaf.Leaf, first int64) error {
 
 func nthBlock(b []byte, i int) []byte { return b[i*blockSize : min(len(b), (i+1)*blockSize)] }
 
-// encodeStaged moves random old blocks of changes into staging volumes, encodes and decodes the epoch, and returns the size of its packs.
+// encodeStaged moves random old blocks of changes into staging volumes, encodes and decodes the
+// epoch, and returns the size of its packs.
 func encodeStaged(t *testing.T, e *Encoder, seed uint64, changes ...VolumeChange) int {
 	t.Helper()
 	rnd, old, size := rand.New(rand.NewPCG(seed, 0)), map[ident.VolumeID][]byte{}, map[ident.VolumeID]int64{}
@@ -49,6 +50,7 @@ func encodeStaged(t *testing.T, e *Encoder, seed uint64, changes ...VolumeChange
 		c.Old, c.Staging, c.State = allKnown{c.Old.(memView)}, s, stateOf(id, staging)
 		old[c.Volume], old[id], size[id] = real, staging, c.Size
 	}
+
 	sum, packs := encodeAll(t, e, changes)
 	got := apply(t, packs, old, size)
 	for i, c := range changes {
@@ -62,10 +64,12 @@ func encodeStaged(t *testing.T, e *Encoder, seed uint64, changes ...VolumeChange
 				t.Fatalf("block %d of volume %d differs", k, i)
 			}
 		}
+
 		if sum.Volumes[i].State != stateOf(id, got[id]) {
 			t.Fatalf("the state hash of volume %d is not that of its staging volume", i)
 		}
 	}
+
 	return len(bytes.Join(packs, nil))
 }
 
@@ -74,6 +78,7 @@ func TestStagedRoundTrip(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		e := NewEncoder(Options{Sensitivity: Sensitivity(rapid.IntRange(0, 2).Draw(r, "sensitivity")), IndexBytes: 64 << 10})
 		e.pieceSize = rapid.SampledFrom([]int64{pieceSize, 5 * blockSize}).Draw(r, "piece")
+
 		seed := rapid.Uint64().Draw(r, "seed")
 		var changes []VolumeChange
 		for i := range byte(3) {
@@ -81,9 +86,15 @@ func TestStagedRoundTrip(t *testing.T) {
 			old := logLines(seed, size)[:size] // the volumes can copy from each other
 			edit(r, old)
 			now := bytes.Clone(old)
-			changes = append(changes, VolumeChange{Volume: ident.VolumeID{UUID: ident.UUID{i + 1}}, Size: int64(size), Extents: edit(r, now),
-				Old: memView(old), New: memView(now)})
+			changes = append(changes, VolumeChange{
+				Volume:  ident.VolumeID{UUID: ident.UUID{i + 1}},
+				Size:    int64(size),
+				Extents: edit(r, now),
+				Old:     memView(old),
+				New:     memView(now),
+			})
 		}
+
 		encodeStaged(t, e, seed, changes...)
 	})
 }
@@ -98,8 +109,20 @@ func TestStagedInnerCopies(t *testing.T) {
 	text := append(logLines(1, size)[:size], make([]byte, size)...)
 	zipped := bytes.Clone(text)
 	copy(zipped[size:], gzipOf(t, text[:size], 6))
-	archive := VolumeChange{Volume: volumeID(1), Size: 2 * size, Old: memView(text), New: memView(zipped), Extents: []Extent{{Off: size, Len: size}}}
-	for name, c := range map[string]VolumeChange{"a program in place": inPlace, "a program in a new file": moved, "an archive": archive} {
+
+	archive := VolumeChange{
+		Volume:  volumeID(1),
+		Size:    2 * size,
+		Old:     memView(text),
+		New:     memView(zipped),
+		Extents: []Extent{{Off: size, Len: size}},
+	}
+
+	for name, c := range map[string]VolumeChange{
+		"a program in place":      inPlace,
+		"a program in a new file": moved,
+		"an archive":              archive,
+	} {
 		_, packs := encodeAll(t, NewEncoder(Options{}), []VolumeChange{c})
 		if direct, staged := len(bytes.Join(packs, nil)), encodeStaged(t, NewEncoder(Options{}), 1, c); staged > direct*5/4+500 {
 			t.Errorf("%s takes %d bytes if it is staged, and otherwise %d", name, staged, direct)

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// stateUpdate holds the updates to the Encoder's state from an epoch, or from one piece. They are applied when the epoch is
-// committed.
+// stateUpdate holds the updates to the Encoder's state from an epoch, or from one piece. They are
+// applied when the epoch is committed.
 type stateUpdate struct {
 	peaks    []peaks
 	recent   []peaks // for index.recent
@@ -19,8 +19,8 @@ type stateUpdate struct {
 	openStreams map[ident.VolumeID][]openStream // for the whole epoch, not per piece
 }
 
-// peaks holds the fingerprints of sub-blocks of a volume, one for every step bytes starting at off. A fingerprint of 0 is
-// not indexed.
+// peaks holds the fingerprints of sub-blocks of a volume, one for every step bytes starting at off.
+// A fingerprint of 0 is not indexed.
 type peaks struct {
 	volume    ident.VolumeID
 	off, step int64
@@ -39,23 +39,26 @@ func (l *stateUpdate) add(o *stateUpdate) {
 	maps.Copy(l.hitRates, o.hitRates)
 }
 
-// Only one sub-block in this many is indexed. Incompressible content is seldom copied in parts, and Fast does not look
-// for short copies.
+// Only one sub-block in this many is indexed. Incompressible content is seldom copied in parts, and
+// Fast does not look for short copies.
 const (
 	rawLearned  = 16
 	fastLearned = 4
 )
 
-// learn fingerprints the new content of leaf blocks for the index, taking one sub-block out of each group of every.
+// learn fingerprints the new content of leaf blocks for the index, taking one sub-block out of each
+// group of every.
 func (j *job) learn(v ident.VolumeID, off int64, content []byte, every int) {
 	x := j.enc.index
 	if x == nil {
 		return
 	}
+
 	if every > 1 || !j.usesRecent() {
 		j.update.peaks = append(j.update.peaks, peaksOf(v, off, content, x.sub, every))
 		return
 	}
+
 	coarse := peaks{v, off, int64(x.sub), make([]uint64, 0, len(content)/x.sub)}
 	fine := peaks{v, off, minSubBlock, make([]uint64, 0, len(content)/minSubBlock)}
 	var backing [maxSubBlock / pickGroup]uint32
@@ -68,6 +71,7 @@ func (j *job) learn(v ident.VolumeID, off int64, content []byte, every int) {
 			fine.of = append(fine.of, h)
 		}
 	}
+
 	j.update.peaks = append(j.update.peaks, coarse)
 	j.update.recent = append(j.update.recent, fine)
 }
@@ -82,7 +86,8 @@ func peaksOf(v ident.VolumeID, off int64, content []byte, sub, every int) peaks 
 	return p
 }
 
-// hitRatesOf returns the job's copy of a volume's recent search statistics. A new volume starts with neutral values.
+// hitRatesOf returns the job's copy of a volume's recent search statistics. A new volume starts
+// with neutral values.
 func (j *job) hitRatesOf(v ident.VolumeID) *[numPass]hitRates {
 	p := j.update.hitRates[v]
 	if p == nil {

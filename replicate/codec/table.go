@@ -1,13 +1,13 @@
 package codec
 
-// table is the hash table of an index. It stores 4-byte entries in buckets of bucketWays, newest first. An entry holds a
-// location and a tag. The tag consists of those of the hash's first nameBits bits that the bucket's position does not
-// already imply.
+// table is the hash table of an index. It stores 4-byte entries in buckets of bucketWays, newest
+// first. An entry holds a location and a tag. The tag consists of those of the hash's first
+// nameBits bits that the bucket's position does not already imply.
 //
-// The table grows with its content. It is divided into parts by the first leadBits bits of the hash, and each part
-// doubles on its own, so growing never takes long or needs much temporary memory. When a part doubles, the first bit of
-// each tag becomes a bit of the bucket number, which frees a bit for the location. No entry is lost, and no volume
-// content is read again.
+// The table grows with its content. It is divided into parts by the first leadBits bits of the
+// hash, and each part doubles on its own, so growing never takes long or needs much temporary
+// memory. When a part doubles, the first bit of each tag becomes a bit of the bucket number, which
+// frees a bit for the location. No entry is lost, and no volume content is read again.
 //
 // Invariant: an entry in use is never 0, because location 0 is never assigned.
 type table struct {
@@ -89,6 +89,7 @@ func (p *part) double() {
 			n[half]++
 		}
 	}
+
 	p.entries, p.bits = next, p.bits+1
 }
 
@@ -99,7 +100,8 @@ func mix(h uint64) uint64 {
 	return h * 0xbf58476d1ce4e5b9
 }
 
-// bucket returns the part, bucket and tag for fingerprint h, and the mask of the location bits in an entry.
+// bucket returns the part, bucket and tag for fingerprint h, and the mask of the location bits in
+// an entry.
 func (t *table) bucket(h uint64) (p *part, bucket []uint32, tag, low uint32) {
 	h = mix(h)
 	p = &t.parts[h>>(64-leadBits)]
@@ -116,6 +118,7 @@ func (t *table) insert(h uint64, loc uint32) {
 		p.double()
 		p, b, tag, low = t.bucket(h)
 	}
+
 	at := len(b) - 1 // entry to replace: a free one, else the oldest of several with this tag, else the oldest
 	for i, same := 0, 0; i < len(b); i++ {
 		if b[i] == 0 || b[i] == tag|loc {
@@ -128,9 +131,11 @@ func (t *table) insert(h uint64, loc uint32) {
 			}
 		}
 	}
+
 	if b[at] == 0 {
 		p.used++
 	}
+
 	copy(b[1:at+1], b[:at])
 	b[0] = tag | loc
 }

@@ -13,7 +13,8 @@ func newTestTable(limit int64) *table {
 	return t
 }
 
-// As the table grows, old entries are found as reliably as new ones, memory stays proportional, and false matches stay rare.
+// As the table grows, old entries are found as reliably as new ones, memory stays proportional, and
+// false matches stay rare.
 func TestTableGrows(t *testing.T) {
 	const all = 1 << 20
 	x := newTestTable(64 << 20)
@@ -25,6 +26,7 @@ func TestTableGrows(t *testing.T) {
 			names = append(names, rnd.Uint64())
 			x.insert(names[len(names)-1], uint32(len(names)))
 		}
+
 		lost, wrong := 0, 0
 		for i, h := range names {
 			if !slices.Contains(x.lookup(h, nil), uint32(i+1)) {
@@ -32,6 +34,7 @@ func TestTableGrows(t *testing.T) {
 			}
 			wrong += len(x.lookup(h+1, nil))
 		}
+
 		if lost > n/100 {
 			t.Errorf("of %d entries %d are lost", n, lost)
 		}
@@ -52,14 +55,17 @@ func bitsFor(n int) (bits int) {
 	return bits
 }
 
-// TestLatestEntriesStay fills one bucket: the latest entries are found, the latest first, also when the table has grown.
+// TestLatestEntriesStay fills one bucket: the latest entries are found, the latest first, also when
+// the table has grown.
 func TestLatestEntriesStay(t *testing.T) {
 	x := newTestTable(1 << 20)
 	const h = 12345
 	for loc := uint32(1); loc <= 10; loc++ {
 		x.insert(h, loc)
 	}
+
 	x.insert(h, 8)
+
 	for range x.bitsMax + 1 {
 		if got := x.lookup(h, nil); !slices.Equal(got, []uint32{8, 10, 9, 7}) {
 			t.Errorf("lookup gives %v", got)
@@ -82,6 +88,7 @@ func TestIndexIsBounded(t *testing.T) {
 			if own > 0 {
 				bound = max(own, minIndexBytes)
 			}
+
 			x := newIndex(o.indexBytes(size), size+size/4)
 			if got := bytesOf(x.table.bitsMax); got > bound {
 				t.Errorf("volumes of %d bytes, %d asked for: an index of up to %d bytes, bound %d", size, own, got, bound)
@@ -89,9 +96,11 @@ func TestIndexIsBounded(t *testing.T) {
 			if own == 0 {
 				continue
 			}
+
 			for range 2 * own / entryBytes {
 				x.table.insert(rnd.Uint64(), x.location(volumeID(1), rnd.Int64N(size)))
 			}
+
 			if room, _ := x.table.size(); int64(room)*entryBytes > bound {
 				t.Errorf("volumes of %d bytes: an index of %d bytes, bound %d", size, room*entryBytes, bound)
 			}

@@ -1,9 +1,11 @@
 package codec
 
-// This file writes the tokens of a chunk; see sections 2.4 to 2.6 of docs/formats/pack.md. Every token has a class field. In the first
-// token of a chunk, that field has the class of the chunk. In the other tokens, it has frameWriter.laterClass.
+// This file writes the tokens of a chunk; see sections 2.4 to 2.6 of docs/formats/pack.md. Every
+// token has a class field. In the first token of a chunk, that field has the class of the chunk. In
+// the other tokens, it has frameWriter.laterClass.
 
-// tokens writes the tokens for content. The arguments are as for dataChunk, and class is the class field of the first token.
+// tokens writes the tokens for content. The arguments are as for dataChunk, and class is the class
+// field of the first token.
 func (w *frameWriter) tokens(class uint8, content []byte, base int, matches []match) {
 	at := 0
 	for i := range matches {
@@ -17,10 +19,11 @@ func (w *frameWriter) tokens(class uint8, content []byte, base int, matches []ma
 	}
 }
 
-// literal writes the bytes lit and then the copy m, if any. class is the class field of the first token.
+// literal writes the bytes lit and then the copy m, if any. class is the class field of the first
+// token.
 //
-// Compressible and incompressible literals go to different columns, so lit needs one token for each part that probe finds. The token
-// of the last part also carries the copy.
+// Compressible and incompressible literals go to different columns, so lit needs one token for each
+// part that probe finds. The token of the last part also carries the copy.
 func (w *frameWriter) literal(class uint8, lit []byte, m *match) {
 	for len(lit) > 0 {
 		n, raw := probe(lit)
@@ -32,6 +35,7 @@ func (w *frameWriter) literal(class uint8, lit []byte, m *match) {
 		class = w.laterClass
 		lit = lit[n:]
 	}
+
 	if m != nil {
 		w.copy(class, nil, false, m)
 	}
@@ -49,7 +53,8 @@ func (w *frameWriter) copy(class uint8, lit []byte, raw bool, m *match) {
 	}
 }
 
-// origin writes the source of a displaced copy in its shortest form, and returns the op for that form.
+// origin writes the source of a displaced copy in its shortest form, and returns the op for that
+// form.
 func (w *frameWriter) origin(from origin) (op uint8) {
 	for i := range w.recent {
 		if w.recent[i] == from { // the op alone names a recent origin
@@ -57,6 +62,7 @@ func (w *frameWriter) origin(from origin) (op uint8) {
 			return opLast + uint8(i)
 		}
 	}
+
 	change := from.disp - w.lastDisp()
 	switch {
 	case from.volume == resultsVolume: // the results lie before the copy, so the distance needs no sign
@@ -73,11 +79,13 @@ func (w *frameWriter) origin(from origin) (op uint8) {
 		op = opNear
 		w.cols.uvarint(colSources, zigzag(change))
 	}
+
 	w.recent.push(from)
 	return op
 }
 
-// lastDisp returns the displacement that a new displacement in the same volume is encoded relative to.
+// lastDisp returns the displacement that a new displacement in the same volume is encoded relative
+// to.
 func (w *frameWriter) lastDisp() int64 {
 	if w.recent[0].volume == w.volume {
 		return w.recent[0].disp
@@ -88,10 +96,12 @@ func (w *frameWriter) lastDisp() int64 {
 // inner writes the fields and the inner tokens that follow a token with opInner.
 func (w *frameWriter) inner(z *inner) {
 	w.cols.uvarint(colSources, uint64(z.kind))
+
 	// The searches reuse the buffers of inner content, so no column may alias that content.
 	wasStable := w.stable
 	w.stable = false
 	w.laterClass = classInner
+
 	switch z.kind {
 	case innerSlice: // it has a recipe, and keeps only the literals of its content
 		w.slice(z)
@@ -108,6 +118,7 @@ func (w *frameWriter) inner(z *inner) {
 		w.cols.uvarint(colSources, uint64(len(z.content)))
 		w.tokens(classInner, z.content, 0, z.matches)
 	}
+
 	w.stable = wasStable
 	w.laterClass = classSame
 }
@@ -120,24 +131,29 @@ func (w *frameWriter) token(op, class uint8, lit []byte, raw bool, n int64) {
 		control |= flagRaw
 		column = colRaw
 	}
+
 	c := &w.cols
 	c[colControl] = append(c[colControl], control)
 	c.uvarint(colLiterals, uint64(len(lit)))
 	w.put(column, lit)
+
 	if op != opNone {
 		c.uvarint(colCopies, uint64(n))
 	}
+
 	w.seg.tokens++
 }
 
 // put appends literal bytes to column i.
 //
-// New data often makes a column one contiguous range of the content. To save a copy of all those bytes, such a column aliases the
-// content, which must be stable. Nothing may be appended to an aliasing column, because that would overwrite the content.
+// New data often makes a column one contiguous range of the content. To save a copy of all those
+// bytes, such a column aliases the content, which must be stable. Nothing may be appended to an
+// aliasing column, because that would overwrite the content.
 func (w *frameWriter) put(i int, lit []byte) {
 	if len(lit) == 0 {
 		return
 	}
+
 	column := w.cols[i]
 	alias := &w.aliases[i]
 	switch {

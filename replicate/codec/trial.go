@@ -4,7 +4,8 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// Estimated costs of a search. The work constants are CPU time in picoseconds on one core. The others are bytes.
+// Estimated costs of a search. The work constants are CPU time in picoseconds on one core. The
+// others are bytes.
 const (
 	workScan    = 100    // a byte that is compared with the same address
 	workNear    = 500    // a byte that is compared with near origins too
@@ -37,17 +38,20 @@ func (m *matcher) restore(s matcherState) {
 	}
 }
 
-// try searches the chunk [a, b) of w at every level and returns the cost of each. more means that the content after w can
-// be encoded together with it. The state of the job and its matchers is left unchanged.
+// try searches the chunk [a, b) of w at every level and returns the cost of each. more means that
+// the content after w can be encoded together with it. The state of the job and its matchers is
+// left unchanged.
 //
-// If a deflate stream crosses the end of the chunk, all levels are tried on the bounds that the chunk would have if
-// streams were sent uncompressed.
+// If a deflate stream crosses the end of the chunk, all levels are tried on the bounds that the
+// chunk would have if streams were sent uncompressed.
 func (j *job) try(w *window, a, b int, data, more bool) (out [engine.NumSearch]engine.Outcome) {
 	t := trial{job: j, w: w, matcher: j.matcher.save(), inner: j.unpacker.matcher.save(), tried: j.unpacker.tried}
 	if data {
 		a, b = t.whole(a, b, more)
 	}
+
 	t.context(b - a)
+
 	for level := range out {
 		s := engine.Search(level)
 		if s == engine.SearchInner && !data {
@@ -57,6 +61,7 @@ func (j *job) try(w *window, a, b int, data, more bool) (out [engine.NumSearch]e
 		n := t.cost(a, t.search(s, a, b), w.new[a:b])
 		out[level] = engine.Outcome{Bytes: n, Work: (j.matcher.work + j.unpacker.work + j.unpacker.matcher.work) / 1000}
 	}
+
 	t.restore()
 	return out
 }
@@ -92,8 +97,9 @@ func (t *trial) search(s engine.Search, a, b int) []match {
 	return matches
 }
 
-// whole returns the bounds that the chunk [a, b) would have with SearchInner. The chunk extends to the end of the last
-// stream that begins in it, or stops at the start of a stream that continues after w.
+// whole returns the bounds that the chunk [a, b) would have with SearchInner. The chunk extends to
+// the end of the last stream that begins in it, or stops at the start of a stream that continues
+// after w.
 func (t *trial) whole(a, b int, more bool) (int, int) {
 	u := t.unpacker
 	for {
@@ -106,21 +112,23 @@ func (t *trial) whole(a, b int, more bool) (int, int) {
 			break
 		}
 	}
+
 	if more && u.cut > a {
 		b = min(b, u.cut)
 	}
 	return a, b
 }
 
-// The compression context of a trial is tailTimes times the chunk's size plus tailMore bytes, but at most tailMax.
+// The compression context of a trial is tailTimes times the chunk's size plus tailMore bytes, but
+// at most tailMax.
 const (
 	tailMax   = 128 << 10
 	tailTimes = 4
 	tailMore  = 4 << 10
 )
 
-// context selects the preceding literals that serve as compression context when estimating the cost of a chunk of n
-// bytes.
+// context selects the preceding literals that serve as compression context when estimating the cost
+// of a chunk of n bytes.
 func (t *trial) context(n int) {
 	data := t.frame.cols[colData]
 	t.tail = min(len(data), tailMax, tailTimes*n+tailMore)
@@ -136,7 +144,8 @@ func (t *trial) squeezed(b []byte) int {
 	return min(len(b), len(t.scratch)-4)
 }
 
-// cost estimates the wire size of content with the given matches. base is the window offset of content.
+// cost estimates the wire size of content with the given matches. base is the window offset of
+// content.
 func (t *trial) cost(base int, matches []match, content []byte) int64 {
 	n := int64(1)
 	t.literals, n = literalsOf(t.literals[:0], n, content, base, matches)
@@ -151,6 +160,7 @@ func (t *trial) cost(base int, matches []match, content []byte) int64 {
 		}
 		b = b[k:]
 	}
+
 	t.packed = continued
 	if len(continued) > t.tail {
 		n += int64(max(1, t.squeezed(continued)-t.alone))
@@ -158,7 +168,8 @@ func (t *trial) cost(base int, matches []match, content []byte) int64 {
 	return n
 }
 
-// literalsOf appends the unmatched bytes of content to dst, and adds the size of the tokens to cost.
+// literalsOf appends the unmatched bytes of content to dst, and adds the size of the tokens to
+// cost.
 func literalsOf(dst []byte, cost int64, content []byte, base int, matches []match) ([]byte, int64) {
 	at := 0
 	for i := range matches {
@@ -173,5 +184,6 @@ func literalsOf(dst []byte, cost int64, content []byte, base int, matches []matc
 			dst, cost = literalsOf(dst, cost+tokenCost, m.inner.content, 0, m.inner.matches)
 		}
 	}
+
 	return append(dst, content[at:]...), cost
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// View is the content of one volume at one point. Reads beyond the volume's size at that point yield zeroes. It is safe
-// for concurrent use.
+// View is the content of one volume at one point. Reads beyond the volume's size at that point
+// yield zeroes. It is safe for concurrent use.
 type View interface {
 	ReadAt(p []byte, off int64) error
 }
@@ -31,12 +31,14 @@ type VolumeChange struct {
 	State   leaf.State    // state hash of Old
 	Map     *classify.Map // file-system map; may be nil
 
-	// Whole encodes every block that the extents touch in full, even one that is zero. The decoder then needs no old
-	// content. Old must be nil, and State is the state hash of the blocks outside the extents.
+	// Whole encodes every block that the extents touch in full, even one that is zero. The decoder
+	// then needs no old content. Old must be nil, and State is the state hash of the blocks outside
+	// the extents.
 	Whole bool
 
-	// Staging, if not nil, makes the packs write the staging volume, and the state hashes are then that volume's. It must be set for all
-	// volumes of an epoch or for none, and their Old must be a Partial.
+	// Staging, if not nil, makes the packs write the staging volume, and the state hashes are then
+	// that volume's. It must be set for all volumes of an epoch or for none, and their Old must be
+	// a Partial.
 	Staging Staging
 
 	Sensitivity *Sensitivity // nil: use Options.Sensitivity
@@ -80,7 +82,8 @@ type VolumeSummary struct {
 
 	Encodings EncodingCounts
 
-	// Scrambled estimates the bytes of compressible data that were overwritten with incompressible data.
+	// Scrambled estimates the bytes of compressible data that were overwritten with incompressible
+	// data.
 	Scrambled uint64
 }
 
@@ -92,7 +95,8 @@ func (s *VolumeSummary) add(o *VolumeSummary) {
 	s.Scrambled += o.Scrambled
 }
 
-// Chunk is one packaged change, decoded. No two chunks of an epoch touch the same leaf block (4 KiB).
+// Chunk is one packaged change, decoded. No two chunks of an epoch touch the same leaf block (4
+// KiB).
 type Chunk struct {
 	Volume ident.VolumeID
 	Off    int64 // bytes
@@ -101,11 +105,13 @@ type Chunk struct {
 	Zero   bool   // the range is zero now; Data is nil
 	Data   []byte // Len bytes, valid during the call only
 
-	// Whole, if not nil, is the new content of all leaf blocks that a data chunk touches. It is valid as long as Data.
+	// Whole, if not nil, is the new content of all leaf blocks that a data chunk touches. It is
+	// valid as long as Data.
 	Whole []byte
 
-	// Unchanged marks a notice: the host rewrote Blocks leaf blocks between Off and Off+Len with the same content. Other
-	// chunks may lie in that range. Data is nil and there is nothing to apply.
+	// Unchanged marks a notice: the host rewrote Blocks leaf blocks between Off and Off+Len with
+	// the same content. Other chunks may lie in that range. Data is nil and there is nothing to
+	// apply.
 	Unchanged bool
 	Blocks    int64
 }

@@ -5,10 +5,12 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// expandSplit decodes the split column src, which must yield n bytes. It reuses dst if that is large enough.
+// expandSplit decodes the split column src, which must yield n bytes. It reuses dst if that is
+// large enough.
 func expandSplit(dst, src []byte, n int) ([]byte, error) {
 	s := splitters.get()
 	defer s.release()
+
 	total := 0
 	for i := range s.streams {
 		size, rest, err := takeUvarint(src)
@@ -23,6 +25,7 @@ func expandSplit(dst, src []byte, n int) ([]byte, error) {
 			return nil, err
 		}
 	}
+
 	if len(src) > 0 {
 		return nil, corrupt("%d bytes after a split column", len(src))
 	}
@@ -37,6 +40,7 @@ func (s *splitter) stream(dst, src []byte, size int) (out, rest []byte, err erro
 	if cap(dst) < size+elementShort {
 		dst = make([]byte, 0, size+elementShort)
 	}
+
 	for len(dst) < size {
 		n := min(splitPart, size-len(dst))
 		head, b, err := takeUvarint(src)
@@ -46,6 +50,7 @@ func (s *splitter) stream(dst, src []byte, size int) (out, rest []byte, err erro
 		if head>>partBits > uint64(len(b)) {
 			return nil, nil, corrupt("part of %d bytes, %d are left", head>>partBits, len(b))
 		}
+
 		part := b[:head>>partBits]
 		src = b[len(part):]
 		to := dst[len(dst) : len(dst)+n : len(dst)+n]
@@ -64,8 +69,10 @@ func (s *splitter) stream(dst, src []byte, size int) (out, rest []byte, err erro
 		default:
 			return nil, nil, corrupt("part of %d bytes by method %d for %d", len(part), method, n)
 		}
+
 		dst = dst[:len(dst)+n]
 	}
+
 	return dst, src, nil
 }
 
@@ -97,17 +104,21 @@ func (s *splitter) decodeStreams(out []byte) error {
 				n = literalBytes(tag, low[o:][:more])
 				o += more
 			}
+
 			if uint(n) > uint(nl-l) || n > len(out)-d || o > no {
 				return corrupt("split column: a literal of %d bytes, %d are left for %d", n, nl-l, len(out)-d)
 			}
+
 			if n <= elementShort && len(out)-d >= elementShort {
 				*(*[elementShort]byte)(out[d:]) = *(*[elementShort]byte)(lits[l:])
 			} else {
 				copy(out[d:d+n], lits[l:])
 			}
+
 			d, l = d+n, l+n
 			continue
 		}
+
 		if n == 0 {
 			n = int(tag>>2) + 1
 			offset = int(low[o]) | int(high[h])<<8 | int(high[h+1])<<16 | int(low[o+1])<<24
@@ -123,9 +134,11 @@ func (s *splitter) decodeStreams(out []byte) error {
 				o += more
 			}
 		}
+
 		if o > no || h > nh || offset <= 0 || offset > d || n > len(out)-d {
 			return corrupt("split column: a copy of %d bytes from %d before %d", n, offset, d)
 		}
+
 		if offset >= elementShort && n <= 64 && len(out)-d >= 64+elementShort {
 			for k := 0; k < n; k += elementShort {
 				*(*[elementShort]byte)(out[d+k:]) = *(*[elementShort]byte)(out[d+k-offset:])
@@ -133,15 +146,18 @@ func (s *splitter) decodeStreams(out []byte) error {
 		} else {
 			copyOverlapping(out, d, n, offset)
 		}
+
 		d += n
 	}
+
 	if d < len(out) || l < nl || o < no || h < nh {
 		return corrupt("split column with %d bytes left of %d", nl-l+no-o+nh-h, len(out)-d)
 	}
 	return nil
 }
 
-// copyOverlapping copies n bytes from out[d-offset:] to out[d:]. If the ranges overlap, the pattern repeats, as in LZ77.
+// copyOverlapping copies n bytes from out[d-offset:] to out[d:]. If the ranges overlap, the pattern
+// repeats, as in LZ77.
 func copyOverlapping(out []byte, d, n, offset int) {
 	for n > 0 {
 		k := copy(out[d:d+n], out[d-offset:d])

@@ -19,6 +19,7 @@ func blockOf(n int, streams [numStreams][]byte) []byte {
 		b = append(b, p...)
 		return p
 	}
+
 	for len(streams[splitTags]) > 0 {
 		switch tag := take(splitTags, 1)[0]; tag & 3 {
 		case elementLiteral:
@@ -34,10 +35,12 @@ func blockOf(n int, streams [numStreams][]byte) []byte {
 			take(splitLow, 1)
 		}
 	}
+
 	return b
 }
 
-// TestSplitIsABlock checks that the streams reassemble into their original block, and decode to the same bytes as with S2.
+// TestSplitIsABlock checks that the streams reassemble into their original block, and decode to the
+// same bytes as with S2.
 func TestSplitIsABlock(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.OneOf(rapid.IntRange(1, 300), rapid.IntRange(1, 400000)).Draw(t, "bytes")
@@ -46,15 +49,18 @@ func TestSplitIsABlock(t *testing.T) {
 		if rapid.Bool().Draw(t, "better") {
 			s.block = s2.EncodeBetter(nil, b)
 		}
+
 		s.split()
 		block := blockOf(n, s.streams)
 		if !bytes.Equal(block, s.block) {
 			t.Fatalf("%d bytes of streams are not the block of %d", len(block), len(s.block))
 		}
+
 		want, err := s2.Decode(nil, block)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got := make([]byte, n)
 		if err := s.decodeStreams(got); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("the streams make something else: %v", err)
@@ -62,7 +68,8 @@ func TestSplitIsABlock(t *testing.T) {
 	})
 }
 
-// FuzzTogether decodes hostile streams. The result must be an error, or match S2's decoding of the equivalent block.
+// FuzzTogether decodes hostile streams. The result must be an error, or match S2's decoding of the
+// equivalent block.
 func FuzzTogether(f *testing.F) {
 	for seed := range uint64(4) {
 		b := splitContent(rand.New(rand.NewPCG(seed, 3)), 2000)
@@ -70,15 +77,18 @@ func FuzzTogether(f *testing.F) {
 		s.split()
 		f.Add(s.streams[splitTags], s.streams[splitLits], s.streams[splitLow], s.streams[splitHigh], uint16(len(b)))
 	}
+
 	f.Fuzz(func(t *testing.T, tags, lits, low, high []byte, size uint16) {
 		var s splitter
 		for i, b := range [][]byte{tags, lits, low, high} {
 			s.streams[i] = append(make([]byte, 0, len(b)+elementShort), b...)
 		}
+
 		got := make([]byte, size)
 		if err := s.decodeStreams(got); err != nil {
 			return
 		}
+
 		want, err := s2.Decode(nil, blockOf(int(size), s.streams))
 		if err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("streams that S2 refuses, or reads otherwise, are taken: %v", err)

@@ -31,7 +31,14 @@ func TestEveryAnswer(t *testing.T) {
 	for a := range engine.NumSearch {
 		for b := range engine.NumSqueeze {
 			e := NewEncoder(Options{Model: engine.Fixed(a, b)})
-			_, packs := encodeAll(t, e, []VolumeChange{{Volume: v, Size: int64(len(new)), Extents: xs, Old: memView(old), New: memView(new)}})
+			_, packs := encodeAll(t, e, []VolumeChange{{
+				Volume:  v,
+				Size:    int64(len(new)),
+				Extents: xs,
+				Old:     memView(old),
+				New:     memView(new),
+			}})
+
 			got := apply(t, packs, map[ident.VolumeID][]byte{v: old}, map[ident.VolumeID]int64{v: int64(len(new))})
 			if !bytes.Equal(got[v], new) {
 				t.Errorf("%v, %v: differs at %d", a, b, matchForward(got[v], new))
@@ -40,7 +47,8 @@ func TestEveryAnswer(t *testing.T) {
 	}
 }
 
-// TestWriteUpTo encodes sample for older decoders. Every frame has the requested type, at each compression level.
+// TestWriteUpTo encodes sample for older decoders. Every frame has the requested type, at each
+// compression level.
 func TestWriteUpTo(t *testing.T) {
 	old, new, xs := sample()
 	v := volumeID(1)
@@ -48,12 +56,21 @@ func TestWriteUpTo(t *testing.T) {
 		for b := range engine.NumSqueeze {
 			e := NewEncoder(Options{Model: engine.Fixed(0, b)})
 			e.WriteUpTo(max)
-			_, packs := encodeAll(t, e, []VolumeChange{{Volume: v, Size: int64(len(new)), Extents: xs, Old: memView(old), New: memView(new)}})
+
+			_, packs := encodeAll(t, e, []VolumeChange{{
+				Volume:  v,
+				Size:    int64(len(new)),
+				Extents: xs,
+				Old:     memView(old),
+				New:     memView(new),
+			}})
+
 			for _, p := range packs {
 				if got := p[pack.HeaderBytes:][4]; got != want {
 					t.Errorf("up to %d: frame type %d, want %d", max, got, want)
 				}
 			}
+
 			got := apply(t, packs, map[ident.VolumeID][]byte{v: old}, map[ident.VolumeID]int64{v: int64(len(new))})
 			if !bytes.Equal(got[v], new) {
 				t.Errorf("up to %d, %v: differs at %d", max, b, matchForward(got[v], new))
@@ -79,7 +96,14 @@ func (s *samples) ColumnSample(*engine.Column, *[engine.NumSqueeze]engine.Outcom
 // TestRecorder encodes with and without a recorder: the packs are the same.
 func TestRecorder(t *testing.T) {
 	old, new, xs := sample()
-	ch := []VolumeChange{{Volume: volumeID(1), Size: int64(len(new)), Extents: xs, Old: memView(old), New: memView(new)}}
+	ch := []VolumeChange{{
+		Volume:  volumeID(1),
+		Size:    int64(len(new)),
+		Extents: xs,
+		Old:     memView(old),
+		New:     memView(new),
+	}}
+
 	s := &samples{}
 	_, plain := encodeAll(t, NewEncoder(Options{}), ch)
 	_, recorded := encodeAll(t, NewEncoder(Options{Recorder: s}), ch)

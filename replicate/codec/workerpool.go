@@ -2,16 +2,20 @@ package codec
 
 import "context"
 
-// PieceMemory is the approximate peak memory of a piece in bytes, from its start until its packs are passed to put.
+// PieceMemory is the approximate peak memory of a piece in bytes, from its start until its packs
+// are passed to put.
 const PieceMemory = 48 << 20
 
-// WorkerPool is the worker pool that provides an Encoder with CPU time and memory. In its methods, bytes is the amount of
-// content in the piece, and the only errors are those of ctx. It is safe for concurrent use.
+// WorkerPool is the worker pool that provides an Encoder with CPU time and memory. In its methods,
+// bytes is the amount of content in the piece, and the only errors are those of ctx. It is safe for
+// concurrent use.
 type WorkerPool interface {
-	// Parallelism returns the number of pieces of an epoch that may be in progress at once, at least one.
+	// Parallelism returns the number of pieces of an epoch that may be in progress at once, at
+	// least one.
 	Parallelism() int
 
-	// Start waits until memory for a piece is available and then runs work in the background. free releases the memory.
+	// Start waits until memory for a piece is available and then runs work in the background. free
+	// releases the memory.
 	Start(ctx context.Context, bytes int64, work func()) (free func(), err error)
 
 	// AcquireCPU is called from work and waits for a CPU. end releases the CPU.

@@ -34,9 +34,11 @@ type frameContent struct {
 	cols     columns
 }
 
-// frameWriter builds frames from chunks, one frame at a time. Volumes keep their numbers for the whole epoch.
+// frameWriter builds frames from chunks, one frame at a time. Volumes keep their numbers for the
+// whole epoch.
 //
-// For each chunk, a job calls begin, then leaves for each block, and then dataChunk or zeroChunk. tokenwriter.go writes the tokens.
+// For each chunk, a job calls begin, then leaves for each block, and then dataChunk or zeroChunk.
+// tokenwriter.go writes the tokens.
 type frameWriter struct {
 	frameContent
 	numbers map[ident.VolumeID]int
@@ -80,6 +82,7 @@ func (w *frameWriter) startFrame() {
 			w.aliases[i] = columnAlias{}
 		}
 	}
+
 	w.cols.reset()
 	w.fresh = w.fresh[:0]
 	w.known = w.known[:0]
@@ -113,8 +116,8 @@ func (w *frameWriter) empty() bool {
 	return w.segments == 0 && !w.seg.open && len(w.cols[colNotices]) == 0
 }
 
-// begin ensures that a segment is open for a chunk of volume v. touched and zero are the bytes of leaf blocks that the
-// chunk covers with data and with zeroes.
+// begin ensures that a segment is open for a chunk of volume v. touched and zero are the bytes of
+// leaf blocks that the chunk covers with data and with zeroes.
 func (w *frameWriter) begin(pass int, v ident.VolumeID, touched, zero int64) {
 	volume := w.number(v)
 	switch {
@@ -180,8 +183,9 @@ func (w *frameWriter) zeroChunk(off, n int64) {
 	w.account(classify.ZeroBlock, EncodedZero, before)
 }
 
-// dataChunk writes a chunk with content at volume offset off. matches must be sorted, and base is the window
-// offset of content[0]. It returns the chunk's encoding and the bytes added to each column.
+// dataChunk writes a chunk with content at volume offset off. matches must be sorted, and base is
+// the window offset of content[0]. It returns the chunk's encoding and the bytes added to each
+// column.
 func (w *frameWriter) dataChunk(off int64, class classify.Class, content []byte, base int, matches []match) (e Encoding, got [numColumns]int) {
 	before := w.sizes()
 	w.chunk(off, class, content, base, matches)
@@ -196,7 +200,8 @@ func (w *frameWriter) chunk(off int64, class classify.Class, content []byte, bas
 	w.end = off + int64(len(content))
 }
 
-// accountChunk attributes the growth of the columns since the sizes in before to a chunk of n bytes. Its results are those of dataChunk.
+// accountChunk attributes the growth of the columns since the sizes in before to a chunk of n
+// bytes. Its results are those of dataChunk.
 func (w *frameWriter) accountChunk(class classify.Class, n int, matches []match, before [numColumns]int) (e Encoding, got [numColumns]int) {
 	got = w.sizes()
 	for i := range got {
@@ -207,7 +212,8 @@ func (w *frameWriter) accountChunk(class classify.Class, n int, matches []match,
 	return e, got
 }
 
-// notice records that the host rewrote some leaf blocks in [off, off+n) without changing them. blocks is their number.
+// notice records that the host rewrote some leaf blocks in [off, off+n) without changing them.
+// blocks is their number.
 func (w *frameWriter) notice(v ident.VolumeID, off, n, blocks int64) {
 	w.closeSegment()
 	c := &w.cols

@@ -6,8 +6,9 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// Layout of a 512-byte, version 3 XFS inode (struct xfs_dinode). The log holds the same core without the checksum, in the
-// byte order of the machine that wrote it (struct xfs_log_dinode). This code assumes little-endian.
+// Layout of a 512-byte, version 3 XFS inode (struct xfs_dinode). The log holds the same core
+// without the checksum, in the byte order of the machine that wrote it (struct xfs_log_dinode).
+// This code assumes little-endian.
 const (
 	inodeBytes  = 512
 	inodeCore   = 176
@@ -35,7 +36,8 @@ func reverse(b []byte, at, n int) {
 	}
 }
 
-// swapCore swaps the byte order of all integer fields of a core. bigTime selects the timestamp format.
+// swapCore swaps the byte order of all integer fields of a core. bigTime selects the timestamp
+// format.
 func swapCore(b []byte, bigTime bool) {
 	for _, f := range inodeFields {
 		reverse(b, f.at, f.n)
@@ -50,8 +52,8 @@ func swapCore(b []byte, bigTime bool) {
 	}
 }
 
-// inodesOf converts the inodes in b from their wire form, which is the log's byte order without checksums, to their
-// on-disk form. len(b) must be a multiple of inodeBytes.
+// inodesOf converts the inodes in b from their wire form, which is the log's byte order without
+// checksums, to their on-disk form. len(b) must be a multiple of inodeBytes.
 func inodesOf(b []byte) {
 	for ; len(b) >= inodeBytes; b = b[inodeBytes:] {
 		swapCore(b, binary.LittleEndian.Uint64(b[inodeFlags2:])&inodeBigTime != 0)
@@ -65,8 +67,8 @@ func seal(b []byte) {
 	binary.LittleEndian.PutUint32(b[inodeCRC:], crc32c.Sum(b))
 }
 
-// logged writes the wire form of the inode b to dst; it is the inverse of inodesOf. It returns false unless b is an inode
-// with a correct checksum.
+// logged writes the wire form of the inode b to dst; it is the inverse of inodesOf. It returns
+// false unless b is an inode with a correct checksum.
 func logged(dst, b []byte) bool {
 	if !isInode(b) {
 		return false

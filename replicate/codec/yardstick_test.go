@@ -10,9 +10,11 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// BenchmarkYardstick measures the unavoidable steps of packaging in the same run, so that figures are comparable on any machine:
-// compressing and expanding text, hashing a pack, copying. "At least" is the minimum work for one kind of content: reading the new and old
-// content, their leaves, compressing and expanding, the result's leaves, the frame checksum, and the pack's ID and memory.
+// BenchmarkYardstick measures the unavoidable steps of packaging in the same run, so that figures
+// are comparable on any machine: compressing and expanding text, hashing a pack, copying. "At
+// least" is the minimum work for one kind of content: reading the new and old content, their
+// leaves, compressing and expanding, the result's leaves, the frame checksum, and the pack's ID and
+// memory.
 func BenchmarkYardstick(b *testing.B) {
 	const n = 3 << 20
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -21,12 +23,14 @@ func BenchmarkYardstick(b *testing.B) {
 	fill(rnd, random)
 	fill(rnd, old)
 	goFiles(files)
+
 	squeeze := func(content []byte, e engine.Squeeze) func() {
 		var c, back, room columns
 		var out, scratch []byte
 		c[colData] = content
 		var how [numColumns]engine.Squeeze
 		how[colData] = e
+
 		return func() {
 			out, scratch, _ = c.appendTo(out[:0], scratch, FrameType, how)
 			var err error
@@ -35,7 +39,9 @@ func BenchmarkYardstick(b *testing.B) {
 			}
 		}
 	}
+
 	to := make([]byte, n)
+
 	atLeast := func(content []byte, e engine.Squeeze) func() {
 		l := least{old: old, content: content, piece: n, col: colData, squeeze: e}
 		if e == engine.SqueezeNone {
@@ -47,6 +53,7 @@ func BenchmarkYardstick(b *testing.B) {
 			}
 		}
 	}
+
 	for _, y := range []struct {
 		name string
 		do   func()
@@ -87,6 +94,7 @@ type least struct {
 func (l *least) do() (err error) {
 	l.was, l.is = extended(l.was[:0], int64(l.piece)), extended(l.is[:0], int64(l.piece))
 	l.open = pack.AppendHeader(l.open[:0], pack.Wire)
+
 	namer := pack.NewNamer()
 	for at := 0; at < len(l.content); at += l.piece {
 		for k := 0; k < l.piece; k += lookBytes {
@@ -95,6 +103,7 @@ func (l *least) do() (err error) {
 			l.leaves(l.was[k : k+lookBytes])
 			l.leaves(l.is[k : k+lookBytes])
 		}
+
 		var c, back columns
 		var how [numColumns]engine.Squeeze
 		c[l.col], how[l.col] = l.is, l.squeeze
@@ -102,12 +111,15 @@ func (l *least) do() (err error) {
 		l.open = pack.BeginFrame(l.open)
 		l.open, l.scratch, _ = c.appendTo(l.open, l.scratch, FrameType, how)
 		pack.EndFrame(l.open, begin, FrameType)
+
 		if _, l.scratch, err = back.parse(l.open[begin+pack.FrameHeadBytes:], FrameType, &l.room, l.scratch); err != nil {
 			return err
 		}
+
 		l.leaves(back[l.col])
 		namer.Add(l.open[begin:])
 	}
+
 	l.handed = append([]byte(nil), l.open...)
 	return nil
 }

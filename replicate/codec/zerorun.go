@@ -19,12 +19,15 @@ func (j *job) zero(i, pass int, off int64, blocks []block) error {
 			return err
 		}
 	}
+
 	if len(z.leaves) == 0 {
 		z.off = off
 	}
+
 	for k := range blocks {
 		z.leaves = append(z.leaves, j.changes[i].replaced(off+int64(k*blockSize), blocks[k].before))
 	}
+
 	z.end = off + int64(len(blocks)*blockSize)
 	return nil
 }
@@ -35,11 +38,13 @@ func (j *job) closeZeroes(i, pass int) error {
 	if len(z.leaves) == 0 {
 		return nil
 	}
+
 	hull := z.end - z.off
 	j.frame.begin(pass, c.target(), 0, hull)
 	for _, before := range z.leaves {
 		j.frame.leaves(before, 0)
 	}
+
 	j.frame.zeroChunk(z.off, min(z.end, c.Size)-z.off)
 	s := &j.summary.Volumes[i]
 	s.Counts[classify.ZeroBlock].Chunks++

@@ -10,8 +10,9 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// zstdWindow is the window size of the compressors. A window that spans a whole column costs no more memory than the
-// column. All groups share the compressors, because the higher levels keep tables of tens of MiB.
+// zstdWindow is the window size of the compressors. A window that spans a whole column costs no
+// more memory than the column. All groups share the compressors, because the higher levels keep
+// tables of tens of MiB.
 const zstdWindow = 8 << 20
 
 // zstdMagic begins each zstd frame (RFC 8878, section 3.1.1) and is left out of packs.
@@ -37,6 +38,7 @@ var compressors = func() (all [engine.NumSqueeze]*kept[zstd.Encoder]) {
 			return enc
 		})
 	}
+
 	return all
 }()
 
@@ -56,21 +58,22 @@ var decompressor = sync.OnceValue(func() *zstd.Decoder {
 	return dec
 })
 
-// compress returns src as a zstd frame without the magic number. The result aliases scratch, which is returned as kept
-// for reuse.
+// compress returns src as a zstd frame without the magic number. The result aliases scratch, which
+// is returned as kept for reuse.
 func compress(src, scratch []byte, e engine.Squeeze) (out, kept []byte) {
 	scratch = appendZstd(scratch[:0], src, e)
 	return scratch[4:], scratch
 }
 
-// expand decompresses src, a zstd frame without the magic number, and appends the result to dst. The frame must yield n
-// bytes.
+// expand decompresses src, a zstd frame without the magic number, and appends the result to dst.
+// The frame must yield n bytes.
 func expand(dst, src []byte, n int, scratch []byte) (out, kept []byte, err error) {
 	scratch = binary.LittleEndian.AppendUint32(scratch[:0], zstdMagic)
 	scratch = append(scratch, src...)
 	if cap(dst)-len(dst) < n {
 		dst = append(make([]byte, 0, len(dst)+n), dst...)
 	}
+
 	at := len(dst)
 	out, err = decompressor().DecodeAll(scratch, dst[:at:at+n])
 	if err != nil {

@@ -20,7 +20,8 @@ const (
 	replyBytesMax  = 64 << 10         // of the proxy's reply
 )
 
-// proxyOf selects the proxy for a request. Tests replace it, because package http reads the environment only once.
+// proxyOf selects the proxy for a request. Tests replace it, because package http reads the
+// environment only once.
 var proxyOf = http.ProxyFromEnvironment
 
 func proxyFor(addr string) (*url.URL, error) {
@@ -42,7 +43,8 @@ func TCP(ctx context.Context, addr string) (net.Conn, error) {
 	return conn, Explain(addr, err)
 }
 
-// TLS is like TCP, and also completes the TLS handshake. conf must have a ServerName, or verify the peer itself.
+// TLS is like TCP, and also completes the TLS handshake. conf must have a ServerName, or verify the
+// peer itself.
 func TLS(ctx context.Context, addr string, conf *tls.Config) (*tls.Conn, error) {
 	raw, err := TCP(ctx, addr)
 	if err != nil {
@@ -52,8 +54,8 @@ func TLS(ctx context.Context, addr string, conf *tls.Config) (*tls.Conn, error) 
 	return conn, Explain(addr, err)
 }
 
-// Explain adds the proxy for addr, if there is one, to the error of a handshake on a connection from TCP. It omits the proxy's
-// credentials.
+// Explain adds the proxy for addr, if there is one, to the error of a handshake on a connection
+// from TCP. It omits the proxy's credentials.
 func Explain(addr string, err error) error {
 	proxy, _ := proxyFor(addr)
 	if err == nil || proxy == nil {
@@ -80,15 +82,18 @@ func tunnel(ctx context.Context, proxy *url.URL, addr string) (net.Conn, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	err = requestTunnel(conn, proxy.User, addr)
 	if !stop() {
 		return nil, fmt.Errorf("it did not answer: %w", ctx.Err())
 	}
+
 	if err != nil {
 		_ = conn.Close()
 		return nil, err
 	}
+
 	return conn, nil
 }
 
@@ -96,11 +101,13 @@ func connectToProxy(ctx context.Context, proxy *url.URL) (net.Conn, error) {
 	if proxy.Scheme != "http" && proxy.Scheme != "https" {
 		return nil, fmt.Errorf("its scheme is %s, and only http and https are supported", proxy.Scheme)
 	}
+
 	addr := net.JoinHostPort(proxy.Hostname(), cmp.Or(proxy.Port(), proxy.Scheme))
 	raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil || proxy.Scheme == "http" {
 		return raw, err
 	}
+
 	conn, err := handshake(ctx, raw, &tls.Config{ServerName: proxy.Hostname(), MinVersion: tls.VersionTLS12})
 	if errors.As(err, new(tls.RecordHeaderError)) { // HTTPS_PROXY often says https:// for a proxy without TLS
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -112,15 +119,24 @@ func connectToProxy(ctx context.Context, proxy *url.URL) (net.Conn, error) {
 }
 
 func requestTunnel(conn net.Conn, user *url.Userinfo, addr string) error {
-	request := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: addr}, Host: addr, Header: http.Header{"User-Agent": {"weir"}}}
+	request := &http.Request{
+		Method: http.MethodConnect,
+		URL:    &url.URL{Opaque: addr},
+		Host:   addr,
+		Header: http.Header{"User-Agent": {"weir"}},
+	}
+
 	if user != nil {
 		password, _ := user.Password()
 		request.Header.Set("Proxy-Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+password)))
 	}
+
 	if err := request.Write(conn); err != nil {
 		return err
 	}
-	// The buffer cannot swallow bytes of the tunnel, because a TLS server sends nothing before the client does.
+
+	// The buffer cannot swallow bytes of the tunnel, because a TLS server sends nothing before the
+	// client does.
 	reply, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, replyBytesMax)), request)
 	if err != nil {
 		return fmt.Errorf("reading its reply: %w", err)

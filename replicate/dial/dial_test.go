@@ -15,6 +15,7 @@ import (
 func TestProxy(t *testing.T) {
 	node := httptest.NewTLSServer(http.NotFoundHandler())
 	defer node.Close()
+
 	trusting := node.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
 	trusting.ServerName = "example.com"
 	const name = "p1.example:8481" // only the proxy can resolve it
@@ -40,6 +41,7 @@ func TestProxy(t *testing.T) {
 		if c.proxy != "" {
 			selected, _ = url.Parse(c.proxy)
 		}
+
 		proxyOf = http.ProxyURL(selected)
 		conn, err := TLS(t.Context(), c.addr, c.conf)
 		if err != nil {
@@ -49,10 +51,12 @@ func TestProxy(t *testing.T) {
 			}
 			continue
 		}
+
 		_, _ = io.WriteString(conn, "GET / HTTP/1.0\r\n\r\n")
 		if reply, _ := io.ReadAll(conn); c.want != "" || !strings.Contains(string(reply), "404") {
 			t.Errorf("%s: the node replied %q, want the error %q", c.name, reply, c.want)
 		}
+
 		_ = conn.Close()
 	}
 }

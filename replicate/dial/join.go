@@ -11,8 +11,8 @@ const tlsRecordBytes = 16 << 10
 
 var recordBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// Joiner is a connection below TLS that sends all records of one large write with one system call. Package tls makes a call for
-// each record. Nothing stays buffered between writes.
+// Joiner is a connection below TLS that sends all records of one large write with one system call.
+// Package tls makes a call for each record. Nothing stays buffered between writes.
 type Joiner struct {
 	net.Conn
 
@@ -43,13 +43,17 @@ type joined struct {
 func (c *joined) Write(p []byte) (int, error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
+
 	if len(p) <= tlsRecordBytes {
 		return c.Conn.Write(p)
 	}
+
 	j, records := c.below, recordBuffers.Get().(*[]byte)
 	defer recordBuffers.Put(records)
+
 	j.joining.Store(true)
 	defer j.joining.Store(false)
+
 	j.mu.Lock()
 	*records, j.records = (*records)[:0], records
 	j.mu.Unlock()
@@ -58,6 +62,7 @@ func (c *joined) Write(p []byte) (int, error) {
 
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	j.records = nil
 	if _, sendErr := j.Conn.Write(*records); sendErr != nil {
 		return 0, sendErr
@@ -65,7 +70,8 @@ func (c *joined) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Close interrupts a write that is in progress, as tls.Conn does. TLS would otherwise wait to send its closing alert.
+// Close interrupts a write that is in progress, as tls.Conn does. TLS would otherwise wait to send
+// its closing alert.
 func (c *joined) Close() error {
 	if c.below.joining.Load() {
 		return c.below.Close()

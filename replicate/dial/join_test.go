@@ -28,14 +28,17 @@ func joinedPair(t *testing.T) (client, server net.Conn, raw *countedWrites) {
 	web.Close()
 	a, b := net.Pipe()
 	t.Cleanup(func() { _, _ = a.Close(), b.Close() })
+
 	raw = &countedWrites{Conn: a}
 	j := &Joiner{Conn: raw}
 	c, s := tls.Client(j, &tls.Config{InsecureSkipVerify: true}), tls.Server(b, web.TLS)
 	done := make(chan error)
 	go func() { done <- s.Handshake() }()
+
 	if err, serverErr := c.Handshake(), <-done; err != nil || serverErr != nil {
 		t.Fatal(err, serverErr)
 	}
+
 	raw.calls.Store(0)
 	return j.Above(c), s, raw
 }
@@ -51,6 +54,7 @@ func TestJoinerMakesOneCallForEachWrite(t *testing.T) {
 		}
 		done <- err
 	}()
+
 	got := make([]byte, len(want))
 	if _, err := io.ReadFull(server, got); err != nil || <-done != nil || !bytes.Equal(got, want) || raw.calls.Load() != 2 {
 		t.Errorf("%d calls, equal: %v, %v", raw.calls.Load(), bytes.Equal(got, want), err)

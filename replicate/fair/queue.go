@@ -37,8 +37,9 @@ type waiter struct {
 	favoured bool // the turn was granted as important work
 }
 
-// NewQueue returns a Queue that grants up to turns concurrent turns. It has spare further turns for brief work only, so
-// that brief work never waits for long work to end. Important work can always have reserve turns, however many bulk data holds.
+// NewQueue returns a Queue that grants up to turns concurrent turns. It has spare further turns for
+// brief work only, so that brief work never waits for long work to end. Important work can always
+// have reserve turns, however many bulk data holds.
 func NewQueue(turns, spare, reserve int) *Queue {
 	return &Queue{turns: turns, spare: spare, reserve: reserve}
 }
@@ -88,10 +89,12 @@ func (s *Share) chargeLocked(cost int64, favoured bool) {
 	s.clock += float64(cost) / weight
 }
 
-// favouredLocked reports whether the group goes before bulk data. Importance takes nothing from a group with a higher weight.
+// favouredLocked reports whether the group goes before bulk data. Importance takes nothing from a
+// group with a higher weight.
 func (s *Share) favouredLocked(bulkWeight float64) bool { return s.important && s.weight >= bulkWeight }
 
-// bulkWeightLocked returns the highest weight among the groups that hold or await a turn for bulk data, or 0 if there are none.
+// bulkWeightLocked returns the highest weight among the groups that hold or await a turn for bulk
+// data, or 0 if there are none.
 func (q *Queue) bulkWeightLocked() (weight float64) {
 	for _, list := range [][]*waiter{q.held, q.waiting} {
 		for _, w := range list {
@@ -103,7 +106,8 @@ func (q *Queue) bulkWeightLocked() (weight float64) {
 	return weight
 }
 
-// Take waits for a turn. Calling end finishes the turn, and may be done more than once. The only errors are those of ctx.
+// Take waits for a turn. Calling end finishes the turn, and may be done more than once. The only
+// errors are those of ctx.
 func (s *Share) Take(ctx context.Context, cost int64, brief bool) (end func(), err error) {
 	q, w := s.queue, &waiter{share: s, cost: cost, brief: brief, granted: make(chan struct{})}
 	q.mu.Lock()
@@ -111,6 +115,7 @@ func (s *Share) Take(ctx context.Context, cost int64, brief bool) (end func(), e
 	q.waiting = append(q.waiting, w)
 	q.grantLocked()
 	q.mu.Unlock()
+
 	select {
 	case <-w.granted:
 		return sync.OnceFunc(func() { q.leave(w) }), nil
@@ -157,8 +162,9 @@ func (q *Queue) fits(w *waiter, u usage) bool {
 	return u.all < q.turns+q.spare && (w.brief || u.long < q.turns)
 }
 
-// nextLocked returns the index of the waiter to serve next, or -1 if none is eligible. The reserve does not count against bulk data,
-// which therefore keeps its turns. It counts against important work, whose groups must queue for their weights to have an effect.
+// nextLocked returns the index of the waiter to serve next, or -1 if none is eligible. The reserve
+// does not count against bulk data, which therefore keeps its turns. It counts against important
+// work, whose groups must queue for their weights to have an effect.
 func (q *Queue) nextLocked(bulkWeight float64) int {
 	var total, unreserved usage
 	reserve := q.reserve
@@ -170,6 +176,7 @@ func (q *Queue) nextLocked(bulkWeight float64) int {
 			unreserved.add(w)
 		}
 	}
+
 	next := -1
 	for i, w := range q.waiting {
 		eligible := q.fits(w, unreserved)
@@ -180,5 +187,6 @@ func (q *Queue) nextLocked(bulkWeight float64) int {
 			next = i
 		}
 	}
+
 	return next
 }

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// TestTimeGoesByWeight lets a previously busy group and a previously idle one take turns of different lengths, on a simulated clock.
+// TestTimeGoesByWeight lets a previously busy group and a previously idle one take turns of
+// different lengths, on a simulated clock.
 func TestTimeGoesByWeight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -18,7 +19,9 @@ func TestTimeGoesByWeight(t *testing.T) {
 		work := func(weight int, ms int64) *atomic.Int64 {
 			s, had := q.Share(), new(atomic.Int64)
 			s.SetWeight(weight)
-			// Both turns can end at the same instant, and a group without waiters would then count as idle. So two wait while two work.
+
+			// Both turns can end at the same instant, and a group without waiters would then count
+			// as idle. So two wait while two work.
 			for range 4 {
 				all.Go(func() {
 					for ctx.Err() == nil {
@@ -31,17 +34,21 @@ func TestTimeGoesByWeight(t *testing.T) {
 					}
 				})
 			}
+
 			return had
 		}
+
 		first := work(1, 70)
 		time.Sleep(10 * time.Second)
 		alone, second := first.Swap(0), work(3, 20)
 		time.Sleep(10 * time.Second)
+
 		for _, c := range [][2]int64{{alone, 20000}, {first.Load(), 5000}, {second.Load(), 15000}} {
 			if c[0] < c[1]-500 || c[0] > c[1]+500 {
 				t.Errorf("%d ms, want %d", c[0], c[1])
 			}
 		}
+
 		cancel()
 		if all.Wait(); len(q.held) != 0 || q.HasWaiters() {
 			t.Errorf("%d turns are left", len(q.held))
@@ -67,12 +74,14 @@ func TestImportantWorkGetsMostTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
+
 		q := NewQueue(2, 1, 0)
 		var all sync.WaitGroup
 		var turns [9]atomic.Int64
 		for i := range turns {
 			s := q.Share()
 			s.SetImportant(i == 0)
+
 			for range 4 {
 				all.Go(func() {
 					for ctx.Err() == nil {
@@ -86,6 +95,7 @@ func TestImportantWorkGetsMostTurns(t *testing.T) {
 				})
 			}
 		}
+
 		all.Wait()
 		for i := range turns {
 			if n := turns[i].Load(); n < 80 || i == 0 && n < 3000 {

@@ -20,7 +20,8 @@ import (
 // dir is the group's directory in the in-memory file system.
 const dir = "/group"
 
-// Gateway is a simulated gateway. It sends every large write in bulk packs, as if it were part of a burst. Only Die is safe for concurrent use.
+// Gateway is a simulated gateway. It sends every large write in bulk packs, as if it were part of a
+// burst. Only Die is safe for concurrent use.
 type Gateway struct {
 	t        testing.TB
 	provider replicate.Provider
@@ -39,8 +40,8 @@ type Gateway struct {
 	}
 }
 
-// New creates a group with a volume of size bytes and replicates it to provider. seed determines which unsynced writes survive
-// a power loss. The gateway stops when the test ends.
+// New creates a group with a volume of size bytes and replicates it to provider. seed determines
+// which unsynced writes survive a power loss. The gateway stops when the test ends.
 func New(t testing.TB, provider replicate.Provider, size int64, seed uint64) *Gateway {
 	t.Helper()
 	g := &Gateway{t: t, provider: provider, id: ident.NewUUID(), fs: vfstest.NewMem(seed)}
@@ -51,6 +52,7 @@ func New(t testing.TB, provider replicate.Provider, size int64, seed uint64) *Ga
 	if g.volume, err = g.group.CreateVolume(intercept.VolumeSpec{Name: "v", Size: size, BlockSize: 512}); err != nil {
 		t.Fatal(err)
 	}
+
 	g.start()
 	t.Cleanup(g.halt)
 	return g
@@ -64,16 +66,27 @@ func (g *Gateway) start() {
 	g.fs.SetHook(g.operation)
 	ctx, cancel := context.WithCancel(context.Background())
 	g.stop, g.done = cancel, make(chan error, 1)
+
 	var provider replicate.Provider = &tapped{Provider: g.provider, gateway: g}
 	if r, ok := g.provider.(remote); ok {
 		provider = tappedRemote{provider, r}
 	} else if l, ok := g.provider.(replicate.Deduplicator); ok {
 		provider = tappedLender{provider, l}
 	}
+
 	content, _ := g.provider.(replicate.Content)
-	g.ship = replicate.NewShipper(replicate.Options{Group: g.group, GroupName: "g", Provider: provider, Content: content,
-		Gateway: g.id, GatewayName: "gw", Logger: slog.New(slog.DiscardHandler), CheckEvery: 50 * time.Millisecond,
-		Codec: codec.Options{AlwaysBulk: true}})
+	g.ship = replicate.NewShipper(replicate.Options{
+		Group:       g.group,
+		GroupName:   "g",
+		Provider:    provider,
+		Content:     content,
+		Gateway:     g.id,
+		GatewayName: "gw",
+		Logger:      slog.New(slog.DiscardHandler),
+		CheckEvery:  50 * time.Millisecond,
+		Codec:       codec.Options{AlwaysBulk: true},
+	})
+
 	go func(s *replicate.Shipper, done chan error) { done <- s.Run(ctx) }(g.ship, g.done)
 }
 
@@ -114,24 +127,27 @@ func (g *Gateway) Seal() error {
 	return err
 }
 
-// Commit seals, waits until the gateway has recorded the commit of all writes, and returns the head.
+// Commit seals, waits until the gateway has recorded the commit of all writes, and returns the
+// head.
 func (g *Gateway) Commit() ident.Point {
 	g.t.Helper()
 	end, err := g.group.Seal(context.Background(), "")
 	if err != nil {
 		g.t.Fatal(err)
 	}
+
 	testenv.Eventually(g.t, "the writes are committed", func() error {
 		if g.group.Ledger().Committed.End < end {
 			return fmt.Errorf("%d is not committed: shipper is %+v", end, g.ship.Status())
 		}
 		return nil
 	})
+
 	return g.group.Ledger().Committed
 }
 
-// Die cuts the gateway's power, so that later operations do not affect its files. It must not be called from one of the gateway's
-// own steps, which return an error instead.
+// Die cuts the gateway's power, so that later operations do not affect its files. It must not be
+// called from one of the gateway's own steps, which return an error instead.
 func (g *Gateway) Die() {
 	g.mu.Lock()
 	g.mu.dead = true
@@ -139,19 +155,22 @@ func (g *Gateway) Die() {
 	g.fs.PowerOff()
 }
 
-// Restart waits for the goroutines of a dead gateway and reopens the group. It simulates a power loss, or only a process crash if
-// power is false.
+// Restart waits for the goroutines of a dead gateway and reopens the group. It simulates a power
+// loss, or only a process crash if power is false.
 func (g *Gateway) Restart(power bool) {
 	g.t.Helper()
 	g.halt()
+
 	if power {
 		g.fs = g.fs.AfterPowerLoss()
 	} else {
 		g.fs = g.fs.AfterKill()
 	}
+
 	g.mu.Lock()
 	g.mu.dead, g.mu.arm = false, arm{}
 	g.mu.Unlock()
+
 	var err error
 	if g.group, err = intercept.Open(dir, g.options()); err != nil {
 		g.t.Fatal(err)
@@ -159,5 +178,6 @@ func (g *Gateway) Restart(power bool) {
 	if g.volume, err = g.group.Volume("v"); err != nil {
 		g.t.Fatal(err)
 	}
+
 	g.start()
 }

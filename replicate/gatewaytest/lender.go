@@ -2,7 +2,8 @@ package gatewaytest
 
 import "github.com/weirstor/weir/replicate"
 
-// tappedLender is a tapped provider that supports deduplication. Those additional calls do not count as steps.
+// tappedLender is a tapped provider that supports deduplication. Those additional calls do not
+// count as steps.
 type tappedLender struct {
 	replicate.Provider
 	replicate.Deduplicator

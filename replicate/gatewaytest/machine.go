@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// Machine is a gateway that replicates one disk in rounds, and keeps no local copy. Its log overflows at 1 MiB.
+// Machine is a gateway that replicates one disk in rounds, and keeps no local copy. Its log
+// overflows at 1 MiB.
 type Machine struct {
 	Volume *intercept.Volume
 	Stop   func() // ends the replication that Start has begun
@@ -32,10 +33,12 @@ func NewMachine(t testing.TB, size int64) *Machine {
 	var err error
 	m.group, err = intercept.Create(t.TempDir(), intercept.Options{LogBudget: 1 << 20})
 	m.must(err)
+
 	t.Cleanup(func() {
 		m.Stop()
 		m.must(m.group.Close())
 	})
+
 	m.group.SetRounds(intercept.Rounds{PartialUpTo: intercept.FirstRound, Began: time.Now()}, time.Time{})
 	m.must(m.group.SetLocalCopy(intercept.HashesOnly))
 	m.Volume, err = m.group.CreateVolume(intercept.VolumeSpec{Name: "v", Size: size, BlockSize: 512})
@@ -54,9 +57,18 @@ func (m *Machine) must(err error) {
 // Start replicates with a new Shipper. provider must also be a replicate.Content.
 func (m *Machine) Start(provider replicate.Provider) {
 	ctx, cancel := context.WithCancel(context.Background())
-	ship := replicate.NewShipper(replicate.Options{Group: m.group, GroupName: "g", Provider: provider, Content: provider.(replicate.Content),
-		Gateway: m.id, GatewayName: "gw", Codec: codec.Options{AlwaysBulk: true},
-		Logger: slog.New(slog.NewTextHandler(m.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
+
+	ship := replicate.NewShipper(replicate.Options{
+		Group:       m.group,
+		GroupName:   "g",
+		Provider:    provider,
+		Content:     provider.(replicate.Content),
+		Gateway:     m.id,
+		GatewayName: "gw",
+		Codec:       codec.Options{AlwaysBulk: true},
+		Logger:      slog.New(slog.NewTextHandler(m.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+	})
+
 	done := make(chan error, 1)
 	go func() { done <- ship.Run(ctx); close(done) }()
 	m.Stop = func() { cancel(); m.must(<-done) }

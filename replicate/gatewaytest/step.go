@@ -35,8 +35,8 @@ type arm struct {
 	answered bool // the provider has answered the commit
 }
 
-// Arm makes reached be called once, when the next epoch comes to the step; the gateway stands still meanwhile. An error
-// of it is the gateway's death there: the step has no effect.
+// Arm makes reached be called once, when the next epoch comes to the step; the gateway stands still
+// meanwhile. An error of it is the gateway's death there: the step has no effect.
 func (g *Gateway) Arm(at Step, reached func() error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -50,13 +50,16 @@ func (g *Gateway) at(s Step) error {
 		g.mu.Unlock()
 		return vfstest.ErrPowerLost
 	}
+
 	f := g.mu.arm.reached
 	if f == nil || g.mu.arm.at != s {
 		g.mu.Unlock()
 		return nil
 	}
+
 	g.mu.arm.reached = nil
 	g.mu.Unlock()
+
 	err := f()
 	if err != nil {
 		g.mu.Lock()
@@ -64,6 +67,7 @@ func (g *Gateway) at(s Step) error {
 		g.mu.Unlock()
 		return vfstest.ErrPowerLost
 	}
+
 	return nil
 }
 
@@ -72,6 +76,7 @@ func (g *Gateway) operation(op vfstest.Op) error {
 	g.mu.Lock()
 	put, answered := g.mu.arm.put, g.mu.arm.answered
 	g.mu.Unlock()
+
 	name := filepath.Base(op.Path)
 	switch {
 	case op.Name == "write" && strings.HasSuffix(name, ".seg"):
@@ -85,6 +90,7 @@ func (g *Gateway) operation(op vfstest.Op) error {
 	case op.Name == "write" && strings.HasSuffix(name, ".raw") && answered:
 		return g.at(Destage)
 	}
+
 	return g.at("")
 }
 

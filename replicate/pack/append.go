@@ -9,8 +9,8 @@ func AppendHeader(b []byte, kind Kind) []byte {
 	return append(b, head[:]...)
 }
 
-// AppendFrame appends a frame with a copy of payload to b. The payload must be at most MaxPayloadBytes long. The caller
-// defines the meaning of typ.
+// AppendFrame appends a frame with a copy of payload to b. The payload must be at most
+// MaxPayloadBytes long. The caller defines the meaning of typ.
 func AppendFrame(b []byte, typ uint8, payload []byte) []byte {
 	at := len(b)
 	b = append(BeginFrame(b), payload...)
@@ -18,7 +18,8 @@ func AppendFrame(b []byte, typ uint8, payload []byte) []byte {
 	return b
 }
 
-// BeginFrame reserves space for a frame header. The caller then appends the payload and calls EndFrame.
+// BeginFrame reserves space for a frame header. The caller then appends the payload and calls
+// EndFrame.
 func BeginFrame(b []byte) []byte { return append(b, make([]byte, FrameHeadBytes)...) }
 
 // EndFrame fills in the header of the frame b[at:]. The caller defines the meaning of typ.
@@ -30,5 +31,6 @@ func EndFrame(b []byte, at int, typ uint8) {
 	binary.LittleEndian.PutUint32(head, frameSum(head, payload))
 }
 
-// ParseFrame reads the frame that b begins with; at is its offset in the pack, for errors. The payload aliases b.
+// ParseFrame reads the frame that b begins with; at is its offset in the pack, for errors. The
+// payload aliases b.
 func ParseFrame(b []byte, at uint32) (Frame, error) { return parseFrame(b, at) }

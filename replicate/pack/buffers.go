@@ -5,7 +5,8 @@ import "sync"
 // PooledMin is the size from which a pack is worth a buffer of Buffers.
 const PooledMin = MaxBytes / 2
 
-// BufferPool reuses the memory of large packs. Fresh memory would have to be cleared and faulted in for each pack.
+// BufferPool reuses the memory of large packs. Fresh memory would have to be cleared and faulted in
+// for each pack.
 type BufferPool struct{ pool sync.Pool }
 
 // Buffers is the BufferPool of the process.

@@ -9,8 +9,9 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// A bulk pack carries whole slots of one volume as frames of the provider's store, so that a node can keep the file as it is.
-// Package storepack reads these frames. See docs/formats/pack.md, section 3.
+// A bulk pack carries whole slots of one volume as frames of the provider's store, so that a node
+// can keep the file as it is. Package storepack reads these frames. See docs/formats/pack.md,
+// section 3.
 const (
 	SlotBlocks    = 16
 	SlotBytes     = SlotBlocks * leaf.BlockSize // an aligned range of a volume
@@ -26,8 +27,9 @@ const (
 	BulkS2   = 7
 )
 
-// BulkVolume names the volume of a bulk pack, in the place where a node's own frames have the numbers of their volume and point.
-// It also keeps the pack's ID from revealing that another group has the same content.
+// BulkVolume names the volume of a bulk pack, in the place where a node's own frames have the
+// numbers of their volume and point. It also keeps the pack's ID from revealing that another group
+// has the same content.
 type BulkVolume [12]byte
 
 // BulkVolumeOf returns the name of v in bulk packs.
@@ -36,7 +38,8 @@ func BulkVolumeOf(v ident.VolumeID) BulkVolume {
 	return BulkVolume(sum[:])
 }
 
-// BeginBulkFrame appends the start of the frame for a slot. The caller then appends the content and calls EndFrame.
+// BeginBulkFrame appends the start of the frame for a slot. The caller then appends the content and
+// calls EndFrame.
 func BeginBulkFrame(b []byte, volume BulkVolume, slot uint64, leaves *[SlotBlocks]leaf.Leaf) []byte {
 	const version, slots, allBlocks, noBlocks = 1, 1, 1<<SlotBlocks - 1, 0
 	b = append(BeginFrame(b), version)

@@ -41,7 +41,8 @@ func (k Kind) String() string {
 	return fmt.Sprintf("Kind(%d)", uint8(k))
 }
 
-// Errors for invalid or full packs. Each is wrapped with the pack, the offset, and the actual and expected values.
+// Errors for invalid or full packs. Each is wrapped with the pack, the offset, and the actual and
+// expected values.
 var (
 	ErrCorrupt   = errkind.Invalid.Errorf("pack is damaged")
 	ErrVersion   = errkind.Invalid.Errorf("pack is of an unsupported version")
@@ -78,6 +79,7 @@ func readHeader(b []byte) (Kind, error) {
 	if b[8] != Version {
 		return 0, fmt.Errorf("%w: %d, this build reads %d", ErrVersion, b[8], Version)
 	}
+
 	kind := Kind(b[9])
 	if kind < Wire || kind > Bulk {
 		return 0, fmt.Errorf("%w: unknown kind %d", ErrVersion, b[9])

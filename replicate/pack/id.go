@@ -22,8 +22,8 @@ func Sum(b []byte) ID {
 	return id
 }
 
-// Namer computes the ID of a pack incrementally, so that data can be hashed while it is still in the CPU cache. It is not
-// safe for concurrent use.
+// Namer computes the ID of a pack incrementally, so that data can be hashed while it is still in
+// the CPU cache. It is not safe for concurrent use.
 type Namer struct{ h hash.Hash }
 
 // NewNamer returns an empty Namer.

@@ -1,7 +1,8 @@
 package pack
 
-// Location identifies a 4 KiB block that the provider stores and offers for deduplication. It is opaque to gateways,
-// which pass it back unchanged. The zero Location means that the block is not stored.
+// Location identifies a 4 KiB block that the provider stores and offers for deduplication. It is
+// opaque to gateways, which pass it back unchanged. The zero Location means that the block is not
+// stored.
 type Location struct {
 	Volume uint32 // never 0 in a valid Location
 	Number uint64 // number of the point
@@ -16,8 +17,8 @@ func (p Location) Next(q Location) bool {
 	return q.Volume == p.Volume && q.Number == p.Number && q.Block == p.Block+1
 }
 
-// DedupRange is a range of a pack that the provider already stores. It consists of Blocks 4 KiB blocks starting at byte At of
-// the pack, which are stored consecutively starting at From.
+// DedupRange is a range of a pack that the provider already stores. It consists of Blocks 4 KiB
+// blocks starting at byte At of the pack, which are stored consecutively starting at From.
 type DedupRange struct {
 	At     int
 	Blocks int
@@ -27,8 +28,8 @@ type DedupRange struct {
 // DedupBlockBytes is the block size of deduplication, in bytes.
 const DedupBlockBytes = 4096
 
-// AppendDedupRange appends consecutive blocks of a pack to list, merging adjacent ranges. The blocks start at byte at and are
-// stored at locations. list must end at or before at.
+// AppendDedupRange appends consecutive blocks of a pack to list, merging adjacent ranges. The
+// blocks start at byte at and are stored at locations. list must end at or before at.
 func AppendDedupRange(list []DedupRange, at int, locations []Location) []DedupRange {
 	for _, p := range locations {
 		if n := len(list); n > 0 {
@@ -41,8 +42,10 @@ func AppendDedupRange(list []DedupRange, at int, locations []Location) []DedupRa
 				continue
 			}
 		}
+
 		list = append(list, DedupRange{At: at, Blocks: 1, From: p})
 		at += DedupBlockBytes
 	}
+
 	return list
 }

@@ -52,6 +52,7 @@ func TestWriterAndReaderAgree(t *testing.T) {
 				r.Fatalf("Len is %d after frame %d, want %d", w.Len(), i, size)
 			}
 		}
+
 		p := w.Finish()
 		if !w.Empty() || int(p.Size) != len(p.Bytes) {
 			r.Fatalf("pack of %d bytes says %d; writer empty: %v", len(p.Bytes), p.Size, w.Empty())
@@ -59,6 +60,7 @@ func TestWriterAndReaderAgree(t *testing.T) {
 		if got, err := Open(p.Bytes, p.ID); err != nil || got != kind {
 			r.Fatalf("Open: %v, %v", got, err)
 		}
+
 		i := 0
 		err := Frames(p.Bytes, func(f Frame) error {
 			if f.At != at[i] || f.Type != uint8(i) || !bytes.Equal(f.Payload, payloads[i]) {
@@ -77,7 +79,8 @@ func TestWriterAndReaderAgree(t *testing.T) {
 	})
 }
 
-// TestEveryByteCounts flips each byte of a pack. Both Open and the frame reader must reject every case.
+// TestEveryByteCounts flips each byte of a pack. Both Open and the frame reader must reject every
+// case.
 func TestEveryByteCounts(t *testing.T) {
 	p := build(t, Wire, []byte("one"), nil, bytes.Repeat([]byte("two"), 50))
 	for i := range p.Bytes {
@@ -113,11 +116,13 @@ func TestHeaderErrors(t *testing.T) {
 		binary.LittleEndian.PutUint32(b[12:], crc32c.Sum(b[:12]))
 		return b
 	}
+
 	head := func(change func(b []byte)) []byte {
 		b := AppendHeader(nil, Wire)
 		change(b)
 		return b
 	}
+
 	for _, c := range []struct {
 		name string
 		b    []byte
@@ -150,6 +155,7 @@ func TestFullPack(t *testing.T) {
 	if _, err := w.Append(0, nil); !errors.Is(err, ErrFull) {
 		t.Errorf("an empty frame behind a full pack: %v, want ErrFull", err)
 	}
+
 	p := w.Finish()
 	if len(p.Bytes) != MaxBytes {
 		t.Errorf("full pack has %d bytes, want %d", len(p.Bytes), MaxBytes)
@@ -170,6 +176,7 @@ func TestReadFrameBounds(t *testing.T) {
 
 func TestID(t *testing.T) {
 	id := Sum([]byte("abc"))
+
 	// SHA-256 of "abc", FIPS 180-4, appendix B.1.
 	const want = "01ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
 	if id.String() != want {
@@ -178,30 +185,36 @@ func TestID(t *testing.T) {
 	if back, err := ParseID(want); err != nil || back != id {
 		t.Errorf("ParseID: %v, %v", back, err)
 	}
+
 	for _, bad := range []string{"", want[2:], want + "00", strings.Replace(want, "ba", "xx", 1)} {
 		if _, err := ParseID(bad); err == nil {
 			t.Errorf("ParseID(%q) says nothing", bad)
 		}
 	}
+
 	if _, err := ParseID("02" + want[2:]); !errors.Is(err, ErrVersion) {
 		t.Errorf("unknown algorithm: %v, want ErrVersion", err)
 	}
 }
 
-// FuzzFrames feeds the frame reader arbitrary input. It must not panic, and accepted input must survive a round trip.
+// FuzzFrames feeds the frame reader arbitrary input. It must not panic, and accepted input must
+// survive a round trip.
 func FuzzFrames(f *testing.F) {
 	f.Add(build(f, Wire).Bytes)
 	f.Add(build(f, Store, []byte("one"), nil, make([]byte, 100)).Bytes)
 	f.Add([]byte("WEIRPACK"))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		payloads, err := collect(b)
 		if err != nil {
 			return
 		}
+
 		kind, err := KindOf(b)
 		if err != nil {
 			t.Fatalf("Frames accepts what KindOf refuses: %v", err)
 		}
+
 		again, err := collect(build(t, kind, payloads...).Bytes)
 		if err != nil || len(again) != len(payloads) {
 			t.Fatalf("written again: %d frames of %d, %v", len(again), len(payloads), err)
@@ -214,6 +227,7 @@ func BenchmarkAppend64K(b *testing.B) {
 	w := packtest.NewWriter(Wire)
 	b.SetBytes(int64(len(payload)))
 	b.ReportAllocs()
+
 	for b.Loop() {
 		if !w.Fits(len(payload)) {
 			w.Reset()

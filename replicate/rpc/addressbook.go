@@ -12,10 +12,11 @@ import (
 )
 
 const (
-	// addressBookKey is the request metadata key for the digest of the caller's address book, its list of node addresses.
+	// addressBookKey is the request metadata key for the digest of the caller's address book, its
+	// list of node addresses.
 	addressBookKey = "weir-book"
-	// nodesKey is the trailer key for the cluster's node addresses, as comma-separated HOST:PORT. The trailer is sent to
-	// callers whose address book differs.
+	// nodesKey is the trailer key for the cluster's node addresses, as comma-separated HOST:PORT.
+	// The trailer is sent to callers whose address book differs.
 	nodesKey = "weir-nodes"
 
 	addressBookMax       = 64 // maximum addresses in one reply
@@ -29,8 +30,9 @@ func digest(addresses []string) string {
 	return hex.EncodeToString([]byte{byte(h >> 24), byte(h >> 16), byte(h >> 8), byte(h)})
 }
 
-// SendAddressBook adds the cluster's node addresses to the reply's trailer if the caller's address book differs. The order of
-// the addresses does not matter, and the slice is not retained. Outside a handler it does nothing.
+// SendAddressBook adds the cluster's node addresses to the reply's trailer if the caller's address
+// book differs. The order of the addresses does not matter, and the slice is not retained. Outside
+// a handler it does nothing.
 func SendAddressBook(ctx context.Context, addresses func() []string) {
 	known := metadata.ValueFromIncomingContext(ctx, addressBookKey)
 	if len(known) == 0 {
@@ -42,7 +44,8 @@ func SendAddressBook(ctx context.Context, addresses func() []string) {
 	}
 }
 
-// withAddressDigest returns ctx with the digest of the client's address book in the outgoing metadata.
+// withAddressDigest returns ctx with the digest of the client's address book in the outgoing
+// metadata.
 func (c *Client) withAddressDigest(ctx context.Context) context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -58,33 +61,38 @@ func (c *Client) updateAddressBook(trailer metadata.MD) {
 	c.SetAddressBook(strings.Split(v[0], ","))
 }
 
-// AddressBook returns the node addresses that the cluster reported last, or nil if it has reported none.
+// AddressBook returns the node addresses that the cluster reported last, or nil if it has reported
+// none.
 func (c *Client) AddressBook() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.mu.latest)
 }
 
-// SetAddressBook replaces the address book with a list obtained elsewhere, as if a reply had carried it. It ignores an invalid
-// list.
+// SetAddressBook replaces the address book with a list obtained elsewhere, as if a reply had
+// carried it. It ignores an invalid list.
 func (c *Client) SetAddressBook(list []string) {
 	if len(list) == 0 || len(list) > addressBookMax || slices.ContainsFunc(list, func(a string) bool { return a == "" || len(a) > addressSize }) {
 		return
 	}
+
 	list = slices.Sorted(slices.Values(list))
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if slices.Equal(list, c.mu.latest) {
 		return
 	}
+
 	for _, a := range c.mu.latest {
 		c.addFallbackLocked(a)
 	}
+
 	c.mu.latest, c.mu.digest = list, digest(list)
 }
 
-// addFallbackLocked adds a fallback address, which is tried when no other node answers. It drops the oldest if there are more
-// than fallbackAddressesMax.
+// addFallbackLocked adds a fallback address, which is tried when no other node answers. It drops
+// the oldest if there are more than fallbackAddressesMax.
 func (c *Client) addFallbackLocked(addr string) {
 	if addr == "" || slices.Contains(c.mu.heard, addr) {
 		return
@@ -99,8 +107,8 @@ func (c *Client) addFallbackLocked(addr string) {
 	}
 }
 
-// addressesLocked lists the known nodes without duplicates: the one that answered last, the address book, the configured
-// addresses, and the fallback addresses.
+// addressesLocked lists the known nodes without duplicates: the one that answered last, the address
+// book, the configured addresses, and the fallback addresses.
 func (c *Client) addressesLocked() []string {
 	var list []string
 	for _, a := range slices.Concat([]string{c.mu.preferred}, c.mu.latest, c.opt.Addresses, c.mu.heard) {

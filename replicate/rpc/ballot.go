@@ -6,7 +6,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// MaxGeneration bounds the generation of a ballot, so that a pair can always count on from the latest one.
+// MaxGeneration bounds the generation of a ballot, so that a pair can always count on from the
+// latest one.
 const MaxGeneration = 1 << 52
 
 // FromBallot returns the wire form of a ballot, which is nil for generation 0.

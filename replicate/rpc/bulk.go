@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// MaxMessageBytes bounds one message in either direction. It allows for a pack with its header, or a commit with small
-// packs.
+// MaxMessageBytes bounds one message in either direction. It allows for a pack with its header, or
+// a commit with small packs.
 const MaxMessageBytes = pack.MaxBytes + 4<<20
 
 // PutPackRequest asks a node to store a pack on a quorum of the group's replicas.
@@ -29,7 +29,8 @@ type PutPackRequest struct {
 	pooled mem.Buffer // counts the users of Data if that is from pack.Buffers; otherwise nil
 }
 
-// OwnPooled declares that Data is from pack.Buffers. It goes back there after the last Release, once gRPC has sent it too.
+// OwnPooled declares that Data is from pack.Buffers. It goes back there after the last Release,
+// once gRPC has sent it too.
 func (r *PutPackRequest) OwnPooled() { r.pooled = mem.NewBuffer(new(r.Data), pack.Buffers) }
 
 // Hold keeps Data valid until one more call to Release.
@@ -60,7 +61,8 @@ type PackData struct {
 
 const putHeadBytes = 16 + 8 + 33 + 1
 
-// bulk is a message that bypasses protobuf. It has a short header and a long body, which is sent without copying.
+// bulk is a message that bypasses protobuf. It has a short header and a long body, which is sent
+// without copying.
 type bulk interface {
 	marshalBulk() mem.BufferSlice
 	unmarshalBulk(mem.BufferSlice) error
@@ -85,14 +87,17 @@ func (r *PutPackRequest) unmarshalBulk(s mem.BufferSlice) error {
 	if n < 0 || n > pack.MaxBytes {
 		return fmt.Errorf("%w: pack message of %d bytes", ErrBadRequest, s.Len())
 	}
+
 	if n < pack.PooledMin {
 		r.Data = make([]byte, n)
 	} else {
 		r.Data = *pack.Buffers.Get(n)
 		r.OwnPooled()
 	}
+
 	b, from := make([]byte, putHeadBytes), s.Reader()
 	defer from.Close()
+
 	_, _ = io.ReadFull(from, b) // s is in memory and long enough
 	_, _ = io.ReadFull(from, r.Data)
 	copy(r.Group.UUID[:], b)

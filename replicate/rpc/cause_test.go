@@ -14,6 +14,7 @@ func TestCause(t *testing.T) {
 	tried := func(text string) error {
 		return fmt.Errorf("%w (last: %w)", context.DeadlineExceeded, status.Errorf(codes.Unavailable, "connection error: desc = %q", text))
 	}
+
 	for err, want := range map[error]string{
 		tried("transport: Error while dialing: dial tcp 127.0.0.1:8481: connect: connection refused"): "127.0.0.1:8481: connection refused",
 		tried("transport: authentication handshake failed: context deadline exceeded"):                "no answer in time",

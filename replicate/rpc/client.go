@@ -31,13 +31,14 @@ type ClientOptions struct {
 	Traffic   *Traffic    // counts the bytes of all connections; nil: not counted
 }
 
-// Client sends each call to a node that can answer it. It starts with any known address and follows NotLeader redirects.
-// It moves on to the next address if a node is unreachable, or is unresponsive while another node leads. It retries until
-// the call's context ends, which is safe because every call of this package is idempotent. Errors from the server are
-// converted to this package's errors by FromStatus.
+// Client sends each call to a node that can answer it. It starts with any known address and follows
+// NotLeader redirects. It moves on to the next address if a node is unreachable, or is unresponsive
+// while another node leads. It retries until the call's context ends, which is safe because every
+// call of this package is idempotent. Errors from the server are converted to this package's errors
+// by FromStatus.
 //
-// A Client implements grpc.ClientConnInterface, so NewProviderClient(client) provides all calls. It is safe for
-// concurrent use.
+// A Client implements grpc.ClientConnInterface, so NewProviderClient(client) provides all calls. It
+// is safe for concurrent use.
 type Client struct {
 	opt     ClientOptions
 	trouble trouble
@@ -72,6 +73,7 @@ func Dial(opt ClientOptions) (*Client, error) {
 	if opt.TLS == nil {
 		return nil, errors.New("no TLS configuration: providers are reached over mutual TLS only")
 	}
+
 	c := &Client{opt: opt, probeAfter: probeAfter, dial: dial.TCP}
 	c.mu.conns = make(map[string]*grpc.ClientConn)
 	c.mu.watches = make(map[string]*prober)
@@ -93,8 +95,9 @@ func (c *Client) openSocket(ctx context.Context, addr string) (net.Conn, error) 
 	return socket, err
 }
 
-// closeGrace is how long Close waits for an orderly end of the connections. gRPC would wait five seconds for each socket whose buffer
-// is full, and the hosts of a gateway that restarts or hands over would wait too.
+// closeGrace is how long Close waits for an orderly end of the connections. gRPC would wait five
+// seconds for each socket whose buffer is full, and the hosts of a gateway that restarts or hands
+// over would wait too.
 const closeGrace = 100 * time.Millisecond
 
 // Close closes all connections. Calls in flight fail.
@@ -105,19 +108,23 @@ func (c *Client) Close() error {
 		}
 	})
 	defer abort.Stop()
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.mu.closed = true
 	var errs []error
 	for _, cc := range c.mu.conns {
 		errs = append(errs, cc.Close())
 	}
+
 	clear(c.mu.conns)
 	return errors.Join(errs...)
 }
 
-// Addresses lists the known nodes in the order in which they are tried: the one that answered last, those that the
-// cluster reported last, the configured ones, and any others that the client has learned of.
+// Addresses lists the known nodes in the order in which they are tried: the one that answered last,
+// those that the cluster reported last, the configured ones, and any others that the client has
+// learned of.
 func (c *Client) Addresses() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -134,16 +141,19 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 		tried := append(slices.Clone(opts), grpc.Trailer(&trailer))
 		err := c.round(c.withAddressDigest(ctx), method, args, reply, tried, &trailer)
 		c.trouble.note(err, began)
+
 		if !retryable(err) {
 			if account != nil {
 				account.Add(ServerTimingOf(trailer))
 			}
 			return err
 		}
+
 		if backoff.Sleep(ctx, delay) != nil {
 			account.noteRetry(err, time.Since(began))
 			return fmt.Errorf("%w (last: %w)", ctx.Err(), err)
 		}
+
 		account.noteRetry(err, time.Since(began))
 		delay = backoff.Policy{First: retryDelayMin, Max: retryDelayMax}.Next(delay)
 	}
@@ -165,17 +175,21 @@ func (c *Client) round(ctx context.Context, method string, args, reply any, opts
 		if tried[addr] != nil {
 			continue
 		}
+
 		cc, err := c.conn(addr)
 		if err != nil {
 			return err
 		}
+
 		*trailer = nil
 		err = c.callNode(ctx, addr, cc, method, args, reply, opts)
 		tried[addr] = err
 		c.updateAddressBook(*trailer)
+
 		if !waitsForQuorum(last) || waitsForQuorum(err) {
 			last = err // prefer a node's actual answer over another node being unreachable
 		}
+
 		var nl *NotLeader
 		if errors.As(err, &nl) && nl.Address != "" {
 			c.AddFallback(nl.Address)
@@ -183,6 +197,7 @@ func (c *Client) round(ctx context.Context, method string, args, reply any, opts
 			queue = slices.Insert(queue, 0, nl.Address)
 			continue
 		}
+
 		if !retryable(err) {
 			if err == nil {
 				c.prefer(addr)
@@ -190,11 +205,12 @@ func (c *Client) round(ctx context.Context, method string, args, reply any, opts
 			return err
 		}
 	}
+
 	return explainRedirect(last, tried)
 }
 
-// explainRedirect returns an UnreachableLeader if last is a redirect to an unreachable node, and last otherwise. tried has the error
-// of each address in the round.
+// explainRedirect returns an UnreachableLeader if last is a redirect to an unreachable node, and
+// last otherwise. tried has the error of each address in the round.
 func explainRedirect(last error, tried map[string]error) error {
 	var redirect *NotLeader
 	if !errors.As(last, &redirect) || !IsUnreachable(tried[redirect.Address]) {
@@ -228,8 +244,9 @@ func (c *Client) AddFallback(addr string) {
 	}
 }
 
-// connectAhead starts to connect to all known addresses if the node that answered at addr has another address in the address book.
-// Behind forwarded ports, the book's addresses are unreachable, and their timeouts would otherwise add up.
+// connectAhead starts to connect to all known addresses if the node that answered at addr has
+// another address in the address book. Behind forwarded ports, the book's addresses are
+// unreachable, and their timeouts would otherwise add up.
 func (c *Client) connectAhead(addr string) {
 	if slices.Contains(c.AddressBook(), addr) {
 		return
@@ -250,22 +267,26 @@ func (c *Client) prefer(addr string) {
 func (c *Client) conn(addr string) (*grpc.ClientConn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.mu.closed {
 		return nil, status.Error(codes.Canceled, "client is closed")
 	}
 	if cc := c.mu.conns[addr]; cc != nil {
 		return cc, nil
 	}
+
 	cc, err := dialNode(addr, c.opt.TLS, c.opt.Traffic, c.openSocket)
 	if err != nil {
 		return nil, err
 	}
+
 	c.mu.conns[addr] = cc
 	return cc, nil
 }
 
-// DialNode returns a connection to the single node at addr, with the codec, limits and keep-alive settings that all
-// connections between gateways and providers use. The connection is dropped if the peer is unresponsive for 20 s.
+// DialNode returns a connection to the single node at addr, with the codec, limits and keep-alive
+// settings that all connections between gateways and providers use. The connection is dropped if
+// the peer is unresponsive for 20 s.
 func DialNode(addr string, conf *tls.Config, traffic *Traffic) (*grpc.ClientConn, error) {
 	return dialNode(addr, conf, traffic, dial.TCP)
 }
@@ -275,6 +296,7 @@ func dialNode(addr string, conf *tls.Config, traffic *Traffic, open dialer) (*gr
 	if traffic != nil {
 		creds = counted{creds, traffic}
 	}
+
 	return grpc.NewClient("passthrough:///"+addr,
 		grpc.WithTransportCredentials(creds), grpc.WithContextDialer(open), grpc.WithNoProxy(),
 		grpc.WithDefaultCallOptions(
@@ -282,7 +304,12 @@ func dialNode(addr string, conf *tls.Config, traffic *Traffic, open dialer) (*gr
 			grpc.MaxCallRecvMsgSize(MaxMessageBytes),
 			grpc.MaxCallSendMsgSize(MaxMessageBytes)),
 		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           redial.Config{BaseDelay: retryDelayMin, Multiplier: 1.6, Jitter: 0.2, MaxDelay: retryDelayMax},
+			Backoff: redial.Config{
+				BaseDelay:  retryDelayMin,
+				Multiplier: 1.6,
+				Jitter:     0.2,
+				MaxDelay:   retryDelayMax,
+			},
 			MinConnectTimeout: 5 * time.Second,
 		}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 10 * time.Second}),
@@ -291,8 +318,8 @@ func dialNode(addr string, conf *tls.Config, traffic *Traffic, open dialer) (*gr
 	)
 }
 
-// explained wraps transport credentials so that a failed handshake names the web proxy that the connection went through,
-// and so that the TLS records of one write are sent together.
+// explained wraps transport credentials so that a failed handshake names the web proxy that the
+// connection went through, and so that the TLS records of one write are sent together.
 type explained struct {
 	credentials.TransportCredentials
 	addr string

@@ -64,23 +64,33 @@ func testTLS(t *testing.T) (server, client *tls.Config) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tmpl := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour),
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true}
+
+	tmpl := &x509.Certificate{
+		SerialNumber:          big.NewInt(1),
+		NotAfter:              time.Now().Add(time.Hour),
+		IPAddresses:           []net.IP{net.IPv4(127, 0, 0, 1)},
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+	}
+
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, &key.PublicKey, key)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	leaf, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pool := x509.NewCertPool()
 	pool.AddCert(leaf)
 	cert := tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 	return &tls.Config{Certificates: []tls.Certificate{cert}}, &tls.Config{RootCAs: pool}
 }
 
-// startNodes starts n fake nodes; the first leads. Each is stopped by its returned function or by the test's end.
+// startNodes starts n fake nodes; the first leads. Each is stopped by its returned function or by
+// the test's end.
 func startNodes(t *testing.T, n int) (nodes []*fakeNode, stop []func(), client *tls.Config) {
 	t.Helper()
 	server, client := testTLS(t)
@@ -90,10 +100,12 @@ func startNodes(t *testing.T, n int) (nodes []*fakeNode, stop []func(), client *
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		node := &fakeNode{leader: &leader, address: l.Addr().String()}
 		if len(nodes) == 0 {
 			leader.Store(node.address)
 		}
+
 		s := grpc.NewServer(append(ServerOptions(), grpc.Creds(credentials.NewTLS(server)))...)
 		RegisterProviderServer(s, node)
 		RegisterBulkServer(s, node)
@@ -101,6 +113,7 @@ func startNodes(t *testing.T, n int) (nodes []*fakeNode, stop []func(), client *
 		t.Cleanup(s.Stop)
 		nodes, stop = append(nodes, node), append(stop, s.Stop)
 	}
+
 	return nodes, stop, client
 }
 
@@ -131,11 +144,13 @@ func TestClientFollowsTheLeader(t *testing.T) {
 	if got := askLeader(t, c); got != nodes[0].address {
 		t.Fatalf("answered by %s, want the leader %s", got, nodes[0].address)
 	}
+
 	before := nodes[1].calls.Load()
 	askLeader(t, c)
 	if nodes[1].calls.Load() != before {
 		t.Error("the leader was not remembered")
 	}
+
 	stop[0]()
 	nodes[0].leader.Store(nodes[2].address)
 	if got := askLeader(t, c); got != nodes[2].address {
@@ -180,14 +195,24 @@ func TestPacksTravelWhole(t *testing.T) {
 	c := dialNodes(t, conf, &traffic, nodes[0].address)
 	data := make([]byte, pack.MaxBytes)
 	_, _ = rand.Read(data)
-	want := &PutPackRequest{Group: ident.GroupID{UUID: ident.NewUUID()}, Term: 9, ID: pack.Sum(data), Forwarded: true, Data: data}
+
+	want := &PutPackRequest{
+		Group:     ident.GroupID{UUID: ident.NewUUID()},
+		Term:      9,
+		ID:        pack.Sum(data),
+		Forwarded: true,
+		Data:      data,
+	}
+
 	if _, err := PutPack(t.Context(), c, want); err != nil {
 		t.Fatal(err)
 	}
+
 	got := nodes[0].put
 	if got.Group != want.Group || got.Term != 9 || got.ID != want.ID || !got.Forwarded || !bytes.Equal(got.Data, data) {
 		t.Fatal("the pack arrived changed")
 	}
+
 	back, err := FetchPack(t.Context(), c, &FetchPackRequest{})
 	if err != nil || !bytes.Equal(back.Data, data) {
 		t.Fatalf("fetched something else: %v", err)

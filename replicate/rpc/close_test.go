@@ -30,7 +30,8 @@ func (s fullSocket) Close() error {
 	return s.Conn.Close()
 }
 
-// Close ends a connection to a node that has stopped reading, and does not wait until gRPC gives it up.
+// Close ends a connection to a node that has stopped reading, and does not wait until gRPC gives it
+// up.
 func TestCloseWithFullSocket(t *testing.T) {
 	nodes, _, conf := startNodes(t, 1)
 	var traffic Traffic
@@ -46,6 +47,7 @@ func TestCloseWithFullSocket(t *testing.T) {
 			close(closed)
 		})}, err
 	}
+
 	askLeader(t, c)
 	full.Store(true)
 	if err := c.Close(); err != nil || !beforeGRPC.Load() {

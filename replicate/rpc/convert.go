@@ -28,6 +28,7 @@ func ToPoint(m *Point) (ident.Point, error) {
 	if m == nil {
 		return ident.Point{}, nil
 	}
+
 	p := ident.Point{End: ident.Seq(m.GetEnd())}
 	var err error
 	if p.Group.UUID, err = ToUUID(m.GetGroup()); err != nil {
@@ -39,6 +40,7 @@ func ToPoint(m *Point) (ident.Point, error) {
 	if len(m.GetDigest()) != len(p.Digest) {
 		return ident.Point{}, fmt.Errorf("%w: digest of %d bytes", ErrBadRequest, len(m.GetDigest()))
 	}
+
 	copy(p.Digest[:], m.GetDigest())
 	return p, nil
 }

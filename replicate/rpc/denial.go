@@ -2,13 +2,15 @@ package rpc
 
 import "github.com/weirstor/weir/target/errkind"
 
-// Authorisation errors. Both are sent as an ErrBadRequest with a marker. An older build that does not know the marker
-// sees ErrBadRequest, and so abandons a restore instead of retrying forever with its volumes closed.
+// Authorisation errors. Both are sent as an ErrBadRequest with a marker. An older build that does
+// not know the marker sees ErrBadRequest, and so abandons a restore instead of retrying forever
+// with its volumes closed.
 var (
-	// ErrDenied means that the caller is not permitted to make the call or to access its object. It wraps ErrBadRequest.
+	// ErrDenied means that the caller is not permitted to make the call or to access its object. It
+	// wraps ErrBadRequest.
 	ErrDenied error = &denial{"denied", "refused by the cluster", ErrBadRequest}
-	// ErrRevoked means that the caller's certificate was revoked, or belongs to a node that is not a member. It wraps
-	// ErrDenied.
+	// ErrRevoked means that the caller's certificate was revoked, or belongs to a node that is not
+	// a member. It wraps ErrDenied.
 	ErrRevoked error = &denial{"revoked", "the cluster does not accept this certificate", ErrDenied}
 )
 

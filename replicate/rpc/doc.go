@@ -1,7 +1,7 @@
-// Package rpc implements the protocol between gateways, provider nodes and operators. It is gRPC over mutual TLS, defined
-// in provider.proto and the other .proto files. The package adds bulk messages that are sent without copying (bulk.go),
-// errors that keep their identity across the wire (errors.go), a client that finds the leader (client.go), and the server
-// options (server.go).
+// Package rpc implements the protocol between gateways, provider nodes and operators. It is gRPC
+// over mutual TLS, defined in provider.proto and the other .proto files. The package adds bulk
+// messages that are sent without copying (bulk.go), errors that keep their identity across the wire
+// (errors.go), a client that finds the leader (client.go), and the server options (server.go).
 package rpc
 
 //go:generate protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative inventory.proto provider.proto points.proto clones.proto cluster.proto lending.proto signatures.proto rights.proto plans.proto witness.proto journal.proto

@@ -12,8 +12,9 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Errors with which a provider refuses a call. They keep their identity across the wire: the server converts them with
-// ToStatus, and the client restores them with FromStatus, together with the server's text.
+// Errors with which a provider refuses a call. They keep their identity across the wire: the server
+// converts them with ToStatus, and the client restores them with FromStatus, together with the
+// server's text.
 var (
 	ErrNotLeader         = errkind.Unavailable.Errorf("this node does not lead the cluster")
 	ErrStaleTerm         = errors.New("another gateway session has taken over the group")
@@ -87,8 +88,9 @@ func (e *NotLeader) Error() string { return fmt.Sprintf("%v; leader is %q", ErrN
 
 func (e *NotLeader) Unwrap() error { return ErrNotLeader }
 
-// UnreachableLeader is a NotLeader whose target the client could not connect to. If it lasts longer than an election, the leader
-// still has its majority, and the fault is between the client and the leader.
+// UnreachableLeader is a NotLeader whose target the client could not connect to. If it lasts longer
+// than an election, the leader still has its majority, and the fault is between the client and the
+// leader.
 type UnreachableLeader struct {
 	Address string
 	Cause   string // why the connection failed
@@ -100,16 +102,18 @@ func (e *UnreachableLeader) Error() string {
 
 func (e *UnreachableLeader) Unwrap() error { return &NotLeader{Address: e.Address} }
 
-// ToStatus converts err to a gRPC status error. An error with neither a sentinel nor a status becomes codes.Internal with
-// its text.
+// ToStatus converts err to a gRPC status error. An error with neither a sentinel nor a status
+// becomes codes.Internal with its text.
 func ToStatus(err error) error {
 	if err == nil {
 		return nil
 	}
+
 	for _, r := range reasons { // check sentinels first, because err may also wrap the status of another call
 		if !errors.Is(err, r.err) {
 			continue
 		}
+
 		info := &errdetails.ErrorInfo{Reason: r.reason, Domain: errorDomain}
 		var nl *NotLeader
 		if errors.As(err, &nl) {
@@ -122,25 +126,28 @@ func ToStatus(err error) error {
 			return st.Err()
 		}
 	}
+
 	if _, ok := status.FromError(err); ok {
 		return err
 	}
 	return status.Error(codes.Internal, err.Error())
 }
 
-// FromStatus converts the error of a gRPC call back to the sentinel that the server returned, with the server's text. A
-// call that timed out or was cancelled yields the context's error, whichever side noticed first. Any other error is
-// returned unchanged.
+// FromStatus converts the error of a gRPC call back to the sentinel that the server returned, with
+// the server's text. A call that timed out or was cancelled yields the context's error, whichever
+// side noticed first. Any other error is returned unchanged.
 func FromStatus(err error) error {
 	st, ok := status.FromError(err)
 	if !ok || err == nil {
 		return err
 	}
+
 	for _, d := range st.Details() {
 		info, ok := d.(*errdetails.ErrorInfo)
 		if !ok || info.GetDomain() != errorDomain {
 			continue
 		}
+
 		for _, r := range reasons {
 			if r.reason != info.GetReason() {
 				continue
@@ -154,12 +161,14 @@ func FromStatus(err error) error {
 			return &remoteError{text: st.Message(), sentinel: r.err}
 		}
 	}
+
 	switch st.Code() {
 	case codes.DeadlineExceeded:
 		return &remoteError{text: st.Message(), sentinel: context.DeadlineExceeded}
 	case codes.Canceled:
 		return &remoteError{text: st.Message(), sentinel: context.Canceled}
 	}
+
 	return err
 }
 

@@ -20,11 +20,13 @@ func TestErrorsCrossTheWire(t *testing.T) {
 		if !errors.Is(got, r.err) {
 			t.Errorf("%s: came back as %v", r.reason, got)
 		}
+
 		for _, other := range reasons {
 			if other.err != r.err && errors.Is(got, other.err) {
 				t.Errorf("%s: is also taken for %s", r.reason, other.reason)
 			}
 		}
+
 		if r.err != ErrNotLeader && got.Error() != sent.Error() {
 			t.Errorf("%s: text is %q, want %q", r.reason, got, sent)
 		}
@@ -59,7 +61,8 @@ func TestSentinelAroundStatus(t *testing.T) {
 	}
 }
 
-// If the server's clock ends a call before the caller's does, the caller still gets the context error.
+// If the server's clock ends a call before the caller's does, the caller still gets the context
+// error.
 func TestEndedCallsAreTold(t *testing.T) {
 	for _, want := range []error{context.DeadlineExceeded, context.Canceled} {
 		if got := FromStatus(status.FromContextError(want).Err()); !errors.Is(got, want) || got.Error() != want.Error() {
@@ -73,14 +76,17 @@ func TestSpentCrossesTheWire(t *testing.T) {
 	if got := ServerTimingOf(metadata.Pairs(spentKey, want.String())); got != want {
 		t.Errorf("%v came back as %v", want, got)
 	}
+
 	for _, text := range []string{"", "1", "a b", "-1 2", "1 -2"} {
 		if got := ServerTimingOf(metadata.Pairs(spentKey, text)); got != (ServerTiming{}) {
 			t.Errorf("%q is read as %v", text, got)
 		}
 	}
+
 	var a Account
 	RecordServerTiming(WithAccount(t.Context(), &a), want)
 	RecordServerTiming(context.Background(), want)
+
 	if a.Sum() != want {
 		t.Errorf("account %v", a.Sum())
 	}

@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	// limitSlice is the number of bytes that a rate-limited connection writes at once. Small writes shorten the wait of
-	// other traffic, such as a commit.
+	// limitSlice is the number of bytes that a rate-limited connection writes at once. Small writes
+	// shorten the wait of other traffic, such as a commit.
 	limitSlice = 16 << 10
 	// limitBurst is how long unused bandwidth may accumulate for a later burst.
 	limitBurst = 100 * time.Millisecond
 )
 
-// Limit is a token bucket that caps the combined send rate of connections, in bytes as Traffic counts them. The zero
-// value is unlimited. It is safe for concurrent use.
+// Limit is a token bucket that caps the combined send rate of connections, in bytes as Traffic
+// counts them. The zero value is unlimited. It is safe for concurrent use.
 type Limit struct {
 	mu        sync.Mutex
 	rate      float64 // bytes per second; 0: no limit
@@ -29,43 +29,52 @@ type Limit struct {
 func (l *Limit) Set(bytesPerSecond float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.rate == bytesPerSecond {
 		return
 	}
+
 	burst := int(limitBurst.Seconds() * bytesPerSecond)
 	l.rate, l.bucket = bytesPerSecond, rate.NewLimiter(rate.Limit(bytesPerSecond), burst+limitSlice)
 	l.bucket.ReserveN(time.Now(), burst) // A new limit starts without a burst.
+
 	if l.changed != nil {
 		close(l.changed)
 		l.changed = nil
 	}
 }
 
-// take deducts n bytes if the bucket holds a whole slice. Otherwise it returns the time to wait, and a channel that is
-// closed if the rate changes.
+// take deducts n bytes if the bucket holds a whole slice. Otherwise it returns the time to wait,
+// and a channel that is closed if the rate changes.
 func (l *Limit) take(n int, now time.Time) (wait time.Duration, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.rate <= 0 {
 		return 0, nil
 	}
+
 	missing := limitSlice - l.bucket.TokensAt(now)
 	if missing <= 0 {
 		l.bucket.ReserveN(now, n)
 		return 0, nil
 	}
+
 	if l.changed == nil {
 		l.changed = make(chan struct{})
 	}
+
 	wait = time.Duration(missing / l.rate * float64(time.Second))
 	l.heldUntil = now.Add(wait)
 	return wait, l.changed
 }
 
-// limitMemory is how long a limit still counts as throttling after it last delayed a write. It spans the pause between two epochs.
+// limitMemory is how long a limit still counts as throttling after it last delayed a write. It
+// spans the pause between two epochs.
 const limitMemory = 3 * time.Second
 
-// Throttled reports whether the limit that applies to t has recently delayed a write. If it has not, the link is slower than the limit.
+// Throttled reports whether the limit that applies to t has recently delayed a write. If it has
+// not, the link is slower than the limit.
 func (t *Traffic) Throttled() bool {
 	l := t.limit()
 	l.mu.Lock()
@@ -80,6 +89,7 @@ func (l *Limit) wait(n int, ended <-chan struct{}) bool {
 		if d <= 0 {
 			return true
 		}
+
 		t := time.NewTimer(d)
 		select {
 		case <-t.C:
@@ -88,6 +98,7 @@ func (l *Limit) wait(n int, ended <-chan struct{}) bool {
 			t.Stop()
 			return false
 		}
+
 		t.Stop()
 	}
 }

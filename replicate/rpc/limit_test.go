@@ -12,13 +12,14 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// The bytes that a limit admits are bounded by its rate, a burst, and one write per connection. It does not starve writers: the wait that
-// it returns is sufficient.
+// The bytes that a limit admits are bounded by its rate, a burst, and one write per connection. It
+// does not starve writers: the wait that it returns is sufficient.
 func TestLimitTakes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate := rapid.Float64Range(64_000, 1e9).Draw(t, "rate")
 		var l Limit
 		l.Set(rate)
+
 		start := time.Now()
 		now, sent := start, 0.0
 		for range rapid.IntRange(1, 200).Draw(t, "writes") {
@@ -30,6 +31,7 @@ func TestLimitTakes(t *testing.T) {
 					t.Fatalf("%v more to wait", d)
 				}
 			}
+
 			sent += float64(n)
 			if most := now.Sub(start).Seconds()*rate + limitBurst.Seconds()*rate + limitSlice; sent > most {
 				t.Fatalf("%.0f bytes in %v, at most %.0f", sent, now.Sub(start), most)
@@ -42,6 +44,7 @@ func TestLimitTakes(t *testing.T) {
 func TestLimitChanges(t *testing.T) {
 	var traffic Traffic
 	traffic.Limit.Set(1)
+
 	pipe := func() (*countedConn, chan error) {
 		a, b := net.Pipe()
 		t.Cleanup(func() { _ = b.Close() })
@@ -54,14 +57,18 @@ func TestLimitChanges(t *testing.T) {
 		}()
 		return c, done
 	}
+
 	c, done := pipe()
 	testenv.Until(t, "the first bytes are sent", func() bool { return traffic.Sent.Load() > 0 })
 	_ = c.Close()
+
 	if err := <-done; !errors.Is(err, net.ErrClosed) {
 		t.Errorf("a write on a connection that was closed: %v", err)
 	}
+
 	c, done = pipe()
 	defer func() { _ = c.Close() }()
+
 	traffic.Limit.Set(0)
 	if err := <-done; err != nil || traffic.Sent.Load() != 4*limitSlice {
 		t.Errorf("a write whose limit was lifted: %v, %d bytes in all", err, traffic.Sent.Load())

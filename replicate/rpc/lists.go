@@ -27,8 +27,8 @@ const StatusLostMax = 16
 // JournalStepsMax is the number of steps that a JournalActivityRequest may ask for.
 const JournalStepsMax = 1440
 
-// listLimits holds the maximum length of each list in a reply. The comment above each section says how the producer stays
-// within the limit. The server refuses to send a reply that exceeds it.
+// listLimits holds the maximum length of each list in a reply. The comment above each section says
+// how the producer stays within the limit. The server refuses to send a reply that exceeds it.
 var listLimits = map[string]int{
 	// Paginated: the caller requests the next page.
 	"PointsReply.points":        1 << 17, // for builds without pagination; others get pages of 1000
@@ -110,8 +110,9 @@ var listLimits = map[string]int{
 	"ExplainPointReply.totals":     listedClasses,
 }
 
-// cutLimits is like listLimits for lists that may be partial, because the remainder is counted or reported next time. The
-// server truncates longer lists, which can come from a node that runs an older build.
+// cutLimits is like listLimits for lists that may be partial, because the remainder is counted or
+// reported next time. The server truncates longer lists, which can come from a node that runs an
+// older build.
 var cutLimits = map[string]int{
 	"RuleReply.drops":               1 << 14,
 	"GroupReport.gaps":              1 << 10,
@@ -138,7 +139,8 @@ func listName(f protoreflect.FieldDescriptor) string {
 	return string(f.FullName()[len(f.ParentFile().Package())+1:])
 }
 
-// ListLimit returns the maximum length of a repeated field in a reply, or false if no limit is defined.
+// ListLimit returns the maximum length of a repeated field in a reply, or false if no limit is
+// defined.
 func ListLimit(f protoreflect.FieldDescriptor) (int, bool) {
 	limit := max(listLimits[listName(f)], cutLimits[listName(f)])
 	return limit, limit > 0
@@ -172,5 +174,6 @@ func checkLists(m protoreflect.Message) (err error) {
 			err = checkLists(m.Get(f).Message())
 		}
 	}
+
 	return err
 }

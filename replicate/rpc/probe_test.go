@@ -58,13 +58,15 @@ func (k *knocked) serve(t *testing.T, server credentials.TransportCredentials) s
 	return l.Addr().String()
 }
 
-// A call stays with a slow node as long as it answers leader probes, even if another node claims to be the leader.
+// A call stays with a slow node as long as it answers leader probes, even if another node claims to
+// be the leader.
 func TestSlowNodeIsWaitedFor(t *testing.T) {
 	server, conf := testTLS(t)
 	slow, other := &knocked{held: make(chan struct{})}, &knocked{held: make(chan struct{})}
 	other.leading.Store(true)
 	c := dialNodes(t, conf, nil, slow.serve(t, credentials.NewTLS(server)), other.serve(t, credentials.NewTLS(server)))
 	c.probeAfter = time.Millisecond
+
 	answered := make(chan error, 1)
 	var knocks uint64
 	go func() {
@@ -74,6 +76,7 @@ func TestSlowNodeIsWaitedFor(t *testing.T) {
 		}
 		answered <- err
 	}()
+
 	testenv.Until(t, "the slow node has been probed three times", func() bool { return slow.knocks.Load() >= 3 })
 	close(slow.held)
 	if err := <-answered; err != nil || knocks < 3 {
@@ -91,13 +94,16 @@ func TestSilentNodeIsLeft(t *testing.T) {
 	wall := newWall(t, silent.serve(t, credentials.NewTLS(server)))
 	c := dialNodes(t, conf, nil, wall.addr(), other.serve(t, credentials.NewTLS(server)))
 	c.probeAfter = time.Millisecond
+
 	calls := NewProviderClient(c)
 	if _, err := calls.Points(t.Context(), &PointsRequest{}); err != nil || other.knocks.Load() > 0 && silent.knocks.Load() == 0 {
 		t.Fatal(err)
 	}
+
 	wall.close()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
+
 	before := other.knocks.Load()
 	if _, err := calls.Points(ctx, &PointsRequest{}); err != nil || other.knocks.Load() == before {
 		t.Errorf("%v, %d knocks at the other node", err, other.knocks.Load()-before)
@@ -110,6 +116,7 @@ func TestLooksAreShared(t *testing.T) {
 	slow := &knocked{held: make(chan struct{}), takes: 5 * time.Millisecond}
 	c := dialNodes(t, conf, nil, slow.serve(t, credentials.NewTLS(server)))
 	c.probeAfter = time.Millisecond
+
 	const calls = 64
 	var wg sync.WaitGroup
 	for range calls {
@@ -119,17 +126,21 @@ func TestLooksAreShared(t *testing.T) {
 			}
 		})
 	}
+
 	for slow.knocks.Load() < 3 {
 		time.Sleep(time.Millisecond)
 	}
+
 	if n := slow.most.Load(); n != 1 {
 		t.Errorf("%d looks at the same time, want 1", n)
 	}
+
 	close(slow.held)
 	wg.Wait()
 }
 
-// wall forwards connections to a server until it is closed. After that, existing and new connections hang.
+// wall forwards connections to a server until it is closed. After that, existing and new
+// connections hang.
 type wall struct {
 	l      net.Listener
 	server string
@@ -146,8 +157,10 @@ func newWall(t *testing.T, server string) *wall {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	w := &wall{l: l, server: server, shut: make(chan struct{})}
 	w.wg.Go(w.accept)
+
 	t.Cleanup(func() {
 		_ = l.Close()
 		w.mu.Lock()
@@ -170,14 +183,17 @@ func (w *wall) accept() {
 		if err != nil {
 			return
 		}
+
 		out, err := net.Dial("tcp", w.server)
 		if err != nil {
 			_ = in.Close()
 			continue
 		}
+
 		w.mu.Lock()
 		w.conns = append(w.conns, in, out)
 		w.mu.Unlock()
+
 		w.wg.Go(func() { w.pass(out, in) })
 		w.wg.Go(func() { w.pass(in, out) })
 	}
@@ -190,11 +206,13 @@ func (w *wall) pass(to io.Writer, from io.Reader) {
 		if err != nil {
 			return
 		}
+
 		select {
 		case <-w.shut:
 			continue
 		default:
 		}
+
 		if _, err := to.Write(b[:n]); err != nil {
 			return
 		}

@@ -1,7 +1,8 @@
 package rpc
 
-// Obstacle returns nil if a group's head can be read, or is about to be. Otherwise it describes the newest point that can. Damage counts
-// only once the nodes have considered the head, because that may be the commit that repairs the group.
+// Obstacle returns nil if a group's head can be read, or is about to be. Otherwise it describes the
+// newest point that can. Damage counts only once the nodes have considered the head, because that
+// may be the commit that repairs the group.
 func (g *GroupStatus) Obstacle() *Stuck {
 	if s := g.GetStalled(); s != nil && s.GetNumber() < g.GetNumber() {
 		return s

@@ -6,12 +6,17 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// framesField is the number of ReadBlocksReply.frames. The methods below use the ordinary encoding of protobuf, but put that field
-// first, which saves a copy of it at each end.
+// framesField is the number of ReadBlocksReply.frames. The methods below use the ordinary encoding
+// of protobuf, but put that field first, which saves a copy of it at each end.
 const framesField = 3
 
 func (r *ReadBlocksReply) marshalBulk() mem.BufferSlice {
-	rest, _ := proto.Marshal(&ReadBlocksReply{Data: r.GetData(), Fast: r.GetFast(), ReadUs: r.GetReadUs(), CompressUs: r.GetCompressUs()}) // it has no text that could be invalid
+	rest, _ := proto.Marshal(&ReadBlocksReply{
+		Data:       r.GetData(),
+		Fast:       r.GetFast(),
+		ReadUs:     r.GetReadUs(),
+		CompressUs: r.GetCompressUs(),
+	}) // it has no text that could be invalid
 	head := protowire.AppendVarint(protowire.AppendTag(nil, framesField, protowire.BytesType), uint64(len(r.GetFrames())))
 	return mem.BufferSlice{mem.SliceBuffer(head), mem.SliceBuffer(r.GetFrames()), mem.SliceBuffer(rest)}
 }

@@ -13,6 +13,7 @@ func TestReadBlocksReplyIsProtobuf(t *testing.T) {
 	if full.ProtoReflect().Descriptor().Fields().Len() != 5 {
 		t.Fatal("add the new field here and to marshalBulk")
 	}
+
 	codecs := []encoding.CodecV2{Codec(), encoding.GetCodecV2("proto")}
 	for _, want := range []*ReadBlocksReply{full, {Data: full.Data}, {}} {
 		for i := range 4 {

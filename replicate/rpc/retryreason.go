@@ -13,7 +13,8 @@ type RetryReason struct {
 	Quorum bool      // a node reported too few replicas or no leader; false: the leader or all nodes were unreachable
 }
 
-// LeaderUnreachable reports whether nodes answer, but the one that they name as their leader does not.
+// LeaderUnreachable reports whether nodes answer, but the one that they name as their leader does
+// not.
 func (r RetryReason) LeaderUnreachable() bool { return errors.As(r.Err, new(*UnreachableLeader)) }
 
 // trouble holds a Client's current RetryReason.
@@ -23,8 +24,9 @@ type trouble struct {
 	failed time.Time // when the latest failed round ended
 }
 
-// troubleExpiry is how long a failure counts as current. Retries fail every few seconds while the cause lasts, so an attempt that has
-// run for longer has reached a node. On a slow link it may take minutes to end.
+// troubleExpiry is how long a failure counts as current. Retries fail every few seconds while the
+// cause lasts, so an attempt that has run for longer has reached a node. On a slow link it may take
+// minutes to end.
 const troubleExpiry = 5 * retryDelayMax
 
 // note records the outcome of a round over the addresses that has just ended.
@@ -51,6 +53,6 @@ func (t *trouble) current() RetryReason {
 	return t.now
 }
 
-// RetryReason returns the reason why calls are being retried, or zero if the last round was answered. It is safe for
-// concurrent use.
+// RetryReason returns the reason why calls are being retried, or zero if the last round was
+// answered. It is safe for concurrent use.
 func (c *Client) RetryReason() RetryReason { return c.trouble.current() }

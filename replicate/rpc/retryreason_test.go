@@ -9,7 +9,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// A failure is no longer reported once the next attempt has run for longer than a failing one would.
+// A failure is no longer reported once the next attempt has run for longer than a failing one
+// would.
 func TestRetryReasonExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c Client
@@ -18,9 +19,11 @@ func TestRetryReasonExpires(t *testing.T) {
 			c.trouble.note(ErrNotLeader, time.Now())
 			time.Sleep(retryDelayMax)
 		}
+
 		if r := c.RetryReason(); r.Err == nil || !r.Since.Equal(began) {
 			t.Errorf("while retries fail: %+v", r)
 		}
+
 		time.Sleep(troubleExpiry)
 		if r := c.RetryReason(); r.Err != nil {
 			t.Errorf("during a long attempt: %+v", r)
@@ -50,9 +53,17 @@ func TestRetryReasonOfAnUnreachableLeader(t *testing.T) {
 		tried map[string]error
 		want  bool
 	}{
-		"the leader refuses connections":           {map[string]error{"p1": refused, "p2": redirect}, true},
-		"the leader has stepped down":              {map[string]error{"p1": &NotLeader{}, "p2": redirect, "p3": refused}, false},
-		"the leader answers under another address": {map[string]error{"p1": refused, "p2": redirect, "outside": ErrNoQuorum}, false},
+		"the leader refuses connections": {map[string]error{"p1": refused, "p2": redirect}, true},
+		"the leader has stepped down": {map[string]error{
+			"p1": &NotLeader{},
+			"p2": redirect,
+			"p3": refused,
+		}, false},
+		"the leader answers under another address": {map[string]error{
+			"p1":      refused,
+			"p2":      redirect,
+			"outside": ErrNoQuorum,
+		}, false},
 	} {
 		var retries trouble
 		retries.note(explainRedirect(redirect, c.tried), time.Now())

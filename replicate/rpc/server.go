@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc/keepalive"
 )
 
-// ServerOptions returns the options that every server must use to be compatible with DialNode. The caller adds the
-// transport credentials.
+// ServerOptions returns the options that every server must use to be compatible with DialNode. The
+// caller adds the transport credentials.
 func ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.ForceServerCodecV2(Codec()),

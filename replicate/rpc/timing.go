@@ -11,8 +11,9 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// ServerTiming is the provider's breakdown of the time between a request and its reply. The rest of the time that the caller
-// measured was spent on the link or queued for it. Both fields are zero if the provider reports nothing.
+// ServerTiming is the provider's breakdown of the time between a request and its reply. The rest of
+// the time that the caller measured was spent on the link or queued for it. Both fields are zero if
+// the provider reports nothing.
 type ServerTiming struct {
 	Disk   time.Duration // waiting for the node's own disk, or for that of the awaited replica
 	Quorum time.Duration // waiting for other replicas and for consensus
@@ -31,7 +32,8 @@ func (s ServerTiming) String() string {
 	return fmt.Sprintf("%d %d", s.Disk.Nanoseconds(), s.Quorum.Nanoseconds())
 }
 
-// SetServerTiming reports s to the caller in the reply's trailer. Outside a handler it does nothing.
+// SetServerTiming reports s to the caller in the reply's trailer. Outside a handler it does
+// nothing.
 func SetServerTiming(ctx context.Context, s ServerTiming) {
 	_ = grpc.SetTrailer(ctx, metadata.Pairs(spentKey, s.String())) // only fails outside of a handler
 }
@@ -81,15 +83,16 @@ func accountOf(ctx context.Context) *Account {
 	return a
 }
 
-// RecordServerTiming adds s to the Account of ctx, if there is one. It is for providers that are not called through a Client.
+// RecordServerTiming adds s to the Account of ctx, if there is one. It is for providers that are
+// not called through a Client.
 func RecordServerTiming(ctx context.Context, s ServerTiming) {
 	if a := accountOf(ctx); a != nil {
 		a.Add(s)
 	}
 }
 
-// noteRetry counts a failed round and the pause after it as quorum time, if err means that the cluster was waiting for
-// replicas or a leader.
+// noteRetry counts a failed round and the pause after it as quorum time, if err means that the
+// cluster was waiting for replicas or a leader.
 func (a *Account) noteRetry(err error, took time.Duration) {
 	if a != nil && waitsForQuorum(err) {
 		a.Add(ServerTiming{Quorum: took})

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// Traffic counts the bytes that connections send and receive, including HTTP/2 framing but not TLS overhead. It is safe
-// for concurrent use.
+// Traffic counts the bytes that connections send and receive, including HTTP/2 framing but not TLS
+// overhead. It is safe for concurrent use.
 type Traffic struct {
 	Sent     atomic.Uint64 // bytes
 	Received atomic.Uint64 // bytes
@@ -26,13 +26,16 @@ type Traffic struct {
 	open      sync.Map // set of *countedConn
 }
 
-// Scheduler wraps a new connection to decide when its data is written. socket is the connection below TLS.
+// Scheduler wraps a new connection to decide when its data is written. socket is the connection
+// below TLS.
 type Scheduler func(conn, socket net.Conn) net.Conn
 
-// SetScheduler sets the Scheduler of future connections. The writes that it makes include the wait for the limit.
+// SetScheduler sets the Scheduler of future connections. The writes that it makes include the wait
+// for the limit.
 func (t *Traffic) SetScheduler(s Scheduler) { t.scheduler.Store(&s) }
 
-// Queued returns the bytes, over all connections, that were written to the kernel but have not yet reached the peer.
+// Queued returns the bytes, over all connections, that were written to the kernel but have not yet
+// reached the peer.
 func (t *Traffic) Queued() int64 {
 	var sum int64
 	t.open.Range(func(c, _ any) bool {
@@ -82,15 +85,18 @@ type countedConn struct {
 	ended   chan struct{} // closed by Close
 }
 
-// queued returns the bytes that the peer has not acknowledged (SIOCOUTQ, tcp(7)), or 0 if the kernel cannot report them.
+// queued returns the bytes that the peer has not acknowledged (SIOCOUTQ, tcp(7)), or 0 if the
+// kernel cannot report them.
 func (c *countedConn) queued() int64 {
 	if c.raw == nil {
 		return 0
 	}
+
 	rc, err := c.raw.SyscallConn()
 	if err != nil {
 		return 0
 	}
+
 	n := 0
 	if rc.Control(func(fd uintptr) { n, err = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) }) != nil || err != nil {
 		return 0
@@ -124,9 +130,11 @@ func (c *countedConn) Write(p []byte) (int, error) {
 		}
 		p = p[n:]
 	}
+
 	if len(p) == 0 && all > 0 {
 		return all, nil
 	}
+
 	n, err := c.Conn.Write(p)
 	c.traffic.Sent.Add(uint64(n))
 	return all + n, err

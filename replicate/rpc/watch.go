@@ -7,15 +7,15 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// StatusWatch polls the provider's status incrementally, so that unchanged groups and disks are not sent again. The zero
-// value is ready to use. Its methods must not be called concurrently.
+// StatusWatch polls the provider's status incrementally, so that unchanged groups and disks are not
+// sent again. The zero value is ready to use. Its methods must not be called concurrently.
 type StatusWatch struct {
 	groups watched[*GroupStatus]
 	disks  watched[*DiskStatus]
 }
 
-// Status is like c.Status, and returns all groups that q asks for. An unchanged group may share its message with the
-// previous reply, so the caller must not modify the groups.
+// Status is like c.Status, and returns all groups that q asks for. An unchanged group may share its
+// message with the previous reply, so the caller must not modify the groups.
 func (w *StatusWatch) Status(ctx context.Context, c ProviderClient, q *StatusRequest) (*StatusReply, error) {
 	q = proto.CloneOf(q)
 	q.Watch, q.Since = true, w.groups.version
@@ -23,15 +23,18 @@ func (w *StatusWatch) Status(ctx context.Context, c ProviderClient, q *StatusReq
 	for _, g := range w.groups.items {
 		machines[string(g.GetGroup())], q.KnownMachines = g.GetMachine(), max(q.KnownMachines, g.GetMachine().GetVersion())
 	}
+
 	r, err := c.Status(ctx, q)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, g := range r.Groups {
 		if r.Changes && g.Machine == nil {
 			g.Machine = machines[string(g.GetGroup())]
 		}
 	}
+
 	r.Groups, r.Changes = w.groups.take(r.Groups, r.Edition, r.Changes, (*GroupStatus).GetGroup), false
 	return r, nil
 }
@@ -52,7 +55,8 @@ type watched[T any] struct {
 	items   []T
 }
 
-// take updates the cache from a reply and returns the full list. If changes is set, items holds only the changed entries.
+// take updates the cache from a reply and returns the full list. If changes is set, items holds
+// only the changed entries.
 func (w *watched[T]) take(items []T, edition uint64, changes bool, id func(T) []byte) []T {
 	if changes {
 		changed := make(map[string]T, len(items))
@@ -66,6 +70,7 @@ func (w *watched[T]) take(items []T, edition uint64, changes bool, id func(T) []
 			}
 		}
 	}
+
 	w.version, w.items = edition, slices.Clone(items)
 	return items
 }

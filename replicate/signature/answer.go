@@ -22,7 +22,8 @@ type Reader interface {
 	Leaves(context.Context, *rpc.LeavesRequest) (*rpc.LeavesReply, error)
 }
 
-// Seed returns the seed of the signatures of a point. It differs between points, so that a false match is not repeated.
+// Seed returns the seed of the signatures of a point. It differs between points, so that a false
+// match is not repeated.
 func Seed(p *rpc.Point) uint64 { return xxh3.Hash(p.GetDigest()) }
 
 // Runs encodes ascending block numbers for a request.
@@ -52,19 +53,22 @@ func parseRuns(q *rpc.SignBlocksRequest) (runs []leaf.Run, ok bool) {
 			return nil, false
 		}
 	}
+
 	return runs, len(q.GetDiffering()) == 0 || uint64(len(q.GetDiffering())) == grainSetBytes*total
 }
 
-// Answer computes the reply to q with up to width concurrent reads. A gateway calls it too, if the node is of a release without
-// signatures.
+// Answer computes the reply to q with up to width concurrent reads. A gateway calls it too, if the
+// node is of a release without signatures.
 func Answer(ctx context.Context, from Reader, q *rpc.SignBlocksRequest, width int) (*rpc.SignBlocksReply, error) {
 	runs, ok := parseRuns(q)
 	if !ok {
 		return nil, fmt.Errorf("%w: the list of blocks is too long, exceeds the volume, or does not match the list of grains", rpc.ErrBadRequest)
 	}
+
 	parts := make([][]byte, len(runs))
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(width)
+
 	rest := q.GetDiffering()
 	for i, r := range runs {
 		differing := rest[:min(len(rest), grainSetBytes*int(r.Count))]
@@ -76,6 +80,7 @@ func Answer(ctx context.Context, from Reader, q *rpc.SignBlocksRequest, width in
 			return err
 		})
 	}
+
 	if err := reads.Wait(); err != nil {
 		return nil, err
 	}
@@ -84,12 +89,24 @@ func Answer(ctx context.Context, from Reader, q *rpc.SignBlocksRequest, width in
 
 func answerRun(ctx context.Context, from Reader, q *rpc.SignBlocksRequest, r leaf.Run, differing []byte) (out []byte, err error) {
 	if q.GetLeaves() {
-		reply, err := from.Leaves(ctx, &rpc.LeavesRequest{Point: q.GetPoint(), Volume: q.GetVolume(), First: r.First, Count: uint32(r.Count)})
+		reply, err := from.Leaves(ctx, &rpc.LeavesRequest{
+			Point:  q.GetPoint(),
+			Volume: q.GetVolume(),
+			First:  r.First,
+			Count:  uint32(r.Count),
+		})
 		return reply.GetLeaves(), err
 	}
+
 	off := int64(r.First) * leaf.BlockSize
 	n := min(int64(r.Count)*leaf.BlockSize, q.GetSize()-off)
-	reply, err := from.ReadPoint(ctx, &rpc.ReadPointRequest{Point: q.GetPoint(), Volume: q.GetVolume(), Offset: off, Length: uint32(n)})
+	reply, err := from.ReadPoint(ctx, &rpc.ReadPointRequest{
+		Point:  q.GetPoint(),
+		Volume: q.GetVolume(),
+		Offset: off,
+		Length: uint32(n),
+	})
+
 	seed := Seed(q.GetPoint())
 	for block := range slices.Chunk(reply.GetData(), leaf.BlockSize) {
 		switch block = append(block, leaf.ZeroPage[len(block):]...); {
@@ -102,5 +119,6 @@ func answerRun(ctx context.Context, from Reader, q *rpc.SignBlocksRequest, r lea
 			out = append(out, s[:]...)
 		}
 	}
+
 	return out, err
 }

@@ -25,8 +25,8 @@ type Result struct {
 type Comparison struct {
 	New  codec.View
 	Seed uint64
-	// Ask adds the point and the volume to a request, and returns the hashes of the reply. As a node of release 0.4.0 does, it may answer
-	// any request with whole signatures.
+	// Ask adds the point and the volume to a request, and returns the hashes of the reply. As a
+	// node of release 0.4.0 does, it may answer any request with whole signatures.
 	Ask func(*rpc.SignBlocksRequest) ([]byte, error)
 }
 
@@ -39,6 +39,7 @@ func (c Comparison) Run(blocks []int64) ([]Result, error) {
 	if len(outlines) != outlineBytes*len(blocks) {
 		return c.compareWhole(blocks, outlines)
 	}
+
 	q, checks, size := &rpc.SignBlocksRequest{Runs: Runs(blocks)}, make([][]byte, len(blocks)), 0
 	results, err := c.eachBlock(blocks, func(i int, r *Result, block []byte) {
 		r.applyOutline(outlines[i*outlineBytes:], block, c.Seed)
@@ -49,6 +50,7 @@ func (c Comparison) Run(blocks []int64) ([]Result, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	details, err := c.Ask(q)
 	if err != nil {
 		return nil, err
@@ -56,9 +58,11 @@ func (c Comparison) Run(blocks []int64) ([]Result, error) {
 	if len(details) != size { // another node may have answered
 		return c.compareWhole(blocks, details)
 	}
+
 	for i := range results {
 		details = results[i].applyDetail(details, checks[i])
 	}
+
 	return results, nil
 }
 
@@ -78,6 +82,7 @@ func (c Comparison) compareWhole(blocks []int64, signatures []byte) ([]Result, e
 	if len(signatures) != Bytes*len(blocks) {
 		return nil, fmt.Errorf("%w: %d bytes of signatures for %d blocks", rpc.ErrDamaged, len(signatures), len(blocks))
 	}
+
 	return c.eachBlock(blocks, func(i int, r *Result, block []byte) {
 		old := (*Signature)(signatures[i*Bytes:])
 		for g := range BlockGrains {
@@ -98,21 +103,25 @@ func (r *Result) applyOutline(outline, block []byte, seed uint64) {
 	}
 }
 
-// applyDetail consumes the first of details, and returns the others. checks is the result of appendChecks for the new block.
+// applyDetail consumes the first of details, and returns the others. checks is the result of
+// appendChecks for the new block.
 func (r *Result) applyDetail(details, checks []byte) []byte {
 	for g := range r.Differing.All() {
 		var rest [8]byte
 		details = details[copy(rest[shortBytes:], details):]
 		r.Grains[g] |= binary.LittleEndian.Uint64(rest[:])
 	}
+
 	nextEqual := func(n int) bool {
 		equal := bytes.Equal(details[:n], checks[:n])
 		details, checks = details[n:], checks[n:]
 		return equal
 	}
+
 	if r.Differing != allGrains && nextEqual(checkBytes) { // short hashes alone prove nothing
 		r.Equal = ^r.Differing.Cells()
 	}
+
 	for g := range refined(r.Differing).All() {
 		for c := range grainCells {
 			if nextEqual(cellHashBytes) {
@@ -120,5 +129,6 @@ func (r *Result) applyDetail(details, checks []byte) []byte {
 			}
 		}
 	}
+
 	return details
 }

@@ -28,24 +28,29 @@ func (r repeated) ReadPoint(_ context.Context, q *rpc.ReadPointRequest) (*rpc.Re
 	return &rpc.ReadPointReply{Data: bytes.Repeat(r.block, int(q.GetLength())/leaf.BlockSize)}, nil
 }
 
-// compareWithSample returns the Result for a block that replaces the sample, and the bytes of its hashes. A node of release 0.4.0 answers
-// the call with the number oldNode, which counts from 1.
+// compareWithSample returns the Result for a block that replaces the sample, and the bytes of its
+// hashes. A node of release 0.4.0 answers the call with the number oldNode, which counts from 1.
 func compareWithSample(t *testing.T, block []byte, oldNode int) (Result, int) {
 	t.Helper()
 	var blocks []int64
 	for i := range int64(twoStepsMin) {
 		blocks = append(blocks, i+i/3)
 	}
+
 	calls, received := 0, 0
-	results, err := Comparison{New: repeated{block: block}, Seed: Seed(nil), Ask: func(q *rpc.SignBlocksRequest) ([]byte, error) {
-		if calls++; calls == oldNode {
-			q.Outline, q.Differing = false, nil
-		}
-		q.Size = 1 << 20
-		reply, err := Answer(t.Context(), repeated{block: sample()}, q, 2)
-		received += len(reply.GetHashes())
-		return reply.GetHashes(), err
-	}}.Run(blocks)
+	results, err := Comparison{
+		New:  repeated{block: block},
+		Seed: Seed(nil),
+		Ask: func(q *rpc.SignBlocksRequest) ([]byte, error) {
+			if calls++; calls == oldNode {
+				q.Outline, q.Differing = false, nil
+			}
+			q.Size = 1 << 20
+			reply, err := Answer(t.Context(), repeated{block: sample()}, q, 2)
+			received += len(reply.GetHashes())
+			return reply.GetHashes(), err
+		},
+	}.Run(blocks)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,6 +63,7 @@ func TestTwoStepsFindAsMuchAsOne(t *testing.T) {
 		block[g*grain+70]++
 		changed |= 2 << (g * grainCells)
 		got, received := compareWithSample(t, block, 0)
+
 		whole, _ := compareWithSample(t, block, 1)
 		if mixed, _ := compareWithSample(t, block, 2); mixed != whole || whole.Differing.count() != g+1 {
 			t.Errorf("%d edits: a node of release 0.4.0 yields %+v in the first step, and %+v in the second", g+1, whole, mixed)

@@ -81,18 +81,26 @@ type Finder struct {
 // NewFinder returns a Finder for the given results of Signature.Grain.
 func NewFinder(grains []uint64, seed uint64) *Finder {
 	width := min(bits.Len(uint(len(grains)))+6, 32)
-	f := &Finder{seed: seed, found: make(map[uint64]int64, len(grains)), filter: make([]uint64, 1<<(width-6)), shift: 64 - width}
+	f := &Finder{
+		seed:   seed,
+		found:  make(map[uint64]int64, len(grains)),
+		filter: make([]uint64, 1<<(width-6)),
+		shift:  64 - width,
+	}
+
 	for _, g := range grains {
 		f.found[g] = -1
 		f.filter[g>>f.shift/64] |= 1 << (g >> f.shift % 64)
 	}
+
 	return f
 }
 
 // leaving is the weight of the first byte of a grain in its rolling hash.
 var leaving = rolling(append([]byte{1}, make([]byte, grain-1)...))
 
-// Search looks for the grains in data, which lies at offset off and has at least the length of a grain.
+// Search looks for the grains in data, which lies at offset off and has at least the length of a
+// grain.
 func (f *Finder) Search(data []byte, off int64) {
 	h := rolling(data[:grain])
 	for at, previous := 0, ^h; ; at++ {

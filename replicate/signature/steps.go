@@ -10,8 +10,9 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// A signature can be fetched in two steps. The outline has a short hash of each grain. The detail completes the hashes of the grains that
-// differ, confirms the other grains together, and describes the cells of a few differing grains. Together they never exceed Bytes.
+// A signature can be fetched in two steps. The outline has a short hash of each grain. The detail
+// completes the hashes of the grains that differ, confirms the other grains together, and describes
+// the cells of a few differing grains. Together they never exceed Bytes.
 const (
 	shortBytes   = 2 // of a grain's hashes in the outline
 	restBytes    = 8 - shortBytes
@@ -75,21 +76,25 @@ func appendDetail(out, block []byte, differing GrainSet, seed uint64) []byte {
 	return appendChecks(out, block, differing, seed)
 }
 
-// appendChecks appends the part of the detail that is compared only with the same address of the new content.
+// appendChecks appends the part of the detail that is compared only with the same address of the
+// new content.
 func appendChecks(out, block []byte, differing GrainSet, seed uint64) []byte {
 	if differing == allGrains {
 		return out
 	}
+
 	var check uint64
 	for g := range (^differing).All() {
 		check = check*multiplier + xxh3.HashSeed(grainOf(block, g), seed)
 	}
+
 	out = appendLow(out, check, checkBytes)
 	for g := range refined(differing).All() {
 		for c := range grainCells {
 			out = appendLow(out, xxh3.HashSeed(grainOf(block, g)[c*codec.CellBytes:][:codec.CellBytes], seed), cellHashBytes)
 		}
 	}
+
 	return out
 }
 

@@ -11,8 +11,8 @@ const (
 	Window = time.Minute
 )
 
-// Meter measures the stages of one group. It is safe for concurrent use. The methods that update it must be called in the
-// order in which an epoch passes through the stages.
+// Meter measures the stages of one group. It is safe for concurrent use. The methods that update it
+// must be called in the order in which an epoch passes through the stages.
 type Meter struct {
 	now func() time.Time
 
@@ -43,7 +43,8 @@ type Epoch struct {
 // linkBytesMin is the size below which an epoch's time on the link consists mostly of round trips.
 const linkBytesMin = 256 << 10
 
-// LinkTime returns the part of the epoch's time that is proportional to its PackBytes. It is 0 for a small epoch.
+// LinkTime returns the part of the epoch's time that is proportional to its PackBytes. It is 0 for
+// a small epoch.
 func (e *Epoch) LinkTime() time.Duration {
 	if e.PackBytes < linkBytesMin {
 		return 0
@@ -51,8 +52,8 @@ func (e *Epoch) LinkTime() time.Duration {
 	return e.Times[Link]
 }
 
-// Totals are sums since the process started. They never decrease, except for Sending, whose time is later moved to other
-// stages.
+// Totals are sums since the process started. They never decrease, except for Sending, whose time is
+// later moved to other stages.
 type Totals struct {
 	Times     Times
 	CPU       time.Duration
@@ -86,8 +87,8 @@ func (m *Meter) passLocked(s Stage) {
 	m.mu.since = now
 }
 
-// stageLocked returns the current stage. Packaging counts as Sending while some pieces wait for the provider and none is
-// being worked on.
+// stageLocked returns the current stage. Packaging counts as Sending while some pieces wait for the
+// provider and none is being worked on.
 func (m *Meter) stageLocked() Stage {
 	if m.mu.stage == Packaging && m.mu.working == 0 && m.mu.awaiting > 0 {
 		return Sending
@@ -123,8 +124,8 @@ func (m *Meter) RecordReply(s CallTimes) {
 	m.mu.answered.Quorum += s.Quorum
 }
 
-// Apportion apportions the Sending time so far among Link, ProviderDisk and Quorum, according to the replies since the last
-// Apportion. It then switches to stage s.
+// Apportion apportions the Sending time so far among Link, ProviderDisk and Quorum, according to
+// the replies since the last Apportion. It then switches to stage s.
 func (m *Meter) Apportion(s Stage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -150,8 +151,8 @@ func (m *Meter) End(hostBytes, packBytes int64) Epoch {
 	return took
 }
 
-// EndEarlier is like End when the next epoch has already begun. It keeps that epoch's stage and progress, and returns the
-// measurements since the previous commit.
+// EndEarlier is like End when the next epoch has already begun. It keeps that epoch's stage and
+// progress, and returns the measurements since the previous commit.
 func (m *Meter) EndEarlier(hostBytes, packBytes int64) Epoch {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -168,9 +169,11 @@ func (m *Meter) endLocked(hostBytes, packBytes int64) Epoch {
 	m.mu.counted.CPU += e.CPU
 	m.mu.counted.HostBytes += hostBytes
 	m.mu.counted.PackBytes += packBytes
+
 	if len(m.mu.recent) == epochsKept {
 		m.mu.recent = append(m.mu.recent[:0], m.mu.recent[1:]...)
 	}
+
 	m.mu.recent = append(m.mu.recent, e)
 	return e
 }
@@ -187,11 +190,12 @@ type Reading struct {
 	UnderWay Progress
 }
 
-// Reading sums the epochs that ended within Window and the one in progress. Each stage time of the epoch in progress is
-// capped at Window.
+// Reading sums the epochs that ended within Window and the one in progress. Each stage time of the
+// epoch in progress is capped at Window.
 func (m *Meter) Reading() Reading {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	now := m.now()
 	open := m.mu.open
 	s := Reading{Stage: m.stageLocked(), For: max(now.Sub(m.mu.since), 0), UnderWay: m.mu.progress.at(now)}
@@ -204,13 +208,16 @@ func (m *Meter) Reading() Reading {
 	open.Times[Sending] -= unanswered
 	open.Times.divide(m.mu.answered)
 	open.Times[Sending] = unanswered
+
 	for i := range open.Times {
 		open.Times[i] = min(open.Times[i], Window)
 	}
+
 	s.Recent = open
 	if n := len(m.mu.recent); n > 0 {
 		s.Last = m.mu.recent[n-1]
 	}
+
 	for i := len(m.mu.recent) - 1; i >= 0; i-- {
 		e := &m.mu.recent[i]
 		if now.Sub(e.Ended) > Window {
@@ -222,5 +229,6 @@ func (m *Meter) Reading() Reading {
 		s.Recent.HostBytes += e.HostBytes
 		s.Recent.PackBytes += e.PackBytes
 	}
+
 	return s
 }

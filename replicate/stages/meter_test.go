@@ -29,9 +29,11 @@ func TestStagesOfAnEpoch(t *testing.T) {
 	c.pass(2 * time.Second)
 	m.Enter(Packaging)
 	c.pass(3 * time.Second)
+
 	if before := m.Enter(Sending); before != Packaging {
 		t.Errorf("left %v", before)
 	}
+
 	c.pass(4 * time.Second)
 	m.RecordReply(CallTimes{Wall: 8 * time.Second, Disk: 4 * time.Second, Quorum: 2 * time.Second})
 	m.Apportion(Log)
@@ -40,6 +42,7 @@ func TestStagesOfAnEpoch(t *testing.T) {
 	m.Enter(Sending)
 	c.pass(6 * time.Second) // no response, so the time counts as the link's
 	m.End(1000, 100)
+
 	s := m.Reading()
 	want := times(map[Stage]int{Connecting: 1, Idle: 2, Packaging: 3, Log: 5, Link: 1 + 6, ProviderDisk: 2, Quorum: 1})
 	if s.Recent.Times != want || s.Totals.Times != want {
@@ -48,6 +51,7 @@ func TestStagesOfAnEpoch(t *testing.T) {
 	if s.Epochs != 1 || s.Recent.HostBytes != 1000 || s.Recent.PackBytes != 100 || s.Recent.CPU != time.Second || s.Stage != Idle {
 		t.Errorf("%+v", s)
 	}
+
 	c.pass(Window + time.Second)
 	s = m.Reading()
 	if s.Epochs != 0 || s.Recent.Times != times(map[Stage]int{Idle: 60}) {
@@ -64,8 +68,10 @@ func TestTimesAddUp(t *testing.T) {
 		c := newClock()
 		m := NewMeter(c.now)
 		began := c.at
+
 		for range rapid.IntRange(1, 50).Draw(t, "calls") {
 			c.pass(time.Duration(rapid.Int64Range(0, int64(time.Second)).Draw(t, "pause")))
+
 			switch rapid.IntRange(0, 3).Draw(t, "call") {
 			case 0:
 				m.Enter(Stage(rapid.IntRange(0, int(count)-1).Draw(t, "stage")))
@@ -80,6 +86,7 @@ func TestTimesAddUp(t *testing.T) {
 				m.End(1, 1)
 			}
 		}
+
 		totals := m.Reading().Totals
 		if got, want := totals.Times.Sum(), c.at.Sub(began); got != want {
 			t.Fatalf("stages took %v, %v passed", got, want)

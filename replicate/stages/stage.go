@@ -53,14 +53,14 @@ func (t *Times) Sum() time.Duration {
 // Busy returns the time of all stages except Connecting and Idle.
 func (t *Times) Busy() time.Duration { return t.Sum() - t[Connecting] - t[Idle] }
 
-// CallTimes holds the total duration (Wall) of some calls, and the parts of it that the provider attributed to its disk and
-// its quorum.
+// CallTimes holds the total duration (Wall) of some calls, and the parts of it that the provider
+// attributed to its disk and its quorum.
 type CallTimes struct {
 	Wall, Disk, Quorum time.Duration
 }
 
-// divide splits the Sending time among Link, ProviderDisk and Quorum in the proportions of s. If s is empty, all of it
-// goes to Link.
+// divide splits the Sending time among Link, ProviderDisk and Quorum in the proportions of s. If s
+// is empty, all of it goes to Link.
 func (t *Times) divide(s CallTimes) {
 	all := t[Sending]
 	t[Sending] = 0
@@ -69,6 +69,7 @@ func (t *Times) divide(s CallTimes) {
 		t[Link] += all
 		return
 	}
+
 	share := func(d time.Duration) time.Duration { return time.Duration(float64(all) * float64(d) / float64(wall)) }
 	disk, quorum := share(s.Disk), share(s.Quorum)
 	t[ProviderDisk] += disk

@@ -2,14 +2,15 @@ package stages
 
 import "time"
 
-// The link rate is averaged over one to two times linkSpan. No rate is reported for less than linkSpanMin.
+// The link rate is averaged over one to two times linkSpan. No rate is reported for less than
+// linkSpanMin.
 const (
 	linkSpan    = 5 * time.Second
 	linkSpanMin = 2 * time.Second
 )
 
-// Progress is the progress of the epoch that is being shipped. On a slow link it can be the only sign of progress for
-// hours.
+// Progress is the progress of the epoch that is being shipped. On a slow link it can be the only
+// sign of progress for hours.
 type Progress struct {
 	HostBytes int64         // bytes that hosts wrote in the epoch; 0: no epoch is in progress
 	Expected  int64         // pack bytes that the tags of those writes predict
@@ -49,10 +50,12 @@ func (p *progress) at(now time.Time) Progress {
 	if p.began.at.IsZero() {
 		return Progress{}
 	}
+
 	u, m := p.Progress, p.mark(now)
 	if now.Sub(p.newer.at) >= linkSpan {
 		p.older, p.newer = p.newer, m
 	}
+
 	u.For, u.Carried = now.Sub(p.began.at), m.carried-p.began.carried
 	if d := now.Sub(p.older.at); d >= linkSpanMin {
 		u.LinkRate = max(float64(m.carried-p.older.carried)/d.Seconds(), 0)
@@ -60,8 +63,8 @@ func (p *progress) at(now time.Time) Progress {
 	return u
 }
 
-// Begin records that packaging of an epoch starts or restarts. link returns the total bytes that have reached the
-// provider, and may be nil.
+// Begin records that packaging of an epoch starts or restarts. link returns the total bytes that
+// have reached the provider, and may be nil.
 func (m *Meter) Begin(hostBytes, expected int64, link func() int64) {
 	p := progress{Progress: Progress{HostBytes: hostBytes, Expected: expected}, link: link}
 	p.began = p.mark(m.now())
@@ -86,7 +89,8 @@ func (m *Meter) PackQueued(bytes int64) {
 	m.mu.progress.Offered += bytes
 }
 
-// PackSkipped records pack bytes that did not have to be sent, because the provider already had them.
+// PackSkipped records pack bytes that did not have to be sent, because the provider already had
+// them.
 func (m *Meter) PackSkipped(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -2,8 +2,8 @@ package errkind
 
 import "fmt"
 
-// Kind is a category of errors that is shared across packages. Test for it with errors.Is. It does not change the text
-// of an error.
+// Kind is a category of errors that is shared across packages. Test for it with errors.Is. It does
+// not change the text of an error.
 type Kind string
 
 // The kinds.

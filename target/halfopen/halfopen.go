@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// Victim returns the index of the oldest connection of the host that has the most. A host that floods the server therefore displaces only
-// its own connections. pending must not be empty, and has the oldest connection first. All peers without an IP address count as one host.
+// Victim returns the index of the oldest connection of the host that has the most. A host that
+// floods the server therefore displaces only its own connections. pending must not be empty, and
+// has the oldest connection first. All peers without an IP address count as one host.
 func Victim[C any](pending []C, remote func(C) net.Addr) int {
 	counts, most := map[netip.Addr]int{}, 0
 	for _, c := range pending {

@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/target/iscsi/scsi"
 )
 
-// ErrBusy is the error that Options.Attach wraps when a volume is in use. The initiator is asked to try again later.
+// ErrBusy is the error that Options.Attach wraps when a volume is in use. The initiator is asked to
+// try again later.
 var ErrBusy = errors.New("in use")
 
 // Machine identifies the machine on which an initiator runs.
@@ -26,16 +27,19 @@ type Attempt struct {
 	Initiator string // iSCSI name
 	User      string // CHAP name; empty if the target did not ask for one
 
-	// Peer is the remote address of the connection. The server sets Peer and Machine.Peer to the same value; both are released API.
+	// Peer is the remote address of the connection. The server sets Peer and Machine.Peer to the
+	// same value; both are released API.
 	Peer net.Addr
 	Machine
 
 	Target TargetInfo
 
-	// Replaced is the machine whose session this login ended because it had the same initiator port. It is nil if there was none.
+	// Replaced is the machine whose session this login ended because it had the same initiator
+	// port. It is nil if there was none.
 	Replaced *Machine
 
-	// Cut closes the connection. It does not block, and may be called from any goroutine and more than once.
+	// Cut closes the connection. It does not block, and may be called from any goroutine and more
+	// than once.
 	Cut func()
 }
 
@@ -47,24 +51,28 @@ type Attachment interface {
 	Detach()
 }
 
-// EndObserver is an Attachment that needs to know whether its initiator may log in again with cached data.
+// EndObserver is an Attachment that needs to know whether its initiator may log in again with
+// cached data.
 type EndObserver interface {
-	// Ending is called before Detach. loggedOut is false for a logout that the target has requested, after which initiators reconnect.
-	// transferred reports whether the session has read or written the device, and wrote whether it has written.
+	// Ending is called before Detach. loggedOut is false for a logout that the target has
+	// requested, after which initiators reconnect. transferred reports whether the session has read
+	// or written the device, and wrote whether it has written.
 	Ending(loggedOut, transferred, wrote bool)
 }
 
-// WriteClaimer is an Attachment that decides whether its initiator may write only when the initiator tries to.
+// WriteClaimer is an Attachment that decides whether its initiator may write only when the
+// initiator tries to.
 type WriteClaimer interface {
-	// ClaimWrite is called before each command that writes, from any goroutine. If it returns false, the command ends with
-	// RESERVATION CONFLICT.
+	// ClaimWrite is called before each command that writes, from any goroutine. If it returns
+	// false, the command ends with RESERVATION CONFLICT.
 	ClaimWrite() bool
 }
 
 // HangUpObserver is an Attachment that needs to know which side has ended a connection.
 type HangUpObserver interface {
-	// HungUp is called before Detach if the initiator has closed or reset the connection without a logout. It is not called if the
-	// target has ended the connection, or the initiator has become unreachable.
+	// HungUp is called before Detach if the initiator has closed or reset the connection without a
+	// logout. It is not called if the target has ended the connection, or the initiator has become
+	// unreachable.
 	HungUp()
 }
 
@@ -90,16 +98,27 @@ func (s *Server) attachment(c *conn, replaced *Machine) error {
 	if s.opt.Attach == nil {
 		return nil
 	}
+
 	m := c.machine()
-	a, err := s.opt.Attach(Attempt{Initiator: c.id.initiator, User: c.user, Peer: m.Peer, Machine: m, Target: c.info, Replaced: replaced, Cut: c.kill})
+	a, err := s.opt.Attach(Attempt{
+		Initiator: c.id.initiator,
+		User:      c.user,
+		Peer:      m.Peer,
+		Machine:   m,
+		Target:    c.info,
+		Replaced:  replaced,
+		Cut:       c.kill,
+	})
 	if errors.Is(err, ErrBusy) {
 		return refuse(loginUnavailable, "%w", err) // open-iscsi retries after this status, but not after loginForbidden
 	}
 	if err != nil {
 		return refuse(loginForbidden, "%w", err)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	c.attached = a
 	return nil
 }
@@ -141,6 +160,7 @@ func (c *conn) count(t *task) {
 	if t.op.Flushes() {
 		c.stats.flushes.Add(1)
 	}
+
 	switch {
 	case t.op.Failed():
 	case t.isWrite:
@@ -166,11 +186,13 @@ func (a Access) admits(initiator string, from net.Addr) bool {
 	if len(a.Hosts) == 0 {
 		return true
 	}
+
 	addr := addressOf(from)
 	for _, p := range a.Hosts {
 		if p.Contains(addr) {
 			return true
 		}
 	}
+
 	return false
 }

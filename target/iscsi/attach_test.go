@@ -51,12 +51,14 @@ func (p *place) gone(t *testing.T) {
 	}
 }
 
-// A session attaches once it has authenticated, and detaches when it ends. A reinstated session takes over its own attachment.
+// A session attaches once it has authenticated, and detaches when it ends. A reinstated session
+// takes over its own attachment.
 func TestAttach(t *testing.T) {
 	p := &place{detached: make(chan struct{}, 10)}
 	users := func(i *iscsi.TargetInfo) {
 		i.Access.Users = []iscsi.Credential{{Name: "alice", Secret: "secret of twelve"}}
 	}
+
 	addr, srv := serve(t, new(shelf).with("v", memory.New(mib, 512), users), iscsi.Options{Attach: p.attach})
 	opt := initiator.Options{Name: "iqn.2026-11.io.weir.test:one", User: "alice", Secret: "secret of twelve"}
 	s, err := initiator.Dial(context.Background(), addr, iscsi.IQN("v"), opt)
@@ -66,15 +68,18 @@ func TestAttach(t *testing.T) {
 	if p.last.User != "alice" || p.last.Initiator != opt.Name || p.last.Target.Alias != "v" {
 		t.Errorf("attempt %+v", p.last)
 	}
+
 	other := opt
 	other.Name = "iqn.2026-11.io.weir.test:two"
 	if _, err := initiator.Dial(context.Background(), addr, iscsi.IQN("v"), other); err == nil {
 		t.Error("a second initiator was let in")
 	}
+
 	again, err := initiator.Dial(context.Background(), addr, iscsi.IQN("v"), opt) // session reinstatement
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p.gone(t)
 	_ = s.Logout()
 	d := again
@@ -84,11 +89,13 @@ func TestAttach(t *testing.T) {
 	if err := d.ReadAt(make([]byte, 1024), 0); err != nil {
 		t.Fatal(err)
 	}
+
 	list := srv.Sessions()
 	if len(list) != 1 || list[0].User != "alice" || list[0].BytesWritten != 4096 || list[0].BytesRead < 1024 ||
 		list[0].Commands < 2 || list[0].Since.IsZero() || list[0].ReadOnly || list[0].Attachment != iscsi.Attachment(p) {
 		t.Errorf("sessions %+v", list)
 	}
+
 	p.last.Cut()
 	p.gone(t)
 	if err := d.ReadAt(make([]byte, 1024), 0); err == nil {
@@ -114,19 +121,23 @@ func TestHosts(t *testing.T) {
 	from := func(prefix string) func(*iscsi.TargetInfo) {
 		return func(i *iscsi.TargetInfo) { i.Access.Hosts = []netip.Prefix{netip.MustParsePrefix(prefix)} }
 	}
+
 	addr, _ := serve(t, new(shelf).with("here", memory.New(mib, 512), from("127.0.0.0/8")).
 		with("there", memory.New(mib, 512), from("192.0.2.0/24")), iscsi.Options{})
 	dial(t, addr, "here", initiator.Options{})
+
 	if _, err := initiator.Dial(context.Background(), addr, iscsi.IQN("there"), initiator.Options{}); err == nil {
 		t.Error("an initiator of another address was let in")
 	}
+
 	list, err := initiator.Discover(context.Background(), addr, initiator.Options{})
 	if err != nil || len(list) != 1 || list[0].IQN != iscsi.IQN("here") {
 		t.Errorf("discovery tells %+v, %v", list, err)
 	}
 }
 
-// Another host may take the volume over as soon as the logout is confirmed, so the response must wait for the end of the session.
+// Another host may take the volume over as soon as the logout is confirmed, so the response must
+// wait for the end of the session.
 func TestLogoutIsAnsweredAfterDetach(t *testing.T) {
 	p := &place{detached: make(chan struct{})} // Detach blocks until p.gone is called
 	addr, _ := serve(t, new(shelf).with("v", memory.New(mib, 512), func(*iscsi.TargetInfo) {}), iscsi.Options{Attach: p.attach})
@@ -134,8 +145,10 @@ func TestLogoutIsAnsweredAfterDetach(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	answered := make(chan error, 1)
 	go func() { answered <- s.Logout() }()
+
 	select {
 	case err = <-answered:
 		t.Error("the logout was answered while the session still had its attachment")
@@ -144,6 +157,7 @@ func TestLogoutIsAnsweredAfterDetach(t *testing.T) {
 		p.gone(t)
 		err = <-answered
 	}
+
 	if err != nil {
 		t.Error(err)
 	}

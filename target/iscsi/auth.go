@@ -6,7 +6,8 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// challengeMax bounds CHAP challenges and responses of the initiator, in bytes (RFC 7143, section 12.1.3).
+// challengeMax bounds CHAP challenges and responses of the initiator, in bytes (RFC 7143, section
+// 12.1.3).
 const challengeMax = 1024
 
 // auth is the security negotiation: none, or CHAP one-way or mutual (RFC 7143, section 12.1.3).
@@ -43,35 +44,42 @@ func (a *auth) take(p wire.Pair) error {
 		a.method = p.Value
 		return nil
 	}
+
 	if a.got == nil {
 		a.got = make(map[string]string)
 	}
 	if _, twice := a.got[p.Key]; twice {
 		return refuse(loginInitiatorError, "%s is there twice", p.Key)
 	}
+
 	a.got[p.Key] = p.Value
 	return nil
 }
 
-// answer advances the negotiation with the keys of the completed request, and appends the response keys to out.
+// answer advances the negotiation with the keys of the completed request, and appends the response
+// keys to out.
 func (a *auth) answer(out []byte) ([]byte, error) {
 	got := a.got
 	a.got = nil
+
 	if a.method != "" {
 		var err error
 		if out, err = a.choose(out); err != nil {
 			return nil, err
 		}
 	}
+
 	if len(got) == 0 {
 		return out, nil
 	}
+
 	switch {
 	case a.step == authMethodSet && got["CHAP_A"] != "":
 		return a.sendChallenge(out, got["CHAP_A"])
 	case a.step == authChallenged && got["CHAP_R"] != "":
 		return a.verify(out, got)
 	}
+
 	return nil, refuse(loginInitiatorError, "CHAP keys out of order")
 }
 
@@ -82,6 +90,7 @@ func (a *auth) choose(out []byte) ([]byte, error) {
 	if a.step != authStart {
 		return nil, refuse(loginInitiatorError, "AuthMethod negotiated twice")
 	}
+
 	want, step := "None", authDone
 	if len(a.access.Users) > 0 || a.demandsAuth(offers) {
 		want, step = "CHAP", authMethodSet
@@ -89,12 +98,14 @@ func (a *auth) choose(out []byte) ([]byte, error) {
 	if _, ok := wire.Choose(offers, want); !ok {
 		return nil, refuse(loginAuthFailed, "AuthMethod %s is required, %.40q offered", want, offers)
 	}
+
 	a.step = step
 	return wire.AppendText(out, wire.Pair{Key: "AuthMethod", Value: want}), nil
 }
 
-// demandsAuth reports whether the initiator demands authentication although none is required, and some target has CHAP
-// users to check it against. ESXi does this: it runs discovery with the CHAP settings that it has for the targets.
+// demandsAuth reports whether the initiator demands authentication although none is required, and
+// some target has CHAP users to check it against. ESXi does this: it runs discovery with the CHAP
+// settings that it has for the targets.
 func (a *auth) demandsAuth(offers string) bool {
 	_, none := wire.Choose(offers, "None")
 	return !none && a.others != nil && len(a.others()) > 0
@@ -114,17 +125,19 @@ func (a *auth) sendChallenge(out []byte, offers string) ([]byte, error) {
 		wire.Pair{Key: "CHAP_C", Value: wire.FormatBinary(a.challenge)}), nil
 }
 
-// verify checks the initiator's CHAP response, and answers the initiator's challenge if it sent one. A failure does not
-// reveal whether the user or the secret was wrong.
+// verify checks the initiator's CHAP response, and answers the initiator's challenge if it sent
+// one. A failure does not reveal whether the user or the secret was wrong.
 func (a *auth) verify(out []byte, got map[string]string) ([]byte, error) {
 	response, err := wire.ParseBinary(got["CHAP_R"], challengeMax)
 	if err != nil {
 		return nil, refuse(loginInitiatorError, "CHAP_R: %w", err)
 	}
+
 	user := got["CHAP_N"]
 	if !a.validResponse(user, response) {
 		return nil, refuse(loginAuthFailed, "CHAP failed for user %.64q", user)
 	}
+
 	a.step, a.user = authDone, user
 	challenge, asked := got["CHAP_C"]
 	if !asked {
@@ -133,13 +146,14 @@ func (a *auth) verify(out []byte, got map[string]string) ([]byte, error) {
 	return a.respond(out, got["CHAP_I"], challenge)
 }
 
-// validResponse reports whether response is valid for user. If the user belongs to one of a.others, a.access is set to that
-// entry.
+// validResponse reports whether response is valid for user. If the user belongs to one of a.others,
+// a.access is set to that entry.
 func (a *auth) validResponse(user string, response []byte) bool {
 	all := []Access{a.access}
 	if len(a.access.Users) == 0 && a.others != nil {
 		all = a.others()
 	}
+
 	for _, access := range all {
 		secret, known := access.secret(user)
 		if wire.CHAPEqual(response, wire.CHAPResponse(a.algorithm, a.id, []byte(secret), a.challenge)) && known {
@@ -147,19 +161,22 @@ func (a *auth) validResponse(user string, response []byte) bool {
 			return true
 		}
 	}
+
 	return false
 }
 
-// respond authenticates the target to the initiator (mutual CHAP). It refuses a challenge that equals the target's own,
-// which would be a reflection attack (RFC 7143, section 12.1.3).
+// respond authenticates the target to the initiator (mutual CHAP). It refuses a challenge that
+// equals the target's own, which would be a reflection attack (RFC 7143, section 12.1.3).
 func (a *auth) respond(out []byte, id, challenge string) ([]byte, error) {
 	if a.access.Mutual == nil {
 		return nil, refuse(loginAuthFailed, "mutual CHAP is not set up")
 	}
+
 	n, err := wire.ParseNumber(id, 0, 255)
 	if err != nil {
 		return nil, refuse(loginInitiatorError, "CHAP_I: %w", err)
 	}
+
 	theirs, err := wire.ParseBinary(challenge, challengeMax)
 	if err != nil {
 		return nil, refuse(loginInitiatorError, "CHAP_C: %w", err)
@@ -167,6 +184,7 @@ func (a *auth) respond(out []byte, id, challenge string) ([]byte, error) {
 	if string(theirs) == string(a.challenge) {
 		return nil, refuse(loginAuthFailed, "CHAP challenge reflected")
 	}
+
 	r := wire.CHAPResponse(a.algorithm, byte(n), []byte(a.access.Mutual.Secret), theirs)
 	return wire.AppendText(out,
 		wire.Pair{Key: "CHAP_N", Value: a.access.Mutual.Name},

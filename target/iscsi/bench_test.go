@@ -15,9 +15,9 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// BenchmarkTarget measures the frontend over loopback TCP with an in-memory device, through our initiator in the same
-// process; with WEIR_ISCSI_PEER it measures another target in the same way. Allocations are those of
-// both sides.
+// BenchmarkTarget measures the frontend over loopback TCP with an in-memory device, through our
+// initiator in the same process; with WEIR_ISCSI_PEER it measures another target in the same way.
+// Allocations are those of both sides.
 func BenchmarkTarget(b *testing.B) {
 	for _, cell := range []struct {
 		name  string
@@ -41,6 +41,7 @@ func BenchmarkTarget(b *testing.B) {
 			var next atomic.Int64
 			var wg sync.WaitGroup
 			b.ResetTimer()
+
 			for w := range cell.depth {
 				wg.Go(func() {
 					rnd := rand.New(rand.NewPCG(uint64(w), 1))
@@ -53,12 +54,14 @@ func BenchmarkTarget(b *testing.B) {
 						if !cell.seq {
 							i = rnd.Int64N(blocks)
 						}
+
 						var err error
 						if off := i % blocks * int64(cell.size); cell.write {
 							err = s.WriteAt(p, off, false)
 						} else {
 							err = s.ReadAt(p, off)
 						}
+
 						if err != nil {
 							b.Error(err)
 							return
@@ -66,13 +69,14 @@ func BenchmarkTarget(b *testing.B) {
 					}
 				})
 			}
+
 			wg.Wait()
 		})
 	}
 }
 
-// benchPeer is another target to measure, from WEIR_ISCSI_PEER=host:port,iqn,lun[,pid]. With the process of the peer
-// its CPU time per request is reported too.
+// benchPeer is another target to measure, from WEIR_ISCSI_PEER=host:port,iqn,lun[,pid]. With the
+// process of the peer its CPU time per request is reported too.
 type benchPeer struct {
 	addr, iqn string
 	lun       byte
@@ -84,14 +88,17 @@ func peerFromEnv(b *testing.B) (benchPeer, bool) {
 	if env == "" {
 		return benchPeer{}, false
 	}
+
 	f := strings.Split(env, ",")
 	if len(f) < 3 {
 		b.Fatalf("WEIR_ISCSI_PEER=%s, want host:port,iqn,lun[,pid]", env)
 	}
+
 	lun, err := strconv.ParseUint(f[2], 10, 8)
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	p := benchPeer{addr: f[0], iqn: f[1], lun: byte(lun)}
 	if len(f) > 3 {
 		p.pid = f[3]
@@ -99,7 +106,8 @@ func peerFromEnv(b *testing.B) (benchPeer, bool) {
 	return p, true
 }
 
-// cpu returns the CPU time that a process has used, in nanoseconds (proc(5): fields 14 and 15 of stat, 10 ms each).
+// cpu returns the CPU time that a process has used, in nanoseconds (proc(5): fields 14 and 15 of
+// stat, 10 ms each).
 func (p benchPeer) cpu() int64 {
 	stat, err := os.ReadFile("/proc/" + p.pid + "/stat")
 	if p.pid == "" || err != nil {
@@ -118,10 +126,12 @@ func benchSession(b *testing.B) *initiator.Session {
 		addr, _ := serve(b, new(shelf).with("v", memory.New(256*mib, 512)), iscsi.Options{})
 		return dial(b, addr, "v", initiator.Options{})
 	}
+
 	s, err := initiator.Dial(context.Background(), peer.addr, peer.iqn, initiator.Options{LUN: peer.lun})
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	before := peer.cpu()
 	b.Cleanup(func() {
 		if used := peer.cpu() - before; used > 0 {

@@ -31,6 +31,7 @@ func getBuffer(n int) *buffer {
 		b.b = b.full[:n]
 		return b
 	}
+
 	return &buffer{b: make([]byte, n)}
 }
 

@@ -74,8 +74,14 @@ type conn struct {
 }
 
 func newConn(s *Server, nc net.Conn) *conn {
-	c := &conn{srv: s, nc: nc, tap: target.Tap{Conn: nc}, tasks: make(map[uint32]*task),
-		done: make(chan struct{})}
+	c := &conn{
+		srv:   s,
+		nc:    nc,
+		tap:   target.Tap{Conn: nc},
+		tasks: make(map[uint32]*task),
+		done:  make(chan struct{}),
+	}
+
 	c.rd = wire.NewReader(&c.tap, loginBuffer)
 	c.out.init(nc)
 	c.out.beforeReply = s.opt.BeforeReply
@@ -85,10 +91,11 @@ func newConn(s *Server, nc net.Conn) *conn {
 	return c
 }
 
-// serve runs the connection: it performs the login, processes PDUs, and finally waits for outstanding commands and
-// cleans up.
+// serve runs the connection: it performs the login, processes PDUs, and finally waits for
+// outstanding commands and cleans up.
 func (c *conn) serve() {
 	defer close(c.done)
+
 	err := c.login()
 	if err == nil {
 		c.rd.Grow(readBuffer)
@@ -104,20 +111,24 @@ func (c *conn) serve() {
 	} else {
 		c.end(err)
 	}
+
 	c.wg.Wait()
 	c.intake.Leave()
 	c.srv.leave(c)
 	c.detach()
 	_ = c.nc.SetWriteDeadline(time.Now().Add(closeTimeout))
+
 	if c.logoutResponse != nil {
 		c.send.reply(c.logoutResponse, nil)
 	}
+
 	c.out.drain()
 	_ = c.nc.Close()
 	if c.id.initiator == "" { // a port scan or a monitor's probe
 		c.srv.opt.Logger.Debug("iscsi connection ends without a login", "peer", c.nc.RemoteAddr().String(), "reason", c.why)
 		return
 	}
+
 	c.srv.opt.Logger.Info("iscsi connection ends", "initiator", c.id.initiator, "target", c.info.IQN,
 		"peer", c.nc.RemoteAddr().String(), "reason", c.why)
 }
@@ -129,6 +140,7 @@ func (c *conn) read(mark uint64) {
 		c.finishReading(errors.New("initiator has closed the connection"))
 		return
 	}
+
 	for {
 		err := c.next(&h, &mark)
 		if err == nil {
@@ -150,15 +162,18 @@ func (c *conn) next(h *wire.Header, mark *uint64) error {
 		}
 		dry = full
 	}
+
 	if dry {
 		if err := c.endRound(mark); err != nil {
 			return err
 		}
 	}
+
 	ahs, err := c.rd.Next(h)
 	if err != nil {
 		return err
 	}
+
 	c.lastSeen.Store(c.srv.clock.Load())
 	c.pinged.Store(false)
 	return c.handle(h, ahs, mark)
@@ -166,9 +181,10 @@ func (c *conn) next(h *wire.Header, mark *uint64) error {
 
 func (c *conn) hungUp() bool { return !c.srv.closing() && target.HungUp(c.nc) }
 
-// finishReading is called by the last reader when it exits. It drops the writes that have not reached the device,
-// because the initiator will never learn their result and will resend them over another path, followed by newer writes.
-// Only during server shutdown are completely received writes still executed.
+// finishReading is called by the last reader when it exits. It drops the writes that have not
+// reached the device, because the initiator will never learn their result and will resend them over
+// another path, followed by newer writes. Only during server shutdown are completely received
+// writes still executed.
 func (c *conn) finishReading(err error) {
 	if c.srv.closing() {
 		c.completeBatch()
@@ -179,13 +195,14 @@ func (c *conn) finishReading(err error) {
 		}
 		b.recycle()
 	}
+
 	c.end(err)
 	c.out.flush()
 	c.wg.Done()
 }
 
-// end aborts the connection's commands. Those that the device is executing run to completion. err is the reason why the
-// connection ends.
+// end aborts the connection's commands. Those that the device is executing run to completion. err
+// is the reason why the connection ends.
 func (c *conn) end(err error) {
 	c.mu.Lock()
 	if !c.ended {
@@ -226,12 +243,14 @@ func (c *conn) handle(h *wire.Header, ahs []byte, mark *uint64) error {
 		c.completeBatch()
 		return c.onLogout(h)
 	}
+
 	if err := c.rd.Data(nil, n); err != nil {
 		return err
 	}
 	if h.Opcode() == wire.LoginReq {
 		return c.send.violation(h, "login request in a session")
 	}
+
 	c.send.reject(h, rejectNotSupported)
 	return nil
 }

@@ -58,14 +58,16 @@ func (c *conn) sendR2T(t *task, b *burst) {
 	c.out.mu.Unlock()
 }
 
-// onDataOut handles a Data-Out PDU (RFC 7143, section 11.7). Data for a command that has already ended is discarded.
-// Out-of-order data fails its command, because error recovery level 0 cannot request it again.
+// onDataOut handles a Data-Out PDU (RFC 7143, section 11.7). Data for a command that has already
+// ended is discarded. Out-of-order data fails its command, because error recovery level 0 cannot
+// request it again.
 func (c *conn) onDataOut(h *wire.Header, mark *uint64) error {
 	n := h.DataLen()
 	t := c.receive(h.ITT())
 	if t == nil {
 		return c.rd.Data(nil, n)
 	}
+
 	off := int(h.Word(wire.OffBufferOff))
 	if err := t.checkData(h, off, n, c.neg.firstBurst); err != nil {
 		if err := c.rd.Data(nil, n); err != nil {
@@ -77,16 +79,18 @@ func (c *conn) onDataOut(h *wire.Header, mark *uint64) error {
 		c.finish(t)
 		return nil
 	}
+
 	from := min(off, len(t.out))
 	if err := c.rd.Data(t.out[from:min(off+n, len(t.out))], n); err != nil {
 		c.drop(t)
 		return err
 	}
+
 	return c.received(t, h, off+n, mark)
 }
 
-// receive returns the task with tag itt and sets its state to receiving. It returns nil unless that task is waiting for
-// data.
+// receive returns the task with tag itt and sets its state to receiving. It returns nil unless that
+// task is waiting for data.
 func (c *conn) receive(itt uint32) *task {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -98,8 +102,8 @@ func (c *conn) receive(itt uint32) *task {
 	return t
 }
 
-// checkData verifies that a Data-Out PDU has the expected DataSN, offset and length (RFC 7143, sections 11.7.5 and
-// 11.7.6; DataPDUInOrder and DataSequenceInOrder are Yes).
+// checkData verifies that a Data-Out PDU has the expected DataSN, offset and length (RFC 7143,
+// sections 11.7.5 and 11.7.6; DataPDUInOrder and DataSequenceInOrder are Yes).
 func (t *task) checkData(h *wire.Header, off, n, firstBurst int) error {
 	sn := h.Word(wire.OffDataSN)
 	if h.Word(wire.OffTTT) == wire.NoTag {
@@ -111,12 +115,14 @@ func (t *task) checkData(h *wire.Header, off, n, firstBurst int) error {
 		t.dataSN++
 		return nil
 	}
+
 	b := &t.bursts[0]
 	if t.nBursts == 0 || h.Word(wire.OffTTT) != b.ttt || off != b.next || sn != b.dataSN || n > b.end-off ||
 		(h.Final() && off+n != b.end) {
 		return fmt.Errorf("%w: solicited data %d+%d with DataSN %d, want %d to %d, DataSN %d", errProtocol, off, n, sn,
 			b.next, b.end, b.dataSN)
 	}
+
 	b.dataSN++
 	b.next += n
 	return nil
@@ -129,6 +135,7 @@ func (c *conn) received(t *task, h *wire.Header, end int, mark *uint64) error {
 		t.unsolicited = !h.Final()
 		return c.collect(t, mark)
 	}
+
 	if b := t.bursts[0]; b.next == b.end && h.Final() {
 		t.nBursts--
 		copy(t.bursts[:], t.bursts[1:1+t.nBursts])
@@ -137,9 +144,11 @@ func (c *conn) received(t *task, h *wire.Header, end int, mark *uint64) error {
 		c.finish(t)
 		return nil
 	}
+
 	if t.got >= t.takes {
 		return c.collect(t, mark)
 	}
+
 	c.requestData(t)
 	return nil
 }

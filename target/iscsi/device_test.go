@@ -124,13 +124,16 @@ func (d *holey) Trim(off, n int64, fua bool) error {
 func (d *holey) note(off, n int64, hole bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if d.holes == nil {
 		d.holes = make([]bool, d.Size()/4096)
 	}
+
 	from, to := off/4096, (off+n+4095)/4096
 	if hole {
 		from, to = (off+4095)/4096, (off+n)/4096
 	}
+
 	for i := from; i < to; i++ {
 		d.holes[i] = hole
 	}
@@ -140,8 +143,10 @@ func (d *holey) Extents(off, n int64) ([]target.Extent, error) {
 	if err := target.CheckRange(off, n, d.Size()); err != nil {
 		return nil, err
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	var list []target.Extent
 	for end := off + n; off < end; {
 		next := min(off/4096*4096+4096, end)
@@ -156,6 +161,7 @@ func (d *holey) Extents(off, n int64) ([]target.Extent, error) {
 		}
 		off = next
 	}
+
 	return list, nil
 }
 

@@ -13,6 +13,7 @@ func TestDocumentedLimits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var o Options
 	o = o.withDefaults()
 	for _, line := range []string{

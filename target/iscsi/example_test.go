@@ -35,6 +35,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
+
 	server := iscsi.NewServer(singleTarget{device, info}, iscsi.Options{})
 	go server.Serve(listener)
 	defer server.Close()
@@ -45,6 +46,7 @@ func Example() {
 		log.Fatal(err)
 	}
 	defer session.Close()
+
 	block := make([]byte, 512)
 	copy(block, "hello")
 	if err := session.WriteAt(block, 0, true); err != nil {
@@ -55,6 +57,7 @@ func Example() {
 	if err := device.ReadAt(read, 0); err != nil {
 		log.Fatal(err)
 	}
+
 	fmt.Printf("%s\n", read)
 	// Output: hello
 }

@@ -9,17 +9,19 @@ import (
 	"github.com/weirstor/weir/target/iscsi/scsi"
 )
 
-// latencyTracker tracks whether the commands of one class are fast enough to run inline in the reader.
+// latencyTracker tracks whether the commands of one class are fast enough to run inline in the
+// reader.
 type latencyTracker struct{ ns atomic.Int64 } // moving average of the duration
 
-// quickNs is the average duration, in nanoseconds, below which commands run inline. It is roughly the cost of waking a
-// worker on another core and switching back.
+// quickNs is the average duration, in nanoseconds, below which commands run inline. It is roughly
+// the cost of waking a worker on another core and switching back.
 const quickNs = 60_000
 
 func (p *latencyTracker) quick() bool { return p.ns.Load() < quickNs }
 
-// note records that n commands took d in total. A slow command takes effect at once, so a device that starts to block
-// is noticed at the first command. A device that has become fast again is noticed after about eight.
+// note records that n commands took d in total. A slow command takes effect at once, so a device
+// that starts to block is noticed at the first command. A device that has become fast again is
+// noticed after about eight.
 func (p *latencyTracker) note(d time.Duration, n int) {
 	each := int64(d) / int64(max(n, 1))
 	avg := p.ns.Load()
@@ -58,6 +60,7 @@ func (w *workers) start(j job) {
 
 func (w *workers) work(j job) {
 	defer w.wg.Done()
+
 	for {
 		j.run()
 		if w.idle.Add(1) > workersIdle {
@@ -151,12 +154,14 @@ func (c *conn) execute(t *task) {
 	c.paces[t.op.Class].note(time.Since(begin), 1)
 }
 
-// submit starts a command whose data-out is complete. Only the reader calls it, passing its mark (see readerRole).
+// submit starts a command whose data-out is complete. Only the reader calls it, passing its mark
+// (see readerRole).
 func (c *conn) submit(t *task, mark *uint64) error {
 	if t.ticket = 0; t.op.Class == scsi.Other {
 		c.intake.AwaitOlder()
 		t.ticket = c.intake.Begin()
 	}
+
 	switch class := t.op.Class; {
 	case class == scsi.Write:
 		return c.submitWrite(t, mark)
@@ -165,12 +170,13 @@ func (c *conn) submit(t *task, mark *uint64) error {
 	case c.paces[class].quick():
 		return c.inline(mark, t)
 	}
+
 	c.dispatch(t)
 	return nil
 }
 
-// submitWrite adds a write to the current batch, which runs when it is full or no complete PDU is left in the read
-// buffer.
+// submitWrite adds a write to the current batch, which runs when it is full or no complete PDU is
+// left in the read buffer.
 func (c *conn) submitWrite(t *task, mark *uint64) error {
 	if c.batch == nil {
 		c.intake.AwaitOlder()
@@ -184,8 +190,8 @@ func (c *conn) submitWrite(t *task, mark *uint64) error {
 	return nil
 }
 
-// reserveRead reserves memory for the read t and allocates its buffer. If the budget is exhausted, it queues t and
-// returns false.
+// reserveRead reserves memory for the read t and allocates its buffer. If the budget is exhausted,
+// it queues t and returns false.
 func (c *conn) reserveRead(t *task) bool {
 	t.wants = int64(min(t.op.InLen, t.dataInLimit()))
 	c.setState(t, queued)
@@ -203,6 +209,7 @@ func (c *conn) granted(t *task) {
 	aborted := t.aborted != nil
 	t.state = running
 	c.mu.Unlock()
+
 	switch {
 	case aborted:
 		c.finish(t)
@@ -230,25 +237,28 @@ func (c *conn) inline(mark *uint64, t *task) error {
 	return c.leave(mark)
 }
 
-// runBatch starts the current batch: inline if the device is fast and would not make the writes wait, otherwise in a
-// worker.
+// runBatch starts the current batch: inline if the device is fast and would not make the writes
+// wait, otherwise in a worker.
 func (c *conn) runBatch(mark *uint64) error {
 	if !c.paces[scsi.Write].quick() || c.queue != nil && c.queue.Waiting() {
 		c.passBatch()
 		return nil
 	}
+
 	b := c.takeBatch()
 	if b == nil {
 		return nil
 	}
+
 	c.enter(*mark)
 	b.execute()
 	b.recycle()
 	return c.leave(mark)
 }
 
-// passBatch hands the current batch to a worker. A reader that has consumed a PDU and not yet handled it must use
-// passBatch. With runBatch it could be replaced, and the next reader would not know about that PDU.
+// passBatch hands the current batch to a worker. A reader that has consumed a PDU and not yet
+// handled it must use passBatch. With runBatch it could be replaced, and the next reader would not
+// know about that PDU.
 func (c *conn) passBatch() {
 	if b := c.takeBatch(); b != nil {
 		c.wg.Add(1)
@@ -256,7 +266,8 @@ func (c *conn) passBatch() {
 	}
 }
 
-// completeBatch executes the current batch inline. The caller remains the reader, however long that takes.
+// completeBatch executes the current batch inline. The caller remains the reader, however long that
+// takes.
 func (c *conn) completeBatch() {
 	if b := c.takeBatch(); b != nil {
 		b.execute()
@@ -270,8 +281,8 @@ func (c *conn) takeBatch() *batch {
 	return b
 }
 
-// endRound runs the current batch and sends the queued responses. The reader calls it when no complete PDU is left in
-// the read buffer, or when the outbox is due for a write.
+// endRound runs the current batch and sends the queued responses. The reader calls it when no
+// complete PDU is left in the read buffer, or when the outbox is due for a write.
 func (c *conn) endRound(mark *uint64) error {
 	if err := c.runBatch(mark); err != nil {
 		return err
@@ -286,8 +297,8 @@ func (c *conn) enter(mark uint64) {
 	c.srv.watcher.wakeUp()
 }
 
-// leave ends a section in which the reader might have blocked. If another goroutine has become the reader meanwhile, it
-// flushes the outbox and returns errRoleLost.
+// leave ends a section in which the reader might have blocked. If another goroutine has become the
+// reader meanwhile, it flushes the outbox and returns errRoleLost.
 func (c *conn) leave(mark *uint64) error {
 	next, ok := c.role.leave(*mark)
 	if !ok {

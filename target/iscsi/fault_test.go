@@ -33,6 +33,7 @@ func TestBackendErrors(t *testing.T) {
 		{"closed", target.ErrClosed, scsi.NotReadyManual, scsi.NotReadyManual, false, 0},
 		{"out of range", target.ErrOutOfRange, scsi.LBAOutOfRange, scsi.LBAOutOfRange, false, 0},
 	}
+
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {
 			dev := newHooked(mib)
@@ -64,13 +65,16 @@ func checkSense(t *testing.T, what string, err error, want scsi.Code, hasInfo bo
 		t.Errorf("%s: %v, want a SCSI status", what, err)
 		return
 	}
+
 	if e.Status != scsi.CheckCondition || e.Code() != want {
 		t.Errorf("%s: %v, want sense %06x", what, e, uint32(want))
 		return
 	}
+
 	if !hasInfo {
 		return
 	}
+
 	got := uint32(e.Sense[3])<<24 | uint32(e.Sense[4])<<16 | uint32(e.Sense[5])<<8 | uint32(e.Sense[6])
 	if e.Sense[0]&0x80 == 0 || got != info {
 		t.Errorf("%s: INFORMATION %d (valid %v), want LBA %d", what, got, e.Sense[0]&0x80 != 0, info)
@@ -85,16 +89,19 @@ func TestConcurrency(t *testing.T) {
 			dev := newHooked(mib)
 			g := newGate()
 			hook := func([]byte, int64) error { g.pass(); return nil }
+
 			addr, _ := serve(t, new(shelf).with("v", dev), iscsi.Options{})
 			s := dial(t, addr, "v", initiator.Options{})
 			op := s.ReadAt
 			if what == "write" {
 				op = func(p []byte, off int64) error { return s.WriteAt(p, off, true) }
 			}
+
 			dev.set(hooks{read: hook})
 			if what == "write" { // a batch is one call, so send each write once the previous one is in the device
 				dev.set(hooks{write: hook})
 			}
+
 			errs := make(chan error, n)
 			for i := range n {
 				go func() { errs <- op(make([]byte, 512), int64(i)*512) }()
@@ -102,14 +109,17 @@ func TestConcurrency(t *testing.T) {
 					<-g.came
 				}
 			}
+
 			for range n {
 				if what == "read" {
 					<-g.came // all must arrive before the first is released
 				}
 			}
+
 			if _, err := s.Ping([]byte("are you there")); err != nil {
 				t.Errorf("ping beside blocked commands: %v", err)
 			}
+
 			g.release()
 			for range n {
 				if err := <-errs; err != nil {
@@ -146,14 +156,24 @@ func TestWriteSame(t *testing.T) {
 			if err := dev.WriteAt(all, 0, false); err != nil {
 				t.Fatal(err)
 			}
-			r, err := s.Command([]byte{0: 0x93, 1: unmap, 9: 3, 12: 3, 13: 0xe8, 15: 0}, bytes.Repeat([]byte{fill}, 512), nil)
+
+			r, err := s.Command([]byte{
+				0:  0x93,
+				1:  unmap,
+				9:  3,
+				12: 3,
+				13: 0xe8,
+				15: 0,
+			}, bytes.Repeat([]byte{fill}, 512), nil)
 			if err := errors.Join(err, r.Err()); err != nil {
 				t.Fatal(err)
 			}
+
 			want := bytes.Clone(all)
 			for i := 3 * 512; i < 1003*512; i++ {
 				want[i] = fill
 			}
+
 			got := make([]byte, mib)
 			if err := dev.ReadAt(got, 0); err != nil || !bytes.Equal(got, want) {
 				t.Errorf("fill %#x unmap %#x: the device holds something else (%v)", fill, unmap, err)

@@ -62,9 +62,11 @@ func serveOn(t testing.TB, l net.Listener, targets iscsi.Targets, opt iscsi.Opti
 	if opt.LogoutGrace == 0 {
 		opt.LogoutGrace = 200 * time.Millisecond
 	}
+
 	s := iscsi.NewServer(targets, opt)
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()
+
 	t.Cleanup(func() {
 		if err := s.Close(); err != nil {
 			t.Errorf("closing the server: %v", err)

@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// verifier is a well-behaved client that runs in the background, writing stamped blocks and reading them back.
+// verifier is a well-behaved client that runs in the background, writing stamped blocks and reading
+// them back.
 type verifier struct {
 	s      *initiator.Session
 	rounds atomic.Int64
@@ -30,8 +31,11 @@ type verifier struct {
 
 func startVerifier(t *testing.T, addr string) *verifier {
 	t.Helper()
-	v := &verifier{s: dial(t, addr, "good", initiator.Options{Name: "iqn.2026-11.io.weir.test:good"}),
-		stop: make(chan struct{}), done: make(chan error, 1)}
+	v := &verifier{
+		s:    dial(t, addr, "good", initiator.Options{Name: "iqn.2026-11.io.weir.test:good"}),
+		stop: make(chan struct{}),
+		done: make(chan error, 1),
+	}
 	go func() { v.done <- v.run() }()
 	return v
 }
@@ -45,16 +49,19 @@ func (v *verifier) run() error {
 			return nil
 		default:
 		}
+
 		off := rnd.Int64N((mib-8192)/512) * 512
 		for i := 0; i < len(p); i += 8 {
 			binary.BigEndian.PutUint64(p[i:], n<<20+uint64(i))
 		}
+
 		if err := errors.Join(v.s.WriteAt(p, off, n%8 == 0), v.s.ReadAt(got, off)); err != nil {
 			return err
 		}
 		if !bytes.Equal(p, got) {
 			return fmt.Errorf("round %d: read back something else at %d", n, off)
 		}
+
 		v.rounds.Add(1)
 	}
 }
@@ -76,7 +83,8 @@ func change(h *wire.Header, f func(h *wire.Header)) *wire.Header {
 	return h
 }
 
-// Each protocol violation ends its own connection or gets an error, and other clients are unaffected (gotgt: the whole process exits).
+// Each protocol violation ends its own connection or gets an error, and other clients are
+// unaffected (gotgt: the whole process exits).
 func TestHostile(t *testing.T) {
 	cases := []struct {
 		name string
@@ -219,6 +227,7 @@ func TestHostile(t *testing.T) {
 		}},
 		{"endless text", func(r *raw) {
 			r.login("v")
+
 			for range 64 {
 				var h wire.Header
 				h.SetOpcode(wire.TextReq)
@@ -228,11 +237,13 @@ func TestHostile(t *testing.T) {
 				h.SetWord(wire.OffTTT, wire.NoTag)
 				r.send(&h, make([]byte, 8192))
 			}
+
 			var h wire.Header
 			h.SetOpcode(wire.TextReq)
 			h.SetImmediate()
 			h.SetFlags(wire.Continue)
 			h.SetWord(wire.OffTTT, 1)
+
 			for range 64 {
 				r.send(&h, make([]byte, 8192))
 			}
@@ -250,12 +261,14 @@ func TestHostile(t *testing.T) {
 				h.SetImmediate()
 				r.send(h, nil)
 			}
+
 			rejected := 0
 			for range 1000 {
 				if h, _ := r.receive(); h.Opcode() == wire.Reject && h[2] == 6 {
 					rejected++
 				}
 			}
+
 			if rejected < 900 {
 				r.t.Errorf("%d of 1000 immediate commands rejected", rejected)
 			}
@@ -271,8 +284,10 @@ func TestHostile(t *testing.T) {
 			}
 		}},
 	}
+
 	addr, srv := serve(t, new(shelf).with("v", memory.New(mib, 512)).with("good", memory.New(mib, 512)), iscsi.Options{})
 	v := startVerifier(t, addr)
+
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {
 			r := dialRaw(t, addr)
@@ -280,6 +295,7 @@ func TestHostile(t *testing.T) {
 			tc.do(r)
 		})
 	}
+
 	v.check(t)
 	if n := len(srv.Sessions()); n > 2 {
 		t.Errorf("%d sessions are left", n)
@@ -316,10 +332,12 @@ func TestBadData(t *testing.T) {
 			r := dialRaw(t, addr)
 			r.login("v")
 			h := r.command(write10(0, 2), wire.CommandWrite, 1024, nil)
+
 			ask, _ := r.receive()
 			if ask.Opcode() != wire.R2T {
 				t.Fatalf("opcode %#x, want an R2T", ask.Opcode())
 			}
+
 			var out wire.Header
 			out.SetOpcode(wire.DataOut)
 			out.SetFlags(wire.Final)
@@ -327,10 +345,12 @@ func TestBadData(t *testing.T) {
 			out.SetWord(wire.OffTTT, ask.Word(wire.OffTTT))
 			tc.change(&out)
 			r.send(&out, bytes.Repeat([]byte{0xff}, tc.n))
+
 			got, data := r.receive()
 			if got.Opcode() != wire.SCSIResponse || got[3] != 2 || len(data) < 16 || data[4]&0xf != 0xb {
 				t.Errorf("opcode %#x, status %#x, %x; want ABORTED COMMAND", got.Opcode(), got[3], data)
 			}
+
 			ignoredThenServed(r)
 			p := make([]byte, 4096)
 			if err := dev.ReadAt(p, 0); err != nil || !bytes.Equal(p, make([]byte, 4096)) {
@@ -340,21 +360,24 @@ func TestBadData(t *testing.T) {
 	}
 }
 
-// A write never exceeds its transfer length, whatever the initiator claims to have (gotgt: the next blocks are overwritten). The residual
-// reports the difference.
+// A write never exceeds its transfer length, whatever the initiator claims to have (gotgt: the next
+// blocks are overwritten). The residual reports the difference.
 func TestResidual(t *testing.T) {
 	addr, dev := newDisk(t, mib, 512)
 	r := dialRaw(t, addr)
 	r.login("v")
 	r.command(write10(0, 2), wire.CommandWrite, 2048, bytes.Repeat([]byte{1}, 2048))
+
 	h, _ := r.receive()
 	if h[3] != 0 || h.Flags()&wire.ResidualUnd == 0 || h.Word(wire.OffLength) != 1024 {
 		t.Errorf("status %#x, flags %#02x, residual %d; want an underflow of 1024", h[3], h.Flags(), h.Word(wire.OffLength))
 	}
+
 	p := make([]byte, 2048)
 	if err := dev.ReadAt(p, 0); err != nil || !bytes.Equal(p, append(bytes.Repeat([]byte{1}, 1024), make([]byte, 1024)...)) {
 		t.Errorf("the device does not hold exactly two blocks (%v)", err)
 	}
+
 	r.command(read10(0, 4), wire.CommandRead, 512, nil)
 	h, data := r.receive()
 	if len(data) != 512 || h.Flags()&wire.ResidualOver == 0 || h.Word(wire.OffLength) != 1536 {
@@ -375,13 +398,15 @@ func TestFloodSparesOtherHosts(t *testing.T) {
 	slow.login("v")
 }
 
-// An initiator that has the last login response is not displaced, even if its goroutine has not run since it sent that response.
+// An initiator that has the last login response is not displaced, even if its goroutine has not run
+// since it sent that response.
 func TestFloodSparesFinishedLogin(t *testing.T) {
 	const toFullFeature = wire.Transit | 3
 	l, resume := halfopentest.Listen(t, func(b []byte) bool {
 		return len(b) > 1 && b[0] == byte(wire.LoginResp) && b[1]&toFullFeature == toFullFeature
 	})
 	defer resume()
+
 	addr, _ := serveOn(t, l, new(shelf).with("v", memory.New(mib, 512)), iscsi.Options{HalfOpenMax: 1})
 	served := dialRaw(t, addr)
 	served.send(loginHeader(1, 3), pairs("InitiatorName", served.name, "SessionType", "Normal", "TargetName", iscsi.IQN("v")))
@@ -390,23 +415,27 @@ func TestFloodSparesFinishedLogin(t *testing.T) {
 	dialRaw(t, addr)
 	displaced.ends()
 	resume()
+
 	sent := served.command([]byte{0}, 0, 0, nil) // TEST UNIT READY
 	if h, _ := served.receive(); h.ITT() != sent.ITT() {
 		t.Errorf("the response has the tag %d, want %d", h.ITT(), sent.ITT())
 	}
 }
 
-// Logins during I/O, far beyond the limit of half-open connections, harm no client (gotgt: the process exits).
+// Logins during I/O, far beyond the limit of half-open connections, harm no client (gotgt: the
+// process exits).
 func TestLoginFlood(t *testing.T) {
 	addr, _ := serve(t, new(shelf).with("v", memory.New(mib, 512)).with("good", memory.New(mib, 512)),
 		iscsi.Options{HalfOpenMax: 8})
 	v := startVerifier(t, addr)
+
 	var idle []net.Conn
 	for range 100 {
 		if nc, err := net.Dial("tcp", addr); err == nil {
 			idle = append(idle, nc)
 		}
 	}
+
 	var wg sync.WaitGroup
 	for w := range 4 {
 		wg.Go(func() {
@@ -423,6 +452,7 @@ func TestLoginFlood(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	v.check(t)
 	for _, nc := range idle {

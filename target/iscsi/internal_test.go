@@ -26,15 +26,18 @@ func (s single) Target(iqn string) (target.Device, TargetInfo, error) {
 
 func (s single) List() []TargetInfo { return []TargetInfo{{IQN: IQN("v")}} }
 
-// Session handles are reused, so logins still work after 65,535 of them (gotgt: all further logins are refused).
+// Session handles are reused, so logins still work after 65,535 of them (gotgt: all further logins
+// are refused).
 func TestHandlesWrap(t *testing.T) {
 	s := NewServer(single{memory.New(1<<20, 512)}, Options{})
 	defer s.Close()
+
 	s.mu.lastTSIH = 65530
 	held := &conn{srv: s}
 	if err := s.register(held, sessionKey{"held", "x"}); err != nil {
 		t.Fatal(err)
 	}
+
 	for range 3 * 65536 {
 		c := &conn{srv: s}
 		if err := s.register(c, sessionKey{}); err != nil {
@@ -45,23 +48,27 @@ func TestHandlesWrap(t *testing.T) {
 		}
 		s.leave(c)
 	}
+
 	c := &conn{srv: s, id: sessionID{initiator: "x"}}
 	if err := s.register(c, sessionKey{"held", "x"}); err == nil {
 		t.Error("a session of the same name was registered beside the one that is there")
 	}
+
 	s.mu.Lock()
 	delete(s.mu.handles, held.tsih)
 	clear(s.mu.sessions)
 	s.mu.Unlock()
 }
 
-// The budget never grants more than it has, serves in order, and leaves no waiter once everything is released.
+// The budget never grants more than it has, serves in order, and leaves no waiter once everything
+// is released.
 func TestBudget(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const total = 100
 		var limit atomic.Int64
 		limit.Store(total)
 		b := budget{limit: &limit}
+
 		var running []*task
 		var waiting []*task
 		grant := func(g *task) {
@@ -70,6 +77,7 @@ func TestBudget(t *testing.T) {
 			}
 			waiting, running = waiting[1:], append(running, g)
 		}
+
 		for range rapid.IntRange(1, 200).Draw(t, "steps") {
 			switch {
 			case rapid.Bool().Draw(t, "more") || len(running) == 0:
@@ -98,10 +106,12 @@ func TestBudget(t *testing.T) {
 					grant(g)
 				}
 			}
+
 			var held int64
 			for _, r := range running {
 				held += r.granted
 			}
+
 			if held > total || held != b.used {
 				t.Fatalf("%d given out, %d counted, of %d", held, b.used, total)
 			}
@@ -112,7 +122,8 @@ func TestBudget(t *testing.T) {
 	})
 }
 
-// FuzzConnection sends arbitrary bytes before or after the login. The connection and all its work must end when the client disconnects.
+// FuzzConnection sends arbitrary bytes before or after the login. The connection and all its work
+// must end when the client disconnects.
 func FuzzConnection(f *testing.F) {
 	var h wire.Header
 	h.SetOpcode(wire.SCSICommand)
@@ -122,10 +133,12 @@ func FuzzConnection(f *testing.F) {
 	copy(h[wire.OffCDB:], []byte{0x28, 0, 0, 0, 0, 0, 0, 0, 1})
 	f.Add(h[:], true)
 	f.Add(fuzzLogin(), false)
+
 	for _, op := range []wire.Opcode{wire.NopOut, wire.TaskRequest, wire.TextReq, wire.DataOut, wire.LogoutReq, wire.SNACKReq} {
 		h.SetOpcode(op)
 		f.Add(wire.AppendPDU(nil, &h, []byte("SendTargets=All\x00"), false, false), true)
 	}
+
 	f.Fuzz(func(t *testing.T, stream []byte, loggedIn bool) {
 		s := NewServer(single{memory.New(1<<20, 512)}, Options{LoginTimeout: time.Second})
 		client, server := net.Pipe()
@@ -133,18 +146,22 @@ func FuzzConnection(f *testing.F) {
 		s.mu.Lock()
 		s.mu.conns[c] = struct{}{}
 		s.mu.Unlock()
+
 		go c.serve()
 		go func() { _, _ = io.Copy(io.Discard, client) }()
 		if loggedIn {
 			_, _ = client.Write(fuzzLogin())
 		}
+
 		_, _ = client.Write(stream)
 		_ = client.Close()
+
 		select {
 		case <-c.done:
 		case <-time.After(20 * time.Second):
 			t.Fatal("the connection does not end")
 		}
+
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}

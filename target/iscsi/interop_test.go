@@ -49,16 +49,21 @@ func TestLibiscsiTools(t *testing.T) {
 	if !strings.Contains(out, iscsi.IQN("v")+" Portal:"+addr+",1") || !strings.Contains(out, "DIRECT_ACCESS (Size:") {
 		t.Errorf("iscsi-ls says:\n%s", out)
 	}
+
 	inq := program(t, "iscsi-inq")
 	for page, want := range map[string]string{
-		"0": "LOGICAL_BLOCK_PROVISIONING", "128": "Unit Serial Number:[01014200000000000000000000000000]",
-		"131": "iqn.2026-11.io.weir:v,t,0x0001", "176": "maximum transfer length:16384",
-		"177": "Medium Rotation Rate:1RPM", "178": "lbprz:1",
+		"0":   "LOGICAL_BLOCK_PROVISIONING",
+		"128": "Unit Serial Number:[01014200000000000000000000000000]",
+		"131": "iqn.2026-11.io.weir:v,t,0x0001",
+		"176": "maximum transfer length:16384",
+		"177": "Medium Rotation Rate:1RPM",
+		"178": "lbprz:1",
 	} {
 		if out := run(t, inq, "-e", "1", "-c", page, url(addr, "v")); !strings.Contains(out, want) {
 			t.Errorf("page %s lacks %q:\n%s", page, want, out)
 		}
 	}
+
 	if out := run(t, inq, url(addr, "v")); !strings.Contains(out, "Vendor:WEIR") || !strings.Contains(out, "SBC-3") {
 		t.Errorf("iscsi-inq says:\n%s", out)
 	}
@@ -70,6 +75,7 @@ func TestCHAPWithLibiscsi(t *testing.T) {
 		i.Access.Users = []iscsi.Credential{{Name: "host", Secret: "0123456789abcdef"}}
 		i.Access.Mutual = &iscsi.Credential{Name: "weir", Secret: "fedcba9876543210"}
 	}
+
 	addr, _ := serve(t, new(shelf).with("v", memory.New(mib, 512), users), iscsi.Options{})
 	one := "iscsi://host%0123456789abcdef@" + addr + "/" + iscsi.IQN("v") + "/0"
 	for _, u := range []string{one, one + "?target_user=weir&target_password=fedcba9876543210"} {
@@ -77,6 +83,7 @@ func TestCHAPWithLibiscsi(t *testing.T) {
 			t.Errorf("%s: %s", u, out)
 		}
 	}
+
 	if out, err := exec.Command(ls, strings.Replace(one, "abcdef", "abcdee", 1)).CombinedOutput(); err == nil &&
 		strings.Contains(string(out), "Vendor:WEIR") {
 		t.Errorf("a wrong secret logs in:\n%s", out)
@@ -89,9 +96,11 @@ func TestQemuImg(t *testing.T) {
 	if modules, _ := filepath.Glob("/usr/lib/*/qemu/block-iscsi.so"); len(modules) == 0 {
 		testenv.Missing(t, "needs QEMU's iSCSI driver of the Debian package qemu-block-extra")
 	}
+
 	addr, dev := newDisk(t, 64*mib, 512)
 	dir := t.TempDir()
 	image, back := filepath.Join(dir, "image"), filepath.Join(dir, "back")
+
 	want := make([]byte, 64*mib)
 	rnd := rand.New(rand.NewPCG(7, 8))
 	for i := 0; i < len(want); i += 3 * mib { // data and holes
@@ -99,18 +108,22 @@ func TestQemuImg(t *testing.T) {
 			want[j] = byte(rnd.Uint32())
 		}
 	}
+
 	if err := os.WriteFile(image, want, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := dev.WriteAt(bytes.Repeat([]byte{0xaa}, mib), mib, false); err != nil {
 		t.Fatal(err)
 	}
+
 	run(t, qemu, "convert", "-n", "-f", "raw", "-O", "raw", image, url(addr, "v"))
 	run(t, qemu, "compare", "-f", "raw", "-F", "raw", image, url(addr, "v"))
 	run(t, qemu, "convert", "-f", "raw", "-O", "raw", url(addr, "v"), back)
+
 	if got, err := os.ReadFile(back); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("what qemu-img reads back differs (%v)", err)
 	}
+
 	got := make([]byte, 64*mib)
 	if err := dev.ReadAt(got, 0); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the device holds something else (%v)", err)
@@ -123,6 +136,7 @@ func TestQemuIO(t *testing.T) {
 	if modules, _ := filepath.Glob("/usr/lib/*/qemu/block-iscsi.so"); len(modules) == 0 {
 		testenv.Missing(t, "needs QEMU's iSCSI driver of the Debian package qemu-block-extra")
 	}
+
 	addr, _ := newDisk(t, 16*mib, 512)
 	out := run(t, qemu, "-f", "raw", url(addr, "v"), "-c", "write -P 0x5a 0 1M", "-c", "write -f -P 0x5b 64k 64k",
 		"-c", "write -z 32k 16k", "-c", "discard 128k 64k", "-c", "flush", "-c", "read -P 0x5a 0 32k", "-c", "read -P 0 32k 16k",
@@ -133,8 +147,8 @@ func TestQemuIO(t *testing.T) {
 	}
 }
 
-// conformance runs iscsi-test-cu and returns its summary counts and the reasons for skips. The program exits with 0 even when tests fail,
-// so the output decides.
+// conformance runs iscsi-test-cu and returns its summary counts and the reasons for skips. The
+// program exits with 0 even when tests fail, so the output decides.
 func conformance(t *testing.T, tests string, urls ...string) (ran, failed int, skips []string, out string) {
 	t.Helper()
 	cu := program(t, "iscsi-test-cu")
@@ -143,13 +157,16 @@ func conformance(t *testing.T, tests string, urls ...string) (ran, failed int, s
 	if sum == nil {
 		t.Fatalf("no summary in:\n%s", out)
 	}
+
 	ran, _ = strconv.Atoi(sum[2])
 	failed, _ = strconv.Atoi(sum[4])
+
 	for line := range strings.Lines(out) {
 		if _, why, ok := strings.Cut(line, "[SKIPPED] "); ok {
 			skips = append(skips, strings.TrimSpace(why))
 		}
 	}
+
 	return ran, failed, skips, out
 }
 
@@ -162,18 +179,22 @@ var skipReasons = map[string]string{
 	"WRITESAME16 does not support 0-blocks.":              "WSNZ: a length of 0 is refused rather than taken for the whole volume",
 }
 
-// conformanceVolume has the features that the suite tests: a removable medium, atomic writes, and extents that report holes.
+// conformanceVolume has the features that the suite tests: a removable medium, atomic writes, and
+// extents that report holes.
 func conformanceVolume(t *testing.T, blockSize int) (portal, second string) {
 	dev := &holey{Device: memory.New(256*mib, blockSize)}
 	addr, srv := serve(t, new(shelf).with("v", dev, func(i *iscsi.TargetInfo) {
 		i.Removable, i.AtomicMax = true, 2*mib
 	}), iscsi.Options{Reservations: newKeeper()})
+
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(l) }()
+
 	t.Cleanup(func() {
 		if err := errors.Join(srv.Close(), <-served); !errors.Is(err, iscsi.ErrClosed) {
 			t.Error(err)
@@ -182,8 +203,9 @@ func conformanceVolume(t *testing.T, blockSize int) (portal, second string) {
 	return url(addr, "v"), url(l.Addr().String(), "v")
 }
 
-// The whole libiscsi suite passes over two portals, with at most 20 skips, each for a known reason. It takes five minutes under the race
-// detector, where TestConformance512 runs a part of it instead.
+// The whole libiscsi suite passes over two portals, with at most 20 skips, each for a known reason.
+// It takes five minutes under the race detector, where TestConformance512 runs a part of it
+// instead.
 //
 //weir:no-race
 //weir:extra
@@ -196,6 +218,7 @@ func TestConformance(t *testing.T) {
 	if len(skips) > 20 {
 		t.Errorf("%d tests skipped, want at most 20", len(skips))
 	}
+
 	for _, s := range skips {
 		if skipReasons[s] == "" {
 			t.Errorf("skip without a known reason: %s", s)

@@ -23,18 +23,22 @@ func TestSilence(t *testing.T) {
 	alive := dial(t, addr, "v", initiator.Options{}) // answers pings by itself
 	dead := dialRaw(t, addr)
 	dead.login("v")
+
 	h, _ := dead.receive()
 	if h.Opcode() != wire.NopIn || h.ITT() != wire.NoTag || h.Word(wire.OffTTT) == wire.NoTag {
 		t.Fatalf("opcode %#x, want a ping", h.Opcode())
 	}
+
 	dead.ends()
 	if err := alive.ReadAt(make([]byte, 512), 0); err != nil {
 		t.Errorf("the initiator that answers was dropped: %v", err)
 	}
+
 	sessionsBecome(t, srv, 1)
 }
 
-// sessionsBecome waits until the server has n sessions. It removes a session only after the client has seen the connection close.
+// sessionsBecome waits until the server has n sessions. It removes a session only after the client
+// has seen the connection close.
 func sessionsBecome(t *testing.T, srv *iscsi.Server, n int) {
 	t.Helper()
 	testenv.Eventually(t, "the number of sessions settles", func() error {
@@ -62,11 +66,13 @@ func TestDrop(t *testing.T) {
 	<-g.came
 	dropped := make(chan struct{})
 	go func() { srv.Drop(iscsi.IQN("v")); close(dropped) }()
+
 	select {
 	case <-dropped:
 		t.Error("Drop returned while a write was with the device")
 	case <-time.After(20 * time.Millisecond):
 	}
+
 	g.release()
 	<-dropped
 	if err := v.ReadAt(make([]byte, 512), 0); err == nil {
@@ -88,14 +94,17 @@ func TestReservationOutlivesSession(t *testing.T) {
 		r, err := s.Command([]byte{0: 0x5f, 1: action, 2: kind, 8: 24}, p, nil)
 		return errors.Join(err, r.Err())
 	}
+
 	if err := errors.Join(prout(s, 0, 0, 0, 0xa), prout(s, 1, 3, 0xa, 0), s.Logout()); err != nil {
 		t.Fatal(err)
 	}
+
 	other := dial(t, addr, "v", initiator.Options{Name: "iqn.2026-11.io.weir.test:other"})
 	var e *initiator.StatusError
 	if err := other.ReadAt(make([]byte, 512), 0); !errors.As(err, &e) || e.Status != scsi.ReservationConflict {
 		t.Errorf("%v, want a reservation conflict", err)
 	}
+
 	again := dial(t, addr, "v", initiator.Options{})
 	if err := again.ReadAt(make([]byte, 512), 0); err != nil {
 		t.Errorf("the holder, logged in again: %v", err)
@@ -119,14 +128,17 @@ func TestSessionLimit(t *testing.T) {
 	addr, _ := serve(t, new(shelf).with("v", memory.New(mib, 512)), iscsi.Options{SessionsMax: 2})
 	a := dial(t, addr, "v", initiator.Options{ISID: [6]byte{1}})
 	dial(t, addr, "v", initiator.Options{ISID: [6]byte{2}})
+
 	var refused *initiator.LoginError
 	if _, err := initiator.Dial(context.Background(), addr, iscsi.IQN("v"), initiator.Options{ISID: [6]byte{3}}); !errors.As(err, &refused) ||
 		refused.Status != 0x0302 {
 		t.Errorf("third session: %v, want status 0x0302", err)
 	}
+
 	if err := a.Logout(); err != nil {
 		t.Fatal(err)
 	}
+
 	for range 100 { // the handle is freed when the connection closes, just after the response
 		s, err := initiator.Dial(context.Background(), addr, iscsi.IQN("v"), initiator.Options{ISID: [6]byte{3}})
 		if err == nil {
@@ -134,5 +146,6 @@ func TestSessionLimit(t *testing.T) {
 			return
 		}
 	}
+
 	t.Error("no room after a logout")
 }

@@ -54,7 +54,8 @@ func refuse(s loginStatus, format string, args ...any) error {
 	return &loginError{s, fmt.Errorf(format, args...)}
 }
 
-// login is the state of the login phase (RFC 7143, section 6.3). It is run by one goroutine before the session begins.
+// login is the state of the login phase (RFC 7143, section 6.3). It is run by one goroutine before
+// the session begins.
 type login struct {
 	c     *conn
 	h     wire.Header // header of the last request
@@ -68,12 +69,15 @@ type login struct {
 	declared  bool // the target has declared its own parameters
 }
 
-// login runs the login phase. On success the session is registered and the final response has been sent.
+// login runs the login phase. On success the session is registered and the final response has been
+// sent.
 func (c *conn) login() error {
 	if err := c.nc.SetDeadline(time.Now().Add(c.srv.opt.LoginTimeout)); err != nil {
 		return err
 	}
+
 	c.neg = defaultNegotiated()
+
 	l := &login{c: c}
 	for range loginRoundsMax {
 		done, err := l.round()
@@ -85,10 +89,12 @@ func (c *conn) login() error {
 			}
 			return err
 		}
+
 		if done {
 			return c.nc.SetDeadline(time.Time{})
 		}
 	}
+
 	l.sendRefusal(loginInitiatorError)
 	return fmt.Errorf("%w: login takes more than %d requests", errProtocol, loginRoundsMax)
 }
@@ -99,6 +105,7 @@ func (l *login) round() (done bool, err error) {
 	if _, err := c.rd.Next(&l.h); err != nil {
 		return false, err
 	}
+
 	n := l.h.DataLen()
 	data := make([]byte, n)
 	if err := c.rd.Data(data, n); err != nil {
@@ -113,6 +120,7 @@ func (l *login) round() (done bool, err error) {
 	if len(l.text)+n > textMax {
 		return false, refuse(loginInitiatorError, "login text is longer than %d bytes", textMax)
 	}
+
 	l.text = append(l.text, data...)
 	if l.h.Flags()&wire.Continue != 0 {
 		if l.h.Flags()&wire.Transit != 0 {
@@ -121,6 +129,7 @@ func (l *login) round() (done bool, err error) {
 		l.send(nil, false, 0)
 		return false, nil
 	}
+
 	return l.step()
 }
 
@@ -139,6 +148,7 @@ func (l *login) check() error {
 		c.tsih = uint16(l.h.Word(12))
 		c.window.open(&l.h)
 	}
+
 	if csg != l.stage || csg > stageOperational {
 		return refuse(loginInvalidRequest, "stage %d, want %d", csg, l.stage)
 	}
@@ -157,6 +167,7 @@ func (l *login) step() (done bool, err error) {
 	if err != nil {
 		return false, refuse(loginInitiatorError, "%w", err)
 	}
+
 	l.text = nil
 	var out []byte
 	if !l.begun {
@@ -165,14 +176,17 @@ func (l *login) step() (done bool, err error) {
 		}
 		l.begun = true
 	}
+
 	for _, p := range pairs {
 		if out, err = l.key(out, p); err != nil {
 			return false, err
 		}
 	}
+
 	if out, err = l.auth.answer(out); err != nil {
 		return false, err
 	}
+
 	transit := l.h.Flags()&wire.Transit != 0
 	next := l.h.Flags() & 3
 	if l.stage == stageSecurity && transit && !l.auth.satisfied() {
@@ -181,10 +195,12 @@ func (l *login) step() (done bool, err error) {
 	if l.stage == stageOperational && !l.auth.satisfied() {
 		return false, refuse(loginAuthFailed, "authentication is required")
 	}
+
 	if !l.declared && (l.stage == stageOperational || (transit && next == stageFull)) {
 		l.declared = true
 		out = wire.AppendText(out, wire.Pair{Key: "MaxRecvDataSegmentLength", Value: fmt.Sprint(ourMaxRecv)})
 	}
+
 	return l.finish(out, transit, next)
 }
 
@@ -194,6 +210,7 @@ func (l *login) finish(out []byte, transit bool, next byte) (bool, error) {
 	if len(out) > loginTextMaxResponse {
 		return false, refuse(loginInitiatorError, "answer of %d bytes is too long", len(out))
 	}
+
 	if !transit || next != stageFull {
 		l.send(out, transit, next)
 		if transit {
@@ -201,10 +218,12 @@ func (l *login) finish(out []byte, transit bool, next byte) (bool, error) {
 		}
 		return false, nil
 	}
+
 	c.neg.reconcile()
 	if err := l.enter(); err != nil {
 		return false, err
 	}
+
 	c.window.depth = min(int32(c.srv.opt.QueueDepth), windowFor(c.srv.opt.Memory, c.neg.firstBurst))
 	c.entered.Store(true)
 	l.send(out, true, next)
@@ -226,6 +245,7 @@ func (l *login) key(out []byte, p wire.Pair) ([]byte, error) {
 		}
 		return out, l.auth.take(p)
 	}
+
 	reply, known, err := l.c.neg.answer(p)
 	switch {
 	case err != nil:
@@ -235,42 +255,49 @@ func (l *login) key(out []byte, p wire.Pair) ([]byte, error) {
 	case reply == "":
 		return out, nil
 	}
+
 	return wire.AppendText(out, wire.Pair{Key: p.Key, Value: reply}), nil
 }
 
-// identify reads the initiator name, session type and target name from the first request, and checks that the initiator
-// may log in (section 6.3).
+// identify reads the initiator name, session type and target name from the first request, and
+// checks that the initiator may log in (section 6.3).
 func (l *login) identify(pairs []wire.Pair) ([]byte, error) {
 	c := l.c
 	name, _ := wire.Lookup(pairs, "InitiatorName")
 	if name == "" || len(name) > nameMax {
 		return nil, refuse(loginMissing, "InitiatorName of %d bytes", len(name))
 	}
+
 	c.id.initiator = name
 	c.alias, _ = wire.Lookup(pairs, "InitiatorAlias")
 	kind, ok := wire.Lookup(pairs, "SessionType")
 	if ok && kind != "Normal" && kind != "Discovery" {
 		return nil, refuse(loginBadSessionType, "SessionType %.20q", kind)
 	}
+
 	if kind == "Discovery" {
 		l.discovery = true
 		l.auth.access, l.auth.others = c.srv.opt.DiscoveryAccess, c.srv.usersOfTargets
 		return nil, l.admit()
 	}
+
 	iqn, _ := wire.Lookup(pairs, "TargetName")
 	if iqn == "" || len(iqn) > nameMax {
 		return nil, refuse(loginMissing, "TargetName of %d bytes", len(iqn))
 	}
+
 	_, info, err := c.srv.targets.Target(iqn)
 	if errors.Is(err, ErrUnknownTarget) {
 		return nil, refuse(loginNotFound, "%s: %w", iqn, err)
 	} else if err != nil {
 		return nil, refuse(loginUnavailable, "%s: %w", iqn, err)
 	}
+
 	c.info, l.auth.access = info, info.Access
 	if err := l.admit(); err != nil {
 		return nil, err
 	}
+
 	out := wire.AppendText(nil, wire.Pair{Key: "TargetPortalGroupTag", Value: fmt.Sprint(ourPortGroup)})
 	if info.Alias != "" {
 		out = wire.AppendText(out, wire.Pair{Key: "TargetAlias", Value: info.Alias})

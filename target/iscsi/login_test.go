@@ -18,9 +18,14 @@ func TestIQN(t *testing.T) {
 	if got := iscsi.IQN("disk1"); got != "iqn.2026-11.io.weir:disk1" {
 		t.Error(got)
 	}
+
 	for iqn, want := range map[string]string{
-		"iqn.2026-11.io.weir:disk1": "disk1", "IQN.2026-11.IO.WEIR:disk1": "disk1", "iqn.2026-11.io.weir:": "",
-		"iqn.2026-11.io.other:disk1": "", "": "", "iqn.2026-11.io.weir:a:b": "a:b",
+		"iqn.2026-11.io.weir:disk1":  "disk1",
+		"IQN.2026-11.IO.WEIR:disk1":  "disk1",
+		"iqn.2026-11.io.weir:":       "",
+		"iqn.2026-11.io.other:disk1": "",
+		"":                           "",
+		"iqn.2026-11.io.weir:a:b":    "a:b",
 	} {
 		if got, ok := iscsi.VolumeOf(iqn); got != want || ok != (want != "") {
 			t.Errorf("VolumeOf(%q) = %q, %v; want %q", iqn, got, ok, want)
@@ -38,6 +43,7 @@ func TestNegotiation(t *testing.T) {
 		"ErrorRecoveryLevel", "2", "DefaultTime2Wait", "0", "DefaultTime2Retain", "20", "DataPDUInOrder", "No",
 		"DataSequenceInOrder", "No", "IFMarker", "Yes", "OFMarker", "Yes", "OFMarkInt", "1~65535",
 		"X-com.example.thing", "1", "iSCSIProtocolLevel", "2", "TaskReporting", "FastAbort,RFC3720")
+
 	want := map[string]string{
 		"TargetPortalGroupTag": "1", "TargetAlias": "v", "HeaderDigest": "None", "DataDigest": "CRC32C", "InitialR2T": "No",
 		"ImmediateData": "Yes", "MaxBurstLength": "1048576", "FirstBurstLength": "131072", "MaxOutstandingR2T": "8",
@@ -46,19 +52,21 @@ func TestNegotiation(t *testing.T) {
 		"X-com.example.thing": "NotUnderstood", "iSCSIProtocolLevel": "1", "TaskReporting": "RFC3720",
 		"MaxRecvDataSegmentLength": "262144",
 	}
+
 	for _, p := range answer {
 		if want[p.Key] != p.Value {
 			t.Errorf("%s=%s, want %q", p.Key, p.Value, want[p.Key])
 		}
 		delete(want, p.Key)
 	}
+
 	for k, v := range want {
 		t.Errorf("%s=%s was not answered", k, v)
 	}
 }
 
-// The target respects the initiator's limits on data segment and burst length, and sends the status with the last segment (gotgt ignores
-// the negotiated values).
+// The target respects the initiator's limits on data segment and burst length, and sends the status
+// with the last segment (gotgt ignores the negotiated values).
 func TestLimitsOfInitiator(t *testing.T) {
 	addr, _ := newDisk(t, mib, 512)
 	r := dialRaw(t, addr)
@@ -67,6 +75,7 @@ func TestLimitsOfInitiator(t *testing.T) {
 	r.receive()
 	r.command([]byte{0: 0}, 0, 0, nil)
 	r.receive()
+
 	h := r.command(read10(0, 20), wire.CommandRead, 20*512, nil)
 	var sizes []string
 	for off := 0; off < 20*512; {
@@ -74,6 +83,7 @@ func TestLimitsOfInitiator(t *testing.T) {
 		if d.Opcode() != wire.DataIn || d.ITT() != h.ITT() || int(d.Word(wire.OffBufferOff)) != off {
 			t.Fatalf("opcode %#x at %d, want data at %d", d.Opcode(), d.Word(wire.OffBufferOff), off)
 		}
+
 		off += len(data)
 		mark := ""
 		if d.Final() {
@@ -82,8 +92,10 @@ func TestLimitsOfInitiator(t *testing.T) {
 		if d.Flags()&wire.DataStatus != 0 {
 			mark += "S"
 		}
+
 		sizes = append(sizes, fmt.Sprint(len(data), mark))
 	}
+
 	want := "1536 1536 1024F 1536 1536 1024F 1536 512FS"
 	if got := strings.ReplaceAll(strings.Join(sizes, " "), " F", "F"); got != want {
 		t.Errorf("data segments %s, want %s", got, want)
@@ -97,11 +109,14 @@ func TestLoginRefused(t *testing.T) {
 	own := func(i *iscsi.TargetInfo) {
 		i.Access = iscsi.Access{Initiators: []string{"iqn.2026-11.io.weir.test:other"}}
 	}
+
 	secret := func(i *iscsi.TargetInfo) {
 		i.Access = iscsi.Access{Users: []iscsi.Credential{{Name: "u", Secret: "longenoughsecret"}}}
 	}
+
 	addr, _ := serve(t, new(shelf).with("v", memory.New(mib, 512)).with("own", memory.New(mib, 512), own).
 		with("secret", memory.New(mib, 512), secret), iscsi.Options{})
+
 	cases := []struct {
 		name   string
 		change func(h *wire.Header)
@@ -123,6 +138,7 @@ func TestLoginRefused(t *testing.T) {
 		{"twice", nil, with("TargetName", iscsi.IQN("v"), "InitialR2T", "No", "InitialR2T", "Yes"), 0x0200},
 		{"no text", nil, nil, 0x0207},
 	}
+
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {
 			r := dialRaw(t, addr)
@@ -152,6 +168,7 @@ func TestLoginInParts(t *testing.T) {
 		if n < len(text) {
 			h.SetFlags(wire.Continue)
 		}
+
 		r.send(h, text[:n])
 		text = text[n:]
 		got, data := r.receive()
@@ -162,12 +179,15 @@ func TestLoginInParts(t *testing.T) {
 			t.Fatalf("flags %#02x, want transit to stage 1", got.Flags())
 		}
 	}
+
 	h := loginHeader(1, 1)
 	h.SetFlags(1 << 2)
 	r.send(h, pairs("InitialR2T", "Yes"))
+
 	if got, data := r.receive(); got.Flags() != 1<<2 || !strings.Contains(string(data), "InitialR2T=Yes") {
 		t.Fatalf("flags %#02x, %q", got.Flags(), data)
 	}
+
 	r.send(loginHeader(1, 3), nil)
 	if got, _ := r.receive(); got.Flags() != wire.Transit|1<<2|3 || got[15] == 0 && got[14] == 0 {
 		t.Fatalf("flags %#02x, TSIH %d; want a session", got.Flags(), got[15])
@@ -175,11 +195,15 @@ func TestLoginInParts(t *testing.T) {
 }
 
 func TestCHAP(t *testing.T) {
-	access := iscsi.Access{Users: []iscsi.Credential{{Name: "host", Secret: "secret-of-host"}},
-		Mutual: &iscsi.Credential{Name: "weir", Secret: "secret-of-weir"}}
+	access := iscsi.Access{
+		Users:  []iscsi.Credential{{Name: "host", Secret: "secret-of-host"}},
+		Mutual: &iscsi.Credential{Name: "weir", Secret: "secret-of-weir"},
+	}
+
 	if s := fmt.Sprintf("%v %+v %#v", access, access, access); strings.Contains(s, "secret-of") {
 		t.Errorf("a secret shows in %s", s)
 	}
+
 	addr, _ := serve(t, new(shelf).with("v", memory.New(mib, 512), func(i *iscsi.TargetInfo) { i.Access = access }),
 		iscsi.Options{DiscoveryAccess: access})
 	good := initiator.Options{User: "host", Secret: "secret-of-host"}
@@ -187,6 +211,7 @@ func TestCHAP(t *testing.T) {
 	mutual.MutualUser, mutual.MutualSecret = "weir", "secret-of-weir"
 	imposter := mutual
 	imposter.MutualSecret = "something else"
+
 	for _, tc := range []struct {
 		name string
 		opt  initiator.Options
@@ -202,12 +227,14 @@ func TestCHAP(t *testing.T) {
 			if (err == nil) != tc.ok {
 				t.Fatalf("login: %v, want success %v", err, tc.ok)
 			}
+
 			if err == nil {
 				err = errors.Join(s.ReadAt(make([]byte, 512), 0), s.Logout())
 				if err != nil {
 					t.Error(err)
 				}
 			}
+
 			if _, err := initiator.Discover(context.Background(), addr, tc.opt); (err == nil) != tc.ok {
 				t.Errorf("discovery: %v, want success %v", err, tc.ok)
 			}
@@ -215,13 +242,15 @@ func TestCHAP(t *testing.T) {
 	}
 }
 
-// Discovery needs no authentication, but an initiator that insists on CHAP, as ESXi does, may log in as a user of any target.
+// Discovery needs no authentication, but an initiator that insists on CHAP, as ESXi does, may log
+// in as a user of any target.
 func TestDiscoveryByUsersOfTargets(t *testing.T) {
 	users := func(name string) func(*iscsi.TargetInfo) {
 		return func(i *iscsi.TargetInfo) {
 			i.Access = iscsi.Access{Users: []iscsi.Credential{{Name: "esx", Secret: "secret of " + name}}, Mutual: &iscsi.Credential{Name: name, Secret: "mutual of " + name}}
 		}
 	}
+
 	addr, _ := serve(t, new(shelf).with("a", memory.New(mib, 512), users("a")).with("b", memory.New(mib, 512), users("b")), iscsi.Options{})
 	for _, tc := range []struct {
 		opt initiator.Options
@@ -245,19 +274,21 @@ func TestExclusive(t *testing.T) {
 	addr, _ := serve(t, new(shelf).with("v", memory.New(mib, 512), only), iscsi.Options{})
 	a := dial(t, addr, "v", initiator.Options{})
 	dial(t, addr, "v", initiator.Options{ISID: [6]byte{0x80, 9}})
+
 	other := initiator.Options{Name: "iqn.2026-11.io.weir.test:other"}
 	var refused *initiator.LoginError
 	if _, err := initiator.Dial(context.Background(), addr, iscsi.IQN("v"), other); !errors.As(err, &refused) ||
 		refused.Status != 0x0301 {
 		t.Errorf("second initiator: %v, want status 0x0301: try again", err)
 	}
+
 	if err := a.ReadAt(make([]byte, 512), 0); err != nil {
 		t.Error(err)
 	}
 }
 
-// Discovery reports the configured address, or else the one that the client reached (gotgt: portals must equal the local address, so no
-// NAT).
+// Discovery reports the configured address, or else the one that the client reached (gotgt: portals
+// must equal the local address, so no NAT).
 func TestPortal(t *testing.T) {
 	for _, set := range []string{"", "192.0.2.7:3260", "[2001:db8::1]:3260"} {
 		targets := new(shelf).with("v", memory.New(mib, 512))
@@ -267,6 +298,7 @@ func TestPortal(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		want := set
 		if want == "" {
 			want = addr
@@ -274,6 +306,7 @@ func TestPortal(t *testing.T) {
 		if len(found) != 1 || len(found[0].Portals) != 1 || found[0].Portals[0] != want {
 			t.Errorf("%+v, want portal %s", found, want)
 		}
+
 		s := dial(t, forward, "v", initiator.Options{})
 		if err := s.ReadAt(make([]byte, 512), 0); err != nil {
 			t.Errorf("through a forwarded port: %v", err)
@@ -289,6 +322,7 @@ func forwarder(t *testing.T, addr string) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = l.Close() })
+
 	go func() {
 		for {
 			in, err := l.Accept()
@@ -304,6 +338,7 @@ func forwarder(t *testing.T, addr string) string {
 			go carry(out, in)
 		}
 	}()
+
 	return l.Addr().String()
 }
 
@@ -320,6 +355,7 @@ func carry(to, from net.Conn) {
 			break
 		}
 	}
+
 	_ = to.Close()
 	_ = from.Close()
 }

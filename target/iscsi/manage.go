@@ -33,8 +33,9 @@ const (
 	logoutNoRecovery   = 2
 )
 
-// onTaskRequest executes a task management function. The response is sent only after every aborted command has ended,
-// so that none of them can change anything afterwards (RFC 7143, section 11.5; SAM-5, section 7).
+// onTaskRequest executes a task management function. The response is sent only after every aborted
+// command has ended, so that none of them can change anything afterwards (RFC 7143, section 11.5;
+// SAM-5, section 7).
 func (c *conn) onTaskRequest(h *wire.Header) error {
 	verdict, err := c.window.accept(h)
 	if err != nil {
@@ -46,11 +47,13 @@ func (c *conn) onTaskRequest(h *wire.Header) error {
 	if c.nexus == nil {
 		return c.send.violation(h, "task management in a discovery session")
 	}
+
 	function, itt := h.Flags()&0x7f, h.ITT()
 	if function != abortTask && function < targetWarmReset && h.LUN() != 0 && h.LUN() != 0x4000<<48 {
 		c.answerTaskRequest(itt, funcNoLUN)
 		return nil
 	}
+
 	switch function {
 	case abortTask:
 		c.abortOne(itt, h.Word(wire.OffRefTask))
@@ -70,15 +73,17 @@ func (c *conn) onTaskRequest(h *wire.Header) error {
 	default:
 		c.answerTaskRequest(itt, funcNotSupported)
 	}
+
 	return nil
 }
 
 func everyTask(*task) bool { return true }
 
-// newTaskAbort returns an abort that, on completion, answers the task management request with tag itt. The optional
-// functions before and after run around sending that response.
+// newTaskAbort returns an abort that, on completion, answers the task management request with tag
+// itt. The optional functions before and after run around sending that response.
 func (c *conn) newTaskAbort(itt uint32, before, after func()) *abort {
 	c.wg.Add(1)
+
 	return newAbort(func() {
 		defer c.wg.Done()
 		if before != nil {
@@ -101,7 +106,8 @@ func (c *conn) answerTaskRequest(itt uint32, response byte) {
 	c.send.reply(&r, nil)
 }
 
-// abortOne aborts the command with tag ref. A command that has already been answered is reported as nonexistent.
+// abortOne aborts the command with tag ref. A command that has already been answered is reported as
+// nonexistent.
 func (c *conn) abortOne(itt, ref uint32) {
 	a := c.newTaskAbort(itt, nil, nil)
 	if c.abortTasks(a, func(t *task) bool { return t.itt == ref }) > 0 {
@@ -112,9 +118,9 @@ func (c *conn) abortOne(itt, ref uint32) {
 	c.answerTaskRequest(itt, funcNoTask)
 }
 
-// abortTasks aborts the matching commands of this connection. Commands that wait for data or memory end at once, and
-// those that the device is executing end when the device returns. It registers each command with a and returns their
-// number.
+// abortTasks aborts the matching commands of this connection. Commands that wait for data or memory
+// end at once, and those that the device is executing end when the device returns. It registers
+// each command with a and returns their number.
 func (c *conn) abortTasks(a *abort, match func(*task) bool) int {
 	var over []*task
 	n := 0
@@ -123,25 +129,30 @@ func (c *conn) abortTasks(a *abort, match func(*task) bool) int {
 		if !match(t) {
 			continue
 		}
+
 		n++
 		a.add()
 		t.op.Abort()
 		first := t.aborted == nil
 		t.aborted = append(t.aborted, a)
+
 		if first && (t.state == collecting || (t.state == queued && c.budget.forget(t))) {
 			t.state = running // claim t, so that no other goroutine resumes it
 			over = append(over, t)
 		}
 	}
 	c.mu.Unlock()
+
 	for _, t := range over {
 		c.finish(t)
 	}
+
 	return n
 }
 
-// abortUnit aborts the commands of all sessions to this unit. If cleared is set, every other session that lost a
-// command gets a unit attention (CLEAR TASK SET with TAS off; SPC-4, section 7.5.8).
+// abortUnit aborts the commands of all sessions to this unit. If cleared is set, every other
+// session that lost a command gets a unit attention (CLEAR TASK SET with TAS off; SPC-4, section
+// 7.5.8).
 func (c *conn) abortUnit(a *abort, cleared bool) {
 	unit := c.nexus.Unit()
 	for _, o := range c.srv.sessionsOf(unit) {
@@ -152,9 +163,9 @@ func (c *conn) abortUnit(a *abort, cleared bool) {
 	a.end()
 }
 
-// onLogout ends the session. It aborts all commands and waits for those that the device is executing (RFC 7143, section
-// 11.14). The response waits until the session's reservation and attachment are released, because another host may ask for them
-// as soon as it arrives.
+// onLogout ends the session. It aborts all commands and waits for those that the device is
+// executing (RFC 7143, section 11.14). The response waits until the session's reservation and
+// attachment are released, because another host may ask for them as soon as it arrives.
 func (c *conn) onLogout(h *wire.Header) error {
 	verdict, err := c.window.accept(h)
 	if err != nil {
@@ -163,10 +174,12 @@ func (c *conn) onLogout(h *wire.Header) error {
 	if verdict == ignore {
 		return nil
 	}
+
 	var r wire.Header
 	r.SetOpcode(wire.LogoutResp)
 	r.SetFlags(wire.Final)
 	r.SetITT(h.ITT())
+
 	reason, cid := h.Flags()&0x7f, uint16(h.Word(wire.OffLoginCID)>>16)
 	switch {
 	case reason > 1:
@@ -174,10 +187,12 @@ func (c *conn) onLogout(h *wire.Header) error {
 	case reason == 1 && cid != c.id.cid:
 		r[2] = logoutNoConnection
 	}
+
 	if r[2] != logoutDone {
 		c.send.reply(&r, nil)
 		return nil
 	}
+
 	ended := make(chan struct{})
 	a := newAbort(func() { close(ended) })
 	c.abortTasks(a, everyTask)
@@ -188,23 +203,26 @@ func (c *conn) onLogout(h *wire.Header) error {
 	return errLoggedOut
 }
 
-// onNopOut answers the initiator's ping. A NOP-Out without a task tag needs no answer, as it is the reply to the
-// target's own ping (RFC 7143, section 11.18).
+// onNopOut answers the initiator's ping. A NOP-Out without a task tag needs no answer, as it is the
+// reply to the target's own ping (RFC 7143, section 11.18).
 func (c *conn) onNopOut(h *wire.Header, n int) error {
 	buf := getBuffer(n)
 	if err := c.rd.Data(buf.b, n); err != nil {
 		buf.release()
 		return err
 	}
+
 	verdict, err := c.window.accept(h)
 	if err != nil {
 		buf.release()
 		return c.send.violation(h, err.Error())
 	}
+
 	if verdict == ignore || h.ITT() == wire.NoTag {
 		buf.release()
 		return nil
 	}
+
 	var r wire.Header
 	r.SetOpcode(wire.NopIn)
 	r.SetFlags(wire.Final)
@@ -228,6 +246,7 @@ func (c *conn) ping() {
 	c.mu.Lock()
 	h.SetWord(wire.OffTTT, c.newTTT())
 	c.mu.Unlock()
+
 	c.out.mu.Lock()
 	c.window.numberLocked(&h, false)
 	c.out.addLocked(&h, nil, nil)

@@ -25,8 +25,8 @@ func manageHeader(function byte, ref uint32) *wire.Header {
 	return &h
 }
 
-// After the response to a task management function, no aborted command changes the device or gets a response (gotgt: LUN RESET reports
-// completion and the write lands later).
+// After the response to a task management function, no aborted command changes the device or gets a
+// response (gotgt: LUN RESET reports completion and the write lands later).
 func TestManagementStopsCommands(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
@@ -49,6 +49,7 @@ func TestManagementStopsCommands(t *testing.T) {
 				stored.Add(1)
 				return nil
 			}})
+
 			addr, _ := serve(t, new(shelf).with("v", dev), iscsi.Options{})
 			r := dialRaw(t, addr)
 			r.login("v", "InitialR2T", "No")
@@ -57,6 +58,7 @@ func TestManagementStopsCommands(t *testing.T) {
 			<-g.came
 			waiting := r.commandHeader(write10(8, 1), wire.CommandWrite|wire.Final, 512) // its data never comes
 			r.send(waiting, nil)
+
 			if got, _ := r.receive(); got.Opcode() != wire.R2T || got.ITT() != waiting.ITT() {
 				t.Fatalf("opcode %#x for %d, want an R2T for %d", got.Opcode(), got.ITT(), waiting.ITT())
 			}
@@ -65,24 +67,29 @@ func TestManagementStopsCommands(t *testing.T) {
 			ping := pingHeader(r.cmdSN)
 			r.cmdSN++
 			r.send(ping, nil)
+
 			if got, _ := r.receive(); got.Opcode() != wire.NopIn {
 				t.Fatalf("opcode %#x while the write is with the device, want the ping's answer only", got.Opcode())
 			}
+
 			g.release()
 			got, _ := r.receive()
 			answered.Store(true)
+
 			if got.Opcode() != wire.TaskResponse || got[2] != 0 {
 				t.Fatalf("opcode %#x, response %d; want a complete task management response", got.Opcode(), got[2])
 			}
 			if tc.function == initiator.AbortTask {
 				return // the waiting command keeps waiting
 			}
+
 			var out wire.Header // data for an aborted command
 			out.SetOpcode(wire.DataOut)
 			out.SetFlags(wire.Final)
 			out.SetITT(waiting.ITT())
 			r.send(&out, data)
 			r.send(pingHeader(r.cmdSN), nil)
+
 			if got, _ := r.receive(); got.Opcode() != wire.NopIn {
 				t.Errorf("opcode %#x after late data, want the ping's answer", got.Opcode())
 			}
@@ -93,7 +100,8 @@ func TestManagementStopsCommands(t *testing.T) {
 	}
 }
 
-// CLEAR TASK SET by one session aborts the commands of another, which is notified. A third session without commands is not.
+// CLEAR TASK SET by one session aborts the commands of another, which is notified. A third session
+// without commands is not.
 func TestClearTaskSetOfOthers(t *testing.T) {
 	dev := newHooked(mib)
 	g := newGate()
@@ -110,18 +118,22 @@ func TestClearTaskSetOfOthers(t *testing.T) {
 	by.send(manageHeader(initiator.ClearTaskSet, 0), nil)
 	by.send(pingHeader(by.cmdSN), nil) // its answer shows that the target has read the request before it
 	by.cmdSN++
+
 	if h, _ := by.receive(); h.Opcode() != wire.NopIn {
 		t.Fatalf("opcode %#x while the write is with the device, want the ping's answer only", h.Opcode())
 	}
+
 	g.release()
 	if h, _ := by.receive(); h.Opcode() != wire.TaskResponse || h[2] != 0 {
 		t.Fatalf("opcode %#x, response %d; want a complete task management response", h.Opcode(), h[2])
 	}
+
 	busy.command(read10(0, 1), wire.CommandRead, 512, nil)
 	h, data := busy.receive()
 	if h.Opcode() != wire.SCSIResponse || h[3] != 2 || len(data) < 16 || data[4]&0xf != 6 || data[14] != 0x2f {
 		t.Errorf("opcode %#x, status %#x, %x; want the attention, and no answer to the write", h.Opcode(), h[3], data)
 	}
+
 	by.command(read10(0, 1), wire.CommandRead, 512, nil)
 	if h, _ := by.receive(); h.Opcode() != wire.DataIn {
 		t.Errorf("opcode %#x, status %#x; want data for the session that sent the request", h.Opcode(), h[3])
@@ -131,16 +143,19 @@ func TestClearTaskSetOfOthers(t *testing.T) {
 	}
 }
 
-// TARGET COLD RESET aborts the commands and ends all sessions to the target. Reservations and the unit survive.
+// TARGET COLD RESET aborts the commands and ends all sessions to the target. Reservations and the
+// unit survive.
 func TestColdReset(t *testing.T) {
 	addr, srv := serve(t, new(shelf).with("v", newHooked(mib)).with("w", newHooked(mib)), iscsi.Options{})
 	other, elsewhere := dial(t, addr, "v", initiator.Options{}), dial(t, addr, "w", initiator.Options{})
 	r := dialRaw(t, addr)
 	r.login("v")
 	r.send(manageHeader(initiator.TargetColdReset, 0), nil)
+
 	if h, _ := r.receive(); h.Opcode() != wire.TaskResponse || h[2] != 0 {
 		t.Errorf("opcode %#x, response %d; want a complete task management response", h.Opcode(), h[2])
 	}
+
 	r.ends()
 	if err := other.ReadAt(make([]byte, 512), 0); err == nil {
 		t.Error("the other session is still active")
@@ -148,6 +163,7 @@ func TestColdReset(t *testing.T) {
 	if err := elsewhere.ReadAt(make([]byte, 512), 0); err != nil {
 		t.Errorf("a session to another target: %v", err)
 	}
+
 	sessionsBecome(t, srv, 1)
 	again := dial(t, addr, "v", initiator.Options{})
 	if err := again.ReadAt(make([]byte, 512), 0); err != nil {
@@ -185,9 +201,11 @@ func TestResetAttention(t *testing.T) {
 	addr, _ := newDisk(t, mib, 512)
 	a := dial(t, addr, "v", initiator.Options{})
 	b := dial(t, addr, "v", initiator.Options{Name: "iqn.2026-11.io.weir.test:b"})
+
 	if got, err := a.Manage(initiator.LUNReset, 0); err != nil || got != 0 {
 		t.Fatalf("reset: response %d, %v", got, err)
 	}
+
 	for _, s := range []*initiator.Session{a, b} {
 		checkSense(t, "read after the reset", s.ReadAt(make([]byte, 512), 0), scsi.DeviceReset, false, 0)
 		if err := s.ReadAt(make([]byte, 512), 0); err != nil {
@@ -196,8 +214,8 @@ func TestResetAttention(t *testing.T) {
 	}
 }
 
-// A login from the same initiator port ends the previous session. The new session starts only after the old one's commands have left the
-// device (RFC 7143, section 6.3.5).
+// A login from the same initiator port ends the previous session. The new session starts only after
+// the old one's commands have left the device (RFC 7143, section 6.3.5).
 func TestReinstatement(t *testing.T) {
 	dev := newHooked(mib)
 	g := newGate()
@@ -207,36 +225,44 @@ func TestReinstatement(t *testing.T) {
 	lost := make(chan error, 1)
 	go func() { lost <- old.WriteAt(bytes.Repeat([]byte{1}, 512), 0, false) }()
 	<-g.came
+
 	type dialed struct {
 		s   *initiator.Session
 		err error
 	}
+
 	again := make(chan dialed, 1)
 	go func() {
 		s, err := initiator.Dial(context.Background(), addr, iscsi.IQN("v"), initiator.Options{})
 		again <- dialed{s, err}
 	}()
+
 	if err := <-lost; err == nil {
 		t.Error("a write was acknowledged by a session that was replaced")
 	}
+
 	select {
 	case <-again:
 		t.Error("the new session began while a write of the old one was with the device")
 	default:
 	}
+
 	g.release()
 	d := <-again
 	if d.err != nil {
 		t.Fatal(d.err)
 	}
 	defer d.s.Logout()
+
 	if err := d.s.WriteAt(bytes.Repeat([]byte{2}, 512), 0, false); err != nil {
 		t.Fatal(err)
 	}
+
 	p := make([]byte, 512)
 	if err := d.s.ReadAt(p, 0); err != nil || p[0] != 2 {
 		t.Errorf("block holds %d, %v; want the new session's write", p[0], err)
 	}
+
 	sessionsBecome(t, srv, 1)
 }
 
@@ -252,14 +278,17 @@ func TestClose(t *testing.T) {
 	<-g.came
 	closed := make(chan error, 1)
 	go func() { closed <- srv.Close() }()
+
 	h, _ := r.receive()
 	if h.Opcode() != wire.AsyncMessage || h[36] != 1 {
 		t.Fatalf("opcode %#x, event %d; want a request to log out", h.Opcode(), h[36])
 	}
+
 	g.release()
 	if h, _ = r.receive(); h.Opcode() != wire.SCSIResponse || h[3] != 0 {
 		t.Fatalf("opcode %#x, status %#x; want the write's answer", h.Opcode(), h[3])
 	}
+
 	r.ends()
 	if err := <-closed; err != nil {
 		t.Error(err)
@@ -282,11 +311,13 @@ func TestCloseLogsOut(t *testing.T) {
 	}
 }
 
-// Commands wait in order for their connection's memory. A burst of large ones neither fails nor exceeds the limit.
+// Commands wait in order for their connection's memory. A burst of large ones neither fails nor
+// exceeds the limit.
 func TestFlowControl(t *testing.T) {
 	dev := newHooked(64 * mib)
 	addr, _ := serve(t, new(shelf).with("v", dev), iscsi.Options{Memory: 1})
 	s := dial(t, addr, "v", initiator.Options{InitialR2T: true, NoImmediateData: true})
+
 	var busy, most atomic.Int64
 	count := func(p []byte, _ int64) error {
 		for now := busy.Add(int64(len(p))); ; {
@@ -298,7 +329,9 @@ func TestFlowControl(t *testing.T) {
 		time.Sleep(time.Millisecond) // gives others the chance to come in
 		return nil
 	}
+
 	dev.set(hooks{read: count, write: count})
+
 	errs := make(chan error, 64)
 	for i := range cap(errs) {
 		go func() {
@@ -312,24 +345,27 @@ func TestFlowControl(t *testing.T) {
 			errs <- err
 		}()
 	}
+
 	for range cap(errs) {
 		if err := <-errs; err != nil {
 			t.Error(err)
 		}
 	}
+
 	if m := most.Load(); m > 16*mib {
 		t.Errorf("%d bytes with the device at a time, want at most %d", m, 16*mib)
 	}
 }
 
-// A request that follows a write in the same segment is answered, even if the supposedly quick write blocks the reader long enough for
-// another reader to take over.
+// A request that follows a write in the same segment is answered, even if the supposedly quick
+// write blocks the reader long enough for another reader to take over.
 func TestRequestBehindSlowWrite(t *testing.T) {
 	var logout wire.Header
 	logout.SetOpcode(wire.LogoutReq)
 	logout.SetImmediate()
 	logout.SetFlags(wire.Final)
 	logout.SetITT(77)
+
 	for _, tc := range []struct {
 		name    string
 		request *wire.Header
@@ -344,15 +380,18 @@ func TestRequestBehindSlowWrite(t *testing.T) {
 				time.Sleep(50 * time.Millisecond)
 				return nil
 			}})
+
 			addr, _ := serve(t, new(shelf).with("v", dev), iscsi.Options{})
 			r := dialRaw(t, addr)
 			r.login("v")
 			_ = r.nc.SetDeadline(time.Now().Add(5 * time.Second))
+
 			both := wire.AppendPDU(nil, r.commandHeader(write10(0, 1), wire.CommandWrite|wire.Final, 512), make([]byte, 512), false, false)
 			both = wire.AppendPDU(both, tc.request, nil, false, false)
 			if _, err := r.nc.Write(both); err != nil {
 				t.Fatal(err)
 			}
+
 			for {
 				if h, _ := r.receive(); h.Opcode() == tc.answer {
 					return

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// A full window of writes, each with unsolicited data and more to be solicited, makes progress: unsolicited data does not use the memory
-// for solicited data.
+// A full window of writes, each with unsolicited data and more to be solicited, makes progress:
+// unsolicited data does not use the memory for solicited data.
 func TestUnsolicitedDataLeavesRoom(t *testing.T) {
 	addr, _ := serve(t, new(shelf).with("v", memory.New(64*mib, 512)), iscsi.Options{Memory: 1})
 	s := dial(t, addr, "v", initiator.Options{})
@@ -27,6 +27,7 @@ func TestUnsolicitedDataLeavesRoom(t *testing.T) {
 			errs <- errors.Join(s.WriteAt(p, off, false))
 		}()
 	}
+
 	for range cap(errs) {
 		if err := <-errs; err != nil {
 			t.Error(err)
@@ -46,7 +47,8 @@ func (m *meter) count(p []byte, _ int64) error {
 	return nil
 }
 
-// All sessions together stay within the total memory limit without errors. Each waits only for its own commands.
+// All sessions together stay within the total memory limit without errors. Each waits only for its
+// own commands.
 //
 //weir:race-soak-only
 //weir:extra
@@ -56,10 +58,16 @@ func TestMemoryOfAllSessions(t *testing.T) {
 	addr, _ := serve(t, new(shelf).with("v", dev), iscsi.Options{SessionsMax: sessions, MemoryTotal: 1, QueueDepth: 32})
 	var all []*initiator.Session
 	for i := range sessions {
-		all = append(all, dial(t, addr, "v", initiator.Options{ISID: [6]byte{byte(i + 1)}, InitialR2T: true, NoImmediateData: true}))
+		all = append(all, dial(t, addr, "v", initiator.Options{
+			ISID:            [6]byte{byte(i + 1)},
+			InitialR2T:      true,
+			NoImmediateData: true,
+		}))
 	}
+
 	var m meter
 	dev.set(hooks{read: m.count, write: m.count})
+
 	errs := make(chan error, sessions*32)
 	for i := range cap(errs) {
 		go func() {
@@ -68,11 +76,13 @@ func TestMemoryOfAllSessions(t *testing.T) {
 			errs <- errors.Join(s.WriteAt(p, off, false), s.ReadAt(p, off))
 		}()
 	}
+
 	for range cap(errs) {
 		if err := <-errs; err != nil {
 			t.Error(err)
 		}
 	}
+
 	if most := m.most.Load(); most > sessions*8*mib || most == 0 {
 		t.Errorf("%d bytes with the device at a time, want at most %d", most, sessions*8*mib)
 	}
@@ -83,6 +93,7 @@ func TestIdleSessionIsSmall(t *testing.T) {
 	const sessions = 50
 	addr, srv := serve(t, new(shelf).with("v", memory.New(4*mib, 512)), iscsi.Options{})
 	before := inUse()
+
 	for i := range sessions {
 		s := dial(t, addr, "v", initiator.Options{Name: fmt.Sprintf("iqn.2026-11.io.weir.test:%d", i)})
 		p := make([]byte, mib)
@@ -90,9 +101,11 @@ func TestIdleSessionIsSmall(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if n := len(srv.Sessions()); n != sessions {
 		t.Fatalf("%d sessions, want %d", n, sessions)
 	}
+
 	each := int64(0)
 	for range 500 { // pools empty after a few collections; the in-process initiators count too
 		if each = (inUse() - before) / sessions; each < mib {
@@ -100,6 +113,7 @@ func TestIdleSessionIsSmall(t *testing.T) {
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
+
 	t.Errorf("an idle session holds %d KiB, want less than 1024", each>>10)
 }
 

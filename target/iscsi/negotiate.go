@@ -7,10 +7,12 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// sendSegmentMax limits the data segments that the target sends, in bytes, even if the initiator accepts longer ones.
+// sendSegmentMax limits the data segments that the target sends, in bytes, even if the initiator
+// accepts longer ones.
 const sendSegmentMax = 1 << 20
 
-// negotiated holds the values of the operational keys (RFC 7143, section 13). They start at their defaults.
+// negotiated holds the values of the operational keys (RFC 7143, section 13). They start at their
+// defaults.
 type negotiated struct {
 	headerDigest, dataDigest  bool
 	initialR2T, immediateData bool
@@ -22,12 +24,19 @@ type negotiated struct {
 }
 
 func defaultNegotiated() negotiated {
-	return negotiated{initialR2T: true, immediateData: true, maxSend: 8192, maxBurst: 262144, firstBurst: 65536, maxR2T: 1,
-		seen: make(map[string]bool)}
+	return negotiated{
+		initialR2T:    true,
+		immediateData: true,
+		maxSend:       8192,
+		maxBurst:      262144,
+		firstBurst:    65536,
+		maxR2T:        1,
+		seen:          make(map[string]bool),
+	}
 }
 
-// negotiable maps each operational key to its rule. A rule takes the initiator's value, stores the result and returns
-// the reply. An empty reply means that the key is declarative and needs none.
+// negotiable maps each operational key to its rule. A rule takes the initiator's value, stores the
+// result and returns the reply. An empty reply means that the key is declarative and needs none.
 var negotiable = map[string]func(n *negotiated, value string) (string, error){
 	"HeaderDigest": func(n *negotiated, v string) (string, error) { return digest(&n.headerDigest, v) },
 	"DataDigest":   func(n *negotiated, v string) (string, error) { return digest(&n.dataDigest, v) },
@@ -115,6 +124,7 @@ func (n *negotiated) answer(p wire.Pair) (reply string, known bool, err error) {
 	if n.seen[p.Key] {
 		return "", true, fmt.Errorf("%w: %s negotiated twice", wire.ErrValue, p.Key)
 	}
+
 	n.seen[p.Key] = true
 	if p.Value == "NotUnderstood" || p.Value == "Reject" || p.Value == "Irrelevant" {
 		return "", true, nil

@@ -16,8 +16,8 @@ const (
 
 // sendBatch is a sequence of encoded PDUs that are written to the socket together.
 //
-// Invariant: slab holds the headers, small data segments, padding and digests in order. Each large data segment
-// marks[i].data belongs immediately before slab[marks[i].at].
+// Invariant: slab holds the headers, small data segments, padding and digests in order. Each large
+// data segment marks[i].data belongs immediately before slab[marks[i].at].
 type sendBatch struct {
 	slab  []byte
 	marks []mark
@@ -30,8 +30,8 @@ type mark struct {
 	data []byte
 }
 
-// outbox queues PDUs and writes them to the socket. Any goroutine may add PDUs. The goroutine that finds no write in
-// progress writes all of them.
+// outbox queues PDUs and writes them to the socket. Any goroutine may add PDUs. The goroutine that
+// finds no write in progress writes all of them.
 type outbox struct {
 	nc          net.Conn
 	beforeReply func() // may be nil
@@ -53,34 +53,38 @@ func (o *outbox) init(nc net.Conn) {
 	o.drained = sync.NewCond(&o.mu)
 }
 
-// addLocked appends a PDU. data must not change until it has been written. addLocked always takes ownership of buf,
-// which may be nil, and releases it when data is no longer needed.
+// addLocked appends a PDU. data must not change until it has been written. addLocked always takes
+// ownership of buf, which may be nil, and releases it when data is no longer needed.
 func (o *outbox) addLocked(h *wire.Header, data []byte, buf *buffer) {
 	if o.err != nil {
 		buf.release()
 		return
 	}
+
 	p := &o.open
 	h.SetDataLen(len(data))
 	before := len(p.slab)
 	p.slab = wire.AppendHeader(p.slab, h, o.headerDigest)
+
 	if len(data) <= copyMax {
 		p.slab = append(p.slab, data...)
 	} else {
 		p.marks = append(p.marks, mark{len(p.slab), data})
 		p.bytes += len(data)
 	}
+
 	if buf != nil && len(p.marks) > 0 { // earlier PDUs may refer to the same buffer
 		p.bufs = append(p.bufs, buf)
 	} else {
 		buf.release()
 	}
+
 	p.slab = wire.AppendTail(p.slab, data, o.dataDigest)
 	p.bytes += len(p.slab) - before
 }
 
-// waitForSpace blocks until the outbox is below its size limit. It writes the queued PDUs itself if no other goroutine is
-// doing so.
+// waitForSpace blocks until the outbox is below its size limit. It writes the queued PDUs itself if
+// no other goroutine is doing so.
 func (o *outbox) waitForSpace() {
 	o.mu.Lock()
 	for o.open.bytes >= outboxBytes && o.err == nil {
@@ -115,8 +119,8 @@ func (o *outbox) drain() {
 	o.mu.Unlock()
 }
 
-// full reports whether enough data is queued to be worth a write. It also returns the error that has failed the outbox,
-// if any.
+// full reports whether enough data is queued to be worth a write. It also returns the error that
+// has failed the outbox, if any.
 func (o *outbox) full() (bool, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -126,6 +130,7 @@ func (o *outbox) full() (bool, error) {
 // writeLocked writes until the outbox is empty. It releases the lock during each write.
 func (o *outbox) writeLocked() {
 	o.writing = true
+
 	for o.open.bytes > 0 && o.err == nil {
 		o.open, o.closed = o.closed, o.open
 		o.mu.Unlock()
@@ -139,6 +144,7 @@ func (o *outbox) writeLocked() {
 		}
 		o.drained.Broadcast()
 	}
+
 	o.writing = false
 	o.drained.Broadcast()
 }
@@ -158,19 +164,23 @@ func (o *outbox) send(p *sendBatch) error {
 	if o.beforeReply != nil {
 		o.beforeReply()
 	}
+
 	if len(p.marks) == 0 {
 		_, err := o.nc.Write(p.slab)
 		return err
 	}
+
 	o.vecs = o.vecs[:0]
 	from := 0
 	for _, m := range p.marks {
 		o.vecs = append(o.vecs, p.slab[from:m.at], m.data)
 		from = m.at
 	}
+
 	if from < len(p.slab) {
 		o.vecs = append(o.vecs, p.slab[from:])
 	}
+
 	o.rest = o.vecs
 	_, err := o.rest.WriteTo(o.nc)
 	clear(o.vecs)

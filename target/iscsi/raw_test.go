@@ -105,14 +105,17 @@ func (r *raw) login(volume string, extra ...string) []wire.Pair {
 	kv := append([]string{"InitiatorName", r.name, "SessionType", "Normal",
 		"TargetName", iscsi.IQN(volume), "MaxRecvDataSegmentLength", "65536"}, extra...)
 	r.send(loginHeader(1, 3), pairs(kv...))
+
 	h, data := r.receive()
 	if status := h.Word(wire.OffLoginState) >> 16; status != 0 || h.Flags()&3 != 3 {
 		r.t.Fatalf("login status %#04x, flags %#02x", status, h.Flags())
 	}
+
 	answer, err := wire.ParseText(data)
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	header, _ := wire.Lookup(answer, "HeaderDigest")
 	content, _ := wire.Lookup(answer, "DataDigest")
 	r.rd.HeaderDigest, r.rd.DataDigest = header == "CRC32C", content == "CRC32C"

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// responder builds the PDUs that a conn sends, assigns their sequence numbers and queues them in the outbox, whose lock
-// keeps them in order. Any goroutine of the connection may use it.
+// responder builds the PDUs that a conn sends, assigns their sequence numbers and queues them in
+// the outbox, whose lock keeps them in order. Any goroutine of the connection may use it.
 type responder struct {
 	out    *outbox
 	window *window
@@ -35,7 +35,8 @@ func (p responder) reject(h *wire.Header, reason byte) {
 	p.reply(&r, h[:])
 }
 
-// violation sends a Reject for h and returns a protocol error, with which the caller ends the connection.
+// violation sends a Reject for h and returns a protocol error, with which the caller ends the
+// connection.
 func (p responder) violation(h *wire.Header, what string) error {
 	p.reject(h, rejectProtocol)
 	p.out.drain()
@@ -51,8 +52,8 @@ func (p responder) reply(h *wire.Header, data []byte) {
 	p.out.mu.Unlock()
 }
 
-// answer queues the data-in and the status of t. The caller holds conn.mu, so that no other goroutine can find the task
-// gone before its response is queued.
+// answer queues the data-in and the status of t. The caller holds conn.mu, so that no other
+// goroutine can find the task gone before its response is queued.
 func (p responder) answer(t *task) {
 	p.out.mu.Lock()
 	defer p.out.mu.Unlock()
@@ -63,8 +64,9 @@ func (p responder) answer(t *task) {
 	p.sendStatusLocked(t)
 }
 
-// residual returns the overflow or underflow flag and the residual count: the difference between the transfer length
-// that the initiator expects and that of the command (RFC 7143, section 11.4.5).
+// residual returns the overflow or underflow flag and the residual count: the difference between
+// the transfer length that the initiator expects and that of the command (RFC 7143, section
+// 11.4.5).
 func (t *task) residual() (flag byte, count int) {
 	moves, expects := max(t.op.InLen, len(t.op.In)), t.dataInLimit()
 	if t.isWrite || t.op.OutLen > 0 {
@@ -72,17 +74,19 @@ func (t *task) residual() (flag byte, count int) {
 	} else if t.op.Failed() {
 		moves = 0
 	}
+
 	switch {
 	case moves > expects:
 		return wire.ResidualOver, moves - expects
 	case moves < expects:
 		return wire.ResidualUnd, expects - moves
 	}
+
 	return 0, 0
 }
 
-// sendDataInLocked queues the data-in of t, split into PDUs and sequences of the negotiated lengths. The last PDU
-// carries the status (RFC 7143, section 11.7.3).
+// sendDataInLocked queues the data-in of t, split into PDUs and sequences of the negotiated
+// lengths. The last PDU carries the status (RFC 7143, section 11.7.3).
 func (p responder) sendDataInLocked(t *task) {
 	data := t.op.In[:min(len(t.op.In), t.dataInLimit())]
 	maxPDU, sequence := p.neg.maxSend, 0
@@ -97,11 +101,14 @@ func (p responder) sendDataInLocked(t *task) {
 		t.dataIn++
 		sequence += n
 		last := off+n == len(data)
+
 		if sequence == p.neg.maxBurst {
 			h.SetFlags(wire.Final)
 			sequence = 0
 		}
+
 		p.window.numberLocked(&h, last)
+
 		var buf *buffer
 		if last {
 			flag, count := t.residual()
@@ -111,12 +118,14 @@ func (p responder) sendDataInLocked(t *task) {
 		} else {
 			h.SetWord(wire.OffStatSN, 0)
 		}
+
 		p.out.addLocked(&h, data[off:off+n], buf)
 		off += n
 	}
 }
 
-// sendStatusLocked queues a SCSI response, with sense data if there is any (RFC 7143, section 11.4).
+// sendStatusLocked queues a SCSI response, with sense data if there is any (RFC 7143, section
+// 11.4).
 func (p responder) sendStatusLocked(t *task) {
 	var h wire.Header
 	flag, count := t.residual()
@@ -127,11 +136,13 @@ func (p responder) sendStatusLocked(t *task) {
 	h.SetWord(wire.OffLength, uint32(count))
 	h.SetWord(wire.OffDataSN, t.dataIn+t.r2tSN) // ExpDataSN
 	p.window.numberLocked(&h, true)
+
 	data := t.sense[:0]
 	if t.op.Status == scsi.CheckCondition {
 		data = t.op.Sense.Append(t.sense[:2], t.op.Descriptor())
 		t.sense[1] = byte(len(data) - 2) // SenseLength
 	}
+
 	p.out.addLocked(&h, data, nil)
 }
 

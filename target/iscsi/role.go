@@ -9,9 +9,10 @@ import (
 // errRoleLost tells a reader to exit because another goroutine has replaced it.
 var errRoleLost = errors.New("reading role taken over")
 
-// readerRole decides which goroutine is the reader of a connection. The reader holds a mark, which is the current value of a
-// counter. It calls enter and leave around any operation that may block, other than waiting for input. If the watcher
-// sees the same odd value twice in a row, it starts a new reader.
+// readerRole decides which goroutine is the reader of a connection. The reader holds a mark, which
+// is the current value of a counter. It calls enter and leave around any operation that may block,
+// other than waiting for input. If the watcher sees the same odd value twice in a row, it starts a
+// new reader.
 //
 // Invariant: the value only increases, and it is odd while the reader may be blocked.
 type readerRole struct {
@@ -27,8 +28,8 @@ func (r *readerRole) leave(mark uint64) (uint64, bool) {
 	return mark + 2, r.v.CompareAndSwap(mark|1, mark+2)
 }
 
-// take revokes the role if the reader has been blocked since the previous call, and returns the mark for the new
-// reader.
+// take revokes the role if the reader has been blocked since the previous call, and returns the
+// mark for the new reader.
 func (r *readerRole) take() (mark uint64, ok bool) {
 	v := r.v.Load()
 	if v&1 == 0 || v != r.seen {
@@ -61,6 +62,7 @@ func (s *Server) watch() {
 	defer s.wg.Done()
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
+
 	quiet := 0
 	for {
 		select {
@@ -68,6 +70,7 @@ func (s *Server) watch() {
 			return
 		case <-tick.C:
 		}
+
 		if s.replaceBlockedReaders() {
 			quiet = 0
 		} else if quiet++; quiet > watchIdle {
@@ -95,8 +98,8 @@ func (s *Server) sleep() bool {
 	}
 }
 
-// replaceBlockedReaders starts a new reader for each connection whose reader is blocked. It reports whether any connection has been
-// busy since the previous call.
+// replaceBlockedReaders starts a new reader for each connection whose reader is blocked. It reports
+// whether any connection has been busy since the previous call.
 func (s *Server) replaceBlockedReaders() bool {
 	busy := false
 	s.mu.Lock()

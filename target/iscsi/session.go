@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/target/iscsi/scsi"
 )
 
-// sessionID holds the values with which an initiator identifies a session (RFC 7143, section 4.4.1.1).
+// sessionID holds the values with which an initiator identifies a session (RFC 7143, section
+// 4.4.1.1).
 type sessionID struct {
 	initiator string
 	isid      [6]byte
@@ -45,14 +46,16 @@ type SessionInfo struct {
 	LastSeen   time.Time  // time of the last PDU, accurate to a second
 }
 
-// enter establishes the session after a successful login. It first ends any existing session from the same initiator
-// port to the same target, including its commands (session reinstatement, RFC 7143, section 6.3.5).
+// enter establishes the session after a successful login. It first ends any existing session from
+// the same initiator port to the same target, including its commands (session reinstatement, RFC
+// 7143, section 6.3.5).
 func (l *login) enter() error {
 	c, s := l.c, l.c.srv
 	c.user, c.since = l.auth.user, time.Now()
 	if l.discovery {
 		return s.register(c, sessionKey{})
 	}
+
 	key := sessionKey{c.id.port(), c.info.IQN}
 	if c.tsih != 0 {
 		if s.find(key) != nil {
@@ -60,6 +63,7 @@ func (l *login) enter() error {
 		}
 		return refuse(loginNoSession, "no session %d", c.tsih)
 	}
+
 	var replaced *Machine
 	for old := s.find(key); old != nil; old = s.find(key) {
 		m := old.machine()
@@ -71,9 +75,11 @@ func (l *login) enter() error {
 			return refuse(loginTargetError, "the previous session does not end")
 		}
 	}
+
 	if err := s.attachment(c, replaced); err != nil {
 		return err
 	}
+
 	dev, info, err := s.targets.Target(c.info.IQN)
 	if err != nil {
 		return refuse(loginUnavailable, "%w", err)
@@ -88,28 +94,34 @@ func (l *login) enter() error {
 func (s *Server) attach(c *conn, dev target.Device, info TargetInfo) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	unit, err := s.unitLocked(dev, info)
 	if err != nil {
 		return refuse(loginUnavailable, "%w", err)
 	}
+
 	for _, o := range s.mu.sessions {
 		if info.Access.Exclusive && o.nexus != nil && o.nexus.Unit() == unit &&
 			!strings.EqualFold(o.id.initiator, c.id.initiator) {
 			return refuse(loginUnavailable, "%s is in use by %s", info.IQN, o.id.initiator)
 		}
 	}
+
 	c.nexus = unit.Attach(c.id.port())
 	c.nexus.WatchInitiator(c.hungUp)
 	c.nexus.SetPeers(c.copyPeers)
+
 	if claimer, ok := c.attached.(WriteClaimer); ok {
 		c.nexus.SetWriteClaim(claimer.ClaimWrite)
 	}
+
 	c.queue, _ = dev.(target.Queuer)
 	if containsName(info.Access.ReadOnly, c.id.initiator) || c.attached != nil && c.attached.ReadOnly() {
 		c.nexus.ReadOnly()
 	} else if c.queue != nil {
 		c.intake = c.queue.Intakes().Join()
 	}
+
 	return nil
 }
 
@@ -117,6 +129,7 @@ func (s *Server) attach(c *conn, dev target.Device, info TargetInfo) error {
 func (s *Server) register(c *conn, key sessionKey) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	switch {
 	case s.closing():
 		return refuse(loginUnavailable, "shutting down")
@@ -126,32 +139,39 @@ func (s *Server) register(c *conn, key sessionKey) error {
 		s.opt.Logger.Warn("iscsi login refused: too many sessions", "initiator", c.id.initiator, "target", c.info.IQN, "limit", s.opt.SessionsMax)
 		return refuse(loginOutOfResources, "%d sessions, which is the limit", len(s.mu.handles))
 	}
+
 	for s.mu.lastTSIH++; s.mu.lastTSIH == 0 || s.mu.handles[s.mu.lastTSIH] != nil; s.mu.lastTSIH++ {
 	}
 	c.tsih = s.mu.lastTSIH
 	s.mu.handles[c.tsih] = c
 	s.share.Store(s.opt.shareOf(len(s.mu.handles)))
+
 	if key != (sessionKey{}) {
 		s.mu.sessions[key] = c
 	}
 	return nil
 }
 
-// leave removes c from the server's tables and detaches its nexus. It also discards the unit if that is now idle.
+// leave removes c from the server's tables and detaches its nexus. It also discards the unit if
+// that is now idle.
 func (s *Server) leave(c *conn) {
 	if c.nexus != nil {
 		c.nexus.EndCopies()
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	delete(s.mu.conns, c)
 	if c.nexus != nil {
 		c.nexus.Detach()
 	}
+
 	if s.mu.handles[c.tsih] == c {
 		delete(s.mu.handles, c.tsih)
 		s.share.Store(s.opt.shareOf(len(s.mu.handles)))
 	}
+
 	key := sessionKey{c.id.port(), c.info.IQN}
 	if s.mu.sessions[key] == c {
 		delete(s.mu.sessions, key)
@@ -180,8 +200,9 @@ func (s *Server) sessionsOf(u *scsi.Unit) []*conn {
 	return list
 }
 
-// Drop immediately ends all sessions to a target and discards its unit, including all reservations. It is for a volume
-// that is being deleted. It returns when the device has finished all commands of those sessions.
+// Drop immediately ends all sessions to a target and discards its unit, including all reservations.
+// It is for a volume that is being deleted. It returns when the device has finished all commands of
+// those sessions.
 func (s *Server) Drop(iqn string) {
 	s.mu.Lock()
 	var conns []*conn
@@ -191,23 +212,29 @@ func (s *Server) Drop(iqn string) {
 		}
 	}
 	s.mu.Unlock()
+
 	for _, c := range conns {
 		c.kill()
 	}
+
 	for _, c := range conns {
 		<-c.done
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if u, ok := s.mu.units[iqn]; ok {
 		if err := u.unit.DropReservations(); err != nil {
 			s.opt.Logger.Warn("the reservations of a dropped target remain in effect", "target", iqn, "error", err)
 		}
 	}
+
 	delete(s.mu.units, iqn)
 }
 
-// SaveReservations brings Options.Reservations up to date after the result of Options.SaveAllReservations has changed.
+// SaveReservations brings Options.Reservations up to date after the result of
+// Options.SaveAllReservations has changed.
 func (s *Server) SaveReservations() (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -235,8 +262,9 @@ func (c *conn) copyPeers() (peers []*scsi.Nexus) {
 	return peers
 }
 
-// couldLogInAs reports whether c has presented everything that admitted other. The name alone is not enough, because any client can
-// claim it. The ISID does not count, because initiators choose a new one for each session.
+// couldLogInAs reports whether c has presented everything that admitted other. The name alone is
+// not enough, because any client can claim it. The ISID does not count, because initiators choose a
+// new one for each session.
 func (c *conn) couldLogInAs(other *conn) bool {
 	sameHost := strings.EqualFold(c.id.initiator, other.id.initiator) && c.remoteHost() == other.remoteHost()
 	knowsSecret := other.user == "" || c.credential() == other.credential()
@@ -260,18 +288,30 @@ type exposedUnit struct {
 	unit *scsi.Unit
 }
 
-// unitLocked returns the logical unit of a target. It creates the unit when the target is first used, and again if the
-// name now refers to a different device.
+// unitLocked returns the logical unit of a target. It creates the unit when the target is first
+// used, and again if the name now refers to a different device.
 func (s *Server) unitLocked(dev target.Device, info TargetInfo) (*scsi.Unit, error) {
 	if u, ok := s.mu.units[info.IQN]; ok && u.dev == dev {
 		return u.unit, nil
 	}
-	unit, err := scsi.NewUnit(dev, scsi.Identity{ID: info.ID, Serial: info.Serial, Name: info.IQN, Unit: info.Unit, Revision: "0001",
-		PortGroup: ourPortGroup, Removable: info.Removable, Persistent: s.opt.Reservations, Modes: s.opt.Modes,
-		SaveAll: s.opt.SaveAllReservations, AtomicMax: info.AtomicMax})
+
+	unit, err := scsi.NewUnit(dev, scsi.Identity{
+		ID:         info.ID,
+		Serial:     info.Serial,
+		Name:       info.IQN,
+		Unit:       info.Unit,
+		Revision:   "0001",
+		PortGroup:  ourPortGroup,
+		Removable:  info.Removable,
+		Persistent: s.opt.Reservations,
+		Modes:      s.opt.Modes,
+		SaveAll:    s.opt.SaveAllReservations,
+		AtomicMax:  info.AtomicMax,
+	})
 	if err != nil {
 		return nil, err
 	}
+
 	s.mu.units[info.IQN] = exposedUnit{dev, unit}
 	return unit, nil
 }

@@ -18,8 +18,8 @@ const namePrefix = "iqn.2026-11.io.weir:"
 // IQN returns the target name of a volume.
 func IQN(volume string) string { return namePrefix + volume }
 
-// VolumeOf is the inverse of IQN. The prefix is matched case-insensitively (RFC 7143, section 4.2.7.1), and the volume
-// name is returned unchanged.
+// VolumeOf is the inverse of IQN. The prefix is matched case-insensitively (RFC 7143, section
+// 4.2.7.1), and the volume name is returned unchanged.
 func VolumeOf(iqn string) (string, bool) {
 	if len(iqn) <= len(namePrefix) || !strings.EqualFold(iqn[:len(namePrefix)], namePrefix) {
 		return "", false
@@ -29,8 +29,8 @@ func VolumeOf(iqn string) (string, bool) {
 
 // Targets provides the volumes that a Server serves. Its methods are called concurrently.
 type Targets interface {
-	// Target returns the device for the target named iqn. It must keep returning the same Device value for the same
-	// volume, because reservations and unit attentions are tied to that value.
+	// Target returns the device for the target named iqn. It must keep returning the same Device
+	// value for the same volume, because reservations and unit attentions are tied to that value.
 	Target(iqn string) (target.Device, TargetInfo, error)
 	// List returns the targets that discovery reports.
 	List() []TargetInfo
@@ -47,8 +47,8 @@ type TargetInfo struct {
 	Removable bool     // the medium can be ejected
 	Access    Access
 
-	// AtomicMax is the largest WriteAt, in bytes, that the device keeps atomic across a loss of power. If it is 0,
-	// WRITE ATOMIC is not offered.
+	// AtomicMax is the largest WriteAt, in bytes, that the device keeps atomic across a loss of
+	// power. If it is 0, WRITE ATOMIC is not offered.
 	AtomicMax int
 }
 

@@ -20,8 +20,9 @@ const (
 
 // task is one SCSI command of a session, from its command PDU to its response.
 //
-// Invariant: conn.mu guards state and aborted. The other fields belong to the goroutine that currently owns the task:
-// the reader while it collects data, and then the goroutine that executes it.
+// Invariant: conn.mu guards state and aborted. The other fields belong to the goroutine that
+// currently owns the task: the reader while it collects data, and then the goroutine that executes
+// it.
 type task struct {
 	c   *conn
 	op  scsi.Op
@@ -101,8 +102,8 @@ func (t *task) dataInLimit() int {
 	return 0
 }
 
-// abort tracks a request that aborts commands, such as a task management function or a logout. done runs when the last
-// of those commands has ended, at which point the request can be answered.
+// abort tracks a request that aborts commands, such as a task management function or a logout. done
+// runs when the last of those commands has ended, at which point the request can be answered.
 type abort struct {
 	mu      sync.Mutex
 	pending int
@@ -117,8 +118,8 @@ func (a *abort) add() {
 	a.mu.Unlock()
 }
 
-// end decrements the pending count and runs done when it reaches zero. It is called once per aborted command, and once
-// by the requester after it has added all commands.
+// end decrements the pending count and runs done when it reaches zero. It is called once per
+// aborted command, and once by the requester after it has added all commands.
 func (a *abort) end() {
 	a.mu.Lock()
 	a.pending--

@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// textExchange is the state of a text negotiation, which may take several PDUs each way (RFC 7143, section 7.2).
+// textExchange is the state of a text negotiation, which may take several PDUs each way (RFC 7143,
+// section 7.2).
 type textExchange struct {
 	request []byte // request text received so far
 	answer  []byte // response text not yet sent
@@ -20,6 +21,7 @@ func (c *conn) onText(h *wire.Header, n int) error {
 	if err := c.rd.Data(data, n); err != nil {
 		return err
 	}
+
 	verdict, err := c.window.accept(h)
 	if err != nil {
 		return c.send.violation(h, err.Error())
@@ -27,6 +29,7 @@ func (c *conn) onText(h *wire.Header, n int) error {
 	if verdict == ignore {
 		return nil
 	}
+
 	x := &c.text
 	if ttt := h.Word(wire.OffTTT); ttt == wire.NoTag {
 		*x = textExchange{} // a new request cancels any open exchange (section 11.10.4)
@@ -34,14 +37,17 @@ func (c *conn) onText(h *wire.Header, n int) error {
 		c.send.reject(h, rejectField)
 		return nil
 	}
+
 	if len(x.request)+n > textMax {
 		return c.send.violation(h, "text is too long")
 	}
+
 	x.request = append(x.request, data...)
 	if h.Flags()&wire.Continue != 0 {
 		c.sendText(h, nil, false)
 		return nil
 	}
+
 	if len(x.answer) == 0 {
 		pairs, err := wire.ParseText(x.request)
 		if err != nil {
@@ -49,6 +55,7 @@ func (c *conn) onText(h *wire.Header, n int) error {
 		}
 		x.answer, x.request = c.answerText(pairs), nil
 	}
+
 	part := x.answer[:min(len(x.answer), c.neg.maxSend)]
 	x.answer = x.answer[len(part):]
 	c.sendText(h, part, len(x.answer) == 0)
@@ -61,6 +68,7 @@ func (c *conn) sendText(h *wire.Header, part []byte, last bool) {
 	r.SetOpcode(wire.TextResp)
 	r.SetITT(h.ITT())
 	r.SetLUN(h.LUN())
+
 	x := &c.text
 	if last {
 		r.SetFlags(wire.Final)
@@ -77,6 +85,7 @@ func (c *conn) sendText(h *wire.Header, part []byte, last bool) {
 		}
 		r.SetWord(wire.OffTTT, x.ttt)
 	}
+
 	c.send.reply(&r, part)
 }
 
@@ -104,11 +113,12 @@ func (c *conn) answerText(pairs []wire.Pair) []byte {
 			out = wire.AppendText(out, wire.Pair{Key: p.Key, Value: v})
 		}
 	}
+
 	return out
 }
 
-// appendTargets answers SendTargets. The value can be "All" in a discovery session, a target name, or empty in a normal
-// session, which means that session's target (RFC 7143, appendix C).
+// appendTargets answers SendTargets. The value can be "All" in a discovery session, a target name,
+// or empty in a normal session, which means that session's target (RFC 7143, appendix C).
 func (c *conn) appendTargets(out []byte, value string) []byte {
 	portals := c.portals()
 	one := func(name string) {
@@ -117,6 +127,7 @@ func (c *conn) appendTargets(out []byte, value string) []byte {
 			out = wire.AppendText(out, wire.Pair{Key: "TargetAddress", Value: p + "," + strconv.Itoa(ourPortGroup)})
 		}
 	}
+
 	switch {
 	case value == "" && c.nexus != nil:
 		one(c.info.IQN)
@@ -133,11 +144,12 @@ func (c *conn) appendTargets(out []byte, value string) []byte {
 			one(info.IQN)
 		}
 	}
+
 	return out
 }
 
-// portals returns the addresses that discovery reports: Options.PortalAddress if set, and otherwise the address that
-// the client connected to, followed by Options.Portals.
+// portals returns the addresses that discovery reports: Options.PortalAddress if set, and otherwise
+// the address that the client connected to, followed by Options.Portals.
 func (c *conn) portals() []string {
 	if c.srv.opt.PortalAddress != "" {
 		return strings.Split(c.srv.opt.PortalAddress, ",")

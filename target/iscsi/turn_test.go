@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// queuing is a target.Queuer that counts the awaited turns that can detect a disconnected initiator.
+// queuing is a target.Queuer that counts the awaited turns that can detect a disconnected
+// initiator.
 type queuing struct {
 	target.Device
 	intakes target.Intakes
@@ -42,7 +43,8 @@ func (t *queuingTurn) Await(bool) error {
 	return nil
 }
 
-// Any write may have to wait in the device, which drops it only if it can see that the initiator has left (G12).
+// Any write may have to wait in the device, which drops it only if it can see that the initiator
+// has left (G12).
 func TestEveryWriteHasATurn(t *testing.T) {
 	dev := &queuing{Device: memory.New(mib, 512)}
 	addr, _ := serve(t, new(shelf).with("v", dev), iscsi.Options{})
@@ -78,12 +80,14 @@ func (s *slowStore) Load([16]byte) ([]byte, error) {
 
 func (*slowStore) Save([16]byte, []byte) error { return nil }
 
-// A device checks for a disconnected initiator while it blocks all its writers, so the check must not wait for a login.
+// A device checks for a disconnected initiator while it blocks all its writers, so the check must
+// not wait for a login.
 func TestHungUpWaitsForNoLogin(t *testing.T) {
 	store := &slowStore{entered: make(chan struct{}), leave: make(chan struct{})}
 	addr, _ := serve(t, new(shelf).with("v", &queuing{Device: memory.New(mib, 512)}).with("w", memory.New(mib, 512)),
 		iscsi.Options{Reservations: store})
 	s := dial(t, addr, "v", initiator.Options{})
+
 	done := make(chan error, 1)
 	go func() {
 		other, err := initiator.Dial(t.Context(), addr, iscsi.IQN("w"), initiator.Options{})
@@ -92,14 +96,17 @@ func TestHungUpWaitsForNoLogin(t *testing.T) {
 		}
 		done <- err
 	}()
+
 	<-store.entered
 	late := time.AfterFunc(10*time.Second, func() { close(store.leave) })
 	err := s.WriteAt(make([]byte, 512), 0, true)
+
 	if late.Stop() {
 		close(store.leave)
 	} else {
 		t.Error("the write has waited for the login to another target")
 	}
+
 	if err := errors.Join(err, <-done); err != nil {
 		t.Fatal(err)
 	}

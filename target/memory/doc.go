@@ -1,2 +1,3 @@
-// Package memory implements target.Device in memory, for tests and for benchmarking a frontend without real storage.
+// Package memory implements target.Device in memory, for tests and for benchmarking a frontend
+// without real storage.
 package memory

@@ -14,8 +14,8 @@ const (
 	denseAfter       = 16
 )
 
-// replySize returns the maximum size of a successful reply to r. Holes only make a READ reply smaller, because a hole
-// of at least holeMin bytes is replaced by two headers.
+// replySize returns the maximum size of a successful reply to r. Holes only make a READ reply
+// smaller, because a hole of at least holeMin bytes is replaced by two headers.
 func replySize(r *request) int {
 	if r.cmd == cmdRead {
 		return int(r.n) + replyHeaderBytes
@@ -23,7 +23,8 @@ func replySize(r *request) int {
 	return replyHeaderBytes
 }
 
-// answer executes r and appends the complete reply to b. For a READ, b must have spare capacity for replySize(r) bytes.
+// answer executes r and appends the complete reply to b. For a READ, b must have spare capacity for
+// replySize(r) bytes.
 func (c *conn) answer(b []byte, r *request) []byte {
 	if r.refused != nil {
 		return c.finish(b, r, r.refused)
@@ -65,8 +66,8 @@ func zeroFlags(r *request) target.ZeroFlags {
 	return f
 }
 
-// warm implements CACHE by reading up to MaxPayload bytes of the range. The server may choose how much to cache;
-// proto.md, "NBD_CMD_CACHE (5)".
+// warm implements CACHE by reading up to MaxPayload bytes of the range. The server may choose how
+// much to cache; proto.md, "NBD_CMD_CACHE (5)".
 func (c *conn) warm(r *request) error {
 	left := min(r.n, MaxPayload)
 	v := getBuffer(int(min(left, warmStep)))
@@ -86,11 +87,13 @@ func (c *conn) read(b []byte, r *request) []byte {
 	if r.n == 0 {
 		return c.style.appendDone(b, r)
 	}
+
 	if c.style != simple && r.n >= holesFrom && r.flags&cmdFlagDF == 0 && c.mayBeSparse() {
 		if out, ok := c.readSparse(b, r); ok {
 			return out
 		}
 	}
+
 	start := len(b)
 	b, err := c.readChunk(b, r, r.off, int(r.n), replyFlagDone)
 	if err != nil {
@@ -109,15 +112,18 @@ func (c *conn) readChunk(b []byte, r *request, off uint64, n int, flags uint16) 
 	return b[:len(b)+n], nil
 }
 
-// readSparse implements a READ that reports holes as hole chunks; proto.md, "NBD_REPLY_TYPE_OFFSET_HOLE". It returns
-// false if the range has no hole of at least holeMin bytes.
+// readSparse implements a READ that reports holes as hole chunks; proto.md,
+// "NBD_REPLY_TYPE_OFFSET_HOLE". It returns false if the range has no hole of at least holeMin
+// bytes.
 func (c *conn) readSparse(b []byte, r *request) ([]byte, bool) {
 	runs, err := c.dev.Extents(int64(r.off), int64(r.n))
 	if err != nil || !anyHole(runs) {
 		c.dense.Add(1)
 		return b, false
 	}
+
 	c.dense.Store(0)
+
 	start := len(b)
 	off, end := r.off, r.off+r.n
 	for off < end {
@@ -128,18 +134,21 @@ func (c *conn) readSparse(b []byte, r *request) ([]byte, bool) {
 		if off+n == end {
 			flags = replyFlagDone
 		}
+
 		if hole {
 			b = c.style.appendHole(b, r, off, uint32(n), flags)
 		} else if b, err = c.readChunk(b, r, off, int(n), flags); err != nil {
 			return c.finish(b[:start], r, err), true
 		}
+
 		off += n
 	}
+
 	return b, true
 }
 
-// mayBeSparse reports whether a READ should ask the device for holes. After denseAfter consecutive reads without a
-// hole, only one read in denseAfter asks.
+// mayBeSparse reports whether a READ should ask the device for holes. After denseAfter consecutive
+// reads without a hole, only one read in denseAfter asks.
 func (c *conn) mayBeSparse() bool {
 	return c.dense.Load() < denseAfter || c.dense.Add(1)%denseAfter == 0
 }
@@ -155,17 +164,19 @@ func anyHole(runs []target.Extent) bool {
 	return false
 }
 
-// nextRun removes the leading run of holes or of data from runs and returns its length, capped at most. Any part that
-// runs does not cover counts as data.
+// nextRun removes the leading run of holes or of data from runs and returns its length, capped at
+// most. Any part that runs does not cover counts as data.
 func nextRun(runs []target.Extent, most uint64) (n uint64, hole bool, rest []target.Extent) {
 	if len(runs) == 0 {
 		return most, false, nil
 	}
+
 	hole = isHole(runs[0])
 	for len(runs) > 0 && isHole(runs[0]) == hole && n < most {
 		n += uint64(min(max(runs[0].Len, 0), math.MaxInt32))
 		runs = runs[1:]
 	}
+
 	if n == 0 || len(runs) == 0 && !hole {
 		return most, false, nil
 	}

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Refusal is an error whose text is sent to the client. For other errors the client gets only a generic message.
+// Refusal is an error whose text is sent to the client. For other errors the client gets only a
+// generic message.
 type Refusal struct {
 	Text string // one human-readable line that gives the reason and the remedy
 }
@@ -29,29 +30,32 @@ type Attempt struct {
 	Export ExportInfo
 	Access Access // if ReadOnly, the export is advertised as read-only and writes are refused
 
-	// Cut closes the connection without waiting for requests that the device is executing. It may be called at any
-	// time, from any goroutine, any number of times.
+	// Cut closes the connection without waiting for requests that the device is executing. It may
+	// be called at any time, from any goroutine, any number of times.
 	Cut func(why error)
 }
 
 // Attachment represents an accepted Attempt.
 type Attachment interface {
-	// Detach is called once, after the device has finished all of the client's requests, and before the server closes a
-	// connection that the client has ended.
+	// Detach is called once, after the device has finished all of the client's requests, and before
+	// the server closes a connection that the client has ended.
 	Detach()
 }
 
-// EndObserver is an Attachment that needs to know whether its client may reconnect with cached data.
+// EndObserver is an Attachment that needs to know whether its client may reconnect with cached
+// data.
 type EndObserver interface {
-	// Ending is called before Detach, unless the transmission phase never began. loggedOut reports whether the client has sent
-	// NBD_CMD_DISC, transferred whether it has read or written the device, and wrote whether it has written, trimmed or zeroed.
+	// Ending is called before Detach, unless the transmission phase never began. loggedOut reports
+	// whether the client has sent NBD_CMD_DISC, transferred whether it has read or written the
+	// device, and wrote whether it has written, trimmed or zeroed.
 	Ending(loggedOut, transferred, wrote bool)
 }
 
 // HangUpObserver is an Attachment that needs to know which side has ended a connection.
 type HangUpObserver interface {
-	// HungUp is called before Detach if the client has closed or reset the connection without NBD_CMD_DISC. It is not called if the
-	// server has ended the connection, or the client has become unreachable.
+	// HungUp is called before Detach if the client has closed or reset the connection without
+	// NBD_CMD_DISC. It is not called if the server has ended the connection, or the client has
+	// become unreachable.
 	HungUp()
 }
 
@@ -74,8 +78,9 @@ func (l *connCloser) cut(why error) {
 	}
 }
 
-// hold installs end as the function that closes the connection, and calls it at once if cut was already called. Pass
-// nil when the connection has ended. The previous function is not called after hold returns.
+// hold installs end as the function that closes the connection, and calls it at once if cut was
+// already called. Pass nil when the connection has ended. The previous function is not called after
+// hold returns.
 func (l *connCloser) hold(end func(error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,7 +104,8 @@ func peerOf(conn net.Conn) Peer {
 	return p
 }
 
-// processOf returns the PID of the process that connected, or 0 if it is unknown; unix(7), SO_PEERCRED.
+// processOf returns the PID of the process that connected, or 0 if it is unknown; unix(7),
+// SO_PEERCRED.
 func processOf(c *net.UnixConn) int {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -125,20 +131,27 @@ func (p Peer) String() string {
 	return p.Addr.String()
 }
 
-// attach asks Options.Attach to admit the client, and registers a writable connection with the device's Intakes. t.end
-// undoes both.
+// attach asks Options.Attach to admit the client, and registers a writable connection with the
+// device's Intakes. t.end undoes both.
 func (h *handshake) attach(ctx context.Context, t *negotiated) error {
 	if h.opt.Attach != nil {
 		h.leash.hold(func(error) { _ = h.conn.Close() })
-		a, err := h.opt.Attach(ctx, Attempt{Peer: peerOf(h.conn), Export: t.export, Access: Access{ReadOnly: t.readOnly}, Cut: h.leash.cut})
+		a, err := h.opt.Attach(ctx, Attempt{
+			Peer:   peerOf(h.conn),
+			Export: t.export,
+			Access: Access{ReadOnly: t.readOnly},
+			Cut:    h.leash.cut,
+		})
 		if err != nil {
 			return err
 		}
 		t.attachment = a
 	}
+
 	if q, ok := t.dev.(target.Queuer); ok && !t.readOnly {
 		t.intake = q.Intakes().Join()
 	}
+
 	h.attached()
 	return nil
 }
@@ -152,8 +165,8 @@ func (t *negotiated) end() {
 	release(t.dev)
 }
 
-// refuseExport sends the error reply for an export that cannot be opened. It reveals the reason only for
-// ErrUnknownExport and for a Refusal.
+// refuseExport sends the error reply for an export that cannot be opened. It reveals the reason
+// only for ErrUnknownExport and for a Refusal.
 func (h *handshake) refuseExport(o option, name string, err error) error {
 	var r *Refusal
 	switch {

@@ -46,27 +46,33 @@ func (g *gate) last() Attempt {
 	return g.attempts[len(g.attempts)-1]
 }
 
-// Attach is called once per connection. A refused client gets the reason, and a slot is released when its connection ends.
+// Attach is called once per connection. A refused client gets the reason, and a slot is released
+// when its connection ends.
 func TestAttach(t *testing.T) {
 	g := &gate{}
 	s, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{Attach: g.attach})
 	one := attach(t, addr, "v", structured)
 	testenv.Until(t, "session", func() bool { return len(s.Sessions()) > 0 }) // the session starts after the last handshake reply
+
 	if list := s.Sessions(); len(list) != 1 || list[0].Attachment != Attachment(g) || list[0].InFlight != 0 {
 		t.Errorf("sessions %+v", list)
 	}
+
 	two := dial(t, addr, clientFixedNewstyle|clientNoZeroes)
 	if r := two.option(optInfo, infoData("v")); r[len(r)-1].kind != repAck {
 		t.Errorf("INFO beside a client is answered with %#x", uint32(r[len(r)-1].kind))
 	}
+
 	r := two.option(optGo, infoData("v"))
 	if last := r[len(r)-1]; last.kind != repErrPolicy || string(last.data) != "v is in use: detach it there" {
 		t.Errorf("GO of a second client: %#x %q", uint32(last.kind), last.data)
 	}
+
 	one.write(one.header(request{cmd: cmdDisc}))
 	testenv.Until(t, "detach", func() bool { return g.detached.Load() == 1 })
 	two.begin("v", simple)
 	two.mustWrite(0, make([]byte, 512))
+
 	if n := len(g.attempts); n != 3 {
 		t.Errorf("%d attempts, want 3", n)
 	}
@@ -78,13 +84,16 @@ func TestCut(t *testing.T) {
 	s, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{Attach: g.attach})
 	c := attach(t, addr, "v", structured)
 	g.last().Cut(errors.New("not wanted any more"))
+
 	if _, err := c.conn.Read(make([]byte, 1)); err == nil {
 		t.Error("a client that was cut off gets an answer")
 	}
+
 	testenv.Until(t, "detach", func() bool { return g.detached.Load() == 1 })
 	if n := len(s.Sessions()); n != 0 {
 		t.Errorf("%d sessions after the cut", n)
 	}
+
 	g.last().Cut(errors.New("again")) // does not affect later connections
 	attach(t, addr, "v", simple).mustWrite(0, make([]byte, 512))
 }
@@ -97,12 +106,15 @@ func TestCutEarly(t *testing.T) {
 		a.Cut(errors.New("at once"))
 		return p, err
 	}
+
 	_, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{Attach: early})
 	c := dial(t, addr, clientFixedNewstyle|clientNoZeroes)
 	c.write(append(optionHeader(optExportName, 1), 'v'))
+
 	if _, err := c.conn.Read(make([]byte, 1)); err == nil {
 		t.Error("a client that was cut off gets an answer")
 	}
+
 	testenv.Until(t, "detach", func() bool { return g.detached.Load() == 1 })
 }
 
@@ -123,27 +135,33 @@ func TestPeerOfUnixSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	g := &gate{}
 	s := NewServer(shelf{"v": newProbe(1<<20, 512)}, Options{Attach: g.attach})
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(l) }()
+
 	conn, err := net.Dial("unix", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := greetServer(t, conn, clientFixedNewstyle|clientNoZeroes)
 	c.begin("v", simple)
 	if p := g.last().Peer; p.Process != os.Getpid() {
 		t.Errorf("peer %+v, want process %d", p, os.Getpid())
 	}
+
 	_ = conn.Close()
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
+
 	<-done
 }
 
-// endRecorder is an Attachment that records how its connection has ended. Detach returns once release is closed.
+// endRecorder is an Attachment that records how its connection has ended. Detach returns once
+// release is closed.
 type endRecorder struct {
 	hungUp, wrote      bool
 	detaching, release chan struct{}
@@ -157,7 +175,8 @@ func (r *endRecorder) Detach() {
 	<-r.release
 }
 
-// Only a client that ends its own connection has hung up. The server closes its side after Detach has returned.
+// Only a client that ends its own connection has hung up. The server closes its side after Detach
+// has returned.
 func TestEndOfConnection(t *testing.T) {
 	for _, how := range []string{"close", "reset", "trim and close", "cut", "disconnect"} {
 		r := &endRecorder{detaching: make(chan struct{}), release: make(chan struct{})}
@@ -166,8 +185,10 @@ func TestEndOfConnection(t *testing.T) {
 			attempts <- a
 			return r, nil
 		}})
+
 		c := attach(t, addr, "v", simple)
 		c.mustCall(0, cmdFlush, 0, 0, 0, nil)
+
 		switch how {
 		case "cut":
 			(<-attempts).Cut(errors.New("cut by the test"))
@@ -182,6 +203,7 @@ func TestEndOfConnection(t *testing.T) {
 		default:
 			_ = c.conn.Close()
 		}
+
 		<-r.detaching
 		if how == "disconnect" {
 			_ = c.conn.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
@@ -189,6 +211,7 @@ func TestEndOfConnection(t *testing.T) {
 				t.Errorf("the connection has ended before Detach has returned: %v", err)
 			}
 		}
+
 		close(r.release)
 		byClient := how != "cut" && how != "disconnect"
 		if r.hungUp != byClient || r.wrote != (how == "trim and close") {

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Each reply passes BeforeReply after its data was read, whether the connection's reader or a worker sends it.
+// Each reply passes BeforeReply after its data was read, whether the connection's reader or a
+// worker sends it.
 func TestBeforeReplyFollowsTheRead(t *testing.T) {
 	dev := newProbe(64<<20, 512)
 	var checked atomic.Int64 // the number of reads at the latest call

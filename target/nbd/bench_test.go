@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// BenchmarkRequests keeps depth requests in flight on one connection over loopback TCP. The client avoids allocating, so the allocations
-// per operation are the server's.
+// BenchmarkRequests keeps depth requests in flight on one connection over loopback TCP. The client
+// avoids allocating, so the allocations per operation are the server's.
 func BenchmarkRequests(b *testing.B) {
 	cases := []struct {
 		name  string
@@ -30,6 +30,7 @@ func BenchmarkRequests(b *testing.B) {
 		{"write1m-depth4", cmdWrite, 1 << 20, 4, structured},
 		{"flush-depth1", cmdFlush, 0, 1, structured},
 	}
+
 	for _, bc := range cases {
 		b.Run(bc.name, func(b *testing.B) {
 			_, addr := startServer(b, shelf{"v": memory.New(64<<20, 4096)}, Options{})
@@ -51,6 +52,7 @@ func BenchmarkRequests(b *testing.B) {
 func drive(b *testing.B, c *client, cmd command, size, depth int) {
 	var packet []byte
 	reply := simpleReplySize
+
 	for i := range depth {
 		r := request{cmd: cmd, cookie: uint64(i), off: uint64(i * size), n: uint64(size)}
 		if c.form == extended && cmd == cmdWrite {
@@ -61,9 +63,11 @@ func drive(b *testing.B, c *client, cmd command, size, depth int) {
 			packet = append(packet, make([]byte, size)...)
 		}
 	}
+
 	if cmd == cmdRead {
 		reply = len(c.form.appendDataHeader(nil, &request{}, 0, size, 0)) + size
 	}
+
 	in := make([]byte, reply*depth)
 	for done := 0; done < b.N; done += depth {
 		if _, err := c.conn.Write(packet); err != nil {
@@ -73,6 +77,7 @@ func drive(b *testing.B, c *client, cmd command, size, depth int) {
 			b.Fatal(err)
 		}
 	}
+
 	if e := binary.BigEndian.Uint32(in[4:]); c.form != extended && cmd != cmdRead && e != 0 {
 		b.Fatalf("errno %d", e)
 	}

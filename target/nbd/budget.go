@@ -15,9 +15,9 @@ const (
 	ownMax = 16 << 20
 )
 
-// pool is the shared memory allowance for requests that exceed a connection's private share: very large reads, and deep
-// queues of large reads. A connection that holds pool memory can delay others that need the pool, but never affects
-// their private shares.
+// pool is the shared memory allowance for requests that exceed a connection's private share: very
+// large reads, and deep queues of large reads. A connection that holds pool memory can delay others
+// that need the pool, but never affects their private shares.
 type pool struct {
 	own atomic.Int64 // size of each connection's private share; depends on the number of connections
 

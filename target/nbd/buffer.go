@@ -17,8 +17,8 @@ const (
 	headroom      = 2 * replyHeaderBytes
 )
 
-// buffers holds a pool for each power of two from 4 KiB to 32 MiB. Every buffer has headroom beyond it for the headers
-// of a reply.
+// buffers holds a pool for each power of two from 4 KiB to 32 MiB. Every buffer has headroom beyond
+// it for the headers of a reply.
 var buffers [largestClass + 1]sync.Pool
 
 // getBuffer returns a buffer with room for n bytes, at most MaxPayload + headroom.

@@ -49,6 +49,7 @@ func serveOn(t testing.TB, l net.Listener, e Exports, opt Options) (*Server, str
 	s := NewServer(e, opt)
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(l) }()
+
 	t.Cleanup(func() {
 		if err := s.Close(); err != nil {
 			t.Errorf("close: %v", err)
@@ -112,6 +113,7 @@ func (c *client) begin(name string, form style, infos ...uint16) {
 	if last.kind != repAck {
 		c.t.Fatalf("GO %q: reply %#x %q", name, uint32(last.kind), last.data)
 	}
+
 	for _, r := range replies[:len(replies)-1] {
 		if binary.BigEndian.Uint16(r.data) == infoExport {
 			c.size = binary.BigEndian.Uint64(r.data[2:])
@@ -228,6 +230,7 @@ func (c *client) header(r request) []byte {
 	if c.form == extended {
 		magic = magicExtendedRequest
 	}
+
 	b := binary.BigEndian.AppendUint32(nil, magic)
 	b = binary.BigEndian.AppendUint16(b, r.flags)
 	b = binary.BigEndian.AppendUint16(b, uint16(r.cmd))
@@ -276,7 +279,8 @@ func (c *client) call(cmd command, flags uint16, off, n uint64, payload []byte) 
 	return res
 }
 
-// answer receives one complete reply. lens and offs give the expected length and offset of each READ in flight, by cookie.
+// answer receives one complete reply. lens and offs give the expected length and offset of each
+// READ in flight, by cookie.
 func (c *client) answer(lens map[uint64]int, offs map[uint64]uint64) (uint64, result) {
 	c.t.Helper()
 	res := result{status: map[uint32][]extent{}}
@@ -294,6 +298,7 @@ func (c *client) answer(lens map[uint64]int, offs map[uint64]uint64) (uint64, re
 			}
 			return cookie, res
 		}
+
 		cookie, done := c.chunk(magic, &res, lens, offs)
 		if done {
 			return cookie, res
@@ -311,18 +316,22 @@ func (c *client) chunk(magic uint32, res *result, lens map[uint64]int, offs map[
 	if magic != want {
 		c.t.Fatalf("reply magic is %#x, want %#x", magic, want)
 	}
+
 	b := c.read(size)
 	flags, kind := binary.BigEndian.Uint16(b), binary.BigEndian.Uint16(b[2:])
 	cookie := binary.BigEndian.Uint64(b[4:])
 	n := int(binary.BigEndian.Uint32(b[size-4:]))
+
 	if c.form == extended && binary.BigEndian.Uint64(b[12:]) != offs[cookie] {
 		c.t.Fatalf("extended reply has offset %d, want %d", binary.BigEndian.Uint64(b[12:]), offs[cookie])
 	}
+
 	p := c.read(n)
 	res.chunks++
 	if res.data == nil && (kind == replyOffsetData || kind == replyOffsetHole) {
 		res.data = bytes.Repeat([]byte{0xee}, lens[cookie])
 	}
+
 	switch kind {
 	case replyNone:
 	case replyOffsetData:
@@ -353,6 +362,7 @@ func (c *client) chunk(magic uint32, res *result, lens map[uint64]int, offs map[
 	default:
 		c.t.Fatalf("chunk type %d", kind)
 	}
+
 	return cookie, flags&replyFlagDone != 0
 }
 

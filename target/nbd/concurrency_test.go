@@ -22,12 +22,15 @@ func TestRequestsAreServedTogether(t *testing.T) {
 	c := attach(t, addr, "v", simple)
 	open := dev.hold("read")
 	defer open()
+
 	lens := map[uint64]int{}
 	for range 64 {
 		lens[c.submit(cmdRead, 0, 0, 4096, nil)] = 4096
 	}
+
 	testenv.Until(t, "64 reads at once", func() bool { return dev.inside.Load() == 64 })
 	open()
+
 	for range 64 {
 		cookie, res := c.answer(lens, nil)
 		if res.errno != 0 || len(res.data) != 4096 {
@@ -37,7 +40,8 @@ func TestRequestsAreServedTogether(t *testing.T) {
 	}
 }
 
-// makeFast runs enough commands for the device to count as fast, so that commands are served inline.
+// makeFast runs enough commands for the device to count as fast, so that commands are served
+// inline.
 func makeFast(t *testing.T, c *client) {
 	t.Helper()
 	for range 60 {
@@ -47,8 +51,8 @@ func makeFast(t *testing.T, c *client) {
 	}
 }
 
-// While any command hangs on a device that counts as fast, other requests on the connection are answered, including those from the same
-// packet.
+// While any command hangs on a device that counts as fast, other requests on the connection are
+// answered, including those from the same packet.
 func TestSlowCommandHoldsNobodyUp(t *testing.T) {
 	slow := []struct {
 		method  string
@@ -64,14 +68,17 @@ func TestSlowCommandHoldsNobodyUp(t *testing.T) {
 		{"write", cmdWrite, cmdFlagFUA, 512, make([]byte, 512)},
 		{"extents", cmdRead, 0, holesFrom, nil},
 	}
+
 	for _, s := range slow {
 		t.Run(s.method, func(t *testing.T) {
 			dev := newProbe(1<<20, 512)
 			_, addr := startServer(t, shelf{"v": dev}, Options{})
 			c := attach(t, addr, "v", structured)
 			makeFast(t, c)
+
 			for round := range 3 {
 				open := dev.hold(s.method)
+
 				// One packet: the command that hangs, and others before and after it.
 				var b []byte
 				lens := map[uint64]int{}
@@ -84,24 +91,29 @@ func TestSlowCommandHoldsNobodyUp(t *testing.T) {
 					}
 					return r.cookie
 				}
+
 				for range 5 {
 					add(request{cmd: cmdRead, n: 512}, nil)
 				}
+
 				hung := add(request{cmd: s.cmd, flags: s.flags, n: s.n}, s.payload)
 				for range 5 {
 					add(request{cmd: cmdRead, n: 512}, nil)
 				}
+
 				c.write(b)
 				for range 10 {
 					if cookie, res := c.answer(lens, map[uint64]uint64{}); cookie == hung || res.errno != 0 {
 						t.Fatalf("round %d: answer to %d with errno %d", round, cookie, res.errno)
 					}
 				}
+
 				open()
 				if cookie, res := c.answer(lens, map[uint64]uint64{}); cookie != hung || res.errno != 0 {
 					t.Fatalf("round %d: answer to %d with errno %d, want %d", round, cookie, res.errno, hung)
 				}
 			}
+
 			c.mustWrite(4096, pattern(1, 100_000))
 			c.mustRead(4096, pattern(1, 100_000))
 		})
@@ -119,22 +131,25 @@ func TestWritesAreBatched(t *testing.T) {
 		b = append(b, c.header(request{cmd: cmdWrite, cookie: c.next, off: uint64(i * 1024), n: 1024})...)
 		b = append(b, pattern(byte(i), 1024)...)
 	}
+
 	c.write(b)
 	for range 100 {
 		if _, res := c.answer(nil, nil); res.errno != 0 {
 			t.Fatalf("errno %d", res.errno)
 		}
 	}
+
 	if n := dev.count("batch"); n > 50 {
 		t.Errorf("100 writes sent at once came as %d batches", n)
 	}
+
 	for i := range 100 {
 		c.mustRead(uint64(i*1024), pattern(byte(i), 1024))
 	}
 }
 
-// TestRandomTraffic compares the export with a model, with any number of requests in flight that do not overlap, cut
-// into packets of any size.
+// TestRandomTraffic compares the export with a model, with any number of requests in flight that do
+// not overlap, cut into packets of any size.
 func TestRandomTraffic(t *testing.T) {
 	for name, form := range styles {
 		t.Run(name, func(t *testing.T) {
@@ -148,16 +163,19 @@ func randomTraffic(t *testing.T, rt *rapid.T, form style) {
 	dev := newProbe(slots*slot, 512)
 	s := NewServer(shelf{"v": dev}, Options{})
 	defer s.Close()
+
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	go s.Serve(l)
 	conn, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	c := greetServer(t, conn, clientFixedNewstyle)
 	c.begin("v", form)
 	model := make([]byte, slots*slot)
@@ -172,6 +190,7 @@ func trafficRound(rt *rapid.T, c *client, model []byte, slot int) {
 		r    request
 		want []byte
 	}
+
 	inFlight := map[uint64]sent{}
 	lens, offs := map[uint64]int{}, map[uint64]uint64{}
 	var b []byte
@@ -180,10 +199,12 @@ func trafficRound(rt *rapid.T, c *client, model []byte, slot int) {
 		from := rapid.IntRange(0, slot-1).Draw(rt, "from")
 		n := rapid.IntRange(1, slot-from).Draw(rt, "n")
 		c.next++
+
 		r := request{cookie: c.next, cmd: cmd, off: uint64(i*slot + from), n: uint64(n)}
 		if rapid.Bool().Draw(rt, "fua") {
 			r.flags = cmdFlagFUA
 		}
+
 		part := model[i*slot+from:][:n]
 		var payload []byte
 		switch cmd {
@@ -198,10 +219,12 @@ func trafficRound(rt *rapid.T, c *client, model []byte, slot int) {
 		case cmdTrim, cmdWriteZeroes:
 			clear(part)
 		}
+
 		offs[r.cookie] = r.off
 		inFlight[r.cookie] = sent{r, part}
 		b = append(append(b, c.header(r)...), payload...)
 	}
+
 	cuts := len(b)/rapid.IntRange(1, 300).Draw(rt, "packets") + 1
 	var sender sync.WaitGroup
 	sender.Go(func() {
@@ -213,6 +236,7 @@ func trafficRound(rt *rapid.T, c *client, model []byte, slot int) {
 			b = b[n:]
 		}
 	})
+
 	for range len(inFlight) {
 		cookie, res := c.answer(lens, offs)
 		s, ok := inFlight[cookie]
@@ -221,6 +245,7 @@ func trafficRound(rt *rapid.T, c *client, model []byte, slot int) {
 			rt.Fatalf("answer to %+v: errno %d %q, or wrong data", s.r, res.errno, res.text)
 		}
 	}
+
 	sender.Wait()
 }
 
@@ -232,9 +257,11 @@ func TestFlushCoversOtherConnections(t *testing.T) {
 	if one.flags&flagCanMultiConn == 0 {
 		t.Error("CAN_MULTI_CONN is not set")
 	}
+
 	one.mustWrite(0, pattern(1, 4096))
 	two.mustCall(0, cmdFlush, 0, 0, 0, nil)
 	two.mustRead(0, pattern(1, 4096))
+
 	if dev.count("flush") != 1 {
 		t.Errorf("device was flushed %d times, want once", dev.count("flush"))
 	}
@@ -251,18 +278,22 @@ func TestCloseLetsRequestsFinish(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- s.Close() }()
 	testenv.Until(t, "close", s.isClosed)
+
 	if _, err := net.Dial("tcp", addr); err == nil {
 		testenv.Until(t, "end of listening", func() bool { _, err := net.Dial("tcp", addr); return err != nil })
 	}
+
 	select {
 	case err := <-done:
 		t.Fatalf("close returned %v before the request was answered", err)
 	default:
 	}
+
 	open()
 	if cookie, res := c.answer(nil, nil); cookie != first || res.errno != 0 {
 		t.Errorf("answer to %d with errno %d", cookie, res.errno)
 	}
+
 	c.gone()
 	if err := <-done; err != nil {
 		t.Error(err)
@@ -272,7 +303,8 @@ func TestCloseLetsRequestsFinish(t *testing.T) {
 	}
 }
 
-// TestCloseCutsOffDeafClients: a client that never reads does not hold up Close for longer than the drain timeout.
+// TestCloseCutsOffDeafClients: a client that never reads does not hold up Close for longer than the
+// drain timeout.
 func TestCloseCutsOffDeafClients(t *testing.T) {
 	dev := newProbe(64<<20, 512)
 	s, addr := startServer(t, shelf{"v": dev}, Options{DrainTimeout: 50 * time.Millisecond})
@@ -294,15 +326,18 @@ func TestDisconnect(t *testing.T) {
 	for range 10 { // proto.md, "NBD_CMD_DISC (2)": all outstanding requests are handled
 		b = append(b, c.header(request{cmd: cmdFlush})...)
 	}
+
 	c.write(append(b, c.header(request{cmd: cmdDisc})...))
 	for range 10 {
 		if _, res := c.answer(nil, nil); res.errno != 0 {
 			t.Errorf("errno %d", res.errno)
 		}
 	}
+
 	if _, err := c.conn.Read(make([]byte, 1)); err != io.EOF {
 		t.Errorf("after DISC: %v, want EOF", err)
 	}
+
 	testenv.Until(t, "end of session", func() bool { return len(s.Sessions()) == 0 })
 	if n := dev.count("flush"); n != 10 {
 		t.Errorf("%d flushes, want 10", n)
@@ -316,10 +351,12 @@ func TestSessions(t *testing.T) {
 	c.mustWrite(0, make([]byte, 1000))
 	c.mustRead(0, make([]byte, 300))
 	c.mustCall(eINVAL, cmdRead, 0, 1<<30, 512, nil)
+
 	list := s.Sessions()
 	if len(list) != 1 {
 		t.Fatalf("%d sessions", len(list))
 	}
+
 	got := list[0]
 	if got.Export != "v" || got.Peer.String() != c.conn.LocalAddr().String() || got.TLS || got.Requests != 3 ||
 		got.BytesRead != 300 || got.BytesWritten != 1000 || got.Since.IsZero() {
@@ -332,18 +369,22 @@ func TestUnixSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := NewServer(shelf{"v": newProbe(8<<20, 512)}, Options{})
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(l) }()
+
 	conn, err := net.Dial("unix", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	c := greetServer(t, conn, clientFixedNewstyle)
 	c.begin("v", structured)
 	c.mustWrite(0, pattern(1, 4<<20))
 	c.mustRead(0, pattern(1, 4<<20))
+
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
@@ -362,6 +403,7 @@ func TestBudgetIsFlowControl(t *testing.T) {
 	if err := dev.Device.WriteAt(want, 0, false); err != nil {
 		t.Fatal(err)
 	}
+
 	_, addr := startServer(t, shelf{"v": dev}, Options{ConnBytes: 1, TotalBytes: 1}) // raised to the minimum
 	var clients sync.WaitGroup
 	for range 3 {
@@ -378,6 +420,7 @@ func TestBudgetIsFlowControl(t *testing.T) {
 			}
 		})
 	}
+
 	clients.Wait()
 }
 

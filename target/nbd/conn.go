@@ -16,8 +16,8 @@ import (
 
 // conn is one connection in the transmission phase.
 //
-// Invariant: exactly one goroutine, the leader, receives and parses requests. Leadership changes only under the role
-// lock.
+// Invariant: exactly one goroutine, the leader, receives and parses requests. Leadership changes
+// only under the role lock.
 type conn struct {
 	*negotiated
 	log     *slog.Logger
@@ -74,11 +74,13 @@ func newConn(s *Server, t *negotiated, tr transport, log *slog.Logger) *conn {
 	return c
 }
 
-// serve runs the connection until it ends. early holds request bytes that were read along with the handshake. When
-// serve returns, all received requests have been answered and all goroutines of the connection have exited.
+// serve runs the connection until it ends. early holds request bytes that were read along with the
+// handshake. When serve returns, all received requests have been answered and all goroutines of the
+// connection have exited.
 func (c *conn) serve(early []byte) error {
 	c.intake.Open(c.tr.Socket)
 	defer c.intake.Leave()
+
 	c.intake.AwaitOlder() // before taking a queue position, or the older connections would wait behind it
 	l := c.newLane()
 	l.end = copy(l.in, early)
@@ -105,25 +107,28 @@ func (c *conn) fail(err error) {
 	c.tr.Abort()
 }
 
-// drainBytesMax bounds the bytes still received from a client that keeps sending while the server shuts down. It is large
-// enough for the data that the client had sent before the shutdown.
+// drainBytesMax bounds the bytes still received from a client that keeps sending while the server
+// shuts down. It is large enough for the data that the client had sent before the shutdown.
 const drainBytesMax = 8 << 20
 
-// shutdown ends the connection after the received requests have been answered. It never fails a request, because a
-// client resends unanswered requests after it reconnects but treats an error reply as a disk error.
+// shutdown ends the connection after the received requests have been answered. It never fails a
+// request, because a client resends unanswered requests after it reconnects but treats an error
+// reply as a disk error.
 func (c *conn) shutdown() {
 	c.closing.Store(true)
 	c.tr.StopReading()
 }
 
-// lead runs the leader's loop of receiving and serving requests, until the connection ends or another goroutine becomes
-// the leader.
+// lead runs the leader's loop of receiving and serving requests, until the connection ends or
+// another goroutine becomes the leader.
 func (c *conn) lead(l *lane) {
 	defer c.leaveLane(l)
 	c.sendLane(l) // send any replies inherited from the previous leader
 	l.takeTurn()
+
 	for {
 		c.parse(l)
+
 		if l.pending() {
 			l.waiting = 0 // a complete request is progress, even if the window never becomes empty
 			if err := c.current(l); err != nil {
@@ -135,6 +140,7 @@ func (c *conn) lead(l *lane) {
 			}
 			continue
 		}
+
 		l.leave()
 		if l.big {
 			if c.stream(l); l.lost {
@@ -142,23 +148,27 @@ func (c *conn) lead(l *lane) {
 			}
 			continue
 		}
+
 		if l.over {
 			if l.bad != nil {
 				c.fail(l.bad)
 			}
 			break
 		}
+
 		if err := c.receive(l); err != nil {
 			c.ended(l, err)
 			break
 		}
+
 		l.takeTurn()
 	}
+
 	close(c.jobs)
 }
 
-// ended handles an error from receive. It fails the connection unless the client disconnected between requests or the
-// server is shutting down.
+// ended handles an error from receive. It fails the connection unless the client disconnected
+// between requests or the server is shutting down.
 func (c *conn) ended(l *lane, err error) {
 	partial := l.end > l.pos || l.skip > 0
 	switch {
@@ -170,15 +180,18 @@ func (c *conn) ended(l *lane, err error) {
 	}
 }
 
-// receive blocks until more bytes arrive and appends them to the window, which must have free space.
+// receive blocks until more bytes arrive and appends them to the window, which must have free
+// space.
 func (c *conn) receive(l *lane) error {
 	l.compact()
 	l.yieldIfDue()
+
 	for {
 		closing := c.closing.Load()
 		if closing && c.late >= drainBytesMax {
 			return io.EOF
 		}
+
 		n, err := c.readSocket(l.in[l.end:min(len(l.in), l.end+l.nextReadSize())])
 		if n > 0 {
 			if closing {
@@ -188,6 +201,7 @@ func (c *conn) receive(l *lane) error {
 			l.unpark()
 			return c.checkStall(l)
 		}
+
 		if !isTick(err) {
 			return err
 		}
@@ -200,8 +214,9 @@ func (c *conn) receive(l *lane) error {
 	}
 }
 
-// readSocket reads from the transport and informs the intake. With TLS, a target.Tap underneath the TLS layer informs
-// the intake instead, because the bytes that TLS has buffered also count as arrived.
+// readSocket reads from the transport and informs the intake. With TLS, a target.Tap underneath the
+// TLS layer informs the intake instead, because the bytes that TLS has buffered also count as
+// arrived.
 func (c *conn) readSocket(p []byte) (int, error) {
 	if c.tls {
 		return c.tr.Read(p)
@@ -233,7 +248,8 @@ func (l *lane) waitedFor(since *int64, limit time.Duration, what string) error {
 	return nil
 }
 
-// outbox serializes the sending of replies. Replies that workers finish at the same time are sent in one call.
+// outbox serializes the sending of replies. Replies that workers finish at the same time are sent
+// in one call.
 type outbox struct {
 	sending sync.Mutex
 	queue   struct {
@@ -257,7 +273,8 @@ func (c *conn) send(b []byte) {
 	}
 }
 
-// post queues the reply to one request and sends all queued replies, unless another goroutine has sent them first.
+// post queues the reply to one request and sends all queued replies, unless another goroutine has
+// sent them first.
 func (c *conn) post(v *buffer) {
 	o := &c.out
 	o.queue.Lock()
@@ -266,22 +283,27 @@ func (c *conn) post(v *buffer) {
 
 	o.sending.Lock()
 	defer o.sending.Unlock()
+
 	o.queue.Lock()
 	o.taken, o.queue.done = o.queue.done, o.taken[:0]
 	o.queue.Unlock()
+
 	if len(o.taken) == 0 {
 		return
 	}
+
 	o.bufs = o.bufs[:0]
 	for _, v := range o.taken {
 		o.bufs = append(o.bufs, v.b)
 	}
+
 	if !c.dead.Load() {
 		c.opt.BeforeReply()
 		if err := c.tr.WriteAll(o.bufs); err != nil {
 			c.fail(err)
 		}
 	}
+
 	clear(o.bufs) // do not keep the buffers alive until the next reply
 	for i, v := range o.taken {
 		v.free()
@@ -289,8 +311,9 @@ func (c *conn) post(v *buffer) {
 	}
 }
 
-// finish appends a reply without data, which reports success or err. If the device was closed, it appends no reply and
-// fails the connection, so that the client reconnects and finds out whether the device is back.
+// finish appends a reply without data, which reports success or err. If the device was closed, it
+// appends no reply and fails the connection, so that the client reconnects and finds out whether
+// the device is back.
 func (c *conn) finish(b []byte, r *request, err error) []byte {
 	if err == nil {
 		return c.style.appendDone(b, r)
@@ -303,7 +326,8 @@ func (c *conn) finish(b []byte, r *request, err error) []byte {
 	return c.style.appendError(b, r, err)
 }
 
-// note logs a failed request: as a warning for an I/O error, and otherwise at debug level, since the client caused it.
+// note logs a failed request: as a warning for an I/O error, and otherwise at debug level, since
+// the client caused it.
 func (c *conn) note(r *request, err error) {
 	level := slog.LevelDebug
 	if errnoOf(err, r.cmd) == eIO {

@@ -28,7 +28,9 @@ type probe struct {
 func newProbe(size int64, blockSize int) *probe {
 	return &probe{
 		Device: memory.New(size, blockSize),
-		fail:   map[string]error{}, gate: map[string]chan struct{}{}, calls: map[string]int{},
+		fail:   map[string]error{},
+		gate:   map[string]chan struct{}{},
+		calls:  map[string]int{},
 	}
 }
 
@@ -36,16 +38,19 @@ func newProbe(size int64, blockSize int) *probe {
 func (p *probe) enter(method string) error {
 	n := p.inside.Add(1)
 	defer p.inside.Add(-1)
+
 	for {
 		old := p.peak.Load()
 		if n <= old || p.peak.CompareAndSwap(old, n) {
 			break
 		}
 	}
+
 	p.mu.Lock()
 	p.calls[method]++
 	gate, err := p.gate[method], p.fail[method]
 	p.mu.Unlock()
+
 	if gate != nil {
 		<-gate
 	}
@@ -139,6 +144,7 @@ func (p *probe) Extents(off, n int64) ([]target.Extent, error) {
 	if p.holes == nil {
 		return p.Device.Extents(off, n)
 	}
+
 	var out []target.Extent
 	for _, e := range p.holes {
 		lo, hi := max(e.Off, off), min(e.Off+e.Len, off+n)
@@ -146,6 +152,7 @@ func (p *probe) Extents(off, n int64) ([]target.Extent, error) {
 			out = append(out, target.Extent{Off: lo, Len: hi - lo, Kind: e.Kind})
 		}
 	}
+
 	return out, nil
 }
 

@@ -13,6 +13,7 @@ func TestDocumentedLimits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	o := Options{}.withDefaults()
 	for _, want := range []string{
 		fmt.Sprintf("| whole handshake, TLS included | %.0f s |", o.HandshakeTimeout.Seconds()),

@@ -47,6 +47,7 @@ func errnoOf(err error, c command) errno {
 	case errors.Is(err, target.ErrNotFast) && c == cmdWriteZeroes:
 		return eNOTSUP
 	}
+
 	return eIO
 }
 

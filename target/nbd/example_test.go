@@ -30,6 +30,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
+
 	server := nbd.NewServer(oneDisk{device}, nbd.Options{})
 	go server.Serve(listener)
 	defer server.Close()
@@ -39,6 +40,7 @@ func Example() {
 		log.Fatal(err)
 	}
 	defer c.Close()
+
 	block := make([]byte, 512)
 	copy(block, "hello")
 	if err := c.WriteAt(block, 0, true); err != nil {
@@ -49,6 +51,7 @@ func Example() {
 	if err := device.ReadAt(read, 0); err != nil {
 		log.Fatal(err)
 	}
+
 	fmt.Printf("%s\n", read)
 	// Output: hello
 }

@@ -2,10 +2,10 @@ package nbd
 
 import "github.com/weirstor/weir/target"
 
-// execute serves the requests that parse has collected in l: first the writes, batched, and then the other commands.
-// Requests that are in flight together may be served in any order; proto.md, "Ordering of messages and writes". It
-// returns false if another goroutine became the leader meanwhile. The requests that remained in l are then answered,
-// and the caller must stop using l.
+// execute serves the requests that parse has collected in l: first the writes, batched, and then
+// the other commands. Requests that are in flight together may be served in any order; proto.md,
+// "Ordering of messages and writes". It returns false if another goroutine became the leader
+// meanwhile. The requests that remained in l are then answered, and the caller must stop using l.
 func (c *conn) execute(l *lane) bool {
 	l.next.Store(0)
 	c.count(&l.tally)
@@ -15,18 +15,20 @@ func (c *conn) execute(l *lane) bool {
 	if len(l.plain.ops) > 0 {
 		c.batch(l, &l.plain)
 	}
+
 	if len(l.sync.ops) > 0 {
 		c.sendLane(l) // do not hold earlier replies back during the sync
 		c.batch(l, &l.sync)
 	}
+
 	c.serveRest(l)
 	c.sendLane(l)
 	l.rest = l.rest[:0]
 	return !l.lost
 }
 
-// enter marks the start of a device call by the leader, and leave marks its end. If the call takes too long, the
-// monitor may start a new leader.
+// enter marks the start of a device call by the leader, and leave marks its end. If the call takes
+// too long, the monitor may start a new leader.
 func (c *conn) enter(l *lane) {
 	if l.lost {
 		return
@@ -36,8 +38,8 @@ func (c *conn) enter(l *lane) {
 	c.monitor.watch()
 }
 
-// leave marks the end of a device call. If a new leader has taken over, it sets l.lost and drops the replies that the
-// new leader sends.
+// leave marks the end of a device call. If a new leader has taken over, it sets l.lost and drops
+// the replies that the new leader sends.
 func (c *conn) leave(l *lane) {
 	if l.lost || c.busy.CompareAndSwap(l.entered, 0) {
 		return
@@ -59,34 +61,39 @@ func (c *conn) batch(l *lane, w *writes) {
 	w.reset()
 }
 
-// serveRest serves l.rest in order, each request inline or through a worker. It skips requests that the monitor has
-// moved to a new leader.
+// serveRest serves l.rest in order, each request inline or through a worker. It skips requests that
+// the monitor has moved to a new leader.
 func (c *conn) serveRest(l *lane) {
 	for {
 		i := l.next.Add(1) - 1
 		if i >= int64(len(l.rest)) {
 			return
 		}
+
 		r := &l.rest[i]
 		if r.refused != nil {
 			l.out = c.finish(l.out, r, r.refused)
 			continue
 		}
+
 		p := &c.paces[kindOf(r.cmd)]
 		if !p.inPlace.Load() {
 			c.sendLane(l) // dispatch may wait for a worker
 			c.dispatch(*r)
 			continue
 		}
+
 		if r.cmd == cmdFlush {
 			c.sendLane(l)
 		}
+
 		c.inPlace(l, r)
 		p.observe(now() - l.entered)
 	}
 }
 
-// inPlace executes r inline and appends the reply to l.out. A reply that is too large for l.out is sent separately.
+// inPlace executes r inline and appends the reply to l.out. A reply that is too large for l.out is
+// sent separately.
 func (c *conn) inPlace(l *lane, r *request) {
 	need := replySize(r)
 	if need > outBytes {
@@ -101,13 +108,15 @@ func (c *conn) inPlace(l *lane, r *request) {
 	c.leave(l)
 }
 
-// executeLarge executes a request with a large reply inline, and sends the reply from a separate buffer.
+// executeLarge executes a request with a large reply inline, and sends the reply from a separate
+// buffer.
 func (c *conn) executeLarge(l *lane, r *request, need int) {
 	c.sendLane(l)
 	g, err := c.acquire(need)
 	if err != nil {
 		return // the connection is broken
 	}
+
 	v := getBuffer(need)
 	c.enter(l)
 	v.b = c.answer(v.b, r)
@@ -135,11 +144,13 @@ func (t *requestCounts) add(r *request) {
 	if r.cmd == cmdFlush || r.flags&cmdFlagFUA != 0 {
 		t.flushes++
 	}
+
 	if r.refused == nil && r.cmd == cmdRead {
 		t.read += r.n
 	} else if r.refused == nil && r.cmd == cmdWrite {
 		t.written += r.n
 	}
+
 	modifies := r.cmd == cmdWrite || r.cmd == cmdTrim || r.cmd == cmdWriteZeroes
 	if modifies && r.refused == nil {
 		t.modified = true
@@ -161,6 +172,7 @@ func (c *conn) count(t *requestCounts) {
 	if t.read > 0 {
 		c.stats.read.Add(t.read)
 	}
+
 	*t = requestCounts{}
 }
 

@@ -28,9 +28,14 @@ func (script) SetWriteDeadline(time.Time) error { return nil }
 func scripted(said []byte, opt *Options) *handshake {
 	conn := script{bytes.NewReader(said)}
 	return &handshake{
-		exports: shelf{"v": newProbe(1<<20, 512)}, opt: opt, log: slog.New(slog.DiscardHandler),
-		closing: func() bool { return false }, attached: func() {},
-		conn: conn, r: bufio.NewReader(conn), w: bufio.NewWriter(io.Discard),
+		exports:  shelf{"v": newProbe(1<<20, 512)},
+		opt:      opt,
+		log:      slog.New(slog.DiscardHandler),
+		closing:  func() bool { return false },
+		attached: func() {},
+		conn:     conn,
+		r:        bufio.NewReader(conn),
+		w:        bufio.NewWriter(io.Discard),
 	}
 }
 
@@ -39,6 +44,7 @@ func FuzzHandshake(f *testing.F) {
 	say := func(parts ...[]byte) []byte {
 		return bytes.Join(append([][]byte{binary.BigEndian.AppendUint32(nil, 3)}, parts...), nil)
 	}
+
 	opt := func(o option, data []byte) []byte { return append(optionHeader(o, uint32(len(data))), data...) }
 	f.Add(say(opt(optList, nil), opt(optAbort, nil)))
 	f.Add(say(opt(optStructuredReply, nil), opt(optSetMetaContext, metaData("v", baseAllocation, "base:")),
@@ -47,6 +53,7 @@ func FuzzHandshake(f *testing.F) {
 	f.Add(say(opt(optExportName, []byte("v"))))
 	f.Add(say(opt(99, make([]byte, 100)), opt(optStartTLS, nil)))
 	f.Add(say(optionHeader(optGo, 1<<32-1)))
+
 	f.Fuzz(func(t *testing.T, said []byte) {
 		h := scripted(said, &Options{})
 		terms, err := h.run(context.Background())
@@ -59,7 +66,8 @@ func FuzzHandshake(f *testing.F) {
 	})
 }
 
-// FuzzParse checks that the option parsers return an error, or a value that encodes to the same bytes.
+// FuzzParse checks that the option parsers return an error, or a value that encodes to the same
+// bytes.
 func FuzzParse(f *testing.F) {
 	f.Add(infoData("v", 1, 2, 3))
 	f.Add(metaData("v", "base:", baseAllocation))
@@ -74,8 +82,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// FuzzTransmission sends arbitrary input in packets of any size. Each request with valid magic is answered or the connection ends, and the
-// device's size does not change.
+// FuzzTransmission sends arbitrary input in packets of any size. Each request with valid magic is
+// answered or the connection ends, and the device's size does not change.
 func FuzzTransmission(f *testing.F) {
 	c := &client{form: simple}
 	f.Add(c.header(request{cmd: cmdRead, n: 512}), uint8(0), uint8(7))
@@ -88,6 +96,7 @@ func FuzzTransmission(f *testing.F) {
 		uint8(2), uint8(1))
 	s := NewServer(shelf{}, Options{})
 	f.Cleanup(func() { _ = s.Close() })
+
 	f.Fuzz(func(t *testing.T, said []byte, form, packet uint8) {
 		dev := newProbe(1<<20, 512)
 		terms := &negotiated{dev: dev, size: 1 << 20, block: 512, style: style(form % 3)}

@@ -21,7 +21,8 @@ var (
 	errProtocol = errors.New("protocol violation")
 )
 
-// handshake is the negotiation with one client, up to the transmission phase; proto.md, "Handshake".
+// handshake is the negotiation with one client, up to the transmission phase; proto.md,
+// "Handshake".
 type handshake struct {
 	exports Exports
 	opt     *Options
@@ -29,7 +30,8 @@ type handshake struct {
 	closing func() bool // reports that the server is being shut down
 	full    func() bool // reports whether the connection limit is reached; nil means no limit
 
-	// attached is called before the final reply, so that a client which has that reply no longer counts as half-open.
+	// attached is called before the final reply, so that a client which has that reply no longer
+	// counts as half-open.
 	attached func()
 
 	conn net.Conn // the tls.Conn once TLS has begun
@@ -47,12 +49,13 @@ type handshake struct {
 	contextsFor string // export name that contexts were selected for
 }
 
-// run negotiates until the client has chosen an export. It returns io.EOF or errAborted if the client disconnects
-// cleanly. The caller sets the connection's deadline and closes the connection.
+// run negotiates until the client has chosen an export. It returns io.EOF or errAborted if the
+// client disconnects cleanly. The caller sets the connection's deadline and closes the connection.
 func (h *handshake) run(ctx context.Context) (*negotiated, error) {
 	if err := h.greet(); err != nil {
 		return nil, err
 	}
+
 	for {
 		t, err := h.next(ctx)
 		if t != nil || err != nil {
@@ -72,14 +75,17 @@ func (h *handshake) greet() error {
 	if _, err := h.conn.Write(b); err != nil {
 		return err
 	}
+
 	var in [4]byte
 	if _, err := io.ReadFull(h.r, in[:]); err != nil {
 		return err
 	}
+
 	flags := binary.BigEndian.Uint32(in[:])
 	if bad := flags &^ (clientFixedNewstyle | clientNoZeroes); bad != 0 {
 		return fmt.Errorf("%w: client flags %#x, of which %#x are unknown", errProtocol, flags, bad)
 	}
+
 	h.fixed = flags&clientFixedNewstyle != 0
 	h.noZeroes = flags&clientNoZeroes != 0
 	return nil
@@ -94,11 +100,13 @@ func (h *handshake) next(ctx context.Context) (*negotiated, error) {
 	if got := binary.BigEndian.Uint64(head[:]); got != magicOption {
 		return nil, fmt.Errorf("%w: option has magic %#016x, want %#016x", errProtocol, got, magicOption)
 	}
+
 	o := option(binary.BigEndian.Uint32(head[8:]))
 	n := binary.BigEndian.Uint32(head[12:])
 	if n > maxOptionData {
 		return nil, h.tooLong(o, n)
 	}
+
 	data := make([]byte, n)
 	if _, err := io.ReadFull(h.r, data); err != nil {
 		return nil, fmt.Errorf("option %d with %d bytes of data: %w", o, n, err)
@@ -106,8 +114,8 @@ func (h *handshake) next(ctx context.Context) (*negotiated, error) {
 	return h.handle(ctx, o, data)
 }
 
-// tooLong refuses an option with oversized data after discarding the n bytes. If n exceeds maxOptionDrain or the option
-// has no error reply, it returns a protocol error.
+// tooLong refuses an option with oversized data after discarding the n bytes. If n exceeds
+// maxOptionDrain or the option has no error reply, it returns a protocol error.
 func (h *handshake) tooLong(o option, n uint32) error {
 	if n > maxOptionDrain || o == optExportName {
 		return fmt.Errorf("%w: option %d with %d bytes of data, at most %d are read", errProtocol, o, n, maxOptionData)
@@ -136,12 +144,14 @@ func (h *handshake) handle(ctx context.Context, o option, data []byte) (*negotia
 	if h.opt.TLSMode == TLSRequire && !h.tls && o != optStartTLS {
 		return nil, h.demandTLS(o)
 	}
+
 	if h.closing() {
 		if o == optExportName {
 			return nil, ErrServerClosed
 		}
 		return nil, h.reply(o, repErrShutdown, nil)
 	}
+
 	switch o {
 	case optExportName:
 		return h.exportName(ctx, data)
@@ -158,10 +168,12 @@ func (h *handshake) handle(ctx context.Context, o option, data []byte) (*negotia
 	case optExtendedHeaders:
 		return nil, h.extendedHeaders(data)
 	}
+
 	return nil, h.reply(o, repErrUnsup, nil)
 }
 
-// abort acknowledges ABORT and ignores errors, because the client may already be gone; proto.md, "NBD_OPT_ABORT (2)".
+// abort acknowledges ABORT and ignores errors, because the client may already be gone; proto.md,
+// "NBD_OPT_ABORT (2)".
 func (h *handshake) abort() error {
 	if err := h.reply(optAbort, repAck, nil); err == nil {
 		_ = h.w.Flush()
@@ -174,6 +186,7 @@ func (h *handshake) list(data []byte) error {
 	if len(data) > 0 {
 		return h.refuse(optList, repErrInvalid, "list takes no data")
 	}
+
 	for _, e := range h.exports.List() {
 		if _, err := h.authorize(e); err != nil || checkText(e.Name) != nil {
 			continue
@@ -185,6 +198,7 @@ func (h *handshake) list(data []byte) error {
 			return err
 		}
 	}
+
 	return h.reply(optList, repAck, nil)
 }
 

@@ -29,9 +29,11 @@ func TestList(t *testing.T) {
 			t.Errorf("description %q, want %q", got, want)
 		}
 	}
+
 	if len(names) != 2 || names[0] == names[1] {
 		t.Errorf("exports %q, want a and b", names)
 	}
+
 	c.mustOption(optList, []byte("x"), repErrInvalid)
 	c.mustOption(optAbort, nil, repAck)
 	c.gone()
@@ -45,6 +47,7 @@ func TestInfo(t *testing.T) {
 	for _, r := range list[:len(list)-1] {
 		got[binary.BigEndian.Uint16(r.data)] = r.data[2:]
 	}
+
 	sizes := binary.BigEndian.AppendUint32(nil, 4096)
 	sizes = binary.BigEndian.AppendUint32(sizes, 4096)
 	sizes = binary.BigEndian.AppendUint32(sizes, MaxPayload)
@@ -52,16 +55,19 @@ func TestInfo(t *testing.T) {
 		!bytes.Equal(got[infoBlockSize], sizes) || binary.BigEndian.Uint64(got[infoExport]) != 2<<20 {
 		t.Errorf("information is %x", got)
 	}
+
 	want := flagHasFlags | flagSendFlush | flagSendFUA | flagSendTrim | flagSendWriteZeroes | flagCanMultiConn |
 		flagSendCache | flagSendFastZero
 	if flags := binary.BigEndian.Uint16(got[infoExport][8:]); flags != want {
 		t.Errorf("transmission flags %#x, want %#x", flags, want)
 	}
+
 	c.begin("a", simple)
 	c.mustRead(0, make([]byte, 512))
 }
 
-// INFO and GO for an unknown name always fail, and a previously requested export is not served instead.
+// INFO and GO for an unknown name always fail, and a previously requested export is not served
+// instead.
 func TestUnknownExport(t *testing.T) {
 	e, addr := twoExports(t, Options{})
 	c := dial(t, addr, clientFixedNewstyle)
@@ -71,6 +77,7 @@ func TestUnknownExport(t *testing.T) {
 	c.mustOption(optGo, infoData(""), repErrUnknown) // there are two, so none is the default
 	c.mustOption(optGo, infoData("a/../b"), repErrUnknown)
 	c.begin("b", simple)
+
 	if c.size != 2<<20 {
 		t.Errorf("attached to an export of %d bytes, want b", c.size)
 	}
@@ -98,10 +105,12 @@ func TestExportName(t *testing.T) {
 		if b := c.read(n); binary.BigEndian.Uint64(b) != 1<<20 || !bytes.Equal(b[10:], make([]byte, n-10)) {
 			t.Errorf("flags %d: reply is %x", flags, b)
 		}
+
 		c.mustRead(0, make([]byte, 512))
 		c.write(c.header(request{cmd: cmdDisc}))
 		c.gone()
 	}
+
 	c := dial(t, addr, clientFixedNewstyle)
 	c.write(append(optionHeader(optExportName, 4), "nope"...))
 	c.gone()
@@ -110,6 +119,7 @@ func TestExportName(t *testing.T) {
 // TestOptionsRefused: every refused option leaves the handshake usable.
 func TestOptionsRefused(t *testing.T) {
 	_, addr := twoExports(t, Options{})
+
 	tests := []struct {
 		name string
 		o    option
@@ -134,12 +144,14 @@ func TestOptionsRefused(t *testing.T) {
 		{"extended headers with data", optExtendedHeaders, []byte{0}, repErrInvalid},
 		{"meta context without structured replies", optSetMetaContext, metaData("a", baseAllocation), repErrInvalid},
 	}
+
 	c := dial(t, addr, clientFixedNewstyle)
 	for _, test := range tests {
 		if got := c.option(test.o, test.data); got[len(got)-1].kind != test.want {
 			t.Errorf("%s: reply %#x, want %#x", test.name, got[len(got)-1].kind, test.want)
 		}
 	}
+
 	c.begin("a", simple)
 	c.mustRead(0, make([]byte, 512))
 }
@@ -192,6 +204,7 @@ func TestMetaContexts(t *testing.T) {
 	_, addr := startServer(t, shelf{"v": dev}, Options{})
 	c := dial(t, addr, clientFixedNewstyle)
 	c.agree(structured)
+
 	lists := []struct {
 		queries []string
 		want    string
@@ -202,15 +215,18 @@ func TestMetaContexts(t *testing.T) {
 		{[]string{"base:nope", "y:z", "no colon"}, "map[]"},
 		{[]string{"x:of:1", baseAllocation, baseAllocation}, "map[base:allocation:0 x:of:1:0]"},
 	}
+
 	for _, test := range lists {
 		got := contextsOf(c.mustOption(optListMetaContext, metaData("v", test.queries...), repAck))
 		if fmt.Sprint(got) != test.want {
 			t.Errorf("list of %q: %v, want %v", test.queries, got, test.want)
 		}
 	}
+
 	c.mustOption(optListMetaContext, metaData("nope"), repErrUnknown)
 	c.mustOption(optListMetaContext, metaData("v", make([]string, maxQueries+1)...), repErrTooBig)
 	c.mustOption(optSetMetaContext, binary.BigEndian.AppendUint32(text(nil, "v"), 1<<31), repErrInvalid)
+
 	got := contextsOf(c.mustOption(optSetMetaContext, metaData("v", "x:half", "x:", "base:", baseAllocation), repAck))
 	if fmt.Sprint(got) != "map[base:allocation:2 x:half:1]" {
 		t.Errorf("selected %v", got)
@@ -226,6 +242,7 @@ func TestBlockStatus(t *testing.T) {
 				{Off: 0, Len: 4 * m, Kind: target.Hole}, {Off: 4 * m, Len: m, Kind: target.Zero},
 				{Off: 5 * m, Len: 3 * m, Kind: target.Data}, {Off: 8 * m, Len: 8 * m, Kind: target.Hole},
 			}
+
 			_, addr := startServer(t, shelf{"v": dev}, Options{})
 			c := dial(t, addr, clientFixedNewstyle)
 			c.agree(form)
@@ -233,23 +250,28 @@ func TestBlockStatus(t *testing.T) {
 			c.begin("v", simple)
 			c.form = form
 			res := c.mustCall(0, cmdBlockStatus, 0, m, 15*m, nil)
+
 			want := map[uint32][]extent{
 				1: {{3 * m, 3}, {m, 2}, {3 * m, 0}, {8 * m, 3}},
 				2: {{7 * m, 1}, {8 * m, 2}},
 			}
+
 			if fmt.Sprint(res.status) != fmt.Sprint(want) {
 				t.Errorf("status %v, want %v", res.status, want)
 			}
+
 			res = c.mustCall(0, cmdBlockStatus, cmdFlagReqOne, m, 15*m, nil)
 			want = map[uint32][]extent{1: {{3 * m, 3}}, 2: {{7 * m, 1}}}
 			if fmt.Sprint(res.status) != fmt.Sprint(want) {
 				t.Errorf("status of one extent %v, want %v", res.status, want)
 			}
+
 			c.mustCall(eINVAL, cmdBlockStatus, 0, 16*m, 512, nil)
 			c.mustCall(eINVAL, cmdBlockStatus, 0, 0, 0, nil)
 			if form == extended {
 				blockStatusPayload(t, c)
 			}
+
 			dev.setFail("extents", target.ErrIO)
 			c.mustCall(eIO, cmdBlockStatus, 0, 0, m, nil)
 		})
@@ -261,6 +283,7 @@ func blockStatusPayload(t *testing.T, c *client) {
 	if c.flags&flagBlockStatusPayload == 0 {
 		t.Errorf("transmission flags %#x lack BLOCK_STATUS_PAYLOAD", c.flags)
 	}
+
 	query := func(n uint64, ids ...uint32) []byte {
 		b := binary.BigEndian.AppendUint64(nil, n)
 		for _, id := range ids {
@@ -268,15 +291,18 @@ func blockStatusPayload(t *testing.T, c *client) {
 		}
 		return b
 	}
+
 	p := query(4096, 2)
 	res := c.mustCall(0, cmdBlockStatus, 0, 0, uint64(len(p)), p)
 	if want := map[uint32][]extent{2: {{4096, 1}}}; fmt.Sprint(res.status) != fmt.Sprint(want) {
 		t.Errorf("status %v, want %v", res.status, want)
 	}
+
 	for _, p := range [][]byte{query(4096), query(4096, 3), query(4096, 1, 1), query(4096, 0), query(1<<40, 1),
 		make([]byte, 13), make([]byte, maxStatusPayload+4)} {
 		c.mustCall(eINVAL, cmdBlockStatus, 0, 0, uint64(len(p)), p)
 	}
+
 	c.mustCall(eINVAL, cmdTrim, cmdFlagPayloadLen, 0, 512, make([]byte, 512))
 }
 
@@ -306,10 +332,12 @@ func TestAuthorize(t *testing.T) {
 		}
 		return Access{ReadOnly: true}, nil
 	}})
+
 	c := dial(t, addr, clientFixedNewstyle)
 	if list := c.mustOption(optList, nil, repAck); len(list) != 2 {
 		t.Errorf("%d replies, want one export and the end", len(list))
 	}
+
 	c.mustOption(optInfo, infoData("b"), repErrPolicy)
 	c.mustOption(optGo, infoData("b"), repErrPolicy)
 	c.begin("a", simple)
@@ -330,6 +358,7 @@ func TestGrowth(t *testing.T) {
 	before.mustCall(eNOSPC, cmdWrite, 0, 2<<20, 512, make([]byte, 512))
 	after := attach(t, addr, "v", simple)
 	after.mustWrite(1<<20, make([]byte, 512))
+
 	if before.size != 1<<20 || after.size != 2<<20 {
 		t.Errorf("sizes %d and %d", before.size, after.size)
 	}

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// attack is the behaviour of a hostile client. It must get the server to close the connection, or close it itself.
+// attack is the behaviour of a hostile client. It must get the server to close the connection, or
+// close it itself.
 type attack struct {
 	name string
 	do   func(t *testing.T, addr string)
@@ -151,7 +152,8 @@ var attacks = []attack{
 	}},
 }
 
-// TestHostileClients runs every attack while a well-behaved client on the same server must be unaffected.
+// TestHostileClients runs every attack while a well-behaved client on the same server must be
+// unaffected.
 func TestHostileClients(t *testing.T) {
 	dev := newProbe(32<<20, 512)
 	s, addr := startServer(t, shelf{"v": dev}, Options{HandshakeTimeout: 5 * time.Second})
@@ -167,13 +169,16 @@ func TestHostileClients(t *testing.T) {
 		}
 		rounds <- n
 	}()
+
 	for _, a := range attacks {
 		t.Run(a.name, func(t *testing.T) { a.do(t, addr) })
 	}
+
 	stop.Store(true)
 	if n := <-rounds; n == 0 {
 		t.Error("the good client did nothing")
 	}
+
 	testenv.Until(t, "end of the bad sessions", func() bool { return len(s.Sessions()) == 1 })
 	good.mustCall(0, cmdFlush, 0, 0, 0, nil)
 }
@@ -183,6 +188,7 @@ func TestLengthsAreBoundedBeforeAllocation(t *testing.T) {
 	_, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{})
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
+
 	for range 20 {
 		c := dial(t, addr, 3)
 		c.write(optionHeader(optInfo, 1<<32-1))
@@ -191,13 +197,15 @@ func TestLengthsAreBoundedBeforeAllocation(t *testing.T) {
 		c.write(c.header(request{cmd: cmdWrite, flags: cmdFlagPayloadLen, n: 1 << 40}))
 		c.gone()
 	}
+
 	runtime.ReadMemStats(&after)
 	if grown := after.TotalAlloc - before.TotalAlloc; grown > 64<<20 {
 		t.Errorf("%d bytes were allocated", grown)
 	}
 }
 
-// TestHandshakeFlood: half-open connections beyond the limit displace each other, not honest clients.
+// TestHandshakeFlood: half-open connections beyond the limit displace each other, not honest
+// clients.
 func TestHandshakeFlood(t *testing.T) {
 	_, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{MaxHandshakes: 16})
 	served := attach(t, addr, "v", simple)
@@ -213,12 +221,14 @@ func TestHandshakeFlood(t *testing.T) {
 			served.mustRead(0, make([]byte, 512))
 		}
 	}
+
 	for _, conn := range flood {
 		_ = conn.Close()
 	}
 }
 
-// A client that has the final reply is not displaced, even if its goroutine has not run since it sent that reply.
+// A client that has the final reply is not displaced, even if its goroutine has not run since it
+// sent that reply.
 func TestFloodSparesFinishedHandshake(t *testing.T) {
 	l, resume := halfopentest.Listen(t, func(b []byte) bool { return len(b) >= 8 && binary.BigEndian.Uint64(b) == magicOptionReply })
 	defer resume()
@@ -233,6 +243,7 @@ func TestFloodSparesFinishedHandshake(t *testing.T) {
 func TestFloodSparesOtherHosts(t *testing.T) {
 	_, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{MaxHandshakes: 4})
 	slow := dial(t, addr, clientFixedNewstyle|clientNoZeroes)
+
 	other := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 	for range 10 {
 		conn, err := other.Dial("tcp", addr)
@@ -242,6 +253,7 @@ func TestFloodSparesOtherHosts(t *testing.T) {
 		t.Cleanup(func() { _ = conn.Close() })
 		greetServer(t, conn, clientFixedNewstyle) // the greeting shows that the server has admitted it
 	}
+
 	slow.begin("v", simple)
 	slow.mustRead(0, make([]byte, 512))
 }
@@ -254,21 +266,25 @@ func TestHandshakeTimeout(t *testing.T) {
 	c.gone()
 }
 
-// A client that stalls in the middle of a request is dropped after StallTimeout, and an idle one after IdleTimeout.
+// A client that stalls in the middle of a request is dropped after StallTimeout, and an idle one
+// after IdleTimeout.
 func TestStalledClient(t *testing.T) {
 	l := &lane{in: make([]byte, 100), pos: 0, end: 10}
 	c := &conn{opt: &Options{StallTimeout: time.Minute, IdleTimeout: time.Hour}}
 	if err := c.checkStall(l); err != nil || l.waiting == 0 {
 		t.Fatalf("first look: %v", err)
 	}
+
 	l.waiting -= int64(2 * time.Minute)
 	if err := c.checkStall(l); err == nil {
 		t.Error("a client that has been silent in a request for two minutes is still waited for")
 	}
+
 	l.pos = l.end
 	if err := c.checkStall(l); err != nil || l.waiting != 0 {
 		t.Errorf("between requests: %v", err)
 	}
+
 	l.quiet -= int64(2 * time.Hour)
 	if err := c.checkStall(l); err == nil {
 		t.Error("a client that has been idle for two hours is still waited for")
@@ -295,12 +311,14 @@ func TestTooManyConnections(t *testing.T) {
 	c.mustOption(optInfo, infoData("v"), repAck)
 	c.write(append(optionHeader(optExportName, 1), 'v'))
 	c.gone()
+
 	if _, err := one.conn.Write(one.header(request{cmd: cmdDisc})); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.Copy(io.Discard, one.conn); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Until(t, "a slot", func() bool {
 		c := dial(t, addr, 3)
 		list := c.option(optGo, infoData("v"))

@@ -51,6 +51,7 @@ func scratch(t *testing.T, size int) (string, []byte) {
 			copy(b[off:], pattern(byte(rnd.Uint32()), min(1<<20, size-off)))
 		}
 	}
+
 	path := filepath.Join(t.TempDir(), "image")
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		t.Fatal(err)
@@ -73,6 +74,7 @@ func sparse(t *testing.T) *probe {
 func TestNbdinfo(t *testing.T) {
 	testenv.Need(t, "nbdinfo")
 	_, addr := startServer(t, shelf{"v": sparse(t)}, Options{})
+
 	var info struct {
 		Protocol string
 		Exports  []struct {
@@ -85,6 +87,7 @@ func TestNbdinfo(t *testing.T) {
 			MinBlock int    `json:"block_size_minimum"`
 		}
 	}
+
 	out := run(t, "nbdinfo", "--json", "--list", "nbd://"+addr)
 	if err := json.Unmarshal([]byte(out), &info); err != nil {
 		t.Fatalf("%v in %s", err, out)
@@ -92,11 +95,13 @@ func TestNbdinfo(t *testing.T) {
 	if len(info.Exports) != 1 {
 		t.Fatalf("exports: %s", out)
 	}
+
 	e := info.Exports[0]
 	if info.Protocol != "newstyle-fixed" || e.Name != "v" || e.Size != 64<<20 || !e.CanMulti || !e.CanFUA || !e.CanDF ||
 		e.MinBlock != 512 || fmt.Sprint(e.Contexts) != "[base:allocation]" {
 		t.Errorf("nbdinfo says %+v", info)
 	}
+
 	var runs []struct{ Offset, Length, Type int }
 	out = run(t, "nbdinfo", "--json", "--map", "nbd://"+addr+"/v")
 	if err := json.Unmarshal([]byte(out), &runs); err != nil {
@@ -117,9 +122,11 @@ func TestNbdcopy(t *testing.T) {
 	path, want := scratch(t, 32<<20)
 	back := path + ".back"
 	run(t, "nbdcopy", "--connections=4", "--requests=64", "--flush", path, "nbd://"+addr+"/v")
+
 	if dev.count("flush") == 0 {
 		t.Error("--flush did not reach the device")
 	}
+
 	run(t, "nbdcopy", "--connections=4", "nbd://"+addr+"/v", back)
 	compareFile(t, back, want)
 	run(t, "nbdcopy", "--synchronous", "nbd://"+addr+"/v", back)
@@ -167,6 +174,7 @@ func TestQemuIO(t *testing.T) {
 	if dev.count("trim") == 0 || dev.count("zero") == 0 || dev.count("flush") == 0 {
 		t.Errorf("calls: %v", dev.calls)
 	}
+
 	dev.setFail("write", target.ErrNoSpace)
 	if out, err := try(t, "qemu-io", "-f", "raw", "nbd://"+addr+"/v", "-c", "write 0 4k"); err == nil ||
 		!strings.Contains(out, "No space left") {
@@ -256,13 +264,15 @@ func TestNbdkitPlugin(t *testing.T) {
 	if err != nil || strings.TrimSpace(out) != "67108864" {
 		t.Errorf("%v: %s", err, out)
 	}
+
 	testenv.Need(t, "nbdcopy")
 	path, want := scratch(t, 64<<20)
 	run(t, "nbdkit", "-U", "-", "nbd", "uri=nbd://"+addr+"/w", "--run", `nbdcopy --flush "`+path+`" "$uri" && nbdcopy "$uri" "`+path+`.back"`)
 	compareFile(t, path+".back", want)
 }
 
-// libnbd, nbdcopy and qemu work over TLS, with certificates in the directory layout that they expect.
+// libnbd, nbdcopy and qemu work over TLS, with certificates in the directory layout that they
+// expect.
 func TestForeignClientsOverTLS(t *testing.T) {
 	testenv.Need(t, "nbdcopy")
 	ca := newAuthority(t)
@@ -271,15 +281,18 @@ func TestForeignClientsOverTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := certFolder(t, ca)
 	path, want := scratch(t, 16<<20)
 	uri := "nbds://localhost:" + port + "/v?tls-certificates=" + dir
 	run(t, "nbdcopy", path, uri)
 	run(t, "nbdcopy", uri, path+".back")
 	compareFile(t, path+".back", want)
+
 	if out, err := try(t, "nbdinfo", "nbd://"+addr+"/v"); err == nil {
 		t.Errorf("a client without TLS was let in: %s", out)
 	}
+
 	testenv.Need(t, "qemu-img")
 	creds := "tls-creds-x509,id=t,endpoint=client,dir=" + dir
 	remote := "driver=nbd,host=localhost,port=" + port + ",export=v,tls-creds=t"
@@ -296,6 +309,7 @@ func TestForeignClientsOverUnix(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := NewServer(shelf{"v": newProbe(16<<20, 512)}, Options{})
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()
@@ -304,14 +318,17 @@ func TestForeignClientsOverUnix(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+
 	path, want := scratch(t, 16<<20)
 	uri := "nbd+unix:///v?socket=" + socket
 	run(t, "nbdcopy", "--connections=4", path, uri)
 	run(t, "nbdcopy", uri, path+".back")
 	compareFile(t, path+".back", want)
+
 	if out := run(t, "nbdinfo", "--size", uri); strings.TrimSpace(out) != "16777216" {
 		t.Errorf("nbdinfo says %s", out)
 	}
+
 	run(t, "qemu-img", "compare", "-f", "raw", "-F", "raw", path, uri)
 	run(t, "qemu-io", "-f", "raw", uri, "-c", "write -P 0x5a 0 1M", "-c", "flush", "-c", "read -P 0x5a 0 1M")
 }
@@ -325,6 +342,7 @@ func certFolder(t *testing.T, ca *authority) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, block := range map[string]*pem.Block{
 		"ca-cert.pem":     {Type: "CERTIFICATE", Bytes: ca.cert.Raw},
 		"client-cert.pem": {Type: "CERTIFICATE", Bytes: client.Certificate[0]},
@@ -334,5 +352,6 @@ func certFolder(t *testing.T, ca *authority) string {
 			t.Fatal(err)
 		}
 	}
+
 	return dir
 }

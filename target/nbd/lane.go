@@ -20,8 +20,8 @@ const (
 	passRequestsMax = 512 // requests of one kind that are served in one pass
 )
 
-// lane is the working state of a leader. Only one goroutine uses it, except that the monitor can claim the requests in
-// rest.
+// lane is the working state of a leader. Only one goroutine uses it, except that the monitor can
+// claim the requests in rest.
 type lane struct {
 	*arena          // backing memory of in and out; nil while the connection is idle
 	in       []byte // receive window
@@ -111,8 +111,9 @@ func (l *lane) unpark() {
 // yieldEvery is well below the time slice of Go's scheduler, which is 10 ms.
 const yieldEvery = 4 * time.Millisecond
 
-// yieldIfDue starts a new time slice. A leader blocks only in system calls, so the runtime takes it for a goroutine that never yields.
-// After each time slice, the runtime's monitor would take its processor away, and then poll every 20 µs for milliseconds.
+// yieldIfDue starts a new time slice. A leader blocks only in system calls, so the runtime takes it
+// for a goroutine that never yields. After each time slice, the runtime's monitor would take its
+// processor away, and then poll every 20 µs for milliseconds.
 func (l *lane) yieldIfDue() {
 	if t := now(); t-l.yielded >= int64(yieldEvery) {
 		l.yielded = t
@@ -125,8 +126,9 @@ func (l *lane) pending() bool {
 	return len(l.plain.ops)+len(l.sync.ops)+len(l.zero.ops)+len(l.rest) > 0
 }
 
-// nextReadSize returns how many bytes to receive next. For a large write it asks for exactly the missing bytes. The window
-// is then empty once the write is stored, so the next write starts at the beginning and no data has to be moved.
+// nextReadSize returns how many bytes to receive next. For a large write it asks for exactly the
+// missing bytes. The window is then empty once the write is stored, so the next write starts at the
+// beginning and no data has to be moved.
 func (l *lane) nextReadSize() int {
 	switch {
 	case l.missing >= largeWrite/4:
@@ -147,7 +149,8 @@ func (l *lane) compact() {
 	}
 }
 
-// parse moves complete requests from the window into the lane's lists, until a list has reached passRequestsMax.
+// parse moves complete requests from the window into the lane's lists, until a list has reached
+// passRequestsMax.
 func (c *conn) parse(l *lane) {
 	head := c.style.requestSize()
 	for !l.over && !l.big && len(l.plain.ops) < passRequestsMax && len(l.sync.ops) < passRequestsMax && len(l.zero.ops)+len(l.rest) < passRequestsMax {
@@ -157,26 +160,30 @@ func (c *conn) parse(l *lane) {
 		if l.end-l.pos < head {
 			return
 		}
+
 		r, err := decodeRequest(l.in[l.pos:], c.style == extended)
 		if err != nil {
 			l.over, l.bad = true, fmt.Errorf("%w: %w", errProtocol, err)
 			return
 		}
+
 		if !c.take(l, r, head) {
 			return
 		}
 	}
 }
 
-// take adds r, whose header is at l.pos, to the appropriate list of l. It returns false if parsing must stop, for
-// example because more data is needed.
+// take adds r, whose header is at l.pos, to the appropriate list of l. It returns false if parsing
+// must stop, for example because more data is needed.
 func (c *conn) take(l *lane, r request, head int) bool {
 	if r.cmd == cmdDisc {
 		c.goodbye.Store(true)
 		l.over = true
 		return false
 	}
+
 	r.refused = c.check(&r)
+
 	if !r.hasPayload(c.style == extended) {
 		l.pos += head
 		l.tally.add(&r)
@@ -187,42 +194,49 @@ func (c *conn) take(l *lane, r request, head int) bool {
 		}
 		return true
 	}
+
 	return c.takePayload(l, r, head)
 }
 
-// takePayload is take for requests with a payload. A payload far above the limit, or any above it with extended
-// headers, is treated as an attack and ends the connection. For other invalid requests the payload is discarded and the
-// request is refused; ext-header, "Request message".
+// takePayload is take for requests with a payload. A payload far above the limit, or any above it
+// with extended headers, is treated as an attack and ends the connection. For other invalid
+// requests the payload is discarded and the request is refused; ext-header, "Request message".
 func (c *conn) takePayload(l *lane, r request, head int) bool {
 	if r.n > 2*MaxPayload || r.n > MaxPayload && c.style == extended {
 		l.over, l.bad = true, fmt.Errorf("%w: payload of %d bytes, at most %d", errProtocol, r.n, MaxPayload)
 		return false
 	}
+
 	if r.refused == nil && r.n > MaxPayload {
 		r.refused = refuse(eINVAL, "payload of %d bytes, at most %d", r.n, MaxPayload)
 	}
 	if r.refused == nil && r.cmd == cmdBlockStatus && r.n > maxStatusPayload {
 		r.refused = refuse(eINVAL, "block status with %d bytes of payload", r.n)
 	}
+
 	if r.refused != nil {
 		l.pos += head
 		l.tally.add(&r)
 		l.refused, l.skip = r, r.n
 		return r.n > 0 || l.drop()
 	}
+
 	if head+int(r.n) > len(l.in) {
 		l.big = true
 		return false
 	}
+
 	l.large = r.n >= largeWrite
 	if l.missing = head + int(r.n) - (l.end - l.pos); l.missing > 0 {
 		l.needWhole(head + int(r.n))
 		return false
 	}
+
 	l.missing = 0
 	payload := l.in[l.pos+head : l.pos+head+int(r.n)]
 	l.pos += head + int(r.n)
 	l.tally.add(&r)
+
 	switch {
 	case r.cmd == cmdBlockStatus:
 		r.payload = append([]byte(nil), payload...)
@@ -232,11 +246,12 @@ func (c *conn) takePayload(l *lane, r request, head int) bool {
 	default:
 		l.plain.add(r, payload)
 	}
+
 	return true
 }
 
-// needWhole compacts the window so that n bytes fit from l.pos on, unless pending requests still refer to the bytes
-// before l.pos.
+// needWhole compacts the window so that n bytes fit from l.pos on, unless pending requests still
+// refer to the bytes before l.pos.
 func (l *lane) needWhole(n int) {
 	if l.pos+n > len(l.in) && !l.pending() {
 		l.end = copy(l.in, l.in[l.pos:l.end])
@@ -244,18 +259,20 @@ func (l *lane) needWhole(n int) {
 	}
 }
 
-// drop discards payload of a refused request. When all of it is gone, drop queues the request for its error reply and
-// returns true.
+// drop discards payload of a refused request. When all of it is gone, drop queues the request for
+// its error reply and returns true.
 func (l *lane) drop() bool {
 	k := min(l.skip, uint64(l.end-l.pos))
 	l.pos += int(k)
 	if l.skip>>20 != (l.skip-k)>>20 {
 		l.waiting = 0 // each MiB counts as progress
 	}
+
 	l.skip -= k
 	if l.skip > 0 {
 		return false
 	}
+
 	l.rest = append(l.rest, l.refused)
 	l.refused = request{}
 	return true

@@ -39,13 +39,18 @@ func (*steps) Close() error                   { return nil }
 func TestIdleConnectionParks(t *testing.T) {
 	s := NewServer(shelf{}, Options{})
 	defer s.Close()
+
 	dev := newProbe(1<<20, 512)
 	c := &client{form: structured}
 	write := append(c.header(request{cmd: cmdWrite, n: 8192}), pattern(1, 8192)...)
 	var rooms []int
-	tr := &steps{packets: [][]byte{
-		write, nil, nil, write[:100], nil, write[100:1000], write[1000:], nil, write[:parkedBytes], write[parkedBytes:],
-	}, seen: func(n int) { rooms = append(rooms, n) }}
+	tr := &steps{
+		packets: [][]byte{
+			write, nil, nil, write[:100], nil, write[100:1000], write[1000:], nil, write[:parkedBytes], write[parkedBytes:],
+		},
+		seen: func(n int) { rooms = append(rooms, n) },
+	}
+
 	terms := &negotiated{dev: dev, size: 1 << 20, block: 512, style: structured}
 	if err := newConn(s, terms, tr, s.opt.Logger).serve(nil); err != nil {
 		t.Fatal(err)
@@ -53,12 +58,14 @@ func TestIdleConnectionParks(t *testing.T) {
 	if dev.count("write") != 3 || tr.sent.Len() != 3*simpleReplySize {
 		t.Errorf("%d writes, %d bytes of replies", dev.count("write"), tr.sent.Len())
 	}
+
 	parked := 0
 	for _, n := range rooms {
 		if n == parkedBytes {
 			parked++
 		}
 	}
+
 	if parked != 3 {
 		t.Errorf("receive windows of %v, want 3 of %d", rooms, parkedBytes)
 	}

@@ -37,7 +37,8 @@ func TestFlushWithRange(t *testing.T) {
 	})
 }
 
-// If the device is closed under a request, the connection ends so that the client retries. An error reply would look like a disk error.
+// If the device is closed under a request, the connection ends so that the client retries. An error
+// reply would look like a disk error.
 func TestClosedDevice(t *testing.T) {
 	for name, form := range styles {
 		for method, cmd := range map[string]command{"flush": cmdFlush, "read": cmdRead, "trim": cmdTrim} {
@@ -53,7 +54,8 @@ func TestClosedDevice(t *testing.T) {
 	}
 }
 
-// A client that always has requests in flight gets no error from a closing server, and does not prevent it from closing.
+// A client that always has requests in flight gets no error from a closing server, and does not
+// prevent it from closing.
 func TestCloseUnderLoad(t *testing.T) {
 	s, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{DrainTimeout: time.Hour})
 	c := attach(t, addr, "v", simple)
@@ -61,6 +63,7 @@ func TestCloseUnderLoad(t *testing.T) {
 	for range 64 {
 		c.write(write)
 	}
+
 	done := make(chan error, 1)
 	var reply [simpleReplySize]byte
 	for n := 0; ; n++ {
@@ -75,6 +78,7 @@ func TestCloseUnderLoad(t *testing.T) {
 		}
 		_, _ = c.conn.Write(write) // fails once the server is gone
 	}
+
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
@@ -87,9 +91,14 @@ func TestDeadHostIsNoticed(t *testing.T) {
 	testenv.Until(t, "session", func() bool { return len(s.Sessions()) == 1 })
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for c := range s.mu.sessions {
 		fd := c.tr.(*fdTransport).fd
-		for option, most := range map[int]int{unix.TCP_USER_TIMEOUT: 50_000, unix.TCP_KEEPIDLE: 15, unix.TCP_KEEPINTVL: 5} {
+		for option, most := range map[int]int{
+			unix.TCP_USER_TIMEOUT: 50_000,
+			unix.TCP_KEEPIDLE:     15,
+			unix.TCP_KEEPINTVL:    5,
+		} {
 			if v, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, option); err != nil || v <= 0 || v > most {
 				t.Errorf("TCP option %d is %d, %v, want at most %d", option, v, err, most)
 			}

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// serveEnv holds an address at which the test binary serves a memory device until SIGTERM. Benchmarks use it to separate the server's CPU
-// time from the client's.
+// serveEnv holds an address at which the test binary serves a memory device until SIGTERM.
+// Benchmarks use it to separate the server's CPU time from the client's.
 const serveEnv = "WEIR_NBD_TEST_SERVE"
 
 func TestMain(m *testing.M) {
@@ -34,13 +34,16 @@ func serveMemory(addr string) error {
 	if err != nil {
 		return err
 	}
+
 	s := NewServer(shelf{"v": target.Device(memory.New(1<<30, 4096))}, Options{})
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
+
 	go func() {
 		<-stop
 		_ = s.Close()
 	}()
+
 	if err := s.Serve(l); err != ErrServerClosed {
 		return err
 	}

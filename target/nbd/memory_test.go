@@ -12,21 +12,24 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// The connections together never hold more than their shares plus the pool. Each always gets whatever fits in its share, and nothing is
-// held once all have released.
+// The connections together never hold more than their shares plus the pool. Each always gets
+// whatever fits in its share, and nothing is held once all have released.
 func TestBudget(t *testing.T) {
 	const total = 64 << 20
 	rapid.Check(t, func(t *rapid.T) {
 		p := newPool(total)
 		conns := make([]budget, rapid.IntRange(1, 100).Draw(t, "connections"))
 		p.share(len(conns), total)
+
 		for i := range conns {
 			conns[i].init(p, minConnBytes)
 		}
+
 		type granted struct {
 			b *budget
 			g grant
 		}
+
 		var all []granted
 		var own, pooled int64
 		for range rapid.IntRange(1, 300).Draw(t, "steps") {
@@ -46,6 +49,7 @@ func TestBudget(t *testing.T) {
 					t.Fatalf("%d bytes fit into the connection's part: %v, %+v", n, ok, g)
 				}
 			}
+
 			own, pooled = 0, 0
 			for _, h := range all {
 				if h.g.pooled {
@@ -54,13 +58,16 @@ func TestBudget(t *testing.T) {
 					own += h.g.n
 				}
 			}
+
 			if pooled+p.free != total || own > max(total, int64(len(conns))*ownMin) {
 				t.Fatalf("%d of the pool and %d of their own are out, %d are free", pooled, own, p.free)
 			}
 		}
+
 		for _, h := range all {
 			h.b.release(h.g)
 		}
+
 		if p.free != total {
 			t.Fatalf("%d of %d are free at the end", p.free, total)
 		}
@@ -81,18 +88,22 @@ func TestBudgetWakes(t *testing.T) {
 			var a, b budget
 			a.init(p, minConnBytes)
 			b.init(p, 3*big)
+
 			ofA, errA := a.acquire(big)
 			ofB, errB := b.acquire(big)
 			if err := errors.Join(errA, errB); err != nil {
 				t.Fatal(err)
 			}
+
 			got := make(chan error, 1)
 			go func() { _, err := b.acquire(big); got <- err }()
+
 			testenv.Until(t, "the wait", func() bool {
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				return len(p.waiting) == 1
 			})
+
 			wake(&a, &b, ofA, ofB)
 			if err := <-got; (name == "end") != errors.Is(err, errBroken) {
 				t.Errorf("acquire returned %v", err)
@@ -101,7 +112,8 @@ func TestBudgetWakes(t *testing.T) {
 	}
 }
 
-// Clients that request the maximum and read no replies use up the pool. Another client is still served from its own share.
+// Clients that request the maximum and read no replies use up the pool. Another client is still
+// served from its own share.
 func TestDeafClientsHoldNobodyUp(t *testing.T) {
 	dev := newProbe(32<<20, 512)
 	srv, addr := startServer(t, shelf{"v": dev}, Options{ConnBytes: 1, TotalBytes: 1, DrainTimeout: time.Millisecond})
@@ -111,11 +123,13 @@ func TestDeafClientsHoldNobodyUp(t *testing.T) {
 			deaf.submit(cmdRead, 0, 0, 32<<20, nil)
 		}
 	}
+
 	testenv.Until(t, "the pool to be used up", func() bool {
 		srv.bytes.mu.Lock()
 		defer srv.bytes.mu.Unlock()
 		return len(srv.bytes.waiting) > 0
 	})
+
 	good, zeroes := attach(t, addr, "v", simple), make([]byte, 1<<20)
 	for range 100 {
 		good.mustRead(0, zeroes)
@@ -128,11 +142,13 @@ func TestIdleConnectionIsSmall(t *testing.T) {
 	_, addr := startServer(t, shelf{"v": newProbe(4<<20, 512)}, Options{})
 	p := make([]byte, 1<<20)
 	before := inUse()
+
 	for range conns {
 		c := attach(t, addr, "v", structured)
 		c.mustRead(0, p)
 		c.mustCall(0, cmdWrite, 0, 0, 1<<20, p)
 	}
+
 	testenv.Eventually(t, "idle connections release their buffers", func() error {
 		if each := (inUse() - before) / conns; each >= 1<<20 {
 			return fmt.Errorf("an idle connection holds %d KiB, want less than 1024", each>>10)

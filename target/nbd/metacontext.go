@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// baseAllocation is the one context that the protocol itself defines; proto.md, "base:allocation metadata context".
+// baseAllocation is the one context that the protocol itself defines; proto.md, "base:allocation
+// metadata context".
 const baseAllocation = "base:allocation"
 
 // metaContext is a context that a client has selected.
@@ -15,7 +16,8 @@ type metaContext struct {
 	from Context
 }
 
-// bind looks m up again in t, the export that will be served, which has the name for which m was selected.
+// bind looks m up again in t, the export that will be served, which has the name for which m was
+// selected.
 func (m *metaContext) bind(t *negotiated) {
 	if c, ok := t.findContext(m.name); ok {
 		m.from = c
@@ -30,11 +32,13 @@ func (t *negotiated) findContext(name string) (Context, bool) {
 	if strings.HasSuffix(name, ":") {
 		return nil, false
 	}
+
 	for _, p := range t.providers() {
 		if c, ok := p.Context(name); ok {
 			return c, true
 		}
 	}
+
 	return nil, false
 }
 
@@ -58,7 +62,8 @@ func (t *negotiated) contextNames() []string {
 	return names
 }
 
-// metaContext answers LIST_META_CONTEXT and SET_META_CONTEXT; proto.md, "NBD_OPT_LIST_META_CONTEXT (9)".
+// metaContext answers LIST_META_CONTEXT and SET_META_CONTEXT; proto.md, "NBD_OPT_LIST_META_CONTEXT
+// (9)".
 func (h *handshake) metaContext(o option, data []byte) error {
 	if o == optSetMetaContext {
 		h.contexts, h.contextsFor = nil, ""
@@ -66,6 +71,7 @@ func (h *handshake) metaContext(o option, data []byte) error {
 	if h.style == simple {
 		return h.refuse(o, repErrInvalid, "structured replies come first")
 	}
+
 	q, err := parseMeta(data)
 	if errors.Is(err, errTooManyQueries) {
 		return h.refuse(o, repErrTooBig, err.Error())
@@ -73,11 +79,13 @@ func (h *handshake) metaContext(o option, data []byte) error {
 	if err != nil {
 		return h.refuse(o, repErrInvalid, err.Error())
 	}
+
 	t, err := h.open(q.name)
 	if err != nil {
 		return h.refuseExport(o, q.name, err)
 	}
 	defer release(t.dev)
+
 	if o == optListMetaContext {
 		return h.listContexts(t, q.queries)
 	}
@@ -95,6 +103,7 @@ func (h *handshake) listContexts(t *negotiated, queries []string) error {
 		seen[name] = true
 		return h.replyContext(optListMetaContext, 0, name)
 	}
+
 	for _, name := range names {
 		if len(queries) == 0 || matchesAny(name, queries) {
 			if err := show(name); err != nil {
@@ -102,6 +111,7 @@ func (h *handshake) listContexts(t *negotiated, queries []string) error {
 			}
 		}
 	}
+
 	for _, q := range queries {
 		if _, ok := t.findContext(q); ok {
 			if err := show(q); err != nil {
@@ -109,6 +119,7 @@ func (h *handshake) listContexts(t *negotiated, queries []string) error {
 			}
 		}
 	}
+
 	return h.reply(optListMetaContext, repAck, nil)
 }
 
@@ -134,6 +145,7 @@ func (h *handshake) setContexts(t *negotiated, q metaRequest) error {
 			return err
 		}
 	}
+
 	h.contexts, h.contextsFor = chosen, q.name
 	return h.reply(optSetMetaContext, repAck, nil)
 }

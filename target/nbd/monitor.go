@@ -12,8 +12,8 @@ const (
 	quietTicks  = 20                   // idle ticks after which the monitor sleeps
 )
 
-// monitor replaces leaders that are blocked in a command that was expected to be fast. Each server has one monitor
-// goroutine, which sleeps while all connections are idle.
+// monitor replaces leaders that are blocked in a command that was expected to be fast. Each server
+// has one monitor goroutine, which sleeps while all connections are idle.
 type monitor struct {
 	asleep atomic.Bool
 	wake   chan struct{}
@@ -26,7 +26,9 @@ type monitor struct {
 
 func newMonitor() *monitor {
 	m := &monitor{
-		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
+		wake:  make(chan struct{}, 1),
+		stop:  make(chan struct{}),
+		done:  make(chan struct{}),
 		conns: make(map[*conn]struct{}),
 	}
 	go m.run()
@@ -65,6 +67,7 @@ func (m *monitor) run() {
 	defer close(m.done)
 	ticker := time.NewTicker(monitorTick)
 	defer ticker.Stop()
+
 	quiet := 0
 	for {
 		select {
@@ -72,18 +75,22 @@ func (m *monitor) run() {
 			return
 		case <-ticker.C:
 		}
+
 		if m.check() {
 			quiet = 0
 			continue
 		}
+
 		if quiet++; quiet < quietTicks {
 			continue
 		}
+
 		quiet = 0
 		ticker.Stop()
 		if !m.sleep() {
 			return
 		}
+
 		ticker.Reset(monitorTick)
 	}
 }
@@ -106,6 +113,7 @@ func (m *monitor) sleep() bool {
 func (m *monitor) check() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	active, t := false, now()
 	for c := range m.conns {
 		since := c.busy.Load()
@@ -117,24 +125,28 @@ func (m *monitor) check() bool {
 			c.replaceLeader(since)
 		}
 	}
+
 	return active
 }
 
-// replaceLeader starts a new leader for c, provided that the current leader is still in the call that began at since and that
-// the budget allows another lane. The new leader takes over the unparsed bytes, the commands that have not been
-// started, and the unsent replies.
+// replaceLeader starts a new leader for c, provided that the current leader is still in the call
+// that began at since and that the budget allows another lane. The new leader takes over the
+// unparsed bytes, the commands that have not been started, and the unsent replies.
 func (c *conn) replaceLeader(since int64) {
 	c.role.Lock()
 	defer c.role.Unlock()
+
 	g, ok := c.budget.tryAcquire(laneBytes)
 	if !ok {
 		c.stopped.Store(true)
 		return
 	}
+
 	if !c.busy.CompareAndSwap(since, 0) {
 		c.budget.release(g)
 		return
 	}
+
 	old, l := c.role.lane, c.newLane()
 	l.grant, old.grant = old.grant, g // the old lane ends first, so it releases the new grant
 	l.end = copy(l.in, old.in[old.pos:old.end])
@@ -145,14 +157,15 @@ func (c *conn) replaceLeader(since int64) {
 	c.claim(old, l)
 	c.role.lane = l
 	c.others.Add(1)
+
 	go func() {
 		defer c.others.Done()
 		c.lead(l)
 	}()
 }
 
-// claim moves the commands that the old leader has not started from old to l, and marks the kind of the blocked command
-// as slow.
+// claim moves the commands that the old leader has not started from old to l, and marks the kind of
+// the blocked command as slow.
 func (c *conn) claim(old, l *lane) {
 	n := int64(len(old.rest))
 	begun := min(old.next.Swap(n), n)

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// TLSMode says whether a server refuses, allows or requires TLS; proto.md, "Server-side requirements".
+// TLSMode says whether a server refuses, allows or requires TLS; proto.md, "Server-side
+// requirements".
 type TLSMode uint8
 
 const (
@@ -56,15 +57,16 @@ type Options struct {
 	TLS     *tls.Config // needed for TLSAllow and TLSRequire; set ClientAuth there to demand client certificates
 	TLSMode TLSMode
 
-	// Authorize, if set, is called before a client may list, inspect or attach an export. An error refuses the client.
-	// The reason is sent to the client only if the error is a Refusal.
+	// Authorize, if set, is called before a client may list, inspect or attach an export. An error
+	// refuses the client. The reason is sent to the client only if the error is a Refusal.
 	Authorize func(Peer, ExportInfo) (Access, error)
 
-	// Attach, if set, is called once per connection before the client enters the transmission phase. It may block,
-	// within HandshakeTimeout. An error refuses the client, as with Authorize.
+	// Attach, if set, is called once per connection before the client enters the transmission
+	// phase. It may block, within HandshakeTimeout. An error refuses the client, as with Authorize.
 	Attach func(context.Context, Attempt) (Attachment, error)
 
-	// BeforeReply, if set, is called after a reply is complete and before it is sent. It may block, to hold replies back.
+	// BeforeReply, if set, is called after a reply is complete and before it is sent. It may block,
+	// to hold replies back.
 	BeforeReply func()
 
 	HandshakeTimeout time.Duration // for the whole handshake, TLS included; default 30 s
@@ -77,9 +79,9 @@ type Options struct {
 	ConnBytes      int64 // in flight for one connection, at least 34 MiB; default 64 MiB
 	Workers        int   // goroutines of one connection that serve slow commands; default 32
 
-	// TotalBytes limits the bytes in flight across all connections. Each connection gets an equal private share of it,
-	// between 1 MiB and 16 MiB. A shared pool of another TotalBytes serves connections that temporarily need more. It
-	// is at least ConnBytes; the default is 512 MiB.
+	// TotalBytes limits the bytes in flight across all connections. Each connection gets an equal
+	// private share of it, between 1 MiB and 16 MiB. A shared pool of another TotalBytes serves
+	// connections that temporarily need more. It is at least ConnBytes; the default is 512 MiB.
 	TotalBytes int64
 }
 
@@ -96,6 +98,7 @@ func (o Options) withDefaults() Options {
 	if o.TLS == nil {
 		o.TLSMode = TLSOff
 	}
+
 	setDefault(&o.HandshakeTimeout, 30*time.Second)
 	setDefault(&o.StallTimeout, 45*time.Second)
 	setDefault(&o.DrainTimeout, 10*time.Second)

@@ -32,8 +32,9 @@ func kindOf(c command) kind {
 	return kindRead
 }
 
-// latencyTracker tracks the latency of one kind of command on one connection, and decides whether the leader executes that kind
-// inline. Initially it does not: a device first has to prove that it is fast.
+// latencyTracker tracks the latency of one kind of command on one connection, and decides whether
+// the leader executes that kind inline. Initially it does not: a device first has to prove that it
+// is fast.
 type latencyTracker struct {
 	mean    atomic.Int64 // exponential moving average over about eight commands, in ns
 	inPlace atomic.Bool
@@ -41,10 +42,10 @@ type latencyTracker struct {
 	fast, slow int64 // ns; inPlace is set when mean drops below fast, and cleared when it exceeds slow
 }
 
-// paceLimits holds, for each kind, the mean latency below which it is executed inline and the one above which it goes
-// back to the workers. The limits for FLUSH are high, because a request that waits behind an fdatasync is no worse off
-// than if it had been sent just before it. The limits for READ are low, because reads that go to the disk benefit from
-// running concurrently.
+// paceLimits holds, for each kind, the mean latency below which it is executed inline and the one
+// above which it goes back to the workers. The limits for FLUSH are high, because a request that
+// waits behind an fdatasync is no worse off than if it had been sent just before it. The limits for
+// READ are low, because reads that go to the disk benefit from running concurrently.
 var paceLimits = [kinds][2]time.Duration{
 	kindRead:  {100 * time.Microsecond, 400 * time.Microsecond},
 	kindZero:  {200 * time.Microsecond, time.Millisecond},

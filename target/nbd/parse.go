@@ -11,7 +11,8 @@ import (
 // errMalformed says that the data of an option does not have the layout that the option demands.
 var errMalformed = errors.New("malformed option")
 
-// maxQueries limits the number of queries in one metadata context option. An option with more is refused as too big.
+// maxQueries limits the number of queries in one metadata context option. An option with more is
+// refused as too big.
 const maxQueries = 256
 
 // infoRequest is the data of INFO and GO; proto.md, "NBD_OPT_INFO (6) and NBD_OPT_GO (7)".
@@ -43,7 +44,8 @@ func parseInfo(data []byte) (infoRequest, error) {
 	return q, c.end()
 }
 
-// metaRequest is the data of LIST_META_CONTEXT and SET_META_CONTEXT; proto.md, "NBD_OPT_LIST_META_CONTEXT (9)".
+// metaRequest is the data of LIST_META_CONTEXT and SET_META_CONTEXT; proto.md,
+// "NBD_OPT_LIST_META_CONTEXT (9)".
 type metaRequest struct {
 	name    string
 	queries []string
@@ -55,6 +57,7 @@ func parseMeta(data []byte) (metaRequest, error) {
 	c := cursor{rest: data}
 	var q metaRequest
 	q.name = c.text()
+
 	n := c.uint32()
 	if c.err == nil && uint64(n) > uint64(len(c.rest)/4) {
 		return q, fmt.Errorf("%w: %d queries in %d bytes", errMalformed, n, len(c.rest))
@@ -62,9 +65,11 @@ func parseMeta(data []byte) (metaRequest, error) {
 	if n > maxQueries {
 		return q, fmt.Errorf("%w: %d, at most %d", errTooManyQueries, n, maxQueries)
 	}
+
 	for range n {
 		q.queries = append(q.queries, c.text())
 	}
+
 	return q, c.end()
 }
 

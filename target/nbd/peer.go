@@ -12,12 +12,14 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// errHungUp ends a connection that the client closed without NBD_CMD_DISC while requests were waiting. Those requests
-// are dropped, because the client may have resent them on another connection, followed by newer writes.
+// errHungUp ends a connection that the client closed without NBD_CMD_DISC while requests were
+// waiting. Those requests are dropped, because the client may have resent them on another
+// connection, followed by newer writes.
 var errHungUp = errors.New("client has closed the connection without waiting for its answers")
 
-// hungUp reports whether the client has closed the connection without NBD_CMD_DISC, even if some of its data is still
-// unread. It returns false during shutdown, when the server cannot detect a hangup.
+// hungUp reports whether the client has closed the connection without NBD_CMD_DISC, even if some of
+// its data is still unread. It returns false during shutdown, when the server cannot detect a
+// hangup.
 func (c *conn) hungUp() bool {
 	if c.goodbye.Load() || c.closing.Load() {
 		return false
@@ -30,7 +32,8 @@ func (c *conn) hungUp() bool {
 	return left && !c.goodbye.Load()
 }
 
-// endedByHangUp reports whether the client has closed or reset the connection without NBD_CMD_DISC. err is the result of serve.
+// endedByHangUp reports whether the client has closed or reset the connection without NBD_CMD_DISC.
+// err is the result of serve.
 func (c *conn) endedByHangUp(err error) bool {
 	if c.goodbye.Load() || c.closing.Load() {
 		return false
@@ -42,8 +45,8 @@ func (c *conn) endedByHangUp(err error) bool {
 	return (closed || reset) && silence < target.SilenceMin
 }
 
-// current returns an error if the parsed requests must be dropped because the client disconnected while they were
-// waiting to be read.
+// current returns an error if the parsed requests must be dropped because the client disconnected
+// while they were waiting to be read.
 func (c *conn) current(l *lane) error {
 	if c.stopped.Load() {
 		c.stopped.Store(false)
@@ -51,18 +54,20 @@ func (c *conn) current(l *lane) error {
 		defer l.takeTurn()
 		return c.awaitPeerAck()
 	}
+
 	if l.late > 0 {
 		l.late--
 		if c.hungUp() {
 			return errHungUp
 		}
 	}
+
 	return nil
 }
 
-// awaitPeerAck blocks until the client's TCP stack has acknowledged all replies, the last of which was sent after the
-// server had to stop reading. This proves that the requests that waited unread are not stale: the client might
-// otherwise have abandoned the connection or become unreachable.
+// awaitPeerAck blocks until the client's TCP stack has acknowledged all replies, the last of which
+// was sent after the server had to stop reading. This proves that the requests that waited unread
+// are not stale: the client might otherwise have abandoned the connection or become unreachable.
 func (c *conn) awaitPeerAck() error {
 	for began := now(); !c.closing.Load() && !c.goodbye.Load(); time.Sleep(time.Millisecond) {
 		unheard := 0
@@ -71,6 +76,7 @@ func (c *conn) awaitPeerAck() error {
 				unheard = n
 			}
 		})
+
 		if c.hungUp() {
 			return errHungUp
 		}
@@ -81,6 +87,7 @@ func (c *conn) awaitPeerAck() error {
 			return fmt.Errorf("client has not acknowledged its answers for %v", waited.Round(time.Second))
 		}
 	}
+
 	return nil
 }
 
@@ -94,8 +101,9 @@ func (c *conn) unreadBytes() (n int) {
 	return n
 }
 
-// watchHost fails the connection when no packet has come from the client's host for StallTimeout. It runs until stop is
-// called. The kernel's own timeout is not enough, because it restarts when a late reply is sent.
+// watchHost fails the connection when no packet has come from the client's host for StallTimeout.
+// It runs until stop is called. The kernel's own timeout is not enough, because it restarts when a
+// late reply is sent.
 func (c *conn) watchHost() (stop func()) {
 	limit := max(c.opt.StallTimeout, target.SilenceMin)
 	ended := make(chan struct{})
@@ -108,5 +116,6 @@ func (c *conn) watchHost() (stop func()) {
 		}
 		c.fail(fmt.Errorf("client's host has not answered for %v", limit))
 	}()
+
 	return func() { c.cancel(); <-ended }
 }

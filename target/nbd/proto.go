@@ -103,7 +103,8 @@ const (
 	cmdFlagPayloadLen uint16 = 1 << 5
 )
 
-// Structured reply flags and types; proto.md, "Structured reply flags" and "Structured reply types".
+// Structured reply flags and types; proto.md, "Structured reply flags" and "Structured reply
+// types".
 const (
 	replyFlagDone uint16 = 1 << 0
 
@@ -132,8 +133,8 @@ const (
 )
 
 const (
-	// MaxPayload is the most bytes that one READ or WRITE may carry: the size that proto.md, "Size constraints",
-	// wants every server to accept.
+	// MaxPayload is the most bytes that one READ or WRITE may carry: the size that proto.md, "Size
+	// constraints", wants every server to accept.
 	MaxPayload = 32 << 20
 
 	preferredBlock = 4096

@@ -31,12 +31,14 @@ func appendSimple(b []byte, r *request, e errno) []byte {
 	return binary.BigEndian.AppendUint64(b, r.cookie)
 }
 
-// appendChunk appends the header of a chunk with n bytes of payload; proto.md, "Structured reply chunk message".
+// appendChunk appends the header of a chunk with n bytes of payload; proto.md, "Structured reply
+// chunk message".
 func (s style) appendChunk(b []byte, r *request, flags, kind uint16, n int) []byte {
 	magic := magicStructuredReply
 	if s == extended {
 		magic = magicExtendedReply
 	}
+
 	b = binary.BigEndian.AppendUint32(b, magic)
 	b = binary.BigEndian.AppendUint16(b, flags)
 	b = binary.BigEndian.AppendUint16(b, kind)
@@ -45,6 +47,7 @@ func (s style) appendChunk(b []byte, r *request, flags, kind uint16, n int) []by
 		b = binary.BigEndian.AppendUint64(b, r.off)
 		return binary.BigEndian.AppendUint64(b, uint64(n))
 	}
+
 	return binary.BigEndian.AppendUint32(b, uint32(n))
 }
 
@@ -72,19 +75,21 @@ func (s style) appendHole(b []byte, r *request, off uint64, n uint32, flags uint
 	return binary.BigEndian.AppendUint32(b, n)
 }
 
-// appendError appends the reply to a failed request. A structured reply includes the text of err and, if err provides
-// it, the offset of the damaged data; proto.md, "NBD_REPLY_TYPE_ERROR_OFFSET".
+// appendError appends the reply to a failed request. A structured reply includes the text of err
+// and, if err provides it, the offset of the damaged data; proto.md, "NBD_REPLY_TYPE_ERROR_OFFSET".
 func (s style) appendError(b []byte, r *request, err error) []byte {
 	code := errnoOf(err, r.cmd)
 	if s == simple {
 		return appendSimple(b, r, code)
 	}
+
 	text := messageOf(err)
 	kind, size := replyError, 6+len(text)
 	off, known := damageOffset(err, r)
 	if known {
 		kind, size = replyErrorOffset, size+8
 	}
+
 	b = s.appendChunk(b, r, replyFlagDone, kind, size)
 	b = binary.BigEndian.AppendUint32(b, uint32(code))
 	b = binary.BigEndian.AppendUint16(b, uint16(len(text)))
@@ -105,7 +110,8 @@ func damageOffset(err error, r *request) (uint64, bool) {
 	return off, off-r.off < r.n
 }
 
-// messageOf returns the text of err as a valid protocol string: UTF-8, without NUL, and at most maxMessage bytes.
+// messageOf returns the text of err as a valid protocol string: UTF-8, without NUL, and at most
+// maxMessage bytes.
 func messageOf(err error) string {
 	s := err.Error()
 	if len(s) > maxMessage {

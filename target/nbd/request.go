@@ -5,7 +5,8 @@ import (
 	"fmt"
 )
 
-// request is one decoded request; proto.md, "Request message", and ext-header for the extended form.
+// request is one decoded request; proto.md, "Request message", and ext-header for the extended
+// form.
 type request struct {
 	cookie uint64
 	off    uint64
@@ -13,7 +14,8 @@ type request struct {
 	cmd    command
 	flags  uint16
 
-	// refused and payload are filled in by the lane while it parses the request. At most one of them is set.
+	// refused and payload are filled in by the lane while it parses the request. At most one of
+	// them is set.
 	refused *refusal
 	payload []byte // a copy of the payload of a BLOCK_STATUS request, if it has one
 }
@@ -27,23 +29,26 @@ func decodeRequest(b []byte, ext bool) (request, error) {
 	if got := binary.BigEndian.Uint32(b); got != want {
 		return request{}, fmt.Errorf("request has magic %#08x, want %#08x", got, want)
 	}
+
 	r := request{
 		flags:  binary.BigEndian.Uint16(b[4:]),
 		cmd:    command(binary.BigEndian.Uint16(b[6:])),
 		cookie: binary.BigEndian.Uint64(b[8:]),
 		off:    binary.BigEndian.Uint64(b[16:]),
 	}
+
 	if ext {
 		r.n = binary.BigEndian.Uint64(b[24:])
 	} else {
 		r.n = uint64(binary.BigEndian.Uint32(b[24:]))
 	}
+
 	return r, nil
 }
 
-// hasPayload reports whether r.n bytes of payload follow the header. That is always true for WRITE, and with extended
-// headers for any command that has the payload flag. ext-header requires the flag on WRITE too, but QEMU's client does
-// not set it.
+// hasPayload reports whether r.n bytes of payload follow the header. That is always true for WRITE,
+// and with extended headers for any command that has the payload flag. ext-header requires the flag
+// on WRITE too, but QEMU's client does not set it.
 func (r *request) hasPayload(ext bool) bool {
 	return r.cmd == cmdWrite || ext && r.flags&cmdFlagPayloadLen != 0
 }
@@ -51,7 +56,8 @@ func (r *request) hasPayload(ext bool) bool {
 // fua reports whether the command must be on stable storage before it is answered.
 func (r *request) fua() bool { return r.flags&cmdFlagFUA != 0 }
 
-// allowedFlags are the flags valid with each command. FUA is valid with all; proto.md, "Command flags".
+// allowedFlags are the flags valid with each command. FUA is valid with all; proto.md, "Command
+// flags".
 var allowedFlags = [...]uint16{
 	cmdRead:        cmdFlagFUA | cmdFlagDF,
 	cmdWrite:       cmdFlagFUA,
@@ -63,8 +69,8 @@ var allowedFlags = [...]uint16{
 	cmdBlockStatus: cmdFlagFUA | cmdFlagReqOne,
 }
 
-// check returns the reason why r cannot be served under t, or nil. It has no side effects. The range of a BLOCK_STATUS
-// with a payload is checked later, when the payload is known.
+// check returns the reason why r cannot be served under t, or nil. It has no side effects. The
+// range of a BLOCK_STATUS with a payload is checked later, when the payload is known.
 func (t *negotiated) check(r *request) *refusal {
 	if int(r.cmd) >= len(allowedFlags) {
 		return refuse(eINVAL, "command %d is not known", r.cmd)
@@ -72,6 +78,7 @@ func (t *negotiated) check(r *request) *refusal {
 	if why := t.checkFlags(r); why != nil {
 		return why
 	}
+
 	switch r.cmd {
 	case cmdFlush:
 		return nil // offset and length are reserved, but some clients copy them from a SCSI command
@@ -87,6 +94,7 @@ func (t *negotiated) check(r *request) *refusal {
 			return nil
 		}
 	}
+
 	return t.checkRange(r)
 }
 
@@ -106,8 +114,8 @@ func (t *negotiated) checkFlags(r *request) *refusal {
 
 func (r *request) within(size uint64) bool { return r.off <= size && r.n <= size-r.off }
 
-// checkRange validates r against the size of the export and the constraints that the client has accepted; proto.md,
-// "Size constraints".
+// checkRange validates r against the size of the export and the constraints that the client has
+// accepted; proto.md, "Size constraints".
 func (t *negotiated) checkRange(r *request) *refusal {
 	size := t.size
 	if !r.within(size) { // Linux keeps its connections when its device is grown
@@ -119,6 +127,7 @@ func (t *negotiated) checkRange(r *request) *refusal {
 	if t.aligned && (r.off|r.n)%uint64(t.block) != 0 {
 		return refuse(eINVAL, "%d+%d is not aligned to the minimum block size, %d bytes", r.off, r.n, t.block)
 	}
+
 	if r.cmd == cmdRead && r.n > MaxPayload {
 		code := eOVERFLOW
 		if t.style == simple {
@@ -126,6 +135,7 @@ func (t *negotiated) checkRange(r *request) *refusal {
 		}
 		return refuse(code, "read of %d bytes, at most %d can be read at once", r.n, MaxPayload)
 	}
+
 	if r.cmd == cmdBlockStatus && r.n == 0 {
 		return refuse(eINVAL, "block status of no bytes")
 	}

@@ -62,7 +62,8 @@ type SessionInfo struct {
 	InFlight     int    // commands in progress; writes that arrived together count as one
 }
 
-// NewServer returns a server for the exports in e. The caller must call Close, even if it never calls Serve.
+// NewServer returns a server for the exports in e. The caller must call Close, even if it never
+// calls Serve.
 func NewServer(e Exports, opt Options) *Server {
 	s := &Server{exports: e, opt: opt.withDefaults(), monitor: newMonitor()}
 	s.bytes = newPool(s.opt.TotalBytes)
@@ -72,14 +73,16 @@ func NewServer(e Exports, opt Options) *Server {
 	return s
 }
 
-// Serve accepts connections on l until Close is called, and then returns ErrServerClosed. Any other error comes from l.
-// Serve closes l before it returns. Several Serve calls can run concurrently on different listeners.
+// Serve accepts connections on l until Close is called, and then returns ErrServerClosed. Any other
+// error comes from l. Serve closes l before it returns. Several Serve calls can run concurrently on
+// different listeners.
 func (s *Server) Serve(l net.Listener) error {
 	if !s.addListener(l) {
 		_ = l.Close()
 		return ErrServerClosed
 	}
 	defer s.removeListener(l)
+
 	for pause := time.Duration(0); ; {
 		conn, err := l.Accept()
 		if err == nil {
@@ -87,9 +90,11 @@ func (s *Server) Serve(l net.Listener) error {
 			s.admit(conn)
 			continue
 		}
+
 		if s.isClosed() {
 			return ErrServerClosed
 		}
+
 		var temporary net.Error
 		if errors.As(err, &temporary) && temporary.Timeout() || isExhausted(err) {
 			pause = backoff.Policy{First: 5 * time.Millisecond, Max: time.Second}.Next(pause)
@@ -99,6 +104,7 @@ func (s *Server) Serve(l net.Listener) error {
 			}
 			continue
 		}
+
 		return fmt.Errorf("accept NBD connection: %w", err)
 	}
 }
@@ -115,9 +121,10 @@ func (s *Server) wait(d time.Duration) bool {
 	}
 }
 
-// Close stops all Serve calls and handshakes, answers the requests already received, disconnects the clients, and waits
-// for all goroutines of the server to exit. Clients that do not read their replies are disconnected after
-// Options.DrainTimeout, but a device call in progress is always waited for. Repeated calls also wait.
+// Close stops all Serve calls and handshakes, answers the requests already received, disconnects
+// the clients, and waits for all goroutines of the server to exit. Clients that do not read their
+// replies are disconnected after Options.DrainTimeout, but a device call in progress is always
+// waited for. Repeated calls also wait.
 func (s *Server) Close() error {
 	s.mu.Lock()
 	first := !s.mu.closed
@@ -125,13 +132,16 @@ func (s *Server) Close() error {
 	for l := range s.mu.listeners {
 		_ = l.Close()
 	}
+
 	for c := range s.mu.sessions {
 		c.shutdown()
 	}
 	s.mu.Unlock()
+
 	s.cancel()
 	cutOff := time.AfterFunc(s.opt.DrainTimeout, s.disconnect)
 	defer cutOff.Stop()
+
 	s.joined.Wait()
 	if first {
 		s.monitor.close()
@@ -151,31 +161,45 @@ func (s *Server) disconnect() {
 func (s *Server) Sessions() []SessionInfo {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	list := make([]SessionInfo, 0, len(s.mu.sessions))
 	for c := range s.mu.sessions {
 		list = append(list, SessionInfo{
-			Peer: c.peer, Export: c.export.Name, Since: c.since, TLS: c.tls, ReadOnly: c.readOnly,
-			Attachment: c.attachment, InFlight: c.inFlight(), Flushes: c.stats.flushes.Load(),
-			BytesRead: c.stats.read.Load(), BytesWritten: c.stats.written.Load(), Requests: c.stats.requests.Load(),
+			Peer:         c.peer,
+			Export:       c.export.Name,
+			Since:        c.since,
+			TLS:          c.tls,
+			ReadOnly:     c.readOnly,
+			Attachment:   c.attachment,
+			InFlight:     c.inFlight(),
+			Flushes:      c.stats.flushes.Load(),
+			BytesRead:    c.stats.read.Load(),
+			BytesWritten: c.stats.written.Load(),
+			Requests:     c.stats.requests.Load(),
 		})
 	}
+
 	return list
 }
 
-// admit starts the goroutine for a new connection. If too many handshakes are in progress, it drops one of them.
+// admit starts the goroutine for a new connection. If too many handshakes are in progress, it drops
+// one of them.
 func (s *Server) admit(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.mu.closed {
 		_ = conn.Close()
 		return
 	}
+
 	if len(s.mu.greeting) >= s.opt.MaxHandshakes {
 		i := halfopen.Victim(s.mu.greeting, net.Conn.RemoteAddr)
 		s.opt.Logger.Warn("too many handshakes at once, dropping the oldest of the host that has the most", "remote", s.mu.greeting[i].RemoteAddr().String())
 		_ = s.mu.greeting[i].Close()
 		s.mu.greeting = slices.Delete(s.mu.greeting, i, i+1)
 	}
+
 	s.mu.greeting = append(s.mu.greeting, conn)
 	s.joined.Add(1)
 	go func() {
@@ -200,22 +224,33 @@ func (s *Server) endHandshake(conn net.Conn) {
 func (s *Server) handle(conn net.Conn) {
 	log := s.opt.Logger.With("remote", conn.RemoteAddr().String())
 	h := &handshake{
-		exports: s.exports, opt: &s.opt, log: log, closing: s.isClosed, full: s.isFull, attached: func() { s.endHandshake(conn) },
-		conn: conn, r: bufio.NewReaderSize(conn, 4096), w: bufio.NewWriterSize(conn, 4096),
+		exports:  s.exports,
+		opt:      &s.opt,
+		log:      log,
+		closing:  s.isClosed,
+		full:     s.isFull,
+		attached: func() { s.endHandshake(conn) },
+		conn:     conn,
+		r:        bufio.NewReaderSize(conn, 4096),
+		w:        bufio.NewWriterSize(conn, 4096),
 	}
+
 	_ = conn.SetDeadline(time.Now().Add(s.opt.HandshakeTimeout))
 	if err := target.WatchPeer(conn, s.opt.StallTimeout); err != nil {
 		log.Debug("a dead host will be detected late", "error", err)
 	}
+
 	keepOpen := context.AfterFunc(s.ctx, func() { _ = conn.Close() })
 	t, err := h.run(s.ctx)
 	keepOpen()
 	s.endHandshake(conn)
+
 	if err != nil {
 		logEnd(log, "handshake failed", err)
 		_ = h.conn.Close()
 		return
 	}
+
 	early, _ := h.r.Peek(h.r.Buffered())
 	s.transmit(h, t, early, log)
 }
@@ -226,6 +261,7 @@ func (s *Server) transmit(h *handshake, t *negotiated, early []byte, log *slog.L
 	if c, ok := conn.(*tls.Conn); ok {
 		c.NetConn().(*target.Tap).Intake = t.intake
 	}
+
 	tr, err := newTransport(conn, s.opt.StallTimeout)
 	if err != nil {
 		log.Warn("connection cannot be served", "error", err)
@@ -233,6 +269,7 @@ func (s *Server) transmit(h *handshake, t *negotiated, early []byte, log *slog.L
 		_ = conn.Close()
 		return
 	}
+
 	log = log.With("export", t.export.Name)
 	c := &session{conn: newConn(s, t, tr, log), since: time.Now()}
 	if err := s.addSession(c); err != nil {
@@ -241,6 +278,7 @@ func (s *Server) transmit(h *handshake, t *negotiated, early []byte, log *slog.L
 		_ = tr.Close()
 		return
 	}
+
 	h.leash.hold(c.fail)
 	log.Info("client connected", "tls", t.tls, "readonly", t.readOnly)
 	stop := c.watchHost()
@@ -248,19 +286,23 @@ func (s *Server) transmit(h *handshake, t *negotiated, early []byte, log *slog.L
 	stop()
 	h.leash.hold(nil)
 	s.removeSession(c)
+
 	if o, ok := t.attachment.(HangUpObserver); ok && c.endedByHangUp(err) {
 		o.HungUp()
 	}
+
 	if o, ok := t.attachment.(EndObserver); ok {
 		wrote := c.stats.modified.Load()
 		o.Ending(c.goodbye.Load(), wrote || c.stats.read.Load() > 0, wrote)
 	}
+
 	t.end() // first, so that a client that waits for the connection to close knows that its logout has taken effect
 	_ = tr.Close()
 	if err != nil {
 		logEnd(log, "client disconnected", err)
 		return
 	}
+
 	log.Info("client disconnected", "requests", c.stats.requests.Load())
 }
 
@@ -277,12 +319,14 @@ func logEnd(log *slog.Logger, what string, err error) {
 func (s *Server) addSession(c *session) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.mu.closed {
 		return ErrServerClosed
 	}
 	if n := len(s.mu.sessions); n >= s.opt.MaxConnections {
 		return fmt.Errorf("there are already %d connections", n)
 	}
+
 	s.mu.sessions[c] = struct{}{}
 	s.bytes.share(len(s.mu.sessions), s.opt.TotalBytes)
 	s.monitor.add(c.conn)
@@ -326,7 +370,8 @@ func (s *Server) isClosed() bool {
 	return s.mu.closed
 }
 
-// inFlight returns the number of commands in progress. The commands that one lane is executing count as one.
+// inFlight returns the number of commands in progress. The commands that one lane is executing
+// count as one.
 func (c *conn) inFlight() int {
 	n := int(c.unfinished.Load() + c.aside.Load())
 	if c.busy.Load() != 0 {

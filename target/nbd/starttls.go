@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// startTLS upgrades the connection; proto.md, "NBD_OPT_STARTTLS (5)" and "Server-side requirements".
+// startTLS upgrades the connection; proto.md, "NBD_OPT_STARTTLS (5)" and "Server-side
+// requirements".
 func (h *handshake) startTLS(ctx context.Context, data []byte) error {
 	switch {
 	case len(data) > 0:
@@ -21,20 +22,24 @@ func (h *handshake) startTLS(ctx context.Context, data []byte) error {
 	case !h.fixed:
 		return h.refuse(optStartTLS, repErrPolicy, "TLS needs a client that speaks fixed newstyle")
 	}
+
 	if err := h.reply(optStartTLS, repAck, nil); err != nil {
 		return err
 	}
 	if err := h.w.Flush(); err != nil {
 		return err
 	}
+
 	// Plaintext that follows the option could have been injected by a man in the middle.
 	if n := h.r.Buffered(); n > 0 {
 		return fmt.Errorf("%w: %d bytes sent in the clear after STARTTLS", errProtocol, n)
 	}
+
 	conn := tls.Server(&target.Tap{Conn: h.conn}, h.opt.TLS)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return fmt.Errorf("TLS handshake: %w", err)
 	}
+
 	h.conn, h.tls = conn, true
 	h.r.Reset(conn)
 	h.w.Reset(conn)

@@ -2,9 +2,9 @@ package nbd
 
 import "github.com/weirstor/weir/target"
 
-// Ordering across connections. When its connection breaks, a client resends the unanswered writes on another connection
-// and then writes newer data. A write from the old connection that is stored after that would overwrite the newer data.
-// Four rules prevent this:
+// Ordering across connections. When its connection breaks, a client resends the unanswered writes
+// on another connection and then writes newer data. A write from the old connection that is stored
+// after that would overwrite the newer data. Four rules prevent this:
 //
 //   - Writes that arrived together are all stored before any of them waits for stable storage.
 //   - A waiting write keeps its position in the queue (target.Turn), and is dropped if its client hangs up.
@@ -21,7 +21,8 @@ func (c *conn) newLane() *lane {
 	return l
 }
 
-// takeTurn takes a position in the device's write queue for the complete writes in the window. leave releases it.
+// takeTurn takes a position in the device's write queue for the complete writes in the window.
+// leave releases it.
 func (l *lane) takeTurn() {
 	if l.turn != nil {
 		l.turn.Take()
@@ -54,28 +55,34 @@ func (c *conn) storeNow(l *lane, ticket target.Ticket) {
 	if len(l.sync.ops) > 0 {
 		l.turn.WriteBatch(l.sync.ops)
 	}
+
 	for i := range l.zero.ops {
 		l.zero.ops[i].Err = makeZero(l.turn, &l.zero.reqs[i])
 	}
+
 	l.turn.Leave()
 	c.intake.End(ticket)
 	c.leave(l)
+
 	if !c.awaitAsync(l) {
 		c.await(l)
 	}
 }
 
-// await waits until the device allows the lane's stored writes to be acknowledged, and then appends their replies.
+// await waits until the device allows the lane's stored writes to be acknowledged, and then appends
+// their replies.
 func (c *conn) await(l *lane) {
 	began := now()
 	plain, fua := l.kinds()
 	if plain {
 		c.awaitKind(l, false)
 	}
+
 	if fua {
 		c.sendLane(l) // do not hold earlier replies back during the sync
 		c.awaitKind(l, true)
 	}
+
 	c.paces[kindAwait].observe(now() - began)
 	l.plain.reset()
 	l.sync.reset()
@@ -89,9 +96,9 @@ func (c *conn) awaitKind(l *lane, fua bool) {
 	c.answerWrites(l, fua, err)
 }
 
-// awaitAsync runs await in a separate goroutine if the writes are large, acknowledgements are slow, and the client has
-// sent more data. It reports whether it did. Large writes are received one at a time, so each would otherwise get its
-// own sync, with the disk idle in between.
+// awaitAsync runs await in a separate goroutine if the writes are large, acknowledgements are slow,
+// and the client has sent more data. It reports whether it did. Large writes are received one at a
+// time, so each would otherwise get its own sync, with the disk idle in between.
 func (c *conn) awaitAsync(l *lane) bool {
 	if !l.large || l.lost || c.paces[kindAwait].inPlace.Load() || l.pos == l.end && c.unreadBytes() == 0 {
 		return false
@@ -103,13 +110,14 @@ func (c *conn) awaitAsync(l *lane) bool {
 	return aside != nil
 }
 
-// storeAsync copies the lane's writes and lets them wait for their turn in a separate goroutine, so that the leader can
-// continue reading. It returns false if the budget has no memory for the copy.
+// storeAsync copies the lane's writes and lets them wait for their turn in a separate goroutine, so
+// that the leader can continue reading. It returns false if the budget has no memory for the copy.
 func (c *conn) storeAsync(l *lane, ticket target.Ticket) bool {
 	aside := c.split(l)
 	if aside == nil {
 		return false
 	}
+
 	l.takeTurn() // the window may hold more complete writes
 	v := getBuffer(int(aside.grant.n))
 	for _, w := range aside.writes() {
@@ -119,15 +127,17 @@ func (c *conn) storeAsync(l *lane, ticket target.Ticket) bool {
 			w.ops[i].Data = v.b[at:len(v.b):len(v.b)]
 		}
 	}
+
 	c.runAsync(aside, func() {
 		defer v.free()
 		c.storeNow(aside, ticket)
 	})
+
 	return true
 }
 
-// split moves the writes of l and their queue position to a new lane, and charges their size to the budget. It returns
-// nil if the budget is exhausted.
+// split moves the writes of l and their queue position to a new lane, and charges their size to the
+// budget. It returns nil if the budget is exhausted.
 func (c *conn) split(l *lane) *lane {
 	size := 0
 	for _, w := range l.writes() {
@@ -135,10 +145,12 @@ func (c *conn) split(l *lane) *lane {
 			size += len(w.ops[i].Data) + replyHeaderBytes
 		}
 	}
+
 	g, ok := c.budget.tryAcquire(int64(size))
 	if !ok {
 		return nil
 	}
+
 	// Set lost, because the new lane never leads and so the monitor must not try to replace it.
 	aside := &lane{turn: l.turn, plain: l.plain, sync: l.sync, zero: l.zero, grant: g, lost: true}
 	l.turn, l.plain, l.sync, l.zero = c.queue.Turn(c.hungUp), writes{}, writes{}, writes{}
@@ -166,7 +178,8 @@ func (l *lane) kinds() (plain, fua bool) {
 	return plain, fua
 }
 
-// answerWrites appends the replies to the writes whose FUA flag equals fua. A non-nil err fails all of them.
+// answerWrites appends the replies to the writes whose FUA flag equals fua. A non-nil err fails all
+// of them.
 func (c *conn) answerWrites(l *lane, fua bool, err error) {
 	for _, w := range l.writes() {
 		for i := range w.ops {

@@ -1,13 +1,13 @@
 package nbd
 
-// streamStep is the chunk size for a write that does not fit in the window. Chunks end at device offsets that are
-// multiples of it.
+// streamStep is the chunk size for a write that does not fit in the window. Chunks end at device
+// offsets that are multiples of it.
 const streamStep = 1 << 20
 
-// stream serves a write that is larger than the window and whose header is at l.pos. It stores the payload in chunks as
-// they arrive, so that a large write needs no extra memory. Until the reply is sent, the device may hold part of the
-// write, which NBD allows. With FUA, one flush at the end covers all chunks. If the client disconnects midway, the
-// chunks already stored remain.
+// stream serves a write that is larger than the window and whose header is at l.pos. It stores the
+// payload in chunks as they arrive, so that a large write needs no extra memory. Until the reply is
+// sent, the device may hold part of the write, which NBD allows. With FUA, one flush at the end
+// covers all chunks. If the client disconnects midway, the chunks already stored remain.
 func (c *conn) stream(l *lane) {
 	defer func() { l.waiting = 0 }()
 	head := c.style.requestSize()
@@ -16,15 +16,19 @@ func (c *conn) stream(l *lane) {
 		l.big, l.over, l.bad = false, true, err
 		return
 	}
+
 	l.pos += head
 	failed, err := c.receivePayload(l, &r)
 	l.big = false
+
 	if err != nil {
 		l.over, l.bad = true, err
 		return
 	}
+
 	l.tally.add(&r)
 	c.count(&l.tally)
+
 	if failed == nil {
 		c.enter(l) // from here on, a new leader can take over
 		switch {
@@ -35,19 +39,21 @@ func (c *conn) stream(l *lane) {
 		}
 		c.leave(l)
 	}
+
 	l.out = c.finish(l.out, &r, failed)
 	c.sendLane(l)
 }
 
-// receivePayload receives and stores the payload of r. It keeps its position in the device's write queue across chunks that
-// have already arrived, but releases the position before it waits for more data. failed is the result to report to the
-// client, and err ends the connection.
+// receivePayload receives and stores the payload of r. It keeps its position in the device's write
+// queue across chunks that have already arrived, but releases the position before it waits for more
+// data. failed is the result to report to the client, and err ends the connection.
 func (c *conn) receivePayload(l *lane, r *request) (failed, err error) {
 	defer l.leave()
 	dev := c.dev
 	if l.turn != nil {
 		dev = l.turn
 	}
+
 	for off, left := r.off, r.n; left > 0; {
 		n := min(left, streamStep-off%streamStep)
 		if l.turn != nil && l.end-l.pos+c.unreadBytes() < int(n) {
@@ -56,6 +62,7 @@ func (c *conn) receivePayload(l *lane, r *request) (failed, err error) {
 		if err := c.fill(l, int(n)); err != nil {
 			return failed, err
 		}
+
 		if failed == nil {
 			l.takeTurn()
 			began := now()
@@ -64,9 +71,11 @@ func (c *conn) receivePayload(l *lane, r *request) (failed, err error) {
 				c.stopped.Store(true)
 			}
 		}
+
 		l.pos += int(n)
 		off, left = off+n, left-n
 	}
+
 	return failed, nil
 }
 

@@ -25,14 +25,19 @@ func newAuthority(t testing.TB) *authority {
 	t.Helper()
 	a := &authority{t: t, pool: x509.NewCertPool()}
 	a.key = a.newKey()
+
 	der := a.sign(&x509.Certificate{
-		Subject: pkix.Name{CommonName: "test CA"}, IsCA: true, BasicConstraintsValid: true,
-		KeyUsage: x509.KeyUsageCertSign,
+		Subject:               pkix.Name{CommonName: "test CA"},
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+		KeyUsage:              x509.KeyUsageCertSign,
 	}, nil, &a.key.PublicKey)
+
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	a.cert = cert
 	a.pool.AddCert(cert)
 	return a
@@ -63,8 +68,10 @@ func (a *authority) sign(c, parent *x509.Certificate, key *ecdsa.PublicKey) []by
 func (a *authority) issue(name string) tls.Certificate {
 	key := a.newKey()
 	der := a.sign(&x509.Certificate{
-		Subject: pkix.Name{CommonName: name}, DNSNames: []string{"localhost"},
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, KeyUsage: x509.KeyUsageDigitalSignature,
+		Subject:     pkix.Name{CommonName: name},
+		DNSNames:    []string{"localhost"},
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}, a.cert, &key.PublicKey)
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
@@ -72,8 +79,10 @@ func (a *authority) issue(name string) tls.Certificate {
 
 func (a *authority) serverConfig() *tls.Config {
 	return &tls.Config{
-		Certificates: []tls.Certificate{a.issue("server")}, ClientCAs: a.pool,
-		ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS12,
+		Certificates: []tls.Certificate{a.issue("server")},
+		ClientCAs:    a.pool,
+		ClientAuth:   tls.RequireAndVerifyClientCert,
+		MinVersion:   tls.VersionTLS12,
 	}
 }
 
@@ -97,18 +106,22 @@ func TestTLSRequired(t *testing.T) {
 	for _, o := range []option{optList, optInfo, optGo, optStructuredReply, optExtendedHeaders, 77} {
 		c.mustOption(o, nil, repErrTLSReqd)
 	}
+
 	c.mustOption(optList, make([]byte, maxOptionData+1), repErrTLSReqd)
 	if err := c.startTLS(ca.clientConfig(ca.issue("client"))); err != nil {
 		t.Fatal(err)
 	}
+
 	c.mustOption(optStartTLS, nil, repErrInvalid)
 	c.begin("v", structured)
 	c.mustWrite(0, pattern(1, 3<<20))
 	c.mustRead(0, pattern(1, 3<<20))
 	c.mustCall(0, cmdFlush, 0, 0, 0, nil)
+
 	if list := s.Sessions(); len(list) != 1 || !list[0].TLS {
 		t.Errorf("sessions %+v", list)
 	}
+
 	c.write(c.header(request{cmd: cmdDisc}))
 	c.gone()
 
@@ -132,6 +145,7 @@ func TestTLSClientWithoutCertificate(t *testing.T) {
 			}
 		}
 	}
+
 	c := dial(t, addr, clientFixedNewstyle)
 	c.mustOption(optStartTLS, nil, repAck)
 	c.write(make([]byte, 100)) // not a TLS record
@@ -145,9 +159,11 @@ func TestTLSForgetsTheClear(t *testing.T) {
 	c := dial(t, addr, clientFixedNewstyle)
 	c.agree(structured)
 	c.mustOption(optSetMetaContext, metaData("v", baseAllocation), repAck)
+
 	if err := c.startTLS(ca.clientConfig(ca.issue("client"))); err != nil {
 		t.Fatal(err)
 	}
+
 	c.begin("v", simple)
 	c.mustRead(0, make([]byte, 4096)) // a simple reply
 	c.mustCall(eINVAL, cmdBlockStatus, 0, 0, 4096, nil)
@@ -175,10 +191,12 @@ func TestCloseWithTLS(t *testing.T) {
 	if err := c.startTLS(ca.clientConfig(ca.issue("client"))); err != nil {
 		t.Fatal(err)
 	}
+
 	c.begin("v", extended)
 	c.mustRead(0, make([]byte, 512))
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
+
 	c.gone()
 }

@@ -35,6 +35,7 @@ func TestReadsWhatWasWritten(t *testing.T) {
 			c.mustRead(off, want)
 			c.mustRead(off+uint64(n/2), want[n/2:])
 		}
+
 		c.mustCall(0, cmdWrite, 0, 5, 0, []byte{})
 		c.mustCall(0, cmdRead, 0, 5, 0, nil)
 	})
@@ -51,6 +52,7 @@ func TestEveryCommandReachesTheDevice(t *testing.T) {
 		clear(want[:4096])
 		clear(want[8192:12288])
 		c.mustRead(0, want)
+
 		for _, method := range []string{"zero", "trim", "flush"} {
 			if dev.count(method) != 1 {
 				t.Errorf("%s was called %d times, want once", method, dev.count(method))
@@ -59,7 +61,8 @@ func TestEveryCommandReachesTheDevice(t *testing.T) {
 	})
 }
 
-// TestFUAReachesTheDevice: proto.md, "Command flags": FUA counts on every mutating command, and is accepted on all.
+// TestFUAReachesTheDevice: proto.md, "Command flags": FUA counts on every mutating command, and is
+// accepted on all.
 func TestFUAReachesTheDevice(t *testing.T) {
 	inStyles(t, func(t *testing.T, dev *probe, c *client) {
 		c.mustCall(0, cmdWrite, cmdFlagFUA, 0, 512, pattern(1, 512))
@@ -71,14 +74,18 @@ func TestFUAReachesTheDevice(t *testing.T) {
 		dev.mu.Lock()
 		fuas, flags := dev.fuas, dev.flags
 		dev.mu.Unlock()
+
 		if fuas != 2 {
 			t.Errorf("%d writes and trims had FUA, want 2", fuas)
 		}
+
 		want := []target.ZeroFlags{target.ZeroFUA | target.ZeroNoHole, target.ZeroFast}
 		if fmt.Sprint(flags) != fmt.Sprint(want) {
 			t.Errorf("write zeroes had flags %v, want %v", flags, want)
 		}
-		// A write larger than the window is stored in pieces, and one flush provides FUA for all of them.
+
+		// A write larger than the window is stored in pieces, and one flush provides FUA for all of
+		// them.
 		before := dev.count("flush")
 		c.mustCall(0, cmdWrite, cmdFlagFUA, 0, 4<<20, pattern(2, 4<<20))
 		if dev.count("flush") != before+1 {
@@ -112,6 +119,7 @@ func TestErrnos(t *testing.T) {
 		{"failed write with FUA", "write", target.ErrIO, cmdWrite, cmdFlagFUA, eIO},
 		{"failed cache", "read", target.ErrIO, cmdCache, 0, eIO},
 	}
+
 	inStyles(t, func(t *testing.T, dev *probe, c *client) {
 		for _, test := range tests {
 			off, n, payload := uint64(0), uint64(16384), []byte(nil)
@@ -121,9 +129,11 @@ func TestErrnos(t *testing.T) {
 			if test.cmd == cmdWrite {
 				payload = make([]byte, n)
 			}
+
 			dev.setFail(test.method, test.err)
 			res := c.call(test.cmd, test.flags, off, n, payload)
 			dev.setFail(test.method, nil)
+
 			if res.errno != test.want {
 				t.Errorf("%s: errno %d, want %d", test.name, res.errno, test.want)
 			}
@@ -133,6 +143,7 @@ func TestErrnos(t *testing.T) {
 			if c.form != simple && test.name == "damage" && res.errOff != 4096 {
 				t.Errorf("damage is reported at %d, want 4096", res.errOff)
 			}
+
 			c.mustCall(0, cmdRead, 0, 0, 512, nil) // the connection still works
 		}
 	})
@@ -164,6 +175,7 @@ func TestRefusedRequests(t *testing.T) {
 		{"cache with REQ_ONE", cmdCache, cmdFlagReqOne, 0, 512, eINVAL},
 		{"block status without a context", cmdBlockStatus, 0, 0, 512, eINVAL},
 	}
+
 	inStyles(t, func(t *testing.T, dev *probe, c *client) {
 		for _, test := range tests {
 			var payload []byte
@@ -174,15 +186,17 @@ func TestRefusedRequests(t *testing.T) {
 				t.Errorf("%s: errno %d, want %d", test.name, res.errno, test.want)
 			}
 		}
+
 		if dev.count("write")+dev.count("trim")+dev.count("zero") > 0 {
 			t.Errorf("a refused request reached the device: %v", dev.calls)
 		}
+
 		c.mustCall(0, cmdRead, 0, 0, 512, nil)
 	})
 }
 
-// TestOversize: proto.md, "Size constraints": a payload somewhat too large is dropped and refused, a READ too large is
-// refused.
+// TestOversize: proto.md, "Size constraints": a payload somewhat too large is dropped and refused,
+// a READ too large is refused.
 func TestOversize(t *testing.T) {
 	dev := newProbe(128<<20, 512)
 	_, addr := startServer(t, shelf{"v": dev}, Options{})
@@ -192,6 +206,7 @@ func TestOversize(t *testing.T) {
 		if form == simple {
 			want = eINVAL
 		}
+
 		c.mustCall(want, cmdRead, 0, 0, MaxPayload+512, nil)
 		if form == extended {
 			c.mustCall(eINVAL, cmdRead, 0, 0, 1<<40, nil)
@@ -199,10 +214,12 @@ func TestOversize(t *testing.T) {
 			c.gone()
 			continue
 		}
+
 		c.mustCall(eINVAL, cmdWrite, 0, 0, MaxPayload+512, make([]byte, MaxPayload+512))
 		c.mustCall(0, cmdRead, 0, 0, 512, nil)
 		c.write(c.header(request{cmd: cmdWrite, n: 2*MaxPayload + 1}))
 		c.gone()
+
 		if dev.count("write") > 0 {
 			t.Errorf("%s: an oversize write reached the device", name)
 		}
@@ -217,6 +234,7 @@ func TestReadOnlyExport(t *testing.T) {
 	if c.flags&flagReadOnly == 0 || c.flags&(flagSendTrim|flagSendWriteZeroes) != 0 {
 		t.Errorf("transmission flags are %#x", c.flags)
 	}
+
 	c.mustCall(ePERM, cmdWrite, 0, 0, 512, make([]byte, 512))
 	c.mustCall(ePERM, cmdTrim, 0, 0, 512, nil)
 	c.mustCall(ePERM, cmdWriteZeroes, 0, 0, 512, nil)
@@ -224,7 +242,8 @@ func TestReadOnlyExport(t *testing.T) {
 	c.mustCall(0, cmdRead, 0, 0, 512, nil)
 }
 
-// proto.md, "Size constraints": a client that requested the block sizes must respect them. Other clients may send unaligned requests.
+// proto.md, "Size constraints": a client that requested the block sizes must respect them. Other
+// clients may send unaligned requests.
 func TestAlignment(t *testing.T) {
 	dev := newProbe(1<<20, 4096)
 	_, addr := startServer(t, shelf{"v": dev}, Options{})
@@ -245,25 +264,30 @@ func TestSparseRead(t *testing.T) {
 		want := make([]byte, 8*m)
 		copy(want[2*m:], pattern(4, m))
 		copy(want[5*m:], pattern(5, 1024))
+
 		if err := dev.Device.WriteAt(want, 0, false); err != nil {
 			t.Fatal(err)
 		}
+
 		dev.holes = []target.Extent{
 			{Off: 0, Len: 2 * m, Kind: target.Hole}, {Off: 2 * m, Len: m, Kind: target.Data},
 			{Off: 3 * m, Len: 2 * m, Kind: target.Zero}, {Off: 5 * m, Len: 1024, Kind: target.Data},
 			{Off: 5*m + 1024, Len: 1024, Kind: target.Hole}, // too short to be reported
 			{Off: 5*m + 2048, Len: 3*m - 2048, Kind: target.Hole},
 		}
+
 		_, addr := startServer(t, shelf{"v": dev}, Options{})
 		c := attach(t, addr, "v", form)
 		res := c.mustCall(0, cmdRead, 0, 0, 8*m, nil)
 		if !bytes.Equal(res.data, want) || res.holes != 3 || res.chunks != 5 {
 			t.Errorf("sparse read: equal %v, %d holes in %d chunks", bytes.Equal(res.data, want), res.holes, res.chunks)
 		}
+
 		res = c.mustCall(0, cmdRead, cmdFlagDF, m, 4*m, nil)
 		if !bytes.Equal(res.data, want[m:5*m]) || res.chunks != 1 || res.holes != 0 {
 			t.Errorf("DF read came in %d chunks with %d holes", res.chunks, res.holes)
 		}
+
 		dev.setFail("read", target.ErrIO)
 		c.mustCall(eIO, cmdRead, 0, 0, 8*m, nil)
 		dev.setFail("read", nil)

@@ -9,34 +9,38 @@ import (
 	"time"
 )
 
-// readTick is how long a Read waits for data before it times out, so that the caller can check its own time limits.
+// readTick is how long a Read waits for data before it times out, so that the caller can check its
+// own time limits.
 const readTick = 5 * time.Second
 
-// transport carries the bytes of one connection in the transmission phase. Only one goroutine at a time may read, and
-// only one may write. The other methods may be called from any goroutine before Close.
+// transport carries the bytes of one connection in the transmission phase. Only one goroutine at a
+// time may read, and only one may write. The other methods may be called from any goroutine before
+// Close.
 type transport interface {
-	// Read blocks until data is available and returns it. After about readTick without data it returns an error that
-	// wraps os.ErrDeadlineExceeded, and can then be called again.
+	// Read blocks until data is available and returns it. After about readTick without data it
+	// returns an error that wraps os.ErrDeadlineExceeded, and can then be called again.
 	Read(p []byte) (int, error)
 
-	// Write sends all of p or returns an error. It fails if the client reads nothing for the stall timeout.
+	// Write sends all of p or returns an error. It fails if the client reads nothing for the stall
+	// timeout.
 	Write(p []byte) (int, error)
 
 	// WriteAll sends all of bufs, in order, and may change the slice itself.
 	WriteAll(bufs net.Buffers) error
 
-	// StopReading makes Read return io.EOF, at the latest once the data already received has been read.
+	// StopReading makes Read return io.EOF, at the latest once the data already received has been
+	// read.
 	StopReading()
 
-	// Socket calls do with the socket's file descriptor, if there is one, so that the caller can query the kernel about
-	// the connection.
+	// Socket calls do with the socket's file descriptor, if there is one, so that the caller can
+	// query the kernel about the connection.
 	Socket(do func(fd int))
 
 	// Abort makes Read and Write fail.
 	Abort()
 
-	// Close closes the connection, with an orderly shutdown in the case of TLS. No other goroutine may still be using
-	// the transport.
+	// Close closes the connection, with an orderly shutdown in the case of TLS. No other goroutine
+	// may still be using the transport.
 	Close() error
 }
 
@@ -54,6 +58,7 @@ func (t *netTransport) Read(p []byte) (int, error) {
 	if t.stopped.Load() {
 		return 0, io.EOF
 	}
+
 	n, err := t.conn.Read(p)
 	if n > 0 {
 		return n, nil
@@ -64,8 +69,8 @@ func (t *netTransport) Read(p []byte) (int, error) {
 	return 0, err
 }
 
-// netStep is the number of bytes that a client must read per stall timeout. It lets a slow client count as making
-// progress.
+// netStep is the number of bytes that a client must read per stall timeout. It lets a slow client
+// count as making progress.
 const netStep = 64 << 10
 
 func (t *netTransport) Write(p []byte) (int, error) {

@@ -12,20 +12,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fdTransport is a transport on a blocking socket. Read and Write make the system calls directly, so the kernel wakes
-// the waiting thread without involving the Go scheduler.
+// fdTransport is a transport on a blocking socket. Read and Write make the system calls directly,
+// so the kernel wakes the waiting thread without involving the Go scheduler.
 type fdTransport struct {
 	fd    int
 	stall time.Duration // how long a client may go without reading replies
 }
 
-// writeTick is how long one write system call waits for the client to read. A partial write counts as progress when the
-// call returns, although the bytes may have been sent at its start, so the stall timeout is accurate only to within
-// writeTick.
+// writeTick is how long one write system call waits for the client to read. A partial write counts
+// as progress when the call returns, although the bytes may have been sent at its start, so the
+// stall timeout is accurate only to within writeTick.
 const writeTick = 5 * time.Second
 
-// newTransport takes ownership of conn. It returns an fdTransport for a plain TCP or Unix socket, and otherwise a
-// netTransport.
+// newTransport takes ownership of conn. It returns an fdTransport for a plain TCP or Unix socket,
+// and otherwise a netTransport.
 func newTransport(conn net.Conn, stall time.Duration) (transport, error) {
 	if err := conn.SetDeadline(time.Time{}); err != nil {
 		return nil, err
@@ -45,6 +45,7 @@ func newFDTransport(c syscall.Conn, stall time.Duration) (*fdTransport, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	fd, dupErr := -1, error(nil)
 	err = raw.Control(func(s uintptr) { fd, dupErr = unix.FcntlInt(s, unix.F_DUPFD_CLOEXEC, 0) })
 	if err = errors.Join(err, dupErr); err != nil {
@@ -53,11 +54,13 @@ func newFDTransport(c syscall.Conn, stall time.Duration) (*fdTransport, error) {
 	if closer, ok := c.(io.Closer); ok {
 		_ = closer.Close() // the copy keeps the socket alive
 	}
+
 	t := &fdTransport{fd: fd, stall: stall}
 	if err := t.prepare(); err != nil {
 		_ = unix.Close(fd)
 		return nil, fmt.Errorf("prepare socket: %w", err)
 	}
+
 	return t, nil
 }
 
@@ -102,6 +105,7 @@ func (t *fdTransport) Write(p []byte) (int, error) {
 			return done, err
 		}
 	}
+
 	return done, nil
 }
 
@@ -115,20 +119,23 @@ func (t *fdTransport) WriteAll(bufs net.Buffers) error {
 			}
 			continue
 		}
+
 		since = now()
 		for n > 0 && n >= len(bufs[0]) {
 			n -= len(bufs[0])
 			bufs = bufs[1:]
 		}
+
 		if n > 0 {
 			bufs[0] = bufs[0][n:]
 		}
 	}
+
 	return nil
 }
 
-// writeError returns nil if a write that failed with err should be retried. since is the now() value at which the
-// client last made progress.
+// writeError returns nil if a write that failed with err should be retried. since is the now()
+// value at which the client last made progress.
 func (t *fdTransport) writeError(err error, since int64) error {
 	switch err {
 	case syscall.EINTR:
@@ -141,6 +148,7 @@ func (t *fdTransport) writeError(err error, since int64) error {
 	case nil:
 		return io.ErrShortWrite
 	}
+
 	return os.NewSyscallError("write", err)
 }
 
@@ -152,7 +160,8 @@ func (t *fdTransport) Abort() { _ = unix.Shutdown(t.fd, unix.SHUT_RDWR) }
 
 func (t *fdTransport) Close() error { return unix.Close(t.fd) }
 
-// isExhausted reports whether err says that the process or the system is out of descriptors or memory at the moment.
+// isExhausted reports whether err says that the process or the system is out of descriptors or
+// memory at the moment.
 func isExhausted(err error) bool {
 	for _, e := range []error{unix.EMFILE, unix.ENFILE, unix.ENOBUFS, unix.ENOMEM, unix.ECONNABORTED} {
 		if errors.Is(err, e) {

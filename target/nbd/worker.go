@@ -6,19 +6,21 @@ type job struct {
 	cost grant // taken from the budget
 }
 
-// dispatch hands r to a worker. It blocks while the job queue is full or the budget is exhausted. The server then stops
-// reading, which makes the client wait. Only the leader calls it.
+// dispatch hands r to a worker. It blocks while the job queue is full or the budget is exhausted.
+// The server then stops reading, which makes the client wait. Only the leader calls it.
 func (c *conn) dispatch(r request) {
 	g, err := c.acquire(replySize(&r))
 	if err != nil {
 		return // the connection is broken
 	}
+
 	j := job{r: r, cost: g}
 	if c.unfinished.Add(1) > c.workers && c.workers < int64(cap(c.jobs)) {
 		c.workers++ // start a worker so that the job does not wait behind another
 		c.others.Add(1)
 		go c.work()
 	}
+
 	select {
 	case c.jobs <- j:
 	default:
@@ -27,8 +29,8 @@ func (c *conn) dispatch(r request) {
 	}
 }
 
-// acquire blocks until it can reserve n bytes of the budget. Only the leader calls it, so no requests are read
-// meanwhile.
+// acquire blocks until it can reserve n bytes of the budget. Only the leader calls it, so no
+// requests are read meanwhile.
 func (c *conn) acquire(n int) (grant, error) {
 	if g, ok := c.budget.tryAcquire(int64(n)); ok {
 		return g, nil

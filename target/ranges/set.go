@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Set is a set of bytes, stored as sorted, non-empty ranges that neither overlap nor adjoin. A caller may count in another unit,
-// such as blocks. The zero value is empty.
+// Set is a set of bytes, stored as sorted, non-empty ranges that neither overlap nor adjoin. A
+// caller may count in another unit, such as blocks. The zero value is empty.
 type Set []target.Range
 
 // Union returns the bytes that are in any of the lists.
@@ -44,7 +44,8 @@ func (s Set) Len() (n int64) {
 	return n
 }
 
-// Coarsen returns a superset of s that has at most limit ranges, which must be positive. It closes small gaps first.
+// Coarsen returns a superset of s that has at most limit ranges, which must be positive. It closes
+// small gaps first.
 func (s Set) Coarsen(limit int) Set {
 	for gap := int64(1); len(s) > limit; gap *= 4 {
 		joined := Set{s[0]}
@@ -57,6 +58,7 @@ func (s Set) Coarsen(limit int) Set {
 		}
 		s = joined
 	}
+
 	return s
 }
 
@@ -89,8 +91,8 @@ func (s Set) Without(other Set) (out Set) {
 	return out
 }
 
-// Units returns the indexes of the elements that the set overlaps in an array that starts at off and has count elements
-// of size bytes.
+// Units returns the indexes of the elements that the set overlaps in an array that starts at off
+// and has count elements of size bytes.
 func (s Set) Units(off, size, count int64) Set {
 	out := s.Within(off, size*count)
 	for i, r := range out {

@@ -40,20 +40,24 @@ func TestSetAgreesWithBitmap(t *testing.T) {
 		a, inA := drawSet(t)
 		b, inB := drawSet(t)
 		off, n := drawRange(t)
+
 		check := func(operation string, got Set, want uint64) {
 			if setBits(t, got) != want || got.Len() != int64(bits.OnesCount64(want)) {
 				t.Fatalf("%s: got %v, want %b", operation, got, want)
 			}
 		}
+
 		check("Union", Union(a, b), inA|inB)
 		check("Without", a.Without(b), inA&^inB)
 		check("Within", a.Within(off, n), inA&rangeBits(off, n))
+
 		if got := a.Touches(target.Range{Off: off, Len: n}); got != (inA&rangeBits(off, n) != 0) {
 			t.Fatalf("Touches: got %v", got)
 		}
 		if coarse := a.Coarsen(2); len(coarse) > 2 || inA&^setBits(t, coarse) != 0 {
 			t.Fatalf("Coarsen: got %v for %v", coarse, a)
 		}
+
 		check("Add", a, inA)
 	})
 }

@@ -27,6 +27,7 @@ func TestReserve(t *testing.T) {
 				t.Errorf("%s: delay %v, want %v", c.name, got, c.want)
 			}
 		}
+
 		if got := New(0).Reserve(1 << 40); got != 0 {
 			t.Errorf("delay %v without a limit", got)
 		}

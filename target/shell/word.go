@@ -26,14 +26,17 @@ func Join(words ...string) string {
 	return strings.Join(quoted, " ")
 }
 
-// Quote returns s in single quotes, which every POSIX shell reads exactly. It is for scripts that go to a shell directly.
+// Quote returns s in single quotes, which every POSIX shell reads exactly. It is for scripts that
+// go to a shell directly.
 func Quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
-// escape is like Quote. Unprintable characters and bytes that are not UTF-8 would not survive a terminal, a mail or
-// JSON, so they are written in the $'\ooo' notation of POSIX.1-2024. An older shell still reads the result as one word.
+// escape is like Quote. Unprintable characters and bytes that are not UTF-8 would not survive a
+// terminal, a mail or JSON, so they are written in the $'\ooo' notation of POSIX.1-2024. An older
+// shell still reads the result as one word.
 func escape(s string) string {
 	var b strings.Builder
 	b.WriteByte('\'')
+
 	for s != "" {
 		r, size := utf8.DecodeRuneInString(s)
 		switch {
@@ -48,8 +51,10 @@ func escape(s string) string {
 		default:
 			b.WriteString(s[:size])
 		}
+
 		s = s[size:]
 	}
+
 	b.WriteByte('\'')
 	return b.String()
 }

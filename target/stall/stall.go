@@ -20,8 +20,8 @@ type Timer struct {
 
 type listenerKey struct{}
 
-// WithLimit returns a context that is canceled when no progress has been reported for limit. A deadline of parent still applies.
-// The caller must call Stop.
+// WithLimit returns a context that is canceled when no progress has been reported for limit. A
+// deadline of parent still applies. The caller must call Stop.
 func WithLimit(parent context.Context, limit time.Duration) (context.Context, *Timer) {
 	t := &Timer{limit: limit}
 	t.ctx, t.cancel = context.WithCancelCause(parent)
@@ -30,7 +30,8 @@ func WithLimit(parent context.Context, limit time.Duration) (context.Context, *T
 	return t.ctx, t
 }
 
-// WithListener returns a context whose progress is also reported to f, which must be safe for concurrent use.
+// WithListener returns a context whose progress is also reported to f, which must be safe for
+// concurrent use.
 func WithListener(parent context.Context, f func()) context.Context {
 	return context.WithValue(parent, listenerKey{}, func() {
 		f()
@@ -59,7 +60,8 @@ func (p *Position) Update(ctx context.Context, now uint64) {
 // pollsPerLimit is how often Watch reads a position within the limit.
 const pollsPerLimit = 8
 
-// Watch counts each change of a position as progress, until the context ends. It calls position from another goroutine.
+// Watch counts each change of a position as progress, until the context ends. It calls position
+// from another goroutine.
 func (t *Timer) Watch(position func() uint64) {
 	last := Position(position())
 	go func() {
@@ -74,7 +76,8 @@ func (t *Timer) Watch(position func() uint64) {
 	}()
 }
 
-// Explain returns err, unless the work has failed after a stall. The result then matches ErrStalled and context.DeadlineExceeded.
+// Explain returns err, unless the work has failed after a stall. The result then matches ErrStalled
+// and context.DeadlineExceeded.
 func (t *Timer) Explain(err error) error {
 	if cause := context.Cause(t.ctx); err != nil && errors.Is(cause, ErrStalled) {
 		return fmt.Errorf("%w: %w", cause, context.DeadlineExceeded)

@@ -13,10 +13,13 @@ func TestOnlyAStallEndsWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		outer, whole := WithLimit(t.Context(), time.Hour)
 		defer whole.Stop()
+
 		ctx, part := WithLimit(outer, time.Minute)
 		defer part.Stop()
+
 		var position atomic.Uint64
 		part.Watch(position.Load)
+
 		for _, advance := range []func(){func() { Progress(ctx) }, func() { position.Add(1) }} {
 			for range 200 {
 				time.Sleep(45 * time.Second)
@@ -26,6 +29,7 @@ func TestOnlyAStallEndsWork(t *testing.T) {
 				t.Fatalf("work that makes progress has ended: %v", err)
 			}
 		}
+
 		time.Sleep(2 * time.Minute)
 		if err := part.Explain(ctx.Err()); !errors.Is(err, ErrStalled) || !errors.Is(err, context.DeadlineExceeded) || outer.Err() != nil {
 			t.Errorf("after a stall, the part has the error %v, and the whole %v", err, outer.Err())

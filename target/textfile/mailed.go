@@ -7,7 +7,8 @@ import (
 	"unicode"
 )
 
-// ownToken matches the tokens that Weir creates: those for joining a cluster or a pair, and API tokens.
+// ownToken matches the tokens that Weir creates: those for joining a cluster or a pair, and API
+// tokens.
 var ownToken = regexp.MustCompile(`^(?:(?:weir-join-|weirpair1-)[\w-]+|weir_[A-Z2-7]{26})$`)
 
 var (
@@ -15,14 +16,16 @@ var (
 	replyMarks = regexp.MustCompile(`(?m)^[ \t>]*>[ \t]*`)
 	// softBreak is how the encoding quoted-printable wraps a long line (RFC 2045 section 6.7).
 	softBreak = regexp.MustCompile(`=\n`)
-	// beforeToken matches a command that takes a token, with any prompt or sentence before it, or an assignment.
+	// beforeToken matches a command that takes a token, with any prompt or sentence before it, or
+	// an assignment.
 	beforeToken = regexp.MustCompile(`(?s)^.*\bweir\s+(?:setup\s+source|cluster\s+join|pair\s+join)\s|^\s*(?:export\s+)?[A-Z_]+=`)
 	// afterToken matches the flags that follow the token in such a command, or a comment.
 	afterToken = regexp.MustCompile(`(?s)[ \t](?:--[a-z-]+[ \t=]|#).*`)
 )
 
-// OwnToken returns the token in text if that is one of Weir's own, as it arrives in a mail or a chat: wrapped, quoted, or as a part
-// of the command that takes it. It reports false for any other text, and for two tokens. It does not check that the token is complete.
+// OwnToken returns the token in text if that is one of Weir's own, as it arrives in a mail or a
+// chat: wrapped, quoted, or as a part of the command that takes it. It reports false for any other
+// text, and for two tokens. It does not check that the token is complete.
 func OwnToken(text string) (token string, ok bool) {
 	lines := slices.DeleteFunc(strings.Split(text, "\n"), isComment)
 	text = strings.Join(lines, "\n")
@@ -42,7 +45,8 @@ func OwnToken(text string) (token string, ok bool) {
 	return token, true
 }
 
-// isAddedByMail reports whether r is white space, a quotation mark, or an invisible character such as a soft hyphen.
+// isAddedByMail reports whether r is white space, a quotation mark, or an invisible character such
+// as a soft hyphen.
 func isAddedByMail(r rune) bool {
 	return unicode.In(r, unicode.White_Space, unicode.Quotation_Mark, unicode.Cf) || r == '`' || r == '>' || r == '<'
 }

@@ -24,6 +24,7 @@ func TestMailedTokens(t *testing.T) {
 	surroundings := []string{"X", `"X"`, "'X'", "“X”", "„X“", "«X»", "`X`", "```\nX\n```", "<X>", "> X", "> > X", "# from Kim\nX", "TOKEN='X' # new",
 		"  weir setup source X", "> gw1$ sudo weir cluster join 'X' --data /var/lib/weir/gateway --name gw1",
 		"Run this line:\n  weir pair join\nX --data DIR"}
+
 	for _, want := range ownTokens {
 		for _, width := range []int{5, 20, 72, 200} {
 			for _, separator := range separators {
@@ -35,6 +36,7 @@ func TestMailedTokens(t *testing.T) {
 				}
 			}
 		}
+
 		for form, b := range savedForms("> " + wrap(want, 20, "\n> ") + "\n") {
 			if got, err := Token(b); got != want || err != nil {
 				t.Errorf("%s: read as %q: %v", form, got, err)
@@ -51,7 +53,13 @@ func TestOnlyOneOwnTokenIsJoined(t *testing.T) {
 			}
 		}
 	}
-	for text, want := range map[string]string{"Key " + ownTokens[2]: "Key " + ownTokens[2], "> hush": "hush", "“hush”": "hush", ">hush": ">hush"} {
+
+	for text, want := range map[string]string{
+		"Key " + ownTokens[2]: "Key " + ownTokens[2],
+		"> hush":              "hush",
+		"“hush”":              "hush",
+		">hush":               ">hush",
+	} {
 		if got, err := Token([]byte(text)); got != want || err != nil {
 			t.Errorf("%q is read as %q: %v", text, got, err)
 		}

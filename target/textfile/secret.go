@@ -14,18 +14,21 @@ import (
 // ErrEmpty means that the input has no secret.
 var ErrEmpty = errors.New("it is empty")
 
-// assignment matches a line that assigns a secret to a variable. Without export, the name must be in capitals and mention a secret,
-// because a password or Base64 text can contain an equals sign too.
+// assignment matches a line that assigns a secret to a variable. Without export, the name must be
+// in capitals and mention a secret, because a password or Base64 text can contain an equals sign
+// too.
 var assignment = regexp.MustCompile(`^\s*(?:export\s+\w+|(?:[A-Z0-9]+_)*(?:PASSWORD|PASS|SECRET|TOKEN|KEY)(?:_[A-Z0-9]+)*)\s*=\s*([^=\s].*)$`)
 
-// Password returns the one secret in b, which may have blank lines and comment lines around it. A password can contain any
-// character, so its line is taken literally unless it is an assignment such as PASSWORD="...". See Caveat.
+// Password returns the one secret in b, which may have blank lines and comment lines around it. A
+// password can contain any character, so its line is taken literally unless it is an assignment
+// such as PASSWORD="...". See Caveat.
 func Password(b []byte) (string, error) {
 	return secret(b, func(line string) string { return line })
 }
 
-// Token is like Password, for a secret that a program generated. It also removes what Unquote removes, and the quoting of a mail. Only
-// an OwnToken may be wrapped, because two lines of any other text could be two secrets.
+// Token is like Password, for a secret that a program generated. It also removes what Unquote
+// removes, and the quoting of a mail. Only an OwnToken may be wrapped, because two lines of any
+// other text could be two secrets.
 func Token(b []byte) (string, error) {
 	if token, ok := OwnToken(string(Decode(b))); ok {
 		return token, nil
@@ -52,6 +55,7 @@ func secret(b []byte, bare func(line string) string) (string, error) {
 	if len(lines) > 1 { // a single line is the secret even if it starts with #
 		lines = slices.DeleteFunc(lines, isComment)
 	}
+
 	switch {
 	case len(lines) == 0:
 		return "", ErrEmpty
@@ -60,6 +64,7 @@ func secret(b []byte, bare func(line string) string) (string, error) {
 	case strings.Contains(lines[0], "\x00"):
 		return "", errors.New("it contains zero bytes; save it as UTF-8")
 	}
+
 	value := bare(lines[0])
 	if m := assignment.FindStringSubmatch(lines[0]); m != nil {
 		value = Unquote(m[1])
@@ -88,8 +93,8 @@ func readSecret(path string, parse func([]byte) (string, error)) (string, error)
 	return value, nil
 }
 
-// ScanPassword returns the Password at the start of a stream. If the first line has it, ScanPassword does not wait for the stream
-// to end, and ignores the other lines.
+// ScanPassword returns the Password at the start of a stream. If the first line has it,
+// ScanPassword does not wait for the stream to end, and ignores the other lines.
 func ScanPassword(r io.Reader) (string, error) {
 	in := bufio.NewReader(io.LimitReader(r, bytesMax))
 	b, err := in.ReadBytes('\n')
@@ -99,14 +104,15 @@ func ScanPassword(r io.Reader) (string, error) {
 		rest, err = io.ReadAll(in)
 		b = append(b, rest...)
 	}
+
 	if err != nil && !errors.Is(err, io.EOF) {
 		return "", err
 	}
 	return Password(b)
 }
 
-// Caveat returns a sentence for the user if a password has quotes, a comment or outer spaces, which are probably not meant to be
-// part of it. Otherwise it returns "".
+// Caveat returns a sentence for the user if a password has quotes, a comment or outer spaces, which
+// are probably not meant to be part of it. Otherwise it returns "".
 func Caveat(password string) string {
 	if Unquote(password) == password {
 		return ""

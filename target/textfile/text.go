@@ -22,6 +22,7 @@ func Read(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	b, err := io.ReadAll(io.LimitReader(f, bytesMax+1))
 	if err != nil {
 		return nil, err
@@ -32,8 +33,9 @@ func Read(path string) ([]byte, error) {
 	return Decode(b), nil
 }
 
-// Decode returns text as UTF-8 with Unix line ends. It converts UTF-16 with a byte order mark, which Windows PowerShell writes. It
-// removes the mark from the start of every line, because certificate chains are made by concatenating files.
+// Decode returns text as UTF-8 with Unix line ends. It converts UTF-16 with a byte order mark,
+// which Windows PowerShell writes. It removes the mark from the start of every line, because
+// certificate chains are made by concatenating files.
 func Decode(b []byte) []byte {
 	text := string(b)
 	if order := utf16Order(b); order != nil {
@@ -43,9 +45,11 @@ func Decode(b []byte) []byte {
 		}
 		text = string(utf16.Decode(units))
 	}
+
 	if !strings.Contains(text, "\n") {
 		text = strings.ReplaceAll(text, "\r", "\n")
 	}
+
 	var out []byte
 	for line := range strings.Lines(text) {
 		content, ended := strings.CutSuffix(line, "\n")
@@ -54,10 +58,12 @@ func Decode(b []byte) []byte {
 			out = append(out, '\n')
 		}
 	}
+
 	return out
 }
 
-// utf16Order returns the byte order that the mark at the start of b states, or nil if there is no such mark.
+// utf16Order returns the byte order that the mark at the start of b states, or nil if there is no
+// such mark.
 func utf16Order(b []byte) binary.ByteOrder {
 	switch {
 	case bytes.HasPrefix(b, []byte{0xff, 0xfe}):

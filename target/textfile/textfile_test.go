@@ -14,14 +14,20 @@ import (
 func savedForms(text string) map[string][]byte {
 	crlf := strings.ReplaceAll(text, "\n", "\r\n")
 	forms := map[string][]byte{
-		"plain": []byte(text), "no final newline": []byte(strings.TrimSuffix(text, "\n")), "blank lines": []byte("\n" + text + "\n \n"),
-		"CRLF": []byte(crlf), "CR": []byte(strings.ReplaceAll(text, "\n", "\r")), "byte order mark": []byte(byteOrderMark + crlf),
+		"plain":            []byte(text),
+		"no final newline": []byte(strings.TrimSuffix(text, "\n")),
+		"blank lines":      []byte("\n" + text + "\n \n"),
+		"CRLF":             []byte(crlf),
+		"CR":               []byte(strings.ReplaceAll(text, "\n", "\r")),
+		"byte order mark":  []byte(byteOrderMark + crlf),
 	}
+
 	for _, order := range []binary.AppendByteOrder{binary.LittleEndian, binary.BigEndian} {
 		for _, unit := range utf16.Encode([]rune(byteOrderMark + crlf)) {
 			forms[order.String()] = order.AppendUint16(forms[order.String()], unit)
 		}
 	}
+
 	return forms
 }
 
@@ -53,10 +59,12 @@ func TestSecrets(t *testing.T) {
 				t.Errorf("%q, %s: password %q (%v), from a stream %q (%v), token %q (%v)", c.text, form, password, err1, scanned, err2, token, err3)
 			}
 		}
+
 		if warned := Caveat(c.password) != ""; c.password != c.token && !warned || c.text == "geheim-ä" && warned {
 			t.Errorf("%q: warned is %v", c.text, warned)
 		}
 	}
+
 	if _, err := Password([]byte("hush\nmore\n")); err == nil || strings.Contains(err.Error(), "hush") {
 		t.Errorf("two lines: %v", err)
 	}

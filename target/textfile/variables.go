@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Profiles holds the variables of a credential file, by profile and then by their name in capitals. Variables before the first
-// profile belong to DefaultProfile.
+// Profiles holds the variables of a credential file, by profile and then by their name in capitals.
+// Variables before the first profile belong to DefaultProfile.
 type Profiles map[string]map[string]string
 
 // DefaultProfile is the name of the profile that applies unless another is chosen.
@@ -19,7 +19,8 @@ var (
 	comment      = regexp.MustCompile(`\s[#;].*`)
 )
 
-// Variables parses an INI file, such as that of the AWS tools, or the assignments of a shell, systemd, cmd.exe or PowerShell.
+// Variables parses an INI file, such as that of the AWS tools, or the assignments of a shell,
+// systemd, cmd.exe or PowerShell.
 func Variables(b []byte) (Profiles, error) {
 	all, profile := Profiles{}, DefaultProfile
 	for i, line := range strings.Split(string(Decode(b)), "\n") {
@@ -27,10 +28,12 @@ func Variables(b []byte) (Profiles, error) {
 		if line == "" || line[0] == '#' || line[0] == ';' {
 			continue
 		}
+
 		if m := profileLine.FindStringSubmatch(line); m != nil {
 			profile = m[1]
 			continue
 		}
+
 		m := variableLine.FindStringSubmatch(line)
 		if m == nil {
 			return nil, fmt.Errorf("line %d is not NAME=VALUE", i+1)
@@ -38,13 +41,15 @@ func Variables(b []byte) (Profiles, error) {
 		if all[profile] == nil {
 			all[profile] = map[string]string{}
 		}
+
 		all[profile][strings.ToUpper(m[1])] = Unquote(m[2])
 	}
+
 	return all, nil
 }
 
-// Unquote returns a value without the spaces and quotes around it, and without a comment that follows it after a space. It does
-// not expand variables.
+// Unquote returns a value without the spaces and quotes around it, and without a comment that
+// follows it after a space. It does not expand variables.
 func Unquote(value string) string {
 	value = strings.TrimSpace(value)
 	if word, ok := quotedWord(value); ok {
@@ -72,5 +77,6 @@ func quotedWord(s string) (word string, ok bool) {
 			return string(out), i > 0 && strings.TrimSpace(comment.ReplaceAllString(s[i:], "")) == ""
 		}
 	}
+
 	return string(out), quote == 0
 }

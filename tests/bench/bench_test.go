@@ -28,10 +28,12 @@ func TestReplaceSection(t *testing.T) {
 	if err := replaceSection(path, "a", "new\n"); err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want := "# Title\n<!-- begin a -->\n\nnew\n\n<!-- end a -->\nrest\n<!-- begin b -->\nstays\n<!-- end b -->\n"
 	if string(got) != want {
 		t.Errorf("file is %q, want %q", got, want)
@@ -41,21 +43,25 @@ func TestReplaceSection(t *testing.T) {
 	}
 }
 
-// The page has a section for each job of make bench, and no table outside those sections except the list of other benchmarks.
+// The page has a section for each job of make bench, and no table outside those sections except the
+// list of other benchmarks.
 func TestMakeBenchProducesEveryTable(t *testing.T) {
 	const page = "../../docs/benchmarks.md"
 	makefile, err := os.ReadFile("../../Makefile")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	content, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	list := regexp.MustCompile(`(?m)^BENCH_JOBS +\?= (.+)`).FindSubmatch(makefile)
 	if list == nil {
 		t.Fatal("the Makefile has no BENCH_JOBS")
 	}
+
 	rest, _, _ := strings.Cut(string(content), "## Other benchmarks")
 	for job := range strings.FieldsSeq(string(list[1])) {
 		head, foot, err := cutSection(rest, job)
@@ -64,9 +70,11 @@ func TestMakeBenchProducesEveryTable(t *testing.T) {
 		}
 		rest = head + foot
 	}
+
 	for first := range tableRows(rest) {
 		t.Errorf("make bench does not produce the row %q", first)
 	}
+
 	if err := checkMarks(page, []string{"nothing"}); err == nil {
 		t.Error("a job without a section was accepted")
 	}

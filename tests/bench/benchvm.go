@@ -18,7 +18,8 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// rareComparison is a period for --compare-every that keeps the rotating comparison out of a measurement.
+// rareComparison is a period for --compare-every that keeps the rotating comparison out of a
+// measurement.
 const rareComparison = "8000h"
 
 // vmBench holds the VMs, daemons and file systems of one measurement.
@@ -40,6 +41,7 @@ func withVMBench(o options, f func(*vmBench) error) (err error) {
 		}
 		err = errors.Join(err, os.RemoveAll(b.dir))
 	}()
+
 	if err := os.Chmod(b.dir, 0o755); err != nil { // for the database's user
 		return err
 	}
@@ -54,14 +56,17 @@ func (b *vmBench) startVM(ctx context.Context, name, size string) (int, error) {
 	if _, err := harness.Run(ctx, "qemu-img", "create", "-f", "qcow2", image, size); err != nil {
 		return 0, err
 	}
+
 	cmd := exec.Command("qemu-system-x86_64", "-S", "-nodefaults", "-display", "none", "-m", "16", "-qmp", "unix:"+b.path(name+".qmp")+",server=on,wait=off",
 		"-blockdev", "driver=qcow2,node-name=disk,file.driver=file,file.filename="+image, "-device", "virtio-blk-pci,id=vda,drive=disk,share-rw=on")
 	if err := cmd.Start(); err != nil {
 		return 0, err
 	}
+
 	b.cleanup = append(b.cleanup, func() error { return errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()) })
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
+
 	for {
 		if err := b.monitor(ctx, name, "query-status", nil); err == nil || backoff.Sleep(ctx, 50*time.Millisecond) != nil {
 			return cmd.Process.Pid, err
@@ -95,8 +100,12 @@ func (b *vmBench) mount(ctx context.Context, file, size string) error {
 
 // up starts a gateway and a node with the given binary and data directory.
 func (b *vmBench) up(ctx context.Context, binary, data string, flags ...string) (*harness.Daemon, error) {
-	d, err := harness.Spec{Binary: binary, Data: b.path(data), Log: b.path(data + ".log"),
-		Args: append([]string{"up", "--nbd", "127.0.0.1:0", "--iscsi", "off", "--admin", "127.0.0.1:0"}, flags...)}.Start(ctx)
+	d, err := harness.Spec{
+		Binary: binary,
+		Data:   b.path(data),
+		Log:    b.path(data + ".log"),
+		Args:   append([]string{"up", "--nbd", "127.0.0.1:0", "--iscsi", "off", "--admin", "127.0.0.1:0"}, flags...),
+	}.Start(ctx)
 	if err == nil {
 		b.cleanup = append(b.cleanup, d.Stop)
 	}
@@ -116,5 +125,6 @@ func (b *vmBench) protect(ctx context.Context, d *harness.Daemon, vm string, fla
 		}
 		err = backoff.Sleep(ctx, 500*time.Millisecond)
 	}
+
 	return err
 }

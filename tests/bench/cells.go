@@ -24,21 +24,21 @@ var cells = []cell{
 // tableCells are the cells of the job "cells".
 var tableCells = []cell{cells[0], cells[1], cells[6], cells[2]}
 
-// measureCells runs tableCells on all servers and returns the table. Weir runs with replication. If its writes are stable, the other
-// servers sync each write too.
+// measureCells runs tableCells on all servers and returns the table. Weir runs with replication. If
+// its writes are stable, the other servers sync each write too.
 func measureCells(ctx context.Context, o options) (string, error) {
 	return fioContest(ctx, o, "-writes "+o.writes+" cells", tableCells,
 		weirReplicating(o.writes), peer(asDurableAs(o.writes, "nbdkit file")), peer(asDurableAs(o.writes, "qemu-nbd")), startMirror)
 }
 
-// measurePaused runs all cells with replication off. It compares Weir with servers that only write to a file, and with
-// nbdkit's null plugin, which discards the data.
+// measurePaused runs all cells with replication off. It compares Weir with servers that only write
+// to a file, and with nbdkit's null plugin, which discards the data.
 func measurePaused(ctx context.Context, o options) (string, error) {
 	return fioContest(ctx, o, "paused", cells, weirAlone("cached"), peer("nbdkit file"), peer("qemu-nbd"), peer("nbdkit null"))
 }
 
-// measureCPU measures the server's CPU time per 4 KiB write: once with only logging and classification, and once with
-// full replication on the same machine.
+// measureCPU measures the server's CPU time per 4 KiB write: once with only logging and
+// classification, and once with full replication on the same machine.
 func measureCPU(ctx context.Context, o options) (string, error) {
 	return fioContest(ctx, o, "cpu", cells[:2], weirAlone("cached"), weirReplicating("cached"), peer("nbdkit file"))
 }

@@ -12,8 +12,9 @@ import (
 
 const fillBytes = 192 << 20 // size of the large epoch
 
-// strategies returns the built-in model and the fixed rules, all at the sensitivity balanced. Rules that do not use the index
-// send several times as many bytes, and are left out. The first entry only warms the caches for the others.
+// strategies returns the built-in model and the fixed rules, all at the sensitivity balanced. Rules
+// that do not use the index send several times as many bytes, and are left out. The first entry
+// only warms the caches for the others.
 func strategies() []*variant {
 	list := []*variant{{name: "warm-up", opt: codec.Options{Model: engine.Fixed(engine.SearchIndex, engine.SqueezeS2)}}, {name: "the trained model"}}
 	for _, search := range []engine.Search{engine.SearchInner, engine.SearchIndex} {
@@ -25,8 +26,9 @@ func strategies() []*variant {
 	return list
 }
 
-// measureClassifier compares the built-in model with fixed rules on the wire workload, on the numbered steps of the night
-// workload, and on one large epoch. The model is trained on generated volumes only, so it has seen none of them.
+// measureClassifier compares the built-in model with fixed rules on the wire workload, on the
+// numbered steps of the night workload, and on one large epoch. The model is trained on generated
+// volumes only, so it has seen none of them.
 func measureClassifier(ctx context.Context) (string, error) {
 	steps, night, fill := strategies(), strategies(), strategies()
 	err := eachImageStep(ctx, "ext4", wire.New, func(step string, c codec.VolumeChange) error {
@@ -40,6 +42,7 @@ func measureClassifier(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	err = eachImageStep(ctx, "ext4", wire.Night, func(step string, c codec.VolumeChange) error {
 		if wire.IsUpdate(step) {
 			return nil
@@ -49,10 +52,12 @@ func measureClassifier(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench classifier`, %s\n\n", machine())
 	row(&b, []string{"KiB sent (CPU, s)", "wire workload", "night workload", "one large epoch"})
 	b.WriteString("|---|---:|---:|---:|\n")
+
 	for i := 1; i < len(steps); i++ {
 		line := []string{steps[i].name}
 		for _, v := range []*variant{steps[i], night[i], fill[i]} {
@@ -61,10 +66,12 @@ func measureClassifier(ctx context.Context) (string, error) {
 		row(&b, line)
 		fmt.Println(strings.Join(line, "  "))
 	}
+
 	return b.String(), nil
 }
 
-// packageFill packages the first fillBytes of data in the old image of c as one epoch on an empty volume.
+// packageFill packages the first fillBytes of data in the old image of c as one epoch on an empty
+// volume.
 func packageFill(ctx context.Context, list []*variant, c codec.VolumeChange) error {
 	blocks, err := differing(emptyView{}, c.Old.(imageView))
 	if err != nil {

@@ -19,11 +19,13 @@ var classPaths = []struct{ class, example, ifIgnored string }{
 // pathCost is the cost of packaging one example.
 type pathCost struct{ bytes, microseconds float64 }
 
-// measureClassPaths lets each class's own path take turns with the path that its example takes if the class is ignored.
+// measureClassPaths lets each class's own path take turns with the path that its example takes if
+// the class is ignored.
 func measureClassPaths(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -rounds %d class-paths`, %s\n\n", o.rounds, machine())
 	head(&b, "class and example", "if the class is ignored", "bytes on its own path", "bytes if ignored", "processor time ÷ ignored")
+
 	for _, p := range classPaths {
 		turns, err := takeTurns(o.rounds, 2, func(i int) (pathCost, error) {
 			pattern := fmt.Sprintf("ClassPaths/%s/ignored=%t", p.class, i == 1)
@@ -36,13 +38,16 @@ func measureClassPaths(ctx context.Context, o options) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", p.class, err)
 		}
+
 		own, ignored := turns[0], turns[1]
 		bytes := func(runs []pathCost) string {
 			return fmt.Sprintf("%.0f", median(each(runs, func(c pathCost) float64 { return c.bytes })))
 		}
+
 		times := ratio(own, ignored, func(c pathCost) float64 { return c.microseconds })
 		row(&b, []string{fmt.Sprintf("`%s`: %s", p.class, p.example), p.ifIgnored, bytes(own), bytes(ignored), times})
 	}
+
 	fmt.Print(b.String())
 	return b.String(), nil
 }

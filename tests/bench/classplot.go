@@ -15,22 +15,26 @@ import (
 	"github.com/weirstor/weir/admin/classes"
 )
 
-// measureDemo runs weir demo, and lists what each class has sent. With -out, it also draws images/classes.svg beside that file.
+// measureDemo runs weir demo, and lists what each class has sent. With -out, it also draws
+// images/classes.svg beside that file.
 func measureDemo(ctx context.Context, o options) (string, error) {
 	out, err := exec.CommandContext(ctx, o.binary, "demo", "--json").Output()
 	if err != nil {
 		return "", err
 	}
+
 	var report struct{ Chunks []api.ChunkCount }
 	if err := json.Unmarshal(out, &report); err != nil {
 		return "", err
 	}
+
 	var table strings.Builder
 	fmt.Fprintf(&table, "`go run ./tests/bench demo`, %s\n\n| class | content | sent |\n|---|---:|---:|\n", machine())
 	sums := classes.OfChunks(report.Chunks)
 	for _, r := range sums {
 		row(&table, []string{r.Name, humanize.IBytes(r.Changed), humanize.IBytes(r.Sent)})
 	}
+
 	fmt.Print(table.String())
 	if o.out == "" {
 		return table.String(), nil
@@ -46,6 +50,7 @@ func classPlot(sums classes.Table) []byte {
 <rect width="100%%" height="100%%" fill="white"/>
 <text x="%d" y="22">What each class sends in weir demo</text>
 `, top+rowHeight*len(sums), left)
+
 	for i, r := range sums {
 		y := top + rowHeight*i
 		svg = fmt.Appendf(svg, `<text x="%d" y="%d" text-anchor="end">%s</text>`, left-8, y+13, r.Name)
@@ -54,5 +59,6 @@ func classPlot(sums classes.Table) []byte {
 		svg = fmt.Appendf(svg, `<text x="%d" y="%d">%s sent as %s</text>`+"\n",
 			left+width+8, y+13, humanize.IBytes(r.Changed), humanize.IBytes(r.Sent))
 	}
+
 	return append(svg, "</svg>\n"...)
 }

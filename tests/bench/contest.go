@@ -19,7 +19,8 @@ type contest struct {
 	tolerant bool // a peer that cannot run a cell gets a dash
 }
 
-// table runs the contest. It returns the rates with their ratios, and the processor time per request.
+// table runs the contest. It returns the rates with their ratios, and the processor time per
+// request.
 func (c contest) table(ctx context.Context, o options) (string, error) {
 	var rates, costs strings.Builder
 	fmt.Fprintf(&rates, "`go run ./tests/bench -seconds %d -rounds %d %s`, %s\n\n", o.seconds, o.rounds, c.command, machine())
@@ -27,15 +28,19 @@ func (c contest) table(ctx context.Context, o options) (string, error) {
 	for i, s := range c.servers {
 		names[i] = s.name
 	}
+
 	columns := slices.Concat([]string{"requests/s"}, names)
 	for _, peer := range names[1:] {
 		columns = append(columns, "÷ "+peer)
 	}
+
 	if c.servers[0].settle != nil {
 		columns = append(columns, "during the load ÷ "+names[1])
 	}
+
 	head(&rates, columns...)
 	head(&costs, slices.Concat([]string{"processor µs of the server for a request"}, names)...)
+
 	for i, cell := range c.cells {
 		if !strings.Contains(cell, o.cells) {
 			continue
@@ -49,6 +54,7 @@ func (c contest) table(ctx context.Context, o options) (string, error) {
 		row(&rates, line)
 		row(&costs, medianLine(cell, "%.1f", figures, figure.getCPU))
 	}
+
 	table := rates.String() + "\n" + costs.String()
 	fmt.Print(table)
 	return table, nil
@@ -61,6 +67,7 @@ func (c contest) run(ctx context.Context, o options, cell int) ([][]figure, erro
 		if broken[i] {
 			return figure{}, nil
 		}
+
 		s := c.servers[i]
 		f, err := s.turn(ctx, func() (float64, time.Duration, error) { return c.load(ctx, s, cell) })
 		if err == nil {
@@ -69,15 +76,18 @@ func (c contest) run(ctx context.Context, o options, cell int) ([][]figure, erro
 		if !c.tolerant || i == 0 || ctx.Err() != nil {
 			return f, fmt.Errorf("%s: %w", s.name, err)
 		}
+
 		fmt.Fprintf(os.Stderr, "%s on %s: %v\n", c.cells[cell], s.name, err)
 		broken[i] = true
 		return figure{}, nil
 	})
+
 	for i := range figures {
 		if broken[i] {
 			figures[i] = nil
 		}
 	}
+
 	return figures, err
 }
 
@@ -88,10 +98,12 @@ func (c contest) rateLine(cell string, figures [][]figure) []string {
 		}
 		return ratio(figures[0], peer, get)
 	}
+
 	line := medianLine(cell, "%.0f", figures, figure.getRate)
 	for _, peer := range figures[1:] {
 		line = append(line, relativeTo(peer, figure.getRate))
 	}
+
 	if c.servers[0].settle != nil {
 		line = append(line, relativeTo(figures[1], figure.getHostRate))
 	}
@@ -134,12 +146,15 @@ func fioContest(ctx context.Context, o options, command string, list []cell, sta
 				return err
 			}
 		}
+
 		for _, k := range list {
 			c.cells = append(c.cells, k.name)
 		}
+
 		c.load = func(ctx context.Context, p *process, i int) (float64, time.Duration, error) {
 			return fioLoad(ctx, p.uri, list[i], o.seconds)
 		}
+
 		table, err = c.table(ctx, o)
 		return err
 	})

@@ -11,8 +11,9 @@ import (
 	"github.com/weirstor/weir/tests/wire"
 )
 
-// measureContinuous runs the wire workload twice: with one epoch for each step, and with an epoch each second while the
-// file system is synced each second, so that what a step writes is spread over epochs.
+// measureContinuous runs the wire workload twice: with one epoch for each step, and with an epoch
+// each second while the file system is synced each second, so that what a step writes is spread
+// over epochs.
 func measureContinuous(ctx context.Context, o options) (table string, err error) {
 	var sent [2]map[string]float64
 	var steps []string
@@ -25,6 +26,7 @@ func measureContinuous(ctx context.Context, o options) (table string, err error)
 			return "", fmt.Errorf("epochs of %s: %w", epoch, err)
 		}
 	}
+
 	var sum [2]float64
 	for _, step := range steps {
 		fmt.Printf("%s  %.1f  %.1f\n", step, sent[0][step], sent[1][step])
@@ -32,6 +34,7 @@ func measureContinuous(ctx context.Context, o options) (table string, err error)
 			sum[0], sum[1] = sum[0]+sent[0][step], sum[1]+sent[1][step]
 		}
 	}
+
 	return fmt.Sprintf("With a sync and an epoch each second, the sum is %.2f times as much (`go run ./tests/bench continuous`, %s).\n",
 		sum[1]/sum[0], strings.TrimSuffix(machine(), ".")), nil
 }
@@ -42,6 +45,7 @@ func sentBySteps(ctx context.Context, d *harness.Daemon, mnt string, spread bool
 	if err != nil {
 		return nil, nil, err
 	}
+
 	w, err := wire.New(root, mnt)
 	if err != nil {
 		return nil, nil, err
@@ -53,19 +57,23 @@ func sentBySteps(ctx context.Context, d *harness.Daemon, mnt string, spread bool
 		return nil, nil, err
 	}
 	defer func() { err = errors.Join(err, w.Stop(context.WithoutCancel(ctx))) }()
+
 	if err := commitAll(ctx, d, mnt); err != nil {
 		return nil, nil, err
 	}
+
 	if spread {
 		stop := syncing(ctx, mnt)
 		defer func() { err = errors.Join(err, stop()) }()
 	}
+
 	sent = make(map[string]float64)
 	for _, step := range steps {
 		if _, sent[step], err = measureStep(ctx, d, w, step); err != nil {
 			return nil, nil, err
 		}
 	}
+
 	return steps, sent, nil
 }
 
@@ -76,6 +84,7 @@ func syncing(ctx context.Context, mnt string) (stop func() error) {
 	go func() {
 		tick := time.NewTicker(time.Second)
 		defer tick.Stop()
+
 		for {
 			select {
 			case <-ctx.Done():
@@ -89,6 +98,7 @@ func syncing(ctx context.Context, mnt string) (stop func() error) {
 			}
 		}
 	}()
+
 	return func() error {
 		cancel()
 		return <-done

@@ -34,17 +34,19 @@ var (
 	}
 )
 
-// measureCutover cuts groups over under load. It prints how long writes were paused, in total and by step, next to Weir's
-// prior estimate.
+// measureCutover cuts groups over under load. It prints how long writes were paused, in total and
+// by step, next to Weir's prior estimate.
 func measureCutover(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -rounds %d cutover`, %s\n\n", o.rounds, machine())
 	row(&b, []string{"cutover", "writes waited, ms", "catching up before that, ms"})
 	b.WriteString("|---|---:|---:|\n")
+
 	for _, c := range cutoverCases {
 		if !strings.Contains(c.name, o.cells) {
 			continue
 		}
+
 		var waited []float64
 		steps := map[string][]float64{}
 		var before []string
@@ -58,21 +60,24 @@ func measureCutover(ctx context.Context, o options) (string, error) {
 				steps[s.Step] = append(steps[s.Step], 1000*s.Seconds)
 			}
 		}
+
 		row(&b, []string{c.name, spread("%.0f", waited), spread("%.0f", steps["drain"])})
 		fmt.Printf("%s: estimated %s; steps in ms: %v\n", c.name, strings.Join(before, "; "), steps)
 	}
+
 	fmt.Print(b.String())
 	return b.String(), nil
 }
 
-// cutoverRun fills a volume, waits for it to replicate, and cuts it over under load. It also returns the estimate made
-// just before the cutover.
+// cutoverRun fills a volume, waits for it to replicate, and cuts it over under load. It also
+// returns the estimate made just before the cutover.
 func cutoverRun(ctx context.Context, o options, c cutoverCase) (plan api.MigrationPlan, m api.Migration, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
 		return plan, m, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	disk, in := filepath.Join(dir, "disk.raw"), api.MigrationStart{}
 	var args []string
 	if c.instant {
@@ -80,11 +85,13 @@ func cutoverRun(ctx context.Context, o options, c cutoverCase) (plan api.Migrati
 	} else {
 		args = []string{"--disk", "v:raw:" + disk}
 	}
+
 	d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), args...)
 	if err != nil {
 		return plan, m, err
 	}
 	defer func() { err = errors.Join(err, d.Stop()) }()
+
 	s := ours("weir", d, true)
 	if err := fill(ctx, s); err != nil {
 		return plan, m, err
@@ -92,6 +99,7 @@ func cutoverRun(ctx context.Context, o options, c cutoverCase) (plan api.Migrati
 	if _, err := d.Client.Wait(ctx, "v", followingTime, nil); err != nil {
 		return plan, m, err
 	}
+
 	loading, end := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
@@ -106,17 +114,20 @@ func cutOver(ctx context.Context, d *harness.Daemon, in api.MigrationStart) (pla
 	if _, err := d.Client.StartMigration(ctx, "main", in); err != nil {
 		return plan, m, err
 	}
+
 	select {
 	case <-ctx.Done():
 		return plan, m, ctx.Err()
 	case <-time.After(cutoverLoad):
 	}
+
 	if m, err = d.Client.Migration(ctx, "main"); err != nil {
 		return plan, m, err
 	}
 	if m.Cutover == nil {
 		return plan, m, errors.New("the destination does not follow")
 	}
+
 	plan = *m.Cutover
 	m, err = d.Client.Cutover(ctx, "main", nil)
 	return plan, m, err

@@ -18,8 +18,9 @@ import (
 // databaseSeconds is the default of -seconds for a databaseJob.
 const databaseSeconds = 180
 
-// databaseJob is a table whose rows take minutes each. For such a job, -cell is a regular expression, and the file of -out keeps the
-// rows that were not selected. The job runs in a network of its own, and needs root.
+// databaseJob is a table whose rows take minutes each. For such a job, -cell is a regular
+// expression, and the file of -out keeps the rows that were not selected. The job runs in a network
+// of its own, and needs root.
 type databaseJob struct {
 	name    string
 	turns   bool // each row takes turns for -rounds; otherwise it runs once
@@ -37,14 +38,17 @@ func (j databaseJob) run(ctx context.Context, o options) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	pattern, err := regexp.Compile(o.cells)
 	if err != nil {
 		return "", fmt.Errorf("-cell: %w", err)
 	}
+
 	selected := slices.DeleteFunc(slices.Clone(j.rows), func(r databaseRow) bool { return !pattern.MatchString(r.name) })
 	if len(selected) == 0 {
 		return "", fmt.Errorf("no case matches %q", o.cells)
 	}
+
 	table, err := inNetwork(ctx, o, j.name, func(ctx context.Context, o options, network *harness.Network) (string, error) {
 		o.network = network
 		return j.measure(ctx, o, selected)
@@ -52,22 +56,26 @@ func (j databaseJob) run(ctx context.Context, o options) (string, error) {
 	if err != nil || o.out == "" {
 		return table, err
 	}
+
 	earlier, err := readSection(o.out, j.name)
 	rows := tableRows(earlier)
 	maps.Copy(rows, tableRows(table))
 	return j.table(o, rows), err
 }
 
-// withDatabaseDefaults checks that the programs are installed, and sets the defaults of -seconds and -images.
+// withDatabaseDefaults checks that the programs are installed, and sets the defaults of -seconds
+// and -images.
 func withDatabaseDefaults(o options) (options, error) {
 	for _, program := range []string{"sysbench", "mariadbd", "mkfs.btrfs"} {
 		if _, err := exec.LookPath(program); err != nil {
 			return o, fmt.Errorf("%w; to install it, run: tests/install.sh tests/bench/packages.txt", err)
 		}
 	}
+
 	if !o.secondsGiven {
 		o.seconds = databaseSeconds
 	}
+
 	if o.images == "" {
 		root, err := harness.Root()
 		if err != nil {
@@ -75,6 +83,7 @@ func withDatabaseDefaults(o options) (options, error) {
 		}
 		o.images = filepath.Join(root, "build", "bench")
 	}
+
 	return o, os.MkdirAll(o.images, 0o755)
 }
 
@@ -98,12 +107,14 @@ func (j databaseJob) table(o options, rows map[string][]string) string {
 	} else {
 		fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d %s`, one run of each case, %s\n\n", o.seconds, j.name, machine())
 	}
+
 	head(&b, j.columns...)
 	for _, r := range j.rows {
 		if len(rows[r.name]) == len(j.columns) {
 			row(&b, rows[r.name])
 		}
 	}
+
 	return b.String()
 }
 
@@ -119,7 +130,8 @@ func tableRows(text string) map[string][]string {
 	return rows
 }
 
-// withSlowLink has the kernel limit the link between the sites during work. Weir is not told the rate.
+// withSlowLink has the kernel limit the link between the sites during work. Weir is not told the
+// rate.
 func withSlowLink(ctx context.Context, o options, kbit int, work func(context.Context) error) error {
 	if err := o.network.Throttle(ctx, secondaryMachine, kbit); err != nil {
 		return err

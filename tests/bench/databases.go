@@ -47,17 +47,25 @@ func databaseCases() (all []databaseCase) {
 			all = append(all, c)
 		}
 	}
+
 	return append(all, hardCases()...)
 }
 
-// hardCases compress above the volume, which hides most small changes from Weir. The default cases and btrfs without compression show the
-// gain from turning that off.
+// hardCases compress above the volume, which hides most small changes from Weir. The default cases
+// and btrfs without compression show the gain from turning that off.
 func hardCases() (all []databaseCase) {
 	postgres, mariaDB := databaseEngines[0], databaseEngines[1]
+
 	add := func(engine databaseEngine, suffix, sensitivity string) {
 		image := databaseImage{engine, sysbenchRows, databaseVolumeBytes}
-		all = append(all, databaseCase{name: engine.name + suffix, image: image, rate: sysbenchRate, sensitivity: sensitivity})
+		all = append(all, databaseCase{
+			name:        engine.name + suffix,
+			image:       image,
+			rate:        sysbenchRate,
+			sensitivity: sensitivity,
+		})
 	}
+
 	for _, engine := range []databaseEngine{
 		mariaDB.variant("with compressed pages", ext4, "--innodb-compression-default=ON"),
 		postgres.variant("with a compressed WAL", ext4, "--wal_compression=lz4"),
@@ -66,6 +74,7 @@ func hardCases() (all []databaseCase) {
 		add(engine, "", "")
 		add(engine, ", `thorough`", "thorough")
 	}
+
 	add(postgres.variant("on btrfs", btrfs), "", "")
 	return all
 }
@@ -76,13 +85,17 @@ const (
 	longShareColumn = "`--long=27` ÷ `zstd -3`"
 )
 
-// databasesJob runs sysbench at a steady rate on a volume with a standby disk. The peer is zstd on the NBD requests of the same run,
-// which is what a compressing proxy of a block mirror would send. For PostgreSQL, a second peer is zstd on the WAL of its own streaming
-// replication. A case fails unless the standby disk ends equal to the volume.
+// databasesJob runs sysbench at a steady rate on a volume with a standby disk. The peer is zstd on
+// the NBD requests of the same run, which is what a compressing proxy of a block mirror would send.
+// For PostgreSQL, a second peer is zstd on the WAL of its own streaming replication. A case fails
+// unless the standby disk ends equal to the volume.
 func databasesJob() databaseJob {
-	job := databaseJob{name: "databases", columns: []string{"case", "seconds", "transactions a second", "written, MiB", "Weir, MiB",
-		weirShareColumn, longShareColumn, "WAL with `zstd -3`, MiB", "WAL with `--long=27`, MiB",
-		"gateway, processor s", "node, processor s", "median lag, s", "highest lag, s", "standby disk equal after, s"}}
+	job := databaseJob{
+		name: "databases",
+		columns: []string{"case", "seconds", "transactions a second", "written, MiB", "Weir, MiB",
+			weirShareColumn, longShareColumn, "WAL with `zstd -3`, MiB", "WAL with `--long=27`, MiB",
+			"gateway, processor s", "node, processor s", "median lag, s", "highest lag, s", "standby disk equal after, s"},
+	}
 	for _, c := range databaseCases() {
 		job.rows = append(job.rows, databaseRow{name: c.name, measure: c.measure})
 	}
@@ -105,11 +118,13 @@ func (c databaseCase) measureIn(ctx context.Context, o options, dir string) (fig
 		if err := s.weir(ctx, "wait", "v", "--timeout", "1h"); err != nil {
 			return err
 		}
+
 		if c.sensitivity != "" {
 			if err := s.weir(ctx, "volume", "sensitivity", "v", c.sensitivity); err != nil {
 				return err
 			}
 		}
+
 		err := withRecording(s.gateway.Addresses.NBD, func(addr string, requests *os.File) error {
 			return c.image.attach(ctx, "nbd://"+addr+"/v", func(db runningDatabase) error {
 				return withWALStream(ctx, c.image.engine, db, func(ctx context.Context, wal *walStream) (err error) {
@@ -130,20 +145,24 @@ func (c databaseCase) measureIn(ctx context.Context, o options, dir string) (fig
 	return figures, err
 }
 
-// withRecording calls use with an address that leads to the server, and a file in memory that receives all that the client sends.
+// withRecording calls use with an address that leads to the server, and a file in memory that
+// receives all that the client sends.
 func withRecording(server string, use func(addr string, requests *os.File) error) error {
 	requests, err := os.CreateTemp("/dev/shm", "weir-bench-")
 	if err != nil {
 		return err
 	}
 	defer requests.Close()
+
 	if err := os.Remove(requests.Name()); err != nil {
 		return err
 	}
+
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
+
 	stop := startRelay(l, server, func(to io.Writer, from io.Reader) error {
 		_, err := io.Copy(io.MultiWriter(requests, to), from)
 		return err
@@ -178,10 +197,12 @@ func (r databaseRun) run(ctx context.Context, o options) ([]string, error) {
 	if _, err := r.db.load(ctx, r.rate, func(ctx context.Context) error { return sleep(ctx, databaseWarmUp) }); err != nil {
 		return nil, err
 	}
+
 	before, err := r.settle(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	var after databaseCounters
 	var samples []sample
 	var rate float64
@@ -198,6 +219,7 @@ func (r databaseRun) run(ctx context.Context, o options) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	fmt.Fprint(os.Stderr, lagTable(samples))
 	plain, long, err := compressedSizes(ctx, func(w io.Writer) error {
 		_, err := io.Copy(w, io.NewSectionReader(r.requests, before.recorded, after.recorded-before.recorded))
@@ -206,10 +228,12 @@ func (r databaseRun) run(ctx context.Context, o options) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	plainWAL, longWAL, err := r.streamedWAL(ctx, before.wal, after.wal)
 	if err != nil {
 		return nil, err
 	}
+
 	sent := after.linkBytes() - before.linkBytes()
 	lags := each(samples, func(s sample) float64 { return s.group.LagSeconds })
 	return []string{
@@ -242,34 +266,41 @@ func (r databaseRun) underPressure(ctx context.Context, o options, work func(con
 	return work(ctx)
 }
 
-// settle waits until the standby disk has all writes so far. The database may continue a checkpoint meanwhile. The WAL and the
-// recording are measured first, so that a peer is never charged for writes that Weir has not sent yet.
+// settle waits until the standby disk has all writes so far. The database may continue a checkpoint
+// meanwhile. The WAL and the recording are measured first, so that a peer is never charged for
+// writes that Weir has not sent yet.
 func (r databaseRun) settle(ctx context.Context) (c databaseCounters, err error) {
 	if r.wal != nil {
 		if c.wal, err = r.wal.position(ctx); err != nil {
 			return c, err
 		}
 	}
+
 	if _, err := harness.Run(ctx, "sync", "-f", r.db.dir); err != nil {
 		return c, err
 	}
+
 	info, err := r.requests.Stat()
 	if err != nil {
 		return c, err
 	}
+
 	c.recorded = info.Size()
 	if err := waitFor(ctx, r.sites.gateway)(); err != nil {
 		return c, err
 	}
+
 	c.gateway, err = take(ctx, r.sites.gateway)
 	if err != nil {
 		return c, err
 	}
+
 	c.node, _, err = processorTime(r.sites.node.PID())
 	return c, err
 }
 
-// streamedWAL returns the two cells for the WAL between two offsets. The peer is not charged for its protocol, or for flushing zstd.
+// streamedWAL returns the two cells for the WAL between two offsets. The peer is not charged for
+// its protocol, or for flushing zstd.
 func (r databaseRun) streamedWAL(ctx context.Context, from, to int64) (plainMiB, longMiB string, err error) {
 	if r.wal == nil {
 		return noFigure, noFigure, nil
@@ -281,7 +312,8 @@ func (r databaseRun) streamedWAL(ctx context.Context, from, to int64) (plainMiB,
 	return fmt.Sprintf("%.1f", plain/(1<<20)), fmt.Sprintf("%.1f", long/(1<<20)), err
 }
 
-// compressedSizes returns the size of the output of write after zstd -3, without and with --long=27.
+// compressedSizes returns the size of the output of write after zstd -3, without and with
+// --long=27.
 func compressedSizes(ctx context.Context, write func(io.Writer) error) (plain, long float64, err error) {
 	if plain, err = compressedSize(ctx, write); err != nil {
 		return 0, 0, err
@@ -294,6 +326,7 @@ func compressedSize(ctx context.Context, write func(io.Writer) error, flags ...s
 	var output transfer
 	cmd := exec.CommandContext(ctx, "zstd", append(flags, "-3", "-T0", "-qc")...)
 	cmd.Stdout = &output
+
 	input, err := cmd.StdinPipe()
 	if err != nil {
 		return 0, err
@@ -301,11 +334,13 @@ func compressedSize(ctx context.Context, write func(io.Writer) error, flags ...s
 	if err := cmd.Start(); err != nil {
 		return 0, err
 	}
+
 	err = errors.Join(write(input), input.Close(), cmd.Wait())
 	return float64(output.sent), err
 }
 
-// databaseSites is a gateway with a copy of a database image, and a node at the other end of the link.
+// databaseSites is a gateway with a copy of a database image, and a node at the other end of the
+// link.
 type databaseSites struct {
 	*twoSites
 	source, standby string // paths

@@ -23,6 +23,7 @@ func withHardCase(t *testing.T, name string, use func(databaseEngine, runningDat
 	cases := hardCases()
 	image := cases[slices.IndexFunc(cases, func(c databaseCase) bool { return c.name == name })].image
 	image.rows = 1000
+
 	err := withTempDir("", func(dir string) error {
 		if err := os.Chmod(dir, 0o755); err != nil {
 			return err
@@ -60,6 +61,7 @@ func TestStreamedWAL(t *testing.T) {
 			if err := wal.await(ctx, 1); err != nil {
 				return err
 			}
+
 			from, err := wal.position(ctx)
 			if err != nil {
 				return err
@@ -67,6 +69,7 @@ func TestStreamedWAL(t *testing.T) {
 			if _, err := harness.Run(ctx, db.sysbench("--time=0", "--events=100", "run")...); err != nil {
 				return err
 			}
+
 			to, err := wal.position(ctx)
 			if err != nil {
 				return err
@@ -74,6 +77,7 @@ func TestStreamedWAL(t *testing.T) {
 			if err := wal.await(ctx, to); err != nil {
 				return err
 			}
+
 			var got, want bytes.Buffer
 			own := walStream{dir: filepath.Join(db.dir, "data", "pg_wal")}
 			if err := errors.Join(wal.copyTo(&got, from, to), own.copyTo(&want, from, to)); err != nil {
@@ -82,6 +86,7 @@ func TestStreamedWAL(t *testing.T) {
 			if got.Len() == 0 || !bytes.Equal(got.Bytes(), want.Bytes()) {
 				t.Errorf("the %d received bytes differ from the primary's", got.Len())
 			}
+
 			plain, long, err := compressedSizes(ctx, func(w io.Writer) error { return wal.copyTo(w, from, to) })
 			if err != nil {
 				return err
@@ -89,6 +94,7 @@ func TestStreamedWAL(t *testing.T) {
 			if min(plain, long) == 0 || max(plain, long) >= float64(got.Len()) {
 				t.Errorf("zstd turns %d bytes into %v and %v", got.Len(), plain, long)
 			}
+
 			setting, err := wal.primary.query(ctx, "show wal_compression")
 			if strings.TrimSpace(setting) != "lz4" {
 				t.Errorf("wal_compression is %q", setting)

@@ -1,15 +1,17 @@
-// Command bench compares Weir's performance with that of other servers on the local machine, and counts the bytes that
-// Weir sends.
+// Command bench compares Weir's performance with that of other servers on the local machine, and
+// counts the bytes that Weir sends.
 //
 //	go run ./tests/bench [-seconds N] [-rounds N] [-out FILE] cells writes neighbours paused cpu latency
 //	go run ./tests/bench [-seconds N] [-rounds N] [-out FILE] nbd-alone iscsi-alone
 //	go run ./tests/bench [-rounds N] [-log-bytes N] [-out FILE] start
 //	go run ./tests/bench [-out FILE] sustained scattered extents wire
 //
-// The speed of a computer drifts, so whatever is compared by time takes turns (turns.go). Each round gives one ratio, and a table has
-// their median and range. A server's turn lasts until it has caught up: Weir's standby disk and base have every write, and so has the copy
-// of QEMU's mirror. Figures "during the load" leave that time out, and so do the jobs burst, latency, neighbours and sustained, which
-// measure what a host notices of background work. Their servers are stopped after each turn.
+// The speed of a computer drifts, so whatever is compared by time takes turns (turns.go). Each
+// round gives one ratio, and a table has their median and range. A server's turn lasts until it has
+// caught up: Weir's standby disk and base have every write, and so has the copy of QEMU's mirror.
+// Figures "during the load" leave that time out, and so do the jobs burst, latency, neighbours and
+// sustained, which measure what a host notices of background work. Their servers are stopped after
+// each turn.
 //
 //	cells       fio's NBD engine against nbdkit file, qemu-nbd, QEMU with a mirror, and Weir with replication and a standby disk
 //	burst       synced 4 KiB writes directly after a burst of large cached writes, against nbdkit file
@@ -55,9 +57,11 @@
 //	idle-packs  the processor time of an idle node with many packs, against one with none
 //	fleet       400 simulated machines on four gateways and three nodes for -seconds, against 40
 //
-// The jobs databases, migration, replay and journal need root and the packages of tests/bench/packages.txt, and keep their database images in
-// build/bench. A run of the first two lasts up to three minutes by default, and databases runs each case once. Their -cell is a regular
+// The jobs databases, migration, replay and journal need root and the packages of
+// tests/bench/packages.txt, and keep their database images in build/bench. A run of the first two
+// lasts up to three minutes by default, and databases runs each case once. Their -cell is a regular
 // expression, and -out keeps the other rows.
 //
-// With -out, each table replaces the text between the markers "<!-- begin JOB -->" and "<!-- end JOB -->" in FILE.
+// With -out, each table replaces the text between the markers "<!-- begin JOB -->" and "<!-- end
+// JOB -->" in FILE.
 package main

@@ -30,12 +30,14 @@ type failbackCost struct {
 	copy, downtime time.Duration
 }
 
-// measureFailback fails back a volume without holes, in which failbackChange random bytes were spread evenly at the standby site.
+// measureFailback fails back a volume without holes, in which failbackChange random bytes were
+// spread evenly at the standby site.
 func measureFailback(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench failback`, %s\n\n", machine())
 	row(&b, []string{"volume", "further space, MiB", "link, MiB", "copy, s", "downtime, s"})
 	b.WriteString("|---|---:|---:|---:|---:|\n")
+
 	for _, gib := range []int64{1, 10} {
 		c, err := failbackRun(ctx, o, gib<<30)
 		if err != nil {
@@ -44,6 +46,7 @@ func measureFailback(ctx context.Context, o options) (string, error) {
 		fmt.Fprintf(&b, "| %d GiB | %.1f | %.1f | %.1f | %.2f |\n", gib, c.space/(1<<20), c.link/(1<<20), c.copy.Seconds(), c.downtime.Seconds())
 		fmt.Printf("%d GiB: %+v\n", gib, c)
 	}
+
 	fmt.Print(b.String())
 	return b.String(), nil
 }
@@ -65,7 +68,12 @@ func (s *failbackSites) do(step func() error) {
 func (s *failbackSites) start(name string, args ...string) {
 	s.do(func() error {
 		args = append(args, "--certs", filepath.Join(s.dir, "certs", name), "--admin", "127.0.0.1:0")
-		d, err := harness.Spec{Binary: s.binary, Data: filepath.Join(s.dir, name), Log: filepath.Join(s.dir, name+".log"), Args: args}.Start(s.ctx)
+		d, err := harness.Spec{
+			Binary: s.binary,
+			Data:   filepath.Join(s.dir, name),
+			Log:    filepath.Join(s.dir, name+".log"),
+			Args:   args,
+		}.Start(s.ctx)
 		if err == nil {
 			s.daemons[name] = d
 		}
@@ -80,7 +88,8 @@ func (s *failbackSites) weir(at string, args ...string) {
 	})
 }
 
-// spent returns the space that the home gateway uses apart from its write log, and the bytes on its link.
+// spent returns the space that the home gateway uses apart from its write log, and the bytes on its
+// link.
 func (s *failbackSites) spent() (space, link float64) {
 	s.do(func() error {
 		out, err := harness.Run(s.ctx, "du", "-sB1", "--exclude=log-*", filepath.Join(s.dir, "gw1", "groups"))
@@ -100,6 +109,7 @@ func failbackRun(ctx context.Context, o options, size int64) (c failbackCost, er
 	if err != nil {
 		return c, err
 	}
+
 	s := &failbackSites{ctx: ctx, binary: o.binary, dir: dir, daemons: map[string]*harness.Daemon{}}
 	defer func() {
 		for _, d := range s.daemons {
@@ -107,20 +117,24 @@ func failbackRun(ctx context.Context, o options, size int64) (c failbackCost, er
 		}
 		err = errors.Join(err, os.RemoveAll(dir))
 	}()
+
 	s.failOver(size)
 	if s.err != nil {
 		return c, s.err
 	}
+
 	host, err := client.Dial(s.daemons["gw2"].Addresses.NBD, "v")
 	if err != nil {
 		return c, err
 	}
 	defer host.Close()
+
 	data := make([]byte, failbackWrite)
 	for off := int64(0); off < size; off += size / (failbackChange / failbackWrite) {
 		_, _ = cryptorand.Read(data) // it cannot fail
 		s.do(func() error { return host.WriteAt(data, off, false) })
 	}
+
 	s.weir("gw2", "wait", "v")
 	s.weir("p1", "failback", "v", "--hold")
 	space, link := s.spent()
@@ -130,10 +144,12 @@ func failbackRun(ctx context.Context, o options, size int64) (c failbackCost, er
 	c.space, c.link = s.spent()
 	c.space -= space
 	c.link -= link
+
 	s.do(func() (err error) {
 		c.downtime, err = s.switchHost(host)
 		return err
 	})
+
 	return c, s.err
 }
 
@@ -144,9 +160,11 @@ func (s *failbackSites) failOver(size int64) {
 	_, s.err = harness.Run(s.ctx, s.binary, "cluster", "init", "--out", filepath.Join(s.dir, "certs"), "--nodes", "p1", "--gateways", "gw1,gw2")
 	s.do(func() error { return cmp.Or(err, writeNumberedBlocks(image, size)) })
 	s.start("p1", "provider", "--listen", addr, "--bootstrap")
+
 	for _, name := range []string{"gw1", "gw2"} {
 		s.start(name, "gateway", "--providers", addr, "--nbd", "127.0.0.1:0", "--iscsi", "127.0.0.1:0")
 	}
+
 	s.weir("gw1", "volume", "create", "v", "--adopt", image)
 	s.weir("gw1", "disk", "add", "v", "raw", disk, "--node", "p1")
 	s.weir("gw1", "wait", "v", "--timeout", "30m")
@@ -154,12 +172,14 @@ func (s *failbackSites) failOver(size int64) {
 	s.weir("gw2", "group", "restore", "--from", "gw1/main", "--disk", "v="+disk)
 }
 
-// writeNumberedBlocks creates an image whose blocks all differ, but compress well, so that the first sync is short.
+// writeNumberedBlocks creates an image whose blocks all differ, but compress well, so that the
+// first sync is short.
 func writeNumberedBlocks(path string, size int64) error {
 	f, err := os.Create(path)
 	if err != nil {
 		return err
 	}
+
 	buf := make([]byte, 1<<20)
 	for off := int64(0); off < size && err == nil; off += int64(len(buf)) {
 		for at := 0; at < len(buf); at += 4096 {
@@ -167,17 +187,21 @@ func writeNumberedBlocks(path string, size int64) error {
 		}
 		_, err = f.Write(buf)
 	}
+
 	return errors.Join(err, f.Close())
 }
 
-// switchHost ends the hold. Once the failback waits for the host, it returns the time from its logout to its first write at home.
+// switchHost ends the hold. Once the failback waits for the host, it returns the time from its
+// logout to its first write at home.
 func (s *failbackSites) switchHost(host *client.Client) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, 5*time.Minute)
 	var command sync.WaitGroup
 	defer command.Wait()
 	defer cancel()
+
 	args := []string{s.binary, "failback", "v", "--admin", s.daemons["p1"].Addresses.Admin}
 	command.Go(func() { _, _ = harness.Run(ctx, args...) }) // the write below shows its success
+
 	for waits := false; !waits; {
 		st, err := s.daemons["p1"].Client.Status(ctx)
 		if err := cmp.Or(err, sleep(ctx, time.Second)); err != nil {
@@ -185,6 +209,7 @@ func (s *failbackSites) switchHost(host *client.Client) (time.Duration, error) {
 		}
 		waits = len(st.Failbacks) > 0 && st.Failbacks[0].Stage == api.StageStopping && st.Failbacks[0].Progress().Waiting != ""
 	}
+
 	began := time.Now()
 	err := host.Close()
 	for ; err == nil; err = sleep(ctx, 10*time.Millisecond) {
@@ -193,5 +218,6 @@ func (s *failbackSites) switchHost(host *client.Client) (time.Duration, error) {
 			return time.Since(began), err
 		}
 	}
+
 	return 0, err
 }

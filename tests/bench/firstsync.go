@@ -57,7 +57,9 @@ func measureFirstSync(ctx context.Context, o options) (table string, err error) 
 		return "", err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	fmt.Println("content | by | MB/s | MB sent | MB to files | MB at the device | processor s, gateway + node | MiB at most | stolen")
+
 	measured := map[syncCell][]transfer{}
 	for _, kind := range imageKinds {
 		selected := slices.DeleteFunc(carriers(o), func(c carrier) bool { return !(syncCell{kind.name, c.name}).selected(o.cells) })
@@ -69,6 +71,7 @@ func measureFirstSync(ctx context.Context, o options) (table string, err error) 
 			measured[syncCell{kind.name, c.name}] = results[i]
 		}
 	}
+
 	table = fmt.Sprintf("`go run ./tests/bench -image-mib %d -rounds %d -writes %s -cell %q first-sync`, %s\n\n%s",
 		o.imageMiB, o.rounds, o.writes, o.cells, machine(), ratioTable(measured, o.imageMiB<<20))
 	fmt.Print(table)
@@ -84,14 +87,17 @@ func (c carrier) turn(ctx context.Context, o options, kind imageKind, dir string
 	if _, err := harness.Run(ctx, "cksum", image); err != nil { // every carrier finds the image in the page cache
 		return transfer{}, err
 	}
+
 	t, err := c.measure(ctx, filepath.Join(dir, "run"), image)
 	if err != nil {
 		return t, fmt.Errorf("%s, %s: %w", kind.name, c.name, err)
 	}
+
 	var cpu []string
 	for _, used := range t.cpu {
 		cpu = append(cpu, fmt.Sprintf("%.1f", used.Seconds()))
 	}
+
 	fmt.Println(strings.Join([]string{kind.name, c.name, fmt.Sprintf("%.0f", float64(o.imageMiB<<20)/1e6/t.took.Seconds()),
 		megabytes(t.sent), megabytes(t.stored), megabytes(t.device), strings.Join(cpu, " + "), strings.Join(t.memory, " + "), fmt.Sprintf("%.0f %%", 100*t.stolen)}, " | "))
 	return t, nil
@@ -109,23 +115,28 @@ func megabytes(n int64) string {
 func (c carrier) measure(ctx context.Context, dir, image string) (t transfer, err error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+
 	var all, some unix.CPUSet
 	if err := errors.Join(unix.SchedGetaffinity(0, &all), os.Mkdir(dir, 0o700)); err != nil {
 		return t, err
 	}
 	defer func() { err = errors.Join(err, unix.SchedSetaffinity(0, &all), os.RemoveAll(dir)) }()
+
 	for i := 0; some != all && (c.cores == 0 || some.Count() < c.cores); i++ {
 		if all.IsSet(i) {
 			some.Set(i)
 		}
 	}
+
 	if err := unix.SchedSetaffinity(0, &some); err != nil {
 		return t, err
 	}
+
 	before, err := readLoad()
 	if err != nil {
 		return t, err
 	}
+
 	t, err = c.run(ctx, dir, image)
 	after, loadErr := readLoad()
 	t.stolen = after.stolenSince(before)
@@ -144,53 +155,67 @@ func (f firstSync) run(ctx context.Context, dir, image string) (t transfer, err 
 	if _, err := harness.Run(ctx, f.binary, "cluster", "init", "--out", certs, "--nodes", "node", "--gateways", "gateway"); err != nil {
 		return t, err
 	}
+
 	addr, err := testenv.ReserveAddress()
 	if err != nil {
 		return t, err
 	}
+
 	start := func(name string, args ...string) (*harness.Daemon, error) {
-		return harness.Spec{Binary: f.binary, Data: filepath.Join(dir, name), Log: filepath.Join(dir, name+".log"),
-			Args: append(args, "--certs", filepath.Join(certs, name), "--admin", "127.0.0.1:0")}.Start(ctx)
+		return harness.Spec{
+			Binary: f.binary,
+			Data:   filepath.Join(dir, name),
+			Log:    filepath.Join(dir, name+".log"),
+			Args:   append(args, "--certs", filepath.Join(certs, name), "--admin", "127.0.0.1:0"),
+		}.Start(ctx)
 	}
+
 	node, err := start("node", "provider", "--listen", addr, "--bootstrap")
 	if err != nil {
 		return t, err
 	}
 	defer func() { err = errors.Join(err, node.Kill()) }()
+
 	gateway, err := start("gateway", append([]string{"gateway", "--providers", addr, "--nbd", "127.0.0.1:0", "--iscsi", "off", "--writes", f.writes, "--volume", "first:1M"}, f.flags...)...)
 	if err != nil {
 		return t, err
 	}
 	defer func() { err = errors.Join(err, gateway.Kill()) }()
+
 	prepare, send := f.commands(gateway, image, disk)
 	if err := runAll(ctx, prepare); err != nil {
 		return t, err
 	}
+
 	before, err := deviceWritten(dir)
 	if err != nil {
 		return t, err
 	}
+
 	began := time.Now()
 	if err := runAll(ctx, send); err != nil {
 		return t, err
 	}
+
 	t.took = time.Since(began)
 	if err := awaitIdle(ctx, f.idle, gateway.PID(), node.PID()); err != nil {
 		return t, err
 	}
+
 	after, deviceErr := deviceWritten(dir)
 	t.device = after - before
 	status, err := gateway.Client.Status(ctx)
 	if err := errors.Join(err, deviceErr, t.note(gateway.PID()), t.note(node.PID())); err != nil {
 		return t, err
 	}
+
 	t.sent = int64(status.Groups[0].Wire.SentBytes)
 	_, err = harness.Run(ctx, "cmp", image, disk)
 	return t, err
 }
 
-// commands returns the commands that prepare the transfer, and those from the first write, or from the adoption, until the standby
-// disk is complete.
+// commands returns the commands that prepare the transfer, and those from the first write, or from
+// the adoption, until the standby disk is complete.
 func (f firstSync) commands(gateway *harness.Daemon, image, disk string) (before, timed [][]string) {
 	weir := func(args ...string) []string {
 		return append(append([]string{f.binary}, args...), "--data", gateway.Data)
@@ -240,7 +265,8 @@ func (t *transfer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// zstdAt returns a baseline that only compresses the image. Nothing is sent, decompressed or stored.
+// zstdAt returns a baseline that only compresses the image. Nothing is sent, decompressed or
+// stored.
 func zstdAt(level string) func(context.Context, string, string) (transfer, error) {
 	return func(ctx context.Context, _, image string) (t transfer, err error) {
 		cmd, began := exec.CommandContext(ctx, "zstd", level, "-T0", "--stdout", image), time.Now()
@@ -275,12 +301,14 @@ func plainCopy(ctx context.Context, dir, image string) (t transfer, err error) {
 	if err := errors.Join(os.WriteFile(disk, nil, 0o600), os.Truncate(disk, st.Size)); err != nil {
 		return t, err
 	}
+
 	s, err := startForeign(ctx, "nbdkit", func(port string) []string {
 		return nbdkit(port, "--filter=rate", "file", disk, "rate=1000000000", "burstiness=0.1")
 	})
 	if err != nil {
 		return t, err
 	}
+
 	began := time.Now()
 	_, err = harness.Run(ctx, "nbdcopy", "--connections=1", "--flush", image, s.uri)
 	return transfer{took: time.Since(began), sent: st.Blocks * 512}, errors.Join(err, s.stop())

@@ -43,7 +43,8 @@ func (t transfer) processor() (seconds float64) {
 // syncCell identifies a row of the first sync's table.
 type syncCell struct{ content, by string }
 
-// selected reports whether the flag -cell selects the row. The value "ratios" selects the rows that the ratios need.
+// selected reports whether the flag -cell selects the row. The value "ratios" selects the rows that
+// the ratios need.
 func (c syncCell) selected(cells string) bool {
 	if cells != "ratios" {
 		return strings.Contains(c.content+" "+c.by, cells)
@@ -58,6 +59,7 @@ func ratioTable(measured map[syncCell][]transfer, imageBytes int64) string {
 	if weir := measured[syncCell{"programs", byWeir}]; len(weir) > 0 {
 		row(&b, []string{"MB/s", spread("%.0f", each(weir, func(t transfer) float64 { return float64(imageBytes) / 1e6 * t.rate() }))})
 	}
+
 	for _, r := range syncRatios {
 		rounds := measured[syncCell{r.content, r.by}]
 		reference := measured[syncCell{r.content, r.reference}]
@@ -68,5 +70,6 @@ func ratioTable(measured map[syncCell][]transfer, imageBytes int64) string {
 			row(&b, []string{r.name, ratio(rounds, reference, r.of)})
 		}
 	}
+
 	return b.String()
 }

@@ -48,9 +48,11 @@ func fleetTable(o options, costs *[2]fleetCost) string {
 	line := func(name string, of func(*fleetCost) string) { row(&b, []string{name, of(&costs[0]), of(&costs[1])}) }
 	line("largest gateway, MiB: at half time; at the end", func(c *fleetCost) string { return c.gateways.memory() })
 	line("largest node, MiB: at half time; at the end", func(c *fleetCost) string { return c.nodes.memory() })
+
 	line("processor s per machine and day: gateway; three nodes", func(c *fleetCost) string {
 		return fmt.Sprintf("%.0f; %.0f", c.gateways.cpu.Seconds()/c.machineDays, c.nodes.cpu.Seconds()/c.machineDays)
 	})
+
 	line("status of a gateway, ms: median; 99th percentile", func(c *fleetCost) string { return medianAndTail(c.gatewayStatus) })
 	line("status of a node, ms", func(c *fleetCost) string { return medianAndTail(c.nodeStatus) })
 	line("list of all machines at a node, ms", func(c *fleetCost) string { return medianAndTail(c.list) })
@@ -80,10 +82,12 @@ func (c *fleetCost) measure(ctx context.Context, f *fleet, period time.Duration)
 				return err
 			}
 		}
+
 		if err := errors.Join(c.gateways.note(f.gateways), c.nodes.note(f.nodes)); err != nil {
 			return err
 		}
 	}
+
 	c.machineDays = float64(len(f.machines)) * time.Since(began).Hours() / 24
 	return nil
 }
@@ -95,17 +99,20 @@ func (c *fleetCost) poll(ctx context.Context, f *fleet, turn int) error {
 	lap := func(list *[]float64) {
 		*list, last = append(*list, 1000*time.Since(last).Seconds()), time.Now()
 	}
+
 	status, gatewayErr := gateway.Status(ctx)
 	lap(&c.gatewayStatus)
 	_, nodeErr := node.Status(ctx)
 	lap(&c.nodeStatus)
 	_, listErr := client.Do(ctx, node, calls.ListMachines, calls.None{})
 	lap(&c.list)
+
 	for _, g := range status.Groups {
 		if g.Protection != nil {
 			c.pointAge = max(c.pointAge, g.Protection.PointAge)
 		}
 	}
+
 	return errors.Join(gatewayErr, nodeErr, listErr)
 }
 
@@ -131,9 +138,11 @@ func (c *daemonCost) note(daemons []*harness.Daemon) error {
 		}
 		total, most = total+cpu, max(most, kib>>10)
 	}
+
 	if c.resident == nil {
 		c.start = total
 	}
+
 	c.cpu, c.resident = total-c.start, append(c.resident, most)
 	return nil
 }

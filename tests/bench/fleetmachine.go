@@ -23,7 +23,8 @@ const (
 	fleetBusyRounds  = 4  // one round in so many finds changes
 )
 
-// fleetMachine is a protect.Source with one sparse disk. The content of a block follows from its version, so it takes almost no memory.
+// fleetMachine is a protect.Source with one sparse disk. The content of a block follows from its
+// version, so it takes almost no memory.
 type fleetMachine struct {
 	name     string
 	number   uint64
@@ -34,13 +35,26 @@ type fleetMachine struct {
 }
 
 func newFleetMachine(number int, still func() bool) *fleetMachine {
-	return &fleetMachine{name: fmt.Sprint("m", number), number: uint64(number), rng: rand.New(rand.NewPCG(uint64(number), 0)),
-		versions: map[int64][protect.LeavesPerChunk]uint32{}, changed: map[int64]bool{}, still: still}
+	return &fleetMachine{
+		name:     fmt.Sprint("m", number),
+		number:   uint64(number),
+		rng:      rand.New(rand.NewPCG(uint64(number), 0)),
+		versions: map[int64][protect.LeavesPerChunk]uint32{},
+		changed:  map[int64]bool{},
+		still:    still,
+	}
 }
 
 // Describe implements protect.Source.
 func (m *fleetMachine) Describe(context.Context) (protect.Machine, error) {
-	return protect.Machine{Identity: m.name, Disks: []api.SourceDisk{{Name: "a", Size: fleetDiskBytes, BlockSize: 512}}}, nil
+	return protect.Machine{
+		Identity: m.name,
+		Disks: []api.SourceDisk{{
+			Name:      "a",
+			Size:      fleetDiskBytes,
+			BlockSize: 512,
+		}},
+	}, nil
 }
 
 // Copy implements protect.Source.
@@ -55,11 +69,13 @@ func (m *fleetMachine) Copy(ctx context.Context, r *protect.Round) (protect.Resu
 	if result.Skipped = r.MaySkip && len(m.changed) == 0; result.Skipped {
 		return result, nil
 	}
+
 	for _, lost := range d.Lost {
 		for off := lost.Off; off < lost.End(); off += protect.ChunkBytes {
 			m.changed[off] = true
 		}
 	}
+
 	if err := d.Send(ctx, m, chunkRanges(slices.Sorted(maps.Keys(m.changed)))); err != nil {
 		return result, err
 	}
@@ -87,6 +103,7 @@ func (m *fleetMachine) write() {
 // ReadAt reads whole chunks. A block that was written holds random hexadecimal digits.
 func (m *fleetMachine) ReadAt(p []byte, off int64) (int, error) {
 	clear(p)
+
 	for at := 0; at < len(p); at += protect.ChunkBytes {
 		for i, version := range m.versions[off+int64(at)] {
 			if version == 0 {
@@ -99,6 +116,7 @@ func (m *fleetMachine) ReadAt(p []byte, off int64) (int, error) {
 			}
 		}
 	}
+
 	return len(p), nil
 }
 
@@ -114,13 +132,15 @@ func chunkRanges(offsets []int64) (ranges []target.Range) {
 	return ranges
 }
 
-// compare checks the written chunks against a standby disk. The machine's protector must have ended.
+// compare checks the written chunks against a standby disk. The machine's protector must have
+// ended.
 func (m *fleetMachine) compare(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = f.Close() }() // read only
+
 	want, got := make([]byte, protect.ChunkBytes), make([]byte, protect.ChunkBytes)
 	for off := range m.versions {
 		if _, err := f.ReadAt(got, off); err != nil {
@@ -130,5 +150,6 @@ func (m *fleetMachine) compare(path string) error {
 			return fmt.Errorf("%s differs from machine %s at %d", path, m.name, off)
 		}
 	}
+
 	return nil
 }

@@ -19,7 +19,8 @@ func TestParsePathCost(t *testing.T) {
 	}
 }
 
-// A step is divided by restic's step of the same round, and a benchmark that was skipped is an error.
+// A step is divided by restic's step of the same round, and a benchmark that was skipped is an
+// error.
 func TestLifeTable(t *testing.T) {
 	turn := func(weir, restic float64) lifeTurn {
 		var out strings.Builder
@@ -28,6 +29,7 @@ func TestLifeTable(t *testing.T) {
 		}
 		return tableRows(out.String())
 	}
+
 	turns := []lifeTurn{turn(10, 20), turn(30, 40), turn(20, 10)}
 	var table strings.Builder
 	if err := writeLifeTable(&table, turns, turns); err != nil {

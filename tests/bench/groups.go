@@ -19,7 +19,8 @@ import (
 // twoSites is a node and a gateway, each in a process of its own.
 type twoSites struct{ node, gateway *harness.Daemon }
 
-// startAcrossLink starts a node on the other machine of the network. Its admin port cannot be reached from here.
+// startAcrossLink starts a node on the other machine of the network. Its admin port cannot be
+// reached from here.
 func startAcrossLink(ctx context.Context, network *harness.Network, spec harness.Spec, addr string) (*harness.Daemon, error) {
 	argv := network.On(secondaryMachine, spec.Binary)
 	spec.Binary = argv[0]
@@ -34,17 +35,20 @@ func startAcrossLink(ctx context.Context, network *harness.Network, spec harness
 	return d, nil
 }
 
-// withTwoSites starts a node and a gateway with the given additional flags, calls use, and cleans up.
+// withTwoSites starts a node and a gateway with the given additional flags, calls use, and cleans
+// up.
 func withTwoSites(ctx context.Context, o options, node, gateway []string, use func(*twoSites) error) (err error) {
 	dir, err := os.MkdirTemp(o.tempDir, "weir-bench-")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	certs := filepath.Join(dir, "certs")
 	if _, err := harness.Run(ctx, o.binary, "cluster", "init", "--out", certs, "--nodes", "provider", "--gateways", "gateway"); err != nil {
 		return err
 	}
+
 	addr, err := testenv.ReserveAddress()
 	if err != nil {
 		return err
@@ -52,11 +56,13 @@ func withTwoSites(ctx context.Context, o options, node, gateway []string, use fu
 	if o.network != nil {
 		addr = o.network.Address(secondaryMachine) + ":8481"
 	}
+
 	start := func(role string, args []string) (*harness.Daemon, error) {
 		data := filepath.Join(dir, role)
 		if role == "provider" && o.nodeDir != "" {
 			data = filepath.Join(o.nodeDir, role)
 		}
+
 		own := filepath.Join(certs, role)
 		if role == "gateway" { // a pair needs its certificate in the data directory
 			own = filepath.Join(data, "certs")
@@ -64,18 +70,26 @@ func withTwoSites(ctx context.Context, o options, node, gateway []string, use fu
 				return nil, err
 			}
 		}
-		spec := harness.Spec{Binary: o.binary, Data: data, Log: filepath.Join(dir, role+".log"),
-			Args: append([]string{role, "--certs", own, "--admin", "127.0.0.1:0"}, args...)}
+
+		spec := harness.Spec{
+			Binary: o.binary,
+			Data:   data,
+			Log:    filepath.Join(dir, role+".log"),
+			Args:   append([]string{role, "--certs", own, "--admin", "127.0.0.1:0"}, args...),
+		}
+
 		if role == "provider" && o.network != nil {
 			return startAcrossLink(ctx, o.network, spec, addr)
 		}
 		return spec.Start(ctx)
 	}
+
 	var s twoSites
 	if s.node, err = start("provider", append(node, "--listen", addr, "--bootstrap")); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.node.Kill()) }()
+
 	if s.gateway, err = start("gateway", append(gateway, "--providers", addr, "--nbd", "127.0.0.1:0", "--iscsi", "off")); err != nil {
 		return err
 	}
@@ -83,18 +97,21 @@ func withTwoSites(ctx context.Context, o options, node, gateway []string, use fu
 	return use(&s)
 }
 
-// measureGroups compares a gateway that has one group with one that has 200 more, each with a volume that was written once.
+// measureGroups compares a gateway that has one group with one that has 200 more, each with a
+// volume that was written once.
 func measureGroups(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d groups`, %s\n\n", o.seconds, machine())
 	row(&b, []string{"idle groups", "gateway: % of a core", "memory, MiB", "disk, MiB", "node: % of a core", "memory, MiB", "disk, MiB",
 		"commit of a busy group, median ms", "gateway's start, s", "node's start, s"})
 	b.WriteString(strings.Repeat("|---:", 10) + "|\n")
+
 	for _, n := range []int{0, 200} {
 		flags, volumes, line := []string{"--volume", "v:64M"}, []string{"v"}, []string{fmt.Sprint(n)}
 		for i := range n {
 			flags, volumes = append(flags, "--volume", fmt.Sprintf("g%d/v%[1]d:1G", i)), append(volumes, fmt.Sprint("v", i))
 		}
+
 		err := withTwoSites(ctx, o, nil, flags, func(s *twoSites) error {
 			if err := s.writeOnce(ctx, volumes); err != nil {
 				return err
@@ -109,8 +126,10 @@ func measureGroups(ctx context.Context, o options) (string, error) {
 		if err != nil {
 			return "", err
 		}
+
 		row(&b, line)
 	}
+
 	fmt.Print(b.String())
 	return b.String(), nil
 }
@@ -128,15 +147,18 @@ func (s *twoSites) writeOnce(ctx context.Context, volumes []string) error {
 			return err
 		}
 	}
+
 	for _, v := range volumes {
 		if _, err := s.gateway.Client.Wait(ctx, v, time.Minute, nil); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
-// idle waits for d, and then measures both daemons' CPU use over another d, and their memory and disk use at the end.
+// idle waits for d, and then measures both daemons' CPU use over another d, and their memory and
+// disk use at the end.
 func (s *twoSites) idle(ctx context.Context, d time.Duration) (figures []string, err error) {
 	daemons := []*harness.Daemon{s.gateway, s.node}
 	var used [2][2]time.Duration
@@ -152,6 +174,7 @@ func (s *twoSites) idle(ctx context.Context, d time.Duration) (figures []string,
 			}
 		}
 	}
+
 	for i, daemon := range daemons {
 		memory, memoryErr := statusMiB(daemon, "VmRSS:")
 		disk, err := harness.Run(ctx, "du", "-sm", daemon.Data)
@@ -160,6 +183,7 @@ func (s *twoSites) idle(ctx context.Context, d time.Duration) (figures []string,
 		}
 		figures = append(figures, fmt.Sprintf("%.1f", 100*(used[1][i]-used[0][i]).Seconds()/d.Seconds()), memory, strings.Fields(disk)[0])
 	}
+
 	return figures, nil
 }
 
@@ -174,10 +198,12 @@ func (s *twoSites) commitTime(ctx context.Context) (string, error) {
 	if _, err := s.gateway.Client.SetGroupMode(ctx, api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
 		return "", err
 	}
+
 	host, err := client.Dial(s.gateway.Addresses.NBD, "v")
 	if err != nil {
 		return "", err
 	}
+
 	p, took := make([]byte, 4096), make([]float64, 300)
 	for i := 0; i < len(took) && err == nil; i++ {
 		rand.Read(p)
@@ -185,6 +211,7 @@ func (s *twoSites) commitTime(ctx context.Context) (string, error) {
 		err = errors.Join(host.WriteAt(p, int64(i)*4096, false), host.Flush())
 		took[i] = 1000 * time.Since(began).Seconds()
 	}
+
 	return fmt.Sprintf("%.1f", median(took)), errors.Join(err, host.Close())
 }
 

@@ -19,8 +19,8 @@ import (
 
 const idlePacks = 120_000
 
-// measureIdlePacks compares the processor time of an idle node that has many simulated packs with that of a node which has none. Both
-// run at the same time, each with a gateway that polls it.
+// measureIdlePacks compares the processor time of an idle node that has many simulated packs with
+// that of a node which has none. Both run at the same time, each with a gateway that polls it.
 func measureIdlePacks(ctx context.Context, o options) (table string, err error) {
 	flags := []string{"--volume", "v:64M"}
 	err = withTwoSites(ctx, o, nil, flags, func(empty *twoSites) error {
@@ -29,10 +29,12 @@ func measureIdlePacks(ctx context.Context, o options) (table string, err error) 
 			if err := cmp.Or(full.node.Stop(), addSimulatedPacks(dir)); err != nil {
 				return err
 			}
+
 			restarted, err := full.node.Restart(ctx)
 			if err != nil {
 				return err
 			}
+
 			full.node = restarted
 			ratios, err := idleRatios(ctx, o, &process{pid: full.node.PID()}, &process{pid: empty.node.PID()})
 			if err != nil {
@@ -41,6 +43,7 @@ func measureIdlePacks(ctx context.Context, o options) (table string, err error) 
 			if left, err := os.ReadDir(filepath.Join(dir, "store")); len(left) < idlePacks {
 				return errors.Join(err, fmt.Errorf("the node has kept only %d packs", len(left)))
 			}
+
 			table = fmt.Sprintf("An idle node with 120,000 simulated packs uses %s times the processor time of one with none\n"+
 				"(`go run ./tests/bench -seconds %d -rounds %d idle-packs`, %s).\n", spread("%.2f", ratios), o.seconds, o.rounds, strings.TrimSuffix(machine(), "."))
 			fmt.Print(table)
@@ -65,10 +68,12 @@ func idleRatios(ctx context.Context, o options, a, b *process) (ratios []float64
 		}
 		lastA, lastB = nowA, nowB
 	}
+
 	return ratios, nil
 }
 
-// addSimulatedPacks adds sparse files to the store of a stopped node, and a point that has one block in each.
+// addSimulatedPacks adds sparse files to the store of a stopped node, and a point that has one
+// block in each.
 func addSimulatedPacks(dir string) (err error) {
 	const first, volume = 1000, 1000
 	db, err := index.Open(filepath.Join(dir, "index"), index.Options{})
@@ -76,16 +81,29 @@ func addSimulatedPacks(dir string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
-	commit := chain.Commit{Group: ident.GroupID{UUID: ident.NewUUID()}, Timeline: ident.Timeline{UUID: ident.NewUUID()}, First: 1, End: 1}
+
+	commit := chain.Commit{
+		Group:    ident.GroupID{UUID: ident.NewUUID()},
+		Timeline: ident.Timeline{UUID: ident.NewUUID()},
+		First:    1,
+		End:      1,
+	}
+
 	point, err := db.Begin(commit.Group, 1)
 	for i := uint32(0); i < idlePacks && err == nil; i++ {
 		path := filepath.Join(dir, "store", storepack.FileName(first+i))
 		slot := index.Slot{{Leaf: 1, Loc: index.Loc{Ref: storepack.Ref{Pack: first + i, At: 16, Len: 4000}}}}
 		err = cmp.Or(os.WriteFile(path, nil, 0o600), os.Truncate(path, 8<<20), point.PutSlot(volume, uint64(i), new(index.Slot), nil, &slot))
 	}
+
 	if err != nil {
 		return err
 	}
-	return point.Commit(&index.Point{Point: commit.Point(), Number: 1, Commit: commit.Encode(),
-		Volumes: []index.Volume{{ID: ident.VolumeID{UUID: ident.NewUUID()}, Number: volume, Size: 1 << 40}}})
+
+	return point.Commit(&index.Point{
+		Point:   commit.Point(),
+		Number:  1,
+		Commit:  commit.Encode(),
+		Volumes: []index.Volume{{ID: ident.VolumeID{UUID: ident.NewUUID()}, Number: volume, Size: 1 << 40}},
+	})
 }

@@ -16,8 +16,9 @@ const (
 	idleWindow = time.Minute // two rounds
 )
 
-// measureIdleVM measures what idle VMs with standby disks add to the costs of their host and of a node. The daemons' data is on a file
-// system of its own, so that the written bytes include the journal. With WEIR_BINARY, it also measures an earlier release.
+// measureIdleVM measures what idle VMs with standby disks add to the costs of their host and of a
+// node. The daemons' data is on a file system of its own, so that the written bytes include the
+// journal. With WEIR_BINARY, it also measures an earlier release.
 func measureIdleVM(ctx context.Context, o options) (string, error) {
 	var added []idleCost
 	err := withVMBench(o, func(b *vmBench) error {
@@ -33,10 +34,13 @@ func measureIdleVM(ctx context.Context, o options) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	table := fmt.Sprintf("A day of an idle VM adds %s processor seconds at its host, and %s at the node\n(`go run ./tests/bench -rounds %d idle-vm`, %s).\n",
 		spread("%.0f", each(added, func(c idleCost) float64 { return c.host })), spread("%.0f", each(added, func(c idleCost) float64 { return c.node })),
 		o.rounds, strings.TrimSuffix(machine(), "."))
+
 	fmt.Print(table)
+
 	// The writes are too close to the noise to be published, but a regression would show in them.
 	fmt.Printf("It adds %s GB of writes at both sites.\n", spread("%.2f", each(added, func(c idleCost) float64 { return c.bytes / 1e9 })))
 	return table, nil
@@ -48,6 +52,7 @@ func (b *vmBench) idleVMCosts(ctx context.Context, s *twoSites) (added []idleCos
 	if err := backoff.Sleep(ctx, b.idle); err != nil {
 		return nil, err
 	}
+
 	base, err := b.dailyCost(ctx, host, s.node.PID())
 	for i := 0; i < idleVMs && err == nil; i++ {
 		var pid int
@@ -56,12 +61,14 @@ func (b *vmBench) idleVMCosts(ctx context.Context, s *twoSites) (added []idleCos
 			host, err = append(host, pid), b.protect(ctx, s.gateway, vm, "--standby", b.path("mnt/standby"), "--compare-every", rareComparison)
 		}
 	}
+
 	err = cmp.Or(err, backoff.Sleep(ctx, b.idle))
 	for i := 0; i < b.rounds && err == nil; i++ {
 		var c idleCost
 		c, err = b.dailyCost(ctx, host, s.node.PID())
 		added = append(added, idleCost{(c.host - base.host) / idleVMs, (c.node - base.node) / idleVMs, (c.bytes - base.bytes) / idleVMs})
 	}
+
 	return added, err
 }
 
@@ -82,7 +89,8 @@ func (b *vmBench) dailyCost(ctx context.Context, host []int, node int) (c idleCo
 	return c, err
 }
 
-// secondsWithChildren returns the processor time of the processes, and of their children that have ended.
+// secondsWithChildren returns the processor time of the processes, and of their children that have
+// ended.
 func secondsWithChildren(pids ...int) (seconds float64, err error) {
 	for _, pid := range pids {
 		own, children, err := processorTime(pid)

@@ -34,7 +34,9 @@ func (m *imageChange) read() error {
 		return err
 	}
 	defer func() { _ = f.Close() }() // read only
+
 	m.changed = nil
+
 	buf := make([]byte, 1<<20)
 	for off := int64(0); ; {
 		if off, err = f.Seek(off, unix.SEEK_DATA); errors.Is(err, unix.ENXIO) {
@@ -42,10 +44,12 @@ func (m *imageChange) read() error {
 		} else if err != nil {
 			return err
 		}
+
 		off -= off % int64(len(buf))
 		if _, err := f.ReadAt(buf, off); err != nil {
 			return err
 		}
+
 		for block := range slices.Chunk(buf, leaf.BlockSize) {
 			if old := m.blocks[off]; !bytes.Equal(old, block) && (old != nil || !leaf.IsZero(block)) {
 				m.blocks[off], m.changed = append(old[:0], block...), append(m.changed, off)
@@ -80,30 +84,39 @@ func (m *imageChange) compressed(ctx context.Context) (float64, error) {
 	return float64(len(out)), err
 }
 
-// patchSize returns the size of the file changes as a patch against the file old. If changes holds the blocks of several steps, each
-// step can refer to all earlier ones, and zstd pays nothing for each step or for unchanged blocks.
+// patchSize returns the size of the file changes as a patch against the file old. If changes holds
+// the blocks of several steps, each step can refer to all earlier ones, and zstd pays nothing for
+// each step or for unchanged blocks.
 func patchSize(ctx context.Context, old, changes string) (float64, error) {
-	// With its default table of long matches, zstd misses most old blocks that it would find at the same offset of a whole image.
+	// With its default table of long matches, zstd misses most old blocks that it would find at the
+	// same offset of a whole image.
 	out, err := exec.CommandContext(ctx, "zstd", "-9", "--long=31", "--single-thread", "--zstd=ldmHashLog=26,ldmHashRateLog=4,ldmMinMatch=32",
 		"--patch-from="+old, "-qc", changes).Output()
 	return float64(len(out)), err
 }
 
-// writeToVM writes the changed blocks through QEMU, which tracks them as it would a guest's. The disk cannot stay exported, because
-// a round needs QEMU's only NBD server.
+// writeToVM writes the changed blocks through QEMU, which tracks them as it would a guest's. The
+// disk cannot stay exported, because a round needs QEMU's only NBD server.
 func (b *vmBench) writeToVM(ctx context.Context, vm string, m *imageChange) (err error) {
 	place := client.Place{Network: "unix", Address: b.path("nbd"), Export: "disk"}
 	err = cmp.Or(b.monitor(ctx, vm, "nbd-server-start", qmp.Args{"addr": qmp.Args{"type": "unix", "data": qmp.Args{"path": place.Address}}}),
-		b.monitor(ctx, vm, "block-export-add", qmp.Args{"type": "nbd", "id": "host", "node-name": "disk", "writable": true}))
+		b.monitor(ctx, vm, "block-export-add", qmp.Args{
+			"type":      "nbd",
+			"id":        "host",
+			"node-name": "disk",
+			"writable":  true,
+		}))
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.monitor(ctx, vm, "nbd-server-stop", nil)) }()
+
 	disk, err := client.Open(ctx, place)
 	if err != nil {
 		return err
 	}
 	defer disk.Close()
+
 	var run []byte
 	for i, off := range m.changed {
 		run = append(run, m.blocks[off]...)
@@ -114,5 +127,6 @@ func (b *vmBench) writeToVM(ctx context.Context, vm string, m *imageChange) (err
 			run = run[:0]
 		}
 	}
+
 	return disk.Flush()
 }

@@ -22,7 +22,8 @@ type imageKind struct {
 
 var imageKinds = []imageKind{{"programs", makePrograms}, {"random", makeRandom}}
 
-// in returns the image's path in o.images, or in dir if o.images is empty. It creates the image if it does not exist.
+// in returns the image's path in o.images, or in dir if o.images is empty. It creates the image if
+// it does not exist.
 func (k imageKind) in(ctx context.Context, o options, dir string) (string, error) {
 	path := filepath.Join(cmp.Or(o.images, dir), fmt.Sprintf("%s-%d.raw", k.name, o.imageMiB))
 	if _, err := os.Stat(path); err == nil {
@@ -47,6 +48,7 @@ func makeRandom(_ context.Context, path string, size int64) error {
 func makePrograms(ctx context.Context, path string, size int64) (err error) {
 	tree, left := path+".files", size/8*7
 	defer func() { err = errors.Join(err, os.RemoveAll(tree)) }()
+
 	err = filepath.WalkDir("/usr", func(name string, d fs.DirEntry, err error) error {
 		if left < 1<<20 {
 			return fs.SkipAll
@@ -54,10 +56,12 @@ func makePrograms(ctx context.Context, path string, size int64) (err error) {
 		if err != nil || !d.Type().IsRegular() {
 			return ctx.Err()
 		}
+
 		b, err := os.ReadFile(name)
 		if err != nil || int64(len(b)) > left {
 			return nil // skip this file
 		}
+
 		left -= int64(len(b)+4095) &^ 4095
 		to := filepath.Join(tree, name)
 		return errors.Join(os.MkdirAll(filepath.Dir(to), 0o700), os.WriteFile(to, b, 0o600))
@@ -68,6 +72,7 @@ func makePrograms(ctx context.Context, path string, size int64) (err error) {
 	if left >= 1<<20 {
 		return fmt.Errorf("/usr lacks %d MiB to fill the image: give a lower -image-mib", left>>20)
 	}
+
 	_, err = harness.Run(ctx, "mke2fs", "-q", "-t", "ext4", "-b", "4096", "-d", tree, path, fmt.Sprint(size/4096))
 	return err
 }

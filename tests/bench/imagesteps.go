@@ -23,16 +23,19 @@ const packagedBytes = 1536 << 20 // size of the volume
 // newWorkload is wire.New or wire.Night.
 type newWorkload func(root, dir string) (*wire.Workload, error)
 
-// stepFunc receives the difference that a step has made to an image. Its views are valid during the call.
+// stepFunc receives the difference that a step has made to an image. Its views are valid during the
+// call.
 type stepFunc func(step string, c codec.VolumeChange) error
 
-// eachImageStep runs a workload on a new file system of the given kind in an image file, and calls f after each step.
+// eachImageStep runs a workload on a new file system of the given kind in an image file, and calls
+// f after each step.
 func eachImageStep(ctx context.Context, kind string, workload newWorkload, f stepFunc) (err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	path, mnt := filepath.Join(dir, "image"), filepath.Join(dir, "mnt")
 	if err := errors.Join(os.Chmod(dir, 0o755), os.Mkdir(mnt, 0o755), os.WriteFile(path, nil, 0o600), os.Truncate(path, packagedBytes)); err != nil {
 		return err
@@ -47,10 +50,12 @@ func eachImageStep(ctx context.Context, kind string, workload newWorkload, f ste
 		_, unmount := harness.Run(context.WithoutCancel(ctx), "umount", mnt)
 		err = errors.Join(err, unmount)
 	}()
+
 	root, err := harness.Root()
 	if err != nil {
 		return err
 	}
+
 	w, err := workload(root, mnt)
 	if err != nil {
 		return err
@@ -70,6 +75,7 @@ func runImageSteps(ctx context.Context, w *wire.Workload, path string, f stepFun
 	if err := snapshotImage(ctx, w, path, path+".old"); err != nil {
 		return err
 	}
+
 	for _, step := range steps {
 		if err := w.Run(ctx, step); err != nil {
 			return err
@@ -84,6 +90,7 @@ func runImageSteps(ctx context.Context, w *wire.Workload, path string, f stepFun
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -103,16 +110,26 @@ func compareImages(path, step string, f stepFunc) error {
 		return err
 	}
 	defer func() { _ = old.Close() }() // read only
+
 	now, err := os.Open(path + ".new")
 	if err != nil {
 		return err
 	}
 	defer func() { _ = now.Close() }()
+
 	known, err := classify.ReadMap(imageView{now}, packagedBytes)
 	if err != nil {
 		return err
 	}
-	c := codec.VolumeChange{Volume: ident.VolumeID{UUID: ident.UUID{1}}, Size: packagedBytes, Old: imageView{old}, New: imageView{now}, Map: known}
+
+	c := codec.VolumeChange{
+		Volume: ident.VolumeID{UUID: ident.UUID{1}},
+		Size:   packagedBytes,
+		Old:    imageView{old},
+		New:    imageView{now},
+		Map:    known,
+	}
+
 	if c.Extents, err = differing(imageView{old}, imageView{now}); err != nil {
 		return err
 	}
@@ -166,11 +183,13 @@ func differing(old, now codec.Sparse) (xs []codec.Extent, err error) {
 		if bytes.Equal(a, b) {
 			continue
 		}
+
 		for at := 0; at < window; at += block {
 			if !bytes.Equal(a[at:at+block], b[at:at+block]) {
 				xs = append(xs, codec.Extent{Off: off + int64(at), Len: block})
 			}
 		}
 	}
+
 	return xs, nil
 }

@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// medianInterval returns a distribution-free confidence interval of at least 95 % for the median of the population from
-// which v was sampled (the sign test). The bounds are the k-th smallest and k-th largest samples, where k is chosen so
-// that the probability of fewer than k samples on one side of the median is at most 2.5 %. With fewer than six samples no
-// such k exists, and it returns the minimum and maximum.
+// medianInterval returns a distribution-free confidence interval of at least 95 % for the median of
+// the population from which v was sampled (the sign test). The bounds are the k-th smallest and
+// k-th largest samples, where k is chosen so that the probability of fewer than k samples on one
+// side of the median is at most 2.5 %. With fewer than six samples no such k exists, and it returns
+// the minimum and maximum.
 func medianInterval(v []float64) (low, high float64) {
 	s := slices.Sorted(slices.Values(v))
 	n, k, below := len(s), 0, 0.0

@@ -18,23 +18,28 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// journalSeconds is the default of -seconds for the job "journal". With the warm-up, the load fits into one hour of the clock.
+// journalSeconds is the default of -seconds for the job "journal". With the warm-up, the load fits
+// into one hour of the clock.
 const journalSeconds = 3570
 
-// measureJournal runs sysbench on PostgreSQL. Its case "size" compares the journal with the bytes on the link, and assembles one of the
-// last seconds. Its case "space" compares the journal with keeping every point, for which it waits until the store is cold. Its case "cost"
-// compares the node with that of a release without a journal, while both have the same load at the same time.
+// measureJournal runs sysbench on PostgreSQL. Its case "size" compares the journal with the bytes
+// on the link, and assembles one of the last seconds. Its case "space" compares the journal with
+// keeping every point, for which it waits until the store is cold. Its case "cost" compares the
+// node with that of a release without a journal, while both have the same load at the same time.
 func measureJournal(ctx context.Context, o options) (string, error) {
 	if !o.secondsGiven {
 		o.seconds, o.secondsGiven = journalSeconds, true
 	}
+
 	o, err := withDatabaseDefaults(o)
 	if err != nil {
 		return "", err
 	}
+
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -cell %q journal`, %s\n\n", o.seconds, o.cells, machine())
 	head(&b, "figure", "value")
+
 	for _, c := range []struct {
 		name    string
 		measure func(context.Context, options) ([][]string, error)
@@ -50,6 +55,7 @@ func measureJournal(ctx context.Context, o options) (string, error) {
 			row(&b, r)
 		}
 	}
+
 	fmt.Print(b.String())
 	return b.String(), nil
 }
@@ -86,7 +92,8 @@ type journalRun struct {
 	lastSecond      time.Time // shortly before the end of the load
 }
 
-// withJournalRun runs the load while the node keeps the given number of points beside its journal, and then calls use.
+// withJournalRun runs the load while the node keeps the given number of points beside its journal,
+// and then calls use.
 func withJournalRun(ctx context.Context, o options, points int, use func(databaseSites, journalRun) error) error {
 	return withProtectedPostgres(ctx, o, func(s databaseSites, db runningDatabase) error {
 		// A new hour would give the journal a further stored point.
@@ -96,25 +103,30 @@ func withJournalRun(ctx context.Context, o options, points int, use func(databas
 				return err
 			}
 		}
+
 		if err := s.keepPoints(ctx, points); err != nil {
 			return err
 		}
 		if _, err := runSysbench(ctx, s, db, databaseWarmUp); err != nil {
 			return err
 		}
+
 		before, err := s.markPoint(ctx, "first")
 		if err != nil {
 			return err
 		}
+
 		var r journalRun
 		if r.rate, err = runSysbench(ctx, s, db, length); err != nil {
 			return err
 		}
+
 		r.lastSecond = time.Now().Add(-3 * time.Second)
 		after, err := s.markPoint(ctx, "last")
 		if err != nil {
 			return err
 		}
+
 		r.journalCounters = journalCounters{after.link - before.link, after.journal - before.journal}
 		return use(s, r)
 	})
@@ -127,14 +139,17 @@ func (s databaseSites) keepPoints(ctx context.Context, points int) error {
 
 func journalSize(ctx context.Context, o options) (rows [][]string, err error) {
 	err = withJournalRun(ctx, o, 1, func(s databaseSites, r journalRun) error {
-		// Until retention has deleted the stored point of that second, naming it would assemble nothing.
+		// Until retention has deleted the stored point of that second, naming it would assemble
+		// nothing.
 		if err := s.awaitDeletion(ctx, r.lastSecond); err != nil {
 			return err
 		}
+
 		began := time.Now()
 		if err := s.weir(ctx, "snapshot", "name", "v@"+r.lastSecond.Format(time.RFC3339Nano), "assembled"); err != nil {
 			return err
 		}
+
 		took := time.Since(began).Seconds()
 		rows = [][]string{
 			{"transactions a second", fmt.Sprintf("%.0f", r.rate)},
@@ -143,16 +158,18 @@ func journalSize(ctx context.Context, o options) (rows [][]string, err error) {
 			{"assembling one of the last seconds, s", fmt.Sprintf("%.1f", took)},
 			{"that time ÷ the duration of the load", fmt.Sprintf("%.3f", took/float64(o.seconds))},
 		}
+
 		return nil
 	})
 	return rows, err
 }
 
-// awaitDeletion waits until retention has deleted the stored points of the five seconds before a time. It lists the points, because
-// a selection by time would keep its point.
+// awaitDeletion waits until retention has deleted the stored points of the five seconds before a
+// time. It lists the points, because a selection by time would keep its point.
 func (s databaseSites) awaitDeletion(ctx context.Context, before time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, settleMax)
 	defer cancel()
+
 	isRecent := func(p api.Snapshot) bool { return !p.Time.After(before) && before.Sub(p.Time) < 5*time.Second }
 	for {
 		points, err := s.gateway.Client.Snapshots(ctx, "main")
@@ -165,13 +182,15 @@ func (s databaseSites) awaitDeletion(ctx context.Context, before time.Time) erro
 	}
 }
 
-// journalSpace measures the cold store with every point, and then with only the two snapshots and the newest point.
+// journalSpace measures the cold store with every point, and then with only the two snapshots and
+// the newest point.
 func journalSpace(ctx context.Context, o options) (rows [][]string, err error) {
 	const everyPoint = 1_000_000
 	err = withJournalRun(ctx, o, everyPoint, func(s databaseSites, r journalRun) error {
 		if err := sleep(ctx, replica.DefaultColdAfter); err != nil {
 			return err
 		}
+
 		every, err := s.settledStore(ctx)
 		if err != nil {
 			return err
@@ -179,11 +198,13 @@ func journalSpace(ctx context.Context, o options) (rows [][]string, err error) {
 		if err := s.keepPoints(ctx, 1); err != nil {
 			return err
 		}
+
 		ends, err := s.settledStore(ctx)
 		rows = [][]string{
 			{"every point when cold, MiB", fmt.Sprintf("%.0f", every/(1<<20))},
 			{"journal and stored points ÷ every point", fmt.Sprintf("%.2f", (r.journal+ends)/every)},
 		}
+
 		return err
 	})
 	return rows, err
@@ -206,8 +227,8 @@ func (s databaseSites) markPoint(ctx context.Context, name string) (c journalCou
 	return c, err
 }
 
-// settledStore returns the size of the store packs once it has not changed for a minute in which the node was idle. The size alone
-// would not show that the node examines packs that it then keeps.
+// settledStore returns the size of the store packs once it has not changed for a minute in which
+// the node was idle. The size alone would not show that the node examines packs that it then keeps.
 func (s databaseSites) settledStore(ctx context.Context) (float64, error) {
 	const idleMax = 2 * time.Second
 	lastSize := -1.0
@@ -216,14 +237,17 @@ func (s databaseSites) settledStore(ctx context.Context) (float64, error) {
 		if err != nil {
 			return 0, err
 		}
+
 		size, err := directoryBytes(filepath.Join(s.node.Data, "provider", "replica", "store"))
 		if err != nil {
 			return 0, err
 		}
+
 		fmt.Fprintf(os.Stderr, "the store has %.0f MiB, and the node worked for %v in the last minute\n", size/(1<<20), used)
 		if size == lastSize && used < idleMax {
 			return size, nil
 		}
+
 		lastSize = size
 	}
 }
@@ -271,6 +295,7 @@ func journalCost(ctx context.Context, o options) ([][]string, error) {
 	if released.binary, err = harness.ReleaseWithoutJournal().Build(ctx, os.Stderr); err != nil {
 		return nil, err
 	}
+
 	var costs [2]nodeCost
 	ready := []chan struct{}{make(chan struct{}), make(chan struct{})}
 	both, ctx := errgroup.WithContext(ctx)
@@ -288,9 +313,11 @@ func journalCost(ctx context.Context, o options) ([][]string, error) {
 			})
 		})
 	}
+
 	if err := both.Wait(); err != nil {
 		return nil, err
 	}
+
 	return [][]string{
 		{"the node's processor time ÷ a release without a journal", fmt.Sprintf("%.2f", costs[0].seconds/costs[1].seconds)},
 		{"the node's peak memory ÷ a release without a journal", fmt.Sprintf("%.2f", costs[0].peakKiB/costs[1].peakKiB)},
@@ -305,11 +332,13 @@ func measureNode(ctx context.Context, s databaseSites, db runningDatabase, lengt
 	if err != nil {
 		return c, err
 	}
+
 	c.seconds = used.Seconds()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.node.PID()))
 	if err != nil {
 		return c, err
 	}
+
 	_, peak, _ := strings.Cut(string(status), "VmHWM:")
 	_, err = fmt.Sscan(peak, &c.peakKiB)
 	return c, err

@@ -9,11 +9,13 @@ import (
 	"strings"
 )
 
-// latencyCell writes 4 KiB at queue depth 1, 4000 times a second. Every server can sustain this rate, and it is too low
-// to make background work yield to the frontends, so that work runs concurrently with the writes.
+// latencyCell writes 4 KiB at queue depth 1, 4000 times a second. Every server can sustain this
+// rate, and it is too low to make background work yield to the frontends, so that work runs
+// concurrently with the writes.
 var latencyCell = cell{"randwrite 4k qd1, 4000/s", []string{"--rw=randwrite", "--bs=4k", "--iodepth=1", "--rate_iops=4000", "--refill_buffers=1"}}
 
-// latencyModes select the background work that runs during the writes. The first mode is the baseline.
+// latencyModes select the background work that runs during the writes. The first mode is the
+// baseline.
 var latencyModes = []struct {
 	name string
 	args func(dir string) []string
@@ -33,10 +35,12 @@ func measureLatency(ctx context.Context, o options) (string, error) {
 	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d latency`, %s\n\n", o.seconds, o.rounds, machine())
 	row(&b, []string{latencyCell.name, "median, µs", "p99, µs", "p99.9, µs", "p99 ÷ that without sealing"})
 	b.WriteString("|---|---:|---:|---:|---:|\n")
+
 	took, err := takeTurns(o.rounds, len(latencyModes), func(mode int) ([3]float64, error) { return latencyRun(ctx, o, mode) })
 	if err != nil {
 		return "", err
 	}
+
 	for i, m := range latencyModes {
 		line := []string{m.name}
 		for k := range percentiles {
@@ -44,6 +48,7 @@ func measureLatency(ctx context.Context, o options) (string, error) {
 		}
 		row(&b, append(line, ratio(took[i], took[0], func(p [3]float64) float64 { return p[1] })))
 	}
+
 	fmt.Print(b.String())
 	return b.String(), nil
 }
@@ -55,14 +60,17 @@ func latencyRun(ctx context.Context, o options, mode int) (took [3]float64, err 
 		return took, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), latencyModes[mode].args(dir)...)
 	if err != nil {
 		return took, err
 	}
 	defer func() { err = errors.Join(err, d.Stop()) }()
+
 	r, err := runFio(ctx, uriOf(d), latencyCell, o.seconds)
 	for k, p := range percentiles {
 		took[k] = r.Write.Latency.Percentile[p] / 1000
 	}
+
 	return took, err
 }

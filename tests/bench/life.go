@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// lifeSteps are the rows that the benchmarks of the package life print, each with the step of restic that does the same.
+// lifeSteps are the rows that the benchmarks of the package life print, each with the step of
+// restic that does the same.
 var lifeSteps = []struct{ weir, restic string }{
 	{"First copy", "`restic backup`"},
 	{"Point with 16 MiB of changes", ""},
@@ -30,7 +31,8 @@ const (
 	lifeLinkColumn    = 3
 )
 
-// measureLife lets Weir and restic take turns with a VM's disk. Each turn has an empty network namespace, so the job needs root.
+// measureLife lets Weir and restic take turns with a VM's disk. Each turn has an empty network
+// namespace, so the job needs root.
 func measureLife(ctx context.Context, o options) (string, error) {
 	benchmarks := []string{"Life", "Restic"}
 	turns, err := takeTurns(o.rounds, len(benchmarks), func(i int) (lifeTurn, error) {
@@ -42,22 +44,26 @@ func measureLife(ctx context.Context, o options) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -image-mib %d -rounds %d life`, %s\n\n", o.imageMiB, o.rounds, machine())
 	if err := writeLifeTable(&b, turns[0], turns[1]); err != nil {
 		return "", err
 	}
+
 	fmt.Print(b.String())
 	return b.String(), nil
 }
 
 func writeLifeTable(b *strings.Builder, weir, restic []lifeTurn) error {
 	head(b, "step", "seconds", "÷ restic", "link, MiB")
+
 	for _, step := range lifeSteps {
 		seconds, err := lifeFigures(weir, step.weir, lifeSecondsColumn)
 		if err != nil {
 			return err
 		}
+
 		toRestic := noFigure
 		if step.restic != "" {
 			peer, err := lifeFigures(restic, step.restic, lifeSecondsColumn)
@@ -66,6 +72,7 @@ func writeLifeTable(b *strings.Builder, weir, restic []lifeTurn) error {
 			}
 			toRestic = ratio(seconds, peer, itself)
 		}
+
 		link := noFigure
 		if weir[0][step.weir][lifeLinkColumn] != noFigure {
 			mib, err := lifeFigures(weir, step.weir, lifeLinkColumn)
@@ -74,8 +81,10 @@ func writeLifeTable(b *strings.Builder, weir, restic []lifeTurn) error {
 			}
 			link = fmt.Sprintf("%.2f", median(mib))
 		}
+
 		row(b, []string{step.weir, spread("%.1f", seconds), toRestic, link})
 	}
+
 	return nil
 }
 

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/wire"
 )
 
-// logShrinks is the time after its last write at which a group has freed its log and its committed blocks.
+// logShrinks is the time after its last write at which a group has freed its log and its committed
+// blocks.
 const logShrinks = 75 * time.Second
 
 // linkCost holds the bytes of one run of a workload.
@@ -62,31 +63,39 @@ type protectionCost struct {
 	sent, received, kept float64
 }
 
-// run runs the workload on a file system in the file fs.img. After each step, it writes the changes to the VMs and makes a round.
+// run runs the workload on a file system in the file fs.img. After each step, it writes the changes
+// to the VMs and makes a round.
 func (w linkWorkload) run(ctx context.Context, o options, release string, variants bool) (c linkCost, err error) {
-	c = linkCost{variants: variants,
+	c = linkCost{
+		variants: variants,
 		full:     protectionCost{binary: o.binary, vm: "large", size: "500G", localCopy: api.LocalCopyFull},
 		released: protectionCost{binary: release, vm: "large", size: "500G", localCopy: api.LocalCopyFull},
 		none:     protectionCost{binary: o.binary, vm: "large", size: "500G", localCopy: api.LocalCopyNone},
-		small:    protectionCost{binary: o.binary, vm: "small", size: wireSize, localCopy: api.LocalCopyFull}}
+		small:    protectionCost{binary: o.binary, vm: "small", size: wireSize, localCopy: api.LocalCopyFull},
+	}
+
 	err = withVMBench(o, func(b *vmBench) error {
 		load, err := b.prepareWorkload(ctx, w.open)
 		if err != nil {
 			return err
 		}
+
 		image := &imageChange{path: b.path("fs.img"), blocks: map[int64][]byte{}}
 		if err := cmp.Or(image.read(), image.appendTo(b.path("old")), c.protect(ctx, b, image, w.flags)); err != nil {
 			return err
 		}
+
 		steps, err := load.Steps(ctx)
 		for _, step := range steps {
 			if err == nil && w.steps(step) {
 				err = cmp.Or(load.Run(ctx, step), c.step(ctx, b, image))
 			}
 		}
+
 		if err != nil {
 			return err
 		}
+
 		shrunk := time.Now().Add(logShrinks)
 		c.patch, err = patchSize(ctx, b.path("old"), b.path("changes"))
 		if err != nil || !variants {
@@ -103,10 +112,12 @@ func (b *vmBench) prepareWorkload(ctx context.Context, open newWorkload) (*wire.
 	if err := cmp.Or(err, b.mount(ctx, b.path("fs.img"), wireSize)); err != nil {
 		return nil, err
 	}
+
 	load, err := open(root, b.path("mnt"))
 	if err != nil {
 		return nil, err
 	}
+
 	b.cleanup = append(b.cleanup, func() error { return load.Stop(context.WithoutCancel(ctx)) })
 	err = load.Prepare(ctx)
 	if err == nil {
@@ -125,6 +136,7 @@ func (c *linkCost) protect(ctx context.Context, b *vmBench, image *imageChange, 
 			return err
 		}
 	}
+
 	var pids []int
 	for i, p := range c.protections() {
 		var err error
@@ -136,6 +148,7 @@ func (c *linkCost) protect(ctx context.Context, b *vmBench, image *imageChange, 
 		}
 		pids = append(pids, p.daemon.PID())
 	}
+
 	return awaitIdle(ctx, b.idle, pids...) // they scan their copies for the index
 }
 
@@ -144,14 +157,17 @@ func (c *linkCost) step(ctx context.Context, b *vmBench, image *imageChange) err
 	if err := cmp.Or(image.read(), image.appendTo(b.path("changes"))); err != nil {
 		return err
 	}
+
 	blocks, err := image.compressed(ctx)
 	c.changed, c.blocks = c.changed+image.bytes(), c.blocks+blocks
 	for vm := range c.disks() {
 		err = cmp.Or(err, b.writeToVM(ctx, vm, image))
 	}
+
 	for _, p := range c.protections() {
 		err = cmp.Or(err, p.round(ctx))
 	}
+
 	return err
 }
 

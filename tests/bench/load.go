@@ -16,13 +16,15 @@ type machineLoad struct {
 	disks       map[string]uint64 // ms that each whole disk was busy
 }
 
-// readLoad reads /proc/stat and /proc/diskstats (proc(5); the kernel's admin-guide/iostats, field 10).
+// readLoad reads /proc/stat and /proc/diskstats (proc(5); the kernel's admin-guide/iostats, field
+// 10).
 func readLoad() (machineLoad, error) {
 	l := machineLoad{at: time.Now(), disks: make(map[string]uint64)}
 	stat, err := os.ReadFile("/proc/stat")
 	if err != nil {
 		return l, err
 	}
+
 	line, _, _ := strings.Cut(string(stat), "\n")
 	for i, f := range strings.Fields(line)[1:] {
 		n, err := strconv.ParseUint(f, 10, 64)
@@ -39,10 +41,12 @@ func readLoad() (machineLoad, error) {
 			l.total += n
 		}
 	}
+
 	stats, err := os.ReadFile("/proc/diskstats")
 	if err != nil {
 		return l, err
 	}
+
 	for line := range strings.Lines(string(stats)) {
 		f := strings.Fields(line)
 		if len(f) < 13 {
@@ -55,6 +59,7 @@ func readLoad() (machineLoad, error) {
 			l.disks[f[2]] = n
 		}
 	}
+
 	return l, nil
 }
 

@@ -53,6 +53,7 @@ func main() {
 	flag.Visit(func(f *flag.Flag) { o.secondsGiven = o.secondsGiven || f.Name == "seconds" })
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
 	if err := run(ctx, o, flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
@@ -70,6 +71,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
 	}
+
 	for _, job := range jobs {
 		var table string
 		switch job {
@@ -167,6 +169,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		default:
 			err = fmt.Errorf("nothing is called %q", job)
 		}
+
 		if err == nil && o.out != "" {
 			err = replaceSection(o.out, job, table)
 		}
@@ -174,27 +177,33 @@ func run(ctx context.Context, o options, jobs []string) error {
 			return fmt.Errorf("%s: %w", job, err)
 		}
 	}
+
 	return nil
 }
 
-// checkMarks verifies that the output file has markers for each job, before any time is spent on measuring.
+// checkMarks verifies that the output file has markers for each job, before any time is spent on
+// measuring.
 func checkMarks(path string, jobs []string) error {
 	if path == "" {
 		return nil
 	}
+
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
+
 	for _, job := range jobs {
 		if _, _, err := cutSection(string(b), job); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
+
 	return nil
 }
 
-// cutSection returns the text before and after the named section. The markers are part of head and foot.
+// cutSection returns the text before and after the named section. The markers are part of head and
+// foot.
 func cutSection(text, name string) (head, foot string, err error) {
 	first, last := "<!-- begin "+name+" -->\n", "<!-- end "+name+" -->\n"
 	head, rest, found := strings.Cut(text, first)

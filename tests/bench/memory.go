@@ -8,13 +8,14 @@ import (
 	"time"
 )
 
-// measureMemory measures the peak memory of a gateway and a node at their minimum memory settings. It writes at full
-// speed and waits until everything is committed.
+// measureMemory measures the peak memory of a gateway and a node at their minimum memory settings.
+// It writes at full speed and waits until everything is committed.
 func measureMemory(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d memory`, %s\n\n", o.seconds, machine())
 	row(&b, []string{"most resident, MiB", "gateway, `--memory 512M`", "node, `--memory 256M`"})
 	b.WriteString("|---|---:|---:|\n")
+
 	for _, c := range []cell{
 		{"1 MiB writes, half compressible", []string{"--rw=write", "--bs=1m", "--iodepth=16", "--refill_buffers", "--buffer_compress_percentage=50"}},
 		{"4 KiB random writes", []string{"--rw=randwrite", "--bs=4k", "--iodepth=32", "--refill_buffers"}},
@@ -34,6 +35,7 @@ func measureMemory(ctx context.Context, o options) (string, error) {
 			return "", fmt.Errorf("%s: %w", c.name, err)
 		}
 	}
+
 	fmt.Print(b.String())
 	return b.String(), nil
 }

@@ -16,16 +16,23 @@ const (
 	migrationVolumeBytes = 4 << 30
 )
 
-// migrationJob moves a database over a slow link while sysbench runs. The clock starts with the first copy. As soon as the tool reports
-// that the destination has caught up, or after -seconds, the database is shut down and the rest is sent. That is the downtime.
+// migrationJob moves a database over a slow link while sysbench runs. The clock starts with the
+// first copy. As soon as the tool reports that the destination has caught up, or after -seconds,
+// the database is shut down and the rest is sent. That is the downtime.
 func migrationJob() databaseJob {
-	job := databaseJob{name: "migration", turns: true, columns: []string{"database", "Weir in all, s", "mirror in all, s", "Weir ÷ mirror",
-		"Weir's downtime, s", "mirror's downtime, s", "Weir's link, MiB", "mirror's link, MiB",
-		"transactions a second with Weir", "with the mirror", "forced cutovers of Weir", "of the mirror"}}
+	job := databaseJob{
+		name:  "migration",
+		turns: true,
+		columns: []string{"database", "Weir in all, s", "mirror in all, s", "Weir ÷ mirror",
+			"Weir's downtime, s", "mirror's downtime, s", "Weir's link, MiB", "mirror's link, MiB",
+			"transactions a second with Weir", "with the mirror", "forced cutovers of Weir", "of the mirror"},
+	}
+
 	for _, engine := range databaseEngines {
 		m := databaseMigration{databaseImage{engine, sysbenchRows, migrationVolumeBytes}}
 		job.rows = append(job.rows, databaseRow{name: engine.name, measure: m.compare})
 	}
+
 	return job
 }
 
@@ -44,9 +51,11 @@ func (m databaseMigration) compare(ctx context.Context, o options) ([]string, er
 	if err != nil {
 		return nil, err
 	}
+
 	both := func(format string, get func(migrationResult) float64) []string {
 		return []string{spread(format, each(turns[0], get)), spread(format, each(turns[1], get))}
 	}
+
 	total := func(r migrationResult) float64 { return r.done.Seconds() }
 	figures := slices.Concat(
 		both("%.0f", total),
@@ -54,10 +63,12 @@ func (m databaseMigration) compare(ctx context.Context, o options) ([]string, er
 		both("%.1f", func(r migrationResult) float64 { return (r.done - r.shutdown).Seconds() }),
 		both("%.0f", func(r migrationResult) float64 { return float64(r.linkBytes) / (1 << 20) }),
 		both("%.0f", func(r migrationResult) float64 { return r.rate }))
+
 	for _, rounds := range turns {
 		forced := slices.DeleteFunc(slices.Clone(rounds), func(r migrationResult) bool { return !r.forced })
 		figures = append(figures, fmt.Sprint(len(forced)))
 	}
+
 	return figures, nil
 }
 
@@ -91,10 +102,12 @@ func (m databaseMigration) withMirror(ctx context.Context, o options, dir string
 		return r, err
 	}
 	defer func() { err = errors.Join(err, mirror.stop()) }()
+
 	port, err := mirror.serveReplicaThroughTunnel(ctx, o.network)
 	if err != nil {
 		return r, err
 	}
+
 	return m.measure(ctx, o, migrationTool{
 		start: func(ctx context.Context) (string, error) { return mirror.serveSource(ctx, o, port, "full") },
 		awaitReady: func(ctx context.Context) error {
@@ -110,6 +123,7 @@ func (m databaseMigration) measure(ctx context.Context, o options, tool migratio
 	if err != nil {
 		return r, err
 	}
+
 	err = withSlowLink(ctx, o, migrationKbit, func(ctx context.Context) (err error) {
 		r, err = m.migrate(ctx, tool, time.Duration(o.seconds)*time.Second)
 		return err
@@ -117,10 +131,12 @@ func (m databaseMigration) measure(ctx context.Context, o options, tool migratio
 	if err != nil {
 		return r, err
 	}
+
 	after, err := bytesOnLink(ctx, o.network)
 	if err != nil {
 		return r, err
 	}
+
 	r.linkBytes = after - before
 	return r, tool.compare(ctx)
 }
@@ -138,6 +154,7 @@ func (m databaseMigration) migrate(ctx context.Context, tool migrationTool, limi
 	if err != nil {
 		return t, err
 	}
+
 	awaitReady := func(ctx context.Context) error {
 		ctx, cancel := context.WithDeadline(ctx, began.Add(limit))
 		defer cancel()
@@ -149,6 +166,7 @@ func (m databaseMigration) migrate(ctx context.Context, tool migrationTool, limi
 		}
 		return err
 	}
+
 	err = m.image.attach(ctx, uri, func(db runningDatabase) (err error) {
 		t.rate, err = db.load(ctx, sysbenchRate, awaitReady)
 		return err
@@ -156,12 +174,14 @@ func (m databaseMigration) migrate(ctx context.Context, tool migrationTool, limi
 	if err != nil {
 		return t, err
 	}
+
 	err = tool.cutOver(ctx)
 	t.done = time.Since(began)
 	return t, err
 }
 
-// bytesOnLink returns the kernel's count of the bytes that have crossed the link in both directions.
+// bytesOnLink returns the kernel's count of the bytes that have crossed the link in both
+// directions.
 func bytesOnLink(ctx context.Context, network *harness.Network) (int64, error) {
 	const counters = "/sys/class/net/eth0/statistics/"
 	out, err := harness.Run(ctx, network.On(secondaryMachine, "cat", counters+"rx_bytes", counters+"tx_bytes")...)

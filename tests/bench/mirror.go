@@ -16,11 +16,13 @@ import (
 const (
 	mirrorName = "QEMU mirror"
 
-	// mirrorPoll is longer than the 100 ms for which an idle mirror job sleeps without updating its progress.
+	// mirrorPoll is longer than the 100 ms for which an idle mirror job sleeps without updating its
+	// progress.
 	mirrorPoll = 200 * time.Millisecond
 )
 
-// qemuMirror is a peer that replicates: qemu-storage-daemon exports a file, and mirrors it to nbdkit in the background.
+// qemuMirror is a peer that replicates: qemu-storage-daemon exports a file, and mirrors it to
+// nbdkit in the background.
 type qemuMirror struct {
 	source, replica string // paths of the files
 	processes       []*process
@@ -28,8 +30,8 @@ type qemuMirror struct {
 	tunnel          *tunnel // nil if QEMU connects directly
 }
 
-// startMirror starts a qemuMirror with empty files in dir. A host's writes are as durable as in Weir's mode o.writes. Stopping the
-// server fails if the replica differs from the source.
+// startMirror starts a qemuMirror with empty files in dir. A host's writes are as durable as in
+// Weir's mode o.writes. Stopping the server fails if the replica differs from the source.
 func startMirror(ctx context.Context, o options, dir string) (*process, error) {
 	m := &qemuMirror{source: filepath.Join(dir, "mirror-source.raw"), replica: filepath.Join(dir, "mirror-replica.raw")}
 	uri, err := m.start(ctx, o)
@@ -69,7 +71,8 @@ func (m *qemuMirror) serveReplica(ctx context.Context) (port string, err error) 
 	return m.serve(ctx, func(port string) []string { return nbdkit(port, "file", m.replica) })
 }
 
-// serveReplicaThroughTunnel is like serveReplica, but returns the port of a tunnel. For network, see startTunnel.
+// serveReplicaThroughTunnel is like serveReplica, but returns the port of a tunnel. For network,
+// see startTunnel.
 func (m *qemuMirror) serveReplicaThroughTunnel(ctx context.Context, network *harness.Network) (port string, err error) {
 	if port, err = m.serveReplica(ctx); err != nil {
 		return "", err
@@ -98,9 +101,16 @@ func (m *qemuMirror) serveSource(ctx context.Context, o options, replicaPort, sy
 	if m.monitor, err = qmp.Dial(ctx, socket); err != nil {
 		return "", err
 	}
+
 	// With the default granularity, QEMU would copy 64 KiB for each small write.
-	err = m.monitor.Run(ctx, "blockdev-mirror", qmp.Args{"job-id": "mirror", "device": "source", "target": "replica",
-		"sync": sync, "copy-mode": "background", "granularity": 4096}, nil)
+	err = m.monitor.Run(ctx, "blockdev-mirror", qmp.Args{
+		"job-id":      "mirror",
+		"device":      "source",
+		"target":      "replica",
+		"sync":        sync,
+		"copy-mode":   "background",
+		"granularity": 4096,
+	}, nil)
 	if err != nil {
 		return "", err
 	}
@@ -121,8 +131,8 @@ func (m *qemuMirror) serve(ctx context.Context, argv func(port string) []string)
 	return port, nil
 }
 
-// settle waits until the mirror has caught up. It then syncs the replica, which QEMU does not do, so that its dirty pages do not slow
-// down the next run.
+// settle waits until the mirror has caught up. It then syncs the replica, which QEMU does not do,
+// so that its dirty pages do not slow down the next run.
 func (m *qemuMirror) settle(ctx context.Context) error {
 	if err := m.await(ctx, func(job mirrorJob) bool { return job.Ready && job.Offset == job.Len }); err != nil {
 		return err
@@ -143,6 +153,7 @@ func (m *qemuMirror) await(ctx context.Context, reached func(mirrorJob) bool) er
 		if err := sleep(ctx, mirrorPoll); err != nil {
 			return err
 		}
+
 		var jobs []mirrorJob
 		if err := m.monitor.Run(context.WithoutCancel(ctx), "query-block-jobs", nil, &jobs); err != nil {
 			return err

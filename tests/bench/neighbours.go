@@ -28,13 +28,15 @@ type neighbourhood struct {
 	stop             func() error
 }
 
-// measureNeighbours measures 4 KiB writes with a flush each, alone and beside a flood of large writes to another export.
+// measureNeighbours measures 4 KiB writes with a flush each, alone and beside a flood of large
+// writes to another export.
 func measureNeighbours(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d neighbours`, %s\n\n", o.seconds, o.rounds, machine())
 	row(&b, []string{"flushed 4 KiB writes", "alone, 1/s", "beside the flood, 1/s", "kept", "median, ms", "slowest, ms",
 		"the flood beside them, MB/s", "alone, MB/s"})
 	b.WriteString("|---" + strings.Repeat("|---:", 7) + "|\n")
+
 	for _, writes := range []string{"stable", "cached"} {
 		type setup struct{ name, volume string }
 		setups := []setup{{"nbdkit file, " + writes, ""}, {"one group, " + writes, "db"}, {"two groups, " + writes, "other/db"}}
@@ -43,6 +45,7 @@ func measureNeighbours(ctx context.Context, o options) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", writes, err)
 		}
+
 		for i, s := range setups {
 			line := []string{s.name}
 			for column, format := range []string{"%.0f", "%.0f", "%.2f", "%.1f", "%.0f", "%.0f", "%.0f"} {
@@ -52,10 +55,12 @@ func measureNeighbours(ctx context.Context, o options) (string, error) {
 			row(&b, line)
 		}
 	}
+
 	return b.String(), nil
 }
 
-// startNeighbourhood starts Weir with volume as a second volume, or two nbdkit servers if volume is "".
+// startNeighbourhood starts Weir with volume as a second volume, or two nbdkit servers if volume is
+// "".
 func startNeighbourhood(ctx context.Context, o options, dir, volume, writes string) (neighbourhood, error) {
 	if volume != "" {
 		d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), "--writes", writes, "--volume", fmt.Sprintf("%s:%d", volume, exportBytes))
@@ -64,14 +69,17 @@ func startNeighbourhood(ctx context.Context, o options, dir, volume, writes stri
 		}
 		return neighbourhood{uriOf(d), "nbd://" + d.Addresses.NBD + "/db", d.Kill}, nil
 	}
+
 	other, err := os.MkdirTemp(dir, "")
 	if err != nil {
 		return neighbourhood{}, err
 	}
+
 	flooded, err := peer(asDurableAs(writes, "nbdkit file"))(ctx, o, dir)
 	if err != nil {
 		return neighbourhood{}, err
 	}
+
 	flushed, err := peer("nbdkit file")(ctx, o, other)
 	if err != nil {
 		return neighbourhood{}, errors.Join(err, flooded.stop())
@@ -86,26 +94,31 @@ func neighbours(ctx context.Context, o options, volume, writes string) (figures 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	n, err := startNeighbourhood(ctx, o, dir, volume, writes)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, n.stop()) }()
+
 	alone, err := flushedWrites(ctx, n.flushed, o.seconds)
 	if err != nil {
 		return nil, err
 	}
+
 	var flooding errgroup.Group
 	var together fioResult
 	flooding.Go(func() (err error) {
 		together, err = runFio(ctx, n.flooded, flood, o.seconds)
 		return err
 	})
+
 	time.Sleep(fioStart)
 	beside, err := flushedWrites(ctx, n.flushed, o.seconds)
 	if err = errors.Join(err, flooding.Wait()); err != nil {
 		return nil, err
 	}
+
 	free, err := runFio(ctx, n.flooded, flood, o.seconds)
 	rate := func(took []float64) float64 { return float64(len(took)) / float64(o.seconds) }
 	return []float64{rate(alone), rate(beside), rate(beside) / rate(alone), median(beside), slices.Max(beside),
@@ -118,11 +131,13 @@ func flushedWrites(ctx context.Context, uri string, seconds int) (took []float64
 	if err != nil {
 		return nil, err
 	}
+
 	c, err := client.Open(ctx, at)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
+
 	block, random := make([]byte, 4096), rand.NewChaCha8([32]byte{})
 	for end := time.Now().Add(time.Duration(seconds) * time.Second); time.Now().Before(end); {
 		_, _ = random.Read(block) // never fails
@@ -132,5 +147,6 @@ func flushedWrites(ctx context.Context, uri string, seconds int) (took []float64
 		}
 		took = append(took, time.Since(began).Seconds()*1e3)
 	}
+
 	return took, nil
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/wire"
 )
 
-// patchFromXFS is the size in KiB of each step on XFS with zstd --patch-from and the whole old image in memory. It was
-// measured once, offline. The variable reference has the figures for ext4.
+// patchFromXFS is the size in KiB of each step on XFS with zstd --patch-from and the whole old
+// image in memory. It was measured once, offline. The variable reference has the figures for ext4.
 var patchFromXFS = map[string]float64{
 	"01-touch": 210, "02-chmod": 190, "03-edit": 105, "04-inplace": 103, "05-sqlite-update": 138, "06-sqlite-checkpoint": 99,
 	"07-pgbench": 1062, "08-pg-checkpoint": 1161, "09-log": 156, "10-log": 155, "11-git": 5080, "12-copy": 444,
@@ -57,8 +57,9 @@ func variants() []*variant {
 		&variant{name: "index lost", restart: lostIndex})
 }
 
-// measurePackaging runs the wire workload on file system images and packages each step's changes in several ways: at each
-// sensitivity, with an index limited to a thousandth of the volume, and as a gateway would just after a start.
+// measurePackaging runs the wire workload on file system images and packages each step's changes in
+// several ways: at each sensitivity, with an index limited to a thousandth of the volume, and as a
+// gateway would just after a start.
 func measurePackaging(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench packaging`, %s\n", machine())
@@ -79,15 +80,18 @@ func packagingTable(ctx context.Context, b *strings.Builder, kind string) error 
 	for _, v := range list {
 		head = append(head, v.name+", KiB")
 	}
+
 	b.WriteString("\n")
 	row(b, append(head, "patch-from, KiB"))
 	b.WriteString("|---|" + strings.Repeat("---:|", len(head)) + "\n")
+
 	var changed int64
 	var patch float64
 	err := eachImageStep(ctx, kind, wire.New, func(step string, c codec.VolumeChange) error {
 		if err := packageStep(ctx, list, step, c); err != nil {
 			return err
 		}
+
 		n := changedBytes(c)
 		p := reference[step][1]
 		if kind == "xfs" {
@@ -96,22 +100,26 @@ func packagingTable(ctx context.Context, b *strings.Builder, kind string) error 
 		if step != wire.Incompressible {
 			changed, patch = changed+n, patch+p
 		}
+
 		printFigures(step, n, list, p, func(v *variant) int64 { return v.bytes })
 		return nil
 	})
 	if err != nil {
 		return err
 	}
+
 	row(b, printFigures("sum without "+wire.Incompressible, changed, list, patch, func(v *variant) int64 { return v.wire }))
 	line := []string{"of patch-from", ""}
 	for _, v := range list {
 		line = append(line, fmt.Sprintf("%.3f", float64(v.wire)/1024/patch))
 	}
+
 	row(b, append(line, "1"))
 	line = []string{"all steps, MB of changed blocks a second of one core", ""}
 	for _, v := range list {
 		line = append(line, fmt.Sprintf("%.0f", float64(v.host)/1e6/v.work.Seconds()))
 	}
+
 	row(b, append(line, ""))
 	fmt.Println(strings.Join(line, "  "))
 	return nil
@@ -141,7 +149,8 @@ func packageStep(ctx context.Context, list []*variant, step string, c codec.Volu
 	return nil
 }
 
-// prepare gives v the encoder for the next step. Before the first step, the index covers all old content.
+// prepare gives v the encoder for the next step. Before the first step, the index covers all old
+// content.
 func (v *variant) prepare(ctx context.Context, volumes []codec.VolumeChange) (err error) {
 	if v.enc == nil && v.restart != lostIndex {
 		v.enc = codec.NewEncoder(v.opt)
@@ -149,6 +158,7 @@ func (v *variant) prepare(ctx context.Context, volumes []codec.VolumeChange) (er
 			return err
 		}
 	}
+
 	if v.restart == cleanRestart || v.restart == crash && v.saved == nil {
 		v.saved = v.saved[:0]
 		for w, more := v.enc.SaveIndex(ident.Point{}), true; more; {
@@ -157,6 +167,7 @@ func (v *variant) prepare(ctx context.Context, volumes []codec.VolumeChange) (er
 			}
 		}
 	}
+
 	if v.restart != noRestart {
 		v.enc = codec.NewEncoder(v.opt)
 	}
@@ -172,22 +183,26 @@ func (v *variant) encode(ctx context.Context, c codec.VolumeChange) error {
 	if err := v.prepare(ctx, ch); err != nil {
 		return err
 	}
+
 	v.bytes = 0
 	begin, err := processTime()
 	if err != nil {
 		return err
 	}
+
 	_, err = v.enc.Encode(ctx, ch, func(p pack.Pack) error { v.bytes += int64(len(p.Bytes)); return nil })
 	if err != nil {
 		return err
 	}
+
 	v.enc.Accept()
 	end, err := processTime()
 	v.work, v.host = v.work+end-begin, v.host+changedBytes(c)
 	return err
 }
 
-// processTime returns the CPU time of the whole process, because an epoch is packaged on several threads.
+// processTime returns the CPU time of the whole process, because an epoch is packaged on several
+// threads.
 func processTime() (time.Duration, error) {
 	var t unix.Timespec
 	err := unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t)

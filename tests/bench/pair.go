@@ -31,26 +31,31 @@ var pairCells = []cell{
 	{"randwrite 4k qd32", []string{"--rw=randwrite", "--bs=4k", "--iodepth=32", "--refill_buffers=1"}},
 }
 
-// inNetwork runs a job that needs a service address. The program starts itself again in the hub of a new network, which then holds the
-// host, the provider and the primary. The secondary gets a machine of its own.
+// inNetwork runs a job that needs a service address. The program starts itself again in the hub of
+// a new network, which then holds the host, the provider and the primary. The secondary gets a
+// machine of its own.
 func inNetwork(ctx context.Context, o options, job string, measure func(context.Context, options, *harness.Network) (string, error)) (_ string, err error) {
 	if network := harness.InHub(secondaryMachine); network != nil {
 		table, err := measure(ctx, o, network)
 		fmt.Print(table)
 		return table, err
 	}
+
 	if os.Geteuid() != 0 {
 		return "", errors.New("it needs root, to create network namespaces")
 	}
+
 	self, err := os.Executable()
 	if err != nil {
 		return "", err
 	}
+
 	network, err := harness.NewNetwork(ctx, secondaryMachine)
 	if err != nil {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, network.Close()) }()
+
 	cmd := exec.CommandContext(ctx, "ip", "netns", "exec", network.Hub(), self,
 		fmt.Sprint("-seconds=", o.seconds), fmt.Sprint("-rounds=", o.rounds), "-cell="+o.cells, "-images="+o.images, job)
 	cmd.Env = append(os.Environ(), harness.HubVariable+"="+network.Prefix(), "WEIR_BINARY="+o.binary)
@@ -61,8 +66,8 @@ func inNetwork(ctx context.Context, o options, job string, measure func(context.
 	return string(table), err
 }
 
-// pairSite is a gateway with the volume v, which can get a secondary. Only that gateway uses the disk: the node and the secondary keep
-// their files in memory.
+// pairSite is a gateway with the volume v, which can get a secondary. Only that gateway uses the
+// disk: the node and the secondary keep their files in memory.
 type pairSite struct {
 	*twoSites
 	o         options
@@ -76,6 +81,7 @@ func withPairSite(ctx context.Context, o options, network *harness.Network, use 
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(o.nodeDir)) }()
+
 	return withTwoSites(ctx, o, nil, []string{"--volume", fmt.Sprint("v:", o.export)}, func(sites *twoSites) (err error) {
 		s := &pairSite{twoSites: sites, o: o, network: network}
 		if _, err = s.gateway.Client.Wait(ctx, "v", time.Minute, nil); err == nil {
@@ -102,6 +108,7 @@ func (s *pairSite) pair(ctx context.Context, delay time.Duration) error {
 			return err
 		}
 	}
+
 	token, err := client.Do(ctx, s.gateway.Client, calls.InitPair, calls.With[api.PairInit]{Body: api.PairInit{Address: harness.SpareAddress + "/24", Link: primary}})
 	if err != nil {
 		return err
@@ -112,29 +119,39 @@ func (s *pairSite) pair(ctx context.Context, delay time.Duration) error {
 	return s.startSecondary(ctx)
 }
 
-// delayLink connects two loopback addresses through proxies: each gateway finds a proxy at its partner's address.
+// delayLink connects two loopback addresses through proxies: each gateway finds a proxy at its
+// partner's address.
 func (s *pairSite) delayLink(primary, secondary string, delay time.Duration) error {
 	add := func(l net.Listener, dial func(context.Context) (net.Conn, error)) {
 		p := harness.NewProxy(l, dial)
 		p.Set(harness.Trouble{Delay: delay, OneWay: true})
 		s.proxies = append(s.proxies, p)
 	}
+
 	l, err := net.Listen("tcp4", secondary)
 	if err != nil {
 		return err
 	}
+
 	add(l, func(ctx context.Context) (net.Conn, error) { return s.network.Dial(ctx, secondaryMachine, secondary) })
 	if l, err = s.network.Listen(secondaryMachine, primary); err != nil {
 		return err
 	}
+
 	add(l, func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp4", primary) })
 	return nil
 }
 
-// startSecondary starts the secondary, and waits until it is in sync. It cannot reach the provider, which only a takeover would need.
+// startSecondary starts the secondary, and waits until it is in sync. It cannot reach the provider,
+// which only a takeover would need.
 func (s *pairSite) startSecondary(ctx context.Context) (err error) {
 	argv := s.network.On(secondaryMachine, s.o.binary, "gateway", "--admin", "127.0.0.1:0", "--nbd", "127.0.0.1:0", "--iscsi", "off")
-	if s.secondary, err = (harness.Spec{Binary: argv[0], Args: argv[1:], Data: s.secondaryData(), Log: s.secondaryData() + ".log"}).Launch(); err != nil {
+	if s.secondary, err = (harness.Spec{
+		Binary: argv[0],
+		Args:   argv[1:],
+		Data:   s.secondaryData(),
+		Log:    s.secondaryData() + ".log",
+	}).Launch(); err != nil {
 		return err
 	}
 	return s.await(ctx, api.PairPaired)
@@ -152,12 +169,14 @@ func (s *pairSite) await(ctx context.Context, state string) error {
 	})
 }
 
-// write runs c, and returns the rate and the processor time of the gateways. It fails if a pair has not stayed in sync throughout.
+// write runs c, and returns the rate and the processor time of the gateways. It fails if a pair has
+// not stayed in sync throughout.
 func (s *pairSite) write(ctx context.Context, c cell) (figure, error) {
 	before, err := s.gateway.Client.Pair(ctx)
 	if err != nil {
 		return figure{}, err
 	}
+
 	var secondary figure
 	load := func() (float64, time.Duration, error) { return fioLoad(ctx, uriOf(s.gateway), c, s.o.seconds) }
 	both := load
@@ -170,10 +189,12 @@ func (s *pairSite) write(ctx context.Context, c cell) (figure, error) {
 			return requests, took, err
 		}
 	}
+
 	f, err := ours("weir", s.gateway, true).turn(ctx, both)
 	if err != nil {
 		return f, err
 	}
+
 	f.cpu += secondary.cpu
 	after, err := s.gateway.Client.Pair(ctx)
 	if err == nil && (after.State != before.State || after.Generation != before.Generation) {
@@ -188,14 +209,17 @@ func measurePair(ctx context.Context, o options, network *harness.Network) (stri
 	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d pair`, %s\n\n", o.seconds, o.rounds, machine())
 	row(&b, []string{"stable writes/s (µs of processor time per write, all gateways)", "single", "pair", "pair, 1 ms more per round trip", "pair ÷ single", "with 1 ms ÷ single"})
 	b.WriteString("|---" + strings.Repeat("|---:", 5) + "|\n")
+
 	setups := []struct {
 		paired bool
 		delay  time.Duration
 	}{{false, 0}, {true, 0}, {true, linkDelay}}
+
 	for _, c := range pairCells {
 		if !strings.Contains(c.name, o.cells) {
 			continue
 		}
+
 		figures, err := takeTurns(o.rounds, len(setups), func(i int) (f figure, err error) {
 			err = withPairSite(ctx, o, network, func(s *pairSite) (err error) {
 				if setups[i].paired {
@@ -211,16 +235,20 @@ func measurePair(ctx context.Context, o options, network *harness.Network) (stri
 		if err != nil {
 			return "", err
 		}
+
 		line := []string{c.name}
 		for _, f := range figures {
 			line = append(line, fmt.Sprintf("%.0f (%.0f)", median(each(f, figure.getRate)), median(each(f, figure.getCPU))))
 		}
+
 		row(&b, append(line, ratio(figures[1], figures[0], figure.getRate), ratio(figures[2], figures[0], figure.getRate)))
 	}
+
 	return b.String(), nil
 }
 
-// measurePairResync counts the bytes that a secondary gets after a restart, for two amounts of data and several amounts of change.
+// measurePairResync counts the bytes that a secondary gets after a restart, for two amounts of data
+// and several amounts of change.
 func measurePairResync(ctx context.Context, o options, network *harness.Network) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench pair-resync`, %s\n\n", machine())
@@ -229,8 +257,10 @@ func measurePairResync(ctx context.Context, o options, network *harness.Network)
 	for _, n := range changes {
 		head = append(head, fmt.Sprintf("restart, %d MiB written meanwhile", n>>20))
 	}
+
 	row(&b, head)
 	b.WriteString("|---" + strings.Repeat("|---:", len(head)-1) + "|\n")
+
 	for _, o.export = range []int64{128 << 20, 512 << 20} {
 		line := []string{fmt.Sprintf("full volume of %d MiB", o.export>>20)}
 		err := withPairSite(ctx, o, network, func(s *pairSite) error {
@@ -240,17 +270,20 @@ func measurePairResync(ctx context.Context, o options, network *harness.Network)
 				line, total = append(line, fmt.Sprintf("%.1f", float64(p.CopiedBytes-total)/(1<<20))), p.CopiedBytes
 				return err
 			}
+
 			if err := s.writeAndSettle(ctx, o.export, "--rw=write", "--bs=1m"); err != nil {
 				return err
 			}
 			if err := errors.Join(s.pair(ctx, 0), count()); err != nil {
 				return err
 			}
+
 			for _, n := range changes {
 				if err := errors.Join(s.restartSecondary(ctx, n), count()); err != nil {
 					return err
 				}
 			}
+
 			found, err := client.Do(ctx, s.gateway.Client, calls.VerifyPair, calls.None{})
 			if err == nil && len(found.Differ) > 0 {
 				err = fmt.Errorf("the copies differ: %v", found.Differ)
@@ -260,12 +293,15 @@ func measurePairResync(ctx context.Context, o options, network *harness.Network)
 		if err != nil {
 			return "", err
 		}
+
 		row(&b, line)
 	}
+
 	return b.String(), nil
 }
 
-// restartSecondary stops the secondary, writes n bytes in random blocks of 4 KiB, and starts it again.
+// restartSecondary stops the secondary, writes n bytes in random blocks of 4 KiB, and starts it
+// again.
 func (s *pairSite) restartSecondary(ctx context.Context, n int64) error {
 	if err := errors.Join(s.secondary.Stop(), s.await(ctx, api.PairAlone)); err != nil {
 		return err

@@ -23,30 +23,34 @@ const (
 	lagPeriods   = 10       // rows of the table of the lag
 )
 
-// pgbenchTurn holds the transactions per second of one turn. A turn of Weir also has samples of its status.
+// pgbenchTurn holds the transactions per second of one turn. A turn of Weir also has samples of its
+// status.
 type pgbenchTurn struct {
 	figure
 	samples []sample
 }
 
-// pgbenchPhase is a case of the job "pgbench". After a checkpoint, PostgreSQL writes each page that it changes to its WAL in
-// full, so the same transactions write several times as many bytes.
+// pgbenchPhase is a case of the job "pgbench". After a checkpoint, PostgreSQL writes each page that
+// it changes to its WAL in full, so the same transactions write several times as many bytes.
 type pgbenchPhase struct {
 	name        string
 	checkpoints bool // one precedes the first turn, and one ends each turn
 }
 
-// pgbenchPhases must begin without checkpoints, while every page is still dirty from filling the tables.
+// pgbenchPhases must begin without checkpoints, while every page is still dirty from filling the
+// tables.
 var pgbenchPhases = []pgbenchPhase{{"between checkpoints", false}, {"after a checkpoint", true}}
 
-// measurePgbench runs PostgreSQL on a volume of Weir with a standby disk, on nbdkit, and on QEMU with a mirror. The three databases take
-// turns, in which pgbench runs as fast as it can for -seconds. The job needs root.
+// measurePgbench runs PostgreSQL on a volume of Weir with a standby disk, on nbdkit, and on QEMU
+// with a mirror. The three databases take turns, in which pgbench runs as fast as it can for
+// -seconds. The job needs root.
 func measurePgbench(ctx context.Context, o options) (string, error) {
 	o.export = int64(o.scale)*pgScaleBytes + pgLogBytes
 	plain := asDurableAs(o.writes, "nbdkit file")
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d -scale %d -writes %s pgbench`, %s\n\n", o.seconds, o.rounds, o.scale, o.writes, machine())
 	head(&b, "measure", "whole turn", "while pgbench runs")
+
 	err := withServers(ctx, o, []starter{weirReplicating(o.writes), peer(plain), startMirror}, func(servers []*process) error {
 		return withPostgresOnEach(ctx, o, servers, func(databases []postgres) error {
 			for _, phase := range pgbenchPhases {
@@ -62,6 +66,7 @@ func measurePgbench(ctx context.Context, o options) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	fmt.Print(b.String())
 	return b.String(), nil
 }
@@ -80,7 +85,8 @@ func (p pgbenchPhase) run(ctx context.Context, o options, servers []*process, da
 	})
 }
 
-// settle makes the phase's checkpoint, writes what the file system has cached, and waits until the server has caught up.
+// settle makes the phase's checkpoint, writes what the file system has cached, and waits until the
+// server has caught up.
 func (p pgbenchPhase) settle(ctx context.Context, db postgres, server *process) error {
 	if p.checkpoints {
 		if _, err := db.query(ctx, "checkpoint"); err != nil {
@@ -98,14 +104,17 @@ func (p pgbenchPhase) addRows(b *strings.Builder, turns [][]pgbenchTurn, peers .
 	weir := turns[0]
 	row(b, []string{fmt.Sprintf("%s: transactions a second, %d clients", p.name, pgClients),
 		spread("%.0f", each(weir, pgbenchTurn.getRate)), spread("%.0f", each(weir, pgbenchTurn.getHostRate))})
+
 	for i, name := range peers {
 		row(b, []string{"÷ " + name, ratio(weir, turns[1+i], pgbenchTurn.getRate), ratio(weir, turns[1+i], pgbenchTurn.getHostRate)})
 	}
+
 	highest := func(name string, lag func([]sample, sample) float64) {
 		row(b, []string{name, noFigure, spread("%.1f", each(weir, func(t pgbenchTurn) float64 {
 			return slices.Max(each(t.samples, func(s sample) float64 { return lag(t.samples, s) }))
 		}))})
 	}
+
 	highest("highest lag at the provider, s", func(_ []sample, s sample) float64 { return s.group.LagSeconds })
 	highest("highest lag at the standby disk, at most, s", diskLag)
 }
@@ -127,6 +136,7 @@ func (db postgres) turn(ctx context.Context, o options, server process) (t pgben
 		tps, err = db.bench(ctx, o.seconds)
 		return err
 	}
+
 	t.figure, err = server.turn(ctx, func() (transactions float64, took time.Duration, err error) {
 		if server.daemon == nil {
 			err = bench()
@@ -138,6 +148,7 @@ func (db postgres) turn(ctx context.Context, o options, server process) (t pgben
 	if err != nil {
 		return t, fmt.Errorf("%s: %w", server.name, err)
 	}
+
 	fmt.Printf("%s: %.0f transactions a second, and %.0f while pgbench runs\n", server.name, t.rate, t.hostRate)
 	if t.samples != nil {
 		fmt.Print(lagTable(t.samples))
@@ -150,12 +161,14 @@ func lagTable(list []sample) string {
 	var b strings.Builder
 	row(&b, []string{"until second", "host, MB/s", "link, MB/s", "weir, cores", "lag, median s", "highest", "at the standby disk at most, median s", "highest"})
 	b.WriteString(strings.Repeat("|---:", 8) + "|\n")
+
 	first := list[0]
 	for part := range slices.Chunk(list[1:], (len(list)+lagPeriods-2)/lagPeriods) {
 		var lags, diskLags []float64
 		for _, s := range part {
 			lags, diskLags = append(lags, s.group.LagSeconds), append(diskLags, diskLag(list, s))
 		}
+
 		last := part[len(part)-1]
 		var line []string
 		seconds := max(last.at.Sub(first.at).Seconds(), 0.001)
@@ -164,14 +177,17 @@ func lagTable(list []sample) string {
 			median(lags), slices.Max(lags), median(diskLags), slices.Max(diskLags)} {
 			line = append(line, fmt.Sprintf("%.1f", v))
 		}
+
 		row(&b, line)
 		first = last
 	}
+
 	return b.String()
 }
 
-// diskLag returns an upper bound, in seconds, on the age of the oldest write that the standby disk lacks in the sample s. That write
-// was not committed in any earlier sample whose committed point the disk holds.
+// diskLag returns an upper bound, in seconds, on the age of the oldest write that the standby disk
+// lacks in the sample s. That write was not committed in any earlier sample whose committed point
+// the disk holds.
 func diskLag(list []sample, s sample) float64 {
 	from := list[0]
 	for _, earlier := range list {
@@ -198,31 +214,37 @@ func postgresPrograms() (string, error) {
 	return slices.Max(versions), nil
 }
 
-// withPostgres creates a file system on the export, and a server with pgbench's tables in it. It calls use, and cleans up.
+// withPostgres creates a file system on the export, and a server with pgbench's tables in it. It
+// calls use, and cleans up.
 func withPostgres(ctx context.Context, o options, uri string, use func(postgres) error) (err error) {
 	bin, err := postgresPrograms()
 	if err != nil {
 		return err
 	}
+
 	m, err := harness.Attach(ctx, uri)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
+
 	if err := m.Format(ctx); err != nil {
 		return err
 	}
+
 	db := postgres{bin: bin, data: filepath.Join(m.Dir, "data")}
 	if db.socket, err = os.MkdirTemp("", "weir-pg-"); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(db.socket)) }()
+
 	if _, err := harness.Run(ctx, "install", "-d", "-m", "700", "-o", "postgres", db.data, db.socket); err != nil {
 		return err
 	}
 	if _, err := db.run(ctx, "initdb", "-D", db.data, "-A", "trust", "-E", "UTF8", "--locale", "C"); err != nil {
 		return err
 	}
+
 	settings := fmt.Sprintf("-c listen_addresses= -k %s -c shared_buffers=%s", db.socket, pgBuffers)
 	if _, err := db.run(ctx, "pg_ctl", "-w", "-D", db.data, "-l", filepath.Join(db.socket, "log"), "-o", settings, "start"); err != nil {
 		return err
@@ -233,6 +255,7 @@ func withPostgres(ctx context.Context, o options, uri string, use func(postgres)
 		_, stopErr := db.run(ctx, "pg_ctl", "-w", "-D", db.data, "-m", "immediate", "stop")
 		err = errors.Join(err, stopErr)
 	}()
+
 	if _, err := db.run(ctx, "pgbench", "-qi", "-s", strconv.Itoa(o.scale), "postgres"); err != nil {
 		return err
 	}
@@ -262,6 +285,7 @@ func (db postgres) bench(ctx context.Context, seconds int) (tps []float64, err e
 	if err != nil {
 		return nil, err
 	}
+
 	for _, found := range progressLine.FindAllStringSubmatch(out, -1) {
 		rate, err := strconv.ParseFloat(found[1], 64)
 		if err != nil {
@@ -269,6 +293,7 @@ func (db postgres) bench(ctx context.Context, seconds int) (tps []float64, err e
 		}
 		tps = append(tps, rate)
 	}
+
 	if tps == nil {
 		return nil, fmt.Errorf("pgbench printed no rate:\n%s", out)
 	}

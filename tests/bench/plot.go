@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// plotPanel is one job's part of images/link.svg. That file places the panels, and has the same marks as the file of -out.
+// plotPanel is one job's part of images/link.svg. That file places the panels, and has the same
+// marks as the file of -out.
 type plotPanel struct {
 	reference string // the name of 100 %
 	peer      string
@@ -31,9 +32,11 @@ func (p plotPanel) draw(out, job string) error {
 	fmt.Fprintf(&b, `<line x1="%d" x2="%[1]d" y1="%d" y2="%d" stroke="black" stroke-dasharray="3"/>`+"\n",
 		left+unit, top-10, top+rowHeight*len(p.rows))
 	fmt.Fprintf(&b, `<text x="%d" y="%d" text-anchor="middle">%s</text>`+"\n", left+unit, top-16, p.reference)
+
 	for i, name := range []string{"Weir", p.peer} {
 		fmt.Fprintf(&b, labeledBar, left+80*i, 22, 14, colours[i], left+80*i+20, 34, name)
 	}
+
 	for i, r := range p.rows {
 		y := top + rowHeight*i
 		fmt.Fprintf(&b, `<text x="%d" y="%d" text-anchor="end">%s</text>`+"\n", left-8, y+20, r.name)
@@ -42,6 +45,7 @@ func (p plotPanel) draw(out, job string) error {
 			fmt.Fprintf(&b, labeledBar, left, y+16*k, width, colours[k], left+width+5, y+16*k+12, fmt.Sprintf("%.0f %%", 100*share))
 		}
 	}
+
 	return replaceSection(filepath.Join(filepath.Dir(out), "images", "link.svg"), job, b.String())
 }
 
@@ -61,5 +65,6 @@ func plotDatabases(out, table string) error {
 		}
 		panel.rows = append(panel.rows, plotRow{"Busy " + engine.name, [2]float64{weir, long}})
 	}
+
 	return panel.draw(out, job.name)
 }

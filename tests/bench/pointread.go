@@ -32,39 +32,47 @@ func pointCells() (list []pointCell) {
 			pointCell{cell{"clone, " + c.name, timed}, "v@copy", false},
 			pointCell{cell{"point, nothing cached, " + c.name, c.args}, "v@recent", true})
 	}
+
 	return list
 }
 
-// measurePointRead reads a snapshot and a clone of it, after which one block in 32 has changed. nbdkit serves the standby disk.
+// measurePointRead reads a snapshot and a clone of it, after which one block in 32 has changed.
+// nbdkit serves the standby disk.
 func measurePointRead(ctx context.Context, o options) (table string, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	disk := filepath.Join(dir, "standby.raw")
 	d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), "--disk=v:raw:"+disk)
 	if err != nil {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, d.Kill()) }()
+
 	if err := makeRecentPoint(ctx, o, d); err != nil {
 		return "", err
 	}
+
 	addr, port, err := freePort()
 	if err != nil {
 		return "", err
 	}
+
 	file, err := startProcess(ctx, "nbdkit file", addr, nbdkit(port, "--readonly", "file", disk)...)
 	if err != nil {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, file.stop()) }()
+
 	list := pointCells()
 	c := contest{command: "point-read", servers: []*process{{name: "weir", addr: d.Addresses.NBD, pid: d.PID()}, file}}
 	for _, k := range list {
 		c.cells = append(c.cells, k.name)
 	}
+
 	c.load = func(ctx context.Context, p *process, i int) (float64, time.Duration, error) {
 		prepare, seconds := readAll, o.seconds
 		if list[i].cold {
@@ -75,10 +83,12 @@ func measurePointRead(ctx context.Context, o options) (table string, err error) 
 		}
 		return fioLoad(ctx, fmt.Sprintf("nbd://%s/%s", p.addr, list[i].export), list[i].cell, seconds)
 	}
+
 	return c.table(ctx, o)
 }
 
-// makeRecentPoint fills the volume, creates the snapshot "recent" and its clone "copy", and changes the volume further.
+// makeRecentPoint fills the volume, creates the snapshot "recent" and its clone "copy", and changes
+// the volume further.
 func makeRecentPoint(ctx context.Context, o options, d *harness.Daemon) error {
 	if err := fillScattered(d.Addresses.NBD, o.export); err != nil {
 		return err

@@ -33,18 +33,26 @@ func startProcess(ctx context.Context, name, addr string, argv ...string) (*proc
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	p := &process{name: name, addr: addr, pid: cmd.Process.Pid, stop: func() error {
-		err := cmd.Process.Kill()
-		_ = cmd.Wait() // reports the kill
-		return err
-	}}
+
+	p := &process{
+		name: name,
+		addr: addr,
+		pid:  cmd.Process.Pid,
+		stop: func() error {
+			err := cmd.Process.Kill()
+			_ = cmd.Wait() // reports the kill
+			return err
+		},
+	}
+
 	if err := harness.WaitListening(ctx, addr); err != nil {
 		return nil, errors.Join(err, p.stop())
 	}
 	return p, nil
 }
 
-// tick is the unit of CPU time in /proc (proc(5); USER_HZ is 100 on every architecture that Go supports).
+// tick is the unit of CPU time in /proc (proc(5); USER_HZ is 100 on every architecture that Go
+// supports).
 const tick = 10 * time.Millisecond
 
 // cpu returns the processor time that the process has used.
@@ -53,18 +61,20 @@ func (p *process) cpu() (time.Duration, error) {
 	return own, err
 }
 
-// processorTime returns the user and system time of a process, and that of its children that have ended (proc(5): fields 14
-// to 17 of stat).
+// processorTime returns the user and system time of a process, and that of its children that have
+// ended (proc(5): fields 14 to 17 of stat).
 func processorTime(pid int) (own, children time.Duration, err error) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, 0, err
 	}
+
 	_, rest, _ := strings.Cut(string(stat), ") ")
 	fields := strings.Fields(rest)
 	if len(fields) < 15 {
 		return 0, 0, fmt.Errorf("/proc/%d/stat is %q", pid, stat)
 	}
+
 	var times [4]time.Duration
 	for i, field := range fields[11:15] {
 		ticks, err := strconv.ParseInt(field, 10, 64)
@@ -73,6 +83,7 @@ func processorTime(pid int) (own, children time.Duration, err error) {
 		}
 		times[i] = time.Duration(ticks) * tick
 	}
+
 	return times[0] + times[1], times[2] + times[3], nil
 }
 
@@ -87,17 +98,19 @@ func (f figure) getRate() float64     { return f.rate }
 func (f figure) getHostRate() float64 { return f.hostRate }
 func (f figure) getCPU() float64      { return f.cpu }
 
-// watch calls load, which returns its number of requests and their duration, and measures the CPU time that p uses
-// meanwhile.
+// watch calls load, which returns its number of requests and their duration, and measures the CPU
+// time that p uses meanwhile.
 func (p *process) watch(load func() (requests float64, took time.Duration, err error)) (figure, error) {
 	before, err := p.cpu()
 	if err != nil {
 		return figure{}, err
 	}
+
 	n, took, err := load()
 	if err != nil {
 		return figure{}, err
 	}
+
 	after, err := p.cpu()
 	if err != nil || n == 0 {
 		return figure{}, errors.Join(err, errNothingDone(n))
@@ -112,7 +125,8 @@ func errNothingDone(n float64) error {
 	return nil
 }
 
-// buildTool builds pkg into dir. folder is the directory of its module, relative to the repository's root.
+// buildTool builds pkg into dir. folder is the directory of its module, relative to the
+// repository's root.
 func buildTool(ctx context.Context, dir, folder, pkg string) (string, error) {
 	root, err := harness.Root()
 	if err != nil {

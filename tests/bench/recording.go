@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// What an NBD client sends; see "Fixed newstyle negotiation" and "Request message" in the protocol's proto.md.
+// What an NBD client sends; see "Fixed newstyle negotiation" and "Request message" in the
+// protocol's proto.md.
 const (
 	nbdClientFlagsBytes = 4
 	nbdOptionMagic      = "IHAVEOPT"
@@ -38,13 +39,14 @@ func (w recordedWrite) overlaps(other recordedWrite) bool {
 
 var errShortRecording = errors.New("the recording ends within a message")
 
-// parseRecording returns the writes in all that a client has sent on one connection. They refer to stream. A trim becomes a write of
-// zeroes, so that all servers end with the same content.
+// parseRecording returns the writes in all that a client has sent on one connection. They refer to
+// stream. A trim becomes a write of zeroes, so that all servers end with the same content.
 func parseRecording(stream []byte) ([]recordedWrite, error) {
 	rest, err := skipNegotiation(stream)
 	if err != nil {
 		return nil, err
 	}
+
 	var writes []recordedWrite
 	for be := binary.BigEndian; len(rest) > 0; {
 		if len(rest) < nbdRequestBytes {
@@ -53,6 +55,7 @@ func parseRecording(stream []byte) ([]recordedWrite, error) {
 		if be.Uint32(rest) != nbdRequestMagic {
 			return nil, fmt.Errorf("the recording has no NBD request at offset %d", len(stream)-len(rest))
 		}
+
 		command := be.Uint16(rest[6:])
 		w := recordedWrite{off: int64(be.Uint64(rest[16:])), length: int64(be.Uint32(rest[24:]))}
 		rest = rest[nbdRequestBytes:]
@@ -67,6 +70,7 @@ func parseRecording(stream []byte) ([]recordedWrite, error) {
 			writes = append(writes, w)
 		}
 	}
+
 	return writes, nil
 }
 
@@ -89,16 +93,18 @@ type replayTarget interface {
 	Flush() error
 }
 
-// replay sends the writes in their order, as fast as the server accepts them, and flushes. A write waits for the earlier ones that it
-// overlaps, because a server may reorder the requests in flight.
+// replay sends the writes in their order, as fast as the server accepts them, and flushes. A write
+// waits for the earlier ones that it overlaps, because a server may reorder the requests in flight.
 func replay(ctx context.Context, to replayTarget, writes []recordedWrite) error {
 	type sentWrite struct {
 		recordedWrite
 		answered chan struct{}
 	}
+
 	var inFlight []sentWrite
 	writers, failed := errgroup.WithContext(ctx)
 	writers.SetLimit(replayDepth)
+
 	for _, w := range writes {
 		inFlight = slices.DeleteFunc(inFlight, func(earlier sentWrite) bool {
 			if w.overlaps(earlier.recordedWrite) {
@@ -111,11 +117,14 @@ func replay(ctx context.Context, to replayTarget, writes []recordedWrite) error 
 				return false
 			}
 		})
+
 		if failed.Err() != nil {
 			break
 		}
+
 		answered := make(chan struct{})
 		inFlight = append(inFlight, sentWrite{w, answered})
+
 		writers.Go(func() error {
 			defer close(answered)
 			if w.data == nil {
@@ -124,6 +133,7 @@ func replay(ctx context.Context, to replayTarget, writes []recordedWrite) error 
 			return to.WriteAt(w.data, w.off, false)
 		})
 	}
+
 	if err := errors.Join(writers.Wait(), ctx.Err()); err != nil {
 		return err
 	}

@@ -30,14 +30,17 @@ func (v *slowVolume) WriteAt(p []byte, off int64, _ bool) error {
 	v.inFlight++
 	v.most = max(v.most, v.inFlight)
 	v.mu.Unlock()
+
 	time.Sleep(time.Microsecond + rand.N(time.Millisecond))
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	v.inFlight--
 	v.flushed = false
 	if off+int64(len(p)) > int64(len(v.content)) {
 		return io.ErrShortWrite
 	}
+
 	copy(v.content[off:], p)
 	return nil
 }
@@ -65,6 +68,7 @@ func TestReplayKeepsTheOrderOfOverlappingWrites(t *testing.T) {
 			}
 			writes = append(writes, w)
 		}
+
 		v := &slowVolume{content: make([]byte, len(want))}
 		if err := replay(t.Context(), v, writes); err != nil {
 			t.Fatal(err)
@@ -86,11 +90,13 @@ func TestRecordingOfARealClient(t *testing.T) {
 	if err := createSparse(path, size); err != nil {
 		t.Fatal(err)
 	}
+
 	server, err := startForeign(t.Context(), "nbdkit", func(port string) []string { return nbdkit(port, "file", path) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = server.stop() }()
+
 	var stream []byte
 	err = withRecording(server.addr, func(addr string, requests *os.File) error {
 		_, err := harness.Run(t.Context(), "qemu-io", "-f", "raw", "-c", "write -P 1 0 64k", "-c", "read 0 4k", "-c", "write -z 8k 4k",
@@ -104,10 +110,12 @@ func TestRecordingOfARealClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	writes, err := parseRecording(stream)
 	if err != nil || len(writes) != 3 {
 		t.Fatalf("%d writes, want 3 (%v)", len(writes), err)
 	}
+
 	v := &slowVolume{content: make([]byte, size)}
 	want, err := os.ReadFile(path)
 	if err := errors.Join(err, replay(t.Context(), v, writes)); err != nil {
@@ -116,6 +124,7 @@ func TestRecordingOfARealClient(t *testing.T) {
 	if !bytes.Equal(v.content, want) {
 		t.Error("the replay differs from nbdkit's file")
 	}
+
 	for _, length := range []int{2, nbdClientFlagsBytes + nbdOptionBytes/2, len(stream) / 2} {
 		if _, err := parseRecording(stream[:length]); err == nil {
 			t.Errorf("the first %d bytes of the recording were accepted", length)
@@ -123,28 +132,33 @@ func TestRecordingOfARealClient(t *testing.T) {
 	}
 }
 
-// A tunnel delivers the client's bytes before the client sends more, and counts what passes between its ends.
+// A tunnel delivers the client's bytes before the client sends more, and counts what passes between
+// its ends.
 func TestTunnel(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
+
 	tunnel, err := startTunnel(nil, l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer tunnel.stop()
+
 	client, err := net.Dial("tcp", "127.0.0.1:"+tunnel.port)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
+
 	server, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer server.Close()
+
 	send := func(from, to net.Conn, text []byte) {
 		t.Helper()
 		got := make([]byte, len(text))
@@ -155,11 +169,13 @@ func TestTunnel(t *testing.T) {
 			t.Fatalf("the text has not arrived (%v)", err)
 		}
 	}
+
 	text := bytes.Repeat([]byte("row "), 4096)
 	send(client, server, text)
 	send(client, server, text)
 	compressed := tunnel.bytes.Load()
 	send(server, client, text)
+
 	if reply := tunnel.bytes.Load() - compressed; compressed == 0 || compressed > 1000 || reply != int64(len(text)) {
 		t.Errorf("%d bytes for two requests, and %d for a reply of %d", compressed, reply, len(text))
 	}

@@ -48,24 +48,28 @@ type replayTurn struct {
 	replayCosts
 }
 
-// measureReplay records PostgreSQL's writes once, and replays them as fast as possible, so that the database needs no processor time.
-// This tree, the newest release and QEMU's mirror through zstd take turns. Each turn has new servers with stable writes, and fails unless
-// the copy at the other site equals the image on which the database ran. The job needs root.
+// measureReplay records PostgreSQL's writes once, and replays them as fast as possible, so that the
+// database needs no processor time. This tree, the newest release and QEMU's mirror through zstd
+// take turns. Each turn has new servers with stable writes, and fails unless the copy at the other
+// site equals the image on which the database ran. The job needs root.
 func measureReplay(ctx context.Context, o options) (string, error) {
 	o, err := withDatabaseDefaults(o)
 	if err != nil {
 		return "", err
 	}
+
 	o.export = databaseVolumeBytes
 	o.writes = "stable"
 	binary, err := newestRelease(ctx)
 	if err != nil {
 		return "", err
 	}
+
 	released := o
 	released.binary = binary
 	mirror := o
 	mirror.idle = time.Second // it postpones no work
+
 	contenders := []struct {
 		name string
 		options
@@ -75,6 +79,7 @@ func measureReplay(ctx context.Context, o options) (string, error) {
 		{releaseName, released, withReplicatingWeir},
 		{mirrorName + " with zstd", mirror, withCompressingMirror},
 	}
+
 	var b strings.Builder
 	err = withRecordedDatabase(ctx, o, func(db recordedDatabase) error {
 		turns, err := takeTurns(o.rounds, len(contenders), func(i int) (t replayTurn, err error) {
@@ -88,6 +93,7 @@ func measureReplay(ctx context.Context, o options) (string, error) {
 			if err != nil {
 				return t, fmt.Errorf("%s: %w", c.name, err)
 			}
+
 			fmt.Printf("%s: %.1f MB/s, %.1f MB on the link, processor time %v at the source and %v at the other site\n",
 				c.name, t.rate/1e6, t.link/1e6, t.source, t.destination)
 			return t, nil
@@ -95,11 +101,13 @@ func measureReplay(ctx context.Context, o options) (string, error) {
 		if err != nil {
 			return err
 		}
+
 		fmt.Fprintf(&b, "`go run ./tests/bench -idle %s -rounds %d replay`, %.0f MB of writes, %s\n\n", o.idle, o.rounds, db.bytes/1e6, machine())
 		head(&b, "measure", contenders[0].name, contenders[2].name, "÷ the mirror", "÷ "+releaseName)
 		db.addRows(&b, turns[0], turns[1], turns[2])
 		return nil
 	})
+
 	fmt.Print(b.String())
 	return b.String(), err
 }
@@ -127,28 +135,34 @@ func withRecordedDatabase(ctx context.Context, o options, use func(recordedDatab
 				return err
 			}
 		}
+
 		stream, err := recordDatabase(ctx, image, db.after)
 		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, unix.Munmap(stream)) }()
+
 		if db.writes, err = parseRecording(stream); err != nil {
 			return err
 		}
+
 		for _, w := range db.writes {
 			db.bytes += float64(len(w.data))
 		}
+
 		return use(db)
 	})
 }
 
-// recordDatabase runs the database in the copy of its image at path. It returns all NBD requests, in memory that the caller must unmap.
+// recordDatabase runs the database in the copy of its image at path. It returns all NBD requests,
+// in memory that the caller must unmap.
 func recordDatabase(ctx context.Context, image databaseImage, path string) (stream []byte, err error) {
 	server, err := startForeign(ctx, "nbdkit", func(port string) []string { return nbdkit(port, "file", path) })
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, server.stop()) }()
+
 	err = withRecording(server.addr, func(addr string, requests *os.File) error {
 		if err := image.attach(ctx, "nbd://"+addr+"/v", func(db runningDatabase) error { return db.runRecordedLoad(ctx) }); err != nil {
 			return err
@@ -168,6 +182,7 @@ func (db runningDatabase) runRecordedLoad(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	for range recordedCheckpoints {
 		if _, err := harness.Run(ctx, db.sysbench("--time=0", fmt.Sprint("--events=", recordedTransactions), "run")...); err != nil {
 			return err
@@ -176,10 +191,12 @@ func (db runningDatabase) runRecordedLoad(ctx context.Context) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
-// turn copies the database to r and replays its writes. The rate counts until r has caught up, and the costs until r is idle.
+// turn copies the database to r and replays its writes. The rate counts until r has caught up, and
+// the costs until r is idle.
 func (db recordedDatabase) turn(ctx context.Context, o options, r replicator) (t replayTurn, err error) {
 	costsWhenIdle := func() (replayCosts, error) {
 		if err := awaitIdle(ctx, o.idle, r.pids...); err != nil {
@@ -187,16 +204,19 @@ func (db recordedDatabase) turn(ctx context.Context, o options, r replicator) (t
 		}
 		return r.costs()
 	}
+
 	if _, err := harness.Run(ctx, "nbdcopy", "--connections=1", "--destination-is-zero", "--flush", db.before, r.uri); err != nil {
 		return t, err
 	}
 	if err := r.settle(ctx); err != nil {
 		return t, err
 	}
+
 	before, err := costsWhenIdle()
 	if err != nil {
 		return t, err
 	}
+
 	t.figure, err = r.turn(ctx, func() (float64, time.Duration, error) {
 		took, err := db.replayTo(ctx, r.uri)
 		return db.bytes, took, err
@@ -204,10 +224,12 @@ func (db recordedDatabase) turn(ctx context.Context, o options, r replicator) (t
 	if err != nil {
 		return t, err
 	}
+
 	after, err := costsWhenIdle()
 	if err != nil {
 		return t, err
 	}
+
 	t.replayCosts = replayCosts{after.source - before.source, after.destination - before.destination, after.link - before.link}
 	_, err = harness.Run(ctx, "qemu-img", "compare", "-U", "-f", "raw", "-F", "raw", db.after, r.replica)
 	return t, err
@@ -218,10 +240,12 @@ func (db recordedDatabase) replayTo(ctx context.Context, uri string) (time.Durat
 	if err != nil {
 		return 0, err
 	}
+
 	host, err := client.Open(ctx, place)
 	if err != nil {
 		return 0, err
 	}
+
 	began := time.Now()
 	err = replay(ctx, host, db.writes)
 	took := time.Since(began)
@@ -244,21 +268,25 @@ func withReplicatingWeir(ctx context.Context, o options, dir string, use func(re
 	})
 }
 
-// withCompressingMirror runs QEMU's mirror through a zstd tunnel. Each end of the tunnel counts towards its site.
+// withCompressingMirror runs QEMU's mirror through a zstd tunnel. Each end of the tunnel counts
+// towards its site.
 func withCompressingMirror(ctx context.Context, o options, dir string, use func(replicator) error) (err error) {
 	m := &qemuMirror{source: filepath.Join(dir, "source.raw"), replica: filepath.Join(dir, "replica.raw")}
 	if err := errors.Join(createSparse(m.source, o.export), createSparse(m.replica, o.export)); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, m.stop()) }()
+
 	port, err := m.serveReplicaThroughTunnel(ctx, nil)
 	if err != nil {
 		return err
 	}
+
 	uri, err := m.serveSource(ctx, o, port, "none") // both files are empty
 	if err != nil {
 		return err
 	}
+
 	source := &process{name: mirrorName, uri: uri, pid: m.sourcePID(), settle: m.settle}
 	destination := m.processes[0]
 	costs := func() (replayCosts, error) {
@@ -267,5 +295,6 @@ func withCompressingMirror(ctx context.Context, o options, dir string, use func(
 		t := m.tunnel
 		return replayCosts{qemu + t.compressor.used(), nbdkit + t.decompressor.used(), float64(t.bytes.Load())}, errors.Join(qemuErr, nbdkitErr)
 	}
+
 	return use(replicator{source, m.replica, []int{source.pid, destination.pid}, costs})
 }

@@ -21,7 +21,8 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// scatteredBlocks is the number of blocks that one run of the job "scattered" changes: one in 32 of the export.
+// scatteredBlocks is the number of blocks that one run of the job "scattered" changes: one in 32 of
+// the export.
 const scatteredBlocks = exportBytes / leaf.BlockSize / 32
 
 // scatteredContents are the changes that a block gets.
@@ -30,9 +31,9 @@ var scatteredContents = []struct {
 	change func(p []byte, block int)
 }{{"new content", randomPrefix(leaf.BlockSize)}, {"8 bytes changed", randomPrefix(8)}, {"other table rows", otherRows}}
 
-// measureScattered changes random blocks of a full volume, as a database does, and waits for the standby disk. It also
-// measures with a cold page cache, because real volumes are far larger than the cache and the old blocks are rarely in
-// it.
+// measureScattered changes random blocks of a full volume, as a database does, and waits for the
+// standby disk. It also measures with a cold page cache, because real volumes are far larger than
+// the cache and the old blocks are rarely in it.
 func measureScattered(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -rounds %d scattered`, %s\n\n", o.rounds, machine())
@@ -47,8 +48,8 @@ func measureScattered(ctx context.Context, o options) (string, error) {
 	return b.String(), err
 }
 
-// withSlowDisk mounts a file system that simulates network storage: each read takes a millisecond, and reads run in
-// parallel. It needs root.
+// withSlowDisk mounts a file system that simulates network storage: each read takes a millisecond,
+// and reads run in parallel. It needs root.
 func withSlowDisk(ctx context.Context, use func(dir string) error) (err error) {
 	s, err := startForeign(ctx, "nbdkit", func(port string) []string {
 		return nbdkit(port, "--threads=32", "--filter=delay", "memory", "16G", "rdelay=1ms")
@@ -57,11 +58,13 @@ func withSlowDisk(ctx context.Context, use func(dir string) error) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.stop()) }()
+
 	m, err := harness.Attach(ctx, s.uri)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
+
 	if _, err := harness.Run(ctx, "losetup", "--direct-io=on", m.Device()); err != nil {
 		return err
 	}
@@ -78,21 +81,25 @@ func scatterOn(ctx context.Context, o options, table *strings.Builder, name, par
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	s := &scattering{dir: dir, disk: filepath.Join(dir, "standby.raw"), order: rand.Perm(exportBytes / leaf.BlockSize)}
 	if s.weir, err = weirUp(ctx, o, filepath.Join(dir, "weir"), "--disk=v:raw:"+s.disk); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.weir.Kill()) }()
+
 	if s.host, err = client.Dial(s.weir.Addresses.NBD, "v"); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.host.Close()) }()
+
 	if err := fillScattered(s.weir.Addresses.NBD, exportBytes); err != nil {
 		return err
 	}
 	if err := settled(ctx, s.weir, true); err != nil {
 		return err
 	}
+
 	for _, kind := range scatteredContents {
 		contenders := []func() (figure, error){
 			func() (figure, error) { return s.rate(ctx, kind.change, readAll) },
@@ -100,16 +107,20 @@ func scatterOn(ctx context.Context, o options, table *strings.Builder, name, par
 			func() (figure, error) { return s.diskRate(1) },
 			func() (figure, error) { return s.diskRate(32) },
 		}
+
 		figures, err := takeTurns(o.rounds, len(contenders), func(i int) (figure, error) { return contenders[i]() })
 		if err != nil {
 			return err
 		}
+
 		line := []string{name + ", " + kind.name}
 		for _, f := range figures {
 			line = append(line, spread("%.0f", each(f, figure.getRate)))
 		}
+
 		row(table, append(line, spread("%.0f", each(figures[0], figure.getCPU))))
 	}
+
 	return nil
 }
 
@@ -121,8 +132,8 @@ type scattering struct {
 	order     []int // blocks that were not changed yet
 }
 
-// firstContent fills p with a block's initial content. Every other MiB of the volume holds table rows. In the rest, half of
-// each block is random and half is zero.
+// firstContent fills p with a block's initial content. Every other MiB of the volume holds table
+// rows. In the rest, half of each block is random and half is zero.
 func firstContent(p []byte, block int) {
 	var seed [32]byte
 	binary.LittleEndian.PutUint64(seed[:], uint64(block))
@@ -157,13 +168,15 @@ func randomPrefix(n int) func(p []byte, block int) {
 // otherRows is a change that replaces a block with new table rows.
 func otherRows(p []byte, block int) { fillRows(p, rand.New(rand.NewPCG(1, uint64(block)))) }
 
-// fillScattered writes firstContent to the export v at addr, which has the given size, and flushes it.
+// fillScattered writes firstContent to the export v at addr, which has the given size, and flushes
+// it.
 func fillScattered(addr string, size int64) (err error) {
 	host, err := client.Dial(addr, "v")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, host.Close()) }()
+
 	p := make([]byte, 1<<20)
 	for off := 0; off < int(size); off += len(p) {
 		for at := 0; at < len(p); at += leaf.BlockSize {
@@ -173,11 +186,12 @@ func fillScattered(addr string, size int64) (err error) {
 			return err
 		}
 	}
+
 	return host.Flush()
 }
 
-// rate writes scattered blocks with the given content, and measures from the first write until the standby disk and the base have the last.
-// It first calls prepare on each of Weir's files.
+// rate writes scattered blocks with the given content, and measures from the first write until the
+// standby disk and the base have the last. It first calls prepare on each of Weir's files.
 func (s *scattering) rate(ctx context.Context, content func(p []byte, block int), prepare func(*os.File) error) (figure, error) {
 	if len(s.order) < scatteredBlocks {
 		return figure{}, errors.New("too many rounds for the size of the export")
@@ -185,11 +199,13 @@ func (s *scattering) rate(ctx context.Context, content func(p []byte, block int)
 	if err := eachFile(s.dir, prepare); err != nil {
 		return figure{}, err
 	}
+
 	blocks, data := s.order[:scatteredBlocks], make([]byte, scatteredBlocks*leaf.BlockSize)
 	s.order = s.order[scatteredBlocks:]
 	for i, block := range blocks {
 		content(data[i*leaf.BlockSize:][:leaf.BlockSize], block)
 	}
+
 	return ours("weir", s.weir, true).turn(ctx, func() (float64, time.Duration, error) {
 		began := time.Now()
 		for i, block := range blocks {
@@ -201,7 +217,8 @@ func (s *scattering) rate(ctx context.Context, content func(p []byte, block int)
 	})
 }
 
-// diskRate returns the disk's random block reads per second with the given number of concurrent readers.
+// diskRate returns the disk's random block reads per second with the given number of concurrent
+// readers.
 func (s *scattering) diskRate(readers int) (figure, error) {
 	const reads = 2048
 	f, err := vfs.OS{}.OpenDirect(s.disk)
@@ -209,8 +226,10 @@ func (s *scattering) diskRate(readers int) (figure, error) {
 		return figure{}, err
 	}
 	defer f.Close()
+
 	var all errgroup.Group
 	began := time.Now()
+
 	for range readers {
 		all.Go(func() (err error) {
 			p := vfs.AlignedBuffer(leaf.BlockSize)
@@ -220,11 +239,13 @@ func (s *scattering) diskRate(readers int) (figure, error) {
 			return err
 		})
 	}
+
 	err = all.Wait()
 	return figure{rate: reads / time.Since(began).Seconds()}, err
 }
 
-// eachFile calls use for each regular file under dir. It skips files that are removed during the walk.
+// eachFile calls use for each regular file under dir. It skips files that are removed during the
+// walk.
 func eachFile(dir string, use func(*os.File) error) error {
 	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.Type().IsRegular() {

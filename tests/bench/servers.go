@@ -15,12 +15,14 @@ const (
 	settleMax   = 15 * time.Minute // longest wait for the background work of a turn
 	settlePoll  = 50 * time.Millisecond
 
-	// A log with at most this many bytes counts as empty. Without replication, nothing seals the last epoch before its time.
+	// A log with at most this many bytes counts as empty. Without replication, nothing seals the
+	// last epoch before its time.
 	drainedLog             = 4 << 20
 	drainedUnreplicatedLog = 64 << 20
 )
 
-// starter starts an NBD server with an empty export of o.export bytes. Its files go into the empty directory dir.
+// starter starts an NBD server with an empty export of o.export bytes. Its files go into the empty
+// directory dir.
 type starter func(ctx context.Context, o options, dir string) (*process, error)
 
 // withServers calls use with the running servers, and then stops them and removes their files.
@@ -72,6 +74,7 @@ func peer(name string) starter {
 		if err := createSparse(file, o.export); err != nil {
 			return nil, err
 		}
+
 		return startForeign(ctx, name, func(port string) []string {
 			qemu := []string{"qemu-nbd", "--persistent", "--shared=0", "--format=raw", "--bind=127.0.0.1", "--port=" + port, file}
 			return map[string][]string{
@@ -85,7 +88,8 @@ func peer(name string) starter {
 	}
 }
 
-// asDurableAs returns the name of the peer's configuration that has the same durability as Weir's write mode.
+// asDurableAs returns the name of the peer's configuration that has the same durability as Weir's
+// write mode.
 func asDurableAs(writes, name string) string {
 	if writes == "cached" {
 		return name
@@ -118,7 +122,9 @@ func weirAlone(writes string) starter {
 // weirUp starts `weir up` with the volume v and its data in dir, which must be new.
 func weirUp(ctx context.Context, o options, dir string, args ...string) (*harness.Daemon, error) {
 	return harness.Spec{
-		Binary: o.binary, Data: dir, Log: dir + ".log",
+		Binary: o.binary,
+		Data:   dir,
+		Log:    dir + ".log",
 		Args: append([]string{"up", "--writes", "cached", "--nbd", "127.0.0.1:0", "--iscsi", "off", "--admin", "127.0.0.1:0",
 			"--volume", fmt.Sprintf("v:%d", o.export)}, args...),
 	}.Start(ctx)
@@ -126,16 +132,25 @@ func weirUp(ctx context.Context, o options, dir string, args ...string) (*harnes
 
 // ours describes a running daemon that serves the volume v.
 func ours(name string, d *harness.Daemon, replication bool) *process {
-	return &process{name: name, addr: d.Addresses.NBD, uri: uriOf(d), pid: d.PID(), daemon: d, stop: d.Kill,
-		settle: func(ctx context.Context) error { return settled(ctx, d, replication) }}
+	return &process{
+		name:   name,
+		addr:   d.Addresses.NBD,
+		uri:    uriOf(d),
+		pid:    d.PID(),
+		daemon: d,
+		stop:   d.Kill,
+		settle: func(ctx context.Context) error { return settled(ctx, d, replication) },
+	}
 }
 
 func uriOf(d *harness.Daemon) string { return "nbd://" + d.Addresses.NBD + "/v" }
 
-// settled waits until the writes have reached the volume's base and, with replication, the standby disk. It fails after settleMax.
+// settled waits until the writes have reached the volume's base and, with replication, the standby
+// disk. It fails after settleMax.
 func settled(ctx context.Context, d *harness.Daemon, replication bool) error {
 	ctx, cancel := context.WithTimeout(ctx, settleMax)
 	defer cancel()
+
 	var drained int64 = drainedUnreplicatedLog
 	if replication {
 		drained = drainedLog
@@ -143,6 +158,7 @@ func settled(ctx context.Context, d *harness.Daemon, replication bool) error {
 			return fmt.Errorf("waiting for the standby disk: %w", err)
 		}
 	}
+
 	for {
 		st, err := d.Client.Status(ctx)
 		if err != nil {

@@ -34,22 +34,25 @@ type editResult struct {
 	gateway, node float64 // microseconds of processor time for each page
 }
 
-// measureSmallEdits changes a few bytes in random pages of a full volume, as fast as the gateway accepts them. It compares this tree
-// with the newest release, both with default settings.
+// measureSmallEdits changes a few bytes in random pages of a full volume, as fast as the gateway
+// accepts them. It compares this tree with the newest release, both with default settings.
 func measureSmallEdits(ctx context.Context, o options) (string, error) {
 	released, err := newestRelease(ctx)
 	if err != nil {
 		return "", err
 	}
+
 	binaries := []string{o.binary, released}
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -rounds %d small-edits`, %s\n\n", o.rounds, machine())
 	head(&b, "volume and measure", "result", "÷ "+releaseName)
+
 	for _, gib := range []int64{1, 10} {
 		name := fmt.Sprintf("%d GiB", gib)
 		if !strings.Contains(name, o.cells) {
 			continue
 		}
+
 		o.export = gib << 30
 		results, err := takeTurns(o.rounds, len(binaries), func(i int) (editResult, error) {
 			o.binary = binaries[i]
@@ -58,13 +61,16 @@ func measureSmallEdits(ctx context.Context, o options) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", name, err)
 		}
+
 		line := func(measure string, get func(editResult) float64) {
 			row(&b, []string{name + ": " + measure, spread("%.0f", each(results[0], get)), ratio(results[0], results[1], get)})
 		}
+
 		line("pages a second at the standby disk", func(r editResult) float64 { return r.rate })
 		line("gateway, µs a page", func(r editResult) float64 { return r.gateway })
 		line("node, µs a page", func(r editResult) float64 { return r.node })
 	}
+
 	fmt.Print(b.String())
 	return b.String(), nil
 }
@@ -76,6 +82,7 @@ func editRound(ctx context.Context, o options) (r editResult, err error) {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	standby := filepath.Join(dir, "standby.raw")
 	pages := rand.New(rand.NewPCG(1, 1)).Perm(int(o.export / editPageBytes))[:editedPages]
 	flags := []string{fmt.Sprint("--volume=v:", o.export), "--disk=v:raw:" + standby}
@@ -85,6 +92,7 @@ func editRound(ctx context.Context, o options) (r editResult, err error) {
 			return err
 		}
 		defer func() { err = errors.Join(err, host.Close()) }()
+
 		if err := fillPages(host, o.export); err != nil {
 			return err
 		}
@@ -96,13 +104,15 @@ func editRound(ctx context.Context, o options) (r editResult, err error) {
 	return r, err
 }
 
-// timeEdits takes the rate when the standby disk has the edits, and the processor time when the gateway's base has them too.
+// timeEdits takes the rate when the standby disk has the edits, and the processor time when the
+// gateway's base has them too.
 func (s *twoSites) timeEdits(ctx context.Context, host *client.Client, pages []int) (editResult, error) {
 	gateway, node := &process{pid: s.gateway.PID()}, &process{pid: s.node.PID()}
 	awaitStandby := waitFor(ctx, s.gateway)
 	if err := errors.Join(awaitStandby(), settled(ctx, s.gateway, false)); err != nil {
 		return editResult{}, err
 	}
+
 	var ofNode figure
 	ofGateway, err := gateway.watch(func() (_ float64, took time.Duration, err error) {
 		ofNode, err = node.watch(func() (float64, time.Duration, error) {
@@ -118,7 +128,8 @@ func (s *twoSites) timeEdits(ctx context.Context, host *client.Client, pages []i
 	return editResult{rate: ofNode.rate, gateway: ofGateway.cpu, node: ofNode.cpu}, err
 }
 
-// pageContent fills p with a page before or after its edit. Half of each sector is random, and the other half is zero.
+// pageContent fills p with a page before or after its edit. Half of each sector is random, and the
+// other half is zero.
 func pageContent(p []byte, page int, edited bool) {
 	source := rand.NewPCG(1, uint64(page))
 	randomize := func(b []byte) {
@@ -126,10 +137,12 @@ func pageContent(p []byte, page int, edited bool) {
 			binary.LittleEndian.PutUint64(b, source.Uint64())
 		}
 	}
+
 	clear(p)
 	for sector := range slices.Chunk(p, 512) {
 		randomize(sector[:256])
 	}
+
 	if edited {
 		at := source.Uint64() % (editPageBytes - editBytes)
 		randomize(p[at:][:editBytes])
@@ -164,6 +177,7 @@ func writeEdits(host *client.Client, pages []int) error {
 			return nil
 		})
 	}
+
 	return errors.Join(writers.Wait(), host.Flush())
 }
 
@@ -174,6 +188,7 @@ func checkPages(path string, size int64, edited []int) error {
 		return err
 	}
 	defer f.Close()
+
 	edited = slices.Sorted(slices.Values(edited))
 	disk := bufio.NewReaderSize(f, 1<<20)
 	got, want := make([]byte, editPageBytes), make([]byte, editPageBytes)
@@ -187,5 +202,6 @@ func checkPages(path string, size int64, edited []int) error {
 			return fmt.Errorf("page %d of the standby disk differs from the host's", page)
 		}
 	}
+
 	return nil
 }

@@ -21,17 +21,19 @@ import (
 // startSizes are the lengths of the writes that fill the log, in bytes.
 var startSizes = []int{4 << 10, 128 << 10}
 
-// startReaders is the number of files that are read concurrently to measure the disk's own throughput.
+// startReaders is the number of files that are read concurrently to measure the disk's own
+// throughput.
 const startReaders = 4
 
-// measureStart measures how long a group takes to open with a cold page cache and a log full of writes that are not
-// destaged. For comparison, it measures how fast the same files can be read.
+// measureStart measures how long a group takes to open with a cold page cache and a log full of
+// writes that are not destaged. For comparison, it measures how fast the same files can be read.
 func measureStart(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -rounds %d -log-bytes %d start`, %s\n\n", o.rounds, o.logBytes, machine())
 	row(&b, []string{"log of writes of", "bytes of log", "open, s", "GB/s", "the disk, one file at a time, GB/s",
 		fmt.Sprintf("%d files at a time, GB/s", startReaders)})
 	b.WriteString("|---|---:|---:|---:|---:|---:|\n")
+
 	for _, size := range startSizes {
 		line, err := startRun(ctx, o, size)
 		if err != nil {
@@ -39,6 +41,7 @@ func measureStart(ctx context.Context, o options) (string, error) {
 		}
 		row(&b, line)
 	}
+
 	fmt.Print(b.String())
 	return b.String(), nil
 }
@@ -49,12 +52,14 @@ func startRun(ctx context.Context, o options, size int) ([]string, error) {
 		return nil, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
+
 	dir = filepath.Join(dir, "group")
 	opt := intercept.Options{LogBudget: o.logBytes / 10 * 15} // large enough that no lack of space forces a destage
 	used, err := fillLog(dir, opt, size, o.logBytes)
 	if err != nil {
 		return nil, err
 	}
+
 	readers := []int{0, 1, startReaders} // 0 opens the group
 	rates, err := takeTurns(o.rounds, len(readers), func(i int) (float64, error) {
 		if readers[i] == 0 {
@@ -70,12 +75,14 @@ func startRun(ctx context.Context, o options, size int) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	seconds := each(rates[0], func(rate float64) float64 { return float64(used) / 1e9 / rate })
 	return []string{fmt.Sprintf("%d KiB", size>>10), fmt.Sprint(used), spread("%.2f", seconds),
 		spread("%.2f", rates[0]), spread("%.2f", rates[1]), spread("%.2f", rates[2])}, nil
 }
 
-// fillLog creates a group whose log holds at least n bytes that are not destaged, and returns the exact number.
+// fillLog creates a group whose log holds at least n bytes that are not destaged, and returns the
+// exact number.
 func fillLog(dir string, opt intercept.Options, size int, n int64) (used int64, err error) {
 	g, err := intercept.Create(dir, opt)
 	if err != nil {
@@ -86,14 +93,17 @@ func fillLog(dir string, opt intercept.Options, size int, n int64) (used int64, 
 			err = closed
 		}
 	}()
+
 	v, err := g.CreateVolume(intercept.VolumeSpec{Name: "v", Size: 64 << 30})
 	if err != nil {
 		return 0, err
 	}
+
 	p := make([]byte, size)
 	for i := range p {
 		p[i] = byte(rand.Uint32())
 	}
+
 	ops := make([]target.WriteOp, max(1, (256<<10)/size))
 	for used = 0; used < n; used = g.Pending().LogUsed {
 		for i := range ops {
@@ -104,6 +114,7 @@ func fillLog(dir string, opt intercept.Options, size int, n int64) (used int64, 
 			return used, ops[0].Err
 		}
 	}
+
 	return used, v.Flush()
 }
 
@@ -121,7 +132,8 @@ func timeOpen(dir string, opt intercept.Options) (time.Duration, error) {
 	return took, g.Close()
 }
 
-// dropCaches evicts the files in dir from the page cache, and drops the whole cache if that is permitted.
+// dropCaches evicts the files in dir from the page cache, and drops the whole cache if that is
+// permitted.
 func dropCaches(dir string) error {
 	unix.Sync()
 	_ = os.WriteFile("/proc/sys/vm/drop_caches", []byte("3\n"), 0) // works only for root
@@ -129,6 +141,7 @@ func dropCaches(dir string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, name := range files {
 		f, err := os.Open(name)
 		if err != nil {
@@ -140,6 +153,7 @@ func dropCaches(dir string) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -149,10 +163,12 @@ func readLog(ctx context.Context, dir string, readers int) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	var bytes atomic.Int64
 	began := time.Now()
 	group, _ := errgroup.WithContext(ctx)
 	group.SetLimit(readers)
+
 	for _, name := range files {
 		group.Go(func() error {
 			f, err := os.OpenFile(name, os.O_RDONLY|unix.O_DIRECT, 0)
@@ -160,6 +176,7 @@ func readLog(ctx context.Context, dir string, readers int) (float64, error) {
 				return err
 			}
 			defer func() { _ = f.Close() }()
+
 			buf := vfs.AlignedBuffer(32 << 20)
 			for {
 				n, _ := f.Read(buf) // an error shows in the rate, and when the group is opened
@@ -170,6 +187,7 @@ func readLog(ctx context.Context, dir string, readers int) (float64, error) {
 			}
 		})
 	}
+
 	err = group.Wait()
 	return float64(bytes.Load()) / time.Since(began).Seconds(), err
 }

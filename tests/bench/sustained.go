@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// A burst lasts a minute. The peer runs for less time, because its rate is constant while its file is in the page cache.
+// A burst lasts a minute. The peer runs for less time, because its rate is constant while its file
+// is in the page cache.
 const (
 	burstSeconds = 60
 	peerSeconds  = 3
@@ -39,15 +40,17 @@ type sample struct {
 	diskEnd uint64 // end of the point that the first standby disk holds
 }
 
-// measureSustained writes for a minute with replication and a standby disk. It reports the write rate at the start and at
-// the end, the progress of replication, and the CPU and disk utilization. The ratio is for all rounds, and the other
-// figures are from the round in which Weir had its median rate.
+// measureSustained writes for a minute with replication and a standby disk. It reports the write
+// rate at the start and at the end, the progress of replication, and the CPU and disk utilization.
+// The ratio is for all rounds, and the other figures are from the round in which Weir had its
+// median rate.
 func measureSustained(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -rounds %d -writes %s sustained`, %s\n\n", o.rounds, o.writes, machine())
 	row(&b, []string{"burst of 60 s, replication on", "nbdkit file, MB/s", "weir, MB/s", "first 10 s", "last 10 s",
 		"replicated, MB/s", "wire, MB/s", "log used, MiB", "lag, s", "weir, cores", "all processors busy", "disk busy", "slowest write, s", "weir ÷ nbdkit file"})
 	b.WriteString("|---" + strings.Repeat("|---:", 13) + "|\n")
+
 	for _, c := range bursts {
 		if !strings.Contains(c.name, o.cells) {
 			continue
@@ -58,6 +61,7 @@ func measureSustained(ctx context.Context, o options) (string, error) {
 		}
 		row(&b, line)
 	}
+
 	return b.String(), nil
 }
 
@@ -79,6 +83,7 @@ func burst(ctx context.Context, o options, c cell) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	byRate := slices.SortedFunc(slices.Values(turns[0]), func(a, b burstTurn) int { return cmp.Compare(a.Write.Bytes, b.Write.Bytes) })
 	typical := byRate[len(byRate)/2]
 	line := burstLine(c.name, median(each(turns[1], burstTurn.megabytesPerSecond)), typical.samples)
@@ -95,9 +100,11 @@ func (t *burstTurn) run(ctx context.Context, p *process, c cell) (err error) {
 		})
 		return err
 	}
+
 	if err := fill(ctx, p); err != nil {
 		return err
 	}
+
 	t.fioResult, err = runFio(ctx, p.uri, c, peerSeconds)
 	return err
 }
@@ -108,12 +115,14 @@ func sampled(ctx context.Context, d *harness.Daemon, work func() error) ([]sampl
 	go func() { done <- work() }()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
+
 	var list []sample
 	for {
 		s, err := take(ctx, d)
 		if err != nil {
 			return nil, errors.Join(err, <-done)
 		}
+
 		list = append(list, s)
 		select {
 		case err := <-done:
@@ -135,6 +144,7 @@ func take(ctx context.Context, d *harness.Daemon) (sample, error) {
 	if len(st.Groups) != 1 || len(st.Volumes) != 1 {
 		return sample{}, fmt.Errorf("%d groups and %d volumes, want one of each", len(st.Groups), len(st.Volumes))
 	}
+
 	s := sample{at: time.Now(), host: st.Volumes[0].Host.WrittenBytes, group: st.Groups[0]}
 	if len(st.Disks) > 0 {
 		s.diskEnd = st.Disks[0].Point.End
@@ -142,6 +152,7 @@ func take(ctx context.Context, d *harness.Daemon) (sample, error) {
 	if s.cpu, err = (&process{pid: d.PID()}).cpu(); err != nil {
 		return s, err
 	}
+
 	s.load, err = readLoad()
 	return s, err
 }
@@ -153,6 +164,7 @@ func burstLine(name string, file float64, list []sample) []string {
 	rate := func(from, to sample) float64 {
 		return float64(to.host-from.host) / 1e6 / max(to.at.Sub(from.at).Seconds(), 0.001)
 	}
+
 	early, late := last, first
 	for i := range list {
 		if list[i].at.Sub(first.at) <= windowMax {
@@ -162,6 +174,7 @@ func burstLine(name string, file float64, list []sample) []string {
 			late = list[k]
 		}
 	}
+
 	seconds := max(last.at.Sub(first.at).Seconds(), 0.001)
 	waiting := uint64(last.group.Pending.Bytes + last.group.Pending.ActiveBytes)
 	all := rate(first, last)

@@ -21,8 +21,8 @@ const (
 	sysbenchRate = 100 // transactions a second
 )
 
-// databaseEngine is a database server from Debian. The buffers are small and the checkpoints frequent, so that a run of minutes writes
-// pages as a large database does.
+// databaseEngine is a database server from Debian. The buffers are small and the checkpoints
+// frequent, so that a run of minutes writes pages as a large database does.
 type databaseEngine struct {
 	name       string
 	shutdown   syscall.Signal
@@ -57,7 +57,8 @@ var databaseEngines = []databaseEngine{
 	{name: "MariaDB", shutdown: syscall.SIGTERM, commands: mariaDBCommands, storage: ext4},
 }
 
-// variant returns the engine with another file system or further settings. Its image is kept under the new name.
+// variant returns the engine with another file system or further settings. Its image is kept under
+// the new name.
 func (e databaseEngine) variant(suffix string, storage fileSystem, settings ...string) databaseEngine {
 	e.name += " " + suffix
 	e.storage = storage
@@ -99,7 +100,8 @@ type databaseImage struct {
 	size   int64
 }
 
-// copyTo creates a sparse copy of the image. The original is made once, and kept in the directory of -images.
+// copyTo creates a sparse copy of the image. The original is made once, and kept in the directory
+// of -images.
 func (m databaseImage) copyTo(ctx context.Context, o options, path string) error {
 	o.imageMiB = m.size >> 20
 	kind := imageKind{name: fmt.Sprintf("%s-%d", m.engine.name, m.rows), make: m.create}
@@ -114,6 +116,7 @@ func (m databaseImage) create(ctx context.Context, path string, size int64) erro
 	if err := createSparse(path, size); err != nil {
 		return err
 	}
+
 	return withTempDir("", func(dir string) (err error) {
 		format := append(slices.Clone(m.engine.storage.format), path)
 		mount := []string{"mount", "-o", "loop,discard," + m.engine.storage.options, path, dir}
@@ -128,7 +131,8 @@ func (m databaseImage) create(ctx context.Context, path string, size int64) erro
 	})
 }
 
-// attach mounts a copy of the image from an NBD export, and runs the database during use. When it returns, all writes are flushed.
+// attach mounts a copy of the image from an NBD export, and runs the database during use. When it
+// returns, all writes are flushed.
 func (m databaseImage) attach(ctx context.Context, uri string, use func(runningDatabase) error) (err error) {
 	mount, err := harness.Attach(ctx, uri, "--connections=1")
 	if err != nil {
@@ -148,15 +152,18 @@ func (m databaseImage) serve(ctx context.Context, dir string, create bool, use f
 		if err != nil {
 			return err
 		}
+
 		c.serve = append(c.serve, m.engine.settings...)
 		setup := [][]string{{"chown", "postgres", sockets}}
 		if create {
 			setup = append(setup, c.create...)
 			c.serve = append(c.serve, c.bulkLoad...)
 		}
+
 		if err := runAll(ctx, setup); err != nil {
 			return err
 		}
+
 		_, err = during(ctx, c.serve, m.engine.shutdown, func(ctx context.Context) error {
 			for runAll(ctx, [][]string{c.ping}) != nil {
 				if err := sleep(ctx, 200*time.Millisecond); err != nil {
@@ -169,24 +176,27 @@ func (m databaseImage) serve(ctx context.Context, dir string, create bool, use f
 	})
 }
 
-// during runs a program until work returns, then ends it with a signal, and returns its output. If the program ends earlier, the context
-// of work is canceled, and the result is an error.
+// during runs a program until work returns, then ends it with a signal, and returns its output. If
+// the program ends earlier, the context of work is canceled, and the result is an error.
 func during(ctx context.Context, argv []string, stop syscall.Signal, work func(context.Context) error) (string, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(stop) }
+
 	output := make(chan string)
 	go func() {
 		out, err := cmd.CombinedOutput()
 		cancel(fmt.Errorf("%s has ended early: %v\n%s", cmd, err, out))
 		output <- string(out)
 	}()
+
 	err := errors.Join(work(ctx), context.Cause(ctx))
 	cancel(nil)
 	return <-output, err
 }
 
-// withTempDir calls use with a new directory in parent, or in the default place, and removes it afterwards.
+// withTempDir calls use with a new directory in parent, or in the default place, and removes it
+// afterwards.
 func withTempDir(parent string, use func(dir string) error) error {
 	dir, err := os.MkdirTemp(parent, "weir-bench-")
 	if err != nil {
@@ -216,13 +226,15 @@ func (db runningDatabase) sysbench(args ...string) []string {
 
 var sysbenchReport = regexp.MustCompile(`tps: ([0-9.]+)`)
 
-// load offers rate transactions a second during work, and returns the rate that the database has achieved.
+// load offers rate transactions a second during work, and returns the rate that the database has
+// achieved.
 func (db runningDatabase) load(ctx context.Context, rate int, work func(context.Context) error) (float64, error) {
 	argv := db.sysbench(fmt.Sprint("--rate=", rate), "--time=86400", "--report-interval=1", "run")
 	out, err := during(ctx, append([]string{"stdbuf", "-oL"}, argv...), syscall.SIGTERM, work)
 	if err != nil {
 		return 0, err
 	}
+
 	var rates []float64
 	for _, found := range sysbenchReport.FindAllStringSubmatch(out, -1) {
 		rate, err := strconv.ParseFloat(found[1], 64)
@@ -231,6 +243,7 @@ func (db runningDatabase) load(ctx context.Context, rate int, work func(context.
 		}
 		rates = append(rates, rate)
 	}
+
 	if meanRate(rates) == 0 {
 		return 0, fmt.Errorf("sysbench completed no transaction:\n%s", out)
 	}

@@ -33,10 +33,12 @@ func startTunnel(network *harness.Network, server string) (*tunnel, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	near, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, errors.Join(err, far.Close())
 	}
+
 	t := &tunnel{port: fmt.Sprint(near.Addr().(*net.TCPAddr).Port)}
 	stopFar := startRelay(countingListener{far, &t.bytes}, server, t.decompressor.measure(decompressStream))
 	stopNear := startRelay(near, far.Addr().String(), t.compressor.measure(compressStream))
@@ -44,6 +46,7 @@ func startTunnel(network *harness.Network, server string) (*tunnel, error) {
 		stopNear()
 		stopFar()
 	}
+
 	return t, nil
 }
 
@@ -84,13 +87,15 @@ func (c countingConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// threadClock measures the processor time of one end of a tunnel, apart from the rest of this program.
+// threadClock measures the processor time of one end of a tunnel, apart from the rest of this
+// program.
 type threadClock struct{ nanoseconds atomic.Int64 }
 
 // used returns the processor time up to the last time that the end has asked for input.
 func (c *threadClock) used() time.Duration { return time.Duration(c.nanoseconds.Load()) }
 
-// measure returns a forwarder that runs forward on a thread of its own. forward must not start goroutines.
+// measure returns a forwarder that runs forward on a thread of its own. forward must not start
+// goroutines.
 func (c *threadClock) measure(forward forwarder) forwarder {
 	return func(to io.Writer, from io.Reader) error {
 		runtime.LockOSThread()
@@ -117,12 +122,14 @@ func threadTime() time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// compressStream writes one zstd stream at the default level. It flushes after each read, because the sender may wait for a reply.
+// compressStream writes one zstd stream at the default level. It flushes after each read, because
+// the sender may wait for a reply.
 func compressStream(to io.Writer, from io.Reader) error {
 	encoder, err := zstd.NewWriter(to, zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return err
 	}
+
 	buf := make([]byte, tunnelBuffer)
 	for {
 		n, err := from.Read(buf)

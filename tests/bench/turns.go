@@ -7,11 +7,13 @@ import (
 	"time"
 )
 
-// takeTurns gives each of n contenders one turn in each round, and returns the results by contender and round. Every comparison of
-// times uses it, because the speed of a computer drifts: only results of the same round may be divided by each other. Every other
-// round runs in reverse order, so that a steady drift favours nobody.
+// takeTurns gives each of n contenders one turn in each round, and returns the results by contender
+// and round. Every comparison of times uses it, because the speed of a computer drifts: only
+// results of the same round may be divided by each other. Every other round runs in reverse order,
+// so that a steady drift favours nobody.
 //
-// A turn must leave no work behind. It either stops its servers, or waits for them with process.turn.
+// A turn must leave no work behind. It either stops its servers, or waits for them with
+// process.turn.
 func takeTurns[T any](rounds, n int, turn func(contender int) (T, error)) ([][]T, error) {
 	results := make([][]T, n)
 	for round := range rounds {
@@ -26,10 +28,12 @@ func takeTurns[T any](rounds, n int, turn func(contender int) (T, error)) ([][]T
 			results[i] = append(results[i], result)
 		}
 	}
+
 	return results, nil
 }
 
-// turn is like watch, but also waits for the background work that load has caused. Its duration and processor time count against p.
+// turn is like watch, but also waits for the background work that load has caused. Its duration and
+// processor time count against p.
 func (p *process) turn(ctx context.Context, load func() (requests float64, took time.Duration, err error)) (figure, error) {
 	var hostRate float64
 	f, err := p.watch(func() (float64, time.Duration, error) {
@@ -42,6 +46,7 @@ func (p *process) turn(ctx context.Context, load func() (requests float64, took 
 		err = p.settle(ctx)
 		return requests, took + time.Since(began), err
 	})
+
 	f.hostRate = hostRate
 	return f, err
 }

@@ -23,16 +23,18 @@ type walStream struct {
 	dir     string // where pg_receivewal stores it
 }
 
-// withWALStream runs pg_receivewal during use, which gets nil unless the database is PostgreSQL. The stream is stored in memory, so that
-// it adds no writes to the volume or to its disk.
+// withWALStream runs pg_receivewal during use, which gets nil unless the database is PostgreSQL.
+// The stream is stored in memory, so that it adds no writes to the volume or to its disk.
 func withWALStream(ctx context.Context, engine databaseEngine, db runningDatabase, use func(context.Context, *walStream) error) error {
 	if !engine.streamsWAL {
 		return use(ctx, nil)
 	}
+
 	primary, err := db.postgres()
 	if err != nil {
 		return err
 	}
+
 	return withTempDir("/dev/shm", func(dir string) error {
 		if err := runAll(ctx, [][]string{{"chown", "postgres", dir}}); err != nil {
 			return err
@@ -84,10 +86,12 @@ func (s *walStream) copyTo(w io.Writer, from, to int64) error {
 		}
 		from += n
 	}
+
 	return nil
 }
 
-// openSegment opens a file of the first timeline. The receiver may rename it meanwhile, so the earlier name is tried first.
+// openSegment opens a file of the first timeline. The receiver may rename it meanwhile, so the
+// earlier name is tried first.
 func (s *walStream) openSegment(number int64) (*os.File, error) {
 	const perName = 1 << 32 / walSegmentBytes
 	path := filepath.Join(s.dir, fmt.Sprintf("%08X%08X%08X", 1, number/perName, number%perName))

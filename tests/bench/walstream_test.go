@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// A range of the WAL can begin in a complete file and end in the partial one, whose name has a carry.
+// A range of the WAL can begin in a complete file and end in the partial one, whose name has a
+// carry.
 func TestWALRange(t *testing.T) {
 	s := &walStream{dir: t.TempDir()}
 	err := errors.Join(
@@ -18,6 +19,7 @@ func TestWALRange(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const boundary = 1 << 32
 	var got bytes.Buffer
 	if err := s.copyTo(&got, boundary-2, boundary+3); err != nil || got.String() != "bcdef" {

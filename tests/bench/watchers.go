@@ -32,7 +32,8 @@ type watchers struct {
 	}
 }
 
-// watchAdmin opens the pages of the server at the URL base and starts scraping its metrics. dir is its data directory.
+// watchAdmin opens the pages of the server at the URL base and starts scraping its metrics. dir is
+// its data directory.
 func watchAdmin(ctx context.Context, base, dir string) (*watchers, error) {
 	token, err := os.ReadFile(filepath.Join(dir, "run", "token"))
 	if err != nil {
@@ -64,6 +65,7 @@ func (w *watchers) get(ctx context.Context, path, accept string) (*http.Response
 	if err != nil {
 		return nil, err
 	}
+
 	r.Header.Set("Accept", accept)
 	r.Header.Set("Authorization", "Bearer "+w.token)
 	resp, err := http.DefaultClient.Do(r)
@@ -83,13 +85,16 @@ func (w *watchers) follow(ctx context.Context, page string) error {
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }()
+
 	in := bufio.NewScanner(resp.Body)
 	in.Buffer(nil, 4<<20)
+
 	for in.Scan() {
 		if strings.HasPrefix(in.Text(), "event: ") {
 			w.events.Add(1)
 		}
 	}
+
 	return errors.Join(fmt.Errorf("the stream of %s has ended", page), in.Err())
 }
 
@@ -97,15 +102,18 @@ func (w *watchers) follow(ctx context.Context, page string) error {
 func (w *watchers) scrape(ctx context.Context) error {
 	tick := time.NewTicker(scrapeEvery)
 	defer tick.Stop()
+
 	for {
 		resp, err := w.get(ctx, "/metrics", "text/plain")
 		if err != nil {
 			return err
 		}
+
 		_, err = io.Copy(io.Discard, resp.Body)
 		if err = errors.Join(err, resp.Body.Close()); err != nil {
 			return err
 		}
+
 		w.scrapes.Add(1)
 		select {
 		case <-ctx.Done():
@@ -115,13 +123,15 @@ func (w *watchers) scrape(ctx context.Context) error {
 	}
 }
 
-// close stops the watchers and returns their errors. It also fails if they received no event or no metrics.
+// close stops the watchers and returns their errors. It also fails if they received no event or no
+// metrics.
 func (w *watchers) close() error {
 	w.cancel()
 	w.work.Wait()
 	http.DefaultClient.CloseIdleConnections()
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	if err := errors.Join(w.mu.errs...); err != nil {
 		return err
 	}

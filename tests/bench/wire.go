@@ -12,8 +12,9 @@ import (
 	"github.com/weirstor/weir/tests/wire"
 )
 
-// reference holds two baseline sizes in KiB for each step on ext4: a zstd stream of sparse patches and pages, and zstd
-// --patch-from with the whole old image in memory. They were measured once, offline.
+// reference holds two baseline sizes in KiB for each step on ext4: a zstd stream of sparse patches
+// and pages, and zstd --patch-from with the whole old image in memory. They were measured once,
+// offline.
 var reference = map[string][2]float64{
 	"01-touch": {304, 166}, "02-chmod": {116, 145}, "03-edit": {84, 104}, "04-inplace": {4.9, 104},
 	"05-sqlite-update": {2392, 134}, "06-sqlite-checkpoint": {1.9, 99}, "07-pgbench": {1021, 1061},
@@ -31,15 +32,19 @@ func measureWire(ctx context.Context, o options) (table string, err error) {
 	return table, err
 }
 
-// onVolume starts a daemon with the given epoch interval, mounts a new ext4 file system on its volume, and calls f.
+// onVolume starts a daemon with the given epoch interval, mounts a new ext4 file system on its
+// volume, and calls f.
 func onVolume(ctx context.Context, o options, size, epoch string, f func(d *harness.Daemon, mnt string) error) (err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	d, err := harness.Spec{
-		Binary: o.binary, Data: filepath.Join(dir, "weir"), Log: filepath.Join(dir, "weir.log"),
+		Binary: o.binary,
+		Data:   filepath.Join(dir, "weir"),
+		Log:    filepath.Join(dir, "weir.log"),
 		Args: []string{"up", "--nbd", "127.0.0.1:0", "--iscsi", "127.0.0.1:0", "--admin", "127.0.0.1:0",
 			"--volume", "v:" + size, "--epoch", epoch, "--epoch-bytes", "4GiB", "--log-budget", "16GiB"},
 	}.Start(ctx)
@@ -47,11 +52,13 @@ func onVolume(ctx context.Context, o options, size, epoch string, f func(d *harn
 		return err
 	}
 	defer func() { err = errors.Join(err, d.Stop()) }()
+
 	m, err := harness.Attach(ctx, "nbd://"+d.Addresses.NBD+"/v")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
+
 	if err := m.Format(ctx); err != nil {
 		return err
 	}
@@ -63,10 +70,12 @@ func stepTable(ctx context.Context, d *harness.Daemon, mnt string) (table string
 	if err != nil {
 		return "", err
 	}
+
 	w, err := wire.New(root, mnt)
 	if err != nil {
 		return "", err
 	}
+
 	steps, err := w.Steps(ctx)
 	if err != nil {
 		return "", err
@@ -75,13 +84,16 @@ func stepTable(ctx context.Context, d *harness.Daemon, mnt string) (table string
 		return "", err
 	}
 	defer func() { err = errors.Join(err, w.Stop(context.WithoutCancel(ctx))) }()
+
 	if err := commitAll(ctx, d, mnt); err != nil {
 		return "", err
 	}
+
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench wire`, %s\n\n", machine())
 	row(&b, []string{"step", "host wrote, KiB", "on the wire, KiB", "stream, KiB", "patch-from, KiB"})
 	b.WriteString("|---|---:|---:|---:|---:|\n")
+
 	var sum [4]float64
 	for _, step := range steps {
 		host, sent, err := measureStep(ctx, d, w, step)
@@ -96,6 +108,7 @@ func stepTable(ctx context.Context, d *harness.Daemon, mnt string) (table string
 		}
 		stepRow(&b, step, figures[:]...)
 	}
+
 	stepRow(&b, "**sum without "+wire.Incompressible+"**", sum[:]...)
 	return b.String(), nil
 }
@@ -121,6 +134,7 @@ func measureStep(ctx context.Context, d *harness.Daemon, w *wire.Workload, step 
 	if err := commitAll(ctx, d, w.Dir); err != nil {
 		return 0, 0, err
 	}
+
 	host, sent, err = counters(ctx, d)
 	return (host - hostBefore) / 1024, (sent - sentBefore) / 1024, err
 }
@@ -134,9 +148,9 @@ func commitAll(ctx context.Context, d *harness.Daemon, mnt string) error {
 	return err
 }
 
-// counters returns the bytes that hosts wrote to the volume and the bytes sent to the provider. These equal
-// weir_host_written_bytes_total and weir_wire_bytes_total, but are read from the status, which is always current.
-// /metrics can be a quarter of a second old.
+// counters returns the bytes that hosts wrote to the volume and the bytes sent to the provider.
+// These equal weir_host_written_bytes_total and weir_wire_bytes_total, but are read from the
+// status, which is always current. /metrics can be a quarter of a second old.
 func counters(ctx context.Context, d *harness.Daemon) (host, sent float64, err error) {
 	status, err := d.Client.Status(ctx)
 	if err != nil {

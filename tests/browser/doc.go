@@ -1,12 +1,13 @@
-// Package browser tests the pages with a real Chromium: playwright-core drives it, axe-core looks for what people with
-// disabilities would stumble over.
+// Package browser tests the pages with a real Chromium: playwright-core drives it, axe-core looks
+// for what people with disabilities would stumble over.
 //
-// A Go test starts the daemons and then a scenario, a program for node in scenarios/, which says with lines of JSON on
-// its output what it does (lib.mjs): each step becomes a subtest. What a scenario has to know, addresses and process
-// ids, it gets as JSON in WEIR_SCENARIO. Screenshots of every step are left in build/browser.
+// A Go test starts the daemons and then a scenario, a program for node in scenarios/, which says
+// with lines of JSON on its output what it does (lib.mjs): each step becomes a subtest. What a
+// scenario has to know, addresses and process ids, it gets as JSON in WEIR_SCENARIO. Screenshots of
+// every step are left in build/browser.
 //
 // client/ has a TypeScript program that uses a client generated from the OpenAPI document.
 //
-// node and chromium are Debian packages; `npm ci`, which tests/install.sh calls, brings the packages of
-// package-lock.json. No browser is downloaded.
+// node and chromium are Debian packages; `npm ci`, which tests/install.sh calls, brings the
+// packages of package-lock.json. No browser is downloaded.
 package browser

@@ -8,29 +8,38 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// The standby site's pages show each way in which a group can lack protection. Then the source site is lost, and its groups are
-// failed over with one form.
+// The standby site's pages show each way in which a group can lack protection. Then the source site
+// is lost, and its groups are failed over with one form.
 //
 //weir:full-only
 func TestFailover(t *testing.T) {
 	need(t, "qemu-io")
 	ctx, cancel := context.WithTimeout(context.Background(), scenarioTimeout)
 	defer cancel()
+
 	dir := t.TempDir()
 	certs := filepath.Join(dir, "certs")
 	if _, err := harness.Run(ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", "p1", "--gateways", "gw"); err != nil {
 		t.Fatal(err)
 	}
+
 	p1 := start(t, ctx, "p1", "provider", "--listen", "127.0.0.1:0", "--certs", filepath.Join(certs, "p1"), "--admin", "127.0.0.1:0", "--bootstrap")
 	args := []string{"gateway", "--providers", p1.Addresses.Provider, "--certs", filepath.Join(certs, "gw"), "--nbd", "127.0.0.1:0",
 		"--iscsi", "127.0.0.1:0", "--admin", "127.0.0.1:0"}
 	for group, volume := range map[string]string{"mail": "spool", "shop": "web", "wiki": "pages", "erp": "ledger"} {
 		args = append(args, "--volume", group+"/"+volume+":16M", "--disk", volume+":raw:"+filepath.Join(dir, volume+".img"))
 	}
+
 	gw := start(t, ctx, "gw", args...)
 	if _, err := harness.Run(ctx, weirBinary, "wait", "--all", "--data", gw.Data); err != nil {
 		t.Fatal(err)
 	}
-	play(t, ctx, "failover", map[string]any{"base": "http://" + p1.Addresses.Admin, "setup": setupURL(t, p1), "weir": weirBinary, "dir": dir,
-		"gateway": map[string]any{"pid": gw.PID(), "data": gw.Data, "nbd": gw.Addresses.NBD}})
+
+	play(t, ctx, "failover", map[string]any{
+		"base":    "http://" + p1.Addresses.Admin,
+		"setup":   setupURL(t, p1),
+		"weir":    weirBinary,
+		"dir":     dir,
+		"gateway": map[string]any{"pid": gw.PID(), "data": gw.Data, "nbd": gw.Addresses.NBD},
+	})
 }

@@ -22,8 +22,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A site of two hosts is protected, lost and brought back by pressing the main button of each page. libvirt and qemu-img confirm the
-// results, and the incident sends at most six mails.
+// A site of two hosts is protected, lost and brought back by pressing the main button of each page.
+// libvirt and qemu-img confirm the results, and the incident sends at most six mails.
 //
 //weir:full-only
 func TestLostSiteByMainButtons(t *testing.T) {
@@ -31,18 +31,29 @@ func TestLostSiteByMainButtons(t *testing.T) {
 	testenv.NeedRoot(t, "create a network namespace")
 	ctx, cancel := context.WithTimeout(context.Background(), 4*scenarioTimeout)
 	defer cancel()
+
 	if harness.InHub() == nil {
 		hubtest.Rerun(t, ctx, weirBinary)
 		return
 	}
+
 	s := startLostSite(t, ctx)
 	s.addVM(siteVM{name: "db", home: s.hosts[0], bridge: "lan", standbyBridge: "br20"})
 	s.addVM(siteVM{name: "template", home: s.hosts[0], off: true})
 	s.addVM(siteVM{name: "web", home: s.hosts[1], bridge: "dmz", standbyBridge: "dmz"})
-	playWith(t, ctx, "lostsite", map[string]any{"base": "http://" + s.node.Addresses.Admin, "mail": filepath.Join(s.dir, "mail"),
-		"setups": []string{setupURL(t, s.hosts[0].Daemon), setupURL(t, s.hosts[1].Daemon), setupURL(t, s.node)}},
-		map[string]func(){"cut the power": s.cutPower, "check the failover": s.checkFailover, "restore the power": s.restorePower,
-			"check the failback": s.checkFailback, "check the move": s.checkMove})
+
+	playWith(t, ctx, "lostsite", map[string]any{
+		"base":   "http://" + s.node.Addresses.Admin,
+		"mail":   filepath.Join(s.dir, "mail"),
+		"setups": []string{setupURL(t, s.hosts[0].Daemon), setupURL(t, s.hosts[1].Daemon), setupURL(t, s.node)},
+	},
+		map[string]func(){
+			"cut the power":      s.cutPower,
+			"check the failover": s.checkFailover,
+			"restore the power":  s.restorePower,
+			"check the failback": s.checkFailback,
+			"check the move":     s.checkMove,
+		})
 }
 
 type siteHost struct {
@@ -78,6 +89,7 @@ func startLostSite(t *testing.T, ctx context.Context) *lostSite {
 	config := s.file("node.yaml", fmt.Appendf(nil, "hypervisors: {standby: {libvirt: %q}}\ndisk_places: [%q]\n", libvirt.URI, s.disks))
 	s.node = start(t, ctx, "standby", "provider", "--config", config, "--listen", "127.0.0.1:0", "--certs", filepath.Join(certs, "standby"),
 		"--admin", "127.0.0.1:0", "--bootstrap", "--replicas", "1", "--serve-nbd", testenv.Address(t))
+
 	host := func(name string, libvirt *virttest.Daemon) *siteHost {
 		d := start(t, ctx, name, "gateway", "--providers", s.node.Addresses.Provider, "--certs", filepath.Join(certs, name),
 			"--nbd", "127.0.0.1:0", "--iscsi", "off", "--admin", testenv.Address(t))
@@ -85,11 +97,13 @@ func startLostSite(t *testing.T, ctx context.Context) *lostSite {
 		s.weir(d, "protect", "vm", "--all", "--once", "--libvirt", libvirt.URI, "--scratch", libvirt.Dir+":256M")
 		return &siteHost{d, libvirt}
 	}
+
 	s.standby, s.hosts = host("dr", libvirt), []*siteHost{host("kvm1", virttest.Start(t, setting)), host("kvm2", virttest.Start(t, setting))}
 	s.weir(s.node, "cluster", "site", "standby", "dr", "--node", "standby")
 	s.weir(s.node, "cluster", "defaults", "--standby", s.disks)
 	_, err := client.Do(ctx, s.node.Client, calls.AddAlertReceiver, calls.With[api.ReceiverCreate]{Body: s.box.Receiver()})
 	s.must(err)
+
 	t.Cleanup(func() {
 		for _, m := range s.box.Mails() {
 			t.Logf("mail: %s\n%s", m.Subject, m.Body)
@@ -126,14 +140,17 @@ func (s *lostSite) addVM(v siteVM) {
 	copy(v.content[1<<20:], v.name)
 	image, nic := filepath.Join(v.home.libvirt.Dir, v.name+".qcow2"), ""
 	s.run("qemu-img", "convert", "-f", "raw", "-O", "qcow2", s.file("model", v.content), image)
+
 	if v.bridge != "" {
 		nic = fmt.Sprintf(`<interface type='bridge'><source bridge='%s'/><model type='virtio'/></interface>`, v.bridge)
 	}
+
 	v.home.libvirt.Define(s.t, fmt.Sprintf(`<domain type='qemu'><name>%s</name><memory unit='MiB'>32</memory><os><type>hvm</type></os><features><acpi/></features>
 <devices><disk type='file'><driver type='qcow2'/><source file='%s'/><target dev='vda'/></disk>%s</devices></domain>`, v.name, image, nic))
 	if !v.off {
 		v.home.libvirt.Virsh(s.t, "start", v.name)
 	}
+
 	s.vms = append(s.vms, &v)
 }
 
@@ -172,11 +189,13 @@ func (s *lostSite) expect(h *siteHost, v *siteVM, bridge string) {
 	if nics := h.libvirt.Virsh(s.t, "domiflist", domain); bridge != "" && !slices.Contains(strings.Fields(nics), bridge) {
 		s.t.Errorf("%s should be on bridge %s:\n%s", domain, bridge, nics)
 	}
+
 	disks := strings.Fields(h.libvirt.Virsh(s.t, "domblklist", domain))
 	s.run("qemu-img", "compare", "-U", "-F", "raw", disks[len(disks)-1], s.file("model", v.content))
 }
 
-// awaitMail waits for the mail of a stage, as an operator would, and leaves its text for the scenario.
+// awaitMail waits for the mail of a stage, as an operator would, and leaves its text for the
+// scenario.
 func (s *lostSite) awaitMail(subject string) {
 	testenv.Until(s.t, "a mail says: "+subject, func() bool {
 		mails := s.box.Mails()
@@ -221,12 +240,14 @@ func (s *lostSite) restorePower() {
 		h.Daemon = d
 		s.t.Cleanup(func() { s.must(d.Stop()) })
 	}
+
 	testenv.Until(s.t, "the outdated db is paused", func() bool { return s.hosts[0].libvirt.Virsh(s.t, "domstate", "db") == "paused" })
 	uuid := strings.ReplaceAll(s.hosts[0].libvirt.Virsh(s.t, "domuuid", "db"), "-", "")
 	_, err := client.Do(s.ctx, s.hosts[0].Client, calls.ProtectVMs, calls.With[api.VMProtect]{Body: api.VMProtect{UUIDs: uuid, Libvirt: s.hosts[0].libvirt.URI}})
 	if !strings.Contains(fmt.Sprint(err), "outdated") {
 		s.t.Errorf("protecting the outdated db: %v", err)
 	}
+
 	s.awaitMail("still at the standby site")
 }
 
@@ -234,12 +255,15 @@ func (s *lostSite) checkFailback() {
 	for _, v := range s.running() {
 		v.content[vmtest.ShutdownCounter]++
 	}
+
 	for _, v := range s.vms {
 		s.expect(v.home, v, v.bridge)
 	}
+
 	if left := s.standby.libvirt.Virsh(s.t, "list", "--all", "--name"); left != "" {
 		s.t.Errorf("the standby host still has %s", left)
 	}
+
 	s.awaitMail("at home")
 	testenv.Eventually(s.t, "no alert is left that could send a mail", func() error {
 		st, err := s.node.Client.Status(s.ctx)
@@ -248,6 +272,7 @@ func (s *lostSite) checkFailback() {
 		}
 		return err
 	})
+
 	if n := len(s.box.Mails()); n > 6 {
 		s.t.Errorf("%d mails were sent", n)
 	}

@@ -41,10 +41,16 @@ func need(t *testing.T, programs ...string) {
 func start(t *testing.T, ctx context.Context, name string, args ...string) *harness.Daemon {
 	t.Helper()
 	dir := t.TempDir()
-	d, err := harness.Spec{Binary: weirBinary, Args: args, Data: filepath.Join(dir, name), Log: filepath.Join(dir, name+".log")}.Start(ctx)
+	d, err := harness.Spec{
+		Binary: weirBinary,
+		Args:   args,
+		Data:   filepath.Join(dir, name),
+		Log:    filepath.Join(dir, name+".log"),
+	}.Start(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		if d.Alive() {
 			if err := d.Stop(); err != nil {
@@ -66,7 +72,8 @@ func kill(t *testing.T, d *harness.Daemon) {
 
 var setupLink = regexp.MustCompile(`https?://\S+/setup\?token=\S+`)
 
-// setupURL returns the link that creates a daemon's first user. The daemon prints it shortly after its API begins to answer.
+// setupURL returns the link that creates a daemon's first user. The daemon prints it shortly after
+// its API begins to answer.
 func setupURL(t *testing.T, d *harness.Daemon) (link string) {
 	t.Helper()
 	testenv.Until(t, "the daemon has printed its set-up link", func() bool {
@@ -92,27 +99,32 @@ func play(t *testing.T, ctx context.Context, scenario string, facts map[string]a
 	playWith(t, ctx, scenario, facts, nil)
 }
 
-// playWith is play for a scenario that asks the test for actions by their names, and waits for each.
+// playWith is play for a scenario that asks the test for actions by their names, and waits for
+// each.
 func playWith(t *testing.T, ctx context.Context, scenario string, facts map[string]any, actions map[string]func()) {
 	t.Helper()
 	shots := filepath.Join("..", "..", "build", "browser", scenario)
 	if err := os.MkdirAll(shots, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	facts["shots"] = shots
 	text, err := json.Marshal(facts)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cmd := exec.CommandContext(ctx, "node", "scenarios/"+scenario+".mjs")
 	cmd.Env = append(os.Environ(), "WEIR_SCENARIO="+string(text))
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // the scenario closes its browser
 	cmd.WaitDelay = 20 * time.Second
 	cmd.Stderr = os.Stderr
+
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	answers, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -120,6 +132,7 @@ func playWith(t *testing.T, ctx context.Context, scenario string, facts map[stri
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	steps := 0
 	for sc := bufio.NewScanner(out); sc.Scan(); {
 		var l line
@@ -127,16 +140,19 @@ func playWith(t *testing.T, ctx context.Context, scenario string, facts map[stri
 			t.Logf("%s: %s", scenario, sc.Text())
 			continue
 		}
+
 		if l.Ask != "" {
 			actions[l.Ask]()
 			testenv.Progress(t, "%s", l.Ask)
 			fmt.Fprintln(answers)
 			continue
 		}
+
 		if l.Step == "" {
 			t.Logf("%s: %s", scenario, l.Note)
 			continue
 		}
+
 		steps++
 		t.Run(l.Step, func(t *testing.T) {
 			t.Logf("%.1f s", l.Seconds)
@@ -145,6 +161,7 @@ func playWith(t *testing.T, ctx context.Context, scenario string, facts map[stri
 			}
 		})
 	}
+
 	if err := cmd.Wait(); err != nil && !t.Failed() {
 		t.Errorf("scenario %s: %v", scenario, err)
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// The Recovery page shows a plan's readiness, runs a drill with live progress, shows its report, and fails the plan over.
+// The Recovery page shows a plan's readiness, runs a drill with live progress, shows its report,
+// and fails the plan over.
 //
 //weir:full-only
 func TestRecoveryPage(t *testing.T) {
@@ -19,6 +20,7 @@ func TestRecoveryPage(t *testing.T) {
 	libvirt := virttest.Start(t)
 	ctx, cancel := context.WithTimeout(context.Background(), scenarioTimeout)
 	defer cancel()
+
 	dir := t.TempDir()
 	write := func(name, text string) string {
 		path := filepath.Join(dir, name)
@@ -27,11 +29,13 @@ func TestRecoveryPage(t *testing.T) {
 		}
 		return path
 	}
+
 	weir := func(args ...string) {
 		if _, err := harness.Run(ctx, append([]string{weirBinary}, args...)...); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	certs, up := filepath.Join(dir, "certs"), filepath.Join(dir, "up")
 	weir("cluster", "init", "--out", certs, "--nodes", "p1", "--gateways", "gw")
 	config := fmt.Sprintf("hypervisors: {kvm1: {libvirt: %q}}\ncheck_hooks: {probe: %s}\n", libvirt.URI, write("probe", "#!/bin/sh\ntest -e "+up+"\n"))
@@ -42,7 +46,16 @@ func TestRecoveryPage(t *testing.T) {
 	weir("group", "machine", "db", "--from", write("db.yaml", "cpus: 1\nmemory: 64M\nfirmware: bios\ndisks: [{volume: db, bus: virtio}]\n"), "--data", gw.Data)
 	weir("snapshot", "create", "db@first", "--data", gw.Data)
 	weir("wait", "--all", "--data", gw.Data)
-	play(t, ctx, "recovery", map[string]any{"base": "http://" + p1.Addresses.Admin, "setup": setupURL(t, p1), "weir": weirBinary, "dir": dir, "node": p1.Data, "up": up})
+
+	play(t, ctx, "recovery", map[string]any{
+		"base":  "http://" + p1.Addresses.Admin,
+		"setup": setupURL(t, p1),
+		"weir":  weirBinary,
+		"dir":   dir,
+		"node":  p1.Data,
+		"up":    up,
+	})
+
 	if state := libvirt.Virsh(t, "domstate", "gw-db"); state != "running" {
 		t.Errorf("after the failover the machine is %s", state)
 	}

@@ -30,13 +30,21 @@ func TestSetupForms(t *testing.T) {
 	need(t)
 	ctx, cancel := context.WithTimeout(t.Context(), scenarioTimeout)
 	defer cancel()
+
 	standby, gateway := newSetupMachine(t), newSetupMachine(t)
 	fingerprint := gateway.Status(ctx).Fingerprint
 	obstacle, err := net.Listen("tcp", "127.0.0.1:"+gateway.Ports.ISCSI)
 	gateway.must(err)
 	defer obstacle.Close()
+
 	codeFile := filepath.Join(t.TempDir(), "code")
-	facts := map[string]any{"base": standby.base(), "code": standby.code, "gateway": gateway.base() + "/?token=" + gateway.code, "codeFile": codeFile}
+	facts := map[string]any{
+		"base":     standby.base(),
+		"code":     standby.code,
+		"gateway":  gateway.base() + "/?token=" + gateway.code,
+		"codeFile": codeFile,
+	}
+
 	playWith(t, ctx, "setup", facts, map[string]func(){
 		"free the port": func() {
 			if s := gateway.Status(ctx); s.HasSettings || !strings.Contains(s.LastError, "did not start") {
@@ -51,9 +59,11 @@ func TestSetupForms(t *testing.T) {
 		},
 		"reset the password": func() { standby.must(standby.ResetPassword(ctx, "admin", "another horse 8")) },
 	})
+
 	if t.Failed() {
 		return
 	}
+
 	gateway.checkVolume("gateway")
 	if s := gateway.Status(ctx); s.Fingerprint != fingerprint || s.LastError != "" || s.Cards[0].MTU != 9000 {
 		t.Errorf("the screen shows %+v, want the certificate %s", s, fingerprint)
@@ -111,25 +121,34 @@ func (m *setupMachine) trySetUp(in api.SetupRequest) (result api.SetupResult, er
 	in.DataDisk = m.Disks()[0].ID
 	body, err := json.Marshal(in)
 	m.must(err)
+
 	status, response := m.call(http.MethodPost, "/setup", string(body))
 	if status == http.StatusOK {
 		m.must(json.Unmarshal(response, &result))
 		return result, nil
 	}
+
 	var problem api.Problem
 	m.must(json.Unmarshal(response, &problem))
 	return result, &problem
 }
 
-// setUp also returns a client with the API token, which trusts only the certificate of the set-up page.
+// setUp also returns a client with the API token, which trusts only the certificate of the set-up
+// page.
 func (m *setupMachine) setUp(in api.SetupRequest) (api.SetupResult, *client.Client) {
 	m.t.Helper()
 	fingerprint := m.Status(m.t.Context()).Fingerprint
 	result, err := m.trySetUp(in)
 	m.must(err)
-	c, err := client.New(client.Options{Address: result.Consoles[0].URL, Token: result.Consoles[0].APIToken, Fingerprint: fingerprint})
+
+	c, err := client.New(client.Options{
+		Address:     result.Consoles[0].URL,
+		Token:       result.Consoles[0].APIToken,
+		Fingerprint: fingerprint,
+	})
 	m.must(err)
 	m.t.Cleanup(c.Close)
+
 	_, err = c.Users(m.t.Context())
 	m.must(err)
 	return result, c
@@ -159,21 +178,29 @@ func TestSetupCalls(t *testing.T) {
 	if sites, err := client.Do(t.Context(), node, calls.ListSites, calls.None{}); err != nil || len(sites.Items) != 1 {
 		t.Errorf("sites %+v, %v", sites, err)
 	}
+
 	in := api.SetupRequest{Role: api.ApplianceGateway}
 	gateway.refuses(in, "needs a join token")
 	in.JoinToken = singleUseToken(t, node, "node")
 	gateway.refuses(in, "admits a node")
 	unrouted := []api.NetworkCard{{Name: "eth0", Address: "127.9.0.5/24"}}
 	gateway.refuses(api.SetupRequest{Role: api.ApplianceTrial, Cards: unrouted}, "without a router")
+
 	if gateway.Disks()[0].HasData {
 		t.Error("a disk was formatted for an invalid request")
 	}
+
 	in.JoinToken = singleUseToken(t, node, "gateway")
 	gateway.setUp(in)
 	gateway.writeVolume("gateway")
 
 	second := newSetupMachine(t)
-	second.refuses(api.SetupRequest{Role: api.ApplianceGateway, Hostname: "other", JoinToken: in.JoinToken}, "the cluster refuses")
+	second.refuses(api.SetupRequest{
+		Role:      api.ApplianceGateway,
+		Hostname:  "other",
+		JoinToken: in.JoinToken,
+	}, "the cluster refuses")
+
 	result, node := second.setUp(api.SetupRequest{Role: api.ApplianceStandby})
 	gateway.repeatSetup()
 	in.JoinToken = result.JoinToken.Token
@@ -191,11 +218,13 @@ func TestSetupCalls(t *testing.T) {
 	second.setUp(api.SetupRequest{Role: api.ApplianceStandby})
 	gateway.checkVolume("gateway")
 	second.must(second.ReplaceNetwork(t.Context(), []api.NetworkCard{{Name: "eth0", Address: "127.0.0.3/8"}}))
+
 	testenv.Until(t, "tokens have the node's new address", func() bool {
 		created, _ := node.CreateJoinToken(t.Context(), api.JoinTokenCreate{Role: "gateway", Seconds: 3600})
 		token, err := enroll.Parse(created.Token)
 		return err == nil && token.Addresses[0] == "127.0.0.3:"+second.Ports.Node
 	})
+
 	newSetupMachine(t).setUp(api.SetupRequest{Role: api.ApplianceNode, JoinToken: singleUseToken(t, node, "node")})
 	testenv.Until(t, "the cluster has two nodes", func() bool {
 		cluster, _ := node.Cluster(t.Context())
@@ -209,6 +238,7 @@ func TestSetupCalls(t *testing.T) {
 func TestSetupFromSeed(t *testing.T) {
 	m := newSetupMachine(t)
 	m.must(m.write("sys/block/sdc/ro", "1"))
+
 	seed := "weir: {format_data_disk: true, roles: {up: {admin: '127.0.0.1:0', iscsi: off, epoch: 200ms, nbd: '127.0.0.1:" + m.Ports.NBD + "'}}}"
 	for _, x := range []struct {
 		method, path, body string
@@ -227,6 +257,7 @@ func TestSetupFromSeed(t *testing.T) {
 			t.Fatalf("%s %.80s: %d %s", x.method, x.body, status, response)
 		}
 	}
+
 	m.serving.Wait()
 	for _, noUsers := range []bool{true, false} {
 		if s := m.Status(t.Context()).Services[0]; s.NoUsers != noUsers {
@@ -234,7 +265,9 @@ func TestSetupFromSeed(t *testing.T) {
 		}
 		m.must(m.ResetPassword(t.Context(), "admin", "another horse 8"))
 	}
+
 	m.writeVolume("up")
+
 	for _, reset := range []bool{false, true} {
 		m.repeatSetup()
 		m.setUp(api.SetupRequest{Role: api.ApplianceTrial, ResetSettings: reset})
@@ -245,7 +278,8 @@ func TestSetupFromSeed(t *testing.T) {
 	}
 }
 
-// The power fails after each step of a set-up. The same answers then succeed, even if they have used up their token.
+// The power fails after each step of a set-up. The same answers then succeed, even if they have
+// used up their token.
 //
 //weir:extra
 func TestSetupPowerCuts(t *testing.T) {
@@ -256,10 +290,12 @@ func TestSetupPowerCuts(t *testing.T) {
 			if role == api.ApplianceGateway {
 				in.JoinToken = singleUseToken(t, node, "gateway")
 			}
+
 			m := newSetupMachine(t)
 			m.mu.Lock()
 			m.cutAfter = step
 			m.mu.Unlock()
+
 			_, err := m.trySetUp(in)
 			m.reboot()
 			if err != nil {
@@ -268,6 +304,7 @@ func TestSetupPowerCuts(t *testing.T) {
 			if s := m.Status(t.Context()); !s.Configured || s.Services[0].URL == "" || s.Services[0].NoUsers {
 				t.Errorf("%s: the screen shows %+v", in.Hostname, s)
 			}
+
 			m.powerOff()
 			testenv.Progress(t, "%s", in.Hostname)
 			if err == nil {

@@ -22,8 +22,8 @@ import (
 
 var errNoPower = errors.New("the power is off")
 
-// setupMachine is an appliance without a VM. Its set-up server, mkfs and daemons are real. Its disks are files, its file system is a
-// directory, and it takes the place of systemd.
+// setupMachine is an appliance without a VM. Its set-up server, mkfs and daemons are real. Its
+// disks are files, its file system is a directory, and it takes the place of systemd.
 type setupMachine struct {
 	*firstboot.Machine
 	t           *testing.T
@@ -45,9 +45,14 @@ func newSetupMachine(t *testing.T) *setupMachine {
 		_, port, _ := net.SplitHostPort(testenv.Address(t))
 		return port
 	}
+
 	root := t.TempDir()
 	m := &setupMachine{t: t, daemons: map[string]*harness.Daemon{}, stopWelcome: func() {}}
-	m.Machine = &firstboot.Machine{Root: root, Dev: root + "/dev", Sys: root + "/sys", Say: t.Logf,
+	m.Machine = &firstboot.Machine{
+		Root:  root,
+		Dev:   root + "/dev",
+		Sys:   root + "/sys",
+		Say:   t.Logf,
 		Ports: firstboot.Ports{Admin: port(), StandbyGatewayAdmin: port(), Node: port(), NBD: port(), ISCSI: port()},
 		Own:   func(string) error { return nil },
 		Run: func(ctx context.Context, args ...string) error {
@@ -61,11 +66,14 @@ func newSetupMachine(t *testing.T) *setupMachine {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			return slices.Clone(m.addresses)
-		}}
+		},
+	}
+
 	for _, name := range []string{"sdb", "sdc"} {
 		m.must(errors.Join(m.write("sys/block/"+name+"/ro", "0"), m.write("sys/class/block/"+name+"/size", fmt.Sprint(256<<20/512)),
 			m.write("dev/"+name, ""), os.Truncate(filepath.Join(m.Dev, name), 256<<20)))
 	}
+
 	m.must(errors.Join(m.write("sys/class/net/eth0/device", ""), m.write("sys/class/net/eth0/address", "52:54:00:12:34:56")))
 	t.Cleanup(m.powerOff)
 	m.reboot()
@@ -112,6 +120,7 @@ func (m *setupMachine) run(ctx context.Context, args []string) error {
 			m.addresses = append(m.addresses, ip)
 		}
 	}
+
 	return nil
 }
 
@@ -119,20 +128,28 @@ func (m *setupMachine) systemctl(ctx context.Context, verb, unit string) (err er
 	if !strings.HasPrefix(unit, "weir-") {
 		return nil
 	}
+
 	running := m.daemons[unit]
 	if running != nil && (verb == "stop" || verb == "restart") {
 		err = running.Stop()
 		delete(m.daemons, unit)
 	}
+
 	if err != nil || m.daemons[unit] != nil || verb == "stop" || unit == firstboot.WelcomeUnit {
 		return err
 	}
 	if verb == "is-active" {
 		return errors.New("inactive")
 	}
+
 	role := strings.TrimSuffix(strings.TrimPrefix(unit, "weir-"), ".service")
 	args := []string{role, "--config", filepath.Join(m.Root, service.Role(role).ConfigFile())}
-	running, err = harness.Spec{Binary: weirBinary, Args: args, Data: m.DataDir(role), Log: filepath.Join(m.Root, unit)}.Start(ctx)
+	running, err = harness.Spec{
+		Binary: weirBinary,
+		Args:   args,
+		Data:   m.DataDir(role),
+		Log:    filepath.Join(m.Root, unit),
+	}.Start(ctx)
 	if err == nil {
 		m.daemons[unit] = running
 	}
@@ -156,14 +173,17 @@ func (m *setupMachine) reboot() {
 	m.powerOff()
 	m.cutAfter = 0
 	m.addresses = []string{"127.0.0.1"}
+
 	for _, volatile := range []string{"etc", "run", "proc"} {
 		m.must(os.RemoveAll(filepath.Join(m.Root, volatile)))
 	}
+
 	roles, err := m.SetupOrAsk(m.t.Context())
 	m.must(err)
 	slices.Reverse(roles) // they start one after another here, so the node must be the first
 	m.must(m.Start(m.t.Context(), roles))
 	m.steps = 0
+
 	if len(roles) == 0 {
 		m.serve()
 	}
@@ -180,17 +200,20 @@ func (m *setupMachine) repeatSetup() {
 func (m *setupMachine) serve() {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	m.stopWelcome = cancel
+
 	join := func(ctx context.Context, dir, token, name string, via []string) error {
 		return m.step(func() error {
 			_, _, err := appliance.Join(ctx, dir, token, name, via)
 			return err
 		})
 	}
+
 	m.serving.Go(func() {
 		if err := welcome.Serve(ctx, m.Machine, join); err != nil && !errors.Is(err, errNoPower) {
 			m.t.Error(err)
 		}
 	})
+
 	testenv.Until(m.t, "the screen shows a link", func() bool { return len(m.Status(ctx).SetupLinks) > 0 })
 	_, m.code, _ = strings.Cut(m.Status(ctx).SetupLinks[0], "token=")
 }

@@ -23,8 +23,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// systemRig is an appliance that is set up, without a VM. Its daemons, its maintenance service and resize2fs are real. The root file
-// system and the boot partition are directories, the data disk is a file, and the rig takes the place of systemd.
+// systemRig is an appliance that is set up, without a VM. Its daemons, its maintenance service and
+// resize2fs are real. The root file system and the boot partition are directories, the data disk is
+// a file, and the rig takes the place of systemd.
 type systemRig struct {
 	t       *testing.T
 	root    string
@@ -35,16 +36,19 @@ type systemRig struct {
 	daemons map[string]*harness.Daemon
 }
 
-// newSystemRig returns an appliance without services that runs version 2, and has version 1 for a rollback.
+// newSystemRig returns an appliance without services that runs version 2, and has version 1 for a
+// rollback.
 func newSystemRig(t *testing.T) *systemRig {
 	testenv.Need(t, "mkfs.ext4", "resize2fs")
 	r := &systemRig{t: t, root: t.TempDir(), daemons: map[string]*harness.Daemon{}}
 	r.write("proc/self/mounts", r.path("disk")+" "+r.path("var/lib/weir")+" ext4 rw 0 0\n")
 	r.write("var/lib/weir/appliance/settings.yaml", "instance: test\nroles:\n")
+
 	for i := range 2 {
 		r.write(fmt.Sprintf("sys/class/net/eth%d/device", i), "")
 		r.write(fmt.Sprintf("sys/class/net/eth%d/address", i), fmt.Sprintf("52:54:00:00:00:0%d\n", i))
 	}
+
 	r.run("mkfs.ext4", "-q", r.path("disk"), "256M")
 
 	const env = "# GRUB Environment Block\ncurrent=2\nprevious=1\n"
@@ -53,6 +57,7 @@ func newSystemRig(t *testing.T) *systemRig {
 		r.write("boot/weir/1/"+part, "1")
 		r.write("boot/weir/2/"+part, "2")
 	}
+
 	r.boot = &slots.Boot{Dir: r.path("boot"), Cmdline: "weir.version=2", Run: r.execute}
 	r.serve()
 	return r
@@ -67,15 +72,29 @@ func (r *systemRig) serve() {
 		}
 		return text
 	}
-	machine := &firstboot.Machine{Root: r.root, Dev: r.path("dev"), Sys: r.path("sys"), Run: r.execute, Say: r.t.Logf,
+
+	machine := &firstboot.Machine{
+		Root:      r.root,
+		Dev:       r.path("dev"),
+		Sys:       r.path("sys"),
+		Run:       r.execute,
+		Say:       r.t.Logf,
 		Own:       func(string) error { return nil },
 		Addresses: func(string) []string { return nil },
-		Output:    func(_ context.Context, unit string) string { return string(logs(roleOfUnit(unit))) }}
-	service := &maintenance.Service{Machine: machine, Boot: r.boot, Log: func(context.Context, int) ([]byte, error) { return logs("*"), nil }}
+		Output:    func(_ context.Context, unit string) string { return string(logs(roleOfUnit(unit))) },
+	}
+
+	service := &maintenance.Service{
+		Machine: machine,
+		Boot:    r.boot,
+		Log:     func(context.Context, int) ([]byte, error) { return logs("*"), nil },
+	}
+
 	l, err := net.Listen("unix", r.path("s"))
 	r.check(err)
 	ended := make(chan error)
 	go func() { ended <- service.Serve(r.t.Context(), l) }()
+
 	r.t.Cleanup(func() {
 		err := <-ended
 		for role := range r.daemons {
@@ -112,7 +131,8 @@ func (r *systemRig) run(args ...string) {
 	r.check(err)
 }
 
-// add starts a service with these lines as its settings. Its admin port stays the same when it restarts.
+// add starts a service with these lines as its settings. Its admin port stays the same when it
+// restarts.
 func (r *systemRig) add(role string, lines ...string) *harness.Daemon {
 	const saved = "var/lib/weir/appliance/settings.yaml"
 	lines = append(lines, "admin: "+testenv.Address(r.t))
@@ -144,7 +164,8 @@ func roleOfUnit(unit string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(unit, "weir-"), ".service")
 }
 
-// execute runs the programs of the maintenance service that change only the rig's own files, and skips the others.
+// execute runs the programs of the maintenance service that change only the rig's own files, and
+// skips the others.
 func (r *systemRig) execute(ctx context.Context, args ...string) (err error) {
 	switch args[0] {
 	case "systemctl":
@@ -170,21 +191,30 @@ func (r *systemRig) systemctl(verb, role string) error {
 	case verb == "restart":
 		return errors.Join(r.systemctl("stop", role), r.systemctl("start", role))
 	case verb == "start":
-		d, err := harness.Spec{Binary: weirBinary, Args: []string{role, "--config", r.path("etc/weir/" + role + ".yaml")}, MayFail: true,
-			Data: r.path("var/lib/weir/" + role), Log: r.path(role + ".log"), Env: []string{"WEIR_SYSTEM_SOCKET=" + r.path("s")}}.Start(r.t.Context())
+		d, err := harness.Spec{
+			Binary:  weirBinary,
+			Args:    []string{role, "--config", r.path("etc/weir/" + role + ".yaml")},
+			MayFail: true,
+			Data:    r.path("var/lib/weir/" + role),
+			Log:     r.path(role + ".log"),
+			Env:     []string{"WEIR_SYSTEM_SOCKET=" + r.path("s")},
+		}.Start(r.t.Context())
 		if err != nil {
 			return err
 		}
+
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.daemons[role] = d
 	}
+
 	return nil
 }
 
 var versionParts = []string{"entry.cfg", "initrd", "vmlinuz", "root.squashfs"}
 
-// updateFile returns an unsigned update that is larger than any body that the API reads into memory.
+// updateFile returns an unsigned update that is larger than any body that the API reads into
+// memory.
 func (r *systemRig) updateFile(version string) []byte {
 	files := map[string][]byte{}
 	manifest := slots.Manifest{Format: 1, Version: version, Files: map[string]slots.Part{}}
@@ -192,9 +222,11 @@ func (r *systemRig) updateFile(version string) []byte {
 		files[name] = bytes.Repeat([]byte(version), 1<<(8*i))
 		manifest.Files[name] = slots.Part{Bytes: int64(len(files[name])), SHA256: fmt.Sprintf("%x", sha256.Sum256(files[name]))}
 	}
+
 	text, err := json.Marshal(manifest)
 	r.check(err)
 	files[slots.ManifestName] = text
+
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
 	for _, name := range append([]string{slots.ManifestName}, versionParts...) {
@@ -202,6 +234,7 @@ func (r *systemRig) updateFile(version string) []byte {
 		_, err := w.Write(files[name])
 		r.check(err)
 	}
+
 	r.check(w.Close())
 	return out.Bytes()
 }

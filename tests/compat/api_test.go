@@ -29,14 +29,16 @@ const module = "github.com/weirstor/weir/"
 // public are the packages that docs/architecture.md offers to other programs.
 var public = []string{"target", "target/nbd", "target/iscsi", "target/nbd/client", "admin/api", "admin/calls", "admin/client"}
 
-// TestReleasedGoAPI checks that programs written against any release still compile. Like the api directory of Go itself, testdata has a
-// list for each release with one line for each feature that the release added.
+// TestReleasedGoAPI checks that programs written against any release still compile. Like the api
+// directory of Go itself, testdata has a list for each release with one line for each feature that
+// the release added.
 func TestReleasedGoAPI(t *testing.T) {
 	t.Parallel()
 	now := features{}
 	for _, pkg := range load(t, *source) {
 		now.addPackage(pkg)
 	}
+
 	added := maps.Clone(now)
 	for _, r := range harness.Releases() {
 		file := "testdata/api-" + r.Version + ".list"
@@ -46,10 +48,12 @@ func TestReleasedGoAPI(t *testing.T) {
 			}
 			return
 		}
+
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for line := range strings.Lines(string(text)) {
 			line = strings.TrimSpace(line)
 			delete(added, line)
@@ -58,12 +62,14 @@ func TestReleasedGoAPI(t *testing.T) {
 			}
 		}
 	}
+
 	if *writeAPI != "" {
 		t.Errorf("harness.Releases does not list %s", *writeAPI)
 	}
 }
 
-// TestEveryReleaseIsRecorded checks that the tests which read all files of one kind do not miss a release.
+// TestEveryReleaseIsRecorded checks that the tests which read all files of one kind do not miss a
+// release.
 func TestEveryReleaseIsRecorded(t *testing.T) {
 	t.Parallel()
 	for _, r := range harness.Releases() {
@@ -76,6 +82,7 @@ func TestEveryReleaseIsRecorded(t *testing.T) {
 			}
 		}
 	}
+
 	for _, r := range releasetest.Since("0.4.0") {
 		if _, err := os.Stat("../../appliance/config/testdata/keys-" + r.Version + ".list"); err != nil {
 			t.Error(err)
@@ -83,29 +90,34 @@ func TestEveryReleaseIsRecorded(t *testing.T) {
 	}
 }
 
-// load reads the public packages of a source tree from the compiler's export data. It builds them as the binary is built, so that
-// they are usually in the build cache.
+// load reads the public packages of a source tree from the compiler's export data. It builds them
+// as the binary is built, so that they are usually in the build cache.
 func load(t *testing.T, root string) (loaded []*types.Package) {
 	t.Helper()
 	args := []string{"list", "-trimpath", "-export", "-f", "{{.ImportPath}} {{.Export}}"}
 	for _, dir := range public {
-		// Reading the directory also makes go test discard a cached result when a file in it changes.
+		// Reading the directory also makes go test discard a cached result when a file in it
+		// changes.
 		if _, err := os.ReadDir(filepath.Join(root, dir)); err == nil {
 			args = append(args, module+dir)
 		}
 	}
+
 	var stderr strings.Builder
 	cmd := exec.CommandContext(t.Context(), "go", args...)
 	cmd.Dir, cmd.Env, cmd.Stderr = root, append(os.Environ(), "CGO_ENABLED=0"), &stderr
+
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("go list: %v\n%s", err, &stderr)
 	}
+
 	files := map[string]string{}
 	for line := range strings.Lines(string(out)) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		files[path] = file
 	}
+
 	compiled := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
 	for path := range files {
 		pkg, err := compiled.Import(path)
@@ -114,14 +126,16 @@ func load(t *testing.T, root string) (loaded []*types.Package) {
 		}
 		loaded = append(loaded, pkg)
 	}
+
 	return loaded
 }
 
 // features is a set of lines, each of which states one thing that a program may rely on.
 type features map[string]bool
 
-// has reports whether a released feature is still offered. A declared field can stand in for a promoted one, but not the reverse,
-// because a composite literal cannot name a promoted field. A method of T can stand in for a method of *T.
+// has reports whether a released feature is still offered. A declared field can stand in for a
+// promoted one, but not the reverse, because a composite literal cannot name a promoted field. A
+// method of T can stand in for a method of *T.
 func (f features) has(line string) bool {
 	return f[line] || f[strings.Replace(line, ": promoted ", ": field ", 1)] || f[strings.Replace(line, ": method *", ": method ", 1)]
 }
@@ -132,6 +146,7 @@ func (f features) addPackage(pkg *types.Package) {
 		if !token.IsExported(name) {
 			continue
 		}
+
 		switch o := pkg.Scope().Lookup(name).(type) {
 		case *types.Const:
 			w.add("const %s %s = %s", name, w.text(o.Type()), o.Val().ExactString())
@@ -160,6 +175,7 @@ func (w walker) addType(name string, t types.Type) {
 	if named, ok := t.(*types.Named); ok && named.TypeArgs().Len() == 0 {
 		declared += w.typeParams(named.TypeParams())
 	}
+
 	switch u := t.Underlying().(type) {
 	case *types.Struct:
 		if w.add("type %s struct", declared); types.Comparable(t) {
@@ -167,7 +183,8 @@ func (w walker) addType(name string, t types.Type) {
 		}
 		w.addFields(name, t, u, map[*types.Struct]bool{})
 	case *types.Interface:
-		// All methods are on one line, because a new one breaks the implementations of other programs.
+		// All methods are on one line, because a new one breaks the implementations of other
+		// programs.
 		var methods []string
 		for m := range u.Methods() {
 			methods = append(methods, m.Name())
@@ -176,6 +193,7 @@ func (w walker) addType(name string, t types.Type) {
 	default:
 		w.add("type %s %s", declared, w.text(u))
 	}
+
 	ofValue := types.NewMethodSet(t)
 	for _, set := range []*types.MethodSet{ofValue, types.NewMethodSet(types.NewPointer(t))} {
 		for s := range set.Methods() {
@@ -190,9 +208,11 @@ func (w walker) addType(name string, t types.Type) {
 	}
 }
 
-// addFields adds the fields of s, which is t's struct or is embedded in it, as far as a selector on t reaches them.
+// addFields adds the fields of s, which is t's struct or is embedded in it, as far as a selector on
+// t reaches them.
 func (w walker) addFields(name string, t types.Type, s *types.Struct, seen map[*types.Struct]bool) {
 	seen[s] = true
+
 	for field := range s.Fields() {
 		if found, path, _ := types.LookupFieldOrMethod(t, true, w.pkg, field.Name()); found == field && field.Exported() {
 			kind := "field"
@@ -201,6 +221,7 @@ func (w walker) addFields(name string, t types.Type, s *types.Struct, seen map[*
 			}
 			w.add("%s %s.%s %s", kind, name, field.Name(), w.text(field.Type()))
 		}
+
 		inner := field.Type()
 		if p, ok := inner.(*types.Pointer); ok {
 			inner = p.Elem()
@@ -231,10 +252,12 @@ func (w walker) signature(s *types.Signature) string {
 		}
 		return out
 	}
+
 	params := list(s.Params())
 	if last := len(params) - 1; s.Variadic() {
 		params[last] = "..." + strings.TrimPrefix(params[last], "[]")
 	}
+
 	text := w.typeParams(s.TypeParams()) + "(" + strings.Join(params, ", ") + ")"
 	if s.Results().Len() > 0 {
 		text += " (" + strings.Join(list(s.Results()), ", ") + ")"

@@ -39,6 +39,7 @@ func TestProtectionFollowsMigration(t *testing.T) {
 	s.awaitDropped(s.b)
 	s.checkStandby(s.a)
 	s.checkHistory(s.a)
+
 	if out := s.weir(s.a.gateway, "snapshot", "schedule", "list", "--group", "web"); !strings.Contains(out, "nightly") {
 		t.Errorf("the schedule has not followed the VM:\n%s", out)
 	}
@@ -49,18 +50,21 @@ func (s *site) awaitLocalCopy(h *host, want string) {
 	s.await(h.gateway, "the local copy is "+want, func(st api.Status) bool { return st.Protections()[0].LocalCopy == want })
 }
 
-// TestAdoptionSurvivesKills kills the new gateway as soon as a step has created its file, together with one of the other daemons.
+// TestAdoptionSurvivesKills kills the new gateway as soon as a step has created its file, together
+// with one of the other daemons.
 //
 //weir:full-only
 func TestAdoptionSurvivesKills(t *testing.T) {
 	s := newSite(t)
 	s.join()
+
 	from, to := s.a, s.b
 	for i, file := range []string{"vms/web/adoption.json", "group-records/web.json", "groups/web.restoring", "groups/web", "groups/web/protection.json", "vms/web/vm.json"} {
 		s.must(from.gateway.Kill())
 		s.migrate(from, to, i%2 == 0)
 		from.gateway = s.start(from.gateway.Spec)
 		s.killAt(to, file)
+
 		if i%2 == 0 {
 			s.must(s.node.Kill())
 			s.node = s.start(s.node.Spec)
@@ -68,16 +72,19 @@ func TestAdoptionSurvivesKills(t *testing.T) {
 			s.must(from.gateway.Kill())
 			from.gateway = s.start(from.gateway.Spec)
 		}
+
 		to.gateway = s.start(to.gateway.Spec)
 		s.checkAdopted(to)
 		s.awaitDropped(from)
 		from, to = to, from
 	}
+
 	s.checkStandby(from)
 	s.checkHistory(from)
 }
 
-// TestResumedAdoptionLeavesAFailoverAlone uses a gateway that was granted the group, because the cluster lets that one take it at any time.
+// TestResumedAdoptionLeavesAFailoverAlone uses a gateway that was granted the group, because the
+// cluster lets that one take it at any time.
 //
 //weir:full-only
 func TestResumedAdoptionLeavesAFailoverAlone(t *testing.T) {
@@ -98,6 +105,7 @@ func (s *site) killAt(h *host, file string) {
 		_, err := os.Stat(filepath.Join(h.gateway.Data, file))
 		return err == nil
 	}
+
 	testenv.Until(s.t, h.name+" has created "+file, func() bool {
 		for range 5000 {
 			if exists(file) || exists("vms/web/vm.json") {
@@ -107,6 +115,7 @@ func (s *site) killAt(h *host, file string) {
 		}
 		return false
 	})
+
 	s.must(h.gateway.Kill())
 	testenv.Progress(s.t, "killed %s at %s; the adoption was in progress: %t", h.name, file, exists("vms/web/adoption.json"))
 }
@@ -224,6 +233,7 @@ func TestLostGateway(t *testing.T) {
 	s.join()
 	s.migrate(s.a, s.b, false)
 	s.checkAdopted(s.b)
+
 	lose := func(backup string) {
 		s.must(errors.Join(s.b.gateway.Stop(), os.RemoveAll(s.b.gateway.Data)))
 		s.write(s.b)
@@ -232,6 +242,7 @@ func TestLostGateway(t *testing.T) {
 		}
 		s.b.gateway = s.start(s.b.gateway.Spec)
 	}
+
 	backup := s.path("backup.tar")
 	s.run(s.binary, "backup", "config", backup, "--data", s.b.gateway.Data)
 	lose(backup)
@@ -279,6 +290,7 @@ func TestSuspectPointsStayMarked(t *testing.T) {
 	s.checkProtected(s.a)
 	s.migrate(s.a, s.b, false)
 	s.checkAdopted(s.b)
+
 	if out := s.weir(s.node, "snapshot", "list", "web-vda"); !strings.Contains(out, "suspect") {
 		t.Errorf("no point is marked after the adoption:\n%s", out)
 	}

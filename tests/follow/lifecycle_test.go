@@ -62,9 +62,11 @@ func TestDefaultsAndTasksAtTheNode(t *testing.T) {
 	s.weir(s.b.gateway, s.protect(s.b, "--all")...)
 	s.awaitStandbyFiles("b-web-vda.raw", "web-vda.raw")
 	s.weir(s.b.gateway, "wait", "web-vda")
+
 	for _, h := range []*host{s.a, s.b} {
 		s.prints("7 daily, 4 weekly", s.weir(h.gateway, "snapshot", "retention", "web"))
 	}
+
 	s.weir(s.node, "snapshot", "retention", "web", "--keep-daily", "30")
 	s.prints("own retention  web\n", s.weir(s.node, "cluster", "defaults", "--keep-daily", "8"))
 	s.prints("8 daily", s.weir(s.node, "snapshot", "retention", "web", "--default"))
@@ -76,6 +78,7 @@ func TestDefaultsAndTasksAtTheNode(t *testing.T) {
 	if got, _ := os.ReadFile(s.path("second.raw")); !bytes.Equal(got, s.content) {
 		t.Error("the disk that was added at the node differs from the VM's disk")
 	}
+
 	points, err := s.node.Client.Snapshots(t.Context(), "b-web")
 	s.must(err)
 	s.weir(s.node, "snapshot", "name", fmt.Sprint("b-web@", points[0].Point.End), "kept")
@@ -88,17 +91,20 @@ func TestRenamedVMs(t *testing.T) {
 	s.defineOther(s.a, "db")
 	s.weir(s.a.gateway, s.protect(s.a, "db")...)
 	s.a.Virsh(t, "destroy", "web")
+
 	rename := func(machine, from, to string) {
 		s.a.Virsh(t, "domrename", from, to)
 		renamed := func(st api.Status) bool { g, _ := st.Group(machine); return g.VMName == to }
 		s.await(s.node, "the node knows the name "+to, renamed)
 		s.await(s.a.gateway, "the gateway knows the name "+to, renamed)
 	}
+
 	rename("web", "web", "Shop")
 	s.prints("web (VM Shop)", s.weir(s.node, "machine", "show", "Shop"))
 	s.prints("web (VM Shop)", s.weir(s.a.gateway, "protect", "show", "Shop"))
 	s.prints("s0", s.weir(s.node, "snapshot", "list", "Shop"))
 	s.weir(s.node, "failover", "Shop", "--dry-run", "--force")
+
 	for _, command := range []string{"protect resume Shop", "group show Shop", "group lag Shop", "wait --group Shop", "restore Shop --at s0 --dry-run", "restore web --at s0 --dry-run"} {
 		s.weir(s.a.gateway, strings.Fields(command)...)
 	}
@@ -127,6 +133,7 @@ func TestRetireAndCancel(t *testing.T) {
 	s.refused(s.a.gateway, "at a provider node", "machine", "retire", "web", "--yes")
 	s.refused(s.node, "locked for 7 days", "machine", "retire", "web", "--keep", "1", "--yes")
 	s.refused(s.node, "add --yes", "machine", "retire", "web")
+
 	retire := func() {
 		s.awaitStandbyFiles("web-vda.raw")
 		t.Log(s.weir(s.node, "machine", "retire", "web", "--keep", "30", "--yes"))
@@ -134,15 +141,18 @@ func TestRetireAndCancel(t *testing.T) {
 		s.awaitDropped(s.a)
 		s.awaitHealthy()
 	}
+
 	retire()
 	if blocks := s.a.Virsh(t, "qemu-monitor-command", "web", `{"execute":"query-named-block-nodes"}`); strings.Contains(blocks, `"name":"weir-`) {
 		t.Errorf("the VM still has a bitmap: %s", blocks)
 	}
+
 	s.weir(s.a.gateway, s.protect(s.a, "--all")...)
 	s.awaitReport(s.a, "was retired")
 	s.refused(s.a.gateway, "was retired", "group", "purge", "web", "--yes")
 	s.refused(s.a.gateway, "was retired", s.protect(s.a, "web", "--adopt")...)
 	s.refused(s.node, "was retired", "failover", "web", "--force")
+
 	if !bytes.Equal(s.export("s0"), s.content) {
 		t.Error("the snapshot of the retired machine has changed")
 	}
@@ -169,7 +179,8 @@ func TestRetireAndCancel(t *testing.T) {
 	s.prints("retired", s.weir(s.node, "machine", "list"))
 }
 
-// TestRetireWithoutTheHost also kills the node after the request. The host returns when the cluster has deleted the machine.
+// TestRetireWithoutTheHost also kills the node after the request. The host returns when the cluster
+// has deleted the machine.
 //
 //weir:extra
 func TestRetireWithoutTheHost(t *testing.T) {
@@ -199,12 +210,14 @@ func TestRetireKeepsTheDisksOfAFailover(t *testing.T) {
 	s.checkStandby(s.a)
 	s.a.Virsh(t, "destroy", "web")
 	s.weir(s.node, "failover", "web", "--force")
+
 	awaitPower := func(want string) {
 		s.await(s.node, "the copy's power state is "+want, func(api.Status) bool {
 			m, _ := client.Do(t.Context(), s.node.Client, calls.GetMachineStatus, calls.OfMachine{Machine: "web"})
 			return m.Live.Power == want
 		})
 	}
+
 	s.boot(s.b, inFile(s.path("standby/web-vda.raw")))
 	awaitPower("running")
 	s.refused(s.node, "is running", "machine", "retire", "web", "--yes")

@@ -21,6 +21,7 @@ func TestProtectSelectedVMs(t *testing.T) {
 		s.b.Define(t, fmt.Sprintf(`<domain type='qemu'><name>%s</name><uuid>%s</uuid><memory unit='MiB'>16</memory><os><type>hvm</type></os>
 <devices>%s<driver type='raw'/><target dev='vda'/></disk></devices></domain>`, name, uuid, inFile(s.file(s.content[:1<<20]))))
 	}
+
 	protect := func(in api.VMProtect, refusal string, want ...string) {
 		t.Helper()
 		in.Libvirt, in.Scratch, in.ScratchLimit = s.b.URI, s.dir, 64<<20
@@ -34,12 +35,15 @@ func TestProtectSelectedVMs(t *testing.T) {
 			t.Fatalf("got %+v, want %s", list.Items, want)
 		}
 	}
+
 	protect(api.VMProtect{UUIDs: db + "," + unknown}, "has no VM")
 	protect(api.VMProtect{UUIDs: db, All: true}, "would also protect spare")
 	protect(api.VMProtect{UUIDs: db}, "", "db")
+
 	s.await(s.b.gateway, "db has a recovery point", func(st api.Status) bool {
 		return slices.ContainsFunc(st.Protections(), func(p api.Protection) bool { return p.Point != nil })
 	})
+
 	s.weir(s.b.gateway, "protect", "stop", "db")
 	protect(api.VMProtect{UUIDs: db + "," + spare, All: true}, "", "db", "spare")
 }

@@ -57,10 +57,12 @@ func newSite(t *testing.T) *site {
 	s.run(binary, "cluster", "init", "--out", s.path("certs"), "--nodes", "p1", "--gateways", "a,b")
 	s.node = s.start(s.spec("p1", "provider", "--listen", address, "--serve-nbd", s.clones, "--bootstrap", "--replicas", "1", "--keep-last", "-1"))
 	s.a, s.b = &host{name: "a"}, &host{name: "b"}
+
 	for _, h := range []*host{s.a, s.b} {
 		h.Daemon = virttest.Start(t)
 		h.gateway = s.start(s.spec(h.name, "gateway", "--providers", address, "--nbd", "off", "--iscsi", "off"))
 	}
+
 	_, _ = rand.NewChaCha8([32]byte{}).Read(s.content) // never fails
 	s.states = map[[sha256.Size]byte]bool{sha256.Sum256(s.content): true}
 	const halt = 0xf4
@@ -100,8 +102,14 @@ func (s *site) spec(name string, args ...string) harness.Spec {
 			s.t.Logf("end of the log of %s:\n%s", name, log[max(0, len(log)-4000):])
 		}
 	})
-	return harness.Spec{Binary: s.binary, MayFail: true, Data: s.path(name), Log: s.path(name + ".log"),
-		Args: append(args, "--certs", s.path("certs/"+name), "--admin", "127.0.0.1:0")}
+
+	return harness.Spec{
+		Binary:  s.binary,
+		MayFail: true,
+		Data:    s.path(name),
+		Log:     s.path(name + ".log"),
+		Args:    append(args, "--certs", s.path("certs/"+name), "--admin", "127.0.0.1:0"),
+	}
 }
 
 func (s *site) start(spec harness.Spec) *harness.Daemon {
@@ -194,14 +202,15 @@ func (s *site) awaitReport(h *host, text string) {
 	})
 }
 
-// checkProtected waits until h protects the VM with its original interval, and checks that a new snapshot has a new write. It returns
-// the bytes that the group has sent and received.
+// checkProtected waits until h protects the VM with its original interval, and checks that a new
+// snapshot has a new write. It returns the bytes that the group has sent and received.
 func (s *site) checkProtected(h *host) (sent, received float64) {
 	s.t.Helper()
 	s.await(h.gateway, h.name+" protects the VM", func(st api.Status) bool {
 		list := st.Protections()
 		return len(list) == 1 && list[0].State == api.ProtectionActive && list[0].Every == 3600
 	})
+
 	s.write(h)
 	name := fmt.Sprint("s", len(s.snapshots))
 	_, err := h.gateway.Client.CreateSnapshot(s.t.Context(), "web", name)
@@ -211,6 +220,7 @@ func (s *site) checkProtected(h *host) (sent, received float64) {
 	s.must(err)
 	received, err = h.gateway.Metric(s.t.Context(), "weir_wire_bytes_total", map[string]string{"group": "web", "direction": "received"})
 	s.must(err)
+
 	if !bytes.Equal(s.export(name), s.content) {
 		s.t.Fatalf("snapshot %s differs from the VM's disk", name)
 	}
@@ -247,12 +257,14 @@ func (s *site) export(point string) []byte {
 	return content
 }
 
-// checkHistory checks that the group has all snapshots, and that every other point since the first one is a state that the disk has had.
+// checkHistory checks that the group has all snapshots, and that every other point since the first
+// one is a state that the disk has had.
 func (s *site) checkHistory(h *host) {
 	s.t.Helper()
 	list, err := client.Do(s.t.Context(), h.gateway.Client, calls.ListSnapshots, calls.ListSnapshotsIn{Group: "web"})
 	s.must(err)
 	slices.SortFunc(list.Items, func(a, b api.Snapshot) int { return cmp.Compare(a.Point.End, b.Point.End) })
+
 	named := 0
 	for _, p := range list.Items {
 		if slices.Contains(s.snapshots, p.Name) {
@@ -261,6 +273,7 @@ func (s *site) checkHistory(h *host) {
 			s.t.Errorf("point %d is no state that the disk has had", p.Point.End)
 		}
 	}
+
 	s.t.Logf("%d points", len(list.Items))
 	if named != len(s.snapshots) {
 		s.t.Errorf("the group has %d of the snapshots %v", named, s.snapshots)

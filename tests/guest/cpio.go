@@ -7,7 +7,8 @@ import (
 	"path"
 )
 
-// archive writes the "newc" format of cpio that the kernel unpacks (kernel documentation, "initramfs buffer format").
+// archive writes the "newc" format of cpio that the kernel unpacks (kernel documentation,
+// "initramfs buffer format").
 type archive struct {
 	w     io.Writer
 	inode int
@@ -27,6 +28,7 @@ const (
 
 func (a *archive) entry(name string, mode int, data []byte) error {
 	a.inode++
+
 	head := fmt.Sprintf("070701%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%s\x00",
 		a.inode, mode, 0, 0, 1, 0, len(data), 0, 0, 0, 0, len(name)+1, 0, name)
 	for _, b := range [][]byte{[]byte(head), data} {
@@ -37,6 +39,7 @@ func (a *archive) entry(name string, mode int, data []byte) error {
 			return err
 		}
 	}
+
 	return nil
 }
 

@@ -21,19 +21,21 @@ const (
 // DiskTools are the programs that Disk.Build needs.
 var DiskTools = []string{"busybox", "grub-mkimage", "mke2fs", "sfdisk", "mkfs.vfat", "mcopy", "mmd"}
 
-// Disk describes a disk image that boots Linux through GRUB. The guest needs 256 MiB of memory, a virtio disk and, for its
-// network, a virtio NIC. It runs the QEMU guest agent if it has the agent's channel, and shuts down cleanly when its power button
-// is pressed.
+// Disk describes a disk image that boots Linux through GRUB. The guest needs 256 MiB of memory, a
+// virtio disk and, for its network, a virtio NIC. It runs the QEMU guest agent if it has the
+// agent's channel, and shuts down cleanly when its power button is pressed.
 type Disk struct {
 	Firmware Firmware
-	// Script is run at each boot by busybox's shell with -e and -u, as root, and may keep running. The NIC eth0 is up, but has no
-	// address: use ip or udhcpc. The output goes to the first serial port and to /run/script.log.
+	// Script is run at each boot by busybox's shell with -e and -u, as root, and may keep running.
+	// The NIC eth0 is up, but has no address: use ip or udhcpc. The output goes to the first serial
+	// port and to /run/script.log.
 	Script string
 	// Shutdown is run when the guest shuts down, before its processes are killed.
 	Shutdown string
 	// Modules are kernel modules to load in addition to the virtio drivers.
 	Modules []string
-	// Programs are local programs, by name or by absolute path. They are copied to the same path, with their libraries.
+	// Programs are local programs, by name or by absolute path. They are copied to the same path,
+	// with their libraries.
 	Programs []string
 	// Trees are local directories that are copied to the same path.
 	Trees []string
@@ -50,19 +52,20 @@ const (
 	mbrCodeSize = 440
 )
 
-// kernelArguments turn off the slowest parts of a boot under emulation. Without no_timer_check, the kernel panics if a busy host
-// delivers the first timer interrupts late.
+// kernelArguments turn off the slowest parts of a boot under emulation. Without no_timer_check, the
+// kernel panics if a busy host delivers the first timer interrupts late.
 const kernelArguments = "console=tty0 console=ttyS0 quiet loglevel=4 no_timer_check cryptomgr.notests mitigations=off nokaslr " +
 	"init_on_alloc=0 audit=0 tsc=reliable noreplace-smp"
 
-// Build writes the raw, sparse image to path. It does not need root. The kernel and the guest agent are downloaded once, and kept
-// in the directory cache.
+// Build writes the raw, sparse image to path. It does not need root. The kernel and the guest agent
+// are downloaded once, and kept in the directory cache.
 func (d Disk) Build(ctx context.Context, cache, path string) error {
 	work, err := os.MkdirTemp("", "weir-disk-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(work)
+
 	root := filepath.Join(work, "root")
 	if err := d.populate(ctx, cache, root); err != nil {
 		return err
@@ -70,20 +73,24 @@ func (d Disk) Build(ctx context.Context, cache, path string) error {
 	if d.SizeMiB == 0 {
 		d.SizeMiB = 96
 	}
+
 	image, err := os.Create(path)
 	if err != nil {
 		return err
 	}
 	defer image.Close()
+
 	if err := image.Truncate(int64(d.SizeMiB) * mib); err != nil {
 		return err
 	}
+
 	start, install := 1, installBIOS
 	table := "label: dos\n"
 	if d.Firmware == UEFI {
 		start, install = 1+espMiB, installUEFI
 		table = fmt.Sprintf("label: gpt\nstart=1MiB, size=%dMiB, type=U\n", espMiB)
 	}
+
 	size := d.SizeMiB - start - 1 // the last MiB has the copy of the GPT
 	table += fmt.Sprintf("start=%dMiB, size=%dMiB, type=L", start, size)
 	if d.Firmware == BIOS {
@@ -92,10 +99,12 @@ func (d Disk) Build(ctx context.Context, cache, path string) error {
 	if err := runWithInput(ctx, "", strings.NewReader(table+"\n"), "sfdisk", "--quiet", "--no-tell-kernel", path); err != nil {
 		return err
 	}
+
 	if _, err := run(ctx, "", "mke2fs", "-q", "-F", "-t", "ext4", "-b", "4096", "-L", rootLabel, "-d", root,
 		"-E", fmt.Sprintf("offset=%d,nodiscard,root_owner=0:0,assume_storage_prezeroed=1", start*mib), path, fmt.Sprintf("%dM", size)); err != nil {
 		return err
 	}
+
 	if err := install(ctx, work, image); err != nil {
 		return err
 	}
@@ -115,12 +124,14 @@ func grubImage(ctx context.Context, work, platform string, modules ...string) ([
 	return os.ReadFile(filepath.Join(work, "grub.img"))
 }
 
-// installBIOS relies on the defaults of GRUB's boot sector, which loads the rest of GRUB from sector 1.
+// installBIOS relies on the defaults of GRUB's boot sector, which loads the rest of GRUB from
+// sector 1.
 func installBIOS(ctx context.Context, work string, image *os.File) error {
 	core, err := grubImage(ctx, work, "i386-pc", "biosdisk", "part_msdos")
 	if err != nil {
 		return err
 	}
+
 	sector, err := os.ReadFile("/usr/lib/grub/i386-pc/boot.img")
 	if err != nil {
 		return err
@@ -128,6 +139,7 @@ func installBIOS(ctx context.Context, work string, image *os.File) error {
 	if _, err := image.WriteAt(sector[:mbrCodeSize], 0); err != nil {
 		return err
 	}
+
 	_, err = image.WriteAt(core, 512)
 	return err
 }
@@ -136,6 +148,7 @@ func installUEFI(ctx context.Context, work string, image *os.File) error {
 	if _, err := grubImage(ctx, work, "x86_64-efi", "part_gpt", "efi_gop"); err != nil {
 		return err
 	}
+
 	for _, args := range [][]string{
 		{"mkfs.vfat", "-C", "esp", fmt.Sprint(espMiB * 1024)},
 		{"mmd", "-i", "esp", "::EFI", "::EFI/BOOT"},
@@ -145,10 +158,12 @@ func installUEFI(ctx context.Context, work string, image *os.File) error {
 			return err
 		}
 	}
+
 	esp, err := os.ReadFile(filepath.Join(work, "esp"))
 	if err != nil {
 		return err
 	}
+
 	_, err = image.WriteAt(esp, mib)
 	return err
 }

@@ -34,14 +34,19 @@ var rootFiles = map[string]string{
 		"[ -z \"$router\" ] || ip route add default via $router\n",
 }
 
-// Fetch downloads what Build needs into cache. A test calls it before it enters a network namespace.
+// Fetch downloads what Build needs into cache. A test calls it before it enters a network
+// namespace.
 func (d Disk) Fetch(ctx context.Context, cache string) error {
 	_, _, err := d.fetch(ctx, cache)
 	return err
 }
 
 func (d Disk) fetch(ctx context.Context, cache string) (base *Image, agent string, err error) {
-	base, err = Recipe{Kernel: Default.Kernel, Modules: slices.Concat(diskModules, d.Modules), Packages: []string{"busybox-static"}}.Prepare(ctx, cache)
+	base, err = Recipe{
+		Kernel:   Default.Kernel,
+		Modules:  slices.Concat(diskModules, d.Modules),
+		Packages: []string{"busybox-static"},
+	}.Prepare(ctx, cache)
 	if err != nil {
 		return nil, "", err
 	}
@@ -55,16 +60,19 @@ func (d Disk) populate(ctx context.Context, cache, root string) error {
 	if err != nil {
 		return err
 	}
+
 	initrd, err := os.ReadFile(base.Initrd)
 	if err != nil {
 		return err
 	}
+
 	var buf bytes.Buffer
 	a := newArchive(&buf)
 	if err := errFirst(addBase(a), Recipe{Programs: d.Programs, Files: []string{agent}}.addPrograms(ctx, a), addApplets(ctx, a),
 		d.addFiles(a, base.Kernel), addInitrd(a, initrd), a.close()); err != nil {
 		return err
 	}
+
 	if err := os.Mkdir(root, 0o755); err != nil {
 		return err
 	}
@@ -74,11 +82,13 @@ func (d Disk) populate(ctx context.Context, cache, root string) error {
 	if err := os.Rename(filepath.Join(root, agent), filepath.Join(root, "usr/sbin/qemu-ga")); err != nil {
 		return err
 	}
+
 	for _, tree := range d.Trees {
 		if _, err := run(ctx, "", "cp", "-RL", "--parents", tree, root); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -88,16 +98,19 @@ func (d Disk) addFiles(a *archive, kernel string) error {
 			return err
 		}
 	}
+
 	for name, text := range rootFiles {
 		if err := a.file(name, 0o755, []byte(text)); err != nil {
 			return err
 		}
 	}
+
 	for name, local := range d.Files {
 		if err := addCopy(a, name, local); err != nil {
 			return err
 		}
 	}
+
 	return errFirst(addCopy(a, "boot/vmlinuz", kernel), a.link("etc/mtab", "/proc/mounts"),
 		a.file("etc/script", 0o755, []byte(d.Script)), a.file("etc/shutdown", 0o755, []byte(d.Shutdown)))
 }
@@ -135,34 +148,40 @@ func addInitrd(a *archive, base []byte) error {
 	return a.file("boot/initrd", 0o644, buf.Bytes())
 }
 
-// guestAgent returns the absolute path of qemu-ga. Its package is only unpacked, because installing it would add a service to this
-// machine. The libraries that it needs are also those of QEMU.
+// guestAgent returns the absolute path of qemu-ga. Its package is only unpacked, because installing
+// it would add a service to this machine. The libraries that it needs are also those of QEMU.
 func guestAgent(ctx context.Context, cache string) (string, error) {
 	const name = "qemu-guest-agent"
 	version, err := run(ctx, "", "dpkg-query", "-W", "-f", "${source:Upstream-Version}", "qemu-system-x86")
 	if err != nil {
 		return "", err
 	}
+
 	path, err := filepath.Abs(filepath.Join(cache, "qemu-ga-"+version))
 	if err != nil {
 		return "", err
 	}
+
 	unlock, err := lock(path + ".lock")
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
+
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
+
 	work, err := os.MkdirTemp(cache, "guest-")
 	if err != nil {
 		return "", err
 	}
 	defer os.RemoveAll(work)
+
 	if _, err := run(ctx, work, "apt-get", "download", "-q", name); err != nil {
 		return "", err
 	}
+
 	debs, _ := filepath.Glob(filepath.Join(work, name+"_*.deb"))
 	if len(debs) != 1 {
 		return "", fmt.Errorf("download of %s left %d packages", name, len(debs))

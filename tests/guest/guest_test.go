@@ -33,9 +33,11 @@ func TestArchive(t *testing.T) {
 	if err := errFirst(a.file("a/b/file", 0o640, []byte("hello")), a.link("a/link", "b/file"), a.close()); err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	cmd := exec.Command(cpio, "cpio", "-i", "-d")
 	cmd.Dir, cmd.Stdin = dir, &buf
+
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -49,16 +51,19 @@ func TestBoot(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "mkfs.xfs", "sqlite3", "busybox")
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
+
 	image, err := Prepare(ctx, "../../build/guest")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Run("output", func(t *testing.T) {
 		out, err := image.Run(ctx, Config{Script: "uname -s; grep -c . /proc/modules >/dev/null; iscsiadm --version; echo a | sha256sum"})
 		if err != nil || !strings.HasPrefix(out, "Linux\n") || !strings.Contains(out, "87428fc522803d31") {
 			t.Errorf("%v, output %q", err, out)
 		}
 	})
+
 	t.Run("failure", func(t *testing.T) {
 		out, err := image.Run(ctx, Config{Script: "echo before; false; echo after"})
 		if err == nil || !strings.Contains(err.Error(), "status 1") || strings.Contains(out, "after") {

@@ -46,38 +46,46 @@ type Image struct {
 // Prepare returns the image of Default.
 func Prepare(ctx context.Context, cache string) (*Image, error) { return Default.Prepare(ctx, cache) }
 
-// Prepare returns the image for the locally installed package versions, and builds it in the directory cache if it is not
-// there yet. A file lock serializes processes that prepare the same image.
+// Prepare returns the image for the locally installed package versions, and builds it in the
+// directory cache if it is not there yet. A file lock serializes processes that prepare the same
+// image.
 func (r Recipe) Prepare(ctx context.Context, cache string) (*Image, error) {
 	apt, closeAPT, err := openAPT(ctx, r.Release, cache)
 	if err != nil {
 		return nil, err
 	}
 	defer closeAPT()
+
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return nil, err
 	}
+
 	unlockLists, err := lock(filepath.Join(cache, "apt.lock")) // the look-up may update the package lists, which apt refuses to do twice at once
 	if err != nil {
 		return nil, err
 	}
+
 	kernel, version, err := apt.kernelPackage(ctx, r.Kernel)
 	unlockLists()
 	if err != nil {
 		return nil, err
 	}
+
 	key, err := run(ctx, "", append([]string{"dpkg-query", "-W"}, r.Packages...)...)
 	if err != nil {
 		return nil, err
 	}
+
 	sum := sha256.Sum256([]byte(fmt.Sprint(key, kernel, version, string(initScript), r)))
 	dir := filepath.Join(cache, fmt.Sprintf("%x", sum[:8]))
 	image := &Image{Kernel: filepath.Join(dir, "vmlinuz"), Initrd: filepath.Join(dir, "initrd")}
+
 	unlock, err := lock(dir + ".lock")
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
+
 	if _, err := os.Stat(dir); err == nil {
 		return image, nil
 	}
@@ -96,21 +104,25 @@ func lock(path string) (unlock func(), err error) {
 	return func() { _ = f.Close() }, nil
 }
 
-// build creates the image in a temporary directory and renames it to dir, so that dir is either complete or absent.
+// build creates the image in a temporary directory and renames it to dir, so that dir is either
+// complete or absent.
 func (r Recipe) build(ctx context.Context, apt aptOptions, dir, kernelPackage string) error {
 	work, err := os.MkdirTemp(filepath.Dir(dir), "guest-")
 	if err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(work) }()
+
 	kernel, load, err := apt.unpackKernel(ctx, work, kernelPackage, r.Modules)
 	if err != nil {
 		return err
 	}
+
 	initrd, err := r.initramfs(ctx, load)
 	if err != nil {
 		return err
 	}
+
 	out := filepath.Join(work, "out")
 	if err := os.Mkdir(out, 0o755); err != nil {
 		return err
@@ -148,19 +160,28 @@ func addBase(a *archive) error {
 			return err
 		}
 	}
-	for name, to := range map[string]string{"bin": "usr/bin", "sbin": "usr/sbin", "lib": "usr/lib", "lib64": "usr/lib64"} {
+
+	for name, to := range map[string]string{
+		"bin":   "usr/bin",
+		"sbin":  "usr/sbin",
+		"lib":   "usr/lib",
+		"lib64": "usr/lib64",
+	} {
 		if err := a.link(name, to); err != nil {
 			return err
 		}
 	}
+
 	busybox, err := exec.LookPath("busybox")
 	if err != nil {
 		return err
 	}
+
 	data, err := os.ReadFile(busybox)
 	if err != nil {
 		return err
 	}
+
 	return errFirst(
 		a.file("usr/bin/busybox", 0o755, data),
 		a.link("usr/bin/sh", "busybox"),
@@ -184,13 +205,14 @@ func addModules(a *archive, load []string) error {
 		}
 		fmt.Fprintln(&order, filepath.Base(path))
 	}
+
 	return a.file("modules/order", 0o644, []byte(order.String()))
 }
 
 var library = regexp.MustCompile(`(?m)(/\S+) \(0x`)
 
-// addPrograms adds the programs and files, with the libraries that ldd lists for them. Paths under /lib are stored under
-// /usr/lib, because /lib is a symbolic link in the guest, as it is locally.
+// addPrograms adds the programs and files, with the libraries that ldd lists for them. Paths under
+// /lib are stored under /usr/lib, because /lib is a symbolic link in the guest, as it is locally.
 func (r Recipe) addPrograms(ctx context.Context, a *archive) error {
 	seen := map[string]bool{}
 	add := func(path string) error {
@@ -203,6 +225,7 @@ func (r Recipe) addPrograms(ctx context.Context, a *archive) error {
 		seen[path] = true
 		return a.copy(path)
 	}
+
 	whole := slices.Clone(r.Files)
 	for _, name := range r.Programs {
 		p, err := exec.LookPath(name)
@@ -211,6 +234,7 @@ func (r Recipe) addPrograms(ctx context.Context, a *archive) error {
 		}
 		whole = append(whole, p)
 	}
+
 	for _, path := range whole {
 		out, _ := run(ctx, "", "ldd", path) // fails for files that are not programs
 		if err := add(path); err != nil {
@@ -222,6 +246,7 @@ func (r Recipe) addPrograms(ctx context.Context, a *archive) error {
 			}
 		}
 	}
+
 	return errFirst(
 		add("/lib/x86_64-linux-gnu/libgcc_s.so.1"), // loaded by pthread_cancel, which ldd does not show
 		a.copy("/etc/mke2fs.conf"),

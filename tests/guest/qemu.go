@@ -11,21 +11,23 @@ import (
 	"strings"
 )
 
-// processor is the model that QEMU emulates. It lacks AES, AVX and the fast string instructions, whose emulation is much slower
-// than the plain code that replaces them.
+// processor is the model that QEMU emulates. It lacks AES, AVX and the fast string instructions,
+// whose emulation is much slower than the plain code that replaces them.
 const processor = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+rdrand"
 
-// WithoutCX16 is the suffix of a processor model that removes the instruction CMPXCHG16B. The emulation of QEMU 7.2 can leave arbitrary
-// bits in the flags after it. The memory allocator of Debian 13's kernel uses the instruction, and that kernel then crashes at random.
+// WithoutCX16 is the suffix of a processor model that removes the instruction CMPXCHG16B. The
+// emulation of QEMU 7.2 can leave arbitrary bits in the flags after it. The memory allocator of
+// Debian 13's kernel uses the instruction, and that kernel then crashes at random.
 const WithoutCX16 = ",-cx16"
 
-// ApplianceProcessor is the processor model for the appliance. Emulated vector and CRC instructions are slower than plain code.
+// ApplianceProcessor is the processor model for the appliance. Emulated vector and CRC instructions
+// are slower than plain code.
 const ApplianceProcessor = "qemu64,+popcnt,+rdrand" + WithoutCX16
 
 // Config says how a guest runs.
 type Config struct {
-	// Script is run by busybox's shell with -e and -u, as root, with everything in tmpfs. It shall print little: the
-	// serial port is slow.
+	// Script is run by busybox's shell with -e and -u, as root, with everything in tmpfs. It shall
+	// print little: the serial port is slow.
 	Script string
 	// Files are copied into the guest: paths there, without a leading slash, by paths here.
 	Files map[string]string
@@ -39,25 +41,30 @@ type Config struct {
 	Args []string
 }
 
-// Run boots image, waits until the script has ended and returns its output. The error tells a script that failed from
-// a guest that did not come to its end, and holds the kernel's last messages.
+// Run boots image, waits until the script has ended and returns its output. The error tells a
+// script that failed from a guest that did not come to its end, and holds the kernel's last
+// messages.
 func (image *Image) Run(ctx context.Context, c Config) (string, error) {
 	dir, err := os.MkdirTemp("", "weir-guest-")
 	if err != nil {
 		return "", err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
+
 	initrd := filepath.Join(dir, "initrd")
 	if err := image.withScript(initrd, c); err != nil {
 		return "", err
 	}
+
 	console := filepath.Join(dir, "console")
 	cmd := exec.CommandContext(ctx, "qemu-system-x86_64", image.machine(c, initrd, console, "/dev/stdout")...)
 	var output, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &output, &stderr
+
 	if c.Output != nil {
 		cmd.Stdout = io.MultiWriter(&output, c.Output)
 	}
+
 	runErr := cmd.Run()
 	messages, _ := os.ReadFile(console)
 	out, status, found := strings.Cut(strings.ReplaceAll(output.String(), "\r", ""), "\nguest exit ")
@@ -69,10 +76,12 @@ func (image *Image) Run(ctx context.Context, c Config) (string, error) {
 		return out, fmt.Errorf("script ended with status %s\noutput:\n%s\nconsole:\n%s",
 			strings.TrimSpace(status), tail(out), tail(string(messages)))
 	}
+
 	return out, nil
 }
 
-// machine is what QEMU is called with; console and output take what the guest's two serial ports say.
+// machine is what QEMU is called with; console and output take what the guest's two serial ports
+// say.
 func (image *Image) machine(c Config, initrd, console, output string) []string {
 	if c.MemoryMiB == 0 {
 		c.MemoryMiB = 768
@@ -80,7 +89,8 @@ func (image *Image) machine(c Config, initrd, console, output string) []string {
 	return append([]string{
 		"-accel", "tcg", "-cpu", processor, "-smp", "1", "-m", fmt.Sprint(c.MemoryMiB), "-display", "none", "-no-reboot",
 		"-nodefaults", "-kernel", image.Kernel, "-initrd", initrd,
-		// Without no_timer_check, the kernel panics if a busy host delivers the first timer interrupts late.
+		// Without no_timer_check, the kernel panics if a busy host delivers the first timer
+		// interrupts late.
 		"-append", "console=ttyS0 quiet loglevel=4 panic=-1 no_timer_check rdinit=/init cryptomgr.notests mitigations=off init_on_alloc=0 noreplace-smp",
 		"-serial", "file:" + console, "-serial", "file:" + output,
 		"-netdev", network(c.Forward), "-device", "virtio-net-pci,netdev=n", "-device", "virtio-rng-pci",
@@ -96,19 +106,21 @@ func network(forward map[int]int) string {
 	return arg
 }
 
-// withScript writes the initramfs with the script and the files behind it; the kernel unpacks one archive after the
-// other.
+// withScript writes the initramfs with the script and the files behind it; the kernel unpacks one
+// archive after the other.
 func (image *Image) withScript(path string, c Config) error {
 	base, err := os.ReadFile(image.Initrd)
 	if err != nil {
 		return err
 	}
+
 	buf := bytes.NewBuffer(base)
 	buf.Write(make([]byte, -buf.Len()&511))
 	a := newArchive(buf)
 	if err := a.file("script", 0o755, []byte(c.Script)); err != nil {
 		return err
 	}
+
 	for to, from := range c.Files {
 		data, err := os.ReadFile(from)
 		if err != nil {
@@ -118,6 +130,7 @@ func (image *Image) withScript(path string, c Config) error {
 			return err
 		}
 	}
+
 	if err := a.close(); err != nil {
 		return err
 	}

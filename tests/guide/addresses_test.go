@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// translationScript runs in the hypervisor's namespace, with the blocks of the manual as its arguments. It prints the address from which
-// each connection arrives.
+// translationScript runs in the hypervisor's namespace, with the blocks of the manual as its
+// arguments. It prints the address from which each connection arrives.
 const translationScript = `mount -t tmpfs run /run; mkdir /run/cgi-bin
 printf '#!/bin/sh\necho; echo $REMOTE_ADDR\n' >/run/cgi-bin/peer; chmod +x /run/cgi-bin/peer
 attach() {
@@ -29,7 +29,8 @@ connect client 10.9.20.5; connect client 10.9.20.6; connect copy5 192.0.2.2; con
 eval "$3"
 nft list ruleset; ip link show type bridge`
 
-// TestGuideOtherAddresses runs the commands of addresses.md, with a client and two copies in network namespaces.
+// TestGuideOtherAddresses runs the commands of addresses.md, with a client and two copies in
+// network namespaces.
 func TestGuideOtherAddresses(t *testing.T) {
 	testenv.NeedRoot(t, "create network namespaces")
 	testenv.Need(t, "nft", "ip", "busybox", "unshare")
@@ -37,14 +38,17 @@ func TestGuideOtherAddresses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	blocks := regexp.MustCompile(`(?m)(^ {4}.*\n)+`).FindAllString(string(page), -1)
 	if len(blocks) != 3 {
 		t.Fatalf("the page has %d blocks of commands, want 3", len(blocks))
 	}
+
 	args := []string{"unshare", "--net", "--pid", "--kill-child", "--mount-proc", "sh", "-ec", translationScript, "sh"}
 	for _, block := range blocks {
 		args = append(args, regexp.MustCompile(`(?m)^ +`).ReplaceAllString(block, ""))
 	}
+
 	out, err := harness.Run(t.Context(), args...)
 	if got, want := strings.Join(strings.Fields(out), " "), "none 192.0.2.2 192.0.2.2 10.9.20.5 10.9.20.6 10.0.20.5"; err != nil || got != want {
 		t.Errorf("the connections came from %q, want %q: %v", got, want, err)

@@ -1,9 +1,10 @@
-// Package guide tests the pages in docs/guide. It runs a page's commands in order, as written, and compares their output
-// with the output shown on the page.
+// Package guide tests the pages in docs/guide. It runs a page's commands in order, as written, and
+// compares their output with the output shown on the page.
 //
-// A command is an indented line with a prompt, which can name a machine: "gw$ weir status" or "$ weir status". A
-// backslash continues it on the next line. The following lines, up to the next prompt or the end of the block, are its
-// complete stdout and stderr. Blocks without a prompt are not run.
+// A command is an indented line with a prompt, which can name a machine: "gw$ weir status" or "$
+// weir status". A backslash continues it on the next line. The following lines, up to the next
+// prompt or the end of the block, are its complete stdout and stderr. Blocks without a prompt are
+// not run.
 //
 // The output must match the page, with these exceptions:
 //   - "…" stands for any text within a line, and alone on a line for any number of lines;
@@ -11,6 +12,6 @@
 //   - "UTC" stands for any time zone;
 //   - the amount of white space and empty lines are ignored.
 //
-// A test that depends on a number must therefore check the returned output itself. With -v, each command is logged with
-// its full output, which can be copied into a page.
+// A test that depends on a number must therefore check the returned output itself. With -v, each
+// command is logged with its full output, which can be copied into a page.
 package guide

@@ -14,8 +14,9 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// Reader runs the commands of one page at a time. Methods that consume a command take some words of that command, so that a test
-// reads like its page and fails if the two diverge. A Reader must be used only from its test's goroutine.
+// Reader runs the commands of one page at a time. Methods that consume a command take some words of
+// that command, so that a test reads like its page and fails if the two diverge. A Reader must be
+// used only from its test's goroutine.
 type Reader struct {
 	Dir string // working directory of the commands
 
@@ -30,15 +31,25 @@ type Reader struct {
 	replaced []string          // old and new strings for Replace, newest pair first
 }
 
-// Follow returns a Reader for a page in docs/guide, which runs binary as "weir". If sections are given, only the commands
-// under those headings are used. The test fails if it does not run all of them.
+// Follow returns a Reader for a page in docs/guide, which runs binary as "weir". If sections are
+// given, only the commands under those headings are used. The test fails if it does not run all of
+// them.
 func Follow(t *testing.T, ctx context.Context, binary, page string, sections ...string) *Reader {
 	t.Helper()
-	r := &Reader{Dir: t.TempDir(), t: t, ctx: ctx, bin: t.TempDir(), machines: map[string]string{}, shells: map[string]Shell{}}
+	r := &Reader{
+		Dir:      t.TempDir(),
+		t:        t,
+		ctx:      ctx,
+		bin:      t.TempDir(),
+		machines: map[string]string{},
+		shells:   map[string]Shell{},
+	}
+
 	r.Open(page, sections...)
 	if err := os.Symlink(binary, filepath.Join(r.bin, "weir")); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		if len(r.left) > 0 && !t.Failed() && !t.Skipped() {
 			t.Errorf("%s:%d: not run: %s", page, r.left[0].line, r.left[0].text)
@@ -47,21 +58,24 @@ func Follow(t *testing.T, ctx context.Context, binary, page string, sections ...
 	return r
 }
 
-// Open continues with another page, on the same machines and with the same replacements. The test must have run all commands of the
-// previous page.
+// Open continues with another page, on the same machines and with the same replacements. The test
+// must have run all commands of the previous page.
 func (r *Reader) Open(page string, sections ...string) {
 	r.t.Helper()
 	if len(r.left) > 0 {
 		r.t.Fatalf("%s:%d: not run: %s", r.page, r.left[0].line, r.left[0].text)
 	}
+
 	root, err := harness.Root()
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	text, err := os.ReadFile(filepath.Join(root, "docs", "guide", page))
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	r.page = page
 	r.left = commands(string(text), sections...)
 }
@@ -69,20 +83,21 @@ func (r *Reader) Open(page string, sections ...string) {
 // On directs commands with the prompt machine to the daemon whose data directory is data.
 func (r *Reader) On(machine, data string) { r.machines[machine] = data }
 
-// Through runs the commands with the prompt machine on another computer. The words of enter run a program there, with its own
-// environment.
+// Through runs the commands with the prompt machine on another computer. The words of enter run a
+// program there, with its own environment.
 func (r *Reader) Through(machine string, enter []string) {
 	r.In(machine, func(text string) (string, int, error) { return r.bash(enter, r.Dir, text) })
 }
 
-// Shell runs a command, and returns its stdout and stderr, its exit code, and the error that describes a code other than 0.
+// Shell runs a command, and returns its stdout and stderr, its exit code, and the error that
+// describes a code other than 0.
 type Shell func(text string) (out string, code int, err error)
 
 // In runs the commands with the prompt machine in a shell of another computer.
 func (r *Reader) In(machine string, shell Shell) { r.shells[machine] = shell }
 
-// Replace substitutes the test's value here for the path, address or name onPage, in commands and in their expected
-// output. Later calls take precedence.
+// Replace substitutes the test's value here for the path, address or name onPage, in commands and
+// in their expected output. Later calls take precedence.
 func (r *Reader) Replace(onPage, here string) {
 	r.replaced = append([]string{onPage, here}, r.replaced...)
 }
@@ -118,8 +133,8 @@ func (r *Reader) Await(words string, code int) string {
 	return out
 }
 
-// Aside is like Fails for a command that the page describes but does not show. line is the command with its prompt, and
-// shown is its expected output.
+// Aside is like Fails for a command that the page describes but does not show. line is the command
+// with its prompt, and shown is its expected output.
 func (r *Reader) Aside(line string, code int, shown ...string) string {
 	r.t.Helper()
 	r.insert(line, shown)
@@ -139,8 +154,8 @@ func (r *Reader) insert(line string, shown []string) {
 	r.left = slices.Insert(r.left, 0, command{machine: machine, text: text, shown: strings.Join(shown, "\n") + "\n"})
 }
 
-// Take consumes the next command and returns its words without any comment. Use it for a command that the test must start
-// itself, such as a daemon.
+// Take consumes the next command and returns its words without any comment. Use it for a command
+// that the test must start itself, such as a daemon.
 func (r *Reader) Take(words string) []string {
 	r.t.Helper()
 	r.taken = r.next(words)
@@ -148,8 +163,8 @@ func (r *Reader) Take(words string) []string {
 	return strings.Fields(strings.ReplaceAll(text, "\\\n", " "))
 }
 
-// Logged waits until the file log contains the lines that the page shows for the last command returned by Take. The file
-// may contain other lines too.
+// Logged waits until the file log contains the lines that the page shows for the last command
+// returned by Take. The file may contain other lines too.
 func (r *Reader) Logged(log string) {
 	r.t.Helper()
 	shown := "…\n" + strings.ReplaceAll(r.taken.shown, "\n", "\n…\n")
@@ -172,10 +187,12 @@ func (r *Reader) next(words string) command {
 	if len(r.left) == 0 {
 		r.t.Fatalf("%s has no further command, want one with %q", r.page, words)
 	}
+
 	c := r.left[0]
 	if !strings.Contains(c.text, words) {
 		r.t.Fatalf("%s:%d: the next command is %q, want one with %q", r.page, c.line, c.text, words)
 	}
+
 	r.left = r.left[1:]
 	here := strings.NewReplacer(r.replaced...)
 	c.text, c.shown = here.Replace(c.text), here.Replace(c.shown)

@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// TestReadmeRepeatsTheGuide checks that the README's commands up to the drill are those of many-machines.md, which tests/packaged runs.
-// The only other commands must be those of the first migration, which tests/system runs.
+// TestReadmeRepeatsTheGuide checks that the README's commands up to the drill are those of
+// many-machines.md, which tests/packaged runs. The only other commands must be those of the first
+// migration, which tests/system runs.
 func TestReadmeRepeatsTheGuide(t *testing.T) {
 	read := func(path string, sections ...string) (lines []string) {
 		page, err := os.ReadFile("../../" + path)
@@ -21,6 +22,7 @@ func TestReadmeRepeatsTheGuide(t *testing.T) {
 		}
 		return lines
 	}
+
 	want := slices.Concat(read("README.md", "A first migration"),
 		read("docs/guide/many-machines.md", "Set up both hosts", "Protect the machines", "Prove that they start"))
 	if got := read("README.md"); len(got) == 0 || !slices.Equal(got, want) {

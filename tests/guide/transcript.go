@@ -19,13 +19,15 @@ var (
 	figure = regexp.MustCompile(`\d+(?:\.\d+)? ?(?:[KMGT]i)?B\b|(?:\d+(?:\.\d+)? ?(?:ms|µs|min|[smhd]))+\b|\d+(?:\.\d+)?`)
 )
 
-// commands returns the commands of a page in their order: all, or those of the sections with these headings.
+// commands returns the commands of a page in their order: all, or those of the sections with these
+// headings.
 func commands(page string, sections ...string) (all []command) {
 	inBlock, wanted := false, len(sections) == 0
 	for i, line := range strings.Split(page, "\n") {
 		if heading, ok := strings.CutPrefix(line, "## "); ok && len(sections) > 0 {
 			wanted = slices.Contains(sections, heading)
 		}
+
 		m := prompt.FindStringSubmatch(line)
 		switch {
 		case m != nil && wanted:
@@ -38,10 +40,12 @@ func commands(page string, sections ...string) (all []command) {
 			all[len(all)-1].shown += line + "\n"
 		}
 	}
+
 	return all
 }
 
-// levelled splits text into non-empty lines, and normalizes the white space and numbers that can differ between runs.
+// levelled splits text into non-empty lines, and normalizes the white space and numbers that can
+// differ between runs.
 func levelled(text string) (lines []string) {
 	for line := range strings.Lines(text) {
 		if words := strings.Fields(line); len(words) > 0 {

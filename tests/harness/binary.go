@@ -16,6 +16,7 @@ func Root() (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	for {
 		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
 			return dir, nil
@@ -28,29 +29,34 @@ func Root() (string, error) {
 	}
 }
 
-// Build builds bin/weir from the working tree and returns its path. If WEIR_BINARY is set, it returns that path instead
-// and builds nothing.
+// Build builds bin/weir from the working tree and returns its path. If WEIR_BINARY is set, it
+// returns that path instead and builds nothing.
 func Build(ctx context.Context) (string, error) {
 	if path := os.Getenv("WEIR_BINARY"); path != "" {
 		return path, nil
 	}
+
 	root, err := Root()
 	if err != nil {
 		return "", err
 	}
+
 	// Plain go test runs packages in parallel. With the lock, only the first one writes the binary.
 	lock, err := os.Open(root)
 	if err != nil {
 		return "", err
 	}
 	defer func() { _ = lock.Close() }()
+
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return "", fmt.Errorf("locking %s: %w", root, err)
 	}
+
 	binary := filepath.Join(root, "bin", "weir")
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-o", binary, "./cmd/weir")
 	cmd.Dir = root
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("go build ./cmd/weir: %w\n%s", err, out)
 	}

@@ -44,8 +44,8 @@ type Daemon struct {
 	exited chan struct{} // closed when the process has ended and its status is known
 }
 
-// Start starts the process and waits until its frontends are open. If the process does not become ready, the error
-// includes the end of its log.
+// Start starts the process and waits until its frontends are open. If the process does not become
+// ready, the error includes the end of its log.
 func (s Spec) Start(ctx context.Context) (*Daemon, error) {
 	d, err := s.Launch()
 	if err != nil {
@@ -66,22 +66,27 @@ func (s Spec) Launch() (*Daemon, error) {
 	if err := os.Remove(filepath.Join(s.Data, "run", "addresses.json")); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err // a killed process leaves a stale file, which must not be read
 	}
+
 	log, err := os.OpenFile(s.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = log.Close() }()
+
 	d := &Daemon{Spec: s, exited: make(chan struct{})}
 	d.cmd = exec.Command(s.Binary, append(append([]string{}, s.Args...), "--data", s.Data)...)
 	d.cmd.Env = append(os.Environ(), s.Env...)
 	d.cmd.Stdout, d.cmd.Stderr = log, log
+
 	if err := d.cmd.Start(); err != nil {
 		return nil, err
 	}
+
 	go func() {
 		defer close(d.exited)
 		_ = d.cmd.Wait() // the outcome stays in d.cmd.ProcessState
 	}()
+
 	return d, nil
 }
 
@@ -89,6 +94,7 @@ func (s Spec) Launch() (*Daemon, error) {
 func (d *Daemon) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
+
 	err := d.poll(ctx, func() error {
 		found, err := runfile.InDir(d.Data)
 		d.Addresses = found.Addresses
@@ -100,6 +106,7 @@ func (d *Daemon) ready(ctx context.Context) error {
 	if d.Client, err = client.New(client.Options{Data: d.Data}); err != nil {
 		return err
 	}
+
 	return d.poll(ctx, func() error {
 		h, err := d.Client.Health(ctx)
 		if d.MayFail && h.State == api.HealthFailed {
@@ -113,6 +120,7 @@ func (d *Daemon) ready(ctx context.Context) error {
 func (d *Daemon) poll(ctx context.Context, try func() error) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
+
 	for {
 		err := try()
 		if err == nil {
@@ -154,19 +162,22 @@ func (d *Daemon) Kill() error {
 	return err
 }
 
-// Stop sends SIGTERM and waits for the process to exit. It kills the process after stopTimeout. A timeout or a non-zero
-// exit status is an error.
+// Stop sends SIGTERM and waits for the process to exit. It kills the process after stopTimeout. A
+// timeout or a non-zero exit status is an error.
 func (d *Daemon) Stop() error {
 	if err := d.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
 	}
+
 	timer := time.NewTimer(stopTimeout)
 	defer timer.Stop()
+
 	select {
 	case <-d.exited:
 	case <-timer.C:
 		return errors.Join(fmt.Errorf("weir %s does not end after SIGTERM\n%s", d.Args[0], d.Stacks()), d.Kill())
 	}
+
 	if !d.cmd.ProcessState.Success() {
 		return fmt.Errorf("weir %s: %v\n%s", d.Args[0], d.cmd.ProcessState, d.LogTail())
 	}
@@ -198,8 +209,10 @@ func (d *Daemon) LogTail() string {
 func WaitListening(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
+
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
+
 	for {
 		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 		if err == nil {
@@ -218,10 +231,12 @@ func (d *Daemon) Stacks() string {
 	if err := d.cmd.Process.Signal(syscall.SIGQUIT); err != nil {
 		return err.Error()
 	}
+
 	select {
 	case <-d.exited:
 	case <-time.After(5 * time.Second):
 	}
+
 	b, err := os.ReadFile(d.Log)
 	if _, stacks, ok := bytes.Cut(b, []byte("SIGQUIT")); err == nil && ok {
 		return string(stacks)

@@ -1,7 +1,8 @@
-// Package harness starts the real binary and other programs for system tests and benchmarks. It returns errors instead of
-// using package testing, so that the tests and the benchmark program can share it.
+// Package harness starts the real binary and other programs for system tests and benchmarks. It
+// returns errors instead of using package testing, so that the tests and the benchmark program can
+// share it.
 //
-// A Daemon is a weir process with its own data directory and free ports. It is ready once its admin port reports so, and
-// is stopped or killed by its process ID. A Mount is a kernel file system on an NBD export, attached through nbdfuse and
-// a loop device.
+// A Daemon is a weir process with its own data directory and free ports. It is ready once its admin
+// port reports so, and is stopped or killed by its process ID. A Mount is a kernel file system on
+// an NBD export, attached through nbdfuse and a loop device.
 package harness

@@ -24,6 +24,7 @@ func TestMount(t *testing.T) {
 	testenv.Need(t, "nbdkit", "nbdfuse", "mkfs.ext4")
 	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t)
+
 	addr := testenv.Address(t)
 	_, port, _ := net.SplitHostPort(addr)
 	server := exec.Command("nbdkit", "-f", "-i", "127.0.0.1", "-p", port, "memory", "64M")
@@ -34,9 +35,11 @@ func TestMount(t *testing.T) {
 		_ = server.Process.Kill()
 		_ = server.Wait()
 	}()
+
 	if err := WaitListening(ctx, addr); err != nil {
 		t.Fatal(err)
 	}
+
 	m, err := Attach(ctx, "nbd://"+addr)
 	if err != nil {
 		t.Fatal(err)

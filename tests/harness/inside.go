@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Listen opens a listener for this process in the named machine's network namespace. addr is IP:PORT.
+// Listen opens a listener for this process in the named machine's network namespace. addr is
+// IP:PORT.
 func (n *Network) Listen(name, addr string) (l net.Listener, err error) {
 	inside := n.inside(name, func() { l, err = net.Listen("tcp4", addr) })
 	if inside != nil {
@@ -19,7 +20,8 @@ func (n *Network) Listen(name, addr string) (l net.Listener, err error) {
 	return l, err
 }
 
-// Dial opens a connection for this process from the named machine's network namespace. addr is IP:PORT.
+// Dial opens a connection for this process from the named machine's network namespace. addr is
+// IP:PORT.
 func (n *Network) Dial(ctx context.Context, name, addr string) (c net.Conn, err error) {
 	inside := n.inside(name, func() { c, err = (&net.Dialer{}).DialContext(ctx, "tcp4", addr) })
 	if inside != nil {
@@ -28,8 +30,9 @@ func (n *Network) Dial(ctx context.Context, name, addr string) (c net.Conn, err 
 	return c, err
 }
 
-// inside calls do on a thread in the named machine's network namespace (setns(2)). Sockets stay in the namespace in which
-// they were created. If the thread cannot switch back, it stays locked and exits with its goroutine.
+// inside calls do on a thread in the named machine's network namespace (setns(2)). Sockets stay in
+// the namespace in which they were created. If the thread cannot switch back, it stays locked and
+// exits with its goroutine.
 func (n *Network) inside(name string, do func()) error {
 	ended := make(chan error, 1)
 	go func() {
@@ -41,6 +44,7 @@ func (n *Network) inside(name string, do func()) error {
 			return
 		}
 		defer func() { _ = home.Close() }()
+
 		err = enter("/run/netns/" + n.namespace(name))
 		if err == nil {
 			do()
@@ -48,8 +52,10 @@ func (n *Network) inside(name string, do func()) error {
 		if unix.Setns(int(home.Fd()), unix.CLONE_NEWNET) == nil {
 			runtime.UnlockOSThread()
 		}
+
 		ended <- err
 	}()
+
 	return <-ended
 }
 

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// OpenLoop attaches a file to a free loop device, and opens that. The device is detached at its last close, even if this process is killed.
+// OpenLoop attaches a file to a free loop device, and opens that. The device is detached at its
+// last close, even if this process is killed.
 func OpenLoop(ctx context.Context, file string) (*os.File, error) {
 	out, err := Run(ctx, "losetup", "--find", "--show", file)
 	if err != nil {

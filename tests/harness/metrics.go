@@ -15,20 +15,24 @@ func (d *Daemon) Metric(ctx context.Context, name string, want map[string]string
 	if err != nil {
 		return 0, err
 	}
+
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { _ = resp.Body.Close() }()
+
 	parser := expfmt.NewTextParser(model.LegacyValidation)
 	families, err := parser.TextToMetricFamilies(resp.Body)
 	if err != nil {
 		return 0, fmt.Errorf("/metrics: %w", err)
 	}
+
 	family := families[name]
 	if family == nil {
 		return 0, fmt.Errorf("/metrics has no %s", name)
 	}
+
 	var sum float64
 	for _, m := range family.GetMetric() {
 		matched := 0
@@ -41,5 +45,6 @@ func (d *Daemon) Metric(ctx context.Context, name string, want map[string]string
 			sum += m.GetCounter().GetValue() + m.GetGauge().GetValue() + m.GetUntyped().GetValue()
 		}
 	}
+
 	return sum, nil
 }

@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// Network simulates several machines on one Ethernet segment. Each machine is a network namespace. One more namespace,
-// the hub, holds the bridge and runs the test. The network is not visible from outside. It requires root, ip (iproute2)
-// and nft (nftables).
+// Network simulates several machines on one Ethernet segment. Each machine is a network namespace.
+// One more namespace, the hub, holds the bridge and runs the test. The network is not visible from
+// outside. It requires root, ip (iproute2) and nft (nftables).
 type Network struct {
 	prefix string
 	names  []string
@@ -42,6 +42,7 @@ func NewNetwork(ctx context.Context, names ...string) (*Network, error) {
 		{"ip", "-n", hub, "link", "add", "br0", "address", hubMAC, "type", "bridge"},
 		{"ip", "-n", hub, "address", "add", HubAddress + "/24", "dev", "br0"}, {"ip", "-n", hub, "link", "set", "br0", "up"},
 	}
+
 	for i, name := range names {
 		ns, port := n.namespace(name), fmt.Sprintf("port%d", i)
 		steps = append(steps,
@@ -54,11 +55,13 @@ func NewNetwork(ctx context.Context, names ...string) (*Network, error) {
 				"add chain inet weir in { type filter hook input priority 0 ; }; add chain inet weir out { type filter hook output priority 0 ; }"},
 		)
 	}
+
 	for _, s := range steps {
 		if _, err := Run(ctx, s...); err != nil {
 			return nil, errors.Join(err, n.Close())
 		}
 	}
+
 	return n, nil
 }
 
@@ -108,7 +111,8 @@ func (n *Network) Cut(ctx context.Context, name string, others ...string) error 
 	return errors.Join(n.Deafen(ctx, name, others...), n.rule(ctx, name, "out", "daddr", others))
 }
 
-// Deafen drops the packets that the named machine receives from others. Its outgoing packets still arrive.
+// Deafen drops the packets that the named machine receives from others. Its outgoing packets still
+// arrive.
 func (n *Network) Deafen(ctx context.Context, name string, others ...string) error {
 	return n.rule(ctx, name, "in", "saddr", others)
 }
@@ -118,15 +122,16 @@ func (n *Network) rule(ctx context.Context, name, chain, field string, others []
 	return err
 }
 
-// Stall lets the named machine send the given number of bytes in large packets to the address other, and drops later ones. Small packets,
-// such as heartbeats, still pass.
+// Stall lets the named machine send the given number of bytes in large packets to the address
+// other, and drops later ones. Small packets, such as heartbeats, still pass.
 func (n *Network) Stall(ctx context.Context, name, other string, bytes int) error {
 	rule := fmt.Sprintf("add rule inet weir out ip daddr %s meta length > 1200 quota over %d bytes counter drop", other, bytes)
 	_, err := Run(ctx, n.On(name, "nft", rule)...)
 	return err
 }
 
-// Unplug disconnects the named machine from the network. Its interface keeps its carrier, as after a fault beyond the first switch.
+// Unplug disconnects the named machine from the network. Its interface keeps its carrier, as after
+// a fault beyond the first switch.
 func (n *Network) Unplug(ctx context.Context, name string) error {
 	return n.setPort(ctx, name, "nomaster")
 }
@@ -156,12 +161,14 @@ func (n *Network) Heal(ctx context.Context, name string) error {
 // counted matches the packet counter of a rule in nft's output.
 var counted = regexp.MustCompile(`counter packets (\d+)`)
 
-// Dropped returns the number of packets that the current Cut and Deafen rules of the named machine have dropped.
+// Dropped returns the number of packets that the current Cut and Deafen rules of the named machine
+// have dropped.
 func (n *Network) Dropped(ctx context.Context, name string) (int, error) {
 	out, err := Run(ctx, n.On(name, "nft", "list", "table", "inet", "weir")...)
 	if err != nil {
 		return 0, err
 	}
+
 	sum := 0
 	for _, m := range counted.FindAllStringSubmatch(out, -1) {
 		packets, err := strconv.Atoi(m[1])
@@ -170,6 +177,7 @@ func (n *Network) Dropped(ctx context.Context, name string) (int, error) {
 		}
 		sum += packets
 	}
+
 	return sum, nil
 }
 

@@ -20,8 +20,9 @@ type Trouble struct {
 	StallTo   bool // nothing passes to the server
 	StallFrom bool // nothing passes from the server
 
-	// HalfOpen resets existing connections on the client's side without notifying the server. New connections are
-	// accepted but carry no data. When the fault ends, all these connections are reset on both sides.
+	// HalfOpen resets existing connections on the client's side without notifying the server. New
+	// connections are accepted but carry no data. When the fault ends, all these connections are
+	// reset on both sides.
 	HalfOpen bool
 }
 
@@ -37,7 +38,8 @@ type Suffered struct {
 // Sum returns the total number of faults.
 func (s Suffered) Sum() int { return s.Delayed + s.Stalled + s.HalfOpened }
 
-// Proxy forwards TCP connections to one server and can inject faults into them. Its methods are safe for concurrent use.
+// Proxy forwards TCP connections to one server and can inject faults into them. Its methods are
+// safe for concurrent use.
 type Proxy struct {
 	listener net.Listener
 	dial     func(ctx context.Context) (net.Conn, error)
@@ -54,7 +56,8 @@ type Proxy struct {
 	}
 }
 
-// NewProxy forwards each connection accepted on l to a new connection from dial. The Proxy owns the listener.
+// NewProxy forwards each connection accepted on l to a new connection from dial. The Proxy owns the
+// listener.
 func NewProxy(l net.Listener, dial func(ctx context.Context) (net.Conn, error)) *Proxy {
 	p := &Proxy{listener: l, dial: dial}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
@@ -70,9 +73,11 @@ func (p *Proxy) Addr() string { return p.listener.Addr().String() }
 func (p *Proxy) Set(t Trouble) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.mu.trouble = t
 	close(p.mu.changed)
 	p.mu.changed = make(chan struct{})
+
 	for r := range p.mu.conns {
 		switch hit := t.HalfOpen && t.hits(r.host); {
 		case hit && !r.half:
@@ -121,6 +126,7 @@ func (p *Proxy) serve(client net.Conn) {
 		cutOff(client)
 		return
 	}
+
 	host, _, _ := net.SplitHostPort(client.RemoteAddr().String()) // a TCP address always has a host and a port
 	r := &relay{proxy: p, host: host, client: client, server: server, released: make(chan struct{})}
 	p.mu.Lock()
@@ -132,6 +138,7 @@ func (p *Proxy) serve(client net.Conn) {
 		r.release()
 	}
 	p.mu.Unlock()
+
 	r.run()
 	p.mu.Lock()
 	delete(p.mu.conns, r)
@@ -182,8 +189,8 @@ func (r *relay) run() {
 	_ = r.server.Close()
 }
 
-// carry forwards one direction of the connection until it ends. It forwards EOF as EOF and an error as a reset. On a
-// half-open connection, it first waits for the release.
+// carry forwards one direction of the connection until it ends. It forwards EOF as EOF and an error
+// as a reset. On a half-open connection, it first waits for the release.
 func (r *relay) carry(to, from net.Conn, toServer bool) {
 	pieces, over := make(chan piece, piecesHeld), make(chan struct{})
 	go func() {
@@ -197,16 +204,20 @@ func (r *relay) carry(to, from net.Conn, toServer bool) {
 			}
 		}
 	}()
+
 	err := r.listen(from, toServer, pieces, over)
 	close(pieces)
 	<-over
+
 	if r.isHalf() {
 		<-r.released
 	}
+
 	if t, ok := to.(*net.TCPConn); ok && err == io.EOF {
 		_ = t.CloseWrite()
 		return
 	}
+
 	cutOff(to)
 	cutOff(from)
 }
@@ -225,18 +236,20 @@ func (r *relay) listen(from net.Conn, toServer bool, pieces chan<- piece, over <
 				return net.ErrClosed
 			}
 		}
+
 		if err != nil {
 			return err
 		}
 	}
 }
 
-// dueAfter returns the time at which a piece that was just read may be forwarded. The time is never before last, so that
-// pieces stay in order.
+// dueAfter returns the time at which a piece that was just read may be forwarded. The time is never
+// before last, so that pieces stay in order.
 func (r *relay) dueAfter(last time.Time, toServer bool) time.Time {
 	p := r.proxy
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	due := time.Now()
 	if t := &p.mu.trouble; t.Delay+t.Jitter > 0 && t.hits(r.host) && (toServer || !t.OneWay) {
 		p.mu.suffered.Delayed++
@@ -245,6 +258,7 @@ func (r *relay) dueAfter(last time.Time, toServer bool) time.Time {
 			due = due.Add(rand.N(t.Jitter))
 		}
 	}
+
 	if due.Before(last) {
 		return last
 	}
@@ -259,10 +273,12 @@ func (r *relay) pass(due time.Time, toServer bool) bool {
 		if !stalled && (!late || wait <= 0) {
 			return true
 		}
+
 		var arrives <-chan time.Time
 		if !stalled {
 			arrives = time.After(wait)
 		}
+
 		select {
 		case <-arrives:
 		case <-changed:
@@ -272,16 +288,18 @@ func (r *relay) pass(due time.Time, toServer bool) bool {
 	}
 }
 
-// obstacles reports whether a direction is stalled or delayed. It uses told to count a piece's stall only once. changed
-// is closed when the faults change.
+// obstacles reports whether a direction is stalled or delayed. It uses told to count a piece's
+// stall only once. changed is closed when the faults change.
 func (r *relay) obstacles(toServer bool, told *bool) (stalled, late bool, changed <-chan struct{}) {
 	p := r.proxy
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	t := &p.mu.trouble
 	if !t.hits(r.host) && !r.half {
 		return false, false, p.mu.changed
 	}
+
 	if toServer && t.StallTo || !toServer && t.StallFrom {
 		stalled = true
 		if !*told {
@@ -289,6 +307,7 @@ func (r *relay) obstacles(toServer bool, told *bool) (stalled, late bool, change
 			p.mu.suffered.Stalled++
 		}
 	}
+
 	return stalled || r.half, t.Delay+t.Jitter > 0, p.mu.changed
 }
 

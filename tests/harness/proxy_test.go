@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// echoThrough starts an echo server behind a proxy, and returns the proxy and a function that connects to it.
+// echoThrough starts an echo server behind a proxy, and returns the proxy and a function that
+// connects to it.
 func echoThrough(t *testing.T) (p *Proxy, dial func() *net.TCPConn) {
 	t.Helper()
 	t.Cleanup(func() { goleak.VerifyNone(t) })
@@ -22,6 +23,7 @@ func echoThrough(t *testing.T) (p *Proxy, dial func() *net.TCPConn) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -36,13 +38,16 @@ func echoThrough(t *testing.T) (p *Proxy, dial func() *net.TCPConn) {
 			}()
 		}
 	}()
+
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p = NewProxy(l, func(ctx context.Context) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", server.Addr().String())
 	})
+
 	t.Cleanup(func() {
 		if err := p.Close(); err != nil {
 			t.Error(err)
@@ -50,6 +55,7 @@ func echoThrough(t *testing.T) (p *Proxy, dial func() *net.TCPConn) {
 		_ = server.Close()
 		<-done
 	})
+
 	return p, func() *net.TCPConn {
 		c, err := net.Dial("tcp", p.Addr())
 		if err != nil {
@@ -83,14 +89,17 @@ func TestProxyDelays(t *testing.T) {
 	p, dial := echoThrough(t)
 	p.Set(Trouble{Delay: time.Millisecond, Jitter: 10 * time.Millisecond})
 	c := dial()
+
 	want := make([]byte, 1<<20)
 	for i := range want {
 		want[i] = byte(rand.Uint32())
 	}
+
 	go func() {
 		_, _ = c.Write(want)
 		_ = c.CloseWrite()
 	}()
+
 	got, err := io.ReadAll(c)
 	if err != nil || !bytes.Equal(got, want) {
 		t.Errorf("%d bytes of %d, %v", len(got), len(want), err)
@@ -128,23 +137,28 @@ func TestProxyTroublesSome(t *testing.T) {
 	}
 }
 
-// With HalfOpen, an existing client sees a reset and a new connection gets no response. When the trouble ends, both are reset.
+// With HalfOpen, an existing client sees a reset and a new connection gets no response. When the
+// trouble ends, both are reset.
 func TestProxyHalfOpens(t *testing.T) {
 	p, dial := echoThrough(t)
 	old := dial()
 	say(t, old, "before")
 	hear(t, old, "before")
 	p.Set(Trouble{HalfOpen: true})
+
 	if n, err := old.Read(make([]byte, 1)); err == nil || err == io.EOF {
 		t.Errorf("read %d, %v, want a reset", n, err)
 	}
+
 	later := dial()
 	say(t, later, "anybody?")
 	testenv.Until(t, "both connections are half open", func() bool { return p.Suffered().HalfOpened >= 2 })
 	p.Set(Trouble{})
+
 	if n, err := later.Read(make([]byte, 1)); err == nil {
 		t.Errorf("read %d, want a reset", n)
 	}
+
 	c := dial()
 	say(t, c, "again")
 	hear(t, c, "again")

@@ -12,7 +12,8 @@ import (
 // throttleBurst is the size of the token bucket. With a smaller one, TCP's large segments starve.
 const throttleBurst = "128kb"
 
-// line is one direction of a machine's network link, identified by the device that sends in that direction.
+// line is one direction of a machine's network link, identified by the device that sends in that
+// direction.
 type line struct{ namespace, device string }
 
 func (l line) tc(ctx context.Context, args ...string) (string, error) {
@@ -24,7 +25,8 @@ func (n *Network) lines(name string) [2]line {
 	return [2]line{{n.namespace(name), "eth0"}, {n.Hub(), fmt.Sprintf("port%d", slices.Index(n.names, name))}}
 }
 
-// Throttle limits each direction of the named machine's link to kbit kilobits per second (tc-tbf(8)).
+// Throttle limits each direction of the named machine's link to kbit kilobits per second
+// (tc-tbf(8)).
 func (n *Network) Throttle(ctx context.Context, name string, kbit int) error {
 	var errs []error
 	for _, l := range n.lines(name) {
@@ -35,7 +37,8 @@ func (n *Network) Throttle(ctx context.Context, name string, kbit int) error {
 	return errors.Join(errs...)
 }
 
-// Throttled returns how often packets exceeded the rate limit since Throttle was called, summed over both directions.
+// Throttled returns how often packets exceeded the rate limit since Throttle was called, summed
+// over both directions.
 func (n *Network) Throttled(ctx context.Context, name string) (int, error) {
 	sum := 0
 	for _, l := range n.lines(name) {
@@ -51,6 +54,7 @@ func (n *Network) Throttled(ctx context.Context, name string) (int, error) {
 		}
 		sum += waited
 	}
+
 	return sum, nil
 }
 

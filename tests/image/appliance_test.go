@@ -13,15 +13,17 @@ import (
 	"github.com/weirstor/weir/tests/guest"
 )
 
-// appliance is a VM with the hardware that weir.ovf describes, but with a port for the guest agent, and with one processor.
-// With two emulated ones, Linux distrusts the time stamp counter, and spends much of its time reading a slower clock.
+// appliance is a VM with the hardware that weir.ovf describes, but with a port for the guest agent,
+// and with one processor. With two emulated ones, Linux distrusts the time stamp counter, and
+// spends much of its time reading a slower clock.
 type appliance struct {
 	*site
 	name  string
 	mac   string
 	data  string   // the file of the data disk
 	disks []string // the files of further disks
-	// cached puts a write cache before the data disk, so that a power cut loses the writes that were not flushed.
+	// cached puts a write cache before the data disk, so that a power cut loses the writes that
+	// were not flushed.
 	cached    bool
 	uefi      bool
 	late      time.Duration // how far the clock is behind at power-on
@@ -57,24 +59,30 @@ func (a *appliance) powerOn() {
 		})
 		data = "nbd+unix:///?socket=" + socket
 	}
+
 	args := []string{"qemu-system-x86_64", "-accel", "tcg", "-cpu", guest.ApplianceProcessor, "-m", "2048",
 		"-nodefaults", "-display", "none", "-device", "VGA", "-qmp", "unix:" + a.file("qmp") + ",server=on,wait=off", "-device", "ahci,id=sata",
 		"-netdev", "tap,id=n,script=no,downscript=no,ifname=tap-" + a.name, "-device", "vmxnet3,netdev=n,romfile=,mac=" + a.mac}
+
 	args = append(args, "-rtc", "base="+time.Now().Add(-a.late).UTC().Format("2006-01-02T15:04:05"),
 		"-chardev", "socket,id=agent,server=on,wait=off,path="+a.file("agent"),
 		"-device", "virtio-serial-pci", "-device", "virtserialport,chardev=agent,name=org.qemu.guest_agent.0")
+
 	if a.uefi {
 		args = append(args, "-bios", "/usr/share/ovmf/OVMF.fd")
 	}
+
 	firstPort := 0
 	if a.decoy != "" {
 		args = append(args, "-drive", "if=none,id=decoy,format=raw,file="+a.decoy, "-device", "ide-hd,bus=sata.0,bootindex=9,drive=decoy")
 		firstPort = 1
 	}
+
 	for i, file := range append([]string{a.file("system"), data}, a.disks...) {
 		args = append(args, "-drive", fmt.Sprintf("if=none,id=disk%d,format=raw,file=%s", i, file),
 			"-device", fmt.Sprintf("ide-hd,bus=sata.%d,bootindex=%d,drive=disk%[2]d,serial=disk%[2]d", firstPort+i, i))
 	}
+
 	a.processes = append(a.processes, a.start(args...))
 }
 
@@ -95,9 +103,11 @@ func (a *appliance) qmp(request string) (json.RawMessage, error) {
 		return nil, err
 	}
 	defer conn.Close()
+
 	if _, err := fmt.Fprintln(conn, `{"execute": "qmp_capabilities"}`, request); err != nil {
 		return nil, err
 	}
+
 	var results []json.RawMessage
 	for replies := json.NewDecoder(conn); len(results) < 2; {
 		var reply struct{ Return, Error json.RawMessage }
@@ -111,6 +121,7 @@ func (a *appliance) qmp(request string) (json.RawMessage, error) {
 			results = append(results, reply.Return)
 		}
 	}
+
 	return results[1], nil
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// prepareGuests builds a Linux host with open-iscsi and udev, and the disk of a server that prints its history when it boots.
+// prepareGuests builds a Linux host with open-iscsi and udev, and the disk of a server that prints
+// its history when it boots.
 func (s *site) prepareGuests() {
 	cache := filepath.Join(s.root, "build", "guest")
 	recipe := guest.Default
@@ -27,13 +28,15 @@ func (s *site) prepareGuests() {
 	s.must(server.Build(s.t.Context(), cache, filepath.Join(s.dir, "server.img")))
 }
 
-// onHost boots a host, which attaches the volume by a page's steps and runs commands of testdata/host.sh. It returns their output.
+// onHost boots a host, which attaches the volume by a page's steps and runs commands of
+// testdata/host.sh. It returns their output.
 func (s *site) onHost(steps facts, commands string) (out string) {
 	s.t.Helper()
 	files := map[string]string{"host.sh": "testdata/host.sh"}
 	for name, text := range steps {
 		files[name] = s.write(name, text)
 	}
+
 	host := guest.Image{Kernel: filepath.Join(s.dir, "vmlinuz"), Initrd: filepath.Join(s.dir, "initrd")}
 	s.step("a host runs "+commands, func() (err error) {
 		ctx, cancel := context.WithTimeout(s.t.Context(), patience)
@@ -41,6 +44,7 @@ func (s *site) onHost(steps facts, commands string) (out string) {
 		out, err = host.Run(ctx, guest.Config{Script: ". /host.sh; attach; " + commands, Files: files})
 		return err
 	})
+
 	return out
 }
 

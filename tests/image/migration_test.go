@@ -10,13 +10,15 @@ import (
 const (
 	serverMiB = 64
 	password  = "correct horse 7" // as in the scenarios
-	// setupLink matches the link on the screen of a new appliance. Its submatches are the console's URL, the address and the token.
+	// setupLink matches the link on the screen of a new appliance. Its submatches are the console's
+	// URL, the address and the token.
 	setupLink = `set up at (https://([0-9.]+):8480)/\?token=(\w+)\n`
 )
 
-// TestFromTwoImagesToAMigratedServer joins two appliances, adopts the disk of a bootable server and adds a standby disk, with four forms.
-// Linux hosts write to the volume at home, after a failover, and after the failback. After the cutover, the destination disk must equal what
-// the last host has read, and must boot.
+// TestFromTwoImagesToAMigratedServer joins two appliances, adopts the disk of a bootable server and
+// adds a standby disk, with four forms. Linux hosts write to the volume at home, after a failover,
+// and after the failback. After the cutover, the destination disk must equal what the last host has
+// read, and must boot.
 func TestFromTwoImagesToAMigratedServer(t *testing.T) {
 	inSite(t, (*site).prepareGuests, func(s *site) {
 		destination := s.write("destination.img", "")
@@ -33,11 +35,18 @@ func TestFromTwoImagesToAMigratedServer(t *testing.T) {
 		join := s.browse(standbyURL, "set up the standby site", facts{"token": link[3]})
 		link = home.sees(setupLink)
 		const homeURL = "https://10.77.0.20:8480"
-		s.browse(link[1], "set up the gateway", facts{"address": "10.77.0.20/24", "token": link[3], "join": join["token"]})
+
+		s.browse(link[1], "set up the gateway", facts{
+			"address": "10.77.0.20/24",
+			"token":   link[3],
+			"join":    join["token"],
+		})
+
 		steps := s.browse(homeURL, "adopt the server's disk, and add a standby disk", nil)
 		if forms := len(s.run("cat", filepath.Join(s.dir, "forms"))); forms != 4 {
 			t.Errorf("the standby disk is written after %d forms, want 4", forms)
 		}
+
 		s.onHost(steps, "record home")
 		s.browse(homeURL, "see that the volume is safe", nil)
 		standby.sees(`provider: ok, ` + standbyURL)
@@ -64,9 +73,11 @@ func TestFromTwoImagesToAMigratedServer(t *testing.T) {
 		standby.sees(`provider: ok`)
 		home.cutPower()
 		standby.cutPower()
+
 		if sum := strings.Fields(s.run("md5sum", destination))[0]; !strings.Contains(lastHost, sum) {
 			t.Errorf("the destination disk has the hash %s, but the last host printed:\n%s", sum, lastHost)
 		}
+
 		s.bootServer(destination, "home standby returned")
 	})
 }

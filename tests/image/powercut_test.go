@@ -21,9 +21,10 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestPowerCuts cuts the power while the data disk is formatted, at a random later flush of the set-up, during a repeated set-up, and while
-// the file system grows. Each cut loses the data disk's unflushed writes. The appliance must start, and keep its volume.
-// The test also covers a join that fails, a set-up by the API, and a change of the address at the screen.
+// TestPowerCuts cuts the power while the data disk is formatted, at a random later flush of the
+// set-up, during a repeated set-up, and while the file system grows. Each cut loses the data disk's
+// unflushed writes. The appliance must start, and keep its volume. The test also covers a join that
+// fails, a set-up by the API, and a change of the address at the screen.
 func TestPowerCuts(t *testing.T) {
 	inSite(t, nil, func(s *site) {
 		const smallDisk = 4 << 30
@@ -37,9 +38,11 @@ func TestPowerCuts(t *testing.T) {
 		a.failToJoin()
 		a.interruptSetup(2 + rng.Int64N(30))
 		a.powerOn()
+
 		if finished := a.sees(setupLink + `|up: ok`)[1] == ""; finished {
 			a.reopenSetup()
 		}
+
 		link := a.sees(setupLink)
 		url := link[1]
 		reply, err := call(t.Context(), "POST", url+"/api/v1/appliance/setup", link[3], a.trialRequest(link))
@@ -66,11 +69,14 @@ func TestPowerCuts(t *testing.T) {
 		for _, answer := range [][2]string{{"weir>", "n"}, {"DHCP:", "10.77.0.9/24"}, {"(Gateway|Router).*:", ""}, {"spaces:", ""}, {"default:", ""}} {
 			a.answers(answer[0], answer[1])
 		}
+
 		a.sees(`up: ok, https://10.77.0.9:8480`)
 		s.onVolume("nbd://10.77.0.9/web", checkData)
 		a.cutPower()
 		s.run("e2fsck", "-p", "-E", "journal_only", a.data)
-		// Linux sets this flag while the file system is mounted. The replay leaves it, and the check would call it an error.
+
+		// Linux sets this flag while the file system is mounted. The replay leaves it, and the
+		// check would call it an error.
 		s.run("debugfs", "-w", "-R", "feature -orphan_present", a.data)
 		s.run("e2fsck", "-f", "-n", a.data)
 	})
@@ -91,22 +97,31 @@ func (a *appliance) reopenSetup() {
 	a.answers(`\[yes/no\]`, "yes")
 }
 
-// trialRequest returns the body of the call that sets up a trial. link has the submatches of setupLink.
+// trialRequest returns the body of the call that sets up a trial. link has the submatches of
+// setupLink.
 func (a *appliance) trialRequest(link []string) string {
 	reply, err := call(a.t.Context(), "GET", link[1]+"/api/v1/appliance", link[3], "")
 	a.must(err)
 	var state api.SetupState
 	a.must(json.Unmarshal(reply, &state))
+
 	i := slices.IndexFunc(state.Disks, func(d api.SetupDisk) bool { return d.Reason == "" || d.HasData })
 	if i < 0 {
 		a.t.Fatalf("no disk can be used: %s", reply)
 	}
-	body, err := json.Marshal(api.SetupRequest{Role: api.ApplianceTrial, Hostname: a.name, Password: password, DataDisk: state.Disks[i].ID})
+
+	body, err := json.Marshal(api.SetupRequest{
+		Role:     api.ApplianceTrial,
+		Hostname: a.name,
+		Password: password,
+		DataDisk: state.Disks[i].ID,
+	})
 	a.must(err)
 	return string(body)
 }
 
-// interruptSetup starts a set-up, and cuts the power when it has flushed the data disk that many times and has written again.
+// interruptSetup starts a set-up, and cuts the power when it has flushed the data disk that many
+// times and has written again.
 func (a *appliance) interruptSetup(flushes int64) {
 	link := a.sees(setupLink)
 	request := a.trialRequest(link)
@@ -116,11 +131,13 @@ func (a *appliance) interruptSetup(flushes int64) {
 	var calling sync.WaitGroup
 	defer calling.Wait()
 	defer cancel()
+
 	calling.Go(func() {
 		if _, err := call(ctx, "POST", link[1]+"/api/v1/appliance/setup", link[3], request); ctx.Err() == nil {
 			a.t.Errorf("the set-up has ended before the power cut: %v", err)
 		}
 	})
+
 	a.cutPowerWhen(func(d diskStats) bool { return d.Flushes >= before.Flushes+flushes && d.Writes > before.Writes+flushes })
 }
 
@@ -136,16 +153,19 @@ func (a *appliance) dataStats() (diskStats, error) {
 	if err != nil {
 		return diskStats{}, err
 	}
+
 	var disks []struct {
 		Device string
 		Stats  diskStats
 	}
+
 	a.must(json.Unmarshal(reply, &disks))
 	for _, d := range disks {
 		if d.Device == dataDrive {
 			return d.Stats, nil
 		}
 	}
+
 	return diskStats{}, errors.New("QEMU has no data disk")
 }
 
@@ -161,12 +181,14 @@ func (a *appliance) cutPowerWhen(due func(diskStats) bool) {
 	a.t.Logf("the power was cut at %+v", stats)
 }
 
-// call makes a request to an appliance, whose certificate is self-signed, and returns the body of a successful response.
+// call makes a request to an appliance, whose certificate is self-signed, and returns the body of a
+// successful response.
 func call(ctx context.Context, method, url, token, body string) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
+
 	request.Header.Set("Authorization", "Bearer "+token)
 	request.Header.Set("Content-Type", "application/json")
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}
@@ -175,6 +197,7 @@ func call(ctx context.Context, method, url, token, body string) ([]byte, error) 
 		return nil, err
 	}
 	defer response.Body.Close()
+
 	reply, err := io.ReadAll(response.Body)
 	if response.StatusCode >= http.StatusMultipleChoices {
 		return nil, fmt.Errorf("%s %s: %s: %s", method, url, response.Status, reply)

@@ -26,7 +26,8 @@ func (s *site) vgaFont() []byte {
 	return s.findFont(rom)
 }
 
-// kernelFont returns the font with which the image's kernel draws on a frame buffer. Some of its letters differ from the card's.
+// kernelFont returns the font with which the image's kernel draws on a frame buffer. Some of its
+// letters differ from the card's.
 func (s *site) kernelFont() []byte {
 	if s.font != nil {
 		return s.font
@@ -34,7 +35,8 @@ func (s *site) kernelFont() []byte {
 	s.run("tar", "-C", s.dir, "-xf", filepath.Join(*built, "weir.update"), "--transform=s/vmlinuz/kernel/", "vmlinuz")
 	kernel, err := os.ReadFile(filepath.Join(s.dir, "kernel"))
 	s.must(err)
-	// See setup_sects, payload_offset and payload_length in "The Linux/x86 Boot Protocol". The payload ends with its original size.
+	// See setup_sects, payload_offset and payload_length in "The Linux/x86 Boot Protocol". The
+	// payload ends with its original size.
 	start := (uint32(kernel[0x1f1])+1)*512 + binary.LittleEndian.Uint32(kernel[0x248:])
 	length := binary.LittleEndian.Uint32(kernel[0x24c:]) - 4
 	s.font = s.findFont([]byte(s.run("zstd", "-dcq", s.write("payload.zst", string(kernel[start:start+length])))))
@@ -49,13 +51,15 @@ func (s *site) findFont(program []byte) []byte {
 	return program[secondGlyph-glyphHeight:]
 }
 
-// readText recognizes the ASCII text in a picture of the screen. Unlike the card's memory, the picture has only what is visible.
+// readText recognizes the ASCII text in a picture of the screen. Unlike the card's memory, the
+// picture has only what is visible.
 func (s *site) readText(picture image.Image) string {
 	const textModeWidth = 720
 	cellWidth, font := 9, s.vgaFont()
 	if picture.Bounds().Dx() != textModeWidth {
 		cellWidth, font = 8, s.kernelFont()
 	}
+
 	var text strings.Builder
 	for y := 0; y < picture.Bounds().Dy(); y += glyphHeight {
 		var line []byte
@@ -64,6 +68,7 @@ func (s *site) readText(picture image.Image) string {
 		}
 		text.WriteString(strings.TrimRight(string(line), " ") + "\n")
 	}
+
 	return text.String()
 }
 
@@ -77,6 +82,7 @@ func readCharacter(picture image.Image, corner image.Point, font []byte) byte {
 			}
 		}
 	}
+
 	best, least := byte('?'), 8*glyphHeight
 	for c := byte(' '); c <= '~' && least > 0; c++ {
 		distance := 0
@@ -87,11 +93,13 @@ func readCharacter(picture image.Image, corner image.Point, font []byte) byte {
 			best, least = c, distance
 		}
 	}
+
 	return best
 }
 
-// sees waits until the screen matches pattern, keeps a screenshot, and returns the submatches. Two screenshots in a row must have the
-// same submatches, because one may show a line that is only partly drawn.
+// sees waits until the screen matches pattern, keeps a screenshot, and returns the submatches. Two
+// screenshots in a row must have the same submatches, because one may show a line that is only
+// partly drawn.
 func (a *appliance) sees(pattern string) (found []string) {
 	a.t.Helper()
 	file := filepath.Join(a.shots, a.nextShot()+"-screen-"+a.name+".png")
@@ -106,6 +114,7 @@ func (a *appliance) sees(pattern string) (found []string) {
 		}
 		return nil
 	})
+
 	return found
 }
 
@@ -114,10 +123,12 @@ func (a *appliance) matchScreen(pattern, file string) ([]string, error) {
 	if _, err := a.monitor("screendump " + file + " -f png"); err != nil {
 		return nil, err
 	}
+
 	content, err := os.ReadFile(file)
 	a.must(err)
 	picture, err := png.Decode(bytes.NewReader(content))
 	a.must(err)
+
 	text := a.readText(picture)
 	found := regexp.MustCompile(pattern).FindStringSubmatch(text)
 	if found == nil {

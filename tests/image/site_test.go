@@ -28,7 +28,8 @@ const (
 	pagePatience = 5 * time.Minute
 )
 
-// site is an isolated network with a DHCP server, but without a router, a name server or a time server.
+// site is an isolated network with a DHCP server, but without a router, a name server or a time
+// server.
 type site struct {
 	t        *testing.T
 	network  *harness.Network
@@ -40,17 +41,28 @@ type site struct {
 	font     []byte // see kernelFont
 }
 
-// inSite runs test in a new process inside a site. Before that, prepare may download things, and put files into the site's directory.
+// inSite runs test in a new process inside a site. Before that, prepare may download things, and
+// put files into the site's directory.
 func inSite(t *testing.T, prepare, test func(*site)) {
 	const dirVariable = "WEIR_TEST_SITE"
 	if *built == "" {
 		t.Skip("needs the image of the appliance; run by make test-vm")
 	}
+
 	testenv.NeedRoot(t, "create a network")
 	testenv.Need(t, "qemu-system-x86_64", "qemu-img", "qemu-io", "nbdkit", "busybox", "ip", "node", "chromium")
+
 	root, err := harness.Root()
-	s := &site{t: t, network: harness.InHub(), root: root, dir: os.Getenv(dirVariable), shots: filepath.Join(root, "build", "browser", t.Name())}
+	s := &site{
+		t:       t,
+		network: harness.InHub(),
+		root:    root,
+		dir:     os.Getenv(dirVariable),
+		shots:   filepath.Join(root, "build", "browser", t.Name()),
+	}
+
 	s.must(err)
+
 	if s.network == nil {
 		s.dir = t.TempDir()
 		t.Setenv(dirVariable, s.dir)
@@ -60,6 +72,7 @@ func inSite(t *testing.T, prepare, test func(*site)) {
 		hubtest.Rerun(t, t.Context(), "")
 		return
 	}
+
 	s.must(os.RemoveAll(s.shots))
 	s.must(os.MkdirAll(s.shots, 0o755))
 	settings := "interface br0\nstart 10.77.0.100\nend 10.77.0.199\noption subnet 255.255.255.0\n" +
@@ -112,6 +125,7 @@ func (s *site) nextShot() string {
 func (s *site) step(name string, do func() error) {
 	s.t.Helper()
 	began := time.Now()
+
 	for err := do(); err != nil; err = do() {
 		if !*pause {
 			s.t.Fatalf("%s: %v", name, err)
@@ -122,6 +136,7 @@ func (s *site) step(name string, do func() error) {
 			time.Sleep(time.Second)
 		}
 	}
+
 	s.t.Logf("%s (%.0f s)", name, time.Since(began).Seconds())
 }
 
@@ -140,16 +155,26 @@ func (s *site) await(name string, interval time.Duration, check func() error) {
 // facts are the input or the result of a task in the browser.
 type facts map[string]string
 
-// browse performs a task of owner.mjs at the address base. The browser keeps its cookies between tasks.
+// browse performs a task of owner.mjs at the address base. The browser keeps its cookies between
+// tasks.
 func (s *site) browse(base, task string, input facts) (result facts) {
 	s.t.Helper()
-	all := facts{"base": base, "task": task, "number": s.nextShot(), "shots": s.shots, "dir": s.dir,
-		"patience": fmt.Sprint(pagePatience.Milliseconds())}
+	all := facts{
+		"base":     base,
+		"task":     task,
+		"number":   s.nextShot(),
+		"shots":    s.shots,
+		"dir":      s.dir,
+		"patience": fmt.Sprint(pagePatience.Milliseconds()),
+	}
+
 	for name, value := range input {
 		all[name] = value
 	}
+
 	text, err := json.Marshal(all)
 	s.must(err)
+
 	s.step(task, func() error {
 		cmd := exec.CommandContext(s.t.Context(), "node", filepath.Join(s.root, "tests", "browser", "scenarios", "owner.mjs"))
 		cmd.Env = append(os.Environ(), "WEIR_SCENARIO="+string(text))
@@ -158,6 +183,7 @@ func (s *site) browse(base, task string, input facts) (result facts) {
 		}
 		return nil
 	})
+
 	text, err = os.ReadFile(filepath.Join(s.dir, "result.json"))
 	s.must(err)
 	s.must(json.Unmarshal(text, &result))

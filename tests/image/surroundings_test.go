@@ -16,8 +16,9 @@ const (
 	staticURL     = "https://" + staticAddress + ":8480"
 )
 
-// TestSetupUnderUEFI is the one boot that CI runs. The appliance has UEFI, only a screen, a wrong clock and no time server. Its owner
-// types http://, and sets it up in the browser with a static address. The hypervisor then reads that address, and shuts the appliance down.
+// TestSetupUnderUEFI is the one boot that CI runs. The appliance has UEFI, only a screen, a wrong
+// clock and no time server. Its owner types http://, and sets it up in the browser with a static
+// address. The hypervisor then reads that address, and shuts the appliance down.
 func TestSetupUnderUEFI(t *testing.T) {
 	inSite(t, nil, func(s *site) {
 		a := s.deploy("uefi", *built)
@@ -26,6 +27,7 @@ func TestSetupUnderUEFI(t *testing.T) {
 		a.powerOn()
 		a.setUpTrial()
 		s.browse(withoutTLS(staticURL), "see that the clock is right", nil)
+
 		a.await("the guest agent reports the address", time.Second, func() error {
 			reply, err := a.askAgent("guest-network-get-interfaces")
 			if err == nil && !strings.Contains(reply, `"`+staticAddress+`"`) {
@@ -33,15 +35,18 @@ func TestSetupUnderUEFI(t *testing.T) {
 			}
 			return err
 		})
+
 		if reply, err := a.askAgent("guest-fsfreeze-status"); !strings.Contains(reply, "CommandNotFound") {
 			t.Errorf("the guest agent offers to freeze file systems: %s %v", reply, err)
 		}
+
 		a.shutDown()
 	})
 }
 
-// TestChangedHardware gives an appliance another network card, and a disk with a second boot partition. With both kinds of firmware, the
-// appliance must start from its own system disk, at its static address.
+// TestChangedHardware gives an appliance another network card, and a disk with a second boot
+// partition. With both kinds of firmware, the appliance must start from its own system disk, at its
+// static address.
 func TestChangedHardware(t *testing.T) {
 	inSite(t, nil, func(s *site) {
 		a := s.deploy("changed", *built)
@@ -59,6 +64,7 @@ func TestChangedHardware(t *testing.T) {
 
 		a.decoy = decoy
 		a.late = 0
+
 		for i, uefi := range []bool{false, true} {
 			a.uefi = uefi
 			a.mac = fmt.Sprintf("02:00:00:00:02:%02x", i)
@@ -79,7 +85,8 @@ func (a *appliance) setUpTrial() {
 // withoutTLS returns the address that a browser uses if its user types only the host and the port.
 func withoutTLS(url string) string { return strings.Replace(url, "https://", "http://", 1) }
 
-// decoyDisk returns a system disk without its files for GRUB and Linux, so that a boot fails if either of them chooses it.
+// decoyDisk returns a system disk without its files for GRUB and Linux, so that a boot fails if
+// either of them chooses it.
 func (s *site) decoyDisk() string {
 	disk := filepath.Join(s.dir, "decoy")
 	s.run("cp", "--sparse=always", filepath.Join(*built, "weir.raw"), disk)
@@ -99,12 +106,14 @@ func (a *appliance) askAgent(command string) (string, error) {
 		return "", err
 	}
 	defer conn.Close()
+
 	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
 		return "", err
 	}
 	if _, err := fmt.Fprintf(conn, "{\"execute\": %q}\n", command); err != nil {
 		return "", err
 	}
+
 	var reply json.RawMessage
 	err = json.NewDecoder(conn).Decode(&reply)
 	return string(reply), err
@@ -113,15 +122,19 @@ func (a *appliance) askAgent(command string) (string, error) {
 // shutDown shuts the appliance down through the guest agent.
 func (a *appliance) shutDown() {
 	a.t.Helper()
-	// Usually, the connection ends without a reply. The agent reports an error if the shutdown ends the command that has begun it.
+
+	// Usually, the connection ends without a reply. The agent reports an error if the shutdown ends
+	// the command that has begun it.
 	if reply, _ := a.askAgent("guest-shutdown"); strings.Contains(reply, "CommandNotFound") {
 		a.t.Fatalf("the guest agent does not shut down: %s", reply)
 	}
+
 	a.await(a.name+" is off", time.Second, func() error {
 		if _, err := a.monitor("info status"); err == nil {
 			return errors.New("it is still running")
 		}
 		return nil
 	})
+
 	a.cutPower()
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/harness/updatetest"
 )
 
-// prepareReleasedImage builds the image of a release with that release's script, and keeps it beside the release's binary.
+// prepareReleasedImage builds the image of a release with that release's script, and keeps it
+// beside the release's binary.
 func (s *site) prepareReleasedImage(version string) {
 	release := releasetest.Since(version)[0]
 	binary := releasetest.Binary(s.t, release)
@@ -26,6 +27,7 @@ func (s *site) prepareReleasedImage(version string) {
 		s.run(filepath.Join(source, "appliance/image/builder/build.sh"), binary, dir+".new", release.Version)
 		s.must(os.Rename(dir+".new", dir))
 	}
+
 	s.must(os.Symlink(dir, filepath.Join(s.dir, "released")))
 }
 
@@ -36,8 +38,9 @@ weir:
     up: {nbd: "0.0.0.0:10809", admin: "0.0.0.0:8480", volumes: [{name: web, size: 32M}]}
 `
 
-// TestUpdateOfAReleasedAppliance updates an appliance of release 0.5.0 at its screen. Without a serial port it has no user, so the owner
-// creates one at the screen, too. The next update and a rollback use the System page. The volume must keep its data throughout.
+// TestUpdateOfAReleasedAppliance updates an appliance of release 0.5.0 at its screen. Without a
+// serial port it has no user, so the owner creates one at the screen, too. The next update and a
+// rollback use the System page. The volume must keep its data throughout.
 func TestUpdateOfAReleasedAppliance(t *testing.T) {
 	inSite(t, func(s *site) { s.prepareReleasedImage("0.5.0") }, func(s *site) {
 		a := s.deploy("old", filepath.Join(s.dir, "released"))
@@ -45,11 +48,13 @@ func TestUpdateOfAReleasedAppliance(t *testing.T) {
 		s.run("cp", filepath.Join(*built, "weir.update"), a.file("update"))
 		a.powerOn()
 		a.sees("weir>")
+
 		s.await("the link appears", 3*time.Second, func() error {
 			a.command("sendkey ret") // this release does not refresh its screen
 			_, err := a.matchScreen(setupLink, a.file("screen.png"))
 			return err
 		})
+
 		link := a.sees(setupLink)
 		url := link[1]
 		volume := "nbd://" + link[2] + "/web"
@@ -82,8 +87,9 @@ func TestUpdateOfAReleasedAppliance(t *testing.T) {
 	})
 }
 
-// TestUpdateFromDebian12 updates an appliance of release 0.6.0. With its replaced boot loader, it must then use the screen under UEFI, and
-// ignore a second boot partition. That loader must also start the release again after a rollback.
+// TestUpdateFromDebian12 updates an appliance of release 0.6.0. With its replaced boot loader, it
+// must then use the screen under UEFI, and ignore a second boot partition. That loader must also
+// start the release again after a rollback.
 func TestUpdateFromDebian12(t *testing.T) {
 	inSite(t, func(s *site) { s.prepareReleasedImage("0.6.0") }, func(s *site) {
 		a := s.deploy("old", filepath.Join(s.dir, "released"))

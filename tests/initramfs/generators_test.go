@@ -24,6 +24,7 @@ func TestMain(m *testing.M) {
 		fmt.Printf("%+v\nerror: %v\n", result, err)
 		os.Exit(0)
 	}
+
 	disks := []host.Disk{{Device: "nvme0n1", ID: "eui.1"}}
 	switch os.Args[0] {
 	case "/apply":
@@ -31,6 +32,7 @@ func TestMain(m *testing.M) {
 	case "/undo":
 		report(prepare.Undo(context.Background(), host.Host{}, disks))
 	}
+
 	os.Exit(m.Run())
 }
 
@@ -48,30 +50,36 @@ func newChroot(t *testing.T, server guest.Server) chroot {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
+
 	if _, err := harness.Run(t.Context(), "sh", "-ec", `mount -t tmpfs test "$0"; cd "$0"
 		cp -a "$1/root" root; cp -a "$1/update" root; cp "$2" root/apply; ln root/apply root/undo
 		truncate -s 300M boot; mkfs.xfs -q boot; mount -o loop boot root/boot; cp -a "$1/root/boot" root
 		mount -t proc proc root/proc; cp -a /dev/null /dev/zero /dev/fd /dev/stdout /dev/stderr root/dev`, dir, server.Dir, self); err != nil {
 		t.Fatal(err)
 	}
+
 	return c
 }
 
-// sh runs a script whose output must contain all of want. The processes that it leaves behind are killed.
+// sh runs a script whose output must contain all of want. The processes that it leaves behind are
+// killed.
 func (c chroot) sh(script string, want ...string) string {
 	c.t.Helper()
 	cmd := exec.CommandContext(c.t.Context(), "/bin/sh", "-ec", "set -- $(ls /lib/modules); old=$1 new=$(ls /update/usr/lib/modules)\n"+script)
 	cmd.Dir, cmd.Env = "/", []string{"PATH=/usr/sbin:/usr/bin"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: c.root, Cloneflags: syscall.CLONE_NEWPID}
+
 	out, err := cmd.CombinedOutput()
 	for _, text := range want {
 		if err == nil && !strings.Contains(string(out), text) {
 			err = fmt.Errorf("the output lacks %q", text)
 		}
 	}
+
 	if err != nil {
 		c.t.Fatalf("%s\n%v:\n%s", script, err, out)
 	}
+
 	testenv.Progress(c.t, "%s", script)
 	return string(out)
 }
@@ -102,10 +110,12 @@ func TestRealGenerators(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	server, err := guest.FetchServer(t.Context(), filepath.Join(root, "build", "guest"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, g := range generators {
 		t.Run(g.name, func(t *testing.T) { g.test(newChroot(t, server)) })
 	}
@@ -114,11 +124,13 @@ func TestRealGenerators(t *testing.T) {
 func (g generator) test(c chroot) {
 	const succeeded, rulesFile = "error: <nil>", "/etc/udev/rules.d/61-weir-copy.rules"
 	c.sh(g.install + "\n: >/hook; k=$old; " + g.build + "; chmod 600 /boot/initrd.img-$old; cp /boot/initrd.img-$old /first")
+
 	unchanged := func(script string, want ...string) {
 		c.t.Helper()
 		const state = "find /boot /etc -name '*weir*'; find /boot /etc -type f | sort | xargs cksum"
 		c.sh("("+state+") >/before\n"+script+"\n("+state+") | diff /before -", want...)
 	}
+
 	const fill = "fallocate -l $(($(stat -f -c '%a * %S' /boot) - 1048576)) /boot/filler"
 	unchanged(fill+"; /apply; rm /boot/filler", "more free space")
 	unchanged("echo 'exit 1' >/hook; /apply", "exit status 1")
@@ -131,7 +143,8 @@ func (g generator) test(c chroot) {
 	c.sh("echo files=$(ls -A /boot/weir-original | wc -l)", "files=2")
 	unchanged("/apply", succeeded, "Rebuilt:[]")
 
-	// If a driver and the rules are missing, a kernel update still succeeds, and gets the drivers that are listed after that one.
+	// If a driver and the rules are missing, a kernel update still succeeds, and gets the drivers
+	// that are listed after that one.
 	c.sh("cp -a /update/. /; find /lib/modules/$new -name virtio_pci.ko -delete; depmod $new; mv "+rulesFile+" /rules; k=$new; "+g.build+
 		"; mv /rules "+rulesFile+"; "+g.list+" /boot/initrd.img-$new; rm /boot/*$new", "virtio_blk.ko")
 

@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Kinds of run in the stream of a short pack (docs/formats/pack.md, 2.10). The kind of a column is its index.
+// Kinds of run in the stream of a short pack (docs/formats/pack.md, 2.10). The kind of a column is
+// its index.
 const (
 	kindHead     = 9
 	kindHeadSize = 10
@@ -22,6 +23,7 @@ func runsOf(p []byte) (runs []run, err error) {
 	if !pack.IsShort(p) {
 		return nil, nil
 	}
+
 	raw, n := binary.Uvarint(p[pack.ShortHeadBytes:])
 	r := tight.NewReader(p[pack.ShortHeadBytes+n+int(raw):])
 	read := func(kind uint8, n uint64) []byte {
@@ -30,6 +32,7 @@ func runsOf(p []byte) (runs []run, err error) {
 		runs = append(runs, run{kind, string(b)})
 		return b
 	}
+
 	head := read(kindHead, uint64(read(kindHeadSize, 1)[0]))
 	next := func() (v uint64) {
 		v, n := binary.Uvarint(head)
@@ -39,12 +42,15 @@ func runsOf(p []byte) (runs []run, err error) {
 		head = head[n:]
 		return v
 	}
+
 	for volumes := next(); volumes > 0 && err == nil; volumes-- {
 		next()
 	}
+
 	next() // segments
 	for k := range uint8(columns) {
 		read(k, next())
 	}
+
 	return runs, errors.Join(err, r.Close())
 }

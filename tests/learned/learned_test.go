@@ -16,10 +16,12 @@ func TestRecipe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want, err := os.ReadFile(filepath.Join("../..", tablePath))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := parse(string(text))
 	if err != nil {
 		t.Fatal(err)
@@ -27,6 +29,7 @@ func TestRecipe(t *testing.T) {
 	if !bytes.Equal(got, want) {
 		t.Errorf("%s makes %d bytes that differ from the %d of %s", recipePath, len(got), len(want), tablePath)
 	}
+
 	for _, bad := range []string{"16 \"\"", "x", "1 abc", "1"} {
 		if _, err := parse(bad); err == nil {
 			t.Errorf("%q is taken for a recipe", bad)
@@ -40,6 +43,7 @@ func TestFrameText(t *testing.T) {
 	for k := range uint8(columns - 1) {
 		want = append(want, run{k + 1, ""})
 	}
+
 	want[len(want)-1].data = "\x00\xff\u00e4b"
 	w := tight.NewWriter(append(pack.AppendShort(nil, 5), 2, 'r', 'r'))
 	var table []byte
@@ -47,10 +51,12 @@ func TestFrameText(t *testing.T) {
 		w.Write(int(r.kind), []byte(r.data))
 		table = append(append(table, r.kind, byte(len(r.data)), 0), r.data...)
 	}
+
 	runs, err := runsOf(w.Finish())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := parse("# a comment\n\n" + frameText("of a test", runs))
 	if err != nil {
 		t.Fatal(err)

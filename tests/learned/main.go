@@ -49,11 +49,13 @@ func record(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // any leftovers are only in the temporary directory
+
 	for _, kind := range []string{"ext4", "xfs"} {
 		fields, err := truth.Fields(ctx, kind, dir)
 		if err != nil {
 			return err
 		}
+
 		for _, f := range fields {
 			for _, p := range f.Packs {
 				runs, err := runsOf(p)
@@ -66,5 +68,6 @@ func record(ctx context.Context, out io.Writer) error {
 			}
 		}
 	}
+
 	return nil
 }

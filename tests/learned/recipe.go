@@ -18,8 +18,8 @@ const (
 	frameWord = "frame"
 )
 
-// parse converts a recipe to a table. A line that starts with "frame" begins a stream. Any other line has a kind and a
-// quoted string. Empty lines and lines that start with # are ignored.
+// parse converts a recipe to a table. A line that starts with "frame" begins a stream. Any other
+// line has a kind and a quoted string. Empty lines and lines that start with # are ignored.
 func parse(text string) (table []byte, err error) {
 	for i, line := range strings.Split(text, "\n") {
 		word, rest, _ := strings.Cut(line, " ")
@@ -35,6 +35,7 @@ func parse(text string) (table []byte, err error) {
 			table = append(append(table, r.kind, byte(len(r.data)), byte(len(r.data)>>8)), r.data...)
 		}
 	}
+
 	return table, nil
 }
 
@@ -43,6 +44,7 @@ func parseRun(kind, quoted string) (r run, err error) {
 	if err != nil {
 		return r, fmt.Errorf("kind of a run: %w", err)
 	}
+
 	r.kind = uint8(k)
 	if r.data, err = strconv.Unquote(quoted); err != nil {
 		return r, fmt.Errorf("%s: %w", quoted, err)

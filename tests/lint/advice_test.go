@@ -7,15 +7,16 @@ import (
 	"testing"
 )
 
-// mayEmbedCommands lists the files whose strings may have a command inside a sentence, with the reason.
+// mayEmbedCommands lists the files whose strings may have a command inside a sentence, with the
+// reason.
 var mayEmbedCommands = map[string]string{
 	"admin/api/deprecated.go":                   "constants that earlier releases offered",
 	"cmd/weir/internal/exit/exit.go":            "the help",
 	"appliance/protect/server/prepare/files.go": "a comment in the files that it installs",
 }
 
-// A terminal user must be able to paste a command, the pages offer to copy it, and an appliance replaces it. All three need the
-// command apart from its sentence.
+// A terminal user must be able to paste a command, the pages offer to copy it, and an appliance
+// replaces it. All three need the command apart from its sentence.
 func TestMessagesDoNotEmbedCommands(t *testing.T) {
 	for _, f := range tree(t) {
 		if f.Go == nil || f.Generated || f.TestCode() || mayEmbedCommands[f.Path] != "" {

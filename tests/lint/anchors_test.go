@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// releasedSections lists the sections of each runbook whose addresses the alerts, pages and Prometheus rules of a release contain.
+// releasedSections lists the sections of each runbook whose addresses the alerts, pages and
+// Prometheus rules of a release contain.
 var releasedSections = map[string][]string{
 	"damaged-data.md":  {"a-standby-disk-differs"},
 	"disk-full.md":     {"a-group-is-at-its-quota", "a-nodes-disk-is-full", "a-standby-disk-cannot-be-written", "the-gateways-disk-is-full"},
@@ -17,7 +18,8 @@ var releasedSections = map[string][]string{
 	"ransomware.md":    {"a-deletion-was-refused"},
 }
 
-// TestAnchors: a link to a section names a heading that its page has, and so does each address that a release prints.
+// TestAnchors: a link to a section names a heading that its page has, and so does each address that
+// a release prints.
 func TestAnchors(t *testing.T) {
 	heading, punctuation := regexp.MustCompile(`(?m)^#+ (.+)`), regexp.MustCompile(`[^\pL\pN _-]`)
 	pages, anchors := map[string]string{}, map[string]bool{}
@@ -30,6 +32,7 @@ func TestAnchors(t *testing.T) {
 			anchors[f.Path+"#"+strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")] = true
 		}
 	}
+
 	for runbook, sections := range releasedSections {
 		for _, section := range sections {
 			if !anchors["docs/runbooks/"+runbook+"#"+section] {
@@ -37,6 +40,7 @@ func TestAnchors(t *testing.T) {
 			}
 		}
 	}
+
 	for page, text := range pages {
 		for _, m := range link.FindAllStringSubmatch(text, -1) {
 			u, err := url.Parse(m[1])

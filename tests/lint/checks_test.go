@@ -15,13 +15,15 @@ var (
 	query = regexp.MustCompile(`(^|\.)((?i:check)\w*|Validate|allowed|Errorf)$`)
 )
 
-// stepsAfterChecks returns the functions that are called in the arguments of cmp.Or after a precondition, and that may change something.
+// stepsAfterChecks returns the functions that are called in the arguments of cmp.Or after a
+// precondition, and that may change something.
 func stepsAfterChecks(root ast.Node) (steps []string) {
 	for n := range ast.Preorder(root) {
 		or, ok := n.(*ast.CallExpr)
 		if !ok || types.ExprString(or.Fun) != "cmp.Or" {
 			continue
 		}
+
 		checked := false
 		for _, argument := range or.Args {
 			call, ok := argument.(*ast.CallExpr)
@@ -35,10 +37,12 @@ func stepsAfterChecks(root ast.Node) (steps []string) {
 			checked = checked || precondition.MatchString(name)
 		}
 	}
+
 	return steps
 }
 
-// cmp.Or(check(), step()) reads as if a failed check prevented the step, but Go evaluates all arguments of a call.
+// cmp.Or(check(), step()) reads as if a failed check prevented the step, but Go evaluates all
+// arguments of a call.
 func TestFailedCheckPreventsTheNextStep(t *testing.T) {
 	for _, f := range tree(t) {
 		if f.Go == nil || f.TestCode() {

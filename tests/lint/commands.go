@@ -13,22 +13,26 @@ import (
 // hole stands for an inserted value in the text of a message.
 const hole = "\uFFFC"
 
-// openCommand matches text that ends inside a command: a program, its subcommands, and then only what cannot be prose. Those are
-// inserted values, flags with one value, words in capitals, numbers, and the kinds of standby disks.
+// openCommand matches text that ends inside a command: a program, its subcommands, and then only
+// what cannot be prose. Those are inserted values, flags with one value, words in capitals,
+// numbers, and the kinds of standby disks.
 var openCommand = regexp.MustCompile(`(?:^|[\s(])(?:weir(?: [a-z][a-z-]*){1,3}|chown|chmod|qemu-img [a-z]+|iscsiadm)\x{FFFC}?` +
 	`(?: (?:\S*\x{FFFC}[^\s,;)]*|--?[a-zA-Z][a-z-]*(?: [a-z]+)?|[A-Z=/@]+|\d+|raw|nbd))*(?: [^\s,;(]*)?$`)
 
-// fragment matches text after which a value is not one argument: a subcommand, or a result of api.GroupArgument with its space.
+// fragment matches text after which a value is not one argument: a subcommand, or a result of
+// api.GroupArgument with its space.
 var fragment = regexp.MustCompile(`weir(?: group |(?: [a-z][a-z-]*){1,3})$`)
 
 // verb matches a verb of package fmt. The groups are the explicit argument index and the letter.
 var verb = regexp.MustCompile(`%[-+# 0-9.]*(?:\[(\d+)\])?([a-zA-Z%])`)
 
-// quoting matches the expressions whose values are safe in a command. api.Selection.Flags quotes its names.
+// quoting matches the expressions whose values are safe in a command. api.Selection.Flags quotes
+// its names.
 var quoting = regexp.MustCompile(`^(shell\.\w+|(api\.)?GroupArgument|strconv\.(Itoa|Format\w+))\(|^quoted|\.Flags\(\)$`)
 
-// UnquotedArguments returns the expressions that f inserts into a printed command without package shell. It examines format
-// strings and concatenations. A variable that holds quoted text says so by a name that starts with "quoted".
+// UnquotedArguments returns the expressions that f inserts into a printed command without package
+// shell. It examines format strings and concatenations. A variable that holds quoted text says so
+// by a name that starts with "quoted".
 func UnquotedArguments(f *File) []ast.Expr {
 	var found []ast.Expr
 	check := func(before string, value ast.Expr) {
@@ -37,6 +41,7 @@ func UnquotedArguments(f *File) []ast.Expr {
 			found = append(found, value)
 		}
 	}
+
 	ast.Inspect(f.Go, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.BinaryExpr:
@@ -46,6 +51,7 @@ func UnquotedArguments(f *File) []ast.Expr {
 		}
 		return true
 	})
+
 	return found
 }
 
@@ -59,7 +65,8 @@ func checkFormat(call *ast.CallExpr, check func(string, ast.Expr)) {
 	}
 }
 
-// concatenate appends the text of e to before, and calls check for each operand that is not a string literal.
+// concatenate appends the text of e to before, and calls check for each operand that is not a
+// string literal.
 func concatenate(e ast.Expr, before string, check func(string, ast.Expr)) string {
 	if sum, ok := e.(*ast.BinaryExpr); ok && sum.Op == token.ADD {
 		return concatenate(sum.Y, concatenate(sum.X, before, check), check)
@@ -83,13 +90,16 @@ func expand(format string, args []ast.Expr, check func(string, ast.Expr)) {
 		if letter == "%" {
 			continue
 		}
+
 		if m[2] >= 0 {
 			index, _ := strconv.Atoi(format[m[2]:m[3]])
 			next = index - 1
 		}
+
 		if next < len(args) && strings.Contains("svq", letter) {
 			check(before.String(), args[next])
 		}
+
 		next++
 		before.WriteString(hole)
 	}

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// A pair of gateways mirrors the changes that go through the gateway's vfs.FS. Any other change to the data directory is lost in a
-// takeover.
+// A pair of gateways mirrors the changes that go through the gateway's vfs.FS. Any other change to
+// the data directory is lost in a takeover.
 
 // gatewayCode lists the directories whose code may run in a gateway.
 var gatewayCode = []string{"admin", "appliance", "classify", "intercept", "replicate", "target", "raftstore/clone"}
@@ -52,20 +52,24 @@ func within(path string, list []string) bool {
 	return slices.ContainsFunc(list, func(dir string) bool { return strings.HasPrefix(path+"/", dir+"/") })
 }
 
-// CheckDataWrites returns a message for each place in f that could change a gateway's data directory without its vfs.FS.
+// CheckDataWrites returns a message for each place in f that could change a gateway's data
+// directory without its vfs.FS.
 func CheckDataWrites(f *File) (bad []string) {
 	if f.TestCode() || !within(f.Path, gatewayCode) {
 		return nil
 	}
+
 	for _, list := range directWriters {
 		if within(f.Path, list) {
 			return nil
 		}
 	}
+
 	report := func(name string) {
 		bad = append(bad, fmt.Sprintf("%s: %s bypasses the mirror of a pair: use the Files of daemon.Process, "+
 			"or list the file in directWriters if it cannot change a gateway's mirrored files", f.Path, name))
 	}
+
 	ast.Inspect(f.Go, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.CallExpr:
@@ -79,8 +83,10 @@ func CheckDataWrites(f *File) (bad []string) {
 				report(pkg + "." + name)
 			}
 		}
+
 		return true
 	})
+
 	return bad
 }
 
@@ -94,7 +100,8 @@ func qualifiedName(e ast.Expr) string {
 	return ""
 }
 
-// isReadOnly reports whether the flags of os.OpenFile name O_RDONLY, and nothing that creates or truncates.
+// isReadOnly reports whether the flags of os.OpenFile name O_RDONLY, and nothing that creates or
+// truncates.
 func isReadOnly(flags ast.Expr) bool {
 	text := types.ExprString(flags)
 	return strings.Contains(text, "O_RDONLY") && !strings.Contains(text, "O_CREAT") && !strings.Contains(text, "O_TRUNC")

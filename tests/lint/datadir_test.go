@@ -15,6 +15,7 @@ func TestDataWrites(t *testing.T) {
 			t.Error(msg)
 		}
 	}
+
 	for _, c := range []struct {
 		path, code string
 		want       int

@@ -16,13 +16,15 @@ var (
 	testsOfPackage   = regexp.MustCompile("`([a-z0-9/]+)` ((?:Test\\w+(?:, )?)+)")
 )
 
-// TestGuarantees checks docs/guarantees.md against the code. Each test that the page names exists, each guarantee has a
-// test in the quick tier, and each guarantee that a comment cites is on the page.
+// TestGuarantees checks docs/guarantees.md against the code. Each test that the page names exists,
+// each guarantee has a test in the quick tier, and each guarantee that a comment cites is on the
+// page.
 func TestGuarantees(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(root, "docs", "guarantees.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	files := tree(t)
 	tests := map[string]suite.Test{} // by "package Test"
 	for _, f := range files {
@@ -37,9 +39,11 @@ func TestGuarantees(t *testing.T) {
 			tests[f.Dir()+" "+test.Name] = test
 		}
 	}
+
 	known := map[string]bool{}
 	for _, section := range guaranteeSection.FindAllSubmatch(page, -1) {
 		known[string(section[1])] = true
+
 		quick := false
 		for _, m := range testsOfPackage.FindAllSubmatch(section[2], -1) {
 			for name := range strings.SplitSeq(strings.TrimSuffix(string(m[2]), ", "), ", ") {
@@ -50,13 +54,16 @@ func TestGuarantees(t *testing.T) {
 				quick = quick || found && test.FirstTier() == suite.Quick
 			}
 		}
+
 		if !quick {
 			t.Errorf("%s: none of its tests runs in `make test`", section[1])
 		}
 	}
+
 	if len(known) == 0 {
 		t.Fatal("docs/guarantees.md has no guarantees")
 	}
+
 	for _, f := range files {
 		if f.Go == nil || f.Generated {
 			continue

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Table maps a top-level directory to the top-level directories and sub-packages that it may import.
+// Table maps a top-level directory to the top-level directories and sub-packages that it may
+// import.
 type Table map[string][]string
 
 var tableRow = regexp.MustCompile(`^//\t([a-z]+)\s{2,}(.+)$`)
@@ -17,6 +18,7 @@ func ParseTable(doc []byte) (Table, error) {
 	if !found {
 		return nil, fmt.Errorf("doc.go has no heading %q", "Allowed imports")
 	}
+
 	t := Table{}
 	for line := range strings.Lines(rest) {
 		m := tableRow.FindStringSubmatch(strings.TrimRight(line, "\n"))
@@ -27,6 +29,7 @@ func ParseTable(doc []byte) (Table, error) {
 			t[m[1]] = targets(m[2])
 		}
 	}
+
 	return nil, fmt.Errorf("doc.go has no table below %q", "Allowed imports")
 }
 
@@ -52,8 +55,8 @@ func (t Table) Allows(top, pkg string) bool {
 
 func under(pkg, dir string) bool { return pkg == dir || strings.HasPrefix(pkg, dir+"/") }
 
-// innermost are the packages that name and hash things for every side; they import only each other. Their tests may
-// import what the directory may.
+// innermost are the packages that name and hash things for every side; they import only each other.
+// Their tests may import what the directory may.
 var innermost = []string{"intercept/ident", "intercept/leaf", "target/crc32c"}
 
 // testEnv is the package that test code anywhere in the tree may import.
@@ -76,6 +79,7 @@ func CheckImports(t Table, f *File) []string {
 			bad = append(bad, fmt.Sprintf("%s: %s may not import %s", f.Path, f.Dir(), pkg))
 		}
 	}
+
 	return bad
 }
 

@@ -21,6 +21,7 @@ func layers(t *testing.T) map[string]int {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	layerOf, dir := map[string]int{}, ""
 	for line := range strings.Lines(string(page)) {
 		if m := layerHeading.FindStringSubmatch(line); m != nil {
@@ -29,6 +30,7 @@ func layers(t *testing.T) map[string]int {
 			layerOf[dir+"/"+m[2]], _ = strconv.Atoi(m[1])
 		}
 	}
+
 	return layerOf
 }
 
@@ -39,7 +41,9 @@ func TestLayers(t *testing.T) {
 		if f.Go == nil || f.TestCode() {
 			continue
 		}
+
 		exists[f.Dir()] = true
+
 		for _, pkg := range f.Imports() {
 			parent, _, internal := strings.Cut(pkg, "/internal/")
 			switch {
@@ -54,6 +58,7 @@ func TestLayers(t *testing.T) {
 			}
 		}
 	}
+
 	for pkg := range layerOf {
 		if !exists[pkg] {
 			t.Errorf("docs/architecture.md lists %s, which does not exist", pkg)

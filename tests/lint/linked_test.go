@@ -2,8 +2,8 @@ package lint
 
 import "testing"
 
-// linked returns the packages of this module that the product code of some packages links, each with one chain of
-// imports that leads to it.
+// linked returns the packages of this module that the product code of some packages links, each
+// with one chain of imports that leads to it.
 func linked(t *testing.T, from func(pkg string) bool) map[string]string {
 	imports := map[string][]string{}
 	for _, f := range tree(t) {
@@ -11,6 +11,7 @@ func linked(t *testing.T, from func(pkg string) bool) map[string]string {
 			imports[f.Dir()] = append(imports[f.Dir()], f.Imports()...)
 		}
 	}
+
 	chains := map[string]string{}
 	var follow func(pkg, chain string)
 	follow = func(pkg, chain string) {
@@ -22,11 +23,13 @@ func linked(t *testing.T, from func(pkg string) bool) map[string]string {
 			follow(next, chain+" > "+next)
 		}
 	}
+
 	for pkg := range imports {
 		if from(pkg) {
 			follow(pkg, pkg)
 		}
 	}
+
 	return chains
 }
 
@@ -40,7 +43,8 @@ func TestProviderLinksNoWritePath(t *testing.T) {
 	}
 }
 
-// Package durable imports Pebble, which other programs should not have to build for the sake of the API client.
+// Package durable imports Pebble, which other programs should not have to build for the sake of the
+// API client.
 func TestClientLinksNoStorageCode(t *testing.T) {
 	if chain := linked(t, func(pkg string) bool { return pkg == "admin/client" })["intercept/durable"]; chain != "" {
 		t.Errorf("the API client links Pebble: %s", chain)

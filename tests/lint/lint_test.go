@@ -88,6 +88,7 @@ func TestPackageDocs(t *testing.T) {
 		}
 		documented[f.Dir()] = documented[f.Dir()] || path.Base(f.Path) == "doc.go" && f.Go.Doc != nil
 	}
+
 	for dir, ok := range documented {
 		if !ok {
 			t.Errorf("%s: no doc.go with a package comment directly above the package clause", dir)
@@ -109,8 +110,8 @@ func TestFormat(t *testing.T) {
 	}
 }
 
-// unfinished matches markers of work that was left for later. The words are written in pieces so that this file does not match itself. A
-// loop over a variable called now is not such a marker.
+// unfinished matches markers of work that was left for later. The words are written in pieces so
+// that this file does not match itself. A loop over a variable called now is not such a marker.
 var unfinished = regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME|XX` + `X)\b|(?i:\b(place` + `holder|simp` +
 	`lified|not imple` + `mented)\b|\bfor` + ` now\b(?: ?[^ :]|$))`)
 
@@ -129,8 +130,13 @@ func TestNothingLeftForLater(t *testing.T) {
 
 func TestUnfinished(t *testing.T) {
 	for text, want := range map[string]bool{
-		"// good enough for" + " now": true, "for" + " now, at least": true, "For" + " Now it works": true, "// TO" + "DO: x": true,
-		"for now := range x {": false, "wait for nowhere": false, "mastodon": false,
+		"// good enough for" + " now": true,
+		"for" + " now, at least":      true,
+		"For" + " Now it works":       true,
+		"// TO" + "DO: x":             true,
+		"for now := range x {":        false,
+		"wait for nowhere":            false,
+		"mastodon":                    false,
 	} {
 		if got := unfinished.MatchString(text); got != want {
 			t.Errorf("%q: %v, want %v", text, got, want)
@@ -145,6 +151,7 @@ func TestLinks(t *testing.T) {
 		if path.Ext(f.Path) != ".md" {
 			continue
 		}
+
 		for _, m := range link.FindAllSubmatch(f.Text, -1) {
 			u, err := url.Parse(string(m[1]))
 			if err != nil {
@@ -178,20 +185,28 @@ func TestReplacing(t *testing.T) {
 			t.Error(msg)
 		}
 	}
+
 	text := "package p\n\nfunc f() error { return os.Rename(\"a\", \"b\") }\n"
 	parsed, err := parser.ParseFile(token.NewFileSet(), "f.go", text, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for path, want := range map[string]int{"raftstore/f.go": 1, "raftstore/f_test.go": 0, "intercept/durable/file.go": 0, "tests/bench/f.go": 0} {
+
+	for path, want := range map[string]int{
+		"raftstore/f.go":            1,
+		"raftstore/f_test.go":       0,
+		"intercept/durable/file.go": 0,
+		"tests/bench/f.go":          0,
+	} {
 		if got := CheckReplacing(&File{Path: path, Go: parsed}); len(got) != want {
 			t.Errorf("%s: %q, want %d messages", path, got, want)
 		}
 	}
 }
 
-// rangeDeletions are the files that may delete a range of keys from a Pebble database, because none of their code runs per point.
-// Overlapping range deletions cost each memtable reader time quadratic in their number.
+// rangeDeletions are the files that may delete a range of keys from a Pebble database, because none
+// of their code runs per point. Overlapping range deletions cost each memtable reader time
+// quadratic in their number.
 var rangeDeletions = []string{"raftstore/index/rebuild.go"}
 
 func TestRangeDeletionsAreRare(t *testing.T) {

@@ -29,8 +29,8 @@ var readsMessages = map[string]string{
 	"target/shell/step.go":                    "the layout of a step, and not its words",
 }
 
-// comparesWording reports whether e compares a message with fixed words, or searches it for another message.
-// It recognizes messages only by their names.
+// comparesWording reports whether e compares a message with fixed words, or searches it for another
+// message. It recognizes messages only by their names.
 func comparesWording(e ast.Expr) bool {
 	var text, words ast.Expr
 	switch e := e.(type) {
@@ -46,6 +46,7 @@ func comparesWording(e ast.Expr) bool {
 			text, words = e.X, e.Y
 		}
 	}
+
 	return text != nil && messageExpr.MatchString(types.ExprString(text)) && wordingExpr.MatchString(types.ExprString(words))
 }
 

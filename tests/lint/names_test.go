@@ -21,6 +21,7 @@ func TestNamesInPages(t *testing.T) {
 			names[f.Path] = declared(f.Go)
 		}
 	}
+
 	checked := map[string]bool{}
 	for _, f := range files {
 		if path.Ext(f.Path) != ".md" {
@@ -33,6 +34,7 @@ func TestNamesInPages(t *testing.T) {
 			}
 		}
 	}
+
 	if !checked["docs/architecture.md"] {
 		t.Error("docs/architecture.md links no name to its file")
 	}
@@ -58,8 +60,10 @@ func declared(f *ast.File) map[string]bool {
 				names[id.Name] = true
 			}
 		}
+
 		return false
 	})
+
 	return names
 }
 

@@ -6,8 +6,15 @@ import (
 	"strings"
 )
 
-// renames are the calls that replace a file. Whoever uses them alone forgets a sync: of the file, or of its directory.
-var renames = map[string]bool{"os.Rename": true, "syscall.Rename": true, "unix.Rename": true, "unix.Renameat": true, "unix.Renameat2": true}
+// renames are the calls that replace a file. Whoever uses them alone forgets a sync: of the file,
+// or of its directory.
+var renames = map[string]bool{
+	"os.Rename":      true,
+	"syscall.Rename": true,
+	"unix.Rename":    true,
+	"unix.Renameat":  true,
+	"unix.Renameat2": true,
+}
 
 // renamers may use them, and why.
 var renamers = map[string]string{
@@ -17,12 +24,13 @@ var renamers = map[string]string{
 	"raftstore/bucket/cache.go":          "a cache may lose its files, and is faster without syncs",
 }
 
-// CheckReplacing returns a message for each call of f that replaces a file past package durable. Tests, and the programs in
-// tests, replace files of their own making.
+// CheckReplacing returns a message for each call of f that replaces a file past package durable.
+// Tests, and the programs in tests, replace files of their own making.
 func CheckReplacing(f *File) []string {
 	if renamers[f.Path] != "" || f.Top() == "tests" || strings.HasSuffix(f.Path, "_test.go") {
 		return nil
 	}
+
 	var bad []string
 	ast.Inspect(f.Go, func(n ast.Node) bool {
 		s, ok := n.(*ast.SelectorExpr)
@@ -35,5 +43,6 @@ func CheckReplacing(f *File) []string {
 		}
 		return true
 	})
+
 	return bad
 }

@@ -24,6 +24,7 @@ func TestSlowerTiersImportTestenv(t *testing.T) {
 			slower[f.Dir()] = true
 		}
 	}
+
 	for dir := range slower {
 		if !slices.Contains(imports[dir], testEnv) {
 			t.Errorf("%s has tests of slower tiers, so one of its test files needs: import _ %q", dir, Module+"/"+testEnv)

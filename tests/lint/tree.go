@@ -35,7 +35,8 @@ func (f *File) Top() string {
 // Dir returns the directory of f, "." for the root.
 func (f *File) Dir() string { return path.Dir(f.Path) }
 
-// Imports returns the packages of this module that a Go file imports, relative to the module's root.
+// Imports returns the packages of this module that a Go file imports, relative to the module's
+// root.
 func (f *File) Imports() []string {
 	var packages []string
 	for _, spec := range f.Go.Imports {
@@ -46,22 +47,25 @@ func (f *File) Imports() []string {
 	return packages
 }
 
-// TestCode reports whether f is a test, is below tests, or belongs to a package that supports tests.
+// TestCode reports whether f is a test, is below tests, or belongs to a package that supports
+// tests.
 func (f *File) TestCode() bool {
 	return strings.HasSuffix(f.Path, "_test.go") || f.Top() == "tests" || isTestSupport(f.Dir())
 }
 
-// isTestSupport reports whether a package exists for the tests of other packages, as net/http/httptest does.
+// isTestSupport reports whether a package exists for the tests of other packages, as
+// net/http/httptest does.
 func isTestSupport(dir string) bool { return strings.HasSuffix(dir, "test") }
 
-// Load reads the text files of the tree at root that the rules speak about. Directories with a go.mod of their own, built
-// files and test data are left out.
+// Load reads the text files of the tree at root that the rules speak about. Directories with a
+// go.mod of their own, built files and test data are left out.
 func Load(root string) ([]*File, error) {
 	var files []*File
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
+
 		rel, err := filepath.Rel(root, p)
 		if err != nil {
 			return err
@@ -72,6 +76,7 @@ func Load(root string) ([]*File, error) {
 		if !d.Type().IsRegular() || !checked(d.Name()) {
 			return nil
 		}
+
 		f, err := load(p, filepath.ToSlash(rel))
 		if err == nil {
 			files = append(files, f)
@@ -103,10 +108,12 @@ func load(p, rel string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	f := &File{Path: rel, Text: text}
 	if path.Ext(rel) != ".go" {
 		return f, nil
 	}
+
 	f.Go, err = parser.ParseFile(token.NewFileSet(), rel, text, parser.ParseComments|parser.SkipObjectResolution)
 	if err == nil {
 		f.Generated = ast.IsGenerated(f.Go)

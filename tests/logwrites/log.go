@@ -51,18 +51,20 @@ type Log struct {
 	sectorBytes int64
 }
 
-// Open reads a log's entries but not their data. The error wraps ErrFormat if the log is invalid. The content of r must
-// not change while the Log is in use.
+// Open reads a log's entries but not their data. The error wraps ErrFormat if the log is invalid.
+// The content of r must not change while the Log is in use.
 func Open(r io.ReaderAt) (*Log, error) {
 	head := make([]byte, sectorBytesMin)
 	if _, err := r.ReadAt(head, 0); err != nil {
 		return nil, fmt.Errorf("head of the record: %w", err)
 	}
+
 	m, v, n := binary.LittleEndian.Uint64(head), binary.LittleEndian.Uint64(head[8:]), binary.LittleEndian.Uint64(head[16:])
 	sector := int64(binary.LittleEndian.Uint32(head[24:]))
 	if m != magic || v != version || sector < sectorBytesMin || sector > sectorBytesMax || sector%sectorBytesMin != 0 {
 		return nil, fmt.Errorf("%w: magic %#x, version %d, sectors of %d bytes", ErrFormat, m, v, sector)
 	}
+
 	l := &Log{r: r, sectorBytes: sector}
 	at := sector
 	for range n {
@@ -73,6 +75,7 @@ func Open(r io.ReaderAt) (*Log, error) {
 		l.Entries = append(l.Entries, e)
 		at = next
 	}
+
 	return l, nil
 }
 
@@ -82,13 +85,16 @@ func (l *Log) entry(at int64) (Entry, int64, error) {
 	if _, err := l.r.ReadAt(b, at); err != nil {
 		return Entry{}, 0, err
 	}
+
 	first, count := binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])
 	length := binary.LittleEndian.Uint64(b[24:])
 	e := Entry{Flags: Flag(binary.LittleEndian.Uint64(b[16:])), data: at + l.sectorBytes}
+
 	limit := uint64(math.MaxInt64/4) / uint64(l.sectorBytes)
 	if first > limit || count > limit || length > uint64(l.sectorBytes-headerBytes) {
 		return Entry{}, 0, fmt.Errorf("%w: %d sectors from %d on, mark of %d bytes", ErrFormat, count, first, length)
 	}
+
 	e.Off, e.Len = int64(first)*l.sectorBytes, int64(count)*l.sectorBytes
 	next := e.data
 	switch {
@@ -97,6 +103,7 @@ func (l *Log) entry(at int64) (Entry, int64, error) {
 	case !e.Is(Discard):
 		next += e.Len
 	}
+
 	if next < at || next > math.MaxInt64/4 {
 		return Entry{}, 0, fmt.Errorf("%w: %d sectors", ErrFormat, count)
 	}

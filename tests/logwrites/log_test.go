@@ -15,6 +15,7 @@ func record(sector int, entries ...Entry) []byte {
 	binary.LittleEndian.PutUint64(b[8:], version)
 	binary.LittleEndian.PutUint64(b[16:], uint64(len(entries)))
 	binary.LittleEndian.PutUint32(b[24:], uint32(sector))
+
 	for i, e := range entries {
 		head := make([]byte, sector)
 		binary.LittleEndian.PutUint64(head, uint64(e.Off)/uint64(sector))
@@ -27,6 +28,7 @@ func record(sector int, entries ...Entry) []byte {
 			b = append(b, bytes.Repeat([]byte{byte(1 + i)}, int(e.Len))...)
 		}
 	}
+
 	return b
 }
 
@@ -61,10 +63,12 @@ func TestApply(t *testing.T) {
 	if l.Entries[3].Mark != "17" || len(l.Entries) != len(course) {
 		t.Fatalf("entries %+v", l.Entries)
 	}
+
 	d := make(disk, 4096)
 	if err := l.Apply(d, 0, len(course)); err != nil {
 		t.Fatal(err)
 	}
+
 	for sector, want := range []byte{6, 0, 0, 0, 5, 5, 9, 0} {
 		if !bytes.Equal(d[sector*512:][:512], bytes.Repeat([]byte{want}, 512)) {
 			t.Errorf("sector %d begins with %d, want %d", sector, d[sector*512], want)
@@ -100,6 +104,7 @@ func TestTail(t *testing.T) {
 		}
 		seen[[2]byte{d[2048], d[2560]}], discarded[d[512]] = true, true
 	}
+
 	if len(seen) != 4 || len(discarded) != 2 {
 		t.Errorf("outcomes of a write of two sectors %v, of a discard %v", seen, discarded)
 	}
@@ -121,6 +126,7 @@ func TestOpenRefuses(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
+
 	if _, err := Open(bytes.NewReader(make([]byte, 512))); !errors.Is(err, ErrFormat) {
 		t.Errorf("zeroes: %v", err)
 	}
@@ -129,6 +135,7 @@ func TestOpenRefuses(t *testing.T) {
 func FuzzOpen(f *testing.F) {
 	f.Add(record(512, course...))
 	f.Add(record(4096, Entry{Len: 4096}, Entry{Flags: Mark, Mark: "begin"}))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		l, err := Open(bytes.NewReader(b))
 		if err != nil {

@@ -17,7 +17,8 @@ var (
 	snapshotNames = []string{"noon", "night", "monday"}
 )
 
-// chooser chooses steps. It prefers commands that suit the present state, so that sequences get far.
+// chooser chooses steps. It prefers commands that suit the present state, so that sequences get
+// far.
 type chooser struct {
 	rng   *rand.Rand
 	files int // number of file names that it has used
@@ -51,6 +52,7 @@ func (c *chooser) step(s *state, i int) step {
 	if i < len(opening) {
 		return step{commands: opening[i : i+1]}
 	}
+
 	at := c.target(s)
 	out := step{commands: []command{c.command(s, at)}}
 	if c.percent(25) {
@@ -59,10 +61,13 @@ func (c *chooser) step(s *state, i int) step {
 		}
 		out.commands = append(out.commands, c.command(s, at))
 	}
+
 	if first := out.commands[0]; first.restores != "" && c.percent(15) {
 		out.commands = []command{first, cancelRestore(first.at, first.restores)}
 	}
+
 	out.delay = time.Duration(c.rng.IntN(1<<c.rng.IntN(7))) * time.Millisecond
+
 	switch n := c.rng.IntN(100); {
 	case n < 1:
 		out.kill = node
@@ -71,6 +76,7 @@ func (c *chooser) step(s *state, i int) step {
 	case n < 10:
 		out.interrupt, out.delay = true, out.delay+time.Millisecond
 	}
+
 	return out
 }
 
@@ -94,7 +100,8 @@ func (c *chooser) target(s *state) target {
 	return prefer(c, used, all)
 }
 
-// alternative is a command with the weight of its choice. Choosing among built commands keeps the weights beside their conditions.
+// alternative is a command with the weight of its choice. Choosing among built commands keeps the
+// weights beside their conditions.
 type alternative struct {
 	weight int
 	command
@@ -114,10 +121,12 @@ func (c *chooser) command(s *state, at target) command {
 	for _, a := range all {
 		total += a.weight
 	}
+
 	n := c.rng.IntN(total)
 	for ; n >= all[0].weight; all = all[1:] {
 		n -= all[0].weight
 	}
+
 	chosen := all[0].command
 	chosen.whileAttached = chosen.revertsTo == "" && c.percent(15) // a revert would wait for seconds before it refuses
 	return chosen
@@ -142,15 +151,24 @@ func (c *chooser) volumeCommands(s *state, at target) []alternative {
 			attached, hasDisk = append(attached, filepath.Base(d.Place)), hasDisk || d.Volume == volume
 		}
 	}
+
 	if c.percent(5) {
 		file = pick(c, []string{"web.img", "db.img"}) // it may be in use, or have another volume's content
 	}
-	back := api.RevertRequest{Volume: pick(c, []string{"", volume, volume, name}), Point: c.snapshotOf(s, at), Yes: c.percent(30), DiscardUnsent: c.percent(40)}
+
+	back := api.RevertRequest{
+		Volume:        pick(c, []string{"", volume, volume, name}),
+		Point:         c.snapshotOf(s, at),
+		Yes:           c.percent(30),
+		DiscardUnsent: c.percent(40),
+	}
+
 	writable := when(readOnly(at.Group), 1, 4)
 	point, known := s.snapshots[snapshotKey{at.ID, back.Point}]
 	if len(point.Volumes) > 0 && back.Volume != "" && c.percent(80) {
 		back.Volume = pick(c, point.Volumes).Name
 	}
+
 	return []alternative{
 		{writable * when(len(at.Volumes) == 0, 6, 2), createVolume(gw, group, name)},
 		{writable, createProtectedVolume(gw, group, name)},
@@ -184,6 +202,7 @@ func (c *chooser) groupCommands(s *state, at target) []alternative {
 	if i := slices.IndexFunc(s.status[node].Groups, overQuota); i >= 0 {
 		quota = alternative{50, setQuota(s.clusterName(target{gw, s.status[node].Groups[i]}), 0)}
 	}
+
 	return []alternative{
 		{writable * 3, createSnapshot(gw, group, pick(c, snapshotNames))},
 		{2, createMoment(gw, pick(c, snapshotNames), groupNames[:2])},
@@ -209,16 +228,19 @@ func (c *chooser) siteCommands(s *state, at target) []alternative {
 	if i := slices.IndexFunc(s.failovers, func(f api.Failover) bool { return f.ID == at.ID }); i >= 0 {
 		plan = s.failovers[i]
 	}
+
 	missing, places := map[string]string{}, map[string]string{}
 	for _, name := range plan.Lacking {
 		if c.percent(90) {
 			missing[name] = c.newFile()
 		}
 	}
+
 	start := pick(c, []api.MigrationStart{{}, {}, {Handover: true}, {Instant: true, Places: places}})
 	for _, name := range at.Volumes {
 		places[name] = c.newFile()
 	}
+
 	there := s.group(other, at.ID)
 	idle := failedOver(plan) || at.Moved && (there.ID == "" || readOnly(there)) // no gateway has the group
 	lost, migrating := readOnly(at.Group), migrating(at.Group)

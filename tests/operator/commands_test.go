@@ -17,7 +17,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// command is one command of an operator, with its scope. It refers to everything by name, so that it can be replayed on new daemons.
+// command is one command of an operator, with its scope. It refers to everything by name, so that
+// it can be replayed on new daemons.
 type command struct {
 	at   string // the daemon
 	line string // what an operator would type after weir; paths are relative to the world's directory
@@ -79,7 +80,11 @@ func (c command) dropsSnapshot(s *state, key snapshotKey) bool {
 
 // plain returns a command that promises nothing beyond the general rules.
 func plain(at, line string, call func(ctx context.Context, w *world, d *client.Client) error) command {
-	return command{at: at, line: line, run: func(ctx context.Context, w *world, d *client.Client) (promise, error) { return nil, call(ctx, w, d) }}
+	return command{
+		at:   at,
+		line: line,
+		run:  func(ctx context.Context, w *world, d *client.Client) (promise, error) { return nil, call(ctx, w, d) },
+	}
 }
 
 func errorOf[T any](_ T, err error) error { return err }
@@ -115,13 +120,19 @@ func createVolume(at, group, name string) command {
 	return c
 }
 
-// createProtectedVolume also creates the group unless it exists, and a standby file in the world's directory.
+// createProtectedVolume also creates the group unless it exists, and a standby file in the world's
+// directory.
 func createProtectedVolume(at, group, name string) command {
 	line := fmt.Sprintf("volume create %s/%s %d --protect --nbd --host 127.0.0.1", group, name, volumeBlocks*blockBytes)
 	c := command{at: at, line: line, creates: name}
 	c.run = func(ctx context.Context, _ *world, d *client.Client) (promise, error) {
 		access := &api.VolumeAccess{Hosts: []api.AccessEntry{{Name: "127.0.0.1"}}}
-		v, err := workflow.CreateProtectedVolume(ctx, d, api.VolumeCreate{Name: name, Group: group, Size: volumeBlocks * blockBytes, Access: access}, "")
+		v, err := workflow.CreateProtectedVolume(ctx, d, api.VolumeCreate{
+			Name:   name,
+			Group:  group,
+			Size:   volumeBlocks * blockBytes,
+			Access: access,
+		}, "")
 		return func(*model, *state) error {
 			if v.Group != group || len(v.Steps) == 0 {
 				return fmt.Errorf("it is in group %s, and has %d recipes for hosts", v.Group, len(v.Steps))
@@ -129,6 +140,7 @@ func createProtectedVolume(at, group, name string) command {
 			return nil
 		}, err
 	}
+
 	return c
 }
 
@@ -139,6 +151,7 @@ func importVolume(at, group, name, file string, adopt bool) command {
 	if adopt {
 		line = fmt.Sprintf("volume create %s/%s --adopt %s", group, name, file)
 	}
+
 	c := plain(at, line, func(ctx context.Context, w *world, d *client.Client) error {
 		switch err := writeImage(w.path(file), initial); {
 		case err != nil:
@@ -149,6 +162,7 @@ func importVolume(at, group, name, file string, adopt bool) command {
 		in := calls.ImportVolumeIn{Volume: name, VolumeImport: api.VolumeImport{Source: w.path(file), Group: group}}
 		return errorOf(client.Follow(ctx, d, calls.ImportVolume, in, nil))
 	})
+
 	c.creates, c.initial = name, initial
 	return c
 }
@@ -204,7 +218,12 @@ func forgetHosts(at, name string) command {
 func revert(at, group string, in api.RevertRequest) command {
 	line := fmt.Sprintf("volume revert %s/%s@%s", group, cmp.Or(in.Volume, "VOLUME"), in.Point) + option(in.Volume == "", "--all-volumes") +
 		option(in.Yes, "--yes") + option(in.DiscardUnsent, "--discard-unsent")
-	return command{at: at, line: line, group: group, volume: in.Volume, revertsTo: in.Point,
+	return command{
+		at:        at,
+		line:      line,
+		group:     group,
+		volume:    in.Volume,
+		revertsTo: in.Point,
 		run: func(ctx context.Context, _ *world, d *client.Client) (promise, error) {
 			out, err := d.Revert(ctx, group, in, nil)
 			return func(m *model, after *state) error {
@@ -219,35 +238,48 @@ func revert(at, group string, in api.RevertRequest) command {
 				}
 				return nil
 			}, err
-		}}
+		},
+	}
 }
 
-// revertByTime reverts to the time of a snapshot. It first takes the name away, so that the point may have to come from the journal, and
-// gives it back to the point that the time selects. If the snapshot lacks the volume, the command uses the name instead: the time would
-// select a point of the volume's former group, whose content the model does not know.
+// revertByTime reverts to the time of a snapshot. It first takes the name away, so that the point
+// may have to come from the journal, and gives it back to the point that the time selects. If the
+// snapshot lacks the volume, the command uses the name instead: the time would select a point of
+// the volume's former group, whose content the model does not know.
 func revertByTime(at, group string, in api.RevertRequest) command {
 	name := in.Point
 	c := revert(at, group, in)
 	c.line = strings.Replace(c.line, "@"+name, "@TIME-OF-"+name, 1)
 	c.snapshot = name
+
 	c.run = func(ctx context.Context, w *world, d *client.Client) (promise, error) {
 		rename := func(point, to string) (api.Snapshot, error) {
-			return client.Do(ctx, d, calls.NameSnapshot, calls.ToPoint[api.SnapshotName]{Group: group, Point: point, Body: api.SnapshotName{Name: to}})
+			return client.Do(ctx, d, calls.NameSnapshot, calls.ToPoint[api.SnapshotName]{
+				Group: group,
+				Point: point,
+				Body:  api.SnapshotName{Name: to},
+			})
 		}
+
 		was, err := d.Snapshot(ctx, group, name)
 		if err != nil {
 			return nil, err
 		}
+
 		if in.Volume != "" {
 			if v, err := d.Volume(ctx, in.Volume); err != nil || !hasLineage(was, v.ID) {
 				return revert(at, group, in).run(ctx, w, d)
 			}
 		}
-		// From here on, an error is no refusal, because the name may be gone. Retention may delete the point before the call answers.
+
+		// From here on, an error is no refusal, because the name may be gone. Retention may delete
+		// the point before the call answers.
 		if _, err := rename(name, ""); err != nil && !errors.Is(err, api.ErrNotFound) {
 			return nil, errors.New(err.Error())
 		}
+
 		time.Sleep(retentionPause)
+
 		got, err := client.Follow(ctx, d, calls.AssembleSnapshot, calls.AssembleSnapshotIn{Group: group, Time: was.Time}, nil)
 		switch {
 		case err != nil:
@@ -257,10 +289,12 @@ func revertByTime(at, group string, in api.RevertRequest) command {
 		case got.Point.Digest != was.Point.Digest:
 			return func(*model, *state) error { return fmt.Errorf("the time selects %+v, want %+v", got, was) }, nil
 		}
+
 		named, err := rename(fmt.Sprint(got.Point.End), name)
 		if err != nil || named.Point.Digest != was.Point.Digest {
 			return nil, fmt.Errorf("the point was not named again: %v", err)
 		}
+
 		byTime := in
 		byTime.Point, byTime.Time = "", was.Time
 		kept, err := revert(at, group, byTime).run(ctx, w, d)
@@ -269,13 +303,16 @@ func revertByTime(at, group string, in api.RevertRequest) command {
 		}
 		return kept, nil
 	}
+
 	return c
 }
 
-// retentionPause usually suffices for retention to delete a point. The result of revertByTime does not depend on it.
+// retentionPause usually suffices for retention to delete a point. The result of revertByTime does
+// not depend on it.
 const retentionPause = 1200 * time.Millisecond
 
-// hasLineage reports whether a point contains the volume with an ID, or a volume of the same lineage.
+// hasLineage reports whether a point contains the volume with an ID, or a volume of the same
+// lineage.
 func hasLineage(point api.Snapshot, id string) bool {
 	return slices.ContainsFunc(point.Volumes, func(v api.SnapshotVolume) bool { return sameLineage(v.ID, id) })
 }
@@ -287,7 +324,9 @@ func sameLineage(a, b string) bool {
 }
 
 func createSnapshot(at, group, name string) command {
-	return command{at: at, line: fmt.Sprintf("snapshot create %s/VOLUME@%s", group, name),
+	return command{
+		at:   at,
+		line: fmt.Sprintf("snapshot create %s/VOLUME@%s", group, name),
 		run: func(ctx context.Context, _ *world, d *client.Client) (promise, error) {
 			out, err := d.CreateSnapshot(ctx, group, name)
 			return func(m *model, after *state) error {
@@ -301,7 +340,8 @@ func createSnapshot(at, group, name string) command {
 				}
 				return nil
 			}, err
-		}}
+		},
+	}
 }
 
 func createMoment(at, name string, groups []string) command {
@@ -320,7 +360,11 @@ func deleteSnapshot(at, group, name string) command {
 
 func renameSnapshot(at, group, name, to string) command {
 	c := plain(at, fmt.Sprintf("snapshot name %s/VOLUME@%s %s", group, name, to), func(ctx context.Context, _ *world, d *client.Client) error {
-		return errorOf(client.Do(ctx, d, calls.NameSnapshot, calls.ToPoint[api.SnapshotName]{Group: group, Point: name, Body: api.SnapshotName{Name: to}}))
+		return errorOf(client.Do(ctx, d, calls.NameSnapshot, calls.ToPoint[api.SnapshotName]{
+			Group: group,
+			Point: name,
+			Body:  api.SnapshotName{Name: to},
+		}))
 	})
 	c.group, c.snapshot = group, name
 	return c
@@ -338,7 +382,8 @@ func serveClone(group, point, name string) command {
 	})
 }
 
-// deleteClone deletes the first clone. It takes no name, because the clones of instant cutovers have random names.
+// deleteClone deletes the first clone. It takes no name, because the clones of instant cutovers
+// have random names.
 func deleteClone() command {
 	return plain(node, "clone delete FIRST-CLONE", func(ctx context.Context, _ *world, d *client.Client) error {
 		clones, err := d.Clones(ctx)
@@ -433,21 +478,35 @@ func cancelRestore(at, group string) command {
 
 // decide is weir group restore, takeover and overwrite. The disks of in are file names.
 func decide(at, group string, in api.GroupAct) command {
-	c := command{at: at, line: "group " + in.Act + " " + group + option(in.From != "", "--from "+in.From) + fileOptions("--disk", in.Disks), decides: true, disks: in.Disks}
+	c := command{
+		at:      at,
+		line:    "group " + in.Act + " " + group + option(in.From != "", "--from "+in.From) + fileOptions("--disk", in.Disks),
+		decides: true,
+		disks:   in.Disks,
+	}
+
 	if in.Act == api.ActRestore {
 		c.replaces, c.restores = group, group
 	}
+
 	c.run = func(ctx context.Context, w *world, d *client.Client) (promise, error) {
 		st, err := d.Status(ctx)
 		if err != nil {
 			return nil, err
 		}
+
 		atNode, _ := w.api(node).Status(ctx)                   // the node may have been killed
 		force := slices.ContainsFunc(atNode.Groups, overQuota) // the present gateway cannot send its last writes
-		decision, err := workflow.Decide(ctx, d, st, group, api.GroupAct{Act: in.Act, From: in.From, Disks: w.paths(in.Disks), Force: force})
+		decision, err := workflow.Decide(ctx, d, st, group, api.GroupAct{
+			Act:   in.Act,
+			From:  in.From,
+			Disks: w.paths(in.Disks),
+			Force: force,
+		})
 		if err != nil {
 			return nil, err
 		}
+
 		_, err = decision.Wait(ctx, func(workflow.Stage) {})
 		return func(m *model, after *state) error {
 			for _, v := range after.volumesOf(at, group) {
@@ -458,6 +517,7 @@ func decide(at, group string, in api.GroupAct) command {
 			return nil
 		}, err
 	}
+
 	return c
 }
 
@@ -465,7 +525,11 @@ func decide(at, group string, in api.GroupAct) command {
 func startMigration(at, group string, in api.MigrationStart) command {
 	line := "migrate start " + group + option(in.Handover, "--handover") + option(in.Instant, "--instant") + fileOptions("--place", in.Places)
 	return plain(at, line, func(ctx context.Context, w *world, d *client.Client) error {
-		return errorOf(d.StartMigration(ctx, group, api.MigrationStart{Handover: in.Handover, Instant: in.Instant, Places: w.paths(in.Places)}))
+		return errorOf(d.StartMigration(ctx, group, api.MigrationStart{
+			Handover: in.Handover,
+			Instant:  in.Instant,
+			Places:   w.paths(in.Places),
+		}))
 	})
 }
 
@@ -482,43 +546,57 @@ func closeMigration(at, group string) command {
 }
 
 func cutover(at, group string) command {
-	return command{at: at, line: "migrate cutover " + group, run: func(ctx context.Context, _ *world, d *client.Client) (promise, error) {
-		out, err := d.Cutover(ctx, group, quiet)
-		return func(m *model, after *state) error {
-			places := map[string]string{}
-			for _, d := range out.Disks {
-				places[d.Volume] = d.Place
-			}
-			for _, v := range cmp.Or(out.Clone, &api.MigrationClone{}).Volumes {
-				places[v.Volume] = v.Place
-			}
-			for _, v := range after.volumesOf(at, group) {
-				if !readOnly(after.group(at, v.GroupID)) {
-					return errors.New("the source still accepts writes")
+	return command{
+		at:   at,
+		line: "migrate cutover " + group,
+		run: func(ctx context.Context, _ *world, d *client.Client) (promise, error) {
+			out, err := d.Cutover(ctx, group, quiet)
+			return func(m *model, after *state) error {
+				places := map[string]string{}
+				for _, d := range out.Disks {
+					places[d.Volume] = d.Place
 				}
-				m.cutOver = append(m.cutOver, v)
-				if got, err := readImage(places[v.Name]); !out.Handover && !slices.Equal(got, v.content) {
-					return fmt.Errorf("the destination of %s holds %v, want %v: %v", v.Name, got, v.content, err)
+
+				for _, v := range cmp.Or(out.Clone, &api.MigrationClone{}).Volumes {
+					places[v.Volume] = v.Place
 				}
-			}
-			return nil
-		}, err
-	}}
+
+				for _, v := range after.volumesOf(at, group) {
+					if !readOnly(after.group(at, v.GroupID)) {
+						return errors.New("the source still accepts writes")
+					}
+					m.cutOver = append(m.cutOver, v)
+					if got, err := readImage(places[v.Name]); !out.Handover && !slices.Equal(got, v.content) {
+						return fmt.Errorf("the destination of %s holds %v, want %v: %v", v.Name, got, v.content, err)
+					}
+				}
+
+				return nil
+			}, err
+		},
+	}
 }
 
 // failback brings a group back from the gateway from, or as from a lost gateway if that is empty.
 func failback(at, group, from string) command {
 	line := "migrate failback " + group + option(from != "", "--from "+from) + option(from == "", "--lost")
-	return command{at: at, line: line, replaces: group, decides: true, mayWait: true,
+	return command{
+		at:       at,
+		line:     line,
+		replaces: group,
+		decides:  true,
+		mayWait:  true,
 		run: func(ctx context.Context, w *world, d *client.Client) (promise, error) {
 			opt := workflow.FailbackOptions{Lost: from == ""}
 			if from != "" {
 				opt.Source = w.api(from)
 			}
+
 			fb, err := workflow.StartFailback(ctx, d, group, opt)
 			if err != nil {
 				return nil, err
 			}
+
 			out, err := fb.Wait(ctx, func(workflow.Stage) {})
 			return func(_ *model, after *state) error {
 				for _, v := range after.volumes {
@@ -531,27 +609,37 @@ func failback(at, group, from string) command {
 				}
 				return nil
 			}, err
-		}}
+		},
+	}
 }
 
 func failover(name string, force bool, disks map[string]string) command {
-	return command{at: node, line: "failover " + name + option(force, "--force") + fileOptions("--disk", disks), decides: true,
+	return command{
+		at:      node,
+		line:    "failover " + name + option(force, "--force") + fileOptions("--disk", disks),
+		decides: true,
 		run: func(ctx context.Context, w *world, d *client.Client) (promise, error) {
 			out, err := d.Failover(ctx, api.FailoverRequest{Group: name, Force: force, Disks: w.paths(disks)}, quiet)
 			return yieldsVolumes(out), err
-		}}
+		},
+	}
 }
 
 func failoverGateway(name string) command {
-	return command{at: node, line: "failover " + name + " --force", decides: true,
+	return command{
+		at:      node,
+		line:    "failover " + name + " --force",
+		decides: true,
 		run: func(ctx context.Context, _ *world, d *client.Client) (promise, error) {
 			in := api.FailoverGroupsRequest{Groups: []string{name}, Force: true}
 			out, err := client.Follow(ctx, d, calls.FailoverGroups, in, quiet)
 			return yieldsVolumes(out.Items...), err
-		}}
+		},
+	}
 }
 
-// yieldsVolumes is the promise of a failover: each volume has a disk, which holds what the provider had.
+// yieldsVolumes is the promise of a failover: each volume has a disk, which holds what the provider
+// had.
 func yieldsVolumes(groups ...api.Failover) promise {
 	return func(m *model, _ *state) error {
 		for _, g := range groups {

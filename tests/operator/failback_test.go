@@ -18,8 +18,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// failBackTo is weir failback at the node, and then at the gateway. With hold it only copies, and cancelFailbacks then leaves a
-// partly overwritten group to the next commands.
+// failBackTo is weir failback at the node, and then at the gateway. With hold it only copies, and
+// cancelFailbacks then leaves a partly overwritten group to the next commands.
 func failBackTo(at target, hold bool) command {
 	line := "failback --yes " + at.Name + option(hold, "--hold")
 	c := command{at: at.gateway, line: line, replaces: at.Name, returns: at.ID, decides: true}
@@ -28,16 +28,19 @@ func failBackTo(at target, hold bool) command {
 			in.Machine = at.ID
 			return client.Do(ctx, d, calls.RequestFailback, calls.With[api.FailbackRequest]{Body: in})
 		}
+
 		run, err := request(w.api(node), api.FailbackRequest{Hold: hold})
 		for i := 0; i < 2 && err == nil; i++ { // the first reply has the confirmation
 			run, err = request(d, api.FailbackRequest{Authorize: run.Confirmation})
 		}
+
 		for err == nil && run.Ended.IsZero() && run.Action == "" && run.Progress().Waiting == "" {
 			list, failed := client.Do(ctx, d, calls.ListFailbackRuns, calls.None{})
 			if err = cmp.Or(failed, backoff.Sleep(ctx, 100*time.Millisecond)); err == nil {
 				run, err = run.Find(list.Items)
 			}
 		}
+
 		return func(m *model, after *state) error {
 			for _, v := range after.volumesOf(at.gateway, at.Name) {
 				if want := m.recoverableOf(v.GroupID, v.ID); run.Stage == api.StageDone && !want.allows(v.content) {
@@ -47,17 +50,27 @@ func failBackTo(at target, hold bool) command {
 			return nil
 		}, err
 	}
+
 	return c
 }
 
-// failBackFromLost is weir failback --lost. The other gateway runs at the start of every step, so the command must mostly be refused.
+// failBackFromLost is weir failback --lost. The other gateway runs at the start of every step, so
+// the command must mostly be refused.
 func failBackFromLost(at target) command {
-	c := command{at: at.gateway, line: "failback --lost --yes " + at.Name, replaces: at.Name, decides: true, mayWait: true}
+	c := command{
+		at:       at.gateway,
+		line:     "failback --lost --yes " + at.Name,
+		replaces: at.Name,
+		decides:  true,
+		mayWait:  true,
+	}
+
 	c.run = func(ctx context.Context, _ *world, d *client.Client) (promise, error) {
 		before, err := d.Status(ctx)
 		if err != nil {
 			return nil, err
 		}
+
 		in := api.FailbackRequest{FailbackScope: api.FailbackScope{Machine: at.Name}, Lost: true}
 		for range 2 { // the first reply has the confirmation
 			run, err := client.Do(ctx, d, calls.RequestFailback, calls.With[api.FailbackRequest]{Body: in})
@@ -66,16 +79,19 @@ func failBackFromLost(at target) command {
 			}
 			in.Authorize = run.Confirmation
 		}
+
 		failback, err := workflow.JoinFailback(d, before, at.Name)
 		if err != nil {
 			return nil, err
 		}
 		return nil, errorOf(failback.Wait(ctx, func(workflow.Stage) {}))
 	}
+
 	return c
 }
 
-// cancelFailbacks returns an error until all failbacks have ended. It cancels those whose commands were refused or interrupted.
+// cancelFailbacks returns an error until all failbacks have ended. It cancels those whose commands
+// were refused or interrupted.
 func (w *world) cancelFailbacks(ctx context.Context) error {
 	list, err := client.Do(ctx, w.api(node), calls.ListFailbackRuns, calls.None{})
 	for _, r := range list.Items {
@@ -87,7 +103,8 @@ func (w *world) cancelFailbacks(ctx context.Context) error {
 	return err
 }
 
-// Random sequences rarely get this far. A group is handed over, a failback is canceled and undone by an overwrite, and another one ends.
+// Random sequences rarely get this far. A group is handed over, a failback is canceled and undone
+// by an overwrite, and another one ends.
 //
 //weir:full-only
 func TestOperatorFailsBack(t *testing.T) {
@@ -95,6 +112,7 @@ func TestOperatorFailsBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	home, other, w := gateways[0], gateways[1], &world{binary: binary}
 	away := decide(other, "mail", api.GroupAct{Act: api.ActRestore, From: home + "/mail"})
 	commands := func(at target) []command {
@@ -104,10 +122,12 @@ func TestOperatorFailsBack(t *testing.T) {
 			away, failBackTo(at, true), decide(home, "mail", api.GroupAct{Act: api.ActOverwrite}), away, failBackTo(at, false),
 		}
 	}
+
 	next := func(now *state, i int) step {
 		g, _ := now.status[home].Group("mail")
 		return step{commands: commands(target{home, g})[i : i+1]}
 	}
+
 	_, err = w.play(t.Context(), len(commands(target{})), next, func(_ int, s step, results []result) {
 		testenv.Progress(t, "%v: %q", s, results)
 		if len(results) == 0 || results[0].err != nil {

@@ -9,12 +9,13 @@ import (
 	"time"
 )
 
-// handlerLimit is how long a daemon gets to finish an interrupted request. A request that continues longer, for example at a full
-// quota, counts as an operation in the background.
+// handlerLimit is how long a daemon gets to finish an interrupted request. A request that continues
+// longer, for example at a full quota, counts as an operation in the background.
 const handlerLimit = 10 * time.Second
 
-// requests keeps a second descriptor of each connection that commands use. A daemon may still carry out a request after its client has
-// given up, and the model must not look at the state before that has happened.
+// requests keeps a second descriptor of each connection that commands use. A daemon may still carry
+// out a request after its client has given up, and the model must not look at the state before that
+// has happened.
 type requests struct {
 	mu    sync.Mutex
 	conns []*net.TCPConn
@@ -36,8 +37,8 @@ func (r *requests) track(ctx context.Context) context.Context {
 	}})
 }
 
-// interrupt tells the daemons that the clients have gone, and waits until they close the connections, which they do when the handlers
-// have returned. The commands must have ended.
+// interrupt tells the daemons that the clients have gone, and waits until they close the
+// connections, which they do when the handlers have returned. The commands must have ended.
 func (r *requests) interrupt() {
 	deadline := time.Now().Add(handlerLimit)
 	for _, conn := range r.conns {

@@ -23,7 +23,8 @@ var (
 	patience   = flag.Duration("patience", time.Minute, "after how long an operation counts as one that does not end")
 )
 
-// sequenceSteps is how many steps run on one set of daemons. It keeps a failing sequence short enough to shrink.
+// sequenceSteps is how many steps run on one set of daemons. It keeps a failing sequence short
+// enough to shrink.
 const sequenceSteps = 100
 
 // step is what the operator does between two checks of the model.
@@ -39,6 +40,7 @@ func (s step) String() string {
 	for _, c := range s.commands {
 		lines = append(lines, c.at+"$ weir "+c.line)
 	}
+
 	text := strings.Join(lines, " & ")
 	switch {
 	case s.kill != "":
@@ -46,6 +48,7 @@ func (s step) String() string {
 	case s.interrupt:
 		text += fmt.Sprintf("  # Ctrl-C after %v", s.delay)
 	}
+
 	return text
 }
 
@@ -54,12 +57,14 @@ func TestRandomOperator(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	left := *totalSteps
 	if left == 0 {
 		if left = sequenceSteps; testing.Short() {
 			left = 40
 		}
 	}
+
 	tally := map[string]*outcomes{}
 	for ; left > 0 && !t.Failed(); left -= sequenceSteps {
 		operator, n, w := &chooser{rng: rand.New(rand.NewPCG(testenv.Seed(t), 0))}, min(left, sequenceSteps), &world{binary: binary}
@@ -76,6 +81,7 @@ func TestRandomOperator(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	for _, verb := range slices.Sorted(maps.Keys(tally)) {
 		t.Logf("%-20s %+v", verb, *tally[verb])
 	}
@@ -84,13 +90,14 @@ func TestRandomOperator(t *testing.T) {
 // outcomes counts how the commands of one kind have ended, to show what a run has covered.
 type outcomes struct{ done, refused, other int }
 
-// play starts the daemons, runs the n steps that next returns, and kills the daemons. It stops early if a rule is violated. It calls
-// ran after each step, and returns the steps that it has run.
+// play starts the daemons, runs the n steps that next returns, and kills the daemons. It stops
+// early if a rule is violated. It calls ran after each step, and returns the steps that it has run.
 func (w *world) play(ctx context.Context, n int, next func(now *state, i int) step, ran func(i int, s step, results []result)) (done []step, err error) {
 	defer func() { err = errors.Join(err, w.stop()) }()
 	if err := w.start(ctx); err != nil {
 		return nil, err
 	}
+
 	m := newModel(w)
 	m.now, err = w.observe(ctx)
 	for i := 0; i < n && err == nil; i++ {
@@ -99,6 +106,7 @@ func (w *world) play(ctx context.Context, n int, next func(now *state, i int) st
 		results, err = m.run(ctx, done[i])
 		ran(i, done[i], results)
 	}
+
 	return done, err
 }
 
@@ -120,6 +128,7 @@ func count(tally map[string]*outcomes, c command, r result) {
 func shortest(t *testing.T, binary string, steps []step, err error) string {
 	ctx, cancel := context.WithTimeout(t.Context(), *shrinkTime)
 	defer cancel()
+
 	if first := (violation{}); errors.As(err, &first) {
 		steps = shrink(ctx, steps, func(part []step) []step {
 			w := &world{binary: binary}
@@ -131,9 +140,11 @@ func shortest(t *testing.T, binary string, steps []step, err error) string {
 			return nil
 		})
 	}
+
 	var lines []string
 	for _, s := range steps {
 		lines = append(lines, "    "+s.String())
 	}
+
 	return strings.Join(lines, "\n")
 }

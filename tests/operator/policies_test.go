@@ -35,7 +35,8 @@ func thinPoints(at, name string) command {
 	})
 }
 
-// checkLocks checks that every point that was locked before the step is still there, with its name, even if a command names it.
+// checkLocks checks that every point that was locked before the step is still there, with its name,
+// even if a command names it.
 func (m *model) checkLocks(after *state, scope []command) error {
 	if slices.ContainsFunc(scope, func(c command) bool { return c.unlocks }) {
 		return nil
@@ -48,10 +49,19 @@ func (m *model) checkLocks(after *state, scope []command) error {
 	return nil
 }
 
-// setSchedule sets a daily schedule. Its first snapshot is hours away, so that a sequence does not depend on the time of day.
+// setSchedule sets a daily schedule. Its first snapshot is hours away, so that a sequence does not
+// depend on the time of day.
 func setSchedule(at, group, name string, expire time.Duration) command {
-	in := api.ScheduleSet{At: time.Now().UTC().Add(12 * time.Hour).Format("15:04"), Zone: "UTC", ExpireSeconds: int64(expire.Seconds())}
-	return command{at: at, line: fmt.Sprintf("snapshot schedule set %s --group %s --at %s --zone UTC --expire %v", name, group, in.At, expire), names: true,
+	in := api.ScheduleSet{
+		At:            time.Now().UTC().Add(12 * time.Hour).Format("15:04"),
+		Zone:          "UTC",
+		ExpireSeconds: int64(expire.Seconds()),
+	}
+
+	return command{
+		at:    at,
+		line:  fmt.Sprintf("snapshot schedule set %s --group %s --at %s --zone UTC --expire %v", name, group, in.At, expire),
+		names: true,
 		run: func(ctx context.Context, w *world, d *client.Client) (promise, error) {
 			w.scheduled.Store(at+"/"+group, true)
 			_, err := client.Do(ctx, d, calls.SetSchedule, calls.SetScheduleIn{OfSchedule: calls.OfSchedule{Group: group, Schedule: name}, Body: in})
@@ -61,11 +71,15 @@ func setSchedule(at, group, name string, expire time.Duration) command {
 				}
 				return nil
 			}, err
-		}}
+		},
+	}
 }
 
 func deleteSchedule(at, group, name string) command {
-	return command{at: at, line: fmt.Sprintf("snapshot schedule delete %s --group %s", name, group), names: true,
+	return command{
+		at:    at,
+		line:  fmt.Sprintf("snapshot schedule delete %s --group %s", name, group),
+		names: true,
 		run: func(ctx context.Context, _ *world, d *client.Client) (promise, error) {
 			_, err := client.Do(ctx, d, calls.DeleteSchedule, calls.OfSchedule{Group: group, Schedule: name})
 			return func(_ *model, after *state) error {
@@ -74,10 +88,12 @@ func deleteSchedule(at, group, name string) command {
 				}
 				return nil
 			}, err
-		}}
+		},
+	}
 }
 
-// observeSchedules adds the schedules to s. To save calls, it asks only about the groups that a command has tried to give one.
+// observeSchedules adds the schedules to s. To save calls, it asks only about the groups that a
+// command has tried to give one.
 func (w *world) observeSchedules(ctx context.Context, s *state) error {
 	for _, gw := range gateways {
 		for _, g := range s.status[gw].Groups {
@@ -93,23 +109,34 @@ func (w *world) observeSchedules(ctx context.Context, s *state) error {
 			}
 		}
 	}
+
 	return nil
 }
 
 // namePoint makes a snapshot of the newest point that has no name.
 func namePoint(at, group, name string) command {
-	return command{at: at, line: fmt.Sprintf("snapshot name %s/VOLUME@NEWEST-UNNAMED %s", group, name), names: true,
+	return command{
+		at:    at,
+		line:  fmt.Sprintf("snapshot name %s/VOLUME@NEWEST-UNNAMED %s", group, name),
+		names: true,
 		run: func(ctx context.Context, _ *world, d *client.Client) (promise, error) {
 			points, err := d.Snapshots(ctx, group)
 			ends := map[uint64]int{} // points of different timelines can have the same end
 			for _, p := range points {
 				ends[p.Point.End]++
 			}
+
 			i := slices.IndexFunc(points, func(p api.Snapshot) bool { return p.Name == "" && ends[p.Point.End] == 1 })
 			if i < 0 {
 				return nil, cmp.Or(err, api.ErrNotFound)
 			}
-			in := calls.ToPoint[api.SnapshotName]{Group: group, Point: strconv.FormatUint(points[i].Point.End, 10), Body: api.SnapshotName{Name: name}}
+
+			in := calls.ToPoint[api.SnapshotName]{
+				Group: group,
+				Point: strconv.FormatUint(points[i].Point.End, 10),
+				Body:  api.SnapshotName{Name: name},
+			}
+
 			_, err = client.Do(ctx, d, calls.NameSnapshot, in)
 			return func(_ *model, after *state) error {
 				if got := after.snapshots[snapshotKey{points[i].GroupID, name}].Point; got.Digest != points[i].Point.Digest {
@@ -117,7 +144,8 @@ func namePoint(at, group, name string) command {
 				}
 				return nil
 			}, err
-		}}
+		},
+	}
 }
 
 func (c *chooser) policyCommands(s *state, at target) []alternative {

@@ -17,9 +17,14 @@ func serve(s *state, at target, to string) command {
 	if slices.ContainsFunc(s.status[to].Groups, func(g api.Group) bool { return g.Name == local }) {
 		local = at.gateway + "-" + local
 	}
+
 	local = cmp.Or(s.group(to, at.ID).Name, local)
 	name := s.clusterName(at)
-	return command{at: to, line: "failover " + name + " --serve --force --gateway " + to, replaces: local, decides: true,
+	return command{
+		at:       to,
+		line:     "failover " + name + " --serve --force --gateway " + to,
+		replaces: local,
+		decides:  true,
 		run: func(ctx context.Context, w *world, _ *client.Client) (promise, error) {
 			in := api.FailoverGroupsRequest{Groups: []string{name}, Serve: true, Gateway: to, Force: true}
 			out, err := client.Follow(ctx, w.api(node), calls.FailoverGroups, in, quiet)
@@ -29,5 +34,6 @@ func serve(s *state, at target, to string) command {
 				}
 				return nil
 			}, err
-		}}
+		},
+	}
 }

@@ -18,7 +18,8 @@ const (
 	volumeBlocks = 8 // of a new volume
 )
 
-// stamp identifies a write. A block holds its stamp, repeated. Zero is a block that was never written.
+// stamp identifies a write. A block holds its stamp, repeated. Zero is a block that was never
+// written.
 type stamp uint64
 
 // torn stands for a block that holds no single stamp.

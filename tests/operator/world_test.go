@@ -35,14 +35,17 @@ func (w *world) start(ctx context.Context) (err error) {
 	if w.dir, err = os.MkdirTemp("", "weir-operator-"); err != nil {
 		return err
 	}
+
 	authority, err := certs.NewAuthority(w.path("ca"), time.Now())
 	if err != nil {
 		return err
 	}
+
 	listen, err := testenv.ReserveAddress()
 	if err != nil {
 		return err
 	}
+
 	const free = "127.0.0.1:0"
 	for _, name := range append([]string{node}, gateways...) {
 		role, args := certs.Gateway, []string{"gateway", "--providers", listen, "--nbd", free, "--iscsi", "off", "--epoch", "20ms", "--log-budget", "256M"}
@@ -52,17 +55,28 @@ func (w *world) start(ctx context.Context) (err error) {
 		if _, err := authority.Issue(w.path(name+".certs"), role, name, time.Now()); err != nil {
 			return err
 		}
-		spec := harness.Spec{Binary: w.binary, Args: append(args, "--admin", free, "--certs", w.path(name+".certs")), Data: w.path(name),
-			Log: w.path(name + ".log"), Env: []string{"XDG_CACHE_HOME=" + w.path("cache")}, MayFail: true}
+
+		spec := harness.Spec{
+			Binary:  w.binary,
+			Args:    append(args, "--admin", free, "--certs", w.path(name+".certs")),
+			Data:    w.path(name),
+			Log:     w.path(name + ".log"),
+			Env:     []string{"XDG_CACHE_HOME=" + w.path("cache")},
+			MayFail: true,
+		}
+
 		d, err := spec.Start(ctx)
 		if err != nil {
 			return err
 		}
+
 		w.daemons[name] = d
 	}
+
 	if err := w.awaitProvider(ctx); err != nil {
 		return err
 	}
+
 	rule := api.DefaultsSet{Retention: &api.Retention{Last: 3, JournalSeconds: 3600}}
 	return eventually(ctx, func() error {
 		return errorOf(client.Do(ctx, w.api(node), calls.SetDefaults, calls.With[api.DefaultsSet]{Body: rule}))

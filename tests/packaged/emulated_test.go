@@ -32,13 +32,16 @@ func (s *serialShell) run(script string) (string, error) {
 		}
 		s.ready = line == "ready\n"
 	}
+
 	if _, err := fmt.Fprintln(s.in, base64.StdEncoding.EncodeToString([]byte(script))); err != nil {
 		return "", err
 	}
+
 	line, err := s.out.ReadString('\n')
 	if err != nil {
 		return "", fmt.Errorf("the host has ended: %w", err)
 	}
+
 	status, encoded, _ := strings.Cut(line, " ")
 	out, err := base64.StdEncoding.DecodeString(encoded)
 	if status != "0" {
@@ -47,13 +50,16 @@ func (s *serialShell) run(script string) (string, error) {
 	return string(out), err
 }
 
-// bootKVMHost starts an emulated computer with the package, and does not wait for it. QEMU emulates AMD's virtualization extensions, so
-// that computer has KVM even if this one does not. Its only network is a link to peer, through two sockets in linkDir.
+// bootKVMHost starts an emulated computer with the package, and does not wait for it. QEMU emulates
+// AMD's virtualization extensions, so that computer has KVM even if this one does not. Its only
+// network is a link to peer, through two sockets in linkDir.
 func (l *lab) bootKVMHost(name, peer, linkDir string) *host {
 	dir := l.t.TempDir()
 	check(l.t, l.inCopy(name, dir, "serialshell.sh", "kvmhost.sh", "image.sh").Run())
 	usr, libraries := l.base+"/usr", l.base+"/usr/lib/x86_64-linux-gnu"
-	// The emulator is the host's own QEMU, so that the emulation of those extensions does not depend on this computer's release.
+
+	// The emulator is the host's own QEMU, so that the emulation of those extensions does not
+	// depend on this computer's release.
 	cmd := exec.CommandContext(l.ctx, libraries+"/ld-linux-x86-64.so.2", "--library-path", libraries, usr+"/bin/qemu-system-x86_64",
 		"-L", usr+"/share/qemu", "-L", usr+"/share/seabios", "-nodefaults", "-display", "none", "-no-reboot",
 		"-m", "2048", "-cpu", "qemu64,+svm,+npt,+rdrand", "-serial", "file:"+dir+"/console", "-serial", "stdio",
@@ -61,15 +67,18 @@ func (l *lab) bootKVMHost(name, peer, linkDir string) *host {
 		"-netdev", "dgram,id=link,local.type=unix,local.path="+name+",remote.type=unix,remote.path="+peer,
 		"-device", fmt.Sprintf("virtio-net-pci,netdev=link,romfile=,mac=52:54:00:00:00:%02x", name[0]),
 		"-kernel", l.base+"/vmlinuz", "-append", kernelArguments)
+
 	cmd.Dir = linkDir
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return l.startEmulator(name, dir, cmd)
 }
 
-// bootAttachingHost starts an emulated computer with the package, udev and multipathd, and does not wait for it. QEMU has a network
-// namespace of its own, in which the computer's network card is the interface tap0.
+// bootAttachingHost starts an emulated computer with the package, udev and multipathd, and does not
+// wait for it. QEMU has a network namespace of its own, in which the computer's network card is the
+// interface tap0.
 //
-// While the computer is busy, its clock counts instructions. The timeouts of its programs therefore do not depend on the load here.
+// While the computer is busy, its clock counts instructions. The timeouts of its programs therefore
+// do not depend on the load here.
 func (l *lab) bootAttachingHost(name string) *host {
 	dir := l.t.TempDir()
 	check(l.t, l.inCopy(name, dir, "serialshell.sh", "attachinghost.sh", "image.sh").Run())
@@ -82,7 +91,8 @@ func (l *lab) bootAttachingHost(name string) *host {
 	return l.startEmulator(name, dir, cmd)
 }
 
-// startEmulator starts a QEMU that has the serialShell on its standard input and output, and the console in dir.
+// startEmulator starts a QEMU that has the serialShell on its standard input and output, and the
+// console in dir.
 func (l *lab) startEmulator(name, dir string, cmd *exec.Cmd) *host {
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
@@ -90,7 +100,14 @@ func (l *lab) startEmulator(name, dir string, cmd *exec.Cmd) *host {
 	out, err := cmd.StdoutPipe()
 	check(l.t, err)
 	check(l.t, cmd.Start())
-	h := &host{lab: l, name: name, pid: strconv.Itoa(cmd.Process.Pid), serial: &serialShell{in: in, out: bufio.NewReader(out)}}
+
+	h := &host{
+		lab:    l,
+		name:   name,
+		pid:    strconv.Itoa(cmd.Process.Pid),
+		serial: &serialShell{in: in, out: bufio.NewReader(out)},
+	}
+
 	l.t.Cleanup(func() {
 		if l.t.Failed() {
 			console, _ := os.ReadFile(filepath.Join(dir, "console"))
@@ -104,7 +121,8 @@ func (l *lab) startEmulator(name, dir string, cmd *exec.Cmd) *host {
 	return h
 }
 
-// awaitSlowly is like await, for an emulated host, where each attempt takes seconds from the work that it waits for.
+// awaitSlowly is like await, for an emulated host, where each attempt takes seconds from the work
+// that it waits for.
 func (h *host) awaitSlowly(script string) {
 	h.t.Helper()
 	h.run("until " + script + "; do ((SECONDS < 300)); sleep 10; done")

@@ -38,11 +38,13 @@ func TestGuideFromThePackage(t *testing.T) {
 	page := guide.Follow(t, l.ctx, l.binary, "many-machines.md")
 	page.Through("p1", standby.enter)
 	page.Through("gw1", source.enter)
+
 	next := func(words string) (out string) {
 		l.during("running "+words, func() { out = page.Run(words) })
 		testenv.Progress(t, "ran %s", words)
 		return out
 	}
+
 	page.Replace("TOKEN", joinToken.FindString(next("setup standby")))
 	next("setup source")
 	next("protect vm")
@@ -71,7 +73,8 @@ func TestGuideFromThePackage(t *testing.T) {
 	next("recovery check")
 }
 
-// inGuest waits for the agent of a domain, runs a script in the guest, and syncs. The script must print want, if that is given.
+// inGuest waits for the agent of a domain, runs a script in the guest, and syncs. The script must
+// print want, if that is given.
 func (h *host) inGuest(domain, script string, want ...string) {
 	h.t.Helper()
 	var reply struct {
@@ -82,18 +85,22 @@ func (h *host) inGuest(domain, script string, want ...string) {
 			Output   string `json:"out-data"`
 		}
 	}
+
 	agent := func(command, arguments string) string {
 		return "virsh qemu-agent-command " + domain + " " + shell.Word(fmt.Sprintf(`{"execute": %q, "arguments": {%s}}`, command, arguments))
 	}
+
 	call := func(command, arguments string) {
 		check(h.t, json.Unmarshal([]byte(h.run(agent(command, arguments))), &reply))
 	}
+
 	h.await(agent("guest-ping", ""))
 	call("guest-exec", fmt.Sprintf(`"path": "/bin/sh", "arg": ["-ec", %q], "capture-output": true`, script+"; sync"))
 	testenv.Until(h.t, "the script has ended", func() bool {
 		call("guest-exec-status", fmt.Sprintf(`"pid": %d`, reply.Return.PID))
 		return reply.Return.Exited
 	})
+
 	out, _ := base64.StdEncoding.DecodeString(reply.Return.Output)
 	if reply.Return.ExitCode != 0 || len(want) > 0 && string(out) != want[0] {
 		h.t.Fatalf("%s: exit code %d and output %q, want %q", script, reply.Return.ExitCode, out, want)

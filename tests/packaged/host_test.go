@@ -44,12 +44,14 @@ func check(t *testing.T, err error) {
 
 func newLab(t *testing.T) *lab { return newLabOn(t, guest.HostRoot, 25*time.Minute) }
 
-// newLabOn returns a lab whose hosts have the root directory that install returns, and that ends after a time limit.
+// newLabOn returns a lab whose hosts have the root directory that install returns, and that ends
+// after a time limit.
 func newLabOn(t *testing.T, install func(ctx context.Context, cache string) (string, error), limit time.Duration) *lab {
 	testenv.Need(t, "mmdebstrap", "dpkg-deb", "nsenter", "unshare", "ip")
 	testenv.NeedRoot(t, "run containers")
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	t.Cleanup(cancel)
+
 	root, err := harness.Root()
 	check(t, err)
 	l := &lab{t: t, ctx: ctx, cache: filepath.Join(root, "build", "guest"), share: t.TempDir()}
@@ -68,6 +70,7 @@ func (l *lab) during(what string, step func()) {
 	done := make(chan struct{})
 	defer reporter.Wait()
 	defer close(done)
+
 	reporter.Go(func() {
 		for {
 			select {
@@ -78,10 +81,12 @@ func (l *lab) during(what string, step func()) {
 			}
 		}
 	})
+
 	step()
 }
 
-// inCopy returns a command that runs scripts of testdata in a copy of the root directory. It must get its own mount namespace.
+// inCopy returns a command that runs scripts of testdata in a copy of the root directory. It must
+// get its own mount namespace.
 func (l *lab) inCopy(name, dir string, scripts ...string) *exec.Cmd {
 	text := "umask 022; mount --make-rprivate /\n" + l.file("overlay.sh")
 	for _, script := range scripts {
@@ -114,11 +119,13 @@ type host struct {
 func (l *lab) startHost(name string) *host {
 	cmd := l.inCopy(name, l.t.TempDir(), "container.sh")
 	cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWPID | syscall.CLONE_NEWNET | syscall.CLONE_NEWUTS | syscall.CLONE_NEWIPC
+
 	// The cgroup namespace must begin after the process has entered its cgroup.
 	cmd.Args = append([]string{"sh", "-ec", `echo 0 >"$0/cgroup.procs"; exec unshare --cgroup "$@"`, newCgroup(l.t)}, cmd.Args...)
 	check(l.t, cmd.Start())
 	h := &host{lab: l, name: name, pid: strconv.Itoa(cmd.Process.Pid)}
 	h.enter = []string{"nsenter", "--target", h.pid, "--all", "env", "-i", "HOME=/root", "PATH=/usr/sbin:/usr/bin"}
+
 	l.t.Cleanup(func() {
 		if l.t.Failed() {
 			journal, _ := h.try("journalctl --no-hostname -o cat -n 30")
@@ -127,17 +134,20 @@ func (l *lab) startHost(name string) *host {
 		_ = cmd.Process.Kill() // which ends all processes of the container
 		_ = cmd.Wait()
 	})
+
 	testenv.Until(l.t, name+" has started systemd", func() bool {
 		program, err := os.Readlink("/proc/" + h.pid + "/exe")
 		check(l.t, err)
 		return filepath.Base(program) == "systemd"
 	})
+
 	h.await("systemctl is-active multi-user.target")
 	h.run("dpkg -i /mnt/weir_1_amd64.deb")
 	return h
 }
 
-// newCgroup creates a child of this process's cgroup, and removes it with its descendants when the test ends.
+// newCgroup creates a child of this process's cgroup, and removes it with its descendants when the
+// test ends.
 func newCgroup(t *testing.T) string {
 	mounts, _ := os.ReadFile("/proc/self/mounts")
 	groups, _ := os.ReadFile("/proc/self/cgroup")
@@ -145,8 +155,10 @@ func newCgroup(t *testing.T) string {
 	if mount == nil || own == nil {
 		t.Fatal("systemd needs a writable cgroup2 file system")
 	}
+
 	dir, err := os.MkdirTemp(string(mount[1])+string(own[1]), "weir-test-")
 	check(t, err)
+
 	t.Cleanup(func() {
 		var all []string
 		check(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -159,6 +171,7 @@ func newCgroup(t *testing.T) string {
 			check(t, os.Remove(path))
 		}
 	})
+
 	check(t, os.Chmod(dir, 0o755))
 	return dir
 }

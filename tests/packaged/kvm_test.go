@@ -15,14 +15,16 @@ import (
 
 var withKVM = flag.Bool("kvm", false, "run TestLifeCycleUnderKVM, as make test-vm does")
 
-// TestLifeCycleUnderKVM protects, restores, drills, fails over and fails back a KVM guest. Both hosts are emulated, and run the package
-// on Debian 13 with enforcing AppArmor. The guest counts its boots and shutdowns on its disk, so each boot shows which state it has got.
+// TestLifeCycleUnderKVM protects, restores, drills, fails over and fails back a KVM guest. Both
+// hosts are emulated, and run the package on Debian 13 with enforcing AppArmor. The guest counts
+// its boots and shutdowns on its disk, so each boot shows which state it has got.
 //
 //weir:heavy
 func TestLifeCycleUnderKVM(t *testing.T) {
 	if !*withKVM {
 		t.Skip("make test-vm runs this test")
 	}
+
 	l, link := newLabOn(t, guest.KVMHostRoot, time.Hour), t.TempDir()
 	check(t, os.WriteFile(filepath.Join(l.share, "db.raw"), countingGuest(), 0o600))
 	standby, source := l.bootKVMHost("p1", "gw1", link), l.bootKVMHost("gw1", "p1", link)
@@ -65,11 +67,12 @@ func TestLifeCycleUnderKVM(t *testing.T) {
 	standby.run("weir snapshot export db-vda@home /root/home.raw; od -An -j512 -N2 -tx1 /root/home.raw", " 01 05\n")
 }
 
-// countingGuest returns a disk with vmtest.BootSector, which counts its shutdowns. At each boot, it first increments the next byte of
-// the disk, and reads both counters back to the address 0x8000.
+// countingGuest returns a disk with vmtest.BootSector, which counts its shutdowns. At each boot, it
+// first increments the next byte of the disk, and reads both counters back to the address 0x8000.
 func countingGuest() []byte {
 	disk := make([]byte, 4<<20)
 	copy(disk, vmtest.BootSector())
+
 	n := copy(disk, []byte{
 		0x31, 0xc0, 0x8e, 0xd8, 0x8e, 0xc0, // DS = ES = 0
 		0xbb, 0x00, 0x7e, 0xb9, 0x02, 0x00, 0xba, 0x80, 0x00, // the second sector of the first disk, at address 0x7e00
@@ -78,11 +81,13 @@ func countingGuest() []byte {
 		0xb8, 0x01, 0x03, 0xcd, 0x13, // write it
 		0xbb, 0x00, 0x80, 0xb8, 0x01, 0x02, 0xcd, 0x13, // read it back
 	})
+
 	copy(disk[n:510], vmtest.BootSector())
 	return disk
 }
 
-// expectGuest waits until the guest that runs on the host has read the given counters. It must be confined, and use KVM.
+// expectGuest waits until the guest that runs on the host has read the given counters. It must be
+// confined, and use KVM.
 func (h *host) expectGuest(boots, shutdowns int) {
 	h.t.Helper()
 	const pidFile = "/run/libvirt/qemu/*db.pid"

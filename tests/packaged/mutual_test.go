@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestSitesProtectEachOther gives two hosts both roles, in opposite orders, and opens their consoles. A VM moves to the other host and back.
+// TestSitesProtectEachOther gives two hosts both roles, in opposite orders, and opens their
+// consoles. A VM moves to the other host and back.
 //
 //weir:full-only
 func TestSitesProtectEachOther(t *testing.T) {
@@ -29,10 +30,12 @@ func TestSitesProtectEachOther(t *testing.T) {
 				<disk type='file'><source file='/var/lib/libvirt/images/vm.raw'/><target dev='vda'/></disk></devices></domain>"
 			weir protect vm --all`)
 	}
+
 	const hash = "sha256sum </var/lib/libvirt/images/vm.raw"
 	for h, other := range map[*host]*host{a: b, b: a} {
 		other.await("sha256sum /srv/standby/vm-vda.raw | grep " + h.run(hash)[:64])
 	}
+
 	b.run("weir machine list --json", "https://10.2.0.2:8478/")
 
 	a.await("weir protect list | grep ready")

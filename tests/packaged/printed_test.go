@@ -33,7 +33,8 @@ func (h *host) paste(p printed, headings ...string) {
 	h.runPrinted(h.commandsOf(p, headings...))
 }
 
-// runPrinted stops at the first command that fails. Like a login shell, it ignores the failures inside a pipeline.
+// runPrinted stops at the first command that fails. Like a login shell, it ignores the failures
+// inside a pipeline.
 func (h *host) runPrinted(commands []string) {
 	h.t.Helper()
 	h.run("set +o pipefail; cd\n" + strings.Join(commands, "\n"))
@@ -45,6 +46,7 @@ func (h *host) commandsOf(p printed, headings ...string) []string {
 	for _, heading := range headings {
 		commands = commands.below(heading)
 	}
+
 	if len(commands) == 0 {
 		h.t.Fatalf("no commands are printed below %q:\n%s", headings, strings.Join(p, "\n"))
 	}

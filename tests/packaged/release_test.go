@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestReleaseFiles builds a release, and checks its checksums, its licence notices and the documents in its package.
+// TestReleaseFiles builds a release, and checks its checksums, its licence notices and the
+// documents in its package.
 //
 //weir:full-only
 func TestReleaseFiles(t *testing.T) {
@@ -23,20 +24,24 @@ func TestReleaseFiles(t *testing.T) {
 	dir := t.TempDir()
 	_, err = harness.Run(t.Context(), "env", "COMPRESSION=none", filepath.Join(root, "appliance/package/release.sh"), binary, dir, "1")
 	check(t, err)
+
 	prints := func(script string, wanted ...string) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), "sh", "-ec", "export LC_ALL=C; "+script)
 		cmd.Dir = dir
+
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", script, err, out)
 		}
+
 		for _, want := range wanted {
 			if !strings.Contains(string(out), want) {
 				t.Errorf("%s does not print %q", script, want)
 			}
 		}
 	}
+
 	prints("sha256sum --check --strict SHA256SUMS", "NOTICES.txt: OK", "weir_1_amd64.deb: OK", "weir_1_linux_amd64: OK")
 	prints("dpkg-deb --raw-extract weir_1_amd64.deb tree; cd tree; md5sum --check DEBIAN/md5sums", "usr/bin/weir: OK", "doc/weir/guide.md: OK")
 	prints("cmp weir_1_linux_amd64 tree/usr/bin/weir; cmp NOTICES.txt tree/usr/share/doc/weir/NOTICES.txt")
@@ -50,5 +55,6 @@ func TestReleaseFiles(t *testing.T) {
 	for _, m := range info.Deps {
 		components = append(components, "\n"+m.Path+" "+m.Version+"\n")
 	}
+
 	prints("cat NOTICES.txt", components...)
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// TestReplaceStandbyHost follows standby-lost.md with and without a backup. The VM is larger than the whole file system of its gateway's groups.
+// TestReplaceStandbyHost follows standby-lost.md with and without a backup. The VM is larger than
+// the whole file system of its gateway's groups.
 //
 //weir:full-only
 func TestReplaceStandbyHost(t *testing.T) {
@@ -19,10 +20,12 @@ func TestReplaceStandbyHost(t *testing.T) {
 	source.run("printf '%s\\n' 'log_budget: 32MiB' 'epoch_bytes: 8MiB' >/etc/weir/gateway.yaml")
 	source.run("weir setup source " + joinToken.FindString(standby.run("weir setup standby")))
 	source.resizeData("300M")
+
 	source.run(`head -c 4M /dev/urandom >/srv/db.raw; truncate -s 320M /srv/db.raw; qemu-io -f raw -c 'write -q -P 7 4M 316M' /srv/db.raw
 		virsh define /dev/stdin <<<"<domain type='qemu'><name>db</name><memory>65536</memory><os><type>hvm</type></os><devices>
 			<disk type='file'><source file='/srv/db.raw'/><target dev='vda'/></disk></devices></domain>"
 		virsh start db; weir protect vm db --every 2s --standby /srv/standby`, "Local copy: none")
+
 	source.await("weir protect list | grep 'protected.*ready'")
 	source.run(`systemd-run systemd-socket-activate --listen 127.0.0.1:9 --accept --inetd /bin/sh -c 'read request; printf "HTTP/1.0 204 OK\r\n\r\n"; cat >/dev/null'`)
 	source.await("weir alert add --webhook http://127.0.0.1:9/ops")
@@ -70,22 +73,26 @@ func (h *host) linkTo(source *host, address string) {
 	source.run(fmt.Sprintf("ip link set %s up; ip route add %s dev %[1]s src 10.1.0.2", device, address))
 }
 
-// replaceStandby follows the runbook. The former host is lost only after the test has tried to leave it by mistake.
+// replaceStandby follows the runbook. The former host is lost only after the test has tried to
+// leave it by mistake.
 func replaceStandby(former, next, source *host, backup string) {
 	page := guide.Follow(next.t, next.ctx, next.binary, "../runbooks/standby-lost.md")
 	page.Through("p1", next.enter)
 	page.Through("gw1", source.enter)
+
 	if backup == "" {
 		page.Take("backup restore")
 	} else {
 		next.run("base64 -d >p1.tar <<<'" + backup + "'")
 		page.Run("backup restore")
 	}
+
 	token := joinToken.FindString(page.Run("setup standby"))
 	page.Replace("TOKEN", token)
 	if backup == "" {
 		source.fails("weir setup source "+token, "another cluster", "--replace-standby")
 	}
+
 	source.fails("weir setup source --replace-standby "+token, "is not lost")
 	source.run("weir snapshot create db-vda@before")
 	former.run("systemctl stop weir-gateway weir-provider")
@@ -100,11 +107,13 @@ func replaceStandby(former, next, source *host, backup string) {
 	source.run("weir protect resume db")
 	source.await("weir protect list | grep 'protected.*ready'")
 	page.Run("protect list")
+
 	if backup == "" {
 		next.run("weir recovery new site --bridge br0 --set")
 	} else {
 		next.run("weir cluster retention --json", `"days": 9`)
 	}
+
 	next.await("weir recovery check site")
 	page.Run("recovery check")
 	page.Run("backup config")

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestSeedFromThePackage gives the sandboxed node an image that only root may read, on a disk that is mounted after its start.
+// TestSeedFromThePackage gives the sandboxed node an image that only root may read, on a disk that
+// is mounted after its start.
 //
 //weir:full-only
 func TestSeedFromThePackage(t *testing.T) {
@@ -22,6 +23,7 @@ func TestSeedFromThePackage(t *testing.T) {
 		virsh define /dev/stdin <<<"<domain type='qemu'><name>web</name><memory>16384</memory><os><type>hvm</type></os><devices>
 			<disk type='file'><source file='/var/lib/libvirt/images/web.raw'/><target dev='vda'/></disk></devices></domain>"
 		weir protect vm web`)
+
 	standby.await("sha256sum /srv/standby/web-vda.raw | grep " + strings.Fields(standby.run("sha256sum /root/web.raw"))[0])
 	standby.await("weir seed list | grep 'no seeds'")
 	standby.run("umount /media/usb")

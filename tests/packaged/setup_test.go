@@ -14,7 +14,8 @@ const (
 	asQEMU    = "setpriv --reuid libvirt-qemu --regid libvirt-qemu --clear-groups "
 )
 
-// TestSetUp covers what the manual's page does not: mistakes, repetition, repair, who can read a machine, and the purge.
+// TestSetUp covers what the manual's page does not: mistakes, repetition, repair, who can read a
+// machine, and the purge.
 //
 //weir:full-only
 func TestSetUp(t *testing.T) {
@@ -45,6 +46,7 @@ func TestSetUp(t *testing.T) {
 		virsh define /dev/stdin <<<"<domain type='qemu'><name>late</name><memory>16384</memory><os><type>hvm</type></os><devices>
 			<disk type='file'><source file='/home/vms/late.raw'/><target dev='vda'/></disk></devices></domain>"
 		weir protect vm late --standby /data/disks`)
+
 	standby.await("sha256sum /data/disks/late-vda.raw | grep " + strings.Fields(source.run("sha256sum /home/vms/late.raw"))[0])
 	source.expectFindings()
 
@@ -60,7 +62,8 @@ func TestSetUp(t *testing.T) {
 	standby.fails("{ id -Gn weir | tr ' ' -; ls -R /etc/systemd/system; cat /etc/apparmor.d/local/abstractions/libvirt-qemu; } | grep weir-")
 }
 
-// checkRepair breaks each part of the set-up. It also opens NBD ports, as a setting that the repair must keep.
+// checkRepair breaks each part of the set-up. It also opens NBD ports, as a setting that the repair
+// must keep.
 func checkRepair(standby, source *host) {
 	source.run("rm -r /etc/systemd/system/weir-gateway.service.d; systemctl disable weir-gateway")
 	source.expectFindings("images", "scratch", "service")
@@ -79,6 +82,7 @@ func checkClosedPoints(standby, source *host) {
 	end := regexp.MustCompile(`"end": *(\d+)`).FindStringSubmatch(standby.run("weir snapshot list late-vda --json"))[1]
 	standby.run("weir snapshot serve late-vda@" + end + " --name copy")
 	source.await(read + "127.0.0.1/late-vda@" + end)
+
 	for _, c := range []struct {
 		server, other   *host
 		address, export string
@@ -87,18 +91,21 @@ func checkClosedPoints(standby, source *host) {
 		c.server.fails(asNobody+read+"127.0.0.1"+c.export, closed)
 		c.other.fails(read+c.address+c.export, closed)
 	}
+
 	standby.run("systemctl restart weir-provider")
 	source.fails(read+"10.2.0.2/late-vda@copy", closed)
 	standby.run("weir volume access set late-vda --host 10.1.0.2")
 	source.run(read + "10.2.0.2/late-vda@copy")
 }
 
-// expectFindings checks which of weir doctor's checks warn or fail. It ignores those about the computer that runs the container.
+// expectFindings checks which of weir doctor's checks warn or fail. It ignores those about the
+// computer that runs the container.
 func (h *host) expectFindings(want ...string) {
 	h.t.Helper()
 	var findings []struct{ Check, Level, Text string }
 	out, _ := h.try("weir doctor --json 2>/dev/null")
 	check(h.t, json.Unmarshal([]byte(out), &findings))
+
 	var failed []string
 	for _, f := range findings {
 		if (f.Level == "warning" || f.Level == "error") && !slices.Contains([]string{"clock", "disk", "limits"}, f.Check) {
@@ -106,6 +113,7 @@ func (h *host) expectFindings(want ...string) {
 			failed = append(failed, f.Check)
 		}
 	}
+
 	if slices.Sort(failed); !slices.Equal(failed, want) {
 		h.t.Errorf("on %s, the checks %q fail, want %q", h.name, failed, want)
 	}

@@ -82,7 +82,8 @@ func onCeph(h *host) storage {
 		"<auth username='admin'><secret type='ceph' uuid='" + secret + "'/></auth></source>", "-f raw " + image}
 }
 
-// defineSecret stores the value that a command prints in base64, and returns the secret's UUID. libvirt does not reveal the value.
+// defineSecret stores the value that a command prints in base64, and returns the secret's UUID.
+// libvirt does not reveal the value.
 func (h *host) defineSecret(usage, command string) string {
 	id := strings.Fields(h.run("virsh secret-define /dev/stdin <<<" + shell.Word("<secret private='yes'>"+usage+"</secret>")))[1]
 	h.run("virsh secret-set-value " + id + " --file <(" + command + ")")
@@ -121,7 +122,8 @@ func (h *host) expectPoint(machine, name string, mark byte) {
 	h.expectMark("-f raw /root/point", mark)
 }
 
-// TestLifeCycleOnEachStorage is the evidence for the table of storage kinds in docs/reference/limits.md. Its VMs share a host and a plan.
+// TestLifeCycleOnEachStorage is the evidence for the table of storage kinds in
+// docs/reference/limits.md. Its VMs share a host and a plan.
 //
 //weir:heavy
 func TestLifeCycleOnEachStorage(t *testing.T) {
@@ -136,6 +138,7 @@ func TestLifeCycleOnEachStorage(t *testing.T) {
 			vms = append(vms, source.startVM(kind, byte(10*i)))
 		}
 	}
+
 	// In a container, a service does not see later mounts.
 	source.run("weir setup source " + joinToken.FindString(standby.run("weir setup standby")))
 	source.run("weir protect vm --all --standby /srv/standby --every 1h")
@@ -143,6 +146,7 @@ func TestLifeCycleOnEachStorage(t *testing.T) {
 		source.await("weir protect list | grep '^" + v.name + " .*protected.*ready'")
 		v.restore(source)
 	}
+
 	standby.run("weir recovery new site --bridge br0 --set")
 	standby.await("weir recovery check site")
 	standby.run("weir drill site")
@@ -152,6 +156,7 @@ func TestLifeCycleOnEachStorage(t *testing.T) {
 		source.writeMark(v.name, v.marks+unsent)
 		source.run("virsh destroy " + v.name)
 	}
+
 	standby.run("weir failover --plan site --force")
 	source.run("systemctl start weir-gateway")
 	for _, v := range vms {
@@ -162,11 +167,13 @@ func TestLifeCycleOnEachStorage(t *testing.T) {
 	standby.run("weir failback --plan site")
 	l.during("failing back", func() { source.run("weir failback --plan site --yes", "done") })
 	standby.await("weir recovery check site")
+
 	for _, v := range vms {
 		v.expectRunning(source, away)
 		source.expectPoint(v.name, "home", v.marks+away)
 		standby.expectMark(v.standbyDisk(), v.marks+away)
 	}
+
 	for _, v := range vms {
 		if v.name == "file" {
 			v.checkHiddenImage(source)
@@ -174,7 +181,8 @@ func TestLifeCycleOnEachStorage(t *testing.T) {
 	}
 }
 
-// checkHiddenImage checks that a restore does not take an image for lost because the gateway's service cannot see it.
+// checkHiddenImage checks that a restore does not take an image for lost because the gateway's
+// service cannot see it.
 func (v storedVM) checkHiddenImage(h *host) {
 	const inService = "nsenter --mount --target $(systemctl show --value --property MainPID weir-gateway) "
 	h.run("virsh destroy " + v.name + "; " + inService + "mount -t tmpfs hidden " + images)
@@ -219,7 +227,8 @@ func (h *host) definition(domain string) string {
 
 func (v storedVM) standbyDisk() string { return "-f raw /srv/standby/" + v.name + "-vda.raw" }
 
-// restore creates recovery points while the VM runs and while it is off, restores the first one, and undoes that.
+// restore creates recovery points while the VM runs and while it is off, restores the first one,
+// and undoes that.
 func (v storedVM) restore(h *host) {
 	h.writeMark(v.name, v.marks+good)
 	h.expectPoint(v.name, "good", v.marks+good)

@@ -33,7 +33,8 @@ const (
 	toMount       = "To mount"
 )
 
-// twoSites is the state of TestTwoSites. The volume web is attached over iSCSI with dm-multipath, and db over NBD.
+// twoSites is the state of TestTwoSites. The volume web is attached over iSCSI with dm-multipath,
+// and db over NBD.
 type twoSites struct {
 	*lab
 	page                  *guide.Reader
@@ -41,13 +42,15 @@ type twoSites struct {
 	web, db               *writer
 }
 
-// TestTwoSites runs the commands of two-sites.md on two fresh Debian systems without libvirt. A third one, with a kernel of its own,
-// attaches the volumes by running the printed steps, and writes to them throughout. The test gives that host no setting of its own.
+// TestTwoSites runs the commands of two-sites.md on two fresh Debian systems without libvirt. A
+// third one, with a kernel of its own, attaches the volumes by running the printed steps, and
+// writes to them throughout. The test gives that host no setting of its own.
 //
 //weir:extra
 //weir:no-race
 func TestTwoSites(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "mke2fs", "losetup")
+
 	s := &twoSites{lab: newLabOn(t, guest.PlainRoot, 40*time.Minute)}
 	s.during("following the page", func() {
 		s.start()
@@ -62,16 +65,19 @@ func TestTwoSites(t *testing.T) {
 	})
 }
 
-// start boots the three computers, and connects them to a bridge in the emulator's network namespace.
+// start boots the three computers, and connects them to a bridge in the emulator's network
+// namespace.
 func (s *twoSites) start() {
 	s.host = s.bootAttachingHost("host")
 	s.standby = s.startHost("p1")
 	s.source = s.startHost("gw1")
 	s.host.run("modprobe -a virtio_pci virtio_net; systemctl is-active systemd-udevd multipathd")
 	s.onBridge("ip link add br0 up type bridge; ip link set tap0 up master br0")
+
 	for _, h := range []*host{s.standby, s.source} {
 		s.onBridge(fmt.Sprintf("ip link add %s up master br0 type veth peer eth0 netns %s", h.name, h.pid))
 	}
+
 	s.standby.setAddress(standbyAddress)
 	s.source.setAddress(gatewayAddress)
 	s.host.setAddress(hostAddress)
@@ -79,6 +85,7 @@ func (s *twoSites) start() {
 	s.page = guide.Follow(s.t, s.ctx, s.binary, "two-sites.md")
 	s.page.Through("p1", s.standby.enter)
 	s.page.Through("gw1", s.source.enter)
+
 	s.page.In("host", func(text string) (string, int, error) {
 		out, err := s.host.try(text)
 		if err != nil {
@@ -86,6 +93,7 @@ func (s *twoSites) start() {
 		}
 		return out, 0, nil
 	})
+
 	s.page.Replace("20G", "64M")
 	s.page.Replace("10G", "32M")
 }
@@ -118,7 +126,8 @@ func (s *twoSites) protectFirstVolume() {
 	s.web = s.host.startWriter("web")
 }
 
-// expectOnlyPath checks that web is mounted from a multipath device, and that the host knows it at one gateway only.
+// expectOnlyPath checks that web is mounted from a multipath device, and that the host knows it at
+// one gateway only.
 func (s *twoSites) expectOnlyPath(address string) {
 	s.t.Helper()
 	s.host.run("findmnt -no SOURCE /mnt/web", "/dev/mapper/")
@@ -141,6 +150,7 @@ func (s *twoSites) adoptDisk() {
 	check(s.t, exec.Command("losetup", "--detach", device).Run()) // which takes effect at the last close, also if the test is killed
 	check(s.t, err)
 	s.t.Cleanup(func() { _ = holder.Close() })
+
 	number, err := os.ReadFile("/sys/block/" + filepath.Base(device) + "/dev")
 	check(s.t, err)
 	major, minor, _ := strings.Cut(strings.TrimSpace(string(number)), ":")
@@ -165,7 +175,8 @@ func (s *twoSites) awaitWrites() (web, db int) {
 	return s.web.awaitWrites(), s.db.awaitWrites()
 }
 
-// restartServices restarts the host's units first, because only the gateway's restart shows whether they still watch their devices.
+// restartServices restarts the host's units first, because only the gateway's restart shows whether
+// they still watch their devices.
 func (s *twoSites) restartServices() {
 	s.host.run("systemctl restart weir-attach@db iscsid multipathd")
 	s.awaitWrites()
@@ -197,7 +208,8 @@ func (s *twoSites) expectGrown() {
 	}
 }
 
-// failOver cuts the source site off while the host writes. The host must find every write that had been replicated.
+// failOver cuts the source site off while the host writes. The host must find every write that had
+// been replicated.
 func (s *twoSites) failOver() {
 	sentWeb, sentDB := s.awaitWrites()
 	s.source.run("weir wait web")
@@ -227,7 +239,8 @@ func (s *twoSites) attach(web, db printed) {
 	s.host.paste(db, overNBD, toMount)
 }
 
-// returnHomeGateway starts the outdated gateway where the host can reach it. The writers would notice a read of its data.
+// returnHomeGateway starts the outdated gateway where the host can reach it. The writers would
+// notice a read of its data.
 func (s *twoSites) returnHomeGateway() {
 	s.onBridge("ip link set gw1 master br0")
 	s.source.run("systemctl start weir-gateway")

@@ -27,8 +27,8 @@ func (h *host) startWriter(volume string) *writer {
 	return w
 }
 
-// awaitWrites waits until a write that begins after this call has been acknowledged and read back, and returns its number. It fails
-// if the writer has met an error.
+// awaitWrites waits until a write that begins after this call has been acknowledged and read back,
+// and returns its number. It fails if the writer has met an error.
 func (w *writer) awaitWrites() int {
 	w.t.Helper()
 	return w.number(fmt.Sprintf(`before=$(wc -l <%[1]s.written)
@@ -37,22 +37,23 @@ func (w *writer) awaitWrites() int {
 		tail -n 1 %[1]s.written`, w.report))
 }
 
-// stop ends the writer, which must have met no error, and returns the last number that it has written.
+// stop ends the writer, which must have met no error, and returns the last number that it has
+// written.
 func (w *writer) stop() int {
 	w.t.Helper()
 	return w.number(fmt.Sprintf(`touch %[1]s.stop; until [ -s %[1]s.end ]; do sleep 1; done
 		cat %[1]s.log; grep -q 'status 0' %[1]s.end; tail -n 1 %[1]s.written`, w.report))
 }
 
-// abandon tells a writer whose gateway is lost to stop, and returns the last number that was acknowledged. The writer cannot end until
-// its request has failed.
+// abandon tells a writer whose gateway is lost to stop, and returns the last number that was
+// acknowledged. The writer cannot end until its request has failed.
 func (w *writer) abandon() int {
 	w.t.Helper()
 	return w.number(fmt.Sprintf("test ! -e %[1]s.end; touch %[1]s.stop; tail -n 1 %[1]s.written", w.report))
 }
 
-// removeAttachment runs the printed commands for the volume of an abandoned writer. Where they tell the operator to stop the programs
-// that use the disk, it waits until the writer has ended.
+// removeAttachment runs the printed commands for the volume of an abandoned writer. Where they tell
+// the operator to stop the programs that use the disk, it waits until the writer has ended.
 func (w *writer) removeAttachment(p printed, kindOfHost string) {
 	w.t.Helper()
 	commands := w.commandsOf(p, "to remove the old attachment of volume "+w.volume, kindOfHost)

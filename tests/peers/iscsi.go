@@ -13,17 +13,19 @@ import (
 
 const targetName = "iqn.2026-11.io.weir.peers:v"
 
-// serveISCSI serves the file at path, which exists, with gotgt. Put it on a memory file system to measure the frontend
-// alone.
+// serveISCSI serves the file at path, which exists, with gotgt. Put it on a memory file system to
+// measure the frontend alone.
 func serveISCSI(addr, path string) error {
 	_, portText, err := net.SplitHostPort(addr)
 	if err != nil {
 		return err
 	}
+
 	port, err := strconv.Atoi(portText)
 	if err != nil {
 		return err
 	}
+
 	logrus.SetLevel(logrus.ErrorLevel)
 	c := &config.Config{
 		Storages:     []config.BackendStorage{{DeviceID: 1000, Path: "file:" + path, Online: true, BlockShift: 9}},
@@ -32,9 +34,11 @@ func serveISCSI(addr, path string) error {
 			targetName: {TPGTs: map[string][]uint64{"1": {0}}, LUNs: map[string]uint64{"0": 1000}},
 		},
 	}
+
 	if err := scsi.InitSCSILUMap(c); err != nil {
 		return err
 	}
+
 	driver, err := scsi.NewTargetDriver("iscsi", scsi.NewSCSITargetService())
 	if err != nil {
 		return err

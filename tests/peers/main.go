@@ -17,6 +17,7 @@ func run(args []string) error {
 	if len(args) != 3 {
 		return fmt.Errorf("want: nbd ADDR SIZE, or iscsi ADDR FILE; got %q", args)
 	}
+
 	switch args[0] {
 	case "nbd":
 		size, err := strconv.ParseInt(args[2], 10, 64)
@@ -27,5 +28,6 @@ func run(args []string) error {
 	case "iscsi":
 		return serveISCSI(args[1], args[2])
 	}
+
 	return fmt.Errorf("unknown peer %q", args[0])
 }

@@ -15,6 +15,7 @@ func serveNBD(addr string, size int64) error {
 	if err != nil {
 		return err
 	}
+
 	exports := []*server.Export{{Name: "v", Backend: backend.NewMemoryBackend(make([]byte, size))}}
 	for {
 		conn, err := l.Accept()

@@ -40,27 +40,33 @@ func run(ctx context.Context, args []string) error {
 	if len(args) != 1 {
 		return errors.New("name the directory for the recordings")
 	}
+
 	list, err := script(ctx, "list")
 	if err != nil {
 		return err
 	}
+
 	for name := range strings.FieldsSeq(list) {
 		for _, fs := range []string{"ext4", "xfs"} {
 			path := filepath.Join(args[0], name+"-"+fs+".writes")
 			if _, err := os.Stat(path); err == nil {
 				continue
 			}
+
 			epochs, err := record(ctx, filepath.Base(name), fs)
 			if err != nil {
 				return fmt.Errorf("%s on %s: %w", name, fs, err)
 			}
+
 			b := recording.Encode(epochs)
 			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, b, 0o644)); err != nil {
 				return err
 			}
+
 			fmt.Printf("%s: %d MiB\n", path, len(b)>>20)
 		}
 	}
+
 	return nil
 }
 
@@ -70,9 +76,11 @@ func record(ctx context.Context, workload, fs string) (epochs []recording.Epoch,
 	if err != nil {
 		return nil, err
 	}
+
 	device := &recorder{Device: memory.New(recording.VolumeBytes, 512)}
 	server := nbd.NewServer(device, nbd.Options{})
 	defer server.Close()
+
 	go func() { _ = server.Serve(l) }() // ends with Close
 	m, err := harness.Attach(ctx, "nbd://"+l.Addr().String()+"/v")
 	if err != nil {
@@ -82,9 +90,11 @@ func record(ctx context.Context, workload, fs string) (epochs []recording.Epoch,
 		_, stopErr := script(context.WithoutCancel(ctx), "stop", m.Dir)
 		err = errors.Join(err, stopErr, m.Close())
 	}()
+
 	if _, err := script(ctx, "format", m.Dir, fs, m.Device()); err != nil {
 		return nil, err
 	}
+
 	epochs = append(epochs, device.seal())
 	for step := range steps + 1 {
 		if _, err := script(ctx, "run", m.Dir, workload, fmt.Sprint(step)); err != nil {
@@ -92,5 +102,6 @@ func record(ctx context.Context, workload, fs string) (epochs []recording.Epoch,
 		}
 		epochs = append(epochs, device.seal())
 	}
+
 	return epochs, nil
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// recorder is a device that keeps a copy of each write. It is also the only export of its NBD server.
+// recorder is a device that keeps a copy of each write. It is also the only export of its NBD
+// server.
 type recorder struct {
 	target.Device
 

@@ -16,7 +16,8 @@ import (
 var removal = []string{"protect stop web", "volume delete web-hda --yes", "volume delete web-hdb --yes", "volume delete web-nvram --yes", "volume delete web-uefi --yes",
 	"group delete web --yes"}
 
-// conflicts expects each command to be refused with the text, and returns the commands that the last refusal advises.
+// conflicts expects each command to be refused with the text, and returns the commands that the
+// last refusal advises.
 func (s *site) conflicts(text string, commands ...string) (advice []string) {
 	s.t.Helper()
 	for _, command := range commands {
@@ -55,22 +56,27 @@ func TestMachineIsNotRemovedDuringItsRestore(t *testing.T) {
 		s.conflicts("is being restored", removal...)
 		s.killGateway()
 	})
+
 	s.must(s.node.Kill()) // so that the gateway cannot finish the restore yet
 	s.gateway = s.start(s.gateway.Spec)
 	advice := s.conflicts("is not complete", removal...)
 	s.node = s.start(s.node.Spec)
+
 	testenv.Eventually(t, "the gateway reaches the node", func() error {
 		_, err := s.try(s.gateway, "snapshot", "list", "web-hda")
 		return err
 	})
+
 	s.follow(advice[0] + " --yes")
 	s.want("web", s.snapshots["good"])
 	s.Start()
 	s.Stop()
+
 	if !testing.Short() {
 		s.follow(advice[1] + " --yes")
 		s.want("web", s.snapshots["later"])
 	}
+
 	s.weir("protect", "stop", "web") // the round after a restore does not delay this
 }
 
@@ -90,22 +96,27 @@ func TestAdoptionOfADeletedVMIsGivenUp(t *testing.T) {
 	s.must(s.gateway.Kill())
 	s.must(os.RemoveAll(s.gateway.Data))
 	s.gateway = s.start(s.gateway.Spec)
+
 	held, resume := s.link.holdWhen(func() bool {
 		_, err := os.Stat(filepath.Join(s.dir, "gw", "vms", "web", "adoption.json"))
 		return err == nil
 	})
 	defer resume()
+
 	ended := make(chan error, 1)
 	go func() {
 		_, err := s.try(s.gateway, "protect", "vm", "web", "--adopt", "--as", "web", "--libvirt", s.Libvirt.URI, "--scratch", s.Scratch+":64M")
 		ended <- err
 	}()
+
 	testenv.Until(t, "the adoption has begun", held)
 	s.Libvirt.Virsh(t, "undefine", "web", "--nvram")
 	resume()
+
 	if err := <-ended; err == nil {
 		t.Fatal("a deleted VM was adopted")
 	}
+
 	s.must(s.gateway.Kill())
 	s.gateway = s.start(s.gateway.Spec)
 	testenv.Until(t, "the group is open, and only the VM is missing", func() bool { return strings.Contains(s.weir("status", "--json"), "cannot be protected") })

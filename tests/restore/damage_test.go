@@ -21,10 +21,12 @@ func TestRestoreOfDamagedStorage(t *testing.T) {
 	testenv.Progress(t, "the damage is the only change")
 	s.writeUntracked(unsampled)
 	s.virsh("suspend")
+
 	out := s.weir("restore", "web", "--at", "latest", "--stop", "--start", "--yes")
 	if !strings.Contains(out, "restored and verified") || !strings.Contains(out, "had changed disk hdb") {
 		t.Error(out)
 	}
+
 	s.want("web", s.good)
 	s.wantNewest("good")
 	s.awaitPins(0)
@@ -34,24 +36,29 @@ func TestRestoreOfDamagedStorage(t *testing.T) {
 	s.writeUntracked(unsampled)
 	out = s.weir("restore", "web", "--at", "good", "--stop", "--start", "--yes")
 	s.must(s.gateway.Kill())
+
 	if strings.Contains(out, "verified") {
 		t.Error(out)
 	}
+
 	s.gateway = s.start(s.gateway.Spec)
 	var advice string
 	s.await("the damage is reported", func(p api.Protection) (found bool) {
 		_, advice, found = strings.Cut(strings.Join(p.Warnings, ""), "To repair the disk, restore it again:\n  weir ")
 		return found && len(p.Suspect) == 0
 	})
+
 	s.weir("snapshot", "create", "web-hda@later")
 	s.wantSnapshot("later", s.good)
 	if out, err := s.try(s.gateway, "verify", "--group", "web", "--repair"); err == nil {
 		t.Errorf("the damaged disk was verified: %s", out)
 	}
+
 	s.virsh("destroy")
 	if _, err := s.try(s.gateway, "snapshot", "create", "web-hda@off"); err == nil {
 		t.Error("a round has read the damaged disk")
 	}
+
 	s.wantNewest("good")
 	s.awaitPins(1)
 	s.weir(append(strings.Fields(advice), "--yes")...)
@@ -82,10 +89,12 @@ func TestDiskReturnsToItsOwnImage(t *testing.T) {
 	if list := s.virsh("domblklist"); !strings.Contains(list, own) || len(saved) != 1 {
 		t.Fatalf("the saved files are %q, and the disks are:\n%s", saved, list)
 	}
+
 	s.weir("snapshot", "export", "web-hdb@serial", saved[0]+".base")
 	if !(disks{s.read(other), s.read(saved[0])}).equal(disks{foreign, unsent}) {
 		t.Fatal("data was lost")
 	}
+
 	s.restoreAt(restored.Undo)
 	s.want("web", disks{s.good[0], foreign})
 
@@ -98,6 +107,7 @@ func TestDiskReturnsToItsOwnImage(t *testing.T) {
 	s.edit("(?s)<metadata>.*</metadata>", "")
 	s.restoreAt("serial")
 	s.want("web", s.good)
+
 	if !bytes.Equal(s.read(other), foreign) {
 		t.Error("the other image was overwritten")
 	}
@@ -121,9 +131,11 @@ func TestCreatedVMs(t *testing.T) {
 	s.virsh("undefine", "--keep-nvram")
 	s.restoreAt("good")
 	s.weir("restore", "web", "--at", "good", "--as", "old", "--yes")
+
 	if list := strings.Fields(s.Libvirt.Virsh(t, "list", "--all", "--autostart", "--name")); !slices.Equal(list, []string{"web"}) {
 		t.Errorf("these VMs start with the host: %q", list)
 	}
+
 	for _, argument := range []string{"--all", "old"} {
 		s.weir("protect", "vm", argument, "--libvirt", s.Libvirt.URI, "--scratch", s.Scratch+":64M")
 		if _, err := s.try(s.gateway, "protect", "show", "old"); (err == nil) != (argument == "old") {

@@ -24,8 +24,12 @@ type seesaw struct {
 
 func startSeesaw(t *testing.T) *seesaw {
 	const size = 512 << 10
-	s := &seesaw{site: startSite(t), from: "later", to: "good",
-		snapshots: map[string]disks{"good": {random(1, size), random(2, size)}, "later": {random(3, size), random(4, size)}}}
+	s := &seesaw{
+		site:      startSite(t),
+		from:      "later",
+		to:        "good",
+		snapshots: map[string]disks{"good": {random(1, size), random(2, size)}, "later": {random(3, size), random(4, size)}},
+	}
 	s.protect(s.snapshots["good"])
 	s.change(s.snapshots["later"])
 	s.weir("snapshot", "create", "web-hda@later")
@@ -34,16 +38,19 @@ func startSeesaw(t *testing.T) *seesaw {
 
 var steps = []string{"saving", "recorded", "half-written", "written", "released"}
 
-// interrupt starts a restore, and calls fault while the link is stopped at a step. It returns when the request has ended.
+// interrupt starts a restore, and calls fault while the link is stopped at a step. It returns when
+// the request has ended.
 func (s *seesaw) interrupt(step string, fault func()) {
 	var saving atomic.Bool
 	before, want := s.link.down.Load(), s.snapshots[s.to][1]
+
 	contains := func(text []byte, files ...string) bool {
 		return slices.ContainsFunc(files, func(name string) bool {
 			content, _ := os.ReadFile(name)
 			return bytes.Contains(content, text)
 		})
 	}
+
 	held, resume := s.link.holdWhen(map[string]func() bool{
 		"saving":       func() bool { return saving.Load() || len(s.records()) > 0 },
 		"recorded":     func() bool { return len(s.records()) == 2 },
@@ -52,12 +59,14 @@ func (s *seesaw) interrupt(step string, fault func()) {
 		"released":     func() bool { return contains([]byte(`"written"`), s.records()...) },
 	}[step])
 	defer resume()
+
 	s.resume = resume
 	result, gateway := make(chan error, 1), s.gateway.Client
 	go func() {
 		_, err := client.Follow(s.t.Context(), gateway, calls.RestoreMachine, restoreTo(s.to), func(api.Progress) { saving.Store(true) })
 		result <- err
 	}()
+
 	testenv.Until(s.t, "the restore has reached the step "+step, held)
 	fault()
 	resume()
@@ -102,7 +111,8 @@ func TestKillAtEachStepOfARestore(t *testing.T) {
 	}
 }
 
-// finishOrRepeat is like finish. If the restore may have ended before its first write, it accepts an unchanged VM, and restores that.
+// finishOrRepeat is like finish. If the restore may have ended before its first write, it accepts
+// an unchanged VM, and restores that.
 func (s *seesaw) finishOrRepeat(mayHaveEnded bool) {
 	s.t.Helper()
 	if s.awaitEnd(); mayHaveEnded && s.content("web").equal(s.snapshots[s.from]) {
@@ -119,6 +129,7 @@ func TestRestoreRecordDamageSweep(t *testing.T) {
 		content[len(content)/2] ^= 1
 		return os.WriteFile(path, content, 0o600)
 	}
+
 	for _, damage := range []func(string) error{flip, os.Remove} {
 		for _, files := range [][]int{{0}, {1}, {0, 1}} {
 			s.interrupt("half-written", s.killGateway)
@@ -126,7 +137,9 @@ func TestRestoreRecordDamageSweep(t *testing.T) {
 			for _, i := range files {
 				s.must(damage(records[i]))
 			}
+
 			s.gateway = s.start(s.gateway.Spec)
+
 			if len(files) == 2 {
 				s.weir("protect", "resume", "web")
 				s.await("the status names the restore", func(p api.Protection) bool { return strings.Contains(p.Reason, "has not finished writing") })
@@ -135,6 +148,7 @@ func TestRestoreRecordDamageSweep(t *testing.T) {
 				}
 				s.weir("restore", "web", "--at", s.to, "--yes")
 			}
+
 			s.finish()
 		}
 	}

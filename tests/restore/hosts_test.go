@@ -42,7 +42,8 @@ func (s *site) awaitMachine(text string) {
 	})
 }
 
-// moveTo makes the other methods use the peer, once the cluster has noticed the loss of the first host.
+// moveTo makes the other methods use the peer, once the cluster has noticed the loss of the first
+// host.
 func (s *site) moveTo(p peer) {
 	s.gateway, s.Libvirt = p.gateway, p.Daemon
 	var err error
@@ -63,6 +64,7 @@ func (s *seesaw) checkContinued(snapshot string) {
 	s.await("the machine is protected", func(p api.Protection) bool {
 		return p.State == api.ProtectionActive && p.Every == 3600 && p.Point != nil
 	})
+
 	s.awaitMachine(`"state": "protected"`)
 	all, named := s.states()
 	for i, state := range all {
@@ -70,6 +72,7 @@ func (s *seesaw) checkContinued(snapshot string) {
 			s.t.Fatalf("point %d from the newest has the wrong content", i)
 		}
 	}
+
 	s.awaitPins(0)
 }
 
@@ -108,14 +111,17 @@ func TestOtherHostsGuardAHalfRestoredVM(t *testing.T) {
 	autostarts := func() bool { return strings.Contains(p.Virsh(t, "list", "--all", "--autostart"), "web") }
 	s.interrupt("half-written", s.killGateway)
 	testenv.Until(t, "the autostart flag is cleared", func() bool { return !autostarts() })
+
 	testenv.Eventually(t, "the images are unlocked", func() error {
 		_, err := p.TryVirsh("start", "web")
 		return err
 	})
+
 	testenv.Until(t, "the VM is paused", func() bool { return strings.Contains(p.Virsh(t, "domstate", "web"), "paused") })
 	if _, err := s.try(p.gateway, "protect", "vm", "web", "--adopt", "--libvirt", p.URI); err == nil || !strings.Contains(err.Error(), "has not finished writing") {
 		t.Fatalf("adopting the half-written VM: %v", err)
 	}
+
 	p.Virsh(t, "destroy", "web")
 
 	lost := s.gateway.Spec

@@ -36,9 +36,11 @@ func TestRestoreAfterACrashThatLostADisk(t *testing.T) {
 	s.Libvirt.Virsh(t, "suspend", "web") // this fails unless it runs
 	s.refused(s.gateway, "no disk", "web", "--at", "good", "--only", "hdz", "--stop", "--yes")
 	s.refused(s.gateway, "leave out --libvirt", "web", "--at", "good", "--libvirt", s.Libvirt.URI+"2", "--stop", "--yes")
+
 	if !s.Paused() {
 		t.Fatal("a refused restore has stopped the VM")
 	}
+
 	s.undo(restored)
 	s.want("web", disks{later[0], unsent})
 	s.awaitPins(0)
@@ -49,11 +51,13 @@ func TestUndoOfAnEncryptedDisk(t *testing.T) {
 	const uuid, secret = "00000000-0000-4000-8000-000000000001", "--object=secret,id=s,data=word"
 	s, good, unsent := startSite(t), disks{random(1, diskBytes), random(2, diskBytes)}, random(3, diskBytes)
 	s.protect(good)
+
 	image, temporary := s.Images[1], filepath.Join(s.dir, "temporary")
 	file := func(content []byte) string {
 		s.must(os.WriteFile(temporary, content, 0o600))
 		return temporary
 	}
+
 	want := func(content []byte) {
 		t.Helper()
 		s.Tool("qemu-img", "convert", "--force-share", secret, "--image-opts", "driver=luks,key-secret=s,file.filename="+image, temporary)
@@ -61,6 +65,7 @@ func TestUndoOfAnEncryptedDisk(t *testing.T) {
 			t.Fatal("the encrypted disk has the wrong content")
 		}
 	}
+
 	s.Libvirt.Virsh(t, "secret-define", file([]byte("<secret private='yes'><uuid>"+uuid+"</uuid></secret>")))
 	s.Libvirt.Virsh(t, "secret-set-value", uuid, "--file", file(base64.StdEncoding.AppendEncode(nil, []byte("word"))))
 	s.Tool("qemu-img", "convert", secret, "-f", "raw", "-O", "luks", "-o", "key-secret=s,iter-time=10,hash-alg=sha512", file(unsent), image)
@@ -91,6 +96,7 @@ func TestInterruptedRestoreKeepsItsPoint(t *testing.T) {
 	for _, record := range s.records() {
 		s.must(os.WriteFile(record, []byte("damaged"), 0o600))
 	}
+
 	s.gateway = s.start(s.gateway.Spec)
 	testenv.Until(t, "the status reports the record", func() bool { return strings.Contains(s.weir("machine", "show", "web"), "cannot be read") })
 	s.conflicts("cannot be read", removal...)
@@ -111,6 +117,7 @@ func TestSmallerDiskReplacesItsStandbyFile(t *testing.T) {
 	s, good, dir := startSite(t), disks{random(1, diskBytes), random(2, diskBytes)}, t.TempDir()
 	s.protect(good)
 	s.weir("protect", "vm", "web", "--libvirt", s.Libvirt.URI, "--scratch", s.Scratch+":64M", "--every", "1h", "--standby", dir)
+
 	for range 2 {
 		s.await("the standby disks are in sync", func(p api.Protection) bool { return p.StandbyState == api.StandbyDisksReady })
 		s.must(os.Truncate(s.Images[1], 2*diskBytes))

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// interruptedRestore describes a site that was killed while it restored the VM web to the snapshot good.
+// interruptedRestore describes a site that was killed while it restored the VM web to the snapshot
+// good.
 type interruptedRestore struct {
 	Site, Libvirt string // directories
 	Images        []string
@@ -30,6 +31,7 @@ func (c disks) hashes() [2]string { return [2]string{releasetest.Hash(c[0]), rel
 func TestReleasedRestore(t *testing.T) {
 	fixture := releasetest.Fixture[interruptedRestore]{Name: "restore", Since: "0.4.0"}
 	fixture.Record(t, recordInterruptedRestore)
+
 	t.Run("resumed", func(t *testing.T) {
 		fixture.Open(t, func(t *testing.T, m interruptedRestore) {
 			s := m.open(t)
@@ -37,6 +39,7 @@ func TestReleasedRestore(t *testing.T) {
 			s.wantHashes("good", m.Good)
 		})
 	})
+
 	t.Run("repeated", func(t *testing.T) {
 		fixture.Open(t, func(t *testing.T, m interruptedRestore) {
 			s := m.open(t)
@@ -60,7 +63,14 @@ func recordInterruptedRestore(t *testing.T) interruptedRestore {
 	s.protect(good)
 	s.change(before)
 	s.interrupt("half-written", func() { s.must(s.gateway.Kill()) })
-	m := interruptedRestore{Site: s.dir, Libvirt: s.Libvirt.Dir, Images: s.Images, Good: good.hashes(), Before: before.hashes()}
+
+	m := interruptedRestore{
+		Site:    s.dir,
+		Libvirt: s.Libvirt.Dir,
+		Images:  s.Images,
+		Good:    good.hashes(),
+		Before:  before.hashes(),
+	}
 
 	// The undo snapshot would expire after 30 days.
 	s.startWithoutResuming()
@@ -70,6 +80,7 @@ func recordInterruptedRestore(t *testing.T) interruptedRestore {
 			m.Undo = name
 		}
 	}
+
 	s.weir("snapshot", "name", "web-hda@"+m.Undo, m.Undo, "--expire", "36500d")
 	s.must(s.gateway.Kill())
 	s.must(s.node.Kill())
@@ -79,18 +90,27 @@ func recordInterruptedRestore(t *testing.T) interruptedRestore {
 // open starts libvirt and the node.
 func (m interruptedRestore) open(t *testing.T) *site {
 	binary, err := harness.Build(t.Context())
-	s := &site{t: t, dir: m.Site, binary: binary, address: testenv.Address(t), VM: vmtest.New(t, vmtest.Options{Name: "web"})}
+	s := &site{
+		t:       t,
+		dir:     m.Site,
+		binary:  binary,
+		address: testenv.Address(t),
+		VM:      vmtest.New(t, vmtest.Options{Name: "web"}),
+	}
+
 	s.must(err)
 	s.Libvirt, s.Images = virttest.StartIn(t, m.Libvirt), m.Images
 	if now := (disks{s.read(m.Images[0]), s.read(m.Images[1])}).hashes(); now == m.Good || now == m.Before || !s.guarded() {
 		t.Fatal("the stored VM is not half-written and guarded")
 	}
+
 	releasetest.Renew(t, filepath.Join(s.dir, "certs"), "ca", "p1", "gw")
 	s.node = s.start(s.spec("p1", "provider", "--listen", s.address))
 	return s
 }
 
-// startWithoutResuming starts the gateway while another VM has one of the images, so that it leaves the restore to the operator.
+// startWithoutResuming starts the gateway while another VM has one of the images, so that it leaves
+// the restore to the operator.
 func (s *site) startWithoutResuming() {
 	s.Libvirt.Define(s.t, `<domain type='qemu'><name>other</name><memory>65536</memory><os><type>hvm</type></os>
 <devices><disk type='file'><source file='`+s.Images[1]+`'/><target dev='hda'/></disk></devices></domain>`)
@@ -102,7 +122,8 @@ func (s *site) startWithoutResuming() {
 	s.Libvirt.Virsh(s.t, "undefine", "other")
 }
 
-// wantHashes waits for the end of a restore to a snapshot, and checks the newest point and the VM's images.
+// wantHashes waits for the end of a restore to a snapshot, and checks the newest point and the VM's
+// images.
 func (s *site) wantHashes(snapshot string, want [2]string) {
 	s.t.Helper()
 	s.wantNewest(snapshot)

@@ -41,23 +41,35 @@ func TestGuideRestore(t *testing.T) {
 
 	r := guide.Follow(t, t.Context(), s.binary, "restore.md", "Restore a VM", "Restore beside the original", "Bring back a deleted VM")
 	r.On("gw", s.gateway.Data)
-	for page, here := range map[string]string{"vda": "hda", "vdb": "hdb", "/srv/vm/web.qcow2": s.Images[0], "/srv/vm/web-data.raw": s.Images[1],
-		"/srv/vm/web_VARS.fd": s.NVRAM, "virsh start": "virsh --connect … start"} {
+
+	for page, here := range map[string]string{
+		"vda":                  "hda",
+		"vdb":                  "hdb",
+		"/srv/vm/web.qcow2":    s.Images[0],
+		"/srv/vm/web-data.raw": s.Images[1],
+		"/srv/vm/web_VARS.fd":  s.NVRAM,
+		"virsh start":          "virsh --connect … start",
+	} {
 		r.Replace(page, here)
 	}
+
 	r.Run("--dry-run")
 	s.refused(s.gateway, "add --stop", "web", "--at", "good", "--yes")
 	s.refused(s.gateway, "add --yes", "web", "--at", "good", "--stop")
+
 	if _, err := client.Do(t.Context(), s.gateway.Client, calls.RestoreMachine, restoreTo("good")); err == nil || !s.Paused() {
 		t.Fatalf("the API has restored a running VM: %v", err)
 	}
+
 	restored := r.Run("--stop --start --yes")
 	s.wantNewest("good")
 	s.weir("snapshot", "create", "web-hda@running") // the last round may have ended before the start
 	r.Await("protect list", 0)
+
 	if v, err := s.gateway.Client.Volume(t.Context(), "web-hda"); err != nil || v.Scrambled != 0 {
 		t.Errorf("the restore counts as %d encrypted bytes: %v", v.Scrambled, err)
 	}
+
 	s.Stop()
 	s.want("web", good)
 	s.undo(restored)
@@ -76,6 +88,7 @@ func TestGuideRestore(t *testing.T) {
 	s.want("web", later)
 	s.awaitEnd()
 	s.weir("verify", "web-hda")
+
 	if log := s.weir("audit"); !strings.Contains(log, "restoreMachine") {
 		t.Errorf("the audit log lacks the restores:\n%s", log)
 	}
@@ -89,14 +102,17 @@ func TestOnlyItsGatewayRestoresAMachine(t *testing.T) {
 	s.awaitEnd()
 	s.change(later)
 	s.weir("snapshot", "create", "web-hda@later")
+
 	testenv.Until(t, "encryption after a restore is noticed", func() bool {
 		v, _ := s.gateway.Client.Volume(t.Context(), "web-hda")
 		return v.Scrambled > 0
 	})
+
 	s.refused(s.node, "cannot overwrite", "web", "--at", "good", "--yes")
 	if _, err := client.Do(t.Context(), s.startGateway("gw2").Client, calls.RestoreMachine, restoreTo("good")); err == nil {
 		t.Error("another gateway has restored the machine")
 	}
+
 	s.refused(s.gateway, "no point is as old", "web", "--at", "2 days ago", "--yes")
 	s.refused(s.gateway, "inside the data directory", "web", "--at", "good", "--yes", "--as", "x", "--dir", s.gateway.Data)
 	s.refused(s.gateway, "cannot be the name", "web", "--at", "good", "--yes", "--as", "../x")
@@ -113,19 +129,31 @@ func TestOnlyItsGatewayRestoresAMachine(t *testing.T) {
 	s.want("web", later)
 }
 
-// sendServer makes the contents the newest point of the server db, which has the disks sda, sdb and so on.
+// sendServer makes the contents the newest point of the server db, which has the disks sda, sdb and
+// so on.
 func (s *site) sendServer(contents ...[]byte) (end uint64) {
 	ctx, gateway, begin := s.t.Context(), remote.Target{Client: s.gateway.Client}, api.RoundBegin{Identity: "db"}
 	for i, content := range contents {
-		begin.Disks = append(begin.Disks, api.SourceDisk{Name: fmt.Sprintf("sd%c", 'a'+i), Size: int64(len(content)), BlockSize: 512})
+		begin.Disks = append(begin.Disks, api.SourceDisk{
+			Name:      fmt.Sprintf("sd%c", 'a'+i),
+			Size:      int64(len(content)),
+			BlockSize: 512,
+		})
 	}
+
 	round, err := gateway.BeginRound(ctx, "db", begin)
 	s.must(err)
+
 	for i, content := range contents {
 		for off := 0; off < len(content); off += 1 << 20 {
-			s.must(gateway.WriteRound(ctx, api.RoundDiskName{Machine: "db", Round: round.ID, Disk: begin.Disks[i].Name}, content[off:][:1<<20], int64(off)))
+			s.must(gateway.WriteRound(ctx, api.RoundDiskName{
+				Machine: "db",
+				Round:   round.ID,
+				Disk:    begin.Disks[i].Name,
+			}, content[off:][:1<<20], int64(off)))
 		}
 	}
+
 	sealed, err := gateway.SealRound(ctx, "db", round.ID, api.RoundSeal{})
 	s.must(err)
 	return sealed.End
@@ -134,14 +162,18 @@ func (s *site) sendServer(contents ...[]byte) (end uint64) {
 func TestGuideRestoreOfServer(t *testing.T) {
 	s, good, later := startSite(t), random(1, 5<<20), random(2, 5<<20)
 	clear(good[2<<20+4096 : 3<<20])
-	_, err := client.Do(t.Context(), s.gateway.Client, calls.StartProtection, calls.StartProtectionIn{OfMachine: calls.OfMachine{Machine: "db"},
-		Body: api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceServer}}})
+	_, err := client.Do(t.Context(), s.gateway.Client, calls.StartProtection, calls.StartProtectionIn{
+		OfMachine: calls.OfMachine{Machine: "db"},
+		Body:      api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceServer}},
+	})
 	s.must(err)
+
 	first := fmt.Sprint("db-sda@", s.sendServer(good))
 	testenv.Eventually(t, "the point is committed", func() error {
 		_, err := s.try(s.gateway, "snapshot", "name", first, "before-upgrade")
 		return err
 	})
+
 	s.sendServer(later)
 	device := filepath.Join(s.dir, "device")
 	args := []string{"db", "--at", "before-upgrade", "--yes", "--disk", "sda=" + device}
@@ -149,18 +181,21 @@ func TestGuideRestoreOfServer(t *testing.T) {
 		s.must(os.WriteFile(device, content, 0o600))
 		s.refused(s.gateway, text, args...)
 	}
+
 	s.must(os.WriteFile(device, later, 0o600))
 	s.refused(s.gateway, "rescue system", args[:4]...)
 
 	before := s.link.down.Load()
 	held, resume := s.link.holdWhen(func() bool { return s.link.down.Load()-before > 3<<20 })
 	defer resume()
+
 	command := exec.CommandContext(t.Context(), s.binary, append([]string{"restore", "--admin", s.gateway.Addresses.Admin}, args...)...)
 	s.must(command.Start())
 	testenv.Until(t, "the disk is half-written", held)
 	s.must(command.Process.Kill())
 	_ = command.Wait() // it reports the signal
 	resume()
+
 	if half := s.read(device); !leaf.IsZero(half[:1<<20]) || !leaf.IsZero(half[4<<20:]) {
 		t.Error("the half-written disk has partition tables")
 	}
@@ -169,9 +204,11 @@ func TestGuideRestoreOfServer(t *testing.T) {
 	r.On("rescue", s.gateway.Data)
 	r.Replace("/dev/nvme0n1", device)
 	restored := r.Run("--disk")
+
 	if !bytes.Equal(s.read(device), good) {
 		t.Error("the disk differs from the point")
 	}
+
 	before = s.link.up.Load()
 	s.sendServer(good)
 	if s.awaitEnd(); s.link.up.Load()-before > 1<<20 {
@@ -193,8 +230,10 @@ func (s *site) rescueToBlockDevice(file string, want []byte) {
 		s.must(err)
 		return strings.TrimSpace(out)
 	}
+
 	device := losetup("--find", "--show", "--sector-size", "4096", file)
 	defer losetup("--detach", device)
+
 	args := []string{"restore", "db", "--at", "before-upgrade", "--yes", "--disk", "sda=" + device}
 	s.refused(s.gateway, "sectors of 4096 bytes", args[1:]...)
 	losetup("--sector-size", "512", device)
@@ -202,6 +241,7 @@ func (s *site) rescueToBlockDevice(file string, want []byte) {
 	s.must(err)
 	s.refused(s.gateway, "unmount", args[1:]...)
 	s.must(mounted.Close())
+
 	if s.weir(args...); !bytes.Equal(s.read(file), want) {
 		s.t.Error("the device differs from the point")
 	}

@@ -48,12 +48,19 @@ func allocated(dir string) (n int64) {
 func TestGuideSeed(t *testing.T) {
 	const size, data = 64 << 20, 128 << 20
 	s, content, usb, standby := startSite(t), disks{random(1, size), random(2, size)}, t.TempDir(), t.TempDir()
-	s.VM = vmtest.New(t, vmtest.Options{Name: "web", Libvirt: virttest.Start(t), Formats: []string{"qcow2", "raw"}, Size: size})
+	s.VM = vmtest.New(t, vmtest.Options{
+		Name:    "web",
+		Libvirt: virttest.Start(t),
+		Formats: []string{"qcow2", "raw"},
+		Size:    size,
+	})
+
 	s.fill(content)
 	s.Tool("qemu-img", "convert", "-U", "-O", "qcow2", s.Images[0], usb+"/web.qcow2")
 	s.Tool("qemu-img", "convert", "-U", s.Images[1], usb+"/web-data.raw")
 	carried, changed := bytes.Clone(content[1]), content.scatter(3)
 	s.fill(content)
+
 	var before int64
 	checkLink := func(step string) {
 		sent := s.link.total() - before
@@ -66,19 +73,27 @@ func TestGuideSeed(t *testing.T) {
 	r := guide.Follow(t, t.Context(), s.binary, "seed.md")
 	r.On("p1", s.node.Data)
 	r.On("gw1", s.gateway.Data)
-	for page, here := range map[string]string{"/mnt/usb": usb, "web-vda": "web-hda", "web-vdb": "web-hdb",
-		"protect vm web": "protect vm web --every 1h --local-copy none --libvirt '" + s.Libvirt.URI + "' --scratch " + s.Scratch + ":64M --standby " + standby} {
+
+	for page, here := range map[string]string{
+		"/mnt/usb":       usb,
+		"web-vda":        "web-hda",
+		"web-vdb":        "web-hdb",
+		"protect vm web": "protect vm web --every 1h --local-copy none --libvirt '" + s.Libvirt.URI + "' --scratch " + s.Scratch + ":64M --standby " + standby,
+	} {
 		r.Replace(page, here)
 	}
+
 	if out, err := s.try(s.node, "seed", "add", usb+"/missing"); err == nil || !strings.Contains(out+err.Error(), "below /mnt") {
 		t.Errorf("a missing image: %v\n%s", err, out)
 	}
+
 	empty := allocated(s.node.Data)
 	r.Run("seed add")
 	hashes := allocated(filepath.Join(s.node.Data, "seeds"))
 	if hashes > data/300 {
 		t.Errorf("the seeds take %d bytes", hashes)
 	}
+
 	before = s.link.total()
 	r.Run("protect vm")
 	s.await("the first copy is complete", func(p api.Protection) bool { return p.Point != nil })
@@ -90,6 +105,7 @@ func TestGuideSeed(t *testing.T) {
 	t.Logf("the node has grown by %d KiB for the seeds, and by %d MiB for %d MiB of data", hashes>>10, (allocated(s.node.Data)-empty)>>20, data>>20)
 	s.Tool("qemu-img", "compare", "-U", s.Images[0], standby+"/web-hda.raw")
 	s.Tool("qemu-img", "compare", "-U", s.Images[1], standby+"/web-hdb.raw")
+
 	if !bytes.Equal(s.read(usb+"/web-data.raw"), carried) {
 		t.Error("the carried image was changed")
 	}
@@ -100,6 +116,7 @@ func TestGuideSeed(t *testing.T) {
 	if out, err := s.try(s.node, "disk", "add", "web-hdb", "raw", usb+"/web-data.raw", "--policy", "resync"); err == nil || !strings.Contains(out+err.Error(), "weir seed delete 3") {
 		t.Errorf("a seed as a standby disk: %v\n%s", err, out)
 	}
+
 	_, err := s.try(s.node, "seed", "delete", "3")
 	s.must(err)
 	r.Run("disk add")
@@ -114,9 +131,11 @@ func TestGuideSeed(t *testing.T) {
 	s.weir("snapshot", "create", "web-hda@later")
 	s.weir("wait", "web-hda")
 	s.Libvirt.Virsh(t, "undefine", "web")
+
 	for _, image := range s.Images {
 		s.must(os.Remove(image))
 	}
+
 	r.Run("seed add")
 	before = s.link.total()
 	r.Run("restore")

@@ -67,6 +67,7 @@ func (l *link) holdWhen(reached func() bool) (held func() bool, resume func()) {
 			<-resumed
 		}
 	}))
+
 	return stopped.Load, sync.OnceFunc(func() {
 		l.hook.Store(nil)
 		close(resumed)
@@ -89,11 +90,13 @@ func startSite(t *testing.T) *site {
 	s.must(err)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	s.must(err)
+
 	proxy := harness.NewProxy(listener, func(ctx context.Context) (net.Conn, error) {
 		c, err := new(net.Dialer).DialContext(ctx, "tcp", node)
 		return linkConn{c, &s.link}, err
 	})
 	t.Cleanup(func() { proxy.Close() })
+
 	_, err = harness.Run(t.Context(), binary, "cluster", "init", "--out", filepath.Join(s.dir, "certs"), "--nodes", "p1", "--gateways", "gw,gw2")
 	s.must(err)
 	s.address = proxy.Addr()
@@ -103,8 +106,12 @@ func startSite(t *testing.T) *site {
 }
 
 func (s *site) spec(name string, args ...string) harness.Spec {
-	return harness.Spec{Binary: s.binary, Data: filepath.Join(s.dir, name), Log: filepath.Join(s.dir, name+".log"),
-		Args: append(args, "--certs", filepath.Join(s.dir, "certs", name), "--admin", "127.0.0.1:0")}
+	return harness.Spec{
+		Binary: s.binary,
+		Data:   filepath.Join(s.dir, name),
+		Log:    filepath.Join(s.dir, name+".log"),
+		Args:   append(args, "--certs", filepath.Join(s.dir, "certs", name), "--admin", "127.0.0.1:0"),
+	}
 }
 
 func (s *site) startGateway(name string) *harness.Daemon {
@@ -115,6 +122,7 @@ func (s *site) start(spec harness.Spec) *harness.Daemon {
 	s.t.Helper()
 	d, err := spec.Start(s.t.Context())
 	s.must(err)
+
 	s.t.Cleanup(func() {
 		if !d.Alive() {
 			return
@@ -148,9 +156,16 @@ func text(seed uint64, n int) (b []byte) {
 	return b[:n]
 }
 
-// protect creates the VM, which stays off, and takes the snapshot good of it. Later rounds run only on request.
+// protect creates the VM, which stays off, and takes the snapshot good of it. Later rounds run only
+// on request.
 func (s *site) protect(c disks) {
-	s.VM = vmtest.New(s.t, vmtest.Options{Name: "web", Libvirt: virttest.Start(s.t), Formats: []string{"qcow2", "raw"}, Size: int64(len(c[0])), UEFI: true})
+	s.VM = vmtest.New(s.t, vmtest.Options{
+		Name:    "web",
+		Libvirt: virttest.Start(s.t),
+		Formats: []string{"qcow2", "raw"},
+		Size:    int64(len(c[0])),
+		UEFI:    true,
+	})
 	s.fill(c)
 	s.keepCopy("full")
 	s.await("the first copy is complete", func(p api.Protection) bool { return p.Point != nil })
@@ -258,10 +273,12 @@ func (s *site) guarded() bool {
 	return strings.Contains(s.Libvirt.Virsh(s.t, "domblklist", "web"), vm.GuardSuffix)
 }
 
-// states returns the state hashes of each recovery point, newest first, and by the names of the snapshots.
+// states returns the state hashes of each recovery point, newest first, and by the names of the
+// snapshots.
 func (s *site) states() (all []string, named map[string]string) {
 	points, err := s.gateway.Client.Snapshots(s.t.Context(), "web")
 	s.must(err)
+
 	named = map[string]string{}
 	for _, p := range points {
 		state := ""
@@ -272,6 +289,7 @@ func (s *site) states() (all []string, named map[string]string) {
 		}
 		all, named[p.Name] = append(all, state), state
 	}
+
 	return all, named
 }
 

@@ -25,7 +25,8 @@ const (
 	unsampled    = 9<<20 + 8192 // a block that no restore compares unless it has changed
 )
 
-// trackedSite has a running VM without a local copy, whose guest writes to its disk when it shuts down.
+// trackedSite has a running VM without a local copy, whose guest writes to its disk when it shuts
+// down.
 type trackedSite struct {
 	*site
 	good disks
@@ -34,7 +35,14 @@ type trackedSite struct {
 func startTrackedSite(t *testing.T) trackedSite {
 	s := trackedSite{startSite(t), disks{random(1, trackedBytes), random(2, trackedBytes)}}
 	copy(s.good[0], vmtest.BootSector())
-	s.VM = vmtest.New(t, vmtest.Options{Name: "web", Libvirt: virttest.Start(t), Formats: []string{"qcow2", "raw"}, Size: trackedBytes})
+
+	s.VM = vmtest.New(t, vmtest.Options{
+		Name:    "web",
+		Libvirt: virttest.Start(t),
+		Formats: []string{"qcow2", "raw"},
+		Size:    trackedBytes,
+	})
+
 	s.edit("<loader.*</loader>", "")
 	s.fill(s.good)
 	s.virsh("start")
@@ -103,12 +111,14 @@ func (s trackedSite) request(in api.MachineRestore) (api.MachineRestored, error)
 	return client.Follow(s.t.Context(), s.gateway.Client, calls.RestoreMachine, call, nil)
 }
 
-// restore returns to the snapshot good. The preview must announce one full read with the reason, or none if that is empty.
+// restore returns to the snapshot good. The preview must announce one full read with the reason, or
+// none if that is empty.
 func (s trackedSite) restore(in api.MachineRestore, reason string) api.MachineRestored {
 	s.t.Helper()
 	in.DryRun = true
 	plan, err := s.request(in)
 	s.must(err)
+
 	reads := min(len(reason), 1)
 	if in.CompareFirst { // its undo snapshot has one too
 		reads++
@@ -116,6 +126,7 @@ func (s trackedSite) restore(in api.MachineRestore, reason string) api.MachineRe
 	if notes := fmt.Sprint(plan.Notes); strings.Count(notes, " in full ") != reads || !strings.Contains(notes, reason) {
 		s.t.Errorf("the preview has the notes %s, want the reason %q", notes, reason)
 	}
+
 	in.DryRun = false
 	out, err := s.request(in)
 	s.must(err)
@@ -123,7 +134,8 @@ func (s trackedSite) restore(in api.MachineRestore, reason string) api.MachineRe
 	return out
 }
 
-// restoreChanges restores the VM, and checks that no whole disk was read, and that no data was fetched once the VM was being halted.
+// restoreChanges restores the VM, and checks that no whole disk was read, and that no data was
+// fetched once the VM was being halted.
 func (s trackedSite) restoreChanges(in api.MachineRestore) api.MachineRestored {
 	s.t.Helper()
 	var read, halting, fetched atomic.Int64
@@ -140,9 +152,11 @@ func (s trackedSite) restoreChanges(in api.MachineRestore) api.MachineRestored {
 			fetched.Store(s.link.down.Load())
 		}
 	}))
+
 	out := s.restore(in, "")
 	s.link.hook.Store(nil)
 	s.t.Logf("%d bytes were read", read.Load())
+
 	if n := read.Load(); n < out.Compared || n >= trackedBytes || out.Compared > 2<<20 || !out.CompareLater {
 		s.t.Errorf("the gateway has read %d bytes for %+v", n, out)
 	}
@@ -152,7 +166,8 @@ func (s trackedSite) restoreChanges(in api.MachineRestore) api.MachineRestored {
 	return out
 }
 
-// awaitComparison waits for the comparison that follows a restore, and checks that no round had to read whole disks to make its point.
+// awaitComparison waits for the comparison that follows a restore, and checks that no round had to
+// read whole disks to make its point.
 func (s trackedSite) awaitComparison(restored api.MachineRestored) {
 	s.t.Helper()
 	undo, err := client.Do(s.t.Context(), s.gateway.Client, calls.GetSnapshot, calls.OfPoint{Group: "web", Point: restored.Undo})
@@ -211,54 +226,93 @@ func TestRestoreWithoutProof(t *testing.T) {
 		change       func()
 		rereads      bool // the restore itself compares a whole disk
 	}{
-		{name: "a write while the VM is off", reason: "is off", change: func() {
-			s.virsh("destroy")
-			s.weir("snapshot", "create", "web-hda@off")
-			s.writeUntracked(unsampled)
-		}},
-		{name: "a write before the bitmap exists", reason: "still runs", change: func() {
-			s.weir("protect", "pause", "web")
-			s.virsh("destroy")
-			s.virsh("start")
-			s.write(unsampled)
-		}},
-		{name: "a replaced image", reason: "deleted or replaced", change: func() {
-			content := s.read(s.Images[1])
-			s.must(os.Remove(s.Images[1]))
-			s.must(os.WriteFile(s.Images[1], content, 0o600))
-			s.writeUntracked(unsampled)
-		}},
-		{name: "a wiped partition table", rereads: true, change: func() {
-			s.writeUntracked(0)
-			s.writeUntracked(unsampled)
-		}},
-		{name: "a write in the same chunk as a change", rereads: true, change: func() {
-			s.write(unsampled - 256<<10)
-			s.weir("snapshot", "create", "web-hda@neighbour")
-			s.writeUntracked(unsampled)
-		}},
-		{name: "--compare-first", reason: "--compare-first", in: api.MachineRestore{CompareFirst: true}, rereads: true, change: func() { s.writeUntracked(unsampled) }},
-		{name: "--no-undo", reason: "without an undo", in: api.MachineRestore{NoUndo: true}, rereads: true, change: func() { s.writeUntracked(unsampled) }},
-		{name: "QEMU ends with the guest", reason: "on_reboot", change: func() {
-			s.virsh("destroy")
-			s.edit("<on_reboot>restart", "<on_reboot>destroy")
-			s.virsh("start")
-			s.weir("snapshot", "create", "web-hda@started")
-		}},
+		{
+			name:   "a write while the VM is off",
+			reason: "is off",
+			change: func() {
+				s.virsh("destroy")
+				s.weir("snapshot", "create", "web-hda@off")
+				s.writeUntracked(unsampled)
+			},
+		},
+		{
+			name:   "a write before the bitmap exists",
+			reason: "still runs",
+			change: func() {
+				s.weir("protect", "pause", "web")
+				s.virsh("destroy")
+				s.virsh("start")
+				s.write(unsampled)
+			},
+		},
+		{
+			name:   "a replaced image",
+			reason: "deleted or replaced",
+			change: func() {
+				content := s.read(s.Images[1])
+				s.must(os.Remove(s.Images[1]))
+				s.must(os.WriteFile(s.Images[1], content, 0o600))
+				s.writeUntracked(unsampled)
+			},
+		},
+		{
+			name:    "a wiped partition table",
+			rereads: true,
+			change: func() {
+				s.writeUntracked(0)
+				s.writeUntracked(unsampled)
+			},
+		},
+		{
+			name:    "a write in the same chunk as a change",
+			rereads: true,
+			change: func() {
+				s.write(unsampled - 256<<10)
+				s.weir("snapshot", "create", "web-hda@neighbour")
+				s.writeUntracked(unsampled)
+			},
+		},
+		{
+			name:    "--compare-first",
+			reason:  "--compare-first",
+			in:      api.MachineRestore{CompareFirst: true},
+			rereads: true,
+			change:  func() { s.writeUntracked(unsampled) },
+		},
+		{
+			name:    "--no-undo",
+			reason:  "without an undo",
+			in:      api.MachineRestore{NoUndo: true},
+			rereads: true,
+			change:  func() { s.writeUntracked(unsampled) },
+		},
+		{
+			name:   "QEMU ends with the guest",
+			reason: "on_reboot",
+			change: func() {
+				s.virsh("destroy")
+				s.edit("<on_reboot>restart", "<on_reboot>destroy")
+				s.virsh("start")
+				s.weir("snapshot", "create", "web-hda@started")
+			},
+		},
 	} {
 		testenv.Progress(t, "%s", c.name)
 		s.write(1 << 20)
 		c.change()
 		c.in.Start = true
+
 		before := s.content("web")
 		out := s.restore(c.in, c.reason)
 		if c.in.CompareFirst {
 			before[0][vmtest.ShutdownCounter]++
 			s.wantSnapshot(out.Undo, before)
 		}
+
 		if out.Compared >= trackedBytes != c.rereads {
 			t.Errorf("%s: %d bytes were compared", c.name, out.Compared)
 		}
+
 		s.want("web", s.good)
 		s.wantNewest("good")
 		s.weir("verify", "--group", "web")
@@ -272,27 +326,33 @@ func TestFaultsWhileTheVMIsHalted(t *testing.T) {
 		s.write(1 << 20)
 		held, resume := s.link.holdWhen(func() bool { return s.recordHas("resume") })
 		defer resume()
+
 		result := make(chan error, 1)
 		go func() {
 			_, err := s.request(api.MachineRestore{Start: true})
 			result <- err
 		}()
+
 		testenv.Until(t, "the VM is halted", func() bool { return held() && s.virsh("domstate") == "paused" })
 		fault()
 		resume()
 		return <-result
 	}
+
 	if whileHalted(func() { s.must(s.gateway.Kill()) }) == nil {
 		t.Fatal("the request has survived the gateway")
 	}
+
 	s.gateway = s.start(s.gateway.Spec)
 	if s.awaitEnd(); s.virsh("domstate") != "running" {
 		t.Fatal("the VM was not resumed")
 	}
+
 	s.must(whileHalted(func() {
 		s.virsh("destroy")
 		s.writeUntracked(unsampled)
 	}))
+
 	s.want("web", s.good)
 	s.wantNewest("good")
 }

@@ -22,11 +22,13 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// latency delays each call to the node, so that a step which makes one is still running when its caller is killed.
+// latency delays each call to the node, so that a step which makes one is still running when its
+// caller is killed.
 const latency = 15 * time.Millisecond
 
-// caller runs commands through a proxy that recognizes their steps, and kills them at the first step that no earlier caller was killed
-// at. The steps are each request that changes something, each kind of progress that it reports, and its response.
+// caller runs commands through a proxy that recognizes their steps, and kills them at the first
+// step that no earlier caller was killed at. The steps are each request that changes something,
+// each kind of progress that it reports, and its response.
 type caller struct {
 	kill context.CancelFunc
 
@@ -52,7 +54,8 @@ func (c *caller) reach(step string, delay time.Duration) {
 	}
 }
 
-// nameOf numbers the first requests to a path, because a command often sends a dry run before the real one.
+// nameOf numbers the first requests to a path, because a command often sends a dry run before the
+// real one.
 func (c *caller) nameOf(r *http.Request) string {
 	call := r.Method + " " + variable.ReplaceAllString(r.URL.Path, "N")
 	c.mu.Lock()
@@ -66,13 +69,21 @@ func (c *caller) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Method == http.MethodGet {
 		return http.DefaultTransport.RoundTrip(r)
 	}
+
 	call := c.nameOf(r)
 	c.reach(call, 3*latency)
 	response, err := http.DefaultTransport.RoundTrip(r)
 	if err != nil {
 		return nil, err
 	}
-	response.Body = &watchedBody{ReadCloser: response.Body, lines: bufio.NewReader(response.Body), caller: c, call: call}
+
+	response.Body = &watchedBody{
+		ReadCloser: response.Body,
+		lines:      bufio.NewReader(response.Body),
+		caller:     c,
+		call:       call,
+	}
+
 	return response, nil
 }
 
@@ -91,6 +102,7 @@ func (b *watchedBody) Read(p []byte) (int, error) {
 		if len(line) == 0 {
 			return 0, err
 		}
+
 		b.rest = line
 		var progress api.Progress
 		data, isEvent := bytes.CutPrefix(line, []byte("data: "))
@@ -100,18 +112,22 @@ func (b *watchedBody) Read(p []byte) (int, error) {
 			b.caller.reach("the response to "+b.call, 0)
 		}
 	}
+
 	n := copy(p, b.rest)
 	b.rest = b.rest[n:]
 	return n, nil
 }
 
-// runAndKill runs the commands, and returns the step at which it has killed one. It returns "" if they had no step that is not covered.
+// runAndKill runs the commands, and returns the step at which it has killed one. It returns "" if
+// they had no step that is not covered.
 func (s *site) runAndKill(commands []command, covered map[string]bool) (step string) {
 	ctx, kill := context.WithCancel(s.Context())
 	defer kill()
+
 	c := &caller{kill: kill, covered: covered, sent: map[string]int{}}
 	s.link.Set(harness.Trouble{Delay: latency})
 	defer s.link.Set(harness.Trouble{})
+
 	for _, cmd := range commands {
 		proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.daemons[cmd.at].Addresses.Admin})
 		proxy.Transport = c
@@ -125,6 +141,7 @@ func (s *site) runAndKill(commands []command, covered map[string]bool) (step str
 		}
 		s.must(err)
 	}
+
 	return c.killedAt()
 }
 

@@ -21,7 +21,8 @@ type operation struct {
 	daemons []string // that run during it
 	needs   []string // the daemons at which it may be refused for lack of space
 
-	// waiting is set for an operation that may wait for space before its point of no return, and must say so.
+	// waiting is set for an operation that may wait for space before its point of no return, and
+	// must say so.
 	waiting []check
 
 	// prepare returns the commands that carry out the operation.
@@ -36,7 +37,9 @@ type check func(*site) error
 var bothSites = []string{node, home, standby}
 
 var operations = []operation{{
-	name: "Cutover", daemons: []string{node, home}, needs: []string{node},
+	name:    "Cutover",
+	daemons: []string{node, home},
+	needs:   []string{node},
 	prepare: func(s *site) []command {
 		s.addVolume()
 		s.weir(home, "migrate start")
@@ -45,7 +48,9 @@ var operations = []operation{{
 	finished:  []check{migrationIs("done"), standbyDisks(0), standbyIsCurrent},
 	unchanged: []check{migrationIs("following"), standbyDisks(1), servedAt(home)},
 }, {
-	name: "Revert", daemons: []string{node, home}, needs: []string{node, home},
+	name:    "Revert",
+	daemons: []string{node, home},
+	needs:   []string{node, home},
 	prepare: func(s *site) []command {
 		s.addVolume()
 		return []command{{home, "restore ds --at good --yes"}}
@@ -56,7 +61,9 @@ var operations = []operation{{
 	},
 	unchanged: []check{servedAt(home), standbyIsCurrent},
 }, {
-	name: "Move of a volume", daemons: []string{node, home}, needs: []string{node, home},
+	name:    "Move of a volume",
+	daemons: []string{node, home},
+	needs:   []string{node, home},
 	prepare: func(s *site) []command {
 		s.addVolume()
 		s.weir(home, "group create other")
@@ -65,7 +72,9 @@ var operations = []operation{{
 	finished:  []check{inGroup("other"), servedAt(home), standbyIsCurrent},
 	unchanged: []check{inGroup("main"), servedAt(home), standbyIsCurrent},
 }, {
-	name: "Restore of a group", daemons: []string{node, standby}, needs: []string{standby},
+	name:    "Restore of a group",
+	daemons: []string{node, standby},
+	needs:   []string{standby},
 	prepare: func(s *site) []command {
 		s.addVolume()
 		s.startGateway(standby)
@@ -76,7 +85,9 @@ var operations = []operation{{
 	finished:  []check{heldBy(standby), servedAt(standby)},
 	unchanged: []check{heldBy(home), notServedAt(standby), standbyIsCurrent},
 }, {
-	name: "Data of a volume's failback", daemons: bothSites, needs: bothSites,
+	name:    "Data of a volume's failback",
+	daemons: bothSites,
+	needs:   bothSites,
 	prepare: func(s *site) []command {
 		s.leaveHome("failover gw1 --serve")
 		s.weir(node, "failback gw1/main")
@@ -86,7 +97,9 @@ var operations = []operation{{
 	unchanged: []check{failbackIs(api.StageWaiting), heldBy(standby), servedAt(standby)},
 	waiting:   []check{failbackLacksSpace, heldBy(standby), servedAt(standby)},
 }, {
-	name: "Restore of a VM", daemons: []string{node, home}, needs: []string{node, home},
+	name:    "Restore of a VM",
+	daemons: []string{node, home},
+	needs:   []string{node, home},
 	prepare: func(s *site) []command {
 		s.addVM()
 		s.vm.Libvirt.Virsh(s.T, "suspend", "web") // the restore would wait a minute for a guest that ignores its power button
@@ -95,7 +108,9 @@ var operations = []operation{{
 	finished:  []check{vmIs("shut off"), func(s *site) error { return fileHas(s.vm.Images[0], s.good) }},
 	unchanged: []check{vmIs("paused"), protectedAt(home), imageIsCurrent},
 }, {
-	name: "Adoption", daemons: []string{node, standby}, needs: []string{standby},
+	name:    "Adoption",
+	daemons: []string{node, standby},
+	needs:   []string{standby},
 	prepare: func(s *site) []command {
 		s.addVM()
 		s.startGateway(standby)
@@ -106,7 +121,8 @@ var operations = []operation{{
 	finished:  []check{heldBy(standby), protectedAt(standby), imageIsCurrent, pointIsCurrent},
 	unchanged: []check{heldBy(home), noFiles("gw2/vms/web/adoption.json"), imageIsCurrent, pointIsCurrent},
 }, {
-	name: "Failover", daemons: []string{node},
+	name:    "Failover",
+	daemons: []string{node},
 	prepare: func(s *site) []command {
 		s.addVolume()
 		s.loseHome()
@@ -115,7 +131,9 @@ var operations = []operation{{
 	finished:  []check{failoverIs(api.FailoverDone), standbyDisks(0), standbyIsCurrent},
 	unchanged: []check{failoverIs(api.FailoverStandby), standbyDisks(1), standbyIsCurrent},
 }, {
-	name: "Serving at the standby site", daemons: []string{node, standby}, needs: []string{standby},
+	name:    "Serving at the standby site",
+	daemons: []string{node, standby},
+	needs:   []string{standby},
 	prepare: func(s *site) []command {
 		s.addPlan()
 		s.loseHome()
@@ -124,7 +142,9 @@ var operations = []operation{{
 	finished:  []check{heldBy(standby), servedAt(standby)},
 	unchanged: []check{failoverIs(api.FailoverStandby), notServedAt(standby), standbyIsCurrent},
 }, {
-	name: "Run of a plan", daemons: []string{node, standby}, needs: []string{standby},
+	name:    "Run of a plan",
+	daemons: []string{node, standby},
+	needs:   []string{standby},
 	prepare: func(s *site) []command {
 		s.addPlan()
 		s.loseHome()
@@ -133,7 +153,9 @@ var operations = []operation{{
 	finished:  []check{runPassed, heldBy(standby), servedAt(standby)},
 	unchanged: []check{noActiveRun, failoverIs(api.FailoverStandby), notServedAt(standby), standbyIsCurrent},
 }, {
-	name: "`weir failback`", daemons: bothSites, needs: bothSites,
+	name:    "`weir failback`",
+	daemons: bothSites,
+	needs:   bothSites,
 	prepare: func(s *site) []command {
 		s.leaveHome("failover --plan site")
 		return []command{{node, "failback --plan site"}, {home, "failback --plan site --yes"}}
@@ -142,7 +164,8 @@ var operations = []operation{{
 	unchanged: []check{failbackIs("", api.StageWaiting), heldBy(standby), servedAt(standby)},
 	waiting:   []check{failbackLacksSpace, heldBy(standby), servedAt(standby)},
 }, {
-	name: "Retirement", daemons: []string{node, home},
+	name:    "Retirement",
+	daemons: []string{node, home},
 	prepare: func(s *site) []command {
 		s.addVM()
 		return []command{{node, "machine retire web --yes"}}
@@ -150,7 +173,9 @@ var operations = []operation{{
 	finished:  []check{retired(true), noFiles("gw1/groups/web*"), noFiles("standby/web-*"), imageIsCurrent, pointIsCurrent},
 	unchanged: []check{retired(false), protectedAt(home), standbyDisks(1), imageIsCurrent, pointIsCurrent},
 }, {
-	name: "Planned move from a node", daemons: bothSites, needs: bothSites,
+	name:    "Planned move from a node",
+	daemons: bothSites,
+	needs:   bothSites,
 	prepare: func(s *site) []command {
 		s.addPlan()
 		return []command{{node, "migrate cutover --plan site"}}
@@ -158,7 +183,9 @@ var operations = []operation{{
 	finished:  []check{runPassed, heldBy(standby), servedAt(standby)},
 	unchanged: []check{noActiveRun, heldBy(home), servedAt(home), standbyDisks(1)},
 }, {
-	name: "Planned move from a gateway", daemons: bothSites, needs: bothSites,
+	name:    "Planned move from a gateway",
+	daemons: bothSites,
+	needs:   bothSites,
 	prepare: func(s *site) []command {
 		s.addPlan()
 		return []command{{home, "migrate cutover --plan site"}}
@@ -172,6 +199,7 @@ func TestEveryOperationOfTheManualIsSwept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, section, _ := strings.Cut(string(page), "\n## Resumable operations\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	_, table, _ := strings.Cut(section, "---|\n")
@@ -181,9 +209,11 @@ func TestEveryOperationOfTheManualIsSwept(t *testing.T) {
 			documented = append(documented, strings.TrimSpace(cells[1]))
 		}
 	}
+
 	for _, op := range operations {
 		swept = append(swept, op.name)
 	}
+
 	if !slices.Equal(documented, swept) {
 		t.Errorf("the manual has the operations\n%q\nbut the sweeps have\n%q", documented, swept)
 	}
@@ -196,7 +226,8 @@ func (s *site) addPlan() {
 	s.weir(node, "recovery new site --set")
 }
 
-// leaveHome has the standby site serve the volume, writes to it there, and brings the home gateway back.
+// leaveHome has the standby site serve the volume, writes to it there, and brings the home gateway
+// back.
 func (s *site) leaveHome(failover string) {
 	s.addPlan()
 	s.loseHome()
@@ -228,7 +259,8 @@ func standbyIsCurrent(s *site) error { return fileHas(s.standbyFile(), s.model) 
 func imageIsCurrent(s *site) error   { return fileHas(s.vm.Images[0], s.model) }
 func pointIsCurrent(s *site) error   { return s.pointHas("web-hda@latest", s.model) }
 
-// servedAt checks that a gateway serves the current content, and is neither fenced nor in a cutover.
+// servedAt checks that a gateway serves the current content, and is neither fenced nor in a
+// cutover.
 func servedAt(gateway string) check {
 	return func(s *site) error {
 		st, err := s.daemons[gateway].Client.Status(s.Context())

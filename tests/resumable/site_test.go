@@ -36,7 +36,8 @@ const (
 
 var buildOnce = sync.OnceValues(func() (string, error) { return harness.Build(context.Background()) })
 
-// site has a node, a gateway at home, and possibly another gateway. They protect either the volume ds or the VM web.
+// site has a node, a gateway at home, and possibly another gateway. They protect either the volume
+// ds or the VM web.
 type site struct {
 	*testing.T
 	binary, dir string
@@ -48,13 +49,15 @@ type site struct {
 	good  []byte // the content of the snapshot good
 }
 
-// newSite starts the node and the home gateway. The daemon small, if one is named, gets a file system of its own.
+// newSite starts the node and the home gateway. The daemon small, if one is named, gets a file
+// system of its own.
 func newSite(t *testing.T, small string) *site {
 	testenv.Need(t, "qemu-io", "qemu-img")
 	binary, err := buildOnce()
 	s := &site{T: t, binary: binary, dir: t.TempDir(), daemons: map[string]*harness.Daemon{}}
 	s.must(err)
 	s.must(os.Mkdir(s.path("standby"), 0o700))
+
 	if small != "" {
 		testenv.NeedRoot(t, "mount a file system")
 		s.must(os.Mkdir(s.path(small), 0o700))
@@ -67,6 +70,7 @@ func newSite(t *testing.T, small string) *site {
 	s.must(err)
 	s.link = harness.NewProxy(listener, func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", address) })
 	t.Cleanup(func() { _ = s.link.Close() })
+
 	s.tool(binary, "cluster", "init", "--out", s.path("certs"), "--nodes", node, "--gateways", home+","+standby)
 	s.start(node, "provider", "--listen", address, "--advertise", s.link.Addr(), "--bootstrap", "--replicas", "1")
 	s.startGateway(home)
@@ -91,7 +95,13 @@ func (s *site) tool(args ...string) {
 func (s *site) start(name string, args ...string) {
 	s.Helper()
 	args = append(args, "--certs", s.path("certs/"+name), "--admin", "127.0.0.1:0")
-	s.launch(name, harness.Spec{Binary: s.binary, Args: args, Data: s.path(name), Log: s.path(name + ".log"), MayFail: true})
+	s.launch(name, harness.Spec{
+		Binary:  s.binary,
+		Args:    args,
+		Data:    s.path(name),
+		Log:     s.path(name + ".log"),
+		MayFail: true,
+	})
 }
 
 func (s *site) startGateway(name string) {
@@ -117,7 +127,8 @@ func (s *site) launch(name string, spec harness.Spec) {
 	})
 }
 
-// command is a command line of weir, whose words are separated by spaces, and the daemon at which it runs.
+// command is a command line of weir, whose words are separated by spaces, and the daemon at which
+// it runs.
 type command struct{ at, words string }
 
 func (s *site) try(ctx context.Context, c command) (string, error) {
@@ -141,7 +152,8 @@ func (s *site) shows(at, words, text string) {
 	})
 }
 
-// addVolume creates the volume ds with a standby disk and the snapshot good, and then writes to it again.
+// addVolume creates the volume ds with a standby disk and the snapshot good, and then writes to it
+// again.
 func (s *site) addVolume() {
 	s.weir(home, "volume create ds 2M")
 	s.weir(home, "disk add ds raw "+s.standbyFile())
@@ -183,7 +195,13 @@ func (s *site) write(at string) {
 
 // addVM protects the running VM web, takes the snapshot good, and then lets the guest write again.
 func (s *site) addVM() {
-	s.vm = vmtest.New(s.T, vmtest.Options{Name: "web", Libvirt: virttest.Start(s.T), Formats: []string{"raw"}, Size: diskBytes})
+	s.vm = vmtest.New(s.T, vmtest.Options{
+		Name:    "web",
+		Libvirt: virttest.Start(s.T),
+		Formats: []string{"raw"},
+		Size:    diskBytes,
+	})
+
 	s.tool("cp", s.change(), s.vm.Images[0])
 	s.good = bytes.Clone(s.model)
 	s.vm.Start()
@@ -233,7 +251,8 @@ func fileHas(path string, want []byte) error {
 	return err
 }
 
-// fill lets another program take every free byte of a daemon's file system. That is shrunk first, to save memory.
+// fill lets another program take every free byte of a daemon's file system. That is shrunk first,
+// to save memory.
 func (s *site) fill(name string) {
 	s.Helper()
 	testenv.Eventually(s.T, "the file system has shrunk", func() error {

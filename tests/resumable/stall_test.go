@@ -35,7 +35,8 @@ func (r running) output() string {
 	return string(out)
 }
 
-// says waits until the command has printed one line that names both the obstacle and the way out. It returns the next line.
+// says waits until the command has printed one line that names both the obstacle and the way out.
+// It returns the next line.
 func (r running) says(obstacle, wayOut string) (next string) {
 	r.Helper()
 	testenv.Eventually(r.T, "the command names "+obstacle, func() error {
@@ -51,6 +52,7 @@ func (r running) says(obstacle, wayOut string) (next string) {
 		next = lines[1]
 		return nil
 	})
+
 	testenv.Progress(r.T, "the command has named %q", obstacle)
 	return next
 }
@@ -63,7 +65,8 @@ func (r running) finish() {
 	r.Log(r.output())
 }
 
-// buildBacklog gives a group of the home gateway writes that its bandwidth limit holds up for many minutes.
+// buildBacklog gives a group of the home gateway writes that its bandwidth limit holds up for many
+// minutes.
 func (s *site) buildBacklog(group string) {
 	s.weir(home, "volume create "+group+"/backlog 32M")
 	s.weir(home, "disk add backlog raw "+s.path("standby/backlog.img"))
@@ -77,7 +80,8 @@ func (s *site) buildBacklog(group string) {
 	s.tool("qemu-io", "-f", "raw", v.Attach.ISCSI, "-c", fmt.Sprint("write -s ", s.path("backlog"), " 0 ", v.Size))
 }
 
-// A cutover waits first for a slow link, and then for a node that is down. It names each obstacle, and then finishes.
+// A cutover waits first for a slow link, and then for a node that is down. It names each obstacle,
+// and then finishes.
 //
 //weir:extra
 func TestStalledCutoverNamesItsObstacle(t *testing.T) {
@@ -115,7 +119,8 @@ func TestStalledMoveNamesItsObstacle(t *testing.T) {
 	s.must(standbyIsCurrent(s))
 }
 
-// A restore waits for the writes of the present gateway, which a slow link holds up, and then for a node that is down.
+// A restore waits for the writes of the present gateway, which a slow link holds up, and then for a
+// node that is down.
 //
 //weir:extra
 func TestStalledRestoreNamesItsObstacle(t *testing.T) {

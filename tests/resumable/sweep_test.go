@@ -41,7 +41,8 @@ func sweep(t *testing.T, onlyCheap bool, run func(*testing.T, operation)) {
 	}
 }
 
-// dropAtEachStep kills the caller at one more step in each round, until no step is left. A site is used again as long as it is unchanged.
+// dropAtEachStep kills the caller at one more step in each round, until no step is left. A site is
+// used again as long as it is unchanged.
 func dropAtEachStep(t *testing.T, op operation) {
 	covered := map[string]bool{}
 	for more := true; more; {
@@ -54,12 +55,14 @@ func dropAtEachStep(t *testing.T, op operation) {
 				s.awaitRequests()
 				finished := s.settle(op)
 				testenv.Progress(t, "killed at %q: finished %t", step, finished)
+
 				if len(covered) == 0 {
 					t.Fatal("the commands have no step")
 				}
 				if step == "" && !finished {
 					t.Fatal("the commands have succeeded without finishing the operation")
 				}
+
 				if finished {
 					more = step != ""
 					return
@@ -88,7 +91,8 @@ func (s *site) awaitRequests() {
 // statusDelay is longer than a change takes to appear in the status of another daemon.
 const statusDelay = 3 * time.Second
 
-// settle waits until the operation is finished, or the site has stayed unchanged for statusDelay. It reports which of the two is the case.
+// settle waits until the operation is finished, or the site has stayed unchanged for statusDelay.
+// It reports which of the two is the case.
 func (s *site) settle(op operation) (finished bool) {
 	s.Helper()
 	since := time.Now()
@@ -97,22 +101,27 @@ func (s *site) settle(op operation) (finished bool) {
 		if finished = notFinished == nil; finished {
 			return nil
 		}
+
 		if changed := s.verify(op.unchanged); changed != nil {
 			since = time.Now()
 			return fmt.Errorf("\nit is not finished: %w\nand there is a change: %w", notFinished, changed)
 		}
+
 		if time.Since(since) < statusDelay {
 			time.Sleep(statusDelay / 4)
 			return notFinished
 		}
+
 		return nil
 	})
+
 	return finished
 }
 
 var namesTheCause = regexp.MustCompile(`(?i)\b(space|full|free)\b`)
 
-// fillEachDaemon runs the operation with no free byte at one daemon at a time. An operation that is refused must succeed once there is space.
+// fillEachDaemon runs the operation with no free byte at one daemon at a time. An operation that is
+// refused must succeed once there is space.
 func fillEachDaemon(t *testing.T, op operation) {
 	for _, name := range op.daemons {
 		t.Run(name, func(t *testing.T) {
@@ -121,6 +130,7 @@ func fillEachDaemon(t *testing.T, op operation) {
 			s.fill(name)
 			ended := make(chan error, 1)
 			go func() { ended <- s.runAll(commands) }()
+
 			testenv.Eventually(t, "the commands have ended, or say that they wait for space", func() error {
 				if len(ended) > 0 {
 					return nil
@@ -130,10 +140,12 @@ func fillEachDaemon(t *testing.T, op operation) {
 				}
 				return s.verify(op.waiting)
 			})
+
 			if len(ended) == 0 {
 				testenv.Progress(t, "it waits for space")
 				s.free(name)
 			}
+
 			if refusal := <-ended; refusal != nil {
 				testenv.Progress(t, "it is refused: %v", refusal)
 				if !slices.Contains(op.needs, name) || !namesTheCause.MatchString(refusal.Error()) {
@@ -143,6 +155,7 @@ func fillEachDaemon(t *testing.T, op operation) {
 				s.free(name)
 				testenv.Eventually(t, "the operation is accepted", func() error { return s.runAll(commands) })
 			}
+
 			testenv.Eventually(t, "the operation is finished", func() error { return s.verify(op.finished) })
 		})
 	}
@@ -161,16 +174,18 @@ func (s *site) runAll(commands []command) error {
 		}
 		return fmt.Errorf("weir %s: %s", c.words, strings.ReplaceAll(out, s.dir, ""))
 	}
+
 	return nil
 }
 
-// A gateway serves reads after each kind of restart on a full disk. The last one is without the spare, as after an upgrade, and commands
-// find the gateway once there is space.
+// A gateway serves reads after each kind of restart on a full disk. The last one is without the
+// spare, as after an upgrade, and commands find the gateway once there is space.
 //
 //weir:extra
 func TestGatewayStartsWithNoFreeByte(t *testing.T) {
 	s := newSite(t, home)
 	s.addVolume()
+
 	for _, end := range []func() error{func() error { return s.daemons[home].Stop() }, func() error { return s.daemons[home].Kill() }} {
 		s.must(end())
 		s.fill(home)
@@ -190,6 +205,7 @@ func TestGatewayStartsWithNoFreeByte(t *testing.T) {
 		s.must(d.Kill())
 		t.Log(d.LogTail())
 	}()
+
 	testenv.Eventually(t, "a host reads the volume", func() error { return s.uriHas(v.Attach.ISCSI, s.model) })
 	s.free(home)
 	s.shows(home, "volume list", "ds")
@@ -226,13 +242,15 @@ func (s *site) blockStartHook() (awaitHook, release func()) {
 	return awaitHook, func() { s.must(os.Remove(s.path("blocked"))) }
 }
 
-// A cutover that is past its fence outlasts the cancellation of its job. A shutdown still ends it, and the repeated command finishes it.
+// A cutover that is past its fence outlasts the cancellation of its job. A shutdown still ends it,
+// and the repeated command finishes it.
 //
 //weir:extra
 func TestCanceledJobFinishesItsCutover(t *testing.T) {
 	s := newSite(t, "")
 	s.addVolume()
 	s.weir(home, "migrate start")
+
 	awaitHook, release := s.blockStartHook()
 	startAndCancel := func(job string) {
 		s.weir(home, "job start cutover main")

@@ -22,8 +22,9 @@ const (
 var raceFlags = []string{
 	"-race",
 	"-tags=pebblegozstd", // keeps Pebble on the product's zstd, and saves compiling the C library
-	// The compressors access memory and convert an unsafe pointer for every few bytes, so they are not instrumented. The detector
-	// therefore misses a race in which one of the two accesses is inside a compressor.
+	// The compressors access memory and convert an unsafe pointer for every few bytes, so they are
+	// not instrumented. The detector therefore misses a race in which one of the two accesses is
+	// inside a compressor.
 	"-gcflags=github.com/klauspost/compress/...=-dwarf=false -d=checkptr=0 -race=false",
 }
 
@@ -41,10 +42,14 @@ var (
 	product = program{importer: "/tests/harness", variable: "WEIR_BINARY", module: ".", source: "./cmd/weir"}
 
 	s3Server = program{
-		importer: "/buckettest", tier: suite.Extra, variable: "WEIR_S3_SERVER",
-		module: "tests/s3server", source: "github.com/versity/versitygw/cmd/versitygw",
+		importer: "/buckettest",
+		tier:     suite.Extra,
+		variable: "WEIR_S3_SERVER",
+		module:   "tests/s3server",
+		source:   "github.com/versity/versitygw/cmd/versitygw",
 		flags: []string{
-			// Most of the server's code is clients of other services. Optimizing them only costs time.
+			// Most of the server's code is clients of other services. Optimizing them only costs
+			// time.
 			"-gcflags=github.com/aws/...=" + unoptimized,
 			"-gcflags=github.com/Azure/...=" + unoptimized, "-gcflags=github.com/hashicorp/...=" + unoptimized,
 		},
@@ -62,6 +67,7 @@ func build(ctx context.Context, jobs []*job) error {
 	if err := buildPrograms(ctx, jobs); err != nil {
 		return err
 	}
+
 	for _, b := range batches(jobs) {
 		// The go command does not link a binary again if the existing file is up to date.
 		cmd := goCommand(ctx, "test", "-c", "-vet=off", "-o", b.dir+"/")
@@ -74,6 +80,7 @@ func build(ctx context.Context, jobs []*job) error {
 			return fmt.Errorf("building the tests: %w", err)
 		}
 	}
+
 	return nil
 }
 
@@ -82,11 +89,14 @@ func buildPrograms(ctx context.Context, jobs []*job) error {
 		if os.Getenv(p.variable) != "" || !slices.ContainsFunc(jobs, p.neededBy) {
 			continue
 		}
+
 		binary, err := filepath.Abs(filepath.Join(binaryDir, path.Base(p.source)))
 		if err != nil {
 			return err
 		}
-		// Without the stamp of the commit, a binary and the passes that depend on it stay valid across commits.
+
+		// Without the stamp of the commit, a binary and the passes that depend on it stay valid
+		// across commits.
 		args := slices.Concat([]string{"build", "-C", p.module, "-buildvcs=false", "-o", binary}, p.flags, []string{p.source})
 		if err := goCommand(ctx, args...).Run(); err != nil {
 			return fmt.Errorf("building %s: %w", p.source, err)
@@ -95,6 +105,7 @@ func buildPrograms(ctx context.Context, jobs []*job) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -112,8 +123,9 @@ type batch struct {
 	packages []string
 }
 
-// batches groups the packages of the jobs, and sets the path of each job's test binary. The go command names a binary
-// after the last element of the package's path, so packages that share this element go into different batches.
+// batches groups the packages of the jobs, and sets the path of each job's test binary. The go
+// command names a binary after the last element of the package's path, so packages that share this
+// element go into different batches.
 func batches(jobs []*job) []*batch {
 	var all []*batch
 	for _, j := range jobs {
@@ -129,5 +141,6 @@ func batches(jobs []*job) []*batch {
 		}
 		j.binary = filepath.Join(all[i].dir, name+".test")
 	}
+
 	return all
 }

@@ -21,8 +21,9 @@ var (
 	crashStart    = regexp.MustCompile(`^(panic: |fatal error: |WARNING: DATA RACE)`)
 )
 
-// excerpt returns the lines of a failed test's output that most likely state the cause. The end of the output rarely does, because
-// tests print the logs of their daemons there. The summary repeats these lines for readers who have only the end of a CI log.
+// excerpt returns the lines of a failed test's output that most likely state the cause. The end of
+// the output rarely does, because tests print the logs of their daemons there. The summary repeats
+// these lines for readers who have only the end of a CI log.
 func excerpt(output []string) (short []string) {
 	var lines []string
 	if i := slices.IndexFunc(output, scriptFailure.MatchString); i >= 0 {
@@ -32,13 +33,16 @@ func excerpt(output []string) (short []string) {
 	} else {
 		lines = failedMessages(output)
 	}
+
 	for _, line := range lines[max(0, len(lines)-excerptLines):] {
 		short = append(short, fmt.Sprintf("%.*s", excerptColumns, strings.TrimSpace(line)))
 	}
+
 	return short
 }
 
-// failedMessages returns the first line of each message, except for progress reports and for the messages of subtests that did not fail.
+// failedMessages returns the first line of each message, except for progress reports and for the
+// messages of subtests that did not fail.
 func failedMessages(output []string) (messages []string) {
 	passed, current := map[string]bool{}, ""
 	for _, line := range output {
@@ -46,6 +50,7 @@ func failedMessages(output []string) (messages []string) {
 			passed[m[3]] = m[2] != "FAIL"
 		}
 	}
+
 	for _, line := range output {
 		if m := currentLine.FindStringSubmatch(line); m != nil {
 			current = m[1]
@@ -53,5 +58,6 @@ func failedMessages(output []string) (messages []string) {
 			messages = append(messages, line)
 		}
 	}
+
 	return messages
 }

@@ -18,10 +18,12 @@ import (
 // installedPackages lists the Debian packages of this computer with their versions.
 const installedPackages = "/var/lib/dpkg/status"
 
-// inputs holds the digests of everything on which the results of tests depend, as it was when the runner started.
+// inputs holds the digests of everything on which the results of tests depend, as it was when the
+// runner started.
 //
-// A test binary logs the files that it opens, but not those that its child processes open. The key of a job therefore covers
-// all files that a child process may read, and a pass additionally lists the files that the test itself has opened.
+// A test binary logs the files that it opens, but not those that its child processes open. The key
+// of a job therefore covers all files that a child process may read, and a pass additionally lists
+// the files that the test itself has opened.
 type inputs struct {
 	root     string
 	tree     map[string]string // digests of files and of directory listings, by path relative to root
@@ -45,17 +47,21 @@ func readInputs(ctx context.Context) (*inputs, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	root, err := os.Getwd()
 	if err != nil {
 		return nil, err
 	}
+
 	in := &inputs{root: root, tree: map[string]string{}, embedded: map[string]bool{}, byBinary: map[string]string{}}
 	for _, file := range embedded {
 		in.embedded[strings.TrimPrefix(file, root+"/")] = true
 	}
+
 	if in.system, err = systemDigest(); err != nil {
 		return nil, err
 	}
+
 	return in, filepath.WalkDir(".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -65,6 +71,7 @@ func readInputs(ctx context.Context) (*inputs, error) {
 		case isOutput(name) || name == ".":
 			return nil
 		}
+
 		listing := path.Dir(name) + "/"
 		in.tree[listing] = digest(in.tree[listing], entry.Name())
 		if entry.Type().IsRegular() {
@@ -84,6 +91,7 @@ func systemDigest() (string, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
+
 	parts := []string{fmt.Sprint(os.Getuid()), packages}
 	for _, entry := range slices.Sorted(slices.Values(os.Environ())) {
 		name, _, _ := strings.Cut(entry, "=")
@@ -93,10 +101,12 @@ func systemDigest() (string, error) {
 			parts = append(parts, entry)
 		}
 	}
+
 	return digest(parts...), nil
 }
 
-// key identifies a job together with its binaries, and with the files that its child processes may read.
+// key identifies a job together with its binaries, and with the files that its child processes may
+// read.
 func (in *inputs) key(j *job) (string, error) {
 	if _, found := in.byBinary[j.binary]; !found {
 		executables := []string{j.binary}
@@ -105,6 +115,7 @@ func (in *inputs) key(j *job) (string, error) {
 				executables = append(executables, os.Getenv(p.variable))
 			}
 		}
+
 		parts := []string{in.system}
 		for _, executable := range executables {
 			d, err := fileDigest(executable)
@@ -113,13 +124,16 @@ func (in *inputs) key(j *job) (string, error) {
 			}
 			parts = append(parts, d)
 		}
+
 		for _, name := range slices.Sorted(maps.Keys(in.tree)) {
 			if in.childMayRead(j, name) {
 				parts = append(parts, name, in.tree[name])
 			}
 		}
+
 		in.byBinary[j.binary] = digest(parts...)
 	}
+
 	return digest(append(j.arguments(), j.pkg.Path, fmt.Sprint(j.seed), in.byBinary[j.binary])...), nil
 }
 
@@ -137,8 +151,8 @@ func (in *inputs) childMayRead(j *job, name string) bool {
 	}
 }
 
-// opened returns the digests of the paths of the tree that a test has opened or examined. The log is that of -test.testlogfile,
-// and dir is the directory in which the test started.
+// opened returns the digests of the paths of the tree that a test has opened or examined. The log
+// is that of -test.testlogfile, and dir is the directory in which the test started.
 func (in *inputs) opened(log, dir string) map[string]string {
 	files := map[string]string{}
 	dir = filepath.Join(in.root, dir)
@@ -147,6 +161,7 @@ func (in *inputs) opened(log, dir string) map[string]string {
 		if !filepath.IsAbs(name) {
 			name = filepath.Join(dir, name)
 		}
+
 		switch operation {
 		case "chdir":
 			dir = name
@@ -156,6 +171,7 @@ func (in *inputs) opened(log, dir string) map[string]string {
 			}
 		}
 	}
+
 	return files
 }
 
@@ -169,7 +185,8 @@ func (in *inputs) unchanged(files map[string]string) bool {
 	return true
 }
 
-// digestOf returns the digest of a file or directory, or an empty string if the tree does not have it.
+// digestOf returns the digest of a file or directory, or an empty string if the tree does not have
+// it.
 func (in *inputs) digestOf(name string) string { return in.tree[name] + in.tree[name+"/"] }
 
 func digest(parts ...string) string {

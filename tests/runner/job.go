@@ -67,13 +67,16 @@ func (j *job) repeatCommand() string {
 	case suite.Soak:
 		command += " -soak"
 	}
+
 	command += fmt.Sprintf(" -seed %d -run '^%s$' ./%s", j.seed, j.name, j.pkg.Path)
 	if len(j.flags) > 0 {
 		command += " --"
 	}
+
 	for _, f := range j.flags {
 		command += " " + shell.Word(f)
 	}
+
 	return command
 }
 
@@ -107,21 +110,26 @@ func (r *result) execute(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = log.Close() }()
+
 	cmd, err := r.command()
 	if err != nil {
 		return err
 	}
+
 	reader, writer := io.Pipe()
 	cmd.Stdout = io.MultiWriter(log, writer)
 	cmd.Stderr = cmd.Stdout
+
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+
 	exited := make(chan error, 1)
 	go func() {
 		exited <- cmd.Wait()
 		_ = writer.Close()
 	}()
+
 	progress, scanned := make(chan struct{}, 1), make(chan output, 1)
 	go func() { scanned <- scan(reader, progress) }()
 
@@ -129,9 +137,11 @@ func (r *result) execute(ctx context.Context) error {
 	out := <-scanned
 	r.skips = out.skips
 	r.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+
 	if err == nil && !out.ended {
 		err = errors.New("the process exited without a result for the test")
 	}
+
 	_, logErr := log.WriteString(stacks)
 	return errors.Join(err, logErr)
 }
@@ -150,7 +160,9 @@ func (j *job) command() (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	// At this niceness, Weir does not lower its background threads further, so a test's workload has no priority over them.
+
+	// At this niceness, Weir does not lower its background threads further, so a test's workload
+	// has no priority over them.
 	cmd := exec.Command("nice", append([]string{"-n", "15", binary}, j.arguments()...)...)
 	if j.key != "" {
 		log, err := filepath.Abs(j.accessLogPath())
@@ -159,6 +171,7 @@ func (j *job) command() (*exec.Cmd, error) {
 		}
 		cmd.Args = append(cmd.Args, "-test.testlogfile="+log)
 	}
+
 	cmd.Dir = j.pkg.Path
 	cmd.Env = append(cmd.Environ(), j.marker(), fmt.Sprintf("%s=%d", testenv.SeedVariable, j.seed), fmt.Sprintf("RAPID_SEED=%d", j.seed))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Unshareflags: mountNamespaceFlag()}
@@ -166,11 +179,13 @@ func (j *job) command() (*exec.Cmd, error) {
 	return cmd, nil
 }
 
-// mountNamespaceFlag returns CLONE_NEWNS if this process may create mount namespaces, and otherwise 0.
+// mountNamespaceFlag returns CLONE_NEWNS if this process may create mount namespaces, and otherwise
+// 0.
 //
-// A test that creates a namespace, for example with `ip netns exec`, gets a copy of every mount that it sees. The copy
-// keeps another test's file system mounted after that test has unmounted it. In a namespace of its own, a test sees no
-// mounts of other tests, and its mounts disappear when it is killed.
+// A test that creates a namespace, for example with `ip netns exec`, gets a copy of every mount
+// that it sees. The copy keeps another test's file system mounted after that test has unmounted it.
+// In a namespace of its own, a test sees no mounts of other tests, and its mounts disappear when it
+// is killed.
 var mountNamespaceFlag = sync.OnceValue(func() uintptr {
 	probe := exec.Command("true")
 	probe.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
@@ -180,11 +195,13 @@ var mountNamespaceFlag = sync.OnceValue(func() uintptr {
 	return syscall.CLONE_NEWNS
 })
 
-// supervise returns when the test's process has exited. If the test hung, it also returns the stacks of its processes.
+// supervise returns when the test's process has exited. If the test hung, it also returns the
+// stacks of its processes.
 func (j *job) supervise(ctx context.Context, pid int, progress <-chan struct{}, exited <-chan error) (stacks string, err error) {
 	defer func() { _ = syscall.Kill(-pid, syscall.SIGKILL) }() // Usually the process group is empty by then.
 	timer := time.NewTimer(j.hangLimit)
 	defer timer.Stop()
+
 	for {
 		select {
 		case <-progress:
@@ -225,13 +242,16 @@ func scan(r io.Reader, progress chan<- struct{}) (out output) {
 		if err != nil {
 			return out
 		}
-		// These may stand in the middle of a line, because some tests relay the output of a child process.
+
+		// These may stand in the middle of a line, because some tests relay the output of a child
+		// process.
 		if strings.Contains(line, "=== RUN ") || strings.Contains(line, ": "+testenv.ProgressMarker) {
 			select {
 			case progress <- struct{}{}:
 			default:
 			}
 		}
+
 		if m := currentLine.FindStringSubmatch(line); m != nil {
 			current = m[1]
 		} else if m := messageLine.FindStringSubmatch(line); m != nil {

@@ -20,9 +20,11 @@ func main() {
 		fmt.Fprintln(os.Stderr, "runner:", err)
 		os.Exit(2)
 	}
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	passed, err := run(ctx, opt)
 	stop()
+
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "runner:", err)
 	}
@@ -36,15 +38,18 @@ func run(ctx context.Context, opt options) (passed bool, err error) {
 	if _, err := os.Stat("go.mod"); err != nil {
 		return false, errors.New("run this command in the root directory of the repository")
 	}
+
 	packages, err := suite.Load(ctx, opt.patterns...)
 	if err != nil {
 		return false, err
 	}
+
 	if opt.resume {
 		if opt.seed, err = resumeSeed(opt.seed); err != nil {
 			return false, err
 		}
 	}
+
 	jobs, later := plan(packages, opt)
 	if len(jobs) == 0 {
 		return false, fmt.Errorf("no test is selected (%d matching tests run only with -extra or -full)", later)
@@ -55,6 +60,7 @@ func run(ctx context.Context, opt options) (passed bool, err error) {
 	if err := errors.Join(prepareLogDir(), build(ctx, jobs)); err != nil {
 		return false, err
 	}
+
 	r := newReport(os.Stdout, jobs, later)
 	done := r.add
 	if opt.resume {
@@ -62,6 +68,7 @@ func run(ctx context.Context, opt options) (passed bool, err error) {
 			return false, err
 		}
 	}
+
 	r.buildTime = time.Since(start)
 
 	start = time.Now()
@@ -69,6 +76,7 @@ func run(ctx context.Context, opt options) (passed bool, err error) {
 	schedule(ctx, jobs, opt.parallel, done)
 	r.testTime = time.Since(start)
 	r.summarize()
+
 	switch {
 	case ctx.Err() != nil:
 		return false, errors.New("interrupted before all tests had run")
@@ -100,19 +108,23 @@ func setEnvironment() error {
 		// By default, a process with the race detector sleeps for a second when it exits.
 		"GORACE": "atexit_sleep_ms=0 " + os.Getenv("GORACE"),
 	}
+
 	if _, set := os.LookupEnv(testenv.RequireVariable); !set && os.Getuid() == 0 {
 		variables[testenv.RequireVariable] = "1"
 	}
+
 	for name, value := range variables {
 		if err := os.Setenv(name, value); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
-// plan returns the jobs in the order in which they start, and the number of matching tests that only later tiers run.
-// Packages with long tests come first, so that short tests fill the end of the run.
+// plan returns the jobs in the order in which they start, and the number of matching tests that
+// only later tiers run. Packages with long tests come first, so that short tests fill the end of
+// the run.
 func plan(packages []*suite.Package, opt options) (jobs []*job, later int) {
 	weight := func(p *suite.Package) int {
 		if p.External() {
@@ -120,7 +132,9 @@ func plan(packages []*suite.Package, opt options) (jobs []*job, later int) {
 		}
 		return len(p.Tests)
 	}
+
 	slices.SortStableFunc(packages, func(a, b *suite.Package) int { return weight(b) - weight(a) })
+
 	for _, p := range packages {
 		for _, t := range p.Tests {
 			if !opt.match.MatchString(t.Name) {
@@ -129,18 +143,28 @@ func plan(packages []*suite.Package, opt options) (jobs []*job, later int) {
 			if t.FirstTier() > opt.tier {
 				later++
 			}
+
 			for _, mode := range p.Modes(t, opt.tier) {
 				if opt.race != nil && *opt.race != mode.Race {
 					continue
 				}
+
 				for i := range opt.count {
 					jobs = append(jobs, &job{
-						pkg: p, name: t.Name, short: mode.Short, race: mode.Race, tier: opt.tier, seed: opt.seed + uint64(i),
-						heavy: t.Tier == suite.Heavy, flags: opt.testFlags, hangLimit: opt.hangLimit,
+						pkg:       p,
+						name:      t.Name,
+						short:     mode.Short,
+						race:      mode.Race,
+						tier:      opt.tier,
+						seed:      opt.seed + uint64(i),
+						heavy:     t.Tier == suite.Heavy,
+						flags:     opt.testFlags,
+						hangLimit: opt.hangLimit,
 					})
 				}
 			}
 		}
 	}
+
 	return jobs, later
 }

@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// failureLines is how much of a failed test's output is printed. For a hung test, all stacks are printed.
+// failureLines is how much of a failed test's output is printed. For a hung test, all stacks are
+// printed.
 const failureLines = 300
 
 // report prints results as they arrive, and the summary at the end.
@@ -79,6 +80,7 @@ func (r *report) printPackage(path string) {
 			verdict = "FAIL"
 		}
 	}
+
 	r.printf("%-4s %-36s %4d tests %7.1f s of processor time\n", verdict, path, tests, cpu.Seconds())
 }
 
@@ -93,6 +95,7 @@ func (r *report) summarize() {
 	if r.later > 0 {
 		r.printf("\n%d more tests run only in a later tier; see docs/testing.md.\n", r.later)
 	}
+
 	r.printf("\nBuilding took %v and testing took %v.\n", r.buildTime.Round(time.Second), r.testTime.Round(time.Second))
 	failed := r.failed()
 	for _, res := range failed {
@@ -100,6 +103,7 @@ func (r *report) summarize() {
 			r.printf("\nFrom the output of %s:\n  %s\n\n", res.job, strings.Join(lines, "\n  "))
 		}
 	}
+
 	r.printf("%d passed, %d failed, %d skipped\n", len(r.results)-len(failed)-skipped, len(failed), skipped)
 	for _, res := range failed {
 		r.printf("\nFAIL %s: %v\n  output: %s\n  repeat: %s\n", res.job, res.err, res.logPath(), res.repeatCommand())
@@ -120,7 +124,8 @@ func (r *report) printSlowest() {
 	}
 }
 
-// printSkips lists skipped tests and subtests by reason, and returns the number of skipped top-level tests.
+// printSkips lists skipped tests and subtests by reason, and returns the number of skipped
+// top-level tests.
 func (r *report) printSkips() (skipped int) {
 	byReason := map[string][]string{}
 	for _, res := range r.results {
@@ -131,9 +136,11 @@ func (r *report) printSkips() (skipped int) {
 			skipped++
 		}
 	}
+
 	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
 		slices.Sort(byReason[reason])
 		r.printf("\nSkipped: %s\n  %s\n", reason, strings.Join(byReason[reason], "\n  "))
 	}
+
 	return skipped
 }

@@ -13,10 +13,12 @@ import (
 	"time"
 )
 
-// resumeDir holds the state of an unfinished full run: its seed, and one file for each pass, named after the job's key.
+// resumeDir holds the state of an unfinished full run: its seed, and one file for each pass, named
+// after the job's key.
 const resumeDir = "build/test/resume"
 
-// resumeSeed returns the seed of the unfinished run. If there is none, it deletes the old logs and starts a run with the given seed.
+// resumeSeed returns the seed of the unfinished run. If there is none, it deletes the old logs and
+// starts a run with the given seed.
 func resumeSeed(seed uint64) (uint64, error) {
 	file := filepath.Join(resumeDir, "seed")
 	text, err := os.ReadFile(file)
@@ -39,18 +41,20 @@ type pass struct {
 	Wall, CPU time.Duration
 }
 
-// resume adds the jobs that have already passed with the same inputs to the report. It returns the other jobs, and a function
-// that reports and stores their results.
+// resume adds the jobs that have already passed with the same inputs to the report. It returns the
+// other jobs, and a function that reports and stores their results.
 func resume(ctx context.Context, jobs []*job, r *report) (rest []*job, done func(result), err error) {
 	in, err := readInputs(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	for _, j := range jobs {
 		if j.key, err = in.key(j); err != nil {
 			return nil, nil, err
 		}
-		// A file that is missing, or that a crash has left incomplete, only means that the test runs again.
+		// A file that is missing, or that a crash has left incomplete, only means that the test
+		// runs again.
 		var p pass
 		if text, err := os.ReadFile(j.passPath()); err == nil && json.Unmarshal(text, &p) == nil && in.unchanged(p.Opened) {
 			r.add(result{job: j, skips: p.Skips, wall: p.Wall, cpu: p.CPU})
@@ -58,9 +62,11 @@ func resume(ctx context.Context, jobs []*job, r *report) (rest []*job, done func
 			rest = append(rest, j)
 		}
 	}
+
 	if n := len(jobs) - len(rest); n > 0 {
 		r.printf("%d tests have already passed with the same binaries and inputs. To start a new run, delete %s.\n", n, resumeDir)
 	}
+
 	return rest, func(res result) {
 		r.add(res)
 		if err := storePass(in, res); err != nil {
@@ -75,11 +81,18 @@ func storePass(in *inputs, r result) error {
 	if r.err != nil || r.skipped() {
 		return nil
 	}
+
 	log, err := os.ReadFile(r.accessLogPath())
 	if err != nil {
 		return err
 	}
-	text, err := json.Marshal(pass{Opened: in.opened(string(log), r.pkg.Path), Skips: r.skips, Wall: r.wall, CPU: r.cpu})
+
+	text, err := json.Marshal(pass{
+		Opened: in.opened(string(log), r.pkg.Path),
+		Skips:  r.skips,
+		Wall:   r.wall,
+		CPU:    r.cpu,
+	})
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// roleVariable makes this test binary act as the test that a job runs, or as one of that test's child processes.
+// roleVariable makes this test binary act as the test that a job runs, or as one of that test's
+// child processes.
 const roleVariable = "WEIR_RUNNER_TEST_ROLE"
 
 func TestMain(m *testing.M) {
@@ -29,7 +30,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// actInRole is the body of TestSubject, which exists only in the processes that the other tests start.
+// actInRole is the body of TestSubject, which exists only in the processes that the other tests
+// start.
 func actInRole(t *testing.T) {
 	switch os.Getenv(roleVariable) {
 	case "fail":
@@ -58,15 +60,17 @@ func blockInTest() { time.Sleep(time.Hour) }
 //go:noinline
 func blockInChild() { time.Sleep(time.Hour) }
 
-// startChildren starts two Go programs, one that logs to a file and one that logs to a pipe, and a detached program that
-// is not written in Go.
+// startChildren starts two Go programs, one that logs to a file and one that logs to a pipe, and a
+// detached program that is not written in Go.
 func startChildren(t *testing.T) {
 	log, err := os.Create("child.log")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	toFile, toPipe := exec.Command(os.Args[0], "-test.run=TestSubject"), exec.Command(os.Args[0], "-test.run=TestSubject")
 	toFile.Stderr, toPipe.Stderr = log, new(strings.Builder)
+
 	for _, child := range []*exec.Cmd{toFile, toPipe} {
 		child.Env = append(os.Environ(), roleVariable+"=child")
 		child.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -78,6 +82,7 @@ func startChildren(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := exec.Command("setsid", "--fork", "sleep", "3600").Run(); err != nil {
 		t.Fatal(err)
 	}
@@ -85,9 +90,14 @@ func startChildren(t *testing.T) {
 
 func TestPlan(t *testing.T) {
 	packages := []*suite.Package{
-		{Path: "intercept", Concurrent: true, Tests: []suite.Test{{Name: "TestA"}, {Name: "TestB", Tier: suite.FullOnly}}},
+		{
+			Path:       "intercept",
+			Concurrent: true,
+			Tests:      []suite.Test{{Name: "TestA"}, {Name: "TestB", Tier: suite.FullOnly}},
+		},
 		{Path: "tests/system", Tests: []suite.Test{{Name: "TestC"}}},
 	}
+
 	for args, want := range map[string][]string{
 		"":                     {"-seed 1 -run '^TestC$' ./tests/system", "-seed 1 -run '^TestA$' ./intercept"},
 		"-extra":               {"-extra -race=true -seed 1 -run '^TestA$' ./intercept"},
@@ -101,11 +111,13 @@ func TestPlan(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		jobs, _ := plan(packages, opt)
 		var got []string
 		for _, j := range jobs {
 			got = append(got, strings.TrimPrefix(j.repeatCommand(), "go run ./tests/runner "))
 		}
+
 		if !slices.Equal(got, want) {
 			t.Errorf("%q: got %q, want %q", args, got, want)
 		}
@@ -126,10 +138,19 @@ func subject(t *testing.T, role string) *job {
 	binary, err := os.Executable()
 	t.Chdir(t.TempDir())
 	t.Setenv(roleVariable, role)
+
 	if err := errors.Join(err, os.MkdirAll(logDir, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	return &job{pkg: &suite.Package{Path: "."}, name: "TestSubject", race: true, seed: 7, hangLimit: time.Minute, binary: binary}
+
+	return &job{
+		pkg:       &suite.Package{Path: "."},
+		name:      "TestSubject",
+		race:      true,
+		seed:      7,
+		hangLimit: time.Minute,
+		binary:    binary,
+	}
 }
 
 func printed(t *testing.T, j *job) string {
@@ -195,12 +216,19 @@ func TestMountsOfATestArePrivate(t *testing.T) {
 func TestHungTestEndsWithAllStacks(t *testing.T) {
 	j := subject(t, "hang")
 	j.hangLimit = 10 * time.Second // The children must have started by then, also on a busy machine.
+
 	got := printed(t, j)
-	for want, times := range map[string]int{"runner.blockInTest(": 1, "runner.blockInChild(": 2, ": sleep 3600": 1, "TestSubject with seed 7: hung": 1} {
+	for want, times := range map[string]int{
+		"runner.blockInTest(":           1,
+		"runner.blockInChild(":          2,
+		": sleep 3600":                  1,
+		"TestSubject with seed 7: hung": 1,
+	} {
 		if n := strings.Count(got, want); n != times {
 			t.Errorf("%q appears %d times, want %d:\n%s", want, n, times, got)
 		}
 	}
+
 	for _, m := range regexp.MustCompile(`=== process (\d+)`).FindAllStringSubmatch(got, -1) {
 		pid, _ := strconv.Atoi(m[1])
 		testenv.Until(t, "process "+m[1]+" has ended", func() bool { return !process(pid).alive() })

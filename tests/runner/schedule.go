@@ -11,7 +11,8 @@ import (
 // sampleInterval is how often the number of concurrent tests is adjusted.
 const sampleInterval = 200 * time.Millisecond
 
-// slotsPerProcessor is how many ordinary tests share a processor that is never idle. A heavy test takes that many slots.
+// slotsPerProcessor is how many ordinary tests share a processor that is never idle. A heavy test
+// takes that many slots.
 const slotsPerProcessor = 2
 
 func (j *job) slots() int {
@@ -41,8 +42,9 @@ func newQueue(jobs []*job, processors int) *queue {
 	return q
 }
 
-// take returns the next job to start, or nil. Heavy jobs go first, one for each processor. Idle time beside them is filled from the
-// end of the queue, because those jobs are short and soon give the processor back.
+// take returns the next job to start, or nil. Heavy jobs go first, one for each processor. Idle
+// time beside them is filled from the end of the queue, because those jobs are short and soon give
+// the processor back.
 func (q *queue) take(slots int) (j *job) {
 	switch last := len(q.ordinary) - 1; {
 	case q.used >= slots:
@@ -57,6 +59,7 @@ func (q *queue) take(slots int) (j *job) {
 	default:
 		j, q.ordinary = q.ordinary[0], q.ordinary[1:]
 	}
+
 	q.used += j.slots()
 	return j
 }
@@ -68,9 +71,10 @@ func (q *queue) finish(j *job) {
 	}
 }
 
-// schedule runs the jobs and passes each result to done. It fills slotsPerProcessor slots for each processor, and more, up to
-// limit, only while processor time is left idle. A fixed number would either waste the time in which tests wait, or slow
-// busy tests down until the product's own timeouts expire.
+// schedule runs the jobs and passes each result to done. It fills slotsPerProcessor slots for each
+// processor, and more, up to limit, only while processor time is left idle. A fixed number would
+// either waste the time in which tests wait, or slow busy tests down until the product's own
+// timeouts expire.
 func schedule(ctx context.Context, jobs []*job, limit int, done func(result)) {
 	q := newQueue(jobs, runtime.GOMAXPROCS(0))
 	limit = max(limit, 1)
@@ -78,6 +82,7 @@ func schedule(ctx context.Context, jobs []*job, limit int, done func(result)) {
 	results := make(chan result)
 	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
+
 	previous := readCPUTimes()
 	for slots := minimum; ; {
 		for ctx.Err() == nil {
@@ -87,9 +92,11 @@ func schedule(ctx context.Context, jobs []*job, limit int, done func(result)) {
 			}
 			go func() { results <- j.run(ctx) }()
 		}
+
 		if q.used == 0 {
 			return
 		}
+
 		select {
 		case r := <-results:
 			q.finish(r.job)
@@ -104,7 +111,8 @@ func schedule(ctx context.Context, jobs []*job, limit int, done func(result)) {
 	}
 }
 
-// nextSlots returns how many slots should be filled, given the share of processor time that was idle.
+// nextSlots returns how many slots should be filled, given the share of processor time that was
+// idle.
 func nextSlots(slots, running int, idle float64) int {
 	switch {
 	case idle > 0.08:

@@ -23,6 +23,7 @@ func TestHeavyJobsGetAProcessorEach(t *testing.T) {
 			t.Fatalf("after %q has finished, %d slots start %q, want %q", step.finish, step.slots, started, step.start)
 		}
 	}
+
 	if q.used != 0 {
 		t.Errorf("%d slots are still used", q.used)
 	}

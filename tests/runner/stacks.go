@@ -49,8 +49,9 @@ func (p process) alive() bool {
 	return state != "" && state != "Z"
 }
 
-// processesOf returns the process of a test, followed by the processes that have inherited its marker and by all their
-// descendants. The marker finds servers that have detached from their parent, as PostgreSQL does.
+// processesOf returns the process of a test, followed by the processes that have inherited its
+// marker and by all their descendants. The marker finds servers that have detached from their
+// parent, as PostgreSQL does.
 func processesOf(test int, marker string) []process {
 	entries, _ := os.ReadDir("/proc")
 	found := []process{process(test)}
@@ -66,6 +67,7 @@ func processesOf(test int, marker string) []process {
 			}
 		}
 	}
+
 	return found
 }
 
@@ -75,20 +77,24 @@ func signalAll(processes []process, signal syscall.Signal) {
 	}
 }
 
-// dumpAndKill describes where each process is blocked, and then kills all of them. The first process is the test. Its
-// goroutines, and those of processes that share its standard error, appear in the test's output instead of the result.
+// dumpAndKill describes where each process is blocked, and then kills all of them. The first
+// process is the test. Its goroutines, and those of processes that share its standard error, appear
+// in the test's output instead of the result.
 func dumpAndKill(processes []process) string {
 	// Stop all processes first: the exit of one would change the state of those that wait for it.
 	dumps := make([]*dump, len(processes))
 	for i, p := range processes {
 		dumps[i] = &dump{process: p, text: p.describe()}
 	}
+
 	signalAll(processes, syscall.SIGSTOP)
 	defer signalAll(processes, syscall.SIGKILL)
+
 	testOutput, _ := os.Stat(processes[0].path("fd/2"))
 	for _, d := range dumps {
 		d.attach(testOutput)
 	}
+
 	// Children come first, because the kernel kills some of them when their parent exits.
 	slices.SortStableFunc(dumps, func(a, b *dump) int { return b.depth() - a.depth() })
 	deadline := time.Now().Add(dumpTime)
@@ -100,6 +106,7 @@ func dumpAndKill(processes []process) string {
 		d.collect(deadline)
 		all.WriteString(d.text)
 	}
+
 	return all.String()
 }
 
@@ -117,7 +124,8 @@ func (p process) describe() string {
 	return text + strings.Join(slices.Compact(functions), ", ") + "\n"
 }
 
-// dump collects the goroutine stacks that a Go program writes to its standard error when it receives SIGQUIT.
+// dump collects the goroutine stacks that a Go program writes to its standard error when it
+// receives SIGQUIT.
 type dump struct {
 	process
 	text   string
@@ -130,11 +138,13 @@ func (d *dump) attach(testOutput os.FileInfo) {
 	if _, err := buildinfo.ReadFile(d.path("exe")); err != nil {
 		return
 	}
+
 	d.isGo = true
 	info, err := os.Stat(d.path("fd/2"))
 	if err != nil || os.SameFile(info, testOutput) || info.Mode().Type()&^os.ModeNamedPipe != 0 {
 		return
 	}
+
 	if d.stderr, err = os.OpenFile(d.path("fd/2"), os.O_RDONLY|syscall.O_NONBLOCK, 0); err == nil {
 		const logTail = 6000 // The last lines of a daemon's log often explain its stacks.
 		_, _ = d.stderr.Seek(max(0, info.Size()-logTail), io.SeekStart)
@@ -146,16 +156,19 @@ func (d *dump) collect(deadline time.Time) {
 	if !d.isGo {
 		return
 	}
+
 	signalAll([]process{d.process}, syscall.SIGQUIT)
 	signalAll([]process{d.process}, syscall.SIGCONT)
 	if d.stderr != nil {
 		defer func() { _ = d.stderr.Close() }()
 	}
+
 	for running := true; running; {
 		running = d.alive() && time.Now().Before(deadline)
 		time.Sleep(10 * time.Millisecond)
 		if d.stderr != nil {
-			// A pipe must be read while the program writes. A regular file has no deadline, and needs none.
+			// A pipe must be read while the program writes. A regular file has no deadline, and
+			// needs none.
 			_ = d.stderr.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
 			more, _ := io.ReadAll(d.stderr)
 			d.text += string(more)
@@ -170,7 +183,8 @@ var (
 	dumpDetail = regexp.MustCompile(`^(r[a-z0-9]+|[cfg]s) +0x|^PC=|^$`)
 )
 
-// condenseStacks prints each frame on one line, and leaves out the frames and goroutines of the Go runtime.
+// condenseStacks prints each frame on one line, and leaves out the frames and goroutines of the Go
+// runtime.
 func condenseStacks(lines []string) (out []string) {
 	header := "" // of the current goroutine, until one of its frames is printed
 	for i := 0; i < len(lines); i++ {
@@ -178,6 +192,7 @@ func condenseStacks(lines []string) (out []string) {
 		if i+1 < len(lines) {
 			location = frameLocation.FindStringSubmatch(lines[i+1])
 		}
+
 		switch line := strings.TrimSuffix(lines[i], "\n"); {
 		case strings.HasPrefix(line, "goroutine "):
 			header = lines[i]
@@ -190,5 +205,6 @@ func condenseStacks(lines []string) (out []string) {
 			out = append(out, lines[i])
 		}
 	}
+
 	return out
 }

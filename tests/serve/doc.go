@@ -1,2 +1,3 @@
-// Package serve tests weir failover --serve, and plans that serve volumes, with real daemons and QEMU's iSCSI initiator.
+// Package serve tests weir failover --serve, and plans that serve volumes, with real daemons and
+// QEMU's iSCSI initiator.
 package serve

@@ -18,6 +18,7 @@ func TestPlanFailsBack(t *testing.T) {
 	s.joinSite()
 	s.weir(s.p1, "recovery new site --set")
 	s.weir(s.gw1, "snapshot create ds@first")
+
 	for i, failover := range []string{"failover site", "failover site --at first"} {
 		s.loseHome()
 		s.weir(s.p1, failover)
@@ -46,7 +47,8 @@ func TestFailbackOfAnAmbiguousName(t *testing.T) {
 	s.has(s.weir(s.p1, "failback gw1/main"), "waiting")
 }
 
-// A host that has never logged out of a deleted copy would log in to the next one with its old cache, so that is not served.
+// A host that has never logged out of a deleted copy would log in to the next one with its old
+// cache, so that is not served.
 //
 //weir:full-only
 func TestHostOfADeletedCopyBlocksServing(t *testing.T) {
@@ -56,10 +58,12 @@ func TestHostOfADeletedCopyBlocksServing(t *testing.T) {
 	host := exec.CommandContext(t.Context(), "qemu-io", "-f", "raw", "-c", "write 2M 4k", "-c", "sleep 300000", s.uri(s.gw2, "ds"))
 	s.must(host.Start())
 	t.Cleanup(func() { _ = host.Wait() })
+
 	testenv.Until(t, "the host has written", func() bool {
 		sessions, _ := s.gw2.Client.Sessions(t.Context())
 		return slices.ContainsFunc(sessions, func(x api.Session) bool { return x.WrittenBytes > 0 })
 	})
+
 	s.must(host.Process.Signal(syscall.SIGSTOP))
 	s.must(s.gw2.Kill())
 	s.gw2 = s.start(s.gw2.Spec)

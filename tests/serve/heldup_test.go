@@ -39,8 +39,8 @@ func (s *sites) endHold() {
 	s.must(err)
 }
 
-// leadsWith waits until the failback's first line at both sites, and the first line below the state in the status at home, have a cause.
-// It returns the output of the failback at home.
+// leadsWith waits until the failback's first line at both sites, and the first line below the state
+// in the status at home, have a cause. It returns the output of the failback at home.
 func (s *sites) leadsWith(cause string) (out string) {
 	s.Helper()
 	for _, view := range []struct {
@@ -57,6 +57,7 @@ func (s *sites) leadsWith(cause string) (out string) {
 		})
 		s.Logf("weir %s\n%s", view.words, out)
 	}
+
 	return out
 }
 
@@ -72,7 +73,8 @@ func (s *sites) printed(out, text string) string {
 	return ""
 }
 
-// The serving gateway is lost while the failback waits for its host. The test runs the printed advice.
+// The serving gateway is lost while the failback waits for its host. The test runs the printed
+// advice.
 //
 //weir:extra
 func TestFailbackWithoutTheServingGateway(t *testing.T) {
@@ -85,10 +87,12 @@ func TestFailbackWithoutTheServingGateway(t *testing.T) {
 	host := exec.CommandContext(t.Context(), "qemu-io", "-f", "raw", "-c", "write 2M 4k", "-c", "sleep 300000", s.uri(s.gw2, "ds"))
 	s.must(host.Start())
 	t.Cleanup(func() { _ = host.Wait() })
+
 	testenv.Until(t, "the host has written", func() bool {
 		sessions, _ := s.gw2.Client.Sessions(t.Context())
 		return len(sessions) > 0 && sessions[0].WrittenBytes > 0
 	})
+
 	s.endHold()
 	s.shows(s.p1, "failback ds --status", "stopping; it waits for hosts to detach: gateway gw2: volume ds is attached by")
 	if out := s.weir(s.p1, "status"); strings.Contains(out, "held up") || strings.Contains(out, "conflict") {
@@ -101,6 +105,7 @@ func TestFailbackWithoutTheServingGateway(t *testing.T) {
 	if out := s.weir(s.gw1, "status"); strings.Count(out, lost) != 1 {
 		t.Errorf("the status does not give its advice exactly once:\n%s", out)
 	}
+
 	s.refused(s.gw1, lost, "has not sent are lost", "--yes")
 	s.shows(s.p1, "failback ds --status", "held up in the stage stopping")
 	out := s.weir(s.gw1, lost+" --yes")
@@ -152,7 +157,8 @@ func TestMigrateFailbackNamesTheLostGateway(t *testing.T) {
 	s.holds(s.uri(s.gw1, "ds"), 2)
 }
 
-// A failback names a home gateway that is lost, and the advised cancellation leaves the volumes at the standby site.
+// A failback names a home gateway that is lost, and the advised cancellation leaves the volumes at
+// the standby site.
 //
 //weir:extra
 func TestFailbackWithoutTheHomeGateway(t *testing.T) {

@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// flipBit damages the first MiB of a disk as a bad medium would, so a file keeps its modification time.
+// flipBit damages the first MiB of a disk as a bad medium would, so a file keeps its modification
+// time.
 func (s *sites) flipBit(path string) {
 	s.must(syscall.Kill(s.p1.PID(), syscall.SIGSTOP)) // the node must not see the time before it is reset
 	defer func() { s.must(syscall.Kill(s.p1.PID(), syscall.SIGCONT)) }()
@@ -37,7 +38,8 @@ func (s *sites) detachStandby() {
 	s.weir(s.gw1, "disk detach", disks[0].ID)
 }
 
-// moveStandbyToDevice replaces the standby file of ds by a loop device on the file device, and returns its path.
+// moveStandbyToDevice replaces the standby file of ds by a loop device on the file device, and
+// returns its path.
 func (s *sites) moveStandbyToDevice() string {
 	testenv.NeedRoot(s.T, "attach a loop device")
 	s.must(os.WriteFile(s.path("device"), make([]byte, 8<<20), 0o600))
@@ -88,7 +90,8 @@ func (s *sites) failBack() string {
 	return s.weir(s.gw1, "failback gw1/main --yes")
 }
 
-// Damage in a standby disk that no machine has had is reported, and reaches neither a recovery point nor the home gateway.
+// Damage in a standby disk that no machine has had is reported, and reaches neither a recovery
+// point nor the home gateway.
 //
 //weir:full-only
 func TestDamagedStandbyDiskStaysAtItsSite(t *testing.T) {
@@ -167,17 +170,21 @@ func TestDamagedStandbyDiskStaysAtItsSite(t *testing.T) {
 			s := newSites(t)
 			s.joinSite()
 			serve(s)
+
 			ds := s.uri(s.gw2, "ds")
 			if _, err := harness.Run(t.Context(), "qemu-io", "-r", "-f", "raw", ds, "-c", "read 4k 4k"); err == nil {
 				t.Fatal("a host has read the damaged block")
 			}
+
 			s.shows(s.gw2, "status", "weir verify --repair ds")
 			s.run("qemu-io", "-f", "raw", ds, "-c", "write -P 4 2M 4k")
 			s.weir(s.gw2, "wait ds")
+
 			if name == "restored by hand" {
 				s.weir(s.gw2, "verify --repair ds")
 				s.holds(ds, 1)
 			}
+
 			s.gw1 = s.start(s.gw1.Spec)
 			s.failBack()
 			s.run("qemu-io", "-f", "raw", s.uri(s.gw1, "ds"), "-c", "read -P 1 0 1M", "-c", "read -P 4 2M 4k")
@@ -227,8 +234,9 @@ func TestPlannedMoveKeepsTheHashesOfADevice(t *testing.T) {
 	}
 }
 
-// The gateway must send the blocks in which an earlier point differs from the newest one. It reports a damaged one instead of sending it,
-// and continues when a host has overwritten that block.
+// The gateway must send the blocks in which an earlier point differs from the newest one. It
+// reports a damaged one instead of sending it, and continues when a host has overwritten that
+// block.
 //
 //weir:full-only
 func TestDamageInAnEarlierPointIsNotCommitted(t *testing.T) {
@@ -247,8 +255,9 @@ func TestDamageInAnEarlierPointIsNotCommitted(t *testing.T) {
 	s.holds(s.path("standby/ds.img"), 1)
 }
 
-// beginFirstSync adds the volume new to gw1/main, and returns its content once the cluster has a part of it. The group's bandwidth limit
-// holds up the rest. The volume has a write that is only in the log.
+// beginFirstSync adds the volume new to gw1/main, and returns its content once the cluster has a
+// part of it. The group's bandwidth limit holds up the rest. The volume has a write that is only in
+// the log.
 func (s *sites) beginFirstSync(how string) []byte {
 	content := bytes.Repeat([]byte{9}, 64<<20)
 	_, _ = rand.Read(content[32<<20:])
@@ -270,6 +279,7 @@ func (s *sites) finishesFirstSync(content []byte) {
 	s.run("qemu-img", "compare", "-f", "raw", "-F", "raw", s.path("want.img"), s.uri(s.gw1, "new"))
 	events, err := os.ReadFile(s.gw1.Spec.Log)
 	s.must(err)
+
 	for _, unwanted := range []string{"group.resynced", "access.lost", "failback.unsent"} {
 		if bytes.Contains(events, []byte(unwanted)) {
 			s.Errorf("gw1 reports %s", unwanted)
@@ -277,7 +287,8 @@ func (s *sites) finishesFirstSync(content []byte) {
 	}
 }
 
-// A volume in its first sync keeps neither the others from being served, nor loses anything in their failback.
+// A volume in its first sync keeps neither the others from being served, nor loses anything in
+// their failback.
 //
 //weir:full-only
 func TestVolumeInItsFirstSyncStaysAtHome(t *testing.T) {
@@ -304,6 +315,7 @@ func TestVolumeInItsFirstSyncStaysAtHome(t *testing.T) {
 		s.finishesFirstSync(content)
 		s.shows(s.p1, "status", "(provider): ok")
 	})
+
 	t.Run("earlier point", func(t *testing.T) {
 		s := newSites(t)
 		s.joinSite()
@@ -317,7 +329,9 @@ func TestVolumeInItsFirstSyncStaysAtHome(t *testing.T) {
 		s.holds(s.uri(s.gw1, "ds"), 1)
 		s.finishesFirstSync(content)
 	})
-	// The standby gateway is lost before its first commit, so the newest point still has a part of the volume.
+
+	// The standby gateway is lost before its first commit, so the newest point still has a part of
+	// the volume.
 	t.Run("restore and migrate failback", func(t *testing.T) {
 		s := newSites(t)
 		content := s.beginFirstSync(adopt)
@@ -333,7 +347,8 @@ func TestVolumeInItsFirstSyncStaysAtHome(t *testing.T) {
 	})
 }
 
-// A running gateway keeps its group while the node cannot store the newest point, unless the move is forced.
+// A running gateway keeps its group while the node cannot store the newest point, unless the move
+// is forced.
 //
 //weir:full-only
 func TestMoveAtAFullNode(t *testing.T) {
@@ -345,6 +360,7 @@ func TestMoveAtAFullNode(t *testing.T) {
 	s.must(os.Mkdir(store, 0o700))
 	s.must(syscall.Mount("tmpfs", store, "tmpfs", 0, "size=100g"))
 	t.Cleanup(func() { s.must(syscall.Unmount(store, syscall.MNT_DETACH)) })
+
 	s.run("cp", "-aT", s.path("saved"), store)
 	s.p1 = s.start(s.p1.Spec)
 	s.must(s.gw1.Stop())
@@ -359,6 +375,7 @@ func TestMoveAtAFullNode(t *testing.T) {
 		s.run("qemu-io", "-f", "raw", s.uri(s.gw1, "ds"), "-c", "write -P "+pattern+" 0 1M")
 		s.refused(s.gw2, "group restore --from gw1/main", "disk is full", "--force")
 	}
+
 	s.holds(s.uri(s.gw1, "ds"), 4)
 
 	done := make(chan string, 1)
@@ -366,6 +383,7 @@ func TestMoveAtAFullNode(t *testing.T) {
 		out, err := s.try(s.gw2, "group restore --from gw1/main --force")
 		done <- fmt.Sprint(out, err)
 	}()
+
 	s.shows(s.gw2, "group show main", "their writes are lost")
 	s.must(syscall.Mount("tmpfs", store, "tmpfs", syscall.MS_REMOUNT, "size=100g"))
 	s.has(<-done, "their writes are lost")

@@ -41,8 +41,9 @@ func notReady(err error) bool {
 	return errors.As(err, &status) && status.Code() == scsi.NotReadyManual
 }
 
-// After a failover, no host reads the old content at home: not in a session that exists, not in a new one, and not after a restart
-// of the gateway. An operator reads the unsent writes under another identity. The paths work again after the failback.
+// After a failover, no host reads the old content at home: not in a session that exists, not in a
+// new one, and not after a restart of the gateway. An operator reads the unsent writes under
+// another identity. The paths work again after the failback.
 func TestOutdatedVolumeIsNoPath(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "nbdcopy")
 	s := newSites(t)
@@ -63,6 +64,7 @@ func TestOutdatedVolumeIsNoPath(t *testing.T) {
 	overNBD, err := nbdclient.Dial(nbd, "ds")
 	s.must(err)
 	defer func() { _ = overNBD.Close() }()
+
 	s.must(overNBD.ReadAt(block, 0))
 	s.must(overISCSI.WriteAt(bytes.Repeat([]byte{9}, 4096), 1<<20, true)) // its epoch does not end by itself
 
@@ -71,6 +73,7 @@ func TestOutdatedVolumeIsNoPath(t *testing.T) {
 	s.write(s.gw2, "ds", 2)
 	s.refused(s.gw1, "wait ds") // the gateway learns of the failover when it tries to send its write
 	s.shows(s.gw1, "status", "read-only")
+
 	if err := overISCSI.ReadAt(block, 0); !notReady(err) {
 		t.Errorf("a read in an existing iSCSI session: %v", err)
 	}
@@ -83,6 +86,7 @@ func TestOutdatedVolumeIsNoPath(t *testing.T) {
 			s.must(errors.Join(s.gw1.Kill(), s.p1.Stop()))
 			s.gw1 = s.start(spec)
 		}
+
 		s.expectClosed(home)
 		if _, err := s.login(home, "a"); !notReady(err) {
 			t.Errorf("an initiator that reconnects: %v", err)
@@ -93,6 +97,7 @@ func TestOutdatedVolumeIsNoPath(t *testing.T) {
 		if _, err := nbdclient.Dial(nbd, "ds"); err == nil {
 			t.Error("an NBD host can reconnect")
 		}
+
 		_, err = harness.Run(t.Context(), "sh", "-c", "echo quit | qemu-system-x86_64 -m 16 -display none -S -monitor stdio -drive format=raw,file=nbd://"+nbd+"/ds")
 		if err == nil || !strings.Contains(err.Error(), "ds@"+api.UnsentPoint) {
 			t.Errorf("the start of a VM: %v", err)
@@ -104,10 +109,12 @@ func TestOutdatedVolumeIsNoPath(t *testing.T) {
 			s.holds(place, 1)
 			s.run("qemu-io", "-r", "-f", "raw", place, "-c", "read -P 9 1M 4k")
 		}
+
 		s.run("nbdcopy", "--connections=4", "--threads=4", "nbd://"+nbd+"/ds", s.path("copy.img"))
 		s.holds(s.path("copy.img"), 1)
 		operator, err := s.login(steps.ISCSI, "operator")
 		s.must(err)
+
 		if bytes.Equal(s.identifiers(operator), identity) || operator.WriteAt(block, 0, false) == nil {
 			t.Error("the unsent writes have the volume's identity, or can be changed")
 		}
@@ -119,22 +126,26 @@ func TestOutdatedVolumeIsNoPath(t *testing.T) {
 	s.weir(s.gw1, "session forget ds")
 	away, err := s.login(s.uri(s.gw2, "ds"), "a")
 	s.must(err)
+
 	done := make(chan error, 1)
 	go func() {
 		_, err := s.try(s.gw1, "failback ds --yes")
 		done <- err
 	}()
+
 	s.shows(s.p1, "failback ds --status", "-T "+strings.Split(home, "/")[3]+" --logout")
 	s.must(away.Logout())
 	s.must(<-done)
 	s.holds(home, 2)
 	s.holds("nbd://"+nbd+"/ds", 2)
+
 	if _, err := nbdclient.Dial(nbd, "ds@"+api.UnsentPoint); err == nil {
 		t.Error("the export of the unsent writes exists for a current volume")
 	}
 }
 
-// Hosts can read the source of a cutover to standby disks, also after a restart, until another gateway gets the group.
+// Hosts can read the source of a cutover to standby disks, also after a restart, until another
+// gateway gets the group.
 //
 //weir:extra
 func TestSourceOfACutoverIsReadableUntilItIsServed(t *testing.T) {
@@ -156,6 +167,7 @@ func TestSourceOfACutoverIsReadableUntilItIsServed(t *testing.T) {
 			s.weir(s.p1, "group grant gw1/main --to gw2")
 			time.Sleep(3 * time.Second) // the gateway polls the cluster, and must find no reason to close the volume
 			s.must(host.ReadAt(block, 0))
+
 			if block[0] != 1 || host.WriteAt(block, 0, true) == nil {
 				t.Error("the source has other content, or accepts writes")
 			}
@@ -189,7 +201,8 @@ func (s *sites) expectClosed(uri string) {
 	}
 }
 
-// An initiator that has lost its gateway in a mistaken failover can log out there, and has its path again after the takeover.
+// An initiator that has lost its gateway in a mistaken failover can log out there, and has its path
+// again after the takeover.
 //
 //weir:extra
 func TestPathReturnsAfterATakeover(t *testing.T) {
@@ -202,18 +215,22 @@ func TestPathReturnsAfterATakeover(t *testing.T) {
 	s.weir(s.p1, "failover gw1/main --force")
 	testenv.Until(t, "the unit is not ready", func() bool { return notReady(host.WriteAt(block, 0, true)) })
 	s.must(host.Logout())
+
 	testenv.Until(t, "the gateway has no host", func() bool {
 		return !strings.Contains(s.weir(s.gw1, "session list")+s.weir(s.gw1, "session list --disconnected"), "example:a")
 	})
+
 	s.weir(s.gw1, "group takeover --force")
 	testenv.Eventually(t, "the path works", func() error {
 		_, err := s.login(home, "a")
 		return err
 	})
+
 	s.holds(home, 1)
 }
 
-// A host that has logged in to every discovered target, and has only read, does not keep a volume's real host out.
+// A host that has logged in to every discovered target, and has only read, does not keep a volume's
+// real host out.
 func TestIdleLoginFromADiscovery(t *testing.T) {
 	s := newSites(t)
 	uri := s.uri(s.gw1, "ds")
@@ -224,9 +241,11 @@ func TestIdleLoginFromADiscovery(t *testing.T) {
 	host, err := s.login(uri, "db")
 	s.must(err)
 	s.must(host.WriteAt(block, 0, true))
+
 	if err := idle.WriteAt(make([]byte, 512), 0, true); err == nil {
 		t.Error("two hosts write to a volume that is not shared")
 	}
+
 	s.must(host.Logout())
 	s.holds(uri, 3)
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// One command serves a group at a gateway that has a group of the same name. One of the volumes has no standby disk.
+// One command serves a group at a gateway that has a group of the same name. One of the volumes has
+// no standby disk.
 func TestServe(t *testing.T) {
 	s := newSites(t)
 	s.weir(s.gw1, "volume create swap 4M")
@@ -43,6 +44,7 @@ func TestServe(t *testing.T) {
 	if s.holds(uris["ds"], 5); served.Copied {
 		t.Errorf("the gateway does not use the standby disk: %+v", served)
 	}
+
 	s.shows(s.p1, "machine show gw1-main", "weir failback gw1/main")
 	s.refused(s.p1, "failover ds --force", "already served")
 	s.has(s.weir(s.p1, "status"), "weir failback gw1/main")
@@ -51,7 +53,8 @@ func TestServe(t *testing.T) {
 	s.shows(s.gw1, "status", "weir failback gw1/main")
 }
 
-// The command that a plain failover prints serves the disks with what has been written to them since.
+// The command that a plain failover prints serves the disks with what has been written to them
+// since.
 //
 //weir:extra
 func TestServeAfterPlainFailover(t *testing.T) {
@@ -76,7 +79,8 @@ func TestServeAfterPlainFailover(t *testing.T) {
 	s.holds(uris["ds"], 3)
 }
 
-// A host's flush in mode sync does not wait for the comparison of the disks, which a bandwidth limit holds up here.
+// A host's flush in mode sync does not wait for the comparison of the disks, which a bandwidth
+// limit holds up here.
 //
 //weir:extra
 func TestSyncModeDegradesUntilTheDisksAreCompared(t *testing.T) {
@@ -105,7 +109,8 @@ func TestSyncModeDegradesUntilTheDisksAreCompared(t *testing.T) {
 	})
 }
 
-// An earlier point has the identifiers of the volume, although volumes have been enlarged, created and deleted since.
+// An earlier point has the identifiers of the volume, although volumes have been enlarged, created
+// and deleted since.
 //
 //weir:extra
 func TestServeEarlierPoint(t *testing.T) {
@@ -129,9 +134,11 @@ func TestServeEarlierPoint(t *testing.T) {
 	_, uris := s.serve("--at", "second")
 	s.holds(uris["ds"], 2)
 	s.holds(uris["new"], 0)
+
 	if away := identifiers(uris["ds"]); away != atHome {
 		t.Errorf("identifiers:\n%s\nat home:\n%s", away, atHome)
 	}
+
 	s.write(s.gw2, "ds", 4)
 	s.serve("--at", "second", "--force")
 	s.holds(uris["ds"], 4)
@@ -147,7 +154,8 @@ func TestServeEarlierPoint(t *testing.T) {
 	s.weir(s.gw2, "verify ds")
 }
 
-// A gateway that has another file at the path of the standby disk leaves that file alone, and copies the group.
+// A gateway that has another file at the path of the standby disk leaves that file alone, and
+// copies the group.
 //
 //weir:extra
 func TestServeOnAnotherComputer(t *testing.T) {
@@ -178,7 +186,8 @@ func TestServeOnAnotherComputer(t *testing.T) {
 	s.holds(s.uri(s.gw1, "ds"), 3)
 }
 
-// A plan of volumes needs neither a hypervisor nor a server for clones, and is ready only if a gateway could serve them.
+// A plan of volumes needs neither a hypervisor nor a server for clones, and is ready only if a
+// gateway could serve them.
 //
 //weir:extra
 func TestPlanServes(t *testing.T) {
@@ -237,15 +246,22 @@ func TestPlannedMoveServes(t *testing.T) {
 	}
 }
 
-// The node or the gateway is killed as soon as a step has left its file. Repeating the command then finishes the work.
+// The node or the gateway is killed as soon as a step has left its file. Repeating the command then
+// finishes the work.
 //
 //weir:full-only
 func TestServeSurvivesKills(t *testing.T) {
 	steps := map[string]string{
-		"checked": "p1/failovers/*", "fenced": "p1/failovers/*/loss.json", "filling": "standby/more.*.img", "filled": "p1/failovers/*/*.filled",
-		"released": "p1/failovers/*/released.json", "decided": "gw2/group-records/gw1-main.json", "taken": "gw2/groups/gw1-main*",
-		"opened": "gw2/groups/gw1-main",
+		"checked":  "p1/failovers/*",
+		"fenced":   "p1/failovers/*/loss.json",
+		"filling":  "standby/more.*.img",
+		"filled":   "p1/failovers/*/*.filled",
+		"released": "p1/failovers/*/released.json",
+		"decided":  "gw2/group-records/gw1-main.json",
+		"taken":    "gw2/groups/gw1-main*",
+		"opened":   "gw2/groups/gw1-main",
 	}
+
 	for step, pattern := range steps {
 		for i, command := range []string{"failover gw1 --serve --force", "failover gw1 --serve --force", "failover --plan site --force"} {
 			t.Run(fmt.Sprint(step, "/", []string{"gateway", "node", "plan"}[i]), func(t *testing.T) {
@@ -255,33 +271,40 @@ func TestServeSurvivesKills(t *testing.T) {
 				s.write(s.gw1, "more", 2)
 				s.weir(s.p1, "recovery new site --set")
 				s.must(s.gw1.Kill())
+
 				victim := s.p1
 				if i == 0 {
 					victim = s.gw2
 				}
+
 				ended := make(chan error, 1)
 				go func() {
 					_, err := s.try(s.p1, command)
 					ended <- err
 				}()
+
 				for found := []string(nil); len(found) == 0; time.Sleep(time.Millisecond) {
 					over := len(ended) > 0
 					if found, _ = filepath.Glob(s.path(pattern)); over && len(found) == 0 {
 						t.Fatalf("the command ended without %s: %v", pattern, <-ended)
 					}
 				}
+
 				s.must(victim.Kill())
 				restarted := s.start(victim.Spec)
 				if err := <-ended; victim == s.gw2 {
 					s.must(err) // the command outlasts a restart of the gateway
 					s.gw2 = restarted
 				}
+
 				s.weir(s.p1, command)
 				s.holds(s.uri(s.gw2, "ds"), 1)
 				s.holds(s.uri(s.gw2, "more"), 2)
+
 				if i == 0 && !s.usedHashes() { // a node that is killed may not know whether a host has written to the clone
 					t.Error("the gateway has lost the reservation of the disks")
 				}
+
 				s.write(s.gw2, "ds", 3)
 				s.weir(s.gw2, "verify ds")
 			})

@@ -13,14 +13,16 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// sites has the gateway gw1 at home, and the node p1 with the gateway gw2 at the standby site. Group main of gw1 has the volume ds.
+// sites has the gateway gw1 at home, and the node p1 with the gateway gw2 at the standby site.
+// Group main of gw1 has the volume ds.
 type sites struct {
 	*testing.T
 	binary, dir, provider string
 	p1, gw1, gw2          *harness.Daemon
 }
 
-// newSites returns sites at which ds has a standby disk and begins with the pattern 1. gw2 is not in the node's site yet.
+// newSites returns sites at which ds has a standby disk and begins with the pattern 1. gw2 is not
+// in the node's site yet.
 func newSites(t *testing.T, nodeFlags ...string) *sites {
 	testenv.Need(t, "qemu-io")
 	binary, err := harness.Build(t.Context())

@@ -24,6 +24,7 @@ func (s *story) check() {
 		if mark := s.contentOf(s.web.disks[0].storage)[0]; mark != s.atHome {
 			s.replaced[s.atHome], s.atHome = time.Now(), mark
 		}
+
 		running := s.running()
 		st, err := s.daemons[node].Client.Status(s.t.Context())
 		alerted := slices.ContainsFunc(st.Alerts, func(a api.Alert) bool { return a.Rule == api.RuleTwoCopies })
@@ -35,6 +36,7 @@ func (s *story) check() {
 		case st.Health.State == api.HealthOK && slices.Equal(running, []string{"home"}):
 			return s.checkLoss(st)
 		}
+
 		return nil
 	})
 }
@@ -45,12 +47,14 @@ func (s *story) checkLoss(st api.Status) error {
 	if err != nil || g.Gateway.Name != "gw1" && !s.daemons["gw1"].Alive() {
 		return err
 	}
+
 	s.must(os.RemoveAll(s.named("point.raw")))
 	for _, step := range []string{"p1 failover web --dry-run", "p1 snapshot export web@latest DIR/point.raw"} {
 		if out, err := s.do(step); err != nil {
 			return fmt.Errorf("%w: %s: %s", errLoss, step, out)
 		}
 	}
+
 	mark, loss := s.read(s.named("point.raw"))[0], g.Recovery.Loss
 	lost := time.Since(s.replaced[mark])
 	if !loss.Known || mark != s.atHome && (lost < 2*statusDelay || loss.Seconds < (lost-statusDelay).Seconds()) {
@@ -68,7 +72,8 @@ func (s *story) checkHeld() error {
 	return s.checkRefusals(s.web)
 }
 
-// TestMachineHasOneLivePlace takes a VM through the accidents that could leave two copies, or a status that is wrongly ok.
+// TestMachineHasOneLivePlace takes a VM through the accidents that could leave two copies, or a
+// status that is wrongly ok.
 //
 //weir:full-only
 func TestMachineHasOneLivePlace(t *testing.T) {
@@ -133,8 +138,9 @@ var (
 // bringHome powers the VM off, because it has no guest that could shut down.
 const bringHome = "boot gw1; standby destroy web; p1 failback --plan shop; gw1 failback --plan shop --yes; home start web"
 
-// haveAccidents first takes the VM through a restore and a failback, which random choices rarely complete. It then
-// checks the invariants of machines after each random choice. Any step may be refused.
+// haveAccidents first takes the VM through a restore and a failback, which random choices rarely
+// complete. It then checks the invariants of machines after each random choice. Any step may be
+// refused.
 func (s *story) haveAccidents(count int) {
 	s.tell(`write
 		home destroy web
@@ -157,6 +163,7 @@ func (s *story) haveAccidents(count int) {
 		gw1 group delete web --yes ! part of a failback
 		p1 failover --plan shop ! part of a failback
 		check`)
+
 	s.must(s.checkHeld())
 	s.tell(`p1 failback --plan shop
 		home start web
@@ -164,6 +171,7 @@ func (s *story) haveAccidents(count int) {
 		p1 status ~ (provider): ok
 		p1 recovery check shop
 		check`)
+
 	for i := range count {
 		choices := whileAtHome
 		if out, _ := s.do("p1 machine show web"); strings.Contains(out, "live place node") {
@@ -175,10 +183,12 @@ func (s *story) haveAccidents(count int) {
 		if !s.daemons["gw1"].Alive() && s.rand.IntN(2) == 0 {
 			choices = []string{"boot gw1", "home start web; boot gw1"}
 		}
+
 		for step := range strings.SplitSeq(choices[s.rand.IntN(len(choices))], "; ") {
 			out, err := s.do(step)
 			testenv.Progress(s.t, "%3d %s: %v: %.300s", i+1, step, err, out)
 		}
+
 		s.check()
 		s.must(s.checkHeld())
 	}

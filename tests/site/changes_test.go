@@ -50,7 +50,8 @@ func (v *vm) freeName() string {
 	return v.oneOf(free...)
 }
 
-// dataDisks returns the names of at least n protected data disks in random order. It adds disks if necessary.
+// dataDisks returns the names of at least n protected data disks in random order. It adds disks if
+// necessary.
 func (v *vm) dataDisks(n int) (names []string) {
 	for _, i := range v.rand.Perm(len(v.disks)) {
 		if d := v.disks[i]; i > 0 && !d.unprotected && d.name != variables {
@@ -80,11 +81,13 @@ func (v *vm) plugNew(name string) {
 func (v *vm) plug(d newDisk, content cells) {
 	v.unplug(d.name)
 	defer v.suspendGuest()()
+
 	v.addController(d.bus)
 	v.virsh("attach-device", v.file("xml", []byte(d.xml())), "--persistent")
 	d.id = v.number()
 	v.disks = append(v.disks, d.disk)
 	v.log("attached", d.name, d.image, d.serial)
+
 	if d.unprotected {
 		v.spare[d.image] = spareImage{d.disk, content}
 	} else {
@@ -92,7 +95,8 @@ func (v *vm) plug(d newDisk, content cells) {
 	}
 }
 
-// addController gives a copy at the standby site the SCSI controller that it has only if it came with such a disk.
+// addController gives a copy at the standby site the SCSI controller that it has only if it came
+// with such a disk.
 func (v *vm) addController(bus string) {
 	if bus == "scsi" && !slices.ContainsFunc(v.definition(v.host).Devices.Controllers, func(c libvirtxml.DomainController) bool { return c.Type == bus }) {
 		v.virsh("attach-device", v.file("xml", []byte(scsiController)), "--persistent")
@@ -103,11 +107,13 @@ func (v *vm) unplug(name string) {
 	if v.byName(name) == nil {
 		return
 	}
+
 	d := *v.byName(name)
 	if d.bus != "scsi" && d.bus != "usb" { // other buses need the guest's help
 		v.stop()
 	}
 	defer v.suspendGuest()()
+
 	v.virsh("detach-disk", name, "--persistent")
 	v.setAside(d)
 	if v.disks = slices.DeleteFunc(v.disks, func(d disk) bool { return d.name == name }); d.excluded {
@@ -123,7 +129,8 @@ func (v *vm) setAside(d disk) {
 	}
 }
 
-// simplify leaves the VM with only its system disk and a BIOS, which libvirt can snapshot and migrate.
+// simplify leaves the VM with only its system disk and a BIOS, which libvirt can snapshot and
+// migrate.
 func (v *vm) simplify() {
 	if v.firmware != 0 {
 		v.setFirmware(0)
@@ -148,6 +155,7 @@ func (v *vm) renameDisks(names map[string]string) {
 	for _, name := range names {
 		v.addController(busOf(name))
 	}
+
 	v.editDefinition(func(domain *libvirtxml.Domain) {
 		for i := range domain.Devices.Disks {
 			if x := &domain.Devices.Disks[i]; names[x.Target.Dev] != "" {
@@ -156,15 +164,18 @@ func (v *vm) renameDisks(names map[string]string) {
 			}
 		}
 	})
+
 	content := state{}
 	for name, cells := range v.now() {
 		content[cmp.Or(names[name], name)] = cells
 	}
+
 	for i, d := range v.disks {
 		if name := names[d.name]; name != "" {
 			v.disks[i].name, v.disks[i].bus = name, busOf(name)
 		}
 	}
+
 	v.guest.record(content)
 }
 
@@ -174,6 +185,7 @@ func (v *vm) grow(name string) {
 		return
 	}
 	defer v.suspendGuest()()
+
 	content := slices.Concat(v.now()[name], make(cells, 2))
 	if size := fmt.Sprint(len(content)*cellBytes, "B"); v.running {
 		v.resizeRunning(name, size)
@@ -181,6 +193,7 @@ func (v *vm) grow(name string) {
 		v.log("qemu-img resize", name, size)
 		v.tool("qemu-img", "resize", "-f", d.format, d.image, size)
 	}
+
 	v.guest.record(v.now().with(name, content))
 }
 
@@ -221,19 +234,28 @@ func (v *vm) changeFirmware() {
 	v.setFirmware((v.firmware + 1 + byte(v.rand.IntN(versions-1))) % versions)
 }
 
-// setFirmware installs a BIOS, or a UEFI firmware with new variables, whose size depends on the version.
+// setFirmware installs a BIOS, or a UEFI firmware with new variables, whose size depends on the
+// version.
 func (v *vm) setFirmware(version byte) {
 	v.log("install firmware", fmt.Sprint(version))
+
 	v.editDefinition(func(d *libvirtxml.Domain) {
 		var content cells
 		v.firmware, v.disks = version, slices.DeleteFunc(v.disks, func(d disk) bool { return d.name == variables })
 		d.OS.Loader, d.OS.NVRam = &libvirtxml.DomainLoader{Type: "rom", Path: v.file("rom", firmwareCode(version))}, nil
+
 		if version != 0 {
 			content = v.randomCells(4 << (version % 2 * 2))
-			store := disk{id: v.number(), name: variables, idle: true, storage: storage{image: v.file("fd", content.bytes()), format: "raw"}}
+			store := disk{
+				id:      v.number(),
+				name:    variables,
+				idle:    true,
+				storage: storage{image: v.file("fd", content.bytes()), format: "raw"},
+			}
 			d.OS.Loader.Type, d.OS.Loader.Readonly, d.OS.NVRam = "pflash", "yes", &libvirtxml.DomainNVRam{NVRam: store.image}
 			v.disks = append(v.disks, store)
 		}
+
 		v.guest.record(v.now().with(variables, content))
 	})
 }

@@ -11,7 +11,8 @@ import (
 
 func init() { scenarios["earlier-point"] = failOverAgain }
 
-// failOverAgain finds the data of a failover bad, and repeats it with an earlier point. The standby host then restarts.
+// failOverAgain finds the data of a failover bad, and repeats it with an earlier point. The standby
+// host then restarts.
 func failOverAgain(t *testing.T, l *lab) {
 	s := newSite(t, l)
 	s.populate(1)
@@ -29,6 +30,7 @@ func failOverAgain(t *testing.T, l *lab) {
 	_, _ = v.home.TryVirsh("destroy", v.machine) // the status would name the outdated copy first
 	v.bootBeforeNode()
 	v.killQEMU()
+
 	s.await("the status reports the crashed VM", func() error {
 		st, err := s.api(node).Status(t.Context())
 		if err == nil && !strings.Contains(st.Health.Reason, "is down at the standby site") {
@@ -36,19 +38,22 @@ func failOverAgain(t *testing.T, l *lab) {
 		}
 		return err
 	})
+
 	v.start()
 	s.expectProtection()
 	s.failBack(all)
 	s.awaitReady()
 }
 
-// bootBeforeNode stands in for a restart of the standby host, in which libvirt's autostart precedes the node.
+// bootBeforeNode stands in for a restart of the standby host, in which libvirt's autostart precedes
+// the node.
 func (v *vm) bootBeforeNode() {
 	v.stop()
 	v.kill(node)
 	if _, err := v.host.TryVirsh("start", v.domain.Name); err == nil {
 		v.t.Fatal("the VM does not depend on the node")
 	}
+
 	v.boot(node)
 	v.await("the VM starts with its host", func() error {
 		if v.power(v.host) != libvirt.DomainRunning {
@@ -56,6 +61,7 @@ func (v *vm) bootBeforeNode() {
 		}
 		return nil
 	})
+
 	v.running = true
 	v.resumeGuest()
 	v.bookmark()

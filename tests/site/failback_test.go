@@ -19,7 +19,8 @@ import (
 
 var stages = []string{api.StageWaiting, api.StageCopying, api.StageHeld, api.StageStopping, api.StageStarting, api.StageCleaning, api.StageDone}
 
-// failback is an operator who starts a failback, and then runs only the commands that its status prints.
+// failback is an operator who starts a failback, and then runs only the commands that its status
+// prints.
 type failback struct {
 	*site
 	returning []*vm
@@ -31,12 +32,19 @@ type failback struct {
 }
 
 func (s *site) failBack(chosen selection) {
-	f, command := &failback{site: s, returning: chosen.vms, commands: map[string]chan result{}}, []string{"failback", "--plan", plan}
+	f, command := &failback{
+		site:      s,
+		returning: chosen.vms,
+		commands:  map[string]chan result{},
+	}, []string{"failback", "--plan", plan}
+
 	if s.coin() {
 		f.crashAt = s.oneOf(stages[1 : len(stages)-1]...)
 	}
+
 	start := slices.Concat(command, chosen.flags)
 	s.startUnreadable()
+
 	if s.coin() {
 		s.repeat(node, start...)
 	} else if f.hold(start); s.oneIn(4) {
@@ -45,6 +53,7 @@ func (s *site) failBack(chosen selection) {
 		s.startUnreadable()
 		s.repeat(node, start...)
 	}
+
 	want, running := map[*vm]machine{}, map[*vm]bool{}
 	for _, v := range f.returning {
 		v.finishRace()
@@ -52,6 +61,7 @@ func (s *site) failBack(chosen selection) {
 		want[v] = v.remember()
 		resume()
 	}
+
 	f.reach(api.StageStopping)
 	for _, v := range f.returning {
 		if running[v] = v.running; v.running {
@@ -59,12 +69,14 @@ func (s *site) failBack(chosen selection) {
 			v.halt()
 		}
 	}
+
 	f.reach(api.StageDone)
 	for _, v := range f.returning {
 		m := want[v]
 		m.content, v.running = v.now(), running[v]
 		v.comeHome(m)
 	}
+
 	s.expectPlaces()
 }
 
@@ -93,7 +105,8 @@ func (f *failback) hold(command []string) {
 	}
 }
 
-// awaitPowerButton waits until Weir has noted that the VM runs, which it does before it clears the autostart flag.
+// awaitPowerButton waits until Weir has noted that the VM runs, which it does before it clears the
+// autostart flag.
 func (f *failback) awaitPowerButton(v *vm) {
 	f.await("Weir shuts "+v.machine+" down", func() error {
 		return virt.Call(f.t.Context(), v.host.URI, func(l *libvirt.Libvirt) error {
@@ -111,7 +124,9 @@ func (f *failback) refresh() error {
 	if err != nil {
 		return err
 	}
+
 	f.run, err = api.FailbackScope{Plan: plan}.Find(list.Items)
+
 	for _, v := range f.returning {
 		for _, m := range f.run.Machines {
 			if m.Name == v.machine {
@@ -120,6 +135,7 @@ func (f *failback) refresh() error {
 			}
 		}
 	}
+
 	return err
 }
 
@@ -133,6 +149,7 @@ func (f *failback) reach(stage string) {
 		if err := f.refresh(); err != nil {
 			return err
 		}
+
 		if f.crashAt != "" && f.reached(f.crashAt) {
 			f.crashAt = ""
 			if f.victim != "" {
@@ -141,20 +158,24 @@ func (f *failback) reach(stage string) {
 				f.crash([]*host{f.anyReturning().home, f.standby}[f.rand.IntN(2)])
 			}
 		}
+
 		if f.reached(stage) {
 			return nil
 		}
+
 		f.followAdvice()
 		f.startDoubtful()
 		return errors.Join(fmt.Errorf("STUCK FAILBACK: %+v", f.run), f.failure)
 	})
+
 	f.log("the failback is", f.run.Stage)
 	for _, v := range f.returning {
 		f.must(v.checkOneCopy())
 	}
 }
 
-// followAdvice runs the printed command at each daemon that the advice names, unless a command is still running there.
+// followAdvice runs the printed command at each daemon that the advice names, unless a command is
+// still running there.
 func (f *failback) followAdvice() {
 	sentence, _, _ := strings.Cut(f.run.Action, ":\n")
 	for _, daemon := range strings.Fields(sentence) {
@@ -170,7 +191,8 @@ func (f *failback) followAdvice() {
 	}
 }
 
-// startDoubtful starts a VM if the failback asks for that. It may ask only if libvirt does not know why the VM is off.
+// startDoubtful starts a VM if the failback asks for that. It may ask only if libvirt does not know
+// why the VM is off.
 func (f *failback) startDoubtful() {
 	for _, v := range f.returning {
 		asks := func(m api.FailbackMachine) bool {
@@ -210,13 +232,15 @@ func (v *vm) comeHome(want machine) {
 	v.unclear = a.unclear && !v.running // the failback vouches only for the images as it has left them
 }
 
-// checkUnsent checks that each disk can still be read as it was left at home: from the recovery point, its image, or a saved overlay.
+// checkUnsent checks that each disk can still be read as it was left at home: from the recovery
+// point, its image, or a saved overlay.
 func (v *vm) checkUnsent(a *absence) {
 	for _, d := range a.stale.disks {
 		var base cells
 		if sent := a.sent.byID(d.id); sent != nil {
 			base = a.sent.content[sent.name]
 		}
+
 		want := a.stale.content[d.name]
 		has := func(s storage) bool { return bytes.Equal(v.contentOf(s), want) }
 		saved := func(overlay string) bool {
@@ -228,6 +252,7 @@ func (v *vm) checkUnsent(a *absence) {
 			}
 			return (s.secret == "") == (d.secret == "") && has(s)
 		}
+
 		if !bytes.Equal(base, want) && !slices.ContainsFunc(a.overlays, saved) && !has(d.storage) {
 			v.t.Fatalf("LOST WRITES: the unsent content of %+v is neither in its image nor in %q", d, a.overlays)
 		}

@@ -17,7 +17,8 @@ type absence struct {
 	unclear     bool // as in vm, for the VM at home
 }
 
-// crash kills the node, or the gateway or libvirtd of a host, and starts it again. It spares a node that serves a VM's disks.
+// crash kills the node, or the gateway or libvirtd of a host, and starts it again. It spares a node
+// that serves a VM's disks.
 func (s *site) crash(h *host) {
 	switch daemon := s.oneOf(node, h.gateway, "libvirtd"); {
 	case daemon == "libvirtd":
@@ -39,7 +40,8 @@ type failover struct {
 	alsoLost string // a further gateway that is killed, and stays down
 }
 
-// failOver begins when the status is ok. The guests write until then. A VM that was shut down just before must start too.
+// failOver begins when the status is ok. The guests write until then. A VM that was shut down just
+// before must start too.
 func (s *site) failOver(f failover) {
 	command := append([]string{"failover", "--plan", plan, "--force"}, f.flags...)
 	snapshots, sent := s.prepareToLeave()
@@ -48,6 +50,7 @@ func (s *site) failOver(f failover) {
 		v.change(diskChanges)
 		v.bookmark()
 	}
+
 	s.awaitOK()
 
 	var lost []*host
@@ -62,23 +65,28 @@ func (s *site) failOver(f failover) {
 			candidates[v] = v.guest.states()[v.reached:]
 		}
 	}
+
 	if f.alsoLost != "" {
 		s.kill(f.alsoLost)
 	}
 	if f.advised {
 		command = s.awaitAdvice(len(lost))
 	}
+
 	finish := s.beginDisturbed(command, s.oneIn(4) && !f.earlier, time.Second, s.standby)
 	for _, v := range f.vms {
 		v.leaveHome(sent[v], f.lost)
 	}
+
 	finish()
 	for _, v := range f.vms {
 		v.arrive(candidates[v], !v.template)
 	}
+
 	for _, h := range lost {
 		s.boot(h.gateway)
 	}
+
 	s.expectProtection()
 }
 
@@ -86,27 +94,32 @@ func (s *site) failOver(f failover) {
 func (s *site) move(chosen selection) {
 	s.prepareToLeave()
 	s.awaitOK()
+
 	running := map[*vm]bool{}
 	for _, v := range chosen.vms {
 		v.guest.suspend()
 		v.leaveHome(v.remember(), false)
 		running[v], v.running, v.host = v.running, false, s.standby
 	}
+
 	command := append([]string{"migrate", "cutover", "--plan", plan}, chosen.flags...)
 	s.beginDisturbed(command, s.oneIn(3), 5*time.Second, pick(s, []*host{s.standby, chosen.vms[0].home}))()
 	for _, v := range chosen.vms {
 		v.arrive(nil, running[v])
 	}
+
 	s.expectProtection()
 }
 
-// beginDisturbed starts a command at the node, and may cause a crash within some time. Only then may finish repeat the command.
+// beginDisturbed starts a command at the node, and may cause a crash within some time. Only then
+// may finish repeat the command.
 func (s *site) beginDisturbed(command []string, disturbed bool, within time.Duration, h *host) (finish func()) {
 	done := s.begin(node, command...)
 	if disturbed {
 		time.Sleep(s.upTo(within))
 		s.crash(h)
 	}
+
 	return func() {
 		if r := <-done; r.err != nil && disturbed {
 			s.repeat(node, command...)
@@ -116,7 +129,8 @@ func (s *site) beginDisturbed(command []string, disturbed bool, within time.Dura
 	}
 }
 
-// expectProtection checks that the standby site protects the VMs that have arrived, and that the others are still protected at home.
+// expectProtection checks that the standby site protects the VMs that have arrived, and that the
+// others are still protected at home.
 func (s *site) expectProtection() {
 	for _, v := range s.vms {
 		if v.bookmark(); v.away() {
@@ -136,7 +150,8 @@ func (v *vm) leaveHome(sent machine, lost bool) {
 	v.absence = &absence{sent: sent, stale: v.remember(), spare: v.spare, unclear: v.unclear}
 }
 
-// arrive checks the copy at the standby site. It may have one of the states that have followed the snapshot.
+// arrive checks the copy at the standby site. It may have one of the states that have followed the
+// snapshot.
 func (v *vm) arrive(later history, running bool) {
 	v.host, v.running, v.unclear, v.spare = v.standby, running, false, map[string]spareImage{}
 	found := v.observe(v.host)
@@ -147,6 +162,7 @@ func (v *vm) arrive(later history, running bool) {
 			v.absence.sent = newer
 		}
 	}
+
 	v.expect(v.absence.sent, machine{})
 	v.expectPower()
 	v.resumeGuest()

@@ -43,8 +43,9 @@ func (s *site) refused(text, daemon string, args ...string) {
 	}
 }
 
-// recoverWithFullNode restores and fails over a VM and volumes whose newest points the node has committed, but has no space to ingest.
-// Only the file system of its store is full, so that every group gets such a point.
+// recoverWithFullNode restores and fails over a VM and volumes whose newest points the node has
+// committed, but has no space to ingest. Only the file system of its store is full, so that every
+// group gets such a point.
 func recoverWithFullNode(t *testing.T, l *lab) {
 	testenv.NeedRoot(t, "mount file systems")
 	s := newSAN(t, l)
@@ -64,6 +65,7 @@ func recoverWithFullNode(t *testing.T, l *lab) {
 		volume.use()
 		volume.content = stored
 	}
+
 	s.refused("disk is full", v.gateway(), "snapshot", "create", v.machine+"@unreadable")
 	s.await("no machine counts as protected", s.checkAllUnreadable)
 	s.printed(s.weir(node, "status"), "weir snapshot thin")
@@ -94,6 +96,7 @@ func recoverWithFullNode(t *testing.T, l *lab) {
 func (s *site) checkAllUnreadable() error {
 	st, err := s.api(node).Status(s.t.Context())
 	s.must(err)
+
 	for _, g := range st.Groups {
 		if len(g.Volumes) == 0 {
 			continue
@@ -104,17 +107,20 @@ func (s *site) checkAllUnreadable() error {
 			return fmt.Errorf("WRONG STATUS of %s: %+v", g.Name, r)
 		}
 	}
+
 	return nil
 }
 
 func (s *san) restoreWithoutUndo(v *vm, want machine) {
 	v.halt()
 	before := v.remember()
+
 	restore := func(gateway string, command ...string) {
 		s.refused("--no-undo", gateway, append(command, "--yes")...)
 		s.weir(gateway, append(command, "--no-undo", "--dry-run")...)
 		s.weir(gateway, append(command, "--no-undo", "--yes")...)
 	}
+
 	restore(v.gateway(), "restore", v.machine, "--at", api.LatestPoint, "--stop")
 	v.expectRestored(want, before)
 	v.start()
@@ -122,20 +128,24 @@ func (s *san) restoreWithoutUndo(v *vm, want machine) {
 	s.volumes[1].check()
 }
 
-// thinLockedPoints fills the node with the locked points of one volume, and follows the advice of the status.
+// thinLockedPoints fills the node with the locked points of one volume, and follows the advice of
+// the status.
 func thinLockedPoints(t *testing.T, l *lab) {
 	testenv.NeedRoot(t, "mount file systems")
 	s := newSite(t, l)
 	s.moveToMemory(s.named(node), "256m")
 	s.weir("gw1", "volume", "create", "log", "8M")
+
 	rewrite := func() []byte {
 		content := make([]byte, 8<<20)
 		rand.Read(content)
 		s.tool("qemu-img", "convert", "-n", "-f", "raw", s.file("raw", content), "nbd://"+s.portals["gw1"].nbd+"/log")
 		return content
 	}
+
 	want := map[string][]byte{"good": rewrite()}
 	s.repeat("gw1", "snapshot", "create", "log@good")
+
 	var faults []api.ClusterFault
 	for len(faults) == 0 {
 		rewrite()
@@ -146,9 +156,11 @@ func thinLockedPoints(t *testing.T, l *lab) {
 		s.must(err)
 		faults = st.Cluster.Faults
 	}
+
 	if space := reserve.Measure(s.named(node)); space.Free < space.Reserve()/2 {
 		t.Errorf("the store has taken the space of running machines: %+v", space)
 	}
+
 	advice := s.printed(faults[0].Action, "weir snapshot thin")
 	s.refused("nothing was deleted", node, advice...)
 	s.refused("root on a provider node", "gw1", append(advice, "--yes")...)
@@ -156,6 +168,7 @@ func thinLockedPoints(t *testing.T, l *lab) {
 	want[api.LatestPoint] = rewrite()
 	s.repeat("gw1", "wait", "log")
 	s.awaitOK()
+
 	for point, content := range want {
 		image := s.path("raw")
 		s.weir(node, "snapshot", "export", "log@"+point, image)

@@ -18,7 +18,8 @@ const writeInterval = 50 * time.Millisecond
 // device is a disk with QEMU's path for it.
 type device struct{ name, path string }
 
-// guest writes to the VM's disks, and records their states. A state is recorded after the disks have reached it.
+// guest writes to the VM's disks, and records their states. A state is recorded after the disks
+// have reached it.
 type guest struct {
 	mu      sync.Mutex // held during a write
 	rand    *rand.Rand
@@ -56,9 +57,11 @@ func (g *guest) run(ctx context.Context) error {
 func (g *guest) write() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	if g.conn == nil {
 		return nil
 	}
+
 	d, now := g.disks[g.rand.IntN(len(g.disks))], g.history.last()
 	cell, value := 1+g.rand.IntN(len(now[d.name])-1), byte(g.rand.Uint32()) // cell 0 is left to offline edits
 	command := fmt.Sprintf(`qemu-io -d %s "write -q -f -P %d %d %d"`, d.path, value, cell*cellBytes, cellBytes)

@@ -50,7 +50,8 @@ func (s state) written(disk string, cell int, value byte) state {
 	return s.with(disk, content)
 }
 
-// distance counts the cells in which a point differs. A point may have further volumes, because it keeps those of removed disks.
+// distance counts the cells in which a point differs. A point may have further volumes, because it
+// keeps those of removed disks.
 func (s state) distance(point state) (n int) {
 	for disk, want := range s {
 		got := point[disk]
@@ -73,21 +74,24 @@ func (h history) find(point state, from int) (int, error) {
 	if i := slices.IndexFunc(h[from:], func(s state) bool { return s.distance(point) == 0 }); i >= 0 {
 		return from + i, nil
 	}
+
 	closest := 0
 	for i, s := range h {
 		if s.distance(point) <= h[closest].distance(point) {
 			closest = i
 		}
 	}
+
 	text := fmt.Sprintf("it equals none of the states %d to %d, and differs from state %d in %d cells", from, len(h)-1, closest, h[closest].distance(point))
 	for disk, want := range h[closest] {
 		text += fmt.Sprintf("\n%s of the state: %x\n%[1]s of the point: %[3]x", disk, want, point[disk])
 	}
+
 	return 0, fmt.Errorf("%s", text)
 }
 
-// checkRemoved covers the volumes of removed disks, which find ignores. Each must have a content that its disk once had. It may
-// have grown, if the copy of a larger successor was interrupted.
+// checkRemoved covers the volumes of removed disks, which find ignores. Each must have a content
+// that its disk once had. It may have grown, if the copy of a larger successor was interrupted.
 func (h history) checkRemoved(point state) error {
 	for disk, got := range point {
 		had := func(s state) bool {
@@ -106,9 +110,13 @@ func TestHistoryRejectsWrongPoints(t *testing.T) {
 	if i, err := h.find(h[2], 1); i != 2 || err != nil {
 		t.Errorf("state 2 was found at %d: %v", i, err)
 	}
+
 	for fault, point := range map[string]state{
-		"an outdated state": h[0], "a lost write": {"a": {0, 2}, "b": {0}}, "disks of two moments": {"a": {1, 0}, "b": {3}},
-		"a missing disk": {"a": {1, 2}}, "a wrong size": {"a": {1, 2, 0}, "b": {3}},
+		"an outdated state":    h[0],
+		"a lost write":         {"a": {0, 2}, "b": {0}},
+		"disks of two moments": {"a": {1, 0}, "b": {3}},
+		"a missing disk":       {"a": {1, 2}},
+		"a wrong size":         {"a": {1, 2, 0}, "b": {3}},
 	} {
 		if _, err := h.find(point, 1); err == nil {
 			t.Errorf("a point with %s was accepted", fault)

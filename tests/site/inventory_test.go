@@ -16,7 +16,8 @@ var inventoryChanges = []func(*site){
 	(*site).retireVM,
 }
 
-// changeInventory applies each change once before it repeats any, which keeps the number of VMs small.
+// changeInventory applies each change once before it repeats any, which keeps the number of VMs
+// small.
 func (s *site) changeInventory() {
 	if len(s.dueChanges) == 0 {
 		s.dueChanges = s.rand.Perm(len(inventoryChanges))
@@ -27,19 +28,23 @@ func (s *site) changeInventory() {
 
 var awkwardNames = []string{"Windows 11", "WEB", "Склад", "数据库1", "main", strings.Repeat("accounting-", 8)}
 
-// createVM adds a running VM or a template, which the host's earlier weir protect vm --all must protect.
+// createVM adds a running VM or a template, which the host's earlier weir protect vm --all must
+// protect.
 func (s *site) createVM() {
 	name := pick(s, awkwardNames)
 	if slices.Contains(s.usedNames, name) {
 		name += fmt.Sprint(s.number())
 	}
+
 	s.usedNames = append(s.usedNames, name)
 	defer suspendGuests(s.vms)()
+
 	v := s.newVM(name, pick(s, s.sources()))
 	v.template = s.coin()
 	if s.log("== create", name, "at", v.home.gateway); !v.template {
 		v.start()
 	}
+
 	s.await("the new VM has a recovery point", func() error {
 		p, err := s.protectionOf(v.home, name)
 		if v.machine = p.Machine; err == nil && p.Point == nil {
@@ -47,6 +52,7 @@ func (s *site) createVM() {
 		}
 		return err
 	})
+
 	if !v.template {
 		v.protect()
 	}
@@ -73,25 +79,30 @@ func (v *vm) changeHost() {
 	v.bookmark()
 }
 
-// retireVM retires a machine whose VM is either deleted or left as it is. The site keeps a VM that is not a template.
+// retireVM retires a machine whose VM is either deleted or left as it is. The site keeps a VM that
+// is not a template.
 func (s *site) retireVM() {
 	if len(s.vms) == 1 {
 		s.createVM()
 	}
+
 	v := pick(s, without(s.vms, s.anyVM()))
 	s.log("== retire", v.machine)
 	v.finishRace()
 	v.checkPoints()
 	v.awaitListed()
+
 	if v.guest.suspend(); s.coin() {
 		v.stop()
 		v.virsh("undefine", "--keep-nvram")
 	}
+
 	s.weir(node, "machine", "retire", v.anyName(), "--yes")
 	s.vms = without(s.vms, v)
 }
 
-// rebuild replaces the VM by one with the same name and a new UUID. The following operations meet its first copy.
+// rebuild replaces the VM by one with the same name and a new UUID. The following operations meet
+// its first copy.
 func (v *vm) rebuild() {
 	v.stop()
 	v.simplify()
@@ -99,12 +110,15 @@ func (v *vm) rebuild() {
 	retire, early := []string{"machine", "retire", v.awaitListed().GroupID, "--yes"}, v.coin()
 	v.stopProtection()
 	v.virsh("undefine")
+
 	if early {
 		v.weir(node, retire...)
 	}
+
 	v.domain, v.seenRunning = v.newDomain(v.domain.Name), time.Time{}
 	v.define()
 	v.start()
+
 	if v.protectAll(); !early {
 		v.weir(node, retire...)
 	}

@@ -10,11 +10,11 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// This file handles three races in libvirt that affect every user of its backup jobs, as "Administer a protected VM" in the
-// manual prescribes.
+// This file handles three races in libvirt that affect every user of its backup jobs, as
+// "Administer a protected VM" in the manual prescribes.
 
-// virshAsQEMUEnds runs a command while the VM's process ends. libvirtd can deadlock if a backup begins at that moment. It is then
-// restarted, and the result is empty.
+// virshAsQEMUEnds runs a command while the VM's process ends. libvirtd can deadlock if a backup
+// begins at that moment. It is then restarted, and the result is empty.
 func (v *vm) virshAsQEMUEnds(command string, args ...string) (out string) {
 	done := make(chan error, 1)
 	go func() {
@@ -22,6 +22,7 @@ func (v *vm) virshAsQEMUEnds(command string, args ...string) (out string) {
 		out, err = v.host.TryVirsh(append([]string{command, v.domain.Name}, args...)...)
 		done <- err
 	}()
+
 	for {
 		select {
 		case err := <-done:
@@ -29,8 +30,10 @@ func (v *vm) virshAsQEMUEnds(command string, args ...string) (out string) {
 			return out
 		case <-time.After(45 * time.Second): // longer than libvirt waits for a job
 		}
+
 		log, err := os.ReadFile(filepath.Join(v.host.Dir, "libvirtd.log"))
 		v.must(err)
+
 		if bytes.Contains(log, []byte("entering monitor without asking for a nested job")) {
 			v.t.Log("  libvirtd has deadlocked; restarting it")
 			v.host.Restart(v.t)
@@ -44,7 +47,8 @@ func (v *vm) virshAsQEMUEnds(command string, args ...string) (out string) {
 	}
 }
 
-// finishBlockJob completes a job that virsh has stopped waiting for, because it took the end of a backup job for the end of its own.
+// finishBlockJob completes a job that virsh has stopped waiting for, because it took the end of a
+// backup job for the end of its own.
 func (v *vm) finishBlockJob(pivot bool) {
 	testenv.Until(v.t, "the block job has ended", func() bool {
 		if pivot {
@@ -55,7 +59,8 @@ func (v *vm) finishBlockJob(pivot bool) {
 	})
 }
 
-// resizeRunning pauses the protection if a round is due. A resize just before a backup job makes that fail, which can crash libvirtd.
+// resizeRunning pauses the protection if a round is due. A resize just before a backup job makes
+// that fail, which can crash libvirtd.
 func (v *vm) resizeRunning(disk, size string) {
 	if v.racing == nil && v.periodic == 0 {
 		v.virsh("blockresize", disk, size)

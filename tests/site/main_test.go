@@ -30,8 +30,8 @@ var (
 	isolated  = flag.Bool("isolated", false, "set by the test when it has entered a network namespace of its own, which needs root")
 )
 
-// overlayRoot runs a command with the files of the distribution in $0 laid over /usr. It hides the installed modules of libvirt and
-// QEMU, which other versions cannot load.
+// overlayRoot runs a command with the files of the distribution in $0 laid over /usr. It hides the
+// installed modules of libvirt and QEMU, which other versions cannot load.
 const overlayRoot = `
 [ -x "$0/usr/sbin/libvirtd" ] || { echo "$0 has no libvirtd; run tests/nextclients.sh" >&2; exit 1; }
 mount -t overlay -o "lowerdir=$0/usr:/usr" overlay /usr
@@ -51,7 +51,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// restartIn replaces this process by a script in a new namespace. The script gets name as $0, and the test's command as its arguments.
+// restartIn replaces this process by a script in a new namespace. The script gets name as $0, and
+// the test's command as its arguments.
 func restartIn(namespace, script, name string) {
 	unshare, err := exec.LookPath("unshare")
 	if err == nil {
@@ -60,7 +61,8 @@ func restartIn(namespace, script, name string) {
 	log.Fatal(err)
 }
 
-// scenarios are the situations that need a site of their own, by the name of their subtest. Each is registered by its file.
+// scenarios are the situations that need a site of their own, by the name of their subtest. Each is
+// registered by its file.
 var scenarios = map[string]func(*testing.T, *lab){}
 
 // totals counts the work of all sequences.
@@ -85,12 +87,14 @@ func TestChangingSite(t *testing.T) {
 	if operationsLeft > 0 && len(selected(operations)) == 0 {
 		t.Fatalf("no operation matches %q", *only)
 	}
+
 	sequences := max((operationsLeft+len(operations)-1)/len(operations), (tripsLeft+len(departures)-1)/len(departures))
 	for n := range sequences {
 		operations, trips := operationsLeft/(sequences-n), tripsLeft/(sequences-n)
 		operationsLeft, tripsLeft = operationsLeft-operations, tripsLeft-trips
 		t.Run(fmt.Sprint("sequence-", n+1), func(t *testing.T) { newSite(t, l).live(operations, trips) })
 	}
+
 	if n := amount(sanTrips, 1, len(sanDepartures)); n > 0 {
 		t.Run("volumes", func(t *testing.T) {
 			s := newSAN(t, l)
@@ -99,24 +103,29 @@ func TestChangingSite(t *testing.T) {
 			}
 		})
 	}
+
 	if n := amount(accidents, 0, 20); n > 0 {
 		t.Run("accidents", func(t *testing.T) { newStory(t, l).haveAccidents(n) })
 	}
+
 	for range amount(repeats, 0, 1) {
 		for _, name := range slices.Sorted(maps.Keys(scenarios)) {
 			t.Run(name, func(t *testing.T) { scenarios[name](t, l) })
 		}
 	}
+
 	t.Logf("changing site: %+v", l.totals)
 	l.first.logErrors(t)
 }
 
-// populate creates VMs on the source hosts in turn. The plan is drafted when only the first VM and its network are known.
+// populate creates VMs on the source hosts in turn. The plan is drafted when only the first VM and
+// its network are known.
 func (s *site) populate(count int) {
 	s.weir(node, "cluster", "defaults", "--standby", s.named("disks"))
 	for _, h := range s.sources() {
 		s.protectOn(h, "--all", "--every", "1h")
 	}
+
 	for i := range count {
 		v := s.newVM(fmt.Sprint("vm", i+1), s.sources()[i%2])
 		v.start()
@@ -141,6 +150,7 @@ func (s *site) live(count, trips int) {
 		v.periodic = s.rand.IntN(periodicStretch)
 		v.protect()
 	}
+
 	kinds := s.rand.Perm(trips)
 	chosen, done := selected(operations), 0
 	var order []int
@@ -156,6 +166,7 @@ func (s *site) live(count, trips int) {
 		s.anyVM().apply(chosen[order[i]])
 		i++
 	}
+
 	for _, v := range s.vms {
 		if !v.template {
 			v.start()

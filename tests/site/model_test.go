@@ -49,7 +49,8 @@ func (h hardware) byName(name string) *disk {
 
 func (h hardware) byID(id int) *disk { return h.disk(func(d disk) bool { return d.id == id }) }
 
-// machine is a copy of a VM at one moment. It comes either from the model, or from libvirt and the images.
+// machine is a copy of a VM at one moment. It comes either from the model, or from libvirt and the
+// images.
 type machine struct {
 	hardware
 	content  state
@@ -57,14 +58,21 @@ type machine struct {
 	reserved []string          // the names that --exclude lists
 }
 
-// remember returns the model of the VM, and checks the test itself: the VM must equal it. The guest must not be writing.
+// remember returns the model of the VM, and checks the test itself: the VM must equal it. The guest
+// must not be writing.
 func (v *vm) remember() machine {
-	m, found := machine{hardware: hardware{slices.Clone(v.disks), v.firmware}, content: v.now(), reserved: v.exclusions()}, v.observe(v.host)
+	m, found := machine{
+		hardware: hardware{slices.Clone(v.disks), v.firmware},
+		content:  v.now(),
+		reserved: v.exclusions(),
+	}, v.observe(v.host)
+
 	for _, d := range m.disks {
 		if d.unprotected {
 			m.content = m.content.with(d.name, v.spare[d.image].content)
 		}
 	}
+
 	m.settings = found.settings
 	if _, err := match(found, m, m); err != nil {
 		v.t.Fatalf("the VM differs from the model, although Weir should not have changed it: %v", err)
@@ -72,12 +80,14 @@ func (v *vm) remember() machine {
 	return m
 }
 
-// match checks the machine that Weir has made of the machine before, which is empty if there was none, and returns its hardware. It
-// must have the protected disks of want, and the settings and unprotected disks of before. Disks are recognized by their content alone.
+// match checks the machine that Weir has made of the machine before, which is empty if there was
+// none, and returns its hardware. It must have the protected disks of want, and the settings and
+// unprotected disks of before. Disks are recognized by their content alone.
 func match(found, want, before machine) (hardware, error) {
 	if found.firmware != want.firmware {
 		return hardware{}, fmt.Errorf("the firmware has version %d instead of %d", found.firmware, want.firmware)
 	}
+
 	result := hardware{firmware: found.firmware}
 	disks, contents := expectedDisks(want, before)
 	for i, d := range disks {
@@ -88,20 +98,25 @@ func match(found, want, before machine) (hardware, error) {
 		if err := checkPlace(*f, d, before); err != nil {
 			return result, fmt.Errorf("disk %+v has become %+v: %w", d, *f, err)
 		}
+
 		d.name, d.bus, d.storage = f.name, f.bus, f.storage
 		if old := before.byID(d.id); old != nil {
 			d.opaque = old.opaque
 		}
+
 		result.disks = append(result.disks, d)
 	}
+
 	if extra := found.disk(func(f disk) bool { return result.byName(f.name) == nil }); extra != nil {
 		return result, fmt.Errorf("the VM has the additional disk %+v", *extra)
 	}
+
 	for key, was := range before.settings {
 		if is, kept := found.settings[key]; kept && is != was {
 			return result, fmt.Errorf("the definition had\n%s\nand has\n%s", was, is)
 		}
 	}
+
 	return result, nil
 }
 
@@ -138,10 +153,12 @@ func checkPlace(found, want disk, before machine) error {
 	case old != nil && old.image != found.image:
 		return fmt.Errorf("it has left its image %s", old.image)
 	}
+
 	return nil
 }
 
-// expect checks the VM after Weir has written it, and continues the model with the images that Weir has chosen.
+// expect checks the VM after Weir has written it, and continues the model with the images that Weir
+// has chosen.
 func (v *vm) expect(want, before machine) {
 	v.t.Helper()
 	found := v.observe(v.host)
@@ -149,7 +166,9 @@ func (v *vm) expect(want, before machine) {
 	if err != nil {
 		v.t.Fatalf("WRONG MACHINE %s at %s: %v", v.machine, v.host.gateway, err)
 	}
+
 	v.hardware, v.domain.Name = placed, v.definition(v.host).Name
+
 	content := state{}
 	for _, d := range v.disks {
 		if !d.unprotected {
@@ -159,12 +178,14 @@ func (v *vm) expect(want, before machine) {
 			}
 		}
 	}
+
 	v.guest.record(content)
 	v.expectNetworks()
 	v.checkSpareImages()
 }
 
-// spareImage is the image of a disk that is unprotected or was removed. Weir may write it only to bring that disk back.
+// spareImage is the image of a disk that is unprotected or was removed. Weir may write it only to
+// bring that disk back.
 type spareImage struct {
 	disk
 	content cells
@@ -178,19 +199,38 @@ func (v *vm) checkSpareImages() {
 	}
 }
 
-// forgetSpareImages limits the work of checkSpareImages. It is called when no recovery point that will be used has their disks.
+// forgetSpareImages limits the work of checkSpareImages. It is called when no recovery point that
+// will be used has their disks.
 func (v *vm) forgetSpareImages() {
 	maps.DeleteFunc(v.spare, func(_ string, s spareImage) bool { return v.byID(s.id) == nil })
 }
 
 func TestModelRejectsWrongMachines(t *testing.T) {
 	model := func() machine {
-		return machine{content: state{"a": {1}, "b": {2}, "c": {3}}, settings: map[string]string{"": "domain"}, hardware: hardware{disks: []disk{
-			{id: 1, name: "a", storage: storage{image: "1"}}, {id: 2, name: "b", storage: storage{image: "2"}}, {id: 3, name: "c", unprotected: true}}}}
+		return machine{
+			content:  state{"a": {1}, "b": {2}, "c": {3}},
+			settings: map[string]string{"": "domain"},
+			hardware: hardware{disks: []disk{
+				{
+					id:      1,
+					name:    "a",
+					storage: storage{image: "1"},
+				}, {
+					id:      2,
+					name:    "b",
+					storage: storage{image: "2"},
+				}, {
+					id:          3,
+					name:        "c",
+					unprotected: true,
+				}}},
+		}
 	}
+
 	if _, err := match(model(), model(), model()); err != nil {
 		t.Fatal(err)
 	}
+
 	for fault, change := range map[string]func(*machine){
 		"a lost write":                 func(m *machine) { m.content["a"][0]-- },
 		"exchanged contents":           func(m *machine) { m.content["a"][0], m.content["b"][0] = 2, 1 },

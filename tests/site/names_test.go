@@ -13,6 +13,7 @@ func init() {
 		s.failOver(failover{selection: selection{vms: s.vms}, lost: true})
 		s.returnNamesakes()
 	}
+
 	scenarios["non-latin-names"] = func(t *testing.T, l *lab) {
 		s := newSite(t, l)
 		s.populateNamesakes("数据库1", "网站1")
@@ -25,6 +26,7 @@ func init() {
 // populateNamesakes gives each source host a VM. The names must result in groups of the same name.
 func (s *site) populateNamesakes(names ...string) {
 	s.populate(0)
+
 	for i, h := range s.sources() {
 		v := s.newVM(names[i], h)
 		v.start()
@@ -35,24 +37,29 @@ func (s *site) populateNamesakes(names ...string) {
 		v.awaitListed()
 		v.bookmark()
 	}
+
 	s.awaitOK()
 	s.weir(node, "recovery", "new", plan, "--set")
 }
 
-// returnNamesakes changes and restores VMs whose volumes have the same names at the standby gateway, and brings them home.
+// returnNamesakes changes and restores VMs whose volumes have the same names at the standby
+// gateway, and brings them home.
 func (s *site) returnNamesakes() {
 	s.expectPlaces()
 	for _, v := range s.vms {
 		v.plugFile(data, "raw")
 		v.bookmark()
 	}
+
 	s.restart(s.standby.gateway)
 	s.vms[1].restore()
 	s.expectProtection()
+
 	ambiguous := api.MachineVolume(s.vms[0].machine, system.name) + "@latest"
 	if r := <-s.begin(s.standby.gateway, "snapshot", "export", ambiguous, s.path("raw")); r.err == nil {
 		s.t.Fatalf("WRONG MACHINE: %s was exported, although two machines have that volume", ambiguous)
 	}
+
 	for _, v := range s.vms {
 		snapshot, want := v.bookmark()
 		file := s.path("raw")
@@ -61,6 +68,7 @@ func (s *site) returnNamesakes() {
 			s.t.Fatalf("WRONG POINT: the export of %s differs from its disk", v.machine)
 		}
 	}
+
 	s.failBack(selection{vms: s.vms})
 	s.awaitReady()
 	s.awaitOK()

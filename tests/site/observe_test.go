@@ -52,13 +52,19 @@ func (v *vm) power(h *host) (state libvirt.DomainState) {
 func (v *vm) observe(h *host) machine {
 	m, domain := machine{content: state{}, settings: map[string]string{}}, v.definition(h)
 	for _, x := range domain.Devices.Disks {
-		d := disk{name: x.Target.Dev, bus: x.Target.Bus, serial: x.Serial, storage: v.storageOf(h, x.Source, x.Driver.Type)}
+		d := disk{
+			name:    x.Target.Dev,
+			bus:     x.Target.Bus,
+			serial:  x.Serial,
+			storage: v.storageOf(h, x.Source, x.Driver.Type),
+		}
 		if x.Encryption != nil || x.Source.Encryption != nil {
 			d.secret, d.opaque = diskSecret, true
 		}
 		x.Target, x.Address = nil, nil
 		m.disks, m.settings[d.image] = append(m.disks, d), v.marshal(&x)
 	}
+
 	if loader, store := domain.OS.Loader, domain.OS.NVRam; loader != nil && loader.Type == "pflash" {
 		code, d := v.read(loader.Path), disk{name: variables, storage: storage{image: store.NVRam, format: "raw"}}
 		if m.firmware = code[0]; !bytes.Equal(code, firmwareCode(m.firmware)) {
@@ -69,9 +75,11 @@ func (v *vm) observe(h *host) machine {
 		}
 		m.disks = append(m.disks, d)
 	}
+
 	for _, d := range m.disks {
 		m.content[d.name] = v.contentOf(d.storage)
 	}
+
 	// Weir keeps its records in the metadata.
 	domain.Devices.Disks, domain.OS.Loader, domain.OS.NVRam, domain.Metadata = nil, nil, nil, nil
 	m.settings[""] = v.marshal(domain)
@@ -92,6 +100,7 @@ func (s *site) storageOf(h *host, x *libvirtxml.DomainDiskSource, format string)
 	default:
 		found.image = "nbd://" + n.Hosts[0].Name + ":" + n.Hosts[0].Port + "/" + n.Name
 	}
+
 	return found
 }
 
@@ -101,10 +110,12 @@ func (s *site) contentOf(from storage) cells {
 		driver := map[string]string{"raw": "luks,", "qcow2": "qcow2,encrypt."}[from.format]
 		source = []string{"--object", from.secret, "--image-opts", "driver=" + driver + "key-secret=key,file.filename=" + from.image}
 	}
+
 	if from.secret != "" || from.format != "raw" || !filepath.IsAbs(file) {
 		file = s.named("content")
 		s.tool(slices.Concat([]string{"qemu-img", "convert", "-U", "-O", "raw"}, source, []string{file})...)
 	}
+
 	content, err := cellsOf(s.read(file))
 	if err != nil {
 		s.t.Fatalf("WRONG IMAGE %s: %v", from.image, err)

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// operation is one task of the administrator. It first brings the VM into a state in which libvirt accepts its commands.
+// operation is one task of the administrator. It first brings the VM into a state in which libvirt
+// accepts its commands.
 type operation struct {
 	name string
 	run  func(*vm)
@@ -76,7 +77,14 @@ var operations = slices.Concat(changes, restores, []operation{
 })
 
 // needsPause holds the commands for which docs/guide/protect-vm.md prescribes weir protect pause.
-var needsPause = map[string]bool{"blockresize": true, "blockcopy": true, "blockcommit": true, "blockpull": true, "detach-disk": true, "snapshot-revert": true}
+var needsPause = map[string]bool{
+	"blockresize":     true,
+	"blockcopy":       true,
+	"blockcommit":     true,
+	"blockpull":       true,
+	"detach-disk":     true,
+	"snapshot-revert": true,
+}
 
 func (v *vm) overlay(path string, flags ...string) {
 	flags = append(flags, "--atomic", "--no-metadata", "--diskspec", system.name+",snapshot=external,file="+path)
@@ -120,7 +128,8 @@ func (v *vm) renewOverlay() {
 
 func (v *vm) pull() {
 	v.runOnOverlay()
-	// Like that of a real disk, the pull must outlast one monitor command. See "Administer a protected VM" in the manual.
+	// Like that of a real disk, the pull must outlast one monitor command. See "Administer a
+	// protected VM" in the manual.
 	v.virsh("blockpull", system.name, "--wait", "--bandwidth", "1")
 	v.backing = nil
 }
@@ -155,10 +164,12 @@ func (v *vm) otherBackup() {
 		v.file("xml", fmt.Appendf(nil, "<domainbackup mode='pull'><server transport='unix' socket='%s'/><disks><disk name='vda' type='file'><scratch file='%s'/></disk></disks></domainbackup>",
 			socket, v.path("scratch"))),
 		v.file("xml", []byte("<domaincheckpoint><name>other</name><disks><disk name='vda' checkpoint='bitmap'/></disks></domaincheckpoint>")))
+
 	v.race()
 	if job := v.virsh("backup-dumpxml"); !strings.Contains(job, socket) {
 		v.t.Fatalf("the other program's job was replaced by:\n%s", job)
 	}
+
 	v.virsh("domjobabort")
 	v.settle()
 	v.virsh("checkpoint-delete", "other")
@@ -175,7 +186,8 @@ func (v *vm) save() {
 
 func (v *vm) otherHost() *host { return without(v.sources(), v.home)[0] }
 
-// unwatchedHost returns the other source host. Its gateway is down until done is called, so the protection cannot follow the VM.
+// unwatchedHost returns the other source host. Its gateway is down until done is called, so the
+// protection cannot follow the VM.
 func (v *vm) unwatchedHost() (other *host, done func()) {
 	other = v.otherHost()
 	v.kill(other.gateway)
@@ -187,24 +199,29 @@ func (v *vm) migrateAndReturn(copyDisk bool) {
 	if v.start(); copyDisk && len(v.backing) > 0 {
 		v.pull()
 	}
+
 	other, done := v.unwatchedHost()
 	defer done()
+
 	v.migrate(other, copyDisk)
 	if v.passTime(); v.coin() {
 		v.killLibvirt(v.home) // it forgets why the VM is off
 	}
+
 	v.settle()
 	v.migrate(v.home, copyDisk)
 	other.Virsh(v.t, "undefine", v.domain.Name)
 }
 
-// startElsewhere shuts the VM down, and runs it for a while on the other host, which shares its images.
+// startElsewhere shuts the VM down, and runs it for a while on the other host, which shares its
+// images.
 func (v *vm) startElsewhere() {
 	v.stop()
 	v.simplify()
 	v.passTime()
 	other, done := v.unwatchedHost()
 	defer done()
+
 	v.host = other
 	v.define()
 	v.start()
@@ -239,6 +256,7 @@ func (v *vm) restoreImage() {
 	f, err := os.OpenFile(v.top(), os.O_WRONLY, 0) // a truncated image would be a state that is not recorded
 	v.must(err)
 	defer f.Close()
+
 	_, err = f.Write(saved)
 	v.must(err)
 	if v.guest.record(v.now().with(system.name, content)); v.coin() {

@@ -11,7 +11,8 @@ import (
 
 func init() { scenarios["parked"] = protectParked }
 
-// protectParked protects a VM that is off and has a disk that only libvirt can open: first on the network, and then an encrypted file.
+// protectParked protects a VM that is off and has a disk that only libvirt can open: first on the
+// network, and then an encrypted file.
 func protectParked(t *testing.T, l *lab) {
 	s := newSite(t, l)
 	s.populate(0)
@@ -62,7 +63,8 @@ func (v *vm) awaitParked(reason string) (p api.Protection) {
 	return p
 }
 
-// awaitParkedCopy waits, without a request, until the newest point has the VM's last write, and has become older than the stated loss.
+// awaitParkedCopy waits, without a request, until the newest point has the VM's last write, and has
+// become older than the stated loss.
 func (v *vm) awaitParkedCopy() {
 	v.t.Helper()
 	v.await("the last write is copied", func() error {
@@ -71,6 +73,7 @@ func (v *vm) awaitParkedCopy() {
 		_, err := v.guest.states().find(v.newest, len(v.guest.states())-1)
 		return err
 	})
+
 	v.await("the loss stops growing, and nothing is reported", func() error {
 		p := v.awaitParked("its disks were read")
 		st, err := v.api(v.gateway()).Status(v.t.Context())

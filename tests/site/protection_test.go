@@ -72,7 +72,8 @@ func (v *vm) protect() {
 	v.protectOn(v.host, args...)
 }
 
-// groupName returns the name of the VM's group at its present gateway, which differs from that of a machine with a namesake.
+// groupName returns the name of the VM's group at its present gateway, which differs from that of a
+// machine with a namesake.
 func (v *vm) groupName() string {
 	st, _ := v.api(v.gateway()).Status(v.t.Context()) // the caller's request reports a failure
 	g, _ := st.Group(v.machine)
@@ -109,9 +110,11 @@ func (v *vm) whilePaused(command func() error) error {
 	return command()
 }
 
-// pause checks that a pause frees the VM and stops the rounds, also if the gateway is killed meanwhile.
+// pause checks that a pause frees the VM and stops the rounds, also if the gateway is killed
+// meanwhile.
 func (v *vm) pause() {
 	v.start()
+
 	v.must(v.whilePaused(func() error {
 		if v.coin() {
 			v.killGateway()
@@ -129,6 +132,7 @@ func (v *vm) pause() {
 // request asks for a recovery point after a delay.
 func (v *vm) request(delay time.Duration) chan requested {
 	v.requests++
+
 	result, gateway, machine, name := make(chan requested, 1), v.api(v.gateway()), v.machine, fmt.Sprint("r", v.requests)
 	ctx, cancel := context.WithTimeout(v.t.Context(), *patience)
 	go func() {
@@ -139,6 +143,7 @@ func (v *vm) request(delay time.Duration) chan requested {
 		r.took = time.Since(began)
 		result <- r
 	}()
+
 	return result
 }
 
@@ -177,6 +182,7 @@ func (v *vm) roundMayFail() bool {
 func (v *vm) settle() {
 	v.log("wait for a recovery point")
 	v.finishRace()
+
 	from := len(v.guest.states()) - 1
 	mayFail := v.roundMayFail()
 	v.await("protection resumes", func() error {
@@ -185,16 +191,19 @@ func (v *vm) settle() {
 			r = <-v.request(0)
 			v.checkRequested(r)
 		}
+
 		v.checkPoints()
 		if _, err := v.guest.states().find(v.newest, from); err == nil {
 			return nil
 		}
+
 		p, err := client.Do(v.t.Context(), v.api(v.gateway()), calls.GetProtection, calls.OfMachine{Machine: v.groupName()})
 		if err == nil && mayFail && r.err != nil && p.State != api.ProtectionActive && p.Reason != "" {
 			v.t.Logf("  %s: %s", p.State, p.Reason)
 			v.totals.reasons++
 			return nil
 		}
+
 		return errors.Join(fmt.Errorf("NO POINT: the state is %s: %s", p.State, p.Reason), err, r.err)
 	})
 }
@@ -206,6 +215,7 @@ func (v *vm) checkPoints() {
 		points, err = v.api(v.gateway()).Snapshots(v.t.Context(), v.machine)
 		return err
 	})
+
 	slices.SortFunc(points, func(a, b api.Snapshot) int { return cmp.Compare(a.Number, b.Number) })
 	for _, p := range points {
 		if p.Number > v.checked {
@@ -216,7 +226,8 @@ func (v *vm) checkPoints() {
 	}
 }
 
-// checkPoint returns the content of a point and the index of its state, which must be at least from.
+// checkPoint returns the content of a point and the index of its state, which must be at least
+// from.
 func (v *vm) checkPoint(p api.Snapshot, from int) (state, int) {
 	content := state{}
 	for _, volume := range p.Volumes {
@@ -224,6 +235,7 @@ func (v *vm) checkPoint(p api.Snapshot, from int) (state, int) {
 		if disk == "uefi" { // the firmware is compared in the VMs that Weir writes
 			continue
 		}
+
 		v.await("the provider serves the point", func() error {
 			r, err := v.api(v.gateway()).PointContent(v.t.Context(), v.machine, fmt.Sprint(p.Point.End), volume.Name, 0, volume.Size)
 			if err == nil {
@@ -232,11 +244,13 @@ func (v *vm) checkPoint(p api.Snapshot, from int) (state, int) {
 			}
 			return err
 		})
+
 		c, err := cellsOf(data)
 		if content[disk] = c; err != nil {
 			v.t.Fatalf("WRONG POINT %s@%d: %v", volume.Name, p.Point.End, err)
 		}
 	}
+
 	index, err := v.guest.states().find(content, from)
 	if err == nil {
 		err = v.guest.states().checkRemoved(content)

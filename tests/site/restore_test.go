@@ -16,33 +16,40 @@ func (v *vm) restore() {
 		v.change(changes)
 		v.passTime()
 	}
+
 	command := []string{"restore", v.machine, "--at", snapshot, "--stop", "--yes"}
 	v.halt()
 	v.finishRace()
 	before := v.remember()
 	v.totals.restores++
+
 	if v.oneIn(4) {
 		command = append(command, "--only", system.name)
 		want.hardware, want.content = before.hardware, before.content.with(system.name, want.content[system.name])
 	}
+
 	if v.coin() {
 		v.interruptRestore(command, want, before)
 		v.expectRestored(want, before)
 		return
 	}
+
 	if v.oneIn(3) {
 		v.restoreAndStart(command, want, before)
 		return
 	}
+
 	began := time.Now()
 	out := v.weir(v.gateway(), command...)
 	v.restoreTime = time.Since(began)
+
 	if v.expectRestored(want, before); v.coin() {
 		v.restoreAndStart(append(v.printed(out, "weir restore"), "--yes"), before, v.remember())
 	}
 }
 
-// restoreAndStart runs a restore with --start, so that the guest's next writes depend on the tracking that it sets up.
+// restoreAndStart runs a restore with --start, so that the guest's next writes depend on the
+// tracking that it sets up.
 func (v *vm) restoreAndStart(command []string, want, before machine) {
 	v.weir(v.gateway(), append(command, "--start")...)
 	v.expectRestored(want, before)
@@ -57,17 +64,20 @@ func (v *vm) bookmark() (snapshot string, _ machine) {
 		v.start()
 	}
 	defer v.suspendGuest()()
+
 	v.await("a snapshot succeeds", func() error {
 		r := <-v.request(0)
 		v.checkRequested(r)
 		snapshot = r.point.Name
 		return r.err
 	})
+
 	v.checkPoints()
 	return snapshot, v.remember()
 }
 
-// halt stands in for the guest's shutdown. The VM is either powered off, or paused for Weir to power it off.
+// halt stands in for the guest's shutdown. The VM is either powered off, or paused for Weir to
+// power it off.
 func (v *vm) halt() {
 	if v.coin() && !v.onClone() {
 		v.stop()
@@ -78,10 +88,12 @@ func (v *vm) halt() {
 	}
 }
 
-// interruptRestore kills a daemon during the command, tries to start the VM, and repeats the command.
+// interruptRestore kills a daemon during the command, tries to start the VM, and repeats the
+// command.
 func (v *vm) interruptRestore(command []string, want, before machine) {
 	done := v.begin(v.gateway(), command...)
 	time.Sleep(v.upTo(cmp.Or(v.restoreTime, time.Second)))
+
 	if v.coin() {
 		v.crash(v.host)
 	} else {
@@ -96,12 +108,14 @@ func (v *vm) interruptRestore(command []string, want, before machine) {
 		}
 		v.boot(v.gateway())
 	}
+
 	if r := <-done; r.err != nil {
 		v.repeat(v.gateway(), command...)
 	}
 }
 
-// expectRestored also checks that the images of the disks that a restore has detached are unchanged.
+// expectRestored also checks that the images of the disks that a restore has detached are
+// unchanged.
 func (v *vm) expectRestored(want, before machine) {
 	v.t.Helper()
 	for _, d := range before.disks {

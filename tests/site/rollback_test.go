@@ -83,9 +83,11 @@ func storageRollback(t *testing.T, l *lab) {
 	f.reach(api.StageStarting)
 	during := d.bytesRead() - stopped
 	t.Logf("of %d bytes, %d were read before the outage, and %d during it", len(old)*cellBytes, stopped-held, during)
+
 	if during >= len(old)*cellBytes {
 		t.Error("the whole device was read while the VM was down")
 	}
+
 	f.reach(api.StageDone)
 	v.running = true
 	v.comeHome(want)

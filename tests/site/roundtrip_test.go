@@ -15,7 +15,8 @@ import (
 
 const plan = "shop"
 
-// departures are the ways in which VMs get to the standby site. A sequence with n round trips uses the first n.
+// departures are the ways in which VMs get to the standby site. A sequence with n round trips uses
+// the first n.
 var departures = []func(*site){
 	func(s *site) { s.failOver(failover{selection: s.ofHost(s.anyVM().home), lost: true, advised: true}) },
 	func(s *site) { s.move(s.anySelection()) },
@@ -50,7 +51,8 @@ func (s *site) anySelection() selection {
 	return pick(s, []selection{{vms: s.vms}, s.ofHost(one.home), ofMachines(s.vmsWhere(func(v *vm) bool { return v == one || s.coin() })...)})
 }
 
-// checkStandbyModes checks that no machine has brought home the mode none, which it has at the standby site.
+// checkStandbyModes checks that no machine has brought home the mode none, which it has at the
+// standby site.
 func (s *site) checkStandbyModes() {
 	for _, v := range s.vms {
 		st, err := s.api(v.gateway()).Status(s.t.Context())
@@ -72,10 +74,12 @@ func (s *site) roundTrip(depart func(*site)) {
 	s.expectPlaces()
 	away := s.vmsWhere((*vm).away)
 	defer suspendGuests(s.vmsWhere(func(v *vm) bool { return !v.away() }))()
+
 	s.changeVMs(away)
 	if v := pick(s, away); len(away) > 1 && s.oneIn(3) {
 		s.failBack(selection{[]*vm{v}, []string{"--machine", v.machine}})
 	}
+
 	s.failBack(selection{vms: s.vmsWhere((*vm).away)})
 	s.awaitReady()
 	s.checkStandbyModes()
@@ -98,7 +102,8 @@ func (s *site) changeVMs(vms []*vm) {
 // recentRun is well within the time for which Weir attributes a shutdown to the incident.
 const recentRun = 15 * time.Minute
 
-// prepareToLeave gives each VM a recovery point. Afterwards, Weir has recently seen each VM running, except for the templates.
+// prepareToLeave gives each VM a recovery point. Afterwards, Weir has recently seen each VM
+// running, except for the templates.
 func (s *site) prepareToLeave() (snapshots map[*vm]string, sent map[*vm]machine) {
 	snapshots, sent = map[*vm]string{}, map[*vm]machine{}
 	for _, v := range s.vms {
@@ -111,13 +116,16 @@ func (s *site) prepareToLeave() (snapshots map[*vm]string, sent map[*vm]machine)
 		}
 		snapshots[v], sent[v] = v.bookmark()
 	}
+
 	for _, v := range s.vms {
 		v.awaitListed()
 	}
+
 	return snapshots, sent
 }
 
-// expectPlaces checks that each VM has its power state, and that the standby host has exactly the VMs that have left home.
+// expectPlaces checks that each VM has its power state, and that the standby host has exactly the
+// VMs that have left home.
 func (s *site) expectPlaces() {
 	s.t.Helper()
 	extra := map[libvirt.UUID]string{}
@@ -130,11 +138,13 @@ func (s *site) expectPlaces() {
 		}
 		return err
 	})
+
 	for _, v := range s.vms {
 		if v.expectPower(); v.away() {
 			delete(extra, v.domain.UUID)
 		}
 	}
+
 	if len(extra) > 0 {
 		s.t.Fatalf("WRONG MACHINES: the standby host also has %q", slices.Sorted(maps.Values(extra)))
 	}

@@ -17,12 +17,14 @@ import (
 const (
 	sanGateway = "san" // serves the attached volumes at home
 
-	// spareBytes is the free space of that gateway beyond its reserve. It is too small for a second copy of the datastore.
+	// spareBytes is the free space of that gateway beyond its reserve. It is too small for a second
+	// copy of the datastore.
 	spareBytes     = 48 << 20
 	datastoreBytes = 56 << 20
 )
 
-// san is a site that also has attached volumes. They are in two groups, which leave and return together.
+// san is a site that also has attached volumes. They are in two groups, which leave and return
+// together.
 type san struct {
 	*site
 	volumes  []*volume
@@ -40,6 +42,7 @@ func newSAN(t *testing.T, l *lab) *san {
 	if *isolated {
 		s.mountDataDisk()
 	}
+
 	s.launchGateway(sanGateway, "--log-budget", "16M", "--epoch-bytes", "4M")
 	s.weir(node, "cluster", "site", "home", "gw1", "gw2", sanGateway)
 	s.stranger = startStranger(t, map[string]portal{sanGateway: s.portals[sanGateway], l.standby.gateway: s.portals[l.standby.gateway]})
@@ -49,21 +52,32 @@ func newSAN(t *testing.T, l *lab) *san {
 	for i := range datastore {
 		datastore[i] = byte(1 + s.rand.IntN(255))
 	}
-	s.addVolume(&volume{name: "datastore", group: "main", content: datastore, shared: true, adopted: s.image("raw", datastore)}, true)
+
+	s.addVolume(&volume{
+		name:    "datastore",
+		group:   "main",
+		content: datastore,
+		shared:  true,
+		adopted: s.image("raw", datastore),
+	}, true)
+
 	s.addVolume(&volume{name: "db", group: "main", content: make(cells, 64)}, true)
 	s.addVolume(&volume{name: "share", group: "files", content: make(cells, 64)}, false)
 	s.addStandbyDisks()
 	s.changeSettings()
 	s.useVolumes()
 	s.commit()
+
 	if *isolated {
 		s.fillDataDisk()
 	}
+
 	s.populate(1)
 	return s
 }
 
-// mountDataDisk gives the gateway a file system of which a fifth is a little more than the reserve of 1 GiB.
+// mountDataDisk gives the gateway a file system of which a fifth is a little more than the reserve
+// of 1 GiB.
 func (s *san) mountDataDisk() {
 	image, dir := s.path("ext4"), s.named(sanGateway)
 	s.tool("mkfs.ext4", "-q", "-m", "0", "-N", "4096", "-O", "^has_journal", image, "5400M")
@@ -134,13 +148,20 @@ func (s *san) change() {
 	if v := pick(s.site, s.volumes); v.secret != "" {
 		v.changeAccess()
 	}
+
 	if v := pick(s.site, s.volumes); v.adopted == "" && s.coin() {
 		v.content = append(v.content, make(cells, 4)...)
 		s.weir(s.serving, "volume", "resize", v.name, fmt.Sprint(len(v.content)*cellBytes))
 	}
+
 	if len(s.volumes) < 5 && s.oneIn(4) {
-		s.addVolume(&volume{name: fmt.Sprint("new", s.number()), group: s.oneOf("main", "files"), content: make(cells, 32)}, true)
+		s.addVolume(&volume{
+			name:    fmt.Sprint("new", s.number()),
+			group:   s.oneOf("main", "files"),
+			content: make(cells, 32),
+		}, true)
 	}
+
 	s.useVolumes()
 }
 
@@ -151,9 +172,11 @@ func (s *san) expectAt(gateway string) {
 	for _, v := range s.volumes {
 		v.check()
 	}
+
 	if s.oneIn(6) {
 		s.volumes[1].checkExclusive()
 	}
+
 	group := s.localName("files")
 	schedules := s.weir(gateway, "snapshot", "schedule", "list", "--group", group)
 	mode := s.weir(gateway, "group", "show", group)
@@ -163,15 +186,18 @@ func (s *san) expectAt(gateway string) {
 	}
 }
 
-// expectCleanedUp checks that the disks at both sites follow the volumes, and that the standby gateway has kept nothing.
+// expectCleanedUp checks that the disks at both sites follow the volumes, and that the standby
+// gateway has kept nothing.
 func (s *san) expectCleanedUp() {
 	s.useVolumes()
 	s.commit()
+
 	disks := s.disksOfVolumes()
 	for _, v := range s.volumes {
 		if _, err := s.api(s.standby.gateway).Volume(s.t.Context(), v.name); !errors.Is(err, api.ErrNotFound) {
 			s.t.Fatalf("LEFT OVER: the standby gateway still has %s (%v)", v.name, err)
 		}
+
 		images := disks[v.name]
 		if v.hadDisk && len(images) != 1 {
 			s.t.Fatalf("WRONG DISKS: %s has the standby disks %q", v.name, images)
@@ -179,6 +205,7 @@ func (s *san) expectCleanedUp() {
 		if v.adopted != "" {
 			images = append(images, v.adopted)
 		}
+
 		for _, image := range images {
 			s.await("the disk follows "+v.name, func() error { return v.compare(image) })
 		}

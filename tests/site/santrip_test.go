@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// sanDepartures are the ways in which attached volumes get to the standby site. The round trips use them in turn.
+// sanDepartures are the ways in which attached volumes get to the standby site. The round trips use
+// them in turn.
 var sanDepartures = []func(*san){
 	(*san).loseGateway,
 	(*san).loseSite,
@@ -17,7 +18,8 @@ var sanDepartures = []func(*san){
 	(*san).serveByForce,
 }
 
-// roundTrip takes the volumes to the standby site and brings them home, and changes them at each step.
+// roundTrip takes the volumes to the standby site and brings them home, and changes them at each
+// step.
 func (s *san) roundTrip(depart func(*san)) {
 	s.change()
 	s.commit()
@@ -36,6 +38,7 @@ func (s *san) roundTrip(depart func(*san)) {
 	} else {
 		s.failBackVolumes()
 	}
+
 	s.expectAt(sanGateway)
 	s.expectCleanedUp()
 	s.expectPlaces()
@@ -44,7 +47,8 @@ func (s *san) roundTrip(depart func(*san)) {
 	s.log("passed round trip of volumes", fmt.Sprint(s.totals.volumeTrips))
 }
 
-// loseGateway kills the gateway while it has an attached host and unsent writes, and follows the node's advice.
+// loseGateway kills the gateway while it has an attached host and unsent writes, and follows the
+// node's advice.
 func (s *san) loseGateway() {
 	v := s.volumes[0]
 	sent := slices.Clone(v.content)
@@ -84,7 +88,8 @@ func (s *san) serveEarlierPoint() {
 
 func (s *san) serveByForce() { s.runDisturbed("failover", sanGateway, "--serve", "--force") }
 
-// runDisturbed runs a command at the node, and may kill a daemon of the standby site meanwhile. Only then may it repeat the command.
+// runDisturbed runs a command at the node, and may kill a daemon of the standby site meanwhile.
+// Only then may it repeat the command.
 func (s *san) runDisturbed(command ...string) {
 	if s.coin() {
 		s.weir(node, command...)
@@ -115,7 +120,8 @@ func (s *san) nextCrash() stageCrash {
 	return next
 }
 
-// failBackVolumes starts a failback, and then runs only the commands that it prints. Hosts write until the failback waits for them.
+// failBackVolumes starts a failback, and then runs only the commands that it prints. Hosts write
+// until the failback waits for them.
 func (s *san) failBackVolumes() {
 	crash := s.nextCrash()
 	f := &failback{site: s.site, commands: map[string]chan result{}, crashAt: crash.stage, victim: crash.daemon}
@@ -123,16 +129,19 @@ func (s *san) failBackVolumes() {
 	s.repeat(node, append(start, "--hold")...)
 	f.reach(api.StageHeld)
 	s.change()
+
 	if s.oneIn(4) {
 		s.repeat(node, append(start, "--cancel")...)
 		s.expectAt(s.standby.gateway)
 		s.repeat(node, start...)
 	}
+
 	if crash.daemon != s.standby.gateway { // the host would lose its connection
 		host := pick(s.site, s.volumes).attach(1)
 		f.reach(api.StageStopping)
 		host.write()
 		host.detach()
 	}
+
 	f.reach(api.StageDone)
 }

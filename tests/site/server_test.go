@@ -20,7 +20,8 @@ func init() {
 	scenarios["spanning-disks"] = storageSpansDisks
 }
 
-// server is the physical server db at the first gateway. Its disks are files, and the test plays its agent, with the agent's token.
+// server is the physical server db at the first gateway. Its disks are files, and the test plays
+// its agent, with the agent's token.
 type server struct {
 	*site
 	token    string
@@ -53,6 +54,7 @@ func (m *server) round(warnings ...string) error {
 	connection, err := client.New(client.Options{Address: m.daemons["gw1"].Addresses.Admin, Token: m.token})
 	m.must(err)
 	defer connection.Close()
+
 	agent := remote.Target{Client: connection}
 	ctx, begin := m.t.Context(), api.RoundBegin{Identity: "the server"}
 	def := api.MachineDefinition{CPUs: 1, MemoryBytes: 128 << 20, Firmware: m.firmware}
@@ -60,17 +62,20 @@ func (m *server) round(warnings ...string) error {
 		begin.Disks = append(begin.Disks, api.SourceDisk{Name: d.name, Size: int64(len(d.content)), BlockSize: 512})
 		def.Disks = append(def.Disks, api.MachineDisk{Volume: "db-" + d.name, Bus: api.BusVirtio})
 	}
+
 	r, err := agent.BeginRound(ctx, "db", begin)
 	m.must(err)
 	for _, d := range m.disks {
 		m.must(agent.WriteRound(ctx, api.RoundDiskName{Machine: "db", Round: r.ID, Disk: d.name}, m.read(d.device), 0))
 	}
+
 	_, err = agent.Report(ctx, "db", api.ProtectorReport{Warnings: warnings})
 	m.must(err)
 	m.last, err = agent.SealRound(ctx, "db", r.ID, api.RoundSeal{Machine: &def})
 	if err != nil {
 		return err
 	}
+
 	m.await("the standby disks have the round", func() error {
 		p, err := client.Do(ctx, m.api("gw1"), calls.GetProtection, calls.OfMachine{Machine: "db"})
 		settled := p.Point != nil && p.Point.End >= p.Last.End && p.StandbyState == api.StandbyDisksReady
@@ -84,6 +89,7 @@ func (m *server) round(warnings ...string) error {
 		}
 		return nil
 	})
+
 	return nil
 }
 
@@ -122,12 +128,14 @@ func (m *server) writeInCopy() {
 	}
 }
 
-// expectCopyProtected checks that a snapshot at the standby site has the copy's disks under the server's names.
+// expectCopyProtected checks that a snapshot at the standby site has the copy's disks under the
+// server's names.
 func (m *server) expectCopyProtected() (snapshot string) {
 	m.standby.Virsh(m.t, "suspend", serverCopy) // its firmware would only use the processor
 	m.writeInCopy()
 	snapshot = fmt.Sprint("away", m.number())
 	m.repeat("dr", "snapshot", "create", "db@"+snapshot)
+
 	for _, d := range m.disks {
 		exported := m.path("raw")
 		m.weir(node, "snapshot", "export", "db-"+d.name+"@"+snapshot, exported)
@@ -135,10 +143,12 @@ func (m *server) expectCopyProtected() (snapshot string) {
 			m.t.Fatalf("WRONG POINT: disk %s differs from the copy", d.name)
 		}
 	}
+
 	return snapshot
 }
 
-// comeHome follows "A physical server" in docs/reference/failback.md. The copy's last writes are in no round when it stops.
+// comeHome follows "A physical server" in docs/reference/failback.md. The copy's last writes are in
+// no round when it stops.
 func (m *server) comeHome() {
 	m.awaitRefusal("its copy is running", "gw1", m.restoreCommand(m.disks)...)
 	m.writeInCopy()
@@ -146,11 +156,13 @@ func (m *server) comeHome() {
 	m.awaitRefusal("only with all its disks", "gw1", m.restoreCommand(m.disks[1:])...)
 	m.t.Log(m.weir("gw1", m.restoreCommand(m.disks)...))
 	m.standby.Virsh(m.t, "undefine", "--nvram", serverCopy)
+
 	for _, d := range m.disks {
 		if !bytes.Equal(m.read(d.device), d.content) {
 			m.t.Fatalf("WRONG DISK: %s differs from the copy", d.name)
 		}
 	}
+
 	m.await("the standby gateway has given the server up", func() error {
 		st, err := m.api("dr").Status(m.t.Context())
 		if list := st.Protections(); slices.ContainsFunc(list, func(p api.Protection) bool { return strings.Contains(p.Machine, "db") }) {
@@ -160,7 +172,8 @@ func (m *server) comeHome() {
 	})
 }
 
-// serverTravels fails a server over beside a VM, and later to a chosen point. Each of its disks has another name in the copy.
+// serverTravels fails a server over beside a VM, and later to a chosen point. Each of its disks has
+// another name in the copy.
 func serverTravels(t *testing.T, l *lab) {
 	s := newSite(t, l)
 	s.populate(1)
@@ -176,6 +189,7 @@ func serverTravels(t *testing.T, l *lab) {
 	if domain := s.standby.Virsh(t, "dumpxml", serverCopy); strings.Contains(domain, "<smm") {
 		t.Fatalf("the copy has Secure Boot:\n%s", domain)
 	}
+
 	snapshot := m.expectCopyProtected()
 	s.standby.Virsh(t, "destroy", serverCopy)
 	s.tool("qemu-io", "-f", "raw", "-c", "write 0 1M", m.standbyFile(m.disks[1]))
@@ -183,9 +197,11 @@ func serverTravels(t *testing.T, l *lab) {
 	s.repeat("dr", "restore", "db", "--at", snapshot, "--yes", "--start")
 	m.expectCopyProtected()
 	m.comeHome()
+
 	for _, d := range m.disks {
 		s.weir("gw1", "disk", "add", "db-"+d.name, "raw", m.standbyFile(d), "--policy", "overwrite")
 	}
+
 	m.firmware = api.FirmwareBIOS
 	s.must(m.round())
 	s.failBack(selection{vms: s.vms})
@@ -200,7 +216,8 @@ func serverTravels(t *testing.T, l *lab) {
 	s.awaitReady()
 }
 
-// storageSpansDisks gives a server and a VM a logical volume that continues on a disk which is not protected.
+// storageSpansDisks gives a server and a VM a logical volume that continues on a disk which is not
+// protected.
 func storageSpansDisks(t *testing.T, l *lab) {
 	const broken = `only a part of logical volume "vg/root"`
 	images := fstest.SpanningLVM(t)
@@ -211,9 +228,11 @@ func storageSpansDisks(t *testing.T, l *lab) {
 	s.must(m.round())
 	s.repeat(node, "recovery", "new", plan, "--set")
 	m.awaitRefusal(broken, node, "recovery", "check", plan)
+
 	if m.round("The file system / lies on the disks sda, sdb, and not all of them are protected. Its copy may be unusable.") == nil {
 		t.Fatal("FALSE POINT: the round of an agent of release 0.5.0 was sealed despite its warning")
 	}
+
 	m.addDisk("sdb", s.read(images[1]))
 	m.addDisk("sdc", s.randomCells(128).bytes())
 	s.must(m.round())
@@ -225,6 +244,7 @@ func storageSpansDisks(t *testing.T, l *lab) {
 	for i, image := range images {
 		domain += fmt.Sprintf("<disk type='file'><source file='%s'/><target dev='vd%c'/></disk>", s.file("raw", s.read(image)), 'a'+i)
 	}
+
 	s.first.Virsh(t, "define", s.file("xml", []byte(domain+"</devices></domain>")))
 	s.first.Virsh(t, "start", "app", "--paused")
 	s.protectOn(s.first, "app", "--exclude", "vdb", "--exclude", "vdc")

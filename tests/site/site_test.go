@@ -40,12 +40,19 @@ func newLab(t *testing.T) *lab {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var setting string
 	if *isolated {
 		setting = virttest.Bridges(t, bridgePorts, bridges...)
 	}
-	return &lab{binary: binary, udev: startUdev(t),
-		first: &host{virttest.Start(t, setting), "gw1"}, second: &host{virttest.Start(t, setting), "gw2"}, standby: &host{virttest.Start(t, setting), "dr"}}
+
+	return &lab{
+		binary:  binary,
+		udev:    startUdev(t),
+		first:   &host{virttest.Start(t, setting), "gw1"},
+		second:  &host{virttest.Start(t, setting), "gw2"},
+		standby: &host{virttest.Start(t, setting), "dr"},
+	}
 }
 
 func (l *lab) hosts() []*host { return []*host{l.first, l.second, l.standby} }
@@ -81,19 +88,29 @@ type site struct {
 
 // newSite starts the node, and a gateway on each host. The flags are for the first gateway.
 func newSite(t *testing.T, l *lab, flags ...string) *site {
-	s := &site{lab: l, t: t, rand: testenv.Rand(t), dir: t.TempDir(), sockets: virttest.Dir(t), daemons: map[string]*harness.Daemon{}}
+	s := &site{
+		lab:     l,
+		t:       t,
+		rand:    testenv.Rand(t),
+		dir:     t.TempDir(),
+		sockets: virttest.Dir(t),
+		daemons: map[string]*harness.Daemon{},
+	}
 	t.Cleanup(s.close)
+
 	s.must(os.Mkdir(s.named("disks"), 0o700))
 	s.tool(s.binary, "cluster", "init", "--out", s.named("certs"), "--nodes", node, "--gateways", "gw1,gw2,dr,"+sanGateway)
 	s.provider = testenv.Address(t)
 	s.portals = map[string]portal{}
 	config := s.file("yaml", fmt.Appendf(nil, "hypervisors: {kvm1: {libvirt: %q}}\ndisk_places: [%q]\nalerts: {rules: {two_copies: {for: 1s}}}\n", s.standby.URI, s.named("disks")))
 	s.launch(node, "provider", "--bootstrap", "--replicas", "1", "--keep-last", "-1", "--listen", s.provider, "--serve-nbd", testenv.Address(t), "--config", config)
+
 	for _, h := range s.hosts() {
 		s.launchGateway(h.gateway, flags...)
 		s.protectOn(h, "--all", "--once") // the gateway learns where its libvirt is
 		flags = nil
 	}
+
 	s.weir(node, "cluster", "site", "home", "gw1", "gw2")
 	s.weir(node, "cluster", "site", "standby", "dr", "--node", node)
 	s.weir(node, "cluster", "retention", "7")
@@ -111,6 +128,7 @@ func (s *site) close() {
 			}
 		}
 	}
+
 	for _, h := range s.hosts() {
 		h.removeVMs(s.t)
 	}
@@ -120,8 +138,14 @@ func (s *site) close() {
 var morningZone = fmt.Sprintf("Etc/GMT%+d", time.Now().UTC().Hour()-11)
 
 func (s *site) launch(name string, args ...string) {
-	d, err := harness.Spec{Binary: s.binary, Args: append(args, "--admin", "127.0.0.1:0", "--certs", s.named("certs/"+name)),
-		Data: s.named(name), Log: s.named(name + ".log"), Env: []string{"XDG_CACHE_HOME=" + s.named("cache"), "GOGC=400", "TZ=" + morningZone}, MayFail: true}.Start(s.t.Context())
+	d, err := harness.Spec{
+		Binary:  s.binary,
+		Args:    append(args, "--admin", "127.0.0.1:0", "--certs", s.named("certs/"+name)),
+		Data:    s.named(name),
+		Log:     s.named(name + ".log"),
+		Env:     []string{"XDG_CACHE_HOME=" + s.named("cache"), "GOGC=400", "TZ=" + morningZone},
+		MayFail: true,
+	}.Start(s.t.Context())
 	s.must(err)
 	s.daemons[name] = d
 }
@@ -207,7 +231,8 @@ func (s *site) protectOn(h *host, args ...string) {
 	s.weir(h.gateway, slices.Concat([]string{"protect", "vm"}, args, []string{"--libvirt", h.URI, "--scratch", h.Dir + ":64M"})...)
 }
 
-// await is like testenv.Eventually, but polls slowly, because its checks are expensive for the daemons.
+// await is like testenv.Eventually, but polls slowly, because its checks are expensive for the
+// daemons.
 func (s *site) await(state string, check func() error) {
 	s.t.Helper()
 	for began := time.Now(); ; time.Sleep(min(50*time.Millisecond+time.Since(began)/5, 2*time.Second)) {

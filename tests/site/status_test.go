@@ -14,7 +14,8 @@ import (
 
 // This file waits for what the node reports.
 
-// awaitListed waits until the node shows the VM's present name, host and power state, which it learns within seconds.
+// awaitListed waits until the node shows the VM's present name, host and power state, which it
+// learns within seconds.
 func (v *vm) awaitListed() (found api.MachineStatus) {
 	v.t.Helper()
 	power := map[bool]string{true: api.PowerRunning, false: api.PowerOff}[v.running]
@@ -27,6 +28,7 @@ func (v *vm) awaitListed() (found api.MachineStatus) {
 		}
 		return cmp.Or(err, fmt.Errorf("WRONG STATUS: %+v", list.Items))
 	})
+
 	if v.running {
 		v.seenRunning = time.Now()
 	}
@@ -46,7 +48,8 @@ func (s *site) awaitOK() {
 	s.log("the status is ok")
 }
 
-// awaitAdvice returns the first command that weir status prints once the node misses that many hosts.
+// awaitAdvice returns the first command that weir status prints once the node misses that many
+// hosts.
 func (s *site) awaitAdvice(lost int) []string {
 	s.await("the node misses the lost hosts", func() error {
 		if found := s.awaitStage(node, api.SiteHostLost); len(found.Hosts) != lost {
@@ -54,6 +57,7 @@ func (s *site) awaitAdvice(lost int) []string {
 		}
 		return nil
 	})
+
 	out := s.weir(node, "status")
 	_, advice, _ := strings.Cut(out, "\n") // the heading begins with weir too
 	for line := range strings.Lines(advice) {
@@ -61,6 +65,7 @@ func (s *site) awaitAdvice(lost int) []string {
 			return strings.Fields(args)
 		}
 	}
+
 	s.t.Fatalf("NO ADVICE:\n%s", out)
 	return nil
 }
@@ -75,7 +80,8 @@ func (s *site) awaitReady() {
 	})
 }
 
-// checkNoRefusedDeletion checks that the minimum retention does not mistake ordinary work for an attack.
+// checkNoRefusedDeletion checks that the minimum retention does not mistake ordinary work for an
+// attack.
 func (s *site) checkNoRefusedDeletion() {
 	st, err := s.api(node).Status(s.t.Context())
 	if s.must(err); slices.ContainsFunc(st.Alerts, func(a api.Alert) bool { return a.Rule == api.RuleDeletionRefused }) {

@@ -51,7 +51,8 @@ func (d newDisk) xml() string {
 	return fmt.Sprintf("<disk type='%s' device='disk'><driver name='qemu' type='%s'/>%s<target dev='%s' bus='%s'/></disk>", d.kind, d.format, d.elements, d.name, d.bus)
 }
 
-// dataCells returns the content of a new disk, which may be smaller or larger than the disk that it replaces.
+// dataCells returns the content of a new disk, which may be smaller or larger than the disk that it
+// replaces.
 func (v *vm) dataCells() cells { return v.randomCells(32 << v.rand.IntN(2)) }
 
 func (v *vm) plugReadOnly() {
@@ -94,6 +95,7 @@ func (v *vm) plugEncrypted() {
 		v.must(err)
 		v.encrypted = v.read(image)
 	}
+
 	d := data.inFile("raw", v.file("luks", v.encrypted), "<encryption format='luks'><secret type='passphrase' uuid='"+secret+"'/></encryption>")
 	d.secret, d.opaque = diskSecret, true
 	v.finishRace()
@@ -103,7 +105,8 @@ func (v *vm) plugEncrypted() {
 	v.stop()
 }
 
-// editDataFile changes the separate data file of a qcow2 image, which leaves the image's own file untouched.
+// editDataFile changes the separate data file of a qcow2 image, which leaves the image's own file
+// untouched.
 func (v *vm) editDataFile() {
 	content, file := v.dataCells(), v.path("raw")
 	d := data.inFile("qcow2", v.image("qcow2", content, "-o", "data_file_raw=on,data_file="+file))
@@ -125,15 +128,18 @@ func (v *vm) plugNetworkDisk() {
 	server := exec.Command("qemu-nbd", "--persistent", "--shared=0", "--format=raw", "--socket", socket, "--pid-file", socket+".pid", d.image)
 	server.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	v.must(server.Start())
+
 	v.t.Cleanup(func() {
 		v.guest.suspend()
 		server.Process.Kill()
 		server.Wait()
 	})
+
 	testenv.Eventually(v.t, "qemu-nbd listens", func() error {
 		_, err := os.Stat(socket + ".pid")
 		return err
 	})
+
 	d.kind, d.elements, d.opaque = "network", "<source protocol='nbd'><host transport='unix' socket='"+socket+"'/></source>", true
 	d.image, d.fixed = "nbd+unix:///?socket="+socket, true
 	v.plug(d, content)

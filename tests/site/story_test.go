@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// story is a site whose VM web is driven by lines of text. Two copies of it may run, so its disk has no single history. A mark in
-// the first cell tells its states apart.
+// story is a site whose VM web is driven by lines of text. Two copies of it may run, so its disk
+// has no single history. A mark in the first cell tells its states apart.
 type story struct {
 	*site
 	web    *vm
@@ -26,20 +26,28 @@ type story struct {
 }
 
 func newStory(t *testing.T, l *lab) *story {
-	s := &story{site: newSite(t, l, "--takeover"), places: map[string]*host{"home": l.first, "standby": l.standby}, replaced: map[byte]time.Time{}}
+	s := &story{
+		site:     newSite(t, l, "--takeover"),
+		places:   map[string]*host{"home": l.first, "standby": l.standby},
+		replaced: map[byte]time.Time{},
+	}
+
 	s.web = s.newVM("web", l.first)
 	s.written = s.web.now()[system.name][0]
 	s.words = strings.NewReplacer("DIR", s.dir, "PLAN", s.planFile(),
 		"AT-HOME", "--every 1s --standby "+s.named("disks")+" --libvirt "+l.first.URI+" --scratch "+l.first.Dir+":256M")
+
 	s.tell(`home start web
 		gw1 protect vm web AT-HOME
 		p1 machine show web ~ state protected
 		gw1 snapshot create web@first
 		p1 recovery set PLAN = is ready`)
+
 	return s
 }
 
-// do runs a step, and returns its output with single spaces between the words. A step is one of these:
+// do runs a step, and returns its output with single spaces between the words. A step is one of
+// these:
 //
 //	kill DAEMON, boot DAEMON   ends a daemon, or starts it unless it runs
 //	write                      a guest's write, in each copy that runs
@@ -67,6 +75,7 @@ func (s *story) do(step string) (out string, err error) {
 		r := <-s.begin(who, args...)
 		out, err = r.out, errors.Unwrap(r.err)
 	}
+
 	return strings.Join(strings.Fields(out), " "), err
 }
 
@@ -80,7 +89,8 @@ func (s *story) running() (hosts []string) {
 	return hosts
 }
 
-// tell runs the steps of a story, one on each line. A step must succeed, unless its line ends in one of these:
+// tell runs the steps of a story, one on each line. A step must succeed, unless its line ends in
+// one of these:
 //
 //	= TEXT   it succeeds and prints TEXT
 //	! TEXT   it fails and prints TEXT
@@ -96,12 +106,14 @@ func (s *story) tell(story string) {
 				step, want, how = before, after, sign
 			}
 		}
+
 		attempt := func() error {
 			if out, err := s.do(step); !strings.Contains(out, want) || how != " ~ " && (err != nil) != (how == " ! ") {
 				return fmt.Errorf("%s%s%s: %v: %s", step, how, want, err, out)
 			}
 			return nil
 		}
+
 		switch testenv.Progress(s.t, "%s", step); {
 		case step == "check":
 			s.check()

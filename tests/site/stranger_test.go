@@ -11,8 +11,8 @@ import (
 	nbd "github.com/weirstor/weir/target/nbd/client"
 )
 
-// stranger is a host that has an allowed initiator name, but no secret. It keeps trying to attach the volumes at every gateway, over
-// both protocols.
+// stranger is a host that has an allowed initiator name, but no secret. It keeps trying to attach
+// the volumes at every gateway, over both protocols.
 type stranger struct {
 	mu      sync.Mutex
 	targets map[string]string // iSCSI names by volume
@@ -22,6 +22,7 @@ func startStranger(t *testing.T, portals map[string]portal) *stranger {
 	s := &stranger{targets: map[string]string{}}
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
+
 	for gateway, at := range portals {
 		running.Go(func() {
 			for t.Context().Err() == nil && !t.Failed() {
@@ -34,6 +35,7 @@ func startStranger(t *testing.T, portals map[string]portal) *stranger {
 			}
 		})
 	}
+
 	return s
 }
 

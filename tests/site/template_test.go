@@ -8,7 +8,8 @@ import (
 
 func init() { scenarios["template"] = templateWithClone }
 
-// templateWithClone takes a template and its linked clone to the standby site and back. Then the template goes alone, and is updated there.
+// templateWithClone takes a template and its linked clone to the standby site and back. Then the
+// template goes alone, and is updated there.
 func templateWithClone(t *testing.T, l *lab) {
 	s := newSite(t, l)
 	s.populate(1)
@@ -40,6 +41,7 @@ func templateWithClone(t *testing.T, l *lab) {
 	f := &failback{site: s, returning: []*vm{base}, commands: map[string]chan result{}}
 	s.repeat(node, "failback", "--plan", plan)
 	f.reach(api.StageDone)
+
 	// The old image must stay as it is, so the model treats it as that of a removed disk.
 	stale := &base.absence.stale.disks[0]
 	stale.id = s.number()

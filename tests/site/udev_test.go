@@ -16,8 +16,9 @@ import (
 
 const udevd = "/lib/systemd/systemd-udevd"
 
-// confineUdev runs udevd with the directory $0 as /dev, and with one rule, so that it touches no other device of the computer. Like
-// a distribution's rules, that rule raises an event whenever a writer closes a device.
+// confineUdev runs udevd with the directory $0 as /dev, and with one rule, so that it touches no
+// other device of the computer. Like a distribution's rules, that rule raises an event whenever a
+// writer closes a device.
 const confineUdev = `
 touch "$0/null"
 mount --bind /dev/null "$0/null"
@@ -36,13 +37,16 @@ func startUdev(t *testing.T) *udev {
 	if os.Getuid() != 0 {
 		return nil
 	}
+
 	testenv.Need(t, udevd, "losetup")
 	u := &udev{dev: virttest.Dir(t)}
 	cmd := exec.Command("unshare", "--mount", "--net", "--propagation", "private", "sh", "-ec", confineUdev, u.dev, udevd)
 	cmd.SysProcAttr, cmd.Stderr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}, os.Stderr
+
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		cmd.Process.Kill()
 		cmd.Wait()
@@ -60,7 +64,9 @@ func (s *site) loopDevice(file string) string {
 		os.Remove(device)
 		loop.Close()
 	})
+
 	s.tool("cp", "--archive", loop.Name(), device)
+
 	awaitEvent := func(cause func() error) {
 		s.must(os.Chtimes(device, time.Time{}, time.Unix(1, 0)))
 		testenv.Until(s.t, "udev has updated the times of "+device, func() bool {
@@ -69,10 +75,12 @@ func (s *site) loopDevice(file string) string {
 			return err == nil && info.ModTime().Unix() > 1
 		})
 	}
+
 	awaitEvent(func() error { return os.WriteFile("/sys/block/"+name+"/uevent", []byte("change"), 0) })
 	awaitEvent(func() error {
 		f, err := os.OpenFile(device, os.O_WRONLY, 0)
 		return errors.Join(err, f.Close())
 	})
+
 	return device
 }

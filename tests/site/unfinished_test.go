@@ -15,13 +15,15 @@ import (
 
 func init() { scenarios["first-sync-and-damage"] = loseSiteInFirstSync }
 
-// loseSiteInFirstSync loses the gateway while a volume is in its first sync, and a standby file of its group is damaged. The other volumes
-// must be served with their names and secrets. The damage must reach no host, and all volumes must be right at home afterwards.
+// loseSiteInFirstSync loses the gateway while a volume is in its first sync, and a standby file of
+// its group is damaged. The other volumes must be served with their names and secrets. The damage
+// must reach no host, and all volumes must be right at home afterwards.
 func loseSiteInFirstSync(t *testing.T, l *lab) {
 	s := newSAN(t, l)
 	if *isolated {
 		s.must(os.Remove(s.named(sanGateway) + "/lost+found/filler"))
 	}
+
 	s.awaitReady()
 	s.awaitOK()
 	archive, noise := s.beginFirstSync()
@@ -36,11 +38,13 @@ func loseSiteInFirstSync(t *testing.T, l *lab) {
 	if out := s.weir(node, s.awaitAdvice(1)...); !strings.Contains(out, "leaves volume "+archive.name) {
 		t.Fatalf("NO WARNING that %s is left out:\n%s", archive.name, out)
 	}
+
 	s.serving = s.standby.gateway
 	read := slices.Concat([]string{"qemu-io", "-c", "read 0 4k"}, damaged.options(1))
 	if _, err := harness.Run(t.Context(), read...); err == nil {
 		t.Fatal("WRONG CONTENT: a host has read the damaged block")
 	}
+
 	var status string
 	s.await("the damage is reported", func() error {
 		if status = s.weir(s.serving, "status"); !strings.Contains(status, "damaged") {
@@ -48,6 +52,7 @@ func loseSiteInFirstSync(t *testing.T, l *lab) {
 		}
 		return nil
 	})
+
 	s.weir(s.serving, s.printed(status, "weir verify")...)
 	s.expectAt(s.standby.gateway)
 	s.weir(s.serving, "group", "limit", "unlimited", s.localName("main"))
@@ -61,15 +66,18 @@ func loseSiteInFirstSync(t *testing.T, l *lab) {
 	s.weir(sanGateway, "verify", archive.name)
 	want := s.file("raw", append(archive.content.bytes(), noise...))
 	s.tool("qemu-img", "compare", "-U", "--image-opts", archive.options(1)[1], "driver=file,filename="+want)
+
 	if found, err := archive.inquire(archive.secret); err != nil || found != archive.identifiers {
 		t.Fatalf("WRONG IDENTIFIERS of %s: %v", archive.name, err)
 	}
+
 	s.expectCleanedUp()
 	s.awaitOK()
 }
 
-// beginFirstSync adopts a disk into group main, and lets a host write to it. The first piece of its first sync is the model's content.
-// The noise follows that, and a bandwidth limit holds it up. The volume is not among s.volumes.
+// beginFirstSync adopts a disk into group main, and lets a host write to it. The first piece of its
+// first sync is the model's content. The noise follows that, and a bandwidth limit holds it up. The
+// volume is not among s.volumes.
 func (s *san) beginFirstSync() (_ *volume, noise []byte) {
 	noise = make([]byte, 32<<20)
 	_, _ = rand.Read(noise)
@@ -78,6 +86,7 @@ func (s *san) beginFirstSync() (_ *volume, noise []byte) {
 	s.weir(sanGateway, "group", "limit", "1Mbit", "main")
 	s.addVolume(v, true)
 	s.volumes = without(s.volumes, v)
+
 	s.await("the cluster has a part of the volume", func() error {
 		st, err := s.api(node).Status(s.t.Context())
 		if err == nil && !slices.ContainsFunc(st.Groups, func(g api.Group) bool { return slices.Contains(g.Recovery.Unsynced, v.name) }) {
@@ -85,11 +94,13 @@ func (s *san) beginFirstSync() (_ *volume, noise []byte) {
 		}
 		return err
 	})
+
 	v.use()
 	return v, noise
 }
 
-// flipBit damages the first block of a file as a bad medium would, so the file keeps its modification time.
+// flipBit damages the first block of a file as a bad medium would, so the file keeps its
+// modification time.
 func (s *site) flipBit(path string) {
 	before, err := os.Stat(path)
 	s.must(err)

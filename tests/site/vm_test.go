@@ -36,20 +36,30 @@ type vm struct {
 
 // newVM defines a VM with a system disk.
 func (s *site) newVM(name string, home *host) *vm {
-	v, content := &vm{site: s, home: home, host: home, nics: s.newNICs(), spare: map[string]spareImage{}}, s.randomCells(64)
+	v, content := &vm{
+		site:  s,
+		home:  home,
+		host:  home,
+		nics:  s.newNICs(),
+		spare: map[string]spareImage{},
+	}, s.randomCells(64)
+
 	v.domain, v.machine, v.disks = v.newDomain(name), name, []disk{system.inFile("qcow2", v.image("qcow2", content)).disk}
 	v.guest.rand, v.guest.history = testenv.Rand(s.t), history{{system.name: content}}
+
 	var writer sync.WaitGroup
 	writer.Go(func() {
 		if err := v.guest.run(s.t.Context()); err != nil {
 			s.t.Error(err)
 		}
 	})
+
 	s.t.Cleanup(func() {
 		writer.Wait()
 		v.guest.suspend()
 		v.totals.states += len(v.guest.states())
 	})
+
 	v.define()
 	s.vms = append(s.vms, v)
 	return v
@@ -70,12 +80,14 @@ func (v *vm) apply(o operation) {
 	v.race()
 	v.run(o)
 	v.passTime()
+
 	if v.periodic > 1 {
 		v.periodic--
 	} else if v.periodic == 1 {
 		v.periodic = 0
 		v.protect()
 	}
+
 	if v.t.Failed() {
 		v.t.FailNow()
 	}
@@ -120,6 +132,7 @@ func (v *vm) virsh(command string, args ...string) string {
 	v.t.Helper()
 	args = append([]string{command, v.domain.Name}, args...)
 	v.log("virsh", args...)
+
 	out, err := v.host.TryVirsh(args...)
 	if err != nil && needsPause[command] {
 		v.t.Log("  pausing the protection after:", err)
@@ -133,6 +146,7 @@ func (v *vm) virsh(command string, args ...string) string {
 			return err
 		})
 	}
+
 	if err != nil {
 		v.t.Fatalf("FAILED COMMAND: %v", err)
 	}
@@ -145,7 +159,8 @@ func (v *vm) suspendGuest() (resume func()) {
 	return v.resumeGuest
 }
 
-// suspendGuests is like suspendGuest. It saves processor time while nothing reads the disks of the VMs.
+// suspendGuests is like suspendGuest. It saves processor time while nothing reads the disks of the
+// VMs.
 func suspendGuests(vms []*vm) (resume func()) {
 	for _, v := range vms {
 		v.guest.suspend()
@@ -161,12 +176,14 @@ func (v *vm) resumeGuest() {
 	if !v.running || v.t.Failed() {
 		return
 	}
+
 	var devices []device
 	for _, x := range v.describe(v.host, 0).Devices.Disks {
 		if d := v.byName(x.Target.Dev); !d.idle && !d.unprotected {
 			devices = append(devices, device{d.name, x.Alias.Name + map[string]string{"virtio": "/virtio-backend"}[d.bus]})
 		}
 	}
+
 	conn, err := virt.Connect(v.t.Context(), v.host.URI)
 	v.must(err)
 	v.must(v.guest.resume(conn, v.domain, devices))

@@ -40,12 +40,14 @@ func (s *san) addVolume(v *volume, overISCSI bool) {
 	if v.adopted != "" {
 		size = []string{"--adopt", v.adopted}
 	}
+
 	s.weir(s.serving, append([]string{"volume", "create", v.name, "--group", s.localName(v.group)}, size...)...)
 	s.volumes = append(s.volumes, v)
 	if !overISCSI {
 		s.weir(s.serving, "volume", "access", "set", v.name, "--host", "127.0.0.1")
 		return
 	}
+
 	v.changeAccess()
 	address, err := url.Parse(v.describe().Attach.ISCSI)
 	s.must(err)
@@ -103,6 +105,7 @@ func (v *volume) tryAttach(host int) (*session, error) {
 	v.must(err)
 	process.Stderr = process.Stdout
 	v.must(process.Start())
+
 	s := &session{volume: v, process: process, input: input, output: bufio.NewReader(output)}
 	if text, err := s.untilPrompt(); err != nil {
 		return nil, errors.Join(fmt.Errorf("host %d cannot attach %s: %s", host, v.name, text), process.Wait())
@@ -173,6 +176,7 @@ func (v *volume) check() {
 	v.tool(append(append([]string{"qemu-img", "convert", "-O", "raw"}, v.options(1)...), image)...)
 	v.must(v.compare(image))
 	v.must(os.Remove(image))
+
 	if v.secret == "" {
 		return
 	}
@@ -182,26 +186,30 @@ func (v *volume) check() {
 	if _, err := v.inquire(v.oldSecret); err == nil {
 		v.t.Fatalf("OPEN VOLUME: %s accepts a replaced secret for %s", v.serving, v.name)
 	}
+
 	rules, err := v.api(v.serving).Access(v.t.Context(), v.name)
 	if err != nil || rules.Sharing != v.shared {
 		v.t.Fatalf("WRONG SETTINGS of %s at %s: %+v, %v", v.name, v.serving, rules, err)
 	}
 }
 
-// checkExclusive tries a second writer, which logs in once before and once after the first write of the other host. It is slow,
-// because the gateway waits for the writer to leave.
+// checkExclusive tries a second writer, which logs in once before and once after the first write of
+// the other host. It is slow, because the gateway waits for the writer to leave.
 func (v *volume) checkExclusive() {
 	idle := v.attach(2)
 	writer := v.attach(1)
 	writer.writeCell(0, v.content[0])
+
 	if reply := idle.sendWrite(0, ^v.content[0]); !strings.Contains(reply, "write failed") {
 		v.t.Fatalf("TWO WRITERS have written to %s at %s: %s", v.name, v.serving, reply)
 	}
+
 	v.must(idle.input.Close())
 	_ = idle.process.Wait() // the exit status reports the refused write
 	if _, err := v.tryAttach(2); err == nil {
 		v.t.Fatalf("TWO WRITERS have attached %s at %s", v.name, v.serving)
 	}
+
 	writer.detach()
 	v.check()
 }

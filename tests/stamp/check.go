@@ -15,32 +15,36 @@ type Demand struct {
 	durable  Tick // writes made durable before this tick, by an acknowledged flush or by FUA
 }
 
-// ProcessDeath requires every acknowledged write. This is guarantee G1 when the gateway's process dies.
+// ProcessDeath requires every acknowledged write. This is guarantee G1 when the gateway's process
+// dies.
 func ProcessDeath() Demand { return Demand{answered: never} }
 
-// PowerLoss requires the writes covered by an acknowledged flush, and acknowledged FUA writes. This is guarantee G1 when
-// power is lost.
+// PowerLoss requires the writes covered by an acknowledged flush, and acknowledged FUA writes. This
+// is guarantee G1 when power is lost.
 func PowerLoss() Demand { return Demand{durable: never} }
 
-// PowerLossAfter is like PowerLoss, but counts only flushes and FUA writes acknowledged before t. Use it when power was
-// lost at an unknown time after t while requests continued.
+// PowerLossAfter is like PowerLoss, but counts only flushes and FUA writes acknowledged before t.
+// Use it when power was lost at an unknown time after t while requests continued.
 func PowerLossAfter(t Tick) Demand { return Demand{durable: t} }
 
-// AtLeast requires every write acknowledged before t. Use it for a recovery point that was committed after t, or a
-// standby disk that has caught up since t.
+// AtLeast requires every write acknowledged before t. Use it for a recovery point that was
+// committed after t, or a standby disk that has caught up since t.
 func AtLeast(t Tick) Demand { return Demand{answered: t} }
 
-// AnyPrefix requires no particular write, only that the state is the result of some prefix (guarantee G2).
+// AnyPrefix requires no particular write, only that the state is the result of some prefix
+// (guarantee G2).
 func AnyPrefix() Demand { return Demand{} }
 
-// Check verifies that s is the state after a prefix of the current round's writes, and that the prefix contains every
-// write that d requires. The package documentation defines a prefix. The error describes the violation.
+// Check verifies that s is the state after a prefix of the current round's writes, and that the
+// prefix contains every write that d requires. The package documentation defines a prefix. The
+// error describes the violation.
 func (h *History) Check(s State, d Demand) error {
 	return (&checker{round: h.round(), state: s}).check(d)
 }
 
-// CheckVolumes is like Check for a subset of the volumes, such as one group. It ignores the writes to other volumes and
-// their blocks in s. Flushes to any volume still count, so d must not be a power loss demand.
+// CheckVolumes is like Check for a subset of the volumes, such as one group. It ignores the writes
+// to other volumes and their blocks in s. Flushes to any volume still count, so d must not be a
+// power loss demand.
 func (h *History) CheckVolumes(s State, d Demand, volumes ...uint32) error {
 	c := &checker{round: h.round(), state: s.Of(volumes...)}
 	c.initial = State(c.initial).Of(volumes...)
@@ -60,6 +64,7 @@ func (c *checker) check(d Demand) error {
 	if err := c.checkLost(); err != nil {
 		return err
 	}
+
 	c.demand(d)
 	c.closePrefix()
 	if err := c.checkPairs(); err != nil {
@@ -68,7 +73,8 @@ func (c *checker) check(d Demand) error {
 	return c.checkOrder()
 }
 
-// checker holds the state of one Check. in[i] reports whether ops[i] is in the smallest possible prefix.
+// checker holds the state of one Check. in[i] reports whether ops[i] is in the smallest possible
+// prefix.
 type checker struct {
 	round
 	state   State
@@ -115,10 +121,12 @@ func (c *checker) attribute() error {
 			c.include(c.op(id))
 		}
 	}
+
 	return nil
 }
 
-// checkLost fails if a block had data at the start of the round and now reads as zeroes, although no request zeroed it.
+// checkLost fails if a block had data at the start of the round and now reads as zeroes, although
+// no request zeroed it.
 func (c *checker) checkLost() error {
 	for p, id := range c.initial {
 		if c.state[p] == 0 && !slices.ContainsFunc(c.touched[p], func(op *Op) bool { return op.Zero }) {
@@ -136,6 +144,7 @@ func (c *checker) demand(d Demand) {
 			covered = max(covered, f.submitted)
 		}
 	}
+
 	for _, op := range c.ops {
 		durable := op.Answered < covered || op.FUA && op.Answered != never && op.Answered < d.durable
 		if durable || op.Answered != never && op.Answered < d.answered {
@@ -144,8 +153,8 @@ func (c *checker) demand(d Demand) {
 	}
 }
 
-// closePrefix adds each write that was acknowledged before some write of the prefix was submitted. The added writes were
-// submitted even earlier, so one pass is enough.
+// closePrefix adds each write that was acknowledged before some write of the prefix was submitted.
+// The added writes were submitted even earlier, so one pass is enough.
 func (c *checker) closePrefix() {
 	var last Tick
 	for _, op := range c.ops {
@@ -160,7 +169,8 @@ func (c *checker) closePrefix() {
 	}
 }
 
-// checkPairs finds violations that involve only two writes. It runs before checkOrder because its messages are clearer.
+// checkPairs finds violations that involve only two writes. It runs before checkOrder because its
+// messages are clearer.
 func (c *checker) checkPairs() error {
 	for p, ops := range c.touched {
 		id := c.state[p]
@@ -180,6 +190,7 @@ func (c *checker) checkPairs() error {
 			return fmt.Errorf("%w: %v shows %s, but %s must have come later", ErrViolation, p, c.show(id, p), c.show(op.ID, p))
 		}
 	}
+
 	return nil
 }
 
@@ -200,15 +211,18 @@ func (c *checker) show(id ID, p Place) string {
 	if id < c.first {
 		return fmt.Sprintf("write %d of an earlier round", id)
 	}
+
 	op := c.op(id)
 	kind := "write"
 	if op.Zero {
 		kind = "zeroing"
 	}
+
 	answer := "not answered"
 	if op.Answered != never {
 		answer = fmt.Sprintf("answered at %d", op.Answered)
 	}
+
 	return fmt.Sprintf("%s %d of %d blocks at %d (submitted at %d, %s)",
 		kind, id, op.Blocks, op.Place.Block, op.Submitted, answer)
 }

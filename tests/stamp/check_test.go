@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// story builds a history for table tests. "+3:5" submits write 3 at block 5, "+3:5-7" at blocks 5 to 7, "+3:5z" as zeroes and "+3:5f" with
-// FUA. "=3" acknowledges write 3, and "F" flushes.
+// story builds a history for table tests. "+3:5" submits write 3 at block 5, "+3:5-7" at blocks 5
+// to 7, "+3:5z" as zeroes and "+3:5f" with FUA. "=3" acknowledges write 3, and "F" flushes.
 func story(t *testing.T, steps string) *History {
 	t.Helper()
 	h := NewHistory(7)
@@ -32,6 +32,7 @@ func story(t *testing.T, steps string) *History {
 			}
 		}
 	}
+
 	return h
 }
 
@@ -108,7 +109,9 @@ func TestNextRound(t *testing.T) {
 	if err := h.Check(blocks("103"), ProcessDeath()); err != nil {
 		t.Fatal(err)
 	}
+
 	h.Continue(blocks("103"))
+
 	for state, ok := range map[string]bool{
 		"103": true,
 		"123": false, // write 2 was cut off and came back
@@ -119,6 +122,7 @@ func TestNextRound(t *testing.T) {
 			t.Errorf("%q in the second round: %v, want accepted %v", state, err, ok)
 		}
 	}
+
 	h.Answer(h.Submit(Place{0, 2}, 1, false, false))
 	if err := h.Check(blocks("104"), ProcessDeath()); err != nil {
 		t.Error(err)
@@ -128,7 +132,8 @@ func TestNextRound(t *testing.T) {
 	}
 }
 
-// world is a model in which each write takes its place in the order at any time between submission and acknowledgement.
+// world is a model in which each write takes its place in the order at any time between submission
+// and acknowledgement.
 type world struct {
 	h       *History
 	flying  []*Op // submitted, not yet in the order
@@ -161,6 +166,7 @@ func run(t *rapid.T, blocks int64) *world {
 			}
 		}
 	}
+
 	return w
 }
 
@@ -209,12 +215,14 @@ func TestCheckEqualsBruteForce(t *testing.T) {
 			h.Answer(flying[i])
 			flying = append(flying[:i:i], flying[i+1:]...)
 		}
+
 		s := State{}
 		for b := range int64(3) {
 			if id := ID(rapid.IntRange(0, n).Draw(t, "shows")); id != 0 {
 				s[Place{0, b}] = id
 			}
 		}
+
 		for name, d := range map[string]Demand{"any": AnyPrefix(), "process death": ProcessDeath()} {
 			got, want := h.Check(s, d) == nil, bruteForce(ops, nil, s, d)
 			if got != want {
@@ -229,6 +237,7 @@ func bruteForce(ops, chosen []*Op, s State, d Demand) bool {
 	if maps.Equal(after(chosen), s) && holds(ops, chosen, d) {
 		return true
 	}
+
 	for _, op := range ops {
 		if contains(chosen, op) || !ready(ops, chosen, op) {
 			continue
@@ -237,6 +246,7 @@ func bruteForce(ops, chosen []*Op, s State, d Demand) bool {
 			return true
 		}
 	}
+
 	return false
 }
 

@@ -22,10 +22,12 @@ type Op struct {
 	Answered  Tick // after a successful reply was received; never if there was none
 }
 
-// flush is an acknowledged flush request. It covers the writes that were acknowledged before it was submitted.
+// flush is an acknowledged flush request. It covers the writes that were acknowledged before it was
+// submitted.
 type flush struct{ submitted, answered Tick }
 
-// History records what a workload did, and the state from which it started. All methods may be called concurrently.
+// History records what a workload did, and the state from which it started. All methods may be
+// called concurrently.
 type History struct {
 	seed uint64
 
@@ -39,8 +41,8 @@ type History struct {
 	}
 }
 
-// NewHistory returns an empty history for volumes that hold only zeroes. The seed distinguishes its stamps from those of
-// other histories.
+// NewHistory returns an empty history for volumes that hold only zeroes. The seed distinguishes its
+// stamps from those of other histories.
 func NewHistory(seed uint64) *History {
 	h := &History{seed: seed}
 	h.mu.initial = map[Place]ID{}
@@ -63,10 +65,17 @@ func (h *History) tickLocked() Tick {
 func (h *History) Submit(place Place, blocks int64, zero, fua bool) *Op {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	op := &Op{
-		ID: ID(len(h.mu.ops) + 1), Place: place, Blocks: blocks, Zero: zero, FUA: fua,
-		Submitted: h.tickLocked(), Answered: never,
+		ID:        ID(len(h.mu.ops) + 1),
+		Place:     place,
+		Blocks:    blocks,
+		Zero:      zero,
+		FUA:       fua,
+		Submitted: h.tickLocked(),
+		Answered:  never,
 	}
+
 	h.mu.ops = append(h.mu.ops, op)
 	return op
 }
@@ -110,8 +119,9 @@ func (h *History) Payload(op *Op, p []byte) {
 	}
 }
 
-// Continue starts a new round from s, a state that Check accepted. No request may be in flight. Earlier writes that are
-// not visible in s count as lost, and it is a violation if one of their stamps appears later.
+// Continue starts a new round from s, a state that Check accepted. No request may be in flight.
+// Earlier writes that are not visible in s count as lost, and it is a violation if one of their
+// stamps appears later.
 func (h *History) Continue(s State) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

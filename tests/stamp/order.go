@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// order is the "comes before" graph. It has a node for each op of the prefix and for each acknowledgement. Edges lead
-// from an op to its acknowledgement, from each acknowledgement to the next, and to an op from the last acknowledgement
-// before its submission. This represents the order in time with a constant number of edges per op.
+// order is the "comes before" graph. It has a node for each op of the prefix and for each
+// acknowledgement. Edges lead from an op to its acknowledgement, from each acknowledgement to the
+// next, and to an op from the last acknowledgement before its submission. This represents the order
+// in time with a constant number of edges per op.
 type order struct {
 	edges [][]int32
 	need  []int32 // for each node, the incoming edges that sort has not removed yet
@@ -28,6 +29,7 @@ func (c *checker) checkOrder() error {
 			prefix = append(prefix, op)
 		}
 	}
+
 	g := c.timeOrder(prefix)
 	for p, ops := range c.touched {
 		last, stamped := node[c.state[p]]
@@ -40,6 +42,7 @@ func (c *checker) checkOrder() error {
 			}
 		}
 	}
+
 	if left := g.sort(); left > 0 {
 		return fmt.Errorf("%w: no order of the %d writes leaves this state; %s", ErrViolation, len(prefix), c.cycle(g, prefix))
 	}
@@ -53,12 +56,14 @@ func (c *checker) timeOrder(prefix []*Op) *order {
 			byAnswer = append(byAnswer, int32(i))
 		}
 	}
+
 	slices.SortFunc(byAnswer, func(a, b int32) int {
 		if prefix[a].Answered < prefix[b].Answered {
 			return -1
 		}
 		return 1
 	})
+
 	n := len(prefix)
 	g := &order{edges: make([][]int32, n+len(byAnswer)), need: make([]int32, n+len(byAnswer))}
 	for k, i := range byAnswer {
@@ -67,6 +72,7 @@ func (c *checker) timeOrder(prefix []*Op) *order {
 			g.edge(int32(n+k-1), int32(n+k))
 		}
 	}
+
 	for i, op := range prefix {
 		k, _ := slices.BinarySearchFunc(byAnswer, op.Submitted, func(a int32, t Tick) int {
 			if prefix[a].Answered < t {
@@ -78,10 +84,12 @@ func (c *checker) timeOrder(prefix []*Op) *order {
 			g.edge(int32(n+k-1), int32(i))
 		}
 	}
+
 	return g
 }
 
-// sort runs a topological sort and returns the number of nodes left over, which are on a cycle or reachable from one.
+// sort runs a topological sort and returns the number of nodes left over, which are on a cycle or
+// reachable from one.
 func (g *order) sort() int {
 	var ready []int32
 	for i, n := range g.need {
@@ -89,6 +97,7 @@ func (g *order) sort() int {
 			ready = append(ready, int32(i))
 		}
 	}
+
 	left := len(g.need)
 	for len(ready) > 0 {
 		i := ready[len(ready)-1]
@@ -100,11 +109,12 @@ func (g *order) sort() int {
 			}
 		}
 	}
+
 	return left
 }
 
-// cycle describes one cycle among the nodes that sort left over. Every such node has a predecessor that is left over
-// too, so walking backwards comes to a cycle.
+// cycle describes one cycle among the nodes that sort left over. Every such node has a predecessor
+// that is left over too, so walking backwards comes to a cycle.
 func (c *checker) cycle(g *order, prefix []*Op) string {
 	before := map[int32]int32{}
 	for from, tos := range g.edges {
@@ -114,21 +124,25 @@ func (c *checker) cycle(g *order, prefix []*Op) string {
 			}
 		}
 	}
+
 	var at int32
 	for to := range before {
 		at = to
 		break
 	}
+
 	seen := map[int32]bool{}
 	for !seen[at] {
 		seen[at] = true
 		at = before[at]
 	}
+
 	text := "a circle:"
 	for start, first := at, true; first || at != start; at, first = before[at], false {
 		if int(at) < len(prefix) {
 			text += " " + c.show(prefix[at].ID, Place{}) + " after"
 		}
 	}
+
 	return text
 }

@@ -24,8 +24,8 @@ type Reader interface {
 	ReadAt(p []byte, off int64) error
 }
 
-// ReadState reads a volume of size bytes from r and adds its stamps to s. It fails at the first block that is torn,
-// misplaced or from another history.
+// ReadState reads a volume of size bytes from r and adds its stamps to s. It fails at the first
+// block that is torn, misplaced or from another history.
 func (h *History) ReadState(s State, volume uint32, r Reader, size int64) error {
 	buf := make([]byte, 1<<20)
 	for off := int64(0); off < size; off += int64(len(buf)) {
@@ -33,6 +33,7 @@ func (h *History) ReadState(s State, volume uint32, r Reader, size int64) error 
 		if err := r.ReadAt(p, off); err != nil {
 			return fmt.Errorf("read volume %d at %d+%d: %w", volume, off, len(p), err)
 		}
+
 		for i := 0; i+BlockSize <= len(p); i += BlockSize {
 			place := Place{volume, (off + int64(i)) / BlockSize}
 			id, err := read(p[i:i+BlockSize], h.seed, place)
@@ -44,5 +45,6 @@ func (h *History) ReadState(s State, volume uint32, r Reader, size int64) error 
 			}
 		}
 	}
+
 	return nil
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// mortal fails every request after a number of writes. spoil, if set, modifies the data that it stores.
+// mortal fails every request after a number of writes. spoil, if set, modifies the data that it
+// stores.
 type mortal struct {
 	target.Device
 	mu    sync.Mutex
@@ -85,6 +86,7 @@ func TestMisplacedBlockIsSeen(t *testing.T) {
 	op := h.Submit(Place{3, 1}, 1, false, false)
 	p := make([]byte, BlockSize)
 	h.Payload(op, p)
+
 	if err := dev.WriteAt(p, 2*BlockSize, false); err != nil {
 		t.Fatal(err)
 	}

@@ -6,10 +6,11 @@
 //   - The full tier is `make test-full`. It runs every test at full length without the race detector, and with -short under it.
 //   - The soak tier is the first part of `make soak`. It has only runs with the race detector, including the slow ones.
 //
-// Plain `go test` runs the tests of the quick tier, or those that -run selects from any tier. Package testenv arranges that.
+// Plain `go test` runs the tests of the quick tier, or those that -run selects from any tier.
+// Package testenv arranges that.
 //
-// The race detector is used only for packages that start goroutines. The doc comment of a test may have one directive for its
-// tier, and one for the race detector:
+// The race detector is used only for packages that start goroutines. The doc comment of a test may
+// have one directive for its tier, and one for the race detector:
 //
 //	//weir:extra           The test runs in the extra tier instead of the quick tier.
 //	//weir:full-only       The test runs only in the full tier.
@@ -18,6 +19,7 @@
 //	//weir:no-race         No tier runs the test with the race detector.
 //	//weir:race            All tiers but the quick one run the test with the race detector.
 //
-// Above the package clause of a test file, //weir:race-soak-only applies to the whole package. Packages whose tests start
-// whole clusters or servers use it, and mark the tests that exercise concurrency with //weir:race.
+// Above the package clause of a test file, //weir:race-soak-only applies to the whole package.
+// Packages whose tests start whole clusters or servers use it, and mark the tests that exercise
+// concurrency with //weir:race.
 package suite

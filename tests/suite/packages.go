@@ -23,8 +23,8 @@ type Package struct {
 	RaceSoakOnly bool     // the directive RaceSoakOnly applies to all tests that have no other
 }
 
-// External reports whether the package's tests only drive other processes or read the source, so that the race
-// detector would see no product code.
+// External reports whether the package's tests only drive other processes or read the source, so
+// that the race detector would see no product code.
 func (p *Package) External() bool {
 	name, ok := strings.CutPrefix(p.Path, "tests/")
 	return ok && slices.Contains([]string{"system", "operator", "site", "browser", "lint", "packaged", "follow", "restore"}, name)
@@ -67,15 +67,18 @@ type listed struct {
 	TestImports, XTestImports          []string
 }
 
-// Load returns the packages that match the patterns and have tests. Patterns are those of the go command.
+// Load returns the packages that match the patterns and have tests. Patterns are those of the go
+// command.
 func Load(ctx context.Context, patterns ...string) ([]*Package, error) {
 	const fields = "-json=Dir,Module,GoFiles,TestGoFiles,XTestGoFiles,TestImports,XTestImports"
 	cmd := exec.CommandContext(ctx, "go", append([]string{"list", fields}, patterns...)...)
 	cmd.Stderr = os.Stderr
+
 	out, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("go list %s: %w", strings.Join(patterns, " "), err)
 	}
+
 	var packages []*Package
 	for decoder := json.NewDecoder(bytes.NewReader(out)); decoder.More(); {
 		var l listed
@@ -90,6 +93,7 @@ func Load(ctx context.Context, patterns ...string) ([]*Package, error) {
 			packages = append(packages, p)
 		}
 	}
+
 	return packages, nil
 }
 
@@ -98,22 +102,27 @@ func (l listed) parse() (*Package, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p := &Package{Path: path, TestImports: slices.Concat(l.TestImports, l.XTestImports)}
 	for _, name := range slices.Concat(l.GoFiles, l.TestGoFiles, l.XTestGoFiles) {
 		file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(l.Dir, name), nil, parser.ParseComments)
 		if err != nil {
 			return nil, err
 		}
+
 		p.Concurrent = p.Concurrent || startsGoroutines(file)
 		if !strings.HasSuffix(name, "_test.go") {
 			continue
 		}
+
 		p.RaceSoakOnly = p.RaceSoakOnly || raceSoakOnly(file)
 		tests, err := Tests(file)
 		if err != nil {
 			return nil, fmt.Errorf("%s/%s: %w", path, name, err)
 		}
+
 		p.Tests = append(p.Tests, tests...)
 	}
+
 	return p, nil
 }

@@ -65,11 +65,13 @@ func Tests(file *ast.File) ([]Test, error) {
 		}
 		tests = append(tests, test)
 	}
+
 	for _, example := range doc.Examples(file) {
 		if example.Output != "" || example.EmptyOutput {
 			tests = append(tests, Test{Name: "Example" + example.Name})
 		}
 	}
+
 	return tests, nil
 }
 
@@ -88,10 +90,12 @@ func parseTest(fn *ast.FuncDecl) (Test, error) {
 	if fn.Doc == nil {
 		return test, nil
 	}
+
 	for _, comment := range fn.Doc.List {
 		if !strings.HasPrefix(comment.Text, "//weir:") {
 			continue
 		}
+
 		var field *Directive
 		switch Directive(comment.Text) {
 		case ExtraTier, FullOnly, Heavy:
@@ -101,16 +105,19 @@ func parseTest(fn *ast.FuncDecl) (Test, error) {
 		default:
 			return test, fmt.Errorf("%s has the unknown directive %s", test.Name, comment.Text)
 		}
+
 		if *field != "" {
 			return test, fmt.Errorf("%s has both %s and %s", test.Name, *field, comment.Text)
 		}
+
 		*field = Directive(comment.Text)
 	}
+
 	return test, nil
 }
 
-// startsGoroutines reports whether a file has a go statement, or calls a function that starts a goroutine, such as
-// WaitGroup.Go or time.AfterFunc.
+// startsGoroutines reports whether a file has a go statement, or calls a function that starts a
+// goroutine, such as WaitGroup.Go or time.AfterFunc.
 func startsGoroutines(file *ast.File) (found bool) {
 	ast.Inspect(file, func(n ast.Node) bool {
 		switch n := n.(type) {

@@ -37,6 +37,7 @@ func ExampleF() {
 	if want := []Test{{Name: "TestA"}, {"TestB", FullOnly, NoRace}, {Name: "FuzzC"}, {Name: "ExampleF"}}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
+
 	for _, directives := range []string{"//weir:full\n", "//weir:full-only\n//weir:extra\n"} {
 		if _, err := Tests(parse(t, directives+"func TestA(t *testing.T) {}")); err == nil {
 			t.Errorf("%q is accepted", directives)
@@ -77,7 +78,12 @@ func TestModes(t *testing.T) {
 }
 
 func TestStartsGoroutines(t *testing.T) {
-	for body, want := range map[string]bool{"go f()": true, "wg.Go(f)": true, "time.AfterFunc(d, f)": true, "mu.Lock()": false} {
+	for body, want := range map[string]bool{
+		"go f()":               true,
+		"wg.Go(f)":             true,
+		"time.AfterFunc(d, f)": true,
+		"mu.Lock()":            false,
+	} {
 		if got := startsGoroutines(parse(t, "func f() { "+body+"; x.Y() }")); got != want {
 			t.Errorf("%s: got %v, want %v", body, got, want)
 		}

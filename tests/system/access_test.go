@@ -34,8 +34,12 @@ type authority struct {
 
 func newAuthority(t *testing.T) *authority {
 	a := &authority{t: t}
-	a.cert, a.key = a.sign(&x509.Certificate{Subject: pkix.Name{CommonName: "test authority"}, IsCA: true, BasicConstraintsValid: true,
-		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature})
+	a.cert, a.key = a.sign(&x509.Certificate{
+		Subject:               pkix.Name{CommonName: "test authority"},
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature,
+	})
 	return a
 }
 
@@ -46,16 +50,19 @@ func (a *authority) sign(c *x509.Certificate) (*x509.Certificate, *ecdsa.Private
 	if err != nil {
 		a.t.Fatal(err)
 	}
+
 	c.SerialNumber = big.NewInt(time.Now().UnixNano())
 	c.NotBefore, c.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
 	parent, signer := a.cert, a.key
 	if parent == nil {
 		parent, signer = c, key
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, c, parent, key.Public(), signer)
 	if err != nil {
 		a.t.Fatal(err)
 	}
+
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		a.t.Fatal(err)
@@ -66,16 +73,23 @@ func (a *authority) sign(c *x509.Certificate) (*x509.Certificate, *ecdsa.Private
 // issue writes NAME-cert.pem and NAME-key.pem with a certificate for name, and ca-cert.pem.
 func (a *authority) issue(dir, file, name string) {
 	a.t.Helper()
-	cert, key := a.sign(&x509.Certificate{Subject: pkix.Name{CommonName: name}, DNSNames: []string{"localhost"},
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, KeyUsage: x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}})
+	cert, key := a.sign(&x509.Certificate{
+		Subject:     pkix.Name{CommonName: name},
+		DNSNames:    []string{"localhost"},
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+	})
+
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		a.t.Fatal(err)
 	}
+
 	for name, block := range map[string]*pem.Block{
-		"ca-cert.pem": {Type: "CERTIFICATE", Bytes: a.cert.Raw}, file + "-cert.pem": {Type: "CERTIFICATE", Bytes: cert.Raw},
-		file + "-key.pem": {Type: "PRIVATE KEY", Bytes: der},
+		"ca-cert.pem":      {Type: "CERTIFICATE", Bytes: a.cert.Raw},
+		file + "-cert.pem": {Type: "CERTIFICATE", Bytes: cert.Raw},
+		file + "-key.pem":  {Type: "PRIVATE KEY", Bytes: der},
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(block), 0o600); err != nil {
 			a.t.Fatal(err)
@@ -113,14 +127,15 @@ func logOf(t *testing.T, d *harness.Daemon) string {
 	return string(b)
 }
 
-// The NBD frontend rejects TLS clients without a certificate from the CA, allows client names per volume, and reloads certificates when
-// their files change.
+// The NBD frontend rejects TLS clients without a certificate from the CA, allows client names per
+// volume, and reloads certificates when their files change.
 func TestTLS(t *testing.T) {
 	testenv.Need(t, "nbdinfo", "qemu-img")
 	ctx := testContext(t, 3*time.Minute)
 	ca, dir := newAuthority(t), t.TempDir()
 	ca.issue(dir, "server", "gateway")
 	ca.issue(dir, "client", "web")
+
 	at := func(f string) string { return filepath.Join(dir, f) }
 	d := start(t, ctx, upSpec(t, "--volume", "v:8M", "--nbd-tls", "require", "--nbd-tls-cert", at("server-cert.pem"),
 		"--nbd-tls-key", at("server-key.pem"), "--nbd-tls-clients", at("ca-cert.pem")))
@@ -128,6 +143,7 @@ func TestTLS(t *testing.T) {
 	if got := strings.TrimSpace(run(t, ctx, "nbdinfo", "--size", uri(dir))); got != "8388608" {
 		t.Errorf("size %s over TLS", got)
 	}
+
 	tls := "--object=tls-creds-x509,id=t,endpoint=client,dir=" + dir
 	host, port, _ := net.SplitHostPort(d.Addresses.NBD)
 	run(t, ctx, "qemu-img", "info", tls, "--image-opts", "driver=nbd,host="+host+",port="+port+",export=v,tls-creds=t")
@@ -152,9 +168,11 @@ func TestTLS(t *testing.T) {
 	fails(t, ctx, "nbdinfo", "--size", uri(reader))
 	next.issue(dir, "client", "web")
 	run(t, ctx, "nbdinfo", "--size", uri(dir))
+
 	if err := os.WriteFile(at("server-cert.pem"), []byte("not a certificate"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	run(t, ctx, "nbdinfo", "--size", uri(dir)) // the frontend keeps its current certificates
 	wants(t, logOf(t, d), "the NBD server keeps its current certificates")
 }
@@ -172,6 +190,7 @@ func TestOwnCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	run(t, ctx, "nbdinfo", "--size", "nbds://"+d.Addresses.NBD+"/v?tls-certificates="+dir)
 	run(t, ctx, "nbdinfo", "--size", nbdURI(d, "v"))
 	host, port, _ := net.SplitHostPort(d.Addresses.NBD)
@@ -183,13 +202,14 @@ const (
 	targetSecret = "battery staple 2"
 )
 
-// One-way and mutual CHAP work with third-party initiators. No secret appears in clear text on disk, in the log or in a response. The
-// access rules and a persistent reservation survive a kill.
+// One-way and mutual CHAP work with third-party initiators. No secret appears in clear text on
+// disk, in the log or in a response. The access rules and a persistent reservation survive a kill.
 func TestCHAP(t *testing.T) {
 	testenv.Need(t, "iscsi-ls", "iscsi-inq", "qemu-img")
 	ctx := testContext(t, 3*time.Minute)
 	spec := upSpec(t, "--volume", "v:8M")
 	d := start(t, ctx, spec)
+
 	dir := t.TempDir()
 	secret := strings.ReplaceAll(chapSecret, " ", "-")
 	mutual := strings.ReplaceAll(targetSecret, " ", "-")
@@ -198,13 +218,16 @@ func TestCHAP(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	shown := weir(t, ctx, d, "volume", "access", "set", "v", "--user", "alice="+filepath.Join(dir, "alice"),
 		"--mutual", "gateway="+filepath.Join(dir, "gateway"))
 	shown += weir(t, ctx, d, "volume", "access", "show", "v", "--json")
 	wants(t, shown, "alice", "gateway")
+
 	uri := func(user string, query string) string {
 		return "iscsi://" + user + d.Addresses.ISCSI + "/iqn.2026-11.io.weir:v/0" + query
 	}
+
 	check := func() {
 		t.Helper()
 		good := uri("alice%"+secret+"@", "")
@@ -213,6 +236,7 @@ func TestCHAP(t *testing.T) {
 		wants(t, run(t, ctx, "qemu-img", "info", "-f", "raw", good), "8 MiB")
 		run(t, ctx, "iscsi-inq", uri("alice%"+secret+"@", "?target_user=gateway&target_password="+mutual))
 	}
+
 	check()
 	fails(t, ctx, "iscsi-inq", uri("", ""))
 	fails(t, ctx, "iscsi-inq", uri("alice%wrong-secret-12@", ""))
@@ -225,15 +249,18 @@ func TestCHAP(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	reserveAndKeep(t, i)
 	if err := d.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	_ = i.Logout() // its connection has ended
 	d = start(t, ctx, spec)
 	check()
 	other := opt
 	other.Name = "iqn.2026-11.io.weir.test:other"
+
 	i, err = initiator.Dial(ctx, d.Addresses.ISCSI, "iqn.2026-11.io.weir:v", other)
 	if err != nil {
 		t.Fatal(err)
@@ -241,6 +268,7 @@ func TestCHAP(t *testing.T) {
 	if err := i.WriteAt(make([]byte, 512), 0, false); err == nil {
 		t.Error("the reservation is not there after a restart")
 	}
+
 	_ = i.Logout()
 	for _, s := range []string{secret, mutual} {
 		if strings.Contains(shown, s) {
@@ -257,7 +285,18 @@ func reserveAndKeep(t *testing.T, i *initiator.Session) {
 	register[15], register[20] = 0x42, 1
 	take := make([]byte, 24)
 	take[7] = 0x42
-	for _, c := range []struct{ cdb, param []byte }{{[]byte{0: 0x5f, 8: 24, 9: 0}, register}, {[]byte{0: 0x5f, 1: 1, 2: 1, 8: 24, 9: 0}, take}} {
+
+	for _, c := range []struct{ cdb, param []byte }{{[]byte{
+		0: 0x5f,
+		8: 24,
+		9: 0,
+	}, register}, {[]byte{
+		0: 0x5f,
+		1: 1,
+		2: 1,
+		8: 24,
+		9: 0,
+	}, take}} {
 		if _, err := i.Command(c.cdb, c.param, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -274,6 +313,7 @@ func inClear(t *testing.T, d *harness.Daemon, secret string) {
 		}
 		return err
 	}
+
 	err := filepath.WalkDir(filepath.Join(d.Data, "access"), func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			return err
@@ -307,6 +347,7 @@ func TestSecondWriterIsTold(t *testing.T) {
 	if err := i.WriteAt(make([]byte, 512), 0, false); err != nil { // an idle login keeps nobody out
 		t.Fatal(err)
 	}
+
 	told := fails(t, ctx, "qemu-img", "info", "-f", "raw", nbdURI(d, "v"))
 	wants(t, told, "in use for writing by initiator", "weir session drop", "weir volume access set v --sharing on")
 	fails(t, ctx, "nbdinfo", "--map", nbdURI(d, "v"))
@@ -316,6 +357,7 @@ func TestSecondWriterIsTold(t *testing.T) {
 	if err := json.Unmarshal([]byte(weir(t, ctx, d, "session", "list", "--json")), &list); err != nil || len(list) != 1 || list[0].Door != "iscsi" {
 		t.Fatalf("sessions %+v, %v", list, err)
 	}
+
 	weir(t, ctx, d, "session", "drop", list[0].ID)
 	run(t, ctx, "nbdinfo", "--map", nbdURI(d, "v"))
 	_ = i.Logout() // its session was dropped
@@ -324,9 +366,11 @@ func TestSecondWriterIsTold(t *testing.T) {
 	if _, err := initiator.Dial(ctx, d.Addresses.ISCSI, "iqn.2026-11.io.weir:v", initiator.Options{}); err == nil {
 		t.Error("an iSCSI writer was let in beside an NBD writer")
 	}
+
 	wants(t, logOf(t, d), "was refused", "weir session drop")
 	weir(t, ctx, d, "volume", "access", "set", "v", "--sharing", "on")
 	run(t, ctx, "qemu-img", "info", "-f", "raw", iscsiURI(d, "v"))
+
 	if err := c.ReadAt(make([]byte, 512), 0); err != nil {
 		t.Error(err)
 	}

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// timeServer answers SNTP (RFC 4330, section 4) at port 123 of this machine, which a guest reaches as 10.0.2.2, until the test ends.
+// timeServer answers SNTP (RFC 4330, section 4) at port 123 of this machine, which a guest reaches
+// as 10.0.2.2, until the test ends.
 func timeServer(t *testing.T) {
 	t.Helper()
 	testenv.NeedRoot(t, "mount file systems")
@@ -21,6 +22,7 @@ func timeServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -35,6 +37,7 @@ func timeServer(t *testing.T) {
 			}
 		}
 	}()
+
 	t.Cleanup(func() {
 		_ = c.Close()
 		<-ended
@@ -54,8 +57,8 @@ func timeAnswer(q []byte, now time.Time) []byte {
 	return a
 }
 
-// TestApplianceSetsItsClock boots an appliance whose clock is a day behind. It must set the clock from the time server in its seed,
-// whose name is below .local.
+// TestApplianceSetsItsClock boots an appliance whose clock is a day behind. It must set the clock
+// from the time server in its seed, whose name is below .local.
 func TestApplianceSetsItsClock(t *testing.T) {
 	image := applianceImage(t)
 	testenv.Need(t, "dnsmasq")
@@ -69,6 +72,7 @@ func TestApplianceSetsItsClock(t *testing.T) {
 	m.seed(t, ctx, "weir:\n  format_data_disk: true\n  network: {address: 10.0.2.15/24, dns: [10.0.2.2]}\n  ntp: [time.corp.local]\n"+
 		"  roles:\n    up: {admin: \"0.0.0.0:8480\"}\n")
 	m.boot(t, ctx)
+
 	h := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}, Timeout: 10 * time.Second}
 	waits(t, ctx, "the appliance knows what time it is", func() error {
 		r, err := h.Get("https://" + page + "/healthz")

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// The appliance has the binary's licence notices and the copyright file of each Debian package, including those that only boot it.
+// The appliance has the binary's licence notices and the copyright file of each Debian package,
+// including those that only boot it.
 func TestApplianceNotices(t *testing.T) {
 	built, dir, ctx := filepath.Dir(applianceImage(t)), t.TempDir(), testContext(t, 5*time.Minute)
 	run(t, ctx, "tar", "-C", dir, "-xf", filepath.Join(built, "weir.update"), "root.squashfs")
@@ -21,10 +22,12 @@ func TestApplianceNotices(t *testing.T) {
 			t.Errorf("package %s has no copyright file: %v", name, err)
 		}
 	}
+
 	bill, err := os.ReadFile(filepath.Join(built, "weir.spdx.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, name := range []string{"linux-image-", "busybox-static", "grub-pc-bin", "grub-efi-amd64-bin"} {
 		if !strings.Contains(string(bill), name) {
 			t.Errorf("the bill of materials lacks %s", name)

@@ -28,17 +28,20 @@ const pairSeed = `weir:
     %s
 `
 
-// TestAppliancePair sets up a pair from two seeds, and cuts the power of the primary under a writing host. The appliance runs the gateway
-// with the package's unit, so this also shows that its sandbox allows everything that a pair needs.
+// TestAppliancePair sets up a pair from two seeds, and cuts the power of the primary under a
+// writing host. The appliance runs the gateway with the package's unit, so this also shows that its
+// sandbox allows everything that a pair needs.
 func TestAppliancePair(t *testing.T) {
 	image := applianceImage(t)
 	s := newTwoGateways(t)
 	if s == nil {
 		return
 	}
+
 	ctx := testContext(t, 40*time.Minute)
 	token, err := os.ReadFile(filepath.Join(s.dir, "cluster-token"))
 	s.must(err)
+
 	boot := func(name, pairKeys, setting, file string) *machine {
 		s.must(s.net.Unplug(ctx, name)) // the appliance takes the place of this namespace
 		m := newMachine(t, image, nil)
@@ -48,6 +51,7 @@ func TestAppliancePair(t *testing.T) {
 		m.boot(t, ctx)
 		return m
 	}
+
 	shows := func(m *machine, text string) {
 		waits(t, ctx, "the console shows "+text, func() error {
 			if out := m.console(); !strings.Contains(out, text) {
@@ -56,6 +60,7 @@ func TestAppliancePair(t *testing.T) {
 			return nil
 		})
 	}
+
 	secondary := boot("gw2", ", join: "+s.net.Address("gw1"), "", "")
 	primary := boot("gw1", "", "token_file: /etc/weir/cluster-token", "cluster-token: "+string(token))
 	shows(secondary, "are in sync")

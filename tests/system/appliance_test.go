@@ -21,8 +21,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// machine is the appliance running in QEMU. A power cut loses the write cache of its data disk: nbdkit's cache filter holds the unflushed
-// data and is killed together with QEMU.
+// machine is the appliance running in QEMU. A power cut loses the write cache of its data disk:
+// nbdkit's cache filter holds the unflushed data and is killed together with QEMU.
 type machine struct {
 	dir     string
 	image   string
@@ -45,11 +45,13 @@ func applianceImage(t *testing.T) string {
 	if !*vm {
 		t.Skip("needs the image of the appliance; run by make test-vm")
 	}
+
 	testenv.Need(t, "qemu-system-x86_64", "qemu-img", "nbdkit", "mkfs.vfat", "mcopy")
 	root, err := harness.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	image := filepath.Join(root, "build", "image", "weir.qcow2")
 	if _, err := os.Stat(image); err != nil {
 		testenv.Missing(t, "%v: run make image first", err)
@@ -57,7 +59,8 @@ func applianceImage(t *testing.T) string {
 	return image
 }
 
-// newMachine creates an appliance with an empty data disk. ports maps guest ports to the local addresses that forward to them.
+// newMachine creates an appliance with an empty data disk. ports maps guest ports to the local
+// addresses that forward to them.
 func newMachine(t *testing.T, image string, ports map[int]string) *machine {
 	t.Helper()
 	m := &machine{dir: t.TempDir(), image: image}
@@ -68,6 +71,7 @@ func newMachine(t *testing.T, image string, ports map[int]string) *machine {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for inside, address := range ports {
 		m.forward += fmt.Sprintf(",hostfwd=tcp:%s-:%d", address, inside)
 	}
@@ -95,30 +99,37 @@ func (m *machine) boot(t *testing.T, ctx context.Context) {
 	t.Helper()
 	system, socket := filepath.Join(m.dir, "system"), filepath.Join(m.dir, "data.sock")
 	_ = os.Remove(socket)
+
 	if _, err := os.Stat(system); err != nil || !m.keeps {
 		run(t, ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-b", m.image, "-F", strings.TrimPrefix(filepath.Ext(m.image), "."), system)
 	}
+
 	m.run(t, exec.CommandContext(ctx, "nbdkit", "-f", "-U", socket, "--filter=cache", "file", filepath.Join(m.dir, "data"), "cache=writeback"))
 	waits(t, ctx, "the data disk is served", func() error {
 		_, err := os.Stat(socket)
 		return err
 	})
+
 	network, card := fmt.Sprintf("user,id=n,restrict=%t%s", !m.calls, m.forward), "virtio-net-pci,netdev=n"
 	if m.tap != "" {
 		network, card = "tap,id=n,script=no,downscript=no,ifname="+m.tap, card+",mac="+m.mac
 	}
+
 	// One plain processor is the fastest to emulate. TestApplianceOVA has two, with all extensions.
 	args := []string{"-accel", "tcg", "-cpu", guest.ApplianceProcessor, "-m", "1024", "-nodefaults", "-display", "none",
 		"-chardev", "socket,id=s,server=on,wait=off,path=" + filepath.Join(m.dir, "serial.sock") + ",logfile=" + filepath.Join(m.dir, "console"),
 		"-serial", "chardev:s", "-serial", "file:" + filepath.Join(m.dir, "second"), "-device", "virtio-rng-pci",
 		"-drive", "file=" + system + ",if=virtio,format=qcow2", "-drive", "file=nbd+unix:///?socket=" + socket + ",if=virtio,format=raw",
 		"-netdev", network, "-device", card}
+
 	if _, err := os.Stat(filepath.Join(m.dir, "seed")); err == nil {
 		args = append(args, "-drive", "file="+filepath.Join(m.dir, "seed")+",if=virtio,format=raw,readonly=on")
 	}
+
 	for _, d := range m.disks {
 		args = append(args, "-drive", "file="+d+",if=virtio,format=raw,readonly=on")
 	}
+
 	if m.late != 0 {
 		args = append(args, "-rtc", "base="+time.Now().Add(-m.late).UTC().Format("2006-01-02T15:04:05"))
 	}
@@ -128,6 +139,7 @@ func (m *machine) boot(t *testing.T, ctx context.Context) {
 	if m.uefi {
 		args = append(args, "-bios", "/usr/share/ovmf/OVMF.fd")
 	}
+
 	m.run(t, exec.CommandContext(ctx, "qemu-system-x86_64", args...))
 }
 
@@ -140,7 +152,8 @@ func (m *machine) run(t *testing.T, cmd *exec.Cmd) {
 	m.cmds = append(m.cmds, cmd)
 }
 
-// cpu is the processor time that QEMU, the program started last, has taken so far, in seconds (proc(5), /proc/PID/stat).
+// cpu is the processor time that QEMU, the program started last, has taken so far, in seconds
+// (proc(5), /proc/PID/stat).
 func (m *machine) cpu() float64 {
 	const perSecond = 100 // USER_HZ
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", m.cmds[len(m.cmds)-1].Process.Pid))
@@ -184,7 +197,8 @@ func (m *machine) dial(t *testing.T, ctx context.Context, address, volume string
 	return c
 }
 
-// waits is testenv.Eventually without its time limit, because an emulated appliance can take several minutes.
+// waits is testenv.Eventually without its time limit, because an emulated appliance can take
+// several minutes.
 func waits(t *testing.T, ctx context.Context, what string, try func() error) {
 	t.Helper()
 	if err := testenv.Poll(ctx, try); err != nil {
@@ -192,9 +206,9 @@ func waits(t *testing.T, ctx context.Context, what string, try func() error) {
 	}
 }
 
-// TestAppliance boots the image with a seed and BIOS, cuts the power during a stamped workload, and boots again with UEFI and no seed. The
-// volume must hold a prefix of the writes that includes all flushed ones, and accept new writes. A later seed whose role
-// cannot start must not stop it.
+// TestAppliance boots the image with a seed and BIOS, cuts the power during a stamped workload, and
+// boots again with UEFI and no seed. The volume must hold a prefix of the writes that includes all
+// flushed ones, and accept new writes. A later seed whose role cannot start must not stop it.
 func TestAppliance(t *testing.T) {
 	image := applianceImage(t)
 	rng := newRand(t)
@@ -206,23 +220,27 @@ func TestAppliance(t *testing.T) {
 	m.boot(t, ctx)
 	c := m.dial(t, ctx, frontend, "v")
 	t.Logf("ready %.1f s after power-on by BIOS, with %.1f s of processor time, the data disk formatted", time.Since(began).Seconds(), m.cpu())
+
 	waits(t, ctx, "the console shows the setup address", func() error {
 		if out := m.console(); !strings.Contains(out, "is ready, data in") || !strings.Contains(out, "/setup?token=") {
 			return errors.New(out)
 		}
 		return nil
 	})
+
 	h := stamp.NewHistory(rng.Uint64())
 	cutWithin(t, ctx, h, rng, c, m)
 
 	if err := os.Remove(filepath.Join(m.dir, "seed")); err != nil {
 		t.Fatal(err)
 	}
+
 	m.uefi = true
 	began = time.Now()
 	m.boot(t, ctx)
 	c = m.dial(t, ctx, frontend, "v")
 	t.Logf("ready %.1f s after power-on by UEFI, with %.1f s of processor time", time.Since(began).Seconds(), m.cpu())
+
 	s := stamp.State{}
 	if err := h.ReadState(s, 0, c, c.Size); err != nil {
 		t.Fatal(err)
@@ -230,6 +248,7 @@ func TestAppliance(t *testing.T) {
 	if err := h.Check(s, stamp.PowerLoss()); err != nil {
 		t.Fatalf("%v; console:\n%s", err, m.console())
 	}
+
 	submitted, answered := h.Ops()
 	t.Logf("%d writes submitted, %d answered before the power cut; the volume is one of their prefixes", submitted, answered)
 	if err := errors.Join(c.WriteAt(pattern(9, 4096), 0, true), c.Close()); err != nil {
@@ -256,17 +275,20 @@ func cutWithin(t *testing.T, ctx context.Context, h *stamp.History, rng *rand.Ra
 	_ = c.Close()
 }
 
-// TestAppliances serves a volume from one appliance and replicates it to a second, which writes it to a standby disk.
+// TestAppliances serves a volume from one appliance and replicates it to a second, which writes it
+// to a standby disk.
 func TestAppliances(t *testing.T) {
 	image := applianceImage(t)
 	ctx := testContext(t, 40*time.Minute)
 	dir := t.TempDir()
 	run(t, ctx, weirBinary, "cluster", "init", "--out", filepath.Join(dir, "certs"), "--nodes", "p1", "--gateways", "gw1")
 	frontend, port, export := testenv.Address(t), testenv.Address(t), testenv.Address(t)
+
 	disk := filepath.Join(dir, "disk")
 	if err := os.WriteFile(disk, nil, 0o600); err != nil || os.Truncate(disk, 32<<20) != nil {
 		t.Fatal(err)
 	}
+
 	_, exportNumber, _ := net.SplitHostPort(export)
 	_, number, _ := net.SplitHostPort(port)
 	provider := newMachine(t, image, map[int]string{8481: port})
@@ -275,10 +297,12 @@ func TestAppliances(t *testing.T) {
 	provider.calls = true
 	provider.boot(t, ctx)
 	provider.run(t, exec.CommandContext(ctx, "nbdkit", "-f", "-i", "127.0.0.1", "-p", exportNumber, "file", disk))
+
 	gateway := newMachine(t, image, map[int]string{10809: frontend})
 	gateway.seed(t, ctx, "weir:\n  format_data_disk: true\n"+files(t, dir, "gw1")+
 		"  roles:\n    gateway: {certs: /etc/weir/certs, nbd: \"0.0.0.0:10809\", epoch: 200ms, providers: [\"10.0.2.2:"+number+"\"], "+
 		"volumes: [{name: v, size: 32M}], disks: [{volume: v, kind: nbd, place: \"nbd://10.0.2.2:"+exportNumber+"/\", node: p1}]}\n")
+
 	gateway.calls = true
 	gateway.boot(t, ctx)
 	c := gateway.dial(t, ctx, frontend, "v")
@@ -294,6 +318,7 @@ func TestAppliances(t *testing.T) {
 			return err
 		}
 		defer func() { _ = f.Close() }()
+
 		if _, err := f.ReadAt(got, 8<<20); err != nil {
 			return err
 		}
@@ -318,5 +343,6 @@ func files(t *testing.T, dir, name string) string {
 			out += "      " + line
 		}
 	}
+
 	return out
 }

@@ -36,10 +36,12 @@ var arraysRecipe = guest.Recipe{
 // arrayVersions are the formats of MD's metadata, in the order of the script.
 var arrayVersions = []string{"0.90", "1.0", "1.1", "1.2"}
 
-// arrayBytes is the size of a member. It is not a power of two, so that a guess cannot find metadata stored at the end.
+// arrayBytes is the size of a member. It is not a power of two, so that a guess cannot find
+// metadata stored at the end.
 const arrayBytes = 8<<20 + 136<<10
 
-// TestArrayMembers creates Linux mirrors with each possible location of the MD metadata. The files must be found on both members.
+// TestArrayMembers creates Linux mirrors with each possible location of the MD metadata. The files
+// must be found on both members.
 //
 //weir:full-only
 func TestArrayMembers(t *testing.T) {
@@ -47,6 +49,7 @@ func TestArrayMembers(t *testing.T) {
 	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 10*time.Minute)
 	image := imageOf(t, ctx, arraysRecipe)
+
 	dir := t.TempDir()
 	var members, args []string
 	for i := range 2 * len(arrayVersions) {
@@ -60,13 +63,19 @@ func TestArrayMembers(t *testing.T) {
 		members = append(members, path)
 		args = append(args, "-drive", "file="+path+",if=virtio,format=raw")
 	}
-	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: arraysScript, Args: args})
+
+	out, err := image.Run(ctx, guest.Config{
+		Output: &progressLog{t: t, source: "guest"},
+		Script: arraysScript,
+		Args:   args,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(out, fmt.Sprintf("made %d", len(arrayVersions))) {
 		t.Fatalf("the guest says %q", out)
 	}
+
 	for i, path := range members {
 		version := arrayVersions[i/2]
 		view := fstest.Open(t, path) // compared with an empty volume, all its files are new
@@ -74,6 +83,7 @@ func TestArrayMembers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		files := map[string]*origin.File{}
 		tree.SplitByOrigin(0, arrayBytes, func(o origin.Origin, _, _ int64) {
 			if o.File != nil {
@@ -81,12 +91,14 @@ func TestArrayMembers(t *testing.T) {
 				files["/folder/"+name] = o.File
 			}
 		})
+
 		for k := 1; k <= 3; k++ {
 			name, want := fmt.Sprintf("/folder/file%d", k), int64(len(fmt.Sprintf("file %d on %s\n", k, version)))
 			if f := files[name]; f == nil || f.Size != want {
 				t.Errorf("version %s, member %d, %q: %s is %+v", version, i%2, tree.FileSystem(), name, f)
 			}
 		}
+
 		if *updateArrays && i%2 == 1 {
 			saveArray(t, path, version)
 		}
@@ -100,10 +112,12 @@ func saveArray(t *testing.T, path, version string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedBestCompression))
 	if err != nil {
 		t.Fatal(err)

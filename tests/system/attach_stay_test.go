@@ -31,8 +31,9 @@ var systemdGuest = guest.Recipe{
 	Packages: []string{"busybox-static", "dash", "systemd", "mount", "util-linux", "e2fsprogs", "libc6"},
 }
 
-// A Linux host that has run the printed steps keeps its file system while its service and the gateway restart in any order, follows a
-// resize, waits for the gateway at boot, and is not reconnected to another volume of the same name.
+// A Linux host that has run the printed steps keeps its file system while its service and the
+// gateway restart in any order, follows a resize, waits for the gateway at boot, and is not
+// reconnected to another volume of the same name.
 //
 //weir:full-only
 func TestLinuxKeepsItsNBDVolume(t *testing.T) {
@@ -40,12 +41,14 @@ func TestLinuxKeepsItsNBDVolume(t *testing.T) {
 	ctx := testContext(t, 20*time.Minute)
 	addr := testenv.Address(t)
 	d := start(t, ctx, upSpec(t, "--volume", "web-1:32M", "--nbd", addr))
+
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	resume := func() { d = restarted(t, ctx, d) }
 	var printed api.AttachSteps
 	text := weir(t, ctx, d, "volume", "attach", "web-1", "--json")
@@ -78,9 +81,11 @@ func TestLinuxKeepsItsNBDVolume(t *testing.T) {
 	must(d.Stop())
 	other := start(t, ctx, upSpec(t, "--volume", "web-1:48M", "--nbd", addr))
 	h.await("grep -q 'other content' /log")
+
 	if sessions, err := other.Client.Sessions(ctx); err != nil || len(sessions) > 0 {
 		t.Errorf("the other volume has the sessions %+v (%v)", sessions, err)
 	}
+
 	must(other.Stop())
 	resume()
 	h.write("after-another-volume")
@@ -122,11 +127,15 @@ func bootSystemdGuest(t *testing.T, ctx context.Context) *guestShell {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	image := imageOf(t, ctx, systemdGuest)
 	control := listen(t)
 	const unit = "weir-attach@.service"
-	config := guest.Config{Script: fmt.Sprintf("CONTROL=%s\n%s", portOf(t, control.Addr().String()), stayScript),
-		Files: map[string]string{"usr/bin/weir": weirBinary, "usr/lib/systemd/system/" + unit: filepath.Join(root, "appliance/package/units", unit)}}
+	config := guest.Config{
+		Script: fmt.Sprintf("CONTROL=%s\n%s", portOf(t, control.Addr().String()), stayScript),
+		Files:  map[string]string{"usr/bin/weir": weirBinary, "usr/lib/systemd/system/" + unit: filepath.Join(root, "appliance/package/units", unit)},
+	}
+
 	running, stop := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
@@ -137,10 +146,12 @@ func bootSystemdGuest(t *testing.T, ctx context.Context) *guestShell {
 		}
 		_ = control.Close()
 	}()
+
 	t.Cleanup(func() {
 		stop()
 		<-ended
 	})
+
 	conn, err := control.Accept()
 	if err != nil {
 		t.Fatal(err)
@@ -156,6 +167,7 @@ func (h *guestShell) run(commands ...string) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
+
 	var out strings.Builder
 	for h.replies.Scan() {
 		line := h.replies.Text()
@@ -168,6 +180,7 @@ func (h *guestShell) run(commands ...string) {
 			break
 		}
 	}
+
 	h.t.Fatalf("%s\nhas failed:\n%s", script, out.String())
 }
 

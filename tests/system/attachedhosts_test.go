@@ -23,7 +23,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// attachQEMU starts a QEMU that writes to a volume and stays attached. It returns when the gateway has seen the write.
+// attachQEMU starts a QEMU that writes to a volume and stays attached. It returns when the gateway
+// has seen the write.
 func attachQEMU(t *testing.T, ctx context.Context, d *harness.Daemon, uri string) *exec.Cmd {
 	t.Helper()
 	qemu := exec.CommandContext(ctx, "qemu-io", "-f", "raw", "-c", "write -P 7 0 4k", "-c", "sleep 300000", uri)
@@ -43,7 +44,8 @@ func killQEMU(qemu *exec.Cmd) {
 	_ = qemu.Wait()
 }
 
-// A QEMU that has outlived a crash of the gateway blocks a revert, until it has ended or the operator has run the printed command.
+// A QEMU that has outlived a crash of the gateway blocks a revert, until it has ended or the
+// operator has run the printed command.
 //
 //weir:extra
 func TestRevertWaitsForDisconnectedHost(t *testing.T) {
@@ -52,34 +54,39 @@ func TestRevertWaitsForDisconnectedHost(t *testing.T) {
 	d := start(t, ctx, upSpec(t, "--volume", "web:1M"))
 	qemuBlock(t, ctx, "write", nbdURI(d, "web"), 0, 1)
 	weir(t, ctx, d, "snapshot", "create", "web@good")
+
 	for _, uri := range []func(*harness.Daemon, string) string{nbdURI, iscsiURI} {
 		for _, forget := range []bool{false, true} {
 			qemu := attachQEMU(t, ctx, d, uri(d, "web"))
 			if err := errors.Join(qemu.Process.Signal(syscall.SIGSTOP), d.Kill()); err != nil {
 				t.Fatal(err)
 			}
+
 			d = restarted(t, ctx, d)
 			out, err := exec.CommandContext(ctx, weirBinary, "volume", "revert", "web@good", "--yes", "--data", d.Data).CombinedOutput()
 			if err == nil || !bytes.Contains(out, []byte("weir session forget web\n")) {
 				t.Fatalf("the revert under a disconnected host: %v\n%s", err, out)
 			}
+
 			qemuBlock(t, ctx, "read", uri(d, "web"), 0, 7)
 			if list := weir(t, ctx, d, "session", "list", "--disconnected"); !strings.Contains(list, "127.0.0.1") {
 				t.Errorf("the host is not listed: %s", list)
 			}
+
 			if forget {
 				weir(t, ctx, d, "session", "forget", "web")
 			} else {
 				killQEMU(qemu)
 			}
+
 			weir(t, ctx, d, "volume", "revert", "web@good")
 			qemuBlock(t, ctx, "read", uri(d, "web"), 0, 1)
 		}
 	}
 }
 
-// Scripts that only read, or that log out, do not block a revert. Python is not among the programs whose processes the gateway
-// follows, so it counts as a remote client.
+// Scripts that only read, or that log out, do not block a revert. Python is not among the programs
+// whose processes the gateway follows, so it counts as a remote client.
 //
 //weir:extra
 func TestRevertAfterScripts(t *testing.T) {
@@ -89,6 +96,7 @@ func TestRevertAfterScripts(t *testing.T) {
 	qemuBlock(t, ctx, "write", nbdURI(d, "web"), 0, 1)
 	weir(t, ctx, d, "snapshot", "create", "web@good")
 	script := func(code string) { run(t, ctx, "/usr/bin/python3", "-m", "nbd", "-u", nbdURI(d, "web"), "-c", code) }
+
 	revert := func() {
 		t.Helper()
 		weir(t, ctx, d, "volume", "revert", "web@good", "--yes")
@@ -120,19 +128,23 @@ func TestPairRemembersAttachedHosts(t *testing.T) {
 	if r == nil {
 		return
 	}
+
 	r.fillVolume(1)
 	r.onPrimary("snapshot", "create", "v@good")
 	host, err := nbd.Dial(pairNBD, "v")
 	r.must(err)
 	defer host.Close()
+
 	r.must(host.WriteAt(make([]byte, 4096), 0, true))
 	primary, secondary := r.paired()
 	r.powerOff(primary)
 	secondary.await(api.PairPrimary, api.PairAlone)
 	r.readVolume()
+
 	if out, err := secondary.try("volume", "revert", "v@good"); !strings.Contains(fmt.Sprint(out, err), "weir session forget v") {
 		t.Fatalf("the revert after a takeover: %v\n%s", err, out)
 	}
+
 	secondary.weir("session", "forget", "v")
 	secondary.weir("volume", "revert", "v@good")
 }
@@ -156,13 +168,15 @@ func TestCutoverNamesAttachedHosts(t *testing.T) {
 	if m, _ := d.Client.Migration(ctx, api.DefaultGroup); err == nil || !bytes.Contains(out, []byte(named)) || m.State != "following" {
 		t.Fatalf("at a terminal: %v, in state %s\n%s", err, m.State, out)
 	}
+
 	out, err = exec.CommandContext(ctx, "sh", "-c", cutover+" >/dev/null").CombinedOutput()
 	if err != nil || !bytes.Contains(out, []byte("warning: "+named)) {
 		t.Errorf("in a script: %v\n%s", err, out)
 	}
 }
 
-// A host that detaches after the fence, as it may at its first write error, has lost its cache too. With --json, nothing else is printed.
+// A host that detaches after the fence, as it may at its first write error, has lost its cache too.
+// With --json, nothing else is printed.
 func TestCutoverNamesAHostThatHasLeft(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "web:1M", "--disk", "web:raw:"+filepath.Join(t.TempDir(), "web.img")))
@@ -175,23 +189,28 @@ func TestCutoverNamesAHostThatHasLeft(t *testing.T) {
 	var out bytes.Buffer
 	cutover := exec.CommandContext(ctx, weirBinary, "migrate", "cutover", "--json", "--data", d.Data)
 	cutover.Stdout, cutover.Stderr = &out, &out
+
 	if err := cutover.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Until(t, "the fence refuses a write", func() bool { return host.WriteAt(make([]byte, 4096), 0, false) != nil })
 	if err := host.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Until(t, "the host has left", func() bool {
 		sessions, err := d.Client.Sessions(ctx)
 		return err == nil && len(sessions) == 0
 	})
+
 	if err := os.Remove(barrier); err != nil {
 		t.Fatal(err)
 	}
 	if err := cutover.Wait(); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
+
 	var m api.Migration
 	if err := json.Unmarshal(out.Bytes(), &m); err != nil || len(m.Hosts) != 1 {
 		t.Errorf("want JSON that names one host: %v\n%s", err, &out)
@@ -208,15 +227,19 @@ func TestGuideAttach(t *testing.T) {
 	d := start(t, ctx, upSpec(t, "--volume", "web:1M"))
 	page.On("gw", d.Data)
 	page.Replace("10.1.0.0/16", "127.0.0.0/8")
+
 	for _, step := range []string{"volume attach", "openssl", "--require-auth"} {
 		page.Run(step)
 	}
+
 	if c, err := nbd.Dial(d.Addresses.NBD, "web"); err == nil {
 		t.Errorf("NBD is open: %v", c.Close())
 	}
+
 	page.Aside("gw$ weir volume access set web --require-auth off", 0, "warning: volume web requires CHAP …",
 		"weir volume access set web --require-auth on", "…")
 	qemuBlock(t, ctx, "write", nbdURI(d, "web"), 0, 1)
+
 	for _, step := range []string{"--sharing", "volume writes", "group mode"} {
 		page.Run(step)
 	}

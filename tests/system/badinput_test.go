@@ -17,23 +17,28 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// No input on any port crashes the process, makes it use much memory, or disturbs other clients (guarantee G11).
+// No input on any port crashes the process, makes it use much memory, or disturbs other clients
+// (guarantee G11).
 //
 //weir:extra
 func TestBadInput(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
-	// The bad input addresses v, and a corrupted request may still be a valid write to it. The other volume must not change.
+
+	// The bad input addresses v, and a corrupted request may still be a valid write to it. The
+	// other volume must not change.
 	d := start(t, ctx, upSpec(t, "--volume", "v:64M", "--volume", "untouched:64M"))
 	good := dialNBD(t, d, "untouched")
 	want := bytes.Repeat([]byte("weir"), 1<<10)
 	if err := good.WriteAt(want, 8192, true); err != nil {
 		t.Fatal(err)
 	}
+
 	before := residentBytes(t, d)
 	ports := map[string]string{"nbd": d.Addresses.NBD, "iscsi": d.Addresses.ISCSI, "admin": d.Addresses.Admin}
 	if d.Addresses.Provider != "" {
 		ports["provider"] = d.Addresses.Provider
 	}
+
 	for name, addr := range ports {
 		t.Run(name, func(t *testing.T) {
 			for i, in := range badInputs(newRand(t), name) {
@@ -45,18 +50,21 @@ func TestBadInput(t *testing.T) {
 					t.Fatalf("the process died of %d bytes starting %q\n%s", len(in), in[:min(len(in), 64)], d.LogTail())
 				}
 			}
+
 			got := make([]byte, len(want))
 			if err := good.ReadAt(got, 8192); err != nil || !bytes.Equal(got, want) {
 				t.Errorf("another connection reads something else: %v", err)
 			}
 		})
 	}
+
 	if grown := residentBytes(t, d) - before; grown > 512<<20 {
 		t.Errorf("the process grew by %d MiB", grown>>20)
 	}
 }
 
-// badInputs returns random bytes, truncated or corrupted valid requests, and requests with absurd lengths.
+// badInputs returns random bytes, truncated or corrupted valid requests, and requests with absurd
+// lengths.
 func badInputs(rng *rand.Rand, port string) [][]byte {
 	var all [][]byte
 	for range 40 {
@@ -66,6 +74,7 @@ func badInputs(rng *rand.Rand, port string) [][]byte {
 		}
 		all = append(all, b)
 	}
+
 	for _, sound := range soundInputs(port) {
 		for range 30 {
 			all = append(all, sound[:rng.IntN(len(sound)+1)])
@@ -76,6 +85,7 @@ func badInputs(rng *rand.Rand, port string) [][]byte {
 			all = append(all, spoiled)
 		}
 	}
+
 	return all
 }
 
@@ -106,6 +116,7 @@ func nbdInputs() [][]byte {
 		b = binary.BigEndian.AppendUint32(b, length)
 		return append(b, data...)
 	}
+
 	request := func(command uint16, off uint64, length uint32) []byte {
 		b := binary.BigEndian.AppendUint32(nil, 0x25609513)
 		b = binary.BigEndian.AppendUint16(b, 0)
@@ -114,12 +125,14 @@ func nbdInputs() [][]byte {
 		b = binary.BigEndian.AppendUint64(b, off)
 		return binary.BigEndian.AppendUint32(b, length)
 	}
+
 	join := func(parts ...[]byte) []byte { return bytes.Join(append([][]byte{flags}, parts...), nil) }
 	enter := option(1, 1, "v") // EXPORT_NAME
 	all := [][]byte{
 		join(option(3, 0, "")), join(option(7, 7, "\x00\x00\x00\x01v\x00\x00")), join(option(7, 0xffffffff, "x")),
 		join(option(7, 6, "\xff\xff\xff\xff\x00\x00")), join(option(99, 1<<30, "")), join(option(1, 70000, strings.Repeat("n", 70000))),
 	}
+
 	for command := range uint16(10) {
 		for _, r := range [][]byte{
 			request(command, 0, 4096), request(command, 1<<63, 4096), request(command, 64<<20, 1),
@@ -128,6 +141,7 @@ func nbdInputs() [][]byte {
 			all = append(all, join(enter, r, make([]byte, 512)))
 		}
 	}
+
 	return all
 }
 
@@ -139,18 +153,21 @@ func iscsiInputs() [][]byte {
 		b = append(b, data...)
 		return append(b, make([]byte, -len(data)&3)...)
 	}
+
 	keys := "InitiatorName=iqn.2026-11.io.weir:test\x00SessionType=Normal\x00TargetName=iqn.2026-11.io.weir:v\x00AuthMethod=None\x00"
 	login := pdu(0x43, 0x87, len(keys), keys)
 	all := [][]byte{
 		login, pdu(0x43, 0x87, 0xffffff, keys), pdu(0x43, 0x87, 5, "A=B\x00C"), pdu(0x43, 0x81, 3, "\x00\x00\x00"),
 		pdu(0x43, 0x87, len(keys)-1, keys[:len(keys)-1]), pdu(0x43, 0, 0, ""),
 	}
+
 	for opcode := range byte(0x20) {
 		all = append(all,
 			append(bytes.Clone(login), pdu(opcode, 0x80, 0, "")...),
 			append(bytes.Clone(login), pdu(opcode, 0xe1, 0xffffff, strings.Repeat("d", 600))...),
 			pdu(opcode, 0x80, 16, "sixteen bytes..."))
 	}
+
 	return all
 }
 
@@ -162,10 +179,12 @@ func throw(t *testing.T, addr string, in []byte) {
 		t.Fatalf("the port does not accept any more: %v", err)
 	}
 	defer func() { _ = conn.Close() }()
+
 	_ = conn.SetDeadline(time.Now().Add(time.Second))
 	if _, err := conn.Write(in); err != nil {
 		return // the server closed the connection
 	}
+
 	_ = conn.(*net.TCPConn).CloseWrite()
 	_, _ = io.Copy(io.Discard, io.LimitReader(conn, 1<<20))
 }

@@ -30,9 +30,10 @@ func bucketSettings(t *testing.T, s *buckettest.Server) string {
 	return file
 }
 
-// TestBucket moves the store packs of a three-node cluster to a real S3 server while hosts write. The bucket is configured on one node
-// after another, one node loses its disk, and the bucket has an outage. Hosts must see no error, the written data and a snapshot must read
-// back correctly, no content may remain on the nodes, and no key may appear in a log or support bundle.
+// TestBucket moves the store packs of a three-node cluster to a real S3 server while hosts write.
+// The bucket is configured on one node after another, one node loses its disk, and the bucket has
+// an outage. Hosts must see no error, the written data and a snapshot must read back correctly, no
+// content may remain on the nodes, and no key may appear in a log or support bundle.
 //
 //weir:full-only
 func TestBucket(t *testing.T) {
@@ -41,16 +42,19 @@ func TestBucket(t *testing.T) {
 	c := startCluster(t, ctx)
 	settings := bucketSettings(t, s)
 	content := pattern(31, 1<<20)
+
 	c.underLoad(t, ctx, func() {
 		for _, name := range c.names {
 			c.restartAt(t, ctx, name, append(slices.Clone(c.nodes[name].Args), "--config", settings))
 		}
+
 		testenv.Eventually(t, "objects are in the bucket", func() error {
 			if n := len(s.Objects("/packs/")); n < 3 {
 				return fmt.Errorf("%d objects", n)
 			}
 			return nil
 		})
+
 		c.loseDisk(t, ctx, c.names[2])
 		s.Stop()
 		c.committing(t, ctx)
@@ -58,21 +62,26 @@ func TestBucket(t *testing.T) {
 		s.Start()
 		c.committing(t, ctx)
 	})
+
 	volume := crashVolumes[0]
 	conn := dialNBD(t, c.gateway, volume)
 	if err := errors.Join(conn.WriteAt(content, 8<<20, false), conn.Flush(), conn.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	weir(t, ctx, c.gateway, "snapshot", "create", volume+"@kept")
 	c.waitInBucket(t, ctx)
 	testenv.Progress(t, "the snapshot is in the bucket")
+
 	for _, name := range c.names { // restart to empty the memory caches
 		c.again(t, ctx, name)
 	}
+
 	c.readsKept(t, ctx, volume)
 	if out := weir(t, ctx, c.nodes[c.names[0]], "cluster", "bucket"); !strings.Contains(out, s.URL()) {
 		t.Errorf("weir cluster bucket says %s", out)
 	}
+
 	c.noKeys(t, ctx)
 	if out := run(t, ctx, weirBinary, "doctor", "--config", settings, "--data", t.TempDir(), "--json"); !strings.Contains(out, "accepts writes and deletions") {
 		t.Errorf("the doctor does not speak well of the bucket: %s", out)
@@ -141,6 +150,7 @@ func (c *cluster) anyBucketFails(ctx context.Context) error {
 			return nil
 		}
 	}
+
 	return fmt.Errorf("all nodes are content with the bucket")
 }
 
@@ -169,14 +179,17 @@ func (c *cluster) readsKept(t *testing.T, ctx context.Context, volume string) {
 			t.Fatal(err)
 		}
 		defer func() { _ = conn.Close() }()
+
 		const step = 1 << 20
 		for off := 0; off < len(b); off += step {
 			if err := conn.ReadAt(b[off:min(off+step, len(b))], int64(off)); err != nil {
 				t.Fatalf("read %s at %d: %v", name, off, err)
 			}
 		}
+
 		return b
 	}
+
 	if ctx.Err() == nil && !bytes.Equal(read(volume), read(volume+"@kept")) {
 		t.Error("the snapshot does not read as the volume did")
 	}

@@ -22,7 +22,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// says waits until the console output after the first n bytes matches want, and returns the submatches.
+// says waits until the console output after the first n bytes matches want, and returns the
+// submatches.
 func (m *machine) says(t *testing.T, ctx context.Context, n int, want string) []string {
 	t.Helper()
 	r := regexp.MustCompile(want)
@@ -37,7 +38,8 @@ func (m *machine) says(t *testing.T, ctx context.Context, n int, want string) []
 	return found
 }
 
-// types enters the first line at the console prompt, and each further line after its own prompt appears.
+// types enters the first line at the console prompt, and each further line after its own prompt
+// appears.
 func (m *machine) types(t *testing.T, ctx context.Context, first string, prompted ...string) {
 	t.Helper()
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", filepath.Join(m.dir, "serial.sock"))
@@ -45,16 +47,20 @@ func (m *machine) types(t *testing.T, ctx context.Context, first string, prompte
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
+
 	go func() { _, _ = io.Copy(io.Discard, conn) }() // the output is also in the log
 	seen := len(m.console())
+
 	enter := func(line string) {
 		t.Helper()
 		if _, err := conn.Write([]byte(line + "\r")); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	tick := time.NewTicker(3 * time.Second)
 	defer tick.Stop()
+
 	for !strings.Contains(m.console()[seen:], "weir> ") { // input is lost until the console has started
 		enter("")
 		select {
@@ -63,6 +69,7 @@ func (m *machine) types(t *testing.T, ctx context.Context, first string, prompte
 		case <-tick.C:
 		}
 	}
+
 	for _, p := range append([]string{first}, prompted...) {
 		prompt, line, asked := strings.Cut(p, "|")
 		if !asked {
@@ -74,29 +81,37 @@ func (m *machine) types(t *testing.T, ctx context.Context, first string, prompte
 		seen = len(m.console())
 		enter(line)
 	}
+
 	m.says(t, ctx, seen, "\n") // the echo shows that the port received the line
 }
 
-// posts sends settings to the first-boot setup page, which must present the certificate whose fingerprint is on the console.
+// posts sends settings to the first-boot setup page, which must present the certificate whose
+// fingerprint is on the console.
 func posts(t *testing.T, ctx context.Context, address, token, print, body string) (int, string) {
 	t.Helper()
-	c := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
-		if sum := sha256.Sum256(s.PeerCertificates[0].Raw); hex.EncodeToString(sum[:]) != print {
-			return errors.New("another certificate than the console says")
-		}
-		return nil
-	}}}}
+	c := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{
+		InsecureSkipVerify: true,
+		VerifyConnection: func(s tls.ConnectionState) error {
+			if sum := sha256.Sum256(s.PeerCertificates[0].Raw); hex.EncodeToString(sum[:]) != print {
+				return errors.New("another certificate than the console says")
+			}
+			return nil
+		},
+	}}}
 	defer c.CloseIdleConnections()
+
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+address+"/api/v1/appliance", strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.Header.Set("Authorization", "Bearer "+token)
 	resp, err := c.Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = resp.Body.Close() }()
+
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -104,8 +119,9 @@ func posts(t *testing.T, ctx context.Context, address, token, print, body string
 	return resp.StatusCode, string(text)
 }
 
-// TestApplianceByHand sets up an appliance with a browser's requests, installs a signed update from an attached disk, and rolls back. It
-// then forces an unsigned, older update that does not start. Each time, the appliance must come up unaided with its settings and data.
+// TestApplianceByHand sets up an appliance with a browser's requests, installs a signed update from
+// an attached disk, and rolls back. It then forces an unsigned, older update that does not start.
+// Each time, the appliance must come up unaided with its settings and data.
 func TestApplianceByHand(t *testing.T) {
 	image := applianceImage(t)
 	ctx := testContext(t, 80*time.Minute) // six boots, each taking minutes on a busy machine
@@ -114,6 +130,7 @@ func TestApplianceByHand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	frontend, page := testenv.Address(t), testenv.Address(t)
 	m := newMachine(t, image, map[int]string{10809: frontend, 8480: page})
 	m.keeps, m.reboots, m.disks = true, true, []string{updatetest.Relabel(t, filepath.Dir(image), "9.0.1", key, nil)}
@@ -121,6 +138,7 @@ func TestApplianceByHand(t *testing.T) {
 	link := m.says(t, ctx, 0, `set up at https://[0-9.]+:8480/\?token=([A-Z2-9]+)`)
 	print := m.says(t, ctx, 0, `certificate SHA-256\s+([0-9a-f]{64})`)[1]
 	own := m.says(t, ctx, 0, `Weir appliance ([0-9.]+)`)[1]
+
 	settings := "hostname: by-hand\nweir:\n  update_keys: [\"" + public.String() + "\"]\n  roles:\n    up: {nbd: \"0.0.0.0:10809\", admin: \"0.0.0.0:8480\", volumes: [{name: v, size: 32M}]}\n"
 	if code, text := posts(t, ctx, page, "guess", print, settings); code != http.StatusUnauthorized {
 		t.Errorf("a guessed token: %d %s", code, text)
@@ -131,11 +149,13 @@ func TestApplianceByHand(t *testing.T) {
 	if code, text := posts(t, ctx, page, link[1], print, strings.Replace(settings, "roles:", "format_data_disk: true\n  roles:", 1)); code != http.StatusOK {
 		t.Fatalf("set up: %d %s", code, text)
 	}
+
 	c := m.dial(t, ctx, frontend, "v")
 	want := pattern(3, 1<<20)
 	if err := errors.Join(c.WriteAt(want, 4<<20, true), c.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	m.says(t, ctx, 0, `/setup\?token=`)
 
 	n := len(m.console())

@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// enrolled is a cluster whose members joined by token and have separate clocks: the nodes, and gateway gw with volume v.
+// enrolled is a cluster whose members joined by token and have separate clocks: the nodes, and
+// gateway gw with volume v.
 type enrolled struct {
 	*cluster
 	t   *testing.T
@@ -30,6 +31,7 @@ type enrolled struct {
 func startEnrolled(t *testing.T, ctx context.Context, nodes ...string) enrolled {
 	e := enrolled{&cluster{nodes: map[string]*harness.Daemon{}, dir: t.TempDir(), clocks: true}, t, ctx}
 	run(t, ctx, weirBinary, "cluster", "init", "--data", filepath.Join(e.dir, "p1"), "--name", "p1")
+
 	for _, name := range nodes {
 		addr := testenv.Address(t)
 		how := []string{"--bootstrap"}
@@ -39,6 +41,7 @@ func startEnrolled(t *testing.T, ctx context.Context, nodes ...string) enrolled 
 		e.setClock(t, name, 0)
 		e.nodes[name] = start(t, ctx, e.spec(name, append([]string{"provider", "--listen", addr, "--admin", "127.0.0.1:0"}, how...)))
 	}
+
 	e.gateway = e.startGateway("gw", append(e.entering("gateway", "gw"), "--volume", "v:16M")...)
 	testenv.Eventually(t, "all nodes vote", func() error { return e.voters(ctx, len(nodes)) })
 	e.replicates(e.gateway, 1)
@@ -75,7 +78,8 @@ func (e enrolled) stop(daemons ...*harness.Daemon) {
 	}
 }
 
-// servesAlone waits until the gateway reports why replication is off, and checks that it still serves writes.
+// servesAlone waits until the gateway reports why replication is off, and checks that it still
+// serves writes.
 func (e enrolled) servesAlone(reason string) {
 	e.t.Helper()
 	testenv.Eventually(e.t, "the gateway tells why", func() error {
@@ -90,7 +94,8 @@ func (e enrolled) servesAlone(reason string) {
 	reads(e.t, e.gateway, pattern(9, 4096), 4096)
 }
 
-// Certificates are renewed at half their lifetime while the cluster runs, and after expiry if everything was switched off.
+// Certificates are renewed at half their lifetime while the cluster runs, and after expiry if
+// everything was switched off.
 //
 //weir:extra
 func TestCertificatesRenewThemselves(t *testing.T) {
@@ -101,6 +106,7 @@ func TestCertificatesRenewThemselves(t *testing.T) {
 		e.setClock(t, "p1", d)
 		e.setClock(t, "gw", d)
 	}
+
 	after(400 * day)
 	for _, name := range []string{"p1", "gw"} {
 		testenv.Eventually(t, name+" is renewed", func() error {
@@ -108,6 +114,7 @@ func TestCertificatesRenewThemselves(t *testing.T) {
 			return err
 		})
 	}
+
 	after(740 * day) // the first certificates have expired: new connections need the renewed ones, without a node restart
 	e.stop(e.gateway)
 	e.gateway = restarted(t, ctx, e.gateway)
@@ -121,6 +128,7 @@ func TestCertificatesRenewThemselves(t *testing.T) {
 	p1 := restarted(t, ctx, e.nodes["p1"])
 	e.replicates(e.gateway, 3)
 	verified(t, ctx, e.gateway)
+
 	testenv.Eventually(t, "mode sync holds again", func() error {
 		st, err := e.gateway.Client.Status(ctx)
 		if err == nil && (st.Groups[0].Mode.Degraded || st.Groups[0].Mode.DegradeAfter != 0) {
@@ -128,8 +136,10 @@ func TestCertificatesRenewThemselves(t *testing.T) {
 		}
 		return err
 	})
+
 	log := weir(t, ctx, p1, "audit", "--who", "gateway/gw")
 	t.Log(log)
+
 	for _, action := range []string{"enroll", "openSession", "renewCertificate"} {
 		if !strings.Contains(log, action) {
 			t.Errorf("the provider's audit log has no %s of the gateway", action)
@@ -169,12 +179,14 @@ func TestGuideCertificates(t *testing.T) {
 
 	g.Run("cert authority")
 	e.stop(p1, e.gateway)
+
 	for _, name := range []string{"p1", "gw"} {
 		dir := filepath.Join(e.dir, name, "certs")
 		if err := errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(filepath.Join(g.Dir, "new", name)))); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	p1 = restarted(t, ctx, p1)
 	e.gateway = restarted(t, ctx, e.gateway)
 	e.replicates(e.gateway, 5)
@@ -188,6 +200,7 @@ func TestGroupOfARunningGateway(t *testing.T) {
 	s := startSite(t, ctx, "--volume", "v:16M")
 	write(t, s.gateway, pattern(1, 4096), 0)
 	weir(t, ctx, s.gateway, "wait", "v")
+
 	second := s.startGateway(t, ctx, "gw2")
 	for advice, args := range map[string][]string{
 		"weir group grant gw1/main --to gw2": {"group", "restore", "--from", "gw1/main"},
@@ -198,6 +211,7 @@ func TestGroupOfARunningGateway(t *testing.T) {
 			t.Errorf("%v: %v", args, err)
 		}
 	}
+
 	write(t, s.gateway, pattern(2, 4096), 0)
 	weir(t, ctx, s.gateway, "wait", "v")
 	weir(t, ctx, s.provider, "group", "grant", "gw1/main", "--to", "gw2")

@@ -22,9 +22,11 @@ func sampleImage(t *testing.T, size int64) string {
 		t.Fatal(err)
 	}
 	defer func() { _ = f.Close() }()
+
 	if err := f.Truncate(size); err != nil {
 		t.Fatal(err)
 	}
+
 	rng := rand.New(rand.NewPCG(1, 2))
 	buf := make([]byte, 256<<10)
 	for off := int64(0); off+int64(len(buf)) <= size; off += int64(len(buf)) {
@@ -38,14 +40,17 @@ func sampleImage(t *testing.T, size int64) string {
 		case 2:
 			copy(buf, strings.Repeat("a line of a log file, much like the one before it\n", len(buf)/50))
 		}
+
 		if _, err := f.WriteAt(buf, off); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	return path
 }
 
-// Third-party clients discover, read and write volumes through both frontends, and the standby disks receive the writes.
+// Third-party clients discover, read and write volumes through both frontends, and the standby
+// disks receive the writes.
 //
 //weir:extra
 func TestForeignClients(t *testing.T) {
@@ -56,6 +61,7 @@ func TestForeignClients(t *testing.T) {
 		"--volume", "a:64M", "--disk", "a:raw:"+disk("a"),
 		"--volume", "b:64M", "--disk", "b:raw:"+disk("b"),
 		"--volume", "c:64M", "--disk", "c:raw:"+disk("c")))
+
 	sample := sampleImage(t, 64<<20)
 
 	t.Run("nbdinfo", func(t *testing.T) {
@@ -66,6 +72,7 @@ func TestForeignClients(t *testing.T) {
 				Size int64  `json:"export-size"`
 			} `json:"exports"`
 		}
+
 		out := run(t, ctx, "nbdinfo", "--json", "--list", "nbd://"+d.Addresses.NBD)
 		if err := json.Unmarshal([]byte(out), &info); err != nil {
 			t.Fatal(err)
@@ -77,6 +84,7 @@ func TestForeignClients(t *testing.T) {
 			t.Errorf("nbdinfo --can flush: %s", out)
 		}
 	})
+
 	t.Run("nbdcopy", func(t *testing.T) {
 		testenv.Need(t, "nbdcopy")
 		back := filepath.Join(t.TempDir(), "back")
@@ -84,11 +92,13 @@ func TestForeignClients(t *testing.T) {
 		run(t, ctx, "nbdcopy", nbdURI(d, "a"), back)
 		run(t, ctx, "cmp", sample, back)
 	})
+
 	t.Run("qemu-img nbd", func(t *testing.T) {
 		testenv.Need(t, "qemu-img")
 		run(t, ctx, "qemu-img", "convert", "-n", "-f", "raw", "-O", "raw", sample, nbdURI(d, "b"))
 		run(t, ctx, "qemu-img", "compare", "-f", "raw", "-F", "raw", sample, nbdURI(d, "b"))
 	})
+
 	t.Run("qemu-img iscsi", func(t *testing.T) {
 		testenv.Need(t, "qemu-img")
 		run(t, ctx, "qemu-img", "convert", "-n", "-f", "raw", "-O", "raw", sample, iscsiURI(d, "c"))
@@ -96,6 +106,7 @@ func TestForeignClients(t *testing.T) {
 		weir(t, ctx, d, "volume", "access", "set", "c", "--sharing", "on") // for two frontends at a time
 		run(t, ctx, "qemu-img", "compare", "-f", "raw", "-F", "raw", nbdURI(d, "c"), iscsiURI(d, "c"))
 	})
+
 	t.Run("iscsi-ls and iscsi-inq", func(t *testing.T) {
 		testenv.Need(t, "iscsi-ls", "iscsi-inq")
 		out := run(t, ctx, "iscsi-ls", "--show-luns", "iscsi://"+d.Addresses.ISCSI)
@@ -104,13 +115,16 @@ func TestForeignClients(t *testing.T) {
 				t.Errorf("iscsi-ls does not list %s:\n%s", v, out)
 			}
 		}
+
 		if out := run(t, ctx, "iscsi-inq", iscsiURI(d, "a")); !strings.Contains(out, "DIRECT_ACCESS") {
 			t.Errorf("iscsi-inq:\n%s", out)
 		}
+
 		for _, page := range []string{"0", "0x80", "0x83", "0xb0", "0xb1", "0xb2"} {
 			run(t, ctx, "iscsi-inq", "--evpd=1", "--pagecode="+page, iscsiURI(d, "a"))
 		}
 	})
+
 	t.Run("disks", func(t *testing.T) {
 		waitDisks(t, ctx, d, "a", "b", "c")
 		for _, v := range []string{"a", "b", "c"} {
@@ -119,6 +133,7 @@ func TestForeignClients(t *testing.T) {
 		}
 		verified(t, ctx, d)
 	})
+
 	t.Run("fio", func(t *testing.T) { fioVerify(t, d, disk("a")) })
 }
 
@@ -126,6 +141,7 @@ func TestForeignClients(t *testing.T) {
 func fioVerify(t *testing.T, d *harness.Daemon, disk string) {
 	t.Helper()
 	testenv.Need(t, "fio")
+
 	ctx := testContext(t, 2*time.Minute)
 	for _, job := range [][]string{
 		{"--rw=randwrite", "--bs=4k", "--iodepth=32"},
@@ -136,6 +152,7 @@ func fioVerify(t *testing.T, d *harness.Daemon, disk string) {
 			"--verify=crc32c", "--do_verify=1", "--verify_fatal=1", "--verify_state_save=0", "--randrepeat=0"}, job...)
 		run(t, ctx, args...)
 	}
+
 	waitDisks(t, ctx, d, "a")
 	sameAsVolume(t, d, "a", disk)
 }

@@ -20,8 +20,8 @@ var clockFaults = []fault{
 
 const gatewayClock = "gateway"
 
-// Certificates are valid for two years, starting an hour before they are issued. A larger clock error correctly keeps a machine from
-// communicating with the others.
+// Certificates are valid for two years, starting an hour before they are issued. A larger clock
+// error correctly keeps a machine from communicating with the others.
 const (
 	clockBack    = 55 * time.Minute
 	clockForward = 180 * 24 * time.Hour
@@ -41,16 +41,18 @@ func (c *cluster) setClock(t *testing.T, name string, off time.Duration) {
 	}
 }
 
-// mayFollow reports whether a point with time next may follow one with time before. Only a jump of the leader's clock can make point times
-// go backwards; a jump of the gateway's clock cannot.
+// mayFollow reports whether a point with time next may follow one with time before. Only a jump of
+// the leader's clock can make point times go backwards; a jump of the gateway's clock cannot.
 func (n *nemesis) mayFollow(before, next time.Time) bool {
 	return next.After(before) || n.nodeClockJumped
 }
 
-// skew makes a process's clock jump twice, and waits each time until the process reports the new time.
+// skew makes a process's clock jump twice, and waits each time until the process reports the new
+// time.
 func (n *nemesis) skew(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	n.nodeClockJumped = n.nodeClockJumped || name != gatewayClock
+
 	for range 2 {
 		off := time.Duration(n.rng.Int64N(int64(clockBack))) * -1
 		if n.rng.IntN(2) == 0 {
@@ -61,6 +63,7 @@ func (n *nemesis) skew(t *testing.T, ctx context.Context, name string) {
 		t.Logf("the clock of %s is off by %v", name, off.Round(time.Minute))
 		n.advance(t, ctx, 50)
 	}
+
 	n.tookEffect()
 }
 

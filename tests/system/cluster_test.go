@@ -40,7 +40,8 @@ func startCluster(t *testing.T, ctx context.Context) *cluster {
 	return startClusterOn(t, ctx, t.TempDir(), nodeNames, nil)
 }
 
-// startClusterOn starts a cluster of the named nodes in directory dir. Every node is a replica of every group.
+// startClusterOn starts a cluster of the named nodes in directory dir. Every node is a replica of
+// every group.
 func startClusterOn(t *testing.T, ctx context.Context, dir string, names []string, net *harness.Network) *cluster {
 	t.Helper()
 	c := &cluster{dir: dir, names: names, net: net}
@@ -53,6 +54,7 @@ func (c *cluster) start(t *testing.T, ctx context.Context) {
 	c.nodes = map[string]*harness.Daemon{}
 	certs := filepath.Join(c.dir, "certs")
 	run(t, ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", strings.Join(c.names, ","), "--gateways", "gw")
+
 	var addrs []string
 	for _, name := range c.names {
 		listen, addr, admin := c.placeOf(t, name)
@@ -60,19 +62,23 @@ func (c *cluster) start(t *testing.T, ctx context.Context) {
 		if addr != listen {
 			args = append(args, "--advertise", addr)
 		}
+
 		if len(addrs) == 0 {
 			args = append(args, "--bootstrap", "--replicas", strconv.Itoa(len(c.names)))
 		} else {
 			args = append(args, "--join", addrs[0])
 		}
+
 		c.nodes[name] = start(t, ctx, c.nodeSpec(name, args))
 		addrs = append(addrs, addr)
 	}
+
 	args := []string{"gateway", "--providers", strings.Join(addrs, ","), "--certs", filepath.Join(certs, "gw"),
 		"--nbd", "127.0.0.1:0", "--iscsi", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--epoch", "200ms"}
 	for _, v := range crashVolumes {
 		args = append(args, "--volume", v+":32M")
 	}
+
 	c.gateway = start(t, ctx, c.spec("gateway", args))
 }
 
@@ -86,6 +92,7 @@ func (c *cluster) placeOf(t *testing.T, name string) (listen, addr, admin string
 		addr = c.net.Address(name) + ":8481"
 		return addr, addr, c.net.Address(name) + ":0"
 	}
+
 	listen = testenv.Address(t)
 	if addr = listen; c.proxies != nil {
 		addr = c.behindProxy(t, name, "127.0.0.1:0", listen)
@@ -104,7 +111,10 @@ func (c *cluster) nodeSpec(name string, args []string) harness.Spec {
 
 func (c *cluster) spec(name string, args []string) harness.Spec {
 	s := harness.Spec{
-		Binary: cmp.Or(c.binary, weirBinary), Args: args, Data: filepath.Join(c.dir, name), Log: filepath.Join(c.dir, name+".log"),
+		Binary: cmp.Or(c.binary, weirBinary),
+		Args:   args,
+		Data:   filepath.Join(c.dir, name),
+		Log:    filepath.Join(c.dir, name+".log"),
 	}
 	if c.clocks {
 		s.Env = []string{"WEIR_TEST_CLOCK=" + c.clockFile(name)}
@@ -129,11 +139,13 @@ func (c *cluster) leader(t *testing.T, ctx context.Context) string {
 		}
 		return fmt.Errorf("nodes %+v", status.Nodes)
 	})
+
 	return name
 }
 
-// Three providers lose their leader and then a follower while hosts write. Hosts notice nothing, every committed point survives, and the
-// standby disks on the nodes catch up with the volumes (guarantees G4, G10).
+// Three providers lose their leader and then a follower while hosts write. Hosts notice nothing,
+// every committed point survives, and the standby disks on the nodes catch up with the volumes
+// (guarantees G4, G10).
 //
 //weir:extra
 func TestCluster(t *testing.T) {
@@ -142,6 +154,7 @@ func TestCluster(t *testing.T) {
 	lap := stopwatch(t)
 	c := startCluster(t, ctx)
 	lap("start")
+
 	disks := map[string]string{}
 	for _, name := range nodeNames {
 		place := filepath.Join(c.dir, "disk-"+name)
@@ -155,13 +168,21 @@ func TestCluster(t *testing.T) {
 	h := stamp.NewHistory(rng.Uint64())
 	devs, numbers, closeAll := connections(t, ctx, c.gateway)
 	defer closeAll()
+
 	working, stop := context.WithCancel(ctx)
 	defer stop()
+
 	ended := make(chan error, 1)
 	go func() {
-		w := stamp.Workload{Seed: rng.Uint64(), InFlight: 8, Blocks: crashVolumeBytes / stamp.BlockSize, Pause: 10 * time.Millisecond}
+		w := stamp.Workload{
+			Seed:     rng.Uint64(),
+			InFlight: 8,
+			Blocks:   crashVolumeBytes / stamp.BlockSize,
+			Pause:    10 * time.Millisecond,
+		}
 		ended <- w.Run(working, h, devs, numbers)
 	}()
+
 	for round := range *clusterRounds {
 		testenv.Progress(t, "round %d", round)
 		c.lose(t, ctx, c.leader(t, ctx), fmt.Sprintf("leader-%d", round))
@@ -169,6 +190,7 @@ func TestCluster(t *testing.T) {
 		c.lose(t, ctx, c.follower(t, ctx, rng), fmt.Sprintf("follower-%d", round))
 		lap("follower lost")
 	}
+
 	stop()
 	if err := <-ended; err != nil {
 		t.Fatalf("a host saw an error: %v", err)
@@ -176,12 +198,15 @@ func TestCluster(t *testing.T) {
 	if err := h.Check(stateOf(t, h, c.gateway), stamp.ProcessDeath()); err != nil {
 		t.Error(err)
 	}
+
 	lap("read and check")
 	waitDisks(t, ctx, c.gateway, crashVolumes...)
 	lap("wait for the disks")
+
 	for _, place := range disks {
 		sameAsVolume(t, c.gateway, "a", place)
 	}
+
 	lap("compare bytes")
 	verified(t, ctx, c.gateway)
 	lap("weir verify")
@@ -195,7 +220,8 @@ func (c *cluster) follower(t *testing.T, ctx context.Context, rng *rand.Rand) st
 	return others[rng.IntN(len(others))]
 }
 
-// lose commits a point and kills a node. It waits for more commits, checks that the point still exists, and restarts the node.
+// lose commits a point and kills a node. It waits for more commits, checks that the point still
+// exists, and restarts the node.
 func (c *cluster) lose(t *testing.T, ctx context.Context, name, point string) {
 	t.Helper()
 	snapshot, err := c.gateway.Client.CreateSnapshot(ctx, c.group(t, ctx).Name, point)
@@ -205,6 +231,7 @@ func (c *cluster) lose(t *testing.T, ctx context.Context, name, point string) {
 	if err := c.nodes[name].Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Progress(t, "killed %s, newest point %d", name, snapshot.Point.End)
 	testenv.Eventually(t, "points committed without "+name, func() error {
 		if end := c.group(t, ctx).Committed.End; end < snapshot.Point.End+200 {
@@ -212,17 +239,21 @@ func (c *cluster) lose(t *testing.T, ctx context.Context, name, point string) {
 		}
 		return nil
 	})
+
 	kept, err := c.gateway.Client.Snapshots(ctx, c.group(t, ctx).Name)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	found := false
 	for _, s := range kept {
 		found = found || s.Name == point && s.Point.Digest == snapshot.Point.Digest
 	}
+
 	if !found {
 		t.Fatalf("point %s %+v is gone; there are %+v", point, snapshot.Point, kept)
 	}
+
 	next, err := c.nodes[name].Restart(ctx)
 	if err != nil {
 		t.Fatal(err)

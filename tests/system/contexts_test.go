@@ -14,9 +14,11 @@ type mapped struct {
 	Type           uint32
 }
 
-// Third-party clients can read Weir's NBD metadata contexts: the blocks changed since a point, and the class of the last change.
+// Third-party clients can read Weir's NBD metadata contexts: the blocks changed since a point, and
+// the class of the last change.
 func TestOwnContexts(t *testing.T) {
 	testenv.Need(t, "nbdinfo")
+
 	ctx := testContext(t, 2*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:256M"))
 	c := dialNBD(t, d, "v")
@@ -30,9 +32,11 @@ func TestOwnContexts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	write(1<<20, 64<<10)
 	weir(t, ctx, d, "snapshot", "create", "v@monday")
 	write(200<<20, 8192) // in a different server window than the first write
+
 	check := func(export, name string, want ...mapped) {
 		t.Helper()
 		var got []mapped
@@ -40,6 +44,7 @@ func TestOwnContexts(t *testing.T) {
 		if err := json.Unmarshal([]byte(out), &got); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
+
 		at := int64(0)
 		var set []mapped
 		for _, m := range got {
@@ -51,15 +56,18 @@ func TestOwnContexts(t *testing.T) {
 				set = append(set, m)
 			}
 		}
+
 		if at != 256<<20 || len(set) != len(want) {
 			t.Fatalf("%s of %s: %+v, want %+v", name, export, set, want)
 		}
+
 		for i := range want {
 			if set[i] != want[i] {
 				t.Errorf("%s of %s: %+v, want %+v", name, export, set[i], want[i])
 			}
 		}
 	}
+
 	changed := mapped{200 << 20, 8192, 1}
 	check("v", "weir:dirty:monday", changed)
 	waitDisks(t, ctx, d, "v")
@@ -71,6 +79,7 @@ func TestOwnContexts(t *testing.T) {
 	fails(t, ctx, "nbdinfo", "--map=weir:dirty:never", nbdURI(d, "v"))
 
 	testenv.Need(t, "nbdsh")
+
 	wants(t, run(t, ctx, "/usr/bin/python3", "-c", `import nbd
 h = nbd.NBD()
 h.set_opt_mode(True)

@@ -17,7 +17,8 @@ const crashVolumeBytes = 32 << 20
 // crashVolumes share one write order. A volume's index is its number in the stamps.
 var crashVolumes = []string{"a", "b"}
 
-// hit writes the stamped workload to d and calls strike after a random time; the workload ends when the server dies.
+// hit writes the stamped workload to d and calls strike after a random time; the workload ends when
+// the server dies.
 func hit(t *testing.T, ctx context.Context, h *stamp.History, d *harness.Daemon, rng *rand.Rand, strike func()) {
 	t.Helper()
 	devs, numbers, closeAll := connections(t, ctx, d)
@@ -50,8 +51,9 @@ func stateOfExports(t *testing.T, h *stamp.History, d *harness.Daemon, suffix st
 	return s
 }
 
-// After kill -9 at any moment, the volumes hold a prefix of the writes that includes all acknowledged ones, and the standby disks catch up
-// (guarantees G1, G2). The volumes alternate between one group and two.
+// After kill -9 at any moment, the volumes hold a prefix of the writes that includes all
+// acknowledged ones, and the standby disks catch up (guarantees G1, G2). The volumes alternate
+// between one group and two.
 func TestCrash(t *testing.T) {
 	rng := newRand(t)
 	ctx := testContext(t, 5*time.Minute+time.Duration(*rounds)*15*time.Second)
@@ -60,24 +62,30 @@ func TestCrash(t *testing.T) {
 	for _, v := range crashVolumes {
 		flags = append(flags, "--volume", v+":32M", "--disk", v+":raw:"+filepath.Join(dir, v))
 	}
+
 	d := start(t, ctx, upSpec(t, flags...))
 	for _, v := range crashVolumes { // both frontends write to each
 		weir(t, ctx, d, "volume", "access", "set", v, "--sharing", "on")
 	}
+
 	weir(t, ctx, d, "group", "create", "other")
+
 	h := stamp.NewHistory(rng.Uint64())
 	for round := range *rounds {
 		testenv.Progress(t, "round %d", round)
 		hit(t, ctx, h, d, rng, func() { _ = d.Kill() })
 		<-d.Exited()
+
 		d = again(t, ctx, d, rng)
 		s := stateOf(t, h, d)
 		if err := h.Check(s, stamp.ProcessDeath()); err != nil {
 			t.Fatalf("round %d: %v\n%s", round, err, d.LogTail())
 		}
+
 		submitted, answered := h.Ops()
 		testenv.Progress(t, "round %d: %d writes submitted, %d acknowledged, %d blocks in use", round, submitted, answered, len(s))
 		h.Continue(s)
+
 		if round%5 == 4 || round == *rounds-1 {
 			waitDisks(t, ctx, d, crashVolumes...)
 			for _, v := range crashVolumes {
@@ -86,6 +94,7 @@ func TestCrash(t *testing.T) {
 			weir(t, ctx, d, "volume", "move", "b", "--group", []string{"other", "main"}[round/5%2])
 		}
 	}
+
 	verified(t, ctx, d)
 }
 
@@ -100,6 +109,7 @@ func again(t *testing.T, ctx context.Context, d *harness.Daemon, rng *rand.Rand)
 			_ = next.Kill()
 		}
 	}
+
 	next, err := d.Restart(ctx)
 	if err != nil {
 		t.Fatal(err)

@@ -17,9 +17,10 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestCutoverIsKilled kills the gateway, and the provider with the standby disk, at each step of a cutover. Before the fence, the source
-// resumes with all its data; after it, repeating the command finishes the cutover. The disk holds all acknowledged writes, and at most one
-// side accepts writes.
+// TestCutoverIsKilled kills the gateway, and the provider with the standby disk, at each step of a
+// cutover. Before the fence, the source resumes with all its data; after it, repeating the command
+// finishes the cutover. The disk holds all acknowledged writes, and at most one side accepts
+// writes.
 //
 //weir:full-only
 func TestCutoverIsKilled(t *testing.T) {
@@ -62,6 +63,7 @@ func (k *killed) kill(step, who string) {
 	k.cutUntil(step, who)
 	m := k.migration()
 	t.Logf("after the end of the %s it is %s: %+v %s", who, m.State, m.Steps, m.Error)
+
 	switch m.State {
 	case "following": // rolled back
 		k.holds()
@@ -74,14 +76,17 @@ func (k *killed) kill(step, who string) {
 	default:
 		t.Fatalf("the migration is %s", m.State)
 	}
+
 	if m.State != "done" {
 		if err := json.Unmarshal([]byte(weir(t, ctx, k.gateway, "migrate", "cutover", "--json")), &m); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if m.State != "done" || m.Downtime <= 0 || len(m.Steps) != 8 {
 		t.Errorf("in the end it is %+v", m)
 	}
+
 	refusesWrites(t, k.gateway)
 	p, err := os.ReadFile(k.disk)
 	if err != nil || len(p) != 64<<20 || string(p[:len(k.content)]) != string(k.content) {
@@ -90,25 +95,30 @@ func (k *killed) kill(step, who string) {
 	if out := weir(t, ctx, k.gateway, "disk", "list"); strings.Contains(out, k.disk) {
 		t.Errorf("the disk follows still: %s", out)
 	}
+
 	weir(t, ctx, k.gateway, "group", "takeover", "main") // move the group back for the next round
 	k.holds()
 }
 
-// cutUntil starts a cutover and kills the process when the step is reported. It returns when all processes are running again.
+// cutUntil starts a cutover and kills the process when the step is reported. It returns when all
+// processes are running again.
 func (k *killed) cutUntil(step, who string) {
 	t, ctx := k.t, k.ctx
 	victim := k.gateway
 	if who == "provider" {
 		victim = k.provider
 	}
+
 	c, err := client.New(client.Options{Address: k.gateway.Addresses.Admin, Data: k.gateway.Data})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
+
 	ended := make(chan error, 1)
 	asking, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	at := make(chan struct{})
 	go func() {
 		told := false
@@ -120,20 +130,24 @@ func (k *killed) cutUntil(step, who string) {
 		})
 		ended <- err
 	}()
+
 	select {
 	case <-at:
 	case err := <-ended:
 		t.Fatalf("the cutover ended without a word of %s: %v", step, err)
 	}
+
 	if err := victim.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	next := restarted(k.top, ctx, victim)
 	if who == "gateway" {
 		<-ended
 		k.gateway = next
 		return
 	}
+
 	k.provider = next
 	t.Logf("with the provider back the cutover ends with %v", <-ended)
 }
@@ -165,12 +179,14 @@ func (k *killed) holds() {
 	k.t.Helper()
 	c := k.attach()
 	defer func() { _ = c.Close() }()
+
 	p := make([]byte, len(k.content))
 	for off := 0; off < len(p); off += 1 << 20 {
 		if err := c.ReadAt(p[off:off+1<<20], int64(off)); err != nil {
 			k.t.Fatal(err)
 		}
 	}
+
 	if string(p) != string(k.content) {
 		k.t.Fatal("the source does not hold what it had acknowledged")
 	}

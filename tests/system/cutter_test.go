@@ -21,7 +21,8 @@ const (
 	cutKinds
 )
 
-// cutter is a TCP proxy that cuts some connections after a number of bytes from the client, regardless of message boundaries.
+// cutter is a TCP proxy that cuts some connections after a number of bytes from the client,
+// regardless of message boundaries.
 type cutter struct {
 	t       *testing.T
 	address string
@@ -37,7 +38,8 @@ type cutter struct {
 	conns    []net.Conn
 }
 
-// newCutter cuts the first n connections to server after 0.5 to 3.5 MiB, cycling through the three kinds of cut. It stops with the test.
+// newCutter cuts the first n connections to server after 0.5 to 3.5 MiB, cycling through the three
+// kinds of cut. It stops with the test.
 func newCutter(t *testing.T, server string, n int, rnd *rand.Rand) *cutter {
 	t.Helper()
 	p := &cutter{t: t, address: testenv.Address(t), server: server, rnd: rnd, left: n}
@@ -57,8 +59,9 @@ func (p *cutter) cuts() [cutKinds]int {
 
 // setDown(true) closes all connections and refuses new ones; setDown(false) accepts them again.
 //
-// A cutter that is down does not listen, like a stopped gateway. It must not accept connections and then reset them: open-iscsi
-// before 2.1.9 never recovers a session whose new connection is reset just before the login.
+// A cutter that is down does not listen, like a stopped gateway. It must not accept connections and
+// then reset them: open-iscsi before 2.1.9 never recovers a session whose new connection is reset
+// just before the login.
 func (p *cutter) setDown(down bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -118,44 +121,53 @@ func (p *cutter) accept(l net.Listener) {
 		if err != nil {
 			return
 		}
+
 		p.mu.Lock()
 		to := p.server
 		p.mu.Unlock()
+
 		server, err := net.Dial("tcp", to)
 		if err != nil {
 			_ = client.Close()
 			continue
 		}
+
 		p.mu.Lock()
 		p.conns = append(p.conns, client, server)
 		if p.listener == nil {
 			p.dropLocked()
 		}
+
 		after, how := int64(-1), cut(p.left)%cutKinds
 		if p.left > 0 {
 			p.left--
 			after = 1<<19 + p.rnd.Int64N(3<<20)
 		}
 		p.mu.Unlock()
+
 		p.wg.Go(func() { p.forward(server, client, after, how) })
 		p.wg.Go(func() { p.back(client, server) })
 	}
 }
 
-// forward copies from the client to the server, and cuts the connection after the given number of bytes (-1 for never).
+// forward copies from the client to the server, and cuts the connection after the given number of
+// bytes (-1 for never).
 func (p *cutter) forward(server, client net.Conn, after int64, how cut) {
 	if after < 0 {
 		_, _ = io.Copy(server, client)
 		_ = server.Close()
 		return
 	}
+
 	if _, err := io.CopyN(server, client, after); err != nil {
 		_ = server.Close() // the client disconnected first
 		return
 	}
+
 	p.mu.Lock()
 	p.done[how]++
 	p.mu.Unlock()
+
 	switch how {
 	case cutBoth:
 		reset(server)

@@ -31,8 +31,8 @@ func pattern(seed uint64, n int) []byte {
 	return p
 }
 
-// flip changes one byte in the middle of what, in every file below dir whose name matches glob and that holds it. It
-// returns the files' names.
+// flip changes one byte in the middle of what, in every file below dir whose name matches glob and
+// that holds it. It returns the files' names.
 func flip(t *testing.T, dir, glob string, what []byte) (names []string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
@@ -42,6 +42,7 @@ func flip(t *testing.T, dir, glob string, what []byte) (names []string) {
 		if ok, err := filepath.Match(glob, entry.Name()); err != nil || !ok {
 			return err
 		}
+
 		data, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil // a running daemon has removed it meanwhile
@@ -49,10 +50,12 @@ func flip(t *testing.T, dir, glob string, what []byte) (names []string) {
 		if err != nil {
 			return err
 		}
+
 		at := bytes.Index(data, what)
 		if at < 0 {
 			return nil
 		}
+
 		at += len(what) / 2
 		poke(t, path, int64(at), data[at]^0x10)
 		names = append(names, entry.Name())
@@ -98,8 +101,8 @@ func reads(t *testing.T, d *harness.Daemon, want []byte, off int64) {
 	_ = c.Close()
 }
 
-// A damaged write in the log that was on stable storage costs only its block, and is not taken for the end of the log. A damaged
-// segment header costs nothing (guarantee G9).
+// A damaged write in the log that was on stable storage costs only its block, and is not taken for
+// the end of the log. A damaged segment header costs nothing (guarantee G9).
 func TestDamagedLog(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	spec := upSpec(t, "--volume", "v:64M", "--epoch", "1h")
@@ -108,27 +111,33 @@ func TestDamagedLog(t *testing.T) {
 	write(t, d, first, 0)
 	write(t, d, second, 1<<20)
 	write(t, d, second, 2<<20)
+
 	if err := d.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	names := flip(t, spec.Data, "log-*", first)
 	segment := filepath.Join(spec.Data, "groups", "main", names[0])
 	poke(t, segment, 0, 'X')
+
 	d = start(t, ctx, spec)
 	c := dialNBD(t, d, "v")
 	if err := c.ReadAt(make([]byte, len(first)), 0); !errors.Is(err, syscall.EIO) {
 		t.Errorf("read of the damaged write: %v, want EIO", err)
 	}
+
 	reads(t, d, first[:16<<10], 0)
 	reads(t, d, first[48<<10:], 48<<10)
 	reads(t, d, second, 1<<20)
 }
 
-// refused starts a daemon with damaged files. The daemon must serve nothing, and its log must contain all parts.
+// refused starts a daemon with damaged files. The daemon must serve nothing, and its log must
+// contain all parts.
 func refused(t *testing.T, ctx context.Context, spec harness.Spec, parts ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
+
 	d, err := spec.Start(ctx)
 	if err == nil {
 		defer func() { _ = d.Kill() }()
@@ -137,6 +146,7 @@ func refused(t *testing.T, ctx context.Context, spec harness.Spec, parts ...stri
 			t.Fatal("the volume is served despite the damage")
 		}
 	}
+
 	log, err := os.ReadFile(spec.Log)
 	if err != nil {
 		t.Fatal(err)
@@ -146,8 +156,8 @@ func refused(t *testing.T, ctx context.Context, spec harness.Spec, parts ...stri
 	}
 }
 
-// A damaged byte of the base is an input/output error for that block and for no other, until the provider is available to repair
-// it (guarantee G9).
+// A damaged byte of the base is an input/output error for that block and for no other, until the
+// provider is available to repair it (guarantee G9).
 func TestDamagedBase(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	spec := upSpec(t, "--volume", "v:64M", "--epoch", "100ms")
@@ -160,29 +170,35 @@ func TestDamagedBase(t *testing.T) {
 	marker := pattern(6, 4<<10)
 	write(t, d, marker, 8<<20)
 	moved(t, ctx, spec.Data, marker) // layers move in order: the first one's move is complete
+
 	if err := d.Stop(); err != nil {
 		t.Fatal(err)
 	}
+
 	flip(t, spec.Data, "base-*.raw", content)
 	offline := spec
 	offline.Args = append(slices.Clone(spec.Args), "--replication", "off")
+
 	d = start(t, ctx, offline)
 	c := dialNBD(t, d, "v")
 	var errno syscall.Errno
 	if err := c.ReadAt(make([]byte, 64<<10), 1<<20); !errors.As(err, &errno) || errno != syscall.EIO {
 		t.Errorf("read of the damaged block: %v, want EIO", err)
 	}
+
 	reads(t, d, content[:16<<10], 1<<20)
 	reads(t, d, content[48<<10:], 1<<20+48<<10)
 	if err := d.Stop(); err != nil {
 		t.Fatal(err)
 	}
+
 	d = start(t, ctx, spec)
 	reads(t, d, content, 1<<20)
 	moved(t, ctx, spec.Data, content)
 }
 
-// A host writes to a block that is damaged on the gateway. The standby disk gets the right content, and so does the gateway after a revert (guarantee G9).
+// A host writes to a block that is damaged on the gateway. The standby disk gets the right content,
+// and so does the gateway after a revert (guarantee G9).
 //
 //weir:extra
 func TestWriteToADamagedBase(t *testing.T) {
@@ -196,9 +212,11 @@ func TestWriteToADamagedBase(t *testing.T) {
 	marker := pattern(6, 4<<10)
 	write(t, d, marker, 8<<20)
 	moved(t, ctx, spec.Data, marker)
+
 	if err := d.Stop(); err != nil {
 		t.Fatal(err)
 	}
+
 	flip(t, spec.Data, "base-*.raw", content)
 	d = start(t, ctx, spec)
 	write(t, d, marker[:512], 1<<20)
@@ -217,6 +235,7 @@ func moved(t *testing.T, ctx context.Context, data string, what []byte) {
 	if err != nil || len(bases) != 1 {
 		t.Fatalf("bases %v, %v", bases, err)
 	}
+
 	testenv.Eventually(t, "content moved to the base", func() error {
 		b, err := os.ReadFile(bases[0])
 		if err == nil && !bytes.Contains(b, what) {
@@ -226,8 +245,8 @@ func moved(t *testing.T, ctx context.Context, data string, what []byte) {
 	})
 }
 
-// A damaged byte in the provider's store is detected, and is not written to a standby disk (guarantee G9). The disk is filled past
-// it, and the advised scrub completes the disk.
+// A damaged byte in the provider's store is detected, and is not written to a standby disk
+// (guarantee G9). The disk is filled past it, and the advised scrub completes the disk.
 func TestDamagedPack(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	spec := upSpec(t, "--volume", "v:64M", "--epoch", "100ms")
@@ -235,20 +254,25 @@ func TestDamagedPack(t *testing.T) {
 	content := pattern(4, 64<<10)
 	write(t, d, content, 1<<20)
 	waitDisks(t, ctx, d, "v")
+
 	if err := d.Stop(); err != nil {
 		t.Fatal(err)
 	}
+
 	names := flip(t, filepath.Join(spec.Data, "provider"), "*", content[:2048])
 	d = start(t, ctx, spec)
 	reads(t, d, content, 1<<20)
+
 	result, err := d.Client.Verify(ctx, "v", nil)
 	if err != nil || result.Equal || !strings.Contains(result.Volumes[0].Error, "damaged") || len(result.Volumes[0].Differ) == 0 {
 		t.Errorf("verify does not name the damage in %v: %+v, %v", names, result, err)
 	}
+
 	place := filepath.Join(t.TempDir(), "disk")
 	if _, err := d.Client.AddDisk(ctx, api.DiskAdd{Volume: "v", Kind: "raw", Place: place}); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Eventually(t, "the damage is reported", func() error {
 		disks, err := d.Client.Disks(ctx)
 		if err != nil {
@@ -262,9 +286,11 @@ func TestDamagedPack(t *testing.T) {
 		}
 		return nil
 	})
+
 	if b, err := os.ReadFile(place); err != nil || bytes.Contains(b, content[2048:4096]) {
 		t.Errorf("the damaged block was written to the disk: %v", err)
 	}
+
 	weir(t, ctx, d, "scrub")
 	testenv.Eventually(t, "the disk has the gateway's copy of the block", func() error {
 		disks, err := d.Client.Disks(ctx)
@@ -273,6 +299,7 @@ func TestDamagedPack(t *testing.T) {
 		}
 		return err
 	})
+
 	sameAsVolume(t, d, "v", place)
 	if !d.Alive() {
 		t.Fatalf("the process died of a damaged pack\n%s", d.LogTail())

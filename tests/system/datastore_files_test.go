@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestOneVMOfADatastore gets files and whole disks of single VMs from a point of an LVM volume group on two volumes.
+// TestOneVMOfADatastore gets files and whole disks of single VMs from a point of an LVM volume
+// group on two volumes.
 //
 //weir:extra
 func TestOneVMOfADatastore(t *testing.T) {
@@ -37,9 +38,11 @@ func TestOneVMOfADatastore(t *testing.T) {
 		wants(t, listing, "several systems", "lvm san/vm-100-disk-0\n", "lvm san/vm-101-disk-0: partition 1\n")
 		refusal := declined(t, ctx, d, 2, "snapshot", "get", "v@good", "/etc/hostname", "--out", "-")
 		t.Log(listing, refusal)
+
 		if got := runEachAdvisedCommand(t, d, refusal, "--out -"); got != "web\ndb\n" {
 			t.Errorf("the advised commands print %q", got)
 		}
+
 		wants(t, runEachAdvisedCommand(t, d, declined(t, ctx, d, 2, "snapshot", "ls", "v@good", "/etc"), ""), "hostname")
 
 		for name, original := range map[string]string{"san/vm-100-disk-0": web, "lvm san/vm-101-disk-0": db} {
@@ -53,6 +56,7 @@ func TestOneVMOfADatastore(t *testing.T) {
 			run(t, ctx, "sh", "-c", `"$0" snapshot get v@good "$1" --out - --data "$2" | cmp - "$3"`, weirBinary, name, d.Data, original)
 		}
 	}
+
 	declined(t, ctx, s.gateway, 4, "snapshot", "get", "v@good", "san/vm-102-disk-0", "--out", "-")
 	refusal, _ := harness.Run(ctx, weirBinary, "snapshot", "get", "v@good", "san/striped", "--out", "-", "--data", s.gateway.Data)
 	wants(t, runEachAdvisedCommand(t, s.gateway, refusal, ""), "v@files", "w@files")
@@ -69,12 +73,14 @@ func datastoreGuest(t *testing.T, hostname string, seed uint64) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	root := fstest.Empty(t, 31<<20)
 	run(t, t.Context(), "mkfs.ext4", "-q", "-L", "root", "-d", dir, root)
 	return fstest.InPartition(t, root)
 }
 
-// runEachAdvisedCommand has a shell run each weir command in a message with further flags, and returns their output.
+// runEachAdvisedCommand has a shell run each weir command in a message with further flags, and
+// returns their output.
 func runEachAdvisedCommand(t *testing.T, d *harness.Daemon, message, flags string) (output string) {
 	t.Helper()
 	for line := range strings.Lines(message) {

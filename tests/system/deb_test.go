@@ -15,8 +15,9 @@ import (
 //go:embed testdata/deb.sh
 var debScript string
 
-// TestDebianPackage installs, upgrades, downgrades, removes, reinstalls and purges the package in a copy of this machine. Settings and data
-// are kept as long as they should be, and each version opens the previous version's data.
+// TestDebianPackage installs, upgrades, downgrades, removes, reinstalls and purges the package in a
+// copy of this machine. Settings and data are kept as long as they should be, and each version
+// opens the previous version's data.
 //
 //weir:full-only
 func TestDebianPackage(t *testing.T) {
@@ -26,7 +27,8 @@ func TestDebianPackage(t *testing.T) {
 	installs(t, ctx)
 }
 
-// TestDebianPackageAlone does the same in a minimal Debian with only the package's dependencies and the tools that the test needs.
+// TestDebianPackageAlone does the same in a minimal Debian with only the package's dependencies and
+// the tools that the test needs.
 func TestDebianPackageAlone(t *testing.T) {
 	if !*vm {
 		t.Skip("downloads a Debian; run by make test-vm")
@@ -47,11 +49,13 @@ func installs(t *testing.T, ctx context.Context, debian ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	t.Setenv("COMPRESSION", "none")
 	for _, version := range []string{"0.1.0", "0.1.1"} {
 		run(t, ctx, filepath.Join(root, "appliance/package/build.sh"), weirBinary, dir, version)
 	}
+
 	args := append([]string{"unshare", "--mount", "--propagation", "private", "sh", "-c", debScript, "deb.sh", t.TempDir(),
 		filepath.Join(dir, "weir_0.1.0_amd64.deb"), filepath.Join(dir, "weir_0.1.1_amd64.deb")}, debian...)
 	out := run(t, ctx, args...)

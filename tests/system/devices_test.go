@@ -67,7 +67,8 @@ func iscsiLost(err error) error {
 	return fmt.Errorf("%w: %w", errLost, err)
 }
 
-// onlyLost reports whether err, the joined errors of a workload, is non-empty and consists only of errLost.
+// onlyLost reports whether err, the joined errors of a workload, is non-empty and consists only of
+// errLost.
 func onlyLost(err error) bool {
 	joined, ok := err.(interface{ Unwrap() []error })
 	if !ok {
@@ -81,12 +82,14 @@ func onlyLost(err error) bool {
 	return true
 }
 
-// connections attaches each crash volume twice: the first over two NBD connections, the others over NBD and iSCSI.
+// connections attaches each crash volume twice: the first over two NBD connections, the others over
+// NBD and iSCSI.
 func connections(t *testing.T, ctx context.Context, d *harness.Daemon) (devs []stamp.Device, numbers []uint32, closeAll func()) {
 	t.Helper()
 	var closers []func() error
 	for number, name := range crashVolumes {
 		share(t, ctx, d, name)
+
 		for connection := range 2 {
 			if number > 0 && connection == 1 {
 				s, err := initiator.Dial(ctx, d.Addresses.ISCSI, "iqn.2026-11.io.weir:"+name, initiator.Options{})
@@ -104,9 +107,11 @@ func connections(t *testing.T, ctx context.Context, d *harness.Daemon) (devs []s
 				}
 				devs, closers = append(devs, nbdDevice{c}), append(closers, c.Close)
 			}
+
 			numbers = append(numbers, uint32(number))
 		}
 	}
+
 	return devs, numbers, func() {
 		for _, end := range closers {
 			_ = end()
@@ -114,7 +119,8 @@ func connections(t *testing.T, ctx context.Context, d *harness.Daemon) (devs []s
 	}
 }
 
-// share allows several concurrent writers on a volume, because each test session counts as a separate client.
+// share allows several concurrent writers on a volume, because each test session counts as a
+// separate client.
 func share(t *testing.T, ctx context.Context, d *harness.Daemon, volume string) {
 	t.Helper()
 	rules, err := d.Client.Access(ctx, volume)

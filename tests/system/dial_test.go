@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// unreachableName returns an address at which nothing listens. Its name needs no DNS, and in capitals it is not exempt from the proxy.
+// unreachableName returns an address at which nothing listens. Its name needs no DNS, and in
+// capitals it is not exempt from the proxy.
 func unreachableName(t *testing.T) string {
 	_, port, _ := net.SplitHostPort(testenv.Address(t))
 	return "LOCALHOST:" + port
@@ -27,7 +28,8 @@ func joinToken(t *testing.T, node *harness.Daemon, role string) string {
 	return strings.Fields(out[strings.Index(out, "weir-join-"):])[0]
 }
 
-// TestEveryConnectionUsesTheProxy runs two nodes and a gateway that can reach each other only through a web proxy.
+// TestEveryConnectionUsesTheProxy runs two nodes and a gateway that can reach each other only
+// through a web proxy.
 func TestEveryConnectionUsesTheProxy(t *testing.T) {
 	ctx, c := testContext(t, 2*time.Minute), &cluster{dir: t.TempDir(), clocks: true}
 	name1, name2 := unreachableName(t), unreachableName(t)
@@ -39,6 +41,7 @@ func TestEveryConnectionUsesTheProxy(t *testing.T) {
 		spec.Env = append(spec.Env, "HTTPS_PROXY=http://me:hush@"+proxy, "NO_PROXY=", "no_proxy=")
 		return start(t, ctx, spec)
 	}
+
 	run(t, ctx, weirBinary, "cluster", "init", "--data", filepath.Join(c.dir, "p1"), "--name", "p1")
 	p1 := daemon("p1", "provider", "--bootstrap", "--replicas", "2", "--listen", routes[name1], "--advertise", name1)
 	p2 := daemon("p2", "provider", "--token", joinToken(t, p1, "node"), "--listen", routes[name2], "--advertise", name2)
@@ -56,9 +59,11 @@ func TestEveryConnectionUsesTheProxy(t *testing.T) {
 		_, err := harness.Run(ctx, weirBinary, "cluster", "transfer", "p2", "--admin", p1.Addresses.Admin)
 		return err
 	})
+
 	for _, name := range []string{"p1", "p2", "gw"} {
 		c.setClock(t, name, 400*24*time.Hour)
 	}
+
 	testenv.Eventually(t, "the gateway renews its certificate", func() error {
 		if b, err := os.ReadFile(gw.Log); !strings.Contains(string(b), "certificate.renewed") {
 			return errors.Join(err, errors.New("not in its log"))
@@ -67,7 +72,8 @@ func TestEveryConnectionUsesTheProxy(t *testing.T) {
 	})
 }
 
-// TestJoinBehindForwardedPorts joins a node whose own address, which its tokens carry, is unreachable from outside.
+// TestJoinBehindForwardedPorts joins a node whose own address, which its tokens carry, is
+// unreachable from outside.
 func TestJoinBehindForwardedPorts(t *testing.T) {
 	ctx, c := testContext(t, time.Minute), &cluster{dir: t.TempDir()}
 	inside, outside := unreachableName(t), testenv.Address(t)
@@ -76,6 +82,7 @@ func TestJoinBehindForwardedPorts(t *testing.T) {
 	spec := c.spec("p1", []string{"provider", "--bootstrap", "--replicas", "1", "--listen", outside, "--advertise", inside, "--admin", "127.0.0.1:0"})
 	spec.Env = []string{"HTTPS_PROXY=http://me:hush@" + proxy, "NO_PROXY=", "no_proxy="}
 	p1 := start(t, ctx, spec)
+
 	for _, name := range []string{"HTTPS_PROXY", "https_proxy"} {
 		t.Setenv(name, "")
 	}
@@ -87,6 +94,7 @@ func TestJoinBehindForwardedPorts(t *testing.T) {
 	if out := run(t, ctx, append(join, "--via", outside)...); !strings.Contains(out, fmt.Sprintf("--providers %s\n", outside)) {
 		t.Errorf("the advice omits the outside address:\n%s", out)
 	}
+
 	gb := start(t, ctx, c.spec("gb", []string{"gateway", "--name", "gb", "--token", joinToken(t, p1, "gateway"), "--providers", outside,
 		"--admin", "127.0.0.1:0", "--nbd", "127.0.0.1:0", "--iscsi", "off", "--volume", "web:8M"}))
 	weir(t, ctx, gb, "snapshot", "create", "web@first")

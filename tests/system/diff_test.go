@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A diff of two points lists the file changes made on a mounted ext4 between them, even though many are only in the journal.
+// A diff of two points lists the file changes made on a mounted ext4 between them, even though many
+// are only in the journal.
 func TestSnapshotDiff(t *testing.T) {
 	testenv.Need(t, "nbdfuse", "mkfs.ext4")
 	testenv.NeedRoot(t, "mount file systems")
@@ -28,9 +29,11 @@ func TestSnapshotDiff(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+
 	if err := m.Format(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	at := func(name string) string { return filepath.Join(m.Dir, name) }
 	must := func(err error) {
 		t.Helper()
@@ -38,10 +41,12 @@ func TestSnapshotDiff(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	must(os.MkdirAll(at("home/a"), 0o755))
 	for _, name := range []string{"home/a/kept", "home/a/gone", "home/a/old", "home/a/edited", "home/a/mode"} {
 		must(os.WriteFile(at(name), bytes.Repeat([]byte(name), 5000), 0o644))
 	}
+
 	run(t, ctx, "sync", "-f", m.Dir)
 	weir(t, ctx, d, "snapshot", "create", "v@first")
 
@@ -59,19 +64,24 @@ func TestSnapshotDiff(t *testing.T) {
 
 	var diff api.SnapshotDiff
 	must(json.Unmarshal([]byte(weir(t, ctx, d, "snapshot", "diff", "v@first", "v@second", "--json")), &diff))
+
 	got := map[string]api.FileChange{}
 	for _, f := range diff.Files {
 		if f.Type == "file" {
 			got[f.Path] = f
 		}
 	}
+
 	var edited uint64
 	for path, want := range map[string]struct {
 		change string
 		bytes  int64
 	}{
-		"/home/a/gone": {"deleted", 0}, "/home/renamed": {"renamed", 0}, "/home/a/new": {"created", 90112},
-		"/home/a/edited": {"modified", 512}, "/home/a/mode": {"metadata", 0},
+		"/home/a/gone":   {"deleted", 0},
+		"/home/renamed":  {"renamed", 0},
+		"/home/a/new":    {"created", 90112},
+		"/home/a/edited": {"modified", 512},
+		"/home/a/mode":   {"metadata", 0},
 	} {
 		if f := got[path]; f.Change != want.change || f.Bytes != want.bytes {
 			t.Errorf("%s: %+v, want %s with %d bytes", path, f, want.change, want.bytes)
@@ -84,9 +94,11 @@ func TestSnapshotDiff(t *testing.T) {
 		}
 		delete(got, path)
 	}
+
 	for path, f := range got {
 		t.Errorf("%s is said to be %s", path, f.Change)
 	}
+
 	var e api.Explanation
 	must(json.Unmarshal([]byte(weir(t, ctx, d, "explain", "v@second", "--file", "/home/a/edited", "--json")), &e))
 	if len(e.Parts) == 0 || e.Parts[0].Path != "/home/a/edited" || e.Parts[0].Inode != edited || e.Changes == nil {

@@ -70,17 +70,20 @@ func readExport(t *testing.T, d *harness.Daemon, name string) []byte {
 		t.Fatal(err)
 	}
 	defer func() { _ = c.Close() }()
+
 	b := make([]byte, c.Size)
 	for off := 0; off < len(b); off += 1 << 20 {
 		if err := c.ReadAt(b[off:min(off+1<<20, len(b))], int64(off)); err != nil {
 			t.Fatalf("%s at %d: %v", name, off, err)
 		}
 	}
+
 	return b
 }
 
-// Another program repeatedly fills a node's disk, so that the node's reserve is used up too. Hosts notice nothing, the gateway learns why
-// it lags, and the node still responds and lists its points. It resumes when there is space, also after a kill -9 on the full disk.
+// Another program repeatedly fills a node's disk, so that the node's reserve is used up too. Hosts
+// notice nothing, the gateway learns why it lags, and the node still responds and lists its points.
+// It resumes when there is space, also after a kill -9 on the full disk.
 //
 //weir:full-only
 func TestFullDiskOfProvider(t *testing.T) {
@@ -91,24 +94,28 @@ func TestFullDiskOfProvider(t *testing.T) {
 	if err := os.Mkdir(data, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	run(t, ctx, "mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%d", fullNodeBytes), "weir-test", data)
 	t.Cleanup(func() {
 		if _, err := harness.Run(context.Background(), "umount", "-l", data); err != nil {
 			t.Error(err)
 		}
 	})
+
 	c := startClusterOn(t, ctx, dir, []string{"p1"}, nil)
 	pid := c.nodes["p1"].PID()
 	h := newHog(t, data)
 	c.underLoad(t, ctx, func() {
 		point := crashVolumes[0] + "@before"
 		weir(t, ctx, c.gateway, "snapshot", "create", point)
+
 		before := string(readExport(t, c.gateway, point))
 		for round := range 2 {
 			c.fillNode(t, ctx, h)
 			if string(readExport(t, c.gateway, point)) != before {
 				t.Error("a point reads otherwise on a full disk")
 			}
+
 			if round == 1 {
 				if err := c.nodes["p1"].Kill(); err != nil {
 					t.Fatal(err)
@@ -116,6 +123,7 @@ func TestFullDiskOfProvider(t *testing.T) {
 			} else if !c.nodes["p1"].Alive() || c.nodes["p1"].PID() != pid {
 				t.Fatalf("the node has ended\n%s", c.nodes["p1"].LogTail())
 			}
+
 			h.free()
 			if round == 1 {
 				var err error
@@ -124,6 +132,7 @@ func TestFullDiskOfProvider(t *testing.T) {
 				}
 				t.Cleanup(func() { checkEnd(t, c.nodes["p1"]) })
 			}
+
 			testenv.Eventually(t, "with space again points are committed", func() error {
 				if g := c.group(t, ctx); g.LagSeconds > 2 {
 					return fmt.Errorf("%.1f s behind: %s", g.LagSeconds, g.Error)
@@ -131,13 +140,15 @@ func TestFullDiskOfProvider(t *testing.T) {
 				return nil
 			})
 		}
+
 		if string(readExport(t, c.gateway, point)) != before {
 			t.Error("a point reads otherwise afterwards")
 		}
 	})
 }
 
-// fillNode keeps the disk full until the gateway reports that the node is full, and for a few more points after that.
+// fillNode keeps the disk full until the gateway reports that the node is full, and for a few more
+// points after that.
 func (c *cluster) fillNode(t *testing.T, ctx context.Context, h *hog) {
 	t.Helper()
 	told := 0

@@ -31,6 +31,7 @@ func smallDisk(t *testing.T, ctx context.Context) string {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	run(t, ctx, "mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%d", fullDiskBytes), "weir-test", dir)
 	t.Cleanup(func() {
 		if _, err := harness.Run(context.Background(), "umount", dir); err != nil {
@@ -59,7 +60,8 @@ func newFilling(t *testing.T, dir string) *filling {
 	return &filling{t: t, ctx: ctx, d: start(t, ctx, spec), history: stamp.NewHistory(rng.Uint64()), seed: rng.Uint64()}
 }
 
-// write sends n requests from each of 8 writers, without a limit if n is 0, and returns the errors that stopped them.
+// write sends n requests from each of 8 writers, without a limit if n is 0, and returns the errors
+// that stopped them.
 func (f *filling) write(n int) error {
 	c, err := client.Dial(f.d.Addresses.NBD, "v")
 	if err != nil {
@@ -80,11 +82,13 @@ func (f *filling) fill() {
 	if !ok {
 		f.t.Fatalf("the writers ended with %v", err)
 	}
+
 	for _, e := range joined.Unwrap() {
 		if !errors.Is(e, syscall.ENOSPC) {
 			f.t.Fatalf("a writer ended with %v, want %v", e, syscall.ENOSPC)
 		}
 	}
+
 	submitted, answered := f.history.Ops()
 	f.t.Logf("full after %.1f s: %d writes submitted, %d acknowledged", time.Since(began).Seconds(), submitted, answered)
 	health, err := f.d.Client.Health(f.ctx)
@@ -93,7 +97,8 @@ func (f *filling) fill() {
 	}
 }
 
-// goOn checks that writes are accepted again without a restart, and that all acknowledged writes are present.
+// goOn checks that writes are accepted again without a restart, and that all acknowledged writes
+// are present.
 func (f *filling) goOn(what string) {
 	f.t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); ; {
@@ -122,8 +127,9 @@ func (f *filling) check(what string) {
 	testenv.Progress(f.t, "%s: all acknowledged writes are present", what)
 }
 
-// When the disk under the base is full, writes wait and then fail with ENOSPC, and reads still work. The same process resumes once there is
-// space. Acknowledged writes survive, also after a kill -9 on the full disk.
+// When the disk under the base is full, writes wait and then fail with ENOSPC, and reads still
+// work. The same process resumes once there is space. Acknowledged writes survive, also after a
+// kill -9 on the full disk.
 //
 //weir:extra
 func TestFullDiskOfBase(t *testing.T) {
@@ -135,6 +141,7 @@ func TestFullDiskOfBase(t *testing.T) {
 	run(t, f.ctx, "mount", "-o", fmt.Sprintf("remount,size=%d", fullDiskBytes*5/4), dir)
 	f.goOn("with more room")
 	f.fill()
+
 	err := f.d.Kill()
 	if err != nil {
 		t.Fatal(err)
@@ -143,12 +150,14 @@ func TestFullDiskOfBase(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { checkEnd(t, f.d) })
+
 	f.check("started on the full disk")
 	run(t, f.ctx, "mount", "-o", fmt.Sprintf("remount,size=%d", fullDiskBytes*4), dir)
 	f.goOn("started again, with more room")
 }
 
-// Another program fills the disk before the log has allocated its segments. Writes wait, fail, and resume when the space is freed.
+// Another program fills the disk before the log has allocated its segments. Writes wait, fail, and
+// resume when the space is freed.
 //
 //weir:extra
 func TestFullDiskOfLog(t *testing.T) {
@@ -160,10 +169,12 @@ func TestFullDiskOfLog(t *testing.T) {
 	if err == nil || !strings.Contains(out, "No space left") {
 		t.Fatalf("the hog left room: %v: %s", err, out)
 	}
+
 	f.fill()
 	f.check("on the full disk")
 	if err := os.Remove(hog); err != nil {
 		t.Fatal(err)
 	}
+
 	f.goOn("with room again")
 }

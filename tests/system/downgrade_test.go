@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestDowngrade goes back to the oldest release that the status names, as upgrade.md describes, and then upgrades again.
+// TestDowngrade goes back to the oldest release that the status names, as upgrade.md describes, and
+// then upgrades again.
 //
 //weir:extra
 func TestDowngrade(t *testing.T) {
@@ -32,7 +33,8 @@ func TestDowngrade(t *testing.T) {
 	s.workAndUpgrade()
 }
 
-// TestDowngradeFromCopies goes back with the nodes' data directories from before the upgrade, or with only a configuration backup.
+// TestDowngradeFromCopies goes back with the nodes' data directories from before the upgrade, or
+// with only a configuration backup.
 //
 //weir:full-only
 func TestDowngradeFromCopies(t *testing.T) {
@@ -49,6 +51,7 @@ func TestDowngradeFromCopies(t *testing.T) {
 		s.expectSnapshots("released")
 		s.workAndUpgrade()
 	})
+
 	t.Run("with an empty node", func(t *testing.T) {
 		s := startUpgradedSite(t, old, nodeNames[:1])
 		s.stop()
@@ -62,7 +65,8 @@ func TestDowngradeFromCopies(t *testing.T) {
 	})
 }
 
-// upgradedSite has the attached volume "a" and the VM "web", which has no local copy. Both have standby disks.
+// upgradedSite has the attached volume "a" and the VM "web", which has no local copy. Both have
+// standby disks.
 type upgradedSite struct {
 	*protectedVM
 	t         *testing.T
@@ -78,7 +82,8 @@ type siteWrites struct {
 	vm     uint64
 }
 
-// startUpgradedSite uses a site with the binary old, saves each node as DATA.tar and DATA.before, and then uses the site with this build.
+// startUpgradedSite uses a site with the binary old, saves each node as DATA.tar and DATA.before,
+// and then uses the site with this build.
 func startUpgradedSite(t *testing.T, old string, nodes []string) *upgradedSite {
 	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 8*time.Minute)
@@ -96,6 +101,7 @@ func startUpgradedSite(t *testing.T, old string, nodes []string) *upgradedSite {
 		run(t, ctx, old, "backup", "config", "--data", node.Data, node.Data+".tar")
 		run(t, ctx, "cp", "-a", "--reflink=auto", node.Data, node.Data+".before")
 	}
+
 	s.startWith(weirBinary)
 	testenv.Eventually(t, "the feature level is raised", func() error { return c.checkLevel(t, ctx) })
 	s.work("upgraded")
@@ -116,17 +122,21 @@ func (s *upgradedSite) startWith(binary string) {
 		node.Binary = binary
 		s.cluster.nodes[name] = start(s.t, s.ctx, node.Spec)
 	}
+
 	s.gateway.Binary = binary
 	s.gateway = start(s.t, s.ctx, s.gateway.Spec)
 	s.cluster.gateway = s.gateway
-	// Unlike in awaitRound, any later round counts, because the numbers of the points fall when the cluster is rolled back.
+
+	// Unlike in awaitRound, any later round counts, because the numbers of the points fall when the
+	// cluster is rolled back.
 	s.await("the provider has a new round", func(p api.Protection) bool {
 		sealed := p.Last != nil && p.Last.Moment.After(written)
 		return sealed && p.Point != nil && p.Point.End >= p.Last.End
 	})
 }
 
-// work writes to the volume and to the VM, creates a snapshot of each, and compares the standby disks with what was written.
+// work writes to the volume and to the VM, creates a snapshot of each, and compares the standby
+// disks with what was written.
 func (s *upgradedSite) work(snapshot string) {
 	testenv.Progress(s.t, "writing the snapshots %s", snapshot)
 	s.write(10)
@@ -166,6 +176,7 @@ func (s *upgradedSite) awaitDisks(state string) (found []api.Disk) {
 		}
 		return err
 	})
+
 	return found
 }
 

@@ -10,7 +10,8 @@ import (
 
 var recoveryFigures = flag.String("recovery-figures", "", "run TestRecoveryFigures with `small` or large disks, which logs the times of drills and failovers")
 
-// TestRecoveryFigures logs Weir's own share of a drill and of a failover to an earlier point, and what the drill reads.
+// TestRecoveryFigures logs Weir's own share of a drill and of a failover to an earlier point, and
+// what the drill reads.
 //
 //weir:full-only
 func TestRecoveryFigures(t *testing.T) {
@@ -21,6 +22,7 @@ func TestRecoveryFigures(t *testing.T) {
 	if !inShopNetwork(t) {
 		return
 	}
+
 	a := startShopApplication(t, testContext(t, time.Hour), disk.size, disk.data)
 	logShare := func(r api.Run) {
 		outsideBoots := r.Duration()
@@ -30,6 +32,7 @@ func TestRecoveryFigures(t *testing.T) {
 		t.Logf("the %s took %.2f s, and the plain boots %.2f s: Weir's share is %.2f s; no machine was booting for %.2f s", r.Kind,
 			r.Duration().Seconds(), (a.dbBoot + a.webBoot).Seconds(), (r.Duration() - a.dbBoot - a.webBoot).Seconds(), outsideBoots.Seconds())
 	}
+
 	before := a.nodeReadBytes(t)
 	r := a.execute(t, api.ResultPassed, "drill", "shop")
 	logShare(r)

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestNodeKilledDuringRun kills the node once at each step of a run that it sees. Package planrun has the test that cannot miss a
-// step.
+// TestNodeKilledDuringRun kills the node once at each step of a run that it sees. Package planrun
+// has the test that cannot miss a step.
 //
 //weir:full-only
 func TestNodeKilledDuringRun(t *testing.T) {
@@ -26,22 +26,26 @@ func TestNodeKilledDuringRun(t *testing.T) {
 	if err := s.gateway.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	failover := s.killAtEachStep(t, api.RunFailover, "failover", "--plan", "shop", "--at", "first", "--force", "--dir", s.dir)
 	s.expectOneStart(t, failover)
 	s.expectDomains(t, "gw-m0", "gw-m1")
 }
 
-// killAtEachStep starts a command, and returns its run when that has passed. The node has to resume the run by itself.
+// killAtEachStep starts a command, and returns its run when that has passed. The node has to resume
+// the run by itself.
 func (s *drillSites) killAtEachStep(t *testing.T, kind string, args ...string) api.Run {
 	t.Helper()
 	ctx, cancel := context.WithCancel(s.ctx)
 	cmd := exec.CommandContext(ctx, weirBinary, append(args, "--admin", s.node.Addresses.Admin)...)
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	defer cmd.Wait()
 	defer cancel()
+
 	for last, seen := "", map[string]bool{}; ; {
 		var r api.Run
 		testenv.Until(t, "the run has recorded a step after "+last, func() bool {
@@ -49,15 +53,18 @@ func (s *drillSites) killAtEachStep(t *testing.T, kind string, args ...string) a
 			r, err = s.latestRun("shop")
 			return err == nil && r.Kind == kind && !seen[stepOf(r)]
 		})
+
 		if r.State == api.RunDone {
 			if r.Result != api.ResultPassed || last == "" {
 				t.Fatalf("after the kill at %q: %+v", last, r)
 			}
 			return r
 		}
+
 		if err := s.node.Kill(); err != nil {
 			t.Fatal(err)
 		}
+
 		last = stepOf(r)
 		seen[last] = true
 		testenv.Progress(t, "killed the node at: %s", last)

@@ -25,7 +25,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// drillSites is a gateway gw, and a provider node that has a private libvirt as its hypervisor kvm1 and a check hook named true.
+// drillSites is a gateway gw, and a provider node that has a private libvirt as its hypervisor kvm1
+// and a check hook named true.
 type drillSites struct {
 	ctx           context.Context
 	dir           string
@@ -44,10 +45,16 @@ func startDrillSites(t *testing.T, ctx context.Context, libvirtSettings ...strin
 	certs, address := filepath.Join(s.dir, "certs"), testenv.Address(t)
 	run(t, ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", "p1", "--gateways", "gw")
 	config := s.file(t, "p1.yaml", fmt.Sprintf("hypervisors: {kvm1: {libvirt: %q}}\ncheck_hooks: {\"true\": /bin/true}\n", s.libvirt.URI))
+
 	spec := func(name string, args ...string) harness.Spec {
-		return harness.Spec{Binary: weirBinary, Args: append(args, "--certs", filepath.Join(certs, name), "--admin", "127.0.0.1:0"),
-			Data: filepath.Join(s.dir, name), Log: filepath.Join(s.dir, name+".log")}
+		return harness.Spec{
+			Binary: weirBinary,
+			Args:   append(args, "--certs", filepath.Join(certs, name), "--admin", "127.0.0.1:0"),
+			Data:   filepath.Join(s.dir, name),
+			Log:    filepath.Join(s.dir, name+".log"),
+		}
 	}
+
 	s.node = start(t, ctx, spec("p1", "provider", "--config", config, "--listen", address, "--bootstrap", "--replicas", "1", "--serve-nbd", testenv.Address(t)))
 	s.gateway = start(t, ctx, spec("gw", "gateway", "--providers", address, "--nbd", "127.0.0.1:0", "--iscsi", "off", "--epoch", "200ms"))
 	return s
@@ -79,8 +86,13 @@ func (s *drillSites) buildGuest(t *testing.T, name string, disk guest.Disk) stri
 
 // drillHardware returns a machine whose only disk is the volume name.
 func drillHardware(name string, firmware api.Firmware, network string) api.MachineDefinition {
-	return api.MachineDefinition{CPUs: 1, MemoryBytes: 256 << 20, Firmware: firmware, Disks: []api.MachineDisk{{Volume: name, Bus: api.BusVirtio}},
-		NICs: []api.MachineNIC{{Model: api.NICVirtio, Network: network}}}
+	return api.MachineDefinition{
+		CPUs:        1,
+		MemoryBytes: 256 << 20,
+		Firmware:    firmware,
+		Disks:       []api.MachineDisk{{Volume: name, Bus: api.BusVirtio}},
+		NICs:        []api.MachineNIC{{Model: api.NICVirtio, Network: network}},
+	}
 }
 
 // addMachine creates a group, and in it a volume of the same name with the content of image.
@@ -94,7 +106,8 @@ func (s *drillSites) addMachine(t *testing.T, name, image string, hardware api.M
 	weir(t, s.ctx, s.gateway, "wait", name) // a snapshot is refused during the first sync
 }
 
-// addBlankMachines adds machines without an operating system or a NIC, and returns their groups as a plan names them.
+// addBlankMachines adds machines without an operating system or a NIC, and returns their groups as
+// a plan names them.
 func (s *drillSites) addBlankMachines(t *testing.T, count int) (groups []string) {
 	t.Helper()
 	image := s.file(t, "blank.img", strings.Repeat("no system here\n\x00", 1<<16))
@@ -107,6 +120,7 @@ func (s *drillSites) addBlankMachines(t *testing.T, count int) (groups []string)
 		groups = append(groups, "gw/"+name)
 		testenv.Progress(t, "added %s", name)
 	}
+
 	return groups
 }
 
@@ -123,7 +137,8 @@ func (s *drillSites) setPlan(t *testing.T, name string, lines ...string) {
 	t.Log(weir(t, s.ctx, s.node, "recovery", "set", s.file(t, name+".yaml", "name: "+name+"\non: kvm1\n"+strings.Join(lines, "\n")+"\n")))
 }
 
-// execute runs a command that executes a plan, logs the report, and checks the result and the exit status.
+// execute runs a command that executes a plan, logs the report, and checks the result and the exit
+// status.
 func (s *drillSites) execute(t *testing.T, want string, args ...string) api.Run {
 	t.Helper()
 	cmd := exec.CommandContext(s.ctx, weirBinary, append(args, "--json", "--admin", s.node.Addresses.Admin)...)
@@ -131,12 +146,14 @@ func (s *drillSites) execute(t *testing.T, want string, args ...string) api.Run 
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Run() }()
+
 	err := s.logSteps(t, ended)
 	out := stdout.Bytes()
 	var r api.Run
 	if json.NewDecoder(bytes.NewReader(out)).Decode(&r) != nil || r.ID == "" {
 		t.Fatalf("weir %s: %v\n%s%s", strings.Join(args, " "), err, out, &stderr)
 	}
+
 	report, _ := harness.Run(s.ctx, weirBinary, "recovery", "report", r.Plan, "--admin", s.node.Addresses.Admin)
 	testenv.Progress(t, "%s", report)
 	if r.Result != want || (err != nil) != (want == api.ResultFailed) {
@@ -165,13 +182,15 @@ func (s *drillSites) latestRun(plan string) (api.Run, error) {
 	return client.Do(s.ctx, s.node.Client, calls.GetRun, calls.OfRun{Plan: plan, Run: "latest"})
 }
 
-// expectDomains checks the names of all domains, and that the node has no clone of a drill and libvirt no UEFI variables of one.
+// expectDomains checks the names of all domains, and that the node has no clone of a drill and
+// libvirt no UEFI variables of one.
 func (s *drillSites) expectDomains(t *testing.T, want ...string) {
 	t.Helper()
 	got := strings.Fields(s.libvirt.Virsh(t, "list", "--all", "--name"))
 	if slices.Sort(got); !slices.Equal(got, want) {
 		t.Errorf("domains %q, want %q", got, want)
 	}
+
 	clones, err := s.node.Client.Clones(s.ctx)
 	if err != nil || slices.ContainsFunc(clones, func(c api.Clone) bool { return strings.HasPrefix(c.Name, "drill") }) {
 		t.Errorf("clones %+v, %v", clones, err)
@@ -191,7 +210,9 @@ func (s *drillSites) countBoots(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	s.boots = map[string]int{}
+
 	go func() {
 		for e := range events {
 			if libvirt.DomainEventType(e.Event) == libvirt.DomainEventResumed {

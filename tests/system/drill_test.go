@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestDrill boots a Linux guest from a clone. It gets its address from the drill's switch, and passes a check of each kind.
+// TestDrill boots a Linux guest from a clone. It gets its address from the drill's switch, and
+// passes a check of each kind.
 //
 //weir:extra
 func TestDrill(t *testing.T) {
@@ -23,6 +24,7 @@ func TestDrill(t *testing.T) {
 		ip addr add 10.0.21.5/24 dev eth0
 		nc -w 1 10.0.20.9 6379 || true
 		httpd -p 5432`})
+
 	s.addMachine(t, "db", image, drillHardware("db", api.FirmwareBIOS, "VLAN20"))
 	s.snapshot(t, "db", "first")
 	s.setPlan(t, "shop", "networks: {VLAN20: lo}", "objective: 1h", "steps:",
@@ -41,6 +43,7 @@ func TestDrill(t *testing.T) {
 	if page := weir(t, s.ctx, s.node, "recovery", "report", "shop", "--html"); !strings.Contains(page, `src="data:image/png;base64,iVBOR`) {
 		t.Errorf("the report has no screenshot:\n%s", page)
 	}
+
 	s.expectDomains(t)
 	sameAsVolume(t, s.gateway, "db", image)
 }
@@ -61,6 +64,7 @@ func TestDrillOfFortyMachines(t *testing.T) {
 		t.Logf("%d machines: planned in %.2f s, started in %.2f s", count, planning.Seconds(), r.Duration().Seconds())
 		return planning + r.Duration()
 	}
+
 	measure(1) // libvirt probes QEMU on first use
 	two, forty := measure(2), measure(40)
 	t.Logf("40 machines take %.1f times as long as 2", forty.Seconds()/two.Seconds())

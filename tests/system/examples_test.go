@@ -13,14 +13,18 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// standIns replace programs that would contact another machine or change this one. Some record their arguments in $CALLS. QEMU is the real
-// program: it opens its disks, lists them and exits.
+// standIns replace programs that would contact another machine or change this one. Some record
+// their arguments in $CALLS. QEMU is the real program: it opens its disks, lists them and exits.
 var standIns = map[string]string{
 	"ssh": `for last; do :; done; exec sh -c "$last"`,
 	// systemd.service(5), "Command lines": ${NAME} is replaced, and $$ is one $.
 	"systemd-run": `shift 4; for a; do shift; set -- "$@" "$(printf %s "$a" | sed -E 's/\$(\$)|\$\{[a-z]*\}/\1/g; s/cache=none$/cache=unsafe/')"; done
 		printf 'info block\nquit\n' | qemu-system-x86_64 -S -nodefaults -monitor stdio "$@"`,
-	"fsfreeze": noteCall, "systemctl": noteCall, "dmsetup": noteCall, "sync": "", "runuser": "",
+	"fsfreeze":  noteCall,
+	"systemctl": noteCall,
+	"dmsetup":   noteCall,
+	"sync":      "",
+	"runuser":   "",
 }
 
 const noteCall = `printf '%s\0' "$@" >>"$CALLS"`
@@ -39,7 +43,8 @@ func runExample(t *testing.T, ctx context.Context, env []string, command ...stri
 	return out, strings.FieldsFunc(string(noted), func(r rune) bool { return r == 0 }), err
 }
 
-// TestExamplesKeepText runs each packaged example with names that contain spaces, quotes, commands, commas and newlines.
+// TestExamplesKeepText runs each packaged example with names that contain spaces, quotes, commands,
+// commas and newlines.
 func TestExamplesKeepText(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64")
 	ctx := testContext(t, 2*time.Minute)
@@ -47,10 +52,12 @@ func TestExamplesKeepText(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	examples, err := filepath.Glob(filepath.Join(root, "appliance", "package", "examples", "*"))
 	if err != nil || len(examples) == 0 {
 		t.Fatal(examples, err)
 	}
+
 	dir := t.TempDir()
 	mount := filepath.Join(dir, oddName+" 1\necho x\n")
 	mounts := "MOUNTS=" + dir + " " + strings.NewReplacer(" ", `\040`, "\n", `\012`, `\`, `\134`).Replace(mount)
@@ -61,6 +68,7 @@ func TestExamplesKeepText(t *testing.T) {
 				t.Errorf("%s as %s: %q, want %q; %v", name, hook, got, want, err)
 			}
 		}
+
 		switch name {
 		case "freeze-fsfreeze", "freeze-postgresql":
 			calls("freeze", "--freeze", dir, "--freeze", mount)

@@ -17,9 +17,10 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestFailbackFollows fails a volume back with one command while its current gateway receives continuous writes. Old local content is
-// reused if its hash matches, parts changed outside Weir are detected and fetched, and little else is transferred. A kill -9 during the
-// failback does no harm, and every write that the other gateway acknowledged arrives.
+// TestFailbackFollows fails a volume back with one command while its current gateway receives
+// continuous writes. Old local content is reused if its hash matches, parts changed outside Weir
+// are detected and fetched, and little else is transferred. A kill -9 during the failback does no
+// harm, and every write that the other gateway acknowledged arrives.
 //
 //weir:full-only
 func TestFailbackFollows(t *testing.T) {
@@ -31,6 +32,7 @@ func TestFailbackFollows(t *testing.T) {
 	for off := 0; off < len(content); off += 4 << 20 {
 		write(t, first, content[off:off+4<<20], int64(at+off))
 	}
+
 	declined(t, ctx, first, 5, "migrate", "failback") // it holds the group itself
 	weir(t, ctx, first, "wait", "v")
 	weir(t, ctx, first, "migrate", "start", "--handover")
@@ -48,19 +50,23 @@ func TestFailbackFollows(t *testing.T) {
 	f := failbackAfter(t, ctx, first, 1)
 	cost := travelled(t, ctx, first) - before
 	t.Logf("the first round: %+v; %.0f bytes on the wire for %d that differed", f, cost, scribble+len(change))
+
 	if want := int64(scribble + len(change)); f.Fetched != want || f.Near != int64(len(content))-want {
 		t.Errorf("%d bytes were fetched and %d found here, want %d and the others", f.Fetched, f.Near, want)
 	}
 	if leaves := float64(336 << 20 / 4096 * 8); cost > 1.1*float64(f.Fetched)+leaves+512<<10 {
 		t.Errorf("%.0f bytes travelled", cost)
 	}
+
 	w := startWriter(t, second)
 	w.goesOn(t, ctx)
 	failbackAfter(t, ctx, first, f.Rounds+2)
 	refusesWrites(t, first)
+
 	if err := first.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	first = restarted(t, ctx, first)
 	weir(t, ctx, first, "session", "forget", "v") // the kill may have preceded the last logout
 	failbackAfter(t, ctx, first, 1)               // the failback resumes by itself
@@ -72,24 +78,30 @@ func TestFailbackFollows(t *testing.T) {
 		Group    api.Group
 		Downtime float64 `json:"downtime_seconds"`
 	}
+
 	out := weir(t, ctx, first, "migrate", "failback", "--from", second.Addresses.Admin, "--json")
 	if err := json.Unmarshal([]byte(out), &done); err != nil {
 		t.Fatal(err)
 	}
+
 	acked := w.end(t)
 	t.Logf("%d writes were acknowledged; %.2f s from the beginning of the handover; last seen %+v", acked, done.Downtime, done.Failback)
 	holdsWrites(t, first, acked)
+
 	for off := 0; off < len(content); off += 4 << 20 {
 		reads(t, first, content[off:off+4<<20], int64(at+off))
 	}
+
 	refusesWrites(t, second)
 	write(t, first, pattern(4, 1<<20), at)
 	weir(t, ctx, first, "wait", "v")
 	verified(t, ctx, first)
+
 	testenv.Eventually(t, "the hook runs", func() error {
 		_, err := os.Stat(filepath.Join(first.Data, "is-back"))
 		return err
 	})
+
 	declined(t, ctx, first, 4, "migrate", "failback", "--status")
 }
 
@@ -111,23 +123,27 @@ func TestFailbackIsStopped(t *testing.T) {
 	weir(t, ctx, first, "migrate", "failback", "--background")
 	failbackAfter(t, ctx, first, 1)
 	weir(t, ctx, first, "migrate", "failback", "--stop")
+
 	if _, err := os.Stat(filepath.Join(first.Data, "groups", "main.restoring")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("what was filled is left: %v", err)
 	}
+
 	reads(t, first, pattern(1, 1<<20), 0)
 	refusesWrites(t, first)
 	write(t, second, pattern(3, 1<<20), 0)
 	weir(t, ctx, second, "wait", "v")
+
 	if err := second.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	weir(t, ctx, first, "migrate", "failback", "--lost")
 	reads(t, first, pattern(3, 1<<20), 0)
 	write(t, first, pattern(4, 1<<20), 0)
 }
 
-// behindTheBack modifies the base of volume v outside Weir, as mounting it would. It returns the size of the non-zero blocks that it
-// changed.
+// behindTheBack modifies the base of volume v outside Weir, as mounting it would. It returns the
+// size of the non-zero blocks that it changed.
 func behindTheBack(t *testing.T, ctx context.Context, d *harness.Daemon, at int64) int {
 	t.Helper()
 	base := ""
@@ -138,29 +154,35 @@ func behindTheBack(t *testing.T, ctx context.Context, d *harness.Daemon, at int6
 				base = b
 			}
 		}
+
 		if err != nil || base == "" {
 			return fmt.Errorf("bases %v, %v", bases, err)
 		}
+
 		p, want := make([]byte, 4096), pattern(1, 48<<20)
 		f, err := os.Open(base)
 		if err != nil {
 			return err
 		}
 		defer func() { _ = f.Close() }()
+
 		for off := int64(0); off < int64(len(want)); off += 4096 {
 			if _, err := f.ReadAt(p, at+off); err != nil || string(p) != string(want[off:off+4096]) {
 				return fmt.Errorf("not yet at %d (%v)", off, err)
 			}
 		}
+
 		return nil
 	})
+
 	writeFile(t, base, pattern(77, 300<<10), at+20<<20)
 	writeFile(t, base, []byte("x"), at+40<<20)
 	writeFile(t, base, pattern(78, 1<<20), 1<<20) // the volume is zero here: this must be erased without a fetch
 	return 300<<10 + 4096
 }
 
-// failbackAfter waits until a gateway's failback has completed the given number of rounds, and returns its status.
+// failbackAfter waits until a gateway's failback has completed the given number of rounds, and
+// returns its status.
 func failbackAfter(t *testing.T, ctx context.Context, d *harness.Daemon, rounds int) (f api.Failback) {
 	t.Helper()
 	testenv.Eventually(t, fmt.Sprintf("%d rounds of the failback", rounds), func() error {
@@ -173,6 +195,7 @@ func failbackAfter(t *testing.T, ctx context.Context, d *harness.Daemon, rounds 
 		}
 		return nil
 	})
+
 	return f
 }
 
@@ -195,6 +218,7 @@ func holdsWrites(t *testing.T, d *harness.Daemon, acked uint64) {
 		t.Fatal(err)
 	}
 	defer func() { _ = c.Close() }()
+
 	const blocks = 256 << 20 / writerBlock
 	p := make([]byte, writerBlock)
 	for i := range min(acked, blocks) {

@@ -16,8 +16,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestFailback migrates a volume to a disk, writes to the disk without Weir, serves it from a second gateway, and fails back to the first.
-// Only differences are transferred in each direction, and a block that was corrupted at the source meanwhile is detected.
+// TestFailback migrates a volume to a disk, writes to the disk without Weir, serves it from a
+// second gateway, and fails back to the first. Only differences are transferred in each direction,
+// and a block that was corrupted at the source meanwhile is detected.
 //
 //weir:extra
 func TestFailback(t *testing.T) {
@@ -28,8 +29,10 @@ func TestFailback(t *testing.T) {
 	for off := 0; off < len(content); off += 4 << 20 {
 		write(t, first, content[off:off+4<<20], int64(off))
 	}
+
 	weir(t, ctx, first, "disk", "add", "v", "raw", disk, "--node", "p1")
 	waitDisks(t, ctx, first, "v")
+
 	testenv.Eventually(t, "the base holds everything", func() error {
 		st, err := os.Stat(baseOf(t, first))
 		if err == nil && st.Sys().(*syscall.Stat_t).Blocks*512 < int64(len(content)) {
@@ -37,6 +40,7 @@ func TestFailback(t *testing.T) {
 		}
 		return err
 	})
+
 	weir(t, ctx, first, "migrate", "start")
 	weir(t, ctx, first, "migrate", "cutover")
 
@@ -45,6 +49,7 @@ func TestFailback(t *testing.T) {
 		copy(content[off:], p)
 		return p
 	}
+
 	writeFile(t, disk, change(2, 5<<20), 5<<20) // the server runs on the disk
 	second := s.startGateway(t, ctx, "gw2")
 	declined(t, ctx, second, 2, "group", "restore", "--from", "gw1/main", "--disk", "v="+filepath.Join(second.Data, "x"))
@@ -52,14 +57,17 @@ func TestFailback(t *testing.T) {
 	weir(t, ctx, second, "group", "restore", "--from", "gw1/main", "--disk", "v="+disk)
 	reads(t, second, content[5<<20:6<<20], 5<<20)
 	weir(t, ctx, second, "wait", "v")
+
 	if sent := travelled(t, ctx, second) - before; sent > 8<<20 {
 		t.Errorf("%.0f bytes travelled for 1 MiB that differed", sent)
 	}
+
 	verified(t, ctx, second)
 
 	write(t, second, change(3, 20<<20), 20<<20)
 	refusesWrites(t, first)
 	weir(t, ctx, second, "migrate", "start", "--handover")
+
 	var m api.Migration
 	if err := json.Unmarshal([]byte(weir(t, ctx, second, "migrate", "cutover", "--json")), &m); err != nil {
 		t.Fatal(err)
@@ -67,17 +75,21 @@ func TestFailback(t *testing.T) {
 	if m.State != "done" || !m.Handover {
 		t.Errorf("the handover is %+v", m)
 	}
+
 	refusesWrites(t, second)
 	rot(t, first, 30<<20)
 	weir(t, ctx, first, "migrate", "failback")
 	told := logged(t, s, "gw1", "was filled from point")
 	t.Logf("handed over in %.2f s; %s", m.Downtime, told)
+
 	if !strings.Contains(told, ": 2052 KiB were fetched") { // two changes and the corrupted block
 		t.Errorf("the way back: %s", told)
 	}
+
 	for off := 0; off < len(content); off += 4 << 20 {
 		reads(t, first, content[off:off+4<<20], int64(off))
 	}
+
 	write(t, first, pattern(4, 1<<20), 0)
 	weir(t, ctx, first, "wait", "v")
 	verified(t, ctx, first)
@@ -115,10 +127,12 @@ func rot(t *testing.T, d *harness.Daemon, off int64) {
 		t.Fatal(err)
 	}
 	defer func() { _ = f.Close() }()
+
 	p := make([]byte, 1)
 	if _, err := f.ReadAt(p, off); err != nil {
 		t.Fatal(err)
 	}
+
 	p[0] ^= 1
 	if _, err := f.WriteAt(p, off); err != nil {
 		t.Fatal(err)
@@ -146,11 +160,13 @@ func logged(t *testing.T, s *site, name, text string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	found := ""
 	for line := range strings.Lines(string(b)) {
 		if strings.Contains(line, text) {
 			found = line
 		}
 	}
+
 	return found
 }

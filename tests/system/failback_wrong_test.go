@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestWrongHolder asks to fail back from a gateway that has a different group. That gateway's hosts must not be disturbed.
+// TestWrongHolder asks to fail back from a gateway that has a different group. That gateway's hosts
+// must not be disturbed.
 //
 //weir:extra
 func TestWrongHolder(t *testing.T) {
@@ -35,8 +36,8 @@ func TestWrongHolder(t *testing.T) {
 	reads(t, first, pattern(1, 1<<20), 0)
 }
 
-// TestHandoverRepeated simulates a gateway that died before recording the end of a handover. Repeating the command must not take the group
-// from its new gateway.
+// TestHandoverRepeated simulates a gateway that died before recording the end of a handover.
+// Repeating the command must not take the group from its new gateway.
 func TestHandoverRepeated(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:16M")
@@ -46,14 +47,17 @@ func TestHandoverRepeated(t *testing.T) {
 	weir(t, ctx, first, "migrate", "cutover")
 	second := s.startGateway(t, ctx, "gw2")
 	weir(t, ctx, second, "group", "restore", "--from", "gw1/main")
+
 	if err := first.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	path := filepath.Join(first.Data, "migration.json")
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var m map[string]json.RawMessage
 	var steps []json.RawMessage
 	if err := json.Unmarshal(b, &m); err != nil {
@@ -62,17 +66,21 @@ func TestHandoverRepeated(t *testing.T) {
 	if err := json.Unmarshal(m["steps"], &steps); err != nil {
 		t.Fatal(err)
 	}
+
 	delete(m, "checksum") // A record without these members counts as edited by hand.
 	delete(m, "generation")
 	m["state"] = json.RawMessage(`"fenced"`)
+
 	m["steps"], err = json.Marshal(steps[:len(steps)-2])
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b, err = json.Marshal(m)
 	if err = errors.Join(err, os.WriteFile(path, b, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	first = restarted(t, ctx, first)
 	refusesWrites(t, first)
 	weir(t, ctx, first, "migrate", "cutover")
@@ -82,8 +90,8 @@ func TestHandoverRepeated(t *testing.T) {
 	verified(t, ctx, second)
 }
 
-// A gateway restarts after a failback, but another gateway has taken the group meanwhile. The other gateway keeps the group, and the
-// restarted one accepts no writes.
+// A gateway restarts after a failback, but another gateway has taken the group meanwhile. The other
+// gateway keeps the group, and the restarted one accepts no writes.
 func TestReturnComesTooLate(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:16M")
@@ -91,9 +99,11 @@ func TestReturnComesTooLate(t *testing.T) {
 	write(t, first, pattern(1, 1<<20), 0)
 	weir(t, ctx, first, "migrate", "start", "--handover")
 	weir(t, ctx, first, "migrate", "cutover")
+
 	if err := first.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	second := s.startGateway(t, ctx, "gw2")
 	weir(t, ctx, second, "group", "restore", "--from", "gw1/main")
 	path := filepath.Join(first.Data, "gateway.json")
@@ -101,17 +111,21 @@ func TestReturnComesTooLate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	file := map[string]any{}
 	if err := json.Unmarshal(b, &file); err != nil {
 		t.Fatal(err)
 	}
+
 	delete(file, "checksum")
 	delete(file, "generation")
 	file["act"] = "restored" // the state that a failback leaves for the next process
+
 	b, err = json.Marshal(file)
 	if err = errors.Join(err, os.WriteFile(path, b, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	first = restarted(t, ctx, first)
 	testenv.Eventually(t, "the late gateway sees that it has lost the group", func() error {
 		var list []api.Group
@@ -123,6 +137,7 @@ func TestReturnComesTooLate(t *testing.T) {
 		}
 		return nil
 	})
+
 	refusesWrites(t, first)
 	write(t, second, pattern(2, 1<<20), 0)
 	weir(t, ctx, second, "wait", "v")

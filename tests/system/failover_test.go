@@ -48,6 +48,7 @@ func ext4Image(t *testing.T, ctx context.Context, text string) string {
 	if err := os.WriteFile(filepath.Join(files, "origin"), []byte(text+"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	run(t, ctx, "mkfs.ext4", "-q", "-d", files, image, "16M")
 	if err := os.Truncate(image, 32<<20); err != nil {
 		t.Fatal(err)
@@ -55,7 +56,8 @@ func ext4Image(t *testing.T, ctx context.Context, text string) string {
 	return image
 }
 
-// counter writes the numbers 1, 2, … to both volumes, each first to v and then to w, until it is stopped.
+// counter writes the numbers 1, 2, … to both volumes, each first to v and then to w, until it is
+// stopped.
 type counter struct {
 	last atomic.Int64 // written to both
 	stop chan struct{}
@@ -74,6 +76,7 @@ func startCounter(t *testing.T, v, w *client.Client) *counter {
 				return
 			default:
 			}
+
 			binary.LittleEndian.PutUint64(b, uint64(n))
 			if c.err = v.WriteAt(b, 24<<20, true); c.err == nil {
 				c.err = w.WriteAt(b, 24<<20, true)
@@ -83,6 +86,7 @@ func startCounter(t *testing.T, v, w *client.Client) *counter {
 			}
 		}
 	})
+
 	return c
 }
 
@@ -92,8 +96,9 @@ func (c *counter) end() error {
 	return c.err
 }
 
-// TestTestFailover lets a guest boot on writable clones of all volumes of a group, as they were at one moment, while the volumes
-// are written to and disks follow them. Nothing of what the guest does reaches them, and nothing is left of the clones.
+// TestTestFailover lets a guest boot on writable clones of all volumes of a group, as they were at
+// one moment, while the volumes are written to and disks follow them. Nothing of what the guest
+// does reaches them, and nothing is left of the clones.
 //
 //weir:full-only
 func TestTestFailover(t *testing.T) {
@@ -101,6 +106,7 @@ func TestTestFailover(t *testing.T) {
 	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 8*time.Minute)
 	image := imageOf(t, ctx, guest.Default)
+
 	d := start(t, ctx, upSpec(t, "--epoch", "200ms"))
 	disks := map[string]string{}
 	for _, v := range []string{"v", "w"} {
@@ -108,8 +114,10 @@ func TestTestFailover(t *testing.T) {
 		disks[v] = filepath.Join(t.TempDir(), "disk.img")
 		weir(t, ctx, d, "disk", "add", v, "raw", disks[v])
 	}
+
 	waitDisks(t, ctx, d, "v", "w")
 	before := filesBelow(t, filepath.Join(d.Data, "clones"))
+
 	count := startCounter(t, dialNBD(t, d, "v"), dialNBD(t, d, "w"))
 	atLeast := func(n int64) {
 		t.Helper()
@@ -120,22 +128,31 @@ func TestTestFailover(t *testing.T) {
 			return nil
 		})
 	}
+
 	atLeast(10)
 	weir(t, ctx, d, "snapshot", "create", "v@drill")
 	low := count.last.Load()
 	weir(t, ctx, d, "snapshot", "serve", "v@drill", "--writable", "--all-volumes", "--name", "failover")
+
 	var args []string
 	for _, v := range []string{"v", "w"} {
 		args = append(args, "-drive", "file="+nbdURI(d, v+"@failover")+",if=virtio,format=raw")
 	}
-	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: failoverScript, Args: args})
+
+	out, err := image.Run(ctx, guest.Config{
+		Output: &progressLog{t: t, source: "guest"},
+		Script: failoverScript,
+		Args:   args,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	field := strings.Fields(out)
 	if len(field) != 8 || field[4] != "v" || field[7] != "w" {
 		t.Fatalf("the guest says %q", out)
 	}
+
 	nv, err1 := strconv.ParseInt(field[0], 10, 64)
 	nw, err2 := strconv.ParseInt(field[1], 10, 64)
 	if err := errors.Join(err1, err2); err != nil {
@@ -144,29 +161,36 @@ func TestTestFailover(t *testing.T) {
 	if nv != nw && nv != nw+1 || nv > low+1 || nv < 10 {
 		t.Errorf("the clones hold %d and %d: they are not of one moment before write %d", nv, nw, low)
 	}
+
 	t.Logf("the drill saw writes %d and %d; the source was at %d behind it", nv, nw, count.last.Load())
 
 	atLeast(count.last.Load() + 10)
 	weir(t, ctx, d, "wait", "v", "--timeout", "60s") // replication continues
 	weir(t, ctx, d, "clone", "delete", "failover")
+
 	if out := weir(t, ctx, d, "clone", "list"); strings.Contains(out, "failover") {
 		t.Errorf("the clone is listed still: %s", out)
 	}
+
 	for _, v := range []string{"v", "w"} {
 		if c, err := client.Dial(d.Addresses.NBD, v+"@failover"); err == nil {
 			_ = c.Close()
 			t.Errorf("%s@failover is served still", v)
 		}
 	}
+
 	if after := filesBelow(t, filepath.Join(d.Data, "clones")); len(after) != len(before) {
 		t.Errorf("left of the clones: %v; before: %v", after, before)
 	}
+
 	weir(t, ctx, d, "snapshot", "delete", "v@drill") // nothing holds it
 	if err := count.end(); err != nil {
 		t.Errorf("the source: %v", err)
 	}
+
 	waitDisks(t, ctx, d, "v", "w")
 	verified(t, ctx, d)
+
 	for v, disk := range disks {
 		sameAsVolume(t, d, v, disk)
 		run(t, ctx, "e2fsck", "-fn", disk)

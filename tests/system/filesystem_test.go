@@ -17,7 +17,8 @@ import (
 	"github.com/weirstor/weir/tests/wire"
 )
 
-// After a real workload on a real file system over NBD, the standby disk matches the volume byte for byte, passes fsck, and has every file.
+// After a real workload on a real file system over NBD, the standby disk matches the volume byte
+// for byte, passes fsck, and has every file.
 //
 //weir:heavy
 func TestFileSystemOverNBD(t *testing.T) {
@@ -36,14 +37,17 @@ func TestFileSystemOverNBD(t *testing.T) {
 	lap("compare bytes")
 	verified(t, ctx, d)
 	lap("weir verify")
+
 	if err := d.Stop(); err != nil {
 		t.Error(err)
 	}
+
 	run(t, ctx, "e2fsck", "-fn", disk)
 	sameFiles(t, files, filesOn(t, ctx, disk, "ext4"))
 }
 
-// runWorkload creates ext4 on the export, runs the wire workload there and returns the checksums of all files.
+// runWorkload creates ext4 on the export, runs the wire workload there and returns the checksums of
+// all files.
 func runWorkload(t *testing.T, ctx context.Context, uri string) map[string]string {
 	t.Helper()
 	m, err := harness.Attach(ctx, uri)
@@ -55,21 +59,26 @@ func runWorkload(t *testing.T, ctx context.Context, uri string) map[string]strin
 			t.Error(err)
 		}
 	}()
+
 	if err := m.Format(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	root, err := harness.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	w, err := wire.New(root, m.Dir)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	steps, err := w.Steps(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	runErr := w.Prepare(ctx)
 	for _, step := range steps {
 		if runErr != nil {
@@ -78,6 +87,7 @@ func runWorkload(t *testing.T, ctx context.Context, uri string) map[string]strin
 		testenv.Progress(t, "step %s", step)
 		runErr = w.Run(ctx, step)
 	}
+
 	if err := w.Stop(ctx); err != nil {
 		t.Error(err)
 	}
@@ -95,18 +105,22 @@ func sums(t *testing.T, dir string) map[string]string {
 		if err != nil || entry.IsDir() {
 			return err
 		}
+
 		rel, err := filepath.Rel(dir, p)
 		if err != nil {
 			return err
 		}
+
 		if entry.Type()&fs.ModeSymlink != 0 {
 			to, err := os.Readlink(p)
 			found[rel] = "->" + to
 			return err
 		}
+
 		if !entry.Type().IsRegular() {
 			return nil
 		}
+
 		data, err := os.ReadFile(p)
 		found[rel] = fmt.Sprintf("%x", sha256.Sum256(data))
 		return err
@@ -131,6 +145,7 @@ func sameFiles(t *testing.T, want, got map[string]string) {
 	if len(want) == 0 {
 		t.Error("the workload left no files")
 	}
+
 	bad := 0
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		if got[name] != want[name] && bad < 10 {
@@ -138,6 +153,7 @@ func sameFiles(t *testing.T, want, got map[string]string) {
 			t.Errorf("%s: %q on the disk, %q on the volume", name, got[name], want[name])
 		}
 	}
+
 	if len(got) != len(want) {
 		t.Errorf("%d files on the disk, %d on the volume", len(got), len(want))
 	}

@@ -36,8 +36,9 @@ type goingOn struct {
 	rng        *rand.Rand
 }
 
-// The gateway's machine loses power while its NBD and iSCSI hosts keep running. After the reboot their flush succeeds, and every
-// acknowledged write is present even though it had not been flushed (G1).
+// The gateway's machine loses power while its NBD and iSCSI hosts keep running. After the reboot
+// their flush succeeds, and every acknowledged write is present even though it had not been flushed
+// (G1).
 //
 //weir:full-only
 func TestHostGoesOn(t *testing.T) {
@@ -51,22 +52,36 @@ func TestHostGoesOn(t *testing.T) {
 	if err := os.Truncate(disk, goesOnDisk); err != nil {
 		t.Fatal(err)
 	}
+
 	run(t, ctx, "mkfs.ext4", "-q", disk)
-	frozen, err := imageOf(t, ctx, guest.Default).Freeze(ctx, dir, guest.Config{Script: goesOnScript,
-		Files: map[string]string{"weir": weirBinary}, Args: []string{"-drive", "if=virtio,format=raw,file=" + disk}})
+	frozen, err := imageOf(t, ctx, guest.Default).Freeze(ctx, dir, guest.Config{
+		Script: goesOnScript,
+		Files:  map[string]string{"weir": weirBinary},
+		Args:   []string{"-drive", "if=virtio,format=raw,file=" + disk},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	lap("boot")
-	g := &goingOn{frozen: frozen, nbd: freePort(t), iscsi: freePort(t), history: stamp.NewHistory(rng.Uint64()), rng: rng}
+	g := &goingOn{
+		frozen:  frozen,
+		nbd:     freePort(t),
+		iscsi:   freePort(t),
+		history: stamp.NewHistory(rng.Uint64()),
+		rng:     rng,
+	}
+
 	for round := range *goesOnRounds + 1 {
 		testenv.Progress(t, "round %d", round)
 		g.round(t, ctx, round)
 	}
+
 	lap("losses of power")
 }
 
-// round checks the state after the previous power cut. Unless it is the last round, it then writes more and cuts the power again.
+// round checks the state after the previous power cut. Unless it is the last round, it then writes
+// more and cuts the power again.
 func (g *goingOn) round(t *testing.T, ctx context.Context, round int) {
 	t.Helper()
 	machine, err := g.frozen.Thaw(ctx, "FLAGS=", map[int]int{10809: g.nbd, 3260: g.iscsi})
@@ -74,25 +89,31 @@ func (g *goingOn) round(t *testing.T, ctx context.Context, round int) {
 		t.Fatal(err)
 	}
 	defer machine.Cut()
+
 	if err := machine.Says(ctx, "is ready"); err != nil {
 		t.Fatal(err)
 	}
+
 	n, err := client.Dial(fmt.Sprintf("127.0.0.1:%d", g.nbd), "n")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = n.Close() }()
+
 	i, err := initiator.Dial(ctx, fmt.Sprintf("127.0.0.1:%d", g.iscsi), "iqn.2026-11.io.weir:i", initiator.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = i.Close() }()
+
 	g.check(t, round, n, i)
 	if round == *goesOnRounds {
 		return
 	}
+
 	writing, stop := context.WithCancel(ctx)
 	defer stop()
+
 	go g.cutAfter(writing, 20+g.rng.IntN(200), machine.Cut)
 	w := stamp.Workload{Seed: g.rng.Uint64(), InFlight: 4, Blocks: goesOnVolume / stamp.BlockSize}
 	if err := w.Run(ctx, g.history, []stamp.Device{nbdDevice{n}, iscsiDevice{i}}, []uint32{0, 1}); !onlyLost(err) {
@@ -100,7 +121,8 @@ func (g *goingOn) round(t *testing.T, ctx context.Context, round int) {
 	}
 }
 
-// cutAfter cuts the power after the given number of acknowledged writes. With a timer, a busy machine might have written nothing yet.
+// cutAfter cuts the power after the given number of acknowledged writes. With a timer, a busy
+// machine might have written nothing yet.
 func (g *goingOn) cutAfter(ctx context.Context, writes int, cut func()) {
 	for tick := time.Tick(5 * time.Millisecond); ctx.Err() == nil; <-tick {
 		if _, answered := g.history.Ops(); answered >= writes {
@@ -110,7 +132,8 @@ func (g *goingOn) cutAfter(ctx context.Context, writes int, cut func()) {
 	}
 }
 
-// check flushes like a host that is unaware of the power cut, and compares the volumes with the history.
+// check flushes like a host that is unaware of the power cut, and compares the volumes with the
+// history.
 func (g *goingOn) check(t *testing.T, round int, n *client.Client, i *initiator.Session) {
 	t.Helper()
 	if err := n.Flush(); err != nil {
@@ -119,6 +142,7 @@ func (g *goingOn) check(t *testing.T, round int, n *client.Client, i *initiator.
 	if err := i.Sync(); err != nil {
 		t.Fatal(err)
 	}
+
 	s := stamp.State{}
 	if err := g.history.ReadState(s, 0, n, goesOnVolume); err != nil {
 		t.Fatal(err)
@@ -129,6 +153,7 @@ func (g *goingOn) check(t *testing.T, round int, n *client.Client, i *initiator.
 	if err := g.history.Check(s, stamp.ProcessDeath()); err != nil {
 		t.Fatalf("after %d losses of power a flush succeeds, and answered writes are missing: %v", round, err)
 	}
+
 	submitted, answered := g.history.Ops()
 	t.Logf("after %d losses: %d writes submitted, %d answered, none missing", round, submitted, answered)
 	g.history.Continue(s)

@@ -18,22 +18,25 @@ import (
 //go:embed testdata/guest.sh
 var guestScript string
 
-// A Linux kernel attaches one volume over iSCSI and one over NBD, and uses them with ext4 and XFS. Afterwards the standby disks hold the
-// same files.
+// A Linux kernel attaches one volume over iSCSI and one over NBD, and uses them with ext4 and XFS.
+// Afterwards the standby disks hold the same files.
 //
 //weir:extra
 func TestLinuxKernel(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "mkfs.ext4", "mkfs.xfs", "sqlite3", "busybox")
 	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 10*time.Minute)
+
 	root, err := harness.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	image, err := guest.Prepare(ctx, filepath.Join(root, "build", "guest"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	disks := map[string]string{"ext4": filepath.Join(dir, "ext4"), "xfs": filepath.Join(dir, "xfs")}
 	d := start(t, ctx, upSpec(t, "--volume", "i:256M", "--disk", "i:raw:"+disks["ext4"],
@@ -45,12 +48,14 @@ func TestLinuxKernel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	files := filesOfGuest(t, out)
 	waitDisks(t, ctx, d, "i", "n")
 	sameAsVolume(t, d, "i", disks["ext4"])
 	sameAsVolume(t, d, "n", disks["xfs"])
 	verified(t, ctx, d)
 	run(t, ctx, "e2fsck", "-fn", disks["ext4"])
+
 	for kind, disk := range disks {
 		sameFiles(t, files[kind], filesOn(t, ctx, disk, kind))
 	}
@@ -66,6 +71,7 @@ func filesOfGuest(t *testing.T, out string) map[string]map[string]string {
 			files[field[0]][strings.TrimPrefix(field[2], "./")] = field[1]
 		}
 	}
+
 	if len(files["ext4"]) == 0 || !maps.EqualFunc(files["ext4"], files["xfs"], func(_, _ string) bool { return true }) {
 		t.Fatalf("the guest did not list the same files on both volumes:\n%s", out)
 	}

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestGuideDatastore follows datastore.md with a datastore on LVM, which gets a third VM at the standby site.
+// TestGuideDatastore follows datastore.md with a datastore on LVM, which gets a third VM at the
+// standby site.
 //
 //weir:extra
 func TestGuideDatastore(t *testing.T) {
@@ -27,13 +28,16 @@ func TestGuideDatastore(t *testing.T) {
 	page.On("p1", s.provider.Data)
 	page.Replace("/srv/standby", page.Dir)
 	page.Replace(" 2T", " 128M")
+
 	for _, command := range []string{"volume create", "disk add", "openssl", "access set", "volume attach"} {
 		page.Run(command)
 	}
+
 	secret, err := os.ReadFile(filepath.Join(page.Dir, "hosts.secret"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	uri := func(d *harness.Daemon) string {
 		v, err := d.Client.Volume(ctx, "store")
 		if err != nil {
@@ -41,6 +45,7 @@ func TestGuideDatastore(t *testing.T) {
 		}
 		return strings.Replace(v.Attach.ISCSI, "://", "://hosts%"+strings.TrimSpace(string(secret))+"@", 1)
 	}
+
 	store := fstest.NewDatastore(t, 1)
 	model := store.Disks[0]
 	db := datastoreGuest(t, "db", 1)
@@ -49,14 +54,17 @@ func TestGuideDatastore(t *testing.T) {
 	run(t, ctx, "qemu-img", "convert", "-n", model, uri(s.gateway))
 	weir(t, ctx, s.gateway, "snapshot", "create", "store@good")
 	waitDisks(t, ctx, s.gateway, "store")
+
 	for _, command := range []string{"recovery new", "drill", "snapshot ls", "snapshot get"} {
 		page.Run(command)
 	}
+
 	run(t, ctx, "cmp", db, filepath.Join(page.Dir, "vm-101.raw"))
 
 	if err := s.gateway.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Until(t, "the node misses the gateway", func() bool { return strings.Contains(weir(t, ctx, s.provider, "failover"), "unreachable") })
 	page.Run("failover site")
 	run(t, ctx, "qemu-img", "compare", model, uri(standby))
@@ -67,6 +75,7 @@ func TestGuideDatastore(t *testing.T) {
 	for _, command := range []string{"--hold", "--yes", "failback site"} {
 		page.Run(command)
 	}
+
 	run(t, ctx, "qemu-img", "compare", model, uri(home))
 	waitDisks(t, ctx, home, "store")
 	run(t, ctx, "cmp", model, filepath.Join(page.Dir, "store.img"))

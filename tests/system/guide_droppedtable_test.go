@@ -25,7 +25,9 @@ func TestGuideDroppedTable(t *testing.T) {
 	if err := live.Format(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	run(t, ctx, "chown", "postgres", live.Dir)
+
 	postgres := postgresShell(t, live.Dir)
 	must := func(text string) string {
 		t.Helper()
@@ -35,13 +37,16 @@ func TestGuideDroppedTable(t *testing.T) {
 		}
 		return out
 	}
+
 	stopWithTest := func(dir string) {
 		t.Cleanup(func() { _, _, _ = postgres("pg_ctl stop -m immediate -D " + dir + "/data") }) // it may have been stopped
 	}
+
 	stopWithTest(live.Dir)
 	must(`initdb --no-sync data
 		printf "listen_addresses = ''\nunix_socket_directories = '$PWD'\nlog_statement = ddl\n" >>data/postgresql.conf
 		sync -f .; pg_ctl start -D data -l server.log; createdb shop`)
+
 	sql := func(statement string) string { return must(`psql -At shop -c "` + statement + `"`) }
 	weir(t, ctx, d, "snapshot", "retention", "db", "--keep-last", "2", "--keep-journal", "1h")
 	sql("CREATE TABLE orders AS SELECT n, md5(random()::text) AS item FROM generate_series(1, 1000) n")
@@ -54,10 +59,12 @@ func TestGuideDroppedTable(t *testing.T) {
 	time.Sleep(time.Until(before.Add(time.Second)))
 	sql("DROP TABLE orders")
 	sql("CREATE TABLE later (n int)")
+
 	for range 2 { // the rule keeps two points
 		sql("INSERT INTO later VALUES (1)")
 		weir(t, ctx, d, "wait", "db")
 	}
+
 	awaitRetention(t, ctx, d, "db")
 	wants(t, weir(t, ctx, d, "restore", "db", "--at", before.Format(time.DateTime), "--dry-run"), "assembled from the journal")
 
@@ -71,24 +78,29 @@ func TestGuideDroppedTable(t *testing.T) {
 	rescue := attachExport(t, ctx, nbdURI(d, "db@rescue"))
 	run(t, ctx, "mount", "-t", "ext4", rescue.Device(), rescue.Dir)
 	stopWithTest(rescue.Dir)
+
 	t.Cleanup(func() {
 		if log, err := os.ReadFile(filepath.Join(rescue.Dir, "data", "rescue.log")); err == nil && t.Failed() {
 			t.Logf("the log of the second server:\n%s", log)
 		}
 	})
+
 	page.Replace("/mnt/rescue", rescue.Dir)
 	page.Run("rm")
 	page.Run("pg_ctl start")
 	page.Run("pg_dump")
 	page.Run("count(*)")
+
 	if got := sql(digest); got != want {
 		t.Errorf("the table has %q, want %q", got, want)
 	}
+
 	sql("SELECT FROM later")
 	page.Run("pg_ctl stop")
 	if err := rescue.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	page.Await("clone delete", 0)
 }
 
@@ -107,7 +119,8 @@ func attachExport(t *testing.T, ctx context.Context, uri string) *harness.Mount 
 	return m
 }
 
-// postgresShell runs commands as the user postgres in dir, which also has the servers' sockets. It works during the test's clean-up too.
+// postgresShell runs commands as the user postgres in dir, which also has the servers' sockets. It
+// works during the test's clean-up too.
 func postgresShell(t *testing.T, dir string) guide.Shell {
 	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin") // the pattern is valid
 	if len(programs) == 0 {

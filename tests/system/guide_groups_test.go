@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestGuideGroups follows groups.md. One group moves to another gateway and back, while hosts of the other groups at both gateways stay
-// connected.
+// TestGuideGroups follows groups.md. One group moves to another gateway and back, while hosts of
+// the other groups at both gateways stay connected.
 //
 //weir:extra
 func TestGuideGroups(t *testing.T) {
@@ -42,6 +42,7 @@ func TestGuideGroups(t *testing.T) {
 	weir(t, ctx, second, "migrate", "cutover", "--group", "mail")
 	weir(t, ctx, first, "migrate", "failback", "mail")
 	qemuBlock(t, ctx, "read", nbdURI(first, "box"), 0, 8)
+
 	for _, err := range []error{here.WriteAt(pattern(1, 4096), 0, true), there.WriteAt(pattern(2, 4096), 0, true), here.Close(), there.Close()} {
 		if err != nil {
 			t.Errorf("a host of another group: %v", err)
@@ -55,6 +56,7 @@ func TestGuideGroups(t *testing.T) {
 		}
 		return err
 	})
+
 	weir(t, ctx, first, "volume", "delete", "web", "--yes")
 	declined(t, ctx, first, 5, "group", "purge", "shop", "--yes")
 	declined(t, ctx, s.provider, 5, "group", "purge", "gw1/shop", "--yes")

@@ -68,8 +68,8 @@ func (s lockSite) thinnedTo(most int) {
 	})
 }
 
-// TestGuideLocks follows locks.md. Between the steps, the gateway tries to destroy points, both clocks jump past the lock's expiry, and the
-// node loses its Raft directory.
+// TestGuideLocks follows locks.md. Between the steps, the gateway tries to destroy points, both
+// clocks jump past the lock's expiry, and the node loses its Raft directory.
 //
 //weir:extra
 func TestGuideLocks(t *testing.T) {
@@ -101,17 +101,21 @@ func TestGuideLocks(t *testing.T) {
 	if out := run(t, s.ctx, weirBinary, "provider", "recover", "--data", node.Data, "--certs", filepath.Join(s.dir, "certs", "p1")); !strings.Contains(out, "30-day lock") {
 		t.Errorf("recover says:\n%s", out)
 	}
+
 	s.nodes["p1"] = start(t, s.ctx, node.Spec)
 	r.Await("snapshot list", 0)
 	r.Run("snapshot export")
+
 	for _, image := range []string{"web.img", "at-gateway.img"} {
 		run(t, s.ctx, "qemu-io", "-f", "raw", "-c", "read -P 1 0 1M", filepath.Join(r.Dir, image))
 	}
+
 	r.Aside("p1$ weir group quota main 400M", 0, "group main: … of 400 MiB allowed on each provider node")
 	r.Aside("p1$ weir group lock main none --shorten", 0, "group main has no lock and a quota of 400 MiB")
 	if slices.ContainsFunc(s.points(), func(p api.Snapshot) bool { return !p.LockedUntil.IsZero() }) {
 		t.Error("a point is locked still")
 	}
+
 	testenv.Eventually(t, "the gateway tells that the lock is gone", func() error {
 		if b, err := os.ReadFile(s.gateway.Log); err != nil || !strings.Contains(string(b), "lock.shortened") {
 			return errors.Join(err, errors.New("not in its log"))
@@ -120,8 +124,8 @@ func TestGuideLocks(t *testing.T) {
 	})
 }
 
-// TestGuideRetention follows retention.md. Then three hours pass, and the gateway's clock alone jumps many hours
-// forwards and backwards.
+// TestGuideRetention follows retention.md. Then three hours pass, and the gateway's clock alone
+// jumps many hours forwards and backwards.
 //
 //weir:extra
 func TestGuideRetention(t *testing.T) {
@@ -148,15 +152,19 @@ func TestGuideRetention(t *testing.T) {
 		}
 		return p
 	}
+
 	var hourly []api.Snapshot
 	for h := time.Hour; h <= 3*time.Hour; h += time.Hour {
 		hourly = append(hourly, write(h, h))
 	}
+
 	for _, h := range []time.Duration{5, 10, 11, 12, 13, 31, 3, 2, 1} {
 		write(9*time.Hour, h*time.Hour)
 	}
+
 	s.weir("snapshot", "retention", "web", "--keep-last", "1", "--keep-hourly", "5")
 	s.thinnedTo(5)
+
 	for _, want := range hourly {
 		if !slices.ContainsFunc(s.points(), func(p api.Snapshot) bool { return p.Number == want.Number }) {
 			t.Errorf("the point of %v is gone", want.Time)

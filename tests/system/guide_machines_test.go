@@ -63,8 +63,9 @@ const webDomain = `<domain type='kvm'>
   </devices>
 </domain>`
 
-// TestGuideMachines follows machines.md. Definitions that are set while the provider is down reach the right points, also across a crash
-// of the gateway, and they survive a revert and the loss of Raft's state.
+// TestGuideMachines follows machines.md. Definitions that are set while the provider is down reach
+// the right points, also across a crash of the gateway, and they survive a revert and the loss of
+// Raft's state.
 //
 //weir:extra
 func TestGuideMachines(t *testing.T) {
@@ -73,9 +74,11 @@ func TestGuideMachines(t *testing.T) {
 	s := startSite(t, ctx, "--volume", "web:8M")
 	page.On("p1", s.provider.Data)
 	page.On("gw1", s.gateway.Data)
+
 	if err := os.WriteFile(filepath.Join(page.Dir, "web.xml"), []byte(webDomain), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	waitDisks(t, ctx, s.gateway, "web")
 	page.Run("--from web.xml")
 	page.Run("group machine gw1/main")
@@ -96,6 +99,7 @@ func TestGuideMachines(t *testing.T) {
 	if err := s.gateway.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	s.provider, s.gateway = start(t, ctx, s.provider.Spec), start(t, ctx, s.gateway.Spec)
 	weir(t, ctx, s.gateway, "snapshot", "create", "web@second")
 	wantCPUs(t, ctx, s.provider, 5)
@@ -107,6 +111,7 @@ func TestGuideMachines(t *testing.T) {
 	if err := s.provider.Stop(); err != nil {
 		t.Fatal(err)
 	}
+
 	run(t, ctx, weirBinary, "provider", "recover", "--data", s.provider.Data, "--certs", filepath.Join(s.dir, "certs", "p1"), "--force")
 	s.provider = start(t, ctx, s.provider.Spec)
 	wantCPUs(t, ctx, s.provider, 2, "--point", "first")
@@ -114,8 +119,8 @@ func TestGuideMachines(t *testing.T) {
 	wantCPUs(t, ctx, s.provider, 2)
 }
 
-// TestGuideFailoverEarlier follows failover-earlier.md and return.md. The machine comes back with the content and the hardware of the chosen
-// point, and with what it has written since.
+// TestGuideFailoverEarlier follows failover-earlier.md and return.md. The machine comes back with
+// the content and the hardware of the chosen point, and with what it has written since.
 //
 //weir:extra
 func TestGuideFailoverEarlier(t *testing.T) {
@@ -139,11 +144,13 @@ func TestGuideFailoverEarlier(t *testing.T) {
 	qemuBlock(t, ctx, "write", served, 1, 2)
 	wantFirstByte(t, s.disk, 66)
 	s.page.Await("weir failover", 0)
+
 	if again := answerOf[api.Failover](t, ctx, s.provider, "failover", "gw1/main"); again.Point.End != good.Point.End || again.Clone == nil || again.Clone.Name != clone {
 		t.Errorf("a repeated failover must stay at the chosen point: %+v", again)
 	}
 
-	// Another point is refused while the machine runs. Afterwards it gets a new clone, and the first keeps its writes.
+	// Another point is refused while the machine runs. Afterwards it gets a new clone, and the
+	// first keeps its writes.
 	host := dialNBD(t, s.provider, "web@"+clone)
 	if out := declined(t, ctx, s.provider, 5, "failover", "gw1/main", "--at", "encrypted"); !strings.Contains(out, "shut that machine down") {
 		t.Errorf("while the machine runs: %s", out)
@@ -151,17 +158,20 @@ func TestGuideFailoverEarlier(t *testing.T) {
 	if err := host.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, point := range []string{"encrypted", "good"} {
 		testenv.Eventually(t, "a failover to "+point, func() error {
 			_, err := harness.Run(ctx, weirBinary, "failover", "gw1/main", "--at", point, "--admin", s.provider.Addresses.Admin)
 			return err
 		})
 	}
+
 	qemuBlock(t, ctx, "read", nbdURI(s.provider, "web@"+clone+"-2"), 0, 66)
 	qemuBlock(t, ctx, "read", nbdURI(s.provider, "web@"+clone+"-3"), 1, 0)
 	if domain := weir(t, ctx, s.provider, "migrate", "domain", "--failover", "gw1/main"); !strings.Contains(domain, "<vcpu>3<") || !strings.Contains(domain, clone+"-3") {
 		t.Errorf("the machine of the chosen point:\n%s", domain)
 	}
+
 	s.fillsAfterRestart(t, ctx, group, clone+"-3")
 
 	s.page.Await("clone delete", 0)
@@ -171,24 +181,29 @@ func TestGuideFailoverEarlier(t *testing.T) {
 	waitDisks(t, ctx, s.gw2, "web")
 	wantFirstByte(t, s.disk, 1)
 	run(t, ctx, "qemu-io", "-r", "-f", "raw", "-c", "read -P 66 0 4k", nbdURI(s.gw2, "web@encrypted"))
+
 	testenv.Until(t, "the idle gateway has learned of the failover", func() bool {
 		st, err := s.gateway.Client.Status(ctx)
 		return err == nil && st.Groups[0].Replication != "on"
 	})
+
 	s.comesBack(t, ctx)
 	waitDisks(t, ctx, s.gateway, "web")
 	wantCPUs(t, ctx, s.gateway, 3)
 	wantCPUs(t, ctx, s.gateway, 5, "--point", "encrypted")
 }
 
-// fillsAfterRestart leaves the node as a crash does just after a failover has created its clone. A real fill of this size is too fast to interrupt.
+// fillsAfterRestart leaves the node as a crash does just after a failover has created its clone. A
+// real fill of this size is too fast to interrupt.
 func (s moveSites) fillsAfterRestart(t *testing.T, ctx context.Context, group, clone string) {
 	t.Helper()
 	marker, place := filepath.Join(s.provider.Data, "failovers", group, clone+".filled"), filepath.Join(s.page.Dir, "unfilled.img")
 	testenv.Eventually(t, "the first fill", func() error { return os.Remove(marker + ".backup") }) // it is written last
+
 	if err := os.Remove(marker); err != nil {
 		t.Fatal(err)
 	}
+
 	weir(t, ctx, s.provider, "clone", "delete", clone, "--force")
 	weir(t, ctx, s.provider, "snapshot", "serve", "web@good", "--writable", "--name", clone, "--place", "web="+place)
 	if domain := weir(t, ctx, s.provider, "migrate", "domain", "--failover", "gw1/main"); !strings.Contains(domain, `protocol="nbd" name="web@`+clone) {
@@ -197,10 +212,12 @@ func (s moveSites) fillsAfterRestart(t *testing.T, ctx context.Context, group, c
 	if err := s.provider.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	s.provider = start(t, ctx, s.provider.Spec)
 	testenv.Eventually(t, "the fill after the restart", func() error {
 		_, err := os.Stat(marker)
 		return err
 	})
+
 	wantFirstByte(t, place, 1)
 }

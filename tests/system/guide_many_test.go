@@ -26,7 +26,8 @@ const blankDomain = `<domain type='qemu'>
   <devices><disk type='file' device='disk'><driver name='qemu' type='raw'/><source file='%s'/><target dev='vda' bus='virtio'/></disk></devices>
 </domain>`
 
-// TestGuideManyMachines follows many-machines.md. Its commands protect, drill and fail over every VM of a host.
+// TestGuideManyMachines follows many-machines.md. Its commands protect, drill and fail over every
+// VM of a host.
 //
 //weir:full-only
 func TestGuideManyMachines(t *testing.T) {
@@ -36,12 +37,14 @@ func TestGuideManyMachines(t *testing.T) {
 	for i := 1; i < *guideMachines; i++ {
 		names = append(names, fmt.Sprint("web", i))
 	}
+
 	for _, name := range names {
 		image := s.file(t, name+".img", strings.Repeat("no system here\n\x00", 1<<16))
 		source.Define(t, fmt.Sprintf(blankDomain, name, image))
 		source.Virsh(t, "start", name)
 		testenv.Progress(t, "started %s", name)
 	}
+
 	page := guide.Follow(t, ctx, weirBinary, "many-machines.md", "Protect the machines", "Prove that they start", "When the site is lost")
 	page.Dir = s.dir
 	page.On("gw1", s.gateway.Data)
@@ -55,6 +58,7 @@ func TestGuideManyMachines(t *testing.T) {
 		list := weir(t, ctx, s.gateway, "protect", "list")
 		return strings.Count(list, " protected ") == len(names) && strings.Count(list, " ready") == len(names)
 	})
+
 	page.Await("protect list", 0)
 	weir(t, ctx, s.gateway, "wait", "--all")
 
@@ -62,10 +66,12 @@ func TestGuideManyMachines(t *testing.T) {
 	page.Run("drill")
 	testenv.Progress(t, "the drill has passed")
 
-	// The plan takes later VMs, of which one was never started and one is shut down just before its host.
+	// The plan takes later VMs, of which one was never started and one is shut down just before its
+	// host.
 	for _, name := range []string{"template", "ups"} {
 		source.Define(t, fmt.Sprintf(blankDomain, name, s.file(t, name+".img", strings.Repeat("x", 1<<20))))
 	}
+
 	awaitPower := func(name, power string) {
 		testenv.Eventually(t, name+" is in the plan, and "+power, func() error {
 			list, err := client.Do(ctx, s.node.Client, calls.ListMachines, calls.None{})
@@ -77,6 +83,7 @@ func TestGuideManyMachines(t *testing.T) {
 			return err
 		})
 	}
+
 	source.Virsh(t, "start", "ups")
 	awaitPower("template", api.PowerOff)
 	awaitPower("ups", api.PowerRunning)
@@ -87,15 +94,19 @@ func TestGuideManyMachines(t *testing.T) {
 	if err := s.gateway.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, name := range names {
 		source.Virsh(t, "destroy", name)
 	}
+
 	page.AwaitAside("p1$ weir status", 0, "…", "… has been unreachable …", "…")
 	t.Log(weir(t, ctx, s.node, "failover", "--plan", "site", "--dry-run"))
 	page.Run("failover --plan")
+
 	if state := s.libvirt.Virsh(t, "domstate", "gw-template"); state != "shut off" {
 		t.Errorf("after the failover, the template is %s", state)
 	}
+
 	t.Log(weir(t, ctx, s.node, "failover", "--plan", "site", "--host", "gw", "--start", "template"))
 	for _, name := range append(names, "ups", "template") {
 		if state := s.libvirt.Virsh(t, "domstate", "gw-"+name); state != "running" {

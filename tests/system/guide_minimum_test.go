@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestGuideMinimumRetention follows minimum-retention.md. Ordinary work raises no alarm, and erasing the history does.
+// TestGuideMinimumRetention follows minimum-retention.md. Ordinary work raises no alarm, and
+// erasing the history does.
 //
 //weir:extra
 func TestGuideMinimumRetention(t *testing.T) {
@@ -47,6 +48,7 @@ func TestGuideMinimumRetention(t *testing.T) {
 	s.weir("group", "delete", "shop")
 	r.Aside("gw$ weir group purge shop", 5, "…", "…weir group purge …")
 	r.Aside("p1$ weir cluster retention", 0, "the cluster has a 7-day …") // also refreshes the status
+
 	status := func() api.Status {
 		st, err := node.Client.Status(s.ctx)
 		if err != nil {
@@ -54,6 +56,7 @@ func TestGuideMinimumRetention(t *testing.T) {
 		}
 		return st
 	}
+
 	for _, g := range status().Groups {
 		if g.Kept.Refused.Gateway != "" {
 			t.Errorf("a false alarm: %s", g.Kept.Refused.Text(g.Name))
@@ -68,17 +71,20 @@ func TestGuideMinimumRetention(t *testing.T) {
 	s.write(5)
 	r.Fails("--keep-last 1", 5)
 	r.Aside("gw$ weir snapshot delete --yes web@"+good, 5, "… minimum retention…", "…")
+
 	for _, event := range []string{"snapshot.deleted", "gateway.clock", "deletion.refused"} {
 		testenv.Until(t, "the node has the event "+event, func() bool {
 			log, _ := os.ReadFile(node.Log)
 			return strings.Contains(string(log), event)
 		})
 	}
+
 	testenv.Until(t, "the node raises the alert", func() bool {
 		st := status()
 		return st.Health.State == api.HealthDegraded &&
 			slices.ContainsFunc(st.Alerts, func(a api.Alert) bool { return a.Rule == api.RuleDeletionRefused })
 	})
+
 	r.Aside("p1$ weir audit --who gateway/"+status().Groups[0].Gateway.Name, 0, "…", "…setRule…", "…")
 	image := filepath.Join(r.Dir, "good.img")
 	run(t, s.ctx, weirBinary, "snapshot", "export", "web@"+good, image, "--data", node.Data)
@@ -88,9 +94,11 @@ func TestGuideMinimumRetention(t *testing.T) {
 	if slices.ContainsFunc(s.points(), func(p api.Snapshot) bool { return fmt.Sprint(p.Point.End) == good }) {
 		t.Error("root on the node has not deleted the point")
 	}
+
 	before := len(s.points())
 	r.Replace("gw1/web", "main")
 	r.Run("snapshot thin")
+
 	if after := len(s.points()); after >= before {
 		t.Errorf("%d of %d points are left after the thinning", after, before)
 	}

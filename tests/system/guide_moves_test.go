@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// moveSites is what the pages on failover and moves begin with: volume web of gw1, with a 1 in its first block and a standby disk at p1,
-// and an idle gw2.
+// moveSites is what the pages on failover and moves begin with: volume web of gw1, with a 1 in its
+// first block and a standby disk at p1, and an idle gw2.
 type moveSites struct {
 	*site
 	gw2  *harness.Daemon
@@ -33,18 +33,21 @@ func startMoveSites(t *testing.T, ctx context.Context, name string, sections ...
 	s.disk = filepath.Join(s.page.Dir, "web.img")
 	s.site = startSite(t, ctx, "--volume", "web:8M", "--disk", "web:raw:"+s.disk)
 	s.gw2 = s.startGateway(t, ctx, "gw2")
+
 	for _, page := range []*guide.Reader{s.page, s.back} {
 		page.On("p1", s.provider.Data)
 		page.On("gw1", s.gateway.Data)
 		page.On("gw2", s.gw2.Data)
 		page.Replace("/srv/standby", s.page.Dir)
 	}
+
 	qemuBlock(t, ctx, "write", nbdURI(s.gateway, "web"), 0, 1)
 	waitDisks(t, ctx, s.gateway, "web")
 	return s
 }
 
-// comesBack writes at gw2, follows the page's way back, and finds at gw1 what was written at the source, on the disk and at gw2.
+// comesBack writes at gw2, follows the page's way back, and finds at gw1 what was written at the
+// source, on the disk and at gw2.
 func (s moveSites) comesBack(t *testing.T, ctx context.Context) {
 	t.Helper()
 	qemuBlock(t, ctx, "write", nbdURI(s.gw2, "web"), 2, 3)
@@ -57,7 +60,8 @@ func (s moveSites) comesBack(t *testing.T, ctx context.Context) {
 	qemuBlock(t, ctx, "write", nbdURI(s.gateway, "web"), 3, 4)
 }
 
-// TestGuideFailover follows failover-machines.md and return.md. The old gateway returns while the server runs on its disk: it is fenced, and leaves that disk alone.
+// TestGuideFailover follows failover-machines.md and return.md. The old gateway returns while the
+// server runs on its disk: it is fenced, and leaves that disk alone.
 //
 //weir:extra
 func TestGuideFailover(t *testing.T) {
@@ -66,11 +70,13 @@ func TestGuideFailover(t *testing.T) {
 	if out := declined(t, ctx, s.provider, 5, "failover", "gw1/main"); !strings.Contains(out, "--force") {
 		t.Errorf("while the gateway runs: %s", out)
 	}
+
 	weir(t, ctx, s.gateway, "snapshot", "create", "web@good")
 	s.page.AwaitAside("p1$ weir failover", 0, "…", "gw1/main online standby … nothing")
 	if err := s.gateway.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	s.page.Await("weir status", 0)
 	s.page.AwaitAside("p1$ weir status", 0, "…", "weir failover gw1", "if the gateway is retired:", "weir cluster revoke gw1", "…")
 	s.page.Run("weir failover")
@@ -88,6 +94,7 @@ func TestGuideFailover(t *testing.T) {
 	if out := weir(t, ctx, s.provider, "disk", "list"); strings.Contains(out, s.disk) {
 		t.Errorf("the server's disk follows again: %s", out)
 	}
+
 	s.back.Run("group restore")
 	qemuBlock(t, ctx, "read", nbdURI(s.gw2, "web"), 1, 2)
 	weir(t, ctx, s.gw2, "volume", "revert", "web@good") // the page's advice for a newest point that is bad
@@ -96,7 +103,8 @@ func TestGuideFailover(t *testing.T) {
 	s.comesBack(t, ctx)
 }
 
-// TestGuideMoveAndBack follows moving.md and return.md. What the trial writes reaches neither the source nor the disk.
+// TestGuideMoveAndBack follows moving.md and return.md. What the trial writes reaches neither the
+// source nor the disk.
 //
 //weir:extra
 func TestGuideMoveAndBack(t *testing.T) {
@@ -116,6 +124,7 @@ func TestGuideMoveAndBack(t *testing.T) {
 	for _, machine := range []string{"gw1", "p1"} {
 		s.back.AwaitAside(machine+"$ weir status", 0, "…", "moved: nothing protects its machines", "…")
 	}
+
 	s.back.Run("group restore")
 	s.back.Aside("gw2$ weir disk add web raw /srv/standby/web-2.img --node p1", 0, "…")
 	s.back.AwaitAside("gw1$ weir status", 0, "…", "moved: gateway gw2 protects its machines", "…")
@@ -123,8 +132,9 @@ func TestGuideMoveAndBack(t *testing.T) {
 	s.comesBack(t, ctx)
 }
 
-// TestFailoverUnderAWriter forces a failover while a host writes in mode sync: every acknowledged write is on the disk. Volumes without
-// a disk are refused first, and a node that is killed meanwhile finishes with the same command.
+// TestFailoverUnderAWriter forces a failover while a host writes in mode sync: every acknowledged
+// write is on the disk. Volumes without a disk are refused first, and a node that is killed
+// meanwhile finishes with the same command.
 //
 //weir:extra
 func TestFailoverUnderAWriter(t *testing.T) {
@@ -133,9 +143,11 @@ func TestFailoverUnderAWriter(t *testing.T) {
 	s := startSite(t, ctx, "--volume", "v:64M", "--volume", "swap:1M")
 	weir(t, ctx, s.gateway, "group", "mode", "sync")
 	waitDisks(t, ctx, s.gateway, "v")
+
 	if out := declined(t, ctx, s.provider, 5, "failover", "gw1/main", "--force"); !strings.Contains(out, "--disk v=") {
 		t.Errorf("without a disk: %s", out)
 	}
+
 	declined(t, ctx, s.provider, 4, "failover", "gw1/other")
 	qemuBlock(t, ctx, "write", nbdURI(s.gateway, "swap"), 0, 1) // nothing was fenced
 
@@ -150,13 +162,21 @@ func TestFailoverUnderAWriter(t *testing.T) {
 		}
 		acked <- n
 	}()
+
 	select {
 	case <-writing:
 	case n := <-acked:
 		t.Fatalf("write %d has failed", n)
 	}
+
 	disk := filepath.Join(s.dir, "v.img")
-	in := api.FailoverRequest{Group: "gw1/main", Force: true, Disks: map[string]string{"v": disk}, Without: []string{"swap"}}
+	in := api.FailoverRequest{
+		Group:   "gw1/main",
+		Force:   true,
+		Disks:   map[string]string{"v": disk},
+		Without: []string{"swap"},
+	}
+
 	for _, step := range []string{"fencing", "bringing", "releasing"} {
 		_, err := s.provider.Client.Failover(ctx, in, func(p api.Progress) {
 			if strings.HasPrefix(p.What, step) {
@@ -169,13 +189,16 @@ func TestFailoverUnderAWriter(t *testing.T) {
 		_ = s.provider.Kill() // progress may leave a step out
 		s.provider = start(t, ctx, s.provider.Spec)
 	}
+
 	if f, err := s.provider.Client.Failover(ctx, in, nil); err != nil || f.State != api.FailoverDone || len(f.Disks) != 1 {
 		t.Fatalf("%+v, %v", f, err)
 	}
+
 	n := <-acked
 	if got, err := os.ReadFile(disk); !strings.HasPrefix(string(got), strings.Repeat("x", int(n<<12))) {
 		t.Errorf("the disk lacks some of %d writes: %v", n, err)
 	}
+
 	t.Logf("%d writes were acknowledged", n)
 	weir(t, ctx, s.gateway, "group", "takeover")
 	qemuBlock(t, ctx, "write", nbdURI(s.gateway, "swap"), 0, 2)

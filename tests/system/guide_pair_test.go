@@ -40,7 +40,8 @@ type twoGateways struct {
 	running  map[string]*harness.Daemon
 }
 
-// newTwoGateways starts the provider. It returns nil in the parent process, after the test has run in the hub.
+// newTwoGateways starts the provider. It returns nil in the parent process, after the test has run
+// in the hub.
 func newTwoGateways(t *testing.T) *twoGateways {
 	testenv.Need(t, "ip", "nft")
 	testenv.NeedRoot(t, "create network namespaces")
@@ -50,14 +51,26 @@ func newTwoGateways(t *testing.T) *twoGateways {
 		inNetwork(t, machines)
 		return nil
 	}
+
 	s.ctx, s.dir = testContext(t, 8*time.Minute), t.TempDir()
 	run(t, s.ctx, weirBinary, "cluster", "init", "--data", s.data("p1"), "--name", "p1")
-	s.provider = start(t, s.ctx, harness.Spec{Binary: weirBinary, Data: s.data("p1"), Log: s.data("p1") + ".log",
-		Args: []string{"provider", "--listen", harness.HubAddress + ":8481", "--admin", "127.0.0.1:0", "--bootstrap"}})
-	token, err := s.provider.Client.CreateJoinToken(s.ctx, api.JoinTokenCreate{Role: "gateway", Name: "gw", Seconds: 3600})
+
+	s.provider = start(t, s.ctx, harness.Spec{
+		Binary: weirBinary,
+		Data:   s.data("p1"),
+		Log:    s.data("p1") + ".log",
+		Args:   []string{"provider", "--listen", harness.HubAddress + ":8481", "--admin", "127.0.0.1:0", "--bootstrap"},
+	})
+
+	token, err := s.provider.Client.CreateJoinToken(s.ctx, api.JoinTokenCreate{
+		Role:    "gateway",
+		Name:    "gw",
+		Seconds: 3600,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s.writeFile("cluster-token", token.Token)
 	return s
 }
@@ -73,16 +86,23 @@ func (s *twoGateways) writeFile(name, content string) string {
 	return path
 }
 
-// launch starts a machine's gateway, with more keys for the setting pair. The long timeout keeps a busy computer from causing takeovers.
+// launch starts a machine's gateway, with more keys for the setting pair. The long timeout keeps a
+// busy computer from causing takeovers.
 func (s *twoGateways) launch(machine string, pairKeys ...string) {
 	s.t.Helper()
 	config := s.writeFile(machine+".yaml", fmt.Sprintf("name: gw\ntoken_file: %s/cluster-token\nnbd: %[2]s:10809\niscsi: 0.0.0.0:3260\nadmin: %[2]s:8480\n"+
 		"volumes: [web:16M]\nlog_budget: 64M\nepoch_bytes: 4M\npair: {%s}\n", s.dir, s.net.Address(machine), strings.Join(append(pairKeys, "timeout: 20s"), ", ")))
 	words := s.net.On(machine, weirBinary, "gateway", "--config", config)
-	d, err := harness.Spec{Binary: words[0], Args: words[1:], Data: s.data(machine), Log: s.data(machine) + ".log"}.Launch()
+	d, err := harness.Spec{
+		Binary: words[0],
+		Args:   words[1:],
+		Data:   s.data(machine),
+		Log:    s.data(machine) + ".log",
+	}.Launch()
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	s.running[machine] = d
 	s.t.Cleanup(func() { checkEnd(s.t, d) })
 }
@@ -94,7 +114,8 @@ func (s *twoGateways) must(err error) {
 	}
 }
 
-// weir runs a command on a machine, checks its exit code and that its output contains want, and returns the output.
+// weir runs a command on a machine, checks its exit code and that its output contains want, and
+// returns the output.
 func (s *twoGateways) weir(machine string, code int, want string, args ...string) string {
 	s.t.Helper()
 	words := s.net.On(machine, slices.Concat([]string{weirBinary}, args, []string{"--data", s.data(machine)})...)
@@ -120,6 +141,7 @@ func (s *twoGateways) await(machine, what string, ok func(api.Status) bool) (st 
 		}
 		return err
 	})
+
 	testenv.Progress(s.t, "%s is %s", machine, what)
 	return st
 }
@@ -145,13 +167,15 @@ func (s *twoGateways) get(machine, path, want string) {
 	resp, err := c.Do(req)
 	s.must(err)
 	defer resp.Body.Close()
+
 	if body, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(body), want) {
 		s.t.Errorf("%s at %s lacks %q: status %d, %v", path, machine, want, resp.StatusCode, err)
 	}
 }
 
-// countingHost writes the numbers 1, 2, 3 and so on to the volume web. Like a real host, it reconnects and repeats a write that got no
-// reply. After each reconnection it checks that the volume has its last acknowledged write.
+// countingHost writes the numbers 1, 2, 3 and so on to the volume web. Like a real host, it
+// reconnects and repeats a write that got no reply. After each reconnection it checks that the
+// volume has its last acknowledged write.
 type countingHost struct {
 	t     *testing.T
 	acked atomic.Uint64
@@ -166,10 +190,12 @@ func startCountingHost(t *testing.T, ctx context.Context, address string) *count
 		<-done
 	}
 	t.Cleanup(h.stop)
+
 	go func() {
 		defer close(done)
 		_ = testenv.Poll(ctx, func() error { return h.session(ctx, address) }) // it ends with ctx
 	}()
+
 	return h
 }
 
@@ -184,17 +210,20 @@ func (h *countingHost) session(ctx context.Context, address string) error {
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+
 	want, off := numberedBlock(h.acked.Load())
 	got := make([]byte, len(want))
 	if err = c.ReadAt(got, off); err == nil && h.acked.Load() > 0 && !bytes.Equal(got, want) {
 		h.t.Errorf("write %d was acknowledged, but its block has %x", h.acked.Load(), got[:8])
 	}
+
 	for tick := time.Tick(10 * time.Millisecond); err == nil; <-tick {
 		block, off := numberedBlock(h.acked.Load() + 1)
 		if err = c.WriteAt(block, off, false); err == nil {
 			h.acked.Add(1)
 		}
 	}
+
 	if errors.Is(err, syscall.EIO) {
 		h.t.Errorf("the host has got an error: %v", err)
 	}
@@ -207,7 +236,8 @@ func (h *countingHost) awaitWrites() {
 	testenv.Until(h.t, "the host writes", func() bool { return h.acked.Load() > before+5 })
 }
 
-// The commands of the guide set up a pair under a writing host. The host then survives a switch, a killed primary and a stopped one.
+// The commands of the guide set up a pair under a writing host. The host then survives a switch, a
+// killed primary and a stopped one.
 //
 //weir:extra
 func TestGuidePair(t *testing.T) {
@@ -215,6 +245,7 @@ func TestGuidePair(t *testing.T) {
 	if s == nil {
 		return
 	}
+
 	s.launch("gw1")
 	s.await("gw1", "started", func(st api.Status) bool { return len(st.Volumes) > 0 && st.Cluster != nil })
 	s.weir("gw1", 0, "single gateway", "pair", "status")
@@ -227,10 +258,17 @@ func TestGuidePair(t *testing.T) {
 	r := guide.Follow(t, s.ctx, weirBinary, "pair.md")
 	name, err := os.Hostname()
 	s.must(err)
-	for onPage, here := range map[string]string{"gw1": name, "gw2": name, "10.1.0.50": harness.SpareAddress, "/var/lib/weir/gateway": s.data("gw2"),
-		"weir pair join -": strings.Join(s.net.On("gw2", "weir pair join -"), " ")} {
+
+	for onPage, here := range map[string]string{
+		"gw1":                   name,
+		"gw2":                   name,
+		"10.1.0.50":             harness.SpareAddress,
+		"/var/lib/weir/gateway": s.data("gw2"),
+		"weir pair join -":      strings.Join(s.net.On("gw2", "weir pair join -"), " "),
+	} {
 		r.Replace(onPage, here)
 	}
+
 	r.On("gw1", s.data("gw1"))
 	r.On("gw2", s.data("gw2"))
 	r.Run("init")
@@ -240,9 +278,11 @@ func TestGuidePair(t *testing.T) {
 	s.must(err)
 	s.weir("gw2", 5, "has already joined", "pair", "join", string(token))
 	s.launch("gw2")
+
 	s.await("gw1", "warning of the host", func(st api.Status) bool {
 		return st.Pair.State == api.PairPaired && st.Pair.Health().Rule == api.RulePairSettings
 	})
+
 	host.stop()
 	acked := host.acked.Load()
 	host = startCountingHost(t, s.ctx, harness.SpareAddress)
@@ -277,6 +317,7 @@ func TestGuidePair(t *testing.T) {
 	host.awaitWrites()
 	s.launch("gw1")
 	s.awaitPair("gw2", api.PairPrimary, api.PairPaired)
+
 	if log := s.running["gw2"].LogTail(); !strings.Contains(log[strings.LastIndex(log, "has caught up"):], "whole_copy_compared=false") {
 		t.Errorf("the resync after an orderly stop has compared everything")
 	}
@@ -290,12 +331,14 @@ func TestGuidePair(t *testing.T) {
 	host.stop()
 	s.await("gw2", "without hosts", func(api.Status) bool { return !strings.Contains(s.weir("gw2", 0, "", "session", "list"), "web") })
 	s.weir("gw2", 0, "single gateway", "pair", "remove", "--release-address")
+
 	if out := run(t, s.ctx, s.net.On("gw2", "ip", "address")...); strings.Contains(out, harness.SpareAddress) {
 		t.Errorf("the service address is still there:\n%s", out)
 	}
 }
 
-// A configured pair sets itself up, finds and repairs a difference, and needs an operator after two faults.
+// A configured pair sets itself up, finds and repairs a difference, and needs an operator after two
+// faults.
 //
 //weir:full-only
 func TestConfiguredPairAndDoubleFaults(t *testing.T) {
@@ -303,6 +346,7 @@ func TestConfiguredPairAndDoubleFaults(t *testing.T) {
 	if s == nil {
 		return
 	}
+
 	keys := []string{"address: " + harness.SpareAddress + "/24", "secret_file: " + s.writeFile("secret", strings.Repeat("0123456789", 3))}
 	joining := append(slices.Clone(keys), "join: "+s.net.Address("gw1"))
 	s.launch("gw2", joining...)
@@ -343,7 +387,8 @@ func TestConfiguredPairAndDoubleFaults(t *testing.T) {
 	s.weir("gw2", 3, "could still take over", "pair", "remove")
 	s.weir("gw2", 3, "could still take over", "pair", "init")
 
-	// The gateway becomes a single one, keeps its address over a restart, and gets an empty machine as its new partner.
+	// The gateway becomes a single one, keeps its address over a restart, and gets an empty machine
+	// as its new partner.
 	s.provider = start(t, s.ctx, s.provider.Spec)
 	s.await("gw2", "confirmed by the witness", func(st api.Status) bool { return st.Pair.Witness == api.WitnessReachable })
 	s.weir("gw2", 0, "single gateway", "pair", "remove")

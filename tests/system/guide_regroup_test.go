@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestGuideRegroup follows the sections of groups.md on moving a volume and on a common point of two groups.
+// TestGuideRegroup follows the sections of groups.md on moving a volume and on a common point of
+// two groups.
 //
 //weir:extra
 func TestGuideRegroup(t *testing.T) {
@@ -35,6 +36,7 @@ func TestGuideRegroup(t *testing.T) {
 	if out := weir(t, ctx, s.provider, "snapshot", "list", "--group", "gw1/shop", "close"); !strings.Contains(out, "ledger") {
 		t.Errorf("the moment at the provider:\n%s", out)
 	}
+
 	weir(t, ctx, d, "snapshot", "create", "till@noon")
 	declined(t, ctx, d, 5, "snapshot", "list", "--group", "main,shop", "noon")
 	weir(t, ctx, d, "volume", "revert", "main/web@noon")
@@ -46,9 +48,11 @@ func TestGuideRegroup(t *testing.T) {
 	run(t, ctx, "qemu-io", "-r", "-f", "raw", "-c", "read -P 2 0 4k", nbdURI(d, "web@drill-shop"))
 	weir(t, ctx, d, "clone", "delete", "drill-shop")
 	weir(t, ctx, d, "clone", "delete", "drill-billing")
+
 	page.Aside("gw$ weir snapshot delete web@close", 5,
 		"weir: conflict: point close is part of a snapshot of the groups shop,billing, whose points are kept together",
 		"to delete them all:", "weir snapshot delete --group shop,billing close")
+
 	declined(t, ctx, d, 5, "snapshot", "delete", "--group", "shop", "close")
 	weir(t, ctx, d, "snapshot", "delete", "--group", "shop,billing", "close")
 }

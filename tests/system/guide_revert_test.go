@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestGuideRevert follows revert.md: a deleted directory is restored in the volume and on its standby disk.
+// TestGuideRevert follows revert.md: a deleted directory is restored in the volume and on its
+// standby disk.
 //
 //weir:extra
 func TestGuideRevert(t *testing.T) {
@@ -27,6 +28,7 @@ func TestGuideRevert(t *testing.T) {
 	page.Replace("/srv/standby", page.Dir)
 	run(t, ctx, "sh", "-ec", `cd "$0"; mkdir -p tree/project; echo the plan >tree/project/plan.txt; mkfs.ext4 -q -d tree good.img 16M
 		cp good.img bad.img; printf 'rm project/plan.txt\nrmdir project\n' | debugfs -w bad.img`, page.Dir)
+
 	shows := func(image string, db byte) {
 		t.Helper()
 		run(t, ctx, "qemu-img", "compare", at(image), nbdURI(d, "web"))
@@ -47,15 +49,18 @@ func TestGuideRevert(t *testing.T) {
 	page.Replace("4711", regexp.MustCompile(`\d+`).FindString(page.Run("--dry-run")))
 	page.Aside("gw$ weir snapshot ls web@4711 /project", 0, "…", "… plan.txt")
 	page.Aside("gw$ weir snapshot get web@4711 /project/plan.txt --out plan.txt", 0, "…")
+
 	if got, err := os.ReadFile(at("plan.txt")); !bytes.Equal(got, []byte("the plan\n")) {
 		t.Errorf("the file has %q: %v", got, err)
 	}
+
 	host := dialNBD(t, d, "web")
 	page.Aside("gw$ weir volume revert web@14:00", 5,
 		"weir: conflict: volume web is attached by … (session 3)",
 		"unmount and detach it there, or shut that host down",
 		"to see the commands that detach it, run at this gateway:",
 		"weir volume attach web")
+
 	_ = host.Close()
 	shows("bad.img", 7)
 
@@ -79,7 +84,8 @@ func TestGuideRevert(t *testing.T) {
 	verified(t, ctx, d)
 }
 
-// qemuBlock uses QEMU to "write" a block filled with b to a file or export, or to "read" and check it.
+// qemuBlock uses QEMU to "write" a block filled with b to a file or export, or to "read" and check
+// it.
 func qemuBlock(t *testing.T, ctx context.Context, do, place string, block int, b byte) {
 	t.Helper()
 	run(t, ctx, "qemu-io", "-f", "raw", "-c", fmt.Sprintf("%s -P %d %d 4k", do, b, block<<12), place)

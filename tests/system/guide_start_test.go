@@ -53,6 +53,7 @@ func TestGuideQuickstart(t *testing.T) {
 func TestGuideCluster(t *testing.T) {
 	m := newMachinePark(t, testContext(t, 2*time.Minute), "cluster.md", "Set it up", "Keep the authority's key offline")
 	m.at("p1").Run("cluster init")
+
 	for _, name := range []string{"p1", "p2", "gw"} {
 		if name != "p1" {
 			m.Replace("TOKEN", lastWordOf(m.Await("cluster token", 0)))
@@ -61,6 +62,7 @@ func TestGuideCluster(t *testing.T) {
 		m.bootAsShown(name, "--data")
 		m.Logged(m.daemons[name].Log)
 	}
+
 	m.prints("gw", "is committed", "wait", "web")
 	m.Run("--out certs")
 }

@@ -18,10 +18,16 @@ func bootGuest(t *testing.T, ctx context.Context, recipe guest.Recipe, script st
 	image := imageOf(t, ctx, recipe)
 	hammer := filepath.Join(t.TempDir(), "hammer")
 	run(t, ctx, "env", "CGO_ENABLED=0", "go", "build", "-o", hammer, "github.com/weirstor/weir/tests/guest/hammer")
-	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: script, Files: map[string]string{"hammer": hammer}})
+
+	out, err := image.Run(ctx, guest.Config{
+		Output: &progressLog{t: t, source: "guest"},
+		Script: script,
+		Files:  map[string]string{"hammer": hammer},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Log(out)
 	return out
 }

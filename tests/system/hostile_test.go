@@ -57,7 +57,8 @@ func (s *siege) keep(act func()) {
 	})
 }
 
-// halfOpen holds n silent connections, and keeps replacing the oldest. They come from another loopback address than the good clients.
+// halfOpen holds n silent connections, and keeps replacing the oldest. They come from another
+// loopback address than the good clients.
 func (s *siege) halfOpen(addr string, n int) {
 	other := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, Control: bindWithoutPort}
 	held := make([]net.Conn, n)
@@ -71,6 +72,7 @@ func (s *siege) halfOpen(addr string, n int) {
 			s.pause(time.Millisecond)
 		}
 	})
+
 	context.AfterFunc(s.ctx, func() {
 		s.wg.Wait()
 		for _, c := range held {
@@ -81,7 +83,8 @@ func (s *siege) halfOpen(addr string, n int) {
 	})
 }
 
-// bindWithoutPort leaves the choice of a socket's port to connect. A port that bind chooses is lost to all other tests for a minute.
+// bindWithoutPort leaves the choice of a socket's port to connect. A port that bind chooses is lost
+// to all other tests for a minute.
 func bindWithoutPort(_, _ string, c syscall.RawConn) error {
 	var optionErr error
 	err := c.Control(func(fd uintptr) {
@@ -123,6 +126,7 @@ func (s *siege) floods() {
 		}
 		_, _ = client.Dial(s.nbd, "none")
 	})
+
 	n := 0
 	s.keep(func() {
 		n++
@@ -153,7 +157,8 @@ func enterNBD(name string) []byte {
 	return append(b, name...)
 }
 
-// enterISCSI logs in to "bad" as initiator number i and sends n commands with the given operation code, one MiB each.
+// enterISCSI logs in to "bad" as initiator number i and sends n commands with the given operation
+// code, one MiB each.
 func enterISCSI(i int, op, flags byte, n int) []byte {
 	var h wire.Header
 	h.SetOpcode(wire.LoginReq)
@@ -161,11 +166,13 @@ func enterISCSI(i int, op, flags byte, n int) []byte {
 	h.SetFlags(wire.Transit | 1<<2 | 3)
 	copy(h[wire.OffISID:], []byte{0x80, 0, 0, 0, 0, byte(i)})
 	h.SetWord(wire.OffCmdSN, 1)
+
 	var text []byte
 	for _, kv := range [][2]string{{"InitiatorName", fmt.Sprintf("iqn.2026-11.io.weir.test:bad%d", i)},
 		{"SessionType", "Normal"}, {"TargetName", iscsi.IQN("bad")}} {
 		text = wire.AppendText(text, wire.Pair{Key: kv[0], Value: kv[1]})
 	}
+
 	b := wire.AppendPDU(nil, &h, text, false, false)
 	for k := range n {
 		var c wire.Header
@@ -178,6 +185,7 @@ func enterISCSI(i int, op, flags byte, n int) []byte {
 		binary.BigEndian.PutUint16(c[wire.OffCDB+7:], 1<<20/512)
 		b = wire.AppendPDU(b, &c, nil, false, false)
 	}
+
 	return b
 }
 
@@ -198,8 +206,10 @@ func (s *siege) slow(i int) {
 	if n == nil || c == nil {
 		return
 	}
+
 	_, _ = n.Write(append(enterNBD("bad"), nbdRequest(1, 0, 1<<20)...))
 	_, _ = c.Write(append(enterISCSI(2*i+1, 0x2a, wire.CommandWrite, 50), 0x05, 0x80)) // and the start of a Data-Out
+
 	s.keep(func() {
 		_, _ = n.Write([]byte{1})
 		_, _ = c.Write([]byte{0})
@@ -245,11 +255,13 @@ func goodInitiator(ctx context.Context, s *initiator.Session, rnd *rand.Rand) (r
 			return rounds, fmt.Errorf("round %d reads back something else at %d", rounds, off)
 		}
 	}
+
 	return rounds, nil
 }
 
-// Both frontends face thousands of half-open connections, login floods, and clients that read no replies, send one byte at a time or send
-// garbage. A verifying fio over NBD and a well-behaved initiator must be unaffected.
+// Both frontends face thousands of half-open connections, login floods, and clients that read no
+// replies, send one byte at a time or send garbage. A verifying fio over NBD and a well-behaved
+// initiator must be unaffected.
 func TestHostileClients(t *testing.T) {
 	testenv.Need(t, "fio")
 	ctx := testContext(t, 5*time.Minute)
@@ -259,6 +271,7 @@ func TestHostileClients(t *testing.T) {
 	ts.add("bad", iscsi.Access{})
 	es := exports{"good": {Device: memory.New(64<<20, 4096)}, "bad": {Device: memory.New(64<<20, 4096)}}
 	nbdServer, nbdAddr := es.serve(t, nbd.Options{DrainTimeout: time.Second})
+
 	iscsiServer, iscsiAddr := ts.serve(t, iscsi.Options{LogoutGrace: time.Second})
 	good, err := initiator.Dial(ctx, iscsiAddr, iscsi.IQN("good"), initiator.Options{})
 	if err != nil {
@@ -268,6 +281,7 @@ func TestHostileClients(t *testing.T) {
 
 	under, end := context.WithCancel(ctx)
 	defer end()
+
 	s := &siege{ctx: under, nbd: nbdAddr, iscsi: iscsiAddr}
 	s.lay(rand.New(rand.NewPCG(rnd.Uint64(), 1)))
 	var rounds int
@@ -277,22 +291,27 @@ func TestHostileClients(t *testing.T) {
 		defer close(checked)
 		rounds, goodErr = goodInitiator(under, good, rand.New(rand.NewPCG(seed, 2)))
 	}()
+
 	out := run(t, ctx, "fio", "--name=good", "--ioengine=nbd", "--uri=nbd://"+nbdAddr+"/good", "--rw=randrw",
 		"--bsrange=4k-64k", "--blockalign=4k", "--iodepth=16", "--size=64m", "--io_size=128m", "--verify=crc32c",
 		"--verify_state_save=0", "--fsync=64")
 	if bytes.Contains([]byte(out), []byte("verify:")) || !bytes.Contains([]byte(out), []byte("err= 0")) {
 		t.Errorf("fio noticed:\n%s", out)
 	}
+
 	end()
 	<-checked
 	s.lift()
+
 	if goodErr != nil || rounds == 0 {
 		t.Errorf("the good initiator, after %d rounds: %v", rounds, goodErr)
 	}
+
 	t.Logf("%d hostile acts, %d rounds of the good initiator", s.acts.Load(), rounds)
 	if s.acts.Load() < 100 {
 		t.Errorf("%d hostile acts are no attack", s.acts.Load())
 	}
+
 	testenv.Until(t, "the bad clients are gone", func() bool {
 		return len(nbdServer.Sessions()) == 0 && len(iscsiServer.Sessions()) == 1
 	})

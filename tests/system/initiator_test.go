@@ -14,8 +14,9 @@ import (
 //go:embed testdata/initiator.sh
 var initiatorScript string
 
-// The Linux initiator works with no, one-way and mutual CHAP, with both digests, and over connections that are cut during writes. No data
-// is lost, and no write from a cut session is applied late.
+// The Linux initiator works with no, one-way and mutual CHAP, with both digests, and over
+// connections that are cut during writes. No data is lost, and no write from a cut session is
+// applied late.
 //
 //weir:full-only
 func TestLinuxInitiator(t *testing.T) {
@@ -29,6 +30,7 @@ func TestLinuxInitiator(t *testing.T) {
 	s.add("chap", iscsi.Access{Users: guestUser})
 	s.add("mutual", iscsi.Access{Users: guestUser, Mutual: &iscsi.Credential{Name: "target", Secret: "secret-of-target"}})
 	s.add("cut", iscsi.Access{})
+
 	_, addr := s.serve(t, iscsi.Options{})
 	cut := newCutter(t, addr, 4, rnd)
 
@@ -37,6 +39,7 @@ func TestLinuxInitiator(t *testing.T) {
 	for _, i := range s.infos {
 		holdsSum(t, i.Alias, s.devs[i.IQN], sums[i.Alias])
 	}
+
 	for how, n := range cut.cuts() {
 		if n == 0 {
 			t.Errorf("no connection was cut in way %d: %v", how, cut.cuts())

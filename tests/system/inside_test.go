@@ -16,8 +16,13 @@ import (
 //go:embed testdata/inside.sh
 var insideScript string
 
-// exposureMax is the worst `systemd-analyze security` score allowed for a role. An unprotected service scores 10.
-var exposureMax = map[string]float64{"weir-up": 2.2, "weir-provider": 2.2, "weir-gateway": 2.8} // a gateway may move a service address
+// exposureMax is the worst `systemd-analyze security` score allowed for a role. An unprotected
+// service scores 10.
+var exposureMax = map[string]float64{
+	"weir-up":       2.2,
+	"weir-provider": 2.2,
+	"weir-gateway":  2.8,
+} // a gateway may move a service address
 
 const insideUnit = `[Unit]
 Description=What is in force in the appliance
@@ -33,6 +38,7 @@ func withExtra(t *testing.T, ctx context.Context, image string, files map[string
 	t.Helper()
 	raw := filepath.Join(t.TempDir(), "image.raw")
 	run(t, ctx, "cp", "--sparse=always", filepath.Join(filepath.Dir(image), "weir.raw"), raw)
+
 	dir := filepath.Join(t.TempDir(), "extra")
 	for path, text := range files {
 		path = filepath.Join(dir, path)
@@ -40,13 +46,14 @@ func withExtra(t *testing.T, ctx context.Context, image string, files map[string
 			t.Fatal(err)
 		}
 	}
+
 	t.Setenv("MTOOLS_SKIP_CHECK", "1")
 	run(t, ctx, "mcopy", "-s", "-i", raw+"@@1M", dir, "::")
 	return raw
 }
 
-// TestApplianceInside sets up an appliance through its serial console and inspects it from the inside. Its units, settings and limits must
-// be in effect, and a hung service must be restarted.
+// TestApplianceInside sets up an appliance through its serial console and inspects it from the
+// inside. Its units, settings and limits must be in effect, and a hung service must be restarted.
 func TestApplianceInside(t *testing.T) {
 	image := applianceImage(t)
 	ctx := testContext(t, 40*time.Minute)
@@ -55,12 +62,14 @@ func TestApplianceInside(t *testing.T) {
 		"etc/systemd/system/inside.service":                insideUnit,
 		"etc/systemd/system/multi-user.target.d/test.conf": "[Unit]\nWants=inside.service\n",
 	})
+
 	m := newMachine(t, raw, nil)
 	m.boot(t, ctx)
 	m.says(t, ctx, 0, `not set up yet.*\r?\n[^$]*weir> `)
 	m.types(t, ctx, "s", `\[yes/no\] |yes`, "Name of this machine: |typed", "empty for DHCP: |")
 	m.says(t, ctx, 0, "set up as up")
 	m.says(t, ctx, 0, "is ready, data in")
+
 	var out string
 	waits(t, ctx, "the script inside the appliance has ended", func() error {
 		b, err := os.ReadFile(filepath.Join(m.dir, "second"))
@@ -69,6 +78,7 @@ func TestApplianceInside(t *testing.T) {
 		}
 		return nil
 	})
+
 	t.Log(out)
 	values := map[string]string{}
 	for line := range strings.Lines(out) {
@@ -76,6 +86,7 @@ func TestApplianceInside(t *testing.T) {
 			values[name] = value
 		}
 	}
+
 	for name, want := range map[string]string{"process.NoNewPrivs": "1", "process.Seccomp": "2", "process.CapBnd": "0000000000000000", "watchdog.unit": "1min",
 		"watchdog.machine": "1min", "watchdog.restarted": "yes", "journal.volatile": "yes", "journal.max": "64M", "time": "active", "names": "active",
 		"power": "active", "failed": "", "outside": ""} {
@@ -83,12 +94,14 @@ func TestApplianceInside(t *testing.T) {
 			t.Errorf("%s is %q, want %q", name, got, want)
 		}
 	}
+
 	if id := values["disk.mounted"]; id == "" || values["disk.remembered"] != id {
 		t.Errorf("the data disk is %q, and %q is remembered on the system disk", id, values["disk.remembered"])
 	}
 	if uid := values["process.Uid"]; uid != "995" {
 		t.Errorf("the role runs as user %s, but the files on the data disks of all releases belong to 995", uid)
 	}
+
 	for name, want := range values {
 		if s, found := strings.CutPrefix(name, "wanted."); found && values["sysctl."+s] != want {
 			t.Errorf("%s is %q, want %q", s, values["sysctl."+s], want)

@@ -49,9 +49,9 @@ func (s *site) startGateway(t *testing.T, ctx context.Context, name string, flag
 	return start(t, ctx, s.spec(name, append(args, flags...)))
 }
 
-// TestInstantCutover cuts a volume over to a clone at the provider while a host keeps writing. The clone is written to before its
-// disk is filled. An attempt that cannot serve the clone leaves nothing behind. Finally QEMU switches to the plain disk during
-// writes, and the clone is deleted.
+// TestInstantCutover cuts a volume over to a clone at the provider while a host keeps writing. The
+// clone is written to before its disk is filled. An attempt that cannot serve the clone leaves
+// nothing behind. Finally QEMU switches to the plain disk during writes, and the clone is deleted.
 //
 //weir:extra
 func TestInstantCutover(t *testing.T) {
@@ -64,9 +64,11 @@ func TestInstantCutover(t *testing.T) {
 	place := "v=" + disk
 	declined(t, ctx, d, 2, "migrate", "start", "--instant") // no place
 	declined(t, ctx, d, 2, "migrate", "start", "--instant", "--place", place)
+
 	if err := os.Mkdir(folder, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	weir(t, ctx, d, "migrate", "start", "--instant", "--node", "p1", "--place", place)
 	w := startWriter(t, d)
 	w.goesOn(t, ctx)
@@ -86,6 +88,7 @@ func TestInstantCutover(t *testing.T) {
 	if err := os.RemoveAll(folder); err != nil {
 		t.Fatal(err)
 	}
+
 	w.goesOn(t, ctx)
 	if out := weir(t, ctx, s.provider, "clone", "list", "--json"); strings.Contains(out, "cutover-") {
 		t.Errorf("the attempt left %s", out)
@@ -93,16 +96,19 @@ func TestInstantCutover(t *testing.T) {
 	if err := os.Mkdir(folder, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	const mark = 200 << 20 // beyond the blocks that the writer reaches
 	hook(t, d, "start", fmt.Sprintf(`test "$WEIR_DISKS" = '%s' && exec qemu-io -f raw -c 'write -P 0x5a %d 4k' -c flush "${WEIR_NBD#v=}"`, place, mark))
 	var m api.Migration
 	if err := json.Unmarshal([]byte(weir(t, ctx, d, "migrate", "cutover", "--json")), &m); err != nil {
 		t.Fatal(err)
 	}
+
 	acked := w.end(t)
 	if m.State != "done" || len(m.Steps) != 9 || m.Clone == nil || !m.Clone.Filled {
 		t.Fatalf("the migration is %+v", m)
 	}
+
 	t.Logf("%d writes acknowledged, downtime %.2f s, steps %+v", acked, m.Downtime, m.Steps)
 	refusesWrites(t, d)
 	marked(t, disk, mark, 0x5a)
@@ -118,10 +124,12 @@ func marked(t *testing.T, disk string, off int64, want byte) {
 		t.Fatal(err)
 	}
 	defer func() { _ = f.Close() }()
+
 	p := make([]byte, 4096)
 	if _, err := f.ReadAt(p, off); err != nil {
 		t.Fatal(err)
 	}
+
 	for i, b := range p {
 		if b != want {
 			t.Fatalf("byte %d of the disk is %#x, want %#x", off+int64(i), b, want)
@@ -142,22 +150,27 @@ func pivot(t *testing.T, ctx context.Context, s *site, m api.Migration, disk str
 		"-qmp", "unix:"+control+",server=on,wait=off",
 		"-blockdev", fmt.Sprintf("driver=nbd,node-name=clone,server.type=inet,server.host=%s,server.port=%s,export=%s", host, port, export),
 		"-blockdev", "driver=raw,node-name=disk,file=clone")
+
 	q.Stderr = os.Stderr
 	if err := q.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		_ = q.Process.Kill()
 		_ = q.Wait()
 	})
+
 	c := dialQMP(t, ctx, control)
 	c.do(t, `{"execute":"qmp_capabilities"}`)
 	c.do(t, `{"execute":"nbd-server-start","arguments":{"addr":{"type":"inet","data":{"host":"`+nbdHost+`","port":"`+nbdPort+`"}}}}`)
 	c.do(t, `{"execute":"block-export-add","arguments":{"type":"nbd","id":"e","node-name":"disk","name":"disk","writable":true}}`)
+
 	guest, err := client.Dial(frontend, "disk")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const from, blocks = int64(210 << 20), 4096
 	written := make(chan int, 1)
 	moved, more := make(chan struct{}), 200
@@ -174,17 +187,21 @@ func pivot(t *testing.T, ctx context.Context, s *site, m api.Migration, disk str
 				break
 			}
 		}
+
 		written <- n
 	}()
+
 	c.do(t, `{"execute":"blockdev-add","arguments":{"driver":"file","filename":"`+disk+`","node-name":"plain"}}`)
 	c.do(t, `{"execute":"blockdev-reopen","arguments":{"options":[{"driver":"raw","node-name":"disk","file":"plain"}]}}`)
 	c.do(t, `{"execute":"blockdev-del","arguments":{"node-name":"clone"}}`)
 	close(moved)
 	weir(t, ctx, s.provider, "clone", "delete", m.Clone.Name)
 	n := <-written
+
 	if err := guest.Flush(); err != nil {
 		t.Errorf("the guest behind the move: %v", err)
 	}
+
 	_ = guest.Close()
 	c.do(t, `{"execute":"quit"}`)
 	f, err := os.Open(disk)
@@ -192,12 +209,14 @@ func pivot(t *testing.T, ctx context.Context, s *site, m api.Migration, disk str
 		t.Fatal(err)
 	}
 	defer func() { _ = f.Close() }()
+
 	got := make([]byte, 4096)
 	for i := range n {
 		if _, err := f.ReadAt(got, from+int64(i)*4096); err != nil || string(got) != string(pattern(uint64(i), 4096)) {
 			t.Fatalf("write %d of %d beside the move is not on the disk (%v)", i, n, err)
 		}
 	}
+
 	t.Logf("%d writes beside the move to the plain disk", n)
 	if acked < (200<<20)/writerBlock {
 		holdsSome(t, disk, acked)
@@ -212,6 +231,7 @@ func holdsSome(t *testing.T, disk string, acked uint64) {
 		t.Fatal(err)
 	}
 	defer func() { _ = f.Close() }()
+
 	p := make([]byte, 8)
 	for i := range acked {
 		if _, err := f.ReadAt(p, int64(i)*writerBlock); err != nil || binary.LittleEndian.Uint64(p) != i+1 {
@@ -234,6 +254,7 @@ func dialQMP(t *testing.T, ctx context.Context, path string) *qmp {
 		return err
 	})
 	t.Cleanup(func() { _ = conn.Close() })
+
 	q := &qmp{conn: conn, in: bufio.NewScanner(conn)}
 	if !q.in.Scan() {
 		t.Fatal("QEMU does not greet")
@@ -247,14 +268,17 @@ func (q *qmp) do(t *testing.T, command string) {
 	if _, err := fmt.Fprintln(q.conn, command); err != nil {
 		t.Fatal(err)
 	}
+
 	for q.in.Scan() {
 		var answer struct {
 			Return *json.RawMessage
 			Error  *struct{ Desc string }
 		}
+
 		if err := json.Unmarshal(q.in.Bytes(), &answer); err != nil {
 			t.Fatal(err)
 		}
+
 		switch {
 		case answer.Error != nil:
 			t.Fatalf("%s: %s", command, answer.Error.Desc)
@@ -262,5 +286,6 @@ func (q *qmp) do(t *testing.T, command string) {
 			return
 		}
 	}
+
 	t.Fatalf("%s: QEMU has ended: %v", command, q.in.Err())
 }

@@ -24,7 +24,8 @@ type journalRound struct {
 	model string // a file with the content of the disk
 }
 
-// unnamedRound writes to the VM, and has a round committed. It returns when the second of that commit is over.
+// unnamedRound writes to the VM, and has a round committed. It returns when the second of that
+// commit is over.
 func (v *tinyVM) unnamedRound(n int) journalRound {
 	v.write(v.home, v.model, int64(2+n)<<20, textBlocks("round", n))
 	point := answerOf[api.Snapshot](v.t, v.ctx, v.home.Daemon, "snapshot", "create", v.name+"-vda@round")
@@ -37,7 +38,8 @@ func (v *tinyVM) unnamedRound(n int) journalRound {
 	return r
 }
 
-// A drill, a restore and the failover of a plan each start a VM from a round that only the journal has.
+// A drill, a restore and the failover of a plan each start a VM from a round that only the journal
+// has.
 //
 //weir:full-only
 func TestJournalOfAMachine(t *testing.T) {
@@ -46,16 +48,19 @@ func TestJournalOfAMachine(t *testing.T) {
 	s.awaitProtected(s.home, "web")
 	s.setPlan("[[{group: gw1/web}]]")
 	s.weir(s.home.Daemon, "snapshot", "retention", "web-vda", "--keep-last", "1", "--keep-journal", "1h")
+
 	var rounds []journalRound
 	for n := range 5 {
 		rounds = append(rounds, web.unnamedRound(n))
 	}
+
 	awaitRetention(t, s.ctx, s.home.Daemon, "web-vda")
 
 	drilled := rounds[0]
 	out := s.weir(s.node, "drill", "shop", "--at", drilled.time, "--json")
 	var drill api.Run
 	s.must(json.Unmarshal([]byte(out[strings.Index(out, "{"):]), &drill)) // standard error names the point first
+
 	if got := drill.Machines[0].Point.End; got != drilled.end {
 		t.Errorf("the drill has started from point %d, want %d", got, drilled.end)
 	}
@@ -101,19 +106,23 @@ func TestScrubReportsTheJournal(t *testing.T) {
 	m.compareNamed(d, "kept", m.seconds[0])
 }
 
-// While a node has the previous release, a time selects a stored point, and a rule with a journal is refused.
+// While a node has the previous release, a time selects a stored point, and a rule with a journal
+// is refused.
 //
 //weir:full-only
 func TestJournalDuringAnUpgrade(t *testing.T) {
 	ctx := testContext(t, 8*time.Minute)
 	c := &cluster{dir: t.TempDir(), names: nodeNames, binary: releasetest.Binary(t, harness.ReleaseWithoutJournal())}
 	c.start(t, ctx)
+
 	if err := c.gateway.Stop(); err != nil {
 		t.Fatal(err)
 	}
+
 	c.gateway.Binary = weirBinary
 	c.gateway = start(t, ctx, c.gateway.Spec)
 	weir(t, ctx, c.gateway, "volume", "create", "v", "1M")
+
 	setJournal := []string{weirBinary, "snapshot", "retention", "v", "--keep-journal", "1h", "--data", c.gateway.Data}
 	for _, name := range c.names {
 		weir(t, ctx, c.gateway, "wait", "v")
@@ -125,10 +134,12 @@ func TestJournalDuringAnUpgrade(t *testing.T) {
 		if err := c.nodes[name].Stop(); err != nil {
 			t.Fatal(err)
 		}
+
 		c.nodes[name].Binary = weirBinary
 		c.nodes[name] = start(t, ctx, c.nodes[name].Spec)
 		testenv.Eventually(t, "all nodes vote", func() error { return c.voters(ctx, len(c.names)) })
 	}
+
 	testenv.Eventually(t, "the upgraded cluster accepts the rule", func() error {
 		_, err := harness.Run(ctx, setJournal...)
 		return err

@@ -19,7 +19,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// journalModel changes the volume v once a second, and knows its content at the end of each of those seconds.
+// journalModel changes the volume v once a second, and knows its content at the end of each of
+// those seconds.
 type journalModel struct {
 	t   *testing.T
 	ctx context.Context
@@ -38,7 +39,13 @@ type journalSecond struct {
 func (s journalSecond) text() string { return s.time.Format(time.DateTime) }
 
 func newJournalModel(t *testing.T, ctx context.Context, gateway *harness.Daemon, content []byte) *journalModel {
-	m := &journalModel{t: t, ctx: ctx, rng: newRand(t), content: bytes.Clone(content), since: map[[sha256.Size]byte]int{}}
+	m := &journalModel{
+		t:       t,
+		ctx:     ctx,
+		rng:     newRand(t),
+		content: bytes.Clone(content),
+		since:   map[[sha256.Size]byte]int{},
+	}
 	m.note()
 	m.weir(gateway, "wait", "v")
 	m.weir(gateway, "snapshot", "retention", "v", "--keep-last", "2", "--keep-journal", "1h")
@@ -64,7 +71,8 @@ func (m *journalModel) note() {
 	}
 }
 
-// write makes n writes of a few bytes, of new blocks, or of zeroes. Each is one whole request, so a point has it entirely or not at all.
+// write makes n writes of a few bytes, of new blocks, or of zeroes. Each is one whole request, so a
+// point has it entirely or not at all.
 func (m *journalModel) write(gateway *harness.Daemon, n int) {
 	host := dialNBD(m.t, gateway, "v")
 	for range n {
@@ -78,9 +86,11 @@ func (m *journalModel) write(gateway *harness.Daemon, n int) {
 		default:
 			copy(p[m.rng.IntN(4000):], fmt.Sprint(m.rng.Uint64()))
 		}
+
 		m.must(host.WriteAt(p, int64(off), false))
 		m.note()
 	}
+
 	m.must(errors.Join(host.Flush(), host.Close()))
 }
 
@@ -101,7 +111,8 @@ func (m *journalModel) writeSeconds(gateway *harness.Daemon, n int) {
 	}
 }
 
-// awaitRetention waits until retention has nothing left to delete, so that only the journal has the other points of a volume's group.
+// awaitRetention waits until retention has nothing left to delete, so that only the journal has the
+// other points of a volume's group.
 func awaitRetention(t *testing.T, ctx context.Context, d *harness.Daemon, volume string) {
 	testenv.Until(t, "retention has deleted the expired points", func() bool {
 		var plan api.RetentionPlan
@@ -112,7 +123,8 @@ func awaitRetention(t *testing.T, ctx context.Context, d *harness.Daemon, volume
 	})
 }
 
-// export returns the volume in a second, and whether the point was assembled. It returns nil if there is no such point.
+// export returns the volume in a second, and whether the point was assembled. It returns nil if
+// there is no such point.
 func (m *journalModel) export(d *harness.Daemon, s journalSecond) (content []byte, assembled bool) {
 	file := filepath.Join(m.t.TempDir(), "v.raw")
 	out, err := harness.Run(m.ctx, weirBinary, "snapshot", "export", "v@"+s.text(), file, "--data", d.Data)
@@ -125,14 +137,17 @@ func (m *journalModel) export(d *harness.Daemon, s journalSecond) (content []byt
 	return content, strings.Contains(out, "assembled from the journal")
 }
 
-// compare checks n random seconds. A kill may lose the last moments of a journal, so a few may show an earlier state, but never another.
+// compare checks n random seconds. A kill may lose the last moments of a journal, so a few may show
+// an earlier state, but never another.
 func (m *journalModel) compare(d *harness.Daemon, n int) {
 	awaitRetention(m.t, m.ctx, d, "v")
+
 	var exact, assembled int
 	chosen := m.rng.Perm(len(m.seconds))[:min(n, len(m.seconds))]
 	for _, i := range chosen {
 		got, fromJournal := m.export(d, m.seconds[i])
 		testenv.Progress(m.t, "second %d is exported", i)
+
 		first, known := m.since[sha256.Sum256(got)]
 		switch {
 		case bytes.Equal(got, m.seconds[i].content):
@@ -142,18 +157,20 @@ func (m *journalModel) compare(d *harness.Daemon, n int) {
 		default:
 			m.t.Errorf("second %d (%s) shows a state that the volume did not have until then", i, m.seconds[i].text())
 		}
+
 		if fromJournal {
 			assembled++
 		}
 	}
+
 	testenv.Progress(m.t, "of %d seconds, %d are exact, and %d were assembled", len(chosen), exact, assembled)
 	if 3*exact < 2*len(chosen) || assembled == 0 {
 		m.t.Errorf("of %d seconds, only %d are exact, and %d were assembled", len(chosen), exact, assembled)
 	}
 }
 
-// Any second of the journal gives the content that the volume had, through kills, resizes, bursts and reverts in a cluster of three, and
-// also after the source site is lost.
+// Any second of the journal gives the content that the volume had, through kills, resizes, bursts
+// and reverts in a cluster of three, and also after the source site is lost.
 //
 //weir:extra
 func TestJournal(t *testing.T) {
@@ -161,16 +178,19 @@ func TestJournal(t *testing.T) {
 	if testing.Short() {
 		rounds = 1
 	}
+
 	ctx := testContext(t, 15*time.Minute)
 	c := startCluster(t, ctx)
 	weir(t, ctx, c.gateway, "volume", "create", "v", "1M")
 	m := newJournalModel(t, ctx, c.gateway, make([]byte, 1<<20))
 	m.writeSeconds(c.gateway, 2)
+
 	restartNode := func(name string) {
 		m.must(c.nodes[name].Kill())
 		m.writeSeconds(c.gateway, 1)
 		c.nodes[name] = start(t, ctx, c.nodes[name].Spec)
 	}
+
 	events := []func(){
 		func() { restartNode(c.leader(t, ctx)) },
 		func() {
@@ -195,6 +215,7 @@ func TestJournal(t *testing.T) {
 			copy(m.content, want)
 		},
 	}
+
 	for range rounds {
 		for _, i := range m.rng.Perm(len(events)) {
 			events[i]()
@@ -202,6 +223,7 @@ func TestJournal(t *testing.T) {
 			m.writeSeconds(c.gateway, 1)
 		}
 	}
+
 	m.compare(c.gateway, 8*rounds)
 
 	m.writeSeconds(c.gateway, 4)
@@ -212,13 +234,15 @@ func TestJournal(t *testing.T) {
 	failover := []string{"failover", "gw/main", "--at", good.text(), "--force", "--dir", c.dir, "--disk", "v=" + disk}
 	wants(t, m.weir(node, append(failover, "--dry-run")...), "assembled from the journal", "the nearest stored point is")
 	wants(t, m.weir(node, failover...), "assembled from the journal", "the requested time")
+
 	got, err := os.ReadFile(disk)
 	if err != nil || !bytes.Equal(got, good.content) {
 		t.Errorf("the disk of the failover does not have the second %s: %v", good.text(), err)
 	}
 }
 
-// The journal has the seconds before a failover, those at the standby site, and those after the failback.
+// The journal has the seconds before a failover, those at the standby site, and those after the
+// failback.
 //
 //weir:extra
 func TestJournalThroughAFailback(t *testing.T) {
@@ -237,14 +261,15 @@ func TestJournalThroughAFailback(t *testing.T) {
 	m.compare(s.gateway, len(m.seconds))
 }
 
-// The journal is part of the rule, shows in the status, keeps a time from deleting another point, and raises the oldest release only
-// when it is asked for.
+// The journal is part of the rule, shows in the status, keeps a time from deleting another point,
+// and raises the oldest release only when it is asked for.
 func TestJournalRule(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:1M"))
 	rule := func(flags ...string) string {
 		return weir(t, ctx, d, append([]string{"snapshot", "retention", "v"}, flags...)...)
 	}
+
 	weir(t, ctx, d, "wait", "v")
 	wants(t, rule(), "a journal of 24 hours")
 	wants(t, rule("--keep-last", "0"), "keeps every point, and named")
@@ -257,6 +282,7 @@ func TestJournalRule(t *testing.T) {
 	wants(t, declined(t, ctx, d, 2, "snapshot", "retention", "v", "--keep-journal", "31d"), "between 0 and 30d")
 	weir(t, ctx, d, "cluster", "defaults", "--keep-weekly", "2")
 	wants(t, weir(t, ctx, d, "cluster", "defaults", "--keep-journal", "2d"), "1 last, 2 weekly, a journal of 2 days")
+
 	testenv.Until(t, "the status names the release of the journal", func() bool {
 		return strings.Contains(weir(t, ctx, d, "status", "--json"), `"oldest_release": "0.7.0"`)
 	})
@@ -264,10 +290,12 @@ func TestJournalRule(t *testing.T) {
 	m := newJournalModel(t, ctx, d, make([]byte, 1<<20))
 	weir(t, ctx, d, "snapshot", "create", "v@earlier")
 	m.writeSeconds(d, 1)
+
 	for range 3 {
 		m.write(d, 1)
 		weir(t, ctx, d, "wait", "v")
 	}
+
 	second := m.seconds[0]
 	awaitRetention(t, ctx, d, "v")
 	wants(t, declined(t, ctx, d, 2, "snapshot", "delete", "v@"+second.text()), "only in the journal")
@@ -276,7 +304,8 @@ func TestJournalRule(t *testing.T) {
 	testenv.Until(t, "the status shows the journal", func() bool { return strings.Contains(weir(t, ctx, d, "status"), "the journal reaches back to") })
 }
 
-// The journal starts at a stored point, which may be a snapshot. The expiry of that snapshot must not remove the seconds after it.
+// The journal starts at a stored point, which may be a snapshot. The expiry of that snapshot must
+// not remove the seconds after it.
 //
 //weir:extra
 func TestJournalOutlastsAnExpiredSnapshot(t *testing.T) {
@@ -291,6 +320,7 @@ func TestJournalOutlastsAnExpiredSnapshot(t *testing.T) {
 	weir(t, ctx, d, "snapshot", "name", "v@first", "first", "--expire", "1s")
 	testenv.Until(t, "the snapshot has expired", func() bool { return !strings.Contains(weir(t, ctx, d, "snapshot", "list", "v"), "first") })
 	awaitRetention(t, ctx, d, "v")
+
 	for _, second := range m.seconds {
 		if got, _ := m.export(d, second); !bytes.Equal(got, second.content) {
 			t.Errorf("the second %s cannot be recovered", second.text())

@@ -28,7 +28,8 @@ const (
 <channel type='unix'><target type='virtio' name='org.qemu.guest_agent.0'/></channel>
 <serial type='null'/><video><model type='vga'/></video><memballoon model='none'/></devices></domain>`
 
-	// lifecycleShutdown commits a last transaction, so that only a clean shutdown before the last round has it.
+	// lifecycleShutdown commits a last transaction, so that only a clean shutdown before the last
+	// round has it.
 	lifecycleShutdown = `chroot /mnt su postgres -c "psql -h /tmp -c \"insert into t(x) values ('shutdown')\""
 kill -INT $(head -1 /mnt/data/postmaster.pid)
 while [ -e /mnt/data/postmaster.pid ]; do sleep 0.2; done`
@@ -43,6 +44,7 @@ func (s *failbackSites) asPostgres(h *failbackHost, command string) (string, err
 			Out           []byte `json:"out-data"`
 		}
 	}
+
 	agent := func(format string, args ...any) error {
 		out, err := h.libvirt.TryVirsh("qemu-agent-command", "--timeout", "60", lifecycleUUID, fmt.Sprintf(format, args...))
 		if err != nil {
@@ -50,19 +52,22 @@ func (s *failbackSites) asPostgres(h *failbackHost, command string) (string, err
 		}
 		return json.Unmarshal([]byte(out), &reply)
 	}
+
 	err := agent(`{"execute":"guest-exec","arguments":{"path":"/bin/sh","arg":["-c","chroot /mnt su postgres -c \"$0\" 2>&1",%q],"capture-output":true}}`, command)
 	for err == nil && !reply.Return.Exited && s.ctx.Err() == nil {
 		time.Sleep(300 * time.Millisecond)
 		err = agent(`{"execute":"guest-exec-status","arguments":{"pid":%d}}`, reply.Return.PID)
 	}
+
 	if err == nil && reply.Return.Exitcode != 0 {
 		err = fmt.Errorf("%s: %s", command, reply.Return.Out)
 	}
 	return strings.TrimSpace(string(reply.Return.Out)), err
 }
 
-// TestLifeOfADatabase protects a Linux guest with PostgreSQL, migrates it between two hosts, restores it, fails it over, changes it and
-// fails it back, and then does all of that again. After each stage, the database must have exactly the right transactions.
+// TestLifeOfADatabase protects a Linux guest with PostgreSQL, migrates it between two hosts,
+// restores it, fails it over, changes it and fails it back, and then does all of that again. After
+// each stage, the database must have exactly the right transactions.
 //
 //weir:heavy
 func TestLifeOfADatabase(t *testing.T) {
@@ -87,6 +92,7 @@ func TestLifeOfADatabase(t *testing.T) {
 		s.must(err)
 		return row
 	}
+
 	expect := func(h *failbackHost, after string) {
 		t.Helper()
 		var got string
@@ -96,11 +102,14 @@ func TestLifeOfADatabase(t *testing.T) {
 			}
 			return err
 		})
+
 		if got != strings.Join(want, " ") {
 			t.Fatalf("after %s, the database has %q, want %q", after, got, want)
 		}
+
 		stage(after)
 	}
+
 	expect(s.home, "the first boot")
 	s.protect(s.home, "db", "--standby", s.disks)
 	s.awaitProtected(s.home, "db")
@@ -109,11 +118,13 @@ func TestLifeOfADatabase(t *testing.T) {
 	for _, life := range []string{"1", "2"} {
 		want = append(want, commit(s.home, "protected"+life))
 		s.weir(s.home.Daemon, "snapshot", "create", "db-vdb@good"+life)
+
 		testenv.Eventually(t, "libvirt migrates the VM, which it refuses during a round", func() error {
 			_, err := s.home.libvirt.TryVirsh("migrate", "db", other.libvirt.URI, "--live", "--unsafe", "--persistent", "--undefinesource",
 				"--migrateuri", "unix://"+filepath.Join(other.libvirt.Dir, "migration"))
 			return err
 		})
+
 		s.home, other = other, s.home
 		s.awaitProtected(s.home, "db")
 		expect(s.home, "the migration")
@@ -136,15 +147,19 @@ func TestLifeOfADatabase(t *testing.T) {
 		s.home.Daemon = start(t, s.ctx, s.home.Spec)
 		s.failback(s.node, api.StageWaiting, "--plan", "shop")
 		want = append(want, commit(s.standby, "late"+life), "shutdown")
+
 		if done := s.failback(s.home.Daemon, api.StageDone, "--plan", "shop", "--yes"); done.Machines[0].Unsent.Bytes == 0 {
 			t.Error("the unsent transaction was not saved")
 		}
+
 		expect(s.home, "the failback")
 		if log, err := s.asPostgres(s.home, "cat /data/log"); err != nil || !strings.Contains(log, "was shut down at") {
 			t.Errorf("the database was not shut down cleanly: %v\n%s", err, log)
 		}
+
 		s.expectAsBefore(2)
 	}
+
 	_, err = s.asPostgres(s.home, "pg_amcheck -h /tmp --heapallindexed -d postgres")
 	s.must(err)
 }

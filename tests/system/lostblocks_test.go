@@ -41,7 +41,8 @@ func destageAll(t *testing.T, ctx context.Context, d *harness.Daemon, content []
 	moved(t, ctx, d.Spec.Data, marker)
 }
 
-// A block that is lost before it is replicated costs only that block. No reader gets the older content that the provider has (G9).
+// A block that is lost before it is replicated costs only that block. No reader gets the older
+// content that the provider has (G9).
 //
 //weir:extra
 func TestLostBlockIsReplicatedAsLost(t *testing.T) {
@@ -65,6 +66,7 @@ func TestLostBlockIsReplicatedAsLost(t *testing.T) {
 	weir(t, ctx, d, "snapshot", "create", "v@lost")
 	weir(t, ctx, d, "snapshot", "serve", "v@lost", "--writable", "--name", "c")
 	waitDisks(t, ctx, d, "v")
+
 	for _, export := range []string{"v", "v@lost", "v@c"} {
 		host, p := dialNBD(t, d, export), make([]byte, 4096)
 		if err := host.ReadAt(p[:512], 5120); !errors.Is(err, syscall.EIO) {
@@ -74,16 +76,20 @@ func TestLostBlockIsReplicatedAsLost(t *testing.T) {
 			t.Errorf("%s: the block after the lost one is wrong: %v", export, err)
 		}
 	}
+
 	if got, err := os.ReadFile(disk); err != nil || !bytes.HasPrefix(got[4096:], []byte("WEIRGONE")) || !bytes.HasPrefix(got[8192:], content[8192:]) {
 		t.Errorf("the standby disk does not have the new content with poison: %v", err)
 	}
+
 	image := filepath.Join(t.TempDir(), "lost.img")
 	failsWith(t, ctx, d, "snapshot export v@lost "+image, "--salvage")
 	failsWith(t, ctx, d, "snapshot export --salvage v@lost "+image, "4096 bytes at 4096")
+
 	want := slices.Concat(content[:4096], make([]byte, 4096), content[8192:])
 	if got, err := os.ReadFile(image); err != nil || !bytes.HasPrefix(got, want) {
 		t.Errorf("the image lacks the rest of the snapshot: %v", err)
 	}
+
 	failsWith(t, ctx, d, "verify", "4096 bytes are lost on both sides")
 	weir(t, ctx, d, "migrate", "start")
 	failsWith(t, ctx, d, "migrate cutover", "overwrite or discard")
@@ -94,25 +100,30 @@ func TestLostBlockIsReplicatedAsLost(t *testing.T) {
 		list := weir(t, ctx, d, "snapshot", "list")
 		return strings.Contains(list, "lost (damaged)") && !strings.Contains(list, "before (damaged)") && !strings.Contains(list, "after (damaged)")
 	})
+
 	weir(t, ctx, d, "verify")
 	waitDisks(t, ctx, d, "v")
 	weir(t, ctx, d, "migrate", "cutover")
 }
 
-// A standby disk with lost blocks is never reported as ok, also after restarts and the loss of the node's list, and a failover names the ranges.
+// A standby disk with lost blocks is never reported as ok, also after restarts and the loss of the
+// node's list, and a failover names the ranges.
 func TestStandbyDiskWithLostBlocks(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	c := startClusterOn(t, ctx, t.TempDir(), []string{"p1"}, nil)
 	weir(t, ctx, c.gateway, "disk", "add", "a", "raw", filepath.Join(t.TempDir(), "a.img"))
 	waitDisks(t, ctx, c.gateway, "a")
 	stop(t, c.nodes["p1"])
+
 	content, host := pattern(44, 12<<10), dialNBD(t, c.gateway, "a")
 	if err := errors.Join(host.WriteAt(content, 8192, true), host.Close(), c.gateway.Stop()); err != nil {
 		t.Fatal(err)
 	}
+
 	flip(t, c.gateway.Spec.Data, "log-*.seg", content[4096:8192])
 	node, gateway := start(t, ctx, c.nodes["p1"].Spec), start(t, ctx, c.gateway.Spec)
 	waitDisks(t, ctx, gateway, "a")
+
 	degraded := func(d *harness.Daemon, reason string) {
 		t.Helper()
 		testenv.Eventually(t, "the status reports the loss", func() error {
@@ -123,14 +134,17 @@ func TestStandbyDiskWithLostBlocks(t *testing.T) {
 			return err
 		})
 	}
+
 	const lost = "4096 bytes at 12288"
 	degraded(gateway, "12288")
 	degraded(node, lost)
 	stop(t, node)
 	stop(t, gateway) // it forgets which blocks are unreadable
+
 	if err := os.Remove(filepath.Join(node.Spec.Data, "provider", "replica", "poisoned.json")); err != nil {
 		t.Fatal(err)
 	}
+
 	node, gateway = start(t, ctx, node.Spec), start(t, ctx, gateway.Spec)
 	degraded(gateway, "12288")
 	degraded(node, lost)
@@ -138,7 +152,8 @@ func TestStandbyDiskWithLostBlocks(t *testing.T) {
 	wants(t, weir(t, ctx, node, "failover", "gw/main", "--without", "b", "--force"), "WARNING", "lost: "+lost)
 }
 
-// If both sides can read a block and differ, a move is refused, and weir verify --repair sends the gateway's block.
+// If both sides can read a block and differ, a move is refused, and weir verify --repair sends the
+// gateway's block.
 func TestVerifyRepairsTheProvider(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	disk := filepath.Join(t.TempDir(), "standby.raw")
@@ -148,28 +163,33 @@ func TestVerifyRepairsTheProvider(t *testing.T) {
 	write(t, d, content, 0)
 	destageAll(t, ctx, d, content)
 	stop(t, d)
+
 	base := flip(t, spec.Data, "base-*.raw", content)
 	tables, err := filepath.Glob(filepath.Join(spec.Data, "groups", "main", "base-*.leaf"))
 	if err != nil || len(tables) != 1 {
 		t.Fatalf("leaf tables of %v: %v, %v", base, tables, err)
 	}
+
 	poke(t, tables[0], leaf.EntryOffset(1), 0xff) // the leaves of this sector are computed again, from the changed block
 
 	d = start(t, ctx, spec)
 	weir(t, ctx, d, "group", "create", "other")
 	failsWith(t, ctx, d, "volume move v --group other", "weir verify --repair v")
 	failsWith(t, ctx, d, "verify v", "the gateway is right for 4096 bytes")
+
 	out := weir(t, ctx, d, "verify", "v", "--repair")
 	_, snapshot, _ := strings.Cut(out, "is in the snapshot ")
 	if !bytes.HasPrefix(readExport(t, d, "v@"+strings.TrimSpace(snapshot)), content) {
 		t.Errorf("the provider's content is not saved: %s", out)
 	}
+
 	waitDisks(t, ctx, d, "v")
 	sameAsVolume(t, d, "v", disk)
 	weir(t, ctx, d, "volume", "move", "v", "--group", "other")
 }
 
-// Another program changes a file in an adopted image. weir scrub names the file, and weir verify --repair puts the block back.
+// Another program changes a file in an adopted image. weir scrub names the file, and weir verify
+// --repair puts the block back.
 //
 //weir:full-only
 func TestVerifyRepairsAnAdoptedImage(t *testing.T) {
@@ -180,15 +200,18 @@ func TestVerifyRepairsAnAdoptedImage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := start(t, ctx, upSpec(t))
 	weir(t, ctx, d, "volume", "create", "v", "--adopt", image)
 	waitDisks(t, ctx, d, "v")
 	at := int64(bytes.Index(want, []byte(text)))
 	poke(t, image, at, 'T')
+
 	scrub, err := d.Client.Scrub(ctx, 0, nil)
 	if err != nil || !slices.ContainsFunc(scrub.Volumes, func(v api.ScrubVolume) bool { return len(v.LostFiles) == 1 && v.LostFiles[0][0] == '/' }) {
 		t.Errorf("the scrub does not name the file: %+v, %v", scrub.Volumes, err)
 	}
+
 	failsWith(t, ctx, d, "verify v", "the provider is right for 4096 bytes")
 	r, err := d.Client.RepairVolume(ctx, "v", nil)
 	if err != nil || !r.After.Equal || !bytes.Equal(readExport(t, d, "v"), want) {
@@ -199,7 +222,8 @@ func TestVerifyRepairsAnAdoptedImage(t *testing.T) {
 	}
 }
 
-// A gateway whose files are damaged or missing starts with the right data, or names the file and the steps.
+// A gateway whose files are damaged or missing starts with the right data, or names the file and
+// the steps.
 //
 //weir:full-only
 func TestGatewayFilesAreDamaged(t *testing.T) {
@@ -211,6 +235,7 @@ func TestGatewayFilesAreDamaged(t *testing.T) {
 	write(t, d, content, 0)
 	destageAll(t, ctx, d, content)
 	weir(t, ctx, d, "volume", "access", "set", "v", "--host", "127.0.0.1")
+
 	for _, pattern := range []string{"base-*.raw", "checkpoint", "log-*.seg"} {
 		waitDisks(t, ctx, d, "v")
 		stop(t, d)
@@ -218,13 +243,16 @@ func TestGatewayFilesAreDamaged(t *testing.T) {
 		for _, path := range paths {
 			err = errors.Join(err, os.Remove(path))
 		}
+
 		if err != nil || len(paths) == 0 {
 			t.Fatalf("%s: %v, %v", pattern, paths, err)
 		}
+
 		d = start(t, ctx, spec)
 		moved(t, ctx, spec.Data, content) // without a read
 		reads(t, d, content, 0)
 	}
+
 	stop(t, d)
 
 	for _, name := range []string{"gateway.json", "access/key", "access/rules.json"} {
@@ -239,17 +267,20 @@ func TestGatewayFilesAreDamaged(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	spec.Data = t.TempDir()
 	refused(t, ctx, spec, disk, "holds an earlier volume")
 
 	if err := os.Remove(disk); err != nil {
 		t.Fatal(err)
 	}
+
 	spec.Log = filepath.Join(t.TempDir(), "log")
 	refused(t, ctx, spec, disk+" is missing", "rm "+disk+".weir")
 	if err := os.Remove(disk + ".weir"); err != nil {
 		t.Fatal(err)
 	}
+
 	d = start(t, ctx, spec)
 	reads(t, d, make([]byte, len(content)), 0)
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// Suspect points are shown at both sites, also while the rounds fail, and the printed command lists them.
+// Suspect points are shown at both sites, also while the rounds fail, and the printed command lists
+// them.
 //
 //weir:extra
 func TestBothSitesShowSuspectPoints(t *testing.T) {
@@ -40,20 +41,24 @@ func TestBothSitesShowSuspectPoints(t *testing.T) {
 			wants(t, weir(t, ctx, d, strings.Fields(advice)...), "(suspect)")
 		}
 	}
+
 	check()
 	m.locked(func() {
 		m.midRound = func(*protect.Round) func() error { return func() error { return errors.New("the hypervisor is down") } }
 	})
+
 	testenv.Until(t, "the rounds fail", func() bool { return strings.Contains(s.weir("status"), "gets no new recovery points") })
 	check()
 }
 
-// The alert about a failover fires for another minute after the group's return, but the status must not repeat it.
+// The alert about a failover fires for another minute after the group's return, but the status must
+// not repeat it.
 func TestStatusDropsAnEndedFailover(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	s := startRoundSite(t, ctx)
 	s.protect(newSimulatedMachine("first", 2<<20), false)
 	s.awaitStandby()
+
 	awaitAlert := func(state string, clearing bool) {
 		testenv.Until(t, state, func() bool {
 			st, err := s.gw.Client.Status(ctx)
@@ -62,10 +67,12 @@ func TestStatusDropsAnEndedFailover(t *testing.T) {
 			})
 		})
 	}
+
 	weir(t, ctx, s.node, "failover", "gw1/web", "--force")
 	awaitAlert("the failover raises an alert", false)
 	s.weir("group", "takeover", "web")
 	awaitAlert("the cause of the alert has ended", true)
+
 	if status := s.weir("status"); strings.Contains(status, "failed over") {
 		t.Errorf("the status still reports the failover:\n%s", status)
 	}

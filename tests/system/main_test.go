@@ -40,7 +40,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// useQuickRounds lowers the numbers of rounds for the quick tier, unless the command line sets them.
+// useQuickRounds lowers the numbers of rounds for the quick tier, unless the command line sets
+// them.
 func useQuickRounds() {
 	quick := map[string]int{"rounds": 3, "nemesis-rounds": 3, "group-rounds": 2, "goes-on-rounds": 1}
 	flag.Visit(func(f *flag.Flag) { delete(quick, f.Name) })
@@ -59,7 +60,8 @@ func testContext(t testing.TB, limit time.Duration) context.Context {
 	return ctx
 }
 
-// stopwatch returns a function that logs how long a stage took; when a test is slow, the log says where.
+// stopwatch returns a function that logs how long a stage took; when a test is slow, the log says
+// where.
 func stopwatch(t *testing.T) func(stage string) {
 	t.Helper()
 	last := time.Now()
@@ -108,7 +110,10 @@ func upSpec(t testing.TB, flags ...string) harness.Spec {
 	dir := t.TempDir()
 	args := []string{"up", "--nbd", "127.0.0.1:0", "--iscsi", "127.0.0.1:0", "--admin", "127.0.0.1:0"}
 	return harness.Spec{
-		Binary: weirBinary, Args: append(args, flags...), Data: filepath.Join(dir, "data"), Log: filepath.Join(dir, "log"),
+		Binary: weirBinary,
+		Args:   append(args, flags...),
+		Data:   filepath.Join(dir, "data"),
+		Log:    filepath.Join(dir, "log"),
 	}
 }
 
@@ -175,8 +180,10 @@ func sameAsVolume(t *testing.T, d *harness.Daemon, volume, disk string) {
 		t.Fatal(err)
 	}
 	defer func() { _ = f.Close() }()
+
 	c := dialNBD(t, d, volume)
 	defer func() { _ = c.Close() }()
+
 	info, err := f.Stat()
 	if err != nil {
 		t.Fatal(err)
@@ -184,6 +191,7 @@ func sameAsVolume(t *testing.T, d *harness.Daemon, volume, disk string) {
 	if info.Size() != c.Size {
 		t.Fatalf("%s has %d bytes, volume %s has %d", disk, info.Size(), volume, c.Size)
 	}
+
 	want, got := make([]byte, 1<<20), make([]byte, 1<<20)
 	differ := 0
 	for off := int64(0); off < c.Size; off += int64(len(want)) {
@@ -194,6 +202,7 @@ func sameAsVolume(t *testing.T, d *harness.Daemon, volume, disk string) {
 		if _, err := f.ReadAt(got[:n], off); err != nil && err != io.EOF {
 			t.Fatal(err)
 		}
+
 		if !bytes.Equal(want[:n], got[:n]) {
 			differ++
 			if differ == 1 {
@@ -201,6 +210,7 @@ func sameAsVolume(t *testing.T, d *harness.Daemon, volume, disk string) {
 			}
 		}
 	}
+
 	if differ > 0 {
 		t.Errorf("%d MiB in all differ", differ)
 	}

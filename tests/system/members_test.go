@@ -14,12 +14,14 @@ func (c *cluster) voters(ctx context.Context, want int) error {
 	if err != nil {
 		return err
 	}
+
 	voters := 0
 	for _, n := range status.Nodes {
 		if n.Voter && n.Reachable {
 			voters++
 		}
 	}
+
 	if voters != want {
 		return fmt.Errorf("%d voters answer, want %d: %+v", voters, want, status.Nodes)
 	}

@@ -15,6 +15,7 @@ func TestMetrics(t *testing.T) {
 	content := pattern(8, 1<<20)
 	write(t, d, content, 0)
 	waitDisks(t, ctx, d, "v")
+
 	for _, m := range []struct {
 		name   string
 		labels map[string]string
@@ -36,6 +37,7 @@ func TestMetrics(t *testing.T) {
 			return err
 		})
 	}
+
 	if _, err := d.Metric(ctx, "weir_no_such_metric", nil); err == nil {
 		t.Error("a metric that does not exist was found")
 	}

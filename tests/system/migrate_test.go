@@ -18,8 +18,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestCutover cuts a volume over while a host keeps writing. A hook that fails before the point of no return rolls the cutover back,
-// one that fails after it is run again, and the disk ends up with every acknowledged write.
+// TestCutover cuts a volume over while a host keeps writing. A hook that fails before the point of
+// no return rolls the cutover back, one that fails after it is run again, and the disk ends up with
+// every acknowledged write.
 func TestCutover(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	disk := filepath.Join(t.TempDir(), "disk.img")
@@ -34,6 +35,7 @@ func TestCutover(t *testing.T) {
 	if out := cutoverFails(t, ctx, d); !strings.Contains(out, "the source keeps running") {
 		t.Errorf("a failed hook says: %s", out)
 	}
+
 	w.goesOn(t, ctx)
 
 	hook(t, d, "quiesce", "touch "+filepath.Join(d.Data, "quiesced"))
@@ -41,21 +43,25 @@ func TestCutover(t *testing.T) {
 	if out := cutoverFails(t, ctx, d); !strings.Contains(out, "finish with:\n        weir migrate cutover\n") {
 		t.Errorf("a failed start says: %s", out)
 	}
+
 	acked := w.end(t)
 	declined(t, ctx, d, 5, "migrate", "abort")
 
 	if err := d.Stop(); err != nil {
 		t.Error(err)
 	}
+
 	d, err := d.Restart(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { checkEnd(t, d) })
+
 	refusesWrites(t, d)
 	if err := os.WriteFile(filepath.Join(d.Data, "ready"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	var m api.Migration
 	if err := json.Unmarshal([]byte(weir(t, ctx, d, "migrate", "cutover", "--json")), &m); err != nil {
 		t.Fatal(err)
@@ -63,6 +69,7 @@ func TestCutover(t *testing.T) {
 	if m.State != "done" || len(m.Steps) != 8 {
 		t.Errorf("the migration is %+v", m)
 	}
+
 	t.Logf("%d writes acknowledged, steps %+v", acked, m.Steps)
 	started, err := os.ReadFile(filepath.Join(d.Data, "started"))
 	if err != nil || string(started) != m.Point+" v="+disk {
@@ -71,12 +78,13 @@ func TestCutover(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(d.Data, "quiesced")); err != nil {
 		t.Error("the quiesce hook did not run")
 	}
+
 	holdsAll(t, disk, acked)
 	refusesWrites(t, d)
 }
 
-// TestMoveIsForetold migrates a volume over a slow link. The estimate is unknown at first, then a range for the first sync, and
-// finally a range for the cutover.
+// TestMoveIsForetold migrates a volume over a slow link. The estimate is unknown at first, then a
+// range for the first sync, and finally a range for the cutover.
 //
 //weir:full-only
 func TestMoveIsForetold(t *testing.T) {
@@ -86,10 +94,12 @@ func TestMoveIsForetold(t *testing.T) {
 	if err := os.WriteFile(image, pattern(5, 128<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	d := start(t, ctx, upSpec(t, "--epoch", "200ms"))
 	weir(t, ctx, d, "group", "limit", "80Mbit")
 	weir(t, ctx, d, "volume", "create", "v", "--adopt", image)
 	weir(t, ctx, d, "disk", "add", "v", "raw", filepath.Join(dir, "disk"))
+
 	var m api.Migration
 	look := func(command ...string) {
 		t.Helper()
@@ -98,10 +108,12 @@ func TestMoveIsForetold(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	look("migrate", "start")
 	if m.Cutover != nil || m.Sync == nil || m.Sync.Time.Known || len(m.Sync.Parts) != 2 || m.Sync.Parts[0].Total != 128<<20 {
 		t.Fatalf("at first it is %+v", m)
 	}
+
 	var seen []string
 	testenv.Eventually(t, "the destination follows", func() error {
 		if look("migrate", "status"); m.Sync == nil {
@@ -116,22 +128,25 @@ func TestMoveIsForetold(t *testing.T) {
 		}
 		return fmt.Errorf("it is %+v", m.Sync)
 	})
+
 	if len(seen) == 0 {
 		t.Error("it was never known how long the first sync takes")
 	}
+
 	testenv.Eventually(t, "it is known how long a cutover takes", func() error {
 		if look("migrate", "status"); m.Cutover == nil || !m.Cutover.Time.Known {
 			return fmt.Errorf("it is %+v", m.Cutover)
 		}
 		return nil
 	})
+
 	before := m.Cutover.Time.Text()
 	look("migrate", "cutover")
 	t.Logf("%q, then %s for the cutover, in which writes waited %.2f s", seen, before, m.Downtime)
 }
 
-// TestCutoverIsTakenBack loses the destination after the point of no return. The operator takes the group back, and the source
-// resumes with every acknowledged write.
+// TestCutoverIsTakenBack loses the destination after the point of no return. The operator takes the
+// group back, and the source resumes with every acknowledged write.
 func TestCutoverIsTakenBack(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:256M", "--epoch", "200ms", "--disk", "v:raw:"+filepath.Join(t.TempDir(), "disk.img")))
@@ -143,6 +158,7 @@ func TestCutoverIsTakenBack(t *testing.T) {
 	cutoverFails(t, ctx, d)
 	refusesWrites(t, d)
 	weir(t, ctx, d, "group", "takeover", "main")
+
 	testenv.Eventually(t, "the source takes writes again", func() error {
 		c, err := client.Dial(d.Addresses.NBD, "v")
 		if err != nil {
@@ -151,6 +167,7 @@ func TestCutoverIsTakenBack(t *testing.T) {
 		defer func() { _ = c.Close() }()
 		return c.WriteAt(want, 16*writerBlock, true)
 	})
+
 	reads(t, d, want, 8*writerBlock)
 	if out := weir(t, ctx, d, "migrate", "status"); !strings.Contains(out, "aborted") {
 		t.Errorf("the migration is not over: %s", out)
@@ -164,6 +181,7 @@ func hook(t *testing.T, d *harness.Daemon, name, script string) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	next := filepath.Join(dir, name+".new")
 	if err := os.WriteFile(next, []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
 		t.Fatal(err)
@@ -196,9 +214,11 @@ func startWriter(t *testing.T, d *harness.Daemon) *writer {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	w := &writer{acked: make(chan uint64), last: make(chan uint64, 1)}
 	go func() {
 		defer func() { _ = c.Close() }()
+
 		n := uint64(0)
 		p := make([]byte, writerBlock)
 		for ; ; n++ {
@@ -213,6 +233,7 @@ func startWriter(t *testing.T, d *harness.Daemon) *writer {
 			}
 		}
 	}()
+
 	return w
 }
 
@@ -242,7 +263,8 @@ func (w *writer) end(t *testing.T) uint64 {
 	}
 }
 
-// holdsAll checks that each block of the disk holds the newest number that was acknowledged for it, and nothing later.
+// holdsAll checks that each block of the disk holds the newest number that was acknowledged for it,
+// and nothing later.
 func holdsAll(t *testing.T, disk string, acked uint64) {
 	t.Helper()
 	f, err := os.Open(disk)
@@ -250,6 +272,7 @@ func holdsAll(t *testing.T, disk string, acked uint64) {
 		t.Fatal(err)
 	}
 	defer func() { _ = f.Close() }()
+
 	const blocks = 256 << 20 / writerBlock
 	var b [8]byte
 	for i := range min(acked, blocks) {
@@ -261,6 +284,7 @@ func holdsAll(t *testing.T, disk string, acked uint64) {
 			t.Fatalf("block %d holds write %d, want %d of %d acknowledged", i, got, want, acked)
 		}
 	}
+
 	if acked < blocks {
 		if _, err := f.ReadAt(b[:], int64(acked)*writerBlock); err != nil {
 			t.Fatal(err)

@@ -26,19 +26,23 @@ var mirrorRecipe = guest.Recipe{
 	Packages: append([]string{"dmsetup", "lvm2"}, guest.Default.Packages...),
 }
 
-// TestMirrorsLocalDisk uses the helper script to mirror a guest's local disks onto volumes under continuous writes. The guest then runs on
-// the volumes alone, and the standby disks hold its file systems.
+// TestMirrorsLocalDisk uses the helper script to mirror a guest's local disks onto volumes under
+// continuous writes. The guest then runs on the volumes alone, and the standby disks hold its file
+// systems.
 //
 //weir:full-only
 func TestMirrorsLocalDisk(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "iscsid", "dmsetup", "lvm", "mkfs.ext4", "e2fsck", "busybox")
 	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 15*time.Minute)
+
 	root, err := harness.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	image := imageOf(t, ctx, mirrorRecipe)
+
 	dir := t.TempDir()
 	disk, local, pv := filepath.Join(dir, "disk.img"), filepath.Join(dir, "vda"), filepath.Join(dir, "vdb")
 	for path, size := range map[string]int64{local: 40 << 20, pv: 36 << 20} {
@@ -49,9 +53,11 @@ func TestMirrorsLocalDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	d := start(t, ctx, upSpec(t, "--volume", "d:40M", "--disk", "d:raw:"+disk, "--volume", "l:48M"))
 	_, iscsi, _ := net.SplitHostPort(d.Addresses.ISCSI)
-	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"},
+	out, err := image.Run(ctx, guest.Config{
+		Output: &progressLog{t: t, source: "guest"},
 		Script: fmt.Sprintf("ISCSI=%s\n%s", iscsi, mirrorScript),
 		Files:  map[string]string{"weir-mirror": filepath.Join(root, "appliance", "package", "examples", "weir-mirror")},
 		Args:   []string{"-drive", "file=" + local + ",if=virtio,format=raw", "-drive", "file=" + pv + ",if=virtio,format=raw"},
@@ -62,6 +68,7 @@ func TestMirrorsLocalDisk(t *testing.T) {
 	if !strings.Contains(out, "dm ") || !strings.Contains(out, "lvm ") || strings.Contains(out, "a write failed") {
 		t.Errorf("the guest says %q", out)
 	}
+
 	t.Log(out)
 	waitDisks(t, ctx, d, "d", "l")
 	sameAsVolume(t, d, "d", disk)

@@ -21,7 +21,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// prometheusConfig scrapes often, so that rates over some seconds have samples. The rules are those of docs/monitoring.
+// prometheusConfig scrapes often, so that rates over some seconds have samples. The rules are those
+// of docs/monitoring.
 const prometheusConfig = `
 global: {scrape_interval: 250ms, evaluation_interval: 250ms}
 rule_files: [%q]
@@ -34,8 +35,9 @@ scrape_configs:
 // mayBeEmpty lists the dashboard metrics that only some systems have, with the reason.
 var mayBeEmpty = map[string]string{"weir_lag_objective_seconds": "nobody has set an objective for the group"}
 
-// Debian's Prometheus scrapes a running system, finds samples for every dashboard query, loads every rule, and fires the alert that relays
-// Weir's own alerts. The scraped metrics match docs/metrics.md.
+// Debian's Prometheus scrapes a running system, finds samples for every dashboard query, loads
+// every rule, and fires the alert that relays Weir's own alerts. The scraped metrics match
+// docs/metrics.md.
 //
 //weir:extra
 func TestPrometheus(t *testing.T) {
@@ -49,6 +51,7 @@ func TestPrometheus(t *testing.T) {
 
 	load, stop := context.WithCancel(ctx)
 	defer stop()
+
 	c := exec.CommandContext(load, "fio", "--name=load", "--ioengine=nbd", "--uri="+nbdURI(d, "v"), "--rw=randrw", "--bs=4k", "--size=64m", "--fsync=16",
 		"--time_based", "--runtime=180", "--rate_iops=200")
 	if err := c.Start(); err != nil {
@@ -58,13 +61,16 @@ func TestPrometheus(t *testing.T) {
 		stop()
 		_ = c.Wait() // it was killed
 	}()
+
 	p := &prometheus{base}
 	for _, x := range dashboardQueries(t) {
 		p.until(t, ctx, x.panel+": "+x.expr, func() error { return p.shows(ctx, x) })
 	}
+
 	p.until(t, ctx, "the alert", func() error {
 		return p.has(ctx, `ALERTS{alertname="WeirAlert",alertstate="firing",rule="capacity"}`)
 	})
+
 	p.checkRules(t, ctx)
 	checkScrape(t, ctx, d)
 }
@@ -92,15 +98,18 @@ func startPrometheus(t *testing.T, ctx context.Context, dir string, d *harness.D
 	addr := testenv.Address(t)
 	config := filepath.Join(dir, "prometheus.yml")
 	writeText(t, config, fmt.Sprintf(prometheusConfig, monitoringFile(t, "monitoring/alerts.yml"), filepath.Join(d.Data, "run", "token"), d.Addresses.Admin))
+
 	log, err := os.Create(filepath.Join(dir, "prometheus.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := exec.Command("prometheus", "--config.file="+config, "--storage.tsdb.path="+filepath.Join(dir, "tsdb"), "--web.listen-address="+addr)
 	c.Stdout, c.Stderr = log, log
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		_ = c.Process.Signal(syscall.SIGTERM)
 		_ = c.Wait() // it was told to exit
@@ -110,6 +119,7 @@ func startPrometheus(t *testing.T, ctx context.Context, dir string, d *harness.D
 			t.Logf("%s", b[max(0, len(b)-4000):])
 		}
 	})
+
 	if err := harness.WaitListening(ctx, addr); err != nil {
 		t.Fatal(err)
 	}
@@ -126,6 +136,7 @@ func dashboardQueries(t *testing.T) (out []query) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var board struct {
 		Panels []struct {
 			Title   string `json:"title"`
@@ -135,9 +146,11 @@ func dashboardQueries(t *testing.T) (out []query) {
 			} `json:"targets"`
 		} `json:"panels"`
 	}
+
 	if err := json.Unmarshal(b, &board); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, p := range board.Panels {
 		if len(p.Targets) == 0 {
 			t.Errorf("panel %q asks for nothing", p.Title)
@@ -150,6 +163,7 @@ func dashboardQueries(t *testing.T) (out []query) {
 			out = append(out, query{p.Title, expr, x.Legend})
 		}
 	}
+
 	return out
 }
 
@@ -178,18 +192,22 @@ func (p *prometheus) get(ctx context.Context, path string, data any) error {
 	if err != nil {
 		return err
 	}
+
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }()
+
 	if resp.StatusCode == http.StatusServiceUnavailable {
 		return fmt.Errorf("%w: %s", errNoSamples, resp.Status) // still starting
 	}
+
 	var answer struct {
 		Status, Error string
 		Data          json.RawMessage
 	}
+
 	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil {
 		return fmt.Errorf("%s: %w", resp.Status, err)
 	}
@@ -224,7 +242,8 @@ func (p *prometheus) has(ctx context.Context, expr string) error {
 
 var legendLabel = regexp.MustCompile(`\{\{(\w+)\}\}`)
 
-// shows checks that a panel can draw the query: at least one value is a number, and every series has the labels of the legend.
+// shows checks that a panel can draw the query: at least one value is a number, and every series
+// has the labels of the legend.
 func (p *prometheus) shows(ctx context.Context, x query) error {
 	list, err := p.values(ctx, x.expr)
 	for metric := range mayBeEmpty {
@@ -232,9 +251,11 @@ func (p *prometheus) shows(ctx context.Context, x query) error {
 			return nil
 		}
 	}
+
 	if err != nil {
 		return err
 	}
+
 	numbers := 0
 	for _, s := range list {
 		if s.Value[1] != "NaN" {
@@ -246,6 +267,7 @@ func (p *prometheus) shows(ctx context.Context, x query) error {
 			}
 		}
 	}
+
 	if numbers == 0 {
 		return fmt.Errorf("%w but NaN", errNoSamples)
 	}
@@ -260,9 +282,11 @@ func (p *prometheus) checkRules(t *testing.T, ctx context.Context) {
 			Rules []struct{ Name, Health, LastError string }
 		}
 	}
+
 	if err := p.get(ctx, "/api/v1/rules", &v); err != nil {
 		t.Fatal(err)
 	}
+
 	n := 0
 	for _, g := range v.Groups {
 		for _, r := range g.Rules {
@@ -271,29 +295,41 @@ func (p *prometheus) checkRules(t *testing.T, ctx context.Context) {
 			}
 		}
 	}
+
 	text, err := os.ReadFile(monitoringFile(t, "monitoring/alerts.yml"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	page, err := os.ReadFile(monitoringFile(t, "metrics.md")) // checkScrape compares this page with a running system
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, m := range usedMetric.FindAllString(string(text), -1) {
 		if !strings.Contains(string(page), "| `"+m+"` ") {
 			t.Errorf("the rules use %s, which there is not", m)
 		}
 	}
+
 	if want := strings.Count(string(text), "- alert:"); n != want {
 		t.Errorf("%d rules are loaded, the file has %d", n, want)
 	}
 }
 
-// onlyAtTimes are the metrics that a healthy system with a provider and a disk lacks. It also lacks those in featureMetric.
-var onlyAtTimes = map[string]bool{"weir_first_sync_left_bytes": true, "weir_lag_objective_seconds": true, "weir_group_quota_bytes": true,
-	"weir_gateway_silent": true, "weir_gateway_unheard_seconds": true, "weir_point_age_seconds": true} // provider role only
+// onlyAtTimes are the metrics that a healthy system with a provider and a disk lacks. It also lacks
+// those in featureMetric.
+var onlyAtTimes = map[string]bool{
+	"weir_first_sync_left_bytes":   true,
+	"weir_lag_objective_seconds":   true,
+	"weir_group_quota_bytes":       true,
+	"weir_gateway_silent":          true,
+	"weir_gateway_unheard_seconds": true,
+	"weir_point_age_seconds":       true,
+} // provider role only
 
-// featureMetric matches the metrics that need a bucket, a protected machine, a recovery plan or a pair.
+// featureMetric matches the metrics that need a bucket, a protected machine, a recovery plan or a
+// pair.
 var featureMetric = regexp.MustCompile(`^weir_(bucket|machine|plan|drill|pair)_`)
 
 // usedMetric finds the metrics that the rules name.
@@ -308,34 +344,41 @@ func checkScrape(t *testing.T, ctx context.Context, d *harness.Daemon) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	documented := map[string]bool{}
 	for _, m := range documentedMetric.FindAllStringSubmatch(string(page), -1) {
 		documented[m[1]] = true
 	}
+
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+d.Addresses.Admin+"/metrics", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = resp.Body.Close() }()
+
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	told := map[string]bool{}
 	for line := range strings.Lines(string(text)) {
 		if f := strings.Fields(line); len(f) > 2 && f[1] == "TYPE" && strings.HasPrefix(f[2], "weir_") {
 			told[f[2]] = true
 		}
 	}
+
 	for name := range told {
 		if !documented[name] {
 			t.Errorf("%s is not on the page of metrics", name)
 		}
 	}
+
 	for name := range documented {
 		if !told[name] && !onlyAtTimes[name] && !featureMetric.MatchString(name) {
 			t.Errorf("a running system does not report %s", name)

@@ -34,7 +34,8 @@ func (s *failbackSites) addStoppedVM(name string) *tinyVM {
 	return v
 }
 
-// TestMoveOfTwoHosts moves a plan from the node, and fails it back one host at a time. One VM is off, and another cannot move at first.
+// TestMoveOfTwoHosts moves a plan from the node, and fails it back one host at a time. One VM is
+// off, and another cannot move at first.
 //
 //weir:extra
 func TestMoveOfTwoHosts(t *testing.T) {
@@ -46,6 +47,7 @@ func TestMoveOfTwoHosts(t *testing.T) {
 	s.awaitProtected(gw1, "db", "wiki")
 	s.awaitProtected(gw2, "web")
 	s.setPlan("[[gw1/db], [gw1/wiki, gw2/web, gw2/template]]")
+
 	move := []string{"migrate", "cutover", "--plan", "shop"}
 	if out := declined(t, s.ctx, gw1.Daemon, 5, move...); !strings.Contains(out, "--plan shop --host gw1") {
 		t.Errorf("the refusal lacks the command for one host:\n%s", out)
@@ -74,6 +76,7 @@ func TestMoveOfTwoHosts(t *testing.T) {
 	if done := s.failback(gw2.Daemon, api.StageDone, "--plan", "shop", "--yes"); len(done.Machines) != 2 {
 		t.Errorf("gw2 got %+v", done.Machines)
 	}
+
 	s.expectRunning(s.standby, "gw1-db", "gw1-wiki")
 	s.expectRunning(gw2, "web")
 	s.failback(s.node, api.StageWaiting, "--plan", "shop")
@@ -86,7 +89,8 @@ func TestMoveOfTwoHosts(t *testing.T) {
 	wiki.expectHome()
 }
 
-// TestFailoverAfterAPartialMove fails a whole plan over, which must not disturb the machine that has already been moved.
+// TestFailoverAfterAPartialMove fails a whole plan over, which must not disturb the machine that
+// has already been moved.
 //
 //weir:full-only
 func TestFailoverAfterAPartialMove(t *testing.T) {
@@ -105,6 +109,7 @@ func TestFailoverAfterAPartialMove(t *testing.T) {
 	if now := s.standby.libvirt.Virsh(t, "domid", "gw1-db"); now != process {
 		t.Errorf("the failover has restarted the moved machine: its domain had the ID %s, and has %s", process, now)
 	}
+
 	s.awaitProtected(s.standby, "db", "web")
 	s.failback(s.node, api.StageWaiting, "--plan", "shop")
 	s.failback(s.home.Daemon, api.StageDone, "--plan", "shop", "--yes")
@@ -112,7 +117,8 @@ func TestFailoverAfterAPartialMove(t *testing.T) {
 	db.expectHome()
 }
 
-// TestFailbackOfAStoppedVMOnAClone returns a VM that a failover to an earlier point has defined, and has never started.
+// TestFailbackOfAStoppedVMOnAClone returns a VM that a failover to an earlier point has defined,
+// and has never started.
 //
 //weir:extra
 func TestFailbackOfAStoppedVMOnAClone(t *testing.T) {
@@ -121,10 +127,12 @@ func TestFailbackOfAStoppedVMOnAClone(t *testing.T) {
 	s.setPlan("[{group: gw1/template, start: never}]")
 	s.weir(s.home.Daemon, "snapshot", "create", "template-vda@old")
 	s.weir(s.node, "failover", "--plan", "shop", "--force", "--at", "old")
+
 	testenv.Until(t, "gw1 has learned of the failover", func() bool {
 		p, err := client.Do(s.ctx, s.home.Client, calls.GetProtection, calls.OfMachine{Machine: "template"})
 		return err == nil && p.Ended()
 	})
+
 	s.expectRunning(s.standby)
 	s.failback(s.node, api.StageWaiting, "--plan", "shop")
 	s.failback(s.home.Daemon, api.StageDone, "--plan", "shop", "--yes")

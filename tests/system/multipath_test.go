@@ -26,7 +26,8 @@ var vm = flag.Bool("vm", false, "also run the tests that need another kernel pac
 //go:embed testdata/multipath.sh
 var multipathScript string
 
-// multipathRecipe is the default image with Debian's full kernel, since the cloud kernel lacks the ALUA handler.
+// multipathRecipe is the default image with Debian's full kernel, since the cloud kernel lacks the
+// ALUA handler.
 func multipathRecipe(t *testing.T) guest.Recipe {
 	t.Helper()
 	r := guest.Default
@@ -36,6 +37,7 @@ func multipathRecipe(t *testing.T) guest.Recipe {
 	r.Programs = append(slices.Clone(r.Programs), "udevadm", "multipath", "multipathd", "dmsetup")
 	r.Files = append(slices.Clone(r.Files), "/usr/lib/x86_64-linux-gnu/libgcc_s.so.1")
 	r.Packages = append(slices.Clone(r.Packages), "multipath-tools", "udev")
+
 	for _, pattern := range []string{"/usr/lib/multipath/lib*.so", "/usr/lib/udev/scsi_id", "/usr/lib/udev/rules.d/5*.rules",
 		"/usr/lib/udev/rules.d/60-*.rules", "/usr/lib/udev/rules.d/95-dm*.rules"} {
 		found, err := filepath.Glob(pattern)
@@ -44,6 +46,7 @@ func multipathRecipe(t *testing.T) guest.Recipe {
 		}
 		r.Files = append(r.Files, found...)
 	}
+
 	return r
 }
 
@@ -63,6 +66,7 @@ func await(t *testing.T, what string, ok func() bool) bool {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
+
 	err := testenv.Poll(ctx, func() error {
 		if !ok() {
 			return fmt.Errorf("waited in vain for %s", what)
@@ -75,17 +79,19 @@ func await(t *testing.T, what string, ok func() bool) bool {
 	return err == nil
 }
 
-// breakPaths breaks and restores each path in turn. Writes must continue without the path, and later over it alone. It then
-// breaks both for longer than multipathd waits by default.
+// breakPaths breaks and restores each path in turn. Writes must continue without the path, and
+// later over it alone. It then breaks both for longer than multipathd waits by default.
 func breakPaths(t *testing.T, srv *iscsi.Server, dev *counted, paths []*cutter) {
 	t.Helper()
 	more := func() bool {
 		from := dev.writes.Load()
 		return await(t, "more writes", func() bool { return dev.writes.Load() > from+100 })
 	}
+
 	if !more() {
 		return
 	}
+
 	for _, p := range paths {
 		p.setDown(true)
 		if !await(t, "the broken session to end", func() bool { return len(srv.Sessions()) == 1 }) || !more() {
@@ -96,17 +102,21 @@ func breakPaths(t *testing.T, srv *iscsi.Server, dev *counted, paths []*cutter) 
 			return
 		}
 	}
+
 	for _, p := range paths {
 		p.setDown(true)
 	}
+
 	time.Sleep(20 * time.Second) // the length of the outage; fast_io_fail_tmo is 5 s
 	for _, p := range paths {
 		p.setDown(false)
 	}
+
 	_ = await(t, "both sessions to come back", func() bool { return len(srv.Sessions()) == 2 }) && more()
 }
 
-// multipathSteps returns shell functions with the printed steps that attach the volume v through some portals, and detach it.
+// multipathSteps returns shell functions with the printed steps that attach the volume v through
+// some portals, and detach it.
 func multipathSteps(t *testing.T, paths []*cutter) string {
 	t.Helper()
 	var attach []string
@@ -121,12 +131,14 @@ func multipathSteps(t *testing.T, paths []*cutter) string {
 	return shellFunction("attach", slices.Concat(attach, multipath.Lines, findDisk)) + shellFunction("detach", multipath.Detach)
 }
 
-// dm-multipath with the ALUA handler treats a target's two portals as two paths to one volume. With the printed steps, it survives the
-// loss of either path and of both, reinstates them, and loses no data.
+// dm-multipath with the ALUA handler treats a target's two portals as two paths to one volume. With
+// the printed steps, it survives the loss of either path and of both, reinstates them, and loses no
+// data.
 func TestLinuxMultipath(t *testing.T) {
 	if !*vm {
 		t.Skip("downloads Debian's full kernel and takes a minute; run by make test-vm")
 	}
+
 	testenv.Need(t, "qemu-system-x86_64", "iscsid", "busybox", "multipathd", "dmsetup")
 	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 10*time.Minute)
@@ -138,11 +150,13 @@ func TestLinuxMultipath(t *testing.T) {
 	srv, addr := s.serve(t, iscsi.Options{})
 	paths := []*cutter{newCutter(t, addr, 0, rnd), newCutter(t, addr, 0, rnd)}
 	done := listen(t)
+
 	var broken atomic.Bool
 	go func() {
 		breakPaths(t, srv, dev, paths)
 		broken.Store(true)
 	}()
+
 	go answerDone(done, &broken)
 	t.Cleanup(func() { _ = done.Close() })
 

@@ -32,11 +32,14 @@ func (n *nemesis) putBack(t *testing.T, ctx context.Context) {
 	lossy := n.lossy(t, ctx)
 	folder, before := filepath.Join(n.dir, lossy, "provider"), filepath.Join(t.TempDir(), "before")
 	n.kill(t, lossy)
+
 	if err := os.CopyFS(before, os.DirFS(folder)); err != nil {
 		t.Fatal(err)
 	}
+
 	n.again(t, ctx, lossy)
 	n.advance(t, ctx, 20)
+
 	n.loseFolder(t, ctx, lossy, func() error {
 		if err := os.RemoveAll(folder); err != nil {
 			return err
@@ -45,7 +48,8 @@ func (n *nemesis) putBack(t *testing.T, ctx context.Context) {
 	})
 }
 
-// lossy returns a node that is not the leader, did not bootstrap the cluster, and has space for the data that is set aside.
+// lossy returns a node that is not the leader, did not bootstrap the cluster, and has space for the
+// data that is set aside.
 func (n *nemesis) lossy(t *testing.T, ctx context.Context) string {
 	t.Helper()
 	leader := n.leader(t, ctx)
@@ -54,10 +58,12 @@ func (n *nemesis) lossy(t *testing.T, ctx context.Context) string {
 			return name
 		}
 	}
+
 	testenv.Eventually(t, "the first node is reachable and has taken over", func() error {
 		_, err := harness.Run(ctx, weirBinary, "cluster", "transfer", n.names[0], "--admin", n.gateway.Addresses.Admin)
 		return err
 	})
+
 	return leader
 }
 
@@ -68,8 +74,8 @@ func (n *nemesis) kill(t *testing.T, name string) {
 	}
 }
 
-// loseFolder makes a node lose its data while the leader reboots and a third node, which lacks the latest points, comes back. Those two
-// must not elect a leader that lacks these points.
+// loseFolder makes a node lose its data while the leader reboots and a third node, which lacks the
+// latest points, comes back. Those two must not elect a leader that lacks these points.
 func (n *nemesis) loseFolder(t *testing.T, ctx context.Context, lossy string, lose func() error) {
 	t.Helper()
 	leader := n.leader(t, ctx)
@@ -78,9 +84,11 @@ func (n *nemesis) loseFolder(t *testing.T, ctx context.Context, lossy string, lo
 	n.advance(t, ctx, 50)
 	n.kill(t, lossy)
 	n.kill(t, leader)
+
 	if err := lose(); err != nil {
 		t.Fatal(err)
 	}
+
 	n.tookEffect()
 	n.again(t, ctx, away)
 	n.again(t, ctx, lossy)

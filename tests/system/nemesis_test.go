@@ -28,7 +28,8 @@ var (
 	nemesisOnly   = flag.String("nemesis-only", "", "do only harm whose name has this in it")
 )
 
-// nemesis injects faults into a cluster of providers and a gateway, and tracks the data that must survive them.
+// nemesis injects faults into a cluster of providers and a gateway, and tracks the data that must
+// survive them.
 type nemesis struct {
 	*cluster
 	small   string // the node with a small disk, if any
@@ -43,7 +44,8 @@ type nemesis struct {
 // tookEffect records that the fault was observed to take effect, not only requested.
 func (n *nemesis) tookEffect() { n.took = true }
 
-// fault is one kind of failure. Its do function returns when the failure is over and all processes are running again.
+// fault is one kind of failure. Its do function returns when the failure is over and all processes
+// are running again.
 type fault struct {
 	name string
 	do   func(n *nemesis, t *testing.T, ctx context.Context)
@@ -65,12 +67,14 @@ var faults = []fault{
 	}},
 }
 
-// TestNemesis runs a stamped workload while processes are killed and paused, connections are reset, the network is partitioned, a disk
-// fills, stored bits flip, and a node's data is lost or rolled back. After each round, the volumes hold a prefix of the writes that
-// includes all acknowledged ones. Every point committed before the fault exists exactly once and is a prefix with all writes acknowledged
-// before it, and points are in time order. In the end gateway, providers and disks are equal (guarantees G1 to G5, G9). As root the test
-// runs three nodes and then five, each in its own network namespace. Otherwise it runs three, with no disk faults and only the network
-// faults that a proxy can inject. A round fails if its fault had no observed effect.
+// TestNemesis runs a stamped workload while processes are killed and paused, connections are reset,
+// the network is partitioned, a disk fills, stored bits flip, and a node's data is lost or rolled
+// back. After each round, the volumes hold a prefix of the writes that includes all acknowledged
+// ones. Every point committed before the fault exists exactly once and is a prefix with all writes
+// acknowledged before it, and points are in time order. In the end gateway, providers and disks are
+// equal (guarantees G1 to G5, G9). As root the test runs three nodes and then five, each in its own
+// network namespace. Otherwise it runs three, with no disk faults and only the network faults that
+// a proxy can inject. A round fails if its fault had no observed effect.
 //
 //weir:extra
 func TestNemesis(t *testing.T) {
@@ -80,6 +84,7 @@ func TestNemesis(t *testing.T) {
 		inNetwork(t, five)
 		return
 	}
+
 	rng := newRand(t)
 	kinds := slices.Concat(faults, wireFaults, clockFaults, folderFaults())
 	if net != nil {
@@ -88,25 +93,32 @@ func TestNemesis(t *testing.T) {
 	if *nemesisOnly != "" {
 		kinds = slices.DeleteFunc(kinds, func(f fault) bool { return !strings.Contains(f.name, *nemesisOnly) })
 	}
+
 	fiveNodes := net != nil && !testing.Short()
 	if !fiveNodes {
 		kinds = slices.DeleteFunc(kinds, func(f fault) bool { return f.name == leaderAndFollower })
 	}
+
 	dealt := deal(rng, kinds, *nemesisRounds)
 	few, many := dealt, []fault(nil) // the faults for three nodes and for five
 	if fiveNodes {
 		few, many = parted(dealt)
 	}
+
 	done := map[string]int{}
 	defer func() { t.Logf("harm done: %v", done) }()
+
 	whole := t.Run("three", func(t *testing.T) { nemesisRun(t, rng, net, five[:3], few, done) })
-	// Two clusters share these rounds, because a node that has lost its data copies a point for each earlier round.
+
+	// Two clusters share these rounds, because a node that has lost its data copies a point for
+	// each earlier round.
 	for part := range slices.Chunk(many, max(1, (len(many)+1)/2)) {
 		whole = whole && t.Run("five", func(t *testing.T) { nemesisRun(t, rng, net, five, part, done) })
 	}
 }
 
-// parted assigns a third of the faults to the three-node cluster, excluding those that need five nodes.
+// parted assigns a third of the faults to the three-node cluster, excluding those that need five
+// nodes.
 func parted(dealt []fault) (three, five []fault) {
 	for _, f := range dealt {
 		if len(three) < len(dealt)/3 && f.name != leaderAndFollower {
@@ -129,25 +141,41 @@ func deal(rng *rand.Rand, kinds []fault, rounds int) []fault {
 	return out[:rounds]
 }
 
-// nemesisRun runs one round per fault on a cluster of the named nodes, and counts the faults in done.
+// nemesisRun runs one round per fault on a cluster of the named nodes, and counts the faults in
+// done.
 func nemesisRun(t *testing.T, rng *rand.Rand, net *harness.Network, names []string, faults []fault, done map[string]int) {
 	if len(faults) == 0 {
 		return
 	}
+
 	ctx := testContext(t, 4*time.Minute+time.Duration(len(faults))*2*time.Minute)
-	n := &nemesis{rng: rng, history: stamp.NewHistory(rng.Uint64()), points: map[string]api.Point{}, cluster: &cluster{
-		dir: t.TempDir(), names: names, net: net, proxies: map[string]*harness.Proxy{}, clocks: true,
-	}}
+
+	n := &nemesis{
+		rng:     rng,
+		history: stamp.NewHistory(rng.Uint64()),
+		points:  map[string]api.Point{},
+		cluster: &cluster{
+			dir:     t.TempDir(),
+			names:   names,
+			net:     net,
+			proxies: map[string]*harness.Proxy{},
+			clocks:  true,
+		},
+	}
+
 	if net != nil {
 		n.small = names[2]
 		memoryDisk(t, ctx, filepath.Join(n.dir, n.small))
 	}
+
 	for _, name := range append(slices.Clone(names), gatewayClock) {
 		n.setClock(t, name, 0)
 	}
+
 	n.start(t, ctx)
 	weir(t, ctx, n.gateway, "snapshot", "retention", "a", "--keep-last", "20") // so that points expire while a node catches up
 	disks := n.addDisks(t, ctx)
+
 	for round, f := range faults {
 		began := time.Now()
 		testenv.Progress(t, "round %d: %s", round, f.name)
@@ -155,11 +183,13 @@ func nemesisRun(t *testing.T, rng *rand.Rand, net *harness.Network, names []stri
 		done[f.name]++
 		t.Logf("round %d: %s: %.1f s", round, f.name, time.Since(began).Seconds())
 	}
+
 	testenv.Progress(t, "the last comparison")
 	waitDisks(t, ctx, n.gateway, crashVolumes...)
 	for _, disk := range disks {
 		sameAsVolume(t, n.gateway, "a", disk)
 	}
+
 	verified(t, ctx, n.gateway)
 	testenv.Eventually(t, "all nodes have all points", func() error { return n.nothingLacks(ctx) })
 }
@@ -174,8 +204,8 @@ func (n *nemesis) nothingLacks(ctx context.Context) error {
 	return err
 }
 
-// addDisks adds a standby disk for volume a on each node except the small one. A node that loses its record of the disk compares the whole
-// disk.
+// addDisks adds a standby disk for volume a on each node except the small one. A node that loses
+// its record of the disk compares the whole disk.
 func (n *nemesis) addDisks(t *testing.T, ctx context.Context) []string {
 	t.Helper()
 	var places []string
@@ -183,12 +213,21 @@ func (n *nemesis) addDisks(t *testing.T, ctx context.Context) []string {
 		if name == n.small {
 			continue
 		}
+
 		place := filepath.Join(n.dir, "disk-"+name)
-		if _, err := n.gateway.Client.AddDisk(ctx, api.DiskAdd{Volume: "a", Kind: "raw", Place: place, Node: name, Policy: "resync"}); err != nil {
+		if _, err := n.gateway.Client.AddDisk(ctx, api.DiskAdd{
+			Volume: "a",
+			Kind:   "raw",
+			Place:  place,
+			Node:   name,
+			Policy: "resync",
+		}); err != nil {
 			t.Fatal(err)
 		}
+
 		places = append(places, place)
 	}
+
 	return places
 }
 
@@ -197,13 +236,21 @@ func (n *nemesis) round(t *testing.T, ctx context.Context, round int, f fault) {
 	t.Helper()
 	working, stop := context.WithCancel(ctx)
 	defer stop()
+
 	devs, numbers, closeAll := connections(t, ctx, n.gateway)
 	defer closeAll()
+
 	ended := make(chan error, 1)
 	go func() {
-		w := stamp.Workload{Seed: n.rng.Uint64(), InFlight: 4, Blocks: crashVolumeBytes / stamp.BlockSize, Pause: 10 * time.Millisecond}
+		w := stamp.Workload{
+			Seed:     n.rng.Uint64(),
+			InFlight: 4,
+			Blocks:   crashVolumeBytes / stamp.BlockSize,
+			Pause:    10 * time.Millisecond,
+		}
 		ended <- w.Run(working, n.history, devs, numbers)
 	}()
+
 	n.advance(t, ctx, 100)
 	before := n.history.Now()
 	name := fmt.Sprintf("round-%d", round)
@@ -211,36 +258,44 @@ func (n *nemesis) round(t *testing.T, ctx context.Context, round int, f fault) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	n.points[name] = made.Point
 	n.took = false
 	f.do(n, t, ctx)
+
 	if !n.took {
 		t.Fatalf("%s: nothing of it was seen to happen", f.name)
 	}
+
 	stop()
 	if err := <-ended; err != nil && !onlyLost(err) {
 		t.Fatalf("a host saw an error: %v", err)
 	}
+
 	now := stateOf(t, n.history, n.gateway)
 	if err := n.history.Check(now, stamp.ProcessDeath()); err != nil {
 		t.Fatalf("after %s: the volumes: %v", f.name, err)
 	}
+
 	n.awaitDisks(t, ctx)
 	n.checkPoints(t, ctx)
 	if err := n.history.Check(n.stateAt(t, name), stamp.AtLeast(before)); err != nil {
 		t.Fatalf("after %s: point %s: %v", f.name, name, err)
 	}
+
 	n.history.Continue(now)
 }
 
-// awaitDisks waits for the standby disks. A node that has lost its data first copies every named point, which takes minutes on a busy
-// computer. Each copied point therefore counts as progress.
+// awaitDisks waits for the standby disks. A node that has lost its data first copies every named
+// point, which takes minutes on a busy computer. Each copied point therefore counts as progress.
 func (n *nemesis) awaitDisks(t *testing.T, ctx context.Context) {
 	t.Helper()
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
+
 	watching, stop := context.WithCancel(ctx)
 	defer stop()
+
 	watcher.Go(func() {
 		for last := n.copiedPoints(); backoff.Sleep(watching, 2*time.Second) == nil; {
 			if copied := n.copiedPoints(); copied > last {
@@ -249,11 +304,12 @@ func (n *nemesis) awaitDisks(t *testing.T, ctx context.Context) {
 			}
 		}
 	})
+
 	waitDisks(t, ctx, n.gateway, "a")
 }
 
-// copiedPoints returns how many points the nodes have begun to copy from their peers. It reads their logs, because the status does not
-// say what a joining node lacks.
+// copiedPoints returns how many points the nodes have begun to copy from their peers. It reads
+// their logs, because the status does not say what a joining node lacks.
 func (n *nemesis) copiedPoints() (count int) {
 	for _, node := range n.nodes {
 		log, _ := os.ReadFile(node.Log) // an unreadable log shows no progress
@@ -295,8 +351,10 @@ func (n *nemesis) checkPoints(t *testing.T, ctx context.Context) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ends, named := map[string]bool{}, map[string]api.Point{}
 	slices.SortFunc(kept, func(a, b api.Snapshot) int { return cmp.Compare(a.Point.End, b.Point.End) })
+
 	for i, s := range kept {
 		if i > 0 && !n.mayFollow(kept[i-1].Time, s.Time) {
 			t.Fatalf("point %+v is not later than %+v", s, kept[i-1])
@@ -310,6 +368,7 @@ func (n *nemesis) checkPoints(t *testing.T, ctx context.Context) {
 			named[s.Name] = s.Point
 		}
 	}
+
 	for name, want := range n.points {
 		if got := named[name]; got.Digest != want.Digest || got.End != want.End || got.Timeline != want.Timeline {
 			t.Fatalf("point %s is %+v, was committed as %+v", name, got, want)

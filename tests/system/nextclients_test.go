@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// nextClient returns the path of a client program from the Debian release after the one that the tests target.
+// nextClient returns the path of a client program from the Debian release after the one that the
+// tests target.
 func nextClient(t *testing.T, program string) string {
 	t.Helper()
 	root, err := harness.Root()
@@ -29,8 +30,8 @@ func nextClient(t *testing.T, program string) string {
 	return path
 }
 
-// The next Debian release's NBD clients, which negotiate more protocol features, work like the current ones and survive a gateway restart
-// under load.
+// The next Debian release's NBD clients, which negotiate more protocol features, work like the
+// current ones and survive a gateway restart under load.
 //
 //weir:full-only
 func TestNextClientsOverNBD(t *testing.T) {
@@ -43,15 +44,18 @@ func TestNextClientsOverNBD(t *testing.T) {
 	if strings.Contains(out, "ailed") || strings.Contains(out, "rror") {
 		t.Errorf("qemu-io says:\n%s", out)
 	}
+
 	image, back := filepath.Join(t.TempDir(), "image"), filepath.Join(t.TempDir(), "back")
 	content := make([]byte, 64<<20)
 	rnd := newRand(t)
 	for i := range content[:20<<20] {
 		content[i] = byte(rnd.Uint32())
 	}
+
 	if err := os.WriteFile(image, content, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	run(t, ctx, qemu, "convert", "-n", "-f", "raw", "-O", "raw", image, u)
 	run(t, ctx, qemu, "compare", "-f", "raw", "-F", "raw", image, u)
 	wants(t, run(t, ctx, qemu, "map", "--output=json", "-f", "raw", u), `"start": 20971520, "length": 46137344, "depth": 0, "present": true, "zero": true`)
@@ -61,7 +65,8 @@ func TestNextClientsOverNBD(t *testing.T) {
 	restartUnder(t, ctx, d, qemu)
 }
 
-// restartUnder restarts the gateway cleanly while QEMU keeps 64 writes in flight. No write may fail.
+// restartUnder restarts the gateway cleanly while QEMU keeps 64 writes in flight. No write may
+// fail.
 func restartUnder(t *testing.T, ctx context.Context, d *harness.Daemon, qemu string) {
 	t.Helper()
 	options := qemuNBDOptions(t, d, "v")
@@ -70,18 +75,21 @@ func restartUnder(t *testing.T, ctx context.Context, d *harness.Daemon, qemu str
 		_, err := harness.Run(ctx, qemu, "bench", "-w", "-c", "60000", "-d", "64", "-s", "4096", "-t", "none", "--image-opts", options)
 		ended <- err
 	}()
+
 	testenv.Eventually(t, "QEMU writes", func() error {
 		if list, err := d.Client.Sessions(ctx); err != nil || len(list) == 0 || list[0].WrittenBytes == 0 {
 			return fmt.Errorf("sessions %v, %v", list, err)
 		}
 		return nil
 	})
+
 	for range 3 {
 		if err := d.Stop(); err != nil {
 			t.Fatal(err)
 		}
 		d = start(t, ctx, d.Spec)
 	}
+
 	if err := <-ended; err != nil {
 		t.Errorf("a write failed because the gateway started again: %v", err)
 	}
@@ -89,7 +97,8 @@ func restartUnder(t *testing.T, ctx context.Context, d *harness.Daemon, qemu str
 
 var eachTest = flag.Bool("each-scsi-test", false, "TestNextSuiteOverISCSI runs each test of libiscsi by itself, of this Debian release too")
 
-// The libiscsi 1.20 test suite runs against a gateway, one family at a time. docs/iscsi.md says why some are skipped.
+// The libiscsi 1.20 test suite runs against a gateway, one family at a time. docs/iscsi.md says why
+// some are skipped.
 //
 //weir:full-only
 func TestNextSuiteOverISCSI(t *testing.T) {
@@ -106,15 +115,18 @@ func TestNextSuiteOverISCSI(t *testing.T) {
 	})
 }
 
-// suiteOverISCSI runs each test whose name matches pattern in its own process, except those with the prefix without.
+// suiteOverISCSI runs each test whose name matches pattern in its own process, except those with
+// the prefix without.
 func suiteOverISCSI(t *testing.T, cu, pattern, without string) {
 	ctx := testContext(t, 40*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:512M", "--nbd", "off"))
 	weir(t, ctx, d, "volume", "access", "set", "v", "--sharing", "on")
+
 	listed := regexp.MustCompile("(?m)^"+pattern+"$").FindAllString(run(t, ctx, cu, "--list"), -1)
 	if len(listed) < 40 {
 		t.Fatalf("only %v are listed", listed)
 	}
+
 	summary, passed := regexp.MustCompile(`\n\s+tests\s+\d+\s+[1-9]\d*\s+\d+\s+0 `), 0
 	for _, name := range listed {
 		if strings.HasPrefix(name, without) {
@@ -129,5 +141,6 @@ func suiteOverISCSI(t *testing.T, cu, pattern, without string) {
 		}
 		passed++
 	}
+
 	t.Logf("%d of %d without a failure", passed, len(listed))
 }

@@ -18,7 +18,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// machinePark holds the machines of a guide page about a cluster: p1, p2, p3, and gw with the volume web.
+// machinePark holds the machines of a guide page about a cluster: p1, p2, p3, and gw with the
+// volume web.
 type machinePark struct {
 	*guide.Reader
 	t       *testing.T
@@ -31,8 +32,15 @@ type machinePark struct {
 }
 
 func newMachinePark(t *testing.T, ctx context.Context, page string, sections ...string) *machinePark {
-	m := &machinePark{Reader: guide.Follow(t, ctx, weirBinary, page, sections...), t: t, ctx: ctx,
-		data: map[string]string{}, listen: map[string]string{}, daemons: map[string]*harness.Daemon{}}
+	m := &machinePark{
+		Reader:  guide.Follow(t, ctx, weirBinary, page, sections...),
+		t:       t,
+		ctx:     ctx,
+		data:    map[string]string{},
+		listen:  map[string]string{},
+		daemons: map[string]*harness.Daemon{},
+	}
+
 	for _, name := range []string{"gw", "p1", "p2", "p3"} {
 		addr, err := testenv.ReserveAddress()
 		m.must(err)
@@ -40,6 +48,7 @@ func newMachinePark(t *testing.T, ctx context.Context, page string, sections ...
 		m.On(name, m.data[name])
 		m.Replace(name+".example:8481", addr)
 	}
+
 	m.Replace("/srv/standby/", m.Dir+"/")
 	m.Replace("/srv/vm/", m.Dir+"/vm-")
 	return m.at("gw")
@@ -65,8 +74,14 @@ func (m *machinePark) boot(name string, args ...string) {
 	if name == "gw" {
 		args = append(args, "--nbd", "127.0.0.1:0", "--iscsi", "off", "--log-budget", "64M", "--epoch-bytes", "8M")
 	}
-	m.daemons[name] = start(m.t, m.ctx, harness.Spec{Binary: weirBinary, Args: args, Data: m.data[name], Log: filepath.Join(m.Dir, name+".log"),
-		MayFail: true}) // a removed node may exit before the first request
+
+	m.daemons[name] = start(m.t, m.ctx, harness.Spec{
+		Binary:  weirBinary,
+		Args:    args,
+		Data:    m.data[name],
+		Log:     filepath.Join(m.Dir, name+".log"),
+		MayFail: true,
+	}) // a removed node may exit before the first request
 }
 
 // bootAsShown starts the daemon that is the page's next command.
@@ -131,7 +146,8 @@ func (m *machinePark) keep() {
 	m.prints("gw", "", "wait", "web")
 }
 
-// nothingLost checks that the point before-upgrade is unchanged and that a standby disk equals the volume.
+// nothingLost checks that the point before-upgrade is unchanged and that a standby disk equals the
+// volume.
 func (m *machinePark) nothingLost(disk string) {
 	m.t.Helper()
 	if !bytes.Equal(readExport(m.t, m.daemons["gw"], "web@before-upgrade"), m.kept) {
@@ -140,7 +156,8 @@ func (m *machinePark) nothingLost(disk string) {
 	sameAsVolume(m.t, m.daemons["gw"], "web", filepath.Join(m.Dir, disk))
 }
 
-// TestGuideNodeFailures follows node-lost.md, majority-lost.md and bucket-lost.md: one cluster goes through these failures while a host writes.
+// TestGuideNodeFailures follows node-lost.md, majority-lost.md and bucket-lost.md: one cluster goes
+// through these failures while a host writes.
 //
 //weir:full-only
 func TestGuideNodeFailures(t *testing.T) {
@@ -150,10 +167,12 @@ func TestGuideNodeFailures(t *testing.T) {
 	m.data["p2"] = smallDisk(t, ctx)
 	run(t, ctx, weirBinary, "cluster", "init", "--data", m.data["p1"], "--name", "p1")
 	m.boot("p1", "provider", "--listen", m.listen["p1"], "--bootstrap")
+
 	for _, name := range []string{"p2", "p3"} {
 		m.boot(name, "provider", "--listen", m.listen[name], "--name", name, "--token", lastWordOf(m.prints("p1", "", "cluster", "token")))
 		m.prints("p1", m.listen[name], "cluster", "status")
 	}
+
 	settings := filepath.Join(m.Dir, "gateway.yaml")
 	writeText(t, settings, "alerts: {rules: {node_full: {for: 0}, majority: {for: 0}, bucket: {for: 0}}}")
 	m.boot("gw", "gateway", "--config", settings, "--volume", "web:8M", "--name", "gw",
@@ -234,9 +253,11 @@ func (m *machinePark) loseBucket(s3 *buckettest.Server) {
 	m.AwaitAside("gw$ weir status", 0, "weir gw (gateway): degraded", "provider node p1 cannot use the bucket: …",
 		"do: correct s3.url, or restore the bucket; …:", "weir provider recover --force --accept-loss --config FILE", "…")
 	m.must(m.daemons["p1"].Stop(), os.Mkdir(s3.Folder(), 0o755))
+
 	if _, err := harness.Run(m.ctx, weirBinary, "provider", "recover", "--force", "--data", m.data["p1"]); err == nil {
 		m.t.Fatal("a cluster with a bucket was recovered without its settings")
 	}
+
 	// Nothing is lost if the node has not deleted its own copy of the uploaded blocks yet.
 	command := []string{weirBinary, "provider", "recover", "--force", "--data", m.data["p1"], "--config", settings}
 	out, refusal := harness.Run(m.ctx, command...)
@@ -245,13 +266,16 @@ func (m *machinePark) loseBucket(s3 *buckettest.Server) {
 	} else if strings.Contains(out, "dropped: ") {
 		m.t.Fatal("the points of the lost bucket were dropped without --accept-loss")
 	}
+
 	m.must(os.RemoveAll(filepath.Join(m.data["p1"], "provider", "cache")))
 	m.boot("p1", "provider", "--listen", m.listen["p1"], "--config", settings)
 	m.Aside("gw$ weir wait web && weir verify web", 0, "…")
+
 	reported := strings.Contains(out, "lost: volume web") || strings.Contains(out, "dropped: ")
 	if m.t.Log(out); !reported && !bytes.Equal(readExport(m.t, m.daemons["gw"], "web@before-upgrade"), m.kept) {
 		m.t.Error("the point before-upgrade has other content, and the recovery has reported no loss")
 	}
+
 	m.prints("gw", "", "snapshot", "create", "web@again")
 	if gw := m.daemons["gw"]; !bytes.Equal(readExport(m.t, gw, "web@again"), readExport(m.t, gw, "web")) {
 		m.t.Error("the provider has other content than the volume")
@@ -280,6 +304,7 @@ func TestGuideGrowing(t *testing.T) {
 	if d, err := private.Start(m.ctx); err == nil {
 		t.Fatalf("it starts without --listen; stopped: %v", d.Kill())
 	}
+
 	for _, name := range []string{"gw", "p1", "p2"} {
 		m.daemons[name] = start(t, m.ctx, m.daemons[name].Spec)
 		m.write()
@@ -290,6 +315,7 @@ func TestGuideGrowing(t *testing.T) {
 	if out := m.Await("weir cluster remove local", 0); strings.Contains(out, m.listen["gw"]) {
 		t.Errorf("local is a member still:\n%s", out)
 	}
+
 	m.write()
 	m.AwaitAside("gw$ weir status", 0, "weir gateway (gateway and provider): degraded", "node local was removed from its cluster: …",
 		"do: stop this daemon, and start a gateway on the same data directory:", "weir gateway --data DIR", "…")

@@ -38,7 +38,9 @@ func TestNodeWritesOnlyDiskPlaces(t *testing.T) {
 	if err := os.WriteFile(notes, []byte("somebody's"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	weir(t, ctx, d, "snapshot", "create", "v@one")
+
 	refused := func(why string, in api.DiskAdd) {
 		t.Helper()
 		in.Volume = "v"
@@ -50,15 +52,18 @@ func TestNodeWritesOnlyDiskPlaces(t *testing.T) {
 		testenv.Eventually(t, "a node that was slow to look refuses "+in.Place, func() error { return diskSays(ctx, d, added.ID, why) })
 		weir(t, ctx, d, "disk", "detach", added.ID, "--force")
 	}
+
 	refused("not a disk image", api.DiskAdd{Kind: "raw", Place: notes, Policy: "overwrite"})
 	refused("line end", api.DiskAdd{Kind: "raw", Place: other + "/a\nb=c"})
 	added, err := d.Client.AddDisk(ctx, api.DiskAdd{Volume: "v", Kind: "raw", Place: notes})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Eventually(t, "a conflict, which leaves a sidecar", func() error { return diskSays(ctx, d, added.ID, "it has content") })
 	weir(t, ctx, d, "disk", "detach", added.ID, "--force")
 	refused("not a disk image", api.DiskAdd{Kind: "raw", Place: notes, Policy: "resync"})
+
 	if b, err := os.ReadFile(notes); string(b) != "somebody's" {
 		t.Errorf("the file has %d bytes now, %v", len(b), err)
 	}
@@ -68,15 +73,18 @@ func TestNodeWritesOnlyDiskPlaces(t *testing.T) {
 	refused("disk_places", api.DiskAdd{Kind: "raw", Place: other + "/v.img"})
 	refused("disk_places", api.DiskAdd{Kind: "nbd", Place: "nbd+unix:///v?socket=" + other + "/socket"})
 	wants(t, declined(t, ctx, d, 2, "migrate", "start", "--instant", "--place", "v="+other+"/v.img"), "disk_places")
+
 	if made, _ := os.ReadDir(other); len(made) > 0 {
 		t.Errorf("the node has made %v", made)
 	}
+
 	disk := filepath.Join(listed, oddName)
 	weir(t, ctx, d, "disk", "add", "v", "raw", disk)
 	waitDisks(t, ctx, d, "v")
 	hook(t, d, "start", `printf %s "$WEIR_DISKS" >`+other+"/told")
 	weir(t, ctx, d, "migrate", "start")
 	weir(t, ctx, d, "migrate", "cutover")
+
 	if b, err := os.ReadFile(other + "/told"); string(b) != "v="+disk {
 		t.Errorf("the hook was told %q, %v", b, err)
 	}
@@ -92,7 +100,8 @@ func diskSays(ctx context.Context, d *harness.Daemon, id, words string) error {
 	return errors.Join(err, errors.New("the disk does not say: "+words))
 }
 
-// Clones served by a node enforce the volume's access rules: after an instant cutover, after a rule change, and when the gateway is gone.
+// Clones served by a node enforce the volume's access rules: after an instant cutover, after a rule
+// change, and when the gateway is gone.
 //
 //weir:extra
 func TestClonesAtANodeFollowTheRules(t *testing.T) {
@@ -108,13 +117,16 @@ func TestClonesAtANodeFollowTheRules(t *testing.T) {
 	const secret = "twelve-or-more"
 	move := []string{"migrate", "start", "--instant"}
 	for volume, rules := range map[string]api.Access{
-		"host": {Hosts: []api.AccessEntry{{Name: "127.7.7.7"}}}, "chap": {Users: []api.AccessUser{{Name: "alice", Secret: secret}}}, "cert": {TLS: []api.AccessEntry{{Name: "web"}}},
+		"host": {Hosts: []api.AccessEntry{{Name: "127.7.7.7"}}},
+		"chap": {Users: []api.AccessUser{{Name: "alice", Secret: secret}}},
+		"cert": {TLS: []api.AccessEntry{{Name: "web"}}},
 	} {
 		if _, err := d.Client.SetAccess(ctx, volume, rules); err != nil {
 			t.Fatal(err)
 		}
 		move = append(move, "--place", volume+"="+filepath.Join(places, volume+oddName))
 	}
+
 	weir(t, ctx, d, "snapshot", "create", "host@one")
 	wants(t, declined(t, ctx, d, 5, move...), "would let no host attach", "chap", "--serve-iscsi")
 	node := restartWith(t, ctx, s.provider, append(tls, "--serve-iscsi", "127.0.0.1:0")...)
@@ -129,6 +141,7 @@ func TestClonesAtANodeFollowTheRules(t *testing.T) {
 			fails(t, ctx, "nbdinfo", "--size", x.Attach.NBD)
 			fails(t, ctx, "iscsi-inq", x.Attach.ISCSI)
 		}
+
 		run(t, ctx, "iscsi-inq", strings.Replace(v["chap"].Attach.ISCSI, "//", "//alice%"+secret+"@", 1))
 		fails(t, ctx, "iscsi-inq", strings.Replace(v["chap"].Attach.ISCSI, "//", "//alice%not-the-secret@", 1))
 		overTLS := strings.Replace(v["cert"].Attach.NBD, "nbd:", "nbds:", 1) + "?tls-certificates="
@@ -136,15 +149,18 @@ func TestClonesAtANodeFollowTheRules(t *testing.T) {
 		fails(t, ctx, "nbdinfo", "--size", overTLS+stranger)
 		return v
 	}
+
 	host := guarded("cutover-")["host"]
 	weir(t, ctx, d, "volume", "access", "set", "host", "--host", "127.0.0.1")
 	testenv.Eventually(t, "the node lets the host in", func() error {
 		_, err := harness.Run(ctx, "nbdinfo", "--size", host.Attach.NBD)
 		return err
 	})
+
 	attached := dialNBD(t, node, host.Export)
 	wants(t, weir(t, ctx, node, "session", "list"), host.Export)
 	weir(t, ctx, d, "volume", "access", "set", "host", "--host", "127.7.7.7")
+
 	testenv.Eventually(t, "the node cuts the host off", func() error {
 		if attached.Flush() == nil {
 			return errors.New("it is attached")
@@ -155,11 +171,18 @@ func TestClonesAtANodeFollowTheRules(t *testing.T) {
 	if err := d.Stop(); err != nil {
 		t.Fatal(err)
 	}
+
 	node = restartWith(t, ctx, node)
 	testenv.Eventually(t, "the node serves a point", func() error {
-		_, err := node.Client.CreateClone(ctx, api.CloneCreate{Group: "main", Point: "one", Name: "later", Writable: true})
+		_, err := node.Client.CreateClone(ctx, api.CloneCreate{
+			Group:    "main",
+			Point:    "one",
+			Name:     "later",
+			Writable: true,
+		})
 		return err
 	})
+
 	host = guarded("later")["host"]
 	weir(t, ctx, node, "volume", "access", "set", "host", "--host", "127.0.0.1,ro")
 	run(t, ctx, "nbdinfo", "--is", "read-only", host.Attach.NBD)
@@ -173,6 +196,7 @@ func servedBy(t *testing.T, ctx context.Context, node *harness.Daemon, clone str
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	out := make(map[string]api.CloneVolume)
 	for _, c := range clones {
 		for _, v := range c.Volumes {
@@ -181,31 +205,41 @@ func servedBy(t *testing.T, ctx context.Context, node *harness.Daemon, clone str
 			}
 		}
 	}
+
 	return out
 }
 
-// TestFilesAreTheOwners starts each role with umask 000, and checks the permissions of every file that it creates.
+// TestFilesAreTheOwners starts each role with umask 000, and checks the permissions of every file
+// that it creates.
 //
 //weir:extra
 func TestFilesAreTheOwners(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	root, other := t.TempDir(), t.TempDir()
 	run(t, ctx, weirBinary, "cluster", "init", "--out", other+"/certs", "--nodes", "p1", "--gateways", "gw")
+
 	var given []string // paths that the test chose
 	lax := func(role string, flags ...string) *harness.Daemon {
 		data := filepath.Join(root, role)
 		given = append(given, data)
-		return start(t, ctx, harness.Spec{Binary: "sh", Data: data, Log: filepath.Join(other, role+".log"),
-			Args: append([]string{"-c", `umask 000; exec "$0" "$@"`, weirBinary, role, "--admin", "127.0.0.1:0"}, flags...)})
+		return start(t, ctx, harness.Spec{
+			Binary: "sh",
+			Data:   data,
+			Log:    filepath.Join(other, role+".log"),
+			Args:   append([]string{"-c", `umask 000; exec "$0" "$@"`, weirBinary, role, "--admin", "127.0.0.1:0"}, flags...),
+		})
 	}
+
 	node := lax("provider", "--listen", "127.0.0.1:0", "--bootstrap", "--certs", other+"/certs/p1")
 	hosts := []string{"--volume", "v:4M", "--nbd", "127.0.0.1:0", "--iscsi", "off", "--nbd-tls", "allow"}
 	for _, d := range []*harness.Daemon{lax("up", hosts...), lax("gateway", append(hosts, "--providers", node.Addresses.Provider, "--certs", other+"/certs/gw")...)} {
 		if err := os.WriteFile(d.Data+".old", []byte(strings.Repeat("\x01\x02", 2048)), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		hook(t, d, "freeze", `test "$(umask)" = 0000`)
 		hook(t, d, "thaw", "true")
+
 		for _, command := range [][]string{
 			{"disk", "add", "v", "raw", d.Data + ".new"}, {"disk", "add", "v", "raw", d.Data + ".old", "--policy", "overwrite"},
 			{"snapshot", "create", "v@one", "--consistent"}, {"wait", "v"}, {"volume", "access", "set", "v", "--host", "127.0.0.1"},
@@ -214,6 +248,7 @@ func TestFilesAreTheOwners(t *testing.T) {
 			weir(t, ctx, d, command...)
 		}
 	}
+
 	files, saved := 0, 0
 	err := filepath.Walk(root, func(path string, info fs.FileInfo, err error) error {
 		if errors.Is(err, fs.ErrNotExist) || path == root || slices.Contains(given, path) {
@@ -228,6 +263,7 @@ func TestFilesAreTheOwners(t *testing.T) {
 	if err != nil || saved != 2 {
 		t.Errorf("%d files of saved blocks, %v", saved, err)
 	}
+
 	t.Logf("%d files and folders", files)
 }
 

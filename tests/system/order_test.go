@@ -41,26 +41,40 @@ type ordered struct {
 func newOrdered(t *testing.T) *ordered {
 	t.Helper()
 	g, err := intercept.Create(filepath.Join(t.TempDir(), "g"),
-		intercept.Options{LogBudget: 8 << 20, SegmentBytes: 512 << 10, EpochInterval: 20 * time.Millisecond, SpaceWait: time.Minute})
+		intercept.Options{
+			LogBudget:     8 << 20,
+			SegmentBytes:  512 << 10,
+			EpochInterval: 20 * time.Millisecond,
+			SpaceWait:     time.Minute,
+		})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		if err := g.Close(); err != nil {
 			t.Error(err)
 		}
 	})
+
 	v, err := g.CreateVolume(intercept.VolumeSpec{Name: "v", Size: orderVolumeBytes})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var s targets
 	s.add("v", iscsi.Access{})
 	s.devs[iscsi.IQN("v")] = v
+
 	first, nbdAddr := serveNBD(t, one{v}, nbd.Options{})
 	second, iscsiAddr := s.serve(t, iscsi.Options{})
-	return &ordered{g: g, v: v, nbd: nbdAddr, iscsi: iscsiAddr,
-		sessions: func() int { return len(first.Sessions()) + len(second.Sessions()) }}
+	return &ordered{
+		g:        g,
+		v:        v,
+		nbd:      nbdAddr,
+		iscsi:    iscsiAddr,
+		sessions: func() int { return len(first.Sessions()) + len(second.Sessions()) },
+	}
 }
 
 // settle closes all connections and waits until the frontends are idle.
@@ -72,9 +86,9 @@ func (o *ordered) settle(t *testing.T, ctx context.Context, lines ...*line) {
 	testenv.Until(t, "all sessions have ended", func() bool { return o.sessions() == 0 })
 }
 
-// Writes are applied in arrival order. Clients lose their connections, with and without the server noticing, and resend unacknowledged
-// requests over another path, while writes are held, hosts are throttled and the log fills. The volume must hold the last acknowledged
-// data.
+// Writes are applied in arrival order. Clients lose their connections, with and without the server
+// noticing, and resend unacknowledged requests over another path, while writes are held, hosts are
+// throttled and the log fills. The volume must hold the last acknowledged data.
 func TestOrderOfWrites(t *testing.T) {
 	for _, frontends := range []string{"NBD", "iSCSI", "both"} {
 		t.Run(frontends, func(t *testing.T) {
@@ -87,10 +101,12 @@ func TestOrderOfWrites(t *testing.T) {
 				lines = append(lines, newLine(t, o.nbd))
 				dials = append(dials, dialNBDPath(lines[0].l.Addr().String()))
 			}
+
 			if frontends != "NBD" {
 				lines = append(lines, newLine(t, o.iscsi))
 				dials = append(dials, dialISCSIPath(lines[len(lines)-1].l.Addr().String()))
 			}
+
 			h := stamp.NewHistory(rng.Uint64())
 			cuts := 0
 			for round := range *rounds {
@@ -101,12 +117,14 @@ func TestOrderOfWrites(t *testing.T) {
 					defer r.close()
 					clients[i] = r
 				}
+
 				cuts += trouble(t, ctx, o.g, lines, rng, func(ctx context.Context) {
 					w := stamp.Workload{Seed: rng.Uint64(), InFlight: 8, Blocks: orderVolumeBytes / stamp.BlockSize}
 					if err := w.Run(ctx, h, clients, []uint32{0, 0, 0}); err != nil {
 						t.Error(err)
 					}
 				})
+
 				o.settle(t, ctx, lines...)
 				s := stamp.State{}
 				if err := h.ReadState(s, 0, o.v, orderVolumeBytes); err != nil {
@@ -115,15 +133,18 @@ func TestOrderOfWrites(t *testing.T) {
 				if err := h.Check(s, stamp.ProcessDeath()); err != nil {
 					t.Fatalf("round %d: %v", round, err)
 				}
+
 				h.Continue(s)
 			}
+
 			t.Logf("%d rounds, %d cuts", *rounds, cuts)
 		})
 	}
 }
 
-// A client loses its connection while writes are held. It resends the unacknowledged write over another path and then writes newer data,
-// which must survive whatever happens to the first connection.
+// A client loses its connection while writes are held. It resends the unacknowledged write over
+// another path and then writes newer data, which must survive whatever happens to the first
+// connection.
 func TestSentAgainWhileHeld(t *testing.T) {
 	rng := newRand(t)
 	ctx := testContext(t, 5*time.Minute)
@@ -131,7 +152,10 @@ func TestSentAgainWhileHeld(t *testing.T) {
 	for name, frontend := range map[string]struct {
 		addr string
 		dial func(string) func(context.Context, *rand.Rand) (path, error)
-	}{"NBD": {o.nbd, dialNBDPath}, "iSCSI": {o.iscsi, dialISCSIPath}} {
+	}{
+		"NBD":   {o.nbd, dialNBDPath},
+		"iSCSI": {o.iscsi, dialISCSIPath},
+	} {
 		t.Run(name, func(t *testing.T) {
 			n := newLine(t, frontend.addr)
 			dial := func() path {
@@ -142,6 +166,7 @@ func TestSentAgainWhileHeld(t *testing.T) {
 				t.Cleanup(func() { _ = p.Close() })
 				return p
 			}
+
 			const blocks = 40
 			block := func(what byte) []byte { return bytes.Repeat([]byte{what}, 4096) }
 			var all sync.WaitGroup
@@ -152,29 +177,35 @@ func TestSentAgainWhileHeld(t *testing.T) {
 				if silently {
 					beside = 20 // the proxy's TCP stack acknowledges all data, so the client would seem alive
 				}
+
 				for at := range beside {
 					all.Go(func() { _ = one.WriteAt(block(9), (blocks+at)*4096, at%3 == 0) })
 				}
+
 				all.Go(func() { _ = one.WriteAt(block(1), i*4096, false) })
 				time.Sleep(time.Duration(rng.IntN(8)) * time.Millisecond)
 				n.cut(silently)
+
 				two := dial()
 				done := make(chan error, 1)
 				go func() {
 					done <- errors.Join(two.WriteAt(block(1), i*4096, false), two.WriteAt(block(2), i*4096, false))
 				}()
+
 				time.Sleep(time.Duration(rng.IntN(8)) * time.Millisecond)
 				o.g.Release()
 				if err := <-done; err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			o.settle(t, ctx, n)
 			all.Wait()
 			p := make([]byte, blocks*4096)
 			if err := o.v.ReadAt(p, 0); err != nil {
 				t.Fatal(err)
 			}
+
 			for i := range blocks {
 				if p[i*4096] != 2 {
 					t.Errorf("round %d: acknowledged content was replaced by what the broken connection had sent", i)
@@ -184,16 +215,20 @@ func TestSentAgainWhileHeld(t *testing.T) {
 	}
 }
 
-// trouble runs work for a while, meanwhile holding writes and cutting the lines. It returns the number of cuts.
+// trouble runs work for a while, meanwhile holding writes and cutting the lines. It returns the
+// number of cuts.
 func trouble(t *testing.T, ctx context.Context, g *intercept.Group, lines []*line, rng *rand.Rand, work func(context.Context)) (cuts int) {
 	ctx, stop := context.WithTimeout(ctx, time.Duration(300+rng.IntN(500))*time.Millisecond)
 	defer stop()
+
 	var all sync.WaitGroup
 	seed := rng.Uint64()
 	all.Go(func() { commit(t, ctx, g, rand.New(rand.NewPCG(seed, 2))) })
 	all.Go(func() { work(ctx) })
+
 	for ctx.Err() == nil {
 		time.Sleep(time.Duration(rng.IntN(30)) * time.Millisecond)
+
 		switch rng.IntN(8) {
 		case 0, 1:
 			g.Hold()
@@ -208,6 +243,7 @@ func trouble(t *testing.T, ctx context.Context, g *intercept.Group, lines []*lin
 			cuts++
 		}
 	}
+
 	g.Release()
 	g.SetHardThrottle(false)
 	g.SetThrottle(false)
@@ -222,6 +258,7 @@ func commit(t *testing.T, ctx context.Context, g *intercept.Group, rng *rand.Ran
 		if err != nil {
 			return // the round is over
 		}
+
 		time.Sleep(time.Duration(rng.IntN(200)) * time.Millisecond)
 		p := ident.Point{Group: g.ID(), Timeline: g.Timeline(), End: e.End()}
 		if err := g.MarkSent(e, p); err != nil {
@@ -229,6 +266,7 @@ func commit(t *testing.T, ctx context.Context, g *intercept.Group, rng *rand.Ran
 		} else if err := g.Committed(e, p, nil); err != nil {
 			t.Error(err)
 		}
+
 		e.Release()
 	}
 }

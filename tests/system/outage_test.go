@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestGuideOutage follows the page about a standby site that is gone. Meanwhile the write log overflows and the gateway is killed.
+// TestGuideOutage follows the page about a standby site that is gone. Meanwhile the write log
+// overflows and the gateway is killed.
 //
 //weir:extra
 func TestGuideOutage(t *testing.T) {
@@ -24,10 +25,12 @@ func TestGuideOutage(t *testing.T) {
 	write := func() { run(t, ctx, "qemu-io", "-f", "raw", nbdURI(gw, "web"), "-c", "write -P 7 0 24M") }
 	weir(t, ctx, gw, "disk", "add", "web", "raw", disk)
 	waitDisks(t, ctx, gw, "web")
+
 	testenv.Eventually(t, "the gateway sees the disk", func() error {
 		_, err := gw.Metric(ctx, "weir_disk_clean", nil)
 		return err
 	})
+
 	g := guide.Follow(t, ctx, weirBinary, "../runbooks/outage.md")
 	g.On("gw", gw.Data)
 	g.On("p1", node.Data)
@@ -36,6 +39,7 @@ func TestGuideOutage(t *testing.T) {
 	if err := node.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	before := time.Now()
 	write()
 	written := time.Now()
@@ -44,14 +48,17 @@ func TestGuideOutage(t *testing.T) {
 		"…", "raw web p1:/srv/standby/web.img unknown 1 …", "…")
 	g.AwaitAside("gw$ weir alert list", 0, "…", "ERROR provider_unreachable main, since …",
 		"no provider has been reachable since …; the writes of the last 1s are on this gateway only", "…")
+
 	for _, name := range []string{"weir_provider_reachable", "weir_node_reachable"} {
 		if v, err := gw.Metric(ctx, name, nil); v != 0 || err != nil {
 			t.Errorf("%s: %v, %v", name, v, err)
 		}
 	}
+
 	for range 4 {
 		write()
 	}
+
 	wantOldestWrite(t, ctx, gw, before, written)
 	weir(t, ctx, gw, "volume", "resize", "web", "40M")
 	g.Aside("gw$ weir snapshot create web@now", 3, "committing: waiting: group main: no provider has been reachable since …",
@@ -61,6 +68,7 @@ func TestGuideOutage(t *testing.T) {
 	if err := gw.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	gw = start(t, ctx, gw.Spec)
 	wantOldestWrite(t, ctx, gw, before, written)
 	if out := weir(t, ctx, gw, "status"); !strings.Contains(out, "disks: not known") || strings.Contains(out, "weir disk add") {
@@ -72,13 +80,16 @@ func TestGuideOutage(t *testing.T) {
 	g.AwaitAside("gw$ weir status --check", 0, "weir gw (gateway): ok", "…", "group main: replication on, point 1, lag none", "…")
 	sameAsVolume(t, gw, "web", disk)
 	g.AwaitAside("p1$ weir status", 0, "…", "group gw/main: replication on, point 1, lag none", "gateway gw is online; newest point …", "…")
+
 	if err := gw.Stop(); err != nil {
 		t.Fatal(err)
 	}
+
 	g.AwaitAside("p1$ weir status --check", 0, "weir p1 (provider): ok", "…", "gateway gw was stopped 1s ago; newest point …", "…")
 }
 
-// startTwoSites starts a cluster of one node, and a gateway with a small log that does not wait with its alert.
+// startTwoSites starts a cluster of one node, and a gateway with a small log that does not wait
+// with its alert.
 func startTwoSites(t *testing.T, ctx context.Context) (node, gateway *harness.Daemon) {
 	t.Helper()
 	c := &cluster{dir: t.TempDir()}
@@ -92,7 +103,8 @@ func startTwoSites(t *testing.T, ctx context.Context) (node, gateway *harness.Da
 		"--nbd", "127.0.0.1:0", "--iscsi", "127.0.0.1:0", "--admin", admin, "--volume", "web:32M", "--log-budget", "64M", "--epoch-bytes", "8M"}))
 }
 
-// wantOldestWrite checks that the log has overflowed, and that the lag counts from between two moments.
+// wantOldestWrite checks that the log has overflowed, and that the lag counts from between two
+// moments.
 func wantOldestWrite(t *testing.T, ctx context.Context, gw *harness.Daemon, from, to time.Time) {
 	t.Helper()
 	least := time.Since(to).Seconds()

@@ -28,7 +28,8 @@ func (c *roundCounter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// awaitGuest waits longer than testenv.Until, because an emulated guest on a busy machine can take minutes to boot.
+// awaitGuest waits longer than testenv.Until, because an emulated guest on a busy machine can take
+// minutes to boot.
 func awaitGuest(t *testing.T, state string, reached func() bool) {
 	t.Helper()
 	for minutes := range 10 {
@@ -41,8 +42,9 @@ func awaitGuest(t *testing.T, state string, reached func() bool) {
 	t.Fatalf("waited in vain until the guest %s", state)
 }
 
-// A Linux guest works on ext4 over iSCSI, with the initiator's default settings, while the primary loses power and while both gateways are
-// upgraded in turn. It sees no I/O error, its files are intact, and e2fsck finds nothing.
+// A Linux guest works on ext4 over iSCSI, with the initiator's default settings, while the primary
+// loses power and while both gateways are upgraded in turn. It sees no I/O error, its files are
+// intact, and e2fsck finds nothing.
 //
 //weir:full-only
 func TestPairServesLinux(t *testing.T) {
@@ -52,17 +54,21 @@ func TestPairServesLinux(t *testing.T) {
 	if r == nil {
 		return
 	}
+
 	r.join(r.b, r.initPair())
 	r.paired()
 
 	control := listen(t)
 	defer func() { _ = control.Close() }()
+
 	var done, ended atomic.Bool
 	go answerDone(control, &done)
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()
+
 	var steps api.AttachSteps
 	r.must(json.Unmarshal([]byte(r.onPrimary("volume", "attach", "v", "--json")), &steps))
+
 	login := shellFunction("iscsi_attach", findRecipe(t, steps, "Linux over iSCSI").Lines)
 	var rounds roundCounter
 	result := make(chan error, 1)
@@ -72,6 +78,7 @@ func TestPairServesLinux(t *testing.T) {
 		result <- err
 		ended.Store(true)
 	}()
+
 	works := func(after string) {
 		t.Helper()
 		for range 2 {
@@ -83,6 +90,7 @@ func TestPairServesLinux(t *testing.T) {
 		}
 		testenv.Progress(t, "the guest works after %s", after)
 	}
+
 	works("its start")
 
 	primary, secondary := r.paired()
@@ -94,6 +102,7 @@ func TestPairServesLinux(t *testing.T) {
 	// No release has pairs yet, so the new version is a copy of the same program.
 	updated := filepath.Join(r.dir, "weir-updated")
 	run(t, ctx, "cp", weirBinary, updated)
+
 	update := func(m *pairMember) {
 		m.stop()
 		m.spec.Args[slices.Index(m.spec.Args, weirBinary)] = updated
@@ -101,6 +110,7 @@ func TestPairServesLinux(t *testing.T) {
 		r.paired()
 		works("the update of " + m.name)
 	}
+
 	primary, secondary = r.paired()
 	update(secondary)
 	r.onPrimary("pair", "switch")

@@ -24,7 +24,8 @@ const (
 	pairHostPace    = 20 * time.Millisecond
 )
 
-// pairHostFlags create the volumes of a pairHost: one for NBD, one for iSCSI, and one for the counter.
+// pairHostFlags create the volumes of a pairHost: one for NBD, one for iSCSI, and one for the
+// counter.
 var pairHostFlags = []string{"--volume", "n:4M", "--volume", "i:4M", "--volume", "counter:1M"}
 
 type hostConnection interface {
@@ -33,8 +34,9 @@ type hostConnection interface {
 	Close() error
 }
 
-// reconnecting is a volume as a host's driver sees it: after a broken connection it connects again, and repeats the unanswered requests.
-// It has no timeout for requests, so it depends on the new primary to reset a dead connection.
+// reconnecting is a volume as a host's driver sees it: after a broken connection it connects again,
+// and repeats the unanswered requests. It has no timeout for requests, so it depends on the new
+// primary to reset a dead connection.
 type reconnecting struct {
 	host *pairHost
 	dial func() (hostConnection, error)
@@ -47,10 +49,12 @@ type reconnecting struct {
 func (d *reconnecting) connection(broken hostConnection) (hostConnection, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if d.conn != nil && d.conn == broken {
 		_ = d.conn.Close()
 		d.conn = nil
 	}
+
 	for d.conn == nil {
 		conn, err := d.dial()
 		if err == nil {
@@ -59,17 +63,20 @@ func (d *reconnecting) connection(broken hostConnection) (hostConnection, error)
 			return nil, err
 		}
 	}
+
 	return d.conn, nil
 }
 
 func (d *reconnecting) do(request func(hostConnection) error) error {
 	defer d.host.notePause(time.Now())
+
 	var broken hostConnection
 	for {
 		conn, err := d.connection(broken)
 		if err != nil {
 			return err
 		}
+
 		switch err = request(conn); {
 		case errors.Is(err, errLost):
 			broken = conn
@@ -108,8 +115,8 @@ func (d *reconnecting) ReadAt(p []byte, off int64) error {
 	})
 }
 
-// pairHost runs the stamped workload at the service address. It also writes a counter, and checks that no read returns a value below one
-// that was acknowledged before the read began.
+// pairHost runs the stamped workload at the service address. It also writes a counter, and checks
+// that no read returns a value below one that was acknowledged before the read began.
 type pairHost struct {
 	rig            *pairRig
 	ctx            context.Context
@@ -130,17 +137,26 @@ func newPairHost(r *pairRig, rng *rand.Rand) *pairHost {
 	ctx, cancel := context.WithCancel(r.ctx)
 	h := &pairHost{rig: r, ctx: ctx, rng: rng, history: stamp.NewHistory(rng.Uint64())}
 	r.t.Cleanup(cancel)
+
 	overNBD := func(volume string) *reconnecting {
-		return &reconnecting{host: h, dial: func() (hostConnection, error) {
-			c, err := client.Dial(pairNBD, volume)
-			return nbdDevice{c}, err
-		}}
+		return &reconnecting{
+			host: h,
+			dial: func() (hostConnection, error) {
+				c, err := client.Dial(pairNBD, volume)
+				return nbdDevice{c}, err
+			},
+		}
 	}
+
 	h.counter, h.volumes[0] = overNBD("counter"), overNBD("n")
-	h.volumes[1] = &reconnecting{host: h, dial: func() (hostConnection, error) {
-		s, err := initiator.Dial(ctx, pairISCSI, "iqn.2026-11.io.weir:i", initiator.Options{})
-		return iscsiDevice{s}, err
-	}}
+	h.volumes[1] = &reconnecting{
+		host: h,
+		dial: func() (hostConnection, error) {
+			s, err := initiator.Dial(ctx, pairISCSI, "iqn.2026-11.io.weir:i", initiator.Options{})
+			return iscsiDevice{s}, err
+		},
+	}
+
 	return h
 }
 
@@ -164,7 +180,14 @@ func (h *pairHost) longestPause() time.Duration { return time.Duration(h.pause.S
 func (h *pairHost) start() {
 	ctx, stop := context.WithCancel(h.ctx)
 	h.stopWorkload = stop
-	w := stamp.Workload{Seed: h.rng.Uint64(), InFlight: 3, Blocks: pairVolumeBytes / stamp.BlockSize, Pause: pairHostPace}
+
+	w := stamp.Workload{
+		Seed:     h.rng.Uint64(),
+		InFlight: 3,
+		Blocks:   pairVolumeBytes / stamp.BlockSize,
+		Pause:    pairHostPace,
+	}
+
 	h.workers.Go(func() { h.fail(w.Run(ctx, h.history, []stamp.Device{h.volumes[0], h.volumes[1]}, []uint32{0, 1})) })
 	for _, request := range []func() error{h.count, func() error { return h.checkCounter(h.counter) }} {
 		h.workers.Go(func() {
@@ -197,8 +220,9 @@ func (h *pairHost) checkCounter(r stamp.Reader) error {
 	return nil
 }
 
-// readFrom connects to a gateway's own address, which stays valid when the service address moves. Each call of read starts one read of the
-// counter there, which must either return a current value or end with the connection.
+// readFrom connects to a gateway's own address, which stays valid when the service address moves.
+// Each call of read starts one read of the counter there, which must either return a current value
+// or end with the connection.
 func (h *pairHost) readFrom(m *pairMember) (read, hangUp func()) {
 	c, err := client.Dial(m.addr+":10809", "counter")
 	if err != nil { // the roles have just changed
@@ -229,10 +253,12 @@ func (h *pairHost) progress(n uint64) {
 	h.await("the host's writes are acknowledged", func() bool { return h.acknowledged.Load() >= want })
 }
 
-// stopAndCheck ends the workload once all its requests are answered, and checks that the volumes have every write.
+// stopAndCheck ends the workload once all its requests are answered, and checks that the volumes
+// have every write.
 func (h *pairHost) stopAndCheck() {
 	h.rig.t.Helper()
 	h.stopWorkload()
+
 	s := stamp.State{}
 	var done atomic.Bool
 	go func() {
@@ -243,9 +269,11 @@ func (h *pairHost) stopAndCheck() {
 		}
 		h.fail(h.checkCounter(h.counter))
 	}()
+
 	h.await("all requests of the host are answered", done.Load)
 	if err := h.history.Check(s, stamp.ProcessDeath()); err != nil {
 		h.rig.t.Fatalf("acknowledged writes are lost: %v", err)
 	}
+
 	h.history.Continue(s)
 }

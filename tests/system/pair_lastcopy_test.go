@@ -27,8 +27,8 @@ func (r *pairRig) killBoth() {
 	r.a.kill()
 }
 
-// drainLog writes p to the start of v until an overflow has freed most of the log. A gateway whose log is half full does not wait for its
-// partner's copy of a damaged block.
+// drainLog writes p to the start of v until an overflow has freed most of the log. A gateway whose
+// log is half full does not wait for its partner's copy of a damaged block.
 func (r *pairRig) drainLog(p []byte) {
 	primary, _ := r.paired()
 	gateway, err := primary.client()
@@ -53,12 +53,14 @@ func (r *pairRig) checkVolume(want []byte) {
 		}
 		return err
 	})
+
 	if !bytes.Equal(got, want) {
 		r.t.Fatal("the volume has wrong data")
 	}
 }
 
-// checkProviderCatchesUp starts the provider, unless it is running, and compares its content with the pair's.
+// checkProviderCatchesUp starts the provider, unless it is running, and compares its content with
+// the pair's.
 func (r *pairRig) checkProviderCatchesUp() {
 	r.t.Helper()
 	r.startProvider()
@@ -78,7 +80,8 @@ func (m *pairMember) glob(pattern string) []string {
 
 func (m *pairMember) remove(dir string) { m.rig.must(os.RemoveAll(filepath.Join(m.spec.Data, dir))) }
 
-// awaitProblem waits until the gateway reports a problem with the text, and that no takeover is possible.
+// awaitProblem waits until the gateway reports a problem with the text, and that no takeover is
+// possible.
 func (m *pairMember) awaitProblem(text string) {
 	m.rig.t.Helper()
 	testenv.Eventually(m.rig.t, m.name+" reports "+text, func() error {
@@ -108,7 +111,8 @@ func (m *pairMember) flip(pattern string, content []byte) {
 	})
 }
 
-// After a loss of power, the gateway that starts first has lost its groups. It wins the vote, and hands the role back.
+// After a loss of power, the gateway that starts first has lost its groups. It wins the vote, and
+// hands the role back.
 //
 //weir:extra
 func TestPairKeepsTheOnlyCompleteCopy(t *testing.T) {
@@ -116,6 +120,7 @@ func TestPairKeepsTheOnlyCompleteCopy(t *testing.T) {
 	if r == nil {
 		return
 	}
+
 	r.must(r.provider.Stop())
 	want := r.fillVolume(1)
 	r.paired()
@@ -130,8 +135,8 @@ func TestPairKeepsTheOnlyCompleteCopy(t *testing.T) {
 	r.checkEqual()
 }
 
-// A secondary whose port is taken reports that, and a switch is refused. If it gets the role anyway, it sends nothing to the provider
-// and hands the role back.
+// A secondary whose port is taken reports that, and a switch is refused. If it gets the role
+// anyway, it sends nothing to the provider and hands the role back.
 //
 //weir:full-only
 func TestPairWithASecondaryThatCannotStart(t *testing.T) {
@@ -140,15 +145,18 @@ func TestPairWithASecondaryThatCannotStart(t *testing.T) {
 	if r == nil {
 		return
 	}
+
 	primary, secondary := r.paired()
 	secondary.stop()
 	r.background(r.net.On(secondary.name, "qemu-nbd", "--persistent", "--format", "raw", "--bind", secondary.addr, "null-co://")...)
 	testenv.Until(t, "the port is taken", func() bool { return run(t, r.ctx, r.net.On(secondary.name, "ss", "-Htln", "sport = 10809")...) != "" })
 	secondary.start()
 	primary.awaitProblem("port for NBD")
+
 	if out, err := primary.try("pair", "switch"); err == nil {
 		t.Fatalf("the switch is not refused: %s", out)
 	}
+
 	r.must(r.net.Cut(r.ctx, primary.name, r.net.Address("p1")))
 	want := r.fillVolume(1)
 	r.paired()
@@ -166,6 +174,7 @@ func TestPairKeepsItsIdentity(t *testing.T) {
 	if r == nil {
 		return
 	}
+
 	r.killBoth()
 	r.b.remove("gateway.json")
 	r.b.remove("gateway.json.backup")
@@ -176,8 +185,9 @@ func TestPairKeepsItsIdentity(t *testing.T) {
 	r.checkProviderCatchesUp()
 }
 
-// A group that both gateways have lost does not stop the others. If only the primary has lost it, and has served hosts since, the
-// resync keeps the secondary's copy, and the runbook's steps bring it back.
+// A group that both gateways have lost does not stop the others. If only the primary has lost it,
+// and has served hosts since, the resync keeps the secondary's copy, and the runbook's steps bring
+// it back.
 //
 //weir:full-only
 func TestPairWithALostGroup(t *testing.T) {
@@ -185,10 +195,12 @@ func TestPairWithALostGroup(t *testing.T) {
 	if r == nil {
 		return
 	}
+
 	for _, name := range []string{"broken", "intact"} {
 		r.onPrimary("group", "create", name)
 		r.onPrimary("volume", "create", name, "1M", "--group", name)
 	}
+
 	r.must(r.provider.Stop())
 	want := r.fillVolume(1)
 	r.paired()
@@ -205,10 +217,12 @@ func TestPairWithALostGroup(t *testing.T) {
 	primary.remove("groups/main")
 	r.repair()
 	r.paired()
+
 	kept := secondary.glob("groups/*+kept-*")
 	if len(kept) != 1 {
 		t.Fatalf("the secondary has kept %q", kept)
 	}
+
 	secondary.stop()
 	primary.await(api.PairPrimary, api.PairAlone)
 	primary.stop()
@@ -219,8 +233,8 @@ func TestPairWithALostGroup(t *testing.T) {
 	r.onPrimary("pair", "verify")
 }
 
-// Unsent blocks are damaged in the log and in the base of the gateway that takes over. It does not replicate them as lost, and fetches
-// them before the resync overwrites the good copies.
+// Unsent blocks are damaged in the log and in the base of the gateway that takes over. It does not
+// replicate them as lost, and fetches them before the resync overwrites the good copies.
 //
 //weir:full-only
 func TestPairRepairsFromThePartner(t *testing.T) {
@@ -228,16 +242,19 @@ func TestPairRepairsFromThePartner(t *testing.T) {
 	if r == nil {
 		return
 	}
+
 	r.must(r.provider.Stop())
 	want := r.fillVolume(1)
 	for range 10 { // pushes the rest of the volume out of the log
 		r.withVolume(func(c *nbd.Client) error { return c.WriteAt(want[:4<<20], 0, true) })
 	}
+
 	r.drainLog(want[:512<<10])
 	copy(want, "only in the log")
 	for _, off := range []int64{0, 8192} {
 		r.withVolume(func(c *nbd.Client) error { return c.WriteAt(want[off:][:4096], off, true) })
 	}
+
 	primary, secondary := r.paired()
 	secondary.flip("groups/main/log-*.seg", want[:4096])
 	secondary.flip("groups/main/base-*.raw", want[7<<20:][:4096])
@@ -251,8 +268,8 @@ func TestPairRepairsFromThePartner(t *testing.T) {
 	r.checkProviderCatchesUp()
 }
 
-// The gateway that takes over has lost the end of its log, a whole group with its record, and a block of a clone. Its partner is off,
-// so it cannot know. The resync keeps the partner's copies.
+// The gateway that takes over has lost the end of its log, a whole group with its record, and a
+// block of a clone. Its partner is off, so it cannot know. The resync keeps the partner's copies.
 //
 //weir:full-only
 func TestPairKeepsWhatWasLostUnnoticed(t *testing.T) {
@@ -260,6 +277,7 @@ func TestPairKeepsWhatWasLostUnnoticed(t *testing.T) {
 	if r == nil {
 		return
 	}
+
 	r.onPrimary("group", "create", "other")
 	r.onPrimary("snapshot", "create", "v@s")
 	r.onPrimary("wait", "--all")
@@ -271,15 +289,18 @@ func TestPairKeepsWhatWasLostUnnoticed(t *testing.T) {
 	r.onPrimary("pair", "switch") // completes the checksums of the clone
 	primary, secondary := r.paired()
 	older := damagetest.Read(t, secondary.spec.Data, 4*pairOperationBytes)
+
 	for range 2 {
 		r.withVolume(func(c *nbd.Client) error { return c.WriteAt(content, 0, true) })
 	}
+
 	r.killBoth()
 	for path, b := range older {
 		if strings.HasPrefix(path, "groups/main/log-") {
 			r.must(os.WriteFile(filepath.Join(secondary.spec.Data, path), b, 0o600))
 		}
 	}
+
 	secondary.flip("clones/*.data", content)
 	secondary.remove("groups/other")
 	secondary.remove("group-records")
@@ -287,11 +308,13 @@ func TestPairKeepsWhatWasLostUnnoticed(t *testing.T) {
 	secondary.await(api.PairPrimary, api.PairAlone)
 	primary.start()
 	r.paired()
+
 	for _, files := range [][]string{secondary.glob("pair/saved/*/groups/main/*"), primary.glob("groups/main+kept-*/*"), primary.glob("clones+kept-*/*")} {
 		if !slices.ContainsFunc(files, func(path string) bool { return fileContains(path, string(content)) }) {
 			t.Errorf("the write is not in %q", files)
 		}
 	}
+
 	if primary.glob("groups/other+kept-*/checkpoint") == nil || secondary.glob("pair/saved/*/group-records/*") == nil {
 		t.Error("the lost group was not kept")
 	}
@@ -300,7 +323,8 @@ func TestPairKeepsWhatWasLostUnnoticed(t *testing.T) {
 	}
 }
 
-// background runs a program until the test ends, and returns its input and the file with its output.
+// background runs a program until the test ends, and returns its input and the file with its
+// output.
 func (r *pairRig) background(words ...string) (input io.Writer, output string) {
 	log, err := os.CreateTemp(r.dir, "output")
 	r.must(err)
@@ -317,8 +341,9 @@ func fileContains(path, text string) bool {
 	return bytes.Contains(b, []byte(text))
 }
 
-// QEMU waits for a reply from a frozen primary, so it has no timer. All machines drop the packets that connection tracking calls
-// invalid. Whether a wrong sequence number is invalid depends on the connection's random one, so the takeover is repeated.
+// QEMU waits for a reply from a frozen primary, so it has no timer. All machines drop the packets
+// that connection tracking calls invalid. Whether a wrong sequence number is invalid depends on the
+// connection's random one, so the takeover is repeated.
 //
 //weir:full-only
 func TestPairServesQEMUBehindAFirewall(t *testing.T) {
@@ -327,10 +352,12 @@ func TestPairServesQEMUBehindAFirewall(t *testing.T) {
 	if r == nil {
 		return
 	}
+
 	const firewall = "add table inet f; add chain inet f in { type filter hook input priority 0; }; add rule inet f in ct state invalid drop"
 	for _, name := range pairMachines { // QEMU runs on the provider's machine
 		run(t, r.ctx, r.net.On(name, "nft", firewall)...)
 	}
+
 	options := regexp.MustCompile(`driver=nbd,[^'\s]*`).FindString(r.onPrimary("volume", "attach", "v"))
 	orders, output := r.background(r.net.On("p1", "stdbuf", "-oL", "qemu-io", "--image-opts", options)...)
 	var want []byte
@@ -341,6 +368,7 @@ func TestPairServesQEMUBehindAFirewall(t *testing.T) {
 		r.must(err)
 		return func() bool { return fileContains(output, fmt.Sprintf("wrote 4096/4096 bytes at offset %d\n", off)) }
 	}
+
 	for round := range 6 {
 		testenv.Progress(t, "takeover %d", round)
 		testenv.Until(t, "QEMU has written", write())
@@ -351,12 +379,14 @@ func TestPairServesQEMUBehindAFirewall(t *testing.T) {
 		r.powerOff(primary)
 		r.repair()
 	}
+
 	_, err := fmt.Fprintln(orders, "quit")
 	r.must(err)
 	r.checkVolume(want)
 }
 
-// awaitConnectionIsKnown waits until the host's session has lasted for several heartbeats, which report it to the secondary.
+// awaitConnectionIsKnown waits until the host's session has lasted for several heartbeats, which
+// report it to the secondary.
 func (r *pairRig) awaitConnectionIsKnown(primary *pairMember) {
 	var last float64
 	beats := 0

@@ -56,14 +56,15 @@ func (r *pairRig) readVolume() []byte {
 	return content
 }
 
-// failAt runs an operation on the primary, which loses power when the operation reports the step, or else at its end. failAt returns when
-// the pair is in sync again with the other primary.
+// failAt runs an operation on the primary, which loses power when the operation reports the step,
+// or else at its end. failAt returns when the pair is in sync again with the other primary.
 func (r *pairRig) failAt(step string, operation func(c *client.Client, report func(api.Progress)) error) {
 	r.t.Helper()
 	primary, secondary := r.paired()
 	c, err := primary.client()
 	r.must(err)
 	defer c.Close()
+
 	reached := make(chan struct{})
 	signal := sync.OnceFunc(func() { close(reached) })
 	ended := make(chan error, 1)
@@ -74,12 +75,14 @@ func (r *pairRig) failAt(step string, operation func(c *client.Client, report fu
 			}
 		})
 	}()
+
 	select {
 	case <-reached:
 	case err := <-ended:
 		r.must(err)
 		r.t.Logf("the operation has ended without a report of %q", step)
 	}
+
 	primary.signal(syscall.SIGSTOP) // at once, because cutting the network takes longer than most steps
 	r.powerOff(primary)
 	secondary.await(api.PairPrimary, api.PairAlone)
@@ -87,7 +90,8 @@ func (r *pairRig) failAt(step string, operation func(c *client.Client, report fu
 	r.paired()
 }
 
-// After a takeover during a revert, the volume has either its former content or all of the reverted one.
+// After a takeover during a revert, the volume has either its former content or all of the reverted
+// one.
 //
 //weir:full-only
 func TestPairTakeoverDuringRevert(t *testing.T) {
@@ -95,8 +99,10 @@ func TestPairTakeoverDuringRevert(t *testing.T) {
 	if r == nil {
 		return
 	}
+
 	good := r.fillVolume(1)
 	r.onPrimary("snapshot", "create", "v@good")
+
 	const commit = "committing the revert"
 	for i, step := range []string{"keeping the present state", "fetching what differs", "writing", commit} {
 		testenv.Progress(t, "takeover at %q", step)
@@ -105,6 +111,7 @@ func TestPairTakeoverDuringRevert(t *testing.T) {
 			_, err := c.Revert(r.ctx, "main", api.RevertRequest{Volume: "v", Point: "good"}, report)
 			return err
 		})
+
 		if got := r.readVolume(); !bytes.Equal(got, good) {
 			if !bytes.Equal(got, bad) || step == commit {
 				t.Fatalf("the volume is partly reverted, or a finished revert is lost")
@@ -112,17 +119,19 @@ func TestPairTakeoverDuringRevert(t *testing.T) {
 			t.Log("the revert had not begun to write")
 			r.onPrimary("volume", "revert", "v@good")
 		}
+
 		if !bytes.Equal(r.readVolume(), good) {
 			t.Fatal("the volume does not have the snapshot's content")
 		}
+
 		r.onPrimary("wait", "--all")
 		r.onPrimary("verify")
 		r.checkEqual()
 	}
 }
 
-// After a takeover during a cutover, the new primary either serves the host or finishes the cutover. The disk gets every acknowledged
-// write, and the source then refuses writes.
+// After a takeover during a cutover, the new primary either serves the host or finishes the
+// cutover. The disk gets every acknowledged write, and the source then refuses writes.
 //
 //weir:full-only
 func TestPairTakeoverDuringCutover(t *testing.T) {
@@ -130,6 +139,7 @@ func TestPairTakeoverDuringCutover(t *testing.T) {
 	if r == nil {
 		return
 	}
+
 	for i, step := range []string{"drain", "hold", "commit", "verify", "fence", "promote"} {
 		testenv.Progress(t, "takeover at %q", step)
 		disk := filepath.Join(r.dir, "disk-"+step)
@@ -137,13 +147,16 @@ func TestPairTakeoverDuringCutover(t *testing.T) {
 		r.onPrimary("wait", "v")
 		r.onPrimary("migrate", "start")
 		content := r.fillVolume(byte(1 + 2*i))
+
 		r.failAt(step, func(c *client.Client, report func(api.Progress)) error {
 			_, err := c.Cutover(r.ctx, "main", report)
 			return err
 		})
+
 		var m api.Migration
 		r.must(json.Unmarshal([]byte(r.onPrimary("migrate", "status", "--json")), &m))
 		t.Logf("the migration is %s", m.State)
+
 		if m.State == "following" {
 			if step == "promote" {
 				t.Fatal("the cutover was rolled back after its point of no return")
@@ -152,13 +165,16 @@ func TestPairTakeoverDuringCutover(t *testing.T) {
 		} else {
 			r.checkRefusesWrites()
 		}
+
 		if m.State != "done" {
 			r.onPrimary("migrate", "cutover")
 		}
+
 		r.checkRefusesWrites()
 		if got, err := os.ReadFile(disk); err != nil || !bytes.Equal(got, content) {
 			t.Fatalf("the disk lacks acknowledged writes (%v)", err)
 		}
+
 		r.onPrimary("group", "takeover", "main")
 		r.checkEqual()
 	}

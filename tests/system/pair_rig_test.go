@@ -33,12 +33,14 @@ const (
 	pairISCSI = harness.SpareAddress + ":3260"
 )
 
-// The default is longer than the product's, so that a busy machine does not break the link between two steps of a test.
+// The default is longer than the product's, so that a busy machine does not break the link between
+// two steps of a test.
 var pairTimeout = flag.Duration("pair-timeout", 4*time.Second, "the setting pair.timeout in the tests of pairs; use 1s to measure pauses")
 
 var pairMachines = []string{"a", "b", "p1"}
 
-// pairRig is two gateways and a provider node, each on a machine of a harness.Network. The test runs in the hub, and is the host.
+// pairRig is two gateways and a provider node, each on a machine of a harness.Network. The test
+// runs in the hub, and is the host.
 type pairRig struct {
 	t        *testing.T
 	ctx      context.Context
@@ -48,7 +50,8 @@ type pairRig struct {
 	a, b     *pairMember
 }
 
-// newPairRig starts the provider and a single gateway with the given flags. Outside the hub it runs the test again there, and returns nil.
+// newPairRig starts the provider and a single gateway with the given flags. Outside the hub it runs
+// the test again there, and returns nil.
 func newPairRig(t *testing.T, flags ...string) *pairRig {
 	t.Helper()
 	net := harness.InHub(pairMachines...)
@@ -58,12 +61,14 @@ func newPairRig(t *testing.T, flags ...string) *pairRig {
 		inNetwork(t, pairMachines)
 		return nil
 	}
+
 	r := &pairRig{t: t, ctx: testContext(t, parentLimit), net: net, dir: t.TempDir()}
 	certs, provider := filepath.Join(r.dir, "certs"), net.Address("p1")+":8481"
 	run(t, r.ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", "p1", "--gateways", "gw,dr")
 	r.startProvider()
 	config := filepath.Join(r.dir, "gateway.yaml")
 	r.must(os.WriteFile(config, fmt.Appendf(nil, "log_budget: 32M\nepoch_bytes: 8M\npair: {timeout: %v}\n", *pairTimeout), 0o600))
+
 	member := func(name string) *pairMember {
 		m := &pairMember{rig: r, name: name, addr: net.Address(name)}
 		m.spec = r.spec(name, append([]string{"gateway", "--config", config, "--providers", provider, "--nbd", ":10809", "--iscsi", ":3260",
@@ -72,6 +77,7 @@ func newPairRig(t *testing.T, flags ...string) *pairRig {
 		t.Cleanup(m.end)
 		return m
 	}
+
 	r.a, r.b = member("a"), member("b")
 	r.must(os.MkdirAll(r.a.spec.Data, 0o700))
 	run(t, r.ctx, "cp", "-a", filepath.Join(certs, "gw"), filepath.Join(r.a.spec.Data, "certs"))
@@ -90,7 +96,12 @@ func (r *pairRig) startProvider() {
 
 func (r *pairRig) spec(name string, args ...string) harness.Spec {
 	words := r.net.On(name, append([]string{weirBinary}, args...)...)
-	return harness.Spec{Binary: words[0], Args: words[1:], Data: filepath.Join(r.dir, name, "data"), Log: filepath.Join(r.dir, name+".log")}
+	return harness.Spec{
+		Binary: words[0],
+		Args:   words[1:],
+		Data:   filepath.Join(r.dir, name, "data"),
+		Log:    filepath.Join(r.dir, name+".log"),
+	}
 }
 
 func (r *pairRig) must(err error) {
@@ -129,11 +140,12 @@ func (r *pairRig) paired() (primary, secondary *pairMember) {
 		}
 		return primary.checkStarted()
 	})
+
 	return primary, secondary
 }
 
-// onPrimary runs a command on the primary of the pair in sync. On a busy machine a missed heartbeat can end the generation at any time,
-// so the command is repeated if that has happened.
+// onPrimary runs a command on the primary of the pair in sync. On a busy machine a missed heartbeat
+// can end the generation at any time, so the command is repeated if that has happened.
 func (r *pairRig) onPrimary(args ...string) (out string) {
 	r.t.Helper()
 	testenv.Eventually(r.t, "weir "+strings.Join(args, " "), func() (err error) {
@@ -146,13 +158,16 @@ func (r *pairRig) onPrimary(args ...string) (out string) {
 		}
 		return err
 	})
+
 	return out
 }
 
-// checkEqual waits until the two data directories have the same mirrored files. No host may be writing.
+// checkEqual waits until the two data directories have the same mirrored files. No host may be
+// writing.
 func (r *pairRig) checkEqual() {
 	r.t.Helper()
 	r.paired()
+
 	testenv.Eventually(r.t, "the data directories are equal", func() error {
 		a, errA := mirroredFiles(r.a.spec.Data)
 		b, errB := mirroredFiles(r.b.spec.Data)
@@ -183,11 +198,13 @@ func mirroredFiles(dir string) (map[string]string, error) {
 			files[path] = "a directory"
 			return nil
 		}
+
 		f, err := os.Open(filepath.Join(dir, path))
 		if err != nil {
 			return err
 		}
 		defer func() { _ = f.Close() }()
+
 		h := xxh3.New()
 		n, err := io.Copy(h, f)
 		files[path] = fmt.Sprintf("%d bytes with the hash %x", n, h.Sum64())
@@ -195,7 +212,8 @@ func mirroredFiles(dir string) (map[string]string, error) {
 	})
 }
 
-// pairMember is one gateway of the pair. Like a service manager, it restarts a process that has ended by itself.
+// pairMember is one gateway of the pair. Like a service manager, it restarts a process that has
+// ended by itself.
 type pairMember struct {
 	rig        *pairRig
 	name, addr string
@@ -226,6 +244,7 @@ func (m *pairMember) launchLocked() {
 		m.rig.t.Error(err)
 		return
 	}
+
 	go func() {
 		<-d.Exited()
 		time.AfterFunc(pairRestartDelay, func() {
@@ -308,7 +327,8 @@ func (m *pairMember) status() (api.Pair, error) {
 	return c.Pair(ctx)
 }
 
-// checkStarted returns an error while the gateway refuses commands because it is starting. It reports its role before that has ended.
+// checkStarted returns an error while the gateway refuses commands because it is starting. It
+// reports its role before that has ended.
 func (m *pairMember) checkStarted() error {
 	c, err := m.client()
 	if err != nil {
@@ -323,7 +343,8 @@ func (m *pairMember) checkStarted() error {
 	return nil
 }
 
-// await waits until the gateway reports the role and one of the states. A primary must also have started.
+// await waits until the gateway reports the role and one of the states. A primary must also have
+// started.
 func (m *pairMember) await(role string, states ...string) {
 	m.rig.t.Helper()
 	testenv.Eventually(m.rig.t, fmt.Sprint(m.name, " is ", role, states), func() error {

@@ -73,7 +73,8 @@ var inEverySample = []string{
 // irreplaceable matches the files that have no second copy on their gateway, and cannot be rebuilt.
 var irreplaceable = regexp.MustCompile(`^(admin/(users.json|audit/)|access/key|certs/|web/|nbd-tls/|members)`)
 
-// pairSweep is a pair whose provider is off, so that the partner has the only other copy of each block.
+// pairSweep is a pair whose provider is off, so that the partner has the only other copy of each
+// block.
 type pairSweep struct {
 	*pairRig
 	rng   *rand.Rand
@@ -81,9 +82,10 @@ type pairSweep struct {
 	older damagetest.Files
 }
 
-// One mirrored file of either gateway is damaged, alone or together with a restart or with the sudden end of both. After the steps that
-// weir pair verify prints, the copies are equal, and every block has its content. A file without a checksum is repaired, or its good
-// version is saved. In the end the provider gets the content too.
+// One mirrored file of either gateway is damaged, alone or together with a restart or with the
+// sudden end of both. After the steps that weir pair verify prints, the copies are equal, and every
+// block has its content. A file without a checksum is repaired, or its good version is saved. In
+// the end the provider gets the content too.
 //
 //weir:full-only
 func TestPairDamageSweep(t *testing.T) {
@@ -91,6 +93,7 @@ func TestPairDamageSweep(t *testing.T) {
 	if r == nil {
 		return
 	}
+
 	s := &pairSweep{pairRig: r, rng: newRand(t)}
 	r.onPrimary("group", "create", "other")
 	r.onPrimary("token", "create", "t", "--role", "viewer")
@@ -98,10 +101,13 @@ func TestPairDamageSweep(t *testing.T) {
 	r.fillVolume(1)
 	r.onPrimary("wait", "--all")
 	r.must(r.provider.Stop())
+
 	for i := range byte(5) { // more than the log holds, so that the base has unsent blocks, and a shadow
 		s.want = r.fillVolume(2 + i)
 	}
+
 	s.older = s.files(r.a)
+
 	var cases []pairDamage
 	for _, kind := range append(s.older.Kinds(), lastWrite) {
 		for _, how := range damagetest.Changes {
@@ -112,8 +118,10 @@ func TestPairDamageSweep(t *testing.T) {
 			}
 		}
 	}
+
 	var counts damagetest.Counts
 	defer func() { t.Logf("%v; sampled from %d cases", &counts, len(cases)) }()
+
 	s.rng.Shuffle(len(cases), func(i, j int) { cases[i], cases[j] = cases[j], cases[i] })
 	for i, d := range cases {
 		if i < *pairDamages || slices.Contains(inEverySample, d.String()) {
@@ -121,6 +129,7 @@ func TestPairDamageSweep(t *testing.T) {
 			counts.Add(s.run(d))
 		}
 	}
+
 	r.checkProviderCatchesUp()
 }
 
@@ -139,6 +148,7 @@ func (s *pairSweep) run(d pairDamage) damagetest.Outcome {
 	for i := range written {
 		written[i] = byte(1 + s.rng.IntN(255))
 	}
+
 	s.withVolume(func(c *nbd.Client) error { return c.WriteAt(written, int64(off), true) })
 
 	outcome, victim := damagetest.NotApplicable, ""
@@ -146,32 +156,40 @@ func (s *pairSweep) run(d pairDamage) damagetest.Outcome {
 	d.moment.run(primary, secondary, func(m *pairMember) {
 		m.signal(syscall.SIGSTOP)
 		defer m.signal(syscall.SIGCONT)
+
 		files := s.files(m)
 		targets, kind := files, d.kind
 		if kind == lastWrite {
 			targets, kind = onlyContent(files, written), "groups:main:log-N.seg"
 		}
+
 		if victims := targets.Victims(kind, d.how, s.older); len(victims) > 0 {
 			victim = victims[s.rng.IntN(len(victims))]
 			targets.Apply(s.t, m.spec.Data, victim, d.how, s.older, s.rng)
 			outcome = damagetest.Automatic
 		}
+
 		s.older = files
 	})
+
 	s.a.start()
 	s.b.start()
 	if s.followAdvice() {
 		outcome = damagetest.ByCommand
 	}
+
 	s.checkVolume(s.want)
 	s.onPrimary("pair", "switch") // the repaired copy must also survive a start
 	s.checkVolume(s.want)
+
 	if irreplaceable.MatchString(victim) && s.putBack(victim, s.older[victim]) {
 		outcome = damagetest.ByCommand
 	}
+
 	for _, m := range []*pairMember{s.a, s.b} {
 		m.remove("pair/saved") // so that it cannot satisfy a later case
 	}
+
 	return outcome
 }
 
@@ -186,41 +204,49 @@ func onlyContent(files damagetest.Files, content []byte) damagetest.Files {
 	return found
 }
 
-// putBack follows the runbook if a file no longer begins with its good content, and reports whether it did.
+// putBack follows the runbook if a file no longer begins with its good content, and reports whether
+// it did.
 func (r *pairRig) putBack(path string, good []byte) bool {
 	isGood := func(file string) bool {
 		b, _ := os.ReadFile(file) // it may be missing
 		return bytes.HasPrefix(b, good)
 	}
+
 	primary, secondary := r.paired()
 	place := filepath.Join(primary.spec.Data, path)
 	if isGood(place) {
 		return false
 	}
+
 	saved := slices.Concat(r.a.glob("pair/saved/*/"+path), r.b.glob("pair/saved/*/"+path))
 	i := slices.IndexFunc(saved, isGood)
 	if i < 0 {
 		r.t.Fatalf("the good copy of %s was destroyed", path)
 	}
+
 	secondary.stop()
 	primary.await(api.PairPrimary, api.PairAlone)
 	primary.stop()
+
 	if dir := filepath.Dir(path); dir == "web" || dir == "nbd-tls" { // a certificate and its key belong together
 		for _, other := range slices.Concat(r.a.glob("pair/saved/*/"+dir+"/*"), r.b.glob("pair/saved/*/"+dir+"/*")) {
 			run(r.t, r.ctx, "cp", other, filepath.Dir(place))
 		}
 	}
+
 	run(r.t, r.ctx, "cp", saved[i], place)
 	primary.start()
 	secondary.start()
 	r.paired()
+
 	if !isGood(filepath.Join(secondary.spec.Data, path)) {
 		r.t.Fatalf("%s was put back, and is not on the secondary", path)
 	}
 	return true
 }
 
-// followAdvice does what weir pair verify says until it finds the copies equal, and reports whether that took a command.
+// followAdvice does what weir pair verify says until it finds the copies equal, and reports whether
+// that took a command.
 func (r *pairRig) followAdvice() (acted bool) {
 	r.t.Helper()
 	testenv.Eventually(r.t, "the copies are equal", func() error {
@@ -233,10 +259,12 @@ func (r *pairRig) followAdvice() (acted bool) {
 			secondary.start()
 			acted = true
 		}
+
 		if p, _ := primary.status(); err == nil && p.Health().Rule == api.RuleNotPaired {
 			return fmt.Errorf("the pair reports: %s", p.Health().Reason)
 		}
 		return err
 	})
+
 	return acted
 }

@@ -31,7 +31,8 @@ type pairRound struct {
 	readOld            func() // starts a read at the primary's own address
 }
 
-// pairFault is one kind of failure. When inject returns, the host must be served again. The round then repairs everything.
+// pairFault is one kind of failure. When inject returns, the host must be served again. The round
+// then repairs everything.
 type pairFault struct {
 	name   string
 	pause  string // the class under which the host's pause is reported; empty if the test decides its length
@@ -128,21 +129,25 @@ func (r *pairRig) repair() {
 	}
 }
 
-// fillDisk leaves a gateway no free space until the host is refused, or the pair is no longer in sync.
+// fillDisk leaves a gateway no free space until the host is refused, or the pair is no longer in
+// sync.
 func (r *pairRound) fillDisk(m *pairMember) {
 	disk := filepath.Dir(m.spec.Data)
 	var st syscall.Statfs_t
 	r.must(syscall.Statfs(disk, &st))
 	r.host.mayBeFull.Store(true)
+
 	refused := r.host.refused.Load()
 	r.host.await("the full disk has an effect", func() bool {
-		// The size follows the usage, because the gateway frees space by itself. The call fails if the usage has grown meanwhile.
+		// The size follows the usage, because the gateway frees space by itself. The call fails if
+		// the usage has grown meanwhile.
 		var now syscall.Statfs_t
 		r.must(syscall.Statfs(disk, &now))
 		_ = syscall.Mount("", disk, "", syscall.MS_REMOUNT, fmt.Sprint("nr_blocks=", now.Blocks-now.Bfree))
 		p, err := r.primary.status()
 		return r.host.refused.Load() > refused || err == nil && p.State != api.PairPaired
 	})
+
 	r.t.Logf("%d requests were refused for lack of space", r.host.refused.Load()-refused)
 	r.must(syscall.Mount("", disk, "", syscall.MS_REMOUNT, fmt.Sprint("nr_blocks=", st.Blocks)))
 }
@@ -160,9 +165,10 @@ func (r *pairRound) stallResync() {
 	})
 }
 
-// TestPair sets up a pair while a host writes over NBD and iSCSI, and then injects one fault per round. The host sees no error, no
-// acknowledged write is lost, and no read returns old data. After each repair the two data directories become equal. In the end the
-// provider has the same data, without a resync, and the pair is removed.
+// TestPair sets up a pair while a host writes over NBD and iSCSI, and then injects one fault per
+// round. The host sees no error, no acknowledged write is lost, and no read returns old data. After
+// each repair the two data directories become equal. In the end the provider has the same data,
+// without a resync, and the pair is removed.
 //
 //weir:extra
 func TestPair(t *testing.T) {
@@ -170,6 +176,7 @@ func TestPair(t *testing.T) {
 	if r == nil {
 		return
 	}
+
 	rng := newRand(t)
 	r.a.weir("volume", "access", "set", "counter", "--sharing", "on")
 	token, host := r.initPair(), newPairHost(r, rng)
@@ -186,8 +193,10 @@ func TestPair(t *testing.T) {
 	if testing.Short() && *pairRounds == 0 {
 		faults = faults[:min(3, len(faults))]
 	}
+
 	pauses := map[string][]time.Duration{}
 	defer logPauses(t, pauses)
+
 	var order []int
 	for round := range cmp.Or(*pairRounds, len(faults)) {
 		if len(order) == 0 {
@@ -200,6 +209,7 @@ func TestPair(t *testing.T) {
 		t.Logf("the host has paused for %.2f s", pause.Seconds())
 		pauses[f.pause] = append(pauses[f.pause], pause)
 	}
+
 	t.Logf("%d counter writes and %d checked reads", host.acknowledged.Load(), host.reads.Load())
 
 	r.onPrimary("pair", "verify")
@@ -221,6 +231,7 @@ func (r *pairRig) round(host *pairHost, f pairFault) time.Duration {
 	var hangUp func()
 	round.readOld, hangUp = host.readFrom(round.primary)
 	defer hangUp()
+
 	host.longestPause()
 	f.inject(round)
 	host.progress(3)
@@ -237,7 +248,8 @@ func (r *pairRig) round(host *pairHost, f pairFault) time.Duration {
 	return pause
 }
 
-// checkReplicationContinued checks the gateways' logs for a group that became read-only, or that had to be sent again.
+// checkReplicationContinued checks the gateways' logs for a group that became read-only, or that
+// had to be sent again.
 func (r *pairRig) checkReplicationContinued() {
 	for _, m := range []*pairMember{r.a, r.b} {
 		log, err := os.ReadFile(m.spec.Log)

@@ -17,7 +17,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// leaderAndFollower names the fault that cuts off two nodes, which would be the quorum of a three-node cluster.
+// leaderAndFollower names the fault that cuts off two nodes, which would be the quorum of a
+// three-node cluster.
 const leaderAndFollower = "cut the leader and a follower off together"
 
 // partFaults are the faults that need a separate machine for each node.
@@ -69,7 +70,8 @@ func memoryDisk(t *testing.T, ctx context.Context, dir string) {
 	})
 }
 
-// others returns the addresses of all machines except those named, including the hub, where the gateway runs.
+// others returns the addresses of all machines except those named, including the hub, where the
+// gateway runs.
 func (n *nemesis) others(names ...string) []string {
 	l := []string{harness.HubAddress}
 	for _, name := range n.names {
@@ -92,17 +94,20 @@ func (n *nemesis) part(t *testing.T, ctx context.Context, names ...string) {
 	n.heal(t, ctx, names...)
 }
 
-// throttle limits a node's bandwidth until the others have made progress and some traffic was delayed.
+// throttle limits a node's bandwidth until the others have made progress and some traffic was
+// delayed.
 func (n *nemesis) throttle(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	kbit, sequences := 500+n.rng.IntN(8000), uint64(100)
 	if name == n.leader(t, ctx) { // the leader sends each pack to every node, so one commit can take minutes
 		sequences = 1
 	}
+
 	t.Logf("%s gets %d kbit/s", name, kbit)
 	if err := n.net.Throttle(ctx, name, kbit); err != nil {
 		t.Fatal(err)
 	}
+
 	n.advance(t, ctx, sequences)
 	testenv.Eventually(t, "something had to wait", func() error {
 		waited, err := n.net.Throttled(ctx, name)
@@ -111,6 +116,7 @@ func (n *nemesis) throttle(t *testing.T, ctx context.Context, name string) {
 		}
 		return err
 	})
+
 	n.tookEffect()
 	if err := n.net.Unthrottle(ctx, name); err != nil {
 		t.Fatal(err)
@@ -132,11 +138,12 @@ func (n *nemesis) heal(t *testing.T, ctx context.Context, names ...string) {
 			t.Fatal(err)
 		}
 	}
+
 	n.tookEffect()
 }
 
-// deafen drops packets from other nodes to this one until the others make progress. The node can still send, and the gateway still reaches
-// it.
+// deafen drops packets from other nodes to this one until the others make progress. The node can
+// still send, and the gateway still reaches it.
 func (n *nemesis) deafen(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	nodes := slices.DeleteFunc(n.others(name), func(a string) bool { return a == harness.HubAddress })
@@ -173,8 +180,8 @@ func (n *nemesis) untilBehind(t *testing.T, ctx context.Context) {
 	})
 }
 
-// fillDisk fills the small node's disk until the others have made progress, and then brings the node back. The node may exit, but must not
-// lose data.
+// fillDisk fills the small node's disk until the others have made progress, and then brings the
+// node back. The node may exit, but must not lose data.
 func (n *nemesis) fillDisk(t *testing.T, ctx context.Context) {
 	t.Helper()
 	filler := filepath.Join(n.dir, n.small, "filler")
@@ -182,18 +189,23 @@ func (n *nemesis) fillDisk(t *testing.T, ctx context.Context) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for err == nil {
 		_, err = f.Write(make([]byte, 1<<20))
 	}
+
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Fatal(err)
 	}
+
 	_ = f.Close() // fails with ENOSPC
 	n.tookEffect()
 	n.advance(t, ctx, 200)
+
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
 	}
+
 	n.advance(t, ctx, 100)
 	testenv.Eventually(t, "the node whose disk was full answers", func() error {
 		if !n.nodes[n.small].Alive() {
@@ -217,28 +229,34 @@ func (n *nemesis) answers(ctx context.Context, name string) error {
 	return fmt.Errorf("%s does not answer: %+v", name, status.Nodes)
 }
 
-// flipBits corrupts a node's stored data while it is down, and checks that the cluster detects and repairs the damage.
+// flipBits corrupts a node's stored data while it is down, and checks that the cluster detects and
+// repairs the damage.
 func (n *nemesis) flipBits(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	if err := n.nodes[name].Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	flips := n.flipSome(t, filepath.Join(n.dir, name, "provider", "replica"))
 	if flips == 0 {
 		t.Fatalf("%s has no packs", name)
 	}
+
 	n.tookEffect()
 	n.again(t, ctx, name)
+
 	testenv.Eventually(t, "a scrub of all nodes repairs", func() error {
 		r, err := n.gateway.Client.Scrub(ctx, 0, nil)
 		if err != nil {
 			return err
 		}
+
 		for _, node := range r.Nodes {
 			if node.Repaired > 0 {
 				t.Logf("%d bits flipped at %s; %s repaired %d bytes", flips, name, node.Node, node.Repaired)
 			}
 		}
+
 		if !r.Sound {
 			return fmt.Errorf("%+v", r.Nodes)
 		}

@@ -20,8 +20,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// planSites is a gateway with the blank machines m0 and m1, and two nodes. The gateway knows only p2, which has no hypervisor. The check
-// hook probe of p1 passes unless the file broken-GROUP exists.
+// planSites is a gateway with the blank machines m0 and m1, and two nodes. The gateway knows only
+// p2, which has no hypervisor. The check hook probe of p1 passes unless the file broken-GROUP
+// exists.
 type planSites struct {
 	*drillSites
 	other *harness.Daemon
@@ -38,18 +39,27 @@ func startPlanSites(t *testing.T) planSites {
 	run(t, ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", "p1,p2", "--gateways", "gw")
 	probe := s.script(t, "probe", `if [ -e `+s.dir+`/broken-${WEIR_GROUP#gw/} ]; then echo "no answer from $WEIR_DOMAIN"; exit 1; fi`)
 	config := s.file(t, "p1.yaml", fmt.Sprintf("hypervisors: {kvm1: {libvirt: %q}}\ncheck_hooks: {probe: %s}\n", s.libvirt.URI, probe))
+
 	spec := func(name string, args ...string) harness.Spec {
-		return harness.Spec{Binary: weirBinary, Args: append(args, "--certs", filepath.Join(certs, name), "--admin", "127.0.0.1:0"),
-			Data: filepath.Join(s.dir, name), Log: filepath.Join(s.dir, name+".log"), Env: []string{"WEIR_TEST_CLOCK=" + s.file(t, "clock", "0s")}}
+		return harness.Spec{
+			Binary: weirBinary,
+			Args:   append(args, "--certs", filepath.Join(certs, name), "--admin", "127.0.0.1:0"),
+			Data:   filepath.Join(s.dir, name),
+			Log:    filepath.Join(s.dir, name+".log"),
+			Env:    []string{"WEIR_TEST_CLOCK=" + s.file(t, "clock", "0s")},
+		}
 	}
+
 	s.node = start(t, ctx, spec("p1", "provider", "--config", config, "--listen", p1, "--bootstrap", "--serve-nbd", testenv.Address(t)))
 	s.other = start(t, ctx, spec("p2", "provider", "--listen", p2, "--join", p1))
 	s.gateway = start(t, ctx, spec("gw", "gateway", "--providers", p2, "--nbd", "127.0.0.1:0", "--iscsi", "off", "--epoch", "200ms"))
 	s.addBlankMachines(t, 2)
 	weir(t, ctx, s.node, "cluster", "site", "standby", "--node", "p1", "--node", "p2")
+
 	for _, name := range []string{"m0", "m1"} {
 		weir(t, ctx, s.gateway, "disk", "add", name, "raw", filepath.Join(s.dir, name+"-standby.img"), "--node", "p1")
 	}
+
 	waitDisks(t, ctx, s.gateway, "m0", "m1")
 	return s
 }
@@ -76,14 +86,17 @@ func (s planSites) expect(t *testing.T, d *harness.Daemon, line string, code int
 	cmd := exec.CommandContext(s.ctx, weirBinary, append(strings.Fields(line), "--admin", d.Addresses.Admin)...)
 	out, _ := cmd.CombinedOutput()
 	testenv.Progress(t, "$ weir %s\n%.2500s", line, out)
+
 	if got := cmd.ProcessState.ExitCode(); got != code {
 		t.Fatalf("weir %s: exit code %d, want %d", line, got, code)
 	}
+
 	for _, text := range texts {
 		if !strings.Contains(string(out), text) {
 			t.Errorf("weir %s: the output lacks %q", line, text)
 		}
 	}
+
 	return string(out)
 }
 
@@ -137,13 +150,16 @@ func TestLifeOfAPlan(t *testing.T) {
 	s.expect(t, s.node, "recovery set "+s.file(t, "draft.yaml", draft), 0, "plan shop is ready", "gw/m1 has no checks", "has no setting disk_places")
 	s.expect(t, s.node, "recovery set "+s.file(t, "bad.yaml", "name: shop\nsteps:\n- gw/m0\n- gw/m2\n"), 2, "line 4", "stays in force")
 	s.expect(t, s.node, "recovery set "+s.file(t, "second.yaml", "name: second\nsteps: [gw/m0]\n"), 2, "already in plan shop")
+
 	if got := s.expect(t, s.other, "recovery show shop --yaml", 0); got != draft {
 		t.Errorf("the plan is no longer the draft")
 	}
+
 	s.expect(t, s.other, "drill shop", 5, "node p2 has no hypervisor kvm1")
 	if _, err := client.Do(s.ctx, s.gateway.Client, calls.ListPlans, calls.None{}); !errors.Is(err, api.ErrUnsupported) {
 		t.Errorf("a gateway lists plans: %v", err)
 	}
+
 	s.setPlan(t, "shop", "steps: [{group: gw/m0, memory: 16T}]")
 	s.expect(t, s.node, "recovery check shop", 9, "of memory")
 	s.expect(t, s.node, "status --check", 9, "recovery plan shop is not ready")
@@ -156,11 +172,13 @@ func TestLifeOfAPlan(t *testing.T) {
 	if p := s.plan(t); !passed.Scheduled || passed.Result != api.ResultPassed || time.Until(p.NextDrill) < 23*time.Hour || p.Groups[1].LastDrill != api.ResultPassed {
 		t.Fatalf("%+v\n%+v", passed, p)
 	}
+
 	s.expect(t, s.node, "recovery report shop --html", 0, "data:image/png")
 	c := dialNBD(t, s.gateway, "m0")
 	if err := errors.Join(c.WriteAt(make([]byte, 4096), 0, true), c.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	waitDisks(t, s.ctx, s.gateway, "m0")
 	s.file(t, "broken-m1", "")
 	s.setPlan(t, "shop", fmt.Sprintf(twoSteps, "3s"), "drill_space: 1M")
@@ -177,6 +195,7 @@ func TestLifeOfAPlan(t *testing.T) {
 	s.expect(t, s.node, "recovery delete shop", 5, "has not finished")
 	s.expect(t, s.other, "recovery stop shop", 0)
 	s.expectDomains(t)
+
 	kept := s.execute(t, api.ResultFailed, "drill", "shop", "--keep", "1h")
 	for _, export := range []string{"m0@drill-" + kept.ID + "-1", "m1@drill-" + kept.ID + "-2"} {
 		c, err := nbd.Dial(s.node.Addresses.NBD, export)
@@ -186,33 +205,41 @@ func TestLifeOfAPlan(t *testing.T) {
 		_ = c.WriteAt([]byte(strings.Repeat("data", 3<<16)), 0, true) // the end of the drill may interrupt it
 		c.Close()
 	}
+
 	s.awaitRun(t, "the drill has ended for lack of space", func(r api.Run) bool { return r.State == api.RunDone })
 	s.expectDomains(t)
 
-	// A failover ends a drill, continues after a failed machine, and starts no machine twice when it is repeated.
+	// A failover ends a drill, continues after a failed machine, and starts no machine twice when
+	// it is repeated.
 	s.remove(t, "broken-m1")
 	s.file(t, "broken-m0", "")
 	s.expect(t, s.node, "drill shop --keep 1h", 1)
 	s.expect(t, s.node, "failover --plan shop", 5, "nothing was fenced", "--force")
+
 	if p := s.plan(t); p.Active == nil || p.Active.State != api.RunKept {
 		t.Errorf("a refused failover has ended the drill: %+v", p.Active)
 	}
+
 	first := s.execute(t, api.ResultFailed, "failover", "--plan", "shop", "--drilled", "--force")
 	if first.Machines[1].Result != api.ResultPassed || first.Machines[0].Point.Digest != passed.Machines[0].Point.Digest {
 		t.Errorf("%+v", first.Machines)
 	}
+
 	s.expectDomains(t, "gw-m0", "gw-m1")
 	s.remove(t, "broken-m0")
 	s.expect(t, s.other, "failover --plan shop", 5, "may already have started")
 	s.expect(t, s.node, "failover --plan shop --at first", 5, "may already have started")
 	s.expect(t, s.node, "failover --plan shop --drilled", 0)
+
 	if again := s.execute(t, api.ResultPassed, "failover", "--plan", "shop"); again.ID != first.ID {
 		t.Errorf("the repeated failover is run %s, not %s", again.ID, first.ID)
 	}
+
 	s.expectOneStart(t, first)
 	testenv.Until(t, "the plan is no longer ready", func() bool { return !s.plan(t).Readiness.Ready() })
 	s.expect(t, s.node, "audit --limit 1000", 0, "setPlan", "drill", "failoverPlan")
 	s.expect(t, s.node, "recovery delete shop", 0)
+
 	testenv.Eventually(t, "the plan's pins and screenshots are gone", func() error {
 		pins, err := s.node.Client.Pins(s.ctx)
 		files, _ := filepath.Glob(filepath.Join(s.node.Data, "screenshots", "*"))
@@ -223,7 +250,8 @@ func TestLifeOfAPlan(t *testing.T) {
 	})
 }
 
-// TestCutoverOfAPlan moves two machines. No group is fenced while one of them fails, and a failed check stops the move.
+// TestCutoverOfAPlan moves two machines. No group is fenced while one of them fails, and a failed
+// check stops the move.
 //
 //weir:full-only
 func TestCutoverOfAPlan(t *testing.T) {
@@ -239,6 +267,7 @@ func TestCutoverOfAPlan(t *testing.T) {
 			s.script(t, "gw/hooks/groups/"+group+"/"+hook, "echo $WEIR_HOOK $WEIR_GROUP >>"+log+"; [ ! -e "+s.dir+"/fail-$WEIR_HOOK-$WEIR_GROUP ]")
 		}
 	}
+
 	expectHooks := func(want ...string) {
 		t.Helper()
 		text, err := os.ReadFile(log)
@@ -248,9 +277,11 @@ func TestCutoverOfAPlan(t *testing.T) {
 		}
 		s.file(t, "hooks.log", "")
 	}
+
 	s.file(t, "fail-quiesce-m0", "")
 	s.expect(t, s.gateway, "migrate cutover --plan shop", 1, "group m0", "no group was fenced")
 	expectHooks("quiesce m1", "quiesce m0", "resume m0", "resume m1")
+
 	last := []byte(strings.Repeat("the last write\n\x00", 256))
 	if err := host.WriteAt(last, 8192, true); err != nil {
 		t.Fatalf("the source does not accept writes after the rollback: %v", err)
@@ -258,6 +289,7 @@ func TestCutoverOfAPlan(t *testing.T) {
 	if p := s.plan(t); p.Active != nil {
 		t.Errorf("a run is left: %+v", p.Active)
 	}
+
 	s.expectDomains(t)
 
 	s.remove(t, "fail-quiesce-m0")
@@ -265,14 +297,17 @@ func TestCutoverOfAPlan(t *testing.T) {
 	s.expect(t, s.gateway, "migrate cutover --plan shop", 1, "all groups are cut over")
 	expectHooks("quiesce m1", "quiesce m0")
 	s.expectDomains(t, "gw-m0")
+
 	if out := s.expect(t, s.gateway, "migrate cutover --plan shop --skip gw/m0 --json", 0); strings.Contains(out, "kvm1") || strings.Contains(out, "probe") || strings.Contains(out, s.dir) {
 		t.Errorf("the gateway has learned a hypervisor, a check or a path")
 	}
+
 	s.expectDomains(t, "gw-m0", "gw-m1")
 	s.remove(t, "broken-m0")
 	s.expect(t, s.gateway, "migrate cutover --plan shop", 0)
 	r := s.awaitRun(t, "the move has passed", func(r api.Run) bool { return r.Kind == api.RunMove && r.Result == api.ResultPassed })
 	s.expectOneStart(t, r)
+
 	disk := filepath.Join(s.dir, "m1-standby.img")
 	if data, err := os.ReadFile(disk); err != nil || string(data[8192:8192+len(last)]) != string(last) || !strings.Contains(s.libvirt.Virsh(t, "domblklist", "gw-m1"), disk) {
 		t.Errorf("m1 does not run on a disk with the last write: %v", err)

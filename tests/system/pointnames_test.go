@@ -9,10 +9,11 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestPointNamesFromCron uses snapshot names as date(1), sanoid and Windows generate them. Each must work in commands, over NBD and over
-// iSCSI.
+// TestPointNamesFromCron uses snapshot names as date(1), sanoid and Windows generate them. Each
+// must work in commands, over NBD and over iSCSI.
 func TestPointNamesFromCron(t *testing.T) {
 	testenv.Need(t, "nbdinfo", "iscsi-readcapacity16")
+
 	ctx := testContext(t, 3*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "web:1M"))
 	for name, inTarget := range map[string]string{
@@ -29,7 +30,13 @@ func TestPointNamesFromCron(t *testing.T) {
 			t.Errorf("%s is not attached as %s:\n%s", name, inTarget, out)
 		}
 	}
-	for name, says := range map[string]string{"20261223": "only digits", "a::b": "single colons", "-a": "letter or digit", "a b": "letter or digit"} {
+
+	for name, says := range map[string]string{
+		"20261223": "only digits",
+		"a::b":     "single colons",
+		"-a":       "letter or digit",
+		"a b":      "letter or digit",
+	} {
 		if _, err := d.Client.CreateSnapshot(ctx, "main", name); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%q: %v, want %q", name, err, says)
 		}

@@ -36,17 +36,20 @@ func postgresImage(t *testing.T, ctx context.Context) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+
 	script, image := filepath.Join(dir, "root.sh"), filepath.Join(t.TempDir(), "pg.img")
 	if err := os.WriteFile(script, []byte(postgresRoot), 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	run(t, ctx, "bash", script, image, "384M", dir)
 	testenv.Progress(t, "the image with PostgreSQL exists")
 	return image
 }
 
-// TestPostgresMoves imports a PostgreSQL server as an image, runs it under load over iSCSI, and cuts it over. On the promoted disk, the
-// database must have every acknowledged transaction, consistent sums, and no errors in its own check of tables and indexes.
+// TestPostgresMoves imports a PostgreSQL server as an image, runs it under load over iSCSI, and
+// cuts it over. On the promoted disk, the database must have every acknowledged transaction,
+// consistent sums, and no errors in its own check of tables and indexes.
 //
 //weir:heavy
 func TestPostgresMoves(t *testing.T) {
@@ -62,6 +65,7 @@ func TestPostgresMoves(t *testing.T) {
 	stage("the source is under load")
 	weir(t, ctx, d, "wait", "v")
 	weir(t, ctx, d, "migrate", "start")
+
 	var m api.Migration
 	if err := json.Unmarshal([]byte(weir(t, ctx, d, "migrate", "cutover", "--json")), &m); err != nil {
 		t.Fatal(err)
@@ -69,22 +73,30 @@ func TestPostgresMoves(t *testing.T) {
 	if len(m.Hosts) != 1 {
 		t.Errorf("the result does not name the attached guest: %+v", m.Hosts)
 	}
+
 	stage("cut over")
-	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: postgresDestination, Args: []string{"-drive", "file=" + disk + ",if=virtio,format=raw,cache=none"}})
+	out, err := image.Run(ctx, guest.Config{
+		Output: &progressLog{t: t, source: "guest"},
+		Script: postgresDestination,
+		Args:   []string{"-drive", "file=" + disk + ",if=virtio,format=raw,cache=none"},
+	})
+
 	stage("the destination has booted, recovered and checked its database")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	acked := told.rows.Load()
 	rows, moved := postgresSays(t, out)
 	if rows < acked {
 		t.Errorf("it holds %d transactions, %d were told", rows, acked)
 	}
+
 	t.Logf("%d transactions told, %d there, %d of pgbench; downtime of the cutover %.2f s", acked, rows, moved, m.Downtime)
 }
 
-// TestPostgresReturns cuts a database server over, runs it from the promoted disk at another gateway, and fails back under load. The
-// database must have all transactions from both sites.
+// TestPostgresReturns cuts a database server over, runs it from the promoted disk at another
+// gateway, and fails back under load. The database must have all transactions from both sites.
 //
 //weir:heavy
 func TestPostgresReturns(t *testing.T) {
@@ -104,30 +116,39 @@ func TestPostgresReturns(t *testing.T) {
 	weir(t, ctx, second, "group", "restore", "--from", "gw1/main", "--disk", "v="+disk)
 	there := postgresUnderLoad(t, ctx, image, second)
 	stage("it works at the other gateway")
+
 	testenv.Until(t, "the first guest has stopped", func() bool {
 		return strings.Contains(weir(t, ctx, first, "session", "list"), "no host is attached")
 	})
+
 	weir(t, ctx, first, "session", "forget", "v") // it did not log out
 	var done struct {
 		Failback api.Failback
 		Downtime float64 `json:"downtime_seconds"`
 	}
+
 	back := weir(t, ctx, first, "migrate", "failback", "--from", second.Addresses.Admin, "--json")
 	if err := json.Unmarshal([]byte(back), &done); err != nil {
 		t.Fatal(err)
 	}
+
 	stage("it is back")
-	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: postgresDestination,
-		Args: []string{"-drive", "file=nbd://" + first.Addresses.NBD + "/v,if=virtio,format=raw"}})
+	out, err := image.Run(ctx, guest.Config{
+		Output: &progressLog{t: t, source: "guest"},
+		Script: postgresDestination,
+		Args:   []string{"-drive", "file=nbd://" + first.Addresses.NBD + "/v,if=virtio,format=raw"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	stage("the database was recovered and checked")
 	told := here.rows.Load() + there.rows.Load()
 	rows, moved := postgresSays(t, out)
 	if rows < told {
 		t.Errorf("it holds %d transactions, %d were told", rows, told)
 	}
+
 	t.Logf("%d transactions told here and %d there, %d are there, %d of pgbench; %d KiB were fetched; %.2f s from the beginning of the handover",
 		here.rows.Load(), there.rows.Load(), rows, moved, done.Failback.Fetched>>10, done.Downtime)
 }
@@ -140,8 +161,8 @@ func postgresGuest(t *testing.T, ctx context.Context) *guest.Image {
 	return imageOf(t, ctx, guest.Default)
 }
 
-// postgresUnderLoad runs the system on a gateway's volume v over iSCSI, and returns once it has reported a hundred transactions. The guest
-// stops with the test, or when it loses the volume.
+// postgresUnderLoad runs the system on a gateway's volume v over iSCSI, and returns once it has
+// reported a hundred transactions. The guest stops with the test, or when it loses the volume.
 func postgresUnderLoad(t *testing.T, ctx context.Context, image *guest.Image, d *harness.Daemon) *rowsTold {
 	t.Helper()
 	told := listenRows(t)
@@ -154,11 +175,13 @@ func postgresUnderLoad(t *testing.T, ctx context.Context, image *guest.Image, d 
 		ended <- err
 		close(ended)
 	}()
+
 	t.Cleanup(func() {
 		end()
 		for range ended {
 		}
 	})
+
 	awaitRows(t, ctx, told, ended, 100)
 	return told
 }
@@ -172,6 +195,7 @@ func awaitRows(t *testing.T, ctx context.Context, told *rowsTold, ended <-chan e
 		if got/10 > seen/10 {
 			testenv.Progress(t, "%d transactions are committed", got)
 		}
+
 		if seen = got; got < n {
 			select {
 			case err := <-ended:
@@ -180,11 +204,13 @@ func awaitRows(t *testing.T, ctx context.Context, told *rowsTold, ended <-chan e
 			}
 			return fmt.Errorf("%d transactions of %d", got, n)
 		}
+
 		return nil
 	})
 }
 
-// postgresSays parses the destination's output, and returns its numbers of table rows and pgbench transactions.
+// postgresSays parses the destination's output, and returns its numbers of table rows and pgbench
+// transactions.
 func postgresSays(t *testing.T, out string) (rows, moved int64) {
 	t.Helper()
 	lines := strings.Split(strings.TrimSpace(out), "\n")
@@ -192,6 +218,7 @@ func postgresSays(t *testing.T, out string) (rows, moved int64) {
 	if len(lines) != 2 || len(field) != 4 || field[2] != "t" || lines[1] != "checked" {
 		t.Fatalf("the database at the destination says %q", out)
 	}
+
 	rows, err1 := strconv.ParseInt(field[0], 10, 64)
 	moved, err2 := strconv.ParseInt(field[3], 10, 64)
 	if err1 != nil || err2 != nil || moved == 0 {

@@ -45,13 +45,15 @@ var powerLossRecipe = guest.Recipe{
 	Packages: []string{"busybox-static", "e2fsprogs", "dmsetup", "libc6"},
 }
 
-// Power is lost under a data directory on ext4 on a disk with a volatile cache: at flushes, at FUA writes and between them. Any unflushed
-// write may be lost or torn at a sector boundary. The file system must recover, the volumes must hold a prefix of the writes that includes
-// all flushed ones, and the provider must agree (G1, G2, G3).
+// Power is lost under a data directory on ext4 on a disk with a volatile cache: at flushes, at FUA
+// writes and between them. Any unflushed write may be lost or torn at a sector boundary. The file
+// system must recover, the volumes must hold a prefix of the writes that includes all flushed ones,
+// and the provider must agree (G1, G2, G3).
 func TestPowerLoss(t *testing.T) {
 	if !*vm {
 		t.Skip("downloads Debian's full kernel and takes some minutes; run by make test-vm")
 	}
+
 	testenv.Need(t, "qemu-system-x86_64", "busybox", "dmsetup", "mkfs.ext4", "e2fsck", "losetup")
 	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 20*time.Minute+time.Duration(*powerRounds)*20*time.Second)
@@ -59,13 +61,16 @@ func TestPowerLoss(t *testing.T) {
 	lap := stopwatch(t)
 	p := recordPower(t, ctx, rng)
 	lap("record")
+
 	for n, at := range p.moments(rng) {
 		p.lose(t, ctx, n, at)
 	}
+
 	lap("losses of power")
 }
 
-// power holds the write log of a gateway's disk, and the history of host writes during the recording.
+// power holds the write log of a gateway's disk, and the history of host writes during the
+// recording.
 type power struct {
 	dir     string
 	history *stamp.History
@@ -83,24 +88,31 @@ func recordPower(t *testing.T, ctx context.Context, rng *rand.Rand) *power {
 	disk, record := p.sparse(t, "disk", powerDiskBytes), p.sparse(t, "record", powerLogBytes)
 	control := listen(t)
 	defer func() { _ = control.Close() }()
+
 	nbd, iscsi := freePort(t), freePort(t)
 	worked := make(chan error, 1)
 	go func() { worked <- p.work(ctx, control, nbd, iscsi, rng.Uint64()) }()
-	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"},
-		Script:  fmt.Sprintf("CONTROL=%s\n%s", portOf(t, control.Addr().String()), powerLossScript),
-		Files:   map[string]string{"weir": weirBinary},
-		Forward: map[int]int{10809: nbd, 3260: iscsi}, MemoryMiB: 1536,
-		Args: []string{"-drive", "if=virtio,format=raw,cache=unsafe,file=" + disk, "-drive", "if=virtio,format=raw,cache=unsafe,file=" + record},
+
+	out, err := image.Run(ctx, guest.Config{
+		Output:    &progressLog{t: t, source: "guest"},
+		Script:    fmt.Sprintf("CONTROL=%s\n%s", portOf(t, control.Addr().String()), powerLossScript),
+		Files:     map[string]string{"weir": weirBinary},
+		Forward:   map[int]int{10809: nbd, 3260: iscsi},
+		MemoryMiB: 1536,
+		Args:      []string{"-drive", "if=virtio,format=raw,cache=unsafe,file=" + disk, "-drive", "if=virtio,format=raw,cache=unsafe,file=" + record},
 	})
+
 	_ = control.Close() // stops a workload that is waiting for a dead guest
 	if err := errors.Join(err, <-worked); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+
 	f, err := os.Open(record)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = f.Close() })
+
 	if p.log, err = logwrites.Open(f); err != nil {
 		t.Fatal(err)
 	}
@@ -111,6 +123,7 @@ func recordPower(t *testing.T, ctx context.Context, rng *rand.Rand) *power {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = p.disk.Close() })
+
 	submitted, answered := p.history.Ops()
 	t.Logf("%d writes submitted, %d acknowledged; %d entries in the record", submitted, answered, len(p.log.Entries))
 	return p
@@ -150,29 +163,36 @@ func freePort(t *testing.T) int {
 	return port
 }
 
-// work waits for the guest, writes to its volumes over both frontends, and repeatedly marks the write log with the history's current tick.
+// work waits for the guest, writes to its volumes over both frontends, and repeatedly marks the
+// write log with the history's current tick.
 func (p *power) work(ctx context.Context, control net.Listener, nbd, iscsi int, seed uint64) error {
 	conn, err := control.Accept()
 	if err != nil {
 		return fmt.Errorf("the guest did not call: %w", err)
 	}
 	defer func() { _ = conn.Close() }()
+
 	answers := bufio.NewScanner(conn)
 	if !answers.Scan() {
 		return fmt.Errorf("the guest hung up: %w", answers.Err())
 	}
+
 	devs, numbers, closeAll, err := dialPorts(ctx, nbd, iscsi)
 	defer closeAll()
+
 	if err != nil {
 		return err
 	}
+
 	limited, cancel := context.WithTimeout(ctx, 40*time.Second)
 	defer cancel()
+
 	worked := make(chan error, 1)
 	go func() {
 		w := stamp.Workload{Seed: seed, InFlight: 4, Blocks: powerVolumeBytes / stamp.BlockSize, OpsMax: 800}
 		worked <- w.Run(limited, p.history, devs, numbers)
 	}()
+
 	for done := false; !done; {
 		select {
 		case err := <-worked:
@@ -182,6 +202,7 @@ func (p *power) work(ctx context.Context, control net.Listener, nbd, iscsi int, 
 			done = true
 		default:
 		}
+
 		if _, err := fmt.Fprintf(conn, "mark %d\n", p.history.Now()); err != nil {
 			return err
 		}
@@ -189,6 +210,7 @@ func (p *power) work(ctx context.Context, control net.Listener, nbd, iscsi int, 
 			return fmt.Errorf("mark: %q, %w", answers.Text(), answers.Err())
 		}
 	}
+
 	_, err = io.WriteString(conn, "end\n")
 	return err
 }
@@ -201,6 +223,7 @@ func dialPorts(ctx context.Context, nbd, iscsi int) (devs []stamp.Device, number
 			_ = end()
 		}
 	}
+
 	for number, name := range crashVolumes {
 		c, err := client.Dial(fmt.Sprintf("127.0.0.1:%d", nbd), name)
 		if err != nil {
@@ -214,11 +237,12 @@ func dialPorts(ctx context.Context, nbd, iscsi int) (devs []stamp.Device, number
 		closers = append(closers, s.Close)
 		devs, numbers = append(devs, nbdDevice{c}, iscsiDevice{s}), append(numbers, uint32(number), uint32(number))
 	}
+
 	return devs, numbers, closeAll, nil
 }
 
-// moments returns the sorted log positions at which power is lost, between the mount and the last mark. A third of them directly follow a
-// flush or FUA write.
+// moments returns the sorted log positions at which power is lost, between the mount and the last
+// mark. A third of them directly follow a flush or FUA write.
 func (p *power) moments(rng *rand.Rand) []int {
 	first, last := 0, 0
 	var barriers []int
@@ -233,9 +257,11 @@ func (p *power) moments(rng *rand.Rand) []int {
 			barriers = append(barriers, i+1)
 		}
 	}
+
 	if *powerRounds == 0 {
 		return barriers
 	}
+
 	hit := make(map[int]bool)
 	for n := range *powerRounds {
 		at := first + 1 + rng.IntN(last-first)
@@ -244,6 +270,7 @@ func (p *power) moments(rng *rand.Rand) []int {
 		}
 		hit[at] = true
 	}
+
 	hit[last+1] = true
 	var at []int
 	for i := range len(p.log.Entries) + 1 {
@@ -251,10 +278,12 @@ func (p *power) moments(rng *rand.Rand) []int {
 			at = append(at, i)
 		}
 	}
+
 	return at
 }
 
-// lose checks the state after a power loss at log position at. Successive calls must not decrease at.
+// lose checks the state after a power loss at log position at. Successive calls must not decrease
+// at.
 func (p *power) lose(t *testing.T, ctx context.Context, n, at int) {
 	t.Helper()
 	what := fmt.Sprintf("loss %d, at entry %d", n, at)
@@ -262,13 +291,16 @@ func (p *power) lose(t *testing.T, ctx context.Context, n, at int) {
 	if err := p.log.Apply(p.disk, p.applied, stable); err != nil {
 		t.Fatalf("%s: %v", what, err)
 	}
+
 	p.applied = stable
 	image, mount := filepath.Join(p.dir, "lost.img"), filepath.Join(p.dir, "mnt")
 	p.left(t, ctx, at, image)
+
 	if err := os.MkdirAll(mount, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	defer p.keep(t, at)
+
 	run(t, ctx, "mount", "-o", "loop", "-t", "ext4", image, mount)
 	mounted := true
 	unmount := func() {
@@ -278,12 +310,14 @@ func (p *power) lose(t *testing.T, ctx context.Context, n, at int) {
 		}
 	}
 	defer unmount()
+
 	p.recover(t, ctx, what, mount, p.durableAt(at))
 	unmount()
 	run(t, ctx, "e2fsck", "-fn", image)
 }
 
-// left writes to image the disk content after a power loss at log position at. The result is deterministic.
+// left writes to image the disk content after a power loss at log position at. The result is
+// deterministic.
 func (p *power) left(t *testing.T, ctx context.Context, at int, image string) {
 	t.Helper()
 	run(t, ctx, "cp", "--sparse=always", p.disk.Name(), image)
@@ -334,6 +368,7 @@ func (p *power) recover(t *testing.T, ctx context.Context, what, mount string, d
 	t.Helper()
 	spec := upSpec(t, "--epoch", "300ms", "--log-budget", "64M", "--epoch-bytes", "2M", "--volume", "a:8M", "--volume", "b:8M")
 	spec.Data = filepath.Join(mount, "weir")
+
 	d, err := spec.Start(ctx)
 	if err != nil {
 		t.Fatalf("%s: %v", what, err)
@@ -346,10 +381,12 @@ func (p *power) recover(t *testing.T, ctx context.Context, what, mount string, d
 			t.Errorf("%s: %s", what, tail)
 		}
 	}()
+
 	s := stateOf(t, p.history, d)
 	if err := p.history.Check(s, stamp.PowerLossAfter(durable)); err != nil {
 		t.Fatalf("%s: what was durable at %d: %v", what, durable, err)
 	}
+
 	waitDisks(t, ctx, d, crashVolumes...)
 	verified(t, ctx, d)
 	t.Logf("%s: durable at %d of %d, %d blocks in use", what, durable, p.history.Now(), len(s))

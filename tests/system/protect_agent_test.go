@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A Linux guest boots during a round, and libvirt must reach its agent afterwards. The gateway is stopped during the boot, so that the
-// round's backup job lasts long enough.
+// A Linux guest boots during a round, and libvirt must reach its agent afterwards. The gateway is
+// stopped during the boot, so that the round's backup job lasts long enough.
 //
 //weir:full-only
 func TestGuestAgentStartsDuringARound(t *testing.T) {
@@ -35,7 +35,9 @@ func TestGuestAgentStartsDuringARound(t *testing.T) {
 	testenv.Until(t, "a backup job runs", inBackup)
 	s.must(syscall.Kill(s.home.PID(), syscall.SIGSTOP))
 	defer syscall.Kill(s.home.PID(), syscall.SIGCONT)
+
 	libvirt.Virsh(t, "resume", "db")
+
 	testenv.Until(t, "the agent has opened its port", func() bool {
 		type chardev struct {
 			Label string
@@ -45,9 +47,11 @@ func TestGuestAgentStartsDuringARound(t *testing.T) {
 		s.must(json.Unmarshal([]byte(libvirt.Virsh(t, "qemu-monitor-command", "db", `{"execute":"query-chardev"}`)), &reply))
 		return slices.Contains(reply.Return, chardev{Label: "charchannel0", Open: true})
 	})
+
 	if !inBackup() {
 		t.Fatal("the backup job ended before the agent started")
 	}
+
 	testenv.Progress(t, "the guest has booted")
 
 	s.must(syscall.Kill(s.home.PID(), syscall.SIGCONT))

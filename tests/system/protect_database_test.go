@@ -25,7 +25,8 @@ import (
 //go:embed testdata/protect_database.sh
 var protectDatabaseScript string
 
-// databaseMachine is the libvirt VM "db". It boots through GRUB from one disk, and runs PostgreSQL under pgbench on another.
+// databaseMachine is the libvirt VM "db". It boots through GRUB from one disk, and runs PostgreSQL
+// under pgbench on another.
 type databaseMachine struct {
 	t       *testing.T
 	ctx     context.Context
@@ -42,8 +43,9 @@ const databaseDomain = `<domain type='qemu'><name>db</name><memory unit='MiB'>64
 <channel type='unix'><target type='virtio' name='org.qemu.guest_agent.0'/></channel>
 <serial type='file'><source path='%s'/></serial><video><model type='vga'/></video><memballoon model='none'/></devices></domain>`
 
-// startDatabaseMachine returns once the database is under load. disk may add files and modules to the boot disk. Its Script runs at
-// the first boot before the database starts, when the host can be reached as 10.0.2.2.
+// startDatabaseMachine returns once the database is under load. disk may add files and modules to
+// the boot disk. Its Script runs at the first boot before the database starts, when the host can be
+// reached as 10.0.2.2.
 func startDatabaseMachine(t *testing.T, ctx context.Context, disk guest.Disk) *databaseMachine {
 	testenv.Need(t, append([]string{"pgbench", "mkfs.ext4", "qemu-img"}, guest.DiskTools...)...)
 	testenv.NeedRoot(t, "create a database as the user postgres")
@@ -53,6 +55,7 @@ func startDatabaseMachine(t *testing.T, ctx context.Context, disk guest.Disk) *d
 	m.verdict, err = net.Listen("tcp", "127.0.0.1:0")
 	m.must(err)
 	t.Cleanup(func() { m.verdict.Close() })
+
 	disk.Script = fmt.Sprintf("TELL=%s VERDICT=%d\n%s\nprepare() {\n:\n%s\n}\ncheck() {\n%s\n}\nmain\n", m.rows.port, m.verdict.Addr().(*net.TCPAddr).Port,
 		protectDatabaseScript, disk.Script, strings.Replace(postgresDestination, "/dev/vda", "/dev/vdb", 1))
 	boot, data, console := filepath.Join(m.libvirt.Dir, "boot.raw"), filepath.Join(m.libvirt.Dir, "data.qcow2"), filepath.Join(m.libvirt.Dir, "console")
@@ -60,6 +63,7 @@ func startDatabaseMachine(t *testing.T, ctx context.Context, disk guest.Disk) *d
 	run(t, ctx, "qemu-img", "convert", "-f", "raw", "-O", "qcow2", postgresImage(t, ctx), data)
 	m.libvirt.Define(t, fmt.Sprintf(databaseDomain, boot, data, console))
 	m.libvirt.Virsh(t, "start", "db")
+
 	t.Cleanup(func() {
 		if t.Failed() {
 			out, _ := harness.Run(context.Background(), "tail", "-n", "40", console)
@@ -67,6 +71,7 @@ func startDatabaseMachine(t *testing.T, ctx context.Context, disk guest.Disk) *d
 		}
 		m.libvirt.Virsh(t, "destroy", "db") // which ends the connection that listenRows waits for
 	})
+
 	m.awaitTransactions(30)
 	return m
 }
@@ -101,14 +106,16 @@ func (m *databaseMachine) stopDatabase() {
 	})
 }
 
-// checkCopy boots the machine from the definition that the gateway prints after its cutover, on another libvirt daemon. The database
-// there must be intact and have every acknowledged transaction.
+// checkCopy boots the machine from the definition that the gateway prints after its cutover, on
+// another libvirt daemon. The database there must be intact and have every acknowledged
+// transaction.
 func (m *databaseMachine) checkCopy(gateway *harness.Daemon) {
 	t := m.t
 	t.Helper()
 	domain := weir(t, m.ctx, gateway, "migrate", "domain", "db", "--name", "db", "--no-kvm")
 	t.Logf("the printed definition:\n%s", domain)
 	domain = regexp.MustCompile(`(?m)^# note: .*\n`).ReplaceAllString(domain, "") // from the standard error
+
 	// The test's daemon has no networks.
 	domain = regexp.MustCompile(`<interface type="network"`).ReplaceAllString(domain, `<interface type="user"`)
 	domain = regexp.MustCompile(`<source network=.*?</source>`).ReplaceAllString(domain, "")
@@ -116,24 +123,28 @@ func (m *databaseMachine) checkCopy(gateway *harness.Daemon) {
 	destination.Define(t, domain)
 	destination.Virsh(t, "start", "db")
 	defer context.AfterFunc(m.ctx, func() { m.verdict.Close() })()
+
 	conn, err := m.verdict.Accept()
 	m.must(err)
 	defer conn.Close()
+
 	testenv.Progress(t, "the copy has booted")
 	deadline, _ := m.ctx.Deadline()
 	m.must(conn.SetDeadline(deadline))
 	verdict, err := io.ReadAll(conn)
 	m.must(err)
+
 	rows, pgbench := postgresSays(t, strings.TrimPrefix(string(verdict), "nothing was redone\n"))
 	acknowledged := m.rows.rows.Load()
 	if rows < acknowledged {
 		t.Errorf("the copy has %d transactions, but the source acknowledged %d", rows, acknowledged)
 	}
+
 	t.Logf("the source acknowledged %d transactions; the copy has %d, and %d of pgbench", acknowledged, rows, pgbench)
 }
 
-// TestProtectedDatabaseVM protects a running database VM with frozen rounds, kills the gateway while the guest is frozen, and cuts
-// the VM over under load.
+// TestProtectedDatabaseVM protects a running database VM with frozen rounds, kills the gateway
+// while the guest is frozen, and cuts the VM over under load.
 //
 //weir:heavy
 func TestProtectedDatabaseVM(t *testing.T) {
@@ -142,6 +153,7 @@ func TestProtectedDatabaseVM(t *testing.T) {
 	stage("the database is under load")
 	d := start(t, ctx, upSpec(t))
 	weir(t, ctx, d, "protect", "vm", "db", "--libvirt", m.libvirt.URI, "--scratch", scratch+":512M", "--every", "2s", "--freeze", "--standby", standby)
+
 	waits(t, ctx, "a frozen round is sealed and the standby disks are ready", func() error {
 		s, err := client.Do(ctx, d.Client, calls.GetProtection, calls.OfMachine{Machine: "db"})
 		if err == nil && (s.State != api.ProtectionActive || s.StandbyState != "ready" || !s.Last.Application) {
@@ -149,6 +161,7 @@ func TestProtectedDatabaseVM(t *testing.T) {
 		}
 		return err
 	})
+
 	stage("the VM is protected")
 
 	marker := filepath.Join(d.Data, "vms", "db", "frozen")
@@ -159,14 +172,17 @@ func TestProtectedDatabaseVM(t *testing.T) {
 			t.Fatal("no round freezes the guest")
 		}
 	}
+
 	m.must(d.Kill())
 	testenv.Until(t, "the backup process has cleaned up", func() bool {
 		left, _ := filepath.Glob(filepath.Join(scratch, "*"))
 		return left == nil
 	})
+
 	if status := m.agent(`{"execute":"guest-fsfreeze-status"}`); !strings.Contains(status, "thawed") {
 		t.Fatalf("after the gateway was killed, the guest's file systems are %s", status)
 	}
+
 	m.awaitTransactions(30)
 	d = start(t, ctx, d.Spec)
 	stage("the guest was thawed without the gateway")
@@ -174,9 +190,11 @@ func TestProtectedDatabaseVM(t *testing.T) {
 	weir(t, ctx, d, "migrate", "start", "db", "--wait")
 	var done api.Migration
 	m.must(json.Unmarshal([]byte(weir(t, ctx, d, "migrate", "cutover", "db", "--json")), &done))
+
 	if state := m.libvirt.Virsh(t, "domstate", "db"); state != "paused" {
 		t.Errorf("after the cutover the source is %s, want paused", state)
 	}
+
 	stage(fmt.Sprintf("the cutover had a downtime of %.2f s", done.Downtime))
 	m.checkCopy(d)
 }

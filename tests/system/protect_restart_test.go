@@ -24,8 +24,10 @@ func TestVMRestartCostsOneRead(t *testing.T) {
 	testenv.Until(t, "both disks have a bitmap", func() bool { return strings.Count(strings.Join(p.Bitmaps(), " "), "-start") == 2 })
 	p.write(3)
 	p.checkSnapshot("started")
+
 	if last := p.status().Last; last.Written != 3*64<<10 || last.Compare != "" {
 		t.Errorf("the round after the start was %+v, want only the three changed chunks", last)
 	}
+
 	p.stopAndCheckSource()
 }

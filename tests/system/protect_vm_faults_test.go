@@ -38,8 +38,8 @@ func (p *protectedVM) signalGateway(signal syscall.Signal) {
 
 func (p *protectedVM) continueGateway() { p.signalGateway(syscall.SIGCONT) }
 
-// stopInRound waits for a backup to begin and then for the delay, and stops the gateway. If the backup has ended by then, it
-// lets the gateway continue, and returns false.
+// stopInRound waits for a backup to begin and then for the delay, and stops the gateway. If the
+// backup has ended by then, it lets the gateway continue, and returns false.
 func (p *protectedVM) stopInRound(delay time.Duration) bool {
 	p.t.Helper()
 	var sockets []string
@@ -48,12 +48,14 @@ func (p *protectedVM) stopInRound(delay time.Duration) bool {
 			p.t.Fatalf("no backup begins: %+v", p.status())
 		}
 	}
+
 	time.Sleep(delay)
 	p.signalGateway(syscall.SIGSTOP)
 	if _, err := os.Stat(sockets[0]); err != nil {
 		p.continueGateway()
 		return false
 	}
+
 	return true
 }
 
@@ -83,7 +85,8 @@ func (p *protectedVM) points() []api.Snapshot {
 	return points
 }
 
-// vmSite is a protected VM whose gateway reaches its provider node through a proxy, and whose scratch disk is small.
+// vmSite is a protected VM whose gateway reaches its provider node through a proxy, and whose
+// scratch disk is small.
 type vmSite struct {
 	*protectedVM
 	link *harness.Proxy
@@ -97,30 +100,38 @@ func startVMSite(t *testing.T, withLibvirt bool) vmSite {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(scratch, syscall.MNT_DETACH) })
+
 	node, certs := testenv.Address(t), filepath.Join(c.dir, "certs")
 	link := harness.NewProxy(listener, func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", node) })
 	t.Cleanup(func() { _ = link.Close() })
+
 	run(t, ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", "p1", "--gateways", "gw")
 	start(t, ctx, c.spec("p1", []string{"provider", "--listen", node, "--advertise", link.Addr(), "--certs", filepath.Join(certs, "p1"),
 		"--admin", "127.0.0.1:0", "--bootstrap", "--replicas", "1", "--keep-last", "-1"}))
 	gateway := start(t, ctx, c.spec("gw", []string{"gateway", "--providers", link.Addr(), "--certs", filepath.Join(certs, "gw"),
 		"--nbd", "127.0.0.1:0", "--iscsi", "off", "--admin", "127.0.0.1:0"}))
+
 	opt := vmtest.Options{Size: vmBulkEnd}
 	if withLibvirt {
 		opt.Libvirt = virttest.Start(t) // after the mount, because it has its own mount namespace
 	}
+
 	s := vmSite{newVMBeside(t, ctx, gateway, opt), link}
 	s.Scratch = scratch
-	// Allocate all places of the qcow2 image, because a killed QEMU loses allocations that the guest has not flushed.
+
+	// Allocate all places of the qcow2 image, because a killed QEMU loses allocations that the
+	// guest has not flushed.
 	s.write(2 * vmLayout.Slots)
 	s.restart(func() {
 		s.Stop()
 		s.Tool("qemu-io", "-f", "raw", "-c", fmt.Sprint("write -P 7 ", vmBulkStart, vmBulkEnd-vmBulkStart), s.Images[1])
 	})
+
 	return s
 }
 
-// vmFault is something that happens during a round. The gateway is stopped at first, so that the round cannot end too early.
+// vmFault is something that happens during a round. The gateway is stopped at first, so that the
+// round cannot end too early.
 type vmFault struct {
 	name   string
 	inject func(vmSite)
@@ -128,42 +139,59 @@ type vmFault struct {
 }
 
 var vmFaults = []vmFault{
-	{name: "the gateway is killed", inject: func(s vmSite) {
-		s.must(s.gateway.Kill())
-		s.awaitNoBackup()
-		s.awaitWrites()
-		s.gateway = start(s.t, s.ctx, s.gateway.Spec)
-	}},
-	{name: "the gateway is stopped for 10 s", slow: true, inject: func(s vmSite) {
-		time.Sleep(10 * time.Second)
-		// Pausing the VM waits for all of its I/O, including the NBD replies that the gateway does not read.
-		s.guest.Lock()
-		s.Monitor("stop", nil, nil)
-		s.Monitor("cont", nil, nil)
-		s.guest.Unlock()
-		s.awaitWrites()
-	}},
+	{
+		name: "the gateway is killed",
+		inject: func(s vmSite) {
+			s.must(s.gateway.Kill())
+			s.awaitNoBackup()
+			s.awaitWrites()
+			s.gateway = start(s.t, s.ctx, s.gateway.Spec)
+		},
+	},
+	{
+		name: "the gateway is stopped for 10 s",
+		slow: true,
+		inject: func(s vmSite) {
+			time.Sleep(10 * time.Second)
+			// Pausing the VM waits for all of its I/O, including the NBD replies that the gateway
+			// does not read.
+			s.guest.Lock()
+			s.Monitor("stop", nil, nil)
+			s.Monitor("cont", nil, nil)
+			s.guest.Unlock()
+			s.awaitWrites()
+		},
+	},
 	{name: "the backup process is killed", inject: func(s vmSite) { vmtest.KillBackupProcess(s.gateway.PID(), syscall.SIGKILL) }},
-	{name: "the gateway and its backup process are killed", inject: func(s vmSite) {
-		vmtest.KillBackupProcess(s.gateway.PID(), syscall.SIGKILL)
-		s.must(s.gateway.Kill())
-		s.awaitWrites()
-		s.gateway = start(s.t, s.ctx, s.gateway.Spec)
-	}},
+	{
+		name: "the gateway and its backup process are killed",
+		inject: func(s vmSite) {
+			vmtest.KillBackupProcess(s.gateway.PID(), syscall.SIGKILL)
+			s.must(s.gateway.Kill())
+			s.awaitWrites()
+			s.gateway = start(s.t, s.ctx, s.gateway.Spec)
+		},
+	},
 	{name: "QEMU is killed", inject: func(s vmSite) { s.restart(s.Kill) }},
-	{name: "the guest reboots", inject: func(s vmSite) {
-		s.guest.Lock()
-		defer s.guest.Unlock()
-		s.Reboot()
-	}},
+	{
+		name: "the guest reboots",
+		inject: func(s vmSite) {
+			s.guest.Lock()
+			defer s.guest.Unlock()
+			s.Reboot()
+		},
+	},
 	{name: "the link is cut", slow: true, inject: vmSite.cutLink},
 	{name: "the scratch disk fills", slow: true, inject: vmSite.fillScratchDisk},
-	{name: "the VM is restarted with a larger disk", inject: func(s vmSite) {
-		s.restart(func() {
-			s.Stop()
-			s.Tool("qemu-img", "resize", "-f", "qcow2", s.Images[0], "+1M")
-		})
-	}},
+	{
+		name: "the VM is restarted with a larger disk",
+		inject: func(s vmSite) {
+			s.restart(func() {
+				s.Stop()
+				s.Tool("qemu-img", "resize", "-f", "qcow2", s.Images[0], "+1M")
+			})
+		},
+	},
 	{name: "a disk grows", inject: vmSite.growDisk},
 }
 
@@ -184,6 +212,7 @@ func (s vmSite) fillScratchDisk() {
 	if err := os.WriteFile(filler, make([]byte, 80<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
 		s.t.Fatalf("filling the scratch disk: %v", err)
 	}
+
 	// Each disk has 16 MiB reserved, and the backup must end once less than half of that is left.
 	sector := []byte(strings.Repeat(fmt.Sprintf("%08x", s.writer.Done()), 64))
 	for off := int64(vmBulkStart); off < vmBulkEnd; off += 64 << 10 {
@@ -192,6 +221,7 @@ func (s vmSite) fillScratchDisk() {
 			s.awaitNoBackup()
 		}
 	}
+
 	s.continueGateway()
 	s.await("the shortage is reported", func(p api.Protection) bool { return strings.Contains(p.Reason, "scratch") })
 	s.must(os.Remove(filler))
@@ -214,12 +244,23 @@ func (s vmSite) growDisk() {
 func (s vmSite) stopInFirstCopy(name string, delay time.Duration) {
 	for attempt := 0; ; attempt, delay = attempt+1, delay/2 {
 		s.machine = fmt.Sprint(name, "-", attempt)
-		request := api.VMProtect{Name: s.Name, Machine: s.machine, QMP: s.QMP, Every: 0.1, Scratch: s.Scratch, ScratchLimit: 64 << 20}
+
+		request := api.VMProtect{
+			Name:         s.Name,
+			Machine:      s.machine,
+			QMP:          s.QMP,
+			Every:        0.1,
+			Scratch:      s.Scratch,
+			ScratchLimit: 64 << 20,
+		}
+
 		if s.Libvirt != nil {
 			request.Libvirt = s.Libvirt.URI
 		}
+
 		_, err := client.Do(s.ctx, s.gateway.Client, calls.ProtectVMs, calls.With[api.VMProtect]{Body: request})
 		s.must(err)
+
 		if s.stopInRound(delay) {
 			var record struct{ First uint64 }
 			stored, err := os.ReadFile(filepath.Join(s.gateway.Data, "groups", s.machine, "protection.json"))
@@ -228,17 +269,20 @@ func (s vmSite) stopInFirstCopy(name string, delay time.Duration) {
 			}
 			s.continueGateway()
 		}
+
 		s.stopAndCheckSource()
 	}
 }
 
-// checkCopy checks a new snapshot against the images, stops the protection, and checks every recovery point. The guest must be idle.
+// checkCopy checks a new snapshot against the images, stops the protection, and checks every
+// recovery point. The guest must be idle.
 func (s vmSite) checkCopy(writesBefore uint64) (points int) {
 	s.checkSnapshot("last")
 	s.stopAndCheckSource()
 	for i, name := range vmtest.DiskNames {
 		s.Tool("qemu-img", "compare", "--force-share", "-f", s.Formats[i], "-F", "raw", s.Images[i], nbdURI(s.gateway, api.MachineVolume(s.machine, name)+"@last"))
 	}
+
 	for _, point := range s.points() {
 		n, err := s.writesAt(fmt.Sprint(point.Point.End))
 		if err != nil || n < writesBefore {
@@ -246,11 +290,13 @@ func (s vmSite) checkCopy(writesBefore uint64) (points int) {
 		}
 		writesBefore, points = n, points+1
 	}
+
 	return points
 }
 
-// TestProtectedVMUnderFaults injects each fault during a first copy and during later rounds. The guest must never get an
-// error, and every recovery point must hold exactly its first writes on both disks.
+// TestProtectedVMUnderFaults injects each fault during a first copy and during later rounds. The
+// guest must never get an error, and every recovery point must hold exactly its first writes on
+// both disks.
 //
 //weir:heavy
 func TestProtectedVMUnderFaults(t *testing.T) {
@@ -267,9 +313,11 @@ func protectedVMUnderFaults(t *testing.T, s vmSite) {
 			fault.inject(s)
 			faults++
 		}
+
 		before, stop := s.writer.Done(), s.writeUntil(s.writer.Write)
 		s.stopInFirstCopy(fmt.Sprint("m", i), delay(100*time.Millisecond))
 		inject()
+
 		for n := 0; n == 0 || points+len(s.points()) < *vmPoints*(i+1)/len(vmFaults); n++ {
 			s.awaitRound()
 			s.awaitRound()
@@ -281,14 +329,16 @@ func protectedVMUnderFaults(t *testing.T, s vmSite) {
 			}
 			testenv.Progress(t, "%s: the guest's longest write took %v", fault.name, s.LongestWrite())
 		}
+
 		stop()
 		points += s.checkCopy(before)
 	}
+
 	t.Logf("checked %d points after %d faults and %d writes", points, faults, s.writer.Done())
 }
 
-// TestVMCheckNeedsTheBackup shows that the check of the other tests can fail. It replaces one disk's export with the live disk, so
-// that a round no longer shows one moment.
+// TestVMCheckNeedsTheBackup shows that the check of the other tests can fail. It replaces one
+// disk's export with the live disk, so that a round no longer shows one moment.
 //
 //weir:full-only
 func TestVMCheckNeedsTheBackup(t *testing.T) {
@@ -297,18 +347,28 @@ func TestVMCheckNeedsTheBackup(t *testing.T) {
 	p.protect("web", "--every", "100ms")
 	p.awaitFirstCopy()
 	defer p.continueGateway()
+
 	for p.ctx.Err() == nil {
 		if !p.stopInRound(0) {
 			continue
 		}
+
 		p.awaitWrites()
+
 		for _, id := range p.BackupObjects() {
 			if strings.HasSuffix(id, "-disk1") && p.TryMonitor("block-export-del", monitor.Args{"id": id, "mode": "hard"}, nil) == nil {
-				_ = p.TryMonitor("block-export-add", monitor.Args{"type": "nbd", "id": "live", "name": "hdb", "node-name": p.Node(1)}, nil)
+				_ = p.TryMonitor("block-export-add", monitor.Args{
+					"type":      "nbd",
+					"id":        "live",
+					"name":      "hdb",
+					"node-name": p.Node(1),
+				}, nil)
 			}
 		}
+
 		p.continueGateway()
 		p.awaitRound()
+
 		for _, point := range p.points() {
 			if _, err := p.writesAt(fmt.Sprint(point.Point.End)); err != nil && strings.Contains(err.Error(), "must hold write") {
 				t.Logf("point %d is rejected: %v", point.Point.End, err)
@@ -316,5 +376,6 @@ func TestVMCheckNeedsTheBackup(t *testing.T) {
 			}
 		}
 	}
+
 	t.Error("all points passed the check, although they were read from the live disk")
 }

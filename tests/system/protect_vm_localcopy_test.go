@@ -46,8 +46,8 @@ func (p *protectedVM) checkRawDisk(snapshot string) {
 	p.Tool("qemu-img", "compare", "--force-share", "-f", "raw", "-F", "raw", p.Images[1], nbdURI(p.gateway, "web-hdb@"+snapshot))
 }
 
-// TestVMWithoutLocalCopy takes a VM through a first copy and a round that both exceed the gateway's backlog, an outage, a crash, the loss
-// of its hashes, both changes of the mode, and a cutover.
+// TestVMWithoutLocalCopy takes a VM through a first copy and a round that both exceed the gateway's
+// backlog, an outage, a crash, the loss of its hashes, both changes of the mode, and a cutover.
 //
 //weir:full-only
 func TestVMWithoutLocalCopy(t *testing.T) {
@@ -69,6 +69,7 @@ func TestVMWithoutLocalCopy(t *testing.T) {
 	p.write(5)
 	p.checkRawDisk("first")
 	awaitEviction()
+
 	if log, err := os.ReadFile(p.gateway.Log); err != nil || bytes.Contains(log, []byte("no signatures")) {
 		t.Errorf("signatures have failed: %v\n%s", err, p.gateway.LogTail())
 	}
@@ -76,17 +77,21 @@ func TestVMWithoutLocalCopy(t *testing.T) {
 	testenv.Progress(t, "a large round during an outage")
 	p.must(node.Stop())
 	p.whileGatewayIsDown(func() { p.write(7); p.fill(2, bulk) })
+
 	waiting := p.await("the round waits", func(s api.Protection) bool { return strings.Contains(s.Reason, "in parts") })
 	if left := p.BackupObjects(); waiting.Round.Written > backlog || p.keptBytes() > backlog || len(left) > 0 {
 		t.Errorf("the round has written %d bytes, the gateway keeps %d, and the VM has %v", waiting.Round.Written, p.keptBytes(), left)
 	}
+
 	p.weir("protect", "pause", "web", "--for", "1h")
 	start(t, ctx, spec)
 	staged := p.await("a part is staged", func(s api.Protection) bool { return s.Point.End > s.Last.End }).Point
 	p.Tool("qemu-img", "compare", "-f", "raw", "-F", "raw", nbdURI(p.gateway, "web-hdb@first"), nbdURI(p.gateway, fmt.Sprint("web-hdb@", staged.End)))
+
 	if points := p.points(); points[len(points)-1].Point.Time.After(waiting.Round.Began) {
 		t.Errorf("a staged point is presented as new: %+v", points[len(points)-1])
 	}
+
 	p.whileGatewayIsDown(func() {})
 	p.weir("protect", "resume", "web")
 	p.awaitRound()
@@ -100,6 +105,7 @@ func TestVMWithoutLocalCopy(t *testing.T) {
 			p.must(os.Remove(table))
 		}
 	})
+
 	p.weir("verify", "--group", "web")
 	p.protect("web", "--every", "1s", "--local-copy", "full")
 	p.await("the copy is full", func(s api.Protection) bool { return s.LocalCopy == api.LocalCopyFull && p.keptBytes() >= bulk })
@@ -108,6 +114,7 @@ func TestVMWithoutLocalCopy(t *testing.T) {
 	awaitEviction()
 	status, err := p.gateway.Client.Status(ctx)
 	p.must(err)
+
 	for _, v := range status.Volumes {
 		if v.Host.WrittenBytes > 0 {
 			t.Errorf("%d bytes of volume %s were replicated again", v.Host.WrittenBytes, v.Name)
@@ -119,6 +126,7 @@ func TestVMWithoutLocalCopy(t *testing.T) {
 		_, err := p.writesAt(fmt.Sprint(point.Point.End))
 		p.must(err)
 	}
+
 	p.write(3)
 	p.weir("migrate", "start", "web", "--wait")
 	p.weir("migrate", "cutover", "web")
@@ -133,11 +141,13 @@ func TestLargeVMGetsNoLocalCopy(t *testing.T) {
 	if err := syscall.Statfs(t.TempDir(), &fs); err != nil {
 		t.Fatal(err)
 	}
+
 	half := int64(fs.Bavail) * fs.Bsize / 2 &^ (1<<20 - 1)
 	p := newProtectedVM(t, testContext(t, 10*time.Minute), vmtest.Options{Size: half}) // two disks
 	p.write(3)
 	wants(t, p.protect("web", "--every", "1s"), "Local copy: none")
 	p.awaitFirstCopy()
+
 	if mode := p.status().LocalCopy; mode != api.LocalCopyNone {
 		t.Errorf("the local copy is %q", mode)
 	}
@@ -150,25 +160,30 @@ func TestIdleVM(t *testing.T) {
 	p := newProtectedVM(t, testContext(t, 5*time.Minute), vmtest.Options{Size: 16 << 20, UEFI: true})
 	p.write(3)
 	wants(t, p.protect("web", "--every", "200ms"), "Local copy: full")
+
 	traces := func() string {
 		end := p.awaitRound().End
 		record, err := os.ReadFile(filepath.Join(p.gateway.Data, "groups", "web", "protection.json"))
 		p.must(err)
 		return fmt.Sprint(end, p.Bitmaps(), string(record)) // each backup adds bitmaps
 	}
+
 	p.awaitFirstCopy()
 	before, now := traces(), time.Now()
 	if after := traces(); after != before || p.status().Point.Time.Before(now) {
 		t.Errorf("an empty round has changed\n%s\nto\n%s\nor has not confirmed the point %+v", before, after, p.status().Point)
 	}
+
 	p.write(1)
 	end := p.awaitRound().End
 	if n, err := p.writesAt(fmt.Sprint(end)); n != 4 {
 		t.Errorf("the next point has %d of 4 writes: %v", n, err)
 	}
+
 	p.Monitor("human-monitor-command", monitor.Args{"command-line": `qemu-io -d /machine/system.flash1 "write -q 0 512"`}, nil)
 	if p.awaitRound().End == end {
 		t.Error("a change of the UEFI variables has made no point")
 	}
+
 	p.stopAndCheckSource()
 }

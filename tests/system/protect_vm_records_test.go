@@ -58,25 +58,30 @@ func (p *protectedVM) awaitMachineOf(vm string) (found api.Protection) {
 	return found
 }
 
-// TestEveryVMIsAccountedFor checks that each VM of a host is either protected or listed in the status.
+// TestEveryVMIsAccountedFor checks that each VM of a host is either protected or listed in the
+// status.
 //
 //weir:full-only
 func TestEveryVMIsAccountedFor(t *testing.T) {
 	ctx, libvirt, standby := testContext(t, 10*time.Minute), virttest.Start(t), t.TempDir()
 	p := newProtectedVM(t, ctx, vmtest.Options{Libvirt: libvirt, Size: 16 << 20})
+
 	define := func(names ...string) {
 		for _, name := range names {
 			vmtest.New(t, vmtest.Options{Name: name, Libvirt: libvirt, Formats: []string{"raw"}, Size: 1 << 20})
 		}
 	}
+
 	define("mail", "old")
 	if _, err := harness.Run(ctx, weirBinary, "protect", "vm", "--all", "--every", "1ms", "--libvirt", libvirt.URI, "--data", p.gateway.Data); err == nil {
 		t.Fatal("an invalid interval was accepted")
 	}
+
 	p.protect("web", "--every", "1h", "--exclude", "hdb")
 	if disks := p.awaitMachineOf("web").Disks; len(disks) != 1 {
 		t.Errorf("the copy has the disks %+v, want only hda", disks)
 	}
+
 	p.awaitUnprotected(map[string]string{"mail": "not requested", "old": "not requested"})
 	wants(t, p.weir("status"), "VM mail is not protected")
 
@@ -85,6 +90,7 @@ func TestEveryVMIsAccountedFor(t *testing.T) {
 		p.awaitMachineOf(name)
 		p.weir("protect", "stop", name)
 	}
+
 	later := []string{"mail", "WEB", "Склад", "main"}
 	p.whileGatewayIsDown(func() {
 		libvirt.Virsh(t, "undefine", "mail")
@@ -92,11 +98,13 @@ func TestEveryVMIsAccountedFor(t *testing.T) {
 		define("drill-5c01e7a2-db")
 		vmtest.New(t, vmtest.Options{Name: "diskless", Libvirt: libvirt})
 	})
+
 	for _, name := range later {
 		if m := p.awaitMachineOf(name); m.Machine == "mail" || m.Every != 3600 || m.Standby == nil {
 			t.Errorf("VM %s has the machine %+v, want a new one with the settings of the rule", name, m)
 		}
 	}
+
 	unprotected := map[string]string{"old": "stopped", "diskless": "no disk", "drill-5c01e7a2-db": "drill"}
 	p.awaitUnprotected(unprotected)
 	testenv.Progress(t, "later VMs are protected")
@@ -106,6 +114,7 @@ func TestEveryVMIsAccountedFor(t *testing.T) {
 			p.must(os.WriteFile(filepath.Join(p.gateway.Data, record+suffix), []byte("damaged"), 0o600))
 		}
 	}
+
 	// The rule must not replace lost settings, because it would copy the excluded disk.
 	p.whileGatewayIsDown(func() { destroy("vms/web/vm.json") })
 	unprotected["web"] = "are lost"
@@ -130,8 +139,9 @@ func TestEveryVMIsAccountedFor(t *testing.T) {
 	wants(t, p.protect("--all"), "Protecting machine last", "Skipped VM old")
 }
 
-// TestVMRecordsDamageSweep kills the gateway during a round, and damages one of the VM's own files. Rounds must continue by
-// themselves, and every recovery point must hold a prefix of the guest's writes.
+// TestVMRecordsDamageSweep kills the gateway during a round, and damages one of the VM's own files.
+// Rounds must continue by themselves, and every recovery point must hold a prefix of the guest's
+// writes.
 //
 //weir:full-only
 func TestVMRecordsDamageSweep(t *testing.T) {
@@ -139,6 +149,7 @@ func TestVMRecordsDamageSweep(t *testing.T) {
 	p := newProtectedVM(t, ctx, vmtest.Options{Libvirt: virttest.Start(t), Size: 16 << 20})
 	p.protect("web", "--every", "1h", "--exclude", "hdb")
 	p.awaitFirstCopy()
+
 	older := map[string][]byte{}
 	for _, pattern := range []string{"vms.json*", "vms/web/*"} {
 		paths, _ := filepath.Glob(filepath.Join(p.gateway.Data, pattern))
@@ -148,15 +159,19 @@ func TestVMRecordsDamageSweep(t *testing.T) {
 			}
 		}
 	}
+
 	p.protect("web", "--every", "500ms", "--compare-every", "1s") // so that every round needs a backup
+
 	first, cases := p.awaitRound().End, 0
 	for _, path := range slices.Sorted(maps.Keys(older)) {
 		for _, damage := range []string{"flip", "truncate", "delete", "older"} {
 			for p.write(3); !p.stopInRound(0); {
 			}
+
 			p.whileGatewayIsDown(func() {
 				content, err := os.ReadFile(path) // the previous damage must have been repaired
 				p.must(err)
+
 				switch damage {
 				case "flip":
 					content[random.IntN(len(content))] ^= 1 << random.IntN(8)
@@ -165,23 +180,28 @@ func TestVMRecordsDamageSweep(t *testing.T) {
 				case "older":
 					content = older[path]
 				}
+
 				if p.must(os.Remove(path)); damage != "delete" {
 					p.must(os.WriteFile(path, content, 0o600))
 				}
+
 				p.write(3)
 			})
+
 			cases++
 			p.awaitRound()
 			p.checkSnapshot(fmt.Sprint("case", cases))
 			testenv.Progress(t, "%s %s", damage, filepath.Base(path))
 		}
 	}
+
 	points := slices.DeleteFunc(p.points(), func(s api.Snapshot) bool { return s.Point.End < first })
 	for _, s := range points {
 		if _, err := p.writesAt(fmt.Sprint(s.Point.End)); err != nil {
 			t.Errorf("point %d: %v", s.Point.End, err)
 		}
 	}
+
 	p.stopAndCheckSource()
 	t.Logf("damage sweep of a VM's records: %d files, %d cases, %d recovery points", len(older), cases, len(points))
 }

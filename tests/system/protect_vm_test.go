@@ -26,7 +26,8 @@ import (
 
 var vmLayout = numbered.Layout{Stride: 256 << 10, Slots: 32}
 
-// protectedVM is the VM "web", whose guest makes numbered writes to a qcow2 disk and a raw disk, and its gateway.
+// protectedVM is the VM "web", whose guest makes numbered writes to a qcow2 disk and a raw disk,
+// and its gateway.
 type protectedVM struct {
 	*vmtest.VM
 	t       testing.TB
@@ -81,7 +82,8 @@ func (p *protectedVM) write(n int64) {
 	}
 }
 
-// writeUntil calls write again and again until the returned function is called. An I/O error fails the test.
+// writeUntil calls write again and again until the returned function is called. An I/O error fails
+// the test.
 func (p *protectedVM) writeUntil(write func() error) (stop func()) {
 	writing, cancel := context.WithCancel(p.ctx)
 	var running sync.WaitGroup
@@ -97,6 +99,7 @@ func (p *protectedVM) writeUntil(write func() error) (stop func()) {
 			time.Sleep(time.Millisecond)
 		}
 	})
+
 	stop = func() {
 		cancel()
 		running.Wait()
@@ -144,7 +147,8 @@ func (p *protectedVM) awaitRound() api.SealedRound {
 	return *last
 }
 
-// writesAt returns the number of writes in a recovery point, or an error unless they are the guest's first ones.
+// writesAt returns the number of writes in a recovery point, or an error unless they are the
+// guest's first ones.
 func (p *protectedVM) writesAt(point string) (uint64, error) {
 	p.t.Helper()
 	var disks []io.ReaderAt
@@ -180,7 +184,8 @@ func (p *protectedVM) stopAndCheckSource() {
 	})
 }
 
-// TestProtectVM takes a libvirt VM through its first copy and one more round, and stops its protection.
+// TestProtectVM takes a libvirt VM through its first copy and one more round, and stops its
+// protection.
 //
 //weir:extra
 func TestProtectVM(t *testing.T) {
@@ -198,21 +203,25 @@ func TestProtectVM(t *testing.T) {
 			t.Errorf("weir protect vm %v: got %v, want a refusal with %q", args, err, want)
 		}
 	}
+
 	p.write(10)
 	p.protect("--all", "--every", "1h")
 	p.awaitFirstCopy()
 	p.write(3)
 	p.checkSnapshot("second")
+
 	if last := p.status().Last; last.Written != 3*64<<10 || last.Compare != "" {
 		t.Errorf("the second round was %+v, want only the three changed chunks", last)
 	}
+
 	p.stopAndCheckSource()
 	if out := p.protect("--all"); !strings.Contains(out, "Skipped VM web") {
 		t.Errorf("--all did not skip the machine whose protection was stopped:\n%s", out)
 	}
 }
 
-// TestProtectAllVMs protects a running VM and one that is shut off, and reports a third one that cannot be protected.
+// TestProtectAllVMs protects a running VM and one that is shut off, and reports a third one that
+// cannot be protected.
 //
 //weir:full-only
 func TestProtectAllVMs(t *testing.T) {
@@ -222,10 +231,12 @@ func TestProtectAllVMs(t *testing.T) {
 	mail.Tool("qemu-io", "-c", "write -P 9 1M 64k", mail.Images[0])
 	vmtest.New(t, vmtest.Options{Name: "diskless", Libvirt: libvirt})
 	p.write(10)
+
 	_, err := harness.Run(ctx, weirBinary, "protect", "vm", "--all", "--every", "1h", "--libvirt", libvirt.URI, "--scratch", p.Scratch, "--admin", p.gateway.Addresses.Admin)
 	if err == nil || !strings.Contains(err.Error(), "VM diskless is not protected") {
 		t.Errorf("got %v, want a failure that names the VM without a disk", err)
 	}
+
 	p.awaitFirstCopy()
 	p.checkSnapshot("first")
 	p.machine = "mail_1"
@@ -236,15 +247,18 @@ func TestProtectAllVMs(t *testing.T) {
 	if out := p.protect("--all"); strings.Count(out, "Skipped") != 2 || p.status().Every != 3600 {
 		t.Errorf("a second --all has not left both machines alone:\n%s", out)
 	}
+
 	libvirt.Virsh(t, "undefine", mail.Name)
 	if _, err := p.gateway.Client.CreateSnapshot(ctx, p.machine, "gone"); err == nil || !strings.Contains(err.Error(), "was undefined") {
 		t.Errorf("a snapshot of the undefined VM returned %v", err)
 	}
+
 	p.weir("protect", "stop", p.machine)
 	p.await("the protection of the undefined VM has ended", func(s api.Protection) bool { return s.Ended() && !s.Leftovers })
 }
 
-// TestCutoverOfStoppedVM shuts a VM down after its last round. The cutover must deliver the writes since then.
+// TestCutoverOfStoppedVM shuts a VM down after its last round. The cutover must deliver the writes
+// since then.
 //
 //weir:full-only
 func TestCutoverOfStoppedVM(t *testing.T) {
@@ -257,6 +271,7 @@ func TestCutoverOfStoppedVM(t *testing.T) {
 	p.Stop()
 	p.weir("migrate", "start", "web", "--wait")
 	p.weir("migrate", "cutover", "web")
+
 	var disks []io.ReaderAt
 	for _, name := range vmtest.DiskNames {
 		f, err := os.Open(filepath.Join(standby, "web-"+name+".raw"))
@@ -264,9 +279,11 @@ func TestCutoverOfStoppedVM(t *testing.T) {
 		defer f.Close()
 		disks = append(disks, f)
 	}
+
 	if n, err := numbered.Check(vmLayout, disks...); err != nil || n != 20 {
 		t.Errorf("the standby disks hold %d writes (%v), want 20", n, err)
 	}
+
 	p.Tool("cmp", p.NVRAM, filepath.Join(standby, "web-nvram.raw"))
 	p.await("protection has ended", func(s api.Protection) bool { return s.State == api.ProtectionPromoted && !s.Leftovers })
 	if info := p.Tool("qemu-img", "info", p.Images[0]); strings.Contains(info, "weir-") {

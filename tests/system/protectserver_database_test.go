@@ -25,19 +25,22 @@ func (m *databaseMachine) exec(script string) string {
 			Output   []byte `json:"out-data"`
 		}
 	}
+
 	m.must(json.Unmarshal([]byte(m.agent(fmt.Sprintf(`{"execute":"guest-exec","arguments":{"path":"/bin/sh","arg":["-ec",%q],"capture-output":true}}`,
 		"exec 2>&1\n"+script))), &reply))
 	testenv.Until(m.t, "the script has ended", func() bool {
 		m.must(json.Unmarshal([]byte(m.agent(fmt.Sprintf(`{"execute":"guest-exec-status","arguments":{"pid":%d}}`, reply.Return.PID))), &reply))
 		return reply.Return.Exited
 	})
+
 	if reply.Return.ExitCode != 0 {
 		m.t.Fatalf("%s\nexit %d:\n%s", script, reply.Return.ExitCode, reply.Return.Output)
 	}
 	return string(reply.Return.Output)
 }
 
-// TestProtectedDatabaseServer protects a running database server from within, boot disk included, and cuts it over.
+// TestProtectedDatabaseServer protects a running database server from within, boot disk included,
+// and cuts it over.
 //
 //weir:heavy
 func TestProtectedDatabaseServer(t *testing.T) {
@@ -48,9 +51,12 @@ func TestProtectedDatabaseServer(t *testing.T) {
 	var e api.Enrollment
 	m.must(json.Unmarshal([]byte(weir(t, ctx, d, "protect", "enroll", "db", "--gateway", "10.0.2.2:"+portOf(t, d.Addresses.Admin),
 		"--every", "2s", "--standby", t.TempDir(), "--json")), &e))
-	// The agent gets most of the only processor until the first copy is complete, which shortens the test.
+
+	// The agent gets most of the only processor until the first copy is complete, which shortens
+	// the test.
 	t.Log(m.exec("renice -n -15 $$; mount -t bpf bpf /sys/fs/bpf\n" + strings.Replace(e.Command, "sudo ", "", 1) + " --max-pause 10s\n" + startAgent))
 	defer func() { t.Log(m.exec("cat /run/agent.log")) }()
+
 	var p api.Protection
 	advance := func(state string, reached func(before api.Protection) bool) {
 		before := p
@@ -62,16 +68,19 @@ func TestProtectedDatabaseServer(t *testing.T) {
 		})
 		testenv.Progress(t, "%s: %s; last round %+v", state, p.StateText(), p.Last)
 	}
+
 	for p.Point == nil {
 		advance("the first copy advances", func(before api.Protection) bool {
 			return p.Point != nil || p.Round != nil && (before.Round == nil || p.Round.Done > before.Round.Done+32<<20)
 		})
 	}
+
 	m.exec("renice -n 15 $(ls /proc/$(cat /run/agent)/task) || true # a thread may have ended")
 	for range 2 {
 		m.awaitTransactions(10)
 		advance("there is a new recovery point", func(before api.Protection) bool { return p.Point.End > before.Point.End })
 	}
+
 	advance("the standby disks are ready", func(api.Protection) bool { return p.StandbyState == "ready" })
 	t.Log(m.exec("grep -E 'VmHWM|RssAnon' /proc/$(cat /run/agent)/status"))
 	m.awaitTransactions(30)

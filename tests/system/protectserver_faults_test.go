@@ -20,10 +20,12 @@ import (
 
 var serverPoints = flag.Int("server-points", 20, "recovery points that TestProtectServerUnderFaults checks at least, for each kernel")
 
-// serverWrites is the number of writes per second to each disk. An unlimited writer would use a whole processor throughout the test.
+// serverWrites is the number of writes per second to each disk. An unlimited writer would use a
+// whole processor throughout the test.
 const serverWrites = 200
 
-// serverFault is something that happens while a round is open and partly copied. do begins and ends with a stalled link.
+// serverFault is something that happens while a round is open and partly copied. do begins and ends
+// with a stalled link.
 type serverFault struct {
 	name string
 	do   func(*serverRig)
@@ -33,49 +35,73 @@ type serverFault struct {
 }
 
 var serverFaults = []serverFault{
-	{name: "a killed agent", keepsTracking: true, do: func(r *serverRig) {
-		r.sh(killAgent)
-		r.writerContinues()
-		r.sh(startAgent)
-	}},
-	{name: "a gateway that was stopped for 10 s", keepsRound: true, keepsTracking: true, do: func(r *serverRig) {
-		r.must(syscall.Kill(r.gateway.PID(), syscall.SIGSTOP))
-		defer func() { r.must(syscall.Kill(r.gateway.PID(), syscall.SIGCONT)) }()
-		r.link.Set(harness.Trouble{})
-		time.Sleep(10 * time.Second)
-		r.writerContinues()
-		r.link.Set(harness.Trouble{StallTo: true})
-	}},
-	{name: "a killed gateway", keepsTracking: true, do: func(r *serverRig) {
-		r.must(r.gateway.Kill())
-		r.writerContinues()
-		r.gateway = start(r.t, r.ctx, r.gateway.Spec)
-	}},
-	{name: "a cut link", keepsTracking: true, do: func(r *serverRig) {
-		r.failRound(harness.Trouble{HalfOpen: true, StallTo: true})
-	}},
-	{name: "a grown disk", do: func(r *serverRig) {
-		info, err := os.Stat(r.path("vda"))
-		r.must(err)
-		size := info.Size() + 1<<20
-		r.monitor(fmt.Sprintf("block_resize vda %dB", size))
-		r.sh(fmt.Sprintf("until [ $(cat /sys/block/vda/size) = %d ]; do sleep 0.1; done\n", size/512) +
-			fmt.Sprintf("dd if=/usr/bin/weir of=/dev/vda bs=512 seek=%d count=1 conv=fsync", size/512-1))
-	}},
-	{name: "a killed QEMU and a reboot", do: func(r *serverRig) {
-		// The guest's root file system is in memory.
-		r.must(os.WriteFile(r.path("settings"), []byte(r.sh("cat /etc/weir-protect.json")), 0o600))
-		r.files["etc/weir-protect.json"] = r.path("settings")
-		r.powerOff()
-		r.bootAndWrite()
-		r.sh(startAgent)
-	}},
+	{
+		name:          "a killed agent",
+		keepsTracking: true,
+		do: func(r *serverRig) {
+			r.sh(killAgent)
+			r.writerContinues()
+			r.sh(startAgent)
+		},
+	},
+	{
+		name:          "a gateway that was stopped for 10 s",
+		keepsRound:    true,
+		keepsTracking: true,
+		do: func(r *serverRig) {
+			r.must(syscall.Kill(r.gateway.PID(), syscall.SIGSTOP))
+			defer func() { r.must(syscall.Kill(r.gateway.PID(), syscall.SIGCONT)) }()
+			r.link.Set(harness.Trouble{})
+			time.Sleep(10 * time.Second)
+			r.writerContinues()
+			r.link.Set(harness.Trouble{StallTo: true})
+		},
+	},
+	{
+		name:          "a killed gateway",
+		keepsTracking: true,
+		do: func(r *serverRig) {
+			r.must(r.gateway.Kill())
+			r.writerContinues()
+			r.gateway = start(r.t, r.ctx, r.gateway.Spec)
+		},
+	},
+	{
+		name:          "a cut link",
+		keepsTracking: true,
+		do: func(r *serverRig) {
+			r.failRound(harness.Trouble{HalfOpen: true, StallTo: true})
+		},
+	},
+	{
+		name: "a grown disk",
+		do: func(r *serverRig) {
+			info, err := os.Stat(r.path("vda"))
+			r.must(err)
+			size := info.Size() + 1<<20
+			r.monitor(fmt.Sprintf("block_resize vda %dB", size))
+			r.sh(fmt.Sprintf("until [ $(cat /sys/block/vda/size) = %d ]; do sleep 0.1; done\n", size/512) +
+				fmt.Sprintf("dd if=/usr/bin/weir of=/dev/vda bs=512 seek=%d count=1 conv=fsync", size/512-1))
+		},
+	},
+	{
+		name: "a killed QEMU and a reboot",
+		do: func(r *serverRig) {
+			// The guest's root file system is in memory.
+			r.must(os.WriteFile(r.path("settings"), []byte(r.sh("cat /etc/weir-protect.json")), 0o600))
+			r.files["etc/weir-protect.json"] = r.path("settings")
+			r.powerOff()
+			r.bootAndWrite()
+			r.sh(startAgent)
+		},
+	},
 	{name: "full disks", do: (*serverRig).fillDisks},
 }
 
-// TestProtectServerUnderFaults injects each fault during the first copy and during later rounds. The server must keep writing, and
-// every recovery point must hold exactly its first writes on both disks. Without the consistency rule, that check must fail.
-// The seed chooses one kernel, and `make test-vm` uses both.
+// TestProtectServerUnderFaults injects each fault during the first copy and during later rounds.
+// The server must keep writing, and every recovery point must hold exactly its first writes on both
+// disks. Without the consistency rule, that check must fail. The seed chooses one kernel, and `make
+// test-vm` uses both.
 //
 //weir:heavy
 func TestProtectServerUnderFaults(t *testing.T) {
@@ -83,6 +109,7 @@ func TestProtectServerUnderFaults(t *testing.T) {
 	if !*vm {
 		kernels = []string{serverKernels[newRand(t).IntN(len(serverKernels))]}
 	}
+
 	onKernels(t, kernels, func(t *testing.T, recipe guest.Recipe) {
 		gateway := upSpec(t)
 		if os.Geteuid() == 0 {
@@ -90,6 +117,7 @@ func TestProtectServerUnderFaults(t *testing.T) {
 			memoryDisk(t, testContext(t, time.Hour), dir)
 			gateway.Data = filepath.Join(dir, "data")
 		}
+
 		r := newServerRig(t, recipe, gateway, "200ms")
 		r.bootAndWrite()
 		r.sh(r.enroll)
@@ -118,10 +146,12 @@ func (r *serverRig) writerContinues() {
 	r.sh(fmt.Sprintf("until [ $(cat /run/written) -gt %d ]; do kill -0 $(cat /run/writer); sleep 0.1; done", r.written()+100))
 }
 
-// fillDisks fills a file system of the server and that of the gateway until a round has failed. The agent has no scratch disk to fill.
+// fillDisks fills a file system of the server and that of the gateway until a round has failed. The
+// agent has no scratch disk to fill.
 //
-// The gateway's log has allocated some megabytes in advance, and a slow guest would need minutes to use them up with the numbered
-// writes. The server's file system is therefore filled with new data, which the next round has to copy.
+// The gateway's log has allocated some megabytes in advance, and a slow guest would need minutes to
+// use them up with the numbered writes. The server's file system is therefore filled with new data,
+// which the next round has to copy.
 func (r *serverRig) fillDisks() {
 	r.sh("dd if=/dev/urandom of=/mnt/nvme0n1/filler bs=1M 2>&1 | grep -q 'No space'; sync")
 	if os.Geteuid() == 0 {
@@ -159,15 +189,19 @@ func (r *serverRig) failRound(trouble harness.Trouble) {
 	r.t.Log(r.sh("grep '" + failed + "' /run/agent.log | tail -n 1"))
 }
 
-// stallRound stalls the link as soon as a round other than skip has written to the copy, and returns that round's ID. The proxy
-// asks the gateway before it forwards anything, so the round cannot be sealed in between.
+// stallRound stalls the link as soon as a round other than skip has written to the copy, and
+// returns that round's ID. The proxy asks the gateway before it forwards anything, so the round
+// cannot be sealed in between.
 func (r *serverRig) stallRound(skip string) string {
 	r.t.Helper()
 	gateway, partial := r.gateway.Client, func(p api.Protection) bool { return p.Round != nil && p.Round.ID != skip && p.Round.Written > 0 }
-	r.link.Set(harness.Trouble{StallTo: true, From: func(string) bool {
-		p, err := client.Do(r.ctx, gateway, calls.GetProtection, calls.OfMachine{Machine: "db"})
-		return err == nil && partial(p)
-	}})
+	r.link.Set(harness.Trouble{
+		StallTo: true,
+		From: func(string) bool {
+			p, err := client.Do(r.ctx, gateway, calls.GetProtection, calls.OfMachine{Machine: "db"})
+			return err == nil && partial(p)
+		},
+	})
 	defer r.link.Set(harness.Trouble{StallTo: true})
 	return r.await("a round is partly copied", partial).Round.ID
 }
@@ -187,11 +221,13 @@ func (r *serverRig) interruptFirstCopy() {
 		}
 		testenv.Progress(r.t, "the first copy has met %s", f.name)
 	}
+
 	r.link.Set(harness.Trouble{})
 	r.awaitPoint("the interrupted first copy")
 }
 
-// interruptRounds injects every fault once for each 125 points, and spreads the points evenly between the faults.
+// interruptRounds injects every fault once for each 125 points, and spreads the points evenly
+// between the faults.
 func (r *serverRig) interruptRounds() {
 	faults := len(serverFaults) * ((*serverPoints + 124) / 125)
 	for i := range faults {
@@ -200,21 +236,25 @@ func (r *serverRig) interruptRounds() {
 		if r.must(err); p.Round == nil {
 			p.Round = new(api.RoundProgress)
 		}
+
 		r.stallRound(p.Round.ID) // the seal of this one may be on its way
 		f.do(r)
 		r.link.Set(harness.Trouble{})
 		r.awaitPoint(f.name)
+
 		for len(r.checked) < *serverPoints*(i+1)/faults {
 			r.awaitWrites("more writes", r.written()+4*serverWrites)
 		}
+
 		if n := r.comparisons() - before; f.keepsTracking && n != 0 {
 			r.t.Errorf("after %s, the agent has read %d whole disks", f.name, n)
 		}
 	}
 }
 
-// switchRuleOff detaches the program that marks issued writes, so that the agent sees no conflict and accepts every pass. The agent
-// expects a pinned link, and gets a second name for that of another program.
+// switchRuleOff detaches the program that marks issued writes, so that the agent sees no conflict
+// and accepts every pass. The agent expects a pinned link, and gets a second name for that of
+// another program.
 func (r *serverRig) switchRuleOff() {
 	r.sh(killAgent + "mount /dev/vda1 /mnt/vda1; mount /dev/nvme0n1 /mnt/nvme0n1; cd /sys/fs/bpf/weir-protect; rm link0; ln link1 link0")
 	r.throttle(50, serverWrites)
@@ -222,6 +262,7 @@ func (r *serverRig) switchRuleOff() {
 	r.sh(startAgent)
 	before, wrong := len(r.checked), 0
 	r.inconsistent = func(uint64, error) { wrong++ }
+
 	testenv.Eventually(r.t, "a point is inconsistent without the rule", func() error {
 		_, err := r.checkPoints()
 		if n := len(r.checked) - before; err == nil && (wrong == 0 || n < *serverPoints/10) {
@@ -229,5 +270,6 @@ func (r *serverRig) switchRuleOff() {
 		}
 		return err
 	})
+
 	r.t.Logf("without the consistency rule, %d of %d points are inconsistent", wrong, len(r.checked)-before)
 }

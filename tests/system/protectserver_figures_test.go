@@ -28,6 +28,7 @@ func TestProtectedServerFigures(t *testing.T) {
 	if !*serverFigures {
 		t.Skip("needs the flag -server-figures")
 	}
+
 	r := newServerRig(t, guest.Default, upSpec(t), "1h")
 	r.addProgram("measure")
 	image := make([]byte, serverImageBytes)
@@ -35,14 +36,17 @@ func TestProtectedServerFigures(t *testing.T) {
 	r.createDisk("vdb", image, serverImageBytes)
 	r.createDisk("vdc", nil, 10<<30)
 	r.createDisk("vdd", nil, 1<<40)
+
 	var args []string
 	for _, name := range []string{"vdb", "vdc", "vdd"} {
 		args = append(args, "-drive", r.drive(name), "-device", "virtio-blk-pci,drive="+name)
 	}
+
 	volume := fmt.Sprint("v:", serverImageBytes)
 	plain, secure := start(t, r.ctx, upSpec(t, "--volume", volume)), start(t, r.ctx, upSpec(t, "--volume", volume, "--nbd-tls", "require"))
 	r.files["certs/ca-cert.pem"] = filepath.Join(secure.Data, "nbd-tls", "ca.crt")
 	r.boot(args...)
+
 	for _, m := range []struct {
 		name    string
 		measure func()
@@ -59,7 +63,8 @@ func TestProtectedServerFigures(t *testing.T) {
 	}
 }
 
-// install removes the previous agent, and installs one for some disks under a new name. It connects without the proxy.
+// install removes the previous agent, and installs one for some disks under a new name. It connects
+// without the proxy.
 func (r *serverRig) install(machine string, disks ...string) {
 	r.uninstall()
 	r.enrollAs(machine, "1h", r.gateway.Addresses.Admin)
@@ -78,6 +83,7 @@ func (r *serverRig) measureFirstCopy(plain, secure *harness.Daemon) {
 		weir(r.t, r.ctx, d, "wait", "v")
 		return time.Since(began).Seconds()
 	}
+
 	r.sh("echo 10.0.2.2 localhost >/etc/hosts") // the name in the certificate
 	unencrypted, encrypted := overNBD(plain, "nbd://10.0.2.2:%s/v"), overNBD(secure, "nbds://localhost:%s/v?tls-certificates=/certs")
 	r.install("image", "vdb")
@@ -90,7 +96,8 @@ func (r *serverRig) measureFirstCopy(plain, secure *harness.Daemon) {
 		serverImageBytes>>20, firstCopy, encrypted, encrypted/firstCopy, unencrypted, unencrypted/firstCopy)
 }
 
-// measureLink makes the same scattered writes to the protected disk and to an attached volume, with a recovery point after every 200.
+// measureLink makes the same scattered writes to the protected disk and to an attached volume, with
+// a recovery point after every 200.
 func (r *serverRig) measureLink(attached *harness.Daemon) {
 	workload := func(d *harness.Daemon, group, device string) float64 {
 		var sent []float64
@@ -105,8 +112,10 @@ func (r *serverRig) measureLink(attached *harness.Daemon) {
 			g, _ := status.Group(group)
 			sent = append(sent, float64(g.Wire.SentBytes))
 		}
+
 		return sent[len(sent)-1] - sent[0]
 	}
+
 	r.sh("nbd-client -N v 10.0.2.2 " + portOf(r.t, attached.Addresses.NBD) + " /dev/nbd0")
 	direct, protected := workload(attached, api.DefaultGroup, "/dev/nbd0"), workload(r.gateway, r.machine, "/dev/vdb")
 	r.sh("nbd-client -d /dev/nbd0")
@@ -121,6 +130,7 @@ func (r *serverRig) measureLink(attached *harness.Daemon) {
 // measureWriteRate alternates between an unprotected and a protected server.
 func (r *serverRig) measureWriteRate() {
 	var unprotected, protected []float64
+
 	sample := func(rates *[]float64) {
 		r.startWriter()
 		for range 5 {
@@ -130,6 +140,7 @@ func (r *serverRig) measureWriteRate() {
 		}
 		r.sh(killWriter)
 	}
+
 	for i := range 3 {
 		r.uninstall()
 		sample(&unprotected)
@@ -138,24 +149,29 @@ func (r *serverRig) measureWriteRate() {
 		r.await("the first copy is complete", func(p api.Protection) bool { return p.Point != nil })
 		sample(&protected)
 	}
+
 	r.t.Logf("writes per second: %.0f unprotected, %.0f between rounds; ratio of the medians %.2f", unprotected, protected, medianOf(protected)/medianOf(unprotected))
 }
 
-// measureRound times rounds on an empty disk. A round without writes is a correct copy of that disk, so the test seals one itself,
-// and spares the guest from reading all of it.
+// measureRound times rounds on an empty disk. A round without writes is a correct copy of that
+// disk, so the test seals one itself, and spares the guest from reading all of it.
 func (r *serverRig) measureRound(disk string, size int64) {
 	r.install("sparse"+disk, disk)
 	r.sh(startAgent)
 	r.await("change tracking has started", func(p api.Protection) bool { return p.Round != nil })
 	r.sh(killAgent)
+
 	gateway := remote.Target{Client: r.gateway.Client}
-	round, err := gateway.BeginRound(r.ctx, r.machine, api.RoundBegin{Identity: r.sh("cat /sys/class/dmi/id/product_uuid"),
-		Disks: []api.SourceDisk{{Name: disk, Size: size, BlockSize: 512}}})
+	round, err := gateway.BeginRound(r.ctx, r.machine, api.RoundBegin{
+		Identity: r.sh("cat /sys/class/dmi/id/product_uuid"),
+		Disks:    []api.SourceDisk{{Name: disk, Size: size, BlockSize: 512}},
+	})
 	r.must(err)
 	_, err = gateway.SealRound(r.ctx, r.machine, round.ID, api.RoundSeal{})
 	r.must(err)
 	r.sh(fmt.Sprintf("measure adopt %s %d $(cat /sys/block/%s/diskseq)\n", round.ID, size, disk) + startAgent)
 	r.snapshot()
+
 	var rounds, snapshots []float64
 	for i := range int64(11) {
 		r.sh(fmt.Sprintf("dd if=/dev/vdb of=/dev/%s bs=4096 skip=%d seek=%d count=1 conv=fsync", disk, i, size/4096/11*(i+1)-1))
@@ -168,6 +184,7 @@ func (r *serverRig) measureRound(disk string, size int64) {
 		}
 		rounds = append(rounds, p.Last.Seconds)
 	}
+
 	testenv.Progress(r.t, "%d GiB: a round with one write takes %.3f s (longest %.3f s), and %.3f s from the request until the provider has it; %s",
 		size>>30, medianOf(rounds), slices.Max(rounds), medianOf(snapshots), r.agentMemory())
 }

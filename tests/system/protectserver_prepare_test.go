@@ -25,20 +25,32 @@ type debianServer struct {
 	off    chan struct{} // closed when the guest has stopped
 }
 
-// emulationLimit is the time for a boot, a first copy or a rebuild of the initramfs on a busy machine.
+// emulationLimit is the time for a boot, a first copy or a rebuild of the initramfs on a busy
+// machine.
 const emulationLimit = 6 * time.Minute
 
 func newDebianServer(t *testing.T) *debianServer {
 	testenv.NeedRoot(t, "mount the server's file systems")
 	testenv.Need(t, guest.DiskTools...)
 	testenv.Need(t, "qemu-system-x86_64", "vgcreate", "systemd-sysusers")
-	d := &debianServer{serverRig: &serverRig{t: t, ctx: testContext(t, time.Hour), began: time.Now(), dir: t.TempDir()}, stage: stopwatch(t)}
+
+	d := &debianServer{
+		serverRig: &serverRig{
+			t:     t,
+			ctx:   testContext(t, time.Hour),
+			began: time.Now(),
+			dir:   t.TempDir(),
+		},
+		stage: stopwatch(t),
+	}
+
 	root, err := harness.Root()
 	d.must(err)
 	d.server, err = guest.FetchServer(d.ctx, filepath.Join(root, "build", "guest"))
 	d.must(err)
 	d.stage("fetched the packages")
 	d.must(d.server.Build(d.ctx, d.path("disk")))
+
 	// The program is on a read-only disk, which the agent does not copy.
 	run(t, d.ctx, "install", "-D", weirBinary, d.path("program/weir"))
 	run(t, d.ctx, "mke2fs", "-q", "-t", "ext4", "-b", "4096", "-d", d.path("program"), d.path("program.img"), "512M")
@@ -49,11 +61,13 @@ func newDebianServer(t *testing.T) *debianServer {
 	spec.Args = append(spec.Args, "--admin", admin, "--admin-tls", "on")
 	d.gateway = start(t, d.ctx, spec)
 	d.enrollAs("db", "1h", admin)
+
 	t.Cleanup(func() {
 		if console, _ := os.ReadFile(d.path("console")); t.Failed() {
 			t.Logf("the server's console:\n%s", console)
 		}
 	})
+
 	d.stage("built the server")
 	return d
 }
@@ -63,8 +77,10 @@ func (d *debianServer) slowly(name string, step func(context.Context) error) {
 	d.t.Helper()
 	ctx, cancel := context.WithTimeout(d.ctx, emulationLimit)
 	defer cancel()
+
 	ended := make(chan error, 1)
 	go func() { ended <- step(ctx) }()
+
 	for {
 		select {
 		case err := <-ended:
@@ -90,8 +106,8 @@ func (d *debianServer) execute(name, script string) (out string) {
 	return out
 }
 
-// powerOn boots the server, checks that it has its addresses and file systems and that no rule for a copy has applied, and returns its
-// kernel's release.
+// powerOn boots the server, checks that it has its addresses and file systems and that no rule for
+// a copy has applied, and returns its kernel's release.
 func (d *debianServer) powerOn(when string, firmware guest.Firmware) string {
 	d.t.Helper()
 	off := make(chan struct{})
@@ -101,9 +117,11 @@ func (d *debianServer) powerOn(when string, firmware guest.Firmware) string {
 	d.must(qemu.Start())
 	go func() { _ = qemu.Wait(); close(off) }()
 	d.t.Cleanup(func() { <-off })
+
 	d.slowly("the boot "+when, func(ctx context.Context) error {
 		return testenv.Poll(ctx, func() error { _, err := d.try(5*time.Second, "true"); return err })
 	})
+
 	return d.sh(`for a in 2.15 30.5 40.5; do until busybox nc 10.0.$a 80; do sleep 1; done; done >/dev/null 2>&1
 		test -e /boot/efi/EFI -a -e /etc/lvm/devices/system.devices -a ! -L /dev/nvme0n1
 		uname -r`)
@@ -115,7 +133,8 @@ func (d *debianServer) cutPower() {
 	<-d.off
 }
 
-// protect installs the agent with its program in memory. No later boot, of the server or of a copy, therefore has Weir's program.
+// protect installs the agent with its program in memory. No later boot, of the server or of a copy,
+// therefore has Weir's program.
 func (d *debianServer) protect() string {
 	d.t.Helper()
 	return d.execute("the installation of the agent", "mount -t tmpfs agent /usr/local/sbin\n"+d.enroll)
@@ -154,8 +173,9 @@ func (d *debianServer) drill(snapshot string, within time.Duration, want string)
 	return r.Machines[0]
 }
 
-// TestPreparedServer follows a server on NVMe through its preparation, a kernel update and the undoing. Its first initramfs is from
-// initramfs-tools, and boots with BIOS. That of the new kernel is from dracut, and boots with UEFI.
+// TestPreparedServer follows a server on NVMe through its preparation, a kernel update and the
+// undoing. Its first initramfs is from initramfs-tools, and boots with BIOS. That of the new kernel
+// is from dracut, and boots with UEFI.
 //
 //weir:heavy
 func TestPreparedServer(t *testing.T) {
@@ -173,10 +193,12 @@ func TestPreparedServer(t *testing.T) {
 	if out := d.execute("--prepare", cure); !strings.Contains(out, "rebuilt") || strings.Contains(out, "Warning") {
 		t.Error("want a rebuilt initramfs, and no warning")
 	}
+
 	d.createSnapshot("prepared")
 	if p, err := d.status(); err != nil || len(p.CopyWarnings) > 0 {
 		t.Errorf("the warnings about the prepared server: %q, %v", p.CopyWarnings, err)
 	}
+
 	d.cutPower()
 	booted := d.drill("prepared", emulationLimit-time.Minute, api.ResultPassed)
 	failed := d.drill("unprepared", booted.Ended.Sub(booted.Started), api.ResultFailed)
@@ -185,17 +207,20 @@ func TestPreparedServer(t *testing.T) {
 	d.powerOn("after --prepare", guest.BIOS)
 	d.cutPower()
 	d.must(d.server.UpdateKernel(d.ctx, d.path("disk")))
+
 	if d.powerOn("after a kernel update", guest.UEFI) == first {
 		t.Error("the server runs its old kernel")
 	}
 	if out := d.protect(); !strings.Contains(out, "uefi firmware") || strings.Contains(out, "Warning") {
 		t.Error("want UEFI, and no warning")
 	}
+
 	d.createSnapshot("updated")
 	d.execute("--unprepare", "weir protect server --unprepare")
 	if after := d.sh(fingerprint + first + "; find /boot -name '*weir*'"); after != before {
 		t.Errorf("/etc and the first initramfs after --unprepare:\n%s\nwant\n%s", after, before)
 	}
+
 	d.cutPower()
 	d.drill("updated", emulationLimit-time.Minute, api.ResultPassed)
 	d.powerOn("after --unprepare", guest.UEFI)

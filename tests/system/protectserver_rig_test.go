@@ -26,12 +26,14 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// serverLayout gives each of the numbered writer's places a chunk of its own, with a gap to the next.
+// serverLayout gives each of the numbered writer's places a chunk of its own, with a gap to the
+// next.
 var serverLayout = numbered.Layout{Slots: 8, Stride: 128 << 10}
 
-// serverRig is a Linux guest that stands for a physical server, and the gateway that protects it as machine db. BPF programs are loaded
-// and file systems are frozen only in this guest. The numbered writer alternates between a file on a partition of a virtio disk and a
-// file on a multipath NVMe disk.
+// serverRig is a Linux guest that stands for a physical server, and the gateway that protects it as
+// machine db. BPF programs are loaded and file systems are frozen only in this guest. The numbered
+// writer alternates between a file on a partition of a virtio disk and a file on a multipath NVMe
+// disk.
 type serverRig struct {
 	t       *testing.T
 	ctx     context.Context
@@ -71,8 +73,16 @@ func onKernels(t *testing.T, releases []string, test func(*testing.T, guest.Reci
 func newServerRig(t *testing.T, recipe guest.Recipe, gateway harness.Spec, every string) *serverRig {
 	testenv.Need(t, "qemu-system-x86_64", "busybox")
 	testenv.Need(t, recipe.Programs...)
-	r := &serverRig{t: t, ctx: testContext(t, time.Hour), began: time.Now(), dir: t.TempDir(),
-		checked: map[uint64]uint64{}, files: map[string]string{"usr/bin/weir": weirBinary}}
+
+	r := &serverRig{
+		t:       t,
+		ctx:     testContext(t, time.Hour),
+		began:   time.Now(),
+		dir:     t.TempDir(),
+		checked: map[uint64]uint64{},
+		files:   map[string]string{"usr/bin/weir": weirBinary},
+	}
+
 	r.inconsistent = func(point uint64, err error) { t.Fatalf("recovery point %d is inconsistent: %v", point, err) }
 	r.image = imageOf(t, r.ctx, recipe)
 	r.addProgram("numbers")
@@ -92,6 +102,7 @@ func newServerRig(t *testing.T, recipe guest.Recipe, gateway harness.Spec, every
 	r.must(err)
 	r.link = harness.NewProxy(l, func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", admin) })
 	t.Cleanup(func() { _ = r.link.Close() })
+
 	r.enrollAs("db", every, r.link.Addr())
 	return r
 }
@@ -130,32 +141,44 @@ func (r *serverRig) drive(name string) string {
 	return "if=none,format=raw,discard=unmap,cache=unsafe,id=" + name + ",file=" + r.path(name)
 }
 
-// boot starts the guest, and mounts its file systems. The first boot creates them. further are more arguments for QEMU.
+// boot starts the guest, and mounts its file systems. The first boot creates them. further are more
+// arguments for QEMU.
 func (r *serverRig) boot(further ...string) {
 	args := []string{
 		"-uuid", "00000000-0000-4000-8000-000000000034", "-monitor", "unix:" + r.path("monitor") + ",server,nowait",
 		"-drive", r.drive("nvme0n1"), "-device", "nvme-subsys,id=s", "-device", "nvme,serial=n,subsys=s", "-device", "nvme-ns,drive=nvme0n1,shared=on"}
+
 	args = append(append(args, "-drive", r.drive("vda"), "-device", "virtio-blk-pci,drive=vda"), further...)
 	r.shell = freePort(r.t)
+
 	ctx, cancel := context.WithCancel(r.ctx)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_, err := r.image.Run(ctx, guest.Config{Script: "nc -ll -p 23 -e sh", Forward: map[int]int{23: r.shell}, Args: args, MemoryMiB: 1024,
-			Files: r.files})
+		_, err := r.image.Run(ctx, guest.Config{
+			Script:    "nc -ll -p 23 -e sh",
+			Forward:   map[int]int{23: r.shell},
+			Args:      args,
+			MemoryMiB: 1024,
+			Files:     r.files,
+		})
 		if ctx.Err() == nil || r.t.Failed() {
 			r.t.Log(err)
 		}
 	}()
+
 	r.powerOff = func() { cancel(); <-ended }
 	r.t.Cleanup(r.powerOff)
+
 	r.t.Cleanup(func() {
 		if r.t.Failed() && ctx.Err() == nil {
 			out, err := r.try(10*time.Second, "tail -n 40 /run/agent.log /run/writer.log")
 			r.t.Log(out, err)
 		}
 	})
+
 	testenv.Eventually(r.t, "the guest has booted", func() error { _, err := r.try(time.Second, "true"); return err })
+
 	testenv.Progress(r.t, "booted %s", r.sh(`uname -r
 		ls -d /sys/block/nvme0c0n1 >/dev/null
 		mount -t bpf bpf /sys/fs/bpf
@@ -170,15 +193,18 @@ func (r *serverRig) boot(further ...string) {
 		done`))
 }
 
-// try runs a script in the guest, and returns its output. It does not wait for processes that the script leaves in the background.
+// try runs a script in the guest, and returns its output. It does not wait for processes that the
+// script leaves in the background.
 func (r *serverRig) try(limit time.Duration, script string) (string, error) {
 	c, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", r.shell))
 	if err != nil {
 		return "", err
 	}
 	defer c.Close()
+
 	_ = c.SetDeadline(time.Now().Add(limit))
 	fmt.Fprintf(c, "(set -e\n%s\n) </dev/null 2>&1; printf '\\nscript exit %%d\\n' $?; exit\n", script)
+
 	var out strings.Builder
 	lines := bufio.NewScanner(c)
 	for lines.Scan() {
@@ -190,6 +216,7 @@ func (r *serverRig) try(limit time.Duration, script string) (string, error) {
 		}
 		fmt.Fprintln(&out, lines.Text())
 	}
+
 	return out.String(), fmt.Errorf("the script did not end: %v", lines.Err())
 }
 
@@ -208,6 +235,7 @@ func (r *serverRig) monitor(command string) {
 	c, err := net.Dial("unix", r.path("monitor"))
 	r.must(err)
 	defer c.Close()
+
 	fmt.Fprintln(c, command)
 	var reply []byte
 	for b := make([]byte, 4096); bytes.Count(reply, []byte("(qemu) ")) < 2; {
@@ -215,6 +243,7 @@ func (r *serverRig) monitor(command string) {
 		r.must(err)
 		reply = append(reply, b[:n]...)
 	}
+
 	if lines := strings.Split(string(reply), "\n"); len(lines) > 3 { // the greeting, the echo and the prompt
 		r.t.Fatalf("%s: %s", command, lines[2])
 	}
@@ -263,7 +292,8 @@ func (r *serverRig) await(state string, ok func(api.Protection) bool) (p api.Pro
 	return p
 }
 
-// checkPoints checks that every recovery point holds a prefix of the numbered writes, and returns the length of the longest.
+// checkPoints checks that every recovery point holds a prefix of the numbered writes, and returns
+// the length of the longest.
 func (r *serverRig) checkPoints() (writes uint64, err error) {
 	r.t.Helper()
 	points, err := r.gateway.Client.Snapshots(r.ctx, "db")
@@ -281,13 +311,16 @@ func (r *serverRig) checkPoints() (writes uint64, err error) {
 				}
 				files = append(files, bytes.NewReader(data))
 			}
+
 			n, err := numbered.Check(serverLayout, files...)
 			if r.checked[p.Point.End] = n; err != nil {
 				r.inconsistent(p.Point.End, err)
 			}
 		}
+
 		writes = max(writes, r.checked[p.Point.End])
 	}
+
 	return writes, err
 }
 
@@ -310,7 +343,8 @@ func (r *serverRig) awaitWrites(after string, want uint64) {
 	testenv.Progress(r.t, "%.0f s: %d correct points after %s", time.Since(r.began).Seconds(), len(r.checked), after)
 }
 
-// snapshot waits until the provider has a round that began after the call. It tries again if the round fails.
+// snapshot waits until the provider has a round that began after the call. It tries again if the
+// round fails.
 func (r *serverRig) snapshot() (name string) {
 	r.t.Helper()
 	testenv.Eventually(r.t, "a snapshot is created", func() error {

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// Scripts for the guest. systemd runs as the first process of a PID namespace, with empty targets and without a journal.
+// Scripts for the guest. systemd runs as the first process of a PID namespace, with empty targets
+// and without a journal.
 const (
 	prepareSystemd = `mount -t tmpfs run /run
 		mkdir -p /usr/lib/systemd/system/service.d /etc/systemd/system; cd /usr/lib/systemd/system
@@ -28,8 +29,8 @@ func (r *serverRig) underSystemd(script string) string {
 	return r.sh("nsenter -t $(cat /run/init) -m -p sh -e <<'END'\n" + script + "\nEND")
 }
 
-// TestProtectServerUnderSystemd checks that the installed unit thaws the file systems, restarts the agent, starts it at boot, and is
-// removed with it.
+// TestProtectServerUnderSystemd checks that the installed unit thaws the file systems, restarts the
+// agent, starts it at boot, and is removed with it.
 //
 //weir:heavy
 func TestProtectServerUnderSystemd(t *testing.T) {
@@ -57,6 +58,7 @@ func TestProtectServerUnderSystemd(t *testing.T) {
 	r.weir("protect", "stop", "db")
 	r.sh("while [ -e /proc/$(cat /run/agent)/exe ] || find /run/systemd -name '*weir*' | grep -q .; do sleep 0.1; done")
 	r.awaitRemoval()
+
 	if units := r.underSystemd("systemctl list-units --all --no-pager"); strings.Contains(units, "weir") {
 		t.Errorf("systemd still has the unit:\n%s", units)
 	}

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A server that keeps writing is protected with the command that the gateway prints. Stopping the protection removes the agent.
+// A server that keeps writing is protected with the command that the gateway prints. Stopping the
+// protection removes the agent.
 //
 //weir:extra
 func TestProtectServer(t *testing.T) {
@@ -26,14 +27,17 @@ func TestProtectServer(t *testing.T) {
 	r.startWriter()
 	r.awaitPoint("the writer has started")
 	r.sh(killWriter)
+
 	if n := r.comparisons(); n != 2 {
 		t.Errorf("whole disks were read %d times, want once each", n)
 	}
+
 	r.weir("protect", "stop", "db")
 	r.awaitRemoval()
 }
 
-// TestProtectServerTracking checks freezes, writes that are hard to track, the periodic comparison and a cutover.
+// TestProtectServerTracking checks freezes, writes that are hard to track, the periodic comparison
+// and a cutover.
 //
 //weir:heavy
 func TestProtectServerTracking(t *testing.T) {
@@ -42,7 +46,9 @@ func TestProtectServerTracking(t *testing.T) {
 		r.createDisk("nvme1n1", nil, 48<<20)
 		r.createDisk("sda", nil, 8<<20)
 		r.boot("-drive", r.drive("nvme1n1"), "-drive", r.drive("sda"), "-device", "virtio-scsi-pci", "-device", "scsi-hd,drive=sda")
-		// The second NVMe controller is added after the boot, because Linux 6.12 numbers those that it finds at boot in any order.
+
+		// The second NVMe controller is added after the boot, because Linux 6.12 numbers those that
+		// it finds at boot in any order.
 		r.monitor("device_add nvme,serial=x,drive=nvme1n1")
 		r.sh("until [ -b /dev/nvme1n1 -a -b /dev/sda ]; do sleep 0.1; done")
 		r.sh("mkfs.xfs -q --unsupported /dev/nvme1n1; mkdir /mnt/xfs; mount -o discard /dev/nvme1n1 /mnt/xfs") // the option permits a small one
@@ -56,9 +62,10 @@ func TestProtectServerTracking(t *testing.T) {
 	})
 }
 
-// Scripts for the guest. stopInFreeze stops the process $agent while its freezer has written the second record, and has therefore frozen
-// the first file system. The agent cancels a starting freezer if a pass is consistent without it, which is common on a busy machine.
-// The agent therefore runs only for short moments while it has a freezer.
+// Scripts for the guest. stopInFreeze stops the process $agent while its freezer has written the
+// second record, and has therefore frozen the first file system. The agent cancels a starting
+// freezer if a pass is consistent without it, which is common on a busy machine. The agent
+// therefore runs only for short moments while it has a freezer.
 const (
 	stopInFreeze = `frozen() { [ -e /run/weir-protect/frozen-1 ]; }
 	until [ "$(cat /proc/$agent/task/*/children)" ] && kill -STOP $agent && { frozen || sleep 1; } && frozen && sleep 0.3 && frozen; do
@@ -87,6 +94,7 @@ func (r *serverRig) freezeWhenBusy() {
 		r.sh(frozen + interruption)
 		testenv.Progress(r.t, "the file systems are thawed after interruption %d", i+1)
 	}
+
 	r.awaitPoint("interrupted freezes")
 	r.throttle(0, 0)
 	r.sh(killWriter)
@@ -100,14 +108,17 @@ func (r *serverRig) trackUnusualWrites() {
 		r.t.Error("a passthrough write has caused no comparison")
 	}
 
-	// XFS submits the discards of a transaction together, so the kernel merges them into NVMe requests with several ranges.
+	// XFS submits the discards of a transaction together, so the kernel merges them into NVMe
+	// requests with several ranges.
 	before := r.comparisons()
 	r.sh(`for i in $(seq 10 49); do dd if=/usr/bin/weir of=/mnt/xfs/$i bs=200k skip=$i count=1 conv=fsync 2>/dev/null; done`)
 	r.snapshot()
+
 	merged := r.sh(`rm /mnt/xfs/?[02468]; umount /mnt/xfs /mnt/vda1 /mnt/nvme0n1
 		dd if=/usr/bin/weir of=/dev/vda bs=1536 seek=14400 count=500 conv=fsync 2>/dev/null
 		dd if=/usr/bin/weir of=/dev/sda bs=5000 seek=200 count=200 conv=fsync 2>/dev/null
 		awk '{print $13}' /sys/block/nvme1c1n1/stat 2>/dev/null || awk '{print $13}' /sys/block/nvme1n1/stat`)
+
 	r.sameAsDisks("vda", "nvme0n1", "nvme1n1", "sda")
 	if after := r.comparisons(); merged == "0" || after != before {
 		r.t.Errorf("%s merged discards; whole disks were read %d times before them, and %d times after them", merged, before, after)
@@ -125,13 +136,14 @@ func (r *serverRig) trackUnusualWrites() {
 	r.sameAsDisks("vda")
 }
 
-// awaitLongRound waits until a round has lasted 45 s. The agent waits 90 s for the mark of a differing chunk, which is too close to
-// the limit of a single wait.
+// awaitLongRound waits until a round has lasted 45 s. The agent waits 90 s for the mark of a
+// differing chunk, which is too close to the limit of a single wait.
 func (r *serverRig) awaitLongRound() {
 	r.await("the agent waits for a mark", func(p api.Protection) bool { return p.Round != nil && time.Since(p.Round.Began) > 45*time.Second })
 }
 
-// cutOver checks that the last round includes what a stopped application has left in the page cache.
+// cutOver checks that the last round includes what a stopped application has left in the page
+// cache.
 func (r *serverRig) cutOver() {
 	r.sh("mount /dev/vda1 /mnt/vda1; mount /dev/nvme0n1 /mnt/nvme0n1")
 	standby := r.t.TempDir()
@@ -139,15 +151,18 @@ func (r *serverRig) cutOver() {
 	r.await("the standby disks are ready", func(p api.Protection) bool { return p.StandbyState == "ready" })
 	r.startWriter()
 	r.awaitPoint("the repair")
+
 	r.sh(killWriter + `sysctl -qw vm.dirty_writeback_centisecs=0
 		dd if=/dev/zero of=/mnt/nvme0n1/inner bs=1M count=1; mke2fs -q -F /mnt/nvme0n1/inner
 		mkdir /mnt/inner; mount -t ext4 -o loop /mnt/nvme0n1/inner /mnt/inner`)
+
 	r.weir("migrate", "start", "db", "--wait")
 	r.sh("echo the last unsynced write >/mnt/nvme0n1/last; echo the write to a loop device >/mnt/inner/last")
 	r.weir("migrate", "cutover", "db")
 	r.awaitRemoval()
 	disk, err := os.ReadFile(filepath.Join(standby, "db-nvme0n1.raw"))
 	r.must(err)
+
 	for _, text := range []string{"the last unsynced write", "the write to a loop device"} {
 		if !bytes.Contains(disk, []byte(text)) {
 			r.t.Errorf("the standby disk lacks %s", text)

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A Linux host with Debian's udev rules gives a volume to dm-multipath by the printed steps, and copies between two volumes with sg_xcopy.
+// A Linux host with Debian's udev rules gives a volume to dm-multipath by the printed steps, and
+// copies between two volumes with sg_xcopy.
 //
 //weir:full-only
 func TestPrintedWWIDAndCopyOffload(t *testing.T) {
@@ -30,6 +31,7 @@ func TestPrintedWWIDAndCopyOffload(t *testing.T) {
 		steps := hostconfig.AttachServedVolume(api.ServedVolume{Name: volume, Attach: v.Attach})
 		return strings.Join(findRecipe(t, steps, on).Detach, "\n")
 	}
+
 	script := fmt.Sprintf(`mkdir -p /run/udev
 ln -s /usr/bin/udevadm /systemd-udevd
 /systemd-udevd --daemon
@@ -59,5 +61,6 @@ echo "left: $(ls /sys/block | grep -c -e ^sd -e ^dm-) disks, $(iscsiadm -m node 
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+
 	wants(t, out, "holders: 1 0", "left: 0 disks, 0 logins")
 }

@@ -18,7 +18,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// recipe returns the lines that weir volume attach prints for the machine whose heading begins with on.
+// recipe returns the lines that weir volume attach prints for the machine whose heading begins with
+// on.
 func recipe(t *testing.T, d *harness.Daemon, volume, on string) []string {
 	t.Helper()
 	return wholeRecipe(t, d, volume, on).Lines
@@ -43,12 +44,14 @@ func findRecipe(t *testing.T, steps api.AttachSteps, on string) api.AttachRecipe
 	return steps.Steps[i]
 }
 
-// shellFunction defines a function for a guest's script. A guest reaches the loopback address of this machine at 10.0.2.2.
+// shellFunction defines a function for a guest's script. A guest reaches the loopback address of
+// this machine at 10.0.2.2.
 func shellFunction(name string, lines []string) string {
 	return name + "() {\n" + strings.ReplaceAll(strings.Join(lines, "\n"), "127.0.0.1", "10.0.2.2") + "\n}\n"
 }
 
-// guestLogin defines the functions iscsi_attach and iscsi_detach with the printed steps for open-iscsi.
+// guestLogin defines the functions iscsi_attach and iscsi_detach with the printed steps for
+// open-iscsi.
 func guestLogin(t *testing.T, d *harness.Daemon, volume string) string {
 	t.Helper()
 	r := wholeRecipe(t, d, volume, "Linux over iSCSI")
@@ -61,8 +64,8 @@ func qemuNBDOptions(t *testing.T, d *harness.Daemon, volume string) string {
 	return regexp.MustCompile(`driver=nbd,[^'\s]*`).FindString(recipe(t, d, volume, "QEMU")[0])
 }
 
-// QEMU starts with the printed options over TCP, over TLS with Weir's generated certificates, and over a Unix socket whose path contains
-// shell metacharacters.
+// QEMU starts with the printed options over TCP, over TLS with Weir's generated certificates, and
+// over a Unix socket whose path contains shell metacharacters.
 //
 //weir:extra
 func TestPrintedOptionsOfQEMU(t *testing.T) {
@@ -72,13 +75,17 @@ func TestPrintedOptionsOfQEMU(t *testing.T) {
 	if err := os.Mkdir(odd, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, flags := range map[string][]string{
-		"TCP": nil, "TLS": {"--nbd-tls", "require"}, "socket": {"--nbd", "unix:" + filepath.Join(odd, "s")},
+		"TCP":    nil,
+		"TLS":    {"--nbd-tls", "require"},
+		"socket": {"--nbd", "unix:" + filepath.Join(odd, "s")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := start(t, ctx, upSpec(t, append([]string{"--volume", "v_1:16M"}, flags...)...))
 			weir(t, ctx, d, "volume", "create", "big", "16M", "--block-size", "4096")
 			weir(t, ctx, d, "snapshot", "create", "v_1@one")
+
 			if name == "TLS" {
 				pki := filepath.Join(home, ".pki", "libnbd")
 				ca, err := os.ReadFile(filepath.Join(d.Data, "nbd-tls", "ca.crt"))
@@ -92,6 +99,7 @@ func TestPrintedOptionsOfQEMU(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			for _, volume := range []string{"v_1", "big", "v_1@one"} {
 				lines := recipe(t, d, volume, "QEMU")
 				out := run(t, ctx, "env", "HOME="+home, "sh", "-ec", "(echo 'info block'; echo 'qemu-io weir0 \"read 0 4k\"'; echo quit) | "+
@@ -102,8 +110,8 @@ func TestPrintedOptionsOfQEMU(t *testing.T) {
 	}
 }
 
-// The printed commands attach volumes to a Linux kernel over iSCSI with no, one-way and mutual CHAP, and also attach a point.
-// The guest reaches this machine at 10.0.2.2.
+// The printed commands attach volumes to a Linux kernel over iSCSI with no, one-way and mutual
+// CHAP, and also attach a point. The guest reaches this machine at 10.0.2.2.
 //
 //weir:full-only
 func TestPrintedCommandsOfLinux(t *testing.T) {
@@ -114,12 +122,14 @@ func TestPrintedCommandsOfLinux(t *testing.T) {
 	_, port, _ := net.SplitHostPort(addr)
 	spec := upSpec(t, "--volume", "plain:16M", "--volume", "one:16M", "--volume", "safe_1:16M", "--iscsi", addr, "--iscsi-portals", "10.0.2.2:"+port)
 	d := start(t, ctx, spec)
+
 	secrets := t.TempDir()
 	for name, secret := range map[string]string{"alice": chapSecret, "gateway": targetSecret} {
 		if err := os.WriteFile(filepath.Join(secrets, name), []byte(secret+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	weir(t, ctx, d, "volume", "access", "set", "safe_1", "--user", "alice="+filepath.Join(secrets, "alice"), "--mutual", "gateway="+filepath.Join(secrets, "gateway"))
 	weir(t, ctx, d, "volume", "access", "set", "one", "--user", "alice="+filepath.Join(secrets, "alice"))
 	weir(t, ctx, d, "snapshot", "create", "safe_1@before_2")
@@ -129,6 +139,7 @@ func TestPrintedCommandsOfLinux(t *testing.T) {
 	for _, v := range []string{"plain", "one", "safe_1", "safe_1@before_2"} {
 		fmt.Fprintf(&script, "%s\n", strings.Join(recipe(t, d, v, "Linux over iSCSI"), "\n"))
 	}
+
 	script.WriteString(`
 i=0
 until [ "$(cat /sys/block/sd*/size 2>/dev/null | grep -c 32768)" = 4 ]; do i=$((i+1)); [ $i -lt 600 ]; sleep 0.1; done
@@ -141,6 +152,7 @@ iscsiadm -m node --loginall=automatic >/dev/null # as at the next boot
 echo "sessions: $(iscsiadm -m session | wc -l)"
 iscsiadm -m node --logoutall=all >/dev/null
 `)
+
 	image := imageOf(t, ctx, guest.Default)
 	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: script.String()})
 	if err != nil {

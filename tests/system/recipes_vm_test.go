@@ -27,7 +27,8 @@ type vmHost struct {
 	libvirt string // URI
 }
 
-// newVMHost starts the gateway. With chap, v needs an initiator name and a secret, which closes NBD.
+// newVMHost starts the gateway. With chap, v needs an initiator name and a secret, which closes
+// NBD.
 func newVMHost(t *testing.T, chap bool) *vmHost {
 	testenv.Need(t, "qemu-system-x86_64", "bash")
 	h := &vmHost{t: t, ctx: testContext(t, 5*time.Minute), dir: t.TempDir()}
@@ -77,7 +78,8 @@ func (h *vmHost) awaitSessions(volumes ...string) {
 	})
 }
 
-// writeThroughRestart kills the gateway, starts a write, and starts the gateway again. The write must arrive.
+// writeThroughRestart kills the gateway, starts a write, and starts the gateway again. The write
+// must arrive.
 func (h *vmHost) writeThroughRestart(begin func(command string)) {
 	h.t.Helper()
 	h.awaitSessions("v")
@@ -85,6 +87,7 @@ func (h *vmHost) writeThroughRestart(begin func(command string)) {
 	begin("write -P 0x5a 0 4k")
 	time.Sleep(2 * time.Second) // the length of the outage
 	h.gateway = start(h.t, h.ctx, h.gateway.Spec)
+
 	testenv.Eventually(h.t, "the write arrives", func() error {
 		list, err := h.gateway.Client.Sessions(h.ctx)
 		if err == nil && (len(list) != 1 || list[0].WrittenBytes != 4096) {
@@ -94,7 +97,8 @@ func (h *vmHost) writeThroughRestart(begin func(command string)) {
 	})
 }
 
-// With the printed options, QEMU attaches one volume, and a write waits while the gateway restarts. The printed commands detach it.
+// With the printed options, QEMU attaches one volume, and a write waits while the gateway restarts.
+// The printed commands detach it.
 //
 //weir:extra
 func TestPrintedStepsOfQEMU(t *testing.T) {
@@ -114,21 +118,26 @@ func TestPrintedStepsOfQEMU(t *testing.T) {
 				_ = qemu.Wait()
 				t.Log(said.String())
 			}()
+
 			enter := func(line string) {
 				_, err := fmt.Fprintln(monitor, line)
 				h.must(err)
 			}
+
 			enter(`pmemsave 0 1 "started"`) // the monitor runs it once QEMU has opened the disk
 			testenv.Eventually(t, "QEMU has started", func() error {
 				_, err := os.Stat(filepath.Join(h.dir, "started"))
 				return err
 			})
+
 			h.writeThroughRestart(func(command string) {
 				enter(`qemu-io -d /machine/peripheral/weir0-disk/virtio-backend "` + command + `"`)
 			})
+
 			removeDevice, closeDisk := r.Detach[1], r.Detach[2] // the first line is a comment
 			enter(removeDevice)
 			enter("system_reset") // completes the removal, which no guest acknowledges here
+
 			testenv.Eventually(t, "QEMU has closed the disk", func() error {
 				enter(closeDisk) // QEMU refuses it until the removal is complete
 				list, err := h.gateway.Client.Sessions(h.ctx)
@@ -137,6 +146,7 @@ func TestPrintedStepsOfQEMU(t *testing.T) {
 				}
 				return err
 			})
+
 			enter("quit")
 			h.must(qemu.Wait())
 			wants(t, said.String(), "wrote 4096/4096 bytes")
@@ -144,7 +154,8 @@ func TestPrintedStepsOfQEMU(t *testing.T) {
 	}
 }
 
-// The same holds for libvirt over iSCSI, with and without a secret. The installed libvirt is too old to reconnect over NBD.
+// The same holds for libvirt over iSCSI, with and without a secret. The installed libvirt is too
+// old to reconnect over NBD.
 //
 //weir:extra
 func TestPrintedStepsOfLibvirt(t *testing.T) {
@@ -157,10 +168,12 @@ func TestPrintedStepsOfLibvirt(t *testing.T) {
 			secret = h.recipe("libvirt's CHAP secret")
 			h.bash(secret.Lines...)
 		}
+
 		r := h.recipe("libvirt over iSCSI")
 		host.Virsh(t, "define", "--validate", h.file("domain.xml", `<domain type="qemu"><name>DOMAIN</name><memory unit="MiB">64</memory>
 			<os><type arch="x86_64">hvm</type></os><devices>`+strings.Join(r.Lines, "\n")+`</devices></domain>`))
 		host.Virsh(t, "start", "--paused", "DOMAIN")
+
 		written := make(chan error, 1)
 		h.writeThroughRestart(func(command string) {
 			go func() {
@@ -168,13 +181,16 @@ func TestPrintedStepsOfLibvirt(t *testing.T) {
 				written <- err
 			}()
 		})
+
 		h.must(<-written)
 		host.Virsh(t, "destroy", "DOMAIN") // no guest acknowledges the removal of a disk here
 		h.bash(slices.Concat(r.Detach, secret.Detach)...)
 		h.awaitSessions()
+
 		if left := host.Virsh(t, "dumpxml", "DOMAIN") + host.Virsh(t, "secret-list"); strings.Contains(left, "iscsi") {
 			t.Errorf("the disk or its secret is left:\n%s", left)
 		}
+
 		host.Virsh(t, "undefine", "DOMAIN")
 	}
 }

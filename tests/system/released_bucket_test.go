@@ -15,19 +15,22 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// sharedBucket describes a `weir up` with a bucket. The group web has uploaded blocks, to which it and the group db refer.
+// sharedBucket describes a `weir up` with a bucket. The group web has uploaded blocks, to which it
+// and the group db refer.
 type sharedBucket struct {
 	Data, Objects string // directories
 	Cluster       string
 	Points        map[string]string // the hash of each VOLUME@SNAPSHOT
 }
 
-// TestReleasedSharedBucket reads all snapshots with the data directory of a release, and with one that is recovered from its bucket alone.
+// TestReleasedSharedBucket reads all snapshots with the data directory of a release, and with one
+// that is recovered from its bucket alone.
 //
 //weir:extra
 func TestReleasedSharedBucket(t *testing.T) {
 	fixture := releasetest.Fixture[sharedBucket]{Name: "shared-bucket", Since: "0.4.0"}
 	fixture.Record(t, recordSharedBucket)
+
 	fixture.Open(t, func(t *testing.T, m sharedBucket) {
 		ctx := testContext(t, 5*time.Minute)
 		spec := bucketUpSpec(t, m.serveCopy(t))
@@ -38,8 +41,13 @@ func TestReleasedSharedBucket(t *testing.T) {
 		weir(t, ctx, up, "scrub")
 
 		dir, settings := t.TempDir(), bucketSettings(t, m.serveCopy(t))
-		spec = harness.Spec{Binary: weirBinary, Data: filepath.Join(dir, "data"), Log: filepath.Join(dir, "log"),
-			Args: []string{"provider", "--config", settings, "--listen", testenv.Address(t), "--admin", "127.0.0.1:0"}}
+		spec = harness.Spec{
+			Binary: weirBinary,
+			Data:   filepath.Join(dir, "data"),
+			Log:    filepath.Join(dir, "log"),
+			Args:   []string{"provider", "--config", settings, "--listen", testenv.Address(t), "--admin", "127.0.0.1:0"},
+		}
+
 		run(t, ctx, weirBinary, "provider", "recover", "--data", spec.Data, "--config", settings, "--name", "p1", "--cluster", m.Cluster)
 		checkPoints(t, start(t, ctx, spec), m.Points)
 	})
@@ -58,6 +66,7 @@ func recordSharedBucket(t *testing.T) sharedBucket {
 	ctx, bucket := testContext(t, 15*time.Minute), buckettest.StartServer(t)
 	up, shared := start(t, ctx, bucketUpSpec(t, bucket)), pattern(1, 256<<10)
 	m := sharedBucket{Data: up.Data, Objects: bucket.Folder(), Points: map[string]string{}}
+
 	awaitUpload := func() {
 		testenv.Eventually(t, "the bucket has all content and all lists of points", func() error {
 			b, err := bucketOf(ctx, up)
@@ -67,9 +76,11 @@ func recordSharedBucket(t *testing.T) sharedBucket {
 			return err
 		})
 	}
+
 	for i, name := range []string{"web", "db"} {
 		weir(t, ctx, up, "group", "create", name)
 		weir(t, ctx, up, "volume", "create", name, "1M", "--group", name)
+
 		model := make([]byte, 1<<20)
 		snapshot := func(point string, off int, data []byte) {
 			c := dialNBD(t, up, name)
@@ -82,16 +93,19 @@ func recordSharedBucket(t *testing.T) sharedBucket {
 			awaitUpload()
 			testenv.Progress(t, "%s@%s is in the bucket", name, point)
 		}
+
 		snapshot("first", i*12<<10, shared)
 		snapshot("overwritten", 100<<10, textBlocks(name))
 		snapshot("copied", 600<<10, shared)
 	}
+
 	if err := up.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	if stored := bucket.Bytes("/packs/"); stored < int64(len(shared)) || stored > int64(len(shared))*3/2 {
 		t.Fatalf("the objects have %d bytes, want one copy of the %d shared bytes", stored, len(shared))
 	}
+
 	prefix, _, _ := strings.Cut(bucket.Objects("/packs/")[0], "/packs/")
 	m.Cluster = filepath.Base(prefix)
 	return m

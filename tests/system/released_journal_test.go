@@ -11,9 +11,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestReleasedJournal opens an encrypted node and two gateways of release 0.7.0. The volume db has a
-// journal of two segments, of which a kill ended the second. The gateway has given up old content of
-// big. The volume old was cut over, and the standby site's gateway gw2 serves it.
+// TestReleasedJournal opens an encrypted node and two gateways of release 0.7.0. The volume db has
+// a journal of two segments, of which a kill ended the second. The gateway has given up old content
+// of big. The volume old was cut over, and the standby site's gateway gw2 serves it.
 func TestReleasedJournal(t *testing.T) {
 	const newestDB, newestBig, servedOld = "89633c9406b8e271", "cf6b753d13bbd835", "9f3d6f8a2f13a777"
 	points := map[string]string{
@@ -29,6 +29,7 @@ func TestReleasedJournal(t *testing.T) {
 	if s == nil {
 		return
 	}
+
 	releasetest.Renew(t, s.dir, "p1/certs", "gw2/certs")
 
 	settings := s.dir + "/p1.yaml"
@@ -37,12 +38,14 @@ func TestReleasedJournal(t *testing.T) {
 		awaitSuccess(t, node, "snapshot", "list", "gw/main/db")
 		return node
 	}
+
 	startGateway := func(name string) *harness.Daemon {
 		return s.start(name, "gateway", "--providers", releasedNodeAddress, "--nbd", "127.0.0.1:0",
 			"--iscsi", "127.0.0.1:0", "--log-budget", "48M", "--epoch-bytes", "4M")
 	}
 
-	// The journal counts back from the newest point, so it is read before the gateway commits another.
+	// The journal counts back from the newest point, so it is read before the gateway commits
+	// another.
 	node := startNode()
 	all := maps.Clone(points)
 	all["db@2027-01-04T13:07:35Z"] = "a7131acd08eb7f58"
@@ -51,6 +54,7 @@ func TestReleasedJournal(t *testing.T) {
 	wants(t, weir(t, s.ctx, node, "snapshot", "retention", "--group", "gw/main"), "2 last, a journal of 4 days")
 	wants(t, weir(t, s.ctx, node, "cluster", "defaults"), "a journal of 2 days")
 	weir(t, s.ctx, node, "scrub")
+
 	if err := node.Stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -62,9 +66,11 @@ func TestReleasedJournal(t *testing.T) {
 		_, err := harness.Run(s.ctx, "qemu-io", "-r", "-f", "raw", uri, "-c", "read 0 4k")
 		return err
 	}
+
 	s.checkServed(home, "db", newestDB)
 	s.checkServed(home, "big", newestBig)
 	wants(t, weir(t, s.ctx, home, "session", "list", "--disconnected"), "iqn.2000-01.test:idle")
+
 	if err := read("big:6414461ce12d821b"); err != nil {
 		t.Error(err)
 	}
@@ -72,14 +78,17 @@ func TestReleasedJournal(t *testing.T) {
 		t.Error("a host can read the outdated volume")
 	}
 
-	// The writes whose old content was given up reach the standby disks, and do not count as damage.
+	// The writes whose old content was given up reach the standby disks, and do not count as
+	// damage.
 	node = startNode()
 	standby := startGateway("gw2")
+
 	for volume, want := range map[string]string{"db": newestDB, "big": newestBig} {
 		waitDisks(t, s.ctx, home, volume)
 		checkHash(t, s.dir+"/standby/"+volume+".raw", want)
 		weir(t, s.ctx, home, "verify", volume)
 	}
+
 	weir(t, s.ctx, home, "scrub")
 	s.checkServed(standby, "old", servedOld)
 	for _, daemon := range []*harness.Daemon{node, home} {
@@ -93,6 +102,7 @@ func TestReleasedJournal(t *testing.T) {
 	if err := os.RemoveAll(node.Data); err != nil {
 		t.Fatal(err)
 	}
+
 	s.unpack()
 	run(t, s.ctx, "rm", "-r", node.Data+"/provider/replica/index", s.dir+"/standby")
 	run(t, s.ctx, weirBinary, "provider", "index", "rebuild", "--data", node.Data, "--config", settings)

@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestUpgradePair upgrades a pair of each release in the order of the manual. Each build mirrors a write to the other one.
+// TestUpgradePair upgrades a pair of each release in the order of the manual. Each build mirrors a
+// write to the other one.
 //
 //weir:full-only
 func TestUpgradePair(t *testing.T) {
@@ -26,10 +27,12 @@ func TestUpgradePair(t *testing.T) {
 			if r == nil {
 				return
 			}
+
 			r.erase()
 			for _, spec := range []harness.Spec{r.provider.Spec, r.a.spec, r.b.spec} {
 				replaceProgram(spec, weirBinary, old)
 			}
+
 			r.provider = start(t, r.ctx, r.provider.Spec)
 			r.must(os.MkdirAll(r.a.spec.Data, 0o700))
 			run(t, r.ctx, "cp", "-a", filepath.Join(r.dir, "certs", "gw"), filepath.Join(r.a.spec.Data, "certs"))
@@ -49,6 +52,7 @@ func TestUpgradePair(t *testing.T) {
 			r.provider = start(t, r.ctx, r.provider.Spec)
 			r.a.start()
 			r.b.start()
+
 			first, second := r.paired()
 			for i, m := range []*pairMember{second, first} {
 				m.stop()
@@ -59,12 +63,14 @@ func TestUpgradePair(t *testing.T) {
 				r.writeBlock(3 + 2*i)
 				r.checkBlocks(4 + 2*i)
 			}
+
 			r.checkEqual()
 		})
 	}
 }
 
-// TestReleasedPair opens the directories that TestUpgradePair has stored. Both gateways were killed with a write still unsent.
+// TestReleasedPair opens the directories that TestUpgradePair has stored. Both gateways were killed
+// with a write still unsent.
 //
 //weir:extra
 func TestReleasedPair(t *testing.T) {
@@ -74,6 +80,7 @@ func TestReleasedPair(t *testing.T) {
 			if r == nil {
 				return
 			}
+
 			r.erase()
 			releasetest.Unpack(t, release.Version, "pair", r.dir)
 			releasetest.Renew(t, r.dir, "certs/ca", "certs/p1", "a/data/certs", "b/data/certs")

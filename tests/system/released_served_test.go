@@ -11,8 +11,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestReleasedDeltasAndServedGroup opens a node and two gateways of release 0.6.0. The snapshots of db are stored as deltas. The volume
-// ds was failed over, and was then written at the standby site's gateway gw2.
+// TestReleasedDeltasAndServedGroup opens a node and two gateways of release 0.6.0. The snapshots of
+// db are stored as deltas. The volume ds was failed over, and was then written at the standby
+// site's gateway gw2.
 func TestReleasedDeltasAndServedGroup(t *testing.T) {
 	const newestDB, servedDS = "4bb252c825a9c96a", "71a3dcccd722b561"
 	testenv.Need(t, "qemu-img")
@@ -20,15 +21,18 @@ func TestReleasedDeltasAndServedGroup(t *testing.T) {
 	if s == nil {
 		return
 	}
+
 	releasetest.Renew(t, s.dir, "p1/certs", "gw2/certs")
 	startNode := func() *harness.Daemon {
 		node := s.start("p1", "provider", "--listen", releasedNodeAddress)
 		awaitSuccess(t, node, "snapshot", "list", "gw/main/db")
 		return node
 	}
+
 	startGateway := func(name string) *harness.Daemon {
 		return s.start(name, "gateway", "--providers", releasedNodeAddress, "--nbd", "127.0.0.1:0", "--iscsi", "127.0.0.1:0", "--log-budget", "32M", "--epoch-bytes", "4M")
 	}
+
 	checkSnapshots := func(node *harness.Daemon) {
 		for i, want := range []string{"3d48af3e087bbe45", "75c49b9b7bba715b", "ba8290928203d5f7", "68e50ae620f5b357"} {
 			file := filepath.Join(t.TempDir(), "db")
@@ -36,12 +40,14 @@ func TestReleasedDeltasAndServedGroup(t *testing.T) {
 			checkHash(t, file, want)
 		}
 	}
+
 	copyOfDS := filepath.Join(t.TempDir(), "ds")
 	readDS := func(gateway *harness.Daemon, login string) error {
 		uri := "iscsi://" + login + gateway.Addresses.ISCSI + "/iqn.2026-11.io.weir:ds:733666fc143b8c25/0"
 		_, err := harness.Run(s.ctx, "qemu-img", "convert", "-f", "raw", "-O", "raw", uri, copyOfDS)
 		return err
 	}
+
 	const login = "kvm%compat-secret-1@"
 
 	node := startNode()
@@ -55,11 +61,13 @@ func TestReleasedDeltasAndServedGroup(t *testing.T) {
 	if readDS(standby, "") == nil {
 		t.Error("the served volume can be read without its secret")
 	}
+
 	testenv.Eventually(t, "the standby site serves ds", func() error { return readDS(standby, login) })
 	checkHash(t, copyOfDS, servedDS)
 
 	weir(t, s.ctx, node, "failback", "gw/shop")
 	weir(t, s.ctx, home, "failback", "ds", "--yes")
+
 	testenv.Eventually(t, "the failback is done", func() error {
 		status, err := node.Client.Status(s.ctx)
 		if err == nil && len(status.Failbacks) > 0 {
@@ -67,6 +75,7 @@ func TestReleasedDeltasAndServedGroup(t *testing.T) {
 		}
 		return err
 	})
+
 	testenv.Eventually(t, "the home site serves ds", func() error { return readDS(home, login) })
 	checkHash(t, copyOfDS, servedDS)
 
@@ -75,9 +84,11 @@ func TestReleasedDeltasAndServedGroup(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := os.RemoveAll(s.dir + "/p1/provider/replica/index"); err != nil {
 		t.Fatal(err)
 	}
+
 	run(t, s.ctx, weirBinary, "provider", "index", "rebuild", "--data", node.Data)
 	checkSnapshots(startNode())
 }

@@ -13,8 +13,8 @@ import (
 
 var releasedServerDisks = []string{"vda", "nvme0n1"}
 
-// TestUpgradeProtectedServer protects a server with each release, which keeps its recovery points in a bucket. It upgrades the
-// gateway first, and then the agent.
+// TestUpgradeProtectedServer protects a server with each release, which keeps its recovery points
+// in a bucket. It upgrades the gateway first, and then the agent.
 //
 //weir:heavy
 func TestUpgradeProtectedServer(t *testing.T) {
@@ -49,8 +49,8 @@ func TestUpgradeProtectedServer(t *testing.T) {
 	}
 }
 
-// TestReleasedServerAndBucket opens the data directory and the bucket that TestUpgradeProtectedServer has stored, and compares them
-// with the server's disks.
+// TestReleasedServerAndBucket opens the data directory and the bucket that
+// TestUpgradeProtectedServer has stored, and compares them with the server's disks.
 //
 //weir:extra
 func TestReleasedServerAndBucket(t *testing.T) {
@@ -63,11 +63,13 @@ func TestReleasedServerAndBucket(t *testing.T) {
 			releasetest.Unpack(t, release.Version, "bucket", bucket.Folder())
 			d := start(t, ctx, spec)
 			wants(t, weir(t, ctx, d, "protect", "show", "db"), "db-vda", "db-nvme0n1")
+
 			for _, disk := range releasedServerDisks {
 				source, exported := filepath.Join(dir, disk), filepath.Join(dir, disk+".exported")
 				weir(t, ctx, d, "snapshot", "export", "db-"+disk+"@released", exported)
 				run(t, ctx, "cmp", source, exported)
 			}
+
 			weir(t, ctx, d, "scrub")
 			if tokens, err := d.Client.Tokens(ctx); err != nil || len(tokens) != 1 {
 				t.Errorf("want the agent's token, got %+v, %v", tokens, err)

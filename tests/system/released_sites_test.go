@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestReleasedSites opens a node and a gateway of release 0.3.0. They have clones, bulk packs, standby disks, a plan with a drill, and a
-// protected VM whose last write is in no round yet.
+// TestReleasedSites opens a node and a gateway of release 0.3.0. They have clones, bulk packs,
+// standby disks, a plan with a drill, and a protected VM whose last write is in no round yet.
 //
 //weir:extra
 func TestReleasedSites(t *testing.T) {
@@ -23,12 +23,18 @@ func TestReleasedSites(t *testing.T) {
 	if s == nil {
 		return
 	}
+
 	ctx, node := s.ctx, s.startNode() // The node is read before the gateway could repair it.
 	checkPoints(t, node, map[string]string{
-		"web@first": "5c12c4b553232ead", "web@second": "19dcd9813ae5e2a1", "big@burst": "2a07fd6597cb37b8",
-		"app-vda@round1": "cf5fb720b058a064", "app-vda@round2": "b5a5cdab10643383",
-		"app-vdb@round1": "2fcd398024ccb91b", "app-vdb@round2": "d80aafbb0fdb668d",
+		"web@first":      "5c12c4b553232ead",
+		"web@second":     "19dcd9813ae5e2a1",
+		"big@burst":      "2a07fd6597cb37b8",
+		"app-vda@round1": "cf5fb720b058a064",
+		"app-vda@round2": "b5a5cdab10643383",
+		"app-vdb@round1": "2fcd398024ccb91b",
+		"app-vdb@round2": "d80aafbb0fdb668d",
 	})
+
 	s.checkServed(node, "web@c2", "b58f770c495c0480")
 	wants(t, weir(t, ctx, node, "recovery", "report", "shop", "--html"), "aca2b26c", "data:image/png")
 	wants(t, weir(t, ctx, node, "group", "machine", "gw/main", "--point", "first", "--json"), "uefi-secure", "52:54:00:aa:bb:01")
@@ -47,8 +53,8 @@ func TestReleasedSites(t *testing.T) {
 	weir(t, ctx, gateway, "scrub")
 }
 
-// TestReleasedMachines opens a node and a gateway of release 0.4.0, whose groups share blocks. The VM mail is failed over. The VM app has
-// no local copy, an unsent round, and a later write.
+// TestReleasedMachines opens a node and a gateway of release 0.4.0, whose groups share blocks. The
+// VM mail is failed over. The VM app has no local copy, an unsent round, and a later write.
 //
 //weir:extra
 func TestReleasedMachines(t *testing.T) {
@@ -56,9 +62,14 @@ func TestReleasedMachines(t *testing.T) {
 	if s == nil {
 		return
 	}
+
 	points := map[string]string{
-		"web@first": "e144b5abee0513c4", "copy@first": "e307d8402ae71db5", "app-vda@round1": "399d389d63ddd2e8", "mail-vda@round1": "2c2bf0e92c4b0722",
+		"web@first":       "e144b5abee0513c4",
+		"copy@first":      "e307d8402ae71db5",
+		"app-vda@round1":  "399d389d63ddd2e8",
+		"mail-vda@round1": "2c2bf0e92c4b0722",
 	}
+
 	ctx, node := s.ctx, s.startNode()
 	checkPoints(t, node, points)
 	wants(t, weir(t, ctx, node, "machine", "show", "mail", "--json"), s.dir+"/standby/mail-vda.raw")
@@ -72,17 +83,21 @@ func TestReleasedMachines(t *testing.T) {
 	gateway := s.startGateway()
 	s.checkServed(gateway, "web", "398ea0faa3f829e6")
 	s.checkServed(gateway, "copy", "079f77b023fe4a7d")
+
 	testenv.Until(t, "the standby disk has the unsent round", func() bool {
 		content, _ := os.ReadFile(s.dir + "/standby/app-vda.raw")
 		return releasetest.Hash(content) == "205a05794f054892"
 	})
+
 	run(t, ctx, "mv", s.dir+"/hidden", s.dir+"/vm")
 	s.startVM("app.qmp", "app.qcow2")
 	awaitSuccess(t, gateway, "snapshot", "create", "app-vda@round3")
+
 	for _, volume := range []string{"web", "copy", "app-vda"} {
 		waitDisks(t, ctx, gateway, volume)
 		weir(t, ctx, gateway, "verify", volume)
 	}
+
 	checkHash(t, s.dir+"/standby/web.raw", "398ea0faa3f829e6")
 	checkHash(t, s.dir+"/standby/app-vda.raw", "be929ad15c7755fe")
 	checkHash(t, s.dir+"/standby/mail-vda.raw", "67c6800fb8738c33")
@@ -90,7 +105,8 @@ func TestReleasedMachines(t *testing.T) {
 	s.checkRebuiltIndex(gateway, node, points)
 }
 
-// checkRebuiltIndex stops the daemons, and checks that the released packs suffice without their index and the standby disks.
+// checkRebuiltIndex stops the daemons, and checks that the released packs suffice without their
+// index and the standby disks.
 func (s *releasedSites) checkRebuiltIndex(gateway, node *harness.Daemon, points map[string]string) {
 	t, ctx := s.t, s.ctx
 	if err := errors.Join(gateway.Stop(), node.Stop(), os.RemoveAll(node.Data)); err != nil {
@@ -102,7 +118,8 @@ func (s *releasedSites) checkRebuiltIndex(gateway, node *harness.Daemon, points 
 	checkPoints(t, s.startNode(), points)
 }
 
-// releasedSites is the node p1 and the gateway gw of a release, which were both killed. Their files name fixed paths and a fixed port.
+// releasedSites is the node p1 and the gateway gw of a release, which were both killed. Their files
+// name fixed paths and a fixed port.
 type releasedSites struct {
 	t            *testing.T
 	ctx          context.Context
@@ -129,7 +146,12 @@ func (s *releasedSites) unpack() {
 
 func (s *releasedSites) start(name string, args ...string) *harness.Daemon {
 	data := filepath.Join(s.dir, name)
-	return start(s.t, s.ctx, harness.Spec{Binary: weirBinary, Args: append(args, "--admin", "127.0.0.1:0"), Data: data, Log: data + ".log"})
+	return start(s.t, s.ctx, harness.Spec{
+		Binary: weirBinary,
+		Args:   append(args, "--admin", "127.0.0.1:0"),
+		Data:   data,
+		Log:    data + ".log",
+	})
 }
 
 func (s *releasedSites) startNode() *harness.Daemon {

@@ -15,12 +15,13 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// volumeFailbackState is a state in which weir migrate failback of release 0.5.0 can leave the files of the home gateway.
+// volumeFailbackState is a state in which weir migrate failback of release 0.5.0 can leave the
+// files of the home gateway.
 type volumeFailbackState struct {
 	name       string
 	handedOver bool
-	// If call is set, the gateway is killed at its first such system call on path, which is relative to the data directory.
-	// BASE stands for the base file of the second volume.
+	// If call is set, the gateway is killed at its first such system call on path, which is
+	// relative to the data directory. BASE stands for the base file of the second volume.
 	call, path string
 }
 
@@ -33,13 +34,19 @@ var volumeFailbackStates = []volumeFailbackState{
 	{name: "filled", handedOver: true, call: "newfstatat", path: "hooks/returned"},
 	{name: "decided", handedOver: true, call: "renameat", path: "groups/main"},
 	{name: "set-aside", handedOver: true, call: "renameat", path: "groups/main.restoring"},
-	{name: "placed", handedOver: true, call: "renameat", path: "groups/main.restoring"}, // and the test performs that rename
+	{
+		name:       "placed",
+		handedOver: true,
+		call:       "renameat",
+		path:       "groups/main.restoring",
+	}, // and the test performs that rename
 	{name: "hook-pending", handedOver: true},
 }
 
-// unfinishedVolumeFailback describes a node and two gateways that were killed while the group main was returning from gw2 to gw1.
-// The directory also has models of each volume: VOLUME.current has the content at gw2, and VOLUME.stale the content that gw1 had
-// when it lost the group, including unsent writes.
+// unfinishedVolumeFailback describes a node and two gateways that were killed while the group main
+// was returning from gw2 to gw1. The directory also has models of each volume: VOLUME.current has
+// the content at gw2, and VOLUME.stale the content that gw1 had when it lost the group, including
+// unsent writes.
 type unfinishedVolumeFailback struct {
 	Dir     string
 	Address string // of the node
@@ -48,10 +55,15 @@ type unfinishedVolumeFailback struct {
 var returningVolumes = []string{"v", "w"}
 
 func volumeFailbackFixture(state string) releasetest.Fixture[unfinishedVolumeFailback] {
-	return releasetest.Fixture[unfinishedVolumeFailback]{Name: "volume-failback-" + state, Since: "0.5.0", Until: "0.5.0"}
+	return releasetest.Fixture[unfinishedVolumeFailback]{
+		Name:  "volume-failback-" + state,
+		Since: "0.5.0",
+		Until: "0.5.0",
+	}
 }
 
-// TestReleasedVolumeFailback completes a failback of volumes from each state in which a release can leave it.
+// TestReleasedVolumeFailback completes a failback of volumes from each state in which a release can
+// leave it.
 //
 //weir:extra
 func TestReleasedVolumeFailback(t *testing.T) {
@@ -59,6 +71,7 @@ func TestReleasedVolumeFailback(t *testing.T) {
 		t.Run(state.name, func(t *testing.T) {
 			fixture := volumeFailbackFixture(state.name)
 			fixture.Record(t, state.record)
+
 			fixture.Open(t, func(t *testing.T, m unfinishedVolumeFailback) {
 				r := m.open(t)
 				if !state.handedOver {
@@ -73,7 +86,8 @@ func TestReleasedVolumeFailback(t *testing.T) {
 	}
 }
 
-// TestReleasedVolumeFailbackIsStopped cancels a failback that a release has started. The home gateway still has its unsent writes.
+// TestReleasedVolumeFailbackIsStopped cancels a failback that a release has started. The home
+// gateway still has its unsent writes.
 //
 //weir:extra
 func TestReleasedVolumeFailbackIsStopped(t *testing.T) {
@@ -97,7 +111,11 @@ type returningGroup struct {
 }
 
 func (m unfinishedVolumeFailback) open(t *testing.T) *returningGroup {
-	r := &returningGroup{t: t, ctx: testContext(t, 5*time.Minute), site: &site{cluster: &cluster{dir: m.Dir}, addr: m.Address}}
+	r := &returningGroup{
+		t:    t,
+		ctx:  testContext(t, 5*time.Minute),
+		site: &site{cluster: &cluster{dir: m.Dir}, addr: m.Address},
+	}
 	certs := filepath.Join(m.Dir, "certs")
 	releasetest.Renew(t, certs, "ca", "p1", "gw1", "gw2")
 	r.provider = start(t, r.ctx, r.spec("p1", []string{"provider", "--listen", r.addr, "--certs", certs + "/p1", "--admin", "127.0.0.1:0"}))
@@ -125,7 +143,8 @@ func (r *returningGroup) model(volume, name string) string {
 	return filepath.Join(r.dir, volume+"."+name)
 }
 
-// writeVolumes writes to each volume and to its named models. Each step overwrites a quarter of the previous one.
+// writeVolumes writes to each volume and to its named models. Each step overwrites a quarter of the
+// previous one.
 func (r *returningGroup) writeVolumes(d *harness.Daemon, text string, step int64, models ...string) {
 	r.t.Helper()
 	off := step * 48 << 10
@@ -153,23 +172,27 @@ func (r *returningGroup) expectNoSecondCopy() {
 	}
 }
 
-// expectReturned checks that only the home gateway accepts writes, and that it and the provider have the current content.
+// expectReturned checks that only the home gateway accepts writes, and that it and the provider
+// have the current content.
 func (r *returningGroup) expectReturned() {
 	t := r.t
 	testenv.Eventually(t, "the hook has run", func() error {
 		_, err := os.Stat(filepath.Join(r.dir, "returned"))
 		return err
 	})
+
 	r.expectContent(r.gateway, "current")
 	r.expectNoSecondCopy()
 	refusesWrites(t, r.away)
 	r.writeVolumes(r.gateway, "at home again", 6, "current")
 	weir(t, r.ctx, r.gateway, "snapshot", "create", "v@home")
+
 	for _, volume := range returningVolumes {
 		want, err := os.ReadFile(r.model(volume, "current"))
 		r.must(err)
 		checkPoints(t, r.provider, map[string]string{volume + "@home": releasetest.Hash(want)})
 	}
+
 	verified(t, r.ctx, r.gateway)
 }
 
@@ -180,6 +203,7 @@ func startAway(t *testing.T) *returningGroup {
 	for _, name := range []string{"current", "stale"} {
 		r.must(os.WriteFile(r.model("v", name), make([]byte, 1<<20), 0o600), os.WriteFile(r.model("w", name), make([]byte, 2<<20), 0o600))
 	}
+
 	r.writeVolumes(r.gateway, "at home", 0, "current", "stale")
 	waitDisks(t, r.ctx, r.gateway, returningVolumes...)
 	r.must(r.provider.Kill())
@@ -198,6 +222,7 @@ func (state volumeFailbackState) record(t *testing.T) unfinishedVolumeFailback {
 	r := startAway(t)
 	groups := filepath.Join(r.gateway.Data, "groups")
 	hook(t, r.gateway, "returned", "kill -9 $PPID")
+
 	if state.call != "" && !state.handedOver {
 		r.must(r.gateway.Stop())
 		r.launchUntil(state)
@@ -210,24 +235,29 @@ func (state volumeFailbackState) record(t *testing.T) unfinishedVolumeFailback {
 		failbackAfter(t, r.ctx, r.gateway, 1)
 		r.must(r.gateway.Kill())
 	}
+
 	r.writeVolumes(r.away, "in no round", 3, "current")
 	if state.handedOver {
 		weir(t, r.ctx, r.away, "migrate", "start", "--handover")
 		weir(t, r.ctx, r.away, "migrate", "cutover")
 	}
+
 	if state.handedOver && state.name != "handed-over" {
 		r.launchUntil(state)
 		testenv.Until(t, "the gateway was killed", func() bool { return !r.gateway.Alive() })
 	}
+
 	if state.call != "" {
 		trace, err := os.ReadFile(filepath.Join(r.dir, "strace.log"))
 		if !bytes.Contains(trace, []byte(state.call+"(")) {
 			t.Fatalf("the gateway has ended without calling %s: %v\n%s", state.call, err, r.gateway.LogTail())
 		}
 	}
+
 	if state.name == "placed" {
 		r.must(os.Rename(groups+"/main.restoring", groups+"/main"))
 	}
+
 	hook(t, r.gateway, "returned", "touch "+filepath.Join(r.dir, "returned"))
 	r.must(r.provider.Kill(), r.away.Kill())
 	return unfinishedVolumeFailback{Dir: r.dir, Address: r.addr}
@@ -246,6 +276,7 @@ func (r *returningGroup) launchUntil(state volumeFailbackState) {
 		spec.Binary = "strace"
 		spec.Args = slices.Concat(tracer, spec.Args)
 	}
+
 	d, err := spec.Launch()
 	r.must(err)
 	r.t.Cleanup(func() { _ = d.Kill() })

@@ -9,8 +9,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestReleasedWholeMachine opens a node and a gateway of release 0.5.0. They have retention settings, alerts, a retired VM, and the VM
-// app, whose points include its firmware, its TPM and its domain.
+// TestReleasedWholeMachine opens a node and a gateway of release 0.5.0. They have retention
+// settings, alerts, a retired VM, and the VM app, whose points include its firmware, its TPM and
+// its domain.
 //
 //weir:extra
 func TestReleasedWholeMachine(t *testing.T) {
@@ -19,12 +20,19 @@ func TestReleasedWholeMachine(t *testing.T) {
 	if s == nil {
 		return
 	}
+
 	points := map[string]string{
-		"web@first": "4637d7fb2ca71894", "idle-vda@round1": "69c767fd72cbe74e", "old-vda@round1": "512c5b7d52010101",
-		"app-vda@round1": "a5f34e67d59a985f", "app-vdb@round1": "081c8a314605b3c1",
-		"app-vda@round2": "c3df0cc69d309fc9", "app-vdb@round2": "0d1100376152709d",
-		"app-uefi@round1": "443abde9f3745e8b", "app-nvram@round1": "34cf9a8bd6f113cb",
+		"web@first":        "4637d7fb2ca71894",
+		"idle-vda@round1":  "69c767fd72cbe74e",
+		"old-vda@round1":   "512c5b7d52010101",
+		"app-vda@round1":   "a5f34e67d59a985f",
+		"app-vdb@round1":   "081c8a314605b3c1",
+		"app-vda@round2":   "c3df0cc69d309fc9",
+		"app-vdb@round2":   "0d1100376152709d",
+		"app-uefi@round1":  "443abde9f3745e8b",
+		"app-nvram@round1": "34cf9a8bd6f113cb",
 	}
+
 	ctx, node := s.ctx, s.startNode()
 	checkPoints(t, node, points)
 	wants(t, weir(t, ctx, node, "cluster", "retention", "--json"), `"days": 30`)
@@ -51,6 +59,7 @@ func TestReleasedWholeMachine(t *testing.T) {
 		run(t, ctx, "qemu-img", "convert", "-U", "-O", "raw", vm+image, vm+"restored.raw")
 		checkHash(t, vm+"restored.raw", points[point])
 	}
+
 	checkHash(t, strings.TrimSpace(libvirt.Virsh(t, "dumpxml", "app", "--xpath", "//loader/text()")), points["app-uefi@round1"])
 	checkHash(t, vm+"app-vars.fd", points["app-nvram@round1"])
 	uuid := strings.TrimSpace(libvirt.Virsh(t, "domuuid", "app"))

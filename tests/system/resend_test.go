@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/tests/stamp"
 )
 
-// line is a TCP proxy whose connections can be cut. The server either notices or is left with a half-open connection.
+// line is a TCP proxy whose connections can be cut. The server either notices or is left with a
+// half-open connection.
 type line struct {
 	l      net.Listener
 	server string
@@ -38,6 +39,7 @@ func newLine(t *testing.T, server string) *line {
 			n.wg.Go(func() { n.join(c) })
 		}
 	})
+
 	t.Cleanup(func() {
 		_ = n.l.Close()
 		n.cut(false)
@@ -54,14 +56,17 @@ func (n *line) join(c net.Conn) {
 		_ = c.Close()
 		return
 	}
+
 	n.mu.Lock()
 	n.open = append(n.open, c)
 	n.stale = append(n.stale, s)
 	n.mu.Unlock()
+
 	n.wg.Go(func() {
 		_, _ = io.Copy(c, s)
 		_ = c.Close()
 	})
+
 	_, _ = io.Copy(s, c)
 }
 
@@ -69,13 +74,16 @@ func (n *line) join(c net.Conn) {
 func (n *line) cut(silently bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	for _, s := range n.stale {
 		_ = s.SetWriteDeadline(time.Unix(1, 0)) // data in transit is lost
 		_, _ = s.Write(nil)                     // waits for a write in progress
 	}
+
 	for _, c := range n.open {
 		_ = c.Close()
 	}
+
 	n.open = nil
 	if !silently {
 		n.forgetLocked()
@@ -102,7 +110,8 @@ type path interface {
 	Close() error
 }
 
-// resender is a client that resends a broken connection's unacknowledged requests over another path.
+// resender is a client that resends a broken connection's unacknowledged requests over another
+// path.
 type resender struct {
 	t     *testing.T
 	ctx   context.Context
@@ -134,6 +143,7 @@ func dialISCSIPath(addr string) func(context.Context, *rand.Rand) (path, error) 
 func (r *resender) path(lost path) path {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	for r.now == lost {
 		p, err := r.dials[r.rng.IntN(len(r.dials))](r.ctx, r.rng)
 		if r.ctx.Err() != nil {
@@ -143,6 +153,7 @@ func (r *resender) path(lost path) path {
 			r.now, r.all = p, append(r.all, p)
 		}
 	}
+
 	return r.now
 }
 

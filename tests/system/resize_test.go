@@ -23,8 +23,9 @@ const (
 	resizeTo   = 24 << 20
 )
 
-// Volumes grow while attached to a Linux kernel. Over iSCSI the kernel is notified at its next command (SBC-3, section 4.2.3) and sees the
-// new size on a rescan. NBD has no such notification, so the kernel must attach again. Both can write to the new end.
+// Volumes grow while attached to a Linux kernel. Over iSCSI the kernel is notified at its next
+// command (SBC-3, section 4.2.3) and sees the new size on a rescan. NBD has no such notification,
+// so the kernel must attach again. Both can write to the new end.
 //
 //weir:full-only
 func TestLinuxSeesResize(t *testing.T) {
@@ -34,11 +35,17 @@ func TestLinuxSeesResize(t *testing.T) {
 	d := start(t, ctx, upSpec(t, "--volume", fmt.Sprintf("i:%d", resizeFrom), "--volume", fmt.Sprintf("n:%d", resizeFrom)))
 	call := listen(t)
 	defer func() { _ = call.Close() }()
+
 	resized := make(chan error, 1)
 	go func() { resized <- resizeOnCall(ctx, call, d) }()
+
 	image := imageOf(t, ctx, guest.Default)
-	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: fmt.Sprintf("ISCSI=%s NBD=%s RESIZE=%s\n%s", portOf(t, d.Addresses.ISCSI),
-		portOf(t, d.Addresses.NBD), portOf(t, call.Addr().String()), resizeScript)})
+	out, err := image.Run(ctx, guest.Config{
+		Output: &progressLog{t: t, source: "guest"},
+		Script: fmt.Sprintf("ISCSI=%s NBD=%s RESIZE=%s\n%s", portOf(t, d.Addresses.ISCSI),
+			portOf(t, d.Addresses.NBD), portOf(t, call.Addr().String()), resizeScript),
+	})
+
 	_ = call.Close() // the guest may never have connected
 	if err != nil {
 		t.Fatal(err)
@@ -46,6 +53,7 @@ func TestLinuxSeesResize(t *testing.T) {
 	if err := <-resized; err != nil {
 		t.Fatal(err)
 	}
+
 	for _, want := range []string{
 		fmt.Sprintf("before iscsi=%d nbd=%d", resizeFrom, resizeFrom), `told [1-9]`, fmt.Sprintf("after iscsi=%d nbd=%d", resizeTo, resizeTo),
 	} {
@@ -53,6 +61,7 @@ func TestLinuxSeesResize(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, out)
 		}
 	}
+
 	for _, volume := range []string{"i", "n"} {
 		p := make([]byte, 4096)
 		if err := dialNBD(t, d, volume).ReadAt(p, resizeTo-4096); err != nil {

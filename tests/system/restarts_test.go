@@ -25,19 +25,26 @@ var restartsScript string
 // restartVolumes are the volumes for the kernel's NBD client, its iSCSI initiator, and QEMU.
 var restartVolumes = []string{"k", "i", "q"}
 
-// A clean gateway restart causes no client error. Linux over NBD and iSCSI, and QEMU over NBD, keep working through repeated restarts, and
-// the Linux clients verify each block that they read.
+// A clean gateway restart causes no client error. Linux over NBD and iSCSI, and QEMU over NBD, keep
+// working through repeated restarts, and the Linux clients verify each block that they read.
 //
 //weir:full-only
 func TestRestartsUnderLoad(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "qemu-img", "iscsid", "busybox")
 	ctx := testContext(t, 10*time.Minute+time.Duration(*restarts)*time.Minute)
+
 	nbd, iscsi := freePort(t), freePort(t)
-	spec := harness.Spec{Binary: weirBinary, Data: filepath.Join(t.TempDir(), "data"), Log: filepath.Join(t.TempDir(), "log"),
-		Args: []string{"up", "--admin", "127.0.0.1:0", "--nbd", fmt.Sprintf("127.0.0.1:%d", nbd), "--iscsi", fmt.Sprintf("127.0.0.1:%d", iscsi)}}
+	spec := harness.Spec{
+		Binary: weirBinary,
+		Data:   filepath.Join(t.TempDir(), "data"),
+		Log:    filepath.Join(t.TempDir(), "log"),
+		Args:   []string{"up", "--admin", "127.0.0.1:0", "--nbd", fmt.Sprintf("127.0.0.1:%d", nbd), "--iscsi", fmt.Sprintf("127.0.0.1:%d", iscsi)},
+	}
+
 	for _, v := range restartVolumes {
 		spec.Args = append(spec.Args, "--volume", v+":8M")
 	}
+
 	d := start(t, ctx, spec)
 	control := listen(t)
 	image := imageOf(t, ctx, guest.Default)
@@ -50,22 +57,28 @@ func TestRestartsUnderLoad(t *testing.T) {
 		out string
 		err error
 	}
+
 	linux, qemu := make(chan result, 1), make(chan error, 1)
 	go func() {
 		defer func() { _ = control.Close() }() // stops goroutines that wait for a dead guest
-		out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"},
+		out, err := image.Run(ctx, guest.Config{
+			Output: &progressLog{t: t, source: "guest"},
 			Script: fmt.Sprintf("NBD=%d CONTROL=%s\n%s%s", nbd, portOf(t, control.Addr().String()), login, restartsScript),
-			Files:  map[string]string{"weir": weirBinary, "hammer": hammer}})
+			Files:  map[string]string{"weir": weirBinary, "hammer": hammer},
+		})
 		linux <- result{out, err}
 	}()
+
 	conn, err := control.Accept()
 	if err != nil {
 		r := <-linux
 		t.Fatalf("%v\n%s", r.err, r.out)
 	}
+
 	go func() { _, _ = io.Copy(io.Discard, conn) }()
 	working, stop := context.WithCancel(ctx)
 	go func() { qemu <- benchQEMU(working, ctx, qemuOptions) }()
+
 	for n := range *restarts {
 		worked(t, ctx, d)
 		if err := d.Stop(); err != nil {
@@ -76,16 +89,20 @@ func TestRestartsUnderLoad(t *testing.T) {
 		}
 		testenv.Progress(t, "restart %d", n+1)
 	}
+
 	worked(t, ctx, d)
 	stop()
 	_ = conn.Close()
+
 	if err := <-qemu; err != nil {
 		t.Errorf("QEMU: %v", err)
 	}
+
 	r := <-linux
 	if r.err != nil {
 		t.Errorf("Linux: %v", r.err)
 	}
+
 	t.Log(r.out)
 	checkEnd(t, d)
 }
@@ -99,12 +116,14 @@ func worked(t *testing.T, ctx context.Context, d *harness.Daemon) {
 		if err != nil {
 			t.Fatalf("%v\n%s", err, d.LogTail())
 		}
+
 		busy := 0
 		for _, v := range list {
 			if v.Host.WriteOps >= enough {
 				busy++
 			}
 		}
+
 		if busy != len(restartVolumes) {
 			return fmt.Errorf("the volumes are %+v\n%s", list, d.LogTail())
 		}
@@ -112,7 +131,8 @@ func worked(t *testing.T, ctx context.Context, d *harness.Daemon) {
 	})
 }
 
-// benchQEMU writes with QEMU's NBD client until working is done. It is one process, because QEMU does not wait for a gateway at its start.
+// benchQEMU writes with QEMU's NBD client until working is done. It is one process, because QEMU
+// does not wait for a gateway at its start.
 func benchQEMU(working, ctx context.Context, options string) error {
 	bench := exec.CommandContext(working, "qemu-img", "bench", "-w", "-c", "2000000000", "-d", "64", "-s", "4096", "-t", "none", "--image-opts", options)
 	out, err := bench.CombinedOutput()

@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// Writes that bypass the change tracking are found and repaired by weir verify, and by a cutover. In between, the protection is
-// paused, and a disk shrinks.
+// Writes that bypass the change tracking are found and repaired by weir verify, and by a cutover.
+// In between, the protection is paused, and a disk shrinks.
 //
 //weir:extra
 func TestCopyIsComparedWithTheMachine(t *testing.T) {
@@ -31,10 +31,12 @@ func TestCopyIsComparedWithTheMachine(t *testing.T) {
 	wants(t, s.weir("snapshot", "list", "web-a"), "(suspect)")
 	points, err := s.node.Client.Snapshots(ctx, "web")
 	s.must(err)
+
 	suspect := slices.IndexFunc(points, func(p api.Snapshot) bool { return p.Suspect })
 	if suspect <= 0 {
 		t.Fatalf("the node must mark earlier points, but not the newest one: %+v", points)
 	}
+
 	wants(t, weir(t, ctx, s.node, "group", "machine", "gw1/web", "--point", fmt.Sprint(points[suspect].Point.End), "--json"), api.SuspectText)
 	wants(t, weir(t, ctx, s.node, "failover", "gw1/web", "--at", fmt.Sprint(points[suspect].Point.End), "--dry-run"), api.SuspectText)
 	wants(t, s.weir("protect", "show", "web"), "every block since", "weir verify --group web")
@@ -51,6 +53,7 @@ func TestCopyIsComparedWithTheMachine(t *testing.T) {
 		s.must(err)
 		return true
 	})
+
 	s.refused("weir protect resume web", "snapshot", "create", "web-a@paused")
 	wants(t, s.weir("verify", "--group", "web"), "NOT COMPARED", "paused")
 	s.weir("volume", "access", "set", "web-b", "--host", "127.7.7.7")
@@ -64,6 +67,7 @@ func TestCopyIsComparedWithTheMachine(t *testing.T) {
 	s.weir("migrate", "start", "--group", "web")
 	m.locked(func() { m.disks["a"].content[2<<20-1]++ })
 	s.weir("migrate", "cutover", "--group", "web")
+
 	m.locked(func() {
 		for _, d := range p.Disks {
 			if got, err := os.ReadFile(d.Standby); err != nil || !bytes.Equal(got, m.disks[d.Name].content) {
@@ -73,8 +77,8 @@ func TestCopyIsComparedWithTheMachine(t *testing.T) {
 	})
 }
 
-// A host and a protected machine make the same writes: scattered small ones, a discard, and an encryption. They count the same,
-// although the machine's arrive in whole chunks.
+// A host and a protected machine make the same writes: scattered small ones, a discard, and an
+// encryption. They count the same, although the machine's arrive in whole chunks.
 //
 //weir:full-only
 func TestRoundsCountLikeHostWrites(t *testing.T) {
@@ -83,15 +87,26 @@ func TestRoundsCountLikeHostWrites(t *testing.T) {
 	if err := os.WriteFile(config, []byte("alerts: {rules: {scrambled: {limit: 1000000}}}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	s := startRoundSite(t, ctx, "--config", config, "--volume", "host:24M", "--epoch", "1h")
 	gateway := remote.Target{Client: protectorClient(t, ctx, s.gw)}
 	s.must(startProtection(ctx, gateway.Client, false))
 	disk := bytes.Repeat([]byte("order 00000017 was shipped today"), size/32)
+
 	// both writes one workload to both volumes, and returns the status before it is replicated.
 	both := func(workload func(write func(off, n int, data func() []byte))) api.Status {
 		host := dialNBD(t, s.gw, "host")
-		r, err := gateway.BeginRound(ctx, "web", api.RoundBegin{Identity: "first", Disks: []api.SourceDisk{{Name: "a", Size: size, BlockSize: 512}}})
+
+		r, err := gateway.BeginRound(ctx, "web", api.RoundBegin{
+			Identity: "first",
+			Disks: []api.SourceDisk{{
+				Name:      "a",
+				Size:      size,
+				BlockSize: 512,
+			}},
+		})
 		s.must(err)
+
 		d := protect.NewRound(gateway, "web", r).Disks[0]
 		workload(func(off, n int, data func() []byte) {
 			if data == nil {
@@ -104,6 +119,7 @@ func TestRoundsCountLikeHostWrites(t *testing.T) {
 			from := off / chunk * chunk
 			s.must(d.Write(ctx, disk[from:from+max(n, chunk)], int64(from)))
 		})
+
 		st, err := s.gw.Client.Status(ctx)
 		s.must(err)
 		_, err = gateway.SealRound(ctx, "web", r.ID, api.RoundSeal{})
@@ -113,11 +129,13 @@ func TestRoundsCountLikeHostWrites(t *testing.T) {
 		s.weir("wait", "web-a")
 		return st
 	}
+
 	both(func(write func(int, int, func() []byte)) {
 		for off := 0; off < size; off += 1 << 20 {
 			write(off, 1<<20, func() []byte { return disk[:1<<20] })
 		}
 	})
+
 	s.must(s.gw.Stop()) // resets the counters
 	s.gw = start(t, ctx, s.gw.Spec)
 	time.Sleep(7 * time.Second) // the alert needs a sample from before the workload
@@ -131,22 +149,26 @@ func TestRoundsCountLikeHostWrites(t *testing.T) {
 		write(size/2, size/2, nil)
 		write(0, encrypted, func() []byte { return random.Next(encrypted) })
 	})
+
 	for _, g := range logged.Groups {
 		t.Logf("group %s has logged %d bytes for %d changed ones", g.Name, g.Pending.ActiveBytes, changed)
 		if n := int(g.Pending.ActiveBytes); n < changed || n > changed*12/10 {
 			t.Errorf("group %s: want 1 to 1.2 times the changed bytes", g.Name)
 		}
 	}
+
 	st, err := s.gw.Client.Status(ctx)
 	s.must(err)
 	a, b := st.Volumes[0], st.Volumes[1]
 	sameSavings := func(a, b api.ChunkCount) bool {
 		return a.Class == b.Class && a.Bytes == b.Bytes && max(a.WireBytes, b.WireBytes)-min(a.WireBytes, b.WireBytes) <= a.Bytes/100
 	}
+
 	sameTags := func(a, b api.TagCount) bool { return a.Tag == b.Tag && a.Bytes == b.Bytes } // NBD splits large writes
 	if !slices.EqualFunc(a.Tags, b.Tags, sameTags) || !slices.EqualFunc(a.Chunks, b.Chunks, sameSavings) {
 		t.Errorf("%s has %+v and %+v, but %s has %+v and %+v", a.Name, a.Tags, a.Chunks, b.Name, b.Tags, b.Chunks)
 	}
+
 	testenv.Eventually(t, "the alert fires for both volumes", func() error {
 		st, err := s.gw.Client.Status(ctx)
 		if firing := slices.DeleteFunc(st.Alerts, func(a api.Alert) bool { return a.Rule != api.RuleScrambled }); err == nil && len(firing) != 2 {

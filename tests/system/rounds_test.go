@@ -24,7 +24,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// roundSite is a provider node that keeps every point, and a gateway that holds the copy of a simulated machine "web".
+// roundSite is a provider node that keeps every point, and a gateway that holds the copy of a
+// simulated machine "web".
 type roundSite struct {
 	t        *testing.T
 	ctx      context.Context
@@ -37,7 +38,15 @@ type roundSite struct {
 
 func startRoundSite(t *testing.T, ctx context.Context, flags ...string) *roundSite {
 	t.Helper()
-	s := &roundSite{t: t, ctx: ctx, c: &cluster{dir: t.TempDir()}, address: testenv.Address(t), standby: t.TempDir(), checked: map[uint64]uint64{}}
+	s := &roundSite{
+		t:       t,
+		ctx:     ctx,
+		c:       &cluster{dir: t.TempDir()},
+		address: testenv.Address(t),
+		standby: t.TempDir(),
+		checked: map[uint64]uint64{},
+	}
+
 	run(t, ctx, weirBinary, "cluster", "init", "--out", filepath.Join(s.c.dir, "certs"), "--nodes", "p1", "--gateways", "gw1,gw2")
 	s.node = start(t, ctx, s.c.spec("p1", []string{"provider", "--listen", s.address, "--certs", filepath.Join(s.c.dir, "certs", "p1"),
 		"--admin", "127.0.0.1:0", "--bootstrap", "--replicas", "1", "--keep-last", "-1"}))
@@ -120,6 +129,7 @@ func (s *roundSite) writesIn(point string) (n uint64) {
 			return err
 		})
 	}
+
 	n, err := numbered.Check(simulatedLayout, disks...)
 	if err != nil {
 		s.t.Fatalf("point %s: %v", point, err)
@@ -127,11 +137,13 @@ func (s *roundSite) writesIn(point string) (n uint64) {
 	return n
 }
 
-// checkPoints checks every point that the gateway lists, and returns the number of writes in the newest.
+// checkPoints checks every point that the gateway lists, and returns the number of writes in the
+// newest.
 func (s *roundSite) checkPoints() (newest uint64) {
 	s.t.Helper()
 	points, err := s.gw.Client.Snapshots(s.ctx, "web")
 	s.must(err)
+
 	for _, p := range slices.Backward(points) {
 		if _, done := s.checked[p.Number]; !done && len(p.Volumes) > 0 {
 			s.checked[p.Number] = s.writesIn(fmt.Sprint(p.Point.End))
@@ -141,6 +153,7 @@ func (s *roundSite) checkPoints() (newest uint64) {
 		}
 		newest = s.checked[p.Number]
 	}
+
 	return newest
 }
 
@@ -157,7 +170,8 @@ func (s *roundSite) writesOnStandby() uint64 {
 	return n
 }
 
-// checkOpenRound checks, while a round is open, that the points and the standby disks show the last sealed round and nothing later.
+// checkOpenRound checks, while a round is open, that the points and the standby disks show the last
+// sealed round and nothing later.
 func (s *roundSite) checkOpenRound(m *simulatedMachine) {
 	s.t.Helper()
 	s.awaitEpoch()
@@ -186,7 +200,8 @@ func (s *roundSite) awaitStandby() {
 	s.await("the standby disks are ready", func(p api.Protection) bool { return p.StandbyState == api.StandbyDisksReady })
 }
 
-// Faults in the middle of rounds never lead to a point or a standby disk that mixes two moments, and do not cost a comparison.
+// Faults in the middle of rounds never lead to a point or a standby disk that mixes two moments,
+// and do not cost a comparison.
 //
 //weir:extra
 func TestRoundsUnderFaults(t *testing.T) {
@@ -194,6 +209,7 @@ func TestRoundsUnderFaults(t *testing.T) {
 	s, m := startRoundSite(t, ctx), newSimulatedMachine("first", 1<<20)
 	firstCopy := m.pauseRound(anyRound)
 	c, wait, kill := s.protect(m, false)
+
 	firstCopy(t, ctx, func() error {
 		testenv.Until(t, "a step of the first copy is committed", func() bool {
 			st, _ := s.gw.Client.Status(ctx)
@@ -206,12 +222,14 @@ func TestRoundsUnderFaults(t *testing.T) {
 		s.refused("first copy is not complete", "snapshot", "create", "web-a@early")
 		return nil
 	})
+
 	s.awaitStandby()
 
 	restart := func(d **harness.Daemon) {
 		s.must((*d).Kill())
 		*d = start(t, ctx, (*d).Spec)
 	}
+
 	faults := []struct {
 		name   string
 		inject func() error
@@ -221,6 +239,7 @@ func TestRoundsUnderFaults(t *testing.T) {
 		{"a crash of the node", func() error { restart(&s.node); s.checkOpenRound(m); return nil }},
 		{"an end of the protector", func() error { kill(); return nil }},
 	}
+
 	for _, f := range faults {
 		m.inRound(t, ctx, func() error {
 			s.checkOpenRound(m)
@@ -230,21 +249,25 @@ func TestRoundsUnderFaults(t *testing.T) {
 			s.awaitNewPoint(f.name)
 		}
 	}
+
 	_ = wait()
 	checkLease(s, remote.Target{Client: c}, m)
 	wait, _ = m.run(t, ctx, c)
 	s.awaitNewPoint("an expired lease")
+
 	m.locked(func() {
 		if m.compared != 2 {
 			t.Errorf("%d disks were compared, but only the first copy had to", m.compared)
 		}
 	})
+
 	var comparing func(*testing.T, context.Context, func() error)
 	m.inRound(t, ctx, func() error {
 		m.locked(func() { clear(m.rounds) })
 		comparing = m.pauseRound(anyRound)
 		return nil
 	})
+
 	comparing(t, ctx, func() error {
 		s.await("lost tracking is reported", func(p api.Protection) bool {
 			return p.State == api.ProtectionComparing && strings.Contains(p.Reason, "the machine was restarted")
@@ -259,6 +282,7 @@ func TestRoundsUnderFaults(t *testing.T) {
 		_ = conn.Close()
 		t.Error("a host could attach the copy")
 	}
+
 	s.refused("copy of a protected machine", "volume", "resize", "web-a", "4M")
 	s.refused("copy of a protected machine", "volume", "create", "extra", "4M", "--group", "web")
 	s.refused("copy of a protected machine", "volume", "revert", "web-a@before", "--yes")
@@ -272,18 +296,22 @@ func TestRoundsUnderFaults(t *testing.T) {
 		s.await("protection is stopped", api.Protection.Ended)
 		return nil
 	})
+
 	if err := wait(); !errors.Is(err, protect.ErrEnded) || !m.removed {
 		t.Errorf("after the stop, the protector returned %v, and the source is clean: %v", err, m.removed)
 	}
+
 	s.await("the source is clean", func(p api.Protection) bool { return !p.Leftovers })
 	sealed := s.checkPoints()
 	t.Logf("%d points were checked", len(s.checked))
 
-	// A restore turns the copy into ordinary volumes, without the half round that the stop has left.
+	// A restore turns the copy into ordinary volumes, without the half round that the stop has
+	// left.
 	s.weir("group", "restore", "web", "--from", "gw1/web")
 	if n, err := numbered.Check(simulatedLayout, nbdDisk{dialNBD(t, s.gw, "web-a")}, nbdDisk{dialNBD(t, s.gw, "web-b")}); n != sealed || err != nil {
 		t.Errorf("the restored volumes have %d writes, want %d: %v", n, sealed, err)
 	}
+
 	s.must(s.node.Stop()) // the gateway still holds a pin for each point that was read, and must shut down all the same
 }
 
@@ -296,17 +324,20 @@ func (d nbdDisk) ReadAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// checkLease lets the lease of a round expire, and tries invalid calls. No protector may be running.
+// checkLease lets the lease of a round expire, and tries invalid calls. No protector may be
+// running.
 func checkLease(s *roundSite, gateway protect.Target, m *simulatedMachine) {
 	s.t.Helper()
 	machine, _ := m.Describe(s.ctx)
 	begin := api.RoundBegin{Identity: "second", Disks: machine.Disks}
+
 	expect := func(what string, want, err error) {
 		s.t.Helper()
 		if !errors.Is(err, want) {
 			s.t.Errorf("%s: %v, want %v", what, err, want)
 		}
 	}
+
 	_, err := gateway.BeginRound(s.ctx, "web", begin)
 	expect("a round of another machine", api.ErrConflict, err)
 	begin.Identity = m.identity
@@ -332,25 +363,30 @@ func checkDiskChanges(s *roundSite, m *simulatedMachine) {
 		m.disks["b"].content = append(m.disks["b"].content, tail...)
 		m.addDisk("c", 4096)
 	})
+
 	s.awaitNewPoint("a change of disks")
 	s.await("the new disk has a standby disk", func(p api.Protection) bool { return len(p.Disks) == 3 && p.Disks[2].Standby != "" })
 	s.weir("wait", "web-b")
+
 	if b, err := os.ReadFile(filepath.Join(s.standby, "web-b.raw")); err != nil || len(b) != 1<<20+len(tail) || !bytes.HasSuffix(b, tail) {
 		s.t.Errorf("the standby disk of the grown disk has %d bytes, %v", len(b), err)
 	}
+
 	m.locked(func() { delete(m.disks, "c") })
 	s.await("the removed disk is reported", func(p api.Protection) bool { return p.Disks[2].Removed && len(p.Warnings) == 1 })
 	s.weir("volume", "delete", "web-c", "--yes")
 	s.await("the warning ends", func(p api.Protection) bool { return len(p.Warnings) == 0 })
 }
 
-// If a disk disappears after an interrupted round has written to its volume, the volume returns to its sealed content, also across a
-// restart. Otherwise a recovery point would contain half of that round.
+// If a disk disappears after an interrupted round has written to its volume, the volume returns to
+// its sealed content, also across a restart. Otherwise a recovery point would contain half of that
+// round.
 func TestDiskRemovedInARound(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	s := startRoundSite(t, ctx)
 	c := protectorClient(t, ctx, s.gw)
 	s.must(startProtection(ctx, c, false))
+
 	gateway := remote.Target{Client: c}
 	begin := func(disks ...string) (api.Round, error) {
 		in := api.RoundBegin{Identity: "first"}
@@ -359,6 +395,7 @@ func TestDiskRemovedInARound(t *testing.T) {
 		}
 		return gateway.BeginRound(ctx, "web", in)
 	}
+
 	write := func(disk string, of ...string) (round string) {
 		t.Helper()
 		r, err := begin(of...)
@@ -366,11 +403,13 @@ func TestDiskRemovedInARound(t *testing.T) {
 		s.must(gateway.WriteRound(ctx, api.RoundDiskName{Machine: "web", Round: r.ID, Disk: disk}, []byte(r.ID), 0))
 		return r.ID
 	}
+
 	seal := func(round string) {
 		t.Helper()
 		_, err := gateway.SealRound(ctx, "web", round, api.RoundSeal{})
 		s.must(err)
 	}
+
 	// content returns the start of a disk in the point of a new round of disk a alone.
 	content := func(disk string) (string, error) {
 		t.Helper()
@@ -378,17 +417,21 @@ func TestDiskRemovedInARound(t *testing.T) {
 			_, err := begin("a")
 			return err
 		})
+
 		sealed, err := gateway.SealRound(ctx, "web", write("a", "a"), api.RoundSeal{})
 		s.must(err)
 		s.await("the round is committed", func(p api.Protection) bool { return p.Point != nil && p.Point.End >= sealed.End })
+
 		r, err := s.gw.Client.PointContent(ctx, "web", fmt.Sprint(sealed.End), "web-"+disk, 0, int64(len(sealed.ID)))
 		if err != nil {
 			return "", err
 		}
 		defer r.Close()
+
 		data, err := io.ReadAll(r)
 		return string(data), err
 	}
+
 	restart := func() {
 		t.Helper()
 		s.must(s.gw.Stop())
@@ -411,8 +454,8 @@ func TestDiskRemovedInARound(t *testing.T) {
 	}
 }
 
-// A machine is cut over with its last write, is protected in the other direction without a full transfer, and is failed over in the
-// middle of a round.
+// A machine is cut over with its last write, is protected in the other direction without a full
+// transfer, and is failed over in the middle of a round.
 //
 //weir:extra
 func TestProtectedMachineMoves(t *testing.T) {
@@ -423,25 +466,29 @@ func TestProtectedMachineMoves(t *testing.T) {
 	s.awaitStandby()
 	s.weir("migrate", "start", "--group", "web")
 
-	// Only the cutover requests rounds from here on. It copies what it can before it stops the machine. The last round then fails, and
-	// so the machine is resumed.
+	// Only the cutover requests rounds from here on. It copies what it can before it stops the
+	// machine. The last round then fails, and so the machine is resumed.
 	s.must(startProtectionEvery(ctx, s.gw.Client, time.Hour, false))
 	s.weir("snapshot", "create", "web-a@idle") // the protector gets the interval with this request
 	writes := m.writer.Done()
+
 	lastRound, failed := m.pauseRound(func(r *protect.Round) bool { return r.Last }), make(chan error, 1)
 	go func() {
 		_, err := s.gw.Client.Cutover(ctx, "web", nil)
 		failed <- err
 	}()
+
 	lastRound(t, ctx, func() error {
 		if n := s.checkPoints(); n <= writes {
 			t.Errorf("before the last round, the newest point has %d writes, and had %d before the cutover", n, writes)
 		}
 		return errors.New("the disk is unreadable")
 	})
+
 	if err := <-failed; err == nil || !strings.Contains(err.Error(), "the disk is unreadable") {
 		t.Fatalf("the cutover without a last round ended with %v", err)
 	}
+
 	writes = m.writer.Done()
 	s.must(startProtection(ctx, s.gw.Client, false))
 	testenv.Until(t, "the machine runs again", func() bool { return m.writer.Done() > writes })
@@ -451,6 +498,7 @@ func TestProtectedMachineMoves(t *testing.T) {
 	if err := wait(); !errors.Is(err, protect.ErrEnded) || !m.stopped || !m.removed || s.writesOnStandby() != m.writer.Done() {
 		t.Fatalf("the protector returned %v; stopped: %v, clean: %v; the disks have %d of %d writes", err, m.stopped, m.removed, s.writesOnStandby(), m.writer.Done())
 	}
+
 	s.await("the copy is promoted", func(p api.Protection) bool { return p.State == api.ProtectionPromoted })
 	if err := startProtection(ctx, s.gw.Client, false); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("protecting the old source again: %v", err)
@@ -458,21 +506,26 @@ func TestProtectedMachineMoves(t *testing.T) {
 
 	moved := newSimulatedMachine("moved", 2<<20)
 	moved.writer.Resume(m.writer.Done())
+
 	for name, d := range moved.disks {
 		content, err := os.ReadFile(filepath.Join(s.standby, "web-"+name+".raw"))
 		s.must(err)
 		copy(d.content, content)
 	}
+
 	s.startGateway("gw2")
 	s.standby = t.TempDir()
 	s.weir("group", "create", "web")
 	s.weir("group", "restore", "web", "--from", "gw1/web")
+
 	if err := startProtection(ctx, s.gw.Client, false); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("overwriting volumes without --reuse: %v", err)
 	}
+
 	_, wait, _ = s.protect(moved, true)
 	s.await("the first round is sealed", func(p api.Protection) bool { return p.Last != nil })
 	s.awaitStandby()
+
 	moved.inRound(t, ctx, func() error {
 		if rounds := int64(moved.clock); moved.sent > rounds*5*protect.ChunkBytes {
 			t.Errorf("%d bytes were sent in %d rounds of 5 writes", moved.sent, rounds)
@@ -485,15 +538,18 @@ func TestProtectedMachineMoves(t *testing.T) {
 		}
 		return nil
 	})
+
 	if err := wait(); !errors.Is(err, protect.ErrEnded) || moved.stopped {
 		t.Errorf("after the failover, the protector returned %v, and the machine is stopped: %v", err, moved.stopped)
 	}
+
 	s.weir("group", "takeover", "web")
 	s.await("the promotion outlasts a takeover", func(p api.Protection) bool { return p.State == api.ProtectionPromoted })
 }
 
-// While the provider is away, rounds are sealed, and then one that is larger than the write log stays open across a crash. The newest
-// sealed round still reaches the provider, and so does the large one once it is sealed.
+// While the provider is away, rounds are sealed, and then one that is larger than the write log
+// stays open across a crash. The newest sealed round still reaches the provider, and so does the
+// large one once it is sealed.
 //
 //weir:full-only
 func TestRoundLargerThanTheLog(t *testing.T) {
@@ -508,6 +564,7 @@ func TestRoundLargerThanTheLog(t *testing.T) {
 	large := pattern(2, size)
 	largeRound := m.pauseRound(func(r *protect.Round) bool { return r.Disks[0].Size > size })
 	m.locked(func() { m.disks["a"].content = append(m.disks["a"].content, large...) })
+
 	largeRound(t, ctx, func() error {
 		st, err := s.gw.Client.Status(ctx)
 		if g, _ := st.Group("web"); err != nil || !g.Rates.Overflow {
@@ -519,6 +576,7 @@ func TestRoundLargerThanTheLog(t *testing.T) {
 		s.checkOpenRound(m)
 		return nil
 	})
+
 	s.awaitNewPoint("the large round")
 	m.inRound(t, ctx, func() error {
 		s.checkOpenRound(m)

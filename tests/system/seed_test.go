@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 )
 
-// TestFailbackFromACarriedImage returns a VM to an empty host, which has an outdated export of its disk as a seed.
+// TestFailbackFromACarriedImage returns a VM to an empty host, which has an outdated export of its
+// disk as a seed.
 //
 //weir:full-only
 func TestFailbackFromACarriedImage(t *testing.T) {
@@ -36,6 +37,7 @@ func TestFailbackFromACarriedImage(t *testing.T) {
 	s.failback(s.home.Daemon, api.StageDone, "--plan", "shop", "--yes", "--libvirt", s.home.libvirt.URI, "--dir", s.home.libvirt.Dir)
 	web.image = strings.Fields(s.home.libvirt.Virsh(t, "domblklist", "web"))[1]
 	web.expectHome()
+
 	seeds, err := client.Do(s.ctx, s.home.Client, calls.ListSeeds, calls.None{})
 	if s.must(err); seeds.Items[0].UsedBytes < seeds.Items[0].DataBytes {
 		t.Errorf("the failback has not used all of the seed: %+v", seeds.Items)

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A block device that is larger than its volume and has old data is erased. It serves the volume after a failover, and is its
-// standby disk again after the failback.
+// A block device that is larger than its volume and has old data is erased. It serves the volume
+// after a failover, and is its standby disk again after the failback.
 //
 //weir:full-only
 func TestFailbackKeepsABlockDevice(t *testing.T) {
@@ -23,17 +23,20 @@ func TestFailbackKeepsABlockDevice(t *testing.T) {
 	if err := os.WriteFile(file, pattern(1, 12<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	device, err := harness.OpenLoop(ctx, file)
 	if err != nil {
 		testenv.Missing(t, "needs a loop device")
 	}
 	defer device.Close()
+
 	s := startSite(t, ctx)
 	standby := s.startGateway(t, ctx, "gw2")
 	write := func(at *harness.Daemon, extent string) {
 		run(t, ctx, "qemu-io", "-f", "raw", "-c", "write -P 7 "+extent, nbdURI(at, "v"))
 		weir(t, ctx, at, "wait", "v")
 	}
+
 	weir(t, ctx, s.gateway, "volume", "create", "v", "8M")
 	awaitSuccess(t, s.gateway, "disk", "add", "v", "block", device.Name(), "--policy", "erase")
 	write(s.gateway, "0 1M")

@@ -43,19 +43,22 @@ func awaitFailbackRun(t *testing.T, node *harness.Daemon, state string, reached 
 	testenv.Progress(t, "the failback %s", state)
 }
 
-// authorizeFailback runs the command at the home gateway, and interrupts it once the failback of volume v is under way.
+// authorizeFailback runs the command at the home gateway, and interrupts it once the failback of
+// volume v is under way.
 func authorizeFailback(t *testing.T, node *harness.Daemon, data string) {
 	t.Helper()
 	ctx, interrupt := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer interrupt()
+
 	running.Go(func() {
 		t.Log(testenv.Poll(ctx, func() error {
 			_, err := harness.Run(ctx, weirBinary, "failback", "v", "--yes", "--data", data)
 			return err
 		}))
 	})
+
 	awaitFailbackRun(t, node, "is authorized", func(r api.FailbackRun) bool { return r.Stage != api.StageWaiting })
 }
 
@@ -63,8 +66,9 @@ func hasStage(stage string) func(api.FailbackRun) bool {
 	return func(r api.FailbackRun) bool { return r.Stage == stage }
 }
 
-// A Linux host keeps ext4 mounted while its gateway is lost and the standby site adds a file. The failback waits for that host, both while
-// it is disconnected and after it has logged in again by itself. Once it has unmounted, it gets an intact file system with the new file.
+// A Linux host keeps ext4 mounted while its gateway is lost and the standby site adds a file. The
+// failback waits for that host, both while it is disconnected and after it has logged in again by
+// itself. Once it has unmounted, it gets an intact file system with the new file.
 //
 //weir:full-only
 func TestFailbackWaitsForAMountedHost(t *testing.T) {
@@ -72,6 +76,7 @@ func TestFailbackWaitsForAMountedHost(t *testing.T) {
 	const initiator = "iqn.2026-11.example:kvm1"
 	ctx, cancel := context.WithCancel(testContext(t, 15*time.Minute))
 	defer cancel()
+
 	addr := testenv.Address(t)
 	portal := []string{"--iscsi", addr, "--iscsi-portals", "10.0.2.2:" + portOf(t, addr)}
 	image := imageOf(t, ctx, guest.Default)
@@ -91,6 +96,7 @@ func TestFailbackWaitsForAMountedHost(t *testing.T) {
 		"mount -t ext4 /dev/sd? /data; echo three >/data/after; umount /data; e2fsck -fn /dev/sd?",
 		"mount -t ext4 /dev/sd? /data; echo $(cat /data/before /data/away /data/after)",
 	}, "\n")
+
 	var mounted roundCounter
 	var said string
 	result := make(chan error, 1)
@@ -99,13 +105,16 @@ func TestFailbackWaitsForAMountedHost(t *testing.T) {
 		said, err = image.Run(ctx, guest.Config{Script: script, Output: &mounted})
 		result <- err
 	}()
+
 	awaitGuest(t, "has mounted the volume", func() bool { return mounted.Load() > 0 || len(result) > 0 })
 	weir(t, ctx, s.gateway, "wait", "v")
+
 	kill := func() {
 		if err := s.gateway.Kill(); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	kill()
 
 	weir(t, ctx, s.provider, "failover", "v", "--serve", "--gateway", "gw2", "--force")
@@ -127,13 +136,16 @@ func TestFailbackWaitsForAMountedHost(t *testing.T) {
 	awaitFailbackRun(t, s.provider, "is done", hasStage(api.StageDone))
 	returned()
 	awaitGuest(t, "has checked its files", func() bool { return len(result) > 0 })
+
 	if err := <-result; err != nil {
 		t.Fatalf("%v\n%s", err, said)
 	}
+
 	wants(t, said, "one two three")
 }
 
-// A volume comes home to a pair whose primary loses power in the middle of the failback. Both gateways then have its content.
+// A volume comes home to a pair whose primary loses power in the middle of the failback. Both
+// gateways then have its content.
 //
 //weir:full-only
 func TestFailbackToAPair(t *testing.T) {
@@ -142,6 +154,7 @@ func TestFailbackToAPair(t *testing.T) {
 	if r == nil {
 		return
 	}
+
 	r.join(r.b, r.initPair())
 	content := make([]byte, 16<<20)
 	change := func(address string, seed uint64, off int) {
@@ -151,6 +164,7 @@ func TestFailbackToAPair(t *testing.T) {
 		r.must(c.WriteAt(content[off:][:1<<20], int64(off), true))
 		r.must(c.Close())
 	}
+
 	model, disk := filepath.Join(r.dir, "model.img"), filepath.Join(r.dir, "v.img")
 	expect := func(image string) {
 		r.must(os.WriteFile(model, content, 0o600))
@@ -159,6 +173,7 @@ func TestFailbackToAPair(t *testing.T) {
 			return err
 		})
 	}
+
 	r.onPrimary("disk", "add", "v", "raw", disk)
 	change(pairNBD, 1, 0)
 	r.onPrimary("wait", "--all")

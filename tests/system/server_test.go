@@ -30,22 +30,26 @@ mount -t proc proc /mnt/proc
 exec chroot /mnt /usr/bin/sqlite3 /db 'pragma integrity_check; select count(*) || " " || max(n) from t'
 `
 
-// TestServerMoves cuts over a running guest that has its own system and a loaded database on a volume. The guest that runs from the
-// promoted disk must find the database intact, with every acknowledged transaction.
+// TestServerMoves cuts over a running guest that has its own system and a loaded database on a
+// volume. The guest that runs from the promoted disk must find the database intact, with every
+// acknowledged transaction.
 //
 //weir:full-only
 func TestServerMoves(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "nbd-client", "mkfs.ext4", "sqlite3", "busybox")
 	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 8*time.Minute)
+
 	root, err := harness.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	image, err := guest.Prepare(ctx, filepath.Join(root, "build", "guest"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	disk := filepath.Join(t.TempDir(), "disk.img")
 	d := start(t, ctx, upSpec(t, "--volume", "v:256M", "--disk", "v:raw:"+disk, "--epoch", "200ms"))
 	told := listenRows(t)
@@ -56,6 +60,7 @@ func TestServerMoves(t *testing.T) {
 		_, err := image.Run(running, guest.Config{Script: fmt.Sprintf("NBD=%s TELL=%s\n%s", nbd, told.port, serverScript)})
 		ended <- err
 	}()
+
 	testenv.Eventually(t, "the database takes transactions", func() error {
 		select {
 		case err := <-ended:
@@ -67,19 +72,28 @@ func TestServerMoves(t *testing.T) {
 		}
 		return nil
 	})
+
 	weir(t, ctx, d, "migrate", "start")
 	var m api.Migration
 	if err := json.Unmarshal([]byte(weir(t, ctx, d, "migrate", "cutover", "--json")), &m); err != nil {
 		t.Fatal(err)
 	}
+
 	moved := time.Now()
-	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: destinationScript, Args: []string{"-drive", "file=" + disk + ",if=virtio,format=raw,cache=none"}})
+	out, err := image.Run(ctx, guest.Config{
+		Output: &progressLog{t: t, source: "guest"},
+		Script: destinationScript,
+		Args:   []string{"-drive", "file=" + disk + ",if=virtio,format=raw,cache=none"},
+	})
+
 	took := time.Since(moved)
 	end()
 	<-ended
+
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	acked := told.rows.Load()
 	field := strings.Fields(out)
 	if len(field) != 3 || field[0] != "ok" || field[1] != field[2] {
@@ -88,6 +102,7 @@ func TestServerMoves(t *testing.T) {
 	if n, err := strconv.ParseInt(field[1], 10, 64); err != nil || n < acked {
 		t.Errorf("it holds %s transactions, %d were told", field[1], acked)
 	}
+
 	t.Logf("%d transactions told, %s there; downtime of the cutover %.2f s, then the guest's boot and its check of the database %.1f s",
 		acked, field[1], m.Downtime, took.Seconds())
 }
@@ -104,8 +119,10 @@ func listenRows(t *testing.T) *rowsTold {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := &rowsTold{}
 	_, r.port, _ = net.SplitHostPort(l.Addr().String())
+
 	joined := make(chan struct{})
 	go func() {
 		defer close(joined)
@@ -120,6 +137,7 @@ func listenRows(t *testing.T) *rowsTold {
 			}
 		}
 	}()
+
 	t.Cleanup(func() {
 		_ = l.Close()
 		<-joined

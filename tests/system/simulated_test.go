@@ -23,11 +23,13 @@ import (
 	"github.com/weirstor/weir/tests/stamp/numbered"
 )
 
-// simulatedLayout puts each numbered write on the disks "a" and "b" of a simulatedMachine into a chunk of its own.
+// simulatedLayout puts each numbered write on the disks "a" and "b" of a simulatedMachine into a
+// chunk of its own.
 var simulatedLayout = numbered.Layout{Stride: protect.ChunkBytes, Slots: 8}
 
-// simulatedMachine is a protect.Source with its disks in memory. Unless it is stopped, it makes a few numbered writes before each round.
-// It copies one disk after the other, so its copy is inconsistent in the middle of every round.
+// simulatedMachine is a protect.Source with its disks in memory. Unless it is stopped, it makes a
+// few numbered writes before each round. It copies one disk after the other, so its copy is
+// inconsistent in the middle of every round.
 type simulatedMachine struct {
 	definition *api.MachineDefinition // optional; set before the first round
 
@@ -81,26 +83,35 @@ func (m *simulatedMachine) Describe(context.Context) (out protect.Machine, _ err
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(m.disks)) {
-		out.Disks = append(out.Disks, api.SourceDisk{Name: name, Size: int64(len(m.disks[name].content)), BlockSize: 512})
+		out.Disks = append(out.Disks, api.SourceDisk{
+			Name:      name,
+			Size:      int64(len(m.disks[name].content)),
+			BlockSize: 512,
+		})
 	}
 	out.Identity = m.identity
 	return out, nil
 }
 
-// capture makes the writes before a round, and returns a function for each disk that copies its present content.
+// capture makes the writes before a round, and returns a function for each disk that copies its
+// present content.
 func (m *simulatedMachine) capture(r *protect.Round) (copies []func(context.Context) error, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	for i := 0; i < 5 && !m.stopped && err == nil; i++ {
 		err = m.writer.Write()
 	}
+
 	m.clock++
 	m.rounds[r.ID] = m.clock
+
 	for _, d := range r.Disks {
 		disk := m.disks[d.Name]
 		if disk == nil || int64(len(disk.content)) != d.Size {
 			return nil, io.ErrUnexpectedEOF
 		}
+
 		content := bytes.NewReader(slices.Clone(disk.content))
 		since, known := m.rounds[d.Since]
 		if !known {
@@ -108,12 +119,14 @@ func (m *simulatedMachine) capture(r *protect.Round) (copies []func(context.Cont
 			copies = append(copies, func(ctx context.Context) error { return d.Compare(ctx, content, "the machine was restarted") })
 			continue
 		}
+
 		var ranges []target.Range
 		for off, at := range disk.changed {
 			if at >= since {
 				ranges = append(ranges, target.Range{Off: off, Len: protect.ChunkBytes})
 			}
 		}
+
 		copies = append(copies, func(ctx context.Context) error {
 			if err := errors.Join(d.Send(ctx, content, ranges), d.Send(ctx, content, d.Lost)); err != nil {
 				return err
@@ -121,26 +134,31 @@ func (m *simulatedMachine) capture(r *protect.Round) (copies []func(context.Cont
 			return d.Check(ctx, content, d.Size, nil)
 		})
 	}
+
 	return copies, err
 }
 
 func (m *simulatedMachine) Copy(ctx context.Context, r *protect.Round) (protect.Result, error) {
 	moment := time.Now()
+
 	copies, err := m.capture(r)
 	for i := 0; i < len(copies) && err == nil; i++ {
 		if err = copies[i](ctx); i > 0 || err != nil {
 			continue
 		}
+
 		var pause func() error
 		m.locked(func() {
 			if m.midRound != nil {
 				pause = m.midRound(r)
 			}
 		})
+
 		if pause != nil {
 			err = pause()
 		}
 	}
+
 	return protect.Result{Moment: moment, Application: r.Last, Definition: m.definition}, err
 }
 
@@ -166,8 +184,8 @@ func (m *simulatedMachine) Resume(context.Context) error {
 
 func anyRound(*protect.Round) bool { return true }
 
-// pauseRound makes the next round that matches pause after its first disk. during waits for that and runs f. The round then
-// continues, or fails with the error of f.
+// pauseRound makes the next round that matches pause after its first disk. during waits for that
+// and runs f. The round then continues, or fails with the error of f.
 func (m *simulatedMachine) pauseRound(matches func(*protect.Round) bool) (during func(t *testing.T, ctx context.Context, f func() error)) {
 	paused, outcome := make(chan struct{}), make(chan error, 1)
 	m.locked(func() {
@@ -180,6 +198,7 @@ func (m *simulatedMachine) pauseRound(matches func(*protect.Round) bool) (during
 			return func() error { return <-outcome }
 		}
 	})
+
 	return func(t *testing.T, ctx context.Context, f func() error) {
 		t.Helper()
 		defer close(outcome) // also if the test fails
@@ -209,7 +228,8 @@ func (c countingTarget) WriteRound(ctx context.Context, at api.RoundDiskName, p 
 	return c.Target.WriteRound(ctx, at, p, off)
 }
 
-// protectorClient returns a client of gw that still works after gw is restarted at the same address.
+// protectorClient returns a client of gw that still works after gw is restarted at the same
+// address.
 func protectorClient(t *testing.T, ctx context.Context, gw *harness.Daemon) *client.Client {
 	t.Helper()
 	token := weir(t, ctx, gw, "token", "create", "simulated", "--role", "operator")
@@ -227,8 +247,10 @@ func startProtection(ctx context.Context, c *client.Client, reuse bool) error {
 }
 
 func startProtectionEvery(ctx context.Context, c *client.Client, every time.Duration, reuse bool) error {
-	_, err := client.Do(ctx, c, calls.StartProtection, calls.StartProtectionIn{OfMachine: calls.OfMachine{Machine: "web"},
-		Body: api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceOther, Every: every.Seconds()}, Reuse: reuse}})
+	_, err := client.Do(ctx, c, calls.StartProtection, calls.StartProtectionIn{
+		OfMachine: calls.OfMachine{Machine: "web"},
+		Body:      api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceOther, Every: every.Seconds()}, Reuse: reuse},
+	})
 	return err
 }
 
@@ -237,9 +259,14 @@ func (m *simulatedMachine) run(t *testing.T, ctx context.Context, c *client.Clie
 	ctx, cancel := context.WithCancel(ctx)
 	result := make(chan error, 1)
 	go func() {
-		result <- protect.Run(ctx, protect.Options{Machine: "web", Source: m, Target: countingTarget{remote.Target{Client: c}, m},
-			Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
+		result <- protect.Run(ctx, protect.Options{
+			Machine: "web",
+			Source:  m,
+			Target:  countingTarget{remote.Target{Client: c}, m},
+			Logger:  slog.New(slog.NewTextHandler(t.Output(), nil)),
+		})
 	}()
+
 	wait = sync.OnceValue(func() error { return <-result })
 	t.Cleanup(func() {
 		cancel()

@@ -26,6 +26,7 @@ func TestSnapshotIsServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = point.Close() }()
+
 	got := make([]byte, len(before))
 	if err := point.ReadAt(got, 4<<20); err != nil || !bytes.Equal(got, before) {
 		t.Errorf("the point does not hold what was there: %v", err)
@@ -33,11 +34,13 @@ func TestSnapshotIsServed(t *testing.T) {
 	if point.Flags&client.FlagReadOnly == 0 || point.WriteAt(after, 0, false) == nil {
 		t.Error("a point takes writes")
 	}
+
 	session, err := initiator.Dial(ctx, d.Addresses.ISCSI, "iqn.2026-11.io.weir:v@before", initiator.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = session.Close() }()
+
 	if err := session.ReadAt(got, 4<<20); err != nil || !bytes.Equal(got, before) {
 		t.Errorf("the point does not hold what was there over iSCSI: %v", err)
 	}
@@ -46,6 +49,7 @@ func TestSnapshotIsServed(t *testing.T) {
 	}
 
 	weir(t, ctx, d, "snapshot", "delete", "v@before")
+
 	testenv.Eventually(t, "the deleted point is no export any more", func() error {
 		c, err := client.Dial(d.Addresses.NBD, "v@before")
 		if err != nil {

@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// Full comparisons of a volume must skip holes, yet find a block among them. Reading these 8 TiB would take hours.
+// Full comparisons of a volume must skip holes, yet find a block among them. Reading these 8 TiB
+// would take hours.
 const (
 	sparseBytes = 8 << 40
 	strayBlock  = 5<<40 + 4096
@@ -31,6 +32,7 @@ func TestVerifyOfASparseDisk(t *testing.T) {
 	for _, off := range sparsePlaces {
 		write(t, d, block, off)
 	}
+
 	waitDisks(t, ctx, d, "v")
 	verified(t, ctx, d)
 
@@ -38,11 +40,13 @@ func TestVerifyOfASparseDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = f.WriteAt(block, strayBlock)
 	punched := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, sparsePlaces[0], 4096)
 	if err := errors.Join(err, punched, f.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	r, err := d.Client.Verify(ctx, "v", nil)
 	if want := []api.Range{{Off: sparsePlaces[0], Len: 4096}, {Off: strayBlock, Len: 4096}}; err != nil || len(r.Disks) != 1 || !slices.Equal(r.Disks[0].Differ, want) {
 		t.Fatalf("a standby disk with a block too many and one too few: %+v, %v", r, err)
@@ -57,6 +61,7 @@ func TestRestoreOfASparseVolume(t *testing.T) {
 	for _, off := range sparsePlaces {
 		write(t, first, block, off)
 	}
+
 	whole := func(d *harness.Daemon) {
 		t.Helper()
 		for _, off := range sparsePlaces {
@@ -69,6 +74,7 @@ func TestRestoreOfASparseVolume(t *testing.T) {
 			t.Error("want at most 16 MiB")
 		}
 	}
+
 	waitDisks(t, ctx, first, "v")
 	second := s.startGateway(t, ctx, "gw2")
 	weir(t, ctx, s.provider, "group", "grant", "gw1/main", "--to", "gw2")
@@ -78,12 +84,14 @@ func TestRestoreOfASparseVolume(t *testing.T) {
 	write(t, second, block, strayBlock)
 	write(t, second, zero, sparsePlaces[1])
 	waitDisks(t, ctx, second, "v")
+
 	testenv.Eventually(t, "the first gateway hears of it", func() error {
 		if st, err := first.Client.Status(ctx); err != nil || len(st.Groups[0].Choices) == 0 {
 			return errors.Join(err, errors.New("there is nothing to decide"))
 		}
 		return nil
 	})
+
 	weir(t, ctx, first, "group", "overwrite")
 	waitDisks(t, ctx, first, "v")
 	whole(first)

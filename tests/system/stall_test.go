@@ -12,8 +12,8 @@ import (
 // stallTime is how long the follower is suspended.
 const stallTime = 30 * time.Second
 
-// TestStalledFollower suspends a follower for 30 s under a stamped load, so that its connections stay open but silent. Hosts see no error,
-// commits continue, and the follower catches up.
+// TestStalledFollower suspends a follower for 30 s under a stamped load, so that its connections
+// stay open but silent. Hosts see no error, commits continue, and the follower catches up.
 //
 //weir:full-only
 func TestStalledFollower(t *testing.T) {
@@ -28,7 +28,9 @@ func TestStalledFollower(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = syscall.Kill(pid, syscall.SIGCONT) }()
+
 		t.Logf("%s stands still", name)
+
 		for until := time.Now().Add(stallTime); time.Now().Before(until); {
 			want := c.group(t, ctx).Committed.End + 100
 			testenv.Eventually(t, "points are committed beside the stalled follower", func() error {
@@ -38,9 +40,11 @@ func TestStalledFollower(t *testing.T) {
 				return nil
 			})
 		}
+
 		if g := c.group(t, ctx); g.Replication != "on" || g.Error != "" {
 			t.Errorf("the gateway gave the group up: %+v", g)
 		}
 	})
+
 	testenv.Eventually(t, "all nodes vote and answer", func() error { return c.voters(ctx, len(c.names)) })
 }

@@ -46,22 +46,28 @@ func (c stallingConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// A server stalls after reading a write, while its client reconnects, repeats the write, and writes newer data (G12).
+// A server stalls after reading a write, while its client reconnects, repeats the write, and writes
+// newer data (G12).
 func TestSentAgainWhileStalled(t *testing.T) {
 	o := newOrdered(t)
 	var s targets
 	s.add("v", iscsi.Access{})
 	s.devs[iscsi.IQN("v")] = o.v
+
 	for name, tc := range map[string]struct {
 		server interface {
 			Serve(net.Listener) error
 			Close() error
 		}
 		dial func(string) func(context.Context, *rand.Rand) (path, error)
-	}{"NBD": {nbd.NewServer(one{o.v}, nbd.Options{}), dialNBDPath}, "iSCSI": {iscsi.NewServer(&s, iscsi.Options{}), dialISCSIPath}} {
+	}{
+		"NBD":   {nbd.NewServer(one{o.v}, nbd.Options{}), dialNBDPath},
+		"iSCSI": {iscsi.NewServer(&s, iscsi.Options{}), dialISCSIPath},
+	} {
 		t.Run(name, func(t *testing.T) {
 			l := &stalling{Listener: listen(t), stalled: make(chan struct{}), resume: make(chan struct{})}
 			go func() { _ = tc.server.Serve(l) }()
+
 			rng := newRand(t)
 			dial := func() path {
 				p, err := tc.dial(l.Addr().String())(t.Context(), rng)
@@ -71,15 +77,18 @@ func TestSentAgainWhileStalled(t *testing.T) {
 				t.Cleanup(func() { _ = p.Close() })
 				return p
 			}
+
 			older, newer := stalledContent, bytes.Repeat([]byte{2}, 4096)
 			first, answered := dial(), make(chan error, 1)
 			l.next.Store(true)
 			go func() { answered <- first.WriteAt(older, 0, false) }()
+
 			select {
 			case <-l.stalled:
 			case err := <-answered:
 				t.Fatalf("the write was not stalled: %v", err)
 			}
+
 			second := dial()
 			time.AfterFunc(300*time.Millisecond, func() { close(l.resume) })
 			got := make([]byte, 4096)

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// The daemon takes over the service manager's sockets by name, and notifies the manager when the frontends open and close.
+// The daemon takes over the service manager's sockets by name, and notifies the manager when the
+// frontends open and close.
 func TestSocketActivation(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
@@ -21,17 +22,20 @@ func TestSocketActivation(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = l.Close() }()
+
 	socket, err := l.File()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = socket.Close() }()
+
 	dir := t.TempDir()
 	manager, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(dir, "notify"), Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = manager.Close() }()
+
 	told := func() string {
 		t.Helper()
 		b := make([]byte, 256)
@@ -42,6 +46,7 @@ func TestSocketActivation(t *testing.T) {
 		}
 		return string(b[:n])
 	}
+
 	run := func(name string) *exec.Cmd {
 		cmd := exec.CommandContext(ctx, "sh", "-c", `LISTEN_PID=$$ exec "$@"`, "sh", weirBinary, "up", "--data", filepath.Join(dir, "data"),
 			"--volume", "v:1M", "--nbd", "127.0.0.1:1", "--iscsi", "off", "--admin", "off") // port 1 would fail
@@ -49,6 +54,7 @@ func TestSocketActivation(t *testing.T) {
 		cmd.ExtraFiles = []*os.File{socket}
 		return cmd
 	}
+
 	cmd := run("nbd")
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -56,12 +62,14 @@ func TestSocketActivation(t *testing.T) {
 	if got := told(); got != "READY=1" {
 		t.Errorf("told %q", got)
 	}
+
 	c, err := client.Dial(l.Addr().String(), "v")
 	if err != nil {
 		t.Error(err)
 	} else if err := c.Close(); err != nil {
 		t.Error(err)
 	}
+
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
@@ -71,6 +79,7 @@ func TestSocketActivation(t *testing.T) {
 	if err := cmd.Wait(); err != nil {
 		t.Error(err)
 	}
+
 	out, err := run("nbd0").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "FileDescriptorName=") {
 		t.Errorf("a socket of another name: %v\n%s", err, out)

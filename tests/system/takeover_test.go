@@ -27,7 +27,8 @@ type pair struct {
 	addrs    string
 }
 
-// startPair starts a provider that knows two gateways, and the first of them with the crash volumes.
+// startPair starts a provider that knows two gateways, and the first of them with the crash
+// volumes.
 func startPair(t *testing.T, ctx context.Context) *pair {
 	t.Helper()
 	p := &pair{cluster: &cluster{nodes: map[string]*harness.Daemon{}, dir: t.TempDir()}, gateways: map[string]*harness.Daemon{}}
@@ -36,10 +37,12 @@ func startPair(t *testing.T, ctx context.Context) *pair {
 	p.addrs = addr
 	p.nodes["p1"] = start(t, ctx, p.spec("p1", []string{"provider", "--listen", addr, "--certs", filepath.Join(p.dir, "certs", "p1"),
 		"--admin", "127.0.0.1:0", "--bootstrap", "--keep-last", "-1"}))
+
 	var flags []string
 	for _, v := range crashVolumes {
 		flags = append(flags, "--volume", v+":32M")
 	}
+
 	p.start(t, ctx, "gw1", flags...)
 	return p
 }
@@ -63,8 +66,8 @@ func declined(t *testing.T, ctx context.Context, d *harness.Daemon, code int, ar
 	return out
 }
 
-// readOnly waits until a gateway's group is read-only with a reason that holds all words, and checks that a write is
-// refused.
+// readOnly waits until a gateway's group is read-only with a reason that holds all words, and
+// checks that a write is refused.
 func readOnly(t *testing.T, ctx context.Context, d *harness.Daemon, choices []string, words ...string) {
 	t.Helper()
 	testenv.Eventually(t, "the group is read-only", func() error {
@@ -75,13 +78,16 @@ func readOnly(t *testing.T, ctx context.Context, d *harness.Daemon, choices []st
 		if len(st.Groups) == 0 || st.Health.State != api.HealthDegraded || st.Health.Action == "" || !slices.Equal(st.Groups[0].Choices, choices) {
 			return fmt.Errorf("health %+v, groups %+v", st.Health, st.Groups)
 		}
+
 		for _, w := range words {
 			if !strings.Contains(st.Health.Reason+st.Health.Action, w) {
 				return fmt.Errorf("%q is not in %+v", w, st.Health)
 			}
 		}
+
 		return nil
 	})
+
 	c, err := nbdclient.Dial(d.Addresses.NBD, crashVolumes[0])
 	if err != nil && strings.Contains(err.Error(), "is outdated") { // the test has been a host of the volume
 		return
@@ -92,11 +98,12 @@ func readOnly(t *testing.T, ctx context.Context, d *harness.Daemon, choices []st
 	if err := c.WriteAt(make([]byte, 4096), 0, false); err == nil {
 		t.Error("a write to a group that is read-only was acknowledged")
 	}
+
 	_ = c.Close()
 }
 
-// awaitOutdated waits until a gateway knows that another one has taken a volume. At that moment, the reads of existing connections
-// begin to fail.
+// awaitOutdated waits until a gateway knows that another one has taken a volume. At that moment,
+// the reads of existing connections begin to fail.
 func awaitOutdated(t *testing.T, d *harness.Daemon, volume string) {
 	t.Helper()
 	testenv.Eventually(t, "volume "+volume+" is outdated", func() error {
@@ -133,54 +140,73 @@ func work(t *testing.T, ctx context.Context, h *stamp.History, d *harness.Daemon
 	t.Helper()
 	devs, numbers, closeAll := connections(t, ctx, d)
 	defer closeAll()
-	return stamp.Workload{Seed: seed, InFlight: 4, Blocks: crashVolumeBytes / stamp.BlockSize, OpsMax: ops}.Run(ctx, h, devs, numbers)
+	return stamp.Workload{
+		Seed:     seed,
+		InFlight: 4,
+		Blocks:   crashVolumeBytes / stamp.BlockSize,
+		OpsMax:   ops,
+	}.Run(ctx, h, devs, numbers)
 }
 
-// TestTakeover pauses a busy gateway and gives its group to a second one. When the first resumes, it stops acknowledging writes,
-// keeps its unsent data, and can be restored from the second. Then each gateway's content is made authoritative in turn, and one
-// gateway loses its data directory (guarantees G3 and G5).
+// TestTakeover pauses a busy gateway and gives its group to a second one. When the first resumes,
+// it stops acknowledging writes, keeps its unsent data, and can be restored from the second. Then
+// each gateway's content is made authoritative in turn, and one gateway loses its data directory
+// (guarantees G3 and G5).
 //
 //weir:extra
 func TestTakeover(t *testing.T) {
 	rng := newRand(t)
 	ctx := testContext(t, 5*time.Minute)
 	lap := stopwatch(t)
+
 	p := startPair(t, ctx)
 	first := p.gateways["gw1"]
 	h := stamp.NewHistory(rng.Uint64())
 	if err := work(t, ctx, h, first, rng.Uint64(), 400); err != nil {
 		t.Fatal(err)
 	}
+
 	waitDisks(t, ctx, first, "a")
 	committed := h.Now()
 	if out := declined(t, ctx, first, 5, "group", "overwrite"); !strings.Contains(out, "nothing to decide") {
 		t.Errorf("a decision about a group that follows: %s", out)
 	}
+
 	lap("start and first writes")
 
 	devs, numbers, closeAll := connections(t, ctx, first)
 	stopAt := time.AfterFunc(time.Duration(100+rng.IntN(400))*time.Millisecond, func() { _ = syscall.Kill(first.PID(), syscall.SIGSTOP) })
 	defer stopAt.Stop()
+
 	working, quit := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	go func() {
-		w := stamp.Workload{Seed: rng.Uint64(), InFlight: 4, Blocks: crashVolumeBytes / stamp.BlockSize, Pause: 2 * time.Millisecond}
+		w := stamp.Workload{
+			Seed:     rng.Uint64(),
+			InFlight: 4,
+			Blocks:   crashVolumeBytes / stamp.BlockSize,
+			Pause:    2 * time.Millisecond,
+		}
 		ended <- w.Run(working, h, devs, numbers)
 	}()
+
 	testenv.Eventually(t, "the gateway stands still", func() error { return stopped(first.PID()) })
 
 	second := p.start(t, ctx, "gw2")
 	out := weir(t, ctx, second, "group", "restore", "--from", "gw1/main")
 	t.Logf("restored:\n%s", out)
 	lap("restore on the second gateway")
+
 	if err := h.Check(stateOf(t, h, second), stamp.AtLeast(committed)); err != nil {
 		t.Fatalf("the second gateway: %v", err)
 	}
+
 	taken := stateOf(t, h, second)
 
 	if err := syscall.Kill(first.PID(), syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
+
 	readOnly(t, ctx, first, []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}, "taken over", "weir group")
 	quit()
 	<-ended
@@ -192,10 +218,12 @@ func TestTakeover(t *testing.T) {
 	if err := work(t, ctx, h, second, rng.Uint64(), 200); err != nil {
 		t.Fatal(err)
 	}
+
 	waitDisks(t, ctx, second, "a")
 	if out := declined(t, ctx, first, 5, "group", "takeover"); !strings.Contains(out, "weir group restore") {
 		t.Errorf("a takeover with another history: %s", out)
 	}
+
 	readOnly(t, ctx, first, []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}, "taken over") // the refusal has changed nothing
 	waitDisks(t, ctx, second, "a")                                                                     // it still has the group
 	lap("a takeover with another history")
@@ -203,27 +231,33 @@ func TestTakeover(t *testing.T) {
 	p.restart(t, ctx, "gw1")
 	first = p.gateways["gw1"]
 	readOnly(t, ctx, first, []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}, "taken over")
+
 	for _, name := range crashVolumes {
 		weir(t, ctx, first, "session", "forget", name) // the initiators did not log out
 	}
+
 	weir(t, ctx, first, "group", "restore")
 	before := outdatedStateOf(t, h, second)
 	sameState(t, before, stateOf(t, h, first))
+
 	st, err := first.Client.Status(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if b := st.Groups[0].Branches; len(b) != 1 || b[0].Reason == "" || b[0].Group != st.Groups[0].ID {
 		t.Fatalf("branches %+v", b)
 	} else if _, err := os.Stat(filepath.Join(b[0].Path, "checkpoint")); err != nil {
 		t.Errorf("the branch %s is no group: %v", b[0].Path, err)
 	}
+
 	readOnly(t, ctx, second, []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}, "taken over")
 	lap("restore on the first gateway")
 
 	if err := work(t, ctx, stamp.NewHistory(1), first, 1, 200); err != nil { // another history
 		t.Fatal(err)
 	}
+
 	waitDisks(t, ctx, first, "a")
 	weir(t, ctx, second, "group", "overwrite")
 	if err := h.Check(stateOf(t, h, second), stamp.ProcessDeath()); err != nil {
@@ -232,13 +266,16 @@ func TestTakeover(t *testing.T) {
 	if len(stateOf(t, h, second)) != len(before) {
 		t.Error("the content of the gateway that overwrites has changed")
 	}
+
 	waitDisks(t, ctx, second, "a")
 	verified(t, ctx, second)
 	readOnly(t, ctx, first, []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}, "taken over")
+
 	kept := weir(t, ctx, second, "snapshot", "list")
 	if !strings.Contains(kept, "replaced-") {
 		t.Errorf("what was overwritten is not kept: %s", kept)
 	}
+
 	lap("overwrite")
 
 	p.loseFolder(t, ctx, h)
@@ -259,30 +296,35 @@ func (p *pair) restart(t *testing.T, ctx context.Context, name string) {
 	p.gateways[name] = next
 }
 
-// loseFolder removes the data directory of the gateway that owns the group. A new gateway with the same name must not create a
-// new group.
+// loseFolder removes the data directory of the gateway that owns the group. A new gateway with the
+// same name must not create a new group.
 func (p *pair) loseFolder(t *testing.T, ctx context.Context, h *stamp.History) {
 	t.Helper()
 	d := p.gateways["gw2"]
 	want := stateOf(t, h, d)
+
 	if err := d.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.RemoveAll(d.Data); err != nil {
 		t.Fatal(err)
 	}
+
 	d = p.start(t, ctx, "gw2", "--volume", "a:32M", "--volume", "b:32M")
 	readOnly(t, ctx, d, []string{api.ActRestore, api.ActOverwrite}, "another group of this gateway", "weir group restore")
 	weir(t, ctx, d, "group", "restore")
+
 	got := stateOf(t, h, d)
 	if len(got) != len(want) {
 		t.Errorf("%d blocks in use after the restore, want %d", len(got), len(want))
 	}
+
 	for place, id := range want {
 		if got[place] != id {
 			t.Fatalf("block %+v was written by %d, want %d", place, got[place], id)
 		}
 	}
+
 	waitDisks(t, ctx, d, "a")
 }
 

@@ -29,9 +29,10 @@ const (
 	tenVolumeBytes = 512 << 10
 )
 
-// Ten groups receive writes. In each round, concurrently, two volumes move, one group is cut over, one is reverted, and two get a common
-// point, while the gateway, the provider or neither is killed. No acknowledged write is lost, points are prefixes of their volumes' writes,
-// standby disks catch up, and no host is affected by an operation on another group (G1 to G3, G20 to G23).
+// Ten groups receive writes. In each round, concurrently, two volumes move, one group is cut over,
+// one is reverted, and two get a common point, while the gateway, the provider or neither is
+// killed. No acknowledged write is lost, points are prefixes of their volumes' writes, standby
+// disks catch up, and no host is affected by an operation on another group (G1 to G3, G20 to G23).
 //
 //weir:extra
 func TestTenGroups(t *testing.T) {
@@ -42,16 +43,19 @@ func TestTenGroups(t *testing.T) {
 		f.home[v] = fmt.Sprint("g", v%tenGroups)
 		flags = append(flags, "--volume", fmt.Sprintf("%s/%s:%d", f.home[v], volumeName(v), tenVolumeBytes))
 	}
+
 	f.site, f.h = startSite(t, ctx, flags...), stamp.NewHistory(f.rng.Uint64())
 	for v := range uint32(tenVolumes) {
 		share(t, ctx, f.gateway, volumeName(v))
 		f.addDisk(v)
 	}
+
 	f.rest()
 	for f.round = 1; f.round <= *groupRounds && !t.Failed(); f.round++ {
 		testenv.Progress(t, "round %d", f.round)
 		f.play([]string{"gateway", "nobody", "gateway", "provider"}[f.round%4])
 	}
+
 	verified(t, ctx, f.gateway)
 }
 
@@ -126,6 +130,7 @@ func (f *fleet) host(v uint32, ops int) func(context.Context) error {
 		stamp.Device
 		Close() error
 	}
+
 	if f.rng.IntN(2) == 0 {
 		dev = nbdDevice{dialNBD(f.t, f.gateway, volumeName(v))}
 	} else {
@@ -133,7 +138,15 @@ func (f *fleet) host(v uint32, ops int) func(context.Context) error {
 		f.must("attaching", err)
 		dev = iscsiDevice{s}
 	}
-	w := stamp.Workload{Seed: f.rng.Uint64(), InFlight: 2, Blocks: tenVolumeBytes / stamp.BlockSize, OpsMax: ops, Pause: 25 * time.Millisecond}
+
+	w := stamp.Workload{
+		Seed:     f.rng.Uint64(),
+		InFlight: 2,
+		Blocks:   tenVolumeBytes / stamp.BlockSize,
+		OpsMax:   ops,
+		Pause:    25 * time.Millisecond,
+	}
+
 	return func(ctx context.Context) error {
 		defer func() { _ = dev.Close() }()
 		return w.Run(ctx, f.h, []stamp.Device{dev}, []uint32{v})
@@ -145,9 +158,11 @@ func (f *fleet) play(victim string) {
 	for _, n := range f.rng.Perm(tenGroups) {
 		g = append(g, fmt.Sprint("g", n))
 	}
+
 	// Volumes leave the two fullest groups, so that none becomes empty.
 	slices.SortStableFunc(g, func(a, b string) int { return len(f.volumesOf(b)) - len(f.volumesOf(a)) })
 	f.rng.Shuffle(tenGroups-2, func(i, j int) { g[2+i], g[2+j] = g[2+j], g[2+i] })
+
 	written := f.volumesOf(g[:9]...)
 	acts := []*act{f.move(g[0], g[2]), f.move(g[1], g[3]), f.cutover(g[4]), f.moment(g[5], g[6]), f.revert(g[9])}
 	for v, err := range f.storm(written, acts, victim) {
@@ -155,6 +170,7 @@ func (f *fleet) play(victim string) {
 			f.must("the host of "+volumeName(uint32(v)), err)
 		}
 	}
+
 	f.must("the volumes", f.h.CheckVolumes(f.read("", written), stamp.ProcessDeath(), written...))
 	for _, a := range acts {
 		testenv.Progress(f.t, "round %d, %s killed: %v succeeded: %v", f.round, victim, a.args, a.err == nil)
@@ -163,9 +179,11 @@ func (f *fleet) play(victim string) {
 		}
 		a.after(a.err == nil)
 	}
+
 	for _, group := range g[:9] {
 		f.checkPoints(group)
 	}
+
 	f.must("the volumes in the end", f.h.CheckVolumes(f.read("", written), stamp.ProcessDeath(), written...))
 	f.rest()
 }
@@ -175,10 +193,12 @@ func (f *fleet) storm(volumes []uint32, acts []*act, victim string) (ended [tenV
 	var hosts, acting sync.WaitGroup
 	writing, stop := context.WithCancel(f.ctx)
 	defer stop()
+
 	for _, v := range volumes {
 		write := f.host(v, 0)
 		hosts.Go(func() { ended[v] = write(writing) })
 	}
+
 	began, admin := time.Now(), f.gateway.Addresses.Admin
 	through := make(chan struct{}, len(acts))
 	for _, a := range acts {
@@ -189,14 +209,17 @@ func (f *fleet) storm(volumes []uint32, acts []*act, victim string) (ended [tenV
 			through <- struct{}{}
 		})
 	}
+
 	due, cancel := context.WithTimeout(f.ctx, time.Duration(f.rng.Float64()*float64(f.took)))
 	defer cancel()
+
 	for range 1 + f.rng.IntN(len(acts)-1) { // a faster round must not be over before the kill
 		select {
 		case <-through:
 		case <-due.Done():
 		}
 	}
+
 	switch victim {
 	case "gateway":
 		f.must("kill", f.gateway.Kill())
@@ -206,9 +229,11 @@ func (f *fleet) storm(volumes []uint32, acts []*act, victim string) (ended [tenV
 		f.must("kill", f.provider.Kill())
 		f.provider = restarted(f.t, f.ctx, f.provider)
 	}
+
 	if acting.Wait(); victim == "nobody" {
 		f.took = time.Since(began)
 	}
+
 	stop()
 	hosts.Wait()
 	return ended
@@ -220,50 +245,64 @@ func (f *fleet) move(from, to string) *act {
 	if len(there) == 1 {
 		to = from // not an error
 	}
+
 	look := func() api.Volume {
 		var got api.Volume
 		f.must("volume show", json.Unmarshal([]byte(f.weir("volume", "show", volumeName(v), "--json")), &got))
 		return got
 	}
+
 	was, args := look(), []string{"volume", "move", volumeName(v), "--group", to}
-	return &act{args: args, after: func(succeeded bool) {
-		now := look()
-		if now.ID != was.ID || now.Group != to && (succeeded || now.Group != from) {
-			f.t.Fatalf("after a move from %s to %s: %+v", from, to, now)
-		}
-		if f.home[v] = to; !succeeded {
-			f.t.Logf("the move that was cut off has left %s in %s", now.Name, now.Group)
-			f.weir(args...)
-		}
-	}}
+	return &act{
+		args: args,
+		after: func(succeeded bool) {
+			now := look()
+			if now.ID != was.ID || now.Group != to && (succeeded || now.Group != from) {
+				f.t.Fatalf("after a move from %s to %s: %+v", from, to, now)
+			}
+			if f.home[v] = to; !succeeded {
+				f.t.Logf("the move that was cut off has left %s in %s", now.Name, now.Group)
+				f.weir(args...)
+			}
+		},
+	}
 }
 
 func (f *fleet) cutover(group string) *act {
 	f.weir("migrate", "start", "--group", group)
+
 	args := []string{"migrate", "cutover", "--group", group}
-	return &act{args: args, after: func(bool) {
-		var m api.Migration
-		f.must("migrate status", json.Unmarshal([]byte(f.weir("migrate", "status", "--group", group, "--json")), &m))
-		if m.State != "done" {
-			f.weir(args...)
-		}
-		for _, v := range f.volumesOf(group) {
-			sameAsVolume(f.t, f.gateway, volumeName(v)+"@"+api.UnsentPoint, f.disks[v])
-		}
-		f.weir("group", "takeover", group)
-		for _, v := range f.volumesOf(group) {
-			f.addDisk(v)
-		}
-	}}
+	return &act{
+		args: args,
+		after: func(bool) {
+			var m api.Migration
+			f.must("migrate status", json.Unmarshal([]byte(f.weir("migrate", "status", "--group", group, "--json")), &m))
+			if m.State != "done" {
+				f.weir(args...)
+			}
+
+			for _, v := range f.volumesOf(group) {
+				sameAsVolume(f.t, f.gateway, volumeName(v)+"@"+api.UnsentPoint, f.disks[v])
+			}
+
+			f.weir("group", "takeover", group)
+			for _, v := range f.volumesOf(group) {
+				f.addDisk(v)
+			}
+		},
+	}
 }
 
 func (f *fleet) moment(a, b string) *act {
 	name, asked := fmt.Sprint("moment-", f.round), f.h.Now()
-	return &act{args: []string{"snapshot", "create", "--group", a + "," + b, name}, after: func(succeeded bool) {
-		if volumes := f.volumesOf(a, b); succeeded {
-			f.must(name, f.h.CheckVolumes(f.read("@"+name, volumes), stamp.AtLeast(asked), volumes...))
-		}
-	}}
+	return &act{
+		args: []string{"snapshot", "create", "--group", a + "," + b, name},
+		after: func(succeeded bool) {
+			if volumes := f.volumesOf(a, b); succeeded {
+				f.must(name, f.h.CheckVolumes(f.read("@"+name, volumes), stamp.AtLeast(asked), volumes...))
+			}
+		},
+	}
 }
 
 func (f *fleet) revert(group string) *act {
@@ -271,22 +310,29 @@ func (f *fleet) revert(group string) *act {
 	point := fmt.Sprintf("%s@round-%d", volumeName(volumes[0]), f.round)
 	f.weir("snapshot", "create", point)
 	then := f.read("", volumes)
+
 	for _, v := range volumes {
 		f.must("writing", f.host(v, 8)(f.ctx))
 	}
+
 	later := f.read("", volumes)
 	testenv.Until(f.t, "the hosts are disconnected", func() bool {
 		sessions, err := f.gateway.Client.Sessions(f.ctx)
 		return err == nil && len(sessions) == 0
 	})
+
 	for _, v := range volumes {
 		f.weir("session", "forget", volumeName(v)) // the initiators do not log out
 	}
-	return &act{args: []string{"volume", "revert", point, "--all-volumes"}, after: func(succeeded bool) {
-		if now := f.read("", volumes); !maps.Equal(now, then) && (succeeded || !maps.Equal(now, later)) {
-			f.t.Fatalf("group %s is neither reverted to %s nor as it was", group, point)
-		}
-	}}
+
+	return &act{
+		args: []string{"volume", "revert", point, "--all-volumes"},
+		after: func(succeeded bool) {
+			if now := f.read("", volumes); !maps.Equal(now, then) && (succeeded || !maps.Equal(now, later)) {
+				f.t.Fatalf("group %s is neither reverted to %s nor as it was", group, point)
+			}
+		},
+	}
 }
 
 func (f *fleet) points(group string) []api.Snapshot {

@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// behindProxy puts a proxy in front of a node, on its machine if it has one of its own, and returns its address.
+// behindProxy puts a proxy in front of a node, on its machine if it has one of its own, and returns
+// its address.
 func (c *cluster) behindProxy(t *testing.T, name, at, node string) string {
 	t.Helper()
 	dial := func(ctx context.Context) (net.Conn, error) { return (&net.Dialer{}).DialContext(ctx, "tcp", node) }
@@ -20,22 +21,25 @@ func (c *cluster) behindProxy(t *testing.T, name, at, node string) string {
 		dial = func(ctx context.Context) (net.Conn, error) { return c.net.Dial(ctx, name, node) }
 		listen = func() (net.Listener, error) { return c.net.Listen(name, at) }
 	}
+
 	l, err := listen()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p := harness.NewProxy(l, dial)
 	t.Cleanup(func() {
 		if err := p.Close(); err != nil {
 			t.Error(err)
 		}
 	})
+
 	c.proxies[name] = p
 	return p.Addr()
 }
 
-// wireFaults are the faults that the proxies inject. On a single machine a proxy cannot identify a connection's origin, so the faults apply
-// to a node's incoming connections.
+// wireFaults are the faults that the proxies inject. On a single machine a proxy cannot identify a
+// connection's origin, so the faults apply to a node's incoming connections.
 var wireFaults = []fault{
 	{"delay a node", func(n *nemesis, t *testing.T, ctx context.Context) {
 		n.trouble(t, ctx, n.node(), n.delays(), harness.Trouble{})
@@ -80,17 +84,21 @@ func (n *nemesis) delays() harness.Trouble {
 	return harness.Trouble{Delay: time.Duration(n.rng.IntN(most)) * time.Millisecond, Jitter: time.Duration(most) * time.Millisecond}
 }
 
-// trouble disturbs a node's incoming (to) and outgoing (from) connections until the others make progress. An empty name selects the
-// gateway. If the fault separates the gateway from a leader that keeps its majority, nothing is committed until the fault ends.
+// trouble disturbs a node's incoming (to) and outgoing (from) connections until the others make
+// progress. An empty name selects the gateway. If the fault separates the gateway from a leader
+// that keeps its majority, nothing is committed until the fault ends.
 func (n *nemesis) trouble(t *testing.T, ctx context.Context, name string, to, from harness.Trouble) {
 	t.Helper()
 	source := harness.HubAddress
 	if name != "" && n.net != nil {
 		source = n.net.Address(name)
 	}
-	// On a single machine the leader's own connections to its followers are not disturbed, so it remains the leader.
+
+	// On a single machine the leader's own connections to its followers are not disturbed, so it
+	// remains the leader.
 	stopsCommits := from.Delay+from.Jitter+to.Delay+to.Jitter == 0 && (name == "" || n.net == nil && name == n.leader(t, ctx))
 	before := n.suffered()
+
 	for other, p := range n.proxies {
 		switch {
 		case other == name:
@@ -103,21 +111,25 @@ func (n *nemesis) trouble(t *testing.T, ctx context.Context, name string, to, fr
 			p.Set(from)
 		}
 	}
+
 	if stopsCommits {
 		n.untilBehind(t, ctx)
 	} else {
 		n.advance(t, ctx, 100)
 	}
+
 	testenv.Eventually(t, "connections suffer", func() error {
 		if s := n.suffered(); s == before {
 			return fmt.Errorf("%+v as before", s)
 		}
 		return nil
 	})
+
 	n.tookEffect()
 	for _, p := range n.proxies {
 		p.Set(harness.Trouble{})
 	}
+
 	n.advance(t, ctx, 100)
 }
 

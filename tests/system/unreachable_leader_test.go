@@ -11,8 +11,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A leader that accepts no connections keeps its majority through the connections that it opens. The gateway must name that cause.
-// A report of a lost majority would lead the operator to recover a healthy cluster.
+// A leader that accepts no connections keeps its majority through the connections that it opens.
+// The gateway must name that cause. A report of a lost majority would lead the operator to recover
+// a healthy cluster.
 //
 //weir:extra
 func TestUnreachableLeader(t *testing.T) {
@@ -21,6 +22,7 @@ func TestUnreachableLeader(t *testing.T) {
 	c.start(t, ctx)
 	testenv.Eventually(t, "all nodes vote", func() error { return c.voters(ctx, len(c.names)) })
 	waitDisks(t, ctx, c.gateway, crashVolumes...)
+
 	host := dialNBD(t, c.gateway, "a")
 	var leader string
 	testenv.Eventually(t, "the gateway names the unreachable leader", func() error {
@@ -33,14 +35,17 @@ func TestUnreachableLeader(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		status, err := c.gateway.Client.Status(ctx)
 		if h := status.Health; err == nil && (h.Action != api.LeaderUnreachableAction || !strings.Contains(h.Reason, c.proxies[leader].Addr())) {
 			return fmt.Errorf("health %+v", h)
 		}
 		return err
 	})
+
 	if err := c.nodes[leader].Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	waitDisks(t, ctx, c.gateway, "a")
 }

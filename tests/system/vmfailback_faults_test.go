@@ -30,7 +30,8 @@ func (s *failbackSites) awaitOutput(d *harness.Daemon, text string, args ...stri
 	return out
 }
 
-// advised returns the arguments of the first command in out that starts with prefix, without the program.
+// advised returns the arguments of the first command in out that starts with prefix, without the
+// program.
 func (s *failbackSites) advised(out, prefix string) []string {
 	s.t.Helper()
 	for line := range strings.Lines(out) {
@@ -71,7 +72,8 @@ func (v *tinyVM) expectRunning(h *failbackHost) {
 	}
 }
 
-// awaitKnownToRun waits until the cluster knows that a restarted VM is running. A failover does not start one that was only seen shut off.
+// awaitKnownToRun waits until the cluster knows that a restarted VM is running. A failover does not
+// start one that was only seen shut off.
 func (v *tinyVM) awaitKnownToRun() {
 	v.t.Helper()
 	v.awaitOutput(v.node, `"power": "`+api.PowerRunning+`"`, "machine", "show", v.name, "--json")
@@ -84,7 +86,8 @@ func (s *failbackSites) expectSavedBlocks(dir string, want bool) {
 	}
 }
 
-// TestFailbackOfAVMThatCannotStart loses an ISO file before the failover, before the shutdown, and in a way that only the start shows.
+// TestFailbackOfAVMThatCannotStart loses an ISO file before the failover, before the shutdown, and
+// in a way that only the start shows.
 //
 //weir:full-only
 func TestFailbackOfAVMThatCannotStart(t *testing.T) {
@@ -94,11 +97,13 @@ func TestFailbackOfAVMThatCannotStart(t *testing.T) {
 	s.setPlan("[[{group: gw1/web}]]")
 	insert := func() { s.home.libvirt.Virsh(t, "change-media", "web", "hdc", iso, "--config") }
 	s.home.libvirt.Virsh(t, "attach-disk", "web", iso, "hdc", "--type", "cdrom", "--sourcetype", "file", "--config")
+
 	awaitNotReady := func() {
 		s.must(s.home.Kill())
 		s.home.Daemon = start(t, s.ctx, s.home.Spec)
 		s.awaitOutput(s.node, "cannot fail back", "recovery", "check", "shop")
 	}
+
 	awaitNotReady()
 	s.runAdvisedVirsh(s.awaitOutput(s.node, iso, "machine", "show", "web"))
 	s.awaitOutput(s.node, "plan shop is ready", "recovery", "check", "shop")
@@ -128,12 +133,14 @@ func TestFailbackOfAVMThatCannotStart(t *testing.T) {
 	if done := s.failback(s.home.Daemon, api.StageDone, "--plan", "shop", "--yes"); len(done.Machines[0].Unsent.Files) > 0 {
 		t.Errorf("the VM has written nothing at home: %+v", done.Machines)
 	}
+
 	s.expectAsBefore(1)
 	web.expectHome()
 	s.expectSavedBlocks(s.home.libvirt.Dir, false)
 }
 
-// TestFailbackLosesTheStandbySite releases one VM and undoes the other. Before that, a permit is damaged, and a directory is changed.
+// TestFailbackLosesTheStandbySite releases one VM and undoes the other. Before that, a permit is
+// damaged, and a directory is changed.
 //
 //weir:extra
 func TestFailbackLosesTheStandbySite(t *testing.T) {
@@ -155,10 +162,12 @@ func TestFailbackLosesTheStandbySite(t *testing.T) {
 	s.failback(s.home.Daemon, api.StageHeld, "--plan", "shop", "--yes", "--dir", saved)
 	db.write(s.standby, db.model, 5<<20, textBlocks("held"))
 	s.weir(s.standby.Daemon, "snapshot", "create", "db-vda@held")
+
 	testenv.Eventually(t, "the image follows", func() error {
 		_, err := harness.Run(s.ctx, "qemu-img", "compare", "-U", "-F", "raw", db.image, db.model)
 		return err
 	})
+
 	s.expectSavedBlocks(saved, true)
 
 	s.must(errors.Join(s.node.Kill(), s.standby.Kill()))
@@ -176,6 +185,7 @@ func TestFailbackLosesTheStandbySite(t *testing.T) {
 	web.expectRunning(s.home)
 	s.expectSavedBlocks(saved, false)
 	s.expectSavedBlocks(s.home.libvirt.Dir, false)
+
 	if !testing.Short() {
 		s.undoFailover(db)
 		s.expectEqual(db.image, stale)
@@ -195,26 +205,31 @@ func (s *failbackSites) undoFailover(v *tinyVM) {
 	v.expectRunning(s.home)
 }
 
-// damagePermitAndGiveUp shows that both an intact and an unreadable permit block other operations, until a forced cancellation.
+// damagePermitAndGiveUp shows that both an intact and an unreadable permit block other operations,
+// until a forced cancellation.
 func (s *failbackSites) damagePermitAndGiveUp() {
 	machines := s.failback(s.node, api.StageHeld, "--plan", "shop", "--status").Machines
 	files, _ := filepath.Glob(filepath.Join(s.home.Data, "failbacks", machines[1].GroupID, "*.json*"))
 	if len(files) == 0 {
 		s.t.Fatal("there is no permit")
 	}
+
 	for _, file := range files {
 		s.must(os.WriteFile(file, []byte("damaged"), 0o600))
 	}
+
 	logs, _ := filepath.Glob(filepath.Join(s.home.libvirt.Dir, machines[1].Name+".*.undo-*"))
 	for _, file := range logs { // no record names them any more
 		s.must(os.Remove(file))
 	}
+
 	const refusal = "is part of a failback"
 	for _, m := range machines {
 		if out := declined(s.t, s.ctx, s.home.Daemon, 5, "group", "delete", m.Name, "--yes"); !strings.Contains(out, refusal) {
 			s.t.Errorf("deleting group %s:\n%s", m.Name, out)
 		}
 	}
+
 	s.failback(s.node, api.StageCanceled, "--plan", "shop", "--cancel", "--force")
 	testenv.Eventually(s.t, "the refusal is lifted", func() error {
 		_, err := harness.Run(s.ctx, weirBinary, "group", "delete", machines[1].Name, "--yes", "--admin", s.home.Addresses.Admin)
@@ -222,7 +237,8 @@ func (s *failbackSites) damagePermitAndGiveUp() {
 	})
 }
 
-// TestFailbackAfterDisksChanged gives new disks at the standby site the names of an excluded, an unsent and a removed disk.
+// TestFailbackAfterDisksChanged gives new disks at the standby site the names of an excluded, an
+// unsent and a removed disk.
 //
 //weir:full-only
 func TestFailbackAfterDisksChanged(t *testing.T) {
@@ -236,6 +252,7 @@ func TestFailbackAfterDisksChanged(t *testing.T) {
 		h.libvirt.Virsh(t, "start", web.domainAt(h))
 		return path
 	}
+
 	s.awaitProtected(s.home, "web")
 	kept := map[string]string{"removed": attach(s.home, "vdb", "removed"), "excluded": attach(s.home, "vdc", "excluded")}
 	s.home.libvirt.Virsh(t, "blockresize", "web", "vdb", "128K") // its successor is smaller, and so gets a new volume
@@ -256,13 +273,17 @@ func TestFailbackAfterDisksChanged(t *testing.T) {
 	if effect := s.failback(s.home.Daemon, api.StageWaiting, "--plan", "shop", "--dry-run").Effects[0]; !strings.Contains(effect, "overwritten: "+web.image+". ") {
 		t.Errorf("only the first image is overwritten: %s", effect)
 	}
+
 	s.failback(s.home.Daemon, api.StageHeld, "--plan", "shop", "--yes")
 	attach(s.standby, "vdd", "new3")
 	done := s.failback(s.node, api.StageDone, "--plan", "shop")
+
 	for content, path := range kept {
 		s.expectEqual(path, s.file("want", textBlocks(content)))
 	}
+
 	s.expectEqual(filepath.Join(s.disks, "web-vdb.raw.kept-"+done.ID), kept["removed"])
+
 	list := s.home.libvirt.Virsh(t, "domblklist", "web")
 	for _, content := range []string{"excluded", "new1", "new2", "new3"} {
 		found := false
@@ -274,12 +295,14 @@ func TestFailbackAfterDisksChanged(t *testing.T) {
 			t.Errorf("no disk has the content %s:\n%s", content, list)
 		}
 	}
+
 	s.awaitProtected(s.home, "web")
 	s.awaitOutput(s.node, "plan shop is ready", "recovery", "check", "shop")
 	web.expectHome()
 }
 
-// TestFailbackToASharedDevice has two hosts reach one file through a loop device each, so that neither sees the other's writes.
+// TestFailbackToASharedDevice has two hosts reach one file through a loop device each, so that
+// neither sees the other's writes.
 //
 //weir:full-only
 func TestFailbackToASharedDevice(t *testing.T) {
@@ -288,6 +311,7 @@ func TestFailbackToASharedDevice(t *testing.T) {
 	web, peer := s.addVM("web", "raw", 8<<20, textBlocks("web")), s.addHost("gw2", virttest.Start(t))
 	s.weir(s.node, "cluster", "site", "main", "gw1", "gw2")
 	s.awaitProtected(s.home, "web")
+
 	definition := s.home.libvirt.Virsh(t, "dumpxml", "--inactive", "web")
 	for _, h := range []*failbackHost{s.home, peer} {
 		path := strings.TrimSpace(run(t, s.ctx, "losetup", "--find", "--show", web.image))
@@ -297,6 +321,7 @@ func TestFailbackToASharedDevice(t *testing.T) {
 		run(t, s.ctx, "losetup", "--detach", path) // it ends with its last user
 		h.libvirt.Define(t, strings.NewReplacer("<disk type='file'", "<disk type='block'", "<source file='"+web.image, "<source dev='"+path, "<driver ", "<driver cache='none' ").Replace(definition))
 	}
+
 	s.home.libvirt.Virsh(t, "destroy web; start web")
 	s.weir(s.home.Daemon, "snapshot", "create", "web-vda@sent")
 	web.awaitKnownToRun()
@@ -309,10 +334,12 @@ func TestFailbackToASharedDevice(t *testing.T) {
 	stop := s.advised(s.awaitOutput(s.node, "at gateway gw2", "failback", "--plan", "shop", "--status"), "virsh ")
 	web.note(web.image, 1<<20, textBlocks("seen"))
 	peer.libvirt.Virsh(t, stop...)
+
 	testenv.Eventually(t, "the device is repaired", func() error {
 		_, err := harness.Run(s.ctx, "cmp", web.image, web.model)
 		return err
 	})
+
 	s.awaitFailback("the copy has ended", func(r api.FailbackRun) bool { return r.Machines[0].Error == "" })
 	web.note(web.image, 2<<20, textBlocks("unseen"))
 	s.failback(s.node, api.StageDone, "--plan", "shop")

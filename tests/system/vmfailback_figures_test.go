@@ -53,11 +53,13 @@ func (c siteConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// TestFailbackFigures measures the bytes between the sites and the downtime, for a small disk and a large one with the same changes.
+// TestFailbackFigures measures the bytes between the sites and the downtime, for a small disk and a
+// large one with the same changes.
 //
 //weir:full-only
 func TestFailbackFigures(t *testing.T) {
 	testenv.Need(t, "ss", "zstd")
+
 	link := &siteLink{}
 	s := startFailbackSites(t, testContext(t, 30*time.Minute), func(node string) string {
 		var err error
@@ -68,6 +70,7 @@ func TestFailbackFigures(t *testing.T) {
 		t.Cleanup(func() { proxy.Close() })
 		return proxy.Addr()
 	})
+
 	program, err := os.ReadFile(weirBinary)
 	s.must(err)
 	const pieces, piece = 16, 1 << 20
@@ -85,26 +88,31 @@ func TestFailbackFigures(t *testing.T) {
 		for off := 0; off < len(data); off += 4096 {
 			copy(data[off:], fmt.Sprint("block at ", off))
 		}
+
 		v := s.addVM(disk.name, "qcow2", disk.size, data)
 		s.awaitProtected(s.home, v.name)
 		s.weir(s.node, "recovery", "set", s.file("plan.yaml", fmt.Appendf(nil, "{name: %s, on: kvm1, steps: [[{group: gw1/%[1]s}]]}", v.name)))
 		s.weir(s.node, "failover", "--plan", v.name, "--force")
 		s.awaitProtected(s.standby, v.name)
+
 		for i := range int64(pieces) {
 			v.write(s.standby, v.model, 1<<20+i*disk.data/pieces, program[i*piece:][:piece])
 		}
+
 		link.bytes.Store(0)
 		s.failback(s.node, api.StageWaiting, v.name)
 		done := s.failback(s.home.Daemon, api.StageDone, v.name, "--yes")
 		sent, aim := link.bytes.Load(), compressed.Size()*12/10+disk.data/1000
 		t.Logf("%d MiB with %d MiB of data: downtime %.2f s; %d bytes on the link, %.3f times zstd -3 of the changes; the aim is %d",
 			disk.size>>20, disk.data>>20, done.Downtime, sent, float64(sent)/float64(compressed.Size()), aim)
+
 		if sent < compressed.Size()/2 || sent > aim {
 			t.Error("the link has carried too much, or was bypassed")
 		}
 		if smaller > 0 && sent-smaller > disk.data/1024 { // half of the disk's hashes
 			t.Errorf("the same changes took %d bytes more on the larger disk", sent-smaller)
 		}
+
 		smaller = sent
 		v.expectHome()
 	}

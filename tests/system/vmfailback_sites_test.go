@@ -37,7 +37,8 @@ type failbackSites struct {
 	home, standby *failbackHost
 }
 
-// startFailbackSites starts the daemons. link, which may be nil, returns the address of a proxy for the node.
+// startFailbackSites starts the daemons. link, which may be nil, returns the address of a proxy for
+// the node.
 func startFailbackSites(t *testing.T, ctx context.Context, link func(address string) string) *failbackSites {
 	testenv.Need(t, "qemu-img", "qemu-nbd")
 	listen := testenv.Address(t)
@@ -45,6 +46,7 @@ func startFailbackSites(t *testing.T, ctx context.Context, link func(address str
 	if link != nil {
 		s.address = link(listen)
 	}
+
 	run(t, ctx, weirBinary, "cluster", "init", "--out", filepath.Join(s.dir, "certs"), "--nodes", "p1", "--gateways", "gw1,gw2,dr")
 	libvirt := virttest.Start(t)
 	config := s.file("p1.yaml", fmt.Appendf(nil, "hypervisors: {kvm1: {libvirt: %q}}\ndisk_places: [%q]\n", libvirt.URI, s.disks))
@@ -67,8 +69,12 @@ func (s *failbackSites) file(name string, content []byte) string {
 }
 
 func (s *failbackSites) start(name string, args ...string) *harness.Daemon {
-	return start(s.t, s.ctx, harness.Spec{Binary: weirBinary, Args: append(args, "--certs", filepath.Join(s.dir, "certs", name), "--admin", "127.0.0.1:0"),
-		Data: filepath.Join(s.dir, name), Log: filepath.Join(s.dir, name+".log")})
+	return start(s.t, s.ctx, harness.Spec{
+		Binary: weirBinary,
+		Args:   append(args, "--certs", filepath.Join(s.dir, "certs", name), "--admin", "127.0.0.1:0"),
+		Data:   filepath.Join(s.dir, name),
+		Log:    filepath.Join(s.dir, name+".log"),
+	})
 }
 
 func (s *failbackSites) addHost(name string, libvirt *virttest.Daemon) *failbackHost {
@@ -104,6 +110,7 @@ func (s *failbackSites) awaitProtected(h *failbackHost, machines ...string) {
 			return err
 		})
 	}
+
 	testenv.Progress(s.t, "%s protects %s", h.name, machines)
 }
 
@@ -118,10 +125,12 @@ func (s *failbackSites) failback(d *harness.Daemon, stage string, args ...string
 	return r
 }
 
-// expectAsBefore checks that the daemons are healthy, and that nothing but the standby disks is left of a failover.
+// expectAsBefore checks that the daemons are healthy, and that nothing but the standby disks is
+// left of a failover.
 func (s *failbackSites) expectAsBefore(volumes int) {
 	t := s.t
 	t.Helper()
+
 	for _, d := range []*harness.Daemon{s.node, s.home.Daemon, s.standby.Daemon} {
 		testenv.Eventually(t, d.Data+" is healthy", func() error {
 			st, err := d.Client.Status(s.ctx)
@@ -134,6 +143,7 @@ func (s *failbackSites) expectAsBefore(volumes int) {
 			return err
 		})
 	}
+
 	if domains := s.standby.libvirt.Virsh(t, "list", "--all", "--name"); domains != "" {
 		t.Errorf("the standby host still has %s", domains)
 	}
@@ -143,11 +153,13 @@ func (s *failbackSites) expectAsBefore(volumes int) {
 	if pins := s.weir(s.node, "pin", "list"); strings.Contains(pins, "failback") {
 		t.Errorf("pins:\n%s", pins)
 	}
+
 	for _, pattern := range []string{filepath.Join(s.disks, "*failover*"), filepath.Join(s.disks, "*saved*"), filepath.Join(s.dir, "*", "groups", "*branch*")} {
 		if left, _ := filepath.Glob(pattern); left != nil {
 			t.Errorf("left behind: %q", left)
 		}
 	}
+
 	s.weir(s.node, "recovery", "check", "shop")
 }
 
@@ -160,8 +172,13 @@ type tinyVM struct {
 
 // addVM starts and protects a VM at home. Its disk has data after the first MiB.
 func (s *failbackSites) addVM(name, format string, size int64, data []byte) *tinyVM {
-	v := &tinyVM{failbackSites: s, name: name, image: filepath.Join(s.home.libvirt.Dir, name+"."+format),
-		model: s.file(name+".model", slices.Concat(vmtest.BootSector(), make([]byte, 1<<20-512), data))}
+	v := &tinyVM{
+		failbackSites: s,
+		name:          name,
+		image:         filepath.Join(s.home.libvirt.Dir, name+"."+format),
+		model:         s.file(name+".model", slices.Concat(vmtest.BootSector(), make([]byte, 1<<20-512), data)),
+	}
+
 	s.must(os.Truncate(v.model, size))
 	run(s.t, s.ctx, "qemu-img", "convert", "-f", "raw", "-O", format, v.model, v.image)
 	s.home.libvirt.Define(s.t, fmt.Sprintf(`<domain type='qemu'><name>%s</name><title>the original</title><memory unit='MiB'>32</memory><os><type>hvm</type></os>
@@ -200,16 +217,19 @@ func (v *tinyVM) note(model string, off int64, data []byte) {
 	v.must(err)
 }
 
-// expectHome checks that the VM runs at home with all its writes, including those of one more clean shutdown. Kills may cause several.
+// expectHome checks that the VM runs at home with all its writes, including those of one more clean
+// shutdown. Kills may cause several.
 func (v *tinyVM) expectHome() {
 	v.t.Helper()
 	sectors := filepath.Join(v.dir, "sectors")
 	run(v.t, v.ctx, "qemu-img", "dd", "-U", "if="+v.image, "of="+sectors, "bs=1024", "count=1")
 	content, err := os.ReadFile(sectors)
 	v.must(err)
+
 	if state := v.home.libvirt.Virsh(v.t, "domstate", v.name); state != "running" || content[vmtest.ShutdownCounter] <= v.shutdowns {
 		v.t.Errorf("at home, %s is %s, and has counted %d shutdowns after %d", v.name, state, content[vmtest.ShutdownCounter], v.shutdowns)
 	}
+
 	v.shutdowns = content[vmtest.ShutdownCounter]
 	v.note(v.model, vmtest.ShutdownCounter, []byte{v.shutdowns})
 	v.expectEqual(v.image, v.model)

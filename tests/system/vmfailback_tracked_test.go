@@ -31,12 +31,15 @@ func TestFirstPointAfterAFailbackReadsOnlyChanges(t *testing.T) {
 		p, err := client.Do(s.ctx, s.home.Client, calls.GetProtection, calls.OfMachine{Machine: v.name})
 		return err == nil && !p.Compared.IsZero()
 	})
+
 	v.write(s.home, v.model, 3<<20, textBlocks("home"))
 	s.weir(s.home.Daemon, "snapshot", "create", "web-vda@home")
+
 	// Only the comparison that follows an incremental first round ends with this event.
 	if events, _ := os.ReadFile(s.home.Spec.Log); !bytes.Contains(events, []byte("and they are equal")) {
 		t.Errorf("the first round has read the whole disk:\n%s", events)
 	}
+
 	s.weir(s.home.Daemon, "wait", "web-vda")
 	v.expectEqual(filepath.Join(s.disks, "web-vda.raw"), v.model)
 }

@@ -10,12 +10,14 @@ import (
 	"github.com/weirstor/weir/tests/harness/releasetest"
 )
 
-// A home gateway of release 0.5.0 gets no task for attached volumes, and opens an overwritten group only after the undo.
+// A home gateway of release 0.5.0 gets no task for attached volumes, and opens an overwritten group
+// only after the undo.
 //
 //weir:full-only
 func TestVolumeFailbackWithAnOldGateway(t *testing.T) {
 	releases := harness.Releases()
 	old := releasetest.Binary(t, releases[slices.IndexFunc(releases, func(r harness.Release) bool { return r.Version == "0.5.0" })])
+
 	s := startServedSites(t)
 	stopFor := func(binary string) harness.Spec {
 		s.must(s.gateway.Stop())
@@ -23,6 +25,7 @@ func TestVolumeFailbackWithAnOldGateway(t *testing.T) {
 		spec.Binary = binary
 		return spec
 	}
+
 	outdated := s.failOver()
 	s.hold()
 
@@ -33,6 +36,7 @@ func TestVolumeFailbackWithAnOldGateway(t *testing.T) {
 	if !strings.Contains(err.Error(), "written by a newer version") {
 		t.Fatal(err)
 	}
+
 	s.gateway = start(t, s.ctx, s.gateway.Spec)
 	s.weir(s.provider, "failback", "v", "--cancel")
 	s.weir(s.gateway, "failback", "v", "--undo", "--yes")

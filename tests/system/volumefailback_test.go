@@ -33,16 +33,24 @@ type servedSites struct {
 
 func startServedSites(t *testing.T) *servedSites {
 	ctx := testContext(t, 15*time.Minute)
-	s := &servedSites{site: startSite(t, ctx), t: t, ctx: ctx, model: map[string][]byte{"v": pattern(1, 4<<20), "w": make([]byte, 1<<20)}}
+	s := &servedSites{
+		site:  startSite(t, ctx),
+		t:     t,
+		ctx:   ctx,
+		model: map[string][]byte{"v": pattern(1, 4<<20), "w": make([]byte, 1<<20)},
+	}
+
 	s.standby = s.startGateway(t, ctx, "gw2")
 	s.image = filepath.Join(s.dir, "adopted.img")
 	s.must(os.WriteFile(s.image, s.model["v"], 0o600))
 	s.weir(s.gateway, "volume", "create", "v", "--adopt", s.image)
 	s.weir(s.gateway, "volume", "create", "w", "1M")
 	s.change(s.gateway, "w", 0)
+
 	for name := range s.model {
 		s.weir(s.gateway, "disk", "add", name, "raw", s.disk(name), "--node", "p1")
 	}
+
 	waitDisks(t, ctx, s.gateway, "v", "w")
 	return s
 }
@@ -85,7 +93,8 @@ func (s *servedSites) forgetHosts(d *harness.Daemon) {
 	}
 }
 
-// failOver loses an unsent write at home, and lets gw2 serve the standby disks as its group main. It returns the content of v at home.
+// failOver loses an unsent write at home, and lets gw2 serve the standby disks as its group main.
+// It returns the content of v at home.
 func (s *servedSites) failOver() (outdated []byte) {
 	sent := bytes.Clone(s.model["v"])
 	s.must(s.provider.Kill())
@@ -94,10 +103,12 @@ func (s *servedSites) failOver() (outdated []byte) {
 	s.must(s.gateway.Kill())
 	s.provider = start(s.t, s.ctx, s.provider.Spec)
 	s.weir(s.provider, "failover", "gw1/main", "--force")
+
 	restore := []string{"group", "restore", "--from", "gw1/main"}
 	for name := range s.model {
 		restore = append(restore, "--disk", name+"="+s.disk(name))
 	}
+
 	s.weir(s.standby, restore...)
 	s.gateway = start(s.t, s.ctx, s.gateway.Spec)
 	awaitOutdated(s.t, s.gateway, "v")
@@ -131,6 +142,7 @@ func (s *servedSites) await(what string, reached func(api.FailbackRun) bool) (ru
 		}
 		return nil
 	})
+
 	testenv.Progress(s.t, "%s", what)
 	return run
 }
@@ -154,7 +166,8 @@ func (s *servedSites) expectFile(path string, want []byte) {
 	}
 }
 
-// expectHome requires the model's content in the volumes and on their standby disks, and that nothing is left behind.
+// expectHome requires the model's content in the volumes and on their standby disks, and that
+// nothing is left behind.
 func (s *servedSites) expectHome() {
 	s.t.Helper()
 	for name, want := range s.model {
@@ -163,6 +176,7 @@ func (s *servedSites) expectHome() {
 		s.expectFile(s.disk(name), want)
 		sameAsVolume(s.t, s.gateway, name, s.disk(name))
 	}
+
 	for d, want := range map[*harness.Daemon]int{s.gateway: len(s.model), s.standby: 0} {
 		if st, err := d.Client.Status(s.ctx); err != nil || len(st.Volumes) != want {
 			s.t.Errorf("gateway %s has the volumes %+v: %v", st.Node, st.Volumes, err)
@@ -173,20 +187,24 @@ func (s *servedSites) expectHome() {
 			}
 		}
 	}
+
 	if out := s.weir(s.gateway, "snapshot", "list", "v"); strings.Contains(out, "overwrite") || strings.Contains(out, "cutover-") {
 		s.t.Errorf("snapshots are left behind:\n%s", out)
 	}
 }
 
-// Volumes that have grown, were created or were deleted return in place. The failback waits for the hosts at both sites.
+// Volumes that have grown, were created or were deleted return in place. The failback waits for the
+// hosts at both sites.
 func TestVolumesFailBack(t *testing.T) {
 	testenv.Need(t, "qemu-img")
 	s := startServedSites(t)
 	outdated := s.failOver()
+
 	const repairFile = "saved-0b9f1c52-8d1e-4c57-9a55-3f6f0f6d2c11-20261224-140512.img" // as weir verify --repair names it
 	for _, d := range []*harness.Daemon{s.gateway, s.standby} {
 		s.must(os.WriteFile(filepath.Join(d.Data, "groups", "main", repairFile), pattern(9, 4096), 0o600))
 	}
+
 	s.weir(s.standby, "volume", "resize", "v", "5M")
 	s.weir(s.standby, "volume", "delete", "w", "--yes")
 	s.weir(s.standby, "volume", "create", "x", "1M")
@@ -198,10 +216,12 @@ func TestVolumesFailBack(t *testing.T) {
 	s.proceed()
 	s.awaitHostNamed("gw1")
 	s.expectFile(s.image, s.model["v"])
+
 	seen := make([]byte, len(outdated))
 	if err := stale.ReadAt(seen, 0); err != nil || !bytes.Equal(seen, outdated) {
 		t.Fatalf("the content has changed beneath a host: %v", err)
 	}
+
 	s.must(stale.Close())
 	s.awaitHostNamed("gw2")
 	s.weir(s.gateway, "failback", "main", "--status")
@@ -217,6 +237,7 @@ func TestVolumesFailBack(t *testing.T) {
 	if unsent.Bytes != 64<<10 || len(unsent.Files) != 1 {
 		t.Fatalf("unsent writes: %+v", unsent)
 	}
+
 	whole := filepath.Join(s.dir, "outdated.raw")
 	s.weir(s.gateway, "snapshot", "export", "v@"+unsent.Snapshot, unsent.Files[0]+".base")
 	run(t, s.ctx, "qemu-img", "convert", "-O", "raw", unsent.Files[0], whole)
@@ -236,16 +257,19 @@ func TestVolumeFailbackSurvivesKills(t *testing.T) {
 		s.weir(s.gateway, "failback", "v", "--yes")
 		s.change(s.standby, "w", 64<<10)
 		s.proceed()
+
 		for run := (api.FailbackRun{Machines: make([]api.FailbackMachine, 1)}); run.Stage != api.StageDone; {
 			s.restart(victim)
 			finished := len(run.Machines[0].Finished)
 			run = s.await("another task is finished", func(r api.FailbackRun) bool { return len(r.Machines[0].Finished) > finished })
 		}
+
 		s.expectHome()
 	}
 }
 
-// A failback that is canceled after the handover leaves the volumes at the standby site. It can be undone, and then succeed to a new gateway.
+// A failback that is canceled after the handover leaves the volumes at the standby site. It can be
+// undone, and then succeed to a new gateway.
 //
 //weir:full-only
 func TestVolumeFailbackIsCanceled(t *testing.T) {
@@ -274,15 +298,18 @@ func TestVolumeFailbackIsCanceled(t *testing.T) {
 		_, err := harness.Run(s.ctx, weirBinary, "failback", "v", "--to", "gw3", "--admin", s.provider.Addresses.Admin)
 		return err
 	})
+
 	s.weir(s.gateway, "failback", "v", "--yes")
 	s.expectHome()
 }
 
-// Without the standby site, the volumes get either the last point that has arrived, or their old content.
+// Without the standby site, the volumes get either the last point that has arrived, or their old
+// content.
 //
 //weir:full-only
 func TestVolumeFailbackLosesTheStandbySite(t *testing.T) {
 	testenv.Need(t, "qemu-io")
+
 	for _, flag := range []string{"--release", "--undo"} {
 		t.Run(flag, func(t *testing.T) {
 			s := startServedSites(t)
@@ -290,18 +317,22 @@ func TestVolumeFailbackLosesTheStandbySite(t *testing.T) {
 			s.weir(s.standby, "volume", "create", "x", "1M")
 			s.weir(s.standby, "wait", "x")
 			s.hold()
+
 			if flag == "--release" {
 				want = s.model["v"]
 			}
+
 			s.must(errors.Join(s.provider.Kill(), s.standby.Kill()))
 			s.restart(&s.gateway)
 			s.weir(s.gateway, "failback", "v", flag, "--yes")
 			_, err := s.gateway.Client.DecideGroup(s.ctx, "main", api.GroupAct{Act: api.ActTakeover})
 			s.must(err)
+
 			testenv.Eventually(t, "the group is open", func() error {
 				_, err := harness.Run(s.ctx, "qemu-io", "-f", "raw", "-c", "flush", nbdURI(s.gateway, "v"))
 				return err
 			})
+
 			reads(t, s.gateway, want, 0)
 			write(t, s.gateway, pattern(3, 4096), 0)
 			if flag == "--release" && !answerOf[api.Access](t, s.ctx, s.gateway, "volume", "access", "show", "x").LocalOnly {
@@ -311,7 +342,8 @@ func TestVolumeFailbackLosesTheStandbySite(t *testing.T) {
 	}
 }
 
-// A restore takes a group from a gateway that has a writing host and unsent writes. Every acknowledged write arrives.
+// A restore takes a group from a gateway that has a writing host and unsent writes. Every
+// acknowledged write arrives.
 //
 //weir:extra
 func TestRestoreIsAHandover(t *testing.T) {
@@ -331,14 +363,17 @@ func TestRestoreIsAHandover(t *testing.T) {
 		host, err = nbdclient.Dial(s.gateway.Addresses.NBD, "v")
 		return err
 	})
+
 	if out := declined(t, ctx, s.gateway, 5, "group", "restore"); !strings.Contains(out, "volume v is attached by") {
 		t.Errorf("the host is not named: %s", out)
 	}
+
 	_ = host.Close()
 	testenv.Until(t, "the status advises the failback", func() bool {
 		st, err := s.gateway.Client.Status(ctx)
 		return err == nil && strings.Contains(st.Health.Action, "weir failback gw2/main")
 	})
+
 	write(t, second, pattern(1, 4096), 0)
 	weir(t, ctx, s.provider, "failback", "gw2/main")
 	weir(t, ctx, s.gateway, "failback", "gw2/main", "--yes")

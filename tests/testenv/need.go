@@ -6,11 +6,12 @@ import (
 	"testing"
 )
 
-// RequireVariable names the environment variable that turns a missing prerequisite into a failure. The runner sets it
-// for root, so that CI cannot pass by skipping tests.
+// RequireVariable names the environment variable that turns a missing prerequisite into a failure.
+// The runner sets it for root, so that CI cannot pass by skipping tests.
 const RequireVariable = "WEIR_REQUIRE_TOOLS"
 
-// Missing ends a test whose prerequisite is missing. The test is skipped, or fails if RequireVariable is set.
+// Missing ends a test whose prerequisite is missing. The test is skipped, or fails if
+// RequireVariable is set.
 func Missing(t testing.TB, format string, args ...any) {
 	t.Helper()
 	if os.Getenv(RequireVariable) != "" {
@@ -29,7 +30,8 @@ func Need(t testing.TB, programs ...string) {
 	}
 }
 
-// NeedRoot calls Missing unless the test runs as root. The purpose completes the sentence "needs root to …".
+// NeedRoot calls Missing unless the test runs as root. The purpose completes the sentence "needs
+// root to …".
 func NeedRoot(t testing.TB, purpose string) {
 	t.Helper()
 	if os.Getuid() != 0 {

@@ -11,22 +11,27 @@ import (
 	"testing"
 )
 
-// SeedVariable names the environment variable that holds the seed of a run. Without it, each process picks a new one.
+// SeedVariable names the environment variable that holds the seed of a run. Without it, each
+// process picks a new one.
 const SeedVariable = "WEIR_SEED"
 
 var seeds = struct {
 	sync.Mutex
 	fallback uint64         // the seed of the run if SeedVariable is not set
 	calls    map[string]int // by test name
-}{fallback: rand.Uint64(), calls: map[string]int{}}
+}{
+	fallback: rand.Uint64(),
+	calls:    map[string]int{},
+}
 
-// Seed returns a seed for the random choices of a test, a different one at each call. The values depend only on the
-// seed of the run, which the first call logs, and on the test's name. A test therefore makes the same choices when it
-// is repeated alone.
+// Seed returns a seed for the random choices of a test, a different one at each call. The values
+// depend only on the seed of the run, which the first call logs, and on the test's name. A test
+// therefore makes the same choices when it is repeated alone.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	seeds.Lock()
 	defer seeds.Unlock()
+
 	run := seeds.fallback
 	if text := os.Getenv(SeedVariable); text != "" {
 		var err error
@@ -34,6 +39,7 @@ func Seed(t testing.TB) uint64 {
 			t.Fatalf("%s=%s is not an unsigned number", SeedVariable, text)
 		}
 	}
+
 	call := seeds.calls[t.Name()]
 	seeds.calls[t.Name()]++
 	if call == 0 {

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/tests/suite"
 )
 
-// init prepares every test binary that links this package. It runs before package testing parses the arguments.
+// init prepares every test binary that links this package. It runs before package testing parses
+// the arguments.
 func init() {
 	if !testing.Testing() {
 		return
@@ -29,17 +30,21 @@ func setUp() error {
 	if !hasFlag(os.Args, "-test.") {
 		return nil
 	}
-	// Programs such as mkfs.ext4 work on files without root, but are not in an ordinary user's path.
+
+	// Programs such as mkfs.ext4 work on files without root, but are not in an ordinary user's
+	// path.
 	if err := os.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin:/sbin"); err != nil {
 		return err
 	}
 	if hasFlag(os.Args, "-test.run") || hasFlag(os.Args, "-test.list") || hasFlag(os.Args, "-test.fuzz") {
 		return nil
 	}
+
 	slower, err := slowerTests()
 	if err != nil || len(slower) == 0 {
 		return err
 	}
+
 	fmt.Printf("Skipping the tests of slower tiers: %s\n", strings.Join(slower, ", "))
 	fmt.Println("To run one, name it with -run. To run all, use: go run ./tests/runner -full PACKAGE")
 	os.Args = withSkipped(os.Args, slower)
@@ -56,26 +61,31 @@ func slowerTests() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var names []string
 	for _, path := range paths {
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
 		if err != nil {
 			return nil, err
 		}
+
 		tests, err := suite.Tests(file)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
+
 		for _, test := range tests {
 			if test.FirstTier() != suite.Quick {
 				names = append(names, test.Name)
 			}
 		}
 	}
+
 	return names, nil
 }
 
-// withSkipped returns the arguments of a test binary, changed so that it also skips the named tests.
+// withSkipped returns the arguments of a test binary, changed so that it also skips the named
+// tests.
 func withSkipped(args, names []string) []string {
 	skip := "-test.skip=^(" + strings.Join(names, "|") + ")$"
 	changed := []string{args[0], skip}

@@ -15,13 +15,15 @@ func TestPathHasSystemPrograms(t *testing.T) {
 	}
 }
 
-// The test starts its own binary beside a source file that assigns a tier to TestPathHasSystemPrograms.
+// The test starts its own binary beside a source file that assigns a tier to
+// TestPathHasSystemPrograms.
 func TestSlowerTiersAreSkipped(t *testing.T) {
 	const subject = "TestPathHasSystemPrograms"
 	binary, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	skipOthers := "-test.skip=^Test[^P]"
 	for _, c := range []struct {
 		directive, flag string
@@ -35,10 +37,12 @@ func TestSlowerTiersAreSkipped(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), binary, "-test.v", c.flag)
 		cmd.Dir = t.TempDir()
 		cmd.Env = append(os.Environ(), "PATH=/usr/bin")
+
 		source := "package x\n" + c.directive + "\nfunc " + subject + "() {}"
 		if err := os.WriteFile(filepath.Join(cmd.Dir, "x_test.go"), []byte(source), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		out, err := cmd.CombinedOutput()
 		ran := strings.Contains(string(out), "--- PASS: "+subject)
 		reported := strings.Contains(string(out), "slower tiers: "+subject)

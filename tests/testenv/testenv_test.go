@@ -71,10 +71,12 @@ func TestSeedDependsOnRunTestAndCall(t *testing.T) {
 		clear(seeds.calls)
 		return [2]uint64{Seed(t), Seed(t)}
 	}
+
 	first, again, other := draw("7"), draw("7"), draw("8")
 	if first != again || first == other || first[0] == first[1] {
 		t.Errorf("seed 7 gives %d and then %d, and seed 8 gives %d", first, again, other)
 	}
+
 	t.Run("subtest", func(t *testing.T) {
 		if got := Seed(t); got == other[0] {
 			t.Errorf("two tests got the seed %d", got)

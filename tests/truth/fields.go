@@ -47,9 +47,9 @@ var fields = []field{
 
 func member(dir string, i int) string { return filepath.Join(dir, fmt.Sprintf("file%04d", i)) }
 
-// Fields creates and mounts a file system of the given kind in dir, and measures the bytes on the wire for each metadata
-// operation. Each operation is one epoch, which contains everything written up to the following sync. It needs root and
-// loop devices.
+// Fields creates and mounts a file system of the given kind in dir, and measures the bytes on the
+// wire for each metadata operation. Each operation is one epoch, which contains everything written
+// up to the following sync. It needs root and loop devices.
 func Fields(ctx context.Context, kind, dir string) (out []Field, err error) {
 	i, err := newImage(ctx, kind, dir)
 	if err != nil {
@@ -59,36 +59,44 @@ func Fields(ctx context.Context, kind, dir string) (out []Field, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, i.unmount(ctx)) }()
+
 	for n := range fieldFiles {
 		if err := os.WriteFile(member(i.dir, n), []byte(fmt.Sprintf("file %d", n)), 0o600); err != nil {
 			return nil, err
 		}
 	}
+
 	if err := errors.Join(i.unmount(ctx), i.mount(ctx)); err != nil { // remount to finish all pending writes
 		return nil, err
 	}
+
 	e := codec.NewEncoder(codec.Options{WarmBytes: imageBytes})
 	before, now := i.path+".before", i.path+".now"
 	if err := i.copy(ctx, before); err != nil {
 		return nil, err
 	}
+
 	for _, x := range fields {
 		for n := range x.files {
 			if err := x.do(i.dir, n); err != nil {
 				return nil, err
 			}
 		}
+
 		if err := i.copy(ctx, now); err != nil {
 			return nil, err
 		}
+
 		f, err := packed(ctx, e, before, now)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %s: %w", kind, x.name, err)
 		}
+
 		f.Name, f.Files = x.name, x.files
 		out = append(out, f)
 		before, now = now, before
 	}
+
 	return out, nil
 }
 
@@ -108,29 +116,42 @@ func packed(ctx context.Context, e *codec.Encoder, before, after string) (f Fiel
 		return f, err
 	}
 	defer func() { _ = old.Close() }() // read only
+
 	now, err := openView(after)
 	if err != nil {
 		return f, err
 	}
 	defer func() { _ = now.Close() }()
+
 	changed, err := compare(old, now)
 	if err != nil {
 		return f, err
 	}
+
 	known, err := classify.ReadMap(now, imageBytes)
 	if err != nil {
 		return f, err
 	}
-	c := codec.VolumeChange{Volume: ident.VolumeID{UUID: ident.UUID{1}}, Size: imageBytes, Old: old, New: now, Map: known}
+
+	c := codec.VolumeChange{
+		Volume: ident.VolumeID{UUID: ident.UUID{1}},
+		Size:   imageBytes,
+		Old:    old,
+		New:    now,
+		Map:    known,
+	}
+
 	for _, b := range slices.Sorted(maps.Keys(changed)) {
 		c.Extents = append(c.Extents, codec.Extent{Off: b * blockBytes, Len: blockBytes})
 		f.Raw += blockBytes
 	}
+
 	_, err = e.Encode(ctx, []codec.VolumeChange{c}, func(p pack.Pack) error {
 		f.Wire += int64(len(p.Bytes))
 		f.Packs = append(f.Packs, p.Bytes)
 		return nil
 	})
+
 	e.Accept()
 	return f, err
 }
@@ -142,7 +163,9 @@ func FieldTable(kinds []string, of map[string][]Field) string {
 	for _, k := range kinds {
 		fmt.Fprintf(&b, " %s: changed blocks, KiB | wire, bytes | a file, bytes |", k)
 	}
+
 	b.WriteString("\n|---|" + strings.Repeat("---:|---:|---:|", len(kinds)) + "\n")
+
 	for i := range fields {
 		fmt.Fprintf(&b, "| %s |", fields[i].name)
 		for _, k := range kinds {
@@ -151,5 +174,6 @@ func FieldTable(kinds []string, of map[string][]Field) string {
 		}
 		b.WriteString("\n")
 	}
+
 	return b.String()
 }

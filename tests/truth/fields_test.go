@@ -12,7 +12,8 @@ import (
 // tens is the limit in bytes for the cost of a single metadata change.
 const tens = 100
 
-// TestFields limits the cost of metadata changes, with a margin for inodes that a slow machine writes back in between.
+// TestFields limits the cost of metadata changes, with a margin for inodes that a slow machine
+// writes back in between.
 //
 //weir:extra
 func TestFields(t *testing.T) {
@@ -22,15 +23,18 @@ func TestFields(t *testing.T) {
 		needed(t, kinds[kind].make[0])
 		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 		defer cancel()
+
 		got, err := Fields(ctx, kind, t.TempDir())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		of[kind] = got
 		testenv.Progress(t, "%s is measured", kind)
 		if once := min(got[0].Wire, got[3].Wire); once >= tens {
 			t.Errorf("%s: %d and %d bytes for a chmod, less than %d wanted once", kind, got[0].Wire, got[3].Wire, tens)
 		}
+
 		for _, f := range got {
 			limit := most[kind][0]
 			if f.Files > 1 {
@@ -41,5 +45,6 @@ func TestFields(t *testing.T) {
 			}
 		}
 	}
+
 	t.Logf("\n%s", FieldTable([]string{"ext4", "xfs"}, of))
 }

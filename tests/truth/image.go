@@ -16,8 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fileSystem describes how to create and mount one kind of file system. Its blocks must be as large as a hash leaf (4
-// KiB), because changes that share a leaf cannot be classified separately. Discards reach the image through fstrim.
+// fileSystem describes how to create and mount one kind of file system. Its blocks must be as large
+// as a hash leaf (4 KiB), because changes that share a leaf cannot be classified separately.
+// Discards reach the image through fstrim.
 type fileSystem struct {
 	make   []string
 	driver string // argument of mount -t
@@ -50,6 +51,7 @@ func newImage(ctx context.Context, kind, dir string) (*image, error) {
 	if err := os.Truncate(i.path, imageBytes); err != nil {
 		return nil, err
 	}
+
 	_, err := tool(ctx, append(slices.Clone(kinds[kind].make), i.path)...)
 	return i, err
 }
@@ -83,8 +85,8 @@ func (i *image) within(ctx context.Context, f func() error) error {
 	return errors.Join(err, i.unmount(ctx))
 }
 
-// trim discards the free space. It remounts first, because XFS frees a removed file's blocks asynchronously and does not
-// discard blocks that its log still holds.
+// trim discards the free space. It remounts first, because XFS frees a removed file's blocks
+// asynchronously and does not discard blocks that its log still holds.
 func (i *image) trim(ctx context.Context) error {
 	if err := i.unmount(ctx); err != nil {
 		return err
@@ -96,8 +98,8 @@ func (i *image) trim(ctx context.Context) error {
 	return err
 }
 
-// extentLine is a line of filefrag -v: the second pair of numbers are the first and the last block of 4096 bytes on the
-// device.
+// extentLine is a line of filefrag -v: the second pair of numbers are the first and the last block
+// of 4096 bytes on the device.
 var extentLine = regexp.MustCompile(`(?m)^\s*\d+:\s*\d+\.\.\s*\d+:\s*(\d+)\.\.\s*(\d+):`)
 
 // blocks asks the kernel which 4096-byte blocks of the device belong to the files.
@@ -108,14 +110,17 @@ func (i *image) blocks(ctx context.Context, files []string) (map[int64]bool, err
 	if i.kind == "ntfs" {
 		return i.mapped(files)
 	}
+
 	args := []string{"filefrag", "-v", "-s", "-b4096"}
 	for _, f := range files {
 		args = append(args, filepath.Join(i.dir, f))
 	}
+
 	out, err := tool(ctx, args...)
 	if err != nil {
 		return nil, err
 	}
+
 	found := map[int64]bool{}
 	for _, m := range extentLine.FindAllStringSubmatch(out, -1) {
 		first, _ := strconv.ParseInt(m[1], 10, 64)
@@ -127,11 +132,12 @@ func (i *image) blocks(ctx context.Context, files []string) (map[int64]bool, err
 			found[b] = true
 		}
 	}
+
 	return found, nil
 }
 
-// mapped is like blocks for a driver that maps only one block at a time (FIBMAP). A file that is resident in its MFT
-// record has no blocks.
+// mapped is like blocks for a driver that maps only one block at a time (FIBMAP). A file that is
+// resident in its MFT record has no blocks.
 func (i *image) mapped(files []string) (map[int64]bool, error) {
 	found := map[int64]bool{}
 	for _, name := range files {
@@ -139,6 +145,7 @@ func (i *image) mapped(files []string) (map[int64]bool, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		info, err := f.Stat()
 		for n := int64(0); err == nil && n*blockBytes < info.Size(); n++ {
 			block := int32(n)
@@ -149,10 +156,12 @@ func (i *image) mapped(files []string) (map[int64]bool, error) {
 				found[int64(block)] = true
 			}
 		}
+
 		if err = errors.Join(err, f.Close()); err != nil {
 			return nil, err
 		}
 	}
+
 	return found, nil
 }
 

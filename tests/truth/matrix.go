@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/classify"
 )
 
-// Matrix is a confusion matrix. It counts bytes by expected class and then by the class that packaging assigned.
+// Matrix is a confusion matrix. It counts bytes by expected class and then by the class that
+// packaging assigned.
 type Matrix [classify.NumClasses][classify.NumClasses]int64
 
 // Row is the result for one kind of operation, or for the metadata changed by all of them.
@@ -17,7 +18,8 @@ type Row struct {
 	As    [classify.NumClasses]int64
 }
 
-// Right returns the fraction of the row's bytes that got the expected class, or 1 if the row is empty.
+// Right returns the fraction of the row's bytes that got the expected class, or 1 if the row is
+// empty.
 func (r *Row) Right() float64 { return share(r.As[r.Class], sum(r.As)) }
 
 // Right returns the fraction of all bytes that got the expected class.
@@ -66,7 +68,9 @@ func (r *Result) Table() string {
 	for c := range classify.NumClasses {
 		fmt.Fprintf(&b, " as %v |", classify.Class(c))
 	}
+
 	b.WriteString(" right |\n|---|---|" + strings.Repeat("---:|", int(classify.NumClasses)+1) + "\n")
+
 	for i := range r.Rows {
 		x := &r.Rows[i]
 		fmt.Fprintf(&b, "| %s | %v |", x.Name, x.Class)
@@ -75,16 +79,18 @@ func (r *Result) Table() string {
 		}
 		fmt.Fprintf(&b, " %.1f %% |\n", 100*x.Right())
 	}
+
 	m := r.Matrix()
 	fmt.Fprintf(&b, "| **all** |  |%s **%.1f %%** |\n", strings.Repeat(" |", int(classify.NumClasses)), 100*m.Right())
 	return b.String()
 }
 
-// Summary formats a table with one row per result: the share of correctly classified bytes, and the operation with the
-// lowest share.
+// Summary formats a table with one row per result: the share of correctly classified bytes, and the
+// operation with the lowest share.
 func Summary(results []*Result) string {
 	var b strings.Builder
 	b.WriteString("| file system | changed bytes in the right class | worst kind of work |\n|---|---:|---|\n")
+
 	for _, r := range results {
 		m, worst := r.Matrix(), &r.Rows[0]
 		for i := range r.Rows {
@@ -94,5 +100,6 @@ func Summary(results []*Result) string {
 		}
 		fmt.Fprintf(&b, "| %s | %.1f %% | %s, %.1f %% |\n", r.Kind, 100*m.Right(), worst.Name, 100*worst.Right())
 	}
+
 	return b.String()
 }

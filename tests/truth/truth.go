@@ -19,14 +19,15 @@ import (
 
 const blockBytes = 4096
 
-// Measure creates a file system of the given kind (ext4, xfs or ntfs) in dir, runs all jobs on it, and reports how their
-// changes were classified. It needs root and loop devices.
+// Measure creates a file system of the given kind (ext4, xfs or ntfs) in dir, runs all jobs on it,
+// and reports how their changes were classified. It needs root and loop devices.
 func Measure(ctx context.Context, kind, dir string, seed uint64) (r *Result, err error) {
 	i, err := newImage(ctx, kind, dir)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, i.unmount(ctx)) }()
+
 	w := &work{dir: i.dir, rnd: rand.New(rand.NewPCG(seed, 1))}
 	err = i.within(ctx, func() error {
 		if err := w.prepare(); err != nil {
@@ -37,6 +38,7 @@ func Measure(ctx context.Context, kind, dir string, seed uint64) (r *Result, err
 	if err != nil {
 		return nil, fmt.Errorf("%s: preparing: %w", kind, err)
 	}
+
 	r = &Result{Kind: kind}
 	meta := Row{Name: "metadata beside these", Class: classify.MetadataOnly}
 	for k := range jobs {
@@ -46,18 +48,20 @@ func Measure(ctx context.Context, kind, dir string, seed uint64) (r *Result, err
 		}
 		r.Rows = append(r.Rows, row)
 	}
+
 	r.Rows = append(r.Rows, meta)
 	return r, nil
 }
 
-// epoch runs one job and packages its changes. Changed metadata counts toward the job's row if the job changes only
-// metadata, and otherwise toward meta.
+// epoch runs one job and packages its changes. Changed metadata counts toward the job's row if the
+// job changes only metadata, and otherwise toward meta.
 func (i *image) epoch(ctx context.Context, w *work, j *job, meta *Row) (row Row, err error) {
 	row = Row{Name: j.name, Class: j.class}
 	before := i.path + ".before"
 	if _, err := tool(ctx, "cp", "--sparse=always", i.path, before); err != nil {
 		return row, err
 	}
+
 	var own map[int64]bool
 	err = i.within(ctx, func() (err error) {
 		own, err = i.perform(ctx, w, j)
@@ -66,29 +70,35 @@ func (i *image) epoch(ctx context.Context, w *work, j *job, meta *Row) (row Row,
 	if err != nil {
 		return row, err
 	}
+
 	old, err := openView(before)
 	if err != nil {
 		return row, err
 	}
 	defer func() { _ = old.Close() }() // read only
+
 	now, err := openView(i.path)
 	if err != nil {
 		return row, err
 	}
 	defer func() { _ = now.Close() }()
+
 	changed, err := compare(old, now)
 	if err != nil {
 		return row, err
 	}
+
 	if j.same {
 		for b := range own {
 			changed[b] += 0 // include blocks that were rewritten with the same content
 		}
 	}
+
 	classes, err := packaged(ctx, old, now, slices.Sorted(maps.Keys(changed)))
 	if err != nil {
 		return row, err
 	}
+
 	for b, n := range changed {
 		to := meta
 		if own[b] || j.class == classify.MetadataOnly {
@@ -99,6 +109,7 @@ func (i *image) epoch(ctx context.Context, w *work, j *job, meta *Row) (row Row,
 		}
 		to.As[classes[b]] += n
 	}
+
 	return row, nil
 }
 
@@ -108,14 +119,17 @@ func (i *image) perform(ctx context.Context, w *work, j *job) (map[int64]bool, e
 	if err != nil {
 		return nil, err
 	}
+
 	for _, name := range j.names(false) {
 		if err := j.do(w, name); err != nil {
 			return nil, err
 		}
 	}
+
 	if j.trim {
 		return own, i.trim(ctx)
 	}
+
 	after, err := i.blocks(ctx, j.names(true))
 	maps.Copy(own, after)
 	return own, err
@@ -156,6 +170,7 @@ func compare(old, now codec.View) (map[int64]int64, error) {
 			}
 		}
 	}
+
 	return found, nil
 }
 
@@ -165,11 +180,13 @@ func packaged(ctx context.Context, old, now codec.View, blocks []int64) (map[int
 	if err != nil {
 		return nil, err
 	}
+
 	id := ident.VolumeID{UUID: ident.UUID{1}}
 	change := codec.VolumeChange{Volume: id, Size: imageBytes, Old: old, New: now, Map: known}
 	for _, b := range blocks {
 		change.Extents = append(change.Extents, codec.Extent{Off: b * blockBytes, Len: blockBytes})
 	}
+
 	var packs [][]byte
 	e := codec.NewEncoder(codec.Options{IndexBytes: -1})
 	_, err = e.Encode(ctx, []codec.VolumeChange{change}, func(p pack.Pack) error {
@@ -179,8 +196,11 @@ func packaged(ctx context.Context, old, now codec.View, blocks []int64) (map[int
 	if err != nil {
 		return nil, err
 	}
+
 	classes := map[int64]classify.Class{} // blocks without a changed chunk keep the zero value, ZeroBlock
-	err = codec.Decode(ctx, codec.Packs(packs...), codec.Target{Old: func(ident.VolumeID) codec.View { return old }, Volumes: []ident.VolumeID{id},
+	err = codec.Decode(ctx, codec.Packs(packs...), codec.Target{
+		Old:     func(ident.VolumeID) codec.View { return old },
+		Volumes: []ident.VolumeID{id},
 		Emit: func(c codec.Chunk) error {
 			if !c.Unchanged {
 				for b := c.Off / blockBytes; b*blockBytes < c.Off+c.Len; b++ {
@@ -188,6 +208,7 @@ func packaged(ctx context.Context, old, now codec.View, blocks []int64) (map[int
 				}
 			}
 			return nil
-		}})
+		},
+	})
 	return classes, err
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestTruth requires at least 95 % of the changed bytes to get the right class, overall and for each workload.
+// TestTruth requires at least 95 % of the changed bytes to get the right class, overall and for
+// each workload.
 //
 //weir:heavy
 func TestTruth(t *testing.T) {
@@ -18,15 +19,18 @@ func TestTruth(t *testing.T) {
 			needed(t, fs.make[0], "filefrag", "fstrim")
 			ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 			defer cancel()
+
 			r, err := Measure(ctx, kind, t.TempDir(), 1)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			t.Logf("\n%s", r.Table())
 			m := r.Matrix()
 			if got := m.Right(); got < 0.95 {
 				t.Errorf("%.2f %% of the changed bytes have the right class", 100*got)
 			}
+
 			for i := range r.Rows {
 				if x := &r.Rows[i]; x.Right() < 0.95 || sum(x.As) == 0 {
 					t.Errorf("%s: %.1f %% of %d bytes have the right class", x.Name, 100*x.Right(), sum(x.As))

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/classify"
 )
 
-// job is one kind of file operation, with the class that the changes in the file's blocks should get.
+// job is one kind of file operation, with the class that the changes in the file's blocks should
+// get.
 type job struct {
 	name  string
 	files int
@@ -26,53 +27,115 @@ type job struct {
 
 // jobs run in this order, one per epoch. Blocks that they free are never written again.
 var jobs = []job{
-	{name: "chmod", files: 200, size: [2]int{100, 9000}, class: classify.MetadataOnly, do: func(w *work, name string) error {
-		return os.Chmod(w.path(name), 0o751)
-	}},
-	{name: "touch", files: 200, size: [2]int{100, 9000}, class: classify.MetadataOnly, do: func(w *work, name string) error {
-		now := time.Unix(1_800_000_000, 123456789)
-		return os.Chtimes(w.path(name), now, now)
-	}},
-	{name: "rename", files: 200, size: [2]int{100, 9000}, class: classify.MetadataOnly, do: func(w *work, name string) error {
-		return os.Rename(w.path(name), w.path(name+"-with-another-name"))
-	}},
-	{name: "append a line", files: 80, size: [2]int{3000, 60000}, class: classify.SmallData, do: func(w *work, name string) error {
-		return w.write(name, -1, w.text(40+w.rnd.IntN(80)))
-	}},
-	{name: "edit a line", files: 80, size: [2]int{8000, 90000}, class: classify.SmallData, do: func(w *work, name string) error {
-		return w.write(name, int64(w.rnd.IntN(7000)), w.text(40+w.rnd.IntN(80)))
-	}},
-	{name: "insert a paragraph", files: 60, size: [2]int{9000, 40000}, class: classify.MediumData, do: func(w *work, name string) error {
-		b, err := os.ReadFile(w.path(name))
-		if err != nil {
-			return err
-		}
-		cut := 100 + w.rnd.IntN(len(b)-2000)
-		return w.write(name, int64(cut), append(w.text(300+w.rnd.IntN(600)), b[cut:]...))
-	}},
-	{name: "rewrite the same", files: 40, size: [2]int{8000, 90000}, class: classify.ZeroBlock, same: true, do: func(w *work, name string) error {
-		b, err := os.ReadFile(w.path(name))
-		if err != nil {
-			return err
-		}
-		return w.write(name, 0, b)
-	}},
-	{name: "discard", files: 40, size: [2]int{8000, 90000}, class: classify.ZeroBlock, trim: true, do: func(w *work, name string) error {
-		return os.Remove(w.path(name))
-	}},
-	{name: "overwrite a file", files: 40, size: [2]int{20000, 200000}, class: classify.LargeData, do: func(w *work, name string) error {
-		info, err := os.Stat(w.path(name))
-		if err != nil {
-			return err
-		}
-		return w.write(name, 0, w.text(int(info.Size())))
-	}},
-	{name: "replace a file", files: 40, size: [2]int{20000, 200000}, class: classify.LargeData, do: func(w *work, name string) error {
-		if err := os.WriteFile(w.path(name+"~"), w.text(20000+w.rnd.IntN(180000)), 0o644); err != nil {
-			return err
-		}
-		return os.Rename(w.path(name+"~"), w.path(name))
-	}},
+	{
+		name:  "chmod",
+		files: 200,
+		size:  [2]int{100, 9000},
+		class: classify.MetadataOnly,
+		do: func(w *work, name string) error {
+			return os.Chmod(w.path(name), 0o751)
+		},
+	},
+	{
+		name:  "touch",
+		files: 200,
+		size:  [2]int{100, 9000},
+		class: classify.MetadataOnly,
+		do: func(w *work, name string) error {
+			now := time.Unix(1_800_000_000, 123456789)
+			return os.Chtimes(w.path(name), now, now)
+		},
+	},
+	{
+		name:  "rename",
+		files: 200,
+		size:  [2]int{100, 9000},
+		class: classify.MetadataOnly,
+		do: func(w *work, name string) error {
+			return os.Rename(w.path(name), w.path(name+"-with-another-name"))
+		},
+	},
+	{
+		name:  "append a line",
+		files: 80,
+		size:  [2]int{3000, 60000},
+		class: classify.SmallData,
+		do: func(w *work, name string) error {
+			return w.write(name, -1, w.text(40+w.rnd.IntN(80)))
+		},
+	},
+	{
+		name:  "edit a line",
+		files: 80,
+		size:  [2]int{8000, 90000},
+		class: classify.SmallData,
+		do: func(w *work, name string) error {
+			return w.write(name, int64(w.rnd.IntN(7000)), w.text(40+w.rnd.IntN(80)))
+		},
+	},
+	{
+		name:  "insert a paragraph",
+		files: 60,
+		size:  [2]int{9000, 40000},
+		class: classify.MediumData,
+		do: func(w *work, name string) error {
+			b, err := os.ReadFile(w.path(name))
+			if err != nil {
+				return err
+			}
+			cut := 100 + w.rnd.IntN(len(b)-2000)
+			return w.write(name, int64(cut), append(w.text(300+w.rnd.IntN(600)), b[cut:]...))
+		},
+	},
+	{
+		name:  "rewrite the same",
+		files: 40,
+		size:  [2]int{8000, 90000},
+		class: classify.ZeroBlock,
+		same:  true,
+		do: func(w *work, name string) error {
+			b, err := os.ReadFile(w.path(name))
+			if err != nil {
+				return err
+			}
+			return w.write(name, 0, b)
+		},
+	},
+	{
+		name:  "discard",
+		files: 40,
+		size:  [2]int{8000, 90000},
+		class: classify.ZeroBlock,
+		trim:  true,
+		do: func(w *work, name string) error {
+			return os.Remove(w.path(name))
+		},
+	},
+	{
+		name:  "overwrite a file",
+		files: 40,
+		size:  [2]int{20000, 200000},
+		class: classify.LargeData,
+		do: func(w *work, name string) error {
+			info, err := os.Stat(w.path(name))
+			if err != nil {
+				return err
+			}
+			return w.write(name, 0, w.text(int(info.Size())))
+		},
+	},
+	{
+		name:  "replace a file",
+		files: 40,
+		size:  [2]int{20000, 200000},
+		class: classify.LargeData,
+		do: func(w *work, name string) error {
+			if err := os.WriteFile(w.path(name+"~"), w.text(20000+w.rnd.IntN(180000)), 0o644); err != nil {
+				return err
+			}
+			return os.Rename(w.path(name+"~"), w.path(name))
+		},
+	},
 }
 
 // names returns the names of the job's files, either before or after it has run.
@@ -108,6 +171,7 @@ func (w *work) prepare() error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -117,11 +181,13 @@ func (w *work) write(name string, off int64, b []byte) error {
 	if err != nil {
 		return err
 	}
+
 	if off < 0 {
 		if off, err = f.Seek(0, io.SeekEnd); err != nil {
 			return err
 		}
 	}
+
 	if _, err := f.WriteAt(b, off); err != nil {
 		return err
 	}

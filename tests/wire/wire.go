@@ -11,11 +11,12 @@ import (
 	"time"
 )
 
-// Incompressible is the step that writes random data. Totals that are compared with other compressors omit it.
+// Incompressible is the step that writes random data. Totals that are compared with other
+// compressors omit it.
 const Incompressible = "13-random"
 
-// IsUpdate reports whether a step of the night workload updates a package. The name of such a step has the form
-// update-PACKAGE:OLD>NEW.
+// IsUpdate reports whether a step of the night workload updates a package. The name of such a step
+// has the form update-PACKAGE:OLD>NEW.
 func IsUpdate(step string) bool { return strings.HasPrefix(step, "update-") }
 
 // Workload is the script and the file system that it works on.
@@ -26,8 +27,8 @@ type Workload struct {
 	port int // PostgreSQL's port
 }
 
-// New returns the steps.sh workload from the source tree at root, for the file system mounted at dir. Each workload gets
-// its own database port, so that several can run concurrently.
+// New returns the steps.sh workload from the source tree at root, for the file system mounted at
+// dir. Each workload gets its own database port, so that several can run concurrently.
 func New(root, dir string) (*Workload, error) { return open(root, dir, "steps.sh") }
 
 // Night is New for the night workload.
@@ -36,7 +37,8 @@ func Night(root, dir string) (*Workload, error) { return open(root, dir, "night.
 // Steady is like New for rounds of updates to two databases.
 func Steady(root, dir string) (*Workload, error) { return open(root, dir, "steady.sh") }
 
-// NewFiles is like New for downloads, installations and imports, whose content is new to the volume.
+// NewFiles is like New for downloads, installations and imports, whose content is new to the
+// volume.
 func NewFiles(root, dir string) (*Workload, error) { return open(root, dir, "newfiles.sh") }
 
 func open(root, dir, name string) (*Workload, error) {

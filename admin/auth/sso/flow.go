@@ -16,7 +16,8 @@ type flow struct {
 	at                              time.Time
 }
 
-// flows holds the logins in progress, keyed by their state parameter. It is safe for concurrent use.
+// flows holds the logins in progress, keyed by their state parameter. It is safe for concurrent
+// use.
 type flows struct {
 	mu      sync.Mutex
 	byState map[string]flow
@@ -26,9 +27,11 @@ type flows struct {
 func (f *flows) add(state string, x flow) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if f.byState == nil {
 		f.byState = make(map[string]flow)
 	}
+
 	oldest := ""
 	for s, y := range f.byState {
 		switch {
@@ -38,9 +41,11 @@ func (f *flows) add(state string, x flow) {
 			oldest = s
 		}
 	}
+
 	if len(f.byState) >= flowsMax {
 		delete(f.byState, oldest)
 	}
+
 	f.byState[state] = x
 }
 

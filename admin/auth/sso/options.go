@@ -52,6 +52,7 @@ func (o *Options) applyDefaults() error {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
+
 	errs := []error{checkURL("issuer", o.Issuer)}
 	if o.RedirectURL != "" {
 		errs = append(errs, checkURL("redirect URL", o.RedirectURL))
@@ -59,6 +60,7 @@ func (o *Options) applyDefaults() error {
 	if o.ClientID == "" || o.HTTP == nil {
 		errs = append(errs, errors.New("no client ID"))
 	}
+
 	groups := 0
 	for r, list := range o.Roles {
 		if !r.May(auth.Viewer) {
@@ -66,6 +68,7 @@ func (o *Options) applyDefaults() error {
 		}
 		groups += len(list)
 	}
+
 	if groups == 0 {
 		errs = append(errs, errors.New("no group has a role, so nobody could log in"))
 	}
@@ -103,7 +106,8 @@ func (o *Options) roleOf(groups []string) (role auth.Role) {
 	return role
 }
 
-// cleanName makes a name from the identity provider safe for logs and pages, and distinct from the names of local users.
+// cleanName makes a name from the identity provider safe for logs and pages, and distinct from the
+// names of local users.
 func cleanName(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if r <= ' ' || r == 0x7f || r > 0xffff || r == 0xfffd || r >= 0x80 && r < 0xa0 || r >= 0x200b && r <= 0x202e || r >= 0x2060 && r <= 0x206f {

@@ -34,11 +34,12 @@ type Provider struct {
 	failed    time.Time
 }
 
-// discoveryPause is the delay before a failed discovery is retried. Anybody can start a login, and logins wait for discovery one at
-// a time.
+// discoveryPause is the delay before a failed discovery is retried. Anybody can start a login, and
+// logins wait for discovery one at a time.
 const discoveryPause = 5 * time.Second
 
-// New returns a Provider. Discovery is deferred to the first login, so that Weir can start while the identity provider is down.
+// New returns a Provider. Discovery is deferred to the first login, so that Weir can start while
+// the identity provider is down.
 func New(o Options) (*Provider, error) {
 	if err := o.applyDefaults(); err != nil {
 		return nil, err
@@ -49,16 +50,19 @@ func New(o Options) (*Provider, error) {
 // Name returns the display name of the identity provider.
 func (p *Provider) Name() string { return p.opt.Name }
 
-// metadata discovers the identity provider's endpoints and keys, and caches them after the first success.
+// metadata discovers the identity provider's endpoints and keys, and caches them after the first
+// success.
 func (p *Provider) metadata(ctx context.Context) (*oidc.Provider, error) {
 	p.discovery.Lock()
 	defer p.discovery.Unlock()
+
 	if p.known != nil {
 		return p.known, nil
 	}
 	if p.failure != nil && p.opt.Now().Sub(p.failed) < discoveryPause {
 		return nil, p.failure
 	}
+
 	// The keys are fetched again with this context's client, long after this request.
 	known, err := oidc.NewProvider(oidc.ClientContext(context.WithoutCancel(ctx), p.opt.HTTP), p.opt.Issuer)
 	if err != nil {
@@ -66,12 +70,19 @@ func (p *Provider) metadata(ctx context.Context) (*oidc.Provider, error) {
 			"log in with a name and password, or check the identity provider")
 		return nil, p.failure
 	}
+
 	p.known = known
 	return known, nil
 }
 
 func (p *Provider) client(known *oidc.Provider, redirect string) *oauth2.Config {
-	return &oauth2.Config{ClientID: p.opt.ClientID, ClientSecret: p.opt.ClientSecret, Endpoint: known.Endpoint(), RedirectURL: redirect, Scopes: p.opt.Scopes}
+	return &oauth2.Config{
+		ClientID:     p.opt.ClientID,
+		ClientSecret: p.opt.ClientSecret,
+		Endpoint:     known.Endpoint(),
+		RedirectURL:  redirect,
+		Scopes:       p.opt.Scopes,
+	}
 }
 
 // Begin sends the browser to the provider. next is where it goes after the login.
@@ -80,7 +91,15 @@ func (p *Provider) Begin(w http.ResponseWriter, r *http.Request, next string) er
 	if err != nil {
 		return err
 	}
-	x := flow{nonce: rand.Text(), verifier: oauth2.GenerateVerifier(), next: next, redirect: p.redirect(r), at: p.opt.Now()}
+
+	x := flow{
+		nonce:    rand.Text(),
+		verifier: oauth2.GenerateVerifier(),
+		next:     next,
+		redirect: p.redirect(r),
+		at:       p.opt.Now(),
+	}
+
 	state := rand.Text()
 	p.flows.add(state, x)
 	http.SetCookie(w, stateCookie(r, state))
@@ -88,7 +107,8 @@ func (p *Provider) Begin(w http.ResponseWriter, r *http.Request, next string) er
 	return nil
 }
 
-// redirect returns the configured callback URL, or else derives it from the request's Host, which the guard has checked.
+// redirect returns the configured callback URL, or else derives it from the request's Host, which
+// the guard has checked.
 func (p *Provider) redirect(r *http.Request) string {
 	if p.opt.RedirectURL != "" {
 		return p.opt.RedirectURL
@@ -100,11 +120,19 @@ func (p *Provider) redirect(r *http.Request) string {
 	return scheme + r.Host + CallbackPath
 }
 
-// stateCookie binds a login to the browser that started it. An empty state clears the cookie. It cannot be SameSite=Strict, because
-// it must be sent with a redirect from another site.
+// stateCookie binds a login to the browser that started it. An empty state clears the cookie. It
+// cannot be SameSite=Strict, because it must be sent with a redirect from another site.
 func stateCookie(r *http.Request, state string) *http.Cookie {
-	c := &http.Cookie{Name: stateName(r), Value: state, Path: "/", HttpOnly: true, Secure: r.TLS != nil,
-		SameSite: http.SameSiteLaxMode, MaxAge: int(flowLife.Seconds())}
+	c := &http.Cookie{
+		Name:     stateName(r),
+		Value:    state,
+		Path:     "/",
+		HttpOnly: true,
+		Secure:   r.TLS != nil,
+		SameSite: http.SameSiteLaxMode,
+		MaxAge:   int(flowLife.Seconds()),
+	}
+
 	if state == "" {
 		c.MaxAge = -1
 	}
@@ -113,8 +141,8 @@ func stateCookie(r *http.Request, state string) *http.Cookie {
 
 func stateName(r *http.Request) string { return login.CookieName(r) + "-login" }
 
-// Finish completes a login and returns the user and the page to continue to. It returns api.ErrUnauthorized if the login failed, and
-// api.ErrForbidden if the user has no role.
+// Finish completes a login and returns the user and the page to continue to. It returns
+// api.ErrUnauthorized if the login failed, and api.ErrForbidden if the user has no role.
 func (p *Provider) Finish(w http.ResponseWriter, r *http.Request) (name string, role auth.Role, next string, err error) {
 	http.SetCookie(w, stateCookie(r, ""))
 	q := r.URL.Query()
@@ -123,6 +151,7 @@ func (p *Provider) Finish(w http.ResponseWriter, r *http.Request) (name string, 
 	if err != nil || state == "" || subtle.ConstantTimeCompare([]byte(k.Value), []byte(state)) != 1 {
 		return "", "", "", again("this login was not started in this browser")
 	}
+
 	x, ok := p.flows.take(state, p.opt.Now())
 	if !ok {
 		return "", "", "", again("this login has expired or was already completed")
@@ -133,15 +162,18 @@ func (p *Provider) Finish(w http.ResponseWriter, r *http.Request) (name string, 
 	if iss := q.Get("iss"); iss != "" && iss != p.opt.Issuer { // RFC 9207
 		return "", "", "", again(fmt.Sprintf("the response comes from %.200q", iss))
 	}
+
 	c, err := p.exchange(r.Context(), x, q.Get("code"))
 	if err != nil {
 		return "", "", "", err
 	}
+
 	role = p.opt.roleOf(c.groups)
 	if role == "" {
 		return "", "", "", api.Advise(fmt.Errorf("%w: %s is in no group that may log in here", api.ErrForbidden, c.name),
 			"an administrator can give a group a role with the setting oidc.roles")
 	}
+
 	return c.name, role, x.next, nil
 }
 
@@ -161,12 +193,14 @@ func (p *Provider) exchange(ctx context.Context, x flow, code string) (claims, e
 	if err != nil {
 		return claims{}, err
 	}
+
 	ctx = oidc.ClientContext(ctx, p.opt.HTTP)
 	conf := p.client(known, x.redirect)
 	token, err := conf.Exchange(ctx, code, oauth2.VerifierOption(x.verifier))
 	if err != nil {
 		return claims{}, fmt.Errorf("%w: %s has rejected the authorization code: %w", api.ErrUnauthorized, p.opt.Name, err)
 	}
+
 	raw, _ := token.Extra("id_token").(string)
 	id, err := known.Verifier(&oidc.Config{ClientID: p.opt.ClientID, Now: p.opt.Now}).Verify(ctx, raw)
 	if err != nil {
@@ -175,15 +209,18 @@ func (p *Provider) exchange(ctx context.Context, x flow, code string) (claims, e
 	if subtle.ConstantTimeCompare([]byte(id.Nonce), []byte(x.nonce)) != 1 {
 		return claims{}, fmt.Errorf("%w: the identity belongs to another login", api.ErrUnauthorized)
 	}
+
 	all := make(map[string]json.RawMessage)
 	if err := id.Claims(&all); err != nil {
 		return claims{}, fmt.Errorf("%w: the identity is not valid: %w", api.ErrUnauthorized, err)
 	}
+
 	if all[p.opt.GroupsClaim] == nil || all[p.opt.NameClaim] == nil {
 		if err := p.addUserInfo(ctx, known, conf.TokenSource(ctx, token), id.Subject, all); err != nil {
 			return claims{}, err
 		}
 	}
+
 	return p.read(all, id.Subject), nil
 }
 
@@ -192,29 +229,35 @@ func (p *Provider) addUserInfo(ctx context.Context, known *oidc.Provider, source
 	if known.UserInfoEndpoint() == "" {
 		return nil
 	}
+
 	info, err := known.UserInfo(ctx, source)
 	if err != nil {
 		return fmt.Errorf("%w: the user information from %s cannot be read: %w", api.ErrUnauthorized, p.opt.Name, err)
 	}
+
 	more := make(map[string]json.RawMessage)
 	if err := info.Claims(&more); err != nil || info.Subject != subject { // OpenID Connect Core 1.0 section 5.3.2
 		return fmt.Errorf("%w: %s returned data about another user", api.ErrUnauthorized, p.opt.Name)
 	}
+
 	for k, v := range more {
 		if all[k] == nil {
 			all[k] = v
 		}
 	}
+
 	return nil
 }
 
-// read extracts the name and groups from the claims. The groups claim may be a list or a single string.
+// read extracts the name and groups from the claims. The groups claim may be a list or a single
+// string.
 func (p *Provider) read(all map[string]json.RawMessage, subject string) claims {
 	var name, one string
 	var c claims
 	if json.Unmarshal(all[p.opt.NameClaim], &name) != nil || name == "" {
 		name = subject
 	}
+
 	c.name = cleanName(name)
 	if json.Unmarshal(all[p.opt.GroupsClaim], &c.groups) != nil {
 		c.groups = nil
@@ -222,5 +265,6 @@ func (p *Provider) read(all map[string]json.RawMessage, subject string) claims {
 			c.groups = []string{one}
 		}
 	}
+
 	return c
 }

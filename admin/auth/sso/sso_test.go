@@ -13,11 +13,18 @@ import (
 
 func TestOptions(t *testing.T) {
 	good := func() Options {
-		return Options{Issuer: "https://id.example", ClientID: "weir", HTTP: http.DefaultClient, Roles: map[auth.Role][]string{auth.Viewer: {"staff"}}}
+		return Options{
+			Issuer:   "https://id.example",
+			ClientID: "weir",
+			HTTP:     http.DefaultClient,
+			Roles:    map[auth.Role][]string{auth.Viewer: {"staff"}},
+		}
 	}
+
 	if o := good(); o.applyDefaults() != nil || o.GroupsClaim != "groups" || o.NameClaim != "preferred_username" || len(o.Scopes) != 3 {
 		t.Errorf("%+v", o)
 	}
+
 	for name, spoil := range map[string]func(*Options){
 		"clear text":        func(o *Options) { o.Issuer = "http://id.example" },
 		"no URL":            func(o *Options) { o.Issuer = "id" },
@@ -33,6 +40,7 @@ func TestOptions(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
+
 	o := good()
 	if o.Issuer = "http://127.0.0.1:8080"; o.applyDefaults() != nil {
 		t.Error("loopback: refused")
@@ -69,13 +77,16 @@ func TestFlows(t *testing.T) {
 	if _, ok := f.take("a", now); ok {
 		t.Error("it can be finished twice")
 	}
+
 	f.add("b", flow{at: now})
 	if _, ok := f.take("b", now.Add(flowLife+time.Second)); ok {
 		t.Error("it can be finished too late")
 	}
+
 	for i := range 3 * flowsMax {
 		f.add(fmt.Sprint(i), flow{at: now.Add(time.Duration(i))})
 	}
+
 	if len(f.byState) > flowsMax {
 		t.Errorf("%d logins are kept", len(f.byState))
 	}

@@ -16,8 +16,8 @@ var ErrSchedule = errors.New("invalid bandwidth limit")
 // Unlimited is the rate of a link without a limit.
 const Unlimited Rate = 0
 
-// RateMin is the lowest allowed limit. At a lower rate, a single write to a connection would outlast the peer's
-// timeout.
+// RateMin is the lowest allowed limit. At a lower rate, a single write to a connection would
+// outlast the peer's timeout.
 const RateMin Rate = 512_000
 
 // Rate is in bits per second.
@@ -38,12 +38,14 @@ func (r Rate) String() string {
 	return fmt.Sprintf("%dbit", int64(r))
 }
 
-// ParseRate parses a rate such as 20Mbit, 1.5Gbit or 800kbit, with an optional "/s", or the word "unlimited".
+// ParseRate parses a rate such as 20Mbit, 1.5Gbit or 800kbit, with an optional "/s", or the word
+// "unlimited".
 func ParseRate(s string) (Rate, error) {
 	low := strings.TrimSuffix(strings.ToLower(s), "/s")
 	if low == "unlimited" {
 		return Unlimited, nil
 	}
+
 	for _, u := range []struct {
 		suffix string
 		bits   float64
@@ -52,6 +54,7 @@ func ParseRate(s string) (Rate, error) {
 		if !ok {
 			continue
 		}
+
 		n, err := strconv.ParseFloat(number, 64)
 		if err != nil || !(n > 0 && n*u.bits <= 1e15) {
 			break
@@ -61,6 +64,7 @@ func ParseRate(s string) (Rate, error) {
 		}
 		return 0, fmt.Errorf("%w: %s is below the smallest limit, %s", ErrSchedule, s, RateMin)
 	}
+
 	return 0, fmt.Errorf("%w: %q is not a rate such as 20Mbit, 1.5Gbit, 800kbit or unlimited", ErrSchedule, s)
 }
 
@@ -79,19 +83,22 @@ type Schedule struct {
 	rules []rule
 }
 
-// Parse parses rules separated by semicolons. Each rule has an optional time range, optional weekdays and a rate. The
-// first matching rule applies, and without a match the link is unlimited. The last rule may start with "else". zone is
-// an IANA time zone name, or "" for the local zone. For example:
+// Parse parses rules separated by semicolons. Each rule has an optional time range, optional
+// weekdays and a rate. The first matching rule applies, and without a match the link is unlimited.
+// The last rule may start with "else". zone is an IANA time zone name, or "" for the local zone.
+// For example:
 //
 //	08:00-18:00 mon-fri 20Mbit; 22:00-06:00 unlimited; else 100Mbit
 func Parse(text, zone string) (*Schedule, error) {
 	if zone == "" {
 		zone = "Local"
 	}
+
 	loc, err := time.LoadLocation(zone)
 	if err != nil {
 		return nil, fmt.Errorf("%w: time zone: %w", ErrSchedule, err)
 	}
+
 	s := &Schedule{text: strings.TrimSpace(text), zone: loc}
 	for part := range strings.SplitSeq(text, ";") {
 		words := strings.Fields(part)
@@ -104,19 +111,21 @@ func Parse(text, zone string) (*Schedule, error) {
 		}
 		s.rules = append(s.rules, r)
 	}
+
 	if len(s.rules) == 0 {
 		return nil, fmt.Errorf("%w: it is empty; for no limit, write unlimited", ErrSchedule)
 	}
 	return s, nil
 }
 
-// CheckReachable returns ErrSchedule if a rule can never apply, because earlier rules cover all its times. Parse accepts such a
-// schedule, so that a stored one does not stop a gateway from starting. A final "else" after rules that add up to the whole week
-// is harmless, and is accepted.
+// CheckReachable returns ErrSchedule if a rule can never apply, because earlier rules cover all its
+// times. Parse accepts such a schedule, so that a stored one does not stop a gateway from starting.
+// A final "else" after rules that add up to the whole week is harmless, and is accepted.
 func (s *Schedule) CheckReachable() error {
 	if s == nil {
 		return nil
 	}
+
 	applies, used := make([]bool, len(s.rules)), 0
 	for m := range 7 * 24 * 60 {
 		i := slices.IndexFunc(s.rules, func(r rule) bool { return r.fits(time.Weekday(m/(24*60)), m%(24*60)) })
@@ -124,11 +133,13 @@ func (s *Schedule) CheckReachable() error {
 			applies[i], used = true, used+1
 		}
 	}
+
 	isElse := func(r rule) bool { return strings.HasPrefix(strings.ToLower(r.text), "else ") }
 	i := slices.Index(applies, false)
 	if i < 0 || i == len(s.rules)-1 && used > 1 && slices.IndexFunc(s.rules, isElse) == i {
 		return nil
 	}
+
 	return fmt.Errorf("%w: the rule %q never applies, because the first rule that matches counts; move it to the front, or remove it",
 		ErrSchedule, s.rules[i].text)
 }
@@ -141,10 +152,12 @@ func parseRule(words []string) (rule, error) {
 	if r.rate, err = ParseRate(words[last]); err != nil {
 		return r, err
 	}
+
 	words = words[:last]
 	if len(words) == 1 && strings.EqualFold(words[0], "else") {
 		return r, nil
 	}
+
 	timed, dayed := false, false
 	for _, w := range words {
 		switch from, to, ok := strings.Cut(w, "-"); {
@@ -162,6 +175,7 @@ func parseRule(words []string) (rule, error) {
 			return r, fmt.Errorf("%w: %q in %q; a rule has the form 08:00-18:00 mon-fri 20Mbit", ErrSchedule, w, strings.Join(words, " "))
 		}
 	}
+
 	return r, nil
 }
 
@@ -190,7 +204,8 @@ func minute(s string) (int, error) {
 
 var dayNames = [7]string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 
-// parseDays parses weekdays such as "mon-fri", "sat,sun" or "mon,wed-fri". A range may wrap around the end of the week.
+// parseDays parses weekdays such as "mon-fri", "sat,sun" or "mon,wed-fri". A range may wrap around
+// the end of the week.
 func parseDays(s string) (days [7]bool, err error) {
 	for part := range strings.SplitSeq(s, ",") {
 		first, last, ok := strings.Cut(part, "-")
@@ -205,6 +220,7 @@ func parseDays(s string) (days [7]bool, err error) {
 			a = (a + 1) % 7
 		}
 	}
+
 	return days, nil
 }
 
@@ -217,8 +233,8 @@ func dayOf(s string) int {
 	return -1
 }
 
-// fits reports whether the rule matches minute m of day d. A range across midnight belongs to the day on which it
-// starts.
+// fits reports whether the rule matches minute m of day d. A range across midnight belongs to the
+// day on which it starts.
 func (r rule) fits(d time.Weekday, m int) bool {
 	if r.from < r.to {
 		return r.days[d] && r.from <= m && m < r.to
@@ -240,7 +256,8 @@ func (s *Schedule) At(t time.Time) Rate {
 	return Unlimited
 }
 
-// Next returns the first time after t at which the limit changes, or the zero time if there is none within eight days.
+// Next returns the first time after t at which the limit changes, or the zero time if there is none
+// within eight days.
 func (s *Schedule) Next(t time.Time) time.Time {
 	now := s.At(t)
 	for m := t.Truncate(time.Minute).Add(time.Minute); m.Before(t.Add(8 * 24 * time.Hour)); m = m.Add(time.Minute) {
@@ -259,7 +276,8 @@ func (s *Schedule) String() string {
 	return s.text
 }
 
-// Zone returns the name of the time zone. For the local zone, it gives the abbreviation and UTC offset at t.
+// Zone returns the name of the time zone. For the local zone, it gives the abbreviation and UTC
+// offset at t.
 func (s *Schedule) Zone(t time.Time) string {
 	if s == nil || s.zone == nil {
 		return ""

@@ -46,6 +46,7 @@ func TestSchedule(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		now := at(t, "Europe/Vienna", tc.when)
 		next := ""
 		if n := s.Next(now); !n.IsZero() {
@@ -55,6 +56,7 @@ func TestSchedule(t *testing.T) {
 			t.Errorf("%q at %s: %s until %q, want %s until %q", tc.text, tc.when, got, next, tc.want, tc.next)
 		}
 	}
+
 	var none *Schedule
 	if none.At(time.Now()) != Unlimited || !none.Next(time.Now()).IsZero() {
 		t.Error("no schedule limits")
@@ -99,6 +101,7 @@ func FuzzParse(f *testing.F) {
 	for _, text := range []string{"08:00-18:00 mon-fri 20Mbit; else unlimited", "22:00-06:00 1Gbit", "sat,sun-tue 800kbit/s;;"} {
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := Parse(text, "UTC")
 		if err != nil {

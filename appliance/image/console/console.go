@@ -80,15 +80,18 @@ var actions = []action{
 func (c *Console) Serve(ctx context.Context) error {
 	c.lines = bufio.NewScanner(c.In)
 	c.lines.Buffer(nil, lineBytesMax)
+
 	for {
 		line, err := c.awaitCommand(ctx)
 		if err != nil {
 			return err
 		}
+
 		c.lastMessage = ""
 		if line == "" {
 			continue
 		}
+
 		done := false
 		for _, a := range actions {
 			if a.key != line {
@@ -101,6 +104,7 @@ func (c *Console) Serve(ctx context.Context) error {
 				c.say("not done: %v", err)
 			}
 		}
+
 		if !done {
 			c.say("%q is not one of the letters above", line)
 		}

@@ -91,9 +91,16 @@ func TestConsole(t *testing.T) {
 		did   []string
 		says  []string
 	}{
-		"free space": {typed: "f\nweb\nno\nf\ndb\nyes\n", did: []string{"thin db"}, says: []string{"of which 4 are locked"}},
-		"refused rollback": {typed: "b\n", on: fake{env: slots.Env{Current: "2", Previous: "1"}, noRollback: errors.New("it cannot open the data")},
-			says: []string{"not done: it cannot open the data"}},
+		"free space": {
+			typed: "f\nweb\nno\nf\ndb\nyes\n",
+			did:   []string{"thin db"},
+			says:  []string{"of which 4 are locked"},
+		},
+		"refused rollback": {
+			typed: "b\n",
+			on:    fake{env: slots.Env{Current: "2", Previous: "1"}, noRollback: errors.New("it cannot open the data")},
+			says:  []string{"not done: it cannot open the data"},
+		},
 		"nothing":        {"\n\n", fake{unset: "attach boot settings"}, nil, []string{"not set up yet", "set up a trial", "address 10.0.2.15"}},
 		"no such letter": {"x\n", fake{}, nil, []string{`"x" is not one of the letters`}},
 		"set up by DHCP": {"s\nyes\ngw\n\n", fake{unset: "why"}, []string{"systemctl stop weir-welcome.service", "start up"}, []string{"vdb: empty", "set up as up"}},
@@ -122,19 +129,26 @@ func TestConsole(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := x.on
 			var out bytes.Buffer
-			c := &Console{In: strings.NewReader(x.typed), Out: &out, Machine: &f, Versions: &f,
+			c := &Console{
+				In:        strings.NewReader(x.typed),
+				Out:       &out,
+				Machine:   &f,
+				Versions:  &f,
 				HideInput: func() func() { return func() {} },
 				Update:    func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("")), nil },
 				Run: func(_ context.Context, args ...string) error {
 					f.did = append(f.did, strings.Join(args, " "))
 					return nil
-				}}
+				},
+			}
+
 			if err := c.Serve(t.Context()); !errors.Is(err, io.EOF) {
 				t.Errorf("ended with %v", err)
 			}
 			if !slices.Equal(f.did, x.did) {
 				t.Errorf("did %q, want %q", f.did, x.did)
 			}
+
 			for _, want := range x.says {
 				if !strings.Contains(out.String(), want) {
 					t.Errorf("no %q in\n%s", want, out.String())
@@ -147,11 +161,18 @@ func TestConsole(t *testing.T) {
 // The appliance is set up with the typed answers.
 func TestAnswers(t *testing.T) {
 	f := &fake{unset: "why"}
-	c := &Console{In: strings.NewReader("s\nyes\ngw\n10.0.0.5/24\n10.0.0.1\n10.0.0.1 10.0.0.2\n"), Out: io.Discard, Machine: f, Versions: f,
-		Run: func(context.Context, ...string) error { return nil }}
+	c := &Console{
+		In:       strings.NewReader("s\nyes\ngw\n10.0.0.5/24\n10.0.0.1\n10.0.0.1 10.0.0.2\n"),
+		Out:      io.Discard,
+		Machine:  f,
+		Versions: f,
+		Run:      func(context.Context, ...string) error { return nil },
+	}
+
 	if err := c.Serve(t.Context()); !errors.Is(err, io.EOF) {
 		t.Fatal(err)
 	}
+
 	g := f.got
 	if g.Hostname != "gw" || !g.FormatDataDisk || g.Cards[0].Address != "10.0.0.5/24" || g.Cards[0].Gateway != "10.0.0.1" || len(g.Cards[0].DNS) != 2 {
 		t.Errorf("set up with %+v", g)
@@ -165,15 +186,31 @@ func TestAnswers(t *testing.T) {
 func TestScreen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		long := strings.Repeat("a \x1b[2J long\ncause "+strings.Repeat("x", 90), 20)
-		service := firstboot.ServiceStatus{Name: "gateway", State: "failed", Reason: long, URL: "https://10.0.0.5:8480/", NoUsers: true}
+		service := firstboot.ServiceStatus{
+			Name:    "gateway",
+			State:   "failed",
+			Reason:  long,
+			URL:     "https://10.0.0.5:8480/",
+			NoUsers: true,
+		}
+
 		start := time.Now()
-		f := &fake{env: slots.Env{Previous: "0"}, status: func() firstboot.Status {
-			if time.Since(start) == 0 {
-				return firstboot.Status{}
-			}
-			return firstboot.Status{Configured: true, LastError: long, Fingerprint: strings.Repeat("f", 64),
-				Cards: slices.Repeat([]api.NetworkCard{{Current: []string{"10.0.0.5"}}}, 40), Services: []firstboot.ServiceStatus{service, service}}
-		}}
+		f := &fake{
+			env: slots.Env{Previous: "0"},
+			status: func() firstboot.Status {
+				if time.Since(start) == 0 {
+					return firstboot.Status{}
+				}
+				return firstboot.Status{
+					Configured:  true,
+					LastError:   long,
+					Fingerprint: strings.Repeat("f", 64),
+					Cards:       slices.Repeat([]api.NetworkCard{{Current: []string{"10.0.0.5"}}}, 40),
+					Services:    []firstboot.ServiceStatus{service, service},
+				}
+			},
+		}
+
 		in, keyboard := io.Pipe()
 		time.AfterFunc(4*refreshInterval, func() { keyboard.Close() })
 		var out bytes.Buffer
@@ -181,15 +218,18 @@ func TestScreen(t *testing.T) {
 		if err := c.Serve(t.Context()); !errors.Is(err, io.EOF) {
 			t.Fatal(err)
 		}
+
 		screens := strings.Split(out.String(), clearScreen)[1:]
 		if len(screens) != 2 || !strings.Contains(screens[0], "has no address") {
 			t.Fatalf("screens %q", screens)
 		}
+
 		for _, want := range []string{"address 10.0.0.5", "gateway: failed, https://10.0.0.5:8480/", "last error: a", "type w"} {
 			if !strings.Contains(screens[1], want) {
 				t.Errorf("no %q in\n%s", want, screens[1])
 			}
 		}
+
 		rows := strings.Split(screens[1], "\n")
 		if len(rows) > 25 || slices.ContainsFunc(rows, func(row string) bool { return len(row) >= 80 || strings.Contains(row, "\x1b") }) {
 			t.Errorf("%d rows do not fit:\n%s", len(rows), screens[1])

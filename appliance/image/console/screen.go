@@ -46,14 +46,17 @@ func wrap(text string, rows int) string {
 		if rows == 0 {
 			return b.String() + indent + string(rest[:width-3]) + "...\n"
 		}
+
 		end := width
 		for end > 0 && rest[end] != ' ' {
 			end--
 		}
+
 		end = cmp.Or(end, width)
 		b.WriteString(indent + string(rest[:end]) + "\n")
 		rest = []rune(strings.TrimSpace(string(rest[end:])))
 	}
+
 	return b.String()
 }
 
@@ -62,23 +65,28 @@ func (c *Console) page(s firstboot.Status) string {
 	var b strings.Builder
 	line := func(rows int, text string) { b.WriteString(wrap(text, rows)) }
 	b.WriteString("Weir appliance " + c.Versions.Running())
+
 	versions, _ := c.Versions.Env()                                       // a rollback reports the error
 	if c.Versions.OnTrial() && versions.Current != c.Versions.Running() { // a confirmed version is the current one
 		b.WriteString(", on trial")
 	}
+
 	b.WriteString("\n")
 	if versions.Previous != "" {
 		line(1, "previous version: "+versions.Previous)
 	}
+
 	var addresses []string
 	for _, card := range s.Cards {
 		addresses = append(addresses, card.Current...)
 	}
+
 	if len(addresses) == 0 {
 		line(cardRows, s.Hostname+" has no address; connect it to a network with DHCP, or type n")
 	} else {
 		line(cardRows, s.Hostname+", address "+strings.Join(addresses, " "))
 	}
+
 	switch {
 	case s.Configured:
 	case s.HasSettings:
@@ -88,16 +96,20 @@ func (c *Console) page(s firstboot.Status) string {
 	default:
 		line(1, "not set up yet; open this link in a browser")
 	}
+
 	for _, link := range s.SetupLinks[:min(len(s.SetupLinks), cardRows)] {
 		line(2, "set up at "+link)
 	}
+
 	if len(s.SetupLinks) > 0 {
 		line(1, "the browser will warn about the certificate; accept it if it is this one")
 	}
+
 	for _, service := range s.Services {
 		line(1, strings.TrimSuffix(fmt.Sprintf("%s: %s, %s", service.Name, service.State, service.URL), ", "))
 		line(reasonRows, service.Reason)
 	}
+
 	if s.Fingerprint != "" {
 		line(2, "certificate SHA-256 "+s.Fingerprint)
 	}
@@ -125,10 +137,12 @@ func menu(configured, canRollBack bool) string {
 		}
 		b.WriteString("  [" + a.key + "] " + a.text)
 	}
+
 	return b.String() + "\n"
 }
 
-// show prints the page and the prompt. A screen also repeats the result of the last command, which clearing it removes.
+// show prints the page and the prompt. A screen also repeats the result of the last command, which
+// clearing it removes.
 func (c *Console) show(s firstboot.Status) {
 	if c.IsScreen {
 		fmt.Fprint(c.Out, clearScreen+c.page(s)+wrap(c.lastMessage, noticeRows)+prompt)
@@ -137,7 +151,8 @@ func (c *Console) show(s firstboot.Status) {
 	}
 }
 
-// essence returns the text whose change is shown at once. A serial port ignores the reasons, whose figures change all the time.
+// essence returns the text whose change is shown at once. A serial port ignores the reasons, whose
+// figures change all the time.
 func (c *Console) essence(s firstboot.Status) string {
 	if !c.IsScreen {
 		s.Services = slices.Clone(s.Services)

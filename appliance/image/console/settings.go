@@ -18,30 +18,36 @@ func (c *Console) setUp(ctx context.Context) error {
 	if status.Configured {
 		return c.repeatSetup(ctx)
 	}
+
 	c.say("This sets up a trial, with both sites on this appliance.\nFor the other roles, open the link in a browser.")
 	for _, d := range c.Machine.Disks() {
 		c.say("  %s: %s", d.Name, cmp.Or(d.Reason, "empty"))
 	}
+
 	s := c.Machine.TrialSettings()
 	var err error
 	s.FormatDataDisk, err = c.confirm("Format the empty disk as data disk?")
 	if err != nil {
 		return err
 	}
+
 	s.Hostname, err = c.ask("Name of this machine: ")
 	if err != nil {
 		return err
 	}
+
 	s.Cards = status.Cards
 	if len(s.Cards) > 0 {
 		if err := c.askAddress(&s.Cards[0]); err != nil {
 			return err
 		}
 	}
+
 	roles, err := c.Machine.Configure(ctx, s)
 	if err != nil {
 		return err
 	}
+
 	c.say("set up as %s", strings.Join(roles, " and "))
 	return errors.Join(c.Run(ctx, "systemctl", "stop", firstboot.WelcomeUnit), c.Machine.Start(ctx, roles))
 }
@@ -61,10 +67,12 @@ func (c *Console) askAddress(card *api.NetworkCard) error {
 	if err != nil || address == "" {
 		return err
 	}
+
 	card.Gateway, err = c.ask("Gateway: ")
 	if err != nil {
 		return err
 	}
+
 	dns, err := c.ask("DNS servers, separated by spaces: ")
 	card.DNS = strings.Fields(dns)
 	return err
@@ -80,14 +88,17 @@ func (c *Console) network(ctx context.Context) error {
 	if err := c.askAddress(card); err != nil {
 		return err
 	}
+
 	mtu, err := c.ask("MTU; empty for the default: ")
 	if err != nil {
 		return err
 	}
+
 	card.MTU = firstboot.ParseMTU(mtu)
 	if err := c.Machine.ReplaceNetwork(ctx, cards); err != nil {
 		return err
 	}
+
 	c.say("the network is configured")
 	return nil
 }
@@ -96,16 +107,19 @@ func (c *Console) chooseCard(cards []api.NetworkCard) (*api.NetworkCard, error) 
 	for _, card := range cards {
 		c.say("  %s (%s): %s", card.Name, card.MAC, cmp.Or(card.Address, "DHCP"))
 	}
+
 	switch len(cards) {
 	case 0:
 		return nil, errors.New("the appliance has no supported network card")
 	case 1:
 		return &cards[0], nil
 	}
+
 	name, err := c.ask("Network card: ")
 	if err != nil {
 		return nil, err
 	}
+
 	i := slices.IndexFunc(cards, func(card api.NetworkCard) bool { return card.Name == name })
 	if i < 0 {
 		return nil, fmt.Errorf("there is no network card %q", name)
@@ -118,12 +132,15 @@ func (c *Console) resetPassword(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	user = cmp.Or(user, firstboot.AdminUser)
 	defer c.HideInput()()
+
 	password, err := c.askSecret("New password (the keyboard has the US layout): ")
 	if err != nil {
 		return err
 	}
+
 	again, err := c.askSecret("Repeat the password: ")
 	if err != nil {
 		return err
@@ -134,6 +151,7 @@ func (c *Console) resetPassword(ctx context.Context) error {
 	if err := c.Machine.ResetPassword(ctx, user, password); err != nil {
 		return err
 	}
+
 	c.say("%s can log in with the new password", user)
 	return nil
 }

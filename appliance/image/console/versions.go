@@ -17,14 +17,17 @@ func (c *Console) update(ctx context.Context) error {
 			m, err = c.install(ctx, agreed)
 		}
 	}
+
 	if errors.Is(err, slots.ErrOlder) {
 		if agreed.Older, err = c.confirmOverride(err, "It may bring back a fault that has since been fixed.", "older"); err == nil {
 			m, err = c.install(ctx, agreed)
 		}
 	}
+
 	if err != nil {
 		return err
 	}
+
 	c.say("version %s starts now; if it fails to start, the appliance returns to this version", m.Version)
 	return c.Run(ctx, "systemctl", "reboot")
 }
@@ -39,8 +42,8 @@ func (c *Console) install(ctx context.Context, agreed slots.Overrides) (m slots.
 	return m, errors.Join(err, r.Close())
 }
 
-// confirmOverride shows why an update file was refused, and reports whether the user overrides that by typing word. Any other
-// input returns why as the error.
+// confirmOverride shows why an update file was refused, and reports whether the user overrides that
+// by typing word. Any other input returns why as the error.
 func (c *Console) confirmOverride(why error, danger, word string) (bool, error) {
 	c.say("%v", why)
 	line, err := c.ask(danger + " Type " + word + " to install it anyway: ")
@@ -61,10 +64,12 @@ func (c *Console) rollback(ctx context.Context) error {
 	if ok, err := c.confirm("Restart with version %s?", e.Previous); err != nil || !ok {
 		return err
 	}
+
 	to, err := c.Versions.Rollback(ctx)
 	if err != nil {
 		return err
 	}
+
 	c.say("version %s starts now", to)
 	return c.Run(ctx, "systemctl", "reboot")
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/weirstor/weir/raftstore/enroll"
 )
 
-// Activation sets up an appliance from the form or the API, in any number of attempts: Plan and Apply until both succeed, then
-// Finish. It is not safe for concurrent use.
+// Activation sets up an appliance from the form or the API, in any number of attempts: Plan and
+// Apply until both succeed, then Finish. It is not safe for concurrent use.
 type Activation struct {
 	Machine     *Machine
 	Join        setup.JoinFunc
@@ -43,8 +43,9 @@ func (m *Machine) State() api.SetupState {
 	return state
 }
 
-// Apply joins or creates the cluster, starts the roles, sets the admin's password, and only then saves the settings. After an error,
-// no role is running. It deletes no data, and can be repeated after an error or a power cut at any step.
+// Apply joins or creates the cluster, starts the roles, sets the admin's password, and only then
+// saves the settings. After an error, no role is running. It deletes no data, and can be repeated
+// after an error or a power cut at any step.
 func (a *Activation) Apply(ctx context.Context, p *Plan) (api.SetupResult, error) {
 	m := a.Machine
 	unlock, err := m.lock()
@@ -52,9 +53,11 @@ func (a *Activation) Apply(ctx context.Context, p *Plan) (api.SetupResult, error
 		return api.SetupResult{}, err
 	}
 	defer unlock()
+
 	if m.UnconfiguredReason() == "" {
 		return api.SetupResult{}, ErrIsSetUp
 	}
+
 	a.before = networkState{settings: *m.networkSettings(), cards: m.Cards(), temporary: a.temporary}
 	result, err := a.apply(ctx, p)
 	if err != nil {
@@ -62,6 +65,7 @@ func (a *Activation) Apply(ctx context.Context, p *Plan) (api.SetupResult, error
 		m.setLastError(err)
 		return api.SetupResult{}, err
 	}
+
 	return result, m.markConfigured()
 }
 
@@ -70,6 +74,7 @@ func (a *Activation) apply(ctx context.Context, p *Plan) (result api.SetupResult
 	if err := m.useDisk(ctx, p.DataDisk); err != nil {
 		return result, err
 	}
+
 	previous, err := m.previousSettings()
 	if err != nil {
 		return result, err
@@ -77,6 +82,7 @@ func (a *Activation) apply(ctx context.Context, p *Plan) (result api.SetupResult
 	if p.lacksToken() && previous.choice() != p.Role {
 		return result, errNoToken
 	}
+
 	s, err := m.compose(p, previous)
 	if err != nil {
 		return result, err
@@ -90,19 +96,23 @@ func (a *Activation) apply(ctx context.Context, p *Plan) (result api.SetupResult
 	if err := a.switchAddresses(ctx, p); err != nil {
 		return result, err
 	}
+
 	m.awaitTimeServers(ctx, s)
 	result.Hostname = s.Hostname
+
 	for _, role := range s.startOrder() {
 		if err := a.startRole(ctx, p, s, role); err != nil {
 			return result, err
 		}
 	}
+
 	if p.Role == api.ApplianceStandby {
 		result.JoinToken, err = m.finishStandby(ctx, s)
 		if err != nil && previous.choice() != p.Role { // an established cluster may lack its majority at present
 			return result, err
 		}
 	}
+
 	for _, role := range s.startOrder() {
 		console, err := m.openConsole(ctx, p, role)
 		if err != nil {
@@ -110,13 +120,15 @@ func (a *Activation) apply(ctx context.Context, p *Plan) (result api.SetupResult
 		}
 		result.Consoles = append(result.Consoles, console)
 	}
+
 	if err := m.saveSettings(s); err != nil {
 		return result, err
 	}
 	return result, m.saveDataDiskID(ctx)
 }
 
-// previousSettings returns the saved settings, or ones without roles. It keeps unreadable settings under another name.
+// previousSettings returns the saved settings, or ones without roles. It keeps unreadable settings
+// under another name.
 func (m *Machine) previousSettings() (*Settings, error) {
 	s, err := m.savedSettings()
 	if errors.Is(err, ErrSettings) {
@@ -141,7 +153,8 @@ func (a *Activation) startRole(ctx context.Context, p *Plan, s *Settings, role s
 	return m.awaitRoles(ctx, "restart", role)
 }
 
-// finishStandby does what weir setup standby does once the services run, and returns the token for the other site.
+// finishStandby does what weir setup standby does once the services run, and returns the token for
+// the other site.
 func (m *Machine) finishStandby(ctx context.Context, s *Settings) (*api.JoinToken, error) {
 	node, nodeErr := m.member(s, roleProvider)
 	gateway, gatewayErr := m.member(s, roleGateway)
@@ -151,6 +164,7 @@ func (m *Machine) finishStandby(ctx context.Context, s *Settings) (*api.JoinToke
 	if err := setup.PrepareSite(ctx, node.Config.Data, node.Config.Name, gateway.Config.Name); err != nil {
 		return nil, err
 	}
+
 	token, err := setup.GatewayToken(ctx, node.Config.Data, enroll.NewGateways)
 	if err != nil {
 		return nil, err
@@ -165,13 +179,16 @@ func (m *Machine) openConsole(ctx context.Context, p *Plan, role string) (api.Se
 	if err != nil {
 		return console, err
 	}
+
 	page := consoleURL(running, p.origin.name())
 	if p.Moves() {
 		page = consoleURL(running, p.Address)
 	} else if page.Port() == m.Ports.Admin { // the client may use a forwarded port
 		page.Host = p.origin.Host
 	}
+
 	console.URL = page.String()
+
 	err = m.atRole(role, func(daemon *client.Client) error {
 		if err := setPassword(ctx, daemon, AdminUser, p.Password); err != nil || !p.APITokens {
 			return err

@@ -10,8 +10,9 @@ import (
 // poll is the interval between checks for new disks.
 const poll = 100 * time.Millisecond
 
-// awaitDataDisk waits, for at most m.Wait, until the data disk with UUID id appears. If id is empty, any data disk or medium with
-// boot settings will do. The wait is needed because drivers detect disks asynchronously.
+// awaitDataDisk waits, for at most m.Wait, until the data disk with UUID id appears. If id is
+// empty, any data disk or medium with boot settings will do. The wait is needed because drivers
+// detect disks asynchronously.
 func (m *Machine) awaitDataDisk(ctx context.Context, id string) error {
 	for end := time.Now().Add(m.Wait); time.Now().Before(end); {
 		if len(m.dataDisks(id)) > 0 || (id == "" && len(m.labelled(noCloudLabels...)) > 0) {
@@ -24,8 +25,8 @@ func (m *Machine) awaitDataDisk(ctx context.Context, id string) error {
 	return nil
 }
 
-// awaitDisks waits until the set of disks has been stable for m.Quiet. Before that, it is not known whether an empty
-// disk is the only one.
+// awaitDisks waits until the set of disks has been stable for m.Quiet. Before that, it is not known
+// whether an empty disk is the only one.
 func (m *Machine) awaitDisks(ctx context.Context) error {
 	known := m.disks()
 	for since := time.Now(); time.Since(since) < m.Quiet; {

@@ -11,7 +11,8 @@ import (
 // trialSettingsPath holds later boot settings from the boot until ConfirmBootSettings.
 const trialSettingsPath = "run/weir/boot-settings.yaml"
 
-// applyBootSettings checks and applies boot settings. The first ones are saved at once, because their roles may have to wait for other appliances.
+// applyBootSettings checks and applies boot settings. The first ones are saved at once, because
+// their roles may have to wait for other appliances.
 func (m *Machine) applyBootSettings(ctx context.Context, boot *Settings, onTrial bool) error {
 	if err := m.checkRoles(boot); err != nil {
 		return fmt.Errorf("boot settings of instance %q: %w", boot.Instance, err)
@@ -25,6 +26,7 @@ func (m *Machine) applyBootSettings(ctx context.Context, boot *Settings, onTrial
 	if !onTrial {
 		return m.saveSettings(boot)
 	}
+
 	text, err := boot.Encode()
 	if err != nil {
 		return err
@@ -32,31 +34,37 @@ func (m *Machine) applyBootSettings(ctx context.Context, boot *Settings, onTrial
 	return m.writeRunFile(trialSettingsPath, text)
 }
 
-// ConfirmBootSettings waits for the roles of later boot settings, if Setup has applied any. If the roles start, it saves these
-// settings. Otherwise, it starts the roles with the previous settings, and LastError has the cause.
+// ConfirmBootSettings waits for the roles of later boot settings, if Setup has applied any. If the
+// roles start, it saves these settings. Otherwise, it starts the roles with the previous settings,
+// and LastError has the cause.
 func (m *Machine) ConfirmBootSettings(ctx context.Context) error {
 	path := filepath.Join(m.Root, trialSettingsPath)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
+
 	boot, parseErr := Parse(text)
 	kept, keptErr := m.currentSettings()
 	if err := errors.Join(err, parseErr, keptErr); err != nil {
 		return err
 	}
+
 	unlock, err := m.lock()
 	if err != nil {
 		return err
 	}
 	defer unlock()
+
 	failed := m.awaitRoles(ctx, "start", boot.startOrder()...)
 	if failed == nil {
 		failed = m.saveSettings(&boot)
 	}
+
 	if failed != nil && ctx.Err() == nil {
 		err = errors.Join(m.stopRoles(ctx, Roles...), m.apply(ctx, kept), m.reloadNetwork(ctx, &boot, kept), m.Start(ctx, kept.roles()))
 		m.setLastError(withPrevious(fmt.Errorf("boot settings of instance %q: %w", boot.Instance, failed), err))
 	}
+
 	return errors.Join(err, os.Remove(path))
 }

@@ -10,7 +10,12 @@ import (
 // A file of the boot settings is read up to the size limit, and rejected if it is larger.
 func TestReadSmall(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "user-data")
-	for size, fine := range map[int64]bool{0: true, bootFileBytesMax: true, bootFileBytesMax + 1: false, 1 << 40: false} {
+	for size, fine := range map[int64]bool{
+		0:                    true,
+		bootFileBytesMax:     true,
+		bootFileBytesMax + 1: false,
+		1 << 40:              false,
+	} {
 		if err := os.WriteFile(path, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}

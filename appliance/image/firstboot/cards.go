@@ -22,8 +22,8 @@ func (m *Machine) attachedCards() (cards []api.NetworkCard) {
 	return cards
 }
 
-// canonicalMAC returns a hardware address in the notation of the kernel. systemd-networkd ignores some other notations, and then
-// applies the file to every card.
+// canonicalMAC returns a hardware address in the notation of the kernel. systemd-networkd ignores
+// some other notations, and then applies the file to every card.
 func canonicalMAC(text string) string {
 	mac, err := net.ParseMAC(text)
 	if err != nil {
@@ -41,11 +41,13 @@ func isAttached(configuration api.NetworkCard, attached []api.NetworkCard) bool 
 	return slices.ContainsFunc(attached, func(card api.NetworkCard) bool { return selects(configuration, card) })
 }
 
-// bindCards returns the saved configurations with the hardware addresses of the cards to which they apply.
+// bindCards returns the saved configurations with the hardware addresses of the cards to which they
+// apply.
 //
-// The configuration of a card that is gone passes to a card without a configuration: to the one with the same name, or else to the
-// only one. That needs both a name and a hardware address, which the forms save for every card. Boot settings give only one of them, and
-// may have left out a card in order to use DHCP there.
+// The configuration of a card that is gone passes to a card without a configuration: to the one
+// with the same name, or else to the only one. That needs both a name and a hardware address, which
+// the forms save for every card. Boot settings give only one of them, and may have left out a card
+// in order to use DHCP there.
 func (m *Machine) bindCards(saved []api.NetworkCard) []api.NetworkCard {
 	attached := m.attachedCards()
 	bound := slices.Clone(saved)
@@ -59,6 +61,7 @@ func (m *Machine) bindCards(saved []api.NetworkCard) []api.NetworkCard {
 			gone = append(gone, card)
 		}
 	}
+
 	var unmatched []*api.NetworkCard
 	for _, card := range gone {
 		i := slices.IndexFunc(unclaimed, func(a api.NetworkCard) bool { return a.Name == card.Name })
@@ -69,26 +72,30 @@ func (m *Machine) bindCards(saved []api.NetworkCard) []api.NetworkCard {
 		card.MAC = unclaimed[i].MAC
 		unclaimed = slices.Delete(unclaimed, i, i+1)
 	}
+
 	if len(unmatched) == 1 && len(unclaimed) == 1 {
 		unmatched[0].Name = unclaimed[0].Name
 		unmatched[0].MAC = unclaimed[0].MAC
 	}
+
 	return bound
 }
 
-// awaitCards waits a limited time for the cards of the settings. At boot, udev may still be loading their drivers, and a card that
-// is merely late must not lose its configuration to another.
+// awaitCards waits a limited time for the cards of the settings. At boot, udev may still be loading
+// their drivers, and a card that is merely late must not lose its configuration to another.
 func (m *Machine) awaitCards(ctx context.Context, s *Settings) {
 	missing := func(card api.NetworkCard) bool { return !isAttached(card, m.attachedCards()) }
 	if !slices.ContainsFunc(s.Cards, missing) {
 		return
 	}
+
 	_ = m.Run(ctx, "udevadm", "settle", "--timeout=60") // after a timeout, the cards that are present count
 	for end := time.Now().Add(m.Wait); slices.ContainsFunc(s.Cards, missing) && time.Now().Before(end); {
 		if sleep(ctx, poll) != nil {
 			return
 		}
 	}
+
 	for i, card := range m.bindCards(s.Cards) {
 		if former := canonicalMAC(s.Cards[i].MAC); former != card.MAC {
 			m.Say("the network card %s is gone, so %s (%s) gets its settings", former, card.Name, card.MAC)
@@ -110,5 +117,6 @@ func (m *Machine) cardErrors(s *Settings) (texts []string) {
 		texts = append(texts, fmt.Sprintf("there is no network card %s, so %s; attach the card, or save the network settings again",
 			cmp.Or(card.MAC, card.Name), unused))
 	}
+
 	return texts
 }

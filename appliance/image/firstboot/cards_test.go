@@ -20,7 +20,8 @@ func (b *bench) attachCards(t *testing.T, macs ...string) {
 	}
 }
 
-// wantAddresses checks the static address of each card, both on the pages and in the files of systemd-networkd.
+// wantAddresses checks the static address of each card, both on the pages and in the files of
+// systemd-networkd.
 func (b *bench) wantAddresses(t *testing.T, want ...string) {
 	t.Helper()
 	var shown []string
@@ -34,6 +35,7 @@ func (b *bench) wantAddresses(t *testing.T, want ...string) {
 			t.Errorf("%s is shown with DHCP, but has the file %s", card.Name, unit)
 		}
 	}
+
 	if !slices.Equal(shown, want) {
 		t.Errorf("the cards have the addresses %q, want %q", shown, want)
 	}
@@ -45,6 +47,7 @@ func TestReplacedCards(t *testing.T) {
 		new0, new1    = "00:15:5d:00:00:0a", "00:15:5d:00:00:0b"
 		first, second = "10.0.0.5/24", "10.0.1.5/24"
 	)
+
 	for name, c := range map[string]struct {
 		macs, want []string
 		unused     string
@@ -63,9 +66,11 @@ func TestReplacedCards(t *testing.T) {
 			b.attachCards(t, c.macs...)
 			b.boot(t)
 			b.wantAddresses(t, c.want...)
+
 			if shown := b.Status(t.Context()).LastError; (shown == "") != (c.unused == "") || !strings.Contains(shown, c.unused) {
 				t.Errorf("the screen shows the error %q, want one about the address %q", shown, c.unused)
 			}
+
 			must(t, b.ReplaceNetwork(t.Context(), b.Cards()))
 			b.wantAddresses(t, c.want...)
 			if shown := b.LastError(); shown != "" {
@@ -80,6 +85,7 @@ func TestReplacedCardAppearsLate(t *testing.T) {
 	b := runningNode(t)
 	must(t, b.ReplaceNetwork(t.Context(), twoCards[1:]))
 	b.attachCards(t)
+
 	run := b.Run
 	b.Run = func(ctx context.Context, args ...string) error {
 		if args[0] == "udevadm" {
@@ -87,6 +93,7 @@ func TestReplacedCardAppearsLate(t *testing.T) {
 		}
 		return run(ctx, args...)
 	}
+
 	b.boot(t)
 	b.wantAddresses(t, "10.0.0.5/24")
 }
@@ -106,11 +113,13 @@ func TestCardsInBootSettings(t *testing.T) {
 			b.attachSettings(t, "weir: {format_data_disk: true, roles: {up: {}}, cards: [{"+card+", address: 192.0.2.5/24}]}", "instance-id: one")
 			_, err := b.Setup(t.Context())
 			must(t, err)
+
 			if found {
 				b.wantAddresses(t, "192.0.2.5/24")
 			} else {
 				b.wantAddresses(t, "")
 			}
+
 			if reported := strings.Contains(b.LastError(), "there is no network card"); reported == found {
 				t.Errorf("the last error is %q", b.LastError())
 			}

@@ -24,6 +24,7 @@ func (m *Machine) RoleSettings() (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	files := map[string]string{}
 	for role := range s.Roles {
 		text, err := s.roleFile(role)
@@ -32,10 +33,12 @@ func (m *Machine) RoleSettings() (map[string]string, error) {
 		}
 		files[role] = string(text)
 	}
+
 	return files, nil
 }
 
-// CheckRoleSettings returns api.ErrInvalid if ReplaceRoleSettings would refuse text without trying it.
+// CheckRoleSettings returns api.ErrInvalid if ReplaceRoleSettings would refuse text without trying
+// it.
 func (m *Machine) CheckRoleSettings(role, text string) error {
 	s, err := m.currentSettings()
 	if err != nil {
@@ -51,6 +54,7 @@ func (m *Machine) setRole(s *Settings, role, text string) error {
 	if len(text) > roleBytesMax {
 		return refuse("", "the settings are larger than %d bytes", roleBytesMax)
 	}
+
 	cfg, err := m.parseRole(role, []byte(text))
 	if err != nil {
 		return err
@@ -58,10 +62,12 @@ func (m *Machine) setRole(s *Settings, role, text string) error {
 	if old, _ := m.configOf(s, role); hasConsole(old) && !hasConsole(cfg) {
 		return refuse("", "with admin: %s, no browser could reach this service; keep the line admin: %q", cfg.Admin, old.Admin)
 	}
+
 	node, err := strict.Parse([]byte(text))
 	if err != nil {
 		return refuse("", "%w", err)
 	}
+
 	s.Roles[role] = *node
 	return s.check()
 }
@@ -72,8 +78,9 @@ func hasConsole(cfg config.Config) bool {
 	return err == nil && port != "0" && host != "localhost" && !net.ParseIP(host).IsLoopback()
 }
 
-// ReplaceRoleSettings restarts a role with a new configuration file, and saves it durably once the role is ready. Otherwise, it
-// restarts the role with its previous settings, and returns api.ErrInvalid with the cause. It continues if ctx is cancelled.
+// ReplaceRoleSettings restarts a role with a new configuration file, and saves it durably once the
+// role is ready. Otherwise, it restarts the role with its previous settings, and returns
+// api.ErrInvalid with the cause. It continues if ctx is cancelled.
 func (m *Machine) ReplaceRoleSettings(ctx context.Context, role, text string) error {
 	return m.change(ctx, func(s *Settings) error { return m.setRole(s, role, text) })
 }
@@ -84,8 +91,9 @@ func (m *Machine) CheckNetwork(cards []api.NetworkCard) error {
 	return err
 }
 
-// ReplaceNetwork is like ReplaceRoleSettings, for the network. Cards that are not listed use DHCP. A role restarts only if it
-// advertises an address that changes. Before the set-up, the configuration is not saved, but the set-up form proposes it.
+// ReplaceNetwork is like ReplaceRoleSettings, for the network. Cards that are not listed use DHCP.
+// A role restarts only if it advertises an address that changes. Before the set-up, the
+// configuration is not saved, but the set-up form proposes it.
 func (m *Machine) ReplaceNetwork(ctx context.Context, cards []api.NetworkCard) error {
 	cards, err := m.resolveCards(cards)
 	if err != nil {
@@ -114,6 +122,7 @@ func (m *Machine) setEarlyNetwork(ctx context.Context, cards []api.NetworkCard) 
 // setCards changes the network in s, together with the addresses that the roles advertise.
 func (m *Machine) setCards(s *Settings, cards []api.NetworkCard) error {
 	s.Network, s.Cards = nil, cards
+
 	moved := m.movedAddresses(cards)
 	for _, role := range s.roles() {
 		cfg, _ := m.configOf(s, role) // a faulty role must not prevent a change of the network
@@ -123,10 +132,12 @@ func (m *Machine) setCards(s *Settings, cards []api.NetworkCard) error {
 				return refuse("cards", "the service weir-%s listens at %s; first change that address to 0.0.0.0 in its settings", role, listener)
 			}
 		}
+
 		host, port, _ := net.SplitHostPort(cfg.Advertise)
 		if to, moves := moved[host]; moves {
 			s.setKey(role, "advertise", scalar(net.JoinHostPort(to, port))) // without a host, the node chooses one of its addresses
 		}
+
 		var hosts []string
 		for _, host := range cfg.Hosts {
 			if to, moves := moved[host]; !moves {
@@ -135,10 +146,12 @@ func (m *Machine) setCards(s *Settings, cards []api.NetworkCard) error {
 				hosts = append(hosts, to)
 			}
 		}
+
 		if !slices.Equal(hosts, cfg.Hosts) {
 			s.setKey(role, "hosts", sequence(hosts...))
 		}
 	}
+
 	return nil
 }
 
@@ -153,7 +166,8 @@ func listenAddresses(cfg config.Config) []string {
 	return addresses
 }
 
-// movedAddresses maps each present address that the configuration removes to the card's next one, or to "" for DHCP.
+// movedAddresses maps each present address that the configuration removes to the card's next one,
+// or to "" for DHCP.
 func (m *Machine) movedAddresses(cards []api.NetworkCard) map[string]string {
 	moved := map[string]string{}
 	for _, card := range m.Cards() {
@@ -165,13 +179,16 @@ func (m *Machine) movedAddresses(cards []api.NetworkCard) map[string]string {
 			moved[address] = staticIP(next)
 		}
 	}
+
 	for _, card := range cards {
 		delete(moved, staticIP(card))
 	}
+
 	return moved
 }
 
-// change edits the saved settings. They are saved last, so that a power cut returns to the previous ones.
+// change edits the saved settings. They are saved last, so that a power cut returns to the previous
+// ones.
 func (m *Machine) change(ctx context.Context, edit func(*Settings) error) error {
 	ctx = context.WithoutCancel(ctx)
 	unlock, err := m.lock()
@@ -179,14 +196,17 @@ func (m *Machine) change(ctx context.Context, edit func(*Settings) error) error 
 		return err
 	}
 	defer unlock()
+
 	old, err := m.currentSettings()
 	if err != nil {
 		return err
 	}
+
 	next := old.clone()
 	if err := edit(next); err != nil {
 		return err
 	}
+
 	err = m.switchSettings(ctx, old, next)
 	if err == nil {
 		err = m.saveSettings(next)
@@ -194,18 +214,21 @@ func (m *Machine) change(ctx context.Context, edit func(*Settings) error) error 
 	if err != nil {
 		err = withPrevious(err, m.switchSettings(ctx, next, old))
 	}
+
 	m.setLastError(err)
 	return err
 }
 
-// switchSettings applies settings with the same roles to a running appliance, and restarts the roles whose files differ.
+// switchSettings applies settings with the same roles to a running appliance, and restarts the
+// roles whose files differ.
 func (m *Machine) switchSettings(ctx context.Context, from, to *Settings) error {
 	changed := slices.DeleteFunc(to.startOrder(), func(role string) bool {
 		before, _ := from.roleFile(role) // writeRoleConfigs has reported any error
 		after, _ := to.roleFile(role)
 		return bytes.Equal(before, after)
 	})
-	// systemd keeps restarting a role that has failed. It would start with the new file, and then be interrupted again.
+	// systemd keeps restarting a role that has failed. It would start with the new file, and then
+	// be interrupted again.
 	if err := m.stopRoles(ctx, changed...); err != nil {
 		return err
 	}
@@ -226,5 +249,6 @@ func (m *Machine) reloadNetwork(ctx context.Context, from, to *Settings) error {
 			m.awaitCard(ctx, card.Name)
 		}
 	}
+
 	return err
 }

@@ -35,17 +35,20 @@ func (b *bench) boot(t *testing.T) {
 	must(t, err)
 }
 
-// runningNode returns an appliance with two cards. Its node does not start if its settings contain the word missing.
+// runningNode returns an appliance with two cards. Its node does not start if its settings contain
+// the word missing.
 func runningNode(t *testing.T) *bench {
 	b := newBench(t)
 	b.Memory = &memory{}
 	b.disk(t, "vdb", 1<<30)
+
 	for _, n := range []string{"0", "1"} {
 		dir := filepath.Join(b.Sys, "class/net/eth"+n)
 		must(t, os.MkdirAll(dir+"/device", 0o755))
 		must(t, os.WriteFile(dir+"/address", []byte("52:54:00:00:00:0"+n), 0o600))
 		b.addresses["eth"+n] = []string{"10.0." + n + ".99"}
 	}
+
 	run := b.Run
 	b.Run = func(ctx context.Context, args ...string) error {
 		starts := args[0] == "systemctl" && args[1] != "stop" && !slices.Contains(args, timesyncUnit)
@@ -54,6 +57,7 @@ func runningNode(t *testing.T) *bench {
 		}
 		return run(ctx, args...)
 	}
+
 	b.attachSettings(t, `weir: {format_data_disk: true, roles: {provider: {admin: ":8480", advertise: "10.0.0.99:8481"}}}`, "instance-id: one")
 	b.boot(t)
 	return b
@@ -81,9 +85,11 @@ func TestReplaceRoleSettings(t *testing.T) {
 			t.Errorf("%q has changed the settings", text)
 		}
 	}
+
 	if !slices.Contains(b.ran, "systemctl restart weir-provider.service") {
 		t.Errorf("the node was not started again: %q", b.ran)
 	}
+
 	must(t, b.ReplaceRoleSettings(t.Context(), roleProvider, "admin: :8480\nreplicas: 2 # two racks"))
 	b.boot(t)
 	b.contains(t, "etc/weir/provider.yaml", "replicas: 2 # two racks")
@@ -104,7 +110,15 @@ func TestBadLaterBootSettings(t *testing.T) {
 	}
 }
 
-var twoCards = []api.NetworkCard{{Name: "eth1", Address: "10.0.1.5/24", MTU: 9000}, {Name: "eth0", Address: "10.0.0.5/24", Gateway: "10.0.0.1"}}
+var twoCards = []api.NetworkCard{{
+	Name:    "eth1",
+	Address: "10.0.1.5/24",
+	MTU:     9000,
+}, {
+	Name:    "eth0",
+	Address: "10.0.0.5/24",
+	Gateway: "10.0.0.1",
+}}
 
 func TestReplaceNetwork(t *testing.T) {
 	b := runningNode(t)
@@ -122,6 +136,7 @@ func TestReplaceNetwork(t *testing.T) {
 			t.Errorf("%+v: %v", cards, err)
 		}
 	}
+
 	must(t, b.ReplaceNetwork(t.Context(), twoCards))
 	b.boot(t)
 	const second = "etc/systemd/network/09-weir-525400000001.network"
@@ -140,6 +155,7 @@ func TestReplaceNetwork(t *testing.T) {
 func TestCardsAfterRollback(t *testing.T) {
 	b := runningNode(t)
 	must(t, b.ReplaceNetwork(t.Context(), twoCards))
+
 	var released struct {
 		Instance string               `yaml:"instance"`
 		Format   bool                 `yaml:"format_data_disk"`
@@ -147,27 +163,33 @@ func TestCardsAfterRollback(t *testing.T) {
 		Roles    map[string]yaml.Node `yaml:"roles"`
 		Files    map[string]string    `yaml:"files"`
 	}
+
 	must(t, strict.Decode([]byte(b.read(t, savedPath)), &released))
 	if released.Network.Address != "10.0.0.5/24" {
 		t.Errorf("the release has the network %+v", released.Network)
 	}
+
 	released.Network.Address = "10.0.0.6/24"
 	text, err := yaml.Marshal(released)
 	must(t, errors.Join(err, os.WriteFile(filepath.Join(b.Root, savedPath), text, 0o600)))
+
 	if cards := b.Cards(); cards[0].Address != "10.0.0.6/24" {
 		t.Errorf("after the next update: %+v", cards)
 	}
 }
 
-// The file system grows only while it is mounted, and a failure does not keep the roles from starting.
+// The file system grows only while it is mounted, and a failure does not keep the roles from
+// starting.
 func TestGrowAtBoot(t *testing.T) {
 	b := runningNode(t)
 	dev := b.mounted()
 	f, err := os.OpenFile(dev, os.O_RDWR, 0)
 	must(t, err)
 	defer f.Close()
+
 	_, err = f.WriteAt(binary.LittleEndian.AppendUint32(nil, 1023<<10), 1024+4) // s_blocks_count_lo, of 1 KiB each
 	must(t, err)
+
 	var sizes []string
 	run := b.Run
 	b.Run = func(ctx context.Context, args ...string) error {
@@ -177,22 +199,27 @@ func TestGrowAtBoot(t *testing.T) {
 		}
 		return run(ctx, args...)
 	}
+
 	b.boot(t)
 	must(t, f.Truncate(2<<30))
 	b.boot(t)
+
 	if !slices.Equal(sizes, []string{"2096128K"}) || !strings.Contains(b.LastError(), "added space") {
 		t.Errorf("resized to %q, last error %q", sizes, b.LastError())
 	}
 }
 
-// After a power cut during a resize, the replay of the journal enlarges the file system. The kernel then needs a second mount.
+// After a power cut during a resize, the replay of the journal enlarges the file system. The kernel
+// then needs a second mount.
 func TestInterruptedResizeIsMountedAgain(t *testing.T) {
 	b := runningNode(t)
 	dev := b.mounted()
 	f, err := os.OpenFile(dev, os.O_RDWR, 0)
 	must(t, err)
 	defer f.Close()
+
 	must(t, f.Truncate(2<<30))
+
 	var commands []string
 	run := b.Run
 	b.Run = func(ctx context.Context, args ...string) error {
@@ -205,6 +232,7 @@ func TestInterruptedResizeIsMountedAgain(t *testing.T) {
 		}
 		return run(ctx, args...)
 	}
+
 	for _, want := range []string{"mount umount mount resize2fs", "mount resize2fs"} {
 		commands = nil
 		b.boot(t)
@@ -221,23 +249,28 @@ func TestChosenDisk(t *testing.T) {
 		b.disk(t, name, 1<<30)
 		must(t, service.WriteFile(filepath.Join(b.Sys, "class/block", name, "serial"), 0o600, []byte(serial)))
 	}
+
 	attach("vdb", "one")
 	attach("vdc", "two")
 	chosen := b.Disks()[1].ID
 	attach("vdc", "three")
+
 	if err := b.useDisk(t.Context(), chosen); !errors.Is(err, api.ErrInvalid) || b.formatted() > 0 {
 		t.Fatalf("%v, ran %q", err, b.ran)
 	}
+
 	attach("vdc", "two")
 	for range 2 {
 		must(t, b.useDisk(t.Context(), chosen))
 	}
+
 	if disks := b.Disks(); b.formatted() != 1 || disks[0].Reason != "" || !disks[1].Mounted {
 		t.Errorf("disks %+v, ran %q", disks, b.ran)
 	}
 }
 
-// A set-up joins from its final address, keeps the client's address meanwhile, and has both again after a failure.
+// A set-up joins from its final address, keeps the client's address meanwhile, and has both again
+// after a failure.
 func TestSetupSwitchesAddressFirst(t *testing.T) {
 	b := runningNode(t)
 	b.Run = func(_ context.Context, args ...string) error {
@@ -246,27 +279,42 @@ func TestSetupSwitchesAddressFirst(t *testing.T) {
 		}
 		return nil
 	}
+
 	must(t, b.Reopen(t.Context()))
 	b.ran = nil
-	a := &Activation{Machine: b.Machine, Join: func(context.Context, string, string, string, []string) error {
-		b.ran = append(b.ran, "join")
-		return errCut
-	}}
+
+	a := &Activation{
+		Machine: b.Machine,
+		Join: func(context.Context, string, string, string, []string) error {
+			b.ran = append(b.ran, "join")
+			return errCut
+		},
+	}
+
 	token, err := enroll.NewToken("gateway", nil, []string{"p1.example:8481"})
 	must(t, err)
+
 	mailed := "> weir setup source " + token.String()[:40] + "\r\n> " + token.String()[40:]
-	in := api.SetupRequest{Role: api.ApplianceGateway, Password: "correct horse 7", JoinToken: mailed, Cards: twoCards[1:],
-		DataDisk: b.Disks()[1].ID}
+	in := api.SetupRequest{
+		Role:      api.ApplianceGateway,
+		Password:  "correct horse 7",
+		JoinToken: mailed,
+		Cards:     twoCards[1:],
+		DataDisk:  b.Disks()[1].ID,
+	}
+
 	p, err := a.Plan(t.Context(), in, Origin{LocalIP: "10.0.0.99"})
 	must(t, err)
 	if _, err := a.Apply(t.Context(), p); !errors.Is(err, errCut) {
 		t.Fatal(err)
 	}
+
 	const (
 		addNew = "ip address replace 10.0.0.5/24 dev eth0"
 		flush  = "ip address flush dev eth0 scope global"
 		start  = "systemctl start systemd-networkd.service"
 	)
+
 	want := []string{addNew, flush, start, "ip address replace 10.0.0.99/32 dev eth0", "join", flush, start, addNew}
 	if !slices.Equal(b.ran, want) || exists(b.Root, "etc/systemd/network/09-weir-525400000000.network") {
 		t.Errorf("ran %q", b.ran)

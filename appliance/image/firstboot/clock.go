@@ -23,7 +23,8 @@ const (
 	timeServersMax = 16
 	// timeServerGrace is the time after a boot during which a time server need not have responded.
 	timeServerGrace = 2 * time.Minute
-	// The clock can be set to the years from clockYearMin to clockYearMax. No release is older, and hardware clocks store two digits.
+	// The clock can be set to the years from clockYearMin to clockYearMax. No release is older, and
+	// hardware clocks store two digits.
 	clockYearMin, clockYearMax = 2026, 2069
 )
 
@@ -45,16 +46,18 @@ func checkTime(t time.Time) error {
 	return nil
 }
 
-// SetClock sets the system's clock and the hardware clock. It returns api.ErrConflict if a time server has set the clock, because that
-// server would undo the change.
+// SetClock sets the system's clock and the hardware clock. It returns api.ErrConflict if a time
+// server has set the clock, because that server would undo the change.
 func (m *Machine) SetClock(ctx context.Context, to time.Time) error {
 	if err := checkTime(to); err != nil {
 		return err
 	}
+
 	if m.synchronized() {
 		return api.Advise(fmt.Errorf("%w: a time server sets the clock of this appliance", api.ErrConflict),
 			"if its time is wrong, correct that server, or enter another one")
 	}
+
 	m.Say("setting the clock from %s to %s", time.Now().UTC().Format(time.RFC3339), to.UTC().Format(time.RFC3339))
 	if err := m.Run(ctx, "date", "--utc", "--set="+to.UTC().Format(time.RFC3339Nano)); err != nil {
 		return err
@@ -77,7 +80,8 @@ func checkTimeServers(servers []string) error {
 	return nil
 }
 
-// ReplaceTimeServers puts other time servers into effect, and saves them durably. It does not wait for their response.
+// ReplaceTimeServers puts other time servers into effect, and saves them durably. It does not wait
+// for their response.
 func (m *Machine) ReplaceTimeServers(ctx context.Context, servers []string) error {
 	if err := checkTimeServers(servers); err != nil {
 		return err
@@ -88,7 +92,8 @@ func (m *Machine) ReplaceTimeServers(ctx context.Context, servers []string) erro
 	})
 }
 
-// applyTimeServers configures systemd-timesyncd, and restarts it if it is running with other servers.
+// applyTimeServers configures systemd-timesyncd, and restarts it if it is running with other
+// servers.
 func (m *Machine) applyTimeServers(ctx context.Context, s *Settings) error {
 	path := filepath.Join(m.Root, timesyncPath)
 	text := ""
@@ -104,6 +109,7 @@ func (m *Machine) applyTimeServers(ctx context.Context, s *Settings) error {
 	if err := errors.Join(os.WriteFile(path, []byte(text), 0o644), os.Chmod(path, 0o644)); err != nil { // timesyncd is not root
 		return err
 	}
+
 	// At boot, the service starts after this program, which therefore must not wait for it.
 	if err := m.Run(ctx, "systemctl", "try-restart", "--no-block", timesyncUnit); err != nil { // not a reason to keep the roles from starting
 		m.Say("the time servers are used after the next restart: %v", err)
@@ -111,7 +117,8 @@ func (m *Machine) applyTimeServers(ctx context.Context, s *Settings) error {
 	return nil
 }
 
-// awaitTimeServers gives the time servers a limited time to set the clock, before a set-up issues or checks certificates.
+// awaitTimeServers gives the time servers a limited time to set the clock, before a set-up issues
+// or checks certificates.
 func (m *Machine) awaitTimeServers(ctx context.Context, s *Settings) {
 	if len(s.NTP) == 0 {
 		return

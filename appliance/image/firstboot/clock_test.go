@@ -30,6 +30,7 @@ func TestSetClock(t *testing.T) {
 			t.Errorf("%v: %v", wrong, err)
 		}
 	}
+
 	must(t, b.SetClock(t.Context(), browserTime))
 	b.write(t, synchronizedPath, "")
 	if err := b.SetClock(t.Context(), browserTime); !errors.Is(err, api.ErrConflict) {
@@ -47,10 +48,12 @@ func TestReplaceTimeServers(t *testing.T) {
 			t.Errorf("%q: %v", wrong, err)
 		}
 	}
+
 	must(t, b.ReplaceTimeServers(t.Context(), []string{"dc.corp.local", "10.0.0.1"}))
 	if !slices.Contains(b.ran, "systemctl try-restart --no-block "+timesyncUnit) || slices.Contains(b.ran, "systemctl restart weir-provider.service") {
 		t.Errorf("ran %q", b.ran)
 	}
+
 	b.boot(t)
 	b.contains(t, timesyncPath, "NTP=dc.corp.local 10.0.0.1\n")
 
@@ -60,6 +63,7 @@ func TestReplaceTimeServers(t *testing.T) {
 			t.Errorf("%s, the last error is %q", when, b.LastError())
 		}
 	}
+
 	b.write(t, "proc/uptime", "20.51 3.00\n")
 	reported("just after the boot", false)
 	b.write(t, "proc/uptime", "200.51 3.00\n")
@@ -80,20 +84,34 @@ func TestSetupSetsTheClockFirst(t *testing.T) {
 		b.ran = append(b.ran, strings.Join(args, " "))
 		return nil
 	}
+
 	must(t, b.Reopen(t.Context()))
+
 	joined := false
-	a := &Activation{Machine: b.Machine, Join: func(context.Context, string, string, string, []string) error {
-		joined = true
-		b.contains(t, timesyncPath, "NTP=10.0.0.1\n")
-		if !slices.Contains(b.ran, setsBrowserTime) || !slices.Contains(b.ran, "systemctl restart "+timesyncUnit) {
-			t.Errorf("before the join, ran %q", b.ran)
-		}
-		return errCut
-	}}
+	a := &Activation{
+		Machine: b.Machine,
+		Join: func(context.Context, string, string, string, []string) error {
+			joined = true
+			b.contains(t, timesyncPath, "NTP=10.0.0.1\n")
+			if !slices.Contains(b.ran, setsBrowserTime) || !slices.Contains(b.ran, "systemctl restart "+timesyncUnit) {
+				t.Errorf("before the join, ran %q", b.ran)
+			}
+			return errCut
+		},
+	}
+
 	token, err := enroll.NewToken("gateway", nil, []string{"p1.example:8481"})
 	must(t, err)
-	in := api.SetupRequest{Role: api.ApplianceGateway, Password: "correct horse 7", JoinToken: token.String(), DataDisk: b.Disks()[1].ID,
-		Time: browserTime, TimeServers: []string{"10.0.0.1"}}
+
+	in := api.SetupRequest{
+		Role:        api.ApplianceGateway,
+		Password:    "correct horse 7",
+		JoinToken:   token.String(),
+		DataDisk:    b.Disks()[1].ID,
+		Time:        browserTime,
+		TimeServers: []string{"10.0.0.1"},
+	}
+
 	p, err := a.Plan(t.Context(), in, Origin{LocalIP: "10.0.0.99"})
 	must(t, err)
 	if _, err := a.Apply(t.Context(), p); !joined {

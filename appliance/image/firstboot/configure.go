@@ -27,14 +27,16 @@ const WelcomeUnit = "weir-welcome.service"
 // ErrIsSetUp means that the appliance is already configured.
 var ErrIsSetUp = errors.New("the appliance is already set up")
 
-// SetupOrAsk calls Setup. If that fails, for example because the settings are missing or invalid or there is no data
-// disk, it enables DHCP, so that the appliance can be configured from a browser or the console. It then returns no
-// roles, and an error only for a failure that interactive setup cannot fix.
+// SetupOrAsk calls Setup. If that fails, for example because the settings are missing or invalid or
+// there is no data disk, it enables DHCP, so that the appliance can be configured from a browser or
+// the console. It then returns no roles, and an error only for a failure that interactive setup
+// cannot fix.
 func (m *Machine) SetupOrAsk(ctx context.Context) ([]string, error) {
 	roles, err := m.Setup(ctx)
 	if err == nil || ctx.Err() != nil {
 		return roles, err
 	}
+
 	hasMedia := len(m.labelled(noCloudLabels...)) > 0 || len(m.dataDisks("")) > 0
 	isNew := !hasMedia && m.savedDataDiskID() == ""
 	if isNew || errors.Is(err, ErrNoSettings) {
@@ -42,6 +44,7 @@ func (m *Machine) SetupOrAsk(ctx context.Context) ([]string, error) {
 	} else {
 		m.setLastError(err)
 	}
+
 	network := m.networkSettings()
 	m.awaitCards(ctx, network)
 	asks := errors.Join(m.removeRoleConfigs(), m.writeRunFile(unsetPath, []byte(err.Error())), m.writeNetwork(network))
@@ -51,21 +54,23 @@ func (m *Machine) SetupOrAsk(ctx context.Context) ([]string, error) {
 	return nil, errors.Join(err, asks)
 }
 
-// UnconfiguredReason returns the reason why the appliance is unconfigured, or "" if it is configured.
+// UnconfiguredReason returns the reason why the appliance is unconfigured, or "" if it is
+// configured.
 func (m *Machine) UnconfiguredReason() string {
 	b, _ := os.ReadFile(filepath.Join(m.Root, unsetPath))
 	return string(b)
 }
 
-// Configure applies s to an unconfigured appliance, as Setup does with boot settings. The caller must start the returned
-// roles. Configure can be repeated after a failure or an interruption at any step, because it saves the settings only
-// after it has applied them.
+// Configure applies s to an unconfigured appliance, as Setup does with boot settings. The caller
+// must start the returned roles. Configure can be repeated after a failure or an interruption at
+// any step, because it saves the settings only after it has applied them.
 func (m *Machine) Configure(ctx context.Context, s Settings) ([]string, error) {
 	unlock, err := m.lock()
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
+
 	if m.UnconfiguredReason() == "" {
 		return nil, ErrIsSetUp
 	}
@@ -75,6 +80,7 @@ func (m *Machine) Configure(ctx context.Context, s Settings) ([]string, error) {
 	if err := m.takeDisk(ctx, s.FormatDataDisk); err != nil {
 		return nil, err
 	}
+
 	k, err := m.savedSettings()
 	switch {
 	case errors.Is(err, ErrSettings): // the saved settings are invalid; keep them under another name
@@ -83,6 +89,7 @@ func (m *Machine) Configure(ctx context.Context, s Settings) ([]string, error) {
 	case k != nil && !k.same(&s):
 		err = fmt.Errorf("%w: the data disk holds settings as %s; restart to use them", ErrIsSetUp, strings.Join(k.roles(), " and "))
 	}
+
 	if err != nil {
 		return nil, err
 	}
@@ -98,8 +105,8 @@ func (m *Machine) Configure(ctx context.Context, s Settings) ([]string, error) {
 	return s.roles(), m.markConfigured()
 }
 
-// takeDisk mounts the data disk if it is not mounted yet. If no data disk is attached, it ignores the remembered one,
-// so that the user can replace a lost disk by formatting an empty one.
+// takeDisk mounts the data disk if it is not mounted yet. If no data disk is attached, it ignores
+// the remembered one, so that the user can replace a lost disk by formatting an empty one.
 func (m *Machine) takeDisk(ctx context.Context, format bool) error {
 	if m.mounted() != "" {
 		return nil
@@ -114,7 +121,8 @@ func (m *Machine) takeDisk(ctx context.Context, format bool) error {
 	return m.mountData(ctx, id, format)
 }
 
-// Reopen stops the roles and serves the set-up form again. The saved settings stay, so a restart returns to them.
+// Reopen stops the roles and serves the set-up form again. The saved settings stay, so a restart
+// returns to them.
 func (m *Machine) Reopen(ctx context.Context) error {
 	unlock, err := m.lock()
 	if err != nil {
@@ -143,12 +151,14 @@ func (m *Machine) Start(ctx context.Context, roles []string) error {
 	return err
 }
 
-// lock prevents concurrent changes of the settings from the browser and the console, and returns the unlock function.
+// lock prevents concurrent changes of the settings from the browser and the console, and returns
+// the unlock function.
 func (m *Machine) lock() (func(), error) {
 	path := filepath.Join(m.Root, lockPath)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
 	}
+
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err

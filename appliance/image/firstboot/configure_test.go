@@ -27,6 +27,7 @@ func TestAsked(t *testing.T) {
 	if d := b.Disks(); len(d) != 1 || d[0].Name != "vdb" || d[0].Reason != "" {
 		t.Errorf("disks %+v", d)
 	}
+
 	s := trialSettings(false)
 	if _, err := b.Configure(t.Context(), s); !errors.Is(err, ErrNoDisk) {
 		t.Errorf("nobody agreed to format: %v", err)
@@ -34,6 +35,7 @@ func TestAsked(t *testing.T) {
 	if slices.ContainsFunc(b.ran, func(s string) bool { return strings.HasPrefix(s, "mkfs") }) {
 		t.Fatalf("ran %q", b.ran)
 	}
+
 	s.FormatDataDisk = true
 	roles, err := b.Configure(t.Context(), s)
 	if err != nil || !slices.Equal(roles, []string{"up"}) {
@@ -48,10 +50,12 @@ func TestAsked(t *testing.T) {
 	if _, err := b.Configure(t.Context(), s); !errors.Is(err, ErrIsSetUp) {
 		t.Errorf("a second time: %v", err)
 	}
+
 	b.ran = nil
 	if err := b.Start(t.Context(), roles); err != nil || !slices.Contains(b.ran, "systemctl start --no-block weir-up.service") {
 		t.Errorf("%v, ran %q", err, b.ran)
 	}
+
 	roles, err = b.SetupOrAsk(t.Context()) // the next start
 	if err != nil || !slices.Equal(roles, []string{"up"}) || b.read(t, "etc/hostname") != "gw1\n" {
 		t.Errorf("at the next start: %v, %v", roles, err)
@@ -68,6 +72,7 @@ func TestAskedByTwo(t *testing.T) {
 	if _, err := b.Configure(t.Context(), Settings{}); err == nil || !strings.Contains(err.Error(), "someone else") {
 		t.Errorf("beside another: %v", err)
 	}
+
 	unlock()
 	if _, err := b.Configure(t.Context(), Settings{}); !errors.Is(err, ErrIsSetUp) {
 		t.Errorf("after the other: %v", err)
@@ -82,6 +87,7 @@ func TestSeveralDataDisks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if _, err := b.Setup(t.Context()); !errors.Is(err, ErrNoDisk) || !strings.Contains(err.Error(), "vdb") || !strings.Contains(err.Error(), "vdc") {
 		t.Errorf("with two: %v", err)
 	}
@@ -101,6 +107,7 @@ func (b *bench) updateDisk(t *testing.T, name, version, key string) {
 	if _, werr := w.Write([]byte(manifest)); err != nil || werr != nil || w.Close() != nil {
 		t.Fatal(err, werr)
 	}
+
 	dev := b.disk(t, name, 1<<20)
 	if err := os.WriteFile(dev, file.Bytes(), 0o600); err != nil {
 		t.Fatal(err)
@@ -120,11 +127,13 @@ func TestUpdateFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b := newBench(t)
 	b.disk(t, "vda", 1<<20)
 	if _, err := b.UpdateFile(nil); !errors.Is(err, errkind.NotFound) {
 		t.Errorf("without one: %v", err)
 	}
+
 	for _, x := range []struct {
 		disk, version string
 		signed        bool
@@ -138,6 +147,7 @@ func TestUpdateFile(t *testing.T) {
 		if x.signed {
 			signer = key
 		}
+
 		b.updateDisk(t, x.disk, x.version, signer)
 		f, err := b.UpdateFile([]slots.PublicKey{public})
 		if (err == nil) != (x.want != "") {

@@ -11,8 +11,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Memory stores the UUID of the data disk on the system disk. The label is not enough: a protected machine whose disk
-// is attached here can write any label to that disk, but does not know the stored UUID.
+// Memory stores the UUID of the data disk on the system disk. The label is not enough: a protected
+// machine whose disk is attached here can write any label to that disk, but does not know the
+// stored UUID.
 type Memory interface {
 	// DataDisk returns the UUID of the data disk, or "" if none is stored.
 	DataDisk() (string, error)
@@ -40,15 +41,16 @@ func (m *Machine) saveDataDiskID(ctx context.Context) error {
 	return m.Memory.SetDataDisk(ctx, id)
 }
 
-// dataDisks returns the completely formatted disks with the data label. If id is not empty, their UUID must match it.
+// dataDisks returns the completely formatted disks with the data label. If id is not empty, their
+// UUID must match it.
 func (m *Machine) dataDisks(id string) []string {
 	return slices.DeleteFunc(m.labelled(dataLabel), func(dev string) bool {
 		return isHalfFormatted(dev) || id != "" && extID(dev) != id
 	})
 }
 
-// mountData mounts the data disk. id is the remembered UUID, if any. If no data disk is attached or remembered and
-// format is set, it first formats the only empty disk.
+// mountData mounts the data disk. id is the remembered UUID, if any. If no data disk is attached or
+// remembered and format is set, it first formats the only empty disk.
 func (m *Machine) mountData(ctx context.Context, id string, format bool) error {
 	found := m.dataDisks(id)
 	switch {
@@ -63,25 +65,30 @@ func (m *Machine) mountData(ctx context.Context, id string, format bool) error {
 		}
 		found = []string{dev}
 	}
+
 	return m.mount(ctx, found[0])
 }
 
 // mount mounts dev as the data disk.
 //
-// Linux counts the block groups of ext4 before it replays the journal. If the journal holds a part of an interrupted resize, the kernel
-// then does not know the added groups, and the next resize fails an assertion. A second mount counts them again.
+// Linux counts the block groups of ext4 before it replays the journal. If the journal holds a part
+// of an interrupted resize, the kernel then does not know the added groups, and the next resize
+// fails an assertion. A second mount counts them again.
 func (m *Machine) mount(ctx context.Context, dev string) error {
 	if err := os.MkdirAll(m.data(), 0o750); err != nil {
 		return err
 	}
+
 	before, err := measureDisk(dev)
 	if err != nil {
 		return err
 	}
+
 	command := []string{"mount", "-o", "noatime", dev, m.data()}
 	if err := m.Run(ctx, command...); err != nil {
 		return err
 	}
+
 	after, err := measureDisk(dev)
 	if err != nil || after.FileSystemBytes == before.FileSystemBytes {
 		return err
@@ -131,12 +138,14 @@ func (m *Machine) chosenDisk(id string) (api.SetupDisk, error) {
 	return found[0], nil
 }
 
-// useDisk mounts the disk with an ID in place of the present data disk, and formats it first if it is empty. No role may be running.
+// useDisk mounts the disk with an ID in place of the present data disk, and formats it first if it
+// is empty. No role may be running.
 func (m *Machine) useDisk(ctx context.Context, id string) error {
 	d, err := m.chosenDisk(id)
 	if err != nil || d.Mounted {
 		return err
 	}
+
 	dev := filepath.Join(m.Dev, d.Name)
 	if !d.HasData {
 		m.Say("formatting %s as data disk", dev)
@@ -144,10 +153,12 @@ func (m *Machine) useDisk(ctx context.Context, id string) error {
 			return err
 		}
 	}
+
 	if m.mounted() != "" {
 		if err := m.Run(ctx, "umount", m.data()); err != nil {
 			return err
 		}
 	}
+
 	return m.mount(ctx, dev)
 }

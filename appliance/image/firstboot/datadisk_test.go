@@ -25,7 +25,8 @@ func (m *memory) SetDataDisk(_ context.Context, id string) error {
 	return m.fail
 }
 
-// written marks the medium with the boot settings as writable, so that a server could have written it.
+// written marks the medium with the boot settings as writable, so that a server could have written
+// it.
 func (b *bench) written(t *testing.T) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(b.Sys, "block/medium/ro"), []byte("0\n"), 0o600); err != nil {
@@ -43,35 +44,42 @@ func (b *bench) formatted() int {
 	return n
 }
 
-// Once the appliance is set up, boot settings are used from a read-only medium, and ignored on a disk that a server could write to.
+// Once the appliance is set up, boot settings are used from a read-only medium, and ignored on a
+// disk that a server could write to.
 func TestBootSettingsOfAServer(t *testing.T) {
 	for _, remembers := range []bool{true, false} {
 		b := newBench(t)
 		if remembers {
 			b.Memory = &memory{}
 		}
+
 		disk := b.disk(t, "vdb", 1<<30)
 		b.attachSettings(t, "weir: {format_data_disk: true, roles: {gateway: {}}}", "instance-id: one")
 		b.written(t) // the first one may be on any disk
+
 		if roles, err := b.Setup(t.Context()); err != nil || !slices.Equal(roles, []string{"gateway"}) {
 			t.Fatalf("roles %v, %v", roles, err)
 		}
 		if remembers && b.Memory.(*memory).id != extID(disk) {
 			t.Errorf("remembered is %q, want %q", b.Memory.(*memory).id, extID(disk))
 		}
+
 		b.attachSettings(t, "weir: {roles: {up: {}}}", "instance-id: two")
 		b.written(t)
 		if roles, err := b.Setup(t.Context()); err != nil || !slices.Equal(roles, []string{"gateway"}) {
 			t.Errorf("boot settings that a server could write: %v, %v", roles, err)
 		}
+
 		b.attachSettings(t, "weir: {roles: {up: {}}}", "instance-id: two")
 		if roles, err := b.Setup(t.Context()); err != nil || !slices.Equal(roles, []string{"up"}) {
 			t.Errorf("a read-only medium: %v, %v", roles, err)
 		}
+
 		must(t, b.ConfirmBootSettings(t.Context()))
 		if _, err := os.Stat(b.etc("gateway.yaml")); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the role of before would start too: %v", err)
 		}
+
 		b.attachSettings(t, "weir: 5", "instance-id: three")
 		if roles, err := b.Setup(t.Context()); err != nil || !slices.Equal(roles, []string{"up"}) {
 			t.Errorf("bad boot settings stop an appliance that is set up: %v, %v", roles, err)
@@ -84,7 +92,13 @@ func TestExplicit(t *testing.T) {
 	for name, x := range map[string]struct {
 		removable, ro string
 		want          bool
-	}{"vda": {"0", "0", false}, "vdb": {"0", "1", true}, "sda": {"1", "0", true}, "sr0": {"0", "0", true}, "vdc": {"", "", false}} {
+	}{
+		"vda": {"0", "0", false},
+		"vdb": {"0", "1", true},
+		"sda": {"1", "0", true},
+		"sr0": {"0", "0", true},
+		"vdc": {"", "", false},
+	} {
 		b.disk(t, name, 1<<20)
 		at := filepath.Join(b.Sys, "block", name)
 		part := filepath.Join(at, name+"1")
@@ -92,6 +106,7 @@ func TestExplicit(t *testing.T) {
 			os.MkdirAll(part, 0o755), os.WriteFile(filepath.Join(part, "ro"), []byte("0\n"), 0o600)); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, dev := range []string{name, name + "1"} {
 			if got := b.explicit(filepath.Join(b.Dev, dev)); got != x.want {
 				t.Errorf("%s: %v, want %v", dev, got, x.want)
@@ -100,22 +115,26 @@ func TestExplicit(t *testing.T) {
 	}
 }
 
-// A disk that a server has labelled as the data disk is ignored, and an empty disk is not formatted in place of a missing data disk.
+// A disk that a server has labelled as the data disk is ignored, and an empty disk is not formatted
+// in place of a missing data disk.
 func TestDataDiskOfAServer(t *testing.T) {
 	b := newBench(t)
 	b.Memory = &memory{}
 	own := b.disk(t, "vdb", 1<<30)
 	b.attachSettings(t, "weir: {format_data_disk: true, roles: {gateway: {}}}", "instance-id: one")
+
 	if _, err := b.Setup(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := label(b.disk(t, "vda", 1<<30), dataLabel); err != nil {
 		t.Fatal(err)
 	}
+
 	b.ran = nil
 	if roles, err := b.Setup(t.Context()); err != nil || len(roles) != 1 || b.mounted() != own {
 		t.Errorf("beside another: %v, %v, mounted is %q", roles, err, b.mounted())
 	}
+
 	away := own + ".away"
 	if err := errors.Join(os.Rename(own, away), os.RemoveAll(b.data())); err != nil {
 		t.Fatal(err)
@@ -123,11 +142,13 @@ func TestDataDiskOfAServer(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(b.Root, "proc/self/mounts"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	b.disk(t, "vdd", 1<<30)
 	b.ran = nil
 	if roles, err := b.SetupOrAsk(t.Context()); err != nil || len(roles) != 0 || !strings.Contains(b.UnconfiguredReason(), "is not attached") || b.formatted() > 0 {
 		t.Errorf("without its disk: %v, %v, %q, ran %q", roles, err, b.UnconfiguredReason(), b.ran)
 	}
+
 	s := trialSettings(true)
 	if _, err := b.Configure(t.Context(), s); !errors.Is(err, ErrNoDisk) || b.formatted() > 0 {
 		t.Errorf("with the other one there: %v, ran %q", err, b.ran)
@@ -140,8 +161,8 @@ func TestDataDiskOfAServer(t *testing.T) {
 	}
 }
 
-// If an early version gave the whole disk to the file system, a server's data can lie where the marker of an interrupted format would be.
-// Such a disk is the data disk and is never formatted.
+// If an early version gave the whole disk to the file system, a server's data can lie where the
+// marker of an interrupted format would be. Such a disk is the data disk and is never formatted.
 func TestMarkInAFile(t *testing.T) {
 	const size, block = 1 << 30, 4096
 	for _, whole := range []bool{true, false} {
@@ -151,14 +172,17 @@ func TestMarkInAFile(t *testing.T) {
 		if err := label(disk, dataLabel); err != nil {
 			t.Fatal(err)
 		}
+
 		blocks := uint32(size / block)
 		if !whole {
 			blocks = (size - tailBytes) / block
 		}
+
 		f, err := os.OpenFile(disk, os.O_RDWR, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_, err1 := f.WriteAt(binary.LittleEndian.AppendUint32(nil, blocks), 1024+4)
 		_, err2 := f.WriteAt([]byte{2}, 1024+0x18)
 		_, err3 := f.WriteAt([]byte(formattingMark), size-tailBytes)
@@ -168,6 +192,7 @@ func TestMarkInAFile(t *testing.T) {
 		if got := isHalfFormatted(disk); got == whole {
 			t.Errorf("file system on all of the disk %v: cut off %v", whole, got)
 		}
+
 		b.attachSettings(t, "weir: {format_data_disk: true, roles: {gateway: {}}}", "instance-id: one")
 		if roles, err := b.Setup(t.Context()); err != nil || len(roles) != 1 || (b.formatted() > 0) == whole {
 			t.Errorf("file system on all of the disk %v: %v, %v, ran %q", whole, roles, err, b.ran)

@@ -46,7 +46,8 @@ func (s *Settings) choice() api.ApplianceRole {
 // standbyDir is the directory for standby disks that are files.
 func (m *Machine) standbyDir() string { return filepath.Join(m.data(), "standby") }
 
-// everywhere returns a listen address for all cards. It includes IPv6 only if the client of the set-up needs that.
+// everywhere returns a listen address for all cards. It includes IPv6 only if the client of the
+// set-up needs that.
 func (p *Plan) everywhere(port string) *yaml.Node {
 	if strings.Contains(p.Address, ":") {
 		return scalar(":" + port)
@@ -82,7 +83,8 @@ func (m *Machine) setDefaults(s *Settings, role string, p *Plan) {
 	s.setKey(role, "nbd", nbd)
 }
 
-// generatedName is the same at each attempt, because the cluster repeats a lost reply to a join only for the same name.
+// generatedName is the same at each attempt, because the cluster repeats a lost reply to a join
+// only for the same name.
 func (m *Machine) generatedName(choice api.ApplianceRole) string {
 	cards := m.Cards()
 	if len(cards) == 0 {
@@ -92,14 +94,17 @@ func (m *Machine) generatedName(choice api.ApplianceRole) string {
 	return string(choice) + "-" + digits[max(len(digits)-4, 0):]
 }
 
-// compose returns the settings for a plan. Services that the previous settings also have keep all keys that the plan does not concern.
+// compose returns the settings for a plan. Services that the previous settings also have keep all
+// keys that the plan does not concern.
 func (m *Machine) compose(p *Plan, previous *Settings) (*Settings, error) {
 	s := previous.clone()
 	s.Hostname = cmp.Or(p.Hostname, previous.Hostname, m.generatedName(p.Role))
 	if p.TimeServers != nil {
 		s.NTP = p.TimeServers
 	}
+
 	s.Roles = map[string]yaml.Node{}
+
 	for _, role := range servicesOf[p.Role] {
 		if node, exists := previous.Roles[role]; exists && !p.ResetSettings {
 			s.Roles[role] = node
@@ -110,9 +115,11 @@ func (m *Machine) compose(p *Plan, previous *Settings) (*Settings, error) {
 			s.setKey(role, "disk_places", sequence(disk.WholeDisks, m.standbyDir()))
 		}
 	}
+
 	if err := m.setCards(s, p.Cards); err != nil {
 		return nil, err
 	}
+
 	for _, role := range s.roles() {
 		cfg, err := m.configOf(s, role)
 		if err != nil {
@@ -124,6 +131,7 @@ func (m *Machine) compose(p *Plan, previous *Settings) (*Settings, error) {
 		if hosts := p.withHosts(cfg.Hosts); len(hosts) > 0 {
 			s.setKey(role, "hosts", sequence(hosts...))
 		}
+
 		if role == roleProvider {
 			_, port, _ := net.SplitHostPort(cfg.Listen)
 			host, port, _ := net.SplitHostPort(withPort(cmp.Or(p.Advertise, p.Address), port))
@@ -131,11 +139,13 @@ func (m *Machine) compose(p *Plan, previous *Settings) (*Settings, error) {
 			s.setKey(role, "advertise", scalar(net.JoinHostPort(host, port)))
 		}
 	}
+
 	return s, s.check()
 }
 
-// withHosts adds the DNS name that the browser uses, which the daemon would refuse otherwise. It also adds a static address, because
-// the daemon starts while the appliance still has its previous address, and must not build links with that one.
+// withHosts adds the DNS name that the browser uses, which the daemon would refuse otherwise. It
+// also adds a static address, because the daemon starts while the appliance still has its previous
+// address, and must not build links with that one.
 func (p *Plan) withHosts(hosts []string) []string {
 	name := p.origin.name()
 	if hostname.MatchString(name) && net.ParseIP(name) == nil && !slices.Contains(hosts, name) {

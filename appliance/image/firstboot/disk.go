@@ -20,8 +20,8 @@ import (
 
 const (
 	dataLabel = "weir-data"
-	// edgeBytes is the length at each end of a disk that must be zero for the disk to count as empty. Partition tables,
-	// file systems, RAID and LVM put their signatures there.
+	// edgeBytes is the length at each end of a disk that must be zero for the disk to count as
+	// empty. Partition tables, file systems, RAID and LVM put their signatures there.
 	edgeBytes = 4 << 20
 	// diskBytesMin is the minimum size of a data disk.
 	diskBytesMin = 256 << 20
@@ -46,6 +46,7 @@ func (m *Machine) Disks() []api.SetupDisk {
 		default:
 			d.Reason = m.whyNotEmpty(d.Name)
 		}
+
 		sectors, _ := strconv.ParseInt(attribute(dir, "size"), 10, 64)
 		d.Bytes = sectors * 512
 		serial := cmp.Or(attribute(dir, "serial"), attribute(dir, "wwid"), attribute(dir, "device/wwid"))
@@ -55,6 +56,7 @@ func (m *Machine) Disks() []api.SetupDisk {
 		d.ID = hex.EncodeToString(sum[:8])
 		disks = append(disks, d)
 	}
+
 	return disks
 }
 
@@ -64,6 +66,7 @@ func (m *Machine) emptyDisk() (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	var found, why []string
 	for _, n := range names {
 		if reason := m.whyNotEmpty(n.Name()); reason != "" {
@@ -72,12 +75,14 @@ func (m *Machine) emptyDisk() (string, error) {
 		}
 		found = append(found, filepath.Join(m.Dev, n.Name()))
 	}
+
 	switch len(found) {
 	case 1:
 		return found[0], nil
 	case 0:
 		return "", fmt.Errorf("%w: none is empty (%s)", ErrNoDisk, strings.Join(why, "; "))
 	}
+
 	return "", fmt.Errorf("%w: %s are all empty; attach only one of them", ErrNoDisk, strings.Join(found, ", "))
 }
 
@@ -96,19 +101,22 @@ func (m *Machine) whyNotEmpty(name string) string {
 	if holders, _ := os.ReadDir(filepath.Join(at, "holders")); len(holders) > 0 {
 		return "it is part of " + holders[0].Name()
 	}
+
 	dev := filepath.Join(m.Dev, name)
 	f, err := os.OpenFile(dev, os.O_RDONLY|unix.O_EXCL, 0)
 	if err != nil {
 		return err.Error()
 	}
 	defer f.Close()
+
 	if isHalfFormatted(dev) {
 		return "" // its formatting was interrupted, so it holds no data
 	}
 	return checkEnds(f)
 }
 
-// checkEnds checks that a disk is large enough and zero at both ends. It returns the reason if not, and otherwise "".
+// checkEnds checks that a disk is large enough and zero at both ends. It returns the reason if not,
+// and otherwise "".
 func checkEnds(f *os.File) string {
 	size, err := f.Seek(0, io.SeekEnd)
 	if err != nil {
@@ -117,6 +125,7 @@ func checkEnds(f *os.File) string {
 	if size < diskBytesMin {
 		return fmt.Sprintf("it has only %d MiB, and at least %d are needed", size>>20, diskBytesMin>>20)
 	}
+
 	p := make([]byte, edgeBytes)
 	for _, off := range []int64{0, size - edgeBytes} {
 		if _, err := f.ReadAt(p, off); err != nil {
@@ -128,5 +137,6 @@ func checkEnds(f *os.File) string {
 			}
 		}
 	}
+
 	return ""
 }

@@ -22,8 +22,8 @@ func refuse(field, format string, args ...any) error {
 	return api.At(field, inputError{fmt.Errorf(format, args...)})
 }
 
-// LastError names the saved settings that have no effect at present, and says why the last set-up or change of the settings since the
-// boot failed. It returns "" if there is neither.
+// LastError names the saved settings that have no effect at present, and says why the last set-up
+// or change of the settings since the boot failed. It returns "" if there is neither.
 func (m *Machine) LastError() string {
 	s := m.networkSettings()
 	texts := append(m.cardErrors(s), m.timeServerErrors(s)...)

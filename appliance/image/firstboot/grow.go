@@ -8,7 +8,8 @@ import (
 	"path/filepath"
 )
 
-// growBytesMin is the least gain for which the file system is enlarged. ext4 leaves out a last block group that is too small.
+// growBytesMin is the least gain for which the file system is enlarged. ext4 leaves out a last
+// block group that is too small.
 const growBytesMin = 32 << 20
 
 // DataDisk describes the data disk.
@@ -42,9 +43,11 @@ func measureDisk(dev string) (DataDisk, error) {
 	return DataDisk{Device: dev, Bytes: size, FileSystemBytes: int64(extBytes(f))}, err
 }
 
-// GrowDataDisk extends the file system to the end of an enlarged data disk, while the roles run. It does nothing otherwise.
+// GrowDataDisk extends the file system to the end of an enlarged data disk, while the roles run. It
+// does nothing otherwise.
 //
-// The file system must be mounted: only then is the change made by the kernel, through the journal, so that it survives a power cut.
+// The file system must be mounted: only then is the change made by the kernel, through the journal,
+// so that it survives a power cut.
 func (m *Machine) GrowDataDisk(ctx context.Context) error {
 	rescan := filepath.Join(m.Sys, "block", filepath.Base(m.mounted()), "device/rescan")
 	_ = os.WriteFile(rescan, []byte("1"), 0o200) // only SCSI disks have and need it

@@ -44,19 +44,23 @@ func (m *Machine) member(s *Settings, role string) (setup.Member, error) {
 	return setup.Member{Config: cfg, Identity: identity}, err
 }
 
-// enrol gives a role its certificate, unless it has one, and adds the keys with which it finds its cluster to s.
+// enrol gives a role its certificate, unless it has one, and adds the keys with which it finds its
+// cluster to s.
 func (a *Activation) enrol(ctx context.Context, p *Plan, s *Settings, role string) error {
 	if role == roleUp { // it creates its own certificates
 		return nil
 	}
+
 	member, err := a.Machine.member(s, role)
 	if err != nil {
 		return err
 	}
+
 	getsCertificate := member.Identity == nil || p.ReplaceStandby
 	if getsCertificate && member.Config.Certs != filepath.Join(member.Config.Data, "certs") {
 		return refuse("reset_settings", "a new certificate cannot be stored in %s; the settings have to be reset", member.Config.Certs)
 	}
+
 	switch {
 	case p.Role == api.ApplianceStandby && role == roleProvider:
 		return createCluster(s, member)
@@ -69,16 +73,19 @@ func (a *Activation) enrol(ctx context.Context, p *Plan, s *Settings, role strin
 	case role == roleGateway:
 		s.setKey(role, "providers", sequence(p.token.Addresses...))
 	}
+
 	return a.join(ctx, p, member, role, *p.token)
 }
 
-// createCluster makes a node the first of a new cluster, unless it belongs to one. Its certificates appear atomically.
+// createCluster makes a node the first of a new cluster, unless it belongs to one. Its certificates
+// appear atomically.
 func createCluster(s *Settings, node setup.Member) error {
 	dir := node.Config.Certs
 	hasRun := exists(node.Config.Data, "provider")
 	if node.Identity == nil && hasRun {
 		return refuse("data_disk", "this disk has the data of a node, but not its certificate; keep its settings, or choose an empty disk")
 	}
+
 	if node.Identity == nil {
 		part := dir + ".new"
 		if err := errors.Join(os.RemoveAll(part), os.RemoveAll(dir)); err != nil { // a failed join leaves an unused key
@@ -91,6 +98,7 @@ func createCluster(s *Settings, node setup.Member) error {
 			return err
 		}
 	}
+
 	members, err := certs.Members(dir)
 	if len(members) == 0 && node.Config.Join == "" { // otherwise it has joined a cluster
 		s.setKey(roleProvider, "bootstrap", &yaml.Node{Kind: yaml.ScalarNode, Value: "true"})
@@ -104,22 +112,27 @@ func (a *Activation) joinOwnNode(ctx context.Context, p *Plan, s *Settings, gate
 	if err != nil {
 		return err
 	}
+
 	local := node.Config.Listen // the advertised address may be that of a router, which does not forward from inside
 	if _, port, _ := net.SplitHostPort(local); config.Wildcard(local) {
 		local = net.JoinHostPort("127.0.0.1", port)
 	}
+
 	s.setKey(roleGateway, "providers", sequence(local))
 	if gateway.Identity != nil && gateway.Identity.Identity.Cluster == node.Identity.Identity.Cluster {
 		return nil
 	}
+
 	created, err := setup.GatewayToken(ctx, node.Config.Data, "")
 	if err != nil {
 		return err
 	}
+
 	token, err := enroll.Parse(created.Token)
 	if err != nil {
 		return err
 	}
+
 	token.Addresses = []string{local}
 	return a.join(ctx, p, gateway, roleGateway, token)
 }
@@ -128,6 +141,7 @@ func (a *Activation) joinOwnNode(ctx context.Context, p *Plan, s *Settings, gate
 func (a *Activation) join(ctx context.Context, p *Plan, member setup.Member, role string, token enroll.Token) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
+
 	err := member.Join(ctx, a.Join, token, p.ReplaceStandby && role == roleGateway)
 	switch {
 	case errors.Is(err, setup.ErrOtherCluster) && role == roleGateway:
@@ -142,15 +156,18 @@ func (a *Activation) join(ctx context.Context, p *Plan, member setup.Member, rol
 	case errors.Is(err, api.ErrUnavailable):
 		return api.Advise(refuse("join_token", "%v", err), "check that the standby site is running, and that no firewall blocks its port")
 	}
+
 	return err
 }
 
-// WebDir returns the directory for the certificate of the set-up page. If a role has a certificate, it is copied there.
+// WebDir returns the directory for the certificate of the set-up page. If a role has a certificate,
+// it is copied there.
 func (m *Machine) WebDir() string {
 	roles := Roles
 	if s, err := m.currentSettings(); err == nil {
 		roles = slices.Concat(s.startOrder(), roles)
 	}
+
 	dir := filepath.Join(m.Root, "run/weir/web")
 	for _, role := range roles {
 		existing := filepath.Join(m.DataDir(role), "web")
@@ -158,6 +175,7 @@ func (m *Machine) WebDir() string {
 			break
 		}
 	}
+
 	return dir
 }
 
@@ -174,6 +192,7 @@ func copyWebCertificate(from, to string) error {
 	if err := (durable.Files{}).MkdirAll(to); err != nil {
 		return err
 	}
+
 	cert, key := certs.WebFiles(from)
 	for _, path := range []string{key, cert} { // the certificate marks the pair as complete
 		content, err := os.ReadFile(path)
@@ -184,6 +203,7 @@ func copyWebCertificate(from, to string) error {
 			return err
 		}
 	}
+
 	return nil
 }
 

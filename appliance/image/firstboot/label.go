@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// labelled returns the devices whose file system has one of the labels. It reads the labels itself, because udev has
-// not probed the disks this early in the boot.
+// labelled returns the devices whose file system has one of the labels. It reads the labels itself,
+// because udev has not probed the disks this early in the boot.
 func (m *Machine) labelled(labels ...string) []string {
 	var out []string
 	names, _ := os.ReadDir(filepath.Join(m.Sys, "class/block"))
@@ -27,17 +27,19 @@ func (m *Machine) labelled(labels ...string) []string {
 	return out
 }
 
-// explicit reports whether dev is a CD, a removable disk or a read-only disk. Such a device was attached deliberately
-// to be read, and no protected machine writes to it.
+// explicit reports whether dev is a CD, a removable disk or a read-only disk. Such a device was
+// attached deliberately to be read, and no protected machine writes to it.
 func (m *Machine) explicit(dev string) bool {
 	name := filepath.Base(dev)
 	if strings.HasPrefix(name, "sr") {
 		return true
 	}
+
 	at := []string{filepath.Join(m.Sys, "block", name)}
 	if whole, _ := filepath.Glob(filepath.Join(m.Sys, "block", "*", name)); len(whole) > 0 {
 		at = append(at, filepath.Dir(whole[0])) // a partition has only the ro attribute, so check its disk too
 	}
+
 	for _, dir := range at {
 		for _, what := range []string{"ro", "removable"} {
 			if b, _ := os.ReadFile(filepath.Join(dir, what)); strings.TrimSpace(string(b)) == "1" {
@@ -45,11 +47,12 @@ func (m *Machine) explicit(dev string) bool {
 			}
 		}
 	}
+
 	return false
 }
 
-// isDisk reports whether a block device is a disk, a CD or a partition of one, as opposed to a virtual device or a
-// floppy.
+// isDisk reports whether a block device is a disk, a CD or a partition of one, as opposed to a
+// virtual device or a floppy.
 func isDisk(name string) bool {
 	for _, p := range []string{"loop", "ram", "zram", "fd", "nbd", "dm-", "md"} {
 		if strings.HasPrefix(name, p) {
@@ -73,7 +76,8 @@ func labelOf(dev string) string {
 	return ""
 }
 
-// extLabel reads s_volume_name of the superblock of ext2, 3 and 4 (kernel.org, ext4 Data Structures, 3.1).
+// extLabel reads s_volume_name of the superblock of ext2, 3 and 4 (kernel.org, ext4 Data
+// Structures, 3.1).
 func extLabel(r io.ReaderAt) string {
 	var b [1024]byte
 	if _, err := r.ReadAt(b[:], 1024); err != nil || binary.LittleEndian.Uint16(b[0x38:]) != 0xEF53 {
@@ -98,8 +102,8 @@ func extID(dev string) string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", u[:4], u[4:6], u[6:8], u[8:10], u[10:])
 }
 
-// extBytes returns the size of an ext4 file system, or 0 if there is none. It uses the superblock's s_log_block_size,
-// s_blocks_count_lo and, with INCOMPAT_64BIT, s_blocks_count_hi.
+// extBytes returns the size of an ext4 file system, or 0 if there is none. It uses the superblock's
+// s_log_block_size, s_blocks_count_lo and, with INCOMPAT_64BIT, s_blocks_count_hi.
 func extBytes(r io.ReaderAt) uint64 {
 	var b [1024]byte
 	if _, err := r.ReadAt(b[:], 1024); err != nil || binary.LittleEndian.Uint16(b[0x38:]) != 0xEF53 {
@@ -121,18 +125,21 @@ func isoLabel(r io.ReaderAt) string {
 	return strings.TrimRight(string(b[40:72]), " ")
 }
 
-// fatLabel reads the label of a FAT file system. It prefers the entry in the root directory, which relabelling updates,
-// to the field in the boot sector (Microsoft FAT specification, 3.2, 3.3, 6.1).
+// fatLabel reads the label of a FAT file system. It prefers the entry in the root directory, which
+// relabelling updates, to the field in the boot sector (Microsoft FAT specification, 3.2, 3.3,
+// 6.1).
 func fatLabel(r io.ReaderAt) string {
 	var b [512]byte
 	if _, err := r.ReadAt(b[:], 0); err != nil || b[510] != 0x55 || b[511] != 0xAA {
 		return ""
 	}
+
 	le := binary.LittleEndian
 	sector, cluster := int64(le.Uint16(b[11:])), int64(b[13])
 	if sector < 512 || sector > 4096 || cluster == 0 {
 		return ""
 	}
+
 	fats, perFAT := int64(b[16]), int64(le.Uint16(b[22:]))
 	at, size, label := int64(0), int64(le.Uint16(b[17:]))*32, ""
 	switch {
@@ -144,6 +151,7 @@ func fatLabel(r io.ReaderAt) string {
 	default:
 		return ""
 	}
+
 	at += (int64(le.Uint16(b[14:])) + fats*perFAT) * sector
 	if l := rootDirLabel(r, at, size); l != "" {
 		label = l

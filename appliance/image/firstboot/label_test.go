@@ -32,12 +32,14 @@ func TestLabels(t *testing.T) {
 			if err := os.Truncate(path, x.bytes); err != nil {
 				t.Fatal(err)
 			}
+
 			if x.make != nil {
 				testenv.Need(t, x.make[0])
 				if out, err := exec.Command(x.make[0], append(x.make[1:], path)...).CombinedOutput(); err != nil {
 					t.Fatalf("%v: %s", err, out)
 				}
 			}
+
 			if got := labelOf(path); got != x.want {
 				t.Errorf("label %q, want %q", got, x.want)
 			}
@@ -52,6 +54,7 @@ func FuzzLabel(f *testing.F) {
 	copy(fat[54:], "FAT12")
 	f.Add(fat)
 	f.Add([]byte{})
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		path := filepath.Join(t.TempDir(), "disk")
 		if err := os.WriteFile(path, b, 0o600); err != nil {

@@ -10,20 +10,23 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// UpdateFile opens the attached disk that contains an update file. It chooses the newest one signed with one of keys
-// or, if there is none, the only untrusted one. So a protected machine cannot block an update by writing an update file
-// to its own disk, even an old one with a valid signature.
+// UpdateFile opens the attached disk that contains an update file. It chooses the newest one signed
+// with one of keys or, if there is none, the only untrusted one. So a protected machine cannot
+// block an update by writing an update file to its own disk, even an old one with a valid
+// signature.
 func (m *Machine) UpdateFile(keys []slots.PublicKey) (*os.File, error) {
 	names, err := os.ReadDir(filepath.Join(m.Sys, "block"))
 	if err != nil {
 		return nil, err
 	}
+
 	var signed, version string
 	var others []string
 	for _, n := range names {
 		if !isDisk(n.Name()) {
 			continue
 		}
+
 		dev := filepath.Join(m.Dev, n.Name())
 		update, err := peek(dev)
 		switch {
@@ -34,6 +37,7 @@ func (m *Machine) UpdateFile(keys []slots.PublicKey) (*os.File, error) {
 			signed, version = dev, update.Version
 		}
 	}
+
 	switch {
 	case signed != "":
 		return os.Open(signed)
@@ -42,6 +46,7 @@ func (m *Machine) UpdateFile(keys []slots.PublicKey) (*os.File, error) {
 	case len(others) > 1:
 		return nil, fmt.Errorf("%s are all update files without a trusted signature: attach only one", strings.Join(others, ", "))
 	}
+
 	return os.Open(others[0])
 }
 

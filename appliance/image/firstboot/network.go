@@ -24,7 +24,8 @@ const (
 	mtuMax     = 9216
 	cardsMax   = 64
 
-	// earlyCardsPath holds the network configuration that was entered on the screen while the appliance is not set up.
+	// earlyCardsPath holds the network configuration that was entered on the screen while the
+	// appliance is not set up.
 	earlyCardsPath = "run/weir/cards.yaml"
 )
 
@@ -44,6 +45,7 @@ func (m *Machine) Cards() []api.NetworkCard {
 		card.Current = m.Addresses(card.Name)
 		cards = append(cards, card)
 	}
+
 	return cards
 }
 
@@ -60,7 +62,8 @@ func (m *Machine) networkSettings() *Settings {
 	return early
 }
 
-// InterfaceAddresses returns the global unicast addresses of a network interface, those of IPv4 first.
+// InterfaceAddresses returns the global unicast addresses of a network interface, those of IPv4
+// first.
 func InterfaceAddresses(name string) (addresses []string) {
 	card, err := net.InterfaceByName(name)
 	if err != nil {
@@ -108,7 +111,8 @@ func staticIP(card api.NetworkCard) string {
 	return prefix.Addr().String()
 }
 
-// resolveCards validates a configuration, and binds it to the hardware addresses, because names can change when a card is added.
+// resolveCards validates a configuration, and binds it to the hardware addresses, because names can
+// change when a card is added.
 func (m *Machine) resolveCards(cards []api.NetworkCard) ([]api.NetworkCard, error) {
 	attached := m.Cards()
 	var resolved []api.NetworkCard
@@ -121,10 +125,12 @@ func (m *Machine) resolveCards(cards []api.NetworkCard) ([]api.NetworkCard, erro
 		card.Current = nil
 		resolved = append(resolved, card)
 	}
+
 	return resolved, checkCards(resolved)
 }
 
-// ParseMTU returns 0 for an empty text, and a value that all checks refuse for a text that is not a number.
+// ParseMTU returns 0 for an empty text, and a value that all checks refuse for a text that is not a
+// number.
 func ParseMTU(text string) int {
 	mtu, err := strconv.Atoi(cmp.Or(text, "0"))
 	if err != nil {
@@ -137,11 +143,13 @@ func checkCards(cards []api.NetworkCard) error {
 	if len(cards) > cardsMax {
 		return refuse("cards", "at most %d network cards can be configured", cardsMax)
 	}
+
 	for i, card := range cards {
 		name := cmp.Or(card.Name, card.MAC)
 		if err := checkCard(card); err != nil {
 			return refuse("cards", "network card %s: %w", name, err)
 		}
+
 		for _, other := range cards[:i] {
 			if selects(card, other) {
 				return refuse("cards", "network card %s is listed twice", name)
@@ -151,6 +159,7 @@ func checkCards(cards []api.NetworkCard) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -164,17 +173,20 @@ func checkCard(card api.NetworkCard) error {
 	if card.MTU != 0 && (card.MTU < mtuMin || card.MTU > mtuMax) {
 		return fmt.Errorf("the MTU must be a number from %d to %d", mtuMin, mtuMax)
 	}
+
 	for _, server := range card.DNS {
 		if net.ParseIP(server) == nil {
 			return fmt.Errorf("the DNS server %q is not an IP address", server)
 		}
 	}
+
 	if card.Address == "" {
 		if card.Gateway != "" {
 			return errors.New("a router can only be given together with a static address")
 		}
 		return nil
 	}
+
 	prefix, err := netip.ParsePrefix(card.Address)
 	if err != nil || prefix.Addr().IsUnspecified() || prefix.Addr().IsMulticast() {
 		return fmt.Errorf("%q is not an address with a prefix length, such as 10.0.0.5/24", card.Address)
@@ -182,6 +194,7 @@ func checkCard(card api.NetworkCard) error {
 	if card.Gateway == "" {
 		return nil
 	}
+
 	router, _ := netip.ParseAddr(card.Gateway)
 	linkLocal := router.IsLinkLocalUnicast() && router.Zone() == ""
 	if !prefix.Contains(router) && !linkLocal {
@@ -190,18 +203,22 @@ func checkCard(card api.NetworkCard) error {
 	return nil
 }
 
-// networkUnit returns a systemd.network(5) file. A card with neither a name nor a hardware address stands for all cards.
+// networkUnit returns a systemd.network(5) file. A card with neither a name nor a hardware address
+// stands for all cards.
 func networkUnit(card api.NetworkCard) string {
 	var b strings.Builder
 	b.WriteString("[Match]\nType=ether\n")
+
 	if card.MAC != "" {
 		fmt.Fprintf(&b, "MACAddress=%s\n", card.MAC)
 	} else if card.Name != "" {
 		fmt.Fprintf(&b, "Name=%s\n", card.Name)
 	}
+
 	if card.MTU != 0 {
 		fmt.Fprintf(&b, "\n[Link]\nMTUBytes=%d\n", card.MTU)
 	}
+
 	b.WriteString("\n[Network]\n")
 	if card.Address != "" {
 		fmt.Fprintf(&b, "Address=%s\n", card.Address)
@@ -209,21 +226,25 @@ func networkUnit(card api.NetworkCard) string {
 	if card.Gateway != "" {
 		fmt.Fprintf(&b, "Gateway=%s\n", card.Gateway)
 	}
+
 	for _, server := range card.DNS {
 		fmt.Fprintf(&b, "DNS=%s\n", server)
 	}
+
 	if card.Address == "" {
 		b.WriteString("DHCP=yes\n\n[DHCPv4]\nClientIdentifier=mac\n") // the machine ID changes at every boot
 	}
 	return b.String()
 }
 
-// writeNetwork writes the files of systemd-networkd. It does not touch unchanged files, because a reload would interrupt their cards.
+// writeNetwork writes the files of systemd-networkd. It does not touch unchanged files, because a
+// reload would interrupt their cards.
 func (m *Machine) writeNetwork(s *Settings) error {
 	var others api.NetworkCard
 	if n := s.Network; n != nil {
 		others = api.NetworkCard{Address: n.Address, Gateway: n.Gateway, DNS: n.DNS}
 	}
+
 	dir := filepath.Join(m.Root, "etc/systemd/network")
 	units := map[string]string{filepath.Join(dir, "10-weir.network"): networkUnit(others)}
 	for _, card := range m.bindCards(s.Cards) {
@@ -232,6 +253,7 @@ func (m *Machine) writeNetwork(s *Settings) error {
 			units[filepath.Join(dir, "09-weir-"+id+".network")] = networkUnit(card)
 		}
 	}
+
 	err := os.MkdirAll(dir, 0o755)
 	existing, _ := filepath.Glob(filepath.Join(dir, "09-weir-*.network"))
 	for _, path := range existing {
@@ -239,10 +261,12 @@ func (m *Machine) writeNetwork(s *Settings) error {
 			err = errors.Join(err, os.Remove(path))
 		}
 	}
+
 	for path, unit := range units {
 		if old, _ := os.ReadFile(path); string(old) != unit {
 			err = errors.Join(err, os.WriteFile(path, []byte(unit), 0o644), os.Chmod(path, 0o644)) // networkd is not root
 		}
 	}
+
 	return err
 }

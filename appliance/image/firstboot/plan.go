@@ -49,18 +49,20 @@ const tokenAdvice = "create a token in the standby site's console, under Storage
 
 var errNoToken = refuse("join_token", "this role needs a join token; %s", tokenAdvice)
 
-// Plan checks a request. It also gives the cards their new static addresses, in addition to the present ones, and it sets the
-// clock, because the time in the request becomes outdated.
+// Plan checks a request. It also gives the cards their new static addresses, in addition to the
+// present ones, and it sets the clock, because the time in the request becomes outdated.
 func (a *Activation) Plan(ctx context.Context, in api.SetupRequest, origin Origin) (*Plan, error) {
 	m := a.Machine
 	if m.UnconfiguredReason() == "" {
 		return nil, ErrIsSetUp
 	}
+
 	p := &Plan{SetupRequest: in, origin: origin}
 	p.Hostname = strings.ToLower(p.Hostname)
 	if err := p.check(); err != nil {
 		return nil, err
 	}
+
 	d, err := m.chosenDisk(p.DataDisk)
 	if err != nil {
 		return nil, err
@@ -71,6 +73,7 @@ func (a *Activation) Plan(ctx context.Context, in api.SetupRequest, origin Origi
 	if len(p.Cards) == 0 {
 		p.Cards = m.Cards()
 	}
+
 	p.Cards, err = m.resolveCards(p.Cards)
 	if err != nil {
 		return nil, err
@@ -78,15 +81,18 @@ func (a *Activation) Plan(ctx context.Context, in api.SetupRequest, origin Origi
 	if !m.canReach(p.Cards, origin.RemoteIP) { // the route from DHCP would hide this while the new address is tried
 		return nil, refuse("cards", "without a router, the appliance could not respond to your address %s", origin.RemoteIP)
 	}
+
 	p.Address, err = a.nextAddress(p.Cards, origin.LocalIP)
 	if err != nil {
 		return nil, err
 	}
+
 	if !p.Time.IsZero() && !m.synchronized() {
 		if err := m.SetClock(ctx, p.Time); err != nil {
 			return nil, err
 		}
 	}
+
 	return p, a.addAddresses(ctx, p.Cards, origin.LocalIP)
 }
 
@@ -108,6 +114,7 @@ func (p *Plan) check() error {
 	if err := checkTimeServers(p.TimeServers); err != nil {
 		return err
 	}
+
 	text, err := textfile.Token([]byte(p.JoinToken))
 	if errors.Is(err, textfile.ErrEmpty) {
 		return nil
@@ -115,10 +122,12 @@ func (p *Plan) check() error {
 	if err != nil {
 		return refuse("join_token", "this is not one join token: %w; copy only the token", err)
 	}
+
 	want, joins := tokenRoles[p.Role]
 	if !joins {
 		return refuse("join_token", "only a gateway or a further node takes a join token")
 	}
+
 	t, err := enroll.Parse(text)
 	if err != nil {
 		return refuse("join_token", "this is %w; copy the whole token again", err)
@@ -126,6 +135,7 @@ func (p *Plan) check() error {
 	if t.Role != string(want) {
 		return refuse("join_token", "this token admits a %s, and not a %s; %s", t.Role, want, tokenAdvice)
 	}
+
 	p.token = &t
 	return nil
 }

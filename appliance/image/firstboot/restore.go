@@ -14,10 +14,12 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// backupBytesMax limits the size of a backup beside the boot settings. The backup is held in memory until the data disk is mounted.
+// backupBytesMax limits the size of a backup beside the boot settings. The backup is held in memory
+// until the data disk is mounted.
 const backupBytesMax = 64 << 20
 
-// readBackups reads the configuration backups next to user-data: up.tar, gateway.tar or provider.tar.
+// readBackups reads the configuration backups next to user-data: up.tar, gateway.tar or
+// provider.tar.
 func readBackups(dir string) (map[string][]byte, error) {
 	found := map[string][]byte{}
 	for _, role := range Roles {
@@ -30,11 +32,12 @@ func readBackups(dir string) (map[string][]byte, error) {
 		}
 		found[role] = b
 	}
+
 	return found, nil
 }
 
-// restore unpacks each role's backup into that role's data directory, unless the directory already has content. Each
-// directory appears atomically, even if restore is interrupted.
+// restore unpacks each role's backup into that role's data directory, unless the directory already
+// has content. Each directory appears atomically, even if restore is interrupted.
 func (m *Machine) restore(backups map[string][]byte) error {
 	for _, role := range slices.Sorted(maps.Keys(backups)) {
 		to := filepath.Join(m.data(), role)
@@ -48,6 +51,7 @@ func (m *Machine) restore(backups map[string][]byte) error {
 		if err := m.chownAll(part); err != nil {
 			return err
 		}
+
 		err := durable.Rename(part, to)
 		if errors.Is(err, fs.ErrExist) {
 			m.Say("%s.tar of the boot settings is ignored, because the data disk already has a directory for that role", role)
@@ -55,10 +59,12 @@ func (m *Machine) restore(backups map[string][]byte) error {
 		} else if err == nil {
 			m.Say("the configuration of role %s is restored from %s.tar", role, role)
 		}
+
 		if err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 

@@ -25,7 +25,8 @@ func backupOf(t *testing.T, text string) []byte {
 	return b.Bytes()
 }
 
-// A new appliance restores a role's configuration from the medium with its boot settings once, and never over the role's existing data.
+// A new appliance restores a role's configuration from the medium with its boot settings once, and
+// never over the role's existing data.
 func TestBackupBesideBootSettings(t *testing.T) {
 	const key = "var/lib/weir/gateway/certs/node.key"
 	b := newBench(t)
@@ -34,19 +35,23 @@ func TestBackupBesideBootSettings(t *testing.T) {
 		owned = append(owned, path)
 		return nil
 	}
+
 	b.disk(t, "vdb", 1<<30)
 	b.attachSettings(t, goodUserData, "instance-id: one")
+
 	lay := func(content []byte) {
 		t.Helper()
 		if err := os.WriteFile(filepath.Join(b.Dev, "medium.gateway"), content, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	whole := backupOf(t, "first")
 	lay(whole[:len(whole)-2000])
 	if _, err := b.Setup(t.Context()); !errors.Is(err, ErrSettings) || !errors.Is(err, backup.ErrDamaged) {
 		t.Errorf("a backup that is cut off: %v", err)
 	}
+
 	lay(whole)
 	if _, err := b.Setup(t.Context()); err != nil || b.read(t, key) != "first" {
 		t.Fatalf("not restored: %v", err)
@@ -54,6 +59,7 @@ func TestBackupBesideBootSettings(t *testing.T) {
 	if !strings.Contains(strings.Join(owned, " ")+" ", "/gateway.restored/certs/node.key ") {
 		t.Errorf("the role may not read it; it owns %q", owned)
 	}
+
 	lay(backupOf(t, "second"))
 	b.attachSettings(t, goodUserData, "instance-id: two")
 	if _, err := b.Setup(t.Context()); err != nil || b.read(t, key) != "first" {

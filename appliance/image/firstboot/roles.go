@@ -32,7 +32,8 @@ func (m *Machine) DataDir(role string) string { return filepath.Join(m.data(), r
 
 func (s *Settings) roles() []string { return slices.Sorted(maps.Keys(s.Roles)) }
 
-// inStartOrder returns the selected roles with the node first, because a gateway may need it to start.
+// inStartOrder returns the selected roles with the node first, because a gateway may need it to
+// start.
 func inStartOrder(selected func(role string) bool) []string {
 	return slices.DeleteFunc([]string{roleUp, roleProvider, roleGateway}, func(role string) bool { return !selected(role) })
 }
@@ -50,7 +51,8 @@ func (s *Settings) roleFile(role string) ([]byte, error) {
 	return yaml.Marshal(&node)
 }
 
-// setKey changes one key of a role, and keeps the others. It does not modify nodes that s shares with a clone.
+// setKey changes one key of a role, and keeps the others. It does not modify nodes that s shares
+// with a clone.
 func (s *Settings) setKey(role, key string, value *yaml.Node) {
 	content := slices.Clone(s.Roles[role].Content)
 	i := 0
@@ -81,6 +83,7 @@ func (m *Machine) parseRole(role string, text []byte) (config.Config, error) {
 	cfg := config.Default()
 	err := cfg.Parse(role+".yaml", text)
 	cfg.Data = m.DataDir(role)
+
 	switch {
 	case err != nil:
 	case role == roleUp:
@@ -90,6 +93,7 @@ func (m *Machine) parseRole(role string, text []byte) (config.Config, error) {
 	default:
 		err = cfg.CheckSecondary() // a gateway can learn its providers when it joins
 	}
+
 	if err != nil {
 		return cfg, refuse("", "%w", err)
 	}
@@ -104,7 +108,8 @@ func (m *Machine) configOf(s *Settings, role string) (config.Config, error) {
 	return m.parseRole(role, text)
 }
 
-// checkRoles validates new settings. Saved ones are not checked, so that a fault in one role does not stop the other.
+// checkRoles validates new settings. Saved ones are not checked, so that a fault in one role does
+// not stop the other.
 func (m *Machine) checkRoles(s *Settings) error {
 	for _, role := range s.roles() {
 		if _, err := m.configOf(s, role); err != nil {
@@ -114,10 +119,12 @@ func (m *Machine) checkRoles(s *Settings) error {
 	return nil
 }
 
-// awaitRoles runs systemctl start or restart for each role, and waits until it is ready. The error has the daemon's own message.
+// awaitRoles runs systemctl start or restart for each role, and waits until it is ready. The error
+// has the daemon's own message.
 func (m *Machine) awaitRoles(ctx context.Context, verb string, roles ...string) error {
 	limited, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
+
 	for _, role := range roles {
 		err := m.Run(limited, "systemctl", verb, service.Role(role).Unit())
 		if err != nil && limited.Err() != nil {
@@ -127,6 +134,7 @@ func (m *Machine) awaitRoles(ctx context.Context, verb string, roles ...string) 
 			return refuse("", "the service weir-%s did not start: %s", role, cmp.Or(m.exitMessage(ctx, role), err.Error()))
 		}
 	}
+
 	return nil
 }
 
@@ -137,7 +145,8 @@ func (m *Machine) stopRoles(ctx context.Context, roles ...string) (err error) {
 	return err
 }
 
-// exitMessage returns the error with which a role's daemon last exited, or "" if its recent output has none.
+// exitMessage returns the error with which a role's daemon last exited, or "" if its recent output
+// has none.
 func (m *Machine) exitMessage(ctx context.Context, role string) string {
 	const errorPrefix, logPrefix = "\nweir: ", "\ntime="
 	output := "\n" + m.Output(ctx, service.Role(role).Unit())

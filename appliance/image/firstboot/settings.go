@@ -51,17 +51,20 @@ type Network struct {
 // bootFileBytesMax bounds each file of the boot settings.
 const bootFileBytesMax = 4 << 20
 
-// ParseBootSettings parses the two files of the boot settings. It ignores top-level keys in user-data other than hostname and weir, which
-// belong to other software. An unknown key below weir is an error.
+// ParseBootSettings parses the two files of the boot settings. It ignores top-level keys in
+// user-data other than hostname and weir, which belong to other software. An unknown key below weir
+// is an error.
 func ParseBootSettings(userData, metaData []byte) (Settings, error) {
 	var meta struct {
 		Instance string `yaml:"instance-id"`
 		Hostname string `yaml:"local-hostname"`
 	}
+
 	var user struct {
 		Hostname string    `yaml:"hostname"`
 		Weir     yaml.Node `yaml:"weir"`
 	}
+
 	if len(userData) > bootFileBytesMax || len(metaData) > bootFileBytesMax {
 		return Settings{}, fmt.Errorf("%w: a file of the boot settings is larger than %d bytes", ErrSettings, bootFileBytesMax)
 	}
@@ -74,24 +77,29 @@ func ParseBootSettings(userData, metaData []byte) (Settings, error) {
 	if user.Weir.Kind != yaml.MappingNode {
 		return Settings{}, fmt.Errorf("%w: user-data has no key weir", ErrSettings)
 	}
+
 	b, err := yaml.Marshal(&user.Weir)
 	if err != nil {
 		return Settings{}, fmt.Errorf("%w: %w", ErrSettings, err)
 	}
+
 	s, err := decode(b)
 	if err != nil {
 		return s, err
 	}
+
 	s.Instance = meta.Instance
 	for _, name := range []string{meta.Hostname, user.Hostname} {
 		if name != "" {
 			s.Hostname = name
 		}
 	}
+
 	return s, s.check()
 }
 
-// explain returns the syntax error of b as package strict reports it, with its line and likely cause, or else err.
+// explain returns the syntax error of b as package strict reports it, with its line and likely
+// cause, or else err.
 func explain(b []byte, err error) error {
 	_, syntax := strict.Parse(b)
 	return cmp.Or(syntax, err)
@@ -106,8 +114,8 @@ func decode(b []byte) (Settings, error) {
 	return s, nil
 }
 
-// cardsFile is the entry of Files in which the saved settings keep Cards. After a rollback, an earlier release would refuse an
-// unknown key, but it accepts any file.
+// cardsFile is the entry of Files in which the saved settings keep Cards. After a rollback, an
+// earlier release would refuse an unknown key, but it accepts any file.
 const cardsFile = "appliance-network-cards.yaml"
 
 // Parse reads settings as Encode writes them.
@@ -116,6 +124,7 @@ func Parse(b []byte) (Settings, error) {
 	if err != nil {
 		return s, err
 	}
+
 	if text, found := s.Files[cardsFile]; found {
 		delete(s.Files, cardsFile)
 		var cards []api.NetworkCard
@@ -126,6 +135,7 @@ func Parse(b []byte) (Settings, error) {
 			s.Network, s.Cards = nil, cards
 		}
 	}
+
 	return s, s.check()
 }
 
@@ -134,10 +144,12 @@ func (s *Settings) Encode() ([]byte, error) {
 	if len(s.Cards) == 0 {
 		return yaml.Marshal(s)
 	}
+
 	cards, err := yaml.Marshal(s.Cards)
 	if err != nil {
 		return nil, err
 	}
+
 	stored := *s
 	stored.Network, stored.Cards = mainNetwork(s.Cards), nil
 	stored.Files = map[string]string{cardsFile: string(cards)}
@@ -145,7 +157,8 @@ func (s *Settings) Encode() ([]byte, error) {
 	return yaml.Marshal(&stored)
 }
 
-// mainNetwork returns the configuration of the card with the default router, or else that of the first card.
+// mainNetwork returns the configuration of the card with the default router, or else that of the
+// first card.
 func mainNetwork(cards []api.NetworkCard) *Network {
 	if len(cards) == 0 {
 		return nil
@@ -174,6 +187,7 @@ func (s *Settings) check() error {
 	case len(s.Roles) == 0:
 		return fmt.Errorf("%w: no role is given, want one of %s", ErrSettings, strings.Join(Roles, ", "))
 	}
+
 	for name, node := range s.Roles {
 		if !slices.Contains(Roles, name) {
 			return fmt.Errorf("%w: role %q must be one of %s", ErrSettings, name, strings.Join(Roles, ", "))
@@ -182,24 +196,29 @@ func (s *Settings) check() error {
 			return fmt.Errorf("%w: role %s: want its configuration", ErrSettings, name)
 		}
 	}
+
 	if _, both := s.Roles["up"]; both && len(s.Roles) > 1 {
 		return fmt.Errorf("%w: role up is a gateway and a provider together; remove the other roles", ErrSettings)
 	}
+
 	for name := range s.Files {
 		if !filepath.IsLocal(name) || filepath.Clean(name) != name {
 			return fmt.Errorf("%w: file %q is not below /etc/weir", ErrSettings, name)
 		}
 	}
+
 	for _, server := range s.NTP {
 		if _, err := netip.ParseAddr(server); err != nil && !hostname.MatchString(server) {
 			return fmt.Errorf("%w: ntp: %q is neither a name nor an address", ErrSettings, server)
 		}
 	}
+
 	for _, k := range s.UpdateKeys {
 		if _, err := slots.ParseKey(k); err != nil {
 			return fmt.Errorf("%w: update_keys: %w", ErrSettings, err)
 		}
 	}
+
 	if _, taken := s.Files[cardsFile]; taken {
 		return fmt.Errorf("%w: the file name %s is reserved", ErrSettings, cardsFile)
 	}
@@ -223,14 +242,17 @@ func (n *Network) check() error {
 	if _, err := netip.ParsePrefix(n.Address); err != nil {
 		return fmt.Errorf("%w: network address %q: want one like 10.0.0.5/24", ErrSettings, n.Address)
 	}
+
 	others := slices.Clone(n.DNS)
 	if n.Gateway != "" {
 		others = append(others, n.Gateway)
 	}
+
 	for _, a := range others {
 		if _, err := netip.ParseAddr(a); err != nil {
 			return fmt.Errorf("%w: network: %w", ErrSettings, err)
 		}
 	}
+
 	return nil
 }

@@ -29,10 +29,12 @@ func TestParseBootSettings(t *testing.T) {
 	if s.Instance != "i-1" || s.Hostname != "gw1" || !s.FormatDataDisk || len(s.Roles) != 2 || s.Files["certs/ca.crt"] != "a certificate\n" {
 		t.Errorf("read %+v", s)
 	}
+
 	b, err := s.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	again, err := Parse(b)
 	if err != nil || again.Instance != "i-1" || again.Network.Address != s.Network.Address || len(again.Roles) != 2 {
 		t.Errorf("read again %+v, %v", again, err)
@@ -75,6 +77,7 @@ func TestBadBootSettings(t *testing.T) {
 			t.Errorf("%s: %+v, %v", name, s, err)
 		}
 	}
+
 	if _, err := ParseBootSettings(make([]byte, bootFileBytesMax+1), nil); !errors.Is(err, ErrSettings) {
 		t.Errorf("huge user-data: %v", err)
 	}
@@ -84,6 +87,7 @@ func FuzzParseBootSettings(f *testing.F) {
 	f.Add([]byte(goodUserData), []byte("instance-id: i-1"))
 	f.Add([]byte("weir: {roles: {up: null}}"), []byte{})
 	f.Add([]byte("weir: {roles: {up: }, cards: [{name: eth1, address: 10.0.0.5/24, dns: [], mtu: 9000}]}"), []byte{})
+
 	f.Fuzz(func(t *testing.T, user, meta []byte) {
 		s, err := ParseBootSettings(user, meta)
 		if err != nil {

@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// Machine is the appliance being configured. Root, Dev and Sys are /, /dev and /sys, except in tests.
+// Machine is the appliance being configured. Root, Dev and Sys are /, /dev and /sys, except in
+// tests.
 type Machine struct {
 	Root, Dev, Sys string
 	Run            func(ctx context.Context, args ...string) error // runs a program
@@ -30,7 +31,8 @@ type Machine struct {
 	Output    func(ctx context.Context, unit string) string // returns the last lines that a service has printed
 }
 
-// UpdateKeysName is the file below /etc/weir with the public keys that the settings trust to sign updates.
+// UpdateKeysName is the file below /etc/weir with the public keys that the settings trust to sign
+// updates.
 const UpdateKeysName = "update-keys"
 
 // settingsPath is the path of the saved settings on the data disk.
@@ -42,21 +44,24 @@ var noCloudLabels = []string{"cidata", "CIDATA"}
 func (m *Machine) data() string           { return filepath.Join(m.Root, "var/lib/weir") }
 func (m *Machine) etc(name string) string { return filepath.Join(m.Root, "etc/weir", name) }
 
-// Setup applies the appliance's settings and returns the roles to start. It runs at every boot and resumes an
-// interrupted setup. Without boot settings or saved settings, it returns ErrNoSettings.
+// Setup applies the appliance's settings and returns the roles to start. It runs at every boot and
+// resumes an interrupted setup. Without boot settings or saved settings, it returns ErrNoSettings.
 //
-// A new appliance accepts boot settings from any disk. Later, a protected machine could forge boot settings on its own disk, so Setup
-// then accepts them only from a medium that such a machine cannot write to.
+// A new appliance accepts boot settings from any disk. Later, a protected machine could forge boot
+// settings on its own disk, so Setup then accepts them only from a medium that such a machine
+// cannot write to.
 func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 	id := m.savedDataDiskID()
 	if err := m.awaitDataDisk(ctx, id); err != nil {
 		return nil, err
 	}
+
 	if id == "" { // a second labelled or empty disk may still appear
 		if err := m.awaitDisks(ctx); err != nil {
 			return nil, err
 		}
 	}
+
 	var boot *Settings
 	var err error
 	asNew := id == "" && len(m.dataDisks("")) == 0
@@ -65,12 +70,14 @@ func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 			return nil, err
 		}
 	}
+
 	if err := m.mountData(ctx, id, boot != nil && boot.FormatDataDisk); err != nil {
 		return nil, err
 	}
 	if err := m.GrowDataDisk(ctx); err != nil {
 		m.setLastError(err)
 	}
+
 	s, kerr := m.savedSettings()
 	if !asNew {
 		if boot, err = m.readBootSettings(ctx, id == "" && s == nil && kerr == nil); err != nil && s == nil {
@@ -79,6 +86,7 @@ func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 			m.setLastError(withPrevious(err, nil))
 		}
 	}
+
 	if kerr != nil && boot == nil {
 		return nil, kerr
 	}
@@ -94,8 +102,9 @@ func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 	return s.roles(), nil
 }
 
-// enforce applies and returns the boot settings if their instance ID is new. Otherwise, or if that fails, it uses the
-// saved settings. Boot settings replace saved settings only in ConfirmBootSettings.
+// enforce applies and returns the boot settings if their instance ID is new. Otherwise, or if that
+// fails, it uses the saved settings. Boot settings replace saved settings only in
+// ConfirmBootSettings.
 func (m *Machine) enforce(ctx context.Context, kept, boot *Settings) (*Settings, error) {
 	if boot != nil && (kept == nil || kept.Instance != boot.Instance) {
 		m.Say("the boot settings of instance %q are used", boot.Instance)
@@ -108,6 +117,7 @@ func (m *Machine) enforce(ctx context.Context, kept, boot *Settings) (*Settings,
 		}
 		m.setLastError(withPrevious(err, nil))
 	}
+
 	if kept == nil {
 		return nil, ErrNoSettings
 	}
@@ -117,8 +127,8 @@ func (m *Machine) enforce(ctx context.Context, kept, boot *Settings) (*Settings,
 // ErrNoSettings means that there are neither boot settings nor saved settings.
 var ErrNoSettings = errors.New("the appliance is not set up yet")
 
-// readBootSettings reads the boot settings from an attached medium, or returns nil if there are none. Unless anyDisk is set, it
-// accepts only the media for which explicit is true.
+// readBootSettings reads the boot settings from an attached medium, or returns nil if there are
+// none. Unless anyDisk is set, it accepts only the media for which explicit is true.
 func (m *Machine) readBootSettings(ctx context.Context, anyDisk bool) (*Settings, error) {
 	var found, others []string
 	for _, dev := range m.labelled(noCloudLabels...) {
@@ -128,6 +138,7 @@ func (m *Machine) readBootSettings(ctx context.Context, anyDisk bool) (*Settings
 			others = append(others, dev)
 		}
 	}
+
 	switch {
 	case len(found) == 0 && anyDisk:
 		found = others
@@ -135,12 +146,14 @@ func (m *Machine) readBootSettings(ctx context.Context, anyDisk bool) (*Settings
 		m.Say("the boot settings on %s are ignored: the appliance is already set up, and new ones must be on a CD, or on a disk that is removable or read-only",
 			strings.Join(others, ", "))
 	}
+
 	switch len(found) {
 	case 0:
 		return nil, nil
 	case 1:
 		return m.readMedium(ctx, found[0])
 	}
+
 	return nil, fmt.Errorf("%w: %s all have boot settings; attach only one of them", ErrSettings, strings.Join(found, ", "))
 }
 
@@ -152,21 +165,25 @@ func (m *Machine) readMedium(ctx context.Context, dev string) (*Settings, error)
 	if err := m.Run(ctx, "mount", "-o", "ro", dev, dir); err != nil {
 		return nil, fmt.Errorf("%w: boot settings on %s: %w", ErrSettings, dev, err)
 	}
+
 	user, uerr := readSmall(filepath.Join(dir, "user-data"), bootFileBytesMax)
 	meta, merr := readSmall(filepath.Join(dir, "meta-data"), bootFileBytesMax)
 	backups, berr := readBackups(dir)
 	if err := errors.Join(uerr, merr, berr, m.Run(ctx, "umount", dir)); err != nil {
 		return nil, fmt.Errorf("%w: boot settings on %s: %w", ErrSettings, dev, err)
 	}
+
 	s, err := ParseBootSettings(user, meta)
 	if err != nil {
 		return nil, fmt.Errorf("boot settings on %s: %w", dev, err)
 	}
+
 	s.backups = backups
 	return &s, nil
 }
 
-// readSmall reads a file of at most bytesMax bytes, so that an attached medium cannot exhaust the memory.
+// readSmall reads a file of at most bytesMax bytes, so that an attached medium cannot exhaust the
+// memory.
 func readSmall(path string, bytesMax int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -221,8 +238,8 @@ func (m *Machine) setAside() error {
 	return durable.Rename(path, path+".unreadable")
 }
 
-// apply writes the settings to the files that the services read. These files do not survive a reboot, so apply runs at
-// every boot.
+// apply writes the settings to the files that the services read. These files do not survive a
+// reboot, so apply runs at every boot.
 func (m *Machine) apply(ctx context.Context, s *Settings) error {
 	name := s.Hostname
 	if name == "" {
@@ -231,6 +248,7 @@ func (m *Machine) apply(ctx context.Context, s *Settings) error {
 	if err := m.removeRoleConfigs(); err != nil {
 		return err
 	}
+
 	m.awaitCards(ctx, s)
 	err := errors.Join(os.MkdirAll(m.etc(""), 0o755), os.MkdirAll(m.data(), 0o755))
 	if err == nil {
@@ -242,22 +260,26 @@ func (m *Machine) apply(ctx context.Context, s *Settings) error {
 	if err := m.applyTimeServers(ctx, s); err != nil {
 		return err
 	}
+
 	for _, path := range slices.Sorted(maps.Keys(s.Files)) {
 		if err := m.config(path, []byte(s.Files[path])); err != nil {
 			return err
 		}
 	}
+
 	if err := m.trust(s.UpdateKeys); err != nil {
 		return err
 	}
 	if err := m.writeRoleConfigs(s); err != nil {
 		return err
 	}
+
 	for _, role := range s.roles() { // an interrupted set-up may have left files that belong to root
 		if err := m.ownIdentityFiles(role); err != nil {
 			return err
 		}
 	}
+
 	return m.Own(m.data())
 }
 
@@ -274,7 +296,8 @@ func (m *Machine) writeRoleConfigs(s *Settings) error {
 	return nil
 }
 
-// removeRoleConfigs removes the configuration files of all roles, so that no role starts with incomplete or outdated settings.
+// removeRoleConfigs removes the configuration files of all roles, so that no role starts with
+// incomplete or outdated settings.
 func (m *Machine) removeRoleConfigs() error {
 	var err error
 	for _, role := range Roles {
@@ -305,6 +328,7 @@ func (m *Machine) writeRunFile(path string, content []byte) error {
 // config writes a file below /etc/weir that only the roles may read.
 func (m *Machine) config(name string, b []byte) error {
 	path := m.etc(name)
+
 	for dir := filepath.Dir(name); dir != "."; dir = filepath.Dir(dir) {
 		if err := os.MkdirAll(m.etc(dir), 0o700); err != nil {
 			return err
@@ -313,6 +337,7 @@ func (m *Machine) config(name string, b []byte) error {
 			return err
 		}
 	}
+
 	if err := service.WriteFile(path, 0o600, b); err != nil {
 		return err
 	}

@@ -22,17 +22,25 @@ func newBench(t *testing.T) *bench {
 	t.Helper()
 	dir := t.TempDir()
 	b := &bench{addresses: map[string][]string{}}
-	b.Machine = &Machine{Root: filepath.Join(dir, "root"), Dev: filepath.Join(dir, "dev"), Sys: filepath.Join(dir, "sys"),
-		Own: func(string) error { return nil }, Say: t.Logf, Ports: DefaultPorts,
+	b.Machine = &Machine{
+		Root:      filepath.Join(dir, "root"),
+		Dev:       filepath.Join(dir, "dev"),
+		Sys:       filepath.Join(dir, "sys"),
+		Own:       func(string) error { return nil },
+		Say:       t.Logf,
+		Ports:     DefaultPorts,
 		Addresses: func(card string) []string { return b.addresses[card] },
 		Output: func(context.Context, string) string {
 			return "time=1 level=INFO\nweir: the cause\n      run this\ntime=2 level=INFO\n"
-		}}
+		},
+	}
+
 	b.Run = func(_ context.Context, args ...string) error {
 		b.ran = append(b.ran, strings.Join(args, " "))
 		if args[0] == "mkfs.ext4" {
 			return label(args[len(args)-2], dataLabel)
 		}
+
 		if medium := filepath.Join(b.Dev, "medium"); args[0] == "mount" && slices.Contains(args, medium) {
 			dir := args[len(args)-1]
 			if err := copyFile(medium+".gateway", filepath.Join(dir, "gateway.tar")); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -40,16 +48,19 @@ func newBench(t *testing.T) *bench {
 			}
 			return errors.Join(copyFile(medium+".user", filepath.Join(dir, "user-data")), copyFile(medium+".meta", filepath.Join(dir, "meta-data")))
 		}
+
 		if args[0] == "mount" {
 			return os.WriteFile(filepath.Join(b.Root, "proc/self/mounts"), []byte(strings.Join(args[3:], " ")+" ext4 rw 0 0\n"), 0o600)
 		}
 		return nil
 	}
+
 	for _, d := range []string{filepath.Join(b.Root, "proc/self"), b.Dev, filepath.Join(b.Sys, "block"), filepath.Join(b.Sys, "class/block")} {
 		if err := os.MkdirAll(d, 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	return b
 }
 
@@ -119,12 +130,14 @@ func (b *bench) read(t *testing.T, path string) string {
 func TestSetup(t *testing.T) {
 	b := newBench(t)
 	disk := b.disk(t, "vdb", 1<<30)
+
 	full := b.disk(t, "vda", 1<<30)
 	if f, err := os.OpenFile(full, os.O_RDWR, 0); err != nil {
 		t.Fatal(err)
 	} else if _, err := f.WriteAt([]byte{1}, 1<<30-1); err != nil || f.Close() != nil {
 		t.Fatal(err)
 	}
+
 	b.attachSettings(t, goodUserData, "instance-id: one")
 	roles, err := b.Setup(t.Context())
 	if err != nil || !slices.Equal(roles, []string{"gateway", "provider"}) {
@@ -139,19 +152,23 @@ func TestSetup(t *testing.T) {
 	if got := b.read(t, "etc/weir/gateway.yaml"); !strings.Contains(got, "p1.example:8481") {
 		t.Errorf("configuration %q", got)
 	}
+
 	const network = "Address=10.0.0.5/24\nGateway=10.0.0.1\nDNS=10.0.0.1\n"
 	if got := b.read(t, "etc/systemd/network/10-weir.network"); !strings.HasSuffix(got, network) {
 		t.Errorf("network %s", got)
 	}
+
 	b.contains(t, timesyncPath, "[Time]\nNTP=10.0.0.2 ntp.example\n")
 	if got := b.read(t, "etc/hostname"); got != "gw1\n" {
 		t.Errorf("hostname %q", got)
 	}
 
-	// The medium is removed. Then come new boot settings for the same instance, and for another instance.
+	// The medium is removed. Then come new boot settings for the same instance, and for another
+	// instance.
 	if err := os.Remove(filepath.Join(b.Dev, "medium")); err != nil {
 		t.Fatal(err)
 	}
+
 	b.ran = nil
 	if roles, err := b.Setup(t.Context()); err != nil || len(roles) != 2 {
 		t.Errorf("without the medium: %v, %v", roles, err)
@@ -159,10 +176,12 @@ func TestSetup(t *testing.T) {
 	if slices.ContainsFunc(b.ran, func(s string) bool { return strings.HasPrefix(s, "mkfs") }) {
 		t.Errorf("a disk was formatted again: %q", b.ran)
 	}
+
 	b.attachSettings(t, "weir: {roles: {up: {}}}", "instance-id: one")
 	if roles, err := b.Setup(t.Context()); err != nil || len(roles) != 2 {
 		t.Errorf("the same instance: %v, %v", roles, err)
 	}
+
 	b.attachSettings(t, "weir: {roles: {up: {}}}", "instance-id: two")
 	if roles, err := b.Setup(t.Context()); err != nil || !slices.Equal(roles, []string{"up"}) {
 		t.Errorf("another instance: %v, %v", roles, err)
@@ -223,6 +242,7 @@ func TestNothingIsFormatted(t *testing.T) {
 			}
 		})
 	}
+
 	b := newBench(t)
 	if err := label(b.disk(t, "vdb", 1<<30), dataLabel); err != nil {
 		t.Fatal(err)

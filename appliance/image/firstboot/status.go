@@ -82,8 +82,14 @@ func (m *Machine) activeRoles() []string {
 
 // Status asks the roles for their state.
 func (m *Machine) Status(ctx context.Context) Status {
-	status := Status{Hostname: attribute(m.Root, "etc/hostname"), Cards: m.Cards(), LastError: m.LastError(),
-		Configured: m.UnconfiguredReason() == "", HasSettings: exists(m.data(), settingsPath)}
+	status := Status{
+		Hostname:    attribute(m.Root, "etc/hostname"),
+		Cards:       m.Cards(),
+		LastError:   m.LastError(),
+		Configured:  m.UnconfiguredReason() == "",
+		HasSettings: exists(m.data(), settingsPath),
+	}
+
 	if !status.Configured {
 		var in Invitation
 		if text, err := os.ReadFile(filepath.Join(m.Root, invitationPath)); err == nil && json.Unmarshal(text, &in) == nil {
@@ -92,10 +98,12 @@ func (m *Machine) Status(ctx context.Context) Status {
 		}
 		return status
 	}
+
 	for _, role := range m.activeRoles() {
 		status.Services = append(status.Services, m.serviceStatus(ctx, role))
 		status.Fingerprint = status.Services[0].fingerprint
 	}
+
 	return status
 }
 
@@ -110,12 +118,14 @@ func (m *Machine) serviceStatus(ctx context.Context, role string) ServiceStatus 
 		status.NoUsers = err == nil && len(users) == 0
 		return err
 	})
+
 	if status.State == "" && m.Run(ctx, "systemctl", "is-active", service.Role(role).Unit()) != nil {
 		return ServiceStatus{Name: role, State: "not running", Reason: m.exitMessage(ctx, role)}
 	}
 	if status.State == "" { // its admin port is off, or it is very busy
 		status.State = "running"
 	}
+
 	running, _ := runfile.InDir(m.DataDir(role))
 	if addresses := m.OwnAddresses(); running.Addresses.Admin != "" && len(addresses) > 0 {
 		status.URL = consoleURL(running, addresses[0]).String()

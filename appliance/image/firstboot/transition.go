@@ -20,10 +20,12 @@ func (a *Activation) nextAddress(cards []api.NetworkCard, ip string) (string, er
 	if i < 0 || hasStatic(cards, ip) {
 		return ip, nil
 	}
+
 	card := attached[i]
 	if static := staticIP(configurationOf(card, cards)); static != "" {
 		return static, nil
 	}
+
 	leased := slices.DeleteFunc(card.Current, func(address string) bool { return hasStatic(a.temporary, address) })
 	if card.Address != "" || len(leased) == 0 {
 		return "", refuse("cards", "the address that DHCP would give to %s is not known; make this change on the appliance's screen", card.Name)
@@ -44,7 +46,8 @@ func (m *Machine) canReach(cards []api.NetworkCard, ip string) bool {
 	})
 }
 
-// addAddresses makes the new static addresses usable without removing the one through which the client is connected.
+// addAddresses makes the new static addresses usable without removing the one through which the
+// client is connected.
 func (a *Activation) addAddresses(ctx context.Context, cards []api.NetworkCard, inUse string) error {
 	m := a.Machine
 	a.removeAddresses(ctx, inUse)
@@ -64,8 +67,9 @@ func (a *Activation) addAddress(ctx context.Context, card api.NetworkCard) error
 	return a.Machine.Run(ctx, "ip", "address", "replace", card.Address, "dev", card.Name)
 }
 
-// switchAddresses puts the written network files into effect before the roles start, so that their connections do not come from an
-// address that ends with the set-up. The client's address stays until Finish, but without a network, so that no route selects it.
+// switchAddresses puts the written network files into effect before the roles start, so that their
+// connections do not come from an address that ends with the set-up. The client's address stays
+// until Finish, but without a network, so that no route selects it.
 func (a *Activation) switchAddresses(ctx context.Context, p *Plan) error {
 	var kept []api.NetworkCard
 	for _, card := range a.before.cards {
@@ -79,6 +83,7 @@ func (a *Activation) switchAddresses(ctx context.Context, p *Plan) error {
 			kept = append(kept, card)
 		}
 	}
+
 	return a.resetCards(ctx, a.before.switched, kept)
 }
 
@@ -94,30 +99,36 @@ func (a *Activation) restoreNetwork(ctx context.Context) error {
 	return errors.Join(a.Machine.writeNetwork(&a.before.settings), a.resetCards(ctx, a.before.switched, a.before.temporary))
 }
 
-// resetCards configures cards from scratch, and then adds temporary addresses. TCP connections survive if their address returns.
-// A reload is not enough: systemd-networkd 252 can hang and fail if it has to take over an address that was added by hand.
+// resetCards configures cards from scratch, and then adds temporary addresses. TCP connections
+// survive if their address returns. A reload is not enough: systemd-networkd 252 can hang and fail
+// if it has to take over an address that was added by hand.
 func (a *Activation) resetCards(ctx context.Context, names []string, temporary []api.NetworkCard) error {
 	if len(names) == 0 {
 		return nil
 	}
+
 	m := a.Machine
 	err := m.Run(ctx, "systemctl", "stop", networkd+".socket", networkd+".service")
 	for _, name := range names {
 		err = errors.Join(err, m.Run(ctx, "ip", "address", "flush", "dev", name, "scope", "global"))
 	}
+
 	_ = m.Run(ctx, "systemctl", "reset-failed", networkd+".service") // several attempts could reach the unit's start limit
 	err = errors.Join(err, m.Run(ctx, "systemctl", "start", networkd+".service"))
 	for _, name := range names {
 		m.awaitCard(ctx, name)
 	}
+
 	a.temporary = nil
 	for _, card := range temporary {
 		err = errors.Join(err, a.addAddress(ctx, card))
 	}
+
 	return err
 }
 
-// awaitCard waits a limited time for a card's address and routes. The card may have no link or no DHCP server.
+// awaitCard waits a limited time for a card's address and routes. The card may have no link or no
+// DHCP server.
 func (m *Machine) awaitCard(ctx context.Context, name string) {
 	for end := time.Now().Add(m.Wait); len(m.Addresses(name)) == 0 && time.Now().Before(end); {
 		if backoff.Sleep(ctx, poll) != nil { // until then, networkd may still report its previous state
@@ -127,7 +138,8 @@ func (m *Machine) awaitCard(ctx context.Context, name string) {
 	_ = m.Run(ctx, "/lib/systemd/systemd-networkd-wait-online", "--timeout=20", "-i", name+":routable")
 }
 
-// removeAddresses removes the addresses that addAddress has added, except keep and those that have become permanent.
+// removeAddresses removes the addresses that addAddress has added, except keep and those that have
+// become permanent.
 func (a *Activation) removeAddresses(ctx context.Context, keep string) {
 	configured := a.Machine.Cards()
 	a.temporary = slices.DeleteFunc(a.temporary, func(card api.NetworkCard) bool {
@@ -141,7 +153,8 @@ func (a *Activation) removeAddresses(ctx context.Context, keep string) {
 	})
 }
 
-// Finish removes the client's former address, and applies the remaining network settings. Call it once the client has the result.
+// Finish removes the client's former address, and applies the remaining network settings. Call it
+// once the client has the result.
 func (a *Activation) Finish(ctx context.Context) error {
 	m := a.Machine
 	a.removeAddresses(ctx, "")

@@ -25,13 +25,14 @@ func (m *Machine) atRole(role string, call func(*client.Client) error) error {
 	return call(daemon)
 }
 
-// ResetPassword sets a user's password at each role that has the user, and ends that user's sessions. AdminUser is created if
-// necessary, and gets the role admin.
+// ResetPassword sets a user's password at each role that has the user, and ends that user's
+// sessions. AdminUser is created if necessary, and gets the role admin.
 func (m *Machine) ResetPassword(ctx context.Context, user, password string) error {
 	roles := m.activeRoles()
 	if len(roles) == 0 {
 		return ErrNoSettings
 	}
+
 	var failed error
 	unknown := 0
 	for _, role := range roles {
@@ -45,6 +46,7 @@ func (m *Machine) ResetPassword(ctx context.Context, user, password string) erro
 			failed = errors.Join(failed, err)
 		}
 	}
+
 	if unknown == len(roles) {
 		return refuse("", "there is no user %q", user)
 	}
@@ -55,6 +57,7 @@ func setPassword(ctx context.Context, daemon *client.Client, user, password stri
 	if err := auth.CheckPassword(user, password); err != nil { // the API would take an empty password as no change
 		return err
 	}
+
 	change := api.UserChange{Password: password}
 	if user == AdminUser {
 		_, err := daemon.CreateUser(ctx, api.UserCreate{Name: user, Role: adminRole, Password: password})
@@ -63,6 +66,7 @@ func setPassword(ctx context.Context, daemon *client.Client, user, password stri
 		}
 		change.Role = adminRole
 	}
+
 	_, err := daemon.ChangeUser(ctx, user, change)
 	return err
 }

@@ -32,14 +32,17 @@ func (s *Service) inBackground(title string, apply func() error) (api.SystemChan
 	if err := s.begin(title); err != nil {
 		return api.SystemChange{}, err
 	}
+
 	started := api.SystemChange{Title: title, State: api.ChangeRunning, Started: time.Now()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.mu.latest = &started
 	s.background.Go(func() {
 		time.Sleep(responseDelay)
 		s.finish(started, apply())
 	})
+
 	return started, nil
 }
 

@@ -17,15 +17,27 @@ import (
 )
 
 func (s *Service) state(ctx context.Context, _ calls.None) (api.System, error) {
-	state := api.System{Change: s.latestChange(), DataDisk: s.dataDisk(), Clock: s.Machine.Clock(), LastError: s.Machine.LastError()}
+	state := api.System{
+		Change:    s.latestChange(),
+		DataDisk:  s.dataDisk(),
+		Clock:     s.Machine.Clock(),
+		LastError: s.Machine.LastError(),
+	}
+
 	files, err := s.Machine.RoleSettings()
 	if err != nil {
 		return state, err
 	}
+
 	for _, role := range slices.Sorted(maps.Keys(files)) {
 		running := s.Machine.Run(ctx, "systemctl", "is-active", service.Role(role).Unit()) == nil
-		state.Services = append(state.Services, api.SystemService{Name: role, Running: running, Data: s.Machine.DataDir(role)})
+		state.Services = append(state.Services, api.SystemService{
+			Name:    role,
+			Running: running,
+			Data:    s.Machine.DataDir(role),
+		})
 	}
+
 	state.Versions, err = s.versions()
 	return state, err
 }
@@ -39,8 +51,14 @@ func (s *Service) dataDisk() api.SystemDisk {
 	if err != nil {
 		return api.SystemDisk{Error: err.Error()}
 	}
+
 	block := uint64(fs.Bsize)
-	return api.SystemDisk{DiskBytes: disk.Bytes, CanGrow: disk.CanGrow(), SizeBytes: fs.Blocks * block, FreeBytes: fs.Bavail * block}
+	return api.SystemDisk{
+		DiskBytes: disk.Bytes,
+		CanGrow:   disk.CanGrow(),
+		SizeBytes: fs.Blocks * block,
+		FreeBytes: fs.Bavail * block,
+	}
 }
 
 func (s *Service) grow(ctx context.Context, _ calls.None) (api.SystemDisk, error) {
@@ -48,6 +66,7 @@ func (s *Service) grow(ctx context.Context, _ calls.None) (api.SystemDisk, error
 		return api.SystemDisk{}, err
 	}
 	defer s.end()
+
 	before, err := s.Machine.DataDisk()
 	if err != nil {
 		return api.SystemDisk{}, err
@@ -55,11 +74,13 @@ func (s *Service) grow(ctx context.Context, _ calls.None) (api.SystemDisk, error
 	if err := s.Machine.GrowDataDisk(ctx); err != nil {
 		return api.SystemDisk{}, err
 	}
+
 	after, err := s.Machine.DataDisk()
 	if err == nil && after.FileSystemBytes == before.FileSystemBytes {
 		err = api.Advise(fmt.Errorf("%w: the appliance already uses all %s of the disk", api.ErrConflict, humanize.IBytes(uint64(after.Bytes))),
 			"enlarge the disk in the hypervisor. If you have done that, restart the appliance, which then uses the added space")
 	}
+
 	return s.dataDisk(), err
 }
 
@@ -108,12 +129,14 @@ func (s *Service) recoverNode(ctx context.Context, in calls.With[api.SystemRecov
 	if !in.Body.OthersAreLost {
 		return api.SystemChange{}, api.At("others_are_lost", fmt.Errorf("%w: confirm that the other nodes are permanently lost", api.ErrInvalid))
 	}
+
 	m := s.Machine
 	command := []string{"weir", "provider", "recover", "--force", "--data", m.DataDir(string(node)),
 		"--config", filepath.Join(m.Root, node.ConfigFile())} // the command runs as the owner of the data directory
 	if in.Body.AcceptLoss {
 		command = append(command, "--accept-loss")
 	}
+
 	return s.inBackground("the recovery of the node", func() error {
 		err := m.Run(ctx, "systemctl", "stop", node.Unit())
 		if err == nil {

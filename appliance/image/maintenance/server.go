@@ -37,8 +37,10 @@ type Service struct {
 func (s *Service) Serve(ctx context.Context, l net.Listener) error {
 	server := &http.Server{Handler: s.handler(), ReadHeaderTimeout: time.Minute}
 	defer s.background.Wait()
+
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(l) }()
+
 	select {
 	case err := <-ended:
 		return errors.Join(err, server.Shutdown(ctx))
@@ -80,19 +82,26 @@ func handleJSON[In, Out any](mux *http.ServeMux, call calls.Call[In, Out], serve
 
 func handle[In, Out any](mux *http.ServeMux, call calls.Call[In, Out], serve func(context.Context, In) ([]byte, error)) {
 	answer := func(r *http.Request) (_ []byte, err error) {
-		request := calls.Request{Path: map[string]string{"service": r.PathValue("service")}, Query: r.URL.Query(), Stream: r.Body}
+		request := calls.Request{
+			Path:   map[string]string{"service": r.PathValue("service")},
+			Query:  r.URL.Query(),
+			Stream: r.Body,
+		}
+
 		if !call.Streamed {
 			request.Body, err = io.ReadAll(io.LimitReader(r.Body, bodyBytesMax))
 			if err != nil {
 				return nil, err
 			}
 		}
+
 		in, err := call.Decode(request)
 		if err != nil {
 			return nil, err
 		}
 		return serve(context.WithoutCancel(r.Context()), in.(In)) // a caller who leaves must not kill mount or resize2fs
 	}
+
 	mux.HandleFunc(call.Method+" "+calls.Root+call.Path, func(w http.ResponseWriter, r *http.Request) {
 		response, err := answer(r)
 		_, _ = io.CopyN(io.Discard, r.Body, api.UpdateBytesMax) // a browser reads no response before it has sent everything

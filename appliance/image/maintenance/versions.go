@@ -28,15 +28,18 @@ func (s *Service) installUpdate(ctx context.Context, in calls.InstallUpdateIn) (
 		return api.SystemVersions{}, err
 	}
 	defer s.end()
+
 	if v, err := s.versions(); err == nil && v.Previous == v.Running {
 		return v, api.Advise(fmt.Errorf("%w: a rollback is pending", api.ErrConflict), "cancel it, or restart the appliance first")
 	}
+
 	agreed := slots.Overrides{Unsigned: in.Unsigned, Older: in.Older}
 	if in.DryRun {
 		err = s.Boot.Check(in.Body, agreed)
 	} else {
 		_, err = s.Boot.Install(ctx, in.Body, agreed)
 	}
+
 	if err != nil {
 		return api.SystemVersions{}, explainBootError(err)
 	}
@@ -57,6 +60,7 @@ func explainBootError(err error) error {
 	case errors.Is(err, slots.ErrUpdate):
 		return api.Advise(invalid, "the running version is unchanged; upload a complete copy of the file weir.update")
 	}
+
 	return err
 }
 

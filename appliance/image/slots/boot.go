@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// ErrOlder means that an update is older than a version that has already booted successfully. Overrides.Older overrides
-// it.
+// ErrOlder means that an update is older than a version that has already booted successfully.
+// Overrides.Older overrides it.
 var ErrOlder = errors.New("the update file is older than a version that this appliance has already run")
 
 // Boot is the boot partition of an appliance. Changes exclude each other, also between processes.
@@ -23,7 +23,8 @@ type Boot struct {
 	Keys    func() ([]PublicKey, error)                     // returns the keys currently trusted to sign updates; nil: none
 	Run     func(ctx context.Context, args ...string) error // runs a program
 
-	// Oldest is the oldest version that can open the data. A rollback or an update to an older one is refused. If it is "", all can.
+	// Oldest is the oldest version that can open the data. A rollback or an update to an older one
+	// is refused. If it is "", all can.
 	Oldest string
 }
 
@@ -65,6 +66,7 @@ func (b *Boot) change(ctx context.Context, do func(*Env) error) error {
 		return err
 	}
 	defer unlock()
+
 	e, err := b.Env()
 	if err != nil {
 		return err
@@ -75,8 +77,8 @@ func (b *Boot) change(ctx context.Context, do func(*Env) error) error {
 	return b.writable(ctx, func() error { return b.setEnv(e) })
 }
 
-// Confirm records that the running version has booted successfully, and makes it the current one. The former current
-// version becomes the rollback target.
+// Confirm records that the running version has booted successfully, and makes it the current one.
+// The former current version becomes the rollback target.
 func (b *Boot) Confirm(ctx context.Context) error {
 	return b.change(ctx, func(e *Env) error {
 		now := b.Running()
@@ -88,7 +90,8 @@ func (b *Boot) Confirm(ctx context.Context) error {
 	})
 }
 
-// Rollback swaps the current and the previous version, and returns the version that the next boot will run.
+// Rollback swaps the current and the previous version, and returns the version that the next boot
+// will run.
 func (b *Boot) Rollback(ctx context.Context) (string, error) {
 	to := ""
 	err := b.change(ctx, func(e *Env) error {
@@ -131,7 +134,8 @@ func (b *Boot) trustedKeys() ([]PublicKey, error) {
 	return b.Keys()
 }
 
-// DataDisk returns the UUID of the data disk that belongs to this system disk, or "" if none is stored.
+// DataDisk returns the UUID of the data disk that belongs to this system disk, or "" if none is
+// stored.
 func (b *Boot) DataDisk() (string, error) {
 	e, err := b.Env()
 	return e.Data, err

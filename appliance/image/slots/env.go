@@ -22,7 +22,8 @@ type Env struct {
 	Floor                   string // newest version that has booted successfully, at least Current; preserved like Data
 }
 
-// version matches valid version names. A name must be usable as a directory name and as a word in GRUB's configuration.
+// version matches valid version names. A name must be usable as a directory name and as a word in
+// GRUB's configuration.
 var version = regexp.MustCompile(`^[0-9A-Za-z][0-9A-Za-z.+~-]{0,63}$`)
 
 func parseEnv(b []byte) (Env, error) {
@@ -31,14 +32,17 @@ func parseEnv(b []byte) (Env, error) {
 	if len(b) != envBytes || !found {
 		return e, fmt.Errorf("boot.env: want %d bytes that begin with %q, got %d bytes", envBytes, envHead, len(b))
 	}
+
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(line, "#") {
 			break
 		}
+
 		name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
 		if value != "" && !version.MatchString(value) {
 			return e, fmt.Errorf("boot.env: %s is %q, want a version", name, value)
 		}
+
 		switch name {
 		case "current":
 			e.Current = value
@@ -52,9 +56,11 @@ func parseEnv(b []byte) (Env, error) {
 			e.Floor = value
 		}
 	}
+
 	if e.Current == "" {
 		return e, fmt.Errorf("boot.env: it names no current version")
 	}
+
 	e.Floor = newest(e.Floor, e.Current) // a fresh image has no floor, and early versions do not record it
 	return e, nil
 }

@@ -9,6 +9,7 @@ import (
 
 func TestRepairLoader(t *testing.T) {
 	const released = "MZ\x00search --no-floppy --label --set=root WEIR-BOOT\n"
+
 	b := &Boot{Dir: t.TempDir(), Run: func(context.Context, ...string) error { return nil }}
 	put := func(name, content string) string {
 		path := filepath.Join(b.Dir, name)
@@ -20,8 +21,10 @@ func TestRepairLoader(t *testing.T) {
 		}
 		return path
 	}
+
 	installed := put(loaderPath, released)
 	put("EFI/BOOT/LOADER.NEW", "left by a power cut")
+
 	for _, step := range []struct {
 		source, want    string
 		replaces, fails bool

@@ -13,12 +13,14 @@ import (
 // lockWait is long enough for any change except an installation.
 const lockWait = 5 * time.Second
 
-// lock keeps other processes, such as the screen's menu and the maintenance service, from changing the partition.
+// lock keeps other processes, such as the screen's menu and the maintenance service, from changing
+// the partition.
 func (b *Boot) lock() (unlock func(), _ error) {
 	dir, err := os.Open(b.Dir)
 	if err != nil {
 		return nil, err
 	}
+
 	for end := time.Now().Add(lockWait); ; time.Sleep(lockWait / 50) {
 		err := unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 		switch {

@@ -2,8 +2,9 @@ package slots
 
 import "strings"
 
-// Older reports whether version a precedes b in Debian's version order (deb-version(5)). Digits compare numerically,
-// and ~ sorts before everything, even the end of the string. So 1.2~rc1 precedes 1.2, and 1.9 precedes 1.10.
+// Older reports whether version a precedes b in Debian's version order (deb-version(5)). Digits
+// compare numerically, and ~ sorts before everything, even the end of the string. So 1.2~rc1
+// precedes 1.2, and 1.9 precedes 1.10.
 func Older(a, b string) bool {
 	upstreamA, revisionA := revision(a)
 	upstreamB, revisionB := revision(b)
@@ -29,8 +30,8 @@ func revision(v string) (upstream, revision string) {
 	return v, ""
 }
 
-// compare returns a negative number, 0 or a positive number if a sorts before, equal to or after b. It compares
-// alternating runs of non-digits and digits.
+// compare returns a negative number, 0 or a positive number if a sorts before, equal to or after b.
+// It compares alternating runs of non-digits and digits.
 func compare(a, b string) int {
 	for a != "" || b != "" {
 		for a != "" && !digit(a[0]) || b != "" && !digit(b[0]) {
@@ -39,6 +40,7 @@ func compare(a, b string) int {
 			}
 			a, b = a[1:], b[1:] // both are nonempty non-digits here, because only the end and digits have weight 0
 		}
+
 		var x, y string
 		x, a = number(a)
 		y, b = number(b)
@@ -49,13 +51,14 @@ func compare(a, b string) int {
 			return c
 		}
 	}
+
 	return 0
 }
 
 func digit(c byte) bool { return c >= '0' && c <= '9' }
 
-// weight returns the sort weight of the first character of v. The order is ~, the end or a digit, letters, everything
-// else.
+// weight returns the sort weight of the first character of v. The order is ~, the end or a digit,
+// letters, everything else.
 func weight(v string) int {
 	switch {
 	case v == "" || digit(v[0]):

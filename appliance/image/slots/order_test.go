@@ -28,6 +28,7 @@ func TestOlderAsDpkg(t *testing.T) {
 	testenv.Need(t, "dpkg")
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
+
 	rng := rand.New(rand.NewPCG(seed, 0))
 	name := func() string {
 		b := []byte{'0' + byte(rng.IntN(3))} // dpkg wants a digit first
@@ -36,6 +37,7 @@ func TestOlderAsDpkg(t *testing.T) {
 		}
 		return string(b) + "1"
 	}
+
 	for range 300 {
 		a, b := name(), name()
 		err := exec.Command("dpkg", "--compare-versions", a, "lt", b).Run()

@@ -17,9 +17,9 @@ import (
 
 const pemType = "PRIVATE KEY"
 
-// NewKey generates a key pair for signing update files. It durably writes the private key to path, which must not
-// exist, as PKCS #8 in PEM (RFC 8410) that only the owner can read. `openssl genpkey -algorithm ed25519` produces the
-// same format.
+// NewKey generates a key pair for signing update files. It durably writes the private key to path,
+// which must not exist, as PKCS #8 in PEM (RFC 8410) that only the owner can read. `openssl genpkey
+// -algorithm ed25519` produces the same format.
 func NewKey(path string) (PublicKey, error) {
 	public, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -46,14 +46,17 @@ func privateKey(path string) (ed25519.PrivateKey, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != pemType {
 		return nil, fmt.Errorf("%w: %s holds no %s in PEM", ErrKey, path, pemType)
 	}
+
 	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrKey, path, err)
 	}
+
 	private, ok := key.(ed25519.PrivateKey)
 	if !ok {
 		return nil, fmt.Errorf("%w: %s holds a key of type %T, want one of Ed25519", ErrKey, path, key)
@@ -61,18 +64,20 @@ func privateKey(path string) (ed25519.PrivateKey, error) {
 	return private, nil
 }
 
-// Sign signs the update file at path with the private key at keyPath. It replaces the file atomically and durably. The
-// output is deterministic.
+// Sign signs the update file at path with the private key at keyPath. It replaces the file
+// atomically and durably. The output is deterministic.
 func Sign(path, keyPath string) (Manifest, error) {
 	key, err := privateKey(keyPath)
 	if err != nil {
 		return Manifest{}, err
 	}
+
 	in, err := os.Open(path)
 	if err != nil {
 		return Manifest{}, err
 	}
 	defer func() { _ = in.Close() }() // the file is read-only
+
 	var m Manifest
 	err = durable.ReplaceWith(path, durable.ForAll, func(out io.Writer) (err error) {
 		m, err = resign(out, in, key)
@@ -91,11 +96,13 @@ func resign(w io.Writer, r io.Reader, key ed25519.PrivateKey) (Manifest, error) 
 	if err != nil {
 		return m, err
 	}
+
 	m.sign(key)
 	text, err := json.Marshal(m)
 	if err != nil {
 		return m, err
 	}
+
 	h.Size = int64(len(text))
 	if err := to.WriteHeader(h); err != nil {
 		return m, err
@@ -103,6 +110,7 @@ func resign(w io.Writer, r io.Reader, key ed25519.PrivateKey) (Manifest, error) 
 	if _, err := to.Write(text); err != nil {
 		return m, err
 	}
+
 	for {
 		h, err := from.Next()
 		if errors.Is(err, io.EOF) {

@@ -13,7 +13,8 @@ import (
 )
 
 var (
-	// ErrUnsigned means that no trusted key has signed an update file. Overrides.Unsigned overrides it.
+	// ErrUnsigned means that no trusted key has signed an update file. Overrides.Unsigned overrides
+	// it.
 	ErrUnsigned = errors.New("the update file is not signed by a key that this appliance trusts")
 	// ErrKey means that a key is malformed.
 	ErrKey = errors.New("key of updates")
@@ -49,13 +50,15 @@ func ParseKeys(text string) ([]PublicKey, error) {
 		}
 		out = append(out, k)
 	}
+
 	return out, nil
 }
 
 // String returns the key in the form that ParseKey accepts.
 func (k PublicKey) String() string { return keyHead + base64.StdEncoding.EncodeToString(k.key) }
 
-// Name returns the key ID used in signatures: the first 8 bytes of the key's SHA-256, in hexadecimal.
+// Name returns the key ID used in signatures: the first 8 bytes of the key's SHA-256, in
+// hexadecimal.
 func (k PublicKey) Name() string {
 	sum := sha256.Sum256(k.key)
 	return hex.EncodeToString(sum[:8])
@@ -67,8 +70,9 @@ type Signature struct {
 	Bytes []byte `json:"ed25519"` // 64 bytes
 }
 
-// statement returns the bytes that are signed: the version and the digest of each part. It has its own format, so that
-// it does not depend on the manifest's JSON encoding and cannot be confused with other data signed by the same key.
+// statement returns the bytes that are signed: the version and the digest of each part. It has its
+// own format, so that it does not depend on the manifest's JSON encoding and cannot be confused
+// with other data signed by the same key.
 func (m *Manifest) statement() []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, "weir appliance update\nformat %d\nversion %s\n", m.Format, m.Version)
@@ -84,12 +88,14 @@ func (m *Manifest) sign(key ed25519.PrivateKey) {
 	m.Signature = &Signature{Key: public.Name(), Bytes: ed25519.Sign(key, m.statement())}
 }
 
-// Verify checks that one of keys has signed the manifest, and returns ErrUnsigned if none has. If the signature names
-// one of keys but is invalid, the file is damaged or was tampered with, and Verify returns ErrUpdate.
+// Verify checks that one of keys has signed the manifest, and returns ErrUnsigned if none has. If
+// the signature names one of keys but is invalid, the file is damaged or was tampered with, and
+// Verify returns ErrUpdate.
 func (m *Manifest) Verify(keys []PublicKey) error {
 	if m.Signature == nil {
 		return fmt.Errorf("%w: it has no signature%s", ErrUnsigned, known(keys))
 	}
+
 	for _, k := range keys {
 		if k.Name() != m.Signature.Key {
 			continue
@@ -99,6 +105,7 @@ func (m *Manifest) Verify(keys []PublicKey) error {
 		}
 		return nil
 	}
+
 	return fmt.Errorf("%w: it is signed by key %s%s", ErrUnsigned, m.Signature.Key, known(keys))
 }
 

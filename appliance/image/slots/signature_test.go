@@ -32,7 +32,8 @@ func newKey(t *testing.T) (PublicKey, string) {
 	return k, path
 }
 
-// signedFile returns an update file that change modifies after signing. It is unsigned if key is "".
+// signedFile returns an update file that change modifies after signing. It is unsigned if key is
+// "".
 func signedFile(t *testing.T, key string, change func(m *Manifest, entries map[string][]byte)) []byte {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "update")
@@ -42,10 +43,12 @@ func signedFile(t *testing.T, key string, change func(m *Manifest, entries map[s
 	if key == "" {
 		return updateFile(t, "2", change)
 	}
+
 	m, err := Sign(path, key)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if change == nil {
 		b, err := os.ReadFile(path)
 		if err != nil {
@@ -53,6 +56,7 @@ func signedFile(t *testing.T, key string, change func(m *Manifest, entries map[s
 		}
 		return b
 	}
+
 	return updateFile(t, "2", func(other *Manifest, entries map[string][]byte) {
 		other.Signature = m.Signature
 		change(other, entries)
@@ -67,6 +71,7 @@ func TestSigned(t *testing.T) {
 		e["initrd"] = append([]byte("X"), e["initrd"][1:]...)
 		m.Files["initrd"] = Part{int64(len(e["initrd"])), sumOf(e["initrd"])}
 	}
+
 	for name, x := range map[string]struct {
 		key      string
 		keys     []PublicKey
@@ -113,6 +118,7 @@ func TestSignTwice(t *testing.T) {
 	if err := os.WriteFile(path, updateFile(t, "2", nil), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	var files [][]byte
 	for _, k := range []string{key, key, otherKey, key} {
 		m, err := Sign(path, k)
@@ -122,12 +128,15 @@ func TestSignTwice(t *testing.T) {
 		if (k == otherKey) != (m.Verify([]PublicKey{other}) == nil) {
 			t.Errorf("signed by %+v", m.Signature)
 		}
+
 		b, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		files = append(files, b)
 	}
+
 	if !bytes.Equal(files[0], files[1]) || bytes.Equal(files[0], files[2]) || !bytes.Equal(files[0], files[3]) {
 		t.Error("the bytes are not those of file and key alone")
 	}
@@ -151,22 +160,29 @@ func TestKeys(t *testing.T) {
 	if err != nil || len(keys) != 1 || keys[0].String() != k.String() {
 		t.Errorf("%v, %v", keys, err)
 	}
+
 	for _, bad := range []string{"ed25519:", "ed25519:AAAA", "rsa:" + k.String()[8:], k.String() + "=", "x"} {
 		if _, err := ParseKeys(bad); !errors.Is(err, ErrKey) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
+
 	dir := t.TempDir()
 	_, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	public, err := x509.MarshalPKIXPublicKey(private.Public())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string][]byte{"text": []byte("x"), "public": pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public}),
-		"damaged": pem.EncodeToMemory(&pem.Block{Type: pemType, Bytes: public})} {
+
+	for name, text := range map[string][]byte{
+		"text":    []byte("x"),
+		"public":  pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public}),
+		"damaged": pem.EncodeToMemory(&pem.Block{Type: pemType, Bytes: public}),
+	} {
 		path := filepath.Join(dir, name)
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			t.Fatal(err)

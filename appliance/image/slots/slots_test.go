@@ -31,11 +31,13 @@ func newBoot(t *testing.T, cmdline string) *Boot {
 	if err := errors.Join(os.MkdirAll(b.versionDir("1"), 0o755), os.WriteFile(b.env(), p, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	for name := range parts {
 		if err := os.WriteFile(filepath.Join(b.versionDir("1"), name), []byte("old "+name), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	return b
 }
 
@@ -63,27 +65,37 @@ func updateFile(t *testing.T, name string, change func(m *Manifest, entries map[
 		p := []byte(part + " of " + name)
 		entries[part], m.Files[part] = p, Part{int64(len(p)), sumOf(p)}
 	}
+
 	if change != nil {
 		change(&m, entries)
 	}
+
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
 	b, err := json.Marshal(m)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	add := func(name string, b []byte) {
-		if err := w.WriteHeader(&tar.Header{Name: name, Size: int64(len(b)), Mode: 0o644, Format: tar.FormatUSTAR}); err != nil {
+		if err := w.WriteHeader(&tar.Header{
+			Name:   name,
+			Size:   int64(len(b)),
+			Mode:   0o644,
+			Format: tar.FormatUSTAR,
+		}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := w.Write(b); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	add(ManifestName, b)
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
 		add(name, entries[name])
 	}
+
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -100,10 +112,12 @@ func TestUpdate(t *testing.T) {
 	if err := b.SetDataDisk(ctx, "a-disk"); err != nil {
 		t.Fatal(err)
 	}
+
 	m, err := b.Install(ctx, bytes.NewReader(updateFile(t, "2", nil)), Overrides{Unsigned: true})
 	if err != nil || m.Version != "2" {
 		t.Fatalf("%+v, %v", m, err)
 	}
+
 	b.wants(t, Env{Current: "1", Next: "2", Data: "a-disk"})
 	if p, err := os.ReadFile(filepath.Join(b.versionDir("2"), "initrd")); err != nil || string(p) != "initrd of 2" {
 		t.Errorf("part %q, %v", p, err)
@@ -113,10 +127,12 @@ func TestUpdate(t *testing.T) {
 	if err := b.setEnv(Env{Current: "1", Data: "a-disk"}); err != nil {
 		t.Fatal(err)
 	}
+
 	b.Cmdline = "quiet weir.version=2 weir.trial"
 	if !b.OnTrial() || b.Running() != "2" {
 		t.Errorf("version %q, on trial %v", b.Running(), b.OnTrial())
 	}
+
 	asked := 0
 	b.Run = func(_ context.Context, args ...string) error {
 		if asked++; args[0] == "systemctl" && asked < 4 {
@@ -124,13 +140,16 @@ func TestUpdate(t *testing.T) {
 		}
 		return nil
 	}
+
 	if err := b.Trial(ctx, []string{"weir-up.service"}, 3, time.Millisecond); err != nil {
 		t.Fatal(err)
 	}
+
 	b.wants(t, Env{Current: "2", Previous: "1", Data: "a-disk", Floor: "2"})
 	if to, err := b.Rollback(ctx); err != nil || to != "1" {
 		t.Errorf("back to %q, %v", to, err)
 	}
+
 	b.wants(t, Env{Current: "1", Previous: "2", Data: "a-disk", Floor: "2"})
 
 	// A new update replaces the version that was rolled back.
@@ -138,6 +157,7 @@ func TestUpdate(t *testing.T) {
 	if _, err := b.Install(ctx, bytes.NewReader(updateFile(t, "3", nil)), Overrides{Unsigned: true}); err != nil {
 		t.Fatal(err)
 	}
+
 	b.wants(t, Env{Current: "1", Next: "3", Data: "a-disk", Floor: "2"})
 	if id, err := b.DataDisk(); err != nil || id != "a-disk" {
 		t.Errorf("the data disk is %q, %v", id, err)
@@ -147,20 +167,22 @@ func TestUpdate(t *testing.T) {
 	}
 }
 
-// A version older than any that has booted successfully needs explicit consent, even after a rollback. After it boots, the next update must
-// still be newer than the newest version.
+// A version older than any that has booted successfully needs explicit consent, even after a
+// rollback. After it boots, the next update must still be newer than the newest version.
 func TestOlderUpdate(t *testing.T) {
 	ctx := t.Context()
 	b := newBoot(t, "weir.version=1.10")
 	if err := b.setEnv(Env{Current: "1.10", Previous: "1"}); err != nil {
 		t.Fatal(err)
 	}
+
 	install := func(version string, agreed bool, want error) {
 		t.Helper()
 		before, err := b.Env()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_, err = b.Install(ctx, bytes.NewReader(updateFile(t, version, nil)), Overrides{Unsigned: true, Older: agreed})
 		if !errors.Is(err, want) {
 			t.Errorf("installed %s: %v, want %v", version, err, want)
@@ -169,19 +191,23 @@ func TestOlderUpdate(t *testing.T) {
 			b.wants(t, before)
 		}
 	}
+
 	install("1.9", false, ErrOlder)
 	if _, err := b.Rollback(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	b.Cmdline = "weir.version=1"
 	b.wants(t, Env{Current: "1", Previous: "1.10", Floor: "1.10"})
 	install("1.9", false, ErrOlder) // the rolled-back version counts too
 	install("1.9", true, nil)
 	b.wants(t, Env{Current: "1", Next: "1.9", Floor: "1.10"})
 	b.Cmdline = "weir.version=1.9 weir.trial"
+
 	if err := b.Confirm(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	b.wants(t, Env{Current: "1.9", Previous: "1", Floor: "1.10"})
 	install("1.9.1", false, ErrOlder)
 	install("1.10", false, nil)
@@ -196,11 +222,14 @@ func TestTrialEnds(t *testing.T) {
 		}
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
+
 	if err := b.Trial(ctx, []string{"weir-up.service"}, 1, time.Millisecond); err == nil || !strings.Contains(err.Error(), "weir-up.service") {
 		t.Errorf("the trial ended with %v", err)
 	}
+
 	b.wants(t, Env{Current: "1"})
 }
 
@@ -236,6 +265,7 @@ func TestBadUpdates(t *testing.T) {
 			}
 		})
 	}
+
 	good := updateFile(t, "2", nil)
 	for n := 0; n < len(good)-1024; n += 512 { // an archive ends with 1,024 zero bytes that are not needed
 		b := newBoot(t, "weir.version=1")
@@ -251,8 +281,10 @@ func FuzzEnv(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(p)
 	f.Add([]byte(fmt.Sprintf("%scurrent=x\n%0994d", envHead, 0)))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, err := parseEnv(b)
 		if err != nil {
@@ -277,7 +309,8 @@ func FuzzPeek(f *testing.F) {
 	})
 }
 
-// TestVersionThatCannotOpenTheData checks that neither a rollback nor an update, even with all overrides, selects such a version.
+// TestVersionThatCannotOpenTheData checks that neither a rollback nor an update, even with all
+// overrides, selects such a version.
 func TestVersionThatCannotOpenTheData(t *testing.T) {
 	b := newBoot(t, "weir.version=3")
 	b.Oldest = "2"
@@ -285,16 +318,19 @@ func TestVersionThatCannotOpenTheData(t *testing.T) {
 	if err := b.setEnv(before); err != nil {
 		t.Fatal(err)
 	}
+
 	install := func(version string) error {
 		_, err := b.Install(t.Context(), bytes.NewReader(updateFile(t, version, nil)), Overrides{Unsigned: true, Older: true})
 		return err
 	}
+
 	_, rollback := b.Rollback(t.Context())
 	for _, err := range []error{rollback, install("1.9")} {
 		if !errors.Is(err, errkind.Conflict) || !strings.Contains(err.Error(), "version 2 or later") {
 			t.Errorf("got %v, want a refusal that names version 2", err)
 		}
 	}
+
 	b.wants(t, before)
 
 	if err := install("2"); err != nil {

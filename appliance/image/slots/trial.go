@@ -6,18 +6,20 @@ import (
 	"time"
 )
 
-// Trial confirms the running version once all units have been active for looks consecutive checks, at the interval
-// every. If ctx ends first, the error names any unit that is not active. The caller then reboots, which returns to the
-// old version.
+// Trial confirms the running version once all units have been active for looks consecutive checks,
+// at the interval every. If ctx ends first, the error names any unit that is not active. The caller
+// then reboots, which returns to the old version.
 func (b *Boot) Trial(ctx context.Context, units []string, looks int, every time.Duration) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
+
 	var err error
 	for good := 0; good < looks; {
 		good++
 		if err = b.active(ctx, units); err != nil {
 			good = 0
 		}
+
 		select {
 		case <-ctx.Done():
 			if err == nil {
@@ -27,6 +29,7 @@ func (b *Boot) Trial(ctx context.Context, units []string, looks int, every time.
 		case <-tick.C:
 		}
 	}
+
 	return b.Confirm(ctx)
 }
 

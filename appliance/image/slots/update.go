@@ -55,12 +55,14 @@ func (m *Manifest) check() error {
 	case len(m.Files) != len(parts):
 		return fmt.Errorf("%w: %d files, want %d", ErrUpdate, len(m.Files), len(parts))
 	}
+
 	for name, p := range m.Files {
 		bytesMax, known := parts[name]
 		if sum, err := hex.DecodeString(p.SHA256); !known || p.Bytes < 1 || p.Bytes > bytesMax || err != nil || len(sum) != sha256.Size {
 			return fmt.Errorf("%w: part %q of %d bytes with digest %q", ErrUpdate, name, p.Bytes, p.SHA256)
 		}
 	}
+
 	return nil
 }
 
@@ -92,26 +94,31 @@ type Overrides struct {
 	Older    bool // allow a downgrade, which may bring back a bug that has since been fixed
 }
 
-// Install installs an update next to the current version and schedules a trial of it for the next boot. It removes all
-// other versions. Unless agreed overrides the check, it writes nothing and returns ErrUnsigned if none of b.Keys has
-// signed the file, or ErrOlder if the version is older than Env.Floor. On success, the new version has been synced and
-// read back. After an error, the current version still boots.
+// Install installs an update next to the current version and schedules a trial of it for the next
+// boot. It removes all other versions. Unless agreed overrides the check, it writes nothing and
+// returns ErrUnsigned if none of b.Keys has signed the file, or ErrOlder if the version is older
+// than Env.Floor. On success, the new version has been synced and read back. After an error, the
+// current version still boots.
 func (b *Boot) Install(ctx context.Context, r io.Reader, agreed Overrides) (Manifest, error) {
 	t := tar.NewReader(r)
 	m, _, err := readManifest(t)
 	if err != nil {
 		return m, err
 	}
+
 	unlock, err := b.lock()
 	if err != nil {
 		return m, err
 	}
 	defer unlock()
+
 	e, err := b.admit(m, agreed)
 	if err != nil {
 		return m, err
 	}
+
 	e.Next, e.Previous = "", ""
+
 	return m, b.writable(ctx, func() error {
 		if err := b.setEnv(e); err != nil {
 			return err
@@ -127,7 +134,8 @@ func (b *Boot) Install(ctx context.Context, r io.Reader, agreed Overrides) (Mani
 	})
 }
 
-// Check returns the error with which Install would refuse an update before it writes anything. It reads only the manifest.
+// Check returns the error with which Install would refuse an update before it writes anything. It
+// reads only the manifest.
 func (b *Boot) Check(r io.Reader, agreed Overrides) error {
 	m, err := Peek(r)
 	if err == nil {
@@ -145,6 +153,7 @@ func (b *Boot) admit(m Manifest, agreed Overrides) (Env, error) {
 	if err := m.Verify(keys); err != nil && !(agreed.Unsigned && errors.Is(err, ErrUnsigned)) {
 		return Env{}, err
 	}
+
 	e, err := b.Env()
 	if err != nil {
 		return Env{}, err
@@ -170,6 +179,7 @@ func (b *Boot) removeExcept(names ...string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, d := range list {
 		kept := !d.IsDir()
 		for _, n := range names {
@@ -182,6 +192,7 @@ func (b *Boot) removeExcept(names ...string) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -191,11 +202,13 @@ func (b *Boot) unpack(ctx context.Context, t *tar.Reader, m Manifest) error {
 	if err := os.Mkdir(part, 0o755); err != nil {
 		return err
 	}
+
 	for range m.Files {
 		h, err := t.Next()
 		if err != nil {
 			return fmt.Errorf("%w: it ends early: %w", ErrUpdate, err)
 		}
+
 		want, known := m.Files[h.Name]
 		if !known || h.Size != want.Bytes {
 			return fmt.Errorf("%w: entry %q of %d bytes is not in its manifest", ErrUpdate, h.Name, h.Size)
@@ -203,28 +216,34 @@ func (b *Boot) unpack(ctx context.Context, t *tar.Reader, m Manifest) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+
 		path := filepath.Join(part, h.Name)
 		if err := write(path, t); errors.Is(err, io.ErrUnexpectedEOF) {
 			return fmt.Errorf("%w: it ends early, in %s", ErrUpdate, h.Name)
 		} else if err != nil {
 			return err
 		}
+
 		if err := verify(path, want); err != nil {
 			return err
 		}
 	}
+
 	if err := durable.SyncOSDir(part); err != nil {
 		return err
 	}
+
 	for name := range m.Files {
 		if _, err := os.Stat(filepath.Join(part, name)); err != nil {
 			return fmt.Errorf("%w: part missing: %w", ErrUpdate, err)
 		}
 	}
+
 	return durable.Rename(part, b.versionDir(m.Version))
 }
 
-// write creates and syncs a file, and drops it from the page cache so that verify reads from the disk.
+// write creates and syncs a file, and drops it from the page cache so that verify reads from the
+// disk.
 func write(path string, r io.Reader) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -241,6 +260,7 @@ func verify(path string, want Part) error {
 		return err
 	}
 	defer f.Close()
+
 	h := sha256.New()
 	n, err := io.Copy(h, f)
 	if err != nil {

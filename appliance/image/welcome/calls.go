@@ -20,15 +20,18 @@ func call[Out any](s *server, bytesMax int64, do func(r *http.Request, body []by
 		if err == nil {
 			out, err = do(r, body)
 		}
+
 		w.Header().Set("Content-Type", "application/json")
 		if err == nil {
 			_ = json.NewEncoder(w).Encode(out) // the client may have disconnected
 			return
 		}
+
 		problem := problemOf(err)
 		if problem.Status == http.StatusUnauthorized {
 			w.Header().Set("WWW-Authenticate", "Bearer")
 		}
+
 		w.WriteHeader(problem.Status)
 		_ = json.NewEncoder(w).Encode(problem)
 	}
@@ -80,10 +83,12 @@ func (s *server) setUp(r *http.Request, body []byte) (api.SetupResult, error) {
 		return api.SetupResult{}, errBusy
 	}
 	defer s.attempt.Unlock()
+
 	plan, err := s.plan(r, in)
 	if err != nil {
 		return api.SetupResult{}, err
 	}
+
 	plan.APITokens = true
 	result, err := s.apply(r.Context(), plan)
 	if err == nil {

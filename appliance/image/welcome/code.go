@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// A code has 46 bits. With at most guessesMax × guessersMax guesses in a window, an attacker needs over 50,000 years on average.
+// A code has 46 bits. With at most guessesMax × guessersMax guesses in a window, an attacker needs
+// over 50,000 years on average.
 const (
 	codeAlphabet = "ACDEFGHJKLMNPRTUVWXY34679" // without characters that look like others
 	codeLength   = 10
@@ -38,7 +39,8 @@ func newCode() string {
 	return string(code)
 }
 
-// codeChecker limits the wrong codes of each address, so that one client cannot lock out the owner. It is safe for concurrent use.
+// codeChecker limits the wrong codes of each address, so that one client cannot lock out the owner.
+// It is safe for concurrent use.
 type codeChecker struct {
 	code string
 	mu   struct {
@@ -52,19 +54,24 @@ func (c *codeChecker) check(given, address string, now time.Time) error {
 	if given == "" {
 		return errWrongCode
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if now.Sub(c.mu.since) >= guessWindow {
 		c.mu.since = now
 		c.mu.wrong = map[string]int{}
 	}
+
 	if c.mu.wrong[address] >= guessesMax || len(c.mu.wrong) >= guessersMax {
 		return errGuessing
 	}
+
 	if !equalSecrets(strings.ToUpper(strings.TrimSpace(given)), c.code) {
 		c.mu.wrong[address]++
 		return errWrongCode
 	}
+
 	return nil
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/appliance/image/firstboot"
 )
 
-// pendingForm is a checked form that waits for the browser to arrive at the new address. That proves that the address works, and
-// lets the session cookie be set for it.
+// pendingForm is a checked form that waits for the browser to arrive at the new address. That
+// proves that the address works, and lets the session cookie be set for it.
 type pendingForm struct {
 	ticket  string
 	answers api.SetupRequest
@@ -29,17 +29,32 @@ func (s *server) showForm(w http.ResponseWriter, r *http.Request) {
 		render(w, http.StatusUnauthorized, "code.html", view{})
 		return
 	}
+
 	if err := s.checkCode(r, code); err != nil {
 		renderProblem(w, "code.html", view{}, err)
 		return
 	}
+
 	state := s.machine.State()
-	answers := api.SetupRequest{Role: state.Role, Hostname: state.Hostname, Advertise: state.Advertise, Cards: state.Cards,
-		DataDisk: obviousDisk(state.Disks), TimeServers: state.Clock.TimeServers}
-	render(w, http.StatusOK, "form.html", view{Code: s.codes.code, State: state, Answers: answers, Notice: s.machine.LastError()})
+	answers := api.SetupRequest{
+		Role:        state.Role,
+		Hostname:    state.Hostname,
+		Advertise:   state.Advertise,
+		Cards:       state.Cards,
+		DataDisk:    obviousDisk(state.Disks),
+		TimeServers: state.Clock.TimeServers,
+	}
+
+	render(w, http.StatusOK, "form.html", view{
+		Code:    s.codes.code,
+		State:   state,
+		Answers: answers,
+		Notice:  s.machine.LastError(),
+	})
 }
 
-// obviousDisk returns the ID of the present data disk, or else that of the only usable disk, or else "".
+// obviousDisk returns the ID of the present data disk, or else that of the only usable disk, or
+// else "".
 func obviousDisk(disks []api.SetupDisk) string {
 	if i := slices.IndexFunc(disks, func(d api.SetupDisk) bool { return d.Mounted }); i >= 0 {
 		return disks[i].ID
@@ -57,8 +72,15 @@ func usableDisks(disks []api.SetupDisk) []api.SetupDisk {
 // parseAnswers reads a form. The attached cards that it does not mention keep their configuration.
 func parseAnswers(form url.Values, attached []api.NetworkCard) api.SetupRequest {
 	field := func(name string) string { return strings.TrimSpace(form.Get(name)) }
-	in := api.SetupRequest{Role: api.ApplianceRole(field("role")), Hostname: field("hostname"), Password: form.Get("password"),
-		DataDisk: field("data_disk"), ReplaceStandby: form.Has("replace_standby"), ResetSettings: form.Has("reset_settings")}
+	in := api.SetupRequest{
+		Role:           api.ApplianceRole(field("role")),
+		Hostname:       field("hostname"),
+		Password:       form.Get("password"),
+		DataDisk:       field("data_disk"),
+		ReplaceStandby: form.Has("replace_standby"),
+		ResetSettings:  form.Has("reset_settings"),
+	}
+
 	// A browser also sends the fields that the chosen role hides.
 	if in.Role == api.ApplianceGateway || in.Role == api.ApplianceNode {
 		in.JoinToken = field("join_token")
@@ -69,7 +91,9 @@ func parseAnswers(form url.Values, attached []api.NetworkCard) api.SetupRequest 
 	if form.Has("time_servers") {
 		in.TimeServers = splitList(field("time_servers"))
 	}
+
 	in.Time, _ = time.Parse(time.RFC3339, field("time")) // the page's script fills this field in, if the user has chosen that
+
 	for _, card := range attached {
 		if form.Has("address-" + card.Name) {
 			card.Address = field("address-" + card.Name)
@@ -79,6 +103,7 @@ func parseAnswers(form url.Values, attached []api.NetworkCard) api.SetupRequest 
 		}
 		in.Cards = append(in.Cards, card)
 	}
+
 	return in
 }
 
@@ -91,20 +116,24 @@ func (s *server) submitForm(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = s.checkCode(r, r.PostForm.Get("token"))
 	}
+
 	if err != nil {
 		renderProblem(w, "code.html", view{}, err)
 		return
 	}
+
 	answers := parseAnswers(r.PostForm, s.machine.Cards())
 	if answers.Password != r.PostForm.Get("again") {
 		s.returnForm(w, answers, api.At("password", fmt.Errorf("%w: the two passwords differ", api.ErrInvalid)))
 		return
 	}
+
 	if !s.attempt.TryLock() {
 		s.returnForm(w, answers, errBusy)
 		return
 	}
 	defer s.attempt.Unlock()
+
 	plan, err := s.plan(r, answers)
 	switch {
 	case err != nil:
@@ -127,11 +156,13 @@ func (s *server) continueForm(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer s.attempt.Unlock()
+
 	pending := s.pending
 	if pending == nil || !equalSecrets(r.URL.Query().Get("ticket"), pending.ticket) {
 		renderProblem(w, "code.html", view{}, errWrongCode)
 		return
 	}
+
 	s.pending = nil
 	s.complete(w, r, pending.answers, pending.plan)
 }
@@ -142,11 +173,13 @@ func (s *server) complete(w http.ResponseWriter, r *http.Request, answers api.Se
 		s.returnForm(w, answers, err)
 		return
 	}
+
 	for _, console := range result.Consoles {
 		if err := s.signIn(r.Context(), w, console, answers.Password); err != nil {
 			s.machine.Say("the browser has to log in at %s: %v", console.URL, err)
 		}
 	}
+
 	render(w, http.StatusOK, "done.html", view{Answers: answers, Result: result})
 	s.end(outcome{})
 }

@@ -22,7 +22,8 @@ import (
 //go:embed web
 var files embed.FS
 
-// pages include their style and script, because the server has ended when the browser gets the last one.
+// pages include their style and script, because the server has ended when the browser gets the last
+// one.
 var pages = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"join":       strings.Join,
@@ -83,6 +84,7 @@ func render(w http.ResponseWriter, status int, name string, v view) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
+
 	const policy = "default-src 'none'; style-src 'nonce-%[1]s'; script-src 'nonce-%[1]s'; img-src data:; " +
 		"base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
 	w.Header().Set("Content-Security-Policy", fmt.Sprintf(policy, v.Nonce))

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/target/textfile"
 )
 
-// parseSetupRequest reads the JSON of a set-up, which people write by hand or with PowerShell. PowerShell adds a byte order mark, and
-// turns a list of one value into that value.
+// parseSetupRequest reads the JSON of a set-up, which people write by hand or with PowerShell.
+// PowerShell adds a byte order mark, and turns a list of one value into that value.
 func parseSetupRequest(body []byte) (api.SetupRequest, error) {
 	var in struct {
 		api.SetupRequest
@@ -19,16 +19,20 @@ func parseSetupRequest(body []byte) (api.SetupRequest, error) {
 		}] `json:"cards"`
 		TimeServers oneOrMore[string] `json:"time_servers"`
 	}
+
 	if err := decodeKnownFields(textfile.Decode(body), &in); err != nil {
 		return api.SetupRequest{}, err
 	}
+
 	request := in.SetupRequest
 	request.TimeServers = in.TimeServers
+
 	for _, given := range in.Cards {
 		card := given.NetworkCard
 		card.DNS = given.DNS
 		request.Cards = append(request.Cards, card)
 	}
+
 	return request, nil
 }
 

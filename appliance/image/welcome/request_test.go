@@ -17,6 +17,7 @@ func TestSetupRequestAsPowerShellSavesIt(t *testing.T) {
 			t.Errorf("%q is read as %+v: %v", text, got, err)
 		}
 	}
+
 	for _, text := range []string{`{"rol": "trial"}`, `{"cards": {"nam": "eth0"}}`, `{"cards": {"dns": 1}}`} {
 		if _, err := parseSetupRequest([]byte(text)); err == nil {
 			t.Errorf("%s is accepted", text)

@@ -22,44 +22,58 @@ const (
 	headerTimeout = 10 * time.Second
 	readTimeout   = 5 * time.Minute
 	closeTime     = 10 * time.Second
-	// deliveryTime lets the kernel deliver the last response before the appliance's address changes.
+	// deliveryTime lets the kernel deliver the last response before the appliance's address
+	// changes.
 	deliveryTime = 500 * time.Millisecond
 )
 
-// Serve serves the set-up page until the appliance is set up, or until ctx ends. Its roles are then running or starting.
+// Serve serves the set-up page until the appliance is set up, or until ctx ends. Its roles are then
+// running or starting.
 func Serve(ctx context.Context, m *firstboot.Machine, join setup.JoinFunc) error {
 	dir := m.WebDir()
 	web, err := certs.OpenWeb(durable.Files{}, dir, append(m.OwnAddresses(), "localhost"), time.Now())
 	if err != nil {
 		return err
 	}
+
 	p := &port{address: ":" + m.Ports.Admin, tls: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{web.Certificate}}}
 	s := &server{machine: m, port: p, done: make(chan outcome, 1)}
 	s.codes.code = newCode()
 	s.activation = &firstboot.Activation{Machine: m, Join: join, WebDir: dir, ReleasePort: p.release}
-	p.http = &http.Server{Handler: s.handler(), ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout,
-		ErrorLog: log.New(io.Discard, "", 0)} // browsers abort their first handshakes, because the certificate is self-signed
+
+	p.http = &http.Server{
+		Handler:           s.handler(),
+		ReadHeaderTimeout: headerTimeout,
+		ReadTimeout:       readTimeout,
+		ErrorLog:          log.New(io.Discard, "", 0),
+	} // browsers abort their first handshakes, because the certificate is self-signed
+
 	p.http.SetKeepAlivesEnabled(false) // the next request may be meant for a role
 	if err := p.listen(); err != nil {
 		return err
 	}
+
 	var end outcome
 	if err := m.Invite(firstboot.Invitation{Code: s.codes.code, Fingerprint: web.Fingerprint}); err != nil {
 		s.end(outcome{err: err})
 	}
+
 	select {
 	case <-ctx.Done(): // as after a set-up on the screen
 	case end = <-s.done:
 	}
+
 	p.shutDown(ctx)
 	if end.err != nil || ctx.Err() != nil {
 		return end.err
 	}
+
 	time.Sleep(deliveryTime)
 	return errors.Join(s.activation.Finish(ctx), m.Start(ctx, end.rolesToStart))
 }
 
-// port is an HTTP server whose listener can be closed and opened again while its connections stay. It is safe for concurrent use.
+// port is an HTTP server whose listener can be closed and opened again while its connections stay.
+// It is safe for concurrent use.
 type port struct {
 	address string
 	tls     *tls.Config
@@ -74,13 +88,16 @@ type port struct {
 func (p *port) listen() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if p.mu.listener != nil {
 		return nil
 	}
+
 	l, err := net.Listen("tcp", p.address)
 	if err != nil {
 		return err
 	}
+
 	l = tls.NewListener(plainhttp.Redirect(l), p.tls)
 	p.mu.listener = l
 	p.serving.Go(func() { _ = p.http.Serve(l) }) // it retries temporary errors, and ends when l is closed

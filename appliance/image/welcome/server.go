@@ -47,6 +47,7 @@ func (s *server) handler() http.Handler {
 	mux.HandleFunc("GET /api/v1/appliance", call(s, 0, s.state))
 	mux.HandleFunc("POST /api/v1/appliance", call(s, bootFileBytesMax, s.setUpFromUserData))
 	mux.HandleFunc("POST /api/v1/appliance/setup", call(s, requestBytesMax, s.setUp))
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Referrer-Policy", "no-referrer") // the URL contains the code
@@ -64,7 +65,8 @@ func localAddress(r *http.Request) *net.TCPAddr {
 	return r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 }
 
-// plan checks a request, which supersedes any form that waits at a new address. The caller holds s.attempt.
+// plan checks a request, which supersedes any form that waits at a new address. The caller holds
+// s.attempt.
 func (s *server) plan(r *http.Request, in api.SetupRequest) (*firstboot.Plan, error) {
 	s.pending = nil
 	origin := firstboot.Origin{Host: r.Host, LocalIP: localAddress(r).IP.String(), RemoteIP: auth.Address(r)}

@@ -21,14 +21,17 @@ func TestGuessingIsLimited(t *testing.T) {
 			t.Fatalf("%q from %s: %v, want %v", code, address, err, want)
 		}
 	}
+
 	for range guessesMax {
 		expect("guess", "other", errWrongCode)
 	}
+
 	expect(c.code, "other", errGuessing)
 	expect(strings.ToLower(c.code), "owner", nil)
 	for i := range guessersMax - 1 {
 		expect("guess", fmt.Sprint(i), errWrongCode)
 	}
+
 	expect("guess", "one more", errGuessing)
 	now = now.Add(guessWindow)
 	expect(c.code, "other", nil)
@@ -72,6 +75,7 @@ func TestTimeInTheForm(t *testing.T) {
 	if want := time.Date(2030, time.May, 6, 7, 0, 0, 250e6, time.UTC); !in.Time.Equal(want) {
 		t.Errorf("the time is %v, want %v", in.Time, want)
 	}
+
 	for _, synchronized := range []bool{false, true} {
 		w := httptest.NewRecorder()
 		render(w, http.StatusOK, "form.html", view{Answers: in, State: api.SetupState{Clock: api.SystemClock{Time: in.Time, Synchronized: synchronized}}})
@@ -81,6 +85,7 @@ func TestTimeInTheForm(t *testing.T) {
 			t.Errorf("synchronized %t:\n%s", synchronized, page)
 		}
 	}
+
 	if emptied := parseAnswers(url.Values{"time_servers": {""}}, nil); emptied.TimeServers == nil || !emptied.Time.IsZero() {
 		t.Errorf("an empty field must remove the time servers, and leave the clock alone: %+v", emptied)
 	}

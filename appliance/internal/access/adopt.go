@@ -9,8 +9,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Withhold refuses all clients of a volume, its points and its clones as busy while on is set, or until Set is called. It is for the
-// time in which a gateway has a group, but not yet its rules. The setting is not stored.
+// Withhold refuses all clients of a volume, its points and its clones as busy while on is set, or
+// until Set is called. It is for the time in which a gateway has a group, but not yet its rules.
+// The setting is not stored.
 func (t *Table) Withhold(volume ident.UUID, on bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -21,7 +22,8 @@ func (t *Table) Withhold(volume ident.UUID, on bool) {
 	}
 }
 
-// CloseUntilSet is like CloseByDefault for a volume whose rules are lost, but setting empty rules opens the volume too.
+// CloseUntilSet is like CloseByDefault for a volume whose rules are lost, but setting empty rules
+// opens the volume too.
 func (t *Table) CloseUntilSet(volume ident.UUID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -52,8 +54,9 @@ func (t *Table) Export(id ident.UUID, name string) (v Volume, known bool) {
 	return v, !t.rulesLostLocked(id)
 }
 
-// Adopt stores the rules that a group had at its previous gateway, as durably as Set. Each volume must name its author, and self is this
-// gateway. Rules that this gateway already had do not undo its later changes, and rules that were never set replace nothing.
+// Adopt stores the rules that a group had at its previous gateway, as durably as Set. Each volume
+// must name its author, and self is this gateway. Rules that this gateway already had do not undo
+// its later changes, and rules that were never set replace nothing.
 func (t *Table) Adopt(ctx context.Context, group, self ident.UUID, volumes []Volume) error {
 	cut, err := t.adopt(group, self, volumes)
 	if err != nil {
@@ -65,6 +68,7 @@ func (t *Table) Adopt(ctx context.Context, group, self ident.UUID, volumes []Vol
 func (t *Table) adopt(group, self ident.UUID, volumes []Volume) (cut []uint64, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	news := make(map[ident.UUID]record)
 	for _, v := range volumes {
 		old := t.mu.records[v.ID]
@@ -77,19 +81,24 @@ func (t *Table) adopt(group, self ident.UUID, volumes []Volume) (cut []uint64, e
 		if err := r.normalize(); err != nil {
 			return nil, fmt.Errorf("volume %s: %w", v.Name, err)
 		}
+
 		r.Revision = max(r.Revision, old.rules.Revision+1)
 		news[v.ID] = record{v.Name, r, from}
 	}
+
 	if len(news) > 0 {
 		if err := t.writeLocked(news); err != nil {
 			return nil, err
 		}
 	}
+
 	for _, v := range volumes {
 		delete(t.mu.rulesLost, v.ID)
 	}
+
 	for id, rec := range news {
 		cut = append(cut, t.disconnectLocked(id, &rec.rules)...)
 	}
+
 	return cut, nil
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// disconnectedMax limits the disconnected hosts that are recorded for one volume. The newest ones are kept, and still guard it.
+// disconnectedMax limits the disconnected hosts that are recorded for one volume. The newest ones
+// are kept, and still guard it.
 const disconnectedMax = 256
 
 // hostKey is equal for all sessions of one host, including those with which it reconnects.
@@ -43,7 +44,13 @@ type attachment struct {
 }
 
 func (a *attachment) describe() api.AttachedHost {
-	return api.AttachedHost{Volume: a.Volume, Protocol: string(a.Protocol), Name: a.Name, Remote: a.Remote, Since: a.Since}
+	return api.AttachedHost{
+		Volume:   a.Volume,
+		Protocol: string(a.Protocol),
+		Name:     a.Name,
+		Remote:   a.Remote,
+		Since:    a.Since,
+	}
 }
 
 // attachmentsJSON is the layout of DATA/attachments.json.
@@ -51,8 +58,9 @@ type attachmentsJSON struct {
 	Volumes map[ident.UUID][]attachment `json:"volumes"`
 }
 
-// attachments is the durable record of the hosts that may have cached data of a volume. A host is stored before its first request, so
-// the record also covers a crash. It is safe for concurrent use.
+// attachments is the durable record of the hosts that may have cached data of a volume. A host is
+// stored before its first request, so the record also covers a crash. It is safe for concurrent
+// use.
 type attachments struct {
 	files durable.Files
 	file  recordfile.File // empty if nothing is stored
@@ -68,13 +76,15 @@ type attachments struct {
 	dirty   bool
 }
 
-// KeepAttachments loads the record of attached hosts from a file, and keeps that file up to date. It must be called before the table
-// is shared. warn receives a message for the operator if the file is damaged or cannot be written.
+// KeepAttachments loads the record of attached hosts from a file, and keeps that file up to date.
+// It must be called before the table is shared. warn receives a message for the operator if the
+// file is damaged or cannot be written.
 func (t *Table) KeepAttachments(file recordfile.File, warn func(text string)) error {
 	a := &t.attachments
 	a.files = t.files
 	a.file = file
 	a.warn = warn
+
 	var stored attachmentsJSON
 	b, err := file.Load(t.files, warn)
 	switch {
@@ -85,12 +95,14 @@ func (t *Table) KeepAttachments(file recordfile.File, warn func(text string)) er
 	case !errors.Is(err, recordfile.ErrDamaged):
 		return fmt.Errorf("record of attached hosts: %w", err)
 	}
+
 	if err != nil {
 		warn(fmt.Sprintf("%v. The volumes are not affected, but the gateway no longer knows which hosts had them attached. "+
 			"Before a revert, restore or failback, check that no disconnected host has a volume mounted", err))
 		a.dirty = true
 		return nil
 	}
+
 	maps.Copy(a.volumes, stored.Volumes)
 	a.loadIdle()
 	return nil
@@ -104,29 +116,45 @@ func (a *attachments) indexLocked(p *Session) int {
 func (a *attachments) begin(p *Session) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	if i := a.indexLocked(p); i >= 0 {
 		a.volumes[p.Volume][i].sessions++
 		a.volumes[p.Volume][i].outdated = p.Client.Outdated
 		return
 	}
+
 	if old := a.disconnectedLocked(p.Volume); len(old) >= disconnectedMax {
 		a.removeLocked(p.Volume, func(x attachment) bool { return x.hostKey == old[0].hostKey })
 	}
-	added := attachment{hostKey: p.host, Volume: p.Name, Remote: p.Client.Remote, Since: p.Since, sessions: 1, unused: true, orderly: true}
+
+	added := attachment{
+		hostKey:  p.host,
+		Volume:   p.Name,
+		Remote:   p.Client.Remote,
+		Since:    p.Since,
+		sessions: 1,
+		unused:   true,
+		orderly:  true,
+	}
+
 	added.outdated = p.Client.Outdated
 	added.idle = p.Client.Protocol == ISCSI
 	a.volumes[p.Volume] = append(a.volumes[p.Volume], added)
 	a.dirty = true
 }
 
-// end removes the host of a session, if that was its last one and it cannot return with cached data.
+// end removes the host of a session, if that was its last one and it cannot return with cached
+// data.
 func (a *attachments) end(p *Session) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	host := &a.volumes[p.Volume][a.indexLocked(p)]
 	host.sessions--
 	host.unused = host.unused && !p.transferred
-	// Several NBD programs can share an address. One that has only read need not be the one that lost its connection.
+
+	// Several NBD programs can share an address. One that has only read need not be the one that
+	// lost its connection.
 	speaksForHost := p.host.Protocol == ISCSI || p.host.Process.PID != 0 || p.wrote
 	switch {
 	case p.hungUp && !p.wrote: // many tools end in this way; a host that was lost earlier stays in the record
@@ -135,6 +163,7 @@ func (a *attachments) end(p *Session) {
 	case speaksForHost:
 		host.orderly = true
 	}
+
 	if host.orderly {
 		a.removeLocked(p.Volume, func(x attachment) bool { return x.hostKey == p.host })
 	}
@@ -151,6 +180,7 @@ func (a *attachments) removeLocked(volume ident.UUID, matches func(attachment) b
 			kept = append(kept, x)
 		}
 	}
+
 	a.volumes[volume] = kept
 	if len(kept) == 0 {
 		delete(a.volumes, volume)
@@ -158,13 +188,15 @@ func (a *attachments) removeLocked(volume ident.UUID, matches func(attachment) b
 	return removed
 }
 
-// disconnectedLocked removes the hosts whose processes have ended, and returns the others that have no session.
+// disconnectedLocked removes the hosts whose processes have ended, and returns the others that have
+// no session.
 func (a *attachments) disconnectedLocked(volume ident.UUID) []attachment {
 	a.removeLocked(volume, func(x attachment) bool { return x.Process.ended() })
 	return slices.DeleteFunc(slices.Clone(a.volumes[volume]), func(x attachment) bool { return x.sessions > 0 })
 }
 
-// takeChanges returns a copy of the record, unless it is unchanged since the last call and force is false.
+// takeChanges returns a copy of the record, unless it is unchanged since the last call and force is
+// false.
 func (a *attachments) takeChanges(force bool) (record attachmentsJSON, changed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -179,21 +211,25 @@ func (a *attachments) takeChanges(force bool) (record attachmentsJSON, changed b
 	return record, true
 }
 
-// SaveAttachments returns when the record of attached hosts is on stable storage. Concurrent calls share one write. Logins continue
-// after a failure, because only a host can free space on a full disk, so the owner of the table must call this periodically.
+// SaveAttachments returns when the record of attached hosts is on stable storage. Concurrent calls
+// share one write. Logins continue after a failure, because only a host can free space on a full
+// disk, so the owner of the table must call this periodically.
 func (t *Table) SaveAttachments() error {
 	a := &t.attachments
 	a.saving.Lock()
 	defer a.saving.Unlock()
+
 	record, changed := a.takeChanges(a.failed)
 	if !changed || a.file == "" {
 		return nil
 	}
+
 	err := errors.Join(a.saveIdle(record), a.file.Write(a.files, record))
 	if err != nil && !a.failed {
 		a.warn(fmt.Sprintf("the record of attached hosts cannot be written: %v. If the gateway restarts before that succeeds, "+
 			"a revert, restore or failback may overlook a disconnected host", err))
 	}
+
 	a.failed = err != nil
 	return err
 }
@@ -209,7 +245,8 @@ func (t *Table) Disconnected(volume ident.UUID) (hosts []api.AttachedHost) {
 	return hosts
 }
 
-// Forget durably removes and returns the disconnected hosts of the named volume: those with the name host, or all if that is empty.
+// Forget durably removes and returns the disconnected hosts of the named volume: those with the
+// name host, or all if that is empty.
 func (t *Table) Forget(volume, host string) (forgotten []api.AttachedHost, err error) {
 	a := &t.attachments
 	matches := func(x attachment) bool { return x.Volume == volume && (host == "" || strings.EqualFold(x.Name, host)) }

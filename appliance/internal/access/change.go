@@ -10,10 +10,10 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Set replaces the rules of a volume. A user given without a secret keeps its current one. A nonzero r.Revision must
-// match the current revision. When Set returns, the rules are on stable storage and the sessions that they no longer
-// allow have ended. After ErrRule or ErrConflict, nothing has changed. Sharing cannot be turned off while several
-// clients are writing.
+// Set replaces the rules of a volume. A user given without a secret keeps its current one. A
+// nonzero r.Revision must match the current revision. When Set returns, the rules are on stable
+// storage and the sessions that they no longer allow have ended. After ErrRule or ErrConflict,
+// nothing has changed. Sharing cannot be turned off while several clients are writing.
 func (t *Table) Set(ctx context.Context, volume ident.UUID, name string, r Rules) (Rules, error) {
 	r = r.clone()
 	t.mu.Lock()
@@ -22,6 +22,7 @@ func (t *Table) Set(ctx context.Context, volume ident.UUID, name string, r Rules
 		t.mu.Unlock()
 		return Rules{}, fmt.Errorf("%w: they were changed in the meantime: they are at revision %d, and this change is based on revision %d", ErrConflict, old.Revision, r.Revision)
 	}
+
 	err := api.At("users", r.inherit(&old))
 	if err == nil {
 		err = r.normalize()
@@ -29,14 +30,17 @@ func (t *Table) Set(ctx context.Context, volume ident.UUID, name string, r Rules
 	if err == nil {
 		err = t.sharedLocked(volume, &r)
 	}
+
 	if err == nil {
 		r.Revision = old.Revision + 1
 		err = t.writeLocked(map[ident.UUID]record{volume: {name, r, t.mu.records[volume].from}})
 	}
+
 	if err != nil {
 		t.mu.Unlock()
 		return Rules{}, err
 	}
+
 	delete(t.mu.withheld, volume)
 	cut := t.disconnectLocked(volume, &r)
 	t.mu.Unlock()
@@ -55,20 +59,24 @@ func (r *Rules) inherit(old *Rules) error {
 		}
 		r.Users[i].Secret = have.Secret
 	}
+
 	if m := r.Mutual; m != nil && m.Secret == "" {
 		if old.Mutual == nil || old.Mutual.Name != m.Name {
 			return fmt.Errorf("%w: the target is to authenticate as %s, but has no secret", ErrRule, m.Name)
 		}
 		m.Secret = old.Mutual.Secret
 	}
+
 	return nil
 }
 
-// sharedLocked rejects rules that turn sharing off while several writers that the rules still allow are attached.
+// sharedLocked rejects rules that turn sharing off while several writers that the rules still allow
+// are attached.
 func (t *Table) sharedLocked(volume ident.UUID, r *Rules) error {
 	if r.Sharing {
 		return nil
 	}
+
 	writers := make(map[string]*Session) // by name: a volume, or a clone of one of its points
 	for _, id := range t.sortedSessionsLocked() {
 		p := t.mu.sessions[id]
@@ -78,6 +86,7 @@ func (t *Table) sharedLocked(volume ident.UUID, r *Rules) error {
 		if ro, err := r.check(base(p.Name), p.Client); err != nil || ro {
 			continue // this session will be disconnected
 		}
+
 		first := writers[p.Name]
 		if first != nil && first.Client.Identity() != p.Client.Identity() {
 			return fmt.Errorf("%w: %s and %s both write to %s; %s", ErrConflict, first.Client, p.Client, p.Name,
@@ -85,8 +94,10 @@ func (t *Table) sharedLocked(volume ident.UUID, r *Rules) error {
 					api.Step("to end the first session, run", fmt.Sprintf("weir session drop %d", first.ID)),
 					api.Step("or, to end the second, run", fmt.Sprintf("weir session drop %d", p.ID))))
 		}
+
 		writers[p.Name] = p
 	}
+
 	return nil
 }
 
@@ -124,8 +135,8 @@ func (t *Table) addLocked(records map[ident.UUID]record) {
 	t.wakeLocked()
 }
 
-// disconnectLocked disconnects the sessions whose access, read-only mode or CHAP secret is changed by r, and returns their
-// IDs.
+// disconnectLocked disconnects the sessions whose access, read-only mode or CHAP secret is changed
+// by r, and returns their IDs.
 func (t *Table) disconnectLocked(volume ident.UUID, r *Rules) []uint64 {
 	var cut []uint64
 	for _, id := range t.sortedSessionsLocked() {
@@ -141,11 +152,13 @@ func (t *Table) disconnectLocked(volume ident.UUID, r *Rules) []uint64 {
 			cut = append(cut, id)
 		}
 	}
+
 	return cut
 }
 
-// Close refuses new clients of a volume that is about to be deleted, disconnects the attached ones and waits for their
-// sessions to end. The rules are kept, because the volume's recovery points still exist. Reopen undoes Close.
+// Close refuses new clients of a volume that is about to be deleted, disconnects the attached ones
+// and waits for their sessions to end. The rules are kept, because the volume's recovery points
+// still exist. Reopen undoes Close.
 func (t *Table) Close(ctx context.Context, volume ident.UUID, why string) error {
 	t.mu.Lock()
 	t.mu.closed[volume] = why
@@ -161,14 +174,16 @@ func (t *Table) Close(ctx context.Context, volume ident.UUID, why string) error 
 	return t.waitForEnd(ctx, cut)
 }
 
-// Reopen admits clients again: to the volume after a failed deletion, or to its recovery points after a successful one.
+// Reopen admits clients again: to the volume after a failed deletion, or to its recovery points
+// after a successful one.
 func (t *Table) Reopen(volume ident.UUID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.mu.closed, volume)
 }
 
-// Find returns the volumes, including deleted ones, that had the given name when their rules were last set.
+// Find returns the volumes, including deleted ones, that had the given name when their rules were
+// last set.
 func (t *Table) Find(name string) []ident.UUID {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -68,7 +68,8 @@ func (c Client) String() string {
 	return "NBD client at " + c.Remote
 }
 
-// Refusal is the error for a client that may not attach. Its text is written for the user of that client.
+// Refusal is the error for a client that may not attach. Its text is written for the user of that
+// client.
 type Refusal struct {
 	Text string
 	Busy bool // the volume is in use or reserved, so a later attempt may succeed
@@ -84,6 +85,7 @@ func (r *Rules) check(volume string, c Client) (readOnly bool, err error) {
 		return false, refuse("volume %s cannot be attached here: it has access rules, and none for this protocol; %s", volume,
 			api.Step("see", "weir volume access show "+shell.Word(volume)))
 	}
+
 	readOnly = r.ReadOnly
 	if len(r.Hosts) > 0 {
 		ro, ok := r.host(c)
@@ -92,10 +94,12 @@ func (r *Rules) check(volume string, c Client) (readOnly bool, err error) {
 		}
 		readOnly = readOnly || ro
 	}
+
 	if c.Protocol == NBD {
 		ro, err := r.certificate(volume, c)
 		return readOnly || ro, err
 	}
+
 	if len(r.Initiators) > 0 {
 		i := slices.IndexFunc(r.Initiators, func(e Entry) bool { return strings.EqualFold(e.Name, c.Initiator) })
 		if i < 0 {
@@ -103,6 +107,7 @@ func (r *Rules) check(volume string, c Client) (readOnly bool, err error) {
 		}
 		readOnly = readOnly || r.Initiators[i].ReadOnly
 	}
+
 	if len(r.Users) > 0 {
 		u, ok := r.user(c.User)
 		if !ok {
@@ -110,6 +115,7 @@ func (r *Rules) check(volume string, c Client) (readOnly bool, err error) {
 		}
 		readOnly = readOnly || u.ReadOnly
 	}
+
 	return readOnly, nil
 }
 
@@ -128,10 +134,12 @@ func (r *Rules) host(c Client) (readOnly, ok bool) {
 			best, readOnly = p.Bits(), e.ReadOnly
 		}
 	}
+
 	return readOnly, best >= 0
 }
 
-// certificate finds the rule for the certificate of c. If several of its names match, a read-write rule wins.
+// certificate finds the rule for the certificate of c. If several of its names match, a read-write
+// rule wins.
 func (r *Rules) certificate(volume string, c Client) (readOnly bool, err error) {
 	if len(r.TLS) == 0 {
 		return false, nil
@@ -139,6 +147,7 @@ func (r *Rules) certificate(volume string, c Client) (readOnly bool, err error) 
 	if len(c.TLS) == 0 {
 		return false, refuse("volume %s requires a client certificate over TLS; %s", volume, api.Step("see", "weir volume access show "+shell.Word(volume)))
 	}
+
 	found := false
 	for _, e := range r.TLS {
 		if slices.Contains(c.TLS, e.Name) {
@@ -148,6 +157,7 @@ func (r *Rules) certificate(volume string, c Client) (readOnly bool, err error) 
 			found = true
 		}
 	}
+
 	if !found {
 		return false, refuse("volume %s cannot be attached by %s; %s", volume, c.TLS[0], api.Step("see", "weir volume access show "+shell.Word(volume)))
 	}

@@ -28,8 +28,9 @@ type origin struct {
 	Revision uint64     `json:"revision"`
 }
 
-// OpenCopy is Open for a cluster node, which receives rules from gateways and identifies volumes by Key. A volume for
-// which it has no rules is open and shared, because it may hold a cluster file system.
+// OpenCopy is Open for a cluster node, which receives rules from gateways and identifies volumes by
+// Key. A volume for which it has no rules is open and shared, because it may hold a cluster file
+// system.
 func OpenCopy(files durable.Files, dir string) (*Table, error) {
 	t, err := openTable(files, dir, recordfile.File.Read, recordfile.File.WritePlain) // a node can go back to release 0.2.0
 	if err != nil {
@@ -39,14 +40,15 @@ func OpenCopy(files durable.Files, dir string) (*Table, error) {
 	return t, t.loadDefaults()
 }
 
-// Key returns the ID of a volume in a node's table. It includes the group, because gateways choose volume IDs and one
-// gateway must not be able to set another's rules by choosing the same ID.
+// Key returns the ID of a volume in a node's table. It includes the group, because gateways choose
+// volume IDs and one gateway must not be able to set another's rules by choosing the same ID.
 func Key(group, volume ident.UUID) ident.UUID {
 	sum := sha256.Sum256(append(group[:], volume[:]...))
 	return ident.UUID(sum[:16])
 }
 
-// Volumes lists the volumes whose rules were ever set, including deleted ones. The caller owns the result.
+// Volumes lists the volumes whose rules were ever set, including deleted ones. The caller owns the
+// result.
 func (t *Table) Volumes() []Volume {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -57,20 +59,23 @@ func (t *Table) Volumes() []Volume {
 	return out
 }
 
-// Copy stores a gateway's rules for the volumes of a group, as durably as Set, and returns the names of the volumes
-// that it updated. It skips a revision that it has already copied, so that a repeated copy does not undo a later Set.
-// Rules that were never set (revision 0) replace nothing, because an older gateway takes over a group without its
-// rules. After ErrRule, nothing has changed.
+// Copy stores a gateway's rules for the volumes of a group, as durably as Set, and returns the
+// names of the volumes that it updated. It skips a revision that it has already copied, so that a
+// repeated copy does not undo a later Set. Rules that were never set (revision 0) replace nothing,
+// because an older gateway takes over a group without its rules. After ErrRule, nothing has
+// changed.
 func (t *Table) Copy(ctx context.Context, group, gateway ident.UUID, volumes []Volume) (changed []string, err error) {
 	t.mu.Lock()
 	news, err := t.newsLocked(group, gateway, volumes)
 	if err == nil && len(news) > 0 {
 		err = t.writeCopiesLocked(group, news)
 	}
+
 	if err != nil {
 		t.mu.Unlock()
 		return nil, err
 	}
+
 	var cut []uint64
 	for _, key := range sortedIDs(news) {
 		rec := news[key]
@@ -98,17 +103,21 @@ func (t *Table) newsLocked(group, gateway ident.UUID, volumes []Volume) (map[ide
 		if known && (old.from == from || from.Revision == 0) {
 			continue
 		}
+
 		if !known {
 			if count++; count > copiesMax {
 				return nil, fmt.Errorf("%w: a node keeps the rules of at most %d volumes of a group", ErrRule, copiesMax)
 			}
 		}
+
 		r := v.Rules.clone()
 		if err := r.normalize(); err != nil {
 			return nil, fmt.Errorf("volume %s: %w", v.Name, err)
 		}
+
 		r.Revision = old.rules.Revision + 1
 		news[key] = record{v.Name, r, from}
 	}
+
 	return news, nil
 }

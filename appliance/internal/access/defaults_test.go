@@ -14,7 +14,8 @@ import (
 // testdata/defaults.json was written by release 0.5.0 for this volume.
 var fixtureGroup, fixtureGateway, fixtureVolume = ident.UUID{1}, ident.UUID{2}, Volume{ID: ident.UUID{3}, Name: "web"}
 
-// installDefaults creates a node's directory with the fixture, and returns the directory and the file's path and content.
+// installDefaults creates a node's directory with the fixture, and returns the directory and the
+// file's path and content.
 func installDefaults(t *testing.T) (dir, path string, content []byte) {
 	t.Helper()
 	dir = t.TempDir()
@@ -38,16 +39,19 @@ func TestDefaultsFormat(t *testing.T) {
 	}
 }
 
-// A damaged file is refused. If the damage leaves it valid, the rules are right once the gateway has sent them again.
+// A damaged file is refused. If the damage leaves it valid, the rules are right once the gateway
+// has sent them again.
 func TestDefaultsDamageSweep(t *testing.T) {
 	dir, path, content := installDefaults(t)
 	for i := range content {
 		flipped := bytes.Clone(content)
 		flipped[i] ^= 1
+
 		for _, damaged := range [][]byte{flipped, content[:i]} {
 			if err := os.WriteFile(path, damaged, 0o600); err != nil {
 				t.Fatal(err)
 			}
+
 			table, err := OpenCopy(durable.Files{}, dir)
 			if errors.Is(err, ErrDamaged) {
 				continue

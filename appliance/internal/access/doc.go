@@ -1,47 +1,53 @@
-// Package access decides which clients may attach a volume, and enforces that decision while they are attached.
+// Package access decides which clients may attach a volume, and enforces that decision while they
+// are attached.
 //
 // # Rules
 //
-// A volume without rules is open to every client that reaches a frontend, unless Table.CloseByDefault was called.
-// There are four kinds of rules. A client must
-// satisfy each kind that is set and that its frontend can check:
+// A volume without rules is open to every client that reaches a frontend, unless
+// Table.CloseByDefault was called. There are four kinds of rules. A client must satisfy each kind
+// that is set and that its frontend can check:
 //
 //	hosts       addresses and networks; both frontends. "unix" stands for the local Unix sockets
 //	initiators  iSCSI names; iSCSI
 //	users       CHAP names and secrets; iSCSI
 //	tls         names in client certificates; NBD
 //
-// A frontend that can check none of a volume's rules refuses all clients of that volume. Each rule grants read-write or
-// read-only access. If any kind of rule grants a client only read access, the client is read-only.
+// A frontend that can check none of a volume's rules refuses all clients of that volume. Each rule
+// grants read-write or read-only access. If any kind of rule grants a client only read access, the
+// client is read-only.
 //
 // # Sessions
 //
-// Each NBD connection and each iSCSI session has a Session. Unless the volume is shared, all writable sessions must
-// belong to one client, and a second writer is refused. A client is one iSCSI initiator name, one address and
-// certificate at the NBD server's TCP ports, or one process at its Unix sockets. Multiple connections and paths of a
-// client therefore do not conflict, and a client that reconnects need not wait for its old session to end. A second
-// writer waits a few seconds before it is refused, in case the first is just disconnecting.
+// Each NBD connection and each iSCSI session has a Session. Unless the volume is shared, all
+// writable sessions must belong to one client, and a second writer is refused. A client is one
+// iSCSI initiator name, one address and certificate at the NBD server's TCP ports, or one process
+// at its Unix sockets. Multiple connections and paths of a client therefore do not conflict, and a
+// client that reconnects need not wait for its old session to end. A second writer waits a few
+// seconds before it is refused, in case the first is just disconnecting.
 //
-// An initiator counts as a writer only from its first write until its logout, because ESXi and some Linux systems log in to every
-// target that they have discovered. See Session.ClaimWrite.
+// An initiator counts as a writer only from its first write until its logout, because ESXi and some
+// Linux systems log in to every target that they have discovered. See Session.ClaimWrite.
 //
 // When the rules change, sessions that they no longer allow in their current form are disconnected.
 //
 // # Guard
 //
-// A host that has a volume mounted caches its content, and keeps that cache when it reconnects. The table therefore records each host
-// from its login until its logout, durably. Table.Guard refuses to replace a volume's content while the record has a host. A client
-// that has only read may also just close its connection. Otherwise a host leaves the record only if its process on this computer has
-// ended, or through Table.Forget.
+// A host that has a volume mounted caches its content, and keeps that cache when it reconnects. The
+// table therefore records each host from its login until its logout, durably. Table.Guard refuses
+// to replace a volume's content while the record has a host. A client that has only read may also
+// just close its connection. Otherwise a host leaves the record only if its process on this
+// computer has ended, or through Table.Forget.
 //
 // # Copies
 //
-// A cluster node has its own Table for the clones that it serves, with copies of the gateways' rules. See OpenCopy and
-// Table.Copy. It also keeps the rules and settings of each group for its next gateway; see Table.StoreGroup and Table.Adopt.
+// A cluster node has its own Table for the clones that it serves, with copies of the gateways'
+// rules. See OpenCopy and Table.Copy. It also keeps the rules and settings of each group for its
+// next gateway; see Table.StoreGroup and Table.Adopt.
 //
 // # Secrets
 //
-// CHAP (RFC 1994) needs the plain secret on both sides, so a hash is not enough. The rules file holds the secrets
-// encrypted with AES-256-GCM, and the key is in a separate file with mode 0600. A copy of the rules file alone, in a
-// backup or a support bundle, reveals no secrets. A copy of the whole directory does.
+// CHAP (RFC 1994) needs the plain secret on both sides, so a hash is not enough. The rules file
+// holds the secrets encrypted with AES-256-GCM, and the key is in a separate file with mode 0600. A
+// copy of the rules file alone, in a backup or a support bundle, reveals no secrets. A copy of the
+// whole directory does.
 package access

@@ -20,8 +20,8 @@ const (
 	fileVersion = 1
 )
 
-// ErrDamaged means that the rules file is corrupt. Open then fails, because a volume whose rules are unknown must not
-// become open to everybody.
+// ErrDamaged means that the rules file is corrupt. Open then fails, because a volume whose rules
+// are unknown must not become open to everybody.
 var ErrDamaged = errors.New("access rules are damaged")
 
 // fileJSON is the JSON layout of DATA/access/rules.json.
@@ -78,6 +78,7 @@ func load(path recordfile.File, read func(recordfile.File) ([]byte, error), key 
 	case err != nil:
 		return nil, fmt.Errorf("access rules: %w", err)
 	}
+
 	records, err := decode(b, key)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -90,6 +91,7 @@ func decode(b []byte, key cipher.AEAD) (map[ident.UUID]record, error) {
 	var f fileJSON
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
+
 	if err := d.Decode(&f); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
@@ -99,6 +101,7 @@ func decode(b []byte, key cipher.AEAD) (map[ident.UUID]record, error) {
 	if f.Version != fileVersion {
 		return nil, fmt.Errorf("%w: version %d, want %d", ErrDamaged, f.Version, fileVersion)
 	}
+
 	records := make(map[ident.UUID]record)
 	for _, v := range f.Volumes {
 		r, err := v.rules(key)
@@ -113,17 +116,27 @@ func decode(b []byte, key cipher.AEAD) (map[ident.UUID]record, error) {
 		}
 		records[v.ID] = record{v.Name, r, v.From}
 	}
+
 	return records, nil
 }
 
-// label returns the associated data that binds an encrypted secret to its volume, direction and user.
+// label returns the associated data that binds an encrypted secret to its volume, direction and
+// user.
 func label(id ident.UUID, direction, user string) string {
 	return "weir access 1\x00" + shell.Word(id.String()) + "\x00" + shell.Word(direction) + "\x00" + shell.Word(user)
 }
 
 func (v volumeJSON) rules(key cipher.AEAD) (Rules, error) {
-	r := Rules{Initiators: v.Initiators, TLS: v.TLS, Hosts: v.Hosts, ReadOnly: v.ReadOnly, Sharing: v.Sharing, Revision: v.Revision,
-		RequireAuth: v.RequireAuth}
+	r := Rules{
+		Initiators:  v.Initiators,
+		TLS:         v.TLS,
+		Hosts:       v.Hosts,
+		ReadOnly:    v.ReadOnly,
+		Sharing:     v.Sharing,
+		Revision:    v.Revision,
+		RequireAuth: v.RequireAuth,
+	}
+
 	for _, u := range v.Users {
 		s, err := decrypt(key, label(v.ID, "in", u.Name), u.Encrypted)
 		if err != nil {
@@ -131,6 +144,7 @@ func (v volumeJSON) rules(key cipher.AEAD) (Rules, error) {
 		}
 		r.Users = append(r.Users, User{u.Name, u.ReadOnly, s})
 	}
+
 	if v.Mutual != nil {
 		s, err := decrypt(key, label(v.ID, "out", v.Mutual.Name), v.Mutual.Encrypted)
 		if err != nil {
@@ -138,6 +152,7 @@ func (v volumeJSON) rules(key cipher.AEAD) (Rules, error) {
 		}
 		r.Mutual = &User{Name: v.Mutual.Name, Secret: s}
 	}
+
 	return r, nil
 }
 
@@ -151,6 +166,7 @@ func (t *Table) save(file recordfile.File, records map[ident.UUID]record) error 
 		}
 		f.Volumes = append(f.Volumes, v)
 	}
+
 	if err := t.write(file, t.files, f); err != nil {
 		return fmt.Errorf("access rules: %w", err)
 	}
@@ -162,8 +178,19 @@ func (t *Table) save(file recordfile.File, records map[ident.UUID]record) error 
 
 func toJSON(id ident.UUID, rec record, key cipher.AEAD) (volumeJSON, error) {
 	r := rec.rules
-	v := volumeJSON{ID: id, Name: rec.name, Initiators: r.Initiators, TLS: r.TLS, Hosts: r.Hosts, ReadOnly: r.ReadOnly,
-		Sharing: r.Sharing, Revision: r.Revision, From: rec.from, RequireAuth: r.RequireAuth}
+	v := volumeJSON{
+		ID:          id,
+		Name:        rec.name,
+		Initiators:  r.Initiators,
+		TLS:         r.TLS,
+		Hosts:       r.Hosts,
+		ReadOnly:    r.ReadOnly,
+		Sharing:     r.Sharing,
+		Revision:    r.Revision,
+		From:        rec.from,
+		RequireAuth: r.RequireAuth,
+	}
+
 	for _, u := range r.Users {
 		s, err := encrypt(key, label(id, "in", u.Name), u.Secret)
 		if err != nil {
@@ -171,6 +198,7 @@ func toJSON(id ident.UUID, rec record, key cipher.AEAD) (volumeJSON, error) {
 		}
 		v.Users = append(v.Users, userJSON{u.Name, u.ReadOnly, s})
 	}
+
 	if r.Mutual != nil {
 		s, err := encrypt(key, label(id, "out", r.Mutual.Name), r.Mutual.Secret)
 		if err != nil {
@@ -178,5 +206,6 @@ func toJSON(id ident.UUID, rec record, key cipher.AEAD) (volumeJSON, error) {
 		}
 		v.Mutual = &userJSON{Name: r.Mutual.Name, Encrypted: s}
 	}
+
 	return v, nil
 }

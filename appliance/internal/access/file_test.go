@@ -15,9 +15,12 @@ import (
 
 func fullRules() Rules {
 	return Rules{
-		Initiators: []Entry{{Name: "iqn.2026-11.io:a", ReadOnly: true}}, Users: []User{{Name: "alice", Secret: longSecret}},
-		Mutual: &User{Name: "target", Secret: longSecret + "!"}, TLS: []Entry{{Name: "web"}}, Hosts: []Entry{{Name: Unix}},
-		Sharing: true,
+		Initiators: []Entry{{Name: "iqn.2026-11.io:a", ReadOnly: true}},
+		Users:      []User{{Name: "alice", Secret: longSecret}},
+		Mutual:     &User{Name: "target", Secret: longSecret + "!"},
+		TLS:        []Entry{{Name: "web"}},
+		Hosts:      []Entry{{Name: Unix}},
+		Sharing:    true,
 	}
 }
 
@@ -28,10 +31,12 @@ func TestRulesAreKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := open(t, dir, 0).Rules(web)
 	if !reflect.DeepEqual(got, want) || got.Users[0].Secret != longSecret || got.Revision != 1 {
 		t.Errorf("read %+v, want %+v", got, want)
 	}
+
 	for _, name := range []string{rulesFile, keyFile} {
 		path := filepath.Join(dir, name)
 		b, err := os.ReadFile(path)
@@ -67,15 +72,18 @@ func TestDamage(t *testing.T) {
 		if _, err := open(t, dir, 0).Set(t.Context(), web, "web", fullRules()); err != nil {
 			t.Fatal(err)
 		}
+
 		path := filepath.Join(dir, tc.file)
 		b, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if tc.file == rulesFile { // without a checksum and a backup, as at a node
 			b, err = rulesIn(dir).Read()
 			err = errors.Join(err, rulesIn(dir).Remove(durable.Files{}))
 		}
+
 		if err := errors.Join(err, os.WriteFile(path, tc.do(b), 0o600)); err != nil {
 			t.Fatal(err)
 		}
@@ -113,7 +121,8 @@ func TestKeyLost(t *testing.T) {
 	}
 }
 
-// FuzzDecode checks that any file is either decoded or rejected, and that decoded rules survive a round trip.
+// FuzzDecode checks that any file is either decoded or rejected, and that decoded rules survive a
+// round trip.
 func FuzzDecode(f *testing.F) {
 	dir := f.TempDir()
 	table, err := Open(durable.Files{}, filepath.Join(dir, "a"), nil)
@@ -123,12 +132,15 @@ func FuzzDecode(f *testing.F) {
 	if _, err := table.Set(f.Context(), web, "web", fullRules()); err != nil {
 		f.Fatal(err)
 	}
+
 	b, err := rulesIn(table.dir).Read()
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(b)
 	f.Add([]byte(`{"version":1,"volumes":[{"id":"01020300-0000-0000-0000-000000000000","name":"v","hosts":[{"name":"unix"}],"revision":3}]}`))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		records, err := decode(b, table.key)
 		if err != nil {
@@ -137,9 +149,11 @@ func FuzzDecode(f *testing.F) {
 			}
 			return
 		}
+
 		if err := table.save(rulesIn(table.dir), records); err != nil {
 			t.Fatal(err)
 		}
+
 		again, err := load(rulesIn(table.dir), recordfile.File.Read, table.key)
 		if err != nil || len(again) != len(records) {
 			t.Fatalf("read again: %d volumes, %v; want %d", len(again), err, len(records))

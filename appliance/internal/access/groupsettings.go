@@ -14,8 +14,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// groupsDir has a file for each group at a node, with the rules and settings that its gateway has sent. They are separate from the
-// rules of the node's clones, which an operator may change without affecting the group.
+// groupsDir has a file for each group at a node, with the rules and settings that its gateway has
+// sent. They are separate from the rules of the node's clones, which an operator may change without
+// affecting the group.
 const groupsDir = "groups"
 
 func (t *Table) groupFile(group ident.UUID) string {
@@ -27,8 +28,9 @@ func CompareVersions(a, b *rpc.SetAccessRequest) int {
 	return cmp.Or(cmp.Compare(a.GetTerm(), b.GetTerm()), cmp.Compare(a.GetSequence(), b.GetSequence()))
 }
 
-// Outdated reports whether the stored rules are from a later term than the last one in which the request's gateway wrote to the group.
-// This happens during a failback: the returning gateway holds the group again, but loads the newer rules only when it reopens the group.
+// Outdated reports whether the stored rules are from a later term than the last one in which the
+// request's gateway wrote to the group. This happens during a failback: the returning gateway holds
+// the group again, but loads the newer rules only when it reopens the group.
 func (t *Table) Outdated(group ident.UUID, r *rpc.SetAccessRequest) bool {
 	if r.LastTerm == nil {
 		return false
@@ -37,34 +39,42 @@ func (t *Table) Outdated(group ident.UUID, r *rpc.SetAccessRequest) bool {
 	return stored.GetTerm() > r.GetLastTerm()
 }
 
-// StoreGroup durably keeps the request of a group's holder for the group's next gateway, unless a later request has overtaken it.
+// StoreGroup durably keeps the request of a group's holder for the group's next gateway, unless a
+// later request has overtaken it.
 func (t *Table) StoreGroup(group ident.UUID, r *rpc.SetAccessRequest) error {
 	tooLong := func(v *rpc.VolumeAccess) bool {
 		return max(len(v.Hosts), len(v.Initiators), len(v.Tls), len(v.Users)) > entriesMax
 	}
+
 	if len(r.GetVolumes()) > copiesMax || slices.ContainsFunc(r.GetVolumes(), tooLong) {
 		return fmt.Errorf("%w: a group may have %d volumes with %d rules of each kind", ErrRule, copiesMax, entriesMax)
 	}
+
 	t.storingGroup.Lock()
 	defer t.storingGroup.Unlock()
+
 	old, _ := t.readGroup(group) // a damaged file is replaced
 	next := proto.CloneOf(r)
 	next.LastTerm = nil // it is needed only by Outdated, and is not stored
+
 	for _, v := range next.Volumes {
 		if len(v.Author) == 0 {
 			v.Author = r.GetGateway()
 		}
 	}
+
 	if next.Term == 0 && old != nil {
 		next = withRules(old, next.Volumes)
 	}
 	if old != nil && next.Term == old.Term && next.Sequence <= old.Sequence {
 		return nil
 	}
+
 	plain, err := proto.Marshal(next)
 	if err != nil {
 		return err
 	}
+
 	encrypted, err := encrypt(t.key, label(group, "group", ""), Secret(plain))
 	if err != nil {
 		return err
@@ -75,13 +85,15 @@ func (t *Table) StoreGroup(group ident.UUID, r *rpc.SetAccessRequest) error {
 	return t.files.Replace(t.groupFile(group), encrypted)
 }
 
-// withRules returns a copy of stored with the rules of a request that has no version. As in Copy, rules that were never set replace nothing.
+// withRules returns a copy of stored with the rules of a request that has no version. As in Copy,
+// rules that were never set replace nothing.
 func withRules(stored *rpc.SetAccessRequest, volumes []*rpc.VolumeAccess) *rpc.SetAccessRequest {
 	next := proto.CloneOf(stored)
 	index := make(map[string]int)
 	for i, v := range next.Volumes {
 		index[string(v.Volume)] = i
 	}
+
 	for _, v := range volumes {
 		i, known := index[string(v.Volume)]
 		if known && v.Revision > 0 {
@@ -90,6 +102,7 @@ func withRules(stored *rpc.SetAccessRequest, volumes []*rpc.VolumeAccess) *rpc.S
 			next.Volumes = append(next.Volumes, v)
 		}
 	}
+
 	if !proto.Equal(next, stored) {
 		next.Sequence++
 	}
@@ -101,6 +114,7 @@ func (t *Table) readGroup(group ident.UUID) (*rpc.SetAccessRequest, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	stored := new(rpc.SetAccessRequest)
 	plain, err := decrypt(t.key, label(group, "group", ""), encrypted)
 	if err == nil {
@@ -112,8 +126,9 @@ func (t *Table) readGroup(group ident.UUID) (*rpc.SetAccessRequest, error) {
 	return stored, nil
 }
 
-// LoadGroup returns what StoreGroup has kept. Where that lacks the rules of one of the given volumes, it adds those that Copy has
-// received, because a gateway may have been lost before the node was upgraded. The error is ErrDamaged if the group's file is.
+// LoadGroup returns what StoreGroup has kept. Where that lacks the rules of one of the given
+// volumes, it adds those that Copy has received, because a gateway may have been lost before the
+// node was upgraded. The error is ErrDamaged if the group's file is.
 func (t *Table) LoadGroup(group ident.UUID, volumes []ident.UUID) (*rpc.SetAccessRequest, error) {
 	stored, err := t.readGroup(group)
 	if errors.Is(err, os.ErrNotExist) {
@@ -122,12 +137,15 @@ func (t *Table) LoadGroup(group ident.UUID, volumes []ident.UUID) (*rpc.SetAcces
 	if err != nil {
 		return nil, err
 	}
+
 	hasRules := make(map[string]bool)
 	for _, v := range stored.Volumes {
 		hasRules[string(v.Volume)] = v.Revision > 0
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	var copied []*rpc.VolumeAccess
 	for _, id := range volumes {
 		rec := t.mu.records[Key(group, id)]
@@ -136,5 +154,6 @@ func (t *Table) LoadGroup(group ident.UUID, volumes []ident.UUID) (*rpc.SetAcces
 			copied = append(copied, Volume{id, rec.name, rec.rules, rec.from.Gateway}.ToWire())
 		}
 	}
+
 	return withRules(stored, copied), nil
 }

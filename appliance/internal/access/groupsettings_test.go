@@ -12,12 +12,17 @@ import (
 )
 
 func chapVolume(revision uint64, secret Secret) Volume {
-	return Volume{ID: web, Name: "web", Rules: Rules{Revision: revision, Users: []User{{Name: "alice", Secret: secret}}}}
+	return Volume{
+		ID:    web,
+		Name:  "web",
+		Rules: Rules{Revision: revision, Users: []User{{Name: "alice", Secret: secret}}},
+	}
 }
 
 func TestGroupSettingsAtNode(t *testing.T) {
 	dir := t.TempDir()
 	group, gateway := ident.UUID{7}, ident.UUID{8}
+
 	reopen := func() *Table {
 		table, err := OpenCopy(durable.Files{}, dir)
 		if err != nil {
@@ -25,6 +30,7 @@ func TestGroupSettingsAtNode(t *testing.T) {
 		}
 		return table
 	}
+
 	check := func(step, want string) {
 		t.Helper()
 		stored, err := reopen().LoadGroup(group, []ident.UUID{web})
@@ -32,10 +38,13 @@ func TestGroupSettingsAtNode(t *testing.T) {
 			t.Fatalf("%s: got %v, %v, want the secret %q", step, stored, err, want)
 		}
 	}
+
 	if _, err := reopen().Copy(t.Context(), group, gateway, []Volume{chapVolume(1, "before the upgrade")}); err != nil {
 		t.Fatal(err)
 	}
+
 	check("only the rules of clones", "before the upgrade")
+
 	for _, c := range []struct {
 		step           string
 		term, sequence uint64
@@ -48,16 +57,23 @@ func TestGroupSettingsAtNode(t *testing.T) {
 		{"an older gateway with rules", 0, 0, chapVolume(1, "the second secret"), "the second secret"},
 		{"next term", 3, 1, chapVolume(2, "the third secret"), "the third secret"},
 	} {
-		r := &rpc.SetAccessRequest{Gateway: gateway[:], Term: c.term, Sequence: c.sequence, Volumes: []*rpc.VolumeAccess{c.volume.ToWire()}}
+		r := &rpc.SetAccessRequest{
+			Gateway:  gateway[:],
+			Term:     c.term,
+			Sequence: c.sequence,
+			Volumes:  []*rpc.VolumeAccess{c.volume.ToWire()},
+		}
 		if err := reopen().StoreGroup(group, r); err != nil {
 			t.Fatal(err)
 		}
 		check(c.step, c.want)
 	}
+
 	table := reopen()
 	if _, err := table.Set(t.Context(), Key(group, web), "web", Rules{}); err != nil {
 		t.Fatal(err)
 	}
+
 	check("an operator has opened the clones", "the third secret")
 
 	b, err := os.ReadFile(table.groupFile(group))
@@ -72,7 +88,8 @@ func TestGroupSettingsAtNode(t *testing.T) {
 	}
 }
 
-// A secret that was changed at home during the outage stays, unless the standby site has changed the rules too.
+// A secret that was changed at home during the outage stays, unless the standby site has changed
+// the rules too.
 func TestAdoptKeepsLaterChanges(t *testing.T) {
 	group, home, standby := ident.UUID{7}, ident.UUID{8}, ident.UUID{9}
 	for author, want := range map[ident.UUID]Secret{home: "changed at home", standby: "from the cluster"} {

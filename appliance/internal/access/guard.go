@@ -17,14 +17,16 @@ type guard struct {
 	volumes []ident.UUID
 }
 
-// Guard must precede every operation that replaces the content of volumes. It returns the error of CheckNoHosts, after waiting a few
-// seconds for hosts that are just detaching. Otherwise it refuses all clients as busy, with the reason why, until release is called.
-// release may be called more than once. Recovery points and clones stay accessible.
+// Guard must precede every operation that replaces the content of volumes. It returns the error of
+// CheckNoHosts, after waiting a few seconds for hosts that are just detaching. Otherwise it refuses
+// all clients as busy, with the reason why, until release is called. release may be called more
+// than once. Recovery points and clones stay accessible.
 //
 // Guard disconnects nobody, because an initiator would reconnect with its cached data.
 func (t *Table) Guard(ctx context.Context, why string, volumes ...ident.UUID) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, t.leave)
 	defer cancel()
+
 	g := &guard{why, slices.Clone(volumes)}
 	for {
 		hosts, changed := t.tryGuard(g)
@@ -34,6 +36,7 @@ func (t *Table) Guard(ctx context.Context, why string, volumes ...ident.UUID) (r
 		if !slices.ContainsFunc(hosts, connected) {
 			return nil, errAttached(hosts)
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -68,7 +71,8 @@ func (t *Table) busyLocked(volume ident.UUID) string {
 	return t.mu.reserved[volume]
 }
 
-// CheckNoHosts returns api.ErrConflict, with the names of the hosts and advice, unless the result of Hosts is empty.
+// CheckNoHosts returns api.ErrConflict, with the names of the hosts and advice, unless the result
+// of Hosts is empty.
 func (t *Table) CheckNoHosts(volumes ...ident.UUID) error {
 	if hosts := t.Hosts(volumes...); len(hosts) > 0 {
 		return errAttached(hosts)
@@ -76,7 +80,8 @@ func (t *Table) CheckNoHosts(volumes ...ident.UUID) error {
 	return nil
 }
 
-// Hosts lists the hosts that may have cached data of the volumes: first the connected ones, and then those that never logged out.
+// Hosts lists the hosts that may have cached data of the volumes: first the connected ones, and
+// then those that never logged out.
 func (t *Table) Hosts(volumes ...ident.UUID) []api.AttachedHost {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -86,13 +91,21 @@ func (t *Table) Hosts(volumes ...ident.UUID) []api.AttachedHost {
 func (t *Table) hostsLocked(volumes []ident.UUID) (hosts []api.AttachedHost) {
 	for _, id := range t.sortedSessionsLocked() {
 		if p := t.mu.sessions[id]; p.onVolume() && slices.Contains(volumes, p.Volume) {
-			hosts = append(hosts, api.AttachedHost{Volume: p.Name, Protocol: string(p.Client.Protocol), Name: p.Client.hostName(),
-				Remote: p.Client.Remote, Since: p.Since, Session: strconv.FormatUint(id, 10)})
+			hosts = append(hosts, api.AttachedHost{
+				Volume:   p.Name,
+				Protocol: string(p.Client.Protocol),
+				Name:     p.Client.hostName(),
+				Remote:   p.Client.Remote,
+				Since:    p.Since,
+				Session:  strconv.FormatUint(id, 10),
+			})
 		}
 	}
+
 	for _, volume := range volumes {
 		hosts = append(hosts, t.Disconnected(volume)...)
 	}
+
 	return hosts
 }
 
@@ -103,6 +116,7 @@ func errAttached(hosts []api.AttachedHost) error {
 	if slices.ContainsFunc(hosts, connected) {
 		steps = append(steps, "unmount and detach it there, or shut that host down")
 	}
+
 	for _, h := range hosts {
 		if connected(h) {
 			printSteps = append(printSteps, "weir volume attach "+shell.Word(h.Volume))
@@ -110,12 +124,15 @@ func errAttached(hosts []api.AttachedHost) error {
 			forget = append(forget, "weir session forget "+shell.Word(h.Volume))
 		}
 	}
+
 	if len(printSteps) > 0 {
 		steps = append(steps, api.Step("to see the commands that detach it, run at this gateway", slices.Compact(printSteps)...))
 	}
+
 	if len(forget) > 0 {
 		steps = append(steps, api.Step("a disconnected host can reconnect by itself, and would damage the new content with its cached data. "+
 			"Once it is off, has been restarted, or has unmounted the volume, run at this gateway", slices.Compact(forget)...))
 	}
+
 	return api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, api.DescribeHosts(hosts)), "%s", api.Steps(steps...))
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 )
 
-// openKept returns a table whose attached hosts are stored in dir. A second call shows what a start after a crash finds.
+// openKept returns a table whose attached hosts are stored in dir. A second call shows what a start
+// after a crash finds.
 func openKept(t *testing.T, dir string) *Table {
 	t.Helper()
 	table := open(t, dir, noWait)
@@ -30,6 +31,7 @@ func TestGuardAfterSessions(t *testing.T) {
 		readerCloses = ending{transferred: true, hungUp: true}
 		writerCloses = ending{transferred: true, wrote: true, hungUp: true}
 	)
+
 	overISCSI, overNBD := initiatorAt("10.0.0.1", "iqn.2026-11.test:a", ""), nbdAt("10.0.0.1")
 	for name, c := range map[string]struct {
 		client  Client
@@ -62,6 +64,7 @@ func TestGuardAfterSessions(t *testing.T) {
 			s.Ending(e.loggedOut, e.transferred, e.wrote)
 			s.Detach()
 		}
+
 		for _, table := range []*Table{table, openKept(t, dir)} {
 			if _, err := table.Guard(t.Context(), "is replaced", web); errors.Is(err, api.ErrConflict) != c.refused {
 				t.Errorf("%s: got %v, want refused = %v", name, err, c.refused)
@@ -74,25 +77,30 @@ func TestForgetAndRelease(t *testing.T) {
 	dir := t.TempDir()
 	table := openKept(t, dir)
 	mustSit(t, table, nbdAt("10.0.0.1"))
+
 	if hosts, err := table.Forget("web", ""); len(hosts) > 0 || err != nil {
 		t.Errorf("a connected host was forgotten: %v, %v", hosts, err)
 	}
+
 	table = openKept(t, dir)
 	for want, host := range []string{"10.0.0.2", "10.0.0.1"} {
 		if hosts, err := table.Forget("web", host); len(hosts) != want || err != nil {
 			t.Errorf("forgetting %s: %v, %v", host, hosts, err)
 		}
 	}
+
 	table = openKept(t, dir)
 	release, err := table.Guard(t.Context(), "is replaced", web)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	table.Unreserve(web)
 	var refusal *Refusal
 	if _, err := sit(t, table, "web", nbdAt("10.0.0.1"), true); !errors.As(err, &refusal) || !refusal.Busy {
 		t.Errorf("a login to a guarded volume: %v", err)
 	}
+
 	release()
 	mustSit(t, table, nbdAt("10.0.0.1"))
 }
@@ -101,6 +109,7 @@ func TestProcessEnded(t *testing.T) {
 	if p := processOf(Client{Protocol: NBD, SocketOwner: os.Getpid()}); p != (process{}) {
 		t.Errorf("an unknown program at a TCP port may be a proxy, but got %+v", p)
 	}
+
 	self := processOf(atSocket(os.Getpid()))
 	for p, want := range map[process]bool{
 		self: false,
@@ -118,6 +127,7 @@ func TestProcessEnded(t *testing.T) {
 func FuzzAttachments(f *testing.F) {
 	f.Add(`{"volumes":{"` + web.String() + `":[{"protocol":"nbd","name":"10.0.0.1","process":{"pid":-1}},null]}}`)
 	f.Add(`{"volumes":`)
+
 	f.Fuzz(func(t *testing.T, content string) {
 		dir := t.TempDir()
 		file := filepath.Join(dir, "attachments.json")

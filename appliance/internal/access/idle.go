@@ -12,10 +12,12 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// isWriter reports whether the session keeps other clients from writing to a volume that is not shared.
+// isWriter reports whether the session keeps other clients from writing to a volume that is not
+// shared.
 func (p *Session) isWriter() bool { return !p.Reader && !p.idle.Load() }
 
-// startsIdle reports whether a new session belongs to an initiator that has not written since its last logout.
+// startsIdle reports whether a new session belongs to an initiator that has not written since its
+// last logout.
 func (t *Table) startsIdle(p *Session) bool {
 	if !p.onVolume() { // the hosts of clones are not recorded
 		return p.Client.Protocol == ISCSI
@@ -26,8 +28,8 @@ func (t *Table) startsIdle(p *Session) bool {
 	return a.volumes[p.Volume][a.indexLocked(p)].idle
 }
 
-// ClaimWrite implements iscsi.WriteClaimer. The first write makes an initiator the writer, unless another client has become that
-// since the login.
+// ClaimWrite implements iscsi.WriteClaimer. The first write makes an initiator the writer, unless
+// another client has become that since the login.
 func (p *Session) ClaimWrite() bool {
 	if !p.idle.Load() {
 		return true
@@ -42,17 +44,20 @@ func (p *Session) ClaimWrite() bool {
 func (t *Table) claim(p *Session) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if t.mu.sessions[p.ID] != p { // a copy command of another session can outlive this one
 		return false
 	}
 	if t.otherWriterLocked(p) != nil && !t.rulesLocked(p.Volume).Sharing {
 		return false
 	}
+
 	for _, o := range t.mu.sessions { // all paths of the initiator
 		if o.Volume == p.Volume && o.Name == p.Name && o.Client.Identity() == p.Client.Identity() {
 			o.idle.Store(false)
 		}
 	}
+
 	if p.onVolume() {
 		t.attachments.noteWrite(p)
 	}
@@ -66,7 +71,8 @@ func (a *attachments) noteWrite(p *Session) {
 	a.dirty = true
 }
 
-// idleLogin is a host in the record of attachments that has never written. After a restart, all other hosts count as writers.
+// idleLogin is a host in the record of attachments that has never written. After a restart, all
+// other hosts count as writers.
 type idleLogin struct {
 	Volume    ident.UUID `json:"volume"`
 	Initiator string     `json:"initiator"`
@@ -77,7 +83,8 @@ type idleJSON struct {
 	Logins []idleLogin `json:"logins"`
 }
 
-// idleFile is separate from the record of attachments, whose readers in earlier releases refuse unknown fields.
+// idleFile is separate from the record of attachments, whose readers in earlier releases refuse
+// unknown fields.
 func (a *attachments) idleFile() recordfile.File {
 	return recordfile.File(filepath.Join(filepath.Dir(string(a.file)), "idle-logins.json"))
 }
@@ -92,12 +99,14 @@ func (a *attachments) loadIdle() {
 	if err == nil {
 		err = a.idleFile().Decode(b, &stored)
 	}
+
 	if err != nil {
 		a.warn(fmt.Sprintf("%v. The volumes are not affected, but each initiator that reconnects counts as a writer until it logs out", err))
 		a.storedIdle = []idleLogin{{}} // differs from every record, so the next save replaces the file
 		a.dirty = true
 		return
 	}
+
 	a.storedIdle = stored.Logins
 	for _, login := range stored.Logins {
 		hosts := a.volumes[login.Volume]
@@ -117,9 +126,11 @@ func (a *attachments) saveIdle(record attachmentsJSON) (err error) {
 			}
 		}
 	}
+
 	slices.SortFunc(logins, func(x, y idleLogin) int {
 		return cmp.Or(slices.Compare(x.Volume[:], y.Volume[:]), cmp.Compare(x.Initiator, y.Initiator))
 	})
+
 	switch {
 	case slices.Equal(logins, a.storedIdle) && !a.failed:
 		return nil
@@ -128,6 +139,7 @@ func (a *attachments) saveIdle(record attachmentsJSON) (err error) {
 	default:
 		err = a.idleFile().Write(a.files, idleJSON{logins})
 	}
+
 	a.storedIdle = logins
 	return err
 }

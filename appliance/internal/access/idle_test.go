@@ -22,6 +22,7 @@ func TestIdleLoginKeepsNobodyOut(t *testing.T) {
 		if !writer.ClaimWrite() || idle.ClaimWrite() {
 			t.Errorf("%s is not the only writer", host)
 		}
+
 		writer.Detach()
 		if !idle.ClaimWrite() {
 			t.Errorf("the volume is not free after %s has left", host)
@@ -32,7 +33,8 @@ func TestIdleLoginKeepsNobodyOut(t *testing.T) {
 	}
 }
 
-// After a crash, a host that has written keeps others out as soon as it has reconnected, and an idle one does not.
+// After a crash, a host that has written keeps others out as soon as it has reconnected, and an
+// idle one does not.
 func TestIdleLoginsSurviveARestart(t *testing.T) {
 	dir := t.TempDir()
 	before := openKept(t, dir)
@@ -42,9 +44,11 @@ func TestIdleLoginsSurviveARestart(t *testing.T) {
 	table := openKept(t, dir)
 	idle := mustSit(t, table, idleHost)
 	mustSit(t, table, realHost)
+
 	if idle.ClaimWrite() {
 		t.Error("the idle host may write beside the one that has the volume mounted")
 	}
+
 	idle.Ending(true, true, false)
 	idle.Detach()
 	if _, err := os.Stat(filepath.Join(dir, "idle-logins.json")); !os.IsNotExist(err) {
@@ -52,22 +56,26 @@ func TestIdleLoginsSurviveARestart(t *testing.T) {
 	}
 }
 
-// The record as release 0.7.0 writes it is read, and a damaged one makes the host count as a writer.
+// The record as release 0.7.0 writes it is read, and a damaged one makes the host count as a
+// writer.
 func TestStoredIdleLogins(t *testing.T) {
 	stored := `{"logins":[{"volume":"` + web.String() + `","initiator":"iqn.2026-11.test:idle"}]}`
 	for content, wantIdle := range map[string]bool{stored: true, stored[:20]: false} {
 		dir := t.TempDir()
 		mustSit(t, openKept(t, dir), idleHost)
+
 		file := filepath.Join(dir, "idle-logins.json")
 		for _, name := range []string{file, file + recordfile.BackupSuffix} {
 			if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		table := open(t, dir, noWait)
 		if err := table.KeepAttachments(recordfile.File(filepath.Join(dir, "attachments.json")), func(text string) { t.Log(text) }); err != nil {
 			t.Fatal(err)
 		}
+
 		mustSit(t, table, idleHost)
 		if _, err := sit(t, table, "web", realHost, false); (err == nil) != wantIdle {
 			t.Errorf("%s: the second login got %v", content, err)

@@ -2,8 +2,8 @@ package access
 
 import "github.com/weirstor/weir/intercept/ident"
 
-// CloseByDefault makes a volume, with its points and clones, refuse all but trusted clients for as long as it has no rules.
-// The setting is not stored, so the caller must repeat it after Open.
+// CloseByDefault makes a volume, with its points and clones, refuse all but trusted clients for as
+// long as it has no rules. The setting is not stored, so the caller must repeat it after Open.
 func (t *Table) CloseByDefault(volume ident.UUID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -11,7 +11,8 @@ import (
 	"syscall"
 )
 
-// process identifies a client on this computer. Its cache ends with it, so it cannot reconnect with outdated data afterwards.
+// process identifies a client on this computer. Its cache ends with it, so it cannot reconnect with
+// outdated data afterwards.
 type process struct {
 	Computer string `json:"computer"` // host name and PID namespace
 	Boot     string `json:"boot"`     // the kernel's boot ID
@@ -19,14 +20,16 @@ type process struct {
 	Start    string `json:"start,omitempty"` // in clock ticks since the boot; empty if /proc hides the process
 }
 
-// The prefixes of the names of programs that keep their cache themselves, and of those that connect for the kernel or another client.
+// The prefixes of the names of programs that keep their cache themselves, and of those that connect
+// for the kernel or another client.
 var (
 	hypervisors = []string{"qemu-system", "qemu-kvm", "kvm"}
 	cacheOwners = append(slices.Clone(hypervisors), "qemu-io", "qemu-img", "nbdcopy", "fio", "iscsi-")
 	relays      = []string{"nbd-client", "weir", "qemu-nbd", "qemu-storage", "nbdkit", "ssh", "stunnel", "socat", "nc", "haproxy", "nginx", "systemd"}
 )
 
-// ownsCache reports whether the cache of c ends with its program. Over TCP, any unknown program may be a proxy.
+// ownsCache reports whether the cache of c ends with its program. Over TCP, any unknown program may
+// be a proxy.
 func ownsCache(c Client, program string) bool {
 	matches := func(prefix string) bool { return strings.HasPrefix(program, prefix) }
 	if c.Process > 0 {
@@ -77,7 +80,8 @@ type processStat struct {
 	zombie      bool
 }
 
-// statOf returns the zero value for a process that is hidden or does not exist. See proc_pid_stat(5).
+// statOf returns the zero value for a process that is hidden or does not exist. See
+// proc_pid_stat(5).
 func statOf(pid int) processStat {
 	const state, start = 0, 19 // indexes of the fields after the name
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))

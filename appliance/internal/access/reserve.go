@@ -6,12 +6,13 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Reserve refuses all clients of a volume as busy, with the reason why, until Unreserve. The volume's recovery points
-// and clones stay accessible. Reserve disconnects nobody: if a client is still attached after a few seconds, it returns
-// that session and reserves nothing.
+// Reserve refuses all clients of a volume as busy, with the reason why, until Unreserve. The
+// volume's recovery points and clones stay accessible. Reserve disconnects nobody: if a client is
+// still attached after a few seconds, it returns that session and reserves nothing.
 func (t *Table) Reserve(ctx context.Context, volume ident.UUID, why string) (attached *Session) {
 	ctx, cancel := context.WithTimeout(ctx, t.leave)
 	defer cancel()
+
 	for {
 		attached, changed := t.tryReserve(volume, why)
 		if attached == nil {

@@ -65,7 +65,8 @@ func (r *Rules) open() bool {
 	return len(r.Initiators)+len(r.Users)+len(r.TLS)+len(r.Hosts) == 0
 }
 
-// Allows reports whether the volume is available over protocol d: it has no rules, or that frontend can check one.
+// Allows reports whether the volume is available over protocol d: it has no rules, or that frontend
+// can check one.
 func (r *Rules) Allows(d Protocol) bool {
 	switch {
 	case r.RequireAuth && d == ISCSI:
@@ -102,11 +103,13 @@ func (r *Rules) normalize() error {
 	return errors.Join(errs...)
 }
 
-// entries normalizes the names in list in place, and rejects invalid names, duplicates and overlong lists.
+// entries normalizes the names in list in place, and rejects invalid names, duplicates and overlong
+// lists.
 func entries(kind string, list []Entry, normal func(string) (string, error)) error {
 	if len(list) > entriesMax {
 		return fmt.Errorf("%w: %d entries of kind %s, at most %d", ErrRule, len(list), kind, entriesMax)
 	}
+
 	seen := make(map[string]bool)
 	for i := range list {
 		name, err := normal(list[i].Name)
@@ -118,6 +121,7 @@ func entries(kind string, list []Entry, normal func(string) (string, error)) err
 		}
 		seen[name], list[i].Name = true, name
 	}
+
 	return nil
 }
 
@@ -165,6 +169,7 @@ func (r *Rules) checkUsers() error {
 	if len(r.Users) > entriesMax {
 		return fmt.Errorf("%w: %d users, at most %d", ErrRule, len(r.Users), entriesMax)
 	}
+
 	seen := make(map[string]bool)
 	for _, u := range r.Users {
 		if err := u.check(); err != nil {
@@ -175,12 +180,14 @@ func (r *Rules) checkUsers() error {
 		}
 		seen[u.Name] = true
 	}
+
 	if r.Mutual == nil {
 		return nil
 	}
 	if len(r.Users) == 0 {
 		return fmt.Errorf("%w: mutual CHAP needs a user that initiators log in as", ErrRule)
 	}
+
 	// RFC 7143, section 9.2.1: never the same secret in both directions.
 	if slices.ContainsFunc(r.Users, func(u User) bool { return u.Secret == r.Mutual.Secret }) {
 		return fmt.Errorf("%w: the target's secret equals a user's secret, which would let an initiator impersonate the target", ErrRule)

@@ -18,12 +18,14 @@ func TestNormalize(t *testing.T) {
 		Mutual:     &User{Name: "target", Secret: longSecret + "!"},
 		TLS:        []Entry{{Name: "web.example.org"}},
 	}
+
 	if err := r.normalize(); err != nil {
 		t.Fatal(err)
 	}
 	if got := r.Initiators[0].Name; got != "iqn.1993-08.org.debian:01:abc" {
 		t.Error(got)
 	}
+
 	want := []Entry{{Name: "10.1.0.0/16"}, {Name: "10.0.0.1"}, {Name: "2001:db8::1"}, {Name: Unix, ReadOnly: true}}
 	if !reflect.DeepEqual(r.Hosts, want) {
 		t.Errorf("hosts %+v, want %+v", r.Hosts, want)
@@ -84,6 +86,7 @@ func TestCheck(t *testing.T) {
 		"hosts":      {Hosts: []Entry{{Name: "10.0.0.0/8"}, {Name: "10.9.0.0/16", ReadOnly: true}, {Name: Unix}}},
 		"host+tls":   {Hosts: []Entry{{Name: "10.0.0.1"}}, TLS: []Entry{{Name: "web"}}},
 	}
+
 	for _, tc := range []struct {
 		rules  string
 		client Client

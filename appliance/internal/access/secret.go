@@ -20,7 +20,8 @@ const (
 // ErrKey means that the key is missing or does not decrypt the stored secrets.
 var ErrKey = errors.New("the key does not decrypt the access rules")
 
-// openKey reads the key in dir. It creates a key in place of a missing or truncated one only if there is no rules file.
+// openKey reads the key in dir. It creates a key in place of a missing or truncated one only if
+// there is no rules file.
 func openKey(files durable.Files, dir string) (cipher.AEAD, error) {
 	path := filepath.Join(dir, keyFile)
 	key, err := os.ReadFile(path)
@@ -31,12 +32,14 @@ func openKey(files durable.Files, dir string) (cipher.AEAD, error) {
 			return nil, fmt.Errorf("%w: %s is missing", ErrKey, path)
 		}
 	}
+
 	if err != nil {
 		return nil, fmt.Errorf("key of the access rules: %w", err)
 	}
 	if len(key) != keySize {
 		return nil, fmt.Errorf("%w: %s has %d bytes, want %d", ErrKey, path, len(key), keySize)
 	}
+
 	block, err := aes.NewCipher(key)
 	if err != nil {
 		return nil, err
@@ -53,7 +56,8 @@ func makeKey(files durable.Files, path string) ([]byte, error) {
 	return key, files.Replace(path, key)
 }
 
-// encrypt encrypts a secret. The label binds it to its volume and user, so that ciphertexts cannot be swapped.
+// encrypt encrypts a secret. The label binds it to its volume and user, so that ciphertexts cannot
+// be swapped.
 func encrypt(a cipher.AEAD, label string, s Secret) ([]byte, error) {
 	nonce := make([]byte, a.NonceSize())
 	if _, err := rand.Read(nonce); err != nil {

@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// ErrConflict means that a change of rules conflicts with the current revision or with the attached clients.
+// ErrConflict means that a change of rules conflicts with the current revision or with the attached
+// clients.
 var ErrConflict = errkind.Conflict.Errorf("this change of the access rules is not allowed")
 
 const (
@@ -28,9 +29,11 @@ const (
 	disconnectTimeout = 20 * time.Second // how long to wait for a disconnected client's session to end
 )
 
-// Table holds the rules of all volumes and the sessions of attached clients. It is safe for concurrent use.
+// Table holds the rules of all volumes and the sessions of attached clients. It is safe for
+// concurrent use.
 type Table struct {
-	// AfterStore, unless nil, is called each time the rules have been written. It must be set before the table is shared.
+	// AfterStore, unless nil, is called each time the rules have been written. It must be set
+	// before the table is shared.
 	AfterStore func()
 
 	files durable.Files
@@ -98,8 +101,9 @@ func (p *Session) HungUp() { p.hungUp = true }
 // ReadOnly reports whether the client may only read.
 func (p *Session) ReadOnly() bool { return p.Reader }
 
-// Open reads the rules in dir, and creates the directory if needed. It returns ErrDamaged or ErrKey if the rules cannot
-// be decoded. repaired receives a message about each damaged file whose content was not lost.
+// Open reads the rules in dir, and creates the directory if needed. It returns ErrDamaged or ErrKey
+// if the rules cannot be decoded. repaired receives a message about each damaged file whose content
+// was not lost.
 func Open(files durable.Files, dir string, repaired func(text string)) (*Table, error) {
 	return openTable(files, dir, func(f recordfile.File) ([]byte, error) { return f.Load(files, repaired) }, recordfile.File.Write)
 }
@@ -108,19 +112,23 @@ func openTable(files durable.Files, dir string, read func(recordfile.File) ([]by
 	if err := files.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("access rules: %w", err)
 	}
+
 	key, err := openKey(files, dir)
 	var records map[ident.UUID]record
 	if err == nil {
 		records, err = load(rulesIn(dir), read, key)
 	}
+
 	if errors.Is(err, ErrKey) || errors.Is(err, ErrDamaged) {
 		err = fmt.Errorf("%w. The data of the volumes is not affected. Restore %s and %s from a backup of the configuration. Without one, "+
 			"move the directory %s away, start, and follow the instructions to continue without access rules",
 			err, filepath.Join(dir, keyFile), filepath.Join(dir, rulesFile), dir)
 	}
+
 	if err != nil {
 		return nil, err
 	}
+
 	t := &Table{files: files, dir: dir, key: key, write: write, leave: detachTimeout}
 	t.mu.records, t.mu.closedByDefault = make(map[ident.UUID]record), make(map[ident.UUID]bool)
 	t.mu.closed, t.mu.sessions = make(map[ident.UUID]string), make(map[uint64]*Session)
@@ -148,8 +156,8 @@ func (t *Table) rulesLocked(volume ident.UUID) Rules {
 	return t.unset
 }
 
-// Check reports whether the rules allow a client to attach a volume, and whether it is limited to reading. It ignores
-// existing sessions. The error is a Refusal.
+// Check reports whether the rules allow a client to attach a volume, and whether it is limited to
+// reading. It ignores existing sessions. The error is a Refusal.
 func (t *Table) Check(volume ident.UUID, name string, c Client) (readOnly bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -166,10 +174,12 @@ func (t *Table) checkLocked(volume ident.UUID, name string, c Client) (bool, err
 	if t.rulesLostLocked(volume) && !t.mu.closedByDefault[volume] && !c.trusted() {
 		return false, refuse("%s", RulesLostText(base(name)))
 	}
+
 	if t.localOnlyLocked(volume) && !c.trusted() {
 		return false, refuse("volume %s is the copy of a protected machine, and is closed to other computers and users; %s", base(name),
 			api.Step("to grant access, run", "weir volume access set "+shell.Word(base(name))+" --host "+shell.Word(c.Addr.Unmap().String())))
 	}
+
 	r := t.rulesLocked(volume)
 	return r.check(base(name), c)
 }
@@ -180,15 +190,16 @@ func base(name string) string {
 	return v
 }
 
-// Attach creates a session for a client. If readOnly is set, the session is read-only regardless of the rules. If
-// another client is writing to a volume that is not shared, Attach waits for it to detach, for a few seconds or until
-// ctx ends. The error is a Refusal.
+// Attach creates a session for a client. If readOnly is set, the session is read-only regardless of
+// the rules. If another client is writing to a volume that is not shared, Attach waits for it to
+// detach, for a few seconds or until ctx ends. The error is a Refusal.
 //
-// The Table calls cut when the session must be detached at once. It may do so from any goroutine and with locks held,
-// so cut must not block or call the Table.
+// The Table calls cut when the session must be detached at once. It may do so from any goroutine
+// and with locks held, so cut must not block or call the Table.
 func (t *Table) Attach(ctx context.Context, volume ident.UUID, name string, c Client, readOnly bool, cut func(error)) (*Session, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.leave)
 	defer cancel()
+
 	for {
 		p, changed, err := t.try(volume, name, c, readOnly, cut)
 		if err == nil && p.onVolume() {
@@ -197,6 +208,7 @@ func (t *Table) Attach(ctx context.Context, volume ident.UUID, name string, c Cl
 		if changed == nil {
 			return p, err
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -205,50 +217,73 @@ func (t *Table) Attach(ctx context.Context, volume ident.UUID, name string, c Cl
 	}
 }
 
-// try makes one attempt to attach. If changed is not nil, a retry may succeed after that channel is closed.
+// try makes one attempt to attach. If changed is not nil, a retry may succeed after that channel is
+// closed.
 func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut func(error)) (p *Session, changed <-chan struct{}, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	ro, err := t.checkLocked(volume, name, c)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	if c.Outdated {
 		if err := t.checkOutdated(volume, name, c); err != nil {
 			return nil, nil, err
 		}
 	}
+
 	if why := t.busyLocked(volume); why != "" && name == base(name) {
 		return nil, nil, &Refusal{Busy: true, Text: "volume " + name + " " + why}
 	}
+
 	rules := t.rulesLocked(volume)
-	p = &Session{Volume: volume, Name: name, Client: c, Since: time.Now(), Reader: readOnly || ro, fixed: readOnly, table: t, cut: cut}
+
+	p = &Session{
+		Volume: volume,
+		Name:   name,
+		Client: c,
+		Since:  time.Now(),
+		Reader: readOnly || ro,
+		fixed:  readOnly,
+		table:  t,
+		cut:    cut,
+	}
+
 	if u, ok := rules.user(c.User); ok {
 		p.secret = u.Secret
 	}
 	if other := t.otherWriterLocked(p); other != nil && !rules.Sharing {
 		return nil, t.mu.changed, inUse(p, other)
 	}
+
 	t.mu.last++
 	p.ID = t.mu.last
 	t.mu.sessions[p.ID] = p
+
 	if p.onVolume() {
 		p.host = hostKeyOf(c)
 		t.attachments.begin(p)
 	}
+
 	p.idle.Store(t.startsIdle(p))
 	return p, nil, nil
 }
 
 // inUse returns the Refusal for a second writer.
 func inUse(p, other *Session) error {
-	return &Refusal{Busy: true, Text: api.Steps(
-		api.Step(fmt.Sprintf("volume %s is in use for writing by %s (session %d): detach it there, or end it with", p.Name, other.Client, other.ID),
-			fmt.Sprintf("weir session drop %d", other.ID)),
-		api.Step("or let several clients write with", "weir volume access set "+shell.Word(base(p.Name))+" --sharing on"))}
+	return &Refusal{
+		Busy: true,
+		Text: api.Steps(
+			api.Step(fmt.Sprintf("volume %s is in use for writing by %s (session %d): detach it there, or end it with", p.Name, other.Client, other.ID),
+				fmt.Sprintf("weir session drop %d", other.ID)),
+			api.Step("or let several clients write with", "weir volume access set "+shell.Word(base(p.Name))+" --sharing on")),
+	}
 }
 
-// otherWriterLocked returns a writer's session of another client on the same volume or clone as p, or nil.
+// otherWriterLocked returns a writer's session of another client on the same volume or clone as p,
+// or nil.
 func (t *Table) otherWriterLocked(p *Session) *Session {
 	if p.Reader {
 		return nil
@@ -270,7 +305,8 @@ func (t *Table) sortedSessionsLocked() []uint64 {
 	return ids
 }
 
-// Detach ends the session. Call it only when the client has no more requests in flight on the volume.
+// Detach ends the session. Call it only when the client has no more requests in flight on the
+// volume.
 func (p *Session) Detach() {
 	t := p.table
 	t.mu.Lock()
@@ -318,14 +354,17 @@ func (t *Table) Drop(ctx context.Context, id uint64, why error) (bool, error) {
 func (t *Table) waitForEnd(ctx context.Context, ids []uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, disconnectTimeout)
 	defer cancel()
+
 	for {
 		t.mu.Lock()
 		left := slices.DeleteFunc(slices.Clone(ids), func(id uint64) bool { return t.mu.sessions[id] == nil })
 		changed := t.mu.changed
 		t.mu.Unlock()
+
 		if len(left) == 0 {
 			return nil
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():

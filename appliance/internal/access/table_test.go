@@ -46,7 +46,8 @@ func obey(seats ...*seat) (all *sync.WaitGroup) {
 	return all
 }
 
-// A second writer at either frontend is refused with advice. More connections of the first writer are accepted.
+// A second writer at either frontend is refused with advice. More connections of the first writer
+// are accepted.
 func TestOneWriter(t *testing.T) {
 	one, two := initiatorAt("10.0.0.1", "iqn.2026-11.io:one", ""), initiatorAt("10.0.0.1", "iqn.2026-11.io:two", "")
 	for what, tc := range map[string]struct {
@@ -101,11 +102,13 @@ func TestSharing(t *testing.T) {
 	if _, err := table.Set(t.Context(), web, "web", Rules{Sharing: true}); err != nil {
 		t.Fatal(err)
 	}
+
 	b := mustSit(t, table, initiatorAt("10.0.0.2", "iqn.2026-11.io:b", ""))
 	b.ClaimWrite()
 	if _, err := table.Set(t.Context(), web, "web", Rules{}); !errors.Is(err, ErrConflict) {
 		t.Errorf("sharing taken away from two writers: %v, want ErrConflict", err)
 	}
+
 	a.Detach()
 	if _, err := table.Set(t.Context(), web, "web", Rules{}); err != nil {
 		t.Errorf("sharing taken away from one writer: %v", err)
@@ -122,11 +125,13 @@ func TestChangedRules(t *testing.T) {
 	if _, err := table.Set(t.Context(), web, "web", Rules{Users: []User{alice}, Hosts: []Entry{{Name: "10.0.0.0/8"}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	writer := mustSit(t, table, initiatorAt("10.0.0.1", "iqn.2026-11.io:a", "alice"))
 	reader, err := sit(t, table, "web@p", nbdAt("10.0.0.2"), true)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, r := range []Rules{
 		{Users: []User{{Name: "alice"}}, Hosts: []Entry{{Name: "10.0.0.0/16"}}},
 		{Users: []User{{Name: "alice"}, {Name: "bob", Secret: longSecret}}, Hosts: []Entry{{Name: "10.0.0.0/16"}}},
@@ -135,21 +140,31 @@ func TestChangedRules(t *testing.T) {
 			t.Errorf("rules that let both be: %v, %d cut off", err, len(writer.cut)+len(reader.cut))
 		}
 	}
+
 	for what, r := range map[string]Rules{
 		"other secret": {Users: []User{{Name: "alice", Secret: longSecret + "?"}}, Hosts: []Entry{{Name: "10.0.0.0/8"}}},
-		"read only":    {Users: []User{{Name: "alice", Secret: longSecret + "?", ReadOnly: true}}, Hosts: []Entry{{Name: "10.0.0.0/8"}}},
-		"host gone":    {Users: []User{{Name: "alice", Secret: longSecret + "?"}}, Hosts: []Entry{{Name: "10.0.0.2"}}},
+		"read only": {
+			Users: []User{{
+				Name:     "alice",
+				Secret:   longSecret + "?",
+				ReadOnly: true,
+			}},
+			Hosts: []Entry{{Name: "10.0.0.0/8"}},
+		},
+		"host gone": {Users: []User{{Name: "alice", Secret: longSecret + "?"}}, Hosts: []Entry{{Name: "10.0.0.2"}}},
 	} {
 		writer.Detach()
 		base := Rules{Users: []User{alice}, Hosts: []Entry{{Name: "10.0.0.0/8"}}}
 		if _, err := table.Set(t.Context(), web, "web", base); err != nil {
 			t.Fatal(err)
 		}
+
 		writer = mustSit(t, table, initiatorAt("10.0.0.1", "iqn.2026-11.io:a", "alice"))
 		done := obey(writer)
 		if _, err := table.Set(t.Context(), web, "web", r); err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
+
 		done.Wait()
 		if len(reader.cut) > 0 {
 			t.Errorf("%s: the reader was cut off", what)
@@ -174,7 +189,8 @@ func TestRevision(t *testing.T) {
 	}
 }
 
-// Deleting a volume disconnects its clients and admits no new ones. Readers of its points stay connected.
+// Deleting a volume disconnects its clients and admits no new ones. Readers of its points stay
+// connected.
 func TestClose(t *testing.T) {
 	table := open(t, t.TempDir(), noWait)
 	w := mustSit(t, table, nbdAt("10.0.0.1"))
@@ -182,10 +198,12 @@ func TestClose(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	done := obey(w)
 	if err := table.Close(t.Context(), web, "is being deleted"); err != nil {
 		t.Fatal(err)
 	}
+
 	done.Wait()
 	if len(p.cut) > 0 {
 		t.Error("the reader of a point was cut off")
@@ -193,6 +211,7 @@ func TestClose(t *testing.T) {
 	if _, err := sit(t, table, "web", nbdAt("10.0.0.1"), false); err == nil {
 		t.Error("a client was let in")
 	}
+
 	table.Reopen(web)
 	mustSit(t, table, nbdAt("10.0.0.1"))
 }

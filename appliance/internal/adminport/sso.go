@@ -24,6 +24,7 @@ func (s *Port) identities() (weblogin.SSO, error) {
 	if o == nil {
 		return nil, nil
 	}
+
 	secret := ""
 	if o.ClientSecretFile != "" {
 		var err error
@@ -31,6 +32,7 @@ func (s *Port) identities() (weblogin.SSO, error) {
 			return nil, fmt.Errorf("%w: secret for the identity provider: %w", api.ErrInvalid, err)
 		}
 	}
+
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
 	if o.CA != "" {
 		b, err := textfile.Read(o.CA)
@@ -42,19 +44,35 @@ func (s *Port) identities() (weblogin.SSO, error) {
 			return nil, fmt.Errorf("%w: certificate authority of the identity provider: no certificate in %s", api.ErrInvalid, o.CA)
 		}
 	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: conf, IdleConnTimeout: 30 * time.Second, ForceAttemptHTTP2: true}
+
+	transport := &http.Transport{
+		Proxy:             http.ProxyFromEnvironment,
+		TLSClientConfig:   conf,
+		IdleConnTimeout:   30 * time.Second,
+		ForceAttemptHTTP2: true,
+	}
+
 	s.proc.Closers.Add("provider of identities", func() error {
 		transport.CloseIdleConnections()
 		return nil
 	})
+
 	roles := make(map[auth.Role][]string)
 	for r, groups := range o.Roles {
 		roles[auth.Role(r)] = groups
 	}
+
 	p, err := sso.New(sso.Options{
-		Name: o.Name, Issuer: o.Issuer, ClientID: o.ClientID, ClientSecret: secret, RedirectURL: o.RedirectURL, Scopes: o.Scopes,
-		NameClaim: o.NameClaim, GroupsClaim: o.GroupsClaim, Roles: roles,
-		HTTP: &http.Client{Transport: transport, Timeout: identitiesTimeout},
+		Name:         o.Name,
+		Issuer:       o.Issuer,
+		ClientID:     o.ClientID,
+		ClientSecret: secret,
+		RedirectURL:  o.RedirectURL,
+		Scopes:       o.Scopes,
+		NameClaim:    o.NameClaim,
+		GroupsClaim:  o.GroupsClaim,
+		Roles:        roles,
+		HTTP:         &http.Client{Transport: transport, Timeout: identitiesTimeout},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", api.ErrInvalid, err)

@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/target/stall"
 )
 
-// problems maps each error kind that callers can act on to its API error, and to the rpc error that represents it at a node's port.
-// The first matching row applies.
+// problems maps each error kind that callers can act on to its API error, and to the rpc error that
+// represents it at a node's port. The first matching row applies.
 var problems = []struct {
 	kind   errkind.Kind
 	err    error
@@ -47,7 +47,8 @@ func Wrap(err error) error {
 	return err
 }
 
-// ToRPC wraps an API error in the corresponding rpc error. It is for calls at a node's port that are served by the admin API's code.
+// ToRPC wraps an API error in the corresponding rpc error. It is for calls at a node's port that
+// are served by the admin API's code.
 func ToRPC(err error) error {
 	for _, p := range problems {
 		if p.reason != nil && errors.Is(err, p.err) {
@@ -57,7 +58,8 @@ func ToRPC(err error) error {
 	return err
 }
 
-// FromCluster is Wrap for the error of a call to the provider cluster, including a call that got no answer.
+// FromCluster is Wrap for the error of a call to the provider cluster, including a call that got no
+// answer.
 func FromCluster(err error) error {
 	switch {
 	case err == nil:
@@ -111,7 +113,8 @@ func FromVolume(err error) error {
 	return Wrap(err)
 }
 
-// Timeout returns the error for a wait that ended because ctx did. reason says what was still being waited for.
+// Timeout returns the error for a wait that ended because ctx did. reason says what was still being
+// waited for.
 func Timeout(ctx context.Context, reason string) error {
 	if reason == "" {
 		reason = "the provider has not committed it yet"

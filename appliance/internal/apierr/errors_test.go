@@ -54,7 +54,8 @@ func TestErrorsAsProblems(t *testing.T) {
 	}
 }
 
-// A gateway depends on the reason for which a node refuses a clone request, and retries for some reasons.
+// A gateway depends on the reason for which a node refuses a clone request, and retries for some
+// reasons.
 func TestCloneErrorsOnTheWire(t *testing.T) {
 	for _, c := range []struct {
 		reason error
@@ -77,6 +78,7 @@ func TestCloneErrorsOnTheWire(t *testing.T) {
 			}
 		}
 	}
+
 	for _, err := range []error{nil, api.ErrUnsupported, FromCluster(clone.ErrDamaged)} {
 		if got := ToRPC(err); got != err {
 			t.Errorf("%v became %v", err, got)

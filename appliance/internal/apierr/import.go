@@ -22,5 +22,6 @@ func FromImport(err error) error {
 	case errors.Is(err, importer.ErrSource):
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
+
 	return FromVolume(err)
 }

@@ -15,12 +15,14 @@ import (
 
 // A destination is a writable clone that fills the disks on which a machine will stay.
 
-// CheckDestination returns the reason why ServeDestination would fail, or why its clone could not be read. It changes nothing.
+// CheckDestination returns the reason why ServeDestination would fail, or why its clone could not
+// be read. It changes nothing.
 func (s *CloneManager) CheckDestination(ctx context.Context, p *rpc.PointInfo, in api.CloneCreate) error {
 	set, spec, err := s.destinationSpec(ctx, p, in)
 	if err != nil {
 		return err
 	}
+
 	for _, v := range spec.Volumes {
 		if err := set.Usable(v); err != nil {
 			return apierr.FromCluster(err)
@@ -29,10 +31,12 @@ func (s *CloneManager) CheckDestination(ctx context.Context, p *rpc.PointInfo, i
 			return fmt.Errorf("%w: %w", api.ErrUnavailable, err)
 		}
 	}
+
 	return nil
 }
 
-// ServeDestination creates a clone of p. Of in, it uses the names of the group and the clone, the volumes and their places.
+// ServeDestination creates a clone of p. Of in, it uses the names of the group and the clone, the
+// volumes and their places.
 func (s *CloneManager) ServeDestination(ctx context.Context, p *rpc.PointInfo, in api.CloneCreate) error {
 	set, spec, err := s.destinationSpec(ctx, p, in)
 	if err != nil {
@@ -59,8 +63,8 @@ func (s *CloneManager) destinationSpec(ctx context.Context, p *rpc.PointInfo, in
 	return set, spec, err
 }
 
-// KeepFilling fills a clone in the background, and then calls done. It retries until that succeeds, the clone is deleted, or the
-// daemon stops. It does nothing if the clone is already being filled.
+// KeepFilling fills a clone in the background, and then calls done. It retries until that succeeds,
+// the clone is deleted, or the daemon stops. It does nothing if the clone is already being filled.
 func (s *CloneManager) KeepFilling(name string, done func() error) {
 	s.fills.begin(name, func(ctx context.Context) error {
 		for delay := time.Second; ; delay = min(2*delay, time.Minute) {
@@ -68,6 +72,7 @@ func (s *CloneManager) KeepFilling(name string, done func() error) {
 			if c == nil {
 				return nil
 			}
+
 			err := s.set.Fill(ctx, name, nil)
 			if err == nil {
 				err = done()
@@ -75,10 +80,12 @@ func (s *CloneManager) KeepFilling(name string, done func() error) {
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return ctx.Err()
 			}
+
 			if s.fills.setFailure(name, err); err == nil {
 				s.reportFilled(c, "has filled its disks")
 				return nil
 			}
+
 			s.proc.Log.Warn("cannot fill a clone; trying again", "clone", name, "error", err)
 			_ = backoff.Sleep(ctx, delay) // the next attempt notices the end of ctx
 		}
@@ -91,15 +98,24 @@ func (s *CloneManager) Destination(name string) *api.MigrationClone {
 	if c == nil {
 		return nil
 	}
+
 	described := s.describeClone(c)
-	out := &api.MigrationClone{Name: name, Node: s.proc.CertName, Filled: described.Filled, Done: described.OwnBytes, Error: described.Error}
+	out := &api.MigrationClone{
+		Name:   name,
+		Node:   s.proc.CertName,
+		Filled: described.Filled,
+		Done:   described.OwnBytes,
+		Error:  described.Error,
+	}
 	if _, failed := s.fills.state(name); failed != nil && out.Error == "" {
 		out.Error = failed.Error()
 	}
+
 	for _, v := range described.Volumes {
 		out.Total += v.Size
 		out.Volumes = append(out.Volumes, api.MigrationCloneVolume{Volume: v.Volume, Place: v.Place, Attach: v.Attach})
 	}
+
 	return out
 }
 

@@ -16,26 +16,40 @@ import (
 // faultsEvery is the interval at which changes in the health of the clones become events.
 const faultsEvery = 2 * time.Second
 
-// Health reports the first clone that is not served, has lost blocks, accepts no writes or has no space for its fill.
+// Health reports the first clone that is not served, has lost blocks, accepts no writes or has no
+// space for its fill.
 func (s *CloneManager) Health() api.Health {
 	for _, c := range s.set.List() {
 		err, lost := c.Fault(), lostRanges(c)
 		filling, stalled := s.fills.state(c.Spec().Name)
 		switch {
 		case c.Err() != nil:
-			return api.Health{State: api.HealthDegraded, Reason: fmt.Sprintf("clone %s is not served: %v", c.Spec().Name, err),
-				Action: "its data is kept; make the file available again and restart. Deleting the clone would discard what was written to it"}
+			return api.Health{
+				State:  api.HealthDegraded,
+				Reason: fmt.Sprintf("clone %s is not served: %v", c.Spec().Name, err),
+				Action: "its data is kept; make the file available again and restart. Deleting the clone would discard what was written to it",
+			}
 		case err != nil:
-			return api.Health{State: api.HealthDegraded, Reason: fmt.Sprintf("clone %s: %v", c.Spec().Name, err),
-				Action: "check the disk that holds the clone; a damaged block can be read again once a host has overwritten it"}
+			return api.Health{
+				State:  api.HealthDegraded,
+				Reason: fmt.Sprintf("clone %s: %v", c.Spec().Name, err),
+				Action: "check the disk that holds the clone; a damaged block can be read again once a host has overwritten it",
+			}
 		case len(lost) > 0:
-			return api.Health{State: api.HealthDegraded, Reason: fmt.Sprintf("clone %s has lost blocks, because its point had no good copy of them: %s", c.Spec().Name, lost.Text()),
-				Action: api.Step("restore the affected files in the machine; or, if the point has been repaired, copy the blocks again", "weir clone fill "+shell.Word(c.Spec().Name))}
+			return api.Health{
+				State:  api.HealthDegraded,
+				Reason: fmt.Sprintf("clone %s has lost blocks, because its point had no good copy of them: %s", c.Spec().Name, lost.Text()),
+				Action: api.Step("restore the affected files in the machine; or, if the point has been repaired, copy the blocks again", "weir clone fill "+shell.Word(c.Spec().Name)),
+			}
 		case filling && errors.Is(stalled, target.ErrNoSpace):
-			return api.Health{State: api.HealthDegraded, Reason: fmt.Sprintf("clone %s cannot fill its disks: %v", c.Spec().Name, stalled),
-				Action: "its machine can keep running; free some space, and the fill resumes within a minute"}
+			return api.Health{
+				State:  api.HealthDegraded,
+				Reason: fmt.Sprintf("clone %s cannot fill its disks: %v", c.Spec().Name, stalled),
+				Action: "its machine can keep running; free some space, and the fill resumes within a minute",
+			}
 		}
 	}
+
 	return api.Health{State: api.HealthOK}
 }
 

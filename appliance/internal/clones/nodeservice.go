@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// nodeClones serves clones at this node on request of another machine, such as a gateway during an instant cutover.
+// nodeClones serves clones at this node on request of another machine, such as a gateway during an
+// instant cutover.
 type nodeClones struct {
 	s *CloneManager
 	raftstore.CloneAccess
@@ -28,13 +29,14 @@ type nodeClones struct {
 	name string // of the node
 }
 
-// NewNodeService returns the clone service for the provider port of the named node. rules receives the access rules that gateways send.
+// NewNodeService returns the clone service for the provider port of the named node. rules receives
+// the access rules that gateways send.
 func NewNodeService(m *CloneManager, rules raftstore.CloneAccess, name string) raftstore.Clones {
 	return nodeClones{s: m, CloneAccess: rules, name: name}
 }
 
-// ServeClone implements raftstore.Clones. It replaces an existing clone of the same name if no host is attached, because that clone
-// is left over from a failed attempt.
+// ServeClone implements raftstore.Clones. It replaces an existing clone of the same name if no host
+// is attached, because that clone is left over from a failed attempt.
 func (n nodeClones) ServeClone(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.Clone, error) {
 	c, err := n.serve(ctx, r)
 	return c, apierr.ToRPC(err)
@@ -51,6 +53,7 @@ func (n nodeClones) serve(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.C
 	if err != nil || r.GetCheck() {
 		return &rpc.Clone{Node: n.name}, err
 	}
+
 	if c := set.Find(r.GetName()); c != nil && servesPoint(c, r.GetPoint()) {
 		return n.served(ctx, c)
 	} else if c != nil {
@@ -58,20 +61,27 @@ func (n nodeClones) serve(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.C
 			return nil, err
 		}
 	}
+
 	end, err := cluster.ByEnd(ctx, n.s.cluster.Calls, r.GetPoint())
 	if err != nil {
 		return nil, err
 	}
-	_, err = n.s.CreateClone(ctx, api.CloneCreate{Group: describe.UUID(r.GetPoint().GetGroup()), Point: end,
-		Name: r.GetName(), Writable: true, Places: r.GetPlaces()})
+
+	_, err = n.s.CreateClone(ctx, api.CloneCreate{
+		Group:    describe.UUID(r.GetPoint().GetGroup()),
+		Point:    end,
+		Name:     r.GetName(),
+		Writable: true,
+		Places:   r.GetPlaces(),
+	})
 	if err != nil {
 		return nil, err
 	}
 	return n.served(ctx, set.Find(r.GetName()))
 }
 
-// usable checks that the destination paths can hold a clone's content. If the request names a point, it also checks the volumes'
-// sizes.
+// usable checks that the destination paths can hold a clone's content. If the request names a
+// point, it also checks the volumes' sizes.
 func (n nodeClones) usable(ctx context.Context, set *clone.Set, r *rpc.ServeCloneRequest) error {
 	spec := clone.Spec{}
 	for _, place := range r.GetPlaces() {
@@ -81,19 +91,27 @@ func (n nodeClones) usable(ctx context.Context, set *clone.Set, r *rpc.ServeClon
 		}
 		spec.Volumes = append(spec.Volumes, clone.Volume{Place: clean})
 	}
+
 	if p := r.GetPoint(); p != nil {
 		end, err := cluster.ByEnd(ctx, n.s.cluster.Calls, p)
 		if err != nil {
 			return err
 		}
+
 		info, err := cluster.FindPoint(ctx, n.s.cluster.Calls, p.GetGroup(), end)
 		if err != nil {
 			return err
 		}
-		if spec, err = n.s.cloneSpec(describe.UUID(p.GetGroup()), info, api.CloneCreate{Name: r.GetName(), Writable: true, Places: r.GetPlaces()}); err != nil {
+
+		if spec, err = n.s.cloneSpec(describe.UUID(p.GetGroup()), info, api.CloneCreate{
+			Name:     r.GetName(),
+			Writable: true,
+			Places:   r.GetPlaces(),
+		}); err != nil {
 			return err
 		}
 	}
+
 	for _, v := range spec.Volumes {
 		if v.Place == "" {
 			continue
@@ -102,6 +120,7 @@ func (n nodeClones) usable(ctx context.Context, set *clone.Set, r *rpc.ServeClon
 			return api.Advise(apierr.FromCluster(err), "free %s on node %s, or start again with another path", v.Place, n.name)
 		}
 	}
+
 	return nil
 }
 
@@ -130,27 +149,32 @@ func (n nodeClones) ready(ctx context.Context, places map[string]string) error {
 	return n.s.checkPlaces(ctx, n.name, places)
 }
 
-// checkPlaces checks that the destination paths at this node, which has the given name, are allowed and are not standby disks.
+// checkPlaces checks that the destination paths at this node, which has the given name, are allowed
+// and are not standby disks.
 func (s *CloneManager) checkPlaces(ctx context.Context, node string, places map[string]string) error {
 	disks, err := s.cluster.Calls.Disks(ctx, &rpc.DisksRequest{})
 	if err != nil {
 		return apierr.FromCluster(err)
 	}
+
 	for volume, place := range places {
 		clean, err := s.clonePlace(place)
 		if err != nil {
 			return err
 		}
+
 		if st, err := os.Stat(filepath.Dir(clean)); err != nil || !st.IsDir() {
 			return api.Advise(fmt.Errorf("%w: path %s of volume %s: its directory does not exist", api.ErrInvalid, place, volume),
 				"create it on node %s", node)
 		}
+
 		for _, d := range disks.GetDisks() {
 			if d.GetDisk().GetNode() == node && daemon.ResolveLinks(d.GetDisk().GetPlace()) == clean {
 				return fmt.Errorf("%w: %s is a standby disk of volume %s", api.ErrConflict, place, d.GetDisk().GetVolumeName())
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -210,21 +234,37 @@ func (n nodeClones) find(name string) (*clone.Clone, error) {
 
 func (n nodeClones) describe(c *clone.Clone) *rpc.Clone {
 	spec := c.Spec()
-	out := &rpc.Clone{Name: spec.Name, Node: n.name, Point: rpc.FromPoint(spec.Point), Filled: c.Filled(), Done: c.OwnBytes()}
+	out := &rpc.Clone{
+		Name:   spec.Name,
+		Node:   n.name,
+		Point:  rpc.FromPoint(spec.Point),
+		Filled: c.Filled(),
+		Done:   c.OwnBytes(),
+	}
+
 	var failed error
 	out.Filling, failed = n.s.fills.state(spec.Name)
 	if err := errors.Join(c.Err(), failed); err != nil {
 		out.Error = err.Error()
 	}
+
 	for _, v := range spec.Volumes {
 		at := targetname.Attach(n.s.proc.Addresses(), v.Name+"@"+spec.Name, v.ID.UUID)
 		out.Total += v.Size
-		out.Volumes = append(out.Volumes, &rpc.CloneVolume{Name: v.Name, Size: v.Size, Place: v.Place, Nbd: at.NBD, Iscsi: at.ISCSI})
+		out.Volumes = append(out.Volumes, &rpc.CloneVolume{
+			Name:  v.Name,
+			Size:  v.Size,
+			Place: v.Place,
+			Nbd:   at.NBD,
+			Iscsi: at.ISCSI,
+		})
 	}
+
 	return out
 }
 
-// fills fills clones in the background, with at most one goroutine per clone. It is safe for concurrent use.
+// fills fills clones in the background, with at most one goroutine per clone. It is safe for
+// concurrent use.
 type fills struct {
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -246,11 +286,14 @@ func newFills() *fills {
 func (f *fills) begin(name string, fill func(context.Context) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if f.running[name] || f.closed {
 		return
 	}
+
 	f.running[name] = true
 	delete(f.failed, name)
+
 	f.joining.Go(func() {
 		err := fill(f.ctx)
 		f.mu.Lock()

@@ -29,8 +29,9 @@ const (
 	clusterStale = 5 * time.Second // while polls fail, an older answer is not shown as current
 )
 
-// Client is this process's view of the provider cluster. One goroutine polls the status and caches it. Polling uses its own
-// connections, so that it does not count toward a group's replication traffic.
+// Client is this process's view of the provider cluster. One goroutine polls the status and caches
+// it. Polling uses its own connections, so that it does not count toward a group's replication
+// traffic.
 type Client struct {
 	proc      *daemon.Process
 	LocalNode *raftstore.Node // the provider node of this process; nil in role gateway
@@ -74,20 +75,24 @@ type Reporter interface {
 	ReportShutdown(rpc.ProviderClient)
 }
 
-// Start connects to the cluster with the identity l, and starts polling. local is nil if this process runs no provider node.
+// Start connects to the cluster with the identity l, and starts polling. local is nil if this
+// process runs no provider node.
 func (c *Client) Start(l *certs.Loaded, local *raftstore.Node, self Reporter) (err error) {
 	c.LocalNode, c.self, c.book = local, self, &addressBook{proc: c.proc, local: local}
 	if c.Conn, err = rpc.Dial(rpc.ClientOptions{Addresses: c.book.providers(), TLS: l.TLS()}); err != nil {
 		return err
 	}
+
 	c.Calls, c.identity, c.mu.groupClients = rpc.NewProviderClient(c.Conn), l, make(map[*rpc.Client]*rpc.Traffic)
 	if local == nil { // reads of points cross the link between the sites
 		c.Calls = blocksync.NewProviderClient(c.Conn)
 	}
+
 	c.proc.Closers.Add("connection to the cluster", func() error {
 		c.self.ReportShutdown(c.Calls)
 		return c.Conn.Close()
 	})
+
 	c.proc.Closers.Run("view of the cluster", c.watch)
 	return nil
 }
@@ -96,6 +101,7 @@ func (c *Client) Start(l *certs.Loaded, local *raftstore.Node, self Reporter) (e
 func (c *Client) watch(ctx context.Context) {
 	tick := time.NewTicker(PollInterval)
 	defer tick.Stop()
+
 	for {
 		c.poll(ctx)
 		c.notifyObservers()
@@ -103,8 +109,10 @@ func (c *Client) watch(ctx context.Context) {
 		if status, _, err := c.Latest(); err == nil && len(addresses) == 0 { // the nodes do not publish an address book
 			addresses = memberAddresses(status)
 		}
+
 		c.shareAddresses(addresses)
 		c.book.remember(addresses)
+
 		select {
 		case <-ctx.Done():
 			return
@@ -113,14 +121,21 @@ func (c *Client) watch(ctx context.Context) {
 	}
 }
 
-// Dial returns a connection for one group's data, whose bytes are counted in traffic. Each group has its own, because a bandwidth
-// limit paces the bytes within a pack, and because a commit must not queue behind another group's pack.
+// Dial returns a connection for one group's data, whose bytes are counted in traffic. Each group
+// has its own, because a bandwidth limit paces the bytes within a pack, and because a commit must
+// not queue behind another group's pack.
 func (c *Client) Dial(traffic *rpc.Traffic) (client *rpc.Client, hangUp func() error, err error) {
-	if client, err = rpc.Dial(rpc.ClientOptions{Addresses: c.book.providers(), TLS: c.identity.TLS(), Traffic: traffic}); err != nil {
+	if client, err = rpc.Dial(rpc.ClientOptions{
+		Addresses: c.book.providers(),
+		TLS:       c.identity.TLS(),
+		Traffic:   traffic,
+	}); err != nil {
 		return nil, nil, err
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.mu.groupClients[client] = traffic
 	return client, func() error {
 		c.mu.Lock()
@@ -146,7 +161,8 @@ func (c *Client) notifyObservers() {
 	}
 }
 
-// RecordOldestRelease marks the data directory of a node once the cached status shows that its cluster has used the journal.
+// RecordOldestRelease marks the data directory of a node once the cached status shows that its
+// cluster has used the journal.
 func (c *Client) RecordOldestRelease() {
 	if st, _, _ := c.Latest(); c.LocalNode == nil || st.GetLevel() < meta.LevelJournal {
 		return
@@ -163,8 +179,8 @@ func (c *Client) ResponseTime() time.Duration {
 	return c.mu.took
 }
 
-// shareAddresses passes the nodes' addresses to the groups' connections, so that these find the cluster even if all nodes have
-// moved.
+// shareAddresses passes the nodes' addresses to the groups' connections, so that these find the
+// cluster even if all nodes have moved.
 func (c *Client) shareAddresses(addresses []string) {
 	c.mu.Lock()
 	clients := slices.Collect(maps.Keys(c.mu.groupClients))
@@ -185,22 +201,27 @@ func memberAddresses(st *rpc.StatusReply) []string {
 func (c *Client) poll(ctx context.Context) {
 	call, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
+
 	began := time.Now()
 	status, err := c.changes.Status(call, c.Calls, c.self.Request())
 	took := time.Since(began)
+
 	var disks *rpc.DisksReply
 	if err == nil {
 		call, cancel := context.WithTimeout(ctx, pollTimeout)
 		defer cancel()
 		disks, err = c.changes.Disks(call, c.Calls)
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.mu.err, c.mu.failed = err, status == nil
 	if status != nil {
 		c.mu.at, c.mu.took = time.Now(), took
 		c.storeStatusLocked(status, began)
 	}
+
 	if err == nil {
 		c.mu.disksAt, c.mu.disks = c.mu.at, disks.GetDisks()
 		c.mu.disksOf = make(map[string][]*rpc.DiskStatus)
@@ -209,10 +230,12 @@ func (c *Client) poll(ctx context.Context) {
 			c.mu.disksOf[id] = append(c.mu.disksOf[id], d)
 		}
 	}
+
 	var received uint64
 	for _, traffic := range c.mu.groupClients {
 		received += traffic.Received.Load()
 	}
+
 	c.mu.shipping.note(received)
 }
 
@@ -232,25 +255,29 @@ func (c *Client) freshLocked() bool {
 	return c.mu.status != nil && (!c.mu.failed || time.Since(c.mu.at) < clusterStale)
 }
 
-// Latest returns the cached status and disks, and the error of the latest poll. A stale status is returned as nil, and stale disks
-// have the state api.DiskUnknown.
+// Latest returns the cached status and disks, and the error of the latest poll. A stale status is
+// returned as nil, and stale disks have the state api.DiskUnknown.
 func (c *Client) Latest() (*rpc.StatusReply, []*rpc.DiskStatus, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	err := c.mu.err
 	if c.mu.status == nil && err == nil {
 		err = fmt.Errorf("%w: the provider cluster has not answered yet", api.ErrUnavailable)
 	}
+
 	switch {
 	case !c.freshLocked():
 		return nil, unknownDisks(c.mu.disks), err
 	case err != nil && time.Since(c.mu.disksAt) >= clusterStale:
 		return c.mu.status, unknownDisks(c.mu.disks), err
 	}
+
 	return c.mu.status, c.mu.disks, err
 }
 
-// LatestOf is Latest for one group. The status is nil if the cluster does not know the group or has not answered recently.
+// LatestOf is Latest for one group. The status is nil if the cluster does not know the group or has
+// not answered recently.
 func (c *Client) LatestOf(id ident.GroupID) (*rpc.GroupStatus, []*rpc.DiskStatus, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -264,19 +291,23 @@ func (c *Client) LatestOf(id ident.GroupID) (*rpc.GroupStatus, []*rpc.DiskStatus
 func (c *Client) Refresh(ctx context.Context) (*rpc.StatusReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
+
 	asked := time.Now()
 	st, err := c.Calls.Status(ctx, &rpc.StatusRequest{})
 	if err != nil {
 		return nil, apierr.FromCluster(err)
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.storeStatusLocked(st, asked)
 	c.mu.at = time.Now()
 	return st, nil
 }
 
-// Up returns c, or an error if the system is still starting or this node was removed from the cluster.
+// Up returns c, or an error if the system is still starting or this node was removed from the
+// cluster.
 func (c *Client) Up() (*Client, error) {
 	if err := c.proc.CheckStarted(); err != nil {
 		return nil, err
@@ -288,11 +319,13 @@ func (c *Client) Up() (*Client, error) {
 	return c, nil
 }
 
-// LongTimeout bounds a call to the cluster while writes are held, or after a point of no return. Waiting for a busy cluster costs
-// less than a cutover that is rolled back, or that stops until an operator repeats it.
+// LongTimeout bounds a call to the cluster while writes are held, or after a point of no return.
+// Waiting for a busy cluster costs less than a cutover that is rolled back, or that stops until an
+// operator repeats it.
 const LongTimeout = time.Minute
 
-// ElectionGrace is how long calls may be retried before that is reported. It is longer than a leader election takes.
+// ElectionGrace is how long calls may be retried before that is reported. It is longer than a
+// leader election takes.
 const ElectionGrace = 10 * time.Second
 
 // GroupByID returns the group with the given UUID from a status, or nil.
@@ -305,7 +338,8 @@ func GroupByID(st *rpc.StatusReply, id string) *rpc.GroupStatus {
 	return nil
 }
 
-// IngestPoll is the interval between attempts to read a point that the cluster may not have ingested yet.
+// IngestPoll is the interval between attempts to read a point that the cluster may not have
+// ingested yet.
 const IngestPoll = 20 * time.Millisecond
 
 // addressBook stores the addresses of the cluster's nodes across restarts.
@@ -314,8 +348,9 @@ type addressBook struct {
 	local *raftstore.Node // nil in role gateway
 }
 
-// providers returns the initial addresses: the configured ones and those that a gateway has learned earlier, because nodes may have
-// moved since the configuration was written. A host name is resolved again at each connection attempt.
+// providers returns the initial addresses: the configured ones and those that a gateway has learned
+// earlier, because nodes may have moved since the configuration was written. A host name is
+// resolved again at each connection attempt.
 func (s *addressBook) providers() []string {
 	list := slices.Clone(s.proc.Config.Providers)
 	if s.local != nil {
@@ -324,20 +359,23 @@ func (s *addressBook) providers() []string {
 			return list
 		}
 	}
+
 	learnt, err := certs.Members(s.proc.Config.Data)
 	if err != nil {
 		s.proc.Log.Warn("the saved addresses of the provider nodes cannot be read", "err", err)
 	}
+
 	for _, a := range learnt {
 		if !slices.Contains(list, a) {
 			list = append(list, a)
 		}
 	}
+
 	return list
 }
 
-// remember stores the nodes' addresses in a gateway's data directory, and next to certificates that were obtained by joining. The
-// next start then finds the cluster even if all nodes have moved.
+// remember stores the nodes' addresses in a gateway's data directory, and next to certificates that
+// were obtained by joining. The next start then finds the cluster even if all nodes have moved.
 func (s *addressBook) remember(addresses []string) {
 	if len(addresses) == 0 {
 		return

@@ -6,14 +6,16 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// cacheNewDisks adds disks to the cache that the latest poll did not return. Without this, a group would still lack its standby disk
-// in the status just after the disk was added.
+// cacheNewDisks adds disks to the cache that the latest poll did not return. Without this, a group
+// would still lack its standby disk in the status just after the disk was added.
 func (c *Client) cacheNewDisks(disks []*rpc.DiskStatus) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.mu.disksOf == nil {
 		return
 	}
+
 	for _, d := range disks {
 		group := string(d.GetDisk().GetGroup())
 		same := func(x *rpc.DiskStatus) bool { return string(x.GetDisk().GetId()) == string(d.GetDisk().GetId()) }

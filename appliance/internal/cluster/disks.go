@@ -18,14 +18,17 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// AwaitDiskOpened waits until the node of a newly added disk has opened it. A disk that the node cannot use is removed again.
+// AwaitDiskOpened waits until the node of a newly added disk has opened it. A disk that the node
+// cannot use is removed again.
 func (c *Client) AwaitDiskOpened(ctx context.Context, id string, group ident.GroupID) error {
 	u, err := ident.ParseUUID(id)
 	if err != nil {
 		return fmt.Errorf("disk %q: %w", id, err)
 	}
+
 	waits, cancel := context.WithTimeout(ctx, reachMax)
 	defer cancel()
+
 	for {
 		r, err := c.Calls.Disks(waits, &rpc.DisksRequest{Group: group.UUID[:]})
 		i := slices.IndexFunc(r.GetDisks(), func(d *rpc.DiskStatus) bool { return string(d.GetDisk().GetId()) == string(u[:]) })
@@ -37,6 +40,7 @@ func (c *Client) AwaitDiskOpened(ctx context.Context, id string, group ident.Gro
 		case r.GetDisks()[i].GetOpened() || r.GetDisks()[i].GetState() != "new":
 			return nil
 		}
+
 		if backoff.Sleep(waits, reachPoll) != nil {
 			return ctx.Err() // a busy node opens the disk later, and the disk's state shows the result
 		}
@@ -48,13 +52,16 @@ const (
 	reachPoll = 20 * time.Millisecond
 )
 
-// CompareDisk has a disk's node compare it with its recovery point, and returns api.ErrDiffers if they differ.
+// CompareDisk has a disk's node compare it with its recovery point, and returns api.ErrDiffers if
+// they differ.
 func CompareDisk(ctx context.Context, calls rpc.ProviderClient, d migrate.Disk, report func(api.Progress)) error {
 	id, err := ident.ParseUUID(d.ID)
 	if err != nil {
 		return fmt.Errorf("disk %q: %w", d.ID, err)
 	}
+
 	report(api.Progress{What: "comparing disk " + d.Place, Unit: "bytes"})
+
 	r, err := calls.VerifyDisk(ctx, &rpc.VerifyDiskRequest{Id: id[:], UnlessKnown: true})
 	switch {
 	case errors.Is(err, rpc.ErrBadRequest): // the disk is between two points
@@ -64,14 +71,15 @@ func CompareDisk(ctx context.Context, calls rpc.ProviderClient, d migrate.Disk, 
 	case r.GetKnown() || len(r.GetDifferences()) == 0:
 		return nil
 	}
+
 	first := r.GetDifferences()[0]
 	return api.WithAdvice(fmt.Errorf("%w: disk %s of volume %s differs from its point in %d ranges, the first of %d bytes at %d: another program has written to it",
 		api.ErrDiffers, d.Place, d.Volume, len(r.GetDifferences()), first.GetLength(), first.GetOffset()),
 		api.Step("to save the differing blocks and write the point to the disk again, run", "weir disk repair "+shell.Word(d.ID)))
 }
 
-// PromoteDisk detaches a disk so that a server can use it. If an earlier attempt has already detached the disk, it checks again that
-// the disk's node knows this.
+// PromoteDisk detaches a disk so that a server can use it. If an earlier attempt has already
+// detached the disk, it checks again that the disk's node knows this.
 func PromoteDisk(ctx context.Context, c *Client, d migrate.Disk) error {
 	id, err := ident.ParseUUID(d.ID)
 	if err != nil {
@@ -96,14 +104,17 @@ func OwnDisks(all []api.Disk, volumes []*intercept.Volume) []api.Disk {
 func (c *Client) Disks(ctx context.Context, group []byte) ([]api.Disk, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
+
 	st, err := c.Calls.Status(ctx, &rpc.StatusRequest{Only: group})
 	if err != nil {
 		return nil, apierr.FromCluster(err)
 	}
+
 	r, err := c.Calls.Disks(ctx, &rpc.DisksRequest{Group: group})
 	if err != nil && !errors.Is(err, rpc.ErrUnknown) { // a group has no disks before its first term
 		return nil, apierr.FromCluster(err)
 	}
+
 	c.cacheNewDisks(r.GetDisks())
 	return describe.Disks(r.GetDisks(), st), nil
 }
@@ -122,8 +133,8 @@ func (c *Client) VerifyDisk(ctx context.Context, d api.Disk, report func(api.Pro
 	return describe.DiskReport(d, r), nil
 }
 
-// DetachResult publishes an event for the result of RemoveDisk. It returns an error if the disk's node may still be writing to the
-// disk.
+// DetachResult publishes an event for the result of RemoveDisk. It returns an error if the disk's
+// node may still be writing to the disk.
 func (c *Client) DetachResult(name string, r *rpc.RemoveDiskReply, err error) error {
 	if err != nil {
 		return apierr.FromCluster(err)
@@ -140,8 +151,9 @@ func (c *Client) DetachResult(name string, r *rpc.RemoveDiskReply, err error) er
 // AddDiskTimeout bounds adding a standby disk.
 const AddDiskTimeout = 30 * time.Second
 
-// StalledDisk returns an error if a disk needs an operator: another program has changed it, or it has been unreachable for longer
-// than diskGrace. It keeps the start of that period in failing between calls.
+// StalledDisk returns an error if a disk needs an operator: another program has changed it, or it
+// has been unreachable for longer than diskGrace. It keeps the start of that period in failing
+// between calls.
 func StalledDisk(disks []api.Disk, failing *time.Time, now time.Time) error {
 	failed := slices.IndexFunc(disks, func(d api.Disk) bool { return d.State == "failed" })
 	switch conflict := slices.IndexFunc(disks, func(d api.Disk) bool { return d.State == "conflict" }); {
@@ -158,10 +170,12 @@ func StalledDisk(disks []api.Disk, failing *time.Time, now time.Time) error {
 		return api.WithAdvice(fmt.Errorf("%w: the write is committed, but standby disk %s at node %s is not being updated: %s", api.ErrUnavailable, d.Place, d.Node, d.Error),
 			api.Step("bring the node or the disk back, or detach the disk with", "weir disk detach "+shell.Word(d.ID)))
 	}
+
 	return nil
 }
 
-// LaggingDisk describes the first disk that has not reached point yet. It returns "" if all disks have.
+// LaggingDisk describes the first disk that has not reached point yet. It returns "" if all disks
+// have.
 func LaggingDisk(disks []api.Disk, point ident.Point) string {
 	for _, d := range disks {
 		if d.State == "clean" && d.Point.Timeline == point.Timeline.String() && d.Point.End >= uint64(point.End) {

@@ -42,9 +42,17 @@ func TestRefusing(t *testing.T) {
 // A wait for disks names the lagging disk, and considers only the requested disks.
 func TestWaitsFor(t *testing.T) {
 	point := ident.Point{Timeline: ident.Timeline{UUID: ident.NewUUID()}, End: 9}
+
 	at := func(timeline string, end uint64, state string) api.Disk {
-		return api.Disk{Place: "/d", Node: "n", State: state, Error: "why", Point: api.Point{Timeline: timeline, End: end}}
+		return api.Disk{
+			Place: "/d",
+			Node:  "n",
+			State: state,
+			Error: "why",
+			Point: api.Point{Timeline: timeline, End: end},
+		}
 	}
+
 	own := point.Timeline.String()
 	for _, tc := range []struct {
 		disks []api.Disk

@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// linkQuiet is how long a saturated link may deliver nothing. It is longer than the keep-alive interval.
+// linkQuiet is how long a saturated link may deliver nothing. It is longer than the keep-alive
+// interval.
 const linkQuiet = 15 * time.Second
 
 // lastActivity records when a count of received bytes last grew.
@@ -31,21 +32,26 @@ func (p *lastActivity) note(bytes uint64) {
 func (c *Client) Outage() *api.Outage {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.freshLocked() {
 		return nil
 	}
+
 	o := &api.Outage{LastSeen: c.mu.at}
 	if err := c.mu.err; err != nil {
 		o.Reason, o.Slow = rpc.Cause(err), rpc.IsTimeout(err) && time.Since(c.mu.shipping.at) < linkQuiet
 	}
+
 	for _, n := range c.mu.status.GetNodes() {
 		o.Nodes = append(o.Nodes, n.GetName())
 	}
+
 	for _, g := range c.mu.status.GetGroups() {
 		if c.proc.HasGateway() && g.GetGatewayName() == c.proc.CertName {
 			o.Points += g.GetPoints()
 		}
 	}
+
 	return o
 }
 
@@ -53,7 +59,12 @@ func (c *Client) Outage() *api.Outage {
 func unknownDisks(last []*rpc.DiskStatus) []*rpc.DiskStatus {
 	out := slices.Clone(last)
 	for i, d := range last {
-		out[i] = &rpc.DiskStatus{Disk: d.GetDisk(), Point: d.GetPoint(), ComparedTime: d.GetComparedTime(), State: api.DiskUnknown}
+		out[i] = &rpc.DiskStatus{
+			Disk:         d.GetDisk(),
+			Point:        d.GetPoint(),
+			ComparedTime: d.GetComparedTime(),
+			State:        api.DiskUnknown,
+		}
 	}
 	return out
 }
@@ -63,8 +74,8 @@ func OutageHealth(o *api.Outage) api.Health {
 	return api.Health{State: api.HealthDegraded, Reason: o.Text(), Action: api.ReconnectAction, Rule: api.RuleProviders}
 }
 
-// CheckReachable lets an operation with a long timeout fail early if the cluster is known to be unreachable. It tries one more call,
-// because the cluster may have just come back.
+// CheckReachable lets an operation with a long timeout fail early if the cluster is known to be
+// unreachable. It tries one more call, because the cluster may have just come back.
 func (c *Client) CheckReachable(ctx context.Context) error {
 	if !c.Outage().Unreached() {
 		return nil
@@ -112,7 +123,8 @@ func (c *Client) Health() api.Health {
 	return describe.LostHealth(st.GetGroups())
 }
 
-// DiskHealth returns degraded health for the first disk that has failed or is in conflict, or else for one that has lost blocks.
+// DiskHealth returns degraded health for the first disk that has failed or is in conflict, or else
+// for one that has lost blocks.
 func DiskHealth(disks []*rpc.DiskStatus) api.Health {
 	for _, d := range disks {
 		if !describe.UsableDisk(d.GetState()) {

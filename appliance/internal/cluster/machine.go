@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Machine returns the stored form of the machine definition of a group's point, unvalidated. Number 0 selects the newest point. The
-// result is empty if the point has no definition.
+// Machine returns the stored form of the machine definition of a group's point, unvalidated. Number
+// 0 selects the newest point. The result is empty if the point has no definition.
 func (c *Client) Machine(ctx context.Context, group []byte, number uint64) ([]byte, error) {
 	stored, err := c.storedMachine(ctx, group, number)
 	return withoutSuspect(stored), err

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// openError returns the error for a new disk that its node could not open. Scripts retry after api.ErrUnavailable, which helps only if
-// an NBD server is down.
+// openError returns the error for a new disk that its node could not open. Scripts retry after
+// api.ErrUnavailable, which helps only if an NBD server is down.
 func openError(d *rpc.DiskStatus) error {
 	kind := api.ErrConflict
 	switch {

@@ -17,7 +17,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Pinner protects recovery points from retention while this process needs them, and tracks which of the cluster's pins are its own.
+// Pinner protects recovery points from retention while this process needs them, and tracks which of
+// the cluster's pins are its own.
 type Pinner struct {
 	proc    *daemon.Process
 	cluster *Client
@@ -30,10 +31,12 @@ func NewPinner(p *daemon.Process, c *Client, needed func(pin ident.UUID) bool) *
 	return &Pinner{proc: p, cluster: c, needed: needed}
 }
 
-// readingNote is the prefix of the notes of temporary pins, which last only while this process reads a point.
+// readingNote is the prefix of the notes of temporary pins, which last only while this process
+// reads a point.
 const readingNote = "reading: "
 
-// readers is the set of this process's temporary pins. The zero value is ready, and it is safe for concurrent use.
+// readers is the set of this process's temporary pins. The zero value is ready, and it is safe for
+// concurrent use.
 type readers struct {
 	mu     sync.Mutex
 	pinned map[ident.UUID]bool
@@ -59,8 +62,8 @@ func (r *readers) stale(id ident.UUID, note string) bool {
 	return strings.HasPrefix(note, readingNote) && !r.pinned[id]
 }
 
-// Pin protects points from retention until release is called. what names the purpose for users. If the process is killed, its pins
-// are released at the next start.
+// Pin protects points from retention until release is called. what names the purpose for users. If
+// the process is killed, its pins are released at the next start.
 func (s *Pinner) Pin(ctx context.Context, what string, points ...*rpc.Point) (release func(), err error) {
 	pins := s.ForClones()
 	var pinned []ident.UUID
@@ -72,6 +75,7 @@ func (s *Pinner) Pin(ctx context.Context, what string, points ...*rpc.Point) (re
 			s.readers.set(id, false)
 		}
 	}
+
 	for _, m := range points {
 		p, err := rpc.ToPoint(m)
 		if err == nil {
@@ -85,6 +89,7 @@ func (s *Pinner) Pin(ctx context.Context, what string, points ...*rpc.Point) (re
 			return nil, fmt.Errorf("keeping a point for %s: %w", what, apierr.FromCluster(err))
 		}
 	}
+
 	return release, nil
 }
 
@@ -101,17 +106,26 @@ func (s *Pinner) Pins(ctx context.Context) ([]api.Pin, error) {
 	if _, err := s.cluster.Up(); err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, pinsTimeout)
 	defer cancel()
+
 	r, err := s.ForClones().calls.Pins(ctx, &rpc.PinsRequest{})
 	if err != nil {
 		return nil, apierr.FromCluster(err)
 	}
+
 	out := []api.Pin{}
 	for _, p := range r.GetPins() {
-		out = append(out, api.Pin{ID: describe.UUID(p.GetId()), Group: describe.UUID(p.GetPoint().GetGroup()), Point: describe.RPCPoint(p.GetPoint()),
-			Owner: p.GetOwner(), Note: p.GetNote()})
+		out = append(out, api.Pin{
+			ID:    describe.UUID(p.GetId()),
+			Group: describe.UUID(p.GetPoint().GetGroup()),
+			Point: describe.RPCPoint(p.GetPoint()),
+			Owner: p.GetOwner(),
+			Note:  p.GetNote(),
+		})
 	}
+
 	return out, nil
 }
 
@@ -121,10 +135,12 @@ func (s *Pinner) ReleasePin(ctx context.Context, pin string) error {
 	if err != nil {
 		return fmt.Errorf("%w: pin %q: %w", api.ErrInvalid, pin, err)
 	}
+
 	list, err := s.Pins(ctx)
 	if err != nil {
 		return err
 	}
+
 	for _, p := range list {
 		if p.ID != id.String() {
 			continue
@@ -138,6 +154,7 @@ func (s *Pinner) ReleasePin(ctx context.Context, pin string) error {
 		s.proc.Event("warning", "pin.released", fmt.Sprintf("pin %s (%s of %s) was released by hand; retention may delete the point", p.ID, p.Note, p.Owner))
 		return nil
 	}
+
 	return fmt.Errorf("%w: pin %s", api.ErrNotFound, id)
 }
 
@@ -164,29 +181,35 @@ func (c clonePins) Unpin(ctx context.Context, id ident.UUID) error {
 	return err
 }
 
-// Pinned lists the pins of clones, which it recognizes by their notes. It also releases the temporary pins of an earlier process.
+// Pinned lists the pins of clones, which it recognizes by their notes. It also releases the
+// temporary pins of an earlier process.
 func (c clonePins) Pinned(ctx context.Context) ([]ident.UUID, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
+
 	r, err := c.calls.Pins(ctx, &rpc.PinsRequest{Own: true})
 	if err != nil {
 		return nil, err
 	}
+
 	var out []ident.UUID
 	for _, p := range r.GetPins() {
 		id, err := rpc.ToUUID(p.GetId())
 		if err != nil {
 			return nil, err
 		}
+
 		if c.readers.stale(id, p.GetNote()) {
 			if err := c.Unpin(ctx, id); err != nil {
 				return nil, err
 			}
 		}
+
 		if clone.IsNote(p.GetNote()) {
 			out = append(out, id)
 		}
 	}
+
 	return out, nil
 }
 
@@ -196,14 +219,17 @@ func (s *Pinner) Holder(ctx context.Context, p *rpc.PointInfo) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	want, err := rpc.ToPoint(p.GetPoint())
 	if err != nil {
 		return "", err
 	}
+
 	for _, x := range r.GetPins() {
 		if have, err := rpc.ToPoint(x.GetPoint()); err == nil && have == want {
 			return x.GetNote() + " of " + x.GetOwner(), nil
 		}
 	}
+
 	return "", nil
 }

@@ -27,17 +27,25 @@ type TimeQuery struct {
 
 // Selected is the answer to a TimeQuery.
 type Selected struct {
-	// Point is the selected point. If a preview has a usable Journal, Point is only the nearest stored one, and may be after the time.
+	// Point is the selected point. If a preview has a usable Journal, Point is only the nearest
+	// stored one, and may be after the time.
 	Point *rpc.PointInfo
-	// Journal is a newer point that was not assembled, because the query is a preview or the point is unusable. It is nil otherwise.
+	// Journal is a newer point that was not assembled, because the query is a preview or the point
+	// is unusable. It is nil otherwise.
 	Journal *api.JournalPoint
 }
 
-// PointAt returns the newest point of a group that is not after q.Time, whether it is stored or in the journal. An assembly can take
-// minutes, and is canceled with ctx, so the caller must not have fenced or stopped anything. PointAt refuses a time in the future,
-// which suggests a wrong zone or day.
+// PointAt returns the newest point of a group that is not after q.Time, whether it is stored or in
+// the journal. An assembly can take minutes, and is canceled with ctx, so the caller must not have
+// fenced or stopped anything. PointAt refuses a time in the future, which suggests a wrong zone or
+// day.
 func (c *Client) PointAt(ctx context.Context, id ident.GroupID, q TimeQuery) (Selected, error) {
-	return pointSelector{calls: c.Calls, journal: rpc.NewJournalClient(c.Conn), id: id, q: q}.run(ctx, c.proc.Clock.Now())
+	return pointSelector{
+		calls:   c.Calls,
+		journal: rpc.NewJournalClient(c.Conn),
+		id:      id,
+		q:       q,
+	}.run(ctx, c.proc.Clock.Now())
 }
 
 // pointSelector answers one TimeQuery.
@@ -53,6 +61,7 @@ func (s pointSelector) run(ctx context.Context, now time.Time) (Selected, error)
 		return Selected{}, api.Advise(fmt.Errorf("%w: %s is in the future: it is now %s", api.ErrInvalid, s.text(s.q.Time), s.text(now)),
 			`for another day, add the day: "yesterday 14:00"`)
 	}
+
 	nearest, found, err := s.search(ctx)
 	if err != nil {
 		return Selected{}, err
@@ -60,6 +69,7 @@ func (s pointSelector) run(ctx context.Context, now time.Time) (Selected, error)
 	if found.Usable() && s.q.Preview {
 		return Selected{nearest, found}, nil
 	}
+
 	if found.Usable() {
 		assembled, err := s.assemble(ctx, s.request(nearest), *found)
 		if err != nil || assembled != nil {
@@ -67,14 +77,16 @@ func (s pointSelector) run(ctx context.Context, now time.Time) (Selected, error)
 		}
 		found = nil // the journal has lost the point meanwhile
 	}
+
 	if s.isTooNew(nearest) {
 		return Selected{}, NoPointError(s.q.Time, time.Unix(0, nearest.GetTime()))
 	}
 	return Selected{nearest, found}, nil
 }
 
-// search returns the nearest stored point, which retention then spares for a moment, and a better point of the journal, or nil. It
-// starts again if retention has deleted the stored point between its two calls.
+// search returns the nearest stored point, which retention then spares for a moment, and a better
+// point of the journal, or nil. It starts again if retention has deleted the stored point between
+// its two calls.
 func (s pointSelector) search(ctx context.Context) (*rpc.PointInfo, *api.JournalPoint, error) {
 	var previous *rpc.PointInfo
 	for {
@@ -116,7 +128,8 @@ func NoPointError(asked, oldest time.Time) error {
 		api.Step("to keep more from now on, see", "weir snapshot retention --help"))
 }
 
-// nearestStored returns the newest readable point that is not after the time, or else the oldest readable one.
+// nearestStored returns the newest readable point that is not after the time, or else the oldest
+// readable one.
 func (s pointSelector) nearestStored(ctx context.Context) (nearest *rpc.PointInfo, _ error) {
 	var before uint64
 	for more := true; more; {
@@ -124,6 +137,7 @@ func (s pointSelector) nearestStored(ctx context.Context) (nearest *rpc.PointInf
 		if err != nil {
 			return nil, apierr.FromCluster(err)
 		}
+
 		for _, p := range page.Points {
 			before = p.GetNumber()
 			if !IsReadable(p) {
@@ -134,31 +148,44 @@ func (s pointSelector) nearestStored(ctx context.Context) (nearest *rpc.PointInf
 			}
 			nearest = p
 		}
+
 		more = page.More && len(page.Points) > 0
 	}
+
 	switch {
 	case before == 0:
 		return nil, fmt.Errorf("%w: the group has no point yet", api.ErrNotFound)
 	case nearest == nil:
 		return nil, fmt.Errorf("%w: the group has no point that can be read", api.ErrNotFound)
 	}
+
 	return nearest, nil
 }
 
-// findInJournal returns nil if the journal has no such point, or if the node is too old to have a journal.
+// findInJournal returns nil if the journal has no such point, or if the node is too old to have a
+// journal.
 func (s pointSelector) findInJournal(ctx context.Context, nearest *rpc.PointInfo) (*api.JournalPoint, error) {
 	ctx, cancel := context.WithTimeout(ctx, LongTimeout)
 	defer cancel()
+
 	reply, err := s.journal.FindInJournal(ctx, s.request(nearest))
 	if status.Code(err) == codes.Unimplemented {
 		return nil, nil
 	}
+
 	p := reply.GetPoint()
 	if p == nil {
 		return nil, apierr.FromCluster(err)
 	}
-	found := &api.JournalPoint{Time: time.Unix(0, p.GetTime()), ChangedBytes: int64(p.GetChangedBytes()),
-		EstimateSeconds: float64(p.GetEstimateMs()) / 1000, Nearest: describe.RPCPoint(nearest.GetPoint()), Unusable: reply.GetUnusable()}
+
+	found := &api.JournalPoint{
+		Time:            time.Unix(0, p.GetTime()),
+		ChangedBytes:    int64(p.GetChangedBytes()),
+		EstimateSeconds: float64(p.GetEstimateMs()) / 1000,
+		Nearest:         describe.RPCPoint(nearest.GetPoint()),
+		Unusable:        reply.GetUnusable(),
+	}
+
 	found.Nearest.Time = time.Unix(0, nearest.GetTime())
 	return found, nil
 }
@@ -172,6 +199,7 @@ func (s pointSelector) assemble(ctx context.Context, request *rpc.JournalRequest
 		var err error
 		reply, err = s.journal.AssemblePoint(call, request)
 		cancel()
+
 		if err != nil {
 			return nil, s.assemblyError(found, err)
 		}
@@ -188,11 +216,19 @@ func (s pointSelector) report(found api.JournalPoint, reply *rpc.AssemblePointRe
 	if s.q.Report == nil {
 		return
 	}
+
 	what := "replaying the journal"
 	if reply.GetStoring() {
 		what = "storing the assembled point"
 	}
-	s.q.Report(api.Progress{What: what, Done: int64(reply.GetDone()), Total: int64(reply.GetTotal()), Unit: "bytes", Note: found.Text(s.q.Time.Location())})
+
+	s.q.Report(api.Progress{
+		What:  what,
+		Done:  int64(reply.GetDone()),
+		Total: int64(reply.GetTotal()),
+		Unit:  "bytes",
+		Note:  found.Text(s.q.Time.Location()),
+	})
 }
 
 func (s pointSelector) assemblyError(found api.JournalPoint, cause error) error {

@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// pruningLeader lists three points, and deletes the second one between the first list and the first search of the journal.
+// pruningLeader lists three points, and deletes the second one between the first list and the first
+// search of the journal.
 type pruningLeader struct {
 	rpc.ProviderClient
 	rpc.JournalClient

@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// FindPoint returns the newest point of a group that has the given name or end sequence number. Among points with the same end, a
-// locked one takes precedence.
+// FindPoint returns the newest point of a group that has the given name or end sequence number.
+// Among points with the same end, a locked one takes precedence.
 func FindPoint(ctx context.Context, calls rpc.ProviderClient, group []byte, point string) (*rpc.PointInfo, error) {
 	p, _, err := FindPointAndHead(ctx, calls, group, point)
 	return p, err
@@ -32,8 +32,9 @@ func NewestPoint(ctx context.Context, calls rpc.ProviderClient, id ident.GroupID
 	return nil, cmp.Or(apierr.FromCluster(err), fmt.Errorf("%w: the group has no recovery point yet", api.ErrNotFound))
 }
 
-// FindPointOrLatest is like FindPoint, but api.LatestPoint selects the newest readable point unless a snapshot has that name. It is for
-// an operator's choice of the point to start from, and refuses one that cannot be read.
+// FindPointOrLatest is like FindPoint, but api.LatestPoint selects the newest readable point unless
+// a snapshot has that name. It is for an operator's choice of the point to start from, and refuses
+// one that cannot be read.
 func FindPointOrLatest(ctx context.Context, calls rpc.ProviderClient, id ident.GroupID, point string) (*rpc.PointInfo, error) {
 	p, err := FindPoint(ctx, calls, id.UUID[:], point)
 	if errors.Is(err, api.ErrNotFound) && point == api.LatestPoint {
@@ -50,8 +51,8 @@ func PointLabel(p *rpc.PointInfo) string {
 	return fmt.Sprintf("snapshot %s (point %d)", p.GetName(), p.GetPoint().GetEnd())
 }
 
-// NewestAt turns an end sequence number into the form that selects the newest point with that end, even if an earlier timeline has a
-// locked point with the same end. A name is returned unchanged.
+// NewestAt turns an end sequence number into the form that selects the newest point with that end,
+// even if an earlier timeline has a locked point with the same end. A name is returned unchanged.
 func NewestAt(point string) string {
 	if _, err := strconv.ParseUint(point, 10, 64); err != nil {
 		return point
@@ -84,8 +85,8 @@ func FindPointAndHead(ctx context.Context, calls rpc.ProviderClient, group []byt
 	return p, head, err
 }
 
-// pickPoint returns the newest of points that has the given name or end, and whether it is the last in the list. points is ordered
-// oldest first.
+// pickPoint returns the newest of points that has the given name or end, and whether it is the last
+// in the list. points is ordered oldest first.
 func pickPoint(points []*rpc.PointInfo, point string) (p *rpc.PointInfo, head bool, err error) {
 	end, noEnd := strconv.ParseUint(point, 10, 64)
 	for i := len(points) - 1; i >= 0; i-- {
@@ -103,15 +104,23 @@ type pointPage struct {
 	More   bool   // older points exist
 }
 
-// PointsBefore returns a group's newest points with a number below before, or the newest of all if before is 0. It returns at most
-// limit points, and no more than fit into one reply.
+// PointsBefore returns a group's newest points with a number below before, or the newest of all if
+// before is 0. It returns at most limit points, and no more than fit into one reply.
 func PointsBefore(ctx context.Context, calls rpc.ProviderClient, id ident.GroupID, before uint64, limit int, brief bool) (pointPage, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
-	r, err := calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Limit: uint32(limit), Before: before, Brief: brief, Paged: true})
+
+	r, err := calls.Points(ctx, &rpc.PointsRequest{
+		Group:  id.UUID[:],
+		Limit:  uint32(limit),
+		Before: before,
+		Brief:  brief,
+		Paged:  true,
+	})
 	if err != nil {
 		return pointPage{}, err
 	}
+
 	out := pointPage{Points: r.GetPoints(), Newest: r.GetNewest(), More: r.GetMore()}
 	if n := len(out.Points); out.Newest == 0 && n > 0 && before != 0 { // an older node ignores before, and returns the newest points
 		if r, err = calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:]}); err != nil {
@@ -123,6 +132,7 @@ func PointsBefore(ctx context.Context, calls rpc.ProviderClient, id ident.GroupI
 	} else if out.Newest == 0 && n > 0 {
 		out.Newest, out.More = out.Points[n-1].GetNumber(), n == limit
 	}
+
 	slices.Reverse(out.Points)
 	return out, nil
 }

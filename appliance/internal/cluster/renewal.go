@@ -18,7 +18,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// UncertifiedWait is how long a synchronous flush waits at a gateway whose certificate is invalid. It leaves time for a renewal.
+// UncertifiedWait is how long a synchronous flush waits at a gateway whose certificate is invalid.
+// It leaves time for a renewal.
 const UncertifiedWait = 10 * time.Second
 
 // Renewer renews the process's cluster certificates before they expire.
@@ -32,14 +33,16 @@ func NewRenewer(p *daemon.Process) *Renewer {
 	return &Renewer{proc: p}
 }
 
-// Start must be called before the certificates are used. A provider node is useless without a valid certificate, so Start tries to
-// renew an expired one and fails if it cannot. A gateway starts regardless, because it has hosts to serve.
+// Start must be called before the certificates are used. A provider node is useless without a valid
+// certificate, so Start tries to renew an expired one and fails if it cannot. A gateway starts
+// regardless, because it has hosts to serve.
 func (r *Renewer) Start(ctx context.Context, node, gateway *certs.Loaded) error {
 	s := r.proc
 	r.list = slices.Compact([]*certs.Loaded{gateway, node})
 	for _, l := range r.list {
 		l.FollowRenewals()
 	}
+
 	if s.Role == api.RoleProvider && r.Invalid() != nil {
 		members, _ := certs.Members(daemon.CertsDir(s.Config)) // if they are unreadable, the node's start reports that
 		if s.Config.Join != "" {
@@ -48,6 +51,7 @@ func (r *Renewer) Start(ctx context.Context, node, gateway *certs.Loaded) error 
 		r.renewer(node, func() []string { return members }, func() {}).Renew(ctx)
 		return r.Invalid()
 	}
+
 	if err := r.Invalid(); err != nil {
 		s.Event("error", "certificate.invalid", "hosts are served, and replication is off: "+err.Error())
 	}
@@ -91,9 +95,14 @@ func (r *Renewer) renewer(l *certs.Loaded, nodes func() []string, after func()) 
 	if daemon.HasOwnCertificates(dir) {
 		dir = filepath.Join(dir, "ca")
 	}
+
 	what := fmt.Sprintf("the certificate of %s %s", l.Identity.Role, l.Identity.Name)
-	return &certs.Renewer{Loaded: l, Files: s.Files, AuthorityDir: dir, Now: s.Clock.Now,
-		Ask: func(ctx context.Context, conf *tls.Config) ([]byte, error) { return enroll.Renew(ctx, conf, nodes()) },
+	return &certs.Renewer{
+		Loaded:       l,
+		Files:        s.Files,
+		AuthorityDir: dir,
+		Now:          s.Clock.Now,
+		Ask:          func(ctx context.Context, conf *tls.Config) ([]byte, error) { return enroll.Renew(ctx, conf, nodes()) },
 		Tell: func(end time.Time, err error) {
 			if err != nil {
 				s.Event("warning", "certificate.not_renewed", fmt.Sprintf("renewing %s, which is valid until %s: %v", what, end.Format(time.DateOnly), err))
@@ -101,22 +110,33 @@ func (r *Renewer) renewer(l *certs.Loaded, nodes func() []string, after func()) 
 				s.Event("info", "certificate.renewed", fmt.Sprintf("%s was renewed until %s", what, end.Format(time.DateOnly)))
 			}
 			after()
-		}}
+		},
+	}
 }
 
-// Health reports a certificate problem that keeps a gateway from its cluster. It takes precedence over the connection errors that it
-// causes.
+// Health reports a certificate problem that keeps a gateway from its cluster. It takes precedence
+// over the connection errors that it causes.
 func (r *Renewer) Health(c *Client) api.Health {
 	_, _, refused := c.Latest()
 	if err := r.Invalid(); err != nil && refused != nil {
-		return api.Health{State: api.HealthDegraded, Rule: api.RuleCertificate, Reason: "replication is off: " + err.Error(),
-			Action: "hosts can still write; replication resumes when the certificate is valid, and a node with the authority's key renews it automatically"}
+		return api.Health{
+			State:  api.HealthDegraded,
+			Rule:   api.RuleCertificate,
+			Reason: "replication is off: " + err.Error(),
+			Action: "hosts can still write; replication resumes when the certificate is valid, and a node with the authority's key renews it automatically",
+		}
 	}
+
 	if errors.Is(refused, rpc.ErrRevoked) && r.proc.Role == api.RoleGateway {
 		quoted := shell.Word(r.proc.CertName)
-		return api.Health{State: api.HealthDegraded, Rule: api.RuleProviders, Reason: "replication is off: " + refused.Error(),
+		return api.Health{
+			State:  api.HealthDegraded,
+			Rule:   api.RuleProviders,
+			Reason: "replication is off: " + refused.Error(),
 			Action: api.Steps(api.Step("to readmit this gateway, create a token on a provider node", "weir cluster token --role gateway --name "+quoted),
-				"then move "+daemon.CertsDir(r.proc.Config)+" away, and start the gateway with --name "+quoted+" --token TOKEN")}
+				"then move "+daemon.CertsDir(r.proc.Config)+" away, and start the gateway with --name "+quoted+" --token TOKEN"),
+		}
 	}
+
 	return api.Health{State: api.HealthOK}
 }

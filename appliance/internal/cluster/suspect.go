@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// suspectMember begins the last member of a stored machine definition, which lists the group's suspect points. Nodes store
-// definitions unread, and earlier releases ignore the member.
+// suspectMember begins the last member of a stored machine definition, which lists the group's
+// suspect points. Nodes store definitions unread, and earlier releases ignore the member.
 const suspectMember = `,"suspect_points":`
 
 // suspectWait is short, because a recovery must not wait for a warning.
@@ -34,7 +34,8 @@ func withoutSuspect(stored []byte) []byte {
 	return stored
 }
 
-// SuspectPoints returns the spans that a group's gateway has sent with the newest point, or none if the cluster does not answer.
+// SuspectPoints returns the spans that a group's gateway has sent with the newest point, or none if
+// the cluster does not answer.
 func (c *Client) SuspectPoints(ctx context.Context, group []byte) []api.SuspectPoints {
 	spans, _ := c.ReadSuspectPoints(ctx, group)
 	return spans

@@ -8,9 +8,10 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// MarkWriting records that this gateway is about to overwrite the disks of a machine at its home. Until ClearWriting, the other gateways
-// of the site pause the VM and refuse to adopt it. It replaces the mark of another gateway. point and only describe a restore. A cluster
-// with a node of release 0.4.0 or earlier keeps no mark, which is not an error.
+// MarkWriting records that this gateway is about to overwrite the disks of a machine at its home.
+// Until ClearWriting, the other gateways of the site pause the VM and refuse to adopt it. It
+// replaces the mark of another gateway. point and only describe a restore. A cluster with a node of
+// release 0.4.0 or earlier keeps no mark, which is not an error.
 func (c *Client) MarkWriting(ctx context.Context, group ident.GroupID, operation, point string, only ...string) error {
 	self, atHome := c.proc.CertName, false
 	_, err := c.ChangeMachine(ctx, group, func(m *rpc.MachineRecord) error {

@@ -27,7 +27,11 @@ type lock struct {
 func locksOf(st *rpc.StatusReply) (locks []lock) {
 	for _, g := range st.GetGroups() {
 		if days := g.GetKept().GetLockDays(); days > 0 {
-			locks = append(locks, lock{GroupID: describe.UUID(g.GetGroup()), Days: days, QuotaBytes: describe.Quota(g).Bytes})
+			locks = append(locks, lock{
+				GroupID:    describe.UUID(g.GetGroup()),
+				Days:       days,
+				QuotaBytes: describe.Quota(g).Bytes,
+			})
 		}
 	}
 	slices.SortFunc(locks, func(a, b lock) int { return strings.Compare(a.GroupID, b.GroupID) })
@@ -46,8 +50,8 @@ func (m *Mirror) markLocksPending(s settings) error {
 	return m.Proc.Files.Replace(m.path(backup.RestoredClusterFile), text)
 }
 
-// setPendingLocks sets the pending locks whose groups have arrived, and returns the other pending ones. The cluster can check a quota only
-// once it has a group's content.
+// setPendingLocks sets the pending locks whose groups have arrived, and returns the other pending
+// ones. The cluster can check a quota only once it has a group's content.
 func (m *Mirror) setPendingLocks(ctx context.Context, locks []lock, st *rpc.StatusReply) (pending []lock) {
 	for _, l := range locks {
 		if !l.Pending {
@@ -61,6 +65,7 @@ func (m *Mirror) setPendingLocks(ctx context.Context, locks []lock, st *rpc.Stat
 			pending = append(pending, l)
 		}
 	}
+
 	return pending
 }
 

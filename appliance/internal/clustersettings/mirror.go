@@ -50,25 +50,31 @@ type Mirror struct {
 	mu sync.Mutex
 }
 
-// Sync updates the file, after it has applied that of a restored backup. Without a leader it changes nothing.
+// Sync updates the file, after it has applied that of a restored backup. Without a leader it
+// changes nothing.
 func (m *Mirror) Sync(ctx context.Context) {
 	if m.Proc.Role != api.RoleProvider || m.Proc.CheckStarted() != nil {
 		return
 	}
+
 	st, _, _ := m.Cluster.Latest()
 	if st.GetLeader() == "" {
 		return
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	text, err := os.ReadFile(m.path(backup.RestoredClusterFile))
 	if err == nil {
 		err = m.restore(ctx, text)
 	} else if errors.Is(err, os.ErrNotExist) {
 		err = m.save(ctx, st)
 	}
+
 	if err != nil {
 		m.Proc.Log.Debug("the cluster's settings were not copied; retrying", "error", err)
 	}
@@ -83,10 +89,12 @@ func (m *Mirror) save(ctx context.Context, cached *rpc.StatusReply) error {
 	if text, err := m.encode(cached, pending); err != nil || bytes.Equal(text, stored) {
 		return err
 	}
+
 	st, err := m.currentStatus(ctx)
 	if err != nil {
 		return err
 	}
+
 	text, err := m.encode(st, pending)
 	if err == nil {
 		err = m.Proc.Files.FS().MkdirAll(filepath.Dir(path))
@@ -97,7 +105,8 @@ func (m *Mirror) save(ctx context.Context, cached *rpc.StatusReply) error {
 	return m.Proc.Files.Replace(path, text)
 }
 
-// currentStatus first waits for the leader, because a node that is replaying its log lacks settings.
+// currentStatus first waits for the leader, because a node that is replaying its log lacks
+// settings.
 func (m *Mirror) currentStatus(ctx context.Context) (*rpc.StatusReply, error) {
 	if _, err := m.Plans.Plans(ctx); err != nil {
 		return nil, err
@@ -110,15 +119,23 @@ func (m *Mirror) encode(st *rpc.StatusReply, pending []lock) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := settings{MinimumDays: st.GetMinimumDays(), Plans: saved, StandbyDirectory: st.GetDefaults().GetStandby().GetDirectory()}
+
+	s := settings{
+		MinimumDays:      st.GetMinimumDays(),
+		Plans:            saved,
+		StandbyDirectory: st.GetDefaults().GetStandby().GetDirectory(),
+	}
+
 	if d := st.GetDefaults(); d.GetRuleChosen() {
 		s.Retention = new(describe.Retention(d.GetRule()))
 	}
+
 	for _, h := range st.GetHosts() {
 		if h.GetSite() != "" {
 			s.Hosts = append(s.Hosts, host{h.GetRole(), h.GetName(), h.GetSite()})
 		}
 	}
+
 	s.Revocations = m.Cluster.LocalNode.Revocations()
 	s.Locks = append(locksOf(st), pending...)
 	return json.Marshal(s)
@@ -131,7 +148,8 @@ func decodeOrEmpty(text []byte) (s settings) {
 	return s
 }
 
-// RestoredRevocations returns the revocations of a backup that was restored to a data directory, until the node has applied them.
+// RestoredRevocations returns the revocations of a backup that was restored to a data directory,
+// until the node has applied them.
 func RestoredRevocations(data string) []byte {
 	text, _ := os.ReadFile(filepath.Join(data, backup.RestoredClusterFile)) // Sync reports a damaged file
 	return decodeOrEmpty(text).Revocations
@@ -139,12 +157,14 @@ func RestoredRevocations(data string) []byte {
 
 const contents = "the revocations, the locks, the recovery plans, the sites, the defaults and the minimum retention"
 
-// restore applies a restored file, unless the node has joined other nodes, whose settings are newer.
+// restore applies a restored file, unless the node has joined other nodes, whose settings are
+// newer.
 func (m *Mirror) restore(ctx context.Context, text []byte) error {
 	st, err := m.currentStatus(ctx)
 	if err != nil {
 		return err
 	}
+
 	var s settings
 	if err := json.Unmarshal(text, &s); err != nil {
 		m.Proc.Event("error", "backup.damaged", fmt.Sprintf("%s is damaged: %v. Set "+contents+" again",
@@ -158,6 +178,7 @@ func (m *Mirror) restore(ctx context.Context, text []byte) error {
 		}
 		m.Proc.Event("info", "backup.restored", contents+" were taken from the backup")
 	}
+
 	return m.Proc.Files.Rename(m.path(backup.RestoredClusterFile), m.path(backup.ClusterFile))
 }
 
@@ -166,14 +187,17 @@ func (m *Mirror) addMissing(ctx context.Context, s settings, st *rpc.StatusReply
 	if err := m.addRevocations(ctx, s.Revocations); err != nil {
 		return err
 	}
+
 	if st.GetMinimumDays() == 0 && s.MinimumDays > 0 {
 		if _, err := m.Policies.SetMinimumRetention(ctx, api.MinimumRetentionSet{Days: s.MinimumDays}); err != nil {
 			return err
 		}
 	}
+
 	if err := m.addDefaults(ctx, s, st.GetDefaults()); err != nil {
 		return err
 	}
+
 	for _, h := range s.Hosts {
 		_, err := m.Cluster.ChangeHost(ctx, h.Role, h.Name, func(r *rpc.HostRecord) error {
 			r.Site = cmp.Or(r.GetSite(), h.Site)
@@ -183,6 +207,7 @@ func (m *Mirror) addMissing(ctx context.Context, s settings, st *rpc.StatusReply
 			return err
 		}
 	}
+
 	return m.Plans.Import(ctx, s.Plans)
 }
 
@@ -198,20 +223,24 @@ func (m *Mirror) addRevocations(ctx context.Context, saved []byte) error {
 	return err
 }
 
-// addDefaults gives the standby directory to this node, whose name may differ from that of the lost one.
+// addDefaults gives the standby directory to this node, whose name may differ from that of the lost
+// one.
 func (m *Mirror) addDefaults(ctx context.Context, s settings, have *rpc.Defaults) error {
 	if s.Retention != nil && !have.GetRuleChosen() {
 		if _, err := m.Policies.SetDefaults(ctx, api.DefaultsSet{Retention: s.Retention}); err != nil {
 			return err
 		}
 	}
+
 	if s.StandbyDirectory == "" || have.GetStandby().GetDirectory() != "" {
 		return nil
 	}
+
 	_, err := m.Policies.SetDefaults(ctx, api.DefaultsSet{StandbyDirectory: &s.StandbyDirectory})
 	if errors.Is(err, api.ErrInvalid) {
 		m.Proc.Event("warning", "defaults.set", fmt.Sprintf("the default standby directory of the backup was not set: %v", err))
 		return nil
 	}
+
 	return err
 }

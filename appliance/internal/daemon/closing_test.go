@@ -23,6 +23,7 @@ func TestClosingReversesTheOrder(t *testing.T) {
 			return nil
 		})
 	}
+
 	err := c.Close()
 	if !errors.Is(err, broken) || !strings.Contains(err.Error(), "closing b") {
 		t.Errorf("close: %v, want the failure of b, named", err)

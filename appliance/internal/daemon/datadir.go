@@ -20,19 +20,23 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// LockDataDir creates the data directory, and locks it against other processes until the returned file is closed.
+// LockDataDir creates the data directory, and locks it against other processes until the returned
+// file is closed.
 func LockDataDir(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
+
 	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
+
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		err = errors.Join(fmt.Errorf("%w: data directory %s is in use by another weir: %w", api.ErrConflict, dir, err), f.Close())
 		return nil, api.Advise(err, "stop that process first, or give another --data")
 	}
+
 	return f, nil
 }
 
@@ -42,8 +46,9 @@ const (
 	LocalGateway = "gateway"
 )
 
-// OwnCertificates returns the certificates of role all. At the first start it creates an authority, a node certificate and a gateway
-// certificate, with dates that stay valid if the clock is corrected later.
+// OwnCertificates returns the certificates of role all. At the first start it creates an authority,
+// a node certificate and a gateway certificate, with dates that stay valid if the clock is
+// corrected later.
 func OwnCertificates(dir string, now time.Time) (node, gateway *certs.Loaded, err error) {
 	ca := filepath.Join(dir, "ca")
 	a, err := certs.OpenAuthority(ca)
@@ -53,6 +58,7 @@ func OwnCertificates(dir string, now time.Time) (node, gateway *certs.Loaded, er
 			return node, gateway, nil
 		}
 	}
+
 	if first {
 		a, err = newOwnAuthority(dir, ca, now, err)
 	}
@@ -62,6 +68,7 @@ func OwnCertificates(dir string, now time.Time) (node, gateway *certs.Loaded, er
 	if node, err = ownCertificate(a, filepath.Join(dir, "node"), certs.Node, LocalNode, now); err != nil {
 		return nil, nil, err
 	}
+
 	gateway, err = ownCertificate(a, filepath.Join(dir, "gateway"), certs.Gateway, LocalGateway, now)
 	if err != nil || !first {
 		return node, gateway, err
@@ -84,8 +91,9 @@ func OwnDirs(dir string) certs.Own {
 	return certs.Own{Authority: filepath.Join(dir, "ca"), Identities: []string{filepath.Join(dir, "node"), filepath.Join(dir, "gateway")}}
 }
 
-// newOwnAuthority creates the authority in ca, where files are missing. If nothing has been issued yet, a first start was
-// interrupted, and its leftovers are removed. Otherwise an incomplete authority is left untouched.
+// newOwnAuthority creates the authority in ca, where files are missing. If nothing has been issued
+// yet, a first start was interrupted, and its leftovers are removed. Otherwise an incomplete
+// authority is left untouched.
 func newOwnAuthority(dir, ca string, now time.Time, missing error) (*certs.Authority, error) {
 	if issued, err := Exists(filepath.Join(dir, "node")); err != nil {
 		return nil, err
@@ -94,6 +102,7 @@ func newOwnAuthority(dir, ca string, now time.Time, missing error) (*certs.Autho
 			return nil, err
 		}
 	}
+
 	a, err := certs.NewAuthority(ca, now)
 	if errors.Is(err, os.ErrExist) {
 		return nil, fmt.Errorf("%w; the stored data is not affected. Restore the file from a backup of the configuration", missing)
@@ -104,18 +113,20 @@ func newOwnAuthority(dir, ca string, now time.Time, missing error) (*certs.Autho
 // renewBefore is how long before its expiry a certificate of the local authority is renewed.
 const renewBefore = 60 * 24 * time.Hour
 
-// ownCertificate loads a certificate of the local authority. It renews one that expires soon, and issues one that is missing or
-// incomplete.
+// ownCertificate loads a certificate of the local authority. It renews one that expires soon, and
+// issues one that is missing or incomplete.
 func ownCertificate(a *certs.Authority, dir string, role certs.Role, name string, now time.Time) (*certs.Loaded, error) {
 	l, err := certs.Load(dir, now.Add(renewBefore))
 	if err == nil {
 		return l, nil
 	}
+
 	if _, err := a.RenewIn(dir, now); err == nil { // renewal keeps the key, by which the cluster identifies the owner
 		if l, err := certs.Load(dir, now); err == nil {
 			return l, nil
 		}
 	}
+
 	if err := os.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("own certificates: %w", err)
 	}
@@ -145,7 +156,8 @@ func CertsDir(cfg config.Config) string {
 	return filepath.Join(cfg.Data, "certs")
 }
 
-// GatewayCertsDir is CertsDir for weir gateway. In the data directory of weir up, a gateway keeps the certificate that it had there.
+// GatewayCertsDir is CertsDir for weir gateway. In the data directory of weir up, a gateway keeps
+// the certificate that it had there.
 func GatewayCertsDir(cfg config.Config) string {
 	dir := CertsDir(cfg)
 	if HasOwnCertificates(dir) {
@@ -161,13 +173,14 @@ func HasOwnCertificates(dir string) bool {
 	return own && !joined
 }
 
-// CheckDisk validates a standby disk and normalizes its path, so that two disks cannot claim one file under different names. Paths
-// become absolute and clean, and symbolic links to files on this machine are resolved. Devices keep names such as /dev/disk/by-id/X,
-// which survive a reboot.
+// CheckDisk validates a standby disk and normalizes its path, so that two disks cannot claim one
+// file under different names. Paths become absolute and clean, and symbolic links to files on this
+// machine are resolved. Devices keep names such as /dev/disk/by-id/X, which survive a reboot.
 func CheckDisk(d *config.Disk, here bool) error {
 	if d.Policy == "" {
 		d.Policy = config.DiskPolicies[0]
 	}
+
 	switch {
 	case !slices.Contains(config.DiskKinds, d.Kind):
 		return fmt.Errorf("kind %q must be one of %s", d.Kind, strings.Join(config.DiskKinds, ", "))
@@ -181,10 +194,12 @@ func CheckDisk(d *config.Disk, here bool) error {
 	case !here && !filepath.IsAbs(d.Place):
 		return fmt.Errorf("the path %q on another computer must be absolute", d.Place)
 	}
+
 	abs, err := filepath.Abs(d.Place)
 	if here && d.Kind == "raw" {
 		abs = ResolveLinks(abs)
 	}
+
 	d.Place = abs
 	return err
 }
@@ -195,6 +210,7 @@ func (s *Process) CheckOutsideData(d config.Disk) error {
 	if err != nil {
 		return fmt.Errorf("place of a disk: %w", err)
 	}
+
 	data, err := filepath.Abs(s.Config.Data)
 	if err != nil {
 		return fmt.Errorf("data directory: %w", err)
@@ -225,10 +241,12 @@ func (s *Process) CheckImage(path string) error {
 	if !filepath.IsAbs(path) {
 		return fmt.Errorf("%w: image %q: the path must be absolute", api.ErrInvalid, path)
 	}
+
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return fmt.Errorf("%w: image: %w", api.ErrInvalid, err)
 	}
+
 	data, err := filepath.EvalSymlinks(s.Config.Data)
 	if err != nil {
 		return err
@@ -244,13 +262,14 @@ const ownerOnlyMask = 0o077
 // startMask is the umask that KeepFilesPrivate has replaced.
 var startMask = ownerOnlyMask
 
-// KeepFilesPrivate restricts all files and directories that the process creates from now on to their owner, including those of
-// libraries that rely on the umask. A daemon calls it once, before anything else.
+// KeepFilesPrivate restricts all files and directories that the process creates from now on to
+// their owner, including those of libraries that rely on the umask. A daemon calls it once, before
+// anything else.
 func KeepFilesPrivate() { startMask = syscall.Umask(ownerOnlyMask) }
 
-// HookCommand returns a command that runs a hook with the daemon's original umask, because the hook's files may be meant for another
-// user, such as a hypervisor. Setting the umask of one child takes a shell; without one, the hook inherits the daemon's current
-// umask.
+// HookCommand returns a command that runs a hook with the daemon's original umask, because the
+// hook's files may be meant for another user, such as a hypervisor. Setting the umask of one child
+// takes a shell; without one, the hook inherits the daemon's current umask.
 func HookCommand(ctx context.Context, path string) *exec.Cmd {
 	const shell = "/bin/sh"
 	_, noShell := exec.LookPath(shell)

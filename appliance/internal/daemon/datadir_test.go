@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestAuthorityInPart checks that the next start completes a CA whose creation was interrupted. If a file of the CA is lost later,
-// the start fails and leaves the other file unchanged.
+// TestAuthorityInPart checks that the next start completes a CA whose creation was interrupted. If
+// a file of the CA is lost later, the start fails and leaves the other file unchanged.
 func TestAuthorityInPart(t *testing.T) {
 	dir := t.TempDir()
 	key, cert := filepath.Join(dir, "ca", "ca.key"), filepath.Join(dir, "ca", "ca.crt")
@@ -22,6 +22,7 @@ func TestAuthorityInPart(t *testing.T) {
 	if _, _, err := OwnCertificates(dir, time.Now()); err != nil {
 		t.Fatalf("after a first start that was cut off: %v", err)
 	}
+
 	before, err := os.ReadFile(key)
 	if err != nil {
 		t.Fatal(err)
@@ -37,8 +38,8 @@ func TestAuthorityInPart(t *testing.T) {
 	}
 }
 
-// TestFirstStartUnderAWrongClock checks that the certificates need no restart when the clock is corrected. An expired certificate
-// is renewed while the daemon runs.
+// TestFirstStartUnderAWrongClock checks that the certificates need no restart when the clock is
+// corrected. An expired certificate is renewed while the daemon runs.
 func TestFirstStartUnderAWrongClock(t *testing.T) {
 	right := time.Date(2027, time.March, 1, 0, 0, 0, 0, time.UTC)
 	for _, hours := range []time.Duration{2, 9600, -140000} {

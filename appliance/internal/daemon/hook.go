@@ -11,8 +11,8 @@ import (
 // hookGrace is how long to wait for the output of a killed hook to close.
 const hookGrace = 5 * time.Second
 
-// KillWithChildren gives a hook its own process group. Its children are then killed with it when its context ends, and Ctrl-C at the
-// daemon's terminal does not interrupt it.
+// KillWithChildren gives a hook its own process group. Its children are then killed with it when
+// its context ends, and Ctrl-C at the daemon's terminal does not interrupt it.
 func KillWithChildren(c *exec.Cmd) {
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	c.Cancel = func() error {

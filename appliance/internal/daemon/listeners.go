@@ -20,7 +20,9 @@ func (s *Process) TakeSockets() error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
+
 	s.sockets = sockets
+
 	if len(sockets) > 0 {
 		s.Closers.Add("sockets of the service manager", func() error {
 			var errs []error
@@ -30,6 +32,7 @@ func (s *Process) TakeSockets() error {
 			return errors.Join(errs...)
 		})
 	}
+
 	return nil
 }
 
@@ -40,16 +43,18 @@ func (s *Process) Inherited(name string) []net.Listener {
 	return list
 }
 
-// Listeners returns the sockets of a frontend: those from the service manager, or else new ones at the configured addresses. title
-// names the frontend in errors.
+// Listeners returns the sockets of a frontend: those from the service manager, or else new ones at
+// the configured addresses. title names the frontend in errors.
 func (s *Process) Listeners(name, title, addresses string) ([]net.Listener, error) {
 	if list := s.Inherited(name); len(list) > 0 {
 		return list, nil
 	}
+
 	places, err := config.ParseListeners(addresses)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", api.ErrInvalid, title, err)
 	}
+
 	var list []net.Listener
 	for _, p := range places {
 		l, err := s.listenAt(title, p)
@@ -58,6 +63,7 @@ func (s *Process) Listeners(name, title, addresses string) ([]net.Listener, erro
 		}
 		list = append(list, l)
 	}
+
 	return list, nil
 }
 
@@ -80,13 +86,14 @@ func (s *Process) listenAt(title string, p config.Listener) (net.Listener, error
 	return Listen(title, p.Address)
 }
 
-// Listen opens a TCP port; name identifies its service in errors. 0.0.0.0 means IPv4 only, because an administrator who filters only
-// IPv4 does not expect an open IPv6 port.
+// Listen opens a TCP port; name identifies its service in errors. 0.0.0.0 means IPv4 only, because
+// an administrator who filters only IPv4 does not expect an open IPv6 port.
 func Listen(name, addr string) (net.Listener, error) {
 	network := "tcp"
 	if a, err := netip.ParseAddrPort(addr); err == nil && a.Addr().Is4() {
 		network = "tcp4"
 	}
+
 	l, err := net.Listen(network, addr)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, inUse(name, err)
@@ -102,12 +109,14 @@ func inUse(name string, err error) error {
 		"stop the program that listens there, or give another address; port 0 picks a free port")
 }
 
-// listenUnix opens a socket that only its owner and group can reach. It replaces a stale socket that a killed process left.
+// listenUnix opens a socket that only its owner and group can reach. It replaces a stale socket
+// that a killed process left.
 func listenUnix(name, path string) (net.Listener, error) {
 	if info, err := os.Lstat(path); err == nil {
 		if info.Mode().Type() != os.ModeSocket {
 			return nil, inUse(name, fmt.Errorf("%s exists, and is not a socket", path))
 		}
+
 		conn, err := net.Dial("unix", path)
 		if err == nil {
 			return nil, errors.Join(inUse(name, fmt.Errorf("%s: %w", path, syscall.EADDRINUSE)), conn.Close())
@@ -119,6 +128,7 @@ func listenUnix(name, path string) (net.Listener, error) {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 	}
+
 	l, err := selinux.Listen(path)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)

@@ -8,13 +8,15 @@ import (
 // PairDir is the subdirectory of the data directory that holds this machine's own state in a pair.
 const PairDir = "pair"
 
-// SavedBlocksDir is the subdirectory in which a failback saves blocks if the host has no directory for images.
+// SavedBlocksDir is the subdirectory in which a failback saves blocks if the host has no directory
+// for images.
 const SavedBlocksDir = "saved-blocks"
 
 // SeedsDir is the subdirectory that describes the disk images that were carried to this machine.
 const SeedsDir = "seeds"
 
-// localFiles are the patterns, as in path.Match, of the names in the data directory that belong to one machine.
+// localFiles are the patterns, as in path.Match, of the names in the data directory that belong to
+// one machine.
 var localFiles = []string{
 	"lock",
 	"run",        // the addresses and the token of the running process, and its spare
@@ -32,7 +34,8 @@ var localFiles = []string{
 	"vms/*/host", // tells the machines of a pair apart
 }
 
-// IsLocal reports whether a pair leaves a file or directory out of its mirror. name is clean and relative to the data directory.
+// IsLocal reports whether a pair leaves a file or directory out of its mirror. name is clean and
+// relative to the data directory.
 func IsLocal(name string) bool {
 	parts := strings.Split(name, "/")
 	for _, pattern := range localFiles {

@@ -17,8 +17,9 @@ const (
 	nodeMemoryMin    = 256 << 20
 )
 
-// Memory is the memory setting divided into budgets, in bytes. The budgets add up to three quarters of the total. The rest covers
-// uncollected garbage, the overhead of each group and connection, and the program itself.
+// Memory is the memory setting divided into budgets, in bytes. The budgets add up to three quarters
+// of the total. The rest covers uncollected garbage, the overhead of each group and connection, and
+// the program itself.
 type Memory struct {
 	Total int64
 
@@ -28,14 +29,20 @@ type Memory struct {
 	Imports int64
 }
 
-// divideMemory computes the budgets. The default total is a quarter of the machine's memory, because hosts read through the page
-// cache, which needs the rest.
+// divideMemory computes the budgets. The default total is a quarter of the machine's memory,
+// because hosts read through the page cache, which needs the rest.
 func divideMemory(role api.Role, cfg config.Config, machine int64) (Memory, error) {
-	least := map[api.Role]int64{api.RoleGateway: gatewayMemoryMin, api.RoleProvider: nodeMemoryMin, api.RoleAll: gatewayMemoryMin + nodeMemoryMin}[role]
+	least := map[api.Role]int64{
+		api.RoleGateway:  gatewayMemoryMin,
+		api.RoleProvider: nodeMemoryMin,
+		api.RoleAll:      gatewayMemoryMin + nodeMemoryMin,
+	}[role]
+
 	m := Memory{Total: cmp.Or(int64(cfg.Memory), max(machine/4, least+3*int64(min(cfg.IndexBytes, 1<<40))))}
 	if m.Total < least {
 		return m, cfg.At("memory", fmt.Errorf("%w: memory is %v, and the %s needs at least %v", api.ErrInvalid, cfg.Memory, role.Words(), config.Size(least)))
 	}
+
 	gateway := m.Total
 	switch role {
 	case api.RoleProvider:
@@ -44,6 +51,7 @@ func divideMemory(role api.Role, cfg config.Config, machine int64) (Memory, erro
 	case api.RoleAll:
 		gateway, m.Node = m.Total/3*2, m.Total/4
 	}
+
 	m.Packaging, m.WritePath, m.NBD, m.ISCSI = gateway/2, gateway/8, gateway/16, gateway/32 // the iSCSI target may use twice its budget
 	m.Imports = gateway/8 + 16<<20                                                          // in the smallest gateway, enough for xz -9
 	return m, nil
@@ -60,8 +68,8 @@ func (m Memory) LimitRuntime() {
 	}
 }
 
-// runtimeBytes returns the Go runtime's share of the total. In a build with cgo, the default of go build, a node's index allocates
-// its cache and memtables from the C library.
+// runtimeBytes returns the Go runtime's share of the total. In a build with cgo, the default of go
+// build, a node's index allocates its cache and memtables from the C library.
 func (m Memory) runtimeBytes(cgo bool) int64 {
 	if cgo {
 		return m.Total - programBytes - min(m.Node/4, 128<<20)

@@ -31,8 +31,8 @@ func TestMemoryIsDivided(t *testing.T) {
 	}
 }
 
-// The runtime's limit excludes the memory that a node's index allocates from the C library: at 256M, a cache of 13 MiB and four
-// memtables of half that size.
+// The runtime's limit excludes the memory that a node's index allocates from the C library: at
+// 256M, a cache of 13 MiB and four memtables of half that size.
 func TestRuntimeLeavesRoomForCgo(t *testing.T) {
 	for role, want := range map[api.Role]int64{api.RoleGateway: 0, api.RoleProvider: 40 << 20} {
 		m, err := divideMemory(role, config.Config{}, 1<<30)

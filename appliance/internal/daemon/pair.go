@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// pairing keeps a gateway from becoming one of a pair while a request creates something that cannot be mirrored.
+// pairing keeps a gateway from becoming one of a pair while a request creates something that cannot
+// be mirrored.
 type pairing struct {
 	inPair   atomic.Bool
 	requests sync.RWMutex // read-locked by such requests
@@ -20,7 +21,8 @@ func (s *Process) InPair() bool { return s.pairing.inPair.Load() }
 // SetInPair sets the result of InPair without any check.
 func (s *Process) SetInPair(in bool) { s.pairing.inPair.Store(in) }
 
-// EnterPair makes the gateway one of a pair unless check returns an error. No request that BeginUnmirrored admits overlaps it.
+// EnterPair makes the gateway one of a pair unless check returns an error. No request that
+// BeginUnmirrored admits overlaps it.
 func (s *Process) EnterPair(check func() error) error {
 	if !s.pairing.requests.TryLock() {
 		return api.Advise(fmt.Errorf("%w: another request is changing the gateway's volumes", api.ErrConflict), "try again when it has ended")
@@ -50,8 +52,9 @@ var (
 		"create the clone without --place, or at a provider node"}
 )
 
-// BeginUnmirrored admits a request that uses a feature, or refuses it in a pair. It admits every request for which used is false.
-// Unless there is an error, the caller must call end when the request's result is visible.
+// BeginUnmirrored admits a request that uses a feature, or refuses it in a pair. It admits every
+// request for which used is false. Unless there is an error, the caller must call end when the
+// request's result is visible.
 func (s *Process) BeginUnmirrored(feature Unmirrored, used bool) (end func(), err error) {
 	if !used {
 		return func() {}, nil

@@ -23,9 +23,10 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Process holds what every component may know about the running role: its configuration, its phase, and the event journal. The phase
-// only advances: starting, ok, stopping. Fields that are set during the start, here and in other components, may be read by API
-// calls only after CheckStarted has succeeded.
+// Process holds what every component may know about the running role: its configuration, its phase,
+// and the event journal. The phase only advances: starting, ok, stopping. Fields that are set
+// during the start, here and in other components, may be read by API calls only after CheckStarted
+// has succeeded.
 type Process struct {
 	Role     api.Role
 	CertName string // the name by which the cluster knows this gateway or node
@@ -38,7 +39,8 @@ type Process struct {
 	Journal  *admin.Journal
 	Started  time.Time
 	Clock    *wallclock.Clock
-	// Ballot returns the ballot that this gateway holds as the primary of a pair, or zero. It may be nil. Set it before any group opens.
+	// Ballot returns the ballot that this gateway holds as the primary of a pair, or zero. It may
+	// be nil. Set it before any group opens.
 	Ballot  func() vote.Ballot
 	failed  chan error // receives the error of an essential component that has ended
 	pairing pairing
@@ -62,13 +64,26 @@ type Process struct {
 	}
 }
 
-// NewProcess returns the state of a role that is starting. It divides the configured memory among the components.
+// NewProcess returns the state of a role that is starting. It divides the configured memory among
+// the components.
 func NewProcess(role api.Role, cfg config.Config, log *slog.Logger, clock *wallclock.Clock, journal *admin.Journal) (*Process, error) {
 	budget, err := divideMemory(role, cfg, codec.MachineBytes())
 	if err != nil {
 		return nil, err
 	}
-	p := &Process{Role: role, Config: cfg, Memory: budget, Disk: fair.NewDisk(), Log: log, Clock: clock, Journal: journal, Started: time.Now(), failed: make(chan error, 4)}
+
+	p := &Process{
+		Role:    role,
+		Config:  cfg,
+		Memory:  budget,
+		Disk:    fair.NewDisk(),
+		Log:     log,
+		Clock:   clock,
+		Journal: journal,
+		Started: time.Now(),
+		failed:  make(chan error, 4),
+	}
+
 	p.mu.phase = api.HealthStarting
 	return p, nil
 }
@@ -76,7 +91,8 @@ func NewProcess(role api.Role, cfg config.Config, log *slog.Logger, clock *wallc
 // Failures delivers the errors that were passed to Fail.
 func (s *Process) Failures() <-chan error { return s.failed }
 
-// HeldBallot returns Ballot in the form that a request for a session carries. It is nil for a single gateway.
+// HeldBallot returns Ballot in the form that a request for a session carries. It is nil for a
+// single gateway.
 func (s *Process) HeldBallot() *rpc.Ballot {
 	if s.Ballot == nil {
 		return nil
@@ -88,7 +104,8 @@ func (s *Process) HeldBallot() *rpc.Ballot {
 // HasGateway reports whether the role serves volumes.
 func (s *Process) HasGateway() bool { return s.Role != api.RoleProvider }
 
-// CheckStarted returns api.ErrUnavailable while the system is starting, and on the secondary of a pair.
+// CheckStarted returns api.ErrUnavailable while the system is starting, and on the secondary of a
+// pair.
 func (s *Process) CheckStarted() error {
 	if s.Secondary != nil {
 		return s.Secondary
@@ -174,7 +191,8 @@ func (s *Process) Fail(err error) {
 // StartPoll is the interval between checks of whether the start has finished.
 const StartPoll = 20 * time.Millisecond
 
-// parallelMax is how many calls InParallel runs at a time. Its users, such as opening groups, mostly wait for the disk.
+// parallelMax is how many calls InParallel runs at a time. Its users, such as opening groups,
+// mostly wait for the disk.
 const parallelMax = 16
 
 // InParallel calls f for 0 to n-1, a limited number at a time, and waits for all calls.
@@ -194,8 +212,8 @@ func InParallel(n int, f func(i int)) {
 // ErrRestart is passed to Fail to have the role restarted at the same addresses.
 var ErrRestart = errors.New("the role is restarting")
 
-// DisplayName returns the name that users see. In role all it may differ from the certificate name, by which the cluster knows the
-// process.
+// DisplayName returns the name that users see. In role all it may differ from the certificate name,
+// by which the cluster knows the process.
 func (s *Process) DisplayName() string { return cmp.Or(s.Config.Name, s.CertName) }
 
 // ProgressInterval is the interval between two progress reports.

@@ -10,8 +10,9 @@ import (
 // localStoreReserve is enough for the Raft log, the index and compaction.
 const localStoreReserve = 128 << 20
 
-// PackReserve returns the free space at which the process's node refuses new packs. That is the file system's reserve, unless the
-// process also has the volumes: their discards free space only once they are replicated, so that store must outlast the hosts' writes.
+// PackReserve returns the free space at which the process's node refuses new packs. That is the
+// file system's reserve, unless the process also has the volumes: their discards free space only
+// once they are replicated, so that store must outlast the hosts' writes.
 func (p *Process) PackReserve() int64 {
 	space := reserve.Measure(p.Config.Data)
 	switch {
@@ -26,7 +27,8 @@ func (p *Process) PackReserve() int64 {
 // groupStartBytes covers the first files of a group's write log.
 const groupStartBytes = 8 << 20
 
-// CheckSpaceForGroup returns an error if the gateway could not open another group. It must pass before a group is taken from its gateway.
+// CheckSpaceForGroup returns an error if the gateway could not open another group. It must pass
+// before a group is taken from its gateway.
 func (p *Process) CheckSpaceForGroup() error {
 	space := reserve.Measure(p.Config.Data)
 	if space.Size == 0 || space.Free >= groupStartBytes {

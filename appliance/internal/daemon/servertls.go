@@ -17,7 +17,8 @@ import (
 	"github.com/weirstor/weir/target/textfile"
 )
 
-// ServerTLS holds the certificates of the NBD server or the admin port. Changed files are reloaded when the next client connects.
+// ServerTLS holds the certificates of the NBD server or the admin port. Changed files are reloaded
+// when the next client connects.
 type ServerTLS struct {
 	Service            string // names the server in errors
 	Cert, Key, Clients string // paths; clients may be empty
@@ -62,16 +63,19 @@ func (d *ServerTLS) PEM() []byte {
 func (d *ServerTLS) Current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	now := d.stat()
 	if now == d.mu.stamps {
 		return d.mu.config, nil
 	}
+
 	d.mu.stamps = now
 	next, chain, err := d.load()
 	if err != nil {
 		d.Failed(err) // once for each change
 		return d.mu.config, nil
 	}
+
 	d.mu.config, d.mu.chain = next, chain
 	if d.Changed != nil {
 		d.Changed(chain)
@@ -102,14 +106,17 @@ func (d *ServerTLS) load() (*tls.Config, []byte, error) {
 	if err = errors.Join(err1, err2, err); err != nil {
 		return nil, nil, fmt.Errorf("%w: certificate of the %s: %w", api.ErrInvalid, d.Service, err)
 	}
+
 	out := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}}
 	if d.Clients == "" {
 		return out, chain, nil
 	}
+
 	b, err := textfile.Read(d.Clients)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: authorities of NBD clients: %w", api.ErrInvalid, err)
 	}
+
 	out.ClientCAs, out.ClientAuth = x509.NewCertPool(), tls.RequireAndVerifyClientCert
 	if !out.ClientCAs.AppendCertsFromPEM(b) {
 		return nil, nil, fmt.Errorf("%w: authorities of NBD clients: no certificate in %s", api.ErrInvalid, d.Clients)
@@ -122,7 +129,8 @@ func (s *Process) VerifiesTLSClients() bool {
 	return s.Config.NBDTLSClients != "" && s.Config.NBDTLS != config.Off
 }
 
-// HostNames returns the host names, besides IP addresses, under which the admin port accepts requests.
+// HostNames returns the host names, besides IP addresses, under which the admin port accepts
+// requests.
 func (s *Process) HostNames() []string {
 	if h, err := os.Hostname(); err == nil {
 		return append([]string{strings.ToLower(h)}, s.Config.Hosts...)
@@ -139,14 +147,17 @@ func (s *Process) WebNames(a net.Addr) []string {
 	if t, ok := a.(*net.TCPAddr); ok && !t.IP.IsUnspecified() {
 		return append(names, t.IP.String())
 	}
+
 	all, err := net.InterfaceAddrs()
 	if err != nil {
 		return names
 	}
+
 	for _, x := range all {
 		if n, ok := x.(*net.IPNet); ok {
 			names = append(names, n.IP.String())
 		}
 	}
+
 	return names
 }

@@ -25,8 +25,9 @@ func listenUnassigned(name string, at netip.AddrPort) (net.Listener, error) {
 	return l, nil
 }
 
-// ListenAlsoAt makes a server that listens on list reachable at the service address of a pair, on the port of its first listener. It
-// returns the server's address there, and a new listener unless one in list covers that address. name identifies the server in errors.
+// ListenAlsoAt makes a server that listens on list reachable at the service address of a pair, on
+// the port of its first listener. It returns the server's address there, and a new listener unless
+// one in list covers that address. name identifies the server in errors.
 func ListenAlsoAt(name string, list []net.Listener, service netip.Addr) (at netip.AddrPort, extra net.Listener, err error) {
 	for _, l := range list {
 		tcp, ok := l.Addr().(*net.TCPAddr)
@@ -41,6 +42,7 @@ func ListenAlsoAt(name string, list []net.Listener, service netip.Addr) (at neti
 			at = netip.AddrPortFrom(service, port)
 		}
 	}
+
 	if at.IsValid() {
 		extra, err = listenUnassigned(name, at)
 	}

@@ -16,6 +16,7 @@ func TestLagAtAProvider(t *testing.T) {
 	said := func(state string, age, lag int64) *rpc.Contact {
 		return &rpc.Contact{State: state, AgeMs: proto.Int64(1000 * age), LagMs: proto.Int64(1000 * lag)}
 	}
+
 	for _, tc := range []struct {
 		contact *rpc.Contact
 		lag     float64
@@ -33,7 +34,11 @@ func TestLagAtAProvider(t *testing.T) {
 		{nil, 300, true, "it is not known whether gateway gw is running;"},                        // an older node
 	} {
 		var g api.Group
-		describeContact(&g, &rpc.GroupStatus{GatewayName: "gw", Contact: tc.contact, HeadTime: now.Add(-5 * time.Minute).UnixNano()}, now)
+		describeContact(&g, &rpc.GroupStatus{
+			GatewayName: "gw",
+			Contact:     tc.contact,
+			HeadTime:    now.Add(-5 * time.Minute).UnixNano(),
+		}, now)
 		if text := g.ContactText(); g.LagSeconds != tc.lag || g.LagUnknown != tc.unknown || !strings.HasPrefix(text, tc.text) || !strings.HasSuffix(text, " (5m0s ago)") {
 			t.Errorf("%v: lag %v, unknown %v, %q; want %v, %v, %q", tc.contact, g.LagSeconds, g.LagUnknown, text, tc.lag, tc.unknown, tc.text)
 		}

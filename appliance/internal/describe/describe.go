@@ -23,15 +23,31 @@ import (
 
 // Cluster converts the cluster's status: its nodes, leader and faults.
 func Cluster(st *rpc.StatusReply) api.Cluster {
-	c := api.Cluster{ID: UUID(st.GetCluster()), Leader: st.GetLeader(), Applied: st.GetAppliedIndex(), Faults: nodehealth.Faults(st)}
+	c := api.Cluster{
+		ID:      UUID(st.GetCluster()),
+		Leader:  st.GetLeader(),
+		Applied: st.GetAppliedIndex(),
+		Faults:  nodehealth.Faults(st),
+	}
+
 	c.MinimumRetention.Days = st.GetMinimumDays()
+
 	for _, n := range st.GetNodes() {
 		c.Nodes = append(c.Nodes, api.Node{
-			Name: n.GetName(), ID: n.GetId(), Address: n.GetAddress(), Voter: n.GetVoter(), Leader: n.GetLeader(),
-			Reachable: n.GetReachable(), Packs: n.GetPacks(), PackBytes: n.GetPackBytes(), Error: plainError(n.GetError()),
-			DiskBytes: n.GetDiskBytes(), FreeBytes: n.GetFreeBytes(),
+			Name:      n.GetName(),
+			ID:        n.GetId(),
+			Address:   n.GetAddress(),
+			Voter:     n.GetVoter(),
+			Leader:    n.GetLeader(),
+			Reachable: n.GetReachable(),
+			Packs:     n.GetPacks(),
+			PackBytes: n.GetPackBytes(),
+			Error:     plainError(n.GetError()),
+			DiskBytes: n.GetDiskBytes(),
+			FreeBytes: n.GetFreeBytes(),
 		})
 	}
+
 	return c
 }
 
@@ -52,7 +68,8 @@ func UUID(b []byte) string {
 	return u.String()
 }
 
-// RPCPoint converts a point of an rpc message. It returns the zero point if the message is malformed.
+// RPCPoint converts a point of an rpc message. It returns the zero point if the message is
+// malformed.
 func RPCPoint(m *rpc.Point) api.Point {
 	p, err := rpc.ToPoint(m)
 	if err != nil {
@@ -71,18 +88,26 @@ func Point(p ident.Point) api.Point {
 
 // DiskReport converts the result of verifying the disk d.
 func DiskReport(d api.Disk, r *rpc.VerifyDiskReply) api.DiskReport {
-	out := api.DiskReport{Disk: d, Point: RPCPoint(r.GetPoint()), Checked: int64(r.GetBlocks()) * 4096,
-		Differ: extentRanges(r.GetDifferences()), Want: fmt.Sprintf("%x", r.GetStateHashWant()), Got: fmt.Sprintf("%x", r.GetStateHashGot())}
+	out := api.DiskReport{
+		Disk:    d,
+		Point:   RPCPoint(r.GetPoint()),
+		Checked: int64(r.GetBlocks()) * 4096,
+		Differ:  extentRanges(r.GetDifferences()),
+		Want:    fmt.Sprintf("%x", r.GetStateHashWant()),
+		Got:     fmt.Sprintf("%x", r.GetStateHashGot()),
+	}
 	out.Equal = len(out.Differ) == 0 && out.Want == out.Got
 	return out
 }
 
-// Disks converts disk statuses. A disk is marked as behind if it is not at its group's newest point.
+// Disks converts disk statuses. A disk is marked as behind if it is not at its group's newest
+// point.
 func Disks(disks []*rpc.DiskStatus, st *rpc.StatusReply) []api.Disk {
 	heads := make(map[string]api.Point)
 	for _, g := range st.GetGroups() {
 		heads[string(g.GetGroup())] = RPCPoint(g.GetHead())
 	}
+
 	out := make([]api.Disk, 0, len(disks))
 	for _, d := range disks {
 		disk := Disk(d)
@@ -90,6 +115,7 @@ func Disks(disks []*rpc.DiskStatus, st *rpc.StatusReply) []api.Disk {
 		disk.Behind = head != api.Point{} && head != disk.Point
 		out = append(out, disk)
 	}
+
 	return out
 }
 
@@ -97,14 +123,27 @@ func Disks(disks []*rpc.DiskStatus, st *rpc.StatusReply) []api.Disk {
 func Disk(d *rpc.DiskStatus) api.Disk {
 	spec := d.GetDisk()
 	out := api.Disk{
-		ID: UUID(spec.GetId()), Volume: spec.GetVolumeName(), VolumeID: UUID(spec.GetVolume()), Kind: spec.GetKind(),
-		GroupID: UUID(spec.GetGroup()), Place: spec.GetPlace(), Node: spec.GetNode(), Policy: spec.GetPolicy(),
-		State: d.GetState(), Point: RPCPoint(d.GetPoint()), Error: d.GetError(), Applied: d.GetAppliedBytes(),
-		Change: d.GetChangeBytes(), Changed: d.GetChangedBytes(), Took: float64(d.GetLastChangeMs()) / 1000,
+		ID:       UUID(spec.GetId()),
+		Volume:   spec.GetVolumeName(),
+		VolumeID: UUID(spec.GetVolume()),
+		Kind:     spec.GetKind(),
+		GroupID:  UUID(spec.GetGroup()),
+		Place:    spec.GetPlace(),
+		Node:     spec.GetNode(),
+		Policy:   spec.GetPolicy(),
+		State:    d.GetState(),
+		Point:    RPCPoint(d.GetPoint()),
+		Error:    d.GetError(),
+		Applied:  d.GetAppliedBytes(),
+		Change:   d.GetChangeBytes(),
+		Changed:  d.GetChangedBytes(),
+		Took:     float64(d.GetLastChangeMs()) / 1000,
 	}
+
 	if at := d.GetComparedTime(); at != 0 {
 		out.Compared = time.Unix(0, at)
 	}
+
 	out.Conflict, out.Lost = extentRanges(d.GetConflicts()), extentRanges(d.GetLost())
 	if out.Error == "" {
 		out.Error = out.LostText()
@@ -131,8 +170,8 @@ func FailedOver(g *rpc.GroupStatus) bool {
 	return err == nil && bytes.Equal(g.GetGateway(), holder[:])
 }
 
-// DescribeRelocation returns what a provider knows about a group that was cut over or failed over. It returns nil while a gateway holds the
-// group.
+// DescribeRelocation returns what a provider knows about a group that was cut over or failed over.
+// It returns nil while a gateway holds the group.
 func DescribeRelocation(g *rpc.GroupStatus) *api.Elsewhere {
 	if !HasLeft(g) {
 		return nil
@@ -158,17 +197,31 @@ func Kept(g *rpc.GroupStatus) *api.Kept {
 	if k == nil {
 		return nil
 	}
-	out := &api.Kept{LockDays: k.GetLockDays(), LockedPoints: k.GetLockedPoints(), GrowthBytes: int64(k.GetGrowth()), MinimumDays: k.GetMinimumDays()}
-	if r := k.GetRefused(); r != nil {
-		out.Refused = api.RefusedDeletion{Gateway: r.GetGateway(), Action: r.GetAction(), Time: time.Unix(0, r.GetTime())}
+
+	out := &api.Kept{
+		LockDays:     k.GetLockDays(),
+		LockedPoints: k.GetLockedPoints(),
+		GrowthBytes:  int64(k.GetGrowth()),
+		MinimumDays:  k.GetMinimumDays(),
 	}
+
+	if r := k.GetRefused(); r != nil {
+		out.Refused = api.RefusedDeletion{
+			Gateway: r.GetGateway(),
+			Action:  r.GetAction(),
+			Time:    time.Unix(0, r.GetTime()),
+		}
+	}
+
 	if k.GetOldest() != 0 {
 		out.Oldest = time.Unix(0, k.GetOldest())
 	}
+
 	out.JournalSince, out.JournalBytes = Time(k.GetJournalSince()), int64(k.GetJournalBytes())
 	if len(g.GetVolumes()) == 0 {
 		return out
 	}
+
 	command := "weir snapshot retention " + shell.Word(g.GetVolumes()[0].GetName())
 	switch {
 	case k.GetOldDefault():
@@ -177,48 +230,79 @@ func Kept(g *rpc.GroupStatus) *api.Kept {
 	case k.GetAdopted() && time.Since(out.Oldest) < 7*24*time.Hour:
 		out.Note = api.Step("since the upgrade a week of points is kept; to go back", fmt.Sprintf("%s --keep-last %d", command, raftstore.DefaultKeepLast))
 	}
+
 	return out
 }
 
 // Quota returns a group's quota and usage.
 func Quota(g *rpc.GroupStatus) *api.Quota {
-	q := &api.Quota{Group: g.GetName(), Bytes: int64(min(g.GetQuotaBytes(), math.MaxInt64)), Held: int64(min(g.GetHeldBytes(), math.MaxInt64))}
+	q := &api.Quota{
+		Group: g.GetName(),
+		Bytes: int64(min(g.GetQuotaBytes(), math.MaxInt64)),
+		Held:  int64(min(g.GetHeldBytes(), math.MaxInt64)),
+	}
 	q.Full = q.Bytes > 0 && q.Held >= q.Bytes
 	return q
 }
 
 // Snapshot converts a recovery point of the named group. head says that it is the group's newest.
 func Snapshot(group string, p *rpc.PointInfo, head bool) api.Snapshot {
-	out := api.Snapshot{Group: group, GroupID: UUID(p.GetPoint().GetGroup()), Name: p.GetName(), Point: RPCPoint(p.GetPoint()), Number: p.GetNumber(),
-		Verified: p.GetVerified(), Lost: p.GetLost(), Stalled: p.GetStalled(), Damaged: p.GetDamaged(), PackBytes: p.GetPackBytes(), KeptBy: "rule"}
+	out := api.Snapshot{
+		Group:     group,
+		GroupID:   UUID(p.GetPoint().GetGroup()),
+		Name:      p.GetName(),
+		Point:     RPCPoint(p.GetPoint()),
+		Number:    p.GetNumber(),
+		Verified:  p.GetVerified(),
+		Lost:      p.GetLost(),
+		Stalled:   p.GetStalled(),
+		Damaged:   p.GetDamaged(),
+		PackBytes: p.GetPackBytes(),
+		KeptBy:    "rule",
+	}
+
 	if p.GetTime() != 0 {
 		out.Time = time.Unix(0, p.GetTime())
 	}
 	if left := p.GetLockedSeconds(); left > 0 {
 		out.LockedUntil = time.Now().Add(time.Duration(left) * time.Second).Truncate(time.Minute)
 	}
+
 	switch {
 	case out.Name != "":
 		out.KeptBy = "name"
 	case head:
 		out.KeptBy = "head"
 	}
+
 	for _, v := range p.GetVolumes() {
-		out.Volumes = append(out.Volumes, api.SnapshotVolume{Name: v.GetName(), ID: UUID(v.GetVolume()), Size: v.GetSize(),
-			State: fmt.Sprintf("%x", v.GetStateHash())})
+		out.Volumes = append(out.Volumes, api.SnapshotVolume{
+			Name:  v.GetName(),
+			ID:    UUID(v.GetVolume()),
+			Size:  v.GetSize(),
+			State: fmt.Sprintf("%x", v.GetStateHash()),
+		})
 	}
+
 	return out
 }
 
-// Counts converts the per-class counts of a point. The provider does not store which encodings were used.
+// Counts converts the per-class counts of a point. The provider does not store which encodings were
+// used.
 func Counts(counts codec.ClassCounts) []api.ChunkCount {
 	var out []api.ChunkCount
 	for i, n := range counts {
 		if n.Chunks > 0 {
-			out = append(out, api.ChunkCount{Class: classify.Class(i).String(), Encoding: "all",
-				Chunks: n.Chunks, Bytes: n.HostBytes, WireBytes: n.WireBytes})
+			out = append(out, api.ChunkCount{
+				Class:     classify.Class(i).String(),
+				Encoding:  "all",
+				Chunks:    n.Chunks,
+				Bytes:     n.HostBytes,
+				WireBytes: n.WireBytes,
+			})
 		}
 	}
+
 	return out
 }
 
@@ -227,9 +311,15 @@ func ClassCounts(m *rpc.VolumeState) codec.ClassCounts {
 	var out codec.ClassCounts
 	for i, n := range m.GetClasses() {
 		if i < len(out) {
-			out[i] = codec.ClassCount{Chunks: n.GetChunks(), HostBytes: n.GetHostBytes(), WireBytes: n.GetWireBytes(), ShareBytes: n.GetShareBytes()}
+			out[i] = codec.ClassCount{
+				Chunks:     n.GetChunks(),
+				HostBytes:  n.GetHostBytes(),
+				WireBytes:  n.GetWireBytes(),
+				ShareBytes: n.GetShareBytes(),
+			}
 		}
 	}
+
 	return out
 }
 
@@ -238,30 +328,48 @@ func Volumes(st *rpc.StatusReply) (volumes []api.Volume) {
 	for _, g := range st.GetGroups() {
 		for _, v := range g.GetVolumes() {
 			volumes = append(volumes, api.Volume{
-				Name: v.GetName(), ID: UUID(v.GetVolume()), Group: g.GetName(), GroupID: UUID(g.GetGroup()), Size: v.GetSize(), BlockSize: int(v.GetBlockSize()),
-				State: fmt.Sprintf("%x", v.GetStateHash()), Chunks: Counts(ClassCounts(v)),
+				Name:      v.GetName(),
+				ID:        UUID(v.GetVolume()),
+				Group:     g.GetName(),
+				GroupID:   UUID(g.GetGroup()),
+				Size:      v.GetSize(),
+				BlockSize: int(v.GetBlockSize()),
+				State:     fmt.Sprintf("%x", v.GetStateHash()),
+				Chunks:    Counts(ClassCounts(v)),
 			})
 		}
 	}
+
 	return volumes
 }
 
 // Group returns a group as a provider knows it, without its Recovery.
 func Group(g *rpc.GroupStatus, now time.Time) api.Group {
-	out := api.Group{Name: g.GetName(), ID: UUID(g.GetGroup()), Replication: "on", Committed: RPCPoint(g.GetHead()),
-		Error: g.GetIngestError(), Quota: Quota(g), Kept: Kept(g)}
+	out := api.Group{
+		Name:        g.GetName(),
+		ID:          UUID(g.GetGroup()),
+		Replication: "on",
+		Committed:   RPCPoint(g.GetHead()),
+		Error:       g.GetIngestError(),
+		Quota:       Quota(g),
+		Kept:        Kept(g),
+	}
+
 	out.Timeline, out.Elsewhere = out.Committed.Timeline, DescribeRelocation(g)
 	NameMachine(&out, g.GetMachine())
 	describeContact(&out, g, now)
+
 	if g.GetContact().GetPolicy().GetMigrating() && out.Elsewhere == nil {
 		out.Migration = "following"
 	}
+
 	for _, v := range g.GetVolumes() {
 		out.Volumes = append(out.Volumes, v.GetName())
 		if Exempt(g, v) {
 			out.Standby.Except = append(out.Standby.Except, v.GetName())
 		}
 	}
+
 	out.Standby.Mode = api.StandbyAuto
 	if mode := g.GetContact().GetPolicy().GetStandby(); mode == api.StandbyRequired || mode == api.StandbyNone {
 		out.Standby.Mode = mode
@@ -269,11 +377,18 @@ func Group(g *rpc.GroupStatus, now time.Time) api.Group {
 	return out
 }
 
-// describeContact adds to a provider's view of a group when its gateway was last online, and the lag that follows from that.
+// describeContact adds to a provider's view of a group when its gateway was last online, and the
+// lag that follows from that.
 func describeContact(out *api.Group, g *rpc.GroupStatus, now time.Time) {
 	m := cmp.Or(g.GetContact(), &rpc.Contact{State: api.GatewayUnknown})
 	unheard := time.Duration(m.GetAgeMs()) * time.Millisecond
-	c := &api.GatewayContact{Name: g.GetGatewayName(), State: m.GetState(), UnheardSeconds: unheard.Seconds(), Retired: m.GetPolicy().GetRetired()}
+	c := &api.GatewayContact{
+		Name:           g.GetGatewayName(),
+		State:          m.GetState(),
+		UnheardSeconds: unheard.Seconds(),
+		Retired:        m.GetPolicy().GetRetired(),
+	}
+
 	out.Gateway = c
 	if Served(g) {
 		c.Home = HomeName(g)
@@ -281,18 +396,22 @@ func describeContact(out *api.Group, g *rpc.GroupStatus, now time.Time) {
 	if m.AgeMs != nil {
 		c.Heard = now.Add(-unheard)
 	}
+
 	if at := g.GetHeadTime(); at != 0 {
 		out.Committed.Time = time.Unix(0, at)
 		c.PointAgeSeconds = max(now.Sub(out.Committed.Time).Seconds(), 0)
 	}
+
 	lag := float64(m.GetLagMs()) / 1000
 	if lag == 0 && g.GetMachine().GetKind() != "" { // a machine writes whether or not its gateway knows of a round
 		lag = max(c.PointAgeSeconds-c.UnheardSeconds, 0.001)
 	}
+
 	lag = max(lag, StalledLag(g, now.Add(-unheard)).Seconds())
 	if m.LagMs != nil {
 		c.LagSeconds = &lag
 	}
+
 	switch {
 	case m.LagMs == nil || c.State == api.GatewayMoved:
 		out.LagUnknown, out.LagSeconds = true, c.PointAgeSeconds

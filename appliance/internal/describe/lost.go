@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// LostHealth returns degraded health for the first group whose newest recovery point has lost ranges.
+// LostHealth returns degraded health for the first group whose newest recovery point has lost
+// ranges.
 func LostHealth(groups []*rpc.GroupStatus) api.Health {
 	for _, g := range groups {
 		var ranges []string
@@ -19,11 +20,15 @@ func LostHealth(groups []*rpc.GroupStatus) api.Health {
 				}
 			}
 		}
+
 		if len(ranges) > 0 {
-			return api.Health{State: api.HealthDegraded,
+			return api.Health{
+				State:  api.HealthDegraded,
 				Reason: "the newest recovery point of group " + GroupName(g) + " has lost blocks: " + api.ShortList(ranges, NamesMax) + "; its other data can be read",
-				Action: api.Step("start any unreachable nodes; to repair the blocks that still have a good copy, and to list the others, run on the gateway", "weir scrub")}
+				Action: api.Step("start any unreachable nodes; to repair the blocks that still have a good copy, and to list the others, run on the gateway", "weir scrub"),
+			}
 		}
 	}
+
 	return api.Health{State: api.HealthOK}
 }

@@ -12,15 +12,17 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// FindMachine returns the group of the machine with the given name, or nil. If a gateway has replaced the machine's group, it returns
-// the one that has a protector, and otherwise the one with the newer point. The name of a VM counts only if no current machine has it,
-// because a gateway can give its VMs any name.
+// FindMachine returns the group of the machine with the given name, or nil. If a gateway has
+// replaced the machine's group, it returns the one that has a protector, and otherwise the one with
+// the newer point. The name of a VM counts only if no current machine has it, because a gateway can
+// give its VMs any name.
 func FindMachine(groups []*rpc.GroupStatus, name string) (found *rpc.GroupStatus) {
 	for _, g := range groups {
 		if name != "" && g.GetMachine().GetName() == name && (found == nil || Supersedes(g, found)) {
 			found = g
 		}
 	}
+
 	if found != nil && !Retired(found) {
 		return found
 	}
@@ -30,7 +32,8 @@ func FindMachine(groups []*rpc.GroupStatus, name string) (found *rpc.GroupStatus
 	return found
 }
 
-// findVM returns the group of the only machine whose VM has a name, or nil. It prefers machines that are not retired.
+// findVM returns the group of the only machine whose VM has a name, or nil. It prefers machines
+// that are not retired.
 func findVM(groups []*rpc.GroupStatus, name string) (found *rpc.GroupStatus) {
 	groups = slices.DeleteFunc(slices.Clone(groups), func(g *rpc.GroupStatus) bool { return name == "" || VMName(g.GetMachine()) != name })
 	for _, g := range groups {
@@ -38,16 +41,19 @@ func findVM(groups []*rpc.GroupStatus, name string) (found *rpc.GroupStatus) {
 			found = g
 		}
 	}
+
 	for _, g := range groups {
 		if Retired(g) == Retired(found) && g.GetMachine().GetName() != found.GetMachine().GetName() {
 			return nil
 		}
 	}
+
 	return found
 }
 
-// VMName returns the name of a machine's VM at its home, or "" if that is the machine's name or is not known. It also ignores a
-// name that could be mistaken for the UUID or the full name of another group.
+// VMName returns the name of a machine's VM at its home, or "" if that is the machine's name or is
+// not known. It also ignores a name that could be mistaken for the UUID or the full name of another
+// group.
 func VMName(m *rpc.MachineRecord) string {
 	name := m.GetHome().GetDomain()
 	if _, err := ident.ParseUUID(name); err != nil && name != m.GetName() && !strings.Contains(name, "/") {
@@ -56,7 +62,8 @@ func VMName(m *rpc.MachineRecord) string {
 	return ""
 }
 
-// VMNameOfGroup is like VMName, but compares with the name of the group, under which its gateway protects the machine.
+// VMNameOfGroup is like VMName, but compares with the name of the group, under which its gateway
+// protects the machine.
 func VMNameOfGroup(g *rpc.GroupStatus) string {
 	return VMName(&rpc.MachineRecord{Name: g.GetName(), Home: g.GetMachine().GetHome()})
 }
@@ -80,12 +87,14 @@ func HasProtector(g *rpc.GroupStatus) bool {
 	return g.GetMachine().GetProtector() != "" && !g.GetContact().GetPolicy().GetRetired()
 }
 
-// Away reports whether the machine of a group is at the standby site, after a failover or a cutover.
+// Away reports whether the machine of a group is at the standby site, after a failover or a
+// cutover.
 func Away(g *rpc.GroupStatus) bool {
 	return g.GetMachine().GetLive() != nil || HasLeft(g)
 }
 
-// AwayAfterFailover reports whether a machine's record places it at the standby site because of a failover, and not a cutover.
+// AwayAfterFailover reports whether a machine's record places it at the standby site because of a
+// failover, and not a cutover.
 func AwayAfterFailover(m *rpc.MachineRecord) bool {
 	return m.GetLive() != nil && !m.GetLive().GetCutover()
 }
@@ -95,15 +104,16 @@ func HasLeft(g *rpc.GroupStatus) bool {
 	return FailedOver(g) || g.GetContact().GetState() == api.GatewayMoved
 }
 
-// Adopted reports whether a gateway has taken the group of a machine that still lives on the disks of its failover, or serves the
-// volumes of a group after its failover.
+// Adopted reports whether a gateway has taken the group of a machine that still lives on the disks
+// of its failover, or serves the volumes of a group after its failover.
 func Adopted(g *rpc.GroupStatus) bool {
 	m := g.GetMachine()
 	return !FailedOver(g) && (m.GetKind() != "" || Served(g)) && AwayAfterFailover(m)
 }
 
-// FailoverTerm returns the term at which the group was fenced by the failover that is still in force, or 0. Unlike the group's own
-// term, it outlasts a recovery of the cluster and the protection of the machine at the standby site.
+// FailoverTerm returns the term at which the group was fenced by the failover that is still in
+// force, or 0. Unlike the group's own term, it outlasts a recovery of the cluster and the
+// protection of the machine at the standby site.
 func FailoverTerm(g *rpc.GroupStatus) uint64 {
 	switch live := g.GetMachine().GetLive(); {
 	case live != nil && (FailedOver(g) || Adopted(g)):
@@ -117,9 +127,24 @@ func FailoverTerm(g *rpc.GroupStatus) uint64 {
 // Place converts the place of a machine at the standby site.
 func Place(p *rpc.MachinePlace) api.MachinePlace {
 	at := p.GetPoint()
-	out := api.MachinePlace{Node: p.GetNode(), Host: p.GetHypervisor(), Domain: p.GetDomain(), Libvirt: p.GetLibvirt(), Clone: p.GetClone(),
-		Disks: placeDisks(p.GetDisks()), Since: Time(p.GetSince()), Planned: p.GetCutover(), ServedBy: p.GetGateway(),
-		Point: api.Point{Timeline: at.GetTimeline(), End: at.GetEnd(), Digest: at.GetDigest(), Time: Time(at.GetTime())}}
+	out := api.MachinePlace{
+		Node:     p.GetNode(),
+		Host:     p.GetHypervisor(),
+		Domain:   p.GetDomain(),
+		Libvirt:  p.GetLibvirt(),
+		Clone:    p.GetClone(),
+		Disks:    placeDisks(p.GetDisks()),
+		Since:    Time(p.GetSince()),
+		Planned:  p.GetCutover(),
+		ServedBy: p.GetGateway(),
+		Point: api.Point{
+			Timeline: at.GetTimeline(),
+			End:      at.GetEnd(),
+			Digest:   at.GetDigest(),
+			Time:     Time(at.GetTime()),
+		},
+	}
+
 	if p.GetRunning() {
 		out.Power = rpc.SightingRunning
 	}
@@ -128,7 +153,13 @@ func Place(p *rpc.MachinePlace) api.MachinePlace {
 
 // Home converts the home of a machine.
 func Home(h *rpc.MachineHome) api.MachinePlace {
-	return api.MachinePlace{Gateway: h.GetGateway(), Host: h.GetHost(), Domain: h.GetDomain(), Libvirt: h.GetLibvirt(), Disks: placeDisks(h.GetDisks())}
+	return api.MachinePlace{
+		Gateway: h.GetGateway(),
+		Host:    h.GetHost(),
+		Domain:  h.GetDomain(),
+		Libvirt: h.GetLibvirt(),
+		Disks:   placeDisks(h.GetDisks()),
+	}
 }
 
 // LivePlace returns the one place where a machine may run.
@@ -167,11 +198,13 @@ func OtherCopies(m *rpc.MachineRecord) (out []api.MachinePlace) {
 		place.Power, place.Since = seen.GetState(), Time(seen.GetSince())
 		out = append(out, place)
 	}
+
 	for _, p := range m.GetFormer() {
 		if p.GetRunning() {
 			out = append(out, Place(p))
 		}
 	}
+
 	return out
 }
 

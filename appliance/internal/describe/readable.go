@@ -18,8 +18,8 @@ func Unreadable(g *rpc.GroupStatus) uint64 {
 	return 0
 }
 
-// AtReadablePoint returns the status of a group with its newest readable point in place of the head. Its lag is at least the time
-// between the two.
+// AtReadablePoint returns the status of a group with its newest readable point in place of the
+// head. Its lag is at least the time between the two.
 func AtReadablePoint(g *rpc.GroupStatus) *rpc.GroupStatus {
 	if Unreadable(g) == 0 {
 		return g
@@ -34,7 +34,8 @@ func AtReadablePoint(g *rpc.GroupStatus) *rpc.GroupStatus {
 	return g
 }
 
-// WithoutPartial returns the status of a group without the volumes that are in their first sync, and their names.
+// WithoutPartial returns the status of a group without the volumes that are in their first sync,
+// and their names.
 func WithoutPartial(g *rpc.GroupStatus) (_ *rpc.GroupStatus, partial []string) {
 	for _, v := range g.GetVolumes() {
 		if v.GetPartial() {
@@ -48,8 +49,9 @@ func WithoutPartial(g *rpc.GroupStatus) (_ *rpc.GroupStatus, partial []string) {
 	return g, partial
 }
 
-// StalledLag returns the least lag at the given time of a group whose newest points the nodes keep failing to ingest, or 0 for any other
-// group. Its gateway may still commit small points, which protect nothing.
+// StalledLag returns the least lag at the given time of a group whose newest points the nodes keep
+// failing to ingest, or 0 for any other group. Its gateway may still commit small points, which
+// protect nothing.
 func StalledLag(g *rpc.GroupStatus, at time.Time) time.Duration {
 	if base := g.GetStalled().GetTime(); base != 0 {
 		return max(at.Sub(time.Unix(0, base)), 0)
@@ -57,8 +59,8 @@ func StalledLag(g *rpc.GroupStatus, at time.Time) time.Duration {
 	return 0
 }
 
-// LacksSpace reports whether the cluster has no space for further points of a group: too few of its replicas accept packs, or none can
-// ingest them.
+// LacksSpace reports whether the cluster has no space for further points of a group: too few of its
+// replicas accept packs, or none can ingest them.
 func LacksSpace(st *rpc.StatusReply, g *rpc.GroupStatus) bool {
 	var full, accepting int
 	for _, n := range st.GetNodes() {
@@ -70,6 +72,7 @@ func LacksSpace(st *rpc.StatusReply, g *rpc.GroupStatus) bool {
 			accepting++
 		}
 	}
+
 	noQuorum := full > 0 && accepting <= len(g.GetReplicas())/2
 	return noQuorum || g.GetStalled().GetFull()
 }

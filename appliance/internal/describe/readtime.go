@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// assumedReadRate is the bytes per second at which a disk is read and hashed. Texts state it, so that readers can scale the estimate.
+// assumedReadRate is the bytes per second at which a disk is read and hashed. Texts state it, so
+// that readers can scale the estimate.
 const assumedReadRate = 200 << 20
 
 // ReadTime estimates how long the comparison of n bytes takes.

@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// UsableDisk reports whether a failover can use a standby disk in the given state. It waits for a disk that is still being written.
+// UsableDisk reports whether a failover can use a standby disk in the given state. It waits for a
+// disk that is still being written.
 func UsableDisk(state string) bool { return state != "failed" && state != api.DiskConflict }
 
 // NamesMax is the number of volumes that a message names.
@@ -26,10 +27,12 @@ func Loss(g api.Group) api.Loss {
 	case c.Current():
 		return api.Loss{Known: true, Seconds: *c.LagSeconds}
 	}
+
 	return api.Loss{Known: true, Seconds: *c.LagSeconds, AsOf: c.Heard}
 }
 
-// Lacked reports whether the gateway that holds a group does not have its volumes, although no operator has given the group up.
+// Lacked reports whether the gateway that holds a group does not have its volumes, although no
+// operator has given the group up.
 func Lacked(g *rpc.GroupStatus) bool {
 	policy := g.GetContact().GetPolicy()
 	return policy.GetRetired() && policy.GetStandby() != api.StandbyNone

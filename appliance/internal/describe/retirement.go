@@ -13,7 +13,8 @@ import (
 // Retired reports whether an operator has retired the machine of a group.
 func Retired(g *rpc.GroupStatus) bool { return g.GetMachine().GetRetirement() != nil }
 
-// CheckNotRetired refuses an operation on a retired machine before it changes anything. The cluster would refuse it later.
+// CheckNotRetired refuses an operation on a retired machine before it changes anything. The cluster
+// would refuse it later.
 func CheckNotRetired(g *rpc.GroupStatus) error {
 	if !Retired(g) {
 		return nil
@@ -22,7 +23,8 @@ func CheckNotRetired(g *rpc.GroupStatus) error {
 		api.Step("to use it again, first run on a provider node", shell.Join("weir", "machine", "retire", UUID(g.GetGroup()), "--cancel")))
 }
 
-// WasRetired is like Retired for a group's UUID, and also knows the groups that have been deleted since. st is a node's status.
+// WasRetired is like Retired for a group's UUID, and also knows the groups that have been deleted
+// since. st is a node's status.
 func WasRetired(st *rpc.StatusReply, id string) bool {
 	for _, g := range st.GetGroups() {
 		if UUID(g.GetGroup()) == id {

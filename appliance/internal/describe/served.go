@@ -9,13 +9,15 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Served reports whether a gateway of the standby site has taken a group of attached volumes, whose home is another gateway.
+// Served reports whether a gateway of the standby site has taken a group of attached volumes, whose
+// home is another gateway.
 func Served(g *rpc.GroupStatus) bool {
 	gateway := g.GetMachine().GetLive().GetGateway()
 	return gateway != "" && gateway == g.GetGatewayName() && !HasLeft(g)
 }
 
-// HomeGroup returns the name that a group has at its home. A gateway that holds it elsewhere may have given it another one.
+// HomeGroup returns the name that a group has at its home. A gateway that holds it elsewhere may
+// have given it another one.
 func HomeGroup(g *rpc.GroupStatus) string {
 	if m := g.GetMachine(); m.GetLive() != nil {
 		return cmp.Or(m.GetHome().GetGroup(), api.UnqualifiedName(g.GetName()))
@@ -34,15 +36,18 @@ func StandbyGateways(st *rpc.StatusReply, node string) (names []string) {
 			site = h.GetSite()
 		}
 	}
+
 	for _, h := range st.GetHosts() {
 		if site != "" && h.GetRole() == rights.Gateway && h.GetSite() == site {
 			names = append(names, h.GetName())
 		}
 	}
+
 	return names
 }
 
-// GatewayGone reports whether the groups of a gateway show that it is stopped, unreachable or revoked.
+// GatewayGone reports whether the groups of a gateway show that it is stopped, unreachable or
+// revoked.
 func GatewayGone(groups []*rpc.GroupStatus, gateway string) bool {
 	return slices.ContainsFunc(groups, func(g *rpc.GroupStatus) bool {
 		gone := !api.Failover{Contact: g.GetContact().GetState()}.NeedsForce()

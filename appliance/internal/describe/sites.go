@@ -13,19 +13,21 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// SiteRisk returns degraded health if the loss of the site of one of the gateways would end the cluster's majority, and otherwise nil.
-// The gateways without a site count as one site.
+// SiteRisk returns degraded health if the loss of the site of one of the gateways would end the
+// cluster's majority, and otherwise nil. The gateways without a site count as one site.
 func SiteRisk(st *rpc.StatusReply, gateways []string) *api.Health {
 	hosts := map[[2]string]*rpc.HostRecord{}
 	for _, h := range st.GetHosts() {
 		hosts[[2]string{h.GetRole(), h.GetName()}] = h
 	}
+
 	var voters, unplaced []string
 	for _, n := range st.GetNodes() {
 		if n.GetVoter() {
 			voters = append(voters, n.GetName())
 		}
 	}
+
 	hostnames := map[string][]string{} // of the gateways, by site
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(gateways))) {
 		gateway := hosts[[2]string{rights.Gateway, name}]
@@ -42,16 +44,20 @@ func SiteRisk(st *rpc.StatusReply, gateways []string) *api.Health {
 				lost, stated = append(lost, voter), true
 			}
 		}
-		// If all nodes have a gateway's host name, this is a test on one computer, or the names say nothing.
+
+		// If all nodes have a gateway's host name, this is a test on one computer, or the names say
+		// nothing.
 		if len(lost) > 0 && 2*len(lost) >= len(voters) && (stated || len(lost) < len(voters)) {
 			return siteRisk(fmt.Sprintf("the cluster needs %s %s at the site of gateway %s for its majority, so a failover would be refused after the loss of that site",
 				english.PluralWord(len(lost), "node", ""), strings.Join(lost, ", "), name),
 				api.Step("add nodes at the standby site, or remove those at the source site", "weir cluster remove "+shell.Word(lost[0])))
 		}
 	}
+
 	if len(voters) != 2 || len(unplaced) == 0 {
 		return nil
 	}
+
 	return siteRisk("the cluster needs both of its nodes for its majority, so a failover would be refused if one of them is lost with the source site",
 		api.Steps("add a third node at the standby site, or remove a node that is at the source site",
 			api.Step("if both are at the standby site", shell.Join("weir", "cluster", "site", "standby", "--node", voters[0], "--node", voters[1]))))

@@ -32,6 +32,7 @@ func TestSiteRisk(t *testing.T) {
 				gateways = append(gateways, h.Name)
 			}
 		}
+
 		if got := SiteRisk(st, gateways); (got != nil) != want {
 			t.Errorf("%s: %v", hosts, got)
 		}

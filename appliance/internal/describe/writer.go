@@ -9,9 +9,10 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// RanElsewhere describes the unprotected copies of a machine on the hosts of gateways other than self. active is a gateway at which one
-// is running or paused, or "". changed is the latest time at which one started or stopped, or 0. If it differs between two calls,
-// another host may have written to shared disks in between.
+// RanElsewhere describes the unprotected copies of a machine on the hosts of gateways other than
+// self. active is a gateway at which one is running or paused, or "". changed is the latest time at
+// which one started or stopped, or 0. If it differs between two calls, another host may have
+// written to shared disks in between.
 func RanElsewhere(m *rpc.MachineRecord, self string) (active string, changed int64) {
 	for _, seen := range m.GetSightings() {
 		switch state := seen.GetState(); {
@@ -25,7 +26,8 @@ func RanElsewhere(m *rpc.MachineRecord, self string) (active string, changed int
 	return active, changed
 }
 
-// Writer returns the gateway that has begun to overwrite the disks of a machine that is at home, or "".
+// Writer returns the gateway that has begun to overwrite the disks of a machine that is at home, or
+// "".
 func Writer(m *rpc.MachineRecord) string {
 	if m.GetLive() != nil {
 		return ""

@@ -37,27 +37,33 @@ func (s *Servers) SetAccess(ctx context.Context, volume string, in api.Access) (
 	if err := s.proc.CheckStarted(); err != nil {
 		return api.Access{}, err
 	}
+
 	id, name, err := s.ruleOwner(volume)
 	if err != nil {
 		return api.Access{}, err
 	}
+
 	if len(in.TLS) > 0 && !s.proc.VerifiesTLSClients() {
 		return api.Access{}, api.Advise(fmt.Errorf("%w: the rules require client certificates, but this daemon has no certificate authority for clients, so no host could attach", api.ErrInvalid),
 			"start it with --nbd-tls require (or allow) and --nbd-tls-clients FILE")
 	}
+
 	if in.RequireAuth == nil { // an older client must not open a protocol unknowingly
 		in.RequireAuth = new(s.admission.table.Rules(id).RequireAuth)
 	}
+
 	r, err := s.admission.table.Set(ctx, id, name, accessRulesOf(in))
 	if err != nil {
 		return api.Access{}, apierr.Wrap(err)
 	}
+
 	s.proc.Event("info", "access.changed", fmt.Sprintf("access rules of volume %s were changed, to revision %d", name, r.Revision))
 	for _, g := range s.groups.Serving() {
 		if _, err := g.Volume(id.String()); err == nil || g.Home.Had(id.String()) {
 			g.AccessSender.Sync(ctx)
 		}
 	}
+
 	out := s.describeRules(name, id, r)
 	if out.Warning != "" {
 		s.proc.Event("warning", "access.open", api.Step(out.Warning+"; to restrict it", api.RequireAuthCommand(name)))
@@ -73,8 +79,8 @@ func (s *Servers) describeRules(name string, volume ident.UUID, r access.Rules) 
 	return a
 }
 
-// ruleOwner finds the ID and name under which a volume's rules are stored. A deleted volume keeps its rules, because its points may
-// still exist.
+// ruleOwner finds the ID and name under which a volume's rules are stored. A deleted volume keeps
+// its rules, because its points may still exist.
 func (s *Servers) ruleOwner(volume string) (ident.UUID, string, error) {
 	if !s.proc.HasGateway() {
 		return clonedVolume(s.clones.CloneDevices(), volume)
@@ -90,18 +96,28 @@ func (s *Servers) ruleOwner(volume string) (ident.UUID, string, error) {
 }
 
 func accessRulesOf(in api.Access) access.Rules {
-	r := access.Rules{Initiators: entriesAs[access.Entry](in.Initiators), TLS: entriesAs[access.Entry](in.TLS),
-		Hosts: entriesAs[access.Entry](in.Hosts), ReadOnly: in.ReadOnly, Sharing: in.Sharing, Revision: in.Revision, RequireAuth: in.RequiresAuth()}
+	r := access.Rules{
+		Initiators:  entriesAs[access.Entry](in.Initiators),
+		TLS:         entriesAs[access.Entry](in.TLS),
+		Hosts:       entriesAs[access.Entry](in.Hosts),
+		ReadOnly:    in.ReadOnly,
+		Sharing:     in.Sharing,
+		Revision:    in.Revision,
+		RequireAuth: in.RequiresAuth(),
+	}
+
 	for _, u := range in.Users {
 		r.Users = append(r.Users, access.User{Name: u.Name, ReadOnly: u.ReadOnly, Secret: access.Secret(u.Secret)})
 	}
+
 	if in.Mutual != nil {
 		r.Mutual = &access.User{Name: in.Mutual.Name, Secret: access.Secret(in.Mutual.Secret)}
 	}
 	return r
 }
 
-// entriesAs converts between the entries of the API and those of the table, which have the same fields.
+// entriesAs converts between the entries of the API and those of the table, which have the same
+// fields.
 func entriesAs[To, From access.Entry | api.AccessEntry](in []From) []To {
 	var out []To
 	for _, e := range in {
@@ -112,40 +128,54 @@ func entriesAs[To, From access.Entry | api.AccessEntry](in []From) []To {
 
 // describeAccess converts rules for the API, without their secrets.
 func describeAccess(r access.Rules) api.Access {
-	out := api.Access{Initiators: entriesAs[api.AccessEntry](r.Initiators), TLS: entriesAs[api.AccessEntry](r.TLS),
-		Hosts: entriesAs[api.AccessEntry](r.Hosts), ReadOnly: r.ReadOnly, Sharing: r.Sharing, Revision: r.Revision}
+	out := api.Access{
+		Initiators: entriesAs[api.AccessEntry](r.Initiators),
+		TLS:        entriesAs[api.AccessEntry](r.TLS),
+		Hosts:      entriesAs[api.AccessEntry](r.Hosts),
+		ReadOnly:   r.ReadOnly,
+		Sharing:    r.Sharing,
+		Revision:   r.Revision,
+	}
+
 	if r.RequireAuth {
 		out.RequireAuth = new(true)
 	}
+
 	for _, u := range r.Users {
 		out.Users = append(out.Users, api.AccessUser{Name: u.Name, ReadOnly: u.ReadOnly})
 	}
+
 	if r.Mutual != nil {
 		out.Mutual = &api.AccessUser{Name: r.Mutual.Name}
 	}
 	return out
 }
 
-// iscsiAccess returns the part of a volume's rules that the iSCSI target checks itself. AttachISCSI checks the rest.
+// iscsiAccess returns the part of a volume's rules that the iSCSI target checks itself. AttachISCSI
+// checks the rest.
 func iscsiAccess(r access.Rules) iscsi.Access {
 	var out iscsi.Access
 	for _, e := range r.Initiators {
 		out.Initiators = append(out.Initiators, e.Name)
 	}
+
 	for _, u := range r.Users {
 		out.Users = append(out.Users, iscsi.Credential{Name: u.Name, Secret: string(u.Secret)})
 	}
+
 	if r.Mutual != nil {
 		out.Mutual = &iscsi.Credential{Name: r.Mutual.Name, Secret: string(r.Mutual.Secret)}
 	}
 	if !r.Allows(access.ISCSI) {
 		out.Hosts = []netip.Prefix{{}} // matches no address, which also hides the target from discovery
 	}
+
 	for _, e := range r.Hosts {
 		if p, err := access.Prefix(e.Name); err == nil {
 			out.Hosts = append(out.Hosts, p)
 		}
 	}
+
 	if len(r.Hosts) > 0 && len(out.Hosts) == 0 {
 		out.Hosts = []netip.Prefix{{}}
 	}
@@ -173,11 +203,13 @@ func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 	if err := n.s.proc.CheckStarted(); err != nil {
 		return nil, apierr.ToRPC(err)
 	}
+
 	group, err1 := rpc.ToUUID(r.GetGroup())
 	gateway, err2 := rpc.ToUUID(r.GetGateway())
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
 	}
+
 	var volumes []access.Volume
 	for _, m := range r.GetVolumes() {
 		v, err := access.FromWire(m)
@@ -186,6 +218,7 @@ func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 		}
 		volumes = append(volumes, v)
 	}
+
 	table := n.s.admission.table
 	if table.Outdated(group, r) {
 		return &rpc.SetAccessReply{}, nil
@@ -193,6 +226,7 @@ func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 	if n.s.proc.HasGateway() { // role all serves only its own groups, by its own rules
 		return &rpc.SetAccessReply{}, table.StoreGroup(group, r)
 	}
+
 	changed, err := table.Copy(ctx, group, gateway, volumes)
 	if err == nil {
 		err = table.StoreGroup(group, r)
@@ -200,15 +234,18 @@ func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 	if err != nil {
 		return nil, apierr.ToRPC(apierr.Wrap(err))
 	}
+
 	reply := &rpc.SetAccessReply{Changed: len(changed) > 0}
 	if reply.Changed {
 		n.s.proc.Log.Info("a gateway has sent access rules", "group", group, "volumes", changed)
 	}
+
 	for _, v := range volumes {
 		if !attachable(table.Rules(access.Key(group, v.ID)), n.s.proc.Addresses(), n.s.proc.VerifiesTLSClients()) {
 			reply.Shut = append(reply.Shut, v.Name)
 		}
 	}
+
 	return reply, nil
 }
 
@@ -217,10 +254,12 @@ func (n nodeAccess) GroupSettings(_ context.Context, r *rpc.GroupSettingsRequest
 	if err := n.s.proc.CheckStarted(); err != nil {
 		return nil, apierr.ToRPC(err)
 	}
+
 	group, err := rpc.ToUUID(r.GetGroup())
 	if err != nil {
 		return nil, err
 	}
+
 	var volumes []ident.UUID
 	for _, b := range r.GetVolumes() {
 		id, err := rpc.ToUUID(b)
@@ -229,11 +268,13 @@ func (n nodeAccess) GroupSettings(_ context.Context, r *rpc.GroupSettingsRequest
 		}
 		volumes = append(volumes, id)
 	}
+
 	stored, err := n.s.admission.table.LoadGroup(group, volumes)
 	if errors.Is(err, access.ErrDamaged) { // a retry cannot help, and another node may have them
 		n.s.proc.Event("warning", "access.damaged", fmt.Sprintf("this node cannot give the settings of group %s to its gateway: %v", group, err))
 		err = nil
 	}
+
 	return &rpc.GroupSettingsReply{Stored: stored}, err
 }
 
@@ -253,7 +294,8 @@ func attachable(r access.Rules, at api.Addresses, knowsTLSClients bool) bool {
 // accessKey returns the key under which a node stores the rules of a clone's volume.
 func accessKey(d *clone.Device) ident.UUID { return access.Key(d.Group().UUID, d.Spec().ID.UUID) }
 
-// clonedVolume finds the rule key of a volume that has a clone at this node. name is VOLUME or VOLUME@CLONE.
+// clonedVolume finds the rule key of a volume that has a clone at this node. name is VOLUME or
+// VOLUME@CLONE.
 func clonedVolume(served []*clone.Device, name string) (key ident.UUID, volume string, err error) {
 	volume, _, _ = strings.Cut(name, "@")
 	served = slices.DeleteFunc(served, func(d *clone.Device) bool { return d.Name() != name && d.Spec().Name != name })

@@ -67,16 +67,20 @@ func certificateNames(c *x509.Certificate) []string {
 		}
 		names = append(names, s)
 	}
+
 	add(c.Subject.CommonName)
 	for _, n := range c.DNSNames {
 		add(n)
 	}
+
 	for _, a := range c.IPAddresses {
 		add(a.String())
 	}
+
 	for _, u := range c.URIs {
 		add(u.String())
 	}
+
 	if len(names) == 0 {
 		add("serial " + c.SerialNumber.String())
 	}
@@ -86,7 +90,14 @@ func certificateNames(c *x509.Certificate) []string {
 // iscsiClient describes an initiator.
 func iscsiClient(a iscsi.Attempt) access.Client {
 	m := a.Machine
-	return access.Client{Protocol: access.ISCSI, Addr: addressOf(m.Peer), Remote: m.Peer.String(), Initiator: a.Initiator, Machine: m.Alias, User: a.User}
+	return access.Client{
+		Protocol:  access.ISCSI,
+		Addr:      addressOf(m.Peer),
+		Remote:    m.Peer.String(),
+		Initiator: a.Initiator,
+		Machine:   m.Alias,
+		User:      a.User,
+	}
 }
 
 func addressOf(a net.Addr) netip.Addr {
@@ -110,14 +121,17 @@ func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachmen
 	c.Privileged = g.privileged(a.Export.Owner, a.Peer.Addr)
 	c.SocketOwner = g.socketOwner(a.Export.Name, a.Peer.Addr)
 	c.Outdated = g.isOutdated(a.Export.Name)
+
 	p, err := g.table.Attach(ctx, a.Export.Owner, a.Export.Name, c, a.Access.ReadOnly, a.Cut)
 	if err != nil {
 		return nil, g.refused("nbd", a.Export.Name, c, err)
 	}
+
 	if p.Reader != a.Access.ReadOnly { // the rules have changed since the export was shown
 		p.Detach()
 		return nil, nbd.Refuse("the access rules of volume %s have just changed: try again", a.Export.Name)
 	}
+
 	return p, nil
 }
 
@@ -129,6 +143,7 @@ func (s *Servers) AttachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	c.Privileged = g.privileged(a.Target.Owner, a.Peer)
 	c.SocketOwner = g.socketOwner(name, a.Peer)
 	c.Outdated = g.isOutdated(name)
+
 	p, err := g.table.Attach(context.Background(), a.Target.Owner, name, c, g.clones.ReadOnly(name), func(error) { a.Cut() })
 	var r *access.Refusal
 	if errors.As(err, &r) && r.Busy {
@@ -156,8 +171,8 @@ func (g *admission) refused(frontend, volume string, c access.Client, err error)
 	return nbd.Refuse("%s", r.Text)
 }
 
-// deniedISCSI publishes an event for a login that the iSCSI target has refused by itself. The client has not authenticated, so the
-// names that it sends do not make a refusal new.
+// deniedISCSI publishes an event for a login that the iSCSI target has refused by itself. The
+// client has not authenticated, so the names that it sends do not make a refusal new.
 func (g *admission) deniedISCSI(d iscsi.Denial) {
 	if !g.refusals.first("denied " + d.Target.Alias + addressOf(d.Peer).String()) {
 		return
@@ -176,14 +191,17 @@ func (s *Servers) ForgetHosts(_ context.Context, in api.ForgetHostsRequest) (out
 	if err := s.groups.Up(); err != nil {
 		return out, err
 	}
+
 	_, v, unknown := s.groups.Volume(in.Volume)
 	if unknown == nil {
 		in.Volume = v.Name()
 	}
+
 	out.Hosts, err = s.admission.table.Forget(in.Volume, in.Host)
 	for _, h := range out.Hosts {
 		s.proc.Event("warning", "session.forgotten", fmt.Sprintf("an operator has stated that %s no longer has volume %s mounted", h, h.Volume))
 	}
+
 	switch {
 	case err != nil || len(out.Hosts) > 0:
 		return out, err
@@ -193,6 +211,7 @@ func (s *Servers) ForgetHosts(_ context.Context, in api.ForgetHostsRequest) (out
 		return out, api.WithAdvice(fmt.Errorf("%w: disconnected host %q of volume %s", api.ErrNotFound, in.Host, in.Volume),
 			api.Step("to see their names, run", "weir session list --disconnected"))
 	}
+
 	return out, nil
 }
 
@@ -201,17 +220,20 @@ func (s *Servers) DropSession(ctx context.Context, id string) error {
 	if err := s.proc.CheckStarted(); err != nil {
 		return err
 	}
+
 	g := s.admission
 	n, err := parseSession(id)
 	if err != nil {
 		return err
 	}
+
 	var who string
 	for _, p := range g.table.Sessions() {
 		if p.ID == n {
 			who = p.Client.String() + " at volume " + p.Name
 		}
 	}
+
 	there, err := g.table.Drop(ctx, n, errors.New("an operator has ended the session"))
 	if !there {
 		return api.WithAdvice(noSession(id), api.Step("to list the sessions, run", "weir session list"))

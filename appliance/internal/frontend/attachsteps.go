@@ -20,24 +20,29 @@ func (s *Servers) AttachSteps(ctx context.Context, in api.AttachRequest, reached
 	if in.Address != "" && net.ParseIP(in.Address) == nil && !dnsName.MatchString(in.Address) {
 		return api.AttachSteps{}, api.At("address", fmt.Errorf("%w: %q is not a host name or an IP address", api.ErrInvalid, in.Address))
 	}
+
 	_, v, err := s.groups.Volume(in.Volume)
 	if err != nil {
 		return api.AttachSteps{}, err
 	}
+
 	rules, err := s.Access(ctx, in.Volume)
 	if err != nil {
 		return api.AttachSteps{}, err
 	}
+
 	listening := s.proc.Addresses()
 	host := in.Address
 	if host == "" {
 		own, _ := net.InterfaceAddrs() // without them, the caller's address is used
 		host = addressFor(rules.Hosts, own, reachedAt)
 	}
+
 	at := targetname.ForHosts(listening, host)
 	if in.Address == "" && at.NBDScheme() == "nbds" { // the certificate has the host name
 		at.NBD = listening.NBD
 	}
+
 	volume := api.Volume{BlockSize: v.BlockSize(), Attach: targetname.Attach(at, v.Name(), v.ID().UUID)}
 	if v.Image() == "" && v.DataFrom(0, v.Size()) == v.Size() {
 		return hostconfig.AttachEmptyVolume(v.Name(), volume, rules), nil
@@ -45,8 +50,9 @@ func (s *Servers) AttachSteps(ctx context.Context, in api.AttachRequest, reached
 	return hostconfig.AttachVolume(v.Name(), volume, rules), nil
 }
 
-// addressFor returns the address at which the allowed hosts most likely reach this computer: its own one in their network, or else
-// reachedAt. It returns "" if reachedAt is a loopback address, because the hosts are usually other computers.
+// addressFor returns the address at which the allowed hosts most likely reach this computer: its
+// own one in their network, or else reachedAt. It returns "" if reachedAt is a loopback address,
+// because the hosts are usually other computers.
 func addressFor(allowed []api.AccessEntry, own []net.Addr, reachedAt string) string {
 	for _, entry := range allowed {
 		hosts, err := access.Prefix(entry.Name)
@@ -60,6 +66,7 @@ func addressFor(allowed []api.AccessEntry, own []net.Addr, reachedAt string) str
 			}
 		}
 	}
+
 	if reachedAt == "localhost" || net.ParseIP(reachedAt).IsLoopback() {
 		return ""
 	}

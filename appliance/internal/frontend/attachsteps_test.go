@@ -12,6 +12,7 @@ func TestAddressForHosts(t *testing.T) {
 	for _, ip := range []string{"127.0.0.1", "192.0.2.5", "10.1.0.5"} {
 		own = append(own, &net.IPNet{IP: net.ParseIP(ip), Mask: net.CIDRMask(24, 32)})
 	}
+
 	for _, c := range []struct{ allowed, reachedAt, want string }{
 		{"10.1.0.0/16", "192.0.2.5", "10.1.0.5"},
 		{"10.1.0.9", "192.0.2.5", "10.1.0.5"},

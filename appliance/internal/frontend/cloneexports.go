@@ -26,22 +26,32 @@ func (s *Servers) StartForClones() error {
 	if err != nil {
 		return err
 	}
+
 	s.clones = machineClones{s.clones, s.proc, s.groups.Cluster, rules}
 	s.groups.Cluster.OnPoll(func() { s.clones.CloneDevices() }) // also records the clones that no client has asked for
 	s.admit(rules)
+
 	if err := s.startNBD(cloneExports{s.clones}, "serve-nbd", "NBD server for clones", s.proc.Config.ServeNBD); err != nil {
 		return err
 	}
+
 	if s.proc.Config.ServeISCSI != config.Off {
 		list, err := s.proc.Listeners("serve-iscsi", "iSCSI target for clones", s.proc.Config.ServeISCSI)
 		if err != nil {
 			return err
 		}
-		s.iscsi = iscsi.NewServer(cloneTargets{cloneExports{s.clones}, rules}, iscsi.Options{MemoryTotal: s.proc.Memory.ISCSI,
-			Logger: s.proc.Log.With("room", "iscsi"), Attach: s.AttachISCSI, Denied: s.admission.deniedISCSI})
+
+		s.iscsi = iscsi.NewServer(cloneTargets{cloneExports{s.clones}, rules}, iscsi.Options{
+			MemoryTotal: s.proc.Memory.ISCSI,
+			Logger:      s.proc.Log.With("room", "iscsi"),
+			Attach:      s.AttachISCSI,
+			Denied:      s.admission.deniedISCSI,
+		})
+
 		s.serve("iSCSI target for clones", list, s.iscsi)
 		s.proc.SetAddresses(func(at *api.Addresses) { at.ISCSI, at.ISCSIListeners = addressesOf(list) })
 	}
+
 	s.WarnExposed()
 	return nil
 }
@@ -93,6 +103,7 @@ func (t cloneTargets) Target(iqn string) (target.Device, iscsi.TargetInfo, error
 	if !ok {
 		return nil, iscsi.TargetInfo{}, iscsi.ErrUnknownTarget
 	}
+
 	d, err := t.exports.device(name)
 	if errors.Is(err, api.ErrNotFound) {
 		err = fmt.Errorf("%w: %w", iscsi.ErrUnknownTarget, err)
@@ -118,6 +129,12 @@ func (t cloneTargets) List() []iscsi.TargetInfo {
 }
 
 func (t cloneTargets) info(d *clone.Device) iscsi.TargetInfo {
-	return iscsi.TargetInfo{IQN: targetname.IQN(d.Name(), ownerOf(d)), Unit: targetname.Unit(d.Name(), ownerOf(d), d.ID()), Alias: d.Name(), ID: d.ID(),
-		Owner: accessKey(d), Access: iscsiAccess(t.access.Rules(accessKey(d)))}
+	return iscsi.TargetInfo{
+		IQN:    targetname.IQN(d.Name(), ownerOf(d)),
+		Unit:   targetname.Unit(d.Name(), ownerOf(d), d.ID()),
+		Alias:  d.Name(),
+		ID:     d.ID(),
+		Owner:  accessKey(d),
+		Access: iscsiAccess(t.access.Rules(accessKey(d))),
+	}
 }

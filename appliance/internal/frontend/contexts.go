@@ -56,10 +56,12 @@ func (c contexts) Context(name string) (nbd.Context, bool) {
 	if name == classContext {
 		return classes{c}, true
 	}
+
 	point, ok := strings.CutPrefix(name, dirtyPrefix)
 	if !ok || point == "" {
 		return nil, false
 	}
+
 	since, err := c.groups.PointDevice(c.name(), point)
 	if err != nil || since.Volume.UUID != c.id() {
 		return nil, false
@@ -82,12 +84,14 @@ func (c contexts) id() [16]byte {
 	return c.point.Volume.UUID
 }
 
-// head returns the volume's newest committed point, and the ranges within [off, off+n) where the volume may differ from it. The
-// point is nil while nothing is committed. For the export of a point, head returns that point and no ranges.
+// head returns the volume's newest committed point, and the ranges within [off, off+n) where the
+// volume may differ from it. The point is nil while nothing is committed. For the export of a
+// point, head returns that point and no ranges.
 func (c contexts) head(ctx context.Context, off, n int64) (*pointdev.Device, []intercept.Extent, error) {
 	if c.volume == nil {
 		return c.point, nil, nil
 	}
+
 	written, committed, err := c.volume.Volume().Uncommitted(off, n)
 	if err != nil {
 		return nil, nil, err
@@ -95,6 +99,7 @@ func (c contexts) head(ctx context.Context, off, n int64) (*pointdev.Device, []i
 	if committed.IsZero() {
 		return nil, written, nil
 	}
+
 	calls, id := c.groups.Cluster.Calls, committed.Group
 	r, err := calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Limit: 1})
 	if err != nil {
@@ -103,12 +108,14 @@ func (c contexts) head(ctx context.Context, off, n int64) (*pointdev.Device, []i
 	if len(r.GetPoints()) == 0 || r.GetPoints()[0].GetPoint().GetEnd() < uint64(committed.End) {
 		return nil, nil, fmt.Errorf("%w: the provider that answered does not know the newest committed point yet", target.ErrIO)
 	}
+
 	p, volume := r.GetPoints()[0], c.id()
 	for _, v := range p.GetVolumes() {
 		if string(v.GetVolume()) == string(volume[:]) {
 			return pointdev.New(calls, c.volume.Volume().Name(), p.GetPoint(), c.volume.Volume().ID(), v.GetSize(), int(v.GetBlockSize())), written, nil
 		}
 	}
+
 	return nil, nil, fmt.Errorf("%w: %w: volume %s in the newest point", target.ErrIO, api.ErrNotFound, c.volume.Volume().Name())
 }
 
@@ -161,17 +168,21 @@ var _ nbd.Context = dirty{}
 func (d dirty) Status(off, n int64) ([]nbd.Status, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), pointdev.ReadTimeout)
 	defer cancel()
+
 	head, written, err := d.head(ctx, off, n)
 	if err != nil {
 		return nil, err
 	}
+
 	m := newBlockMap(off, n)
 	if err := d.compare(ctx, m, head); err != nil {
 		return nil, err
 	}
+
 	for _, x := range written {
 		m.set(x.Off, x.Len, dirtyFlag)
 	}
+
 	return m.runs(), nil
 }
 
@@ -181,9 +192,11 @@ func (d dirty) compare(ctx context.Context, m *blockMap, head *pointdev.Device) 
 		m.set(m.off, m.n, dirtyFlag)
 		return nil
 	}
+
 	if bytes.Equal(head.Point.GetDigest(), d.since.Point.GetDigest()) {
 		return nil
 	}
+
 	err := pointdev.Changed(ctx, d.since, head, m.off, m.off+m.n, func(r target.Range) error {
 		m.set(r.Off, r.Len, dirtyFlag)
 		return nil
@@ -201,24 +214,34 @@ type classes struct{ contexts }
 func (c classes) Status(off, n int64) ([]nbd.Status, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), pointdev.ReadTimeout)
 	defer cancel()
+
 	head, written, err := c.head(ctx, off, n)
 	if err != nil {
 		return nil, err
 	}
+
 	m := newBlockMap(off, n)
 	if head != nil && head.Size() > off {
 		has := min(n, head.Size()-off)
-		r, err := c.groups.Cluster.Calls.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: head.Point, Volume: head.Volume.UUID[:], Offset: off, Length: has, Content: true})
+		r, err := c.groups.Cluster.Calls.ExplainPoint(ctx, &rpc.ExplainPointRequest{
+			Point:   head.Point,
+			Volume:  head.Volume.UUID[:],
+			Offset:  off,
+			Length:  has,
+			Content: true,
+		})
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", target.ErrIO, err)
 		}
 		if r.GetOmitted() > 0 || r.GetEnd() < off+has {
 			return nil, fmt.Errorf("%w: the provider has reported the classes of only a part of %d+%d", target.ErrIO, off, has)
 		}
+
 		for _, x := range r.GetChunks() {
 			m.set(x.GetOffset(), x.GetLength(), classFlag(classify.Class(x.GetClass())))
 		}
 	}
+
 	for _, x := range written {
 		class := x.Tag.Class()
 		if x.Zero {
@@ -226,6 +249,7 @@ func (c classes) Status(off, n int64) ([]nbd.Status, error) {
 		}
 		m.set(x.Off, x.Len, classPending|classFlag(class))
 	}
+
 	return m.runs(), nil
 }
 

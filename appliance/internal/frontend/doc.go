@@ -1,2 +1,3 @@
-// Package frontend runs the NBD server and the iSCSI target, resolves the names that hosts ask for, and enforces the access rules.
+// Package frontend runs the NBD server and the iSCSI target, resolves the names that hosts ask for,
+// and enforces the access rules.
 package frontend

@@ -25,8 +25,10 @@ func effectiveAccess(a api.Access, at api.Addresses) []api.ProtocolAccess {
 		default:
 			p.Open, p.Text = true, admittedText(a, protocol, at)
 		}
+
 		out = append(out, p)
 	}
+
 	return out
 }
 
@@ -34,6 +36,7 @@ func admittedText(a api.Access, protocol string, at api.Addresses) string {
 	if a.LocalOnly {
 		return "open to privileged clients on this computer"
 	}
+
 	overISCSI := protocol == api.ProtocolISCSI
 	text := "open to every host"
 	if overISCSI && len(a.Initiators) > 0 {
@@ -42,6 +45,7 @@ func admittedText(a api.Access, protocol string, at api.Addresses) string {
 	if len(a.Hosts) > 0 {
 		text += " at the listed addresses"
 	}
+
 	switch {
 	case overISCSI && len(a.Users) > 0:
 		return text + ", with a CHAP secret"
@@ -50,15 +54,18 @@ func admittedText(a api.Access, protocol string, at api.Addresses) string {
 	case !overISCSI && at.NBDCertified:
 		return text + ", with any accepted certificate"
 	}
+
 	return text + ", without authentication"
 }
 
-// bypassWarning returns api.Access.Warning. A Unix socket does not count, because its mode authenticates the client.
+// bypassWarning returns api.Access.Warning. A Unix socket does not count, because its mode
+// authenticates the client.
 func bypassWarning(volume string, a api.Access, at api.Addresses) string {
 	who := strings.Join(networksOf(a), ", ")
 	if who == "" && len(a.Hosts) > 0 {
 		return ""
 	}
+
 	who = "hosts at " + cmp.Or(who, "any address")
 	switch protocol := a.Unauthenticated(); {
 	case protocol == api.ProtocolNBD && at.NBD != "" && !at.NBDCertified:
@@ -66,6 +73,7 @@ func bypassWarning(volume string, a api.Access, at api.Addresses) string {
 	case protocol == api.ProtocolISCSI && at.ISCSI != "":
 		return fmt.Sprintf("volume %s requires a certificate over NBD, but %s can attach it over iSCSI without a secret", volume, who)
 	}
+
 	return ""
 }
 

@@ -17,6 +17,7 @@ func TestEffectiveAccess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const name = "iqn.2026-11.test:a"
 	volume := ident.UUID{1}
 	at := api.Addresses{NBD: ":1", NBDListeners: ":1", ISCSI: ":2", ISCSIListeners: ":2"}
@@ -31,17 +32,25 @@ func TestEffectiveAccess(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		bypassed := false
 		for _, p := range effectiveAccess(describeAccess(rules), at) {
-			c := access.Client{Protocol: access.Protocol(p.Protocol), Addr: netip.MustParseAddr("10.0.0.1"), Initiator: name}
+			c := access.Client{
+				Protocol:  access.Protocol(p.Protocol),
+				Addr:      netip.MustParseAddr("10.0.0.1"),
+				Initiator: name,
+			}
+
 			_, anonymous := table.Check(volume, "v", c)
 			c.User, c.TLS = "alice", []string{"web"}
 			_, authenticated := table.Check(volume, "v", c)
 			if p.Open != (authenticated == nil) || strings.Contains(p.Text, "without authentication") != (anonymous == nil) {
 				t.Errorf("%+v: shown as %+v, but clients get %v and %v", rules, p, anonymous, authenticated)
 			}
+
 			bypassed = bypassed || (anonymous == nil && len(rules.Users)+len(rules.TLS) > 0)
 		}
+
 		if warning := bypassWarning("v", describeAccess(rules), at); (warning != "") != bypassed || (bypassed && rules.RequireAuth) {
 			t.Errorf("%+v: bypassed = %v, with the warning %q", rules, bypassed, warning)
 		}

@@ -37,11 +37,18 @@ func (e exports) Export(name string) (target.Device, nbd.ExportInfo, error) {
 	if err != nil {
 		return nil, nbd.ExportInfo{}, err
 	}
+
 	description := identityOf(e.devices.groups, name, d)
 	if h, ok := d.(*intercept.Handle); ok && h.Outdated() { // the access table admits only an operator's tools
 		d = outdatedVolume{Device: h.Volume(), handle: h}
 	}
-	return d, nbd.ExportInfo{Name: name, Description: description, Owner: ownerOf(d), Contexts: contextsOf(e.devices.groups, d)}, nil
+
+	return d, nbd.ExportInfo{
+		Name:        name,
+		Description: description,
+		Owner:       ownerOf(d),
+		Contexts:    contextsOf(e.devices.groups, d),
+	}, nil
 }
 
 // List implements nbd.Exports. Points can be attached by name, but there are too many to list.
@@ -49,12 +56,18 @@ func (e exports) List() []nbd.ExportInfo {
 	var out []nbd.ExportInfo
 	for _, g := range e.devices.groups.Serving() {
 		for _, v := range g.Path.Volumes() {
-			out = append(out, nbd.ExportInfo{Name: v.Name(), Description: "volume of group " + g.Name, Owner: v.ID().UUID})
+			out = append(out, nbd.ExportInfo{
+				Name:        v.Name(),
+				Description: "volume of group " + g.Name,
+				Owner:       v.ID().UUID,
+			})
 		}
 	}
+
 	for _, d := range e.devices.clones.CloneDevices() {
 		out = append(out, nbd.ExportInfo{Name: d.Name(), Description: "clone", Owner: ownerOf(d)})
 	}
+
 	return out
 }
 
@@ -98,16 +111,19 @@ func (x devices) device(name string) (target.Device, error) {
 		}
 		return v.Handle(), nil
 	}
+
 	if point == api.UnsentPoint {
 		return x.unsent(volume)
 	}
 	if d, err := x.clones.CloneDevice(volume, point); d != nil || err != nil {
 		return d, err
 	}
+
 	d, err := x.groups.PointDevice(volume, point)
 	if err != nil {
 		return nil, err
 	}
+
 	d.AttachHosts(x.groups.Proc.Phase)
 	d.UseNode(x.groups.Cluster.LocalNode)
 	return d, nil
@@ -131,6 +147,7 @@ func (t *targets) Target(iqn string) (target.Device, iscsi.TargetInfo, error) {
 	if !ok {
 		return nil, iscsi.TargetInfo{}, iscsi.ErrUnknownTarget
 	}
+
 	d, err := t.device(name)
 	if errors.Is(err, api.ErrNotFound) {
 		err = fmt.Errorf("%w: %w", iscsi.ErrUnknownTarget, err)
@@ -138,12 +155,15 @@ func (t *targets) Target(iqn string) (target.Device, iscsi.TargetInfo, error) {
 	if err != nil {
 		return nil, iscsi.TargetInfo{}, err
 	}
+
 	owner := ownerOf(d)
 	if !targetname.Matches(mark, owner) {
 		return nil, iscsi.TargetInfo{}, fmt.Errorf("%w: %s is another volume now", iscsi.ErrUnknownTarget, name)
 	}
+
 	info := iscsi.TargetInfo{IQN: targetname.IQN(name, owner), Alias: name, Owner: owner}
 	info.Access = iscsiAccess(t.access.Rules(info.Owner))
+
 	switch d := d.(type) {
 	case *intercept.Handle:
 		info.ID = d.Volume().ID().UUID
@@ -154,6 +174,7 @@ func (t *targets) Target(iqn string) (target.Device, iscsi.TargetInfo, error) {
 	case *clone.Device:
 		info.ID = d.ID()
 	}
+
 	info.Unit = targetname.Unit(name, owner, info.ID)
 	return d, info, nil
 }
@@ -164,16 +185,20 @@ func (t *targets) device(name string) (target.Device, error) {
 	if err != nil || !isPoint {
 		return d, err
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if have := t.mu.points[name].Value(); have != nil && have.ID() == p.ID() {
 		return have, nil
 	}
+
 	for n, w := range t.mu.points {
 		if w.Value() == nil {
 			delete(t.mu.points, n)
 		}
 	}
+
 	t.mu.points[name] = weak.Make(p)
 	return p, nil
 }
@@ -186,18 +211,31 @@ func (t *targets) List() []iscsi.TargetInfo {
 			continue
 		}
 		id := v.ID().UUID
-		out = append(out, iscsi.TargetInfo{IQN: targetname.IQN(v.Name(), id), Alias: v.Name(), ID: id, Owner: id,
-			Access: listedAccess(t.access, id)})
+		out = append(out, iscsi.TargetInfo{
+			IQN:    targetname.IQN(v.Name(), id),
+			Alias:  v.Name(),
+			ID:     id,
+			Owner:  id,
+			Access: listedAccess(t.access, id),
+		})
 	}
+
 	for _, d := range t.devices.clones.CloneDevices() {
 		owner := ownerOf(d)
-		out = append(out, iscsi.TargetInfo{IQN: targetname.IQN(d.Name(), owner), Alias: d.Name(), ID: d.ID(), Owner: owner,
-			Access: listedAccess(t.access, owner)})
+		out = append(out, iscsi.TargetInfo{
+			IQN:    targetname.IQN(d.Name(), owner),
+			Alias:  d.Name(),
+			ID:     d.ID(),
+			Owner:  owner,
+			Access: listedAccess(t.access, owner),
+		})
 	}
+
 	return out
 }
 
-// listedAccess returns who may discover a target. A volume that is closed to other computers is hidden from them.
+// listedAccess returns who may discover a target. A volume that is closed to other computers is
+// hidden from them.
 func listedAccess(table *access.Table, volume ident.UUID) iscsi.Access {
 	if table.LocalOnly(volume) {
 		return iscsi.Access{Hosts: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}}

@@ -10,8 +10,9 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// identityOf returns the description by which an NBD host recognizes a device when it reconnects. That of a volume includes the gateway,
-// because another gateway's copy may lack writes that the host has cached. The two gateways of a pair have one ID.
+// identityOf returns the description by which an NBD host recognizes a device when it reconnects.
+// That of a volume includes the gateway, because another gateway's copy may lack writes that the
+// host has cached. The two gateways of a pair have one ID.
 func identityOf(groups *group.Set, name string, d target.Device) string {
 	switch d := d.(type) {
 	case *pointdev.Device:
@@ -27,5 +28,6 @@ func identityOf(groups *group.Set, name string, d target.Device) string {
 		}
 		return attach.Describe(content)
 	}
+
 	return ""
 }

@@ -12,17 +12,19 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// ownerSessionsMax is the number of sessions above which socketOwner is skipped, because its time grows with the number of sockets.
+// ownerSessionsMax is the number of sessions above which socketOwner is skipped, because its time
+// grows with the number of sockets.
 const ownerSessionsMax = 128
 
-// newOwnerLookups limits the calls of socketOwner, each of which reads much of /proc. Beyond the limit, a client counts as remote.
+// newOwnerLookups limits the calls of socketOwner, each of which reads much of /proc. Beyond the
+// limit, a client counts as remote.
 func newOwnerLookups() *rate.Limiter {
 	const perSecond = 4
 	return rate.NewLimiter(perSecond, ownerSessionsMax)
 }
 
-// socketOwner returns the ID of the process on this computer that has a client's TCP connection to a volume, or 0. Only root can
-// find the processes of other users.
+// socketOwner returns the ID of the process on this computer that has a client's TCP connection to
+// a volume, or 0. Only root can find the processes of other users.
 func (g *admission) socketOwner(export string, client net.Addr) int {
 	if strings.Contains(export, "@") || !isOwnAddress(addressOf(client)) || len(g.table.Sessions()) > ownerSessionsMax {
 		return 0
@@ -30,19 +32,23 @@ func (g *admission) socketOwner(export string, client net.Addr) int {
 	if !g.ownerLookups.Allow() {
 		return 0
 	}
+
 	s, found := clientSocket(client.(*net.TCPAddr).AddrPort())
 	if !found {
 		return 0
 	}
+
 	for _, pid := range numbersIn("/proc") {
 		if hasSocket(pid, s) {
 			return firstOwner(pid, s)
 		}
 	}
+
 	return 0
 }
 
-// firstOwner returns the oldest ancestor of a process that has the socket too, because a child may have inherited it only briefly.
+// firstOwner returns the oldest ancestor of a process that has the socket too, because a child may
+// have inherited it only briefly.
 func firstOwner(pid int, s socket) int {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	_, rest, _ := strings.Cut(string(b), "\nPPid:")
@@ -61,7 +67,8 @@ func hasSocket(pid int, s socket) bool {
 	})
 }
 
-// numbersIn returns the numeric names in a directory. The highest come first, because they are usually the newest.
+// numbersIn returns the numeric names in a directory. The highest come first, because they are
+// usually the newest.
 func numbersIn(dir string) (numbers []int) {
 	entries, _ := os.ReadDir(dir) // the process may have ended, or belong to another user
 	for _, e := range entries {

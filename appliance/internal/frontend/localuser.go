@@ -13,8 +13,9 @@ import (
 // qemuUsers are the users under which the distributions' libvirt runs QEMU.
 var qemuUsers = []string{"libvirt-qemu", "qemu"}
 
-// privileged reports whether a client has connected over loopback as root, as the daemon's user, or as libvirt's QEMU. The look-up
-// takes milliseconds, so it is skipped for the volumes whose access does not depend on it.
+// privileged reports whether a client has connected over loopback as root, as the daemon's user, or
+// as libvirt's QEMU. The look-up takes milliseconds, so it is skipped for the volumes whose access
+// does not depend on it.
 func (g *admission) privileged(volume ident.UUID, client net.Addr) bool {
 	if !addressOf(client).IsLoopback() || !g.table.ClosedByDefault(volume) {
 		return false

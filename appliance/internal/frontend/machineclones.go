@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// machineClones closes a node's clones of protected machines by default, before it returns their devices.
+// machineClones closes a node's clones of protected machines by default, before it returns their
+// devices.
 type machineClones struct {
 	Clones
 	proc    *daemon.Process
@@ -37,12 +38,13 @@ func (m machineClones) CloneDevices() []*clone.Device {
 	return all
 }
 
-// closeIfProtected remembers a protected machine in a file, because a restarted node also serves its clones while the cluster has no
-// leader.
+// closeIfProtected remembers a protected machine in a file, because a restarted node also serves
+// its clones while the cluster has no leader.
 func (m machineClones) closeIfProtected(d *clone.Device) {
 	if m.rules.ClosedByDefault(accessKey(d)) {
 		return
 	}
+
 	marker := filepath.Join(m.proc.Config.Data, "access", "machines", d.Group().UUID.String())
 	if _, err := os.Stat(marker); errors.Is(err, os.ErrNotExist) {
 		if g, _, _ := m.cluster.LatestOf(d.Group()); g.GetMachine().GetKind() == "" {
@@ -52,5 +54,6 @@ func (m machineClones) closeIfProtected(d *clone.Device) {
 			m.proc.Log.Warn("after a restart, this clone of a protected machine is open until the cluster answers", "clone", d.Name(), "error", err)
 		}
 	}
+
 	m.rules.CloseByDefault(accessKey(d))
 }

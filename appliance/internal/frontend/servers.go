@@ -31,8 +31,8 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// Servers are the NBD server and the iSCSI target, through which hosts reach the volumes of a gateway or the clones of a provider
-// node.
+// Servers are the NBD server and the iSCSI target, through which hosts reach the volumes of a
+// gateway or the clones of a provider node.
 type Servers struct {
 	proc   *daemon.Process
 	groups *group.Set
@@ -67,11 +67,13 @@ func (s *Servers) StartForVolumes(of *group.Shared) error {
 	if err := s.startISCSI(of); err != nil {
 		return err
 	}
+
 	s.WarnExposed()
 	s.proc.Closers.Every("checks of the sessions", sessionCheckInterval, func(context.Context) {
 		_ = of.Access.SaveAttachments() // it reports a failure itself
 		s.CheckFlushes(time.Now())
 	})
+
 	return nil
 }
 
@@ -86,16 +88,23 @@ func (s *Servers) VolumeTargets() iscsi.Targets {
 }
 
 func (s *Servers) admit(rules *access.Table) {
-	s.admission = &admission{proc: s.proc, groups: s.groups, clones: s.clones, table: rules, ownerLookups: newOwnerLookups()}
+	s.admission = &admission{
+		proc:         s.proc,
+		groups:       s.groups,
+		clones:       s.clones,
+		table:        rules,
+		ownerLookups: newOwnerLookups(),
+	}
 }
 
-// DuplicateInitiators returns a message for each initiator name that several machines use, keyed by name and volume.
+// DuplicateInitiators returns a message for each initiator name that several machines use, keyed by
+// name and volume.
 func (s *Servers) DuplicateInitiators(now time.Time) map[string]string {
 	return s.admission.duplicates.current(s.admission, now)
 }
 
-// DropSessions ends the sessions of a volume, and refuses new ones with the reason why until reopen is called. The caller must call
-// reopen even after an error.
+// DropSessions ends the sessions of a volume, and refuses new ones with the reason why until reopen
+// is called. The caller must call reopen even after an error.
 func (s *Servers) DropSessions(ctx context.Context, v *intercept.Volume, why string) (reopen func(), err error) {
 	id, table := v.ID().UUID, s.admission.table
 	if err = table.Close(ctx, id, why); err == nil && s.iscsi != nil {
@@ -110,18 +119,28 @@ func (s *Servers) startNBD(e nbd.Exports, name, title, addresses string) error {
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	opt := nbd.Options{TotalBytes: s.proc.Memory.NBD, Logger: s.proc.Log.With("room", "nbd"), Authorize: s.admission.authorize, Attach: s.admission.attachNBD,
-		BeforeReply: s.proc.BeforeReply}
+
+	opt := nbd.Options{
+		TotalBytes:  s.proc.Memory.NBD,
+		Logger:      s.proc.Log.With("room", "nbd"),
+		Authorize:   s.admission.authorize,
+		Attach:      s.admission.attachNBD,
+		BeforeReply: s.proc.BeforeReply,
+	}
+
 	if opt.TLSMode, opt.TLS, err = s.nbdTLS(list); err != nil {
 		return errors.Join(err, daemon.CloseAll(list))
 	}
+
 	s.nbd = nbd.NewServer(e, opt)
 	s.serve(title, list, s.nbd)
+
 	s.proc.SetAddresses(func(at *api.Addresses) {
 		at.NBD, at.NBDListeners = addressesOf(list)
 		at.NBDTLS = opt.TLSMode.String()
 		at.NBDCertified = s.proc.Config.NBDTLS == "require" && s.proc.VerifiesTLSClients()
 	})
+
 	return nil
 }
 
@@ -130,12 +149,22 @@ func (s *Servers) startISCSI(of *group.Shared) error {
 	if err != nil || len(list) == 0 {
 		return err
 	}
+
 	first, all := addressesOf(list)
+
 	s.iscsi = iscsi.NewServer(s.VolumeTargets(), iscsi.Options{
-		Logger: s.proc.Log.With("room", "iscsi"), Attach: s.AttachISCSI, Reservations: of.Reservations, Modes: modeStore{of.File, s.groups},
-		MemoryTotal: s.proc.Memory.ISCSI, PortalAddress: advertisedPortals(s.proc.Config), Portals: s.portalsOf(list),
-		SaveAllReservations: s.proc.InPair, BeforeReply: s.proc.BeforeReply, Denied: s.admission.deniedISCSI,
+		Logger:              s.proc.Log.With("room", "iscsi"),
+		Attach:              s.AttachISCSI,
+		Reservations:        of.Reservations,
+		Modes:               modeStore{of.File, s.groups},
+		MemoryTotal:         s.proc.Memory.ISCSI,
+		PortalAddress:       advertisedPortals(s.proc.Config),
+		Portals:             s.portalsOf(list),
+		SaveAllReservations: s.proc.InPair,
+		BeforeReply:         s.proc.BeforeReply,
+		Denied:              s.admission.deniedISCSI,
 	})
+
 	s.serve("iSCSI target", list, s.iscsi)
 	s.proc.SetAddresses(func(at *api.Addresses) {
 		at.ISCSI, at.ISCSIListeners = first, all
@@ -143,10 +172,12 @@ func (s *Servers) startISCSI(of *group.Shared) error {
 			at.ISCSI, _, _ = strings.Cut(portals, ",")
 		}
 	})
+
 	return nil
 }
 
-// SaveReservations brings the stored SCSI reservations up to date after the gateway has entered or left a pair.
+// SaveReservations brings the stored SCSI reservations up to date after the gateway has entered or
+// left a pair.
 func (s *Servers) SaveReservations() error {
 	if s.iscsi == nil {
 		return nil
@@ -154,8 +185,8 @@ func (s *Servers) SaveReservations() error {
 	return s.iscsi.SaveReservations()
 }
 
-// portalsOf returns the portals that discovery lists in addition to the one that was asked: those with a specific address. A pair
-// lists none, because they do not move in a takeover.
+// portalsOf returns the portals that discovery lists in addition to the one that was asked: those
+// with a specific address. A pair lists none, because they do not move in a takeover.
 func (s *Servers) portalsOf(list []net.Listener) []string {
 	if s.proc.InPair() {
 		return nil
@@ -182,6 +213,7 @@ func addressesOf(list []net.Listener) (first, joined string) {
 			first = l.Addr().String()
 		}
 	}
+
 	return first, strings.Join(all, ",")
 }
 
@@ -191,9 +223,11 @@ type frontend interface {
 	Close() error
 }
 
-// serve runs a server on all of its listeners. If the server ends unexpectedly, the role shuts down.
+// serve runs a server on all of its listeners. If the server ends unexpectedly, the role shuts
+// down.
 func (s *Servers) serve(name string, list []net.Listener, d frontend) {
 	s.listening = append(s.listening, &listening{name: name, server: d, list: list})
+
 	closing := make(chan struct{})
 	joined := make(chan struct{}, len(list))
 	for _, l := range list {
@@ -207,6 +241,7 @@ func (s *Servers) serve(name string, list []net.Listener, d frontend) {
 			}
 		}()
 	}
+
 	s.proc.Closers.Add(name, func() error {
 		close(closing)
 		err := d.Close()
@@ -223,6 +258,7 @@ func (s *Servers) nbdTLS(list []net.Listener) (nbd.TLSMode, *tls.Config, error) 
 	if err != nil || mode == nbd.TLSOff {
 		return mode, nil, err
 	}
+
 	var names []string
 	for _, l := range list {
 		for _, n := range s.proc.WebNames(l.Addr()) {
@@ -231,6 +267,7 @@ func (s *Servers) nbdTLS(list []net.Listener) (nbd.TLSMode, *tls.Config, error) 
 			}
 		}
 	}
+
 	d, err := s.openNBDTLS(names)
 	if err != nil {
 		return mode, nil, err
@@ -238,7 +275,8 @@ func (s *Servers) nbdTLS(list []net.Listener) (nbd.TLSMode, *tls.Config, error) 
 	return mode, &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: d.Current}, nil
 }
 
-// modeStore stores in DATA/gateway.json the SCSI mode pages that initiators have set on volumes. It stores nothing for points.
+// modeStore stores in DATA/gateway.json the SCSI mode pages that initiators have set on volumes. It
+// stores nothing for points.
 type modeStore struct {
 	file   *group.Stored[group.GatewayFile]
 	groups *group.Set
@@ -257,12 +295,20 @@ func (k modeStore) Save(id [16]byte, record []byte) error {
 	return nil
 }
 
-// openNBDTLS loads the configured certificates, or creates a self-signed one for names if none is configured.
+// openNBDTLS loads the configured certificates, or creates a self-signed one for names if none is
+// configured.
 func (s *Servers) openNBDTLS(names []string) (*daemon.ServerTLS, error) {
-	d := &daemon.ServerTLS{Service: "NBD server", Cert: s.proc.Config.NBDTLSCert, Key: s.proc.Config.NBDTLSKey, Clients: s.proc.Config.NBDTLSClients}
+	d := &daemon.ServerTLS{
+		Service: "NBD server",
+		Cert:    s.proc.Config.NBDTLSCert,
+		Key:     s.proc.Config.NBDTLSKey,
+		Clients: s.proc.Config.NBDTLSClients,
+	}
+
 	d.Failed = func(err error) {
 		s.proc.Event("warning", "nbd.tls", "the NBD server keeps its current certificates: "+err.Error())
 	}
+
 	if d.Cert == "" {
 		dir := filepath.Join(s.proc.Config.Data, "nbd-tls")
 		w, err := certs.OpenNBD(s.proc.Files, dir, names, time.Now())
@@ -272,6 +318,7 @@ func (s *Servers) openNBDTLS(names []string) (*daemon.ServerTLS, error) {
 		d.Cert, d.Key = certs.WebFiles(dir)
 		s.proc.Log.Info("the NBD server uses a self-signed certificate", "file", d.Cert, "certificate sha256", w.Fingerprint)
 	}
+
 	return d, d.Open()
 }
 
@@ -280,10 +327,12 @@ func advertisedPortals(cfg config.Config) string {
 	return strings.Join(slices.DeleteFunc(strings.Split(cfg.ISCSIPortals, ","), config.Wildcard), ",")
 }
 
-// exposedWarningsMax is the maximum number of unrestricted volumes that WarnExposed names individually.
+// exposedWarningsMax is the maximum number of unrestricted volumes that WarnExposed names
+// individually.
 const exposedWarningsMax = 5
 
-// WarnExposed warns about the volumes, or at a provider node the clones, that any other machine may attach.
+// WarnExposed warns about the volumes, or at a provider node the clones, that any other machine may
+// attach.
 func (s *Servers) WarnExposed() {
 	open := 0
 	look := func(name string, id ident.UUID) {
@@ -293,12 +342,14 @@ func (s *Servers) WarnExposed() {
 			}
 		}
 	}
+
 	if s.proc.HasGateway() {
 		volumes := s.groups.Volumes()
 		for _, v := range volumes {
 			look(v.Name(), v.ID().UUID)
 		}
-		// An appliance always listens on the network, and its form for a volume proposes access rules.
+		// An appliance always listens on the network, and its form for a volume proposes access
+		// rules.
 		if at := s.proc.Addresses().OpenToOthers(); len(volumes) == 0 && len(at) > 0 && !s.proc.OnAppliance() {
 			s.proc.Event("warning", "access.open", api.NewVolumesExposed(at))
 		}
@@ -307,6 +358,7 @@ func (s *Servers) WarnExposed() {
 			look(d.Name(), accessKey(d))
 		}
 	}
+
 	if open > exposedWarningsMax {
 		more := english.Plural(open-exposedWarningsMax, "more volume is", "more volumes are")
 		s.proc.Event("warning", "access.open", api.Step(more+" open to all hosts; for the list, run", "weir doctor"))

@@ -20,8 +20,8 @@ type listening struct {
 	extra  net.Listener // at the service address, unless list covers it
 }
 
-// ListenAt makes the frontends reachable at the service address of a pair, and advertises that address to hosts. The zero address undoes
-// that. Calls must not overlap.
+// ListenAt makes the frontends reachable at the service address of a pair, and advertises that
+// address to hosts. The zero address undoes that. Calls must not overlap.
 func (s *Servers) ListenAt(service netip.Addr) error {
 	var errs []error
 	for _, l := range s.listening {
@@ -32,6 +32,7 @@ func (s *Servers) ListenAt(service netip.Addr) error {
 				all += "," + first
 			}
 		}
+
 		s.proc.SetAddresses(func(a *api.Addresses) {
 			if l.server == frontend(s.nbd) {
 				a.NBD, a.NBDListeners = first, all
@@ -40,18 +41,22 @@ func (s *Servers) ListenAt(service netip.Addr) error {
 			}
 		})
 	}
+
 	return errors.Join(errs...)
 }
 
-// moveTo replaces the extra listener, and returns the frontend's address at service. Closing the server also closes that listener.
+// moveTo replaces the extra listener, and returns the frontend's address at service. Closing the
+// server also closes that listener.
 func (l *listening) moveTo(service netip.Addr, fail func(error)) (at netip.AddrPort, err error) {
 	if l.extra != nil {
 		_ = l.extra.Close() // it fails only if it is closed already
 		l.extra = nil
 	}
+
 	if !service.IsValid() {
 		return at, nil
 	}
+
 	at, extra, err := daemon.ListenAlsoAt(l.name, l.list, service)
 	if l.extra = extra; extra != nil {
 		go func() {
@@ -60,6 +65,7 @@ func (l *listening) moveTo(service netip.Addr, fail func(error)) (at netip.AddrP
 			}
 		}()
 	}
+
 	return at, err
 }
 

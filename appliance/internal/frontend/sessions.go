@@ -18,16 +18,19 @@ func (s *Servers) Sessions() []api.Session {
 	if err := s.proc.CheckStarted(); err != nil {
 		return nil
 	}
+
 	at := make(map[uint64]*api.Session)
 	var out []api.Session
 	sessions := s.admission.table.Sessions()
 	for _, p := range sessions {
 		out = append(out, describeSession(p))
 	}
+
 	for i := range out {
 		at[sessions[i].ID] = &out[i]
 		out[i].Warning = s.unflushed.warning(sessions[i].ID)
 	}
+
 	if d := s.nbd; d != nil {
 		for _, x := range d.Sessions() {
 			if o := sessionOf(at, x.Attachment); o != nil {
@@ -36,6 +39,7 @@ func (s *Servers) Sessions() []api.Session {
 			}
 		}
 	}
+
 	if d := s.iscsi; d != nil {
 		for _, x := range d.Sessions() {
 			if o := sessionOf(at, x.Attachment); o != nil {
@@ -43,6 +47,7 @@ func (s *Servers) Sessions() []api.Session {
 			}
 		}
 	}
+
 	return out
 }
 
@@ -56,9 +61,16 @@ func sessionOf(at map[uint64]*api.Session, attachment any) *api.Session {
 
 func describeSession(p *access.Session) api.Session {
 	out := api.Session{
-		ID: strconv.FormatUint(p.ID, 10), Door: string(p.Client.Protocol), Remote: p.Client.Remote, Name: p.Client.Initiator,
-		User: p.Client.User, Volume: p.Name, ReadOnly: p.Reader, Since: p.Since,
+		ID:       strconv.FormatUint(p.ID, 10),
+		Door:     string(p.Client.Protocol),
+		Remote:   p.Client.Remote,
+		Name:     p.Client.Initiator,
+		User:     p.Client.User,
+		Volume:   p.Name,
+		ReadOnly: p.Reader,
+		Since:    p.Since,
 	}
+
 	if len(p.Client.TLS) > 0 {
 		out.Name = p.Client.TLS[0]
 	}
@@ -85,12 +97,12 @@ func (s *Servers) AttachedTo(export string) string {
 	return ""
 }
 
-// duplicateMemory is how long machines with the same initiator name are still reported after their last login. Machines that evict
-// each other log in again within seconds.
+// duplicateMemory is how long machines with the same initiator name are still reported after their
+// last login. Machines that evict each other log in again within seconds.
 const duplicateMemory = 10 * time.Minute
 
-// duplicateInitiators tracks machines that share an initiator name, as copies of one VM image do. A volume treats them as one
-// client, so either both write, or each login ends the other's session.
+// duplicateInitiators tracks machines that share an initiator name, as copies of one VM image do. A
+// volume treats them as one client, so either both write, or each login ends the other's session.
 type duplicateInitiators struct {
 	mu   sync.Mutex
 	seen map[string]duplicateInitiator // by initiator name and volume
@@ -102,8 +114,8 @@ type duplicateInitiator struct {
 	both [2]uint64 // their session IDs; 0 for a session that was evicted
 }
 
-// check compares a newly admitted client with other clients of the same name. replaced is the machine whose session it evicted, if
-// any.
+// check compares a newly admitted client with other clients of the same name. replaced is the
+// machine whose session it evicted, if any.
 func (t *duplicateInitiators) check(g *admission, p *access.Session, replaced *iscsi.Machine) {
 	if replaced != nil && twoMachines(p.Client, addressOf(replaced.Peer), replaced.Alias) {
 		t.note(g, p, 0, replaced.Peer.String())
@@ -118,8 +130,8 @@ func (t *duplicateInitiators) check(g *admission, p *access.Session, replaced *i
 	}
 }
 
-// twoMachines reports whether c is a different machine than the one at addr. A machine with several addresses uses the same alias on
-// each.
+// twoMachines reports whether c is a different machine than the one at addr. A machine with several
+// addresses uses the same alias on each.
 func twoMachines(c access.Client, addr netip.Addr, alias string) bool {
 	return c.Addr != addr && (c.Machine == "" || c.Machine != alias)
 }
@@ -129,10 +141,12 @@ func (t *duplicateInitiators) note(g *admission, p *access.Session, session uint
 	x.text = fmt.Sprintf("initiator name %s is used from two addresses, %s and %s, for volume %s: if these are two hosts, they can overwrite each other's data",
 		p.Client.Initiator, other, p.Client.Remote, p.Name)
 	key := strings.ToLower(p.Client.Initiator) + " at " + p.Name
+
 	t.mu.Lock()
 	if t.seen == nil || len(t.seen) >= refusalsMax {
 		t.seen = make(map[string]duplicateInitiator)
 	}
+
 	t.seen[key] = x
 	t.mu.Unlock()
 	if g.refusals.first("twins " + key) {
@@ -146,8 +160,10 @@ func (t *duplicateInitiators) current(g *admission, at time.Time) map[string]str
 	for _, p := range g.table.Sessions() {
 		there[p.ID] = true
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	out := make(map[string]string)
 	for key, x := range t.seen {
 		if there[x.both[0]] && there[x.both[1]] {
@@ -160,5 +176,6 @@ func (t *duplicateInitiators) current(g *admission, at time.Time) map[string]str
 		}
 		out[key] = x.text
 	}
+
 	return out
 }

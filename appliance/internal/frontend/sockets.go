@@ -17,7 +17,8 @@ type socket struct {
 	inode  string
 }
 
-// socketsAt returns the connected TCP sockets with a local address. Connections to different servers can share that address.
+// socketsAt returns the connected TCP sockets with a local address. Connections to different
+// servers can share that address.
 func socketsAt(local netip.AddrPort) []socket {
 	const attempts = 3 // the kernel's list can skip a socket while others are being closed
 	local = netip.AddrPortFrom(local.Addr().Unmap().WithZone(""), local.Port())
@@ -40,38 +41,45 @@ func listedAt(file string, local netip.AddrPort) (sockets []socket) {
 		if len(f) <= inode || listedAddress(f[localAddress]) != local {
 			continue
 		}
+
 		closed := f[inode] == "0" // such a socket is listed as root's
 		if closed || f[state] == listening {
 			continue
 		}
+
 		s := socket{remote: listedAddress(f[remoteAddress]), uid: f[uid], inode: f[inode]}
 		if !slices.Contains(sockets, s) {
 			sockets = append(sockets, s)
 		}
 	}
+
 	return sockets
 }
 
-// listedAddress parses an address such as 0100007F:2A39, whose 32-bit words are in the processor's byte order. Other text gives
-// the zero value.
+// listedAddress parses an address such as 0100007F:2A39, whose 32-bit words are in the processor's
+// byte order. Other text gives the zero value.
 func listedAddress(text string) netip.AddrPort {
 	hexIP, hexPort, _ := strings.Cut(text, ":")
 	port, err := strconv.ParseUint(hexPort, 16, 16)
 	if err != nil {
 		return netip.AddrPort{}
 	}
+
 	ip, err := hex.DecodeString(hexIP)
 	if err != nil || len(ip)%4 != 0 {
 		return netip.AddrPort{}
 	}
+
 	for word := range slices.Chunk(ip, 4) {
 		binary.NativeEndian.PutUint32(word, binary.BigEndian.Uint32(word))
 	}
+
 	addr, _ := netip.AddrFromSlice(ip)
 	return netip.AddrPortFrom(addr.Unmap(), uint16(port))
 }
 
-// clientSocket returns the socket with which a client on this computer has connected to this process.
+// clientSocket returns the socket with which a client on this computer has connected to this
+// process.
 func clientSocket(client netip.AddrPort) (_ socket, found bool) {
 	sockets := socketsAt(client)
 	if len(sockets) > 1 {

@@ -6,12 +6,15 @@ import (
 	"testing"
 )
 
-// A client is found although another connection has the same local address, which Linux allows for different servers.
+// A client is found although another connection has the same local address, which Linux allows for
+// different servers.
 func TestClientSocketWithASharedPort(t *testing.T) {
 	dialer := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
 		return c.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) })
 	}}
+
 	dialer.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}
+
 	connect := func() (net.Listener, net.Conn) {
 		server, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -26,7 +29,8 @@ func TestClientSocketWithASharedPort(t *testing.T) {
 		return server, client
 	}
 
-	// This process never accepts the first connection, so its server's socket does not count as this process's.
+	// This process never accepts the first connection, so its server's socket does not count as
+	// this process's.
 	_, other := connect()
 	dialer.LocalAddr = other.LocalAddr()
 	server, client := connect()

@@ -15,7 +15,8 @@ const (
 	flushPatience        = time.Minute // file systems flush within about 30 seconds of a write
 )
 
-// unflushedSessions tracks the sessions that write to a group in mode sync, but have never flushed. That mode does not protect them.
+// unflushedSessions tracks the sessions that write to a group in mode sync, but have never flushed.
+// That mode does not protect them.
 type unflushedSessions struct {
 	mu       sync.Mutex
 	sessions map[uint64]unflushedSession // by ID
@@ -32,15 +33,18 @@ type sessionActivity struct {
 	written, flushes uint64
 }
 
-// update takes all sessions of groups in mode sync, and returns the new warnings. A flush on any connection of a host counts for all.
+// update takes all sessions of groups in mode sync, and returns the new warnings. A flush on any
+// connection of a host counts for all.
 func (u *unflushedSessions) update(all []sessionActivity, now time.Time) (warnings []string) {
 	host := func(x sessionActivity) string { return x.Name + " " + x.Client.Identity() }
 	flushed := make(map[string]bool)
 	for _, x := range all {
 		flushed[host(x)] = flushed[host(x)] || x.flushes > 0
 	}
+
 	u.mu.Lock()
 	defer u.mu.Unlock()
+
 	next := make(map[uint64]unflushedSession)
 	for _, x := range all {
 		if x.written == 0 || flushed[host(x)] {
@@ -54,6 +58,7 @@ func (u *unflushedSessions) update(all []sessionActivity, now time.Time) (warnin
 		}
 		next[x.ID] = state
 	}
+
 	u.sessions = next
 	return warnings
 }
@@ -64,7 +69,8 @@ func (u *unflushedSessions) warning(session uint64) string {
 	return u.sessions[session].warning
 }
 
-// CheckFlushes publishes one event for each session that mode sync does not protect. It is called periodically.
+// CheckFlushes publishes one event for each session that mode sync does not protect. It is called
+// periodically.
 func (s *Servers) CheckFlushes(now time.Time) {
 	var all []sessionActivity
 	if s.nbd != nil {
@@ -72,6 +78,7 @@ func (s *Servers) CheckFlushes(now time.Time) {
 			all = append(all, sessionActivity{x.Attachment.(*access.Session), x.BytesWritten, x.Flushes})
 		}
 	}
+
 	if s.iscsi != nil {
 		for _, x := range s.iscsi.Sessions() {
 			if p, ok := x.Attachment.(*access.Session); ok { // a discovery session has none
@@ -79,10 +86,12 @@ func (s *Servers) CheckFlushes(now time.Time) {
 			}
 		}
 	}
+
 	all = slices.DeleteFunc(all, func(x sessionActivity) bool {
 		g, _, err := s.groups.LookUp(x.Name)
 		return err != nil || !g.Path.SyncStatus().On
 	})
+
 	for _, text := range s.unflushed.update(all, now) {
 		s.proc.Event("warning", "session.unflushed", text)
 	}

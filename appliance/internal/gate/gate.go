@@ -29,7 +29,8 @@ func (op Op) blockedBy(other Op) bool {
 		op.Subject == other.Subject && slices.Contains(r.blockedBySame, other.Kind)
 }
 
-// Describe says that op is in progress in the named group, and how to wait for it, finish it or cancel it.
+// Describe says that op is in progress in the named group, and how to wait for it, finish it or
+// cancel it.
 func (op Op) Describe(group string) (state, advice string) {
 	r, fill := &table[op.Kind], strings.NewReplacer("{group}", group, "{subject}", op.Subject, "{target}", op.Target)
 	state = fill.Replace(r.state)
@@ -39,8 +40,8 @@ func (op Op) Describe(group string) (state, advice string) {
 	return state, cmp.Or(op.Advice, fill.Replace(r.advice))
 }
 
-// Refusal returns the error for a request that op, which is in progress in the named group, is in the way of.
-// It wraps api.ErrConflict, and its advice says how to wait for op or cancel it.
+// Refusal returns the error for a request that op, which is in progress in the named group, is in
+// the way of. It wraps api.ErrConflict, and its advice says how to wait for op or cancel it.
 func (op Op) Refusal(group string) error {
 	state, advice := op.Describe(group)
 	return api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, state), "%s", advice)
@@ -74,12 +75,13 @@ type source struct {
 // New returns an open gate. The group's name appears in refusals.
 func New(group string) *Gate { return &Gate{group: group} }
 
-// Watch adds a source of operations that are in progress according to stored state. Such state must be set while the operation that
-// causes it is still running, so that there is no moment at which neither is visible. unfinished is called without the gate's lock.
+// Watch adds a source of operations that are in progress according to stored state. Such state must
+// be set while the operation that causes it is still running, so that there is no moment at which
+// neither is visible. unfinished is called without the gate's lock.
 func (g *Gate) Watch(unfinished func() []Op) { g.watch(source{unfinished: unfinished}) }
 
-// WatchAndShow is like Watch, and InProgress reports the operations too. unfinished must take no lock that is held during a write,
-// because the status must answer while a pair is on hold.
+// WatchAndShow is like Watch, and InProgress reports the operations too. unfinished must take no
+// lock that is held during a write, because the status must answer while a pair is on hold.
 func (g *Gate) WatchAndShow(unfinished func() []Op) {
 	g.watch(source{unfinished: unfinished, shown: true})
 }
@@ -90,20 +92,30 @@ func (g *Gate) watch(s source) {
 	g.watched = append(g.watched, s)
 }
 
-// Begin starts op, or refuses it with api.ErrConflict if the conflict table says so, or with api.ErrUnavailable after Close.
-// The caller runs the operation under the returned context, and calls end exactly once.
+// Begin starts op, or refuses it with api.ErrConflict if the conflict table says so, or with
+// api.ErrUnavailable after Close. The caller runs the operation under the returned context, and
+// calls end exactly once.
 func (g *Gate) Begin(ctx context.Context, op Op) (_ context.Context, end func(), err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	c := &claim{op: op, cancel: cancel, unattended: func() bool { return noreturn.Unattended(ctx) }, ended: make(chan struct{})}
+	c := &claim{
+		op:         op,
+		cancel:     cancel,
+		unattended: func() bool { return noreturn.Unattended(ctx) },
+		ended:      make(chan struct{}),
+	}
+
 	if err := g.add(c); err != nil {
 		cancel(nil)
 		return nil, nil, err
 	}
-	// Stored state is read after the claim is visible, so an operation that conflicts with op cannot set it unnoticed.
+
+	// Stored state is read after the claim is visible, so an operation that conflicts with op
+	// cannot set it unnoticed.
 	if err := g.checkStored(op); err != nil {
 		g.remove(c)
 		return nil, nil, err
 	}
+
 	return ctx, func() { g.remove(c) }, nil
 }
 
@@ -112,18 +124,21 @@ const supersedeAfter = 10 * time.Second
 
 var errSuperseded = fmt.Errorf("%w: a later request has taken its place", api.ErrConflict)
 
-// Supersede waits until an operation with the kind and subject of op has ended, if it is past its point of no return and has lost its
-// caller. It reports whether there was one.
+// Supersede waits until an operation with the kind and subject of op has ended, if it is past its
+// point of no return and has lost its caller. It reports whether there was one.
 //
-// Such an operation may be stuck, for example on a failed disk, and no operator could interrupt it. After supersedeAfter, it is therefore
-// canceled, and the request of ctx inherits the duty to finish.
+// Such an operation may be stuck, for example on a failed disk, and no operator could interrupt it.
+// After supersedeAfter, it is therefore canceled, and the request of ctx inherits the duty to
+// finish.
 func (g *Gate) Supersede(ctx context.Context, op Op) (found bool, _ error) {
 	c := g.findClaim(func(c *claim) bool { return c.op.Kind == op.Kind && c.op.Subject == op.Subject && c.unattended() })
 	if c == nil {
 		return false, nil
 	}
+
 	patience := time.NewTimer(supersedeAfter)
 	defer patience.Stop()
+
 	for {
 		select {
 		case <-c.ended:
@@ -197,6 +212,7 @@ func (g *Gate) findStored(match func(Op) bool, shownOnly bool) (Op, bool) {
 	g.mu.Lock()
 	watched := g.watched
 	g.mu.Unlock()
+
 	for _, s := range watched {
 		if shownOnly && !s.shown {
 			continue
@@ -207,6 +223,7 @@ func (g *Gate) findStored(match func(Op) bool, shownOnly bool) (Op, bool) {
 			}
 		}
 	}
+
 	return Op{}, false
 }
 
@@ -214,12 +231,14 @@ func (g *Gate) closedError() error {
 	return fmt.Errorf("%w: group %s is being closed", api.ErrUnavailable, g.group)
 }
 
-// Running returns a running operation that has the subject and one of the kinds. It does not look at stored state.
+// Running returns a running operation that has the subject and one of the kinds. It does not look
+// at stored state.
 func (g *Gate) Running(subject string, kinds ...Kind) (Op, bool) {
 	return g.findRunning(func(op Op) bool { return op.Subject == subject && slices.Contains(kinds, op.Kind) })
 }
 
-// InProgress returns an operation of one of the kinds. It prefers a running one to one that a source of WatchAndShow reports.
+// InProgress returns an operation of one of the kinds. It prefers a running one to one that a
+// source of WatchAndShow reports.
 func (g *Gate) InProgress(kinds ...Kind) (Op, bool) {
 	match := func(op Op) bool { return slices.Contains(kinds, op.Kind) }
 	if op, found := g.findRunning(match); found {
@@ -244,8 +263,8 @@ func (g *Gate) findClaim(match func(*claim) bool) *claim {
 	return nil
 }
 
-// Close refuses all further operations, cancels the running ones whose row says stopOnClose, and waits until those have ended.
-// It may be called more than once.
+// Close refuses all further operations, cancels the running ones whose row says stopOnClose, and
+// waits until those have ended. It may be called more than once.
 func (g *Gate) Close() {
 	g.mu.Lock()
 	g.closed = true

@@ -9,8 +9,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// pairs has a line for each operation that starts, and a column for each that is in progress, both in the order of the kinds:
-// x is refused, s is refused for the same subject, and a dot is admitted.
+// pairs has a line for each operation that starts, and a column for each that is in progress, both
+// in the order of the kinds: x is refused, s is refused for the same subject, and a dot is
+// admitted.
 var pairs = map[Kind]string{
 	//              migrate  sites  decide  revert  move  volume  delete, freeze, protect  machine    stored state
 	StartMigration:  "x..     ..     ..      ..      xx    ...     x..                      ......x.x  x...xx....",
@@ -48,10 +49,19 @@ func TestEveryPair(t *testing.T) {
 		if len(cells) != int(numKinds) {
 			t.Fatalf("kind %d has %d cells, want %d", kind, len(cells), numKinds)
 		}
+
 		for other, cell := range cells {
 			for _, stored := range []bool{false, true} {
-				checkPair(t, Op{Kind: kind, Subject: "web"}, Op{Kind: Kind(other), Subject: "web", Target: "web"}, stored, cell != '.')
-				checkPair(t, Op{Kind: kind, Subject: "db"}, Op{Kind: Kind(other), Subject: "web", Target: "web"}, stored, cell == 'x')
+				checkPair(t, Op{Kind: kind, Subject: "web"}, Op{
+					Kind:    Kind(other),
+					Subject: "web",
+					Target:  "web",
+				}, stored, cell != '.')
+				checkPair(t, Op{Kind: kind, Subject: "db"}, Op{
+					Kind:    Kind(other),
+					Subject: "web",
+					Target:  "web",
+				}, stored, cell == 'x')
 			}
 		}
 	}
@@ -69,20 +79,24 @@ func checkPair(t *testing.T, op, other Op, stored, refused bool) {
 	} else {
 		_, endOther, _ = g.Begin(t.Context(), other)
 	}
+
 	if got, _ := g.InProgress(other.Kind); got != other {
 		t.Fatalf("in progress: %+v, want %+v", got, other)
 	}
+
 	checked := g.Check(op)
 	_, end, err := g.Begin(t.Context(), op)
 	if errors.Is(err, api.ErrConflict) != refused || (checked != nil) != refused {
 		t.Fatalf("%+v during %+v: Begin: %v, Check: %v; want refused: %v", op, other, err, checked, refused)
 	}
+
 	if err == nil {
 		end()
 	} else if p := api.ProblemOf(err); p.Action == "" || strings.Contains(p.Detail+p.Action, "{") || err.Error() != other.Refusal("shop").Error() ||
 		!strings.Contains(p.Detail, "shop") && !strings.Contains(p.Detail, "web") {
 		t.Errorf("the refusal does not name %+v and what to do: %+v", other, p)
 	}
+
 	endOther()
 	if got, found := g.InProgress(op.Kind, other.Kind); found {
 		t.Errorf("%+v is in progress after its end", got)
@@ -98,10 +112,12 @@ func TestCloseStopsLongOperations(t *testing.T) {
 	move, endMove, _ := g.Begin(t.Context(), Op{Kind: Move, Subject: "web"})
 	freeze, endFreeze, _ := g.Begin(t.Context(), Op{Kind: Freeze})
 	defer endFreeze()
+
 	go func() {
 		<-move.Done()
 		endMove()
 	}()
+
 	g.Close()
 	if _, running := g.Running("web", Move); running || !errors.Is(context.Cause(move), api.ErrUnavailable) || freeze.Err() != nil {
 		t.Errorf("move running: %v, its cause: %v; freeze: %v", running, context.Cause(move), freeze.Err())

@@ -25,12 +25,15 @@ func TestSupersede(t *testing.T) {
 				g, op := New("main"), Op{Kind: Failover, Subject: "a"}
 				caller, leave := context.WithCancel(t.Context())
 				defer leave()
+
 				bound, release := noreturn.Bind(caller, t.Context())
 				defer release()
+
 				first, end, err := g.Begin(bound, op)
 				if err := errors.Join(err, noreturn.Pass(bound)); err != nil {
 					t.Fatal(err)
 				}
+
 				go func() {
 					defer end()
 					select {
@@ -38,15 +41,18 @@ func TestSupersede(t *testing.T) {
 					case <-time.After(c.takes):
 					}
 				}()
+
 				if !c.attended {
 					leave()
 				}
 
 				second, releaseSecond := noreturn.Bind(t.Context(), t.Context())
 				defer releaseSecond()
+
 				if found, _ := g.Supersede(second, Op{Kind: Failover, Subject: "b"}); found {
 					t.Error("the failover of another group was superseded")
 				}
+
 				found, err := g.Supersede(second, op)
 				canceled := errors.Is(context.Cause(first), errSuperseded)
 				if err != nil || found != c.found || canceled != c.canceled || noreturn.Passed(second) != c.canceled {

@@ -49,7 +49,8 @@ const (
 	numKinds
 )
 
-// row describes one kind of operation. In the texts, {group} stands for the group's name, and {subject} and {target} for the fields of Op.
+// row describes one kind of operation. In the texts, {group} stands for the group's name, and
+// {subject} and {target} for the fields of Op.
 type row struct {
 	state  string // completes a refusal of another operation
 	advice string // how to wait for this operation or cancel it
@@ -75,24 +76,30 @@ var (
 var needGroup = []Kind{StartMigration, ActiveMigration, Failback, PendingDecision, Revert, UnfinishedRevert, Move, FinishMove, UnfinishedMoveOut, Import,
 	StartProtection, ActiveProtection, RestoreMachine, UnfinishedRestore, RestoreCopy, UnfinishedCopy}
 
-// table is the conflict table. It is not symmetric: a cutover may start during a freeze, because it waits for the thaw hook, but a
-// freeze may not start during a cutover. DeleteGroup, DropGroup and DropRetired block every kind without being listed.
+// table is the conflict table. It is not symmetric: a cutover may start during a freeze, because it
+// waits for the thaw hook, but a freeze may not start during a cutover. DeleteGroup, DropGroup and
+// DropRetired block every kind without being listed.
 var table = [numKinds]row{
 	StartMigration: {
-		state: "a migration of group {group} is being started", advice: retrySoon,
+		state:     "a migration of group {group} is being started",
+		advice:    retrySoon,
 		blockedBy: []Kind{StartMigration, ActiveMigration, Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut},
 	},
 	AbortMigration: {
-		state: "the migration of group {group} is being aborted", advice: retrySoon,
+		state:     "the migration of group {group} is being aborted",
+		advice:    retrySoon,
 		blockedBy: []Kind{Cutover, StoppedCutover},
 	},
 	Cutover: {
-		state: "a cutover of group {group} is running", advice: cancelJob, stopOnClose: true,
+		state:       "a cutover of group {group} is running",
+		advice:      cancelJob,
+		stopOnClose: true,
 		blockedBy: []Kind{Cutover, AbortMigration, Decide, Replace, Revert, UnfinishedRevert, Import, CreateVolume, ChangeVolume,
 			StopProtection, RestoreMachine, UnfinishedRestore, MachineFailback, Adoption},
 	},
 	Failover: {
-		state: "a failover of group {subject} is running", advice: cancelJob,
+		state:         "a failover of group {subject} is running",
+		advice:        cancelJob,
 		blockedBySame: []Kind{Failover, Retire},
 	},
 	Failback: {
@@ -101,80 +108,102 @@ var table = [numKinds]row{
 		blockedBy: []Kind{Cutover, StoppedCutover, MachineFailback},
 	},
 	Decide: {
-		state: "a restore, takeover or overwrite of group {group} is being started", advice: retrySoon,
+		state:     "a restore, takeover or overwrite of group {group} is being started",
+		advice:    retrySoon,
 		blockedBy: []Kind{Cutover},
 	},
 	Replace: {
-		state: "a restore over group {group} is being started", advice: retrySoon,
+		state:  "a restore over group {group} is being started",
+		advice: retrySoon,
 		blockedBy: []Kind{Cutover, Move, FinishMove, UnfinishedMoveOut, StartProtection, ActiveProtection,
 			RestoreMachine, UnfinishedRestore, RestoreCopy, UnfinishedCopy, MachineFailback, Adoption},
 	},
 	Revert: {
-		state: "a revert in group {group} is running", advice: cancelJob,
+		state:     "a revert in group {group} is running",
+		advice:    cancelJob,
 		blockedBy: []Kind{Cutover, Revert, Move, StartProtection, MachineCopy, Adoption},
 	},
 	PreviewRevert: {
-		state: "a dry run of a revert in group {group} is running", advice: interrupt,
+		state:     "a dry run of a revert in group {group} is running",
+		advice:    interrupt,
 		blockedBy: []Kind{Move, MachineCopy},
 	},
 	Move: {
-		state: moveInFlight, advice: cancelJob, stopOnClose: true,
+		state:       moveInFlight,
+		advice:      cancelJob,
+		stopOnClose: true,
 		blockedBy: []Kind{StartMigration, ActiveMigration, Failback, Decide, Replace, PendingDecision, Revert, PreviewRevert, UnfinishedRevert,
 			StartProtection, MachineCopy, Adoption},
 		blockedBySame: []Kind{Move, FinishMove, ChangeVolume},
 	},
 	FinishMove: {
-		state: moveInFlight, advice: waitForMove, stopOnClose: true,
+		state:         moveInFlight,
+		advice:        waitForMove,
+		stopOnClose:   true,
 		blockedBy:     []Kind{StartMigration},
 		blockedBySame: []Kind{Move, FinishMove},
 	},
 	Import: {
-		state: "volume {subject} is being imported into group {group}", advice: cancelJob, stopOnClose: true,
+		state:         "volume {subject} is being imported into group {group}",
+		advice:        cancelJob,
+		stopOnClose:   true,
 		blockedBy:     []Kind{Cutover, StartProtection, MachineCopy, Adoption},
 		blockedBySame: []Kind{Import},
 	},
 	CreateVolume: {
-		state: "volume {subject} is being created in group {group}", advice: retrySoon,
+		state:         "volume {subject} is being created in group {group}",
+		advice:        retrySoon,
 		blockedBy:     []Kind{Cutover, StartProtection, MachineCopy, Adoption},
 		blockedBySame: []Kind{Import},
 	},
 	ChangeVolume: {
-		state: "volume {subject} is being resized or deleted", advice: retrySoon,
+		state:         "volume {subject} is being resized or deleted",
+		advice:        retrySoon,
 		blockedBy:     []Kind{Cutover, RestoreMachine, UnfinishedRestore, MachineFailback, Adoption},
 		blockedBySame: []Kind{Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut},
 	},
 	DeleteGroup: {
-		state: "group {group} is being deleted", advice: api.Step("check the result with", "weir group list"),
+		state:     "group {group} is being deleted",
+		advice:    api.Step("check the result with", "weir group list"),
 		blockedBy: append([]Kind{MachineFailback, Adoption}, needGroup...),
 	},
 	Freeze: {
-		state: "a consistent snapshot of group {group} is being taken", advice: retrySoon,
+		state:     "a consistent snapshot of group {group} is being taken",
+		advice:    retrySoon,
 		blockedBy: []Kind{Cutover},
 	},
 	StartProtection: {
-		state: "protection of machine {group} is being started", advice: retrySoon,
+		state:     "protection of machine {group} is being started",
+		advice:    retrySoon,
 		blockedBy: []Kind{Cutover, Failback, Replace, PendingDecision, Revert, UnfinishedRevert, Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut, Import},
 	},
 	StopProtection: {
-		state: "protection of machine {group} is being stopped", advice: retrySoon,
+		state:     "protection of machine {group} is being stopped",
+		advice:    retrySoon,
 		blockedBy: []Kind{Cutover, RestoreMachine, UnfinishedRestore, MachineFailback},
 	},
 	RestoreMachine: {
-		state: "machine {group} is being restored", advice: awaitRestore, stopOnClose: true,
-		blockedBy: []Kind{Cutover, Replace, ChangeVolume, StopProtection, RestoreMachine, MachineFailback, Adoption},
+		state:       "machine {group} is being restored",
+		advice:      awaitRestore,
+		stopOnClose: true,
+		blockedBy:   []Kind{Cutover, Replace, ChangeVolume, StopProtection, RestoreMachine, MachineFailback, Adoption},
 	},
 	RestoreCopy: {
-		state: "machine {group} is being restored as VM {target}", advice: awaitRestore, stopOnClose: true,
+		state:         "machine {group} is being restored as VM {target}",
+		advice:        awaitRestore,
+		stopOnClose:   true,
 		blockedBy:     []Kind{Replace},
 		blockedBySame: []Kind{RestoreCopy},
 	},
 	MachineFailback: {
-		state: "machine {target} is part of a failback", advice: retrySoon,
+		state:         "machine {target} is part of a failback",
+		advice:        retrySoon,
 		blockedBy:     []Kind{Failback, Replace, ChangeVolume, StopProtection, RestoreMachine, UnfinishedRestore},
 		blockedBySame: []Kind{Failover, Retire},
 	},
 	StartAtStandby: {
-		state: "the machine of group {subject} is being started at the standby site", advice: retrySoon,
+		state:         "the machine of group {subject} is being started at the standby site",
+		advice:        retrySoon,
 		blockedBySame: []Kind{MachineFailback, Retire},
 	},
 	Adoption: {
@@ -182,13 +211,19 @@ var table = [numKinds]row{
 		advice:    api.Steps(api.Step("wait for that, and look for obstacles with", "weir status"), api.Step("or give it up with", "weir protect stop {group}")),
 		blockedBy: []Kind{Replace, RestoreMachine, UnfinishedRestore},
 	},
-	DropGroup: {state: "the outdated copy of machine {group} is being deleted", advice: retrySoon, blockedBy: needGroup},
+	DropGroup: {
+		state:     "the outdated copy of machine {group} is being deleted",
+		advice:    retrySoon,
+		blockedBy: needGroup,
+	},
 	Retire: {
-		state: "machine {target} is being retired", advice: retrySoon,
+		state:         "machine {target} is being retired",
+		advice:        retrySoon,
 		blockedBySame: []Kind{Failover, MachineFailback, StartAtStandby, Retire},
 	},
 	DropRetired: {
-		state: "machine {group} was retired, and its copy is being deleted", advice: retrySoon,
+		state:     "machine {group} was retired, and its copy is being deleted",
+		advice:    retrySoon,
 		blockedBy: append([]Kind{MachineFailback, Adoption}, needGroup...),
 	},
 

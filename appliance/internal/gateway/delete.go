@@ -21,8 +21,9 @@ import (
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 )
 
-// DeleteGroup implements admin.Groups. It destroys no data: points stay at the provider. If the group's volumes cannot be deleted
-// because it is read-only or damaged, its directory is renamed and kept.
+// DeleteGroup implements admin.Groups. It destroys no data: points stay at the provider. If the
+// group's volumes cannot be deleted because it is read-only or damaged, its directory is renamed
+// and kept.
 func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 	entry, err := gw.groups.Entry(name)
 	if err != nil {
@@ -32,10 +33,12 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 		return fmt.Errorf("%w: group %s is the default group, and cannot be deleted", api.ErrConflict, entry.Name)
 	}
 	defer entry.BeginDecision()()
+
 	was := entry.Current()
 	if _, err := entry.Serving(); err != nil && (was.Err == nil || entry.Unreadable) {
 		return err
 	}
+
 	if g := was.Group; g != nil {
 		if err := lastCommit(ctx, g); err != nil {
 			return err
@@ -47,6 +50,7 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 			}
 		}
 	}
+
 	if !gw.enter() {
 		return apierr.ErrStopping
 	}
@@ -54,7 +58,8 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 	return gw.remove(ctx, entry, was, gate.DeleteGroup, true)
 }
 
-// DropRetired deletes this gateway's copy of a retired machine whose protection has ended, with its volumes.
+// DropRetired deletes this gateway's copy of a retired machine whose protection has ended, with its
+// volumes.
 func (gw *Gateway) DropRetired(ctx context.Context, entry *group.Entry) error {
 	defer entry.BeginDecision()()
 	was := entry.Current()
@@ -74,12 +79,14 @@ func (gw *Gateway) remove(ctx context.Context, entry *group.Entry, was *group.En
 	if err := gw.recordDeletion(entry, was, kind, keep); err != nil {
 		return err
 	}
+
 	if g := was.Group; g != nil {
 		if err := g.Stop("is being deleted with its group"); err != nil {
 			gw.proc.Log.Warn("a deleted group was not closed cleanly", "group", g.Name, "error", err)
 		}
 		entry.Home.PurgeIfEmpty(ctx, was.ID)
 	}
+
 	if entry.Name == api.DefaultGroup {
 		return gw.resetMain(entry)
 	}
@@ -102,8 +109,8 @@ func checkDeletable(g *group.Group) error {
 	return nil
 }
 
-// lastCommit checks that a group can be deleted, and waits until the cluster has all of its points, including the deletion of its
-// volumes.
+// lastCommit checks that a group can be deleted, and waits until the cluster has all of its points,
+// including the deletion of its volumes.
 func lastCommit(ctx context.Context, g *group.Group) error {
 	if err := cmp.Or(g.Gate.Check(gate.Op{Kind: gate.DeleteGroup}), checkDeletable(g)); err != nil {
 		return err
@@ -114,8 +121,10 @@ func lastCommit(ctx context.Context, g *group.Group) error {
 	if g.CheckReplicating() != nil || g.Purged() || len(g.Record.Get().Volumes) == 0 {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 2*cluster.ElectionGrace)
 	defer cancel()
+
 	if _, err := g.SealAndCommit(ctx); err != nil {
 		return api.Advise(fmt.Errorf("group %s cannot be deleted until its last changes are committed: %w", g.Name, err), "try again when it has no lag")
 	}
@@ -128,10 +137,12 @@ func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState, kin
 	if entry.Current() != was {
 		return fmt.Errorf("%w: group %s has just been reopened", api.ErrConflict, entry.Name)
 	}
+
 	d := new(group.Deletion)
 	if keep {
 		d.Aside = group.BranchName(entry.Name, time.Now())
 	}
+
 	if g := was.Group; g != nil {
 		_, end, err := g.Gate.Begin(gw.life, gate.Op{Kind: kind})
 		if err != nil {
@@ -145,6 +156,7 @@ func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState, kin
 			d.Aside = ""
 		}
 	}
+
 	for _, v := range entry.Record.Get().Volumes {
 		if v.Gone {
 			continue
@@ -153,16 +165,19 @@ func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState, kin
 			return err
 		}
 	}
+
 	if entry.Record.Get().Deleted == nil {
 		if err := entry.Record.Change(func(f *group.Record) { f.Deleted = d }); err != nil {
 			return err
 		}
 	}
+
 	entry.Begin(was, "")
 	return nil
 }
 
-// eraseDirs removes the directories of a closed group whose deletion is recorded, and those in more. It returns the text of the event.
+// eraseDirs removes the directories of a closed group whose deletion is recorded, and those in
+// more. It returns the text of the event.
 func (gw *Gateway) eraseDirs(entry *group.Entry, more ...string) (text string, err error) {
 	text = "group " + entry.Name + " was deleted"
 	gone := append([]string{entry.Home.RestoringDir(), entry.Home.RebasedDir()}, more...)
@@ -172,11 +187,13 @@ func (gw *Gateway) eraseDirs(entry *group.Entry, more ...string) (text string, e
 		text += "; the content of its volumes is kept in " + gw.shared.GroupDir(aside) + " until you remove that"
 		err = unlessMissing(gw.proc.Files.Rename(entry.Home.Dir(), gw.shared.GroupDir(aside)))
 	}
+
 	for _, path := range gone {
 		if err == nil {
 			err = errors.Join(gw.proc.Files.RemoveAll(path), unlessMissing(gw.proc.Files.FS().SyncDir(filepath.Dir(path))))
 		}
 	}
+
 	return text, err
 }
 
@@ -187,14 +204,17 @@ func (gw *Gateway) eraseLocked(entry *group.Entry) error {
 	if err == nil {
 		err = recordfile.File(entry.Home.RecordPath()).Remove(gw.proc.Files)
 	}
+
 	if err != nil {
 		entry.SetFailed(fmt.Errorf("its deletion is not finished: %w", err))
 		return err
 	}
+
 	gw.groups.RemoveLocked(entry)
 	if slices.Contains(gw.proc.Config.GroupNames(), entry.Name) {
 		text += "; the configuration names it, so the next start creates it again"
 	}
+
 	entry.Home.Event("info", "group.deleted", text)
 	return nil
 }

@@ -22,7 +22,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Gateway opens, creates, deletes and closes groups. Only the gateway changes the set and the states of its entries.
+// Gateway opens, creates, deletes and closes groups. Only the gateway changes the set and the
+// states of its entries.
 type Gateway struct {
 	shared  *group.Shared
 	proc    *daemon.Process
@@ -36,33 +37,38 @@ type Gateway struct {
 	working  sync.WaitGroup // counts work on entries in the opening state
 }
 
-// New returns a gateway that has no groups until Start, and makes it the owner of the groups that use shared.
+// New returns a gateway that has no groups until Start, and makes it the owner of the groups that
+// use shared.
 func New(groups *group.Set, shared *group.Shared) *Gateway {
 	gw := &Gateway{shared: shared, proc: shared.Proc, cluster: shared.Cluster, groups: groups}
 	shared.Owner = gw
 	return gw
 }
 
-// Watch passes operations whose records are kept outside the groups to Gate.WatchAndShow of every group. It must be called before Start.
+// Watch passes operations whose records are kept outside the groups to Gate.WatchAndShow of every
+// group. It must be called before Start.
 func (gw *Gateway) Watch(unfinished ...func(*group.Group) []gate.Op) {
 	gw.watched = append(gw.watched, unfinished...)
 }
 
-// Start opens the groups. A group that fails to open does not affect the others. Start fails only if no group opens,
-// and none of them is waiting for a restore because its directory is missing.
+// Start opens the groups. A group that fails to open does not affect the others. Start fails only
+// if no group opens, and none of them is waiting for a restore because its directory is missing.
 func (gw *Gateway) Start(ctx context.Context) error {
 	if err := gw.shared.Open(); err != nil {
 		return err
 	}
+
 	lostMemory, err := gw.shared.RecordBoot()
 	if err != nil {
 		return err
 	}
+
 	gw.life, gw.endLife = context.WithCancel(context.Background())
 	gw.proc.Closers.Add("groups", gw.close)
 	if err := gw.loadEntries(); err != nil {
 		return err
 	}
+
 	var now, later []*group.Entry
 	for _, entry := range gw.groups.All() {
 		if f := entry.Record.Get(); f.Act == group.ActRestore && f.Deleted == nil && len(gw.groups.All()) > 1 { // a restore may take hours, or wait for the cluster
@@ -71,15 +77,19 @@ func (gw *Gateway) Start(ctx context.Context) error {
 			now = append(now, entry)
 		}
 	}
+
 	if err := gw.open(ctx, now...); err != nil && (len(gw.groups.Serving())+len(later) == 0 && !errors.Is(err, group.ErrNoDirectory) || ctx.Err() != nil) {
 		return err
 	}
+
 	for _, entry := range later {
 		gw.working.Go(func() { _ = gw.open(gw.life, entry) }) // the entry records a failure
 	}
+
 	if lostMemory {
 		gw.each((*group.Group).WarnLostWrites)
 	}
+
 	gw.cluster.OnPoll(func() { gw.each(migration.UpdateForecast) })
 	gw.cluster.OnPoll(func() { gw.each((*group.Group).EndDecisionIfPurged) })
 	gw.proc.Closers.Every("limits of the link", settings.LimitTick, func(context.Context) { gw.each(func(g *group.Group) { g.Settings.ApplyLimitSchedule() }) })
@@ -87,6 +97,7 @@ func (gw *Gateway) Start(ctx context.Context) error {
 	gw.proc.Closers.Every("settings at the provider", cluster.PollInterval, func(ctx context.Context) { gw.each(func(g *group.Group) { g.ProviderSettings.Sync(ctx) }) })
 	gw.proc.Closers.Every("finishing of moves", cluster.PollInterval, move.New(gw.groups).FinishAll)
 	gw.proc.Closers.Every("detaching the disks of deleted volumes", cluster.PollInterval, gw.groups.SweepOrphanedDisks)
+
 	if err := gw.shared.ForgetUnconfigured(); err != nil {
 		gw.proc.Log.Warn("cannot update the list of deleted volumes", "error", err)
 	}
@@ -99,8 +110,9 @@ func (gw *Gateway) each(f func(*group.Group)) {
 	}
 }
 
-// open takes entries from the opening state to serving or failed. It recovers all of them before starting any, so that the location
-// of every volume is known before a configured volume is created.
+// open takes entries from the opening state to serving or failed. It recovers all of them before
+// starting any, so that the location of every volume is known before a configured volume is
+// created.
 func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 	groups, errs := make([]*group.Group, len(entries)), make([]error, len(entries))
 	daemon.InParallel(len(entries), func(i int) {
@@ -108,6 +120,7 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 		if errs[i] = entry.Home.FinishRebase(protection.CarryOver); errs[i] != nil {
 			return
 		}
+
 		lost, err := restoregroup.RestoreIfDecided(ctx, entry.Home, entry.Report)
 		if err == nil {
 			groups[i], err = group.Recover(entry.Home, entry.Current().Opened)
@@ -115,10 +128,13 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 		if err == nil {
 			restoregroup.ReportLost(groups[i], lost)
 		}
+
 		errs[i] = err
 	})
+
 	gw.recoverMoves(groups)
 	gw.makeConfiguredVolumes(groups, errs)
+
 	daemon.InParallel(len(entries), func(i int) {
 		g := groups[i]
 		if errs[i] == nil {
@@ -128,27 +144,32 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 			}
 			errs[i] = protection.Resume(g)
 		}
+
 		if errs[i] == nil && g.Path.NeedsRounds() {
 			errs[i] = errProtectionLost(g)
 		}
 		if errs[i] == nil {
 			errs[i] = g.Start(ctx, migration.Resume, restoregroup.ResumeFailback, protection.Watch, group.AnswerHandovers)
 		}
+
 		entries[i].Home.EndOpening()
 		if errs[i] == nil {
 			entries[i].Serve(g)
 			_ = gw.proc.Files.RemoveAll(g.Home.ReplacedDir()) // the next opening tries again
 			return
 		}
+
 		if g != nil {
 			for _, v := range g.Path.Volumes() { // no host can find them, and a restore may bring them back as ordinary volumes
 				gw.shared.Access.Unreserve(v.ID().UUID)
 			}
 			errs[i] = errors.Join(errs[i], g.Close())
 		}
+
 		entries[i].SetFailed(errs[i])
 		errs[i] = fmt.Errorf("group %s: %w", entries[i].Name, errs[i])
 	})
+
 	return errors.Join(errs...)
 }
 
@@ -158,7 +179,8 @@ func errProtectionLost(g *group.Group) error {
 			"Otherwise run this command, and then protect the machine again with --reuse", "weir group restore "+shell.Word(g.Name)))
 }
 
-// enter registers work on an entry, which the caller ends with working.Done. It returns false if the gateway is stopping.
+// enter registers work on an entry, which the caller ends with working.Done. It returns false if
+// the gateway is stopping.
 func (gw *Gateway) enter() bool {
 	gw.entering.Lock()
 	defer gw.entering.Unlock()
@@ -169,8 +191,8 @@ func (gw *Gateway) enter() bool {
 	return true
 }
 
-// Reopen closes a group and opens it again in the background, which carries out the decision in its record. After Reopen returns,
-// lookups no longer find g.
+// Reopen closes a group and opens it again in the background, which carries out the decision in its
+// record. After Reopen returns, lookups no longer find g.
 func (gw *Gateway) Reopen(g *group.Group) {
 	entry := gw.groups.Named(g.Name)
 	for gw.life.Err() == nil {
@@ -187,16 +209,18 @@ func (gw *Gateway) Reopen(g *group.Group) {
 	}
 }
 
-// reopenLocked does nothing if the entry has left the state was or the gateway is stopping, because the next opening reads the
-// record anyway.
+// reopenLocked does nothing if the entry has left the state was or the gateway is stopping, because
+// the next opening reads the record anyway.
 func (gw *Gateway) reopenLocked(entry *group.Entry, was *group.EntryState) {
 	if !gw.enter() {
 		return
 	}
+
 	if !entry.Begin(was, "reopening the group") {
 		gw.working.Done()
 		return
 	}
+
 	go func() {
 		defer gw.working.Done()
 		if g := was.Group; g != nil {
@@ -222,6 +246,7 @@ func (gw *Gateway) finish(end func(*group.Group) error) error {
 	gw.entering.Lock()
 	gw.endLife()
 	gw.entering.Unlock()
+
 	gw.working.Wait()
 	groups := gw.groups.Serving()
 	errs := make([]error, len(groups))
@@ -230,17 +255,18 @@ func (gw *Gateway) finish(end func(*group.Group) error) error {
 			errs[i] = fmt.Errorf("group %s: %w", groups[i].Name, err)
 		}
 	})
+
 	return errors.Join(errs...)
 }
 
-// Release ends everything that hosts may be waiting for. It must be called before the frontends close, because they wait for their
-// hosts.
+// Release ends everything that hosts may be waiting for. It must be called before the frontends
+// close, because they wait for their hosts.
 func (gw *Gateway) Release() error { return gw.finish((*group.Group).Release) }
 
 func (gw *Gateway) close() error { return gw.finish((*group.Group).Close) }
 
-// recoverMoves decides which group has each volume that was moving when the groups were last open. groups has nil for those that did
-// not open.
+// recoverMoves decides which group has each volume that was moving when the groups were last open.
+// groups has nil for those that did not open.
 func (gw *Gateway) recoverMoves(groups []*group.Group) {
 	var paths []*intercept.Group
 	for _, g := range groups {
@@ -248,11 +274,13 @@ func (gw *Gateway) recoverMoves(groups []*group.Group) {
 			paths = append(paths, g.Path)
 		}
 	}
+
 	stayed, err := intercept.RecoverMoves(paths)
 	for _, name := range stayed {
 		gw.proc.Event("warning", "volume.not_moved", api.Step(fmt.Sprintf("the move of volume %s was interrupted and is undone; to repeat it, run", name),
 			"weir volume move "+shell.Word(name)+" --group GROUP"))
 	}
+
 	if err != nil {
 		gw.proc.Event("error", "volume.not_moved", fmt.Sprintf("an interrupted move continues at the next start: %v", err))
 	}

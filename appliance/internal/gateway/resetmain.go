@@ -10,7 +10,8 @@ import (
 
 // Every gateway has a group main. Deleting it therefore replaces it by a new, empty group.
 
-// eraseMainLocked removes the files of group main, whose deletion is recorded, and resets its record. The entry stays in the opening state.
+// eraseMainLocked removes the files of group main, whose deletion is recorded, and resets its
+// record. The entry stays in the opening state.
 func (gw *Gateway) eraseMainLocked(entry *group.Entry) error {
 	text, err := gw.eraseDirs(entry)
 	if err == nil {
@@ -19,10 +20,12 @@ func (gw *Gateway) eraseMainLocked(entry *group.Entry) error {
 	if err == nil {
 		err = entry.Record.Change(func(f *group.Record) { *f = group.Record{Cluster: f.Cluster, Branches: f.Branches} })
 	}
+
 	if err != nil {
 		entry.SetFailed(fmt.Errorf("its deletion is not finished: %w", err))
 		return err
 	}
+
 	entry.Home.Event("info", "group.deleted", text+"; a new, empty group takes its name")
 	return nil
 }
@@ -37,7 +40,8 @@ func (gw *Gateway) resetMain(entry *group.Entry) error {
 	return gw.open(gw.life, entry)
 }
 
-// heldElsewhere reports whether a group is read-only because another gateway has it. Only then is its name free in the cluster.
+// heldElsewhere reports whether a group is read-only because another gateway has it. Only then is
+// its name free in the cluster.
 func (gw *Gateway) heldElsewhere(entry *group.Entry) bool {
 	st := entry.Current()
 	seen, _, _ := gw.cluster.LatestOf(st.ID)

@@ -26,11 +26,13 @@ func (s *Settings) ChangeGroup(_ context.Context, groupName string, change api.G
 	if err != nil {
 		return api.Group{}, err
 	}
+
 	if change.Standby != nil {
 		if err := g.Disks.ChangePolicy(*change.Standby); err != nil {
 			return api.Group{}, err
 		}
 	}
+
 	if change.Throttle != nil && g.Path.Throttle() != *change.Throttle {
 		if err := g.Record.Change(func(f *group.Record) { f.Throttle = *change.Throttle }); err != nil {
 			return api.Group{}, err
@@ -38,21 +40,25 @@ func (s *Settings) ChangeGroup(_ context.Context, groupName string, change api.G
 		g.Path.SetThrottle(*change.Throttle)
 		g.Event("info", "group.throttle", fmt.Sprintf("throttling of hosts while the group lags: %v", *change.Throttle))
 	}
+
 	if change.Weight != nil {
 		if err := g.Settings.ChangeWeight(*change.Weight); err != nil {
 			return api.Group{}, err
 		}
 	}
+
 	if change.Limit != nil {
 		if err := g.Settings.ChangeLimit(change.Limit); err != nil {
 			return api.Group{}, err
 		}
 	}
+
 	if change.Objective != nil {
 		if err := g.Settings.ChangeObjective(*change.Objective); err != nil {
 			return api.Group{}, err
 		}
 	}
+
 	return g.Summary(), nil
 }
 
@@ -71,6 +77,7 @@ func (s *Settings) SetGroupMode(_ context.Context, groupName string, m api.Group
 	if err != nil {
 		return m, err
 	}
+
 	after := time.Duration(m.DegradeAfter * float64(time.Second))
 	switch {
 	case m.Mode != api.ModeAsync && m.Mode != api.ModeSync:
@@ -81,10 +88,12 @@ func (s *Settings) SetGroupMode(_ context.Context, groupName string, m api.Group
 	case m.Mode == api.ModeSync && g.Shipper == nil:
 		return m, api.Advise(fmt.Errorf("%w: replication is off", api.ErrConflict), "start with --replication on")
 	}
+
 	kept := &settings.SyncMode{On: m.Mode == api.ModeSync, DegradeAfter: after}
 	if err := g.Record.Change(func(f *group.Record) { f.Sync = kept }); err != nil {
 		return m, err
 	}
+
 	g.Settings.ApplyMode()
 	g.Event("info", "group.mode", fmt.Sprintf("group %s is in mode %s", g.Name, m.Mode))
 	return g.Settings.Mode(), nil

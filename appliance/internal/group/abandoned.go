@@ -12,17 +12,19 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// FindAbandoned returns the cluster's group of a VM that this gateway may take over for a restore. The VM must be at its home site,
-// and no other gateway that is online may protect it.
+// FindAbandoned returns the cluster's group of a VM that this gateway may take over for a restore.
+// The VM must be at its home site, and no other gateway that is online may protect it.
 func (s *Set) FindAbandoned(ctx context.Context, name string) (*rpc.GroupStatus, error) {
 	c, err := s.Cluster.Up()
 	if err != nil {
 		return nil, err
 	}
+
 	st, err := c.Refresh(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	g := describe.FindMachine(st.GetGroups(), name)
 	m, holder := g.GetMachine(), g.GetGatewayName()
 	missing := fmt.Errorf("%w: group %q", api.ErrNotFound, name)
@@ -35,6 +37,7 @@ func (s *Set) FindAbandoned(ctx context.Context, name string) (*rpc.GroupStatus,
 		return nil, api.Advise(missing, "%s", api.Step("gateway "+holder+" still protects the machine, so run the command there. If that host has just failed, "+
 			"try again in a minute. To restore the machine on this host instead, first shut its VM down and run at that gateway", "weir protect stop "+shell.Word(g.GetName())))
 	}
+
 	return g, nil
 }
 
@@ -44,6 +47,7 @@ func (s *Set) RestorableID(ctx context.Context, name string) (ident.GroupID, str
 	if notOpen == nil || !s.Proc.HasGateway() || s.Up() != nil || s.Cluster.Outage() != nil {
 		return id, known, notOpen
 	}
+
 	switch g, err := s.FindAbandoned(ctx, name); {
 	case err == nil:
 		id, err = rpc.ToGroup(g.GetGroup())
@@ -51,5 +55,6 @@ func (s *Set) RestorableID(ctx context.Context, name string) (ident.GroupID, str
 	case errors.Is(err, api.ErrNotFound) && errors.Is(notOpen, api.ErrNotFound):
 		return id, known, err
 	}
+
 	return id, known, notOpen
 }

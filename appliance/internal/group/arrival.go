@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/replicate"
 )
 
-// noteArrival runs once for each decision. It drops the SCSI reservations, because hosts may have replaced them at another gateway.
+// noteArrival runs once for each decision. It drops the SCSI reservations, because hosts may have
+// replaced them at another gateway.
 func (g *Group) noteArrival() error {
 	f := g.Record.Get()
 	returns := f.Act == ActNone && f.ReadOnly != nil && g.act(f) == replicate.Takeover // through the setting takeover, without a decision
@@ -17,11 +18,13 @@ func (g *Group) noteArrival() error {
 	if !decided && !returns {
 		return nil
 	}
+
 	for _, id := range g.VolumeIDs() {
 		if err := g.Shared.Reservations.Save(id, nil); err != nil {
 			return err
 		}
 	}
+
 	restored := f.Act == ActRestored || f.overwritesFromDisks()
 	return g.Record.Change(func(f *Record) {
 		a := &f.Arrival
@@ -41,7 +44,8 @@ func (g *Group) noteSettingsLoaded(received []access.Volume, lost []ident.UUID) 
 	})
 }
 
-// withFormerVolumes adds to a record's list the deleted volumes whose rules still protect their points.
+// withFormerVolumes adds to a record's list the deleted volumes whose rules still protect their
+// points.
 func (g *Group) withFormerVolumes(list []RecordedVolume, received []access.Volume) []RecordedVolume {
 	listed := make(map[ident.UUID]bool)
 	for _, v := range list {

@@ -28,7 +28,16 @@ func (g *Group) connectDisks() {
 
 // connectSettings creates the components of package settings. It follows connectDisks.
 func (g *Group) connectSettings() {
-	group := settings.Group{Name: g.Name, Path: g.Path, Proc: g.Proc, Cluster: g.Cluster, Access: g.Shared.Access, Gateway: g.Shared.GatewayID, Event: g.Event}
+	group := settings.Group{
+		Name:    g.Name,
+		Path:    g.Path,
+		Proc:    g.Proc,
+		Cluster: g.Cluster,
+		Access:  g.Shared.Access,
+		Gateway: g.Shared.GatewayID,
+		Event:   g.Event,
+	}
+
 	g.Settings = settings.NewManager(group, settings.ManagerOptions{
 		Store:           member[settings.Values]{g.Record, func(f *Record) *settings.Values { return &f.Values }},
 		ConfiguredLimit: g.Home.configuredLimit(),
@@ -39,6 +48,7 @@ func (g *Group) connectSettings() {
 		Comparing:       func() bool { return g.Record.Get().overwritesFromDisks() },
 		Uncertified:     func() bool { return g.Shared.renewals.Invalid() != nil },
 	})
+
 	g.settingsLoader = settings.NewLoader(group, settings.LoaderOptions{
 		Arrival:        func() settings.Arrival { return g.Record.Get().Arrival },
 		Adopt:          g.adoptSettings,
@@ -46,6 +56,7 @@ func (g *Group) connectSettings() {
 		NamesElsewhere: func() []string { return g.Shared.Owner.NamesInUse(g.Home) },
 		Loaded:         g.noteSettingsLoaded,
 	})
+
 	g.AccessSender = settings.NewSender(group, g.settingsLoader, settings.SenderOptions{
 		Snapshot:  func() settings.Snapshot { return g.settings() },
 		Changes:   func() uint64 { return g.Record.changes.Load() + g.Shared.File.changes.Load() },
@@ -55,6 +66,7 @@ func (g *Group) connectSettings() {
 		Purged:    g.Purged,
 		Protected: func() bool { return g.Protector() != nil },
 	})
+
 	g.ProviderSettings = settings.NewProviderCopy(group, settings.ProviderCopyOptions{
 		Store: member[settings.AtProvider]{g.Record, func(f *Record) *settings.AtProvider { return &f.AtProvider }},
 		Paused: func() bool {
@@ -102,5 +114,6 @@ func (g *Group) currentTerm() uint64 {
 	return term
 }
 
-// lastTerm returns the latest term in which the group was open for writing at this gateway, or 0 if there is none.
+// lastTerm returns the latest term in which the group was open for writing at this gateway, or 0 if
+// there is none.
 func (g *Group) lastTerm() uint64 { return g.Record.Get().Granted.termOf(g.Path.ID()) }

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// CheckReplicated returns an error unless the last recovery point has the content that the gateway had for the volume then. An
-// operation calls it before it gives up the gateway's copy.
+// CheckReplicated returns an error unless the last recovery point has the content that the gateway
+// had for the volume then. An operation calls it before it gives up the gateway's copy.
 func (g *Group) CheckReplicated(ctx context.Context, v *intercept.Volume) error {
 	err := g.checkState(ctx, v)
 	if errors.Is(err, poison.ErrLost) { // the loss is replicated too
@@ -21,7 +21,8 @@ func (g *Group) CheckReplicated(ctx context.Context, v *intercept.Volume) error 
 	return err
 }
 
-// CheckHandover is like CheckReplicated for all volumes, but also refuses lost blocks, because a standby disk cannot fail reads of them.
+// CheckHandover is like CheckReplicated for all volumes, but also refuses lost blocks, because a
+// standby disk cannot fail reads of them.
 func (g *Group) CheckHandover(ctx context.Context) error {
 	for _, v := range g.Path.Volumes() {
 		err := g.checkState(ctx, v)

@@ -37,7 +37,8 @@ func (c *checks) close() error {
 	return nil
 }
 
-// WhileOpen runs fn with a context that also ends when the group begins to close. The group's files stay open until fn returns.
+// WhileOpen runs fn with a context that also ends when the group begins to close. The group's files
+// stay open until fn returns.
 func (g *Group) WhileOpen(ctx context.Context, fn func(context.Context) error) error {
 	g.checks.running.RLock()
 	defer g.checks.running.RUnlock()
@@ -50,7 +51,8 @@ func (g *Group) WhileOpen(ctx context.Context, fn func(context.Context) error) e
 	return fn(ctx)
 }
 
-// DescribeDamage says which part of a volume the gateway cannot read, or returns "" if no damage is known.
+// DescribeDamage says which part of a volume the gateway cannot read, or returns "" if no damage is
+// known.
 func DescribeDamage(v *intercept.Volume) string {
 	first, total := v.Unreadable(1)
 	if len(first) == 0 {
@@ -65,14 +67,22 @@ func (g *Group) damageHealth() api.Health {
 	for _, v := range g.Path.Volumes() {
 		text := DescribeDamage(v)
 		if text != "" && v.Image() != "" {
-			return api.Health{State: api.HealthDegraded, Reason: text,
+			return api.Health{
+				State:  api.HealthDegraded,
+				Reason: text,
 				Action: api.Step("check the disk "+v.Image()+", and make sure that no other program writes to it. "+
-					"To save the changed blocks, and replace them with those of the provider", "weir verify --repair "+shell.Word(v.Name()))}
+					"To save the changed blocks, and replace them with those of the provider", "weir verify --repair "+shell.Word(v.Name())),
+			}
 		}
+
 		if text != "" {
-			return api.Health{State: api.HealthDegraded, Reason: text,
-				Action: api.Step("check the gateway's disk. Blocks that the provider has are repaired automatically. To list the others, run", "weir scrub")}
+			return api.Health{
+				State:  api.HealthDegraded,
+				Reason: text,
+				Action: api.Step("check the gateway's disk. Blocks that the provider has are repaired automatically. To list the others, run", "weir scrub"),
+			}
 		}
 	}
+
 	return api.Health{State: api.HealthOK}
 }

@@ -37,6 +37,7 @@ func (g *Group) act(f Record) replicate.Act {
 	if !g.Proc.Config.Replication { // there is no shipper, so a read-only group stays read-only
 		return replicate.None
 	}
+
 	switch f.Act {
 	case ActOverwrite:
 		return replicate.Overwrite
@@ -45,6 +46,7 @@ func (g *Group) act(f Record) replicate.Act {
 	case actTakeover:
 		return replicate.Takeover
 	}
+
 	// A setting applies to every group at every start, so it must not undo a cutover or a failover.
 	left := f.ReadOnly != nil && (errors.Is(f.ReadOnly.err(), errFailedOver) || errors.Is(f.ReadOnly.err(), ErrMoved))
 	if g.Proc.Config.Takeover && !left && f.InPlace == nil {
@@ -61,12 +63,13 @@ func (f *Record) Decide(act Act, from ident.GroupID, disks map[string]string) {
 	f.decisions++
 }
 
-// superseded reports whether f has a decision that was made after g was opened. Until g is closed, its shipper still works on the
-// earlier decision, and must leave the new one as it is.
+// superseded reports whether f has a decision that was made after g was opened. Until g is closed,
+// its shipper still works on the earlier decision, and must leave the new one as it is.
 func (g *Group) superseded(f *Record) bool { return f.decisions != g.decisions }
 
-// holder returns the gateway from which the group may be taken, or zero for any. A decision takes the group only once, so a gateway
-// that has taken it since then keeps it. A restore takes the group before it is reopened.
+// holder returns the gateway from which the group may be taken, or zero for any. A decision takes
+// the group only once, so a gateway that has taken it since then keeps it. A restore takes the
+// group before it is reopened.
 func (f Record) holder(self ident.UUID) ident.UUID {
 	if f.Act != ActNone && f.Taken || f.Act == ActRestored || f.Act == ActOverwrite && len(f.Disks) > 0 {
 		return self
@@ -100,7 +103,8 @@ func (g *Group) choices() []string {
 	return []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}
 }
 
-// CheckDecision refuses a decision that is malformed or does not apply to the group's current state.
+// CheckDecision refuses a decision that is malformed or does not apply to the group's current
+// state.
 func (g *Group) CheckDecision(a api.GroupAct) error {
 	choices := g.choices()
 	switch {
@@ -114,18 +118,21 @@ func (g *Group) CheckDecision(a api.GroupAct) error {
 		return api.WithAdvice(fmt.Errorf("%w: group %s agrees with the cluster, so there is nothing to decide", api.ErrConflict, g.Name),
 			api.Step("to take another gateway's group, name it", "weir group restore --from GATEWAY/NAME"))
 	}
+
 	for _, c := range choices {
 		if c == a.Act {
 			return nil
 		}
 	}
+
 	return fmt.Errorf("%w: %s does not help here: %s", api.ErrConflict, a.Act, g.divergenceAdvice(g.Diverged.Get()))
 }
 
 // HasWriter reports whether a host has attached one of the volumes, and can write to it.
 func (g *Group) HasWriter() bool { return g.checkNoWriters() != nil }
 
-// checkNoWriters refuses to replace a group while hosts write to its volumes. A read-only group has no writers.
+// checkNoWriters refuses to replace a group while hosts write to its volumes. A read-only group has
+// no writers.
 func (g *Group) checkNoWriters() error {
 	if g.Diverged.Get() != nil {
 		return nil
@@ -140,20 +147,25 @@ func (g *Group) checkNoWriters() error {
 	return nil
 }
 
-// FindRestoreSource finds the cluster's group to restore from: the one named by from, or else the present group, or else the one
-// with this gateway's and this group's name.
+// FindRestoreSource finds the cluster's group to restore from: the one named by from, or else the
+// present group, or else the one with this gateway's and this group's name.
 func (g *Home) FindRestoreSource(ctx context.Context, from string, present ident.GroupID) (ident.GroupID, error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	st, err := g.Cluster.Calls.Status(ctx, &rpc.StatusRequest{})
 	if err != nil {
 		return ident.GroupID{}, apierr.FromCluster(err)
 	}
+
 	own, named := present.String(), g.Proc.CertName+"/"+g.Name
-	// Among groups with the same name, prefer the current one: deleted groups have no volumes, and replaced groups have older points.
+
+	// Among groups with the same name, prefer the current one: deleted groups have no volumes, and
+	// replaced groups have older points.
 	slices.SortStableFunc(st.Groups, func(a, b *rpc.GroupStatus) int {
 		return cmp.Or(cmp.Compare(min(len(b.GetVolumes()), 1), min(len(a.GetVolumes()), 1)), cmp.Compare(b.GetHeadTime(), a.GetHeadTime()))
 	})
+
 	var there []string
 	for _, want := range [][]string{{from}, {own}, {named}} {
 		there = nil
@@ -165,10 +177,12 @@ func (g *Home) FindRestoreSource(ctx context.Context, from string, present ident
 				return ident.GroupID{UUID: u}, err
 			}
 		}
+
 		if from != "" {
 			break
 		}
 	}
+
 	return ident.GroupID{}, api.Advise(fmt.Errorf("%w: the cluster holds no point of %s", api.ErrNotFound, orOwn(from, named)),
 		"it has the groups: %s", strings.Join(there, ", "))
 }
@@ -199,8 +213,15 @@ func (g *Home) Branches() []api.Branch {
 		if there, err := daemon.Exists(g.Shared.GroupDir(b.Name)); err == nil && !there {
 			continue // the restore was interrupted before the rename, or the directory was removed
 		}
-		out = append(out, api.Branch{Name: b.Name, Path: g.Shared.GroupDir(b.Name), Group: b.Group.String(), At: b.At, Reason: b.Reason})
+		out = append(out, api.Branch{
+			Name:   b.Name,
+			Path:   g.Shared.GroupDir(b.Name),
+			Group:  b.Group.String(),
+			At:     b.At,
+			Reason: b.Reason,
+		})
 	}
+
 	return out
 }
 
@@ -217,7 +238,8 @@ func BranchName(group string, now time.Time) string {
 	return group + ".branch-" + now.UTC().Format("20060102T150405.000")
 }
 
-// compareProgress wraps the cluster's content to track how far an overwrite has compared each volume. It is safe for concurrent use.
+// compareProgress wraps the cluster's content to track how far an overwrite has compared each
+// volume. It is safe for concurrent use.
 type compareProgress struct {
 	replicate.Content
 	mu sync.Mutex
@@ -245,12 +267,14 @@ func (s *groupStatus) overwriting() *api.Progress {
 	if s.group.comparing == nil || s.group.Record.Get().Act != ActOverwrite {
 		return nil
 	}
+
 	out := api.Progress{What: "comparing with the cluster's newest point", Unit: "bytes"}
 
 	for _, v := range s.group.Path.Volumes() {
 		out.Total += v.Size()
 		out.Done += min(s.group.comparing.position(v.ID()), v.Size())
 	}
+
 	if out.Done == out.Total {
 		return &api.Progress{What: "sending what differs"}
 	}

@@ -23,7 +23,8 @@ import (
 //	serving -> opening  for a decision, a failback or a deletion
 //	failed  -> opening  for a restore or a deletion
 //
-// The caller that moves an entry to the opening state owns the group's files until the entry leaves that state.
+// The caller that moves an entry to the opening state owns the group's files until the entry leaves
+// that state.
 type Entry struct {
 	Home       *Home
 	Name       string          // same as in the home
@@ -52,16 +53,19 @@ func (st *EntryState) Obstacle() string {
 	return st.progress.Waiting
 }
 
-// Current returns the entry's state. Comparing two results shows whether the state has changed in between.
+// Current returns the entry's state. Comparing two results shows whether the state has changed in
+// between.
 func (s *Entry) Current() *EntryState { return s.state.Load() }
 
-// BeginDecision waits until no other decision about the group, or deletion of it, is being made. The caller must call end.
+// BeginDecision waits until no other decision about the group, or deletion of it, is being made.
+// The caller must call end.
 func (s *Entry) BeginDecision() (end func()) {
 	s.deciding.Lock()
 	return s.deciding.Unlock
 }
 
-// Begin moves the entry from the state was to the opening state. It returns false if the entry is no longer in was.
+// Begin moves the entry from the state was to the opening state. It returns false if the entry is
+// no longer in was.
 func (s *Entry) Begin(was *EntryState, what string) bool {
 	return s.state.CompareAndSwap(was, &EntryState{ID: was.ID, Opened: time.Now(), what: what})
 }
@@ -111,12 +115,19 @@ func (s *Entry) health(st *EntryState) api.Health {
 		}
 		return h
 	}
+
 	action := api.Step("remove the cause and restart the gateway; or fetch the group from the cluster, which moves the present directory aside",
 		"weir group restore "+shell.Word(s.Name))
 	if s.Unreadable {
 		action = fmt.Sprintf("restore %s from a backup, or write {} into it, which resets the group's settings; then restart the gateway", s.Home.RecordPath())
 	}
-	return api.Health{State: api.HealthFailed, Rule: api.RuleReadOnly, Reason: "it could not be opened: " + st.Err.Error(), Action: action}
+
+	return api.Health{
+		State:  api.HealthFailed,
+		Rule:   api.RuleReadOnly,
+		Reason: "it could not be opened: " + st.Err.Error(),
+		Action: action,
+	}
 }
 
 // Describe returns the status of the group and of the volumes that it serves.
@@ -129,44 +140,71 @@ func (s *Entry) Describe() (out api.Group, volumes []api.Volume) {
 		}
 		return g.Summary(), volumes
 	}
+
 	f := s.Record.Get()
-	out = api.Group{Name: s.Name, ID: st.ID.String(), Opened: st.Opened, Weight: s.Home.weight(), Health: s.health(st), Replication: "on", LagUnknown: true,
-		Mode: api.GroupMode{Mode: api.ModeAsync}, Branches: s.Home.Branches(), Deciding: string(f.Act), DecidingProgress: st.progress}
+	out = api.Group{
+		Name:             s.Name,
+		ID:               st.ID.String(),
+		Opened:           st.Opened,
+		Weight:           s.Home.weight(),
+		Health:           s.health(st),
+		Replication:      "on",
+		LagUnknown:       true,
+		Mode:             api.GroupMode{Mode: api.ModeAsync},
+		Branches:         s.Home.Branches(),
+		Deciding:         string(f.Act),
+		DecidingProgress: st.progress,
+	}
+
 	if f.Sync != nil && f.Sync.On {
 		out.Mode.Mode = api.ModeSync
 	}
+
 	for _, v := range f.Volumes {
 		if !v.Gone {
 			out.Volumes = append(out.Volumes, v.Name)
 		}
 	}
+
 	if st.Err != nil {
 		out.Replication, out.Error = replicationWord(replicate.Stopped), out.Health.Reason
 		if !s.Unreadable {
 			out.Choices = []string{api.ActRestore}
 		}
 	}
+
 	return out, nil
 }
 
-// NewEntry reads the group's record, if there is one. The entry is in the opening state, or failed if the record is unreadable.
+// NewEntry reads the group's record, if there is one. The entry is in the opening state, or failed
+// if the record is unreadable.
 func NewEntry(shared *Shared, name string, now time.Time) *Entry {
-	home := &Home{Shared: shared, Proc: shared.Proc, Cluster: shared.Cluster, Name: name, configured: shared.Proc.Config.Group(name)}
+	home := &Home{
+		Shared:     shared,
+		Proc:       shared.Proc,
+		Cluster:    shared.Cluster,
+		Name:       name,
+		configured: shared.Proc.Config.Group(name),
+	}
+
 	var err error
 	if name == api.DefaultGroup {
 		home.Record = mainRecord(shared.File)
 	} else {
 		home.Record, err = readRecord[Record](home.Proc.Files, home.RecordPath(), home.ReportRepair)
 	}
+
 	entry := &Entry{Home: home, Name: name, Record: home.Record}
 	st := &EntryState{Opened: now}
 	if last := entry.Record.Get().Granted; last != nil {
 		st.ID = last.Group
 	}
+
 	entry.state.Store(st)
 	if entry.Unreadable = err != nil && !errors.Is(err, os.ErrNotExist); entry.Unreadable {
 		entry.Record.Refuse(err)
 		entry.SetFailed(err)
 	}
+
 	return entry
 }

@@ -19,8 +19,8 @@ type Schedule struct {
 	Error string    `json:"error,omitempty"` // why the latest attempt failed
 }
 
-// failingSchedules lists the schedules whose latest attempt failed. A read-only group has none, because it is not expected to
-// take snapshots.
+// failingSchedules lists the schedules whose latest attempt failed. A read-only group has none,
+// because it is not expected to take snapshots.
 func (g *Group) failingSchedules() (out []api.ScheduleFailure) {
 	for _, s := range g.Record.Get().Schedules {
 		if s.Error != "" && g.Diverged.Get() == nil {
@@ -30,8 +30,9 @@ func (g *Group) failingSchedules() (out []api.ScheduleFailure) {
 	return out
 }
 
-// Expiry says when the gateway deletes a snapshot. It applies only while Group, End and Name all match, so a snapshot that was
-// renamed, or another one with the same name, is never deleted. If the record is lost, the snapshot stays.
+// Expiry says when the gateway deletes a snapshot. It applies only while Group, End and Name all
+// match, so a snapshot that was renamed, or another one with the same name, is never deleted. If
+// the record is lost, the snapshot stays.
 type Expiry struct {
 	Group ident.GroupID `json:"group"`
 	End   ident.Seq     `json:"end"`
@@ -72,32 +73,36 @@ func (g *Group) Expires(name string, end ident.Seq) time.Time {
 	return time.Time{}
 }
 
-// RecordLifetime is SetLifetime for a snapshot that has just been sealed. A failure is only published, because the snapshot exists.
+// RecordLifetime is SetLifetime for a snapshot that has just been sealed. A failure is only
+// published, because the snapshot exists.
 func (g *Group) RecordLifetime(name string, end ident.Seq, life Lifetime) {
 	if err := g.SetLifetime(name, end, life); err != nil {
 		g.Event("warning", "snapshot.expiry", fmt.Sprintf("the expiry of snapshot %s could not be stored, so it stays until it is deleted: %v", name, err))
 	}
 }
 
-// Seal seals a snapshot with the given lifetime, between the freeze and thaw hooks if consistent is set. end is not 0 if the
-// snapshot was sealed, which is possible even with an error.
+// Seal seals a snapshot with the given lifetime, between the freeze and thaw hooks if consistent is
+// set. end is not 0 if the snapshot was sealed, which is possible even with an error.
 func (g *Group) Seal(ctx context.Context, name string, consistent bool, life Lifetime) (end ident.Seq, err error) {
 	seal := func() (err error) {
 		end, err = g.sealNamed(ctx, name)
 		return err
 	}
+
 	if consistent {
 		err = g.WhileFrozen(ctx, name, seal)
 	} else {
 		err = seal()
 	}
+
 	if end != 0 {
 		g.RecordLifetime(name, end, life)
 	}
 	return end, err
 }
 
-// MakeSafetyPoint is MakePoint for the snapshot that precedes a destructive operation. It expires after SafetyLifetime.
+// MakeSafetyPoint is MakePoint for the snapshot that precedes a destructive operation. It expires
+// after SafetyLifetime.
 func (g *Group) MakeSafetyPoint(ctx context.Context, name string) (api.Snapshot, error) {
 	return g.MakePoint(ctx, name, func(ctx context.Context, name string) (ident.Seq, error) {
 		return g.Seal(ctx, name, false, Lifetime{Keep: SafetyLifetime})

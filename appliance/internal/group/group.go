@@ -23,8 +23,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Group is one consistency group while it is open: its write path, and the shipper that replicates it to the provider. Its fields
-// are set before it serves, and each component guards its own state.
+// Group is one consistency group while it is open: its write path, and the shipper that replicates
+// it to the provider. Its fields are set before it serves, and each component guards its own state.
 type Group struct {
 	Home *Home
 
@@ -76,7 +76,16 @@ type Group struct {
 }
 
 func newGroup(home *Home, opened time.Time) *Group {
-	g := &Group{Home: home, Proc: home.Proc, Cluster: home.Cluster, Shared: home.Shared, Name: home.Name, Record: home.Record, Opened: opened}
+	g := &Group{
+		Home:    home,
+		Proc:    home.Proc,
+		Cluster: home.Cluster,
+		Shared:  home.Shared,
+		Name:    home.Name,
+		Record:  home.Record,
+		Opened:  opened,
+	}
+
 	g.checks, g.decisions = newChecks(), home.Record.Get().decisions
 	g.Hooks = &hooks{home: home, proc: home.Proc, diverged: &g.Diverged}
 	g.Gate = gate.New(home.Name)
@@ -109,6 +118,7 @@ func (g *Group) Start(ctx context.Context, resume ...func(*Group) error) (err er
 	if err := g.ApplyWrites(); err != nil {
 		return err
 	}
+
 	g.Path.SetReplication(bool(g.Proc.Config.Replication))
 	if err := g.Settings.Apply(); err != nil {
 		return err
@@ -116,38 +126,54 @@ func (g *Group) Start(ctx context.Context, resume ...func(*Group) error) (err er
 	if err := g.noteArrival(); err != nil {
 		return fmt.Errorf("preparing for the settings of group %s: %w", g.Name, err)
 	}
+
 	g.settingsLoader.Start(ctx)
-	if g.Reverter, err = reverter.Open(reverter.Options{Name: g.Name, Files: g.Proc.Files, Dir: g.Home.Dir(), Group: g.Path, Access: g.Shared.Access, Event: g.Event}); err != nil {
+
+	if g.Reverter, err = reverter.Open(reverter.Options{
+		Name:   g.Name,
+		Files:  g.Proc.Files,
+		Dir:    g.Home.Dir(),
+		Group:  g.Path,
+		Access: g.Shared.Access,
+		Event:  g.Event,
+	}); err != nil {
 		return err
 	}
+
 	g.closing.Add("revert", g.Reverter.Close)
 	awaitLogBudget(ctx, g.Path)
 	g.fenceIfReadOnly()
+
 	if g.Proc.Config.Replication {
 		g.Path.SetRepairSource(g.readFromProvider)
 		if err := g.startShipper(); err != nil {
 			return err
 		}
 	}
+
 	g.Gate.Watch(g.unfinished)
 	for _, attach := range resume {
 		if err := attach(g); err != nil {
 			return err
 		}
 	}
+
 	g.late = newLatePoints()
 	g.closing.Add("points on their way", g.late.close)
 	g.ConfiguredDisks = g.Disks.StartAdder(g.Proc.Config.Disks)
 	g.closing.Add("adding of disks", g.ConfiguredDisks.Close)
 	g.Hooks.startPending(&g.closing)
+
 	g.closing.Add("running operations", func() error {
 		g.Gate.Close()
 		return nil
 	})
+
 	return nil
 }
 
-// Release fails the requests that wait for a commit or a cutover, and stops long operations, so that the hosts' sessions can end.
+// Release fails the requests that wait for a commit or a cutover, and stops long operations, so
+// that the hosts' sessions can end.
 func (g *Group) Release() error {
 	g.Path.ReleaseSync()
 	g.Gate.Close()
@@ -171,25 +197,29 @@ func (g *Group) Stop(why string) error {
 			g.Proc.Log.Warn("a group waits for its hosts before it closes", "group", g.Name, "error", err)
 		}
 	}
+
 	err := errors.Join(released, g.closing.Close())
 	for _, v := range volumes {
 		g.Shared.Access.Unreserve(v.ID().UUID) // reserved by a stopped revert; the next opening reserves again if needed
 	}
+
 	g.Home.Traffic.Sent.Store(0) // it is compared with the bytes that hosts wrote, which also restart at zero
 	g.Home.Traffic.Received.Store(0)
 	return err
 }
 
-// startShipper runs the shipper in the background. If the shipper ends by itself, the role keeps running: hosts can still read, and
-// a fenced or broken group refuses writes.
+// startShipper runs the shipper in the background. If the shipper ends by itself, the role keeps
+// running: hosts can still read, and a fenced or broken group refuses writes.
 func (g *Group) startShipper() error {
 	if err := g.leaveLostCluster(); err != nil {
 		return err
 	}
+
 	client, hangUp, err := g.Cluster.Dial(&g.Home.Traffic)
 	if err != nil {
 		return err
 	}
+
 	g.client = client
 	g.closing.Add("connection to the provider", hangUp)
 	packaging, chosen := g.Shared.codec, g.Shared.File.Get()
@@ -198,21 +228,41 @@ func (g *Group) startShipper() error {
 	remote.Now, remote.Ballot = g.Proc.Clock.Now, g.Proc.HeldBallot
 	g.Remote = remote
 	g.comparing = &compareProgress{Content: remote, at: make(map[ident.VolumeID]int64)}
+
 	g.Shipper = replicate.NewShipper(replicate.Options{
-		Group: g.Path, GroupName: g.Name, Provider: g.provider(file), Content: g.comparing, ConfirmFence: remote.ConfirmFence,
-		Gateway: g.Shared.GatewayID, GatewayName: g.Proc.CertName, Cluster: file.Cluster,
+		Group:        g.Path,
+		GroupName:    g.Name,
+		Provider:     g.provider(file),
+		Content:      g.comparing,
+		ConfirmFence: remote.ConfirmFence,
+		Gateway:      g.Shared.GatewayID,
+		GatewayName:  g.Proc.CertName,
+		Cluster:      file.Cluster,
 		OnCluster: func(c ident.ClusterID) error {
 			return g.Record.Change(func(f *Record) { f.Cluster = c })
 		},
-		Act: g.act(file), Holder: file.holder(g.Shared.GatewayID), OnAct: g.actDone,
-		Term: file.Granted.termOf(g.Path.ID()), OnTerm: g.recordTerm, OnWentBack: g.clusterWentBack, OnResync: g.resynced, BeforeCommit: g.beforeCommit,
-		OnEmpty: g.ProviderSettings.NoteEmpty, Rebase: g.rebase,
-		Pool: g.Shared.shippers, Weight: g.Home.weight(), Limited: g.Home.Traffic.Limited,
-		SendAll: g.Proc.Config.Lending == "off", Codec: packaging, Carried: g.Home.Traffic.Delivered,
-		Logger: g.Proc.Log.With("room", "replicate", "group", g.Name),
+		Act:          g.act(file),
+		Holder:       file.holder(g.Shared.GatewayID),
+		OnAct:        g.actDone,
+		Term:         file.Granted.termOf(g.Path.ID()),
+		OnTerm:       g.recordTerm,
+		OnWentBack:   g.clusterWentBack,
+		OnResync:     g.resynced,
+		BeforeCommit: g.beforeCommit,
+		OnEmpty:      g.ProviderSettings.NoteEmpty,
+		Rebase:       g.rebase,
+		Pool:         g.Shared.shippers,
+		Weight:       g.Home.weight(),
+		Limited:      g.Home.Traffic.Limited,
+		SendAll:      g.Proc.Config.Lending == "off",
+		Codec:        packaging,
+		Carried:      g.Home.Traffic.Delivered,
+		Logger:       g.Proc.Log.With("room", "replicate", "group", g.Name),
 	})
+
 	g.Home.Traffic.SetScheduler(g.Shipper.Schedule)
 	g.Shipper.SetSensitivity(chosen.Sensitivities())
+
 	g.closing.Run("shipper", func(ctx context.Context) {
 		if g.Proc.MayReplicate != nil {
 			select {
@@ -225,6 +275,7 @@ func (g *Group) startShipper() error {
 			g.shipperEnded(err)
 		}
 	})
+
 	return nil
 }
 
@@ -279,7 +330,8 @@ func (g *Group) CheckDetached(id ident.UUID, name string) error {
 	return api.Advise(errors.Join(errs...), "detach it there first, or add --drop-sessions")
 }
 
-// ApplyWrites applies the per-volume write mode to the volumes that have one. The others keep the configured mode.
+// ApplyWrites applies the per-volume write mode to the volumes that have one. The others keep the
+// configured mode.
 func (g *Group) ApplyWrites() error {
 	kept := g.Shared.File.Get().Writes
 	for _, v := range g.Path.Volumes() {
@@ -295,8 +347,9 @@ func (g *Group) ApplyWrites() error {
 // budgetPatience is how long a start keeps hosts waiting for a write log that exceeds its budget.
 const budgetPatience = 15 * time.Second
 
-// awaitLogBudget lets a write log that exceeds its budget shrink before hosts write. Every start opens a new segment regardless of
-// the budget, and destaging yields to hosts, so a machine that crashes repeatedly would otherwise fill its disk with segments.
+// awaitLogBudget lets a write log that exceeds its budget shrink before hosts write. Every start
+// opens a new segment regardless of the budget, and destaging yields to hosts, so a machine that
+// crashes repeatedly would otherwise fill its disk with segments.
 func awaitLogBudget(ctx context.Context, g *intercept.Group) {
 	ctx, cancel := context.WithTimeout(ctx, budgetPatience)
 	defer cancel()

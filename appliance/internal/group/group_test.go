@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// An overwrite reports its comparison progress, also after starting over, and then reports that it is sending.
+// An overwrite reports its comparison progress, also after starting over, and then reports that it
+// is sending.
 func TestOverwriteTellsHowFar(t *testing.T) {
 	g := unstartedGroup(t)
 	var err error
@@ -35,6 +36,7 @@ func TestOverwriteTellsHowFar(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+
 	g.comparing = &compareProgress{at: make(map[ident.VolumeID]int64)}
 	if p := g.status().overwriting(); p != nil {
 		t.Errorf("without an overwrite: %+v", p)
@@ -42,6 +44,7 @@ func TestOverwriteTellsHowFar(t *testing.T) {
 	if err := g.Record.Change(func(f *Record) { f.Act = ActOverwrite }); err != nil {
 		t.Fatal(err)
 	}
+
 	id := g.Path.Volumes()[0].ID()
 	for _, done := range []int64{256 << 10, 512 << 10, 256 << 10} {
 		g.comparing.Compared(id, done)
@@ -49,6 +52,7 @@ func TestOverwriteTellsHowFar(t *testing.T) {
 			t.Errorf("%+v, want %d bytes done", p, done)
 		}
 	}
+
 	g.comparing.Compared(id, 1<<20)
 	if p := g.status().overwriting(); p == nil || p.Total != 0 {
 		t.Errorf("all is compared: %+v", p)
@@ -65,14 +69,24 @@ func unstartedGroup(t *testing.T) *Group {
 	t.Helper()
 	c := config.Default()
 	c.Data, c.LogBudget = t.TempDir(), 256<<20
-	shared := &Shared{Proc: &daemon.Process{Config: c, Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}, Owner: servedOwner{}}
+
+	shared := &Shared{
+		Proc: &daemon.Process{
+			Config:  c,
+			Log:     slog.New(slog.DiscardHandler),
+			Journal: admin.NewJournal(),
+		},
+		Owner: servedOwner{},
+	}
+
 	if err := shared.Open(); err != nil {
 		t.Fatal(err)
 	}
 	return newGroup(NewEntry(shared, api.DefaultGroup, time.Now()).Home, time.Now())
 }
 
-// A decision survives whatever the shipper reports between the decision and the reopening of the group.
+// A decision survives whatever the shipper reports between the decision and the reopening of the
+// group.
 func TestDecisionOutlivesTheShipper(t *testing.T) {
 	g := unstartedGroup(t)
 	var err error
@@ -109,11 +123,13 @@ func TestReturnedWaits(t *testing.T) {
 	if err := g.Hooks.MarkPending(HookReturned); err != nil {
 		t.Fatal(err)
 	}
+
 	g.Diverged.Set(errors.New("another gateway has it"))
 	g.Hooks.runReturned(t.Context())
 	if _, err := os.Stat(ran); !errors.Is(err, os.ErrNotExist) || len(g.Record.Get().Owed) != 1 {
 		t.Errorf("it ran: %v, owed are %v", err, g.Record.Get().Owed)
 	}
+
 	g.Diverged.Set(nil)
 	g.Hooks.runReturned(t.Context())
 	if _, err := os.Stat(ran); err != nil || len(g.Record.Get().Owed) != 0 {
@@ -126,10 +142,12 @@ func TestReservationStore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	id := [16]byte{1}
 	if b, err := r.Load(id); b != nil || err != nil {
 		t.Errorf("nothing was saved: %q, %v", b, err)
 	}
+
 	for _, want := range []string{"one", "another", ""} {
 		if err := r.Save(id, []byte(want)); err != nil {
 			t.Fatal(err)
@@ -138,11 +156,13 @@ func TestReservationStore(t *testing.T) {
 			t.Errorf("%q, %v; want %q", b, err, want)
 		}
 	}
+
 	for range 2 {
 		if err := r.Save(id, nil); err != nil {
 			t.Error(err)
 		}
 	}
+
 	if b, err := r.Load(id); b != nil || err != nil {
 		t.Errorf("removed: %q, %v", b, err)
 	}

@@ -24,8 +24,9 @@ const (
 	drainRounds  = 3               // with throttled hosts, before their writes are held
 )
 
-// handovers keeps both sides from acknowledging writes that the change of a group's gateway would lose. See raftstore/internal/commit
-// for the leader's part. It is also the provider through which the shipper opens its sessions.
+// handovers keeps both sides from acknowledging writes that the change of a group's gateway would
+// lose. See raftstore/internal/commit for the leader's part. It is also the provider through which
+// the shipper opens its sessions.
 type handovers struct {
 	*replicate.Remote
 	g      *Group
@@ -50,7 +51,8 @@ func newHandovers(g *Group, force bool) *handovers {
 	return h
 }
 
-// AnswerHandovers makes a group that is being started send its last writes when another gateway waits for it.
+// AnswerHandovers makes a group that is being started send its last writes when another gateway
+// waits for it.
 func AnswerHandovers(g *Group) error {
 	if g.Shipper != nil {
 		g.closing.Run("handovers", OperationOf[*handovers](g).run)
@@ -58,8 +60,9 @@ func AnswerHandovers(g *Group) error {
 	return nil
 }
 
-// OpenSession holds writes while the other gateway drains, because its last writes may make the takeover fail. If the cluster
-// stops answering for holdMax, the hosts continue, as after any takeover during an outage.
+// OpenSession holds writes while the other gateway drains, because its last writes may make the
+// takeover fail. If the cluster stops answering for holdMax, the hosts continue, as after any
+// takeover during an outage.
 func (h *handovers) OpenSession(ctx context.Context, q replicate.SessionRequest) (replicate.Session, error) {
 	q.Force = q.Takeover && h.force
 	waiting := !h.waitUntil.IsZero()
@@ -68,6 +71,7 @@ func (h *handovers) OpenSession(ctx context.Context, q replicate.SessionRequest)
 		defer cancel()
 		ctx = limited
 	}
+
 	s, err := h.Remote.OpenSession(ctx, q)
 	expired := errors.Is(ctx.Err(), context.DeadlineExceeded)
 	switch {
@@ -79,13 +83,15 @@ func (h *handovers) OpenSession(ctx context.Context, q replicate.SessionRequest)
 		h.waitUntil = time.Time{}
 		h.release()
 	}
+
 	return s, err
 }
 
 // Describe implements Operation.
 func (h *handovers) Describe(*api.Group) {}
 
-// Stop implements Operation. It fails the held writes, because closing the frontends would wait for them.
+// Stop implements Operation. It fails the held writes, because closing the frontends would wait for
+// them.
 func (h *handovers) Stop() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -127,6 +133,7 @@ func (h *handovers) run(ctx context.Context) {
 				continue
 			}
 		}
+
 		st := g.Shipper.Status()
 		if st.State != replicate.Following || st.Refused != nil || g.Protector() != nil {
 			continue
@@ -159,8 +166,10 @@ func (h *handovers) drain(ctx context.Context) {
 		return
 	}
 	defer end()
+
 	g.Event("warning", "group.handover", strings.TrimSuffix("another gateway is taking group "+g.Name+"; its last writes are being sent, "+
 		"and later ones will fail; "+api.DescribeHosts(g.Hosts()), "; "))
+
 	ctx, cancel := context.WithCancel(ctx)
 	var drained atomic.Bool
 	var sending sync.WaitGroup
@@ -171,6 +180,7 @@ func (h *handovers) drain(ctx context.Context) {
 			cancel()
 		}
 	})
+
 	for replied := time.Now(); g.Path.Err() == nil && time.Since(replied) < holdMax && backoff.Sleep(ctx, handoverPoll) == nil; {
 		if wanted, err := h.report(ctx, drained.Load()); wanted {
 			replied = time.Now()
@@ -178,6 +188,7 @@ func (h *handovers) drain(ctx context.Context) {
 			break
 		}
 	}
+
 	cancel()
 	sending.Wait()
 	h.release()
@@ -188,17 +199,21 @@ func (h *handovers) commitAll(ctx context.Context) error {
 	g := h.g
 	g.Path.SetHardThrottle(true)
 	defer g.Path.SetHardThrottle(false)
+
 	for range drainRounds {
 		if _, err := g.SealAndCommit(ctx); err != nil {
 			return err
 		}
 	}
+
 	g.AccessSender.Sync(ctx)
 	if !h.hold() {
 		return apierr.ErrStopping
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, holdMax)
 	defer cancel()
+
 	_, err := g.SealAndCommit(ctx)
 	return err
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A gateway that waits for a group releases its hosts' writes at the limit, although the cluster has stopped answering.
+// A gateway that waits for a group releases its hosts' writes at the limit, although the cluster
+// has stopped answering.
 func TestTakeoverHoldsWritesOnlyUntilTheLimit(t *testing.T) {
 	path, err := intercept.Create(t.TempDir(), intercept.Options{LogBudget: 1 << 20, SegmentBytes: 128 << 10})
 	if err != nil {
@@ -19,10 +20,12 @@ func TestTakeoverHoldsWritesOnlyUntilTheLimit(t *testing.T) {
 	}
 	defer path.Close()
 	defer path.Release()
+
 	v, err := path.CreateVolume(intercept.VolumeSpec{Name: "v", Size: 4096, BlockSize: 512})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	unreachable, err := rpc.Dial(rpc.ClientOptions{Addresses: []string{testenv.Address(t)}, TLS: &tls.Config{}})
 	if err != nil {
 		t.Fatal(err)
@@ -33,6 +36,7 @@ func TestTakeoverHoldsWritesOnlyUntilTheLimit(t *testing.T) {
 	h.hold()
 	written := make(chan error, 1)
 	go func() { written <- v.WriteAt(make([]byte, 512), 0, true) }()
+
 	if _, err := h.OpenSession(t.Context(), replicate.SessionRequest{Takeover: true}); err == nil || h.held {
 		t.Fatalf("held = %v after the limit: %v", h.held, err)
 	}

@@ -25,10 +25,16 @@ func (s *groupStatus) health() api.Health {
 	case err != nil:
 		return s.group.readOnlyHealth(err)
 	}
+
 	if err := s.group.Path.Err(); err != nil {
-		return api.Health{State: api.HealthFailed, Rule: api.RuleReadOnly, Reason: "writes are refused: " + err.Error(),
-			Action: "check the disk that holds the data directory, then restart the gateway, which recovers the write log"}
+		return api.Health{
+			State:  api.HealthFailed,
+			Rule:   api.RuleReadOnly,
+			Reason: "writes are refused: " + err.Error(),
+			Action: "check the disk that holds the data directory, then restart the gateway, which recovers the write log",
+		}
 	}
+
 	if h := s.group.Reverter.Health(); h.State != api.HealthOK {
 		return h
 	}
@@ -47,20 +53,33 @@ func (s *groupStatus) health() api.Health {
 	if h := s.group.Shared.renewals.Health(s.group.Cluster); h.State != api.HealthOK {
 		return h
 	}
+
 	if s.group.Purged() {
 		var volumes []string
 		for _, v := range s.group.Path.Volumes() {
 			volumes = append(volumes, v.Name())
 		}
-		return api.Health{State: api.HealthDegraded, Rule: api.RuleUnprotected, Reason: "it " + judge.PurgedText, Action: judge.PurgedAction(s.group.Name, volumes)}
+		return api.Health{
+			State:  api.HealthDegraded,
+			Rule:   api.RuleUnprotected,
+			Reason: "it " + judge.PurgedText,
+			Action: judge.PurgedAction(s.group.Name, volumes),
+		}
 	}
+
 	st := s.shipped
 	if st.Damage != nil {
-		return api.Health{State: api.HealthDegraded, Reason: "replication has stalled: " + st.Damage.Error(), Action: replicate.DamageAdvice}
+		return api.Health{
+			State:  api.HealthDegraded,
+			Reason: "replication has stalled: " + st.Damage.Error(),
+			Action: replicate.DamageAdvice,
+		}
 	}
+
 	if h := s.group.Cluster.FaultHealth(api.FaultMajority); h.State != api.HealthOK {
 		return h
 	}
+
 	if o := s.group.Cluster.Outage(); o.Unreached() && replicationWord(st.State) == "on" {
 		h := cluster.OutageHealth(o)
 		if s.group.Path.SyncStatus().Degraded {
@@ -68,10 +87,12 @@ func (s *groupStatus) health() api.Health {
 		}
 		return h
 	}
+
 	if h := s.group.Cluster.FaultHealth(api.FaultNodeFull, api.FaultBucket); h.State != api.HealthOK && errors.Is(st.Refused, rpc.ErrFull) {
 		h.Reason = "the provider accepts no new points: " + h.Reason
 		return h
 	}
+
 	if h := refusedHealth(s.group.Name, cmp.Or(st.Refused, stalled(s.group.client.RetryReason()))); h.State != api.HealthOK {
 		return h
 	}
@@ -81,22 +102,39 @@ func (s *groupStatus) health() api.Health {
 	if h := wentBackHealth(st); h.State != api.HealthOK && (st.Remaining != nil || s.group.Protector() == nil) { // an idle machine seals no later point
 		return h
 	}
+
 	if s.group.Path.SyncStatus().Degraded {
-		return api.Health{State: api.HealthDegraded, Reason: syncDegraded,
-			Action: "check the provider nodes and the link; flushes wait for their commit again when replication keeps up"}
+		return api.Health{
+			State:  api.HealthDegraded,
+			Reason: syncDegraded,
+			Action: "check the provider nodes and the link; flushes wait for their commit again when replication keeps up",
+		}
 	}
+
 	switch st.State {
 	case replicate.Blocked:
-		return api.Health{State: api.HealthDegraded, Rule: api.RuleReadOnly, Reason: "replication is waiting for an operator: " + st.Reason,
-			Action: chooseSide(api.GroupArgument(s.group.Name))}
+		return api.Health{
+			State:  api.HealthDegraded,
+			Rule:   api.RuleReadOnly,
+			Reason: "replication is waiting for an operator: " + st.Reason,
+			Action: chooseSide(api.GroupArgument(s.group.Name)),
+		}
 	case replicate.Connecting:
 		if st.Reason != "" {
-			return api.Health{State: api.HealthDegraded, Reason: "no session with the provider: " + st.Reason,
-				Action: "check the provider nodes and the link; the gateway retries automatically"}
+			return api.Health{
+				State:  api.HealthDegraded,
+				Reason: "no session with the provider: " + st.Reason,
+				Action: "check the provider nodes and the link; the gateway retries automatically",
+			}
 		}
 	case replicate.Fenced, replicate.Stopped:
-		return api.Health{State: api.HealthFailed, Rule: api.RuleReadOnly, Reason: "replication has stopped: " + st.Reason}
+		return api.Health{
+			State:  api.HealthFailed,
+			Rule:   api.RuleReadOnly,
+			Reason: "replication has stopped: " + st.Reason,
+		}
 	}
+
 	return api.Health{State: api.HealthOK}
 }
 
@@ -109,16 +147,26 @@ const fullGrace = 2 * time.Second
 func (s *groupStatus) spaceHealth() api.Health {
 	switch p := s.pending; {
 	case p.NoSpace != "":
-		return api.Health{State: api.HealthDegraded, Rule: api.RuleCapacity, Reason: "the gateway's disk has no space for new writes: " + p.NoSpace,
-			Action: s.freeSpaceAdvice()}
+		return api.Health{
+			State:  api.HealthDegraded,
+			Rule:   api.RuleCapacity,
+			Reason: "the gateway's disk has no space for new writes: " + p.NoSpace,
+			Action: s.freeSpaceAdvice(),
+		}
 	case !p.FullSince.IsZero() && time.Since(p.FullSince) > fullGrace && s.group.Shipper != nil:
-		return api.Health{State: api.HealthDegraded, Rule: api.RuleLogBudget, Reason: "the write log is full: writes are waiting, and fail if that takes too long",
-			Action: "free space on the gateway's disk, or reduce the hosts' writes; a larger --log-budget gives more time"}
+		return api.Health{
+			State:  api.HealthDegraded,
+			Rule:   api.RuleLogBudget,
+			Reason: "the write log is full: writes are waiting, and fail if that takes too long",
+			Action: "free space on the gateway's disk, or reduce the hosts' writes; a larger --log-budget gives more time",
+		}
 	}
+
 	return api.Health{State: api.HealthOK}
 }
 
-// freeSpaceAdvice mentions fstrim only if that can help: discards on an adopted disk free no space in the data directory.
+// freeSpaceAdvice mentions fstrim only if that can help: discards on an adopted disk free no space
+// in the data directory.
 func (s *groupStatus) freeSpaceAdvice() string {
 	allAdopted := !slices.ContainsFunc(s.group.Path.Volumes(), func(v *intercept.Volume) bool { return v.Image() == "" })
 	if allAdopted {
@@ -130,7 +178,8 @@ func (s *groupStatus) freeSpaceAdvice() string {
 // errUnreached says that no provider has answered.
 var errUnreached = errors.New("no node is reachable")
 
-// stalled returns the reason why calls to the cluster have been failing for longer than an election takes, or nil.
+// stalled returns the reason why calls to the cluster have been failing for longer than an election
+// takes, or nil.
 func stalled(t rpc.RetryReason) error {
 	switch {
 	case t.Err == nil || time.Since(t.Since) < cluster.ElectionGrace:
@@ -160,12 +209,13 @@ func refusedHealth(group string, refused error) api.Health {
 	default:
 		return api.Health{State: api.HealthOK}
 	}
+
 	h.Reason = "the provider accepts no new points: " + refused.Error()
 	return h
 }
 
-// grantedTerm is the newest term that the cluster has granted this gateway for a group. A cluster that does not know this term was
-// restored to an earlier state.
+// grantedTerm is the newest term that the cluster has granted this gateway for a group. A cluster
+// that does not know this term was restored to an earlier state.
 type grantedTerm struct {
 	Group ident.GroupID `json:"group"`
 	Term  uint64        `json:"term"`
@@ -184,15 +234,24 @@ func (g *Group) recordTerm(term uint64) error {
 	})
 }
 
-// wentBackHealth reports a cluster that was restored to an earlier state, until it has committed a point that was sealed after that.
+// wentBackHealth reports a cluster that was restored to an earlier state, until it has committed a
+// point that was sealed after that.
 func wentBackHealth(st replicate.Status) api.Health {
 	if st.Remaining != nil && st.Remaining.Point.IsZero() {
-		return api.Health{State: api.HealthDegraded, Rule: api.RuleUnprotected, Reason: "the provider was replaced or rolled back, and has no recovery point until all data is sent again"}
+		return api.Health{
+			State:  api.HealthDegraded,
+			Rule:   api.RuleUnprotected,
+			Reason: "the provider was replaced or rolled back, and has no recovery point until all data is sent again",
+		}
 	}
+
 	if w := st.WentBack; w != nil && !st.HeadSealed.After(w.At) {
-		return api.Health{State: api.HealthDegraded,
+		return api.Health{
+			State:  api.HealthDegraded,
 			Reason: fmt.Sprintf("the provider cluster was rolled back to %s; the missing data is being sent again, and snapshots from that period are lost", w.Head),
-			Action: api.Step("find out who restored the cluster; for details", "weir events")}
+			Action: api.Step("find out who restored the cluster; for details", "weir events"),
+		}
 	}
+
 	return api.Health{State: api.HealthOK}
 }

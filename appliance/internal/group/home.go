@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Home is the part of a group that also exists while the group is closed: its name, record, configuration and directories.
+// Home is the part of a group that also exists while the group is closed: its name, record,
+// configuration and directories.
 type Home struct {
 	Shared     *Shared
 	Proc       *daemon.Process
@@ -69,7 +70,8 @@ func (g *Home) weight() int {
 	return cmp.Or(g.Record.Get().Weight, g.configured.Weight, api.WeightDefault)
 }
 
-// Objective returns the recovery point objective: the one that an operator set, or else the configured one. Zero means none.
+// Objective returns the recovery point objective: the one that an operator set, or else the
+// configured one. Zero means none.
 func (g *Home) Objective() time.Duration {
 	if o := g.Record.Get().Objective; o != nil {
 		return *o
@@ -82,10 +84,15 @@ func (g *Home) epoch() time.Duration {
 }
 
 func (g *Home) configuredLimit() settings.Limit {
-	return settings.Limit{Schedule: cmp.Or(g.configured.Limit, g.Proc.Config.Limit), Zone: g.Proc.Config.LimitZone, Shared: g.configured.Limit == ""}
+	return settings.Limit{
+		Schedule: cmp.Or(g.configured.Limit, g.Proc.Config.Limit),
+		Zone:     g.Proc.Config.LimitZone,
+		Shared:   g.configured.Limit == "",
+	}
 }
 
-// volumeHeadroom is the space, in bytes, that volumes leave free in addition to the reserve of a provider on the same disk.
+// volumeHeadroom is the space, in bytes, that volumes leave free in addition to the reserve of a
+// provider on the same disk.
 const volumeHeadroom = 32 << 20
 
 // PathOptions returns the options with which the group's write path is opened.
@@ -94,18 +101,28 @@ func (g *Home) PathOptions() intercept.Options {
 	if g.Proc.Role == api.RoleAll { // the local store must keep working on a full disk, so that discards free space in it too
 		leave = g.Proc.PackReserve() + volumeHeadroom
 	}
-	// Old content for deltas must not raise the alert about a full disk, nor stop the work that respects the reserve.
+
+	// Old content for deltas must not raise the alert about a full disk, nor stop the work that
+	// respects the reserve.
 	spare := 2 * reserve.Measure(g.Proc.Config.Data).Reserve()
 	return intercept.Options{
-		FS: g.Proc.Files.FS(), LeaveBytes: leave, SpareBytes: spare,
-		Pool: g.Shared.logs, Weight: g.weight(), EpochInterval: g.epoch(), EpochBytes: int64(g.Proc.Config.EpochBytes),
-		Logger: g.Proc.Log.With("room", "intercept", "group", g.Name), OnDegraded: g.degraded, Now: g.Proc.Clock.Now,
-		Cached: func(ident.VolumeID) bool { return g.Proc.Config.Writes == config.WritesCached },
+		FS:            g.Proc.Files.FS(),
+		LeaveBytes:    leave,
+		SpareBytes:    spare,
+		Pool:          g.Shared.logs,
+		Weight:        g.weight(),
+		EpochInterval: g.epoch(),
+		EpochBytes:    int64(g.Proc.Config.EpochBytes),
+		Logger:        g.Proc.Log.With("room", "intercept", "group", g.Name),
+		OnDegraded:    g.degraded,
+		Now:           g.Proc.Clock.Now,
+		Cached:        func(ident.VolumeID) bool { return g.Proc.Config.Writes == config.WritesCached },
 	}
 }
 
-// RecordedVolume is a volume that a group has or once had. The write path is authoritative. The record answers while the write path
-// is closed, and locates the points of deleted and moved volumes.
+// RecordedVolume is a volume that a group has or once had. The write path is authoritative. The
+// record answers while the write path is closed, and locates the points of deleted and moved
+// volumes.
 type RecordedVolume struct {
 	ID   ident.UUID `json:"id"`
 	Name string     `json:"name"`
@@ -117,20 +134,22 @@ func (v RecordedVolume) is(name string) bool { return v.Name == name || isUUID(n
 // goneMax is how many former volumes a group remembers, in addition to those with access rules.
 const goneMax = 1024
 
-// RecordVolumes updates the list of volumes in the group's record. A failure is only logged, because a full disk must not stop the
-// group.
+// RecordVolumes updates the list of volumes in the group's record. A failure is only logged,
+// because a full disk must not stop the group.
 func (g *Group) RecordVolumes() {
 	var now []RecordedVolume
 	seen := make(map[ident.UUID]bool)
 	for _, v := range g.Path.Volumes() {
 		now, seen[v.ID().UUID] = append(now, RecordedVolume{ID: v.ID().UUID, Name: v.Name()}), true
 	}
+
 	before, most := g.Record.Get().Volumes, len(now)+goneMax
 	for _, v := range before {
 		if !seen[v.ID] && (len(now) < most || g.Shared.Access.Rules(v.ID).Revision > 0) {
 			now, seen[v.ID] = append(now, RecordedVolume{v.ID, v.Name, true}), true
 		}
 	}
+
 	if slices.Equal(now, before) {
 		return
 	}
@@ -139,13 +158,15 @@ func (g *Group) RecordVolumes() {
 	}
 }
 
-// RecordRuledVolumes fills a record that has no list of volumes yet with all volumes that have access rules, because the group's
-// points may contain them. It is for a data directory whose only group is main.
+// RecordRuledVolumes fills a record that has no list of volumes yet with all volumes that have
+// access rules, because the group's points may contain them. It is for a data directory whose only
+// group is main.
 func (g *Home) RecordRuledVolumes() {
 	ruled := g.Shared.Access.Volumes()
 	if len(ruled) == 0 || g.Record.Get().Volumes != nil {
 		return
 	}
+
 	err := g.Record.Change(func(f *Record) {
 		for _, v := range ruled {
 			f.Volumes = append(f.Volumes, RecordedVolume{v.ID, v.Name, true})

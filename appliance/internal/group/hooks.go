@@ -22,8 +22,9 @@ const (
 	hookOutput  = 4 << 10 // bytes of a hook's output that an error includes
 )
 
-// hooks runs the operator's programs that pause and resume a group's applications. It ensures that they are paused for only one
-// reason at a time, and stores in the group's record which hooks must still run.
+// hooks runs the operator's programs that pause and resume a group's applications. It ensures that
+// they are paused for only one reason at a time, and stores in the group's record which hooks must
+// still run.
 type hooks struct {
 	home      *Home
 	proc      *daemon.Process
@@ -39,20 +40,23 @@ func (h *hooks) Path(name string) string {
 	return filepath.Join(h.proc.Config.Data, "hooks", "groups", h.home.Name, name)
 }
 
-// Run runs a hook, if it exists, with env added to its environment, and waits for it. Only write access to the data directory
-// determines what runs; no API call does.
+// Run runs a hook, if it exists, with env added to its environment, and waits for it. Only write
+// access to the data directory determines what runs; no API call does.
 func (h *hooks) Run(ctx context.Context, name string, env ...string) error {
 	path := h.Path(name)
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
+
 	c := daemon.HookCommand(ctx, path)
 	c.Env = append(append(os.Environ(), "WEIR_GROUP="+h.home.Name, "WEIR_HOOK="+name), env...)
 	daemon.KillWithChildren(c) // so that no child can freeze anything after the thaw
 	out, err := c.CombinedOutput()
 	h.proc.Log.Info("hook has run", "group", h.home.Name, "hook", name, "error", err, "output", lastPart(out))
+
 	if err != nil {
 		return api.Advise(fmt.Errorf("hook %s: %w: %s", name, err, lastPart(out)), "check what %s is doing, and try again", path)
 	}
@@ -66,8 +70,8 @@ func (h *hooks) Quiesce(ctx context.Context) error {
 	return h.Run(ctx, HookQuiesce)
 }
 
-// HookLine formats one line of a list in a hook's environment. The path of an older disk may contain a newline, which is escaped as
-// \n so that it does not start another entry.
+// HookLine formats one line of a list in a hook's environment. The path of an older disk may
+// contain a newline, which is escaped as \n so that it does not start another entry.
 func HookLine(volume, value string) string {
 	return volume + "=" + strings.ReplaceAll(value, "\n", `\n`)
 }
@@ -79,8 +83,8 @@ func lastPart(out []byte) string {
 	return strings.TrimSpace(string(out))
 }
 
-// The hooks of a cutover, which are programs in DATA/hooks. They run before writes are held, after a rollback, and to start the
-// destination.
+// The hooks of a cutover, which are programs in DATA/hooks. They run before writes are held, after
+// a rollback, and to start the destination.
 const (
 	HookQuiesce = "quiesce"
 	HookResume  = "resume"
@@ -89,8 +93,8 @@ const (
 	HookReturned = "returned" // runs after a failback, when the volumes accept writes
 )
 
-// MarkPending durably records that a thaw or resume hook must still run, even after a restart. Call it before the applications are
-// paused.
+// MarkPending durably records that a thaw or resume hook must still run, even after a restart. Call
+// it before the applications are paused.
 func (h *hooks) MarkPending(hook string) error {
 	if slices.Contains(h.home.Record.Get().Owed, hook) {
 		return nil
@@ -109,13 +113,14 @@ func (h *hooks) runPending(ctx context.Context, hook string, env ...string) erro
 	})
 }
 
-// startPending runs the hooks that an earlier process left pending. It does so in the background, because they may need the
-// frontends and may take long.
+// startPending runs the hooks that an earlier process left pending. It does so in the background,
+// because they may need the frontends and may take long.
 func (h *hooks) startPending(c *daemon.Closers) {
 	owed := h.home.Record.Get().Owed
 	if len(owed) == 0 {
 		return
 	}
+
 	h.exclusive.Lock()
 	c.Run("pending hooks", func(ctx context.Context) {
 		defer h.exclusive.Unlock()
@@ -130,7 +135,8 @@ func (h *hooks) startPending(c *daemon.Closers) {
 	})
 }
 
-// runReturned runs the returned hook after a failback, once the volumes can be attached and this gateway holds the group.
+// runReturned runs the returned hook after a failback, once the volumes can be attached and this
+// gateway holds the group.
 func (h *hooks) runReturned(ctx context.Context) {
 	for h.proc.Phase() == api.HealthStarting || !h.home.Shared.Owner.Serves(h.home.Name) || h.home.Record.Get().Act != ActNone {
 		if backoff.Sleep(ctx, daemon.StartPoll) != nil {
@@ -144,8 +150,8 @@ func (h *hooks) runReturned(ctx context.Context) {
 	_ = h.runPending(ctx, HookReturned) // a failure is published, and the hook stays pending
 }
 
-// The hooks of a consistent snapshot, which are programs in DATA/hooks. Freeze runs before the seal, and thaw always runs
-// afterwards.
+// The hooks of a consistent snapshot, which are programs in DATA/hooks. Freeze runs before the
+// seal, and thaw always runs afterwards.
 const (
 	HookFreeze = "freeze"
 	HookThaw   = "thaw"
@@ -163,9 +169,10 @@ func (g *Group) CanFreeze() error {
 	return nil
 }
 
-// WhileFrozen calls seal between the freeze and thaw hooks. It always thaws, because a failed freeze may be half done. A failed thaw
-// is an error, although the point exists. It is repeated at the next start, as is a thaw that a crash prevented. Only one call runs
-// at a time, because its thaw would end another call's freeze.
+// WhileFrozen calls seal between the freeze and thaw hooks. It always thaws, because a failed
+// freeze may be half done. A failed thaw is an error, although the point exists. It is repeated at
+// the next start, as is a thaw that a crash prevented. Only one call runs at a time, because its
+// thaw would end another call's freeze.
 func (g *Group) WhileFrozen(ctx context.Context, name string, seal func() error) error {
 	return g.Hooks.whileFrozen(ctx, g.Gate, name, seal)
 }
@@ -175,15 +182,19 @@ func (h *hooks) whileFrozen(ctx context.Context, operations *gate.Gate, name str
 		return api.Advise(fmt.Errorf("%w: the applications on the source are being paused or resumed", api.ErrConflict), "try again in a moment")
 	}
 	defer h.exclusive.Unlock()
-	// A cutover that starts from here on waits for the lock before it stops the applications, so the thaw cannot undo that.
+
+	// A cutover that starts from here on waits for the lock before it stops the applications, so
+	// the thaw cannot undo that.
 	ctx, end, err := operations.Begin(ctx, gate.Op{Kind: gate.Freeze})
 	if err != nil {
 		return err
 	}
 	defer end()
+
 	if err := h.MarkPending(HookThaw); err != nil {
 		return err
 	}
+
 	env := "WEIR_POINT=" + name
 	err = h.Run(ctx, HookFreeze, env)
 	if err == nil {

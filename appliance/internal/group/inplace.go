@@ -23,10 +23,12 @@ func (f Record) KeptPoint() intercept.Origin {
 	return f.InPlace.Kept
 }
 
-// ReplacedDir returns the directory to which a failback moves the rest of the outdated group, before it deletes it.
+// ReplacedDir returns the directory to which a failback moves the rest of the outdated group,
+// before it deletes it.
 func (g *Home) ReplacedDir() string { return g.Dir() + "@replaced" }
 
-// RemoveEmptyBranches deletes the branches of groups that had no volume, such as the first group main of a gateway.
+// RemoveEmptyBranches deletes the branches of groups that had no volume, such as the first group
+// main of a gateway.
 func (g *Home) RemoveEmptyBranches() error {
 	kept := slices.DeleteFunc(slices.Clone(g.Record.Get().Branches), func(b Branch) bool {
 		dir := g.Shared.GroupDir(b.Name)
@@ -45,7 +47,8 @@ func (g *Home) VolumeIDs() (ids []ident.UUID) {
 	return ids
 }
 
-// AfterOpening has release called when the group's next opening is about to end. It keeps a guard against hosts in force until then.
+// AfterOpening has release called when the group's next opening is about to end. It keeps a guard
+// against hosts in force until then.
 func (g *Home) AfterOpening(release func()) {
 	if earlier := g.afterOpening.Swap(&release); earlier != nil {
 		(*earlier)()

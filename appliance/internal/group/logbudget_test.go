@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept"
 )
 
-// A gateway that always restarts before an epoch ends exceeds its log budget by at most one segment.
+// A gateway that always restarts before an epoch ends exceeds its log budget by at most one
+// segment.
 func TestShortLivesKeepTheLogBudget(t *testing.T) {
 	const segments = 8
 	dir := filepath.Join(t.TempDir(), "g")
@@ -19,10 +20,12 @@ func TestShortLivesKeepTheLogBudget(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = g.CreateVolume(intercept.VolumeSpec{Name: "v", Size: 1 << 20})
 	if err = errors.Join(err, g.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	for range 3 * segments {
 		if g, err = intercept.Open(dir, opt); err != nil {
 			t.Fatal(err)
@@ -32,6 +35,7 @@ func TestShortLivesKeepTheLogBudget(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if files, _ := filepath.Glob(filepath.Join(dir, "*.seg")); len(files) < segments || len(files) > segments+1 {
 		t.Errorf("%d segments, for a budget of %d", len(files), segments)
 	}

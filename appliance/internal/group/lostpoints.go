@@ -10,8 +10,9 @@ import (
 	"github.com/weirstor/weir/replicate"
 )
 
-// leaveLostCluster lets the group continue at the cluster of the gateway's certificate, if an operator has declared its own cluster lost.
-// A read-only group waits for a decision, because its machine may have newer data elsewhere.
+// leaveLostCluster lets the group continue at the cluster of the gateway's certificate, if an
+// operator has declared its own cluster lost. A read-only group waits for a decision, because its
+// machine may have newer data elsewhere.
 func (g *Group) leaveLostCluster() error {
 	lost, err := certs.LostClusters(daemon.CertsDir(g.Proc.Config))
 	if err != nil {
@@ -23,7 +24,8 @@ func (g *Group) leaveLostCluster() error {
 	return g.Record.Change(func(f *Record) { f.Cluster = ident.ClusterID{} })
 }
 
-// RemainingHead returns the provider's newest point while that is older than the last commit of the write path, and otherwise nil.
+// RemainingHead returns the provider's newest point while that is older than the last commit of the
+// write path, and otherwise nil.
 func (g *Group) RemainingHead() *replicate.Head {
 	if g.Shipper == nil {
 		return nil

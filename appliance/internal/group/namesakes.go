@@ -6,8 +6,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Namesakes reports whether two groups are the copies of machines that have one name on different hosts. Only such groups may have
-// volumes of the same name on a gateway. No host attaches those volumes, and a lookup by their name alone is refused.
+// Namesakes reports whether two groups are the copies of machines that have one name on different
+// hosts. Only such groups may have volumes of the same name on a gateway. No host attaches those
+// volumes, and a lookup by their name alone is refused.
 func Namesakes(a, b string) bool { return a != b && api.UnqualifiedName(a) == api.UnqualifiedName(b) }
 
 func errNamesakes(volume, a, b string) error {

@@ -35,7 +35,17 @@ func TestUUIDGoesBeforeAGroupsName(t *testing.T) {
 
 func TestGroupsOfOneNameAreToldApart(t *testing.T) {
 	deleted, again := ident.NewUUID(), ident.NewUUID()
-	groups := []*rpc.GroupStatus{{Group: deleted[:], GatewayName: "gw", Name: "shop"}, {Group: again[:], GatewayName: "gw", Name: "shop", Volumes: []*rpc.VolumeState{{}}}}
+	groups := []*rpc.GroupStatus{{
+		Group:       deleted[:],
+		GatewayName: "gw",
+		Name:        "shop",
+	}, {
+		Group:       again[:],
+		GatewayName: "gw",
+		Name:        "shop",
+		Volumes:     []*rpc.VolumeState{{}},
+	}}
+
 	s := &Set{Proc: &daemon.Process{Role: api.RoleProvider}, Cluster: &cluster.Client{Records: cluster.Records{Calls: namesakes{groups: groups}}}}
 	if _, _, err := s.ID(t.Context(), "gw/shop"); err == nil || !strings.Contains(api.ProblemOf(err).Action, again.String()+" is gw/shop, volumes: 1") {
 		t.Errorf("%v", err)

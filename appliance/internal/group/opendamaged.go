@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// acceptLossName is the file with which an operator lets a damaged group open without the writes that the damage has destroyed. It
-// counts for one start.
+// acceptLossName is the file with which an operator lets a damaged group open without the writes
+// that the damage has destroyed. It counts for one start.
 const acceptLossName = "accept-loss"
 
 // OpenPath opens the group's write path, or creates it if the directory holds no group.
@@ -29,6 +29,7 @@ func (g *Home) OpenPath() (path *intercept.Group, err error) {
 	if path, err = intercept.Open(dir, opt); errors.Is(err, intercept.ErrNotGroup) {
 		path, err = g.createPath()
 	}
+
 	switch {
 	case err == nil && opt.AcceptLoss:
 		if err := g.Proc.Files.Remove(marker); err != nil {
@@ -43,6 +44,7 @@ func (g *Home) OpenPath() (path *intercept.Group, err error) {
 				"after the newest recovery point then remain only in that directory. To fetch that point, run", dir),
 				"weir group restore"+api.GroupArgument(g.Name)))
 	}
+
 	return path, err
 }
 
@@ -62,14 +64,17 @@ func (g *Shared) openFile() (*Stored[GatewayFile], error) {
 		return nil, api.Advise(err, "the data of the volumes is not affected. Restore the file from a backup of the configuration. "+
 			"Without one, move it and %s away and start the gateway, which then has a new identity; %s", path+recordfile.BackupSuffix, takeOver)
 	}
+
 	if _, noGroup := os.Stat(filepath.Join(g.GroupDir(api.DefaultGroup), checkpoint.FileName)); err == nil && missing && noGroup == nil {
 		g.Proc.Event("error", "gateway.identity_lost", path+" was missing, so this gateway has a new identity, and its groups become read-only. "+
 			"Restore the file from a backup of the configuration and restart; or "+takeOver)
 	}
+
 	return file, err
 }
 
-// openAccess opens the access rules. It fails if they are lost, because every host could then attach every volume.
+// openAccess opens the access rules. It fails if they are lost, because every host could then
+// attach every volume.
 func (g *Shared) openAccess() (*access.Table, error) {
 	dir := filepath.Join(g.Proc.Config.Data, "access")
 	marker, missing := filepath.Join(dir, startEmptyName), access.Missing(dir)
@@ -79,6 +84,7 @@ func (g *Shared) openAccess() (*access.Table, error) {
 				"this command, start, and set the rules again at once, because until then every host may attach every volume", "touch "+shell.Word(marker))),
 			g.Proc.Files.MkdirAll(dir))
 	}
+
 	table, err := access.Open(g.Proc.Files, dir, g.reportRepair)
 	if err != nil {
 		return nil, err
@@ -86,12 +92,14 @@ func (g *Shared) openAccess() (*access.Table, error) {
 	if err := table.KeepAttachments(recordfile.File(filepath.Join(g.Proc.Config.Data, "attachments.json")), g.reportRepair); err != nil {
 		return nil, err
 	}
+
 	g.noteAccessRules(!missing)
 	table.AfterStore = func() { g.noteAccessRules(true) }
 	return table, g.Proc.Files.Remove(marker)
 }
 
-// noteAccessRules only logs a failure, because a gateway must start on a full disk. The next start tries again.
+// noteAccessRules only logs a failure, because a gateway must start on a full disk. The next start
+// tries again.
 func (g *Shared) noteAccessRules(exist bool) {
 	if g.File.Get().HasAccessRules == exist {
 		return

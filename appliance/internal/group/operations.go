@@ -14,11 +14,13 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Operation is the state that a kind of long operation keeps for one open group, such as its migration.
+// Operation is the state that a kind of long operation keeps for one open group, such as its
+// migration.
 type Operation interface {
 	// Describe adds the operation's state to the group's status.
 	Describe(*api.Group)
-	// Stop ends the operation for this process, after the group's gate is closed. It may be called more than once.
+	// Stop ends the operation for this process, after the group's gate is closed. It may be called
+	// more than once.
 	Stop() error
 }
 
@@ -44,7 +46,8 @@ func OperationOf[T Operation](g *Group) T {
 	panic(fmt.Sprintf("group %s has no operation of type %T", g.Name, *new(T)))
 }
 
-// unfinished reports to the gate the operations that the group's record and its reverter show to be in progress.
+// unfinished reports to the gate the operations that the group's record and its reverter show to be
+// in progress.
 func (g *Group) unfinished() (ops []gate.Op) {
 	f := g.Record.Get()
 	if f.Failback != nil {
@@ -53,6 +56,7 @@ func (g *Group) unfinished() (ops []gate.Op) {
 	if f.Act != ActNone {
 		ops = append(ops, gate.Op{Kind: gate.PendingDecision})
 	}
+
 	// A read-only group cannot finish a revert, and must remain deletable.
 	if g.Reverter.Busy() && g.Diverged.Get() == nil {
 		ops = append(ops, gate.Op{Kind: gate.UnfinishedRevert})
@@ -60,7 +64,8 @@ func (g *Group) unfinished() (ops []gate.Op) {
 	return ops
 }
 
-// CheckReplicating returns an error unless the group is writable and its writes are being replicated.
+// CheckReplicating returns an error unless the group is writable and its writes are being
+// replicated.
 func (g *Group) CheckReplicating() error {
 	if g.Shipper == nil {
 		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrUnavailable), "start with --replication on")
@@ -83,9 +88,9 @@ func (g *Group) SetCutoverDone(done bool) { g.cutoverDone.Store(done) }
 // SetMigrationClosed records whether an operator has closed the group's latest migration.
 func (g *Group) SetMigrationClosed(closed bool) { g.migrationClosed.Store(closed) }
 
-// Moved reports whether the group was cut over and nothing has been decided since. A cutover that is still running after its point
-// of no return counts, because an instant cutover runs until its disks are filled. One that has stopped there needs an operator,
-// and does not count.
+// Moved reports whether the group was cut over and nothing has been decided since. A cutover that
+// is still running after its point of no return counts, because an instant cutover runs until its
+// disks are filled. One that has stopped there needs an operator, and does not count.
 func (g *Group) Moved() bool {
 	return errors.Is(g.Diverged.Get(), ErrMoved) && (g.CutoverRunning() || g.cutoverDone.Load())
 }
@@ -102,8 +107,8 @@ type LeftCopy struct {
 	In *Group
 }
 
-// LeftCopies lists the copies that moved volumes have left in the group. A read-only group lists none, because its copies wait for
-// the operator's decision.
+// LeftCopies lists the copies that moved volumes have left in the group. A read-only group lists
+// none, because its copies wait for the operator's decision.
 func (g *Group) LeftCopies() (list []LeftCopy) {
 	for _, h := range g.Path.HiddenVolumes() {
 		if h.Left && g.Path.Err() == nil {
@@ -121,7 +126,8 @@ func (s *Set) LeftCopies() (list []LeftCopy) {
 	return list
 }
 
-// LeftCopyOf returns the copy that the volume with the given name or UUID has left in a former group, or nil.
+// LeftCopyOf returns the copy that the volume with the given name or UUID has left in a former
+// group, or nil.
 func (s *Set) LeftCopyOf(volume string) *LeftCopy {
 	for _, c := range s.LeftCopies() {
 		if c.Name == volume || isUUID(volume, c.ID.UUID) {
@@ -148,7 +154,8 @@ func (s *Set) AwaitDisksMoved(ctx context.Context, v *intercept.Volume) error {
 	return nil
 }
 
-// UnfinishedMoves reports to the gate of g the moves into and out of g whose old copy has not been dropped yet.
+// UnfinishedMoves reports to the gate of g the moves into and out of g whose old copy has not been
+// dropped yet.
 func (s *Set) UnfinishedMoves(g *Group) (ops []gate.Op) {
 	for _, c := range s.LeftCopies() {
 		if c.In == g {

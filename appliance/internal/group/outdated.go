@@ -10,11 +10,12 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// The standby disks and the clone of a cutover have identities of their own, so the source stays readable for hosts. Only another
-// gateway serves the volumes with the same identities.
+// The standby disks and the clone of a cutover have identities of their own, so the source stays
+// readable for hosts. Only another gateway serves the volumes with the same identities.
 
-// MarkOutdated closes the volumes of a group that was cut over to hosts, because another gateway may serve them. They stay closed
-// after a restart, unless it returns an error. It does nothing for any other group.
+// MarkOutdated closes the volumes of a group that was cut over to hosts, because another gateway
+// may serve them. They stay closed after a restart, unless it returns an error. It does nothing for
+// any other group.
 func (g *Group) MarkOutdated() error {
 	reason := g.Diverged.Get()
 	if !errors.Is(reason, ErrMoved) {
@@ -30,8 +31,9 @@ func (g *Group) MarkOutdated() error {
 
 func (f Record) markedOutdated() bool { return f.ReadOnly != nil && f.ReadOnly.Outdated }
 
-// WatchHolder makes a group that is being started call MarkOutdated when it is given to another gateway after a cutover. migration
-// returns the ID of the latest migration, under which a cutover holds the group in the cluster.
+// WatchHolder makes a group that is being started call MarkOutdated when it is given to another
+// gateway after a cutover. migration returns the ID of the latest migration, under which a cutover
+// holds the group in the cluster.
 func (g *Group) WatchHolder(migration func() string) {
 	g.closing.Every("holder after a cutover", cluster.PollInterval, func(ctx context.Context) {
 		if g.Record.Get().markedOutdated() || !errors.Is(g.Diverged.Get(), ErrMoved) {
@@ -40,6 +42,7 @@ func (g *Group) WatchHolder(migration func() string) {
 		if seen, _, _ := g.Cluster.LatestOf(g.Path.ID()); !g.givenAway(seen, migration()) {
 			return
 		}
+
 		st, err := g.Cluster.Refresh(ctx) // the cached status may be from before this gateway had the group
 		if err != nil || !g.givenAway(cluster.GroupByID(st, g.Path.ID().String()), migration()) {
 			return
@@ -50,7 +53,8 @@ func (g *Group) WatchHolder(migration func() string) {
 	})
 }
 
-// givenAway reports whether a failover or another gateway has taken the group, or a node has chosen another gateway to serve it.
+// givenAway reports whether a failover or another gateway has taken the group, or a node has chosen
+// another gateway to serve it.
 func (g *Group) givenAway(seen *rpc.GroupStatus, migration string) bool {
 	if seen == nil {
 		return false

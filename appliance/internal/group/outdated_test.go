@@ -28,6 +28,7 @@ func TestGivenAway(t *testing.T) {
 	status := func(holder ident.UUID, chosen string) *rpc.GroupStatus {
 		return &rpc.GroupStatus{Gateway: holder[:], Machine: &rpc.MachineRecord{Live: &rpc.MachinePlace{Gateway: chosen}}}
 	}
+
 	for name, c := range map[string]struct {
 		seen *rpc.GroupStatus
 		want bool

@@ -19,8 +19,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// MakePoint creates a named point by calling seal, and waits until a node has verified it. If the nodes have to skip the point,
-// MakePoint calls seal once more.
+// MakePoint creates a named point by calling seal, and waits until a node has verified it. If the
+// nodes have to skip the point, MakePoint calls seal once more.
 func (g *Group) MakePoint(ctx context.Context, name string, seal func(context.Context, string) (ident.Seq, error)) (api.Snapshot, error) {
 	s, err := g.makePoint(ctx, name, seal)
 	if errors.Is(err, errSnapshotLost) {
@@ -38,7 +38,8 @@ func (g *Group) makePoint(ctx context.Context, name string, seal func(context.Co
 	return g.AwaitPoint(ctx, name, end, err, release)
 }
 
-// PreparePoint checks that a point with this name can be created, and reserves the name until release is called.
+// PreparePoint checks that a point with this name can be created, and reserves the name until
+// release is called.
 func (g *Group) PreparePoint(ctx context.Context, name string) (release func(), err error) {
 	if err := CheckPointName(name); err != nil {
 		return nil, err
@@ -49,26 +50,32 @@ func (g *Group) PreparePoint(ctx context.Context, name string) (release func(), 
 	if release, err = g.ReservePointName(name); err != nil {
 		return nil, err
 	}
+
 	if err := cmp.Or(g.CheckPointNameFree(ctx, g.Path.ID(), name), g.CheckFirstSync(g.Path.Volumes()...)); err != nil {
 		release()
 		return nil, err
 	}
+
 	return release, nil
 }
 
-// AwaitPoint waits until a sealed point is committed and verified. end and err are the results of the seal. It takes over calling release.
+// AwaitPoint waits until a sealed point is committed and verified. end and err are the results of
+// the seal. It takes over calling release.
 func (g *Group) AwaitPoint(ctx context.Context, name string, end ident.Seq, err error, release func()) (api.Snapshot, error) {
 	defer func() { release() }()
 	id := g.Path.ID()
+
 	if errors.Is(err, intercept.ErrBusy) {
 		if g.CutoverRunning() {
 			return api.Snapshot{}, gate.Op{Kind: gate.Cutover}.Refusal(g.Name)
 		}
 		return api.Snapshot{}, gate.Op{Kind: gate.UnfinishedRevert}.Refusal(g.Name)
 	}
+
 	if err != nil && end == 0 {
 		return api.Snapshot{}, g.SealError(err)
 	}
+
 	var p *rpc.PointInfo
 	if err == nil {
 		_, err = g.AwaitCommit(ctx, end, func(api.Progress) {})
@@ -82,28 +89,32 @@ func (g *Group) AwaitPoint(ctx context.Context, name string, end ident.Seq, err 
 	if errors.Is(err, errSnapshotLost) {
 		return api.Snapshot{}, err
 	}
+
 	if err != nil { // the point is sealed, so it will be committed even though the caller stops waiting
 		g.late.follow(g, name, end, release)
 		release = func() {}
 		return api.Snapshot{}, api.Advise(err, "weir events shows whether snapshot %s is still created", name)
 	}
+
 	g.Event("info", "snapshot.created", fmt.Sprintf("snapshot %s was created at point %d", name, p.GetPoint().GetEnd()))
 	out := describe.Snapshot(g.Name, p, false)
 	out.Expires = g.Expires(name, end)
 	return out, nil
 }
 
-// ReservePointName prevents another point with the same name until release is called. The cluster learns a name only when its point
-// is committed.
+// ReservePointName prevents another point with the same name until release is called. The cluster
+// learns a name only when its point is committed.
 func (g *Group) ReservePointName(name string) (release func(), err error) {
 	g.making.Lock()
 	defer g.making.Unlock()
+
 	if g.making.names[name] {
 		return nil, api.Advise(fmt.Errorf("%w: snapshot %q is being created", api.ErrConflict, name), "choose another name, or wait for it")
 	}
 	if g.making.names == nil {
 		g.making.names = make(map[string]bool)
 	}
+
 	g.making.names[name] = true
 	return func() {
 		g.making.Lock()
@@ -112,7 +123,8 @@ func (g *Group) ReservePointName(name string) (release func(), err error) {
 	}, nil
 }
 
-// CheckPointNameFree asks the cluster whether the group already has a point with the name, and refuses it if so.
+// CheckPointNameFree asks the cluster whether the group already has a point with the name, and
+// refuses it if so.
 func (g *Group) CheckPointNameFree(ctx context.Context, id ident.GroupID, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
@@ -128,8 +140,8 @@ func (g *Group) CheckPointNameFree(ctx context.Context, id ident.GroupID, name s
 // pointName also accepts dates and times as date(1) and backup tools write them.
 var pointName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:+-]{0,63}$`)
 
-// CheckPointName refuses names that could be confused with an end sequence number, with VOLUME@POINT, or with an escape in an iSCSI
-// target name.
+// CheckPointName refuses names that could be confused with an end sequence number, with
+// VOLUME@POINT, or with an escape in an iSCSI target name.
 func CheckPointName(name string) error {
 	switch {
 	case !pointName.MatchString(name) || strings.Contains(name, targetname.NameEscape):
@@ -142,7 +154,8 @@ func CheckPointName(name string) error {
 	return nil
 }
 
-// latePoints tracks sealed snapshots whose callers have stopped waiting, and publishes an event with the outcome of each.
+// latePoints tracks sealed snapshots whose callers have stopped waiting, and publishes an event
+// with the outcome of each.
 type latePoints struct {
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -165,7 +178,8 @@ func (l *latePoints) close() error {
 	return nil
 }
 
-// follow waits in the background until the named point, which ends at end, is committed or has failed. Then it calls release.
+// follow waits in the background until the named point, which ends at end, is committed or has
+// failed. Then it calls release.
 func (l *latePoints) follow(g *Group, name string, end ident.Seq, release func()) {
 	wait := func() {
 		defer release()
@@ -173,6 +187,7 @@ func (l *latePoints) follow(g *Group, name string, end ident.Seq, release func()
 		if err == nil && g.CheckPointNameFree(l.ctx, g.Path.ID(), name) == nil {
 			err = errors.New("it was discarded before it reached the provider")
 		}
+
 		switch {
 		case err == nil:
 			g.Event("info", "snapshot.created", fmt.Sprintf("snapshot %s was created at point %d, after its command had ended", name, end))
@@ -182,11 +197,14 @@ func (l *latePoints) follow(g *Group, name string, end ident.Seq, release func()
 			g.Event("warning", "snapshot.failed", fmt.Sprintf("snapshot %s at point %d was not created: %v", name, end, err))
 		}
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.ctx.Err() != nil {
 		wait() // returns at once
 		return
 	}
+
 	l.wg.Go(wait)
 }

@@ -20,10 +20,18 @@ type Portable struct {
 
 // Portable returns the settings of f, with which they share their slices.
 func (f Record) Portable() Portable {
-	return Portable{Schedules: f.Schedules, Expiries: f.Expiries, Limit: f.Limit, Objective: f.Objective, Weight: f.Weight, Standby: f.Standby}
+	return Portable{
+		Schedules: f.Schedules,
+		Expiries:  f.Expiries,
+		Limit:     f.Limit,
+		Objective: f.Objective,
+		Weight:    f.Weight,
+		Standby:   f.Standby,
+	}
 }
 
-// Record returns a new record with these settings. It leaves out those with which this gateway could not open the group.
+// Record returns a new record with these settings. It leaves out those with which this gateway
+// could not open the group.
 func (p Portable) Record() Record {
 	f := Record{Schedules: p.Schedules, Expiries: p.Expiries, Standby: p.Standby}
 	f.Objective = p.Objective

@@ -12,7 +12,8 @@ import (
 // roundStallMax is how long an operation waits for a round that makes no progress.
 const roundStallMax = 10 * time.Minute
 
-// sendPosition returns a number that changes while the group's data is being packaged, sent or committed.
+// sendPosition returns a number that changes while the group's data is being packaged, sent or
+// committed.
 func (g *Group) sendPosition() uint64 {
 	if g.Shipper == nil {
 		return 0
@@ -21,15 +22,17 @@ func (g *Group) sendPosition() uint64 {
 	return uint64(g.Path.Ledger().Committed.End) + uint64(epoch.Made+min(epoch.Carried, epoch.Offered))
 }
 
-// WithRoundLimit returns the context for a wait for a machine's round, which ends after roundStallMax without progress. The protector reports
-// its reads. Sending counts too, because a large round waits for the link.
+// WithRoundLimit returns the context for a wait for a machine's round, which ends after
+// roundStallMax without progress. The protector reports its reads. Sending counts too, because a
+// large round waits for the link.
 func (g *Group) WithRoundLimit(ctx context.Context) (_ context.Context, stop func()) {
 	ctx, timer := stall.WithLimit(ctx, roundStallMax)
 	timer.Watch(g.sendPosition)
 	return ctx, timer.Stop
 }
 
-// laggingPosition returns a number that changes while the disks that lack a point are being written.
+// laggingPosition returns a number that changes while the disks that lack a point are being
+// written.
 func laggingPosition(disks []api.Disk, point ident.Point) (n uint64) {
 	for _, d := range disks {
 		if d.Point.End < uint64(point.End) {

@@ -23,13 +23,15 @@ import (
 // errSnapshotLost means that a snapshot was committed, but that no node could ingest it.
 var errSnapshotLost = errors.New("damage at the provider kept all nodes from storing the snapshot")
 
-// awaitReadable waits until a node has ingested and verified the snapshot p. If the nodes had to skip it, awaitReadable removes
-// its name, so that the cluster deletes it, and returns errSnapshotLost. Replication has resumed by then.
+// awaitReadable waits until a node has ingested and verified the snapshot p. If the nodes had to
+// skip it, awaitReadable removes its name, so that the cluster deletes it, and returns
+// errSnapshotLost. Replication has resumed by then.
 func (g *Group) awaitReadable(ctx context.Context, p *rpc.PointInfo) error {
 	point, err := rpc.ToPoint(p.GetPoint())
 	if err != nil {
 		return err
 	}
+
 	for g.confirm(ctx, g.PointOrResent(point), false) != nil {
 		if err := g.CheckCommitting(); err != nil {
 			return err
@@ -41,11 +43,14 @@ func (g *Group) awaitReadable(ctx context.Context, p *rpc.PointInfo) error {
 			return apierr.Timeout(ctx, g.Cluster.WaitReason("the point is committed, but no provider node has verified it yet"))
 		}
 	}
+
 	if len(p.GetVolumes()) == 0 {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	_, err = g.Cluster.Calls.PointExtents(ctx, &rpc.PointExtentsRequest{Point: p.GetPoint(), Volume: p.GetVolumes()[0].GetVolume()})
 	if !errors.Is(err, rpc.ErrLost) {
 		return apierr.FromCluster(err)
@@ -56,7 +61,8 @@ func (g *Group) awaitReadable(ctx context.Context, p *rpc.PointInfo) error {
 	return api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, errSnapshotLost), "the gateway has resent the affected blocks; create the snapshot again")
 }
 
-// lagAt returns the age of the oldest write that is not in a verified recovery point, as far as the gateway knows.
+// lagAt returns the age of the oldest write that is not in a verified recovery point, as far as the
+// gateway knows.
 func (g *Group) lagAt(now time.Time, p intercept.Pending) (lag time.Duration) {
 	if oldest := p.Oldest(); !oldest.IsZero() {
 		lag = now.Sub(oldest)
@@ -94,9 +100,11 @@ func (g *Group) stuckHealth() api.Health {
 	if stuck == nil {
 		return api.Health{State: api.HealthOK}
 	}
-	return api.Health{State: api.HealthDegraded,
+	return api.Health{
+		State:  api.HealthDegraded,
 		Reason: fmt.Sprintf("the recovery points after point %d cannot be read, because data at the provider is damaged: %s", stuck.GetBase().GetEnd(), stuck.GetReason()),
-		Action: "check the disks of the provider nodes; the gateway resends the affected blocks automatically"}
+		Action: "check the disks of the provider nodes; the gateway resends the affected blocks automatically",
+	}
 }
 
 func (g *Group) resynced(r replicate.Resync) {

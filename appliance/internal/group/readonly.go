@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// divergence holds the reason why the group's history has diverged from the cluster's, or nil. It is safe for concurrent use.
+// divergence holds the reason why the group's history has diverged from the cluster's, or nil. It
+// is safe for concurrent use.
 type divergence struct {
 	mu  sync.Mutex
 	err error
@@ -41,8 +42,9 @@ type readOnly struct {
 // ErrMoved means that a group is read-only because it was cut over as planned.
 var ErrMoved = errors.New("the group was cut over")
 
-// divergenceKinds lists the reasons that persist until an operator decides, with their stored names. Connecting to the wrong cluster
-// is not among them, because it ends when the gateway connects to the right one.
+// divergenceKinds lists the reasons that persist until an operator decides, with their stored
+// names. Connecting to the wrong cluster is not among them, because it ends when the gateway
+// connects to the right one.
 var divergenceKinds = []struct {
 	kind string
 	err  error
@@ -81,8 +83,9 @@ func (e *rememberedError) Error() string { return e.text + " (found in an earlie
 
 func (e *rememberedError) Unwrap() error { return e.kind }
 
-// Diverge fences the group for a reason that ends only with a decision or another cluster. If another gateway may serve the
-// volumes, hosts cannot read them either, because they would take both for the same disk. After a cutover, that needs MarkOutdated.
+// Diverge fences the group for a reason that ends only with a decision or another cluster. If
+// another gateway may serve the volumes, hosts cannot read them either, because they would take
+// both for the same disk. After a cutover, that needs MarkOutdated.
 func (g *Group) Diverge(reason error) {
 	unknownToCluster := errors.Is(reason, rpc.ErrOtherGroup) || errors.Is(reason, rpc.ErrForeign)
 	g.Diverged.Set(reason)
@@ -108,8 +111,9 @@ func (g *Group) fenceIfReadOnly() {
 	}
 }
 
-// shipperEnded reports a shipper that has ended by itself. If the histories have diverged, the group stays read-only until an
-// operator decides. That also holds after a restart, unless the gateway merely connected to the wrong cluster.
+// shipperEnded reports a shipper that has ended by itself. If the histories have diverged, the
+// group stays read-only until an operator decides. That also holds after a restart, unless the
+// gateway merely connected to the wrong cluster.
 func (g *Group) shipperEnded(err error) {
 	if !errors.Is(g.Path.Err(), target.ErrFenced) {
 		g.Event("error", "replication.stopped", "replication has stopped: "+err.Error())
@@ -118,7 +122,8 @@ func (g *Group) shipperEnded(err error) {
 	g.fenceTaken(err)
 }
 
-// fenceTaken makes the group read-only, and records and reports the reason, unless one is known already.
+// fenceTaken makes the group read-only, and records and reports the reason, unless one is known
+// already.
 func (g *Group) fenceTaken(err error) {
 	if g.Diverged.Get() != nil {
 		return
@@ -130,18 +135,20 @@ func (g *Group) fenceTaken(err error) {
 	}
 }
 
-// RecordReadOnly stores why the group is read-only, and ends the decision with which it was opened. It does nothing for a reason that
-// does not persist.
+// RecordReadOnly stores why the group is read-only, and ends the decision with which it was opened.
+// It does nothing for a reason that does not persist.
 func (g *Group) RecordReadOnly(reason error) error {
 	why := readOnlyOf(reason)
 	if why == nil {
 		return nil
 	}
+
 	if g.Proc.Config.Takeover && errors.Is(reason, rpc.ErrStaleTerm) {
 		if seen, _, _ := g.Cluster.LatestOf(g.Path.ID()); describe.FailoverTerm(seen) != 0 {
 			why = readOnlyOf(errFailedOver)
 		}
 	}
+
 	return g.Record.Change(func(f *Record) {
 		why.Outdated = errors.Is(reason, ErrMoved) && f.markedOutdated() // a repeated fence keeps the mark
 		f.ReadOnly = why
@@ -151,7 +158,8 @@ func (g *Group) RecordReadOnly(reason error) error {
 	})
 }
 
-// readOnlyHealth explains why a group with a diverged history is read-only. The chain of errors stays in the group's Error.
+// readOnlyHealth explains why a group with a diverged history is read-only. The chain of errors
+// stays in the group's Error.
 func (g *Group) readOnlyHealth(err error) api.Health {
 	why, action := g.explainReadOnly(err)
 	for _, op := range g.operations {
@@ -161,7 +169,13 @@ func (g *Group) readOnlyHealth(err error) api.Health {
 			}
 		}
 	}
-	return api.Health{State: api.HealthDegraded, Rule: api.RuleReadOnly, Reason: "the group is read-only: " + why, Action: action}
+
+	return api.Health{
+		State:  api.HealthDegraded,
+		Rule:   api.RuleReadOnly,
+		Reason: "the group is read-only: " + why,
+		Action: action,
+	}
 }
 
 func (g *Group) explainReadOnly(err error) (why, action string) {
@@ -171,6 +185,7 @@ func (g *Group) explainReadOnly(err error) (why, action string) {
 			why = kind.Error()
 		}
 	}
+
 	switch e := g.DescribeRelocation(); {
 	case e != nil && e.FailedOver && e.Holder != "":
 		duty := "protects its machine"
@@ -192,6 +207,7 @@ func (g *Group) explainReadOnly(err error) (why, action string) {
 			}
 		}
 	}
+
 	return why, action
 }
 
@@ -200,8 +216,9 @@ func (g *Group) readOnlyError(err error) error {
 	return fmt.Errorf("%w: %w", api.ErrConflict, g.adviseReadOnly(err))
 }
 
-// SealError explains an error of Path.Seal. For a read-only group, it gives the reason and the advice of CheckWritable, but does not
-// wrap api.ErrConflict, which would change the exit code of the commands that seal.
+// SealError explains an error of Path.Seal. For a read-only group, it gives the reason and the
+// advice of CheckWritable, but does not wrap api.ErrConflict, which would change the exit code of
+// the commands that seal.
 func (g *Group) SealError(err error) error {
 	if reason := g.Diverged.Get(); reason != nil && errors.Is(err, target.ErrFenced) {
 		return g.adviseReadOnly(reason)
@@ -209,7 +226,8 @@ func (g *Group) SealError(err error) error {
 	return fmt.Errorf("sealing: %w", err)
 }
 
-// adviseReadOnly says why the group is read-only, and what to do. After a takeover, it gives the same reason as the status.
+// adviseReadOnly says why the group is read-only, and what to do. After a takeover, it gives the
+// same reason as the status.
 func (g *Group) adviseReadOnly(err error) error {
 	if errors.Is(err, rpc.ErrStaleTerm) || errors.Is(err, rpc.ErrOwned) {
 		why, action := g.explainReadOnly(err)
@@ -235,11 +253,13 @@ func (g *Group) divergenceAdvice(err error) string {
 	case errors.Is(err, rpc.ErrHistory), errors.Is(err, rpc.ErrFork):
 		return chooseSide(quoted)
 	}
+
 	return api.Steps(api.Step("if the other gateway is gone and nothing was written through it", "weir group takeover"+quoted),
 		api.Step("to fetch the group into a second copy, and take it from the other gateway's hosts", "weir group restore"+quoted))
 }
 
-// chooseSide returns the advice for a gateway and a cluster whose contents differ. quoted is the result of api.GroupArgument.
+// chooseSide returns the advice for a gateway and a cluster whose contents differ. quoted is the
+// result of api.GroupArgument.
 func chooseSide(quoted string) string {
 	return api.Steps(api.Step("if the cluster's content is right", "weir group restore"+quoted),
 		api.Step("if this gateway's content is right", "weir group overwrite"+quoted))

@@ -12,16 +12,19 @@ import (
 	"github.com/weirstor/weir/replicate"
 )
 
-// Rebase records that RebasedDir is complete, and must replace the group's directory before the group opens.
+// Rebase records that RebasedDir is complete, and must replace the group's directory before the
+// group opens.
 type Rebase struct {
 	End  ident.Seq `json:"end,omitempty"` // of the provider's newest point; 0 if it has no complete one
 	Time time.Time `json:"time,omitzero"` // of that point
 }
 
-// RebasedDir returns the directory in which the successor of a group without a local copy is prepared. No group has an @ in its name.
+// RebasedDir returns the directory in which the successor of a group without a local copy is
+// prepared. No group has an @ in its name.
 func (g *Home) RebasedDir() string { return g.Dir() + "@rebased" }
 
-// rebase implements replicate.Options.Rebase. Reopening the group also fails every request that waits for a round of the old directory.
+// rebase implements replicate.Options.Rebase. Reopening the group also fails every request that
+// waits for a round of the old directory.
 func (g *Group) rebase(ctx context.Context, head replicate.Head) error {
 	if err := g.prepareRebase(ctx, head); err != nil {
 		return fmt.Errorf("preparing to copy machine %s again: %w", g.Name, err)
@@ -37,10 +40,12 @@ func (g *Group) prepareRebase(ctx context.Context, head replicate.Head) error {
 		return err
 	}
 	defer end()
+
 	// A failed attempt may have stored the record all the same.
 	if err := g.Record.Change(func(f *Record) { f.Rebase = nil }); err != nil {
 		return err
 	}
+
 	dir := g.Home.RebasedDir()
 	if err := g.Proc.Files.RemoveAll(dir); err != nil {
 		return err
@@ -48,6 +53,7 @@ func (g *Group) prepareRebase(ctx context.Context, head replicate.Head) error {
 	if err := replicate.CreateRebased(ctx, g.Path, head, g.Remote, dir, g.Home.PathOptions()); err != nil {
 		return err
 	}
+
 	var r Rebase
 	if head.Complete() {
 		r = Rebase{End: head.Point.End, Time: head.Time.UTC()}
@@ -55,24 +61,27 @@ func (g *Group) prepareRebase(ctx context.Context, head replicate.Head) error {
 	return g.Record.Change(func(f *Record) { f.Rebase = &r })
 }
 
-// FinishRebase puts the successor of a closed group in place, if one is prepared. carryOver first copies the records that the successor
-// needs. After a crash at any step, the next call continues.
+// FinishRebase puts the successor of a closed group in place, if one is prepared. carryOver first
+// copies the records that the successor needs. After a crash at any step, the next call continues.
 func (g *Home) FinishRebase(carryOver func(*Home, Rebase) error) error {
 	r := g.Record.Get().Rebase
 	if r == nil {
 		return nil
 	}
+
 	files, former := g.Proc.Files, g.Dir()+"@former"
 	prepared, err := daemon.Exists(g.RebasedDir())
 	if err != nil {
 		return err
 	}
+
 	occupied, err := daemon.Exists(g.Dir())
 	if err == nil && prepared && occupied {
 		if err = carryOver(g, *r); err == nil {
 			err = files.Rename(g.Dir(), former)
 		}
 	}
+
 	if err == nil && prepared {
 		err = files.Rename(g.RebasedDir(), g.Dir())
 	}
@@ -82,6 +91,7 @@ func (g *Home) FinishRebase(carryOver func(*Home, Rebase) error) error {
 	if err != nil {
 		return fmt.Errorf("replacing the hashes of machine %s with the provider's: %w", g.Name, err)
 	}
+
 	return g.Record.Change(func(f *Record) {
 		f.Rebase, f.Expiries = nil, slices.DeleteFunc(slices.Clone(f.Expiries), func(e Expiry) bool { return e.End > r.End })
 	})

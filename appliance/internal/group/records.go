@@ -19,7 +19,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// GatewayFile is the content of DATA/gateway.json: the gateway's identity, the per-volume settings, and the record of group main.
+// GatewayFile is the content of DATA/gateway.json: the gateway's identity, the per-volume settings,
+// and the record of group main.
 type GatewayFile struct {
 	ID ident.UUID `json:"id"`
 	Record
@@ -34,13 +35,15 @@ type GatewayFile struct {
 
 	DeletedVolumes []string `json:"deleted_volumes,omitempty"` // names that the configuration still has, and that an operator has deleted
 
-	// Unrestored lists the cluster's groups whose restore has failed or was canceled. This gateway may hold such a group in the cluster
-	// without having its volumes, and must not report that as a group that an operator has given up.
+	// Unrestored lists the cluster's groups whose restore has failed or was canceled. This gateway
+	// may hold such a group in the cluster without having its volumes, and must not report that as
+	// a group that an operator has given up.
 	Unrestored []ident.GroupID `json:"unrestored,omitempty"`
 }
 
-// Record is the content of DATA/group-records/NAME.json: a group's settings and pending decisions. It is stored outside the group's
-// directory, which a restore replaces. A group exists exactly as long as it has a record.
+// Record is the content of DATA/group-records/NAME.json: a group's settings and pending decisions.
+// It is stored outside the group's directory, which a restore replaces. A group exists exactly as
+// long as it has a record.
 type Record struct {
 	Cluster ident.ClusterID  `json:"cluster"`           // the cluster of the first term; zero before that
 	Granted *grantedTerm     `json:"session,omitempty"` // the latest term
@@ -67,7 +70,8 @@ type Record struct {
 	Deleted    *Deletion         `json:"deleted,omitempty"`
 	Rebase     *Rebase           `json:"rebase,omitempty"`
 
-	// LossAccepted is the newest point of From at a time when its gateway was down. See replicate.RestoreOptions.
+	// LossAccepted is the newest point of From at a time when its gateway was down. See
+	// replicate.RestoreOptions.
 	LossAccepted ident.Point `json:"loss_accepted,omitzero"`
 
 	// Reserved is what a node's order to serve the group says about the content of Disks.
@@ -83,14 +87,16 @@ type Record struct {
 	decisions int // the number of calls to Decide in this process
 }
 
-// overwritesFromDisks reports whether the group replaces the cluster's content with that of disks that it has adopted.
+// overwritesFromDisks reports whether the group replaces the cluster's content with that of disks
+// that it has adopted.
 func (f Record) overwritesFromDisks() bool { return f.Act == ActOverwrite && len(f.Disks) > 0 }
 
 // RecordsDir is the subdirectory of the data directory that holds the groups' records.
 const RecordsDir = "group-records"
 
-// Stored is a value on stable storage. It is safe for concurrent use. Readers do not wait for the disk, and they share the value's
-// maps and slices, which must therefore be replaced and never modified.
+// Stored is a value on stable storage. It is safe for concurrent use. Readers do not wait for the
+// disk, and they share the value's maps and slices, which must therefore be replaced and never
+// modified.
 type Stored[T any] struct {
 	store   func(T) error
 	mu      sync.Mutex // one change at a time
@@ -127,7 +133,8 @@ func (r *Stored[T]) Refuse(err error) {
 	r.store = func(T) error { return err }
 }
 
-// readRecord reads a stored value. Even with an error it returns a usable Stored, which then holds the zero value.
+// readRecord reads a stored value. Even with an error it returns a usable Stored, which then holds
+// the zero value.
 func readRecord[T any](files durable.Files, path string, repaired func(text string)) (*Stored[T], error) {
 	var value, zero T
 	file := recordfile.File(path)
@@ -140,8 +147,8 @@ func readRecord[T any](files durable.Files, path string, repaired func(text stri
 	return newRecord(value, func(v T) error { return file.Write(files, v) }), err
 }
 
-// OpenGatewayFile reads DATA/gateway.json in dir, or durably creates it with a new identity. repaired receives a message about each
-// damaged file.
+// OpenGatewayFile reads DATA/gateway.json in dir, or durably creates it with a new identity.
+// repaired receives a message about each damaged file.
 func OpenGatewayFile(files durable.Files, dir string, repaired func(text string)) (*Stored[GatewayFile], error) {
 	path := filepath.Join(dir, "gateway.json")
 	r, err := readRecord[GatewayFile](files, path, repaired)
@@ -151,6 +158,7 @@ func OpenGatewayFile(files durable.Files, dir string, repaired func(text string)
 	case err == nil && r.Get().ID.IsZero():
 		err = fmt.Errorf("%s is damaged: it has no id", path)
 	}
+
 	if err != nil {
 		return nil, fmt.Errorf("identity of the gateway: %w", err)
 	}
@@ -162,8 +170,8 @@ func mainRecord(file *Stored[GatewayFile]) *Stored[Record] {
 	return newRecord(file.Get().Record, func(g Record) error { return file.Change(func(f *GatewayFile) { f.Record = g }) })
 }
 
-// Deletion is stored in a group's record before any of its files is removed, so that the next start can finish an interrupted
-// deletion.
+// Deletion is stored in a group's record before any of its files is removed, so that the next start
+// can finish an interrupted deletion.
 type Deletion struct {
 	Aside string `json:"aside,omitempty"` // new name of the directory; empty if it has no volumes and is removed
 }

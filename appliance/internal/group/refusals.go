@@ -17,11 +17,12 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// ErrRefused means that the provider refuses a group's commits, and that waiting does not help. It wraps api.ErrConflict.
+// ErrRefused means that the provider refuses a group's commits, and that waiting does not help. It
+// wraps api.ErrConflict.
 var ErrRefused = fmt.Errorf("%w: the provider accepts no more data", api.ErrConflict)
 
-// CheckAccepted returns ErrRefused if the group has been purged at the provider, or if its quota or a full node is holding up a
-// point. The shipper keeps retrying in all cases.
+// CheckAccepted returns ErrRefused if the group has been purged at the provider, or if its quota or
+// a full node is holding up a point. The shipper keeps retrying in all cases.
 func (g *Group) CheckAccepted(ctx context.Context) error {
 	if err := g.checkNotPurged(); err != nil {
 		return err
@@ -29,6 +30,7 @@ func (g *Group) CheckAccepted(ctx context.Context) error {
 	if g.Shipper == nil {
 		return nil
 	}
+
 	refused := g.Shipper.Status().Refused
 	if errors.Is(refused, rpc.ErrFull) || g.stall().GetFull() {
 		return g.CheckProviderSpace(ctx)
@@ -39,14 +41,17 @@ func (g *Group) CheckAccepted(ctx context.Context) error {
 	if _, err := g.Cluster.Refresh(ctx); err != nil { // the quota may have been raised since the refusal
 		return nil
 	}
+
 	if q := g.Quota(); q.Full {
 		return api.WithAdvice(fmt.Errorf("%w of group %s: its recovery points hold %d MiB, and its quota is %s", ErrRefused, g.Name, q.Held>>20, config.Size(q.Bytes)),
 			api.Step("delete snapshots, or raise the quota with", "weir group quota "+shell.Word(g.Name)+" SIZE"))
 	}
+
 	return nil
 }
 
-// CheckProviderSpace returns ErrRefused if the cluster answers that it has no space for further points of the group.
+// CheckProviderSpace returns ErrRefused if the cluster answers that it has no space for further
+// points of the group.
 func (g *Group) CheckProviderSpace(ctx context.Context) error {
 	st, err := g.Cluster.Refresh(ctx)
 	if err != nil || !describe.LacksSpace(st, cluster.GroupByID(st, g.Path.ID().String())) {
@@ -79,8 +84,9 @@ func (g *Group) Purged() bool {
 	return errors.Is(refused, rpc.ErrDenied) && !errors.Is(refused, rpc.ErrRevoked) && seen == nil && err == nil
 }
 
-// EndDecisionIfPurged counts a takeover or overwrite of a purged group as carried out. The cluster never grants its session, and a
-// pending decision would keep the volumes from being moved to another group.
+// EndDecisionIfPurged counts a takeover or overwrite of a purged group as carried out. The cluster
+// never grants its session, and a pending decision would keep the volumes from being moved to
+// another group.
 func (g *Group) EndDecisionIfPurged() {
 	if act := g.Record.Get().Act; act != actTakeover && act != ActOverwrite || !g.Purged() {
 		return
@@ -90,13 +96,15 @@ func (g *Group) EndDecisionIfPurged() {
 	}
 }
 
-// UnlessRefused runs work, which waits for commits of the group. If CheckAccepted fails meanwhile, UnlessRefused cancels work and
-// returns that error.
+// UnlessRefused runs work, which waits for commits of the group. If CheckAccepted fails meanwhile,
+// UnlessRefused cancels work and returns that error.
 func (g *Group) UnlessRefused(ctx context.Context, work func(context.Context) error) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	watching.Go(func() {
 		for backoff.Sleep(ctx, daemon.ProgressInterval) == nil {
 			if err := g.CheckAccepted(ctx); err != nil {
@@ -104,6 +112,7 @@ func (g *Group) UnlessRefused(ctx context.Context, work func(context.Context) er
 			}
 		}
 	})
+
 	err := work(ctx)
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, ErrRefused) {
 		return cause
@@ -119,13 +128,15 @@ func (g *Group) CheckWritable() error {
 	return nil
 }
 
-// How long a commit may take before a command says why it waits, if an obstacle is known and if none is.
+// How long a commit may take before a command says why it waits, if an obstacle is known and if
+// none is.
 const (
 	obstaclePatience = 5 * time.Second
 	backlogPatience  = 30 * time.Second
 )
 
-// WaitingFor returns the value of api.Progress.Waiting for a commit that has been awaited since began.
+// WaitingFor returns the value of api.Progress.Waiting for a commit that has been awaited since
+// began.
 func (g *Group) WaitingFor(began time.Time) string {
 	switch waited, obstacle := time.Since(began), g.CommitObstacleWithAdvice(); {
 	case waited >= obstaclePatience && obstacle != "":

@@ -15,8 +15,8 @@ import (
 // reservationBytesMax bounds the record of one unit.
 const reservationBytesMax = 16 << 20
 
-// reservations stores persistent SCSI reservations (APTPL) in a directory, in one file per unit that is named by the unit's
-// identifier.
+// reservations stores persistent SCSI reservations (APTPL) in a directory, in one file per unit
+// that is named by the unit's identifier.
 type reservations struct {
 	files durable.Files
 	dir   string
@@ -45,6 +45,7 @@ func (r *reservations) Load(id [16]byte) ([]byte, error) {
 		return nil, fmt.Errorf("reservations: %w", err)
 	}
 	defer f.Close()
+
 	b, err := io.ReadAll(io.LimitReader(f, reservationBytesMax+1))
 	if err == nil && len(b) > reservationBytesMax {
 		err = fmt.Errorf("%s is larger than %d bytes", f.Name(), reservationBytesMax)
@@ -55,7 +56,8 @@ func (r *reservations) Load(id [16]byte) ([]byte, error) {
 	return b, nil
 }
 
-// Save implements scsi.Store. After a power loss the file holds either the new record or the old one.
+// Save implements scsi.Store. After a power loss the file holds either the new record or the old
+// one.
 func (r *reservations) Save(id [16]byte, record []byte) error {
 	path := r.path(id)
 	if record == nil {

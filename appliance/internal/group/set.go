@@ -23,8 +23,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Set finds groups and volumes by the names that users and hosts give. The gateway adds and removes entries. At a provider node the
-// set is empty.
+// Set finds groups and volumes by the names that users and hosts give. The gateway adds and removes
+// entries. At a provider node the set is empty.
 type Set struct {
 	Proc    *daemon.Process
 	Cluster *cluster.Client
@@ -38,8 +38,9 @@ func NewSet(p *daemon.Process, c *cluster.Client) *Set {
 	return &Set{Proc: p, Cluster: c}
 }
 
-// BeginChange waits until no other change of the set or of its volumes is in progress, so that a name that is found to be free stays
-// free. The caller must call end. Methods whose names end in Locked may only be called in between.
+// BeginChange waits until no other change of the set or of its volumes is in progress, so that a
+// name that is found to be free stays free. The caller must call end. Methods whose names end in
+// Locked may only be called in between.
 func (s *Set) BeginChange() (end func()) {
 	s.changes.Lock()
 	return s.changes.Unlock
@@ -108,7 +109,8 @@ func (s *Set) Named(name string) *Entry {
 	return nil
 }
 
-// IsRestoring reports whether a restore or a failback is fetching the cluster's group with the given UUID.
+// IsRestoring reports whether a restore or a failback is fetching the cluster's group with the
+// given UUID.
 func (s *Set) IsRestoring(id string) bool {
 	return slices.ContainsFunc(s.All(), func(entry *Entry) bool {
 		f := entry.Record.Get()
@@ -127,7 +129,8 @@ func (s *Set) Entry(name string) (*Entry, error) {
 	return nil, fmt.Errorf("%w: group %q", api.ErrNotFound, name)
 }
 
-// Find returns the serving group with the given name or UUID, or else that of the machine with the name.
+// Find returns the serving group with the given name or UUID, or else that of the machine with the
+// name.
 func (s *Set) Find(name string) (*Group, error) {
 	entry, err := s.Entry(name)
 	if errors.Is(err, api.ErrNotFound) {
@@ -142,8 +145,8 @@ func (s *Set) Find(name string) (*Group, error) {
 	return entry.Serving()
 }
 
-// ID returns the ID and name of a group that is given by name or UUID. A gateway finds its own groups, and a provider node finds
-// any.
+// ID returns the ID and name of a group that is given by name or UUID. A gateway finds its own
+// groups, and a provider node finds any.
 func (s *Set) ID(ctx context.Context, name string) (ident.GroupID, string, error) {
 	if s.Proc.HasGateway() {
 		g, err := s.Find(name)
@@ -152,10 +155,12 @@ func (s *Set) ID(ctx context.Context, name string) (ident.GroupID, string, error
 		}
 		return g.Path.ID(), g.Name, nil
 	}
+
 	st, err := s.Cluster.Calls.Status(ctx, &rpc.StatusRequest{})
 	if err != nil {
 		return ident.GroupID{}, "", apierr.FromCluster(err)
 	}
+
 	var found []*rpc.GroupStatus
 	for _, g := range st.GetGroups() {
 		if describe.UUID(g.GetGroup()) == name { // a UUID takes precedence, because a gateway can choose any name
@@ -166,6 +171,7 @@ func (s *Set) ID(ctx context.Context, name string) (ident.GroupID, string, error
 			found = append(found, g)
 		}
 	}
+
 	if g := describe.FindMachine(st.GetGroups(), name); g != nil && (len(found) != 1 || describe.Retired(found[0]) && describe.UUID(found[0].GetGroup()) != name) {
 		found = []*rpc.GroupStatus{g}
 	}
@@ -178,12 +184,13 @@ func (s *Set) ID(ctx context.Context, name string) (ident.GroupID, string, error
 	if len(found) > 1 {
 		return ident.GroupID{}, "", errSeveral(name, found)
 	}
+
 	id, err := rpc.ToUUID(found[0].GetGroup())
 	return ident.GroupID{UUID: id}, found[0].GetName(), err
 }
 
-// errSeveral lists the UUIDs of groups that share a name. A group that was deleted and created again even shares GATEWAY/NAME with
-// its predecessor.
+// errSeveral lists the UUIDs of groups that share a name. A group that was deleted and created
+// again even shares GATEWAY/NAME with its predecessor.
 func errSeveral(name string, found []*rpc.GroupStatus) error {
 	var told []string
 	for _, g := range found[:min(len(found), 4)] {
@@ -208,11 +215,12 @@ func (s *Set) Volume(name string) (*Group, *intercept.Volume, error) {
 	return s.LookUp(name)
 }
 
-// LookUp is like Volume, but also works during the start. Directories that were restored by hand can contain the same name twice;
-// then neither volume is returned.
+// LookUp is like Volume, but also works during the start. Directories that were restored by hand
+// can contain the same name twice; then neither volume is returned.
 func (s *Set) LookUp(name string) (in *Group, found *intercept.Volume, err error) {
 	s.lists.RLock()
 	defer s.lists.RUnlock()
+
 	err = NoVolume(name)
 	for _, entry := range s.All() {
 		g, closed := entry.Serving()
@@ -222,6 +230,7 @@ func (s *Set) LookUp(name string) (in *Group, found *intercept.Volume, err error
 			}
 			continue
 		}
+
 		switch v := VolumeIn(g.Path, name); {
 		case v != nil && found != nil && Namesakes(in.Name, g.Name):
 			return nil, nil, errNamesakes(name, in.Name, g.Name)
@@ -232,12 +241,14 @@ func (s *Set) LookUp(name string) (in *Group, found *intercept.Volume, err error
 			in, found = g, v
 		}
 	}
+
 	if found == nil {
 		if c := s.LeftCopyOf(name); c != nil {
 			err = c.strandedError()
 		}
 		return nil, nil, err
 	}
+
 	return in, found, nil
 }
 
@@ -249,9 +260,11 @@ func (s *Set) CheckNameFree(name string, except *Home) error {
 func (s *Set) checkNameFree(name string, restoring bool, exempt func(*Entry) bool) error {
 	s.lists.RLock()
 	defer s.lists.RUnlock()
+
 	if c := s.LeftCopyOf(name); !restoring && c != nil { // only a group that is being restored may bring such a name
 		return gate.Op{Kind: gate.UnfinishedMoveOut, Subject: c.Name}.Refusal(c.In.Name)
 	}
+
 	for _, entry := range s.All() {
 		switch g := entry.Current().Group; {
 		case exempt(entry):
@@ -263,17 +276,20 @@ func (s *Set) checkNameFree(name string, restoring bool, exempt func(*Entry) boo
 			}
 		}
 	}
+
 	return s.CheckRecordsReadable()
 }
 
-// CheckDuplicateNames refuses a recovered group that has a volume whose name another group had first. recovered are the groups that
-// are being opened with it. A restore cannot always check this in advance, because the cluster hides a group's volumes from a
-// gateway that has not taken it over.
+// CheckDuplicateNames refuses a recovered group that has a volume whose name another group had
+// first. recovered are the groups that are being opened with it. A restore cannot always check this
+// in advance, because the cluster hides a group's volumes from a gateway that has not taken it
+// over.
 func (s *Set) CheckDuplicateNames(g *Group, recovered []*Group) error {
 	for _, v := range g.Path.Volumes() {
 		if g.Home.Has(v.Name()) {
 			continue
 		}
+
 		for _, entry := range s.All() {
 			if Namesakes(entry.Name, g.Name) {
 				continue
@@ -288,10 +304,12 @@ func (s *Set) CheckDuplicateNames(g *Group, recovered []*Group) error {
 			}
 		}
 	}
+
 	return nil
 }
 
-// CheckRecordsReadable returns an error if a group's record is unreadable, so that it is unknown which volume names are taken.
+// CheckRecordsReadable returns an error if a group's record is unreadable, so that it is unknown
+// which volume names are taken.
 func (s *Set) CheckRecordsReadable() error {
 	for _, entry := range s.All() {
 		if entry.Unreadable {
@@ -302,7 +320,8 @@ func (s *Set) CheckRecordsReadable() error {
 	return nil
 }
 
-// PointDevice finds a volume at a point. It searches the group that has the volume first, and then the groups that once had it.
+// PointDevice finds a volume at a point. It searches the group that has the volume first, and then
+// the groups that once had it.
 func (s *Set) PointDevice(volume, point string) (d *pointdev.Device, err error) {
 	var asked []*Entry
 	for _, entry := range s.All() {
@@ -312,12 +331,14 @@ func (s *Set) PointDevice(volume, point string) (d *pointdev.Device, err error) 
 			asked = append(asked, entry)
 		}
 	}
+
 	if len(asked) > 1 && Namesakes(asked[0].Name, asked[1].Name) {
 		return nil, errNamesakes(volume, asked[0].Name, asked[1].Name)
 	}
 	if len(asked) == 0 { // the volume was deleted before records listed volumes
 		asked = append(asked, s.Named(api.DefaultGroup))
 	}
+
 	for _, entry := range asked {
 		g, closed := entry.Serving()
 		if closed != nil {
@@ -327,6 +348,7 @@ func (s *Set) PointDevice(volume, point string) (d *pointdev.Device, err error) 
 			break
 		}
 	}
+
 	return d, err
 }
 
@@ -338,13 +360,14 @@ func (s *Set) WrapError(group string, err error) error {
 	return fmt.Errorf("group %s: %w", group, err)
 }
 
-// Health returns the health of the group in the worst state. The gateway counts as failed only if all groups with volumes have
-// failed, because restarting it would interrupt the working groups.
+// Health returns the health of the group in the worst state. The gateway counts as failed only if
+// all groups with volumes have failed, because restarting it would interrupt the working groups.
 func (s *Set) Health() api.Health {
 	entries := s.All()
 	if len(entries) == 1 {
 		return entries[0].health(entries[0].Current())
 	}
+
 	worst, name, unwell, works := api.Health{State: api.HealthOK}, "", 0, false
 	for _, entry := range entries {
 		st := entry.Current()
@@ -357,6 +380,7 @@ func (s *Set) Health() api.Health {
 			worst, name = h, entry.Name
 		}
 	}
+
 	if unwell == 0 {
 		return worst
 	}
@@ -366,29 +390,34 @@ func (s *Set) Health() api.Health {
 	if works || worst.State != api.HealthFailed {
 		worst.State = api.HealthDegraded
 	}
+
 	worst.Reason = "group " + name + ": " + worst.Reason
 	return worst
 }
 
-// VolumeAt returns the volume that uses the local path of d as its own image, as it does after a return from a cutover. It returns
-// "" if there is none.
+// VolumeAt returns the volume that uses the local path of d as its own image, as it does after a
+// return from a cutover. It returns "" if there is none.
 func (s *Set) VolumeAt(d config.Disk) string {
 	if s.Proc.Role != api.RoleAll || d.Kind == "nbd" {
 		return ""
 	}
+
 	there, err := os.Stat(d.Place)
 	if err != nil {
 		return ""
 	}
+
 	for _, v := range s.Volumes() {
 		if own, err := os.Stat(v.Image()); err == nil && os.SameFile(own, there) {
 			return v.Name()
 		}
 	}
+
 	return ""
 }
 
-// PointDevice finds a point by its name or end, and a volume in it by the name that the volume had at that point.
+// PointDevice finds a point by its name or end, and a volume in it by the name that the volume had
+// at that point.
 func (g *Group) PointDevice(volume, point string) (*pointdev.Device, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), cluster.CallTimeout)
 	defer cancel()
@@ -401,7 +430,8 @@ func (g *Group) PointDevice(volume, point string) (*pointdev.Device, error) {
 	return pointdev.At(calls, info, volume, point)
 }
 
-// ApplyModes applies the stored mode of every group again. A certificate renewal changes how long synchronous flushes may wait.
+// ApplyModes applies the stored mode of every group again. A certificate renewal changes how long
+// synchronous flushes may wait.
 func (s *Set) ApplyModes() {
 	for _, g := range s.Serving() {
 		g.Settings.ApplyMode()

@@ -21,8 +21,8 @@ import (
 // settingsBytesMax limits the JSON form of groupSettings.
 const settingsBytesMax = 32 << 20
 
-// groupSettings is what an operator or a host has set for a group, apart from the access rules. It accompanies the group from one
-// gateway to the next. docs/formats/settings.md specifies it.
+// groupSettings is what an operator or a host has set for a group, apart from the access rules. It
+// accompanies the group from one gateway to the next. docs/formats/settings.md specifies it.
 type groupSettings struct {
 	Portable
 	Sync     *settings.SyncMode `json:"sync,omitempty"`
@@ -33,27 +33,42 @@ type groupSettings struct {
 	Writes      map[ident.UUID]config.Writes      `json:"writes,omitempty"`
 	Modes       map[ident.UUID]json.RawMessage    `json:"modes,omitempty"`
 
-	// Inherited means that the sender began with its predecessor's settings. Only then has an absent setting been removed.
+	// Inherited means that the sender began with its predecessor's settings. Only then has an
+	// absent setting been removed.
 	Inherited bool `json:"inherited,omitempty"`
 }
 
-// settings returns the group's settings. It returns none for a protected machine, whose settings are in the cluster's record of it.
+// settings returns the group's settings. It returns none for a protected machine, whose settings
+// are in the cluster's record of it.
 func (g *Group) settings() groupSettings {
 	if g.Protector() != nil {
 		return groupSettings{}
 	}
+
 	f, file := g.Record.Get(), g.Shared.File.Get()
 	volumes := g.VolumeIDs()
 	s := groupSettings{
-		Portable: f.Portable(), Sync: f.Sync, Throttle: f.Throttle, Inherited: f.Arrival.Inherited,
+		Portable:    f.Portable(),
+		Sync:        f.Sync,
+		Throttle:    f.Throttle,
+		Inherited:   f.Arrival.Inherited,
 		Sensitivity: withEntries(nil, file.Sensitivity, volumes),
 		Writes:      withEntries(nil, file.Writes, volumes),
 		Modes:       withEntries(nil, file.Modes, volumes),
 	}
-	s.Standby.HadDisk = false      // the disks belong to a site
+
+	s.Standby.HadDisk = false // the disks belong to a site
+
 	for _, r := range f.Retained { // without the counts, which change all the time
-		s.Retained = append(s.Retained, RetainedVolume{ID: r.ID, Name: r.Name, Size: r.Size, Deleted: r.Deleted, Since: r.Since})
+		s.Retained = append(s.Retained, RetainedVolume{
+			ID:      r.ID,
+			Name:    r.Name,
+			Size:    r.Size,
+			Deleted: r.Deleted,
+			Since:   r.Since,
+		})
 	}
+
 	return s
 }
 
@@ -101,6 +116,7 @@ func (s groupSettings) applyTo(f *Record) {
 		f.Limit = nil
 		f.Throttle = false
 	}
+
 	if len(valid.Schedules) > 0 {
 		f.Schedules = valid.Schedules
 	}
@@ -113,6 +129,7 @@ func (s groupSettings) applyTo(f *Record) {
 	if policy := valid.Standby; s.Inherited || policy.Mode != "" || len(policy.Exempt) > 0 {
 		f.Standby.Mode, f.Standby.Exempt = policy.Mode, policy.Exempt[:min(len(policy.Exempt), disks.ExemptMax)]
 	}
+
 	f.Sync = cmp.Or(s.Sync, f.Sync)
 	f.Limit = cmp.Or(valid.Limit, f.Limit)
 	f.Objective = cmp.Or(valid.Objective, f.Objective)
@@ -121,16 +138,19 @@ func (s groupSettings) applyTo(f *Record) {
 	f.Arrival.Inherited = true
 }
 
-// adoptSettings stores the settings of the previous gateway, and puts them into effect. It reports and skips settings that it cannot read.
+// adoptSettings stores the settings of the previous gateway, and puts them into effect. It reports
+// and skips settings that it cannot read.
 func (g *Group) adoptSettings(encoded []byte) error {
 	s, err := decodeSettings(encoded)
 	if err != nil {
 		g.Event("warning", "group.setting_lost", fmt.Sprintf("the settings of group %s cannot be read, so set its mode and schedules again: %v", g.Name, err))
 		return nil
 	}
+
 	if g.Proc.InPair() { // a pair has no cached writes
 		maps.DeleteFunc(s.Writes, func(_ ident.UUID, w config.Writes) bool { return w == config.WritesCached })
 	}
+
 	volumes := g.VolumeIDs()
 	err = g.Shared.File.Change(func(f *GatewayFile) {
 		f.Sensitivity = withEntries(f.Sensitivity, s.Sensitivity, volumes)
@@ -143,10 +163,12 @@ func (g *Group) adoptSettings(encoded []byte) error {
 	if err := g.Record.Change(s.applyTo); err != nil {
 		return err
 	}
+
 	g.applyWeight()
 	if g.Shipper != nil {
 		file := g.Shared.File.Get()
 		g.Shipper.SetSensitivity(file.Sensitivities())
 	}
+
 	return errors.Join(g.Settings.Apply(), g.ApplyWrites())
 }

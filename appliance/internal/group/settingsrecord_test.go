@@ -23,20 +23,35 @@ import (
 
 // All settings arrive, and only a gateway that had received them can remove them.
 func TestSettingsApply(t *testing.T) {
-	f := Record{Schedules: []Schedule{{Name: "hourly"}}, Expiries: []Expiry{{Name: "one"}}, Standby: disks.Policy{Mode: api.StandbyNone},
-		Values:   settings.Values{Limit: &settings.Limit{Schedule: "unlimited"}, Objective: new(time.Minute), Weight: 3, Sync: &settings.SyncMode{On: true}, Throttle: true},
-		Retained: []RetainedVolume{{Name: "old"}}, Arrival: settings.Arrival{Inherited: true}}
+	f := Record{
+		Schedules: []Schedule{{Name: "hourly"}},
+		Expiries:  []Expiry{{Name: "one"}},
+		Standby:   disks.Policy{Mode: api.StandbyNone},
+		Values: settings.Values{
+			Limit:     &settings.Limit{Schedule: "unlimited"},
+			Objective: new(time.Minute),
+			Weight:    3,
+			Sync:      &settings.SyncMode{On: true},
+			Throttle:  true,
+		},
+		Retained: []RetainedVolume{{Name: "old"}},
+		Arrival:  settings.Arrival{Inherited: true},
+	}
+
 	b, err := groupSettings{Portable: f.Portable(), Sync: f.Sync, Throttle: f.Throttle, Retained: f.Retained}.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := decodeSettings(b)
 	var got Record
 	s.applyTo(&got)
 	groupSettings{}.applyTo(&got)
+
 	if err != nil || !reflect.DeepEqual(got, f) {
 		t.Errorf("got %+v, %v, want %+v", got, err, f)
 	}
+
 	groupSettings{Inherited: true}.applyTo(&got)
 	if got.Schedules != nil || got.Expiries != nil || got.Limit != nil || got.Throttle {
 		t.Errorf("removed settings have returned: %+v", got)
@@ -46,15 +61,18 @@ func TestSettingsApply(t *testing.T) {
 // Settings that are accepted never keep a group from opening.
 func FuzzSettings(f *testing.F) {
 	f.Add(`{"limit":{"schedule":"nonsense"},"weight":-1,"sync":{"on":true}}`)
+
 	f.Fuzz(func(t *testing.T, text string) {
 		var b bytes.Buffer
 		w, _ := flate.NewWriter(&b, flate.NoCompression)
 		_, _ = io.WriteString(w, text)
 		_ = w.Close()
+
 		s, err := decodeSettings(b.Bytes())
 		if err != nil {
 			return
 		}
+
 		r := Record{Values: settings.Values{Weight: 1, Limit: new(settings.Limit)}}
 		s.applyTo(&r)
 		_, err = cmp.Or(r.Limit, new(settings.Limit)).Parse()
@@ -72,6 +90,7 @@ func TestStoredSettingsOpen(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	dir := t.TempDir()
 	must(os.CopyFS(dir, os.DirFS("testdata/settings")))
 	table, err := access.OpenCopy(durable.Files{}, dir)
@@ -86,9 +105,11 @@ func TestStoredSettingsOpen(t *testing.T) {
 	must(err)
 	s, err := decodeSettings(stored.Settings)
 	must(err)
+
 	if v.Rules.Users[0].Secret != "example-secret" || !s.Sync.On || s.Schedules[0].Name != "nightly" {
 		t.Errorf("got %+v and %+v", v, s)
 	}
+
 	must(table.KeepAttachments(recordfile.File(filepath.Join(dir, "attachments.json")), func(text string) { t.Error(text) }))
 	if hosts := table.Disconnected(v.ID); len(hosts) != 1 || hosts[0].Name != "iqn.2000-01.test:a" {
 		t.Errorf("disconnected hosts: %v", hosts)

@@ -22,8 +22,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Shared holds the resources that all groups use. Open prepares it before the first group is opened. Every member is safe for
-// concurrent use.
+// Shared holds the resources that all groups use. Open prepares it before the first group is
+// opened. Every member is safe for concurrent use.
 type Shared struct {
 	Proc     *daemon.Process
 	Cluster  *cluster.Client
@@ -53,19 +53,22 @@ type Owner interface {
 	VolumeAt(config.Disk) string
 }
 
-// NewShared returns the shared resources, which are not usable until Open. dropSessions ends the sessions of a volume and keeps hosts
-// out until reopen is called. cloned reports whether a clone of the group has the name.
+// NewShared returns the shared resources, which are not usable until Open. dropSessions ends the
+// sessions of a volume and keeps hosts out until reopen is called. cloned reports whether a clone
+// of the group has the name.
 func NewShared(p *daemon.Process, c *cluster.Client, pins *cluster.Pinner, renewals *cluster.Renewer,
 	dropSessions func(ctx context.Context, v *intercept.Volume, why string) (reopen func(), err error),
 	cloned func(path *intercept.Group, name string) bool) *Shared {
 	return &Shared{Proc: p, Cluster: c, Pins: pins, renewals: renewals, DropSessions: dropSessions, Cloned: cloned}
 }
 
-// Open loads the gateway's identity, access rules and reservations, and creates the pools that groups share.
+// Open loads the gateway's identity, access rules and reservations, and creates the pools that
+// groups share.
 func (g *Shared) Open() (err error) {
 	if g.File, err = g.openFile(); err != nil {
 		return err
 	}
+
 	g.GatewayID = g.File.Get().ID
 	if g.Access, err = g.openAccess(); err != nil {
 		return err
@@ -76,7 +79,13 @@ func (g *Shared) Open() (err error) {
 	if g.codec, err = g.codecOptions(); err != nil && g.Proc.Config.Replication {
 		return err
 	}
-	g.logs = intercept.NewPool(intercept.PoolOptions{LogBudget: int64(g.Proc.Config.LogBudget), MemoryBytes: g.Proc.Memory.WritePath, Disk: g.Proc.Disk})
+
+	g.logs = intercept.NewPool(intercept.PoolOptions{
+		LogBudget:   int64(g.Proc.Config.LogBudget),
+		MemoryBytes: g.Proc.Memory.WritePath,
+		Disk:        g.Proc.Disk,
+	})
+
 	g.ApplyLogBudget()
 	g.shippers = replicate.NewPool(replicate.PoolOptions{MemoryBytes: g.Proc.Memory.Packaging})
 	return nil
@@ -91,8 +100,8 @@ func (g *Shared) ApplyLogBudget() {
 	g.logs.SetLogBudget(int64(budget))
 }
 
-// OutageBytes returns the free space that the data directory needs so that hosts can rewrite all adopted volumes of the groups while
-// nothing is replicated. It is 0 if they have none.
+// OutageBytes returns the free space that the data directory needs so that hosts can rewrite all
+// adopted volumes of the groups while nothing is replicated. It is 0 if they have none.
 func (g *Shared) OutageBytes(groups []*Group) int64 {
 	var tables int64
 	for _, group := range groups {
@@ -137,29 +146,34 @@ func (s *Shared) codecOptions() (codec.Options, error) {
 // bootFile contains the kernel's boot ID; see proc_sys_kernel(5).
 const bootFile = "/proc/sys/kernel/random/boot_id"
 
-// RecordBoot stores the current boot ID until the gateway shuts down cleanly. lostMemory reports that the machine went down under
-// the previous gateway process, so that writes that were only in memory are lost.
+// RecordBoot stores the current boot ID until the gateway shuts down cleanly. lostMemory reports
+// that the machine went down under the previous gateway process, so that writes that were only in
+// memory are lost.
 func (g *Shared) RecordBoot() (lostMemory bool, err error) {
 	b, err := os.ReadFile(bootFile)
 	if err != nil {
 		return false, fmt.Errorf("reading the boot ID: %w", err)
 	}
+
 	boot, last := strings.TrimSpace(string(b)), g.File.Get().Boot
 	if boot != last {
 		err = g.File.Change(func(f *GatewayFile) { f.Boot = boot })
 	}
+
 	if vfs.IsNoSpace(err) { // hosts must be able to read and discard
 		g.Proc.Log.Warn("the disk is full, so a crash of this computer may not be reported at the next start", "error", err)
 		return last != "", nil
 	}
+
 	g.Proc.Closers.Add("saved boot ID", func() error {
 		return g.File.Change(func(f *GatewayFile) { f.Boot = "" })
 	})
+
 	return last != "" && last != boot, err
 }
 
-// WarnLostWrites warns about the volumes with cached writes, whose hosts may have lost writes if they kept running while this
-// machine was down.
+// WarnLostWrites warns about the volumes with cached writes, whose hosts may have lost writes if
+// they kept running while this machine was down.
 func (g *Group) WarnLostWrites() {
 	var names []string
 	for _, v := range g.Path.Volumes() {
@@ -173,7 +187,8 @@ func (g *Group) WarnLostWrites() {
 	}
 }
 
-// With returns a copy of m with v stored under id. m is not modified, because others may be reading it.
+// With returns a copy of m with v stored under id. m is not modified, because others may be reading
+// it.
 func With[V any](m map[ident.UUID]V, id ident.UUID, v V) map[ident.UUID]V {
 	out := make(map[ident.UUID]V, len(m)+1)
 	maps.Copy(out, m)

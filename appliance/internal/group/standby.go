@@ -17,7 +17,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// standbyInForce returns the policy by which the group is judged. A closed migration suspends the stored one until the group returns.
+// standbyInForce returns the policy by which the group is judged. A closed migration suspends the
+// stored one until the group returns.
 func (g *Group) standbyInForce() disks.Policy {
 	p := g.Record.Get().Standby
 	if g.migrationClosed.Load() && g.Moved() {
@@ -46,33 +47,56 @@ func lagLimit(p *daemon.Process, objective time.Duration) time.Duration {
 func (g *Group) facts(out api.Group) judge.Facts {
 	policy := g.standbyInForce()
 	out.Standby.Mode = cmp.Or(policy.Mode, api.StandbyAuto)
+
 	seen, disks, err := g.Cluster.LatestOf(g.Path.ID())
-	f := judge.Facts{LagLimit: lagLimit(g.Proc, g.Home.Objective()), Standby: policy.EffectiveMode(), GatewayDisks: g.Cluster.GatewayHasDisks(),
-		Disks: disks, DisksUnknown: seen == nil && err != nil, Cluster: seen, Purged: g.Purged(), Now: g.Proc.Clock.Now()}
+	f := judge.Facts{
+		LagLimit:     lagLimit(g.Proc, g.Home.Objective()),
+		Standby:      policy.EffectiveMode(),
+		GatewayDisks: g.Cluster.GatewayHasDisks(),
+		Disks:        disks,
+		DisksUnknown: seen == nil && err != nil,
+		Cluster:      seen,
+		Purged:       g.Purged(),
+		Now:          g.Proc.Clock.Now(),
+	}
+
 	for _, v := range g.Path.Volumes() {
 		_, partial := v.FirstSync()
 		exempt := slices.Contains(policy.Exempt, v.ID().UUID)
-		f.Volumes = append(f.Volumes, judge.Volume{Name: v.Name(), ID: v.ID().String(), Partial: partial || g.inFirstCopy() || g.lostAllPoints(), Exempt: exempt,
-			DiskPending: g.ConfiguredDisks.Pending(v.Name())})
+		f.Volumes = append(f.Volumes, judge.Volume{
+			Name:        v.Name(),
+			ID:          v.ID().String(),
+			Partial:     partial || g.inFirstCopy() || g.lostAllPoints(),
+			Exempt:      exempt,
+			DiskPending: g.ConfiguredDisks.Pending(v.Name()),
+		})
+
 		if exempt {
 			out.Standby.Except = append(out.Standby.Except, v.Name())
 		}
 	}
+
 	describe.NameMachine(&out, seen.GetMachine())
 	if out.Protection != nil {
 		f.Suspect, out.Protection.VMName = out.Protection.Suspect, describe.VMNameOfGroup(seen)
 	}
+
 	if op, ok := g.Gate.InProgress(slices.Collect(maps.Keys(machineOperations))...); ok {
 		f.Operation = judge.Operation{Name: machineOperations[op.Kind], Interrupted: op.Kind == gate.UnfinishedRestore}
 		f.Operation.Text, f.Operation.Action = op.Describe(g.Name)
 	}
+
 	f.Group = out
 	return f
 }
 
 // machineOperations names the operations that the status of a machine shows.
-var machineOperations = map[gate.Kind]string{gate.RestoreMachine: api.OperationRestore, gate.UnfinishedRestore: api.OperationRestore,
-	gate.MachineFailback: api.OperationFailback, gate.Adoption: api.OperationAdoption}
+var machineOperations = map[gate.Kind]string{
+	gate.RestoreMachine:    api.OperationRestore,
+	gate.UnfinishedRestore: api.OperationRestore,
+	gate.MachineFailback:   api.OperationFailback,
+	gate.Adoption:          api.OperationAdoption,
+}
 
 // Facts returns the input for the judgement of the group's machine.
 func (s *Entry) Facts() judge.Facts {
@@ -80,11 +104,15 @@ func (s *Entry) Facts() judge.Facts {
 		return g.facts(g.status().describeReplication())
 	}
 	out, _ := s.Describe()
-	return judge.Facts{Now: s.Home.Proc.Clock.Now(), Group: out, Unknown: cmp.Or(out.Health.Reason, "it is being opened")}
+	return judge.Facts{
+		Now:     s.Home.Proc.Clock.Now(),
+		Group:   out,
+		Unknown: cmp.Or(out.Health.Reason, "it is being opened"),
+	}
 }
 
-// policies returns what the standby site needs to judge this gateway's groups. It is sent every second, so it lists only the groups
-// that differ from the default.
+// policies returns what the standby site needs to judge this gateway's groups. It is sent every
+// second, so it lists only the groups that differ from the default.
 func (s *Set) policies() []*rpc.GroupPolicy {
 	common := &rpc.GroupPolicy{LagLimitMs: lagLimit(s.Proc, time.Duration(s.Proc.Config.RPO)).Milliseconds()}
 	gatewayDisks := s.Cluster.GatewayHasDisks()
@@ -94,14 +122,22 @@ func (s *Set) policies() []*rpc.GroupPolicy {
 		if g := entry.Current().Group; g != nil {
 			policy = g.standbyInForce()
 		}
+
 		known[string(id.UUID[:])] = true
-		m := &rpc.GroupPolicy{Group: id.UUID[:], LagLimitMs: lagLimit(s.Proc, entry.Home.Objective()).Milliseconds(), Standby: policy.Mode}
+		m := &rpc.GroupPolicy{
+			Group:      id.UUID[:],
+			LagLimitMs: lagLimit(s.Proc, entry.Home.Objective()).Milliseconds(),
+			Standby:    policy.Mode,
+		}
+
 		if !gatewayDisks { // otherwise the provider requires a disk anyway
 			m.Standby = policy.EffectiveMode()
 		}
+
 		for _, volume := range policy.Exempt {
 			m.Exempt = append(m.Exempt, volume[:])
 		}
+
 		if g := entry.Current().Group; g != nil {
 			m.Migrating = g.migrating()
 		}
@@ -109,14 +145,18 @@ func (s *Set) policies() []*rpc.GroupPolicy {
 			out = append(out, m)
 		}
 	}
+
 	if s.Proc.Phase() == api.HealthStarting || !s.knowsAllGroups() {
 		return out
 	}
-	// A new data directory has lost the cluster's groups rather than given them up, until an operator decides.
+
+	// A new data directory has lost the cluster's groups rather than given them up, until an
+	// operator decides.
 	standby := api.StandbyNone
 	if slices.ContainsFunc(s.Serving(), func(g *Group) bool { return errors.Is(g.Diverged.Get(), rpc.ErrOtherGroup) }) {
 		standby = api.StandbyRequired
 	}
+
 	seen, _, _ := s.Cluster.Latest()
 	retired := 0
 	for _, g := range seen.GetGroups() {
@@ -128,15 +168,18 @@ func (s *Set) policies() []*rpc.GroupPolicy {
 			out, retired = append(out, m), retired+1
 		}
 	}
+
 	return out
 }
 
-// isUnrestored reports whether a restore of the cluster's group is in progress, has failed or was canceled. The set must not be empty.
+// isUnrestored reports whether a restore of the cluster's group is in progress, has failed or was
+// canceled. The set must not be empty.
 func (s *Set) isUnrestored(id ident.GroupID) bool {
 	return slices.Contains(s.All()[0].Home.Shared.File.Get().Unrestored, id) || s.IsRestoring(id.String())
 }
 
-// migrating reports whether a migration of the group has started, and has not passed its point of no return.
+// migrating reports whether a migration of the group has started, and has not passed its point of
+// no return.
 func (g *Group) migrating() bool {
 	var shown api.Group
 	for _, op := range g.operations {
@@ -148,7 +191,8 @@ func (g *Group) migrating() bool {
 // retiredMax bounds the retired groups in a report, for the same reason as disks.ExemptMax.
 const retiredMax = 255
 
-// knowsAllGroups reports whether every group that the gateway has replicated is in the set, with its ID.
+// knowsAllGroups reports whether every group that the gateway has replicated is in the set, with
+// its ID.
 func (s *Set) knowsAllGroups() bool {
 	entries := s.All()
 	return len(entries) > 0 && !slices.ContainsFunc(entries, func(e *Entry) bool {

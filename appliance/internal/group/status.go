@@ -18,8 +18,8 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// groupStatus is a snapshot of a group's state, so that a report describes one moment. It takes no lock of the write path and makes
-// no network call.
+// groupStatus is a snapshot of a group's state, so that a report describes one moment. It takes no
+// lock of the write path and makes no network call.
 type groupStatus struct {
 	group   *Group
 	now     time.Time
@@ -41,55 +41,90 @@ func (g *Group) Lag() time.Duration { return g.lagAt(g.Proc.Clock.Now(), g.Path.
 func (s *groupStatus) describeReplication() api.Group {
 	p, l := s.pending, s.lag()
 	out := api.Group{
-		Name: s.group.Name, ID: s.group.Path.ID().String(), Timeline: s.group.Path.Timeline().String(), Replication: "off",
-		Committed: describe.Point(s.group.Path.Ledger().Committed), Sealed: p.EpochsSealed,
-		Pending: api.Pending{Epochs: p.Epochs, Bytes: p.Bytes, ActiveBytes: p.ActiveBytes, ExpectedBytes: p.Expected, OldestSealed: p.OldestSealed},
-		Log:     api.Log{UsedBytes: p.LogUsed, BudgetBytes: p.LogBudget, NoSpace: p.NoSpace, Waiting: !p.FullSince.IsZero()},
-		Rates:   api.Rates{DirtyingBytes: p.Dirtying, DrainingBytes: p.Draining, Overflow: p.Overflow, Throttle: s.group.Path.Throttle(), CatchUp: l.CatchUp},
-		Weight:  s.group.Home.weight(), Health: s.health(), Opened: s.group.Opened,
+		Name:        s.group.Name,
+		ID:          s.group.Path.ID().String(),
+		Timeline:    s.group.Path.Timeline().String(),
+		Replication: "off",
+		Committed:   describe.Point(s.group.Path.Ledger().Committed),
+		Sealed:      p.EpochsSealed,
+		Pending: api.Pending{
+			Epochs:        p.Epochs,
+			Bytes:         p.Bytes,
+			ActiveBytes:   p.ActiveBytes,
+			ExpectedBytes: p.Expected,
+			OldestSealed:  p.OldestSealed,
+		},
+		Log: api.Log{
+			UsedBytes:   p.LogUsed,
+			BudgetBytes: p.LogBudget,
+			NoSpace:     p.NoSpace,
+			Waiting:     !p.FullSince.IsZero(),
+		},
+		Rates: api.Rates{
+			DirtyingBytes: p.Dirtying,
+			DrainingBytes: p.Draining,
+			Overflow:      p.Overflow,
+			Throttle:      s.group.Path.Throttle(),
+			CatchUp:       l.CatchUp,
+		},
+		Weight: s.group.Home.weight(),
+		Health: s.health(),
+		Opened: s.group.Opened,
 	}
+
 	out.LagSeconds = s.group.lagAt(s.now, p).Seconds()
 	for _, v := range s.group.Path.Volumes() {
 		out.Volumes = append(out.Volumes, v.Name())
 		out.Wire.HostBytes += v.Stats().Writes.Bytes
 	}
+
 	if err := s.group.Path.Err(); err != nil {
 		out.Error = err.Error()
 	}
+
 	out.Mode = s.group.Settings.Mode()
 	seen, disks, _ := s.group.Cluster.LatestOf(s.group.Path.ID())
 	if seen != nil {
 		out.Quota, out.Kept = describe.Quota(seen), describe.Kept(seen)
 		out.Quota.Group = s.group.Name
 	}
+
 	if loss := s.group.Home.RestoreLoss.Load(); loss != nil {
 		out.RestoreLoss = *loss
 	}
+
 	out.DeletedVolumes, out.FailingSchedules = s.group.describeDeletedVolumes(), s.group.failingSchedules()
 	if out.Health.State == api.HealthOK {
 		out.Health = cluster.DiskHealth(disks)
 	}
+
 	for _, op := range s.group.operations {
 		op.Describe(&out)
 	}
+
 	out.Deciding, out.DecidingProgress = string(s.group.Record.Get().Act), s.overwriting()
 	out.Choices, out.Branches = s.group.choices(), s.group.Home.Branches()
 	out.Moved, out.Elsewhere = s.group.Moved(), s.group.DescribeRelocation()
+
 	if s.group.Shipper == nil {
 		return out
 	}
+
 	st := s.shipped
 	out.Replication = replicationWord(st.State)
 	out.Error = cmp.Or(out.Error, shipperError(st))
 	out.CutOff = out.Replication == "on" && !out.Moved && s.group.Cluster.Outage().Unreached()
+
 	if h := s.group.Shared.renewals.Health(s.group.Cluster); h.State != api.HealthOK && out.Replication == "on" {
 		out.Replication, out.Error, out.CutOff = replicationWord(replicate.Stopped), h.Reason, !out.Moved
 	}
+
 	out.Committed.Time = st.HeadSealed
 	if head := st.Remaining; head != nil {
 		out.Committed = describe.Point(head.Point)
 		out.Committed.Time = head.Time
 	}
+
 	out.Wire.SentBytes, out.Wire.ReceivedBytes = s.group.Home.Traffic.Sent.Load(), s.group.Home.Traffic.Received.Load()
 	out.Wire.PackBytes, out.Wire.Epochs = st.PackBytes, st.Commits
 	out.Wire.CommittedBytes = st.DataBytes
@@ -97,14 +132,15 @@ func (s *groupStatus) describeReplication() api.Group {
 	totals := s.group.Shipper.Stages().Totals
 	out.Stages, out.PackagingCPU = describeStages(totals), totals.CPU.Seconds()
 	out.ObjectiveSeconds, out.Limit = s.group.Home.Objective().Seconds(), s.group.Settings.Limit()
+
 	if l.Behind && !s.group.Purged() { // the advice about the link would be wrong
 		out.Bottleneck, out.BottleneckText, out.BottleneckAction = l.Bottleneck, l.Reason, l.Action
 	}
 	return out
 }
 
-// shipperError returns why the shipper does not commit. A refusal or damage lasts until the next commit, although each retry opens a
-// session successfully.
+// shipperError returns why the shipper does not commit. A refusal or damage lasts until the next
+// commit, although each retry opens a session successfully.
 func shipperError(st replicate.Status) string {
 	if err := cmp.Or(st.Damage, st.Refused); err != nil && st.Reason == "" {
 		return err.Error()
@@ -138,22 +174,33 @@ func (s *groupStatus) lag() api.Lag {
 	return l
 }
 
-// lagFacts gathers the inputs of lag.Explain. It takes no lock of the write path and makes no network call.
+// lagFacts gathers the inputs of lag.Explain. It takes no lock of the write path and makes no
+// network call.
 func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 	p := s.pending
 	f := lag.Facts{
-		Now: now, Group: s.group.Name, Interval: s.group.Home.epoch(), Objective: s.group.Home.Objective(),
-		Waiting: p.Bytes + p.ActiveBytes, Expected: p.Expected, Overflow: p.Overflow, Dirtying: p.Dirtying, Draining: p.Draining,
+		Now:       now,
+		Group:     s.group.Name,
+		Interval:  s.group.Home.epoch(),
+		Objective: s.group.Home.Objective(),
+		Waiting:   p.Bytes + p.ActiveBytes,
+		Expected:  p.Expected,
+		Overflow:  p.Overflow,
+		Dirtying:  p.Dirtying,
+		Draining:  p.Draining,
 	}
+
 	f.Lag = s.group.lagAt(now, p)
 	if s.group.Shipper == nil {
 		return f
 	}
+
 	st := s.shipped
 	f.Shipping, f.State, f.Reason, f.Damage = true, st.State, st.Reason, st.Damage
 	if err := s.group.Diverged.Get(); err != nil && st.State != replicate.Following {
 		f.State, f.Reason = replicate.Blocked, err.Error()
 	}
+
 	f.Stages, f.Trouble = s.group.Shipper.Stages(), s.group.client.RetryReason()
 	if f.Waiting > 0 || !p.Oldest().IsZero() { // Queued costs a system call per connection
 		f.Queued = s.group.Home.Traffic.Queued()
@@ -161,6 +208,7 @@ func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 			f.Limit, f.SharedLimit = s.group.Settings.Limit(), !s.group.Home.Traffic.Limited()
 		}
 	}
+
 	if seen, _, _ := s.group.Cluster.Latest(); seen != nil {
 		f.Refused, f.Faults = st.Refused, nodehealth.Faults(seen)
 		for _, n := range seen.GetNodes() {
@@ -170,6 +218,7 @@ func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 			}
 		}
 	}
+
 	return f
 }
 
@@ -184,11 +233,13 @@ func describeStages(t stages.Totals) (out []api.StageTime) {
 // fullName returns GATEWAY/GROUP, which identifies the group at a node.
 func (g *Group) fullName() string { return g.Proc.CertName + "/" + g.Name }
 
-// DescribeRelocation returns where the group's machines run after a cutover or failover, or nil if they have not left this gateway.
+// DescribeRelocation returns where the group's machines run after a cutover or failover, or nil if
+// they have not left this gateway.
 func (g *Group) DescribeRelocation() *api.Elsewhere {
 	if g.Diverged.Get() == nil {
 		return nil
 	}
+
 	c, _, err := g.Cluster.LatestOf(g.Path.ID())
 	out := &api.Elsewhere{From: g.fullName(), Unknown: c == nil && err != nil}
 	if c != nil {
@@ -201,6 +252,7 @@ func (g *Group) DescribeRelocation() *api.Elsewhere {
 			out.Holder = c.GetGatewayName()
 		}
 	}
+
 	if !out.FailedOver && !g.Moved() {
 		return nil
 	}
@@ -210,7 +262,8 @@ func (g *Group) DescribeRelocation() *api.Elsewhere {
 // farewellTimeout bounds the call in which a stopping gateway notifies the cluster.
 const farewellTimeout = 2 * time.Second
 
-// SelfReport builds the report that a gateway sends with each poll of the cluster. It is safe for concurrent use.
+// SelfReport builds the report that a gateway sends with each poll of the cluster. It is safe for
+// concurrent use.
 type SelfReport struct {
 	groups  *Set
 	stopped atomic.Bool // by an operator; the cluster still expects a gateway that fails or restarts
@@ -228,6 +281,7 @@ func (r *SelfReport) Request() *rpc.StatusRequest {
 	if len(entries) > 0 {
 		m.Policies = r.groups.policies()
 	}
+
 	for _, entry := range entries {
 		st := entry.Current()
 		l := &rpc.GroupLag{Group: st.ID.UUID[:]}
@@ -244,6 +298,7 @@ func (r *SelfReport) Request() *rpc.StatusRequest {
 				l.LagMs = max(lag.Milliseconds(), 1)
 			}
 		}
+
 		switch {
 		case st.ID.IsZero():
 		case entry.Name == api.DefaultGroup: // nodes of every version read these fields
@@ -252,10 +307,12 @@ func (r *SelfReport) Request() *rpc.StatusRequest {
 			m.More = append(m.More, l)
 		}
 	}
+
 	return &rpc.StatusRequest{Gateway: m}
 }
 
-// ReportShutdown notifies the cluster if an operator has stopped the gateway. It must be the last call to the cluster.
+// ReportShutdown notifies the cluster if an operator has stopped the gateway. It must be the last
+// call to the cluster.
 func (r *SelfReport) ReportShutdown(calls rpc.ProviderClient) {
 	if !r.stopped.Load() || len(r.groups.All()) == 0 {
 		return

@@ -12,12 +12,18 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// TestRefusedHealth checks that every reason why a provider refuses points comes with an action for the operator.
+// TestRefusedHealth checks that every reason why a provider refuses points comes with an action for
+// the operator.
 func TestRefusedHealth(t *testing.T) {
 	if h := refusedHealth("main", nil); h != (api.Health{State: api.HealthOK}) {
 		t.Errorf("nothing is refused: %+v", h)
 	}
-	for err, do := range map[error]string{rpc.ErrFull: "free space", rpc.ErrQuota: "weir group quota", rpc.ErrNoQuorum: "start the provider nodes"} {
+
+	for err, do := range map[error]string{
+		rpc.ErrFull:     "free space",
+		rpc.ErrQuota:    "weir group quota",
+		rpc.ErrNoQuorum: "start the provider nodes",
+	} {
 		h := refusedHealth("main", fmt.Errorf("node p1: %w", err))
 		if h.State != api.HealthDegraded || !strings.Contains(h.Reason, err.Error()) || !strings.Contains(h.Action, do) {
 			t.Errorf("%v: %+v", err, h)
@@ -25,8 +31,8 @@ func TestRefusedHealth(t *testing.T) {
 	}
 }
 
-// TestHeldCalls: calls that are tried again for long say whether the cluster lacks a quorum or is not reached; an election is not worth a
-// word.
+// TestHeldCalls: calls that are tried again for long say whether the cluster lacks a quorum or is
+// not reached; an election is not worth a word.
 func TestHeldCalls(t *testing.T) {
 	long, now := time.Now().Add(-time.Hour), time.Now()
 	for _, c := range []struct {
@@ -48,7 +54,8 @@ func TestHeldCalls(t *testing.T) {
 	}
 }
 
-// A refused epoch is retried in a new session, which opens without an error. The group's error must stay until a commit.
+// A refused epoch is retried in a new session, which opens without an error. The group's error must
+// stay until a commit.
 func TestErrorLastsBetweenRetries(t *testing.T) {
 	for _, st := range []replicate.Status{
 		{State: replicate.Connecting, Reason: rpc.ErrQuota.Error(), Refused: rpc.ErrQuota},
@@ -59,6 +66,7 @@ func TestErrorLastsBetweenRetries(t *testing.T) {
 			t.Errorf("%+v: %q", st, got)
 		}
 	}
+
 	if got := shipperError(replicate.Status{State: replicate.Following}); got != "" {
 		t.Errorf("after a commit: %q", got)
 	}

@@ -26,7 +26,8 @@ func (g *Group) provider(f Record) replicate.Provider {
 	return h
 }
 
-// unattendedTakeover is a provider that takes a group from another gateway, but never from a failover.
+// unattendedTakeover is a provider that takes a group from another gateway, but never from a
+// failover.
 type unattendedTakeover struct {
 	*handovers
 	calls rpc.ProviderClient
@@ -36,15 +37,19 @@ func (t unattendedTakeover) OpenSession(ctx context.Context, q replicate.Session
 	if !q.Takeover {
 		return t.handovers.OpenSession(ctx, q)
 	}
-	// The group may be this gateway's already. Otherwise the refusal shows that the cluster has a leader, and so a current status.
+
+	// The group may be this gateway's already. Otherwise the refusal shows that the cluster has a
+	// leader, and so a current status.
 	q.Takeover = false
 	if s, err := t.handovers.OpenSession(ctx, q); !errors.Is(err, rpc.ErrOwned) && !errors.Is(err, rpc.ErrForgotten) {
 		return s, err
 	}
+
 	st, err := t.calls.Status(ctx, &rpc.StatusRequest{Only: q.Group.UUID[:]})
 	if err != nil {
 		return replicate.Session{}, err
 	}
+
 	seen := cluster.GroupByID(st, q.Group.String())
 	if describe.FailedOver(seen) || seen.GetMachine().GetLive() != nil {
 		return replicate.Session{}, errFailedOver
@@ -52,6 +57,7 @@ func (t unattendedTakeover) OpenSession(ctx context.Context, q replicate.Session
 	if q.Holder, err = rpc.ToUUID(seen.GetGateway()); err != nil {
 		return replicate.Session{}, fmt.Errorf("%w: the node does not know the group's owner yet", rpc.ErrNoQuorum)
 	}
+
 	q.Takeover = true
 	return t.handovers.OpenSession(ctx, q)
 }
@@ -59,15 +65,18 @@ func (t unattendedTakeover) OpenSession(ctx context.Context, q replicate.Session
 // powerOffGrace is how long a node may take to notice that a machine was shut down.
 const powerOffGrace = 6 * time.Second
 
-// ConfirmReturn refuses a decision that would bring the group's machine back while it runs at the standby site. With a.Force it ends
-// that live place instead, whose node then reports a second copy. While the cluster is unreachable the decision is accepted, and the
-// cluster refuses it later.
+// ConfirmReturn refuses a decision that would bring the group's machine back while it runs at the
+// standby site. With a.Force it ends that live place instead, whose node then reports a second
+// copy. While the cluster is unreachable the decision is accepted, and the cluster refuses it
+// later.
 func (g *Group) ConfirmReturn(ctx context.Context, a api.GroupAct) error {
 	if g.Cluster.Outage() != nil || len(a.Disks) > 0 {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, powerOffGrace)
 	defer cancel()
+
 	var refusal error
 	for {
 		_, err := g.Cluster.ChangeMachine(ctx, g.Path.ID(), func(m *rpc.MachineRecord) error {

@@ -14,26 +14,31 @@ import (
 // Describe returns the status of a volume for the API.
 func (g *Group) Describe(v *intercept.Volume) api.Volume { return g.describer()(v) }
 
-// describer returns a function that describes volumes. It fetches the state that they share only once.
+// describer returns a function that describes volumes. It fetches the state that they share only
+// once.
 func (g *Group) describer() func(*intercept.Volume) api.Volume {
 	var sent replicate.Status
 	if g.Shipper != nil {
 		sent = g.Shipper.Status()
 	}
+
 	states, addresses := g.Path.Ledger().States, g.Proc.Addresses()
 	if g.Proc.OnAppliance() { // its name is rarely in the DNS
 		addresses = targetname.ForHosts(addresses, "")
 	}
+
 	return func(v *intercept.Volume) api.Volume {
 		out := describeVolume(v)
 		out.Group, out.GroupID = g.Name, g.Path.ID().String()
 		out.MovingTo, out.Configured = g.MoveDestination(v.Name()), g.Shared.Configured(v.Name())
+
 		if state, ok := states[v.ID()]; ok {
 			out.State = state.String()
 		}
 		if n, ok := sent.Encodings[v.ID()]; ok {
 			out.Chunks, out.Scrambled = lab.Counts(&n), g.scrambled.update(v.ID(), sent.Scrambled[v.ID()])
 		}
+
 		out.Disconnected = g.Shared.Access.Disconnected(v.ID().UUID)
 		out.Attach = targetname.Attach(addresses, v.Name(), v.ID().UUID)
 		return out
@@ -51,7 +56,8 @@ func (g *Group) VolumeIDs() (ids []ident.UUID) {
 	return ids
 }
 
-// Content returns the present content of a volume, or nil if there is no such volume. Its reads do not count as a host's.
+// Content returns the present content of a volume, or nil if there is no such volume. Its reads do
+// not count as a host's.
 func (g *Group) Content(volume string) blocksync.Reader {
 	if v := VolumeIn(g.Path, volume); v != nil {
 		return blocksync.Probed(inspected{v})
@@ -67,14 +73,21 @@ func (v inspected) ReadAt(p []byte, off int64) error { return v.volume.Inspect(p
 func describeVolume(v *intercept.Volume) api.Volume {
 	st := v.Stats()
 	out := api.Volume{
-		Name: v.Name(), ID: v.ID().String(), Size: v.Size(), BlockSize: v.BlockSize(), Writes: WritesOf(v), Host: DescribeHost(st),
+		Name:      v.Name(),
+		ID:        v.ID().String(),
+		Size:      v.Size(),
+		BlockSize: v.BlockSize(),
+		Writes:    WritesOf(v),
+		Host:      DescribeHost(st),
 	}
+
 	for i, n := range st.Tags {
 		if n.Ops > 0 {
 			class := classify.Class(i).String()
 			out.Tags = append(out.Tags, api.TagCount{Tag: class, Class: class, Ops: n.Ops, Bytes: n.Bytes})
 		}
 	}
+
 	out.Image, out.FirstSync, out.Latency = v.Image(), describeFirstSync(v), describeLatency(v)
 	return out
 }
@@ -82,8 +95,13 @@ func describeVolume(v *intercept.Volume) api.Volume {
 // DescribeHost converts a volume's counters of host requests.
 func DescribeHost(st intercept.Stats) api.HostCounters {
 	return api.HostCounters{
-		ReadOps: st.Reads.Ops, ReadBytes: st.Reads.Bytes, WriteOps: st.Writes.Ops, WrittenBytes: st.Writes.Bytes,
-		ZeroOps: st.Zeroes.Ops + st.Trims.Ops, ZeroedBytes: st.Zeroes.Bytes + st.Trims.Bytes, FlushOps: st.Flushes,
+		ReadOps:      st.Reads.Ops,
+		ReadBytes:    st.Reads.Bytes,
+		WriteOps:     st.Writes.Ops,
+		WrittenBytes: st.Writes.Bytes,
+		ZeroOps:      st.Zeroes.Ops + st.Trims.Ops,
+		ZeroedBytes:  st.Zeroes.Bytes + st.Trims.Bytes,
+		FlushOps:     st.Flushes,
 	}
 }
 
@@ -109,10 +127,15 @@ func describeLatency(v *intercept.Volume) []api.Latency {
 	for op := range intercept.NumOperations {
 		all, last := v.Latency(op)
 		out = append(out, api.Latency{
-			Operation: op.String(), Ops: all.Ops(), Seconds: all.Sum.Seconds(),
-			RecentOps: last.Ops(), P50: last.Quantile(0.5).Seconds(), P99: last.Quantile(0.99).Seconds(),
+			Operation: op.String(),
+			Ops:       all.Ops(),
+			Seconds:   all.Sum.Seconds(),
+			RecentOps: last.Ops(),
+			P50:       last.Quantile(0.5).Seconds(),
+			P99:       last.Quantile(0.99).Seconds(),
 			Histogram: api.Histogram{Bounds: latencyBounds, Counts: all.Buckets[:]},
 		})
 	}
+
 	return out
 }

@@ -30,8 +30,10 @@ func (g *Group) AwaitCommit(ctx context.Context, end ident.Seq, report func(api.
 	if g.Shipper == nil {
 		return ident.Point{}, api.Advise(fmt.Errorf("%w: replication is off", api.ErrUnavailable), "start with --replication on")
 	}
+
 	tick := time.NewTicker(commitPoll)
 	defer tick.Stop()
+
 	start := g.Path.Pending().Epochs
 	var told time.Time
 	var sent stall.Position
@@ -46,17 +48,27 @@ func (g *Group) AwaitCommit(ctx context.Context, end ident.Seq, report func(api.
 		if err := g.checkNotPurged(); err != nil {
 			return ident.Point{}, err
 		}
+
 		pending := g.Path.Pending()
 		start = max(start, pending.Epochs)
 		if pending.Epochs != last || time.Since(told) >= daemon.ProgressInterval {
 			last, told = pending.Epochs, time.Now()
 			sent.Update(ctx, g.sendPosition())
-			progress := api.Progress{What: "committing", Done: int64(start - pending.Epochs), Total: int64(start), Unit: "points", Waiting: g.WaitingFor(began)}
+
+			progress := api.Progress{
+				What:    "committing",
+				Done:    int64(start - pending.Epochs),
+				Total:   int64(start),
+				Unit:    "points",
+				Waiting: g.WaitingFor(began),
+			}
+
 			report(progress)
 			if reportWait, ok := ctx.Value(waitReportKey{}).(func(api.Progress)); ok && progress.Waiting != "" {
 				reportWait(progress)
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 			return ident.Point{}, apierr.Timeout(ctx, g.CommitObstacle())
@@ -67,14 +79,14 @@ func (g *Group) AwaitCommit(ctx context.Context, end ident.Seq, report func(api.
 
 type waitReportKey struct{}
 
-// WithWaitReport returns a context with which AwaitCommit also calls report while a commit is held up. It is for operations that wait
-// for commits through calls that report no progress.
+// WithWaitReport returns a context with which AwaitCommit also calls report while a commit is held
+// up. It is for operations that wait for commits through calls that report no progress.
 func WithWaitReport(ctx context.Context, report func(api.Progress)) context.Context {
 	return context.WithValue(ctx, waitReportKey{}, report)
 }
 
-// CommitObstacle explains why no point is being committed, or returns "" if no reason is known. It includes a refusal that the
-// shipper is retrying.
+// CommitObstacle explains why no point is being committed, or returns "" if no reason is known. It
+// includes a refusal that the shipper is retrying.
 func (g *Group) CommitObstacle() string {
 	st := g.Shipper.Status()
 	if err := cmp.Or(st.Damage, st.Refused); st.Reason == "" && err != nil {
@@ -108,8 +120,8 @@ func (g *Group) CheckCommitting() error {
 	return nil
 }
 
-// AwaitDisks waits until every standby disk of a volume has reached point or a later one, and returns the disks. It fails if a disk
-// needs an operator.
+// AwaitDisks waits until every standby disk of a volume has reached point or a later one, and
+// returns the disks. It fails if a disk needs an operator.
 func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.VolumeID, report func(api.Progress)) ([]api.Disk, error) {
 	var failing time.Time // since when a disk has been unreachable; zero if none is
 	var said lastRefusal
@@ -146,23 +158,29 @@ func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.
 		case ctx.Err() == nil && !errors.Is(listErr, context.DeadlineExceeded): // a timeout of a busy cluster is retried
 			return nil, listErr
 		}
+
 		if backoff.Sleep(ctx, diskPause) != nil {
 			return nil, apierr.Timeout(ctx, g.Cluster.WaitReason(cmp.Or(g.StallText(), why)))
 		}
 	}
 }
 
-// confirm returns nil if the cluster confirms within DiskWait that a node has verified point and, if disks is set, that all of the group's disks
-// have reached it. The ledger is not enough: an idle group learns only at its next session check that the cluster was restored to an
-// earlier state.
+// confirm returns nil if the cluster confirms within DiskWait that a node has verified point and,
+// if disks is set, that all of the group's disks have reached it. The ledger is not enough: an idle
+// group learns only at its next session check that the cluster was restored to an earlier state.
 func (g *Group) confirm(ctx context.Context, point ident.Point, disks bool) error {
 	ctx, cancel := context.WithTimeout(ctx, DiskWait)
 	defer cancel()
-	_, err := g.Cluster.Calls.WaitPoint(ctx, &rpc.WaitPointRequest{Point: rpc.FromPoint(point), Disks: disks, Verified: true})
+	_, err := g.Cluster.Calls.WaitPoint(ctx, &rpc.WaitPointRequest{
+		Point:    rpc.FromPoint(point),
+		Disks:    disks,
+		Verified: true,
+	})
 	return err
 }
 
-// lastRefusal remembers the cluster's last refusal to confirm a point. A timeout does not count as a refusal.
+// lastRefusal remembers the cluster's last refusal to confirm a point. A timeout does not count as
+// a refusal.
 type lastRefusal struct{ err error }
 
 // note takes an error of confirm, and returns the reason why the wait continues.
@@ -177,8 +195,8 @@ func (r *lastRefusal) note(err error) string {
 	return why
 }
 
-// PointOrResent returns point, or the newest committed point if that is on another timeline. A new timeline means that the cluster lost
-// point and was sent its content again.
+// PointOrResent returns point, or the newest committed point if that is on another timeline. A new
+// timeline means that the cluster lost point and was sent its content again.
 func (g *Group) PointOrResent(point ident.Point) ident.Point {
 	if now := g.Path.Ledger().Committed; now.Timeline != point.Timeline {
 		return now
@@ -199,7 +217,11 @@ func (g *Group) DisksOf(ctx context.Context, volume ident.VolumeID) ([]api.Disk,
 }
 
 func diskProgress(disks []api.Disk, point ident.Point) api.Progress {
-	p := api.Progress{What: cmp.Or(cluster.LaggingDisk(disks, point), "disks follow"), Total: int64(len(disks)), Unit: "disks"}
+	p := api.Progress{
+		What:  cmp.Or(cluster.LaggingDisk(disks, point), "disks follow"),
+		Total: int64(len(disks)),
+		Unit:  "disks",
+	}
 	for _, d := range disks {
 		if d.Point.End >= uint64(point.End) {
 			p.Done++
@@ -231,15 +253,18 @@ func describeFirstSync(v *intercept.Volume) *api.FirstSync {
 	return &api.FirstSync{TotalBytes: f.Total, LeftBytes: f.Left, BytesPerSecond: f.Rate, SecondsLeft: f.SecondsLeft}
 }
 
-// AwaitFirstSync waits for a committed point that contains the whole volume and all writes up to end, and returns it.
+// AwaitFirstSync waits for a committed point that contains the whole volume and all writes up to
+// end, and returns it.
 func (g *Group) AwaitFirstSync(ctx context.Context, v *intercept.Volume, end ident.Seq, report func(api.Progress)) (ident.Point, error) {
 	tick := time.NewTicker(firstSyncPoll)
 	defer tick.Stop()
+
 	for {
 		p, err := g.AwaitCommit(ctx, end, report)
 		if err != nil {
 			return p, err
 		}
+
 		f, going := v.FirstSync()
 		if !going && !g.inFirstCopy() {
 			return g.Path.Ledger().Committed, nil
@@ -247,7 +272,9 @@ func (g *Group) AwaitFirstSync(ctx context.Context, v *intercept.Volume, end ide
 		if err := g.CheckCommitting(); err != nil {
 			return p, err
 		}
+
 		report(api.Progress{What: "first sync", Done: f.Total - f.Left, Total: f.Total, Unit: "bytes"})
+
 		select {
 		case <-ctx.Done():
 			if !going {
@@ -259,7 +286,8 @@ func (g *Group) AwaitFirstSync(ctx context.Context, v *intercept.Volume, end ide
 	}
 }
 
-// CheckFirstSync returns an error if the first sync of one of the volumes is still running, so that the provider lacks part of it.
+// CheckFirstSync returns an error if the first sync of one of the volumes is still running, so that
+// the provider lacks part of it.
 func (g *Group) CheckFirstSync(volumes ...*intercept.Volume) error {
 	for _, v := range volumes {
 		if f, going := v.FirstSync(); going {

@@ -25,15 +25,18 @@ const diffBlocks = 256
 // diffSector is the unit, in bytes, in which changes are counted.
 const diffSector = 512
 
-// Diff implements admin.Differ. It reads both points from the provider, and skips blocks whose hashes are equal.
+// Diff implements admin.Differ. It reads both points from the provider, and skips blocks whose
+// hashes are equal.
 func (s *Inspector) Diff(ctx context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error) {
 	if err := s.groups.Up(); err != nil {
 		return api.SnapshotDiff{}, err
 	}
+
 	old, err := s.groups.PointDevice(volume, from)
 	if err != nil {
 		return api.SnapshotDiff{}, err
 	}
+
 	if to == "" {
 		g, _, err := s.groups.Volume(volume)
 		if err != nil {
@@ -47,6 +50,7 @@ func (s *Inspector) Diff(ctx context.Context, volume, from, to string, limit int
 			return api.SnapshotDiff{}, err
 		}
 	}
+
 	new, err := s.groups.PointDevice(volume, to)
 	if err != nil {
 		return api.SnapshotDiff{}, err
@@ -54,11 +58,13 @@ func (s *Inspector) Diff(ctx context.Context, volume, from, to string, limit int
 	if old.Volume != new.Volume {
 		return api.SnapshotDiff{}, fmt.Errorf("%w: %s and %s are two volumes that had the same name", api.ErrConflict, old.Name, new.Name)
 	}
+
 	release, err := s.pins.Pin(ctx, fmt.Sprintf("diff of %s and %s", old.Name, new.Name), old.Point, new.Point)
 	if err != nil {
 		return api.SnapshotDiff{}, err
 	}
 	defer release()
+
 	d := &differ{old: old, new: new, report: report}
 	return d.run(ctx, volume, limit)
 }
@@ -81,15 +87,18 @@ func (d *differ) run(ctx context.Context, volume string, limit int) (api.Snapsho
 	if err := d.compare(ctx); err != nil {
 		return out, err
 	}
+
 	d.report(api.Progress{What: "reading directories", Unit: "bytes"})
 	before, after, err := origin.ReadChanged(ctx, origin.Moment{View: was, Size: d.old.Size()}, origin.Moment{View: now, Size: d.new.Size()}, d.changed)
 	if err != nil {
 		return out, fmt.Errorf("files at %s and %s: %w", d.old.Name, d.new.Name, err)
 	}
+
 	found, err := origin.Compare(ctx, before, after, d.changed)
 	if err != nil {
 		return out, err
 	}
+
 	out.FileSystem = cmp.Or(after.FileSystem(), before.FileSystem())
 	d.describe(&out, found, limit)
 	return out, nil
@@ -116,22 +125,27 @@ func (d *differ) compare(ctx context.Context) error {
 func (d *differ) window(off int64, old, new []byte) error {
 	old = old[:len(new)]
 	clear(old)
+
 	if n := min(int64(len(old)), d.old.Size()-off); n > 0 {
 		if err := d.old.ReadAt(old[:n], off); err != nil {
 			return err
 		}
 	}
+
 	if err := d.new.ReadAt(new, off); err != nil {
 		return err
 	}
+
 	codec.Classes(old, new, off, d.known, func(at, n int64, class classify.Class) {
 		in := at - off
 		d.sectors(old[in:in+n], new[in:in+n], at, class)
 	})
+
 	return nil
 }
 
-// sectors records which sectors of a range differ, because file system blocks may be smaller than a hashed block.
+// sectors records which sectors of a range differ, because file system blocks may be smaller than a
+// hashed block.
 func (d *differ) sectors(old, new []byte, off int64, class classify.Class) {
 	for at := 0; at < len(new); at += diffSector {
 		end := min(at+diffSector, len(new))
@@ -154,16 +168,29 @@ func (d *differ) describe(out *api.SnapshotDiff, found *origin.Difference, limit
 		classes[r.Class] += r.Len
 		out.Changed += r.Len
 	}
+
 	out.Classes = classBytes(classes)
 	out.Complete = found.Complete
+
 	for i, c := range found.Files {
 		if i == limit {
 			out.Omitted = len(found.Files) - limit
 			break
 		}
-		out.Files = append(out.Files, api.FileChange{Change: string(c.Change), Path: api.EscapePath(c.Path), OldPath: api.EscapePath(c.OldPath), Type: c.Type.String(),
-			Inode: c.Number, Size: c.Size, OldSize: c.OldSize, Bytes: c.Sum(), Classes: classBytes(c.Bytes)})
+
+		out.Files = append(out.Files, api.FileChange{
+			Change:  string(c.Change),
+			Path:    api.EscapePath(c.Path),
+			OldPath: api.EscapePath(c.OldPath),
+			Type:    c.Type.String(),
+			Inode:   c.Number,
+			Size:    c.Size,
+			OldSize: c.OldSize,
+			Bytes:   c.Sum(),
+			Classes: classBytes(c.Bytes),
+		})
 	}
+
 	for kind, n := range found.Elsewhere {
 		if n > 0 {
 			out.Elsewhere = append(out.Elsewhere, api.RegionSize{Region: fs.Region(kind).String(), Bytes: n})

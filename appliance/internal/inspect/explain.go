@@ -32,8 +32,8 @@ const (
 	explainDecisions = 40
 )
 
-// Inspector explains what a volume contains, what has changed, and what replicating it cost. It only reads, and records at most one
-// trace at a time.
+// Inspector explains what a volume contains, what has changed, and what replicating it cost. It
+// only reads, and records at most one trace at a time.
 type Inspector struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
@@ -73,8 +73,10 @@ func (s *Inspector) Explain(ctx context.Context, name string, off, n int64) (api
 	if err := target.CheckRange(off, n, d.Size()); err != nil {
 		return api.Explanation{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
+
 	out := api.Explanation{Volume: volume, Range: api.Range{Off: off, Len: n}}
 	explainFileSystem(ctx, &out, d)
+
 	id, point := ident.VolumeID{}, (*rpc.PointInfo)(nil)
 	switch d := d.(type) {
 	case *intercept.Volume:
@@ -86,10 +88,12 @@ func (s *Inspector) Explain(ctx context.Context, name string, off, n int64) (api
 		id = d.Volume
 		point = &rpc.PointInfo{Point: d.Point, Volumes: []*rpc.VolumeState{{Volume: id.UUID[:], Size: d.Size()}}}
 	}
+
 	epochs, head, err := s.latestEpochs(ctx, g.Path.ID(), id.String())
 	if err != nil {
 		return out, err
 	}
+
 	out.Epochs = epochs
 	if point == nil {
 		point = head
@@ -97,11 +101,13 @@ func (s *Inspector) Explain(ctx context.Context, name string, off, n int64) (api
 	return out, s.explainChanges(ctx, point, id, &out)
 }
 
-// explained resolves a volume name, a volume ID or VOLUME@POINT. It returns the group, the device and the volume's name.
+// explained resolves a volume name, a volume ID or VOLUME@POINT. It returns the group, the device
+// and the volume's name.
 func (s *Inspector) explained(name string) (*group.Group, target.Device, string, error) {
 	if err := s.groups.Up(); err != nil {
 		return nil, nil, "", err
 	}
+
 	if volume, point, ok := strings.Cut(name, "@"); ok {
 		d, err := s.groups.PointDevice(volume, point)
 		if err != nil {
@@ -110,6 +116,7 @@ func (s *Inspector) explained(name string) (*group.Group, target.Device, string,
 		g, err := s.groups.Find(describe.UUID(d.Point.GetGroup()))
 		return g, d, volume, err
 	}
+
 	g, v, err := s.groups.Volume(name)
 	if err != nil {
 		return nil, nil, "", err
@@ -117,7 +124,8 @@ func (s *Inspector) explained(name string) (*group.Group, target.Device, string,
 	return g, v, v.Name(), nil
 }
 
-// explainFileSystem adds to out the file system on d, its regions within the range, and the files that they belong to.
+// explainFileSystem adds to out the file system on d, its regions within the range, and the files
+// that they belong to.
 func explainFileSystem(ctx context.Context, out *api.Explanation, d target.Device) {
 	t, err := readTree(ctx, d, []target.Range{{Off: out.Range.Off, Len: out.Range.Len}}, explainParts)
 	switch {
@@ -134,27 +142,36 @@ func explainFileSystem(ctx context.Context, out *api.Explanation, d target.Devic
 	}
 }
 
-// explainChanges asks the provider what point changed within the range. point is nil if nothing is committed yet.
+// explainChanges asks the provider what point changed within the range. point is nil if nothing is
+// committed yet.
 func (s *Inspector) explainChanges(ctx context.Context, point *rpc.PointInfo, volume ident.VolumeID, out *api.Explanation) error {
 	i := slices.IndexFunc(point.GetVolumes(), func(v *rpc.VolumeState) bool { return string(v.GetVolume()) == string(volume.UUID[:]) })
 	if i < 0 {
 		out.Notes = append(out.Notes, "no point of the volume is committed yet")
 		return nil
 	}
+
 	off := out.Range.Off
 	n := min(out.Range.Len, point.GetVolumes()[i].GetSize()-off)
 	if n <= 0 {
 		out.Notes = append(out.Notes, "the range lies beyond the end that the volume had at its latest point")
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
+
 	r, err := s.cluster.Calls.ExplainPoint(ctx, &rpc.ExplainPointRequest{
-		Point: point.GetPoint(), Volume: volume.UUID[:], Offset: off, Length: n, Limit: explainChunks,
+		Point:  point.GetPoint(),
+		Volume: volume.UUID[:],
+		Offset: off,
+		Length: n,
+		Limit:  explainChunks,
 	})
 	if err != nil {
 		return apierr.FromCluster(err)
 	}
+
 	out.Changes = describeChanges(r, point.GetPoint(), off)
 	if r.GetEnd() < off+n {
 		out.Notes = append(out.Notes, fmt.Sprintf("changes beyond %d were not examined: ask for a range that starts there", r.GetEnd()))
@@ -163,17 +180,34 @@ func (s *Inspector) explainChanges(ctx context.Context, point *rpc.PointInfo, vo
 }
 
 func describeChanges(r *rpc.ExplainPointReply, point *rpc.Point, off int64) *api.ExplainChanges {
-	out := &api.ExplainChanges{Point: describe.RPCPoint(point), Complete: r.GetComplete(), Omitted: r.GetOmitted(),
-		Range: api.Range{Off: off, Len: r.GetEnd() - off}}
+	out := &api.ExplainChanges{
+		Point:    describe.RPCPoint(point),
+		Complete: r.GetComplete(),
+		Omitted:  r.GetOmitted(),
+		Range:    api.Range{Off: off, Len: r.GetEnd() - off},
+	}
+
 	if since := describe.RPCPoint(r.GetSince()); since != (api.Point{}) {
 		out.Since = &since
 	}
+
 	for _, t := range r.GetTotals() {
-		out.Totals = append(out.Totals, api.ExplainTotal{Class: classify.Class(t.GetClass()).String(), Chunks: t.GetChunks(), Bytes: t.GetBytes()})
+		out.Totals = append(out.Totals, api.ExplainTotal{
+			Class:  classify.Class(t.GetClass()).String(),
+			Chunks: t.GetChunks(),
+			Bytes:  t.GetBytes(),
+		})
 	}
+
 	for _, c := range r.GetChunks() {
-		out.Chunks = append(out.Chunks, api.ExplainChunk{Class: classify.Class(c.GetClass()).String(), Offset: c.GetOffset(), Length: c.GetLength(), Zero: c.GetZero()})
+		out.Chunks = append(out.Chunks, api.ExplainChunk{
+			Class:  classify.Class(c.GetClass()).String(),
+			Offset: c.GetOffset(),
+			Length: c.GetLength(),
+			Zero:   c.GetZero(),
+		})
 	}
+
 	return out
 }
 
@@ -192,31 +226,44 @@ func explainRegions(t *origin.Tree, off, n int64) []api.ExplainPart {
 		out = append(out, part)
 		at = end
 	}
+
 	return out
 }
 
-// latestEpochs returns what the latest points cost for a volume, newest first. head is the newest point, or nil.
+// latestEpochs returns what the latest points cost for a volume, newest first. head is the newest
+// point, or nil.
 func (s *Inspector) latestEpochs(ctx context.Context, id ident.GroupID, volume string) (epochs []api.ExplainEpoch, head *rpc.PointInfo, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	r, err := s.cluster.Calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Limit: explainEpochs})
 	if err != nil {
 		return nil, nil, apierr.FromCluster(err)
 	}
+
 	for i := len(r.GetPoints()) - 1; i >= 0; i-- {
 		p := r.GetPoints()[i]
 		for _, v := range p.GetVolumes() {
 			if describe.UUID(v.GetVolume()) != volume {
 				continue
 			}
+
 			counts := describe.ClassCounts(v)
-			e := api.ExplainEpoch{Point: describe.RPCPoint(p.GetPoint()), Name: p.GetName(), WireBytes: int64(p.GetPackBytes()), Chunks: describe.Counts(counts)}
+			e := api.ExplainEpoch{
+				Point:     describe.RPCPoint(p.GetPoint()),
+				Name:      p.GetName(),
+				WireBytes: int64(p.GetPackBytes()),
+				Chunks:    describe.Counts(counts),
+			}
+
 			for _, c := range counts {
 				e.HostBytes += int64(c.HostBytes)
 			}
+
 			epochs = append(epochs, e)
 		}
 	}
+
 	if n := len(r.GetPoints()); n > 0 {
 		head = r.GetPoints()[n-1]
 	}
@@ -232,9 +279,19 @@ func (s *Inspector) Decisions(_ context.Context, volume string, off, n int64, li
 	if n == 0 {
 		n = max(v.Size()-off, 0)
 	}
+
 	for _, d := range g.Shipper.Decisions(v.ID(), off, n, limit) {
-		out = append(out, api.Decision{Offset: d.Off, Length: d.Len, Class: d.Class.String(), Encoding: d.Encoding.String(),
-			Search: d.Search.String(), Why: d.Why, From: api.DecisionShares(d.From), Out: d.Out})
+		out = append(out, api.Decision{
+			Offset:   d.Off,
+			Length:   d.Len,
+			Class:    d.Class.String(),
+			Encoding: d.Encoding.String(),
+			Search:   d.Search.String(),
+			Why:      d.Why,
+			From:     api.DecisionShares(d.From),
+			Out:      d.Out,
+		})
 	}
+
 	return out, nil
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// TopFiles implements admin.TopFiler. It maps ranges to files by the volume's current content, so the cost of a moved or deleted
-// file is attributed to whatever occupies its blocks now.
+// TopFiles implements admin.TopFiler. It maps ranges to files by the volume's current content, so
+// the cost of a moved or deleted file is attributed to whatever occupies its blocks now.
 func (s *Inspector) TopFiles(ctx context.Context, volume string, limit int) (api.TopFiles, error) {
 	g, v, err := s.groups.Volume(volume)
 	if err != nil {
@@ -26,26 +26,31 @@ func (s *Inspector) TopFiles(ctx context.Context, volume string, limit int) (api
 	if g.Shipper == nil {
 		return api.TopFiles{}, api.Advise(fmt.Errorf("%w: nothing is sent with replication off", api.ErrConflict), "start with --replication on")
 	}
+
 	out := api.TopFiles{Volume: v.Name(), Since: g.Shipper.Since()}
 	spent, rest := g.Shipper.ChunkCosts(v.ID())
 	places := make([]target.Range, len(spent))
 	for i, x := range spent {
 		places[i] = target.Range{Off: x.Off, Len: x.Len}
 	}
+
 	tree, err := readTree(ctx, v, places, 0)
 	if err != nil {
 		return out, err
 	}
+
 	if tree.FileSystem() == "" {
 		out.Notes = append(out.Notes, "no file system was recognized on the volume, so no files can be named")
 	} else if !tree.Complete {
 		out.Notes = append(out.Notes, "the file system is damaged, or has too many files or too long a journal to examine")
 	}
+
 	t := topCount{files: map[*origin.File]*topSum{}, regions: map[fs.Region]*topSum{}}
 	for _, x := range spent {
 		out.Wire, out.Changed = out.Wire+x.Wire, out.Changed+x.Changed
 		t.add(tree, x)
 	}
+
 	out.Wire, out.Changed, out.Forgotten = out.Wire+rest.Wire, out.Changed+rest.Changed, rest.Wire
 	t.describe(&out, limit)
 	return out, nil
@@ -93,19 +98,35 @@ func sumOf[K comparable](m map[K]*topSum, k K) *topSum {
 
 func (t *topCount) describe(out *api.TopFiles, limit int) {
 	for f, s := range t.files {
-		out.Files = append(out.Files, api.TopFile{Path: api.EscapePath(f.Path()), Inode: f.Number, Type: f.Type.String(), Size: f.Size,
-			Wire: s.wire, Changed: s.changed, Classes: classBytes(s.classes)})
+		out.Files = append(out.Files, api.TopFile{
+			Path:    api.EscapePath(f.Path()),
+			Inode:   f.Number,
+			Type:    f.Type.String(),
+			Size:    f.Size,
+			Wire:    s.wire,
+			Changed: s.changed,
+			Classes: classBytes(s.classes),
+		})
 	}
+
 	slices.SortFunc(out.Files, func(a, b api.TopFile) int {
 		return cmp.Or(cmp.Compare(b.Wire, a.Wire), cmp.Compare(b.Changed, a.Changed), cmp.Compare(a.Path, b.Path), cmp.Compare(a.Inode, b.Inode))
 	})
+
 	if len(out.Files) > limit {
 		out.Omitted = len(out.Files) - limit
 		out.Files = out.Files[:limit]
 	}
+
 	for kind, s := range t.regions {
-		out.Elsewhere = append(out.Elsewhere, api.TopRegion{Region: kind.String(), Wire: s.wire, Changed: s.changed, Classes: classBytes(s.classes)})
+		out.Elsewhere = append(out.Elsewhere, api.TopRegion{
+			Region:  kind.String(),
+			Wire:    s.wire,
+			Changed: s.changed,
+			Classes: classBytes(s.classes),
+		})
 	}
+
 	slices.SortFunc(out.Elsewhere, func(a, b api.TopRegion) int {
 		return cmp.Or(cmp.Compare(b.Wire, a.Wire), cmp.Compare(a.Region, b.Region))
 	})
@@ -117,6 +138,7 @@ func (s *Inspector) FilePlace(ctx context.Context, volume, path string) (api.Fil
 	if err != nil {
 		return api.FilePlace{}, err
 	}
+
 	files, err := pointdev.OpenFiles(ctx, d)
 	if err != nil {
 		return api.FilePlace{}, err
@@ -124,6 +146,7 @@ func (s *Inspector) FilePlace(ctx context.Context, volume, path string) (api.Fil
 	if path, err = pointdev.GuestPath(ctx, files, path); err != nil {
 		return api.FilePlace{}, err
 	}
+
 	f, err := files.Find(ctx, path)
 	if ambiguous, ok := errors.AsType[*origin.AmbiguousError](err); ok {
 		err = pointdev.AdviseChoices(path, ambiguous, "weir", "explain", volume, "--file")
@@ -137,10 +160,19 @@ func (s *Inspector) FilePlace(ctx context.Context, volume, path string) (api.Fil
 	if f == nil {
 		return api.FilePlace{}, fmt.Errorf("%w: file %q on %s (%s)", api.ErrNotFound, path, volume, orNothing(files.FileSystem()))
 	}
-	out := api.FilePlace{Volume: name, Path: api.EscapePath(f.Path), Inode: f.Inode.Number, Type: f.Inode.Type.String(), Size: f.Inode.Size}
+
+	out := api.FilePlace{
+		Volume: name,
+		Path:   api.EscapePath(f.Path),
+		Inode:  f.Inode.Number,
+		Type:   f.Inode.Type.String(),
+		Size:   f.Inode.Size,
+	}
+
 	for _, r := range f.Runs() {
 		out.Runs = append(out.Runs, api.FileRun{FileOffset: r.File, Range: api.Range{Off: r.Off, Len: r.Len}})
 	}
+
 	return out, nil
 }
 
@@ -151,8 +183,8 @@ func orNothing(fileSystem string) string {
 	return fileSystem
 }
 
-// readTree reads the files that occupy the given ranges of a volume or point. If first is positive, it reads only that many parts of
-// the ranges.
+// readTree reads the files that occupy the given ranges of a volume or point. If first is positive,
+// it reads only that many parts of the ranges.
 func readTree(ctx context.Context, d target.Device, ranges []target.Range, first int) (*origin.Tree, error) {
 	t, err := origin.ReadRanges(ctx, pointdev.NewReadAhead(d), d.Size(), ranges, first)
 	if err != nil {

@@ -14,7 +14,8 @@ const (
 	cellsMax         = 1 << 16 // parts of a volume that are checked for holes
 )
 
-// addFirstCopy adds an estimate of the volume's content to c. It samples the parts that are not known to be holes.
+// addFirstCopy adds an estimate of the volume's content to c. It samples the parts that are not
+// known to be holes.
 func addFirstCopy(c *trace.FirstCopy, v *intercept.Volume) {
 	size := v.Size()
 	samplesPerCell := size/(cellsMax*sampleBytes) + 1
@@ -28,6 +29,7 @@ func addFirstCopy(c *trace.FirstCopy, v *intercept.Volume) {
 		}
 		off = v.DataFrom(cell+cellBytes, size)
 	}
+
 	places := int64(len(cells)) * samplesPerCell
 	samples := min(places, samplesPerVolume)
 	weight := float64(places) / float64(max(samples, 1))
@@ -39,11 +41,13 @@ func addFirstCopy(c *trace.FirstCopy, v *intercept.Volume) {
 		if off >= size {
 			continue
 		}
+
 		p := buf[:min(sampleBytes, size-off)]
 		data, wire := int64(len(p)), int64(len(p)) // content that cannot be read counts in full
 		if v.Inspect(p, off) == nil {
 			data, wire = codec.PriceNew(p)
 		}
+
 		c.Data += int64(float64(data) * weight)
 		c.Wire += int64(float64(wire) * weight)
 	}

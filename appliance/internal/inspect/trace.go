@@ -24,25 +24,30 @@ func (s *Inspector) RecordTrace(ctx context.Context, limit time.Duration, bytes 
 		return out, fmt.Errorf("%w: a trace is already being recorded", api.ErrConflict)
 	}
 	defer s.tracing.Unlock()
+
 	dir := filepath.Join(s.proc.Config.Data, "traces")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return out, fmt.Errorf("trace: %w", err)
 	}
+
 	begin := time.Now()
 	out.Path = filepath.Join(dir, begin.UTC().Format("20060102T150405.000")+".trace")
 	f, err := os.OpenFile(out.Path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return out, fmt.Errorf("trace: %w", err)
 	}
+
 	w := trace.NewWriter(f, bytes)
 	groups := s.groups.Serving()
 	for _, g := range groups {
 		g.Shipper.Trace(w)
 	}
+
 	watch(ctx, limit, w, bytes, report)
 	for _, g := range groups {
 		g.Shipper.Trace(nil)
 	}
+
 	out.Seconds = time.Since(begin).Seconds()
 	var firstCopy trace.FirstCopy
 	for _, g := range groups {
@@ -50,6 +55,7 @@ func (s *Inspector) RecordTrace(ctx context.Context, limit time.Duration, bytes 
 			addFirstCopy(&firstCopy, v)
 		}
 	}
+
 	w.SetFirstCopy(firstCopy)
 	err = errors.Join(w.Close(), f.Sync(), f.Close())
 	c := w.Counts()
@@ -61,8 +67,10 @@ func (s *Inspector) RecordTrace(ctx context.Context, limit time.Duration, bytes 
 func watch(ctx context.Context, limit time.Duration, w *trace.Writer, bytes int64, report func(api.Progress)) {
 	end := time.NewTimer(limit)
 	defer end.Stop()
+
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -71,6 +79,7 @@ func watch(ctx context.Context, limit time.Duration, w *trace.Writer, bytes int6
 			return
 		case <-tick.C:
 		}
+
 		c := w.Counts()
 		report(api.Progress{What: "recording", Done: c.Bytes, Total: bytes, Unit: "bytes"})
 		if c.Dropped > 0 {

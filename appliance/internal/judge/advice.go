@@ -32,6 +32,7 @@ func addDiskAdvice(g api.Group, volumes []string, othersHaveDisks bool) string {
 	for _, v := range volumes[:min(len(volumes), describe.NamesMax)] {
 		add = append(add, shell.Join("weir", "disk", "add", v, "raw", "/path/to/"+v+".img"))
 	}
+
 	mark := api.Step("if the group needs no standby disks", "weir group standby none "+shell.Word(g.Name))
 	if othersHaveDisks {
 		words := []string{"weir", "group", "standby", api.StandbyRequired, g.Name}
@@ -40,6 +41,7 @@ func addDiskAdvice(g api.Group, volumes []string, othersHaveDisks bool) string {
 		}
 		mark = api.Step("if a volume needs none, as swap does", shell.Join(words...))
 	}
+
 	return api.Steps(api.Step("to add a standby disk"+onGateway(g), add...), mark)
 }
 
@@ -66,7 +68,8 @@ func (j *judgement) volumesText(names []string) string {
 	return english.PluralWord(len(names), "volume", "") + " " + api.ShortList(names, describe.NamesMax)
 }
 
-// protectAgainCommand returns the command with which a gateway resumes the rounds of a machine into its group of the given name.
+// protectAgainCommand returns the command with which a gateway resumes the rounds of a machine into
+// its group of the given name.
 func protectAgainCommand(m *rpc.MachineRecord, group string) string {
 	if m.GetKind() != api.SourceVM {
 		return "weir protect enroll " + shell.Word(group) + " --reuse"

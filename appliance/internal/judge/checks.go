@@ -29,7 +29,15 @@ func (j *judgement) checkCopies() {
 	if len(j.out.Copies) == 0 {
 		return
 	}
-	j.add(finding{effect: twoCopies, rule: api.RuleTwoCopies, text: describe.TwoCopies(j.record), action: describe.TwoCopiesAction(j.record), stopsPlan: true})
+
+	j.add(finding{
+		effect:    twoCopies,
+		rule:      api.RuleTwoCopies,
+		text:      describe.TwoCopies(j.record),
+		action:    describe.TwoCopiesAction(j.record),
+		stopsPlan: true,
+	})
+
 	other, verb, command := j.out.Copies[0], "shutdown", ""
 	if other.Power == rpc.SightingPaused {
 		verb = "destroy"
@@ -37,6 +45,7 @@ func (j *judgement) checkCopies() {
 	if other.Domain != "" && other.Libvirt != "" {
 		command = shell.Join("virsh", "-c", other.Libvirt, verb, "--domain", other.Domain)
 	}
+
 	j.setNext(command, other.Where())
 }
 
@@ -48,6 +57,7 @@ func (j *judgement) checkPlace() bool {
 	} else if e != nil {
 		j.add(finding{effect: effect{state: api.MachineMoved}})
 	}
+
 	switch {
 	case j.Unknown != "":
 		j.out.Recovery.Loss = api.Loss{}
@@ -64,6 +74,7 @@ func (j *judgement) checkPlace() bool {
 		j.report(unprotected, api.RuleUnprotected, "group "+j.name+" was cut over, and nothing protects its machines",
 			api.Steps(e.Action(), api.Step("if they need no protection from Weir"+onGateway(j.Group), "weir migrate close "+shell.Word(j.Group.Name))))
 	}
+
 	return false
 }
 
@@ -77,8 +88,9 @@ func (j *judgement) checkOperation() {
 	}
 }
 
-// checkWriter reports the mark of a gateway that overwrites the machine's disks. A node cannot tell a running restore from one that has
-// failed, so that is only a warning while the gateway is online.
+// checkWriter reports the mark of a gateway that overwrites the machine's disks. A node cannot tell
+// a running restore from one that has failed, so that is only a warning while the gateway is
+// online.
 func (j *judgement) checkWriter() {
 	e := atRisk
 	if j.Group.Gateway != nil && !j.Group.GatewayMissed() {
@@ -87,20 +99,34 @@ func (j *judgement) checkWriter() {
 	if op := j.record.GetWriter().GetOperation(); op == api.OperationRestore {
 		j.out.Operation = op
 	}
-	j.add(finding{effect: e, rule: api.RuleMachine, text: describe.HalfWritten(j.record), action: describe.HalfWrittenAction(j.record),
-		nextAt: "gateway " + describe.Writer(j.record) + ", or another one of its site if that host is lost"})
+
+	j.add(finding{
+		effect: e,
+		rule:   api.RuleMachine,
+		text:   describe.HalfWritten(j.record),
+		action: describe.HalfWrittenAction(j.record),
+		nextAt: "gateway " + describe.Writer(j.record) + ", or another one of its site if that host is lost",
+	})
 }
 
-// checkReplication reports whether the group is replicated, or will be once its link works. Otherwise its lag and disks mean nothing.
+// checkReplication reports whether the group is replicated, or will be once its link works.
+// Otherwise its lag and disks mean nothing.
 func (j *judgement) checkReplication() bool {
 	g, r := j.Group, &j.out.Recovery
 	if g.GatewayMissed() {
 		g.Recovery = *r
-		j.add(finding{effect: unprotected, rule: api.RuleGatewaySilent, text: api.MissedGateway{g}.Text(), action: api.MissedGateway{g}.Action(j.Plans),
-			next: j.failoverCommand(), nextAt: "a node, if the machine's site is lost"})
+		j.add(finding{
+			effect: unprotected,
+			rule:   api.RuleGatewaySilent,
+			text:   api.MissedGateway{g}.Text(),
+			action: api.MissedGateway{g}.Action(j.Plans),
+			next:   j.failoverCommand(),
+			nextAt: "a node, if the machine's site is lost",
+		})
 	} else if j.out.Kind != "" && j.Cluster.GetHeadTime() == 0 && g.Committed.End == 0 {
 		j.addFirstCopy()
 	}
+
 	switch c := g.Gateway; {
 	case len(j.Volumes) == 0:
 		j.add(finding{effect: retired, text: "it has no volumes"})
@@ -124,6 +150,7 @@ func (j *judgement) checkReplication() bool {
 	default:
 		return true
 	}
+
 	return false
 }
 
@@ -132,26 +159,39 @@ func (j *judgement) addFirstCopy() {
 	j.add(finding{effect: busy, firstCopy: true, text: "its first copy is not complete", next: j.detailsCommand()})
 }
 
-// checkPoints checks that the newest recovery point is readable and recent, and that more can follow.
+// checkPoints checks that the newest recovery point is readable and recent, and that more can
+// follow.
 func (j *judgement) checkPoints() {
 	g, limit, isMachine := j.Group, j.LagLimit.Seconds(), j.out.Kind != ""
 	if g.Quota != nil && g.Quota.Full {
 		j.report(unprotected, api.RuleQuota, j.subject()+" has reached its quota, so the provider accepts no new points", api.QuotaAction(j.name))
 	}
+
 	j.checkReadable()
+
 	if j.lacksProtector() {
-		j.add(finding{effect: unprotected, rule: api.RuleUnprotected, stopsPlan: true,
-			text: "nothing copies machine " + j.out.Name + ", so a failover would lose all that it has written since its last round",
+		j.add(finding{
+			effect:    unprotected,
+			rule:      api.RuleUnprotected,
+			stopsPlan: true,
+			text:      "nothing copies machine " + j.out.Name + ", so a failover would lose all that it has written since its last round",
 			action: api.Steps(api.Step("to protect it again"+onGateway(g), protectAgainCommand(j.record, g.Name)),
-				api.Step("if it needs no protection any more, run on a provider node", "weir machine retire "+shell.Word(j.out.Name)))})
+				api.Step("if it needs no protection any more, run on a provider node", "weir machine retire "+shell.Word(j.out.Name))),
+		})
 	}
+
 	if g.LagSeconds > limit && isMachine { // a plan needs evidence of a recent round, so an unknown lag stops it too
 		j.add(finding{text: "the last round of " + j.name + " is older than its limit of " + api.Age(limit), stopsPlan: true})
 	}
+
 	if g.LagSeconds > limit && !g.LagUnknown {
-		j.add(finding{effect: behind, rule: api.RuleLag, next: j.detailsCommand(),
+		j.add(finding{
+			effect: behind,
+			rule:   api.RuleLag,
+			next:   j.detailsCommand(),
 			text:   fmt.Sprintf("%s is %s behind, more than its limit of %s", j.subject(), api.Age(g.LagSeconds), api.Age(limit)),
-			action: api.Step("to see what slows it down"+onGateway(g), "weir group lag "+shell.Word(g.Name))})
+			action: api.Step("to see what slows it down"+onGateway(g), "weir group lag "+shell.Word(g.Name)),
+		})
 	}
 }
 
@@ -188,6 +228,7 @@ type diskGaps struct {
 func (j *judgement) countDisks() (gaps diskGaps) {
 	r, usable, broken := &j.out.Recovery, map[string]bool{}, map[string]string{}
 	r.StandbyUnknown = j.DisksUnknown
+
 	for _, d := range j.Disks {
 		switch volume := describe.UUID(d.GetDisk().GetVolume()); {
 		case describe.UsableDisk(d.GetState()):
@@ -198,6 +239,7 @@ func (j *judgement) countDisks() (gaps diskGaps) {
 			broken[volume] = api.RuleDiskFailed
 		}
 	}
+
 	for _, v := range j.Volumes {
 		if v.Partial {
 			gaps.partial = append(gaps.partial, v.Name)
@@ -208,6 +250,7 @@ func (j *judgement) countDisks() (gaps diskGaps) {
 		if v.DiskPending {
 			gaps.pending = append(gaps.pending, v.Name)
 		}
+
 		switch {
 		case usable[v.ID]:
 			r.StandbyVolumes++
@@ -218,6 +261,7 @@ func (j *judgement) countDisks() (gaps diskGaps) {
 			r.Lacking, gaps.missing = append(r.Lacking, v.Name), append(gaps.missing, v.Name)
 		}
 	}
+
 	return gaps
 }
 
@@ -226,6 +270,7 @@ func (j *judgement) checkDisks(gaps diskGaps) {
 		j.report(standbyFailed, gaps.failedRule, j.subject()+" has no usable standby disk for "+j.volumesText(gaps.failed),
 			api.Step("to see what is wrong with the disks", "weir disk list"))
 	}
+
 	if r := j.out.Recovery; len(gaps.pending) > 0 {
 		j.report(standbyMissing, api.RuleStandbyMissing, "group "+j.name+" lacks the standby disk that is configured for "+j.volumesText(gaps.pending),
 			api.Step("correct the entry under disks in the configuration; to see why the disk was not added", "weir events"))
@@ -233,6 +278,7 @@ func (j *judgement) checkDisks(gaps diskGaps) {
 		j.report(standbyMissing, api.RuleStandbyMissing, j.subject()+" has no standby disk for "+j.volumesText(gaps.missing),
 			addDiskAdvice(j.Group, gaps.missing, r.StandbyVolumes > 0))
 	}
+
 	if len(gaps.partial) > 0 {
 		if j.out.Kind != "" {
 			j.addFirstCopy()
@@ -253,18 +299,21 @@ func (j *judgement) checkRounds() {
 	if p == nil {
 		return
 	}
+
 	details := api.Step("for details", j.detailsCommand())
 	if p.State == api.ProtectionFailing {
 		j.report(atRisk, api.RuleMachine, "machine "+p.Machine+" gets no new recovery points: "+p.Reason, details)
 	} else if p.Failing() { // a server may only be rebooting, so this is no risk until the machine is behind
 		j.reportAbout(p.Machine, doubtful, p.Reason, details)
 	}
+
 	for _, text := range p.Warnings {
 		j.reportAbout(p.Machine, effect{severity: api.SeverityWarning}, text, details)
 	}
 }
 
-// checkRefusedDeletion reports a gateway's attempt on the group's history. It must not stop a plan, which may be needed next.
+// checkRefusedDeletion reports a gateway's attempt on the group's history. It must not stop a plan,
+// which may be needed next.
 func (j *judgement) checkRefusedDeletion() {
 	if k := j.Group.Kept; k != nil && k.Refused.Gateway != "" {
 		j.report(effect{severity: api.SeverityRisk}, api.RuleDeletionRefused, k.Refused.Text(j.name),
@@ -273,7 +322,8 @@ func (j *judgement) checkRefusedDeletion() {
 	}
 }
 
-// checkSuspect reports suspect points until they have expired. The gateway's warning about their cause may end earlier.
+// checkSuspect reports suspect points until they have expired. The gateway's warning about their
+// cause may end earlier.
 func (j *judgement) checkSuspect() {
 	if len(j.Suspect) == 0 || len(j.Volumes) == 0 {
 		return
@@ -295,8 +345,14 @@ func (j *judgement) checkEvidence() {
 	case len(r.Lacking) > 0 || r.StandbyVolumes == 0:
 		j.add(finding{effect: effect{recovery: api.RecoveryPointsOnly}, text: "a failover would have to write its disks first"})
 	}
+
 	if j.out.LastDrill == api.ResultFailed { // the health and the alert report the drill once, for the whole plan
-		j.add(finding{effect: doubtful, rule: api.RuleDrillFailed, text: "it failed its last drill", nextAt: "a node",
-			action: api.Step("to see why", "weir recovery report "+shell.Word(j.out.Plan))})
+		j.add(finding{
+			effect: doubtful,
+			rule:   api.RuleDrillFailed,
+			text:   "it failed its last drill",
+			nextAt: "a node",
+			action: api.Step("to see why", "weir recovery report "+shell.Word(j.out.Plan)),
+		})
 	}
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Explains reports whether an alert only follows from an incident. Every alert that is not listed here is a problem of its own.
-// catchingUp has the group IDs of the machines whose incident has just ended.
+// Explains reports whether an alert only follows from an incident. Every alert that is not listed
+// here is a problem of its own. catchingUp has the group IDs of the machines whose incident has
+// just ended.
 func (v SiteVerdict) Explains(a api.Alert, catchingUp map[string]bool) bool {
 	if a.Rule == api.RulePlanNotReady && len(v.Members) > 0 { // besides those of its check, a plan has at most one problem for each machine
 		p := v.plan(a.Subject)
@@ -20,6 +21,7 @@ func (v SiteVerdict) Explains(a api.Alert, catchingUp map[string]bool) bool {
 		})
 		return len(affected) > 0 && p.CheckProblems == 0 && len(p.Readiness.Problems) <= len(affected)
 	}
+
 	return slices.ContainsFunc(v.Members, func(m Member) bool {
 		switch m.Stage {
 		case "", api.SiteUnknown:
@@ -27,6 +29,7 @@ func (v SiteVerdict) Explains(a api.Alert, catchingUp map[string]bool) bool {
 		case api.SiteHostLost:
 			return m.ReportsLoss(a)
 		}
+
 		switch a.Rule {
 		case api.RuleReadOnly, api.RuleUnprotected: // at its home, but not at the gateway that protects it meanwhile
 			return m.isSubject(a) && (m.Stage == api.SiteFailingBack || m.Stage == api.SiteFailbackStalled || v.reporter(a) == m.Home.Gateway)
@@ -37,6 +40,7 @@ func (v SiteVerdict) Explains(a api.Alert, catchingUp map[string]bool) bool {
 		case api.RuleHealth:
 			return m.Stage == api.SiteFailbackStalled && a.Failback == v.failbackOf(m.GroupID).FailbackScope.Title()
 		}
+
 		return false
 	})
 }

@@ -6,13 +6,15 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// An alert that an incident explains is not mailed, so the failback of shop must not explain that of shop2.
+// An alert that an incident explains is not mailed, so the failback of shop must not explain that
+// of shop2.
 func TestStalledFailbackExplainsOnlyItsOwnAlert(t *testing.T) {
 	run := api.FailbackRun{FailbackScope: api.FailbackScope{Plan: "shop"}, Machines: []api.FailbackMachine{{GroupID: "1"}}}
 	site := SiteVerdict{
 		status:  &api.Status{Failbacks: []api.FailbackRun{run}},
 		Members: []Member{{api.MachineStatus{GroupID: "1"}, api.SiteFailbackStalled}},
 	}
+
 	for _, c := range []struct {
 		failback, text string
 		want           bool

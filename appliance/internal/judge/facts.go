@@ -46,15 +46,29 @@ type Operation struct {
 	Interrupted  bool
 }
 
-// FromCluster returns the facts that the cluster's status has about a group, which do not include its standby disks. Gateways and
-// nodes of earlier releases report no policy, so the defaults apply.
+// FromCluster returns the facts that the cluster's status has about a group, which do not include
+// its standby disks. Gateways and nodes of earlier releases report no policy, so the defaults
+// apply.
 func FromCluster(g *rpc.GroupStatus, now time.Time) Facts {
 	policy := g.GetContact().GetPolicy()
-	f := Facts{Now: now, Group: describe.Group(g, now), Cluster: g, Standby: policy.GetStandby(), DisksUnknown: true,
-		LagLimit: cmp.Or(time.Duration(policy.GetLagLimitMs())*time.Millisecond, api.DefaultLagLimit)}
-	for _, v := range g.GetVolumes() {
-		f.Volumes = append(f.Volumes, Volume{Name: v.GetName(), ID: describe.UUID(v.GetVolume()), Partial: v.GetPartial(), Exempt: describe.Exempt(g, v)})
+	f := Facts{
+		Now:          now,
+		Group:        describe.Group(g, now),
+		Cluster:      g,
+		Standby:      policy.GetStandby(),
+		DisksUnknown: true,
+		LagLimit:     cmp.Or(time.Duration(policy.GetLagLimitMs())*time.Millisecond, api.DefaultLagLimit),
 	}
+
+	for _, v := range g.GetVolumes() {
+		f.Volumes = append(f.Volumes, Volume{
+			Name:    v.GetName(),
+			ID:      describe.UUID(v.GetVolume()),
+			Partial: v.GetPartial(),
+			Exempt:  describe.Exempt(g, v),
+		})
+	}
+
 	return f
 }
 
@@ -65,11 +79,13 @@ func AllFromCluster(st *rpc.StatusReply, disks []*rpc.DiskStatus, now time.Time)
 		id := string(d.GetDisk().GetGroup())
 		disksOf[id] = append(disksOf[id], d)
 	}
+
 	for _, g := range st.GetGroups() {
 		if len(disksOf[string(g.GetGroup())]) > 0 {
 			gatewayDisks[g.GetGatewayName()] = true
 		}
 	}
+
 	for _, g := range st.GetGroups() {
 		f := FromCluster(g, now)
 		if f.Group.Gateway.Retired && len(f.Volumes) == 0 && g.GetPoints() <= 1 {
@@ -79,5 +95,6 @@ func AllFromCluster(st *rpc.StatusReply, disks []*rpc.DiskStatus, now time.Time)
 		f.DisksUnknown = slices.ContainsFunc(f.Disks, func(d *rpc.DiskStatus) bool { return d.GetState() == api.DiskUnknown })
 		all = append(all, f)
 	}
+
 	return all
 }

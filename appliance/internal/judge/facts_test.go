@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// site is a provider's view of gateway gw: group shop has the volumes web and swap, and group mail has a standby disk.
+// site is a provider's view of gateway gw: group shop has the volumes web and swap, and group mail
+// has a standby disk.
 type site struct {
 	shop  *rpc.GroupStatus
 	disks []*rpc.DiskStatus // of web, swap and mail
@@ -52,12 +53,18 @@ func TestRecoveryAtAProvider(t *testing.T) {
 		"swap has no disk":      {func(s *site) { s.disks = s.disks[:1] }, api.RecoveryStandbyMissing, api.RuleStandbyMissing, "nothing", "1/2"},
 		"swap is exempt":        {func(s *site) { s.disks, s.shop.Contact.Policy.Exempt = s.disks[:1], [][]byte{testID(4)} }, api.RecoveryReady, "", "nothing", "ready"},
 		"a disk in conflict":    {func(s *site) { s.disks[0].State = "conflict" }, api.RecoveryStandbyFailed, api.RuleConflict, "nothing", "1/2"},
-		"full node":             {func(s *site) { s.shop.Number, s.shop.Stalled = 9, &rpc.Stuck{Number: 7, Known: 8, Full: true} }, api.RecoveryUnprotected, api.FaultNodeFull, unknown, "ready"},
-		"unreadable points":     {func(s *site) { s.shop.Number, s.shop.Stuck = 9, &rpc.Stuck{Number: 7, Known: 9} }, api.RecoveryUnprotected, api.FaultNodeLacks, unknown, "ready"},
-		"at its quota":          {func(s *site) { s.shop.QuotaBytes, s.shop.HeldBytes = 1, 1 }, api.RecoveryUnprotected, api.RuleQuota, "nothing", "ready"},
-		"first sync":            {func(s *site) { s.shop.Volumes[0].Partial = true }, api.RecoveryFirstSync, api.RuleUnprotected, "nothing", "ready"},
-		"cut over":              {func(s *site) { s.contact("moved", 0, 0) }, api.RecoveryUnprotected, api.RuleUnprotected, unknown, "-"},
-		"cut over for good":     {func(s *site) { s.contact("moved", 0, 0); s.shop.Contact.Policy.Standby = "none" }, api.RecoveryNotNeeded, "", unknown, "-"},
+		"full node": {func(s *site) {
+			s.shop.Number, s.shop.Stalled = 9, &rpc.Stuck{
+				Number: 7,
+				Known:  8,
+				Full:   true,
+			}
+		}, api.RecoveryUnprotected, api.FaultNodeFull, unknown, "ready"},
+		"unreadable points": {func(s *site) { s.shop.Number, s.shop.Stuck = 9, &rpc.Stuck{Number: 7, Known: 9} }, api.RecoveryUnprotected, api.FaultNodeLacks, unknown, "ready"},
+		"at its quota":      {func(s *site) { s.shop.QuotaBytes, s.shop.HeldBytes = 1, 1 }, api.RecoveryUnprotected, api.RuleQuota, "nothing", "ready"},
+		"first sync":        {func(s *site) { s.shop.Volumes[0].Partial = true }, api.RecoveryFirstSync, api.RuleUnprotected, "nothing", "ready"},
+		"cut over":          {func(s *site) { s.contact("moved", 0, 0) }, api.RecoveryUnprotected, api.RuleUnprotected, unknown, "-"},
+		"cut over for good": {func(s *site) { s.contact("moved", 0, 0); s.shop.Contact.Policy.Standby = "none" }, api.RecoveryNotNeeded, "", unknown, "-"},
 		"failed over": {func(s *site) {
 			holder := chain.FailedOver(ident.GroupID{UUID: ident.UUID(testID(1))})
 			s.shop.Gateway, s.shop.Contact.Policy.Standby = holder[:], "none"
@@ -74,11 +81,27 @@ func TestRecoveryAtAProvider(t *testing.T) {
 		disk := func(group, volume byte) *rpc.DiskStatus {
 			return &rpc.DiskStatus{State: "clean", Disk: &rpc.Disk{Group: testID(group), Volume: testID(volume)}}
 		}
-		s := &site{disks: []*rpc.DiskStatus{disk(1, 3), disk(1, 4), disk(2, 5)}, shop: &rpc.GroupStatus{Group: testID(1), Name: "shop", GatewayName: "gw",
-			Contact: &rpc.Contact{Policy: &rpc.GroupPolicy{}}, Volumes: []*rpc.VolumeState{{Name: "web", Volume: testID(3)}, {Name: "swap", Volume: testID(4)}}}}
+
+		s := &site{
+			disks: []*rpc.DiskStatus{disk(1, 3), disk(1, 4), disk(2, 5)},
+			shop: &rpc.GroupStatus{
+				Group:       testID(1),
+				Name:        "shop",
+				GatewayName: "gw",
+				Contact:     &rpc.Contact{Policy: &rpc.GroupPolicy{}},
+				Volumes:     []*rpc.VolumeState{{Name: "web", Volume: testID(3)}, {Name: "swap", Volume: testID(4)}},
+			},
+		}
+
 		s.contact("heard", 0, 0)
 		c.change(s)
-		facts := AllFromCluster(&rpc.StatusReply{Groups: []*rpc.GroupStatus{s.shop, {Group: testID(2), Name: "mail", GatewayName: "gw"}}}, s.disks, now)
+
+		facts := AllFromCluster(&rpc.StatusReply{Groups: []*rpc.GroupStatus{s.shop, {
+			Group:       testID(2),
+			Name:        "mail",
+			GatewayName: "gw",
+		}}}, s.disks, now)
+
 		groups := []api.Group{Group(facts[0])}
 		r := groups[0].Recovery
 		if r.State != c.state || r.Rule != c.rule || r.Loss.Text() != c.loss || r.StandbyText() != c.standby {

@@ -11,7 +11,12 @@ import (
 // The node of a standby disk is down, which keeps a retirement from freeing the machine's space.
 func TestStalledRetirementNamesItsObstacle(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	retired := &rpc.MachineRecord{Name: "web", Kind: "vm", Retirement: &rpc.Retirement{Since: now.Add(-time.Hour).UnixNano()}}
+	retired := &rpc.MachineRecord{
+		Name:       "web",
+		Kind:       "vm",
+		Retirement: &rpc.Retirement{Since: now.Add(-time.Hour).UnixNano()},
+	}
+
 	g := &rpc.GroupStatus{Group: testID(1), Name: "web", GatewayName: "gw", Machine: retired}
 	disk := &rpc.DiskStatus{State: "failed", Error: "connection refused", Disk: &rpc.Disk{Group: testID(1), Node: "p2"}}
 	facts := AllFromCluster(&rpc.StatusReply{Groups: []*rpc.GroupStatus{g}}, []*rpc.DiskStatus{disk}, now)

@@ -21,20 +21,22 @@ type Member struct {
 	Stage api.SiteStage // one of IncidentStages, SiteUnknown, or ""
 }
 
-// IncidentStages lists the stages of an incident, the most urgent first. Different machines can be at different stages.
+// IncidentStages lists the stages of an incident, the most urgent first. Different machines can be
+// at different stages.
 var IncidentStages = []api.SiteStage{api.SiteFailingOver, api.SiteHostLost, api.SiteFailbackStalled, api.SiteFailingBack, api.SiteNotStarted,
 	api.SiteHostBack, api.SiteFailedOver}
 
 // onlineSeconds is the age of its last contact up to which a host counts as online.
 const onlineSeconds = 15
 
-// Site judges a site from a daemon's status and the verdicts about its machines. It does no I/O, and does not modify its arguments.
-// nodePages has the addresses of the consoles of the nodes.
+// Site judges a site from a daemon's status and the verdicts about its machines. It does no I/O,
+// and does not modify its arguments. nodePages has the addresses of the consoles of the nodes.
 func Site(st *api.Status, list api.MachineList, nodePages map[string]string) SiteVerdict {
 	v := SiteVerdict{status: st, nodePages: nodePages}
 	if len(st.Volumes) > 0 && len(st.Plans) == 0 && !slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.Kind != "" }) {
 		return v
 	}
+
 	hosts := hostStates(st)
 	for _, m := range slices.Concat(list.Items, volumeGroups(st, list.Items)) {
 		switch {
@@ -44,32 +46,45 @@ func Site(st *api.Status, list api.MachineList, nodePages map[string]string) Sit
 			v.Members = append(v.Members, Member{m, v.stageOf(m, hosts[m.Home.Gateway])})
 		}
 	}
+
 	s := v.mostUrgent(list)
 	for _, a := range st.Alerts {
 		if v.Explains(a, nil) {
 			s.Explains = append(s.Explains, a.Rule+" "+a.Subject)
 		}
 	}
+
 	v.Situation = &s
 	return v
 }
 
-// volumeGroups describes the groups of attached volumes as machines, because they are lost and failed over with their host too.
+// volumeGroups describes the groups of attached volumes as machines, because they are lost and
+// failed over with their host too.
 func volumeGroups(st *api.Status, machines []api.MachineStatus) (out []api.MachineStatus) {
 	for _, g := range st.Groups {
 		if g.Awaited() && !slices.ContainsFunc(machines, func(m api.MachineStatus) bool { return m.GroupID == g.ID }) {
-			m := api.MachineStatus{Name: g.FullName(), Group: g.FullName(), GroupID: g.ID, State: api.MachineProtected, Recovery: g.Recovery,
-				Home: api.MachinePlace{Gateway: g.Gateway.Name}}
+			m := api.MachineStatus{
+				Name:     g.FullName(),
+				Group:    g.FullName(),
+				GroupID:  g.ID,
+				State:    api.MachineProtected,
+				Recovery: g.Recovery,
+				Home:     api.MachinePlace{Gateway: g.Gateway.Name},
+			}
+
 			if m.Plan, _ = api.PlanOf(st.Plans, g.ID); g.Recovery.AtRisk() {
 				m.State, m.Reason = api.MachineAtRisk, g.Recovery.Reason
 			}
+
 			out = append(out, m)
 		}
 	}
+
 	return out
 }
 
-// hostState is what a daemon knows about a host. Of the states that its groups suggest, the highest applies.
+// hostState is what a daemon knows about a host. Of the states that its groups suggest, the highest
+// applies.
 type hostState int
 
 const (
@@ -85,12 +100,14 @@ func hostStates(st *api.Status) map[string]hostState {
 	if st.Role != api.RoleProvider {
 		out[st.Node] = hostOnline
 	}
+
 	for _, g := range st.Groups {
 		c, state := g.Gateway, hostOffline
 		switch {
 		case c == nil:
 			continue
-		// A host that its UPS has shut down looks like one that reboots, until a machine misses its RPO.
+		// A host that its UPS has shut down looks like one that reboots, until a machine misses its
+		// RPO.
 		case g.GatewayMissed(), c.State == api.GatewayStopped && g.Recovery.State == api.RecoveryBehind:
 			state = hostLost
 		case c.State == api.GatewayStopped:
@@ -100,8 +117,10 @@ func hostStates(st *api.Status) map[string]hostState {
 		case !c.Heard.IsZero() && c.UnheardSeconds < onlineSeconds:
 			state = hostOnline
 		}
+
 		out[c.Name] = max(out[c.Name], state)
 	}
+
 	return out
 }
 
@@ -111,6 +130,7 @@ func (v SiteVerdict) stageOf(m api.MachineStatus, home hostState) api.SiteStage 
 	} else if r.ID != "" {
 		return api.SiteFailingBack
 	}
+
 	_, inPlan := api.PlanOf(v.status.Plans, m.GroupID)
 	run := v.plan(m.Plan).Active
 	switch running := run != nil && run.Kind == api.RunFailover; {
@@ -129,6 +149,7 @@ func (v SiteVerdict) stageOf(m api.MachineStatus, home hostState) api.SiteStage 
 	case inPlan.LastFailover == api.ResultFailed:
 		return api.SiteNotStarted
 	}
+
 	return api.SiteFailedOver
 }
 

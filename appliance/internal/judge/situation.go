@@ -32,7 +32,8 @@ func (v SiteVerdict) about(stage api.SiteStage, level string, members []Member) 
 	return w
 }
 
-// Describe states the situation of one or more machines that are at a stage of an incident. The stage "" describes its end.
+// Describe states the situation of one or more machines that are at a stage of an incident. The
+// stage "" describes its end.
 func (v SiteVerdict) Describe(stage api.SiteStage, members []Member) api.Situation {
 	w := v.about(stage, "warning", members)
 	switch stage {
@@ -71,6 +72,7 @@ func (v SiteVerdict) Describe(stage api.SiteStage, members []Member) api.Situati
 			w.Advice = "Protection has resumed."
 		}
 	}
+
 	return w.Situation
 }
 
@@ -82,26 +84,32 @@ func (w *wording) hostLost() {
 			oldest = t
 		}
 	}
+
 	w.Advice = "Check the power and the network, including the link of the standby site. If the machines are down and will not return soon, fail over."
 	if !oldest.IsZero() {
 		w.Advice += " Data written after " + api.TimeText(oldest) + " may then be lost."
 	}
+
 	if w.Plan == "" && w.onlyVolumes() {
 		w.step(api.StepFailOver, "Fail over", "/failover", slices.Concat([]string{"failover"}, w.Hosts, []string{"--serve"})...)
 		return
 	}
+
 	if w.Plan == "" {
 		w.Advice += " Only a recovery plan starts machines, so create one first."
 		w.createPlan()
 		return
 	}
+
 	if others := slices.DeleteFunc(slices.Clone(w.members), func(m Member) bool { return m.Plan == w.Plan }); len(others) > 0 {
 		w.Advice += " " + sentence(w.site.about("", "", others).machines("is", "are")+" not in plan "+w.Plan+", and will not be started by it")
 	}
+
 	w.failOver("Fail over")
 }
 
-// selection returns the arguments and the query that select the plan's machines on the hosts concerned.
+// selection returns the arguments and the query that select the plan's machines on the hosts
+// concerned.
 func (w *wording) selection() (args []string, query string) {
 	args, query = []string{"--plan", w.Plan}, "?plan="+url.QueryEscape(w.Plan)
 	for _, host := range w.Hosts {
@@ -143,6 +151,7 @@ func (w *wording) failBack(step api.SiteStep, label string) {
 	default:
 		w.step(step, label, "/failback?plan="+url.QueryEscape(w.Plan), "failback", "--plan", w.Plan)
 	}
+
 	w.atNode(first.Live.Node)
 }
 
@@ -162,6 +171,7 @@ func (w *wording) failingBack(r api.FailbackRun) {
 	if w.Link = "/failback?plan=" + url.QueryEscape(r.Plan); r.Plan == "" {
 		w.Link = "/failback?machine=" + url.QueryEscape(r.Machine)
 	}
+
 	switch name := "the failback of " + r.Title(); {
 	case w.Stage == api.SiteFailbackStalled:
 		w.Level, w.Text = "error", sentence(r.Health().Reason)
@@ -190,9 +200,11 @@ func (v SiteVerdict) routine(list api.MachineList) api.Situation {
 	isCopying := func(m Member) bool { return m.FirstCopy }
 	copying, moved := v.filter(isCopying), v.filter(func(m Member) bool { return m.Away })
 	unknown := v.filter(func(m Member) bool { return m.State == api.MachineUnknown })
+
 	atRisk := v.filter(func(m Member) bool {
 		return m.State != api.MachineProtected && m.State != api.MachineUnknown && m.State != api.MachineMoved && !isCopying(m)
 	})
+
 	w := v.about(api.SiteProtected, "info", v.Members)
 	switch {
 	case list.Stale:
@@ -228,6 +240,7 @@ func (v SiteVerdict) routine(list api.MachineList) api.Situation {
 	default:
 		w.protected()
 	}
+
 	return w.Situation
 }
 
@@ -254,6 +267,7 @@ func (w *wording) protected() {
 		}
 		w.atNode(p.Node)
 	}
+
 	w.Text = sentence(text)
 }
 
@@ -284,6 +298,7 @@ func (w *wording) machines(singular, plural string) string {
 	if len(w.Machines) != 1 {
 		return fmt.Sprintf("%d %ss %s", len(w.Machines), noun, plural)
 	}
+
 	name := w.members[0].Title()
 	if g, err := w.site.status.Group(w.members[0].GroupID); err == nil && noun == "group" {
 		name = g.Title()

@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Verdict is a machine's place, its operation and its problems, which Recovery.Problems lists with the most urgent one first.
+// Verdict is a machine's place, its operation and its problems, which Recovery.Problems lists with
+// the most urgent one first.
 type Verdict struct {
 	api.MachineStatus
 	Unready string // why a plan that has the machine is not ready, or ""
@@ -22,10 +23,12 @@ func Machine(f Facts) Verdict {
 	if j.checkRetired() {
 		return j.out
 	}
+
 	j.checkCopies()
 	j.checkOutage()
 	here := j.checkPlace()
 	j.checkOperation()
+
 	if here {
 		gaps := j.countDisks()
 		if j.checkReplication() {
@@ -33,6 +36,7 @@ func Machine(f Facts) Verdict {
 			j.checkDisks(gaps)
 		}
 	}
+
 	j.checkRefusedDeletion()
 	j.checkRounds()
 	j.checkFailback()
@@ -79,13 +83,29 @@ type judgement struct {
 func newJudgement(f Facts) *judgement {
 	g, m, head := f.Group, f.Cluster.GetMachine(), describe.Time(f.Cluster.GetHeadTime())
 	plan, drill := api.PlanOf(f.Plans, g.ID)
-	out := api.MachineStatus{Name: cmp.Or(m.GetName(), g.Name), Kind: m.GetKind(), Identity: m.GetIdentity(), Group: describe.GroupName(f.Cluster), GroupID: g.ID,
-		Home: describe.Home(m.GetHome()), Live: describe.LivePlace(m), Away: m.GetLive() != nil || g.Elsewhere != nil, Copies: describe.OtherCopies(m),
-		Every: float64(m.GetEveryMs()) / 1000, LastRound: head, Compared: describe.Time(m.GetCompared()),
-		Plan: plan, LastDrill: drill.LastDrill, Drilled: drill.Drilled, Operation: f.Operation.Name}
+	out := api.MachineStatus{
+		Name:      cmp.Or(m.GetName(), g.Name),
+		Kind:      m.GetKind(),
+		Identity:  m.GetIdentity(),
+		Group:     describe.GroupName(f.Cluster),
+		GroupID:   g.ID,
+		Home:      describe.Home(m.GetHome()),
+		Live:      describe.LivePlace(m),
+		Away:      m.GetLive() != nil || g.Elsewhere != nil,
+		Copies:    describe.OtherCopies(m),
+		Every:     float64(m.GetEveryMs()) / 1000,
+		LastRound: head,
+		Compared:  describe.Time(m.GetCompared()),
+		Plan:      plan,
+		LastDrill: drill.LastDrill,
+		Drilled:   drill.Drilled,
+		Operation: f.Operation.Name,
+	}
+
 	if out.Power = describe.Power(m); out.Power == api.PowerOff && !out.Away {
 		out.Stopped = describe.Time(m.GetHome().GetStopped())
 	}
+
 	out.VMName, out.FreeAt = describe.VMName(m), describe.FreeAt(m.GetRetirement())
 	if out.Away && m.GetLive() == nil { // it left under an earlier release, and no node has a record of its disks
 		out.Live = api.MachinePlace{}
@@ -102,17 +122,25 @@ func newJudgement(f Facts) *judgement {
 	if out.Protector != "" && g.LagSeconds > 0 {
 		out.LastRound = f.Now.Add(-time.Duration(g.LagSeconds * float64(time.Second)))
 	}
+
 	// A gateway knows the time of its newest point only if it has committed one since its start.
-	out.Recovery = api.Recovery{Time: cmp.Or(g.Committed.Time, head), Loss: describe.Loss(g), LagLimitSeconds: f.LagLimit.Seconds(),
-		StandbyRequired: f.Standby == api.StandbyRequired || f.Standby != api.StandbyNone && f.GatewayDisks}
+	out.Recovery = api.Recovery{
+		Time:            cmp.Or(g.Committed.Time, head),
+		Loss:            describe.Loss(g),
+		LagLimitSeconds: f.LagLimit.Seconds(),
+		StandbyRequired: f.Standby == api.StandbyRequired || f.Standby != api.StandbyNone && f.GatewayDisks,
+	}
+
 	if describe.Served(f.Cluster) && len(m.GetLive().GetDisks()) > 0 { // its standby disks are its volumes until the failback
 		out.Recovery.StandbyRequired = false
 	}
+
 	j := &judgement{Facts: f, record: m, name: g.FullName(), out: Verdict{MachineStatus: out}}
 	obstacle := f.Cluster.Obstacle()
 	if obstacle != nil {
 		j.out.Recovery.Time = describe.Time(obstacle.GetTime())
 	}
+
 	lagIsUnknown := obstacle != nil && describe.StalledLag(f.Cluster, f.Now) == 0
 	if lagIsUnknown || j.lacksProtector() {
 		j.out.Recovery.Loss = api.Loss{}
@@ -120,20 +148,30 @@ func newJudgement(f Facts) *judgement {
 	return j
 }
 
-// add records a finding. Every problem is listed, and each state is that of the first finding that has one.
+// add records a finding. Every problem is listed, and each state is that of the first finding that
+// has one.
 func (j *judgement) add(f finding) {
 	out, r := &j.out, &j.out.Recovery
 	if f.severity != "" {
-		r.Problems = append(r.Problems, api.RecoveryProblem{Severity: f.severity, Rule: f.rule, Text: f.text, Cause: f.cause, Action: f.action})
+		r.Problems = append(r.Problems, api.RecoveryProblem{
+			Severity: f.severity,
+			Rule:     f.rule,
+			Text:     f.text,
+			Cause:    f.cause,
+			Action:   f.action,
+		})
 	}
+
 	if r.State == "" && f.recovery != "" {
 		r.State, r.Rule, r.Reason, r.Action = f.recovery, f.rule, f.text, f.action
 	}
+
 	if out.State == "" && f.state != "" {
 		out.State, out.Reason = f.state, f.text
 		out.FirstCopy = f.firstCopy
 		j.setNext(cmp.Or(f.next, firstCommand(f.action)), cmp.Or(f.nextAt, "gateway "+j.Cluster.GetGatewayName()))
 	}
+
 	if f.stopsPlan {
 		out.Unready = cmp.Or(out.Unready, f.text)
 	}
@@ -144,7 +182,13 @@ func (j *judgement) report(e effect, rule, text, action string) {
 }
 
 func (j *judgement) reportAbout(machine string, e effect, cause, action string) {
-	j.add(finding{effect: e, rule: api.RuleMachine, text: "machine " + machine + ": " + cause, cause: cause, action: action})
+	j.add(finding{
+		effect: e,
+		rule:   api.RuleMachine,
+		text:   "machine " + machine + ": " + cause,
+		cause:  cause,
+		action: action,
+	})
 }
 
 func (j *judgement) setNext(command, at string) {
@@ -153,7 +197,8 @@ func (j *judgement) setNext(command, at string) {
 	}
 }
 
-// adviseReturn sets the reason and the next command of a machine that is at the standby site, or on its way home.
+// adviseReturn sets the reason and the next command of a machine that is at the standby site, or on
+// its way home.
 func (j *judgement) adviseReturn() {
 	switch out, op := &j.out, j.Operation; {
 	case out.State == api.MachineTwoCopies:
@@ -178,7 +223,8 @@ func (j *judgement) adviseReturn() {
 	}
 }
 
-// recoveryCommand returns the failover or failback of the machine's plan, or of the machine if it is in none.
+// recoveryCommand returns the failover or failback of the machine's plan, or of the machine if it
+// is in none.
 func (j *judgement) recoveryCommand(verb string) string {
 	if j.out.Plan != "" {
 		return shell.Join("weir", verb, "--plan", j.out.Plan)

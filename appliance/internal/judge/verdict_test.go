@@ -11,6 +11,7 @@ import (
 
 func TestMachine(t *testing.T) {
 	type changes = []func(*Facts)
+
 	var (
 		suspect   = func(f *Facts) { f.Suspect = []api.SuspectPoints{{Found: time.Unix(100, 0)}} }
 		expired   = func(f *Facts) { f.Group.Kept = &api.Kept{Oldest: time.Unix(100, 0)} }
@@ -35,6 +36,7 @@ func TestMachine(t *testing.T) {
 			f.Plans = []api.PlanSummary{{Name: "shop", Groups: []api.PlanGroup{{ID: "1", LastDrill: api.ResultFailed}}}}
 		}
 	)
+
 	const details = "weir protect show web"
 	for name, c := range map[string]struct {
 		changes
@@ -58,21 +60,40 @@ func TestMachine(t *testing.T) {
 		"returning":              {changes{away, returning}, "failed-over at node p1 in failback", "[]", "weir failback web --status", true},
 		"two copies":             {changes{away, returning, twice}, "two-copies at node p1 in failback", "[risk:two_copies]", "", false},
 	} {
-		f := Facts{LagLimit: time.Minute, Volumes: []Volume{{Name: "web-a"}},
-			Group:   api.Group{Name: "web", ID: "1", Replication: "on", Protection: &api.Protection{State: api.ProtectionActive}},
-			Cluster: &rpc.GroupStatus{HeadTime: 1, Machine: &rpc.MachineRecord{Name: "web", Kind: api.SourceVM, Home: &rpc.MachineHome{Gateway: "gw"}}}}
+		f := Facts{
+			LagLimit: time.Minute,
+			Volumes:  []Volume{{Name: "web-a"}},
+			Group: api.Group{
+				Name:        "web",
+				ID:          "1",
+				Replication: "on",
+				Protection:  &api.Protection{State: api.ProtectionActive},
+			},
+			Cluster: &rpc.GroupStatus{
+				HeadTime: 1,
+				Machine: &rpc.MachineRecord{
+					Name: "web",
+					Kind: api.SourceVM,
+					Home: &rpc.MachineHome{Gateway: "gw"},
+				},
+			},
+		}
+
 		for _, change := range c.changes {
 			change(&f)
 		}
+
 		v := Machine(f)
 		state := fmt.Sprint(v.State, " at ", v.Live.Where())
 		if v.Operation != "" {
 			state += " in " + v.Operation
 		}
+
 		var problems []string
 		for _, p := range v.Recovery.Problems {
 			problems = append(problems, p.Severity+":"+p.Rule)
 		}
+
 		if state != c.state || fmt.Sprint(problems) != c.problems || v.Next != c.next || (v.Unready == "") != c.ready {
 			t.Errorf("%s: %s, %v, next %q, unready %q; want %s, %s, next %q, ready %v", name, state, problems, v.Next, v.Unready, c.state, c.problems, c.next, c.ready)
 		}

@@ -15,7 +15,8 @@ type suspectAt struct {
 	spans []api.SuspectPoints
 }
 
-// readSuspect caches the suspect points of the machines that have a new point, because the cluster's status does not have them.
+// readSuspect caches the suspect points of the machines that have a new point, because the
+// cluster's status does not have them.
 func (s *Service) readSuspect(ctx context.Context) {
 	st, _, _ := s.cluster.Latest()
 	old, next := *s.suspect.Load(), map[string]suspectAt{}
@@ -28,10 +29,12 @@ func (s *Service) readSuspect(ctx context.Context) {
 			next[id] = suspectAt{g.GetNumber(), spans}
 		}
 	}
+
 	s.suspect.Store(&next)
 }
 
-// ClusterFacts returns the facts about the groups in a status of the cluster. It makes no network call.
+// ClusterFacts returns the facts about the groups in a status of the cluster. It makes no network
+// call.
 func (s *Service) ClusterFacts(st *rpc.StatusReply, disks []*rpc.DiskStatus, plans []api.PlanSummary) []judge.Facts {
 	all, suspect := judge.AllFromCluster(st, disks, s.proc.Clock.Now()), *s.suspect.Load()
 	for i := range all {

@@ -29,7 +29,8 @@ func (s *Service) checkWhole(ctx context.Context, m *api.Machine, p *rpc.PointIn
 	}
 }
 
-// forCopy returns the definition with which a machine of a kind starts. It treats the stored points of an earlier agent like new ones.
+// forCopy returns the definition with which a machine of a kind starts. It treats the stored points
+// of an earlier agent like new ones.
 func forCopy(kind string, def api.MachineDefinition) api.MachineDefinition {
 	if kind != api.SourceServer {
 		return def

@@ -19,6 +19,7 @@ func (s *Service) MachineList() (api.MachineList, error) {
 	if err := s.proc.CheckStarted(); err != nil {
 		return api.MachineList{}, err
 	}
+
 	seen, disks, _ := s.cluster.Latest()
 	known := cmp.Or(seen, s.lastKnown.Load())
 	out := api.MachineList{Items: []api.MachineStatus{}, Hosts: s.hosts(known), Stale: seen == nil}
@@ -33,9 +34,11 @@ func (s *Service) MachineList() (api.MachineList, error) {
 		}
 		out.Items = append(out.Items, m)
 	}
+
 	slices.SortFunc(out.Items, func(a, b api.MachineStatus) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.GroupID, b.GroupID))
 	})
+
 	return out, nil
 }
 
@@ -45,6 +48,7 @@ func (s *Service) MachineStatus(name string) (api.MachineStatus, error) {
 	if err != nil {
 		return api.MachineStatus{}, err
 	}
+
 	for _, retired := range []bool{false, true} {
 		items := slices.DeleteFunc(slices.Clone(list.Items), func(m api.MachineStatus) bool { return m.FreeAt.IsZero() == retired })
 		switch found := s.matching(items, name); len(found) {
@@ -56,10 +60,12 @@ func (s *Service) MachineStatus(name string) (api.MachineStatus, error) {
 				"give the ID of one, such as %s for %s or %s for %s", found[0].GroupID, found[0].Group, found[1].GroupID, found[1].Group)
 		}
 	}
+
 	return api.MachineStatus{}, api.Advise(fmt.Errorf("%w: machine %q", api.ErrNotFound, name), "%s", api.Step("to list the machines", "weir machine list"))
 }
 
-// matching returns the machines that have a name, or else whose group or VM has it. It modifies items.
+// matching returns the machines that have a name, or else whose group or VM has it. It modifies
+// items.
 func (s *Service) matching(items []api.MachineStatus, name string) []api.MachineStatus {
 	for _, matches := range []func(api.MachineStatus) bool{
 		func(m api.MachineStatus) bool { return m.Name == name },
@@ -87,10 +93,12 @@ func currentMachines(all []judge.Facts) []judge.Facts {
 			byName[m.GetName()] = f
 		}
 	}
+
 	return slices.Collect(maps.Values(byName))
 }
 
-// withOwnFacts replaces the cluster's facts by this gateway's for the machines that it holds, and adds those that have no record yet.
+// withOwnFacts replaces the cluster's facts by this gateway's for the machines that it holds, and
+// adds those that have no record yet.
 func (s *Service) withOwnFacts(all []judge.Facts) []judge.Facts {
 	self := s.proc.CertName
 	for _, entry := range s.groups.All() {
@@ -101,40 +109,61 @@ func (s *Service) withOwnFacts(all []judge.Facts) []judge.Facts {
 			all[i] = own
 		case i < 0 && own.Group.Protection != nil:
 			m := &rpc.MachineRecord{Name: own.Group.Machine}
-			observation{holds: true, protection: own.Group.Protection, place: &rpc.MachineHome{Gateway: self}}.update(m, own.Now)
+			observation{
+				holds:      true,
+				protection: own.Group.Protection,
+				place:      &rpc.MachineHome{Gateway: self},
+			}.update(m, own.Now)
 			own.Cluster = &rpc.GroupStatus{Name: entry.Name, GatewayName: self, Machine: m}
 			all = append(all, own)
 		}
 	}
+
 	return all
 }
 
 // hosts lists this gateway, or at a node the gateways that have not been revoked.
 func (s *Service) hosts(seen *rpc.StatusReply) []api.MachineHost {
 	if s.proc.HasGateway() {
-		return []api.MachineHost{{Gateway: s.proc.CertName, Hostname: hostname(), Page: s.proc.Addresses().Page, Unprotected: s.Unprotected()}}
+		return []api.MachineHost{{
+			Gateway:     s.proc.CertName,
+			Hostname:    hostname(),
+			Page:        s.proc.Addresses().Page,
+			Unprotected: s.Unprotected(),
+		}}
 	}
+
 	out, revoked := []api.MachineHost{}, map[string]bool{}
 	for _, g := range seen.GetGroups() {
 		if g.GetContact().GetState() == api.GatewayRevoked {
 			revoked[g.GetGatewayName()] = true
 		}
 	}
+
 	for _, h := range seen.GetHosts() {
 		if h.GetRole() != rights.Gateway || revoked[h.GetName()] {
 			continue
 		}
+
 		host := api.MachineHost{Gateway: h.GetName(), Hostname: h.GetHostname(), Site: h.GetSite()}
 		host.Standby = host.Site != "" && slices.ContainsFunc(seen.GetHosts(), func(node *rpc.HostRecord) bool {
 			return node.GetRole() == rights.Node && node.GetName() == s.proc.CertName && node.GetSite() == host.Site
 		})
+
 		if page := h.GetPage(); strings.HasPrefix(page, "https://") || strings.HasPrefix(page, "http://") {
 			host.Page = page
 		}
+
 		for _, vm := range h.GetUnprotected() {
-			host.Unprotected = append(host.Unprotected, api.UnprotectedVM{Name: vm.GetName(), Reason: vm.GetReason(), Failed: vm.GetFailed()})
+			host.Unprotected = append(host.Unprotected, api.UnprotectedVM{
+				Name:   vm.GetName(),
+				Reason: vm.GetReason(),
+				Failed: vm.GetFailed(),
+			})
 		}
+
 		out = append(out, host)
 	}
+
 	return out
 }

@@ -22,7 +22,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// commitWait is how long SetMachine waits for the provider before it reports the definition as pending.
+// commitWait is how long SetMachine waits for the provider before it reports the definition as
+// pending.
 const commitWait = 5 * time.Second
 
 // Service implements admin.Machines.
@@ -72,13 +73,16 @@ func (s *Service) Machine(ctx context.Context, in api.MachineRequest) (api.Machi
 		}
 		return present(ctx, g), nil
 	}
+
 	if _, err := s.cluster.Up(); err != nil {
 		return api.Machine{}, err
 	}
+
 	name, point, err := s.find(ctx, in)
 	if err != nil {
 		return api.Machine{}, err
 	}
+
 	m, err := s.At(ctx, point)
 	m.Group = name
 	return m, err
@@ -88,14 +92,17 @@ func (s *Service) Machine(ctx context.Context, in api.MachineRequest) (api.Machi
 func (s *Service) find(ctx context.Context, in api.MachineRequest) (string, *rpc.PointInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	id, name, err := s.groups.ID(ctx, in.Group)
 	if err != nil {
 		return "", nil, err
 	}
+
 	if in.Point != "" {
 		p, err := cluster.FindExactPoint(ctx, s.cluster.Calls, id, in.Point, in.Digest)
 		return name, p, err
 	}
+
 	p, err := cluster.NewestReadablePoint(ctx, s.cluster.Calls, id)
 	if errors.Is(err, api.ErrNotFound) {
 		return "", nil, fmt.Errorf("%w: group %s has no recovery point yet", api.ErrNotFound, name)
@@ -103,18 +110,20 @@ func (s *Service) find(ctx context.Context, in api.MachineRequest) (string, *rpc
 	return name, p, err
 }
 
-// At returns the machine of a recovery point, without the name of its group. The definition is valid, and uses exactly the point's
-// complete volumes.
+// At returns the machine of a recovery point, without the name of its group. The definition is
+// valid, and uses exactly the point's complete volumes.
 func (s *Service) At(ctx context.Context, p *rpc.PointInfo) (api.Machine, error) {
 	stored, err := s.cluster.Machine(ctx, p.GetPoint().GetGroup(), p.GetNumber())
 	if err != nil {
 		return api.Machine{}, err
 	}
+
 	m := api.Machine{GroupID: describe.UUID(p.GetPoint().GetGroup()), Point: describe.RPCPoint(p.GetPoint())}
 	m.Point.Time = time.Unix(0, p.GetTime())
 	if api.IsSuspect(s.cluster.SuspectPoints(ctx, p.GetPoint().GetGroup()), m.Point.Time) {
 		m.Notes = append(m.Notes, api.SuspectText)
 	}
+
 	var volumes []volume
 	for _, v := range p.GetVolumes() {
 		if v.GetPartial() {
@@ -127,6 +136,7 @@ func (s *Service) At(ctx context.Context, p *rpc.PointInfo) (api.Machine, error)
 		}
 		volumes = append(volumes, volume{v.GetName(), d})
 	}
+
 	kind := cluster.GroupByID(s.knownStatus(ctx), m.GroupID).GetMachine().GetKind()
 	s.checkWhole(ctx, &m, p, kind, stored)
 	fill(ctx, &m, stored, volumes)
@@ -134,7 +144,8 @@ func (s *Service) At(ctx context.Context, p *rpc.PointInfo) (api.Machine, error)
 	return m, ctx.Err()
 }
 
-// knownStatus returns the cluster's status, which may be outdated, or nil if the cluster has never answered.
+// knownStatus returns the cluster's status, which may be outdated, or nil if the cluster has never
+// answered.
 func (s *Service) knownStatus(ctx context.Context) *rpc.StatusReply {
 	st, _, _ := s.cluster.Latest()
 	if st == nil {
@@ -150,10 +161,12 @@ func present(ctx context.Context, g *group.Group) api.Machine {
 	if err != nil {
 		m.Notes = append(m.Notes, fmt.Sprintf("the provider may have a definition, but does not answer: %v", err))
 	}
+
 	var volumes []volume
 	for _, v := range g.Path.Volumes() {
 		volumes = append(volumes, volume{v.Name(), v})
 	}
+
 	fill(ctx, &m, stored, volumes)
 	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
 	m.Definition = forCopy(seen.GetMachine().GetKind(), m.Definition)
@@ -178,10 +191,12 @@ func fill(ctx context.Context, m *api.Machine, stored []byte, volumes []volume) 
 		}
 		def = detect(ctx, m, volumes)
 	}
+
 	var described []machinedef.Volume
 	for _, v := range volumes {
 		described = append(described, v.describe())
 	}
+
 	fitted, notes := machinedef.Fit(def, described)
 	m.Definition, m.Notes = fitted, append(m.Notes, notes...)
 }
@@ -192,12 +207,21 @@ func detect(ctx context.Context, m *api.Machine, volumes []volume) machinedef.De
 		if ctx.Err() != nil {
 			break
 		}
+
 		t, err := layout.ReadTable(pointdev.NewReadAhead(v.device), v.device.Size())
 		if err != nil {
 			m.Notes = append(m.Notes, fmt.Sprintf("the partitions of volume %q cannot be read: %v", v.name, err))
 		}
-		disks = append(disks, machinedef.Partitioned{Volume: v.describe(), Types: t.Types, GPT: t.GPT, SectorSize: t.SectorSize, BootCode: t.BootCode})
+
+		disks = append(disks, machinedef.Partitioned{
+			Volume:     v.describe(),
+			Types:      t.Types,
+			GPT:        t.GPT,
+			SectorSize: t.SectorSize,
+			BootCode:   t.BootCode,
+		})
 	}
+
 	def, note := machinedef.Detect(disks)
 	m.Notes = append(m.Notes, note)
 	return def
@@ -209,6 +233,7 @@ func (s *Service) SetMachine(ctx context.Context, name string, def api.MachineDe
 		return api.Machine{}, api.Advise(fmt.Errorf("%w: a machine definition is set at the gateway that has the group", api.ErrUnsupported),
 			"to start a machine here with other hardware, use the flags of weir migrate domain, or edit the XML that it prints")
 	}
+
 	g, err := s.groups.Find(name)
 	if err != nil {
 		return api.Machine{}, err
@@ -219,20 +244,24 @@ func (s *Service) SetMachine(ctx context.Context, name string, def api.MachineDe
 	if err := checkVolumes(g, def); err != nil {
 		return api.Machine{}, err
 	}
+
 	end, err := g.SealMachine(ctx, def)
 	if err != nil {
 		return api.Machine{}, err
 	}
+
 	g.Event("info", "machine.set", fmt.Sprintf("group %s has a new machine definition", g.Name))
 	if g.Shipper != nil {
 		waiting, cancel := context.WithTimeout(ctx, commitWait)
 		defer cancel()
 		_, _ = g.AwaitCommit(waiting, end, func(api.Progress) {}) // the result says whether it is pending
 	}
+
 	return present(ctx, g), nil
 }
 
-// checkVolumes refuses a definition that names a volume which the group does not have, because that is probably a typing error.
+// checkVolumes refuses a definition that names a volume which the group does not have, because that
+// is probably a typing error.
 func checkVolumes(g *group.Group, def api.MachineDefinition) error {
 	var have []string
 	for _, v := range g.Path.Volumes() {

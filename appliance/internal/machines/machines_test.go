@@ -25,24 +25,48 @@ func TestPublish(t *testing.T) {
 		"brought home by hand":          {away: true, gateway: "a", path: "/vm", want: "a a false"},
 		"a failback has just switched":  {protector: "dr", gateway: "dr", path: "/standby", want: "a dr false"},
 	} {
-		m := &rpc.MachineRecord{Kind: api.SourceVM, Home: &rpc.MachineHome{Gateway: "a", Disks: on("/vm")}, Protector: c.protector}
+		m := &rpc.MachineRecord{
+			Kind:      api.SourceVM,
+			Home:      &rpc.MachineHome{Gateway: "a", Disks: on("/vm")},
+			Protector: c.protector,
+		}
+
 		if c.away {
 			m.Live = &rpc.MachinePlace{Node: "p1", Disks: on("/standby")}
 		}
+
 		p := &api.Protection{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceVM}, Point: &api.Point{}}
-		observation{holds: !c.fenced, protection: p, place: &rpc.MachineHome{Gateway: c.gateway, Domain: "web", Disks: on(c.path)}}.update(m, time.Now())
+		observation{
+			holds:      !c.fenced,
+			protection: p,
+			place:      &rpc.MachineHome{Gateway: c.gateway, Domain: "web", Disks: on(c.path)},
+		}.update(m, time.Now())
+
 		if got := fmt.Sprintf("%s %s %v", m.Home.Gateway, m.Protector, m.Live != nil); got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}
 }
 
-// idleVM returns the group of a VM whose newest point is a day old, and whose last round was 20 seconds ago.
+// idleVM returns the group of a VM whose newest point is a day old, and whose last round was 20
+// seconds ago.
 func idleVM(name string) *rpc.GroupStatus {
 	id := ident.NewUUID()
-	return &rpc.GroupStatus{Group: id[:], Name: name, GatewayName: "a", HeadTime: time.Now().Add(-24 * time.Hour).UnixNano(), Volumes: []*rpc.VolumeState{{Name: name + "-vda"}},
-		Contact: &rpc.Contact{State: api.GatewayHeard, LagMs: new(int64(20e3))},
-		Machine: &rpc.MachineRecord{Name: name, Kind: api.SourceVM, Protector: "a", EveryMs: 30e3, Home: &rpc.MachineHome{Gateway: "a", Domain: name, Libvirt: "qemu:///system"}}}
+	return &rpc.GroupStatus{
+		Group:       id[:],
+		Name:        name,
+		GatewayName: "a",
+		HeadTime:    time.Now().Add(-24 * time.Hour).UnixNano(),
+		Volumes:     []*rpc.VolumeState{{Name: name + "-vda"}},
+		Contact:     &rpc.Contact{State: api.GatewayHeard, LagMs: new(int64(20e3))},
+		Machine: &rpc.MachineRecord{
+			Name:      name,
+			Kind:      api.SourceVM,
+			Protector: "a",
+			EveryMs:   30e3,
+			Home:      &rpc.MachineHome{Gateway: "a", Domain: name, Libvirt: "qemu:///system"},
+		},
+	}
 }
 
 func listAtNode(groups ...*rpc.GroupStatus) (list []api.MachineStatus) {
@@ -57,6 +81,7 @@ func TestStates(t *testing.T) {
 		fence := chain.FailedOver(ident.GroupID{UUID: ident.UUID(g.Group)})
 		g.Gateway, g.Machine.Protector, g.Machine.Live = fence[:], "", &rpc.MachinePlace{Node: "p1", Term: 2}
 	}
+
 	for want, change := range map[string]func(*rpc.GroupStatus){
 		"protected true 20: ":                              func(*rpc.GroupStatus) {},
 		"protected true 80: ":                              func(g *rpc.GroupStatus) { g.Contact.State, g.Contact.AgeMs = api.GatewayStopped, new(int64(60e3)) },

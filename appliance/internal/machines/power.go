@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// carryPower completes the power state of a newly observed home from the recorded one, which outlasts a restart of the gateway.
+// carryPower completes the power state of a newly observed home from the recorded one, which
+// outlasts a restart of the gateway.
 func carryPower(home, recorded *rpc.MachineHome, now time.Time) {
 	switch {
 	case home.Power == "" || home.Power == recorded.GetPower():

@@ -27,8 +27,9 @@ const (
 	textMax        = 200 // bytes of the name of an unprotected VM, and of the reason
 )
 
-// publisher writes what this daemon knows into the cluster's records. It compares with the cached status, so it makes no call while
-// nothing changes. The time of the last round is not in the record, because the gateway reports it every second as the group's lag.
+// publisher writes what this daemon knows into the cluster's records. It compares with the cached
+// status, so it makes no call while nothing changes. The time of the last round is not in the
+// record, because the gateway reports it every second as the group's lag.
 type publisher struct {
 	*Service
 	retryAt    time.Time
@@ -38,7 +39,8 @@ type publisher struct {
 	started    map[string]time.Time
 }
 
-// Start begins to publish the records of this host and of its machines, and at a node to watch for suspect points.
+// Start begins to publish the records of this host and of its machines, and at a node to watch for
+// suspect points.
 func (s *Service) Start() {
 	p := &publisher{Service: s, started: map[string]time.Time{}}
 	s.proc.Closers.Every("records of machines", cluster.PollInterval, p.publish)
@@ -55,12 +57,14 @@ func (p *publisher) publish(ctx context.Context) {
 	if p.lastKnown.Store(st); time.Now().Before(p.retryAt) {
 		return
 	}
+
 	err := p.publishHost(ctx)
 	for _, g := range p.groups.Serving() {
 		if !errors.Is(err, rpc.ErrTooOld) && !errors.Is(err, api.ErrUnavailable) {
 			err = errors.Join(err, p.publishMachine(ctx, g))
 		}
 	}
+
 	if err != nil && ctx.Err() == nil {
 		p.retryAt = time.Now().Add(upgradePoll)
 		p.proc.Log.Debug("cannot update the records of machines", "error", err)
@@ -73,12 +77,18 @@ func (p *publisher) publishHost(ctx context.Context) error {
 		role = rights.Gateway
 		all := p.Unprotected()
 		for _, vm := range all[:min(len(all), unprotectedMax)] {
-			want.Unprotected = append(want.Unprotected, &rpc.UnprotectedVM{Name: clip(vm.Name), Reason: clip(vm.Reason), Failed: vm.Failed})
+			want.Unprotected = append(want.Unprotected, &rpc.UnprotectedVM{
+				Name:   clip(vm.Name),
+				Reason: clip(vm.Reason),
+				Failed: vm.Failed,
+			})
 		}
 	}
+
 	if proto.Equal(p.host, want) && time.Since(p.hostAt) < hostRefresh {
 		return nil
 	}
+
 	_, err := p.cluster.ChangeHost(ctx, role, p.proc.CertName, func(h *rpc.HostRecord) error {
 		h.Hostname, h.Page, h.Unprotected = want.Hostname, want.Page, want.Unprotected
 		return nil
@@ -102,10 +112,12 @@ func (p *publisher) publishMachine(ctx context.Context, g *group.Group) error {
 	if seen.GetGatewayName() != p.proc.CertName || g.Protector() == nil && old.GetKind() == "" {
 		return nil
 	}
+
 	next := proto.CloneOf(old)
 	if p.observe(g, seen).update(next, p.proc.Clock.Now()); proto.Equal(old, next) {
 		return nil
 	}
+
 	_, err := p.cluster.ChangeMachine(ctx, g.Path.ID(), func(m *rpc.MachineRecord) error {
 		if m.GetVersion() == old.GetVersion() { // otherwise the group may have been fenced since that status
 			m.Reset()
@@ -131,6 +143,7 @@ func (p *publisher) observe(g *group.Group, seen *rpc.GroupStatus) observation {
 		o.attached = g.HasWriter()
 		return o
 	}
+
 	protection, err := p.Protections.Protection(g.Name)
 	if err != nil {
 		return observation{}
@@ -141,6 +154,7 @@ func (p *publisher) observe(g *group.Group, seen *rpc.GroupStatus) observation {
 	if o.protection = &protection; protection.Last != nil {
 		o.identity = p.identities[g.Name]
 	}
+
 	proto.Merge(o.place, p.Home(g.Name))
 	if o.place.Gateway, o.place.Host = p.proc.CertName, hostname(); protection.Kind != api.SourceVM {
 		o.place.Host = clip(protection.Source)
@@ -160,22 +174,27 @@ func (o observation) update(m *rpc.MachineRecord, now time.Time) {
 	case p == nil, !o.holds && m.Kind != "": // a fenced gateway only fills in the record of a machine of an earlier release
 		return
 	}
+
 	self, active := o.place.GetGateway(), o.holds && !p.Ended()
 	atHome := m.Home == nil || m.Home.GetGateway() == self
 	arrived := active && m.Protector == ""
 	if active && m.Live != nil && p.Point != nil && o.isElsewhere(m, atHome) {
 		m.Live, arrived = nil, true
 	}
+
 	if m.Live == nil && (atHome || arrived) || m.Kind == "" && atHome && !o.holds {
 		if m.Kind, m.Identity = p.Kind, cmp.Or(o.identity, m.Identity); len(o.place.Disks) > 0 || len(m.Home.GetDisks()) == 0 || !atHome {
 			carryPower(o.place, m.Home, now)
 			m.Home = o.place
 		}
 	}
+
 	if m.Kind, m.EveryMs, m.Protector = cmp.Or(m.Kind, p.Kind), int64(p.Every*1000), ""; active {
 		m.Protector = self
 	}
-	// The time of the comparison advances with every round, so only a large step is worth a Raft entry.
+
+	// The time of the comparison advances with every round, so only a large step is worth a Raft
+	// entry.
 	switch was := describe.Time(m.Compared); {
 	case p.Compared.IsZero():
 		m.Compared = 0
@@ -184,7 +203,8 @@ func (o observation) update(m *rpc.MachineRecord, now time.Time) {
 	}
 }
 
-// isElsewhere reports whether the protected copy is not the one at the live place of m, so that an operator has moved the machine.
+// isElsewhere reports whether the protected copy is not the one at the live place of m, so that an
+// operator has moved the machine.
 func (o observation) isElsewhere(m *rpc.MachineRecord, atHome bool) bool {
 	if len(o.place.Disks) == 0 {
 		return atHome && o.identity != "" && o.identity == m.Identity

@@ -22,11 +22,13 @@ import (
 const (
 	// transferTimeout bounds a change of the leader, which may need several attempts.
 	transferTimeout = 30 * time.Second
-	// removalTimeout bounds the removal of a node, which may wait for other nodes to ingest committed points.
+	// removalTimeout bounds the removal of a node, which may wait for other nodes to ingest
+	// committed points.
 	removalTimeout = 30 * time.Second
 )
 
-// Membership manages the cluster's nodes, join tokens, certificates and groups. The cluster holds all of its state.
+// Membership manages the cluster's nodes, join tokens, certificates and groups. The cluster holds
+// all of its state.
 type Membership struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
@@ -51,20 +53,31 @@ func (s *Membership) CreateJoinToken(ctx context.Context, t api.JoinTokenCreate)
 		return api.JoinToken{}, api.Advise(fmt.Errorf("%w: other computers cannot reach the provider node of this weir up", api.ErrUnsupported),
 			"restart the daemon with --listen HOST:8481, then try again")
 	}
+
 	if s.proc.Role == api.RoleGateway {
 		return api.JoinToken{}, api.Advise(fmt.Errorf("%w: only a provider node creates join tokens", api.ErrUnsupported),
 			"weir cluster token --admin HOST:PORT of a provider")
 	}
+
 	r, err := operate(ctx, s, cluster.CallTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.AddTokenReply, error) {
 		return rpc.NewClusterClient(c).AddToken(ctx, &rpc.AddTokenRequest{
-			Role: t.Role, Name: t.Name, Ttl: int64(time.Duration(t.Seconds) * time.Second),
+			Role: t.Role,
+			Name: t.Name,
+			Ttl:  int64(time.Duration(t.Seconds) * time.Second),
 		})
 	})
 	if err != nil {
 		return api.JoinToken{}, err
 	}
+
 	s.proc.Event("info", "cluster.token", fmt.Sprintf("token %s for a %s was issued", r.GetId(), t.Role))
-	return api.JoinToken{ID: r.GetId(), Token: r.GetToken(), Role: t.Role, Name: t.Name, Expires: time.Unix(0, r.GetExpires()).UTC()}, nil
+	return api.JoinToken{
+		ID:      r.GetId(),
+		Token:   r.GetToken(),
+		Role:    t.Role,
+		Name:    t.Name,
+		Expires: time.Unix(0, r.GetExpires()).UTC(),
+	}, nil
 }
 
 // Tokens implements admin.Membership.
@@ -75,13 +88,19 @@ func (s *Membership) JoinTokens(ctx context.Context) ([]api.JoinToken, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var out []api.JoinToken
 	for _, t := range r.GetTokens() {
 		out = append(out, api.JoinToken{
-			ID: t.GetId(), Role: t.GetRole(), Name: t.GetName(), Issuer: t.GetIssuer(), UsedBy: t.GetBearer(),
+			ID:      t.GetId(),
+			Role:    t.GetRole(),
+			Name:    t.GetName(),
+			Issuer:  t.GetIssuer(),
+			UsedBy:  t.GetBearer(),
 			Expires: time.Unix(0, t.GetExpires()).UTC(),
 		})
 	}
+
 	return out, nil
 }
 
@@ -129,10 +148,17 @@ func (s *Membership) Placement(ctx context.Context) (api.Placement, error) {
 	if err != nil {
 		return api.Placement{}, err
 	}
+
 	p := api.Placement{Replicas: int(r.GetReplicas()), Groups: r.GetGroups()}
 	for _, g := range r.GetMoving() {
-		p.Moving = append(p.Moving, api.PlacementGroup{ID: describe.UUID(g.GetGroup()), Name: g.GetName(), Replicas: g.GetReplicas(), Joining: g.GetJoining()})
+		p.Moving = append(p.Moving, api.PlacementGroup{
+			ID:       describe.UUID(g.GetGroup()),
+			Name:     g.GetName(),
+			Replicas: g.GetReplicas(),
+			Joining:  g.GetJoining(),
+		})
 	}
+
 	return p, nil
 }
 
@@ -140,16 +166,26 @@ func (s *Membership) Placement(ctx context.Context) (api.Placement, error) {
 func (s *Membership) Autopilot(ctx context.Context, set *api.Autopilot) (api.Autopilot, error) {
 	req := &rpc.AutopilotRequest{}
 	if set != nil {
-		req.Set = &rpc.AutopilotSettings{Cleanup: set.Cleanup, Grace: int64(time.Duration(set.GraceSeconds) * time.Second), Keep: uint32(set.Keep)}
+		req.Set = &rpc.AutopilotSettings{
+			Cleanup: set.Cleanup,
+			Grace:   int64(time.Duration(set.GraceSeconds) * time.Second),
+			Keep:    uint32(set.Keep),
+		}
 	}
+
 	r, err := operate(ctx, s, cluster.CallTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.AutopilotReply, error) {
 		return rpc.NewClusterClient(c).Autopilot(ctx, req)
 	})
 	if err != nil {
 		return api.Autopilot{}, err
 	}
+
 	a := r.GetSettings()
-	return api.Autopilot{Cleanup: a.GetCleanup(), GraceSeconds: int64(time.Duration(a.GetGrace()) / time.Second), Keep: int64(a.GetKeep())}, nil
+	return api.Autopilot{
+		Cleanup:      a.GetCleanup(),
+		GraceSeconds: int64(time.Duration(a.GetGrace()) / time.Second),
+		Keep:         int64(a.GetKeep()),
+	}, nil
 }
 
 // Cluster implements admin.Cluster. It also refreshes the cached status.
@@ -172,12 +208,14 @@ func (s *Membership) RemoveNode(ctx context.Context, name string, force bool) (a
 	if own {
 		before, _ = s.Cluster(ctx) // the other nodes will not answer this one afterwards; the removal reports any error
 	}
+
 	_, err := operate(ctx, s, removalTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.RemoveReply, error) {
 		return rpc.NewProviderClient(c).Remove(ctx, &rpc.RemoveRequest{Name: name, Force: force})
 	})
 	if err != nil {
 		return api.Cluster{}, err
 	}
+
 	s.proc.Event("warning", "node.removed", "node "+name+" was removed from the cluster")
 	if own {
 		return withoutNode(before, name), nil
@@ -195,16 +233,19 @@ func withoutNode(c api.Cluster, name string) api.Cluster {
 	return c
 }
 
-// majorityCheckInterval is how long a call waits between checks that the cluster still has a majority.
+// majorityCheckInterval is how long a call waits between checks that the cluster still has a
+// majority.
 const majorityCheckInterval = 3 * time.Second
 
-// operate makes an administrative call to the cluster, and converts its error for the API. Role all calls with its node's
-// certificate, because its gateway lacks the right. The call ends early, with advice, if the cluster has no majority.
+// operate makes an administrative call to the cluster, and converts its error for the API. Role all
+// calls with its node's certificate, because its gateway lacks the right. The call ends early, with
+// advice, if the cluster has no majority.
 func operate[T any](ctx context.Context, s *Membership, timeout time.Duration, call func(context.Context, *rpc.Client) (T, error)) (reply T, err error) {
 	c, err := s.cluster.Up()
 	if err != nil {
 		return reply, err
 	}
+
 	client := c.Conn
 	if s.proc.Role == api.RoleAll {
 		if client, err = s.cluster.LocalNode.Dial(); err != nil {
@@ -212,6 +253,7 @@ func operate[T any](ctx context.Context, s *Membership, timeout time.Duration, c
 		}
 		defer func() { err = errors.Join(err, client.Close()) }()
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	var lost error
 	var watcher sync.WaitGroup
@@ -219,16 +261,19 @@ func operate[T any](ctx context.Context, s *Membership, timeout time.Duration, c
 		lost = awaitLostMajority(ctx, c.Calls)
 		cancel()
 	})
+
 	reply, err = call(ctx, client)
 	cancel()
 	watcher.Wait()
+
 	if err != nil && lost != nil {
 		return reply, lost
 	}
 	return reply, apierr.FromCluster(err)
 }
 
-// awaitLostMajority returns an error with advice once the cluster has no majority, and nil when ctx ends.
+// awaitLostMajority returns an error with advice once the cluster has no majority, and nil when ctx
+// ends.
 func awaitLostMajority(ctx context.Context, calls rpc.ProviderClient) error {
 	for {
 		if backoff.Sleep(ctx, majorityCheckInterval) != nil {
@@ -241,8 +286,9 @@ func awaitLostMajority(ctx context.Context, calls rpc.ProviderClient) error {
 	}
 }
 
-// CheckReplicas warns if a node's replicas setting differs from the cluster's replication factor. It runs in the background, because
-// only a leader knows the factor for certain and the start does not wait for one.
+// CheckReplicas warns if a node's replicas setting differs from the cluster's replication factor.
+// It runs in the background, because only a leader knows the factor for certain and the start does
+// not wait for one.
 func (s *Membership) CheckReplicas() {
 	set := s.proc.Config.Replicas
 	if set == 0 || s.proc.Role == api.RoleGateway || s.proc.Role == api.RoleAll && s.cluster.LocalNode.IsOnlyMember() {

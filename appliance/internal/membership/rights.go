@@ -51,11 +51,17 @@ func (c clusterRights) Grant(ctx context.Context, in api.Grant) (api.Granted, er
 		if err != nil {
 			return nil, err
 		}
+
 		g, err := groupCalled(st, in.Group)
 		if err != nil {
 			return nil, err
 		}
-		return rpc.NewRightsClient(cl).Grant(ctx, &rpc.GrantRequest{Group: g.GetGroup(), Gateway: in.Gateway, Withdraw: in.Withdraw})
+
+		return rpc.NewRightsClient(cl).Grant(ctx, &rpc.GrantRequest{
+			Group:    g.GetGroup(),
+			Gateway:  in.Gateway,
+			Withdraw: in.Withdraw,
+		})
 	})
 	return api.Granted{Group: in.Group, Gateways: r.GetGateways()}, err
 }
@@ -77,45 +83,67 @@ func groupCalled(st *rpc.StatusReply, name string) (*rpc.GroupStatus, error) {
 func describeKeys(r *rpc.KeysReply) api.CertificateList {
 	l := api.CertificateList{Items: []api.Certificate{}, Closed: r.GetClosed()}
 	for _, k := range r.GetKeys() {
-		c := api.Certificate{Name: k.GetName(), Role: k.GetRole(), Key: hex.EncodeToString(k.GetHash()), Issued: time.Unix(k.GetIssued(), 0).UTC(), State: k.GetStanding()}
+		c := api.Certificate{
+			Name:   k.GetName(),
+			Role:   k.GetRole(),
+			Key:    hex.EncodeToString(k.GetHash()),
+			Issued: time.Unix(k.GetIssued(), 0).UTC(),
+			State:  k.GetStanding(),
+		}
 		if k.GetSince() != 0 {
 			c.Since = time.Unix(k.GetSince(), 0).UTC()
 		}
 		l.Items = append(l.Items, c)
 	}
+
 	return l
 }
 
-// PurgeGroup implements admin.Groups. The cluster never accepts a purged group again, so a gateway's own groups can be purged only
-// there. A provider node can purge the groups of lost gateways, and groups that have left their gateway.
+// PurgeGroup implements admin.Groups. The cluster never accepts a purged group again, so a
+// gateway's own groups can be purged only there. A provider node can purge the groups of lost
+// gateways, and groups that have left their gateway.
 func (s *Membership) PurgeGroup(ctx context.Context, name string, dryRun bool) (out api.GroupPurged, err error) {
 	c, err := s.cluster.Up()
 	if err != nil {
 		return out, err
 	}
+
 	st, err := c.Refresh(ctx)
 	if err != nil {
 		return out, err
 	}
+
 	g, err := s.purgeable(st, name)
 	if err != nil {
 		return out, err
 	}
+
 	r, err := operate(ctx, s, removalTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.DeleteGroupReply, error) {
-		return rpc.NewProviderClient(c).DeleteGroup(ctx, &rpc.DeleteGroupRequest{Group: g.GetGroup(), DryRun: dryRun, Override: auth.From(ctx).Via == auth.ViaLocal})
+		return rpc.NewProviderClient(c).DeleteGroup(ctx, &rpc.DeleteGroupRequest{
+			Group:    g.GetGroup(),
+			DryRun:   dryRun,
+			Override: auth.From(ctx).Via == auth.ViaLocal,
+		})
 	})
 	if err != nil {
 		return out, err
 	}
-	out = api.GroupPurged{Name: describe.GroupName(g), ID: describe.UUID(g.GetGroup()), Points: r.GetPoints(), Named: r.GetNamed()}
+
+	out = api.GroupPurged{
+		Name:   describe.GroupName(g),
+		ID:     describe.UUID(g.GetGroup()),
+		Points: r.GetPoints(),
+		Named:  r.GetNamed(),
+	}
+
 	if !dryRun {
 		s.proc.EventsOf(g.GetName())("warning", "group.purged", fmt.Sprintf("group %s (%s) was purged, with %d points", out.Name, out.ID, out.Points))
 	}
 	return out, nil
 }
 
-// leftToNode reports whether a gateway has deleted a group that it cannot purge itself because of the minimum retention, or the
-// group's machine is retired.
+// leftToNode reports whether a gateway has deleted a group that it cannot purge itself because of
+// the minimum retention, or the group's machine is retired.
 func leftToNode(g *rpc.GroupStatus) bool {
 	policy := g.GetContact().GetPolicy()
 	return describe.Retired(g) || g.GetKept().GetMinimumDays() > 0 && policy.GetRetired() && policy.GetStandby() == api.StandbyNone
@@ -144,11 +172,13 @@ func (s *Membership) purgeable(st *rpc.StatusReply, name string) (*rpc.GroupStat
 			found = append(found, id)
 		}
 	}
+
 	switch len(found) {
 	case 0:
 		return nil, why
 	case 1:
 		return cluster.GroupByID(st, found[0]), nil
 	}
+
 	return nil, api.Advise(fmt.Errorf("%w: %d groups are called %s", api.ErrConflict, len(found), name), "give the UUID: %s", strings.Join(found, ", "))
 }

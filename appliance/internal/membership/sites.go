@@ -21,9 +21,11 @@ func (c clusterRights) Sites(ctx context.Context) (api.SiteList, error) {
 	if c.s.proc.Role == api.RoleGateway {
 		return api.SiteList{}, api.Advise(fmt.Errorf("%w: a gateway cannot list or change the sites", api.ErrUnsupported), "run the command at a provider node")
 	}
+
 	st, err := operate(ctx, c.s, cluster.CallTimeout, func(ctx context.Context, cl *rpc.Client) (*rpc.StatusReply, error) {
 		return rpc.NewProviderClient(cl).Status(ctx, &rpc.StatusRequest{})
 	})
+
 	sites := map[string]api.Site{}
 	for _, h := range st.GetHosts() {
 		site := sites[h.GetSite()]
@@ -35,11 +37,13 @@ func (c clusterRights) Sites(ctx context.Context) (api.SiteList, error) {
 		}
 		sites[site.Name] = site
 	}
+
 	delete(sites, "")
 	out := api.SiteList{Items: []api.Site{}}
 	for _, name := range slices.Sorted(maps.Keys(sites)) {
 		out.Items = append(out.Items, sites[name])
 	}
+
 	return out, err
 }
 
@@ -48,10 +52,12 @@ func (c clusterRights) ChangeSite(ctx context.Context, in api.SiteChange) (api.S
 	if err = cmp.Or(err, checkSiteChange(before, in)); err != nil {
 		return api.SiteList{}, err
 	}
+
 	site := in.Name
 	if in.Remove {
 		site = ""
 	}
+
 	for role, names := range map[string][]string{rights.Gateway: in.Gateways, rights.Node: in.Nodes} {
 		for _, name := range names {
 			if err := c.setSite(ctx, role, name, site); err != nil {
@@ -59,6 +65,7 @@ func (c clusterRights) ChangeSite(ctx context.Context, in api.SiteChange) (api.S
 			}
 		}
 	}
+
 	return c.Sites(ctx)
 }
 
@@ -66,21 +73,26 @@ func checkSiteChange(sites api.SiteList, in api.SiteChange) error {
 	if len(in.Gateways)+len(in.Nodes) == 0 {
 		return fmt.Errorf("%w: name at least one gateway or node", api.ErrInvalid)
 	}
+
 	for _, name := range slices.Concat([]string{in.Name}, in.Gateways, in.Nodes) {
 		if !siteWord.MatchString(name) {
 			return fmt.Errorf("%w: the name %.80q must have 1 to 64 letters, digits, dots, hyphens and underscores", api.ErrInvalid, name)
 		}
 	}
+
 	subset := func(names, all []string) bool {
 		return !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(all, name) })
 	}
+
 	hasAll := func(s api.Site) bool {
 		return s.Name == in.Name && subset(in.Gateways, s.Gateways) && subset(in.Nodes, s.Nodes)
 	}
+
 	if in.Remove && !slices.ContainsFunc(sites.Items, hasAll) {
 		return api.Advise(fmt.Errorf("%w: nothing was removed, because site %s does not have all of these members", api.ErrNotFound, in.Name), "%s",
 			api.Step("to list the sites", "weir cluster site"))
 	}
+
 	return nil
 }
 

@@ -23,7 +23,8 @@ const (
 	filesEvery  = 10 * time.Minute // between two checks of the certificates
 )
 
-// Alerter evaluates the alert rules in its own goroutine, and notifies the receivers. It owns the alerts and silences.
+// Alerter evaluates the alert rules in its own goroutine, and notifies the receivers. It owns the
+// alerts and silences.
 type Alerter struct {
 	proc     *daemon.Process
 	groups   Groups
@@ -59,18 +60,22 @@ func (a *Alerter) Start() error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
+
 	a.rules = rules
 	a.Sender = alerts.NewSender(alerts.Receivers(a.proc.Config.Alerts), a.save, a.proc.Log.With("room", "alerts"))
 	a.loadReceivers()
 	a.mu.engine, a.mu.groupOf = alerts.NewEngine(rules), alerts.GroupsOf(&api.Status{})
+
 	if err := a.restore(); err != nil {
 		a.Sender.Close()
 		return err
 	}
+
 	a.proc.Closers.Add("sending of alerts", func() error {
 		a.Sender.Close()
 		return nil
 	})
+
 	a.overview.measureSpace(context.Background())
 	a.proc.Closers.Every("alerts", alertsEvery, func(ctx context.Context) {
 		if a.proc.Phase() == api.HealthOK {
@@ -78,6 +83,7 @@ func (a *Alerter) Start() error {
 			a.Evaluate(time.Now())
 		}
 	})
+
 	if a.proc.Role == api.RoleGateway || a.proc.Role == api.RoleProvider {
 		a.proc.Closers.Every("report of the host", alertsEvery, (&hostPublisher{Alerter: a}).publish)
 	}
@@ -94,6 +100,7 @@ func (a *Alerter) Evaluate(now time.Time) {
 			seen[i].Action = noshell.Advice(o.Rule, o.Action)
 		}
 	}
+
 	a.mu.Lock()
 	a.hearHosts(f)
 	a.mu.groupOf, a.mu.facts = groupOf, f
@@ -103,25 +110,34 @@ func (a *Alerter) Evaluate(now time.Time) {
 	announced := maps.Clone(a.mu.incidents.announced)
 	messages := slices.Concat(a.mu.engine.Messages(a.proc.DisplayName(), now, told), a.mu.incidents.mails(now, &f.Status, site, a.mu.engine, told))
 	changed := len(changes)+len(told)+len(messages) > 0 || !maps.Equal(announced, a.mu.incidents.announced)
+
 	for _, m := range messages { // under mu, so that saved state has each message as either unsent or queued
 		a.Sender.Send(m)
 	}
 	a.mu.Unlock()
+
 	if changed {
 		a.save()
 	}
+
 	a.mailReport(now)
+
 	for _, c := range changes {
 		level, kind, text := "info", "alert.resolved", c.Alert.Rule.Name+" resolved; it was: "+c.Alert.Text
 		if c.Status == alerts.StatusFiring {
 			level, kind, text = c.Alert.Rule.Level, "alert.firing", c.Alert.Rule.Name+": "+c.Alert.Text
 		}
-		a.proc.Publish(api.Event{Level: level, Kind: kind, Text: text, Group: groupOf(c.Alert.Rule.Name, c.Alert.Subject)})
+		a.proc.Publish(api.Event{
+			Level: level,
+			Kind:  kind,
+			Text:  text,
+			Group: groupOf(c.Alert.Rule.Name, c.Alert.Subject),
+		})
 	}
 }
 
-// hearHosts passes the reports of the other daemons to the engine, the sender and f. The last ones remain in force while the cluster
-// does not answer. The caller holds mu.
+// hearHosts passes the reports of the other daemons to the engine, the sender and f. The last ones
+// remain in force while the cluster does not answer. The caller holds mu.
 func (a *Alerter) hearHosts(f *alerts.Facts) {
 	if seen, _, _ := a.overview.cluster.Latest(); seen != nil && !a.proc.HasGateway() {
 		f.Relayed = relayedAlerts(otherHosts(seen, a.proc.CertName))
@@ -163,20 +179,29 @@ func (a *Alerter) lagRules(groups []api.Group) map[string]alerts.Rule {
 			out[g.FullName()], _ = a.lagRule(time.Duration(g.Recovery.LagLimitSeconds * float64(time.Second)))
 		}
 	}
+
 	for _, entry := range a.groups.All() {
 		if entry.Home.Objective() != time.Duration(a.proc.Config.RPO) {
 			out[entry.Name], _ = a.LagRule(entry.Name)
 		}
 	}
+
 	return out
 }
 
 func (a *Alerter) facts(now time.Time, st api.Status) *alerts.Facts {
-	f := &alerts.Facts{Now: now, Status: st, Lag: make(map[string]api.Lag),
-		Mismatch: make(map[string]string), Scrambled: make(map[string]alerts.Rise)}
+	f := &alerts.Facts{
+		Now:       now,
+		Status:    st,
+		Lag:       make(map[string]api.Lag),
+		Mismatch:  make(map[string]string),
+		Scrambled: make(map[string]alerts.Rise),
+	}
+
 	if seen, _, _ := a.overview.cluster.Latest(); seen != nil && a.overview.cluster.LocalNode != nil {
 		f.StoreAction = nodehealth.SpaceAction(seen, a.overview.cluster.LocalNode.Name())
 	}
+
 	if a.proc.HasGateway() {
 		for _, g := range a.groups.Serving() {
 			f.Lag[g.Name] = g.ExplainLag()
@@ -184,19 +209,24 @@ func (a *Alerter) facts(now time.Time, st api.Status) *alerts.Facts {
 		a.sample(f)
 		f.Twins = a.hosts.DuplicateInitiators(now)
 	}
+
 	if a.OverdueScrubs != nil {
 		f.Scrubs = a.OverdueScrubs()
 	}
+
 	f.Certificates = a.certificates(now)
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	for k, v := range a.mu.mismatch {
 		f.Mismatch[k] = v
 	}
+
 	return f
 }
 
-// counters identifies the counters of a volume. They restart at zero when its group is reopened or it moves to another group.
+// counters identifies the counters of a volume. They restart at zero when its group is reopened or
+// it moves to another group.
 type counters struct {
 	volume, group string
 	opened        time.Time
@@ -208,20 +238,29 @@ func (a *Alerter) sample(f *alerts.Facts) {
 	for i, g := range f.Status.Groups {
 		groups[g.Name] = &f.Status.Groups[i]
 	}
+
 	before := a.histories
 	a.histories = make(map[counters]*alerts.History, len(before))
+
 	for _, v := range f.Status.Volumes {
 		key := counters{v.ID, v.Group, groups[v.Group].Opened}
 		h := before[key]
 		if h == nil {
 			h = &alerts.History{}
 		}
+
 		a.histories[key] = h
-		f.Scrambled[v.Name] = h.Add(alerts.Sample{At: f.Now, Point: groups[v.Group].Committed.End, Scrambled: v.Scrambled, Changed: changedData(v.Chunks)})
+		f.Scrambled[v.Name] = h.Add(alerts.Sample{
+			At:        f.Now,
+			Point:     groups[v.Group].Committed.End,
+			Scrambled: v.Scrambled,
+			Changed:   changedData(v.Chunks),
+		})
 	}
 }
 
-// changedData returns the bytes that got new data. Unchanged and discarded blocks are left out, because they would hide an encryption.
+// changedData returns the bytes that got new data. Unchanged and discarded blocks are left out,
+// because they would hide an encryption.
 func changedData(chunks []api.ChunkCount) (bytes uint64) {
 	for _, c := range chunks {
 		if c.Encoding != codec.EncodedNotice.String() && c.Encoding != codec.EncodedZero.String() {
@@ -236,25 +275,30 @@ func (a *Alerter) certificates(now time.Time) map[string]time.Time {
 	if now.Sub(a.looked) < filesEvery && a.ends != nil {
 		return a.ends
 	}
+
 	a.looked, a.ends = now, make(map[string]time.Time)
 	dir := a.proc.Config.Certs
 	if dir == "" {
 		dir = filepath.Join(a.proc.Config.Data, "certs")
 	}
+
 	places := []string{dir, filepath.Join(dir, daemon.LocalGateway), filepath.Join(a.proc.Config.Data, "web"), filepath.Join(a.proc.Config.Data, "nbd-tls")}
 	if a.proc.Config.NBDTLSCert != "" {
 		places = append(places, a.proc.Config.NBDTLSCert)
 	}
+
 	for _, p := range places {
 		list, _ := certs.Show(p) // not every role has all of them
 		for _, i := range list {
 			a.ends[i.File] = i.NotAfter
 		}
 	}
+
 	return a.ends
 }
 
-// SetMismatch records that the data of a subject is damaged or differs between gateway and provider. An empty text clears that.
+// SetMismatch records that the data of a subject is damaged or differs between gateway and
+// provider. An empty text clears that.
 func (a *Alerter) SetMismatch(what, text string) {
 	if a.noteDifference(what, text) {
 		a.save()
@@ -298,29 +342,58 @@ func (a *Alerter) list() (out api.Alerts) {
 	if a.proc.CheckStarted() != nil {
 		return out
 	}
+
 	now := time.Now()
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	for _, x := range a.mu.engine.Alerts() {
 		state := alerts.StatusResolved
 		if x.Firing() {
 			state = alerts.StatusFiring
 		}
-		out.Items = append(out.Items, api.Alert{Rule: x.Rule.Name, Level: x.Rule.Level, Subject: x.Subject, State: state, Since: x.Since,
-			Fired: x.Fired, Ended: x.Ended, Value: x.Value, Limit: x.Rule.Limit, Unit: x.Rule.Unit, Text: x.CurrentText(), Action: x.Action,
-			Failback: x.Failback,
-			Runbook:  x.Rule.Runbook, Alias: x.Rule.Alias, Group: a.mu.groupOf(x.Rule.Name, x.Subject), SilencedUntil: a.mu.engine.SilencedUntil(now, &x)})
+
+		out.Items = append(out.Items, api.Alert{
+			Rule:          x.Rule.Name,
+			Level:         x.Rule.Level,
+			Subject:       x.Subject,
+			State:         state,
+			Since:         x.Since,
+			Fired:         x.Fired,
+			Ended:         x.Ended,
+			Value:         x.Value,
+			Limit:         x.Rule.Limit,
+			Unit:          x.Rule.Unit,
+			Text:          x.CurrentText(),
+			Action:        x.Action,
+			Failback:      x.Failback,
+			Runbook:       x.Rule.Runbook,
+			Alias:         x.Rule.Alias,
+			Group:         a.mu.groupOf(x.Rule.Name, x.Subject),
+			SilencedUntil: a.mu.engine.SilencedUntil(now, &x),
+		})
 	}
+
 	for _, x := range a.mu.engine.Silences(now) {
 		out.Silences = append(out.Silences, describeSilence(x))
 	}
+
 	for _, r := range a.rules {
 		if own, ok := a.LagRule(api.DefaultGroup); ok && r.Name == own.Name {
 			r = own
 		}
-		out.Rules = append(out.Rules, api.AlertRule{Name: r.Name, Level: r.Level, Limit: r.Limit, Unit: r.Unit, ForSeconds: r.For.Seconds(), About: r.About,
-			Runbook: r.Runbook})
+
+		out.Rules = append(out.Rules, api.AlertRule{
+			Name:       r.Name,
+			Level:      r.Level,
+			Limit:      r.Limit,
+			Unit:       r.Unit,
+			ForSeconds: r.For.Seconds(),
+			About:      r.About,
+			Runbook:    r.Runbook,
+		})
 	}
+
 	out.Receivers = describeOutcomes(a.Sender.Outcomes())
 	return out
 }

@@ -21,17 +21,20 @@ const (
 	asideSuffix     = ".damaged"
 )
 
-// restore loads the saved alert state. An unreadable file is renamed and reported, because it must not keep hosts from their
-// volumes.
+// restore loads the saved alert state. An unreadable file is renamed and reported, because it must
+// not keep hosts from their volumes.
 func (a *Alerter) restore() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	a.mu.mismatch, a.mu.incidents.announced = make(map[string]string), make(map[string]alerts.Announced)
 	dir := filepath.Join(a.proc.Config.Data, daemon.AdminDir)
 	path := filepath.Join(dir, alertsFile)
+
 	if err := a.proc.Files.MkdirAll(dir); err != nil {
 		return fmt.Errorf("alerts: %w", err)
 	}
+
 	var s alerts.State
 	err := durable.ReadJSON(path, alertsFileBytes, &s)
 	if errors.Is(err, os.ErrNotExist) {
@@ -40,14 +43,17 @@ func (a *Alerter) restore() error {
 	if err == nil {
 		err = a.mu.engine.Restore(s)
 	}
+
 	if err != nil {
 		a.proc.Event("error", "alert.forgotten", fmt.Sprintf("the saved alerts and silences cannot be read (%v); the file is kept as %s",
 			err, path+asideSuffix))
 		return a.proc.Files.Rename(path, path+asideSuffix)
 	}
+
 	for k, v := range s.Mismatch {
 		a.mu.mismatch[k] = v
 	}
+
 	maps.Copy(a.mu.incidents.announced, s.Announced)
 	a.mu.reported = s.Reported
 	a.Sender.Outbox.Record(s.Sent...)
@@ -55,14 +61,16 @@ func (a *Alerter) restore() error {
 	return nil
 }
 
-// save stores alerts, silences and queued messages. A failure is logged, and does not stop alerts from being sent.
+// save stores alerts, silences and queued messages. A failure is logged, and does not stop alerts
+// from being sent.
 func (a *Alerter) save() {
 	if err := a.persist(); err != nil {
 		a.proc.Log.Error("cannot save the alerts", "room", "alerts", "error", err)
 	}
 }
 
-// persist writes the current state durably. It does not hold mu during the write, so that status requests are not blocked.
+// persist writes the current state durably. It does not hold mu during the write, so that status
+// requests are not blocked.
 func (a *Alerter) persist() error {
 	a.saving.Lock()
 	defer a.saving.Unlock()
@@ -82,15 +90,24 @@ func (a *Alerter) SilenceAlerts(_ context.Context, c api.SilenceCreate, by strin
 	if err := a.proc.CheckStarted(); err != nil {
 		return api.Silence{}, err
 	}
+
 	seconds := c.ForSeconds
 	if !(seconds >= 0 && seconds <= 10*alerts.SilenceMax.Seconds()) { // also rejects NaN
 		return api.Silence{}, fmt.Errorf("%w: for_seconds is %v", api.ErrInvalid, seconds)
 	}
+
 	now := time.Now()
 	a.mu.Lock()
-	x, err := a.mu.engine.Silence(alerts.Silence{Rule: c.Rule, Subject: c.Subject, Reason: c.Reason, By: by, Made: now,
-		Until: now.Add(time.Duration(seconds * float64(time.Second)))})
+	x, err := a.mu.engine.Silence(alerts.Silence{
+		Rule:    c.Rule,
+		Subject: c.Subject,
+		Reason:  c.Reason,
+		By:      by,
+		Made:    now,
+		Until:   now.Add(time.Duration(seconds * float64(time.Second))),
+	})
 	a.mu.Unlock()
+
 	if err != nil {
 		return api.Silence{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
@@ -118,5 +135,13 @@ func (a *Alerter) endSilence(id string) error {
 }
 
 func describeSilence(s alerts.Silence) api.Silence {
-	return api.Silence{ID: s.ID, Rule: s.Rule, Subject: s.Subject, Reason: s.Reason, By: s.By, Made: s.Made, Until: s.Until}
+	return api.Silence{
+		ID:      s.ID,
+		Rule:    s.Rule,
+		Subject: s.Subject,
+		Reason:  s.Reason,
+		By:      s.By,
+		Made:    s.Made,
+		Until:   s.Until,
+	}
 }

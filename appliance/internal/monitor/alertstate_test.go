@@ -16,12 +16,20 @@ import (
 	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
 )
 
-// The state of an incident is read and written as in testdata/alerts.json, which has the format of docs/formats/admin.md.
+// The state of an incident is read and written as in testdata/alerts.json, which has the format of
+// docs/formats/admin.md.
 func TestAlertStateFormat(t *testing.T) {
-	p := &daemon.Process{Role: api.RoleProvider, Config: config.Config{Data: t.TempDir()}, Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}
+	p := &daemon.Process{
+		Role:    api.RoleProvider,
+		Config:  config.Config{Data: t.TempDir()},
+		Log:     slog.New(slog.DiscardHandler),
+		Journal: admin.NewJournal(),
+	}
+
 	a, path := &Alerter{proc: p, Sender: new(alerts.Sender)}, filepath.Join(p.Config.Data, daemon.AdminDir, alertsFile)
 	rules, _ := alerts.Rules(config.Alerts{}, 0)
 	a.mu.engine = alerts.NewEngine(rules)
+
 	fixture, err := os.ReadFile("testdata/alerts.json")
 	if err := errors.Join(err, os.Mkdir(filepath.Dir(path), 0o700), os.WriteFile(path, fixture, 0o600), a.restore(), os.Remove(path), a.persist()); err != nil {
 		t.Fatal(err)
@@ -31,7 +39,8 @@ func TestAlertStateFormat(t *testing.T) {
 	}
 }
 
-// A gateway that restarts just after a failback must not tell the nodes again that its group is read-only.
+// A gateway that restarts just after a failback must not tell the nodes again that its group is
+// read-only.
 func TestSavedAlertsAreNotReportedBeforeAnEvaluation(t *testing.T) {
 	rules, _ := alerts.Rules(config.Alerts{}, 0)
 	readOnly := []alerts.Observation{{Rule: api.RuleReadOnly, Subject: "main", Value: 1, Text: "it was failed over"}}
@@ -50,6 +59,7 @@ func TestSavedAlertsAreNotReportedBeforeAnEvaluation(t *testing.T) {
 		if current, known := a.currentHostAlerts(); known {
 			t.Errorf("before an evaluation, the report has %v", current)
 		}
+
 		a.mu.engine.Step(now, observed)
 		a.mu.facts = &alerts.Facts{}
 		if current, known := a.currentHostAlerts(); !known || len(current) != len(observed) {

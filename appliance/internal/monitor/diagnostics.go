@@ -27,11 +27,13 @@ func (s *Overview) Counters() api.Status {
 	if s.proc.CheckStarted() != nil {
 		return st
 	}
+
 	seen, _, _ := s.cluster.Latest()
 	if seen != nil {
 		c := describe.Cluster(seen)
 		st.Cluster = &c
 	}
+
 	if !s.proc.HasGateway() {
 		st.Volumes = make([]api.Volume, 0, len(seen.GetGroups()))
 		for _, g := range seen.GetGroups() {
@@ -41,11 +43,13 @@ func (s *Overview) Counters() api.Status {
 		}
 		return st
 	}
+
 	groups := s.groups.Serving()
 	st.Groups, st.Volumes = make([]api.Group, 0, len(groups)), make([]api.Volume, 0, len(groups))
 	for _, g := range groups {
 		addCounters(g, &st)
 	}
+
 	return st
 }
 
@@ -56,18 +60,31 @@ func addCounters(g *group.Group, st *api.Status) {
 	if g.Shipper != nil {
 		sent, wire.SentBytes = g.Shipper.Status(), g.Home.Traffic.Sent.Load()
 	}
+
 	for _, v := range g.Path.Volumes() {
-		out := api.Volume{ID: v.ID().String(), Host: group.DescribeHost(v.Stats()), Latency: make([]api.Latency, 0, intercept.NumOperations)}
+		out := api.Volume{
+			ID:      v.ID().String(),
+			Host:    group.DescribeHost(v.Stats()),
+			Latency: make([]api.Latency, 0, intercept.NumOperations),
+		}
+
 		for op := range intercept.NumOperations {
 			all, _ := v.Latency(op)
-			out.Latency = append(out.Latency, api.Latency{Operation: op.String(), Ops: all.Ops(), Seconds: all.Sum.Seconds()})
+			out.Latency = append(out.Latency, api.Latency{
+				Operation: op.String(),
+				Ops:       all.Ops(),
+				Seconds:   all.Sum.Seconds(),
+			})
 		}
+
 		if n, ok := sent.Encodings[v.ID()]; ok {
 			out.Chunks = lab.Counts(&n)
 		}
+
 		wire.HostBytes += out.Host.WrittenBytes
 		st.Volumes = append(st.Volumes, out)
 	}
+
 	st.Groups = append(st.Groups, api.Group{ID: g.Path.ID().String(), Wire: wire})
 }
 
@@ -78,13 +95,20 @@ func (s *Overview) SupportBundle(ctx context.Context, w io.Writer, metrics, even
 	if err != nil {
 		return err
 	}
+
 	files := []support.File{{Name: "config.yaml", Content: conf}, {Name: "metrics.txt", Content: metrics}, {Name: "events.json", Content: events}}
 	add := func(f support.File, err error) error {
 		files = append(files, f)
 		return err
 	}
+
 	err = errors.Join(
-		add(support.JSON("version.json", map[string]string{"version": s.version, "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH})),
+		add(support.JSON("version.json", map[string]string{
+			"version": s.version,
+			"go":      runtime.Version(),
+			"os":      runtime.GOOS,
+			"arch":    runtime.GOARCH,
+		})),
 		add(support.JSON("status.json", api.Filled(s.Status()))),
 		add(support.JSON("sessions.json", s.hosts.Sessions())),
 		add(support.JSON("alerts.json", api.Filled(s.alerts.Alerts()))),
@@ -94,6 +118,7 @@ func (s *Overview) SupportBundle(ctx context.Context, w io.Writer, metrics, even
 	if err != nil {
 		return err
 	}
+
 	for _, g := range s.groups.Serving() {
 		name := "lag.json"
 		if g.Name != api.DefaultGroup {
@@ -103,9 +128,11 @@ func (s *Overview) SupportBundle(ctx context.Context, w io.Writer, metrics, even
 			return err
 		}
 	}
+
 	for i := range files {
 		files[i].Content = support.Text(files[i].Content)
 	}
+
 	return support.Write(w, "weir-support-"+now.UTC().Format("20060102T150405Z"), now, files)
 }
 

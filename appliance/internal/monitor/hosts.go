@@ -31,7 +31,8 @@ const (
 	hostFiguresEvery = 15 * time.Minute // each update is a Raft entry
 )
 
-// isRelayed reports whether the nodes learn of a rule's alerts from the daemon that raises them. They observe the others themselves.
+// isRelayed reports whether the nodes learn of a rule's alerts from the daemon that raises them.
+// They observe the others themselves.
 func isRelayed(r rules.Rule, fromNode bool) bool {
 	switch r.Name {
 	case "", api.RuleLag, api.RuleProviders, api.RulePlanNotReady, api.RuleDrillFailed, api.RuleDrillOverdue:
@@ -45,7 +46,8 @@ func isLocal(a *alerts.Alert, role api.Role) bool {
 	return a.Host == "" && isRelayed(a.Rule.Rule, role == api.RoleProvider)
 }
 
-// relayedSubject returns the subject of a host's alert at a node. That of a group equals the node's own, so that the two alerts merge.
+// relayedSubject returns the subject of a host's alert at a node. That of a group equals the node's
+// own, so that the two alerts merge.
 func relayedSubject(host, rule, subject string) string {
 	if rules.Named(rule).Subject == rules.Group {
 		return host + "/" + subject
@@ -53,27 +55,43 @@ func relayedSubject(host, rule, subject string) string {
 	return host + ":" + subject
 }
 
-// hostAlerts returns the alerts for the host's record. If there are too many, it omits those of the most frequent rule.
+// hostAlerts returns the alerts for the host's record. If there are too many, it omits those of the
+// most frequent rule.
 func hostAlerts(all []alerts.Alert, role api.Role) (out []*rpc.HostAlert) {
 	count := map[string]int{}
 	for _, a := range all {
 		if a.Active() && a.Told && !a.Held && isLocal(&a, role) {
 			count[a.Rule.Name]++
-			out = append(out, &rpc.HostAlert{Rule: a.Rule.Name, Subject: plainLine(a.Subject, hostNameMax), Text: plainLine(a.Text, hostTextMax),
-				Value: a.Value, Limit: a.Rule.Limit, Failback: plainLine(a.Failback, hostNameMax)})
+			out = append(out, &rpc.HostAlert{
+				Rule:     a.Rule.Name,
+				Subject:  plainLine(a.Subject, hostNameMax),
+				Text:     plainLine(a.Text, hostTextMax),
+				Value:    a.Value,
+				Limit:    a.Rule.Limit,
+				Failback: plainLine(a.Failback, hostNameMax),
+			})
 		}
 	}
+
 	slices.SortFunc(out, func(a, b *rpc.HostAlert) int {
 		return cmp.Or(count[a.Rule]-count[b.Rule], strings.Compare(a.Rule, b.Rule), strings.Compare(a.Subject, b.Subject))
 	})
+
 	if kept := hostAlertsMax - 1; len(out) > hostAlertsMax {
-		out = append(out[:kept], &rpc.HostAlert{Rule: api.RuleHealth, Subject: "other alerts", Value: 1, Text: fmt.Sprintf("%d more alerts are firing", len(out)-kept)})
+		out = append(out[:kept], &rpc.HostAlert{
+			Rule:    api.RuleHealth,
+			Subject: "other alerts",
+			Value:   1,
+			Text:    fmt.Sprintf("%d more alerts are firing", len(out)-kept),
+		})
 	}
+
 	return out
 }
 
-// currentHostAlerts returns the alerts for the host's record. They are not known before the first evaluation, because the saved state
-// also has alerts whose cause ended shortly before the daemon stopped.
+// currentHostAlerts returns the alerts for the host's record. They are not known before the first
+// evaluation, because the saved state also has alerts whose cause ended shortly before the daemon
+// stopped.
 func (a *Alerter) currentHostAlerts() (current []*rpc.HostAlert, known bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -94,10 +112,12 @@ func (p *hostPublisher) publish(ctx context.Context) {
 	if seen, _, _ := p.overview.cluster.Latest(); seen.GetLeader() == "" {
 		return
 	}
+
 	current, known := p.currentHostAlerts()
 	if !known {
 		return
 	}
+
 	role, report := rights.Gateway, &rpc.HostReport{Alerts: current}
 	if !p.proc.HasGateway() {
 		role, report.Mailboxes = rights.Node, p.Sender.Mailboxes()
@@ -105,19 +125,29 @@ func (p *hostPublisher) publish(ctx context.Context) {
 			report.Sent = append(report.Sent, &rpc.SentMail{Topic: s.Topic, State: s.State, Time: s.At.UnixNano()})
 		}
 	}
+
 	outline := proto.CloneOf(report)
 	for _, a := range outline.Alerts {
 		a.Text, a.Value = "", 0
 	}
+
 	spaces := p.overview.space.LongTerm()
 	for _, s := range spaces[:min(len(spaces), hostSpacesMax)] {
 		outline.Space = append(outline.Space, &rpc.HostSpace{Path: s.Path})
-		report.Space = append(report.Space, &rpc.HostSpace{Path: plainLine(s.Path, hostNameMax), Uses: strings.Join(s.Uses, ","),
-			Size: s.SizeBytes, Free: s.FreeBytes, Reserve: s.ReserveBytes, GrowthPerDay: uint64(s.GrowthBytes * secondsPerDay)})
+		report.Space = append(report.Space, &rpc.HostSpace{
+			Path:         plainLine(s.Path, hostNameMax),
+			Uses:         strings.Join(s.Uses, ","),
+			Size:         s.SizeBytes,
+			Free:         s.FreeBytes,
+			Reserve:      s.ReserveBytes,
+			GrowthPerDay: uint64(s.GrowthBytes * secondsPerDay),
+		})
 	}
+
 	if proto.Equal(outline, p.last) && time.Since(p.at) < hostFiguresEvery {
 		return
 	}
+
 	_, err := p.overview.cluster.ChangeHost(ctx, role, p.proc.CertName, func(h *rpc.HostRecord) error {
 		h.Report = report
 		return nil
@@ -126,10 +156,12 @@ func (p *hostPublisher) publish(ctx context.Context) {
 		p.proc.Log.Debug("cannot report the alerts to the cluster", "error", err)
 		return
 	}
+
 	p.last, p.at = outline, time.Now()
 }
 
-// otherHosts returns the records of the other members of the cluster, and of the gateways that have not been revoked.
+// otherHosts returns the records of the other members of the cluster, and of the gateways that have
+// not been revoked.
 func otherHosts(seen *rpc.StatusReply, self string) []*rpc.HostRecord {
 	return slices.DeleteFunc(slices.Clone(seen.GetHosts()), func(h *rpc.HostRecord) bool {
 		if h.GetRole() == rights.Node {
@@ -150,7 +182,8 @@ func nodeNamed(seen *rpc.StatusReply, name string) *rpc.NodeStatus {
 	return nil
 }
 
-// relayedAlerts returns the alerts of other hosts. A source host is not trusted, so its advice, which has commands, is not passed on.
+// relayedAlerts returns the alerts of other hosts. A source host is not trusted, so its advice,
+// which has commands, is not passed on.
 func relayedAlerts(hosts []*rpc.HostRecord) (out []alerts.Relayed) {
 	for _, h := range hosts {
 		list, where := h.GetReport().GetAlerts(), h.GetRole()+" "+h.GetName()
@@ -158,12 +191,22 @@ func relayedAlerts(hosts []*rpc.HostRecord) (out []alerts.Relayed) {
 			if sum := a.GetValue() + a.GetLimit(); math.IsNaN(sum) || math.IsInf(sum, 0) || !isRelayed(rules.Named(a.GetRule()), h.GetRole() == rights.Node) {
 				continue
 			}
-			out = append(out, alerts.Relayed{Host: h.GetName(), Limit: a.GetLimit(), Observation: alerts.Observation{Rule: a.GetRule(), Value: a.GetValue(),
-				Subject:  relayedSubject(h.GetName(), a.GetRule(), plainLine(a.GetSubject(), hostNameMax)),
-				Failback: plainLine(cmp.Or(a.GetFailback(), legacytext.StalledFailback(a.GetText())), hostNameMax),
-				Text:     where + " reports: " + plainLine(a.GetText(), hostTextMax), Action: api.Step("to see what to do, run on "+where, "weir alert list")}})
+
+			out = append(out, alerts.Relayed{
+				Host:  h.GetName(),
+				Limit: a.GetLimit(),
+				Observation: alerts.Observation{
+					Rule:     a.GetRule(),
+					Value:    a.GetValue(),
+					Subject:  relayedSubject(h.GetName(), a.GetRule(), plainLine(a.GetSubject(), hostNameMax)),
+					Failback: plainLine(cmp.Or(a.GetFailback(), legacytext.StalledFailback(a.GetText())), hostNameMax),
+					Text:     where + " reports: " + plainLine(a.GetText(), hostTextMax),
+					Action:   api.Step("to see what to do, run on "+where, "weir alert list"),
+				},
+			})
 		}
 	}
+
 	return out
 }
 
@@ -173,12 +216,19 @@ func mailPeers(seen *rpc.StatusReply, self string) (out []alerts.Peer) {
 		if h.GetRole() != rights.Node || h.GetName() == self {
 			continue
 		}
+
 		p := alerts.Peer{Before: h.GetName() < self && nodeNamed(seen, h.GetName()).GetReachable(), Mailboxes: h.GetReport().GetMailboxes()}
 		for _, s := range h.GetReport().GetSent() {
-			p.Sent = append(p.Sent, alerts.SentMail{Topic: s.GetTopic(), State: s.GetState(), At: time.Unix(0, s.GetTime())})
+			p.Sent = append(p.Sent, alerts.SentMail{
+				Topic: s.GetTopic(),
+				State: s.GetState(),
+				At:    time.Unix(0, s.GetTime()),
+			})
 		}
+
 		out = append(out, p)
 	}
+
 	return out
 }
 

@@ -18,7 +18,8 @@ const (
 	namesInMail  = 50
 )
 
-// incidentLog remembers what the mails have said about each machine, so that each stage of an incident is mailed once.
+// incidentLog remembers what the mails have said about each machine, so that each stage of an
+// incident is mailed once.
 type incidentLog struct {
 	announced map[string]alerts.Announced // by group ID; saved
 	pending   map[api.SiteStage]pendingStage
@@ -30,15 +31,18 @@ type pendingStage struct {
 	since    time.Time
 }
 
-// mails returns the mails about stages and alerts, given the notifications of the engine's latest step.
+// mails returns the mails about stages and alerts, given the notifications of the engine's latest
+// step.
 func (l *incidentLog) mails(now time.Time, st *api.Status, site judge.SiteVerdict, e *alerts.Engine, told []alerts.Change) (out []alerts.Message) {
 	if e.SilencedUntil(now, &alerts.Alert{}).IsZero() { // only a silence of all alerts covers this one
 		out = l.stageMails(now, st, site, e.Alerts())
 	}
+
 	catchingUp := map[string]bool{}
 	for id := range l.announced {
 		catchingUp[id] = true
 	}
+
 	changes := e.ForMail(now, told, func(a *alerts.Alert) bool { return site.Explains(brief(a), catchingUp) })
 	for _, c := range changes {
 		subject := c.Alert.Subject
@@ -50,6 +54,7 @@ func (l *incidentLog) mails(now time.Time, st *api.Status, site judge.SiteVerdic
 			out = append(out, m)
 		}
 	}
+
 	return out
 }
 
@@ -60,27 +65,33 @@ func brief(a *alerts.Alert) api.Alert {
 func (l *incidentLog) stageMails(now time.Time, st *api.Status, site judge.SiteVerdict, all []alerts.Alert) (out []alerts.Message) {
 	reached, before := l.changes(now, site), l.pending
 	l.pending = map[api.SiteStage]pendingStage{}
+
 	for _, stage := range slices.Sorted(maps.Keys(reached)) {
 		members, ids := reached[stage], []string(nil)
 		for _, m := range members {
 			ids = append(ids, m.GroupID)
 		}
+
 		p := pendingStage{alerts.Digest(ids...), now}
 		if before[stage].machines == p.machines {
 			p = before[stage]
 		}
+
 		if !isDue(stage, now.Sub(p.since), members, all) {
 			l.pending[stage] = p
 			continue
 		}
+
 		if stage == api.SiteHostLost { // the link must also fail over the hosts that were lost earlier
 			members = slices.DeleteFunc(slices.Clone(site.Members), func(m judge.Member) bool { return m.Stage != stage })
 		}
+
 		s, state := site.Describe(stage, members), string(stage)+" "+p.machines
 		overall := site.Situation.Text
 		if overall == s.Text {
 			overall = ""
 		}
+
 		switch was := l.announced[ids[0]].Stage; {
 		case stage == "" && (was == api.SiteFailingBack || was == api.SiteFailbackStalled || was == api.SiteHostBack):
 			s.Text = "The failback has finished. " + s.Text
@@ -91,11 +102,13 @@ func (l *incidentLog) stageMails(now time.Time, st *api.Status, site judge.SiteV
 		case stage == api.SiteHostBack && (was == "" || was == api.SiteHostLost):
 			s.Text = "The failover has finished. " + s.Text
 		}
+
 		out = append(out, alerts.Letter(st.Node, now, "site", state, s.Text, situationMail(s, overall, st)))
 		for _, id := range ids {
 			l.announced[id] = alerts.Announced{Stage: stage, At: now}
 		}
 	}
+
 	return out
 }
 
@@ -114,14 +127,16 @@ func (l *incidentLog) changes(now time.Time, site judge.SiteVerdict) map[api.Sit
 			reached[m.Stage] = append(reached[m.Stage], m)
 		}
 	}
+
 	maps.DeleteFunc(l.announced, func(id string, a alerts.Announced) bool {
 		return (a.Stage == "" || !present[id] && len(present) > 0) && now.Sub(a.At) > catchUpFor
 	})
+
 	return reached
 }
 
-// isDue reports whether a stage has lasted long enough. The loss of a host waits for its alert, so that the settings and silences of
-// the rule apply.
+// isDue reports whether a stage has lasted long enough. The loss of a host waits for its alert, so
+// that the settings and silences of the rule apply.
 func isDue(stage api.SiteStage, age time.Duration, members []judge.Member, all []alerts.Alert) bool {
 	switch stage {
 	case api.SiteHostLost:
@@ -135,10 +150,12 @@ func isDue(stage api.SiteStage, age time.Duration, members []judge.Member, all [
 			return age >= faultSettles
 		}
 	}
+
 	return age >= stageSettles
 }
 
-// situationMail returns the text of the mail about s. overall is the sentence about the whole site, or "" to omit it.
+// situationMail returns the text of the mail about s. overall is the sentence about the whole site,
+// or "" to omit it.
 func situationMail(s api.Situation, overall string, st *api.Status) string {
 	page := strings.TrimSuffix(st.Addresses.Page, "/")
 	parts := []string{s.Text, "Machines: " + api.ShortList(s.Machines, namesInMail), s.Advice}

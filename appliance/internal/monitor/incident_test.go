@@ -23,7 +23,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// watchedSite feeds a cluster's status through the judge, the alert rules and the incident log, in simulated time.
+// watchedSite feeds a cluster's status through the judge, the alert rules and the incident log, in
+// simulated time.
 type watchedSite struct {
 	t       *testing.T
 	now     time.Time
@@ -41,15 +42,39 @@ type watchedSite struct {
 
 // newWatchedSite returns the hosts kvm1 and kvm2 with two VMs each.
 func newWatchedSite(t *testing.T) *watchedSite {
-	s := &watchedSite{t: t, now: time.Unix(1_800_000_000, 0), engine: alerts.NewEngine(nil), plan: api.PlanSummary{Name: "site", Node: "p1", LastDrill: &api.RunSummary{}}}
+	s := &watchedSite{
+		t:      t,
+		now:    time.Unix(1_800_000_000, 0),
+		engine: alerts.NewEngine(nil),
+		plan:   api.PlanSummary{Name: "site", Node: "p1", LastDrill: &api.RunSummary{}},
+	}
+
 	for i, name := range []string{"db", "erp", "files", "web"} {
 		id, host := bytes.Repeat([]byte{byte(i + 1)}, 16), fmt.Sprint("kvm", 1+i/2)
-		s.cluster.Groups = append(s.cluster.Groups, &rpc.GroupStatus{Group: id, Name: name, GatewayName: host, HeadTime: 1, Term: 2,
-			Volumes: []*rpc.VolumeState{{Name: name + "-vda", Volume: id}},
-			Contact: &rpc.Contact{State: api.GatewayHeard, AgeMs: proto.Int64(0), LagMs: proto.Int64(1000), Policy: &rpc.GroupPolicy{LagLimitMs: 90_000}},
-			Machine: &rpc.MachineRecord{Name: name, Kind: api.SourceVM, Protector: host, Home: &rpc.MachineHome{Gateway: host}}})
+		s.cluster.Groups = append(s.cluster.Groups, &rpc.GroupStatus{
+			Group:       id,
+			Name:        name,
+			GatewayName: host,
+			HeadTime:    1,
+			Term:        2,
+			Volumes:     []*rpc.VolumeState{{Name: name + "-vda", Volume: id}},
+			Contact: &rpc.Contact{
+				State:  api.GatewayHeard,
+				AgeMs:  proto.Int64(0),
+				LagMs:  proto.Int64(1000),
+				Policy: &rpc.GroupPolicy{LagLimitMs: 90_000},
+			},
+			Machine: &rpc.MachineRecord{
+				Name:      name,
+				Kind:      api.SourceVM,
+				Protector: host,
+				Home:      &rpc.MachineHome{Gateway: host},
+			},
+		})
+
 		s.plan.Groups = append(s.plan.Groups, api.PlanGroup{ID: describe.UUID(id), Host: host})
 	}
+
 	s.restart()
 	return s
 }
@@ -99,11 +124,13 @@ func (s *watchedSite) relay(host string, list ...*rpc.HostAlert) {
 func (s *watchedSite) tick() {
 	const step = 20 * time.Second
 	s.now, s.ticks = s.now.Add(step), s.ticks+1
+
 	s.on("", func(g *rpc.GroupStatus) {
 		if *g.Contact.AgeMs > 0 {
 			*g.Contact.AgeMs += step.Milliseconds()
 		}
 	})
+
 	seen := proto.CloneOf(&s.cluster)
 	if s.ticks == s.restartAt { // a node that has just started has heard no gateway
 		s.restart()
@@ -113,8 +140,10 @@ func (s *watchedSite) tick() {
 			}
 		}
 	}
+
 	st, list := s.other, api.MachineList{}
 	st.Role, st.Node, st.Addresses.Page, st.Plans = api.RoleProvider, "p1", "https://p1:7700/", []api.PlanSummary{s.plan}
+
 	for _, f := range judge.AllFromCluster(seen, nil, s.now) {
 		f.Plans = st.Plans
 		v := judge.Machine(f)
@@ -123,6 +152,7 @@ func (s *watchedSite) tick() {
 			r.Problems = append(slices.Clip(r.Problems), v.Name+" is not ready")
 		}
 	}
+
 	st.Health = recoveryHealth(&st)
 	site := judge.Site(&st, list, nil)
 	s.engine.SetRelayed(relayedAlerts(seen.Hosts))
@@ -130,17 +160,20 @@ func (s *watchedSite) tick() {
 	s.situation, s.webhooks, s.mails = site.Situation, s.webhooks+len(told), append(s.mails, s.log.mails(s.now, &st, site, s.engine, told)...)
 }
 
-// expect lets seven minutes pass, which is longer than the delays of the rules, and checks that one mail has each text.
+// expect lets seven minutes pass, which is longer than the delays of the rules, and checks that one
+// mail has each text.
 func (s *watchedSite) expect(stage api.SiteStage, texts ...string) {
 	s.t.Helper()
 	s.mails = nil
 	for range 21 {
 		s.tick()
 	}
+
 	ok := len(s.mails) == len(texts) && (s.situation.Stage == stage || s.ticks == s.restartAt)
 	for i := 0; ok && i < len(texts); i++ {
 		ok = strings.Contains(s.mails[i].Topic+" "+s.mails[i].State+" "+s.mails[i].Text, texts[i])
 	}
+
 	if !ok {
 		s.t.Fatalf("with a restart at tick %d, want %s and the mails %q\nsituation: %+v\nmails: %+v", s.restartAt, stage, texts, s.situation, s.mails)
 	}
@@ -154,6 +187,7 @@ func TestEachStageIsMailedOnce(t *testing.T) {
 		if restartAt%21 > 5 { // the first ticks of a stage are the critical ones
 			continue
 		}
+
 		s := newWatchedSite(t)
 		s.restartAt = restartAt
 		s.on("kvm1", lose)
@@ -167,15 +201,18 @@ func TestEachStageIsMailedOnce(t *testing.T) {
 		s.expect(api.SiteHostBack, "weir failback --plan site --host kvm1\n")
 		s.on("kvm2", bootOldCopy)
 		s.expect(api.SiteHostBack)
+
 		run := api.FailbackRun{ID: "1", FailbackScope: api.FailbackScope{Plan: "site"}, Stage: api.StageCopying}
 		for _, g := range s.plan.Groups {
 			run.Machines = append(run.Machines, api.FailbackMachine{GroupID: g.ID})
 		}
+
 		s.other.Failbacks = []api.FailbackRun{run}
 		s.expect(api.SiteFailingBack)
 		s.on("", comeHome)
 		s.other.Failbacks, s.cluster.Hosts = nil, nil
 		s.expect(api.SiteProtected, "The failback has finished. 4 machines are at home")
+
 		if ticks = s.ticks; s.webhooks < 20 {
 			t.Fatalf("the webhooks got only %d messages", s.webhooks)
 		}
@@ -184,7 +221,13 @@ func TestEachStageIsMailedOnce(t *testing.T) {
 
 func TestIncidentHidesNoOtherProblem(t *testing.T) {
 	for want, cause := range map[string]func(*watchedSite){
-		"capacity p1:/srv firing": func(s *watchedSite) { s.other.Space = []api.Space{{Path: "/srv", SizeBytes: 100, FreeBytes: 1}} },
+		"capacity p1:/srv firing": func(s *watchedSite) {
+			s.other.Space = []api.Space{{
+				Path:      "/srv",
+				SizeBytes: 100,
+				FreeBytes: 1,
+			}}
+		},
 		"lag kvm2/web firing": func(s *watchedSite) {
 			*s.cluster.Groups[3].Contact.LagMs, s.cluster.Groups[3].Contact.Policy.LagLimitMs = 400_000, 500_000
 		},
@@ -192,9 +235,20 @@ func TestIncidentHidesNoOtherProblem(t *testing.T) {
 		"libvirt does not answer": func(s *watchedSite) {
 			s.plan.CheckProblems, s.plan.Readiness.Problems = 1, []string{"libvirt does not answer"}
 		},
-		"read_only kvm2/db firing": func(s *watchedSite) { s.relay("kvm2", &rpc.HostAlert{Rule: api.RuleReadOnly, Subject: "db", Value: 1}) },
+		"read_only kvm2/db firing": func(s *watchedSite) {
+			s.relay("kvm2", &rpc.HostAlert{
+				Rule:    api.RuleReadOnly,
+				Subject: "db",
+				Value:   1,
+			})
+		},
 		"gateway dr reports: no rounds": func(s *watchedSite) {
-			s.relay("dr", &rpc.HostAlert{Rule: api.RuleMachine, Subject: "db", Value: 1, Text: "no\nrounds"}, &rpc.HostAlert{Rule: api.RuleGatewaySilent, Value: 1})
+			s.relay("dr", &rpc.HostAlert{
+				Rule:    api.RuleMachine,
+				Subject: "db",
+				Value:   1,
+				Text:    "no\nrounds",
+			}, &rpc.HostAlert{Rule: api.RuleGatewaySilent, Value: 1})
 		},
 	} {
 		s := newWatchedSite(t)
@@ -219,9 +273,14 @@ func TestHostThatReturnsWithoutAFailover(t *testing.T) {
 
 func TestFailoverThatStartsNothingIsNotCalledFinished(t *testing.T) {
 	s := newWatchedSite(t)
-	if _, err := s.engine.Silence(alerts.Silence{Rule: api.RuleGatewaySilent, Made: s.now, Until: s.now.Add(time.Hour)}); err != nil {
+	if _, err := s.engine.Silence(alerts.Silence{
+		Rule:  api.RuleGatewaySilent,
+		Made:  s.now,
+		Until: s.now.Add(time.Hour),
+	}); err != nil {
 		t.Fatal(err)
 	}
+
 	s.on("kvm1", lose)
 	s.expect(api.SiteHostLost)
 	s.on("kvm1", func(g *rpc.GroupStatus) { failOver(g); g.Machine.Live.Domain = "" })
@@ -229,8 +288,14 @@ func TestFailoverThatStartsNothingIsNotCalledFinished(t *testing.T) {
 }
 
 func TestLostHostHidesNoFaultOfTheNode(t *testing.T) {
-	st := api.Status{Health: api.Health{State: api.HealthDegraded, Reason: "a clone has failed"},
-		Groups: []api.Group{{Name: "web", Volumes: []string{"v"}, Gateway: &api.GatewayContact{Name: "kvm1", State: api.GatewaySilent}}}}
+	st := api.Status{
+		Health: api.Health{State: api.HealthDegraded, Reason: "a clone has failed"},
+		Groups: []api.Group{{
+			Name:    "web",
+			Volumes: []string{"v"},
+			Gateway: &api.GatewayContact{Name: "kvm1", State: api.GatewaySilent},
+		}},
+	}
 	if seen := alerts.Evaluate(&alerts.Facts{Status: st}); !strings.Contains(fmt.Sprint(seen), "a clone has failed") {
 		t.Errorf("observations: %v", seen)
 	}

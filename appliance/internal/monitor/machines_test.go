@@ -25,7 +25,11 @@ func TestMachineRule(t *testing.T) {
 		{api.Protection{State: api.ProtectionComparing, Reason: "a reboot"}, ""},
 		{api.Protection{State: api.ProtectionStopped, Reason: "stopped"}, ""},
 		{api.Protection{State: api.ProtectionActive, Warnings: []string{"a disk was removed"}}, "machine web: a disk was removed"},
-		{api.Protection{State: api.ProtectionOffline, Reason: "unreachable", Warnings: []string{"old"}}, "machine web: unreachable; old"},
+		{api.Protection{
+			State:    api.ProtectionOffline,
+			Reason:   "unreachable",
+			Warnings: []string{"old"},
+		}, "machine web: unreachable; old"},
 	} {
 		c.machine.Machine = "web"
 		got := ""
@@ -45,8 +49,14 @@ func TestMachineRule(t *testing.T) {
 func randomVM(rng *rand.Rand) judge.Facts {
 	record := &rpc.MachineRecord{Name: "web", Kind: api.SourceVM, Protector: "gw"}
 	p := &api.Protection{Machine: "web", State: api.ProtectionActive, Reason: "a cause", Point: &api.Point{}}
-	f := judge.Facts{Cluster: &rpc.GroupStatus{HeadTime: 1, Machine: record}, LagLimit: time.Minute, Volumes: []judge.Volume{{Name: "web-a"}},
-		Group: api.Group{Name: "web", Replication: "on", Volumes: []string{"web-a"}, RoundSeconds: 30}}
+
+	f := judge.Facts{
+		Cluster:  &rpc.GroupStatus{HeadTime: 1, Machine: record},
+		LagLimit: time.Minute,
+		Volumes:  []judge.Volume{{Name: "web-a"}},
+		Group:    api.Group{Name: "web", Replication: "on", Volumes: []string{"web-a"}, RoundSeconds: 30},
+	}
+
 	g := &f.Group
 	faults := []func(){
 		func() { g.LagSeconds, p.Overdue = 90, true },
@@ -58,25 +68,34 @@ func randomVM(rng *rand.Rand) judge.Facts {
 		func() { record.Protector, p.State = "", api.ProtectionStopped },
 		func() { record.Live, g.Elsewhere = &rpc.MachinePlace{Term: 2}, &api.Elsewhere{FailedOver: true} },
 	}
+
 	if rng.IntN(2) == 0 {
 		g.Gateway = &api.GatewayContact{Name: "gw", State: api.GatewayHeard}
 		faults = append(faults, func() { g.Gateway.State, g.LagUnknown = api.GatewaySilent, true })
 	} else {
 		g.Protection = p
+
 		faults = append(faults,
 			func() { p.State = api.ProtectionFailing },
 			func() { p.State = api.ProtectionOffline },
 			func() { p.Warnings = []string{"a disk was removed"} },
 			func() { g.CutOff, f.DisksUnknown = true, true },
 			func() {
-				f.Operation = judge.Operation{Name: api.OperationRestore, Text: "half restored", Action: "repeat it", Interrupted: true}
+				f.Operation = judge.Operation{
+					Name:        api.OperationRestore,
+					Text:        "half restored",
+					Action:      "repeat it",
+					Interrupted: true,
+				}
 			})
 	}
+
 	for _, fault := range faults {
 		if rng.IntN(6) == 0 {
 			fault()
 		}
 	}
+
 	return f
 }
 
@@ -86,11 +105,13 @@ func TestViewsOfAMachineAgree(t *testing.T) {
 		f := randomVM(rng)
 		v, st := judge.Machine(f), api.Status{Groups: []api.Group{judge.Group(f)}}
 		st.Health = recoveryHealth(&st)
+
 		require := func(holds bool, property string) {
 			if !holds {
 				t.Fatalf("want that %s:\nverdict %+v\nhealth %+v\nalerts %+v", property, v, st.Health, st.Alerts)
 			}
 		}
+
 		ok, protected, standing := st.Health.State == api.HealthOK, v.State == api.MachineProtected, st.Glances()[0].Standing
 		require(!protected || ok && v.Unready == "" && standing == api.InStep, "a protected machine is ok, ready and in sync")
 		require(protected || len(v.Recovery.Problems) > 0 && standing != api.InStep, "any other machine has a problem, and is not in sync")
@@ -109,8 +130,15 @@ func TestViewsOfAMachineAgree(t *testing.T) {
 
 		// The alerts of an earlier state are still firing, as they are just after a failback.
 		for _, rule := range []string{api.RuleReadOnly, api.RuleUnprotected, api.RuleTwoCopies, api.RuleMachine} {
-			st.Alerts = append(st.Alerts, api.Alert{Rule: rule, Level: "error", Subject: f.Group.FullName(), Group: "web", Text: "it was failed over"})
+			st.Alerts = append(st.Alerts, api.Alert{
+				Rule:    rule,
+				Level:   "error",
+				Subject: f.Group.FullName(),
+				Group:   "web",
+				Text:    "it was failed over",
+			})
 		}
+
 		alerts.MarkClearing(&st, alerts.Facts{})
 		quiet := !slices.ContainsFunc(v.Recovery.Problems, func(p api.RecoveryProblem) bool { return p.Severity != api.SeverityNotice })
 		require(quiet == (len(api.Notices(st.Health, st.Alerts)) == 0), "there is a banner exactly if there is a risk or a warning")

@@ -57,7 +57,8 @@ func (a *Alerter) writeReceivers(list []storedReceiver) error {
 	return a.proc.Files.ReplaceJSON(a.receiversPath(), storedReceivers{receiversVersion, list})
 }
 
-// loadReceivers adds the stored receivers to the sender. A failure is only reported, because it must not keep hosts from their volumes.
+// loadReceivers adds the stored receivers to the sender. A failure is only reported, because it
+// must not keep hosts from their volumes.
 func (a *Alerter) loadReceivers() {
 	list, err := a.readReceivers()
 	for _, r := range list {
@@ -76,12 +77,15 @@ func (a *Alerter) AddAlertReceiver(ctx context.Context, in api.ReceiverCreate) (
 	if err := a.proc.CheckStarted(); err != nil {
 		return api.AlertReceiver{}, err
 	}
+
 	to, err := alerts.NewReceiver(in)
 	if err != nil {
 		return api.AlertReceiver{}, err
 	}
+
 	a.changingReceivers.Lock()
 	defer a.changingReceivers.Unlock()
+
 	list, err := a.readReceivers()
 	switch {
 	case err != nil:
@@ -89,16 +93,19 @@ func (a *Alerter) AddAlertReceiver(ctx context.Context, in api.ReceiverCreate) (
 	case len(list) >= receiversMax:
 		return api.AlertReceiver{}, fmt.Errorf("%w: there are %d receivers, which is the limit; remove one first", api.ErrConflict, len(list))
 	}
+
 	if err := alerts.SendOnce(ctx, to, alerts.TestMessage(a.proc.DisplayName(), time.Now())); err != nil {
 		return api.AlertReceiver{}, fmt.Errorf("%w: the test message was not delivered, so the receiver was not added: %v", api.ErrConflict, err)
 	}
 	if in.WebhookURL != "" { // a form sends the field for either kind
 		in.Report = ""
 	}
+
 	r := storedReceiver{strings.ToLower(rand.Text()[:8]), in}
 	if err := a.writeReceivers(append(list, r)); err != nil {
 		return api.AlertReceiver{}, fmt.Errorf("the test message was delivered, but the receiver cannot be saved: %w", err)
 	}
+
 	a.Sender.Add(r.ID, to)
 	a.proc.Event("info", "alert.receivers", "alerts are now also sent to "+to.Name())
 	return api.AlertReceiver{ID: r.ID, Name: to.Name()}, nil
@@ -109,20 +116,25 @@ func (a *Alerter) RemoveAlertReceiver(_ context.Context, id string) error {
 	if err := a.proc.CheckStarted(); err != nil {
 		return err
 	}
+
 	a.changingReceivers.Lock()
 	defer a.changingReceivers.Unlock()
+
 	list, err := a.readReceivers()
 	if err != nil {
 		return err
 	}
+
 	i := slices.IndexFunc(list, func(r storedReceiver) bool { return r.ID == id })
 	if i < 0 {
 		return api.WithAdvice(fmt.Errorf("%w: receiver %q", api.ErrNotFound, id),
 			api.Step("a receiver without an ID is in the configuration file; to see the IDs, run", "weir alert list"))
 	}
+
 	if err := a.writeReceivers(slices.Delete(list, i, i+1)); err != nil {
 		return err
 	}
+
 	a.Sender.Remove(id)
 	a.proc.Event("warning", "alert.receivers", "receiver "+id+" was removed, and gets no more alerts")
 	return nil

@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 )
 
-// The receivers are read and written as in testdata/receivers.json, which has the format of docs/formats/admin.md.
+// The receivers are read and written as in testdata/receivers.json, which has the format of
+// docs/formats/admin.md.
 func TestReceiversFormat(t *testing.T) {
 	a := &Alerter{proc: &daemon.Process{}}
 	a.proc.Config.Data = t.TempDir()
@@ -20,11 +21,19 @@ func TestReceiversFormat(t *testing.T) {
 	if err := errors.Join(err, os.Mkdir(filepath.Dir(a.receiversPath()), 0o700), os.WriteFile(a.receiversPath(), fixture, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	want := []storedReceiver{
 		{"k3x7q2ma", api.ReceiverCreate{WebhookURL: "https://alerts.example.com/weir", Token: "example-token"}},
-		{"z5d4n6rw", api.ReceiverCreate{MailServer: "mail.example.com:465", TLS: "tls", User: "weir", Password: "example-password",
-			From: "weir@example.com", To: []string{"ops@example.com", "oncall@example.com"}}},
+		{"z5d4n6rw", api.ReceiverCreate{
+			MailServer: "mail.example.com:465",
+			TLS:        "tls",
+			User:       "weir",
+			Password:   "example-password",
+			From:       "weir@example.com",
+			To:         []string{"ops@example.com", "oncall@example.com"},
+		}},
 	}
+
 	if got, err := a.readReceivers(); err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("read %+v, %v; want %+v", got, err, want)
 	}

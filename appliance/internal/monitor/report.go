@@ -35,31 +35,52 @@ func (a *Alerter) SiteReport() (api.SiteReport, error) {
 }
 
 func siteReport(st *api.Status, list api.MachineList, storage []api.ReportStorage) api.SiteReport {
-	out := api.SiteReport{Made: st.Now, Summary: "The status is " + st.Health.State + ".", Machines: []api.ReportMachine{}, Hosts: list.Hosts, Storage: storage}
+	out := api.SiteReport{
+		Made:     st.Now,
+		Summary:  "The status is " + st.Health.State + ".",
+		Machines: []api.ReportMachine{},
+		Hosts:    list.Hosts,
+		Storage:  storage,
+	}
+
 	if st.Situation != nil {
 		out.Summary = st.Situation.Text
 	}
+
 	size, stored := map[string]int64{}, map[string]int64{}
 	for _, v := range st.Volumes {
 		size[v.GroupID] += v.Size
 	}
+
 	for _, g := range st.Groups {
 		if g.Quota != nil {
 			stored[g.ID] = g.Quota.Held
 		}
 	}
+
 	for _, m := range list.Items {
-		out.Machines = append(out.Machines, api.ReportMachine{Name: m.Name, Host: cmp.Or(m.Live.Gateway, m.Live.Node), State: m.State, Loss: m.Recovery.Loss,
-			LastDrill: m.LastDrill, Drilled: m.Drilled, DiskBytes: size[m.GroupID], StoredBytes: stored[m.GroupID]})
+		out.Machines = append(out.Machines, api.ReportMachine{
+			Name:        m.Name,
+			Host:        cmp.Or(m.Live.Gateway, m.Live.Node),
+			State:       m.State,
+			Loss:        m.Recovery.Loss,
+			LastDrill:   m.LastDrill,
+			Drilled:     m.Drilled,
+			DiskBytes:   size[m.GroupID],
+			StoredBytes: stored[m.GroupID],
+		})
 	}
+
 	for _, a := range st.Alerts {
 		if !a.Clearing {
 			out.Problems = append(out.Problems, a.Text)
 		}
 	}
+
 	slices.SortStableFunc(out.Storage, func(a, b api.ReportStorage) int {
 		return cmp.Compare(cmp.Or(a.FullSeconds, math.Inf(1)), cmp.Or(b.FullSeconds, math.Inf(1)))
 	})
+
 	return out
 }
 
@@ -68,14 +89,23 @@ func hostStorage(hosts []*rpc.HostRecord) (out []api.ReportStorage) {
 	for _, h := range hosts {
 		list := h.GetReport().GetSpace()
 		for _, s := range list[:min(len(list), hostSpacesMax)] {
-			space := api.Space{Path: plainLine(s.GetPath(), hostNameMax), Uses: strings.Split(plainLine(s.GetUses(), hostNameMax), ","),
-				SizeBytes: s.GetSize(), FreeBytes: s.GetFree(), ReserveBytes: s.GetReserve(), GrowthBytes: float64(s.GetGrowthPerDay()) / secondsPerDay}
+			space := api.Space{
+				Path:         plainLine(s.GetPath(), hostNameMax),
+				Uses:         strings.Split(plainLine(s.GetUses(), hostNameMax), ","),
+				SizeBytes:    s.GetSize(),
+				FreeBytes:    s.GetFree(),
+				ReserveBytes: s.GetReserve(),
+				GrowthBytes:  float64(s.GetGrowthPerDay()) / secondsPerDay,
+			}
+
 			if space.GrowthBytes > 0 {
 				space.FullSeconds = float64(space.FreeBytes) / space.GrowthBytes
 			}
+
 			out = append(out, api.ReportStorage{Host: h.GetName(), Space: space})
 		}
 	}
+
 	return out
 }
 
@@ -93,26 +123,31 @@ func (a *Alerter) mailReport(now time.Time) {
 	a.mu.Lock()
 	last := a.mu.reported
 	a.mu.Unlock()
+
 	if last.Sub(now) > 24*time.Hour { // the clock was wrong
 		last = time.Time{}
 	}
 	if !a.Sender.WantsReport() || !lastDue(now, api.ReportDaily).After(last) || now.Sub(a.proc.Started) < reportAfterStart {
 		return
 	}
+
 	r, err := a.SiteReport()
 	if err != nil { // the daemon is stopping
 		return
 	}
+
 	text := sitereport.Text(r)
 	if page := a.proc.Addresses().Page; page != "" {
 		text += "\n" + api.Step("The current report", strings.TrimSuffix(page, "/")+"/report") + "\n"
 	}
+
 	a.mu.Lock()
 	for _, every := range []string{api.ReportDaily, api.ReportWeekly} {
 		if due := lastDue(now, every); due.After(last) && !last.IsZero() { // the first pass only starts the schedule
 			a.Sender.MailReport(every, alerts.Letter(a.proc.DisplayName(), now, "report", due.Format(time.DateOnly), "Report: "+r.Summary, text))
 		}
 	}
+
 	a.mu.reported = now
 	a.mu.Unlock()
 	a.save()

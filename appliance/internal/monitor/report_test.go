@@ -25,11 +25,34 @@ func TestReportIsDueInTheMorning(t *testing.T) {
 
 func TestReportCoversAllHosts(t *testing.T) {
 	now := time.Date(2027, 1, 4, 7, 0, 0, 0, time.UTC)
-	st := &api.Status{Now: now, Groups: []api.Group{{ID: "1", Quota: &api.Quota{Held: 3 << 30}}}, Volumes: []api.Volume{{GroupID: "1", Size: 4 << 30}, {GroupID: "1", Size: 1 << 30}}}
-	list := api.MachineList{Hosts: []api.MachineHost{{Gateway: "kvm2", Unprotected: []api.UnprotectedVM{{Name: "new"}}}},
-		Items: []api.MachineStatus{{Name: "web", GroupID: "1", State: api.MachineOverdue, Live: api.MachinePlace{Gateway: "kvm1"}, LastDrill: api.ResultPassed, Drilled: now,
-			Recovery: api.Recovery{Loss: api.Loss{Known: true, Seconds: 20, AsOf: now.Add(-time.Hour)}}}}}
-	storage := hostStorage([]*rpc.HostRecord{{Name: "kvm1", Report: &rpc.HostReport{Space: []*rpc.HostSpace{{Path: "/idle"}, {Path: "/busy", Free: 12 << 30, GrowthPerDay: 1 << 30}}}}})
+	st := &api.Status{
+		Now:     now,
+		Groups:  []api.Group{{ID: "1", Quota: &api.Quota{Held: 3 << 30}}},
+		Volumes: []api.Volume{{GroupID: "1", Size: 4 << 30}, {GroupID: "1", Size: 1 << 30}},
+	}
+
+	list := api.MachineList{
+		Hosts: []api.MachineHost{{Gateway: "kvm2", Unprotected: []api.UnprotectedVM{{Name: "new"}}}},
+		Items: []api.MachineStatus{{
+			Name:      "web",
+			GroupID:   "1",
+			State:     api.MachineOverdue,
+			Live:      api.MachinePlace{Gateway: "kvm1"},
+			LastDrill: api.ResultPassed,
+			Drilled:   now,
+			Recovery:  api.Recovery{Loss: api.Loss{Known: true, Seconds: 20, AsOf: now.Add(-time.Hour)}},
+		}},
+	}
+
+	storage := hostStorage([]*rpc.HostRecord{{
+		Name: "kvm1",
+		Report: &rpc.HostReport{Space: []*rpc.HostSpace{{Path: "/idle"}, {
+			Path:         "/busy",
+			Free:         12 << 30,
+			GrowthPerDay: 1 << 30,
+		}}},
+	}})
+
 	text := sitereport.Text(siteReport(st, list, storage))
 	for _, want := range []string{"web kvm1 overdue 1h0m20s passed 2027-01-04 5.0 GiB 3.0 GiB", "kvm2: VM new is not protected", "Storage: kvm1: /busy", "full in about 12 days"} {
 		if !strings.Contains(strings.Join(strings.Fields(text), " "), want) {

@@ -53,7 +53,8 @@ type Overview struct {
 	ClusterFacts func(*rpc.StatusReply, []*rpc.DiskStatus, []api.PlanSummary) []judge.Facts // set before the start
 }
 
-// AddChecks adds the health of further components, which are asked once the process has started. Call it before that.
+// AddChecks adds the health of further components, which are asked once the process has started.
+// Call it before that.
 func (s *Overview) AddChecks(checks ...func() api.Health) { s.checks = append(s.checks, checks...) }
 
 func (s *Overview) measureSpace(ctx context.Context) {
@@ -75,7 +76,8 @@ type Groups interface {
 	Volumes() (out []*intercept.Volume)
 }
 
-// New returns the two halves of the monitor: alerts are evaluated on the status, and the status lists the firing alerts.
+// New returns the two halves of the monitor: alerts are evaluated on the status, and the status
+// lists the firing alerts.
 func New(p *daemon.Process, c *cluster.Client, groups Groups, hosts Hosts, version string) (*Overview, *Alerter) {
 	o := &Overview{proc: p, cluster: c, groups: groups, hosts: hosts, version: version}
 	o.alerts = &Alerter{proc: p, groups: groups, overview: o, hosts: hosts}
@@ -88,17 +90,21 @@ func (s *Overview) Health() api.Health {
 	if s.proc.CheckStarted() != nil {
 		return s.health(&st)
 	}
+
 	for _, g := range s.groups.Serving() {
 		st.Groups = append(st.Groups, g.Summary())
 	}
+
 	if !s.proc.HasGateway() {
 		seen, disks, _ := s.cluster.Latest()
 		s.judgeAtNode(&st, seen, disks)
 	}
+
 	return s.health(&st)
 }
 
-// judgeAtNode adds the plans, the cluster's groups, and the risk that the majority depends on the home of a protected machine.
+// judgeAtNode adds the plans, the cluster's groups, and the risk that the majority depends on the
+// home of a protected machine.
 func (s *Overview) judgeAtNode(st *api.Status, seen *rpc.StatusReply, disks []*rpc.DiskStatus) {
 	var homes []string
 	st.Plans = s.Plans()
@@ -111,7 +117,8 @@ func (s *Overview) judgeAtNode(st *api.Status, seen *rpc.StatusReply, disks []*r
 	st.SiteRisk = describe.SiteRisk(seen, homes)
 }
 
-// health returns the most urgent problem: a fault of a component, a risk to a recovery, or else a problem of the pair.
+// health returns the most urgent problem: a fault of a component, a risk to a recovery, or else a
+// problem of the pair.
 func (s *Overview) health(st *api.Status) api.Health {
 	h, pair := s.componentHealth(st), api.Health{State: api.HealthOK}
 	if p := s.Pair(); p != nil {
@@ -126,17 +133,19 @@ func (s *Overview) health(st *api.Status) api.Health {
 	if h.State == api.HealthOK || pair.State == api.HealthFailed || s.proc.Secondary != nil {
 		h = pair
 	}
+
 	if h.State == api.HealthDegraded || h.State == api.HealthFailed {
 		h.Runbook = api.RunbookOf(cmp.Or(h.Rule, api.RuleHealth))
 		if s.proc.OnAppliance() {
 			h.Action = noshell.Advice(cmp.Or(h.Rule, api.RuleHealth), h.Action)
 		}
 	}
+
 	return h
 }
 
-// recoveryHealth returns degraded health for the group that is most at risk, and counts the others. The risks of the site and of the
-// plans come after those.
+// recoveryHealth returns degraded health for the group that is most at risk, and counts the others.
+// The risks of the site and of the plans come after those.
 func recoveryHealth(st *api.Status) api.Health {
 	rising := []string{api.RecoveryFirstSync, api.RecoveryStandbyMissing, api.RecoveryStandbyFailed, api.RecoveryBehind, api.RecoveryUnprotected}
 	if atRisk := slices.DeleteFunc(slices.Clone(st.Groups), func(g api.Group) bool { return g.Recovery.Health().State == api.HealthOK }); len(atRisk) > 0 {
@@ -148,9 +157,11 @@ func recoveryHealth(st *api.Status) api.Health {
 		}
 		return h
 	}
+
 	if st.SiteRisk != nil {
 		return *st.SiteRisk
 	}
+
 	for _, o := range alerts.ObservePlans(st) {
 		// The other problems of a plan are those of its machines, which are judged above.
 		checkFailed := slices.ContainsFunc(st.Plans, func(p api.PlanSummary) bool { return p.Name == o.Subject && p.CheckProblems > 0 })
@@ -158,6 +169,7 @@ func recoveryHealth(st *api.Status) api.Health {
 			return api.Health{State: api.HealthDegraded, Rule: o.Rule, Reason: o.Text, Action: o.Action}
 		}
 	}
+
 	return api.Health{State: api.HealthOK}
 }
 
@@ -169,32 +181,38 @@ func (s *Overview) componentHealth(st *api.Status) api.Health {
 	case p == api.HealthStopping:
 		return api.Health{State: p, Reason: "shutting down"}
 	}
+
 	if s.proc.HasGateway() {
 		if h := s.groups.Health(); h.State != api.HealthOK {
 			return s.explainReadOnly(h)
 		}
 	}
+
 	if s.cluster.LocalNode != nil && s.cluster.LocalNode.Removed() {
 		return nodehealth.Removed(s.proc.Role, s.cluster.LocalNode.Name())
 	}
+
 	for _, check := range s.checks {
 		if h := check(); h.State != api.HealthOK {
 			return h
 		}
 	}
+
 	if h := bucketHealth(s.cluster.LocalNode); h.State != api.HealthOK {
 		return h
 	}
+
 	if !s.proc.HasGateway() {
 		if h := s.contactHealth(st); h.State != api.HealthOK {
 			return h
 		}
 	}
+
 	return s.cluster.Health()
 }
 
-// explainReadOnly replaces the health of an outdated group with that of a failback that is held up. The group's own advice would be
-// to start that failback.
+// explainReadOnly replaces the health of an outdated group with that of a failback that is held up.
+// The group's own advice would be to start that failback.
 func (s *Overview) explainReadOnly(h api.Health) api.Health {
 	if h.State != api.HealthDegraded || h.Rule != api.RuleReadOnly {
 		return h
@@ -220,6 +238,7 @@ func (s *Overview) judgedStatus() (api.Status, judge.SiteVerdict) {
 	if err != nil || st.Cluster == nil && !list.Stale { // the daemon is starting, or has reached the cluster since st was gathered
 		return st, judge.SiteVerdict{}
 	}
+
 	seen, _, _ := s.cluster.Latest()
 	pages := map[string]string{}
 	for _, h := range seen.GetHosts() {
@@ -227,10 +246,12 @@ func (s *Overview) judgedStatus() (api.Status, judge.SiteVerdict) {
 			pages[h.GetName()] = h.GetPage()
 		}
 	}
+
 	facts := st
 	facts.Node = s.proc.CertName // as the cluster's records name this daemon
 	site := judge.Site(&facts, list, pages)
 	st.Situation = site.Situation
+
 	if st.Appliance && st.Situation != nil && st.Situation.Stage == api.SiteEmpty { // its step is to protect VMs
 		st.Situation = nil
 	}
@@ -239,14 +260,24 @@ func (s *Overview) judgedStatus() (api.Status, judge.SiteVerdict) {
 
 func (s *Overview) gatherStatus() api.Status {
 	st := api.Status{
-		Version: s.version, Role: s.proc.Role, Node: s.proc.DisplayName(), Started: s.proc.Started, Now: s.proc.Clock.Now(), Data: s.proc.Config.Data,
-		Addresses: s.proc.Addresses(), Alerts: s.alerts.firing(), Pair: s.Pair(), Appliance: s.proc.OnAppliance(),
+		Version:       s.version,
+		Role:          s.proc.Role,
+		Node:          s.proc.DisplayName(),
+		Started:       s.proc.Started,
+		Now:           s.proc.Clock.Now(),
+		Data:          s.proc.Config.Data,
+		Addresses:     s.proc.Addresses(),
+		Alerts:        s.alerts.firing(),
+		Pair:          s.Pair(),
+		Appliance:     s.proc.OnAppliance(),
 		OldestRelease: daemon.OldestReleaseFor(s.proc.Config.Data),
 	}
+
 	if s.proc.CheckStarted() != nil {
 		st.Health = s.health(&st)
 		return st
 	}
+
 	st.Store, st.Space = describeStore(s.cluster.LocalNode, s.proc.Config.Data), s.space.Latest()
 	st.UnprotectedVMs, st.Failbacks = s.UnprotectedVMs(), s.Failbacks()
 	seen, disks, _ := s.cluster.Latest()
@@ -254,7 +285,9 @@ func (s *Overview) gatherStatus() api.Status {
 		c := describe.Cluster(seen)
 		st.Cluster = &c
 	}
+
 	st.Outage, st.Disks = s.cluster.Outage(), describe.Disks(disks, seen)
+
 	if s.proc.HasGateway() {
 		entries := s.groups.All()
 		st.Groups = slices.Grow(st.Groups, len(entries))
@@ -268,33 +301,54 @@ func (s *Overview) gatherStatus() api.Status {
 		s.judgeAtNode(&st, seen, disks)
 		st.Volumes = describe.Volumes(seen)
 	}
+
 	countStalled(st.Groups, disks)
 	st.Health = s.health(&st)
+
 	if s.proc.HasGateway() && len(st.Groups) == 1 { // clients that know only one group track a decision's progress by these two fields
 		if st.Started = st.Groups[0].Opened; st.Groups[0].Health.State == api.HealthStarting {
 			st.Health = st.Groups[0].Health
 		}
 	}
+
 	s.alerts.markClearing(&st)
 	return st
 }
 
-// describeBucket returns the bucket statistics of the local provider node, or nil if it has no bucket.
+// describeBucket returns the bucket statistics of the local provider node, or nil if it has no
+// bucket.
 func describeBucket(n *raftstore.Node) *api.Bucket {
 	u := n.BucketUse()
 	if u == nil {
 		return nil
 	}
-	out := &api.Bucket{Address: u.Address, Objects: uint64(u.Objects), Bytes: uint64(u.Bytes), WaitingBytes: uint64(u.Waiting), UntoldGroups: uint64(u.Untold),
-		CacheBytes: uint64(u.CacheBytes), CacheHits: uint64(u.CacheHits), WrittenBytes: uint64(u.Written), ReadBytes: uint64(u.Read)}
+
+	out := &api.Bucket{
+		Address:      u.Address,
+		Objects:      uint64(u.Objects),
+		Bytes:        uint64(u.Bytes),
+		WaitingBytes: uint64(u.Waiting),
+		UntoldGroups: uint64(u.Untold),
+		CacheBytes:   uint64(u.CacheBytes),
+		CacheHits:    uint64(u.CacheHits),
+		WrittenBytes: uint64(u.Written),
+		ReadBytes:    uint64(u.Read),
+	}
+
 	for _, kind := range bucket.Calls {
 		c, ok := u.Calls[kind]
 		if !ok {
 			c.Latency = make([]uint64, len(bucket.LatencyBounds)+1)
 		}
-		out.Calls = append(out.Calls, api.BucketCall{Kind: kind, Count: c.Count, Errors: c.Errors, Seconds: c.Seconds,
-			Histogram: api.Histogram{Bounds: bucket.LatencyBounds, Counts: c.Latency}})
+		out.Calls = append(out.Calls, api.BucketCall{
+			Kind:      kind,
+			Count:     c.Count,
+			Errors:    c.Errors,
+			Seconds:   c.Seconds,
+			Histogram: api.Histogram{Bounds: bucket.LatencyBounds, Counts: c.Latency},
+		})
 	}
+
 	if u.BucketErr != nil {
 		out.Error = u.BucketErr.Error()
 	}
@@ -309,10 +363,16 @@ func bucketHealth(n *raftstore.Node) api.Health {
 	if n == nil {
 		return api.Health{State: api.HealthOK}
 	}
+
 	if err := n.BucketErr(); err != nil {
-		return api.Health{State: api.HealthDegraded, Rule: api.FaultBucket, Reason: "this node cannot use the bucket: " + err.Error(),
-			Action: raftstore.BucketAdvice(err)}
+		return api.Health{
+			State:  api.HealthDegraded,
+			Rule:   api.FaultBucket,
+			Reason: "this node cannot use the bucket: " + err.Error(),
+			Action: raftstore.BucketAdvice(err),
+		}
 	}
+
 	return api.Health{State: api.HealthOK}
 }
 
@@ -321,17 +381,26 @@ func (s *Overview) contactHealth(st *api.Status) api.Health {
 	if h := s.cluster.FaultHealth(api.FaultMajority); h.State != api.HealthOK {
 		return h // this comes first, because a failover needs a majority
 	}
+
 	if missed := api.MissedGateways(st.Groups); len(missed) > 0 {
-		h := api.Health{State: api.HealthDegraded, Rule: api.RuleGatewaySilent, Reason: missed[0].Text(), Action: missed[0].Action(st.Plans)}
+		h := api.Health{
+			State:  api.HealthDegraded,
+			Rule:   api.RuleGatewaySilent,
+			Reason: missed[0].Text(),
+			Action: missed[0].Action(st.Plans),
+		}
+
 		var others []string
 		for _, m := range missed[1:] {
 			others = append(others, m[0].Gateway.Name)
 		}
+
 		if len(others) > 0 {
 			h.Reason += "; also unreachable: " + api.ShortList(others, describe.NamesMax)
 		}
 		return h
 	}
+
 	return api.Health{State: api.HealthOK}
 }
 
@@ -350,7 +419,8 @@ func markServed(groups []api.Group, seen *rpc.StatusReply) {
 	}
 }
 
-// countStalled sets for each group the number of its disks that are failed or in conflict, which its lag does not show.
+// countStalled sets for each group the number of its disks that are failed or in conflict, which
+// its lag does not show.
 func countStalled(groups []api.Group, disks []*rpc.DiskStatus) {
 	stalled := make(map[string]int)
 	for _, d := range disks {
@@ -363,18 +433,26 @@ func countStalled(groups []api.Group, disks []*rpc.DiskStatus) {
 	}
 }
 
-// describeStore returns the space used by the local provider node and the free space on its disk, or nil if there is no local node.
+// describeStore returns the space used by the local provider node and the free space on its disk,
+// or nil if there is no local node.
 func describeStore(n *raftstore.Node, dir string) *api.Store {
 	if n == nil {
 		return nil
 	}
+
 	u := n.StoreUsage()
 	out := &api.Store{
-		WirePacks: uint64(u.WirePacks), WirePackBytes: uint64(u.WirePackBytes), LandingBytes: uint64(u.LandingBytes),
-		StorePacks: uint64(u.Packs), StorePackBytes: uint64(u.PackBytes),
-		LiveBytes: uint64(u.BlocksLive) * leaf.BlockSize, DeadBytes: uint64(u.BlocksTotal-u.BlocksLive) * leaf.BlockSize,
-		WrittenBytes: uint64(u.WrittenBytes), RewrittenBytes: uint64(u.RewrittenBytes),
+		WirePacks:      uint64(u.WirePacks),
+		WirePackBytes:  uint64(u.WirePackBytes),
+		LandingBytes:   uint64(u.LandingBytes),
+		StorePacks:     uint64(u.Packs),
+		StorePackBytes: uint64(u.PackBytes),
+		LiveBytes:      uint64(u.BlocksLive) * leaf.BlockSize,
+		DeadBytes:      uint64(u.BlocksTotal-u.BlocksLive) * leaf.BlockSize,
+		WrittenBytes:   uint64(u.WrittenBytes),
+		RewrittenBytes: uint64(u.RewrittenBytes),
 	}
+
 	out.Bucket = describeBucket(n)
 	var disk unix.Statfs_t
 	if err := unix.Statfs(dir, &disk); err == nil { // a failure only disables the capacity forecast

@@ -7,5 +7,9 @@ func (s *Node) Health() api.Health {
 	if s.Raft == nil || s.Raft.IndexErr() == nil {
 		return api.Health{State: api.HealthOK}
 	}
-	return api.Health{State: api.HealthDegraded, Reason: s.Raft.IndexErr().Error(), Action: "restart this node; it then rebuilds the index"}
+	return api.Health{
+		State:  api.HealthDegraded,
+		Reason: s.Raft.IndexErr().Error(),
+		Action: "restart this node; it then rebuilds the index",
+	}
 }

@@ -18,7 +18,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// InitCluster creates in dir the authority of a new cluster and the certificate of its first node. The authority's key stays in dir.
+// InitCluster creates in dir the authority of a new cluster and the certificate of its first node.
+// The authority's key stays in dir.
 func InitCluster(dir, name string) (certs.Identity, error) {
 	id, err := certs.InitCluster(dir, name, time.Now())
 	if errors.Is(err, os.ErrExist) {
@@ -28,35 +29,44 @@ func InitCluster(dir, name string) (certs.Identity, error) {
 	return id, err
 }
 
-// Join creates a key in dir, presents the token to the cluster, and stores the certificate that it receives. An empty name defaults
-// to the host name. The addresses in via are tried before those in the token, which may be unreachable behind forwarded ports. A
-// retry after a failure reuses the same key.
+// Join creates a key in dir, presents the token to the cluster, and stores the certificate that it
+// receives. An empty name defaults to the host name. The addresses in via are tried before those in
+// the token, which may be unreachable behind forwarded ports. A retry after a failure reuses the
+// same key.
 func Join(ctx context.Context, dir, token, name string, via []string) (certs.Identity, []string, error) {
 	t, err := enroll.Parse(token)
 	if err != nil {
 		return certs.Identity{}, nil, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
+
 	if name == "" {
 		if name, err = os.Hostname(); err != nil {
 			return certs.Identity{}, nil, err
 		}
 	}
+
 	key, err := certs.PrepareKey(dir)
 	if errors.Is(err, os.ErrExist) {
 		return certs.Identity{}, nil, api.WithAdvice(fmt.Errorf("%w: %s holds a certificate already", api.ErrConflict, dir),
 			api.Step("this computer has already joined; to see which cluster, run", "weir cert show "+shell.Word(dir)),
 			"to join another cluster, give another directory")
 	}
+
 	if err != nil {
 		return certs.Identity{}, nil, err
 	}
+
 	t.Addresses = slices.Concat(via, slices.DeleteFunc(t.Addresses, func(a string) bool { return slices.Contains(via, a) }))
 	reply, err := enroll.Enroll(ctx, t, name, key)
 	if err != nil {
 		return certs.Identity{}, nil, joinError(err)
 	}
+
 	id, err := certs.Adopt(dir, certs.Enrollment{
-		Certificate: reply.Certificate, Authority: reply.Authority, Key: reply.Key, Members: reply.Addresses,
+		Certificate: reply.Certificate,
+		Authority:   reply.Authority,
+		Key:         reply.Key,
+		Members:     reply.Addresses,
 	})
 	return id, reply.Addresses, err
 }
@@ -74,7 +84,8 @@ func joinError(err error) error {
 			"--providers for a gateway, or --join for a node")
 }
 
-// enrollment sets the options with which a provider node admits other machines, and the addresses at which it may join.
+// enrollment sets the options with which a provider node admits other machines, and the addresses
+// at which it may join.
 func (s *Node) enrollment(opt *raftstore.Options, l *certs.Loaded) error {
 	dir := daemon.CertsDir(s.proc.Config)
 	if s.proc.Role == api.RoleAll {
@@ -83,7 +94,9 @@ func (s *Node) enrollment(opt *raftstore.Options, l *certs.Loaded) error {
 		}
 		dir = filepath.Join(dir, "ca")
 	}
+
 	opt.AuthorityCertificate = l.Authority()
+
 	a, err := certs.OpenAuthority(dir)
 	switch {
 	case err == nil && a.Cluster == l.Identity.Cluster:
@@ -95,9 +108,11 @@ func (s *Node) enrollment(opt *raftstore.Options, l *certs.Loaded) error {
 	case !errors.Is(err, os.ErrNotExist):
 		return err
 	}
+
 	if opt.Bootstrap || len(opt.Join) > 0 {
 		return nil
 	}
+
 	opt.Join, err = certs.Members(dir)
 	return err
 }

@@ -33,15 +33,19 @@ func (n fullNode) ApplyReplicationFactor(ctx context.Context) error {
 	}
 }
 
-// Startup neither waits for a node with a full disk nor fails because of it. The replication factor is applied once there is space.
+// Startup neither waits for a node with a full disk nor fails because of it. The replication factor
+// is applied once there is space.
 func TestUpDoesNotWaitForReplicas(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	p, node := &daemon.Process{Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}, make(fullNode)
 	defer p.Closers.Close()
+
 	if err := awaitOwnNode(ctx, p, node); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, result := range []error{syscall.ENOSPC, nil} {
 		select {
 		case node <- result:

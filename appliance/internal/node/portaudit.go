@@ -20,8 +20,8 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Rate limits on the audit entries that one caller causes through the provider's port, so that nobody can push other entries out of
-// the log. Each pair is a burst and a rate per second.
+// Rate limits on the audit entries that one caller causes through the provider's port, so that
+// nobody can push other entries out of the log. Each pair is a burst and a rate per second.
 const (
 	portChangesAtOnce, portChangesEach   = 10000, 2.0
 	portDetailAtOnce, portDetailEach     = 4 << 20, 1 << 10 // bytes of requests
@@ -41,7 +41,10 @@ type portAudit struct {
 
 // newPortAudit uses the admin port's audit log, or opens the log itself if that port is off.
 func newPortAudit(s *daemon.Process, log *audit.Log) (*portAudit, error) {
-	a := &portAudit{log: log, event: s.Event, alone: s.Role == api.RoleAll && !s.Config.Listens(),
+	a := &portAudit{
+		log:       log,
+		event:     s.Event,
+		alone:     s.Role == api.RoleAll && !s.Config.Listens(),
 		changes:   audit.Rate{Burst: portChangesAtOnce, Each: portChangesEach, Now: time.Now},
 		detail:    audit.Rate{Burst: portDetailAtOnce, Each: portDetailEach, Now: time.Now},
 		deletions: audit.Rate{Burst: portEventsAtOnce, Each: portEventsEach, Now: time.Now},
@@ -54,6 +57,7 @@ func newPortAudit(s *daemon.Process, log *audit.Log) (*portAudit, error) {
 		}
 		s.Closers.Add("audit log", a.log.Close)
 	}
+
 	return a, nil
 }
 
@@ -62,11 +66,13 @@ func (a *portAudit) Begin(ctx context.Context, c raftstore.Change) (func(error),
 	if a.alone {
 		return func(error) {}, nil
 	}
+
 	for wait := a.changes.Take(callerOf(c), 1); wait > 0; wait = a.changes.Take(callerOf(c), 1) {
 		if err := backoff.Sleep(ctx, wait); err != nil {
 			return nil, err
 		}
 	}
+
 	end := a.write(c)
 	return func(err error) {
 		if err != nil {
@@ -78,8 +84,8 @@ func (a *portAudit) Begin(ctx context.Context, c raftstore.Change) (func(error),
 	}, nil
 }
 
-// reportDeletion publishes an event if a gateway has deleted a snapshot, which begins with removing its name. Snapshots also expire in
-// this way, so it is no alert.
+// reportDeletion publishes an event if a gateway has deleted a snapshot, which begins with removing
+// its name. Snapshots also expire in this way, so it is no alert.
 func (a *portAudit) reportDeletion(c raftstore.Change) {
 	if c.Role == string(certs.Gateway) && c.Action == "namePoint" && c.Request["name"] == nil && a.deletions.Take(callerOf(c), 1) == 0 {
 		a.event("info", "snapshot.deleted", fmt.Sprintf("gateway %s has deleted a snapshot of group %.200s", c.Name, c.Target))
@@ -101,13 +107,23 @@ func (a *portAudit) Refused(c raftstore.Change, why error) {
 
 func callerOf(c raftstore.Change) string { return strings.TrimSuffix(c.Role+"/"+c.Name, "/") }
 
-// write begins an audit entry. An unwritable log does not block the change, because deleting points is the way out of a full disk.
+// write begins an audit entry. An unwritable log does not block the change, because deleting points
+// is the way out of a full disk.
 func (a *portAudit) write(c raftstore.Change) (end func(status int, problem string)) {
 	host, _, _ := net.SplitHostPort(c.From)
-	e := api.AuditEntry{Who: callerOf(c), Role: c.Role, Via: "cluster", From: cmp.Or(host, "-"), Action: c.Action, Target: fmt.Sprintf("%.200s", c.Target)}
+	e := api.AuditEntry{
+		Who:    callerOf(c),
+		Role:   c.Role,
+		Via:    "cluster",
+		From:   cmp.Or(host, "-"),
+		Action: c.Action,
+		Target: fmt.Sprintf("%.200s", c.Target),
+	}
+
 	if request := audit.RedactValue(c.Request); len(c.Request) > 0 && a.detail.Take(e.Who, float64(len(request))) == 0 {
 		e.Request = request
 	}
+
 	seq, err := a.log.Begin(e)
 	return func(status int, problem string) {
 		if err == nil {

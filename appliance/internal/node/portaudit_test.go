@@ -20,10 +20,19 @@ func TestRefusalsDoNotFloodTheAuditLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Closers.Close()
+
 	for range portRefusalsAtOnce + 500 {
 		a.Refused(raftstore.Change{Role: "gateway", Name: "gw", Action: "status"}, rpc.ErrRevoked)
 	}
-	a.Refused(raftstore.Change{Role: "gateway", Name: "gw", From: "127.0.0.1:9", Action: "setAccess", Request: map[string]any{"secret": "sesame"}}, rpc.ErrRevoked)
+
+	a.Refused(raftstore.Change{
+		Role:    "gateway",
+		Name:    "gw",
+		From:    "127.0.0.1:9",
+		Action:  "setAccess",
+		Request: map[string]any{"secret": "sesame"},
+	}, rpc.ErrRevoked)
+
 	all, _, _, err := a.log.Query(audit.Filter{Who: "gateway/gw"}, 1000)
 	if err != nil || len(all) != portRefusalsAtOnce+1 {
 		t.Fatalf("%d entries, %v", len(all), err)

@@ -41,7 +41,8 @@ type LostRange struct {
 	Error  string   `json:"error"`
 }
 
-// RebuildIndex rebuilds the snapshot index of a stopped provider from its store packs and its bucket.
+// RebuildIndex rebuilds the snapshot index of a stopped provider from its store packs and its
+// bucket.
 func RebuildIndex(ctx context.Context, cfg config.Config, log *slog.Logger, report func(api.Progress)) (IndexRebuilt, error) {
 	r, err := raftstore.RebuildIndex(ctx, filepath.Join(cfg.Data, "provider"), encryption(cfg.Encryption), bucketOf(cfg.S3), log, readingPacks(report))
 	if err != nil {
@@ -59,25 +60,36 @@ func readingPacks(report func(api.Progress)) func(done, of int64) {
 func describeRebuilt(cfg config.Config, r raftstore.Rebuilt) IndexRebuilt {
 	out := IndexRebuilt{Packs: r.Packs, Bytes: r.Bytes, Points: r.Points, Held: r.Held, LostOmitted: r.LostOmitted}
 	for _, l := range r.Lost {
-		lost := LostRange{Group: l.Group.String(), Volume: l.VolumeName, Offset: l.Off, Length: l.Len, Error: l.Err.Error()}
+		lost := LostRange{
+			Group:  l.Group.String(),
+			Volume: l.VolumeName,
+			Offset: l.Off,
+			Length: l.Len,
+			Error:  l.Err.Error(),
+		}
 		for _, p := range l.Points {
 			lost.Points = append(lost.Points, uint64(p.End))
 		}
 		out.Lost = append(out.Lost, lost)
 	}
+
 	if r.Kept {
 		out.Kept = filepath.Join(cfg.Data, "provider", "replica", replica.OldStoreDir)
 	}
+
 	for _, l := range r.Left {
 		out.Left = append(out.Left, l.Point.String()+": "+l.Err.Error())
 	}
+
 	for _, err := range r.Damaged {
 		out.Damaged = append(out.Damaged, err.Error())
 	}
+
 	return out
 }
 
-// wantedRebuild is a marker file in the provider's directory that requests an index rebuild at the next start.
+// wantedRebuild is a marker file in the provider's directory that requests an index rebuild at the
+// next start.
 const wantedRebuild = "rebuild.wanted"
 
 // RebuildIndex implements admin.IndexRebuilder.
@@ -91,21 +103,25 @@ func (s *Node) RebuildIndex(context.Context) error {
 	if err := durable.Replace(filepath.Join(s.proc.Config.Data, "provider", wantedRebuild), nil); err != nil {
 		return err
 	}
+
 	s.proc.Event("warning", "index.rebuild", "the provider restarts, and rebuilds its snapshot index from its packs")
 	s.proc.Fail(daemon.ErrRestart)
 	return nil
 }
 
-// rebuildWanted rebuilds the index if Node.RebuildIndex has requested it. If the rebuild fails, the node starts with the old index.
+// rebuildWanted rebuilds the index if Node.RebuildIndex has requested it. If the rebuild fails, the
+// node starts with the old index.
 func (s *Node) rebuildWanted(ctx context.Context) error {
 	file := filepath.Join(s.proc.Config.Data, "provider", wantedRebuild)
 	if there, err := daemon.Exists(file); err != nil || !there {
 		return err
 	}
+
 	r, err := RebuildIndex(ctx, s.proc.Config, s.proc.Log, func(p api.Progress) { s.proc.SetStartProgress("the snapshot index is being rebuilt", &p) })
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+
 	s.proc.SetStartProgress("", nil)
 	if err != nil {
 		s.proc.Event("error", "index.rebuild", "the snapshot index is unchanged: "+err.Error())
@@ -113,5 +129,6 @@ func (s *Node) rebuildWanted(ctx context.Context) error {
 		s.proc.Event("info", "index.rebuilt", fmt.Sprintf("the snapshot index was rebuilt: %s from %s, %d left out",
 			english.Plural(r.Points, "point", ""), english.Plural(r.Packs, "store pack", ""), len(r.Left)))
 	}
+
 	return os.Remove(file)
 }

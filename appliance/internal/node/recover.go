@@ -53,19 +53,31 @@ type RecoveredGroup struct {
 	LockDays uint32 `json:"lock_days,omitempty"` // the lock period of locked points starts again
 }
 
-// Recover rebuilds a one-node cluster from a node's packs and bucket after the Raft state or majority is lost. The daemon must be
-// stopped, and no other node of the old cluster may come back.
+// Recover rebuilds a one-node cluster from a node's packs and bucket after the Raft state or
+// majority is lost. The daemon must be stopped, and no other node of the old cluster may come back.
 func Recover(ctx context.Context, cfg config.Config, how Recovery, log *slog.Logger, report func(api.Progress)) (Recovered, error) {
 	l, alone, err := recoveryCertificates(cfg, how)
 	if err != nil {
 		return Recovered{}, err
 	}
-	opt := raftstore.Options{Name: l.Identity.Name, DataDir: filepath.Join(cfg.Data, "provider"), Listen: cfg.Listen, Advertise: cfg.Advertise,
-		TLS: l.TLS(), Encryption: encryption(cfg.Encryption), Bucket: bucketOf(cfg.S3), ReplicationFactor: cfg.Replicas, KeepLast: cfg.KeepLast,
-		Logger: log}
+
+	opt := raftstore.Options{
+		Name:              l.Identity.Name,
+		DataDir:           filepath.Join(cfg.Data, "provider"),
+		Listen:            cfg.Listen,
+		Advertise:         cfg.Advertise,
+		TLS:               l.TLS(),
+		Encryption:        encryption(cfg.Encryption),
+		Bucket:            bucketOf(cfg.S3),
+		ReplicationFactor: cfg.Replicas,
+		KeepLast:          cfg.KeepLast,
+		Logger:            log,
+	}
+
 	if alone {
 		opt.Listen, opt.ReplicationFactor = "127.0.0.1:0", 1
 	}
+
 	r, err := raftstore.Recover(ctx, opt, raftstore.Force{RaftAside: how.Aside, AcceptLoss: how.AcceptLoss}, readingPacks(report))
 	if errors.Is(err, raftstore.ErrRaftStateExists) {
 		err = api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err),
@@ -83,13 +95,29 @@ func Recover(ctx context.Context, cfg config.Config, how Recovery, log *slog.Log
 			api.Step("issue a new one from a directory DIR that has ca.key", "weir cert issue --ca DIR --out NEW --role node --name "+shell.Word(opt.Name)),
 			fmt.Sprintf("copy its files into %s, and recover again", daemon.CertsDir(cfg)))
 	}
+
 	if err != nil {
 		return Recovered{}, err
 	}
-	out := Recovered{IndexRebuilt: describeRebuilt(cfg, r.Result), Cluster: l.Identity.Cluster.String(), IndexKept: r.IndexKept, Dropped: describeDropped(r)}
-	for _, g := range r.Groups {
-		out.Groups = append(out.Groups, RecoveredGroup{ID: g.ID.String(), Name: g.Name, Points: g.Points, Newest: describe.Point(g.Head), KeepsAll: g.KeepLast == 0, LockDays: g.LockDays})
+
+	out := Recovered{
+		IndexRebuilt: describeRebuilt(cfg, r.Result),
+		Cluster:      l.Identity.Cluster.String(),
+		IndexKept:    r.IndexKept,
+		Dropped:      describeDropped(r),
 	}
+
+	for _, g := range r.Groups {
+		out.Groups = append(out.Groups, RecoveredGroup{
+			ID:       g.ID.String(),
+			Name:     g.Name,
+			Points:   g.Points,
+			Newest:   describe.Point(g.Head),
+			KeepsAll: g.KeepLast == 0,
+			LockDays: g.LockDays,
+		})
+	}
+
 	return out, nil
 }
 
@@ -110,8 +138,8 @@ func describeDropped(r raftstore.Recovered) (groups []string) {
 	return groups
 }
 
-// recoveryCertificates returns the node's certificate. alone reports that the directory belongs to weir up. If there are no
-// certificates, it creates new ones for the cluster that how names.
+// recoveryCertificates returns the node's certificate. alone reports that the directory belongs to
+// weir up. If there are no certificates, it creates new ones for the cluster that how names.
 func recoveryCertificates(cfg config.Config, how Recovery) (l *certs.Loaded, alone bool, err error) {
 	dir, now := daemon.CertsDir(cfg), time.Now()
 	if there, err := daemon.Exists(filepath.Join(dir, "ca")); err != nil || there {
@@ -120,10 +148,12 @@ func recoveryCertificates(cfg config.Config, how Recovery) (l *certs.Loaded, alo
 		}
 		return l, true, err
 	}
+
 	l, err = certs.Open(dir) // one from a backup may have expired; the node renews it at its start
 	if how.Cluster == "" || !errors.Is(err, os.ErrNotExist) {
 		return l, false, err
 	}
+
 	id, err := ident.ParseUUID(how.Cluster)
 	if err != nil {
 		return nil, false, fmt.Errorf("%w: cluster: %w", api.ErrInvalid, err)
@@ -131,14 +161,20 @@ func recoveryCertificates(cfg config.Config, how Recovery) (l *certs.Loaded, alo
 	if _, err := certs.ReinitCluster(ident.ClusterID{UUID: id}, dir, how.Name, now); err != nil {
 		return nil, false, err
 	}
+
 	l, err = certs.Load(dir, now)
 	return l, false, err
 }
 
 // encryption converts the encryption settings to node options.
 func encryption(e config.Encryption) raftstore.Encryption {
-	return raftstore.Encryption{KeyFile: e.KeyFile, Command: e.Command, OlderKeyFiles: e.Older.KeyFiles,
-		OlderCommand: e.Older.Command, Off: !bool(e.NewPacks)}
+	return raftstore.Encryption{
+		KeyFile:       e.KeyFile,
+		Command:       e.Command,
+		OlderKeyFiles: e.Older.KeyFiles,
+		OlderCommand:  e.Older.Command,
+		Off:           !bool(e.NewPacks),
+	}
 }
 
 // DataKey describes one key of a provider's key ring.
@@ -150,8 +186,9 @@ type DataKey struct {
 	Wrapped string    `json:"wrapped_by"`
 }
 
-// Keys manages the data keys of a stopped provider, and returns the resulting keys. rotate gives each group, or only the named one,
-// a new data key. rewrap wraps all keys again with the configured master key.
+// Keys manages the data keys of a stopped provider, and returns the resulting keys. rotate gives
+// each group, or only the named one, a new data key. rewrap wraps all keys again with the
+// configured master key.
 func Keys(ctx context.Context, cfg config.Config, rotate, rewrap bool, group string, log *slog.Logger) ([]DataKey, error) {
 	var only ident.GroupID
 	if group != "" {
@@ -161,21 +198,31 @@ func Keys(ctx context.Context, cfg config.Config, rotate, rewrap bool, group str
 		}
 		only = ident.GroupID{UUID: u}
 	}
+
 	ring, err := raftstore.OpenKeyRing(ctx, filepath.Join(cfg.Data, "provider"), encryption(cfg.Encryption), rewrap, log)
 	if err != nil {
 		return nil, err
 	}
 	defer ring.Close()
+
 	if rotate {
 		if err := ring.RotateAll(ctx, only); err != nil {
 			return nil, err
 		}
 	}
+
 	var out []DataKey
 	for _, k := range ring.List() {
 		if only.IsZero() || k.Group == only {
-			out = append(out, DataKey{Group: k.Group.String(), Key: k.ID.String(), Created: k.Created, Active: k.Active, Wrapped: k.Wrapped})
+			out = append(out, DataKey{
+				Group:   k.Group.String(),
+				Key:     k.ID.String(),
+				Created: k.Created,
+				Active:  k.Active,
+				Wrapped: k.Wrapped,
+			})
 		}
 	}
+
 	return out, nil
 }

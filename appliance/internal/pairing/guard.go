@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/intercept/mirror"
 )
 
-// guardOf implements pair.Options.Guard for the data directory data. The gateway verifies or rebuilds the files that have no guard, or
-// can do without them.
+// guardOf implements pair.Options.Guard for the data directory data. The gateway verifies or
+// rebuilds the files that have no guard, or can do without them.
 func guardOf(data, name string) mirror.Guard {
 	is := func(patterns ...string) bool {
 		return slices.ContainsFunc(patterns, func(pattern string) bool {
@@ -20,6 +20,7 @@ func guardOf(data, name string) mirror.Guard {
 			return match
 		})
 	}
+
 	switch {
 	case is(GroupsDir+"/*", "unsent/*.qcow2", "unsent/*.img", "clones/*.data", "clones/*.map"):
 		return mirror.KeepIfMissing
@@ -35,5 +36,6 @@ func guardOf(data, name string) mirror.Guard {
 	case is("certs/*", "certs/*/*", "admin/audit/*.log"):
 		return mirror.SaveIfDifferent
 	}
+
 	return mirror.Unguarded
 }

@@ -29,14 +29,23 @@ func Dir(data string) string { return filepath.Join(data, daemon.PairDir) }
 func Options(cfg config.Config, version string, log *slog.Logger, event func(level, kind, text string)) pair.Options {
 	name, _ := os.Hostname() // the status also shows the link address
 	return pair.Options{
-		Data: cfg.Data, Dir: Dir(cfg.Data), IsLocal: daemon.IsLocal, Providers: cfg.Providers,
-		Groups: GroupsDir, CheckStart: func() error { return checkStart(cfg) },
-		Guard: func(name string) mirror.Guard { return guardOf(cfg.Data, name) },
-		Certs: func() string { return daemon.GatewayCertsDir(cfg) },
-		Name:  name, Version: version, Settings: func() map[string]string { return settingDigests(cfg) },
-		Timeout: time.Duration(cfg.Pair.Timeout), ResyncRate: int64(cfg.Pair.ResyncRate), VerifyEvery: time.Duration(cfg.ScrubEvery),
+		Data:        cfg.Data,
+		Dir:         Dir(cfg.Data),
+		IsLocal:     daemon.IsLocal,
+		Providers:   cfg.Providers,
+		Groups:      GroupsDir,
+		CheckStart:  func() error { return checkStart(cfg) },
+		Guard:       func(name string) mirror.Guard { return guardOf(cfg.Data, name) },
+		Certs:       func() string { return daemon.GatewayCertsDir(cfg) },
+		Name:        name,
+		Version:     version,
+		Settings:    func() map[string]string { return settingDigests(cfg) },
+		Timeout:     time.Duration(cfg.Pair.Timeout),
+		ResyncRate:  int64(cfg.Pair.ResyncRate),
+		VerifyEvery: time.Duration(cfg.ScrubEvery),
 		AddressHook: func(service netip.Prefix) func(context.Context, bool) error { return addressHook(cfg.Data, service) },
-		Log:         log, Event: event,
+		Log:         log,
+		Event:       event,
 	}
 }
 
@@ -46,6 +55,7 @@ func addressHook(data string, service netip.Prefix) func(ctx context.Context, he
 	if there, _ := daemon.Exists(path); !there {
 		return nil
 	}
+
 	return func(ctx context.Context, held bool) error {
 		action := "release"
 		if held {

@@ -15,13 +15,15 @@ type Service struct {
 	supervisor *pair.Supervisor
 }
 
-// NewService returns the service of a supervisor. Without one, as in weir up and at a provider node, it refuses all calls.
+// NewService returns the service of a supervisor. Without one, as in weir up and at a provider
+// node, it refuses all calls.
 func NewService(supervisor *pair.Supervisor) *Service { return &Service{supervisor} }
 
 var errRole = api.Advise(api.Unsupported(errors.New("only weir gateway can belong to a pair, because a pair needs a provider that outlives either gateway")),
 	"run a provider node on another machine, and a gateway on each of the two machines of the pair")
 
-// Status returns the state of the pair, or nil for a gateway that has neither a pair nor a service address.
+// Status returns the state of the pair, or nil for a gateway that has neither a pair nor a service
+// address.
 func (s *Service) Status() *api.Pair {
 	if p, err := s.Pair(); err == nil && p.Address != "" {
 		return &p
@@ -78,13 +80,23 @@ func (s *Service) ForcePair(ctx context.Context, in api.PairForce) (api.Pair, er
 	if s.supervisor == nil {
 		return api.Pair{}, errRole
 	}
+
 	if !in.PartnerIsOff {
 		return api.Pair{}, api.At("partner_is_off", api.Advise(fmt.Errorf("%w: if the other gateway is still running, both would acknowledge writes", api.ErrInvalid),
 			"power it off, and confirm that"))
 	}
+
 	who := auth.From(ctx)
-	if err := s.supervisor.Force(api.AuditEntry{Who: who.Name, Role: string(who.Role), Via: who.Via, From: who.Address, Action: "forcePair", Target: "/pair/force"}); err != nil {
+	if err := s.supervisor.Force(api.AuditEntry{
+		Who:    who.Name,
+		Role:   string(who.Role),
+		Via:    who.Via,
+		From:   who.Address,
+		Action: "forcePair",
+		Target: "/pair/force",
+	}); err != nil {
 		return api.Pair{}, err
 	}
+
 	return s.Pair()
 }

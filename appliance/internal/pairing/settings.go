@@ -20,8 +20,9 @@ import (
 // machineSettings are the settings that may differ between the gateways of a pair.
 var machineSettings = []string{"data", "name", "certs", "token_file", "memory", "hosts", "providers", "pair", "admin", "admin_tls_cert", "admin_tls_key"}
 
-// settingDigests returns a digest of each setting that a takeover should not change, by its key, and one of all hooks. Settings that name
-// a file count by the file's content, and listen addresses by their ports.
+// settingDigests returns a digest of each setting that a takeover should not change, by its key,
+// and one of all hooks. Settings that name a file count by the file's content, and listen addresses
+// by their ports.
 func settingDigests(cfg config.Config) map[string]string {
 	digests, fields := make(map[string]string), reflect.ValueOf(cfg)
 	strict.Keys(fields.Type(), func(key string, field reflect.StructField) {
@@ -30,10 +31,18 @@ func settingDigests(cfg config.Config) map[string]string {
 			digests[key] = digest(string(value))
 		}
 	})
+
 	digests["nbd"], digests["iscsi"] = digest(firstPort(cfg.NBD)), digest(firstPort(cfg.ISCSI))
-	for key, path := range map[string]string{"model": cfg.Model, "nbd_tls_cert": cfg.NBDTLSCert, "nbd_tls_key": cfg.NBDTLSKey, "nbd_tls_clients": cfg.NBDTLSClients} {
+
+	for key, path := range map[string]string{
+		"model":           cfg.Model,
+		"nbd_tls_cert":    cfg.NBDTLSCert,
+		"nbd_tls_key":     cfg.NBDTLSKey,
+		"nbd_tls_clients": cfg.NBDTLSClients,
+	} {
 		digests[key] = fileDigest(path)
 	}
+
 	digests["hooks"] = hooksDigest(filepath.Join(cfg.Data, "hooks"))
 	return digests
 }
@@ -43,7 +52,8 @@ func digest(text string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// firstPort returns the port of the first listener, which is the one that is opened at the service address.
+// firstPort returns the port of the first listener, which is the one that is opened at the service
+// address.
 func firstPort(addresses string) string {
 	list, _ := config.ParseListeners(addresses) // the check of the configuration reports an error
 	if len(list) == 0 {
@@ -53,7 +63,8 @@ func firstPort(addresses string) string {
 	return port
 }
 
-// digestBytesMax bounds how much of a file counts, because the digests are computed every few seconds.
+// digestBytesMax bounds how much of a file counts, because the digests are computed every few
+// seconds.
 const digestBytesMax = 1 << 20
 
 // fileDigest returns "" unless path is a regular file that can be read.

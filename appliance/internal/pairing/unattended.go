@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/target/textfile"
 )
 
-// retryPolicy paces the attempts to set up a configured pair. The two machines and the provider may start in any order.
+// retryPolicy paces the attempts to set up a configured pair. The two machines and the provider may
+// start in any order.
 var retryPolicy = backoff.Policy{First: 250 * time.Millisecond, Max: 10 * time.Second}
 
 // Setup is a pair that the configuration asks for, and that does not exist yet.
@@ -25,8 +26,8 @@ type Setup struct {
 	opt      pair.Options
 }
 
-// ConfiguredSetup returns the setup that is due, or nil. A gateway that has ever belonged to a pair has none, so that a restart does not
-// undo weir pair remove.
+// ConfiguredSetup returns the setup that is due, or nil. A gateway that has ever belonged to a pair
+// has none, so that a restart does not undo weir pair remove.
 func ConfiguredSetup(cfg config.Config, opt pair.Options) (*Setup, error) {
 	if cfg.Pair.Address == "" || pair.HasState(opt.Dir) {
 		return nil, nil
@@ -50,14 +51,21 @@ func (s *Setup) Join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	token := link.Token{Primary: primary, Address: netip.MustParsePrefix(s.settings.Address), Secret: s.secret} // the configuration is checked
+
+	token := link.Token{
+		Primary: primary,
+		Address: netip.MustParsePrefix(s.settings.Address),
+		Secret:  s.secret,
+	} // the configuration is checked
+
 	return s.retry(ctx, func() error {
 		_, err := pair.Join(ctx, s.opt, token, s.settings.Link)
 		return err
 	}, func(err error) bool { return errors.Is(err, api.ErrUnavailable) })
 }
 
-// Init makes the running gateway the primary. It keeps trying while hosts are served, because an operator can remove the obstacles.
+// Init makes the running gateway the primary. It keeps trying while hosts are served, because an
+// operator can remove the obstacles.
 func (s *Setup) Init(ctx context.Context, supervisor *pair.Supervisor) {
 	_ = s.retry(ctx, func() (err error) {
 		if !pair.HasState(s.opt.Dir) { // weir pair init may have been faster
@@ -75,10 +83,12 @@ func (s *Setup) retry(ctx context.Context, try func() error, temporary func(erro
 		if err == nil || !temporary(err) || ctx.Err() != nil {
 			return err
 		}
+
 		if text := api.ProblemOf(err).Error(); text != reported {
 			reported = text
 			s.opt.Event("warning", "pair.setup", "the configured pair is not set up yet, and this is tried again: "+text)
 		}
+
 		pause = retryPolicy.Next(pause)
 		if backoff.Sleep(ctx, pause) != nil {
 			return err

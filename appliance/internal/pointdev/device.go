@@ -25,7 +25,8 @@ import (
 // ReadTimeout bounds one request to the provider on behalf of a command.
 const ReadTimeout = 30 * time.Second
 
-// Device is a volume at a recovery point, read from the provider cluster. Its content never changes.
+// Device is a volume at a recovery point, read from the provider cluster. Its content never
+// changes.
 type Device struct {
 	calls     rpc.ProviderClient
 	Name      string // VOLUME@POINT
@@ -41,12 +42,14 @@ type Device struct {
 	source *blocksync.Source    // nil unless UseSource was called
 }
 
-// New returns the device for a volume of the given size and block size at a point. name appears in errors.
+// New returns the device for a volume of the given size and block size at a point. name appears in
+// errors.
 func New(calls rpc.ProviderClient, name string, point *rpc.Point, volume ident.VolumeID, size int64, blockSize int) *Device {
 	return &Device{calls: calls, Name: name, Point: point, Volume: volume, size: size, blockSize: blockSize}
 }
 
-// UseNode makes reads try the provider node of this process first, without a call to the cluster. n may be nil.
+// UseNode makes reads try the provider node of this process first, without a call to the cluster. n
+// may be nil.
 func (d *Device) UseNode(n *raftstore.Node) {
 	if point, err := rpc.ToPoint(d.Point); err == nil && n != nil {
 		d.local = n.LocalReader(point, d.Volume)
@@ -70,8 +73,9 @@ func (d *Device) ID() [16]byte {
 	return [16]byte(h[:16])
 }
 
-// ReadAt implements target.Device. It fails for content that the gateway lost before it was replicated, except in the base of a clone.
-// A clone copies poison like other content, and checks for it itself.
+// ReadAt implements target.Device. It fails for content that the gateway lost before it was
+// replicated, except in the base of a clone. A clone copies poison like other content, and checks
+// for it itself.
 func (d *Device) ReadAt(p []byte, off int64) error {
 	if d.phase != nil && !d.attached {
 		return d.readStored(p, off)
@@ -102,12 +106,14 @@ func (d *Device) read(ctx context.Context, p []byte, off int64) error {
 	if err := target.CheckRange(off, int64(len(p)), d.size); err != nil {
 		return err
 	}
+
 	view, err := d.view(ctx)
 	if d.source != nil {
 		err = d.source.ReadAt(ctx, p, off)
 	} else if err == nil {
 		err = view.ReadAt(p, off)
 	}
+
 	if err != nil {
 		return d.readError(off, int64(len(p)), err)
 	}
@@ -137,15 +143,23 @@ func (d *Device) Extents(off, n int64) ([]target.Extent, error) {
 	if err := target.CheckRange(off, n, d.size); err != nil || n == 0 {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), ReadTimeout)
 	defer cancel()
+
 	var out []target.Extent
 	for end := off + n; off < end; {
-		r, err := d.calls.PointExtents(ctx, &rpc.PointExtentsRequest{Point: d.Point, Volume: d.Volume.UUID[:], Offset: off, Length: min(end-off, pointExtentsBytes),
-			Limit: pointExtentsMax})
+		r, err := d.calls.PointExtents(ctx, &rpc.PointExtentsRequest{
+			Point:  d.Point,
+			Volume: d.Volume.UUID[:],
+			Offset: off,
+			Length: min(end-off, pointExtentsBytes),
+			Limit:  pointExtentsMax,
+		})
 		if err != nil {
 			return nil, d.readError(off, end-off, err)
 		}
+
 		list := r.GetExtents()
 		if len(list) == 0 {
 			return nil, fmt.Errorf("%w: %s at %d: the provider names no extent", target.ErrIO, d.Name, off)
@@ -153,6 +167,7 @@ func (d *Device) Extents(off, n int64) ([]target.Extent, error) {
 		if len(list) == pointExtentsMax { // the last extent may summarize several
 			list = list[:len(list)-1]
 		}
+
 		for _, e := range list {
 			if e.GetLength() <= 0 || e.GetOffset() != off {
 				return nil, fmt.Errorf("%w: %s at %d: the provider names an extent of %d bytes at %d", target.ErrIO, d.Name, off, e.GetLength(), e.GetOffset())
@@ -161,6 +176,7 @@ func (d *Device) Extents(off, n int64) ([]target.Extent, error) {
 			off += e.GetLength()
 		}
 	}
+
 	return out, nil
 }
 
@@ -189,27 +205,32 @@ func (d *Device) BlockSize() int { return d.blockSize }
 // ReadOnly implements target.Device.
 func (d *Device) ReadOnly() bool { return true }
 
-// At returns the device of a volume in the point that info describes. point is the name under which the user asked for it.
+// At returns the device of a volume in the point that info describes. point is the name under which
+// the user asked for it.
 func At(calls rpc.ProviderClient, info *rpc.PointInfo, volume, point string) (*Device, error) {
 	for _, v := range info.GetVolumes() {
 		if v.GetName() != volume && describe.UUID(v.GetVolume()) != volume {
 			continue
 		}
+
 		if v.GetPartial() {
 			return nil, api.WithAdvice(fmt.Errorf("%w: the first sync of volume %q was not complete at point %q", api.ErrConflict, volume, point),
 				api.Step("choose a later point; to see the progress of the first sync, run", "weir volume show "+shell.Word(volume)))
 		}
+
 		id, err := rpc.ToUUID(v.GetVolume())
 		if err != nil {
 			return nil, err
 		}
 		return New(calls, v.GetName()+"@"+point, info.GetPoint(), ident.VolumeID{UUID: id}, v.GetSize(), int(v.GetBlockSize())), nil
 	}
+
 	return nil, fmt.Errorf("%w: volume %q in point %q", api.ErrNotFound, volume, point)
 }
 
-// A file system tolerates a slow disk, but goes read-only or shuts down after one failed read. A host's read therefore waits for an
-// unreachable bucket or cluster, whereas a command's read fails at once.
+// A file system tolerates a slow disk, but goes read-only or shuts down after one failed read. A
+// host's read therefore waits for an unreachable bucket or cluster, whereas a command's read fails
+// at once.
 const (
 	hostWaitMax  = 10 * time.Minute
 	hostWaitStep = time.Second // between two attempts, and between two checks for a shutdown
@@ -222,10 +243,13 @@ func (d *Device) AwaitAt(p []byte, off int64, closing func() bool) error {
 	if d.local.TryRead(p, off) {
 		return nil
 	}
+
 	limited, cancel := context.WithTimeout(context.Background(), hostWaitMax)
 	defer cancel()
+
 	ctx, end := context.WithCancelCause(limited)
 	defer end(nil)
+
 	go func() {
 		for backoff.Sleep(ctx, hostWaitStep) == nil {
 			if closing() || d.phase() == api.HealthStopping {
@@ -233,10 +257,12 @@ func (d *Device) AwaitAt(p []byte, off int64, closing func() bool) error {
 			}
 		}
 	}()
+
 	err := d.read(ctx, p, off)
 	for errors.Is(err, rpc.ErrBucketUnavailable) && backoff.Sleep(ctx, hostWaitStep) == nil {
 		err = d.read(ctx, p, off)
 	}
+
 	if err != nil && errors.Is(context.Cause(ctx), target.ErrClosed) {
 		return fmt.Errorf("%w: %s", target.ErrClosed, d.Name)
 	}

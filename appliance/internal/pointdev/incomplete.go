@@ -15,13 +15,15 @@ import (
 
 const incompleteMax = 8
 
-// Incomplete names the logical volumes, arrays and file systems of which a point has only a part. kind is that of the group's
-// machine, and stored is the point's definition. It reads the point only if the machine may have a disk that is not protected.
+// Incomplete names the logical volumes, arrays and file systems of which a point has only a part.
+// kind is that of the group's machine, and stored is the point's definition. It reads the point
+// only if the machine may have a disk that is not protected.
 func Incomplete(ctx context.Context, calls rpc.ProviderClient, p *rpc.PointInfo, kind string, stored []byte) ([]string, error) {
 	def, _ := machinedef.Decode(stored) // a point need not have one
 	if !mayLackDisks(kind, def) || slices.ContainsFunc(p.GetVolumes(), (*rpc.VolumeState).GetPartial) {
 		return nil, nil
 	}
+
 	var disks []layout.Disk
 	for _, v := range p.GetVolumes() {
 		listed := slices.ContainsFunc(def.Disks, func(d api.MachineDisk) bool { return d.Volume == v.GetName() })
@@ -34,11 +36,13 @@ func Incomplete(ctx context.Context, calls rpc.ProviderClient, p *rpc.PointInfo,
 		}
 		disks = append(disks, layout.Disk{View: contextView{ctx, d}, Name: v.GetName(), Size: d.Size()})
 	}
+
 	sets, err := layout.FindSets(disks)
 	var broken []string
 	for _, s := range sets {
 		broken = append(broken, s.Broken...)
 	}
+
 	return broken[:min(len(broken), incompleteMax)], err
 }
 

@@ -7,13 +7,15 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// A sample has one read in each of sampleParts equal parts of a volume, and so covers all of a small one.
+// A sample has one read in each of sampleParts equal parts of a volume, and so covers all of a
+// small one.
 const (
 	sampleParts = 256
 	sampleBytes = 1 << 20
 )
 
-// ReadSample reads the first data in each part of the volume, and returns the number of bytes read. The node checks what it reads.
+// ReadSample reads the first data in each part of the volume, and returns the number of bytes read.
+// The node checks what it reads.
 func (d *Device) ReadSample(ctx context.Context) (read int64, _ error) {
 	buf := make([]byte, sampleBytes)
 	stride := ((d.size-1)/(sampleParts*sampleBytes) + 1) * sampleBytes
@@ -23,6 +25,7 @@ func (d *Device) ReadSample(ctx context.Context) (read int64, _ error) {
 		if err != nil {
 			return read, err
 		}
+
 		if i := slices.IndexFunc(extents, func(e target.Extent) bool { return e.Kind == target.Data }); i >= 0 {
 			off := extents[i].Off
 			n := min(sampleBytes, end-off)
@@ -32,5 +35,6 @@ func (d *Device) ReadSample(ctx context.Context) (read int64, _ error) {
 			read += n
 		}
 	}
+
 	return read, nil
 }

@@ -21,7 +21,8 @@ func LostInVolumes(ctx context.Context, calls rpc.ProviderClient, p *rpc.PointIn
 	return lost, nil
 }
 
-// DataBytes returns the size of the volume without its holes, which is the space that a copy in a sparse file needs.
+// DataBytes returns the size of the volume without its holes, which is the space that a copy in a
+// sparse file needs.
 func (d *Device) DataBytes(ctx context.Context) (n int64, _ error) {
 	const step = 64 << 30 // limits the memory and the time for one list of extents
 	for off := int64(0); off < d.size; off += step {
@@ -35,5 +36,6 @@ func (d *Device) DataBytes(ctx context.Context) (n int64, _ error) {
 			}
 		}
 	}
+
 	return n, nil
 }

@@ -20,11 +20,13 @@ func (s *Reader) PointArchive(ctx context.Context, in calls.ReadPointArchiveIn, 
 	if err != nil {
 		return err
 	}
+
 	release, err := s.pins.Pin(ctx, "files of "+d.Name, d.Point)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	opened, err := openPath(ctx, d, in.Path, in.IgnoreJournal)
 	if err != nil {
 		return err
@@ -32,6 +34,7 @@ func (s *Reader) PointArchive(ctx context.Context, in calls.ReadPointArchiveIn, 
 	if opened.image != nil {
 		return s.archiveImage(ctx, d, opened.image, begin)
 	}
+
 	top := opened.file
 	name := path.Base(top.Path)
 	if strings.HasSuffix(top.Path, "/") { // the root of a file system has no name
@@ -64,43 +67,62 @@ func (a *archiver) Visit(name string, file *origin.FileAt) error {
 	if file.Inode.Unix.Mode&fs.ModeType == fs.ModeSocket {
 		return nil // tar has no type for sockets, and only the program that listens on one can create it
 	}
+
 	e := entryOf(file.Inode)
 	e.Path = path.Join(a.top, name)
 	if first, ok := a.linked[file.ID()]; ok {
 		e.Type, e.Link = filetree.HardLink, first
 		return a.out.Add(e, nil)
 	}
+
 	content, err := addContent(&e, file)
 	if err != nil {
 		return err
 	}
+
 	if e.Xattrs, err = file.Xattrs(); errors.Is(err, origin.ErrUnreadable) {
 		a.Skip(file.Path, fmt.Errorf("its extended attributes %w", err))
 	} else if err != nil {
 		return err
 	}
+
 	if e.Type != filetree.Dir && file.Inode.Links > 1 {
 		a.linked[file.ID()] = e.Path
 	}
 	return a.out.Add(e, content)
 }
 
-// entryOf returns an inode's metadata. Files from NTFS have no owner and no mode, and so are private to root.
+// entryOf returns an inode's metadata. Files from NTFS have no owner and no mode, and so are
+// private to root.
 func entryOf(ino *fs.Inode) filetree.Entry {
 	u := ino.Unix
-	e := filetree.Entry{Mode: uint32(u.Mode &^ fs.ModeType), UID: u.UID, GID: u.GID, Major: u.Major, Minor: u.Minor,
-		Modified: ino.Modified, Accessed: ino.Accessed}
+	e := filetree.Entry{
+		Mode:     uint32(u.Mode &^ fs.ModeType),
+		UID:      u.UID,
+		GID:      u.GID,
+		Major:    u.Major,
+		Minor:    u.Minor,
+		Modified: ino.Modified,
+		Accessed: ino.Accessed,
+	}
+
 	if u.Mode == 0 {
 		if e.Mode = 0o600; ino.Type == fs.Dir {
 			e.Mode = 0o700
 		}
 	}
+
 	return e
 }
 
-var specialTypes = map[uint16]filetree.Type{fs.ModeChar: filetree.CharDevice, fs.ModeBlock: filetree.BlockDevice, fs.ModeFIFO: filetree.FIFO}
+var specialTypes = map[uint16]filetree.Type{
+	fs.ModeChar:  filetree.CharDevice,
+	fs.ModeBlock: filetree.BlockDevice,
+	fs.ModeFIFO:  filetree.FIFO,
+}
 
-// addContent sets the type of e and the fields that depend on it, and returns the content of a regular file.
+// addContent sets the type of e and the fields that depend on it, and returns the content of a
+// regular file.
 func addContent(e *filetree.Entry, file *origin.FileAt) (content *origin.Content, err error) {
 	switch file.Inode.Type {
 	case fs.Dir:
@@ -117,5 +139,6 @@ func addContent(e *filetree.Entry, file *origin.FileAt) (content *origin.Content
 			err = fmt.Errorf("%w: its type is unknown", origin.ErrUnreadable)
 		}
 	}
+
 	return content, err
 }

@@ -38,10 +38,12 @@ func archiveOf(t *testing.T, image, path string) []byte {
 	must(t, err)
 	files, err := origin.OpenFiles(t.Context(), fstest.Open(t, image), info.Size())
 	must(t, err)
+
 	top, err := files.Find(t.Context(), path)
 	if top == nil {
 		t.Fatalf("%s is missing: %v", path, err)
 	}
+
 	var b bytes.Buffer
 	must(t, writeArchive(t.Context(), &b, files, top, "top"))
 	return b.Bytes()
@@ -59,17 +61,21 @@ func addContentCases(t *testing.T, dir string) {
 	for i := range 150 {
 		must(t, os.WriteFile(at(fmt.Sprintf("many/file-with-a-rather-long-name-%03d", i)), bytes.Repeat([]byte{byte(i)}, i*37), 0o644))
 	}
+
 	for _, name := range []string{"two\nlines", " blanks ", "Données", "-rf", `back\slash`, "many/" + strings.Repeat("d", 200) + "/" + strings.Repeat("x", 255)} {
 		must(t, os.WriteFile(at(name), []byte(name), 0o644))
 	}
+
 	must(t, os.WriteFile(at("large"), bytes.Repeat([]byte("0123456789abc"), 200_000), 0o644), os.Link(at("large"), at("many/hard")))
 	must(t, os.WriteFile(at("zeroes"), make([]byte, 128<<10), 0o644), os.WriteFile(at("hole"), nil, 0o644), os.Truncate(at("hole"), 3<<20))
 	f, err := os.Create(at("sparse"))
 	must(t, err)
+
 	for i := range int64(20) {
 		_, err := f.WriteAt(bytes.Repeat([]byte{'s'}, 64<<10), (2*i+1)<<18)
 		must(t, err)
 	}
+
 	must(t, f.Truncate(11<<20+5), f.Close())
 	setTimes(t, at("large"), 1580702700, 123456700)
 	setTimes(t, at("many"), 86400, 100)
@@ -82,24 +88,37 @@ func addUnixCases(t *testing.T, dir string, largeValues bool) {
 	for _, name := range []string{"caf\xe9", "caf\xe8", long, "setuid", "attributes", "acl", "old"} {
 		must(t, os.WriteFile(at(name), []byte(name), 0o640))
 	}
+
 	must(t, os.Chown(at("setuid"), 70000, 3_000_000), unix.Chmod(at("setuid"), 0o6754))
 	must(t, os.Mkdir(at("closed"), 0o700), os.Link(at(long), at("closed/link")), os.Chown(at("closed"), 33, 33), unix.Chmod(at("closed"), 0o1500))
 	must(t, os.Symlink("../outside", at("relative")), os.Symlink("/etc/hostname", at("absolute")), os.Symlink(strings.Repeat("long/", 200), at("far")),
 		os.Lchown(at("relative"), 5, 6), unix.Lsetxattr(at("relative"), "trusted.on-link", []byte("yes"), 0), os.Link(at("relative"), at("relative2")))
 	must(t, unix.Mkfifo(at("fifo"), 0o620), unix.Mknod(at("char"), unix.S_IFCHR|0o600, int(unix.Mkdev(1, 3))),
 		unix.Mknod(at("block"), unix.S_IFBLK|0o660, int(unix.Mkdev(500, 70000))))
-	acl := fs.EncodeACL([]fs.ACLEntry{{Tag: 1, Permissions: 6}, {Tag: 2, Permissions: 4, ID: 1234}, {Tag: 4}, {Tag: 8, Permissions: 6, ID: 99},
+
+	acl := fs.EncodeACL([]fs.ACLEntry{{Tag: 1, Permissions: 6}, {
+		Tag:         2,
+		Permissions: 4,
+		ID:          1234,
+	}, {Tag: 4}, {
+		Tag:         8,
+		Permissions: 6,
+		ID:          99,
+	},
 		{Tag: 0x10, Permissions: 6}, {Tag: 0x20}})
+
 	capability := append([]byte{1, 0, 0, 2, 0, 0x20}, make([]byte, 14)...)
 	must(t, unix.Setxattr(at("acl"), fs.AccessACL, acl, 0), unix.Setxattr(at("many"), fs.DefaultACL, acl, 0),
 		unix.Setxattr(at("setuid"), "security.capability", capability, 0), unix.Setxattr(at("old"), "user.a=b%3D", []byte("\x00\n\xff"), 0),
 		unix.Setxattr(at("old"), "user.empty", nil, 0), unix.Setxattr(at("large"), "user.in-block", bytes.Repeat([]byte("v"), 600), 0))
+
 	if largeValues {
 		must(t, unix.Setxattr(at("attributes"), "user.large", bytes.Repeat([]byte("0123456"), 3000), 0))
 		for i := range 25 {
 			must(t, unix.Setxattr(at("attributes"), fmt.Sprint("user.n", i), bytes.Repeat([]byte{byte(i)}, 60), 0))
 		}
 	}
+
 	setTimes(t, at("old"), -86400, 250_000_000)
 	setTimes(t, at("relative"), 1e9, 7)
 	setTimes(t, at("acl"), 1<<32+5, 0)
@@ -116,12 +135,14 @@ func describeTree(t *testing.T, dir string, withUnix bool) map[string]string {
 		if firstName[st.Ino] == "" {
 			firstName[st.Ino] = name
 		}
+
 		line := fmt.Sprintf("%v modified %v, same as %q", d.Type(), st.Mtim, firstName[st.Ino])
 		if d.Type().IsRegular() {
 			b, err := os.ReadFile(path)
 			must(t, err)
 			line += fmt.Sprintf(", content %x", sha256.Sum256(b))
 		}
+
 		if withUnix {
 			target, _ := os.Readlink(path)
 			line += fmt.Sprintf(", mode %o, owner %d:%d, device %x, target %q, %s", st.Mode, st.Uid, st.Gid, st.Rdev, target, xattrsOf(t, path))
@@ -129,9 +150,11 @@ func describeTree(t *testing.T, dir string, withUnix bool) map[string]string {
 				line += fmt.Sprint(", data at ", dataRanges(t, path))
 			}
 		}
+
 		out[name] = line
 		return nil
 	}))
+
 	return out
 }
 
@@ -153,6 +176,7 @@ func dataRanges(t *testing.T, path string) (offsets []int64) {
 	f, err := os.Open(path)
 	must(t, err)
 	defer f.Close()
+
 	for at := int64(0); ; {
 		start, err := f.Seek(at, unix.SEEK_DATA)
 		if errors.Is(err, unix.ENXIO) {
@@ -177,14 +201,15 @@ func compareTrees(t *testing.T, how string, got, want map[string]string) {
 	}
 }
 
-// TestRestoredTreeEqualsOriginal fills real file systems through the kernel, and restores them from their images onto XFS, both with
-// Extract and with GNU tar.
+// TestRestoredTreeEqualsOriginal fills real file systems through the kernel, and restores them from
+// their images onto XFS, both with Extract and with GNU tar.
 //
 //weir:extra
 func TestRestoredTreeEqualsOriginal(t *testing.T) {
 	testenv.Need(t, "tar")
 	targetImage := fstest.Empty(t, 400<<20)
 	fstest.Tool(t, "xfsprogs", "mkfs.xfs", "-q", targetImage)
+
 	target, _ := fstest.Mount(t, targetImage, "xfs")
 	for _, c := range []struct {
 		name, kind, debian, mkfs string
@@ -203,12 +228,14 @@ func TestRestoredTreeEqualsOriginal(t *testing.T) {
 			if c.kind != "xfs" {
 				must(t, os.Truncate(image, 48<<20))
 			}
+
 			fstest.Tool(t, c.debian, mkfs[0], append(mkfs[1:], image)...)
 			mounted, unmount := fstest.Mount(t, image, c.kind)
 			top := filepath.Join(mounted, "top")
 			if addContentCases(t, top); withUnix {
 				addUnixCases(t, top, c.largeValues)
 			}
+
 			unmount()
 			archive := archiveOf(t, image, "/top")
 			mounted, _ = fstest.Mount(t, image, c.kind)
@@ -219,12 +246,14 @@ func TestRestoredTreeEqualsOriginal(t *testing.T) {
 			if err != nil || result.Files != len(want) || len(result.Skipped)+len(result.Warnings) > 0 {
 				t.Fatalf("restored %+v of %d files: %v", result, len(want), err)
 			}
+
 			compareTrees(t, "Extract", describeTree(t, restored, withUnix), want)
 
 			unpacked := filepath.Join(target, c.name+" by tar")
 			must(t, os.Mkdir(unpacked, 0o700))
 			runTar(t, archive, "-xpf", "-", "--numeric-owner", "--xattrs", "--xattrs-include=*", "-C", unpacked)
 			compareTrees(t, "tar", describeTree(t, filepath.Join(unpacked, "top"), withUnix), want)
+
 			if withUnix {
 				runTar(t, archive, "--compare", "-f", "-", "-C", mounted)
 			}
@@ -241,17 +270,20 @@ func runTar(t *testing.T, archive []byte, args ...string) {
 	}
 }
 
-// TestUnreadableFilesAreListed damages an ext4 in several ways. Each loss must be reported, and the other files restored.
+// TestUnreadableFilesAreListed damages an ext4 in several ways. Each loss must be reported, and the
+// other files restored.
 func TestUnreadableFilesAreListed(t *testing.T) {
 	tree, image := t.TempDir(), fstest.Empty(t, 8<<20)
 	for _, name := range []string{"good", "encrypted", "cleared", "broken/lost", "loop/file", "names/..Xescape", "names/kept", "etc/fstab", "data/hidden", "tmp/hidden"} {
 		path := filepath.Join(tree, name)
 		must(t, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte("/dev/sda / ext4 defaults\n/dev/sdb1 /data xfs defaults\ntmpfs /tmp tmpfs defaults\n"), 0o644))
 	}
+
 	fstest.Tool(t, "e2fsprogs", "mkfs.ext4", "-q", "-F", "-O", "^metadata_csum", "-d", tree, image)
 	for _, command := range []string{"sif /encrypted flags 0x80800", "clri /cleared", "ln /loop /loop/again", "zap_block -f /broken 0"} {
 		fstest.Tool(t, "e2fsprogs", "debugfs", "-w", "-R", command, image)
 	}
+
 	b, err := os.ReadFile(image)
 	must(t, err, os.WriteFile(image, bytes.ReplaceAll(b, []byte("..Xescape"), []byte("../escape")), 0o600))
 
@@ -259,11 +291,13 @@ func TestUnreadableFilesAreListed(t *testing.T) {
 	archive := archiveOf(t, image, "/")
 	result, err := filetree.Extract(filetree.NewReader(bytes.NewReader(archive)), restored, false)
 	must(t, err)
+
 	want := []string{`"/broken": entries are missing`, `"/cleared": cannot be read`, `"/data": the machine mounts "/dev/sdb1"`,
 		`"/encrypted": cannot be read: it is encrypted`, `"/loop/again": cannot be read`, `"/names": entries are missing`}
 	if !slices.EqualFunc(result.Skipped, want, strings.HasPrefix) {
 		t.Errorf("skipped %q, want %q", result.Skipped, want)
 	}
+
 	got := slices.Sorted(maps.Keys(describeTree(t, restored, false)))
 	if want := " /broken /data /etc /etc/fstab /good /loop /loop/file /lost+found /names /names/kept /tmp"; strings.Join(got, " ") != want {
 		t.Errorf("restored %q, want %q", got, want)

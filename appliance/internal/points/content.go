@@ -19,7 +19,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Reader returns the content of recovery points as ranges, files or whole images, and pins the points while they are read.
+// Reader returns the content of recovery points as ranges, files or whole images, and pins the
+// points while they are read.
 type Reader struct {
 	// VMs returns how to reach the VM of a machine. A gateway must set it.
 	VMs func(machine string) (vm.Config, bool)
@@ -37,7 +38,8 @@ func NewReader(p *daemon.Process, c *cluster.Client, groups Groups, pins Pinner)
 	return &Reader{proc: p, cluster: c, groups: groups, pins: pins}
 }
 
-// readingKept is how long a point stays pinned after a client's latest read. The pin of a client that is killed thus expires.
+// readingKept is how long a point stays pinned after a client's latest read. The pin of a client
+// that is killed thus expires.
 const readingKept = time.Minute
 
 // pointContent is a volume at a point for the admin port.
@@ -48,7 +50,8 @@ type pointContent struct {
 
 var _ admin.Content = pointContent{}
 
-// readings tracks the points that are being read over the admin port. The zero value is ready, and it is safe for concurrent use.
+// readings tracks the points that are being read over the admin port. The zero value is ready, and
+// it is safe for concurrent use.
 type readings struct {
 	mu     sync.Mutex
 	open   map[string]*reading
@@ -63,7 +66,8 @@ type reading struct {
 	until   atomic.Int64 // Unix time in nanoseconds
 	timer   *time.Timer  // checks for expiry; guarded by readings.mu
 
-	// An export lists the data ranges from the first byte to the last, and reads them in that order.
+	// An export lists the data ranges from the first byte to the last, and reads them in that
+	// order.
 	begun, ended atomic.Int32 // numbers of exports
 	dataEnd      atomic.Int64 // end of the last data range, once it has been listed
 }
@@ -81,6 +85,7 @@ func (s *Reader) PointContent(ctx context.Context, group, point, volume string) 
 	if g, err := s.groups.Find(group); err == nil {
 		group = g.Path.ID().String() // after a restore, the name may refer to another group
 	}
+
 	key := group + "/" + volume + "@" + point
 	if cluster.NewestAt(point) == point { // a name, which may have moved to another point since the last read
 		info, err := s.findPoint(ctx, group, point)
@@ -89,6 +94,7 @@ func (s *Reader) PointContent(ctx context.Context, group, point, volume string) 
 		}
 		key += "/" + string(info.GetPoint().GetDigest())
 	}
+
 	r, err := s.readings.get(key, func() (*reading, error) {
 		d, info, err := s.volumeAt(ctx, group, point, volume)
 		if err != nil {
@@ -114,9 +120,11 @@ func (s *Reader) Close() error { return s.readings.close() }
 func (x *readings) get(key string, begin func() (*reading, error)) (r *reading, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+
 	if x.closed {
 		return nil, apierr.ErrStopping
 	}
+
 	if r = x.open[key]; r == nil {
 		if r, err = begin(); err != nil {
 			return nil, err
@@ -127,6 +135,7 @@ func (x *readings) get(key string, begin func() (*reading, error)) (r *reading, 
 		x.open[key] = r
 		x.armLocked(key, r, readingKept)
 	}
+
 	r.touch()
 	return r, nil
 }
@@ -154,6 +163,7 @@ func (x *readings) end(key string) {
 		}
 	}
 	x.mu.Unlock()
+
 	if r != nil {
 		r.release()
 	}
@@ -171,6 +181,7 @@ func (x *readings) dropExported() {
 		}
 	}
 	x.mu.Unlock()
+
 	for _, r := range over {
 		r.release()
 	}
@@ -192,11 +203,13 @@ func (x *readings) close() error {
 		x.stopLocked(r)
 	}
 	x.mu.Unlock()
+
 	x.timers.Wait()
 	var releasing sync.WaitGroup
 	for _, r := range open {
 		releasing.Go(r.release) // each waits for seconds if the provider is unreachable
 	}
+
 	releasing.Wait()
 	return nil
 }
@@ -229,6 +242,7 @@ func (c pointContent) ReadAt(p []byte, off int64) error {
 	if c.reading == nil {
 		return c.Device.ReadAt(p, off)
 	}
+
 	c.reading.touch()
 	err := c.Device.ReadAt(p, off)
 	if errors.Is(err, rpc.ErrDamaged) {
@@ -236,6 +250,7 @@ func (c pointContent) ReadAt(p []byte, off int64) error {
 			api.Step("to repair the damage, run", "weir scrub"),
 			api.Step("if some remains, export the readable data with", "weir snapshot export VOLUME@POINT FILE --salvage"))
 	}
+
 	if end := c.reading.dataEnd.Load(); off < end && end <= off+int64(len(p)) {
 		c.reading.ended.Add(1)
 	}
@@ -248,6 +263,7 @@ func (c pointContent) DataRanges(off, n int64) ([]api.Range, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var out []api.Range
 	for _, e := range list {
 		if e.Kind != target.Data {
@@ -259,13 +275,15 @@ func (c pointContent) DataRanges(off, n int64) ([]api.Range, error) {
 		}
 		out = append(out, api.Range{Off: e.Off, Len: e.Len})
 	}
+
 	if c.reading != nil {
 		c.reading.listed(off, n, out)
 	}
 	return out, nil
 }
 
-// listed records the data ranges that were listed for the n bytes at off, to detect the start and end of an export.
+// listed records the data ranges that were listed for the n bytes at off, to detect the start and
+// end of an export.
 func (r *reading) listed(off, n int64, data []api.Range) {
 	if off == 0 {
 		r.begun.Add(1)

@@ -28,17 +28,25 @@ func (s *Policies) Defaults(ctx context.Context) (out api.Defaults, err error) {
 	if _, err := s.cluster.Up(); err != nil {
 		return out, err
 	}
+
 	st, err := s.cluster.Refresh(ctx)
 	d := st.GetDefaults()
 	if d == nil {
 		return out, cmp.Or(err, apierr.FromCluster(errNoDefaults))
 	}
-	out = api.Defaults{Retention: describe.Retention(d.GetRule()), StandbyDirectory: d.GetStandby().GetDirectory(), StandbyNode: d.GetStandby().GetNode()}
+
+	out = api.Defaults{
+		Retention:        describe.Retention(d.GetRule()),
+		StandbyDirectory: d.GetStandby().GetDirectory(),
+		StandbyNode:      d.GetStandby().GetNode(),
+	}
+
 	for _, g := range st.GetGroups() {
 		if len(g.GetVolumes()) > 0 && !g.GetKept().GetDefaultRule() && !describe.Retired(g) {
 			out.OwnRetention = append(out.OwnRetention, cmp.Or(g.GetMachine().GetName(), describe.GroupName(g)))
 		}
 	}
+
 	slices.Sort(out.OwnRetention)
 	return out, nil
 }
@@ -52,13 +60,16 @@ func (s *Policies) SetDefaults(ctx context.Context, in api.DefaultsSet) (api.Def
 	if s.cluster.LocalNode == nil {
 		return out, api.Advise(fmt.Errorf("%w: a gateway cannot change the defaults", api.ErrForbidden), "run the command at a provider node")
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
+
 	client, err := raftstore.DialAs(s.cluster.LocalNode)
 	if err != nil {
 		return out, err
 	}
 	defer client.Close()
+
 	q := &rpc.SetDefaultsRequest{DryRun: in.DryRun}
 	if in.Retention != nil {
 		if out.Retention, err = completeRule(*in.Retention); err != nil {
@@ -71,20 +82,24 @@ func (s *Policies) SetDefaults(ctx context.Context, in api.DefaultsSet) (api.Def
 		}
 		q.Rule = describe.RetentionRule(out.Retention)
 	}
+
 	if in.StandbyDirectory != nil {
 		if q.Standby, err = s.standbyDefault(ctx, rpc.NewProviderClient(client), *in.StandbyDirectory, in.StandbyNode); err != nil {
 			return out, api.At("standby_directory", err)
 		}
 		out.StandbyDirectory, out.StandbyNode = q.Standby.Directory, q.Standby.Node
 	}
+
 	r, err := rpc.NewPointsClient(client).SetDefaults(ctx, q)
 	if status.Code(err) == codes.Unimplemented {
 		err = errNoDefaults
 	}
+
 	if out.Drops = r.GetDrops(); err == nil && !in.DryRun {
 		s.proc.Event("info", "defaults.set", fmt.Sprintf("the default rule keeps %s; the default standby directory is %s", out.Retention.Text(),
 			cmp.Or(out.StandbyDirectory, "not set")))
 	}
+
 	return out, apierr.FromCluster(err)
 }
 
@@ -96,13 +111,20 @@ func (s *Policies) standbyDefault(ctx context.Context, calls rpc.ProviderClient,
 	if !filepath.IsAbs(directory) {
 		return nil, fmt.Errorf("%w: %q is not an absolute path", api.ErrInvalid, directory)
 	}
+
 	node = cmp.Or(node, s.cluster.LocalNode.Name())
 	if info, err := os.Stat(directory); node == s.cluster.LocalNode.Name() && (err != nil || !info.IsDir()) {
 		return nil, api.Advise(fmt.Errorf("%w: node %s has no directory %s", api.ErrInvalid, node, directory), "create it, and let the daemon's user write to it")
 	}
+
 	id := ident.NewUUID()
-	r, err := calls.Disks(ctx, &rpc.DisksRequest{Inspect: &rpc.Disk{Group: id[:], Volume: id[:], Node: node, Kind: string(disk.Raw),
-		Place: filepath.Join(directory, id.String()+".raw")}})
+	r, err := calls.Disks(ctx, &rpc.DisksRequest{Inspect: &rpc.Disk{
+		Group:  id[:],
+		Volume: id[:],
+		Node:   node,
+		Kind:   string(disk.Raw),
+		Place:  filepath.Join(directory, id.String()+".raw"),
+	}})
 	switch {
 	case err != nil:
 		return nil, apierr.FromCluster(err)
@@ -112,10 +134,12 @@ func (s *Policies) standbyDefault(ctx context.Context, calls rpc.ProviderClient,
 	case r.GetPlace().GetError() != "":
 		return nil, fmt.Errorf("%w: %s", api.ErrUnavailable, r.GetPlace().GetError())
 	}
+
 	return &rpc.StandbyDefault{Directory: filepath.Clean(directory), Node: node}, nil
 }
 
-// completeRule checks a requested rule, and completes one that has only calendar units. The newest point is kept in any case.
+// completeRule checks a requested rule, and completes one that has only calendar units. The newest
+// point is kept in any case.
 func completeRule(r api.Retention) (api.Retention, error) {
 	if time.Duration(r.JournalSeconds)*time.Second > api.JournalMax {
 		return r, api.At("retention.keep_journal_seconds", fmt.Errorf("%w: a journal can be kept for at most 30 days", api.ErrInvalid))

@@ -17,10 +17,11 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// A retention rule counts the periods that have points, so an idle group would keep a deleted volume for ever. The gateway
-// therefore counts the points that contain a deleted volume, for the status, and deletes them when the group has had no new point
-// for the rule's longest period. These points also hold the history of the other volumes, so in a group that still gets points, only
-// the rule deletes them.
+// A retention rule counts the periods that have points, so an idle group would keep a deleted
+// volume for ever. The gateway therefore counts the points that contain a deleted volume, for the
+// status, and deletes them when the group has had no new point for the rule's longest period. These
+// points also hold the history of the other volumes, so in a group that still gets points, only the
+// rule deletes them.
 
 const (
 	sweepInterval = time.Minute
@@ -40,19 +41,23 @@ func (s *Scheduler) sweepDeletedVolumes(ctx context.Context, g *group.Group) {
 	if time.Now().Before(s.failure(key).retry) || g.CheckReplicating() != nil { // after a failover, the points are the other site's
 		return
 	}
+
 	retained, this := g.Record.Get().Retained, sweep{at: now, drops: s.catalog.drops.Load()}
 	s.mu.Lock()
 	last := s.sweeps[g.Name]
 	s.mu.Unlock()
+
 	changed := slices.ContainsFunc(retained, func(r group.RetainedVolume) bool { return r.Since.IsZero() && isCommitted(g, r) || s.isBack(r) })
 	if !changed && this.drops == last.drops && now.Sub(last.at).Abs() < last.rest {
 		return
 	}
+
 	began := time.Now()
 	err := s.sweep(ctx, g, retained)
 	if s.record(key, err) && ctx.Err() == nil {
 		g.Proc.Log.Info("the recovery points of deleted volumes are kept until they can be listed", "group", g.Name, "reason", err)
 	}
+
 	if err == nil {
 		this.rest = max(sweepInterval, sweepRest*time.Since(began))
 		s.mu.Lock()
@@ -73,23 +78,27 @@ func (s *Scheduler) isBack(r group.RetainedVolume) bool {
 	return slices.ContainsFunc(s.groups.Volumes(), func(v *intercept.Volume) bool { return v.ID().SameLineage(r.ID) })
 }
 
-// sweep deletes the expired points of the volumes in retained, counts the others, and updates the group's record.
+// sweep deletes the expired points of the volumes in retained, counts the others, and updates the
+// group's record.
 func (s *Scheduler) sweep(ctx context.Context, g *group.Group, retained []group.RetainedVolume) error {
 	lifetime, err := s.catalog.deletedVolumeLifetime(ctx, g.Path.ID())
 	if err != nil {
 		return err
 	}
+
 	counts := map[group.RetainedVolume]*group.RetainedVolume{} // the new value of each entry that is counted
 	for _, r := range retained {
 		if isCommitted(g, r) || !r.Since.IsZero() || s.isBack(r) {
 			counts[r] = &group.RetainedVolume{ID: r.ID, Name: r.Name, Size: r.Size, Deleted: r.Deleted, Since: r.Since}
 		}
 	}
+
 	for before, more := uint64(0), len(counts) > 0; more; {
 		if before, more, err = s.sweepPage(ctx, g, before, lifetime, counts); err != nil {
 			return err
 		}
 	}
+
 	update := func(list []group.RetainedVolume) (out []group.RetainedVolume) {
 		for _, r := range list {
 			if counted := counts[r]; counted == nil {
@@ -100,25 +109,34 @@ func (s *Scheduler) sweep(ctx context.Context, g *group.Group, retained []group.
 		}
 		return out
 	}
+
 	if list := g.Record.Get().Retained; slices.Equal(list, update(list)) {
 		return nil
 	}
 	return g.Record.Change(func(f *group.Record) { f.Retained = update(f.Retained) })
 }
 
-// sweepPage sweeps one page of the points numbered below before, or of the newest points if that is 0. It returns the bound for the
-// next page.
+// sweepPage sweeps one page of the points numbered below before, or of the newest points if that is
+// 0. It returns the bound for the next page.
 func (s *Scheduler) sweepPage(ctx context.Context, g *group.Group, before uint64, lifetime time.Duration,
 	counts map[group.RetainedVolume]*group.RetainedVolume) (next uint64, more bool, err error) {
 	s.catalog.expiring.Lock() // no point gets a name between the list and the deletion
 	defer s.catalog.expiring.Unlock()
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	id, now := g.Path.ID(), g.Proc.Clock.Now()
-	page, err := s.catalog.cluster.Calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Limit: cluster.PointsMax, Before: before, Paged: true})
+	page, err := s.catalog.cluster.Calls.Points(ctx, &rpc.PointsRequest{
+		Group:  id.UUID[:],
+		Limit:  cluster.PointsMax,
+		Before: before,
+		Paged:  true,
+	})
 	if err != nil || len(page.GetPoints()) == 0 {
 		return 0, false, err
 	}
+
 	there := providerTime(page) // zero from an older node, and then nothing expires
 	gone := map[uint64]bool{}
 	for _, r := range counts {
@@ -126,16 +144,19 @@ func (s *Scheduler) sweepPage(ctx context.Context, g *group.Group, before uint64
 			r.Points = 0
 			continue
 		}
+
 		if r.Since.IsZero() {
 			r.Since = slices.MaxFunc([]time.Time{now, there}, time.Time.Compare).UTC()
 		}
 		if lifetime == 0 {
 			continue
 		}
+
 		if r.Expires.IsZero() { // the first page ends with the group's newest point
 			newest := time.Unix(0, page.GetPoints()[len(page.GetPoints())-1].GetTime()).UTC()
 			r.Expires = slices.MaxFunc([]time.Time{r.Since, newest}, time.Time.Compare).Add(lifetime)
 		}
+
 		if now.Before(r.Expires) || there.Before(r.Expires) {
 			continue
 		}
@@ -143,6 +164,7 @@ func (s *Scheduler) sweepPage(ctx context.Context, g *group.Group, before uint64
 			return 0, false, err
 		}
 	}
+
 	for _, r := range counts {
 		back := s.isBack(*r)
 		for _, p := range page.GetPoints() {
@@ -154,10 +176,12 @@ func (s *Scheduler) sweepPage(ctx context.Context, g *group.Group, before uint64
 			}
 		}
 	}
+
 	return page.GetPoints()[0].GetNumber(), page.GetMore(), nil
 }
 
-// deletePointsOf deletes those of points that contain r, and are not named, locked or in use. It adds their numbers to gone.
+// deletePointsOf deletes those of points that contain r, and are not named, locked or in use. It
+// adds their numbers to gone.
 func (s *Catalog) deletePointsOf(ctx context.Context, g *group.Group, r group.RetainedVolume, points []*rpc.PointInfo, gone map[uint64]bool) error {
 	deleted := 0
 	defer func() {
@@ -165,6 +189,7 @@ func (s *Catalog) deletePointsOf(ctx context.Context, g *group.Group, r group.Re
 			g.Event("info", "snapshot.deleted", fmt.Sprintf("%s of the deleted volume %s expired", english.Plural(deleted, "recovery point", ""), r.Name))
 		}
 	}()
+
 	for _, p := range points {
 		if gone[p.GetNumber()] || p.GetName() != "" || p.GetLockedSeconds() > 0 || !contains(p, r.ID) {
 			continue
@@ -177,6 +202,7 @@ func (s *Catalog) deletePointsOf(ctx context.Context, g *group.Group, r group.Re
 			return err
 		}
 	}
+
 	return nil
 }
 

@@ -26,25 +26,30 @@ func (s *Reader) ExportPoint(ctx context.Context, group, point string, in api.Ex
 	if _, err := s.cluster.Up(); err != nil {
 		return out, err
 	}
+
 	d, info, err := s.volumeAt(ctx, group, point, in.Volume)
 	if err != nil {
 		return out, err
 	}
+
 	release, err := s.pins.Pin(ctx, "export of "+d.Name, d.Point)
 	if err != nil {
 		return out, err
 	}
 	defer release()
 	defer s.useLocalContent(d, info)()
+
 	v, state, err := exported(d, info)
 	if err != nil {
 		return out, err
 	}
+
 	to, err := openSink(ctx, in)
 	if err != nil {
 		return out, err
 	}
 	defer func() { err = errors.Join(err, to.Close()) }()
+
 	err = export.Run(ctx, contentSource{pointContent{Device: d}}, v, to, func(n int64) {
 		report(api.Progress{What: "exporting " + in.Volume, Done: n, Total: v.Size, Unit: "bytes"})
 	})
@@ -54,7 +59,15 @@ func (s *Reader) ExportPoint(ctx context.Context, group, point string, in api.Ex
 	if err != nil {
 		return out, existsError(err)
 	}
-	return api.Exported{Volume: in.Volume, Point: describe.RPCPoint(d.Point), File: in.File, Format: in.Format, Size: v.Size, State: state}, nil
+
+	return api.Exported{
+		Volume: in.Volume,
+		Point:  describe.RPCPoint(d.Point),
+		File:   in.File,
+		Format: in.Format,
+		Size:   v.Size,
+		State:  state,
+	}, nil
 }
 
 // checkExport validates an export request and fills in its defaults.
@@ -89,6 +102,7 @@ func openSink(ctx context.Context, in api.Export) (to export.SinkCloser, err err
 	} else {
 		to, err = export.NewFile(in.File)
 	}
+
 	switch {
 	case errors.Is(err, export.ErrNoTool):
 		return nil, api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err), "install it on the daemon's computer, or export a raw image and convert it elsewhere")
@@ -97,6 +111,7 @@ func openSink(ctx context.Context, in api.Export) (to export.SinkCloser, err err
 	case err != nil:
 		return nil, existsError(err)
 	}
+
 	return to, nil
 }
 
@@ -155,6 +170,7 @@ func (r *contentReader) Read(p []byte) (int, error) {
 		if err := r.ctx.Err(); err != nil {
 			return 0, err
 		}
+
 		n := min(r.end-r.off, contentStep)
 		if r.buf == nil {
 			r.buf = make([]byte, n)
@@ -162,9 +178,11 @@ func (r *contentReader) Read(p []byte) (int, error) {
 		if err := r.from.ReadAt(r.buf[:n], r.off); err != nil {
 			return 0, err
 		}
+
 		r.off += n
 		r.left.Reset(r.buf[:n])
 	}
+
 	return r.left.Read(p)
 }
 

@@ -35,15 +35,27 @@ func (s *Reader) archiveImage(ctx context.Context, d *guestVolume, image *layout
 	if err != nil {
 		return err
 	}
+
 	for _, disk := range d.disks() {
 		defer s.useLocalContent(disk, d.info)()
 	}
+
 	name := path.Base(image.Name)
 	if name == "." || name == ".." || name == "/" { // LVM does not allow these names, but the metadata is untrusted
 		name = "image"
 	}
+
 	out := filetree.NewWriter(begin(name))
-	entry := filetree.Entry{Path: name, Type: filetree.File, Mode: 0o600, Modified: time.Now(), Size: image.Size(), Data: data}
+
+	entry := filetree.Entry{
+		Path:     name,
+		Type:     filetree.File,
+		Mode:     0o600,
+		Modified: time.Now(),
+		Size:     image.Size(),
+		Data:     data,
+	}
+
 	if err := out.Add(entry, image); err != nil {
 		return err
 	}
@@ -58,18 +70,22 @@ func (d *guestVolume) dataRanges(ctx context.Context, image *layout.Image) (data
 			if err := ctx.Err(); err != nil {
 				return nil, err
 			}
+
 			list, err := pointContent{Device: disk}.DataRanges(start+done, min(run.Len-done, rangesStep))
 			if err != nil {
 				return nil, err
 			}
+
 			for _, r := range list {
 				data.Add(run.File+r.Off-start, r.Len)
 			}
+
 			if len(data) >= fs.MaxRuns { // a client accepts no more ranges
 				data = data.Coarsen(fs.MaxRuns / 2)
 			}
 		}
 	}
+
 	return data, nil
 }
 

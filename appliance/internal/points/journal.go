@@ -59,9 +59,17 @@ func (s *Catalog) JournalActivity(ctx context.Context, group string, from time.T
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
-	request := &rpc.JournalActivityRequest{Group: id.UUID[:], From: from.UnixNano(), Step: int64(step), Steps: uint32(steps)}
+
+	request := &rpc.JournalActivityRequest{
+		Group: id.UUID[:],
+		From:  from.UnixNano(),
+		Step:  int64(step),
+		Steps: uint32(steps),
+	}
+
 	reply, err := rpc.NewJournalClient(s.cluster.Conn).JournalActivity(ctx, request)
 	if status.Code(err) == codes.Unimplemented {
 		err = errNoJournal
@@ -69,6 +77,7 @@ func (s *Catalog) JournalActivity(ctx context.Context, group string, from time.T
 	if err != nil {
 		return nil, apierr.FromCluster(err)
 	}
+
 	var out []api.JournalStep
 	for _, x := range reply.GetSteps() {
 		changed := map[string]uint64{}
@@ -77,6 +86,7 @@ func (s *Catalog) JournalActivity(ctx context.Context, group string, from time.T
 		}
 		out = append(out, api.JournalStep{Changed: changed, Covered: x.GetCovered()})
 	}
+
 	return out, nil
 }
 

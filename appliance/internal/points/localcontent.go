@@ -14,27 +14,32 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// useLocalContent makes d fetch only the blocks that this gateway's host lacks, compressed. The caller calls end after its last read.
+// useLocalContent makes d fetch only the blocks that this gateway's host lacks, compressed. The
+// caller calls end after its last read.
 func (s *Reader) useLocalContent(d *pointdev.Device, info *rpc.PointInfo) (end func()) {
 	image := &vmImage{}
 	for _, v := range info.GetVolumes() {
 		if s.proc.Role != api.RoleGateway || describe.UUID(v.GetVolume()) != d.Volume.String() {
 			continue
 		}
+
 		var near blocksync.Reader
 		if g, err := s.groups.Find(describe.UUID(d.Point.GetGroup())); err == nil {
 			c, _ := s.VMs(g.Name)
 			image.vm, image.disk = vmrestore.Target{Libvirt: c.Libvirt, UUID: c.UUID}, strings.TrimPrefix(v.GetName(), api.MachineVolume(g.Name, ""))
 			near = vmrestore.Fallback{First: g.Content(v.GetName()), Second: image}
 		}
+
 		if source, err := blocksync.NewSource(s.cluster.Conn, d.Point, v, near); err == nil {
 			d.UseSource(source)
 		}
 	}
+
 	return image.close
 }
 
-// vmImage is the image of a protected VM's disk. It is opened only if the gateway has no copy of the disk.
+// vmImage is the image of a protected VM's disk. It is opened only if the gateway has no copy of
+// the disk.
 type vmImage struct {
 	vm    vmrestore.Target
 	disk  string

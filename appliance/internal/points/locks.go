@@ -30,18 +30,28 @@ func (s *Policies) Lock(ctx context.Context, group string) (api.Lock, error) {
 	if err != nil {
 		return api.Lock{}, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	id, name, err := s.groups.ID(ctx, group)
 	if err != nil {
 		return api.Lock{}, err
 	}
+
 	st, err := c.Calls.Status(ctx, &rpc.StatusRequest{})
 	if err != nil {
 		return api.Lock{}, apierr.FromCluster(err)
 	}
+
 	g := cluster.GroupByID(st, id.String())
-	l := api.Lock{Group: name, Days: g.GetKept().GetLockDays(), Points: g.GetKept().GetLockedPoints(), QuotaBytes: describe.Quota(g).Bytes}
+	l := api.Lock{
+		Group:      name,
+		Days:       g.GetKept().GetLockDays(),
+		Points:     g.GetKept().GetLockedPoints(),
+		QuotaBytes: describe.Quota(g).Bytes,
+	}
+
 	l.Text = lockText(l, st.GetMinimumDays())
 	return l, nil
 }
@@ -56,27 +66,45 @@ func (s *Policies) SetLock(ctx context.Context, group string, in api.LockSet) (a
 	case in.QuotaBytes < 0:
 		return api.Lock{}, fmt.Errorf("%w: a quota of %d bytes", api.ErrInvalid, in.QuotaBytes)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
+
 	id, name, err := s.groups.ID(ctx, group)
 	if err != nil {
 		return api.Lock{}, err
 	}
+
 	client, err := raftstore.DialAs(s.cluster.LocalNode)
 	if err != nil {
 		return api.Lock{}, err
 	}
 	defer client.Close()
-	r, err := rpc.NewPointsClient(client).SetLock(ctx, &rpc.SetLockRequest{Group: id.UUID[:], Days: in.Days, QuotaBytes: uint64(in.QuotaBytes),
-		Shorten: in.Shorten, DryRun: in.DryRun})
+
+	r, err := rpc.NewPointsClient(client).SetLock(ctx, &rpc.SetLockRequest{
+		Group:      id.UUID[:],
+		Days:       in.Days,
+		QuotaBytes: uint64(in.QuotaBytes),
+		Shorten:    in.Shorten,
+		DryRun:     in.DryRun,
+	})
 	if err != nil {
 		return api.Lock{}, lockError(err, group, in.Days)
 	}
-	l := api.Lock{Group: name, Days: in.Days, Points: r.GetLockedPoints(), QuotaBytes: int64(r.GetQuotaBytes()),
-		Room: describeRoom(r.GetRoom()), Refusal: r.GetRefusal()}
+
+	l := api.Lock{
+		Group:      name,
+		Days:       in.Days,
+		Points:     r.GetLockedPoints(),
+		QuotaBytes: int64(r.GetQuotaBytes()),
+		Room:       describeRoom(r.GetRoom()),
+		Refusal:    r.GetRefusal(),
+	}
+
 	if in.Days < r.GetDaysBefore() && !in.Shorten {
 		l.Refusal = fmt.Sprintf("the group is locked for %d days, which is longer", r.GetDaysBefore())
 	}
+
 	st, _, _ := s.cluster.Latest()
 	if l.Text = lockText(l, st.GetMinimumDays()); in.DryRun {
 		l.Text = roomText(l)
@@ -101,7 +129,14 @@ func describeRoom(r *rpc.LockRoom) *api.LockRoom {
 	if r == nil {
 		return nil
 	}
-	out := &api.LockRoom{HeldBytes: int64(r.GetHeld()), ContentBytes: int64(r.GetContent()), LeastBytes: int64(r.GetLeast()), AdvisedBytes: int64(r.GetAdvised())}
+
+	out := &api.LockRoom{
+		HeldBytes:    int64(r.GetHeld()),
+		ContentBytes: int64(r.GetContent()),
+		LeastBytes:   int64(r.GetLeast()),
+		AdvisedBytes: int64(r.GetAdvised()),
+	}
+
 	if daily := int64(r.GetDaily()); r.GetDailyKnown() {
 		out.DailyBytes = &daily
 	}
@@ -112,7 +147,12 @@ func describeRoom(r *rpc.LockRoom) *api.LockRoom {
 }
 
 func lockText(l api.Lock, minimumDays uint32) string {
-	text := fmt.Sprintf("group %s has %s", l.Group, api.Kept{LockDays: l.Days, LockedPoints: l.Points, MinimumDays: minimumDays}.LockText())
+	text := fmt.Sprintf("group %s has %s", l.Group, api.Kept{
+		LockDays:     l.Days,
+		LockedPoints: l.Points,
+		MinimumDays:  minimumDays,
+	}.LockText())
+
 	if l.QuotaBytes > 0 {
 		text += " and a quota of " + humanize.IBytes(uint64(l.QuotaBytes))
 	}
@@ -131,6 +171,7 @@ func roomText(l api.Lock) string {
 		}
 		fmt.Fprintf(&b, "  %-22s%s\n", what, otherwise)
 	}
+
 	if r := l.Room; r != nil {
 		fmt.Fprintf(&b, "space for a %d-day lock of group %s, on each node:\n", l.Days, l.Group)
 		row("held now", &r.HeldBytes, "")
@@ -140,6 +181,7 @@ func roomText(l api.Lock) string {
 		row("advised quota", &r.AdvisedBytes, "")
 		row("largest that fits", r.MostBytes, "no bound is known")
 	}
+
 	if l.Refusal != "" && (l.QuotaBytes > 0 || l.Room == nil) {
 		fmt.Fprintf(&b, "it would be refused: %s\n", l.Refusal)
 	}

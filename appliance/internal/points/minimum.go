@@ -33,13 +33,16 @@ func (s *Policies) SetMinimumRetention(ctx context.Context, in api.MinimumRetent
 	if s.cluster.LocalNode == nil {
 		return out, api.Advise(fmt.Errorf("%w: a gateway cannot change the minimum retention", api.ErrForbidden), "run the command at a provider node")
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
+
 	client, err := raftstore.DialAs(s.cluster.LocalNode)
 	if err != nil {
 		return out, err
 	}
 	defer client.Close()
+
 	_, err = rpc.NewPointsClient(client).SetMinimumRetention(ctx, &rpc.SetMinimumRetentionRequest{Days: in.Days, Shorten: in.Shorten})
 	switch {
 	case status.Code(err) == codes.Unimplemented:
@@ -50,6 +53,7 @@ func (s *Policies) SetMinimumRetention(ctx context.Context, in api.MinimumRetent
 	case err != nil:
 		return out, apierr.FromCluster(err)
 	}
+
 	_, _ = s.cluster.Refresh(ctx) // after a failure, the status shows the change with the next poll
 	return api.MinimumRetention{Days: in.Days}, nil
 }
@@ -76,7 +80,8 @@ func (w *minimumWatch) look(st *rpc.StatusReply, event func(level, kind, text st
 // clockErrorMax is the error of a gateway's clock from which a node reports it.
 const clockErrorMax = time.Hour
 
-// clockWatch holds the gateways whose wrong clock has been reported. Moving the clock is a common way to make backups expire.
+// clockWatch holds the gateways whose wrong clock has been reported. Moving the clock is a common
+// way to make backups expire.
 type clockWatch map[string]bool
 
 func (w clockWatch) look(ahead map[string]time.Duration, event func(level, kind, text string)) {

@@ -25,8 +25,8 @@ import (
 	"github.com/weirstor/weir/target/stall"
 )
 
-// A moment has no record of its own. It consists of points in several groups that have the same name and the same seal time, to the
-// nanosecond.
+// A moment has no record of its own. It consists of points in several groups that have the same
+// name and the same seal time, to the nanosecond.
 
 // CreateMoment implements admin.Moments.
 func (s *Catalog) CreateMoment(ctx context.Context, in api.MomentCreate) (api.Moment, error) {
@@ -35,27 +35,32 @@ func (s *Catalog) CreateMoment(ctx context.Context, in api.MomentCreate) (api.Mo
 	if err != nil {
 		return out, err
 	}
+
 	groups, err := s.momentGroups(in)
 	if err != nil {
 		return out, err
 	}
+
 	n := len(groups)
 	paths, releases, errs := make([]*intercept.Group, n), make([]func(), n), make([]error, n)
 	daemon.InParallel(n, func(i int) {
 		paths[i] = groups[i].Path
 		releases[i], errs[i] = groups[i].PreparePoint(ctx, in.Name)
 	})
+
 	ends, held := make([]ident.Seq, n), time.Duration(0)
 	seal := func() (err error) {
 		ends, held, err = intercept.SealTogether(paths, in.Name)
 		return err
 	}
+
 	if in.Consistent {
 		for _, g := range slices.Backward(groups) {
 			inner := seal
 			seal = func() error { return g.WhileFrozen(ctx, in.Name, inner) }
 		}
 	}
+
 	if err := firstFailure(groups, errs); err != nil {
 		for _, release := range releases {
 			if release != nil {
@@ -64,14 +69,17 @@ func (s *Catalog) CreateMoment(ctx context.Context, in api.MomentCreate) (api.Mo
 		}
 		return out, err
 	}
+
 	sealErr := seal()
 	out.Held, out.Points = held.Seconds(), make([]api.Snapshot, n)
+
 	daemon.InParallel(n, func(i int) {
 		if ends[i] != 0 {
 			groups[i].RecordLifetime(in.Name, ends[i], life)
 		}
 		out.Points[i], errs[i] = groups[i].AwaitPoint(ctx, in.Name, ends[i], sealErr, releases[i])
 	})
+
 	if sealErr != nil {
 		return out, cmp.Or(errs...)
 	}
@@ -92,6 +100,7 @@ func (s *Catalog) momentGroups(in api.MomentCreate) (groups []*group.Group, err 
 	if len(in.Groups) == 0 {
 		return nil, api.At("groups", fmt.Errorf("%w: no group is named", api.ErrInvalid))
 	}
+
 	for _, name := range in.Groups {
 		g, err := s.groups.Find(name)
 		if err != nil {
@@ -109,8 +118,10 @@ func (s *Catalog) momentGroups(in api.MomentCreate) (groups []*group.Group, err 
 		if err != nil {
 			return nil, fmt.Errorf("group %s: %w", g.Name, err)
 		}
+
 		groups = append(groups, g)
 	}
+
 	return groups, api.At("name", group.CheckPointName(in.Name))
 }
 
@@ -120,20 +131,24 @@ type groupPoint struct {
 	*rpc.PointInfo
 }
 
-// momentSiblings returns the other points of p's moment. A gateway returns only those of its own groups.
+// momentSiblings returns the other points of p's moment. A gateway returns only those of its own
+// groups.
 func (s *Catalog) momentSiblings(ctx context.Context, p *rpc.PointInfo) (others []groupPoint, err error) {
 	if p.GetName() == "" {
 		return nil, nil
 	}
+
 	r, err := rpc.NewPointsClient(s.cluster.Conn).Together(ctx, &rpc.TogetherRequest{Point: p.GetPoint()})
 	if err != nil && status.Code(err) != codes.Unimplemented {
 		return nil, apierr.FromCluster(err)
 	}
+
 	for _, id := range r.GetGroups() {
 		_, name, err := s.groups.ID(ctx, describe.UUID(id))
 		if errors.Is(err, api.ErrNotFound) {
 			continue
 		}
+
 		var o *rpc.PointInfo
 		if err == nil {
 			o, err = cluster.FindPoint(ctx, s.cluster.Calls, id, p.GetName())
@@ -141,8 +156,10 @@ func (s *Catalog) momentSiblings(ctx context.Context, p *rpc.PointInfo) (others 
 		if err != nil {
 			return nil, err
 		}
+
 		others = append(others, groupPoint{name, o})
 	}
+
 	return others, nil
 }
 
@@ -165,14 +182,17 @@ func (s *Catalog) momentOf(ctx context.Context, group, point string) ([]groupPoi
 	if err != nil {
 		return nil, err
 	}
+
 	id, name, err := s.groups.ID(ctx, group)
 	if err != nil {
 		return nil, err
 	}
+
 	p, err := cluster.FindPoint(ctx, c.Calls, id.UUID[:], point)
 	if err != nil {
 		return nil, err
 	}
+
 	others, err := s.momentSiblings(ctx, p)
 	return append(others, groupPoint{name, p}), err
 }
@@ -193,7 +213,8 @@ func (s *Catalog) Moment(ctx context.Context, group, point string) (out api.Mome
 	return out, timer.Explain(err)
 }
 
-// DeleteMoment implements admin.Moments. It deletes the requested point last, so that an interrupted call can be repeated.
+// DeleteMoment implements admin.Moments. It deletes the requested point last, so that an
+// interrupted call can be repeated.
 func (s *Catalog) DeleteMoment(ctx context.Context, group, point string) error {
 	ctx, timer := stall.WithLimit(ctx, momentTimeout)
 	defer timer.Stop()
@@ -204,7 +225,8 @@ func (s *Catalog) DeleteMoment(ctx context.Context, group, point string) error {
 	return timer.Explain(err)
 }
 
-// dropTogether deletes the points in order, unless one of them is locked or pinned. label names them in messages.
+// dropTogether deletes the points in order, unless one of them is locked or pinned. label names
+// them in messages.
 func (s *Catalog) dropTogether(ctx context.Context, all []groupPoint, label string, cause deletionCause) error {
 	for _, p := range all {
 		stall.Progress(ctx)
@@ -212,11 +234,13 @@ func (s *Catalog) dropTogether(ctx context.Context, all []groupPoint, label stri
 			return fmt.Errorf("group %s: %w", p.group, err)
 		}
 	}
+
 	for _, p := range all {
 		stall.Progress(ctx)
 		if err := s.drop(ctx, p, cause); err != nil {
 			return fmt.Errorf("group %s: %w", p.group, err)
 		}
 	}
+
 	return nil
 }

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// A point stays pinned while it is being read, and is released on timeout or when the reader is closed.
+// A point stays pinned while it is being read, and is released on timeout or when the reader is
+// closed.
 func TestReadingExpires(t *testing.T) {
 	var x readings
 	pins := 0
@@ -19,16 +20,19 @@ func TestReadingExpires(t *testing.T) {
 		}
 		return r
 	}
+
 	for range 2 {
 		get()
 		if x.end("key"); pins != 1 {
 			t.Errorf("%d pins before the time is up", pins)
 		}
 	}
+
 	get().until.Store(time.Now().UnixNano())
 	if x.end("key"); pins != 0 {
 		t.Errorf("%d pins after the time is up", pins)
 	}
+
 	timer := get().timer
 	if err := x.close(); err != nil || pins != 0 || timer.Stop() {
 		t.Errorf("close: %v, with %d pins left, or a timer still runs", err, pins)

@@ -17,7 +17,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Policies reads and sets the retention policy, quota and lock of groups. The cluster holds all of its state.
+// Policies reads and sets the retention policy, quota and lock of groups. The cluster holds all of
+// its state.
 type Policies struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
@@ -49,6 +50,7 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 		if err != nil {
 			return api.RetentionPlan{}, err
 		}
+
 		rule := describe.RetentionRule(r)
 		plan, err := s.retentionPlan(ctx, id, name, rule, in.DryRun)
 		if err == nil && plan.Retention.Counts() != r.Counts() { // the leader would keep fewer points than requested
@@ -60,22 +62,30 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 		if seen, _, _ := s.cluster.LatestOf(id); seen.GetKept().GetLockDays() == 0 {
 			plan.Locked = seen.GetKept().GetLockedPoints()
 		}
+
 		plan.Default = follows
 		if err != nil || in.DryRun {
 			return plan, err
 		}
-		if _, err := rpc.NewPointsClient(s.cluster.Conn).SetRule(ctx, &rpc.SetRuleRequest{Group: id.UUID[:], Rule: rule, FollowDefault: follows}); err != nil {
+
+		if _, err := rpc.NewPointsClient(s.cluster.Conn).SetRule(ctx, &rpc.SetRuleRequest{
+			Group:         id.UUID[:],
+			Rule:          rule,
+			FollowDefault: follows,
+		}); err != nil {
 			return plan, apierr.FromCluster(err)
 		}
+
 		s.proc.EventsOf(name)("info", "retention.set", fmt.Sprintf("group %s keeps %s; %s deleted", name, plan.Retention.Text(),
 			english.Plural(len(plan.Drops)+plan.Unlisted, "point is", "points are")))
 		return plan, nil
 	})
 }
 
-// requestedRule returns the rule of a request, and whether it follows the default. Until an operator sets a default, a request for it
-// gets the rule of one week, even if the cluster was started with keep_last. That rule has no journal, because a journal in a
-// group's own rule prevents going back to release 0.6.0.
+// requestedRule returns the rule of a request, and whether it follows the default. Until an
+// operator sets a default, a request for it gets the rule of one week, even if the cluster was
+// started with keep_last. That rule has no journal, because a journal in a group's own rule
+// prevents going back to release 0.6.0.
 func (s *Policies) requestedRule(ctx context.Context, in api.RetentionSet) (_ api.Retention, follows bool, _ error) {
 	if !in.Default {
 		r, err := completeRule(in.Retention)
@@ -101,7 +111,8 @@ func (s *Policies) withGroup(ctx context.Context, group string, do func(context.
 	return do(ctx, id, name)
 }
 
-// retentionPlan returns a group's retention policy, or the one given in instead, and the points that it would delete.
+// retentionPlan returns a group's retention policy, or the one given in instead, and the points
+// that it would delete.
 func (s *Policies) retentionPlan(ctx context.Context, id ident.GroupID, name string, instead *rpc.RetentionRule, dryRun bool) (api.RetentionPlan, error) {
 	r, err := rpc.NewPointsClient(s.cluster.Conn).Rule(ctx, &rpc.RuleRequest{Group: id.UUID[:], Instead: instead})
 	if err != nil {
@@ -110,50 +121,59 @@ func (s *Policies) retentionPlan(ctx context.Context, id ident.GroupID, name str
 	if dryRun && r.GetRefusal() != "" { // a real attempt must reach the cluster, which reports it
 		return api.RetentionPlan{}, fmt.Errorf("%w: %s", api.ErrConflict, r.GetRefusal())
 	}
+
 	out := api.RetentionPlan{Group: name, Retention: describe.Retention(r.GetRule())}
 	numbers := r.GetDrops()[:min(len(r.GetDrops()), dropsMax)]
 	all := len(r.GetDrops()) + int(r.GetUnlisted())
 	out.Unlisted = all - len(numbers)
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout/2)
 	defer cancel()
+
 	if out.Drops, err = s.describeDrops(ctx, id, name, numbers); err != nil { // a policy that would relieve a busy provider must not depend on this list
 		s.proc.Log.Warn("the points that a retention rule deletes could not be listed", "err", err)
 		out.Unlisted = all - len(out.Drops)
 	}
+
 	return out, nil
 }
 
 // dropsMax is the maximum number of points that a retention plan lists.
 const dropsMax = 1000
 
-// describeDrops describes the points with the given ascending numbers that still exist, oldest first.
+// describeDrops describes the points with the given ascending numbers that still exist, oldest
+// first.
 func (s *Policies) describeDrops(ctx context.Context, id ident.GroupID, name string, numbers []uint64) ([]api.Snapshot, error) {
 	var out []api.Snapshot
 	defer func() { slices.Reverse(out) }()
+
 	for len(numbers) > 0 {
 		page, err := cluster.PointsBefore(ctx, s.cluster.Calls, id, numbers[len(numbers)-1]+1, len(numbers), false)
 		if err != nil {
 			return out, apierr.FromCluster(err)
 		}
+
 		for _, p := range page.Points {
 			if _, drop := slices.BinarySearch(numbers, p.GetNumber()); drop {
 				out = append(out, describe.Snapshot(name, p, false))
 			}
 		}
+
 		if !page.More || len(page.Points) == 0 {
 			break
 		}
+
 		below, _ := slices.BinarySearch(numbers, page.Points[len(page.Points)-1].GetNumber())
 		numbers = numbers[:below]
 	}
+
 	return out, nil
 }
 
 // DefaultRetention returns the retention policy that covers one week, without its journal.
 func DefaultRetention() api.Retention { return describe.Retention(raftstore.DefaultRule()).Counts() }
 
-// retentionWatch holds the last seen lock and retention state of each group, by UUID. It lets every node, and the group's gateway,
-// report a change that was made elsewhere.
+// retentionWatch holds the last seen lock and retention state of each group, by UUID. It lets every
+// node, and the group's gateway, report a change that was made elsewhere.
 type retentionWatch map[string]*rpc.Kept
 
 func (w retentionWatch) look(g *rpc.GroupStatus, event func(level, kind, text string)) {
@@ -161,14 +181,17 @@ func (w retentionWatch) look(g *rpc.GroupStatus, event func(level, kind, text st
 	if now == nil {
 		return
 	}
+
 	before, name := w[id], g.GetGatewayName()+"/"+g.GetName()
 	w[id] = g.GetKept()
+
 	switch {
 	case now.LockDays < before.GetLockDays():
 		event("warning", "lock.shortened", fmt.Sprintf("the %d-day lock of group %s was shortened: it has %s", before.GetLockDays(), name, now.LockText()))
 	case before != nil && now.LockDays > before.GetLockDays():
 		event("info", "lock.set", fmt.Sprintf("group %s has %s", name, now.LockText()))
 	}
+
 	if r := g.GetKept().GetRefused(); r != nil && r.GetTime() != before.GetRefused().GetTime() {
 		event("error", "deletion.refused", now.Refused.Text(name))
 	}

@@ -16,6 +16,7 @@ func parseSchedule(s api.ScheduleSet) (timetable.Times, error) {
 	if err != nil {
 		return t, err
 	}
+
 	life, err := lifetimeOf(s.ExpireSeconds)
 	if err != nil {
 		return t, err

@@ -17,8 +17,16 @@ func TestScheduledTimes(t *testing.T) {
 		since, want string // in UTC
 	}{
 		{api.ScheduleSet{Zone: "UTC"}, "2026-12-31T00:00:00Z", "01-01 00:00, 01-02 00:00, 01-03 00:00"},
-		{api.ScheduleSet{Zone: "UTC", EverySeconds: 8 * 3600, At: "22:15"}, "2026-12-01T07:00:00Z", "12-01 14:15, 12-01 22:15, 12-02 06:15"},
-		{api.ScheduleSet{Zone: "Asia/Tokyo", At: "2:00", Days: []string{"Mon", "thu"}}, "2026-12-01T00:00:00Z", "12-02 17:00, 12-06 17:00, 12-09 17:00"},
+		{api.ScheduleSet{
+			Zone:         "UTC",
+			EverySeconds: 8 * 3600,
+			At:           "22:15",
+		}, "2026-12-01T07:00:00Z", "12-01 14:15, 12-01 22:15, 12-02 06:15"},
+		{api.ScheduleSet{
+			Zone: "Asia/Tokyo",
+			At:   "2:00",
+			Days: []string{"Mon", "thu"},
+		}, "2026-12-01T00:00:00Z", "12-02 17:00, 12-06 17:00, 12-09 17:00"},
 		{api.ScheduleSet{Zone: "Europe/Vienna", At: "02:30"}, "2026-03-28T00:00:00Z", "03-28 01:30, 03-29 01:30, 03-30 00:30"},
 		{api.ScheduleSet{Zone: "Europe/Vienna", At: "02:30"}, "2026-10-24T00:00:00Z", "10-24 00:30, 10-25 01:30, 10-26 01:30"},
 	} {
@@ -26,11 +34,13 @@ func TestScheduledTimes(t *testing.T) {
 		times, err := parseSchedule(c.schedule)
 		at, _ := time.Parse(time.RFC3339, c.since)
 		must(t, err)
+
 		var got []string
 		for range 3 {
 			at = times.Next(at)
 			got = append(got, at.UTC().Format("01-02 15:04"))
 		}
+
 		if strings.Join(got, ", ") != c.want {
 			t.Errorf("%+v: got %q, want %s", c.schedule, got, c.want)
 		}
@@ -57,13 +67,20 @@ func TestNewestScheduledSnapshotIsNotDue(t *testing.T) {
 	now := time.Now()
 	r := group.Record{Schedules: []group.Schedule{{Name: "nightly"}}}
 	for i, e := range [][2]string{{"old", "nightly"}, {"manual", ""}, {"orphan", "deleted"}, {"newest", "nightly"}, {"unsent", "nightly"}} {
-		r.Expiries = append(r.Expiries, group.Expiry{End: ident.Seq(i + 1), Name: e[0], Lifetime: group.Lifetime{Schedule: e[1]}, At: now})
+		r.Expiries = append(r.Expiries, group.Expiry{
+			End:      ident.Seq(i + 1),
+			Name:     e[0],
+			Lifetime: group.Lifetime{Schedule: e[1]},
+			At:       now,
+		})
 	}
+
 	r.Expiries[4].At = now.Add(time.Second)
 	var got []string
 	for _, e := range dueExpiries(r, ident.GroupID{}, 4, now) {
 		got = append(got, e.Name)
 	}
+
 	if strings.Join(got, " ") != "old manual orphan" {
 		t.Errorf("due: %q", got)
 	}

@@ -21,16 +21,19 @@ const (
 	schedulerTick = time.Second
 	stampLayout   = "-20060102-150405" // follows the name of a schedule in the names of its snapshots
 
-	// The delay after a failure doubles from retryMin to retryMax. A consistent snapshot may freeze applications at every attempt.
+	// The delay after a failure doubles from retryMin to retryMax. A consistent snapshot may freeze
+	// applications at every attempt.
 	retryMin = 5 * time.Second
 	retryMax = 15 * time.Minute
 
-	// commitPatience is how long the scheduler waits for a sealed snapshot, which is committed later in any case.
+	// commitPatience is how long the scheduler waits for a sealed snapshot, which is committed
+	// later in any case.
 	commitPatience = time.Minute
 )
 
-// Scheduler creates the snapshots that schedules ask for, and deletes expired snapshots and the expired points of deleted volumes. All
-// three are stored in the records of the gateway's groups. It is safe for concurrent use.
+// Scheduler creates the snapshots that schedules ask for, and deletes expired snapshots and the
+// expired points of deleted volumes. All three are stored in the records of the gateway's groups.
+// It is safe for concurrent use.
 type Scheduler struct {
 	catalog *Catalog
 	groups  ServingGroups
@@ -48,8 +51,8 @@ type ServingGroups interface {
 	Volumes() []*intercept.Volume
 }
 
-// task identifies recurring work on a group. Each kind has its own goroutine. The schedules of a group share one, because only one of
-// them can freeze the applications.
+// task identifies recurring work on a group. Each kind has its own goroutine. The schedules of a
+// group share one, because only one of them can freeze the applications.
 type task struct {
 	group    string
 	kind     taskKind
@@ -75,13 +78,15 @@ func NewScheduler(catalog *Catalog, groups ServingGroups) *Scheduler {
 	return &Scheduler{catalog: catalog, groups: groups, failures: map[task]failure{}, sweeps: map[string]sweep{}}
 }
 
-// Run returns when ctx has ended and the snapshots in progress have stopped. Each group has its own goroutines, so that a slow hook
-// delays no other group.
+// Run returns when ctx has ended and the snapshots in progress have stopped. Each group has its own
+// goroutines, so that a slow hook delays no other group.
 func (s *Scheduler) Run(ctx context.Context) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
+
 	tick := time.NewTicker(schedulerTick)
 	defer tick.Stop()
+
 	start := func(key task, work func()) {
 		if _, running := s.busy.LoadOrStore(key, true); !running {
 			workers.Go(func() {
@@ -90,12 +95,14 @@ func (s *Scheduler) Run(ctx context.Context) {
 			})
 		}
 	}
+
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
+
 		for _, g := range s.groups.Serving() {
 			r := g.Record.Get()
 			if len(r.Schedules) > 0 && !g.Moved() {
@@ -117,7 +124,8 @@ func (s *Scheduler) failure(key task) failure {
 	return s.failures[key]
 }
 
-// record stores the outcome of a task, and reports whether to publish it: the first failure, and then one every retryMax.
+// record stores the outcome of a task, and reports whether to publish it: the first failure, and
+// then one every retryMax.
 func (s *Scheduler) record(key task, err error) (publish bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,6 +144,7 @@ func (s *Scheduler) deleteExpired(ctx context.Context, g *group.Group) {
 	if time.Now().Before(s.failure(key).retry) || g.CheckReplicating() != nil { // after a failover, the snapshots are the other site's
 		return
 	}
+
 	var first error
 	for _, e := range dueExpiries(g.Record.Get(), g.Path.ID(), g.Path.Ledger().Committed.End, g.Proc.Clock.Now()) {
 		err := s.catalog.expire(ctx, g, e)
@@ -146,18 +155,21 @@ func (s *Scheduler) deleteExpired(ctx context.Context, g *group.Group) {
 			break
 		}
 	}
+
 	if s.record(key, first) {
 		g.Proc.Log.Info("an expired snapshot is kept until it can be deleted", "group", g.Name, "reason", first)
 	}
 }
 
-// runSchedules takes one snapshot for each schedule that is due, however many of its times have passed.
+// runSchedules takes one snapshot for each schedule that is due, however many of its times have
+// passed.
 func (s *Scheduler) runSchedules(ctx context.Context, g *group.Group) {
 	for _, sch := range g.Record.Get().Schedules {
 		key, now := task{g.Name, scheduling, sch.Name}, g.Proc.Clock.Now()
 		if time.Now().Before(s.failure(key).retry) {
 			continue
 		}
+
 		times, err := parseSchedule(sch.ScheduleSet)
 		if err == nil && !times.Due(sch.Since, now) {
 			continue
@@ -171,15 +183,18 @@ func (s *Scheduler) runSchedules(ctx context.Context, g *group.Group) {
 		if s.record(key, err) {
 			g.Event("warning", "snapshot.failed", fmt.Sprintf("schedule %s of group %s has failed, and keeps running: %v", sch.Name, g.Name, err))
 		}
+
 		recordScheduleError(g, sch, s.failure(key).err)
 	}
 }
 
-// recordScheduleError stores why a schedule has failed, or "" if it has not, so that its alert lasts over a restart.
+// recordScheduleError stores why a schedule has failed, or "" if it has not, so that its alert
+// lasts over a restart.
 func recordScheduleError(g *group.Group, sch group.Schedule, text string) {
 	if text == sch.Error {
 		return
 	}
+
 	err := changeSchedules(g, func(list []group.Schedule) []group.Schedule {
 		if i, found := indexOf(list, sch.Name); found {
 			list[i].Error = text
@@ -191,7 +206,8 @@ func recordScheduleError(g *group.Group, sch group.Schedule, text string) {
 	}
 }
 
-// takeScheduled returns nil for a snapshot that is sealed but not committed yet, because the group publishes its outcome.
+// takeScheduled returns nil for a snapshot that is sealed but not committed yet, because the group
+// publishes its outcome.
 func takeScheduled(ctx context.Context, g *group.Group, sch group.Schedule, now time.Time) error {
 	err := g.CheckReplicating()
 	if err == nil && sch.Consistent {
@@ -200,27 +216,34 @@ func takeScheduled(ctx context.Context, g *group.Group, sch group.Schedule, now 
 	if err != nil {
 		return err
 	}
+
 	ctx, stopWaiting := context.WithCancel(ctx)
 	defer stopWaiting()
+
 	life := group.Lifetime{Keep: time.Duration(sch.ExpireSeconds) * time.Second, Schedule: sch.Name}
 	sealed, patience := false, time.AfterFunc(commitPatience, stopWaiting)
 	defer patience.Stop()
+
 	_, err = g.MakePoint(ctx, sch.Name+now.UTC().Format(stampLayout), func(ctx context.Context, name string) (ident.Seq, error) {
 		patience.Stop() // the hooks have their own time limit
 		defer patience.Reset(commitPatience)
+
 		end, err := g.Seal(ctx, name, sch.Consistent, life)
 		if end == 0 {
 			return 0, err
 		}
+
 		err = cmp.Or(err, changeSchedules(g, func(list []group.Schedule) []group.Schedule {
 			if i, found := indexOf(list, sch.Name); found {
 				list[i].Since, list[i].Last = now.UTC(), name
 			}
 			return list
 		}))
+
 		sealed = err == nil
 		return end, err
 	})
+
 	if sealed && ctx.Err() != nil {
 		return nil
 	}
@@ -237,7 +260,13 @@ func indexOf(list []group.Schedule, name string) (int, bool) {
 }
 
 func (s *Scheduler) describe(g *group.Group, sch group.Schedule) api.Schedule {
-	out := api.Schedule{Group: g.Name, Name: sch.Name, ScheduleSet: sch.ScheduleSet, Last: sch.Last, Error: cmp.Or(s.failure(task{g.Name, scheduling, sch.Name}).err, sch.Error)}
+	out := api.Schedule{
+		Group:       g.Name,
+		Name:        sch.Name,
+		ScheduleSet: sch.ScheduleSet,
+		Last:        sch.Last,
+		Error:       cmp.Or(s.failure(task{g.Name, scheduling, sch.Name}).err, sch.Error),
+	}
 	if times, err := parseSchedule(sch.ScheduleSet); err == nil {
 		out.Next = times.Next(sch.Since)
 	}
@@ -271,6 +300,7 @@ func (s *Scheduler) SetSchedule(groupName, name string, in api.ScheduleSet) (api
 	if err != nil {
 		return api.Schedule{}, err
 	}
+
 	sch := group.Schedule{Name: name, ScheduleSet: in, Since: g.Proc.Clock.Now().UTC()}
 	var full error
 	err = changeSchedules(g, func(list []group.Schedule) []group.Schedule {
@@ -288,6 +318,7 @@ func (s *Scheduler) SetSchedule(groupName, name string, in api.ScheduleSet) (api
 	if err = cmp.Or(full, err); err != nil {
 		return api.Schedule{}, err
 	}
+
 	s.record(task{g.Name, scheduling, name}, nil)
 	return s.describe(g, sch), nil
 }

@@ -21,8 +21,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Catalog lists, creates, names and deletes the points of any group. The cluster holds the points, and a group's record
-// at its gateway holds their expiry times.
+// Catalog lists, creates, names and deletes the points of any group. The cluster holds the points,
+// and a group's record at its gateway holds their expiry times.
 type Catalog struct {
 	proc     *daemon.Process
 	cluster  *cluster.Client
@@ -47,7 +47,8 @@ type Pinner interface {
 	Pin(ctx context.Context, what string, points ...*rpc.Point) (release func(), err error)
 }
 
-// NewCatalog returns a Catalog. Before it deletes a point, it has reader release the pins of finished exports.
+// NewCatalog returns a Catalog. Before it deletes a point, it has reader release the pins of
+// finished exports.
 func NewCatalog(p *daemon.Process, c *cluster.Client, groups Groups, pins Pinner, reader *Reader) *Catalog {
 	return &Catalog{proc: p, cluster: c, groups: groups, pins: pins, readings: &reader.readings}
 }
@@ -65,6 +66,7 @@ func (s *Catalog) Snapshots(ctx context.Context, group string) ([]api.Snapshot, 
 			before = page[len(page)-1].Number
 		}
 	}
+
 	return all, nil
 }
 
@@ -74,12 +76,15 @@ func (s *Catalog) SnapshotsBefore(ctx context.Context, group string, before uint
 	if err != nil {
 		return nil, false, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	id, name, err := s.groups.RestorableID(ctx, group)
 	if err != nil {
 		return nil, false, err
 	}
+
 	r, err := cluster.RecoveryPointsBefore(ctx, c.Calls, id, before, limit)
 	if s.proc.HasGateway() && errors.Is(err, rpc.ErrUnknown) {
 		return []api.Snapshot{}, false, nil // the first term of the group has not begun yet
@@ -87,11 +92,13 @@ func (s *Catalog) SnapshotsBefore(ctx context.Context, group string, before uint
 	if err != nil {
 		return nil, false, apierr.FromCluster(err)
 	}
+
 	list = make([]api.Snapshot, 0, len(r.Points))
 	suspect := s.suspectPoints(ctx, id.UUID[:])
 	for _, p := range r.Points {
 		list = append(list, s.describe(name, p, p.GetNumber() == r.Newest, suspect))
 	}
+
 	return list, r.More && len(list) > 0, nil
 }
 
@@ -101,20 +108,25 @@ func (s *Catalog) Snapshot(ctx context.Context, group, point string) (api.Snapsh
 	if err != nil {
 		return api.Snapshot{}, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	id, name, err := s.groups.RestorableID(ctx, group)
 	if err != nil {
 		return api.Snapshot{}, err
 	}
+
 	p, head, err := cluster.FindPointAndHead(ctx, c.Calls, id.UUID[:], point)
 	if err != nil {
 		return api.Snapshot{}, err
 	}
+
 	out := s.describe(name, p, head, s.suspectPoints(ctx, id.UUID[:]))
 	for i, v := range p.GetVolumes() {
 		out.Volumes[i].Chunks = describe.Counts(describe.ClassCounts(v))
 	}
+
 	return out, nil
 }
 
@@ -125,6 +137,7 @@ func (s *Catalog) describe(group string, p *rpc.PointInfo, head bool, suspect []
 	if !s.proc.HasGateway() {
 		return out
 	}
+
 	g, err := s.groups.Find(group)
 	if err != nil {
 		return out
@@ -135,7 +148,8 @@ func (s *Catalog) describe(group string, p *rpc.PointInfo, head bool, suspect []
 	return out
 }
 
-// suspectPoints prefers the gateway's own list, which the cluster receives only with the next point.
+// suspectPoints prefers the gateway's own list, which the cluster receives only with the next
+// point.
 func (s *Catalog) suspectPoints(ctx context.Context, group []byte) []api.SuspectPoints {
 	if id, err := rpc.ToUUID(group); err == nil && s.proc.HasGateway() {
 		if g := s.groups.ByID()[id]; g != nil && g.Protector() != nil {
@@ -151,6 +165,7 @@ func (s *Catalog) TakeSnapshot(ctx context.Context, groupName string, in api.Sna
 	if err != nil {
 		return api.Snapshot{}, err
 	}
+
 	g, err := s.groups.Find(groupName)
 	if err == nil && in.Consistent {
 		err = g.CanFreeze()
@@ -158,6 +173,7 @@ func (s *Catalog) TakeSnapshot(ctx context.Context, groupName string, in api.Sna
 	if err != nil {
 		return api.Snapshot{}, err
 	}
+
 	return g.MakePoint(ctx, in.Name, func(ctx context.Context, name string) (ident.Seq, error) {
 		return g.Seal(ctx, name, in.Consistent, life)
 	})
@@ -179,12 +195,15 @@ func (s *Catalog) DeleteSnapshot(ctx context.Context, group, point string) error
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	id, name, err := s.groups.ID(ctx, group)
 	if err != nil {
 		return err
 	}
+
 	p, err := cluster.FindPoint(ctx, c.Calls, id.UUID[:], point)
 	if err != nil {
 		return err
@@ -195,8 +214,8 @@ func (s *Catalog) DeleteSnapshot(ctx context.Context, group, point string) error
 	return s.drop(ctx, groupPoint{name, p}, byRequest)
 }
 
-// checkDeletable refuses to delete a point that is locked or pinned. point is the name under which the user asked for p. The
-// minimum retention is left to the cluster, which reports the attempt.
+// checkDeletable refuses to delete a point that is locked or pinned. point is the name under which
+// the user asked for p. The minimum retention is left to the cluster, which reports the attempt.
 func (s *Catalog) checkDeletable(ctx context.Context, p groupPoint, point string) error {
 	if until := describe.Snapshot(p.group, p.PointInfo, false).LockedUntil; !until.IsZero() && !p.GetMinimumOnly() {
 		return api.Advise(fmt.Errorf("%w: point %s is locked until about %s", api.ErrConflict, point, api.TimeText(until)), "it can be deleted then")
@@ -229,27 +248,42 @@ func (s *Catalog) drop(ctx context.Context, p groupPoint, cause deletionCause) e
 		defer node.Close()
 		calls = rpc.NewProviderClient(node)
 	}
+
 	if err := dropPoint(ctx, calls, p.PointInfo, cause, override); err != nil {
 		return apierr.FromCluster(err)
 	}
+
 	s.drops.Add(1)
 	if g, err := s.groups.Find(p.group); err == nil {
 		_ = g.SetLifetime(p.GetName(), 0, group.Lifetime{}) // an expiry without a snapshot has no effect, and is removed when it is due
 	}
-	s.proc.Publish(api.Event{Level: "info", Kind: "snapshot.deleted", Group: p.group, Text: cluster.PointLabel(p.PointInfo) + " was deleted"})
+
+	s.proc.Publish(api.Event{
+		Level: "info",
+		Kind:  "snapshot.deleted",
+		Group: p.group,
+		Text:  cluster.PointLabel(p.PointInfo) + " was deleted",
+	})
+
 	return nil
 }
 
-// dropPoint removes a point's name and deletes the point. If a named point is the newest, is shown by a disk or lies within the minimum
-// retention, it stays without its name until retention deletes it. Retention may also delete it between the two calls. override lets a
-// node delete an unnamed point that the minimum retention has locked.
+// dropPoint removes a point's name and deletes the point. If a named point is the newest, is shown
+// by a disk or lies within the minimum retention, it stays without its name until retention deletes
+// it. Retention may also delete it between the two calls. override lets a node delete an unnamed
+// point that the minimum retention has locked.
 func dropPoint(ctx context.Context, calls rpc.ProviderClient, p *rpc.PointInfo, cause deletionCause, override bool) error {
 	if p.GetName() != "" {
 		if _, err := calls.NamePoint(ctx, &rpc.NamePointRequest{Point: p.GetPoint()}); err != nil || p.GetMinimumOnly() {
 			return err
 		}
 	}
-	_, err := calls.DeletePoints(ctx, &rpc.DeletePointsRequest{Points: []*rpc.Point{p.GetPoint()}, Override: override, Expired: cause == byExpiry})
+
+	_, err := calls.DeletePoints(ctx, &rpc.DeletePointsRequest{
+		Points:   []*rpc.Point{p.GetPoint()},
+		Override: override,
+		Expired:  cause == byExpiry,
+	})
 	if (errors.Is(err, rpc.ErrInUse) || errors.Is(err, rpc.ErrUnknown)) && p.GetName() != "" {
 		return nil
 	}
@@ -262,12 +296,15 @@ func (s *Catalog) PointOutline(ctx context.Context, group string) (out api.Point
 	if err != nil {
 		return out, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	id, name, err := s.groups.ID(ctx, group)
 	if err != nil {
 		return out, err
 	}
+
 	r, err := c.Calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Outline: true, Brief: true, Paged: true})
 	if s.proc.HasGateway() && errors.Is(err, rpc.ErrUnknown) {
 		return out, nil // the first term of the group has not begun yet
@@ -275,6 +312,7 @@ func (s *Catalog) PointOutline(ctx context.Context, group string) (out api.Point
 	if err != nil {
 		return out, apierr.FromCluster(err)
 	}
+
 	suspect := s.suspectPoints(ctx, id.UUID[:])
 	for _, p := range slices.Backward(r.GetPoints()) {
 		out.Points = append(out.Points, s.describe(name, p, len(out.Points) == 0, suspect))
@@ -282,6 +320,7 @@ func (s *Catalog) PointOutline(ctx context.Context, group string) (out api.Point
 			out.Named++
 		}
 	}
+
 	// An older node sends all points instead of counting them.
 	out.All, out.Named = max(len(out.Points), int(r.GetKept())), max(out.Named, int(r.GetNamed()))
 	return out, nil
@@ -292,10 +331,12 @@ func (s *Catalog) NameSnapshot(ctx context.Context, groupName, point string, in 
 	if !s.proc.HasGateway() {
 		return s.nameAtNode(ctx, groupName, point, in)
 	}
+
 	g, err := s.groups.Find(groupName)
 	if err != nil {
 		return api.Snapshot{}, err
 	}
+
 	life, err := lifetimeOf(in.ExpireSeconds)
 	if err == nil && (in.Name != "" || life.Keep > 0) {
 		err = group.CheckPointName(in.Name)
@@ -303,11 +344,14 @@ func (s *Catalog) NameSnapshot(ctx context.Context, groupName, point string, in 
 	if err != nil {
 		return api.Snapshot{}, err
 	}
+
 	s.expiring.Lock()
 	defer s.expiring.Unlock()
+
 	id := g.Path.ID()
 	lookupCtx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	p, err := cluster.FindPoint(lookupCtx, s.cluster.Calls, id.UUID[:], point)
 	switch {
 	case err != nil:
@@ -316,9 +360,11 @@ func (s *Catalog) NameSnapshot(ctx context.Context, groupName, point string, in 
 	default:
 		err = s.rename(lookupCtx, g, p, in.Name, life)
 	}
+
 	if err != nil {
 		return api.Snapshot{}, err
 	}
+
 	end, err := cluster.ByEnd(ctx, s.cluster.Calls, p.GetPoint())
 	if err != nil {
 		return api.Snapshot{}, err
@@ -331,11 +377,13 @@ func (s *Catalog) rename(ctx context.Context, g *group.Group, p *rpc.PointInfo, 
 	if name != "" && g.Shared.Cloned(g.Path, name) {
 		return api.Advise(fmt.Errorf("%w: a clone is called %q", api.ErrConflict, name), "choose another name")
 	}
+
 	release, err := g.ReservePointName(name)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	if err = s.checkNotInMoment(ctx, g.Name, p); err == nil && name != "" {
 		err = g.CheckPointNameFree(ctx, g.Path.ID(), name)
 	}
@@ -345,6 +393,7 @@ func (s *Catalog) rename(ctx context.Context, g *group.Group, p *rpc.PointInfo, 
 	if _, err := s.cluster.Calls.NamePoint(ctx, &rpc.NamePointRequest{Point: p.GetPoint(), Name: name}); err != nil {
 		return apierr.FromCluster(err)
 	}
+
 	end := ident.Seq(p.GetPoint().GetEnd())
 	g.Event("info", "snapshot.named", fmt.Sprintf("point %d is now called %q; its name was %q", end, name, p.GetName()))
 	return cmp.Or(g.SetLifetime(name, end, life), g.SetLifetime(p.GetName(), end, group.Lifetime{}))

@@ -20,36 +20,44 @@ func (s *Policies) ThinPoints(ctx context.Context, group string, in api.ThinRequ
 	if _, err := s.cluster.Up(); err != nil {
 		return api.Thinned{}, err
 	}
+
 	if s.cluster.LocalNode == nil {
 		return api.Thinned{}, api.Advise(fmt.Errorf("%w: a gateway cannot delete locked recovery points", api.ErrForbidden),
 			"run the command as root on a provider node")
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	node, err := s.cluster.LocalNode.Dial()
 	if err != nil {
 		return api.Thinned{}, err
 	}
 	defer node.Close()
+
 	calls := rpc.NewProviderClient(node)
 	id, err := s.findAtNode(ctx, calls, group)
 	if err != nil {
 		return api.Thinned{}, err
 	}
+
 	points, err := allPoints(ctx, calls, id)
 	if err != nil {
 		return api.Thinned{}, apierr.FromCluster(err)
 	}
+
 	surplus, ownLock := surplusPoints(points, in.Days)
 	if !in.DryRun {
 		surplus, err = deleteUnused(ctx, calls, surplus)
 	}
+
 	out := describeThinning(group, points, surplus)
 	out.OwnLock = ownLock
 	if !in.DryRun && out.Deleted > 0 {
 		s.proc.Event("warning", "lock.shortened", fmt.Sprintf("the recovery points of %s were thinned: %d were deleted, of which %d were locked",
 			group, out.Deleted, out.Unlocked))
 	}
+
 	return out, apierr.FromCluster(err)
 }
 
@@ -78,9 +86,10 @@ func allPoints(ctx context.Context, calls rpc.ProviderClient, id ident.GroupID) 
 	}
 }
 
-// surplusPoints returns the points to delete so that one remains for each of the newest days, or for every day if days is 0. points is
-// ordered newest first. Snapshots stay, and so do the newest stored point and those after it. ownLock counts the points that stay only
-// because of the group's own lock.
+// surplusPoints returns the points to delete so that one remains for each of the newest days, or
+// for every day if days is 0. points is ordered newest first. Snapshots stay, and so do the newest
+// stored point and those after it. ownLock counts the points that stay only because of the group's
+// own lock.
 func surplusPoints(points []*rpc.PointInfo, days uint32) (surplus []*rpc.PointInfo, ownLock int) {
 	points = slices.DeleteFunc(slices.Clone(points), func(p *rpc.PointInfo) bool { return !cluster.IsReadable(p) })
 	newestStored := max(slices.IndexFunc(points, (*rpc.PointInfo).GetVerified), 0)
@@ -93,6 +102,7 @@ func surplusPoints(points []*rpc.PointInfo, days uint32) (surplus []*rpc.PointIn
 			daily[dayOf(p)] = p
 		}
 	}
+
 	for i, p := range points {
 		switch {
 		case i <= newestStored, p.GetName() != "", daily[dayOf(p)] == p:
@@ -102,10 +112,12 @@ func surplusPoints(points []*rpc.PointInfo, days uint32) (surplus []*rpc.PointIn
 			surplus = append(surplus, p)
 		}
 	}
+
 	return surplus, ownLock
 }
 
-// isBetterToKeep prefers an undamaged point, and then the longer lock, so that no gateway can delete the last point of a day.
+// isBetterToKeep prefers an undamaged point, and then the longer lock, so that no gateway can
+// delete the last point of a day.
 func isBetterToKeep(p, other *rpc.PointInfo) bool {
 	if p.GetDamaged() != other.GetDamaged() {
 		return other.GetDamaged()
@@ -113,17 +125,19 @@ func isBetterToKeep(p, other *rpc.PointInfo) bool {
 	return p.GetLockedSeconds() > other.GetLockedSeconds()
 }
 
-// deleteUnused deletes those of the points that no pin or standby disk keeps, and returns them. The cluster deletes all points of a
-// call or none, so a refused list is halved.
+// deleteUnused deletes those of the points that no pin or standby disk keeps, and returns them. The
+// cluster deletes all points of a call or none, so a refused list is halved.
 func deleteUnused(ctx context.Context, calls rpc.ProviderClient, points []*rpc.PointInfo) ([]*rpc.PointInfo, error) {
 	if len(points) == 0 {
 		return nil, nil
 	}
+
 	if len(points) <= cluster.PointsMax {
 		request := &rpc.DeletePointsRequest{Override: true}
 		for _, p := range points {
 			request.Points = append(request.Points, p.GetPoint())
 		}
+
 		switch _, err := calls.DeletePoints(ctx, request); {
 		case err == nil:
 			return points, nil
@@ -133,10 +147,12 @@ func deleteUnused(ctx context.Context, calls rpc.ProviderClient, points []*rpc.P
 			return nil, nil
 		}
 	}
+
 	newer, err := deleteUnused(ctx, calls, points[:len(points)/2])
 	if err != nil {
 		return newer, err
 	}
+
 	older, err := deleteUnused(ctx, calls, points[len(points)/2:])
 	return slices.Concat(newer, older), err
 }
@@ -155,6 +171,7 @@ func describeThinning(name string, points, deleted []*rpc.PointInfo) api.Thinned
 			out.Kept = append(out.Kept, describe.Snapshot(name, p, i == 0))
 		}
 	}
+
 	slices.Reverse(out.Kept)
 	return out
 }

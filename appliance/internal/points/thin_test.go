@@ -10,8 +10,9 @@ import (
 )
 
 func TestSurplusPoints(t *testing.T) {
-	// The days are separated by spaces, and the newest point is the first. A point is plain (p), locked by the minimum retention (m),
-	// locked by it for longer (M), locked by the group (g), named (n), damaged (d), not verified yet (u), or stalled (s).
+	// The days are separated by spaces, and the newest point is the first. A point is plain (p),
+	// locked by the minimum retention (m), locked by it for longer (M), locked by the group (g),
+	// named (n), damaged (d), not verified yet (u), or stalled (s).
 	for _, c := range []struct {
 		points string
 		days   uint32
@@ -31,16 +32,26 @@ func TestSurplusPoints(t *testing.T) {
 			if kind == ' ' {
 				continue
 			}
+
 			day := 100 - strings.Count(c.points[:i], " ")
-			points = append(points, &rpc.PointInfo{Number: uint64(i), Time: int64(day) * int64(24*time.Hour),
-				Name: map[rune]string{'n': "good"}[kind], LockedSeconds: map[rune]uint64{'m': 1, 'M': 2, 'g': 1}[kind],
-				MinimumOnly: kind != 'g', Damaged: kind == 'd', Stalled: kind == 's', Verified: kind != 's' && kind != 'u'})
+			points = append(points, &rpc.PointInfo{
+				Number:        uint64(i),
+				Time:          int64(day) * int64(24*time.Hour),
+				Name:          map[rune]string{'n': "good"}[kind],
+				LockedSeconds: map[rune]uint64{'m': 1, 'M': 2, 'g': 1}[kind],
+				MinimumOnly:   kind != 'g',
+				Damaged:       kind == 'd',
+				Stalled:       kind == 's',
+				Verified:      kind != 's' && kind != 'u',
+			})
 		}
+
 		left := []byte(c.points)
 		surplus, ownLock := surplusPoints(points, c.days)
 		for _, p := range surplus {
 			left[p.Number] = '-'
 		}
+
 		if got := fmt.Sprintf("%s %d", left, ownLock); got != c.want {
 			t.Errorf("%q with %d days: %q, want %q", c.points, c.days, got, c.want)
 		}

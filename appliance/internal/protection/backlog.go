@@ -12,14 +12,16 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Without a local copy, the gateway holds unsent data up to this share of a machine's disks, within these bounds.
+// Without a local copy, the gateway holds unsent data up to this share of a machine's disks, within
+// these bounds.
 const (
 	backlogShare = 50
 	backlogMin   = 64 << 20
 	backlogMax   = 2 << 30
 )
 
-// The first copy of a small machine may hold more. It needs several epochs, so that one is read while the others are packaged and sent.
+// The first copy of a small machine may hold more. It needs several epochs, so that one is read
+// while the others are packaged and sent.
 const (
 	firstBacklogShare = 4
 	firstBacklogMax   = 512 << 20
@@ -33,19 +35,23 @@ func (s *Service) Backlog(name, id string, disks protect.DiskReader) (protect.Ba
 	if err != nil {
 		return nil, err
 	}
+
 	r, err := m.find(id)
 	if err != nil {
 		return nil, err
 	}
+
 	names, size := make(map[ident.VolumeID]string), int64(0)
 	for disk, v := range r.volumes {
 		names[v.ID()], size = disk, size+v.Size()
 	}
+
 	m.path.SetDiskReader(func(v ident.VolumeID, p []byte, off int64) error { return disks.ReadDisk(names[v], p, off) })
 	limit := min(size/backlogShare, backlogMax)
 	if m.stored.Load().First == 0 {
 		limit = max(limit, min(size/firstBacklogShare, firstBacklogMax))
 	}
+
 	limit = max(backlogMin, min(limit, m.sys.Space().Available()/8))
 	return &backlog{m: m, r: r, limit: limit}, nil
 }
@@ -57,7 +63,8 @@ type backlog struct {
 	limit int64
 }
 
-// bounded is false if the gateway keeps everything anyway, or if nothing can be committed before this round is sealed.
+// bounded is false if the gateway keeps everything anyway, or if nothing can be committed before
+// this round is sealed.
 func (b *backlog) bounded() bool {
 	return b.m.path.LocalCopy() == intercept.HashesOnly && !(b.r.stalled && b.m.path.Stalled())
 }
@@ -111,14 +118,17 @@ func (b *backlog) stageUntil(ctx context.Context, done func(committed ident.Seq)
 			return err
 		}
 	}
+
 	return nil
 }
 
-// unsentBytes returns the size of the data that a gateway without a local copy holds because it is not committed.
+// unsentBytes returns the size of the data that a gateway without a local copy holds because it is
+// not committed.
 func (m *machine) unsentBytes() (n int64) {
 	if m.path.LocalCopy() != intercept.HashesOnly || m.path.LastSeq() == m.path.Ledger().Committed.End {
 		return 0
 	}
+
 	for _, v := range m.path.Volumes() {
 		extents, _, err := v.Uncommitted(0, v.Size())
 		if err != nil {
@@ -130,5 +140,6 @@ func (m *machine) unsentBytes() (n int64) {
 			}
 		}
 	}
+
 	return n
 }

@@ -21,7 +21,8 @@ const (
 	wantedMax  = 1 << 20 // likewise, of the ranges that replication waits for
 	suspectMax = 32      // beyond this, the oldest spans of suspect points are joined
 
-	// differenceAlert is how long a difference raises an alert, unless a verification succeeds earlier.
+	// differenceAlert is how long a difference raises an alert, unless a verification succeeds
+	// earlier.
 	differenceAlert = 7 * 24 * time.Hour
 )
 
@@ -39,11 +40,13 @@ func (m *machine) planCheck(r *round, d api.RoundDisk) api.RoundCheck {
 	if d.Since == "" {
 		return api.RoundCheck{}
 	}
+
 	v := r.volumes[d.Name]
 	out := api.RoundCheck{Range: api.Range{Len: d.Size}, Lost: lostChunks(v)}
 	if m.checkUndamaged(d.Name) != nil { // the result is known, and the tracked changes must still be copied
 		return api.RoundCheck{Lost: out.Lost}
 	}
+
 	requested := slices.ContainsFunc(r.serves, func(q *request) bool { return slices.Contains(q.check, v) })
 	if have, ok := m.checks.Load().coverageOf(v.ID().UUID, d.Size); ok && !requested {
 		out.Range = have.due(r.began, m.pace())
@@ -55,10 +58,12 @@ func (m *machine) planCheck(r *round, d api.RoundDisk) api.RoundCheck {
 			out.Range, out.Background = api.Range{Off: have.Next, Len: d.Size - have.Next}, true
 		}
 	}
+
 	return out
 }
 
-// lostChunks returns the runs of chunks in which v is known to be unreadable, or replication needs content again.
+// lostChunks returns the runs of chunks in which v is known to be unreadable, or replication needs
+// content again.
 func lostChunks(v *intercept.Volume) (out []api.Range) {
 	list, _ := v.Unreadable(lostMax)
 	list = append(list, v.Wanted(wantedMax)...)
@@ -73,7 +78,8 @@ func lostChunks(v *intercept.Volume) (out []api.Range) {
 	return out
 }
 
-// checkedBytes returns how much of its check the round has completed for disk i, or the disk's size if all of it equals the source.
+// checkedBytes returns how much of its check the round has completed for disk i, or the disk's size
+// if all of it equals the source.
 func (r *round) checkedBytes(i int, reported *api.RoundChecked) int64 {
 	d := r.plan.Disks[i]
 	switch {
@@ -86,11 +92,13 @@ func (r *round) checkedBytes(i int, reported *api.RoundChecked) int64 {
 	case reported.Bytes[i] >= r.plan.Checks[i].Range.Len:
 		return r.plan.Checks[i].Range.Len
 	}
+
 	return max(reported.Bytes[i], 0) / protect.ChunkBytes * protect.ChunkBytes
 }
 
-// noteCheckedLocked records the checks of a round that has been sealed. They count from the start of the round, because a source may
-// check in several steps before the round's moment. changing must be locked.
+// noteCheckedLocked records the checks of a round that has been sealed. They count from the start
+// of the round, because a source may check in several steps before the round's moment. changing
+// must be locked.
 func (m *machine) noteCheckedLocked(r *round, reported *api.RoundChecked) error {
 	var all []coverage
 	progress := false
@@ -105,14 +113,16 @@ func (m *machine) noteCheckedLocked(r *round, reported *api.RoundChecked) error 
 			all = append(all, have)
 		}
 	}
+
 	if !progress && len(all) == len(m.checks.Load().Coverage) {
 		return nil
 	}
 	return m.changeChecksLocked(func(c *checkRecord) { c.Coverage = all })
 }
 
-// neglected returns the disks for which the protector has ignored a requested check or a lost range, as one of an earlier release does.
-// Such a protector still compares a disk that has no Since.
+// neglected returns the disks for which the protector has ignored a requested check or a lost
+// range, as one of an earlier release does. Such a protector still compares a disk that has no
+// Since.
 func (r *round) neglected(reported *api.RoundChecked) (disks []string) {
 	for i, d := range r.plan.Disks {
 		v, lost := r.volumes[d.Name], r.plan.Checks[i].Lost
@@ -126,23 +136,34 @@ func (r *round) neglected(reported *api.RoundChecked) (disks []string) {
 	return disks
 }
 
-// noteDifferenceLocked ends a round whose check has found a difference, and has the next round repair the copy. That round also serves
-// the requests. After a restore, it is the disk that is wrong. changing must be locked.
+// noteDifferenceLocked ends a round whose check has found a difference, and has the next round
+// repair the copy. That round also serves the requests. After a restore, it is the disk that is
+// wrong. changing must be locked.
 func (m *machine) noteDifferenceLocked(r *round, found api.RoundDifference) error {
 	m.dropRound()
 	i := slices.IndexFunc(found.Chunks, func(c api.Range) bool { return !r.damaged[chunkName{found.Disk, c.Off}] })
 	if i < 0 {
 		return m.change(func(rec *record) { rec.forget(found.Disk, "the copy of disk "+found.Disk+" is damaged") })
 	}
+
 	if restored, err := m.failComparisonLocked(found.Disk, func(d *unverifiedDisk) { d.Damaged = true }); restored {
 		m.refuseChecks(m.checkUndamaged(found.Disk))
 		return err
 	}
-	suspect := api.SuspectPoints{After: m.checks.Load().compared(m.stored.Load().Disks), Found: m.sys.Now().UTC(), Disk: found.Disk, Off: found.Chunks[i].Off}
+
+	suspect := api.SuspectPoints{
+		After: m.checks.Load().compared(m.stored.Load().Disks),
+		Found: m.sys.Now().UTC(),
+		Disk:  found.Disk,
+		Off:   found.Chunks[i].Off,
+	}
+
 	text := fmt.Sprintf("machine %s: %s. The next round compares and repairs all disks", m.name, suspect.Text())
 	m.sys.Event("error", "machine.differs", text)
+
 	err := m.changeChecksLocked(func(c *checkRecord) {
-		// Without coverage, everything is checked again, even if a crash prevents the change of the record below.
+		// Without coverage, everything is checked again, even if a crash prevents the change of the
+		// record below.
 		c.Coverage, c.Verified, c.Suspect = nil, false, slices.Concat(c.Suspect, []api.SuspectPoints{suspect})
 		if len(c.Suspect) > suspectMax {
 			if c.Suspect[0].After.Before(c.Suspect[1].After) {
@@ -179,7 +200,8 @@ func (m *machine) describeChecks(out *api.Protection, now time.Time) {
 	}
 }
 
-// compare returns once a round that began after the call has found the volumes equal to the machine's disks, or has repaired them.
+// compare returns once a round that began after the call has found the volumes equal to the
+// machine's disks, or has repaired them.
 func (m *machine) compare(ctx context.Context, volumes []*intercept.Volume, report func(api.Progress)) error {
 	for {
 		if err := m.checkUndamaged(""); err != nil {
@@ -202,25 +224,30 @@ func (m *machine) Verify(ctx context.Context, volumes []*intercept.Volume, repor
 	m.mu.Lock()
 	takesOrders := r.Kind != api.SourceOther || !m.reported.IsZero()
 	m.mu.Unlock()
+
 	if m.ended(r) != "" || !takesOrders {
 		return nil
 	}
+
 	out, before := &api.VerifyMachine{Machine: m.name}, m.checks.Load().newestSuspect()
 	began := m.sys.Now()
 	err := m.compare(ctx, volumes, report)
 	m.changing.Lock()
 	defer m.changing.Unlock()
+
 	if found := m.checks.Load().newestSuspect(); found != before {
 		out.Suspect = &found
 	} else if err == nil && m.life.Err() == nil && slices.ContainsFunc(volumes, func(v *intercept.Volume) bool { return m.diskOf(v).Name == found.Disk }) {
 		err = m.changeChecksLocked(func(c *checkRecord) { c.Verified = true })
 	}
+
 	if err == nil && m.life.Err() == nil {
 		err = m.acceptUnverifiedLocked(began)
 	}
 	if err != nil {
 		out.Error, out.Damaged = err.Error(), m.checkUndamaged("") != nil
 	}
+
 	out.Equal = err == nil && out.Suspect == nil
 	return out
 }
@@ -237,8 +264,9 @@ func (m *machine) PrepareCutover(ctx context.Context, report func(api.Progress))
 	return m.unlessRoundFailed(ctx, err)
 }
 
-// followCheck reports the progress of a requested check. It also handles a machine that writes too much for a round to be sealed: a
-// completed check is then enough, and a round without the check is ended.
+// followCheck reports the progress of a requested check. It also handles a machine that writes too
+// much for a round to be sealed: a completed check is then enough, and a round without the check is
+// ended.
 func (m *machine) followCheck(q *request) {
 	m.changing.Lock()
 	m.mu.Lock()
@@ -252,15 +280,18 @@ func (m *machine) followCheck(q *request) {
 		}
 		m.answerLocked([]*request{q}, err)
 	}
+
 	replace := stuck && !serves && m.requestLocked(q.id) >= 0
 	m.mu.Unlock()
 	if replace {
 		m.dropRound()
 	}
 	m.changing.Unlock()
+
 	progress := api.Progress{What: "comparing the copy with machine " + m.name}
 	if serves {
 		progress.Done, progress.Total, progress.Unit = report.Done, report.Total, "bytes"
 	}
+
 	q.progress(progress)
 }

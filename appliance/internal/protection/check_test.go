@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// Every chunk is checked within the period, and the coverage never claims a later time than the true one.
+// Every chunk is checked within the period, and the coverage never claims a later time than the
+// true one.
 func TestRotation(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	for range 200 {
@@ -26,10 +27,12 @@ func TestRotation(t *testing.T) {
 					t.Fatalf("%d bytes, %v: at %d, chunk %d was last checked at %d; %+v", size, p.period, now.Unix(), i, at, c)
 				}
 			}
+
 			r := c.due(now, p)
 			for off := r.Off; off < r.Off+r.Len; off += chunk {
 				checked[off/chunk] = now.Unix()
 			}
+
 			if r.Len == size {
 				c = covered(c.Volume, size, now)
 			} else if r.Len > 0 {
@@ -48,6 +51,7 @@ func TestUntrackedChange(t *testing.T) {
 			r.expect(r.verify().Equal, "the machine differs from the start")
 			wrong := time.Now()
 			s.change(0, diskBytes-1)
+
 			for i := range 20 { // one period
 				r.expect(i > 8 || s.compared.Load() == 0, "a round has checked far more than its slice")
 				stop()
@@ -55,6 +59,7 @@ func TestUntrackedChange(t *testing.T) {
 				r.restart()
 				stop = r.run(s, false)
 			}
+
 			r.equals(s)
 			p := r.describe()
 			r.expect(s.compared.Load() == 2 && len(p.Warnings) == 1 && p.Compared.After(wrong), "not all disks were compared, or there is no alert")
@@ -136,10 +141,12 @@ func TestLostBlockIsReadAgain(t *testing.T) {
 			r.expect(s.compared.Load() == compared && len(r.describe().Suspect) == 0, "the loss has cost a comparison, or counts as an untracked change")
 		}
 	}
+
 	known := func(r *rig) {
 		r.damage(1)
 		r.expect(r.volume("a").ReadAt(make([]byte, chunk), 0) != nil, "the volume is not damaged")
 	}
+
 	cases{
 		"known":            repaired(false, 0, known),
 		"old protector":    repaired(true, 1, known),

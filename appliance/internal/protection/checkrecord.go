@@ -22,8 +22,9 @@ const (
 	periodMax     = 366 * 24 * time.Hour
 )
 
-// checkRecord is the content of checks.json, which docs/formats/rounds.md specifies. It is separate from the record, because the partner
-// in a pair may be of a release that refuses unknown fields there. Its slices are replaced, never modified.
+// checkRecord is the content of checks.json, which docs/formats/rounds.md specifies. It is separate
+// from the record, because the partner in a pair may be of a release that refuses unknown fields
+// there. Its slices are replaced, never modified.
 type checkRecord struct {
 	Period      float64             `json:"compare_every_seconds,omitempty"`
 	PausedUntil time.Time           `json:"paused_until,omitzero"`
@@ -76,6 +77,7 @@ func (m *machine) loadChecks() {
 	if err == nil {
 		err = file.Decode(object, c)
 	}
+
 	if err == nil {
 		m.checks.Store(c)
 		m.checksStored = true
@@ -85,8 +87,8 @@ func (m *machine) loadChecks() {
 	}
 }
 
-// changeChecksLocked applies fn to a copy of the check record. The change takes effect even if it cannot be stored, and no round then
-// begins until it is stored. changing must be locked.
+// changeChecksLocked applies fn to a copy of the check record. The change takes effect even if it
+// cannot be stored, and no round then begins until it is stored. changing must be locked.
 func (m *machine) changeChecksLocked(fn func(*checkRecord)) error {
 	c := *m.checks.Load()
 	fn(&c)

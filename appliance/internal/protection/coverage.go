@@ -15,7 +15,8 @@ const (
 	catchUpBytes = 1 << 30  // a round may check this much more than twice its share, to catch up after an interruption
 )
 
-// coverage records when each part of a volume was last found equal to its source. Checks rotate through the volume.
+// coverage records when each part of a volume was last found equal to its source. Checks rotate
+// through the volume.
 type coverage struct {
 	Volume ident.UUID `json:"volume"`
 	Next   int64      `json:"next"`  // offset of the next slice
@@ -49,7 +50,8 @@ type pace struct {
 	interval time.Duration // between rounds
 }
 
-// rotation returns the time for one pass. It is shorter than the period, because a slice waits for its minimum size and for a round.
+// rotation returns the time for one pass. It is shorter than the period, because a slice waits for
+// its minimum size and for a round.
 func (p pace) rotation() time.Duration {
 	return max(p.period-2*(p.period/spansPerDisk)-2*p.interval, time.Millisecond)
 }
@@ -78,13 +80,21 @@ func (c coverage) advance(n int64, at time.Time, p pace) coverage {
 			spans = spans[1:]
 		}
 	}
+
 	if last := len(spans) - 1; last > 0 && spans[last].Bytes+n <= size/spansPerDisk {
 		spans[last].Bytes += n
 	} else {
 		spans = append(spans, span{n, at})
 	}
+
 	backlog := min(at.Sub(c.Paced), p.rotation()) - time.Duration(float64(p.rotation())*float64(n)/float64(size))
-	return coverage{Volume: c.Volume, Next: (c.Next + n) % size, Paced: at.Add(-max(backlog, 0)), Spans: spans, Urgent: c.Urgent && c.Next+n < size}
+	return coverage{
+		Volume: c.Volume,
+		Next:   (c.Next + n) % size,
+		Paced:  at.Add(-max(backlog, 0)),
+		Spans:  spans,
+		Urgent: c.Urgent && c.Next+n < size,
+	}
 }
 
 // alignChunk rounds n up to whole chunks.

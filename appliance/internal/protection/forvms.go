@@ -6,14 +6,15 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// CheckSettings returns the error with which StartProtection would refuse the settings for any machine.
+// CheckSettings returns the error with which StartProtection would refuse the settings for any
+// machine.
 func (s *Service) CheckSettings(in api.ProtectionStart) error {
 	in.Every = cmp.Or(in.Every, everyDefault.Seconds())
 	return checkStart("machine", in)
 }
 
-// Identities returns, by name, the identity of each machine that has begun a round, even if its protection has ended. It leaves out a
-// machine whose record cannot be read.
+// Identities returns, by name, the identity of each machine that has begun a round, even if its
+// protection has ended. It leaves out a machine whose record cannot be read.
 func (s *Service) Identities() map[string]string {
 	identities := map[string]string{}
 	for _, entry := range s.groups.All() {

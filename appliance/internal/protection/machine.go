@@ -17,8 +17,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// machine is the protection of one open group. Every group has one, which does nothing while it has no record. It is safe for
-// concurrent use.
+// machine is the protection of one open group. Every group has one, which does nothing while it has
+// no record. It is safe for concurrent use.
 type machine struct {
 	name string
 	path *intercept.Group
@@ -73,8 +73,17 @@ type machine struct {
 }
 
 func newMachine(name string, path *intercept.Group, home home, sys system, log *slog.Logger) *machine {
-	m := &machine{name: name, path: path, home: home, sys: sys, log: log, changed: make(chan struct{}), contact: time.Now(),
-		intact: make(map[ident.VolumeID]bool)}
+	m := &machine{
+		name:    name,
+		path:    path,
+		home:    home,
+		sys:     sys,
+		log:     log,
+		changed: make(chan struct{}),
+		contact: time.Now(),
+		intact:  make(map[ident.VolumeID]bool),
+	}
+
 	m.life, m.endLife = context.WithCancel(context.Background())
 	m.checks.Store(new(checkRecord))
 	return m
@@ -86,28 +95,34 @@ func (m *machine) resume() error {
 	if r == nil {
 		return err
 	}
+
 	m.loadChecks()
 	last := m.path.LastSeq()
 	lostRound := r.Last != nil && ident.Seq(r.Last.End) > last
 	lostFirst := r.Rounds.PartialUpTo != intercept.FirstRound && r.Rounds.PartialUpTo > last
+
 	if lostRound {
 		r.forget("", "the gateway lost the end of its write log")
 		r.Last = nil
 	}
+
 	if lostFirst {
 		r.Rounds.PartialUpTo = intercept.FirstRound
 	}
 	if r.First > last {
 		r.First = 0
 	}
+
 	if lostRound || lostFirst { // the lost sequence numbers are about to be used again
 		if err := writeRecord(m.home, r); err != nil {
 			return err
 		}
 	}
+
 	if err := m.reserve(m.life); err != nil {
 		return err
 	}
+
 	m.activate(r)
 	return nil
 }
@@ -139,12 +154,15 @@ func (m *machine) Stop() error {
 	closed := m.life.Err() != nil
 	m.endLife()
 	m.mu.Unlock()
+
 	m.workers.Wait()
 	m.changing.Lock()
 	defer m.changing.Unlock()
+
 	if closed || m.stored.Load() == nil {
 		return nil
 	}
+
 	m.closeRound("the group is being closed")
 	m.sys.SetRoundInterval(0)
 	if r := m.stored.Load(); r.Last != nil && len(r.Disks) > 0 && r.Disks[0].Since != r.Last.ID {
@@ -168,24 +186,28 @@ func (m *machine) unfinished() []gate.Op {
 func (m *machine) change(fn func(*record)) error {
 	m.storing.Lock()
 	defer m.storing.Unlock()
+
 	r := *m.stored.Load()
 	fn(&r)
 	if err := writeRecord(m.home, &r); err != nil {
 		return fmt.Errorf("storing the protection of machine %s: %w", m.name, err)
 	}
+
 	m.stored.Store(&r)
 	m.storedAt = time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.notifyLocked()
 	return nil
 }
 
-// skippedStoreEvery is how often the record is written while all rounds are skipped. Until the first round after a restart, the recovery point
-// may appear that much older than it is.
+// skippedStoreEvery is how often the record is written while all rounds are skipped. Until the
+// first round after a restart, the recovery point may appear that much older than it is.
 const skippedStoreEvery = 10 * time.Minute
 
-// noteSkipped records a skipped round. It writes the record only if the round has made a point, or that is due.
+// noteSkipped records a skipped round. It writes the record only if the round has made a point, or
+// that is due.
 func (m *machine) noteSkipped(sealed *api.SealedRound, committed time.Time) error {
 	m.storing.Lock()
 	r := *m.stored.Load()
@@ -235,23 +257,27 @@ const watchInterval = 500 * time.Millisecond
 func (m *machine) watch() {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-m.life.Done():
 			return
 		case <-tick.C:
 		}
+
 		m.changing.Lock()
 		m.expireLocked()
 		err := errors.Join(m.notePromotionLocked(), m.sealIfEmptyLocked(), m.finishRefillLocked())
 		m.changing.Unlock()
+
 		if err != nil {
 			m.log.Debug("the protection could not be updated; retrying", "machine", m.name, "error", err)
 		}
 	}
 }
 
-// notePromotionLocked makes a promotion permanent, so that the protector stays stopped even if the group is taken back.
+// notePromotionLocked makes a promotion permanent, so that the protector stays stopped even if the
+// group is taken back.
 func (m *machine) notePromotionLocked() error {
 	r := m.stored.Load()
 	if r.Ended == m.ended(r) {
@@ -282,14 +308,17 @@ func (m *machine) storeRounds(rounds intercept.Rounds) error {
 func (m *machine) start(ctx context.Context, groups volumeNames, in api.ProtectionStart) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
+
 	if err := m.sys.CheckReplicating(); err != nil {
 		return err
 	}
+
 	ctx, end, err := m.sys.BeginStart(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
+
 	now, was := m.sys.Now().UTC(), m.stored.Load()
 	if was != nil {
 		if err := m.setLocalCopyLocked(in); err != nil {
@@ -298,23 +327,33 @@ func (m *machine) start(ctx context.Context, groups volumeNames, in api.Protecti
 		return m.restartLocked(was, in, now)
 	}
 	defer groups.BeginChange()()
+
 	if err := m.checkReusable(in.Reuse); err != nil {
 		return err
 	}
+
 	m.expected.Store(in.DiskBytes)
-	r := &record{Version: recordVersion, ProtectionSettings: in.ProtectionSettings, Started: now, Rounds: intercept.Rounds{Began: now}}
+	r := &record{
+		Version:            recordVersion,
+		ProtectionSettings: in.ProtectionSettings,
+		Started:            now,
+		Rounds:             intercept.Rounds{Began: now},
+	}
+
 	if len(m.path.Volumes()) == 0 && m.path.LastSeq() == m.path.Ledger().Committed.End { // no earlier state waits for its commit
 		r.Rounds.PartialUpTo = intercept.FirstRound
 	}
 	if err = m.reserve(ctx); err == nil {
 		err = writeRecord(m.home, r)
 	}
+
 	if err != nil {
 		for _, v := range m.path.Volumes() {
 			m.sys.Unreserve(v.ID().UUID)
 		}
 		return err
 	}
+
 	m.touch()
 	m.activate(r)
 	m.startWorkers()
@@ -333,6 +372,7 @@ func (m *machine) restartLocked(was *record, in api.ProtectionStart, now time.Ti
 	if err != nil {
 		return err
 	}
+
 	m.sys.SetRoundInterval(seconds(in.Every))
 	if was.Ended != "" {
 		m.mu.Lock()
@@ -340,6 +380,7 @@ func (m *machine) restartLocked(was *record, in api.ProtectionStart, now time.Ti
 		m.mu.Unlock()
 		m.sys.Event("info", "machine.started", "protection of machine "+m.name+" has started again")
 	}
+
 	return m.changeChecksLocked(func(c *checkRecord) {
 		c.Period = cmp.Or(in.CompareEvery, c.Period)
 		if was.Ended != "" {
@@ -353,6 +394,7 @@ func (m *machine) restartLocked(was *record, in api.ProtectionStart, now time.Ti
 func (m *machine) stop() error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
+
 	if m.ended(m.stored.Load()) != "" {
 		return nil
 	}
@@ -362,6 +404,7 @@ func (m *machine) stop() error {
 	if err := m.change(func(r *record) { r.Ended = api.ProtectionStopped }); err != nil {
 		return err
 	}
+
 	m.closeRound("protection was stopped")
 	m.sys.Event("warning", "machine.stopped", "protection of machine "+m.name+" was stopped; its recovery points are kept")
 	return nil

@@ -22,7 +22,8 @@ const (
 	warningsMax  = 16
 )
 
-// request is a caller's wait for a round that begins after it. If that round is sealed, the caller has a hold.
+// request is a caller's wait for a round that begins after it. If that round is sealed, the caller
+// has a hold.
 type request struct {
 	id   string
 	kind requestKind
@@ -58,20 +59,25 @@ func (m *machine) touch() {
 	m.contact = time.Now()
 }
 
-// offlineLocked reports whether the protector has stopped calling. A round with a longer lease counts as contact.
+// offlineLocked reports whether the protector has stopped calling. A round with a longer lease
+// counts as contact.
 func (m *machine) offlineLocked() bool { return m.round == nil && time.Since(m.contact) > offlineAfter }
 
-// receive records a report, and returns the orders once they differ from those that the protector has, or after reportWait.
+// receive records a report, and returns the orders once they differ from those that the protector
+// has, or after reportWait.
 func (m *machine) receive(ctx context.Context, in api.ProtectorReport) (api.ProtectorOrders, error) {
 	if err := m.note(in); err != nil {
 		return api.ProtectorOrders{}, err
 	}
+
 	wait := reportWait
 	if pause := m.pauseName(); pause != "" && pause != in.Paused {
 		wait = confirmWait
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
+
 	for {
 		orders, changed := m.orders()
 		if orders.Version != in.Seen {
@@ -93,10 +99,12 @@ func (m *machine) note(in api.ProtectorReport) error {
 	for i, w := range in.Warnings {
 		in.Warnings[i] = clean(w)
 	}
+
 	m.mu.Lock()
 	if in.Paused != m.report.Paused {
 		m.notifyLocked()
 	}
+
 	m.report, m.contact, m.reported = in, time.Now(), m.sys.Now()
 	if m.round != nil && m.round.id == in.Round {
 		m.round.renewed = time.Now()
@@ -105,11 +113,14 @@ func (m *machine) note(in api.ProtectorReport) error {
 		m.answerLocked(slices.Clone(m.requests[:i+1]), m.noRoundError(in.Error))
 	}
 	m.mu.Unlock()
+
 	if !in.Removed {
 		return nil
 	}
+
 	m.changing.Lock()
 	defer m.changing.Unlock()
+
 	r := m.stored.Load()
 	if m.ended(r) == "" || r.Removed || m.life.Err() != nil {
 		return nil
@@ -121,11 +132,20 @@ func (m *machine) note(in api.ProtectorReport) error {
 func (m *machine) orders() (api.ProtectorOrders, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	r := m.stored.Load()
-	out := api.ProtectorOrders{Every: r.Every, Quiesce: m.quiesce, Stop: m.ended(r), Pause: m.pauseName(), Protocol: api.RoundProtocolUnbootable}
+	out := api.ProtectorOrders{
+		Every:    r.Every,
+		Quiesce:  m.quiesce,
+		Stop:     m.ended(r),
+		Pause:    m.pauseName(),
+		Protocol: api.RoundProtocolUnbootable,
+	}
+
 	if n := len(m.requests); n > 0 {
 		out.Request = m.requests[n-1].id
 	}
+
 	out.Compare = !m.pointFirst && m.checks.Load().comparingSoon()
 	out.Version = fmt.Sprintf("%g/%t/%s/%s/%s/%t", out.Every, out.Quiesce, out.Stop, out.Request, out.Pause, out.Compare)
 	return out, m.changed
@@ -135,7 +155,8 @@ func (m *machine) requestLocked(id string) int {
 	return slices.IndexFunc(m.requests, func(q *request) bool { return q.id == id })
 }
 
-// servedByLocked returns the requests that a round serves if it begins now and names the request id.
+// servedByLocked returns the requests that a round serves if it begins now and names the request
+// id.
 func (m *machine) servedByLocked(id string) (served []*request) {
 	named := m.requestLocked(id)
 	for i, q := range m.requests {
@@ -146,7 +167,8 @@ func (m *machine) servedByLocked(id string) (served []*request) {
 	return served
 }
 
-// answerLocked gives the outcome to those of the requests that still wait. Without an error, each gets a hold.
+// answerLocked gives the outcome to those of the requests that still wait. Without an error, each
+// gets a hold.
 func (m *machine) answerLocked(requests []*request, err error) {
 	for _, q := range requests {
 		if i := m.requestLocked(q.id); i >= 0 {
@@ -172,28 +194,34 @@ func (m *machine) release() {
 	m.notifyLocked()
 }
 
-// await requests a round, and returns with a hold once it is sealed. It reports the progress of the rounds to package stall.
+// await requests a round, and returns with a hold once it is sealed. It reports the progress of the
+// rounds to package stall.
 func (m *machine) await(ctx context.Context, q *request) error {
 	if err := m.checkAccepting(); err != nil {
 		return err
 	}
+
 	q.id, q.done = newID(), make(chan error, 1)
 	m.mu.Lock()
 	m.requests, m.quiesce = append(m.requests, q), m.quiesce || q.kind == lastRound
 	m.notifyLocked()
 	m.mu.Unlock()
+
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
+
 	var seen api.ProtectorReport
 	for {
 		if q.kind == checkRound {
 			m.followCheck(q)
 		}
+
 		err := m.checkAccepting()
 		m.mu.Lock()
 		if advanced(seen, m.report) {
 			stall.Progress(ctx)
 		}
+
 		seen = m.report
 		if err == nil && ctx.Err() != nil {
 			err = apierr.Timeout(ctx, "machine "+m.name+" has not finished its round")
@@ -202,10 +230,12 @@ func (m *machine) await(ctx context.Context, q *request) error {
 		} else if err == nil && q.kind == catchUpRound && m.report.Waiting != "" {
 			err = m.noRoundError(m.report.Waiting)
 		}
+
 		if err != nil {
 			m.answerLocked([]*request{q}, err)
 		}
 		m.mu.Unlock()
+
 		select {
 		case err := <-q.done:
 			return err
@@ -234,6 +264,7 @@ func (m *machine) HoldSealed(ctx context.Context) (release func(), err error) {
 	}
 	m.mu.Unlock()
 	m.changing.Unlock()
+
 	if open {
 		return m.HoldNewRound(ctx)
 	}
@@ -249,7 +280,8 @@ func (m *machine) CatchUp(ctx context.Context) error {
 	return m.unlessRoundFailed(ctx, err)
 }
 
-// unlessRoundFailed returns the error of a request, or nil if the protector can still run the round of a stopped machine.
+// unlessRoundFailed returns the error of a request, or nil if the protector can still run the round
+// of a stopped machine.
 func (m *machine) unlessRoundFailed(ctx context.Context, err error) error {
 	m.mu.Lock()
 	offline := m.offlineLocked()
@@ -268,6 +300,7 @@ func (m *machine) Quiesce(ctx context.Context) (resume func(), err error) {
 		q.check, m.prepared = nil, false
 	}
 	m.mu.Unlock()
+
 	err = m.await(ctx, q)
 	resume = sync.OnceFunc(func() {
 		m.mu.Lock()
@@ -277,23 +310,28 @@ func (m *machine) Quiesce(ctx context.Context) (resume func(), err error) {
 		}
 		m.notifyLocked()
 	})
+
 	return resume, err
 }
 
 // removalWait is how long a stop waits for the protector to clean the source.
 const removalWait = 15 * time.Second
 
-// awaitRemoval waits until the protector has cleaned the source, unless it is unreachable or takes too long.
+// awaitRemoval waits until the protector has cleaned the source, unless it is unreachable or takes
+// too long.
 func (m *machine) awaitRemoval(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, removalWait)
 	defer cancel()
+
 	for {
 		m.mu.Lock()
 		changed, reporting := m.changed, !m.reported.IsZero() && time.Since(m.contact) < 3*reportWait
 		m.mu.Unlock()
+
 		if !reporting || m.stored.Load().Removed {
 			return
 		}
+
 		select {
 		case <-changed:
 		case <-time.After(watchInterval):

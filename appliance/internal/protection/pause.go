@@ -45,11 +45,14 @@ func (m *machine) pause(in api.ProtectionPause) error {
 	if in.Seconds < 0 || in.Seconds > pauseMax.Seconds() {
 		return api.At("seconds", fmt.Errorf("%w: a pause may last up to 7 days", api.ErrInvalid))
 	}
+
 	m.changing.Lock()
 	defer m.changing.Unlock()
+
 	if err := m.checkActive(); err != nil {
 		return err
 	}
+
 	var until time.Time
 	if in.Seconds > 0 {
 		if m.sys.CutoverRunning() {
@@ -59,9 +62,11 @@ func (m *machine) pause(in api.ProtectionPause) error {
 		m.dropRound()
 		m.sys.Event("info", "machine.paused", "protection of machine "+m.name+" is paused until "+api.TimeText(until))
 	}
+
 	err := m.changeChecksLocked(func(c *checkRecord) { c.PausedUntil = until })
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.notifyLocked()
 	return err
 }
@@ -70,13 +75,16 @@ func (m *machine) pause(in api.ProtectionPause) error {
 func (m *machine) awaitRelease(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, releaseWait)
 	defer cancel()
+
 	for {
 		m.mu.Lock()
 		report, offline, changed := m.report, m.offlineLocked(), m.changed
 		m.mu.Unlock()
+
 		if name := m.pauseName(); name == "" || name == report.Paused {
 			return nil
 		}
+
 		if offline || ctx.Err() != nil || m.life.Err() != nil {
 			err := fmt.Errorf("%w: the rounds of machine %s are paused, but its protector has not confirmed that it has released the machine", api.ErrUnavailable, m.name)
 			if report.Error != "" {
@@ -84,6 +92,7 @@ func (m *machine) awaitRelease(ctx context.Context) error {
 			}
 			return api.Advise(err, "check that the protector is running and up to date, and repeat the command")
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():

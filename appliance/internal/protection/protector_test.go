@@ -49,7 +49,8 @@ func (d direct) AbortRound(_ context.Context, _, round string, in api.RoundAbort
 	return d.m.abort(round, in)
 }
 
-// blindSource is a machine whose change tracking misses every write. Its disks begin like those of protected.
+// blindSource is a machine whose change tracking misses every write. Its disks begin like those of
+// protected.
 type blindSource struct {
 	mu    sync.Mutex
 	disks [2][diskBytes]byte
@@ -91,28 +92,34 @@ func (s *blindSource) Copy(ctx context.Context, r *protect.Round) (_ protect.Res
 	if time.Sleep(time.Millisecond); s.broken.Load() && !r.Last {
 		return protect.Result{}, errRefused
 	}
+
 	for i := 0; i < len(r.Disks) && err == nil; i++ {
 		d, src := r.Disks[i], bytes.NewReader(s.content(i))
 		if r.Last {
 			s.last.Add(d.Unchecked().Len)
 		}
+
 		if d.Since == "" {
 			s.compared.Add(1)
 			err = d.Compare(ctx, src, "")
 		}
+
 		for err == nil && d.Unchecked().Len > 0 {
 			time.Sleep(s.stepTime)
 			err = d.Check(ctx, src, 3*chunk, nil)
 		}
+
 		if err == nil {
 			err = d.Send(ctx, src, d.Lost)
 		}
 	}
+
 	for err == nil && s.busy.Load() && ctx.Err() == nil {
 		r.Waiting("the machine writes too much")
 		time.Sleep(5 * time.Second)
 		err = r.Disks[0].Write(ctx, s.content(0)[:chunk], 0)
 	}
+
 	return protect.Result{}, err
 }
 

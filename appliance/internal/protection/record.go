@@ -20,7 +20,8 @@ const (
 	recordVersion = 1
 )
 
-// record is the content of protection.json, which docs/formats/rounds.md specifies. Its slices are replaced, never modified.
+// record is the content of protection.json, which docs/formats/rounds.md specifies. Its slices are
+// replaced, never modified.
 type record struct {
 	Version int `json:"version"`
 	api.ProtectionSettings
@@ -77,13 +78,15 @@ type home struct {
 
 func recordFile(dir string) recordfile.File { return recordfile.File(filepath.Join(dir, recordName)) }
 
-// readRecord returns the record in a group's directory, or nil if the group is not the copy of a machine. It changes no file.
+// readRecord returns the record in a group's directory, or nil if the group is not the copy of a
+// machine. It changes no file.
 func readRecord(dir string) (*record, error) {
 	path, r := recordFile(dir), new(record)
 	object, err := path.Read()
 	if err == nil {
 		err = path.Decode(object, r)
 	}
+
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		if _, err := checksFile(dir).Read(); errors.Is(err, os.ErrNotExist) {
@@ -93,14 +96,17 @@ func readRecord(dir string) (*record, error) {
 	case err == nil && r.Version != recordVersion:
 		err = fmt.Errorf("%s has version %d, but this build reads version %d", path, r.Version, recordVersion)
 	}
+
 	if err != nil {
 		return nil, api.Advise(err, "the recovery points are not affected, but the volumes may hold part of a round. Put back the file if you can. "+
 			"Otherwise, restore the group, and protect the machine again with --reuse")
 	}
+
 	return r, nil
 }
 
-// loadRecord is like readRecord, but first repairs a damaged file. Only the owner of the record may call it.
+// loadRecord is like readRecord, but first repairs a damaged file. Only the owner of the record may
+// call it.
 func loadRecord(home home) (*record, error) {
 	_, _ = recordFile(home.dir).Load(home.files, home.reportRepair) // readRecord returns the same error, with advice
 	return readRecord(home.dir)

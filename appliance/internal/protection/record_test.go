@@ -20,7 +20,8 @@ func mustRead(t *testing.T, path string) []byte {
 	return b
 }
 
-// The fixture has every field. It must survive a rewrite, and the specification must name its top-level fields.
+// The fixture has every field. It must survive a rewrite, and the specification must name its
+// top-level fields.
 func TestRecordVersion1(t *testing.T) {
 	stored, dir := mustRead(t, filepath.Join("testdata/v1", recordName)), t.TempDir()
 	r, err := readRecord("testdata/v1")
@@ -33,6 +34,7 @@ func TestRecordVersion1(t *testing.T) {
 	if written, err := recordFile(dir).Read(); err != nil || !bytes.Equal(written, stored) {
 		t.Errorf("error %v; the record is written as:\n%s", err, written)
 	}
+
 	spec := mustRead(t, "../../../docs/formats/rounds.md")
 	for _, field := range regexp.MustCompile(`(?m)^  "(\w+)":`).FindAllSubmatch(stored, -1) {
 		if !bytes.Contains(spec, []byte("`"+string(field[1])+"`")) {
@@ -52,12 +54,14 @@ func TestCheckRecordFixture(t *testing.T) {
 	}
 }
 
-// A group whose record cannot be read must not count as an ordinary one, which would commit half a round.
+// A group whose record cannot be read must not count as an ordinary one, which would commit half a
+// round.
 func TestUnreadableRecord(t *testing.T) {
 	dir := t.TempDir()
 	if r, err := readRecord(dir); r != nil || err != nil {
 		t.Errorf("without a file: %+v, %v", r, err)
 	}
+
 	for _, content := range []string{"", "{}", `{"version": 2}`, `{"version": 1, "later": 1}`, `{"version": 1, "rounds": {`} {
 		if err := os.WriteFile(filepath.Join(dir, recordName), []byte(content), 0o600); err != nil {
 			t.Fatal(err)

@@ -51,6 +51,7 @@ func TestLongRounds(t *testing.T) {
 		defer timer.Stop()
 		return r.compare(ctx, r.path.Volumes(), quiet)
 	}
+
 	cases{
 		"progress extends a wait": func(r *rig) {
 			state := make(chan string, 1)
@@ -79,6 +80,7 @@ func TestRoundWaitsForARestart(t *testing.T) {
 		r.expect(r.describe().Last.ID == last && !r.describe().Failing(), "the round has not waited")
 		return last
 	}
+
 	cases{
 		"not for long": func(r *rig) {
 			last := postponed(r)

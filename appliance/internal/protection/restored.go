@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// RoundsAt returns, by disk, the sealed round that its copy descends from. It fails unless the copies show exactly the point that ends at end.
+// RoundsAt returns, by disk, the sealed round that its copy descends from. It fails unless the
+// copies show exactly the point that ends at end.
 func (s *Service) RoundsAt(name string, end uint64) (map[string]string, error) {
 	m, err := s.find(name)
 	if err != nil {
@@ -37,7 +38,8 @@ func (r *record) rounds() map[string]string {
 	return since
 }
 
-// CompareSoon has the rounds after the next one check all of a machine's disks in their spare time. The request survives a restart.
+// CompareSoon has the rounds after the next one check all of a machine's disks in their spare time.
+// The request survives a restart.
 func (s *Service) CompareSoon(name string) error {
 	m, err := s.find(name)
 	if err != nil {
@@ -49,24 +51,33 @@ func (s *Service) CompareSoon(name string) error {
 func (m *machine) compareSoon() error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
+
 	m.mu.Lock()
 	m.pointFirst = true
 	m.mu.Unlock()
+
 	return m.changeChecksLocked(func(c *checkRecord) { // a disk without coverage is checked in full anyway
 		c.Coverage = slices.Clone(c.Coverage)
 		for i, have := range c.Coverage {
-			c.Coverage[i] = coverage{Volume: have.Volume, Paced: have.Paced, Spans: []span{{have.size(), have.Spans[0].At}}, Urgent: true}
+			c.Coverage[i] = coverage{
+				Volume: have.Volume,
+				Paced:  have.Paced,
+				Spans:  []span{{have.size(), have.Spans[0].At}},
+				Urgent: true,
+			}
 		}
 	})
 }
 
-// comparingSoon reports whether the comparison of CompareSoon is incomplete, and has found no damage.
+// comparingSoon reports whether the comparison of CompareSoon is incomplete, and has found no
+// damage.
 func (c *checkRecord) comparingSoon() bool {
 	damaged := slices.ContainsFunc(c.Unverified, func(d unverifiedDisk) bool { return d.Damaged })
 	return !damaged && slices.ContainsFunc(c.Coverage, func(have coverage) bool { return have.Urgent })
 }
 
-// reportComparedSoon logs the end of that comparison, as after a failback. Unverified disks have events of their own.
+// reportComparedSoon logs the end of that comparison, as after a failback. Unverified disks have
+// events of their own.
 func (m *machine) reportComparedSoon(before *checkRecord) {
 	if ended := before.comparingSoon() && !m.checks.Load().comparingSoon(); ended && len(before.Unverified) == 0 {
 		m.sys.Event("info", "machine.compared", "machine "+m.name+" was compared with its copy after its restore, and they are equal")

@@ -88,7 +88,8 @@ func sourceOf(content []byte) (*blocksync.Source, error) {
 	return blocksync.NewSource(provider, info.Point, info.Volumes[0], nil)
 }
 
-// The first read creates the channels of the shared compressors, which must not belong to one test's synctest bubble.
+// The first read creates the channels of the shared compressors, which must not belong to one
+// test's synctest bubble.
 func init() {
 	block := make([]byte, 512)
 	source, err := sourceOf(block)
@@ -131,7 +132,8 @@ const (
 	pathDir   = "/web"
 )
 
-// rig is the machine "web" on a real write path, without a daemon. Its tests run in a synctest bubble, so waiting takes no time.
+// rig is the machine "web" on a real write path, without a daemon. Its tests run in a synctest
+// bubble, so waiting takes no time.
 type rig struct {
 	*machine
 	t    *testing.T
@@ -198,8 +200,11 @@ func errorOf[T any](_ T, err error) error { return err }
 func (r *rig) refuse(method string) { r.fake.refusing.Store(method, true) }
 
 func (r *rig) protect(reuse bool) error {
-	return r.start(r.t.Context(), r.fake, api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceVM, Every: 30},
-		Reuse: reuse, CompareEvery: 600})
+	return r.start(r.t.Context(), r.fake, api.ProtectionStart{
+		ProtectionSettings: api.ProtectionSettings{Kind: api.SourceVM, Every: 30},
+		Reuse:              reuse,
+		CompareEvery:       600,
+	})
 }
 
 func disksNamed(names ...string) (list []api.SourceDisk) {
@@ -256,12 +261,14 @@ func (r *rig) content(disk string) []byte {
 	return p
 }
 
-// commit ends the epoch, commits everything that the write path hands out, and returns the committed end.
+// commit ends the epoch, commits everything that the write path hands out, and returns the
+// committed end.
 func (r *rig) commit() uint64 {
 	r.t.Helper()
 	r.must(errorOf(r.path.Seal(r.t.Context(), "")))
 	ctx, cancel := context.WithTimeout(r.t.Context(), time.Second)
 	defer cancel()
+
 	for {
 		e, err := r.path.Next(ctx)
 		if err != nil {
@@ -279,6 +286,7 @@ func (r *rig) commit() uint64 {
 func (r *rig) damage(b byte) {
 	names, err := r.fs.List(pathDir)
 	r.must(err)
+
 	for _, name := range names {
 		name = filepath.Join(pathDir, name)
 		f, err := r.fs.Open(name)

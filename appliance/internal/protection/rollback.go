@@ -15,8 +15,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// rollback undoes an interrupted round in the volume of a disk that has disappeared since. The volume is not deleted instead, because
-// the disk may have failed, and retention would then remove its last copy.
+// rollback undoes an interrupted round in the volume of a disk that has disappeared since. The
+// volume is not deleted instead, because the disk may have failed, and retention would then remove
+// its last copy.
 type rollback struct {
 	volume *intercept.Volume
 	cancel context.CancelFunc
@@ -28,8 +29,8 @@ var errNeverSealed = errors.New("the volume is in no recovery point")
 
 const commitPoll = 100 * time.Millisecond
 
-// halfCopied returns a volume that may hold part of an interrupted round, and that none of the disks completes, or nil. The next seal
-// would put that volume into a recovery point.
+// halfCopied returns a volume that may hold part of an interrupted round, and that none of the
+// disks completes, or nil. The next seal would put that volume into a recovery point.
 func (m *machine) halfCopied(disks []api.SourceDisk) *intercept.Volume {
 	r := m.stored.Load()
 	m.mu.Lock()
@@ -44,8 +45,9 @@ func (m *machine) halfCopied(disks []api.SourceDisk) *intercept.Volume {
 	return nil
 }
 
-// rollBackMissingLocked returns an error until no volume is half-copied and no rollback runs. While one runs, it also returns a channel
-// that is closed at its end. changing must be locked, and the caller must have begun a change of the volumes.
+// rollBackMissingLocked returns an error until no volume is half-copied and no rollback runs. While
+// one runs, it also returns a channel that is closed at its end. changing must be locked, and the
+// caller must have begun a change of the volumes.
 func (m *machine) rollBackMissingLocked(disks []api.SourceDisk) (<-chan struct{}, error) {
 	for {
 		v := m.halfCopied(disks)
@@ -57,15 +59,18 @@ func (m *machine) rollBackMissingLocked(disks []api.SourceDisk) (<-chan struct{}
 				return nil, err
 			}
 		}
+
 		b := m.rollback
 		if b.volume != v { // the disk is back, or the volume was deleted
 			b.cancel()
 		}
+
 		select {
 		case <-b.done:
 		default:
 			return b.done, m.halfCopiedError(b.volume, api.ErrUnavailable, "rounds resume when it has been restored from the newest recovery point")
 		}
+
 		m.rollback = nil
 		if b.volume == v {
 			if err := m.finishRollback(b); err != nil {
@@ -87,19 +92,24 @@ func (m *machine) startRollbackLocked(v *intercept.Volume) error {
 	if err := m.change(func(r *record) { r.forget(disk, "disk "+disk+" was attached again") }); err != nil {
 		return err
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if m.life.Err() != nil {
 		return fmt.Errorf("%w: group %s is being closed", api.ErrUnavailable, m.name)
 	}
+
 	ctx, cancel := context.WithCancel(m.life)
 	b := &rollback{volume: v, cancel: cancel, done: make(chan struct{})}
 	m.rollback = b
+
 	m.workers.Go(func() {
 		defer close(b.done)
 		defer cancel()
 		b.err = m.restoreSealed(ctx, v)
 	})
+
 	return nil
 }
 
@@ -117,31 +127,42 @@ func (m *machine) finishRollback(b *rollback) error {
 	case b.err != nil:
 		return m.halfCopiedError(v, api.ErrConflict, "it cannot be restored from the newest recovery point: "+b.err.Error())
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.intact[v.ID()] = true
 	return nil
 }
 
-// restoreSealed gives v its content of the last sealed round. It fetches only the blocks that differ. The interrupted round is still open
-// in the write path, so no part of this is committed alone.
+// restoreSealed gives v its content of the last sealed round. It fetches only the blocks that
+// differ. The interrupted round is still open in the write path, so no part of this is committed
+// alone.
 func (m *machine) restoreSealed(ctx context.Context, v *intercept.Volume) error {
 	for m.waitsForProvider(m.stored.Load()) {
 		if err := backoff.Sleep(ctx, commitPoll); err != nil {
 			return err
 		}
 	}
+
 	sealed, err := m.sys.CommittedVolume(ctx, v)
 	if err != nil {
 		return err
 	}
-	dst := blocksync.Destination{Size: v.Size(), DataFrom: v.DataFrom, Read: v.Inspect, Progress: func(int64) {},
+
+	dst := blocksync.Destination{
+		Size:     v.Size(),
+		DataFrom: v.DataFrom,
+		Read:     v.Inspect,
+		Progress: func(int64) {},
 		Write: func(off, n int64, data []byte) error {
 			if data == nil {
 				return v.WriteZeroes(off, n, 0)
 			}
 			return v.WriteAt(data, off, false)
-		}}
+		},
+	}
+
 	if m.path.LocalCopy() != intercept.FullCopy { // only the leaves describe such a volume
 		dst.Leaves, dst.DataFrom = blockdiff.Stored(v.Leaves), func(off, _ int64) int64 { return off }
 	}

@@ -18,6 +18,7 @@ func TestDiskDisappearsAfterInterruptedRound(t *testing.T) {
 		r.must(r.write(diskIn(round, "a"), filled(2, diskBytes), 4096))
 		return sealed
 	}
+
 	cases{
 		"restored": func(r *rig) {
 			before, want := r.commit(), append(interrupt(r), make([]byte, diskBytes)...)

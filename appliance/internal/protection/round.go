@@ -54,7 +54,8 @@ const (
 	leaseMax     = time.Hour
 	textBytesMax = 2048 // of a text from a protector
 
-	// beginPatience is how long a new round waits for a snapshot, a verification or a cutover to release the volumes.
+	// beginPatience is how long a new round waits for a snapshot, a verification or a cutover to
+	// release the volumes.
 	beginPatience = 10 * time.Second
 )
 
@@ -72,9 +73,11 @@ func (m *machine) begin(ctx context.Context, groups volumeNames, in api.RoundBeg
 	if in.Lease < 0 || in.Lease > leaseMax.Seconds() {
 		return api.Round{}, api.At("lease_seconds", fmt.Errorf("%w: a lease may last up to %s", api.ErrInvalid, leaseMax))
 	}
+
 	m.restoreLeaves(ctx)
 	ctx, cancel := context.WithTimeout(ctx, beginPatience)
 	defer cancel()
+
 	for {
 		out, released, err := m.tryBegin(ctx, groups, in)
 		if released == nil {
@@ -89,22 +92,28 @@ func (m *machine) begin(ctx context.Context, groups volumeNames, in api.RoundBeg
 	}
 }
 
-// tryBegin opens a round, or returns a channel after whose closing the caller should try again, with the reason as the error.
+// tryBegin opens a round, or returns a channel after whose closing the caller should try again,
+// with the reason as the error.
 func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.RoundBegin) (_ api.Round, released <-chan struct{}, err error) {
 	m.changing.Lock()
 	defer m.changing.Unlock()
+
 	if err := cmp.Or(m.checkAccepting(), m.checkIdentity(in.Identity), m.sys.CheckWritable()); err != nil {
 		return api.Round{}, nil, err
 	}
+
 	m.mu.Lock()
 	held, changed := m.holds > 0, m.changed
 	m.contact = time.Now()
 	m.mu.Unlock()
+
 	if held && !m.path.Stalled() { // the holder may be waiting for a commit
 		return api.Round{}, changed, fmt.Errorf("%w: no round can begin while group %s is being verified or cut over", api.ErrUnavailable, m.name)
 	}
+
 	m.dropRound()
 	defer groups.BeginChange()()
+
 	m.noteIntact()
 	if err := cmp.Or(m.checkDisks(groups, in.Disks), m.checkFirstCopyFits(in.Allocated)); err != nil {
 		return api.Round{}, nil, err
@@ -115,13 +124,21 @@ func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.Round
 	if err := cmp.Or(m.storeChecksLocked(), m.noteReturnedDisks(in.Disks)); err != nil {
 		return api.Round{}, nil, err
 	}
+
 	if m.stored.Load().Identity == "" {
 		if err := m.change(func(r *record) { r.Identity = in.Identity }); err != nil {
 			return api.Round{}, nil, err
 		}
 	}
-	r := &round{id: newID(), began: m.sys.Now(), lease: cmp.Or(seconds(in.Lease), leaseDefault),
-		volumes: make(map[string]*intercept.Volume), damaged: make(map[chunkName]bool)}
+
+	r := &round{
+		id:      newID(),
+		began:   m.sys.Now(),
+		lease:   cmp.Or(seconds(in.Lease), leaseDefault),
+		volumes: make(map[string]*intercept.Volume),
+		damaged: make(map[chunkName]bool),
+	}
+
 	out := api.Round{ID: r.id}
 	for _, d := range in.Disks {
 		v, err := m.volumeFor(ctx, d)
@@ -130,20 +147,24 @@ func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.Round
 		}
 		r.volumes[d.Name], out.Disks = v, append(out.Disks, m.stored.Load().plan(d, v))
 	}
+
 	if err := m.applyInheritedLocked(r, out.Disks); err != nil {
 		return api.Round{}, nil, err
 	}
+
 	r.stalled = m.path.Stalled()
 	r.unsent.Store(m.unsentBytes())
 	out.MaySkip = !m.path.RoundOpen() && m.stored.Load().Last != nil
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	r.serves, r.renewed = m.servedByLocked(in.Request), time.Now()
 	for _, d := range out.Disks {
 		check := m.planCheck(r, d)
 		out.Checks = append(out.Checks, check)
 		out.MaySkip = out.MaySkip && d.Since != "" && check.Range.Len == 0 && len(check.Lost) == 0
 	}
+
 	dropped := func(d diskRecord) bool { return !d.Removed && !hasDisk(in.Disks, d.Name) }
 	out.MaySkip = out.MaySkip && len(r.serves) == 0 && !slices.ContainsFunc(m.stored.Load().Disks, dropped)
 	r.plan, m.round = out, r
@@ -171,14 +192,17 @@ func (m *machine) find(id string) (*round, error) {
 	return m.round, nil
 }
 
-// use calls f with the volume of a disk, after checking the range. The round cannot end before f returns.
+// use calls f with the volume of a disk, after checking the range. The round cannot end before f
+// returns.
 func (m *machine) use(at api.RoundDiskName, off, n int64, f func(*round, *intercept.Volume) error) error {
 	m.writing.RLock()
 	defer m.writing.RUnlock()
+
 	r, err := m.find(at.Round)
 	if err != nil {
 		return err
 	}
+
 	v := r.volumes[at.Disk]
 	if v == nil {
 		return fmt.Errorf("%w: round %s has no disk %.64q", api.ErrNotFound, r.id, at.Disk)
@@ -197,6 +221,7 @@ func (m *machine) hashes(ctx context.Context, at api.RoundDiskName, off, n int64
 	if err := m.checkUndamaged(at.Disk); err != nil && !at.Check && !m.damageAllowed.Load() {
 		return nil, err
 	}
+
 	// What a comparison writes is not in the source's list of changes.
 	err := m.use(at, off, n, func(*round, *intercept.Volume) error {
 		if d, _ := m.stored.Load().disk(at.Disk); d.Since == "" || at.Check {
@@ -207,14 +232,17 @@ func (m *machine) hashes(ctx context.Context, at api.RoundDiskName, off, n int64
 	if err != nil {
 		return nil, err
 	}
+
 	out := make([]uint64, (n+protect.ChunkBytes-1)/protect.ChunkBytes)
 	buf := readBuffers.Get().(*[readStep]byte)
 	defer readBuffers.Put(buf)
+
 	for next, end := off, off+n; next < end && err == nil; {
 		err = cmp.Or(ctx.Err(), m.use(at, off, n, func(r *round, v *intercept.Volume) error {
 			if next = v.DataFrom(next, end); next == end {
 				return nil
 			}
+
 			next -= next % protect.ChunkBytes
 			for chunk := range slices.Chunk(buf[:min(readStep, end-next)], protect.ChunkBytes) {
 				hash, damaged := m.chunkHash(v, chunk, next)
@@ -226,14 +254,17 @@ func (m *machine) hashes(ctx context.Context, at api.RoundDiskName, off, n int64
 				out[(next-off)/protect.ChunkBytes] = hash
 				next += int64(len(chunk))
 			}
+
 			return nil
 		}))
 	}
+
 	return out, err
 }
 
-// chunkHash returns the hash of the chunk at off, which has the length of buf. It reads whatever the gateway should keep, and returns a
-// random hash if that fails, so that a comparison replaces the chunk.
+// chunkHash returns the hash of the chunk at off, which has the length of buf. It reads whatever
+// the gateway should keep, and returns a random hash if that fails, so that a comparison replaces
+// the chunk.
 func (m *machine) chunkHash(v *intercept.Volume, buf []byte, off int64) (hash uint64, damaged bool) {
 	switch m.path.LocalCopy() {
 	case intercept.HashesOnly:
@@ -250,10 +281,12 @@ func (m *machine) chunkHash(v *intercept.Volume, buf []byte, off int64) (hash ui
 			return protect.ChunkHash(buf), poison.Check(v.ID(), buf, off) != nil
 		}
 	}
+
 	return protect.ChunkHash([]byte(rand.Text())), true
 }
 
-// dropRound closes the open round once none of its calls uses a volume any more, and returns it, or nil. changing must be locked.
+// dropRound closes the open round once none of its calls uses a volume any more, and returns it, or
+// nil. changing must be locked.
 func (m *machine) dropRound() *round {
 	m.writing.Lock()
 	defer m.writing.Unlock()
@@ -264,7 +297,8 @@ func (m *machine) dropRound() *round {
 	return r
 }
 
-// closeRound aborts the open round, if there is one, and fails the requests that it served. changing must be locked.
+// closeRound aborts the open round, if there is one, and fails the requests that it served.
+// changing must be locked.
 func (m *machine) closeRound(reason string) {
 	if r := m.dropRound(); r != nil {
 		m.noteAborted(r, reason)
@@ -308,37 +342,45 @@ func (m *machine) abort(id string, in api.RoundAbort) error {
 func (m *machine) seal(id string, in api.RoundSeal) (api.SealedRound, error) {
 	m.changing.Lock()
 	defer m.changing.Unlock()
+
 	if last := m.stored.Load().Last; last != nil && last.ID == id { // the reply was lost
 		return *last, nil
 	}
 	if _, err := m.find(id); err != nil {
 		return api.SealedRound{}, err
 	}
+
 	r := m.dropRound()
 	in.Doubt = clean(in.Doubt)
 	if in.Doubt != "" {
 		m.refuseRequests(r, in.Doubt)
 	}
+
 	neglected := r.neglected(in.Checked)
 	sealed, err := m.sealLocked(r, in, neglected)
 	if err != nil {
 		m.noteAborted(r, err.Error())
 		return api.SealedRound{}, err
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.aborted, m.report.Error, m.report.Waiting = "", "", ""
 	m.shutOff, m.doubt, m.pointFirst = in.ShutOff, in.Doubt, false
+
 	for _, q := range r.serves {
 		if m.requestLocked(q.id) >= 0 {
 			q.neglected = slices.ContainsFunc(neglected, func(disk string) bool { return slices.Contains(q.check, r.volumes[disk]) })
 		}
 	}
+
 	m.answerLocked(r.serves, nil)
 	return sealed, nil
 }
 
-// refuseRequests fails the requests for the machine's present state, which the closed round r may not show.
+// refuseRequests fails the requests for the machine's present state, which the closed round r may
+// not show.
 func (m *machine) refuseRequests(r *round, reason string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -346,8 +388,9 @@ func (m *machine) refuseRequests(r *round, reason string) {
 	r.serves = nil
 }
 
-// pointTime returns the time of r's recovery point. The disks of a machine that is off show the time of their last change, so that
-// an old state is not presented as a new one. The write path keeps the times of the points in order.
+// pointTime returns the time of r's recovery point. The disks of a machine that is off show the
+// time of their last change, so that an old state is not presented as a new one. The write path
+// keeps the times of the points in order.
 func (m *machine) pointTime(r *round, in api.RoundSeal, moment time.Time) time.Time {
 	last := m.stored.Load().Last
 	if !in.ShutOff || len(r.serves) > 0 || last == nil {
@@ -370,35 +413,49 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 	if err := m.syncRefilled(r); err != nil {
 		return api.SealedRound{}, err
 	}
+
 	for _, v := range r.volumes {
 		if group.VolumeIn(m.path, v.Name()) != v {
 			return api.SealedRound{}, fmt.Errorf("%w: volume %s was deleted during the round", api.ErrConflict, v.Name())
 		}
 	}
+
 	if in.Machine != nil {
 		if err := m.setDefinition(*in.Machine); err != nil {
 			return api.SealedRound{}, err
 		}
 	}
+
 	if err := m.noteFullReadsLocked(r); err != nil {
 		return api.SealedRound{}, err
 	}
+
 	now := m.sys.Now()
 	took := max(now.Sub(r.began).Seconds(), 0)
-	sealed := api.SealedRound{ID: r.id, Moment: now.Add(-seconds(min(max(in.Age, 0), took))).UTC(), Seconds: took, Written: r.written.Load(),
-		Application: in.Application, Compare: clean(in.Compare)}
+	sealed := api.SealedRound{
+		ID:          r.id,
+		Moment:      now.Add(-seconds(min(max(in.Age, 0), took))).UTC(),
+		Seconds:     took,
+		Written:     r.written.Load(),
+		Application: in.Application,
+		Compare:     clean(in.Compare),
+	}
+
 	if in.Skipped && !in.ShutOff { // the source was inspected before the round began
 		sealed.Moment = now.Add(-seconds(max(in.Age, 0))).UTC()
 	}
+
 	committed, _ := m.committedMoment(m.stored.Load())
 	end, err := m.sealPath(r, m.pointTime(r, in, sealed.Moment))
 	if err != nil {
 		return api.SealedRound{}, apierr.FromVolume(err)
 	}
+
 	sealed.End = uint64(end)
 	if in.Skipped {
 		return sealed, errors.Join(m.noteSkipped(&sealed, committed), m.settleUnverifiedLocked(r))
 	}
+
 	var removed []string
 	err = m.change(func(rec *record) {
 		rec.First, rec.Last, rec.Moment = cmp.Or(rec.First, end), &sealed, committed
@@ -410,6 +467,7 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 	if err != nil {
 		return api.SealedRound{}, err
 	}
+
 	before := m.checks.Load()
 	if err := errors.Join(m.noteCheckedLocked(r, in.Checked), m.settleUnverifiedLocked(r)); err != nil { // the round is a point all the same
 		m.log.Warn("the progress of the comparison is not stored yet", "machine", m.name, "error", err)
@@ -417,17 +475,20 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 	if sealed.Compare == "" {
 		m.reportComparedSoon(before)
 	}
+
 	for _, disk := range removed {
 		m.sys.Event("warning", "machine.disk_removed", m.removedText(disk))
 	}
+
 	if sealed.Compare != "" {
 		m.sys.Event("info", "machine.compared", fmt.Sprintf("machine %s was read in full (%s), and the round is sealed", m.name, sealed.Compare))
 	}
 	return sealed, nil
 }
 
-// sealPath returns the end of the point that shows r. A round that has changed nothing shares the point of the round before it, unless
-// it was requested. Identical points would push the machine's history out of the retention.
+// sealPath returns the end of the point that shows r. A round that has changed nothing shares the
+// point of the round before it, unless it was requested. Identical points would push the machine's
+// history out of the retention.
 func (m *machine) sealPath(r *round, moment time.Time) (ident.Seq, error) {
 	last := m.stored.Load().Last
 	if last != nil && ident.Seq(last.End) == m.path.LastSeq() && !m.path.RoundOpen() && len(r.serves) == 0 {
@@ -436,28 +497,33 @@ func (m *machine) sealPath(r *round, moment time.Time) (ident.Seq, error) {
 	return m.path.SealRound(moment, m.storeRounds)
 }
 
-// setDefinition stores the machine's definition for the round that is being sealed. An invalid one is only a warning, because the disks
-// can be recovered without it.
+// setDefinition stores the machine's definition for the round that is being sealed. An invalid one
+// is only a warning, because the disks can be recovered without it.
 func (m *machine) setDefinition(def api.MachineDefinition) error {
 	encoded, err := json.Marshal(def)
 	if err != nil || string(encoded) != m.definition {
 		m.path.BeginRound()
 	}
+
 	err = m.sys.SetMachine(def)
 	if err != nil && !errors.Is(err, api.ErrInvalid) {
 		return fmt.Errorf("storing the machine's definition: %w", err)
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.invalid, m.definition, m.copyWarnings = err, string(encoded), def.Warnings
 	return nil
 }
 
-// disksAfter returns the records of the disks once r is sealed, and the names of the disks that r is the first round to lack.
+// disksAfter returns the records of the disks once r is sealed, and the names of the disks that r
+// is the first round to lack.
 func (m *machine) disksAfter(r *round, before []diskRecord) (after []diskRecord, removed []string) {
 	for _, d := range r.plan.Disks {
 		after = append(after, diskRecord{SourceDisk: d.SourceDisk, Volume: r.volumes[d.Name].ID().UUID, Since: r.id})
 	}
+
 	for _, v := range m.path.Volumes() {
 		d := m.diskOf(v)
 		if r.volumes[d.Name] != nil {
@@ -468,5 +534,6 @@ func (m *machine) disksAfter(r *round, before []diskRecord) (after []diskRecord,
 			removed = append(removed, d.Name)
 		}
 	}
+
 	return after, removed
 }

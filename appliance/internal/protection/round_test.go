@@ -32,6 +32,7 @@ func TestStartRefusals(t *testing.T) {
 	create := func(r *rig, name, image string) {
 		r.must(errorOf(r.path.CreateVolume(intercept.VolumeSpec{Name: name, Size: chunk, Adopt: image})))
 	}
+
 	all := cases{
 		"without reuse": func(r *rig) {
 			create(r, "web-a", "")
@@ -49,6 +50,7 @@ func TestStartRefusals(t *testing.T) {
 			r.fails(api.ErrConflict, r.protect(true))
 		},
 	}
+
 	for _, method := range []string{"CheckReplicating", "BeginStart", "CheckFirstSync", "Reserve"} {
 		all[method] = func(r *rig) {
 			create(r, "web-a", "")
@@ -56,6 +58,7 @@ func TestStartRefusals(t *testing.T) {
 			r.fails(errRefused, r.protect(true))
 		}
 	}
+
 	all.run(t, newRig)
 }
 
@@ -175,6 +178,7 @@ func TestStandbyRefusals(t *testing.T) {
 		synctest.Wait()
 		r.expect(r.fake.added.Load() == 0, "a file that was detached or refused is taken later")
 	}
+
 	cases{
 		"in use": func(r *rig) {
 			r.refuse("CheckStandbyPlace")
@@ -199,6 +203,7 @@ func TestHalfRoundStaysHidden(t *testing.T) {
 			r.expect(r.commit() == before, "part of a round was committed")
 		}
 	}
+
 	cases{
 		"write":    hidden(func(r *rig) { r.written("a", 2) }),
 		"zero":     hidden(func(r *rig) { r.must(r.zero(diskIn(r.begun(), "a"), 0, chunk)) }),
@@ -241,6 +246,7 @@ func TestSince(t *testing.T) {
 			r.expect(r.begun().Disks[0].Since == "", "the disk is not compared")
 		}
 	}
+
 	resized := func(size int64) func(*rig) {
 		return func(r *rig) {
 			before, disks := r.commit(), disksNamed("a", "b")
@@ -252,6 +258,7 @@ func TestSince(t *testing.T) {
 			r.expect(r.sealed(round, api.RoundSeal{}).End == r.commit() && r.volume("a").Size() == size, "the resized disk has no point")
 		}
 	}
+
 	cases{
 		"interrupted comparison": compares(func(r *rig) {
 			r.must(errorOf(r.hashes(r.t.Context(), diskIn(r.begun(), "a"), 0, chunk)))
@@ -268,7 +275,11 @@ func TestSince(t *testing.T) {
 		"grown":  resized(2 * diskBytes),
 		"shrunk": resized(chunk),
 		"interrupted check": func(r *rig) {
-			r.must(errorOf(r.hashes(r.t.Context(), api.RoundDiskName{Round: r.begun().ID, Disk: "a", Check: true}, 0, chunk)))
+			r.must(errorOf(r.hashes(r.t.Context(), api.RoundDiskName{
+				Round: r.begun().ID,
+				Disk:  "a",
+				Check: true,
+			}, 0, chunk)))
 			r.expect(r.begun().Disks[0].Since != "", "a check has cost a comparison")
 		},
 	}.run(t, protected)
@@ -289,7 +300,11 @@ func TestFirstCopy(t *testing.T) {
 		},
 		"too large": func(r *rig) {
 			r.must(r.protect(false))
-			r.fails(target.ErrNoSpace, errorOf(r.begin(r.t.Context(), r.fake, api.RoundBegin{Identity: "first", Disks: disksNamed("a"), Allocated: 201 << 20})))
+			r.fails(target.ErrNoSpace, errorOf(r.begin(r.t.Context(), r.fake, api.RoundBegin{
+				Identity:  "first",
+				Disks:     disksNamed("a"),
+				Allocated: 201 << 20,
+			})))
 		},
 		"reserve": func(r *rig) {
 			r.must(r.protect(false))
@@ -312,6 +327,7 @@ func TestRequests(t *testing.T) {
 		synctest.Wait()
 		return done
 	}
+
 	cases{
 		"snapshot": func(r *rig) {
 			earlier := r.begun()
@@ -326,14 +342,22 @@ func TestRequests(t *testing.T) {
 			r.must(r.trySeal(r.begun()))
 			orders, _ := r.orders()
 			r.expect(orders.Quiesce && orders.Request != "", "a round of the running machine counts as its last one")
-			round, err := r.begin(r.t.Context(), r.fake, api.RoundBegin{Identity: "first", Disks: disksNamed("a", "b"), Request: orders.Request})
+			round, err := r.begin(r.t.Context(), r.fake, api.RoundBegin{
+				Identity: "first",
+				Disks:    disksNamed("a", "b"),
+				Request:  orders.Request,
+			})
 			r.must(errors.Join(err, r.abort(round.ID, api.RoundAbort{})))
 			r.fails(api.ErrUnavailable, <-done)
 		},
 		"machine may be elsewhere": func(r *rig) {
 			done := inBackground(func() (func(), error) { return r.Quiesce(r.t.Context()) })
 			orders, _ := r.orders()
-			round, err := r.begin(r.t.Context(), r.fake, api.RoundBegin{Identity: "first", Disks: disksNamed("a", "b"), Request: orders.Request})
+			round, err := r.begin(r.t.Context(), r.fake, api.RoundBegin{
+				Identity: "first",
+				Disks:    disksNamed("a", "b"),
+				Request:  orders.Request,
+			})
 			r.must(err)
 			r.sealed(round, api.RoundSeal{ShutOff: true, Doubt: "it may have moved"})
 			r.fails(api.ErrUnavailable, <-done)
@@ -374,12 +398,14 @@ func TestUnchangedData(t *testing.T) {
 			before := r.commit()
 			end := r.sealed(r.begun(), off).End
 			r.expect(end > before, "a new definition has no point")
+
 			for range 12 {
 				time.Sleep(time.Minute)
 				round := r.written("a", 1)
 				r.must(r.zero(diskIn(round, "b"), 0, chunk))
 				r.expect(r.sealed(round, off).End == end && r.commit() == end, "an identical point was added")
 			}
+
 			p := r.describe()
 			r.expect(p.State == api.ProtectionShutOff && !p.Overdue && len(p.Problems()) == 0, "the machine is "+p.StateText())
 		},

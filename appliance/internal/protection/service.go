@@ -22,7 +22,8 @@ type Service struct {
 	groups  Groups
 	creator GroupCreator
 
-	// BeforeStop ends the work that would start the protection of a machine again. It must be set before the first request.
+	// BeforeStop ends the work that would start the protection of a machine again. It must be set
+	// before the first request.
 	BeforeStop func(ctx context.Context, machine string) error
 }
 
@@ -73,6 +74,7 @@ func (s *Service) find(name string) (*machine, error) {
 	} else if err != nil {
 		return nil, err
 	}
+
 	g, err := entry.Serving()
 	if err != nil {
 		return nil, err
@@ -95,10 +97,12 @@ func describeEntry(entry *group.Entry) (api.Protection, bool) {
 		}
 		return api.Protection{}, false
 	}
+
 	r, err := readRecord(entry.Home.Dir())
 	if r == nil && err == nil {
 		return api.Protection{}, false
 	}
+
 	out := describeRecord(entry.Name, cmp.Or(r, &record{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceOther}}))
 	out.State, out.Reason = api.ProtectionFailing, closed.Error()
 	return out, true
@@ -137,11 +141,13 @@ func (s *Service) StartProtection(ctx context.Context, name string, in api.Prote
 	if err := cmp.Or(s.groups.Up(), checkStart(name, in)); err != nil {
 		return api.Protection{}, err
 	}
+
 	requested := in.LocalCopy
 	in, err := s.chooseLocalCopy(name, in)
 	if err != nil {
 		return api.Protection{}, err
 	}
+
 	entry, err := s.groups.Entry(name)
 	if errors.Is(err, api.ErrNotFound) {
 		entry, err = s.createGroup(ctx, name, in.Allocated)
@@ -152,6 +158,7 @@ func (s *Service) StartProtection(ctx context.Context, name string, in api.Prote
 	if entry.Name != name {
 		return api.Protection{}, fmt.Errorf("%w: %s is the UUID of group %s, not the name of a machine", api.ErrInvalid, name, entry.Name)
 	}
+
 	g, err := entry.Serving()
 	if err == nil {
 		err = of(g).start(ctx, s.groups, in)
@@ -182,6 +189,7 @@ func checkStart(name string, in api.ProtectionStart) error {
 	if err := cmp.Or(config.CheckGroupName(name), config.CheckVolumeName(api.MachineVolume(name, "vda"))); err != nil {
 		return fmt.Errorf("%w: %q cannot be the name of a protected machine: %w", api.ErrInvalid, name, err)
 	}
+
 	switch {
 	case name == api.DefaultGroup:
 		return api.Advise(fmt.Errorf("%w: %s is the name of the default group", api.ErrInvalid, name), "protect the machine under another name")
@@ -196,6 +204,7 @@ func checkStart(name string, in api.ProtectionStart) error {
 	case in.CompareEvery != 0 && (in.CompareEvery < periodMin.Seconds() || in.CompareEvery > periodMax.Seconds()):
 		return api.At("compare_every_seconds", fmt.Errorf("%w: the period of the comparison must be from %s to 366 days", api.ErrInvalid, periodMin))
 	}
+
 	return nil
 }
 
@@ -231,6 +240,7 @@ func (s *Service) StopProtection(ctx context.Context, name string) (api.Protecti
 	if err := s.BeforeStop(ctx, name); err != nil {
 		return api.Protection{}, err
 	}
+
 	m, err := s.find(name)
 	if err == nil && !m.describe().Ended() {
 		err = s.stop(ctx, name)
@@ -238,6 +248,7 @@ func (s *Service) StopProtection(ctx context.Context, name string) (api.Protecti
 	if err != nil {
 		return api.Protection{}, err
 	}
+
 	m.awaitRemoval(ctx)
 	return m.describe(), nil
 }
@@ -265,8 +276,13 @@ func (s *Service) Report(ctx context.Context, name string, in api.ProtectorRepor
 			case <-time.After(reportWait):
 			}
 		}
-		return api.ProtectorOrders{Version: api.ProtectionDeleted, Every: everyDefault.Seconds(), Stop: api.ProtectionDeleted}, nil
+		return api.ProtectorOrders{
+			Version: api.ProtectionDeleted,
+			Every:   everyDefault.Seconds(),
+			Stop:    api.ProtectionDeleted,
+		}, nil
 	}
+
 	m, err := s.find(name)
 	if err != nil {
 		return api.ProtectorOrders{}, err

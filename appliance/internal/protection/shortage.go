@@ -13,10 +13,12 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// evictionQuiet is how long the free space must not rise before the eviction of a copy counts as finished.
+// evictionQuiet is how long the free space must not rise before the eviction of a copy counts as
+// finished.
 const evictionQuiet = 3 * time.Second
 
-// recordAutoCopy records whether the gateway may give up the copy of a machine. mode is that of a request, and "" changes nothing.
+// recordAutoCopy records whether the gateway may give up the copy of a machine. mode is that of a
+// request, and "" changes nothing.
 func recordAutoCopy(g *group.Group, mode string) error {
 	auto := mode == api.LocalCopyAuto
 	if mode == "" || auto == g.Record.Get().AutoCopy {
@@ -25,8 +27,8 @@ func recordAutoCopy(g *group.Group, mode string) error {
 	return g.Record.Change(func(f *group.Record) { f.AutoCopy = auto })
 }
 
-// WatchSpace gives up local copies in the mode auto, the largest first, while their file system is close to its reserve. It returns when
-// ctx ends.
+// WatchSpace gives up local copies in the mode auto, the largest first, while their file system is
+// close to its reserve. It returns when ctx ends.
 func (s *Service) WatchSpace(ctx context.Context) {
 	for backoff.Sleep(ctx, watchInterval) == nil {
 		m := s.copyToGiveUp()
@@ -56,6 +58,7 @@ func (s *Service) copyToGiveUp() (largest *machine) {
 			candidates = append(candidates, of(g))
 		}
 	}
+
 	for _, m := range candidates {
 		if space := m.sys.Space(); space.Available()-logged < space.Reserve()/2 {
 			if n := m.dataBytes(); n > most {
@@ -63,10 +66,12 @@ func (s *Service) copyToGiveUp() (largest *machine) {
 			}
 		}
 	}
+
 	return largest
 }
 
-// mayGiveUpCopy is false unless the provider is known to have the data, because the copy may otherwise be the only one besides the machine.
+// mayGiveUpCopy is false unless the provider is known to have the data, because the copy may
+// otherwise be the only one besides the machine.
 func mayGiveUpCopy(g *group.Group) bool {
 	r := of(g).stored.Load()
 	if !g.Record.Get().AutoCopy || r.Kind != api.SourceVM || r.Ended != "" || g.Path.LocalCopy() == intercept.HashesOnly || g.Proc.InPair() {
@@ -81,14 +86,17 @@ func mayGiveUpCopy(g *group.Group) bool {
 func (m *machine) giveUpCopy() error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
+
 	space := m.sys.Space()
 	err := m.checkActive()
 	if err == nil {
 		err = m.setLocalCopyLocked(api.ProtectionStart{LocalCopy: api.LocalCopyNone})
 	}
+
 	if err == nil {
 		m.sys.Event("warning", "machine.copy_given_up", fmt.Sprintf("the local copy of machine %s was given up, because the file system of %s had only %s free; "+
 			"the machine stays protected", m.name, space.Path, humanize.IBytes(uint64(space.Free))))
 	}
+
 	return err
 }

@@ -27,40 +27,48 @@ func (m *machine) setStandby(in api.ProtectionStandby) error {
 		return api.At("directory", api.Advise(fmt.Errorf("%w: %q is not an absolute path", api.ErrInvalid, in.Directory),
 			"give the whole path, as the provider node sees it"))
 	}
+
 	if err := m.checkStandby(in); err != nil {
 		return api.At("directory", err)
 	}
+
 	m.changing.Lock()
 	defer m.changing.Unlock()
+
 	if err := m.checkActive(); err != nil {
 		return err
 	}
 	return m.change(func(r *record) { r.Standby, r.HadStandby = &in, nil })
 }
 
-// FollowDefaultStandby gives a machine the cluster's default directory, or none if in is nil, unless the machine has its own.
+// FollowDefaultStandby gives a machine the cluster's default directory, or none if in is nil,
+// unless the machine has its own.
 func (s *Service) FollowDefaultStandby(name string, in *api.ProtectionStandby) error {
 	m, err := s.find(name)
 	if err != nil {
 		return err
 	}
+
 	due := func() bool {
 		r := m.stored.Load()
 		return m.ended(r) == "" && (r.Standby == nil || r.Standby.Default) && !reflect.DeepEqual(r.Standby, in)
 	}
+
 	if !due() {
 		return nil
 	}
+
 	m.changing.Lock()
 	defer m.changing.Unlock()
+
 	if !due() {
 		return nil
 	}
 	return m.change(func(r *record) { r.Standby, r.HadStandby = in, nil })
 }
 
-// checkStandby refuses a directory in which the file of a present volume may be the disk of a machine. addStandbyDisks checks again,
-// and reports all other obstacles.
+// checkStandby refuses a directory in which the file of a present volume may be the disk of a
+// machine. addStandbyDisks checks again, and reports all other obstacles.
 func (m *machine) checkStandby(in api.ProtectionStandby) error {
 	ctx, cancel := context.WithTimeout(m.life, cluster.CallTimeout)
 	defer cancel()
@@ -72,8 +80,9 @@ func (m *machine) checkStandby(in api.ProtectionStandby) error {
 	return nil
 }
 
-// standbyPath returns the file for the standby disk of v. A volume that replaces another one gets a file of its own, because a failover
-// needs the old file until the new volume is in a recovery point. The node then deletes the old file.
+// standbyPath returns the file for the standby disk of v. A volume that replaces another one gets a
+// file of its own, because a failover needs the old file until the new volume is in a recovery
+// point. The node then deletes the old file.
 func (m *machine) standbyPath(s api.ProtectionStandby, v *intercept.Volume) string {
 	had := m.stored.Load().HadStandby
 	if slices.ContainsFunc(m.sys.Predecessors(v), func(id ident.UUID) bool { return slices.Contains(had, id) }) {
@@ -82,27 +91,33 @@ func (m *machine) standbyPath(s api.ProtectionStandby, v *intercept.Volume) stri
 	return filepath.Join(s.Directory, s.Prefix+v.Name()+".raw")
 }
 
-// addStandbyDisks gives each volume a standby disk once, so that a disk that an operator or a failover has detached stays detached.
+// addStandbyDisks gives each volume a standby disk once, so that a disk that an operator or a
+// failover has detached stays detached.
 func (m *machine) addStandbyDisks() {
 	for {
 		m.mu.Lock()
 		changed := m.changed
 		m.mu.Unlock()
+
 		asked, err := m.stored.Load().Standby, m.addMissingDisks()
 		if m.life.Err() != nil {
 			return
 		}
+
 		m.mu.Lock()
 		news := err != nil && (m.standby == nil || m.standby.Error() != err.Error())
 		m.standby = err
 		m.mu.Unlock()
+
 		if news {
 			m.sys.Event("warning", "disk.waiting", err.Error())
 		}
+
 		var retry <-chan time.Time
 		if err != nil {
 			retry = time.After(standbyRetry)
 		}
+
 		for waiting := true; waiting; { // after a failure, only a new directory ends the pause
 			select {
 			case <-m.life.Done():
@@ -134,10 +149,12 @@ func (m *machine) addMissingDisks() error {
 			errs = append(errs, fmt.Errorf("the standby disk %s of volume %s could not be added: %w", d.Place, v.Name(), err))
 		}
 	}
+
 	return errors.Join(errs...)
 }
 
-// addDisk adds d, unless v already has a standby disk. A refused disk counts as handled, so that it is not taken later.
+// addDisk adds d, unless v already has a standby disk. A refused disk counts as handled, so that it
+// is not taken later.
 func (m *machine) addDisk(v *intercept.Volume, d config.Disk) error {
 	ctx, cancel := context.WithTimeout(m.life, cluster.AddDiskTimeout)
 	defer cancel()

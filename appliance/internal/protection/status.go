@@ -26,6 +26,7 @@ func (m *machine) committedMoment(r *record) (time.Time, bool) {
 	if head := m.sys.RemainingHead(); head != nil {
 		return head.Time, head.Complete()
 	}
+
 	committed := m.path.Ledger().Committed
 	if r.First == 0 || committed.End < r.First {
 		return time.Time{}, false
@@ -33,6 +34,7 @@ func (m *machine) committedMoment(r *record) (time.Time, bool) {
 	if r.Last != nil && committed.End >= ident.Seq(r.Last.End) {
 		return r.Last.Moment, true
 	}
+
 	moment := cmp.Or(r.Moment, r.Rounds.Began)
 	if at := m.sys.HeadSealed(); at.After(moment) {
 		moment = at
@@ -61,11 +63,13 @@ func (m *machine) ExplainLag(l *api.Lag) {
 	if l.Bottleneck == api.LagOff || l.Bottleneck == api.LagOperator {
 		return
 	}
+
 	p := m.describeSource()
 	if m.waitsForProvider(m.stored.Load()) {
 		l.Behind = l.Behind && (p.Point == nil || p.Overdue)
 		return
 	}
+
 	l.Behind, l.Bottleneck, l.CatchUp = p.Overdue, api.LagSource, 0
 	l.Reason, l.Action = cmp.Or(p.Reason, "the machine is copied every "+api.Age(p.Every)), ""
 	if p.Overdue {
@@ -104,6 +108,7 @@ func (m *machine) describeSource() api.Protection {
 	r, now := m.stored.Load(), m.sys.Now()
 	out := describeRecord(m.name, r)
 	out.LocalCopy = localCopyNames[m.path.LocalCopy()]
+
 	moment, committed := m.committedMoment(r)
 	point, pointTime := m.newestPoint()
 	if committed {
@@ -111,23 +116,35 @@ func (m *machine) describeSource() api.Protection {
 		out.Point.Time, out.PointAge = moment, exposure(moment, now, m.parkedPeriod()).Seconds()
 		out.Overdue = m.PointAge(now) > m.sys.LagLimit()
 	}
+
 	ended, waits := m.ended(r), m.waitsForProvider(r)
 	staging := m.path.Staging()
 	out.Leftovers = ended != "" && !r.Removed && r.Identity != ""
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	report := m.report
 	if out.Reported = m.reported; m.round == nil || m.round.id != report.Round {
 		report.Done, report.Total, report.Compare, report.Waiting = 0, 0, "", ""
 	}
+
 	if o := m.round; o != nil {
-		out.Round = &api.RoundProgress{ID: o.id, Began: o.began, Done: report.Done, Total: report.Total, Written: o.written.Load(), Compare: report.Compare,
-			Left: secondsLeft(report, now.Sub(o.began))}
+		out.Round = &api.RoundProgress{
+			ID:      o.id,
+			Began:   o.began,
+			Done:    report.Done,
+			Total:   report.Total,
+			Written: o.written.Load(),
+			Compare: report.Compare,
+			Left:    secondsLeft(report, now.Sub(o.began)),
+		}
 	}
+
 	if ended == "" {
 		out.Warnings = slices.Clone(report.Warnings)
 	}
+
 	paused := m.pausedUntil()
 	parked := clean(report.Parked.Reason)
 	failure := cmp.Or(report.Waiting, report.Error, m.aborted)
@@ -167,12 +184,14 @@ func (m *machine) describeSource() api.Protection {
 	default:
 		out.State = api.ProtectionActive
 	}
+
 	m.describeChecks(&out, now)
 	if m.invalid == nil {
 		out.CopyWarnings = m.copyWarnings
 	} else if ended == "" {
 		out.Warnings = append(out.Warnings, "the machine's definition is not stored with its recovery points: "+m.invalid.Error())
 	}
+
 	if m.standby != nil && ended == "" {
 		out.Warnings = append(out.Warnings, m.standby.Error())
 	}
@@ -181,13 +200,23 @@ func (m *machine) describeSource() api.Protection {
 
 // describeRecord returns the part of a machine's status that is stored.
 func describeRecord(name string, r *record) api.Protection {
-	return api.Protection{Machine: name, ProtectionSettings: r.ProtectionSettings, Started: r.Started, Last: r.Last, Standby: r.Standby,
-		StandbyState: api.StandbyDisksUnknown}
+	return api.Protection{
+		Machine:            name,
+		ProtectionSettings: r.ProtectionSettings,
+		Started:            r.Started,
+		Last:               r.Last,
+		Standby:            r.Standby,
+		StandbyState:       api.StandbyDisksUnknown,
+	}
 }
 
 // diskOf returns the disk whose copy v is.
 func (m *machine) diskOf(v *intercept.Volume) api.SourceDisk {
-	return api.SourceDisk{Name: strings.TrimPrefix(v.Name(), m.volumeName("")), Size: v.Size(), BlockSize: v.BlockSize()}
+	return api.SourceDisk{
+		Name:      strings.TrimPrefix(v.Name(), m.volumeName("")),
+		Size:      v.Size(),
+		BlockSize: v.BlockSize(),
+	}
 }
 
 func (m *machine) removedText(disk string) string {
@@ -208,6 +237,7 @@ func (m *machine) describeDisks(out *api.Protection) {
 				out.Warnings = append(out.Warnings, m.removedText(d.Name))
 			}
 		}
+
 		if i := slices.IndexFunc(standby, func(s api.Disk) bool { return s.VolumeID == v.ID().String() }); i >= 0 {
 			s := standby[i]
 			d.Standby = s.Place
@@ -218,8 +248,10 @@ func (m *machine) describeDisks(out *api.Protection) {
 				behind++
 			}
 		}
+
 		out.Disks = append(out.Disks, d)
 	}
+
 	switch {
 	case !known:
 	case have == 0 && (r.Standby == nil || out.Ended()):

@@ -23,8 +23,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// system is everything that a machine uses besides its write path and its directory. Methods without a comment are those of
-// group.Group or its Home.
+// system is everything that a machine uses besides its write path and its directory. Methods
+// without a comment are those of group.Group or its Home.
 type system interface {
 	localGroup
 	provider
@@ -39,18 +39,21 @@ type localGroup interface {
 	// Space measures the file system of the volumes.
 	Space() reserve.Space
 
-	// BeginStart excludes the operations that conflict with starting a protection, until end is called.
+	// BeginStart excludes the operations that conflict with starting a protection, until end is
+	// called.
 	BeginStart(ctx context.Context) (_ context.Context, end func(), err error)
 	CheckWritable() error
 	CutoverRunning() bool
-	// BeginWithoutCopy keeps the gateway from becoming one of a pair until end is called. It fails in a pair.
+	// BeginWithoutCopy keeps the gateway from becoming one of a pair until end is called. It fails
+	// in a pair.
 	BeginWithoutCopy() (end func(), err error)
 
 	// Reserve keeps hosts from attaching a volume until Unreserve. It fails if one is attached.
 	Reserve(ctx context.Context, volume ident.UUID) error
 	Unreserve(volume ident.UUID)
 	RecordVolumes()
-	// InheritAccess gives a volume that is about to be created the access rules of the latest volume with its name, if there was one.
+	// InheritAccess gives a volume that is about to be created the access rules of the latest
+	// volume with its name, if there was one.
 	InheritAccess(ctx context.Context, volume ident.UUID, name string) error
 	// Predecessors returns the deleted volumes that had the name of v.
 	Predecessors(v *intercept.Volume) []ident.UUID
@@ -75,19 +78,23 @@ type provider interface {
 	RemainingHead() *replicate.Head
 	// CommittedVolume returns v as the newest committed point has it, or errNeverSealed.
 	CommittedVolume(ctx context.Context, v *intercept.Volume) (*blocksync.Source, error)
-	// StandbyDisks returns the latest known state of the group's standby disks, without a network call.
+	// StandbyDisks returns the latest known state of the group's standby disks, without a network
+	// call.
 	StandbyDisks() (disks []api.Disk, known bool)
 	WantsStandbyDisk(v *intercept.Volume) bool
-	// CheckStandbyPlace returns disks.ErrRefused if v needs a standby disk, and the file is known to be in use.
+	// CheckStandbyPlace returns disks.ErrRefused if v needs a standby disk, and the file is known
+	// to be in use.
 	CheckStandbyPlace(ctx context.Context, v *intercept.Volume, path, node string) error
-	// AddStandbyDisk adds d, unless v already has a standby disk. It returns disks.ErrRefused for a file that is in use.
+	// AddStandbyDisk adds d, unless v already has a standby disk. It returns disks.ErrRefused for a
+	// file that is in use.
 	AddStandbyDisk(ctx context.Context, v *intercept.Volume, d config.Disk) (added bool, err error)
 }
 
 // of returns the protection of a started group.
 func of(g *group.Group) *machine { return group.OperationOf[*machine](g) }
 
-// Resume attaches the protection to a recovered group. It must be called before the group starts to replicate.
+// Resume attaches the protection to a recovered group. It must be called before the group starts to
+// replicate.
 func Resume(g *group.Group) error {
 	m := newMachine(g.Name, g.Path, home{g.Home.Dir(), g.Proc.Files, g.Home.ReportRepair}, groupSystem{g}, g.Proc.Log)
 	g.Attach("protection", m)
@@ -107,7 +114,8 @@ func Watch(g *group.Group) error {
 	return nil
 }
 
-// SealIfEmpty lets the deletion of the last volume of a group be committed, even if its protection ended in the middle of a round.
+// SealIfEmpty lets the deletion of the last volume of a group be committed, even if its protection
+// ended in the middle of a round.
 func SealIfEmpty(g *group.Group) error {
 	m := of(g)
 	m.changing.Lock()
@@ -160,10 +168,12 @@ func (g groupSystem) InheritAccess(ctx context.Context, volume ident.UUID, name 
 	if i < 0 {
 		return nil
 	}
+
 	rules := g.Shared.Access.Rules(known[i].ID)
 	if rules.Revision == 0 {
 		return nil
 	}
+
 	rules.Revision = 0
 	_, err := g.Shared.Access.Set(ctx, volume, name, rules)
 	return err
@@ -173,21 +183,26 @@ func (g groupSystem) CommittedVolume(ctx context.Context, v *intercept.Volume) (
 	if err := g.CheckReplicating(); err != nil {
 		return nil, err
 	}
+
 	id, end := g.Path.ID(), g.Path.Ledger().Committed.End
 	if end == 0 {
 		return nil, errNeverSealed
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	point, err := cluster.FindPoint(ctx, g.Cluster.Calls, id.UUID[:], cluster.NewestAt(fmt.Sprint(uint64(end))))
 	if err != nil {
 		return nil, err
 	}
+
 	for _, s := range point.GetVolumes() {
 		if describe.UUID(s.GetVolume()) == v.ID().String() && !s.GetPartial() {
 			return blocksync.NewSource(g.Cluster.Conn, point.GetPoint(), s, nil)
 		}
 	}
+
 	return nil, errNeverSealed
 }
 
@@ -237,6 +252,7 @@ func (g groupSystem) AddStandbyDisk(ctx context.Context, v *intercept.Volume, d 
 	if other := g.Shared.Owner.VolumeAt(d); other != "" {
 		return false, fmt.Errorf("the file is volume %s", other)
 	}
+
 	id, err := g.Disks.Add(ctx, d, disk.Unused)
 	if err == nil {
 		err = g.Cluster.AwaitDiskOpened(ctx, id, g.Path.ID())

@@ -11,8 +11,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// unverifiedDisk is a disk that a restore has not compared in full. Its copy consists of the restored point and the tracked changes since,
-// so a difference between the two is damage on the disk, and must not be copied.
+// unverifiedDisk is a disk that a restore has not compared in full. Its copy consists of the
+// restored point and the tracked changes since, so a difference between the two is damage on the
+// disk, and must not be copied.
 type unverifiedDisk struct {
 	Name  string     `json:"name"`
 	Point ident.Seq  `json:"point"`
@@ -36,19 +37,21 @@ func (d unverifiedDisk) problem(machine string) string {
 	for _, disk := range d.Only {
 		words = append(words, "--only", disk)
 	}
+
 	again := shell.Join(append(words, "--compare-first", "--stop", "--start")...)
 	if d.Damaged {
 		return api.Step(fmt.Sprintf("disk %s still has damage that its restore to point %d has missed. That point is intact, and the damage is not copied. "+
 			"To repair the disk, restore it again", d.Name, d.Point), again)
 	}
+
 	cause := fmt.Sprintf("the restore of disk %s to point %d cannot be verified, because its change tracking has ended too early", d.Name, d.Point)
 	return api.Steps(
 		api.Step(cause+". If its storage was sound, end this warning with", "weir verify --group "+shell.Word(machine)),
 		api.Step("Otherwise the disk and the later points may have damage, so restore it again", again))
 }
 
-// NoteRestored records that a restore has returned the disks in only, or else all, to a point, and has not compared the assumed ones in
-// full. CompareSoon must precede it for those.
+// NoteRestored records that a restore has returned the disks in only, or else all, to a point, and
+// has not compared the assumed ones in full. CompareSoon must precede it for those.
 func (s *Service) NoteRestored(name string, point ident.Seq, pin ident.UUID, only, assumed []string) error {
 	m, err := s.find(name)
 	if err != nil {
@@ -69,7 +72,8 @@ func (m *machine) noteRestored(restore unverifiedDisk, assumed []string) error {
 	})
 }
 
-// NeedsPin reports whether a pin keeps the point of an unverified restore. It reads the records, because a group may be closed.
+// NeedsPin reports whether a pin keeps the point of an unverified restore. It reads the records,
+// because a group may be closed.
 func (s *Service) NeedsPin(pin ident.UUID) bool {
 	for _, entry := range s.groups.All() {
 		var c checkRecord
@@ -82,6 +86,7 @@ func (s *Service) NeedsPin(pin ident.UUID) bool {
 			return r == nil || r.Ended == ""
 		}
 	}
+
 	return false
 }
 
@@ -99,7 +104,8 @@ func (s *Service) DamagedDisks(name string) (disks []string) {
 	return disks
 }
 
-// AllowDamage lets rounds read damaged disks in full until end is called, for the undo snapshot of the restore that repairs them.
+// AllowDamage lets rounds read damaged disks in full until end is called, for the undo snapshot of
+// the restore that repairs them.
 func (s *Service) AllowDamage(name string) (end func()) {
 	m, err := s.find(name)
 	if err != nil {
@@ -113,7 +119,8 @@ func (c *checkRecord) dropUnverified(drop func(unverifiedDisk) bool) {
 	c.Unverified = slices.DeleteFunc(slices.Clone(c.Unverified), drop)
 }
 
-// checkUndamaged returns an error if the named disk, or any disk if name is empty, has damage that must not reach its copy.
+// checkUndamaged returns an error if the named disk, or any disk if name is empty, has damage that
+// must not reach its copy.
 func (m *machine) checkUndamaged(name string) error {
 	for _, d := range m.checks.Load().Unverified {
 		if d.Damaged && (name == "" || d.Name == name) {
@@ -124,8 +131,8 @@ func (m *machine) checkUndamaged(name string) error {
 	return nil
 }
 
-// failComparisonLocked ends the comparison of a restored disk with the result that mark sets. It reports false if none was in progress.
-// changing must be locked.
+// failComparisonLocked ends the comparison of a restored disk with the result that mark sets. It
+// reports false if none was in progress. changing must be locked.
 func (m *machine) failComparisonLocked(disk string, mark func(*unverifiedDisk)) (bool, error) {
 	list := slices.Clone(m.checks.Load().Unverified)
 	i := slices.IndexFunc(list, func(d unverifiedDisk) bool { return d.Name == disk && d.comparing() })
@@ -137,8 +144,8 @@ func (m *machine) failComparisonLocked(disk string, mark func(*unverifiedDisk)) 
 	return true, m.changeChecksLocked(func(c *checkRecord) { c.Unverified = list })
 }
 
-// noteFullReadsLocked precedes the seal of r. A full read has made the copy equal to the disk, which leaves nothing to compare the disk
-// with. changing must be locked.
+// noteFullReadsLocked precedes the seal of r. A full read has made the copy equal to the disk,
+// which leaves nothing to compare the disk with. changing must be locked.
 func (m *machine) noteFullReadsLocked(r *round) error {
 	for _, d := range r.plan.Disks {
 		stored, _ := m.stored.Load().disk(d.Name)
@@ -152,7 +159,8 @@ func (m *machine) noteFullReadsLocked(r *round) error {
 	return nil
 }
 
-// settleUnverifiedLocked forgets the disks that the sealed round r has verified or lacks, and expired warnings. changing must be locked.
+// settleUnverifiedLocked forgets the disks that the sealed round r has verified or lacks, and
+// expired warnings. changing must be locked.
 func (m *machine) settleUnverifiedLocked(r *round) error {
 	checks := m.checks.Load()
 	var settled []string
@@ -165,15 +173,18 @@ func (m *machine) settleUnverifiedLocked(r *round) error {
 			m.sys.Event("info", "machine.compared", fmt.Sprintf("disk %s of machine %s was compared in full, so its restore to point %d is verified", d.Name, m.name, d.Point))
 		}
 	}
+
 	if len(settled) == 0 {
 		return nil
 	}
+
 	return m.changeChecksLocked(func(c *checkRecord) {
 		c.dropUnverified(func(d unverifiedDisk) bool { return slices.Contains(settled, d.Name) })
 	})
 }
 
-// acceptUnverifiedLocked ends the warnings about a tracking that was lost before a time. changing must be locked.
+// acceptUnverifiedLocked ends the warnings about a tracking that was lost before a time. changing
+// must be locked.
 func (m *machine) acceptUnverifiedLocked(before time.Time) error {
 	accepted := func(d unverifiedDisk) bool { return !d.Lost.IsZero() && d.Lost.Before(before) }
 	if !slices.ContainsFunc(m.checks.Load().Unverified, accepted) {

@@ -44,6 +44,7 @@ func TestRestoredPointIsTheTruth(t *testing.T) {
 		r.expect(bytes.Equal(r.content("b"), good), "the damage was copied")
 		return s
 	}
+
 	cases{
 		"equal": func(r *rig) {
 			r.restored(newBlindSource())

@@ -21,7 +21,8 @@ const disksMax = 128
 
 func (m *machine) volumeName(disk string) string { return api.MachineVolume(m.name, disk) }
 
-// reserve keeps hosts from attaching the group's volumes, which may hold part of a round at any time.
+// reserve keeps hosts from attaching the group's volumes, which may hold part of a round at any
+// time.
 func (m *machine) reserve(ctx context.Context) error {
 	for _, v := range m.path.Volumes() {
 		if err := m.sys.Reserve(ctx, v.ID().UUID); err != nil {
@@ -31,7 +32,8 @@ func (m *machine) reserve(ctx context.Context) error {
 	return nil
 }
 
-// checkReusable returns an error unless rounds may overwrite the volumes that the group already has.
+// checkReusable returns an error unless rounds may overwrite the volumes that the group already
+// has.
 func (m *machine) checkReusable(reuse bool) error {
 	volumes := m.path.Volumes()
 	for _, v := range volumes {
@@ -44,10 +46,12 @@ func (m *machine) checkReusable(reuse bool) error {
 				"restore the group without --disk, or protect the machine under another name")
 		}
 	}
+
 	if len(volumes) > 0 && !reuse {
 		return api.Advise(fmt.Errorf("%w: group %s already has volumes, which the machine's disks would overwrite", api.ErrConflict, m.name),
 			"if they are an earlier copy of this machine, add --reuse; otherwise protect it under another name")
 	}
+
 	return m.sys.CheckFirstSync(volumes...)
 }
 
@@ -56,6 +60,7 @@ func (m *machine) checkDisks(groups volumeNames, disks []api.SourceDisk) error {
 	if len(disks) == 0 || len(disks) > disksMax {
 		return api.At("disks", fmt.Errorf("%w: machine %s has %d disks, but must have 1 to %d", api.ErrInvalid, m.name, len(disks), disksMax))
 	}
+
 	for i, d := range disks {
 		name := m.volumeName(d.Name)
 		if err := config.CheckVolumeName(name); err != nil {
@@ -64,10 +69,12 @@ func (m *machine) checkDisks(groups volumeNames, disks []api.SourceDisk) error {
 		if d.Name == "" || hasDisk(disks[:i], d.Name) {
 			return api.At("disks", fmt.Errorf("%w: the disk name %q is empty or used twice", api.ErrInvalid, d.Name))
 		}
+
 		if d.BlockSize != 512 && d.BlockSize != 4096 || d.Size <= 0 || d.Size%int64(d.BlockSize) != 0 {
 			return api.At("disks", fmt.Errorf("%w: disk %s has %d bytes in sectors of %d, but must consist of whole sectors of 512 or 4096 bytes",
 				api.ErrInvalid, d.Name, d.Size, d.BlockSize))
 		}
+
 		switch v := group.VolumeIn(m.path, name); {
 		case v == nil:
 			if err := groups.CheckDiskNameFree(name, m.name); err != nil {
@@ -77,6 +84,7 @@ func (m *machine) checkDisks(groups volumeNames, disks []api.SourceDisk) error {
 			return fmt.Errorf("%w: disk %s has shrunk or changed its sector size during the cutover", api.ErrConflict, d.Name)
 		}
 	}
+
 	return nil
 }
 
@@ -85,7 +93,8 @@ func fits(d api.SourceDisk, v *intercept.Volume) bool {
 	return v.Size() <= d.Size && v.BlockSize() == d.BlockSize
 }
 
-// noteIntact records that all volumes show the last sealed round, if that is so. It is called before a round begins.
+// noteIntact records that all volumes show the last sealed round, if that is so. It is called
+// before a round begins.
 func (m *machine) noteIntact() {
 	if m.path.RoundOpen() {
 		return
@@ -99,12 +108,14 @@ func (m *machine) noteIntact() {
 	m.intact = intact
 }
 
-// noteReturnedDisks durably clears the mark of removed disks that are back, before a round writes to their volumes.
+// noteReturnedDisks durably clears the mark of removed disks that are back, before a round writes
+// to their volumes.
 func (m *machine) noteReturnedDisks(disks []api.SourceDisk) error {
 	returned := func(d diskRecord) bool { return d.Removed && hasDisk(disks, d.Name) }
 	if !slices.ContainsFunc(m.stored.Load().Disks, returned) {
 		return nil
 	}
+
 	return m.change(func(r *record) {
 		r.Disks = slices.Clone(r.Disks)
 		for i, d := range r.Disks {
@@ -119,13 +130,15 @@ func hasDisk(disks []api.SourceDisk, name string) bool {
 	return slices.ContainsFunc(disks, func(d api.SourceDisk) bool { return d.Name == name })
 }
 
-// volumeFor returns the volume of a disk that checkDisks has accepted. It creates, grows or replaces the volume if necessary.
+// volumeFor returns the volume of a disk that checkDisks has accepted. It creates, grows or
+// replaces the volume if necessary.
 func (m *machine) volumeFor(ctx context.Context, d api.SourceDisk) (*intercept.Volume, error) {
 	name, size := m.volumeName(d.Name), humanize.IBytes(uint64(d.Size))
 	v := group.VolumeIn(m.path, name)
 	if v == nil || m.diskOf(v) != d {
 		m.path.BeginRound()
 	}
+
 	if v != nil && !fits(d, v) {
 		if err := m.path.DeleteVolume(name); err != nil {
 			return nil, apierr.FromVolume(err)
@@ -134,6 +147,7 @@ func (m *machine) volumeFor(ctx context.Context, d api.SourceDisk) (*intercept.V
 		m.sys.Event("warning", "machine.disk_replaced", fmt.Sprintf("disk %s of machine %s has shrunk or changed its sector size, so volume %s is replaced; "+
 			"earlier recovery points keep the old volume", d.Name, m.name, name))
 	}
+
 	var err error
 	switch {
 	case v == nil:
@@ -141,11 +155,19 @@ func (m *machine) volumeFor(ctx context.Context, d api.SourceDisk) (*intercept.V
 		if err := m.sys.InheritAccess(ctx, id.UUID, name); err != nil {
 			return nil, fmt.Errorf("copying the access rules of volume %s: %w", name, err)
 		}
+
 		_ = m.sys.Reserve(ctx, id.UUID) // nobody can have attached a new ID
-		if v, err = m.path.CreateVolume(intercept.VolumeSpec{ID: id, Name: name, Size: d.Size, BlockSize: d.BlockSize}); err != nil {
+
+		if v, err = m.path.CreateVolume(intercept.VolumeSpec{
+			ID:        id,
+			Name:      name,
+			Size:      d.Size,
+			BlockSize: d.BlockSize,
+		}); err != nil {
 			m.sys.Unreserve(id.UUID)
 			return nil, apierr.FromVolume(err)
 		}
+
 		m.sys.RecordVolumes()
 		m.sys.Event("info", "machine.disk_added", fmt.Sprintf("disk %s of machine %s (%s) is copied to the new volume %s", d.Name, m.name, size, name))
 	case v.Size() < d.Size:
@@ -154,6 +176,7 @@ func (m *machine) volumeFor(ctx context.Context, d api.SourceDisk) (*intercept.V
 		}
 		m.sys.Event("info", "machine.disk_grown", fmt.Sprintf("disk %s of machine %s has grown to %s, and so has volume %s", d.Name, m.name, size, name))
 	}
+
 	return v, v.SetCached(true) // the seal makes the round durable
 }
 
@@ -170,5 +193,6 @@ func (r *record) plan(d api.SourceDisk, v *intercept.Volume) api.RoundDisk {
 	default:
 		out.Since, out.Reason = was.Since, was.Reason
 	}
+
 	return out
 }

@@ -12,17 +12,20 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// write logs the blocks of p that differ from the copy. Protectors send whole chunks, whose unchanged blocks must not count as writes.
+// write logs the blocks of p that differ from the copy. Protectors send whole chunks, whose
+// unchanged blocks must not count as writes.
 func (m *machine) write(at api.RoundDiskName, p []byte, off int64) error {
 	if len(p) > api.RoundWriteMax {
 		return fmt.Errorf("%w: a write may have up to %d bytes", api.ErrTooLarge, api.RoundWriteMax)
 	}
+
 	return m.use(at, off, int64(len(p)), func(r *round, v *intercept.Volume) error {
 		r.written.Add(int64(len(p)))
 		changes, growth, err := m.changesOf(v, p, off)
 		if err != nil {
 			return r.fail(err)
 		}
+
 		r.unsent.Add(growth)
 		if len(changes) == 0 {
 			return nil
@@ -30,13 +33,16 @@ func (m *machine) write(at api.RoundDiskName, p []byte, off int64) error {
 		if err := m.checkGrowth(growth); err != nil {
 			return r.fail(err)
 		}
+
 		m.noteChange(r, v)
 		v.WriteBatch(changes)
+
 		for _, op := range changes {
 			if op.Err != nil {
 				return r.fail(writeError(v, op.Err))
 			}
 		}
+
 		return nil
 	})
 }
@@ -80,11 +86,13 @@ const readStep = 1 << 20
 
 var readBuffers = sync.Pool{New: func() any { return new([readStep]byte) }}
 
-// changedBlocks returns a write for each run of blocks in which p differs from v at off, or in which v is damaged. growth is the number
-// of those bytes that replace zeroes, and so may need space.
+// changedBlocks returns a write for each run of blocks in which p differs from v at off, or in
+// which v is damaged. growth is the number of those bytes that replace zeroes, and so may need
+// space.
 func changedBlocks(v *intercept.Volume, p []byte, off int64) (changes []target.WriteOp, growth int64) {
 	buf := readBuffers.Get().(*[readStep]byte)
 	defer readBuffers.Put(buf)
+
 	var ahead []byte // the content of v from at on
 	var damaged bool // ahead must be read block by block
 	for at, end := off, off+int64(len(p)); at < end; {
@@ -92,6 +100,7 @@ func changedBlocks(v *intercept.Volume, p []byte, off int64) (changes []target.W
 			ahead = buf[:min(readStep-at%leaf.BlockSize, end-at)]
 			damaged = v.Inspect(ahead, at) != nil
 		}
+
 		n := min(leaf.BlockSize-at%leaf.BlockSize, end-at)
 		old := ahead[:n]
 		if unreadable := damaged && v.Inspect(old, at) != nil; unreadable || !bytes.Equal(old, p[at-off:][:n]) {
@@ -104,12 +113,15 @@ func changedBlocks(v *intercept.Volume, p []byte, off int64) (changes []target.W
 				growth += n
 			}
 		}
+
 		at, ahead = at+n, ahead[n:]
 	}
+
 	return changes, growth
 }
 
-// checkGrowth returns an error unless the copy may grow by n bytes. The data in the log counts too, because it has yet to be destaged.
+// checkGrowth returns an error unless the copy may grow by n bytes. The data in the log counts too,
+// because it has yet to be destaged.
 func (m *machine) checkGrowth(n int64) error {
 	if n == 0 {
 		return nil
@@ -117,7 +129,8 @@ func (m *machine) checkGrowth(n int64) error {
 	return checkSpace(m.sys.Space(), m.name, n+m.path.Pending().LogUsed)
 }
 
-// checkFirstCopyFits refuses a first copy that would stop at the reserve, so that the machine is not read for nothing.
+// checkFirstCopyFits refuses a first copy that would stop at the reserve, so that the machine is
+// not read for nothing.
 func (m *machine) checkFirstCopyFits(allocated int64) error {
 	switch {
 	case m.stored.Load().First != 0 || m.path.LocalCopy() == intercept.HashesOnly:

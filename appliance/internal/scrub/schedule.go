@@ -28,7 +28,8 @@ const (
 	retryEvery = time.Hour        // after a scrub has failed
 )
 
-// schedule is the content of the file scrub.json in a group's directory. The volumes are read in the order of their IDs.
+// schedule is the content of the file scrub.json in a group's directory. The volumes are read in
+// the order of their IDs.
 type schedule struct {
 	Due     time.Time `json:"due"`
 	Volume  string    `json:"volume,omitempty"` // the ID of the volume that is being read
@@ -62,6 +63,7 @@ func (s *scheduler) scrubDue(ctx context.Context) {
 			return nil
 		})
 	}
+
 	for _, g := range slices.SortedFunc(maps.Keys(due), func(a, b *group.Group) int { return due[a].Due.Compare(due[b].Due) }) {
 		_ = g.WhileOpen(ctx, func(ctx context.Context) error {
 			switch err := s.resume(ctx, g, due[g], ratelimit.ScrubRate(size, s.every)); {
@@ -99,9 +101,11 @@ func (s *scheduler) remember(g *group.Group, at schedule) {
 	s.known[g.Path.ID()] = at
 }
 
-// resume scrubs a group from a saved position. Within a volume, the position stops at damage, because a restart must find that again.
+// resume scrubs a group from a saved position. Within a volume, the position stops at damage,
+// because a restart must find that again.
 func (s *scheduler) resume(ctx context.Context, g *group.Group, at schedule, bytesPerSecond int64) error {
 	defer publishRepairs(g)
+
 	saved := time.Now()
 	for _, v := range slices.SortedFunc(slices.Values(g.Path.Volumes()), func(a, b *intercept.Volume) int { return cmp.Compare(a.ID().String(), b.ID().String()) }) {
 		switch id := v.ID().String(); {
@@ -110,6 +114,7 @@ func (s *scheduler) resume(ctx context.Context, g *group.Group, at schedule, byt
 		case id > at.Volume:
 			at.Volume, at.Offset = id, 0
 		}
+
 		_, err := s.volumes.scrubVolume(ctx, g, v, at.Offset/leaf.BlockSize*leaf.BlockSize, bytesPerSecond, func(p api.Progress) {
 			if time.Since(saved) < min(saveEvery, s.every/16) {
 				return
@@ -124,11 +129,12 @@ func (s *scheduler) resume(ctx context.Context, g *group.Group, at schedule, byt
 			return err
 		}
 	}
+
 	return ctx.Err()
 }
 
-// Overdue says why scheduled scrubs have failed, or have not finished within scrub_every. The keys name what they read. node is the
-// provider node of this process, or nil.
+// Overdue says why scheduled scrubs have failed, or have not finished within scrub_every. The keys
+// name what they read. node is the provider node of this process, or nil.
 func (s *Scrubber) Overdue(node *raftstore.Node) map[string]string {
 	out := map[string]string{}
 	if node != nil {
@@ -136,11 +142,13 @@ func (s *Scrubber) Overdue(node *raftstore.Node) map[string]string {
 			out["node "+s.proc.DisplayName()] = why
 		}
 	}
+
 	for _, g := range s.groups.ByID() {
 		if why := s.scheduler.overdue(g.Path.ID()); why != "" {
 			out["group "+g.Name] = why
 		}
 	}
+
 	return out
 }
 

@@ -22,11 +22,13 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// scrubTimeout is never reached. Nodes, including those of older releases, end a call without a deadline after a minute.
+// scrubTimeout is never reached. Nodes, including those of older releases, end a call without a
+// deadline after a minute.
 const scrubTimeout = 10 * 365 * 24 * time.Hour
 
-// Scrubber has the gateway and the nodes verify their stored data, and repairs from the gateway's volumes the damage that no replica
-// can repair. It also watches the results of the nodes' scheduled scrubs.
+// Scrubber has the gateway and the nodes verify their stored data, and repairs from the gateway's
+// volumes the damage that no replica can repair. It also watches the results of the nodes'
+// scheduled scrubs.
 type Scrubber struct {
 	proc      *daemon.Process
 	cluster   *cluster.Client
@@ -58,8 +60,19 @@ type Clones interface {
 // New returns a Scrubber that reports unrepaired damage to alerts.
 func New(p *daemon.Process, c *cluster.Client, groups Groups, clones Clones, alerts Alerts) *Scrubber {
 	volumes := &volumeChecker{groups: groups, alerts: alerts, damaged: make(map[ident.VolumeID]damagedVolume)}
-	return &Scrubber{proc: p, cluster: c, groups: groups, clones: clones, alerts: alerts, volumes: volumes,
-		scheduler: &scheduler{volumes: volumes, every: time.Duration(p.Config.ScrubEvery), known: map[ident.GroupID]schedule{}}}
+	return &Scrubber{
+		proc:    p,
+		cluster: c,
+		groups:  groups,
+		clones:  clones,
+		alerts:  alerts,
+		volumes: volumes,
+		scheduler: &scheduler{
+			volumes: volumes,
+			every:   time.Duration(p.Config.ScrubEvery),
+			known:   map[ident.GroupID]schedule{},
+		},
+	}
 }
 
 // Scrub implements admin.Scrubber.
@@ -78,6 +91,7 @@ func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, report func(
 	default:
 		out, nodesErr = s.scrubNodes(ctx, bytesPerSecond, report)
 	}
+
 	faults, clonesErr := s.clones.Scrub(ctx, bytesPerSecond)
 	err := partial.Join(volumesErr, nodesErr, clonesErr)
 	out.Volumes, out.Clones = volumes, faults
@@ -85,7 +99,8 @@ func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, report func(
 	return out, err
 }
 
-// scrubVolumes reads the volumes of all groups. It reports each group that fails or is not open, and continues with the others.
+// scrubVolumes reads the volumes of all groups. It reports each group that fails or is not open,
+// and continues with the others.
 func (s *Scrubber) scrubVolumes(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (volumes []api.ScrubVolume, _ error) {
 	var errs []error
 	for _, entry := range s.groups.All() {
@@ -100,6 +115,7 @@ func (s *Scrubber) scrubVolumes(ctx context.Context, bytesPerSecond int64, repor
 		}
 		volumes = append(volumes, results...)
 	}
+
 	slices.SortFunc(volumes, func(a, b api.ScrubVolume) int { return strings.Compare(a.Volume, b.Volume) })
 	return volumes, partial.Join(errs...)
 }
@@ -112,13 +128,16 @@ func (s *Scrubber) scrubNodes(ctx context.Context, bytesPerSecond int64, report 
 	if err := s.cluster.CheckReachable(ctx); err != nil {
 		return api.ScrubResult{}, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, scrubTimeout)
 	defer cancel()
+
 	report(api.Progress{What: "reading what the providers store", Unit: "bytes"})
 	r, err := rpc.NewPointsClient(s.cluster.Conn).Scrub(ctx, &rpc.ScrubRequest{Everywhere: true, BytesPerSecond: uint64(bytesPerSecond)})
 	if err != nil {
 		return api.ScrubResult{}, apierr.FromCluster(err)
 	}
+
 	out := api.ScrubResult{Sound: true}
 	for _, n := range r.GetNodes() {
 		node := describeScrub(n)
@@ -130,22 +149,37 @@ func (s *Scrubber) scrubNodes(ctx context.Context, bytesPerSecond int64, report 
 		s.scrubEvents(node)
 		out.Nodes = append(out.Nodes, node)
 	}
+
 	return out, nil
 }
 
 func describeScrub(n *rpc.NodeScrub) api.ScrubNode {
-	out := api.ScrubNode{Node: n.GetNode(), Packs: n.GetPacks(), Bytes: n.GetBytes(), Omitted: n.GetOmitted(), Error: n.GetError(), Repaired: n.GetRepaired()}
+	out := api.ScrubNode{
+		Node:     n.GetNode(),
+		Packs:    n.GetPacks(),
+		Bytes:    n.GetBytes(),
+		Omitted:  n.GetOmitted(),
+		Error:    n.GetError(),
+		Repaired: n.GetRepaired(),
+	}
+
 	out.DisksRepaired, out.DisksFailed = n.GetDisksRepaired(), n.GetDisksFailed()
 	out.JournalDamaged = n.GetJournalDamaged()
 	for _, d := range n.GetDamages() {
 		out.Damages = append(out.Damages, scrubDamage(d))
 	}
+
 	return out
 }
 
 func scrubDamage(d *rpc.Damage) api.ScrubDamage {
-	return api.ScrubDamage{Volume: d.GetVolumeName(), VolumeID: describe.UUID(d.GetVolume()),
-		Range: api.Range{Off: d.GetOffset(), Len: d.GetLength()}, Points: d.GetEnds(), Error: d.GetError()}
+	return api.ScrubDamage{
+		Volume:   d.GetVolumeName(),
+		VolumeID: describe.UUID(d.GetVolume()),
+		Range:    api.Range{Off: d.GetOffset(), Len: d.GetLength()},
+		Points:   d.GetEnds(),
+		Error:    d.GetError(),
+	}
 }
 
 // scrubEventsMax bounds the events of one node.
@@ -161,24 +195,29 @@ func (s *Scrubber) scrubEvents(n api.ScrubNode) {
 	if n.DisksRepaired > 0 {
 		s.proc.Event("warning", "scrub.repaired", fmt.Sprintf("node %s: %d bytes of standby disks were damaged, and were written again", n.Node, n.DisksRepaired))
 	}
+
 	if n.JournalDamaged > 0 {
 		s.proc.Event("warning", "scrub.journal", fmt.Sprintf("node %s: %s removed from its journal; the stored points are not affected", n.Node,
 			english.Plural(int(n.JournalDamaged), "damaged point was", "damaged points were")))
 	}
+
 	if n.DisksFailed > 0 {
 		failed := english.Plural(int(n.DisksFailed), "standby disk cannot be read or differs from its point",
 			"standby disks cannot be read or differ from their points")
 		s.proc.Event("error", "scrub.damage", api.Step("node "+n.Node+": "+failed+"; for details, run", "weir disk list"))
 	}
+
 	if n.Mended > 0 {
 		s.proc.Event("warning", "scrub.mended", fmt.Sprintf("node %s: %d bytes were damaged, no other replica had them, and they were repaired from the gateway", n.Node, n.Mended))
 	}
+
 	if n.Error == "" && len(n.Damages) == 0 {
 		s.alerts.SetMismatch("node "+n.Node, "")
 	} else if len(n.Damages) > 0 {
 		s.alerts.SetMismatch("node "+n.Node, fmt.Sprintf("a scrub found %s at node %s that neither another replica nor the gateway could repair",
 			english.Plural(len(n.Damages), "damaged range", ""), n.Node))
 	}
+
 	for i, d := range n.Damages {
 		if i == scrubEventsMax {
 			s.proc.Event("error", "scrub.damage", fmt.Sprintf("node %s: %s damaged", n.Node,
@@ -188,6 +227,7 @@ func (s *Scrubber) scrubEvents(n api.ScrubNode) {
 		s.proc.Event("error", "scrub.damage", fmt.Sprintf("node %s cannot read %d bytes at %d of volume %s at %s: %s", n.Node, d.Range.Len,
 			d.Range.Off, d.Volume, english.Plural(len(d.Points), "point", ""), d.Error))
 	}
+
 	if n.Error == "" && len(n.Damages) == 0 {
 		s.proc.Event("info", "scrub.sound", fmt.Sprintf("node %s: %s intact (%d bytes)", n.Node, english.Plural(int(n.Packs), "pack is", "packs are"), n.Bytes))
 	}
@@ -196,15 +236,18 @@ func (s *Scrubber) scrubEvents(n api.ScrubNode) {
 // repairBytes is how much content is offered at a time.
 const repairBytes = 1 << 20
 
-// repair offers a node the gateway's content of the ranges that the node cannot read. The node accepts the blocks whose hashes
-// match. The ranges that remain in n.Damages are lost, because neither a replica nor the gateway has their content. failed reports
-// that some ranges could not be offered now, and a retry may succeed.
+// repair offers a node the gateway's content of the ranges that the node cannot read. The node
+// accepts the blocks whose hashes match. The ranges that remain in n.Damages are lost, because
+// neither a replica nor the gateway has their content. failed reports that some ranges could not be
+// offered now, and a retry may succeed.
 func (s *Scrubber) repair(ctx context.Context, n *api.ScrubNode, report func(api.Progress)) (failed bool) {
 	if !s.proc.HasGateway() || len(n.Damages) == 0 {
 		return false // only a volume's own gateway can repair it
 	}
+
 	damages := n.Damages
 	n.Damages = nil
+
 	for len(damages) > 0 {
 		d := damages[0]
 		g, v, err := s.groups.Volume(d.VolumeID)
@@ -212,6 +255,7 @@ func (s *Scrubber) repair(ctx context.Context, n *api.ScrubNode, report func(api
 			n.Damages, damages = append(n.Damages, d), damages[1:]
 			continue
 		}
+
 		var rest []api.ScrubDamage
 		var mine []api.Range
 		for _, x := range damages {
@@ -221,9 +265,11 @@ func (s *Scrubber) repair(ctx context.Context, n *api.ScrubNode, report func(api
 				rest = append(rest, x)
 			}
 		}
+
 		damages = rest
 		failed = s.repairVolume(ctx, g, v, n, mergeRanges(mine), report) || failed
 	}
+
 	return failed
 }
 
@@ -238,6 +284,7 @@ func mergeRanges(ranges []api.Range) []api.Range {
 		}
 		out = append(out, r)
 	}
+
 	var steps []api.Range
 	for _, r := range out {
 		for ; r.Len > repairBytes; r.Off, r.Len = r.Off+repairBytes, r.Len-repairBytes {
@@ -245,23 +292,36 @@ func mergeRanges(ranges []api.Range) []api.Range {
 		}
 		steps = append(steps, r)
 	}
+
 	return steps
 }
 
 func (s *Scrubber) repairVolume(ctx context.Context, g *group.Group, v *intercept.Volume, n *api.ScrubNode, steps []api.Range, report func(api.Progress)) (failed bool) {
 	for i, r := range steps {
-		report(api.Progress{What: "repairing node " + n.Node + " from volume " + v.Name(), Unit: "steps", Done: int64(i), Total: int64(len(steps))})
+		report(api.Progress{
+			What:  "repairing node " + n.Node + " from volume " + v.Name(),
+			Unit:  "steps",
+			Done:  int64(i),
+			Total: int64(len(steps)),
+		})
+
 		r.Len = min(r.Len, v.Size()-r.Off)
 		if r.Len <= 0 {
 			continue
 		}
+
 		reply, err := s.repairRange(ctx, g, v, n.Node, r)
 		if err != nil {
-			n.Damages = append(n.Damages, api.ScrubDamage{Volume: v.Name(), VolumeID: v.ID().String(), Range: r,
-				Error: "some of it is damaged, and the gateway could not repair it: " + err.Error()})
+			n.Damages = append(n.Damages, api.ScrubDamage{
+				Volume:   v.Name(),
+				VolumeID: v.ID().String(),
+				Range:    r,
+				Error:    "some of it is damaged, and the gateway could not repair it: " + err.Error(),
+			})
 			failed = true
 			continue
 		}
+
 		n.Mended += uint64(reply.GetMended())
 		for _, d := range reply.GetDamages() {
 			x := scrubDamage(d)
@@ -269,6 +329,7 @@ func (s *Scrubber) repairVolume(ctx context.Context, g *group.Group, v *intercep
 			n.Damages = append(n.Damages, x)
 		}
 	}
+
 	return failed
 }
 
@@ -277,19 +338,26 @@ func (s *Scrubber) repairRange(ctx context.Context, g *group.Group, v *intercept
 	if err := readIntact(v, b, r.Off); err != nil {
 		return nil, fmt.Errorf("it cannot be read there: %w", err)
 	}
+
 	group, volume := g.Path.ID(), v.ID()
-	reply, err := rpc.NewPointsClient(s.cluster.Conn).Mend(ctx, &rpc.MendRequest{Node: node, Group: group.UUID[:], Volume: volume.UUID[:],
-		Offset: r.Off, Data: b})
+	reply, err := rpc.NewPointsClient(s.cluster.Conn).Mend(ctx, &rpc.MendRequest{
+		Node:   node,
+		Group:  group.UUID[:],
+		Volume: volume.UUID[:],
+		Offset: r.Off,
+		Data:   b,
+	})
 	return reply, apierr.FromCluster(err)
 }
 
-// readIntact fills b with the blocks of v that can be read, and with zeroes for the others, which a node does not accept. It fails
-// only if no block can be read.
+// readIntact fills b with the blocks of v that can be read, and with zeroes for the others, which a
+// node does not accept. It fails only if no block can be read.
 func readIntact(v *intercept.Volume, b []byte, off int64) error {
 	err := v.Inspect(b, off)
 	if err == nil {
 		return nil
 	}
+
 	for block := range slices.Chunk(b, leaf.BlockSize) {
 		if v.Inspect(block, off) == nil {
 			err = nil
@@ -298,5 +366,6 @@ func readIntact(v *intercept.Volume, b []byte, off int64) error {
 		}
 		off += leaf.BlockSize
 	}
+
 	return err
 }

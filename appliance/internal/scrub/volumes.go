@@ -25,7 +25,8 @@ const (
 	lostRangesMax    = 1024        // per volume in a result
 )
 
-// volumeChecker scrubs the gateway's volumes, and publishes the damage and the repairs that their groups have found.
+// volumeChecker scrubs the gateway's volumes, and publishes the damage and the repairs that their
+// groups have found.
 type volumeChecker struct {
 	groups Groups
 	alerts Alerts
@@ -52,8 +53,10 @@ func (c *volumeChecker) poll(ctx context.Context) {
 			return nil
 		})
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for id, d := range c.damaged {
 		if !present[id] {
 			c.alerts.SetMismatch(alertSubject(d.name), "")
@@ -82,6 +85,7 @@ func (c *volumeChecker) publishDamage(g *group.Group, v *intercept.Volume, reche
 	text := group.DescribeDamage(v)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	_, known := c.damaged[v.ID()]
 	switch {
 	case text != "":
@@ -107,6 +111,7 @@ func publishRepairs(g *group.Group) {
 func (c *volumeChecker) scrub(ctx context.Context, g *group.Group, bytesPerSecond int64, report func(api.Progress)) (out []api.ScrubVolume, err error) {
 	err = g.WhileOpen(ctx, func(ctx context.Context) error {
 		defer publishRepairs(g)
+
 		for _, v := range g.Path.Volumes() {
 			r, err := c.scrubVolume(ctx, g, v, 0, bytesPerSecond, report)
 			if errors.Is(err, target.ErrClosed) { // it was deleted or moved meanwhile
@@ -117,6 +122,7 @@ func (c *volumeChecker) scrub(ctx context.Context, g *group.Group, bytesPerSecon
 			}
 			out = append(out, r)
 		}
+
 		return nil
 	})
 	return out, err
@@ -134,12 +140,14 @@ func (c *volumeChecker) scrubVolume(ctx context.Context, g *group.Group, v *inte
 	if err != nil {
 		return out, err
 	}
+
 	v.Recheck(ctx, 0) // drops the ranges that were overwritten
 	var lost []target.Range
 	lost, out.LostBytes = v.Unreadable(lostRangesMax)
 	for _, r := range lost {
 		out.Lost = append(out.Lost, api.Range{Off: r.Off, Len: r.Len})
 	}
+
 	out.LostFiles = filesIn(ctx, v, lost)
 	if c.publishDamage(g, v, 0); len(lost) == 0 { // an earlier process may have raised the alert
 		c.alerts.SetMismatch(alertSubject(v.Name()), "")
@@ -147,15 +155,18 @@ func (c *volumeChecker) scrubVolume(ctx context.Context, g *group.Group, v *inte
 	return out, ctx.Err()
 }
 
-// filesIn returns the sorted paths of the files that have data in the ranges, as far as the volume's file systems can be read.
+// filesIn returns the sorted paths of the files that have data in the ranges, as far as the
+// volume's file systems can be read.
 func filesIn(ctx context.Context, v *intercept.Volume, ranges []target.Range) []string {
 	if len(ranges) == 0 {
 		return nil
 	}
+
 	tree, err := origin.ReadRanges(ctx, pointdev.NewReadAhead(v), v.Size(), ranges, 0)
 	if err != nil { // the damage may be in the metadata
 		return nil
 	}
+
 	paths := make(map[string]bool)
 	for _, r := range ranges {
 		tree.SplitByOrigin(r.Off, r.Len, func(o origin.Origin, _, _ int64) {
@@ -164,5 +175,6 @@ func filesIn(ctx context.Context, v *intercept.Volume, ranges []target.Range) []
 			}
 		})
 	}
+
 	return slices.Sorted(maps.Keys(paths))
 }

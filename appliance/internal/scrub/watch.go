@@ -16,8 +16,8 @@ const (
 	scrubbedTimeout = 30 * time.Second
 )
 
-// scrubWatch polls the results of the nodes' scrubs, whoever started them, and offers the gateway's content for damage that they
-// could not repair.
+// scrubWatch polls the results of the nodes' scrubs, whoever started them, and offers the gateway's
+// content for damage that they could not repair.
 type scrubWatch struct {
 	s *Scrubber
 
@@ -38,7 +38,8 @@ const (
 	repairWaitMax = time.Hour
 )
 
-// Start begins to watch the gateway's volumes and the results of the nodes' scrubs, and schedules the scrubs of the volumes.
+// Start begins to watch the gateway's volumes and the results of the nodes' scrubs, and schedules
+// the scrubs of the volumes.
 func (s *Scrubber) Start() {
 	s.proc.Closers.Every("damage to the volumes", damagePollEvery, s.volumes.poll)
 	if every := s.scheduler.every; every > 0 {
@@ -50,18 +51,22 @@ func (s *Scrubber) Start() {
 	}
 }
 
-// poll requests the results once. A node that does not support the request counts as having found nothing.
+// poll requests the results once. A node that does not support the request counts as having found
+// nothing.
 func (w *scrubWatch) poll(ctx context.Context) {
 	if w.s.proc.CheckStarted() != nil {
 		return // repairs are not possible before the start has finished
 	}
+
 	ask, cancel := context.WithTimeout(ctx, scrubbedTimeout)
 	defer cancel()
+
 	r, err := rpc.NewPointsClient(w.s.cluster.Conn).Scrubbed(ask, &rpc.ScrubbedRequest{Everywhere: true})
 	if err != nil {
 		w.s.proc.Log.Debug("the results of the scrubs are not known", "err", err)
 		return
 	}
+
 	for _, n := range r.GetNodes() {
 		if n.GetEnded() != 0 && w.take(n.GetNode(), n.GetEnded(), time.Now()) {
 			w.handle(ctx, n)
@@ -69,13 +74,16 @@ func (w *scrubWatch) poll(ctx context.Context) {
 	}
 }
 
-// take reports whether a scrub must be handled now, and marks it as handled. A nil watch always returns true.
+// take reports whether a scrub must be handled now, and marks it as handled. A nil watch always
+// returns true.
 func (w *scrubWatch) take(node string, ended int64, now time.Time) bool {
 	if w == nil {
 		return true
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	d := w.handled[node]
 	if d.ended == ended && (d.again.IsZero() || now.Before(d.again)) {
 		return false
@@ -83,12 +91,14 @@ func (w *scrubWatch) take(node string, ended int64, now time.Time) bool {
 	if d.ended != ended {
 		d.wait = 0
 	}
+
 	d.ended, d.again = ended, time.Time{}
 	w.handled[node] = d
 	return true
 }
 
-// postpone schedules a retry of a node's scrub, and reports whether it is the first retry. A nil watch does nothing.
+// postpone schedules a retry of a node's scrub, and reports whether it is the first retry. A nil
+// watch does nothing.
 func (w *scrubWatch) postpone(node string, now time.Time) (first bool) {
 	if w == nil {
 		return false
@@ -103,16 +113,19 @@ func (w *scrubWatch) postpone(node string, now time.Time) (first bool) {
 	return first
 }
 
-// handle repairs and reports a node's damage in this gateway's volumes. Other gateways handle their own volumes.
+// handle repairs and reports a node's damage in this gateway's volumes. Other gateways handle their
+// own volumes.
 func (w *scrubWatch) handle(ctx context.Context, n *rpc.NodeScrub) {
 	own := w.s.groups.ByID()
 	node := describeScrub(n)
 	node.Damages = nil
+
 	for _, d := range n.GetDamages() {
 		if id, err := rpc.ToUUID(d.GetGroup()); err == nil && own[id] != nil {
 			node.Damages = append(node.Damages, scrubDamage(d))
 		}
 	}
+
 	failed := w.s.repair(ctx, &node, func(api.Progress) {})
 	if ctx.Err() != nil || failed && !w.postpone(n.GetNode(), time.Now()) && node.Mended == 0 {
 		return // already reported

@@ -15,6 +15,7 @@ func TestMendIsTriedAgain(t *testing.T) {
 	if !w.take("n", 6, now) || !w.postpone("n", now) {
 		t.Fatal("the next scrub is not taken, or its first failure not told")
 	}
+
 	for _, wait := range []time.Duration{1, 2, 4, 8, 16, 32, 60, 60} {
 		wait *= time.Minute
 		if w.take("n", 6, now.Add(wait-1)) {
@@ -28,6 +29,7 @@ func TestMendIsTriedAgain(t *testing.T) {
 			t.Fatal("a failure counts as the first again")
 		}
 	}
+
 	if !w.take("n", 7, now) || !w.postpone("n", now) {
 		t.Fatal("a new scrub does not reset the failure count")
 	}

@@ -38,11 +38,23 @@ type Service struct {
 func New(p *daemon.Process, c *cluster.Client) *Service {
 	encrypted := p.Config.Encryption.KeyFile != "" || len(p.Config.Encryption.Command) > 0
 	shared := !encrypted && raftstore.DedupScope(p.Config.Lending) == raftstore.DedupCluster
-	return &Service{proc: p, cluster: c, shared: shared, Set: seed.NewSet(seed.Options{Dir: filepath.Join(p.Config.Data, daemon.SeedsDir),
-		Memory: max(p.Memory.Imports, p.Memory.Total/8), Shared: shared, Encrypted: encrypted, Now: p.Clock.Now, Event: p.Event})}
+	return &Service{
+		proc:    p,
+		cluster: c,
+		shared:  shared,
+		Set: seed.NewSet(seed.Options{
+			Dir:       filepath.Join(p.Config.Data, daemon.SeedsDir),
+			Memory:    max(p.Memory.Imports, p.Memory.Total/8),
+			Shared:    shared,
+			Encrypted: encrypted,
+			Now:       p.Clock.Now,
+			Event:     p.Event,
+		}),
+	}
 }
 
-// Start loads the seeds. It precedes the start of the node, so that a first copy that resumes finds them.
+// Start loads the seeds. It precedes the start of the node, so that a first copy that resumes finds
+// them.
 func (s *Service) Start() {
 	s.Set.Load()
 	s.proc.Closers.Add("seeds", s.Set.Close)
@@ -53,15 +65,21 @@ func (s *Service) sweep(context.Context) {
 	if s.Set.Empty() || s.proc.CheckStarted() != nil {
 		return
 	}
+
 	status, _, _ := s.cluster.Latest() // without a status, seeds still expire
 	var volumes []seed.Volume
 	for _, g := range status.GetGroups() {
 		for _, v := range g.GetVolumes() {
 			if id, err := rpc.ToUUID(v.GetVolume()); err == nil {
-				volumes = append(volumes, seed.Volume{ID: ident.VolumeID{UUID: id}, Name: v.GetName(), Partial: v.GetPartial()})
+				volumes = append(volumes, seed.Volume{
+					ID:      ident.VolumeID{UUID: id},
+					Name:    v.GetName(),
+					Partial: v.GetPartial(),
+				})
 			}
 		}
 	}
+
 	if err := s.Set.Sweep(volumes); err != nil {
 		s.proc.Log.Warn("the files of the seeds cannot be updated", "err", err)
 	}
@@ -110,6 +128,7 @@ func (s *Service) check(in api.SeedAdd) error {
 	case strings.Contains(in.Source, "://"):
 		return nil
 	}
+
 	file, _ := importer.Split(in.Source)
 	return adviseAccess(s.proc.CheckImage(file))
 }
@@ -125,7 +144,8 @@ func adviseAccess(err error) error {
 	return err
 }
 
-// spaceWarning says if the node's store may be too small for the first copies of all seeds. That is no error, because the data may compress.
+// spaceWarning says if the node's store may be too small for the first copies of all seeds. That is
+// no error, because the data may compress.
 func (s *Service) spaceWarning() string {
 	if s.proc.Role == api.RoleGateway || s.proc.Config.S3.URL != "" {
 		return ""

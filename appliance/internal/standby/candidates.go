@@ -18,12 +18,20 @@ func (s *DiskManager) DiskCandidates(ctx context.Context) (out []api.DiskCandida
 	if err := c.CheckReachable(ctx); err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	reply, err := c.Calls.Disks(ctx, &rpc.DisksRequest{Candidates: true})
 	for _, m := range reply.GetCandidates() {
-		out = append(out, api.DiskCandidate{ID: m.GetNode() + ":" + m.GetPlace(), Node: m.GetNode(), Place: m.GetPlace(),
-			State: api.CandidateState(m.GetState()), Size: m.GetSize()})
+		out = append(out, api.DiskCandidate{
+			ID:    m.GetNode() + ":" + m.GetPlace(),
+			Node:  m.GetNode(),
+			Place: m.GetPlace(),
+			State: api.CandidateState(m.GetState()),
+			Size:  m.GetSize(),
+		})
 	}
+
 	return out, apierr.FromCluster(err)
 }

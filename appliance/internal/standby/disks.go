@@ -28,7 +28,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// DiskManager adds, verifies, repairs and detaches standby disks. The cluster holds all of its state.
+// DiskManager adds, verifies, repairs and detaches standby disks. The cluster holds all of its
+// state.
 type DiskManager struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
@@ -65,6 +66,7 @@ func (s *DiskManager) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, er
 	if !s.proc.HasGateway() {
 		return s.addAtNode(ctx, in)
 	}
+
 	g, v, err := s.groups.Volume(in.Volume)
 	if err != nil {
 		return api.Disk{}, err
@@ -72,11 +74,13 @@ func (s *DiskManager) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, er
 	if g.Shipper == nil {
 		return api.Disk{}, fmt.Errorf("%w: replication is off", api.ErrUnavailable)
 	}
+
 	d := config.Disk{Volume: v.Name(), Kind: in.Kind, Place: in.Place, Node: in.Node, Policy: in.Policy}
 	if d.Kind != "nbd" && d.Place != "" && !filepath.IsAbs(d.Place) {
 		return api.Disk{}, api.Advise(fmt.Errorf("%w: %q is not an absolute path", api.ErrInvalid, d.Place),
 			"give the absolute path on the node that has the disk")
 	}
+
 	if err := daemon.CheckDisk(&d, s.proc.Role == api.RoleAll); err != nil {
 		return api.Disk{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
@@ -86,8 +90,10 @@ func (s *DiskManager) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, er
 	if err := s.cluster.CheckReachable(ctx); err != nil {
 		return api.Disk{}, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.AddDiskTimeout)
 	defer cancel()
+
 	added, err := g.Disks.Add(ctx, d, disk.Written)
 	if err == nil {
 		err = s.cluster.AwaitDiskOpened(ctx, added, g.Path.ID())
@@ -95,6 +101,7 @@ func (s *DiskManager) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, er
 	if err != nil {
 		return api.Disk{}, err
 	}
+
 	g.Event("info", "disk.added", fmt.Sprintf("standby disk %s %s was added for volume %s", d.Kind, d.Place, d.Volume))
 	return s.find(ctx, added)
 }
@@ -135,6 +142,7 @@ func (s *DiskManager) DetachDisk(ctx context.Context, id string, force bool) err
 	if err != nil {
 		return err
 	}
+
 	u, err := ident.ParseUUID(id)
 	if err != nil {
 		return fmt.Errorf("%w: disk %q", api.ErrNotFound, id)
@@ -142,8 +150,10 @@ func (s *DiskManager) DetachDisk(ctx context.Context, id string, force bool) err
 	if err := c.CheckReachable(ctx); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, detachTimeout)
 	defer cancel()
+
 	name := diskName(c, id)
 	r, err := c.Calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: u[:], Force: force})
 	if errors.Is(err, rpc.ErrInUse) {
@@ -151,6 +161,7 @@ func (s *DiskManager) DetachDisk(ctx context.Context, id string, force bool) err
 			api.Step("to see its state, run", "weir disk list"),
 			api.Step("to detach it with its current content, run", "weir disk detach "+shell.Word(id)+" --force"))
 	}
+
 	return s.cluster.DetachResult(name, r, err)
 }
 
@@ -165,13 +176,15 @@ func diskName(c *cluster.Client, id string) string {
 	return id
 }
 
-// CheckPlace refuses a disk that is the volume itself or lies inside the data directory. Paths on other machines are checked there.
+// CheckPlace refuses a disk that is the volume itself or lies inside the data directory. Paths on
+// other machines are checked there.
 func (s *DiskManager) CheckPlace(d config.Disk) error {
 	frontends := strings.Split(cmp.Or(s.proc.Addresses().NBDListeners, s.proc.Config.NBD), ",") // configured disks are checked before the frontends are open
 	if d.Kind == "nbd" && slices.ContainsFunc(frontends, func(own string) bool { return ownExport(d, strings.TrimSpace(own)) }) {
 		return api.Advise(fmt.Errorf("%w: %s is volume %s itself, and would be overwritten with its own earlier content", api.ErrInvalid, d.Place, d.Volume),
 			"name an export of another server")
 	}
+
 	if s.proc.Role != api.RoleAll || d.Kind == "nbd" {
 		return nil
 	}
@@ -181,7 +194,8 @@ func (s *DiskManager) CheckPlace(d config.Disk) error {
 	return s.proc.CheckOutsideData(d)
 }
 
-// ownExport reports whether d is the NBD export of its own volume, at the server that listens on own, given as HOST:PORT.
+// ownExport reports whether d is the NBD export of its own volume, at the server that listens on
+// own, given as HOST:PORT.
 func ownExport(d config.Disk, own string) bool {
 	u, err := url.Parse(d.Place)
 	host, port, ownErr := net.SplitHostPort(own)
@@ -224,19 +238,23 @@ func (s *DiskManager) repairDisk(ctx context.Context, d api.Disk, report func(ap
 	if err != nil {
 		return api.DiskRepair{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
+
 	report(api.Progress{What: "comparing and repairing disk " + d.Place, Unit: "bytes"})
 	r, err := rpc.NewPointsClient(s.cluster.Conn).RepairDisk(ctx, &rpc.VerifyDiskRequest{Id: id[:]})
 	if err != nil {
 		return api.DiskRepair{}, apierr.FromCluster(err)
 	}
+
 	out := api.DiskRepair{Found: describe.DiskReport(d, r.GetFound()), Saved: r.GetSaved()}
 	if r.GetAfter() != nil {
 		after := describe.DiskReport(d, r.GetAfter())
 		out.After = &after
 	}
+
 	if n := len(out.Found.Differ); n > 0 && out.Saved != "" { // lost blocks differ too, but are not saved
 		s.proc.Event("warning", "disk.repaired", fmt.Sprintf("disk %s differed from its point in %s, and was repaired; the old content is in %s on node %s",
 			d.Place, english.Plural(n, "range", ""), out.Saved, d.Node))
 	}
+
 	return out, nil
 }

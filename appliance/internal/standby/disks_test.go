@@ -29,10 +29,16 @@ func TestVolumeAsItsOwnDisk(t *testing.T) {
 			t.Errorf("%s at %q: %v", c.place, c.own, got)
 		}
 	}
+
 	starting := New(&daemon.Process{Config: config.Config{NBD: "127.0.0.1:10809"}}, nil, nil) // its frontends are not open yet
-	if err := starting.CheckPlace(config.Disk{Volume: "web", Kind: "nbd", Place: "nbd://127.0.0.1/web"}); !errors.Is(err, api.ErrInvalid) {
+	if err := starting.CheckPlace(config.Disk{
+		Volume: "web",
+		Kind:   "nbd",
+		Place:  "nbd://127.0.0.1/web",
+	}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("a disk of the configuration: %v, want %v", err, api.ErrInvalid)
 	}
+
 	d := config.Disk{Volume: "web", Kind: "nbd", Place: "http://x"}
 	if err := daemon.CheckDisk(&d, true); err == nil {
 		t.Errorf("%s passes for an export", d.Place)

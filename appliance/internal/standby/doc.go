@@ -1,2 +1,3 @@
-// Package standby adds, verifies, repairs and detaches standby disks. The provider cluster holds all of their state.
+// Package standby adds, verifies, repairs and detaches standby disks. The provider cluster holds
+// all of their state.
 package standby

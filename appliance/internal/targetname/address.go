@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// ForHosts replaces the wildcards in the frontends' addresses by host, or by an IP address of this computer if host is empty. The bare
-// host name may not resolve, least of all after a disaster.
+// ForHosts replaces the wildcards in the frontends' addresses by host, or by an IP address of this
+// computer if host is empty. The bare host name may not resolve, least of all after a disaster.
 func ForHosts(at api.Addresses, host string) api.Addresses {
 	for _, listener := range []*string{&at.NBD, &at.ISCSI} {
 		_, port, err := net.SplitHostPort(*listener)
@@ -22,10 +22,12 @@ func ForHosts(at api.Addresses, host string) api.Addresses {
 			*listener = net.JoinHostPort(host, port)
 		}
 	}
+
 	return at
 }
 
-// OwnAddress returns the address of the default route, or else any address that others can reach, or "".
+// OwnAddress returns the address of the default route, or else any address that others can reach,
+// or "".
 func OwnAddress() string {
 	if own := config.OwnAddress(); own != "" {
 		return own

@@ -14,12 +14,12 @@ import (
 	"github.com/weirstor/weir/target/iscsi"
 )
 
-// pointMark replaces the @ of VOLUME@POINT in target names. iSCSI names cannot contain @ (RFC 3722), and libiscsi treats it as the
-// end of a user name in a URL. Volume names contain no colon.
+// pointMark replaces the @ of VOLUME@POINT in target names. iSCSI names cannot contain @ (RFC
+// 3722), and libiscsi treats it as the end of a user name in a URL. Volume names contain no colon.
 const pointMark = ":point:"
 
-// NameEscape introduces a character that point names allow and iSCSI names do not (RFC 3722, section 3.2): "T" is "::t", "+" is
-// "::-", and "_" is "::.".
+// NameEscape introduces a character that point names allow and iSCSI names do not (RFC 3722,
+// section 3.2): "T" is "::t", "+" is "::-", and "_" is "::.".
 const NameEscape = "::"
 
 var escapeName, unescapeName = nameEscapes()
@@ -37,9 +37,10 @@ func nameEscapes() (to, from *strings.Replacer) {
 // markDigits is the number of hexadecimal digits of a volume's ID in its target names.
 const markDigits = 16
 
-// IQN returns the target name for device, which is VOLUME or VOLUME@POINT. The name includes part of the volume's ID, so that it is
-// unique across gateways and over time (RFC 7143, section 4.2.7.1). An underscore, which iSCSI names do not allow (RFC 3722, section
-// 6.2), becomes a colon. Volumes that were created before names included the ID keep the names that their hosts know.
+// IQN returns the target name for device, which is VOLUME or VOLUME@POINT. The name includes part
+// of the volume's ID, so that it is unique across gateways and over time (RFC 7143, section
+// 4.2.7.1). An underscore, which iSCSI names do not allow (RFC 3722, section 6.2), becomes a colon.
+// Volumes that were created before names included the ID keep the names that their hosts know.
 func IQN(device string, volume ident.UUID) string {
 	name, of, isPart := strings.Cut(device, "@")
 	if volume.HasUniqueNames() {
@@ -54,13 +55,15 @@ func IQN(device string, volume ident.UUID) string {
 	return iscsi.IQN(name)
 }
 
-// PointInTarget returns the suffix that the target name of a point or clone has after the name of its volume.
+// PointInTarget returns the suffix that the target name of a point or clone has after the name of
+// its volume.
 func PointInTarget(point string) string { return pointMark + escapeName.Replace(point) }
 
 func markOf(volume ident.UUID) string { return hex.EncodeToString(volume[:])[:markDigits] }
 
-// Unit returns the name from which a logical unit derives its identifier, or "" to use the target name. id identifies the unit's
-// content, so that a clone that replaces another appears as a different disk.
+// Unit returns the name from which a logical unit derives its identifier, or "" to use the target
+// name. id identifies the unit's content, so that a clone that replaces another appears as a
+// different disk.
 func Unit(device string, volume ident.UUID, id [16]byte) string {
 	if !volume.HasUniqueNames() && !strings.Contains(device, "@") {
 		return ""
@@ -68,17 +71,20 @@ func Unit(device string, volume ident.UUID, id [16]byte) string {
 	return iscsi.IQN("unit:" + hex.EncodeToString(id[:]))
 }
 
-// Parse returns VOLUME or VOLUME@POINT for a target name, and the part of the volume's ID in it, if any. It also accepts names
-// without that part, and with unescaped underscores. Target names are case-insensitive, and volume names are lower case.
+// Parse returns VOLUME or VOLUME@POINT for a target name, and the part of the volume's ID in it, if
+// any. It also accepts names without that part, and with unescaped underscores. Target names are
+// case-insensitive, and volume names are lower case.
 func Parse(iqn string) (name, mark string, ok bool) {
 	rest, ok := iscsi.VolumeOf(iqn)
 	if !ok {
 		return "", "", false
 	}
+
 	name, of, isPart := strings.Cut(strings.Replace(strings.ToLower(rest), pointMark, "@", 1), "@")
 	if i := strings.LastIndexByte(name, ':'); i > 0 && isMark(name[i+1:]) {
 		name, mark = name[:i], name[i+1:]
 	}
+
 	name = strings.ReplaceAll(name, ":", "_")
 	if isPart {
 		name += "@" + unescapeName.Replace(of)
@@ -107,13 +113,15 @@ func Attach(a api.Addresses, volume string, id ident.UUID) api.Attach {
 	case isUnix:
 		out.NBD = scheme + "+unix:///" + export + "?socket=" + queryPath(socket)
 	}
+
 	if a.ISCSI != "" {
 		out.ISCSI = "iscsi://" + reachable(a.ISCSI) + "/" + IQN(volume, id) + "/0"
 	}
 	return out
 }
 
-// queryPath escapes a path for a URI query. A space becomes %20, because only HTML forms read + as a space.
+// queryPath escapes a path for a URI query. A space becomes %20, because only HTML forms read + as
+// a space.
 func queryPath(path string) string {
 	return strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(path))
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// A node does not validate the names of a gateway's volumes. Whatever the name, the URI leads to that export of the node's own server.
+// A node does not validate the names of a gateway's volumes. Whatever the name, the URI leads to
+// that export of the node's own server.
 func TestAttachKeepsTheExportName(t *testing.T) {
 	for server, addresses := range map[string]api.Addresses{"127.0.0.1:10810": {NBD: "127.0.0.1:10810"}, "/run/weir/nbd": {NBDListeners: "unix:/run/weir/nbd"}} {
 		for _, export := range []string{"web@drill-1", "x?socket=/nonexistent&socket=@drill-1", "db@failover-1#@drill-1", "db%40failover-1@drill-1", "/a b\n@drill-1"} {
@@ -18,6 +19,7 @@ func TestAttachKeepsTheExportName(t *testing.T) {
 			}
 		}
 	}
+
 	const released = "nbd://127.0.0.1:1/db_1.a-b@2026-12-24T14:05+01"
 	if got := Attach(api.Addresses{NBD: "127.0.0.1:1"}, "db_1.a-b@2026-12-24T14:05+01", ident.UUID{}).NBD; got != released {
 		t.Errorf("got %s, want %s", got, released)

@@ -11,16 +11,19 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// A block that was replicated as lost has the same poison on both sides. It must still count as differing.
+// A block that was replicated as lost has the same poison on both sides. It must still count as
+// differing.
 func TestPoisonIsNotContent(t *testing.T) {
 	g, err := intercept.Create("/g", intercept.Options{FS: vfstest.NewMem(1), LogBudget: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	v, err := g.CreateVolume(intercept.VolumeSpec{Name: "v", Size: 8192})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	stored, read := make([]byte, 8192), make([]byte, 8192)
 	poison.Fill(v.ID(), stored[4096:])
 	var result api.VerifyVolume

@@ -20,14 +20,16 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Where the gateway can read a block, its content is right: it matches the checksum that was taken when a host wrote it, and hosts have
-// based later writes on it. A provider that has other content has missed a write.
+// Where the gateway can read a block, its content is right: it matches the checksum that was taken
+// when a host wrote it, and hosts have based later writes on it. A provider that has other content
+// has missed a write.
 
 // judge sets out.Right for the ranges in which the volume differs from point.
 func (g *verification) judge(v *intercept.Volume, point ident.Point, out *api.VerifyVolume) error {
 	if len(out.Differ) == 0 {
 		return nil
 	}
+
 	there := pointdev.New(g.calls, v.Name(), rpc.FromPoint(point), v.ID(), v.Size(), v.BlockSize())
 	right, buf := new(api.RightSide), make([]byte, leaf.BlockSize)
 	for _, r := range out.Differ {
@@ -46,9 +48,11 @@ func (g *verification) judge(v *intercept.Volume, point ident.Point, out *api.Ve
 			if err != nil {
 				return err
 			}
+
 			*side += int64(len(p))
 		}
 	}
+
 	out.Right = right
 	return nil
 }
@@ -73,13 +77,21 @@ func (s *Verifier) RepairVolume(ctx context.Context, volume string, report func(
 	if err := errors.Join(s.comparable(ctx, g.Path.ID()), g.CheckFirstSync(v)); err != nil {
 		return out, err
 	}
-	x := &verification{path: g.Path, conn: s.cluster.Conn, calls: s.cluster.Calls, sealedPoint: g.SealAndCommit,
-		holdSealed: func(context.Context) (func(), error) { return func() {}, nil }}
+
+	x := &verification{
+		path:        g.Path,
+		conn:        s.cluster.Conn,
+		calls:       s.cluster.Calls,
+		sealedPoint: g.SealAndCommit,
+		holdSealed:  func(context.Context) (func(), error) { return func() {}, nil },
+	}
+
 	release, err := g.HoldSealed(ctx) // for the whole repair
 	if err != nil {
 		return out, err
 	}
 	defer release()
+
 	err = g.WhileOpen(ctx, func(ctx context.Context) (err error) {
 		if out.After, err = x.verifyVolume(ctx, v, report); err != nil || out.After.Right == nil {
 			return err
@@ -112,27 +124,33 @@ func repair(ctx context.Context, g *group.Group, v *intercept.Volume, out *api.V
 		}
 		g.Event("warning", "volume.repaired", fmt.Sprintf("%d bytes of volume %s were copied from the provider", found.Right.Provider, v.Name()))
 	}
+
 	if found.Right.Gateway == 0 {
 		return nil
 	}
+
 	out.Snapshot = "before-repair-" + stamp
 	end, err := g.Path.Seal(ctx, out.Snapshot)
 	if err != nil {
 		return g.SealError(err)
 	}
+
 	_, err = g.AwaitCommit(ctx, end, report)
 	if err == nil {
 		report(api.Progress{What: "sending the blocks of " + v.Name() + " that differ", Unit: "bytes"})
 		err = g.Shipper.SendDifferences(ctx, v.ID())
 	}
+
 	if err == nil {
 		g.Event("warning", "volume.repaired", fmt.Sprintf("%d bytes of volume %s were sent to the provider again; snapshot %s has its earlier content",
 			found.Right.Gateway, v.Name(), out.Snapshot))
 	}
+
 	return err
 }
 
-// savedBlocks is a sparse image with the blocks that a repair overwrites. Its file is created with the first block.
+// savedBlocks is a sparse image with the blocks that a repair overwrites. Its file is created with
+// the first block.
 type savedBlocks struct {
 	fs   vfs.FS
 	path string
@@ -151,6 +169,7 @@ func (s *savedBlocks) save(p []byte, off int64) (err error) {
 			return err
 		}
 	}
+
 	if _, err := s.file.WriteAt(p, off); err != nil {
 		return err
 	}

@@ -35,8 +35,8 @@ const (
 	verifyRanges = 1024 // maximum number of differing ranges listed
 )
 
-// Verifier waits until the provider and the standby disks have what hosts wrote, and compares their content with the gateway's. It
-// has no state.
+// Verifier waits until the provider and the standby disks have what hosts wrote, and compares their
+// content with the gateway's. It has no state.
 type Verifier struct {
 	cluster *cluster.Client
 	groups  Groups
@@ -62,9 +62,10 @@ func New(c *cluster.Client, groups Groups, alerts Alerts) *Verifier {
 	return &Verifier{cluster: c, groups: groups, alerts: alerts}
 }
 
-// Verify implements admin.Verifier. It commits a point, compares block hashes that gateway and provider compute from their own data,
-// and verifies each disk against its point. A range that a host writes meanwhile is compared again after the next commit.
-// Without a volume, it leaves out the groups that were cut over or failed over, and continues after a group has failed.
+// Verify implements admin.Verifier. It commits a point, compares block hashes that gateway and
+// provider compute from their own data, and verifies each disk against its point. A range that a
+// host writes meanwhile is compared again after the next commit. Without a volume, it leaves out
+// the groups that were cut over or failed over, and continues after a group has failed.
 func (s *Verifier) Verify(ctx context.Context, volume string, report func(api.Progress)) (api.VerifyResult, error) {
 	out := api.VerifyResult{Equal: true}
 	if volume != "" {
@@ -74,9 +75,11 @@ func (s *Verifier) Verify(ctx context.Context, volume string, report func(api.Pr
 		}
 		return out, err
 	}
+
 	if err := s.groups.Up(); err != nil {
 		return api.VerifyResult{}, err
 	}
+
 	entries := s.groups.All()
 	var errs []error
 	for _, entry := range entries {
@@ -92,6 +95,7 @@ func (s *Verifier) Verify(ctx context.Context, volume string, report func(api.Pr
 			break
 		}
 	}
+
 	return out, partial.Join(errs...)
 }
 
@@ -103,12 +107,21 @@ func (s *Verifier) verifyGroup(ctx context.Context, g *group.Group, volumes []*i
 	if err := g.CheckFirstSync(volumes...); err != nil {
 		return err
 	}
+
 	if p := g.Protector(); p != nil { // first, because this also replaces lost blocks
 		if m := p.Verify(ctx, volumes, report); m != nil {
 			out.Machines, out.Equal = append(out.Machines, *m), out.Equal && m.Suspect == nil && !m.Damaged // a machine that cannot be read is no difference
 		}
 	}
-	x := &verification{path: g.Path, conn: s.cluster.Conn, calls: s.cluster.Calls, sealedPoint: g.SealAndCommit, holdSealed: g.HoldSealed}
+
+	x := &verification{
+		path:        g.Path,
+		conn:        s.cluster.Conn,
+		calls:       s.cluster.Calls,
+		sealedPoint: g.SealAndCommit,
+		holdSealed:  g.HoldSealed,
+	}
+
 	for _, v := range volumes {
 		r, err := x.verifyVolume(ctx, v, report)
 		if err != nil {
@@ -121,10 +134,12 @@ func (s *Verifier) verifyGroup(ctx context.Context, g *group.Group, volumes []*i
 			return err
 		}
 	}
+
 	return nil
 }
 
-// comparable returns an error if the provider cannot ingest the group's points, because a comparison would then wait forever.
+// comparable returns an error if the provider cannot ingest the group's points, because a
+// comparison would then wait forever.
 func (s *Verifier) comparable(ctx context.Context, group ident.GroupID) error {
 	c, err := s.cluster.Up()
 	if err != nil {
@@ -139,8 +154,8 @@ func (s *Verifier) comparable(ctx context.Context, group ident.GroupID) error {
 	return stuck(st, group)
 }
 
-// stuck returns the ingest error of a group in a single-node cluster. It returns nil if there is none, or if another node could
-// ingest the point.
+// stuck returns the ingest error of a group in a single-node cluster. It returns nil if there is
+// none, or if another node could ingest the point.
 func stuck(st *rpc.StatusReply, group ident.GroupID) error {
 	for _, g := range st.GetGroups() {
 		if why := g.GetIngestError(); why != "" && len(st.GetNodes()) == 1 && describe.UUID(g.GetGroup()) == group.String() {
@@ -155,6 +170,7 @@ func (s *Verifier) verifyDisks(ctx context.Context, g *group.Group, v ident.Volu
 	if err != nil {
 		return err
 	}
+
 	for _, d := range disks {
 		r, err := s.cluster.VerifyDisk(ctx, d, report)
 		if err != nil {
@@ -163,6 +179,7 @@ func (s *Verifier) verifyDisks(ctx context.Context, g *group.Group, v ident.Volu
 		out.Disks = append(out.Disks, r)
 		out.Equal = out.Equal && r.Equal
 	}
+
 	return nil
 }
 
@@ -188,31 +205,37 @@ func (g *verification) verifyVolume(ctx context.Context, v *intercept.Volume, re
 			}
 			defer release()
 		}
+
 		var err error
 		if point, err = g.sealedPoint(ctx); err != nil {
 			return out, err
 		}
+
 		out.Point = describe.Point(point)
 		if pass == 0 {
 			if err := g.compareStates(ctx, v, point, &out); err != nil {
 				return out, err
 			}
 		}
+
 		next, err := g.differing(ctx, v, point, suspects, &out, report)
 		if err != nil {
 			return out, err
 		}
+
 		suspects = next
 		if len(suspects) == 0 {
 			break
 		}
 	}
+
 	for i, r := range suspects {
 		if i == verifyRanges {
 			break
 		}
 		out.Differ = append(out.Differ, api.Range{Off: int64(r.First) * leaf.BlockSize, Len: int64(r.Count) * leaf.BlockSize})
 	}
+
 	out.Equal = len(suspects) == 0 && out.Error == ""
 	err := g.judge(v, point, &out)
 	return out, err
@@ -223,16 +246,23 @@ func (g *verification) compareStates(ctx context.Context, v *intercept.Volume, p
 	ledger := g.path.Ledger()
 	state := ledger.States[v.ID()]
 	out.Gateway = state.String()
+
 	id := g.path.ID()
-	r, err := g.calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Called: cluster.NewestAt(strconv.FormatUint(uint64(ledger.Committed.End), 10)), Paged: true})
+	r, err := g.calls.Points(ctx, &rpc.PointsRequest{
+		Group:  id.UUID[:],
+		Called: cluster.NewestAt(strconv.FormatUint(uint64(ledger.Committed.End), 10)),
+		Paged:  true,
+	})
 	if err != nil {
 		return apierr.FromCluster(err)
 	}
+
 	for _, p := range r.GetPoints() {
 		at, err := rpc.ToPoint(p.GetPoint())
 		if err != nil || at != ledger.Committed {
 			continue
 		}
+
 		for _, x := range p.GetVolumes() {
 			if id := v.ID(); string(x.GetVolume()) != string(id.UUID[:]) {
 				continue
@@ -243,15 +273,22 @@ func (g *verification) compareStates(ctx context.Context, v *intercept.Volume, p
 			}
 		}
 	}
+
 	return nil
 }
 
-// differing returns the parts of suspects in which the live volume differs from point. Without suspects, it compares the whole volume.
-// A part that is damaged on either side counts as differing, and is noted in res.
+// differing returns the parts of suspects in which the live volume differs from point. Without
+// suspects, it compares the whole volume. A part that is damaged on either side counts as
+// differing, and is noted in res.
 func (g *verification) differing(ctx context.Context, v *intercept.Volume, point ident.Point, suspects []leaf.Run,
 	res *api.VerifyVolume, report func(api.Progress)) (out []leaf.Run, _ error) {
 	c := blocksync.Comparison{Mode: blocksync.Computed, Local: blocksync.Local{Size: v.Size(), DataFrom: occupiedFrom(v)}}
-	own, progress := g.ownLeaves(v, c.Size, res), api.Progress{What: "comparing " + v.Name(), Total: c.Size, Unit: "bytes"}
+	own, progress := g.ownLeaves(v, c.Size, res), api.Progress{
+		What:  "comparing " + v.Name(),
+		Total: c.Size,
+		Unit:  "bytes",
+	}
+
 	if suspects == nil {
 		own = blockdiff.Sparse(own, c.DataFrom)
 	} else {
@@ -261,15 +298,18 @@ func (g *verification) differing(ctx context.Context, v *intercept.Volume, point
 		}
 		progress.Total = int64(c.Only.GetCardinality()) * leaf.BlockSize
 	}
+
 	var ownErr error
 	c.Leaves = func(_ context.Context, first, count int64) (leaves []leaf.Leaf, _ error) {
 		leaves, ownErr = own(ctx, first, count)
 		return leaves, ownErr
 	}
+
 	err := blocksync.SourceAt(g.conn, point, chain.VolumeState{Volume: v.ID(), Size: c.Size}, nil).Scan(ctx, c, func(b *blocksync.Batch) error {
 		if b.Damage != nil {
 			noteDamage(res, "provider", apierr.FromCluster(b.Damage))
 		}
+
 		for _, block := range slices.Sorted(slices.Values(slices.Concat(b.Data, b.Zero))) {
 			if last := len(out) - 1; last >= 0 && out[last].End() == uint64(block) && out[last].Count < verifyBlocks {
 				out[last].Count++
@@ -277,6 +317,7 @@ func (g *verification) differing(ctx context.Context, v *intercept.Volume, point
 				out = append(out, leaf.Run{First: uint64(block), Count: 1})
 			}
 		}
+
 		progress.Done += b.Bytes
 		report(progress)
 		return nil
@@ -284,7 +325,8 @@ func (g *verification) differing(ctx context.Context, v *intercept.Volume, point
 	return out, cmp.Or(ownErr, apierr.FromCluster(err))
 }
 
-// occupiedFrom returns a function that finds the next offset at which the leaves or the file of v show data.
+// occupiedFrom returns a function that finds the next offset at which the leaves or the file of v
+// show data.
 func occupiedFrom(v *intercept.Volume) func(off, end int64) int64 {
 	return func(off, end int64) int64 {
 		for step, stop := int64(blockdiff.RunBytesMax), min(end, v.Size()); off < stop; step = min(2*step, 16<<30) {
@@ -299,11 +341,13 @@ func occupiedFrom(v *intercept.Volume) func(off, end int64) int64 {
 				off = x.Off + x.Len
 			}
 		}
+
 		return end
 	}
 }
 
-// ownLeaves returns the gateway's side of a comparison. Without a local copy, that is the stored leaves, which rounds compare with the machine.
+// ownLeaves returns the gateway's side of a comparison. Without a local copy, that is the stored
+// leaves, which rounds compare with the machine.
 func (g *verification) ownLeaves(v *intercept.Volume, size int64, res *api.VerifyVolume) blockdiff.Source {
 	if g.path.LocalCopy() != intercept.FullCopy {
 		return blockdiff.Stored(v.Leaves)
@@ -322,13 +366,15 @@ func noteDamage(res *api.VerifyVolume, side string, err error) {
 	res.Error += fmt.Sprintf("the %s's copy is damaged: %v", side, err)
 }
 
-// readMarkingDamage fills p from off, which is at a block boundary. Damaged blocks that the read could not repair get random content,
-// so that they differ from the provider's. So do blocks that were replicated as lost, although both sides have the same poison.
+// readMarkingDamage fills p from off, which is at a block boundary. Damaged blocks that the read
+// could not repair get random content, so that they differ from the provider's. So do blocks that
+// were replicated as lost, although both sides have the same poison.
 func readMarkingDamage(v *intercept.Volume, p []byte, off int64, res *api.VerifyVolume) error {
 	err := poison.Read(v.ID(), v.Inspect, p, off)
 	if !errors.As(err, new(*target.MediumError)) {
 		return err
 	}
+
 	for block := range slices.Chunk(p, leaf.BlockSize) {
 		if err := poison.Read(v.ID(), v.Inspect, block, off); errors.As(err, new(*target.MediumError)) {
 			noteDamage(res, "gateway", err)
@@ -338,6 +384,7 @@ func readMarkingDamage(v *intercept.Volume, p []byte, off int64, res *api.Verify
 		}
 		off += leaf.BlockSize
 	}
+
 	return nil
 }
 
@@ -348,10 +395,12 @@ func (s *Verifier) Wait(ctx context.Context, volume string, report func(api.Prog
 	if err != nil {
 		return api.WaitResult{}, err
 	}
+
 	end, err := g.Path.Seal(ctx, "")
 	if err != nil {
 		return api.WaitResult{}, g.SealError(err)
 	}
+
 	point, err := g.AwaitFirstSync(ctx, v, end, func(p api.Progress) {
 		if why := g.CommitObstacle(); why != "" {
 			p.What += ": " + why
@@ -364,6 +413,7 @@ func (s *Verifier) Wait(ctx context.Context, volume string, report func(api.Prog
 	if err := cmp.Or(s.groups.AwaitDisksMoved(ctx, v), g.ConfiguredDisks.Wait(ctx, v.Name(), report)); err != nil {
 		return api.WaitResult{}, err
 	}
+
 	disks, err := g.AwaitDisks(ctx, point, v.ID(), report)
 	if v.Handle().Volume() != v { // the volume has moved to another group, with its disks
 		return s.Wait(ctx, volume, report)
@@ -371,5 +421,12 @@ func (s *Verifier) Wait(ctx context.Context, volume string, report func(api.Prog
 	if err != nil {
 		return api.WaitResult{}, err
 	}
-	return api.WaitResult{Volume: v.Name(), Point: describe.Point(g.Shipper.Readable(g.PointOrResent(point))), Committed: true, Disks: disks, Seconds: time.Since(began).Seconds()}, nil
+
+	return api.WaitResult{
+		Volume:    v.Name(),
+		Point:     describe.Point(g.Shipper.Readable(g.PointOrResent(point))),
+		Committed: true,
+		Disks:     disks,
+		Seconds:   time.Since(began).Seconds(),
+	}, nil
 }

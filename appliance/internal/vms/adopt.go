@@ -26,7 +26,8 @@ type Adoption struct {
 	Group ident.GroupID `json:"group"`
 	// VM names the VM. The settings that it leaves out stay as they were.
 	VM api.VMProtect `json:"vm"`
-	// Discard deletes this gateway's outdated copy of the machine even if the cluster lacks some of its rounds.
+	// Discard deletes this gateway's outdated copy of the machine even if the cluster lacks some of
+	// its rounds.
 	Discard bool `json:"discard,omitempty"`
 	// ForRestore is set by TakeOver.
 	ForRestore bool `json:"for_restore,omitempty"`
@@ -53,14 +54,16 @@ const (
 	adoptionRetry = time.Minute // after a failure of an adoption that nobody has asked for
 )
 
-// Adopt takes over the group of a machine with its recovery points and standby disks, and returns once the protector runs. The first
-// round then compares the disks. An adoption that has begun continues after ctx has ended and after a restart, and the call can be
-// repeated. report may be nil.
+// Adopt takes over the group of a machine with its recovery points and standby disks, and returns
+// once the protector runs. The first round then compares the disks. An adoption that has begun
+// continues after ctx has ended and after a restart, and the call can be repeated. report may be
+// nil.
 func (s *Service) Adopt(ctx context.Context, a Adoption, report func(api.Progress)) (api.Protection, error) {
 	machine, err := s.requestAdoption(ctx, a)
 	if err != nil {
 		return api.Protection{}, err
 	}
+
 	for {
 		var pending bool
 		err := s.locked(func() error {
@@ -74,18 +77,21 @@ func (s *Service) Adopt(ctx context.Context, a Adoption, report func(api.Progres
 		if !pending {
 			return s.protections.Protection(machine)
 		}
+
 		if entry := s.groups.Named(machine); entry != nil && report != nil {
 			if shown, _ := entry.Describe(); shown.DecidingProgress != nil {
 				report(*shown.DecidingProgress)
 			}
 		}
+
 		if backoff.Sleep(ctx, adoptionPoll) != nil {
 			return api.Protection{}, apierr.Timeout(ctx, "the adoption of machine "+machine+" continues in the background")
 		}
 	}
 }
 
-// adoptionText says that a machine is being adopted, and why its group does not arrive if that is known.
+// adoptionText says that a machine is being adopted, and why its group does not arrive if that is
+// known.
 func (s *Service) adoptionText(machine string) string {
 	const text = "the machine is being adopted"
 	if obstacle := s.adoptionObstacle(machine); obstacle != "" {
@@ -128,7 +134,8 @@ func (s *Service) requestAdoption(ctx context.Context, a Adoption) (machine stri
 	return machine, err
 }
 
-// nameFor returns the name of the machine after an adoption. A restore has recorded the cluster's name. The caller holds mu.
+// nameFor returns the name of the machine after an adoption. A restore has recorded the cluster's
+// name. The caller holds mu.
 func (s *Service) nameFor(g *rpc.GroupStatus, in Adoption) string {
 	if in.ForRestore {
 		return g.GetName()
@@ -136,17 +143,21 @@ func (s *Service) nameFor(g *rpc.GroupStatus, in Adoption) string {
 	return s.localName(g)
 }
 
-// beginAdoption checks an adoption and stores it. It does nothing if the adoption is in progress or complete. The caller holds mu.
+// beginAdoption checks an adoption and stores it. It does nothing if the adoption is in progress or
+// complete. The caller holds mu.
 func (s *Service) beginAdoption(ctx context.Context, g *rpc.GroupStatus, in Adoption) error {
 	machine := s.nameFor(g, in)
 	if err := s.checkAdoptableAs(g, machine); err != nil {
 		return err
 	}
+
 	c, err := s.adoptedVM(ctx, g, in)
 	if err != nil {
 		return err
 	}
+
 	delete(s.failures, machine)
+
 	switch a, other := s.adoptions[machine], s.machineOf(c); {
 	case a != nil && a.Group == in.Group && a.UUID == c.UUID:
 		if !in.ForRestore || a.ForRestore {
@@ -163,11 +174,13 @@ func (s *Service) beginAdoption(ctx context.Context, g *rpc.GroupStatus, in Adop
 	case other != "" && other != machine:
 		return fmt.Errorf("%w: VM %s is already protected as machine %s", api.ErrConflict, in.VM.Name, other)
 	}
+
 	if s.held(g) == nil {
 		if err := s.proc.CheckSpaceForGroup(); err != nil {
 			return err
 		}
 	}
+
 	if open, err := s.groups.Find(machine); err == nil {
 		_, end, err := open.Gate.Begin(ctx, gate.Op{Kind: gate.Adoption})
 		if err != nil {
@@ -175,10 +188,12 @@ func (s *Service) beginAdoption(ctx context.Context, g *rpc.GroupStatus, in Adop
 		}
 		defer end()
 	}
+
 	a := &adoption{Adoption: in, UUID: c.UUID, Replace: s.held(g) == nil, Settings: s.inheritedSettings(g)}
 	a.Holder, _ = rpc.ToUUID(g.GetGateway()) // zero if there is none
 	a.VM.Libvirt = c.Libvirt
 	s.completeRequest(machine, &a.VM, a.Settings)
+
 	if a.Running, err = s.checkVM(ctx, g, a); err != nil {
 		return err
 	}
@@ -188,10 +203,12 @@ func (s *Service) beginAdoption(ctx context.Context, g *rpc.GroupStatus, in Adop
 	if err := s.endGuard(ctx, machine, g.GetMachine().GetLive() == nil); err != nil {
 		return err
 	}
+
 	s.stopProtector(machine)
 	if err := store(s, machine, adoptionName, *a); err != nil {
 		return err
 	}
+
 	s.adoptions[machine] = a
 	s.proc.EventsOf(machine)("info", "machine.adopting", fmt.Sprintf("VM %s on this host continues machine %s", in.VM.Name, describe.GroupName(g)))
 	return nil
@@ -208,6 +225,7 @@ func (s *Service) checkAdoptableAs(g *rpc.GroupStatus, machine string) error {
 	if g.GetHead() == nil || !validName(g.GetName(), "vda") || !bool(s.proc.Config.Replication) {
 		return fmt.Errorf("%w: the machine cannot be adopted, because it has no recovery point or replication is off", api.ErrConflict)
 	}
+
 	for _, entry := range s.groups.All() {
 		r := entry.Record.Get()
 		same := entry.Current().ID == groupID(g) || r.From == groupID(g)
@@ -221,10 +239,12 @@ func (s *Service) checkAdoptableAs(g *rpc.GroupStatus, machine string) error {
 			return fmt.Errorf("%w: group %s of this gateway also has a volume %s", api.ErrConflict, entry.Name, volume)
 		}
 	}
+
 	return nil
 }
 
-// attachedNamesake returns the name of a volume of g by which hosts can attach a volume of entry, or "".
+// attachedNamesake returns the name of a volume of g by which hosts can attach a volume of entry,
+// or "".
 func (s *Service) attachedNamesake(entry *group.Entry, g *rpc.GroupStatus) string {
 	open := entry.Current().Group
 	if open == nil || open.Protector() != nil || s.adoptions[entry.Name] != nil {
@@ -255,14 +275,17 @@ func (s *Service) findVM(ctx context.Context, in api.VMProtect) (vm.Config, erro
 	if err != nil || c.QMP != "" {
 		return c, err
 	}
+
 	domains, err := vm.Domains(ctx, c.Libvirt)
 	if err != nil {
 		return c, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
+
 	i := slices.IndexFunc(domains, func(d vm.Domain) bool { return d.Name == in.Name })
 	if i < 0 {
 		return c, fmt.Errorf("%w: libvirt at %s has no VM %q", api.ErrNotFound, c.Libvirt, in.Name)
 	}
+
 	c.UUID = domains[i].UUID
 	return c, nil
 }
@@ -275,13 +298,16 @@ func (s *Service) completeRequest(machine string, in *api.VMProtect, was setting
 			local = scratch{p.Scratch, p.ScratchLimit}
 		}
 	}
+
 	if in.Scratch == "" {
 		in.Scratch, in.ScratchLimit = local.Dir, local.Limit
 	}
+
 	in.Every, in.CompareEvery, in.Exclude = cmp.Or(in.Every, was.Every), cmp.Or(in.CompareEvery, was.CompareEvery), cmp.Or(in.Exclude, was.Exclude)
 	if (in.LocalCopy == "" || in.LocalCopy == api.LocalCopyAuto) && !s.proc.InPair() {
 		in.LocalCopy = was.LocalCopy
 	}
+
 	in.Freeze, in.Reuse = in.Freeze || was.Freeze && in.QMP == "", true
 }
 
@@ -291,6 +317,7 @@ func (s *Service) checkVM(ctx context.Context, g *rpc.GroupStatus, a *adoption) 
 	if err != nil || a.ForRestore {
 		return false, err
 	}
+
 	c.UUID = a.UUID
 	d, err := vm.Look(ctx, c)
 	if err == nil {
@@ -299,19 +326,23 @@ func (s *Service) checkVM(ctx context.Context, g *rpc.GroupStatus, a *adoption) 
 	if err != nil {
 		return false, fmt.Errorf("%w: VM %s cannot be protected: %w", api.ErrInvalid, a.VM.Name, err)
 	}
+
 	m := g.GetMachine()
 	if m.GetLive() != nil && !isLiveCopy(m, s.proc.CertName, d.Disks) {
 		return false, api.Advise(fmt.Errorf("%w: machine %s has moved to the standby site, and VM %s does not use its disks there", api.ErrConflict, m.GetName(), a.VM.Name),
 			"%s", api.Step("to see where the machine runs", "weir machine show "+shell.Word(m.GetName())))
 	}
+
 	if isServerAway(m) { // the protector translates the names of the disks
 		return d.State != vm.Off, nil
 	}
+
 	for _, disk := range d.Disks {
 		if volume := liveVolume(m.GetLive(), disk.Source); volume != "" && volume != api.MachineVolume(g.GetName(), disk.Disk) {
 			return false, fmt.Errorf("%w: VM %s has volume %s as its disk %s; give each disk the name that it had at the source", api.ErrConflict, a.VM.Name, volume, disk.Disk)
 		}
 	}
+
 	return d.State != vm.Off, nil
 }
 
@@ -321,10 +352,12 @@ func (s *Service) advance(ctx context.Context, machine string) error {
 	if a == nil {
 		return nil
 	}
+
 	entry := s.groups.Named(machine)
 	if entry == nil || a.Replace {
 		return s.createAdopted(ctx, machine, a)
 	}
+
 	switch st := entry.Current(); {
 	case st.Err != nil:
 		return s.failAdoption(ctx, machine, st.Err)
@@ -337,11 +370,13 @@ func (s *Service) advance(ctx context.Context, machine string) error {
 	case entry.Record.Get().Act != group.ActNone:
 		return nil
 	}
+
 	_, err := s.protect(ctx, machine, a.VM, vm.Domain{Name: a.VM.Name, UUID: a.UUID})
 	return err
 }
 
-// createAdopted deletes the outdated copy of a machine, and creates the group that adopts it. The caller holds mu.
+// createAdopted deletes the outdated copy of a machine, and creates the group that adopts it. The
+// caller holds mu.
 func (s *Service) createAdopted(ctx context.Context, machine string, a *adoption) (err error) {
 	similar := s.openOldHashes(machine)
 	defer func() {
@@ -349,6 +384,7 @@ func (s *Service) createAdopted(ctx context.Context, machine string, a *adoption
 			similar.Close()
 		}
 	}()
+
 	if a.Replace {
 		if err := s.gateway.DropGroup(ctx, machine, !a.Discard && s.hasUnsent(machine)); err != nil {
 			return fmt.Errorf("deleting the outdated copy of machine %s: %w", machine, err)
@@ -360,6 +396,7 @@ func (s *Service) createAdopted(ctx context.Context, machine string, a *adoption
 		}
 		*a = next
 	}
+
 	return s.gateway.AdoptGroup(machine, a.Group, a.Holder, a.Settings.Group, similar)
 }
 
@@ -371,6 +408,7 @@ func (s *Service) failAdoption(ctx context.Context, machine string, cause error)
 	if _, err := s.groups.Cluster.Refresh(ctx); err != nil {
 		return err
 	}
+
 	s.keepGuards(ctx) // the cause may be a failover
 	if err := s.gateway.DropGroup(ctx, machine, s.hasUnsent(machine)); err != nil {
 		return err
@@ -378,13 +416,15 @@ func (s *Service) failAdoption(ctx context.Context, machine string, cause error)
 	if err := s.file(machine, adoptionName).Remove(s.proc.Files); err != nil {
 		return err
 	}
+
 	delete(s.adoptions, machine)
 	err := fmt.Errorf("%w: machine %s was not adopted, and its recovery points are unchanged: %v", api.ErrConflict, machine, cause)
 	s.failures[machine] = failure{err, time.Now()}
 	return err
 }
 
-// endAdoption completes the adoption of a machine whose protector runs, or removes its damaged record. The caller holds mu.
+// endAdoption completes the adoption of a machine whose protector runs, or removes its damaged
+// record. The caller holds mu.
 func (s *Service) endAdoption(machine string) error {
 	a := s.adoptions[machine]
 	if a != nil && a.Settings.Standby != nil {
@@ -392,16 +432,19 @@ func (s *Service) endAdoption(machine string) error {
 			return err
 		}
 	}
+
 	if err := s.file(machine, adoptionName).Remove(s.proc.Files); err != nil {
 		return err
 	}
+
 	delete(s.adoptions, machine)
 	s.scheduleScan()
 	return nil
 }
 
-// Adopting reports an unfinished adoption to the gate of g. It reads the record, because callers of the gate may hold mu. The outdated
-// copy that an adoption replaces is not affected, so that an operator can delete it.
+// Adopting reports an unfinished adoption to the gate of g. It reads the record, because callers of
+// the gate may hold mu. The outdated copy that an adoption replaces is not affected, so that an
+// operator can delete it.
 func (s *Service) Adopting(g *group.Group) []gate.Op {
 	var a adoption
 	file := s.file(g.Name, adoptionName)
@@ -409,27 +452,34 @@ func (s *Service) Adopting(g *group.Group) []gate.Op {
 	if err == nil {
 		err = file.Decode(object, &a)
 	}
+
 	switch {
 	case errors.Is(err, os.ErrNotExist), err == nil && a.Replace:
 		return nil
 	case err != nil:
-		return []gate.Op{{Kind: gate.Adoption, Advice: api.Step("the record of the adoption cannot be read; repeat its command, or give it up",
-			"weir protect stop "+shell.Word(g.Name))}}
+		return []gate.Op{{
+			Kind: gate.Adoption,
+			Advice: api.Step("the record of the adoption cannot be read; repeat its command, or give it up",
+				"weir protect stop "+shell.Word(g.Name)),
+		}}
 	}
+
 	return []gate.Op{{Kind: gate.Adoption}}
 }
 
-// GiveUpAdoption ends the adoption of an open group, if there is one, even if its VM no longer exists. The machine then waits for
-// rounds, and its protection can be stopped.
+// GiveUpAdoption ends the adoption of an open group, if there is one, even if its VM no longer
+// exists. The machine then waits for rounds, and its protection can be stopped.
 func (s *Service) GiveUpAdoption(ctx context.Context, machine string) error {
 	g, _ := s.groups.Find(machine) // the stop reports the error
 	if g == nil || s.Adopting(g) == nil {
 		return nil
 	}
+
 	return s.locked(func() error {
 		if err := g.Gate.Check(gate.Op{Kind: gate.StopProtection}); err != nil || s.Adopting(g) == nil {
 			return err
 		}
+
 		a := cmp.Or(s.adoptions[g.Name], &adoption{Adoption: Adoption{VM: api.VMProtect{Reuse: true}}}) // its record may be damaged
 		if s.adoptions[g.Name] == nil && g.Protector() != nil {
 			return s.endAdoption(g.Name)
@@ -444,7 +494,8 @@ func (s *Service) GiveUpAdoption(ctx context.Context, machine string) error {
 	})
 }
 
-// hasUnsent reports whether this gateway's copy of a machine may have data that the cluster lacks. An open round does not count.
+// hasUnsent reports whether this gateway's copy of a machine may have data that the cluster lacks.
+// An open round does not count.
 func (s *Service) hasUnsent(machine string) bool {
 	g, err := s.groups.Find(machine)
 	if err != nil {
@@ -458,8 +509,8 @@ func (s *Service) hasUnsent(machine string) bool {
 	return p.Last != nil && ident.Seq(p.Last.End) > committed
 }
 
-// Drop deletes this gateway's copy and records of a machine, and leaves the cluster's group as it is. It fails until another gateway
-// has taken the group. The call can be repeated.
+// Drop deletes this gateway's copy and records of a machine, and leaves the cluster's group as it
+// is. It fails until another gateway has taken the group. The call can be repeated.
 func (s *Service) Drop(ctx context.Context, machine string) error {
 	return s.locked(func() error { return s.drop(ctx, machine, false) })
 }
@@ -472,10 +523,12 @@ func (s *Service) drop(ctx context.Context, machine string, keep bool) error {
 	if err := s.gateway.DropGroup(ctx, machine, keep); err != nil {
 		return err
 	}
+
 	s.stopProtector(machine)
 	if err := s.proc.Files.RemoveAll(s.dir(machine)); err != nil {
 		return err
 	}
+
 	delete(s.adoptions, machine)
 	delete(s.guards, machine)
 	s.homes.Delete(machine)

@@ -18,11 +18,19 @@ import (
 
 // configOf validates a request. The result lacks the owner and the UUID.
 func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
-	c := vm.Config{Libvirt: in.Libvirt, QMP: in.QMP, GuestAgent: in.GuestAgent, Freeze: in.Freeze,
-		Scratch: filepath.Clean(cmp.Or(in.Scratch, s.proc.Config.Scratch, vm.DefaultScratch)), ScratchLimit: in.ScratchLimit}
+	c := vm.Config{
+		Libvirt:      in.Libvirt,
+		QMP:          in.QMP,
+		GuestAgent:   in.GuestAgent,
+		Freeze:       in.Freeze,
+		Scratch:      filepath.Clean(cmp.Or(in.Scratch, s.proc.Config.Scratch, vm.DefaultScratch)),
+		ScratchLimit: in.ScratchLimit,
+	}
+
 	invalid := func(field string, err error) (vm.Config, error) {
 		return c, api.At(field, fmt.Errorf("%w: %w", api.ErrInvalid, err))
 	}
+
 	switch {
 	case in.UUIDs != "" && (in.Name != "" || in.QMP != "" || in.Machine != "" || in.Exclude != "" || in.Adopt):
 		return invalid("uuids", errors.New("uuids cannot be combined with name, qmp, machine, exclude or adopt"))
@@ -43,14 +51,17 @@ func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
 	case len(c.Scratch) > vm.ScratchDirMax:
 		return invalid("scratch", fmt.Errorf("the scratch directory holds a socket, so its path may have at most %d bytes", vm.ScratchDirMax))
 	}
+
 	if in.Exclude != "" {
 		c.Exclude = strings.Split(in.Exclude, ",")
 	}
+
 	for _, disk := range c.Exclude {
 		if disk == "" || strings.ContainsAny(disk, "/ ") {
 			return invalid("exclude", fmt.Errorf("%.80q is not the name of a disk, such as vdb", disk))
 		}
 	}
+
 	var address virt.Address
 	if c.QMP == "" {
 		var err error
@@ -59,11 +70,13 @@ func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
 			return invalid("libvirt", err)
 		}
 	}
+
 	for _, p := range [][2]string{{"libvirt", address.Socket}, {"qmp", c.QMP}, {"guest_agent", c.GuestAgent}, {"scratch", c.Scratch}} {
 		if err := s.checkPath(p[1]); err != nil {
 			return invalid(p[0], err)
 		}
 	}
+
 	st, err := os.Stat(c.Scratch)
 	if err == nil && !st.IsDir() {
 		err = unix.ENOTDIR
@@ -76,8 +89,12 @@ func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
 
 // startOf returns the gateway's part of a request, without the source.
 func startOf(in api.VMProtect) api.ProtectionStart {
-	return api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceVM, Every: in.Every}, Reuse: in.Reuse, CompareEvery: in.CompareEvery,
-		LocalCopy: cmp.Or(in.LocalCopy, api.LocalCopyAuto)}
+	return api.ProtectionStart{
+		ProtectionSettings: api.ProtectionSettings{Kind: api.SourceVM, Every: in.Every},
+		Reuse:              in.Reuse,
+		CompareEvery:       in.CompareEvery,
+		LocalCopy:          cmp.Or(in.LocalCopy, api.LocalCopyAuto),
+	}
 }
 
 // checkPath refuses a path that is relative or inside the data directory. It accepts "".
@@ -88,6 +105,7 @@ func (s *Service) checkPath(path string) error {
 	if !filepath.IsAbs(path) {
 		return fmt.Errorf("%q is not an absolute path", path)
 	}
+
 	data, err := filepath.Abs(s.proc.Config.Data)
 	if err != nil {
 		return err

@@ -8,14 +8,16 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// applyDefaults passes the cluster's standby directory to the machines that this gateway protects at their home. The caller holds mu,
-// so that a request or an adoption has set a machine's own directory first.
+// applyDefaults passes the cluster's standby directory to the machines that this gateway protects
+// at their home. The caller holds mu, so that a request or an adoption has set a machine's own
+// directory first.
 func (s *Service) applyDefaults() {
 	st, _, _ := s.groups.Cluster.Latest()
 	standby := st.GetDefaults().GetStandby()
 	if standby == nil {
 		return
 	}
+
 	for _, g := range st.GetGroups() {
 		if !describe.HasProtector(g) || describe.Away(g) || s.held(g) == nil || s.adoptions[g.GetName()] != nil {
 			continue
@@ -26,7 +28,8 @@ func (s *Service) applyDefaults() {
 	}
 }
 
-// defaultStandby names the files after the machine, because the groups of two hosts may have the same name.
+// defaultStandby names the files after the machine, because the groups of two hosts may have the
+// same name.
 func defaultStandby(d *rpc.StandbyDefault, g *rpc.GroupStatus) *api.ProtectionStandby {
 	if d.GetDirectory() == "" {
 		return nil

@@ -39,7 +39,8 @@ func withProblems(list []api.UnprotectedVM, problems map[string]problem) []api.U
 	return list
 }
 
-// pass is one comparison of the cluster's machines with the VMs on this host. Its methods need the service's mutex.
+// pass is one comparison of the cluster's machines with the VMs on this host. Its methods need the
+// service's mutex.
 type pass struct {
 	*Service
 	self    string
@@ -67,12 +68,15 @@ func (s *Service) follow(ctx context.Context) {
 	asking, cancel := context.WithTimeout(ctx, guardCallTimeout)
 	_, _ = s.groups.Cluster.Refresh(asking) // a stored guard may be outdated, so it acts alone only if the cluster does not answer
 	cancel()
+
 	for wait := adoptionPoll; backoff.Sleep(ctx, wait) == nil; {
 		var changes map[ident.GroupID]sighting
 		if s.locked(func() error { changes = s.compare(ctx); return nil }) != nil {
 			continue
 		}
+
 		wait = followInterval
+
 		publishing, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 		for id, seen := range changes {
 			_, err := s.groups.Cluster.ChangeMachine(publishing, id, func(m *rpc.MachineRecord) error {
@@ -83,41 +87,55 @@ func (s *Service) follow(ctx context.Context) {
 				s.proc.Log.Warn("cannot report where a machine runs; retrying", "group", id, "reason", err)
 			}
 		}
+
 		cancel()
 	}
 }
 
 // compare runs a pass, and returns the sightings that have changed. The caller holds mu.
 func (s *Service) compare(ctx context.Context) map[ident.GroupID]sighting {
-	p := &pass{Service: s, self: s.proc.CertName, guarded: s.keepGuards(ctx), found: map[string]problem{}, siteGuarded: map[string]bool{}}
+	p := &pass{
+		Service:     s,
+		self:        s.proc.CertName,
+		guarded:     s.keepGuards(ctx),
+		found:       map[string]problem{},
+		siteGuarded: map[string]bool{},
+	}
+
 	if st, _, _ := s.groups.Cluster.Latest(); st == nil {
 		p.keepSiteGuards(ctx, nil)
 		return nil
 	}
+
 	for machine, a := range s.adoptions {
 		if err := s.advance(ctx, machine); err != nil || s.adoptions[machine] != nil {
 			reason := cmp.Or(err, errors.New(s.adoptionText(machine))).Error()
 			p.found[a.UUID] = problem{Name: a.VM.Name, Libvirt: a.VM.Libvirt, Reason: reason, Failed: err != nil}
 		}
 	}
+
 	first, machines := s.problems == nil, s.knownMachines()
 	s.applyDefaults()
 	p.listVMs(ctx, machines)
 	p.keepSiteGuards(ctx, machines)
+
 	changes := map[ident.GroupID]sighting{}
 	for _, g := range machines {
 		if was, now := p.unchanged(g), p.visit(ctx, g); now.state != was.state || now.state != "" && !bytes.Equal(now.note, was.note) {
 			changes[groupID(g)] = now
 		}
 	}
+
 	if first || !maps.Equal(p.found, s.problems) {
 		s.scheduleScan()
 	}
+
 	s.problems = p.found
 	return changes
 }
 
-// listVMs asks the daemons that an admin has named at this gateway. It also asks the system's daemon if a machine uses that of its host.
+// listVMs asks the daemons that an admin has named at this gateway. It also asks the system's
+// daemon if a machine uses that of its host.
 func (p *pass) listVMs(ctx context.Context, machines []*rpc.GroupStatus) {
 	uris := slices.Collect(maps.Keys(p.host.Daemons))
 	for machine, r := range p.protectors {
@@ -125,16 +143,20 @@ func (p *pass) listVMs(ctx context.Context, machines []*rpc.GroupStatus) {
 			uris = append(uris, r.Libvirt)
 		}
 	}
+
 	for _, a := range p.adoptions {
 		uris = append(uris, a.VM.Libvirt)
 	}
+
 	for _, g := range machines {
 		if m := g.GetMachine(); m.GetHome().GetLibvirt() == virt.SystemURI || m.GetLive().GetLibvirt() == virt.SystemURI {
 			uris = append(uris, virt.SystemURI)
 		}
 	}
+
 	slices.Sort(uris)
 	p.daemons = map[string]map[string]vm.Presence{}
+
 	for _, uri := range slices.Compact(uris) {
 		if uri == "" || len(machines) == 0 {
 			continue
@@ -147,8 +169,8 @@ func (p *pass) listVMs(ctx context.Context, machines []*rpc.GroupStatus) {
 	}
 }
 
-// find returns the VM with a UUID. If the daemon that is expected to have it does not answer, the state is vm.InTransit, in which
-// nothing is decided.
+// find returns the VM with a UUID. If the daemon that is expected to have it does not answer, the
+// state is vm.InTransit, in which nothing is decided.
 func (p *pass) find(uuid, expected string) (found localVM) {
 	if expected != "" && p.daemons[expected] == nil {
 		found = localVM{vm.Presence{State: vm.InTransit}, expected}
@@ -182,6 +204,7 @@ func (p *pass) visit(ctx context.Context, g *rpc.GroupStatus) sighting {
 	case m.GetKind() == api.SourceServer:
 		return p.visitServer(ctx, g)
 	}
+
 	here := p.find(m.GetIdentity(), noteOf(m.SightingBy(p.self)).Libvirt)
 	if other := p.machineOf(vm.Config{UUID: m.GetIdentity()}); other != "" && (other != p.localName(g) || p.entryOf(g) == nil) {
 		return sighting{} // an admin has made the VM a machine of its own
@@ -189,6 +212,7 @@ func (p *pass) visit(ctx context.Context, g *rpc.GroupStatus) sighting {
 	if seen, handled := p.visitGuarded(g, here); handled {
 		return seen
 	}
+
 	switch {
 	case m.GetLive() != nil:
 		return p.visitAway(ctx, g, here)
@@ -199,6 +223,7 @@ func (p *pass) visit(ctx context.Context, g *rpc.GroupStatus) sighting {
 	case inUse(g):
 		p.report(here, "this gateway has no current copy of its machine "+p.localName(g)+adoptAdvice(here))
 	}
+
 	return p.unchanged(g)
 }
 
@@ -239,15 +264,18 @@ func (p *pass) visitHeld(ctx context.Context, g *rpc.GroupStatus) sighting {
 			p.refreshHome(ctx, machine, r.Config, here.Presence)
 		}
 	}
+
 	if here.State == vm.InTransit && n.Libvirt != "" && m.SightingBy(p.self).GetState() == rpc.SightingLeft && m.GetLive() == nil {
 		return p.unchanged(g) // a host that was emptied is often shut down next
 	}
+
 	open := p.held(g)
 	stalled := open != nil && open.Path.Stalled() // its rounds need content that a VM that has left cannot supply
 	state, clones := holderSighting(m, p.self, here.State, p.hasUnsent(machine) && !stalled)
 	if p.serverCopyHasLeft(ctx, g, here.State) {
 		state = rpc.SightingLeft
 	}
+
 	n.Clones = clones
 	if state != rpc.SightingLeft { // they would make the record large
 		n.Settings.Group.Expiries = nil
@@ -255,7 +283,8 @@ func (p *pass) visitHeld(ctx context.Context, g *rpc.GroupStatus) sighting {
 	return sighting{state, n.encode()}
 }
 
-// visitRestored handles a machine whose group has become an ordinary one. If a lost gateway has restored it, it waits for rounds again.
+// visitRestored handles a machine whose group has become an ordinary one. If a lost gateway has
+// restored it, it waits for rounds again.
 func (p *pass) visitRestored(ctx context.Context, g *rpc.GroupStatus) sighting {
 	machine, m, open := p.localName(g), g.GetMachine(), p.held(g)
 	was := noteOf(m.SightingBy(p.self)).Settings
@@ -283,6 +312,7 @@ func (p *pass) visitAway(ctx context.Context, g *rpc.GroupStatus, here localVM) 
 	} else if live {
 		here.State = vm.Off
 	}
+
 	switch {
 	case here.State == vm.InTransit:
 	case here.State == vm.Running, here.State == vm.Paused && describe.AwayAfterFailover(m): // a cutover leaves its source paused
@@ -294,21 +324,24 @@ func (p *pass) visitAway(ctx context.Context, g *rpc.GroupStatus, here localVM) 
 	default:
 		return sighting{}
 	}
+
 	return seen
 }
 
-// adoptLiveCopy reports whether a VM is the copy that a failover or a cutover has made, and adopts it if that is due. After a second
-// failover, this gateway takes the group from itself.
+// adoptLiveCopy reports whether a VM is the copy that a failover or a cutover has made, and adopts
+// it if that is due. After a second failover, this gateway takes the group from itself.
 func (p *pass) adoptLiveCopy(ctx context.Context, g *rpc.GroupStatus, here localVM) (live bool, _ error) {
 	m := g.GetMachine()
 	leftOff := here.State == vm.Off && here.Name == m.GetLive().GetDomain() // by a plan
 	if !here.State.Active() && !leftOff {
 		return false, nil
 	}
+
 	d, err := vm.Look(ctx, vm.Config{Libvirt: here.uri, UUID: here.UUID})
 	if err != nil || !isLiveCopy(m, p.self, d.Disks) {
 		return false, err
 	}
+
 	onClone := slices.ContainsFunc(d.Disks, func(l vm.Location) bool { return strings.HasSuffix(l.Source, "@"+m.GetLive().GetClone()) })
 	readable := here.State.Active() || !onClone
 	if readable && describe.HasLeft(g) && m.GetHome().GetGateway() != p.self {
@@ -324,33 +357,45 @@ func (p *pass) visitForeign(ctx context.Context, g *rpc.GroupStatus, here localV
 	if here.State == vm.InTransit {
 		return p.unchanged(g)
 	}
+
 	if entry := p.entryOf(g); entry != nil && p.protectors[machine] != nil && !here.State.Active() {
 		left := own.GetState() == rpc.SightingLeft
 		if !left && m.GetHome().GetGateway() != holder { // a failback is about to start the VM
 			return p.unchanged(g)
 		}
+
 		if open := entry.Current().Group; open != nil {
 			if _, returning := open.Gate.InProgress(gate.MachineFailback); returning { // only the failback knows that nothing needs to be kept
 				return p.unchanged(g)
 			}
 		}
+
 		if err := p.drop(ctx, machine, !left && p.hasUnsent(machine)); err != nil {
 			p.proc.Log.Warn("cannot delete the copy of a machine that has moved; retrying", "machine", machine, "reason", err)
 			return p.unchanged(g)
 		}
+
 		p.proc.Event("info", "machine.handed_over", "machine "+machine+" has moved to gateway "+holder+", which continues its recovery points")
 		return sighting{}
 	}
+
 	state := visitorSighting(own, here.State)
 	if state == "" || !inUse(g) || groupID(groupOfVM(p.known, m.GetIdentity())) != groupID(g) {
 		return sighting{}
 	}
+
 	if why := obstacle(m, holder, p.self, here.Presence); why == "" {
 		p.adopt(ctx, g, here)
 	} else {
 		p.report(here, "it has the UUID of machine "+m.GetName()+", but "+why+adoptAdvice(here))
 	}
-	n := note{Libvirt: here.uri, Since: cmp.Or(noteOf(own).Since, p.proc.Clock.Now().UnixNano()), Settings: noteOf(own).Settings}
+
+	n := note{
+		Libvirt:  here.uri,
+		Since:    cmp.Or(noteOf(own).Since, p.proc.Clock.Now().UnixNano()),
+		Settings: noteOf(own).Settings,
+	}
+
 	return sighting{state, n.encode()}
 }
 

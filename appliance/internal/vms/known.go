@@ -20,8 +20,8 @@ func groupID(g *rpc.GroupStatus) ident.GroupID {
 	return id
 }
 
-// knownMachines returns the groups of the machines that this gateway may see, or nil if the cluster has not answered since the start.
-// The caller holds mu.
+// knownMachines returns the groups of the machines that this gateway may see, or nil if the cluster
+// has not answered since the start. The caller holds mu.
 func (s *Service) knownMachines() []*rpc.GroupStatus {
 	if st, _, _ := s.groups.Cluster.Latest(); st != nil {
 		s.known = []*rpc.GroupStatus{}
@@ -50,7 +50,8 @@ func groupOfVM(groups []*rpc.GroupStatus, uuid string) (found *rpc.GroupStatus) 
 	return found
 }
 
-// claimed is like groupOfVM, but ignores a machine whose protection was stopped or whose volumes were deleted. The caller holds mu.
+// claimed is like groupOfVM, but ignores a machine whose protection was stopped or whose volumes
+// were deleted. The caller holds mu.
 func (s *Service) claimed(uuid string) *rpc.GroupStatus {
 	g := groupOfVM(s.knownMachines(), uuid)
 	if deleted := g.GetGatewayName() == s.proc.CertName && len(g.GetVolumes()) == 0; inUse(g) && !deleted && !describe.Retired(g) {
@@ -70,7 +71,8 @@ func (s *Service) entryOf(g *rpc.GroupStatus) *group.Entry {
 	return nil
 }
 
-// held returns this gateway's copy of a group if that is open and both sides agree that it is the current one, or else nil.
+// held returns this gateway's copy of a group if that is open and both sides agree that it is the
+// current one, or else nil.
 func (s *Service) held(g *rpc.GroupStatus) *group.Group {
 	entry := s.entryOf(g)
 	if entry == nil || !bytes.Equal(g.GetGateway(), entry.Home.Shared.GatewayID[:]) {
@@ -82,13 +84,15 @@ func (s *Service) held(g *rpc.GroupStatus) *group.Group {
 	return nil
 }
 
-// protects reports whether this gateway holds a group and expects rounds for it. The caller holds mu.
+// protects reports whether this gateway holds a group and expects rounds for it. The caller holds
+// mu.
 func (s *Service) protects(g *rpc.GroupStatus) bool {
 	p, err := s.protections.Protection(s.localName(g))
 	return err == nil && !p.Ended() && s.held(g) != nil
 }
 
-// cachedHome is the description of a protected VM, with the time and the state in which it was read.
+// cachedHome is the description of a protected VM, with the time and the state in which it was
+// read.
 type cachedHome struct {
 	home *rpc.MachineHome
 	seen vm.Presence
@@ -97,7 +101,8 @@ type cachedHome struct {
 
 const homeAgeMax = time.Minute
 
-// Home returns where a protected VM is defined and stored, or nil if that is not known. It does not block.
+// Home returns where a protected VM is defined and stored, or nil if that is not known. It does not
+// block.
 func (s *Service) Home(machine string) *rpc.MachineHome {
 	if c, ok := s.homes.Load(machine); ok {
 		return proto.CloneOf(c.(cachedHome).home)
@@ -109,22 +114,31 @@ func (s *Service) refreshHome(ctx context.Context, machine string, c vm.Config, 
 	if old, ok := s.homes.Load(machine); ok && old.(cachedHome).seen == here && time.Since(old.(cachedHome).at) < homeAgeMax {
 		return
 	}
+
 	d, err := vm.Look(ctx, c)
 	if err != nil || d.State == vm.Missing {
 		return // the rounds report it
 	}
+
 	home := &rpc.MachineHome{Gateway: s.proc.CertName, Libvirt: c.Libvirt, Domain: here.Name, Autostart: d.Autostart}
 	if api.UnqualifiedName(machine) != machine { // GATEWAY/GROUP must not stand for its namesake while both are away
 		home.Group = machine
 	}
+
 	if d.State.Active() {
 		home.Power = api.PowerRunning
 	} else if d.State == vm.Off { // one that migrates keeps its recorded state
 		home.Power = api.PowerOff
 	}
+
 	for _, disk := range d.Disks {
-		home.Disks = append(home.Disks, &rpc.MachineDisk{Volume: api.MachineVolume(machine, c.Names.InPoints(disk.Disk)), Kind: disk.Format, Path: disk.Source})
+		home.Disks = append(home.Disks, &rpc.MachineDisk{
+			Volume: api.MachineVolume(machine, c.Names.InPoints(disk.Disk)),
+			Kind:   disk.Format,
+			Path:   disk.Source,
+		})
 	}
+
 	here.State = d.State // the VM may have stopped since it was listed, and may run again before the next pass
 	s.homes.Store(machine, cachedHome{home, here, time.Now()})
 }

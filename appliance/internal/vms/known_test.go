@@ -10,14 +10,15 @@ import (
 	_ "github.com/weirstor/weir/tests/testenv"
 )
 
-// A VM stops between the listing of a pass and its inspection, and runs again in the next pass. If it stayed recorded as off, a
-// failover might not start it.
+// A VM stops between the listing of a pass and its inspection, and runs again in the next pass. If
+// it stayed recorded as off, a failover might not start it.
 //
 //weir:extra
 func TestHomeOfAVMThatRestartsDuringAPass(t *testing.T) {
 	const uuid = "0123456789abcdef0123456789abcdef"
 	host := virttest.Start(t)
 	host.Define(t, "<domain type='qemu'><name>web</name><uuid>"+uuid+"</uuid><memory unit='MiB'>32</memory><os><type>hvm</type></os></domain>")
+
 	s := New(&daemon.Process{}, nil, nil, nil)
 	listed := vm.Presence{Domain: vm.Domain{Name: "web", UUID: uuid}, State: vm.Running}
 	expect := func(power string) {
@@ -27,6 +28,7 @@ func TestHomeOfAVMThatRestartsDuringAPass(t *testing.T) {
 			t.Fatalf("the power state is %q, want %q", got, power)
 		}
 	}
+
 	expect(api.PowerOff)
 	host.Virsh(t, "start", "web")
 	expect(api.PowerRunning)

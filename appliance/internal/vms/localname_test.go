@@ -28,11 +28,17 @@ func TestAdoptedName(t *testing.T) {
 		"a rebuilt holder":         {qualified, "gw2-dns", "dr", "dr", true, false, qualified},
 		"the longest name":         {long, "gw2-" + long, "gw2", "dr", true, true, long + ".id-abababab"},
 	} {
-		g := &rpc.GroupStatus{Group: bytes.Repeat([]byte{0xab}, 16), Name: c.group, GatewayName: c.holder,
-			Machine: &rpc.MachineRecord{Name: c.machine, Home: &rpc.MachineHome{Gateway: "gw2"}}}
+		g := &rpc.GroupStatus{
+			Group:       bytes.Repeat([]byte{0xab}, 16),
+			Name:        c.group,
+			GatewayName: c.holder,
+			Machine:     &rpc.MachineRecord{Name: c.machine, Home: &rpc.MachineHome{Gateway: "gw2"}},
+		}
+
 		if c.away {
 			g.Machine.Live = &rpc.MachinePlace{}
 		}
+
 		got := adoptedName(g, c.self, c.taken)
 		if got != c.want || !validName(got, longestDisk) {
 			t.Errorf("%s: got %s, want the valid name %s", name, got, c.want)

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// note is the content of a sighting, which docs/formats/vm.md specifies. Another gateway has written it, so none of its paths is opened.
+// note is the content of a sighting, which docs/formats/vm.md specifies. Another gateway has
+// written it, so none of its paths is opened.
 type note struct {
 	Libvirt  string           `json:"libvirt,omitempty"`
 	Since    int64            `json:"since,omitempty"`   // when this gateway first saw the unprotected VM, in Unix nanoseconds
@@ -55,13 +56,15 @@ func noteOf(seen *rpc.Sighting) (n note) {
 	return n
 }
 
-// encode leaves out the expiries that do not fit, whose snapshots are then kept until they are deleted.
+// encode leaves out the expiries that do not fit, whose snapshots are then kept until they are
+// deleted.
 func (n note) encode() []byte {
 	var expiries []group.Expiry
 	if n.Settings != nil {
 		n.Settings = new(*n.Settings)
 		expiries, n.Settings.Group.Expiries = n.Settings.Group.Expiries, nil
 	}
+
 	for ; ; expiries = expiries[:len(expiries)*9/10] {
 		var packed bytes.Buffer
 		if len(expiries) > 0 { // nothing can fail with these types and a buffer
@@ -83,26 +86,31 @@ func (s *Service) localSettings(machine string) *settings {
 	if closed != nil || err != nil {
 		return nil
 	}
+
 	out := &settings{Every: p.Every, CompareEvery: p.CompareEvery, Standby: p.Standby, Group: g.Record.Get().Portable()}
 	if p.LocalCopy == api.LocalCopyNone {
 		out.LocalCopy = p.LocalCopy
 	}
+
 	if r := s.protectors[machine]; r != nil {
 		out.Freeze, out.Exclude = r.Freeze, strings.Join(r.Exclude, ",")
 	} else if seen, _, _ := s.groups.Cluster.LatestOf(g.Path.ID()); seen != nil {
 		was := cmp.Or(noteOf(seen.GetMachine().SightingBy(s.proc.CertName)).Settings, out)
 		out.Freeze, out.Exclude = was.Freeze, was.Exclude
 	}
+
 	return out
 }
 
-// recordedSettings returns the settings that the cluster has for a machine that the gateway self is about to continue.
+// recordedSettings returns the settings that the cluster has for a machine that the gateway self is
+// about to continue.
 func recordedSettings(g *rpc.GroupStatus, self string) settings {
 	m := g.GetMachine()
 	home, holder := m.GetHome().GetGateway(), g.GetGatewayName()
 	if atHome := noteOf(m.SightingBy(home)).Settings; atHome != nil {
 		return *atHome
 	}
+
 	atHolder := noteOf(m.SightingBy(holder)).Settings
 	if atHolder == nil {
 		return settings{Every: float64(m.GetEveryMs()) / 1000}
@@ -113,7 +121,8 @@ func recordedSettings(g *rpc.GroupStatus, self string) settings {
 	return *atHolder
 }
 
-// inheritedSettings returns the settings with which this gateway continues a machine. The caller holds mu.
+// inheritedSettings returns the settings with which this gateway continues a machine. The caller
+// holds mu.
 func (s *Service) inheritedSettings(g *rpc.GroupStatus) settings {
 	m := g.GetMachine()
 	out := recordedSettings(g, s.proc.CertName)
@@ -121,9 +130,16 @@ func (s *Service) inheritedSettings(g *rpc.GroupStatus) settings {
 		out = *cmp.Or(s.localSettings(entry.Name), &out)
 		out.Group.Expiries = entry.Record.Get().Expiries
 	}
+
 	if m.GetLive() != nil { // the machine runs on its standby disks, and the rest was chosen for its home
-		out = settings{LocalCopy: out.LocalCopy, Every: out.Every, CompareEvery: out.CompareEvery, Group: group.Portable{Objective: out.Group.Objective}}
+		out = settings{
+			LocalCopy:    out.LocalCopy,
+			Every:        out.Every,
+			CompareEvery: out.CompareEvery,
+			Group:        group.Portable{Objective: out.Group.Objective},
+		}
 		out.Group.Standby.Mode = api.StandbyNone
 	}
+
 	return out
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/weirstor/weir/replicate/blocksync"
 )
 
-// oldHashes is the group.Similar of an adoption: the hashes of this gateway's outdated copy of the machine. They do not survive a restart.
-// The VM's images are no substitute, because reading them takes longer than fetching all hashes over any but the slowest link.
+// oldHashes is the group.Similar of an adoption: the hashes of this gateway's outdated copy of the
+// machine. They do not survive a restart. The VM's images are no substitute, because reading them
+// takes longer than fetching all hashes over any but the slowest link.
 type oldHashes map[ident.VolumeID]*intercept.OldLeaves
 
 // openOldHashes must be called before the outdated copy is deleted.

@@ -21,14 +21,17 @@ type record struct {
 type hostRecord struct {
 	// Rules holds the standing requests for all VMs, by the URI of their libvirt daemon.
 	Rules map[string]api.VMProtect `json:"rules,omitempty"`
-	// Machines names the latest machine of every VM that was ever protected, by UUID. No rule applies to these VMs, so that a rule
-	// cannot undo a stop, a cutover or the deletion of a group.
+	// Machines names the latest machine of every VM that was ever protected, by UUID. No rule
+	// applies to these VMs, so that a rule cannot undo a stop, a cutover or the deletion of a
+	// group.
 	Machines map[string]string `json:"machines,omitempty"`
-	// Daemons holds the libvirt daemons that requests have named, by URI. They are watched for VMs that arrive from other hosts.
+	// Daemons holds the libvirt daemons that requests have named, by URI. They are watched for VMs
+	// that arrive from other hosts.
 	Daemons map[string]scratch `json:"daemons,omitempty"`
 	// Guards holds the site guards, by the UUID of their VM.
 	Guards map[string]guard `json:"guards,omitempty"`
-	// Retired holds the UUIDs of the VMs whose latest machine was retired. Only a request that names such a VM protects it again.
+	// Retired holds the UUIDs of the VMs whose latest machine was retired. Only a request that
+	// names such a VM protects it again.
 	Retired map[string]bool `json:"retired,omitempty"`
 }
 
@@ -89,23 +92,32 @@ func store[R stored](s *Service, machine, name string, r R) error {
 
 // changeHost changes the host's record durably. The caller holds mu.
 func (s *Service) changeHost(change func(hostRecord)) error {
-	next := hostRecord{Rules: map[string]api.VMProtect{}, Machines: map[string]string{}, Daemons: map[string]scratch{}, Guards: map[string]guard{},
-		Retired: map[string]bool{}}
+	next := hostRecord{
+		Rules:    map[string]api.VMProtect{},
+		Machines: map[string]string{},
+		Daemons:  map[string]scratch{},
+		Guards:   map[string]guard{},
+		Retired:  map[string]bool{},
+	}
+
 	maps.Copy(next.Retired, s.host.Retired)
 	maps.Copy(next.Guards, s.host.Guards)
 	maps.Copy(next.Daemons, s.host.Daemons)
 	maps.Copy(next.Rules, s.host.Rules)
 	maps.Copy(next.Machines, s.host.Machines)
 	change(next)
+
 	if err := s.hostFile().Write(s.proc.Files, next); err != nil {
 		return fmt.Errorf("recording which VMs are protected: %w", err)
 	}
+
 	s.host, s.hostDamage = next, nil
 	return nil
 }
 
-// remember records that a VM of libvirt has been protected. It leaves a damaged record in place, so that the loss of the rules is
-// reported until a request for all VMs replaces them. The caller holds mu.
+// remember records that a VM of libvirt has been protected. It leaves a damaged record in place, so
+// that the loss of the rules is reported until a request for all VMs replaces them. The caller
+// holds mu.
 func (s *Service) remember(uuid, machine string) error {
 	if uuid == "" || s.host.Machines[uuid] == machine || s.hostDamage != nil {
 		return nil

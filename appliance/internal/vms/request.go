@@ -19,6 +19,7 @@ func (s *Service) ProtectVMs(ctx context.Context, in api.VMProtect) (out api.VMP
 	if !s.proc.HasGateway() {
 		return out, fmt.Errorf("%w: a provider node cannot protect VMs; run a gateway on their host", api.ErrUnsupported)
 	}
+
 	config, err := s.configOf(in)
 	if err != nil {
 		return out, err
@@ -26,26 +27,32 @@ func (s *Service) ProtectVMs(ctx context.Context, in api.VMProtect) (out api.VMP
 	if in.Adopt {
 		return s.adoptRequested(ctx, in, config)
 	}
+
 	domains := []vm.Domain{{Name: in.Name}}
 	if config.Libvirt != "" {
 		domains, err = vm.Domains(ctx, config.Libvirt)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.protectors == nil {
 		return out, fmt.Errorf("%w: the gateway is starting or stopping", api.ErrUnavailable)
 	}
 	defer s.scheduleScan()
+
 	if in.UUIDs != "" && err == nil {
 		if err := s.checkSelection(in, domains); err != nil {
 			return out, err
 		}
 	}
+
 	if in.Once || in.All && err == nil { // the rule of a daemon that no longer exists can be removed
 		if err := s.setRule(config.Libvirt, in); err != nil {
 			return out, err
 		}
 	}
+
 	if err != nil {
 		return out, noLibvirt(err)
 	}
@@ -58,17 +65,20 @@ func (s *Service) ProtectVMs(ctx context.Context, in api.VMProtect) (out api.VMP
 	if in.All {
 		return s.protectAll(ctx, in, domains), nil
 	}
+
 	i := slices.IndexFunc(domains, func(d vm.Domain) bool { return d.Name == in.Name })
 	if i < 0 {
 		return out, api.Advise(fmt.Errorf("%w: libvirt at %s has no VM %q", api.ErrNotFound, config.Libvirt, in.Name), "%s",
 			api.Step("to list its VMs", "virsh --connect "+shell.Word(config.Libvirt)+" list --all"))
 	}
+
 	config.UUID = domains[i].UUID
 	if g := s.claimed(config.UUID); g != nil && g.GetGatewayName() != s.proc.CertName && g.GetMachine().GetLive() == nil &&
 		in.Machine == "" && !in.Reuse && s.machineOf(config) == "" {
 		return out, api.Advise(fmt.Errorf("%w: VM %s has the UUID of machine %s, which gateway %s protects", api.ErrConflict, in.Name, g.GetName(), g.GetGatewayName()),
 			"if the VM has moved here, add --adopt; if it is a clone, give it another name with --as")
 	}
+
 	p, err := s.protect(ctx, cmp.Or(in.Machine, s.machineOf(config), s.requestedName(domains[i])), in, domains[i])
 	return api.VMProtectResult{Items: []api.Protection{p}}, err
 }
@@ -94,6 +104,7 @@ func (s *Service) protect(ctx context.Context, machine string, in api.VMProtect,
 	if err != nil {
 		return api.Protection{}, err
 	}
+
 	in.Name, config.UUID = d.Name, d.UUID
 	p, err := s.startProtector(ctx, machine, in, config)
 	if err == nil {
@@ -134,6 +145,7 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 	default:
 		return api.Protection{}, fmt.Errorf("%w: VM %s is already protected as machine %s", api.ErrConflict, in.Name, known)
 	}
+
 	before, err := s.protections.Protection(machine)
 	continues := err == nil && !before.Ended()
 	if err != nil && !errors.Is(err, api.ErrNotFound) {
@@ -142,35 +154,43 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 	if old != nil && old.Identity != r.Identity || continues && before.Kind != api.SourceVM {
 		return api.Protection{}, api.Advise(fmt.Errorf("%w: the name %s belongs to another protected machine", api.ErrConflict, machine), "choose another name with --as")
 	}
+
 	r.Names, err = s.serverDiskNames(ctx, machine, config)
 	if err != nil {
 		return api.Protection{}, err
 	}
+
 	r.Owner = newOwner()
 	if old != nil {
 		r.Owner = old.Owner
 	}
+
 	start := startOf(in)
 	if before.LocalCopy != "" { // auto is the default only for a new protection
 		start.LocalCopy = in.LocalCopy
 	}
+
 	start.Source = "QEMU at " + config.QMP
 	if config.Libvirt != "" {
 		start.Source = fmt.Sprintf("VM %s at %s", in.Name, config.Libvirt)
 	}
+
 	if !continues {
 		if found.Identity == "" {
 			found, _ = vm.Check(ctx, config, false) // the sizes are only estimates
 		}
 		start.Allocated, start.DiskBytes = found.Allocated, found.Size
 	}
+
 	if continues && old != nil && reflect.DeepEqual(old.record, r) { // its round is not interrupted
 		return s.protections.StartProtection(ctx, machine, start)
 	}
+
 	if old != nil {
 		old.cancel()
 		<-old.done
 	}
+
 	p, err := s.protections.StartProtection(ctx, machine, start)
 	if err == nil && in.Reuse {
 		err = s.protections.InheritSuspect(ctx, machine)
@@ -187,10 +207,12 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 	if err == nil && found.Parked && !r.AwaitsRestore {
 		err = vm.RequestRead(s.proc.Files, s.dir(machine))
 	}
+
 	if err == nil {
 		s.run(machine, r)
 	} else if old != nil && store(s, machine, recordName, old.record) == nil {
 		s.run(machine, old.record)
 	}
+
 	return p, err
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// PlanTakeOver returns the settings with which TakeOver would protect a machine, or why it would refuse. uri may be empty.
+// PlanTakeOver returns the settings with which TakeOver would protect a machine, or why it would
+// refuse. uri may be empty.
 func (s *Service) PlanTakeOver(g *rpc.GroupStatus, uri string) (c vm.Config, _ error) {
 	err := s.locked(func() (err error) {
 		in := api.VMProtect{Name: g.GetName(), Libvirt: cmp.Or(uri, s.daemonFor(g.GetMachine().GetHome()))}
@@ -42,9 +43,14 @@ func (s *Service) daemonFor(home *rpc.MachineHome) string {
 	return virt.SystemURI
 }
 
-// TakeOver is like Adopt for a machine that is about to be restored. Its VM need not exist, and is not copied until NoteRestored.
+// TakeOver is like Adopt for a machine that is about to be restored. Its VM need not exist, and is
+// not copied until NoteRestored.
 func (s *Service) TakeOver(ctx context.Context, g *rpc.GroupStatus, uri, domain string, report func(api.Progress)) error {
-	_, err := s.Adopt(ctx, Adoption{Group: groupID(g), VM: api.VMProtect{Name: domain, Libvirt: uri}, ForRestore: true}, report)
+	_, err := s.Adopt(ctx, Adoption{
+		Group:      groupID(g),
+		VM:         api.VMProtect{Name: domain, Libvirt: uri},
+		ForRestore: true,
+	}, report)
 	return err
 }
 
@@ -56,7 +62,8 @@ func (s *Service) AwaitsRestore(machine string) bool {
 	return p != nil && p.AwaitsRestore
 }
 
-// NoteRestored makes the protector of a machine accept images that were written while the VM was shut off.
+// NoteRestored makes the protector of a machine accept images that were written while the VM was
+// shut off.
 func (s *Service) NoteRestored(machine string) error {
 	return s.restart(machine, nil, func(r *record) error {
 		if err := vm.ConfirmPresence(s.proc.Files, s.dir(machine)); err != nil || !r.AwaitsRestore {
@@ -67,8 +74,9 @@ func (s *Service) NoteRestored(machine string) error {
 	})
 }
 
-// BeginSave makes the rounds of a machine copy whatever its images hold, even after a crash of the host, until end is called. The lost
-// disks are not read. They stay in the recovery points with their last content, as the definition last describes them.
+// BeginSave makes the rounds of a machine copy whatever its images hold, even after a crash of the
+// host, until end is called. The lost disks are not read. They stay in the recovery points with
+// their last content, as the definition last describes them.
 func (s *Service) BeginSave(machine string, lost []string, last api.MachineDefinition) (end func(), err error) {
 	end = func() {
 		_ = s.restart(machine, nil, func(*record) error { return nil }) // it fails only if the gateway is stopping
@@ -81,19 +89,22 @@ func (s *Service) BeginSave(machine string, lost []string, last api.MachineDefin
 	})
 }
 
-// restart calls change while the protector of a machine is stopped. It does nothing if there is no protector.
+// restart calls change while the protector of a machine is stopped. It does nothing if there is no
+// protector.
 func (s *Service) restart(machine string, save *saving, change func(*record) error) error {
 	return s.locked(func() error {
 		p := s.active(machine)
 		if p == nil {
 			return nil
 		}
+
 		s.stopProtector(machine)
 		next := p.record
 		if err := change(&next); err != nil {
 			s.run(machine, p.record)
 			return err
 		}
+
 		s.runSaving(machine, next, save)
 		return nil
 	})
@@ -134,7 +145,8 @@ type savingSource struct {
 	saving
 }
 
-// Copy implements protect.Source. Without the lost disks in the definition, a failover during the restore would leave them out.
+// Copy implements protect.Source. Without the lost disks in the definition, a failover during the
+// restore would leave them out.
 func (s savingSource) Copy(ctx context.Context, r *protect.Round) (protect.Result, error) {
 	r.Hurry()
 	result, err := s.Source.Copy(ctx, r)
@@ -147,7 +159,8 @@ func (s savingSource) Copy(ctx context.Context, r *protect.Round) (protect.Resul
 	return result, err
 }
 
-// waitingSource keeps the outdated or half-written images of a machine that was taken over out of its recovery points.
+// waitingSource keeps the outdated or half-written images of a machine that was taken over out of
+// its recovery points.
 type waitingSource struct {
 	*vm.Source
 	machine string

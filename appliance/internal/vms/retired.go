@@ -7,8 +7,9 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 )
 
-// Retire exempts the VM of a retired machine from requests for all VMs, calls deleteCopy, and deletes the machine's records. A
-// protector that is still cleaning up its VM deletes them when it has finished.
+// Retire exempts the VM of a retired machine from requests for all VMs, calls deleteCopy, and
+// deletes the machine's records. A protector that is still cleaning up its VM deletes them when it
+// has finished.
 func (s *Service) Retire(ctx context.Context, entry *group.Entry, deleteCopy func() error) error {
 	return s.locked(func() error {
 		if uuid := s.protections.Identities()[entry.Name]; s.host.Machines[uuid] == entry.Name {
@@ -16,6 +17,7 @@ func (s *Service) Retire(ctx context.Context, entry *group.Entry, deleteCopy fun
 				return err
 			}
 		}
+
 		if err := deleteCopy(); err != nil {
 			return err
 		}
@@ -26,7 +28,8 @@ func (s *Service) Retire(ctx context.Context, entry *group.Entry, deleteCopy fun
 	})
 }
 
-// isRetired reports whether the latest machine of a VM was retired, on any host of the site. The caller holds mu.
+// isRetired reports whether the latest machine of a VM was retired, on any host of the site. The
+// caller holds mu.
 func (s *Service) isRetired(uuid string) bool {
 	if g := groupOfVM(s.knownMachines(), uuid); g != nil {
 		return describe.Retired(g) || s.host.Retired[uuid] && !describe.HasProtector(g)

@@ -16,8 +16,9 @@ type returnedVM struct {
 	states map[string]leaf.State
 }
 
-// StartReturned starts a VM whose disks a failback has given the content with the state hashes. It tracks the VM's changes, so that the
-// first round after its adoption needs no full read. After an interruption, the VM may be paused until the call is repeated.
+// StartReturned starts a VM whose disks a failback has given the content with the state hashes. It
+// tracks the VM's changes, so that the first round after its adoption needs no full read. After an
+// interruption, the VM may be paused until the call is repeated.
 func (s *Service) StartReturned(ctx context.Context, c vm.Config, disks map[string]vm.Written, states map[string]leaf.State) error {
 	c.Owner = newOwner()
 	since, track, unknown := vm.ExpectStart(ctx, c, disks)
@@ -29,7 +30,8 @@ func (s *Service) StartReturned(ctx context.Context, c vm.Config, disks map[stri
 	})
 }
 
-// inheritTracking passes the tracking of StartReturned, if there is any, to a new protection and its protector.
+// inheritTracking passes the tracking of StartReturned, if there is any, to a new protection and
+// its protector.
 func (s *Service) inheritTracking(machine string, r *record) error {
 	found, ok := s.returned.LoadAndDelete(r.UUID)
 	if !ok {

@@ -35,7 +35,8 @@ type coverage struct {
 	away     bool // its machine has left this host, so the VM is outdated
 }
 
-// coverageOf looks a VM up by its UUID, because a rebuilt VM has the name of an earlier one. The caller holds mu.
+// coverageOf looks a VM up by its UUID, because a rebuilt VM has the name of an earlier one. The
+// caller holds mu.
 func (s *Service) coverageOf(d vm.Domain, identities map[string]string) coverage {
 	c := coverage{machine: s.machineOf(vm.Config{UUID: d.UUID})}
 	running := c.machine != ""
@@ -45,18 +46,22 @@ func (s *Service) coverageOf(d vm.Domain, identities map[string]string) coverage
 		}
 		c.machine = s.host.Machines[d.UUID]
 	}
+
 	for machine, identity := range identities { // release 0.3.0 has no host record
 		if c.machine == "" && identity == d.UUID {
 			c.machine = machine
 		}
 	}
+
 	if s.outdated(d, c.machine) {
 		c.reason, c.exempt, c.away = "it is outdated, because its machine has moved to the standby site", true, true
 		return c
 	}
+
 	if g := s.claimed(d.UUID); g != nil && !running && s.protectors[s.localName(g)] == nil && !s.protects(g) {
 		return coverage{reason: "it has the UUID of machine " + describe.GroupName(g) + "; to continue that machine here, protect the VM with --adopt", exempt: true}
 	}
+
 	switch {
 	case c.machine == "" && drillName.MatchString(d.Name):
 		return coverage{reason: "it belongs to a drill", exempt: true}
@@ -65,10 +70,15 @@ func (s *Service) coverageOf(d vm.Domain, identities map[string]string) coverage
 	case c.machine == "" && d.Copy:
 		return coverage{reason: "it is a copy that a restore has created", exempt: true, optional: true}
 	case c.machine == "" && d.Planned && slices.Contains(service.Configured(), service.SecondGateway): // the other gateway protects it
-		return coverage{reason: "a recovery plan has defined it for a machine of the other site", exempt: true, optional: true}
+		return coverage{
+			reason:   "a recovery plan has defined it for a machine of the other site",
+			exempt:   true,
+			optional: true,
+		}
 	case c.machine == "":
 		return coverage{reason: "its protection was not requested"}
 	}
+
 	p, err := s.protections.Protection(c.machine)
 	switch other := identities[c.machine]; {
 	case errors.Is(err, api.ErrNotFound):
@@ -84,10 +94,12 @@ func (s *Service) coverageOf(d vm.Domain, identities map[string]string) coverage
 		c.reason = api.Step("the settings of machine "+c.machine+" are lost; to protect it again, repeat its command", "weir protect vm NAME")
 		c.lost = true
 	}
+
 	return c
 }
 
-// outdated reports whether a VM is the copy that a failover or a move has left behind. The caller holds mu.
+// outdated reports whether a VM is the copy that a failover or a move has left behind. The caller
+// holds mu.
 func (s *Service) outdated(d vm.Domain, machine string) bool {
 	if g := s.claimed(d.UUID); g != nil {
 		m := g.GetMachine()
@@ -97,8 +109,8 @@ func (s *Service) outdated(d vm.Domain, machine string) bool {
 	return guarded && guard.VM.UUID == d.UUID && !guard.Replaced
 }
 
-// protectAll leaves the VMs alone that are or were protected, so that it neither changes their settings nor undoes a
-// stop or a cutover. The caller holds mu.
+// protectAll leaves the VMs alone that are or were protected, so that it neither changes their
+// settings nor undoes a stop or a cutover. The caller holds mu.
 func (s *Service) protectAll(ctx context.Context, in api.VMProtect, domains []vm.Domain) api.VMProtectResult {
 	out, identities := api.VMProtectResult{Items: []api.Protection{}}, s.protections.Identities()
 	for _, d := range domains {
@@ -107,19 +119,23 @@ func (s *Service) protectAll(ctx context.Context, in api.VMProtect, domains []vm
 			out.Skipped = append(out.Skipped, api.SkippedVM{Name: d.Name, Reason: c.reason})
 			continue
 		}
+
 		if !c.lost {
 			c.machine = s.unusedName(d, identities)
 		}
+
 		if p, err := s.protect(ctx, c.machine, in, d); err != nil {
 			out.Skipped = append(out.Skipped, api.SkippedVM{Name: d.Name, Reason: err.Error(), Failed: true})
 		} else {
 			out.Items = append(out.Items, p)
 		}
 	}
+
 	return out
 }
 
-// setRule makes a request for all VMs the rule of its daemon, or removes that rule if the request is for once. The caller holds mu.
+// setRule makes a request for all VMs the rule of its daemon, or removes that rule if the request
+// is for once. The caller holds mu.
 func (s *Service) setRule(uri string, in api.VMProtect) error {
 	in.UUIDs = ""
 	in.Reuse, in.Adopt = false, false // a later VM must not overwrite a group that happens to have its name
@@ -155,12 +171,14 @@ func (s *Service) watch(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+
 		for _, u := range list {
 			reported := slices.ContainsFunc(before, func(b api.UnprotectedVM) bool { return b.Failed && b.Name == u.Name && b.Libvirt == u.Libvirt })
 			if u.Failed && !reported {
 				s.proc.Event("warning", "vm.unprotected", u.Text())
 			}
 		}
+
 		s.unprotected.Store(&list)
 		select {
 		case <-ctx.Done():
@@ -171,7 +189,8 @@ func (s *Service) watch(ctx context.Context) {
 	}
 }
 
-// scan applies the rules, and returns the unprotected VMs of every daemon that has a rule or a protected VM.
+// scan applies the rules, and returns the unprotected VMs of every daemon that has a rule or a
+// protected VM.
 func (s *Service) scan(ctx context.Context) (list []api.UnprotectedVM) {
 	s.mu.Lock()
 	rules := s.host.Rules
@@ -181,14 +200,17 @@ func (s *Service) scan(ctx context.Context) (list []api.UnprotectedVM) {
 			uris = append(uris, p.Libvirt)
 		}
 	}
+
 	if s.hostDamage != nil {
 		reason := api.Steps(api.Step(fmt.Sprintf("%v; repeat the command", s.hostDamage), "weir protect vm --all"),
 			"or else delete both files and restart the gateway")
 		list = append(list, api.UnprotectedVM{Failed: true, Reason: reason})
 	}
+
 	problems := s.problems
 	s.mu.Unlock()
 	defer func() { list = withProblems(list, problems) }()
+
 	slices.Sort(uris)
 	for _, uri := range slices.Compact(uris) {
 		if domains, err := vm.Domains(ctx, uri); err != nil {
@@ -197,10 +219,12 @@ func (s *Service) scan(ctx context.Context) (list []api.UnprotectedVM) {
 			list = append(list, s.applyRule(ctx, uri, domains)...)
 		}
 	}
+
 	return list
 }
 
-// protectByRule is like protect, but locks no disk, because a new VM is often started next. The caller holds mu.
+// protectByRule is like protect, but locks no disk, because a new VM is often started next. The
+// caller holds mu.
 func (s *Service) protectByRule(ctx context.Context, machine string, rule api.VMProtect, d vm.Domain) error {
 	c, err := s.configOf(rule)
 	if err != nil {
@@ -214,10 +238,12 @@ func (s *Service) protectByRule(ctx context.Context, machine string, rule api.VM
 	return err
 }
 
-// applyRule protects the new VMs of a daemon if it has a rule, and returns those that remain unprotected.
+// applyRule protects the new VMs of a daemon if it has a rule, and returns those that remain
+// unprotected.
 func (s *Service) applyRule(ctx context.Context, uri string, domains []vm.Domain) (list []api.UnprotectedVM) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	rule, identities := s.host.Rules[uri], s.protections.Identities()
 	for _, d := range domains {
 		c := s.coverageOf(d, identities)
@@ -226,9 +252,14 @@ func (s *Service) applyRule(ctx context.Context, uri string, domains []vm.Domain
 		} else if c.retired {
 			_ = s.rememberRetired(d.UUID)
 		}
+
 		if rule.All && c.machine == "" && !c.exempt {
 			if s.knownMachines() == nil {
-				list = append(list, api.UnprotectedVM{Name: d.Name, Libvirt: uri, Reason: "the cluster has not yet answered whether it has come from another host"})
+				list = append(list, api.UnprotectedVM{
+					Name:    d.Name,
+					Libvirt: uri,
+					Reason:  "the cluster has not yet answered whether it has come from another host",
+				})
 				continue
 			}
 			if err := s.protectByRule(ctx, s.unusedName(d, identities), rule, d); err != nil {
@@ -238,5 +269,6 @@ func (s *Service) applyRule(ctx context.Context, uri string, domains []vm.Domain
 			list = append(list, api.UnprotectedVM{Name: d.Name, Libvirt: uri, Reason: c.reason, Failed: c.lost})
 		}
 	}
+
 	return list
 }

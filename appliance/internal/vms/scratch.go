@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/appliance/protect/vm"
 )
 
-// scratchUse holds the scratch directories of the running protectors. It has its own lock, because Service.mu is held during calls to
-// libvirt.
+// scratchUse holds the scratch directories of the running protectors. It has its own lock, because
+// Service.mu is held during calls to libvirt.
 type scratchUse struct {
 	mu   sync.Mutex
 	dirs map[*protector]string
@@ -37,7 +37,8 @@ func (s *Service) ScratchDirectories() []string {
 	return slices.Compact(slices.Sorted(maps.Values(s.scratch.dirs)))
 }
 
-// ScratchFor returns the scratch directory of a machine. One that is new to this host gets that of the latest request for its libvirt.
+// ScratchFor returns the scratch directory of a machine. One that is new to this host gets that of
+// the latest request for its libvirt.
 func (s *Service) ScratchFor(machine, libvirt string) string {
 	source, _ := s.Source(machine)
 	s.mu.Lock()

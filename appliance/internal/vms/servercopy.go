@@ -13,8 +13,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// This file protects the VM that stands in for a physical server at the standby site. That VM does not have the server's UUID, so it
-// is recognized by its disks. Its gateway reports "left" while the VM is off and the cluster has all its writes.
+// This file protects the VM that stands in for a physical server at the standby site. That VM does
+// not have the server's UUID, so it is recognized by its disks. Its gateway reports "left" while
+// the VM is off and the cluster has all its writes.
 
 // agentSilence is the time after which a failed-over server counts as shut down.
 const agentSilence = 30 * time.Second
@@ -36,10 +37,12 @@ func (p *pass) visitServer(ctx context.Context, g *rpc.GroupStatus) sighting {
 	case p.entryOf(g) != nil && p.protectors[p.localName(g)] != nil:
 		return p.visitReturning(ctx, g)
 	}
+
 	return sighting{}
 }
 
-// visitOriginal reports a failed-over server as running for as long as its agent calls. The note keeps the settings for its return.
+// visitOriginal reports a failed-over server as running for as long as its agent calls. The note
+// keeps the settings for its return.
 func (p *pass) visitOriginal(g *rpc.GroupStatus) sighting {
 	m, seen := g.GetMachine(), p.unchanged(g)
 	status, _ := p.protections.Protection(p.localName(g))
@@ -53,7 +56,8 @@ func (p *pass) visitOriginal(g *rpc.GroupStatus) sighting {
 	return sighting{}
 }
 
-// adoptServerCopy adopts the VM on this host that uses the disks of a server's failover or cutover, if there is one.
+// adoptServerCopy adopts the VM on this host that uses the disks of a server's failover or cutover,
+// if there is one.
 func (p *pass) adoptServerCopy(ctx context.Context, g *rpc.GroupStatus) {
 	m := g.GetMachine()
 	for uri, list := range p.daemons {
@@ -71,7 +75,8 @@ func (p *pass) adoptServerCopy(ctx context.Context, g *rpc.GroupStatus) {
 	}
 }
 
-// mayBeServerCopy reports whether a VM may be about to be adopted, so that no rule must make it a new machine. The caller holds mu.
+// mayBeServerCopy reports whether a VM may be about to be adopted, so that no rule must make it a
+// new machine. The caller holds mu.
 func (s *Service) mayBeServerCopy(d vm.Domain) bool {
 	return slices.ContainsFunc(s.knownMachines(), func(g *rpc.GroupStatus) bool {
 		live := g.GetMachine().GetLive()
@@ -99,7 +104,8 @@ func (s *Service) serverDiskNames(ctx context.Context, machine string, c vm.Conf
 	return nil, nil
 }
 
-// diskNamesAt maps each disk of a VM that is stored at the live place of a machine to the disk whose copy it is.
+// diskNamesAt maps each disk of a VM that is stored at the live place of a machine to the disk
+// whose copy it is.
 func diskNamesAt(live *rpc.MachinePlace, machine string, disks []vm.Location) protect.DiskNames {
 	names := protect.DiskNames{}
 	for _, d := range disks {
@@ -119,17 +125,19 @@ type finalRound struct {
 
 const finalRoundRetry = 10 * time.Second
 
-// serverCopyHasLeft reports whether g is a server whose copy on this host is off, and has no write that the cluster lacks. It requests
-// the round that is needed for that.
+// serverCopyHasLeft reports whether g is a server whose copy on this host is off, and has no write
+// that the cluster lacks. It requests the round that is needed for that.
 func (p *pass) serverCopyHasLeft(ctx context.Context, g *rpc.GroupStatus, here vm.RunState) bool {
 	r, open := p.active(p.localName(g)), p.held(g)
 	if !isServerAway(g.GetMachine()) || r == nil || open == nil || open.Protector() == nil {
 		return false
 	}
+
 	if here != vm.Off && here != vm.Missing {
 		r.final = nil
 		return false
 	}
+
 	if r.final == nil {
 		final := &finalRound{done: make(chan struct{})}
 		r.final = final
@@ -142,11 +150,13 @@ func (p *pass) serverCopyHasLeft(ctx context.Context, g *rpc.GroupStatus, here v
 			final.err, final.ended = err, time.Now()
 		})
 	}
+
 	select {
 	case <-r.final.done:
 	default:
 		return false
 	}
+
 	if r.final.err == nil {
 		return !p.hasUnsent(p.localName(g))
 	}
@@ -156,8 +166,9 @@ func (p *pass) serverCopyHasLeft(ctx context.Context, g *rpc.GroupStatus, here v
 	return false
 }
 
-// visitReturning handles a server whose group another gateway has taken from this one. An interrupted return still needs the report
-// "left". Once the server is at home, this gateway deletes its own copy, and leaves the VM and its disks alone.
+// visitReturning handles a server whose group another gateway has taken from this one. An
+// interrupted return still needs the report "left". Once the server is at home, this gateway
+// deletes its own copy, and leaves the VM and its disks alone.
 func (p *pass) visitReturning(ctx context.Context, g *rpc.GroupStatus) sighting {
 	machine, seen := p.localName(g), p.unchanged(g)
 	if r := p.protectors[machine]; g.GetMachine().GetLive() != nil {
@@ -166,10 +177,12 @@ func (p *pass) visitReturning(ctx context.Context, g *rpc.GroupStatus) sighting 
 		}
 		return seen
 	}
+
 	if err := p.drop(ctx, machine, p.hasUnsent(machine)); err != nil {
 		p.proc.Log.Warn("cannot delete the copy of a server that has returned; retrying", "machine", machine, "reason", err)
 		return seen
 	}
+
 	p.proc.Event("info", "machine.handed_over", "machine "+machine+" has returned to gateway "+g.GetGatewayName())
 	return sighting{}
 }

@@ -14,9 +14,10 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// FetchServer takes the group of a physical server back from the standby site, and returns once this gateway's copy equals the
-// newest point. The outdated copy becomes a branch. The work continues after ctx has ended, and the call can be repeated.
-// With acceptLoss, the newest point that can be read is enough.
+// FetchServer takes the group of a physical server back from the standby site, and returns once
+// this gateway's copy equals the newest point. The outdated copy becomes a branch. The work
+// continues after ctx has ended, and the call can be repeated. With acceptLoss, the newest point
+// that can be read is enough.
 func (s *Service) FetchServer(ctx context.Context, g *rpc.GroupStatus, acceptLoss bool, report func(api.Progress)) error {
 	entry := s.entryOf(g)
 	if entry == nil {
@@ -25,11 +26,18 @@ func (s *Service) FetchServer(ctx context.Context, g *rpc.GroupStatus, acceptLos
 	if s.held(g) != nil {
 		return nil
 	}
+
 	outdated := entry.Current().Group
 	report(api.Progress{What: "taking machine " + entry.Name + " back from the standby site"})
-	if _, err := s.gateway.DecideGroup(ctx, entry.Name, api.GroupAct{Act: api.ActRestore, From: groupID(g).String(), Force: acceptLoss}); err != nil {
+
+	if _, err := s.gateway.DecideGroup(ctx, entry.Name, api.GroupAct{
+		Act:   api.ActRestore,
+		From:  groupID(g).String(),
+		Force: acceptLoss,
+	}); err != nil {
 		return err
 	}
+
 	for backoff.Sleep(ctx, adoptionPoll) == nil {
 		switch st := entry.Current(); {
 		case st.Err != nil:
@@ -45,20 +53,24 @@ func (s *Service) FetchServer(ctx context.Context, g *rpc.GroupStatus, acceptLos
 			return nil
 		}
 	}
+
 	return apierr.Timeout(ctx, "machine "+entry.Name+" is taken back in the background; repeat the command afterwards")
 }
 
-// ResumeServer follows FetchServer. It accepts the rounds of the server's agent again, with the token and the settings that it had,
-// and records that the server is at home. The call can be repeated.
+// ResumeServer follows FetchServer. It accepts the rounds of the server's agent again, with the
+// token and the settings that it had, and records that the server is at home. The call can be
+// repeated.
 func (s *Service) ResumeServer(ctx context.Context, machine string, g *rpc.GroupStatus) error {
 	m := g.GetMachine()
 	if err := s.deleteVMParts(machine); err != nil {
 		return err
 	}
+
 	was := cmp.Or(noteOf(m.SightingBy(m.GetHome().GetGateway())).Settings, &settings{Every: float64(m.GetEveryMs()) / 1000})
 	if err := s.expectRounds(ctx, machine, m, was); err != nil {
 		return err
 	}
+
 	_, err := s.groups.Cluster.ChangeMachine(ctx, groupID(g), func(now *rpc.MachineRecord) error {
 		if now.GetLive() != nil && now.GetLive().GetSince() != m.GetLive().GetSince() {
 			return fmt.Errorf("%w: machine %s has just been failed over again", api.ErrConflict, machine)
@@ -72,7 +84,8 @@ func (s *Service) ResumeServer(ctx context.Context, machine string, g *rpc.Group
 	return err
 }
 
-// deleteVMParts deletes the volumes with the firmware and the TPM of a server's copy. Its recovery points keep them.
+// deleteVMParts deletes the volumes with the firmware and the TPM of a server's copy. Its recovery
+// points keep them.
 func (s *Service) deleteVMParts(machine string) error {
 	defer s.groups.BeginChange()()
 	open, err := s.groups.Find(machine)
@@ -80,6 +93,7 @@ func (s *Service) deleteVMParts(machine string) error {
 		return err
 	}
 	defer open.RecordVolumes()
+
 	for _, part := range []string{vm.NVRAMDisk, platform.CodeName, platform.TPMName} {
 		v := group.VolumeIn(open.Path, api.MachineVolume(machine, part))
 		if v == nil {
@@ -92,6 +106,7 @@ func (s *Service) deleteVMParts(machine string) error {
 			return err
 		}
 	}
+
 	return nil
 }
 

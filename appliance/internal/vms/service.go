@@ -83,8 +83,17 @@ type protector struct {
 
 // New returns a service that refuses requests until Start.
 func New(p *daemon.Process, protections Protections, groups *group.Set, gateway Gateway) *Service {
-	return &Service{proc: p, protections: protections, groups: groups, gateway: gateway, changed: make(chan struct{}, 1),
-		adoptions: map[string]*adoption{}, failures: map[string]failure{}, guards: map[string]guard{}, pausedBlind: map[string]bool{}}
+	return &Service{
+		proc:        p,
+		protections: protections,
+		groups:      groups,
+		gateway:     gateway,
+		changed:     make(chan struct{}, 1),
+		adoptions:   map[string]*adoption{},
+		failures:    map[string]failure{},
+		guards:      map[string]guard{},
+		pausedBlind: map[string]bool{},
+	}
 }
 
 // Start resumes the protection of all stored VMs. The gateway must have opened its groups.
@@ -93,18 +102,23 @@ func (s *Service) Start() error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("listing the protected VMs: %w", err)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.protectors = map[string]*protector{}
 	s.proc.Closers.Add("VM protectors", s.close)
+
 	for _, e := range entries {
 		if g, err := load[guard](s, s.file(e.Name(), guardName)); err == nil { // a lost guard is created again
 			s.guards[e.Name()] = g
 		}
+
 		if a, err := load[adoption](s, s.file(e.Name(), adoptionName)); err == nil { // after a loss, the VM is reported as unprotected
 			s.adoptions[e.Name()] = &a
 			continue
 		}
+
 		switch r, err := load[record](s, s.file(e.Name(), recordName)); {
 		case err == nil:
 			s.run(e.Name(), r)
@@ -113,10 +127,12 @@ func (s *Service) Start() error {
 			s.proc.EventsOf(e.Name())("error", "protection.damaged", api.Step(cause+"; to protect it again, run", "weir protect vm NAME"))
 		}
 	}
+
 	s.host, err = load[hostRecord](s, s.hostFile())
 	if !errors.Is(err, os.ErrNotExist) {
 		s.hostDamage = err
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	s.stopScans = cancel
 	s.scanner.Go(func() { s.watch(ctx) })
@@ -129,12 +145,15 @@ func (s *Service) close() error {
 	s.scanner.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, p := range s.protectors {
 		p.cancel()
 	}
+
 	for _, p := range s.protectors {
 		<-p.done
 	}
+
 	s.protectors = nil
 	return nil
 }
@@ -147,16 +166,24 @@ func (s *Service) runSaving(machine string, r record, save *saving) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &protector{record: r, source: s.newSource(machine, r, save), cancel: cancel, done: make(chan struct{})}
 	s.protectors[machine] = p
+
 	go func() {
 		defer s.scheduleScan()
 		defer close(p.done)
 		defer p.source.Close()
+
 		var watcher sync.WaitGroup
 		watcher.Go(func() { p.source.WatchStarts(ctx) })
 		defer watcher.Wait()
 		defer cancel()
 		defer s.scratch.begin(p)()
-		err := protect.Run(ctx, protect.Options{Machine: machine, Source: s.sourceFor(ctx, p.source, machine, r, save), Target: r.Names.Apply(s.protections), Logger: s.proc.Log})
+
+		err := protect.Run(ctx, protect.Options{
+			Machine: machine,
+			Source:  s.sourceFor(ctx, p.source, machine, r, save),
+			Target:  r.Names.Apply(s.protections),
+			Logger:  s.proc.Log,
+		})
 		if !errors.Is(err, protect.ErrEnded) || s.outlivesProtector(machine) {
 			return
 		}
@@ -166,7 +193,8 @@ func (s *Service) runSaving(machine string, r record, save *saving) {
 	}()
 }
 
-// active returns the protector of a machine, or nil if it has none or that has ended. The caller holds mu.
+// active returns the protector of a machine, or nil if it has none or that has ended. The caller
+// holds mu.
 func (s *Service) active(machine string) *protector {
 	if p := s.protectors[machine]; p != nil {
 		select {
@@ -178,7 +206,8 @@ func (s *Service) active(machine string) *protector {
 	return nil
 }
 
-// outlivesProtector reports whether the records of a machine are still needed, because it runs elsewhere and may return.
+// outlivesProtector reports whether the records of a machine are still needed, because it runs
+// elsewhere and may return.
 func (s *Service) outlivesProtector(machine string) bool {
 	p, _ := s.protections.Protection(machine)
 	_, err := s.file(machine, guardName).Read()

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 )
 
-// loadFixture loads a copy of a plain JSON file, such as release 0.3.0 wrote. That converts it, so it is loaded twice.
+// loadFixture loads a copy of a plain JSON file, such as release 0.3.0 wrote. That converts it, so
+// it is loaded twice.
 func loadFixture[R stored](t *testing.T, fixture string) (R, error) {
 	s, path := New(&daemon.Process{}, nil, nil, nil), filepath.Join(t.TempDir(), "record")
 	content, err := os.ReadFile(fixture)
@@ -36,14 +37,34 @@ func loadFixture[R stored](t *testing.T, fixture string) (R, error) {
 func TestRecordFormat(t *testing.T) {
 	const fixture = "testdata/" + recordName
 	vmtest.CheckSpecified(t, fixture, "../../../docs/formats/vm.md")
-	want := record{Identity: "i", AwaitsRestore: true, Config: vm.Config{Owner: "o", Libvirt: "l", UUID: "u", QMP: "q", GuestAgent: "g", Freeze: true, Scratch: "s", ScratchLimit: 1}}
+
+	want := record{
+		Identity:      "i",
+		AwaitsRestore: true,
+		Config: vm.Config{
+			Owner:        "o",
+			Libvirt:      "l",
+			UUID:         "u",
+			QMP:          "q",
+			GuestAgent:   "g",
+			Freeze:       true,
+			Scratch:      "s",
+			ScratchLimit: 1,
+		},
+	}
+
 	if got, err := loadFixture[record](t, fixture); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
 }
 
 func TestMachineName(t *testing.T) {
-	for name, want := range map[string]string{"web": "web", "Win 2022 (test)": "win-2022--test", "../a_1.b": "a_1.b", "日本": ""} {
+	for name, want := range map[string]string{
+		"web":             "web",
+		"Win 2022 (test)": "win-2022--test",
+		"../a_1.b":        "a_1.b",
+		"日本":              "",
+	} {
 		if got := machineName(name); got != want {
 			t.Errorf("machineName(%q) = %q, want %q", name, got, want)
 		}

@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// rivals returns the gateways, other than the holder and known clones, on whose hosts the machine's VM runs or has run.
+// rivals returns the gateways, other than the holder and known clones, on whose hosts the machine's
+// VM runs or has run.
 func rivals(m *rpc.MachineRecord, holder string) (gateways []string) {
 	for _, seen := range m.GetSightings() {
 		if hasRun(seen) && seen.GetGateway() != holder && !noteOf(seen).Guarded && !isClone(m, holder, seen.GetGateway()) {
@@ -20,7 +21,8 @@ func rivals(m *rpc.MachineRecord, holder string) (gateways []string) {
 	return gateways
 }
 
-// isClone reports whether the holder has seen the original run beside the VM that a gateway reports.
+// isClone reports whether the holder has seen the original run beside the VM that a gateway
+// reports.
 func isClone(m *rpc.MachineRecord, holder, gateway string) bool {
 	since, marked := noteOf(m.SightingBy(holder)).Clones[gateway]
 	return marked && hasRun(m.SightingBy(gateway)) && noteOf(m.SightingBy(gateway)).Since == since
@@ -31,8 +33,9 @@ func hasRun(seen *rpc.Sighting) bool {
 	return slices.Contains([]string{rpc.SightingRunning, rpc.SightingPaused, rpc.SightingOff}, seen.GetState())
 }
 
-// holderSighting returns what the holder of a machine reports. here must have been observed after m was read, so that a VM that has
-// just migrated is not taken for a clone. unsent says that the cluster lacks a round.
+// holderSighting returns what the holder of a machine reports. here must have been observed after m
+// was read, so that a VM that has just migrated is not taken for a clone. unsent says that the
+// cluster lacks a round.
 func holderSighting(m *rpc.MachineRecord, holder string, here vm.RunState, unsent bool) (state string, clones map[string]int64) {
 	clones = map[string]int64{}
 	for _, seen := range m.GetSightings() {
@@ -40,7 +43,9 @@ func holderSighting(m *rpc.MachineRecord, holder string, here vm.RunState, unsen
 			clones[other] = noteOf(seen).Since
 		}
 	}
+
 	others := rivals(m, holder)
+
 	// libvirt forgets a migration when it restarts.
 	gone := here == vm.Missing || here == vm.Migrated || here == vm.Off && (len(others) > 0 || m.SightingBy(holder).GetState() == rpc.SightingLeft)
 	if gone && !unsent && m.GetLive() == nil && m.GetWriter() == nil {
@@ -49,7 +54,8 @@ func holderSighting(m *rpc.MachineRecord, holder string, here vm.RunState, unsen
 	return rpc.SightingProtected, clones
 }
 
-// visitorSighting returns what a gateway reports that does not hold the machine. was is its present sighting.
+// visitorSighting returns what a gateway reports that does not hold the machine. was is its present
+// sighting.
 func visitorSighting(was *rpc.Sighting, here vm.RunState) string {
 	switch {
 	case here == vm.Running:
@@ -78,10 +84,12 @@ func obstacle(m *rpc.MachineRecord, holder, self string, here vm.Presence) strin
 	case len(others) > 0:
 		return "a VM with the same UUID has also run at gateway " + others[0]
 	}
+
 	return ""
 }
 
-// liveVolume returns the volume whose disk or clone at the machine's live place is stored at source, or "".
+// liveVolume returns the volume whose disk or clone at the machine's live place is stored at
+// source, or "".
 func liveVolume(live *rpc.MachinePlace, source string) string {
 	if volume, ok := strings.CutSuffix(source, "@"+live.GetClone()); ok && live.GetClone() != "" {
 		return volume[strings.LastIndexAny(volume, "/:")+1:]
@@ -94,7 +102,8 @@ func liveVolume(live *rpc.MachinePlace, source string) string {
 	return ""
 }
 
-// isLiveCopy reports whether a VM on the host of a gateway uses the disks to which its machine was failed over or cut over.
+// isLiveCopy reports whether a VM on the host of a gateway uses the disks to which its machine was
+// failed over or cut over.
 func isLiveCopy(m *rpc.MachineRecord, gateway string, disks []vm.Location) bool {
 	return slices.ContainsFunc(disks, func(d vm.Location) bool {
 		original := m.GetHome().GetGateway() == gateway && // both sites may use the same path
@@ -103,7 +112,8 @@ func isLiveCopy(m *rpc.MachineRecord, gateway string, disks []vm.Location) bool 
 	})
 }
 
-// siteSource refuses to present the images of a VM that is shut off as its present state if the VM may have moved.
+// siteSource refuses to present the images of a VM that is shut off as its present state if the VM
+// may have moved.
 type siteSource struct {
 	*vm.Source
 	service *Service
@@ -117,11 +127,13 @@ func (s siteSource) Copy(ctx context.Context, r *protect.Round) (protect.Result,
 	if err != nil || !result.ShutOff {
 		return result, err
 	}
+
 	if s.plain && r.Last {
 		result.Doubt = "without libvirt, Weir cannot know whether the VM was shut down or has migrated. If its images are current, start QEMU, " +
 			"with -S to keep the guest from running, and repeat the cutover"
 		return result, nil
 	}
+
 	g, err := s.service.groups.Find(s.machine)
 	if err == nil && r.Last {
 		_, err = g.Cluster.Refresh(ctx)
@@ -129,6 +141,7 @@ func (s siteSource) Copy(ctx context.Context, r *protect.Round) (protect.Result,
 	if err != nil {
 		return result, err
 	}
+
 	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
 	if others := rivals(seen.GetMachine(), g.Proc.CertName); len(others) > 0 && seen.GetMachine().GetLive() == nil {
 		result.Doubt = "the VM is shut off here, and has run at gateway " + others[0] + ". Start it on the host that has its current disks"

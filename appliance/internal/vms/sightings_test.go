@@ -13,13 +13,15 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// TestHandover plays both gateways' passes for successive states of the VMs at the holder a and at b.
+// TestHandover plays both gateways' passes for successive states of the VMs at the holder a and at
+// b.
 func TestHandover(t *testing.T) {
 	type step struct {
 		a, b   vm.RunState
 		unsent bool
 		adopt  bool
 	}
+
 	for name, steps := range map[string][]step{
 		"migration":      {{a: vm.Running, b: vm.InTransit}, {a: vm.Migrated, b: vm.Running, adopt: true}},
 		"unsent round":   {{a: vm.Migrated, b: vm.Running, unsent: true}, {a: vm.Migrated, b: vm.Running, adopt: true}},
@@ -38,6 +40,7 @@ func TestHandover(t *testing.T) {
 				t.Errorf("%s, step %d: the obstacle is %q, want an adoption: %t", name, i, why, s.adopt)
 			}
 		}
+
 		m.SetSighting("c", rpc.SightingRunning, nil)
 		if obstacle(m, "a", "b", vm.Presence{State: vm.Running}) == "" {
 			t.Errorf("%s: one of two candidates is adopted", name)
@@ -46,9 +49,18 @@ func TestHandover(t *testing.T) {
 }
 
 func TestLiveCopy(t *testing.T) {
-	m := &rpc.MachineRecord{Home: &rpc.MachineHome{Gateway: "a", Disks: []*rpc.MachineDisk{{Path: "/both"}}},
-		Live: &rpc.MachinePlace{Clone: "f", Disks: []*rpc.MachineDisk{{Volume: "web-vda", Path: "/standby"}, {Volume: "web-vdb", Path: "/both"}}}}
-	for source, want := range map[string]bool{"/standby": true, "web-vda@f": true, "/both": false, "web-vda@drill": false, "": false} {
+	m := &rpc.MachineRecord{
+		Home: &rpc.MachineHome{Gateway: "a", Disks: []*rpc.MachineDisk{{Path: "/both"}}},
+		Live: &rpc.MachinePlace{Clone: "f", Disks: []*rpc.MachineDisk{{Volume: "web-vda", Path: "/standby"}, {Volume: "web-vdb", Path: "/both"}}},
+	}
+
+	for source, want := range map[string]bool{
+		"/standby":      true,
+		"web-vda@f":     true,
+		"/both":         false,
+		"web-vda@drill": false,
+		"":              false,
+	} {
 		if got := isLiveCopy(m, "a", []vm.Location{{Source: source}}); got != want {
 			t.Errorf("a VM on %q is the live copy: %t, want %t", source, got, want)
 		}
@@ -90,10 +102,12 @@ func TestHandoverFormats(t *testing.T) {
 	}
 }
 
-// A machine that returns from the standby site needs standby disks again, also if its home has lost its own settings.
+// A machine that returns from the standby site needs standby disks again, also if its home has lost
+// its own settings.
 func TestReturningMachineNeedsStandbyDisks(t *testing.T) {
 	without := settings{Every: 60}
 	without.Group.Standby.Mode = api.StandbyNone
+
 	for name, c := range map[string]struct{ home, writer, want string }{
 		"returning":      {home: "gw", writer: "other", want: ""},
 		"chosen at home": {home: "gw", writer: "gw", want: api.StandbyNone},

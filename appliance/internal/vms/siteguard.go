@@ -15,8 +15,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// forbidden returns why the VM of a machine must not run on the host of a gateway that may share its disks with the machine's home,
-// or "". The home gateway has a guard of its own after a failover, and a restore guards the definition on its own host.
+// forbidden returns why the VM of a machine must not run on the host of a gateway that may share
+// its disks with the machine's home, or "". The home gateway has a guard of its own after a
+// failover, and a restore guards the definition on its own host.
 func forbidden(m *rpc.MachineRecord, holder, self string) string {
 	switch home, writer := m.GetHome().GetGateway(), describe.Writer(m); {
 	case m.GetKind() != api.SourceVM || isClone(m, home, self):
@@ -38,6 +39,7 @@ func (p *pass) keepSiteGuards(ctx context.Context, machines []*rpc.GroupStatus) 
 			}
 		}
 	}
+
 	maps.Copy(due, p.host.Guards)
 	for uuid, g := range due {
 		if err := p.keepSiteGuard(ctx, g); err != nil && ctx.Err() == nil {
@@ -55,6 +57,7 @@ func (p *pass) keepSiteGuard(ctx context.Context, g guard) error {
 	if !d.State.Active() {
 		delete(p.pausedBlind, uuid)
 	}
+
 	_, stored := p.host.Guards[uuid]
 	why, unknown := p.siteGuardReason(ctx, g, d)
 	switch {
@@ -66,6 +69,7 @@ func (p *pass) keepSiteGuard(ctx context.Context, g guard) error {
 		why = "the cluster is unreachable, and last reported the VM's disks as outdated or half-written; " +
 			api.Step("if they are current", shell.Join("virsh", "--connect", g.VM.Libvirt, "resume", uuid))
 	}
+
 	p.siteGuarded[uuid] = true
 	if d.State == vm.Running {
 		if err := vm.Pause(ctx, g.VM); err != nil {
@@ -74,9 +78,11 @@ func (p *pass) keepSiteGuard(ctx context.Context, g guard) error {
 		p.pausedBlind[uuid] = unknown != nil
 		p.proc.Event("error", "machine.source_paused", "the VM with the UUID "+uuid+" was paused on this host, because "+why)
 	}
+
 	if stored && !d.Autostart || p.hostDamage != nil {
 		return nil
 	}
+
 	g.Autostart = g.Autostart || d.Autostart
 	if err := p.changeHost(func(h hostRecord) { h.Guards[uuid] = g }); err != nil || !d.Autostart {
 		return err
@@ -84,13 +90,14 @@ func (p *pass) keepSiteGuard(ctx context.Context, g guard) error {
 	return vm.SetAutostart(ctx, g.VM, false)
 }
 
-// siteGuardReason returns why the VM that d describes must not run, or "". It asks the leader before the VM is changed or the guard
-// ends, because the cached status may be outdated.
+// siteGuardReason returns why the VM that d describes must not run, or "". It asks the leader
+// before the VM is changed or the guard ends, because the cached status may be outdated.
 func (p *pass) siteGuardReason(ctx context.Context, g guard, d vm.Details) (string, error) {
 	seen, _, err := p.groups.Cluster.LatestOf(g.Group)
 	if err != nil {
 		return "", err
 	}
+
 	reason := func(m *rpc.MachineRecord) string {
 		own := p.machineOf(g.VM)
 		inOtherGroup := own != "" && (own != p.localName(seen) || p.entryOf(seen) == nil)
@@ -99,16 +106,20 @@ func (p *pass) siteGuardReason(ctx context.Context, g guard, d vm.Details) (stri
 		}
 		return forbidden(m, seen.GetGatewayName(), p.self)
 	}
+
 	_, stored := p.host.Guards[g.VM.UUID]
 	if why := reason(seen.GetMachine()); !stored && why == "" || stored && why != "" && d.State != vm.Running && !d.Autostart {
 		return why, nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, guardCallTimeout)
 	defer cancel()
+
 	host, err := p.groups.Cluster.ChangeHost(ctx, rights.Gateway, p.self, func(*rpc.HostRecord) error { return nil })
 	if err != nil || host.GetSite() == "" { // a gateway of the standby site also sees the machine
 		return "", err
 	}
+
 	m, err := p.groups.Cluster.MachineRecord(ctx, g.Group)
 	if errors.Is(err, api.ErrNotFound) || errors.Is(err, rpc.ErrDenied) {
 		return "", nil
@@ -129,8 +140,9 @@ func (p *pass) endSiteGuard(ctx context.Context, g guard, d vm.Details) error {
 	return p.changeHost(func(h hostRecord) { delete(h.Guards, g.VM.UUID) })
 }
 
-// visitGuarded handles a machine whose VM on this host has a site guard, or was started while it had one. The sighting outlasts the run
-// for as long as the guard, so that the gateway that writes the disks compares them again.
+// visitGuarded handles a machine whose VM on this host has a site guard, or was started while it
+// had one. The sighting outlasts the run for as long as the guard, so that the gateway that writes
+// the disks compares them again.
 func (p *pass) visitGuarded(g *rpc.GroupStatus, here localVM) (_ sighting, handled bool) {
 	m := g.GetMachine()
 	own, guarded := m.SightingBy(p.self), p.siteGuarded[m.GetIdentity()]
@@ -148,10 +160,12 @@ func (p *pass) visitGuarded(g *rpc.GroupStatus, here localVM) (_ sighting, handl
 	case !here.State.Active() && forbidden(m, g.GetGatewayName(), p.self) != "":
 		return sighting{rpc.SightingOff, own.GetNote()}, true
 	}
+
 	return sighting{}, true
 }
 
-// checkWhole refuses to protect a VM whose disks may be half-written. A failback adopts its own VM when that is whole.
+// checkWhole refuses to protect a VM whose disks may be half-written. A failback adopts its own VM
+// when that is whole.
 func (s *Service) checkWhole(g *rpc.GroupStatus) error {
 	m := g.GetMachine()
 	if writer := describe.Writer(m); writer == "" || writer == s.proc.CertName && m.GetWriter().GetOperation() == api.OperationFailback {
@@ -160,13 +174,14 @@ func (s *Service) checkWhole(g *rpc.GroupStatus) error {
 	return api.Advise(fmt.Errorf("%w: %s, so the VM is not adopted", api.ErrConflict, describe.HalfWritten(m)), "%s", describe.HalfWrittenAction(m))
 }
 
-// clearObsoleteMark removes this gateway's mark from a machine that it holds, if no operation is left to do so, and the VM runs here or
-// is no longer protected.
+// clearObsoleteMark removes this gateway's mark from a machine that it holds, if no operation is
+// left to do so, and the VM runs here or is no longer protected.
 func (p *pass) clearObsoleteMark(ctx context.Context, g *rpc.GroupStatus) {
 	open := p.held(g)
 	if open == nil || describe.Writer(g.GetMachine()) != p.self {
 		return
 	}
+
 	status, _ := p.protections.Protection(open.Name)
 	r := p.active(open.Name)
 	runs := r != nil && !r.AwaitsRestore && p.find(r.UUID, r.Libvirt).State == vm.Running

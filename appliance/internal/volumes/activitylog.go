@@ -22,8 +22,9 @@ type activityLog struct {
 	lastAt  time.Time // zero before start
 }
 
-// start sets the minutes that an earlier process has saved, and marks the start of this one. The file has no checksum, and the searches
-// rely on the order of the minutes, so a list that is out of order is dropped.
+// start sets the minutes that an earlier process has saved, and marks the start of this one. The
+// file has no checksum, and the searches rely on the order of the minutes, so a list that is out of
+// order is dropped.
 func (l *activityLog) start(now time.Time, saved []api.TrafficMinute) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -34,17 +35,20 @@ func (l *activityLog) start(now time.Time, saved []api.TrafficMinute) {
 	l.minuteLocked(now).Started = true
 }
 
-// record adds the increase since the last readings to the current minute. Both functions are called under the lock, to keep readings
-// in order.
+// record adds the increase since the last readings to the current minute. Both functions are called
+// under the lock, to keep readings in order.
 func (l *activityLog) record(clock func() time.Time, read func() map[counters]groupReading) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.lastAt.IsZero() {
 		return
 	}
+
 	now := clock()
 	m := l.minuteLocked(now)
 	m.Seconds += min(max(now.Sub(l.lastAt), 0), time.Minute).Round(time.Millisecond).Seconds() // the clock may have been set
+
 	readings := read()
 	for source, reading := range readings {
 		last := l.last[source]
@@ -52,11 +56,13 @@ func (l *activityLog) record(clock func() time.Time, read func() map[counters]gr
 		m.Sent += reading.sent - min(last.sent, reading.sent)
 		m.LagSeconds = max(m.LagSeconds, reading.lag.Round(time.Millisecond).Seconds())
 	}
+
 	l.last = readings
 	l.lastAt = now
 }
 
-// minuteLocked returns the minute of now. It drops the minutes that are older than a day, and those recorded while the clock was ahead.
+// minuteLocked returns the minute of now. It drops the minutes that are older than a day, and those
+// recorded while the clock was ahead.
 func (l *activityLog) minuteLocked(now time.Time) *api.TrafficMinute {
 	start := now.UTC().Truncate(time.Minute)
 	find := func(at time.Time) int {

@@ -17,6 +17,7 @@ func TestActivityLogAcrossARestart(t *testing.T) {
 		clock := func() time.Time { return at(seconds) }
 		log.record(clock, func() map[counters]groupReading { return map[counters]groupReading{{"main", opened}: reading} })
 	}
+
 	log.start(noon, nil)
 	record(10, 1, groupReading{1000, 100, 3 * time.Second})
 	record(20, 1, groupReading{1500, 100, time.Second})
@@ -38,6 +39,7 @@ func TestActivityLogAcrossARestart(t *testing.T) {
 	if got := log.day(); len(got) != 2 || !got[0].Start.Equal(at(600)) {
 		t.Errorf("a day later: %+v", got)
 	}
+
 	record(900, 3, groupReading{40, 4, 0})
 	if got := log.day(); len(got) != 2 || !got[1].Start.Equal(at(900)) || got[1].Seconds != 0 {
 		t.Errorf("after the clock was set back: %+v", got)

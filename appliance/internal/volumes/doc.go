@@ -1,2 +1,3 @@
-// Package volumes creates, imports, resizes and deletes volumes, and stores their individual settings.
+// Package volumes creates, imports, resizes and deletes volumes, and stores their individual
+// settings.
 package volumes

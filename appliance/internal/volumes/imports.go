@@ -26,6 +26,7 @@ func (s *Service) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 	if err := config.CheckVolumeName(name); err != nil {
 		return api.Volume{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
+
 	var file string
 	if !strings.Contains(in.Source, "://") {
 		file, _ = importer.Split(in.Source)
@@ -33,24 +34,30 @@ func (s *Service) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 			return api.Volume{}, err
 		}
 	}
+
 	ctx, end, err := s.beginImport(ctx, g, name)
 	if err != nil {
 		return api.Volume{}, err
 	}
 	defer end()
+
 	spec := intercept.VolumeSpec{Name: name}
+
 	// The result of an import is stored with its job, so it must not contain the secret.
 	if _, err := storeFirstRules(ctx, g, &spec, accessOfImport(in)); err != nil {
 		return api.Volume{}, err
 	}
+
 	v, trims, err := s.importVolume(ctx, g, spec, in, report)
 	if err != nil {
 		return api.Volume{}, importError(err)
 	}
+
 	g.Event("info", "volume.imported", fmt.Sprintf("volume %s of %s was imported from %s; its first sync has started", name, config.Size(v.Size()), in.Source))
 	out := g.Describe(v)
 	out.Warning = warnIfUnchecked(g, name, file)
 	out.Notes = importMachine(ctx, g, name, in.Source)
+
 	for _, t := range trims {
 		if t.Unread {
 			out.Untrimmed = append(out.Untrimmed, api.Untrimmed{Kind: t.Kind, Place: t.Place, Reason: t.Doubt})
@@ -58,10 +65,12 @@ func (s *Service) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 			out.Trims = append(out.Trims, api.Trim{Kind: t.Kind, Place: t.Place, Bytes: t.Bytes, Doubt: t.Doubt})
 		}
 	}
+
 	return out, nil
 }
 
-// beginImport starts the import at the group's gate, which reserves the name in all groups until end is called.
+// beginImport starts the import at the group's gate, which reserves the name in all groups until
+// end is called.
 func (s *Service) beginImport(ctx context.Context, g *group.Group, name string) (_ context.Context, end func(), err error) {
 	defer s.groups.BeginChange()()
 	if err := s.groups.CheckNameFree(name, nil); err != nil {
@@ -70,7 +79,8 @@ func (s *Service) beginImport(ctx context.Context, g *group.Group, name string) 
 	return g.Gate.Begin(ctx, gate.Op{Kind: gate.Import, Subject: name})
 }
 
-// importVolume copies the source into a temporary file, and turns that into a volume once it is complete.
+// importVolume copies the source into a temporary file, and turns that into a volume once it is
+// complete.
 func (s *Service) importVolume(ctx context.Context, g *group.Group, spec intercept.VolumeSpec, in api.VolumeImport, report func(api.Progress)) (v *intercept.Volume, trims []importer.TrimResult, err error) {
 	reportOpening := func(waiting bool) {
 		if waiting {
@@ -79,13 +89,19 @@ func (s *Service) importVolume(ctx context.Context, g *group.Group, spec interce
 			report(api.Progress{What: "examining the source"})
 		}
 	}
+
 	reportOpening(false)
-	src, release, err := s.imports.Open(ctx, importer.Options{Format: in.Format, Others: in.Others, Scratch: g.Proc.Config.Data}, in.Source, reportOpening)
+	src, release, err := s.imports.Open(ctx, importer.Options{
+		Format:  in.Format,
+		Others:  in.Others,
+		Scratch: g.Proc.Config.Data,
+	}, in.Source, reportOpening)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer release()
 	defer func() { err = errors.Join(err, src.Close()) }()
+
 	sectors, err := importer.SectorsOf(src)
 	if err != nil {
 		return nil, nil, err
@@ -93,15 +109,18 @@ func (s *Service) importVolume(ctx context.Context, g *group.Group, spec interce
 	if in.BlockSize == 0 {
 		in.BlockSize = sectors.Size()
 	}
+
 	block := int64(in.BlockSize)
 	if block != 512 && block != 4096 {
 		return nil, nil, fmt.Errorf("%w: block size %d, want 512 or 4096", intercept.ErrArgument, block)
 	}
+
 	to, err := g.Path.NewImport((src.Size() + block - 1) / block * block)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer func() { err = errors.Join(err, to.Close()) }()
+
 	err = importer.Copy(ctx, to, src, func(done, total int64) {
 		report(api.Progress{What: "copying", Done: done, Total: total, Unit: "bytes"})
 	})
@@ -109,19 +128,23 @@ func (s *Service) importVolume(ctx context.Context, g *group.Group, spec interce
 		report(api.Progress{What: "trimming"})
 		trims, err = importer.Trim(ctx, to)
 	}
+
 	if err != nil {
 		return nil, nil, err
 	}
 	defer s.groups.BeginChange()()
+
 	if now, _ := s.groups.Find(g.Name); now != g {
 		return nil, nil, fmt.Errorf("%w: group %s was closed during the import", api.ErrConflict, g.Name)
 	}
+
 	spec.BlockSize, spec.Import = in.BlockSize, to
 	v, err = g.Path.CreateVolume(spec)
 	if err == nil {
 		g.RecordVolumes()
 		reportSectorSize(g, v, sectors)
 	}
+
 	return v, trims, err
 }
 

@@ -37,6 +37,7 @@ func (s *Service) ownDisks() map[string]string {
 			uses[d.GetDisk().GetPlace()] = "it is a standby disk"
 		}
 	}
+
 	return uses
 }
 
@@ -52,11 +53,13 @@ func refusalOf(d disk.LocalDisk, uses map[string]string) string {
 	if d.Use != "" {
 		return d.Use
 	}
+
 	for path, use := range uses {
 		if sameFile(path, d.Device) {
 			return use
 		}
 	}
+
 	if d.Name == "" {
 		return "it has no serial number, so it cannot be recognized after a restart"
 	}

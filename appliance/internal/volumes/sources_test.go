@@ -18,16 +18,19 @@ func TestOnlyUnusedDisksAreOffered(t *testing.T) {
 		}
 		return path
 	}
+
 	adopted, link := device("adopted"), filepath.Join(dir, "by-id")
 	if err := os.Symlink(adopted, link); err != nil {
 		t.Fatal(err)
 	}
+
 	written := device("written")
 	writer, err := os.OpenFile(written, os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer writer.Close()
+
 	for want, d := range map[string]disk.LocalDisk{
 		"":                 {Device: device("free"), Name: "free"},
 		"it is mounted":    {Device: device("system"), Name: "system", Use: "it is mounted"},

@@ -23,8 +23,8 @@ const (
 	samplesPerSave     = 30 // a crash loses the figures of at most five minutes
 )
 
-// StartTrafficLog loads the figures of VolumeTraffic and GatewayTraffic, and keeps them up to date until the process stops. The groups
-// must be open.
+// StartTrafficLog loads the figures of VolumeTraffic and GatewayTraffic, and keeps them up to date
+// until the process stops. The groups must be open.
 func (s *Service) StartTrafficLog() {
 	s.traffic.restore(loadStatistics[map[string][]trafficHour](s, trafficFile))
 	s.activity.start(s.proc.Clock.Now(), loadStatistics[[]api.TrafficMinute](s, activityFile))
@@ -32,6 +32,7 @@ func (s *Service) StartTrafficLog() {
 		s.saveTraffic()
 		return nil
 	})
+
 	samples := 0
 	s.proc.Closers.Every("sampling of traffic statistics", trafficSampleEvery, func(context.Context) {
 		if samples%samplesPerSave == 0 { // the first one is saved, so that an early crash also shows as a gap
@@ -90,6 +91,7 @@ func (s *Service) sampleTraffic(only string) {
 				readings[v.ID().String()] = trafficReading{counters{entry.Name, state.Opened.UnixNano()}, sumsOf(counts[v.ID()])}
 			}
 		}
+
 		return readings
 	})
 }

@@ -51,7 +51,8 @@ type trafficReading struct {
 	trafficSums
 }
 
-// trafficLog turns readings of counters into sums by hour. Its maps are keyed by volume ID. It is safe for concurrent use.
+// trafficLog turns readings of counters into sums by hour. Its maps are keyed by volume ID. It is
+// safe for concurrent use.
 type trafficLog struct {
 	mu      sync.Mutex
 	hours   map[string][]trafficHour
@@ -59,22 +60,27 @@ type trafficLog struct {
 	unsaved bool
 }
 
-// record adds the increase since the volume's last reading to the hour of now. read is called under the lock, to keep readings in order.
+// record adds the increase since the volume's last reading to the hour of now. read is called under
+// the lock, to keep readings in order.
 func (l *trafficLog) record(now time.Time, read func() map[string]trafficReading) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.last == nil {
 		l.last = map[string]trafficReading{}
 	}
+
 	for volume, reading := range read() {
 		last := l.last[volume]
 		if last.source != reading.source {
 			last = trafficReading{}
 		}
+
 		l.last[volume] = reading
 		if reading.trafficSums == last.trafficSums {
 			continue
 		}
+
 		hour := l.hourLocked(volume, now)
 		hour.Changed.addIncrease(last.Changed, reading.Changed)
 		hour.Sent.addIncrease(last.Sent, reading.Sent)
@@ -134,25 +140,31 @@ func sumHours(hours []trafficHour, now time.Time) api.VolumeTraffic {
 		}
 		out.Classes = append(out.Classes, sum)
 	}
+
 	return out
 }
 
-// takeUnsaved drops the expired hours, and returns a copy of the others. It returns nil if nothing was added since the last call.
+// takeUnsaved drops the expired hours, and returns a copy of the others. It returns nil if nothing
+// was added since the last call.
 func (l *trafficLog) takeUnsaved(now time.Time) map[string][]trafficHour {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if !l.unsaved {
 		return nil
 	}
+
 	l.unsaved = false
 	for volume, hours := range l.hours {
 		l.hours[volume] = slices.DeleteFunc(hours, func(h trafficHour) bool { return h.expired(now) })
 	}
+
 	maps.DeleteFunc(l.hours, func(_ string, hours []trafficHour) bool { return len(hours) == 0 })
 	out := make(map[string][]trafficHour, len(l.hours))
 	for volume, hours := range l.hours {
 		out[volume] = slices.Clone(hours)
 	}
+
 	return out
 }
 

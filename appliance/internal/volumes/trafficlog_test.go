@@ -31,6 +31,7 @@ func TestTrafficLog(t *testing.T) {
 			t.Errorf("%+v: %+v", step, got)
 		}
 	}
+
 	if saved := log.takeUnsaved(start.Add(27 * time.Hour)); len(saved["v"]) != 1 {
 		t.Errorf("expired hours are saved: %v", saved)
 	}
@@ -41,6 +42,7 @@ func TestTrafficFixture(t *testing.T) {
 	if err := durable.ReadJSON("testdata/"+trafficFile, trafficFileBytes, &saved); err != nil {
 		t.Fatal(err)
 	}
+
 	var log trafficLog
 	log.restore(saved)
 	day := log.day("4ee3ce5a-5000-88ee-9234-b64fedd27906", time.Date(2027, 1, 2, 12, 0, 0, 0, time.UTC))
@@ -48,6 +50,7 @@ func TestTrafficFixture(t *testing.T) {
 	for _, c := range day.Classes {
 		sums[c.Class] = [2]uint64{c.Changed, c.Sent}
 	}
+
 	if sums["LargeData"] != [2]uint64{1 << 20, 119} || sums["SmallData"] != [2]uint64{16, 31} {
 		t.Errorf("the changed and sent bytes are %v", sums)
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 )
 
-// Service creates, imports, resizes and deletes volumes in any group, and stores their settings. It makes changes under
-// Set.BeginChange, so that names stay unique.
+// Service creates, imports, resizes and deletes volumes in any group, and stores their settings. It
+// makes changes under Set.BeginChange, so that names stay unique.
 type Service struct {
 	proc     *daemon.Process
 	groups   Groups
@@ -53,6 +53,7 @@ func (s *Service) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Vo
 	}
 	defer admitted()
 	defer s.groups.BeginChange()()
+
 	g, err := s.groups.Find(cmp.Or(in.Group, api.DefaultGroup))
 	if errors.Is(err, api.ErrNotFound) {
 		err = api.At("group", err)
@@ -69,11 +70,13 @@ func (s *Service) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Vo
 	if err := s.groups.CheckNameFree(in.Name, nil); err != nil {
 		return api.Volume{}, api.At("name", err)
 	}
+
 	_, end, err := g.Gate.Begin(ctx, gate.Op{Kind: gate.CreateVolume, Subject: in.Name})
 	if err != nil {
 		return api.Volume{}, err
 	}
 	defer end()
+
 	var sectors importer.Sectors
 	if in.Adopt != "" {
 		if sectors, err = importer.SectorsAt(in.Adopt); err != nil {
@@ -81,38 +84,48 @@ func (s *Service) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Vo
 		}
 		in.BlockSize = cmp.Or(in.BlockSize, sectors.Size())
 	}
+
 	spec := intercept.VolumeSpec{Name: in.Name, Size: in.Size, BlockSize: in.BlockSize, Adopt: in.Adopt}
 	secret, err := storeFirstRules(ctx, g, &spec, in.Access)
 	if err != nil {
 		return api.Volume{}, err
 	}
+
 	v, err := g.Path.CreateVolume(spec)
 	if err != nil {
 		return api.Volume{}, apierr.FromVolume(err)
 	}
+
 	g.RecordVolumes()
 	if in.Adopt != "" {
 		g.Event("info", "volume.adopted", fmt.Sprintf("volume %s is %s from now on; its first sync has started", in.Name, in.Adopt))
 		reportSectorSize(g, v, sectors)
 	}
+
 	g.Event("info", "volume.created", fmt.Sprintf("volume %s of %s was created", in.Name, config.Size(v.Size())))
 	out := g.Describe(v)
 	out.CHAPSecret = secret
 	out.Warning = warnIfUnchecked(g, in.Name, in.Adopt)
+
 	if in.Adopt != "" {
 		out.Notes = append(out.Notes, s.reportOutageSpace(g))
 	}
 	return out, nil
 }
 
-// reportOutageSpace says how much free space the adopted disks need, and publishes a warning if the gateway has less.
+// reportOutageSpace says how much free space the adopted disks need, and publishes a warning if the
+// gateway has less.
 func (s *Service) reportOutageSpace(g *group.Group) string {
 	space := reserve.Measure(g.Home.Dir())
-	text, action := forecast.Outage(api.Space{Path: s.proc.Config.Data, FreeBytes: uint64(space.Free),
-		OutageBytes: uint64(g.Shared.OutageBytes(s.groups.Serving()))})
+	text, action := forecast.Outage(api.Space{
+		Path:        s.proc.Config.Data,
+		FreeBytes:   uint64(space.Free),
+		OutageBytes: uint64(g.Shared.OutageBytes(s.groups.Serving())),
+	})
 	if action == "" {
 		return text
 	}
+
 	text += "; " + action
 	g.Event("warning", "volume.space", text)
 	return text
@@ -125,23 +138,26 @@ func (s *Service) ResizeVolume(ctx context.Context, name string, size int64) (ap
 	if err != nil {
 		return api.Volume{}, err
 	}
+
 	_, end, err := g.Gate.Begin(ctx, gate.Op{Kind: gate.ChangeVolume, Subject: v.Name()})
 	if err != nil {
 		return api.Volume{}, err
 	}
 	defer end()
+
 	if err := g.CheckOrdinary("have a volume resized; grow the machine's disk instead"); err != nil {
 		return api.Volume{}, err
 	}
 	if err := v.Resize(size); err != nil {
 		return api.Volume{}, apierr.FromVolume(err)
 	}
+
 	g.Event("info", "volume.resized", fmt.Sprintf("volume %s was grown to %s", name, config.Size(size)))
 	return g.Describe(v), nil
 }
 
-// reportSectorSize publishes the sector size of an imported or adopted volume if it is not 512 bytes, and warns if it does not match
-// the content.
+// reportSectorSize publishes the sector size of an imported or adopted volume if it is not 512
+// bytes, and warns if it does not match the content.
 func reportSectorSize(g *group.Group, v *intercept.Volume, of importer.Sectors) {
 	switch has := v.BlockSize(); {
 	case of.Size() != has:

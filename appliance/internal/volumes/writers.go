@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// warnIfUnchecked publishes and returns a warning if programs other than QEMU could write to the source of a volume unnoticed. It
-// returns "" if they could not, or if path is "".
+// warnIfUnchecked publishes and returns a warning if programs other than QEMU could write to the
+// source of a volume unnoticed. It returns "" if they could not, or if path is "".
 func warnIfUnchecked(g *group.Group, volume, path string) string {
 	if path == "" || (vfs.OS{}).DetectsAllWriters(path) {
 		return ""
@@ -21,7 +21,8 @@ func warnIfUnchecked(g *group.Group, volume, path string) string {
 	return text
 }
 
-// writerOf says that another program writes to a disk, as far as that can be detected, or why that is not known. Otherwise it returns "".
+// writerOf says that another program writes to a disk, as far as that can be detected, or why that
+// is not known. Otherwise it returns "".
 func writerOf(device string) string {
 	switch err := (vfs.OS{}).CheckNoWriter(device); {
 	case errors.Is(err, vfs.ErrLocked):

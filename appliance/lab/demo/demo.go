@@ -26,7 +26,8 @@ var fixture []byte
 // volume is the name of the demonstration's volume.
 const volume = "demo"
 
-// Options configure the demonstration. The zero value is valid, and skips the rounds of small updates.
+// Options configure the demonstration. The zero value is valid, and skips the rounds of small
+// updates.
 type Options struct {
 	Folder  string    // directory to use and keep; empty: a temporary one that is removed
 	Rounds  int       // rounds of small updates after the recorded steps
@@ -49,12 +50,13 @@ type demo struct {
 	before    beforeDeletion
 }
 
-// Run runs the demonstration. It returns api.ErrDiffers if the volume or the standby disk differs from the written
-// data.
+// Run runs the demonstration. It returns api.ErrDiffers if the volume or the standby disk differs
+// from the written data.
 func Run(ctx context.Context, opt Options) (Report, error) {
 	if opt.Out == nil {
 		opt.Out = io.Discard
 	}
+
 	d := &demo{opt: opt}
 	dir := opt.Folder
 	if dir == "" {
@@ -64,6 +66,7 @@ func Run(ctx context.Context, opt Options) (Report, error) {
 		}
 		defer os.RemoveAll(dir)
 	}
+
 	err := d.run(ctx, dir)
 	return d.report, err
 }
@@ -74,15 +77,18 @@ func (d *demo) run(ctx context.Context, dir string) (err error) {
 		return fmt.Errorf("recorded work: %w", err)
 	}
 	defer r.Close()
+
 	began := time.Now()
 	if err := d.start(ctx, dir, r.Size()); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.system.Close()) }()
+
 	if d.nbd, err = client.Dial(d.system.Addresses().NBD, volume); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.nbd.Close()) }()
+
 	if err := d.replay(ctx, r); err != nil {
 		return err
 	}
@@ -95,6 +101,7 @@ func (d *demo) run(ctx context.Context, dir string) (err error) {
 	if err := d.check(ctx); err != nil {
 		return err
 	}
+
 	d.report.finish(d.system.API().Overview.Status(), time.Since(began))
 	if err := d.report.Print(d.opt.Out); err != nil {
 		return err
@@ -102,10 +109,12 @@ func (d *demo) run(ctx context.Context, dir string) (err error) {
 	if err := d.undoDeletion(ctx); err != nil {
 		return err
 	}
+
 	if d.opt.Hold {
 		d.say("\nthe page is at %s until you press Ctrl-C", cmp.Or(d.system.Ready().Setup, d.system.Addresses().Page))
 		<-ctx.Done()
 	}
+
 	return nil
 }
 
@@ -119,15 +128,18 @@ func (d *demo) start(ctx context.Context, dir string, size int64) error {
 	cfg.LogBudget = 1 << 30
 	cfg.Volumes = []config.Volume{{Name: volume, Size: config.Size(size)}}
 	cfg.Disks = []config.Disk{{Volume: volume, Kind: "raw", Place: d.disk}}
+
 	log := slog.New(slog.DiscardHandler)
 	if d.opt.Verbose && d.opt.Log != nil {
 		log = slog.New(slog.NewTextHandler(d.opt.Log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
+
 	d.say("starting a gateway and a provider on loopback, data in %s", dir)
 	var err error
 	if d.system, err = appliance.Start(ctx, api.RoleAll, cfg, log); err != nil {
 		return err
 	}
+
 	a := d.system.Addresses()
 	d.report.Addresses = a
 	d.say("  NBD nbd://%s/%s   iSCSI %s   page %s", a.NBD, volume, a.ISCSI, a.Page)

@@ -58,12 +58,15 @@ func (r *Report) finish(s api.Status, took time.Duration) {
 		r.WireBytes += st.WireBytes
 		r.CatchUpSeconds = max(r.CatchUpSeconds, st.CatchUpSeconds)
 	}
+
 	for _, v := range s.Volumes {
 		r.Chunks = append(r.Chunks, v.Chunks...)
 	}
+
 	for _, g := range s.Groups {
 		r.LagSeconds = max(r.LagSeconds, g.LagSeconds)
 	}
+
 	r.Seconds = took.Seconds()
 }
 
@@ -73,6 +76,7 @@ func (r Report) Print(out io.Writer) error {
 	if err := classes.OfChunks(r.Chunks).Print(out); err != nil {
 		return err
 	}
+
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w)
 	if len(r.Steps) > 0 && r.Steps[0].WriteSeconds > 0 {
@@ -81,14 +85,17 @@ func (r Report) Print(out io.Writer) error {
 	if r.UpdatesPerSecond > 0 {
 		fmt.Fprintf(w, "small updates\t%.0f writes/s, a flush after each %d\n", r.UpdatesPerSecond, updateWrites)
 	}
+
 	fmt.Fprintf(w, "volume read at\t%.0f MiB/s through iSCSI\n", r.ReadMiBPerSecond)
 	fmt.Fprintf(w, "standby disk updated within\t%.2f s of each step; lag now %.1f s\n", r.CatchUpSeconds, r.LagSeconds)
 	fmt.Fprintf(w, "written by the host\t%s\n", size(r.HostBytes))
 	fmt.Fprintf(w, "on the wire\t%s (%s)\n", size(r.WireBytes), ratio(r.HostBytes, r.WireBytes))
+
 	verdict := "the disk equals the volume, byte by byte"
 	if !r.Equal {
 		verdict = "NOT EQUAL"
 	}
+
 	fmt.Fprintf(w, "result\t%s; %.1f s in all\n", verdict, r.Seconds)
 	return w.Flush()
 }

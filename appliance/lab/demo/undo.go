@@ -33,7 +33,8 @@ type beforeDeletion struct {
 	hash [sha256.Size]byte
 }
 
-// awaitNextSecond records the committed state of the volume, and returns when the present second is over.
+// awaitNextSecond records the committed state of the volume, and returns when the present second is
+// over.
 func (d *demo) awaitNextSecond(ctx context.Context) error {
 	backend := d.system.API()
 	if _, err := backend.Retention.SetRetention(ctx, api.DefaultGroup, api.RetentionSet{Retention: demoRule}); err != nil {
@@ -44,23 +45,27 @@ func (d *demo) awaitNextSecond(ctx context.Context) error {
 	return backoff.Sleep(ctx, time.Until(next))
 }
 
-// undoDeletion reverts the volume to the second before deleteStep, and checks the standby disk and the deleted file.
+// undoDeletion reverts the volume to the second before deleteStep, and checks the standby disk and
+// the deleted file.
 func (d *demo) undoDeletion(ctx context.Context) error {
 	d.say("\nthe step %q removed %s; going back to %s, the second before", deleteStep, deletedFile, api.TimeText(d.before.time))
 	journal, err := d.awaitJournalPoint(ctx)
 	if err != nil {
 		return err
 	}
+
 	if journal == nil {
 		d.say("  the deletion was not undone: the node keeps no journal while its disk is nearly full")
 		return nil
 	}
+
 	d.say("  %s", journal.Text(time.Local))
 	backend := d.system.API()
 	out, err := backend.Reverter.Revert(ctx, api.DefaultGroup, api.RevertRequest{Volume: volume, Time: d.before.time}, func(api.Progress) {})
 	if err != nil {
 		return fmt.Errorf("undoing the deletion: %w", err)
 	}
+
 	disk, err := os.ReadFile(d.disk)
 	if err != nil {
 		return err
@@ -68,6 +73,7 @@ func (d *demo) undoDeletion(ctx context.Context) error {
 	if sha256.Sum256(disk) != d.before.hash {
 		return fmt.Errorf("%w: after the revert to point %d, the disk differs from the volume before the deletion", api.ErrDiffers, out.To.Point.End)
 	}
+
 	files, err := backend.PointFiles.PointFiles(ctx, api.DefaultGroup, fmt.Sprint(out.To.Point.End), volume, path.Dir(deletedFile), filesMax)
 	if err != nil {
 		return fmt.Errorf("looking for %s: %w", deletedFile, err)
@@ -75,18 +81,22 @@ func (d *demo) undoDeletion(ctx context.Context) error {
 	if !slices.ContainsFunc(files.Items, func(f api.PointFile) bool { return f.Name == path.Base(deletedFile) }) {
 		return fmt.Errorf("%w: point %d lacks %s", api.ErrDiffers, out.To.Point.End, deletedFile)
 	}
+
 	d.say("  the file is back: the volume and its standby disk are as they were in that second, byte by byte")
 	d.report.Undone = true
 	return nil
 }
 
-// awaitJournalPoint waits until retention has deleted the point before the deletion. It returns nil if the journal lacks it too.
+// awaitJournalPoint waits until retention has deleted the point before the deletion. It returns nil
+// if the journal lacks it too.
 func (d *demo) awaitJournalPoint(ctx context.Context) (*api.JournalPoint, error) {
 	ctx, cancel := context.WithTimeout(ctx, undoPatience)
 	defer cancel()
+
 	if err := d.awaitRetention(ctx); err != nil {
 		return nil, fmt.Errorf("waiting for retention to delete point %d: %w", d.before.end, err)
 	}
+
 	p, err := d.system.API().Snapshots.SnapshotAt(ctx, api.DefaultGroup, d.before.time, true)
 	if errors.Is(err, api.ErrNotFound) {
 		return nil, nil
@@ -97,7 +107,8 @@ func (d *demo) awaitJournalPoint(ctx context.Context) (*api.JournalPoint, error)
 	return p.Journal, nil
 }
 
-// awaitRetention asks for the point by its number, because retention spares a point that a time has just selected.
+// awaitRetention asks for the point by its number, because retention spares a point that a time has
+// just selected.
 func (d *demo) awaitRetention(ctx context.Context) error {
 	for {
 		_, err := d.system.API().Snapshots.Snapshot(ctx, api.DefaultGroup, fmt.Sprint(d.before.end))

@@ -31,9 +31,11 @@ type write struct {
 	data []byte
 }
 
-// replay writes the recorded steps. After each, it waits for the standby disk to catch up and records the cost.
+// replay writes the recorded steps. After each, it waits for the standby disk to catch up and
+// records the cost.
 func (d *demo) replay(ctx context.Context, r *trace.Reader) error {
 	d.say("\n%-22s %12s %12s %8s", "step", "host wrote", "on the wire", "ratio")
+
 	name := ""
 	var batch []write
 	for {
@@ -41,6 +43,7 @@ func (d *demo) replay(ctx context.Context, r *trace.Reader) error {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return fmt.Errorf("recorded work: %w", err)
 		}
+
 		if err != nil || rec.Step != "" {
 			if err := d.step(ctx, name, batch); err != nil {
 				return err
@@ -52,9 +55,11 @@ func (d *demo) replay(ctx context.Context, r *trace.Reader) error {
 			}
 			name, batch = rec.Step, nil
 		}
+
 		if err != nil {
 			return nil
 		}
+
 		if rec.Data != nil {
 			copy(d.truth[rec.Off:], rec.Data)
 			batch = append(batch, write{rec.Off, d.truth[rec.Off : rec.Off+int64(len(rec.Data))]})
@@ -62,8 +67,8 @@ func (d *demo) replay(ctx context.Context, r *trace.Reader) error {
 	}
 }
 
-// editText replaces a paragraph in some blocks of text, and then saves those blocks again without a change. The recorded steps have
-// hardly any changes of these two classes.
+// editText replaces a paragraph in some blocks of text, and then saves those blocks again without a
+// change. The recorded steps have hardly any changes of these two classes.
 func (d *demo) editText(ctx context.Context) error {
 	rng := rand.New(rand.NewPCG(2, 2))
 	var batch []write
@@ -77,6 +82,7 @@ func (d *demo) editText(ctx context.Context) error {
 		copy(p[paragraphBytes:2*paragraphBytes], bytes.Join(words, []byte(" ")))
 		batch = append(batch, write{off, p})
 	}
+
 	if err := d.step(ctx, "new paragraphs", batch); err != nil {
 		return err
 	}
@@ -90,15 +96,18 @@ func (d *demo) update(ctx context.Context) error {
 	if d.opt.Rounds == 0 {
 		return nil
 	}
+
 	var used []int64
 	for off := int64(0); off < int64(len(d.truth)); off += block {
 		if d.truth[off+block/2] != 0 {
 			used = append(used, off)
 		}
 	}
+
 	rng := rand.New(rand.NewPCG(1, 1))
 	s := Step{Name: "small updates"}
 	began := time.Now()
+
 	for range d.opt.Rounds {
 		batch := d.round(rng, used)
 		if err := d.send(ctx, batch); err != nil {
@@ -106,12 +115,14 @@ func (d *demo) update(ctx context.Context) error {
 		}
 		s.count(batch)
 	}
+
 	s.WriteSeconds = time.Since(began).Seconds()
 	d.report.UpdatesPerSecond = float64(s.Writes) / s.WriteSeconds
 	return d.follow(ctx, s)
 }
 
-// round changes a few bytes in some of the used blocks and returns the writes of whole blocks that this takes.
+// round changes a few bytes in some of the used blocks and returns the writes of whole blocks that
+// this takes.
 func (d *demo) round(rng *rand.Rand, used []int64) []write {
 	batch := make([]write, 0, updateWrites)
 	for _, i := range rng.Perm(len(used))[:min(updateWrites, len(used))] {
@@ -177,12 +188,14 @@ func (d *demo) send(ctx context.Context, batch []write) error {
 			}
 		})
 	}
+
 	for _, w := range batch {
 		if ctx.Err() != nil {
 			break
 		}
 		work <- w
 	}
+
 	close(work)
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {

@@ -18,25 +18,31 @@ func File(path string, links []string, opt Options) ([]Answer, error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	t, err := trace.Read(f)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+
 	var out []Answer
 	for _, name := range links {
 		link, err := ParseLink(name)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrLink, err)
 		}
+
 		a, err := Simulate(t.Epochs, name, link, opt)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
+
 		if t.FirstCopy != nil {
 			hostRate := float64(a.Wire) * 8 / (float64(len(t.Epochs)) * opt.Interval.Seconds())
 			a.FirstCopy = firstCopy(*t.FirstCopy, link, hostRate)
 		}
+
 		out = append(out, a)
 	}
+
 	return out, nil
 }

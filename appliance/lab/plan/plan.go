@@ -30,6 +30,7 @@ func ParseLink(s string) (Link, error) {
 		}
 		return Link(n * u.bits), nil
 	}
+
 	return 0, fmt.Errorf("link %q: want a speed such as 10mbit, 1.5gbit or 800kbit", s)
 }
 
@@ -83,15 +84,19 @@ func Simulate(epochs []trace.Epoch, name string, link Link, opt Options) (Answer
 	if opt.Interval <= 0 || link <= 0 {
 		return Answer{}, fmt.Errorf("interval %v and link %v must be above zero", opt.Interval, float64(link))
 	}
+
 	out := Answer{Name: name}
 	wire := run(epochs, link, opt, func(e *trace.Epoch) int64 { return e.Wire })
 	blocks := run(epochs, link, opt, func(e *trace.Epoch) int64 { return e.Host })
+
 	for _, e := range epochs {
 		out.Wire, out.Host = out.Wire+e.Wire, out.Host+e.Host
 	}
+
 	if out.Host > 0 {
 		out.Saved = 1 - float64(out.Wire)/float64(out.Host)
 	}
+
 	slices.Sort(wire.lags)
 	out.P50, out.P95, out.Max = quantile(wire.lags, 0.5), quantile(wire.lags, 0.95), wire.lags[len(wire.lags)-1]
 	out.BlocksMax = slices.Max(blocks.lags)

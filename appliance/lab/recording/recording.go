@@ -37,6 +37,7 @@ func Encode(epochs []Epoch) []byte {
 		b = binary.LittleEndian.AppendUint64(append(b, kind), uint64(w.Off))
 		b = append(binary.LittleEndian.AppendUint64(b, uint64(w.Len)), w.Data...)
 	}
+
 	for _, e := range epochs {
 		for _, w := range e {
 			if w.Data == nil {
@@ -47,6 +48,7 @@ func Encode(epochs []Epoch) []byte {
 		}
 		add(kindSeal, Write{})
 	}
+
 	return b
 }
 
@@ -55,6 +57,7 @@ func Decode(b []byte) ([]Epoch, error) {
 	if len(b) < len(magic) || string(b[:len(magic)]) != magic {
 		return nil, errors.New("the file is not a recording of writes")
 	}
+
 	var epochs []Epoch
 	var open Epoch
 	for b = b[len(magic):]; len(b) >= headerBytes; {
@@ -73,6 +76,7 @@ func Decode(b []byte) ([]Epoch, error) {
 			return nil, fmt.Errorf("epoch %d has an invalid or truncated record of kind %d for %d+%d", len(epochs), kind, w.Off, w.Len)
 		}
 	}
+
 	if len(b) > 0 || open != nil {
 		return nil, fmt.Errorf("the recording ends inside epoch %d", len(epochs))
 	}

@@ -16,11 +16,13 @@ func TestDecode(t *testing.T) {
 	if want := []Epoch{{{512, 2, []byte("ab")}, {0, 9, nil}}}; err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, %v", got, err)
 	}
+
 	for n := range len(example) {
 		if _, err := Decode([]byte(example[:n])); err == nil && n != len(magic) {
 			t.Errorf("the first %d bytes are accepted", n)
 		}
 	}
+
 	if _, err := Decode(Encode([]Epoch{{{Off: VolumeBytes, Len: 1}}})); err == nil {
 		t.Error("a write beyond the volume is accepted")
 	}

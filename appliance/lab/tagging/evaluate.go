@@ -16,7 +16,8 @@ const (
 	averageDecay = 0.5 // weight of the earlier epochs in the running average
 )
 
-// Score compares the tags of a workload with the results of packaging. Writes of zeroes, which need no model, are left out.
+// Score compares the tags of a workload with the results of packaging. Writes of zeroes, which need
+// no model, are left out.
 type Score struct {
 	Name            string `json:"name"`
 	Bytes           int64  `json:"bytes"`
@@ -24,7 +25,8 @@ type Score struct {
 	WrongThresholds int64  `json:"thresholds_wrong_bytes"` // the same for fixed thresholds on the length
 	WrongBest       int64  `json:"best_wrong_bytes"`       // the same for the best possible tag of each write
 
-	// For each epoch, the factor by which the tags, and a running average of the bytes sent per byte written, missed the bytes sent.
+	// For each epoch, the factor by which the tags, and a running average of the bytes sent per
+	// byte written, missed the bytes sent.
 	Errors        []float64 `json:"estimate_errors"`
 	AverageErrors []float64 `json:"average_errors"`
 }
@@ -50,6 +52,7 @@ func Evaluate(ctx context.Context, m *engine.Model, dir string) (*Evaluation, er
 func (v *Evaluation) add(m *engine.Model, w *workload) {
 	s, t := Score{Name: w.name}, classify.NewTagger()
 	t.SetModel(m, engine.Balanced)
+
 	written, sent := 2.0, 1.0 // the average starts at a half, which the first epoch outweighs
 	w.replay(t, 0, func(e *epoch) {
 		var estimate int64
@@ -58,9 +61,11 @@ func (v *Evaluation) add(m *engine.Model, w *workload) {
 			if l.Zero {
 				continue
 			}
+
 			estimate += l.Tag.Estimate(l.Len)
 			classes[l.write][l.Class] += l.Len
 			v.Confusion[l.Class][l.Tag.Class()] += l.Len
+
 			if l.Tag.Class() != l.Class {
 				s.Wrong += l.Len
 			}
@@ -68,15 +73,18 @@ func (v *Evaluation) add(m *engine.Model, w *workload) {
 				s.WrongThresholds += l.Len
 			}
 		}
+
 		n := e.dataBytes()
 		s.Bytes, s.WrongBest = s.Bytes+n, s.WrongBest+n
 		for _, c := range classes {
 			s.WrongBest -= slices.Max(c[:])
 		}
+
 		s.Errors = append(s.Errors, factor(float64(estimate), float64(e.sent)))
 		s.AverageErrors = append(s.AverageErrors, factor(float64(n)*sent/written, float64(e.sent)))
 		written, sent = written*averageDecay+float64(n), sent*averageDecay+float64(e.sent)
 	})
+
 	if s.Bytes > 0 {
 		v.Workloads = append(v.Workloads, s)
 	}
@@ -111,21 +119,25 @@ func (v *Evaluation) total() Score {
 func (v *Evaluation) Print(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "WORKLOAD\tMiB\tWRONG TAGS\tTHRESHOLDS\tBEST\tEPOCHS\tESTIMATE WITHIN %v (90TH PERCENTILE)\tRUNNING AVERAGE\n", closeFactor)
+
 	for _, s := range append(slices.Clone(v.Workloads), v.total()) {
 		percent := func(n int64) float64 { return 100 * float64(n) / float64(s.Bytes) }
 		fmt.Fprintf(w, "%s\t%.1f\t%.1f %%\t%.1f %%\t%.1f %%\t%d\t%s\t%s\n", s.Name, float64(s.Bytes)/(1<<20),
 			percent(s.Wrong), percent(s.WrongThresholds), percent(s.WrongBest), len(s.Errors), summarize(s.Errors), summarize(s.AverageErrors))
 	}
+
 	fmt.Fprint(w, "\nTRUE CLASS, KiB TAGGED AS")
 	for c := range classify.Class(classify.NumClasses) {
 		fmt.Fprintf(w, "\t%v", c)
 	}
+
 	for c, row := range v.Confusion {
 		fmt.Fprintf(w, "\n%v", classify.Class(c))
 		for _, n := range row {
 			fmt.Fprintf(w, "\t%d", n>>10)
 		}
 	}
+
 	fmt.Fprintln(w)
 	return w.Flush()
 }

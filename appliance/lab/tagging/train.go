@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// Train returns a copy of m whose trees for tags are trained on the recordings in dir. The result is deterministic.
+// Train returns a copy of m whose trees for tags are trained on the recordings in dir. The result
+// is deterministic.
 func Train(ctx context.Context, m *engine.Model, dir string) (*engine.Model, error) {
 	var samples []engine.WriteSample
 	if err := eachWorkload(ctx, dir, func(w *workload) { samples = append(samples, w.samples()...) }); err != nil {
@@ -24,13 +25,15 @@ func errNoWrites(dir string) error {
 	return fmt.Errorf("%s has no recording (*%s) with data after its first %d epochs", dir, suffix, setupEpochs)
 }
 
-// samples returns the samples of w, weighted so that every workload counts the same. It replays w twice. The second tagger has not
-// seen the setup, like that of a restarted gateway, or of a volume that is much larger than its history.
+// samples returns the samples of w, weighted so that every workload counts the same. It replays w
+// twice. The second tagger has not seen the setup, like that of a restarted gateway, or of a volume
+// that is much larger than its history.
 func (w *workload) samples() (samples []engine.WriteSample) {
 	var total float64
 	for i := setupEpochs; i < len(w.epochs); i++ {
 		total += float64(w.epochs[i].dataBytes())
 	}
+
 	for _, first := range []int{0, setupEpochs} {
 		t := classify.NewTagger()
 		w.replay(t, first, func(e *epoch) {
@@ -48,5 +51,6 @@ func (w *workload) samples() (samples []engine.WriteSample) {
 			}
 		})
 	}
+
 	return samples
 }

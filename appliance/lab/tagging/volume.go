@@ -4,7 +4,8 @@ import "github.com/weirstor/weir/appliance/lab/recording"
 
 const pageBytes = 64 << 10
 
-// volume is the content of a recorded volume, by page number. Pages that were never written take no memory.
+// volume is the content of a recorded volume, by page number. Pages that were never written take no
+// memory.
 type volume map[int64]*[pageBytes]byte
 
 func (v volume) apply(writes recording.Epoch) {
@@ -43,7 +44,8 @@ func (v volume) DataFrom(off, end int64) int64 {
 	return min(off, end)
 }
 
-// eachPage splits a range at the ends of pages. Each part has n bytes, starts at byte at of its page, and follows done bytes of the range.
+// eachPage splits a range at the ends of pages. Each part has n bytes, starts at byte at of its
+// page, and follows done bytes of the range.
 func eachPage(off, length int64, f func(page, at, done, n int64)) {
 	for done := int64(0); done < length; {
 		at := (off + done) % pageBytes

@@ -19,8 +19,8 @@ import (
 const (
 	suffix = ".writes"
 
-	// setupEpochs is the number of epochs with which a recording creates its file system and its first files. They are neither
-	// trained on nor evaluated.
+	// setupEpochs is the number of epochs with which a recording creates its file system and its
+	// first files. They are neither trained on nor evaluated.
 	setupEpochs = 2
 )
 
@@ -49,6 +49,7 @@ func eachWorkload(ctx context.Context, dir string, use func(*workload)) error {
 	if err != nil {
 		return err
 	}
+
 	for _, f := range files {
 		name, ok := strings.CutSuffix(f.Name(), suffix)
 		if !ok {
@@ -60,6 +61,7 @@ func eachWorkload(ctx context.Context, dir string, use func(*workload)) error {
 		}
 		use(w)
 	}
+
 	return nil
 }
 
@@ -68,13 +70,22 @@ func (w *workload) load(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
+
 	epochs, err := recording.Decode(b)
 	if err != nil {
 		return err
 	}
+
 	before, after := volume{}, volume{}
 	encoder := codec.NewEncoder(codec.Options{WarmBytes: -1})
-	c := codec.VolumeChange{Volume: ident.VolumeID{UUID: ident.UUID{1}}, Size: recording.VolumeBytes, Old: before, New: after}
+
+	c := codec.VolumeChange{
+		Volume: ident.VolumeID{UUID: ident.UUID{1}},
+		Size:   recording.VolumeBytes,
+		Old:    before,
+		New:    after,
+	}
+
 	for _, writes := range epochs {
 		after.apply(writes)
 		e, err := packageEpoch(ctx, encoder, c, writes)
@@ -84,6 +95,7 @@ func (w *workload) load(ctx context.Context, path string) error {
 		w.epochs = append(w.epochs, e)
 		before.apply(writes)
 	}
+
 	return nil
 }
 
@@ -93,39 +105,47 @@ func packageEpoch(ctx context.Context, encoder *codec.Encoder, c codec.VolumeCha
 	if err != nil {
 		return epoch{}, err
 	}
+
 	c.Map = layout
 	e, written := epoch{writes: writes, layout: layout}, extent.NewActive()
 	for i, w := range writes {
 		written.Insert(extent.Entry{Pos: wal.Pos(i), Payload: uint32(len(w.Data))}, w.Off, w.Len)
 	}
+
 	entries := written.Append(nil, 0, c.Size)
 	for _, x := range entries {
 		c.Extents = append(c.Extents, codec.Extent{Off: x.Off, Len: int64(x.Len), Zero: x.Zero()})
 	}
+
 	count := func(p pack.Pack) error {
 		e.sent += int64(p.Size)
 		return nil
 	}
+
 	if _, err := encoder.Encode(ctx, []codec.VolumeChange{c}, count); err != nil {
 		return epoch{}, err
 	}
+
 	for o := range encoder.Outcomes(&c) {
 		for entries[0].End() <= o.Off {
 			entries = entries[1:]
 		}
 		e.labels = append(e.labels, label{o, int(entries[0].Pos)})
 	}
+
 	encoder.Accept()
 	return e, nil
 }
 
-// replay tags the writes from the epoch first onwards, as a gateway does that starts there. For each epoch after the setup, it calls
-// seen before the tagger learns the outcomes. The epoch's labels then have their tags.
+// replay tags the writes from the epoch first onwards, as a gateway does that starts there. For
+// each epoch after the setup, it calls seen before the tagger learns the outcomes. The epoch's
+// labels then have their tags.
 func (w *workload) replay(t *classify.Tagger, first int, seen func(*epoch)) {
 	for n := first; n < len(w.epochs); n++ {
 		if n > 0 {
 			t.SetMap(w.epochs[n-1].layout)
 		}
+
 		e := &w.epochs[n]
 		tags := make([]classify.Tag, len(e.writes))
 		for i, x := range e.writes {
@@ -135,12 +155,15 @@ func (w *workload) replay(t *classify.Tagger, first int, seen func(*epoch)) {
 				tags[i] = t.Tag(x.Data, x.Off)
 			}
 		}
+
 		for i := range e.labels {
 			e.labels[i].Tag = tags[e.labels[i].write]
 		}
+
 		if n >= setupEpochs && e.dataBytes() > 0 {
 			seen(e)
 		}
+
 		t.Learn(e.outcomes)
 	}
 }

@@ -56,11 +56,13 @@ func (o *Options) check() (index int, err error) {
 	if o.Connections < 1 || o.Connections > ConnectionsMax {
 		return 0, fmt.Errorf("%w: %d connections, want 1 to %d", ErrArgument, o.Connections, ConnectionsMax)
 	}
+
 	for _, d := range []time.Duration{o.Timeout, o.Reconnect} {
 		if d < 0 || d%time.Second != 0 {
 			return 0, fmt.Errorf("%w: %v is not a number of seconds", ErrArgument, d)
 		}
 	}
+
 	if o.Device == "auto" {
 		return -1, nil
 	}
@@ -85,22 +87,26 @@ func Index(device string) (int, error) {
 
 func path(index int) string { return "/dev/nbd" + strconv.Itoa(index) }
 
-// Attach attaches an export as a block device. The device remains until Detach, even after this process exits.
+// Attach attaches an export as a block device. The device remains until Detach, even after this
+// process exits.
 func Attach(ctx context.Context, opt Options) (Device, error) {
 	index, err := opt.check()
 	if err != nil {
 		return Device{}, err
 	}
+
 	k, err := openKernel()
 	if err != nil {
 		return Device{}, err
 	}
 	defer k.close()
+
 	sockets, info, err := opt.dial(ctx)
 	if err != nil {
 		return Device{}, err
 	}
 	defer closeFiles(sockets)
+
 	d, err := opt.create(k, index, sockets, info)
 	if err != nil {
 		return Device{}, err
@@ -111,8 +117,16 @@ func Attach(ctx context.Context, opt Options) (Device, error) {
 // create makes a block device on sockets. If index is negative, the kernel chooses a free one.
 func (o *Options) create(k *kernel, index int, sockets []*os.File, info client.Info) (*attached, error) {
 	content := contentOf(info)
-	d := device{index: index, size: info.Size, blockSize: blockSize(info), serverFlags: info.Flags, timeout: o.Timeout, deadConn: o.Reconnect,
-		backend: o.backend(content, len(sockets))}
+	d := device{
+		index:       index,
+		size:        info.Size,
+		blockSize:   blockSize(info),
+		serverFlags: info.Flags,
+		timeout:     o.Timeout,
+		deadConn:    o.Reconnect,
+		backend:     o.backend(content, len(sockets)),
+	}
+
 	index, err := k.connect(d, sockets)
 	if errors.Is(err, unix.EBUSY) {
 		err = fmt.Errorf("%w: %s: %w", ErrBusy, o.Device, err)
@@ -120,6 +134,7 @@ func (o *Options) create(k *kernel, index int, sockets []*os.File, info client.I
 	if err != nil {
 		return nil, fmt.Errorf("make a block device: %w", err)
 	}
+
 	created := Device{Path: path(index), Size: info.Size, ReadOnly: isReadOnly(info), Connections: len(sockets)}
 	return &attached{Device: created, index: index, blockSize: d.blockSize, content: content, backend: d.backend}, nil
 }
@@ -136,7 +151,8 @@ func (d Device) Link(name string) error {
 
 func isReadOnly(info client.Info) bool { return info.Flags&client.FlagReadOnly != 0 }
 
-// blockSize returns the device's sector size: the server's minimum block size, clamped to between 512 and 4096 bytes.
+// blockSize returns the device's sector size: the server's minimum block size, clamped to between
+// 512 and 4096 bytes.
 func blockSize(info client.Info) int { return int(min(max(info.BlockMin, 512), 4096)) }
 
 // dial opens o.Connections connections, or one if the server does not support several.
@@ -147,16 +163,19 @@ func (o *Options) dial(ctx context.Context) (sockets []*os.File, info client.Inf
 			closeFiles(sockets)
 			return nil, info, err
 		}
+
 		sockets = append(sockets, f)
 		if len(sockets) > 1 && next != info {
 			closeFiles(sockets)
 			return nil, info, fmt.Errorf("export %s has changed while it was being attached", o.Export)
 		}
+
 		info = next
 		if info.Flags&client.FlagMultiConn != 0 {
 			n = o.Connections
 		}
 	}
+
 	return sockets, info, nil
 }
 
@@ -170,15 +189,18 @@ func (o *Options) query(ctx context.Context) (client.Info, error) {
 func (o *Options) dialOne(ctx context.Context) (*os.File, client.Info, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
+
 	conn, info, err := client.Handshake(ctx, o.Network, o.Address, o.Export)
 	if err != nil {
 		return nil, info, err
 	}
 	defer conn.Close() // File duplicates the descriptor
+
 	f, ok := conn.(interface{ File() (*os.File, error) })
 	if !ok {
 		return nil, info, fmt.Errorf("%w: a %T has no descriptor", ErrArgument, conn)
 	}
+
 	file, err := f.File()
 	return file, info, err
 }
@@ -189,18 +211,20 @@ func closeFiles(list []*os.File) {
 	}
 }
 
-// Detach flushes a device to stable storage and disconnects it. If the device is mounted or otherwise opened
-// exclusively, Detach returns ErrBusy, unless force is set.
+// Detach flushes a device to stable storage and disconnects it. If the device is mounted or
+// otherwise opened exclusively, Detach returns ErrBusy, unless force is set.
 func Detach(device string, force bool) error {
 	index, err := Index(device)
 	if err != nil {
 		return err
 	}
+
 	k, err := openKernel()
 	if err != nil {
 		return err
 	}
 	defer k.close()
+
 	if force {
 		// The flush ends with an error once the device is disconnected.
 		flushed := make(chan struct{})
@@ -215,6 +239,7 @@ func Detach(device string, force bool) error {
 	} else if err := writeBack(path(index)); err != nil {
 		return err
 	}
+
 	err = k.disconnect(index)
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("%w: nothing is attached at %s: %w", os.ErrNotExist, path(index), err)
@@ -222,23 +247,26 @@ func Detach(device string, force bool) error {
 	return err
 }
 
-// DetachWhenUnused has the kernel detach a device as soon as it is neither mounted nor open, which may be at once. Stay cancels that
-// when it takes the device over.
+// DetachWhenUnused has the kernel detach a device as soon as it is neither mounted nor open, which
+// may be at once. Stay cancels that when it takes the device over.
 func DetachWhenUnused(device string) error {
 	index, err := Index(device)
 	if err != nil {
 		return err
 	}
+
 	k, err := openKernel()
 	if err != nil {
 		return err
 	}
 	defer k.close()
+
 	f, err := os.Open(path(index)) // the kernel flushes and detaches the device at the last close, which may be this one
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	d := &attached{index: index}
 	d.backend, _ = readAttribute(index, "backend") // absent if the device has none
 	if d.isDetached() {

@@ -7,11 +7,13 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// identityPrefix marks the texts that Weir has generated, in an export's description and in a device's backend identifier.
+// identityPrefix marks the texts that Weir has generated, in an export's description and in a
+// device's backend identifier.
 const identityPrefix = "weir:"
 
-// Describe returns the description of an export by which a host recognizes its content; see docs/nbd.md. content must be equal for two
-// connections only if the host may keep its cache between them.
+// Describe returns the description of an export by which a host recognizes its content; see
+// docs/nbd.md. content must be equal for two connections only if the host may keep its cache
+// between them.
 func Describe(content string) string {
 	return identityPrefix + url.Values{"content": {content}}.Encode()
 }

@@ -51,6 +51,7 @@ func openKernel() (*kernel, error) {
 	if err != nil {
 		return nil, fmt.Errorf("netlink: %w", err)
 	}
+
 	f, err := c.GetFamily(familyName)
 	if errors.Is(err, os.ErrNotExist) {
 		err = fmt.Errorf("%w: %w", ErrNoKernel, err)
@@ -74,13 +75,14 @@ type device struct {
 	backend     string        // ignored before Linux 5.14
 }
 
-// connect creates a block device on sockets and returns its index. The kernel keeps its own references to the sockets,
-// so the caller still closes them.
+// connect creates a block device on sockets and returns its index. The kernel keeps its own
+// references to the sockets, so the caller still closes them.
 func (k *kernel) connect(d device, sockets []*os.File) (int, error) {
 	e := netlink.NewAttributeEncoder()
 	if d.index >= 0 {
 		e.Uint32(attrIndex, uint32(d.index))
 	}
+
 	e.Uint64(attrSize, uint64(d.size))
 	e.Uint64(attrBlockSize, uint64(d.blockSize))
 	e.Uint64(attrServerFlags, uint64(d.serverFlags))
@@ -88,15 +90,18 @@ func (k *kernel) connect(d device, sockets []*os.File) (int, error) {
 	e.Uint64(attrDeadConn, uint64(d.deadConn/time.Second))
 	e.String(attrBackend, d.backend)
 	e.Nested(attrSockets, nest(sockets))
+
 	reply, err := k.call(cmdConnect, e, netlink.Request) // the reply serves as the acknowledgement
 	if err != nil {
 		return 0, err
 	}
+
 	for _, m := range reply {
 		if index, ok := indexOf(m); ok {
 			return index, nil
 		}
 	}
+
 	return 0, errors.New("the kernel does not report which device it has created")
 }
 
@@ -124,7 +129,8 @@ func (k *kernel) resume(d *attached, timeout, deadConn time.Duration) error {
 	})
 }
 
-// reconfigure sends the attributes that change adds. The kernel refuses them if the device now has another backend identifier.
+// reconfigure sends the attributes that change adds. The kernel refuses them if the device now has
+// another backend identifier.
 func (k *kernel) reconfigure(d *attached, change func(*netlink.AttributeEncoder)) error {
 	e := netlink.NewAttributeEncoder()
 	e.Uint32(attrIndex, uint32(d.index))
@@ -193,11 +199,13 @@ func (k *kernel) listen() error {
 	return fmt.Errorf("%w: it does not report broken connections", ErrNoKernel)
 }
 
-// awaitBroken waits until connections of the given device break, and returns their number, or 0 after the timeout.
+// awaitBroken waits until connections of the given device break, and returns their number, or 0
+// after the timeout.
 func (k *kernel) awaitBroken(index int, timeout time.Duration) (broken int, err error) {
 	if err := k.conn.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return 0, err
 	}
+
 	for broken == 0 {
 		messages, _, err := k.conn.Receive()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -206,11 +214,13 @@ func (k *kernel) awaitBroken(index int, timeout time.Duration) (broken int, err 
 		if err != nil {
 			return 0, err
 		}
+
 		for _, m := range messages {
 			if got, ok := indexOf(m); m.Header.Command == cmdLinkDead && ok && got == index {
 				broken++
 			}
 		}
 	}
+
 	return broken, nil
 }

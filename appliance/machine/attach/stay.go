@@ -28,31 +28,37 @@ type unavailableError struct{ error }
 
 func (e unavailableError) Unwrap() error { return e.error }
 
-// Stay keeps an export attached until ctx ends or the device is detached, and then returns nil. It continues with a device that an
-// earlier process has attached to the same export at the same address. Otherwise it waits for the server and attaches one. It calls
-// ready once, as soon as there is a device. From then on, it replaces broken connections and grows the device with the export.
+// Stay keeps an export attached until ctx ends or the device is detached, and then returns nil. It
+// continues with a device that an earlier process has attached to the same export at the same
+// address. Otherwise it waits for the server and attaches one. It calls ready once, as soon as
+// there is a device. From then on, it replaces broken connections and grows the device with the
+// export.
 //
-// Stay never connects a device to other content than it was attached to. It keeps trying instead, and logs the reason.
-// The device remains when Stay returns.
+// Stay never connects a device to other content than it was attached to. It keeps trying instead,
+// and logs the reason. The device remains when Stay returns.
 func Stay(ctx context.Context, opt Options, log *slog.Logger, ready func(Device) error) error {
 	index, err := opt.check()
 	if err != nil {
 		return err
 	}
+
 	commands, err := openKernel()
 	if err != nil {
 		return err
 	}
 	defer commands.close()
+
 	events, err := openKernel()
 	if err != nil {
 		return err
 	}
 	defer events.close()
+
 	if err := events.listen(); err != nil { // before there is a device, so that no broken connection is missed
 		return err
 	}
 	defer context.AfterFunc(ctx, events.close)()
+
 	s := &supervisor{opt: opt, commands: commands, events: events, log: log.With("export", opt.Export)}
 	err = s.run(ctx, index, ready)
 	if ctx.Err() != nil {
@@ -77,6 +83,7 @@ func (s *supervisor) run(ctx context.Context, index int, ready func(Device) erro
 	if err := s.takeOver(index); err != nil {
 		return err
 	}
+
 	retry := backoff.Policy{First: pauseMin, Max: pollInterval}
 	for pause := time.Duration(0); s.device == nil; pause = retry.Next(pause) {
 		if err := backoff.Sleep(ctx, pause); err != nil {
@@ -86,6 +93,7 @@ func (s *supervisor) run(ctx context.Context, index int, ready func(Device) erro
 			return err
 		}
 	}
+
 	s.log = s.log.With("device", s.device.Path)
 	if err := ready(s.device.Device); err != nil {
 		return err
@@ -93,12 +101,14 @@ func (s *supervisor) run(ctx context.Context, index int, ready func(Device) erro
 	return s.maintain(ctx, retry)
 }
 
-// takeOver continues with a device of an earlier process, if there is one. It does not need the server.
+// takeOver continues with a device of an earlier process, if there is one. It does not need the
+// server.
 func (s *supervisor) takeOver(index int) error {
 	d, err := s.opt.findAttached(index)
 	if err != nil || d == nil {
 		return err
 	}
+
 	err = s.commands.resume(d, s.opt.Timeout, s.opt.Reconnect)
 	if err != nil && d.isDetached() {
 		return nil
@@ -106,6 +116,7 @@ func (s *supervisor) takeOver(index int) error {
 	if err != nil {
 		return fmt.Errorf("take over %s: %w", d.Path, err)
 	}
+
 	s.device = d
 	s.missing = d.Connections // the kernel does not say which connections have broken in the meantime
 	s.log.Info("took over the attached device", "device", d.Path)
@@ -134,6 +145,7 @@ func (s *supervisor) maintain(ctx context.Context, retry backoff.Policy) error {
 		if err != nil && s.device.isDetached() {
 			break
 		}
+
 		wait := pollInterval
 		if err == nil {
 			pause = retry.First
@@ -141,20 +153,24 @@ func (s *supervisor) maintain(ctx context.Context, retry backoff.Policy) error {
 			wait = pause
 			pause = retry.Next(pause)
 		}
+
 		if err := s.report(ctx, err); err != nil {
 			return err
 		}
+
 		broken, err := s.events.awaitBroken(s.device.index, wait)
 		if errors.Is(err, unix.ENOBUFS) { // notifications were dropped
 			broken = s.device.Connections
 		} else if err != nil {
 			return fmt.Errorf("watch of %s: %w", s.device.Path, err)
 		}
+
 		if broken > 0 {
 			s.log.Warn("a connection has broken")
 			s.missing = min(s.missing+broken, s.device.Connections)
 		}
 	}
+
 	return nil
 }
 
@@ -163,7 +179,9 @@ func (s *supervisor) repair(ctx context.Context) error {
 	if s.missing == 0 && s.opt.isPoint() { // recovery points and clones never grow
 		return nil
 	}
-	// Unlike a connection, the query does not count as a host that uses the volume, which may turn out to be the wrong one.
+
+	// Unlike a connection, the query does not count as a host that uses the volume, which may turn
+	// out to be the wrong one.
 	info, err := s.opt.query(ctx)
 	if err == nil {
 		err = s.device.accept(info)
@@ -171,12 +189,14 @@ func (s *supervisor) repair(ctx context.Context) error {
 	if err != nil {
 		return unavailableError{err}
 	}
+
 	for s.missing > 0 {
 		if err := s.reconnect(ctx); err != nil {
 			return err
 		}
 		s.missing--
 	}
+
 	return s.grow(info)
 }
 
@@ -187,6 +207,7 @@ func (s *supervisor) reconnect(ctx context.Context) error {
 		return unavailableError{err}
 	}
 	defer socket.Close()
+
 	if err := s.device.accept(info); err != nil {
 		return unavailableError{err}
 	}
@@ -196,9 +217,11 @@ func (s *supervisor) reconnect(ctx context.Context) error {
 	return nil
 }
 
-// grow gives the device the size of the export. It must follow the reconnection, because the kernel may wait for pending requests.
+// grow gives the device the size of the export. It must follow the reconnection, because the kernel
+// may wait for pending requests.
 func (s *supervisor) grow(info client.Info) error {
-	// A server without identities may refuse requests beyond the size at which a connection was opened.
+	// A server without identities may refuse requests beyond the size at which a connection was
+	// opened.
 	if info.Size <= s.device.Size || contentOf(info) == "" {
 		return nil
 	}
@@ -210,7 +233,8 @@ func (s *supervisor) grow(info client.Info) error {
 	return nil
 }
 
-// report logs the outcome of an attempt if it differs from the previous one. It returns err unless another attempt may succeed.
+// report logs the outcome of an attempt if it differs from the previous one. It returns err unless
+// another attempt may succeed.
 func (s *supervisor) report(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
@@ -224,11 +248,13 @@ func (s *supervisor) report(ctx context.Context, err error) error {
 		s.problem = err.Error()
 		s.log.Warn("cannot connect, and will keep trying", "error", err)
 	}
+
 	return nil
 }
 
-// accept returns nil if the device may be connected to the export that info describes. If the device was attached while the server
-// sent no identity, accept remembers the first one that it sees.
+// accept returns nil if the device may be connected to the export that info describes. If the
+// device was attached while the server sent no identity, accept remembers the first one that it
+// sees.
 func (d *attached) accept(info client.Info) error {
 	offered := contentOf(info)
 	bothKnown := d.content != "" && offered != ""
@@ -240,6 +266,7 @@ func (d *attached) accept(info client.Info) error {
 	case isReadOnly(info) && !d.ReadOnly:
 		return errReadOnly
 	}
+
 	if d.content == "" {
 		d.content = offered
 	}

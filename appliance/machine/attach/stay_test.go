@@ -24,7 +24,11 @@ func TestAccept(t *testing.T) {
 		"other volume":           {"b", client.Info{Size: size, Description: same}, errOtherContent},
 		"smaller":                {"", client.Info{Size: size / 2}, errOtherContent},
 		"other block size":       {"", client.Info{Size: size, BlockMin: 4096}, errOtherContent},
-		"read-only":              {"a", client.Info{Size: size, Flags: client.FlagReadOnly, Description: same}, errReadOnly},
+		"read-only": {"a", client.Info{
+			Size:        size,
+			Flags:       client.FlagReadOnly,
+			Description: same,
+		}, errReadOnly},
 	} {
 		d := attached{Device: Device{Size: size}, blockSize: 512, content: c.content}
 		if err := d.accept(c.offered); !errors.Is(err, c.want) {

@@ -19,20 +19,26 @@ type attached struct {
 	backend   string // the kernel's backend identifier, which every later change must repeat
 }
 
-// backend returns the backend identifier for a new device. Linux 5.14 and later keep it as long as the device is attached, so that a
-// later process can recognize the device.
+// backend returns the backend identifier for a new device. Linux 5.14 and later keep it as long as
+// the device is attached, so that a later process can recognize the device.
 func (o *Options) backend(content string, connections int) string {
-	fields := url.Values{"server": {o.Address}, "export": {o.Export}, "content": {content}, "connections": {strconv.Itoa(connections)}}
+	fields := url.Values{
+		"server":      {o.Address},
+		"export":      {o.Export},
+		"content":     {content},
+		"connections": {strconv.Itoa(connections)},
+	}
 	return identityPrefix + fields.Encode()
 }
 
-// findAttached returns the device that an earlier process has attached to the same export at the same address, or nil. If index is
-// not negative, only that device is considered.
+// findAttached returns the device that an earlier process has attached to the same export at the
+// same address, or nil. If index is not negative, only that device is considered.
 func (o *Options) findAttached(index int) (*attached, error) {
 	dirs, err := filepath.Glob("/sys/block/nbd*")
 	if err != nil {
 		return nil, err
 	}
+
 	for _, dir := range dirs {
 		n, err := Index("/dev/" + filepath.Base(dir))
 		if err != nil || (index >= 0 && n != index) {
@@ -44,6 +50,7 @@ func (o *Options) findAttached(index int) (*attached, error) {
 			return readAttached(n, backend)
 		}
 	}
+
 	return nil, nil
 }
 
@@ -58,11 +65,19 @@ func readAttached(index int, backend string) (*attached, error) {
 	if err := errors.Join(connectionsErr, sizeErr, blockErr, readOnlyErr); err != nil {
 		return nil, fmt.Errorf("properties of %s: %w", path(index), err)
 	}
+
 	d := Device{Path: path(index), Size: sectors * sectorBytes, ReadOnly: readOnly != 0, Connections: connections}
-	return &attached{Device: d, index: index, blockSize: int(blockSize), content: fields.Get("content"), backend: backend}, nil
+	return &attached{
+		Device:    d,
+		index:     index,
+		blockSize: int(blockSize),
+		content:   fields.Get("content"),
+		backend:   backend,
+	}, nil
 }
 
-// isDetached reports whether the device has been detached. Its number may since have been given to another export.
+// isDetached reports whether the device has been detached. Its number may since have been given to
+// another export.
 func (d *attached) isDetached() bool {
 	if _, err := readAttribute(d.index, "pid"); errors.Is(err, os.ErrNotExist) {
 		return true

@@ -1,5 +1,7 @@
-// Package diskid gives each disk of a libvirt domain an ID that is independent of its name and of its storage.
+// Package diskid gives each disk of a libvirt domain an ID that is independent of its name and of
+// its storage.
 //
-// The IDs are stored in the domain's metadata, so they follow a migration. Each recovery point has them too, and a domain that is defined
-// from a point inherits them. docs/formats/vm.md specifies the record.
+// The IDs are stored in the domain's metadata, so they follow a migration. Each recovery point has
+// them too, and a domain that is defined from a point inherits them. docs/formats/vm.md specifies
+// the record.
 package diskid

@@ -32,8 +32,9 @@ func (r Record) Has(id string) bool {
 	return found
 }
 
-// Update returns the record of a domain that has the present disks, which come first and in their order. A disk that already has an ID
-// keeps it. moved reports whether a disk that has kept its name or serial number, but has unrelated storage, is the same disk.
+// Update returns the record of a domain that has the present disks, which come first and in their
+// order. A disk that already has an ID keeps it. moved reports whether a disk that has kept its
+// name or serial number, but has unrelated storage, is the same disk.
 func (r Record) Update(present []Disk, moved func(from, to string) bool) Record {
 	next := Record(slices.Clone(present))
 	for _, same := range []func(was, is Disk) bool{ // the strongest evidence first
@@ -56,8 +57,10 @@ func (r Record) Update(present []Disk, moved func(from, to string) bool) Record 
 			}
 		}
 	}
+
 	for i, d := range next {
-		// A new ID is not random, so that a disk gets it again if the domain is redefined without its metadata.
+		// A new ID is not random, so that a disk gets it again if the domain is redefined without
+		// its metadata.
 		for id := Derive(d.Sources[0]); next[i].ID == ""; id = Derive(id) {
 			if !next.Has(id) && !r.Has(id) {
 				next[i].ID = id
@@ -66,14 +69,17 @@ func (r Record) Update(present []Disk, moved func(from, to string) bool) Record 
 		was, _ := r.ByID(next[i].ID)
 		next[i].CopiedAs, next[i].Decrypted = was.CopiedAs, was.Decrypted
 	}
+
 	for _, was := range r {
 		if !next.Has(was.ID) && len(next) < len(present)+detachedMax {
 			was.Name = ""
 			next = append(next, was)
 		}
 	}
+
 	for i, d := range next {
 		next[i].SetSources(d.Sources)
 	}
+
 	return next
 }

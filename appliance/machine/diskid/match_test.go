@@ -23,6 +23,7 @@ func TestUpdate(t *testing.T) {
 	if !strings.Contains(fixture(t), record.Metadata().String()) {
 		t.Fatalf("the record is written as %s", record.Metadata())
 	}
+
 	for content, want := range map[string]string{
 		"<target dev='vdb'/><source file='/vm/top'/>":                                 a,
 		"<target dev='vda'/><source file='/vm/base'/>":                                a,
@@ -60,6 +61,7 @@ func TestSearchAndReplaceLeavesTheRecordAlone(t *testing.T) {
 	identify := func(domain *virt.Node, moved bool) Record {
 		return Read(domain).Update([]Disk{Describe(Elements(domain)[0])}, func(_, _ string) bool { return moved })
 	}
+
 	before := identify(domain, false)
 	before.Write(domain)
 	edited, _ := virt.ParseXML(strings.ReplaceAll(domain.String(), "/vm/data", "/vm/archive"))

@@ -23,8 +23,9 @@ type Disk struct {
 	Name    string   `json:"name,omitempty"` // such as vda; empty once the disk is detached
 	Serial  string   `json:"serial,omitempty"`
 	Sources []string `json:"sources"` // the active image, followed by its backing images
-	// SourcesCopy encodes Sources so that a search and replace in the definition does not change it. It takes precedence, because
-	// such an edit would otherwise give the disk's ID to another image.
+	// SourcesCopy encodes Sources so that a search and replace in the definition does not change
+	// it. It takes precedence, because such an edit would otherwise give the disk's ID to another
+	// image.
 	SourcesCopy string `json:"sources_copy,omitempty"`
 	// CopiedAs is the name under which rounds last copied the disk.
 	CopiedAs string `json:"copied_as,omitempty"`
@@ -32,7 +33,8 @@ type Disk struct {
 	Decrypted bool `json:"decrypted,omitempty"`
 }
 
-// sourcesEncoding has no lowercase letters and no punctuation, so a pattern for a path is unlikely to match its output.
+// sourcesEncoding has no lowercase letters and no punctuation, so a pattern for a path is unlikely
+// to match its output.
 var sourcesEncoding = base32.StdEncoding.WithPadding(base32.NoPadding)
 
 // SetSources replaces the sources of a disk, and their copy.
@@ -65,15 +67,19 @@ func Elements(domain *virt.Node) []*virt.Node {
 
 // Describe returns the disk of an element, without an ID.
 func Describe(x *virt.Node) Disk {
-	d := Disk{Name: x.Find("target").Attr("dev"), Serial: cmp.Or(x.Find("serial").Content(), x.Find("wwn").Content()), Sources: []string{Source(x)}}
+	d := Disk{
+		Name:    x.Find("target").Attr("dev"),
+		Serial:  cmp.Or(x.Find("serial").Content(), x.Find("wwn").Content()),
+		Sources: []string{Source(x)},
+	}
 	for b := x.Find("backingStore"); Source(b) != ""; b = b.Find("backingStore") {
 		d.Sources = append(d.Sources, Source(b))
 	}
 	return d
 }
 
-// Source names the storage of an element <disk> or <backingStore>. For a file or a device, that is its path. It returns "" for a kind of
-// storage that has no name.
+// Source names the storage of an element <disk> or <backingStore>. For a file or a device, that is
+// its path. It returns "" for a kind of storage that has no name.
 func Source(x *virt.Node) string {
 	s := x.Find("source")
 	switch host, protocol := s.Find("host"), s.Attr("protocol"); {
@@ -87,7 +93,8 @@ func Source(x *virt.Node) string {
 	return cmp.Or(s.Attr("file"), s.Attr("dev"))
 }
 
-// find returns the element of the record, or nil. A program that rewrites the definition may change its prefix.
+// find returns the element of the record, or nil. A program that rewrites the definition may change
+// its prefix.
 func find(domain *virt.Node) *virt.Node {
 	for _, metadata := range domain.All("metadata") {
 		for _, x := range metadata.Children {
@@ -104,6 +111,7 @@ func Read(domain *virt.Node) (r Record) {
 	if json.Unmarshal([]byte(find(domain).Content()), &r) != nil {
 		return nil
 	}
+
 	for i, d := range r {
 		if d.SourcesCopy != "" {
 			r[i].Sources = decodeSources(d.SourcesCopy)
@@ -112,6 +120,7 @@ func Read(domain *virt.Node) (r Record) {
 			return nil
 		}
 	}
+
 	return r
 }
 

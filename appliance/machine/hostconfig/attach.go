@@ -23,15 +23,17 @@ func AttachEmptyVolume(export string, v api.Volume, access api.Access) api.Attac
 	return a.instructions(v.Attach.NBD, v.Attach.ISCSI, access)
 }
 
-// AttachServedVolume is like AttachVolume for a volume that another gateway has served before. The Detach commands of its recipes remove
-// the attachment to that gateway, without waiting for it. A host must run them first.
+// AttachServedVolume is like AttachVolume for a volume that another gateway has served before. The
+// Detach commands of its recipes remove the attachment to that gateway, without waiting for it. A
+// host must run them first.
 func AttachServedVolume(v api.ServedVolume) api.AttachSteps {
 	a := attachment{export: v.Name, elsewhere: true, outdated: true, blockSize: v.BlockSize}
 	return a.instructions(v.Attach.NBD, v.Attach.ISCSI, v.Access)
 }
 
-// AttachPoint returns the instructions for attaching a recovery point of a volume, read-only. The export name is VOLUME@POINT, and
-// targetSuffix is the text that the gateway appends to the volume's iSCSI target name for that point.
+// AttachPoint returns the instructions for attaching a recovery point of a volume, read-only. The
+// export name is VOLUME@POINT, and targetSuffix is the text that the gateway appends to the
+// volume's iSCSI target name for that point.
 func AttachPoint(export, targetSuffix string, v api.Volume, access api.Access) api.AttachSteps {
 	a := attachment{export: export, isPoint: true, blockSize: v.BlockSize}
 	iscsi := v.Attach.ISCSI
@@ -48,6 +50,7 @@ func (a *attachment) instructions(nbd, iscsi string, access api.Access) api.Atta
 	if access.Mutual != nil {
 		a.gateway = access.Mutual.Name
 	}
+
 	a.initiators = access.Initiators
 	a.overISCSI = iscsi != "" && access.Admits("iscsi")
 	in := api.AttachSteps{Volume: a.export, NBD: nbd, ISCSI: iscsi}
@@ -58,11 +61,16 @@ func (a *attachment) instructions(nbd, iscsi string, access api.Access) api.Atta
 	if a.overISCSI {
 		in.Steps = append(in.Steps, a.iscsiRecipes(iscsi, overNBD)...)
 	}
+
 	if len(in.Steps) == 0 {
 		volume, _, _ := strings.Cut(a.export, "@")
-		in.Steps = []api.AttachRecipe{{ID: "none", On: "No host can attach it: the gateway serves no protocol that the access rules allow. To see the rules, run:",
-			Lines: []string{"weir volume access show " + shell.Word(volume)}}}
+		in.Steps = []api.AttachRecipe{{
+			ID:    "none",
+			On:    "No host can attach it: the gateway serves no protocol that the access rules allow. To see the rules, run:",
+			Lines: []string{"weir volume access show " + shell.Word(volume)},
+		}}
 	}
+
 	return in
 }
 
@@ -98,7 +106,8 @@ func (a *attachment) disk() machinedef.Disk {
 // pkiDir is where libnbd looks for certificates. The generated options make QEMU use it too.
 const pkiDir = "$HOME/.pki/libnbd"
 
-// The QEMU options for an NBD server with TLS: tlsObject is given once, and tlsOption for each disk.
+// The QEMU options for an NBD server with TLS: tlsObject is given once, and tlsOption for each
+// disk.
 const (
 	tlsObject = `-object tls-creds-x509,id=weir-tls,endpoint=client,dir="` + pkiDir + `"`
 	tlsOption = ",tls-creds=weir-tls"
@@ -110,6 +119,7 @@ func (a *attachment) nbdRecipes(uri string) []api.AttachRecipe {
 	if err != nil {
 		return nil
 	}
+
 	tls := u.Scheme == "nbds"
 	out := []api.AttachRecipe{a.qemu(uri, tls), a.libvirt(uri, tls)}
 	frontend := u.Host
@@ -122,7 +132,8 @@ func (a *attachment) nbdRecipes(uri string) []api.AttachRecipe {
 	return append(out, a.linuxOverNBD(frontend))
 }
 
-// addFileSystem adds the commands for a file system on Linux. findDisk sets the shell variable disk.
+// addFileSystem adds the commands for a file system on Linux. findDisk sets the shell variable
+// disk.
 func (a *attachment) addFileSystem(r *api.AttachRecipe, findDisk string) {
 	if a.isEmpty { // the commands may be run again later, so they leave a disk alone on which blkid recognizes anything
 		r.Format = []string{findDisk, `blkid -p "$disk" || mkfs.ext4 "$disk"`}
@@ -165,9 +176,11 @@ func (a *attachment) libvirt(uri string, tls bool) api.AttachRecipe {
 	} else {
 		on += "for that, let the gateway and the access rules admit iSCSI, and print these steps again"
 	}
+
 	if tls {
 		on += "; the certificates are in /etc/pki/libvirt-nbd, or where nbd_tls_x509_cert_dir of qemu.conf says"
 	}
+
 	enableReconnect(d.Source)
 	return a.diskRecipe(on, d)
 }
@@ -177,12 +190,14 @@ func (a *attachment) diskRecipe(on string, d libvirtxml.DomainDisk) api.AttachRe
 	if a.isPoint {
 		d.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
 	}
+
 	r := api.AttachRecipe{ID: "libvirt", On: on}
 	r.Detach = []string{"# DOMAIN is the VM's name. Unmount the disk in the guest first.", "virsh detach-disk DOMAIN vdb --persistent"}
 	if a.outdated {
 		r.Detach = []string{"# DOMAIN is the VM's name, and vdb is its old disk. The first command powers the VM off.",
 			"virsh destroy DOMAIN", "virsh detach-disk DOMAIN vdb --config"}
 	}
+
 	if text, err := d.Marshal(); err == nil {
 		r.Lines = strings.Split(text, "\n")
 	}

@@ -8,10 +8,12 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// notInUnitName matches the characters of an export's name that systemd does not accept in the name of a unit or its directory.
+// notInUnitName matches the characters of an export's name that systemd does not accept in the name
+// of a unit or its directory.
 var notInUnitName = regexp.MustCompile(`[^A-Za-z0-9_.@-]`)
 
-// linuxOverNBD returns the recipe for the package's unit weir-attach@.service. gateway is HOST:PORT or unix:/PATH.
+// linuxOverNBD returns the recipe for the package's unit weir-attach@.service. gateway is HOST:PORT
+// or unix:/PATH.
 func (a *attachment) linuxOverNBD(gateway string) api.AttachRecipe {
 	name := notInUnitName.ReplaceAllString(a.export, "_")
 	unit := "weir-attach@" + name
@@ -23,16 +25,19 @@ func (a *attachment) linuxOverNBD(gateway string) api.AttachRecipe {
 	r.Lines = []string{shell.Join("printf", `%s\n`, "VOLUME="+a.export, "GATEWAY="+gateway) + " > " + settings}
 	force := shell.Join("weir", "volume", "detach", "--force", disk) // ends the requests that wait for the gateway
 	r.Detach = []string{"# If the gateway is lost, remove the # from the next line.", "# " + force, "umount " + dir}
+
 	if a.isPoint { // it may be gone at the next boot
 		r.Lines = append(r.Lines, "systemctl restart "+unit)
 		r.Mount = []string{"mkdir -p " + dir + " && mount " + disk + " " + dir}
 		r.Detach = append(r.Detach, "systemctl stop "+unit, "rm "+settings)
 		return r
 	}
+
 	r.Lines = append(r.Lines, "systemctl enable "+unit, "systemctl restart "+unit)
 	if a.isEmpty { // the command may be run again later, so it leaves a disk alone on which blkid recognizes anything
 		r.Format = []string{"blkid -p " + disk + " || mkfs.ext4 " + disk}
 	}
+
 	// With x-systemd.requires, a restart of the unit would unmount the file system.
 	entry := disk + " " + dir + " auto _netdev,nofail,x-systemd.after=" + unit + ".service 0 0"
 	entryPattern := "^" + strings.ReplaceAll(disk, ".", `\.`) + " "
@@ -41,14 +46,17 @@ func (a *attachment) linuxOverNBD(gateway string) api.AttachRecipe {
 		"systemctl daemon-reload",
 		"mkdir -p " + dir + " && mount " + dir,
 	}
+
 	if a.outdated {
 		r.Detach = []string{force, a.otherMountsNote(), "umount " + dir, "systemctl disable --now " + unit}
 		return r
 	}
+
 	r.Detach = append(r.Detach,
 		"systemctl disable --now "+unit,
 		"sed -i "+shell.Word(`\|`+entryPattern+"|d")+" /etc/fstab",
 		"systemctl daemon-reload",
 		"rm "+settings)
+
 	return r
 }

@@ -19,11 +19,16 @@ var unitsPerController = map[api.DiskBus]int{api.BusSCSI: 7, api.BusSATA: machin
 type driveAddress struct{ controller, target, unit int }
 
 func (a driveAddress) xml() *libvirtxml.DomainAddress {
-	drive := libvirtxml.DomainAddressDrive{Controller: new(uint(a.controller)), Target: new(uint(a.target)), Unit: new(uint(a.unit))}
+	drive := libvirtxml.DomainAddressDrive{
+		Controller: new(uint(a.controller)),
+		Target:     new(uint(a.target)),
+		Unit:       new(uint(a.unit)),
+	}
 	return &libvirtxml.DomainAddress{Drive: &drive}
 }
 
-// placedControllers returns the positions that the disks state for the controllers of a bus, in the order of their indexes.
+// placedControllers returns the positions that the disks state for the controllers of a bus, in the
+// order of their indexes.
 func (m *Machine) placedControllers(bus api.DiskBus) (positions []api.PCIPosition) {
 	for _, d := range m.Definition.Disks {
 		if d.Bus != bus || !machinedef.IsPlaced(d) {
@@ -36,6 +41,7 @@ func (m *Machine) placedControllers(bus api.DiskBus) (positions []api.PCIPositio
 			positions = append(positions, d.PCI)
 		}
 	}
+
 	return positions
 }
 
@@ -44,8 +50,9 @@ func (m *Machine) isBuiltIn(bus api.DiskBus, position api.PCIPosition) bool {
 	return bus == api.BusSATA && position == machinedef.BuiltInSATA && machinedef.Chipset(m.Definition) == api.ChipsetQ35
 }
 
-// addressOf returns the address of a SCSI or SATA disk whose target name has the given index. Disks without a position get further
-// controllers, on which they are arranged as libvirt does by default.
+// addressOf returns the address of a SCSI or SATA disk whose target name has the given index. Disks
+// without a position get further controllers, on which they are arranged as libvirt does by
+// default.
 func (m *Machine) addressOf(d machinedef.Disk, index int) driveAddress {
 	placed := m.placedControllers(d.Bus)
 	if machinedef.IsPlaced(d) {

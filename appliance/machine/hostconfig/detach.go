@@ -10,15 +10,15 @@ import (
 // unknownAddress stands for the address of a gateway that only the host knows.
 const unknownAddress = "GATEWAY_ADDRESS"
 
-// DetachVolume returns the commands that detach a volume from each kind of host, without losing a write. They do not depend on the
-// gateway's address. iqn is the volume's target name.
+// DetachVolume returns the commands that detach a volume from each kind of host, without losing a
+// write. They do not depend on the gateway's address. iqn is the volume's target name.
 func DetachVolume(volume, iqn string) []api.HostSteps {
 	a := attachment{export: volume, elsewhere: true}
 	return a.detachSteps(iqn)
 }
 
-// DetachOutdatedVolume is like DetachVolume for the gateway that had a served volume before. The commands do not wait for that gateway,
-// and discard the writes that the host has cached.
+// DetachOutdatedVolume is like DetachVolume for the gateway that had a served volume before. The
+// commands do not wait for that gateway, and discard the writes that the host has cached.
 func DetachOutdatedVolume(v api.ServedVolume) []api.HostSteps {
 	a := attachment{export: v.Name, elsewhere: true, outdated: true}
 	u, err := url.Parse(v.Attach.ISCSI)
@@ -51,6 +51,11 @@ func (a *attachment) detachSteps(iqn string) (steps []api.HostSteps) {
 
 // hostKinds has a short heading for each recipe that attaches a disk.
 var hostKinds = map[string]string{
-	"linux-iscsi": "Linux over iSCSI, without dm-multipath", "multipath": "Linux with dm-multipath", "linux-nbd": "Linux over NBD",
-	"windows": "Windows", "esxi": "ESXi", "qemu": "QEMU", "libvirt": "libvirt",
+	"linux-iscsi": "Linux over iSCSI, without dm-multipath",
+	"multipath":   "Linux with dm-multipath",
+	"linux-nbd":   "Linux over NBD",
+	"windows":     "Windows",
+	"esxi":        "ESXi",
+	"qemu":        "QEMU",
+	"libvirt":     "libvirt",
 }

@@ -18,13 +18,15 @@ const MetadataNamespace = "https://github.com/weirstor/weir/run"
 // AgentChannel is the name of the channel on which QEMU's guest agent listens.
 const AgentChannel = "org.qemu.guest_agent.0"
 
-// DomainXML validates the machine and returns it as a libvirt domain (libvirt.org/formatdomain.html). Every domain has a serial
-// console, a channel for the guest agent, and a VGA display. The display does not listen on a port: virt-viewer --attach and
+// DomainXML validates the machine and returns it as a libvirt domain
+// (libvirt.org/formatdomain.html). Every domain has a serial console, a channel for the guest
+// agent, and a VGA display. The display does not listen on a port: virt-viewer --attach and
 // screenshots reach it through libvirt.
 func (m *Machine) DomainXML() (string, error) {
 	if err := m.check(); err != nil {
 		return "", err
 	}
+
 	def := m.Definition
 	sockets, cores, threads := machinedef.Topology(def)
 	d := libvirtxml.Domain{
@@ -35,10 +37,18 @@ func (m *Machine) DomainXML() (string, error) {
 		VCPU:     &libvirtxml.DomainVCPU{Value: uint(def.CPUs)},
 		OS:       m.osXML(),
 		Features: &libvirtxml.DomainFeatureList{ACPI: &libvirtxml.DomainFeature{}, APIC: &libvirtxml.DomainFeatureAPIC{}},
-		CPU:      &libvirtxml.DomainCPU{Mode: "host-passthrough", Topology: &libvirtxml.DomainCPUTopology{Sockets: sockets, Cores: cores, Threads: threads}},
-		Clock:    &libvirtxml.DomainClock{Offset: string(machinedef.Clock(def))},
-		Devices:  commonDevices(),
+		CPU: &libvirtxml.DomainCPU{
+			Mode: "host-passthrough",
+			Topology: &libvirtxml.DomainCPUTopology{
+				Sockets: sockets,
+				Cores:   cores,
+				Threads: threads,
+			},
+		},
+		Clock:   &libvirtxml.DomainClock{Offset: string(machinedef.Clock(def))},
+		Devices: commonDevices(),
 	}
+
 	if m.Emulated {
 		d.Type, d.CPU.Mode = "qemu", "maximum"
 	}
@@ -51,30 +61,42 @@ func (m *Machine) DomainXML() (string, error) {
 	if def.OS == api.GuestWindows && !m.Emulated {
 		enlighten(&d)
 	}
+
 	if def.TPM.Model != "" {
 		emulator := &libvirtxml.DomainTPMBackendEmulator{Version: def.TPM.Version, PersistentState: yesOrNo(m.KeepTPM)}
 		d.Devices.TPMs = []libvirtxml.DomainTPM{{Model: def.TPM.Model, Backend: &libvirtxml.DomainTPMBackend{Emulator: emulator}}}
 	}
+
 	if def.Firmware == api.FirmwareUEFISecure || def.UEFICode.SMM {
 		d.Features.SMM = &libvirtxml.DomainFeatureSMM{State: "on"}
 	}
-	// Nobody would wake a sleeping copy, and the 2 MiB build of OVMF hangs if it has both SMM and the sleep state S3.
+
+	// Nobody would wake a sleeping copy, and the 2 MiB build of OVMF hangs if it has both SMM and
+	// the sleep state S3.
 	never := &libvirtxml.DomainPMPolicy{Enabled: "no"}
 	d.PM = &libvirtxml.DomainPM{SuspendToMem: never, SuspendToDisk: never}
 	m.addDisks(d.Devices)
+
 	if err := m.addDiskIDs(&d); err != nil {
 		return "", err
 	}
+
 	m.addInterfaces(d.Devices)
 	return d.Marshal()
 }
 
-// enlighten adds the Hyper-V interfaces that KVM offers on every processor. Without them, Windows is slow, and may crash on a busy host.
+// enlighten adds the Hyper-V interfaces that KVM offers on every processor. Without them, Windows
+// is slow, and may crash on a busy host.
 func enlighten(d *libvirtxml.Domain) {
 	on := libvirtxml.DomainFeatureState{State: "on"}
-	d.Features.HyperV = &libvirtxml.DomainFeatureHyperV{Relaxed: &on, VAPIC: &on, VPIndex: &on, Synic: &on,
+	d.Features.HyperV = &libvirtxml.DomainFeatureHyperV{
+		Relaxed:   &on,
+		VAPIC:     &on,
+		VPIndex:   &on,
+		Synic:     &on,
 		Spinlocks: &libvirtxml.DomainFeatureHyperVSpinlocks{DomainFeatureState: on, Retries: 8191},
-		STimer:    &libvirtxml.DomainFeatureHyperVSTimer{DomainFeatureState: on}}
+		STimer:    &libvirtxml.DomainFeatureHyperVSTimer{DomainFeatureState: on},
+	}
 	d.Clock.Timer = []libvirtxml.DomainTimer{{Name: "hypervclock", Present: "yes"}}
 }
 
@@ -104,24 +126,34 @@ func (m *Machine) osXML() *libvirtxml.DomainOS {
 	if m.Definition.Firmware == api.FirmwareBIOS {
 		return x
 	}
+
 	if store, ok := m.variables(); ok && store.Kind == File {
 		x.NVRam = &libvirtxml.DomainNVRam{NVRam: store.Place} // the only form that libvirt before 8.5 accepts
 	} else if ok {
 		x.NVRam = &libvirtxml.DomainNVRam{Source: newSourceXML(store)}
 	}
+
 	if m.Loader != "" {
-		x.Loader = &libvirtxml.DomainLoader{Path: m.Loader, Readonly: "yes", Type: "pflash", Secure: yesOrNo(m.Definition.UEFICode.SMM)}
+		x.Loader = &libvirtxml.DomainLoader{
+			Path:     m.Loader,
+			Readonly: "yes",
+			Type:     "pflash",
+			Secure:   yesOrNo(m.Definition.UEFICode.SMM),
+		}
 		return x
 	}
+
 	if m.RawFirmware && x.NVRam != nil {
 		x.Loader, x.NVRam.Format = &libvirtxml.DomainLoader{Format: "raw"}, "raw"
 	}
+
 	secure := yesOrNo(m.Definition.Firmware == api.FirmwareUEFISecure)
 	x.Firmware = "efi"
 	x.FirmwareInfo = &libvirtxml.DomainOSFirmwareInfo{Features: []libvirtxml.DomainOSFirmwareFeature{
 		{Name: "enrolled-keys", Enabled: secure},
 		{Name: "secure-boot", Enabled: secure},
 	}}
+
 	return x
 }
 
@@ -135,8 +167,9 @@ func (m *Machine) machineType() string {
 
 var targetPrefixes = map[api.DiskBus]string{api.BusVirtio: "vd", api.BusSCSI: "sd", api.BusSATA: "sd", api.BusIDE: "hd"}
 
-// targetIndexes numbers the target names of disks. A VM is protected by these names, so if all volumes end with one, as web-vda and
-// web-vdc do, the names are kept, unless that would change the order of the disks.
+// targetIndexes numbers the target names of disks. A VM is protected by these names, so if all
+// volumes end with one, as web-vda and web-vdc do, the names are kept, unless that would change the
+// order of the disks.
 func targetIndexes(disks []machinedef.Disk) []int {
 	var counted, named []int
 	count, next := map[string]int{}, map[string]int{}
@@ -153,6 +186,7 @@ func targetIndexes(disks []machinedef.Disk) []int {
 			}
 		}
 	}
+
 	if len(named) == len(disks) {
 		return named
 	}
@@ -173,6 +207,7 @@ func (m *Machine) addDisks(devices *libvirtxml.DomainDeviceList) {
 		if boot[i] > 0 {
 			x.Boot = &libvirtxml.DomainDeviceBoot{Order: uint(boot[i])}
 		}
+
 		if slices.Contains(controllerBuses, d.Bus) {
 			a := m.addressOf(d, targets[i])
 			controllers[d.Bus] = max(controllers[d.Bus], a.controller+1)
@@ -182,8 +217,10 @@ func (m *Machine) addDisks(devices *libvirtxml.DomainDeviceList) {
 		} else if machinedef.IsPlaced(d) {
 			x.Address = newAddressXML(d.PCI.Bus, d.PCI.Slot, 0)
 		}
+
 		devices.Disks = append(devices.Disks, x)
 	}
+
 	for _, bus := range controllerBuses {
 		m.addControllers(devices, bus, controllers[bus])
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestDomainKeepsText runs the printed commands in a shell, and asks QEMU which arguments it received.
+// TestDomainKeepsText runs the printed commands in a shell, and asks QEMU which arguments it
+// received.
 func TestDomainKeepsText(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64")
 	const odd = "a=b c'd\"e;f$(echo g),h\ni<&"
@@ -24,6 +25,7 @@ func TestDomainKeepsText(t *testing.T) {
 	if err := os.WriteFile(places[0], make([]byte, 4096), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, overlay := range []string{"", dir} {
 		m := newMachine(odd, Disk{File, places[0]})
 		m.OverlayDir = overlay
@@ -31,6 +33,7 @@ func TestDomainKeepsText(t *testing.T) {
 			t.Errorf("overlay %q:\n%s", overlay, out)
 		}
 	}
+
 	var d libvirtxml.Domain
 	text, err := newMachine(odd, Disk{File, places[0]}).DomainXML()
 	if err != nil || xml.Unmarshal([]byte(text), &d) != nil || d.Name != odd || d.Devices.Disks[0].Source.File.File != places[0] {
@@ -38,7 +41,8 @@ func TestDomainKeepsText(t *testing.T) {
 	}
 }
 
-// askQEMU runs the printed commands of m in a shell, with the processors stopped, and returns the answers of QEMU's monitor.
+// askQEMU runs the printed commands of m in a shell, with the processors stopped, and returns the
+// answers of QEMU's monitor.
 func askQEMU(t *testing.T, m *Machine, questions ...string) string {
 	t.Helper()
 	m.Emulated = true
@@ -46,9 +50,11 @@ func askQEMU(t *testing.T, m *Machine, questions ...string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	line = strings.ReplaceAll(line, "direct=on", "direct=off") + " -S -display none -monitor stdio" // not every file system has O_DIRECT
 	c := exec.CommandContext(t.Context(), "sh", "-ec", strings.Join(append(m.OverlayCommands(), line), "\n"))
 	c.Stdin = strings.NewReader(strings.Join(questions, "\n") + "\nquit\n")
+
 	out, err := c.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s\n%s", err, out, line)
@@ -74,7 +80,9 @@ func TestDomainRefusesAmbiguousURI(t *testing.T) {
 
 func TestExportInURI(t *testing.T) {
 	for uri, want := range map[string]string{
-		"": "", "nbd://web.example:1/web": "nbd://web.example:1/web@p", "nbd+unix:///web?socket=/a%20b": "nbd+unix:///web@p?socket=/a%20b",
+		"":                              "",
+		"nbd://web.example:1/web":       "nbd://web.example:1/web@p",
+		"nbd+unix:///web?socket=/a%20b": "nbd+unix:///web@p?socket=/a%20b",
 	} {
 		if got := withExport(uri, "web@p"); got != want {
 			t.Errorf("%s: %s, want %s", uri, got, want)

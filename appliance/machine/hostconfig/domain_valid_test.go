@@ -37,6 +37,7 @@ func serveNBD(t *testing.T, file string) Disk {
 	if out, err := exec.Command("qemu-nbd", "-f", "raw", "-x", "v@test", "-t", "-k", socket, "--fork", "--pid-file", socket+".pid", file).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+
 	t.Cleanup(func() {
 		b, err := os.ReadFile(socket + ".pid")
 		pid, parsed := strconv.Atoi(strings.TrimSpace(string(b)))
@@ -50,20 +51,29 @@ func serveNBD(t *testing.T, file string) Disk {
 	return Disk{NBD, "nbd+unix:///v@test?socket=" + socket}
 }
 
-// startable returns machines that cover every bus, firmware and kind of disk, and whose disks exist.
+// startable returns machines that cover every bus, firmware and kind of disk, and whose disks
+// exist.
 func startable(t *testing.T) []*Machine {
 	t.Helper()
 	variables, err := os.ReadFile(variablesTemplate)
 	if err != nil {
 		testenv.Missing(t, "needs the package ovmf: %v", err)
 	}
+
 	dir := t.TempDir()
 	file := func(name string) Disk { return Disk{File, writeFile(t, filepath.Join(dir, name), make([]byte, 1<<20))} }
 	store := func(name string) Disk { return Disk{File, writeFile(t, filepath.Join(dir, name), variables)} }
 
 	secure := fullMachine()
 	secure.Name, secure.Definition.MemoryBytes, secure.Definition.CPUs = "secure", 64<<20, 1
-	secure.Disks = map[string]Disk{"os": file("it's, a disk"), "data": file("data"), "log": serveNBD(t, file("log").Place), "vars": store("vars")}
+
+	secure.Disks = map[string]Disk{
+		"os":   file("it's, a disk"),
+		"data": file("data"),
+		"log":  serveNBD(t, file("log").Place),
+		"vars": store("vars"),
+	}
+
 	secure.Definition.NICs, secure.Networks = secure.Definition.NICs[:1], nil
 
 	served := newMachine("served", file("served"))
@@ -75,20 +85,24 @@ func startable(t *testing.T) []*Machine {
 	for i := range 18 {
 		disks = append(disks, file(strconv.Itoa(i)))
 	}
+
 	many := newMachine("many", disks...)
 	for i, bus := range slices.Concat(slices.Repeat([]api.DiskBus{api.BusIDE}, 3), slices.Repeat([]api.DiskBus{api.BusSATA}, 7), slices.Repeat([]api.DiskBus{api.BusSCSI}, 8)) {
 		many.Definition.Disks[i].Bus = bus
 	}
+
 	all := []*Machine{secure, served, fresh, many}
 	for _, m := range all {
 		m.Emulated, m.Networks = true, []Network{{Tunnel: Tunnel{Local: freeUDP(t), Remote: freeUDP(t)}}}
 	}
+
 	return all
 }
 
 // The printed XML passes libvirt's schema.
 func TestDomainIsValid(t *testing.T) {
 	testenv.Need(t, "virt-xml-validate", "xmllint")
+
 	for _, m := range append(startable(t), fullMachine()) {
 		text, err := m.DomainXML()
 		if err != nil {
@@ -104,31 +118,38 @@ func TestDomainIsValid(t *testing.T) {
 	}
 }
 
-// libvirt validates, defines and starts the printed XML, and the definition can be read back from the running domain.
+// libvirt validates, defines and starts the printed XML, and the definition can be read back from
+// the running domain.
 //
 //weir:full-only
 func TestLibvirtStartsDomain(t *testing.T) {
 	libvirt := virttest.Start(t)
 	unstarted := fullMachine() // with a bridge and a block device, which the test cannot provide
 	unstarted.Emulated, unstarted.Definition.UUID, unstarted.Networks[0] = true, "", Network{Libvirt: "default"}
+
 	for _, m := range append(startable(t), unstarted) {
 		text, err := m.DomainXML()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		t.Log(text)
 		file := writeFile(t, filepath.Join(t.TempDir(), "domain.xml"), []byte(strings.ReplaceAll(text, ` cache="none"`, ""))) // not every file system has O_DIRECT
 		libvirt.Virsh(t, "define", "--validate", file)
+
 		if m == unstarted {
 			continue
 		}
+
 		libvirt.Virsh(t, "start", "--paused", m.Name)
 		running := libvirt.Virsh(t, "dumpxml", m.Name)
 		libvirt.Virsh(t, "destroy", m.Name)
+
 		read, err := machinedef.ParseLibvirt([]byte(running))
 		if err != nil {
 			t.Fatalf("%v\n%s", err, running)
 		}
+
 		got, want := read.Definition, m.Definition
 		if got.Firmware != want.Firmware || got.MemoryBytes != want.MemoryBytes || got.OS != want.OS || len(got.Disks) != len(want.Disks) || got.NICs[0].Model != want.NICs[0].Model {
 			t.Errorf("%s: got %+v, want %+v", m.Name, got, want)
@@ -151,7 +172,8 @@ func TestQEMUStartsCommandLine(t *testing.T) {
 	}
 }
 
-// With overlays the disk and the UEFI variables stay unchanged: QEMU writes to the files that the printed commands create.
+// With overlays the disk and the UEFI variables stay unchanged: QEMU writes to the files that the
+// printed commands create.
 func TestDomainOverlay(t *testing.T) {
 	testenv.Need(t, "qemu-img")
 	testenv.Need(t, "qemu-io")
@@ -162,15 +184,18 @@ func TestDomainOverlay(t *testing.T) {
 	m.Disks["vars"] = Disk{File, writeFile(t, filepath.Join(dir, "vars"), content)}
 	text, err := m.CommandLine()
 	wantInOrder(t, text, err, "filename="+dir+"/web-vars.fd", "driver=qcow2,node-name=disk0,file.driver=file,file.filename="+dir+"/web-0.qcow2")
+
 	script := strings.Join(m.OverlayCommands(), "\n") + "\nqemu-io -f qcow2 -c 'write -P 7 0 4k' '" + m.overlayPath(0) + "'"
 	if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+
 	for _, file := range []string{disk, dir + "/web-vars.fd"} {
 		if b, err := os.ReadFile(file); err != nil || !bytes.Equal(b, content) {
 			t.Errorf("%s does not have the original content: %v", file, err)
 		}
 	}
+
 	m.OverlayDir = "trial"
 	if _, err := m.CommandLine(); !errors.Is(err, ErrRelativePath) {
 		t.Errorf("a relative directory: %v", err)

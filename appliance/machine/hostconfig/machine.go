@@ -13,12 +13,12 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Machine places a machine definition on a hypervisor. Everything that names a file, a device or a network there is outside
-// Definition, and must come from the standby site.
+// Machine places a machine definition on a hypervisor. Everything that names a file, a device or a
+// network there is outside Definition, and must come from the standby site.
 type Machine struct {
 	Name string
-	// Definition is the hardware, as machinedef.Fit returns it. Clear its UUID for a copy that may run beside the original,
-	// because libvirt refuses two domains with one UUID.
+	// Definition is the hardware, as machinedef.Fit returns it. Clear its UUID for a copy that may
+	// run beside the original, because libvirt refuses two domains with one UUID.
 	Definition machinedef.Definition
 	// Disks locates each volume of the definition, including that of the UEFI variables, by name.
 	Disks map[string]Disk
@@ -26,22 +26,27 @@ type Machine struct {
 	Networks []Network
 	// Emulated selects emulation instead of KVM.
 	Emulated bool
-	// Reconnect makes the guest wait for an NBD server that restarts. libvirt before 9.2 ignores it, and its schema rejects it.
+	// Reconnect makes the guest wait for an NBD server that restarts. libvirt before 9.2 ignores
+	// it, and its schema rejects it.
 	Reconnect bool
-	// RawFirmware keeps libvirt from choosing firmware in qcow2, which cannot use the raw variables. The schema before 9.2 rejects it.
+	// RawFirmware keeps libvirt from choosing firmware in qcow2, which cannot use the raw
+	// variables. The schema before 9.2 rejects it.
 	RawFirmware bool
-	// Loader is the path of a file with the definition's UEFICode. If it is empty, the hypervisor chooses the firmware.
+	// Loader is the path of a file with the definition's UEFICode. If it is empty, the hypervisor
+	// chooses the firmware.
 	Loader string
 	// KeepTPM makes the state of the TPM outlive the domain, as the disks do.
 	KeepTPM bool
-	// RunID, if set, is stored in the domain's metadata as the attribute id of an element run in MetadataNamespace.
+	// RunID, if set, is stored in the domain's metadata as the attribute id of an element run in
+	// MetadataNamespace.
 	RunID string
-	// OverlayDir is an absolute directory for qcow2 files that receive the machine's writes and leave the disks unchanged.
-	// If it is empty, the machine writes to the disks.
+	// OverlayDir is an absolute directory for qcow2 files that receive the machine's writes and
+	// leave the disks unchanged. If it is empty, the machine writes to the disks.
 	OverlayDir string
 }
 
-// DiskKind is the way in which a hypervisor reaches a disk. The values are the kinds of standby disks.
+// DiskKind is the way in which a hypervisor reaches a disk. The values are the kinds of standby
+// disks.
 type DiskKind string
 
 // The kinds of disks.
@@ -62,8 +67,9 @@ func (d Disk) usesTLS() bool { return d.Kind == NBD && strings.HasPrefix(d.Place
 // directAlignment is the largest alignment that storage requires for direct I/O.
 const directAlignment = 4096
 
-// NeedsPageCache reports whether d is a file of this host whose size is not a multiple of every sector size. QEMU may refuse to open
-// such a file for direct I/O. It passes the guest's flushes on in either mode.
+// NeedsPageCache reports whether d is a file of this host whose size is not a multiple of every
+// sector size. QEMU may refuse to open such a file for direct I/O. It passes the guest's flushes on
+// in either mode.
 func (d Disk) NeedsPageCache() bool {
 	if d.Kind != File {
 		return false
@@ -104,6 +110,7 @@ func (m *Machine) check() error {
 	if err := machinedef.Validate(m.Definition); err != nil {
 		return err
 	}
+
 	switch {
 	case len(m.Definition.Disks) == 0:
 		return fmt.Errorf("%w: machine %q has no disks", api.ErrConflict, m.Name)
@@ -112,17 +119,20 @@ func (m *Machine) check() error {
 	case len(m.Networks) != len(m.Definition.NICs):
 		return fmt.Errorf("%w: machine %q has %d network interfaces, but %d networks are given", api.ErrInvalid, m.Name, len(m.Definition.NICs), len(m.Networks))
 	}
+
 	for i, n := range m.Networks {
 		if !n.valid() {
 			return fmt.Errorf("%w: interface %d of machine %q needs exactly one bridge, network or tunnel", api.ErrInvalid, i+1, m.Name)
 		}
 	}
+
 	for _, volume := range m.volumes() {
 		d := m.Disks[volume]
 		if isPath := (d.Kind == File || d.Kind == Block) && filepath.IsAbs(d.Place); !isPath && !(d.Kind == NBD && isNBDURI(d.Place)) {
 			return fmt.Errorf("%w: volume %q needs an absolute path or an NBD URI, and has %q", api.ErrInvalid, volume, d.Place)
 		}
 	}
+
 	return nil
 }
 
@@ -152,8 +162,8 @@ func (m *Machine) overlayFile(suffix string) string {
 	return filepath.Join(m.OverlayDir, strings.ReplaceAll(m.Name, "/", "_")+"-"+suffix)
 }
 
-// OverlayCommands returns the shell commands that create the qcow2 overlays and a copy of the UEFI variables, or nil if the machine
-// has no overlays.
+// OverlayCommands returns the shell commands that create the qcow2 overlays and a copy of the UEFI
+// variables, or nil if the machine has no overlays.
 func (m *Machine) OverlayCommands() (out []string) {
 	if m.OverlayDir == "" {
 		return nil

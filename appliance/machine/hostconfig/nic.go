@@ -12,22 +12,33 @@ import (
 
 func hasPosition(nic machinedef.NIC) bool { return nic.PCI != api.PCIPosition{} }
 
-// addInterfaces adds the network interfaces, and the PCI bridges that the positions of all devices need.
+// addInterfaces adds the network interfaces, and the PCI bridges that the positions of all devices
+// need.
 func (m *Machine) addInterfaces(devices *libvirtxml.DomainDeviceList) {
 	for i, b := range machinedef.Bridges(m.Definition) {
 		address := newAddressXML(b.Bus, b.Slot, b.Function)
 		if b.Bus == 0 && b.Function == 0 {
 			address.PCI.MultiFunction = "on"
 		}
-		devices.Controllers = append(devices.Controllers, libvirtxml.DomainController{Type: "pci", Index: new(uint(i + 1)), Model: string(b.Kind), Address: address})
+		devices.Controllers = append(devices.Controllers, libvirtxml.DomainController{
+			Type:    "pci",
+			Index:   new(uint(i + 1)),
+			Model:   string(b.Kind),
+			Address: address,
+		})
 	}
+
 	for i, nic := range m.Definition.NICs {
 		devices.Interfaces = append(devices.Interfaces, newInterfaceXML(nic, m.Networks[i]))
 	}
 }
 
 func newAddressXML(bus, slot, function int) *libvirtxml.DomainAddress {
-	return &libvirtxml.DomainAddress{PCI: &libvirtxml.DomainAddressPCI{Bus: new(uint(bus)), Slot: new(uint(slot)), Function: new(uint(function))}}
+	return &libvirtxml.DomainAddress{PCI: &libvirtxml.DomainAddressPCI{
+		Bus:      new(uint(bus)),
+		Slot:     new(uint(slot)),
+		Function: new(uint(function)),
+	}}
 }
 
 func newInterfaceXML(nic machinedef.NIC, n Network) libvirtxml.DomainInterface {
@@ -35,6 +46,7 @@ func newInterfaceXML(nic machinedef.NIC, n Network) libvirtxml.DomainInterface {
 	if nic.MAC != "" {
 		x.MAC = &libvirtxml.DomainInterfaceMAC{Address: nic.MAC}
 	}
+
 	switch {
 	case n.Bridge != "":
 		x.Source.Bridge = &libvirtxml.DomainInterfaceSourceBridge{Bridge: n.Bridge}
@@ -48,6 +60,7 @@ func newInterfaceXML(nic machinedef.NIC, n Network) libvirtxml.DomainInterface {
 			Local:   &libvirtxml.DomainInterfaceSourceLocal{Address: local.Addr().Unmap().String(), Port: uint(local.Port())},
 		}
 	}
+
 	if hasPosition(nic) {
 		x.Address = newAddressXML(nic.PCI.Bus, nic.PCI.Slot, 0)
 	}
@@ -65,11 +78,13 @@ func (m *Machine) nicOptions() (placed, others []string) {
 	if len(m.Networks) == 0 {
 		return nil, []string{"-nic none"}
 	}
+
 	for i, nic := range m.Definition.NICs {
 		device := string(nic.Model)
 		if nic.Model == api.NICVirtio {
 			device += "-net-pci"
 		}
+
 		option := fmt.Sprintf("-netdev %s -device %s,netdev=net%d", shell.Word(fmt.Sprintf("%s,id=net%d", netdev(nic, m.Networks[i]), i)), device, i)
 		if nic.MAC != "" {
 			option += ",mac=" + nic.MAC
@@ -77,12 +92,14 @@ func (m *Machine) nicOptions() (placed, others []string) {
 		if nic.ACPIIndex != 0 {
 			option += fmt.Sprintf(",acpi-index=%d", nic.ACPIIndex)
 		}
+
 		if hasPosition(nic) {
 			placed = append(placed, option+m.addressOptions(nic.PCI.Bus, nic.PCI.Slot, 0))
 		} else {
 			others = append(others, option)
 		}
 	}
+
 	return placed, others
 }
 
@@ -111,11 +128,14 @@ func (m *Machine) bridgeOptions() (parts []string) {
 		case machinedef.DMIBridge:
 			device = "i82801b11-bridge"
 		}
+
 		if b.Bus == 0 && b.Function == 0 {
 			device += ",multifunction=on"
 		}
+
 		parts = append(parts, fmt.Sprintf("-device %s,id=pci.%d%s", device, i+1, m.addressOptions(b.Bus, b.Slot, b.Function)))
 	}
+
 	return parts
 }
 

@@ -12,19 +12,22 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// ovmfDir is where Debian and Ubuntu install the UEFI firmware. Unlike libvirt, QEMU does not look for it.
+// ovmfDir is where Debian and Ubuntu install the UEFI firmware. Unlike libvirt, QEMU does not look
+// for it.
 const ovmfDir = "/usr/share/OVMF/"
 
-// CommandLine validates the machine and returns a shell command that starts it in QEMU. A libvirt network becomes QEMU's user
-// network, which also offers NAT and DHCP.
+// CommandLine validates the machine and returns a shell command that starts it in QEMU. A libvirt
+// network becomes QEMU's user network, which also offers NAT and DHCP.
 func (m *Machine) CommandLine() (string, error) {
 	if err := m.check(); err != nil {
 		return "", err
 	}
+
 	def, accelerator := m.Definition, "-accel kvm -cpu host"
 	if m.Emulated {
 		accelerator = "-accel tcg -cpu max"
 	}
+
 	sockets, cores, threads := machinedef.Topology(def)
 	parts := []string{"qemu-system-x86_64 " + accelerator, "-machine " + m.machineType(), "-name " + shell.Quote(nameOption(m.Name)),
 		fmt.Sprintf("-smp %d,sockets=%d,cores=%d,threads=%d", def.CPUs, sockets, cores, threads), fmt.Sprintf("-m %d", m.memoryMiB())}
@@ -40,6 +43,7 @@ func (m *Machine) CommandLine() (string, error) {
 	if slices.ContainsFunc(m.volumes(), func(volume string) bool { return m.Disks[volume].usesTLS() }) {
 		parts = append(parts, tlsObject)
 	}
+
 	parts = slices.Concat(parts, m.firmwareOptions(), m.deviceOptions())
 	return strings.Join(parts, " \\\n  "), nil
 }
@@ -53,6 +57,7 @@ func (m *Machine) firmwareOptions() (parts []string) {
 		code, template = "OVMF_CODE_4M.secboot.fd", "OVMF_VARS_4M.ms.fd"
 		parts = append(parts, "-machine smm=on -global driver=cfi.pflash01,property=secure,value=on")
 	}
+
 	parts = append(parts, "-drive if=pflash,unit=0,format=raw,readonly=on,file="+ovmfDir+code)
 	if store, ok := m.variables(); ok {
 		return append(parts, "-blockdev "+shell.Quote(blockdevOptions(store)+",node-name=variables"), "-machine pflash1=variables")
@@ -60,7 +65,8 @@ func (m *Machine) firmwareOptions() (parts []string) {
 	return append(parts, "-drive if=pflash,unit=1,format=raw,snapshot=on,file="+ovmfDir+template)
 }
 
-// deviceOptions lists the devices with a position first, because QEMU gives any other the first slot that is free at that time.
+// deviceOptions lists the devices with a position first, because QEMU gives any other the first
+// slot that is free at that time.
 func (m *Machine) deviceOptions() []string {
 	placedNICs, otherNICs := m.nicOptions()
 	placedDisks, otherDisks := m.diskOptions()
@@ -85,21 +91,26 @@ func (m *Machine) diskOptions() (placed, others []string) {
 			controller, device = unplacedDevice(d.Bus, used[d.Bus])
 			used[d.Bus]++
 		}
+
 		*list = append(*list, m.storageOptions(i, d)...)
 		if !declared[controller] {
 			declared[controller] = true
 			*list = append(*list, "-device "+controller)
 		}
+
 		device = fmt.Sprintf("-device %s,drive=disk%d%s%s", device, i, sectorOptions(d), identityOptions(d))
 		if boot[i] > 0 {
 			device += fmt.Sprintf(",bootindex=%d", boot[i])
 		}
+
 		*list = append(*list, device)
 	}
+
 	return placed, others
 }
 
-// placedDevice returns QEMU's device for a disk with a position, and that of its controller if it needs one.
+// placedDevice returns QEMU's device for a disk with a position, and that of its controller if it
+// needs one.
 func (m *Machine) placedDevice(d machinedef.Disk) (controller, device string) {
 	id := fmt.Sprintf("%s%d-%d", d.Bus, d.PCI.Bus, d.PCI.Slot)
 	address := m.addressOptions(d.PCI.Bus, d.PCI.Slot, 0)
@@ -134,10 +145,12 @@ func (m *Machine) storageOptions(i int, d machinedef.Disk) []string {
 	if d.Discard {
 		discard = ",discard=unmap"
 	}
+
 	if m.OverlayDir != "" {
 		const overlay = "driver=qcow2,node-name=disk%d,file.driver=file,file.filename=%s,file.cache.direct=on%s"
 		return []string{"-blockdev " + shell.Quote(fmt.Sprintf(overlay, i, escapeCommas(m.overlayPath(i)), discard))}
 	}
+
 	return []string{
 		"-blockdev " + shell.Quote(fmt.Sprintf("%s,node-name=place%d%s", blockdevOptions(m.Disks[d.Volume]), i, discard)),
 		fmt.Sprintf("-blockdev driver=raw,node-name=disk%d,file=place%[1]d%s", i, discard),
@@ -171,7 +184,8 @@ func blockdevOptions(d Disk) string {
 	return "driver=file,filename=" + escapeCommas(d.Place) + ",cache.direct=on"
 }
 
-// sectorOptions returns the device options for the sector sizes of d, or nothing for the default of 512 bytes.
+// sectorOptions returns the device options for the sector sizes of d, or nothing for the default of
+// 512 bytes.
 func sectorOptions(d machinedef.Disk) string {
 	logical, physical := sectorSizes(d)
 	if physical == 512 {
@@ -180,11 +194,12 @@ func sectorOptions(d machinedef.Disk) string {
 	return fmt.Sprintf(",logical_block_size=%d,physical_block_size=%d", logical, physical)
 }
 
-// escapeCommas doubles the commas in the value of a QEMU option, because a single comma ends the value.
+// escapeCommas doubles the commas in the value of a QEMU option, because a single comma ends the
+// value.
 func escapeCommas(s string) string { return strings.ReplaceAll(s, ",", ",,") }
 
-// nameOption returns the value for QEMU's -name. QEMU takes the text before the first = or comma as a key, so such names need
-// guest=.
+// nameOption returns the value for QEMU's -name. QEMU takes the text before the first = or comma as
+// a key, so such names need guest=.
 func nameOption(name string) string {
 	if strings.ContainsAny(name, "=,") {
 		return "guest=" + escapeCommas(name)
@@ -192,10 +207,12 @@ func nameOption(name string) string {
 	return name
 }
 
-// reconnectSeconds is how long QEMU holds requests while the server is unreachable. Without it, they fail at once as disk errors.
+// reconnectSeconds is how long QEMU holds requests while the server is unreachable. Without it,
+// they fail at once as disk errors.
 const reconnectSeconds = 300
 
-// nbdOptions are the options of QEMU's NBD driver for a URI (nbd-uri specification: nbd, nbds, nbd+unix).
+// nbdOptions are the options of QEMU's NBD driver for a URI (nbd-uri specification: nbd, nbds,
+// nbd+unix).
 func nbdOptions(uri string) string {
 	u, err := url.Parse(uri)
 	if err != nil {

@@ -14,13 +14,15 @@ import (
 // VariablesDevice is the name under which Bind takes the volume of the UEFI variables.
 const VariablesDevice = "nvram"
 
-// Bind gives each disk of im one of a group's volumes, and returns the complete definition. chosen gives volumes by device, and an
-// empty name there leaves the disk out. Any other disk gets the volume that is named like its file, or whose name ends with its
-// device. If one disk and one volume remain, they belong together. Bind never guesses from the order, because a machine with
+// Bind gives each disk of im one of a group's volumes, and returns the complete definition. chosen
+// gives volumes by device, and an empty name there leaves the disk out. Any other disk gets the
+// volume that is named like its file, or whose name ends with its device. If one disk and one
+// volume remain, they belong together. Bind never guesses from the order, because a machine with
 // swapped disks does not boot.
 func (im Imported) Bind(volumes []string, chosen map[string]string) (Definition, error) {
 	d := im.Definition
 	d.Disks = slices.Clone(d.Disks)
+
 	for _, device := range slices.Sorted(maps.Keys(chosen)) {
 		i := slices.IndexFunc(im.Sources, func(s DiskSource) bool { return s.Device == device })
 		switch {
@@ -32,11 +34,13 @@ func (im Imported) Bind(volumes []string, chosen map[string]string) (Definition,
 			return Definition{}, fmt.Errorf("%w: the file has no disk %q; its disks are: %s", api.ErrInvalid, device, im.devices())
 		}
 	}
+
 	free := func() []string {
 		return slices.DeleteFunc(slices.Clone(volumes), func(name string) bool {
 			return name == d.UEFIVariables || slices.ContainsFunc(d.Disks, func(x Disk) bool { return x.Volume == name })
 		})
 	}
+
 	var open []int
 	for i, source := range im.Sources {
 		if _, decided := chosen[source.Device]; decided || d.Disks[i].Volume != "" {
@@ -48,11 +52,13 @@ func (im Imported) Bind(volumes []string, chosen map[string]string) (Definition,
 			open = append(open, i)
 		}
 	}
+
 	if left := free(); len(open) == 1 && len(left) == 1 {
 		d.Disks[open[0]].Volume = left[0]
 	} else if len(open) > 0 {
 		return Definition{}, im.unboundError(open, left)
 	}
+
 	d.Disks = slices.DeleteFunc(d.Disks, func(x Disk) bool { return x.Volume == "" })
 	return d, Validate(d)
 }

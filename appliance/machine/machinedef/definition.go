@@ -17,7 +17,8 @@ type (
 	NIC        = api.MachineNIC
 )
 
-// Default returns the hardware of a machine about which only the firmware is known. It has no disks; Fit adds them.
+// Default returns the hardware of a machine about which only the firmware is known. It has no
+// disks; Fit adds them.
 func Default(firmware api.Firmware) Definition {
 	return Definition{CPUs: 2, MemoryBytes: 2 << 30, Firmware: firmware, NICs: []NIC{{Model: api.NICVirtio}}}
 }
@@ -43,7 +44,8 @@ func Clock(d Definition) api.Clock {
 	return cmp.Or(d.Clock, api.ClockUTC)
 }
 
-// Topology divides the processors of d. A plan or a flag can change their number, and one that does not fit gets a single socket.
+// Topology divides the processors of d. A plan or a flag can change their number, and one that does
+// not fit gets a single socket.
 func Topology(d Definition) (sockets, cores, threads int) {
 	sockets, threads = max(d.Sockets, 1), max(d.Threads, 1)
 	if d.CPUs%(sockets*threads) != 0 {
@@ -60,7 +62,8 @@ func NetworkName(nic NIC) string {
 	return nic.Network + "/" + nic.PortGroup
 }
 
-// BootOrder returns the position of each disk of d in the boot order, or 0 for a disk that does not boot.
+// BootOrder returns the position of each disk of d in the boot order, or 0 for a disk that does not
+// boot.
 func BootOrder(d Definition) []int {
 	order := make([]int, len(d.Disks))
 	for i, disk := range d.Disks {
@@ -95,7 +98,8 @@ func checkEncodedSize(b []byte) error {
 	return nil
 }
 
-// Decode reads and validates the stored form of a definition. It ignores fields that a later version has added.
+// Decode reads and validates the stored form of a definition. It ignores fields that a later
+// version has added.
 func Decode(b []byte) (Definition, error) {
 	var d Definition
 	if err := checkEncodedSize(b); err != nil {

@@ -30,6 +30,7 @@ func TestDecodeValidates(t *testing.T) {
 			t.Errorf("%.60s: got %v, want %s", tail, err, want)
 		}
 	}
+
 	if _, err := Decode([]byte(head + `,"field_of_a_later_version":1}`)); err != nil {
 		t.Error(err)
 	}
@@ -38,12 +39,22 @@ func TestDecodeValidates(t *testing.T) {
 func TestLargestDefinitionFits(t *testing.T) {
 	d, long := samples["db.xml"].want, strings.Repeat(`"`, labelBytesMax-2)
 	d.Disks, d.NICs, d.UEFIVariables = nil, nil, long
+
 	for i := range DisksMax {
-		d.Disks = append(d.Disks, Disk{Volume: fmt.Sprint(long, i), Bus: "virtio", Boot: i + 1, Serial: strings.Repeat("s", 36), BlockSize: 4096, PhysicalBlockSize: 4096})
+		d.Disks = append(d.Disks, Disk{
+			Volume:            fmt.Sprint(long, i),
+			Bus:               "virtio",
+			Boot:              i + 1,
+			Serial:            strings.Repeat("s", 36),
+			BlockSize:         4096,
+			PhysicalBlockSize: 4096,
+		})
 	}
+
 	for i := range NICsMax {
 		d.NICs = append(d.NICs, NIC{MAC: fmt.Sprintf("52:54:00:00:00:%02x", i), Model: "vmxnet3", Network: long})
 	}
+
 	if b, err := Encode(d); err != nil || len(b) > EncodedBytesMax {
 		t.Errorf("%d bytes, %v", len(b), err)
 	}
@@ -53,10 +64,25 @@ func TestFit(t *testing.T) {
 	d := Default(api.FirmwareUEFI)
 	d.UEFIVariables, d.Disks = "vars", []Disk{{Volume: "os", Bus: "sata"}, {Volume: "deleted", Bus: "sata"}, {Volume: "data", Bus: "sata"}}
 	volumes := []Volume{{"new", 1 << 20, 512}, {"data", 1 << 20, 4096}, {"vars", VariablesBytes, 512}, {"os", 1 << 20, 512}}
-	want := []Disk{{Volume: "os", Bus: "sata", BlockSize: 512}, {Volume: "data", Bus: "scsi", BlockSize: 4096}, {Volume: "new", Bus: "sata", BlockSize: 512}}
+
+	want := []Disk{{
+		Volume:    "os",
+		Bus:       "sata",
+		BlockSize: 512,
+	}, {
+		Volume:    "data",
+		Bus:       "scsi",
+		BlockSize: 4096,
+	}, {
+		Volume:    "new",
+		Bus:       "sata",
+		BlockSize: 512,
+	}}
+
 	if got, notes := Fit(d, volumes); !reflect.DeepEqual(got.Disks, want) || got.UEFIVariables != "vars" || len(notes) != 3 {
 		t.Errorf("%+v\n%q", got, notes)
 	}
+
 	volumes[2].Size = 128 << 10
 	if got, notes := Fit(d, volumes); !reflect.DeepEqual(got.Disks, want) || got.UEFIVariables != "" || len(notes) != 4 {
 		t.Errorf("with the variables of another firmware: %+v\n%q", got, notes)
@@ -65,18 +91,35 @@ func TestFit(t *testing.T) {
 
 func TestDetect(t *testing.T) {
 	efi, linux, reserved := efiSystemTypes[0], linuxTypes[0], windowsTypes[0]
-	data := Partitioned{Volume: Volume{Name: "data"}, Types: []string{"0x07"}, BootCode: true} // Windows writes boot code to every disk
+	data := Partitioned{
+		Volume:   Volume{Name: "data"},
+		Types:    []string{"0x07"},
+		BootCode: true,
+	} // Windows writes boot code to every disk
+
 	for name, x := range map[string]struct {
 		first, second Partitioned
 		want          string // firmware, operating system, and the second disk's boot position and bus
 	}{
-		"empty":        {Partitioned{}, Partitioned{}, "bios  0 virtio"},
-		"MBR":          {Partitioned{}, Partitioned{Types: []string{"0x83"}, BootCode: true}, "bios  1 virtio"},
-		"GPT for BIOS": {Partitioned{}, Partitioned{GPT: true, Types: []string{biosBootType, linux}, BootCode: true}, "bios  1 virtio"},
-		"UEFI":         {Partitioned{}, Partitioned{GPT: true, Types: []string{efi, linux}}, "uefi  1 virtio"},
-		"unused BIOS":  {Partitioned{}, Partitioned{GPT: true, Types: []string{biosBootType, efi, linux}}, "uefi  1 virtio"},
-		"cloud image":  {Partitioned{}, Partitioned{GPT: true, Types: []string{biosBootType, efi, linux}, BootCode: true}, "bios  1 virtio"},
-		"Windows":      {data, Partitioned{GPT: true, Types: []string{efi, reserved}, BootCode: true}, "uefi windows 1 sata"},
+		"empty": {Partitioned{}, Partitioned{}, "bios  0 virtio"},
+		"MBR":   {Partitioned{}, Partitioned{Types: []string{"0x83"}, BootCode: true}, "bios  1 virtio"},
+		"GPT for BIOS": {Partitioned{}, Partitioned{
+			GPT:      true,
+			Types:    []string{biosBootType, linux},
+			BootCode: true,
+		}, "bios  1 virtio"},
+		"UEFI":        {Partitioned{}, Partitioned{GPT: true, Types: []string{efi, linux}}, "uefi  1 virtio"},
+		"unused BIOS": {Partitioned{}, Partitioned{GPT: true, Types: []string{biosBootType, efi, linux}}, "uefi  1 virtio"},
+		"cloud image": {Partitioned{}, Partitioned{
+			GPT:      true,
+			Types:    []string{biosBootType, efi, linux},
+			BootCode: true,
+		}, "bios  1 virtio"},
+		"Windows": {data, Partitioned{
+			GPT:      true,
+			Types:    []string{efi, reserved},
+			BootCode: true,
+		}, "uefi windows 1 sata"},
 	} {
 		x.first.Name, x.second.Name = "a", "b"
 		d, note := Detect([]Partitioned{x.first, x.second})
@@ -108,6 +151,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		f.Add(b)
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d, err := Decode(b)
 		if err != nil {

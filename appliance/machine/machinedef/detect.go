@@ -29,8 +29,8 @@ func (p Partitioned) has(types ...string) bool {
 	return slices.ContainsFunc(p.Types, func(t string) bool { return slices.Contains(types, t) })
 }
 
-// firmware returns the firmware that boots from p, or "" if none does. Cloud images boot with both kinds. They get BIOS, which does
-// not depend on UEFI variables.
+// firmware returns the firmware that boots from p, or "" if none does. Cloud images boot with both
+// kinds. They get BIOS, which does not depend on UEFI variables.
 func (p Partitioned) firmware() api.Firmware {
 	switch efi := p.has(efiSystemTypes...); {
 	case p.BootCode && p.GPT && p.has(biosBootType), p.BootCode && !p.GPT && !efi:
@@ -41,13 +41,15 @@ func (p Partitioned) firmware() api.Firmware {
 	return ""
 }
 
-// Detect returns a definition for a group that has none, and a note that explains it. The boot disk is the first volume with a
-// boot loader. A disk with an EFI system partition takes precedence over an MBR disk, because Windows writes boot code to every disk.
+// Detect returns a definition for a group that has none, and a note that explains it. The boot disk
+// is the first volume with a boot loader. A disk with an EFI system partition takes precedence over
+// an MBR disk, because Windows writes boot code to every disk.
 func Detect(volumes []Partitioned) (d Definition, note string) {
 	boot := slices.IndexFunc(volumes, func(p Partitioned) bool { return p.has(efiSystemTypes...) })
 	if boot < 0 {
 		boot = slices.IndexFunc(volumes, func(p Partitioned) bool { return p.firmware() != "" })
 	}
+
 	d, note = Default(api.FirmwareBIOS), "no volume has a boot loader, so BIOS is assumed"
 	if boot >= 0 {
 		p := volumes[boot]
@@ -59,6 +61,7 @@ func Detect(volumes []Partitioned) (d Definition, note string) {
 			note += `; that volume must have the fallback loader \EFI\BOOT\BOOTX64.EFI`
 		}
 	}
+
 	for i, p := range volumes[:min(len(volumes), DisksMax)] {
 		disk := Disk{Volume: p.Name, Bus: defaultBus(d)}
 		if p.GPT { // an MBR does not show its sector size
@@ -69,5 +72,6 @@ func Detect(volumes []Partitioned) (d Definition, note string) {
 		}
 		d.Disks = append(d.Disks, disk)
 	}
+
 	return d, "no machine definition is stored: " + note + ", and the processors, the memory and the network interface are defaults"
 }

@@ -30,7 +30,8 @@ func clearPosition(d *Disk) {
 	d.Target, d.Unit = 0, 0
 }
 
-// driveAddress checks the place of a disk on its controller. busKinds checks that of the controller.
+// driveAddress checks the place of a disk on its controller. busKinds checks that of the
+// controller.
 func (c *checker) driveAddress(field string, d Disk, earlier []Disk) {
 	var targetMax, unitMax int
 	switch {
@@ -43,13 +44,15 @@ func (c *checker) driveAddress(field string, d Disk, earlier []Disk) {
 	default:
 		c.require(d.Bus == api.BusVirtio, field+"pci", "the position of the IDE controller cannot be chosen")
 	}
+
 	c.require(d.Target >= 0 && d.Target <= targetMax, field+"target", "%d is not between 0 and %d", d.Target, targetMax)
 	c.require(d.Unit >= 0 && d.Unit <= unitMax, field+"unit", "%d is not between 0 and %d", d.Unit, unitMax)
 	taken := slices.ContainsFunc(earlier, func(x Disk) bool { return shareController(x, d) && x.Target == d.Target && x.Unit == d.Unit })
 	c.require(!taken, field+"unit", "unit %d of the controller is used twice", d.Unit)
 }
 
-// dropImpossiblePosition clears the position of disk i if no machine can have it together with the other positions of d.
+// dropImpossiblePosition clears the position of disk i if no machine can have it together with the
+// other positions of d.
 func dropImpossiblePosition(d *Definition, i int) {
 	var c checker
 	c.driveAddress("", d.Disks[i], slices.Concat(d.Disks[:i], d.Disks[i+1:]))
@@ -58,7 +61,8 @@ func dropImpossiblePosition(d *Definition, i int) {
 	}
 }
 
-// InsertDisk inserts a disk of an earlier definition at index i, or at the end. It loses its position if another device has taken that.
+// InsertDisk inserts a disk of an earlier definition at index i, or at the end. It loses its
+// position if another device has taken that.
 func InsertDisk(d *Definition, i int, disk Disk) {
 	i = min(i, len(d.Disks))
 	d.Disks = slices.Insert(d.Disks, i, disk)

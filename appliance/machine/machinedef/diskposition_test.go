@@ -13,6 +13,7 @@ func TestImpossibleDiskPositionsAreRefused(t *testing.T) {
 	for slot := 2; slot <= 30; slot++ {
 		fullBus = append(fullBus, fmt.Sprintf("{volume: v%d, pci: {slot: %[1]d}}", slot))
 	}
+
 	for _, x := range []struct{ disks, want string }{
 		{"{volume: a, pci: {slot: 31}}", "slot 31 of bus 0 is used twice"},
 		{"{volume: a, pci: {slot: 4}}, {volume: b, pci: {slot: 4}}", "slot 4 of bus 0 is used twice"},

@@ -7,8 +7,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// A guest from VMware or VirtualBox may lack the virtio drivers, and KVM does not offer all of those hypervisors' devices. The
-// functions in this file choose the devices with which such a guest is most likely to boot.
+// A guest from VMware or VirtualBox may lack the virtio drivers, and KVM does not offer all of
+// those hypervisors' devices. The functions in this file choose the devices with which such a guest
+// is most likely to boot.
 
 var linuxNames = regexp.MustCompile(`linux|ubuntu|debian|centos|rhel|red ?hat|fedora|sles|suse|photon|oracle|coreos`)
 
@@ -23,7 +24,8 @@ func guestOS(name string) api.GuestOS {
 	return ""
 }
 
-// addForeignDisk adds a disk whose controller is of the given kind, such as scsi or nvme. The firmware must be set.
+// addForeignDisk adds a disk whose controller is of the given kind, such as scsi or nvme. The
+// firmware must be set.
 func (b *builder) addForeignDisk(line int, controller string, source DiskSource) {
 	bus := api.BusSATA
 	if controller == string(api.BusIDE) && b.Definition.Firmware == api.FirmwareBIOS {

@@ -30,6 +30,7 @@ func TestSettingsAreKeptOrReported(t *testing.T) {
 		vmx    = "memSize = \"64\"\nnumvcpus = \"8\"\nethernet0.present = \"TRUE\"\nethernet0.virtualDev = \"e1000\"\n"
 		pve    = "ostype: l26\ncores: 4\n"
 	)
+
 	// The bridge behind the first port takes bus 2, so the second port has bus 3.
 	ports := controllerAt(1, "pcie-root-port", 0, 2) + controllerAt(2, "pcie-root-port", 0, 3) + controllerAt(3, "pcie-to-pci-bridge", 1, 0)
 	onSecondPort := "<disk><driver discard='unmap'/><target dev='vda'/><address bus='2' slot='0'/></disk>"
@@ -91,11 +92,13 @@ func TestWarningsAreLimitedAndStable(t *testing.T) {
 	for i := range 50000 {
 		fmt.Fprintf(&devices, "<d%d/>", i)
 	}
+
 	im, err := Parse([]byte(domainWith("", "", devices.String())))
 	shifted, _ := Parse([]byte(domainWith("\n", "", devices.String())))
 	if err != nil || len(im.Dropped) != droppedMax+1 || !slices.Equal(im.Warnings(), shifted.Warnings()) {
 		t.Fatalf("%v, %d dropped, warnings %q", err, len(im.Dropped), im.Warnings())
 	}
+
 	im.Definition.Warnings = LimitWarnings(append([]string{"run:\n  \x1b[2J" + strings.Repeat("ü", 1000)}, im.Warnings()...))
 	if err := Validate(im.Definition); err != nil {
 		t.Error(err)
@@ -120,9 +123,25 @@ func TestImpossiblePositionsAreRefused(t *testing.T) {
 
 // The fixture has the fields that release 0.4.0 added (docs/formats/recovery.md).
 func TestStoredFormWithPositions(t *testing.T) {
-	want := Definition{CPUs: 8, MemoryBytes: 1 << 30, Firmware: "uefi", Sockets: 2, Threads: 2, Clock: "localtime", Warnings: []string{"The copy lacks the TPM."},
-		Disks: []Disk{{Volume: "os", Bus: "scsi", WWN: "5000c50000000001"}},
-		NICs:  []NIC{{Model: "virtio", Network: "ovs", PortGroup: "dmz", LinkDown: true, PCI: api.PCIPosition{Bus: 6, Slot: 18, Bridge: "pci-bridge"}, ACPIIndex: 1}}}
+	want := Definition{
+		CPUs:        8,
+		MemoryBytes: 1 << 30,
+		Firmware:    "uefi",
+		Sockets:     2,
+		Threads:     2,
+		Clock:       "localtime",
+		Warnings:    []string{"The copy lacks the TPM."},
+		Disks:       []Disk{{Volume: "os", Bus: "scsi", WWN: "5000c50000000001"}},
+		NICs: []NIC{{
+			Model:     "virtio",
+			Network:   "ovs",
+			PortGroup: "dmz",
+			LinkDown:  true,
+			PCI:       api.PCIPosition{Bus: 6, Slot: 18, Bridge: "pci-bridge"},
+			ACPIIndex: 1,
+		}},
+	}
+
 	stored := strings.TrimSpace(sample(t, "stored-0.4.0.json"))
 	if got, err := Decode([]byte(stored)); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v", got, err)

@@ -20,7 +20,8 @@ type Imported struct {
 	Definition Definition
 	// Sources has one entry for each disk of Definition.
 	Sources []DiskSource
-	// VariablesFile is the path of the UEFI variable store on the source's hypervisor, if the file states one.
+	// VariablesFile is the path of the UEFI variable store on the source's hypervisor, if the file
+	// states one.
 	VariablesFile string
 	// Dropped describes each part of the source that the definition omits or replaces.
 	Dropped []string
@@ -34,7 +35,8 @@ type DiskSource struct {
 	File   string // the disk's image, device or export; may be empty
 }
 
-// builder collects the result of a parser. It keeps the first error, so that a parser can continue without checks.
+// builder collects the result of a parser. It keeps the first error, so that a parser can continue
+// without checks.
 type builder struct {
 	Imported
 	lines map[string]int // the line of each field of the definition, by the field's path or that of its list item
@@ -64,7 +66,8 @@ func lineError(line int, format string, args ...any) error {
 	return fmt.Errorf("%w: line %d: %s", api.ErrInvalid, line, fmt.Sprintf(format, args...))
 }
 
-// number parses a decimal number that is not negative. It returns absent if the file does not have the value.
+// number parses a decimal number that is not negative. It returns absent if the file does not have
+// the value.
 func (b *builder) number(what string, v value, absent int) int {
 	if v.line == 0 {
 		return absent
@@ -149,7 +152,8 @@ func (b *builder) addDisk(line int, d Disk, source DiskSource) {
 	b.Definition.Disks, b.Sources = append(b.Definition.Disks, d), append(b.Sources, source)
 }
 
-// addNIC adds an interface. It replaces a model that Weir does not offer with one for which every current guest has a driver.
+// addNIC adds an interface. It replaces a model that Weir does not offer with one for which every
+// current guest has a driver.
 func (b *builder) addNIC(line int, mac value, model, network string) *NIC {
 	nic := NIC{MAC: canonicalMAC(mac.text), Model: api.NICModel(strings.ToLower(model)), Network: network}
 	if !slices.Contains(nicModels, nic.Model) {
@@ -164,7 +168,8 @@ func (b *builder) addNIC(line int, mac value, model, network string) *NIC {
 
 func canonicalWWN(s string) string { return strings.TrimPrefix(strings.ToLower(s), "0x") }
 
-// canonicalMAC returns a MAC address in the form that a definition requires, and other text unchanged.
+// canonicalMAC returns a MAC address in the form that a definition requires, and other text
+// unchanged.
 func canonicalMAC(s string) string {
 	if mac, err := net.ParseMAC(strings.TrimSpace(s)); err == nil {
 		return mac.String()
@@ -177,10 +182,12 @@ func (b *builder) finish() (Imported, error) {
 	if b.err != nil {
 		return Imported{}, b.err
 	}
+
 	bad := check(b.Definition, false)
 	if bad == nil {
 		return b.Imported, nil
 	}
+
 	line := b.lines[bad.field]
 	if item, _, _ := strings.Cut(bad.field, "."); line == 0 {
 		line = b.lines[item]

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// ParseLibvirt reads the XML of a libvirt domain (libvirt.org/formatdomain.html). The Device of each DiskSource is the disk's target,
-// such as vda. Errors wrap api.ErrInvalid and name the line.
+// ParseLibvirt reads the XML of a libvirt domain (libvirt.org/formatdomain.html). The Device of
+// each DiskSource is the disk's target, such as vda. Errors wrap api.ErrInvalid and name the line.
 func ParseLibvirt(text []byte) (Imported, error) {
 	root, err := parseXML(text)
 	if err != nil {
@@ -24,6 +24,7 @@ func readLibvirt(domain *element) (Imported, error) {
 	if domain.name != "domain" {
 		return Imported{}, lineError(domain.line, "the root element is <%.40s>, and not libvirt's <domain> or OVF's <Envelope>", domain.name)
 	}
+
 	b := newBuilder()
 	cpus := domain.find("vcpu")
 	b.setCPUs(cmp.Or(cpus.attr("current"), cpus.text()))
@@ -32,6 +33,7 @@ func readLibvirt(domain *element) (Imported, error) {
 	b.libvirtBoot(domain.find("os"))
 	b.libvirtSystem(domain)
 	b.libvirtProcessor(domain.find("cpu"))
+
 	buses := libvirtBuses(domain.find("devices"))
 	for _, e := range domain.children {
 		switch e.name {
@@ -53,12 +55,14 @@ func readLibvirt(domain *element) (Imported, error) {
 			b.drop(e.line, "the settings in <%.40s>", e.name)
 		}
 	}
+
 	renumberBoot(b.Definition.Disks)
 	b.placeLibvirtDisks(domain.find("devices"), buses)
 	return b.finish()
 }
 
-// dropOthers reports the children of e that are not among the known names, which are separated by spaces.
+// dropOthers reports the children of e that are not among the known names, which are separated by
+// spaces.
 func (b *builder) dropOthers(e *element, owner, known string) {
 	if e == nil {
 		return
@@ -75,7 +79,8 @@ func (b *builder) dropFrom(e *element, owner string) {
 	b.drop(e.line, "the setting <%.40s> of %s", e.name, owner)
 }
 
-// libvirtSystem reads the operating system and the clock. A clock in local time suggests Windows unless Linux is stated.
+// libvirtSystem reads the operating system and the clock. A clock in local time suggests Windows
+// unless Linux is stated.
 func (b *builder) libvirtSystem(domain *element) {
 	system, clock := domain.find("metadata", "libosinfo", "os").attr("id").text, domain.find("clock")
 	offset := cmp.Or(clock.attr("offset").text, "utc")
@@ -121,16 +126,19 @@ func (b *builder) libvirtUnit(v value) int64 {
 	if unit == "b" || unit == "byte" || unit == "bytes" {
 		return 1
 	}
+
 	power := strings.IndexByte("kmgt", unit[0])
 	base := map[string]int64{"": 1024, "ib": 1024, "b": 1000}[unit[1:]]
 	if power < 0 || base == 0 {
 		b.fail(v.line, "memory: %.40q is not a unit such as KiB, MiB or GiB", v.text)
 		return 1
 	}
+
 	bytes := base
 	for range power {
 		bytes *= base
 	}
+
 	return bytes
 }
 
@@ -146,16 +154,20 @@ func (b *builder) libvirtBoot(os *element) {
 	if store := os.find("varstore"); store != nil {
 		b.drop(store.line, `the UEFI variables in <varstore>; the firmware will start \EFI\BOOT\BOOTX64.EFI`)
 	}
+
 	b.dropOthers(os, "<os>", "type firmware loader nvram varstore boot bootmenu bios kernel initrd cmdline")
 	board := os.find("type").attr("machine")
 	d.Chipset, b.lines["chipset"] = api.ChipsetI440FX, board.line
+
 	if strings.Contains(board.text, "q35") {
 		d.Chipset = api.ChipsetQ35
 	}
 	if os.attr("firmware").text != "efi" && loader.attr("type").text != "pflash" && !strings.Contains(strings.ToLower(loader.text().text), "ovmf") {
 		return
 	}
+
 	secure := loader.attr("secure").text == "yes"
+
 	// Firmware without keys is capable of Secure Boot, but does not enforce it.
 	withoutKeys := slices.Contains([]string{"OVMF_VARS.fd", "OVMF_VARS_4M.fd"}, path.Base(os.find("nvram").attr("template").text))
 	for _, feature := range os.find("firmware").all("feature") {
@@ -166,10 +178,12 @@ func (b *builder) libvirtBoot(os *element) {
 			secure, withoutKeys = secure || enabled && d.Chipset == api.ChipsetQ35, !enabled
 		}
 	}
+
 	d.Firmware = api.FirmwareUEFI
 	if secure && !withoutKeys {
 		d.Firmware = api.FirmwareUEFISecure
 	}
+
 	b.VariablesFile = cmp.Or(os.find("nvram").text().text, os.find("nvram", "source").attr("file").text)
 }
 
@@ -217,22 +231,28 @@ func (b *builder) libvirtDisk(e *element) {
 		}
 		return
 	}
+
 	if e.attr("device").text == "lun" {
 		b.drop(e.line, "the SCSI passthrough of disk %.40q, and with it the disk's own serial number and WWN", device)
 	}
 	if device == "" {
 		b.fail(e.line, "the disk has no <target dev=…>")
 	}
+
 	byPrefix := map[string]string{"vd": "virtio", "sd": "scsi", "hd": "ide"}
 	bus := api.DiskBus(cmp.Or(target.attr("bus").text, byPrefix[device[:min(len(device), 2)]]))
 	if !slices.Contains(buses, bus) {
 		b.drop(e.line, "the bus %.40q of disk %.40q; the disk is attached as %s", string(bus), device, api.BusSATA)
 		bus = api.BusSATA
 	}
+
 	b.dropOthers(e, fmt.Sprintf("disk %.40q", device), "driver source backingStore mirror auth target alias address boot serial wwn blockio")
+
 	sizes := e.find("blockio")
 	b.addDisk(e.line, Disk{
-		Bus: bus, Serial: e.find("serial").text().text, WWN: e.find("wwn").text().text,
+		Bus:               bus,
+		Serial:            e.find("serial").text().text,
+		WWN:               e.find("wwn").text().text,
 		Boot:              b.number("boot order", e.find("boot").attr("order"), 0),
 		BlockSize:         b.number("logical block size", sizes.attr("logical_block_size"), 512),
 		PhysicalBlockSize: b.number("physical block size", sizes.attr("physical_block_size"), 0),
@@ -248,6 +268,7 @@ func renumberBoot(disks []Disk) {
 			positions = append(positions, d.Boot)
 		}
 	}
+
 	slices.Sort(positions)
 	for i, d := range disks {
 		if at, found := slices.BinarySearch(positions, d.Boot); found {

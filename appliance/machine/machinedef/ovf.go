@@ -25,7 +25,8 @@ const (
 	ovfDisk      = "31"
 )
 
-// readOVF reads the descriptor of an OVF package (DMTF DSP0243), with the extensions of VMware and VirtualBox for the firmware.
+// readOVF reads the descriptor of an OVF package (DMTF DSP0243), with the extensions of VMware and
+// VirtualBox for the firmware.
 func readOVF(envelope *element) (Imported, error) {
 	system := envelope.find("VirtualSystem")
 	if all := envelope.find("VirtualSystemCollection").all("VirtualSystem"); len(all) > 1 {
@@ -33,14 +34,17 @@ func readOVF(envelope *element) (Imported, error) {
 	} else if len(all) == 1 {
 		system = all[0]
 	}
+
 	hardware := system.find("VirtualHardwareSection")
 	if hardware == nil {
 		return Imported{}, lineError(envelope.line, "the package has no <VirtualSystem> with a <VirtualHardwareSection>")
 	}
+
 	b, items := newBuilder(), ovfItems(envelope, hardware)
 	os := system.find("OperatingSystemSection")
 	b.Definition.OS = cmp.Or(guestOS(os.attr("osType").text), guestOS(os.find("OSType").text().text), guestOS(os.find("Description").text().text))
 	b.ovfFirmware(system, hardware)
+
 	var memory *element
 	var disks []*element
 	for _, item := range items {
@@ -65,6 +69,7 @@ func readOVF(envelope *element) (Imported, error) {
 			}
 		}
 	}
+
 	b.setMemory(memory.find("VirtualQuantity").text(), b.ovfUnit(memory.find("AllocationUnits").text()))
 	b.ovfDisks(envelope, items, disks)
 	return b.finish()
@@ -78,12 +83,14 @@ func ovfItems(envelope, hardware *element) (items []*element) {
 			chosen = c.attr("id").text
 		}
 	}
+
 	for _, e := range hardware.children {
 		only, bound := strings.Fields(e.attr("configuration").text), e.attr("bound").text
 		if strings.HasSuffix(e.name, "Item") && (len(only) == 0 || slices.Contains(only, chosen)) && (bound == "" || bound == "normal") {
 			items = append(items, e)
 		}
 	}
+
 	return items
 }
 
@@ -102,14 +109,26 @@ func (b *builder) ovfFirmware(system, hardware *element) {
 
 var ovfPowerOfTwo = regexp.MustCompile(`^bytes?\*2\^([0-4]?[0-9])$`)
 
-// ovfUnit returns the bytes in a unit of memory. Older packages name the unit instead of using the form "byte * 2^20".
+// ovfUnit returns the bytes in a unit of memory. Older packages name the unit instead of using the
+// form "byte * 2^20".
 func (b *builder) ovfUnit(v value) int64 {
 	unit := strings.ToLower(strings.ReplaceAll(v.text, " ", ""))
 	if power := ovfPowerOfTwo.FindStringSubmatch(unit); power != nil {
 		n, _ := strconv.Atoi(power[1]) // the pattern allows only digits
 		return 1 << n
 	}
-	bytes := map[string]int64{"": 1 << 20, "byte": 1, "bytes": 1, "kb": 1 << 10, "kilobytes": 1 << 10, "mb": 1 << 20, "megabytes": 1 << 20, "gb": 1 << 30, "gigabytes": 1 << 30}[unit]
+
+	bytes := map[string]int64{
+		"":          1 << 20,
+		"byte":      1,
+		"bytes":     1,
+		"kb":        1 << 10,
+		"kilobytes": 1 << 10,
+		"mb":        1 << 20,
+		"megabytes": 1 << 20,
+		"gb":        1 << 30,
+		"gigabytes": 1 << 30,
+	}[unit]
 	if bytes == 0 {
 		b.fail(v.line, `memory: %.40q is not a unit such as "byte * 2^20"`, v.text)
 	}
@@ -122,12 +141,14 @@ func (b *builder) ovfDisks(envelope *element, items, disks []*element) {
 		b.fail(disks[DisksMax].line, "the machine has more than %d disks", DisksMax)
 		return
 	}
+
 	with := func(list []*element, attr, text string) *element {
 		if i := slices.IndexFunc(list, func(e *element) bool { return e.attr(attr).text == text }); i >= 0 {
 			return list[i]
 		}
 		return nil
 	}
+
 	for n, item := range disks {
 		controller := "unknown"
 		if i := slices.IndexFunc(items, func(e *element) bool { return e.find("InstanceID").text().text == item.find("Parent").text().text }); i >= 0 {

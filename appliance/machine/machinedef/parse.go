@@ -5,19 +5,21 @@ import (
 	"regexp"
 )
 
-// Lines by which Parse recognizes a format. Proxmox VE's configuration looks like YAML, but has other keys.
+// Lines by which Parse recognizes a format. Proxmox VE's configuration looks like YAML, but has
+// other keys.
 var (
 	vmxLine     = regexp.MustCompile(`(?im)^[ \t]*(config\.version|virtualHW\.version|memsize|guestOS)[ \t]*=`)
 	yamlLine    = regexp.MustCompile(`(?m)^[ \t]*"?(cpus|firmware|disks|nics)"?[ \t]*:`)
 	proxmoxLine = regexp.MustCompile(`(?m)^[ \t]*(cores|sockets|ostype|smbios1|vmgenid|scsihw|rootfs|machine|bios|agent|vga|(scsi|sata|ide|virtio|net)[0-9]+)[ \t]*:`)
 )
 
-// Parse reads a machine from libvirt XML, OVF, VMX, Proxmox VE's configuration or Weir's YAML. It recognizes the format by the
-// content. Errors wrap api.ErrInvalid and name the line.
+// Parse reads a machine from libvirt XML, OVF, VMX, Proxmox VE's configuration or Weir's YAML. It
+// recognizes the format by the content. Errors wrap api.ErrInvalid and name the line.
 func Parse(text []byte) (Imported, error) {
 	if err := checkFileSize(text); err != nil {
 		return Imported{}, err
 	}
+
 	switch text = toUTF8(text); {
 	case bytes.IndexByte(text, 0) >= 0:
 		return Imported{}, lineError(bytes.Count(text[:bytes.IndexByte(text, 0)], []byte("\n"))+1, "the file has a zero byte, so it is not a text file")
@@ -37,5 +39,6 @@ func Parse(text []byte) (Imported, error) {
 	case proxmoxLine.Match(text) && !yamlLine.Match(text):
 		return parseProxmox(text)
 	}
+
 	return parseYAML(text)
 }

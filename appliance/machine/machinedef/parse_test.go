@@ -19,28 +19,103 @@ var samples = map[string]struct {
 	want    Definition
 	dropped []string
 }{
-	"db.xml": {Definition{CPUs: 4, Sockets: 4, MemoryBytes: 4 << 30, Firmware: "uefi-secure", Chipset: "q35", OS: "windows", UUID: testUUID,
-		Disks: []Disk{{Volume: "db-data", Bus: "scsi", BlockSize: 4096, PhysicalBlockSize: 4096}, {Volume: "db-os", Bus: "virtio", Boot: 1, Serial: "OS-1", BlockSize: 512}},
-		NICs:  []NIC{{MAC: "52:54:00:aa:bb:01", Model: "virtio", Network: "br0.20"}}},
+	"db.xml": {Definition{
+		CPUs:        4,
+		Sockets:     4,
+		MemoryBytes: 4 << 30,
+		Firmware:    "uefi-secure",
+		Chipset:     "q35",
+		OS:          "windows",
+		UUID:        testUUID,
+		Disks: []Disk{{
+			Volume:            "db-data",
+			Bus:               "scsi",
+			BlockSize:         4096,
+			PhysicalBlockSize: 4096,
+		}, {
+			Volume:    "db-os",
+			Bus:       "virtio",
+			Boot:      1,
+			Serial:    "OS-1",
+			BlockSize: 512,
+		}},
+		NICs: []NIC{{MAC: "52:54:00:aa:bb:01", Model: "virtio", Network: "br0.20"}},
+	},
 		[]string{"line 14: the cdrom", "line 34: the setting <script>",
 			"line 36: the TPM", "line 37: a device of the hypervisor", "line 38: the device <filesystem>", "line 40: the settings in <commandline>"}},
-	"db.vmx": {Definition{CPUs: 4, MemoryBytes: 4 << 30, Firmware: "uefi-secure", OS: "windows", UUID: testUUID,
-		Disks: []Disk{{Volume: "db-os", Bus: "sata", Boot: 1, BlockSize: 512}, {Volume: "db-data", Bus: "sata", BlockSize: 512}},
-		NICs:  []NIC{{MAC: "00:50:56:aa:bb:01", Model: "e1000e", Network: `VM "Net"`}}},
+	"db.vmx": {Definition{
+		CPUs:        4,
+		MemoryBytes: 4 << 30,
+		Firmware:    "uefi-secure",
+		OS:          "windows",
+		UUID:        testUUID,
+		Disks: []Disk{{
+			Volume:    "db-os",
+			Bus:       "sata",
+			Boot:      1,
+			BlockSize: 512,
+		}, {
+			Volume:    "db-data",
+			Bus:       "sata",
+			BlockSize: 512,
+		}},
+		NICs: []NIC{{MAC: "00:50:56:aa:bb:01", Model: "e1000e", Network: `VM "Net"`}},
+	},
 		[]string{"line 8: the UEFI variables", "line 19: the cdrom", "line 16: the scsi controller", "line 14: the scsi controller", `line 21: the network adapter model "vmxnet3"`,
 			"line 27: the device pcipassthru0", "line 26: the TPM"}},
-	"db.conf": {Definition{CPUs: 4, Sockets: 2, MemoryBytes: 4 << 30, Firmware: "uefi-secure", Chipset: "q35", OS: "linux", UUID: testUUID,
-		Disks: []Disk{{Volume: "db-os", Bus: "scsi", Boot: 1, Serial: "OS-1", BlockSize: 512}, {Volume: "db-data", Bus: "virtio", BlockSize: 512}},
-		NICs:  []NIC{{MAC: "bc:24:11:aa:bb:01", Model: "virtio", Network: "vmbr0.20", PCI: api.PCIPosition{Bus: 6, Slot: 18, Bridge: "pci-bridge"}}}},
+	"db.conf": {Definition{
+		CPUs:        4,
+		Sockets:     2,
+		MemoryBytes: 4 << 30,
+		Firmware:    "uefi-secure",
+		Chipset:     "q35",
+		OS:          "linux",
+		UUID:        testUUID,
+		Disks: []Disk{{
+			Volume:    "db-os",
+			Bus:       "scsi",
+			Boot:      1,
+			Serial:    "OS-1",
+			BlockSize: 512,
+		}, {
+			Volume:    "db-data",
+			Bus:       "virtio",
+			BlockSize: 512,
+		}},
+		NICs: []NIC{{
+			MAC:     "bc:24:11:aa:bb:01",
+			Model:   "virtio",
+			Network: "vmbr0.20",
+			PCI:     api.PCIPosition{Bus: 6, Slot: 18, Bridge: "pci-bridge"},
+		}},
+	},
 		[]string{"line 8: the cdrom", "line 12: the setting firewall", "line 7: the setting hostpci0"}},
-	"db.ovf": {Definition{CPUs: 4, MemoryBytes: 4 << 30, Firmware: "uefi", OS: "linux",
-		Disks: []Disk{{Volume: "db-os", Bus: "sata", BlockSize: 512}, {Volume: "db-data", Bus: "sata", BlockSize: 512}},
-		NICs:  []NIC{{MAC: "00:50:56:aa:bb:01", Model: "virtio", Network: "VM Network"}}},
+	"db.ovf": {Definition{
+		CPUs:        4,
+		MemoryBytes: 4 << 30,
+		Firmware:    "uefi",
+		OS:          "linux",
+		Disks: []Disk{{
+			Volume:    "db-os",
+			Bus:       "sata",
+			BlockSize: 512,
+		}, {
+			Volume:    "db-data",
+			Bus:       "sata",
+			BlockSize: 512,
+		}},
+		NICs: []NIC{{MAC: "00:50:56:aa:bb:01", Model: "virtio", Network: "VM Network"}},
+	},
 		[]string{"line 36: the UEFI variables", `line 29: the device "CD/DVD drive 1"`, "line 30: the network adapter", "line 30: the PCI positions",
 			"line 27: the scsi controller", "line 28: the scsi controller"}},
-	"db.yaml": {Definition{CPUs: 4, MemoryBytes: 4 << 30, Firmware: "uefi", OS: "windows",
-		Disks: []Disk{{Volume: "db-os", Bus: "sata"}, {Volume: "db-data", Bus: "scsi"}},
-		NICs:  []NIC{{MAC: "00:50:56:aa:bb:01", Model: "e1000e", Network: "VLAN20"}}}, nil},
+	"db.yaml": {Definition{
+		CPUs:        4,
+		MemoryBytes: 4 << 30,
+		Firmware:    "uefi",
+		OS:          "windows",
+		Disks:       []Disk{{Volume: "db-os", Bus: "sata"}, {Volume: "db-data", Bus: "scsi"}},
+		NICs:        []NIC{{MAC: "00:50:56:aa:bb:01", Model: "e1000e", Network: "VLAN20"}},
+	}, nil},
 }
 
 func sample(t testing.TB, name string) string {
@@ -52,7 +127,8 @@ func sample(t testing.TB, name string) string {
 	return string(b)
 }
 
-// asWindowsSaves returns text in UTF-16 with a byte order mark and CRLF, as a redirection in PowerShell writes it.
+// asWindowsSaves returns text in UTF-16 with a byte order mark and CRLF, as a redirection in
+// PowerShell writes it.
 func asWindowsSaves(text string) string {
 	var b []byte
 	for _, unit := range utf16.Encode([]rune("\ufeff" + strings.ReplaceAll(text, "\n", "\r\n"))) {
@@ -74,6 +150,7 @@ func TestParse(t *testing.T) {
 			if len(im.Dropped) != len(x.dropped) {
 				t.Fatalf("%s: dropped %q", name, im.Dropped)
 			}
+
 			for i, want := range x.dropped {
 				if !strings.HasPrefix(im.Dropped[i], want) {
 					t.Errorf("%s: dropped %q, want %q", name, im.Dropped[i], want)
@@ -127,6 +204,7 @@ func TestBind(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, x := range []struct {
 		volumes string
 		chosen  map[string]string
@@ -156,6 +234,7 @@ func FuzzParse(f *testing.F) {
 	for name := range samples {
 		f.Add([]byte(sample(f, name)))
 	}
+
 	f.Fuzz(func(t *testing.T, text []byte) {
 		im, err := Parse(text)
 		if err != nil {
@@ -164,10 +243,12 @@ func FuzzParse(f *testing.F) {
 			}
 			return
 		}
+
 		d := im.Definition
 		for i := range im.Sources {
 			d.Disks[i].Volume = fmt.Sprint("volume of disk ", i)
 		}
+
 		stored, err := Encode(d)
 		if err != nil {
 			t.Fatal(err)
@@ -175,6 +256,7 @@ func FuzzParse(f *testing.F) {
 		if back, err := Decode(stored); err != nil || !reflect.DeepEqual(back, d) {
 			t.Fatalf("%s is read as %+v, %v", stored, back, err)
 		}
+
 		printed, err := FormatYAML(d)
 		if back, parsed := Parse([]byte(printed)); err != nil || parsed != nil || !reflect.DeepEqual(back.Definition, d) {
 			t.Fatalf("%s is read as %+v, %v, %v", printed, back.Definition, err, parsed)

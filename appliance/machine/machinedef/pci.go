@@ -8,8 +8,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Linux names a network interface after its PCI position, such as ens18 or enp6s0, and the guest's network settings use that name.
-// Windows recognizes a disk by its position, and Windows Server keeps a data disk offline if it takes it for a new one.
+// Linux names a network interface after its PCI position, such as ens18 or enp6s0, and the guest's
+// network settings use that name. Windows recognizes a disk by its position, and Windows Server
+// keeps a data disk offline if it takes it for a new one.
 
 const (
 	pciBusMax    = 64
@@ -21,7 +22,8 @@ const (
 	spareSlots = 2  // for the display, and for a bridge to the devices without a position
 )
 
-// DMIBridge is the kind of bridge that connects conventional PCI bridges to the chipset q35. No device is attached to it.
+// DMIBridge is the kind of bridge that connects conventional PCI bridges to the chipset q35. No
+// device is attached to it.
 const DMIBridge api.PCIBridge = "dmi-to-pci-bridge"
 
 // Bridge is a device that provides a PCI bus, with its own position.
@@ -30,15 +32,18 @@ type Bridge struct {
 	Bus, Slot, Function int
 }
 
-// Bridges returns the bridges that provide the buses 1, 2 and so on, up to the highest one that a device of the valid definition d
-// uses. The firmware numbers buses depth first, in the order of the bridges' positions. The bridges take the lowest free positions, so
-// that those which a hypervisor adds do not change the numbers.
+// Bridges returns the bridges that provide the buses 1, 2 and so on, up to the highest one that a
+// device of the valid definition d uses. The firmware numbers buses depth first, in the order of
+// the bridges' positions. The bridges take the lowest free positions, so that those which a
+// hypervisor adds do not change the numbers.
 func Bridges(d Definition) []Bridge {
 	kinds, _ := busKinds(d)
-	// libvirt would put a missing conventional bus behind the first free root port, which would renumber the later buses.
+	// libvirt would put a missing conventional bus behind the first free root port, which would
+	// renumber the later buses.
 	if len(kinds) > 0 && !slices.Contains(kinds, api.BridgePCI) && !slices.Contains(kinds, api.BridgePCIeToPCI) {
 		kinds = append(kinds, api.BridgeRootPort, api.BridgePCIeToPCI)
 	}
+
 	next := (firstSlot(d) + 1) * pciFunctions // slot and function on bus 0; the first slot is for the display
 	dmiBus := 0
 	devices := placedDevices(d)
@@ -57,11 +62,14 @@ func Bridges(d Definition) []Bridge {
 			b.Slot, b.Function = next/pciFunctions, next%pciFunctions
 			next++
 		}
+
 		if kind == DMIBridge {
 			dmiBus = i + 1
 		}
+
 		bridges = append(bridges, b)
 	}
+
 	return bridges
 }
 
@@ -85,6 +93,7 @@ func placedDevices(d Definition) (devices []placedDevice) {
 			devices = append(devices, placedDevice{fmt.Sprintf("nics[%d].pci", i), nic.PCI})
 		}
 	}
+
 	for i, disk := range d.Disks {
 		builtIn := disk.Bus == api.BusSATA && disk.PCI == BuiltInSATA && Chipset(d) == api.ChipsetQ35
 		listed := slices.ContainsFunc(d.Disks[:i], func(x Disk) bool { return shareController(x, disk) })
@@ -92,10 +101,12 @@ func placedDevices(d Definition) (devices []placedDevice) {
 			devices = append(devices, placedDevice{fmt.Sprintf("disks[%d].pci", i), disk.PCI})
 		}
 	}
+
 	return devices
 }
 
-// busKinds returns the kinds of the bridges of the buses 1, 2 and so on, or an error if no machine has the positions of d.
+// busKinds returns the kinds of the bridges of the buses 1, 2 and so on, or an error if no machine
+// has the positions of d.
 func busKinds(d Definition) ([]api.PCIBridge, *fieldError) {
 	var c checker
 	q35, last := Chipset(d) == api.ChipsetQ35, 0
@@ -116,6 +127,7 @@ func busKinds(d Definition) ([]api.PCIBridge, *fieldError) {
 		}
 		c.require(last < freeSlots*pciFunctions, field, "bus 0 has too few free slots for the display and the bridges")
 	}
+
 	var kinds []api.PCIBridge
 	for bus := 1; bus <= last && c.err == nil; bus++ {
 		kind := used[bus]
@@ -129,14 +141,17 @@ func busKinds(d Definition) ([]api.PCIBridge, *fieldError) {
 		case kind != api.BridgePCI || used[bus-1] != kind: // neighbouring PCI bridges share their parent
 			c.require(bus > 1 && used[bus-1] == "", fields[bus], "the %s of bus %d needs an unused bus before it", kind, bus)
 		}
+
 		kinds = append(kinds, kind)
 	}
+
 	return kinds, c.err
 }
 
 func (c *checker) position(field string, p api.PCIPosition, d Definition) {
 	q35, first, last := Chipset(d) == api.ChipsetQ35, 1, pciSlotMax
 	c.require(p.Bus >= 0 && p.Bus <= pciBusMax, field+".bus", "%d is not between 0 and %d", p.Bus, pciBusMax)
+
 	switch {
 	case p.Bus == 0:
 		c.require(p.Bridge == "", field+".bridge", "bus 0 has no bridge")
@@ -151,10 +166,12 @@ func (c *checker) position(field string, p api.PCIPosition, d Definition) {
 	default:
 		oneOf(c, field+".bridge", p.Bridge, []api.PCIBridge{api.BridgeRootPort, api.BridgePCI, api.BridgePCIeToPCI})
 	}
+
 	c.require(p.Slot >= first && p.Slot <= last, field+".slot", "%d is not between %d and %d", p.Slot, first, last)
 }
 
-// placeNIC gives the interface that was added last a position, if Weir can build a machine with it. The chipset must be set.
+// placeNIC gives the interface that was added last a position, if Weir can build a machine with it.
+// The chipset must be set.
 func (b *builder) placeNIC(line int, p api.PCIPosition) {
 	nics := b.Definition.NICs
 	if len(nics) > NICsMax {

@@ -23,18 +23,22 @@ func fitPlatform(d *Definition, volumes map[string]Volume) (notes []string) {
 	if name := d.UEFICode.Volume; name != "" && volumes[name].Size == 0 {
 		notes = append(notes, fmt.Sprintf("the machine's volume %q is missing, so %s", name, UseHostFirmware(d)))
 	}
+
 	if name := d.UEFIVariables; name != "" && volumes[name].Size != VariablesBytes && (d.UEFICode.Volume == "" || volumes[name].Size == 0) {
 		d.UEFIVariables, d.UEFICode = "", api.MachineUEFICode{}
 		notes = append(notes, fmt.Sprintf("volume %q is missing or is not a UEFI variable store of 528 KiB, so the machine starts with default variables", name))
 	}
+
 	if name := d.TPM.Volume; name != "" && volumes[name].Size == 0 {
 		d.TPM = api.MachineTPM{}
 		notes = append(notes, fmt.Sprintf("volume %q is missing, so the machine has no TPM", name))
 	}
+
 	return notes
 }
 
-// UseHostFirmware changes d so that the hypervisor chooses the firmware. It returns the consequence, as a clause.
+// UseHostFirmware changes d so that the hypervisor chooses the firmware. It returns the
+// consequence, as a clause.
 func UseHostFirmware(d *Definition) string {
 	required := d.UEFICode.Required
 	if d.UEFICode = (api.MachineUEFICode{}); required {

@@ -37,12 +37,14 @@ var (
 	serialPattern = regexp.MustCompile(`^[A-Za-z0-9_.+-]{1,36}$`)
 )
 
-// fieldError is an invalid value in a definition. The field is named by its path in Weir's YAML, such as disks[0].bus.
+// fieldError is an invalid value in a definition. The field is named by its path in Weir's YAML,
+// such as disks[0].bus.
 type fieldError struct{ field, cause string }
 
 func (e *fieldError) Error() string { return e.field + ": " + e.cause }
 
-// Validate returns an error that wraps api.ErrInvalid and names the first invalid field of d, if there is one.
+// Validate returns an error that wraps api.ErrInvalid and names the first invalid field of d, if
+// there is one.
 func Validate(d Definition) error {
 	if err := check(d, true); err != nil {
 		return fmt.Errorf("%w: machine definition: %w", api.ErrInvalid, err)
@@ -73,13 +75,16 @@ func check(d Definition, bound bool) *fieldError {
 	c.require(d.CPUs >= 1 && d.CPUs <= CPUsMax, "cpus", "%d is not between 1 and %d", d.CPUs, CPUsMax)
 	c.require(d.MemoryBytes >= MemoryBytesMin && d.MemoryBytes <= MemoryBytesMax, "memory", "%d bytes is not between 16 MiB and 16 TiB", d.MemoryBytes)
 	oneOf(&c, "firmware", d.Firmware, firmwares)
+
 	if d.Chipset != "" {
 		oneOf(&c, "chipset", d.Chipset, chipsets)
 	}
+
 	c.require(d.Firmware != api.FirmwareUEFISecure || Chipset(d) == api.ChipsetQ35, "chipset", "Secure Boot needs the chipset q35")
 	if d.OS != "" {
 		oneOf(&c, "os", d.OS, systems)
 	}
+
 	c.require(d.UUID == "" || uuidPattern.MatchString(d.UUID), "uuid", "%.40q is not a UUID in lower case", d.UUID)
 	c.label("uefi_variables", d.UEFIVariables)
 	c.require(d.UEFIVariables == "" || d.Firmware != api.FirmwareBIOS, "uefi_variables", "a machine with BIOS has no UEFI variables")
@@ -90,9 +95,11 @@ func check(d Definition, bound bool) *fieldError {
 	c.require(d.Threads >= 0 && d.Threads <= CPUsMax, "threads", "%d is not between 1 and %d", d.Threads, CPUsMax)
 	oneOf(&c, "clock", Clock(d), []api.Clock{api.ClockUTC, api.ClockLocal})
 	c.require(len(d.Warnings) <= warningsMax, "warnings", "there are %d, and the limit is %d", len(d.Warnings), warningsMax)
+
 	for _, w := range d.Warnings {
 		c.text("warnings", w, warningBytesMax)
 	}
+
 	if c.err == nil {
 		_, c.err = busKinds(d)
 	}
@@ -101,6 +108,7 @@ func check(d Definition, bound bool) *fieldError {
 
 func (c *checker) disks(d Definition, bound bool) {
 	c.require(len(d.Disks) <= DisksMax, "disks", "there are %d, and the limit is %d", len(d.Disks), DisksMax)
+
 	ide := 0
 	for i, disk := range d.Disks[:min(len(d.Disks), DisksMax)] {
 		field, earlier := fmt.Sprintf("disks[%d].", i), d.Disks[:i]
@@ -109,11 +117,13 @@ func (c *checker) disks(d Definition, bound bool) {
 		c.require(disk.Volume == "" || disk.Volume != d.UEFIVariables && !slices.ContainsFunc(earlier, func(x Disk) bool { return x.Volume == disk.Volume }),
 			field+"volume", "volume %q is used twice", disk.Volume)
 		oneOf(c, field+"bus", disk.Bus, buses)
+
 		if disk.Bus == api.BusIDE {
 			ide++
 			c.require(Chipset(d) == api.ChipsetI440FX, field+"bus", "the chipset q35 has no IDE controller; use sata")
 			c.require(ide <= ideDisksMax, field+"bus", "a machine has at most %d IDE disks", ideDisksMax)
 		}
+
 		c.require(disk.Boot >= 0 && disk.Boot <= DisksMax, field+"boot", "%d is not between 1 and %d", disk.Boot, DisksMax)
 		c.require(disk.Boot == 0 || !slices.ContainsFunc(earlier, func(x Disk) bool { return x.Boot == disk.Boot }), field+"boot", "position %d is used twice", disk.Boot)
 		c.require(disk.Serial == "" || serialPattern.MatchString(disk.Serial), field+"serial", "%.40q is not 1 to 36 letters, digits and _.+-", disk.Serial)
@@ -139,6 +149,7 @@ func (c *checker) sectorSize(field string, size int) {
 
 func (c *checker) nics(nics []NIC) {
 	c.require(len(nics) <= NICsMax, "nics", "there are %d, and the limit is %d", len(nics), NICsMax)
+
 	for i, nic := range nics[:min(len(nics), NICsMax)] {
 		field := fmt.Sprintf("nics[%d].", i)
 		oneOf(c, field+"model", nic.Model, nicModels)
@@ -147,9 +158,11 @@ func (c *checker) nics(nics []NIC) {
 		c.require(nic.ACPIIndex >= 0 && nic.ACPIIndex <= acpiIndexMax, field+"acpi_index", "%d is not between 1 and %d", nic.ACPIIndex, acpiIndexMax)
 		c.require(nic.ACPIIndex == 0 || !slices.ContainsFunc(nics[:i], func(x NIC) bool { return x.ACPIIndex == nic.ACPIIndex }),
 			field+"acpi_index", "%d is used twice", nic.ACPIIndex)
+
 		if nic.MAC == "" {
 			continue
 		}
+
 		mac, err := net.ParseMAC(nic.MAC)
 		c.require(err == nil && len(mac) == 6 && mac.String() == nic.MAC, field+"mac", "%.40q is not a MAC address such as 52:54:00:ab:cd:01", nic.MAC)
 		c.require(err != nil || mac[0]&1 == 0, field+"mac", "%s is a multicast address", nic.MAC)

@@ -23,12 +23,14 @@ func parseVMX(text []byte) (Imported, error) {
 	if err != nil {
 		return Imported{}, err
 	}
+
 	v := vmx{newBuilder(), s}
 	v.setCPUs(v.get("numvcpus"))
 	v.setCoresPerSocket(v.get("cpuid.corespersocket"))
 	v.setMemory(v.get("memsize"), 1<<20)
 	v.setUUID(v.get("uuid.bios"))
 	v.Definition.OS = guestOS(v.get("guestos").text)
+
 	switch firmware := v.get("firmware"); strings.ToLower(firmware.text) {
 	case "efi":
 		v.setForeignFirmware(firmware.line, v.isTrue("uefi.secureboot.enabled"))
@@ -36,9 +38,11 @@ func parseVMX(text []byte) (Imported, error) {
 	default:
 		v.fail(firmware.line, "firmware: %.40q is neither bios nor efi", firmware.text)
 	}
+
 	for _, device := range v.present(vmxDisk) {
 		v.disk(device)
 	}
+
 	for _, device := range v.present(vmxNIC) {
 		mac := cmp.Or(v.get(device+".generatedaddress"), v.get(device+".address"))
 		if !strings.EqualFold(v.get(device+".addresstype").text, "generated") {
@@ -48,9 +52,11 @@ func parseVMX(text []byte) (Imported, error) {
 		nic := v.addForeignNIC(s[device+".present"].line, mac, cmp.Or(v.get(device+".virtualdev").text, "vlance"), network)
 		nic.LinkDown = s[device+".startconnected"].line != 0 && !v.isTrue(device+".startconnected")
 	}
+
 	for _, device := range v.present(vmxDropped) {
 		v.drop(s[device+".present"].line, "the device %s", device)
 	}
+
 	if v.isTrue("vtpm.present") {
 		v.dropTPM(s["vtpm.present"].line)
 	}
@@ -102,6 +108,7 @@ func (v vmx) disk(device string) {
 		v.drop(line, "the cdrom drive %s", device)
 		return
 	}
+
 	v.addForeignDisk(line, strings.TrimRight(device, "0123456789:"), DiskSource{device, file})
 	last := &v.Definition.Disks[len(v.Definition.Disks)-1]
 	for i, name := range strings.Split(strings.ToLower(v.get("bios.hddorder").text), ",") {

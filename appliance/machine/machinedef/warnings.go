@@ -40,8 +40,8 @@ func (b *builder) dropTPM(line int) {
 	b.addDropped(droppedPart{line: line, text: text, tpm: true})
 }
 
-// Warnings returns what was dropped as the warnings of a definition. They have no line numbers, because these change while the
-// hardware stays the same.
+// Warnings returns what was dropped as the warnings of a definition. They have no line numbers,
+// because these change while the hardware stays the same.
 func (im Imported) Warnings() []string {
 	var texts []string
 	for _, part := range im.parts {
@@ -50,7 +50,8 @@ func (im Imported) Warnings() []string {
 	return LimitWarnings(texts)
 }
 
-// LimitWarnings returns texts without repetitions, as single lines, and within the limits for the warnings of a definition.
+// LimitWarnings returns texts without repetitions, as single lines, and within the limits for the
+// warnings of a definition.
 func LimitWarnings(texts []string) (warnings []string) {
 	for _, text := range texts {
 		text = strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")

@@ -13,7 +13,8 @@ import (
 
 const xmlDepthMax = 64
 
-// element is an XML element with its line. Names have no namespace. The methods accept nil, which stands for a missing element.
+// element is an XML element with its line. Names have no namespace. The methods accept nil, which
+// stands for a missing element.
 type element struct {
 	name     string
 	line     int
@@ -22,13 +23,16 @@ type element struct {
 	children []*element
 }
 
-// parseXML returns the root of a document. encoding/xml expands no entities and reads no other files.
+// parseXML returns the root of a document. encoding/xml expands no entities and reads no other
+// files.
 func parseXML(text []byte) (*element, error) {
 	if err := checkFileSize(text); err != nil {
 		return nil, err
 	}
+
 	d := xml.NewDecoder(bytes.NewReader(toUTF8(text)))
 	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil } // the text is UTF-8 already
+
 	open := []*element{{}}
 	for {
 		line, _ := d.InputPos()
@@ -36,11 +40,13 @@ func parseXML(text []byte) (*element, error) {
 		if errors.Is(err, io.EOF) {
 			break
 		}
+
 		if syntax, ok := errors.AsType[*xml.SyntaxError](err); ok {
 			return nil, lineError(syntax.Line, "malformed XML: %.200s", syntax.Msg)
 		} else if err != nil {
 			return nil, lineError(line, "malformed XML: %.200v", err)
 		}
+
 		parent := open[len(open)-1]
 		switch t := token.(type) {
 		case xml.StartElement:
@@ -55,6 +61,7 @@ func parseXML(text []byte) (*element, error) {
 			parent.chars = append(parent.chars, t...)
 		}
 	}
+
 	switch roots := open[0].children; len(roots) {
 	case 0:
 		return nil, lineError(0, "the file has no XML element")
@@ -65,7 +72,8 @@ func parseXML(text []byte) (*element, error) {
 	}
 }
 
-// toUTF8 decodes text as textfile.Decode does. Text that is not valid UTF-8 is read as Latin-1, which older VMware products write.
+// toUTF8 decodes text as textfile.Decode does. Text that is not valid UTF-8 is read as Latin-1,
+// which older VMware products write.
 func toUTF8(text []byte) []byte {
 	if text = textfile.Decode(text); utf8.Valid(text) {
 		return text

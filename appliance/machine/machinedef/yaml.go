@@ -61,9 +61,11 @@ func FormatYAML(d Definition) (string, error) {
 	for _, disk := range d.Disks {
 		m.Disks = append(m.Disks, yamlDisk(disk))
 	}
+
 	for _, nic := range d.NICs {
 		m.NICs = append(m.NICs, yamlNIC(nic))
 	}
+
 	var out strings.Builder
 	e := yaml.NewEncoder(&out)
 	e.SetIndent(2)
@@ -90,23 +92,36 @@ func parseYAML(text []byte) (Imported, error) {
 	if err != nil {
 		return Imported{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
+
 	b := newBuilder()
 	b.noteLines(root, "")
+
 	for _, key := range []string{"cpus", "memory", "firmware"} {
 		if b.lines[key] == 0 {
 			b.fail(0, "%s is missing; cpus, memory and firmware are required", key)
 		}
 	}
+
 	memory, err := config.ParseSize(m.Memory)
 	if err != nil {
 		b.fail(b.lines["memory"], "memory: %v", err)
 	}
+
 	d := &b.Definition
-	*d = Definition{CPUs: m.CPUs, MemoryBytes: int64(memory), Firmware: lower(m.Firmware), Chipset: lower(m.Chipset), OS: lower(m.OS), UEFIVariables: m.UEFIVariables}
+	*d = Definition{
+		CPUs:          m.CPUs,
+		MemoryBytes:   int64(memory),
+		Firmware:      lower(m.Firmware),
+		Chipset:       lower(m.Chipset),
+		OS:            lower(m.OS),
+		UEFIVariables: m.UEFIVariables,
+	}
+
 	d.Sockets, d.Threads, d.Clock = m.Sockets, m.Threads, lower(m.Clock)
 	if n := max(m.Sockets, 1) * max(m.Threads, 1); n > 0 && m.CPUs%n != 0 {
 		b.fail(b.lines["cpus"], "cpus: %d is not a multiple of sockets times threads", m.CPUs)
 	}
+
 	b.setUUID(value{m.UUID, b.lines["uuid"]})
 	for i, disk := range m.Disks {
 		if disk.Volume == "" {
@@ -115,10 +130,12 @@ func parseYAML(text []byte) (Imported, error) {
 		disk.Bus, disk.WWN = cmp.Or(lower(disk.Bus), defaultBus(*d)), canonicalWWN(disk.WWN)
 		d.Disks, b.Sources = append(d.Disks, Disk(disk)), append(b.Sources, DiskSource{Device: disk.Volume})
 	}
+
 	for _, nic := range m.NICs {
 		nic.MAC, nic.Model = canonicalMAC(nic.MAC), cmp.Or(lower(nic.Model), defaultNIC(d.OS))
 		d.NICs = append(d.NICs, NIC(nic))
 	}
+
 	return b.finish()
 }
 

@@ -41,11 +41,13 @@ func (f Loader) Read(ctx context.Context) ([]byte, error) {
 	if f.Format == "raw" {
 		return readFile(f.Path, VolumeBytesMax)
 	}
+
 	dir, err := os.MkdirTemp("", "weir-firmware-")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
+
 	raw := filepath.Join(dir, "code")
 	if _, err := readFile(f.Path, VolumeBytesMax); err != nil || !filepath.IsAbs(f.Path) { // qemu-img would also accept a URL
 		return nil, cmp.Or(err, fmt.Errorf("%q is not an absolute path", f.Path))
@@ -71,6 +73,7 @@ func (f Loader) Apply(domain *virt.Node) {
 	x.Attrs = []virt.Attribute{{Name: "readonly", Value: "yes"}, {Name: "type", Value: "pflash"}, {Name: "format", Value: f.Format}}
 	x.SetContent(f.Path)
 	domain.Ensure("features").Ensure("acpi")
+
 	if f.SMM {
 		x.Set("secure", "yes")
 		domain.Ensure("features").Ensure("smm").Set("state", "on")
@@ -80,12 +83,14 @@ func (f Loader) Apply(domain *virt.Node) {
 	}
 }
 
-// CodePath returns the path at which InstallCode stores a firmware. All machines with that firmware share the file.
+// CodePath returns the path at which InstallCode stores a firmware. All machines with that firmware
+// share the file.
 func (h Host) CodePath(code []byte) string {
 	return filepath.Join(h.CodeDir(), fmt.Sprintf("weir-%x.fd", sha256.Sum256(code)))
 }
 
-// InstallCode durably stores a firmware. Everybody may read it, because libvirt does not give a loader to QEMU's user.
+// InstallCode durably stores a firmware. Everybody may read it, because libvirt does not give a
+// loader to QEMU's user.
 func (h Host) InstallCode(code []byte) error {
 	path := h.CodePath(code)
 	if have, err := readFile(path, VolumeBytesMax); err == nil && bytes.Equal(have, code) {
@@ -108,16 +113,19 @@ func Installed(l *libvirt.Libvirt) (loaders []Loader) {
 
 var flashFile = regexp.MustCompile(`"filename":("(?:[^"\\]|\\.)*"),"node-name":"libvirt-pflash([01])-storage"`)
 
-// Resolve adds the loader and the file of variables to a domain that leaves their choice to libvirt. Before version 9.2, libvirt names
-// them only while the domain runs. The domain stays unchanged if the host has no such firmware.
+// Resolve adds the loader and the file of variables to a domain that leaves their choice to
+// libvirt. Before version 9.2, libvirt names them only while the domain runs. The domain stays
+// unchanged if the host has no such firmware.
 func Resolve(l *libvirt.Libvirt, domain *virt.Node) {
 	if domain.Find("os").Attr("firmware") != "efi" || LoaderOf(domain).Path != "" {
 		return
 	}
+
 	var elements string
 	for _, x := range slices.Concat(domain.All("name"), domain.All("os"), domain.All("features")) {
 		elements += x.String()
 	}
+
 	line, _ := commandLine(l, elements)
 	for _, flash := range flashFile.FindAllStringSubmatch(line, 2) {
 		var path string

@@ -33,7 +33,8 @@ const System Host = "/var/lib/libvirt"
 
 var masterKey = regexp.MustCompile(`(/[^"=]*)/lib/domain-[^/]*/master-key\.aes`)
 
-// Locate returns the Host of a daemon. That of a session depends on the daemon's environment, and only QEMU's command line reveals it.
+// Locate returns the Host of a daemon. That of a session depends on the daemon's environment, and
+// only QEMU's command line reveals it.
 func Locate(l *libvirt.Libvirt) (Host, error) {
 	if uri, err := l.ConnectGetUri(); err != nil || uri == virt.SystemURI {
 		return System, err
@@ -46,7 +47,8 @@ func Locate(l *libvirt.Libvirt) (Host, error) {
 	return Host(found[1]), nil
 }
 
-// commandLine returns the command with which libvirt would start a domain that has the given elements. It creates nothing.
+// commandLine returns the command with which libvirt would start a domain that has the given
+// elements. It creates nothing.
 func commandLine(l *libvirt.Libvirt, elements string) (string, error) {
 	return l.ConnectDomainXMLToNative("qemu-argv", "<domain type='qemu'><memory unit='MiB'>64</memory>"+elements+"</domain>", 0)
 }
@@ -61,10 +63,12 @@ func capabilities(l *libvirt.Libvirt) *virt.Node {
 // TPMDir returns the directory with the TPMs of all domains.
 func (h Host) TPMDir() string { return filepath.Join(string(h), "swtpm") }
 
-// CodeDir returns the directory for firmware. The AppArmor and SELinux policies of libvirt let QEMU read from it.
+// CodeDir returns the directory for firmware. The AppArmor and SELinux policies of libvirt let QEMU
+// read from it.
 func (h Host) CodeDir() string { return filepath.Join(string(h), "boot") }
 
-// CheckWritable returns an error unless this process can create files in dir, which need not exist yet.
+// CheckWritable returns an error unless this process can create files in dir, which need not exist
+// yet.
 func CheckWritable(dir string) error {
 	err := unix.Faccessat(unix.AT_FDCWD, dir, unix.W_OK, unix.AT_EACCESS)
 	if errors.Is(err, os.ErrNotExist) {
@@ -75,7 +79,8 @@ func CheckWritable(dir string) error {
 	return nil
 }
 
-// writeFile durably replaces a file, and creates its directories. QEMU and swtpm run as other users, so the umask must not apply.
+// writeFile durably replaces a file, and creates its directories. QEMU and swtpm run as other
+// users, so the umask must not apply.
 func writeFile(path string, mode os.FileMode, content []byte) error {
 	if err := virt.CreateDirectory(filepath.Dir(path)); err != nil {
 		return err

@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// TPMVolumeBytes is the size of the volume of a TPM. A full TPM of libtpms has about 180 KiB of state.
+	// TPMVolumeBytes is the size of the volume of a TPM. A full TPM of libtpms has about 180 KiB of
+	// state.
 	TPMVolumeBytes = 512 << 10
 	stateBytesMax  = TPMVolumeBytes - 3*512 // the header and the end of the archive
 )
@@ -39,14 +40,15 @@ func DescribeTPM(x *virt.Node) (api.MachineTPM, error) {
 	return api.MachineTPM{Model: cmp.Or(x.Attr("model"), "tpm-tis"), Version: cmp.Or(backend.Attr("version"), "1.2")}, nil
 }
 
-// EmulatesTPM reports whether the host has swtpm. libvirt before 8.0 does not say, and is assumed to have it.
+// EmulatesTPM reports whether the host has swtpm. libvirt before 8.0 does not say, and is assumed
+// to have it.
 func EmulatesTPM(l *libvirt.Libvirt) bool {
 	x := capabilities(l).Find("devices", "tpm")
 	return x == nil || slices.ContainsFunc(x.All("enum", "value"), func(v *virt.Node) bool { return v.Content() == "emulator" })
 }
 
-// TPM is the path of the file with the permanent state of a TPM. swtpm replaces it by renaming, so a read is never torn. libvirt corrects
-// its owner and label when the domain starts.
+// TPM is the path of the file with the permanent state of a TPM. swtpm replaces it by renaming, so
+// a read is never torn. libvirt corrects its owner and label when the domain starts.
 type TPM string
 
 // TPM returns the TPM of a domain.
@@ -66,17 +68,25 @@ func (t TPM) member() string {
 // Read returns the state, or os.ErrNotExist for a TPM that has never been used.
 func (t TPM) Read() ([]byte, error) { return readFile(string(t), stateBytesMax) }
 
-// Volume returns the state as the content of a volume. That is a tar archive, so that an administrator can unpack it without Weir.
+// Volume returns the state as the content of a volume. That is a tar archive, so that an
+// administrator can unpack it without Weir.
 func (t TPM) Volume() ([]byte, error) {
 	state, err := t.Read()
 	if err != nil {
 		return nil, err
 	}
+
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
-	if err = w.WriteHeader(&tar.Header{Name: t.member(), Mode: 0o600, Size: int64(len(state)), Format: tar.FormatUSTAR}); err == nil {
+	if err = w.WriteHeader(&tar.Header{
+		Name:   t.member(),
+		Mode:   0o600,
+		Size:   int64(len(state)),
+		Format: tar.FormatUSTAR,
+	}); err == nil {
 		_, err = w.Write(state)
 	}
+
 	return append(b.Bytes(), make([]byte, TPMVolumeBytes-b.Len())...), err // the zeroes end the archive
 }
 
@@ -89,7 +99,8 @@ func (t TPM) StateIn(volume []byte) ([]byte, error) {
 	return io.ReadAll(r)
 }
 
-// SetAside copies the state, if there is one, to a file beside it. It may hold the only key to some data.
+// SetAside copies the state, if there is one, to a file beside it. It may hold the only key to some
+// data.
 func (t TPM) SetAside() error {
 	state, err := t.Read()
 	if errors.Is(err, os.ErrNotExist) {
@@ -103,8 +114,8 @@ func (t TPM) SetAside() error {
 // Write replaces the state. The domain must be off.
 func (t TPM) Write(state []byte) error { return writeFile(string(t), durable.OwnerOnly, state) }
 
-// Seed gives the TPM the state in a volume, or a blank one if load is nil. It does so only once for each origin, so a machine that has
-// run since keeps its changes. The domain must be off.
+// Seed gives the TPM the state in a volume, or a blank one if load is nil. It does so only once for
+// each origin, so a machine that has run since keeps its changes. The domain must be off.
 func (t TPM) Seed(origin string, load func() ([]byte, error)) error {
 	mark := filepath.Join(filepath.Dir(filepath.Dir(string(t))), "weir-origin")
 	seeded, err := readFile(mark, stateBytesMax)
@@ -124,16 +135,19 @@ func (t TPM) replace(load func() ([]byte, error)) error {
 	if err := t.SetAside(); err != nil {
 		return err
 	}
+
 	if load == nil {
 		if err := os.Remove(string(t)); !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 		return nil
 	}
+
 	volume, err := load()
 	if err != nil {
 		return err
 	}
+
 	state, err := t.StateIn(volume)
 	if err != nil {
 		return err

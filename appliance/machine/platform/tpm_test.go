@@ -16,12 +16,14 @@ func TestSeed(t *testing.T) {
 	host := Host(t.TempDir())
 	tpm := host.TPM(libvirt.UUID{1}, "2.0")
 	load := func() ([]byte, error) { return os.ReadFile("testdata/tpm-0.5.0.tar") }
+
 	expect := func(err error, want string) {
 		t.Helper()
 		if got, _ := tpm.Read(); err != nil || string(got) != want {
 			t.Fatalf("got %q, %v; want %q", got, err, want)
 		}
 	}
+
 	expect(tpm.Seed("first", load), "sealed")
 	volume, _ := tpm.Volume()
 	if state, err := tpm.StateIn(volume); len(volume) != TPMVolumeBytes || !bytes.Equal(state, []byte("sealed")) {
@@ -33,10 +35,12 @@ func TestSeed(t *testing.T) {
 	if info, _ := os.Stat(filepath.Dir(filepath.Dir(string(tpm)))); info.Mode().Perm() != 0o711 {
 		t.Errorf("swtpm cannot enter a directory with the mode %v", info.Mode())
 	}
+
 	expect(tpm.Write([]byte("changed")), "changed")
 	expect(tpm.Seed("first", load), "changed")
 	expect(tpm.Seed("second", load), "sealed")
 	expect(tpm.Seed("blank", nil), "")
+
 	if kept, _ := filepath.Glob(string(tpm) + ".weir-*"); len(kept) != 2 {
 		t.Errorf("the replaced states are %q", kept)
 	}
@@ -47,9 +51,11 @@ func FuzzStateIn(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	for _, n := range []int{0, 100, 515, len(volume)} {
 		f.Add(volume[:n])
 	}
+
 	f.Fuzz(func(t *testing.T, volume []byte) {
 		if state, err := System.TPM(libvirt.UUID{}, "2.0").StateIn(volume); err == nil && (len(state) == 0 || len(state) > stateBytesMax) {
 			t.Errorf("a state of %d bytes is accepted", len(state))

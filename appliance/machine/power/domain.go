@@ -32,7 +32,8 @@ func (d Domain) do(ctx context.Context, calls func(*libvirt.Libvirt, libvirt.Dom
 	})
 }
 
-// stateOf returns DomainShutoff, DomainPaused or DomainRunning. A VM that waits for its disk or for a job counts as running.
+// stateOf returns DomainShutoff, DomainPaused or DomainRunning. A VM that waits for its disk or for
+// a job counts as running.
 func stateOf(l *libvirt.Libvirt, dom libvirt.Domain) (libvirt.DomainState, error) {
 	code, reason, err := l.DomainGetState(dom, 0)
 	for err == nil && libvirt.DomainState(code) == libvirt.DomainShutdown { // its process is ending
@@ -59,7 +60,13 @@ func (d Domain) Describe(ctx context.Context) (out Description, err error) {
 		state, stateErr := stateOf(l, dom)
 		autostart, autostartErr := l.DomainGetAutostart(dom)
 		_, err := l.DomainGetMetadata(dom, int32(libvirt.DomainMetadataElement), libvirt.OptString{hostconfig.MetadataNamespace}, libvirt.DomainAffectCurrent)
-		out = Description{Name: dom.Name, On: state != libvirt.DomainShutoff, Autostart: autostart != 0, Planned: err == nil}
+		out = Description{
+			Name:      dom.Name,
+			On:        state != libvirt.DomainShutoff,
+			Autostart: autostart != 0,
+			Planned:   err == nil,
+		}
+
 		if virt.HasCode(err, libvirt.ErrNoDomainMetadata) {
 			err = nil
 		}
@@ -91,8 +98,8 @@ func (d Domain) Start(ctx context.Context) error {
 	})
 }
 
-// StartAfter is like Start, but if the VM is off, it calls prepare between the start of QEMU and that of the guest. The guest starts
-// even if prepare fails or ctx ends.
+// StartAfter is like Start, but if the VM is off, it calls prepare between the start of QEMU and
+// that of the guest. The guest starts even if prepare fails or ctx ends.
 func (d Domain) StartAfter(ctx context.Context, prepare func(context.Context)) error {
 	created := false
 	err := d.do(context.WithoutCancel(ctx), func(l *libvirt.Libvirt, dom libvirt.Domain) error {
@@ -105,15 +112,18 @@ func (d Domain) StartAfter(ctx context.Context, prepare func(context.Context)) e
 	if err != nil {
 		return err
 	}
+
 	if created {
 		preparing, cancel := context.WithTimeout(ctx, prepareMax)
 		defer cancel()
 		prepare(preparing)
 	}
+
 	return d.Start(context.WithoutCancel(ctx))
 }
 
-// Undefine removes the definition of a VM that is off. It keeps the file of UEFI variables, which is a standby disk.
+// Undefine removes the definition of a VM that is off. It keeps the file of UEFI variables, which
+// is a standby disk.
 func (d Domain) Undefine(ctx context.Context) error {
 	err := d.do(ctx, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		if state, err := stateOf(l, dom); err != nil {
@@ -138,13 +148,16 @@ const (
 	pressInterval = 5 * time.Second // a guest that is still booting misses the power button
 )
 
-// Halt shuts the guest down, and returns when the VM is paused or off. It leaves a paused VM as it is.
+// Halt shuts the guest down, and returns when the VM is paused or off. It leaves a paused VM as it
+// is.
 func (d Domain) Halt(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, haltMax)
 	defer cancel()
+
 	return d.do(ctx, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		listening, stop := context.WithCancel(ctx)
 		defer stop()
+
 		resets, err := l.SubscribeEvents(listening, libvirt.DomainEventIDReboot, nil)
 		if err != nil {
 			return err
@@ -154,16 +167,19 @@ func (d Domain) Halt(ctx context.Context) error {
 			for range resets { // the client blocks on an event that nobody receives
 			}
 		}()
+
 		for pressed := (time.Time{}); ; {
 			if state, err := stateOf(l, dom); err != nil || state != libvirt.DomainRunning {
 				return err
 			}
+
 			if time.Since(pressed) > pressInterval {
 				if err := requestShutdown(l, dom, !pressed.IsZero()); err != nil {
 					return fmt.Errorf("shutting down domain %s: %w", dom.Name, err)
 				}
 				pressed = time.Now()
 			}
+
 			select {
 			case event, open := <-resets:
 				if !open {
@@ -215,7 +231,8 @@ func (d Domain) AwaitOff(ctx context.Context) error {
 	})
 }
 
-// requestShutdown presses the power button. Some guests ignore it, so a repeated request also goes to the guest agent.
+// requestShutdown presses the power button. Some guests ignore it, so a repeated request also goes
+// to the guest agent.
 func requestShutdown(l *libvirt.Libvirt, dom libvirt.Domain, repeated bool) error {
 	if err := l.DomainReboot(dom, libvirt.DomainRebootAcpiPowerBtn); err != nil || !repeated {
 		return err
@@ -240,11 +257,13 @@ func activityOf(l *libvirt.Libvirt, dom libvirt.Domain) (a activity, err error) 
 	return a, err
 }
 
-// OffAfter halts the VM, calls read, and powers the VM off. It fails and leaves the VM on if that may have written since before read.
+// OffAfter halts the VM, calls read, and powers the VM off. It fails and leaves the VM on if that
+// may have written since before read.
 func (d Domain) OffAfter(ctx context.Context, read func() error) error {
 	if err := d.Halt(ctx); err != nil {
 		return err
 	}
+
 	var before activity
 	if err := d.do(ctx, func(l *libvirt.Libvirt, dom libvirt.Domain) (err error) {
 		before, err = activityOf(l, dom)
@@ -252,9 +271,11 @@ func (d Domain) OffAfter(ctx context.Context, read func() error) error {
 	}); err != nil {
 		return err
 	}
+
 	if err := read(); err != nil {
 		return err
 	}
+
 	return d.do(ctx, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		switch now, err := activityOf(l, dom); {
 		case err != nil:
@@ -264,7 +285,9 @@ func (d Domain) OffAfter(ctx context.Context, read func() error) error {
 		case now.state == libvirt.DomainShutoff:
 			return nil
 		}
-		// Unlike DomainDestroy, this does not wait until the process has freed its memory. QEMU may end before it replies.
+
+		// Unlike DomainDestroy, this does not wait until the process has freed its memory. QEMU may
+		// end before it replies.
 		if _, err := l.QEMUDomainMonitorCommand(dom, `{"execute":"quit"}`, 0); err == nil {
 			return nil
 		}

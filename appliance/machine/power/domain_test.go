@@ -17,6 +17,7 @@ func TestShutdownKeepsQEMU(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	ctx, host := t.Context(), virttest.Start(t)
 	d, image := Domain{Libvirt: host.URI, UUID: "0123456789abcdef0123456789abcdef"}, filepath.Join(host.Dir, "disk")
 	must(os.WriteFile(image, append(vmtest.BootSector(), make([]byte, 4<<20-512)...), 0o600))
@@ -25,17 +26,20 @@ func TestShutdownKeepsQEMU(t *testing.T) {
 	must(d.Start(ctx))
 	pid := host.PID(t, "web")
 	must(d.Halt(ctx))
+
 	shutdowns := func() byte {
 		content, err := os.ReadFile(image)
 		must(err)
 		return content[vmtest.ShutdownCounter]
 	}
+
 	if state := host.Virsh(t, "domstate", "web"); state != "paused" || host.PID(t, "web") != pid || shutdowns() != 1 {
 		t.Fatalf("the VM is %s after %d shutdowns, or has a new process", state, shutdowns())
 	}
 	if d.Undefine(ctx) == nil {
 		t.Error("a VM that is on was undefined")
 	}
+
 	runAgain := func() error {
 		for shutdowns() == 1 { // the firmware itself resets the machine once more
 			must(d.Start(ctx))
@@ -43,9 +47,11 @@ func TestShutdownKeepsQEMU(t *testing.T) {
 		}
 		return nil
 	}
+
 	if d.OffAfter(ctx, runAgain) == nil {
 		t.Fatal("the VM was powered off although it has written during the read")
 	}
+
 	must(d.OffAfter(ctx, func() error { return nil }))
 	testenv.Until(t, "the VM is off", func() bool { return host.Virsh(t, "domstate", "web") == "shut off" })
 	must(d.OffAfter(ctx, func() error { return nil }))

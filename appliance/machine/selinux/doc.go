@@ -1,2 +1,3 @@
-// Package selinux gives Weir's sockets the labels with which libvirt's standard policy lets QEMU use them.
+// Package selinux gives Weir's sockets the labels with which libvirt's standard policy lets QEMU
+// use them.
 package selinux

@@ -30,14 +30,16 @@ func HasImageType(path string) bool {
 	return err == nil && strings.Contains(string(label[:n]), ":"+ImageType+":")
 }
 
-// Listen opens a Unix socket. In a directory with ImageType, QEMU may connect to it. For that, SELinux checks the label of the socket
-// itself as well as that of its file, and by default a socket has the label of its process.
+// Listen opens a Unix socket. In a directory with ImageType, QEMU may connect to it. For that,
+// SELinux checks the label of the socket itself as well as that of its file, and by default a
+// socket has the label of its process.
 func Listen(path string) (net.Listener, error) {
 	if Enabled() && HasImageType(filepath.Dir(path)) {
 		const attribute = "/proc/thread-self/attr/sockcreate"
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
-		// Another policy may lack the type. The socket still serves all other clients then, and weir doctor tries it with QEMU.
+		// Another policy may lack the type. The socket still serves all other clients then, and
+		// weir doctor tries it with QEMU.
 		if os.WriteFile(attribute, []byte(socketContext), 0) == nil {
 			defer func() { _ = os.WriteFile(attribute, []byte("\n"), 0) }() // this restores the default
 		}

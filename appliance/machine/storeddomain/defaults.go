@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// defaultPart matches the parts that virt-install writes by default, and that give a guest nothing of value on the host. The patterns
-// cover the whole line, so any addition is shown.
+// defaultPart matches the parts that virt-install writes by default, and that give a guest nothing
+// of value on the host. The patterns cover the whole line, so any addition is shown.
 var defaultPart = regexp.MustCompile(`^(` + strings.Join([]string{
 	`<emulator>/usr/(bin/qemu-system-x86_64|bin/kvm|libexec/qemu-kvm)</emulator>`,
 	`<rng model="virtio"><backend model="random">/dev/urandom</backend></rng>`,

@@ -32,10 +32,12 @@ func Read(l *libvirt.Libvirt, handle libvirt.Domain) (string, error) {
 		}
 		return virt.ParseXML(text)
 	}
+
 	domain, err := read(0)
 	if err != nil {
 		return "", err
 	}
+
 	if displays := domain.All("devices", "graphics"); len(displays) > 0 {
 		secure, _ := read(libvirt.DomainXMLSecure) // if that is not permitted, any display may have a password
 		for i, x := range displays {
@@ -44,6 +46,7 @@ func Read(l *libvirt.Libvirt, handle libvirt.Domain) (string, error) {
 			}
 		}
 	}
+
 	return pack(domain), nil
 }
 
@@ -70,10 +73,12 @@ func Unpack(stored string) (*virt.Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the stored domain is damaged: %w", err)
 	}
+
 	domain, err := virt.ParseXML(string(text))
 	if err != nil || domain.Name != "domain" || len(domain.All("os", "type")) != 1 || len(domain.All("os")) != 1 || len(domain.All("devices")) != 1 || deeper(domain, depthMax) {
 		return nil, errors.New("the stored domain is not a domain of libvirt")
 	}
+
 	normalize(domain)
 	return domain, nil
 }
@@ -82,7 +87,8 @@ func deeper(x *virt.Node, limit int) bool {
 	return limit < 0 || slices.ContainsFunc(x.Children, func(c *virt.Node) bool { return deeper(c, limit-1) })
 }
 
-// normalize removes the indentation, the generation ID, and Weir's records about the images of one host.
+// normalize removes the indentation, the generation ID, and Weir's records about the images of one
+// host.
 func normalize(domain *virt.Node) {
 	removeIndentation(domain)
 	for _, id := range domain.All("genid") {
@@ -105,10 +111,12 @@ func removeIndentation(x *virt.Node) {
 	}
 }
 
-// OfStandby reports whether a recovery plan has defined the domain, which then has the disks and networks of the standby site.
+// OfStandby reports whether a recovery plan has defined the domain, which then has the disks and
+// networks of the standby site.
 func OfStandby(domain *virt.Node) bool { return domain.Find("metadata", runMark) != nil }
 
-// NewPasswords gives a random password to each display that had one, and reports whether there is such a display.
+// NewPasswords gives a random password to each display that had one, and reports whether there is
+// such a display.
 func NewPasswords(domain *virt.Node) (changed bool) {
 	const length = 8 // VNC allows no more
 	for _, x := range domain.All("devices", "graphics") {

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/appliance/machine/virt"
 )
 
-// harmless lists the elements that only describe emulated hardware, each with the names of the elements that it may contain.
+// harmless lists the elements that only describe emulated hardware, each with the names of the
+// elements that it may contain.
 var harmless = map[string]string{
 	"name": "", "uuid": "", "genid": "", "memory": "", "currentMemory": "", "maxMemory": "", "vcpu": "", "vcpus": "vcpu", "iothreads": "",
 	"on_poweroff": "", "on_reboot": "", "on_crash": "", "pm": "suspend-to-mem suspend-to-disk", "clock": "timer catchup",
@@ -23,24 +24,34 @@ var harmless = map[string]string{
 	"devices/tpm": "backend active_pcr_banks sha1 sha256 sha384 sha512", "devices/audio": "",
 }
 
-// backends lists the harmless types of the elements that would use a default resource of the host with another type.
+// backends lists the harmless types of the elements that would use a default resource of the host
+// with another type.
 var backends = map[string]string{
-	"serial": "pty", "console": "pty", "channel": "unix spicevmc", "redirdev": "spicevmc", "audio": "none spice", "backend": "emulator",
+	"serial":   "pty",
+	"console":  "pty",
+	"channel":  "unix spicevmc",
+	"redirdev": "spicevmc",
+	"audio":    "none spice",
+	"backend":  "emulator",
 }
 
-// plainValue matches a number or a keyword. It cannot be an absolute path, or add an option to QEMU's command line.
+// plainValue matches a number or a keyword. It cannot be an absolute path, or add an option to
+// QEMU's command line.
 var plainValue = regexp.MustCompile(`^[\w.+-]*$`)
 
-// Resources returns each part of a domain that may name a file, a device, a network or a program of the host, as one printable line.
+// Resources returns each part of a domain that may name a file, a device, a network or a program of
+// the host, as one printable line.
 func Resources(domain *virt.Node) (lines []string) {
 	if domain == nil {
 		return nil
 	}
+
 	for _, a := range domain.Attrs {
 		if a.Name != "type" { // a namespace gives other elements their meaning
 			lines = append(lines, printable(a.Name+`="`+a.Value+`"`))
 		}
 	}
+
 	visit := func(path string, x *virt.Node) {
 		if inside, known := harmless[path]; known && isHarmless(x, inside) {
 			return
@@ -49,6 +60,7 @@ func Resources(domain *virt.Node) (lines []string) {
 			lines = append(lines, line)
 		}
 	}
+
 	for _, x := range domain.Elements() {
 		switch x.Name {
 		case "title", "description":
@@ -60,6 +72,7 @@ func Resources(domain *virt.Node) (lines []string) {
 			visit(x.Name, x)
 		}
 	}
+
 	return lines
 }
 

@@ -29,6 +29,7 @@ func TestEveryResourceIsListed(t *testing.T) {
 	if got := Resources(stored(t, "TOP", "")); got != nil {
 		t.Errorf("a domain without resources: %q", got)
 	}
+
 	for place, elements := range map[string][]string{
 		"TOP": {`<qemu:commandline><qemu:arg value='shown'/></qemu:commandline>`, `<seclabel type='static'><label>shown</label></seclabel>`,
 			`<sysinfo type='fwcfg'><entry file='shown'/></sysinfo>`, `<shown/>`, `<cpu><model>a,shown=1</model></cpu>`, `<metadata><hook:run>shown</hook:run></metadata>`},
@@ -84,6 +85,7 @@ func FuzzUnpack(f *testing.F) {
 	for _, device := range []string{"", "<emulator><![CDATA[</emulator>]]></emulator>", "<hub a='1' a='/'/><!-- <disk/> -->", "<hub></disk>", "</devices><devices><disk/>"} {
 		f.Add(strings.Replace(plainDomain, "DEVICE", device, 1))
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		domain, err := Unpack(compress(text))
 		if err != nil {

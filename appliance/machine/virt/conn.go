@@ -13,7 +13,8 @@ import (
 	"github.com/digitalocean/go-libvirt/socket/dialers"
 )
 
-// callTimeout limits a call whose context has no deadline. The daemon itself waits up to 30 s for a busy domain.
+// callTimeout limits a call whose context has no deadline. The daemon itself waits up to 30 s for a
+// busy domain.
 const callTimeout = 2 * time.Minute
 
 // errLost replaces the client's errors for a closed connection, which do not name it.
@@ -25,21 +26,25 @@ type Conn struct {
 	client *libvirt.Libvirt
 }
 
-// Connect connects to the daemon at a URI that [ParseURI] accepts. The context limits only the connection attempt.
+// Connect connects to the daemon at a URI that [ParseURI] accepts. The context limits only the
+// connection attempt.
 func Connect(ctx context.Context, uri string) (*Conn, error) {
 	addr, err := ParseURI(uri)
 	if err != nil {
 		return nil, err
 	}
+
 	socket, err := new(net.Dialer).DialContext(ctx, "unix", addr.socket())
 	if err != nil {
 		return nil, fmt.Errorf("cannot connect to libvirt: %w", err)
 	}
+
 	c := &Conn{socket: socket, client: libvirt.NewWithDialer(dialers.NewAlreadyConnected(newStreamFilter(socket)))}
 	if err := c.Do(ctx, func(l *libvirt.Libvirt) error { return l.ConnectToURI(libvirt.ConnectURI(addr.Name)) }); err != nil {
 		c.Close()
 		return nil, fmt.Errorf("cannot connect to libvirt at %s: %w", uri, err)
 	}
+
 	return c, nil
 }
 
@@ -53,17 +58,20 @@ func Call(ctx context.Context, uri string, calls func(*libvirt.Libvirt) error) e
 	return conn.Do(ctx, calls)
 }
 
-// Do runs calls, which uses the client. If ctx ends first, or two minutes pass and ctx has no deadline, Do closes the
-// connection and returns the context's error. The daemon may still complete the interrupted call.
+// Do runs calls, which uses the client. If ctx ends first, or two minutes pass and ctx has no
+// deadline, Do closes the connection and returns the context's error. The daemon may still complete
+// the interrupted call.
 func (c *Conn) Do(ctx context.Context, calls func(*libvirt.Libvirt) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 	}
+
 	stop := context.AfterFunc(ctx, c.Close)
 	err := calls(c.client)
 	inTime := stop()
@@ -75,10 +83,12 @@ func (c *Conn) Do(ctx context.Context, calls func(*libvirt.Libvirt) error) error
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return fmt.Errorf("libvirt does not answer (%w); if virsh hangs too, restart libvirtd, which leaves the VMs running", ctx.Err())
 	}
+
 	return fmt.Errorf("waiting for libvirt: %w", ctx.Err())
 }
 
-// isLost reports whether a call has failed because the connection was closed during the call or before it.
+// isLost reports whether a call has failed because the connection was closed during the call or
+// before it.
 func (c *Conn) isLost(err error) bool {
 	during := errors.Is(err, libvirt.ErrInterrupted)
 	before := errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.EINVAL) && !c.client.IsConnected()

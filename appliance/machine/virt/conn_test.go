@@ -21,8 +21,10 @@ func TestContextEndsCallToSilentDaemon(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer listener.Close()
+
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	go func() {
 		conn, err := listener.Accept()
 		if err != nil {
@@ -33,6 +35,7 @@ func TestContextEndsCallToSilentDaemon(t *testing.T) {
 		cancel()
 		<-t.Context().Done()
 	}()
+
 	if _, err := virt.Connect(ctx, "qemu+unix:///session?socket="+path); !errors.Is(err, context.Canceled) {
 		t.Fatalf("Connect returned %v, want the context's error", err)
 	}

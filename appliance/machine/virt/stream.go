@@ -17,9 +17,11 @@ const (
 	screenshotProcedure = 211 // the only call with a stream that Weir makes
 )
 
-// streamFilter puts the packets of a screenshot into the order that the client expects: the reply, the data, and one end of the stream.
-// The daemon sometimes sends data before the reply, or reports the end twice. The client then loses data, or deadlocks: it holds a
-// lock while it passes a surplus packet to a call that needs the lock to return. Closing the connection does not end that deadlock.
+// streamFilter puts the packets of a screenshot into the order that the client expects: the reply,
+// the data, and one end of the stream. The daemon sometimes sends data before the reply, or reports
+// the end twice. The client then loses data, or deadlocks: it holds a lock while it passes a
+// surplus packet to a call that needs the lock to return. Closing the connection does not end that
+// deadlock.
 type streamFilter struct {
 	net.Conn
 	unread  []byte             // packets that are ready for the client
@@ -55,11 +57,13 @@ func (f *streamFilter) filter(packet []byte) []byte {
 	if program != remoteProgram || procedure != screenshotProcedure {
 		return packet
 	}
+
 	s := f.streams[serial]
 	if s == nil {
 		s = &stream{}
 		f.streams[serial] = s
 	}
+
 	if kind == socket.Reply {
 		if status == socket.StatusOK {
 			packet = append(packet, s.early...)
@@ -69,14 +73,17 @@ func (f *streamFilter) filter(packet []byte) []byte {
 		s.replied, s.early = true, nil
 		return packet
 	}
+
 	if s.ended {
 		return nil
 	}
+
 	s.ended = len(packet) == packetHeader || status != socket.StatusContinue
 	if !s.replied {
 		s.early = append(s.early, packet...)
 		return nil
 	}
+
 	return packet
 }
 

@@ -18,7 +18,8 @@ func packet(procedure, kind, serial, status uint32, body string) (b []byte) {
 	return append(b, body...)
 }
 
-// filtered returns what the client reads when the daemon sends these bytes and then closes the connection.
+// filtered returns what the client reads when the daemon sends these bytes and then closes the
+// connection.
 func filtered(sent []byte) ([]byte, error) {
 	client, daemon := net.Pipe()
 	defer client.Close()
@@ -40,6 +41,7 @@ func TestScreenshotPacketsReachTheClientInOrder(t *testing.T) {
 		another = packet(screenshotProcedure, socket.Reply, 6, socket.StatusOK, "another screenshot")
 		lookup  = packet(23, socket.Reply, 7, socket.StatusOK, "another call")
 	)
+
 	whole := [][]byte{reply, first, second, end}
 	for name, c := range map[string]struct{ sent, want [][]byte }{
 		"in order":              {whole, whole},

@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// Node is an XML element, or text if it has no name. Package libvirtxml would drop the parts of a definition that it does not know,
-// and xml.Marshal would rewrite namespaces. All, Find, Content and Attr accept nil, which stands for a missing element.
+// Node is an XML element, or text if it has no name. Package libvirtxml would drop the parts of a
+// definition that it does not know, and xml.Marshal would rewrite namespaces. All, Find, Content
+// and Attr accept nil, which stands for a missing element.
 type Node struct {
 	Name     string // with its prefix
 	Attrs    []Attribute
@@ -28,6 +29,7 @@ func ParseXML(text string) (*Node, error) {
 		if err != nil {
 			return nil, fmt.Errorf("reading XML from libvirt: %w", err)
 		}
+
 		last := len(open) - 1
 		switch t := token.(type) {
 		case xml.StartElement:
@@ -60,15 +62,18 @@ func (n *Node) String() string {
 	if n.Name == "" {
 		return textEscaper.Replace(n.Text)
 	}
+
 	var b strings.Builder
 	b.WriteString("<" + n.Name)
 	for _, a := range n.Attrs {
 		b.WriteString(" " + a.Name + `="` + valueEscaper.Replace(a.Value) + `"`)
 	}
+
 	b.WriteString(">")
 	for _, c := range n.Children {
 		b.WriteString(c.String())
 	}
+
 	return b.String() + "</" + n.Name + ">"
 }
 

@@ -31,6 +31,7 @@ func componentsOf(packages []goPackage) (map[string]component, error) {
 		if err := components[name].addFilesAbove(p.Dir); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
+
 		for _, path := range p.EmbedFiles {
 			dir, file := filepath.Split(path)
 			project, _, _ := strings.Cut(file, "-")
@@ -39,21 +40,25 @@ func componentsOf(packages []goPackage) (map[string]component, error) {
 			}
 		}
 	}
+
 	return components, nil
 }
 
-// addFilesAbove adds the licences and notices in packageDir and in its parents, up to the root. It fails if it finds no licence.
+// addFilesAbove adds the licences and notices in packageDir and in its parents, up to the root. It
+// fails if it finds no licence.
 func (c component) addFilesAbove(packageDir string) error {
 	dir, err := filepath.Rel(c.root, packageDir)
 	if err != nil {
 		return err
 	}
+
 	licensed := false
 	for done := false; !done; done, dir = dir == ".", filepath.Dir(dir) {
 		entries, err := os.ReadDir(filepath.Join(c.root, dir))
 		if err != nil {
 			return err
 		}
+
 		for _, e := range entries {
 			if e.IsDir() || filepath.Ext(e.Name()) == ".go" {
 				continue
@@ -64,6 +69,7 @@ func (c component) addFilesAbove(packageDir string) error {
 			}
 		}
 	}
+
 	if !licensed {
 		return fmt.Errorf("no licence file covers %s", packageDir)
 	}

@@ -22,10 +22,12 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: notices BINARY")
 		os.Exit(2)
 	}
+
 	text, err := notices(os.Args[1])
 	if err == nil {
 		_, err = os.Stdout.Write(text)
 	}
+
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "notices:", err)
 		os.Exit(1)
@@ -38,10 +40,12 @@ func notices(binary string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	components, err := componentsOf(packages)
 	if err != nil {
 		return nil, err
 	}
+
 	out, rule := bytes.NewBufferString(introduction), strings.Repeat("=", 79)
 	for _, name := range slices.Sorted(maps.Keys(components)) {
 		c := components[name]
@@ -54,5 +58,6 @@ func notices(binary string) ([]byte, error) {
 			fmt.Fprintf(out, "\n--- %s ---\n\n%s\n", file, bytes.TrimRight(text, "\n"))
 		}
 	}
+
 	return out.Bytes(), nil
 }

@@ -10,7 +10,8 @@ import (
 
 const goMod = "module example.com/app\ngo 1.26\nrequire example.com/lib v1.2.3\nreplace example.com/lib => ./lib\n"
 
-// enterTree changes to a new source tree of a program that links one module and embeds one third-party file.
+// enterTree changes to a new source tree of a program that links one module and embeds one
+// third-party file.
 func enterTree(t *testing.T) {
 	t.Helper()
 	tree := fstest.MapFS{}
@@ -29,6 +30,7 @@ func enterTree(t *testing.T) {
 	} {
 		tree[name] = &fstest.MapFile{Data: []byte(text)}
 	}
+
 	t.Chdir(t.TempDir())
 	if err := os.CopyFS(".", tree); err != nil {
 		t.Fatal(err)
@@ -45,16 +47,19 @@ func TestNotices(t *testing.T) {
 	if out, err := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-o", binary).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+
 	text, err := notices(binary)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, want := range []string{"terms of the program", "\nexample.com/lib v1.2.3\n", "terms of the library", "notice of the library",
 		"terms of the package", "\nchart-1.0.js\n", "terms of the script", "\nGo 1.", "The Go Authors"} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("the notices lack %q", want)
 		}
 	}
+
 	if strings.Contains(string(text), "irrelevant") {
 		t.Errorf("the notices contain source code, or the licence of a package that is not linked:\n%s", text)
 	}

@@ -15,15 +15,18 @@ import (
 
 // Options are the optional settings of a Service.
 type Options struct {
-	// Interface names the network interface. By default, it is the one that has an address in the service address's subnet.
+	// Interface names the network interface. By default, it is the one that has an address in the
+	// service address's subnet.
 	Interface string
-	// Hook moves the address in a routed network. It is called with true until it succeeds after the address was acquired, and once with
-	// false after the release. With a Hook, the address is put on the loopback interface if no interface is in its subnet.
+	// Hook moves the address in a routed network. It is called with true until it succeeds after
+	// the address was acquired, and once with false after the release. With a Hook, the address is
+	// put on the loopback interface if no interface is in its subnet.
 	Hook func(ctx context.Context, held bool) error
 	Log  *slog.Logger
 }
 
-// Service is a service address on one interface of this machine. Its methods are safe for concurrent use.
+// Service is a service address on one interface of this machine. Its methods are safe for
+// concurrent use.
 type Service struct {
 	addr  netip.Addr
 	own   netip.Addr
@@ -31,17 +34,20 @@ type Service struct {
 	opt   Options
 }
 
-// Find chooses the interface for the address p, and checks that this process may add it there. It changes nothing.
+// Find chooses the interface for the address p, and checks that this process may add it there. It
+// changes nothing.
 func Find(p netip.Prefix, opt Options) (*Service, error) {
 	if err := checkPrefix(p); err != nil {
 		return nil, err
 	}
+
 	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
 	s := &Service{addr: p.Addr(), iface: opt.Interface, opt: opt}
 	assigned, err := listAddresses(s.family())
 	if err != nil {
 		return nil, fmt.Errorf("listing this machine's addresses: %w", err)
 	}
+
 	for _, a := range assigned {
 		iface, err := net.InterfaceByIndex(a.index)
 		switch {
@@ -52,6 +58,7 @@ func Find(p netip.Prefix, opt Options) (*Service, error) {
 			s.own, s.iface = a.addr, iface.Name
 		}
 	}
+
 	if s.iface == "" && opt.Hook != nil {
 		s.iface = "lo"
 	}
@@ -102,7 +109,8 @@ func (s *Service) Carrier() (bool, error) {
 	return err == nil && iface.Flags&net.FlagRunning != 0, err
 }
 
-// link looks up the interface by name each time, because a bond or VLAN that is created again has a new index.
+// link looks up the interface by name each time, because a bond or VLAN that is created again has a
+// new index.
 func (s *Service) link() (*net.Interface, error) {
 	iface, err := net.InterfaceByName(s.iface)
 	if err != nil {

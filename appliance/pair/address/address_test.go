@@ -39,7 +39,8 @@ func hold(t *testing.T, s *Service, mayHold func() bool) (release func()) {
 
 func always() bool { return true }
 
-// connect opens a connection from the host to the service address at the machine server, and returns both ends.
+// connect opens a connection from the host to the service address at the machine server, and
+// returns both ends.
 func connect(t *testing.T, n *network, server *machine) (atHost, atServer net.Conn) {
 	t.Helper()
 	var l net.Listener
@@ -48,6 +49,7 @@ func connect(t *testing.T, n *network, server *machine) (atHost, atServer net.Co
 		t.Fatal(err)
 	}
 	defer func() { _ = l.Close() }()
+
 	to := netip.AddrPortFrom(netip.MustParseAddr(n.addr(service)), port)
 	if n.host.do(func() { atHost, err = net.DialTCP("tcp", nil, net.TCPAddrFromAddrPort(to)) }); err == nil {
 		atServer, err = l.Accept()
@@ -66,7 +68,8 @@ func connectionOf(atHost net.Conn) Connection {
 	return Connection{port, netip.MustParseAddrPort(atHost.LocalAddr().String())}
 }
 
-// A host that sends nothing learns the new MAC address, and has its connection to the former primary reset.
+// A host that sends nothing learns the new MAC address, and has its connection to the former
+// primary reset.
 func TestTakeover(t *testing.T) {
 	eachFamily(t, func(t *testing.T, n *network) {
 		n.assign(t, n.former, service)
@@ -75,6 +78,7 @@ func TestTakeover(t *testing.T) {
 		if err := s.CheckUnused(t.Context()); err == nil || !strings.Contains(err.Error(), "is in use") {
 			t.Errorf("while the former primary has the address: %v", err)
 		}
+
 		n.host.ip(t, "link set former down")
 		if err := s.CheckUnused(t.Context()); err != nil {
 			t.Errorf("after it has gone: %v", err)
@@ -84,6 +88,7 @@ func TestTakeover(t *testing.T) {
 		testenv.Until(t, "the host knows the new MAC address", func() bool {
 			return strings.Contains(n.host.ip(t, "neighbor show %s", n.addr(service)), ownMAC)
 		})
+
 		fresh, accepted := connect(t, n, n.own)
 		if list, err := s.Connections(); err != nil || !slices.Equal(list, []Connection{connectionOf(fresh)}) {
 			t.Errorf("connections %v, %v; want %v", list, err, connectionOf(fresh))
@@ -94,6 +99,7 @@ func TestTakeover(t *testing.T) {
 		if _, err := idle.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("the old connection: %v, want a reset", err)
 		}
+
 		_ = accepted.Close()
 		if _, err := fresh.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 			t.Errorf("the new connection: %v, want an orderly end", err)
@@ -133,8 +139,10 @@ func TestHookMovesARoutedAddress(t *testing.T) {
 	if !inOwnNetwork(t) {
 		return
 	}
+
 	var own *machine
 	own.ip(t, "link set lo up")
+
 	calls := make(chan bool, 3)
 	var failed atomic.Bool
 	s, err := Find(netip.MustParsePrefix("198.51.100.7/32"), Options{Hook: func(_ context.Context, held bool) error {
@@ -146,6 +154,7 @@ func TestHookMovesARoutedAddress(t *testing.T) {
 	if err != nil || s.Interface() != "lo" || s.Own().IsValid() {
 		t.Fatalf("%+v, %v", s, err)
 	}
+
 	release := hold(t, s, always)
 	if first, second := <-calls, <-calls; !first || !second || !strings.Contains(own.ip(t, "address show lo"), "198.51.100.7/32") {
 		t.Error("the address is not held, or the failed hook was not repeated")
@@ -160,14 +169,23 @@ func TestFindRefuses(t *testing.T) {
 		if s := find(t, n); s.Interface() != "eth0" || s.Own().String() != n.addr(2) {
 			t.Errorf("interface %s with %s", s.Interface(), s.Own())
 		}
+
 		for prefix, want := range map[string]string{
-			n.prefix(2): "own address", "198.51.100.7/24": "no network interface", "192.0.2.0/24": "broadcast", "192.0.2.255/24": "broadcast",
-			"127.0.0.2/8": "unicast", "0.0.0.0/0": "unicast", "ff02::1/64": "unicast", "fe80::1/64": "unicast", "::ffff:192.0.2.50/120": "unicast",
+			n.prefix(2):             "own address",
+			"198.51.100.7/24":       "no network interface",
+			"192.0.2.0/24":          "broadcast",
+			"192.0.2.255/24":        "broadcast",
+			"127.0.0.2/8":           "unicast",
+			"0.0.0.0/0":             "unicast",
+			"ff02::1/64":            "unicast",
+			"fe80::1/64":            "unicast",
+			"::ffff:192.0.2.50/120": "unicast",
 		} {
 			if _, err := Find(netip.MustParsePrefix(prefix), Options{}); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: %v, want %q", prefix, err, want)
 			}
 		}
+
 		if _, err := Find(netip.MustParsePrefix(n.prefix(service)), Options{Interface: "eth9"}); err == nil {
 			t.Error("an interface that does not exist is accepted")
 		}

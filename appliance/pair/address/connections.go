@@ -38,6 +38,7 @@ func (s *Service) Connections() ([]Connection, error) {
 	if s.addr.Is4() {
 		families = append(families, unix.AF_INET)
 	}
+
 	var list []Connection
 	for _, family := range families {
 		header := []byte{0: family, 1: unix.IPPROTO_TCP, diagRequestSize - 1: 0}
@@ -46,6 +47,7 @@ func (s *Service) Connections() ([]Connection, error) {
 		if err != nil {
 			return nil, fmt.Errorf("listing the connections at %s: %w", s.addr, err)
 		}
+
 		for _, m := range replies {
 			if b := m.Data; len(b) >= diagReplySize && diagAddress(family, b[8:]) == s.addr {
 				host := netip.AddrPortFrom(diagAddress(family, b[24:]), binary.BigEndian.Uint16(b[6:]))
@@ -53,6 +55,7 @@ func (s *Service) Connections() ([]Connection, error) {
 			}
 		}
 	}
+
 	slices.SortFunc(list, func(a, b Connection) int { return cmp.Or(cmp.Compare(a.Port, b.Port), a.Host.Compare(b.Host)) })
 	return list[:min(len(list), MaxConnections)], nil
 }
@@ -64,14 +67,18 @@ func diagAddress(family uint8, b []byte) netip.Addr {
 	return netip.AddrFrom16([16]byte(b)).Unmap()
 }
 
-// Reset ends the connections that hosts had to the former holder of the address. A host that only waits for a reply would otherwise
-// notice nothing until its timeout. Reset sends each host an empty ACK with a wrong sequence number. The host answers with the right one,
-// and this machine's kernel, which does not know the connection, resets it. A connection that exists here is not affected.
+// Reset ends the connections that hosts had to the former holder of the address. A host that only
+// waits for a reply would otherwise notice nothing until its timeout. Reset sends each host an
+// empty ACK with a wrong sequence number. The host answers with the right one, and this machine's
+// kernel, which does not know the connection, resets it. A connection that exists here is not
+// affected.
 //
-// A stateful firewall drops that ACK, because it is outside the window. Reset therefore also sends a SYN-ACK, which Linux's connection
-// tracking passes whatever its numbers are, and which a host must answer in the same way (RFC 5961, section 4.2).
+// A stateful firewall drops that ACK, because it is outside the window. Reset therefore also sends
+// a SYN-ACK, which Linux's connection tracking passes whatever its numbers are, and which a host
+// must answer in the same way (RFC 5961, section 4.2).
 //
-// The address must be held. Reset repeats the segments for about a second, and returns the first error of the last round.
+// The address must be held. Reset repeats the segments for about a second, and returns the first
+// error of the last round.
 func (s *Service) Reset(ctx context.Context, list []Connection) (err error) {
 	if len(list) == 0 {
 		return nil
@@ -91,6 +98,7 @@ func (s *Service) sendEmptyACKs(list []Connection) error {
 		return err
 	}
 	defer func() { _ = unix.Close(fd) }()
+
 	for _, c := range list {
 		if c.Host.Addr().BitLen() != s.addr.BitLen() {
 			err = cmp.Or(err, fmt.Errorf("%s cannot have a connection to %s", c.Host, s.addr))
@@ -102,25 +110,30 @@ func (s *Service) sendEmptyACKs(list []Connection) error {
 			err = cmp.Or(err, fmt.Errorf("resetting the connection of %s: %w", c.Host, failed))
 		}
 	}
+
 	return err
 }
 
 const flagSYN, flagACK = 0x02, 0x10
 
-// emptyACK returns a TCP header (RFC 9293, section 3.1) whose sequence and acknowledgement numbers are 0.
+// emptyACK returns a TCP header (RFC 9293, section 3.1) whose sequence and acknowledgement numbers
+// are 0.
 func (s *Service) emptyACK(c Connection, flags byte) []byte {
 	const size, window = 20, 1024
 	segment := []byte{12: size / 4 << 4, 13: flags, size - 1: 0}
 	binary.BigEndian.PutUint16(segment, c.Port)
 	binary.BigEndian.PutUint16(segment[2:], c.Host.Port())
 	binary.BigEndian.PutUint16(segment[14:], window)
+
 	sum := uint32(unix.IPPROTO_TCP + size) // the pseudo-headers of IPv4 and IPv6 differ only in the addresses and in zeroes
 	for word := range slices.Chunk(slices.Concat(s.addr.AsSlice(), c.Host.Addr().AsSlice(), segment), 2) {
 		sum += uint32(binary.BigEndian.Uint16(word))
 	}
+
 	for sum > 0xffff {
 		sum = sum>>16 + sum&0xffff
 	}
+
 	binary.BigEndian.PutUint16(segment[16:], ^uint16(sum))
 	return segment
 }
@@ -137,10 +150,12 @@ func (s *Service) rawSocket(protocol int) (int, error) {
 	if err == nil {
 		err = unix.Bind(fd, socketAddress(s.addr))
 	}
+
 	if err != nil {
 		_ = unix.Close(fd)
 		return 0, fmt.Errorf("sending from %s: %w", s.addr, err)
 	}
+
 	return fd, nil
 }
 

@@ -16,21 +16,25 @@ const (
 	hookRetry     = time.Second
 )
 
-// Hold adds the address, and renews it for as long as mayHold returns true. If the address has expired and mayHold returns true again,
-// Hold adds and announces it again. release removes the address, and may be called more than once.
+// Hold adds the address, and renews it for as long as mayHold returns true. If the address has
+// expired and mayHold returns true again, Hold adds and announces it again. release removes the
+// address, and may be called more than once.
 func (s *Service) Hold(mayHold func() bool) (release func(), err error) {
 	if err := s.renew(); err != nil {
 		return nil, fmt.Errorf("adding the service address %s to %s: %w", s.addr, s.iface, err)
 	}
+
 	failed := s.announce()
 	ctx, cancel := context.WithCancel(context.Background())
 	acquired := make(chan struct{}, 1)
 	acquired <- struct{}{}
 	var wg sync.WaitGroup
 	wg.Go(func() { s.keep(ctx, mayHold, acquired, failed) })
+
 	if s.opt.Hook != nil {
 		wg.Go(func() { s.runHook(ctx, acquired) })
 	}
+
 	return sync.OnceFunc(func() {
 		cancel()
 		wg.Wait()
@@ -43,7 +47,8 @@ func (s *Service) Hold(mayHold func() bool) (release func(), err error) {
 	}), nil
 }
 
-// keep renews and announces the address until ctx ends. It signals acquired whenever the address returns after it has expired.
+// keep renews and announces the address until ctx ends. It signals acquired whenever the address
+// returns after it has expired.
 func (s *Service) keep(ctx context.Context, mayHold func() bool, acquired chan<- struct{}, err error) {
 	since, renewed, failing := time.Now(), time.Now(), false
 	for {
@@ -59,6 +64,7 @@ func (s *Service) keep(ctx context.Context, mayHold func() bool, acquired chan<-
 		if err = s.renew(); err != nil {
 			continue
 		}
+
 		if time.Since(renewed) >= lifetime {
 			since = time.Now()
 			select {
@@ -66,6 +72,7 @@ func (s *Service) keep(ctx context.Context, mayHold func() bool, acquired chan<-
 			default:
 			}
 		}
+
 		if renewed = time.Now(); time.Since(since) < announceFor {
 			err = s.announce()
 		}

@@ -46,15 +46,19 @@ func (s *Service) sendGratuitousARP(iface *net.Interface) error {
 		return fmt.Errorf("opening a packet socket: %w", err)
 	}
 	defer func() { _ = unix.Close(fd) }()
+
 	const ethernetIPv4Request = "\x00\x01\x08\x00\x06\x04\x00\x01"
 	packet := slices.Concat([]byte(ethernetIPv4Request), iface.HardwareAddr, s.addr.AsSlice(), make([]byte, 6), s.addr.AsSlice())
 	return unix.Sendto(fd, packet, 0, &unix.SockaddrLinklayer{
-		Protocol: native.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP)), Ifindex: iface.Index,
-		Halen: 6, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
+		Protocol: native.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP)),
+		Ifindex:  iface.Index,
+		Halen:    6,
+		Addr:     [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
 	})
 }
 
-// sendAdvertisement sends an unsolicited neighbor advertisement to all nodes (RFC 4861, section 7.2.6). The kernel adds the checksum.
+// sendAdvertisement sends an unsolicited neighbor advertisement to all nodes (RFC 4861, section
+// 7.2.6). The kernel adds the checksum.
 func (s *Service) sendAdvertisement(iface *net.Interface) error {
 	fd, err := s.rawSocket(unix.IPPROTO_ICMPV6)
 	if err != nil {
@@ -69,18 +73,21 @@ func (s *Service) sendAdvertisement(iface *net.Interface) error {
 	return unix.Sendto(fd, packet, 0, &unix.SockaddrInet6{Addr: netip.IPv6LinkLocalAllNodes().As16(), ZoneId: uint32(iface.Index)})
 }
 
-// CheckUnused returns an error if another machine on the link answers for the address. It takes about a second.
+// CheckUnused returns an error if another machine on the link answers for the address. It takes
+// about a second.
 func (s *Service) CheckUnused(ctx context.Context) error {
 	iface, err := s.link()
 	if err != nil || !isEthernet(iface) {
 		return err
 	}
+
 	// The header is a struct ndmsg. NTF_USE makes the kernel resolve the address.
 	header := append(native.AppendUint32([]byte{s.family(), 0, 0, 0}, uint32(iface.Index)), 0, 0, unix.NTF_USE, 0)
 	destination := netlink.Attribute{Type: unix.NDA_DST, Data: s.addr.AsSlice()}
 	if _, err = request(unix.NETLINK_ROUTE, unix.RTM_DELNEIGH, netlink.Acknowledge, header, destination); err == nil || errors.Is(err, unix.ENOENT) {
 		_, err = request(unix.NETLINK_ROUTE, unix.RTM_NEWNEIGH, netlink.Acknowledge|netlink.Create, header, destination)
 	}
+
 	for end := time.Now().Add(probeFor); err == nil && time.Now().Before(end); {
 		var holder net.HardwareAddr
 		if err = backoff.Sleep(ctx, probeInterval); err == nil {
@@ -90,6 +97,7 @@ func (s *Service) CheckUnused(ctx context.Context) error {
 			return errkind.Conflict.Errorf("%s is in use by the machine with the MAC address %s; the service address must be an unused one", s.addr, holder)
 		}
 	}
+
 	if err != nil {
 		return fmt.Errorf("checking that %s is unused: %w", s.addr, err)
 	}

@@ -16,7 +16,8 @@ const lifetime = 2 * time.Second
 
 var native = binary.NativeEndian
 
-// request sends one netlink message, which consists of a fixed header and attributes, and returns the replies.
+// request sends one netlink message, which consists of a fixed header and attributes, and returns
+// the replies.
 func request(protocol int, typ netlink.HeaderType, flags netlink.HeaderFlags, header []byte, attrs ...netlink.Attribute) ([]netlink.Message, error) {
 	encoded, err := netlink.MarshalAttributes(attrs)
 	if err != nil {
@@ -35,14 +36,17 @@ func attributes(m netlink.Message, headerSize int) map[uint16][]byte {
 	if len(m.Data) < headerSize {
 		return nil
 	}
+
 	list, err := netlink.UnmarshalAttributes(m.Data[headerSize:])
 	if err != nil {
 		return nil
 	}
+
 	byType := make(map[uint16][]byte, len(list))
 	for _, a := range list {
 		byType[a.Type] = a.Data
 	}
+
 	return byType
 }
 
@@ -66,6 +70,7 @@ func listAddresses(family uint8) ([]assignment, error) {
 			list = append(list, assignment{addr, int(native.Uint32(m.Data[4:])), native.Uint32(times[4:]) <= uint32(lifetime/time.Second)})
 		}
 	}
+
 	return list, err
 }
 
@@ -84,7 +89,8 @@ func (s *Service) changeAddress(typ netlink.HeaderType, flags netlink.HeaderFlag
 	return err
 }
 
-// renew adds the address, or restarts its lifetime. Its preferred lifetime is 0, so that IPv6 does not choose it as a source.
+// renew adds the address, or restarts its lifetime. Its preferred lifetime is 0, so that IPv6 does
+// not choose it as a source.
 func (s *Service) renew() error {
 	times := make([]byte, unix.SizeofIfaCacheinfo)
 	native.PutUint32(times[4:], uint32(lifetime/time.Second))

@@ -16,17 +16,20 @@ import (
 
 const insideVariable = "WEIR_TEST_OWN_NETWORK"
 
-// inOwnNetwork reports whether the test runs in a network namespace of its own. If not, it runs the test again in one.
+// inOwnNetwork reports whether the test runs in a network namespace of its own. If not, it runs the
+// test again in one.
 func inOwnNetwork(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(insideVariable) == t.Name() {
 		return true
 	}
+
 	testenv.NeedRoot(t, "create network namespaces")
 	testenv.Need(t, "ip")
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
 	cmd.Env = append(os.Environ(), insideVariable+"="+t.Name())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
+
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
@@ -50,6 +53,7 @@ func newMachine(t *testing.T) *machine {
 		}
 	}()
 	t.Cleanup(func() { close(m.calls) })
+
 	if err := <-started; err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +83,8 @@ func (m *machine) ip(t *testing.T, format string, args ...any) string {
 	return string(out)
 }
 
-// network is an Ethernet segment with a host, a former primary, and the test's own namespace as the new primary.
+// network is an Ethernet segment with a host, a former primary, and the test's own namespace as the
+// new primary.
 type network struct {
 	host, former, own *machine
 	subnet            string // followed by the number of a machine
@@ -107,23 +112,28 @@ func eachFamily(t *testing.T, test func(*testing.T, *network)) {
 			if !inOwnNetwork(t) {
 				return
 			}
+
 			n.host, n.former = newMachine(t), newMachine(t)
 			n.host.ip(t, "link add eth0 type bridge mcast_snooping 0")
 			n.host.ip(t, "link add own master eth0 up type veth peer name eth0 address %s netns %d", ownMAC, os.Getpid())
 			n.host.ip(t, "link add former master eth0 up type veth peer name eth0 netns %d", n.former.thread)
+
 			for i, m := range []*machine{n.former, n.own, n.host} {
 				m.ip(t, "link set lo up")
 				m.ip(t, "link set eth0 up")
 				n.assign(t, m, i+1)
 			}
+
 			for _, m := range []*machine{n.former, n.own, n.host} {
 				testenv.Until(t, "the link is up", func() bool { return strings.Contains(m.ip(t, "link show eth0"), "state UP") })
 			}
+
 			if name == "IPv6" { // the kernel sends its own solicitations from the link-local address
 				testenv.Until(t, "duplicate address detection is done", func() bool {
 					return strings.Contains(n.own.ip(t, "address show eth0 -tentative"), "inet6 fe80:")
 				})
 			}
+
 			test(t, n)
 		})
 	}

@@ -15,7 +15,8 @@ const (
 	messageBytesMax = 1 << 20
 )
 
-// conn is a TLS connection whose Close never waits. The Close of tls.Conn sends an alert, which blocks if the peer is frozen.
+// conn is a TLS connection whose Close never waits. The Close of tls.Conn sends an alert, which
+// blocks if the peer is frozen.
 type conn struct{ *tls.Conn }
 
 // Close implements net.Conn.
@@ -37,10 +38,12 @@ func readMessage[T any](r io.Reader, bytesMax uint32) (v T, err error) {
 	if _, err := io.ReadFull(r, length[:]); err != nil {
 		return v, err
 	}
+
 	n := binary.BigEndian.Uint32(length[:])
 	if n > bytesMax {
 		return v, fmt.Errorf("a message has %d bytes, and the limit is %d", n, bytesMax)
 	}
+
 	body := make([]byte, n)
 	if _, err := io.ReadFull(r, body); err != nil {
 		return v, err

@@ -16,10 +16,12 @@ const version = 1
 // handshakeTimeout bounds the TLS handshake and the preface of one connection.
 const handshakeTimeout = 5 * time.Second
 
-// connectTimeout bounds one attempt to connect. It is short, so that a link comes back soon after the network does.
+// connectTimeout bounds one attempt to connect. It is short, so that a link comes back soon after
+// the network does.
 const connectTimeout = 2 * time.Second
 
-// preface is the first message on a connection. It either opens a connection of a link, or asks to join.
+// preface is the first message on a connection. It either opens a connection of a link, or asks to
+// join.
 type preface struct {
 	Version int `json:"version"`
 
@@ -65,6 +67,7 @@ func Dial(ctx context.Context, key Key, address string, partner ID, data int) (*
 		}
 		l.conns = append(l.conns, c)
 	}
+
 	return l, nil
 }
 
@@ -74,10 +77,12 @@ func open(ctx context.Context, key Key, address string, introduce func(c *tls.Co
 	if err != nil {
 		return conn{}, r, err
 	}
+
 	tcp, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return conn{}, r, err
 	}
+
 	c := conn{tls.Client(tcp, config)}
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	defer func() {
@@ -85,14 +90,17 @@ func open(ctx context.Context, key Key, address string, introduce func(c *tls.Co
 			_ = c.Close()
 		}
 	}()
+
 	peer, err := handshake(c)
 	if err != nil {
 		return c, r, err
 	}
+
 	p, err := introduce(c.Conn, peer)
 	if err != nil {
 		return c, r, err
 	}
+
 	p.Version = version
 	if err := writeMessage(c, p); err != nil {
 		return c, r, err

@@ -24,7 +24,8 @@ const (
 	tokenBytesMax = 1024
 )
 
-// Limits of the length of a secret. Someone who intercepts a join can test guesses without limit, so a secret must be long and random.
+// Limits of the length of a secret. Someone who intercepts a join can test guesses without limit,
+// so a secret must be long and random.
 const (
 	SecretBytesMin = 26
 	SecretBytesMax = 256
@@ -40,6 +41,7 @@ func ParseToken(s string) (t Token, err error) {
 	if !ok || len(s) > tokenBytesMax {
 		return t, errors.New("this is not a token from weir pair init, which starts with " + tokenPrefix)
 	}
+
 	incomplete := errors.New("the token is incomplete or damaged")
 	plain, err := base64.RawURLEncoding.DecodeString(encoded)
 	fields := strings.SplitN(string(plain), " ", 3)
@@ -52,6 +54,7 @@ func ParseToken(s string) (t Token, err error) {
 	if t.Address, err = netip.ParsePrefix(fields[1]); err != nil {
 		return Token{}, incomplete
 	}
+
 	t.Secret = fields[2]
 	return t, nil
 }
@@ -94,8 +97,8 @@ func isProof(given []byte, c *tls.Conn, secret, side string) bool {
 	return err == nil && len(secret) >= SecretBytesMin && hmac.Equal(given, want)
 }
 
-// Join asks the primary to accept the owner of key as its partner. If a.Link has no address, Join sets it to the local address of the
-// connection, which is one that the primary can reach.
+// Join asks the primary to accept the owner of key as its partner. If a.Link has no address, Join
+// sets it to the local address of the connection, which is one that the primary can reach.
 func Join(ctx context.Context, key Key, t Token, a *Applicant) (Welcome, error) {
 	var primary ID
 	c, r, err := open(ctx, key, t.Primary.String(), func(c *tls.Conn, peer ID) (p preface, err error) {
@@ -114,9 +117,11 @@ func Join(ctx context.Context, key Key, t Token, a *Applicant) (Welcome, error) 
 		return Welcome{}, err
 	}
 	defer c.Close()
+
 	if r.Welcome == nil || !isProof(r.Proof, c.Conn, t.Secret, sidePrimary) {
 		return Welcome{}, &Refusal{Reason: fmt.Sprintf("the gateway at %s is not the one that created the token", t.Primary)}
 	}
+
 	r.Welcome.ID = primary
 	return *r.Welcome, nil
 }

@@ -44,7 +44,8 @@ func NewKey() Key {
 	return k
 }
 
-// Check returns an error if k does not have the length of a key. The other methods require that it has.
+// Check returns an error if k does not have the length of a key. The other methods require that it
+// has.
 func (k Key) Check() error {
 	if len(k) != ed25519.SeedSize {
 		return fmt.Errorf("the key has %d bytes, want %d", len(k), ed25519.SeedSize)
@@ -55,8 +56,8 @@ func (k Key) Check() error {
 // ID returns the ID of the member that has this key.
 func (k Key) ID() ID { return idOf(ed25519.NewKeyFromSeed(k).Public().(ed25519.PublicKey)) }
 
-// tlsConfig returns the configuration for both ends of a connection. It accepts any peer that proves possession of its key; the
-// caller must compare peerID with the member that it expects.
+// tlsConfig returns the configuration for both ends of a connection. It accepts any peer that
+// proves possession of its key; the caller must compare peerID with the member that it expects.
 func (k Key) tlsConfig() (*tls.Config, error) {
 	private := ed25519.NewKeyFromSeed(k)
 	template := &x509.Certificate{SerialNumber: big.NewInt(1)}
@@ -64,6 +65,7 @@ func (k Key) tlsConfig() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return &tls.Config{
 		MinVersion:                  tls.VersionTLS13,
 		Certificates:                []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}},

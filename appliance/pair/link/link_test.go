@@ -41,10 +41,12 @@ func serve(t *testing.T, key Key, partner ID, secret string) (*member, netip.Add
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m := &member{partner: partner, secret: secret, links: make(chan *Link, 1), admitted: make(chan ID, 1)}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
 	go func() { done <- Serve(ctx, l, key, 2, m) }()
+
 	t.Cleanup(func() {
 		cancel()
 		if err := <-done; err != nil {
@@ -62,14 +64,17 @@ func TestPartnersOpenALink(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer dialed.Close()
+
 	accepted := <-m.links
 	defer accepted.Close()
+
 	if err := Send(dialed, "hello"); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := Receive[string](accepted); got != "hello" || err != nil {
 		t.Errorf("received %q, %v", got, err)
 	}
+
 	for i, c := range dialed.Data() {
 		got := make([]byte, 1)
 		_, sent := c.Write([]byte{byte(i)})
@@ -122,11 +127,13 @@ func TestJoinAuthenticatesThePrimary(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := tls.Listen("tcp", "127.0.0.1:0", config)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
+
 	go func() {
 		if c, err := l.Accept(); err == nil {
 			defer c.Close()
@@ -134,6 +141,7 @@ func TestJoinAuthenticatesThePrimary(t *testing.T) {
 			_ = writeMessage(c, reply{Welcome: &Welcome{}, Proof: p.Proof})
 		}
 	}()
+
 	token := Token{Primary: l.Addr().(*net.TCPAddr).AddrPort(), Secret: testSecret}
 	if _, err := Join(t.Context(), NewKey(), token, &Applicant{}); !isRefusal(err) {
 		t.Errorf("join: %v", err)
@@ -145,9 +153,11 @@ func FuzzParseToken(f *testing.F) {
 	if got, err := ParseToken(good.String()); got != good || err != nil {
 		f.Fatalf("%+v, %v", got, err)
 	}
+
 	for _, seed := range []string{good.String(), good.String()[:50], "", "weir-join-abc"} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, s string) {
 		token, err := ParseToken(s)
 		if err != nil {
@@ -164,8 +174,10 @@ func FuzzReadPreface(f *testing.F) {
 	if err := writeMessage(&good, preface{Version: version, Join: &Applicant{Name: "b"}}); err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(good.Bytes())
 	f.Add(append([]byte{0, 0, 0x20, 0}, make([]byte, 2*prefaceBytesMax)...))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := bytes.NewReader(b)
 		_, _ = readMessage[preface](r, prefaceBytesMax)

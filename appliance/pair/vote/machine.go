@@ -18,7 +18,8 @@ var (
 	errEnded          = errors.New("the gateway is stopping")
 )
 
-// Machine applies the rules for one machine of a pair, during one run of its process. It is not safe for concurrent use.
+// Machine applies the rules for one machine of a pair, during one run of its process. It is not
+// safe for concurrent use.
 type Machine struct {
 	own     Status
 	partner Status // the latest one on the current link; zero: none
@@ -35,7 +36,8 @@ type Machine struct {
 	base    baseline
 }
 
-// baseline identifies the state of the partner's copy against which the dirty map records changes. It is zero if there is none.
+// baseline identifies the state of the partner's copy against which the dirty map records changes.
+// It is zero if there is none.
 type baseline struct {
 	copy            Copy
 	mirrored, count uint64
@@ -43,13 +45,15 @@ type baseline struct {
 
 func baselineOf(p Status) baseline { return baseline{p.Copy, p.Mirrored, p.Count} }
 
-// describes reports whether the dirty map is valid for a partner that begins a resync, which advances its count.
+// describes reports whether the dirty map is valid for a partner that begins a resync, which
+// advances its count.
 func (b baseline) describes(p Status) bool {
 	return b.mirrored != 0 && p.Copy == b.copy && p.Mirrored == b.mirrored && p.Count > b.count
 }
 
-// Start returns the machine of a process that has just started. A copy that is Alone is served once the partner or the witness has
-// answered without outranking it, or the first vote has gone unanswered.
+// Start returns the machine of a process that has just started. A copy that is Alone is served once
+// the partner or the witness has answered without outranking it, or the first vote has gone
+// unanswered.
 func Start(r Record) (*Machine, Step) {
 	m := &Machine{own: Status{Record: r}, delay: startDelay}
 	var s Step
@@ -72,17 +76,20 @@ func Adopt(r Record) (*Machine, Step) {
 	return m, s
 }
 
-// handle runs an event, applies the rules to the result, and derives the record to save, the message and the vote from what has changed.
+// handle runs an event, applies the rules to the result, and derives the record to save, the
+// message and the vote from what has changed.
 func (m *Machine) handle(event func(*Step)) (s Step) {
 	if m.ended {
 		return s
 	}
+
 	before, ballot := m.status(), m.ballot()
 	event(&s)
 	for last := (Status{}); !m.ended && last != m.own; {
 		last = m.own
 		m.applyRules(&s)
 	}
+
 	if m.own.Record != before.Record {
 		s.Save = new(m.own.Record)
 	}
@@ -115,7 +122,8 @@ func (m *Machine) ballot() Ballot {
 	return m.Held()
 }
 
-// undecided reports whether the generation has ended, and the machine does not know yet which copy continues.
+// undecided reports whether the generation has ended, and the machine does not know yet which copy
+// continues.
 func (m *Machine) undecided() bool { return m.own.State == Paired && !m.own.InSync }
 
 func (m *Machine) ask(s *Step) {
@@ -128,7 +136,8 @@ func (m *Machine) ask(s *Step) {
 	}
 }
 
-// Held returns the ballot under which the gateway opens sessions at the provider. It is zero if the machine is not the primary of a pair.
+// Held returns the ballot under which the gateway opens sessions at the provider. It is zero if the
+// machine is not the primary of a pair.
 func (m *Machine) Held() Ballot {
 	if !m.own.Serving || m.own.State == Single {
 		return Ballot{}
@@ -136,12 +145,14 @@ func (m *Machine) Held() Ballot {
 	return Ballot{m.own.Generation, m.own.Copy}
 }
 
-// LinkUp reports an authenticated control connection. The previous link must have been reported as down.
+// LinkUp reports an authenticated control connection. The previous link must have been reported as
+// down.
 func (m *Machine) LinkUp() Step {
 	return m.handle(func(s *Step) { m.linked, s.Send = true, new(m.own) })
 }
 
-// Receive reports a message on the current link. Messages must arrive in order. One with an impossible record is ignored.
+// Receive reports a message on the current link. Messages must arrive in order. One with an
+// impossible record is ignored.
 func (m *Machine) Receive(p Status) Step {
 	return m.handle(func(*Step) {
 		if m.linked && p.Check() == nil && p.Copy != m.own.Copy {
@@ -150,7 +161,8 @@ func (m *Machine) Receive(p Status) Step {
 	})
 }
 
-// LinkDown reports that the control connection and the data connections have been closed, after a fault of any of them.
+// LinkDown reports that the control connection and the data connections have been closed, after a
+// fault of any of them.
 func (m *Machine) LinkDown() Step {
 	return m.handle(func(s *Step) {
 		if m.own.InSync {
@@ -160,15 +172,18 @@ func (m *Machine) LinkDown() Step {
 				s.Save = new(m.own.Record) // a secondary whose disk has failed must not win the vote
 			}
 		}
+
 		if m.resync != 0 {
 			m.detach(s)
 		}
+
 		m.stopMirror(s)
 		m.linked, m.partner, m.own.InSync, m.own.Removing = false, Status{}, false, false
 	})
 }
 
-// Voted reports the witness's answer to ballot b. The vote was granted if latest equals b. Answers may be late or repeated.
+// Voted reports the witness's answer to ballot b. The vote was granted if latest equals b. Answers
+// may be late or repeated.
 func (m *Machine) Voted(b, latest Ballot) Step {
 	return m.handle(func(s *Step) {
 		switch {
@@ -183,7 +198,8 @@ func (m *Machine) Voted(b, latest Ballot) Step {
 	})
 }
 
-// Unanswered reports that the vote for ballot b has failed or timed out. It may still reach the witness.
+// Unanswered reports that the vote for ballot b has failed or timed out. It may still reach the
+// witness.
 func (m *Machine) Unanswered(b Ballot) Step {
 	return m.handle(func(s *Step) {
 		switch {
@@ -196,7 +212,8 @@ func (m *Machine) Unanswered(b Ballot) Step {
 	})
 }
 
-// Resynced reports that the resync with the given ID is complete and durable on both disks. From then on, syncs must wait for both disks.
+// Resynced reports that the resync with the given ID is complete and durable on both disks. From
+// then on, syncs must wait for both disks.
 func (m *Machine) Resynced(id uint64) Step {
 	return m.handle(func(*Step) {
 		if id == 0 || id != m.resync {
@@ -208,8 +225,8 @@ func (m *Machine) Resynced(id uint64) Step {
 	})
 }
 
-// Tick reports that TickInterval has passed. The primary repeats its vote, so that it learns if it is outranked, and so that a witness
-// that was rolled back learns the generation again.
+// Tick reports that TickInterval has passed. The primary repeats its vote, so that it learns if it
+// is outranked, and so that a witness that was rolled back learns the generation again.
 func (m *Machine) Tick() Step {
 	return m.handle(func(s *Step) {
 		if m.own.Serving && m.own.InSync {
@@ -232,9 +249,9 @@ func (m *Machine) CanSwitch() error {
 	return nil
 }
 
-// Yield hands the primary's role to the partner. The gateway must have stopped. clean means that it stopped in order, and that all its
-// writes are durable on both disks. If the pair is no longer in sync, the machine keeps or competes for the role, and starts the gateway
-// again.
+// Yield hands the primary's role to the partner. The gateway must have stopped. clean means that it
+// stopped in order, and that all its writes are durable on both disks. If the pair is no longer in
+// sync, the machine keeps or competes for the role, and starts the gateway again.
 func (m *Machine) Yield(clean bool) Step {
 	return m.handle(func(s *Step) {
 		if !m.own.Serving {
@@ -247,8 +264,9 @@ func (m *Machine) Yield(clean bool) Step {
 	})
 }
 
-// Shutdown reports that the process is about to exit. If the pair is in sync, the machine yields, so that the partner needs no vote. On
-// the primary, the gateway must have stopped, and clean is as for Yield.
+// Shutdown reports that the process is about to exit. If the pair is in sync, the machine yields,
+// so that the partner needs no vote. On the primary, the gateway must have stopped, and clean is as
+// for Yield.
 func (m *Machine) Shutdown(clean bool) Step {
 	return m.handle(func(s *Step) {
 		m.leave(s, clean)
@@ -260,6 +278,7 @@ func (m *Machine) leave(s *Step, clean bool) {
 	if m.resync != 0 {
 		m.detach(s)
 	}
+
 	if m.own.InSync {
 		if m.own.Serving {
 			m.own.Count++ // if both machines yield, the former primary continues
@@ -269,12 +288,13 @@ func (m *Machine) leave(s *Step, clean bool) {
 		}
 		m.own.State = Stale
 	}
+
 	m.stopMirror(s)
 	m.own.Serving, m.own.InSync, m.own.Removing, m.base = false, false, false, baseline{}
 }
 
-// Force makes this machine the primary without the witness. The operator must have confirmed that the partner is off. Writes that the
-// partner has acknowledged alone are not served.
+// Force makes this machine the primary without the witness. The operator must have confirmed that
+// the partner is off. Writes that the partner has acknowledged alone are not served.
 func (m *Machine) Force() (Step, error) {
 	switch {
 	case m.ended:
@@ -290,14 +310,15 @@ func (m *Machine) Force() (Step, error) {
 	case m.own.InSync || m.partner.State.mayServe():
 		return Step{}, ErrPartnerAnswers
 	}
+
 	return m.handle(func(s *Step) {
 		m.becomeAlone(s, max(m.own.Generation, m.own.Outranked, m.partner.Generation)+byForce)
 		m.own.Basis = 0
 	}), nil
 }
 
-// Remove ends the pair. If the pair is in sync, the secondary must yield first, so Dissolve comes in a later Step. If the link breaks
-// before that, the request is dropped.
+// Remove ends the pair. If the pair is in sync, the secondary must yield first, so Dissolve comes
+// in a later Step. If the link breaks before that, the request is dropped.
 func (m *Machine) Remove() (Step, error) {
 	switch {
 	case m.ended:

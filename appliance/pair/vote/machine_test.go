@@ -14,6 +14,7 @@ func TestPlannedSwitchCopiesOnlyTheDirtyMap(t *testing.T) {
 		if err := b.CanSwitch(); a.CanSwitch() != nil || !errors.Is(err, ErrNotPrimary) {
 			t.Fatalf("CanSwitch: %v on the primary, %v on the secondary", a.CanSwitch(), err)
 		}
+
 		takeover := b.Receive(*a.Yield(clean).Send)
 		if !slices.Equal(takeover.Actions, []Action{StopMirror, StartGateway}) {
 			t.Fatalf("the secondary does %q", takeover.Actions)
@@ -29,6 +30,7 @@ func TestRebootedSecondaryGetsOnlyTheDirtyMap(t *testing.T) {
 	a := &w.members[0].m
 	asked := a.LinkDown().Ask
 	a.Voted(*asked, *asked)
+
 	for range 2 { // the first resync is interrupted
 		b, _ := Start(w.members[1].saved)
 		b.LinkUp()
@@ -46,6 +48,7 @@ func TestSecondaryVotesAfterTheLease(t *testing.T) {
 	if s := w.members[0].m.LinkDown(); s.Ask == nil || s.AskAfter != 0 || !w.members[0].m.View().NeedsLease {
 		t.Errorf("primary: %+v", s)
 	}
+
 	b := &w.members[1].m
 	s := b.LinkDown()
 	if s.Save == nil || !slices.Equal(s.Actions, []Action{StopMirror}) || s.AskAfter <= Lease {
@@ -70,13 +73,15 @@ func TestThirdMachineDoesNotYieldForThePartner(t *testing.T) {
 	}
 }
 
-// Release 0.3.0 would never take the role back. It keeps its copy, and takes over once it is updated.
+// Release 0.3.0 would never take the role back. It keeps its copy, and takes over once it is
+// updated.
 func TestRoleIsNotHandedBackToAnOldRelease(t *testing.T) {
 	w := pairedWorld(noFlaw)
 	a, b := &w.members[0].m, &w.members[1].m
 	updated := *a.Yield(true).Send
 	old := updated
 	old.TakesBack = false
+
 	if s := b.Receive(old); s.Send.Serving || b.Accepts(1) {
 		t.Fatalf("the partner would give up its copy: %+v", s.Send)
 	}
@@ -92,7 +97,11 @@ func TestForce(t *testing.T) {
 	w := pairedWorld(noFlaw)
 	joining, _ := Start(Join(Copy{3}))
 	alone, _ := Adopt(Init(Copy{3}, 0))
-	for m, want := range map[*Machine]error{&w.members[1].m: ErrPartnerAnswers, joining: ErrIncomplete, alone: ErrServing} {
+	for m, want := range map[*Machine]error{
+		&w.members[1].m: ErrPartnerAnswers,
+		joining:         ErrIncomplete,
+		alone:           ErrServing,
+	} {
 		if s, err := m.Force(); !errors.Is(err, want) || s.Save != nil {
 			t.Errorf("%s: %v, want %v", m.own.State, err, want)
 		}
@@ -103,14 +112,17 @@ func TestForce(t *testing.T) {
 	won := a.LinkDown().Ask
 	saved := a.Voted(*won, *won).Save
 	b.Voted(*b.LinkDown().Ask, *won)
+
 	forced, err := b.Force()
 	if err != nil || !slices.Equal(forced.Actions, []Action{StartGateway}) {
 		t.Fatalf("%+v, %v", forced, err)
 	}
+
 	a, started := Start(*saved)
 	if s := a.Voted(*started.Ask, *forced.Ask); len(started.Actions)+len(s.Actions) > 0 || a.own.State != Diverged {
 		t.Fatalf("the former primary does %q and %q, and is %s", started.Actions, s.Actions, a.own.State)
 	}
+
 	a.LinkUp()
 	if s := a.Receive(*b.LinkUp().Send); len(s.Actions) > 0 {
 		t.Errorf("the diverged copy does %q", s.Actions)
@@ -139,8 +151,17 @@ func TestStoredRecord(t *testing.T) {
 	if err := json.Unmarshal([]byte(`{"basis":2,"defects":1}`), &r); err != nil || r.basis() != 2 || !r.handedBack() || r.Check() != nil {
 		t.Errorf("a role that was handed back: %+v, %v", r, err)
 	}
+
 	for _, bad := range []Record{
-		{}, {Copy: Copy{1}, State: "primary", Generation: 1}, {Copy: Copy{1}, State: Alone}, {Copy: Copy{1}, State: Paired, Generation: 2},
+		{}, {
+			Copy:       Copy{1},
+			State:      "primary",
+			Generation: 1,
+		}, {Copy: Copy{1}, State: Alone}, {
+			Copy:       Copy{1},
+			State:      Paired,
+			Generation: 2,
+		},
 		{Copy: Copy{1}, State: Alone, Generation: 1 << 63},
 	} {
 		if bad.Check() == nil {

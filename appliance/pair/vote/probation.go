@@ -5,7 +5,8 @@ import "cmp"
 // Unusable is the number of defects of a gateway that does not start at all.
 const Unusable = 1 << 30
 
-// countSlack is how far the Count of a secondary can lag behind that of its primary. A larger gap means that it was rolled back.
+// countSlack is how far the Count of a secondary can lag behind that of its primary. A larger gap
+// means that it was rolled back.
 const countSlack = 3
 
 // basis returns the generation whose acknowledged writes the copy has.
@@ -13,14 +14,15 @@ func (r Record) basis() uint64 { return cmp.Or(r.Basis, r.Generation) }
 
 func (r Record) handedBack() bool { return r.State == Stale && r.Defects > 0 }
 
-// canReplace reports whether r has every acknowledged write that the copy failed has, which is on probation or has handed the role back.
+// canReplace reports whether r has every acknowledged write that the copy failed has, which is on
+// probation or has handed the role back.
 func (r Record) canReplace(failed Record) bool {
 	return (r.State == Stale || r.State == Paired) && r.Copy == failed.Partner && r.Partner == failed.Copy && r.basis() == failed.Basis &&
 		r.Generation < failed.Generation && r.Outranked <= failed.Generation && r.Count+countSlack >= failed.Count
 }
 
-// Accepts reports whether the gateway that is starting may serve hosts although this many groups have not opened. If not, the caller
-// closes it, and reports Failed.
+// Accepts reports whether the gateway that is starting may serve hosts although this many groups
+// have not opened. If not, the caller closes it, and reports Failed.
 func (m *Machine) Accepts(defects int) bool {
 	p := m.partner
 	switch {
@@ -32,7 +34,8 @@ func (m *Machine) Accepts(defects int) bool {
 	return p != Status{} && (!p.canReplace(m.own.Record) || p.Defects >= defects)
 }
 
-// Commit ends the probation. Its Step must be done before the gateway answers a host or opens a session at the provider.
+// Commit ends the probation. Its Step must be done before the gateway answers a host or opens a
+// session at the provider.
 func (m *Machine) Commit() Step { return m.handle(func(*Step) { m.commit() }) }
 
 func (m *Machine) commit() {
@@ -41,7 +44,8 @@ func (m *Machine) commit() {
 	}
 }
 
-// Opened reports that the gateway's groups and listeners are open. It includes Commit. Only now does the partner give up its copy.
+// Opened reports that the gateway's groups and listeners are open. It includes Commit. Only now
+// does the partner give up its copy.
 func (m *Machine) Opened() Step {
 	return m.handle(func(*Step) {
 		m.commit()
@@ -49,13 +53,14 @@ func (m *Machine) Opened() Step {
 	})
 }
 
-// Failed reports that a gateway on probation has not started, and is closed again. defects must be positive.
+// Failed reports that a gateway on probation has not started, and is closed again. defects must be
+// positive.
 func (m *Machine) Failed(defects int) Step {
 	return m.handle(func(*Step) { m.own.Serving, m.own.Defects, m.opening, m.resting = false, defects, false, true })
 }
 
-// Retry starts the gateway again after Failed, unless the role was handed back. If tolerant is true, the machine stops waiting for its
-// partner, and serves the groups that open.
+// Retry starts the gateway again after Failed, unless the role was handed back. If tolerant is
+// true, the machine stops waiting for its partner, and serves the groups that open.
 func (m *Machine) Retry(tolerant bool) Step {
 	return m.handle(func(s *Step) {
 		if m.resting {
@@ -65,7 +70,8 @@ func (m *Machine) Retry(tolerant bool) Step {
 	})
 }
 
-// whileResting has the rules for a machine whose start has failed. Two unusable machines take turns, so it is enough to repair either.
+// whileResting has the rules for a machine whose start has failed. Two unusable machines take
+// turns, so it is enough to repair either.
 func (m *Machine) whileResting(s *Step, p Status) {
 	switch {
 	case m.Accepts(m.own.Defects):

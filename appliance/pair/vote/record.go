@@ -9,10 +9,12 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Copy identifies one machine's copy of the data directory. A machine that joins with an empty directory has a new one.
+// Copy identifies one machine's copy of the data directory. A machine that joins with an empty
+// directory has a new one.
 type Copy = ident.UUID
 
-// State says what a copy contains, and whether it may be served. The values are part of the stored format.
+// State says what a copy contains, and whether it may be served. The values are part of the stored
+// format.
 type State string
 
 // The states of a copy.
@@ -32,16 +34,19 @@ type Record struct {
 	Partner    Copy   `json:"partner,omitzero"` // the copy that this one was last paired with or resynced from
 	State      State  `json:"state"`
 	Generation uint64 `json:"generation"`
-	// Count grows every TickInterval while the pair is in sync, and with each resync. It reveals a copy that was rolled back within a generation.
+	// Count grows every TickInterval while the pair is in sync, and with each resync. It reveals a
+	// copy that was rolled back within a generation.
 	Count uint64 `json:"count"`
-	// Mirrored is the generation since which only the mirror has written to the copy, or 0 if there is none.
+	// Mirrored is the generation since which only the mirror has written to the copy, or 0 if there
+	// is none.
 	Mirrored uint64 `json:"mirrored,omitzero"`
 	// Outranked is the highest generation that has made this copy Stale or Diverged.
 	Outranked uint64 `json:"outranked,omitzero"`
-	// Basis is not 0 if the copy has got the primary's role, and has not used it. The copy has the acknowledged writes of that generation
-	// and no others.
+	// Basis is not 0 if the copy has got the primary's role, and has not used it. The copy has the
+	// acknowledged writes of that generation and no others.
 	Basis uint64 `json:"basis,omitzero"`
-	// Defects is the number of groups that did not open at the latest start with a Basis, or Unusable.
+	// Defects is the number of groups that did not open at the latest start with a Basis, or
+	// Unusable.
 	Defects int `json:"defects,omitzero"`
 }
 
@@ -55,21 +60,24 @@ type Status struct {
 	TakesBack bool `json:"takes_back,omitzero"` // knows the rules for handing the role back, which release 0.3.0 does not
 }
 
-// Ballot is a copy's claim to a generation. The witness grants each generation to one copy, and none below its latest ballot.
+// Ballot is a copy's claim to a generation. The witness grants each generation to one copy, and
+// none below its latest ballot.
 type Ballot struct {
 	Generation uint64
 	Copy       Copy
 }
 
-// How far the generation advances when a copy becomes Alone. Each step outranks whatever the partner can reach by a smaller one.
+// How far the generation advances when a copy becomes Alone. Each step outranks whatever the
+// partner can reach by a smaller one.
 const (
 	byVote  = 1
 	byYield = 2
 	byForce = 3
 )
 
-// Init returns the record of a gateway that becomes the primary of a new pair. witnessGeneration is the generation of the witness's latest
-// ballot, which is not 0 if an earlier pair had the same gateway name.
+// Init returns the record of a gateway that becomes the primary of a new pair. witnessGeneration is
+// the generation of the witness's latest ballot, which is not 0 if an earlier pair had the same
+// gateway name.
 func Init(own Copy, witnessGeneration uint64) Record {
 	if witnessGeneration == 0 {
 		return Record{Copy: own, State: Alone, Generation: 1}
@@ -97,13 +105,16 @@ func (r Record) Check() error {
 	case r.Partner.IsZero() && (r.State == Paired || r.State == Stale):
 		return fmt.Errorf("state %s without a partner", r.State)
 	}
+
 	return nil
 }
 
-// mayServe reports whether a copy in this state serves hosts, or can begin to without its partner or an operator.
+// mayServe reports whether a copy in this state serves hosts, or can begin to without its partner
+// or an operator.
 func (s State) mayServe() bool { return s == Alone || s == Paired || s == Single }
 
-// ranksAbove decides between two copies that are in the same state. Both machines get the same answer.
+// ranksAbove decides between two copies that are in the same state. Both machines get the same
+// answer.
 func (r Record) ranksAbove(other Record) bool {
 	return cmp.Or(cmp.Compare(r.Generation, other.Generation), cmp.Compare(r.Count, other.Count), bytes.Compare(r.Copy[:], other.Copy[:])) > 0
 }

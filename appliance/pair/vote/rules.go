@@ -1,6 +1,7 @@
 package vote
 
-// applyRules makes at most one change of state, as the machine's own status and the partner's latest one require.
+// applyRules makes at most one change of state, as the machine's own status and the partner's
+// latest one require.
 func (m *Machine) applyRules(s *Step) {
 	own, p := m.own, m.partner
 	switch {
@@ -26,6 +27,7 @@ func (m *Machine) applyRules(s *Step) {
 
 func (m *Machine) whileAlone(s *Step, p Status) {
 	own := m.own
+
 	// Only Force leads to equal generations on two machines that may serve.
 	tied := p.Generation == own.Generation && p.State.mayServe() && (p.State != Alone || p.ranksAbove(own.Record))
 	switch {
@@ -51,10 +53,12 @@ func (m *Machine) whileInSync(s *Step, p Status) {
 	if p.State == Resyncing { // the secondary has yet to receive the primary's record
 		return
 	}
+
 	m.base = baseline{}
 	if p.Mirrored == m.own.Generation {
 		m.base = baselineOf(p)
 	}
+
 	switch {
 	case p.State == Stale:
 		base := m.base
@@ -102,7 +106,8 @@ func (m *Machine) whileBehind(s *Step, p Status) {
 	}
 }
 
-// bothYielded reports whether this Stale machine is the one that continues when neither machine claims the role.
+// bothYielded reports whether this Stale machine is the one that continues when neither machine
+// claims the role.
 func (m *Machine) bothYielded(p Status) bool {
 	own := m.own
 	switch {
@@ -129,16 +134,19 @@ func (m *Machine) becomeAlone(s *Step, generation uint64) {
 	m.startGateway(s)
 }
 
-// stepDown gives up the claim to the role. by is the generation that outranks the machine, or 0 if it yields.
+// stepDown gives up the claim to the role. by is the generation that outranks the machine, or 0 if
+// it yields.
 func (m *Machine) stepDown(s *Step, by uint64) {
 	if m.own.State == Alone && m.own.Basis == 0 {
 		m.own.State = Diverged
 	} else {
 		m.own.State = Stale
 	}
+
 	m.own.Defects, m.resting = 0, false
 	m.own.Outranked, m.own.InSync = max(m.own.Outranked, by), false
 	m.stopMirror(s)
+
 	if m.own.Serving {
 		m.own.Serving, m.ended = false, true
 		s.Actions = append(s.Actions, Exit)

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// search visits every state that is reachable with at most maxFaults disturbances. It returns the number of states, and the first
-// violation with the moves that lead to it.
+// search visits every state that is reachable with at most maxFaults disturbances. It returns the
+// number of states, and the first violation with the moves that lead to it.
 func search(start world, maxFaults int, mustSettle bool) (states int, violation string) {
 	seeds := [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
 	seen := map[[2]uint64]bool{}
@@ -16,10 +16,12 @@ func search(start world, maxFaults int, mustSettle bool) (states int, violation 
 		if w.violation != "" {
 			return []string{w.violation}
 		}
+
 		key := [2]uint64{maphash.Comparable(seeds[0], *w), maphash.Comparable(seeds[1], *w)}
 		if seen[key] {
 			return nil
 		}
+
 		seen[key] = true
 		next := new(*w)
 		if mustSettle {
@@ -27,6 +29,7 @@ func search(start world, maxFaults int, mustSettle bool) (states int, violation 
 				return []string{"the pair does not recover: " + string(next.members[0].saved.State) + " and " + string(next.members[1].saved.State)}
 			}
 		}
+
 		for _, mv := range w.moves(maxFaults) {
 			*next = *w
 			next.apply(mv)
@@ -37,14 +40,16 @@ func search(start world, maxFaults int, mustSettle bool) (states int, violation 
 				return append([]string{mv.String()}, path...)
 			}
 		}
+
 		return nil
 	}
+
 	path := visit(&start)
 	return len(seen), strings.Join(path, "\n")
 }
 
-// forgetOldVotes merges states that differ only in votes that can no longer change the witness, and that are for a generation before the
-// voter's own. The simulation delivers their answers too.
+// forgetOldVotes merges states that differ only in votes that can no longer change the witness, and
+// that are for a generation before the voter's own. The simulation delivers their answers too.
 func (w *world) forgetOldVotes() {
 	for i := range w.members {
 		keep := ^uint64(0) << min(w.witness.Generation+1, w.members[i].saved.Generation)
@@ -58,8 +63,8 @@ func pairedWorld(f flaw) world {
 	return w
 }
 
-// In every order of events, no acknowledged write is lost and only one machine acknowledges. From every state, the pair gets in sync again
-// without the witness or an operator once the link works.
+// In every order of events, no acknowledged write is lost and only one machine acknowledges. From
+// every state, the pair gets in sync again without the witness or an operator once the link works.
 //
 //weir:no-race
 func TestEveryOrderOfEvents(t *testing.T) {
@@ -67,6 +72,7 @@ func TestEveryOrderOfEvents(t *testing.T) {
 	if testing.Short() {
 		faults = 1
 	}
+
 	for name, start := range map[string]world{"new": newWorld(noFlaw), "paired": pairedWorld(noFlaw)} {
 		t.Run(name, func(t *testing.T) {
 			states, violation := search(start, faults, true)
@@ -85,7 +91,8 @@ func brokenWorld(f flaw, primary, secondary int) world {
 	return w
 }
 
-// Whichever copies have defects, the better one is served and is not given up, and a defect of both does not stop the pair.
+// Whichever copies have defects, the better one is served and is not given up, and a defect of both
+// does not stop the pair.
 //
 //weir:no-race
 func TestEveryOrderOfFailedStarts(t *testing.T) {
@@ -97,6 +104,7 @@ func TestEveryOrderOfFailedStarts(t *testing.T) {
 		}
 		t.Logf("defects %v: %d states with up to %d faults", defects, states, faults)
 	}
+
 	for _, f := range []flaw{defectsIgnored, earlyReply} {
 		if _, violation := search(brokenWorld(f, 0, 1), 1, false); violation == "" {
 			t.Errorf("no violation although %s", f)

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// simulation is a long random run of a world. It adds what the search leaves out: pauses, outages of the witness, machines that are
-// rolled back or replaced, and Force.
+// simulation is a long random run of a world. It adds what the search leaves out: pauses, outages
+// of the witness, machines that are rolled back or replaced, and Force.
 type simulation struct {
 	world
 	rng       *rand.Rand
@@ -27,11 +27,13 @@ func (s *simulation) do(mv move) {
 	s.trace = append(s.trace, mv.String())
 	s.counts[mv.name]++
 	s.apply(mv)
+
 	for i := range s.members {
 		if r := s.members[i].saved; !slices.Contains(s.snapshots[i], r) {
 			s.snapshots[i] = append(s.snapshots[i], r)
 		}
 	}
+
 	for s.witness.Generation > s.base+16 || (s.asked[0]|s.asked[1])>>40 != 0 { // the oldest votes are lost
 		s.base++
 		for i := range s.members {
@@ -73,8 +75,8 @@ func (s *simulation) step(step int) {
 	}
 }
 
-// rollBack returns a machine to a snapshot, and lets it meet its partner. The rules detect this if the partner has the writes and has seen
-// a later record.
+// rollBack returns a machine to a snapshot, and lets it meet its partner. The rules detect this if
+// the partner has the writes and has seen a later record.
 func (s *simulation) rollBack(i int) {
 	x, other := &s.members[i], &s.members[1-i]
 	old := s.snapshots[i][s.rng.IntN(len(s.snapshots[i]))]
@@ -82,12 +84,14 @@ func (s *simulation) rollBack(i int) {
 	if x.defects+other.defects+other.saved.Defects > 0 || !other.complete || !other.saved.State.mayServe() || !older || old.Mirrored == other.m.base.mirrored && old.Count >= other.m.base.count {
 		return
 	}
+
 	s.do(move{"is rolled back", i, true, func(w *world, i int) {
 		w.stop(i)
 		x.saved, x.complete, other.mapValid, w.identical = old, false, false, false
 		other.inbox, other.queued = [maxQueue]Status{}, 0
 		w.settle()
 	}})
+
 	s.snapshots[i] = []Record{x.saved}
 	if x.saved.State == Diverged {
 		s.replace(i)
@@ -109,18 +113,21 @@ func (s *simulation) replace(i int) {
 	}})
 }
 
-// force switches off the partner of a machine that has all writes, and forces that machine. The partner returns when the link works.
+// force switches off the partner of a machine that has all writes, and forces that machine. The
+// partner returns when the link works.
 func (s *simulation) force(i int) {
 	x := &s.members[i]
 	if x.defects > 0 || !x.running || !x.complete || x.linked {
 		return
 	}
+
 	s.do(move{"is forced", i, true, func(w *world, i int) {
 		w.stop(1 - i)
 		step, _ := x.m.Force() // a refusal has an empty Step
 		w.run(i, step)
 		w.settle()
 	}})
+
 	if s.members[1-i].saved.State == Diverged {
 		s.replace(1 - i)
 	}
@@ -132,11 +139,13 @@ func simulate(seed uint64, f flaw, counts map[string]int) (violation string) {
 	for step := 0; step < 1000 && s.violation == ""; step++ {
 		s.step(step)
 	}
+
 	if s.violation == "" && f == noFlaw {
 		if s.settle(); !s.settled() {
 			s.failf("the pair does not recover: %+v and %+v", s.members[0].saved, s.members[1].saved)
 		}
 	}
+
 	if s.violation == "" {
 		return ""
 	}
@@ -149,17 +158,20 @@ func TestSimulation(t *testing.T) {
 	if testing.Short() {
 		runs = 300
 	}
+
 	first, counts := testenv.Seed(t), map[string]int{}
 	for seed := first; seed-first < runs; seed++ {
 		if violation := simulate(seed, noFlaw, counts); violation != "" {
 			t.Fatalf("run %d:\n%s", seed, violation)
 		}
 	}
+
 	for _, name := range []string{"crashes", "yields", "is refused", "is rolled back", "is replaced", "is forced", "reports the resync"} {
 		if counts[name] == 0 {
 			t.Errorf("no machine ever %s", name)
 		}
 	}
+
 	t.Log(counts)
 }
 

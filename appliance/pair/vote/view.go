@@ -17,7 +17,15 @@ type View struct {
 // View returns the current state.
 func (m *Machine) View() View {
 	own := m.own
-	v := View{Record: own.Record, Serving: own.Serving, Mirroring: own.Mirroring, InSync: own.InSync, Linked: m.linked, Resting: m.resting}
+	v := View{
+		Record:    own.Record,
+		Serving:   own.Serving,
+		Mirroring: own.Mirroring,
+		InSync:    own.InSync,
+		Linked:    m.linked,
+		Resting:   m.resting,
+	}
+
 	v.Reason, v.Advice = m.reason()
 	v.NeedsLease = own.Serving && own.State == Paired
 	if m.partner != (Status{}) {
@@ -63,5 +71,6 @@ func (m *Machine) reason() (cause, advice string) {
 		return "The pair was removed, and this copy is outdated",
 			"Empty the data directory before you use this machine again."
 	}
+
 	return "Checking with the partner and the provider that this copy is the newest.", ""
 }

@@ -31,7 +31,8 @@ const (
 // maxQueue bounds the messages in flight in one direction. A sender that exceeds it fails the test.
 const maxQueue = 12
 
-// member is one machine with its disk, its supervisor and its end of the link. The supervisor's fields follow only from Steps.
+// member is one machine with its disk, its supervisor and its end of the link. The supervisor's
+// fields follow only from Steps.
 type member struct {
 	saved    Record
 	complete bool // the disk has every acknowledged write
@@ -98,6 +99,7 @@ func (w *world) run(i int, s Step) {
 			w.failf("saved an invalid record: %v", x.saved.Check())
 		}
 	}
+
 	for _, a := range s.Actions {
 		switch a {
 		case StartGateway:
@@ -131,10 +133,12 @@ func (w *world) run(i int, s Step) {
 			return
 		}
 	}
+
 	if s.Send != nil && w.intact {
 		other.inbox[other.queued] = *s.Send
 		other.queued++
 	}
+
 	if s.Ask != nil {
 		x.asking = *s.Ask
 		if s.Ask.Generation >= w.base { // a rolled back machine may ask for less, which can only be refused
@@ -157,15 +161,18 @@ func (w *world) acknowledges(i int) bool {
 	return x.gateway && (!x.starting || w.flaw == earlyReply) && (x.mode == ownDisk || x.mode == bothDisks && w.mirrors(i))
 }
 
-// apply makes a move. Hosts write all the time, so every gateway that can then acknowledges a write.
+// apply makes a move. Hosts write all the time, so every gateway that can then acknowledges a
+// write.
 func (w *world) apply(mv move) {
 	if mv.fault {
 		w.faults++
 	}
+
 	mv.do(w, mv.who)
 	if w.acknowledges(0) && w.acknowledges(1) {
 		w.failf("two machines acknowledge writes")
 	}
+
 	for i := range w.members {
 		if x := &w.members[i]; w.acknowledges(i) {
 			if !x.complete {
@@ -187,6 +194,7 @@ func (w *world) progress() (l []move) {
 				l = append(l, move{name, i, false, do})
 			}
 		}
+
 		add(!x.running, "starts", start)
 		add(x.linked && x.queued > 0, "receives", receive)
 		add(x.linked && !w.intact, "notices that the link is down", noticeLinkDown)
@@ -194,11 +202,13 @@ func (w *world) progress() (l []move) {
 		add(x.resync != 0 && !x.copied && w.mirrors(i), "finishes copying", finishCopy)
 		add(x.copied, "reports the resync", reportResync)
 	}
+
 	for i := range w.members {
 		if x := &w.members[i]; x.starting {
 			l = append(l, move{"finishes its start", i, false, finishStart})
 		}
 	}
+
 	return l
 }
 
@@ -216,14 +226,17 @@ func (w *world) votes() (l []move) {
 			case b != w.witness && x.running:
 				l = append(l, move{"is refused", i, false, func(w *world, i int) { w.run(i, w.members[i].m.Voted(b, w.witness)) }})
 			}
+
 			if w.granted[i]>>g&1 == 1 && x.running {
 				l = append(l, move{"learns of a grant", i, false, func(w *world, i int) { w.run(i, w.members[i].m.Voted(b, b)) }})
 			}
 		}
+
 		if x.asking != (Ballot{}) {
 			l = append(l, move{"gets no answer", i, false, giveUpVote})
 		}
 	}
+
 	return l
 }
 
@@ -236,6 +249,7 @@ func (w *world) disturbances() (l []move) {
 				l = append(l, move{name, i, true, do})
 			}
 		}
+
 		add(true, "crashes", (*world).stop)
 		add(true, "shuts down", shutDown)
 		serves := x.gateway && !x.starting
@@ -248,6 +262,7 @@ func (w *world) disturbances() (l []move) {
 		add(serves && x.saved.State != Single, "removes the pair", remove)
 		add(i == 0 && w.intact, "loses the link", func(w *world, _ int) { w.intact = false })
 	}
+
 	return l
 }
 
@@ -260,6 +275,7 @@ func start(w *world, i int) {
 func finishStart(w *world, i int) {
 	x, other := &w.members[i], &w.members[1-i]
 	x.starting = false
+
 	if !x.m.Accepts(x.defects) && w.flaw != defectsIgnored {
 		defects := x.defects
 		if defects == Unusable && (other.defects == Unusable || !other.isCandidate()) {
@@ -269,13 +285,16 @@ func finishStart(w *world, i int) {
 		w.run(i, x.m.Failed(defects))
 		return
 	}
+
 	if other.isCandidate() && other.defects < x.defects && !x.m.tolerant && x.m.partner.Defects != Unusable {
 		w.failf("%c serves with %d defects, although the other copy is complete and has %d", 'a'+i, x.defects, other.defects)
 	}
+
 	w.run(i, x.m.Opened())
 }
 
-// isCandidate reports whether the member has every acknowledged write, and knows that its copy is consistent.
+// isCandidate reports whether the member has every acknowledged write, and knows that its copy is
+// consistent.
 func (x *member) isCandidate() bool { return x.complete && x.saved.State != Resyncing }
 
 func connect(w *world, _ int) {
@@ -361,7 +380,8 @@ func (w *world) settled() bool {
 	return false
 }
 
-// settle lets the link work and nothing fail, with an unreachable witness, until nothing more happens.
+// settle lets the link work and nothing fail, with an unreachable witness, until nothing more
+// happens.
 func (w *world) settle() {
 	for range 200 {
 		l := w.progress()
@@ -375,6 +395,7 @@ func (w *world) settle() {
 		}
 		w.apply(l[0])
 	}
+
 	w.failf("the machines never stop exchanging messages")
 }
 

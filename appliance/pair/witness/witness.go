@@ -28,19 +28,22 @@ type connection struct {
 	close   func() error
 }
 
-// Open returns a client with its own connection, to which no bandwidth limit applies. The client reads the certificate and the saved node
-// addresses at its first call, and again after a failed one, because the mirror may have replaced them. It writes no files.
+// Open returns a client with its own connection, to which no bandwidth limit applies. The client
+// reads the certificate and the saved node addresses at its first call, and again after a failed
+// one, because the mirror may have replaced them. It writes no files.
 func Open(providers []string, dataDir, certsDir string) (*Client, error) {
 	return &Client{connect: func() (*connection, error) {
 		identity, err := certs.Open(certsDir)
 		if err != nil {
 			return nil, err
 		}
+
 		addresses := slices.Clone(providers)
 		for _, dir := range []string{dataDir, certsDir} {
 			saved, _ := certs.Members(dir) // the configured addresses may be enough
 			addresses = append(addresses, saved...)
 		}
+
 		conn, err := rpc.Dial(rpc.ClientOptions{Addresses: addresses, TLS: identity.TLS()})
 		if err != nil {
 			return nil, err
@@ -49,26 +52,30 @@ func Open(providers []string, dataDir, certsDir string) (*Client, error) {
 	}}, nil
 }
 
-// Vote casts a ballot, and returns the witness's latest one. The vote was granted if the two are equal. Vote retries until ctx ends.
+// Vote casts a ballot, and returns the witness's latest one. The vote was granted if the two are
+// equal. Vote retries until ctx ends.
 func (c *Client) Vote(ctx context.Context, b vote.Ballot) (latest vote.Ballot, err error) {
 	conn, err := c.connection()
 	if err != nil {
 		return latest, err
 	}
+
 	reply, err := conn.calls.Vote(ctx, &rpc.VoteRequest{Gateway: conn.gateway, Ballot: rpc.FromBallot(b.Generation, b.Copy)})
 	if status.Code(err) == codes.Unimplemented {
 		err = fmt.Errorf("%w: a gateway pair needs release 0.3.0 on every provider node", rpc.ErrTooOld)
 	}
+
 	if err != nil {
 		c.failed(ctx, conn)
 		return latest, err
 	}
+
 	latest.Generation, latest.Copy, err = rpc.ToBallot(reply.GetLatest())
 	return latest, err
 }
 
-// Latest returns the witness's latest ballot, which is zero if the gateway has never voted. It returns rpc.ErrTooOld if the provider
-// cannot be a witness yet.
+// Latest returns the witness's latest ballot, which is zero if the gateway has never voted. It
+// returns rpc.ErrTooOld if the provider cannot be a witness yet.
 func (c *Client) Latest(ctx context.Context) (vote.Ballot, error) { return c.Vote(ctx, vote.Ballot{}) }
 
 func (c *Client) connection() (_ *connection, err error) {

@@ -38,7 +38,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// serve starts a node with the given witness, which may be nil, and issues a gateway's certificate into certsDir.
+// serve starts a node with the given witness, which may be nil, and issues a gateway's certificate
+// into certsDir.
 func serve(t *testing.T, w rpc.WitnessServer, certsDir string) (addr string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -52,24 +53,29 @@ func serve(t *testing.T, w rpc.WitnessServer, certsDir string) (addr string) {
 	must(t, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
+
 	s := grpc.NewServer(grpc.Creds(credentials.NewTLS(node.TLS())))
 	if w != nil {
 		rpc.RegisterWitnessServer(s, w)
 	}
+
 	go func() { _ = s.Serve(l) }()
 	t.Cleanup(s.Stop)
 	return l.Addr().String()
 }
 
-// A secondary starts with an empty directory. It can vote once the mirror has brought the certificate and the nodes' addresses.
+// A secondary starts with an empty directory. It can vote once the mirror has brought the
+// certificate and the nodes' addresses.
 func TestVotesWithMirroredFiles(t *testing.T) {
 	data := t.TempDir()
 	c, err := Open(nil, data, filepath.Join(data, "certs"))
 	must(t, err)
 	defer func() { must(t, c.Close()) }()
+
 	if _, err := c.Latest(t.Context()); !errors.Is(err, os.ErrNotExist) {
 		t.Fatalf("without a certificate: %v", err)
 	}
+
 	held := vote.Ballot{Generation: 5, Copy: vote.Copy{1}}
 	must(t, certs.SaveMembers(durable.Files{}, data, []string{serve(t, fixedWitness{latest: held}, filepath.Join(data, "certs"))}))
 	if latest, err := c.Vote(t.Context(), vote.Ballot{Generation: 5, Copy: vote.Copy{2}}); err != nil || latest != held {

@@ -28,7 +28,13 @@ func (t Target) BeginRound(ctx context.Context, machine string, in api.RoundBegi
 
 // RoundHashes implements protect.Target.
 func (t Target) RoundHashes(ctx context.Context, at api.RoundDiskName, off, n int64) ([]uint64, error) {
-	reply, err := client.Do(ctx, t.Client, calls.RoundHashes, calls.RoundRangeIn{OfRound: roundOf(at), Disk: at.Disk, Off: off, Len: n, Check: at.Check})
+	reply, err := client.Do(ctx, t.Client, calls.RoundHashes, calls.RoundRangeIn{
+		OfRound: roundOf(at),
+		Disk:    at.Disk,
+		Off:     off,
+		Len:     n,
+		Check:   at.Check,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -37,14 +43,25 @@ func (t Target) RoundHashes(ctx context.Context, at api.RoundDiskName, off, n in
 
 // WriteRound implements protect.Target.
 func (t Target) WriteRound(ctx context.Context, at api.RoundDiskName, p []byte, off int64) error {
-	// After a failure, net/http may still read the body, when the caller has already reused or unmapped p.
-	_, err := client.Do(ctx, t.Client, calls.WriteRound, calls.WriteRoundIn{OfRound: roundOf(at), Disk: at.Disk, Off: off, Body: slices.Clone(p)})
+	// After a failure, net/http may still read the body, when the caller has already reused or
+	// unmapped p.
+	_, err := client.Do(ctx, t.Client, calls.WriteRound, calls.WriteRoundIn{
+		OfRound: roundOf(at),
+		Disk:    at.Disk,
+		Off:     off,
+		Body:    slices.Clone(p),
+	})
 	return err
 }
 
 // ZeroRound implements protect.Target.
 func (t Target) ZeroRound(ctx context.Context, at api.RoundDiskName, off, n int64) error {
-	_, err := client.Do(ctx, t.Client, calls.ZeroRound, calls.RoundRangeIn{OfRound: roundOf(at), Disk: at.Disk, Off: off, Len: n})
+	_, err := client.Do(ctx, t.Client, calls.ZeroRound, calls.RoundRangeIn{
+		OfRound: roundOf(at),
+		Disk:    at.Disk,
+		Off:     off,
+		Len:     n,
+	})
 	return err
 }
 

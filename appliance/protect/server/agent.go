@@ -31,7 +31,8 @@ type Installed struct {
 	Unit string `json:"unit,omitempty"` // empty on a server without systemd, where something else must call Run
 }
 
-// Validate returns an error that wraps api.ErrInvalid if the settings are incomplete or out of range.
+// Validate returns an error that wraps api.ErrInvalid if the settings are incomplete or out of
+// range.
 func (s Settings) Validate() error {
 	switch {
 	case s.Machine == "" || s.Gateway == "" || s.Token == "":
@@ -44,43 +45,58 @@ func (s Settings) Validate() error {
 	case s.MaxPause < 0 || s.MaxPause > time.Minute:
 		return fmt.Errorf("%w: --max-pause is %s, but must be between 0s and 1m", api.ErrInvalid, s.MaxPause)
 	}
+
 	return nil
 }
 
-// Install checks the server, starts its protection at the gateway, stores the settings, and starts the agent as a service. It may be
-// repeated to change the settings or the disks.
+// Install checks the server, starts its protection at the gateway, stores the settings, and starts
+// the agent as a service. It may be repeated to change the settings or the disks.
 func Install(ctx context.Context, s Settings, paths []string) (Installed, error) {
 	h, out := host.Host{}, Installed{Machine: s.Machine}
 	if err := s.Validate(); err != nil {
 		return out, err
 	}
+
 	before, err := previous(h)
 	if err != nil {
 		return out, err
 	}
+
 	if before.Machine != "" && before.Machine != s.Machine {
 		return out, api.WithAdvice(fmt.Errorf("%w: this server is already protected as %s", api.ErrConflict, before.Machine),
 			api.Step("use that name, or first end its protection", "weir protect server --remove"))
 	}
+
 	gateway, err := s.connect()
 	if err != nil {
 		return out, err
 	}
 	defer gateway.Close()
+
 	if out.Report, err = Check(ctx, paths); err != nil {
 		return out, err
 	}
+
 	warnings, err := startAtGateway(ctx, gateway, s)
 	if err != nil {
 		return out, advise(err, s.Machine)
 	}
+
 	out.Warnings = append(out.Warnings, warnings...)
-	if err := (installation{Settings: s, Identity: h.Identity(), Bus: out.Bus, selection: out.selection}).save(h); err != nil {
+
+	if err := (installation{
+		Settings:  s,
+		Identity:  h.Identity(),
+		Bus:       out.Bus,
+		selection: out.selection,
+	}).save(h); err != nil {
 		return out, fmt.Errorf("storing the agent's settings: %w", err)
 	}
+
 	if !h.HasSystemd() {
 		return out, nil
 	}
+
 	out.Unit = Unit
 	return out, installUnit(ctx, h)
 }
@@ -89,9 +105,11 @@ func Install(ctx context.Context, s Settings, paths []string) (Installed, error)
 func startAtGateway(ctx context.Context, gateway *client.Client, s Settings) (warnings []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	name, _ := os.Hostname() // it is only displayed
 	in := calls.StartProtectionIn{OfMachine: calls.OfMachine{Machine: s.Machine}}
 	in.Body.ProtectionSettings = api.ProtectionSettings{Kind: api.SourceServer, Source: name, Every: s.Every.Seconds()}
+
 	p, err := client.Do(ctx, gateway, calls.StartProtection, in)
 	switch {
 	case err != nil:
@@ -102,6 +120,7 @@ func startAtGateway(ctx context.Context, gateway *client.Client, s Settings) (wa
 		in.Body.CompareEvery = s.CompareEvery.Seconds()
 		_, err = client.Do(ctx, gateway, calls.StartProtection, in)
 	}
+
 	return nil, err
 }
 
@@ -117,37 +136,45 @@ func advise(err error, machine string) error {
 	return err
 }
 
-// Run is the agent. It returns nil when ctx is done, when protection has ended and the agent has removed itself, and in a copy of the
-// protected server. After ctx is done, the kernel keeps tracking changes for the next agent.
+// Run is the agent. It returns nil when ctx is done, when protection has ended and the agent has
+// removed itself, and in a copy of the protected server. After ctx is done, the kernel keeps
+// tracking changes for the next agent.
 func Run(ctx context.Context, log *slog.Logger) error {
 	h := host.Host{}
 	if err := requireRoot(); err != nil {
 		return err
 	}
+
 	in, err := load(h)
 	if err != nil {
 		return err
 	}
+
 	if in.Identity != h.Identity() {
 		log.Warn("not starting, because this machine is a copy of the protected server or has new hardware",
 			"machine", in.Machine, "to_remove_the_agent", "weir protect server --remove")
 		return nil
 	}
+
 	held, err := lock(h)
 	if err != nil {
 		return err
 	}
 	defer held.Close()
+
 	if err := Thaw(); err != nil {
 		log.Error("a file system may still be frozen", "error", err)
 	}
+
 	gateway, err := in.connect()
 	if err != nil {
 		return err
 	}
 	defer gateway.Close()
+
 	s := &source{installation: in, host: h, log: log}
 	defer s.close()
+
 	log.Info("the agent has started", "machine", in.Machine, "gateway", in.Gateway)
 	err = s.run(ctx, remote.Target{Client: gateway})
 	if errors.Is(err, protect.ErrEnded) {
@@ -155,6 +182,7 @@ func Run(ctx context.Context, log *slog.Logger) error {
 	} else if ctx.Err() == nil {
 		return err
 	}
+
 	return nil
 }
 
@@ -172,8 +200,8 @@ type Removed struct {
 	Prepared bool `json:"prepared,omitempty"` // the files of Prepare remain
 }
 
-// Remove stops the agent, removes everything that it has put on the server, and stops the protection at the gateway if it can.
-// Recovery points are kept.
+// Remove stops the agent, removes everything that it has put on the server, and stops the
+// protection at the gateway if it can. Recovery points are kept.
 func Remove(ctx context.Context) (Removed, error) {
 	if err := requireRoot(); err != nil {
 		return Removed{}, err
@@ -183,12 +211,18 @@ func Remove(ctx context.Context) (Removed, error) {
 
 func remove(ctx context.Context, h host.Host) (Removed, error) {
 	in, unreadable := load(h)
-	out := Removed{Machine: in.Machine, Copy: unreadable == nil && in.Identity != h.Identity(), Prepared: prepare.Inspect(h, nil).Installed}
+	out := Removed{
+		Machine:  in.Machine,
+		Copy:     unreadable == nil && in.Identity != h.Identity(),
+		Prepared: prepare.Inspect(h, nil).Installed,
+	}
+
 	if hasUnit(h) {
 		if err := systemctl(ctx, h, "stop", Unit); err != nil {
 			return out, err
 		}
 	}
+
 	held, err := lock(h)
 	if errors.Is(err, errRunning) {
 		return out, api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "first stop the agent that was started with --run")
@@ -196,6 +230,7 @@ func remove(ctx context.Context, h host.Host) (Removed, error) {
 		return out, err
 	}
 	defer held.Close()
+
 	if err := removeFiles(ctx, h); err != nil || out.Copy || errors.Is(unreadable, errNotInstalled) {
 		return out, err
 	}
@@ -214,11 +249,14 @@ func stopAtGateway(ctx context.Context, s Settings) error {
 		return err
 	}
 	defer gateway.Close()
+
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	if _, err := client.Do(ctx, gateway, calls.StopProtection, calls.OfMachine{Machine: s.Machine}); err != nil {
 		return err
 	}
+
 	_, err = remote.Target{Client: gateway}.Report(ctx, s.Machine, api.ProtectorReport{Removed: true})
 	return err
 }

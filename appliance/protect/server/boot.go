@@ -31,15 +31,19 @@ func (l *listings) read(ctx context.Context, h host.Host) ([]host.Listing, error
 	if len(images) == 0 {
 		return nil, errors.New("it is not in /boot")
 	}
+
 	for _, image := range images {
 		if info, err := os.Stat(h.Path(image.Path)); err == nil {
 			stamp += fmt.Sprintln(image.Path, info.Size(), info.ModTime())
 		}
 	}
+
 	if stamp == l.stamp && (l.err == nil || time.Now().Before(l.retry)) {
 		return l.images, l.err
 	}
+
 	*l = listings{stamp: stamp, retry: time.Now().Add(10 * time.Minute)}
+
 	for _, image := range images {
 		listing, err := h.List(ctx, image)
 		if err != nil {
@@ -48,6 +52,7 @@ func (l *listings) read(ctx context.Context, h host.Host) ([]host.Listing, error
 		}
 		l.images = append(l.images, listing)
 	}
+
 	return l.images, l.err
 }
 
@@ -61,7 +66,8 @@ type copyPlan struct {
 
 const prepareAdvice = "To let the copy boot and keep its addresses, run this on the server:\n  weir protect server --prepare"
 
-// planCopy chooses the bus for the copies of disks, and finds what may keep the copy from booting or from reaching its network.
+// planCopy chooses the bus for the copies of disks, and finds what may keep the copy from booting
+// or from reaching its network.
 func (inv inventory) planCopy(ctx context.Context, h host.Host, disks []host.Disk, cache *listings) copyPlan {
 	p, boot := copyPlan{preparation: prepare.Inspect(h, inv.disks)}, host.BootDisk(inv.mounts)
 	switch {
@@ -74,6 +80,7 @@ func (inv inventory) planCopy(ctx context.Context, h host.Host, disks []host.Dis
 		p.unbootable = true
 		return p
 	}
+
 	images, err := cache.read(ctx, h)
 	for _, bus := range []api.DiskBus{api.BusVirtio, api.BusSCSI, api.BusSATA} {
 		if err != nil && h.KnownToSupport(bus, boot) || err == nil && !slices.ContainsFunc(images, func(l host.Listing) bool { return !l.Supports(bus) }) {
@@ -81,6 +88,7 @@ func (inv inventory) planCopy(ctx context.Context, h host.Host, disks []host.Dis
 			break
 		}
 	}
+
 	var curable, others []string // by --prepare, and otherwise
 	switch {
 	case p.bus == "" && err != nil:
@@ -91,19 +99,23 @@ func (inv inventory) planCopy(ctx context.Context, h host.Host, disks []host.Dis
 	case p.preparation.Installed && slices.ContainsFunc(images, func(l host.Listing) bool { return !prepare.Suffices(h, l) }):
 		curable = append(curable, "The initramfs lacks the drivers or the rules with which the copy keeps the names of its disks.")
 	}
+
 	if names := p.nameWarnings(h, disks); p.preparation.Installed {
 		others = append(others, names...)
 	} else {
 		curable = append(curable, names...)
 	}
+
 	if len(curable) > 0 {
 		curable[len(curable)-1] += " " + prepareAdvice
 	}
+
 	p.warnings = slices.Concat(curable, others, diskLimitWarnings(disks), h.BootWarnings())
 	return p
 }
 
-// diskLimitWarnings names the disks that are copied, but that do not fit into the machine's definition.
+// diskLimitWarnings names the disks that are copied, but that do not fit into the machine's
+// definition.
 func diskLimitWarnings(disks []host.Disk) []string {
 	if len(disks) <= machinedef.DisksMax {
 		return nil
@@ -116,7 +128,8 @@ func diskLimitWarnings(disks []host.Disk) []string {
 		machinedef.DisksMax, len(disks), strings.Join(devices, ", "))}
 }
 
-// nameWarnings describes the first name of a disk, and the first of an interface, that the server uses and the copy may lack.
+// nameWarnings describes the first name of a disk, and the first of an interface, that the server
+// uses and the copy may lack.
 func (p copyPlan) nameWarnings(h host.Host, disks []host.Disk) (warnings []string) {
 	warn := func(m host.Mention, kind, remedy string) {
 		text := fmt.Sprintf("%s names %s%s, which may have another name in the copy.", strings.Replace(m.File, "/proc/cmdline", "The kernel command line", 1), kind, m.Name)
@@ -125,6 +138,7 @@ func (p copyPlan) nameWarnings(h host.Host, disks []host.Disk) (warnings []strin
 		}
 		warnings = append(warnings, text)
 	}
+
 	order, cards := copyOrder(disks), h.Cards()
 	for _, m := range h.DiskMentions() {
 		at := host.Position(filepath.Base(m.Name))
@@ -134,6 +148,7 @@ func (p copyPlan) nameWarnings(h host.Host, disks []host.Disk) (warnings []strin
 			break
 		}
 	}
+
 	for _, m := range h.CardMentions() {
 		at := host.Position(m.Name)
 		inPlace := at >= 0 && at < len(cards) && cards[at].Name == m.Name
@@ -142,6 +157,7 @@ func (p copyPlan) nameWarnings(h host.Host, disks []host.Disk) (warnings []strin
 			break
 		}
 	}
+
 	if h.HasLVMDevicesFile() && !p.preparation.Installed {
 		warnings = append(warnings, host.LVMDevicesFile+" binds LVM to the server's disks, so the copy may find no volume group.")
 	}
@@ -162,17 +178,25 @@ func (inv inventory) definition(h host.Host, in installation, disks []host.Disk,
 	def := h.Hardware()
 	def.Warnings = machinedef.LimitWarnings(plan.warnings)
 	def.Unbootable = plan.unbootable
+
 	for _, device := range copyOrder(disks) {
 		i := slices.IndexFunc(disks, func(d host.Disk) bool { return d.Device == device })
-		disk := api.MachineDisk{Volume: api.MachineVolume(in.Machine, in.Disks[i].Name), Bus: cmp.Or(plan.bus, in.Bus), BlockSize: disks[i].BlockSize,
-			Serial: plan.preparation.Serial(device)}
+		disk := api.MachineDisk{
+			Volume:    api.MachineVolume(in.Machine, in.Disks[i].Name),
+			Bus:       cmp.Or(plan.bus, in.Bus),
+			BlockSize: disks[i].BlockSize,
+			Serial:    plan.preparation.Serial(device),
+		}
+
 		if disk.BlockSize != 512 && disk.Bus == api.BusSATA {
 			disk.Bus = api.BusSCSI
 		}
 		if device == host.BootDisk(inv.mounts) {
 			disk.Boot = 1
 		}
+
 		def.Disks = append(def.Disks, disk)
 	}
+
 	return machinedef.WithoutSecureBoot(def)
 }

@@ -17,12 +17,14 @@ func TestDefinitionFollowsThePreparation(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		testenv.Missing(t, "needs an x86-64 processor, because machines are defined only for that")
 	}
+
 	s := newFakeServer(t)
 	s.put("/", "etc/fstab", "/dev/sda2 /a xfs\n/dev/disk/by-id/nvme-x-part12 /b xfs", "dev/disk/by-id/nvme-x", "->/dev/nvme0n1",
 		"etc/network/interfaces", "iface eno2.5 inet dhcp", "etc/lvm/devices/system.devices", "")
 	inv, cache := s.inventory(), new(listings)
 	r, disks, err := inv.report(t.Context(), s.Host, nil, selection{})
 	s.must(err)
+
 	expect := func(bus api.DiskBus, serial bool, warnings ...string) {
 		t.Helper()
 		def := inv.definition(s.Host, installation{Bus: r.Bus, selection: r.selection}, disks, inv.planCopy(t.Context(), s.Host, disks, cache))
@@ -36,6 +38,7 @@ func TestDefinitionFollowsThePreparation(t *testing.T) {
 			}
 		}
 	}
+
 	expect(api.BusSATA, false, "/dev/sda2", "eno2", "--prepare")
 	s.put("/", "etc/udev/rules.d/61-weir-copy.rules", "")
 	expect(api.BusSATA, true, "The initramfs lacks")
@@ -52,15 +55,18 @@ func TestDisksBeyondTheDefinitionAreReported(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		testenv.Missing(t, "needs an x86-64 processor, because machines are defined only for that")
 	}
+
 	s := newFakeServer(t)
 	inv := s.inventory()
 	disks := []host.Disk{{Device: "sda"}}
 	for n := 2; n <= machinedef.DisksMax+1; n++ {
 		disks = append(disks, host.Disk{Device: fmt.Sprintf("nvme%dn1", n)})
 	}
+
 	if plan := inv.planCopy(t.Context(), s.Host, disks[:machinedef.DisksMax], new(listings)); len(plan.warnings) != 0 {
 		t.Errorf("all disks fit, but the warnings are %q", plan.warnings)
 	}
+
 	plan := inv.planCopy(t.Context(), s.Host, disks, new(listings))
 	if len(plan.warnings) != 1 || !strings.HasSuffix(plan.warnings[0], ": nvme65n1.") {
 		t.Errorf("the warnings are %q, want one that names the last disk", plan.warnings)

@@ -44,25 +44,30 @@ func requireRoot() error {
 	return nil
 }
 
-// Check reports whether the disks at the given paths, or else the default ones, can be protected. It tests the tracking, and leaves
-// nothing behind. With an error, the report holds what was found until then.
+// Check reports whether the disks at the given paths, or else the default ones, can be protected.
+// It tests the tracking, and leaves nothing behind. With an error, the report holds what was found
+// until then.
 func Check(ctx context.Context, paths []string) (Report, error) {
 	if err := requireRoot(); err != nil {
 		return Report{}, err
 	}
+
 	h := host.Host{}
 	before, err := previous(h)
 	if err != nil {
 		return Report{}, err
 	}
+
 	inv, err := inspect(h)
 	if err != nil {
 		return Report{}, err
 	}
+
 	r, disks, err := inv.report(ctx, h, paths, before.selection)
 	if err != nil {
 		return r, err
 	}
+
 	t, tested, err := attach(h, disks, inv.mounts)
 	if errors.Is(err, tracker.ErrUnsupported) {
 		for i := range r.Disks {
@@ -72,6 +77,7 @@ func Check(ctx context.Context, paths []string) (Report, error) {
 	} else if err != nil {
 		return r, err
 	}
+
 	t.Close()
 	r.Tracking, r.SelfTest = true, tested
 	if len(tested) == 0 {
@@ -88,6 +94,7 @@ func (inv inventory) report(ctx context.Context, h host.Host, paths []string, be
 	for _, d := range inv.disks {
 		line := DiskReport{Device: d.Device, Size: d.Size}
 		_, line.Protected = refOf(r.selection.Disks, d)
+
 		switch {
 		case d.Refusal != "":
 			line.Reason = d.Refusal
@@ -97,16 +104,20 @@ func (inv inventory) report(ctx context.Context, h host.Host, paths []string, be
 		default:
 			line.Reason = d.Caution + "; name it with --disk to protect it"
 		}
+
 		for _, m := range inv.mounts {
 			if slices.Contains(m.Disks, d.Device) {
 				line.Mounts = append(line.Mounts, m.Path)
 			}
 		}
+
 		r.Disks = append(r.Disks, line)
 	}
+
 	if err != nil {
 		return r, nil, err
 	}
+
 	disks, err := inv.find(r.selection)
 	if err == nil {
 		err = inv.checkWhole(h, "NAME", disks)
@@ -114,11 +125,13 @@ func (inv inventory) report(ctx context.Context, h host.Host, paths []string, be
 	if err != nil {
 		return r, nil, err
 	}
+
 	r.Warnings = inv.gaps(r.selection, disks)
 	if !tracker.NestingVerified(r.Kernel) {
 		r.Warnings = append(r.Warnings, "This kernel is newer than those that Weir has verified. Whenever it may have skipped the tracking of a write, "+
 			"the agent reads all disks again, which can delay the recovery points of a busy server.")
 	}
+
 	plan := inv.planCopy(ctx, h, disks, new(listings))
 	r.Bus, r.Prepared, r.Warnings = cmp.Or(plan.bus, api.BusVirtio), plan.preparation.Installed, append(r.Warnings, plan.warnings...)
 	if r.Firmware == api.FirmwareUEFISecure {

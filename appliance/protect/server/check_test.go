@@ -20,25 +20,58 @@ func TestReportAndDefinition(t *testing.T) {
 	inv := s.inventory()
 	r, disks, err := inv.report(t.Context(), s.Host, nil, selection{})
 	s.must(err)
+
 	var lines []string
 	for _, d := range r.Disks {
 		lines = append(lines, fmt.Sprint(d.Device, " ", d.Protected, " ", d.Mounts, " ", strings.Split(d.Reason, ",")[0]))
 	}
+
 	if want := []string{"nvme0n1 true [/srv/my data] ", "sda true [/ /srv/my data] ", "sdb false [/media/stick] it is removable; name it with --disk to protect it",
 		"sdc false [] it is attached over a storage network"}; !slices.Equal(lines, want) {
 		t.Errorf("disks:\n%q, want\n%q", lines, want)
 	}
+
 	if got := fmt.Sprint(trackedDisks(disks)); got != "[{1073741824 [2590 2591]} {1073741824 [80]}]" {
 		t.Errorf("tracked: %s, want the hidden NVMe path too", got)
 	}
 	if got := fmt.Sprint(inv.writableMounts(disks), inv.mounts[0].Start, inv.mounts[1].Start); got != "[/ /srv/my data] 1048576 -1" {
 		t.Errorf("mounts to freeze, and their offsets: %s", got)
 	}
-	def := inv.definition(s.Host, installation{Settings: Settings{Machine: "db"}, Bus: api.BusSATA, selection: r.selection}, disks, copyPlan{})
+
+	def := inv.definition(s.Host, installation{
+		Settings:  Settings{Machine: "db"},
+		Bus:       api.BusSATA,
+		selection: r.selection,
+	}, disks, copyPlan{})
+
 	s.must(machinedef.Validate(def))
-	want := api.MachineDefinition{CPUs: 2, MemoryBytes: 7936 << 20, Firmware: api.FirmwareBIOS, OS: api.GuestLinux,
-		Disks: []api.MachineDisk{{Volume: "db-nvme0n1", Bus: api.BusSCSI, BlockSize: 4096}, {Volume: "db-sda", Bus: api.BusSATA, Boot: 1, BlockSize: 512}},
-		NICs:  []api.MachineNIC{{MAC: "52:54:00:00:00:01", Model: api.NICVirtio, Network: "eno1"}, {MAC: "52:54:00:00:00:02", Model: api.NICVirtio, Network: "eno2"}}}
+
+	want := api.MachineDefinition{
+		CPUs:        2,
+		MemoryBytes: 7936 << 20,
+		Firmware:    api.FirmwareBIOS,
+		OS:          api.GuestLinux,
+		Disks: []api.MachineDisk{{
+			Volume:    "db-nvme0n1",
+			Bus:       api.BusSCSI,
+			BlockSize: 4096,
+		}, {
+			Volume:    "db-sda",
+			Bus:       api.BusSATA,
+			Boot:      1,
+			BlockSize: 512,
+		}},
+		NICs: []api.MachineNIC{{
+			MAC:     "52:54:00:00:00:01",
+			Model:   api.NICVirtio,
+			Network: "eno1",
+		}, {
+			MAC:     "52:54:00:00:00:02",
+			Model:   api.NICVirtio,
+			Network: "eno2",
+		}},
+	}
+
 	if !reflect.DeepEqual(def, want) {
 		t.Errorf("definition:\n%+v, want\n%+v", def, want)
 	}
@@ -48,6 +81,7 @@ func TestBootWarnings(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		testenv.Missing(t, "needs an x86-64 processor, because machines are defined only for that")
 	}
+
 	for _, c := range []struct {
 		files []string
 		bus   api.DiskBus
@@ -85,9 +119,18 @@ func TestRefusals(t *testing.T) {
 	s.disk("pci/sde", "8:64", "holders/dm-1/dm/uuid", "mpath-36")
 	s.disk("pci/sdf", "8:80")
 	s.put("/", "proc/self/mountinfo", "1 0 8:80 / /shared rw - gfs2 /dev/sdf rw")
+
 	for disk, want := range map[string]string{
-		"": "no request queue", "pmem0": "weir-mirror", "/dev/sdd": "zoned", "sde": "multipath", "sdf": "other hosts write", "loop0": "weir-mirror",
-		"/dev/sda1": "--disk /dev/sda", "dm-0": "--disk /dev/nvme0n1 --disk /dev/sda", "/dev/none": "not a block device", "/etc/fstab": "not a block device",
+		"":           "no request queue",
+		"pmem0":      "weir-mirror",
+		"/dev/sdd":   "zoned",
+		"sde":        "multipath",
+		"sdf":        "other hosts write",
+		"loop0":      "weir-mirror",
+		"/dev/sda1":  "--disk /dev/sda",
+		"dm-0":       "--disk /dev/nvme0n1 --disk /dev/sda",
+		"/dev/none":  "not a block device",
+		"/etc/fstab": "not a block device",
 	} {
 		_, _, err := s.inventory().report(t.Context(), s.Host, strings.Fields(disk), selection{})
 		if !errors.Is(err, api.ErrInvalid) && !errors.Is(err, api.ErrUnsupported) || !strings.Contains(api.ProblemOf(err).Error(), want) {
@@ -110,12 +153,14 @@ func TestDisksThatChange(t *testing.T) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
+
 	choose := func(before selection, paths ...string) selection {
 		t.Helper()
 		chosen, err := s.inventory().choose(s.Host, paths, before)
 		s.must(err)
 		return chosen
 	}
+
 	named := choose(selection{}, "/dev/sda", "sdc")
 	s.put("/", "proc/self/mountinfo", "")
 	expect(choose(named), "sda=sda sdc=sdc [] <nil>")
@@ -147,6 +192,7 @@ func TestNewDisksAreStored(t *testing.T) {
 	s.must(agent.followDisks())
 	stored, err := load(s.Host)
 	s.must(err)
+
 	if !stored.equal(agent.selection) || len(stored.Disks) != 3 || stored.Disks[2].Name != "sdd" {
 		t.Errorf("stored %+v, and running with %+v; want only sdd to be added", stored.Disks, agent.Disks)
 	}
@@ -172,6 +218,7 @@ func TestPartOfAFileSystemIsRefused(t *testing.T) {
 		if (refusal == nil) != c.whole || (failure == nil) != c.whole {
 			t.Fatalf("%+v: the check returns %v, and a round %v", c, refusal, failure)
 		}
+
 		if !c.whole {
 			advised := strings.Split(strings.TrimSpace(api.ProblemOf(failure).Action), " --disk ")[1:]
 			_, _, err := s.inventory().report(t.Context(), s.Host, advised, r.selection)

@@ -12,7 +12,8 @@ import (
 // directAlignment satisfies O_DIRECT on every supported disk.
 const directAlignment = 4096
 
-// directDisk reads a disk past the page cache, which does not see the writes of the disk's partitions and file systems.
+// directDisk reads a disk past the page cache, which does not see the writes of the disk's
+// partitions and file systems.
 type directDisk struct{ *os.File }
 
 func openDisk(h host.Host, d host.Disk) (directDisk, error) {

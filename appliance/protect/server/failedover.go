@@ -21,8 +21,9 @@ const (
 
 var errFailedOver = errors.New(api.Step("this server was failed over, and is running beside its copy; shut it down, or run", "weir protect server --remove"))
 
-// failoverWatch is the gateway and the source as the loop of rounds sees them. It keeps the agent of a failed-over server installed and
-// reporting, so that the alert lasts and the hook runs again at each boot.
+// failoverWatch is the gateway and the source as the loop of rounds sees them. It keeps the agent
+// of a failed-over server installed and reporting, so that the alert lasts and the hook runs again
+// at each boot.
 type failoverWatch struct {
 	protect.Target
 	*source
@@ -65,8 +66,10 @@ func (w *failoverWatch) runHook(ctx context.Context) error {
 	if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
+
 	c := exec.CommandContext(ctx, path)
 	c.Env, c.Stdout, c.Stderr = append(os.Environ(), "WEIR_MACHINE="+w.Machine), os.Stderr, os.Stderr
 	if err := c.Run(); err != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/appliance/protect/server/host"
 )
 
-// fakeServer is a file tree that looks like a server's. Tests that use it load no BPF program and freeze nothing.
+// fakeServer is a file tree that looks like a server's. Tests that use it load no BPF program and
+// freeze nothing.
 type fakeServer struct {
 	host.Host
 	t *testing.T
@@ -22,7 +23,8 @@ func (s fakeServer) must(err error) {
 	}
 }
 
-// put writes files from pairs of a path and a content. A content that starts with "->" makes a symbolic link to a path of the server.
+// put writes files from pairs of a path and a content. A content that starts with "->" makes a
+// symbolic link to a path of the server.
 func (s fakeServer) put(dir string, pairs ...string) {
 	s.t.Helper()
 	for i := 0; i < len(pairs); i += 2 {
@@ -59,7 +61,8 @@ func (s fakeServer) detach(names ...string) {
 	}
 }
 
-// newFakeServer returns a server with its root on a partition of sda, and a logical volume on sda and a multipath NVMe disk.
+// newFakeServer returns a server with its root on a partition of sda, and a logical volume on sda
+// and a multipath NVMe disk.
 func newFakeServer(t *testing.T) fakeServer {
 	root, err := filepath.EvalSymlinks(t.TempDir())
 	s := fakeServer{host.Host{Root: root}, t}
@@ -75,6 +78,7 @@ func newFakeServer(t *testing.T) fakeServer {
 	s.disk("pci/sr0", "11:0")
 	s.disk("pci/usb1/sdb", "8:16")
 	s.disk("host3/session1/sdc", "8:32")
+
 	s.put("/", "proc/self/mountinfo", `1 0 8:1 / / rw - ext4 /dev/sda1 rw
 2 1 0:5 / /run rw - tmpfs tmpfs rw
 3 1 253:0 / /srv/my\040data rw shared:1 - xfs /dev/mapper/v-d rw,noquota
@@ -87,6 +91,7 @@ func newFakeServer(t *testing.T) fakeServer {
 		"sys/class/dmi/id/product_uuid", "ABC", "etc/fstab", "# was /dev/sda1\nUUID=1234 / ext4 defaults 0 1\n/dev/mapper/v-d /srv xfs",
 		"boot/initrd.img-6.1.0", "kernel/drivers/ata/ahci.ko.xz", "lib/modules/6.1.0/modules.builtin", "kernel/drivers/scsi/sd_mod.ko",
 		"usr/bin/lsinitramfs", "#!/bin/sh\ncat \"$1\"")
+
 	return s
 }
 

@@ -30,7 +30,8 @@ const (
 	pinDir       = "/sys/fs/bpf/weir-protect"
 )
 
-// unitText has no sandbox options, because they would hide mounts from the agent or make them read-only for its self-test.
+// unitText has no sandbox options, because they would hide mounts from the agent or make them
+// read-only for its self-test.
 const unitText = `[Unit]
 Description=Weir agent that copies this server's disks
 Wants=network-online.target
@@ -62,6 +63,7 @@ func installUnit(ctx context.Context, h host.Host) error {
 		return err
 	}
 	defer self.Close()
+
 	if err := os.MkdirAll(h.Path(filepath.Dir(programFile)), 0o755); err != nil {
 		return err
 	}
@@ -71,11 +73,13 @@ func installUnit(ctx context.Context, h host.Host) error {
 	if err := durable.ReplaceWith(h.Path(unitFile), 0o644, func(w io.Writer) error { _, err := io.WriteString(w, unitText); return err }); err != nil {
 		return err
 	}
+
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", Unit}, {"restart", Unit}} {
 		if err := systemctl(ctx, h, args...); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -84,22 +88,26 @@ func hasUnit(h host.Host) bool {
 	return err == nil && h.HasSystemd()
 }
 
-// removeFiles removes the tracking and every file of the agent, but does not stop the calling agent. It can be repeated.
+// removeFiles removes the tracking and every file of the agent, but does not stop the calling
+// agent. It can be repeated.
 func removeFiles(ctx context.Context, h host.Host) error {
 	if err := errors.Join(freeze.Thaw(h.Path(runDir)), tracker.Remove(h.Path(pinDir))); err != nil {
 		return err
 	}
+
 	unit := hasUnit(h)
 	if unit {
 		if err := systemctl(ctx, h, "disable", Unit); err != nil {
 			return err
 		}
 	}
+
 	for _, path := range []string{unitFile, programFile, settingsFile, runDir} {
 		if err := os.RemoveAll(h.Path(path)); err != nil {
 			return err
 		}
 	}
+
 	if unit {
 		return systemctl(ctx, h, "daemon-reload")
 	}
@@ -113,10 +121,12 @@ func lock(h host.Host) (*os.File, error) {
 	if err := os.MkdirAll(h.Path(runDir), 0o700); err != nil {
 		return nil, err
 	}
+
 	f, err := os.Open(h.Path(runDir))
 	if err != nil {
 		return nil, err
 	}
+
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		_ = f.Close() // it was only read
 		if errors.Is(err, unix.EWOULDBLOCK) {
@@ -124,6 +134,7 @@ func lock(h host.Host) (*os.File, error) {
 		}
 		return nil, fmt.Errorf("locking %s: %w", runDir, err)
 	}
+
 	return f, nil
 }
 

@@ -24,7 +24,8 @@ func (s fakeServer) files() (paths []string) {
 	return paths
 }
 
-// A script stands in for systemctl, because the real one would change the machine that runs the test.
+// A script stands in for systemctl, because the real one would change the machine that runs the
+// test.
 func TestRemoveLeavesNothing(t *testing.T) {
 	for _, inCopy := range []bool{false, true} {
 		requests := make(chan string, 10)
@@ -33,17 +34,28 @@ func TestRemoveLeavesNothing(t *testing.T) {
 			_, _ = w.Write([]byte("{}"))
 		}))
 		defer gateway.Close()
+
 		s := newFakeServer(t)
 		s.put("/", "run/systemd/system/x", "", "etc/systemd/system/x", "", "proc/self/exe", "#!/bin/sh", "calls", "",
 			"bin/systemctl", "#!/bin/sh\necho \"$1\" >>'"+s.Path("/calls")+"'")
 		before := s.files()
-		s.must(installation{Identity: s.Identity(), Settings: Settings{Machine: "db", Gateway: gateway.URL, Token: "secret",
-			Certificate: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: gateway.Certificate().Raw}))}}.save(s.Host))
+
+		s.must(installation{
+			Identity: s.Identity(),
+			Settings: Settings{
+				Machine:     "db",
+				Gateway:     gateway.URL,
+				Token:       "secret",
+				Certificate: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: gateway.Certificate().Raw})),
+			},
+		}.save(s.Host))
+
 		s.must(installUnit(t.Context(), s.Host))
 		s.put(pinDir, "marks", "", "link0", "")
 		if info, err := os.Stat(s.Path(settingsFile)); err != nil || info.Mode().Perm() != 0o600 {
 			t.Errorf("the file with the token: %v, %v", info, err)
 		}
+
 		want := []string{"DELETE /api/v1/protections/db", "POST /api/v1/protections/db/report"}
 		if inCopy { // removing the agent from a copy must not stop the protection of the original
 			s.put("/", "sys/class/dmi/id/product_uuid", "other")
@@ -60,14 +72,17 @@ func TestRemoveLeavesNothing(t *testing.T) {
 		if left := slices.DeleteFunc(s.files(), func(p string) bool { return slices.Contains(before, p) }); len(left) > 0 {
 			t.Errorf("left behind: %q", left)
 		}
+
 		calls, _ := os.ReadFile(s.Path("/calls"))
 		if got := strings.Join(strings.Fields(string(calls)), " "); got != "daemon-reload enable restart stop disable daemon-reload" {
 			t.Errorf("systemctl: %s", got)
 		}
+
 		var got []string
 		for len(requests) > 0 {
 			got = append(got, <-requests)
 		}
+
 		if !slices.Equal(got, want) {
 			t.Errorf("requests: %q, want %q", got, want)
 		}

@@ -22,7 +22,8 @@ type diskRef struct {
 	Signature string `json:"signature,omitempty"` // the ID in its content, which a restore copies to a replacement disk
 }
 
-// is reports whether r refers to d. After a reboot, a disk without an ID matches only once inventory.locate has found it.
+// is reports whether r refers to d. After a reboot, a disk without an ID matches only once
+// inventory.locate has found it.
 func (r diskRef) is(d host.Disk) bool {
 	switch {
 	case r.ID != "" || d.ID != "":
@@ -33,8 +34,8 @@ func (r diskRef) is(d host.Disk) bool {
 	return r.Device == d.Device
 }
 
-// locate returns s with up-to-date references to the disks. The reference to a disk that cannot be recognized stays as
-// it is, so that disk counts as missing.
+// locate returns s with up-to-date references to the disks. The reference to a disk that cannot be
+// recognized stays as it is, so that disk counts as missing.
 func (inv inventory) locate(h host.Host, s selection) selection {
 	refs := slices.Concat(s.Disks, s.LeftOut)
 	for i, ref := range refs {
@@ -51,6 +52,7 @@ func (inv inventory) locate(h host.Host, s selection) selection {
 		if at < 0 {
 			continue
 		}
+
 		d := inv.disks[at]
 		refs[i] = diskRef{Name: ref.Name, Device: d.Device, ID: d.ID, Signature: ref.Signature}
 		if d.ID == "" {
@@ -60,12 +62,14 @@ func (inv inventory) locate(h host.Host, s selection) selection {
 			refs[i].Signature = signature
 		}
 	}
+
 	s.Disks, s.LeftOut = slices.Clip(refs[:len(s.Disks)]), refs[len(s.Disks):]
 	return s
 }
 
-// recognize returns the index of the one unknown disk that has the signature of ref, or -1. If the signature is absent or not unique, as with
-// cloned disks, the disk must have no ID, and its port must match too.
+// recognize returns the index of the one unknown disk that has the signature of ref, or -1. If the
+// signature is absent or not unique, as with cloned disks, the disk must have no ID, and its port
+// must match too.
 func (inv inventory) recognize(h host.Host, ref diskRef, all []diskRef) int {
 	var candidates []int
 	for i, d := range inv.disks {
@@ -76,6 +80,7 @@ func (inv inventory) recognize(h host.Host, ref diskRef, all []diskRef) int {
 			candidates = append(candidates, i)
 		}
 	}
+
 	shared := slices.ContainsFunc(all, func(other diskRef) bool { return other != ref && other.Signature == ref.Signature })
 	if ref.Signature == "" || shared || len(candidates) > 1 {
 		candidates = slices.DeleteFunc(candidates, func(i int) bool { return ref.ID != "" || inv.disks[i].ID != "" || inv.disks[i].Port != ref.Port })

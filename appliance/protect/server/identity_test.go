@@ -14,10 +14,12 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// boot gives the server the disks vda, vdb and so on. Each argument is SLOT, SLOT:GUID or SLOT:GUID:SERIAL.
+// boot gives the server the disks vda, vdb and so on. Each argument is SLOT, SLOT:GUID or
+// SLOT:GUID:SERIAL.
 func (s fakeServer) boot(id string, disks ...string) {
 	s.must(os.RemoveAll(s.Path("/sys")))
 	s.put("/proc", "self/mountinfo", "", "sys/kernel/random/boot_id", id)
+
 	for i, d := range disks {
 		slot, guid, _ := strings.Cut(d, ":")
 		guid, serial, _ := strings.Cut(guid, ":")
@@ -30,7 +32,8 @@ func (s fakeServer) boot(id string, disks ...string) {
 	}
 }
 
-// protectedDevice starts an agent from the stored settings, and returns the device that it would copy, or "".
+// protectedDevice starts an agent from the stored settings, and returns the device that it would
+// copy, or "".
 func (s fakeServer) protectedDevice() string {
 	in, err := load(s.Host)
 	s.must(err)
@@ -59,12 +62,14 @@ func TestDiskWithoutSerialNumberIsFollowed(t *testing.T) {
 			chosen, err := s.inventory().choose(s.Host, []string{"vda"}, selection{})
 			s.must(err)
 			s.must(installation{selection: chosen}.save(s.Host))
+
 			if old {
 				s.put("/", settingsFile, `{"version": 1, "disks": [{"name": "vda", "device": "vda"}], "left_out": [{"device": "vdb"}], "named": true}`)
 				if got := s.protectedDevice(); got != "vda" {
 					t.Errorf("%s: the settings of release 0.3.0 select %q", c.name, got)
 				}
 			}
+
 			s.boot("second", strings.Fields(c.after)...)
 			if got := s.protectedDevice(); got != c.want {
 				t.Errorf("%s, settings of 0.3.0 %t: the agent copies %q, want %q", c.name, old, got, c.want)
@@ -90,6 +95,7 @@ func TestReplacementDiskIsRecognized(t *testing.T) {
 		s.must(err)
 		s.must(installation{selection: chosen}.save(s.Host))
 		s.boot("second", strings.Fields(c.after)...)
+
 		if got := s.protectedDevice(); got != c.want {
 			t.Errorf("%s: the agent copies %q, want %q", c.name, got, c.want)
 		}
@@ -112,6 +118,7 @@ func TestDiskIsFollowedAfterNewPartitionTable(t *testing.T) {
 
 func TestSignaturesOfRealTools(t *testing.T) {
 	testenv.Need(t, "sfdisk", "mke2fs", "mkfs.xfs")
+
 	const uuid, digits = "11111111-2222-4343-8444-5566778899aa", "111111112222434384445566778899aa"
 	for want, command := range map[string]string{
 		"gpt:" + digits: `printf 'label: gpt\nlabel-id: ` + uuid + `\n' | sfdisk --no-reread --no-tell-kernel "$0"`,

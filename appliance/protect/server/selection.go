@@ -45,6 +45,7 @@ func inspect(h host.Host) (inventory, error) {
 	if err != nil {
 		return inventory{}, err
 	}
+
 	mounts, err := h.Mounts()
 	for i, d := range disks {
 		for _, m := range mounts {
@@ -53,6 +54,7 @@ func inspect(h host.Host) (inventory, error) {
 			}
 		}
 	}
+
 	return inventory{disks, mounts}, err
 }
 
@@ -61,8 +63,8 @@ func refusal(d host.Disk) error {
 		"name only the other disks with --disk, or %s", alternative)
 }
 
-// choose selects the named disks. Without names it repeats an earlier choice by name, or else selects all ordinary disks. Disks
-// that were protected before keep their names.
+// choose selects the named disks. Without names it repeats an earlier choice by name, or else
+// selects all ordinary disks. Disks that were protected before keep their names.
 func (inv inventory) choose(h host.Host, paths []string, before selection) (selection, error) {
 	var named []string
 	for _, path := range paths {
@@ -70,6 +72,7 @@ func (inv inventory) choose(h host.Host, paths []string, before selection) (sele
 		if device == "" {
 			return selection{}, fmt.Errorf("%w: %s is not a block device", api.ErrInvalid, path)
 		}
+
 		if !slices.ContainsFunc(inv.disks, func(d host.Disk) bool { return d.Device == device }) {
 			if below := h.DisksBelow(device); below[0] != device {
 				return selection{}, api.Advise(fmt.Errorf("%w: %s is not a whole disk", api.ErrInvalid, path),
@@ -77,8 +80,10 @@ func (inv inventory) choose(h host.Host, paths []string, before selection) (sele
 			}
 			return selection{}, api.Advise(fmt.Errorf("%w: %s is not a physical or hypervisor disk", host.ErrUnsupported, path), "%s", alternative)
 		}
+
 		named = append(named, device)
 	}
+
 	before = inv.locate(h, before)
 	s := selection{Named: len(named) > 0 || before.Named}
 	for _, d := range inv.disks {
@@ -88,6 +93,7 @@ func (inv inventory) choose(h host.Host, paths []string, before selection) (sele
 		} else if !s.Named {
 			wanted = wanted || d.Caution == ""
 		}
+
 		switch ref.Device = d.Device; {
 		case !wanted:
 			s.LeftOut = append(s.LeftOut, ref)
@@ -98,10 +104,12 @@ func (inv inventory) choose(h host.Host, paths []string, before selection) (sele
 			s.Disks = append(s.Disks, ref)
 		}
 	}
+
 	if len(s.Disks) == 0 {
 		return selection{}, api.Advise(fmt.Errorf("%w: this server has no disk that is protected by default", host.ErrUnsupported),
 			"name its disks with --disk, or %s", alternative)
 	}
+
 	return inv.locate(h, s), nil
 }
 
@@ -114,13 +122,14 @@ func unusedName(device string, others []diskRef) string {
 	return name
 }
 
-// follow is like locate, and also adds the new ordinary disks, unless the operator has named the disks. While a disk is missing, it
-// adds none, because a new one may be its replacement.
+// follow is like locate, and also adds the new ordinary disks, unless the operator has named the
+// disks. While a disk is missing, it adds none, because a new one may be its replacement.
 func (inv inventory) follow(h host.Host, s selection) selection {
 	s = inv.locate(h, s)
 	if _, err := inv.find(s); err != nil || s.Named {
 		return s
 	}
+
 	for _, d := range inv.disks {
 		if ref, known := refOf(slices.Concat(s.Disks, s.LeftOut), d); !known && d.Caution == "" && d.Refusal == "" {
 			ref.Name = unusedName(d.Device, s.Disks)
@@ -128,6 +137,7 @@ func (inv inventory) follow(h host.Host, s selection) selection {
 			s = inv.locate(h, s)
 		}
 	}
+
 	return s
 }
 
@@ -145,6 +155,7 @@ func (inv inventory) find(s selection) ([]host.Disk, error) {
 		}
 		disks = append(disks, inv.disks[i])
 	}
+
 	return disks, nil
 }
 
@@ -168,12 +179,14 @@ func (inv inventory) writableMounts(disks []host.Disk) (paths []string) {
 	return paths
 }
 
-// checkWhole returns an error if the disks have only a part of a mounted file system. Their copy would not be a recovery point.
+// checkWhole returns an error if the disks have only a part of a mounted file system. Their copy
+// would not be a recovery point.
 func (inv inventory) checkWhole(h host.Host, machine string, disks []host.Disk) error {
 	var devices []string
 	for _, d := range disks {
 		devices = append(devices, d.Device)
 	}
+
 	for _, m := range inv.mounts {
 		n := covered(m, disks)
 		if n == 0 || n == len(m.Disks) || !slices.ContainsFunc(m.Devices, func(device string) bool { return !h.HeldBy(device, devices) }) {
@@ -187,6 +200,7 @@ func (inv inventory) checkWhole(h host.Host, machine string, disks []host.Disk) 
 		return api.WithAdvice(fmt.Errorf("%w: the file system %s also lies on %s, which is not protected, so its copy would be unusable",
 			api.ErrConflict, m.Path, strings.Join(lacking, ", ")), api.Step("to protect all its disks, run on the server", shell.Join(command...)))
 	}
+
 	return nil
 }
 
@@ -198,11 +212,13 @@ func (inv inventory) gaps(s selection, disks []host.Disk) (warnings []string) {
 				"with --disk for each disk that you want", d.Device, cmp.Or(d.Refusal, "the disks were named")), "weir protect server NAME --disk DISK"))
 		}
 	}
+
 	for _, m := range inv.mounts {
 		if n := covered(m, disks); n > 0 && n < len(m.Disks) {
 			warnings = append(warnings, fmt.Sprintf("The file system %s is in a RAID array of the disks %s. The copy lacks those that are not protected.",
 				m.Path, strings.Join(m.Disks, ", ")))
 		}
 	}
+
 	return warnings
 }

@@ -30,16 +30,19 @@ func trackedDisks(disks []host.Disk) (out []tracker.Disk) {
 	return out
 }
 
-// attach starts an unpinned tracker and tests it: it writes a page to an unnamed file in each file system, and checks that the write
-// was marked. tested lists the file systems in which that was possible.
+// attach starts an unpinned tracker and tests it: it writes a page to an unnamed file in each file
+// system, and checks that the write was marked. tested lists the file systems in which that was
+// possible.
 func attach(h host.Host, disks []host.Disk, mounts []host.Mount) (t *tracker.Tracker, tested []string, err error) {
 	if t, err = tracker.Attach(trackedDisks(disks)); err != nil {
 		return nil, nil, err
 	}
+
 	for _, m := range mounts {
 		if !m.Writable || covered(m, disks) < len(m.Disks) {
 			continue
 		}
+
 		t.Marks.Dirty.Drain() // new marks cover no round, so nothing is lost
 		t.Marks.Issued.Drain()
 		written, marked := probe(h, t.Marks, disks, m)
@@ -47,40 +50,48 @@ func attach(h host.Host, disks []host.Disk, mounts []host.Mount) (t *tracker.Tra
 			t.Close()
 			return nil, nil, fmt.Errorf("%w: in the self-test, a write to %s was not marked", tracker.ErrUnsupported, m.Path)
 		}
+
 		if written {
 			tested = append(tested, m.Path)
 		}
 	}
+
 	return t, tested, nil
 }
 
-// probe writes a page to a file system. If the page is then found on the disk, exactly its chunk must be marked. Otherwise, as
-// under LVM or encryption, any chunk of the file system's disks must be.
+// probe writes a page to a file system. If the page is then found on the disk, exactly its chunk
+// must be marked. Otherwise, as under LVM or encryption, any chunk of the file system's disks must
+// be.
 func probe(h host.Host, seen *marks.Marks, disks []host.Disk, m host.Mount) (written, marked bool) {
 	f, err := os.OpenFile(h.Path(m.Path), os.O_WRONLY|unix.O_TMPFILE, 0o600)
 	if err != nil {
 		return false, false // the file system is full, or has no unnamed files
 	}
 	defer f.Close()
+
 	page := make([]byte, probeBytes)
 	_, _ = rand.Read(page) // it never fails
 	if _, err := f.Write(page); err != nil || f.Sync() != nil {
 		return false, false
 	}
+
 	disk := slices.IndexFunc(disks, func(d host.Disk) bool { return d.Device == m.Disks[0] })
 	if off := m.Start + firstBlock(f); m.Start >= 0 && holds(h, disks[disk], off, page) {
 		first, _ := seen.Layout.Span(disk)
 		return true, seen.Dirty.Has(first+off/marks.ChunkBytes) && seen.Issued.Has(first+off/marks.ChunkBytes)
 	}
+
 	for chunk := range seen.Dirty.All() {
 		if disk, _, _ := seen.Layout.Locate(chunk, 1); slices.Contains(m.Disks, disks[disk].Device) && seen.Issued.Has(chunk) {
 			return true, true
 		}
 	}
+
 	return true, false
 }
 
-// firstBlock returns the byte offset of a file's first block in its file system, or 0 if it is unknown.
+// firstBlock returns the byte offset of a file's first block in its file system, or 0 if it is
+// unknown.
 func firstBlock(f *os.File) int64 {
 	size, err := unix.IoctlGetUint32(int(f.Fd()), fiBlockSize)
 	if err != nil {

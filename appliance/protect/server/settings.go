@@ -30,7 +30,12 @@ type Settings struct {
 const DefaultCompareEvery = 7 * 24 * time.Hour
 
 func (s Settings) connect() (*client.Client, error) {
-	return client.New(client.Options{Address: s.Gateway, Token: s.Token, Fingerprint: s.Fingerprint, Certificate: []byte(s.Certificate)})
+	return client.New(client.Options{
+		Address:     s.Gateway,
+		Token:       s.Token,
+		Fingerprint: s.Fingerprint,
+		Certificate: []byte(s.Certificate),
+	})
 }
 
 const installationVersion = 1
@@ -69,7 +74,8 @@ func (in installation) save(h host.Host) error {
 	})
 }
 
-// previous returns this server's installation. It is zero if there is none, or if the server is a copy of the protected one.
+// previous returns this server's installation. It is zero if there is none, or if the server is a
+// copy of the protected one.
 func previous(h host.Host) (installation, error) {
 	in, err := load(h)
 	if errors.Is(err, errNotInstalled) || err == nil && in.Identity != h.Identity() {

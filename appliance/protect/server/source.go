@@ -57,18 +57,21 @@ func (s *source) inspect() (inventory, []host.Disk, error) {
 	return inv, disks, err
 }
 
-// followDisks finds the disks that are new, have no ID or were replaced, and stores how to recognize them after the next reboot.
+// followDisks finds the disks that are new, have no ID or were replaced, and stores how to
+// recognize them after the next reboot.
 func (s *source) followDisks() error {
 	inv, err := inspect(s.host)
 	if err != nil {
 		return err
 	}
+
 	s.selection = inv.follow(s.host, s.selection)
 	stored, err := load(s.host) // weir protect server may have changed the settings since the agent started
 	if located := inv.follow(s.host, stored.selection); err == nil && !located.equal(stored.selection) {
 		stored.selection = located
 		err = stored.save(s.host)
 	}
+
 	if err != nil {
 		s.log.Warn("cannot update the agent's settings; a disk without a serial number may not be recognized after a reboot", "reason", err)
 	}
@@ -80,24 +83,29 @@ func (s *source) Describe(ctx context.Context) (protect.Machine, error) {
 	if err := s.followDisks(); err != nil {
 		return protect.Machine{}, err
 	}
+
 	inv, disks, err := s.inspect()
 	if err != nil {
 		return protect.Machine{}, err
 	}
+
 	if !reflect.DeepEqual(disks, s.disks) {
 		if err := s.track(disks, inv.mounts); err != nil {
 			return protect.Machine{}, err
 		}
 	}
+
 	plan := inv.planCopy(ctx, s.host, disks, &s.listings)
 	if err := plan.preparation.Refresh(); err != nil {
 		plan.warnings = append(plan.warnings, fmt.Sprintf("The copy may not keep the names of its disks and interfaces: %v.", err))
 	}
+
 	s.definition = inv.definition(s.host, s.installation, disks, plan)
 	m := protect.Machine{Identity: s.Identity, Warnings: inv.gaps(s.selection, disks)}
 	for i, d := range disks {
 		m.Disks = append(m.Disks, api.SourceDisk{Name: s.Disks[i].Name, Size: d.Size, BlockSize: d.BlockSize})
 	}
+
 	return m, nil
 }
 
@@ -105,6 +113,7 @@ func (s *source) Describe(ctx context.Context) (protect.Machine, error) {
 func (s *source) track(disks []host.Disk, mounts []host.Mount) error {
 	s.close()
 	defer debug.FreeOSMemory() // the kernel's type information is large
+
 	t, why := tracker.Resume(s.host.Path(pinDir), trackedDisks(disks))
 	if t == nil {
 		var tested []string
@@ -119,6 +128,7 @@ func (s *source) track(disks []host.Disk, mounts []host.Mount) error {
 		}
 		s.log.Info("change tracking has started", "self-test passed in", tested)
 	}
+
 	s.disks, s.tracker = disks, t
 	s.copier = pass.New(pass.Options{Marks: t.Marks, Tracker: s, Workers: workers, Logger: s.log})
 	if s.MaxPause > 0 {
@@ -170,6 +180,7 @@ func (s *source) Copy(ctx context.Context, r *protect.Round) (protect.Result, er
 			return protect.Result{}, err
 		}
 	}
+
 	var readers []io.ReaderAt
 	for _, d := range s.disks {
 		f, err := openDisk(s.host, d)
@@ -179,11 +190,13 @@ func (s *source) Copy(ctx context.Context, r *protect.Round) (protect.Result, er
 		defer f.Close()
 		readers = append(readers, f)
 	}
+
 	// Only the pages that a round touches take memory, and only until it ends.
 	buffer, err := unix.Mmap(-1, 0, bufferBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
 		return protect.Result{}, fmt.Errorf("allocating the buffer: %w", err)
 	}
+
 	moment, err := s.copier.Copy(ctx, r, readers, buffer)
 	return protect.Result{Moment: moment, Definition: &s.definition}, errors.Join(err, unix.Munmap(buffer))
 }

@@ -16,6 +16,7 @@ func TestLongJobsLeaveSlotsFree(t *testing.T) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
+
 			var err error
 			if release = func() {}; isLong {
 				release, err = long.take(ctx, 0, func() {})
@@ -28,6 +29,7 @@ func TestLongJobsLeaveSlotsFree(t *testing.T) {
 			}
 			return release
 		}
+
 		endLong := try(true, true)
 		try(false, true)
 		endShort := try(true, false)
@@ -54,6 +56,7 @@ func TestSmallMachinesGoFirstWithoutStarvingALargeOne(t *testing.T) {
 			})
 			synctest.Wait()
 		}
+
 		q.release()
 		rounds.Wait()
 		if want := []int64{1, 2, 3, 900, 4, 5, 800}; !slices.Equal(order, want) || passed[800] != len(want) {

@@ -27,8 +27,8 @@ const chainMax = 200
 // readableFormats are the formats for which qemu-img names all files.
 var readableFormats = []string{"raw", "qcow2", "qed", "vdi", "vhdx", "vmdk", "vpc"}
 
-// inspectImage sets the size and the stamps of a disk whose VM is shut off. It fails unless opening d.Image gives exactly the content
-// that the guest would see, and all of that is in local files.
+// inspectImage sets the size and the stamps of a disk whose VM is shut off. It fails unless opening
+// d.Image gives exactly the content that the guest would see, and all of that is in local files.
 func inspectImage(ctx context.Context, d *disk) error {
 	if strings.Contains(d.Image+diskid.Source(d.Element), GuardSuffix) {
 		return errors.New("a restore or a failback has not finished writing it; if none is running, repeat its command")
@@ -36,13 +36,16 @@ func inspectImage(ctx context.Context, d *disk) error {
 	if d.Opaque != "" {
 		return errors.New(d.Opaque)
 	}
+
 	d.Stamp, d.Files = "", nil
+
 	var backing []layer
 	for depth, l := 0, (layer{d.Image, d.Format}); depth < chainMax; depth++ {
 		stamp, mark, err := d.stampFile(l.path) // before the header is read, so that it covers the header
 		if err != nil {
 			return err
 		}
+
 		d.Stamp += l.format + " " + stamp + "\n"
 		info, err := describeImage(ctx, l)
 		if err != nil {
@@ -54,22 +57,27 @@ func inspectImage(ctx context.Context, d *disk) error {
 		if depth == 0 {
 			d.Size, d.Allocated, d.Stored, d.WriteMark = info.Size, info.allocated(), info.Specific.Data.Bitmaps, mark
 		}
+
 		for _, path := range info.dataFiles() {
 			if stamp, _, err = d.stampFile(path); err != nil {
 				return err
 			}
 			d.Stamp += stamp + "\n"
 		}
+
 		next := layer{info.Backing, info.BackingFormat}
 		if depth < len(d.Backing) && !next.same(d.Backing[depth]) {
 			return fmt.Errorf("its definition and the header of %s name different backing images", l.path)
 		}
+
 		if backing = append(backing, next); next.path == "" {
 			d.Backing = backing
 			return nil
 		}
+
 		l = next
 	}
+
 	return fmt.Errorf("it has more than %d backing images", chainMax)
 }
 
@@ -105,9 +113,10 @@ func (i imageInfo) dataFiles() (paths []string) {
 	return paths
 }
 
-// stampFile returns a stamp that changes whenever this host may have changed the content of a file or device. The write mark is less
-// sensitive: a reboot or a new owner leaves it unchanged or empty. stampFile fails while a program has the file open for writing.
-// It updates d.Files, d.Changed and d.OnDevice.
+// stampFile returns a stamp that changes whenever this host may have changed the content of a file
+// or device. The write mark is less sensitive: a reboot or a new owner leaves it unchanged or
+// empty. stampFile fails while a program has the file open for writing. It updates d.Files,
+// d.Changed and d.OnDevice.
 func (d *disk) stampFile(path string) (stamp, writeMark string, err error) {
 	if !filepath.IsAbs(path) {
 		return "", "", errors.New("it is not entirely in local files or devices with absolute paths")
@@ -126,12 +135,14 @@ func (d *disk) statFile(path string) (stamp, writeMark string, err error) {
 	if err := unix.Stat(path, &st); err != nil {
 		return "", "", &os.PathError{Op: "stat", Path: path, Err: err}
 	}
+
 	// cp -p restores the modification time, but not the change time.
 	stamp = fmt.Sprint(path, " ", st.Ino, st.Size, st.Mtim.Nano(), st.Ctim.Nano())
 	if st.Mode&unix.S_IFMT != unix.S_IFBLK {
 		d.Changed = later(d.Changed, time.Unix(st.Ctim.Unix()))
 		return stamp, fmt.Sprint(path, " ", st.Mtim.Nano()), nil
 	}
+
 	d.Changed, d.OnDevice = time.Now(), true
 	sysfs := sysfsOf(st)
 	counters, err := readCounters(sysfs)
@@ -141,13 +152,16 @@ func (d *disk) statFile(path string) (stamp, writeMark string, err error) {
 	if counters[sectorsWritten] != "0" {
 		writeMark = path + " " + counters[sectorsWritten]
 	}
-	// udev changes the times of the device file after each writer, so they count only for a device without counters. The counters
-	// start again with each boot and each activation, which gives the device a new inode and a new sequence number.
+
+	// udev changes the times of the device file after each writer, so they count only for a device
+	// without counters. The counters start again with each boot and each activation, which gives
+	// the device a new inode and a new sequence number.
 	if boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil && countsRequests(path) {
 		sequence, _ := os.ReadFile(sysfs + "diskseq") // not for a partition, or before Linux 5.15
 		size, _ := os.ReadFile(sysfs + "size")
 		stamp = fmt.Sprintf("%s %d %d %s", path, st.Rdev, st.Ino, bytes.Fields(slices.Concat(boot, sequence, size)))
 	}
+
 	return stamp + " " + counters[sectorsWritten] + " " + counters[sectorsDiscarded], writeMark, nil
 }
 

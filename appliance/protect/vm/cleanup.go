@@ -12,15 +12,17 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// lock waits until no other process works on the VM for this protection, such as the holder of a gateway that has
-// died. The lock lasts until the file is closed.
+// lock waits until no other process works on the VM for this protection, such as the holder of a
+// gateway that has died. The lock lasts until the file is closed.
 func lock(ctx context.Context, dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
+
 	for {
 		err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 		if err == nil {
@@ -36,8 +38,9 @@ func lock(ctx context.Context, dir string) (*os.File, error) {
 	}
 }
 
-// cleanUp undoes everything that a round does to the VM, except for the bitmaps that track changes. It can follow a
-// round that was interrupted at any step. The caller holds the lock. The error is errFrozen if only the thaw has failed.
+// cleanUp undoes everything that a round does to the VM, except for the bitmaps that track changes.
+// It can follow a round that was interrupted at any step. The caller holds the lock. The error is
+// errFrozen if only the thaw has failed.
 func cleanUp(ctx context.Context, c Config, dir string) error {
 	err := withHypervisor(ctx, c, func(ctx context.Context, h hypervisor) error {
 		if running, err := h.running(ctx); err != nil {
@@ -45,6 +48,7 @@ func cleanUp(ctx context.Context, c Config, dir string) error {
 		} else if !running {
 			return errors.Join(removeFrozenMarker(dir), removeScratchFiles(c))
 		}
+
 		err := h.endBackup(ctx)
 		frozen := thaw(ctx, h, dir)
 		if err != nil {

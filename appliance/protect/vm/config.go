@@ -9,7 +9,8 @@ import (
 
 // Config says how to reach a VM and how to copy it.
 type Config struct {
-	// Owner is eight hexadecimal digits that distinguish this protection's bitmaps, jobs and files from all others.
+	// Owner is eight hexadecimal digits that distinguish this protection's bitmaps, jobs and files
+	// from all others.
 	Owner string `json:"owner"`
 
 	// Either Libvirt and UUID, or QMP.
@@ -30,13 +31,15 @@ type Config struct {
 // DefaultScratch is on a disk rather than in memory, and QEMU's user can write to it.
 const DefaultScratch = "/var/tmp"
 
-// ScratchDirMax is the longest path of a scratch directory that leaves room for the name of a socket in it.
+// ScratchDirMax is the longest path of a scratch directory that leaves room for the name of a
+// socket in it.
 const ScratchDirMax = 107 - len("/weir-01234567-0123456789abcdef.sock")
 
 // prefix starts the name of everything that this protection creates.
 func (c Config) prefix() string { return "weir-" + c.Owner + "-" }
 
-// object names a QEMU object that belongs to the disk with index i. Node names are limited to 31 bytes.
+// object names a QEMU object that belongs to the disk with index i. Node names are limited to 31
+// bytes.
 func (c Config) object(kind string, i int) string { return c.prefix() + kind + strconv.Itoa(i) }
 
 // nvramExport names the export of the UEFI variables.

@@ -11,9 +11,9 @@ import (
 	"github.com/weirstor/weir/appliance/machine/virt"
 )
 
-// understood lists, for each element that describes storage, the attributes and children that Weir either follows or knows to have no
-// effect on the content. See "Hard drives, floppy disks, CDROMs" in libvirt's formatdomain.rst. Any other one may change what the guest
-// sees of an image.
+// understood lists, for each element that describes storage, the attributes and children that Weir
+// either follows or knows to have no effect on the content. See "Hard drives, floppy disks, CDROMs"
+// in libvirt's formatdomain.rst. Any other one may change what the guest sees of an image.
 var understood = map[string]struct{ attrs, children string }{
 	"disk": {"type device model snapshot",
 		"driver source backingStore target alias address boot acpi serial wwn vendor product geometry blockio iotune throttlefilters readonly"},
@@ -31,11 +31,13 @@ func opaque(e *virt.Node) string {
 	if !describesStorage {
 		return ""
 	}
+
 	for _, a := range e.Attrs {
 		if !slices.Contains(strings.Fields(known.attrs), a.Name) {
 			return fmt.Sprintf("its definition has <%s %s=%q>", e.Name, a.Name, a.Value)
 		}
 	}
+
 	for _, c := range e.Elements() {
 		if !slices.Contains(strings.Fields(known.children), c.Name) {
 			return fmt.Sprintf("its definition has <%s>", c.Name)
@@ -44,6 +46,7 @@ func opaque(e *virt.Node) string {
 			return why
 		}
 	}
+
 	return ""
 }
 
@@ -57,11 +60,16 @@ func diskOf(x *virt.Node) disk {
 	blockSize, _ := strconv.Atoi(x.Find("blockio").Attr("logical_block_size")) // libvirt has validated it
 	d := disk{
 		SourceDisk: api.SourceDisk{Name: x.Find("target").Attr("dev"), BlockSize: cmp.Or(blockSize, 512)},
-		Image:      sourcePath(x), Format: cmp.Or(x.Find("driver").Attr("type"), "raw"), Opaque: opaque(x), Element: x,
+		Image:      sourcePath(x),
+		Format:     cmp.Or(x.Find("driver").Attr("type"), "raw"),
+		Opaque:     opaque(x),
+		Element:    x,
 	}
+
 	for b := x.Find("backingStore"); b != nil; b = b.Find("backingStore") {
 		d.Backing = append(d.Backing, layer{sourcePath(b), b.Find("format").Attr("type")})
 	}
+
 	return d
 }
 

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// dismantleBackup removes the NBD server, the jobs and the scratch nodes of a backup with QMP commands.
+// dismantleBackup removes the NBD server, the jobs and the scratch nodes of a backup with QMP
+// commands.
 func dismantleBackup(ctx context.Context, h hypervisor, c Config, jobPrefix string, isScratch func(blockNode) bool) error {
 	ours, err := ownsServer(ctx, h, c)
 	if err == nil && ours {
@@ -26,6 +27,7 @@ func dismantleBackup(ctx context.Context, h hypervisor, c Config, jobPrefix stri
 	if err != nil {
 		return err
 	}
+
 	nodes, err := blockNodes(ctx, h)
 	for _, format := range []string{"qcow2", "file"} { // an image holds its file open
 		for _, n := range nodes {
@@ -34,10 +36,12 @@ func dismantleBackup(ctx context.Context, h hypervisor, c Config, jobPrefix stri
 			}
 		}
 	}
+
 	return err
 }
 
-// ownsServer reports whether QEMU runs an NBD server that this protection has started. QMP does not reveal its address.
+// ownsServer reports whether QEMU runs an NBD server that this protection has started. QMP does not
+// reveal its address.
 func ownsServer(ctx context.Context, h hypervisor, c Config) (bool, error) {
 	var exports []struct{ ID string }
 	if err := h.monitor(ctx, "query-block-exports", nil, &exports); err != nil {
@@ -46,7 +50,9 @@ func ownsServer(ctx context.Context, h hypervisor, c Config) (bool, error) {
 	if slices.ContainsFunc(exports, func(e struct{ ID string }) bool { return strings.HasPrefix(e.ID, c.prefix()) }) {
 		return true, nil
 	}
-	// A round may have been interrupted before its first export. The socket of a QEMU that was killed refuses connections.
+
+	// A round may have been interrupted before its first export. The socket of a QEMU that was
+	// killed refuses connections.
 	files, err := scratchFiles(c)
 	for _, path := range files {
 		if filepath.Ext(path) != socketSuffix {
@@ -60,6 +66,7 @@ func ownsServer(ctx context.Context, h hypervisor, c Config) (bool, error) {
 			return true, ctx.Err()
 		}
 	}
+
 	return false, err
 }
 
@@ -75,6 +82,7 @@ func cancelJobs(ctx context.Context, h hypervisor, prefix string) error {
 		if err != nil || len(jobs) == 0 {
 			return err
 		}
+
 		for _, j := range jobs {
 			command := "job-cancel"
 			if j.Status == "concluded" { // libvirt's jobs do not disappear by themselves
@@ -84,6 +92,7 @@ func cancelJobs(ctx context.Context, h hypervisor, prefix string) error {
 				return err
 			}
 		}
+
 		if err := backoff.Sleep(ctx, pollInterval); err != nil {
 			return err
 		}

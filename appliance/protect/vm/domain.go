@@ -45,6 +45,7 @@ func Presences(ctx context.Context, uri string) (map[string]Presence, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := make(map[string]Presence, len(records))
 	for _, r := range records {
 		if IsDiskServer(r.Dom.Name) {
@@ -58,6 +59,7 @@ func Presences(ctx context.Context, uri string) (map[string]Presence, error) {
 		d := Domain{Name: r.Dom.Name, UUID: hex.EncodeToString(r.Dom.UUID[:])}
 		out[d.UUID] = Presence{d, runState(state, reason), state == libvirt.DomainRunning && reason == int32(libvirt.DomainRunningMigrated)}
 	}
+
 	return out, nil
 }
 
@@ -77,6 +79,7 @@ func runState(state libvirt.DomainState, reason int32) RunState {
 	case libvirt.DomainCrashed, libvirt.DomainPmsuspended:
 		return Paused
 	}
+
 	return Running
 }
 
@@ -101,6 +104,7 @@ func Look(ctx context.Context, c Config) (d Details, err error) {
 		if v, ok := h.(*libvirtVM); ok {
 			return v.look(ctx, &d)
 		}
+
 		inv, err := h.inspect(ctx)
 		switch {
 		case !inv.Running:
@@ -110,9 +114,11 @@ func Look(ctx context.Context, c Config) (d Details, err error) {
 		default:
 			d.State = Running
 		}
+
 		for _, x := range inv.Disks {
 			d.Disks = append(d.Disks, Location{x.Name, x.Format, x.Image})
 		}
+
 		return err
 	})
 	if errors.Is(err, errGone) || errors.Is(err, errMigrated) {
@@ -129,13 +135,16 @@ func (v *libvirtVM) look(ctx context.Context, d *Details) error {
 		if err := cmp.Or(noState, noFlag, noDefinition); err != nil {
 			return err
 		}
+
 		d.State, d.Autostart = runState(libvirt.DomainState(state), reason), autostart != 0
 		d.Ending = libvirt.DomainState(state) == libvirt.DomainShutdown
+
 		for _, x := range domain.All("devices", "disk") {
 			if own := diskOf(x); x.Attr("device") == "disk" && !slices.Contains(v.config.Exclude, own.Name) {
 				d.Disks = append(d.Disks, Location{own.Name, own.Format, cmp.Or(own.Image, x.Find("source").Attr("name"))})
 			}
 		}
+
 		return nil
 	})
 }
@@ -145,12 +154,14 @@ func Pause(ctx context.Context, c Config) error {
 	return withHypervisor(ctx, c, func(ctx context.Context, h hypervisor) error { return h.setPaused(ctx, true) })
 }
 
-// SetAutostart sets whether libvirt starts a VM when the host boots. It does nothing for a VM that libvirt has no definition of.
+// SetAutostart sets whether libvirt starts a VM when the host boots. It does nothing for a VM that
+// libvirt has no definition of.
 func SetAutostart(ctx context.Context, c Config, on bool) error {
 	var flag int32
 	if on {
 		flag = 1
 	}
+
 	err := withHypervisor(ctx, c, func(ctx context.Context, h hypervisor) error {
 		v, ok := h.(*libvirtVM)
 		if !ok {
@@ -164,8 +175,9 @@ func SetAutostart(ctx context.Context, c Config, on bool) error {
 	return err
 }
 
-// ResetState replaces the state in dir, which no Source may be using, with that of a new protection. If the VM may have left this host
-// in the meantime, its images are read only once it has been seen running or was shut down here.
+// ResetState replaces the state in dir, which no Source may be using, with that of a new
+// protection. If the VM may have left this host in the meantime, its images are read only once it
+// has been seen running or was shut down here.
 func ResetState(files durable.Files, dir string, mayHaveLeft bool) error {
 	var st state
 	if mayHaveLeft {

@@ -36,8 +36,9 @@ func (e export) ReadAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// Data asks twice about each hole. During a backup, QEMU can report a hole if the guest discards the range during the
-// query. The range is in the scratch file by then, so the second answer is right.
+// Data asks twice about each hole. During a backup, QEMU can report a hole if the guest discards
+// the range during the query. The range is in the scratch file by then, so the second answer is
+// right.
 func (e export) Data(_ context.Context, off, n int64) (data []target.Range, err error) {
 	err = e.extents(off, n, func(r target.Range, zero bool) error {
 		if !zero {
@@ -68,6 +69,7 @@ func (e export) extents(off, n int64, visit func(r target.Range, zero bool) erro
 			off += x.Len
 		}
 	}
+
 	return nil
 }
 
@@ -77,7 +79,9 @@ func zeroHoles(ctx context.Context, d *protect.Disk, e export, off, n int64) ([]
 	if err != nil {
 		return nil, err
 	}
-	// Holes are rounded inwards to whole chunks, because the extents of an image may be smaller than the disk's sectors.
+
+	// Holes are rounded inwards to whole chunks, because the extents of an image may be smaller
+	// than the disk's sectors.
 	var rest []target.Range
 	end := off + n
 	for _, next := range append(slices.Clip(data), target.Range{Off: end}) {
@@ -90,6 +94,7 @@ func zeroHoles(ctx context.Context, d *protect.Disk, e export, off, n int64) ([]
 		}
 		rest, off = extend(rest, off, next.End()), next.End()
 	}
+
 	return rest, nil
 }
 
@@ -105,7 +110,8 @@ func extend(ranges []target.Range, from, to int64) []target.Range {
 	return ranges
 }
 
-// sendSmall sends what has changed in the UEFI variables, the firmware or the TPM, which are too small to need a bitmap.
+// sendSmall sends what has changed in the UEFI variables, the firmware or the TPM, which are too
+// small to need a bitmap.
 func sendSmall(ctx context.Context, d *protect.Disk, src io.ReaderAt) error {
 	piece := make([]byte, min(d.Size, api.RoundWriteMax))
 	for off := int64(0); off < d.Size; off += int64(len(piece)) {
@@ -121,6 +127,7 @@ func sendSmall(ctx context.Context, d *protect.Disk, src io.ReaderAt) error {
 			return fmt.Errorf("copying %s: %w", d.Name, err)
 		}
 	}
+
 	d.MarkCompared()
 	return d.Send(ctx, src, d.Lost)
 }

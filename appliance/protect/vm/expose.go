@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// Expose lets rounds read those disks of a stopped VM that only libvirt can open, until done is called. Their locks can keep the VM
-// from starting.
+// Expose lets rounds read those disks of a stopped VM that only libvirt can open, until done is
+// called. Their locks can keep the VM from starting.
 func Expose(ctx context.Context, c Config) (done func(), _ error) { return expose(ctx, c, forRounds) }
 
 func expose(ctx context.Context, c Config, access Access) (done func(), _ error) {
@@ -26,10 +26,12 @@ func expose(ctx context.Context, c Config, access Access) (done func(), _ error)
 			s.Close()
 		}
 	}
+
 	inv, err := (&Source{config: c}).inspectHypervisor(ctx)
 	if err != nil || inv.Running {
 		return done, nil // a round reports the error
 	}
+
 	for _, d := range inv.images() {
 		if err := inspectImage(ctx, &d); err == nil || d.Element == nil || errors.Is(err, os.ErrNotExist) {
 			continue
@@ -43,6 +45,7 @@ func expose(ctx context.Context, c Config, access Access) (done func(), _ error)
 		}
 		servers = append(servers, server)
 	}
+
 	return done, nil
 }
 
@@ -59,12 +62,14 @@ func endOwnServers(ctx context.Context, c Config) error {
 	})
 }
 
-// inspectStopped is like inspectImage, but also accepts a disk that Expose serves. With protect.ErrParked, the disk has no stamp.
+// inspectStopped is like inspectImage, but also accepts a disk that Expose serves. With
+// protect.ErrParked, the disk has no stamp.
 func inspectStopped(ctx context.Context, c Config, d *disk) error {
 	unreadable := inspectImage(ctx, d)
 	if unreadable == nil || d.Element == nil {
 		return unreadable
 	}
+
 	err := virt.Call(ctx, c.Libvirt, func(l *libvirt.Libvirt) error {
 		servers, err := diskServers(l, serverName(c.UUID, StorageOf(d.Element).Source, forRounds))
 		if len(servers) > 0 {
@@ -76,13 +81,16 @@ func inspectStopped(ctx context.Context, c Config, d *disk) error {
 		d.Stamp = ""
 		return fmt.Errorf("%w, so %w", unreadable, protect.ErrParked)
 	}
+
 	if err != nil || d.Socket == "" {
 		return unreadable
 	}
+
 	export, err := client.Open(ctx, serverPlace(d.Socket))
 	if err != nil {
 		return err
 	}
+
 	written, err := WriteStamp(d.Image)
 	d.Size, d.Stamp, d.Changed, d.Stored = export.Size, d.Socket+written, time.Now(), nil
 	d.OnDevice = err != nil || IsDevice(d.Image)

@@ -11,8 +11,8 @@ import (
 // fileWatches is shared by all VMs, because a user may have only 128 instances of inotify.
 var fileWatches inotify
 
-// inotify notices the first change of each watched file. The kernel then removes the watch, so it needs no cleanup, and costs a running
-// VM nothing.
+// inotify notices the first change of each watched file. The kernel then removes the watch, so it
+// needs no cleanup, and costs a running VM nothing.
 type inotify struct {
 	mu    sync.Mutex
 	fd    int
@@ -25,12 +25,14 @@ type fileWatch struct{ descriptor int32 }
 func (n *inotify) watch(path string) (_ *fileWatch, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	if n.armed == nil {
 		if n.fd, err = unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK); err != nil {
 			return nil, err
 		}
 		n.armed = map[int32]*fileWatch{}
 	}
+
 	n.readEventsLocked()
 	wd, err := unix.InotifyAddWatch(n.fd, path, unix.IN_MODIFY|unix.IN_MOVE_SELF|unix.IN_ONESHOT)
 	if err != nil {
@@ -42,7 +44,8 @@ func (n *inotify) watch(path string) (_ *fileWatch, err error) {
 	return n.armed[int32(wd)], nil
 }
 
-// fired reports whether the file may have been written, renamed, deleted or unmounted since the watch began.
+// fired reports whether the file may have been written, renamed, deleted or unmounted since the
+// watch began.
 func (n *inotify) fired(w *fileWatch) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -2,14 +2,15 @@ package vm
 
 import "context"
 
-// WhyFullRead returns why a round that began now would read a whole disk, or "". since has the round that each copy descends from. It is
-// safe for concurrent use with all methods.
+// WhyFullRead returns why a round that began now would read a whole disk, or "". since has the
+// round that each copy descends from. It is safe for concurrent use with all methods.
 func (s *Source) WhyFullRead(ctx context.Context, since map[string]string) string {
 	view := &Source{config: s.config}
 	view.restored.Store(s.restored.Load())
 	if object, err := stateFile(s.dir).Read(); err == nil {
 		_ = stateFile(s.dir).Decode(object, &view.state) // without it, no image counts as read
 	}
+
 	inv, _ := view.inspectHypervisor(ctx) // a round reports the error
 	for _, d := range inv.Disks {
 		round := since[d.Name]
@@ -22,5 +23,6 @@ func (s *Source) WhyFullRead(ctx context.Context, since map[string]string) strin
 			return "disk " + d.Name + " may have changed since a round last read it"
 		}
 	}
+
 	return ""
 }

@@ -22,7 +22,8 @@ import (
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
 )
 
-// failingAgent is a guest agent that fails one command. The tests in tests/system use the real agent, which cannot be made to fail.
+// failingAgent is a guest agent that fails one command. The tests in tests/system use the real
+// agent, which cannot be made to fail.
 type failingAgent struct {
 	hypervisor
 	status string
@@ -46,6 +47,7 @@ func TestEveryFreezeIsThawed(t *testing.T) {
 		steps                   string
 		frozen, failed, thawDue bool
 	}
+
 	for name, c := range map[string]struct {
 		status, fails string
 		beginTakes    time.Duration
@@ -65,10 +67,12 @@ func TestEveryFreezeIsThawed(t *testing.T) {
 				time.Sleep(c.beginTakes)
 				return agent.agent(t.Context(), "begin", nil)
 			})
+
 			var steps []string
 			for len(agent.steps) > 0 {
 				steps = append(steps, <-agent.steps)
 			}
+
 			got := outcome{strings.Join(steps, " "), notFrozen == nil && err == nil, err != nil, thawIsDue(dir)}
 			if got != c.want {
 				t.Errorf("%s: got %+v and error %v, want %+v", name, got, err, c.want)
@@ -77,7 +81,8 @@ func TestEveryFreezeIsThawed(t *testing.T) {
 	}
 }
 
-// slowAgent handles one command at a time, as QEMU's agent does. A freeze completes even if its caller has given up.
+// slowAgent handles one command at a time, as QEMU's agent does. A freeze completes even if its
+// caller has given up.
 type slowAgent struct {
 	hypervisor
 	freezeTakes time.Duration
@@ -89,7 +94,9 @@ func (a *slowAgent) agent(_ context.Context, command string, result any) error {
 	if command == freezeCommand {
 		a.busyUntil, a.frozen = time.Now().Add(a.freezeTakes), true
 	}
+
 	time.Sleep(min(time.Until(a.busyUntil), agentTimeoutOf(command)))
+
 	switch {
 	case time.Now().Before(a.busyUntil):
 		return context.DeadlineExceeded
@@ -98,6 +105,7 @@ func (a *slowAgent) agent(_ context.Context, command string, result any) error {
 	case command == "guest-fsfreeze-thaw":
 		a.frozen = false
 	}
+
 	return nil
 }
 
@@ -118,7 +126,8 @@ func TestSlowFreezeNeverCostsTheRound(t *testing.T) {
 	}
 }
 
-// The guest is thawed although a file of the marker is lost. Release 0.3.0 leaves only an empty file.
+// The guest is thawed although a file of the marker is lost. Release 0.3.0 leaves only an empty
+// file.
 func TestThawSurvivesALostMarker(t *testing.T) {
 	for name, harm := range map[string]func(path string) error{
 		"deleted": os.Remove,
@@ -132,18 +141,21 @@ func TestThawSurvivesALostMarker(t *testing.T) {
 	}
 }
 
-// serveAgent returns the socket of a guest agent that calls run for each command, and always answers "thawed".
+// serveAgent returns the socket of a guest agent that calls run for each command, and always
+// answers "thawed".
 func serveAgent(t *testing.T, run func(command string)) string {
 	socket := filepath.Join(virttest.Dir(t), "agent")
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var serving sync.WaitGroup
 	t.Cleanup(func() {
 		listener.Close()
 		serving.Wait()
 	})
+
 	serving.Go(func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
 			for lines := bufio.NewScanner(conn); lines.Scan(); {
@@ -156,16 +168,19 @@ func serveAgent(t *testing.T, run func(command string)) string {
 			conn.Close()
 		}
 	})
+
 	return socket
 }
 
-// The guest counts its freezes and thaws on its disk, so the copy shows between which of them its moment lies.
+// The guest counts its freezes and thaws on its disk, so the copy shows between which of them its
+// moment lies.
 //
 //weir:full-only
 func TestLastOfSeveralJobsIsFrozen(t *testing.T) {
 	r := newRig(t, vmtest.Options{Formats: []string{"raw"}})
 	var steps atomic.Int32
 	r.source.pace, r.source.config.Freeze = oneStepPerJob, true
+
 	r.source.config.GuestAgent = serveAgent(t, func(command string) {
 		if command != "guest-fsfreeze-freeze" && command != "guest-fsfreeze-thaw" {
 			return
@@ -174,6 +189,7 @@ func TestLastOfSeveralJobsIsFrozen(t *testing.T) {
 			t.Error(err)
 		}
 	})
+
 	r.round("hda")
 	if shown := r.copies["hda"][0]; steps.Load() != 4 || shown != 3 || !r.result.Application {
 		t.Errorf("the copy shows step %d of %d, with the result %+v; want the second of two freezes", shown, steps.Load(), r.result)

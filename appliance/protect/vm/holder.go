@@ -24,7 +24,8 @@ import (
 // holderName is the program name under which this executable runs as a holder.
 const holderName = "weir-vm-backup"
 
-// A holder starts here rather than in main, so that every program that links this package can run one.
+// A holder starts here rather than in main, so that every program that links this package can run
+// one.
 func init() {
 	if len(os.Args) == 2 && os.Args[0] == holderName {
 		if !runHolder(os.Stdin, os.Stdout) {
@@ -39,8 +40,9 @@ const cleanUpPatience = 5 * time.Minute
 
 var cleanUpDelays = backoff.Policy{First: pollInterval, Max: time.Second}
 
-// The holder reads a holdRequest, begins the backup, and writes a snapshot. It then writes a verdict as soon as its
-// input closes or the backup has to end, and exits when it has cleaned up. All three are JSON.
+// The holder reads a holdRequest, begins the backup, and writes a snapshot. It then writes a
+// verdict as soon as its input closes or the backup has to end, and exits when it has cleaned up.
+// All three are JSON.
 type (
 	holdRequest struct {
 		Config   Config
@@ -77,19 +79,24 @@ type holder struct {
 // runHolder reports whether it has completed a backup and left nothing behind.
 func runHolder(in io.Reader, out io.Writer) bool {
 	signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP)
-	// systemd signals all processes of the service: with SIGTERM when the gateway has died, and with SIGABRT when it hangs.
+
+	// systemd signals all processes of the service: with SIGTERM when the gateway has died, and
+	// with SIGABRT when it hangs.
 	terminated, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT, syscall.SIGABRT, syscall.SIGQUIT)
 	defer stop()
+
 	var h holder
 	if json.NewDecoder(in).Decode(&h.holdRequest) != nil {
 		return false
 	}
 	defer os.Remove(filepath.Dir(h.Relay)) // in case the gateway has died
+
 	released, release := context.WithCancel(terminated)
 	go func() {
 		defer release()
 		_, _ = io.Copy(io.Discard, in)
 	}()
+
 	// A failed write means that the gateway has died, which also closes the input.
 	replies := json.NewEncoder(out)
 	locked, err := lock(released, h.Dir)
@@ -98,44 +105,54 @@ func runHolder(in io.Reader, out io.Writer) bool {
 		return false
 	}
 	defer locked.Close()
+
 	h.thawWasDue = thawIsDue(h.Dir)
 	snap, err := h.begin()
 	var listener net.Listener
 	if err == nil {
 		listener, err = net.Listen("unix", h.Relay)
 	}
+
 	if err != nil {
 		_ = replies.Encode(snapshot{Error: err.Error()})
 		h.finish(locked)
 		return false
 	}
-	// The snapshot may be larger than the pipe, and a stalled gateway must not hold up the watch or the cleanup.
+
+	// The snapshot may be larger than the pipe, and a stalled gateway must not hold up the watch or
+	// the cleanup.
 	verdicts := make(chan verdict, 1)
 	var replying sync.WaitGroup
 	replying.Go(func() {
 		_ = replies.Encode(snap)
 		_ = replies.Encode(<-verdicts)
 	})
+
 	var v verdict
 	if err := h.serve(released, listener); err != nil {
 		v.Error = err.Error()
 	}
+
 	verdicts <- v
 	defer replying.Wait()
 	return h.finish(locked)
 }
 
-// begin begins the backup. It is not interrupted, because libvirt would complete an abandoned call after the cleanup.
+// begin begins the backup. It is not interrupted, because libvirt would complete an abandoned call
+// after the cleanup.
 func (h *holder) begin() (snap snapshot, err error) {
 	limit := stepTimeout
 	if h.Config.Freeze {
 		limit += freezeDelayMax
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
+
 	if h.hypervisor, err = connect(ctx, h.Config); err != nil {
 		return snap, err
 	}
+
 	inv, err := h.hypervisor.inspect(ctx)
 	if err != nil {
 		return snap, err
@@ -146,14 +163,17 @@ func (h *holder) begin() (snap snapshot, err error) {
 	if err := checkIOThreads(ctx, h.hypervisor); err != nil { // the VM may have been restarted since it was described
 		return snap, err
 	}
+
 	if jobs, err := blockJobs(ctx, h.hypervisor); err != nil {
 		return snap, err
 	} else if len(jobs) > 0 {
 		return snap, fmt.Errorf("another program's %s job %s is using the VM's disks; %w", jobs[0].Type, jobs[0].ID, errBusy)
 	}
+
 	if h.hypervisor.busy(ctx) {
 		return snap, fmt.Errorf("another program is saving or migrating the VM, or taking a snapshot; %w", errBusy)
 	}
+
 	snap.Inventory = inv
 	if h.scratch, err = newScratchSpace(h.Config, h.Round, inv.Disks); err != nil {
 		return snap, err
@@ -173,6 +193,7 @@ func (h *holder) begin() (snap snapshot, err error) {
 	if err := h.confirm(ctx, inv); err != nil {
 		return snap, err
 	}
+
 	for i, d := range inv.Disks {
 		bitmap, untracked := h.Config.tracking(d, cmp.Or(h.Previous, h.Since[i]))
 		snap.Untracked = append(snap.Untracked, untracked)
@@ -182,24 +203,34 @@ func (h *holder) begin() (snap snapshot, err error) {
 			}
 		}
 	}
+
 	if inv.NVRAM != nil {
 		name := h.Config.nvramExport()
-		err = h.hypervisor.monitor(ctx, "block-export-add", qmp.Args{"type": "nbd", "id": name, "name": name, "node-name": inv.NVRAM.Node}, nil)
+		err = h.hypervisor.monitor(ctx, "block-export-add", qmp.Args{
+			"type":      "nbd",
+			"id":        name,
+			"name":      name,
+			"node-name": inv.NVRAM.Node,
+		}, nil)
 	}
+
 	return snap, err
 }
 
-// confirm inspects the VM again once the backup keeps other operations away. If a snapshot, a restart or a hot-plug has completed since
-// inv was taken, the bitmaps and the backup may belong to different images.
+// confirm inspects the VM again once the backup keeps other operations away. If a snapshot, a
+// restart or a hot-plug has completed since inv was taken, the bitmaps and the backup may belong to
+// different images.
 func (h *holder) confirm(ctx context.Context, inv inventory) error {
 	var devices []blockStats // unlike query-block, they show the nodes below the backup's filter
 	if err := h.hypervisor.monitor(ctx, "query-blockstats", nil, &devices); err != nil {
 		return err
 	}
+
 	nodes, err := blockNodes(ctx, h.hypervisor)
 	if err != nil {
 		return err
 	}
+
 	for _, d := range inv.Disks {
 		active := slices.ContainsFunc(devices, func(s blockStats) bool { return s.QDev == d.QDev && s.writesTo(d.Node) })
 		tracked := slices.ContainsFunc(nodes, func(n blockNode) bool {
@@ -209,6 +240,7 @@ func (h *holder) confirm(ctx context.Context, inv inventory) error {
 			return errChanged
 		}
 	}
+
 	return nil
 }
 
@@ -223,9 +255,11 @@ func (h *holder) beginBackup(ctx context.Context, snap *snapshot) error {
 		}
 		return nil
 	}
+
 	if !h.Config.Freeze || snap.Inventory.Paused {
 		return begin()
 	}
+
 	notFrozen, err := whileFrozen(ctx, h.hypervisor, h.Dir, begin)
 	if snap.Frozen = notFrozen == nil; !snap.Frozen {
 		snap.NotFrozen = notFrozen.Error()
@@ -240,23 +274,28 @@ var (
 	errBackupEnded = errors.New("the backup job ended during the round, because the VM stopped or another program cancelled the job")
 )
 
-// serve relays NBD until released ends or scratch space runs short. It then checks that the backup still runs.
+// serve relays NBD until released ends or scratch space runs short. It then checks that the backup
+// still runs.
 func (h *holder) serve(released context.Context, listener net.Listener) error {
 	relaying, stop := context.WithCancel(released)
 	var relayed sync.WaitGroup
 	relayed.Go(func() { relay(relaying, listener, h.socket(), h.checkJobs) })
 	relayed.Go(func() { keepThawing(relaying, h.hypervisor, h.Dir) })
+
 	var err error
 	select {
 	case <-released.Done():
 	case err = <-h.scratch.shortage:
 	}
+
 	stop()
 	relayed.Wait()
 	if err != nil {
 		return err
 	}
-	// Once a job is cancelled, the export shows the guest's newer writes for a moment before it closes.
+
+	// Once a job is cancelled, the export shows the guest's newer writes for a moment before it
+	// closes.
 	return h.checkJobs()
 }
 
@@ -264,6 +303,7 @@ func (h *holder) serve(released context.Context, listener net.Listener) error {
 func (h *holder) checkJobs() error {
 	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
 	defer cancel()
+
 	jobs, err := blockJobs(ctx, h.hypervisor)
 	for err != nil && !errors.Is(err, errGone) && backoff.Sleep(ctx, 20*pollInterval) == nil { // the jobs survive a restart of libvirt
 		err = withHypervisor(ctx, h.Config, func(ctx context.Context, again hypervisor) error {
@@ -274,6 +314,7 @@ func (h *holder) checkJobs() error {
 			return err
 		})
 	}
+
 	if err != nil || !slices.EqualFunc(jobs, h.jobs, func(now, before blockJob) bool { return now.ID == before.ID && now.active() }) {
 		return errors.Join(errBackupEnded, err)
 	}
@@ -292,12 +333,15 @@ func (h *holder) cleanUp() (clean bool) {
 	if h.hypervisor == nil {
 		return true
 	}
+
 	h.hypervisor.close()
 	if h.scratch != nil {
 		defer h.scratch.close()
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), cleanUpPatience)
 	defer cancel()
+
 	for delay := time.Duration(0); backoff.Sleep(ctx, delay) == nil; delay = cleanUpDelays.Next(delay) {
 		err := cleanUp(ctx, h.Config, h.Dir)
 		untouched := errors.Is(err, errBusy) && h.scratch == nil
@@ -305,5 +349,6 @@ func (h *holder) cleanUp() (clean bool) {
 			return true
 		}
 	}
+
 	return false
 }

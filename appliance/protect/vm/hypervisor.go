@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// stepTimeout limits a sequence of calls to the hypervisor. libvirt waits up to 30 s for a busy domain.
+	// stepTimeout limits a sequence of calls to the hypervisor. libvirt waits up to 30 s for a busy
+	// domain.
 	stepTimeout = time.Minute
 	// pollInterval is the delay between looks at something that QEMU completes in the background.
 	pollInterval = 5 * time.Millisecond
@@ -31,21 +32,25 @@ var (
 	errNoDisk = errors.New("the VM has no disk that can be protected")
 )
 
-// hypervisor is a connection to the program that runs a VM. Except for inspect and running, its methods need a running VM.
+// hypervisor is a connection to the program that runs a VM. Except for inspect and running, its
+// methods need a running VM.
 type hypervisor interface {
 	running(ctx context.Context) (bool, error)
 	inspect(ctx context.Context) (inventory, error)
-	// busy reports whether an operation on the whole VM is in progress, such as a backup, a snapshot or a migration.
+	// busy reports whether an operation on the whole VM is in progress, such as a backup, a
+	// snapshot or a migration.
 	busy(ctx context.Context) bool
 
 	// monitor runs a QMP command, and agent a command of the guest agent. result may be nil.
 	monitor(ctx context.Context, command string, args qmp.Args, result any) error
 	agent(ctx context.Context, command string, result any) error
 
-	// beginBackup exports the disks at socket, each under its name, as they all are at one moment. scratch has the path of
-	// an empty qcow2 file for each disk. endBackup must follow even after an error.
+	// beginBackup exports the disks at socket, each under its name, as they all are at one moment.
+	// scratch has the path of an empty qcow2 file for each disk. endBackup must follow even after
+	// an error.
 	beginBackup(ctx context.Context, socket string, disks []disk, scratch []string) error
-	// endBackup ends this protection's backup, if there is one, and returns when QEMU has closed the scratch files.
+	// endBackup ends this protection's backup, if there is one, and returns when QEMU has closed
+	// the scratch files.
 	endBackup(ctx context.Context) error
 
 	setPaused(ctx context.Context, paused bool) error

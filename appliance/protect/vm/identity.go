@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 )
 
-// Identify returns the IDs of diskid.Elements(domain), as far as the definition and the images show them.
+// Identify returns the IDs of diskid.Elements(domain), as far as the definition and the images show
+// them.
 func Identify(ctx context.Context, domain *virt.Node) diskid.Record {
 	known := diskid.Read(domain)
 	return known.Update(describeDisks(ctx, domain, known), imageMoved)
@@ -39,11 +40,13 @@ func describeDisks(ctx context.Context, domain *virt.Node, known diskid.Record) 
 		}
 		present = append(present, d)
 	}
+
 	return present
 }
 
-// imageMoved reports whether an image has probably taken the place of another. While the other still exists, that is the disk's own
-// image. If this host cannot tell, as for a network disk, the name decides.
+// imageMoved reports whether an image has probably taken the place of another. While the other
+// still exists, that is the disk's own image. If this host cannot tell, as for a network disk, the
+// name decides.
 func imageMoved(from, to string) bool {
 	old, err := os.Stat(from)
 	switch {
@@ -63,12 +66,14 @@ type identities struct {
 	xml    string // the definition, if it has the record
 }
 
-// identify updates s.identities and the domain's record. It reports whether that has changed the domain.
+// identify updates s.identities and the domain's record. It reports whether that has changed the
+// domain.
 func (s *Source) identify(ctx context.Context, inv inventory) (changed bool) {
 	restarted := inv.Running && slices.ContainsFunc(inv.Disks, func(d disk) bool { return len(d.Bitmaps) == 0 })
 	if inv.XML == "" || inv.XML == s.identities.xml && !restarted {
 		return false
 	}
+
 	if !inv.Busy {
 		if record, changed, err := s.recordDisks(ctx); err == nil {
 			if s.identities = (identities{record: record}); !changed {
@@ -77,6 +82,7 @@ func (s *Source) identify(ctx context.Context, inv inventory) (changed bool) {
 			return changed
 		}
 	}
+
 	domain, _ := virt.ParseXML(inv.XML)                      // libvirt has written it
 	s.identities = identities{record: Identify(ctx, domain)} // the next round tries to store it
 	return false
@@ -94,7 +100,8 @@ func (ids identities) addTo(def *machinedef.Definition, machine string, inv inve
 	}
 }
 
-// excludedByRenaming reports whether a disk that rounds used to copy has taken a name that they leave out.
+// excludedByRenaming reports whether a disk that rounds used to copy has taken a name that they
+// leave out.
 func (c Config) excludedByRenaming(d diskid.Disk) bool {
 	return slices.Contains(c.Exclude, d.Name) && d.CopiedAs != "" && d.CopiedAs != d.Name
 }
@@ -109,7 +116,8 @@ func (ids identities) warnings(c Config) (list []string) {
 	return list
 }
 
-// forgetProtection removes the tags and ends the warnings. The IDs stay, because the recovery points outlive the protection.
+// forgetProtection removes the tags and ends the warnings. The IDs stay, because the recovery
+// points outlive the protection.
 func (v *libvirtVM) forgetProtection(ctx context.Context, inv inventory) error {
 	domain, err := virt.ParseXML(inv.XML)
 	if record := diskid.Read(domain); slices.ContainsFunc(record, v.config.excludedByRenaming) {
@@ -118,15 +126,18 @@ func (v *libvirtVM) forgetProtection(ctx context.Context, inv inventory) error {
 		}
 		err = v.conn.Do(ctx, func(l *libvirt.Libvirt) error { return v.storeRecord(l, record, inv.Running) })
 	}
+
 	var devices []taggedDevice
 	if err == nil && inv.Running {
 		err = v.monitor(ctx, "query-blockstats", nil, &devices)
 	}
+
 	for _, d := range devices {
 		if err == nil && d.diskID() != "" && d.Stats.Reads == nil && d.Stats.Writes == nil { // QEMU can only remove all histograms of a device
 			err = ignoreRefusal(v.monitor(ctx, "block-latency-histogram-set", qmp.Args{"id": d.QDev}, nil))
 		}
 	}
+
 	return err
 }
 
@@ -153,10 +164,12 @@ func (v *libvirtVM) recordDisks(ctx context.Context, l *libvirt.Libvirt, known d
 	if err != nil {
 		return nil, false, err
 	}
+
 	domain, err := v.liveDefinition(l)
 	if err != nil {
 		return nil, false, err
 	}
+
 	stored, running := diskid.Read(domain), libvirt.DomainState(state) != libvirt.DomainShutoff
 	if slices.ContainsFunc(diskid.Elements(domain), func(x *virt.Node) bool { return strings.HasSuffix(diskid.Source(x), GuardSuffix) }) {
 		return nil, false, errChanged // a restore has begun
@@ -164,31 +177,37 @@ func (v *libvirtVM) recordDisks(ctx context.Context, l *libvirt.Libvirt, known d
 	if stored != nil {
 		known = stored
 	}
+
 	var devices []taggedDevice
 	if running {
 		if devices, err = v.taggedDevices(ctx, domain); err != nil {
 			return nil, false, err
 		}
 	}
+
 	present := describeDisks(ctx, domain, known)
 	arrived := libvirt.DomainState(state) == libvirt.DomainRunning && reason == int32(libvirt.DomainRunningMigrated) // it may have new images
 	for i, d := range devices {
 		present[i].ID, arrived = d.diskID(), arrived && d.diskID() == ""
 	}
+
 	record = known.Update(present, func(from, to string) bool { return arrived || imageMoved(from, to) })
 	for i, d := range present {
 		if !slices.Contains(v.config.Exclude, d.Name) {
 			record[i].CopiedAs = d.Name
 		}
 	}
+
 	if changed = !reflect.DeepEqual(record, stored); changed {
 		err = v.storeRecord(l, record, running)
 	}
+
 	for i, d := range devices {
 		if err == nil && d.QDev != "" && len(d.Stats.Histogram.Boundaries) == 0 {
 			err = v.tag(ctx, d, record[i].ID)
 		}
 	}
+
 	return record, changed, err
 }
 
@@ -205,8 +224,9 @@ func (v *libvirtVM) storeRecord(l *libvirt.Libvirt, record diskid.Record, runnin
 
 // taggedDevice is a guest's device in the reply of query-blockstats.
 //
-// A block copy and a hot-plug of another disk leave the same definition. Only the device tells them apart: it survives the former. QEMU has
-// no field for a tag on a device, so the disk's ID is stored as the only boundary of its latency histogram for flushes, if that is unused.
+// A block copy and a hot-plug of another disk leave the same definition. Only the device tells them
+// apart: it survives the former. QEMU has no field for a tag on a device, so the disk's ID is
+// stored as the only boundary of its latency histogram for flushes, if that is unused.
 type taggedDevice struct {
 	blockDevice
 	Stats struct {
@@ -231,7 +251,8 @@ func (v *libvirtVM) tag(ctx context.Context, d taggedDevice, id string) error {
 	return ignoreRefusal(v.monitor(ctx, "block-latency-histogram-set", qmp.Args{"id": d.QDev, "boundaries-flush": []int64{tagBase + n}}, nil))
 }
 
-// taggedDevices returns the device of each of diskid.Elements(domain). It is the zero value for a disk that bypasses QEMU.
+// taggedDevices returns the device of each of diskid.Elements(domain). It is the zero value for a
+// disk that bypasses QEMU.
 func (v *libvirtVM) taggedDevices(ctx context.Context, domain *virt.Node) (devices []taggedDevice, _ error) {
 	var all []taggedDevice
 	err := v.monitor(ctx, "query-blockstats", nil, &all)

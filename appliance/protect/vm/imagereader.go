@@ -19,15 +19,17 @@ var errNoImage = errors.New("the disk is not an image that the gateway can read"
 // ReadDisk implements protect.DiskReader.
 func (s *Source) ReadDisk(disk string, p []byte, off int64) error { return s.images.read(disk, p, off) }
 
-// imageReader reads the images of a VM without a lock and without a backup, so it obstructs neither the VM nor its administrator. What
-// it reads from a running VM may be outdated or torn. It is safe for concurrent use, and the zero value has no disks.
+// imageReader reads the images of a VM without a lock and without a backup, so it obstructs neither
+// the VM nor its administrator. What it reads from a running VM may be outdated or torn. It is safe
+// for concurrent use, and the zero value has no disks.
 type imageReader struct {
 	mu    sync.Mutex
 	disks []disk
 	open  map[string]*openImage // by disk
 }
 
-// openImage is a connection to qemu-nbd. After a failure it stays in place until the next round, so that the attempt is not repeated.
+// openImage is a connection to qemu-nbd. After a failure it stays in place until the next round, so
+// that the attempt is not repeated.
 type openImage struct {
 	ready  chan struct{} // closed once client or err is set
 	client *client.Client
@@ -77,11 +79,13 @@ func (r *imageReader) serve(ctx context.Context, d disk, image *openImage) {
 			return err
 		}
 		defer c.Close()
+
 		image.client = c
 		close(image.ready)
 		<-ctx.Done()
 		r.mu.Lock()
 		defer r.mu.Unlock()
+
 		if r.open[d.Name] == image {
 			delete(r.open, d.Name)
 		}

@@ -5,12 +5,14 @@ import (
 	"fmt"
 )
 
-// ioThreadsMajor is the first major version of QEMU that closes NBD clients in its main thread (commit f816310d0c). With
-// the fix for CVE-2024-7409, which distributions have added to earlier versions, QEMU aborts when a client disconnects
-// from a disk that has an I/O thread. Keeping the connections open is no cure, because the holder may be killed.
+// ioThreadsMajor is the first major version of QEMU that closes NBD clients in its main thread
+// (commit f816310d0c). With the fix for CVE-2024-7409, which distributions have added to earlier
+// versions, QEMU aborts when a client disconnects from a disk that has an I/O thread. Keeping the
+// connections open is no cure, because the holder may be killed.
 const ioThreadsMajor = 9
 
-// checkIOThreads returns an error if a backup could crash the running VM. QMP does not say which disks use a thread.
+// checkIOThreads returns an error if a backup could crash the running VM. QMP does not say which
+// disks use a thread.
 func checkIOThreads(ctx context.Context, h hypervisor) error {
 	var threads []struct{}
 	if err := h.monitor(ctx, "query-iothreads", nil, &threads); err != nil || len(threads) == 0 {

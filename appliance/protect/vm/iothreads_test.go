@@ -18,9 +18,11 @@ func TestIOThreadsNeedQEMU9(t *testing.T) {
 			r.round()
 			return
 		}
+
 		if _, err := Check(t.Context(), r.source.config, false); err == nil || !strings.Contains(err.Error(), "I/O threads") {
 			t.Errorf("Check returned %v, want a refusal", err)
 		}
+
 		r.fails("I/O threads")
 
 		t.Log("the VM has got the thread just after it was described")

@@ -26,6 +26,7 @@ func TestRoundOfSeveralJobs(t *testing.T) {
 	r := newRig(t, vmtest.Options{Formats: []string{"raw"}})
 	r.source.pace = oneStepPerJob
 	r.write(0, 0, 4096, 1)
+
 	r.during = func() {
 		r.write(0, 0, 4096, 2)      // behind the comparison
 		r.write(0, 60<<20, 4096, 3) // ahead of it
@@ -33,6 +34,7 @@ func TestRoundOfSeveralJobs(t *testing.T) {
 		r.must(err)
 		conn.Close()
 	}
+
 	r.round("hda")
 	r.checkCopies()
 	if r.hashed != diskSize || len(r.Bitmaps()) != 2 {
@@ -64,6 +66,7 @@ func TestChecksAndLostBlocks(t *testing.T) {
 	r := newRig(t, vmtest.Options{Formats: []string{"raw"}})
 	r.write(0, 60<<20, 4096, 1)
 	r.source.pace = oneStepPerJob
+
 	whole := api.Range{Len: diskSize}
 	for _, enter := range []func(){func() {}, r.Stop} {
 		enter()
@@ -92,6 +95,7 @@ func TestLibvirtDuringLongRound(t *testing.T) {
 		r.must(err)
 		return strings.Count(string(log), "error :")
 	}
+
 	before := logged()
 	r.source.pace = oneStepPerJob
 	if r.round("hda"); logged() != before {
@@ -101,12 +105,14 @@ func TestLibvirtDuringLongRound(t *testing.T) {
 	t.Log("libvirt restarts")
 	r.write(0, 0, 4096, 1)
 	r.since, r.during = "", func() { r.Libvirt.Restart(t) }
+
 	if r.round("hda"); r.hashed != diskSize {
 		t.Errorf("the round compared %d bytes of a disk of %d", r.hashed, diskSize)
 	}
 
 	t.Log("a snapshot waits for the end of one job")
 	r.write(0, 0, 4096, 2)
+
 	snapshot := make(chan error, 1)
 	r.since, r.during = "", func() {
 		r.write(0, 0, 4096, 3)
@@ -115,6 +121,7 @@ func TestLibvirtDuringLongRound(t *testing.T) {
 			snapshot <- err
 		}()
 	}
+
 	r.round("hda")
 	r.must(<-snapshot)
 	r.checkCopies()
@@ -129,9 +136,23 @@ func TestBackupThatLibvirtHasForgotten(t *testing.T) {
 	scratch, socket := r.source.config.scratchPath("0", "-0.qcow2"), r.source.config.scratchPath("0", socketSuffix)
 	r.must(os.WriteFile(scratch, emptyQcow2(diskSize), 0o600))
 	r.Monitor("blockdev-add", qmp.Args{"driver": "file", "node-name": "libvirt-2-storage", "filename": scratch}, nil)
-	r.Monitor("blockdev-add", qmp.Args{"driver": "qcow2", "node-name": "libvirt-2-format", "file": "libvirt-2-storage", "backing": r.Node(0)}, nil)
+
+	r.Monitor("blockdev-add", qmp.Args{
+		"driver":    "qcow2",
+		"node-name": "libvirt-2-format",
+		"file":      "libvirt-2-storage",
+		"backing":   r.Node(0),
+	}, nil)
+
 	r.Monitor("nbd-server-start", qmp.Args{"addr": qmp.Args{"type": "unix", "data": qmp.Args{"path": socket}}}, nil)
-	r.Monitor("blockdev-backup", qmp.Args{"job-id": "backup-hda", "device": r.Node(0), "target": "libvirt-2-format", "sync": "none", "auto-dismiss": false}, nil)
+	r.Monitor("blockdev-backup", qmp.Args{
+		"job-id":       "backup-hda",
+		"device":       r.Node(0),
+		"target":       "libvirt-2-format",
+		"sync":         "none",
+		"auto-dismiss": false,
+	}, nil)
+
 	r.round("hda")
 	r.checkNoBackup()
 }
@@ -143,16 +164,20 @@ func TestPauseAllowsLoadVM(t *testing.T) {
 		r.Monitor("human-monitor-command", qmp.Args{"command-line": command}, &complaint)
 		return complaint
 	}
+
 	human("savevm before")
 	r.write(0, 0, 4096, 1)
 	r.round("hda")
+
 	if complaint := human("loadvm before"); !strings.Contains(complaint, "dirty bitmaps") {
 		t.Errorf("loadvm answered %q, but must not change a disk that is tracked", complaint)
 	}
+
 	r.must(r.source.Release(t.Context()))
 	if complaint := human("loadvm before"); complaint != "" {
 		t.Error(complaint)
 	}
+
 	r.round("hda")
 	r.checkCopies()
 }
@@ -173,12 +198,17 @@ func TestJobsGrowOnlyIfTheGuestOutrunsThem(t *testing.T) {
 }
 
 func TestWhichComparisonsAreThrottled(t *testing.T) {
-	for c, want := range map[struct{ copied, last bool }]bool{{false, false}: false, {true, false}: true, {true, true}: false} {
+	for c, want := range map[struct{ copied, last bool }]bool{
+		{false, false}: false,
+		{true, false}:  true,
+		{true, true}:   false,
+	} {
 		transfer := (&Source{copied: c.copied}).newTransfers(&protect.Round{Last: c.last, Disks: []*protect.Disk{{}}}, 1)[0]
 		if got := transfer.throttle != nil; got != want {
 			t.Errorf("%+v: throttled is %v", c, got)
 		}
 	}
+
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -191,19 +221,23 @@ func TestWhichComparisonsAreThrottled(t *testing.T) {
 	})
 }
 
-// libvirt dismisses a finished blockpull a moment after its end. Until then, listing the nodes crashes QEMU 7.2.
+// libvirt dismisses a finished blockpull a moment after its end. Until then, listing the nodes
+// crashes QEMU 7.2.
 //
 //weir:full-only
 func TestFinishedPullDoesNotCrashQEMU(t *testing.T) {
 	withBoth(t, vmtest.Options{Formats: []string{"qcow2"}}, func(t *testing.T, r *rig) {
 		r.round("hda")
 		r.Monitor("block-stream", qmp.Args{"job-id": "pull", "device": r.Node(0), "auto-dismiss": false}, nil)
+
 		testenv.Until(t, "the pull has finished", func() bool {
 			var jobs []blockJob
 			r.Monitor("query-block-jobs", nil, &jobs)
 			return jobs[0].Status == "concluded"
 		})
+
 		r.fails("stream job")
+
 		if r.Libvirt != nil { // the pull began after the holder's first look, as during a freeze
 			err := withHypervisor(t.Context(), r.source.config, func(ctx context.Context, h hypervisor) error {
 				return h.beginBackup(ctx, filepath.Join(r.Scratch, "nbd"), r.source.described.Disks, []string{filepath.Join(r.Scratch, "file")})
@@ -212,6 +246,7 @@ func TestFinishedPullDoesNotCrashQEMU(t *testing.T) {
 				t.Errorf("beginning a backup returned %v", err)
 			}
 		}
+
 		r.Monitor("job-dismiss", qmp.Args{"id": "pull"}, nil)
 		r.round()
 	})

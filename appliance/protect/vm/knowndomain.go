@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 )
 
-// domainRecord is the gateway's own copy of a VM's stored domain. Unlike that in a recovery point, the cluster cannot have changed it.
+// domainRecord is the gateway's own copy of a VM's stored domain. Unlike that in a recovery point,
+// the cluster cannot have changed it.
 type domainRecord struct {
 	Domain string `json:"domain"`
 }
@@ -16,7 +17,8 @@ func domainFile(dir string) recordfile.File {
 	return recordfile.File(filepath.Join(dir, "domain.json"))
 }
 
-// KnownDomain returns the stored domain of the latest round of the Source in dir, or "" if it is missing or damaged.
+// KnownDomain returns the stored domain of the latest round of the Source in dir, or "" if it is
+// missing or damaged.
 func KnownDomain(dir string) string {
 	var r domainRecord
 	if object, err := domainFile(dir).Read(); err != nil || domainFile(dir).Decode(object, &r) != nil {

@@ -18,8 +18,9 @@ const zfsMagic = 0x2fc12fc1
 var localFileSystems = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC,
 	unix.TMPFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC, zfsMagic}
 
-// ShowsAllChanges reports whether every change of the files leaves a trace on this host. Only then does an equal stamp prove that the
-// disk of a stopped VM is unchanged. A block device or network storage can change without one, through another host or a rollback.
+// ShowsAllChanges reports whether every change of the files leaves a trace on this host. Only then
+// does an equal stamp prove that the disk of a stopped VM is unchanged. A block device or network
+// storage can change without one, through another host or a rollback.
 func ShowsAllChanges(paths ...string) bool {
 	for _, path := range paths {
 		var fs unix.Statfs_t
@@ -34,14 +35,16 @@ func (d disk) showsAllChanges() bool {
 	return d.Socket == "" && !slices.ContainsFunc(d.Files, func(f stampedFile) bool { return !ShowsAllChanges(f.path) })
 }
 
-// knownImage watches whether a disk keeps the content that it had with its Stamp. The stamp itself does not survive a start, because
-// it has the change times, and libvirt changes the owners and labels of the files.
+// knownImage watches whether a disk keeps the content that it had with its Stamp. The stamp itself
+// does not survive a start, because it has the change times, and libvirt changes the owners and
+// labels of the files.
 type knownImage struct {
 	disk
 	watched []watchedFile
 }
 
-// watchedFile needs two signs of a write: the modification time can be set back, and inotify misses mmap and asynchronous I/O.
+// watchedFile needs two signs of a write: the modification time can be set back, and inotify misses
+// mmap and asynchronous I/O.
 type watchedFile struct {
 	stampedFile
 	info  os.FileInfo
@@ -64,6 +67,7 @@ func watchImage(d disk) (_ *knownImage, err error) {
 		}
 		k.watched = append(k.watched, w)
 	}
+
 	return k, nil
 }
 
@@ -83,8 +87,9 @@ func (f watchedFile) changed() bool {
 // changed reports whether a file may have been written or replaced.
 func (k *knownImage) changed() bool { return slices.ContainsFunc(k.watched, watchedFile.changed) }
 
-// openedAs reports whether a running VM's disk presents the same files in the same way. libvirt's live definition lists the whole
-// chain. Without libvirt, QEMU names an image by its path only if no option changes the content or the chain.
+// openedAs reports whether a running VM's disk presents the same files in the same way. libvirt's
+// live definition lists the whole chain. Without libvirt, QEMU names an image by its path only if
+// no option changes the content or the chain.
 func (k *knownImage) openedAs(d disk) bool {
 	sameChain := d.Element == nil || slices.EqualFunc(d.Backing, k.Backing, layer.same) || len(d.Backing) == 0 && d.Format == "raw"
 	return d.SourceDisk == k.SourceDisk && d.Image == k.Image && d.Format == k.Format && d.Opaque == "" && sameChain

@@ -28,8 +28,8 @@ type Domain struct {
 	Copy    bool // a restore has created it beside its original
 }
 
-// CopyNamespace is that of the element in a domain's metadata that marks a copy. Its text is the copy's UUID, so that the mark does not
-// apply to a clone of it.
+// CopyNamespace is that of the element in a domain's metadata that marks a copy. Its text is the
+// copy's UUID, so that the mark does not apply to a clone of it.
 const CopyNamespace = "https://github.com/weirstor/weir/copy"
 
 // Domains lists the VMs of a libvirt daemon by name, whether they run or not.
@@ -41,11 +41,18 @@ func Domains(ctx context.Context, uri string) (list []Domain, err error) {
 				_, unmarked := l.DomainGetMetadata(d, int32(libvirt.DomainMetadataElement), libvirt.OptString{hostconfig.MetadataNamespace}, libvirt.DomainAffectCurrent)
 				mark, _ := l.DomainGetMetadata(d, int32(libvirt.DomainMetadataElement), libvirt.OptString{CopyNamespace}, libvirt.DomainAffectCurrent)
 				uuid := hex.EncodeToString(d.UUID[:])
-				list = append(list, Domain{Name: d.Name, UUID: uuid, Planned: unmarked == nil, Copy: strings.Contains(mark, uuid)})
+				list = append(list, Domain{
+					Name:    d.Name,
+					UUID:    uuid,
+					Planned: unmarked == nil,
+					Copy:    strings.Contains(mark, uuid),
+				})
 			}
 		}
+
 		return err
 	})
+
 	slices.SortFunc(list, func(a, b Domain) int { return strings.Compare(a.Name, b.Name) })
 	return list, err
 }
@@ -62,10 +69,12 @@ func connectLibvirt(ctx context.Context, c Config) (hypervisor, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	conn, err := virt.Connect(ctx, c.Libvirt)
 	if err != nil {
 		return nil, err
 	}
+
 	v := &libvirtVM{config: c, conn: conn}
 	err = conn.Do(ctx, func(l *libvirt.Libvirt) (err error) {
 		v.domain, err = l.DomainLookupByUUID(id)
@@ -74,10 +83,12 @@ func connectLibvirt(ctx context.Context, c Config) (hypervisor, error) {
 	if virt.HasCode(err, libvirt.ErrNoDomain) {
 		err = errGone
 	}
+
 	if err != nil {
 		conn.Disconnect()
 		return nil, err
 	}
+
 	return v, nil
 }
 
@@ -106,14 +117,17 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 		if inv.Paused && libvirt.DomainPausedReason(reason) == libvirt.DomainPausedMigration && v.busy(ctx) { // its disks may be incomplete
 			return fmt.Errorf("the VM is migrating; %w", errBusy)
 		}
+
 		if !inv.Running && (inv.Ending == endUnknown || inv.Ending == endFailed) {
 			if saved, err := l.DomainHasManagedSaveImage(v.domain, 0); err == nil && saved != 0 {
 				inv.Ending = endedHere
 			}
 		}
+
 		if domain, err = v.liveDefinition(l); err != nil {
 			return err
 		}
+
 		platform.Resolve(l, domain)
 		if inv.parts, err = v.locateParts(l, domain); err != nil {
 			return err
@@ -121,7 +135,9 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 		if inv.domain, err = storeddomain.Read(l, v.domain); err != nil {
 			return err
 		}
-		// This form has the processor as it is configured, rather than as it was resolved for this host.
+
+		// This form has the processor as it is configured, rather than as it was resolved for this
+		// host.
 		inv.XML, err = l.DomainGetXMLDesc(v.domain, libvirt.DomainXMLMigratable)
 		return err
 	})
@@ -130,6 +146,7 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 	} else if err != nil {
 		return inv, fmt.Errorf("reading the VM's definition from libvirt: %w", err)
 	}
+
 	var devices []blockDevice
 	if inv.Running {
 		if err := v.monitor(ctx, "query-block", nil, &devices); err != nil {
@@ -139,16 +156,20 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 			return inv, err
 		}
 	}
+
 	inv.Devices = len(devices)
+
 	for _, x := range domain.All("devices", "disk") {
 		d := diskOf(x)
 		if x.Attr("device") == "cdrom" || x.Attr("device") == "floppy" || slices.Contains(v.config.Exclude, d.Name) {
 			continue
 		}
+
 		if why := unprotectable(x); why != "" {
 			inv.skip(d, why)
 			continue
 		}
+
 		if inv.Running {
 			i := slices.IndexFunc(devices, func(b blockDevice) bool { return b.Node != nil && b.belongsTo(x.Find("alias").Attr("name")) })
 			if i < 0 {
@@ -160,14 +181,22 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 				d.Opaque = err.Error()
 			}
 		}
+
 		inv.Disks = append(inv.Disks, d)
 	}
+
 	nvram := domain.Find("os", "nvram")
 	if path := cmp.Or(sourcePath(nvram), strings.TrimSpace(nvram.Content())); !inv.Running && nvram != nil && (path != "" || len(nvram.Elements()) > 0) {
-		inv.NVRAM = &disk{Image: path, Format: cmp.Or(nvram.Attr("format"), "raw"), Opaque: opaque(nvram), Element: nvram}
+		inv.NVRAM = &disk{
+			Image:   path,
+			Format:  cmp.Or(nvram.Attr("format"), "raw"),
+			Opaque:  opaque(nvram),
+			Element: nvram,
+		}
 	} else {
 		inv.NVRAM = nvramOf(devices)
 	}
+
 	return inv, nil
 }
 
@@ -179,8 +208,9 @@ func (v *libvirtVM) liveDefinition(l *libvirt.Libvirt) (*virt.Node, error) {
 	return virt.ParseXML(text)
 }
 
-// checkSameDisks returns errChanged unless the VM still has the disks of before. A monitor command waits for a hot-plug to end, but
-// reading the definition does not, so a definition that was read first may lack a disk that QEMU has already listed.
+// checkSameDisks returns errChanged unless the VM still has the disks of before. A monitor command
+// waits for a hot-plug to end, but reading the definition does not, so a definition that was read
+// first may lack a disk that QEMU has already listed.
 func (v *libvirtVM) checkSameDisks(ctx context.Context, before *virt.Node) error {
 	var now *virt.Node
 	err := v.conn.Do(ctx, func(l *libvirt.Libvirt) (err error) {
@@ -190,6 +220,7 @@ func (v *libvirtVM) checkSameDisks(ctx context.Context, before *virt.Node) error
 	if err != nil {
 		return fmt.Errorf("reading the VM's definition from libvirt: %w", err)
 	}
+
 	sameName := func(a, b *virt.Node) bool { return diskOf(a).Name == diskOf(b).Name }
 	if !slices.EqualFunc(before.All("devices", "disk"), now.All("devices", "disk"), sameName) {
 		return errChanged
@@ -206,6 +237,7 @@ func (inv *inventory) setState(state libvirt.DomainState, reason int32) error {
 	if inv.Running {
 		return nil
 	}
+
 	switch libvirt.DomainShutoffReason(reason) {
 	case libvirt.DomainShutoffMigrated:
 		return errMigrated
@@ -218,6 +250,7 @@ func (inv *inventory) setState(state libvirt.DomainState, reason int32) error {
 	case libvirt.DomainShutoffFailed:
 		inv.Ending = endFailed
 	}
+
 	return nil
 }
 
@@ -249,6 +282,7 @@ func (v *libvirtVM) passThrough(ctx context.Context, command qmp.Command, result
 	if err != nil {
 		return err
 	}
+
 	err = v.conn.Do(ctx, func(l *libvirt.Libvirt) error {
 		text, err := send(l, string(request))
 		if err != nil {

@@ -21,12 +21,16 @@ func (v *libvirtVM) beginBackup(ctx context.Context, socket string, disks []disk
 		Server: &libvirtxml.DomainBackupPullServer{UNIX: &libvirtxml.DomainBackupPullServerUNIX{Socket: socket}},
 		Disks:  &libvirtxml.DomainBackupPullDisks{},
 	}
+
 	for i, d := range disks {
 		pull.Disks.Disks = append(pull.Disks.Disks, libvirtxml.DomainBackupPullDisk{
-			Name: d.Name, Backup: "yes", Driver: &libvirtxml.DomainBackupDiskDriver{Type: "qcow2"},
+			Name:    d.Name,
+			Backup:  "yes",
+			Driver:  &libvirtxml.DomainBackupDiskDriver{Type: "qcow2"},
 			Scratch: &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: scratch[i]}},
 		})
 	}
+
 	text, err := (&libvirtxml.DomainBackup{Pull: pull}).Marshal()
 	if err != nil {
 		return err
@@ -34,13 +38,14 @@ func (v *libvirtVM) beginBackup(ctx context.Context, socket string, disks []disk
 	if err := checkNoStream(ctx, v); err != nil { // libvirt lists the nodes before it looks for conflicting jobs
 		return err
 	}
+
 	return v.conn.Do(ctx, func(l *libvirt.Libvirt) error {
 		return l.DomainBackupBegin(v.domain, text, nil, libvirt.DomainBackupBeginReuseExternal)
 	})
 }
 
-// job reports whether the domain has a job, and whether that may be a backup. A failed query counts as both, because libvirt refuses
-// it during some jobs.
+// job reports whether the domain has a job, and whether that may be a backup. A failed query counts
+// as both, because libvirt refuses it during some jobs.
 func (v *libvirtVM) job(ctx context.Context) (active, backup bool) {
 	var kind int32
 	var stats []libvirt.TypedParam
@@ -48,10 +53,12 @@ func (v *libvirtVM) job(ctx context.Context) (active, backup bool) {
 		kind, stats, err = l.DomainGetJobStats(v.domain, 0)
 		return err
 	})
+
 	other := slices.ContainsFunc(stats, func(p libvirt.TypedParam) bool {
 		operation, _ := p.Value.I.(int32) // unknown after a restart of libvirt
 		return p.Field == "operation" && operation != int32(libvirt.DomainJobOperationStrUnknown) && operation != int32(libvirt.DomainJobOperationStrBackup)
 	})
+
 	active = err != nil || libvirt.DomainJobType(kind) != libvirt.DomainJobNone
 	return active, active && !other
 }
@@ -61,7 +68,8 @@ func (v *libvirtVM) busy(ctx context.Context) bool {
 	return active
 }
 
-// ownsBackup reports whether the domain has a backup job that this protection has begun. libvirt logs an error if it has none.
+// ownsBackup reports whether the domain has a backup job that this protection has begun. libvirt
+// logs an error if it has none.
 func (v *libvirtVM) ownsBackup(ctx context.Context) (bool, error) {
 	var backup libvirtxml.DomainBackup
 	err := v.conn.Do(ctx, func(l *libvirt.Libvirt) error {
@@ -89,6 +97,7 @@ func (v *libvirtVM) endBackup(ctx context.Context) error {
 		case !backup:
 			return nil
 		}
+
 		if polls%pollsPerCheck == 0 {
 			if ours, err := v.ownsBackup(ctx); !ours || err != nil {
 				return err
@@ -97,11 +106,13 @@ func (v *libvirtVM) endBackup(ctx context.Context) error {
 				v.reportEndedJobs(ctx)
 			}
 		}
+
 		if polls == 0 {
 			if err := v.conn.Do(ctx, func(l *libvirt.Libvirt) error { return l.DomainAbortJob(v.domain) }); err != nil {
 				return err
 			}
 		}
+
 		if err := backoff.Sleep(ctx, pollInterval); err != nil {
 			return err
 		}
@@ -110,11 +121,13 @@ func (v *libvirtVM) endBackup(ctx context.Context) error {
 
 // reportEndedJobs makes libvirt notice the backup's block jobs that have ended in QEMU.
 //
-// libvirt 9.0 handles QEMU's events in one thread. If the guest agent starts or stops during a backup, that thread waits for the backup
-// to end, which is itself a later event. After 30 s it drops the agent's event, and then never connects to the agent. A synchronous
-// abort handles a job's pending event in the caller's thread instead.
+// libvirt 9.0 handles QEMU's events in one thread. If the guest agent starts or stops during a
+// backup, that thread waits for the backup to end, which is itself a later event. After 30 s it
+// drops the agent's event, and then never connects to the agent. A synchronous abort handles a
+// job's pending event in the caller's thread instead.
 //
-// Errors are ignored: the abort can fail although it has handled the event, and endBackup calls this again until the backup has ended.
+// Errors are ignored: the abort can fail although it has handled the event, and endBackup calls
+// this again until the backup has ended.
 func (v *libvirtVM) reportEndedJobs(ctx context.Context) {
 	jobs, _ := blockJobs(ctx, v)
 	for _, j := range jobs {
@@ -125,7 +138,8 @@ func (v *libvirtVM) reportEndedJobs(ctx context.Context) {
 	}
 }
 
-// endForgottenBackup removes a backup of this protection that only QEMU knows, because libvirt was killed while it began or ended it.
+// endForgottenBackup removes a backup of this protection that only QEMU knows, because libvirt was
+// killed while it began or ended it.
 func (v *libvirtVM) endForgottenBackup(ctx context.Context) error {
 	isScratch := func(n blockNode) bool {
 		return strings.Contains(n.Image.Filename, "/"+v.config.prefix())

@@ -135,9 +135,10 @@ func nvramOf(devices []blockDevice) *disk {
 	return nil
 }
 
-// checkNoStream returns errBusy while a blockpull has a job, even a finished one. It must directly precede every call that lists QEMU's
-// nodes. In QEMU 7.2, a stream job keeps its filter node, without a child, from its end until it is dismissed, and
-// query-named-block-nodes crashes on that node in bdrv_refresh_filename.
+// checkNoStream returns errBusy while a blockpull has a job, even a finished one. It must directly
+// precede every call that lists QEMU's nodes. In QEMU 7.2, a stream job keeps its filter node,
+// without a child, from its end until it is dismissed, and query-named-block-nodes crashes on that
+// node in bdrv_refresh_filename.
 func checkNoStream(ctx context.Context, h hypervisor) error {
 	jobs, err := blockJobs(ctx, h)
 	if slices.ContainsFunc(jobs, func(j blockJob) bool { return j.Type == "stream" }) {

@@ -7,7 +7,8 @@ import (
 	"github.com/digitalocean/go-libvirt"
 )
 
-// offPeriod identifies a period in which libvirt has reported no start of a VM, and no report can have been missed.
+// offPeriod identifies a period in which libvirt has reported no start of a VM, and no report can
+// have been missed.
 type offPeriod struct {
 	name   string
 	cancel context.CancelFunc
@@ -23,10 +24,13 @@ func (p *offPeriod) id(ctx context.Context, c Config) (string, error) {
 			return p.name, nil
 		}
 	}
+
 	listening, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, cancel)()
+
 	ended, subscribed := make(chan struct{}), make(chan error, 2)
 	*p = offPeriod{name: rand.Text(), cancel: cancel, ended: ended}
+
 	go func() {
 		defer cancel()
 		defer close(ended)
@@ -40,6 +44,7 @@ func (p *offPeriod) id(ctx context.Context, c Config) (string, error) {
 			return nil
 		})
 	}()
+
 	return p.name, <-subscribed
 }
 

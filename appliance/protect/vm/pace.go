@@ -11,7 +11,8 @@ type pace struct {
 
 const stepMin, stepMax = 1 << 20, 32 << 20
 
-// defaultPace ends a job well within the 30 s for which libvirt lets an administrator's command wait.
+// defaultPace ends a job well within the 30 s for which libvirt lets an administrator's command
+// wait.
 var defaultPace = pace{jobTime: 15 * time.Second, overrun: 7 * time.Second, step: stepMax}
 
 // sendCounts describes the changes that a job had to send, in bytes.
@@ -22,8 +23,8 @@ func (b sendCounts) losing() bool {
 	return b.inherited > 0 && b.sent > 0 && b.left > 0 && b.inherited-b.left < b.sent/4
 }
 
-// after returns the pace for the next job. A round ends with a job that sends all changes, so the jobs must become longer if the guest
-// writes nearly as fast as they send.
+// after returns the pace for the next job. A round ends with a job that sends all changes, so the
+// jobs must become longer if the guest writes nearly as fast as they send.
 func (p pace) after(b sendCounts, overran bool) pace {
 	if overran {
 		p.step = max(p.step/8, stepMin)

@@ -42,7 +42,8 @@ func (p parking) at(mark string, now time.Time) parking {
 	return parking{Mark: mark, Since: now, Wanted: p.Wanted}
 }
 
-// readDue reports whether a round that nobody waits for reads the VM. exclusive says that the VM cannot start meanwhile.
+// readDue reports whether a round that nobody waits for reads the VM. exclusive says that the VM
+// cannot start meanwhile.
 func (p parking) readDue(exclusive bool, now time.Time) bool {
 	switch {
 	case p.Wanted:
@@ -55,7 +56,8 @@ func (p parking) readDue(exclusive bool, now time.Time) bool {
 	return now.Sub(p.Since) >= parkedGrace
 }
 
-// RequestRead lets the rounds open a parked VM until one of them is sealed. No Source may be using dir.
+// RequestRead lets the rounds open a parked VM until one of them is sealed. No Source may be using
+// dir.
 func RequestRead(files durable.Files, dir string) error {
 	st, err := loadState(files, dir, func(string) {})
 	if err != nil {
@@ -65,7 +67,8 @@ func RequestRead(files durable.Files, dir string) error {
 	return stateFile(dir).Write(files, st)
 }
 
-// needsServer reports whether inspectImage has failed only because the disk needs a DiskServer, and not because it is damaged or missing.
+// needsServer reports whether inspectImage has failed only because the disk needs a DiskServer, and
+// not because it is damaged or missing.
 func needsServer(d disk, unreadable error) bool {
 	if d.Element == nil || strings.Contains(d.Image+diskid.Source(d.Element), GuardSuffix) {
 		return false
@@ -76,8 +79,8 @@ func needsServer(d disk, unreadable error) bool {
 	return opaque(d.Element) != "" || errors.Is(unreadable, os.ErrPermission)
 }
 
-// exclusive reports whether the servers of a parked VM would keep it from starting. QEMU locks files and devices, and a clone
-// VOLUME@CLONE admits one host.
+// exclusive reports whether the servers of a parked VM would keep it from starting. QEMU locks
+// files and devices, and a clone VOLUME@CLONE admits one host.
 func (inv inventory) exclusive() bool {
 	return slices.ContainsFunc(inv.images(), func(d disk) bool {
 		shared := d.Element.Attr("type") == "network" && !strings.Contains(diskid.Source(d.Element), "@")
@@ -85,7 +88,8 @@ func (inv inventory) exclusive() bool {
 	})
 }
 
-// parkedMark returns a value for parking.Mark. For storage without a stamp, only libvirt's events show that the VM has not run.
+// parkedMark returns a value for parking.Mark. For storage without a stamp, only libvirt's events
+// show that the VM has not run.
 func (s *Source) parkedMark(ctx context.Context, inv inventory) (string, error) {
 	facts := []string{inv.XML}
 	for _, d := range inv.images() {
@@ -98,6 +102,7 @@ func (s *Source) parkedMark(ctx context.Context, inv inventory) (string, error) 
 		}
 		facts = append(facts, stamp)
 	}
+
 	return fmt.Sprintf("%x", xxh3.HashString128(strings.Join(facts, "\n")).Bytes()), nil
 }
 
@@ -118,23 +123,28 @@ func (s *Source) Open(ctx context.Context, requested bool) (out protect.Opening,
 	if err != nil {
 		return out, err
 	}
+
 	// A start just before the mark would otherwise go unnoticed.
 	if again, err := s.inspectHypervisor(ctx); err != nil || again.Running {
 		s.offPeriod.end()
 		return protect.Opening{Soon: true}, err
 	}
+
 	now := time.Now()
 	p := s.state.Parked.at(mark, now)
 	if err := s.update(func(st *state) { st.Parked = p }); err != nil {
 		return out, err
 	}
+
 	out.Period = api.ParkedPeriod{Since: p.Since, Until: now}
 	if requested || p.readDue(inv.exclusive(), now) {
 		s.endServers, err = s.serve(ctx)
 		out.Close = s.endServers
 		return out, err
 	}
+
 	out.Soon = !p.Copied && !inv.exclusive()
+
 	switch {
 	case s.doubt(inv) != "":
 		out.Period.Reason = s.doubt(inv)
@@ -144,23 +154,26 @@ func (s *Source) Open(ctx context.Context, requested bool) (out protect.Opening,
 		out.Period.Reason = api.Step("the machine is shut off, and any writes after its last round are not copied yet; to copy them, run",
 			shell.Join("weir", "snapshot", "create", s.machine+"@off-"+p.Since.UTC().Format("20060102-150405")))
 	}
+
 	return out, nil
 }
 
-// serve starts the servers of a parked VM. They end when done is called, or as soon as the VM begins to start, because its storage may
-// serve only one client at a time.
+// serve starts the servers of a parked VM. They end when done is called, or as soon as the VM
+// begins to start, because its storage may serve only one client at a time.
 func (s *Source) serve(ctx context.Context) (done func(), _ error) {
 	closeServers, err := expose(ctx, s.config, forOneRound)
 	if err != nil {
 		s.tidy = false
 		return nil, err
 	}
+
 	watching, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
 		defer closeServers()
 		awaitActive(watching, s.config)
 	})
+
 	return sync.OnceFunc(func() {
 		stop()
 		watcher.Wait()
@@ -168,7 +181,8 @@ func (s *Source) serve(ctx context.Context) (done func(), _ error) {
 	}), nil
 }
 
-// awaitActive returns when the VM begins to start, which causes no event, when libvirt fails, or when ctx ends.
+// awaitActive returns when the VM begins to start, which causes no event, when libvirt fails, or
+// when ctx ends.
 func awaitActive(ctx context.Context, c Config) {
 	h, err := connect(ctx, c)
 	if err != nil {

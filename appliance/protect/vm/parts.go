@@ -17,7 +17,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// partFiles locates the parts of a VM that are copied like disks, but are read from files of the host.
+// partFiles locates the parts of a VM that are copied like disks, but are read from files of the
+// host.
 type partFiles struct {
 	loader platform.Loader
 	tpm    api.MachineTPM
@@ -29,6 +30,7 @@ func (v *libvirtVM) locateParts(l *libvirt.Libvirt, domain *virt.Node) (f partFi
 	if !slices.Contains(v.config.Exclude, platform.CodeName) {
 		f.loader = platform.LoaderOf(domain)
 	}
+
 	x := domain.Find("devices", "tpm")
 	if x == nil || slices.Contains(v.config.Exclude, platform.TPMName) {
 		return f, nil
@@ -36,6 +38,7 @@ func (v *libvirtVM) locateParts(l *libvirt.Libvirt, domain *virt.Node) (f partFi
 	if f.tpm, f.noTPM = platform.DescribeTPM(x); f.noTPM != nil {
 		return f, nil
 	}
+
 	host, err := platform.Locate(l)
 	f.state = host.TPM(v.domain.UUID, f.tpm.Version)
 	return f, err
@@ -48,14 +51,17 @@ type parts struct {
 	tpmVolume []byte // nil if it is not copied, or the TPM has never been used
 }
 
-// readParts returns the parts of a VM. One that cannot be read only causes a warning, because the disks matter more.
+// readParts returns the parts of a VM. One that cannot be read only causes a warning, because the
+// disks matter more.
 func (s *Source) readParts(ctx context.Context, inv inventory) (p parts, warnings []string) {
 	warn := func(what, name string, why error) {
 		warnings = append(warnings, fmt.Sprintf("%s is not protected (%v); to accept that, protect the VM with --exclude %s", what, why, name))
 	}
+
 	if p.partFiles = inv.parts; p.loader.Path == "" && p.state == "" && p.noTPM == nil || s.HoldBackParts != nil && s.HoldBackParts(ctx) {
 		return parts{}, nil
 	}
+
 	if p.loader.Path != "" && inv.NVRAM != nil {
 		code, err := p.loader.Read(ctx)
 		if err == nil && (len(code) == 0 || len(code)%4096 != 0) {
@@ -67,13 +73,16 @@ func (s *Source) readParts(ctx context.Context, inv inventory) (p parts, warning
 			p.code = code
 		}
 	}
+
 	if p.state != "" {
 		p.tpmVolume, p.noTPM = p.state.Volume()
 	}
+
 	if unused := errors.Is(p.noTPM, os.ErrNotExist) && !inv.Running; p.noTPM != nil && !unused {
 		p.tpm = api.MachineTPM{}
 		warn("the TPM", platform.TPMName, p.noTPM)
 	}
+
 	return p, warnings
 }
 

@@ -27,6 +27,7 @@ func TestRoundsCopyTheTPM(t *testing.T) {
 	edit := func(old, new string) {
 		r.Libvirt.Define(t, strings.Replace(r.Libvirt.Virsh(t, "dumpxml", "--inactive", "web"), old, new, 1))
 	}
+
 	// round returns the names of the copied disks, and all warnings.
 	round := func() (names, warnings string) {
 		r.must(r.try())
@@ -35,41 +36,51 @@ func TestRoundsCopyTheTPM(t *testing.T) {
 		}
 		return names, strings.Join(append(r.machine.Warnings, r.result.Definition.Warnings...), "\n")
 	}
+
 	r.Stop()
 	const backend = "<backend type='emulator' version='2.0'/>"
 	edit("</devices>", "<tpm model='tpm-tis'>"+backend+"</tpm></devices>")
+
 	if names, warnings := round(); names != " hda nvram uefi" || strings.Contains(warnings, "TPM") {
 		t.Fatalf("with a TPM that was never used: %s; %s", names, warnings)
 	}
+
 	r.Start()
 	round()
+
 	tpm := r.source.described.parts.state
 	for _, state := range []string{"", "changed", ""} {
 		if state != "" {
 			r.must(tpm.Write([]byte(state)))
 		}
+
 		_, err := r.source.Describe(t.Context())
 		r.must(err)
 		next := r.begin()
 		next.MaySkip = true
+
 		result, err := r.source.Copy(t.Context(), next)
 		if r.must(err); !result.Skipped {
 			r.since = next.ID
 		}
+
 		want, err := os.ReadFile(string(tpm))
 		if got, _ := tpm.StateIn(r.copies["tpm"]); err != nil || !bytes.Equal(got, want) || result.Skipped != (state == "") {
 			t.Fatalf("state %q: skipped is %t, and the copy has %d of %d bytes; %v", state, result.Skipped, len(got), len(want), err)
 		}
 	}
+
 	r.Stop()
 	r.source.HoldBackParts = func(context.Context) bool { return true }
 	if names, warnings := round(); names != " hda nvram" || !strings.Contains(warnings, "lacks the TPM") {
 		t.Errorf("with an older node: %s; %s", names, warnings)
 	}
+
 	r.source.HoldBackParts, r.source.config.Exclude = nil, []string{"tpm"}
 	if names, warnings := round(); names != " hda nvram uefi" || !strings.Contains(warnings, "lacks the TPM") || len(r.machine.Warnings) > 0 {
 		t.Errorf("with an excluded TPM: %s; %s", names, warnings)
 	}
+
 	r.source.config.Exclude = nil
 	edit(backend, "<backend type='emulator' version='2.0'><encryption secret='6dd3e4a5-1d76-44ce-961f-f119f5aad935'/></backend>")
 	if names, warnings := round(); names != " hda nvram uefi" || !strings.Contains(warnings, "lacks the TPM") || !strings.Contains(warnings, "encrypts") {

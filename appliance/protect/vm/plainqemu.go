@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 )
 
-// plainQEMU is the hypervisor of a VM that is reached through its QMP socket. The socket serves one client at a time, so each command
-// has its own connection.
+// plainQEMU is the hypervisor of a VM that is reached through its QMP socket. The socket serves one
+// client at a time, so each command has its own connection.
 type plainQEMU struct {
 	config Config
 	peer   *unix.Ucred // QEMU's process; nil if nothing listens at the socket
@@ -40,11 +40,13 @@ func dialQMP(ctx context.Context, socket string) (*qmp.Conn, *unix.Ucred, error)
 	} else if err != nil {
 		return nil, nil, fmt.Errorf("cannot connect to QEMU: %w", err)
 	}
+
 	peer, err := conn.Peer()
 	if err != nil {
 		conn.Close()
 		return nil, nil, err
 	}
+
 	return conn, peer, nil
 }
 
@@ -86,6 +88,7 @@ func (q *plainQEMU) inspect(ctx context.Context) (inventory, error) {
 	if q.peer == nil {
 		return inventory{}, nil
 	}
+
 	var (
 		status struct {
 			Status  string
@@ -99,6 +102,7 @@ func (q *plainQEMU) inspect(ctx context.Context) (inventory, error) {
 			Base int64 `json:"base-memory"`
 		}
 	)
+
 	err := cmp.Or(
 		q.monitor(ctx, "query-status", nil, &status),
 		q.monitor(ctx, "query-uuid", nil, &id),
@@ -109,26 +113,37 @@ func (q *plainQEMU) inspect(ctx context.Context) (inventory, error) {
 	if err != nil {
 		return inventory{}, err
 	}
+
 	switch status.Status { // another QEMU may be writing to the images
 	case "postmigrate":
 		return inventory{}, errMigrated
 	case "inmigrate", "finish-migrate":
 		return inventory{}, fmt.Errorf("the VM is migrating; %w", errBusy)
 	}
+
 	inv := inventory{
-		Identity: strings.ReplaceAll(id.UUID, "-", ""), Running: true, Paused: !status.Running, NVRAM: nvramOf(devices),
-		Memory: memory.Base, CPUs: len(cpus), Board: strings.TrimSuffix(board, "-machine"), Devices: len(devices),
+		Identity: strings.ReplaceAll(id.UUID, "-", ""),
+		Running:  true,
+		Paused:   !status.Running,
+		NVRAM:    nvramOf(devices),
+		Memory:   memory.Base,
+		CPUs:     len(cpus),
+		Board:    strings.TrimSuffix(board, "-machine"),
+		Devices:  len(devices),
 	}
+
 	if strings.Trim(inv.Identity, "0") == "" {
 		inv.Identity = "qmp:" + q.config.QMP
 	}
 	if inv.NVRAM != nil {
 		inv.NVRAM.Image = q.absolute(inv.NVRAM.Image)
 	}
+
 	for _, b := range devices {
 		if b.Node == nil || b.QDev == "" || b.Removable || strings.HasPrefix(b.QDev, "/machine/system.flash") {
 			continue
 		}
+
 		d := disk{SourceDisk: api.SourceDisk{Name: strings.ToLower(cmp.Or(b.id(), b.Drive, b.Node.Name))}}
 		if slices.Contains(q.config.Exclude, d.Name) {
 			continue
@@ -136,6 +151,7 @@ func (q *plainQEMU) inspect(ctx context.Context) (inventory, error) {
 		if strings.HasPrefix(d.Name, "#") {
 			return inv, fmt.Errorf("the disk with image %s has no stable name; give its -device an id", b.Node.Image.Filename)
 		}
+
 		device := b.QDev
 		if !strings.HasPrefix(device, "/") {
 			device = "/machine/peripheral/" + device
@@ -143,17 +159,21 @@ func (q *plainQEMU) inspect(ctx context.Context) (inventory, error) {
 		if err := q.property(ctx, device, "type", &d.Device); err != nil {
 			return inv, err
 		}
+
 		if d.Device == "scsi-block" || d.Device == "scsi-generic" {
 			inv.skip(d, passedThrough)
 			continue
 		}
+
 		if q.property(ctx, device, "logical_block_size", &d.BlockSize) != nil || d.BlockSize == 0 { // not every device has it
 			d.BlockSize = 512
 		}
+
 		b.fill(&d)
 		d.Image = q.absolute(d.Image)
 		inv.Disks = append(inv.Disks, d)
 	}
+
 	return inv, nil
 }
 
@@ -161,7 +181,8 @@ func (q *plainQEMU) property(ctx context.Context, path, name string, value any) 
 	return q.monitor(ctx, "qom-get", qmp.Args{"path": path, "property": name}, value)
 }
 
-// absolute resolves an image's name against QEMU's working directory. It returns other names unchanged.
+// absolute resolves an image's name against QEMU's working directory. It returns other names
+// unchanged.
 func (q *plainQEMU) absolute(image string) string {
 	if filepath.IsAbs(image) {
 		return image
@@ -177,28 +198,50 @@ func (q *plainQEMU) beginBackup(ctx context.Context, socket string, disks []disk
 	if err := q.monitor(ctx, "nbd-server-start", qmp.Args{"addr": address}, nil); err != nil {
 		return err
 	}
+
 	var actions []qmp.Args
 	for i, d := range disks {
 		if os.Geteuid() == 0 {
 			_ = os.Lchown(scratch[i], int(q.peer.Uid), int(q.peer.Gid)) // if QEMU cannot open the file, it says so
 		}
+
 		node := q.config.object("scratch", i)
+
 		// The guest would have to wait for each flush, and the file is useless after a crash.
 		file := qmp.Args{"driver": "file", "filename": scratch[i], "cache": qmp.Args{"no-flush": true}}
-		if err := q.monitor(ctx, "blockdev-add", qmp.Args{"driver": "qcow2", "node-name": node, "file": file, "backing": d.Node}, nil); err != nil {
+		if err := q.monitor(ctx, "blockdev-add", qmp.Args{
+			"driver":    "qcow2",
+			"node-name": node,
+			"file":      file,
+			"backing":   d.Node,
+		}, nil); err != nil {
 			return err
 		}
-		actions = append(actions, action("blockdev-backup", qmp.Args{"job-id": q.config.object("job", i), "device": d.Node, "target": node, "sync": "none"}))
+
+		actions = append(actions, action("blockdev-backup", qmp.Args{
+			"job-id": q.config.object("job", i),
+			"device": d.Node,
+			"target": node,
+			"sync":   "none",
+		}))
 	}
+
 	if err := q.monitor(ctx, "transaction", qmp.Args{"actions": actions}, nil); err != nil {
 		return err
 	}
+
 	for i, d := range disks {
-		export := qmp.Args{"type": "nbd", "id": q.config.object("disk", i), "node-name": q.config.object("scratch", i), "name": d.Name}
+		export := qmp.Args{
+			"type":      "nbd",
+			"id":        q.config.object("disk", i),
+			"node-name": q.config.object("scratch", i),
+			"name":      d.Name,
+		}
 		if err := q.monitor(ctx, "block-export-add", export, nil); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 

@@ -33,10 +33,12 @@ const (
 	endedHere                // the VM was shut down, destroyed or saved on this host
 )
 
-// hostPath returns the path of the file that identifies this host. A pair mirrors the state, but not this file.
+// hostPath returns the path of the file that identifies this host. A pair mirrors the state, but
+// not this file.
 func hostPath(dir string) string { return filepath.Join(dir, "host") }
 
-// hostID returns a random text that differs between the gateways of a pair, or "" if this one has not seen the VM.
+// hostID returns a random text that differs between the gateways of a pair, or "" if this one has
+// not seen the VM.
 func (s *Source) hostID() string {
 	var id string
 	err := durable.ReadJSON(hostPath(s.dir), 1<<10, &id)
@@ -46,8 +48,8 @@ func (s *Source) hostID() string {
 	return id
 }
 
-// checkPresence returns an error if a VM that is shut off here has probably left this host, so that its images may be outdated
-// or incomplete.
+// checkPresence returns an error if a VM that is shut off here has probably left this host, so that
+// its images may be outdated or incomplete.
 func (s *Source) checkPresence(inv inventory) error {
 	written := slices.ContainsFunc(inv.writeMarks(), func(mark string) bool { return !slices.Contains(s.state.WriteMarks, mark) })
 	var doubt string
@@ -67,6 +69,7 @@ func (s *Source) checkPresence(inv inventory) error {
 	default:
 		return nil
 	}
+
 	return fmt.Errorf("the VM does not run here and may be on another host, because %s; its images are not read, and the last recovery point is kept. %s", doubt, s.confirmAdvice(inv))
 }
 
@@ -121,6 +124,7 @@ func (s *Source) recordPresence(inv inventory) error {
 			return err
 		}
 	}
+
 	return s.update(func(st *state) {
 		st.Host, st.Seen, st.WriteMarks = host, st.Seen.next(inv), inv.writeMarks()
 		if inv.Running && s.config.QMP != "" {

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 )
 
-// pausedBitmap names an unused bitmap that records in QEMU itself that Quiesce has paused the VM, in case the state is lost.
+// pausedBitmap names an unused bitmap that records in QEMU itself that Quiesce has paused the VM,
+// in case the state is lost.
 func (c Config) pausedBitmap() string { return c.prefix() + "paused" }
 
 // Quiesce implements protect.Quiescer by pausing the VM, unless it is paused or shut off already.
@@ -25,6 +26,7 @@ func (s *Source) Quiesce(ctx context.Context) error {
 		if err := s.update(func(st *state) { st.Paused = true }); err != nil {
 			return err
 		}
+
 		mark := qmp.Args{"node": inv.Disks[0].Node, "name": s.config.pausedBitmap(), "disabled": true}
 		if err := ignoreRefusal(h.monitor(ctx, "block-dirty-bitmap-add", mark, nil)); err != nil { // it may exist already
 			return err
@@ -40,11 +42,13 @@ func (s *Source) Resume(ctx context.Context) error {
 		if running, err := h.running(ctx); err != nil || !running {
 			return err
 		}
+
 		nodes, err := blockNodes(ctx, h)
 		paused = paused || slices.ContainsFunc(nodes, func(n blockNode) bool { return n.hasBitmap(s.config.pausedBitmap()) })
 		if !paused {
 			return err
 		}
+
 		inv, err := h.inspect(ctx)
 		if err == nil && inv.Paused {
 			err = h.setPaused(ctx, false)
@@ -60,5 +64,6 @@ func (s *Source) Resume(ctx context.Context) error {
 	case paused:
 		return fmt.Errorf("resuming the VM after the cutover was rolled back: %w", err)
 	}
+
 	return err
 }

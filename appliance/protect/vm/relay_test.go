@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
 )
 
-// libvirt stops QEMU's NBD server while the round connects to the next export. QEMU must keep serving the guest.
+// libvirt stops QEMU's NBD server while the round connects to the next export. QEMU must keep
+// serving the guest.
 //
 //weir:full-only
 func TestJobAbortedDuringHandshake(t *testing.T) {
@@ -29,14 +30,17 @@ func TestJobAbortedDuringHandshake(t *testing.T) {
 	}
 }
 
-// The relay accepts replies while its client does not read, and keeps them intact although it reuses its buffers.
+// The relay accepts replies while its client does not read, and keeps them intact although it
+// reuses its buffers.
 func TestRelayQueuesReplies(t *testing.T) {
 	client, clientEnd := net.Pipe()
 	server, serverEnd := net.Pipe()
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer server.Close()
+
 	running.Go(func() { relayConnection(t.Context(), clientEnd, serverEnd) })
+
 	want, got := make([]byte, 900_001), make([]byte, 900_001)
 	for range 4 {
 		_, _ = rand.Read(want) // never fails

@@ -26,7 +26,8 @@ const diskSize = 64 << 20
 // oneJob keeps the number of jobs independent of the speed of the computer.
 var oneJob = pace{jobTime: time.Hour, step: stepMax}
 
-// rig runs the rounds of a real VM one at a time, and keeps the copies in memory. The tests in tests/system use a gateway.
+// rig runs the rounds of a real VM one at a time, and keeps the copies in memory. The tests in
+// tests/system use a gateway.
 type rig struct {
 	protect.Target // only the methods that a Round calls are implemented
 	*vmtest.VM
@@ -62,6 +63,7 @@ func newRig(t *testing.T, opt vmtest.Options) *rig {
 	if opt.Formats == nil {
 		opt.Formats = []string{"qcow2", "raw"}
 	}
+
 	r := &rig{t: t, VM: vmtest.New(t, opt), copies: map[string][]byte{}}
 	c := Config{Owner: "0123abcd", QMP: r.QMP, Scratch: r.Scratch, ScratchLimit: ScratchLimitMin}
 	if opt.Libvirt != nil {
@@ -69,6 +71,7 @@ func newRig(t *testing.T, opt vmtest.Options) *rig {
 		r.must(err)
 		c.Libvirt, c.UUID = opt.Libvirt.URI, domains[0].UUID
 	}
+
 	r.source = NewSource("web", c, durable.Files{}, t.TempDir(), slog.New(slog.DiscardHandler))
 	r.source.pace = oneJob
 	r.Start()
@@ -120,6 +123,7 @@ func (r *rig) begin() *protect.Round {
 		}
 		begun.Disks = append(begun.Disks, disk)
 	}
+
 	begun.Checks, r.check = []api.RoundCheck{r.check}, api.RoundCheck{}
 	r.written, r.hashed, r.compared = 0, 0, map[string]bool{}
 	return protect.NewRound(r, "web", begun)
@@ -131,11 +135,13 @@ func (r *rig) round(compared ...string) {
 	r.must(r.try())
 	delete(r.compared, nvramName)
 	delete(r.compared, platform.CodeName)
+
 	for _, name := range compared {
 		if !r.compared[name] {
 			r.t.Errorf("round %d did not compare disk %s", r.rounds, name)
 		}
 	}
+
 	if len(r.compared) != len(compared) {
 		r.t.Errorf("round %d compared %v, want only %v", r.rounds, r.compared, compared)
 	}
@@ -156,6 +162,7 @@ func (r *rig) checkCopies() {
 		path := filepath.Join(r.t.TempDir(), "copy")
 		f, err := os.Create(path)
 		r.must(err)
+
 		content := r.copies[vmtest.DiskNames[i]]
 		for off := 0; off < len(content); off += protect.ChunkBytes {
 			if chunk := content[off : off+protect.ChunkBytes]; !bytes.Equal(chunk, zeroChunk[:]) {
@@ -163,6 +170,7 @@ func (r *rig) checkCopies() {
 				r.must(err)
 			}
 		}
+
 		r.must(errors.Join(f.Truncate(int64(len(content))), f.Close()))
 		r.Tool("qemu-img", "compare", "--force-share", "-F", "raw", image, path)
 		r.must(os.Remove(path))
@@ -194,15 +202,18 @@ func (r *rig) RoundHashes(_ context.Context, at api.RoundDiskName, off, n int64)
 func (r *rig) WriteRound(ctx context.Context, at api.RoundDiskName, p []byte, off int64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if r.stall {
 		r.stall = false
 		<-ctx.Done()
 		return ctx.Err()
 	}
+
 	if during := r.during; during != nil {
 		r.during = nil
 		during()
 	}
+
 	r.written += int64(copy(r.copies[at.Disk][off:], p))
 	return nil
 }

@@ -19,13 +19,15 @@ import (
 // jobPatience is how long a round that has done some work waits for its next job to begin.
 const jobPatience = 10 * time.Minute
 
-// tpmRetriesMax limits the jobs that are repeated because the TPM changed while they began. A guest that writes to its TPM all the time
-// still gets a point, whose TPM is a moment newer than its disks.
+// tpmRetriesMax limits the jobs that are repeated because the TPM changed while they began. A guest
+// that writes to its TPM all the time still gets a point, whose TPM is a moment newer than its
+// disks.
 const tpmRetriesMax = 3
 
 var jobDelays = backoff.Policy{First: 250 * time.Millisecond, Max: 5 * time.Second}
 
-// liveRound is a round of a running VM. It runs backup jobs until one of them completes all the work that is left.
+// liveRound is a round of a running VM. It runs backup jobs until one of them completes all the
+// work that is left.
 type liveRound struct {
 	source    *Source
 	round     *protect.Round
@@ -39,8 +41,9 @@ type liveRound struct {
 	tpmRetries int
 }
 
-// idle reports whether the round needs no backup, because the bitmaps since the last sealed round were all empty when the VM was described.
-// A freeze is always due, because it makes the guest write what it has cached.
+// idle reports whether the round needs no backup, because the bitmaps since the last sealed round
+// were all empty when the VM was described. A freeze is always due, because it makes the guest
+// write what it has cached.
 func (s *Source) idle(r *protect.Round) bool {
 	inv := s.described
 	if !r.MaySkip || r.Last || inv.Busy || s.config.Freeze && !inv.Paused {
@@ -58,7 +61,9 @@ func (s *Source) idle(r *protect.Round) bool {
 // copyRunning copies a running VM. It also returns the VM as the last job found it.
 func (s *Source) copyRunning(ctx context.Context, r *protect.Round, transfers []*transfer) (protect.Result, inventory, error) {
 	l := &liveRound{source: s, round: r, transfers: transfers, pace: s.pace}
-	// Only the last job needs a freeze. That is usually the first one, and otherwise one that follows when the round has caught up.
+
+	// Only the last job needs a freeze. That is usually the first one, and otherwise one that
+	// follows when the round has caught up.
 	snap, err := l.runJob(ctx, s.config.Freeze)
 	for freeze := false; err == nil && !l.complete; {
 		snap, err = l.nextJob(ctx, freeze)
@@ -66,6 +71,7 @@ func (s *Source) copyRunning(ctx context.Context, r *protect.Round, transfers []
 			l.complete, freeze = false, true
 		}
 	}
+
 	if err != nil {
 		return protect.Result{}, inventory{}, err
 	}
@@ -78,12 +84,13 @@ func (s *Source) copyRunning(ctx context.Context, r *protect.Round, transfers []
 	return protect.Result{Moment: snap.Moment, Application: snap.Frozen}, snap.Inventory, err
 }
 
-// nextJob is like runJob, but waits while the job cannot begin, so that an administrator's command or a restart of libvirt does not
-// cost the round its progress.
+// nextJob is like runJob, but waits while the job cannot begin, so that an administrator's command
+// or a restart of libvirt does not cost the round its progress.
 func (l *liveRound) nextJob(ctx context.Context, freeze bool) (snapshot, error) {
 	if err := drain(ctx, l.round, l.checkSameVM); err != nil { // this wait does not count against the patience
 		return snapshot{}, err
 	}
+
 	giveUp := time.Now().Add(jobPatience)
 	for delay := jobDelays.First; ; delay = jobDelays.Next(delay) {
 		snap, err := l.runJob(ctx, freeze)
@@ -119,33 +126,48 @@ func (l *liveRound) runJob(ctx context.Context, freeze bool) (snapshot, error) {
 		return snapshot{}, err
 	}
 	defer end()
+
 	dir, err := os.MkdirTemp("", "weir-vm-")
 	if err != nil {
 		return snapshot{}, err
 	}
 	defer os.RemoveAll(dir)
-	request := holdRequest{Config: s.config, Dir: s.dir, Relay: filepath.Join(dir, "nbd"), Disks: s.described.sourceDisks(),
-		Round: l.round.ID, Job: jobID(l.round.ID, l.jobs), Previous: l.previous}
+
+	request := holdRequest{
+		Config:   s.config,
+		Dir:      s.dir,
+		Relay:    filepath.Join(dir, "nbd"),
+		Disks:    s.described.sourceDisks(),
+		Round:    l.round.ID,
+		Job:      jobID(l.round.ID, l.jobs),
+		Previous: l.previous,
+	}
+
 	request.Config.Freeze = freeze
 	for _, t := range l.transfers {
 		request.Since = append(request.Since, t.tracked)
 	}
+
 	if _, err := s.parts.rereadTPM(); err != nil {
 		return snapshot{}, err
 	}
+
 	l.jobs++
 	holder, err := startHolder(s.machine)
 	if err != nil {
 		return snapshot{}, err
 	}
+
 	snap, err := holder.during(ctx, request, func(snap snapshot) error { return l.readBackup(ctx, relaySocket(request.Relay), snap) })
 	if !holder.wait() || err != nil {
-		// This is urgent if the holder was killed, so it waits neither for the next round nor stops for ctx.
+		// This is urgent if the holder was killed, so it waits neither for the next round nor stops
+		// for ctx.
 		s.tidy = false
 		urgent, cancel := context.WithTimeout(context.WithoutCancel(ctx), holderExitWait)
 		defer cancel()
 		_ = s.Tidy(urgent) // Describe repeats it and reports the error
 	}
+
 	if err == nil {
 		l.previous = request.Job
 	}
@@ -159,20 +181,24 @@ func (s relaySocket) export(name string) client.Place {
 	return client.Place{Network: "unix", Address: string(s), Export: name, Pipelined: true}
 }
 
-// readBackup adds the changes since the previous job to the work, and does as much of it as the pace allows.
+// readBackup adds the changes since the previous job to the work, and does as much of it as the
+// pace allows.
 func (l *liveRound) readBackup(ctx context.Context, socket relaySocket, snap snapshot) error {
 	l.round.Waiting("")
 	tpmChanged, err := l.source.parts.rereadTPM() // if not, it had this state at the moment of the backup
 	if err != nil {
 		return err
 	}
+
 	deadline, config := time.Now().Add(l.pace.jobTime), l.source.config
 	b := sendCounts{inherited: l.changedBytes()}
+
 	for i, t := range l.transfers {
 		if snap.Untracked[i] != "" {
 			t.compareAll(snap.Untracked[i])
 			continue
 		}
+
 		var changes ranges.Set
 		err := client.ReadDirtyBitmap(ctx, socket.export(config.object("changes", i)), config.changesBitmap(), func(off, n int64) error {
 			changes = append(changes, target.Range{Off: off, Len: n})
@@ -181,34 +207,42 @@ func (l *liveRound) readBackup(ctx context.Context, socket relaySocket, snap sna
 		if err != nil {
 			return fmt.Errorf("disk %s: %w", t.Name, err)
 		}
+
 		t.addChanges(changes)
 	}
+
 	if slices.ContainsFunc(l.transfers, func(t *transfer) bool { return t.unread.Len > 0 }) {
 		b.inherited = 0 // the comparison goes first, so this job says nothing about the rate of sending
 	}
+
 	due := l.changedBytes()
 	working, cancel := context.WithDeadline(ctx, deadline.Add(l.pace.overrun))
 	defer cancel()
+
 	complete, err := l.work(working, socket, deadline)
 	_, differs := errors.AsType[*protect.DifferenceError](err)
 	overran := err != nil && !differs && working.Err() != nil && ctx.Err() == nil
 	if err != nil && !overran {
 		return err
 	}
+
 	b.left = l.changedBytes()
 	b.sent = due - b.left
 	if b.losing() && l.round.Backlog.Full() { // the job lacked space, not time
 		l.round.Backlog.Widen()
 		b = sendCounts{}
 	}
+
 	if complete && tpmChanged && l.tpmRetries < tpmRetriesMax {
 		complete, l.tpmRetries = false, l.tpmRetries+1
 	}
+
 	l.complete, l.pace = complete, l.pace.after(b, overran)
 	if complete && snap.Inventory.NVRAM != nil {
 		d := l.round.Disks[len(l.transfers)]
 		return withExport(ctx, d, socket.export(config.nvramExport()), func(e export) error { return sendSmall(ctx, d, e) })
 	}
+
 	return nil
 }
 
@@ -225,6 +259,7 @@ func (l *liveRound) work(ctx context.Context, socket relaySocket, deadline time.
 		first := l.round.Disks[0]
 		return withExport(ctx, first, socket.export(first.Name), func(export) error { return nil })
 	}
+
 	for _, p := range phases(intact) {
 		for _, t := range l.transfers {
 			if p.due(t) {
@@ -235,5 +270,6 @@ func (l *liveRound) work(ctx context.Context, socket relaySocket, deadline time.
 			}
 		}
 	}
+
 	return true, nil
 }

@@ -23,8 +23,8 @@ const (
 	clusterBits  = 16
 	clusterBytes = 1 << clusterBits
 
-	// marginMax is the least space that stays reserved beyond the end of a scratch file. It has to last for as long as it
-	// takes to notice a shortage and to end the backup.
+	// marginMax is the least space that stays reserved beyond the end of a scratch file. It has to
+	// last for as long as it takes to notice a shortage and to end the backup.
 	marginMax = 256 << 20
 
 	// scratchInterval is the time between two checks of the files' sizes.
@@ -34,8 +34,9 @@ const (
 	ScratchLimitMin = 64 << 20
 )
 
-// scratchSpace holds the scratch files of one round, and reserves space for them before QEMU needs it. QEMU appends to
-// a qcow2 file, so blocks that are allocated beyond its end are the ones that it uses next.
+// scratchSpace holds the scratch files of one round, and reserves space for them before QEMU needs
+// it. QEMU appends to a qcow2 file, so blocks that are allocated beyond its end are the ones that
+// it uses next.
 type scratchSpace struct {
 	dir    string
 	limit  int64
@@ -53,33 +54,39 @@ type scratchFile struct {
 	largest  int64 // the size when the guest has overwritten the whole disk
 }
 
-// newScratchSpace creates an empty qcow2 file for each disk, and watches them until close. The files must be deleted
-// with removeScratchFiles, also after an error.
+// newScratchSpace creates an empty qcow2 file for each disk, and watches them until close. The
+// files must be deleted with removeScratchFiles, also after an error.
 func newScratchSpace(c Config, round string, disks []disk) (*scratchSpace, error) {
 	s := &scratchSpace{dir: c.Scratch, limit: c.ScratchLimit, margin: marginMax, shortage: make(chan error, 1)}
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop
+
 	if s.limit > 0 {
 		s.margin = min(marginMax, s.limit/int64(4*len(disks)))
 	}
+
 	for i, d := range disks {
 		f, err := os.OpenFile(c.scratchPath(round, "-"+strconv.Itoa(i)+".qcow2"), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 		if err == nil {
 			s.files = append(s.files, &scratchFile{File: f, largest: d.Size + d.Size/1024 + 16*clusterBytes})
 			_, err = f.Write(emptyQcow2(d.Size))
 		}
+
 		if err == nil && c.QMP != "" {
 			err = shareWithGroup(f, c.Scratch)
 		}
+
 		if err != nil {
 			s.close()
 			return nil, fmt.Errorf("creating a scratch file: %w", err)
 		}
 	}
+
 	if err := s.reserve(); err != nil {
 		s.close()
 		return nil, err
 	}
+
 	s.watching.Go(func() { s.watch(ctx) })
 	if c.Libvirt != "" {
 		s.watching.Go(func() { s.writeBack(ctx) })
@@ -96,8 +103,8 @@ func (s *scratchSpace) watch(ctx context.Context) {
 	}
 }
 
-// writeBack keeps little of the files unwritten in the page cache. Under libvirt, QEMU flushes a scratch file when it
-// allocates a table in it and when it closes it, and the guest waits for that.
+// writeBack keeps little of the files unwritten in the page cache. Under libvirt, QEMU flushes a
+// scratch file when it allocates a table in it and when it closes it, and the guest waits for that.
 func (s *scratchSpace) writeBack(ctx context.Context) {
 	for backoff.Sleep(ctx, scratchInterval) == nil {
 		for _, f := range s.files {
@@ -106,8 +113,8 @@ func (s *scratchSpace) writeBack(ctx context.Context) {
 	}
 }
 
-// shareWithGroup lets the group use a file if its directory has the setgid bit. That is how a QEMU of another user gets
-// access without libvirt.
+// shareWithGroup lets the group use a file if its directory has the setgid bit. That is how a QEMU
+// of another user gets access without libvirt.
 func shareWithGroup(f *os.File, dir string) error {
 	st, err := os.Stat(dir)
 	if err != nil || st.Mode()&os.ModeSetgid == 0 {
@@ -123,12 +130,14 @@ func (s *scratchSpace) paths() (paths []string) {
 	return paths
 }
 
-// reserve extends the reservation of each file that has less than the margin left. After an error, the backup must end.
+// reserve extends the reservation of each file that has less than the margin left. After an error,
+// the backup must end.
 func (s *scratchSpace) reserve() error {
 	var total int64
 	for _, f := range s.files {
 		total += f.reserved
 	}
+
 	for _, f := range s.files {
 		st, err := f.Stat()
 		if err != nil {
@@ -137,6 +146,7 @@ func (s *scratchSpace) reserve() error {
 		if f.reserved >= min(st.Size()+s.margin, f.largest) {
 			continue
 		}
+
 		more := min(st.Size()+2*s.margin, f.largest) - f.reserved
 		if total += more; s.limit > 0 && total > s.limit {
 			return fmt.Errorf("the guest has overwritten more data during the round than fits the scratch limit of %s; raise the limit with --scratch", humanize.IBytes(uint64(s.limit)))
@@ -144,16 +154,20 @@ func (s *scratchSpace) reserve() error {
 		if err := s.allocate(f, more); err != nil {
 			return fmt.Errorf("cannot reserve scratch space in %s, so the round has ended without a recovery point; --scratch chooses another directory: %w", s.dir, err)
 		}
+
 		f.reserved += more
 	}
+
 	return nil
 }
 
-// allocate reserves n more bytes for f. It leaves the file system's reserve free, because the guest's own images may be there too.
+// allocate reserves n more bytes for f. It leaves the file system's reserve free, because the
+// guest's own images may be there too.
 func (s *scratchSpace) allocate(f *scratchFile, n int64) error {
 	if err := reserve.Measure(s.dir).Check("the round", n); err != nil {
 		return err
 	}
+
 	for {
 		switch err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, f.reserved, n); {
 		case errors.Is(err, unix.EINTR):
@@ -203,8 +217,9 @@ func removeFile(path string) error {
 	return nil
 }
 
-// emptyQcow2 returns an image of the given size without data, as specified in QEMU's docs/interop/qcow2.rst. Its
-// clusters are the header, the refcount table, one refcount block, and the L1 table.
+// emptyQcow2 returns an image of the given size without data, as specified in QEMU's
+// docs/interop/qcow2.rst. Its clusters are the header, the refcount table, one refcount block, and
+// the L1 table.
 func emptyQcow2(size int64) []byte {
 	const bytesPerL1Entry = clusterBytes / 8 * clusterBytes
 	entries := (size + bytesPerL1Entry - 1) / bytesPerL1Entry
@@ -222,8 +237,10 @@ func emptyQcow2(size int64) []byte {
 	be.PutUint32(b[96:], 4)              // refcounts have 1<<4 bits
 	be.PutUint32(b[100:], 104)           // header length
 	be.PutUint64(b[clusterBytes:], 2*clusterBytes)
+
 	for i := range clusters {
 		be.PutUint16(b[2*clusterBytes+2*i:], 1)
 	}
+
 	return b
 }

@@ -12,6 +12,7 @@ import (
 
 func TestQEMUAcceptsEmptyQcow2(t *testing.T) {
 	testenv.Need(t, "qemu-img", "qemu-io")
+
 	for _, size := range []int64{512, 512<<20 + 512, 20 << 40} {
 		path := filepath.Join(t.TempDir(), "scratch.qcow2")
 		if err := os.WriteFile(path, emptyQcow2(size), 0o600); err != nil {

@@ -45,15 +45,25 @@ type Source struct {
 	warnings    []string // from the latest round
 }
 
-// NewSource returns the source of a machine. dir is an existing directory for its state, which no other Source uses.
+// NewSource returns the source of a machine. dir is an existing directory for its state, which no
+// other Source uses.
 func NewSource(machine string, c Config, files durable.Files, dir string, log *slog.Logger) *Source {
 	st, err := loadState(files, dir, func(repair string) { log.Warn(repair, "machine", machine) })
 	if err != nil {
 		log.Warn("the state of a protected VM is lost; if the VM is shut off, rounds may fail until it runs", "machine", machine, "reason", err)
 		st = state{Seen: seenLeaving}
 	}
-	return &Source{machine: machine, config: c, files: files, dir: dir, state: st, pace: defaultPace, log: log,
-		starts: startTracker{armed: make(chan struct{}, 1)}}
+
+	return &Source{
+		machine: machine,
+		config:  c,
+		files:   files,
+		dir:     dir,
+		state:   st,
+		pace:    defaultPace,
+		log:     log,
+		starts:  startTracker{armed: make(chan struct{}, 1)},
+	}
 }
 
 // Close ends the watch over a parked VM. It must not be called during a round.
@@ -84,6 +94,7 @@ func (s *Source) inspect(ctx context.Context) (inventory, error) {
 		inv.Running, inv.Busy, inv.Ending = false, false, endAssumed
 		inv.Disks = slices.DeleteFunc(slices.Clone(inv.Disks), func(d disk) bool { return slices.Contains(s.config.Exclude, d.Name) })
 	}
+
 	if len(inv.Disks) == 0 {
 		return inv, errNoDisk
 	}
@@ -102,6 +113,7 @@ func (s *Source) locate(ctx context.Context) (inventory, error) {
 	if errors.Is(err, errBusy) {
 		return inv, errors.Join(err, s.recordLeaving())
 	}
+
 	if errors.Is(err, protect.ErrParked) {
 		if absent := s.checkPresence(inv); absent != nil {
 			return inv, absent
@@ -109,11 +121,13 @@ func (s *Source) locate(ctx context.Context) (inventory, error) {
 		s.described = inv
 		return inv, cmp.Or(s.recordPresence(inv), err)
 	}
+
 	if err == nil && !inv.Running {
 		if err = s.checkPresence(inv); err == nil {
 			err = cleanImages(ctx, &inv)
 		}
 	}
+
 	if err != nil {
 		return inv, err
 	}
@@ -128,6 +142,7 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 	} else if err != nil {
 		return protect.Machine{}, err
 	}
+
 	s.describedAt = time.Now()
 	mayStart := len(s.starts.images()) > 0
 	inv, err := s.locate(ctx)
@@ -135,6 +150,7 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 		_ = s.TrackStart(ctx) // the round reads the disks that get no bitmap
 		inv, err = s.locate(ctx)
 	}
+
 	if err == nil && s.identify(ctx, inv) {
 		inv, err = s.locate(ctx)
 	}
@@ -144,37 +160,48 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 	if err != nil {
 		return protect.Machine{}, err
 	}
+
 	s.described = inv
 	s.images.setDisks(inv.Disks)
+
 	var leftOut []string
 	s.parts, leftOut = s.readParts(ctx, inv)
-	m := protect.Machine{Identity: inv.Identity, Disks: append(inv.sourceDisks(), s.parts.disks()...), Warnings: slices.Concat(warnings, inv.Warnings, leftOut, s.identities.warnings(s.config))}
+	m := protect.Machine{
+		Identity: inv.Identity,
+		Disks:    append(inv.sourceDisks(), s.parts.disks()...),
+		Warnings: slices.Concat(warnings, inv.Warnings, leftOut, s.identities.warnings(s.config)),
+	}
+
 	if !inv.Running {
 		provable := slices.DeleteFunc(slices.Clone(inv.Disks), func(d disk) bool { return !d.showsAllChanges() })
 		_ = s.starts.expect(provable) // a disk that cannot be watched is read again after the start
 		m.MayRestart = s.ran && len(provable) < len(inv.Disks)
 	}
+
 	if !s.copied {
 		m.Allocated = inv.allocated()
 	}
 	return m, nil
 }
 
-// Tidy ends the backup job and the freeze of a round that was interrupted together with its holder. A gateway calls it
-// when it starts, because the guest is at risk until then.
+// Tidy ends the backup job and the freeze of a round that was interrupted together with its holder.
+// A gateway calls it when it starts, because the guest is at risk until then.
 func (s *Source) Tidy(ctx context.Context) error {
 	if s.tidy && !thawIsDue(s.dir) {
 		return nil
 	}
+
 	locked, err := lock(ctx, s.dir)
 	if err != nil {
 		return err
 	}
 	defer locked.Close()
+
 	err = cleanUp(ctx, s.config, s.dir)
 	if err == nil && s.state.Parked != (parking{}) {
 		err = endOwnServers(ctx, s.config)
 	}
+
 	s.tidy = err == nil
 	return err
 }
@@ -184,16 +211,20 @@ func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Res
 	if s.endServers != nil { // before the seal, so that the VM can start as soon as a request returns
 		defer s.endServers()
 	}
+
 	s.warnings = nil
 	s.copied = s.copied || slices.ContainsFunc(r.Disks, func(d *protect.Disk) bool { return d.Since != "" })
 	defer func() { s.parts = parts{} }() // the firmware takes megabytes
+
 	inv := s.described
 	s.ran = inv.Running
 	if inv.Paused && r.Requested { // as for the last round of a failback
 		r.Hurry()
 	}
+
 	restored := slices.ContainsFunc(r.Disks, func(d *protect.Disk) bool { return s.baselineOf(d.Name, d.Since).restored })
 	r.MaySkip = r.MaySkip && !restored && s.parts.unchanged(ctx, r)
+
 	switch {
 	case inv.Running && s.idle(r):
 		result = protect.Result{Moment: s.describedAt, Skipped: true}
@@ -205,6 +236,7 @@ func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Res
 			result, inv, err = s.copyRunning(ctx, r, transfers[:len(inv.Disks)])
 		}
 	}
+
 	if err == nil && !result.Skipped {
 		err = s.parts.send(ctx, r)
 	}
@@ -214,27 +246,31 @@ func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Res
 	if r.Last && inv.Running && !inv.Paused {
 		return result, errors.New("another program has started or resumed the VM during the cutover")
 	}
+
 	if result.Definition, err = s.definition(inv); err != nil {
 		s.warnings = append(s.warnings, fmt.Sprintf("the VM's definition is not stored with its recovery points: %v", err))
 	} else {
 		s.identities.addTo(result.Definition, s.machine, inv)
 	}
+
 	result.Warnings = s.warnings
 	return result, recordDomain(s.files, s.dir, s.described.domain)
 }
 
-// Sealed implements protect.Source. The old bitmaps are removed by the next round, which saves a connection.
+// Sealed implements protect.Source. The old bitmaps are removed by the next round, which saves a
+// connection.
 func (s *Source) Sealed(context.Context, string) error {
 	s.dropBaselines()
 	return s.update(func(st *state) { st.Parked = s.parking })
 }
 
-// Release implements protect.Releaser. Without libvirt it also removes the bitmaps, because QEMU refuses loadvm while a disk has one.
-// libvirt restarts QEMU for a revert.
+// Release implements protect.Releaser. Without libvirt it also removes the bitmaps, because QEMU
+// refuses loadvm while a disk has one. libvirt restarts QEMU for a revert.
 func (s *Source) Release(ctx context.Context) error {
 	if err := s.Tidy(ctx); err != nil || s.config.QMP == "" {
 		return err
 	}
+
 	return withHypervisor(ctx, s.config, func(ctx context.Context, h hypervisor) error {
 		if running, err := h.running(ctx); err != nil || !running {
 			return err
@@ -253,6 +289,7 @@ func (s *Source) Remove(ctx context.Context) error {
 	if untidy != nil && !errors.Is(untidy, errFrozen) {
 		return untidy
 	}
+
 	var inv inventory
 	err := withHypervisor(ctx, s.config, func(ctx context.Context, h hypervisor) (err error) {
 		inv, err = h.inspect(ctx)
@@ -274,5 +311,6 @@ func (s *Source) Remove(ctx context.Context) error {
 	case s.state.Last != nil:
 		inv.Disks = s.state.Last.Disks
 	}
+
 	return errors.Join(s.cleanRecordedImages(ctx, inv.Disks), untidy)
 }

@@ -25,11 +25,13 @@ func TestRounds(t *testing.T) {
 		r.write(1, diskSize-4096, 4096, 2)
 		r.round("hda", "hdb")
 		r.checkNoBackup()
+
 		def := r.result.Definition
 		if def == nil || def.MemoryBytes != 64<<20 || def.Firmware != api.FirmwareUEFI || def.UEFIVariables != "web-nvram" || len(def.Disks) != 2 ||
 			def.Disks[1].Volume != "web-hdb" || def.Disks[1].Bus != api.BusIDE {
 			t.Errorf("definition %+v, warnings %v", def, r.source.warnings)
 		}
+
 		if vars, _ := os.ReadFile(r.NVRAM); !bytes.Equal(r.copies[nvramName], vars) {
 			t.Error("the copy of the UEFI variables differs")
 		}
@@ -39,9 +41,11 @@ func TestRounds(t *testing.T) {
 		r.write(1, 0, 4096, 3)
 		r.during = func() { r.write(1, 0, 4096, 4) }
 		r.round()
+
 		if r.written != 2*64<<10 || r.copies["hdb"][0] != 3 {
 			t.Errorf("the round wrote %d bytes and copied value %d, want two chunks and value 3", r.written, r.copies["hdb"][0])
 		}
+
 		r.restartGateway()
 		r.round()
 		if r.written != 64<<10 || r.copies["hdb"][0] != 4 {
@@ -55,6 +59,7 @@ func TestRounds(t *testing.T) {
 		r.restartGateway()
 		r.round("hda", "hdb")
 		r.checkCopies()
+
 		if !r.result.ShutOff || len(r.machine.Warnings) > 0 {
 			t.Errorf("result %+v and warnings %q of a VM that is shut off", r.result, r.machine.Warnings)
 		}
@@ -68,20 +73,25 @@ func TestRounds(t *testing.T) {
 		r.write(1, 3<<20, 4096, 6)
 		r.round("hda", "hdb")
 		r.must(r.source.Quiesce(t.Context()))
+
 		if !r.Paused() {
 			t.Error("the VM runs after Quiesce")
 		}
+
 		r.round()
 		r.must(stateFile(r.source.dir).Remove(r.source.files))
 		r.restartGateway()
+
 		if r.must(r.source.Resume(t.Context())); r.Paused() {
 			t.Error("the VM stays paused after the loss of the state and Resume")
 		}
+
 		r.must(r.source.Remove(t.Context()))
 		r.checkNoBackup()
 		if got := r.Bitmaps(); !slices.Equal(got, []string{"other-tool"}) {
 			t.Errorf("bitmaps after Remove: %v", got)
 		}
+
 		r.Stop()
 		r.checkCopies()
 	})
@@ -115,6 +125,7 @@ func TestLostTracking(t *testing.T) {
 		r.Tool("qemu-img", "snapshot", "-d", "before", r.Images[0])
 		r.Start()
 		r.round("hda")
+
 		if got := r.copies["hda"][1<<20]; got != 2 {
 			t.Errorf("the copy has value %d after the revert, want 2", got)
 		}
@@ -123,12 +134,15 @@ func TestLostTracking(t *testing.T) {
 		r.Monitor("block_resize", qmp.Args{"node-name": r.Node(0), "size": 2 * diskSize}, nil)
 		r.write(0, 40<<20, 4096, 4)
 		r.round("hda")
+
 		for _, command := range []string{"write -z -u 0 48M", "write -P 5 20M 4k", "flush"} {
 			r.Monitor("human-monitor-command", qmp.Args{"command-line": fmt.Sprintf("qemu-io -d %s %q", r.source.described.Disks[0].QDev, command)}, nil)
 		}
+
 		if r.round(); r.written != 64<<10 {
 			t.Errorf("the round wrote %d bytes, want one chunk", r.written)
 		}
+
 		r.Stop()
 		r.checkCopies()
 		if info := r.Tool("qemu-img", "info", r.Images[0]); strings.Contains(info, "weir-") {
@@ -177,9 +191,11 @@ func TestExternalSnapshotAndCheckpoint(t *testing.T) {
 	r.Libvirt.Virsh(t, "checkpoint-create-as", r.Name, "nightly")
 	r.round()
 	r.must(r.source.Remove(t.Context()))
+
 	if got := r.Bitmaps(); !slices.Equal(got, []string{"nightly"}) || r.Libvirt.Virsh(t, "checkpoint-list", r.Name, "--name") != "nightly" {
 		t.Errorf("bitmaps after Remove: %v; want only the other tool's checkpoint", got)
 	}
+
 	r.Stop()
 	r.checkCopies()
 }
@@ -207,6 +223,7 @@ func TestFaultsDuringRound(t *testing.T) {
 				t.Errorf("the write before fault %d was lost", value)
 			}
 		}
+
 		r.Stop()
 		r.Tool("qemu-io", "-f", "raw", "-c", "write -P 255 0 48M", r.Images[1])
 		r.Start()
@@ -266,12 +283,20 @@ func TestOtherBackupIsLeftAlone(t *testing.T) {
 	withBoth(t, vmtest.Options{}, func(t *testing.T, r *rig) {
 		c := r.source.config
 		c.Owner = "ffffffff"
-		other := &rig{VM: r.VM, t: t, copies: map[string][]byte{}, source: &Source{machine: "web", config: c, pace: oneJob, dir: t.TempDir()}}
+
+		other := &rig{
+			VM:     r.VM,
+			t:      t,
+			copies: map[string][]byte{},
+			source: &Source{machine: "web", config: c, pace: oneJob, dir: t.TempDir()},
+		}
+
 		r.write(0, 0, 4096, 1)
 		other.during = func() {
 			r.fails("another program's backup job")
 			r.must(r.source.Remove(t.Context()))
 		}
+
 		other.round("hda", "hdb")
 		r.round("hda", "hdb")
 		other.round()
@@ -286,9 +311,11 @@ func TestScratchDiskFills(t *testing.T) {
 	r := newRig(t, vmtest.Options{Formats: []string{"raw"}})
 	r.must(syscall.Mount("tmpfs", r.Scratch, "tmpfs", 0, "size=80m"))
 	t.Cleanup(func() { r.must(syscall.Unmount(r.Scratch, syscall.MNT_DETACH)) })
+
 	r.Stop()
 	r.Tool("qemu-io", "-f", "raw", "-c", "write -P 255 0 48M", r.Images[0])
 	r.Start()
+
 	filler := filepath.Join(r.Scratch, "filler")
 	r.during = func() {
 		if err := os.WriteFile(filler, make([]byte, 80<<20), 0o600); err == nil {
@@ -301,6 +328,7 @@ func TestScratchDiskFills(t *testing.T) {
 			}
 		}
 	}
+
 	r.fails("cannot reserve")
 	r.must(os.Remove(filler))
 	r.checkNoBackup()
@@ -316,6 +344,7 @@ func TestServerOfInterruptedRound(t *testing.T) {
 	listen := func(path string) error {
 		return r.TryMonitor("nbd-server-start", qmp.Args{"addr": qmp.Args{"type": "unix", "data": qmp.Args{"path": path}}}, nil)
 	}
+
 	t.Log("a holder was killed just after it had started the server")
 	ours := r.source.config.scratchPath("0", socketSuffix)
 	r.must(listen(ours))
@@ -340,6 +369,7 @@ func TestServerOfInterruptedRound(t *testing.T) {
 func TestImagesOfMigratedVM(t *testing.T) {
 	r := newRig(t, vmtest.Options{Formats: []string{"qcow2"}})
 	r.round("hda")
+
 	migrate := func() {
 		r.Monitor("migrate", qmp.Args{"uri": "exec:cat >/dev/null"}, nil)
 		testenv.Until(t, "the VM has migrated", func() bool {
@@ -349,6 +379,7 @@ func TestImagesOfMigratedVM(t *testing.T) {
 		})
 		r.fails("has migrated")
 	}
+
 	migrate()
 	r.Monitor("cont", nil, nil)
 	r.write(0, 0, 4096, 1)

@@ -37,7 +37,8 @@ func (r *rig) redefine(from, to string) {
 	r.Libvirt.Define(r.t, strings.NewReplacer(from, to).Replace(r.Libvirt.Virsh(r.t, "dumpxml", r.Name)))
 }
 
-// overlay makes the first disk of a stopped VM an empty overlay, and returns its backing file, which has data.
+// overlay makes the first disk of a stopped VM an empty overlay, and returns its backing file,
+// which has data.
 func (r *rig) overlay() string {
 	base := r.Images[0] + ".base"
 	r.Tool("qemu-img", "create", "-f", "raw", base, "64M")
@@ -53,9 +54,11 @@ func TestStartNeedsNoRead(t *testing.T) {
 	r.round("hda", "hdb")
 	r.Start()
 	r.write(1, 0, 4096, 1)
+
 	if err := r.source.TrackStart(t.Context()); err == nil || strings.Contains(err.Error(), "hda") {
 		t.Errorf("after a write to hdb, the start is tracked with the error %v", err)
 	}
+
 	r.write(0, 0, 4096, 2)
 	r.round("hdb")
 	r.Stop()
@@ -71,18 +74,21 @@ func TestLibvirtReportsTheStart(t *testing.T) {
 	watcher.Go(func() { source.WatchStarts(ctx) })
 	defer watcher.Wait()
 	defer stop()
+
 	start := func() {
 		r.must(os.Chmod(r.Images[0], 0o600)) // like libvirt's change of the owner
 		r.Start()
 		testenv.Until(t, "the start was noticed", func() bool { return len(source.starts.images()) == 0 })
 		r.must(source.TrackStart(ctx))
 	}
+
 	r.Stop()
 	r.overlay()
 	r.Tool("qemu-io", "-f", "raw", "-c", "write 40M 4k", r.Images[1])
 
 	t.Log("the VM starts while its second disk is being read")
 	r.source.pace.step = 4 << 20
+
 	var atSecondDisk func()
 	atSecondDisk = func() {
 		if r.during = atSecondDisk; r.compared["hdb"] {
@@ -93,11 +99,13 @@ func TestLibvirtReportsTheStart(t *testing.T) {
 			r.write(1, 60<<20, 4096, 3)
 		}
 	}
+
 	r.during = atSecondDisk
 	r.round("hda", "hdb")
 	if once := int64(2*diskSize + 5<<20); r.hashed > once || r.result.ShutOff { // one step is repeated
 		t.Errorf("the round compared %d bytes, want at most %d; %+v", r.hashed, once, r.result)
 	}
+
 	r.sends(0)
 	r.Stop()
 	r.checkCopies()
@@ -109,9 +117,11 @@ func TestLibvirtReportsTheStart(t *testing.T) {
 	r.write(0, 3<<20, 4096, 4)
 	r.restartGateway()
 	r.sends(1)
+
 	if r.sends(0); slices.ContainsFunc(r.Bitmaps(), func(name string) bool { return !strings.Contains(name, "-job") }) {
 		t.Errorf("the bitmaps are %v", r.Bitmaps())
 	}
+
 	r.Stop()
 	r.checkCopies()
 }
@@ -125,11 +135,13 @@ func TestStartWithAFalseProof(t *testing.T) {
 	r.Stop()
 	image, base := r.Images[0], r.overlay()
 	r.Tool("qemu-io", "-c", "write -P 1 2M 64k", image)
+
 	hidden := func(write string) {
 		r.Tool("touch", "-r", base, base+".times")
 		r.Tool("qemu-io", "-f", "raw", "-c", write, base)
 		r.Tool("touch", "-r", base+".times", base)
 	}
+
 	nothing := func() {}
 	for _, c := range []struct {
 		name         string
@@ -184,6 +196,7 @@ func TestStartWithAnotherDefinition(t *testing.T) {
 func TestOnlyRestoredRangesAreRead(t *testing.T) {
 	r := newRig(t, vmtest.Options{Libvirt: virttest.Start(t), Formats: []string{"qcow2"}})
 	r.round("hda")
+
 	restore := func(value string, meanwhile func()) error {
 		r.Tool("qemu-io", "-c", "write -P "+value+" 1028k 4k", r.Images[0])
 		stamp, err := WriteStamp(r.Images[0])
@@ -191,6 +204,7 @@ func TestOnlyRestoredRangesAreRead(t *testing.T) {
 		meanwhile()
 		return r.source.NoteWritten(t.Context(), map[string]string{"hda": r.since}, map[string]Written{"hda": {ranges.Set{{Off: 1028 << 10, Len: 4096}}, stamp}})
 	}
+
 	r.Stop()
 	r.must(restore("1", func() {}))
 	r.Start()
@@ -209,6 +223,7 @@ func TestOnlyRestoredRangesAreRead(t *testing.T) {
 	if restore("4", func() { r.Tool("qemu-io", "-c", "write 8M 4k", r.Images[0]) }) == nil {
 		t.Error("the report was accepted")
 	}
+
 	r.round("hda")
 	r.must(restore("5", func() {}))
 	r.Tool("qemu-io", "-c", "write 9M 4k", r.Images[0])
@@ -244,11 +259,13 @@ func TestStartOnADeviceIsNotTrusted(t *testing.T) {
 	r.Stop()
 	device := strings.TrimSpace(r.Tool("losetup", "--find", "--show", r.Images[0]))
 	defer r.Tool("losetup", "--detach", device)
+
 	edit := strings.NewReplacer("<disk type='file'", "<disk type='block'", "file='"+r.Images[0], "dev='"+device, "discard=", "cache='none' discard=")
 	r.Libvirt.Define(t, edit.Replace(r.Libvirt.Virsh(t, "dumpxml", r.Name)))
 	if r.round("hda"); !r.machine.MayRestart {
 		t.Error("the read would not wait for a restart")
 	}
+
 	r.Tool("qemu-io", "-f", "raw", "-c", "write 0 4k", r.Images[0])
 	r.Start()
 	r.round("hda")

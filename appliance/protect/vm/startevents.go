@@ -13,8 +13,8 @@ import (
 
 var reconnectDelays = backoff.Policy{First: 250 * time.Millisecond, Max: 10 * time.Second}
 
-// WatchStarts calls TrackStart as soon as libvirt reports a start, until ctx ends. It only listens, so the VM never waits for it. It is
-// safe for concurrent use with all methods.
+// WatchStarts calls TrackStart as soon as libvirt reports a start, until ctx ends. It only listens,
+// so the VM never waits for it. It is safe for concurrent use with all methods.
 func (s *Source) WatchStarts(ctx context.Context) {
 	for s.config.Libvirt != "" {
 		select {
@@ -31,19 +31,23 @@ func (s *Source) WatchStarts(ctx context.Context) {
 	}
 }
 
-// withEvents calls handle with the VM's UUID and the events of all VMs. The channel is closed when ctx or the connection ends.
+// withEvents calls handle with the VM's UUID and the events of all VMs. The channel is closed when
+// ctx or the connection ends.
 func withEvents(ctx context.Context, c Config, handle func(libvirt.UUID, <-chan libvirt.DomainEventLifecycleMsg) error) error {
 	id, err := virt.ParseUUID(c.UUID)
 	if err != nil {
 		return err
 	}
+
 	conn, err := virt.Connect(ctx, c.Libvirt)
 	if err != nil {
 		return err
 	}
 	defer conn.Disconnect()
+
 	listening, stop := context.WithCancel(ctx)
 	defer stop()
+
 	var events <-chan libvirt.DomainEventLifecycleMsg
 	err = conn.Do(ctx, func(l *libvirt.Libvirt) (err error) {
 		events, err = l.LifecycleEvents(listening)
@@ -68,13 +72,16 @@ func (s *Source) awaitStart(ctx context.Context, id libvirt.UUID, events <-chan 
 				s.log.Info("a disk may have to be read again after the VM's start", "machine", s.machine, "reason", err)
 			}
 		}
+
 		if len(s.starts.images()) == 0 {
 			return nil
 		}
+
 		event, open := <-events
 		if !open {
 			return errors.New("the connection to libvirt has ended")
 		}
+
 		kind := libvirt.DomainEventType(event.Event)
 		due = event.Dom.UUID == id && (kind == libvirt.DomainEventStarted || kind == libvirt.DomainEventResumed)
 	}

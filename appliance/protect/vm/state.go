@@ -13,7 +13,8 @@ import (
 
 // state is what a Source remembers across restarts. It is specified in docs/formats/vm.md.
 type state struct {
-	// Last is the VM as of its latest round. It is kept only with plain QMP, which cannot describe a stopped VM.
+	// Last is the VM as of its latest round. It is kept only with plain QMP, which cannot describe
+	// a stopped VM.
 	Last *inventory `json:"last,omitempty"`
 	// Images lists the images in which release 0.3.0 may have stored a bitmap.
 	Images []string `json:"images,omitempty"`
@@ -22,7 +23,8 @@ type state struct {
 	// Offline describes the latest rounds that read the VM while it was shut off.
 	Offline []offlineRead `json:"offline,omitempty"`
 
-	// Host identifies the gateway that last saw the VM on its own host, and Seen says in which state.
+	// Host identifies the gateway that last saw the VM on its own host, and Seen says in which
+	// state.
 	Host string   `json:"host,omitempty"`
 	Seen sighting `json:"seen,omitempty"`
 	// WriteMarks are those of the images, if the VM was shut off then.
@@ -31,7 +33,8 @@ type state struct {
 	Parked parking `json:"parked,omitzero"`
 }
 
-// offlineRead records that a round read a disk while the VM was shut off. Such a round cannot start a bitmap.
+// offlineRead records that a round read a disk while the VM was shut off. Such a round cannot start
+// a bitmap.
 type offlineRead struct {
 	Round   string `json:"round"`
 	Disk    string `json:"disk"`
@@ -49,7 +52,8 @@ func (s state) base(disk, round string) offlineRead {
 
 func stateFile(dir string) recordfile.File { return recordfile.File(filepath.Join(dir, "state.json")) }
 
-// loadState returns the zero state for a new protection. report receives the description of a repair.
+// loadState returns the zero state for a new protection. report receives the description of a
+// repair.
 func loadState(files durable.Files, dir string, report func(string)) (s state, err error) {
 	object, err := stateFile(dir).Load(files, report)
 	if err == nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// copyStopped copies a VM that is shut off from its images. The moment is that of their last change: unchanged images do not show
-// that the VM has not run elsewhere since.
+// copyStopped copies a VM that is shut off from its images. The moment is that of their last
+// change: unchanged images do not show that the VM has not run elsewhere since.
 func (s *Source) copyStopped(ctx context.Context, r *protect.Round, transfers []*transfer) (protect.Result, error) {
 	inv := s.described
 	var moment time.Time
@@ -34,6 +34,7 @@ func (s *Source) copyStopped(ctx context.Context, r *protect.Round, transfers []
 		// The base is needed again if this round is not sealed.
 		reads = append(reads, s.state.base(t.Name, t.Since), offlineRead{Round: r.ID, Disk: t.Name, Stamp: image.Stamp})
 	}
+
 	known := s.starts.images()
 	for i, image := range inv.images() {
 		t, work := transfers[i], phases(s.checkUnchanged)
@@ -46,6 +47,7 @@ func (s *Source) copyStopped(ctx context.Context, r *protect.Round, transfers []
 			return protect.Result{}, err
 		}
 	}
+
 	for i, image := range inv.images() {
 		// The comparison that follows a restore takes the place of the second read.
 		base := s.baselineOf(r.Disks[i].Name, r.Disks[i].Since)
@@ -55,18 +57,27 @@ func (s *Source) copyStopped(ctx context.Context, r *protect.Round, transfers []
 			}
 		}
 	}
+
 	if err := s.checkUnchanged(ctx); err != nil {
 		return protect.Result{}, err
 	}
-	result := protect.Result{Moment: moment, Application: inv.ShutDown, ShutOff: true, Doubt: s.doubt(inv), Skipped: r.MaySkip && !updated}
+
+	result := protect.Result{
+		Moment:      moment,
+		Application: inv.ShutDown,
+		ShutOff:     true,
+		Doubt:       s.doubt(inv),
+		Skipped:     r.MaySkip && !updated,
+	}
+
 	if result.Skipped {
 		return result, nil
 	}
 	return result, s.update(func(st *state) { st.Offline = reads })
 }
 
-// confirming returns phases whose steps count only if the image is unchanged afterwards. The work that they have done is therefore still
-// valid when the VM has started.
+// confirming returns phases whose steps count only if the image is unchanged afterwards. The work
+// that they have done is therefore still valid when the VM has started.
 func (k *knownImage) confirming(work []phase) (out []phase) {
 	for _, p := range work {
 		var changes ranges.Set // before the first step
@@ -84,28 +95,34 @@ func (k *knownImage) confirming(work []phase) (out []phase) {
 			return errChanged
 		}})
 	}
+
 	return out
 }
 
-// continuesRunning describes the VM again, and reports whether it has started with a bitmap that lets the round keep its work.
+// continuesRunning describes the VM again, and reports whether it has started with a bitmap that
+// lets the round keep its work.
 func (s *Source) continuesRunning(ctx context.Context, r *protect.Round, transfers []*transfer) bool {
 	if r.Urgent() {
 		return false
 	}
+
 	m, err := s.Describe(ctx)
 	if err != nil || !s.described.Running || !slices.EqualFunc(m.Disks, r.Disks, func(a api.SourceDisk, b *protect.Disk) bool { return a == b.SourceDisk }) {
 		return false
 	}
+
 	for i, d := range s.described.Disks {
 		if name, _ := s.config.tracking(d, transfers[i].tracked); name != "" {
 			return true
 		}
 	}
+
 	return false
 }
 
-// readAgain returns an error unless a disk equals its complete copy. Another host may write to a shared device without any trace on
-// this one. If two passes over all such disks agree, the disks had that content between the passes.
+// readAgain returns an error unless a disk equals its complete copy. Another host may write to a
+// shared device without any trace on this one. If two passes over all such disks agree, the disks
+// had that content between the passes.
 func (s *Source) readAgain(ctx context.Context, t *transfer, image disk) error {
 	var off int64
 	step := func(t *transfer, ctx context.Context, e export, n int64) error {
@@ -125,6 +142,7 @@ func (s *Source) readImage(ctx context.Context, t *transfer, image disk, work []
 	if !slices.ContainsFunc(work, func(p phase) bool { return p.due(t) }) {
 		return nil
 	}
+
 	read := func(e export) (err error) {
 		for _, p := range work {
 			for err == nil && p.due(t) {
@@ -138,10 +156,12 @@ func (s *Source) readImage(ctx context.Context, t *transfer, image disk, work []
 		}
 		return err
 	}
+
 	return serveImage(ctx, image, func(at client.Place) error { return withExport(ctx, t.Disk, at, read) })
 }
 
-// runTurn works for the time of a job. A comparison of more than one step takes turns with the long rounds of other VMs.
+// runTurn works for the time of a job. A comparison of more than one step takes turns with the long
+// rounds of other VMs.
 func (s *Source) runTurn(ctx context.Context, p phase, t *transfer, image disk, e export) error {
 	if left := image.dataIn(t.unread.Len); left > stepMax && !t.round.Urgent() {
 		end, err := awaitLongTurn(ctx, t.round, left, cmp.Or(t.Reason, t.reason))
@@ -153,7 +173,8 @@ func (s *Source) runTurn(ctx context.Context, p phase, t *transfer, image disk, 
 	return p.run(ctx, t, e, s.pace.step, time.Now().Add(s.pace.jobTime))
 }
 
-// checkUnchanged returns an error unless the VM is still shut off, and its images are as they were described.
+// checkUnchanged returns an error unless the VM is still shut off, and its images are as they were
+// described.
 func (s *Source) checkUnchanged(ctx context.Context) error {
 	now, err := s.inspect(ctx)
 	if err != nil {

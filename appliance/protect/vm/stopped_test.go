@@ -19,6 +19,7 @@ import (
 func TestOnlyUnderstoodDisksAreReadOffline(t *testing.T) {
 	v := vmtest.New(t, vmtest.Options{Formats: []string{"qcow2", "raw"}, Size: 1 << 20})
 	v.Tool("qemu-img", "rebase", "-u", "-F", "raw", "-b", filepath.Base(v.Images[1]), v.Images[0])
+
 	const top, base = "<source file='TOP'/>", "<backingStore type='file'><format type='raw'/><source file='BASE'/>"
 	for content, refusal := range map[string]string{
 		top + "<serial>1</serial><iotune><total_iops_sec>9</total_iops_sec></iotune>": "",
@@ -54,6 +55,7 @@ func TestEveryFileOfTheChainIsWatched(t *testing.T) {
 	r.Tool("qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", base, "-o", "data_file="+data, r.Images[0])
 	r.Tool("qemu-io", "-c", "write -P 1 0 64k", r.Images[0])
 	r.round("hda")
+
 	for _, file := range []string{base, data} {
 		r.round()
 		r.Tool("touch", "-r", file, times)
@@ -86,6 +88,7 @@ func TestLibvirtForgetsHowTheVMEnded(t *testing.T) {
 	r.round("hda")
 	r.checkCopies()
 	r.restartGateway()
+
 	if r.round(); !r.result.ShutOff || r.result.Doubt == "" || r.result.Moment.After(stopped) {
 		t.Errorf("the result %+v presents the images as the current state of the VM", r.result)
 	}
@@ -101,6 +104,7 @@ func TestLibvirtForgetsHowTheVMEnded(t *testing.T) {
 	r.round("hda")
 	r.Libvirt.Restart(t)
 	r.restartGateway()
+
 	if r.round(); r.result.Doubt != "" {
 		t.Error(r.result.Doubt)
 	}
@@ -124,12 +128,14 @@ func TestUnusualDisks(t *testing.T) {
 		r.Tool("qemu-img", "create", "-f", "raw", filepath.Join(pool, name), "1M")
 		r.Tool("qemu-io", "-f", "raw", "-c", "write -P 7 0 4k", filepath.Join(pool, name))
 	}
+
 	r.Libvirt.Virsh(t, "pool-define-as", "data", "dir", "--target", pool)
 	r.Libvirt.Virsh(t, "pool-start", "data")
 	disks := fmt.Sprintf(`<disk type='file'><source file='%[1]s/usb'/><target dev='sda' bus='usb'/></disk>
 <disk type='file'><source file='%[1]s/transient'/><target dev='vda'/><transient/></disk>
 <disk type='volume'><source pool='data' volume='volume'/><target dev='vdb'/></disk>
 <disk type='file'><driver copy_on_read='on'/><source file='%[1]s/filtered'/><target dev='vdc'/></disk></devices>`, pool)
+
 	edit := strings.NewReplacer("</devices>", disks, "index='0' model='none'", "index='0' model='qemu-xhci'")
 	r.Libvirt.Define(t, edit.Replace(r.Libvirt.Virsh(t, "dumpxml", r.Name)))
 	r.source.config.Exclude = []string{"hdb"}
@@ -141,6 +147,7 @@ func TestUnusualDisks(t *testing.T) {
 	r.since = "" // the disks are also read through the running QEMU
 	r.round(copied...)
 	r.round()
+
 	if slices.ContainsFunc(copied[1:], func(name string) bool { return r.copies[name][0] != 7 }) {
 		t.Error("a copy lacks the disk's data")
 	}
@@ -167,7 +174,8 @@ func TestQEMUQuitsAfterSignsOfAMigration(t *testing.T) {
 	r.fails("may have been migrating")
 }
 
-// Writes to the file below a loop device are like those of another host to a shared disk: the device's locks and counters miss them.
+// Writes to the file below a loop device are like those of another host to a shared disk: the
+// device's locks and counters miss them.
 func TestDeviceThatAnotherHostWrites(t *testing.T) {
 	testenv.NeedRoot(t, "create a loop device")
 	r := newRig(t, vmtest.Options{Formats: []string{"raw"}})
@@ -179,10 +187,12 @@ func TestDeviceThatAnotherHostWrites(t *testing.T) {
 	r.Tool("losetup", "--detach", device) // takes effect at the last close
 	r.must(err)
 	defer held.Close()
+
 	r.source.state.Last.Disks[0].Image = device
 	r.during = func() {
 		r.Tool("qemu-io", "-f", "raw", "-c", "write -P 2 0 4k", "-c", "write -P 3 60M 4k", r.Images[0])
 	}
+
 	r.fails("may be running on another host")
 	r.round("hda")
 	r.checkCopies()

@@ -13,14 +13,15 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// GuardSuffix is appended to the source of each disk in a domain's definition while a restore writes to the images.
+// GuardSuffix is appended to the source of each disk in a domain's definition while a restore
+// writes to the images.
 const GuardSuffix = ".weir-restore-is-incomplete"
 
 // NVRAMDisk is the name of the disk that stands for the UEFI variables.
 const NVRAMDisk = nvramName
 
-// Storage is what a domain's definition says about a disk or the UEFI variables. It lets a restore write exactly the images that a
-// round would read.
+// Storage is what a domain's definition says about a disk or the UEFI variables. It lets a restore
+// write exactly the images that a round would read.
 type Storage struct {
 	Name          string
 	Path, Format  string // Path is empty for a volume of a pool, and for storage on the network
@@ -39,14 +40,25 @@ func StorageOf(x *virt.Node) Storage {
 	if x.Name == "nvram" {
 		d.Name, d.Image, d.Format = nvramName, cmp.Or(d.Image, strings.TrimSpace(x.Content())), cmp.Or(x.Attr("format"), "raw")
 	}
-	return Storage{Name: d.Name, Path: d.Image, Format: d.Format, BlockSize: d.BlockSize, Unprotectable: unprotectable(x), Opaque: d.Opaque,
-		Source: cmp.Or(diskid.Source(x), d.Image), XML: x.String(), backing: d.Backing}
+
+	return Storage{
+		Name:          d.Name,
+		Path:          d.Image,
+		Format:        d.Format,
+		BlockSize:     d.BlockSize,
+		Unprotectable: unprotectable(x),
+		Opaque:        d.Opaque,
+		Source:        cmp.Or(diskid.Source(x), d.Image),
+		XML:           x.String(),
+		backing:       d.Backing,
+	}
 }
 
 // Place names the storage for users.
 func (s Storage) Place() string { return cmp.Or(s.Path, s.Source) }
 
-// Encryption returns the element <encryption> of a disk's active image, or else of a backing image, or nil.
+// Encryption returns the element <encryption> of a disk's active image, or else of a backing image,
+// or nil.
 func Encryption(x *virt.Node) *virt.Node {
 	if x == nil {
 		return nil
@@ -68,8 +80,8 @@ type Chain struct {
 	Backing   []string // all others
 }
 
-// Chain reads the headers of the images, also while the VM runs. It fails unless opening s.Path gives the content that the guest sees.
-// Even then, it returns all files that it has found.
+// Chain reads the headers of the images, also while the VM runs. It fails unless opening s.Path
+// gives the content that the guest sees. Even then, it returns all files that it has found.
 func (s Storage) Chain(ctx context.Context) (c Chain, unusable error) {
 	files := &c.Own
 	for depth, l := 0, (layer{s.Path, s.Format}); l.path != ""; depth++ {
@@ -78,28 +90,34 @@ func (s Storage) Chain(ctx context.Context) (c Chain, unusable error) {
 		if depth == chainMax {
 			err = fmt.Errorf("it has more than %d backing images", chainMax)
 		}
+
 		if err != nil {
 			for _, declared := range s.backing[min(depth, len(s.backing)):] {
 				c.Backing = append(c.Backing, declared.path)
 			}
 			return c, err
 		}
+
 		if depth == 0 {
 			c.Size, c.Snapshots = info.Size, len(info.Snapshots) > 0
 		}
+
 		*files = append(*files, info.dataFiles()...)
 		if info.Encrypted {
 			unusable = fmt.Errorf("%s is encrypted", l.path)
 		}
+
 		files, l = &c.Backing, layer{info.Backing, info.BackingFormat}
 		if depth < len(s.backing) && !l.same(s.backing[depth]) {
 			l, unusable = s.backing[depth], errors.New("its definition and its headers name different backing images")
 		}
 	}
+
 	return c, unusable
 }
 
-// WriteStamp returns a text that changes when this host writes to a file or device, but not when libvirt changes a file's owner.
+// WriteStamp returns a text that changes when this host writes to a file or device, but not when
+// libvirt changes a file's owner.
 func WriteStamp(path string) (string, error) {
 	var d disk
 	stamp, mark, err := d.statFile(path)
@@ -112,8 +130,8 @@ func WriteStamp(path string) (string, error) {
 	return stamp, err
 }
 
-// WriteMark is like WriteStamp, but a restart of this host does not count as a write. The mark of a device is empty until this host
-// writes to it.
+// WriteMark is like WriteStamp, but a restart of this host does not count as a write. The mark of a
+// device is empty until this host writes to it.
 func WriteMark(path string) (string, error) {
 	var d disk
 	_, mark, err := d.statFile(path)
@@ -125,8 +143,8 @@ func QEMUImg(ctx context.Context, args ...string) ([]byte, error) {
 	return runTool(ctx, "qemu-img", args...)
 }
 
-// ConfirmPresence records that the images on this host are the VM's current ones, because a restore has written them. No Source may be
-// using dir.
+// ConfirmPresence records that the images on this host are the VM's current ones, because a restore
+// has written them. No Source may be using dir.
 func ConfirmPresence(files durable.Files, dir string) error {
 	st, _ := loadState(files, dir, func(string) {}) // a lost state is replaced
 	st.Host, st.Seen, st.WriteMarks = "", "", nil

@@ -15,8 +15,9 @@ type Survey struct {
 	Parked    bool  // see protect.ErrParked
 }
 
-// Check describes a VM, or returns why it cannot be protected. It opens the disks of a parked VM for a moment. If that would keep the VM
-// from starting, it needs mayLock, and otherwise returns protect.ErrParked.
+// Check describes a VM, or returns why it cannot be protected. It opens the disks of a parked VM
+// for a moment. If that would keep the VM from starting, it needs mayLock, and otherwise returns
+// protect.ErrParked.
 func Check(ctx context.Context, c Config, mayLock bool) (Survey, error) {
 	s := &Source{config: c}
 	inv, err := s.inspect(ctx)
@@ -29,13 +30,16 @@ func Check(ctx context.Context, c Config, mayLock bool) (Survey, error) {
 		defer done()
 		inv, err = s.inspect(ctx)
 	}
+
 	if err != nil {
 		return Survey{}, err
 	}
+
 	out := Survey{Identity: inv.Identity, Allocated: inv.allocated(), Parked: parked}
 	for _, d := range inv.Disks {
 		out.Size += d.Size
 	}
+
 	return out, nil
 }
 

@@ -9,12 +9,17 @@ import (
 	"time"
 )
 
-// The simulated storage serves some requests at once, and queues the others. The clock is simulated too.
+// The simulated storage serves some requests at once, and queues the others. The clock is simulated
+// too.
 func TestThrottleUsesSpareCapacity(t *testing.T) {
 	for name, storage := range map[string]struct {
 		channels int
 		latency  time.Duration
-	}{"disk": {1, 7 * time.Millisecond}, "array": {2, 2 * time.Millisecond}, "distant cluster": {8, 60 * time.Millisecond}} {
+	}{
+		"disk":            {1, 7 * time.Millisecond},
+		"array":           {2, 2 * time.Millisecond},
+		"distant cluster": {8, 60 * time.Millisecond},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			const requests = 1000 // for each channel
 			busy, th := make(chan struct{}, storage.channels), newThrottle()
@@ -24,9 +29,11 @@ func TestThrottleUsesSpareCapacity(t *testing.T) {
 				<-busy
 				return nil
 			}
+
 			shareBeside := func(guests int) float64 {
 				ctx, cancel := context.WithTimeout(t.Context(), requests*storage.latency)
 				defer cancel()
+
 				var reads atomic.Int64
 				var all sync.WaitGroup
 				for i := range depthMax + guests {
@@ -40,9 +47,11 @@ func TestThrottleUsesSpareCapacity(t *testing.T) {
 						}
 					})
 				}
+
 				all.Wait()
 				return float64(reads.Load()) / float64(requests*storage.channels)
 			}
+
 			idle, loaded, again := shareBeside(0), shareBeside(16), shareBeside(0) // without the throttle, loaded would be a third
 			if t.Logf("%s: the scan gets %.2f, %.2f and %.2f", name, idle, loaded, again); idle < 0.95 || loaded > 0.08 || loaded == 0 || again < 0.85 {
 				t.Fail()

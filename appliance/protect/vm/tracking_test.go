@@ -20,12 +20,14 @@ func TestSnapshotsOfTheAdministrator(t *testing.T) {
 	overlay := func(name string) {
 		r.Libvirt.Virsh(t, "snapshot-create-as", r.Name, name, "--disk-only", "--no-metadata")
 	}
+
 	want := func(value byte) {
 		t.Helper()
 		if r.round("hda"); r.copies["hda"][0] != value {
 			t.Errorf("the copy has value %d, want %d", r.copies["hda"][0], value)
 		}
 	}
+
 	t.Log("an overlay is renewed under its name between two rounds")
 	overlay("nightly")
 	want(0)
@@ -40,6 +42,7 @@ func TestSnapshotsOfTheAdministrator(t *testing.T) {
 		overlay("raced")
 		r.write(0, 0, 4096, 2)
 	})
+
 	r.fails("its disks changed")
 	want(2)
 
@@ -55,7 +58,8 @@ func TestSnapshotsOfTheAdministrator(t *testing.T) {
 	want(2)
 }
 
-// beforeRequest connects the source to libvirt through a relay, which runs f before it forwards the first request that contains text.
+// beforeRequest connects the source to libvirt through a relay, which runs f before it forwards the
+// first request that contains text.
 func (r *rig) beforeRequest(text string, f func()) {
 	scheme, daemon, _ := strings.Cut(r.Libvirt.URI, "=")
 	listener, err := net.Listen("unix", filepath.Join(r.Libvirt.Dir, "relay"))
@@ -63,6 +67,7 @@ func (r *rig) beforeRequest(text string, f func()) {
 	r.source.config.Libvirt = scheme + "=" + listener.Addr().String()
 	var running sync.WaitGroup
 	r.t.Cleanup(func() { listener.Close(); running.Wait() })
+
 	watch := trigger{[]byte(text), sync.OnceFunc(f)}
 	running.Go(func() {
 		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
@@ -93,17 +98,20 @@ func TestLegacyBitmapsAreRemoved(t *testing.T) {
 	r.round("hda")
 	r.Stop()
 	r.Tool("qemu-img", "bitmap", "--add", r.Images[0], "weir-other-tool")
+
 	store := func() {
 		for _, owner := range []string{r.source.config.Owner, "ffffffff"} {
 			r.Tool("qemu-img", "bitmap", "--add", r.Images[0], "weir-"+owner+"-"+r.since+r.source.described.Disks[0].bitmapSuffix())
 		}
 	}
+
 	want := func(n int) {
 		t.Helper()
 		if info := r.Tool("qemu-img", "info", r.Images[0]); strings.Count(info, "name: weir-") != n || !strings.Contains(info, "other-tool") {
 			t.Errorf("want %d bitmaps, including the other tool's:\n%s", n, info)
 		}
 	}
+
 	store()
 	r.Start()
 	r.round("hda")
@@ -122,9 +130,11 @@ func TestLegacyBitmapsAreRemoved(t *testing.T) {
 	r.Kill()
 	r.round("hda")
 	want(3)
+
 	if !slices.ContainsFunc(r.machine.Warnings, func(w string) bool { return strings.Contains(w, "qemu-img bitmap --remove") }) {
 		t.Errorf("warnings %q", r.machine.Warnings)
 	}
+
 	r.Start()
 	r.round()
 	r.Stop()

@@ -10,8 +10,9 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// transfer is the work that a round has left on one disk. Outside unread and changed, the copy equals the disk as of the latest job.
-// The work is done in steps, and a step that fails can be repeated.
+// transfer is the work that a round has left on one disk. Outside unread and changed, the copy
+// equals the disk as of the latest job. The work is done in steps, and a step that fails can be
+// repeated.
 type transfer struct {
 	*protect.Disk
 	round    *protect.Round
@@ -23,7 +24,8 @@ type transfer struct {
 	changed ranges.Set   // must be sent
 }
 
-// newTransfers begins the work on the first n disks. Neither a first copy nor a round for which the VM waits is throttled.
+// newTransfers begins the work on the first n disks. Neither a first copy nor a round for which the
+// VM waits is throttled.
 func (s *Source) newTransfers(r *protect.Round, n int) (list []*transfer) {
 	for _, d := range r.Disks[:n] {
 		t := &transfer{Disk: d, round: r, tracked: s.trackedSince(d.Name, d.Since), unread: target.Range{Off: d.Size}}
@@ -55,8 +57,9 @@ type phase struct {
 	step func(t *transfer, ctx context.Context, e export, n int64) error
 }
 
-// phases returns the work in its order. A check comes last, because it needs a copy that has all changes. intact returns an error
-// unless everything that was read so far shows one moment, so that a broken backup is not reported as a wrong copy.
+// phases returns the work in its order. A check comes last, because it needs a copy that has all
+// changes. intact returns an error unless everything that was read so far shows one moment, so that
+// a broken backup is not reported as a wrong copy.
 func phases(intact func(context.Context) error) []phase {
 	confirmed := func(ctx context.Context, differing []target.Range) ([]target.Range, error) {
 		return differing, intact(ctx)
@@ -71,7 +74,8 @@ func phases(intact func(context.Context) error) []phase {
 	}
 }
 
-// run does steps of n bytes until the phase is complete, the backlog is full or the next step would miss the deadline, but at least one.
+// run does steps of n bytes until the phase is complete, the backlog is full or the next step would
+// miss the deadline, but at least one.
 func (p phase) run(ctx context.Context, t *transfer, e export, n int64, deadline time.Time) error {
 	for p.due(t) {
 		began := time.Now()
@@ -94,8 +98,8 @@ func (t *transfer) compare(ctx context.Context, e export, n int64) error {
 	return nil
 }
 
-// longRange is the length from which a changed range is searched for holes. A guest that discards its free space marks
-// most of its disk as changed.
+// longRange is the length from which a changed range is searched for holes. A guest that discards
+// its free space marks most of its disk as changed.
 const longRange = 4 << 20
 
 func (t *transfer) send(ctx context.Context, e export, n int64) (err error) {
@@ -111,14 +115,18 @@ func (t *transfer) send(ctx context.Context, e export, n int64) (err error) {
 		}
 		batch, taken, end = append(batch, data...), taken+r.Len, r.End()
 	}
+
 	if err := t.Send(ctx, e, batch); err != nil {
 		return err
 	}
+
 	t.round.Expect(-taken) // Send has counted them again
+
 	// The set may be large, so it is shortened in place.
 	for len(t.changed) > 0 && t.changed[0].End() <= end {
 		t.changed = t.changed[1:]
 	}
+
 	if len(t.changed) > 0 && t.changed[0].Off < end {
 		t.changed[0] = target.Range{Off: end, Len: t.changed[0].End() - end}
 	}

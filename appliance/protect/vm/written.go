@@ -15,7 +15,8 @@ type Written struct {
 	Stamp  string     // the WriteStamp of its active image afterwards
 }
 
-// baseline says that a disk with a stamp differs from the copy of a sealed round only in some ranges.
+// baseline says that a disk with a stamp differs from the copy of a sealed round only in some
+// ranges.
 type baseline struct {
 	round    string
 	stamp    string // empty if the round has read a running VM
@@ -34,7 +35,8 @@ func (s *Source) baselineOf(disk, round string) baseline {
 	return baseline{round: round, stamp: s.state.base(disk, round).Stamp}
 }
 
-// trackedSince returns the argument for Config.tracking that finds the bitmap of the changes since a disk's baseline.
+// trackedSince returns the argument for Config.tracking that finds the bitmap of the changes since
+// a disk's baseline.
 func (s *Source) trackedSince(disk, round string) string {
 	if stamp := s.baselineOf(disk, round).stamp; stamp != "" {
 		return startID(stamp)
@@ -42,9 +44,10 @@ func (s *Source) trackedSince(disk, round string) string {
 	return round
 }
 
-// NoteWritten makes the next round read only the written ranges of disks, and what the VM changes after TrackStart. since has the
-// sealed round that each disk was equal to. The VM must be shut off, and no round may be running. An error only says why a disk will be
-// read in full. Unlike a round, it accepts block devices and shared files, so a comparison must follow.
+// NoteWritten makes the next round read only the written ranges of disks, and what the VM changes
+// after TrackStart. since has the sealed round that each disk was equal to. The VM must be shut
+// off, and no round may be running. An error only says why a disk will be read in full. Unlike a
+// round, it accepts block devices and shared files, so a comparison must follow.
 func (s *Source) NoteWritten(ctx context.Context, since map[string]string, disks map[string]Written) (unknown error) {
 	inv, err := s.inspectHypervisor(ctx)
 	if err != nil {
@@ -52,6 +55,7 @@ func (s *Source) NoteWritten(ctx context.Context, since map[string]string, disks
 	} else if inv.Running {
 		return errors.New("the VM was started before its changes could be tracked")
 	}
+
 	all := map[string]baseline{}
 	var images []disk
 	for _, d := range inv.Disks {
@@ -59,17 +63,27 @@ func (s *Source) NoteWritten(ctx context.Context, since map[string]string, disks
 		if !listed || since[d.Name] == "" {
 			continue
 		}
+
 		err := inspectImage(ctx, &d)
 		if stamp, failed := WriteStamp(d.Image); err == nil && (failed != nil || stamp != w.Stamp) {
 			err = errors.New("it has changed since it was restored")
 		}
+
 		if err != nil {
 			unknown = errors.Join(unknown, fmt.Errorf("disk %s: %w", d.Name, err))
 			continue
 		}
-		all[d.Name] = baseline{round: since[d.Name], stamp: d.Stamp, changed: wholeChunks(w.Ranges).Within(0, d.Size), restored: true}
+
+		all[d.Name] = baseline{
+			round:    since[d.Name],
+			stamp:    d.Stamp,
+			changed:  wholeChunks(w.Ranges).Within(0, d.Size),
+			restored: true,
+		}
+
 		images = append(images, d)
 	}
+
 	s.restored.Store(&all)
 	return errors.Join(unknown, s.starts.expect(images), s.storeBaselines(all))
 }
@@ -85,8 +99,9 @@ func wholeChunks(set ranges.Set) ranges.Set {
 	return ranges.Union(out)
 }
 
-// ExpectStart is like NoteWritten and TrackStart for a VM that has no Source yet, and whose disks have no changed ranges. A later Source
-// with the same owner finds the bitmaps if the gateway names the IDs in since as the rounds that the copies descend from.
+// ExpectStart is like NoteWritten and TrackStart for a VM that has no Source yet, and whose disks
+// have no changed ranges. A later Source with the same owner finds the bitmaps if the gateway names
+// the IDs in since as the rounds that the copies descend from.
 func ExpectStart(ctx context.Context, c Config, disks map[string]Written) (since map[string]string, track func(context.Context) error, unknown error) {
 	s, since := &Source{config: c}, map[string]string{}
 	for name := range disks {

@@ -7,8 +7,9 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// storedBaseline is an entry of restored.json, which docs/formats/vm.md specifies. Without that file, a restart before the first round
-// after a restore would lead to a full read, which takes any remaining damage for the VM's own writes.
+// storedBaseline is an entry of restored.json, which docs/formats/vm.md specifies. Without that
+// file, a restart before the first round after a restore would lead to a full read, which takes any
+// remaining damage for the VM's own writes.
 type storedBaseline struct {
 	Round   string     `json:"round"`
 	Stamp   string     `json:"stamp"`
@@ -23,6 +24,7 @@ func (s *Source) storeBaselines(all map[string]baseline) error {
 	if s.dir == "" {
 		return nil
 	}
+
 	stored := map[string]storedBaseline{}
 	for disk, b := range all {
 		entry := storedBaseline{Round: b.round, Stamp: b.stamp}
@@ -31,6 +33,7 @@ func (s *Source) storeBaselines(all map[string]baseline) error {
 		}
 		stored[disk] = entry
 	}
+
 	return s.baselinesFile().Write(s.files, baselinesRecord{stored})
 }
 
@@ -38,7 +41,8 @@ type baselinesRecord struct {
 	Disks map[string]storedBaseline `json:"disks"`
 }
 
-// restoredBaselines returns the baselines of NoteWritten by disk, including those of an earlier process.
+// restoredBaselines returns the baselines of NoteWritten by disk, including those of an earlier
+// process.
 func (s *Source) restoredBaselines() map[string]baseline {
 	if s.restored.Load() == nil {
 		s.restored.CompareAndSwap(nil, new(s.loadBaselines()))
@@ -51,10 +55,12 @@ func (s *Source) loadBaselines() map[string]baseline {
 	if s.dir == "" {
 		return nil
 	}
+
 	var stored baselinesRecord
 	if object, err := s.baselinesFile().Read(); err != nil || s.baselinesFile().Decode(object, &stored) != nil {
 		return nil
 	}
+
 	all := map[string]baseline{}
 	for disk, entry := range stored.Disks {
 		var changed ranges.Set
@@ -63,6 +69,7 @@ func (s *Source) loadBaselines() map[string]baseline {
 		}
 		all[disk] = baseline{round: entry.Round, stamp: entry.Stamp, changed: changed, restored: true}
 	}
+
 	return all
 }
 

@@ -16,10 +16,12 @@ func TestBaselinesOutlastTheProcess(t *testing.T) {
 	if err := (&Source{dir: dir}).storeBaselines((&Source{dir: "testdata"}).loadBaselines()); err != nil {
 		t.Fatal(err)
 	}
+
 	s := &Source{dir: dir}
 	if got := s.baselineOf("vda", "1"); !reflect.DeepEqual(got, want) || s.baselineOf("vda", "2").restored {
 		t.Errorf("got %+v, want %+v for that round only", got, want)
 	}
+
 	s.dropBaselines()
 	if left := s.loadBaselines(); left != nil {
 		t.Errorf("%+v is still stored", left)
@@ -36,6 +38,7 @@ func TestBaselinesDamageSweep(t *testing.T) {
 	if err := errors.Join(err, readErr, os.Remove(path+".backup")); err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range intact {
 		flipped := slices.Clone(intact)
 		flipped[i] ^= 1

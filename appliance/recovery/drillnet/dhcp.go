@@ -43,35 +43,43 @@ func parseDHCP(b []byte) (dhcpMessage, bool) {
 	if len(b) < dhcpOptions || b[0] != bootRequest || string(b[dhcpOptions-4:dhcpOptions]) != dhcpCookie {
 		return dhcpMessage{}, false
 	}
+
 	m := dhcpMessage{fixed: b[:dhcpOptions]}
 	if current := addrAt(b[12:]); !current.IsUnspecified() {
 		m.requested = current
 	}
+
 	for rest := b[dhcpOptions:]; len(rest) >= 2 && rest[0] != optionEnd; {
 		if rest[0] == optionPad {
 			rest = rest[1:]
 			continue
 		}
+
 		end := 2 + int(rest[1])
 		if end > len(rest) {
 			return dhcpMessage{}, false
 		}
+
 		switch value := rest[2:end]; {
 		case rest[0] == optionType && len(value) == 1:
 			m.kind = value[0]
 		case rest[0] == optionRequested && len(value) == 4:
 			m.requested = addrAt(value)
 		}
+
 		rest = rest[end:]
 	}
+
 	return m, true
 }
 
-// handleDHCP answers a DHCP client, and reports whether p was for a DHCP server. A server among the machines does not get it.
+// handleDHCP answers a DHCP client, and reports whether p was for a DHCP server. A server among the
+// machines does not get it.
 func (s *Switch) handleDHCP(in *port, p packet) bool {
 	if p.protocol != protocolUDP || p.to.Port() != dhcpServerPort {
 		return false
 	}
+
 	m, ok := parseDHCP(p.data)
 	if !ok || m.kind != dhcpDiscover && m.kind != dhcpRequest {
 		return true
@@ -79,6 +87,7 @@ func (s *Switch) handleDHCP(in *port, p packet) bool {
 	if !in.lease.IsValid() {
 		in.lease = s.chooseLease(in, m.requested)
 	}
+
 	client := MAC(m.fixed[28:])
 	kind := byte(dhcpOffer)
 	if m.kind == dhcpRequest {
@@ -86,8 +95,15 @@ func (s *Switch) handleDHCP(in *port, p packet) bool {
 			kind = dhcpACK
 		}
 	}
+
 	from, to := netip.AddrPortFrom(routerOf(in.lease), dhcpServerPort), netip.AddrPortFrom(netip.AddrFrom4([4]byte{255, 255, 255, 255}), dhcpClientPort)
-	in.send(packet{protocol: protocolUDP, from: from, to: to, data: m.reply(kind, in.lease)}.frame(routerMAC, broadcastMAC))
+	in.send(packet{
+		protocol: protocolUDP,
+		from:     from,
+		to:       to,
+		data:     m.reply(kind, in.lease),
+	}.frame(routerMAC, broadcastMAC))
+
 	if kind == dhcpACK {
 		s.learn(in, in.lease, client)
 	}
@@ -101,13 +117,14 @@ func (s *Switch) Leased(machine string, address netip.Addr) bool {
 	return slices.ContainsFunc(s.ports, func(p *port) bool { return p.Machine == machine && p.lease == address })
 }
 
-// chooseLease tries to give a NIC the address that it has in production: an expected one, or the one that it remembers. Otherwise
-// the address is from the range for network tests, 198.18.0.0/15.
+// chooseLease tries to give a NIC the address that it has in production: an expected one, or the
+// one that it remembers. Otherwise the address is from the range for network tests, 198.18.0.0/15.
 func (s *Switch) chooseLease(in *port, requested netip.Addr) netip.Addr {
 	candidates := append(slices.Clone(in.Expected), requested)
 	if slices.Contains(in.Expected, requested) {
 		candidates = slices.Insert(candidates, 0, requested)
 	}
+
 	for _, a := range candidates {
 		taken := slices.ContainsFunc(s.ports, func(p *port) bool {
 			_, has := p.addresses[a]
@@ -117,6 +134,7 @@ func (s *Switch) chooseLease(in *port, requested netip.Addr) netip.Addr {
 			return a
 		}
 	}
+
 	i := slices.Index(s.ports, in)
 	return netip.AddrFrom4([4]byte{198, 18, byte(i), byte(2 + i>>8)}) // a subnet for each NIC
 }
@@ -138,6 +156,7 @@ func (m dhcpMessage) reply(kind byte, lease netip.Addr) []byte {
 	copy(b[28:44], m.fixed[28:44]) // the client's hardware address
 	copy(b[dhcpOptions-4:], dhcpCookie)
 	b[0] = bootReply
+
 	router := routerOf(lease).AsSlice()
 	b = append(append(b, optionType, 1, kind, optionServer, 4), router...)
 	if kind != dhcpNAK {
@@ -145,5 +164,6 @@ func (m dhcpMessage) reply(kind byte, lease netip.Addr) []byte {
 		b = append(append(b, optionMask, 4, 255, 255, 255, 0, optionRouter, 4), router...)
 		b = be.AppendUint32(append(b, optionLeaseTime, 4), leaseSeconds)
 	}
+
 	return append(b, optionEnd)[:cap(b)] // some clients need the minimum size of a BOOTP message
 }

@@ -11,7 +11,8 @@ type MAC [6]byte
 
 var (
 	broadcastMAC = MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
-	// routerMAC is constant, so that the guests' ARP caches stay valid when a run resumes with a new switch.
+	// routerMAC is constant, so that the guests' ARP caches stay valid when a run resumes with a
+	// new switch.
 	routerMAC = MAC{0x02, 'W', 'E', 'I', 'R', 0}
 
 	be = binary.BigEndian
@@ -66,7 +67,13 @@ func parseARP(b []byte) (arp, bool) {
 	if len(b) < 28 || string(b[:6]) != arpPrefix {
 		return arp{}, false
 	}
-	return arp{operation: be.Uint16(b[6:]), senderMAC: MAC(b[8:]), sender: addrAt(b[14:]), targetMAC: MAC(b[18:]), target: addrAt(b[24:])}, true
+	return arp{
+		operation: be.Uint16(b[6:]),
+		senderMAC: MAC(b[8:]),
+		sender:    addrAt(b[14:]),
+		targetMAC: MAC(b[18:]),
+		target:    addrAt(b[24:]),
+	}, true
 }
 
 func (a arp) frame(to MAC) []byte {
@@ -90,10 +97,12 @@ func parsePacket(b []byte) (packet, bool) {
 	if len(b) < 20 || b[0]>>4 != 4 {
 		return packet{}, false
 	}
+
 	header, total := int(b[0]&0xf)*4, int(be.Uint16(b[2:]))
 	if header < 20 || total < header || total > len(b) {
 		return packet{}, false
 	}
+
 	var p packet
 	var fromPort, toPort uint16
 	switch protocol, body := b[9], b[header:total]; {
@@ -107,6 +116,7 @@ func parsePacket(b []byte) (packet, bool) {
 	case protocol == protocolICMP && len(body) >= 8:
 		p = packet{protocol: protocol, icmpType: body[0]}
 	}
+
 	p.from, p.to = netip.AddrPortFrom(addrAt(b[12:]), fromPort), netip.AddrPortFrom(addrAt(b[16:]), toPort)
 	return p, true
 }
@@ -121,6 +131,7 @@ func (p packet) frame(from, to MAC) []byte {
 	} else {
 		body = append(append(be.AppendUint16(body, uint16(8+len(p.data))), 0, 0), p.data...)
 	}
+
 	addresses := slices.Concat(p.from.Addr().AsSlice(), p.to.Addr().AsSlice())
 	pseudoHeader := slices.Concat(addresses, be.AppendUint16([]byte{0, p.protocol}, uint16(len(body))))
 	be.PutUint16(body[sumOffset:], checksum(slices.Concat(pseudoHeader, body)))

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// maxAttempts limits the destinations that are recorded for each NIC and protocol, so that a flood of DNS queries cannot hide a
-// TCP connection.
+// maxAttempts limits the destinations that are recorded for each NIC and protocol, so that a flood
+// of DNS queries cannot hide a TCP connection.
 const maxAttempts = 32
 
 // attempt is a destination that no machine had when a packet was sent to it.
@@ -34,6 +34,7 @@ func (in *port) record(p packet) {
 	if !starts {
 		return
 	}
+
 	a, count := attempt{p.protocol, p.to}, 0
 	for _, earlier := range in.attempts {
 		if earlier == a {
@@ -43,24 +44,29 @@ func (in *port) record(p packet) {
 			count++
 		}
 	}
+
 	if count < maxAttempts {
 		in.attempts = append(in.attempts, a)
 	}
 }
 
-// Outside returns the destinations that a machine has tried to reach and that no attached machine has: ADDRESS:PORT for TCP,
-// ADDRESS:PORT/udp and ADDRESS/icmp. TCP comes first, because a missing service most often shows there.
+// Outside returns the destinations that a machine has tried to reach and that no attached machine
+// has: ADDRESS:PORT for TCP, ADDRESS:PORT/udp and ADDRESS/icmp. TCP comes first, because a missing
+// service most often shows there.
 func (s *Switch) Outside(machine string) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	var attempts []attempt
 	for _, p := range s.ports {
 		if p.Machine == machine {
 			attempts = append(attempts, p.attempts...)
 		}
 	}
+
 	rank := map[byte]int{protocolTCP: 0, protocolUDP: 1, protocolICMP: 2}
 	slices.SortStableFunc(attempts, func(a, b attempt) int { return cmp.Compare(rank[a.protocol], rank[b.protocol]) })
+
 	var out []string
 	for _, a := range attempts {
 		expected := slices.ContainsFunc(s.ports, func(p *port) bool { return slices.Contains(p.Expected, a.to.Addr()) })
@@ -68,5 +74,6 @@ func (s *Switch) Outside(machine string) []string {
 			out = append(out, a.String())
 		}
 	}
+
 	return out
 }

@@ -21,9 +21,10 @@ type probe struct {
 	result chan error
 }
 
-// Probe sends a TCP SYN to target, which must be an IPv4 address, and returns nil if the connection is accepted. The SYN goes to
-// the NIC that has the address or, if that is not known, to all NICs of machine. Probe returns ErrClosed if the connection is
-// refused, and ErrNoAnswer when ctx ends. The handshake is never completed, so the guest's service does not see a client.
+// Probe sends a TCP SYN to target, which must be an IPv4 address, and returns nil if the connection
+// is accepted. The SYN goes to the NIC that has the address or, if that is not known, to all NICs
+// of machine. Probe returns ErrClosed if the connection is refused, and ErrNoAnswer when ctx ends.
+// The handshake is never completed, so the guest's service does not see a client.
 func (s *Switch) Probe(ctx context.Context, machine string, target netip.AddrPort) error {
 	pr := &probe{seq: rand.Uint32(), result: make(chan error, 1)}
 	s.mu.Lock()
@@ -32,6 +33,7 @@ func (s *Switch) Probe(ctx context.Context, machine string, target netip.AddrPor
 	if s.probes == nil {
 		s.probes = map[connection]*probe{}
 	}
+
 	s.probes[c] = pr
 	s.sendSYN(machine, packet{protocol: protocolTCP, from: c.client, to: target, seq: pr.seq, flags: flagSYN})
 	s.mu.Unlock()
@@ -40,6 +42,7 @@ func (s *Switch) Probe(ctx context.Context, machine string, target netip.AddrPor
 		defer s.mu.Unlock()
 		delete(s.probes, c)
 	}()
+
 	select {
 	case err := <-pr.result:
 		return err
@@ -61,9 +64,10 @@ func (s *Switch) sendSYN(machine string, syn packet) {
 	}
 }
 
-// neighbour returns an address next to target as the source of a probe, because a guest may have no route to other subnets. The
-// subnet's size is unknown, so the choice varies, and a repeated probe soon has a usable source. It does not matter whether a
-// machine has the address, because replies are recognized by their ports.
+// neighbour returns an address next to target as the source of a probe, because a guest may have no
+// route to other subnets. The subnet's size is unknown, so the choice varies, and a repeated probe
+// soon has a usable source. It does not matter whether a machine has the address, because replies
+// are recognized by their ports.
 func neighbour(target netip.Addr) netip.Addr {
 	b := target.As4()
 	for {
@@ -81,12 +85,21 @@ func (s *Switch) handleProbeReply(in *port, f frame, p packet) bool {
 	if pr == nil || p.protocol != protocolTCP || p.flags&flagACK == 0 || p.ack != pr.seq+1 {
 		return false
 	}
+
 	delete(s.probes, c)
 	if p.flags&(flagSYN|flagRST) != flagSYN {
 		pr.result <- ErrClosed
 		return true
 	}
-	in.send(packet{protocol: protocolTCP, from: c.client, to: c.server, seq: p.ack, flags: flagRST}.frame(routerMAC, f.from))
+
+	in.send(packet{
+		protocol: protocolTCP,
+		from:     c.client,
+		to:       c.server,
+		seq:      p.ack,
+		flags:    flagRST,
+	}.frame(routerMAC, f.from))
+
 	pr.result <- nil
 	return true
 }

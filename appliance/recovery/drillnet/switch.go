@@ -34,7 +34,8 @@ type port struct {
 	attempts  []attempt
 }
 
-// Switch connects the machines of one drill. The zero value is ready for use, and its methods may be called concurrently.
+// Switch connects the machines of one drill. The zero value is ready for use, and its methods may
+// be called concurrently.
 type Switch struct {
 	receivers sync.WaitGroup
 
@@ -73,10 +74,12 @@ func (s *Switch) Close() {
 	s.receivers.Wait()
 }
 
-// Addresses returns the sorted IPv4 addresses that a machine has used, and whether it has sent any frame.
+// Addresses returns the sorted IPv4 addresses that a machine has used, and whether it has sent any
+// frame.
 func (s *Switch) Addresses(machine string) (addresses []netip.Addr, active bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, p := range s.ports {
 		if p.Machine == machine {
 			active = active || p.active
@@ -85,6 +88,7 @@ func (s *Switch) Addresses(machine string) (addresses []netip.Addr, active bool)
 			}
 		}
 	}
+
 	slices.SortFunc(addresses, netip.Addr.Compare)
 	return slices.Compact(addresses), active
 }
@@ -95,9 +99,12 @@ func (s *Switch) handle(in *port, b []byte) {
 	if !ok {
 		return
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	in.active = true
+
 	switch f.etherType {
 	case typeARP:
 		if a, ok := parseARP(f.payload); ok {
@@ -113,12 +120,14 @@ func (s *Switch) handle(in *port, b []byte) {
 			s.route(in, f, p)
 		}
 	}
+
 	if f.to != routerMAC {
 		s.bridge(in, f.to, b)
 	}
 }
 
-// bridge delivers a frame within its network. A frame for an address that is not that of a NIC goes to all of them.
+// bridge delivers a frame within its network. A frame for an address that is not that of a NIC goes
+// to all of them.
 func (s *Switch) bridge(in *port, to MAC, b []byte) {
 	if i := slices.IndexFunc(s.ports, func(p *port) bool { return p.MAC == to && p.Network == in.Network }); i >= 0 {
 		s.ports[i].send(b)
@@ -133,12 +142,21 @@ func (s *Switch) bridge(in *port, to MAC, b []byte) {
 
 func (s *Switch) handleARP(in *port, a arp) {
 	s.learn(in, a.sender, a.senderMAC)
-	// A reply to an address probe or an announcement would make the guest give up its address (RFC 5227).
+
+	// A reply to an address probe or an announcement would make the guest give up its address (RFC
+	// 5227).
 	if a.operation != arpRequest || a.sender.IsUnspecified() || a.sender == a.target {
 		return
 	}
+
 	if owner := s.owner(a.target, in.Network); owner == nil || owner.Network != in.Network {
-		in.send(arp{operation: arpReply, senderMAC: routerMAC, sender: a.target, targetMAC: a.senderMAC, target: a.sender}.frame(a.senderMAC))
+		in.send(arp{
+			operation: arpReply,
+			senderMAC: routerMAC,
+			sender:    a.target,
+			targetMAC: a.senderMAC,
+			target:    a.sender,
+		}.frame(a.senderMAC))
 	}
 }
 
@@ -147,6 +165,7 @@ func (s *Switch) learn(owner *port, address netip.Addr, mac MAC) {
 	if _, known := owner.addresses[address]; address.IsUnspecified() || !known && len(owner.addresses) >= maxAddresses {
 		return
 	}
+
 	for _, p := range s.ports {
 		if p.Network == owner.Network {
 			delete(p.addresses, address)
@@ -157,6 +176,7 @@ func (s *Switch) learn(owner *port, address netip.Addr, mac MAC) {
 			p.held, p.heldFor = frame{}, netip.Addr{}
 		}
 	}
+
 	owner.addresses[address] = mac
 }
 
@@ -170,22 +190,27 @@ func (s *Switch) owner(address netip.Addr, network string) (owner *port) {
 	return owner
 }
 
-// route forwards a packet that was sent to the router. If the destination is unknown, it asks all other NICs for it.
+// route forwards a packet that was sent to the router. If the destination is unknown, it asks all
+// other NICs for it.
 func (s *Switch) route(in *port, f frame, p packet) {
 	to := p.to.Addr()
 	if !to.IsGlobalUnicast() {
 		return
 	}
+
 	if owner := s.owner(to, in.Network); owner != nil {
 		f.to, f.from = owner.addresses[to], routerMAC
 		owner.send(f.bytes())
 		return
 	}
+
 	in.record(p)
 	f.payload = slices.Clone(f.payload)
 	in.held, in.heldFor = f, to
-	// The request is made in the sender's name, because the router has no address of its own. On the sender's network, it must
-	// also have the sender's MAC address, or it would look like an address conflict.
+
+	// The request is made in the sender's name, because the router has no address of its own. On
+	// the sender's network, it must also have the sender's MAC address, or it would look like an
+	// address conflict.
 	for _, out := range s.ports {
 		request := arp{operation: arpRequest, senderMAC: routerMAC, sender: p.from.Addr(), target: to}
 		if out.Network == in.Network {

@@ -39,7 +39,12 @@ func (h *host) arp(operation uint16, sender, target netip.Addr) []byte {
 }
 
 func (h *host) syn(target string) packet {
-	return packet{protocol: protocolTCP, from: netip.AddrPortFrom(h.address, 40000), to: addrPort(target), flags: flagSYN}
+	return packet{
+		protocol: protocolTCP,
+		from:     netip.AddrPortFrom(h.address, 40000),
+		to:       addrPort(target),
+		flags:    flagSYN,
+	}
 }
 
 func (h *host) send(b []byte)     { h.s.handle(h.port, b) }
@@ -81,7 +86,15 @@ func TestARP(t *testing.T) {
 
 	router := addr("10.0.20.1")
 	web.send(web.arp(arpRequest, web.address, router))
-	web.expect(t, arp{operation: arpReply, senderMAC: routerMAC, sender: router, targetMAC: web.port.MAC, target: web.address}.frame(web.port.MAC))
+
+	web.expect(t, arp{
+		operation: arpReply,
+		senderMAC: routerMAC,
+		sender:    router,
+		targetMAC: web.port.MAC,
+		target:    web.address,
+	}.frame(web.port.MAC))
+
 	other.expect(t)
 }
 
@@ -92,7 +105,14 @@ func TestRouting(t *testing.T) {
 
 	syn := web.syn("10.0.20.5:5432")
 	web.toRouter(syn)
-	db.expect(t, arp{operation: arpRequest, senderMAC: routerMAC, sender: web.address, target: db.address}.frame(broadcastMAC))
+
+	db.expect(t, arp{
+		operation: arpRequest,
+		senderMAC: routerMAC,
+		sender:    web.address,
+		target:    db.address,
+	}.frame(broadcastMAC))
+
 	db.send(db.arp(arpReply, db.address, web.address))
 	db.expect(t, syn.frame(routerMAC, db.port.MAC))
 	web.toRouter(syn)
@@ -101,9 +121,11 @@ func TestRouting(t *testing.T) {
 	for port := range uint16(1000) {
 		web.toRouter(packet{protocol: protocolUDP, from: syn.from, to: netip.AddrPortFrom(addr("10.0.0.53"), 53+port)})
 	}
+
 	for _, target := range []string{"10.0.20.9:6379", "10.0.20.9:6379", "10.0.40.2:80", "224.0.0.1:80"} {
 		web.toRouter(web.syn(target))
 	}
+
 	web.expect(t)
 	if got := s.Outside("web"); len(got) != 1+maxAttempts || got[0] != "10.0.20.9:6379" || got[1] != "10.0.0.53:53/udp" {
 		t.Errorf("outside the plan: %q", got)
@@ -124,22 +146,40 @@ func TestProbe(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		result := make(chan error)
 		go func() { result <- s.Probe(ctx, "db", addrPort("10.0.20.254:5432")) }()
+
 		syn, _ := parsePacket((<-db.inbox)[ethernetHeader:])
 		if source := syn.from.Addr(); source != addr("10.0.20.252") && source != addr("10.0.20.253") {
 			t.Errorf("the probe comes from %s", source)
 		}
-		db.toRouter(packet{protocol: protocolTCP, from: syn.to, to: syn.from, ack: syn.seq + 1 + c.ackError, flags: c.flags})
+
+		db.toRouter(packet{
+			protocol: protocolTCP,
+			from:     syn.to,
+			to:       syn.from,
+			ack:      syn.seq + 1 + c.ackError,
+			flags:    c.flags,
+		})
+
 		if c.want == ErrNoAnswer {
 			cancel()
 		}
 		if err := <-result; !errors.Is(err, c.want) {
 			t.Errorf("flags %#x: %v, want %v", c.flags, err, c.want)
 		}
+
 		cancel()
+
 		if c.want == nil {
-			db.expect(t, packet{protocol: protocolTCP, from: syn.from, to: syn.to, seq: syn.seq + 1, flags: flagRST}.frame(routerMAC, db.port.MAC))
+			db.expect(t, packet{
+				protocol: protocolTCP,
+				from:     syn.from,
+				to:       syn.to,
+				seq:      syn.seq + 1,
+				flags:    flagRST,
+			}.frame(routerMAC, db.port.MAC))
 		}
 	}
+
 	if got := s.Outside("db"); got != nil || len(s.probes) != 0 {
 		t.Errorf("the probes have left %q and %v", got, s.probes)
 	}
@@ -150,11 +190,18 @@ func (h *host) dhcpFrame(kind byte, requested string) []byte {
 	b[0] = bootRequest
 	copy(b[28:], h.port.MAC[:])
 	copy(b[dhcpOptions-4:], dhcpCookie)
+
 	b = append(b, optionPad, optionType, 1, kind)
 	if requested != "" {
 		b = append(append(b, optionRequested, 4), addr(requested).AsSlice()...)
 	}
-	return packet{protocol: protocolUDP, from: addrPort("0.0.0.0:68"), to: addrPort("255.255.255.255:67"), data: b}.frame(h.port.MAC, broadcastMAC)
+
+	return packet{
+		protocol: protocolUDP,
+		from:     addrPort("0.0.0.0:68"),
+		to:       addrPort("255.255.255.255:67"),
+		data:     b,
+	}.frame(h.port.MAC, broadcastMAC)
 }
 
 func TestDHCP(t *testing.T) {
@@ -179,6 +226,7 @@ func TestDHCP(t *testing.T) {
 			t.Errorf("message %d: reply of type %d for %s, want %d for %s", i, kind, got, c.wantKind, c.want)
 		}
 	}
+
 	if !s.Leased("web", addr("10.0.20.6")) || s.Leased("wiki", addr("10.0.20.5")) {
 		t.Error("the leases are reported wrongly")
 	}
@@ -195,14 +243,17 @@ func TestTunnel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	reuse := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		return c.Control(func(fd uintptr) { syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) })
 	}}
+
 	machine, err := reuse.ListenPacket(t.Context(), "udp4", tunnel.Machine.String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer machine.Close()
+
 	stranger, err := net.ListenPacket("udp4", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -212,10 +263,12 @@ func TestTunnel(t *testing.T) {
 	exchange := func(s *Switch) {
 		t.Helper()
 		defer s.Close()
+
 		request := arp{operation: arpRequest, senderMAC: nic.MAC, sender: addr("10.0.20.66"), target: addr("10.0.20.1")}
 		stranger.WriteTo(request.frame(broadcastMAC), net.UDPAddrFromAddrPort(tunnel.Switch))
 		request.sender = addr("10.0.20.5")
 		machine.WriteTo(request.frame(broadcastMAC), net.UDPAddrFromAddrPort(tunnel.Switch))
+
 		if _, _, err := machine.ReadFrom(make([]byte, 100)); err != nil {
 			t.Fatal(err)
 		}
@@ -223,6 +276,7 @@ func TestTunnel(t *testing.T) {
 			t.Errorf("the switch has accepted frames from %v", got)
 		}
 	}
+
 	exchange(first)
 
 	second := new(Switch)
@@ -230,6 +284,7 @@ func TestTunnel(t *testing.T) {
 	if _, err := second.Attach(nic); err != nil {
 		t.Fatal(err)
 	}
+
 	exchange(second)
 }
 
@@ -239,6 +294,7 @@ func FuzzFrames(f *testing.F) {
 	f.Add(syn, h.arp(arpReply, addr("10.0.20.6"), h.address))
 	f.Add(h.dhcpFrame(dhcpDiscover, "10.0.20.5"), h.dhcpFrame(dhcpRequest, "10.0.20.5"))
 	f.Add(h.arp(arpRequest, h.address, addr("10.0.20.1")), syn[:40])
+
 	f.Fuzz(func(t *testing.T, first, second []byte) {
 		var s Switch
 		a, b, other := attach(&s, "a", "a", "10.0.20.5"), attach(&s, "b", "a", "10.0.20.6"), attach(&s, "other", "b", "10.0.30.5")

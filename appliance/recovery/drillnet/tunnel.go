@@ -31,21 +31,25 @@ func openTunnel(t Tunnel) (s sockets, _ Tunnel, err error) {
 	} else if !t.Switch.Addr().IsLoopback() || !t.Machine.Addr().IsLoopback() {
 		return s, t, fmt.Errorf("the tunnel from %s to %s is not on the loopback interface", t.Machine, t.Switch)
 	}
+
 	if s.conn, err = net.DialUDP("udp4", net.UDPAddrFromAddrPort(t.Switch), net.UDPAddrFromAddrPort(t.Machine)); err != nil {
 		s.close()
 		return s, t, err
 	}
+
 	t.Switch = s.conn.LocalAddr().(*net.UDPAddr).AddrPort()
 	return s, t, nil
 }
 
-// reserve binds a free port that QEMU can bind too, because it sets SO_REUSEADDR. The option is set only after the bind, since the
-// kernel might otherwise choose the port of another machine. The socket is connected to itself, so it takes none of QEMU's frames.
+// reserve binds a free port that QEMU can bind too, because it sets SO_REUSEADDR. The option is set
+// only after the bind, since the kernel might otherwise choose the port of another machine. The
+// socket is connected to itself, so it takes none of QEMU's frames.
 func reserve(address netip.AddrPort) (*net.UDPConn, error) {
 	conn, err := net.ListenUDP("udp4", net.UDPAddrFromAddrPort(address))
 	if err != nil {
 		return nil, err
 	}
+
 	self := &syscall.SockaddrInet4{Addr: address.Addr().As4(), Port: conn.LocalAddr().(*net.UDPAddr).Port}
 	raw, err := conn.SyscallConn()
 	if err == nil {
@@ -55,10 +59,12 @@ func reserve(address netip.AddrPort) (*net.UDPConn, error) {
 		})
 		err = errors.Join(err, optionErr)
 	}
+
 	if err != nil {
 		conn.Close()
 		return nil, err
 	}
+
 	return conn, nil
 }
 

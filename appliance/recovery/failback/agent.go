@@ -62,7 +62,13 @@ type attempt struct {
 
 // NewAgent returns an agent that does nothing until Run.
 func NewAgent(exchange Exchanger, execute Executor) *Agent {
-	return &Agent{exchange: exchange, execute: execute, wake: make(chan struct{}, 1), reads: make(chan struct{}, parallelReads), attempts: map[string]*attempt{}}
+	return &Agent{
+		exchange: exchange,
+		execute:  execute,
+		wake:     make(chan struct{}, 1),
+		reads:    make(chan struct{}, parallelReads),
+		attempts: map[string]*attempt{},
+	}
 }
 
 // Runs returns the failbacks as of the latest exchange. The caller must not modify them.
@@ -72,8 +78,9 @@ func (a *Agent) Runs() (_ []api.FailbackRun, current bool) {
 	return a.state.Runs, a.fetched.After(a.changed) && time.Since(a.fetched) < 2*pollActive
 }
 
-// Find returns the newest matching failback as of the latest exchange, or the zero value if that did not list it. Such a failback counts as over only if
-// there has been an exchange since the start and the latest Retry.
+// Find returns the newest matching failback as of the latest exchange, or the zero value if that
+// did not list it. Such a failback counts as over only if there has been an exchange since the
+// start and the latest Retry.
 func (a *Agent) Find(matches func(api.FailbackRun) bool) (_ api.FailbackRun, over bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -85,7 +92,8 @@ func (a *Agent) Find(matches func(api.FailbackRun) bool) (_ api.FailbackRun, ove
 	return api.FailbackRun{}, a.fetched.After(a.changed)
 }
 
-// Retry makes the agent fetch its orders, and repeat its failed tasks, without delay. Runs reports that it is outdated until then.
+// Retry makes the agent fetch its orders, and repeat its failed tasks, without delay. Runs reports
+// that it is outdated until then.
 func (a *Agent) Retry() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -103,20 +111,24 @@ func (a *Agent) signal() {
 	}
 }
 
-// Run returns when ctx has ended and all tasks have returned. A task begins only directly after an exchange has ordered it.
+// Run returns when ctx has ended and all tasks have returned. A task begins only directly after an
+// exchange has ordered it.
 func (a *Agent) Run(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
+
 	var reported time.Time
 	for ctx.Err() == nil {
 		withProgress := time.Since(reported) >= progressInterval
 		if withProgress {
 			reported = time.Now()
 		}
+
 		report, began := a.report(withProgress), time.Now()
 		if s, err := a.exchange(ctx, report); err == nil { // the status reports an unreachable cluster
 			a.receive(ctx, report, began, s, &tasks)
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-a.wake:
@@ -154,10 +166,12 @@ func (a *Agent) report(withProgress bool) Report {
 func (a *Agent) receive(ctx context.Context, sent Report, began time.Time, s State, tasks *sync.WaitGroup) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	a.fetched = began
 	if s.Version != a.state.Version {
 		a.state = s
 	}
+
 	for group, at := range a.attempts {
 		at.urgent = at.urgent && !slices.Contains(sent.Updates, at.update)
 		wanted := slices.ContainsFunc(a.state.Orders, func(o Order) bool {
@@ -169,6 +183,7 @@ func (a *Agent) receive(ctx context.Context, sent Report, began time.Time, s Sta
 			delete(a.attempts, group)
 		}
 	}
+
 	for _, o := range a.state.Orders {
 		at := &attempt{order: o, running: true, update: Update{Failback: o.Failback, Group: o.Group, Task: o.Task}}
 		switch last := a.attempts[o.Group]; {
@@ -183,8 +198,10 @@ func (a *Agent) receive(ctx context.Context, sent Report, began time.Time, s Sta
 			at.delay = last.delay
 			at.update.Error, at.update.Waits = last.update.Error, last.update.Waits
 		}
+
 		running, cancel := context.WithCancel(ctx)
 		at.cancel, a.attempts[o.Group] = cancel, at
+
 		tasks.Go(func() {
 			defer cancel()
 			result, err := a.do(running, at)
@@ -202,23 +219,28 @@ func (a *Agent) do(ctx context.Context, at *attempt) (Result, error) {
 			return Result{}, ctx.Err()
 		}
 	}
+
 	began := time.Now()
 	var steps int64
 	stepLocked := func() {
 		steps++
 		at.update.Steps = steps
 	}
+
 	ctx = stall.WithListener(ctx, func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		stepLocked()
 	})
+
 	return a.execute(ctx, at.order, func(p api.Progress) {
 		a.mu.Lock()
 		defer a.mu.Unlock()
+
 		if p.Done != at.update.Done {
 			stepLocked()
 		}
+
 		at.update.Done, at.update.Total = p.Done, p.Total
 		if at.order.Task == Stop { // it reports the hosts for which it waits
 			at.urgent = at.urgent || at.update.Error != p.Waiting
@@ -234,7 +256,9 @@ func (a *Agent) finish(at *attempt, result Result, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	defer a.signal()
+
 	at.running, at.urgent, at.update.Activity = false, true, Activity{}
+
 	switch {
 	case err == nil && at.order.Task == Follow:
 		at.retryAt, at.urgent, at.delay = time.Now().Add(pollActive), at.delay > 0, 0
@@ -247,6 +271,7 @@ func (a *Agent) finish(at *attempt, result Result, err error) {
 	default:
 		at.update.Error, at.update.Waits = api.CauseAndAdvice(err), errors.As(err, new(waitError))
 	}
+
 	at.delay = retryDelays.Next(at.delay)
 	at.retryAt = time.Now().Add(at.delay)
 }

@@ -47,7 +47,8 @@ type Update struct {
 	Activity
 }
 
-// State is the part of the failbacks that concerns one daemon. It has only its version if that equals Report.Seen.
+// State is the part of the failbacks that concerns one daemon. It has only its version if that
+// equals Report.Seen.
 type State struct {
 	Version string            `json:"version"`
 	Runs    []api.FailbackRun `json:"runs,omitempty"`
@@ -103,34 +104,42 @@ func (c *Coordinator) update(ctx context.Context, change func(all *records, now 
 		if err != nil {
 			return nil, err
 		}
+
 		all, err := decode(before)
 		if err != nil {
 			return nil, err
 		}
+
 		stages, now := map[string]string{}, time.Now().UTC()
 		for _, r := range all {
 			stages[r.ID] = r.stage()
 		}
+
 		if err := change(&all, now); err != nil || len(all) == 0 {
 			return nil, err
 		}
+
 		for _, r := range all {
 			r.advance(now)
 		}
+
 		after, err := json.Marshal(all)
 		if err != nil || string(after) == before {
 			return all, err
 		}
+
 		if err := c.Store.Swap(ctx, before, string(after)); errors.Is(err, ErrChanged) {
 			continue
 		} else if err != nil {
 			return nil, err
 		}
+
 		for _, r := range all {
 			if r.stage() != stages[r.ID] {
 				c.announce(r)
 			}
 		}
+
 		return all, nil
 	}
 }
@@ -143,8 +152,8 @@ func (c *Coordinator) announce(r *Record) {
 	c.Event(level, "failback."+r.stage(), strings.TrimSuffix(fmt.Sprintf("the failback of %s is %s: %s", r.subject(), r.stage(), r.reason()), ": "))
 }
 
-// Begin records a new failback, for which it calls create. If the scope already has an unfinished one, it changes its hold, and
-// adds the machines that it lacks.
+// Begin records a new failback, for which it calls create. If the scope already has an unfinished
+// one, it changes its hold, and adds the machines that it lacks.
 func (c *Coordinator) Begin(ctx context.Context, in api.FailbackRequest, create func() (*Record, error)) error {
 	_, err := c.update(ctx, func(all *records, now time.Time) error {
 		if r := all.find(func(r *Record) bool { return r.FailbackScope == in.FailbackScope && r.Ended.IsZero() }); r != nil {
@@ -153,15 +162,18 @@ func (c *Coordinator) Begin(ctx context.Context, in api.FailbackRequest, create 
 			}
 			return all.extend(r, in, create)
 		}
+
 		r, err := create()
 		if err != nil {
 			return err
 		}
+
 		for _, m := range r.Machines {
 			if err := all.checkIdle(m.Group); err != nil {
 				return err
 			}
 		}
+
 		r.FailbackScope, r.Hold, r.Partial, r.Started = in.FailbackScope, in.Hold, !in.All(), now
 		ended := 0
 		*all = append(records{r}, slices.DeleteFunc(*all, func(old *Record) bool {
@@ -171,6 +183,7 @@ func (c *Coordinator) Begin(ctx context.Context, in api.FailbackRequest, create 
 			ended += len(old.Machines)
 			return ended > endedMax || old.FailbackScope == r.FailbackScope || slices.ContainsFunc(old.everyMachine(), func(m *Machine) bool { return r.machine(m.Group) != nil })
 		})...)
+
 		return nil
 	})
 	return err
@@ -181,6 +194,7 @@ func (r *Record) repeat(in api.FailbackRequest) error {
 	refuse := func(why, advice, flag string) error {
 		return api.Advise(fmt.Errorf("%w: the failback of %s %s", api.ErrConflict, r.Title(), why), "%s", api.Step(advice, r.Command()+flag))
 	}
+
 	switch {
 	case !r.hasHomes(in.To):
 		return refuse("has already begun with other hosts", "to choose the hosts again, first run", " --cancel")
@@ -189,43 +203,51 @@ func (r *Record) repeat(in api.FailbackRequest) error {
 	case in.Hold && !r.Stopping.IsZero():
 		return refuse("has already begun to shut the machines down", "to keep them at the standby site", " --cancel")
 	}
+
 	r.Hold = in.Hold
 	return nil
 }
 
-// extend adds the machines of a further request to r. A request without a selection adds none to a partial failback, because it is
-// also the command that ends a hold.
+// extend adds the machines of a further request to r. A request without a selection adds none to a
+// partial failback, because it is also the command that ends a hold.
 func (all records) extend(r *Record, in api.FailbackRequest, create func() (*Record, error)) error {
 	if in.All() && (r.Partial || !r.Stopping.IsZero()) {
 		return nil
 	}
+
 	wanted, err := create()
 	if err != nil && (in.All() || !r.Switched.IsZero() && errors.Is(err, api.ErrConflict)) {
 		return nil // the request only continues r
 	} else if err != nil {
 		return err
 	}
+
 	for _, m := range wanted.Machines {
 		if old := r.machine(m.Group); old != nil && !r.isLeftOut(old) || in.All() && all.checkIdle(m.Group) != nil {
 			continue
 		}
+
 		if !r.Stopping.IsZero() {
 			return api.Advise(fmt.Errorf("%w: the failback of %s has begun to shut its machines down, so %s cannot join it", api.ErrConflict, r.Title(), m.Name),
 				"repeat the command when it has ended")
 		}
+
 		if err := all.checkIdle(m.Group); err != nil {
 			return err
 		}
 		if i := slices.IndexFunc(r.Machines, func(o *Machine) bool { return o.Replaces == m.Home }); i >= 0 {
 			m.Home, m.Replaces = r.Machines[i].Home, m.Home
 		}
+
 		r.Machines = append(r.Machines, m)
 	}
+
 	slices.SortStableFunc(r.Machines, func(a, b *Machine) int { return cmp.Compare(a.Step, b.Step) })
 	return nil
 }
 
-// hasHomes reports whether the values of FailbackRequest.To name only the homes that the machines have.
+// hasHomes reports whether the values of FailbackRequest.To name only the homes that the machines
+// have.
 func (r *Record) hasHomes(to []string) bool {
 	homes := map[string]string{}
 	for _, text := range to {
@@ -253,8 +275,8 @@ func (c *Coordinator) Runs() []api.FailbackRun {
 	return all.state(Caller{Node: true}, nil).Runs
 }
 
-// Abandon ends a failback at any stage, and leaves its machines as they are. If a retreat is waiting for home gateways, Abandon gives
-// up only that wait.
+// Abandon ends a failback at any stage, and leaves its machines as they are. If a retreat is
+// waiting for home gateways, Abandon gives up only that wait.
 func (c *Coordinator) Abandon(ctx context.Context, id string) error {
 	_, err := c.update(ctx, func(all *records, now time.Time) error {
 		switch r := all.find(func(r *Record) bool { return r.ID == id && r.Ended.IsZero() }); {
@@ -272,7 +294,8 @@ func (c *Coordinator) Abandon(ctx context.Context, id string) error {
 	return err
 }
 
-// Exchange records a daemon's report, and returns its state. A gateway can affect and see only the failbacks of its own machines.
+// Exchange records a daemon's report, and returns its state. A gateway can affect and see only the
+// failbacks of its own machines.
 func (c *Coordinator) Exchange(ctx context.Context, caller Caller, in Report) (State, error) {
 	if in.Seen != "" && len(in.Updates) == 0 && in.Cancel == "" { // the polls of an idle daemon need no leader
 		all, err := decode(c.Store.Cached())
@@ -280,6 +303,7 @@ func (c *Coordinator) Exchange(ctx context.Context, caller Caller, in Report) (S
 			return State{Version: s.Version}, nil
 		}
 	}
+
 	all, err := c.update(ctx, func(all *records, now time.Time) error {
 		for _, r := range *all {
 			var err error
@@ -290,17 +314,21 @@ func (c *Coordinator) Exchange(ctx context.Context, caller Caller, in Report) (S
 			default:
 				err = r.requestCancel(caller, now)
 			}
+
 			if err != nil {
 				return err
 			}
+
 			for _, u := range in.Updates {
 				if u.Failback == r.ID {
 					r.apply(caller, u, now)
 				}
 			}
 		}
+
 		return nil
 	})
+
 	s := all.state(caller, c.Observer)
 	if s.Version == in.Seen {
 		s = State{Version: s.Version}
@@ -314,9 +342,18 @@ func (all records) state(caller Caller, observer Observer) (s State) {
 		if run := r.describe(caller, now, observer); len(run.Machines) > 0 {
 			s.Runs = append(s.Runs, run)
 		}
+
 		for _, m := range r.everyMachine() {
 			role, involved := r.roleOf(caller, m)
-			o := Order{Failback: r.ID, Plan: r.Plan, Role: role, Canceled: r.Canceled != "" || m.retreating() || r.isLeftOut(m), Hold: r.Hold, Facts: m.Facts}
+			o := Order{
+				Failback: r.ID,
+				Plan:     r.Plan,
+				Role:     role,
+				Canceled: r.Canceled != "" || m.retreating() || r.isLeftOut(m),
+				Hold:     r.Hold,
+				Facts:    m.Facts,
+			}
+
 			if t := r.due(m, role, now); t != nil {
 				o.Task = t.name
 			}
@@ -328,6 +365,7 @@ func (all records) state(caller Caller, observer Observer) (s State) {
 			}
 		}
 	}
+
 	s.Version = Digest(s)
 	return s
 }

@@ -49,6 +49,7 @@ func (r *Record) stage() string {
 	case r.Hold && r.unblockedHave(Compare, Copy):
 		return api.StageHeld
 	}
+
 	return api.StageCopying
 }
 
@@ -86,7 +87,16 @@ func (r *Record) downtimeText() string {
 
 // describe returns the failback with the machines that the caller may see. o may be nil.
 func (r *Record) describe(caller Caller, now time.Time, o Observer) api.FailbackRun {
-	out := api.FailbackRun{ID: r.ID, FailbackScope: r.FailbackScope, Node: r.Node, Stage: r.stage(), Reason: r.reason(), Started: r.Started, Ended: r.Ended}
+	out := api.FailbackRun{
+		ID:            r.ID,
+		FailbackScope: r.FailbackScope,
+		Node:          r.Node,
+		Stage:         r.stage(),
+		Reason:        r.reason(),
+		Started:       r.Started,
+		Ended:         r.Ended,
+	}
+
 	if gateways := r.unauthorized(); len(gateways) > 0 && r.Ended.IsZero() {
 		out.WaitsFor = gateways
 		out.Action = api.Step("to authorize the failback, run at "+english.PluralWord(len(gateways), "gateway", "")+" "+english.WordSeries(gateways, "and"), r.Command())
@@ -95,6 +105,7 @@ func (r *Record) describe(caller Caller, now time.Time, o Observer) api.Failback
 	} else {
 		out.Action = r.retreatAction(now)
 	}
+
 	stopped := r.latest(Stop)
 	for _, m := range r.everyMachine() {
 		if m.has(Start) && m.Running {
@@ -105,16 +116,27 @@ func (r *Record) describe(caller Caller, now time.Time, o Observer) api.Failback
 			out.Machines = append(out.Machines, r.describeMachine(m, now, o))
 		}
 	}
+
 	return out
 }
 
 func (r *Record) describeMachine(m *Machine, now time.Time, o Observer) api.FailbackMachine {
-	out := api.FailbackMachine{Name: m.Name, GroupID: m.Group, Home: m.Home, Unsent: m.Unsent,
-		Served: m.Served, Aliases: m.Aliases, Hosts: m.Hosts, Lost: m.Lost}
+	out := api.FailbackMachine{
+		Name:    m.Name,
+		GroupID: m.Group,
+		Home:    m.Home,
+		Unsent:  m.Unsent,
+		Served:  m.Served,
+		Aliases: m.Aliases,
+		Hosts:   m.Hosts,
+		Lost:    m.Lost,
+	}
+
 	if r.isLeftOut(m) {
 		out.LeftOut = m.Blocked
 		return out
 	}
+
 	for _, t := range r.tasks(m) {
 		if m.has(t.name) {
 			out.Finished = append(out.Finished, string(t.name))
@@ -129,6 +151,7 @@ func (r *Record) describeMachine(m *Machine, now time.Time, o Observer) api.Fail
 			}
 		}
 	}
+
 	if obstacle := r.observe(m, now, o); obstacle != "" {
 		out.Error, out.Waits = obstacle, false
 	}

@@ -1,10 +1,13 @@
-// Package failback decides the order in which VMs and attached volumes return from the standby site. A group of attached volumes
-// counts as a machine that is Served: its hosts detach where a VM shuts down, and it becomes writable where a VM starts.
+// Package failback decides the order in which VMs and attached volumes return from the standby
+// site. A group of attached volumes counts as a machine that is Served: its hosts detach where a VM
+// shuts down, and it becomes writable where a VM starts.
 //
-// A failback is one [Record] in Raft. It lists the finished tasks of each machine, and the table in tasks.go says which tasks are due
-// next, and for whom: a provider node, the gateway that protects the machine at the standby site, or the gateway at home. Each of these
-// runs an [Agent], which sends its results to a [Coordinator] and receives its orders in reply. The sites never call each other's admin API.
-// Every task can be repeated, so a daemon resumes after a crash in the same way as it starts.
+// A failback is one [Record] in Raft. It lists the finished tasks of each machine, and the table in
+// tasks.go says which tasks are due next, and for whom: a provider node, the gateway that protects
+// the machine at the standby site, or the gateway at home. Each of these runs an [Agent], which
+// sends its results to a [Coordinator] and receives its orders in reply. The sites never call each
+// other's admin API. Every task can be repeated, so a daemon resumes after a crash in the same way
+// as it starts.
 //
 // # Invariants
 //

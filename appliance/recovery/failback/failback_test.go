@@ -14,12 +14,14 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// sweep runs a failback once for each effect, or for a sample in the quick tier, and calls disturb before or after that effect.
+// sweep runs a failback once for each effect, or for a sample in the quick tier, and calls disturb
+// before or after that effect.
 func sweep(t *testing.T, disturb func(*sites) (crash bool)) map[string]int {
 	outcomes, stride := map[string]int{}, 1
 	if testing.Short() {
 		stride = 13
 	}
+
 	for at, reached := 3, true; reached && !t.Failed(); at += stride {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSites(t, func(s *sites, n int) bool { return n == at && disturb(s) })
@@ -30,6 +32,7 @@ func sweep(t *testing.T, disturb func(*sites) (crash bool)) map[string]int {
 		})
 		testenv.Progress(t, "step %d", at)
 	}
+
 	t.Log(outcomes)
 	return outcomes
 }
@@ -53,7 +56,8 @@ func TestCancelAtEveryStep(t *testing.T) {
 	}
 }
 
-// expectWaiting checks that the machines keep running, and that the failback names the next command.
+// expectWaiting checks that the machines keep running, and that the failback names the next
+// command.
 func (s *sites) expectWaiting(stage, where string) {
 	s.t.Helper()
 	time.Sleep(15 * time.Second)
@@ -110,22 +114,30 @@ func TestGuestThatDoesNotShutDown(t *testing.T) {
 	})
 }
 
-// TestOrdersNeedAPermit gives a home gateway every order before its authorization, out of turn, and after the end.
+// TestOrdersNeedAPermit gives a home gateway every order before its authorization, out of turn, and
+// after the end.
 func TestOrdersNeedAPermit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSites(t, nil)
 		expectNoEffect := func(when string, except ...Task) {
 			synctest.Wait()
+
 			before := s.effects
 			for _, task := range slices.Concat(forward, backward, retreatTasks) {
 				for _, role := range roles {
 					if !slices.Contains(except, task.name) {
-						s.gateways["gw1"].Execute(t.Context(), Order{Failback: "first", Role: role, Task: task.name, Facts: Facts{Group: "db"}}, nil)
+						s.gateways["gw1"].Execute(t.Context(), Order{
+							Failback: "first",
+							Role:     role,
+							Task:     task.name,
+							Facts:    Facts{Group: "db"},
+						}, nil)
 					}
 					s.expect(s.effects == before, "%s, the order %s for %s has had an effect", when, task.name, role)
 				}
 			}
 		}
+
 		expectNoEffect("without a permit")
 		s.gateways["gw1"].Permit(Order{Failback: "other", Role: AtHome, Facts: Facts{Group: "db"}}, Domain{})
 		expectNoEffect("with the permit of another failback")
@@ -143,10 +155,17 @@ func TestGatewaysReportOnlyTheirOwnTasks(t *testing.T) {
 		s.begin("first", shop)
 		s.expectWaiting(api.StageWaiting, "gateways gw1 and gw2")
 		before := s.coordinator.Store.Cached()
+
 		var claims Report
 		for _, task := range forward {
-			claims.Updates = append(claims.Updates, Update{Failback: "first", Group: "db", Task: task.name, Result: &Result{}})
+			claims.Updates = append(claims.Updates, Update{
+				Failback: "first",
+				Group:    "db",
+				Task:     task.name,
+				Result:   &Result{},
+			})
 		}
+
 		for name, machines := range map[string]int{"gw2": 1, "dr": 2, "p1": 0, "stranger": 0} {
 			if claims.Cancel = ""; machines == 0 {
 				claims.Cancel = "first"
@@ -155,6 +174,7 @@ func TestGatewaysReportOnlyTheirOwnTasks(t *testing.T) {
 			s.expect(err == nil && len(state.Orders) == machines && !strings.Contains(fmt.Sprintf("%+v", state), "Clone:c"), "gateway %s sees %+v, %v", name, state, err)
 			s.expect(s.coordinator.Store.Cached() == before, "gateway %s has changed the record", name)
 		}
+
 		err := s.coordinator.Begin(t.Context(), api.FailbackRequest{}, func() (*Record, error) { return &Record{Machines: []*Machine{{Facts: Facts{Group: "db"}}}}, nil })
 		s.expect(errors.Is(err, api.ErrConflict), "a second failback of db: %v", err)
 	})
@@ -208,7 +228,15 @@ func TestPreflightKeepsMachinesRunning(t *testing.T) {
 
 func TestRepeatedRequestWithOtherHosts(t *testing.T) {
 	r := Record{Machines: []*Machine{{Facts: Facts{Home: "gw3"}, Replaces: "gw1"}, {Facts: Facts{Home: "gw2"}}}}
-	for to, same := range map[string]bool{"": true, "gw1=gw3": true, "gw2 gw1=gw3": true, "gw3": false, "gw2=gw3": false, "gw1=gw2": false, "gw1=gw4": false} {
+	for to, same := range map[string]bool{
+		"":            true,
+		"gw1=gw3":     true,
+		"gw2 gw1=gw3": true,
+		"gw3":         false,
+		"gw2=gw3":     false,
+		"gw1=gw2":     false,
+		"gw1=gw4":     false,
+	} {
 		if err := r.repeat(api.FailbackRequest{To: strings.Fields(to)}); (err == nil) != same {
 			t.Errorf("--to %s: %v", to, err)
 		}

@@ -10,21 +10,25 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Images are the original images of the VMs at home. Every method can be repeated after an interruption.
+// Images are the original images of the VMs at home. Every method can be repeated after an
+// interruption.
 type Images interface {
-	// Save powers the VM off, and saves the blocks that differ from a snapshot. If an earlier failback has already begun to overwrite
-	// the images, it returns p.Unsent.
+	// Save powers the VM off, and saves the blocks that differ from a snapshot. If an earlier
+	// failback has already begun to overwrite the images, it returns p.Unsent.
 	Save(ctx context.Context, p Permit, snapshot string, report func(api.Progress)) (api.UnsentWrites, error)
-	// Sync makes the images equal to a point, or to the newest one for the zero point, and verifies them. The VM cannot be started
-	// from then on.
+	// Sync makes the images equal to a point, or to the newest one for the zero point, and verifies
+	// them. The VM cannot be started from then on.
 	Sync(ctx context.Context, p Permit, point api.Point, report func(api.Progress)) error
-	// Recheck is like Sync for the newest point, but compares those images in full that another host could have written unnoticed.
+	// Recheck is like Sync for the newest point, but compares those images in full that another
+	// host could have written unnoticed.
 	Recheck(ctx context.Context, p Permit, report func(api.Progress)) error
-	// Preflight returns an error unless the host has all that the rest of the failback and the start of the VM need.
+	// Preflight returns an error unless the host has all that the rest of the failback and the
+	// start of the VM need.
 	Preflight(ctx context.Context, p Permit) error
 	// Retract reverses a Release that has failed. It changes nothing if the VM is running.
 	Retract(ctx context.Context, p Permit) (running bool, _ error)
-	// Release lets the VM run again, and starts it if run is set. It fails unless the cluster says that the machine lives here.
+	// Release lets the VM run again, and starts it if run is set. It fails unless the cluster says
+	// that the machine lives here.
 	Release(ctx context.Context, p Permit, run bool) error
 	// Adopt returns when this gateway protects the VM.
 	Adopt(ctx context.Context, p Permit, report func(api.Progress)) error
@@ -34,14 +38,16 @@ type Images interface {
 
 // Guests are the VMs at the standby site. Every method can be repeated after an interruption.
 type Guests interface {
-	// Find returns the protected VM of an order. planned means that a recovery plan has defined it, so that it belongs to the nodes.
+	// Find returns the protected VM of an order. planned means that a recovery plan has defined it,
+	// so that it belongs to the nodes.
 	Find(ctx context.Context, o Order) (_ Domain, planned bool, _ error)
 	// Compare compares the whole copy with the VM, and repairs it.
 	Compare(ctx context.Context, p Permit, report func(api.Progress)) error
 	// Round returns a committed point that has all writes before the call.
 	Round(ctx context.Context, p Permit) (api.Point, error)
 	Power(ctx context.Context, p Permit) (Power, error)
-	// Stop returns when the guest has shut down, and disables its autostart. It reports what an operator must do for that.
+	// Stop returns when the guest has shut down, and disables its autostart. It reports what an
+	// operator must do for that.
 	Stop(ctx context.Context, p Permit, report func(api.Progress)) error
 	// Seal powers the VM off, and returns a committed point that has all of its writes.
 	Seal(ctx context.Context, p Permit) (api.Point, error)
@@ -95,10 +101,12 @@ type work struct {
 	done   chan struct{}
 }
 
-// acquire waits until nothing else uses the machine of a group. With interrupt, it cancels the present user.
+// acquire waits until nothing else uses the machine of a group. With interrupt, it cancels the
+// present user.
 func (g *Gateway) acquire(ctx context.Context, group string, interrupt bool) (_ context.Context, release func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	for other := g.busy[group]; other != nil; other = g.busy[group] {
 		if interrupt {
 			other.cancel()
@@ -107,12 +115,15 @@ func (g *Gateway) acquire(ctx context.Context, group string, interrupt bool) (_ 
 		<-other.done
 		g.mu.Lock()
 	}
+
 	if g.busy == nil {
 		g.busy, g.rechecked = map[string]*work{}, map[string]string{}
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	w := &work{cancel, make(chan struct{})}
 	g.busy[group] = w
+
 	return ctx, func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
@@ -138,24 +149,40 @@ func (g *Gateway) Permitted(o Order) bool {
 	return err == nil && p.covers(o)
 }
 
-// Permit authorizes the failback of an order to change a VM. A repeated call changes only the directory.
+// Permit authorizes the failback of an order to change a VM. A repeated call changes only the
+// directory.
 func (g *Gateway) Permit(o Order, d Domain) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	earlier, _ := g.Permits.Load(o.Group) // a damaged permit is replaced
 	if earlier.covers(o) {
 		earlier.Domain.Dir = d.Dir
 		return g.Permits.Store(earlier)
 	}
+
 	d.Create = d.Create || earlier.Domain.Create
 	if !o.Served {
 		o.Aliases = nil // earlier releases refuse a permit with unknown fields
 	}
-	return g.Permits.Store(Permit{Failback: o.Failback, Group: o.Group, Machine: o.GroupName, Name: o.Name, Plan: o.Plan, Role: o.Role,
-		Domain: d, Phase: granted, Unsent: earlier.Unsent, Served: o.Served, Aliases: o.Aliases})
+
+	return g.Permits.Store(Permit{
+		Failback: o.Failback,
+		Group:    o.Group,
+		Machine:  o.GroupName,
+		Name:     o.Name,
+		Plan:     o.Plan,
+		Role:     o.Role,
+		Domain:   d,
+		Phase:    granted,
+		Unsent:   earlier.Unsent,
+		Served:   o.Served,
+		Aliases:  o.Aliases,
+	})
 }
 
-// Refuse makes the tasks of an order fail with cause until it has a permit, so that the other machines need not wait for one.
+// Refuse makes the tasks of an order fail with cause until it has a permit, so that the other
+// machines need not wait for one.
 func (g *Gateway) Refuse(o Order, cause error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -189,20 +216,24 @@ func (g *Gateway) enter(p Permit, phase Phase) error {
 	return g.Permits.Store(p)
 }
 
-// allowed lists the phases in which a permit allows each task. They include the phase after the task, because its result may get lost.
+// allowed lists the phases in which a permit allows each task. They include the phase after the
+// task, because its result may get lost.
 var allowed = map[Role]map[Task][]Phase{
 	AtHome: {
 		Authorize: {granted},
 		Save:      {granted, saved},
-		Copy:      {saved}, Follow: {saved}, CatchUp: {saved},
-		Finish:   {saved, complete},
-		Start:    {complete, started},
-		Adopt:    {started, ended},
-		Retract:  {complete, started, ended},
-		Withdraw: {granted, saved, complete, started, ended},
+		Copy:      {saved},
+		Follow:    {saved},
+		CatchUp:   {saved},
+		Finish:    {saved, complete},
+		Start:     {complete, started},
+		Adopt:     {started, ended},
+		Retract:   {complete, started, ended},
+		Withdraw:  {granted, saved, complete, started, ended},
 	},
 	AtStandby: {
-		Compare: {granted}, Round: {granted},
+		Compare:  {granted},
+		Round:    {granted},
 		Stop:     {granted, stopping},
 		Seal:     {stopping, sealed},
 		Undefine: {sealed},
@@ -215,6 +246,7 @@ var allowed = map[Role]map[Task][]Phase{
 func (g *Gateway) Execute(ctx context.Context, o Order, report func(api.Progress)) (Result, error) {
 	ctx, release := g.acquire(ctx, o.Group, false)
 	defer release()
+
 	if o.Task == Compare && o.Role == AtStandby && !g.Permitted(o) {
 		d, planned, err := g.guests(o.Served).Find(ctx, o)
 		if err == nil && planned {
@@ -224,6 +256,7 @@ func (g *Gateway) Execute(ctx context.Context, o Order, report func(api.Progress
 			return Result{}, err
 		}
 	}
+
 	switch p, err := g.Permits.Load(o.Group); {
 	case err != nil && o.Task == Withdraw: // a damaged permit allows nothing
 		return Result{}, nil
@@ -298,11 +331,13 @@ func (g *Gateway) atHome(ctx context.Context, o Order, p Permit, report func(api
 		g.images(p).Unpin(p)
 		err = g.enter(p, ended)
 	}
+
 	return Result{}, err
 }
 
-// catchUp is the last task before the downtime. It is repeated while other machines take long, but then without the full comparison,
-// so that two large machines cannot keep each other waiting forever.
+// catchUp is the last task before the downtime. It is repeated while other machines take long, but
+// then without the full comparison, so that two large machines cannot keep each other waiting
+// forever.
 func (g *Gateway) catchUp(ctx context.Context, p Permit, report func(api.Progress)) error {
 	rechecked := g.swapRechecked(p.Group, "") == p.Failback
 	err := g.images(p).Preflight(ctx, p)
@@ -312,6 +347,7 @@ func (g *Gateway) catchUp(ctx context.Context, p Permit, report func(api.Progres
 			err = g.images(p).Preflight(ctx, p)
 		}
 	}
+
 	if err == nil {
 		err = g.converge(ctx, p, report)
 	}
@@ -373,5 +409,6 @@ func (g *Gateway) atStandby(ctx context.Context, o Order, p Permit, report func(
 		}
 		err = g.enterAfter(err, p, ended)
 	}
+
 	return result, err
 }

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// leaveOutAfter is how long a machine's task must keep failing before the other machines return without it.
+// leaveOutAfter is how long a machine's task must keep failing before the other machines return
+// without it.
 const leaveOutAfter = 2 * time.Minute
 
 // leftOutTasks replaces forward for a machine that was left out. It was never shut down.
@@ -28,8 +29,9 @@ func (r *Record) failure(m *Machine) string {
 	return ""
 }
 
-// markBlocked notes which machines cannot proceed: those whose tasks keep failing, and those that start after such a machine, unless it
-// is optional. Their tasks are still retried, so they can catch up until the downtime begins.
+// markBlocked notes which machines cannot proceed: those whose tasks keep failing, and those that
+// start after such a machine, unless it is optional. Their tasks are still retried, so they can
+// catch up until the downtime begins.
 func (r *Record) markBlocked(now time.Time) {
 	for _, m := range r.Machines {
 		switch m.Blocked = ""; {
@@ -41,6 +43,7 @@ func (r *Record) markBlocked(now time.Time) {
 			m.Blocked = r.failure(m)
 		}
 	}
+
 	for _, m := range r.Machines {
 		i := slices.IndexFunc(r.Machines, func(o *Machine) bool { return o.Blocked != "" && !o.Optional && o.Step < m.Step })
 		if i >= 0 && m.Blocked == "" {
@@ -61,7 +64,8 @@ func (r *Record) leaveOutBlocked() {
 
 func (r *Record) isLeftOut(m *Machine) bool { return slices.Contains(r.Left, m) }
 
-// unblockedHave is like all for the machines that are not blocked, or for every machine if all are blocked.
+// unblockedHave is like all for the machines that are not blocked, or for every machine if all are
+// blocked.
 func (r *Record) unblockedHave(tasks ...Task) bool {
 	unblocked := Record{Machines: slices.DeleteFunc(slices.Clone(r.Machines), func(m *Machine) bool { return m.Blocked != "" })}
 	if len(unblocked.Machines) == 0 {

@@ -29,16 +29,19 @@ func TestMachineThatCannotReturn(t *testing.T) {
 			s := newSites(t, nil)
 			s.locked(func() { s.vms["db"].unfit, s.vms["web"].unfit = cause == "earlier step", cause != "earlier step" })
 			s.begin("first", shop)
+
 			if s.authorize("gw1"); cause == "refusal" {
 				s.gateways["gw2"].Refuse(s.state(Caller{Name: "gw2"}).Orders[0], errors.New("no space"))
 			} else {
 				s.authorize("gw2")
 			}
+
 			s.expectWaiting(api.StageCopying, "")
 			if s.failLong(); cause == "earlier step" {
 				s.expectWaiting(api.StageCopying, "")
 				return
 			}
+
 			time.Sleep(15 * time.Second)
 			run := s.run()
 			s.locked(func() {

@@ -6,14 +6,17 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Observer knows the obstacles that no task can report, because its daemon is down or because it only waits. They are shown, but
-// never stored, and change no decision. Its methods are called concurrently and often, and make no calls.
+// Observer knows the obstacles that no task can report, because its daemon is down or because it
+// only waits. They are shown, but never stored, and change no decision. Its methods are called
+// concurrently and often, and make no calls.
 type Observer interface {
-	// Absence completes a sentence about a daemon that is known to be down, such as "is unreachable". Otherwise it returns "".
+	// Absence completes a sentence about a daemon that is known to be down, such as "is
+	// unreachable". Otherwise it returns "".
 	Absence(daemon Caller) string
 	// Holder returns the gateway that has a group, or "".
 	Holder(group string) string
-	// Refusal returns why the cluster stores no further recovery points of a group, as an api.Obstacle, or "".
+	// Refusal returns why the cluster stores no further recovery points of a group, as an
+	// api.Obstacle, or "".
 	Refusal(group string) string
 }
 
@@ -22,7 +25,8 @@ type waitError struct{ error }
 
 func (e waitError) Unwrap() error { return e.error }
 
-// WaitForHosts marks err as the normal wait for hosts to detach. The task is repeated, and is not reported as failed.
+// WaitForHosts marks err as the normal wait for hosts to detach. The task is repeated, and is not
+// reported as failed.
 func WaitForHosts(err error) error { return waitError{err} }
 
 // observe returns the api.Obstacle of a machine that its tasks do not report, or "". o may be nil.
@@ -30,7 +34,9 @@ func (r *Record) observe(m *Machine, now time.Time, o Observer) string {
 	if o == nil || !r.Ended.IsZero() {
 		return ""
 	}
-	// Until its last point, a machine needs its gateway at the standby site even while no task is due there.
+
+	// Until its last point, a machine needs its gateway at the standby site even while no task is
+	// due there.
 	needsPoints := r.Canceled == "" && !m.has(Seal)
 	for _, role := range []Role{AtStandby, AtHome, AtNode} {
 		daemon := r.daemon(m, role)
@@ -45,14 +51,15 @@ func (r *Record) observe(m *Machine, now time.Time, o Observer) string {
 			return api.Obstacle(daemon.String()+" "+absence, api.Steps("start it or repair its link, and the failback continues", r.withoutDaemon(m, role)))
 		}
 	}
+
 	if adopting := m.has(Start) && !m.has(Adopt); needsPoints || (adopting && r.Canceled == "") {
 		return o.Refusal(m.Group)
 	}
 	return ""
 }
 
-// awaits reports whether the failback cannot end without a task that is due for a role. A host that has yet to return and authorize the
-// failback is no obstacle, because the stage waiting names it.
+// awaits reports whether the failback cannot end without a task that is due for a role. A host that
+// has yet to return and authorize the failback is no obstacle, because the stage waiting names it.
 func (r *Record) awaits(m *Machine, role Role, now time.Time) bool {
 	switch t := r.due(m, role, now); {
 	case t == nil, t.name == Authorize, t.name == Withdraw:
@@ -76,5 +83,6 @@ func (r *Record) withoutDaemon(m *Machine, role Role) string {
 	case role == AtNode:
 		atNode = "; run at another node"
 	}
+
 	return api.Step("if it is lost, give the failback up, which leaves every machine where it is"+atNode, r.Command()+" --cancel --force")
 }

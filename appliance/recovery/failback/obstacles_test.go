@@ -47,7 +47,8 @@ func advanceWithout(r *Record, down string, limit int, now time.Time) {
 	}
 }
 
-// Each daemon is lost after each task, with and without a cancellation. The failback then ends, or its first line names that daemon.
+// Each daemon is lost after each task, with and without a cancellation. The failback then ends, or
+// its first line names that daemon.
 func TestLostDaemonIsNamedAtEveryStep(t *testing.T) {
 	now := time.Now()
 	for _, down := range []string{"p1", "gw", "dr"} {
@@ -57,6 +58,7 @@ func TestLostDaemonIsNamedAtEveryStep(t *testing.T) {
 			if step%2 == 1 {
 				_ = r.requestCancel(node, now) // it is refused after the switch
 			}
+
 			advanceWithout(r, down, 100, now)
 			run := r.describe(node, now, observed{down: down})
 			named := strings.Contains(run.Text(), down+" is unreachable") && strings.Contains(run.Advice(), "weir failback ds --")
@@ -96,17 +98,23 @@ func TestHeadlineOfAHeldFailback(t *testing.T) {
 	}
 }
 
-// The advice for a start that keeps failing is the way back to the standby site, and the health gives it only once.
+// The advice for a start that keeps failing is the way back to the standby site, and the health
+// gives it only once.
 func TestStalledStartLeadsWithTheWayOut(t *testing.T) {
 	cancel := api.Step("start it at the standby site again", "weir failback web --cancel")
-	run := api.FailbackRun{FailbackScope: api.FailbackScope{Machine: "web"}, Stage: api.StageStarting, Action: cancel,
-		Machines: []api.FailbackMachine{{Name: "web", Error: "gateway gw: QEMU has failed"}}}
+	run := api.FailbackRun{
+		FailbackScope: api.FailbackScope{Machine: "web"},
+		Stage:         api.StageStarting,
+		Action:        cancel,
+		Machines:      []api.FailbackMachine{{Name: "web", Error: "gateway gw: QEMU has failed"}},
+	}
 	if run.Advice() != cancel || run.Health().Action != cancel {
 		t.Errorf("the advice is %q, and that of the health %q", run.Advice(), run.Health().Action)
 	}
 }
 
-// Before the switch, the failback ends without the lost gateway. Only the home gateway can declare that.
+// Before the switch, the failback ends without the lost gateway. Only the home gateway can declare
+// that.
 func TestDeclareLostAtEveryStep(t *testing.T) {
 	now := time.Now()
 	for step := range len(forward) {

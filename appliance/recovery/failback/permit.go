@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Permit is a gateway's own record that one failback may change one of its VMs. It is specified in docs/formats/failback.md.
+// Permit is a gateway's own record that one failback may change one of its VMs. It is specified in
+// docs/formats/failback.md.
 type Permit struct {
 	Failback string `json:"failback"`
 	Group    string `json:"group"`
@@ -49,7 +50,8 @@ type Power struct {
 // Phase says which tasks a Permit allows. It never goes back.
 type Phase string
 
-// The phases at home are granted, saved, complete, started and ended. Those at the standby site are granted, stopping, sealed and ended.
+// The phases at home are granted, saved, complete, started and ended. Those at the standby site are
+// granted, stopping, sealed and ended.
 const (
 	granted  Phase = "granted"
 	saved    Phase = "saved"    // the images may be overwritten
@@ -74,7 +76,8 @@ func (p Permit) Open() bool { return p.Failback != "" && p.Phase != ended }
 // Writes reports whether p lets the gateway write images at home, now or later.
 func (p Permit) Writes() bool { return p.Role == AtHome && (p.Phase == granted || p.Phase == saved) }
 
-// Scope returns the scope of the failback. For a permit of release 0.4.0, that is always its machine.
+// Scope returns the scope of the failback. For a permit of release 0.4.0, that is always its
+// machine.
 func (p Permit) Scope() api.FailbackScope {
 	if p.Plan != "" {
 		return api.FailbackScope{Plan: p.Plan}

@@ -11,7 +11,8 @@ import (
 // patience is how long machines stay off for a failback that makes no progress.
 const patience = 10 * time.Minute
 
-// Record is one failback in the document that docs/formats/failback.md specifies. Its times are those of the nodes.
+// Record is one failback in the document that docs/formats/failback.md specifies. Its times are
+// those of the nodes.
 type Record struct {
 	ID string `json:"id"`
 	api.FailbackScope
@@ -141,10 +142,12 @@ func (r *Record) apply(caller Caller, u Update, now time.Time) {
 	if m == nil {
 		return
 	}
+
 	role, _ := r.roleOf(caller, m)
 	if t := r.due(m, role, now); t == nil || t.name != u.Task {
 		return
 	}
+
 	if u.Result == nil || u.Task == Follow {
 		if m.Activity == nil {
 			m.Activity = map[Role]Activity{}
@@ -158,6 +161,7 @@ func (r *Record) apply(caller Caller, u Update, now time.Time) {
 		m.Activity[role] = u.Activity
 		return
 	}
+
 	switch u.Task {
 	case Prepare:
 		m.Protector, m.Base, m.Volumes = u.Result.Protector, u.Result.Base, u.Result.Volumes
@@ -165,7 +169,11 @@ func (r *Record) apply(caller Caller, u Update, now time.Time) {
 		m.Hosts, m.Adopted = clip(u.Result.Hosts), clipFiles(u.Result.Adopted)
 	case Save:
 		unsent := u.Result.Unsent
-		m.Unsent = api.UnsentWrites{Bytes: unsent.Bytes, Snapshot: clip(unsent.Snapshot), Files: clipFiles(unsent.Files)}
+		m.Unsent = api.UnsentWrites{
+			Bytes:    unsent.Bytes,
+			Snapshot: clip(unsent.Snapshot),
+			Files:    clipFiles(unsent.Files),
+		}
 	case Stop:
 		m.Running, m.Hosts = u.Result.Running, ""
 	case Retract:
@@ -176,6 +184,7 @@ func (r *Record) apply(caller Caller, u Update, now time.Time) {
 	case Seal:
 		m.Last = api.Point{End: u.Result.Last.End, Digest: clip(u.Result.Last.Digest)}
 	}
+
 	m.finish(u.Task, role, now)
 }
 
@@ -221,12 +230,14 @@ func (r *Record) advance(now time.Time) {
 	}
 }
 
-// needsResume reports whether a canceled failback must wait until m is usable at the standby site again.
+// needsResume reports whether a canceled failback must wait until m is usable at the standby site
+// again.
 func (r *Record) needsResume(m *Machine) bool {
 	return !r.Stopping.IsZero() && !m.has(Resume) && !m.Lost
 }
 
-// beginStopping begins the downtime once all gateways have recently shown that they are running and have caught up.
+// beginStopping begins the downtime once all gateways have recently shown that they are running and
+// have caught up.
 func (r *Record) beginStopping(now time.Time) {
 	for _, m := range r.Machines {
 		if r.Hold || m.has(CatchUp) && now.Sub(m.Done[CatchUp]) > patience {
@@ -261,20 +272,24 @@ func (r *Record) requestCancel(by Caller, now time.Time) error {
 	default:
 		r.cancel("an operator canceled it at " + by.String())
 	}
+
 	return nil
 }
 
-// declareLost cancels the failback before its switch, and no longer waits for the gateway that served the caller's groups.
+// declareLost cancels the failback before its switch, and no longer waits for the gateway that
+// served the caller's groups.
 func (r *Record) declareLost(by Caller, groups []string) error {
 	if !r.Switched.IsZero() {
 		return api.WithAdvice(fmt.Errorf("%w: the failback of %s has already switched to the home site, with all writes", api.ErrConflict, r.Title()),
 			api.Step("to see its progress", r.Command()+" --status"))
 	}
+
 	for _, m := range r.Machines {
 		if role, _ := r.roleOf(by, m); role == AtHome && m.Served && slices.Contains(groups, m.Group) {
 			m.Lost = true
 		}
 	}
+
 	if r.Canceled == "" {
 		r.cancel("an operator at " + by.String() + " declared the serving gateway lost, and took the volumes back without it")
 	}

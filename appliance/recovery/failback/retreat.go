@@ -16,7 +16,8 @@ const (
 // retreating reports whether m goes back to the standby site after the switch.
 func (m *Machine) retreating() bool { return !m.Retreat.IsZero() }
 
-// startStalled reports whether the start of a machine at home has been failing for grace, or has had no result for silenceGrace.
+// startStalled reports whether the start of a machine at home has been failing for grace, or has
+// had no result for silenceGrace.
 func (r *Record) startStalled(now time.Time, grace time.Duration) bool {
 	return slices.ContainsFunc(r.Machines, func(m *Machine) bool {
 		since := now.Add(-silenceGrace)
@@ -28,7 +29,8 @@ func (r *Record) startStalled(now time.Time, grace time.Duration) bool {
 	})
 }
 
-// retreat sends the machines that have not started at home back to their domains at the standby site.
+// retreat sends the machines that have not started at home back to their domains at the standby
+// site.
 func (r *Record) retreat(now time.Time) {
 	for _, m := range r.Machines {
 		if !m.has(Start) && !m.has(Undefine) && !m.retreating() { // a node of release 0.4.0 does not wait for the start
@@ -37,7 +39,8 @@ func (r *Record) retreat(now time.Time) {
 	}
 }
 
-// unconfirmed returns the retreating machines whose home gateways have not confirmed that they are off.
+// unconfirmed returns the retreating machines whose home gateways have not confirmed that they are
+// off.
 func (r *Record) unconfirmed() []*Machine {
 	return slices.DeleteFunc(slices.Clone(r.Machines), func(m *Machine) bool { return r.Canceled != "" || !m.retreating() || m.has(Retract) })
 }
@@ -56,7 +59,8 @@ func (r *Record) retreatReason() string {
 	return "an operator canceled it for the machines that had not started at home: " + strings.Join(names, ", ")
 }
 
-// retreatAction returns the command that lets a machine run again if it runs at neither site, or "".
+// retreatAction returns the command that lets a machine run again if it runs at neither site, or
+// "".
 func (r *Record) retreatAction(now time.Time) string {
 	if waiting := r.unconfirmed(); len(waiting) > 0 && now.Sub(waiting[0].Retreat) > silenceGrace {
 		return api.Step("gateway "+waiting[0].Home+" has not confirmed that machine "+waiting[0].Name+" is off; if you are sure that it is, run at node "+r.Node,

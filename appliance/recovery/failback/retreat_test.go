@@ -83,11 +83,13 @@ func TestNoOrderAfterReclaim(t *testing.T) {
 		s.begin("first", held)
 		s.authorize("gw1", "gw2")
 		s.expectWaiting(api.StageHeld, "node p1")
+
 		p, _ := s.gateways["gw1"].Permits.Load("db")
 		s.gateways["gw1"].Reclaim(t.Context(), p, func(context.Context) error {
 			s.locked(func() { s.vms["db"].saved = false }) // a further Sync fails the test
 			return nil
 		})
+
 		s.begin("", shop)
 		s.expectWaiting(api.StageCopying, "")
 		s.expect(strings.HasSuffix(s.run().Machines[0].Error, "--cancel"), "%+v", s.run())

@@ -27,7 +27,8 @@ type simulatedVM struct {
 	named, saved, handedOver, undefined, adopted, dropped, recycled bool
 }
 
-// sites is a node p1, a gateway dr beside it, and two home gateways. Each effect checks the invariants.
+// sites is a node p1, a gateway dr beside it, and two home gateways. Each effect checks the
+// invariants.
 type sites struct {
 	t           *testing.T
 	coordinator *Coordinator
@@ -53,12 +54,20 @@ var (
 const bootTime = 3 * time.Second
 
 func newSites(t *testing.T, atEffect func(s *sites, n int) bool) *sites {
-	s := &sites{t: t, gateways: map[string]*Gateway{}, permits: map[string]Permit{}, kill: map[string]context.CancelFunc{}, lost: map[string]bool{},
-		vms: map[string]*simulatedVM{"db": {step: 1, away: true}, "web": {step: 2, away: true}}}
+	s := &sites{
+		t:        t,
+		gateways: map[string]*Gateway{},
+		permits:  map[string]Permit{},
+		kill:     map[string]context.CancelFunc{},
+		lost:     map[string]bool{},
+		vms:      map[string]*simulatedVM{"db": {step: 1, away: true}, "web": {step: 2, away: true}},
+	}
+
 	s.atEffect = func(n int) bool { return atEffect != nil && atEffect(s, n) }
 	s.coordinator = &Coordinator{Store: host{s, "p1"}, Event: func(_, _, _ string) {}}
 	var daemons sync.WaitGroup
 	t.Cleanup(daemons.Wait)
+
 	daemons.Go(func() { s.supervise(node, host{s, "p1"}.atNode) })
 	for _, name := range []string{"dr", "gw1", "gw2"} {
 		h := host{s, name}
@@ -66,6 +75,7 @@ func newSites(t *testing.T, atEffect func(s *sites, n int) bool) *sites {
 		s.gateways[name] = g
 		daemons.Go(func() { s.supervise(Caller{Name: name}, g.Execute) })
 	}
+
 	return s
 }
 
@@ -74,6 +84,7 @@ func (s *sites) supervise(c Caller, execute Executor) {
 	for s.t.Context().Err() == nil {
 		ctx, kill := context.WithCancel(s.t.Context())
 		s.locked(func() { s.kill[c.Name] = kill })
+
 		NewAgent(func(ctx context.Context, in Report) (out State, err error) {
 			s.locked(func() {
 				if s.lost[c.Name] {
@@ -85,6 +96,7 @@ func (s *sites) supervise(c Caller, execute Executor) {
 			}
 			return overTheWire(out), err
 		}, execute).Run(ctx)
+
 		kill()
 	}
 }
@@ -119,9 +131,17 @@ func retry(command func() error) error {
 func (s *sites) begin(id string, in api.FailbackRequest) {
 	err := retry(func() error {
 		return s.coordinator.Begin(s.t.Context(), in, func() (*Record, error) {
-			return &Record{ID: id, Node: "p1", Machines: []*Machine{
-				{Facts: Facts{Name: "db", Group: "db", Home: "gw1", Place: Place{Clone: "c"}}, Step: 1, Delay: bootTime.Seconds()},
-				{Facts: Facts{Name: "web", Group: "web", Home: "gw2"}, Step: 2}}}, nil
+			return &Record{
+				ID:   id,
+				Node: "p1",
+				Machines: []*Machine{
+					{
+						Facts: Facts{Name: "db", Group: "db", Home: "gw1", Place: Place{Clone: "c"}},
+						Step:  1,
+						Delay: bootTime.Seconds(),
+					},
+					{Facts: Facts{Name: "web", Group: "web", Home: "gw2"}, Step: 2}},
+			}, nil
 		})
 	})
 	s.expect(err == nil, "beginning: %v", err)
@@ -150,6 +170,7 @@ func (s *sites) awaitEnd() api.FailbackRun {
 			s.t.Fatalf("the failback is stuck: %+v", s.run())
 		}
 	}
+
 	run := s.run()
 	s.locked(func() {
 		for name, v := range s.vms {
@@ -157,6 +178,7 @@ func (s *sites) awaitEnd() api.FailbackRun {
 			s.expect((run.Stage == api.StageDone || v.step == 1 && s.vms["web"].broken) && home || run.Stage == api.StageCanceled && v.away && !v.handedOver, "%s, and %s is %+v", run.Stage, name, *v)
 		}
 	})
+
 	return run
 }
 
@@ -170,6 +192,7 @@ type host struct {
 func (h host) effect(group string, change func(v *simulatedVM)) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	for _, before := range []bool{true, false} {
 		if h.effects++; h.atEffect(h.effects) {
 			if kill := h.kill[h.name]; kill != nil {
@@ -177,9 +200,11 @@ func (h host) effect(group string, change func(v *simulatedVM)) error {
 			}
 			return errCrashed
 		}
+
 		if before {
 			change(h.vms[group])
 		}
+
 		for name, v := range h.vms {
 			h.expect(!v.away || !v.home, "%s runs twice", name)
 			if v.away {
@@ -187,6 +212,7 @@ func (h host) effect(group string, change func(v *simulatedVM)) error {
 			}
 		}
 	}
+
 	return nil
 }
 

@@ -96,7 +96,8 @@ func after(t Task) func(situation) bool { return func(s situation) bool { return
 
 func always(situation) bool { return true }
 
-// forward lists the tasks of a failback. Of those that are ready and not finished, each role does the first.
+// forward lists the tasks of a failback. Of those that are ready and not finished, each role does
+// the first.
 var forward = []task{
 	{Prepare, AtNode, "waiting for protection at the standby site", always},
 	{Authorize, AtHome, "waiting for authorization", always},
@@ -161,15 +162,18 @@ func (s situation) mayStop() bool {
 	return !s.r.Stopping.IsZero() && !slices.ContainsFunc(s.r.Machines, func(o *Machine) bool { return o.Step > s.m.Step && !o.has(Stop) })
 }
 
-// mayClean lets the starts go first. It does not wait long for them, because a machine that has started needs protection.
+// mayClean lets the starts go first. It does not wait long for them, because a machine that has
+// started needs protection.
 func (s situation) mayClean() bool { return s.r.all(Start) || s.now.Sub(s.r.Switched) > time.Minute }
 
-// hasTurn reports whether the machines of earlier steps have been started by t, and have had their time to boot. A machine that does not
-// start holds up the later steps only for a limited time after began.
+// hasTurn reports whether the machines of earlier steps have been started by t, and have had their
+// time to boot. A machine that does not start holds up the later steps only for a limited time
+// after began.
 func (s situation) hasTurn(t Task, began time.Time) bool {
 	if latest := s.r.latest(t); latest.After(began) {
 		began = latest
 	}
+
 	for _, o := range s.r.Machines {
 		switch {
 		case o.Step >= s.m.Step || o.retreating() != s.m.retreating():
@@ -179,6 +183,7 @@ func (s situation) hasTurn(t Task, began time.Time) bool {
 			return false
 		}
 	}
+
 	return true
 }
 
@@ -194,8 +199,8 @@ func (r *Record) tasks(m *Machine) []task {
 	return forward
 }
 
-// due returns the task that a role must do for m now, or nil. A canceled failback does not wait for a gateway that only has to end
-// its Permit, so such a task stays due after the end.
+// due returns the task that a role must do for m now, or nil. A canceled failback does not wait for
+// a gateway that only has to end its Permit, so such a task stays due after the end.
 func (r *Record) due(m *Machine, role Role, now time.Time) *task {
 	tasks := r.tasks(m)
 	for i, t := range tasks {

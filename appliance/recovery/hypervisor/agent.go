@@ -21,7 +21,8 @@ const (
 	execPollMax         = time.Second
 )
 
-// agentRequest is a command of the guest agent's protocol (qemu.org/docs/master/interop/qemu-ga-ref.html).
+// agentRequest is a command of the guest agent's protocol
+// (qemu.org/docs/master/interop/qemu-ga-ref.html).
 type agentRequest struct {
 	Execute   string         `json:"execute"`
 	Arguments agentArguments `json:"arguments,omitzero"`
@@ -48,9 +49,11 @@ func (d Domain) agent(ctx context.Context, request agentRequest) (agentReply, er
 	if err != nil {
 		return agentReply{}, err
 	}
+
 	var reply struct {
 		Return agentReply `json:"return"`
 	}
+
 	err = d.do(ctx, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		text, err := l.QEMUDomainAgentCommand(dom, string(command), agentTimeoutSeconds, 0)
 		if virt.HasCode(err, libvirt.ErrAgentUnresponsive, libvirt.ErrAgentUnsynced, libvirt.ErrAgentCommandTimeout) || err == nil && len(text) == 0 {
@@ -69,19 +72,26 @@ func (d Domain) Ping(ctx context.Context) error {
 	return err
 }
 
-// Exec runs a program in the guest and waits for it. It returns the exit status, which is 128 plus the signal's number if the
-// program was killed, and the standard output followed by the standard error. If ctx ends first, the program keeps running.
+// Exec runs a program in the guest and waits for it. It returns the exit status, which is 128 plus
+// the signal's number if the program was killed, and the standard output followed by the standard
+// error. If ctx ends first, the program keeps running.
 func (d Domain) Exec(ctx context.Context, program string, args ...string) (status int, output []byte, err error) {
-	started, err := d.agent(ctx, agentRequest{"guest-exec", agentArguments{Path: program, Args: args, CaptureOutput: true}})
+	started, err := d.agent(ctx, agentRequest{"guest-exec", agentArguments{
+		Path:          program,
+		Args:          args,
+		CaptureOutput: true,
+	}})
 	if err != nil {
 		return 0, nil, err
 	}
+
 	for delay := execPollMin; ; delay = min(2*delay, execPollMax) {
 		select {
 		case <-ctx.Done():
 			return 0, nil, fmt.Errorf("the command has not ended: %w", ctx.Err())
 		case <-time.After(delay):
 		}
+
 		r, err := d.agent(ctx, agentRequest{"guest-exec-status", agentArguments{PID: started.PID}})
 		if err != nil {
 			return 0, nil, err

@@ -43,6 +43,7 @@ func stopCause(state libvirt.DomainState, reason libvirt.DomainShutoffReason) St
 	case reason == libvirt.DomainShutoffUnknown:
 		return Forgotten
 	}
+
 	return Intended
 }
 

@@ -17,7 +17,8 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// ErrForeign reports that a domain has the name of a run's machine, but was not created by that run.
+// ErrForeign reports that a domain has the name of a run's machine, but was not created by that
+// run.
 var ErrForeign = errors.New("this run did not create it")
 
 const (
@@ -50,19 +51,23 @@ type Domain struct {
 // Domain returns the machine with the name that belongs to a run.
 func (h *Hypervisor) Domain(name, runID string) Domain { return Domain{h, name, runID} }
 
-// lookup finds the domain and checks its mark. Later calls address it by its UUID, so they cannot reach a replacement.
+// lookup finds the domain and checks its mark. Later calls address it by its UUID, so they cannot
+// reach a replacement.
 func (d Domain) lookup(l *libvirt.Libvirt) (libvirt.Domain, error) {
 	dom, err := l.DomainLookupByName(d.name)
 	if err != nil {
 		return dom, err
 	}
+
 	text, err := l.DomainGetMetadata(dom, int32(libvirt.DomainMetadataElement), libvirt.OptString{hostconfig.MetadataNamespace}, libvirt.DomainAffectCurrent)
 	if err != nil && !virt.HasCode(err, libvirt.ErrNoDomainMetadata) {
 		return dom, err
 	}
+
 	var mark struct {
 		ID string `xml:"id,attr"`
 	}
+
 	if xml.Unmarshal([]byte(text), &mark) != nil || mark.ID != d.runID {
 		return dom, fmt.Errorf("the hypervisor already has a domain %s, and %w", d.name, ErrForeign)
 	}
@@ -84,6 +89,7 @@ func stateOf(l *libvirt.Libvirt, dom libvirt.Domain) (State, error) {
 	if err != nil {
 		return Absent, err
 	}
+
 	switch libvirt.DomainState(state) {
 	case libvirt.DomainShutoff, libvirt.DomainCrashed:
 		return Off, nil
@@ -93,6 +99,7 @@ func stateOf(l *libvirt.Libvirt, dom libvirt.Domain) (State, error) {
 		}
 		return Paused, nil
 	}
+
 	return Running, nil
 }
 
@@ -108,17 +115,21 @@ func (d Domain) State(ctx context.Context) (state State, err error) {
 	return state, err
 }
 
-// Define defines the machine with the name of the domain and the mark of its run, in place of an earlier definition by that run.
-// Even a drill's machine is defined, because libvirt does not delete the UEFI variables of a transient domain.
+// Define defines the machine with the name of the domain and the mark of its run, in place of an
+// earlier definition by that run. Even a drill's machine is defined, because libvirt does not
+// delete the UEFI variables of a transient domain.
 func (d Domain) Define(ctx context.Context, m hostconfig.Machine) error {
 	m.Name, m.RunID = d.name, d.runID
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	// libvirt completes an abandoned call, possibly after the caller has looked for domains to remove.
+
+	// libvirt completes an abandoned call, possibly after the caller has looked for domains to
+	// remove.
 	call, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(defineGrace, cancel) })()
+
 	return d.h.do(call, func(l *libvirt.Libvirt) error {
 		if earlier, err := d.lookup(l); err == nil {
 			m.Definition.UUID = virt.FormatUUID(earlier.UUID)
@@ -133,7 +144,8 @@ func (d Domain) Define(ctx context.Context, m hostconfig.Machine) error {
 	})
 }
 
-// Create starts the QEMU process of a machine that is off, and leaves the machine paused. It does nothing in other states.
+// Create starts the QEMU process of a machine that is off, and leaves the machine paused. It does
+// nothing in other states.
 func (d Domain) Create(ctx context.Context) error {
 	return d.do(ctx, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		if state, err := stateOf(l, dom); err != nil || state != Off {
@@ -163,6 +175,7 @@ func (d Domain) Unbooted(ctx context.Context) (unbooted bool, err error) {
 		if virt.HasCode(err, libvirt.ErrNoDomain) {
 			return false, nil
 		}
+
 		// QEMU does not answer while libvirt completes the PowerOff of a process that has crashed.
 		if err != nil || statsErr == nil || time.Now().After(giveUp) {
 			return unbooted, cmp.Or(err, statsErr)
@@ -216,10 +229,12 @@ func (d Domain) UsesClone(ctx context.Context, clone string) (uses bool, err err
 	return uses, err
 }
 
-// Remove powers the machine off and deletes its definition and its file of UEFI variables, but not its disks. It succeeds without
-// a change if the domain is absent or belongs to somebody else. It is only for drills: in a failover, that file is a standby disk.
+// Remove powers the machine off and deletes its definition and its file of UEFI variables, but not
+// its disks. It succeeds without a change if the domain is absent or belongs to somebody else. It
+// is only for drills: in a failover, that file is a standby disk.
 func (d Domain) Remove(ctx context.Context) error {
-	// A start that was in progress can leave a running domain after its definition is deleted, so only its absence counts.
+	// A start that was in progress can leave a running domain after its definition is deleted, so
+	// only its absence counts.
 	for {
 		err := d.do(ctx, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 			if err := powerOff(l, dom); err != nil {
@@ -263,6 +278,7 @@ func (d Domain) Tunnels(ctx context.Context) (map[string]hostconfig.Tunnel, erro
 			} `xml:"source"`
 		} `xml:"devices>interface"`
 	}
+
 	err := d.do(ctx, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		text, err := l.DomainGetXMLDesc(dom, 0)
 		if err != nil {
@@ -270,6 +286,7 @@ func (d Domain) Tunnels(ctx context.Context) (map[string]hostconfig.Tunnel, erro
 		}
 		return xml.Unmarshal([]byte(text), &domain)
 	})
+
 	tunnels := map[string]hostconfig.Tunnel{}
 	for _, i := range domain.Interfaces {
 		if i.Type == "udp" {
@@ -279,5 +296,6 @@ func (d Domain) Tunnels(ctx context.Context) (map[string]hostconfig.Tunnel, erro
 			}
 		}
 	}
+
 	return tunnels, err
 }

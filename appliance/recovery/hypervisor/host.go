@@ -25,7 +25,8 @@ type Host struct {
 	Firmware []api.Firmware
 	// AvailableMemory is in bytes, and includes the page cache and that of ZFS.
 	AvailableMemory int64
-	// VariablesOnlyInFiles is set for libvirt before 8.5, which cannot read UEFI variables from a device or over NBD.
+	// VariablesOnlyInFiles is set for libvirt before 8.5, which cannot read UEFI variables from a
+	// device or over NBD.
 	VariablesOnlyInFiles bool
 }
 
@@ -41,10 +42,12 @@ func (h *Hypervisor) Host(ctx context.Context) (host Host, err error) {
 		if err != nil {
 			return err
 		}
+
 		var c libvirtxml.DomainCaps
 		if err := c.Unmarshal(text); err != nil {
 			return fmt.Errorf("reading libvirt's domain capabilities: %w", err)
 		}
+
 		host.KVM, host.Firmware = c.Domain == "kvm", []api.Firmware{api.FirmwareBIOS}
 		if c.OS != nil && offers(c.OS.Enums, "firmware", "efi") {
 			host.Firmware = append(host.Firmware, api.FirmwareUEFI)
@@ -52,11 +55,13 @@ func (h *Hypervisor) Host(ctx context.Context) (host Host, err error) {
 				host.Firmware = append(host.Firmware, api.FirmwareUEFISecure)
 			}
 		}
+
 		host.TPM = platform.EmulatesTPM(l)
 		version, err := l.ConnectGetLibVersion()
 		if err != nil {
 			return err
 		}
+
 		host.VariablesOnlyInFiles = version < 8_005_000
 		host.AvailableMemory, err = availableMemory(l)
 		return err
@@ -70,20 +75,22 @@ func availableMemory(l *libvirt.Libvirt) (bytes int64, err error) {
 	if err != nil {
 		return 0, err
 	}
+
 	stats, _, err := l.NodeGetMemoryStats(count, allCells, 0)
 	for _, s := range stats {
 		if s.Field == "free" || s.Field == "buffers" || s.Field == "cached" {
 			bytes += int64(s.Value) << 10
 		}
 	}
+
 	arc, _ := os.ReadFile(arcStatsPath) // the daemon is local, and the file exists only with ZFS
 	return bytes + reclaimableARC(string(arc)), err
 }
 
 const arcStatsPath = "/proc/spl/kstat/zfs/arcstats"
 
-// reclaimableARC returns the bytes by which the cache of ZFS shrinks when memory is needed. Linux counts them as used.
-// Each line of stats has a name, a type and a value.
+// reclaimableARC returns the bytes by which the cache of ZFS shrinks when memory is needed. Linux
+// counts them as used. Each line of stats has a name, a type and a value.
 func reclaimableARC(stats string) int64 {
 	values := map[string]int64{}
 	for line := range strings.Lines(stats) {
@@ -94,11 +101,13 @@ func reclaimableARC(stats string) int64 {
 	return max(values["size"]-values["c_min"], 0)
 }
 
-// Interface reports whether the hypervisor has a network interface with the name, and whether that is a Linux bridge.
+// Interface reports whether the hypervisor has a network interface with the name, and whether that
+// is a Linux bridge.
 func (h *Hypervisor) Interface(ctx context.Context, name string) (exists, isBridge bool) {
 	if _, err := net.InterfaceByName(name); err == nil { // libvirt's interface driver is optional, and the daemon is local
 		return true, driverOf(name) == "bridge"
 	}
+
 	var found libvirtxml.Interface
 	err := h.do(ctx, func(l *libvirt.Libvirt) error {
 		link, err := l.InterfaceLookupByName(name)
@@ -114,11 +123,13 @@ func (h *Hypervisor) Interface(ctx context.Context, name string) (exists, isBrid
 	return err == nil, err == nil && found.Bridge != nil
 }
 
-// Network reports whether a name stands for a network of libvirt, and whether that is active. A Linux bridge of the name takes precedence.
+// Network reports whether a name stands for a network of libvirt, and whether that is active. A
+// Linux bridge of the name takes precedence.
 func (h *Hypervisor) Network(ctx context.Context, name string) (exists, active bool) {
 	if _, isBridge := h.Interface(ctx, name); isBridge {
 		return false, false
 	}
+
 	var state int32
 	err := h.do(ctx, func(l *libvirt.Libvirt) error {
 		network, err := l.NetworkLookupByName(name)
@@ -130,7 +141,8 @@ func (h *Hypervisor) Network(ctx context.Context, name string) (exists, active b
 	return err == nil, err == nil && state != 0
 }
 
-// driverOf returns the driver of a local interface, or "". It does not read sysfs, which may show another network namespace.
+// driverOf returns the driver of a local interface, or "". It does not read sysfs, which may show
+// another network namespace.
 func driverOf(name string) string {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -144,7 +156,8 @@ func driverOf(name string) string {
 	return unix.ByteSliceToString(info.Driver[:])
 }
 
-// Conflict returns the name of a domain that has the name or the UUID, or "" if there is none. The UUID may be empty.
+// Conflict returns the name of a domain that has the name or the UUID, or "" if there is none. The
+// UUID may be empty.
 func (h *Hypervisor) Conflict(ctx context.Context, name, uuid string) (existing string, err error) {
 	err = h.do(ctx, func(l *libvirt.Libvirt) error {
 		found, err := l.DomainLookupByName(name)

@@ -13,8 +13,9 @@ import (
 
 const connectTimeout = time.Minute
 
-// Hypervisor is a libvirt daemon. Its methods, and those of its domains, may be called concurrently. Each call has a connection to
-// itself, so a call that is cancelled or blocked does not affect the others.
+// Hypervisor is a libvirt daemon. Its methods, and those of its domains, may be called
+// concurrently. Each call has a connection to itself, so a call that is cancelled or blocked does
+// not affect the others.
 type Hypervisor struct {
 	uri string
 
@@ -22,7 +23,8 @@ type Hypervisor struct {
 	idle []*virt.Conn
 }
 
-// New returns the hypervisor at a libvirt URI. It connects on first use, and again after the daemon has restarted.
+// New returns the hypervisor at a libvirt URI. It connects on first use, and again after the daemon
+// has restarted.
 func New(uri string) *Hypervisor { return &Hypervisor{uri: uri} }
 
 // Close closes the connections. No call may be in progress.
@@ -38,12 +40,15 @@ func (h *Hypervisor) do(ctx context.Context, calls func(*libvirt.Libvirt) error)
 	if err != nil {
 		return err
 	}
+
 	if err = conn.Do(ctx, calls); ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) {
 		conn.Close()
 		return err
 	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	h.idle = append(h.idle, conn)
 	return err
 }

@@ -17,7 +17,8 @@ func (h *Hypervisor) Files(ctx context.Context) (host platform.Host, err error) 
 	return host, err
 }
 
-// TPM returns the TPM of the machine, which must be defined. A UUID from the source site therefore cannot select that of another domain.
+// TPM returns the TPM of the machine, which must be defined. A UUID from the source site therefore
+// cannot select that of another domain.
 func (d Domain) TPM(ctx context.Context, version string) (tpm platform.TPM, err error) {
 	err = d.do(ctx, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		host, err := platform.Locate(l)

@@ -27,6 +27,7 @@ func (d Domain) Screenshot(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 	defer conn.Close()
+
 	var data bytes.Buffer
 	callErr := conn.Do(ctx, func(l *libvirt.Libvirt) error {
 		dom, err := d.lookup(l)
@@ -35,7 +36,9 @@ func (d Domain) Screenshot(ctx context.Context) ([]byte, error) {
 		}
 		return err
 	})
-	// The client fails to decode the reply after a complete stream, so only the data shows whether the call has worked.
+
+	// The client fails to decode the reply after a complete stream, so only the data shows whether
+	// the call has worked.
 	file, err := toPNG(data.Bytes())
 	if err != nil {
 		return nil, cmp.Or(callErr, err)
@@ -43,25 +46,30 @@ func (d Domain) Screenshot(ctx context.Context) ([]byte, error) {
 	return file, nil
 }
 
-// toPNG accepts a complete PNG file, or converts the binary PPM file that older versions of QEMU and libvirt produce.
+// toPNG accepts a complete PNG file, or converts the binary PPM file that older versions of QEMU
+// and libvirt produce.
 func toPNG(data []byte) ([]byte, error) {
 	if bytes.HasPrefix(data, []byte("\x89PNG")) && bytes.HasSuffix(data, []byte("IEND\xae\x42\x60\x82")) {
 		return data, nil
 	}
+
 	r := bytes.NewReader(data)
 	var width, height int
 	if _, err := fmt.Fscanf(r, "P6\n%d %d\n255\n", &width, &height); err != nil {
 		return nil, errNoImage
 	}
+
 	pixels := data[len(data)-r.Len():]
 	if width <= 0 || height <= 0 || width > maxPixels/height || len(pixels) != 3*width*height {
 		return nil, fmt.Errorf("cannot convert a screenshot of %d by %d pixels in %d bytes", width, height, len(pixels))
 	}
+
 	screen := image.NewRGBA(image.Rect(0, 0, width, height))
 	for i := range width * height {
 		copy(screen.Pix[4*i:], pixels[3*i:3*i+3])
 		screen.Pix[4*i+3] = 0xff
 	}
+
 	var file bytes.Buffer
 	err := png.Encode(&file, screen)
 	return file.Bytes(), err

@@ -11,13 +11,16 @@ import (
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 )
 
-// Under concurrent calls, the daemon sends data before the reply in a few percent of the screenshots.
+// Under concurrent calls, the daemon sends data before the reply in a few percent of the
+// screenshots.
 func TestEveryScreenshotSucceeds(t *testing.T) {
 	daemon := virttest.Start(t)
 	daemon.Define(t, `<domain type="qemu"><name>vm</name><memory unit="MiB">32</memory><os><type arch="x86_64">hvm</type></os>
 		<metadata><weir:run xmlns:weir="`+hostconfig.MetadataNamespace+`" id="run"/></metadata>
 		<devices><video><model type="vga"/></video></devices></domain>`)
+
 	daemon.Virsh(t, "start", "--paused", "vm")
+
 	domain := Domain{h: New(daemon.URI), name: "vm", runID: "run"}
 	var callers sync.WaitGroup
 	for range 4 {
@@ -34,6 +37,7 @@ func TestEveryScreenshotSucceeds(t *testing.T) {
 			}
 		})
 	}
+
 	callers.Wait()
 }
 
@@ -44,6 +48,7 @@ func TestToPNG(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	screen, err := png.Decode(bytes.NewReader(file))
 	if err != nil {
 		t.Fatal(err)
@@ -54,6 +59,7 @@ func TestToPNG(t *testing.T) {
 	if same, err := toPNG(file); err != nil || !bytes.Equal(same, file) {
 		t.Errorf("a PNG file was not accepted as it is: %v", err)
 	}
+
 	for _, truncated := range [][]byte{nil, file[:len(file)-1], []byte(twoPixels[:len(twoPixels)-1])} {
 		if _, err := toPNG(truncated); err == nil {
 			t.Errorf("%q was accepted", truncated)

@@ -24,20 +24,22 @@ var ErrNotTried = errors.New("no trial file can be created")
 const (
 	// trialName is the pattern for the names of trial files.
 	trialName = "weir-readiness-*.trial"
-	// trialFileAge is the age at which a trial file must have been left by a process that was killed.
+	// trialFileAge is the age at which a trial file must have been left by a process that was
+	// killed.
 	trialFileAge = 10 * time.Minute
 	// trialUnit is a multiple of every alignment that storage requires.
 	trialUnit = 64 << 10
 )
 
-// trialDomain is named like the machine of a drill, so that no gateway protects it. All trials of a process share the name,
-// because libvirt keeps a log for each name.
+// trialDomain is named like the machine of a drill, so that no gateway protects it. All trials of a
+// process share the name, because libvirt keeps a log for each name.
 var (
 	trialDomain = fmt.Sprintf("drill-%08x-readiness", rand.Uint32())
 	trialMutex  sync.Mutex
 )
 
-// FileKind has the properties of a disk file, apart from its directory, that decide whether QEMU can open it.
+// FileKind has the properties of a disk file, apart from its directory, that decide whether QEMU
+// can open it.
 type FileKind struct {
 	Mode      fs.FileMode
 	Remainder int64 // of its size, modulo trialUnit
@@ -49,11 +51,13 @@ func KindOf(file fs.FileInfo, blockSize int) FileKind {
 	return FileKind{Mode: file.Mode().Perm(), Remainder: file.Size() % trialUnit, BlockSize: blockSize}
 }
 
-// TryFiles creates a sparse file of each kind in dir, and has QEMU open them as it opens the disks of a failover. The machine is never
-// resumed, and libvirt also removes it if this process is killed.
+// TryFiles creates a sparse file of each kind in dir, and has QEMU open them as it opens the disks
+// of a failover. The machine is never resumed, and libvirt also removes it if this process is
+// killed.
 func (h *Hypervisor) TryFiles(ctx context.Context, offer Host, dir string, kinds []FileKind) error {
 	trialMutex.Lock()
 	defer trialMutex.Unlock()
+
 	removeOldTrialFiles(dir)
 	m := hostconfig.Machine{
 		Name:       trialDomain,
@@ -61,23 +65,33 @@ func (h *Hypervisor) TryFiles(ctx context.Context, offer Host, dir string, kinds
 		Disks:      map[string]hostconfig.Disk{},
 		Emulated:   !offer.KVM,
 	}
+
 	for i, kind := range kinds[:min(len(kinds), machinedef.DisksMax)] {
 		f, err := os.CreateTemp(dir, trialName)
 		if err == nil {
 			defer os.Remove(f.Name())
 			err = errors.Join(f.Truncate(trialUnit+kind.Remainder), f.Chmod(kind.Mode), f.Close())
 		}
+
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrNotTried, err)
 		}
+
 		volume := fmt.Sprint(i)
 		m.Disks[volume] = hostconfig.Disk{Kind: hostconfig.File, Place: f.Name()}
-		m.Definition.Disks = append(m.Definition.Disks, machinedef.Disk{Volume: volume, Bus: api.BusVirtio, BlockSize: kind.BlockSize})
+
+		m.Definition.Disks = append(m.Definition.Disks, machinedef.Disk{
+			Volume:    volume,
+			Bus:       api.BusVirtio,
+			BlockSize: kind.BlockSize,
+		})
 	}
+
 	text, err := m.DomainXML()
 	if err != nil {
 		return err
 	}
+
 	return h.do(ctx, func(l *libvirt.Libvirt) error {
 		domain, err := l.DomainCreateXML(text, libvirt.DomainStartPaused|libvirt.DomainStartAutodestroy)
 		if err == nil {

@@ -1,7 +1,8 @@
 // Package planmove orders the cutovers of a planned move whose machines belong to several gateways.
 //
-// As in a failback, the decisions are changes of one [Record] in Raft. Each gateway reports how far its cutovers have come, and
-// receives in reply how far they may go. [Participate] is the gateway's side.
+// As in a failback, the decisions are changes of one [Record] in Raft. Each gateway reports how far
+// its cutovers have come, and receives in reply how far they may go. [Participate] is the gateway's
+// side.
 //
 // # Invariants
 //

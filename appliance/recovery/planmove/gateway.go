@@ -28,7 +28,8 @@ var (
 // Cutover is the link between the cutover of one group and the node. It is safe for concurrent use.
 type Cutover struct {
 	Group string // UUID
-	// Interrupted means that an earlier call of Participate has begun this cutover, so the node's record of it may be outdated.
+	// Interrupted means that an earlier call of Participate has begun this cutover, so the node's
+	// record of it may be outdated.
 	Interrupted bool
 
 	cancel context.CancelCauseFunc
@@ -41,7 +42,8 @@ type Cutover struct {
 	refusal error
 }
 
-// Reach reports a stage, and returns when the cutover may continue to the next one. After an error, it must be rolled back.
+// Reach reports a stage, and returns when the cutover may continue to the next one. After an error,
+// it must be rolled back.
 func (c *Cutover) Reach(stage Stage, disks []string) error {
 	c.report(Update{Stage: stage, Disks: disks})
 	c.mu.Lock()
@@ -68,7 +70,8 @@ func (c *Cutover) state() Update {
 	return c.update
 }
 
-// allow applies an order. The stage Requested rolls the cutover back with cause, unless its fence has been allowed.
+// allow applies an order. The stage Requested rolls the cutover back with cause, unless its fence
+// has been allowed.
 func (c *Cutover) allow(until Stage, cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -89,33 +92,44 @@ func (c *Cutover) end(err error) {
 	c.report(u)
 }
 
-// Participate calls run concurrently for each cutover that a move orders from this gateway. It returns when all have returned, and
-// the node has their results or is unreachable.
+// Participate calls run concurrently for each cutover that a move orders from this gateway. It
+// returns when all have returned, and the node has their results or is unreachable.
 func Participate(ctx context.Context, exchange func(context.Context, Report) (Orders, error), run func(context.Context, *Cutover) error) {
 	first, err := exchange(ctx, Report{})
 	if err != nil { // the move is announced again
 		return
 	}
+
 	var work sync.WaitGroup
 	defer work.Wait()
+
 	var all []*Cutover
 	wake := make(chan struct{}, 1)
 	for group, o := range first.Groups {
 		running, cancel := context.WithCancelCause(ctx)
-		c := &Cutover{Group: group, Interrupted: o.Recorded > Requested, cancel: cancel, wake: wake, update: Update{Stage: Accepted}}
+		c := &Cutover{
+			Group:       group,
+			Interrupted: o.Recorded > Requested,
+			cancel:      cancel,
+			wake:        wake,
+			update:      Update{Stage: Accepted},
+		}
+
 		c.changed, all = sync.NewCond(&c.mu), append(all, c)
 		work.Go(func() {
 			defer cancel(nil)
 			c.end(run(running, c))
 		})
 	}
+
 	cause := relay(ctx, exchange, first.Attempt, all, wake)
 	for _, c := range all {
 		c.allow(Requested, cause)
 	}
 }
 
-// relay exchanges reports for orders until there are none, and returns why any remaining cutover must be rolled back.
+// relay exchanges reports for orders until there are none, and returns why any remaining cutover
+// must be rolled back.
 func relay(ctx context.Context, exchange func(context.Context, Report) (Orders, error), attempt string, all []*Cutover, wake <-chan struct{}) error {
 	for answered := time.Now(); time.Since(answered) < patience; {
 		report, interval := Report{Attempt: attempt, Groups: map[string]Update{}}, pollDowntime
@@ -124,6 +138,7 @@ func relay(ctx context.Context, exchange func(context.Context, Report) (Orders, 
 				interval = pollActive
 			}
 		}
+
 		if orders, err := exchange(ctx, report); err == nil {
 			if answered = time.Now(); orders.Attempt != attempt || len(orders.Groups) == 0 {
 				return errWithdrawn
@@ -132,6 +147,7 @@ func relay(ctx context.Context, exchange func(context.Context, Report) (Orders, 
 				c.allow(orders.Groups[c.Group].Until, errWithdrawn)
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -139,5 +155,6 @@ func relay(ctx context.Context, exchange func(context.Context, Report) (Orders, 
 		case <-time.After(interval):
 		}
 	}
+
 	return errUnreachable
 }

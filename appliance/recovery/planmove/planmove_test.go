@@ -23,15 +23,18 @@ type site struct {
 func (s *site) exchange(gateway string, in Report) (Orders, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.cut[gateway] {
 		return Orders{}, errors.New("no route")
 	}
+
 	for i, m := range s.record.Members {
 		if u, news := s.record.News(m, gateway, in); news {
 			s.record.Members[i].Stage = u.Stage
 			s.record.Members[i].Fail(u.Error)
 		}
 	}
+
 	s.record.Advance(time.Now(), func(group string) bool { return group == "web" && s.cut["gw2"] })
 	return s.record.OrdersFor(gateway), nil
 }
@@ -86,8 +89,29 @@ func TestOrderAndFailures(t *testing.T) {
 		{event: "verify web", cut: "gw1 gw2", stopped: all},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &site{cut: map[string]bool{}, record: Record{Attempt: "a", Began: time.Now(), Members: []Member{
-				{Group: "db", Gateway: "gw1", Step: 1, Optional: c.optional}, {Group: "web", Gateway: "gw2", Step: 2}, {Group: "wiki", Gateway: "gw1", Step: 2}}}}
+			s := &site{
+				cut: map[string]bool{},
+				record: Record{
+					Attempt: "a",
+					Began:   time.Now(),
+					Members: []Member{
+						{
+							Group:    "db",
+							Gateway:  "gw1",
+							Step:     1,
+							Optional: c.optional,
+						}, {
+							Group:   "web",
+							Gateway: "gw2",
+							Step:    2,
+						}, {
+							Group:   "wiki",
+							Gateway: "gw1",
+							Step:    2,
+						}},
+				},
+			}
+
 			s.at = func(s *site, event string) error {
 				if event == c.event && c.cut == "" {
 					return errors.New("failed")
@@ -97,17 +121,24 @@ func TestOrderAndFailures(t *testing.T) {
 				}
 				return nil
 			}
+
 			var gateways sync.WaitGroup
 			for _, name := range []string{"gw1", "gw2"} {
 				gateways.Go(func() {
 					Participate(t.Context(), func(_ context.Context, in Report) (Orders, error) { return s.exchange(name, in) }, s.cutOver)
 				})
 			}
+
 			gateways.Wait()
 			if s.machines("stop") != c.stopped || s.machines("fence") != c.fenced || c.cut == "" && !s.record.Settled() {
 				t.Errorf("%+v: %q, %+v", c, s.log, s.record)
 			}
-			for first, then := range map[string]string{"drain web": "stop wiki", "stop web": "stop db", "verify web": "fence wiki"} {
+
+			for first, then := range map[string]string{
+				"drain web":  "stop wiki",
+				"stop web":   "stop db",
+				"verify web": "fence wiki",
+			} {
 				if c.event == "" && slices.Index(s.log, first) > slices.Index(s.log, then) {
 					t.Errorf("%s came before %s: %q", then, first, s.log)
 				}

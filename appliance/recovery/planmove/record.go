@@ -77,14 +77,15 @@ func (m *Member) Fail(reason string) {
 
 func (m Member) settled() bool { return m.Stage == Ended || m.Stage == Requested && m.Error != "" }
 
-// News returns the update of m in a gateway's report, if m belongs to that gateway and has made progress.
+// News returns the update of m in a gateway's report, if m belongs to that gateway and has made
+// progress.
 func (r *Record) News(m Member, gateway string, in Report) (Update, bool) {
 	u := in.Groups[m.Group]
 	return u, in.Attempt == r.Attempt && m.Gateway == gateway && u.Stage > m.Stage && u.Stage <= Ended
 }
 
-// Advance gives up on gateways that do not answer, and makes the decisions that concern all machines. lost reports whether the gateway
-// of a group is known to be unreachable.
+// Advance gives up on gateways that do not answer, and makes the decisions that concern all
+// machines. lost reports whether the gateway of a group is known to be unreachable.
 func (r *Record) Advance(now time.Time, lost func(group string) bool) {
 	for i := range r.Members {
 		switch m := &r.Members[i]; {
@@ -96,15 +97,18 @@ func (r *Record) Advance(now time.Time, lost func(group string) bool) {
 			m.Fail("gateway " + m.Gateway + " has not answered; it must be running, with release 0.5.0 or later")
 		}
 	}
+
 	if !r.Switched.IsZero() {
 		return
 	}
+
 	for i := range r.Members {
 		m := &r.Members[i]
 		if j := slices.IndexFunc(r.Members, func(o Member) bool { return o.Error != "" && !o.Optional && o.Step < m.Step }); j >= 0 {
 			m.Fail("it starts after " + r.Members[j].Name + ", which cannot move")
 		}
 	}
+
 	if len(r.Moving()) > 0 && !r.waitsFor(func(m Member) bool { return m.Stage < Verified }) {
 		r.Switched = now
 	}
@@ -150,20 +154,28 @@ func (r *Record) OrdersFor(gateway string) Orders {
 		case r.waitsFor(func(o Member) bool { return o.Stage < Drained || o.Step > m.Step && o.Stage < Stopped }):
 			until = Drained
 		}
+
 		out.Groups[m.Group] = Order{Recorded: m.Stage, Until: until}
 	}
+
 	return out
 }
 
 // Text describes the work for which the move is waiting.
 func (r *Record) Text() string {
-	for stage, text := range []string{Requested: "waiting for the gateway of ", Accepted: "comparing and copying the running machine ",
-		Drained: "stopping ", Stopped: "verifying ", Verified: "fencing "} {
+	for stage, text := range []string{
+		Requested: "waiting for the gateway of ",
+		Accepted:  "comparing and copying the running machine ",
+		Drained:   "stopping ",
+		Stopped:   "verifying ",
+		Verified:  "fencing ",
+	} {
 		for _, m := range slices.Backward(r.Members) {
 			if m.Stage == Stage(stage) && m.Error == "" {
 				return text + m.Name
 			}
 		}
 	}
+
 	return "ending the cutovers"
 }

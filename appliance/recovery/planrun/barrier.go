@@ -10,8 +10,9 @@ import (
 // barrierLimit keeps a machine whose start hangs from holding up the others.
 const barrierLimit = 15 * time.Second
 
-// barrier holds the machines of a step paused until all of them have their QEMU processes. They then boot together, and those
-// that were created first do not slow down the creation of the others.
+// barrier holds the machines of a step paused until all of them have their QEMU processes. They
+// then boot together, and those that were created first do not slow down the creation of the
+// others.
 type barrier struct {
 	missing atomic.Int64
 	open    chan struct{}
@@ -23,7 +24,8 @@ func newBarrier(machines int) *barrier {
 	return b
 }
 
-// member returns the function with which one machine reports that the others need not wait for it. Further calls do nothing.
+// member returns the function with which one machine reports that the others need not wait for it.
+// Further calls do nothing.
 func (b *barrier) member() (arrive func()) {
 	return sync.OnceFunc(func() {
 		if b.missing.Add(-1) == 0 {

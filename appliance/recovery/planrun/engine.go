@@ -21,8 +21,8 @@ const parallelOperations = 8
 
 // Store keeps the records of runs.
 type Store interface {
-	// Save replaces the record of a run, and returns when it is durable. Calls for one run do not overlap. After an error, the
-	// engine stops without further changes.
+	// Save replaces the record of a run, and returns when it is durable. Calls for one run do not
+	// overlap. After an error, the engine stops without further changes.
 	Save(ctx context.Context, run api.Run) error
 	// SaveScreenshot stores the PNG file of a machine, in place of an earlier one.
 	SaveScreenshot(ctx context.Context, runID, group string, png []byte) error
@@ -30,18 +30,21 @@ type Store interface {
 
 // Site provides the disks and the hooks of the node. Its methods are called concurrently.
 type Site interface {
-	// Prepare returns the hardware and the disks of a machine. For a drill it creates a writable clone, unless the run already
-	// has one. It is called again for a machine that is running when a run resumes.
+	// Prepare returns the hardware and the disks of a machine. For a drill it creates a writable
+	// clone, unless the run already has one. It is called again for a machine that is running when
+	// a run resumes.
 	Prepare(ctx context.Context, run api.Run, m api.RunMachine) (Prepared, error)
 	// Discard deletes the clone that Prepare has created for a drill, if it exists.
 	Discard(ctx context.Context, run api.Run, m api.RunMachine) error
-	// Hook runs a check hook with additional environment variables, each as NAME=VALUE. It returns nil if the hook exits with 0.
+	// Hook runs a check hook with additional environment variables, each as NAME=VALUE. It returns
+	// nil if the hook exits with 0.
 	Hook(ctx context.Context, name string, env []string) error
 }
 
 // Prepared is a machine whose disks are ready.
 type Prepared struct {
-	// Definition is the hardware at the recovery point. The engine applies the plan's memory and processors.
+	// Definition is the hardware at the recovery point. The engine applies the plan's memory and
+	// processors.
 	Definition api.MachineDefinition
 	// Disks locates each volume of the definition by its name.
 	Disks    map[string]hostconfig.Disk
@@ -49,13 +52,15 @@ type Prepared struct {
 
 	// Read returns the content of the volume of the firmware or the TPM.
 	Read func(ctx context.Context, volume string) ([]byte, error)
-	// Origin identifies the state with which the disks began. A TPM keeps the machine's changes for as long as it stays the same.
+	// Origin identifies the state with which the disks began. A TPM keeps the machine's changes for
+	// as long as it stays the same.
 	Origin string
 
-	// InUse says that a machine has the disks open. Unless that is the run's own domain, the run must not start another.
+	// InUse says that a machine has the disks open. Unless that is the run's own domain, the run
+	// must not start another.
 	InUse bool
-	// Restart says that the domain has run before. It keeps its definition, which an operator may have changed, unless that refers to
-	// DeletedClone.
+	// Restart says that the domain has run before. It keeps its definition, which an operator may
+	// have changed, unless that refers to DeletedClone.
 	Restart      bool
 	DeletedClone string
 }
@@ -79,20 +84,28 @@ type execution struct {
 	slots    chan struct{}   // a semaphore for parallelOperations
 }
 
-// Execute continues a run until its state is done. A drill is kept for the requested time, and then cleaned up. For a run in the
-// state cleaning, Execute only cleans up.
+// Execute continues a run until its state is done. A drill is kept for the requested time, and then
+// cleaned up. For a run in the state cleaning, Execute only cleans up.
 //
-// The failure of a machine is a result in the run, and not an error. An error means that ctx has ended, that a record could not be
-// saved, or that a drill could not be cleaned up. The machines then keep running, and Execute must be called again with the
-// latest saved record.
+// The failure of a machine is a result in the run, and not an error. An error means that ctx has
+// ended, that a record could not be saved, or that a drill could not be cleaned up. The machines
+// then keep running, and Execute must be called again with the latest saved record.
 func (e *Engine) Execute(ctx context.Context, run api.Run) error {
-	x := &execution{Engine: e, id: run.ID, kind: run.Kind, journal: newJournal(e.Store, run), hosts: newHostSet(e.Hypervisors),
-		slots: make(chan struct{}, parallelOperations)}
+	x := &execution{
+		Engine:  e,
+		id:      run.ID,
+		kind:    run.Kind,
+		journal: newJournal(e.Store, run),
+		hosts:   newHostSet(e.Hypervisors),
+		slots:   make(chan struct{}, parallelOperations),
+	}
 	defer x.hosts.close()
 	defer x.network.Close()
+
 	if run.Kind == api.RunDrill && (run.State == api.RunRunning || run.State == api.RunKept) {
 		x.reconnect(ctx)
 	}
+
 	for {
 		var err error
 		switch run := x.journal.current(); run.State {
@@ -111,6 +124,7 @@ func (e *Engine) Execute(ctx context.Context, run api.Run) error {
 		default:
 			err = fmt.Errorf("run %s cannot be executed in the state %q", run.ID, run.State)
 		}
+
 		if err != nil {
 			return err
 		}
@@ -125,27 +139,33 @@ func (x *execution) runSteps(ctx context.Context) error {
 		for next < len(machines) && machines[next].Step == machines[first].Step {
 			next++
 		}
+
 		together := newBarrier(next - first)
 		for i := first; i < next; i++ {
 			step.Go(func() error { return x.machine(i).run(stepCtx, together) })
 		}
+
 		if err := step.Wait(); err != nil {
 			return err
 		}
 		if x.kind != api.RunFailover && slices.ContainsFunc(x.journal.current().Machines[first:next], failsRun) {
 			break
 		}
+
 		first = next
 	}
+
 	return nil
 }
 
 func failsRun(m api.RunMachine) bool { return m.Result == api.ResultFailed && !m.Optional }
 
-// conclude records the result of the run. The screenshots of the machines that have not failed are taken only now, so that they
-// do not count against the objective, and show as much of the boot as possible.
+// conclude records the result of the run. The screenshots of the machines that have not failed are
+// taken only now, so that they do not count against the objective, and show as much of the boot as
+// possible.
 func (x *execution) conclude(ctx context.Context) error {
 	ended := time.Now()
+
 	x.eachMachine(func(m *machine, record api.RunMachine) error {
 		if record.Serve {
 			return nil
@@ -158,16 +178,19 @@ func (x *execution) conclude(ctx context.Context) error {
 		}
 		return nil
 	})
+
 	return x.journal.record(ctx, func(r *api.Run) {
 		r.Result, r.Ended, r.State = resultOf(r.Machines), ended, api.RunDone
 		if r.Kind != api.RunDrill {
 			return
 		}
+
 		for i := range r.Machines {
 			if m := &r.Machines[i]; m.Phase == api.MachinePending {
 				m.Result, m.Explanation = api.ResultSkipped, "It was not started, because an earlier step failed."
 			}
 		}
+
 		if r.State = api.RunCleaning; r.KeepSeconds > 0 {
 			r.State, r.KeepUntil = api.RunKept, ended.Add(seconds(r.KeepSeconds))
 		}
@@ -178,6 +201,7 @@ func resultOf(machines []api.RunMachine) string {
 	has := func(result string) bool {
 		return slices.ContainsFunc(machines, func(m api.RunMachine) bool { return m.Result == result })
 	}
+
 	switch {
 	case slices.ContainsFunc(machines, failsRun):
 		return api.ResultFailed
@@ -188,10 +212,12 @@ func resultOf(machines []api.RunMachine) string {
 	case has(api.ResultDefined) && !has(api.ResultFailed):
 		return api.ResultStarted
 	}
+
 	return api.ResultFailed // no machine is running
 }
 
-// cleanUp removes the domains and the clones of a drill. A machine that cannot be removed does not hold up the others.
+// cleanUp removes the domains and the clones of a drill. A machine that cannot be removed does not
+// hold up the others.
 func (x *execution) cleanUp(ctx context.Context) error {
 	if x.kind == api.RunDrill {
 		if err := x.eachMachine(func(m *machine, record api.RunMachine) error { return m.remove(ctx, record) }); err != nil {
@@ -201,7 +227,8 @@ func (x *execution) cleanUp(ctx context.Context) error {
 	return x.journal.record(ctx, func(r *api.Run) { r.State = api.RunDone })
 }
 
-// reconnect attaches the running machines of a resumed drill to the new switch, if they already have their results.
+// reconnect attaches the running machines of a resumed drill to the new switch, if they already
+// have their results.
 func (x *execution) reconnect(ctx context.Context) {
 	x.eachMachine(func(m *machine, record api.RunMachine) error {
 		if record.Phase == api.MachineDone && record.Domain != "" {
@@ -225,12 +252,13 @@ func (x *execution) eachMachine(work func(*machine, api.RunMachine) error) error
 			errs[i] = work(x.machine(i), record)
 		})
 	}
+
 	all.Wait()
 	return errors.Join(errs...)
 }
 
-// domainNames returns the name at the hypervisor for each group of a move or a failover: GATEWAY-GROUP, with a number if that is
-// not unique.
+// domainNames returns the name at the hypervisor for each group of a move or a failover:
+// GATEWAY-GROUP, with a number if that is not unique.
 func domainNames(groups []string) []string {
 	var names []string
 	for _, group := range groups {

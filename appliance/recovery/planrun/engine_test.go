@@ -22,7 +22,8 @@ import (
 
 var errCrash = errors.New("crash")
 
-// node is the Store and the Site of a test. Its machines run under a real libvirt, and have a blank disk.
+// node is the Store and the Site of a test. Its machines run under a real libvirt, and have a blank
+// disk.
 type node struct {
 	t       *testing.T
 	libvirt *virttest.Daemon
@@ -72,8 +73,13 @@ func (n *node) disk(m api.RunMachine) string {
 	return filepath.Join(n.libvirt.Dir, filepath.Base(m.Group)+".disk")
 }
 
-var smallMachine = api.MachineDefinition{CPUs: 1, MemoryBytes: 64 << 20, Firmware: api.FirmwareBIOS,
-	Disks: []api.MachineDisk{{Volume: "os", Bus: api.BusVirtio}}, NICs: []api.MachineNIC{{Model: api.NICVirtio}}}
+var smallMachine = api.MachineDefinition{
+	CPUs:        1,
+	MemoryBytes: 64 << 20,
+	Firmware:    api.FirmwareBIOS,
+	Disks:       []api.MachineDisk{{Volume: "os", Bus: api.BusVirtio}},
+	NICs:        []api.MachineNIC{{Model: api.NICVirtio}},
+}
 
 func (n *node) Prepare(_ context.Context, _ api.Run, m api.RunMachine) (Prepared, error) {
 	for _, saved := range n.saved().Machines {
@@ -84,6 +90,7 @@ func (n *node) Prepare(_ context.Context, _ api.Run, m api.RunMachine) (Prepared
 			n.t.Errorf("%s is prepared while %s is %s", m.Group, saved.Group, saved.Phase)
 		}
 	}
+
 	disk := hostconfig.Disk{Kind: hostconfig.File, Place: n.disk(m)}
 	if n.nbdURI != "" {
 		disk = hostconfig.Disk{Kind: hostconfig.NBD, Place: n.nbdURI}
@@ -105,11 +112,28 @@ func (n *node) Hook(_ context.Context, _ string, env []string) error {
 var hook = api.PlanCheck{Kind: api.CheckHook, Argument: "probe"}
 
 func planned(name string, step int, checks ...api.PlanCheck) api.RunMachine {
-	return api.RunMachine{Phase: api.MachinePending, PlanMachine: api.PlanMachine{Group: "gw/" + name, Step: step, Hypervisor: "kvm1", Checks: checks, WithinSeconds: 60}}
+	return api.RunMachine{
+		Phase: api.MachinePending,
+		PlanMachine: api.PlanMachine{
+			Group:         "gw/" + name,
+			Step:          step,
+			Hypervisor:    "kvm1",
+			Checks:        checks,
+			WithinSeconds: 60,
+		},
+	}
 }
 
 func (n *node) begin(kind string, machines ...api.RunMachine) {
-	n.run = api.Run{RunSummary: api.RunSummary{ID: "0000aaaa", Plan: "shop", Kind: kind, State: api.RunRunning}, Machines: machines}
+	n.run = api.Run{
+		RunSummary: api.RunSummary{
+			ID:    "0000aaaa",
+			Plan:  "shop",
+			Kind:  kind,
+			State: api.RunRunning,
+		},
+		Machines: machines,
+	}
 }
 
 // finish executes the saved run, and resumes it after each crash.
@@ -169,12 +193,15 @@ func TestDrillCrashesAtEveryRecord(t *testing.T) {
 	n.run.KeepSeconds, n.crashes = 0.001, true
 	n.finish()
 	n.expect(api.ResultStarted, api.ResultPassed, api.ResultStarted)
+
 	if n.saves < 2*13 {
 		t.Errorf("only %d saves", n.saves)
 	}
+
 	n.expectOneStart()
 	n.expectDomains("--all")
 	n.expectNoDisks()
+
 	for _, m := range n.saved().Machines {
 		if _, err := png.Decode(bytes.NewReader(n.screenshots[m.Group])); err != nil || !m.Screenshot {
 			t.Errorf("screenshot of %s: %v; warnings: %q", m.Group, err, m.Warnings)
@@ -225,10 +252,12 @@ func (n *node) serveDisk() (stop func()) {
 	t, socket := n.t, filepath.Join(n.libvirt.Dir, "nbd")
 	testenv.Need(t, "qemu-nbd")
 	n.nbdURI = "nbd+unix:///os?socket=" + socket
+
 	server := exec.CommandContext(t.Context(), "qemu-nbd", "--persistent", "--socket", socket, "--export-name", "os", "--image-opts", "driver=null-co,read-zeroes=on")
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	testenv.Eventually(t, "the NBD server answers", func() error { return exec.Command("qemu-img", "info", n.nbdURI).Run() })
 	return func() {
 		server.Process.Kill()
@@ -236,8 +265,8 @@ func (n *node) serveDisk() (stop func()) {
 	}
 }
 
-// A machine that has not run yet can read its boot sector although the NBD server has restarted with the node, even if the node
-// crashes again just after it has ended the old QEMU process.
+// A machine that has not run yet can read its boot sector although the NBD server has restarted
+// with the node, even if the node crashes again just after it has ended the old QEMU process.
 //
 //weir:full-only
 func TestDiskServerRestartsBeforeBoot(t *testing.T) {
@@ -247,15 +276,18 @@ func TestDiskServerRestartsBeforeBoot(t *testing.T) {
 	n.crashBeforeBoot()
 	stop()
 	defer n.serveDisk()()
+
 	for n.saved().Machines[0].Phase != api.MachineStarting {
 		if err := n.engine.Execute(t.Context(), n.saved()); !errors.Is(err, errCrash) {
 			t.Fatal(err)
 		}
 	}
+
 	n.expectDomains("--state-paused", "gw-db")
 	if err := n.engine.Execute(t.Context(), n.saved()); !errors.Is(err, errCrash) {
 		t.Fatal(err)
 	}
+
 	n.libvirt.Virsh(t, "destroy", "gw-db")
 	n.crashes = false
 	n.finish()
@@ -267,12 +299,15 @@ func (n *node) defineForeign(name string) {
 	n.libvirt.Define(n.t, fmt.Sprintf("<domain type='qemu'><name>%s</name><memory>65536</memory><os><type>hvm</type></os></domain>", name))
 }
 
-// A failure stops a drill and a move, but not a failover, and a domain of somebody else is neither started nor removed.
+// A failure stops a drill and a move, but not a failover, and a domain of somebody else is neither
+// started nor removed.
 //
 //weir:full-only
 func TestNameIsTaken(t *testing.T) {
 	for kind, c := range map[string]struct{ foreign, second string }{
-		api.RunDrill: {"drill-0000aaaa-gw-db", api.ResultSkipped}, api.RunMove: {"gw-db", ""}, api.RunFailover: {"gw-db", api.ResultStarted},
+		api.RunDrill:    {"drill-0000aaaa-gw-db", api.ResultSkipped},
+		api.RunMove:     {"gw-db", ""},
+		api.RunFailover: {"gw-db", api.ResultStarted},
 	} {
 		t.Run(kind, func(t *testing.T) {
 			n := newNode(t)
@@ -319,7 +354,8 @@ func TestRepeatedWithCorrectedPlan(t *testing.T) {
 	n.expect(api.ResultStarted, api.ResultStarted)
 }
 
-// A kept drill ends early when it is executed in the state cleaning. An optional machine does not fail it.
+// A kept drill ends early when it is executed in the state cleaning. An optional machine does not
+// fail it.
 //
 //weir:full-only
 func TestKeptDrill(t *testing.T) {
@@ -330,21 +366,26 @@ func TestKeptDrill(t *testing.T) {
 	n.run.KeepSeconds = 3600
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	result := make(chan error, 1)
 	go func() { result <- n.engine.Execute(ctx, n.saved()) }()
 	testenv.Until(t, "the drill is kept", func() bool { return n.saved().State == api.RunKept })
 	cancel()
+
 	if err := <-result; !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
+
 	n.expectDomains("--state-running", "drill-0000aaaa-gw-db")
 
 	n.run.State = api.RunCleaning
 	n.finish()
 	n.expect(api.ResultPassed, api.ResultFailed, api.ResultPassed)
+
 	if got := n.saved().Machines[0].Explanation; !strings.Contains(got, "it needs 4.0 TiB of memory") {
 		t.Errorf("explanation %q", got)
 	}
+
 	n.expectDomains("--all")
 	n.expectNoDisks()
 }
@@ -364,18 +405,27 @@ func TestCheck(t *testing.T) {
 	n := newNode(t)
 	n.defineForeign("gw-db")
 	n.defineForeign("old")
+
 	plan := api.RecoveryPlan{Networks: map[string]string{"default": "lo", "DMZ": "no-such-bridge"}}
 	for _, name := range []string{"fine", "db", "web", "lost"} {
 		plan.Machines = append(plan.Machines, planned(name, 1).PlanMachine)
 	}
+
 	plan.Machines[2].Memory, plan.Machines[3].Hypervisor = 1<<42, "kvm2"
 	fine, web := smallMachine, smallMachine
 	fine.Firmware = api.FirmwareUEFI
 	web.UUID, web.NICs = n.libvirt.Virsh(t, "domuuid", "old"), []api.MachineNIC{{Network: "DMZ"}, {Network: "VLAN20"}}
-	got := n.engine.Check(t.Context(), plan, map[string]api.MachineDefinition{"gw/fine": fine, "gw/db": smallMachine, "gw/web": web}).Problems
+
+	got := n.engine.Check(t.Context(), plan, map[string]api.MachineDefinition{
+		"gw/fine": fine,
+		"gw/db":   smallMachine,
+		"gw/web":  web,
+	}).Problems
+
 	want := []string{"lo of hypervisor kvm1 is not a Linux bridge", "domain gw-db has the same name",
 		"has no bridge no-such-bridge", "gw/web is connected to network VLAN20", "domain old has the same name or UUID",
 		"need 4.0 TiB of memory", "has no entry kvm2"}
+
 	if !slices.EqualFunc(got, want, strings.Contains) {
 		t.Errorf("problems\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}

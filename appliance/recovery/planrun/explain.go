@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// bootBytesMin is less than any kernel, and more than firmware and a boot loader read before they give up.
+	// bootBytesMin is less than any kernel, and more than firmware and a boot loader read before
+	// they give up.
 	bootBytesMin = 4 << 20
 
 	// The limits keep a run's record small, whatever a guest prints or sends.
@@ -44,11 +45,18 @@ type observation struct {
 func (m *machine) observe(ctx context.Context, pingAgent bool) observation {
 	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()
-	o := observation{firmware: m.prepared.Definition.Firmware, warnings: m.prepared.Definition.Warnings, outside: m.outside()}
+
+	o := observation{
+		firmware: m.prepared.Definition.Firmware,
+		warnings: m.prepared.Definition.Warnings,
+		outside:  m.outside(),
+	}
+
 	o.state, o.stateErr = m.domain.State(ctx)
 	if read, err := m.domain.BytesRead(ctx); err == nil {
 		o.bytesRead, o.readKnown = read, true
 	}
+
 	o.agent = pingAgent && m.domain.Ping(ctx) == nil
 	if m.kind == api.RunDrill {
 		var active bool
@@ -56,6 +64,7 @@ func (m *machine) observe(ctx context.Context, pingAgent bool) observation {
 		o.silent = !active && len(m.prepared.Definition.NICs) > 0
 		o.laterSteps = slices.ContainsFunc(m.journal.current().Machines, func(r api.RunMachine) bool { return r.Step > m.plan.Step })
 	}
+
 	return o
 }
 
@@ -64,7 +73,8 @@ func (m *machine) outside() []string {
 	return all[:min(len(all), maxOutside)]
 }
 
-// explain says why a machine has failed, starting with the most basic cause that the observation shows.
+// explain says why a machine has failed, starting with the most basic cause that the observation
+// shows.
 func explain(m api.RunMachine, o observation) string {
 	switch {
 	case o.stateErr != nil:
@@ -84,12 +94,14 @@ func explain(m api.RunMachine, o observation) string {
 		return fmt.Sprintf("It did not finish booting: it read %s from its disks, but sent nothing on the network, and no guest agent answers. "+
 			"The guest may lack a driver for its disks or its network interfaces.", size(o.bytesRead)) + o.sourceWarnings()
 	}
+
 	var text []string
 	for _, r := range m.Results {
 		if !r.Passed {
 			text = append(text, fmt.Sprintf("The check %q did not pass within %s: %s.", r.Check, seconds(m.WithinSeconds), strings.TrimSuffix(r.Detail, ".")))
 		}
 	}
+
 	unreachable := !o.agent && len(o.addresses) == 0
 	for i, c := range m.Checks {
 		target, err := netip.ParseAddrPort(c.Argument)
@@ -104,6 +116,7 @@ func explain(m api.RunMachine, o observation) string {
 		unreachable = true
 		break
 	}
+
 	switch {
 	case len(o.outside) == 0:
 	case o.laterSteps:
@@ -111,13 +124,15 @@ func explain(m api.RunMachine, o observation) string {
 	default:
 		text = append(text, fmt.Sprintf("It tried to reach %s, which no machine in the plan provides.", firstFew(o.outside)))
 	}
+
 	if unreachable {
 		return strings.Join(text, " ") + o.sourceWarnings()
 	}
 	return strings.Join(text, " ")
 }
 
-// sourceWarnings returns the sentences to append for a machine that has not booted, or lacks its address.
+// sourceWarnings returns the sentences to append for a machine that has not booted, or lacks its
+// address.
 func (o observation) sourceWarnings() string {
 	if len(o.warnings) == 0 {
 		return ""
@@ -141,7 +156,8 @@ func lastLine(output []byte) string {
 	return string(output[bytes.LastIndexByte(output, '\n')+1:])
 }
 
-// printable makes text from a guest or a hypervisor safe for a terminal: one line of at most limit characters.
+// printable makes text from a guest or a hypervisor safe for a terminal: one line of at most limit
+// characters.
 func printable(text string, limit int) string {
 	var out []rune
 	for _, r := range strings.TrimSuffix(strings.TrimSpace(text), ".") {

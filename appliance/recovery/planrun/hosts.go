@@ -57,8 +57,9 @@ func (h *host) describe(ctx context.Context) (hypervisor.Host, error) {
 	return *h.offer, nil
 }
 
-// reserve sets memory aside for a machine, after describe has succeeded. The hypervisor's current figure would be too high, since
-// the machines that have just started have used little of their memory.
+// reserve sets memory aside for a machine, after describe has succeeded. The hypervisor's current
+// figure would be too high, since the machines that have just started have used little of their
+// memory.
 func (h *host) reserve(bytes int64) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

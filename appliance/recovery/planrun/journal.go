@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// journal holds the current record of a run and saves it. Changes that are made during a save share the next one, so the number
-// of saves grows more slowly than the number of machines.
+// journal holds the current record of a run and saves it. Changes that are made during a save share
+// the next one, so the number of saves grows more slowly than the number of machines.
 type journal struct {
 	store Store
 
@@ -55,23 +55,27 @@ func (j *journal) note(change func(*api.Run)) int {
 	return j.changes
 }
 
-// record makes a change and returns when it is durable. It changes nothing once ctx has ended, because a failure that the
-// interruption has caused must not become a result.
+// record makes a change and returns when it is durable. It changes nothing once ctx has ended,
+// because a failure that the interruption has caused must not become a result.
 func (j *journal) record(ctx context.Context, change func(*api.Run)) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+
 	number := j.note(change)
 	j.saving.Lock()
 	defer j.saving.Unlock()
+
 	if j.err != nil || j.saved >= number {
 		return j.err
 	}
+
 	run, changes := j.snapshot()
 	if err := j.store.Save(ctx, run); err != nil {
 		j.err = fmt.Errorf("recording run %s: %w", run.ID, err)
 		return j.err
 	}
+
 	j.saved = changes
 	return nil
 }

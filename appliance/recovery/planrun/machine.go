@@ -35,10 +35,19 @@ func (x *execution) machine(index int) *machine {
 	for _, r := range records {
 		groups = append(groups, r.Group)
 	}
-	m := &machine{execution: x, index: index, plan: records[index].PlanMachine, name: domainNames(groups)[index], off: records[index].Off}
+
+	m := &machine{
+		execution: x,
+		index:     index,
+		plan:      records[index].PlanMachine,
+		name:      domainNames(groups)[index],
+		off:       records[index].Off,
+	}
+
 	if x.kind == api.RunDrill {
 		m.name = "drill-" + x.id + "-" + m.name
 	}
+
 	m.name = cmp.Or(records[index].Domain, m.name)
 	return m
 }
@@ -63,7 +72,8 @@ func (m *machine) warn(format string, args ...any) {
 	})
 }
 
-// failure is an error that becomes the result of a machine. Its text is the explanation. Any other error interrupts the run.
+// failure is an error that becomes the result of a machine. Its text is the explanation. Any other
+// error interrupts the run.
 type failure string
 
 func (f failure) Error() string { return string(f) }
@@ -79,18 +89,22 @@ func failed(what string, err error) error {
 func (m *machine) run(ctx context.Context, step *barrier) error {
 	arrive := step.member()
 	defer arrive()
+
 	phase := m.current().Phase
 	if phase == api.MachineDone || phase == api.MachineRemoved {
 		return nil
 	}
+
 	if m.plan.Serve {
 		arrive()
 		return m.runVolumes(ctx)
 	}
+
 	var err error
 	if phase == api.MachineStarting || phase == api.MachineChecking {
 		err = m.discardUnbooted(ctx)
 	}
+
 	if phase = m.current().Phase; err == nil && phase == api.MachineChecking {
 		arrive()
 		err = m.resume(ctx)
@@ -101,13 +115,16 @@ func (m *machine) run(ctx context.Context, step *barrier) error {
 			err = m.beginChecking(ctx)
 		}
 	}
+
 	if err == nil && !m.off {
 		err = m.await(ctx, phase == api.MachineChecking)
 	}
+
 	explanation, isFailure := err.(failure)
 	if err != nil && !isFailure {
 		return err
 	}
+
 	return m.record(ctx, func(r *api.RunMachine) {
 		r.Phase, r.Explanation, r.Ended = api.MachineDone, string(explanation), time.Now()
 		switch {
@@ -123,9 +140,10 @@ func (m *machine) run(ctx context.Context, step *barrier) error {
 	})
 }
 
-// discardUnbooted ends the QEMU process that an earlier execution has started, if the machine has disks on NBD and has not booted.
-// QEMU fails the first requests to an NBD server that has restarted, which would be those for the boot sector. The phase goes back
-// to starting first, because in the phase checking a machine that is off stays off.
+// discardUnbooted ends the QEMU process that an earlier execution has started, if the machine has
+// disks on NBD and has not booted. QEMU fails the first requests to an NBD server that has
+// restarted, which would be those for the boot sector. The phase goes back to starting first,
+// because in the phase checking a machine that is off stays off.
 func (m *machine) discardUnbooted(ctx context.Context) error {
 	if err := m.locate(); err != nil {
 		return failed(notResumed, err)
@@ -136,17 +154,20 @@ func (m *machine) discardUnbooted(ctx context.Context) error {
 	if unbooted, err := m.domain.Unbooted(ctx); err != nil || !unbooted {
 		return failed(notResumed, err)
 	}
+
 	if m.current().Phase != api.MachineStarting {
 		if err := m.record(ctx, func(r *api.RunMachine) { r.Phase = api.MachineStarting }); err != nil {
 			return err
 		}
 	}
+
 	return failed(notResumed, m.domain.PowerOff(ctx))
 }
 
 const notResumed = "The run could not be resumed"
 
-// resume takes over a machine in the phase checking, whose disks and network may have been gone for a while.
+// resume takes over a machine in the phase checking, whose disks and network may have been gone for
+// a while.
 func (m *machine) resume(ctx context.Context) error {
 	if m.kind == api.RunDrill {
 		m.warn("The drill was interrupted while the machine was running, which may have caused disk and network errors in the guest.")
@@ -165,7 +186,8 @@ func (m *machine) usesNBD() bool {
 	return false
 }
 
-// start takes the machine from the given phase to the end of the phase starting, at which it is paused, or only defined.
+// start takes the machine from the given phase to the end of the phase starting, at which it is
+// paused, or only defined.
 func (m *machine) start(ctx context.Context, phase string) error {
 	select {
 	case m.slots <- struct{}{}:
@@ -173,17 +195,29 @@ func (m *machine) start(ctx context.Context, phase string) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	if phase == api.MachinePending {
 		if err := m.record(ctx, func(r *api.RunMachine) {
-			*r = api.RunMachine{PlanMachine: r.PlanMachine, GroupID: r.GroupID, Point: r.Point, Domain: r.Domain, Disks: r.Disks, Warnings: r.Warnings,
-				Off: r.Off, PowerReason: r.PowerReason, Phase: api.MachinePreparing}
+			*r = api.RunMachine{
+				PlanMachine: r.PlanMachine,
+				GroupID:     r.GroupID,
+				Point:       r.Point,
+				Domain:      r.Domain,
+				Disks:       r.Disks,
+				Warnings:    r.Warnings,
+				Off:         r.Off,
+				PowerReason: r.PowerReason,
+				Phase:       api.MachinePreparing,
+			}
 		}); err != nil {
 			return err
 		}
 	}
+
 	if err := m.locate(); err != nil {
 		return failed("It could not be started", err)
 	}
+
 	offer, err := m.host.describe(ctx)
 	if err != nil {
 		return failed("It could not be started", err)
@@ -191,11 +225,13 @@ func (m *machine) start(ctx context.Context, phase string) error {
 	if err := m.prepare(ctx); err != nil {
 		return failed("Its disks could not be prepared", err)
 	}
+
 	if phase != api.MachineStarting {
 		if err := m.record(ctx, func(r *api.RunMachine) { r.Phase, r.Domain = api.MachineStarting, m.name }); err != nil {
 			return err
 		}
 	}
+
 	return failed("It could not be started", m.create(ctx, offer))
 }
 
@@ -234,19 +270,29 @@ func sized(d api.MachineDefinition, plan api.PlanMachine) api.MachineDefinition 
 	return d
 }
 
-// create leaves the machine paused, unless it is already running. A machine that is off is defined again, because the plan may have
-// been corrected before the run was repeated.
+// create leaves the machine paused, unless it is already running. A machine that is off is defined
+// again, because the plan may have been corrected before the run was repeated.
 func (m *machine) create(ctx context.Context, offer hypervisor.Host) error {
 	if !offer.KVM {
 		m.warn(emulationWarning, m.host.name)
 	}
+
 	state, err := m.domain.State(ctx)
 	if err != nil {
 		return err
 	}
-	hardware := hostconfig.Machine{Definition: m.prepared.Definition, Disks: m.prepared.Disks, Emulated: !offer.KVM, Reconnect: true, RawFirmware: true}
+
+	hardware := hostconfig.Machine{
+		Definition:  m.prepared.Definition,
+		Disks:       m.prepared.Disks,
+		Emulated:    !offer.KVM,
+		Reconnect:   true,
+		RawFirmware: true,
+	}
+
 	if m.kind == api.RunDrill {
-		// A drill must not endanger the machines that already run on the hypervisor. A recovery is attempted in any case.
+		// A drill must not endanger the machines that already run on the hypervisor. A recovery is
+		// attempted in any case.
 		if err := m.host.reserve(hardware.Definition.MemoryBytes); err != nil {
 			return err
 		}
@@ -257,14 +303,17 @@ func (m *machine) create(ctx context.Context, offer hypervisor.Host) error {
 	} else {
 		m.connectToBridges(ctx, &hardware)
 	}
+
 	if state > hypervisor.Off && m.off {
 		return errors.New("it was to stay off, but is already running; shut it down, or add --start")
 	} else if state > hypervisor.Off {
 		return m.domain.Create(ctx)
 	}
+
 	if err := m.awaitUnused(ctx); err != nil {
 		return err
 	}
+
 	if m.prepared.Restart && state == hypervisor.Off {
 		if outdated, err := m.domain.UsesClone(ctx, m.prepared.DeletedClone); err != nil {
 			return err
@@ -272,10 +321,12 @@ func (m *machine) create(ctx context.Context, offer hypervisor.Host) error {
 			return m.createUnlessOff(ctx)
 		}
 	}
+
 	return m.defineAndCreate(ctx, hardware)
 }
 
-// createUnlessOff starts the QEMU process of a defined machine. One that stays off must not start with its host either.
+// createUnlessOff starts the QEMU process of a defined machine. One that stays off must not start
+// with its host either.
 func (m *machine) createUnlessOff(ctx context.Context) error {
 	if m.off {
 		return m.domain.SetAutostart(ctx, false)
@@ -317,16 +368,20 @@ func (m *machine) takeScreenshot(ctx context.Context) {
 	if m.locate() != nil {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()
+
 	png, err := m.domain.Screenshot(ctx)
 	if err == nil {
 		err = m.Store.SaveScreenshot(ctx, m.id, m.plan.Group, png)
 	}
+
 	if err != nil {
 		m.warn("There is no screenshot: %s.", printable(err.Error(), maxErrorText))
 		return
 	}
+
 	m.note(func(r *api.RunMachine) { r.Screenshot = true })
 }
 
@@ -335,6 +390,7 @@ func (m *machine) remove(ctx context.Context, record api.RunMachine) error {
 	if record.Phase == api.MachinePending || record.Phase == api.MachineRemoved {
 		return nil
 	}
+
 	if record.Domain != "" {
 		err := m.locate()
 		if err == nil {
@@ -344,6 +400,7 @@ func (m *machine) remove(ctx context.Context, record api.RunMachine) error {
 			return fmt.Errorf("removing domain %s: %w", record.Domain, err)
 		}
 	}
+
 	if err := m.Site.Discard(ctx, m.journal.current(), record); err != nil {
 		return fmt.Errorf("deleting the clone of %s: %w", record.Group, err)
 	}

@@ -20,11 +20,13 @@ func (m *machine) networks() recoveryplan.NetworkMap {
 	return recoveryplan.NetworkMap{Bridges: run.Networks, Same: run.SameNetworks}
 }
 
-// connectToBridges connects the NICs of a move or a failover. A NIC whose network is not mapped is left out, because a machine
-// without one of its networks is more useful in a disaster than no machine.
+// connectToBridges connects the NICs of a move or a failover. A NIC whose network is not mapped is
+// left out, because a machine without one of its networks is more useful in a disaster than no
+// machine.
 func (m *machine) connectToBridges(ctx context.Context, hardware *hostconfig.Machine) {
 	networks, nics := m.networks(), hardware.Definition.NICs
 	hardware.Definition.NICs = nil
+
 	for i, nic := range nics {
 		bridge := networks.Bridge(nic)
 		if bridge == "" {
@@ -40,7 +42,8 @@ func (m *machine) connectToBridges(ctx context.Context, hardware *hostconfig.Mac
 	}
 }
 
-// connectToSwitch connects the NICs of a drill's machine. If its QEMU process already exists, the switch takes over its tunnels.
+// connectToSwitch connects the NICs of a drill's machine. If its QEMU process already exists, the
+// switch takes over its tunnels.
 func (m *machine) connectToSwitch(ctx context.Context, hardware *hostconfig.Machine, exists bool) (err error) {
 	var tunnels map[string]hostconfig.Tunnel
 	if exists {
@@ -48,8 +51,10 @@ func (m *machine) connectToSwitch(ctx context.Context, hardware *hostconfig.Mach
 			return err
 		}
 	}
+
 	networks := m.networks()
 	hardware.Definition.NICs = slices.Clone(hardware.Definition.NICs)
+
 	for i := range hardware.Definition.NICs {
 		nic := &hardware.Definition.NICs[i]
 		nic.MAC = cmp.Or(nic.MAC, generatedMAC(m.plan.Group, i))
@@ -57,18 +62,27 @@ func (m *machine) connectToSwitch(ctx context.Context, hardware *hostconfig.Mach
 		if err != nil || len(mac) != len(drillnet.MAC{}) {
 			return fmt.Errorf("%q is not a MAC address", nic.MAC)
 		}
+
 		// Networks that the plan maps to one bridge are one network.
-		port := drillnet.NIC{Machine: m.plan.Group, MAC: drillnet.MAC(mac), Network: cmp.Or(networks.Bridge(*nic), "unmapped "+recoveryplan.NetworkOf(*nic)),
-			Tunnel: drillnet.Tunnel{Switch: tunnels[mac.String()].Remote, Machine: tunnels[mac.String()].Local}}
+		port := drillnet.NIC{
+			Machine: m.plan.Group,
+			MAC:     drillnet.MAC(mac),
+			Network: cmp.Or(networks.Bridge(*nic), "unmapped "+recoveryplan.NetworkOf(*nic)),
+			Tunnel:  drillnet.Tunnel{Switch: tunnels[mac.String()].Remote, Machine: tunnels[mac.String()].Local},
+		}
+
 		if i == 0 {
 			port.Expected = checkedAddresses(m.plan)
 		}
+
 		tunnel, err := m.network.Attach(port)
 		if err != nil {
 			return err
 		}
+
 		hardware.Networks = append(hardware.Networks, hostconfig.Network{Tunnel: hostconfig.Tunnel{Local: tunnel.Machine, Remote: tunnel.Switch}})
 	}
+
 	return nil
 }
 
@@ -78,7 +92,8 @@ func generatedMAC(group string, index int) string {
 	return net.HardwareAddr(append([]byte{0x52}, sum[:5]...)).String()
 }
 
-// checkedAddresses returns the addresses in the port checks of a machine that the drill may offer by DHCP.
+// checkedAddresses returns the addresses in the port checks of a machine that the drill may offer
+// by DHCP.
 func checkedAddresses(plan api.PlanMachine) (addresses []netip.Addr) {
 	for _, c := range plan.Checks {
 		if target, err := netip.ParseAddrPort(c.Argument); c.Kind == api.CheckPort && !c.Static && err == nil && target.Addr().Is4() {

@@ -9,7 +9,11 @@ import (
 )
 
 func TestStaticAddressIsNotOffered(t *testing.T) {
-	m := planned("db", 1, api.PlanCheck{Kind: api.CheckPort, Argument: "10.0.0.1:1", Static: true}, api.PlanCheck{Kind: api.CheckPort, Argument: "10.0.0.2:1"})
+	m := planned("db", 1, api.PlanCheck{
+		Kind:     api.CheckPort,
+		Argument: "10.0.0.1:1",
+		Static:   true,
+	}, api.PlanCheck{Kind: api.CheckPort, Argument: "10.0.0.2:1"})
 	if got := fmt.Sprint(checkedAddresses(m.PlanMachine)); got != "[10.0.0.2]" {
 		t.Errorf("DHCP offers %s", got)
 	}

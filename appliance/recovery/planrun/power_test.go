@@ -15,6 +15,7 @@ func TestMachineThatWasOffIsOnlyDefined(t *testing.T) {
 	n.finish()
 	n.expect(api.ResultPassed, api.ResultDefined, api.ResultPassed)
 	n.expectDomains("--inactive", "gw-template")
+
 	if got := strings.TrimSpace(n.libvirt.Virsh(t, "list", "--all", "--autostart", "--name")); got != "gw-web" {
 		t.Errorf("%q start with the host", got)
 	}

@@ -14,13 +14,15 @@ import (
 
 const emulationWarning = "Hypervisor %s has no KVM, so its machines are emulated and run slowly."
 
-// Check verifies that the hypervisors could start the machines of a plan now: that they answer, and have the bridges, the firmware,
-// the memory, and no domain with the same name or UUID. definitions has the current hardware by PlanMachine.Group. A machine that
-// is missing there is only checked for its hypervisor and its name. One with api.StartNever needs no memory and no network.
-// Check changes nothing.
+// Check verifies that the hypervisors could start the machines of a plan now: that they answer, and
+// have the bridges, the firmware, the memory, and no domain with the same name or UUID. definitions
+// has the current hardware by PlanMachine.Group. A machine that is missing there is only checked
+// for its hypervisor and its name. One with api.StartNever needs no memory and no network. Check
+// changes nothing.
 func (e *Engine) Check(ctx context.Context, plan api.RecoveryPlan, definitions map[string]api.MachineDefinition) api.Readiness {
 	c := e.newCheck(plan)
 	defer c.hosts.close()
+
 	var groups, hypervisors []string
 	for _, m := range plan.Machines {
 		groups = append(groups, m.Group)
@@ -28,6 +30,7 @@ func (e *Engine) Check(ctx context.Context, plan api.RecoveryPlan, definitions m
 			hypervisors = appendNew(hypervisors, m.Hypervisor)
 		}
 	}
+
 	names := domainNames(groups)
 	for _, name := range hypervisors {
 		h, offer, err := c.connect(ctx, name)
@@ -35,9 +38,11 @@ func (e *Engine) Check(ctx context.Context, plan api.RecoveryPlan, definitions m
 			c.AddProblem(fmt.Sprintf("No machine can start on hypervisor %s: %v", name, err), "")
 			continue
 		}
+
 		if !offer.KVM {
 			c.Warnings = append(c.Warnings, fmt.Sprintf(emulationWarning, name))
 		}
+
 		var memory int64
 		for i, m := range plan.Machines {
 			if m.Hypervisor == name {
@@ -49,17 +54,20 @@ func (e *Engine) Check(ctx context.Context, plan api.RecoveryPlan, definitions m
 				c.checkMachine(ctx, h, offer, m.Group, names[i], d)
 			}
 		}
+
 		if memory > offer.AvailableMemory {
 			c.AddProblem(fmt.Sprintf("The machines on hypervisor %s need %s of memory, and %s are available", name, size(memory), size(offer.AvailableMemory)),
 				"Free some, or set a smaller memory in the plan.")
 		}
 	}
+
 	c.Warnings = append(c.Warnings, definitionWarnings(groups, definitions)...)
 	c.Checked = time.Now()
 	return c.Readiness
 }
 
-// CheckNetworks returns the problems of Check that concern networks. It is cheap enough to be repeated every few seconds.
+// CheckNetworks returns the problems of Check that concern networks. It is cheap enough to be
+// repeated every few seconds.
 func (e *Engine) CheckNetworks(ctx context.Context, plan api.RecoveryPlan, definitions map[string]api.MachineDefinition) []string {
 	c := e.newCheck(plan)
 	defer c.hosts.close()
@@ -71,12 +79,15 @@ func (e *Engine) CheckNetworks(ctx context.Context, plan api.RecoveryPlan, defin
 	return c.Problems
 }
 
-// NotRunning returns the groups whose machines a run has started, and that are off or cannot be found now.
+// NotRunning returns the groups whose machines a run has started, and that are off or cannot be
+// found now.
 func (e *Engine) NotRunning(ctx context.Context, run api.Run) (groupIDs []string) {
 	hosts := newHostSet(e.Hypervisors)
 	defer hosts.close()
+
 	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()
+
 	for _, m := range run.Machines {
 		if m.Domain == "" {
 			continue
@@ -89,11 +100,12 @@ func (e *Engine) NotRunning(ctx context.Context, run api.Run) (groupIDs []string
 			groupIDs = append(groupIDs, m.GroupID)
 		}
 	}
+
 	return groupIDs
 }
 
-// definitionWarnings lists each warning of the definitions once, with its machines. The rarest come first, because most VMs have
-// a harmless one, such as that about a CD drive.
+// definitionWarnings lists each warning of the definitions once, with its machines. The rarest come
+// first, because most VMs have a harmless one, such as that about a CD drive.
 func definitionWarnings(groups []string, definitions map[string]api.MachineDefinition) (texts []string) {
 	machines := map[string][]string{}
 	for _, group := range groups {
@@ -104,10 +116,12 @@ func definitionWarnings(groups []string, definitions map[string]api.MachineDefin
 			machines[text] = append(machines[text], group)
 		}
 	}
+
 	slices.SortStableFunc(texts, func(a, b string) int { return len(machines[a]) - len(machines[b]) })
 	for i, text := range texts {
 		texts[i] = firstFew(machines[text]) + ": " + text
 	}
+
 	return texts
 }
 
@@ -119,7 +133,11 @@ type readinessCheck struct {
 }
 
 func (e *Engine) newCheck(plan api.RecoveryPlan) *readinessCheck {
-	return &readinessCheck{hosts: newHostSet(e.Hypervisors), networks: recoveryplan.NetworkMap{Bridges: plan.Networks, Same: plan.SameNetworks}, seen: map[[2]string]bool{}}
+	return &readinessCheck{
+		hosts:    newHostSet(e.Hypervisors),
+		networks: recoveryplan.NetworkMap{Bridges: plan.Networks, Same: plan.SameNetworks},
+		seen:     map[[2]string]bool{},
+	}
 }
 
 func (c *readinessCheck) connect(ctx context.Context, name string) (*host, hypervisor.Host, error) {
@@ -153,14 +171,18 @@ func (c *readinessCheck) checkNetworks(ctx context.Context, h *host, group strin
 				"Map that network to a bridge under networks in the plan.")
 			continue
 		}
+
 		if nic.PortGroup != "" && c.networks.Bridges[network] == "" {
 			c.Warnings = appendNew(c.Warnings, fmt.Sprintf("Port group %s shares bridge %s with the rest of its network. To separate them, map it under networks in the plan.",
 				network, bridge))
 		}
+
 		if c.seen[[2]string{h.name, bridge}] {
 			continue
 		}
+
 		c.seen[[2]string{h.name, bridge}] = true
+
 		isNetwork, active := h.Network(ctx, bridge)
 		switch exists, isBridge := h.Interface(ctx, bridge); {
 		case active:

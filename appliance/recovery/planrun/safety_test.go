@@ -18,7 +18,11 @@ import (
 // offlineNode returns a node whose hypervisor does not answer.
 func offlineNode(t *testing.T) *node {
 	n := &node{t: t, libvirt: &virttest.Daemon{Dir: t.TempDir()}}
-	n.engine = &Engine{Store: n, Site: n, Hypervisors: map[string]string{"kvm1": "qemu:///session?socket=" + filepath.Join(n.libvirt.Dir, "none")}}
+	n.engine = &Engine{
+		Store:       n,
+		Site:        n,
+		Hypervisors: map[string]string{"kvm1": "qemu:///session?socket=" + filepath.Join(n.libvirt.Dir, "none")},
+	}
 	return n
 }
 
@@ -27,9 +31,11 @@ func TestJournalStopsAfterAnInterruption(t *testing.T) {
 	j, change := newJournal(n, api.Run{}), func(r *api.Run) { r.Result = api.ResultFailed }
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
+
 	if err := j.record(ended, change); err == nil || n.saves != 0 {
 		t.Fatalf("after the end of the context: %v, %d saves", err, n.saves)
 	}
+
 	for _, n.crashes = range []bool{true, false} {
 		if err := j.record(t.Context(), change); !errors.Is(err, errCrash) || n.saves != 1 {
 			t.Fatalf("after a failed save: %v, %d saves", err, n.saves)
@@ -38,7 +44,11 @@ func TestJournalStopsAfterAnInterruption(t *testing.T) {
 }
 
 func TestOnlyAFailoverContinuesAfterAFailedStep(t *testing.T) {
-	for kind, second := range map[string]string{api.RunDrill: api.ResultSkipped, api.RunMove: "", api.RunFailover: api.ResultFailed} {
+	for kind, second := range map[string]string{
+		api.RunDrill:    api.ResultSkipped,
+		api.RunMove:     "",
+		api.RunFailover: api.ResultFailed,
+	} {
 		n := offlineNode(t)
 		n.begin(kind, planned("db", 1), planned("web", 2))
 		n.finish()
@@ -122,7 +132,8 @@ func (s siteWithUUID) Prepare(ctx context.Context, run api.Run, m api.RunMachine
 	return p, err
 }
 
-// A drill uses neither the name, the UUID nor the bridge of the real machine. With any of them, it could not start here.
+// A drill uses neither the name, the UUID nor the bridge of the real machine. With any of them, it
+// could not start here.
 //
 //weir:full-only
 func TestDrillBesideTheRealMachine(t *testing.T) {

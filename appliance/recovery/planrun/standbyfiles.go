@@ -12,15 +12,16 @@ import (
 	"github.com/weirstor/weir/appliance/recovery/hypervisor"
 )
 
-// StandbyFile is a standby disk in a file of this node, with the hypervisor that a failover would give it to.
+// StandbyFile is a standby disk in a file of this node, with the hypervisor that a failover would
+// give it to.
 type StandbyFile struct {
 	Hypervisor string
 	Path       string
 	BlockSize  int
 }
 
-// CheckFiles has QEMU open files like the given ones, and leaves those themselves alone. A drill runs on clones, so without this check
-// QEMU would first use the standby directory in a disaster.
+// CheckFiles has QEMU open files like the given ones, and leaves those themselves alone. A drill
+// runs on clones, so without this check QEMU would first use the standby directory in a disaster.
 func (e *Engine) CheckFiles(ctx context.Context, files []StandbyFile) api.Readiness {
 	type place struct{ hypervisor, dir string }
 	var places []place
@@ -38,8 +39,10 @@ func (e *Engine) CheckFiles(ctx context.Context, files []StandbyFile) api.Readin
 			kinds[p] = append(kinds[p], kind)
 		}
 	}
+
 	c := e.newCheck(api.RecoveryPlan{})
 	defer c.hosts.close()
+
 	for _, p := range places {
 		h, offer, err := c.connect(ctx, p.hypervisor)
 		if err == nil {
@@ -53,5 +56,6 @@ func (e *Engine) CheckFiles(ctx context.Context, files []StandbyFile) api.Readin
 				"QEMU must be able to reach that directory, and its file system must support direct I/O.")
 		}
 	}
+
 	return c.Readiness
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Volumes does the work for the groups that a plan serves instead of booting them. Its methods are called concurrently, and again when a
-// run resumes.
+// Volumes does the work for the groups that a plan serves instead of booting them. Its methods are
+// called concurrently, and again when a run resumes.
 type Volumes interface {
 	// Serve returns when a gateway of the standby site serves the group.
 	Serve(ctx context.Context, run api.Run, m api.RunMachine) (VolumeResult, error)
@@ -33,6 +33,7 @@ func (m *machine) runVolumes(ctx context.Context) error {
 	if err := m.record(ctx, func(r *api.RunMachine) { r.Phase, r.Started = api.MachinePreparing, time.Now() }); err != nil {
 		return err
 	}
+
 	result, err := m.serveOrCheck(ctx)
 	return m.record(ctx, func(r *api.RunMachine) {
 		r.Phase, r.Result = api.MachineDone, api.ResultPassed

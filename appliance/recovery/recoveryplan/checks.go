@@ -16,6 +16,7 @@ func parseCheck(text string, hooks []string) (api.PlanCheck, error) {
 	if text = strings.TrimSpace(text); len(text) > checkBytesMax {
 		return api.PlanCheck{}, fmt.Errorf("the check has %d bytes, and the limit is %d; put a longer command into a script", len(text), checkBytesMax)
 	}
+
 	end := strings.IndexFunc(text+" ", unicode.IsSpace)
 	c := api.PlanCheck{Kind: strings.ToLower(text[:end]), Argument: strings.TrimSpace(text[end:])}
 	switch c.Kind {
@@ -41,5 +42,6 @@ func parseCheck(text string, hooks []string) (api.PlanCheck, error) {
 	default:
 		return c, fmt.Errorf("check %q: want agent, port ADDRESS:PORT, run COMMAND or hook NAME", text)
 	}
+
 	return c, nil
 }

@@ -9,40 +9,61 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Draft returns a plan that starts the groups, and the other machines unless others is nil, in one step. nics are the interfaces of
-// them all. A network for which an administrator has to choose a bridge is mapped to "".
+// Draft returns a plan that starts the groups, and the other machines unless others is nil, in one
+// step. nics are the interfaces of them all. A network for which an administrator has to choose a
+// bridge is mapped to "".
 func Draft(name, hypervisor string, nics []api.MachineNIC, groups []string, others *api.PlanOthers) api.RecoveryPlan {
-	p := api.RecoveryPlan{Name: name, ObjectiveSeconds: 900, Drill: &api.Timetable{At: "02:00"}, DrillSpace: defaultDrillSpace,
-		Networks: map[string]string{}, SameNetworks: true}
+	p := api.RecoveryPlan{
+		Name:             name,
+		ObjectiveSeconds: 900,
+		Drill:            &api.Timetable{At: "02:00"},
+		DrillSpace:       defaultDrillSpace,
+		Networks:         map[string]string{},
+		SameNetworks:     true,
+	}
+
 	for _, nic := range nics {
 		p.Networks[NetworkOf(nic)] = cmp.Or(p.Networks[NetworkOf(nic)], NetworkMap{Same: true}.Bridge(nic))
 	}
+
 	if len(p.Networks) == 1 { // a guess cannot join two networks
 		p.Networks[NetworkOf(nics[0])] = cmp.Or(p.Networks[NetworkOf(nics[0])], "br0")
 	}
+
 	m := api.PlanMachine{Step: 1, Hypervisor: cmp.Or(hypervisor, "kvm1"), WithinSeconds: defaultWithin.Seconds()}
 	if others != nil {
 		p.Others = &api.PlanOthers{PlanMachine: m, Hosts: others.Hosts}
 	}
+
 	for _, m.Group = range groups {
 		p.Machines = append(p.Machines, m)
 	}
+
 	return p
 }
 
-// ServeFirst adds a first step to a draft, which serves the groups. Its machines may need their volumes.
+// ServeFirst adds a first step to a draft, which serves the groups. Its machines may need their
+// volumes.
 func ServeFirst(p *api.RecoveryPlan, groups []string) {
 	if len(groups) == 0 {
 		return
 	}
+
 	var entries []api.PlanMachine
 	for _, group := range groups {
-		entries = append(entries, api.PlanMachine{Group: group, Step: 1, Serve: true, WithinSeconds: defaultWithin.Seconds()})
+		entries = append(entries, api.PlanMachine{
+			Group:         group,
+			Step:          1,
+			Serve:         true,
+			WithinSeconds: defaultWithin.Seconds(),
+		})
 	}
+
 	for _, m := range p.Machines {
 		m.Step++
 		entries = append(entries, m)
 	}
+
 	p.Machines = entries
 	if p.Others != nil {
 		p.Others.Step++
@@ -51,8 +72,9 @@ func ServeFirst(p *api.RecoveryPlan, groups []string) {
 
 var networkLine = regexp.MustCompile(`(?m)^  (?:# )?(".*"): \S+$`)
 
-// Complete gives every machine in the file of a draft the same checks and, unless bridge is empty, maps every network to that bridge.
-// It works on the text, which is all that a node before release 0.5.0 returns.
+// Complete gives every machine in the file of a draft the same checks and, unless bridge is empty,
+// maps every network to that bridge. It works on the text, which is all that a node before release
+// 0.5.0 returns.
 func Complete(draft, bridge string, checks []string) string {
 	if bridge != "" {
 		draft = networkLine.ReplaceAllString(draft, "  $1: "+strings.ReplaceAll(strconv.Quote(bridge), "$", "$$"))

@@ -24,13 +24,16 @@ func (v *validator) timetable(keys drillKeys) *api.Timetable {
 	if keys.Every != 0 && t.EverySeconds == 0 {
 		t.EverySeconds = 1 // zero would mean a day
 	}
+
 	for _, days := range keys.On {
 		t.Days = append(t.Days, strings.Fields(strings.ReplaceAll(strings.ToLower(days), ",", " "))...)
 	}
+
 	if _, err := timetable.Parse(t); err != nil {
 		p := api.ProblemOf(err)
 		key := map[string]string{"every_seconds": "every", "days": "on"}[p.Field]
 		v.fail(n, cmp.Or(key, p.Field), "drill: %s", p.Cause())
 	}
+
 	return &t
 }

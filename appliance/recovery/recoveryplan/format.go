@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Format returns the file of a plan, with comments for an administrator who edits it. It checks nothing; Parse does.
+// Format returns the file of a plan, with comments for an administrator who edits it. It checks
+// nothing; Parse does.
 func Format(p api.RecoveryPlan) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -21,6 +22,7 @@ func Format(p api.RecoveryPlan) string {
 		entries = append(entries, p.Others.PlanMachine)
 		entries[len(entries)-1].Other = true
 	}
+
 	slices.SortStableFunc(entries, func(a, b api.PlanMachine) int { return cmp.Compare(a.Step, b.Step) })
 	line("name: %s", word(p.Name))
 	on := ""
@@ -28,6 +30,7 @@ func Format(p api.RecoveryPlan) string {
 		on = entries[i].Hypervisor
 		line("on: %q  # a name in the node's setting hypervisors", on)
 	}
+
 	if p.ObjectiveSeconds != 0 {
 		line("objective: %s  # until all checks have passed", durationText(p.ObjectiveSeconds))
 	}
@@ -40,6 +43,7 @@ func Format(p api.RecoveryPlan) string {
 	if len(p.Networks) > 0 {
 		line("networks:  # the bridge or libvirt network at the standby site for each network of the machines")
 	}
+
 	for _, network := range slices.Sorted(maps.Keys(p.Networks)) {
 		if bridge := p.Networks[network]; bridge != "" {
 			line("  %q: %s", network, word(bridge))
@@ -47,18 +51,22 @@ func Format(p api.RecoveryPlan) string {
 			line("  # %q: BRIDGE", network)
 		}
 	}
+
 	if !p.SameNetworks {
 		line("other_networks: none  # without this line, they get the bridge of the same name")
 	}
 	if len(p.Exclude) > 0 {
 		line("exclude: %s  # machines that need no plan", quotedList(p.Exclude))
 	}
+
 	line("# The machines of a step start together, and the next step starts when their checks have passed.")
 	line("# The entry others stands for the protected machines that no plan names, including future ones. Name one as in {machine: db}.")
 	line(`# Checks: agent, "port 10.0.0.5:443", "run COMMAND", "hook NAME". A machine without checks never counts as passed.`)
+
 	if slices.ContainsFunc(entries, func(m api.PlanMachine) bool { return m.Serve }) {
 		line("# With serve, a gateway of the standby site serves the volumes of a group to hosts, and nothing is booted.")
 	}
+
 	line("steps:")
 	for i, m := range entries {
 		indent := "  - "
@@ -67,6 +75,7 @@ func Format(p api.RecoveryPlan) string {
 		}
 		line("%s- %s", indent, formatMachine(m, p.Others, on))
 	}
+
 	return b.String()
 }
 
@@ -97,12 +106,14 @@ func formatMachine(m api.PlanMachine, others *api.PlanOthers, on string) string 
 	} else if m.Other {
 		f[0] = "others: " + allHosts
 	}
+
 	if m.Serve {
 		f = append(f, "serve: true")
 		f.addIf(m.WaitSeconds != 0, "wait", durationText(m.WaitSeconds))
 		f.addIf(m.Optional, "optional", "true")
 		return f.text()
 	}
+
 	f.addIf(m.Hypervisor != on && m.Hypervisor != "", "on", strconv.Quote(m.Hypervisor))
 	f.addIf(m.Start != "", "start", word(m.Start))
 	f.addIf(m.Memory != 0, "memory", sizeText(m.Memory))
@@ -110,10 +121,12 @@ func formatMachine(m api.PlanMachine, others *api.PlanOthers, on string) string 
 	f.addIf(m.WithinSeconds != 0 && m.WithinSeconds != defaultWithin.Seconds(), "within", durationText(m.WithinSeconds))
 	f.addIf(m.WaitSeconds != 0, "wait", durationText(m.WaitSeconds))
 	f.addIf(m.Optional, "optional", "true")
+
 	var checks []string
 	for _, c := range m.Checks {
 		checks = append(checks, c.String())
 	}
+
 	f = append(f, "check: "+quotedList(checks))
 	return f.text()
 }

@@ -18,8 +18,9 @@ type NetworkMap struct {
 	Same    bool
 }
 
-// Bridge returns the bridge or libvirt network for a NIC, or "". Only an entry in Bridges can join two networks: no network gets the
-// bridge of its own name if another is mapped to that, and port groups share a bridge only if their network is mapped to another name.
+// Bridge returns the bridge or libvirt network for a NIC, or "". Only an entry in Bridges can join
+// two networks: no network gets the bridge of its own name if another is mapped to that, and port
+// groups share a bridge only if their network is mapped to another name.
 func (n NetworkMap) Bridge(nic api.MachineNIC) string {
 	switch own, parent := n.Bridges[NetworkOf(nic)], n.Bridges[nic.Network]; {
 	case own != "":

@@ -8,12 +8,14 @@ import (
 	"github.com/weirstor/weir/admin/strict"
 )
 
-// expandShortForms rewrites what people write for one item to the general form: a step of one machine, a machine that is only a group, a
-// single check or weekday, and a drill that is only a time. It also bounds the work that aliases can cause.
+// expandShortForms rewrites what people write for one item to the general form: a step of one
+// machine, a machine that is only a group, a single check or weekday, and a drill that is only a
+// time. It also bounds the work that aliases can cause.
 func expandShortForms(root *yaml.Node) error {
 	if merge := slot(root, "<<"); merge != nil {
 		return fmt.Errorf("line %d: << can be used only within a machine", (*merge).Line)
 	}
+
 	if drill := slot(root, "drill"); drill != nil {
 		if on, isSwitch := strict.Bool((*drill).Value); isSwitch && !on {
 			*drill = &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"}
@@ -21,12 +23,14 @@ func expandShortForms(root *yaml.Node) error {
 		toMapping(drill, "at")
 		toList(slot(*drill, "on"))
 	}
+
 	toList(slot(root, "exclude"))
 	toList(slot(root, "steps"))
 	steps := child(root, "steps")
 	if steps == nil || steps.Kind != yaml.SequenceNode {
 		return nil
 	}
+
 	machines := 0
 	for i := range steps.Content {
 		toList(&steps.Content[i])
@@ -34,6 +38,7 @@ func expandShortForms(root *yaml.Node) error {
 		if len(step.Content) == 0 {
 			return fmt.Errorf("line %d: step %d has no machine", step.Line, i+1)
 		}
+
 		for j := range step.Content {
 			toMapping(&step.Content[j], "group")
 			m := step.Content[j]
@@ -47,6 +52,7 @@ func expandShortForms(root *yaml.Node) error {
 			toList(slot(m, "others"))
 		}
 	}
+
 	return nil
 }
 
@@ -94,6 +100,10 @@ func toList(at **yaml.Node) {
 func toMapping(at **yaml.Node, key string) {
 	if *at = resolved(*at); (*at).Kind == yaml.ScalarNode && !isNull(*at) {
 		line := (*at).Line
-		*at = &yaml.Node{Kind: yaml.MappingNode, Line: line, Content: []*yaml.Node{{Kind: yaml.ScalarNode, Line: line, Value: key}, *at}}
+		*at = &yaml.Node{
+			Kind:    yaml.MappingNode,
+			Line:    line,
+			Content: []*yaml.Node{{Kind: yaml.ScalarNode, Line: line, Value: key}, *at},
+		}
 	}
 }

@@ -12,7 +12,8 @@ import (
 // allHosts is the value of the key others that names no gateway.
 const allHosts = "all"
 
-// addOthers adds the entry "all other machines" to p. No machine may fall under the entries of two plans.
+// addOthers adds the entry "all other machines" to p. No machine may fall under the entries of two
+// plans.
 func (v *validator) addOthers(p *api.RecoveryPlan, n *yaml.Node, m api.PlanMachine, hosts []string) {
 	switch {
 	case p.Others != nil:
@@ -22,12 +23,14 @@ func (v *validator) addOthers(p *api.RecoveryPlan, n *yaml.Node, m api.PlanMachi
 	case len(hosts) == 0:
 		v.fail(n, "others", "others is empty: want all, or a list of gateways")
 	}
+
 	if p.Others = (&api.PlanOthers{PlanMachine: m}); slices.Equal(hosts, []string{allHosts}) {
 		if other := v.site.Others[""]; other != "" && other != v.name {
 			v.fail(n, "others", "plan %s already has all other machines; name the gateways of this plan, as in others: [kvm2]", other)
 		}
 		return
 	}
+
 	p.Others.Hosts = hosts
 	for _, host := range hosts {
 		if other := v.site.Others[host]; host == "" || other == "" && !slices.Contains(v.site.Hosts, host) {

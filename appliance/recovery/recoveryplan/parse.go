@@ -94,6 +94,7 @@ func Name(source []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	name := child(root, "name")
 	if name == nil {
 		return "", errors.New("the plan has no name: add a line such as name: shop")
@@ -111,16 +112,19 @@ func parseYAML(source []byte) (*yaml.Node, error) {
 	return strict.Parse(source)
 }
 
-// Parse reads a plan, and checks that the site has all that it names. Each line of the error gives a line of the file and a cause.
+// Parse reads a plan, and checks that the site has all that it names. Each line of the error gives
+// a line of the file and a cause.
 func Parse(source []byte, site Site) (api.RecoveryPlan, error) {
 	name, err := Name(source)
 	if err != nil {
 		return api.RecoveryPlan{}, err
 	}
+
 	root, err := parseYAML(source)
 	if err == nil {
 		err = expandShortForms(root)
 	}
+
 	var f planFile
 	if err == nil {
 		err = strict.DecodeNode(root, &f)
@@ -128,6 +132,7 @@ func Parse(source []byte, site Site) (api.RecoveryPlan, error) {
 	if err != nil {
 		return api.RecoveryPlan{}, err
 	}
+
 	v := validator{site: site, root: root, name: name, lines: map[string]int{}}
 	plan := v.plan(f)
 	if len(v.errs) > 0 {
@@ -154,11 +159,19 @@ func (v *validator) fail(n *yaml.Node, key, format string, args ...any) {
 }
 
 func (v *validator) plan(f planFile) api.RecoveryPlan {
-	p := api.RecoveryPlan{Name: v.name, Networks: f.Networks, ObjectiveSeconds: v.seconds(v.root, "objective", f.Objective),
-		DrillSpace: int64(cmp.Or(f.DrillSpace, defaultDrillSpace)), Exclude: f.Exclude, SameNetworks: f.OtherNetworks != "none"}
+	p := api.RecoveryPlan{
+		Name:             v.name,
+		Networks:         f.Networks,
+		ObjectiveSeconds: v.seconds(v.root, "objective", f.Objective),
+		DrillSpace:       int64(cmp.Or(f.DrillSpace, defaultDrillSpace)),
+		Exclude:          f.Exclude,
+		SameNetworks:     f.OtherNetworks != "none",
+	}
+
 	if !slices.Contains([]string{"", "same", "none"}, f.OtherNetworks) {
 		v.fail(v.root, "other_networks", "other_networks is %.80q: want same or none", f.OtherNetworks)
 	}
+
 	v.checkNetworks(f.Networks)
 	if p.DrillSpace < 1<<20 {
 		v.fail(v.root, "drill_space", "drill_space is %d bytes: give a unit, as in 20G", p.DrillSpace)
@@ -166,28 +179,34 @@ func (v *validator) plan(f planFile) api.RecoveryPlan {
 	if f.Drill != nil {
 		p.Drill = v.timetable(*f.Drill)
 	}
+
 	if f.On != "" {
 		v.checkHypervisor(v.root, f.On)
 	} else if len(v.site.Hypervisors) == 1 {
 		f.On = v.site.Hypervisors[0]
 	}
+
 	if len(f.Steps) == 0 {
 		v.fail(v.root, "steps", "the plan has no steps: list its machines under steps")
 	}
+
 	steps := child(v.root, "steps")
 	if len(f.Steps) > 0 && steps == nil { // the key is an alias, or has a tag
 		v.fail(v.root, "", "write the key steps as plain text")
 		return p
 	}
+
 	for i, step := range f.Steps {
 		for j, keys := range step {
 			m := v.machine(steps.Content[i].Content[j], keys)
 			m.Step, m.Hypervisor = i+1, cmp.Or(keys.On, f.On)
+
 			if m.Serve {
 				m.Hypervisor = ""
 			} else if m.Hypervisor == "" {
 				v.fail(v.root, "name", "the plan does not say where its machines start: add on: NAME; %s", v.hypervisorChoice())
 			}
+
 			if keys.Others != nil {
 				v.addOthers(&p, steps.Content[i].Content[j], m, keys.Others)
 			} else {
@@ -195,6 +214,7 @@ func (v *validator) plan(f planFile) api.RecoveryPlan {
 			}
 		}
 	}
+
 	v.checkExcluded(f.Exclude)
 	return p
 }
@@ -234,13 +254,24 @@ func (v *validator) machine(n *yaml.Node, keys machineKeys) api.PlanMachine {
 	if keys.Group != "" && keys.Machine != "" {
 		v.fail(n, "machine", "give either machine or group, not both")
 	}
+
 	keys.Group = cmp.Or(keys.Group, keys.Machine)
-	m := api.PlanMachine{Group: keys.Group, Memory: int64(keys.Memory), CPUs: keys.CPUs, Optional: keys.Optional, Start: keys.Start,
-		WithinSeconds: v.seconds(n, "within", cmp.Or(keys.Within, config.Duration(defaultWithin))), WaitSeconds: v.seconds(n, "wait", keys.Wait)}
+
+	m := api.PlanMachine{
+		Group:         keys.Group,
+		Memory:        int64(keys.Memory),
+		CPUs:          keys.CPUs,
+		Optional:      keys.Optional,
+		Start:         keys.Start,
+		WithinSeconds: v.seconds(n, "within", cmp.Or(keys.Within, config.Duration(defaultWithin))),
+		WaitSeconds:   v.seconds(n, "wait", keys.Wait),
+	}
+
 	if keys.Serve {
 		m.Serve = true
 		v.checkServed(n, keys.Group)
 	}
+
 	if keys.Others == nil {
 		v.checkGroup(n, keys.Group)
 	}
@@ -259,10 +290,12 @@ func (v *validator) machine(n *yaml.Node, keys machineKeys) api.PlanMachine {
 	if m.CPUs < 0 || m.CPUs > machinedef.CPUsMax {
 		v.fail(n, "cpus", "cpus is %d: want 1 to %d", m.CPUs, machinedef.CPUsMax)
 	}
+
 	if len(keys.Check) > checksMax {
 		v.fail(n, "check", "the machine has %d checks, and the limit is %d", len(keys.Check), checksMax)
 		return m
 	}
+
 	for i, text := range keys.Check {
 		check, err := parseCheck(text, v.site.Hooks)
 		if list := child(n, "check"); err != nil && list != nil && len(list.Content) == len(keys.Check) {
@@ -272,6 +305,7 @@ func (v *validator) machine(n *yaml.Node, keys machineKeys) api.PlanMachine {
 		}
 		m.Checks = append(m.Checks, check)
 	}
+
 	return m
 }
 
@@ -304,5 +338,6 @@ func (v *validator) checkGroup(n *yaml.Node, group string) {
 	case other != "" && other != v.name:
 		v.fail(n, "group", "group %s is already in plan %s, and two plans could start its machine twice", group, other)
 	}
+
 	v.lines[id] = cmp.Or(seen, cmp.Or(child(n, "group"), n).Line)
 }

@@ -9,8 +9,14 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-var site = Site{Groups: []string{"gw1/dc1", "gw1/db", "gw1/web1", "gw1/wiki", "gw1/mail"}, Planned: map[string]string{"gw1/db": "shop", "gw1/mail": "office"},
-	Hypervisors: []string{"kvm1", "kvm2"}, Hooks: []string{"smoke"}, Hosts: []string{"gw1", "gw2"}, Others: map[string]string{"gw2": "office"}}
+var site = Site{
+	Groups:      []string{"gw1/dc1", "gw1/db", "gw1/web1", "gw1/wiki", "gw1/mail"},
+	Planned:     map[string]string{"gw1/db": "shop", "gw1/mail": "office"},
+	Hypervisors: []string{"kvm1", "kvm2"},
+	Hooks:       []string{"smoke"},
+	Hosts:       []string{"gw1", "gw2"},
+	Others:      map[string]string{"gw2": "office"},
+}
 
 func sample(t testing.TB) string {
 	b, err := os.ReadFile("testdata/shop.yaml")
@@ -21,14 +27,48 @@ func sample(t testing.TB) string {
 }
 
 func TestParse(t *testing.T) {
-	want := api.RecoveryPlan{Name: "shop", Networks: map[string]string{"VLAN20": "br20", "DMZ": "br30"}, ObjectiveSeconds: 900, DrillSpace: 10 << 30, SameNetworks: true,
-		Drill: &api.Timetable{At: "02:00", Days: []string{"mon", "thu"}, Zone: "UTC"},
+	want := api.RecoveryPlan{
+		Name:             "shop",
+		Networks:         map[string]string{"VLAN20": "br20", "DMZ": "br30"},
+		ObjectiveSeconds: 900,
+		DrillSpace:       10 << 30,
+		SameNetworks:     true,
+		Drill:            &api.Timetable{At: "02:00", Days: []string{"mon", "thu"}, Zone: "UTC"},
 		Machines: []api.PlanMachine{
-			{Group: "gw1/dc1", Step: 1, Hypervisor: "kvm1", WithinSeconds: 300, Checks: []api.PlanCheck{{Kind: "agent"}, {Kind: "port", Argument: "10.0.20.5:389"}}},
-			{Group: "gw1/db", Step: 2, Hypervisor: "kvm1", WithinSeconds: 600, Checks: []api.PlanCheck{{Kind: "run", Argument: "pg_isready -q"}}},
-			{Group: "gw1/web1", Step: 3, Hypervisor: "kvm1", WithinSeconds: 300, CPUs: 2, Checks: []api.PlanCheck{{Kind: "hook", Argument: "smoke"}}},
-			{Group: "gw1/wiki", Step: 3, Hypervisor: "kvm2", WithinSeconds: 300, Memory: 2 << 30, WaitSeconds: 30, Optional: true},
-		}}
+			{
+				Group:         "gw1/dc1",
+				Step:          1,
+				Hypervisor:    "kvm1",
+				WithinSeconds: 300,
+				Checks:        []api.PlanCheck{{Kind: "agent"}, {Kind: "port", Argument: "10.0.20.5:389"}},
+			},
+			{
+				Group:         "gw1/db",
+				Step:          2,
+				Hypervisor:    "kvm1",
+				WithinSeconds: 600,
+				Checks:        []api.PlanCheck{{Kind: "run", Argument: "pg_isready -q"}},
+			},
+			{
+				Group:         "gw1/web1",
+				Step:          3,
+				Hypervisor:    "kvm1",
+				WithinSeconds: 300,
+				CPUs:          2,
+				Checks:        []api.PlanCheck{{Kind: "hook", Argument: "smoke"}},
+			},
+			{
+				Group:         "gw1/wiki",
+				Step:          3,
+				Hypervisor:    "kvm2",
+				WithinSeconds: 300,
+				Memory:        2 << 30,
+				WaitSeconds:   30,
+				Optional:      true,
+			},
+		},
+	}
+
 	for _, source := range []string{sample(t), "\ufeff" + strings.ReplaceAll(sample(t), "\n", "\r\n")} {
 		if got, err := Parse([]byte(source), site); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v, %v\nwant %+v", got, err, want)
@@ -93,6 +133,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(sample(f))
 	f.Add("name: a\non: kvm1\n<<: {steps: [[{group: gw1/dc1}]]}")
 	f.Add("name: a\non: kvm1\nsteps: &s [*s, {group: gw1/dc1, check: [~, x]}]")
+
 	f.Fuzz(func(t *testing.T, source string) {
 		p, err := Parse([]byte(source), site)
 		if err != nil {
@@ -101,6 +142,7 @@ func FuzzParse(f *testing.F) {
 		if CheckName(p.Name) != nil || len(p.Machines) == 0 && p.Others == nil || len(p.Machines) > len(site.Groups) {
 			t.Errorf("accepted %+v", p)
 		}
+
 		for _, m := range p.Machines {
 			if m.Hypervisor == "" || m.WithinSeconds <= 0 || len(m.Checks) > checksMax {
 				t.Errorf("accepted %+v", m)

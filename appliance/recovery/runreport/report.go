@@ -31,7 +31,12 @@ type machine struct {
 type fact struct{ Name, Value string }
 
 func newReport(run api.Run) report {
-	r := report{Title: fmt.Sprintf("%s %s of plan %s", capitalized(run.Kind), run.ID, run.Plan), Result: run.Result, Outcome: outcome(run)}
+	r := report{
+		Title:   fmt.Sprintf("%s %s of plan %s", capitalized(run.Kind), run.ID, run.Plan),
+		Result:  run.Result,
+		Outcome: outcome(run),
+	}
+
 	r.Facts = present(
 		fact{"Error", run.Error},
 		fact{"Started", fmt.Sprintf("%s at node %s", timestamp(run.Started), run.Node)},
@@ -39,9 +44,11 @@ func newReport(run api.Run) report {
 		fact{"Objective", objective(run)},
 		fact{"Machines", machinesState(run)},
 	)
+
 	for _, m := range run.Machines {
 		r.Machines = append(r.Machines, newMachine(m))
 	}
+
 	return r
 }
 
@@ -92,17 +99,21 @@ func newMachine(m api.RunMachine) machine {
 	if m.Domain != "" {
 		facts = append(facts, fact{"Domain", m.Domain + " on " + m.Hypervisor})
 	}
+
 	facts = append(facts, servedFacts(m)...)
 	for _, c := range m.Results {
 		facts = append(facts, fact{"Check", c.Check + ": " + checkOutcome(c, m.Result != "")})
 	}
+
 	if m.BytesRead > 0 {
 		facts = append(facts, fact{"Read from disks", humanize.IBytes(uint64(m.BytesRead))})
 	}
+
 	facts = append(facts, fact{"Outside the plan", strings.Join(m.Outside, ", ")})
 	for _, warning := range m.Warnings {
 		facts = append(facts, fact{"Warning", warning})
 	}
+
 	out.Facts = present(facts...)
 	return out
 }
@@ -126,6 +137,7 @@ func machineOutcome(m api.RunMachine) string {
 	if m.Result == api.ResultFailed {
 		text = "FAILED"
 	}
+
 	switch {
 	case m.Result == api.ResultStarted:
 		text += ", but it has no checks"
@@ -138,6 +150,7 @@ func machineOutcome(m api.RunMachine) string {
 	case !m.Started.IsZero() && !m.Ended.IsZero():
 		text += " after " + duration(m.Ended.Sub(m.Started).Seconds())
 	}
+
 	if m.Optional {
 		text += " (optional)"
 	}

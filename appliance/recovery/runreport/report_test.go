@@ -13,15 +13,38 @@ var start = time.Date(2026, 3, 1, 2, 0, 5, 0, time.UTC)
 func failedDrill() api.Run {
 	at := func(seconds int) time.Time { return start.Add(time.Duration(seconds) * time.Second) }
 	return api.Run{
-		RunSummary: api.RunSummary{ID: "0a1b2c3d", Plan: "shop", Kind: api.RunDrill, Node: "p1", State: api.RunDone, Result: api.ResultFailed,
-			Started: start, Ended: at(400), ObjectiveSeconds: 300},
+		RunSummary: api.RunSummary{
+			ID:               "0a1b2c3d",
+			Plan:             "shop",
+			Kind:             api.RunDrill,
+			Node:             "p1",
+			State:            api.RunDone,
+			Result:           api.ResultFailed,
+			Started:          start,
+			Ended:            at(400),
+			ObjectiveSeconds: 300,
+		},
 		Machines: []api.RunMachine{{
-			PlanMachine: api.PlanMachine{Group: "gw1/db", Step: 1, Hypervisor: "kvm1"}, Point: api.Point{End: 17, Time: at(-4)}, Domain: "drill-db",
-			Result: api.ResultFailed, Explanation: "It is broken.", Started: at(1), Ended: at(400), BytesRead: 18 << 20, Screenshot: true,
-			Results: []api.CheckResult{{Check: "agent", Passed: true, AfterSeconds: 7.25}, {Check: "run true", Detail: "<script>"}},
+			PlanMachine: api.PlanMachine{Group: "gw1/db", Step: 1, Hypervisor: "kvm1"},
+			Point:       api.Point{End: 17, Time: at(-4)},
+			Domain:      "drill-db",
+			Result:      api.ResultFailed,
+			Explanation: "It is broken.",
+			Started:     at(1),
+			Ended:       at(400),
+			BytesRead:   18 << 20,
+			Screenshot:  true,
+			Results: []api.CheckResult{{
+				Check:        "agent",
+				Passed:       true,
+				AfterSeconds: 7.25,
+			}, {Check: "run true", Detail: "<script>"}},
 			Outside: []string{"10.0.20.9:6379"},
 		}, {
-			PlanMachine: api.PlanMachine{Group: "gw1/wiki", Step: 1, Optional: true}, Result: api.ResultStarted, Started: at(1), Ended: at(2),
+			PlanMachine: api.PlanMachine{Group: "gw1/wiki", Step: 1, Optional: true},
+			Result:      api.ResultStarted,
+			Started:     at(1),
+			Ended:       at(2),
 		}},
 	}
 }
@@ -31,6 +54,7 @@ func TestText(t *testing.T) {
 	if err := Text(&got, failedDrill()); err != nil {
 		t.Fatal(err)
 	}
+
 	want := `Drill 0a1b2c3d of plan shop: FAILED after 6m40s
   Started:          ` + timestamp(start) + ` at node p1
   Objective:        5m0s, MISSED by 1m40s
@@ -59,13 +83,20 @@ func TestHTML(t *testing.T) {
 	if err := HTML(&page, failedDrill(), func(group string) []byte { return []byte(group) }); err != nil {
 		t.Fatal(err)
 	}
+
 	for text, want := range map[string]int{
-		`src="data:image/png;base64,Z3cxL2Ri"`: 1, "src=": 1, "href=": 0, "<script": 0, "&lt;script&gt;": 1, `<span class="failed">FAILED after`: 2,
+		`src="data:image/png;base64,Z3cxL2Ri"`: 1,
+		"src=":                                 1,
+		"href=":                                0,
+		"<script":                              0,
+		"&lt;script&gt;":                       1,
+		`<span class="failed">FAILED after`:    2,
 	} {
 		if got := strings.Count(page.String(), text); got != want {
 			t.Errorf("%q occurs %d times, want %d", text, got, want)
 		}
 	}
+
 	if t.Failed() {
 		t.Log(&page)
 	}

@@ -20,12 +20,14 @@ func Text(w io.Writer, run api.Run) error {
 			fmt.Fprintf(&b, "  %-17s %s\n", f.Name+":", strings.ReplaceAll(f.Value, "\n", valueIndent))
 		}
 	}
+
 	r := newReport(run)
 	section(r.Title, r.Outcome, r.Facts)
 	for _, m := range r.Machines {
 		b.WriteString("\n")
 		section(m.Group, m.Outcome, m.Facts)
 	}
+
 	_, err := io.WriteString(w, b.String())
 	return err
 }

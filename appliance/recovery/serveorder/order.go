@@ -52,8 +52,9 @@ type Reply struct {
 	Served   *api.Served   `json:"served,omitempty"`   // set once hosts can attach
 }
 
-// Disk is a file or device of the node. Its proof shows that the path means the same file to both daemons, and that they run on the
-// same computer. A node elsewhere therefore cannot make a gateway open, and replicate, a file of its choice.
+// Disk is a file or device of the node. Its proof shows that the path means the same file to both
+// daemons, and that they run on the same computer. A node elsewhere therefore cannot make a gateway
+// open, and replicate, a file of its choice.
 type Disk struct {
 	Volume string `json:"volume"`
 	Path   string `json:"path"`
@@ -74,7 +75,8 @@ func NewDisk(group ident.GroupID, volume, path string) (Disk, error) {
 	return Disk{Volume: volume, Path: path, Proof: fmt.Sprintf("%.16x", proof)}, nil
 }
 
-// Check returns an error unless the proof is valid on this computer, and this process may write to the disk.
+// Check returns an error unless the proof is valid on this computer, and this process may write to
+// the disk.
 func (d Disk) Check(group ident.GroupID) error {
 	if own, err := NewDisk(group, d.Volume, d.Path); err != nil || own != d { // the error must not reveal which files exist
 		return fmt.Errorf("it does not run on the node's computer, or cannot see %s", d.Path)

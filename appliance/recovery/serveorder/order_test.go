@@ -19,6 +19,7 @@ func TestProofHoldsOnlyForItsFileAndGroup(t *testing.T) {
 	if err := errors.Join(os.WriteFile(path, nil, 0o600), os.WriteFile(other, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	d, err := NewDisk(group, "ds", path)
 	if err := errors.Join(err, d.Check(group)); err != nil {
 		t.Fatal(err)
@@ -53,20 +54,24 @@ func TestReservationEndsWithAWrite(t *testing.T) {
 	if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Chtimes(path, past, past)); err != nil {
 		t.Fatal(err)
 	}
+
 	mark, err := vm.WriteMark(path)
 	if err := errors.Join(err, os.Chmod(path, 0o660)); err != nil {
 		t.Fatal(err)
 	}
+
 	v := chain.VolumeState{Volume: ident.VolumeID{UUID: ident.NewUUID()}, Size: 4096}
 	all := Reservations{path: {Volume: v.Volume, Size: v.Size, Mark: mark}}
 	if _, ok := all.Unwritten(path, v); !ok {
 		t.Error("new permissions count as a write")
 	}
+
 	for _, other := range []chain.VolumeState{{Size: v.Size}, {Volume: v.Volume, Size: 2 * v.Size}} {
 		if _, ok := all.Unwritten(path, other); ok {
 			t.Errorf("it holds for volume %s of %d bytes", other.Volume, other.Size)
 		}
 	}
+
 	if err := os.WriteFile(path, []byte("a machine has run"), 0o600); err != nil {
 		t.Fatal(err)
 	}

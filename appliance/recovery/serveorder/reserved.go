@@ -7,8 +7,9 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// Reserved is the content of a disk that a node has prepared for a gateway, and has not handed out for a machine. A block that differs from
-// that content is damaged, so the gateway checks its reads against the hashes of the point.
+// Reserved is the content of a disk that a node has prepared for a gateway, and has not handed out
+// for a machine. A block that differs from that content is damaged, so the gateway checks its reads
+// against the hashes of the point.
 type Reserved struct {
 	Point  ident.Point    `json:"point"`
 	Volume ident.VolumeID `json:"volume"`
@@ -20,8 +21,9 @@ type Reserved struct {
 // Reservations has the reserved disks of a group, by path.
 type Reservations map[string]Reserved
 
-// Unwritten returns the content of the disk at path, if the disk is reserved for v and shows no sign of a later write. Such a sign
-// counts, because an operator may have started a machine on the disks of an interrupted failover.
+// Unwritten returns the content of the disk at path, if the disk is reserved for v and shows no
+// sign of a later write. Such a sign counts, because an operator may have started a machine on the
+// disks of an interrupted failover.
 func (all Reservations) Unwritten(path string, v chain.VolumeState) (Reserved, bool) {
 	r, reserved := all[path]
 	if !reserved || r.Volume != v.Volume || r.Size != v.Size {

@@ -1,3 +1,3 @@
-// Package service describes Weir's systemd services, which the Debian package and the appliance image share: their roles, user,
-// configuration files and data directories.
+// Package service describes Weir's systemd services, which the Debian package and the appliance
+// image share: their roles, user, configuration files and data directories.
 package service

@@ -21,8 +21,9 @@ const User = "weir"
 // Role names a service.
 type Role string
 
-// The roles. Up is a gateway and a provider node in one process. SecondGateway exists only on a host that is both a source
-// host and a standby host, and belongs to the cluster that was set up later.
+// The roles. Up is a gateway and a provider node in one process. SecondGateway exists only on a
+// host that is both a source host and a standby host, and belongs to the cluster that was set up
+// later.
 const (
 	Up       Role = "up"
 	Gateway  Role = "gateway"
@@ -31,7 +32,8 @@ const (
 	SecondGateway Role = "gateway2"
 )
 
-// SourceLink is a symbolic link on a host with two gateways. It leads to the data directory of the one that protects the host's own VMs.
+// SourceLink is a symbolic link on a host with two gateways. It leads to the data directory of the
+// one that protects the host's own VMs.
 const SourceLink = "/var/lib/weir/source"
 
 // SourceGateway returns the gateway to which SourceLink leads, or "".

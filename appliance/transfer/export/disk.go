@@ -17,14 +17,15 @@ import (
 )
 
 const (
-	// edgeBytes at each end of a disk hold its boot sector, both partition tables, and the labels of file systems and arrays that use
-	// the whole disk.
+	// edgeBytes at each end of a disk hold its boot sector, both partition tables, and the labels
+	// of file systems and arrays that use the whole disk.
 	edgeBytes = 1 << 20
 	// compareBytes is the unit in which a disk is compared and overwritten.
 	compareBytes = 256 << 10
 )
 
-// Disk is an existing disk that a volume will overwrite. It is open exclusively, so it is not mounted and cannot be.
+// Disk is an existing disk that a volume will overwrite. It is open exclusively, so it is not
+// mounted and cannot be.
 type Disk struct {
 	Volume string
 	Size   int64 // of the disk
@@ -43,7 +44,8 @@ type piece struct {
 	data []byte
 }
 
-// OpenDisk opens a block device or a raw image for a volume with the given size and sector size. It writes nothing.
+// OpenDisk opens a block device or a raw image for a volume with the given size and sector size. It
+// writes nothing.
 func OpenDisk(path, volume string, size int64, sector int) (*Disk, error) {
 	file, err := vfs.OS{}.Claim(path)
 	if errors.Is(err, vfs.ErrLocked) {
@@ -52,6 +54,7 @@ func OpenDisk(path, volume string, size int64, sector int) (*Disk, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
+
 	d := &Disk{Volume: volume, path: path, file: file, size: size, buf: make([]byte, compareBytes)}
 	if err := d.check(sector); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %s cannot hold volume %s: %w", api.ErrInvalid, path, volume, err), file.Close())
@@ -65,19 +68,23 @@ func (d *Disk) check(sector int) error {
 		return err
 	}
 	defer f.Close()
+
 	d.Size, err = f.Seek(0, io.SeekEnd)
 	if err != nil || d.Size < d.size {
 		return cmp.Or(err, fmt.Errorf("it has %d bytes, and needs %d", d.Size, d.size))
 	}
+
 	if own, err := unix.IoctlGetUint32(int(f.Fd()), unix.BLKSSZGET); err == nil {
 		if int(own) != sector {
 			return fmt.Errorf("it has sectors of %d bytes, and the partitions need sectors of %d", own, sector)
 		}
 		return nil
 	}
+
 	head, tail := make([]byte, diskimage.Sector), make([]byte, diskimage.Sector)
 	_, err1 := f.ReadAt(head, 0)
 	_, err2 := f.ReadAt(tail, d.Size-diskimage.Sector)
+
 	if format := diskimage.Of(head, tail); format != nil {
 		return fmt.Errorf("it is not a raw disk, but %s", format.Name)
 	}
@@ -87,11 +94,12 @@ func (d *Disk) check(sector int) error {
 // Close releases the disk.
 func (d *Disk) Close() error { return d.file.Close() }
 
-// Overwrite writes the volumes of a point to the disks, and returns the number of bytes that differed. With salvage, it writes zeroes in
-// place of lost blocks.
+// Overwrite writes the volumes of a point to the disks, and returns the number of bytes that
+// differed. With salvage, it writes zeroes in place of lost blocks.
 //
-// It erases the edges of all disks first, and writes them only after all other content is verified and durable. An interruption
-// therefore leaves no half-written disk that could boot or be mounted. A second call writes only what is still missing.
+// It erases the edges of all disks first, and writes them only after all other content is verified
+// and durable. An interruption therefore leaves no half-written disk that could boot or be mounted.
+// A second call writes only what is still missing.
 func Overwrite(ctx context.Context, c Client, group, point string, disks []*Disk, salvage bool, progress func(api.Progress)) (written int64, lost api.VolumeRanges, _ error) {
 	copyContent := func(d *Disk) error {
 		sink := diskSink{ctx, d}
@@ -104,6 +112,7 @@ func Overwrite(ctx context.Context, c Client, group, point string, disks []*Disk
 		}
 		return err
 	}
+
 	for _, step := range []func(*Disk) error{(*Disk).eraseEdges, copyContent, (*Disk).writeEdges} {
 		for _, d := range disks {
 			if err := cmp.Or(step(d), d.file.Datasync()); err != nil {
@@ -111,13 +120,16 @@ func Overwrite(ctx context.Context, c Client, group, point string, disks []*Disk
 			}
 		}
 	}
+
 	for _, d := range disks {
 		written += d.written
 	}
+
 	return written, lost, nil
 }
 
-// eraseEdges also erases the end of a disk that is larger than the volume, where firmware would find an old partition table.
+// eraseEdges also erases the end of a disk that is larger than the volume, where firmware would
+// find an old partition table.
 func (d *Disk) eraseEdges() error {
 	n := min(edgeBytes, d.size)
 	for _, off := range []int64{0, d.size - n, d.Size - n} {
@@ -154,7 +166,8 @@ func (d *Disk) replace(p piece) error {
 	return err
 }
 
-// diskSink is the Sink for a Disk. Unlike a new file, the disk must also be zeroed between the pieces of content.
+// diskSink is the Sink for a Disk. Unlike a new file, the disk must also be zeroed between the
+// pieces of content.
 type diskSink struct {
 	ctx context.Context
 	*Disk

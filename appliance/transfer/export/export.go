@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// ErrMismatch means that the content does not match the point's commit. The output must not be used.
+// ErrMismatch means that the content does not match the point's commit. The output must not be
+// used.
 var ErrMismatch = errors.New("the content does not match the point's state hash")
 
 // Range is target.Range, for commands, which may not import package target.
@@ -51,21 +52,26 @@ func ParseVolume(id string, size int64, state string) (Volume, error) {
 type Sink interface {
 	// WriteAt writes p at off. It must not retain p.
 	WriteAt(p []byte, off int64) (int, error)
-	// Finish is called after all content has been written and verified. Everything is on stable storage on return.
+	// Finish is called after all content has been written and verified. Everything is on stable
+	// storage on return.
 	Finish(size int64) error
 }
 
-// Run copies a volume to a sink. done, if not nil, is called with the offset reached. If the content does not
-// match the point, Run returns ErrMismatch without calling Finish.
+// Run copies a volume to a sink. done, if not nil, is called with the offset reached. If the
+// content does not match the point, Run returns ErrMismatch without calling Finish.
 func Run(ctx context.Context, src Source, v Volume, to Sink, done func(bytes int64)) error {
 	x := &exporter{v: v, done: done}
-	x.copier = extentcopy.Copier{Read: x.read, HoleBytes: leaf.BlockSize, Workers: 1,
+	x.copier = extentcopy.Copier{
+		Read:      x.read,
+		HoleBytes: leaf.BlockSize,
+		Workers:   1,
 		Write: func(p []byte, off int64) error {
 			_, err := to.WriteAt(p, off)
 			return err
 		},
 		Done: func(piece Range) { x.report(piece.End()) },
 	}
+
 	for off := int64(0); off < v.Size; {
 		list, next, err := src.Ranges(ctx, off)
 		if err != nil {
@@ -74,14 +80,17 @@ func Run(ctx context.Context, src Source, v Volume, to Sink, done func(bytes int
 		if next <= off {
 			return fmt.Errorf("ranges from %d on end at %d", off, next)
 		}
+
 		for _, r := range list {
 			if err := x.copy(ctx, src, r); err != nil {
 				return err
 			}
 		}
+
 		off = next
 		x.report(off)
 	}
+
 	if x.state != v.State {
 		return fmt.Errorf("%w: got %v, want %v", ErrMismatch, x.state, v.State)
 	}
@@ -110,11 +119,13 @@ func (x *exporter) copy(ctx context.Context, src Source, r Range) error {
 	if off = max(off, x.end); off >= end {
 		return nil
 	}
+
 	x.end = end
 	rd, err := src.Content(ctx, off, end-off)
 	if err != nil {
 		return err
 	}
+
 	x.stream = rd
 	return errors.Join(x.copier.Copy(ctx, Range{Off: off, Len: end - off}), rd.Close())
 }

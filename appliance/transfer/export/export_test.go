@@ -55,11 +55,13 @@ func sample(seed uint64) ([]byte, Volume) {
 			b[off+i] = byte(rng.Uint32())
 		}
 	}
+
 	b[len(b)-1] = 1
 	v := Volume{ID: ident.VolumeID{UUID: ident.UUID{7}}, Size: int64(len(b))}
 	for off := 0; off < len(b); off += leaf.BlockSize {
 		v.State = v.State.Replace(v.ID, uint64(off/leaf.BlockSize), 0, leaf.Of(b[off:min(off+leaf.BlockSize, len(b))]))
 	}
+
 	return b, v
 }
 
@@ -67,19 +69,23 @@ func TestFileIsSparseAndRight(t *testing.T) {
 	b, v := sample(1)
 	clear(b[1<<20 : 2<<20])
 	v.State = stateOf(v, b)
+
 	name := filepath.Join(t.TempDir(), "v.img")
 	f, err := NewFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var last int64
 	if err := errors.Join(Run(t.Context(), &memory{b: b}, v, f, func(n int64) { last = n }), f.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := os.ReadFile(name)
 	if err != nil || !bytes.Equal(got, b) || last != v.Size {
 		t.Errorf("image of %d bytes, progress ended at %d: %v", len(got), last, err)
 	}
+
 	var st unix.Stat_t
 	if err := unix.Stat(name, &st); err != nil || st.Blocks*512 > v.Size-1<<19 {
 		t.Errorf("image of %d bytes takes %d: %v", v.Size, st.Blocks*512, err)
@@ -87,6 +93,7 @@ func TestFileIsSparseAndRight(t *testing.T) {
 	if _, err := NewFile(name); !errors.Is(err, os.ErrExist) {
 		t.Errorf("an image is replaced: %v", err)
 	}
+
 	nothingBeside(t, name)
 }
 
@@ -122,15 +129,20 @@ func TestWrongContent(t *testing.T) {
 	b, v := sample(3)
 	bad := bytes.Clone(b)
 	bad[len(bad)-1] ^= 1
+
 	for name, step := range map[string]struct {
 		src  *memory
 		want error
-	}{"one bit": {&memory{b: bad}, ErrMismatch}, "cut off": {&memory{b: b, cut: 2 << 20}, io.ErrUnexpectedEOF}} {
+	}{
+		"one bit": {&memory{b: bad}, ErrMismatch},
+		"cut off": {&memory{b: b, cut: 2 << 20}, io.ErrUnexpectedEOF},
+	} {
 		path := filepath.Join(t.TempDir(), "v.img")
 		f, err := NewFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		err = Run(t.Context(), step.src, v, f, nil)
 		if !errors.Is(err, step.want) && !(errors.Is(step.want, io.ErrUnexpectedEOF) && errors.Is(err, io.EOF)) {
 			t.Errorf("%s: %v, want %v", name, err, step.want)
@@ -148,6 +160,7 @@ func TestQCOW2(t *testing.T) {
 	const tool = "qemu-img"
 	testenv.Need(t, tool)
 	b, v := sample(4)
+
 	dir := t.TempDir()
 	name, raw := filepath.Join(dir, "v.qcow2"), filepath.Join(t.TempDir(), "raw")
 	s, err := NewQCOW2(t.Context(), name)
@@ -163,10 +176,12 @@ func TestQCOW2(t *testing.T) {
 	if got, err := os.ReadFile(raw); err != nil || !bytes.Equal(got, b) {
 		t.Errorf("image of %d bytes: %v", len(got), err)
 	}
+
 	nothingBeside(t, name)
 	if st, err := os.Stat(name); err != nil || st.Mode().Perm() != 0o600 {
 		t.Errorf("others may read it: %v, %v", st.Mode(), err)
 	}
+
 	t.Setenv("PATH", t.TempDir())
 	if _, err := NewQCOW2(t.Context(), filepath.Join(dir, "w.qcow2")); !errors.Is(err, ErrNoTool) {
 		t.Errorf("without qemu-img: %v", err)

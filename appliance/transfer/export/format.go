@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// FormatOf returns the format for a file whose format was not stated. misleading reports that its name suggests a format which Weir
-// does not write.
+// FormatOf returns the format for a file whose format was not stated. misleading reports that its
+// name suggests a format which Weir does not write.
 func FormatOf(file string) (format string, misleading bool) {
 	switch strings.ToLower(filepath.Ext(file)) {
 	case ".qcow2":

@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/classify/fs/layout"
 )
 
-// Identify returns the layout.ContentID of the disk's present content, and a summary such as "gpt: ext4, swap". Either may be "".
+// Identify returns the layout.ContentID of the disk's present content, and a summary such as "gpt:
+// ext4, swap". Either may be "".
 func (d *Disk) Identify() (id, summary string, err error) {
 	start := make([]byte, layout.ContentIDBytes)
 	if err := (paddedView{d.file}).ReadAt(start, 0); err != nil {

@@ -25,8 +25,9 @@ type SinkCloser interface {
 	io.Closer
 }
 
-// Moment writes an image of each volume of m, whose points are named point, to dir/VOLUME.ext, and returns the names of the files.
-// create opens the sink for a file. If one export fails, no image remains.
+// Moment writes an image of each volume of m, whose points are named point, to dir/VOLUME.ext, and
+// returns the names of the files. create opens the sink for a file. If one export fails, no image
+// remains.
 func Moment(ctx context.Context, d Client, m api.Moment, point, dir, ext string, create func(file string) (SinkCloser, error),
 	progress func(api.Progress)) (made []string, err error) {
 	for _, p := range m.Points {
@@ -36,19 +37,23 @@ func Moment(ctx context.Context, d Client, m api.Moment, point, dir, ext string,
 			if err == nil {
 				err = errors.Join(Point(ctx, d, p.GroupID, point, v.Name, sink, progress), sink.Close())
 			}
+
 			if err != nil {
 				for _, file := range made {
 					err = errors.Join(err, os.Remove(file))
 				}
 				return nil, err
 			}
+
 			made = append(made, file)
 		}
 	}
+
 	return made, nil
 }
 
-// Point copies the named volume at a recovery point to a sink. The daemon pins the point during the copy.
+// Point copies the named volume at a recovery point to a sink. The daemon pins the point during the
+// copy.
 func Point(ctx context.Context, d Client, group, point, name string, to Sink, progress func(api.Progress)) error {
 	return copyPoint(ctx, d, group, point, name, progress, func(src Source, v Volume, done func(int64)) error { return Run(ctx, src, v, to, done) })
 }
@@ -67,21 +72,26 @@ func copyPoint(ctx context.Context, d Client, group, point, name string, progres
 	if err != nil {
 		return err
 	}
+
 	i := slices.IndexFunc(p.Volumes, func(v api.SnapshotVolume) bool { return v.Name == name })
 	if i < 0 {
 		return fmt.Errorf("%w: volume %s in the point %s", api.ErrNotFound, name, point)
 	}
+
 	v, err := ParseVolume(p.Volumes[i].ID, p.Volumes[i].Size, p.Volumes[i].State)
 	if err != nil {
 		return err
 	}
+
 	report := func(n int64) {
 		progress(api.Progress{What: "exporting " + name, Done: n, Total: v.Size, Unit: "bytes"})
 	}
+
 	end := fmt.Sprint(p.Point.End) // a name could move to another point during the export
 	if first, err := d.Snapshot(ctx, group, end); err == nil && first.Number != p.Number {
 		end = "0" + end // a leading 0 skips a locked point with the same end on an earlier timeline
 	}
+
 	err = run(pointSource{d, group, end, name}, v, report)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		return api.Advise(err, "if the point has lost blocks, --salvage exports the rest")

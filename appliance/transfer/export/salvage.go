@@ -10,10 +10,12 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// Salvage is like Run for a point that may have lost blocks. It writes zeroes in their place, and returns their ranges. src must
-// report a lost block with api.ErrDiffers, when the content is requested.
+// Salvage is like Run for a point that may have lost blocks. It writes zeroes in their place, and
+// returns their ranges. src must report a lost block with api.ErrDiffers, when the content is
+// requested.
 //
-// The state hash of an incomplete volume cannot be checked. The provider has checked each block that it returns.
+// The state hash of an incomplete volume cannot be checked. The provider has checked each block
+// that it returns.
 func Salvage(ctx context.Context, src Source, v Volume, to Sink, done func(bytes int64)) (lost []Range, err error) {
 	s := &salvager{Source: src}
 	if err = Run(ctx, s, v, to, done); errors.Is(err, ErrMismatch) && len(s.lost) > 0 {
@@ -22,7 +24,8 @@ func Salvage(ctx context.Context, src Source, v Volume, to Sink, done func(bytes
 	return s.lost, err
 }
 
-// salvageStep is the largest request for which a daemon reports lost blocks before it starts to send.
+// salvageStep is the largest request for which a daemon reports lost blocks before it starts to
+// send.
 const salvageStep = 1 << 20
 
 // salvager is a Source whose lost blocks read as zeroes.
@@ -51,11 +54,13 @@ func (s *salvager) read(ctx context.Context, p []byte, off int64) error {
 		}
 		return s.read(ctx, p[half:], off+int64(half))
 	}
+
 	if last := len(s.lost) - 1; last >= 0 && s.lost[last].End() == off {
 		s.lost[last].Len += int64(len(p))
 	} else {
 		s.lost = append(s.lost, Range{Off: off, Len: int64(len(p))})
 	}
+
 	return nil
 }
 

@@ -32,6 +32,7 @@ func TestSalvage(t *testing.T) {
 	lost, err := Salvage(t.Context(), &failing{memory{b: content}, bad, api.ErrDiffers}, v, NewPipe(&out), nil)
 	want := bytes.Clone(content)
 	clear(want[bad.Off:bad.End()])
+
 	if err != nil || !slices.Equal(lost, []Range{bad}) || !bytes.Equal(out.Bytes(), want) {
 		t.Errorf("lost %v, want %v; %d bytes; %v", lost, bad, out.Len(), err)
 	}

@@ -11,7 +11,8 @@ import (
 // Set is storage that can span the disks of a machine.
 type Set = layout.Set
 
-// FindSets lists the arrays, volume groups and Btrfs file systems on the disks of a planned restore, as they are in its point.
+// FindSets lists the arrays, volume groups and Btrfs file systems on the disks of a planned
+// restore, as they are in its point.
 func FindSets(ctx context.Context, c Client, group, point string, plan api.MachineRestored) ([]Set, error) {
 	var disks []layout.Disk
 	for _, d := range plan.Disks {

@@ -14,7 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// File is a Sink that writes a sparse raw image. The file gets its final name only when it is complete.
+// File is a Sink that writes a sparse raw image. The file gets its final name only when it is
+// complete.
 type File struct {
 	name string
 	f    *os.File
@@ -43,8 +44,9 @@ func (s *File) Finish(size int64) error {
 	return publish(s.f.Name(), s.name)
 }
 
-// publish durably gives a complete file its final name, or returns os.ErrExist if that name has been taken. It falls
-// back to a hard link where RENAME_NOREPLACE is unsupported, as on some network file systems.
+// publish durably gives a complete file its final name, or returns os.ErrExist if that name has
+// been taken. It falls back to a hard link where RENAME_NOREPLACE is unsupported, as on some
+// network file systems.
 func publish(temp, name string) error {
 	err := unix.Renameat2(unix.AT_FDCWD, temp, unix.AT_FDCWD, name, unix.RENAME_NOREPLACE)
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOSYS) {
@@ -84,7 +86,8 @@ type QCOW2 struct {
 // ErrNoTool means that qemu-img is not installed.
 var ErrNoTool = errors.New("qemu-img is not installed (Debian: qemu-utils)")
 
-// NewQCOW2 starts a qcow2 image called name. The intermediate raw image needs space in the same directory.
+// NewQCOW2 starts a qcow2 image called name. The intermediate raw image needs space in the same
+// directory.
 func NewQCOW2(ctx context.Context, name string) (*QCOW2, error) {
 	tool, err := exec.LookPath("qemu-img")
 	if err != nil {
@@ -102,20 +105,25 @@ func (s *QCOW2) Finish(size int64) (err error) {
 	if err := s.f.Truncate(size); err != nil {
 		return err
 	}
+
 	temp := s.f.Name() + ".qcow2"
+
 	// Create the file first, because qemu-img would make it world-readable.
 	made, err := os.OpenFile(temp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, discard(temp)) }()
+
 	if err := made.Close(); err != nil {
 		return err
 	}
+
 	out, err := exec.CommandContext(s.ctx, s.tool, "convert", "-f", "raw", "-O", "qcow2", s.f.Name(), temp).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("qemu-img: %w: %s", err, strings.TrimSpace(string(out)))
 	}
+
 	f, err := os.Open(temp)
 	if err != nil {
 		return err
@@ -132,8 +140,8 @@ type Pipe struct {
 	at int64
 }
 
-// NewPipe returns a sink that writes to w. The content is verified only at the end, so the consumer must check the
-// command's exit code.
+// NewPipe returns a sink that writes to w. The content is verified only at the end, so the consumer
+// must check the command's exit code.
 func NewPipe(w io.Writer) *Pipe { return &Pipe{w: w} }
 
 var zeroes [1 << 20]byte

@@ -13,14 +13,15 @@ import (
 // pieceBytes is the most that is read at once. A piece never crosses a multiple of it.
 const pieceBytes = 1 << 20
 
-// Copier copies ranges to the same offsets of a destination that holds zeroes. Its fields must not change after the first
-// call of Copy, and calls must not overlap.
+// Copier copies ranges to the same offsets of a destination that holds zeroes. Its fields must not
+// change after the first call of Copy, and calls must not overlap.
 type Copier struct {
 	Read, Write func(p []byte, off int64) error // neither may keep p
 
 	// HoleBytes is the unit in which zeroes are left out, counted from the start of each piece.
 	HoleBytes int
-	// Workers is the number of pieces that are copied concurrently. With one, they are copied in address order.
+	// Workers is the number of pieces that are copied concurrently. With one, they are copied in
+	// address order.
 	Workers int
 	// Done is called after each piece, one call at a time.
 	Done func(piece target.Range)
@@ -37,14 +38,17 @@ func (c *Copier) Copy(ctx context.Context, ranges ...target.Range) error {
 	for len(c.buffers) < max(c.Workers, 1) {
 		c.buffers = append(c.buffers, make([]byte, pieceBytes))
 	}
+
 	c.rest, c.queue = target.Range{}, ranges
 	if len(c.buffers) == 1 {
 		return c.work(ctx, c.buffers[0])
 	}
+
 	g, ctx := errgroup.WithContext(ctx)
 	for _, buf := range c.buffers {
 		g.Go(func() error { return c.work(ctx, buf) })
 	}
+
 	return g.Wait()
 }
 
@@ -59,10 +63,12 @@ func (c *Copier) work(ctx context.Context, buf []byte) error {
 		if err := c.writeData(buf[:piece.Len], piece.Off); err != nil {
 			return err
 		}
+
 		c.mu.Lock()
 		c.Done(piece)
 		c.mu.Unlock()
 	}
+
 	return nil
 }
 
@@ -92,5 +98,6 @@ func (c *Copier) writeData(p []byte, off int64) error {
 		}
 		start = end + c.HoleBytes
 	}
+
 	return nil
 }

@@ -91,7 +91,8 @@ func (b *block) checksum() (sum int64) {
 // padding returns the number of zeroes that fill up the last block of n bytes.
 func padding(n int64) int64 { return -n & (blockBytes - 1) }
 
-// Keywords of pax records. Holes use GNU tar's sparse format 1.0, in which the data begins with a map of its ranges.
+// Keywords of pax records. Holes use GNU tar's sparse format 1.0, in which the data begins with a
+// map of its ranges.
 const (
 	keyXattr      = "SCHILY.xattr."
 	keySparseName = "GNU.sparse.name"

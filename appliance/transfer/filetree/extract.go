@@ -23,31 +23,35 @@ type Result struct {
 	Warnings []string
 }
 
-// ErrNeedsPreserve reports an entry that is created only together with metadata: a device, or a top entry that is neither a file nor
-// a directory. A script that expects a file would otherwise read whatever the guest has pointed it to on this machine.
+// ErrNeedsPreserve reports an entry that is created only together with metadata: a device, or a top
+// entry that is neither a file nor a directory. A script that expects a file would otherwise read
+// whatever the guest has pointed it to on this machine.
 var ErrNeedsPreserve = errors.New("only --preserve restores it")
 
-// Extract creates the archive's top entry at the path to, which must not exist, and the other entries below it. Without preserve, it
-// restores only names, content and links, and the files are private to the caller. The files are on stable storage when it returns
-// without an error. After an error, the files that are complete remain, in a directory that is private to the caller.
+// Extract creates the archive's top entry at the path to, which must not exist, and the other
+// entries below it. Without preserve, it restores only names, content and links, and the files are
+// private to the caller. The files are on stable storage when it returns without an error. After an
+// error, the files that are complete remain, in a directory that is private to the caller.
 func Extract(r *Reader, to string, preserve bool) (Result, error) {
 	to = filepath.Clean(to)
 	parent, err := os.OpenFile(filepath.Dir(to), unix.O_PATH|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return Result{}, err
 	}
+
 	x := &extractor{archive: r, to: to, preserve: preserve, buf: make([]byte, copyBytes)}
 	err = x.run(parent)
 	for _, d := range x.open {
 		err = errors.Join(err, d.file.Close())
 	}
+
 	x.result.Skipped = append(r.Skipped(), x.result.Skipped...)
 	x.result.Warnings = x.metadata.warnings()
 	return x.result, errors.Join(err, parent.Close())
 }
 
-// extractor creates each file by its name in a directory that the extractor has itself created and still has open. No path from
-// the archive is passed to the kernel.
+// extractor creates each file by its name in a directory that the extractor has itself created and
+// still has open. No path from the archive is passed to the kernel.
 type extractor struct {
 	archive  *Reader
 	to       string
@@ -69,10 +73,12 @@ func (x *extractor) run(parent *os.File) error {
 	if e == nil {
 		return err
 	}
+
 	x.top = e.Path
 	if err := x.create(parent, filepath.Base(x.to), e); err != nil {
 		return fmt.Errorf("%s: %w", x.to, err)
 	}
+
 	for {
 		if e, err = x.archive.Next(); e == nil {
 			break
@@ -81,15 +87,19 @@ func (x *extractor) run(parent *os.File) error {
 			return fmt.Errorf("%s: %w", x.local(e), err)
 		}
 	}
+
 	if err != nil || len(x.open) == 0 {
 		return err
 	}
+
 	for len(x.open) > 1 && err == nil {
 		err = x.leave()
 	}
+
 	if err != nil {
 		return err
 	}
+
 	x.restoreMetadata(x.open[0].file, x.open[0].entry)
 	return unix.Syncfs(int(x.open[0].file.Fd()))
 }
@@ -105,21 +115,24 @@ func (x *extractor) add(e *Entry) error {
 			return err
 		}
 	}
+
 	if len(x.open) == 0 || x.open[len(x.open)-1].entry.Path+"/" != dir || !validName(name) {
 		return fmt.Errorf("%w: the entry is not in one of its directories", errInvalid)
 	}
+
 	err := x.create(x.open[len(x.open)-1].file, name, e)
 	if e.Type != Dir && unsupported(err) {
 		x.result.Skipped = append(x.result.Skipped, fmt.Sprintf("%q: not created: %v", x.local(e), err))
 		return nil
 	}
+
 	return err
 }
 
 func validName(name string) bool { return name != "" && name != "." && name != ".." }
 
-// unsupported reports whether an error concerns only one file, such as a device that needs root, or a name that the target
-// file system does not allow or does not distinguish from another.
+// unsupported reports whether an error concerns only one file, such as a device that needs root, or
+// a name that the target file system does not allow or does not distinguish from another.
 func unsupported(err error) bool {
 	for _, errno := range []error{ErrNeedsPreserve, unix.EPERM, unix.EACCES, unix.EOPNOTSUPP, unix.ENAMETOOLONG, unix.EILSEQ, unix.EINVAL, unix.EEXIST, unix.ENOENT, unix.EMLINK, unix.EFBIG} {
 		if errors.Is(err, errno) {
@@ -129,8 +142,8 @@ func unsupported(err error) bool {
 	return false
 }
 
-// leave finishes the current directory. Its metadata comes last, because creating entries would change its times, need write
-// permission, and inherit its default ACL.
+// leave finishes the current directory. Its metadata comes last, because creating entries would
+// change its times, need write permission, and inherit its default ACL.
 func (x *extractor) leave() error {
 	d := x.open[len(x.open)-1]
 	x.open = x.open[:len(x.open)-1]
@@ -164,6 +177,7 @@ func (x *extractor) create(dir *os.File, name string, e *Entry) (err error) {
 	default:
 		err = x.createSpecial(dir, name, e)
 	}
+
 	if err == nil {
 		x.result.Files++
 	}
@@ -183,7 +197,8 @@ func (x *extractor) createDir(dir *os.File, name string, e *Entry) error {
 	return nil
 }
 
-// dropInherited removes the ACLs that the top entry has inherited from its directory, and would pass on to the others.
+// dropInherited removes the ACLs that the top entry has inherited from its directory, and would
+// pass on to the others.
 func (x *extractor) dropInherited(f *os.File) {
 	if len(x.open) == 0 && x.preserve {
 		removeACLs(f)
@@ -196,6 +211,7 @@ func (x *extractor) createFile(dir *os.File, name string, e *Entry) error {
 	if err != nil {
 		return err
 	}
+
 	x.dropInherited(f)
 	if err = x.writeContent(f, e); err == nil {
 		x.restoreMetadata(f, e)
@@ -206,6 +222,7 @@ func (x *extractor) createFile(dir *os.File, name string, e *Entry) error {
 	if err = cmp.Or(err, f.Close()); err != nil {
 		return errors.Join(err, unix.Unlinkat(int(dir.Fd()), name, 0))
 	}
+
 	x.result.Bytes += e.dataBytes()
 	return nil
 }
@@ -236,6 +253,7 @@ func linkBelow(from *os.File, rest string, dir *os.File, name string) error {
 	if !more {
 		return unix.Linkat(int(from.Fd()), first, int(dir.Fd()), name, 0)
 	}
+
 	next, err := openIn(from, first, unix.O_PATH|unix.O_DIRECTORY)
 	if err != nil {
 		return err
@@ -259,13 +277,16 @@ func (x *extractor) createSpecial(dir *os.File, name string, e *Entry) (err erro
 	default:
 		err = unix.Mknodat(int(dir.Fd()), name, kind|0o600, int(unix.Mkdev(e.Major, e.Minor)))
 	}
+
 	if err != nil {
 		return err
 	}
+
 	f, err := openIn(dir, name, unix.O_PATH)
 	if err != nil {
 		return err
 	}
+
 	x.restoreMetadata(f, e)
 	return f.Close()
 }

@@ -41,11 +41,13 @@ func TestExtractStaysInside(t *testing.T) {
 			if err := os.WriteFile(secret, []byte("secret"), 0o600); err != nil {
 				t.Fatal(err)
 			}
+
 			before, _ := os.Stat(secret)
 			result, err := Extract(NewReader(bytes.NewReader(encode(t, entries...))), filepath.Join(dir, "out"), true)
 			if err == nil && len(result.Skipped) == 0 {
 				t.Errorf("nothing is reported: %+v", result)
 			}
+
 			after, _ := os.Stat(secret)
 			if names, _ := os.ReadDir(dir); len(names) != 2 || after.Size() != before.Size() || after.Mode() != before.Mode() ||
 				!after.ModTime().Equal(before.ModTime()) || after.Sys().(*syscall.Stat_t).Nlink != 1 {
@@ -61,11 +63,13 @@ func TestExtractReplacesNothingAndLeavesNoPartialFile(t *testing.T) {
 	if _, err := Extract(NewReader(bytes.NewReader(archive[:2048])), to, false); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("a truncated archive gives %v", err)
 	}
+
 	for _, want := range []error{nil, os.ErrExist} {
 		if _, err := Extract(NewReader(bytes.NewReader(archive)), to, false); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}
+
 	if info, err := os.Stat(to); err != nil || info.Mode() != 0o600 || info.Size() != 4096 {
 		t.Errorf("the plain file is %+v, %v", info, err)
 	}
@@ -77,13 +81,21 @@ func TestMemoryDoesNotGrowWithFiles(t *testing.T) {
 	in, out := io.Pipe()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
+
 	go func() {
 		w := NewWriter(out)
-		out.CloseWithError(errors.Join(w.Add(Entry{Path: "f", Type: File, Size: size, Data: []target.Range{{Off: size / 2, Len: data}}}, letters{}), w.Close()))
+		out.CloseWithError(errors.Join(w.Add(Entry{
+			Path: "f",
+			Type: File,
+			Size: size,
+			Data: []target.Range{{Off: size / 2, Len: data}},
+		}, letters{}), w.Close()))
 	}()
+
 	result, err := Extract(NewReader(in), to, false)
 	in.Close()
 	runtime.ReadMemStats(&after)
+
 	if allocated := after.TotalAlloc - before.TotalAlloc; err != nil || result.Bytes != data || allocated > data/8 {
 		t.Fatalf("restored %+v with %d bytes of memory: %v", result, allocated, err)
 	}
@@ -101,7 +113,17 @@ func TestSpecialFilesNeedPreserve(t *testing.T) {
 			t.Fatalf("type %c gives %v", kind, err)
 		}
 	}
-	tree := encode(t, Entry{Path: "d", Type: Dir, Mode: 0o777}, Entry{Path: "d/device", Type: CharDevice}, Entry{Path: "d/link", Type: Symlink, Link: "other"})
+
+	tree := encode(t, Entry{
+		Path: "d",
+		Type: Dir,
+		Mode: 0o777,
+	}, Entry{Path: "d/device", Type: CharDevice}, Entry{
+		Path: "d/link",
+		Type: Symlink,
+		Link: "other",
+	})
+
 	result, err := Extract(NewReader(bytes.NewReader(tree)), to, false)
 	if info, statErr := os.Stat(to); err != nil || statErr != nil || result.Files != 2 || len(result.Skipped) != 1 || info.Mode().Perm() != 0o700 {
 		t.Errorf("restored %+v as %+v: %v, %v", result, info, err, statErr)

@@ -13,8 +13,8 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// metadataWriter restores the metadata of files. A failure does not stop the restore, because an ordinary user cannot set owners,
-// and not every file system has modes or extended attributes.
+// metadataWriter restores the metadata of files. A failure does not stop the restore, because an
+// ordinary user cannot set owners, and not every file system has modes or extended attributes.
 type metadataWriter struct{ failures []metadataFailure }
 
 // metadataFailure counts the files for which one kind of metadata could not be set.
@@ -25,10 +25,11 @@ type metadataFailure struct {
 	err   error
 }
 
-// apply sets the metadata of the open file f, which may be an O_PATH descriptor. name is used in warnings.
+// apply sets the metadata of the open file f, which may be an O_PATH descriptor. name is used in
+// warnings.
 //
-// The order matters: a change of owner clears the setuid bit and file capabilities, and an ACL or a mode can remove the write
-// permission that setting an attribute needs.
+// The order matters: a change of owner clears the setuid bit and file capabilities, and an ACL or a
+// mode can remove the write permission that setting an attribute needs.
 func (m *metadataWriter) apply(f *os.File, e *Entry, name string) {
 	self := "/proc/self/fd/" + strconv.Itoa(int(f.Fd())) // names the file itself, even a symbolic link
 	mode := e.Mode
@@ -36,6 +37,7 @@ func (m *metadataWriter) apply(f *os.File, e *Entry, name string) {
 		m.note("owner", name, err)
 		mode &^= unix.S_ISUID | unix.S_ISGID // the program would run with the rights of the wrong user
 	}
+
 	var failed error
 	for _, aclPass := range []bool{false, true} {
 		for _, a := range e.Xattrs {
@@ -50,10 +52,12 @@ func (m *metadataWriter) apply(f *os.File, e *Entry, name string) {
 			}
 		}
 	}
+
 	m.note("extended attributes", name, failed)
 	if e.Type != Symlink {
 		m.note("mode", name, unix.Chmod(self, mode))
 	}
+
 	m.note("times", name, unix.UtimesNano(self, []unix.Timespec{timespec(e.Accessed), timespec(e.Modified)}))
 }
 

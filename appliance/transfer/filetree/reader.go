@@ -35,8 +35,8 @@ func NewReader(in io.Reader) *Reader {
 	return r
 }
 
-// Next returns the next entry of the tree, or nil at the end of a complete archive. By then it has read the input to its end. An
-// archive that ends early gives io.ErrUnexpectedEOF.
+// Next returns the next entry of the tree, or nil at the end of a complete archive. By then it has
+// read the input to its end. An archive that ends early gives io.ErrUnexpectedEOF.
 func (r *Reader) Next() (*Entry, error) {
 	e, err := r.next()
 	for err == nil && e != nil && e.skipList {
@@ -46,6 +46,7 @@ func (r *Reader) Next() (*Entry, error) {
 			e, err = r.next()
 		}
 	}
+
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF
 	}
@@ -64,7 +65,8 @@ func (r *Reader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Skipped returns the lines that describe the files which the archive lacks. Call it after Next has returned the end.
+// Skipped returns the lines that describe the files which the archive lacks. Call it after Next has
+// returned the end.
 func (r *Reader) Skipped() []string { return r.skipped }
 
 func (r *Reader) next() (*Entry, error) {
@@ -72,6 +74,7 @@ func (r *Reader) next() (*Entry, error) {
 	if b == nil {
 		return nil, err
 	}
+
 	var records []byte
 	if Type(b.at(fieldType)[0]) == paxHeader {
 		if size > recordsMax {
@@ -85,17 +88,20 @@ func (r *Reader) next() (*Entry, error) {
 			return nil, cmp.Or(err, io.ErrUnexpectedEOF)
 		}
 	}
+
 	d := &decoder{stored: size, realSize: -1}
 	d.fields(b)
 	if d.records(string(records)); d.err != nil {
 		return nil, d.err
 	}
+
 	r.expect(d.stored)
 	e := &d.entry
 	if d.realSize >= 0 {
 		e.Size = d.realSize
 		return e, r.sparseMap(e)
 	}
+
 	if e.Size = d.stored; e.Size > 0 {
 		e.Data = []target.Range{{Len: e.Size}}
 	}
@@ -104,11 +110,13 @@ func (r *Reader) next() (*Entry, error) {
 
 func (r *Reader) expect(n int64) { r.data.N, r.padding = n, padding(n) }
 
-// header skips the rest of the current entry, and reads a header with its size field. It returns nil at the end of the archive.
+// header skips the rest of the current entry, and reads a header with its size field. It returns
+// nil at the end of the archive.
 func (r *Reader) header() (b *block, size int64, err error) {
 	if _, err := io.Copy(io.Discard, r); err != nil {
 		return nil, 0, err
 	}
+
 	b = &block{}
 	if _, err := r.in.Discard(int(r.padding)); err != nil {
 		return nil, 0, err
@@ -116,6 +124,7 @@ func (r *Reader) header() (b *block, size int64, err error) {
 	if _, err := io.ReadFull(r.in, b[:]); err != nil {
 		return nil, 0, err
 	}
+
 	r.padding = 0
 	if *b == (block{}) {
 		n, err := io.Copy(io.Discard, r.in)
@@ -124,6 +133,7 @@ func (r *Reader) header() (b *block, size int64, err error) {
 		}
 		return nil, 0, err
 	}
+
 	d := &decoder{}
 	if size = d.octal(b, fieldSize); d.octal(b, fieldChecksum) != b.checksum() || d.err != nil {
 		return nil, 0, fmt.Errorf("%w: a header does not match its checksum", errInvalid)
@@ -139,6 +149,7 @@ func (r *Reader) sparseMap(e *Entry) error {
 		d.err, mapBytes = cmp.Or(d.err, err), mapBytes+int64(len(line))
 		return d.number(strings.TrimSuffix(string(line), "\n"), 10, 63)
 	}
+
 	count, end := next(), int64(0)
 	for ; count > 0 && d.err == nil && len(e.Data) <= fs.MaxRuns; count-- {
 		part := target.Range{Off: next(), Len: next()}
@@ -149,10 +160,12 @@ func (r *Reader) sparseMap(e *Entry) error {
 			e.Data = append(e.Data, part)
 		}
 	}
+
 	r.data.N -= mapBytes + padding(mapBytes)
 	if d.err == nil && (count > 0 || r.data.N != e.dataBytes()) {
 		return fmt.Errorf("%w: the holes of %q do not match its size", errInvalid, e.Path)
 	}
+
 	_, err := r.in.Discard(int(padding(mapBytes)))
 	return cmp.Or(d.err, err)
 }
@@ -183,9 +196,17 @@ func cString(b []byte) string {
 
 func (d *decoder) fields(b *block) {
 	small := func(f field) uint32 { return uint32(d.octal(b, f)) }
-	d.entry = Entry{Path: cString(b.at(fieldName)), Type: Type(b.at(fieldType)[0]), Link: cString(b.at(fieldLink)),
-		Mode: small(fieldMode) & 0o7777, UID: small(fieldUID), GID: small(fieldGID), Major: small(fieldMajor), Minor: small(fieldMinor),
-		Modified: time.Unix(d.octal(b, fieldModified), 0)}
+	d.entry = Entry{
+		Path:     cString(b.at(fieldName)),
+		Type:     Type(b.at(fieldType)[0]),
+		Link:     cString(b.at(fieldLink)),
+		Mode:     small(fieldMode) & 0o7777,
+		UID:      small(fieldUID),
+		GID:      small(fieldGID),
+		Major:    small(fieldMajor),
+		Minor:    small(fieldMinor),
+		Modified: time.Unix(d.octal(b, fieldModified), 0),
+	}
 }
 
 func (d *decoder) records(s string) {

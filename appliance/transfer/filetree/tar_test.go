@@ -33,6 +33,7 @@ func encode(t testing.TB, entries ...Entry) []byte {
 			t.Fatal(err)
 		}
 	}
+
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -41,9 +42,23 @@ func encode(t testing.TB, entries ...Entry) []byte {
 
 var sample = []Entry{
 	{Path: "top", Type: Dir, Mode: 0o1777, Modified: time.Unix(-2, 5), Accessed: time.Unix(1<<34, 0)},
-	{Path: "top/caf\xe9" + strings.Repeat("n", 200), Type: File, UID: 1<<32 - 2, GID: 7, Modified: time.Unix(9, 0), Size: 3, Data: []target.Range{{Len: 3}}},
-	{Path: "top/sparse", Type: File, Modified: time.Unix(9, 1), Size: 9000, Data: []target.Range{{Off: 512, Len: 512}, {Off: 4096, Len: 1024}},
-		Xattrs: []fs.Xattr{{Name: "user.a=%3D", Value: []byte("\n=\x00")}}},
+	{
+		Path:     "top/caf\xe9" + strings.Repeat("n", 200),
+		Type:     File,
+		UID:      1<<32 - 2,
+		GID:      7,
+		Modified: time.Unix(9, 0),
+		Size:     3,
+		Data:     []target.Range{{Len: 3}},
+	},
+	{
+		Path:     "top/sparse",
+		Type:     File,
+		Modified: time.Unix(9, 1),
+		Size:     9000,
+		Data:     []target.Range{{Off: 512, Len: 512}, {Off: 4096, Len: 1024}},
+		Xattrs:   []fs.Xattr{{Name: "user.a=%3D", Value: []byte("\n=\x00")}},
+	},
 	{Path: "top/link", Type: Symlink, Link: strings.Repeat("t", 101), Modified: time.Unix(1<<40, 0)},
 	{Path: "top/device", Type: BlockDevice, Major: 4095, Minor: 1<<20 - 1, Modified: time.Unix(0, 0)},
 }
@@ -64,6 +79,7 @@ func TestRoundTrip(t *testing.T) {
 			t.Errorf("archive/tar read %q of %q: %v", b, want.Path, err)
 		}
 	}
+
 	if e, err := own.Next(); e != nil || err != nil {
 		t.Errorf("got %+v, %v at the end", e, err)
 	}

@@ -22,11 +22,13 @@ type Content interface {
 
 const (
 	copyBytes = 1 << 20
-	// skipListMax limits the size of the list of skipped files, in bytes. Further files are only counted.
+	// skipListMax limits the size of the list of skipped files, in bytes. Further files are only
+	// counted.
 	skipListMax = 1 << 20
 )
 
-// Writer encodes an archive. It is not safe for concurrent use. After an error, the archive is incomplete and must not be closed.
+// Writer encodes an archive. It is not safe for concurrent use. After an error, the archive is
+// incomplete and must not be closed.
 type Writer struct {
 	out      *bufio.Writer // keeps the first write error, and returns it from every later call
 	buf      []byte
@@ -53,10 +55,12 @@ func (w *Writer) Add(e Entry, content Content) error {
 	} else {
 		h.name(fieldName, "path", e.Path)
 	}
+
 	h.number(fieldSize, "size", int64(len(sparseMap))+size)
 	if _, err := w.out.Write(append(h.encode(e.Type), sparseMap...)); err != nil {
 		return err
 	}
+
 	for _, r := range e.Data {
 		for off := r.Off; off < r.End(); off += copyBytes {
 			p := w.buf[:min(r.End()-off, copyBytes)]
@@ -68,6 +72,7 @@ func (w *Writer) Add(e Entry, content Content) error {
 			}
 		}
 	}
+
 	_, err := w.out.Write(make([]byte, padding(size)))
 	return err
 }
@@ -86,13 +91,24 @@ func (w *Writer) Close() error {
 	if w.unlisted > 0 {
 		fmt.Fprintf(&w.skipped, "and %d more\n", w.unlisted)
 	}
+
 	if list := text(w.skipped.String()); list != "" {
 		n := int64(len(list))
-		e := Entry{Path: SkipListName, Type: File, Mode: 0o600, Modified: time.Now(), Size: n, Data: []target.Range{{Len: n}}, skipList: true}
+		e := Entry{
+			Path:     SkipListName,
+			Type:     File,
+			Mode:     0o600,
+			Modified: time.Now(),
+			Size:     n,
+			Data:     []target.Range{{Len: n}},
+			skipList: true,
+		}
+
 		if err := w.Add(e, list); err != nil {
 			return err
 		}
 	}
+
 	_, err := w.out.Write(make([]byte, 2*blockBytes))
 	return cmp.Or(err, w.out.Flush())
 }
@@ -105,7 +121,8 @@ func (t text) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// encodeSparseMap lists the data ranges of a file. GNU tar needs an empty range at the end of a file that ends with a hole.
+// encodeSparseMap lists the data ranges of a file. GNU tar needs an empty range at the end of a
+// file that ends with a hole.
 func encodeSparseMap(e Entry) []byte {
 	b := fmt.Appendf(nil, "%d\n", len(e.Data)+1)
 	for _, r := range e.Data {
@@ -134,15 +151,18 @@ func newHeader(e Entry) *header {
 	h.number(fieldUID, "uid", int64(e.UID))
 	h.number(fieldGID, "gid", int64(e.GID))
 	h.name(fieldLink, "linkpath", e.Link)
+
 	if fits := h.octal(fieldModified, e.Modified.Unix()); !e.Modified.IsZero() && (!fits || e.Modified.Nanosecond() != 0) {
 		h.record("mtime", formatTime(e.Modified))
 	}
 	if !e.Accessed.IsZero() {
 		h.record("atime", formatTime(e.Accessed))
 	}
+
 	for _, a := range e.Xattrs {
 		h.record(keyXattr+xattrEscaper.Replace(a.Name), string(a.Value))
 	}
+
 	if e.skipList {
 		h.record(keyComment, skipListComment)
 	}
@@ -197,6 +217,7 @@ func (h *header) encode(t Type) (b []byte) {
 		pax.octal(fieldSize, n)
 		b = append(append(pax.encode(paxHeader), h.records...), make([]byte, padding(n))...)
 	}
+
 	h.at(fieldType)[0] = byte(t)
 	copy(h.at(fieldMagic), ustarMagic)
 	copy(h.at(fieldChecksum), fmt.Sprintf("%06o\x00 ", h.checksum()))

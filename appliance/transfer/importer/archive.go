@@ -19,8 +19,8 @@ import (
 	"github.com/weirstor/weir/intercept/diskimage"
 )
 
-// companionExtensions lists the extensions of files that accompany a disk in an archive, such as descriptors, checksums and
-// notes.
+// companionExtensions lists the extensions of files that accompany a disk in an archive, such as
+// descriptors, checksums and notes.
 var companionExtensions = []string{".ovf", ".mf", ".cert", ".nvram", ".txt", ".md", ".json", ".xml", ".yaml", ".yml", ".sha256", ".sha512", ".md5", ".asc", ".sig", ".vbox", ".vmx"}
 
 const (
@@ -28,8 +28,8 @@ const (
 	namesMax     = 8        // maximum number of disks that an error lists
 )
 
-// Split splits a path of the form ARCHIVE/NAME into the archive and the name of a file in it. For any other path,
-// member is "".
+// Split splits a path of the form ARCHIVE/NAME into the archive and the name of a file in it. For
+// any other path, member is "".
 func Split(place string) (file, member string) {
 	for file = place; file != filepath.Dir(file); file = filepath.Dir(file) {
 		if st, err := os.Stat(file); err == nil {
@@ -42,7 +42,8 @@ func Split(place string) (file, member string) {
 	return place, ""
 }
 
-// choice selects the disk among the files of an archive: the requested member, or else the only candidate.
+// choice selects the disk among the files of an archive: the requested member, or else the only
+// candidate.
 type choice struct {
 	archive, member string
 	found           []string
@@ -52,7 +53,8 @@ type choice struct {
 // memberName normalizes the name of a file in an archive.
 func memberName(name string) string { return path.Clean("/" + name)[1:] }
 
-// accepts reports whether a file may be the disk, without reading its content, and records it as a candidate.
+// accepts reports whether a file may be the disk, without reading its content, and records it as a
+// candidate.
 func (c *choice) accepts(name string, info fs.FileInfo) bool {
 	name = memberName(name)
 	ext := strings.ToLower(path.Ext(name))
@@ -81,7 +83,8 @@ func (c *choice) err() error {
 		ErrSource, c.archive, strings.Join(c.found, ", "), c.archive+"/"+c.found[0])
 }
 
-// openArchive opens the disk in an archive, and verifies it against the checksums that the archive lists for it.
+// openArchive opens the disk in an archive, and verifies it against the checksums that the archive
+// lists for it.
 func (o Options) openArchive(ctx context.Context, at section, found *diskimage.Format, member string) (Source, error) {
 	c := choice{archive: at.path, member: member, sums: &checksums{}}
 	var contentName string
@@ -93,6 +96,7 @@ func (o Options) openArchive(ctx context.Context, at section, found *diskimage.F
 		contentName = s.name
 		return s, nil
 	}
+
 	// A disk that is read in place, or that comes before its checksum, needs a pass of its own.
 	verify := func() error {
 		if o.Verified || !c.sums.pending() {
@@ -103,15 +107,18 @@ func (o Options) openArchive(ctx context.Context, at section, found *diskimage.F
 		}
 		return fmt.Errorf("%w: the checksums in %s cannot be verified; unpack it first", ErrSource, at.path)
 	}
+
 	if found.Name == diskimage.Tar {
 		inside, plain, err := inTar(at, c)
 		if err != nil {
 			return nil, err
 		}
+
 		format, err := inside.format()
 		if err != nil {
 			return nil, err
 		}
+
 		if plain && (format == nil || format.Kind == diskimage.Image) {
 			if err := verify(); err != nil {
 				return nil, err
@@ -119,13 +126,16 @@ func (o Options) openArchive(ctx context.Context, at section, found *diskimage.F
 			return o.openFormat(ctx, inside, format)
 		}
 	}
+
 	if o.InPlace {
 		return nil, fmt.Errorf("%w: %s cannot be read in place; unpack it first", ErrSource, at.path)
 	}
+
 	src, err := o.openPacked(ctx, at.path, found, open)
 	if err != nil {
 		return nil, err
 	}
+
 	err = verify()
 	if _, raw := src.(*packedSource); err == nil && raw && o.Format == "" {
 		err = checkRawName(contentName)
@@ -136,7 +146,8 @@ func (o Options) openArchive(ctx context.Context, at section, found *diskimage.F
 	return src, nil
 }
 
-// IsPacked reports whether src is unpacked while it is read, which makes it unsuitable for random reads and for being opened often.
+// IsPacked reports whether src is unpacked while it is read, which makes it unsuitable for random
+// reads and for being opened often.
 func IsPacked(src Source) bool {
 	switch src.(type) {
 	case *packedSource, *spooledSource:
@@ -152,16 +163,19 @@ func drain(ctx context.Context, path string, open func() (io.ReadCloser, error))
 		return unpackError(ctx, path, err)
 	}
 	defer r.Close()
+
 	for err == nil && ctx.Err() == nil {
 		_, err = io.CopyN(io.Discard, r, 1<<20)
 	}
+
 	if err == io.EOF {
 		return nil
 	}
 	return unpackError(ctx, path, err)
 }
 
-// nextInTar advances to the next file of a tar archive and reports whether it may be the disk. It collects checksums on the way.
+// nextInTar advances to the next file of a tar archive and reports whether it may be the disk. It
+// collects checksums on the way.
 func (c *choice) nextInTar(t *tar.Reader) (*tar.Header, bool, error) {
 	h, err := t.Next()
 	if err != nil {
@@ -173,13 +187,15 @@ func (c *choice) nextInTar(t *tar.Reader) (*tar.Header, bool, error) {
 	return h, false, c.sums.collect(h.Name, h.FileInfo(), func() (io.ReadCloser, error) { return io.NopCloser(t), nil })
 }
 
-// inTar finds the disk in a tar archive, such as an OVA. plain reports that it can be read in place, which a sparse file cannot.
+// inTar finds the disk in a tar archive, such as an OVA. plain reports that it can be read in
+// place, which a sparse file cannot.
 func inTar(at section, c choice) (disk section, plain bool, err error) {
 	f, err := at.open()
 	if err != nil {
 		return disk, false, err
 	}
 	defer f.Close()
+
 	for t := tar.NewReader(f); ; {
 		h, taken, err := c.nextInTar(t)
 		if errors.Is(err, io.EOF) {
@@ -191,14 +207,17 @@ func inTar(at section, c choice) (disk section, plain bool, err error) {
 		if !taken {
 			continue
 		}
+
 		c.sums.use(h.Name)
 		disk, plain = section{path: at.path, len: h.Size, member: memberName(h.Name)}, h.Typeflag == tar.TypeReg
 		if disk.off, err = f.Seek(0, io.SeekCurrent); err != nil {
 			return disk, false, err
 		}
+
 		for key := range h.PAXRecords {
 			plain = plain && !strings.HasPrefix(key, "GNU.sparse.")
 		}
+
 		if !plain {
 			disk.len = 0
 		}
@@ -213,7 +232,8 @@ type tarDisk struct {
 	disk io.Reader // nil before and after the disk
 }
 
-// Read returns io.EOF only when no second disk follows and the enclosing stream has ended without error, because its checksum comes last.
+// Read returns io.EOF only when no second disk follows and the enclosing stream has ended without
+// error, because its checksum comes last.
 func (d *tarDisk) Read(p []byte) (int, error) {
 	for {
 		if d.disk != nil {
@@ -224,6 +244,7 @@ func (d *tarDisk) Read(p []byte) (int, error) {
 			}
 			d.disk = nil
 		}
+
 		h, taken, err := d.nextInTar(d.t)
 		if err == io.EOF {
 			_, err = io.Copy(io.Discard, d.from)
@@ -231,17 +252,19 @@ func (d *tarDisk) Read(p []byte) (int, error) {
 		} else if err != nil {
 			return 0, err
 		}
+
 		if taken && len(d.found) == 1 {
 			d.disk = d.sums.verifying(h.Name, d.t)
 		}
 	}
 }
 
-// zipFlagsKnown are the supported zip flags: the deflate options, sizes after the content, and UTF-8 names
-// (APPNOTE.TXT, section 4.4.4). Three of the other flags indicate encryption.
+// zipFlagsKnown are the supported zip flags: the deflate options, sizes after the content, and
+// UTF-8 names (APPNOTE.TXT, section 4.4.4). Three of the other flags indicate encryption.
 const zipFlagsKnown = 0x2 | 0x4 | 0x8 | 0x800
 
-// zipDirectoryMax limits the bytes of a zip archive's list of files, which is kept in memory. It allows several thousand files.
+// zipDirectoryMax limits the bytes of a zip archive's list of files, which is kept in memory. It
+// allows several thousand files.
 const zipDirectoryMax = 1 << 20
 
 // limitedReaderAt fails once more than left bytes have been requested.
@@ -264,6 +287,7 @@ func inZip(f opened, c choice) (io.Reader, string, error) {
 	if err != nil {
 		return nil, "", err
 	}
+
 	limited.left = math.MaxInt64
 	var disk *zip.File
 	for _, f := range z.File {
@@ -271,17 +295,20 @@ func inZip(f opened, c choice) (io.Reader, string, error) {
 			disk = f
 		}
 	}
+
 	if err := c.err(); err != nil {
 		return nil, "", err
 	}
 	if disk.Flags&^zipFlagsKnown != 0 || disk.Method != zip.Store && disk.Method != zip.Deflate {
 		return nil, "", fmt.Errorf("%s is encrypted, or compressed with an unknown method; unpack the archive first, with unzip or 7z x", disk.Name)
 	}
+
 	for _, f := range z.File {
 		if err := c.sums.collect(f.Name, f.FileInfo(), f.Open); err != nil {
 			return nil, "", err
 		}
 	}
+
 	r, err := disk.Open()
 	return c.sums.verifying(disk.Name, r), c.found[0], err
 }

@@ -31,6 +31,7 @@ func TestWindowsComeFromTheBudget(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			s, b := newSample(t), NewBudget(budget)
 			s.sh(t, c.script)
+
 			src, release, err := b.Open(t.Context(), Options{}, filepath.Join(s.dir, "x"), func(bool) { t.Error("the only import waits") })
 			if c.reserved == 0 {
 				if !errors.Is(err, ErrSource) || !errors.Is(err, errWindow) || !strings.Contains(err.Error(), c.advice) {
@@ -39,14 +40,17 @@ func TestWindowsComeFromTheBudget(t *testing.T) {
 				wantFree(t, b, budget)
 				return
 			}
+
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			wantFree(t, b, budget-c.reserved)
 			to := &slab{content: make([]byte, src.Size())}
 			if err := errors.Join(Copy(t.Context(), to, src, func(int64, int64) {}), src.Close()); err != nil || !bytes.Equal(to.content, s.disk) {
 				t.Errorf("the copy differs from the disk, or failed: %v", err)
 			}
+
 			release()
 			wantFree(t, b, budget)
 		})
@@ -67,11 +71,14 @@ func TestImportsWaitForMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	if _, _, err := b.Open(ctx, Options{}, path, func(bool) { cancel() }); !errors.Is(err, context.Canceled) {
 		t.Fatalf("an import that is canceled while it waits: %v", err)
 	}
+
 	waited := false
 	second, release, err := b.Open(t.Context(), Options{}, path, func(waiting bool) {
 		if waiting {
@@ -82,6 +89,7 @@ func TestImportsWaitForMemory(t *testing.T) {
 	if err != nil || !waited {
 		t.Fatalf("the second import: waited %v, error %v", waited, err)
 	}
+
 	_ = second.Close()
 	release()
 }
@@ -96,6 +104,7 @@ func TestZipWithTooManyFiles(t *testing.T) {
 		}
 		return z.Close()
 	})
+
 	if _, err := brought(t, path); !errors.Is(err, ErrSource) || !strings.Contains(err.Error(), "too many files") {
 		t.Errorf("got %v, want a refusal", err)
 	}

@@ -24,22 +24,30 @@ const (
 )
 
 var (
-	// checksumFile matches the names of OVF manifests and of the files that sha256sum and its relatives write.
+	// checksumFile matches the names of OVF manifests and of the files that sha256sum and its
+	// relatives write.
 	checksumFile = regexp.MustCompile(`(?i)\.mf$|(^|[./])(md5|sha\d+|check)(sums?)?(\.txt)?$`)
 	// taggedLine matches "SHA256(name)= digest", and plainLine matches "digest  name".
 	taggedLine = regexp.MustCompile(`^((?i:MD5|SHA[\w-]+)) *\((.+)\) *= *(\S*)$`)
 	plainLine  = regexp.MustCompile(`^([[:xdigit:]]{32,128})(?:\s+\*?(.+))?$`)
 
 	// hashes maps the length of a digest in bytes to its algorithm.
-	hashes = map[int]func() hash.Hash{md5.Size: md5.New, sha1.Size: sha1.New, sha256.Size224: sha256.New224, sha256.Size: sha256.New,
-		sha512.Size384: sha512.New384, sha512.Size: sha512.New}
+	hashes = map[int]func() hash.Hash{
+		md5.Size:       md5.New,
+		sha1.Size:      sha1.New,
+		sha256.Size224: sha256.New224,
+		sha256.Size:    sha256.New,
+		sha512.Size384: sha512.New384,
+		sha512.Size:    sha512.New,
+	}
 )
 
 // checksum identifies one line of a checksum file.
 type checksum struct{ file, digest, listedIn string }
 
-// checksums holds the checksums that an archive lists. It outlasts a single pass over the archive, so that a disk is hashed only once, and
-// so that a second pass can verify a checksum that is stored behind the disk. The zero value is ready for use.
+// checksums holds the checksums that an archive lists. It outlasts a single pass over the archive,
+// so that a disk is hashed only once, and so that a second pass can verify a checksum that is
+// stored behind the disk. The zero value is ready for use.
 type checksums struct {
 	mu       sync.Mutex // The layers outside an xz stream are read by another goroutine.
 	bytes    int
@@ -53,14 +61,17 @@ func (c *checksums) collect(name string, info fs.FileInfo, open func() (io.ReadC
 	if !checksumFile.MatchString(name) || !info.Mode().IsRegular() || info.Size() > checksumFileMax {
 		return nil
 	}
+
 	r, err := open()
 	if err != nil {
 		return err
 	}
 	defer r.Close()
+
 	text, err := io.ReadAll(r)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
 		line = strings.TrimSpace(line)
 		if m := taggedLine.FindStringSubmatch(line); m != nil {
@@ -74,6 +85,7 @@ func (c *checksums) collect(name string, info fs.FileInfo, open func() (io.ReadC
 			return errors.New("the archive lists too many checksums; unpack it first")
 		}
 	}
+
 	return err
 }
 
@@ -111,11 +123,13 @@ func (c *checksums) pending() bool {
 	return false
 }
 
-// verifying wraps the content of the named file. The result returns an error instead of io.EOF if a checksum does not match.
+// verifying wraps the content of the named file. The result returns an error instead of io.EOF if a
+// checksum does not match.
 func (c *checksums) verifying(name string, r io.Reader) io.Reader {
 	c.use(name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	byLength := map[int]hash.Hash{}
 	v := &verifier{Reader: r, all: c, hashes: map[checksum]hash.Hash{}}
 	for sum, verified := range c.verified {
@@ -129,6 +143,7 @@ func (c *checksums) verifying(name string, r io.Reader) io.Reader {
 		}
 		v.hashes[sum] = byLength[n]
 	}
+
 	return v
 }
 
@@ -144,8 +159,10 @@ func (v *verifier) Read(p []byte) (int, error) {
 	if err != io.EOF {
 		return n, err
 	}
+
 	v.all.mu.Lock()
 	defer v.all.mu.Unlock()
+
 	for sum, h := range v.hashes {
 		if want, err := hex.DecodeString(sum.digest); err != nil || h == nil || !bytes.Equal(h.Sum(nil), want) {
 			return n, fmt.Errorf("%s does not match its checksum in %s; the archive is damaged or was changed, so copy or download it again",
@@ -153,5 +170,6 @@ func (v *verifier) Read(p []byte) (int, error) {
 		}
 		v.all.verified[sum] = true
 	}
+
 	return n, io.EOF
 }

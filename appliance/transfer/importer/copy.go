@@ -17,8 +17,8 @@ const (
 	runsMax          = 1 << 18  // limits the list of runs to 4 MiB
 )
 
-// Sink is the destination of Copy. Ranges that are not written must read as zeroes. WriteAt may be called concurrently,
-// and the other methods are called from one goroutine.
+// Sink is the destination of Copy. Ranges that are not written must read as zeroes. WriteAt may be
+// called concurrently, and the other methods are called from one goroutine.
 type Sink interface {
 	// CheckSpace returns an error when n more bytes would not fit.
 	CheckSpace(n int64) error
@@ -27,13 +27,14 @@ type Sink interface {
 	Sync() error
 }
 
-// Copy copies src to dst, which must be all zeroes. The copy is durable on return. report receives the progress in
-// bytes that have to be read, and is never called concurrently.
+// Copy copies src to dst, which must be all zeroes. The copy is durable on return. report receives
+// the progress in bytes that have to be read, and is never called concurrently.
 func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int64)) error {
 	runs, data, err := dataOf(ctx, src, runsMax)
 	if err != nil {
 		return err
 	}
+
 	if s, ok := src.(*spooledSource); ok { // the spool already occupies the space
 		s.spool.shrink()
 	} else if data < src.Size() { // the source reports holes
@@ -41,12 +42,15 @@ func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int
 			return err
 		}
 	}
+
 	total := int64(0)
 	for _, r := range runs {
 		total += r.Len
 	}
+
 	c := newCopier(dst, src, func(done int64) { report(done, total) })
 	report(0, total)
+
 	for len(runs) > 0 {
 		n, bytes := batch(runs)
 		if err := dst.CheckSpace(bytes); err != nil {
@@ -60,13 +64,17 @@ func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int
 		}
 		runs = runs[n:]
 	}
+
 	return dst.Sync()
 }
 
 // newCopier returns a Copier from src to dst that reports the number of bytes copied so far.
 func newCopier(dst Sink, src Source, report func(done int64)) *extentcopy.Copier {
 	var done int64
-	c := &extentcopy.Copier{Read: src.ReadAt, HoleBytes: holeBytes, Workers: workers,
+	c := &extentcopy.Copier{
+		Read:      src.ReadAt,
+		HoleBytes: holeBytes,
+		Workers:   workers,
 		Write: func(p []byte, off int64) error {
 			if err := dst.WriteAt(p, off); err != nil {
 				return fmt.Errorf("copy: %w", err)
@@ -78,23 +86,27 @@ func newCopier(dst Sink, src Source, report func(done int64)) *extentcopy.Copier
 			report(done)
 		},
 	}
+
 	if _, ok := src.(interface{ inOrder() }); ok {
 		c.Workers = 1
 	}
 	return c
 }
 
-// dataOf returns the ranges of src that may be nonzero, and the number of data bytes that src reported. No range
-// crosses a multiple of syncBytes. If there are more than most ranges, it merges those with the smallest gaps.
+// dataOf returns the ranges of src that may be nonzero, and the number of data bytes that src
+// reported. No range crosses a multiple of syncBytes. If there are more than most ranges, it merges
+// those with the smallest gaps.
 func dataOf(ctx context.Context, src Source, most int) (runs []target.Range, data int64, err error) {
 	for off := int64(0); off < src.Size(); {
 		if err := ctx.Err(); err != nil {
 			return nil, 0, context.Cause(ctx)
 		}
+
 		extents, err := src.Extents(off, min(extentQueryBytes, src.Size()-off))
 		if err != nil {
 			return nil, 0, err
 		}
+
 		for _, e := range extents {
 			if !e.Zero {
 				runs = appendRun(runs, off, off+e.Len)
@@ -102,15 +114,17 @@ func dataOf(ctx context.Context, src Source, most int) (runs []target.Range, dat
 			}
 			off += e.Len
 		}
+
 		for gap := int64(gapMin); len(runs) > most && gap <= syncBytes; gap *= 2 {
 			runs = joined(runs, gap)
 		}
 	}
+
 	return runs, data, nil
 }
 
-// joined merges, in place, neighboring runs that are less than gap apart. It never merges across a multiple of
-// syncBytes.
+// joined merges, in place, neighboring runs that are less than gap apart. It never merges across a
+// multiple of syncBytes.
 func joined(runs []target.Range, gap int64) []target.Range {
 	out := runs[:1]
 	for _, r := range runs[1:] {
@@ -123,7 +137,8 @@ func joined(runs []target.Range, gap int64) []target.Range {
 	return out
 }
 
-// appendRun appends [off, end), which must follow all runs, and splits it at multiples of syncBytes.
+// appendRun appends [off, end), which must follow all runs, and splits it at multiples of
+// syncBytes.
 func appendRun(runs []target.Range, off, end int64) []target.Range {
 	for off < end {
 		to := min(end, (off/syncBytes+1)*syncBytes)
@@ -137,8 +152,8 @@ func appendRun(runs []target.Range, off, end int64) []target.Range {
 	return runs
 }
 
-// batch returns the number and total length of the runs to copy before the next sync. They cover at least syncBytes,
-// unless fewer bytes remain.
+// batch returns the number and total length of the runs to copy before the next sync. They cover at
+// least syncBytes, unless fewer bytes remain.
 func batch(runs []target.Range) (n int, bytes int64) {
 	for n < len(runs) && bytes < syncBytes {
 		bytes += runs[n].Len

@@ -81,6 +81,7 @@ func TestCopy(t *testing.T) {
 			copy(src.content[off:off+n], bytes.Repeat([]byte{7}, int(n)))
 			data += int(n) + 2*(64<<10)
 		}
+
 		dst := &slab{content: make([]byte, size)}
 		last, all := int64(-1), int64(0)
 		err := Copy(context.Background(), dst, src, func(done, total int64) {
@@ -120,6 +121,7 @@ func TestManyRuns(t *testing.T) {
 		if err != nil || data != 300<<20 || len(runs) > max(most, 3) && most < 1<<20 {
 			t.Fatalf("%d runs of %d bytes, %v", len(runs), data, err)
 		}
+
 		end, covered := int64(0), int64(0)
 		for _, r := range runs {
 			if r.Off < end || r.End() <= r.Off || r.Off/syncBytes != (r.End()-1)/syncBytes {
@@ -127,6 +129,7 @@ func TestManyRuns(t *testing.T) {
 			}
 			end, covered = r.End(), covered+r.Len
 		}
+
 		if end != 600<<20 || covered < data || most == 1<<20 && covered != data {
 			t.Errorf("%d runs cover %d of %d bytes up to %d", len(runs), covered, data, end)
 		}
@@ -141,10 +144,12 @@ func TestCopyFails(t *testing.T) {
 	if err := Copy(context.Background(), &slab{content: make([]byte, len(content))}, src, report); !errors.Is(err, broken) {
 		t.Errorf("a read that fails: %v", err)
 	}
+
 	src.fail = nil
 	if err := Copy(context.Background(), &slab{room: broken}, src, report); !errors.Is(err, broken) {
 		t.Errorf("no space: %v", err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	err := Copy(ctx, &slab{content: make([]byte, len(content))}, src, func(done, _ int64) {
 		if done > 0 {
@@ -160,9 +165,11 @@ func TestOpenFile(t *testing.T) {
 	ctx, dir := context.Background(), t.TempDir()
 	path := filepath.Join(dir, "raw")
 	want := append(make([]byte, 1<<20), "the end"...)
+
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -176,17 +183,27 @@ func TestOpenFile(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := Open(ctx, path, "", false)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	dst := &slab{content: make([]byte, s.Size())}
 	if err := Copy(ctx, dst, s, func(int64, int64) {}); err != nil || !bytes.Equal(dst.content, want) {
 		t.Errorf("the copy differs, or %v", err)
 	}
+
 	for place, format := range map[string]string{
-		"relative": "", filepath.Join(dir, "none"): "", dir: "", "/dev/null": "", path: "tar", "nbd://host/x": "qcow2", "http://host/x": "", "nbd:host:1": "",
+		"relative":                 "",
+		filepath.Join(dir, "none"): "",
+		dir:                        "",
+		"/dev/null":                "",
+		path:                       "tar",
+		"nbd://host/x":             "qcow2",
+		"http://host/x":            "",
+		"nbd:host:1":               "",
 	} {
 		if _, err := Open(ctx, place, format, false); !errors.Is(err, ErrSource) {
 			t.Errorf("%s as %q: %v", place, format, err)

@@ -11,13 +11,14 @@ import (
 	"strings"
 )
 
-// checkNotTruncated rejects a truncated image, whose tables point beyond the end of its file, as after an interrupted download or
-// copy. QEMU would silently read zeroes there.
+// checkNotTruncated rejects a truncated image, whose tables point beyond the end of its file, as
+// after an interrupted download or copy. QEMU would silently read zeroes there.
 func checkNotTruncated(ctx context.Context, at section, format string, info imageInfo) error {
 	file, err := at.forQEMU(format)
 	if err != nil || info.Specific.Data.File != "" {
 		return err
 	}
+
 	short := ""
 	err = eachLine(ctx, []string{"map", "--force-share", "--output=json", "--", file}, func(line string) {
 		var e struct {
@@ -38,13 +39,15 @@ func checkNotTruncated(ctx context.Context, at section, format string, info imag
 			}
 		})
 	}
+
 	if short != "" {
 		return fmt.Errorf("%w: %s is truncated: the image has content beyond its end; copy or download it again", ErrSource, short)
 	}
 	return err
 }
 
-// endOf returns the file that holds offset off of the disk, and the offset at which the image ends in that file.
+// endOf returns the file that holds offset off of the disk, and the offset at which the image ends
+// in that file.
 func (i imageInfo) endOf(at section, off int64) (path string, end int64) {
 	for _, e := range i.Specific.Data.Extents {
 		if off -= e.Size; off >= 0 {
@@ -58,11 +61,12 @@ func (i imageInfo) endOf(at section, off int64) (path string, end int64) {
 		}
 		break
 	}
+
 	return at.path, at.len
 }
 
-// eachLine runs qemu-img and calls f for each line of output. It ignores the exit code, because an unreadable image
-// fails later during the copy.
+// eachLine runs qemu-img and calls f for each line of output. It ignores the exit code, because an
+// unreadable image fails later during the copy.
 func eachLine(ctx context.Context, args []string, f func(string)) error {
 	c := exec.CommandContext(ctx, infoTool, args...)
 	out, err := c.StdoutPipe()
@@ -72,9 +76,11 @@ func eachLine(ctx context.Context, args []string, f func(string)) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrTool, err)
 	}
+
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		f(lines.Text())
 	}
+
 	_, _ = io.Copy(io.Discard, out) // the scanner stops at an overlong line
 	_ = c.Wait()
 	return context.Cause(ctx)

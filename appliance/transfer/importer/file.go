@@ -16,14 +16,15 @@ type fileSource struct {
 	size  int64
 }
 
-// openFile opens a raw image or a block device. It opens a block device exclusively, as a mount does (open(2), O_EXCL), and returns
-// ErrBusy if the device is in use.
+// openFile opens a raw image or a block device. It opens a block device exclusively, as a mount
+// does (open(2), O_EXCL), and returns ErrBusy if the device is in use.
 func openFile(at section) (Source, error) {
 	path := at.path
 	f, err := openRegular(path)
 	if err != nil {
 		return nil, err
 	}
+
 	st, err := f.Stat()
 	if err == nil && st.Mode().Type() == os.ModeDevice {
 		_ = f.Close()
@@ -35,14 +36,17 @@ func openFile(at section) (Source, error) {
 			return nil, fmt.Errorf("%w: %w", ErrSource, err)
 		}
 	}
+
 	s := &fileSource{f: f, begin: at.off, size: at.len}
 	if err == nil && s.size == 0 {
 		err = fmt.Errorf("%w: %s is empty", ErrSource, path)
 	}
+
 	if err != nil {
 		_ = f.Close()
 		return nil, err
 	}
+
 	return s, nil
 }
 
@@ -56,7 +60,8 @@ func (s *fileSource) ReadAt(p []byte, off int64) error {
 	return fmt.Errorf("%s at %d: %d of %d bytes: %w", s.f.Name(), off, n, len(p), err)
 }
 
-// Extents finds holes with lseek(2). If the file system cannot report holes, everything counts as data.
+// Extents finds holes with lseek(2). If the file system cannot report holes, everything counts as
+// data.
 func (s *fileSource) Extents(off, n int64) ([]Extent, error) {
 	off += s.begin
 	end := off + n
@@ -71,6 +76,7 @@ func (s *fileSource) Extents(off, n int64) ([]Extent, error) {
 	case data >= end:
 		return []Extent{{Len: n, Zero: true}}, nil
 	}
+
 	hole, err := s.f.Seek(data, unix.SEEK_HOLE)
 	if err != nil {
 		return nil, fmt.Errorf("holes: %w", err)
@@ -78,6 +84,7 @@ func (s *fileSource) Extents(off, n int64) ([]Extent, error) {
 	if hole <= data {
 		return nil, fmt.Errorf("holes: %s shrinks while it is read: %w", s.f.Name(), ErrBusy)
 	}
+
 	var out []Extent
 	if data > off {
 		out = append(out, Extent{Len: data - off, Zero: true})

@@ -23,7 +23,8 @@ import (
 // diskBytes is a size that a VHD's geometry cannot express.
 const diskBytes = 20<<20 + 7*512
 
-// plainDisk returns the content and path of a raw disk with data at its start, in the middle and in its last sector.
+// plainDisk returns the content and path of a raw disk with data at its start, in the middle and in
+// its last sector.
 func plainDisk(t *testing.T) ([]byte, string) {
 	t.Helper()
 	b := make([]byte, diskBytes)
@@ -109,17 +110,20 @@ func zstdOf(w io.Writer, content []byte) error {
 	return errors.Join(err, z.Close())
 }
 
-// TestArchives imports disks from the common kinds of archives. The file names do not reveal the format.
+// TestArchives imports disks from the common kinds of archives. The file names do not reveal the
+// format.
 //
 //weir:extra
 func TestArchives(t *testing.T) {
 	disk, path := plainDisk(t)
 	vmdk := filepath.Join(t.TempDir(), "x")
 	tool(t, "qemu-img", "convert", "-O", "vmdk", "-o", "subformat=streamOptimized", path, vmdk)
+
 	image, err := os.ReadFile(vmdk)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, at := range map[string]string{
 		"xz":        file(t, "a", func(w io.Writer) error { _, err := w.Write(tool(t, "xz", "-0", "-c", path)); return err }),
 		"bzip2":     file(t, "a", func(w io.Writer) error { _, err := w.Write(tool(t, "bzip2", "-1", "-c", path)); return err }),
@@ -151,6 +155,7 @@ func spoil(t *testing.T, path string, change func(footer []byte)) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, at := range []int{0, len(b) - 512} {
 		f := b[at : at+512]
 		if !bytes.HasPrefix(f, []byte("conectix")) {
@@ -164,12 +169,14 @@ func spoil(t *testing.T, path string, change func(footer []byte)) {
 		}
 		binary.BigEndian.PutUint32(f[64:], ^sum)
 	}
+
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestWholeVHD covers creators, such as Azure and VirtualBox, whose stated size QEMU ignores. No disk may lose its end.
+// TestWholeVHD covers creators, such as Azure and VirtualBox, whose stated size QEMU ignores. No
+// disk may lose its end.
 func TestWholeVHD(t *testing.T) {
 	disk, path := plainDisk(t)
 	for _, kind := range []string{"fixed", "dynamic"} {
@@ -188,7 +195,8 @@ func TestWholeVHD(t *testing.T) {
 	}
 }
 
-// TestNotWhole checks that a partial disk, or a file that needs another program, is refused with advice.
+// TestNotWhole checks that a partial disk, or a file that needs another program, is refused with
+// advice.
 func TestNotWhole(t *testing.T) {
 	disk, path := plainDisk(t)
 	dir := t.TempDir()
@@ -196,6 +204,7 @@ func TestNotWhole(t *testing.T) {
 	tool(t, "qemu-img", "convert", "-O", "vpc", "-o", "force_size=on", path, avhd)
 	spoil(t, avhd, func(f []byte) { f[63] = 4 })
 	tool(t, "qemu-img", "convert", "-O", "vmdk", "-o", "subformat=twoGbMaxExtentSparse", path, split)
+
 	for name, c := range map[string]struct{ at, says string }{
 		"checkpoint":     {avhd, "merge it first"},
 		"part of a VMDK": {filepath.Join(dir, "s-s001.vmdk"), "one part of a disk"},
@@ -223,6 +232,7 @@ func TestNotWhole(t *testing.T) {
 			}
 		})
 	}
+
 	if got, err := brought(t, split); err != nil || !bytes.Equal(got, disk) {
 		t.Errorf("a disk in several files: %d bytes, %v", len(got), err)
 	}

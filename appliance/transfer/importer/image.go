@@ -31,20 +31,23 @@ func openImage(ctx context.Context, at section, format string, stated int64) (So
 	if _, err := exec.LookPath(imageTool); err != nil {
 		return nil, fmt.Errorf("%w: %s images are read with %s; %s", ErrTool, format, imageTool, installOrConvert)
 	}
+
 	s, err := serveImage(ctx, at.options(format))
 	if err != nil {
 		return nil, fmt.Errorf("%s image %s: %w", format, at.path, err)
 	}
+
 	if stated != 0 && wholeSectors(stated) != s.Size() {
 		err := fmt.Errorf("%w: %s states a size of %d bytes, but %s reads %d; the image is inconsistent, or has parts that this version of QEMU skips",
 			ErrSource, at.path, stated, imageTool, s.Size())
 		return nil, errors.Join(err, s.Close())
 	}
+
 	return s, nil
 }
 
-// forQEMU returns the image's name for QEMU's tools. It uses the "json:" form, so that no character of the path has a
-// special meaning.
+// forQEMU returns the image's name for QEMU's tools. It uses the "json:" form, so that no character
+// of the path has a special meaning.
 func (s section) forQEMU(format string) (string, error) {
 	b, err := json.Marshal(s.options(format))
 	return "json:" + string(b), err
@@ -76,11 +79,15 @@ func serveImage(ctx context.Context, image map[string]any) (*imageSource, error)
 	serving, cancel := context.WithCancelCause(ctx)
 	limit := time.AfterFunc(imageStart, func() { cancel(errors.New(imageTool + " does not answer")) })
 	defer limit.Stop()
+
 	var source Source
-	stop, err := qemunbd.Start(serving, qemunbd.Options{Image: image, Connect: func(_ context.Context, place client.Place) (err error) {
-		source, err = openPlace(ctx, place, nbdTimeout)
-		return err
-	}})
+	stop, err := qemunbd.Start(serving, qemunbd.Options{
+		Image: image,
+		Connect: func(_ context.Context, place client.Place) (err error) {
+			source, err = openPlace(ctx, place, nbdTimeout)
+			return err
+		},
+	})
 	switch {
 	case err == nil:
 		source.(*nbdSource).once = true
@@ -90,11 +97,12 @@ func serveImage(ctx context.Context, image map[string]any) (*imageSource, error)
 	case strings.Contains(err.Error(), " lock"):
 		return nil, fmt.Errorf("%w: %w", ErrBusy, err)
 	}
+
 	return nil, fmt.Errorf("%w: %w", ErrSource, err)
 }
 
-// ReadAt reports a disconnect as a damaged image, because qemu-nbd closes the connection when it cannot read a part of
-// it.
+// ReadAt reports a disconnect as a damaged image, because qemu-nbd closes the connection when it
+// cannot read a part of it.
 func (s *imageSource) ReadAt(p []byte, off int64) error {
 	err := s.Source.ReadAt(p, off)
 	if errors.Is(err, client.ErrDisconnected) && !errors.Is(err, ErrUnresponsive) {

@@ -15,7 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sample is a directory with the sparse file disk.img, from which the tests make other files with the real tools.
+// sample is a directory with the sparse file disk.img, from which the tests make other files with
+// the real tools.
 type sample struct {
 	dir  string
 	disk []byte
@@ -28,9 +29,11 @@ func newSample(t *testing.T) sample {
 	for i := range 200 << 10 {
 		s.disk[i], s.disk[len(s.disk)-1-i] = byte(r.IntN(16)), byte(r.IntN(16))
 	}
+
 	if err := os.WriteFile(filepath.Join(s.dir, "disk.img"), s.disk, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	tool(t, "qemu-img", "--version")
 	s.sh(t, "fallocate --dig-holes disk.img")
 	return s
@@ -55,7 +58,8 @@ func (s sample) refused(t *testing.T, name, says string) {
 	}
 }
 
-// TestImages imports each format that QEMU writes: alone, in a tar archive, compressed, and truncated.
+// TestImages imports each format that QEMU writes: alone, in a tar archive, compressed, and
+// truncated.
 //
 //weir:extra
 func TestImages(t *testing.T) {
@@ -72,6 +76,7 @@ func TestImages(t *testing.T) {
 			}
 		})
 	}
+
 	for kind, part := range map[string]string{"twoGbMaxExtentSparse": "x-s001.vmdk", "monolithicFlat": "x-flat.vmdk"} {
 		s := newSample(t)
 		s.sh(t, "qemu-img convert -O vmdk -o subformat="+kind+" disk.img x.vmdk")
@@ -88,11 +93,20 @@ func TestLayers(t *testing.T) {
 		tar --format=oldgnu -Sczf google disk.img; tar --format=pax -Scf sparse README disk.img
 		xz -0k a.vmdk; tar -cjf three a.vmdk.xz README; tar -cf two b.vmdk ./a.vmdk; gzip -k two
 		cp disk.img other.img; tar -czf plain-two disk.img other.img; head -c -4 google >no-sum`)
+
 	for _, name := range []string{"google", "sparse", "a.vmdk.xz", "three", "two/a.vmdk", "two.gz/a.vmdk", "plain-two/disk.img"} {
 		s.whole(t, name)
 	}
-	for name, says := range map[string]string{"two": "two/b.vmdk", "two.gz": "b.vmdk, a.vmdk", "plain-two": "several", "two/c.vmdk": "no file",
-		"a.vmdk.xz/x": "no file", "disk.img/x": "nor an archive", "no-sum": "unexpected EOF"} {
+
+	for name, says := range map[string]string{
+		"two":         "two/b.vmdk",
+		"two.gz":      "b.vmdk, a.vmdk",
+		"plain-two":   "several",
+		"two/c.vmdk":  "no file",
+		"a.vmdk.xz/x": "no file",
+		"disk.img/x":  "nor an archive",
+		"no-sum":      "unexpected EOF",
+	} {
 		s.refused(t, name, says)
 	}
 }
@@ -110,7 +124,8 @@ func (s sample) change(t *testing.T, f func(image []byte)) {
 	}
 }
 
-// vhdxItems is the offset at which qemu-img stores the metadata items: block size, flags, size, ID, and the logical and physical sector size.
+// vhdxItems is the offset at which qemu-img stores the metadata items: block size, flags, size, ID,
+// and the logical and physical sector size.
 const vhdxItems = 3<<20 + 64<<10
 
 func TestVHDX(t *testing.T) {
@@ -118,6 +133,7 @@ func TestVHDX(t *testing.T) {
 	s.sh(t, "qemu-img convert -O vhdx -o block_size=1M disk.img x")
 	s.change(t, func(b []byte) { binary.LittleEndian.PutUint32(b[vhdxItems+32:], 4096) })
 	s.sh(t, "gzip -1k x; head -c -4096 x >cut")
+
 	for _, name := range []string{"x", "x.gz"} {
 		s.whole(t, name)
 		src, err := Open(t.Context(), filepath.Join(s.dir, name), "", false)
@@ -128,6 +144,7 @@ func TestVHDX(t *testing.T) {
 			t.Errorf("%s has sectors %+v, %v", name, got, err)
 		}
 	}
+
 	s.refused(t, "cut", "truncated")
 	s.change(t, func(b []byte) { b[vhdxItems+4] |= 2 })
 	s.refused(t, "x", "merge it first")
@@ -152,6 +169,7 @@ func TestUnknownFlags(t *testing.T) {
 	} {
 		s := newSample(t)
 		s.sh(t, "qemu-img create -f "+c.format+" x 1M")
+
 		for bit := uint32(1); bit != 0; bit <<= 1 {
 			flip := func(b []byte) {
 				b = b[(c.at+len(b))%len(b):]
@@ -164,6 +182,7 @@ func TestUnknownFlags(t *testing.T) {
 			}
 		}
 	}
+
 	for bit := uint16(1); bit != 0; bit <<= 1 {
 		_, err := brought(t, file(t, "x", func(w io.Writer) error {
 			z := zip.NewWriter(w)
@@ -179,19 +198,21 @@ func TestUnknownFlags(t *testing.T) {
 	}
 }
 
-// TestSpoolShrinks copies an image whose second half comes first in its file. The spool and the copy together never need the space of
-// two copies, and freed chunks can still be read.
+// TestSpoolShrinks copies an image whose second half comes first in its file. The spool and the
+// copy together never need the space of two copies, and freed chunks can still be read.
 //
 //weir:extra
 func TestSpoolShrinks(t *testing.T) {
 	const size = 96 << 20
 	s := newSample(t)
 	s.sh(t, `qemu-img create -f qcow2 x 96M; qemu-io -t unsafe -c "write -P 2 48M 48M" -c "write -P 1 0 48M" x; gzip -1 x`)
+
 	src, err := Options{Scratch: s.dir}.Open(t.Context(), filepath.Join(s.dir, "x.gz"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer src.Close()
+
 	to, most := &slab{content: make([]byte, size)}, int64(0)
 	err = Copy(t.Context(), to, src, func(done, _ int64) {
 		var st unix.Stat_t
@@ -206,6 +227,7 @@ func TestSpoolShrinks(t *testing.T) {
 	if t.Logf("%d MiB for %d", most>>20, size>>20); most > size+40<<20 {
 		t.Error("the spool does not shrink")
 	}
+
 	p := make([]byte, 512)
 	if err := src.ReadAt(p, 9<<20); err != nil || p[0] != 1 {
 		t.Errorf("read again: %d, %v", p[0], err)

@@ -7,12 +7,14 @@ import (
 	"testing"
 )
 
-// inputCase is a shell script that makes the file "x" from disk.img. With an empty refusal, importing x must yield the disk.
+// inputCase is a shell script that makes the file "x" from disk.img. With an empty refusal,
+// importing x must yield the disk.
 type inputCase struct{ name, script, refusal string }
 
 func runInputCases(t *testing.T, prelude string, cases []inputCase) {
 	t.Helper()
 	tool(t, "bsdtar", "--version")
+
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			s := newSample(t)
@@ -30,6 +32,7 @@ func runInputCases(t *testing.T, prelude string, cases []inputCase) {
 func TestListedChecksumsAreVerified(t *testing.T) {
 	const prelude = `qemu-img convert -O qcow2 disk.img d.qcow2; echo '<Envelope/>' >vm.ovf
 		manifest() { printf '%s(%s)= %s\r\n' $1 $2 $($3 <$2 | cut -d' ' -f1) >vm.mf; }`
+
 	const damage = `; for f in d.qcow2 disk.img; do printf xx | dd of=$f bs=1 seek=400000 conv=notrunc; done`
 	var cases []inputCase
 	for _, c := range []struct{ name, list, pack string }{
@@ -46,6 +49,7 @@ func TestListedChecksumsAreVerified(t *testing.T) {
 		cases = append(cases, inputCase{c.name, c.list + "; " + c.pack, ""},
 			inputCase{c.name + ", damaged", c.list + damage + "; " + c.pack, "does not match its checksum"})
 	}
+
 	runInputCases(t, prelude, append(cases,
 		inputCase{"truncated digest", "echo 'SHA256(d.qcow2)= 12ab' >vm.mf; tar -cf x vm.mf d.qcow2", "does not match its checksum"}))
 }
@@ -56,6 +60,7 @@ func TestPaddingAfterCompressedStreams(t *testing.T) {
 		{"gzip with one zero", "gzip -1c disk.img >x; truncate -s +1 x", ""},
 		{"zstd with a large window", "cat disk.img | zstd -1 --long=31 >x", "zstd -d --long=31"},
 	}
+
 	for _, z := range []string{"gzip", "bzip2", "zstd", "xz"} {
 		halves := "head -c 1M disk.img | " + z + " -1 >a; tail -c +1048577 disk.img | " + z + " -1 >b; head -c 512 /dev/zero >pad; "
 		cases = append(cases,
@@ -63,6 +68,7 @@ func TestPaddingAfterCompressedStreams(t *testing.T) {
 			inputCase{z + " in two streams", halves + "cat a b pad >x", ""},
 			inputCase{z + " with a damaged second stream", halves + "dd if=pad of=b conv=notrunc; cat a b >x", "x: "})
 	}
+
 	runInputCases(t, "", cases)
 }
 
@@ -96,12 +102,14 @@ func TestContainersAreNotRawDisks(t *testing.T) {
 		{"error page in gzip", "echo '<html>404</html>' | gzip >x", "not a disk"},
 		{"Git LFS pointer in a tar", `printf 'version https://git-lfs.github.com/spec/v1\nsize 1\n' >d.img; tar -cf x d.img`, "not a disk"},
 	})
+
 	s := newSample(t)
 	s.sh(t, "gzip -1k disk.img; dd if=/dev/zero of=disk.img.gz count=1 conv=notrunc")
 	s.refused(t, "disk.img.gz", "named like an archive")
 }
 
-// TestNamesContradictContent covers files that have lost their signature, as when the start of a download is missing.
+// TestNamesContradictContent covers files that have lost their signature, as when the start of a
+// download is missing.
 func TestNamesContradictContent(t *testing.T) {
 	const prelude = `headless() { qemu-img convert -O $1 disk.img d.$1; dd if=/dev/zero of=d.$1 bs=64k count=1 conv=notrunc; }`
 	runInputCases(t, prelude, []inputCase{
@@ -113,21 +121,25 @@ func TestNamesContradictContent(t *testing.T) {
 		{"flat extent", "cp disk.img d-flat.vmdk; tar -cf x d-flat.vmdk", ""},
 		{"fixed VHD in a compressed tar", "qemu-img convert -O vpc -o subformat=fixed,force_size disk.img d.vhd; tar -czf x d.vhd", ""},
 	})
+
 	s := newSample(t)
 	s.sh(t, "cp disk.img d.qcow2; gzip -1k d.qcow2; gzip -1k disk.img; cp disk.img.gz disk.tgz")
 	s.refused(t, "d.qcow2", "--format raw")
 	s.refused(t, "d.qcow2.gz", "d.qcow2 is named like a disk image")
 	s.whole(t, "disk.tgz")
+
 	src, err := Open(t.Context(), filepath.Join(s.dir, "d.qcow2"), "raw", false)
 	if err != nil || src.Size() != int64(len(s.disk)) || src.Close() != nil {
 		t.Errorf("with the format raw: %v", err)
 	}
 }
 
-// TestSourceThatIsBeingWritten covers every kind of local source, such as a download that has not finished.
+// TestSourceThatIsBeingWritten covers every kind of local source, such as a download that has not
+// finished.
 func TestSourceThatIsBeingWritten(t *testing.T) {
 	s := newSample(t)
 	s.sh(t, "qemu-img convert -O vdi disk.img d.vdi; gzip -1k disk.img")
+
 	for _, name := range []string{"disk.img", "d.vdi", "disk.img.gz"} {
 		f, err := os.OpenFile(filepath.Join(s.dir, name), os.O_WRONLY, 0)
 		if err != nil {

@@ -6,7 +6,8 @@ import (
 )
 
 var (
-	// archiveName matches the names of archives. Brotli has no signature, and a damaged download may have lost its own.
+	// archiveName matches the names of archives. Brotli has no signature, and a damaged download
+	// may have lost its own.
 	archiveName = regexp.MustCompile(`(?i)\.(br|gz|tgz|xz|txz|zst|bz2|lz4|lzma|zip|7z|tar|ova)$`)
 	// imageName matches the names of the image formats, all of which have a signature.
 	imageName = regexp.MustCompile(`(?i)\.(qcow2?|qed|vdi|vhdx?|vmdk)$`)
@@ -14,7 +15,8 @@ var (
 	flatName = regexp.MustCompile(`(?i)-flat\.vmdk$`)
 )
 
-// checkRawName returns ErrSource if the name of a file without a signature says that the file is not a raw disk.
+// checkRawName returns ErrSource if the name of a file without a signature says that the file is
+// not a raw disk.
 func checkRawName(name string) error {
 	switch {
 	case archiveName.MatchString(name):

@@ -52,9 +52,11 @@ func openPlace(ctx context.Context, place client.Place, patience time.Duration) 
 	if c.Size <= 0 {
 		return nil, errors.Join(fmt.Errorf("%w: export %q has %d bytes", ErrSource, place.Export, c.Size), c.Close())
 	}
+
 	s := &nbdSource{place: place, info: c.Info, patience: patience, joined: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	s.mu.c = c
+
 	go func() { // closing the client unblocks pending requests when ctx ends
 		defer close(s.joined)
 		<-s.ctx.Done()
@@ -62,6 +64,7 @@ func openPlace(ctx context.Context, place client.Place, patience time.Duration) 
 		defer s.mu.Unlock()
 		_ = s.mu.c.Close()
 	}()
+
 	return s, nil
 }
 
@@ -84,6 +87,7 @@ func (s *nbdSource) ReadAt(p []byte, off int64) error {
 	if m := int(s.info.BlockMax); m >= 512 {
 		limit = min(limit, m)
 	}
+
 	for len(p) > 0 {
 		part := p[:min(len(p), limit)]
 		if err := s.do(func(c *client.Client) error { return c.ReadAt(part, off) }); err != nil {
@@ -91,6 +95,7 @@ func (s *nbdSource) ReadAt(p []byte, off int64) error {
 		}
 		p, off = p[len(part):], off+int64(len(part))
 	}
+
 	return nil
 }
 
@@ -107,20 +112,24 @@ func (s *nbdSource) Extents(off, n int64) ([]Extent, error) {
 	if err != nil {
 		return nil, fmt.Errorf("block status of %q at %d: %w", s.place.Export, off, err)
 	}
+
 	out := make([]Extent, len(told))
 	for i, e := range told {
 		out[i] = Extent{Len: e.Len, Zero: e.Flags&client.ExtentZero != 0}
 	}
+
 	return out, nil
 }
 
-// do calls f with the current connection, and reconnects and retries if the connection breaks. If f times out, do
-// retries once on a new connection, because the fault may be in the network and not in the server.
+// do calls f with the current connection, and reconnects and retries if the connection breaks. If f
+// times out, do retries once on a new connection, because the fault may be in the network and not
+// in the server.
 func (s *nbdSource) do(f func(*client.Client) error) error {
 	for unanswered := 0; ; {
 		s.mu.Lock()
 		c, number := s.mu.c, s.mu.number
 		s.mu.Unlock()
+
 		silence := time.AfterFunc(s.patience, func() { _ = c.Close() })
 		err := f(c)
 		if !silence.Stop() {
@@ -138,39 +147,47 @@ func (s *nbdSource) do(f func(*client.Client) error) error {
 	}
 }
 
-// reconnect replaces the connection with the given number, unless another goroutine already has. why is the error that
-// broke it.
+// reconnect replaces the connection with the given number, unless another goroutine already has.
+// why is the error that broke it.
 func (s *nbdSource) reconnect(number int, why error) error {
 	s.renewal.Lock()
 	defer s.renewal.Unlock()
+
 	for s.ctx.Err() == nil {
 		s.mu.Lock()
 		done := s.mu.number != number
 		if !done && s.mu.broke.IsZero() {
 			s.mu.broke = time.Now()
 		}
+
 		since := time.Since(s.mu.broke)
 		s.mu.Unlock()
+
 		switch {
 		case done:
 			return nil
 		case since >= s.patience:
 			return fmt.Errorf("%w: no answer for %s: %w", ErrUnresponsive, s.patience, why)
 		}
+
 		select {
 		case <-s.ctx.Done():
 		case <-time.After(nbdPause):
 		}
+
 		c, err := dial(s.ctx, s.place, s.patience)
 		if err != nil {
 			why = err
 			continue
 		}
+
 		if c.Size != s.info.Size {
 			return errors.Join(fmt.Errorf("%w: export %q has %d bytes now, it had %d", ErrSource, s.place.Export, c.Size, s.info.Size), c.Close())
 		}
+
 		s.put(c)
 	}
+
 	return context.Cause(s.ctx)
 }
 

@@ -30,8 +30,8 @@ type imageInfo struct {
 	} `json:"format-specific"`
 }
 
-// externalFiles returns the external files that the image refers to. Extents in the same directory as a VMDK descriptor count
-// as part of the image.
+// externalFiles returns the external files that the image refers to. Extents in the same directory
+// as a VMDK descriptor count as part of the image.
 func (i imageInfo) externalFiles(at section) []string {
 	var out []string
 	for _, f := range []string{i.Backing, i.Specific.Data.File} {
@@ -39,15 +39,18 @@ func (i imageInfo) externalFiles(at section) []string {
 			out = append(out, f)
 		}
 	}
+
 	for _, e := range i.Specific.Data.Extents {
 		if filepath.Dir(e.File) != filepath.Dir(at.path) && !at.isItself(e.File) {
 			out = append(out, e.File)
 		}
 	}
+
 	return out
 }
 
-// isItself reports whether file is QEMU's name for s itself, when s is a part of an archive or a spool.
+// isItself reports whether file is QEMU's name for s itself, when s is a part of an archive or a
+// spool.
 func (s section) isItself(file string) bool {
 	if s.spool != nil {
 		return file == "nbd+unix://?socket="+s.socket
@@ -68,12 +71,15 @@ func inspect(ctx context.Context, at section, format string) (info imageInfo, er
 	if err != nil {
 		return info, err
 	}
+
 	tool, err := exec.LookPath(infoTool)
 	if err != nil {
 		return info, fmt.Errorf("%w: %s is needed to check which files an image refers to; %s", ErrTool, infoTool, installOrConvert)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, infoTimeout)
 	defer cancel()
+
 	c := exec.CommandContext(ctx, tool, "info", "--force-share", "--output=json", "--", file)
 	c.WaitDelay = time.Second
 	b, err := c.Output()
@@ -86,7 +92,8 @@ func inspect(ctx context.Context, at section, format string) (info imageInfo, er
 	return info, nil
 }
 
-// stderrSuffix returns the end of a failed program's standard error, formatted as a suffix for an error message.
+// stderrSuffix returns the end of a failed program's standard error, formatted as a suffix for an
+// error message.
 func stderrSuffix(err error) string {
 	if e, ok := err.(*exec.ExitError); ok && len(e.Stderr) > 0 {
 		return ": " + string(e.Stderr[max(0, len(e.Stderr)-imageOutputMax):])

@@ -12,8 +12,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// packedSource is a raw disk in an archive that can only be read sequentially. A first pass finds its size and its zero
-// ranges. The copy then unpacks it again as a stream, so no scratch space is needed.
+// packedSource is a raw disk in an archive that can only be read sequentially. A first pass finds
+// its size and its zero ranges. The copy then unpacks it again as a stream, so no scratch space is
+// needed.
 type packedSource struct {
 	open func() (io.ReadCloser, error)
 	size int64
@@ -41,6 +42,7 @@ func (o Options) openPacked(ctx context.Context, path string, found *diskimage.F
 	case diskimage.IsText(s.head, s.size):
 		return nil, textError("the content of " + path)
 	}
+
 	return s, nil
 }
 
@@ -55,15 +57,18 @@ func unpackError(ctx context.Context, path string, err error) error {
 	return fmt.Errorf("%w: %s: %w", ErrSource, path, err)
 }
 
-// detectFormat returns the format of the content, or nil for a raw disk. It reads a raw disk to its end to find its size and its zeroes.
+// detectFormat returns the format of the content, or nil for a raw disk. It reads a raw disk to its
+// end to find its size and its zeroes.
 func (s *packedSource) detectFormat(ctx context.Context) (*diskimage.Format, error) {
 	r, err := s.open()
 	if err != nil {
 		return nil, err
 	}
 	defer r.Close()
+
 	head, tail := make([]byte, diskimage.Sector), make([]byte, diskimage.Sector)
 	s.head = head
+
 	buf := make([]byte, gapMin)
 	for {
 		n, err := fill(r, buf)
@@ -74,19 +79,23 @@ func (s *packedSource) detectFormat(ctx context.Context) (*diskimage.Format, err
 				return f, nil
 			}
 		}
+
 		if n >= len(tail) {
 			copy(tail, b[n-len(tail):])
 		} else {
 			copy(tail, tail[n:])
 			copy(tail[len(tail)-n:], b)
 		}
+
 		if !leaf.IsZero(b) {
 			s.runs = appendRun(s.runs, s.size, s.size+int64(n))
 			if len(s.runs) > runsMax {
 				s.runs = joined(s.runs, syncBytes)
 			}
 		}
+
 		s.size += int64(n)
+
 		switch {
 		case err == io.EOF:
 			return diskimage.Of(head, tail), nil
@@ -98,8 +107,8 @@ func (s *packedSource) detectFormat(ctx context.Context) (*diskimage.Format, err
 	}
 }
 
-// fill reads until b is full or r returns an error, including io.EOF. Unlike io.ReadFull, it distinguishes a truncated
-// archive (io.ErrUnexpectedEOF) from one that ends normally within b.
+// fill reads until b is full or r returns an error, including io.EOF. Unlike io.ReadFull, it
+// distinguishes a truncated archive (io.ErrUnexpectedEOF) from one that ends normally within b.
 func fill(r io.Reader, b []byte) (n int, err error) {
 	for n < len(b) && err == nil {
 		var m int
@@ -114,13 +123,15 @@ func (s *packedSource) Size() int64 { return s.size }
 // inOrder makes Copy read sequentially.
 func (s *packedSource) inOrder() {}
 
-// ReadAt skips forward to off and reads. To read backwards, it unpacks the archive again from the start.
+// ReadAt skips forward to off and reads. To read backwards, it unpacks the archive again from the
+// start.
 func (s *packedSource) ReadAt(p []byte, off int64) error {
 	if s.r != nil && off < s.at {
 		if err := s.Close(); err != nil {
 			return err
 		}
 	}
+
 	if s.r == nil {
 		r, err := s.open()
 		if err != nil {
@@ -128,8 +139,10 @@ func (s *packedSource) ReadAt(p []byte, off int64) error {
 		}
 		s.r, s.at = r, 0
 	}
+
 	n, err := io.CopyN(io.Discard, s.r, off-s.at)
 	s.at += n
+
 	if err == nil {
 		var n int
 		n, err = io.ReadFull(s.r, p)
@@ -138,6 +151,7 @@ func (s *packedSource) ReadAt(p []byte, off int64) error {
 			return nil
 		}
 	}
+
 	return fmt.Errorf("%w: the archive ends or changes while it is read, at %d: %w", ErrSource, s.at, err)
 }
 
@@ -157,6 +171,7 @@ func (s *packedSource) Extents(off, n int64) ([]Extent, error) {
 		out = append(out, Extent{Len: to - off})
 		off = to
 	}
+
 	if off < end {
 		out = append(out, Extent{Len: end - off, Zero: true})
 	}

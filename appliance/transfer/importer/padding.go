@@ -13,8 +13,9 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// skipPadding reads what follows a compressed stream, and returns io.EOF if it is all zeroes. Tools such as bsdtar and dd pad their output
-// to whole blocks. Anything else may be a damaged part of the disk.
+// skipPadding reads what follows a compressed stream, and returns io.EOF if it is all zeroes. Tools
+// such as bsdtar and dd pad their output to whole blocks. Anything else may be a damaged part of
+// the disk.
 func skipPadding(r io.Reader) error {
 	buf := make([]byte, 32<<10)
 	for {
@@ -49,11 +50,13 @@ func (g *paddedGzip) Read(p []byte) (n int, err error) {
 			g.ended = g.z.Reset(g.in)
 		}
 	}
+
 	return n, g.ended
 }
 
-// padded reads from a bzip2 or zstd decoder up to the zero padding. These decoders cannot stop between two streams, but they have a
-// distinct error for a complete stream that is not followed by the magic number of another.
+// padded reads from a bzip2 or zstd decoder up to the zero padding. These decoders cannot stop
+// between two streams, but they have a distinct error for a complete stream that is not followed by
+// the magic number of another.
 type padded struct {
 	decoder io.Reader
 	in      io.Reader

@@ -12,8 +12,8 @@ type Sectors struct {
 	Device int // size that the block device or VHDX reports
 }
 
-// Size returns the sector size for a volume with this content. Partition tables count in sectors, so with another size
-// the partitions would not be found.
+// Size returns the sector size for a volume with this content. Partition tables count in sectors,
+// so with another size the partitions would not be found.
 func (s Sectors) Size() int {
 	switch {
 	case s.Table != 0:
@@ -35,11 +35,13 @@ func SectorsOf(src Source) (s Sectors, err error) {
 	if v, ok := src.(*vhdxSource); ok {
 		s.Device = v.image.Sector
 	}
+
 	if f, ok := src.(*fileSource); ok {
 		if n, err := unix.IoctlGetInt(int(f.f.Fd()), unix.BLKSSZGET); err == nil && (n == 512 || n == 4096) {
 			s.Device = n
 		}
 	}
+
 	for _, n := range []int{512, 4096} {
 		p := make([]byte, 512)
 		if src.Size() < int64(n+len(p)) {
@@ -53,10 +55,12 @@ func SectorsOf(src Source) (s Sectors, err error) {
 			s.Table = n
 		}
 	}
+
 	return s, nil
 }
 
-// SectorsAt is SectorsOf for a local raw image or block device. It works even if the file is in use.
+// SectorsAt is SectorsOf for a local raw image or block device. It works even if the file is in
+// use.
 func SectorsAt(path string) (Sectors, error) {
 	f, err := openRegular(path)
 	if err != nil {

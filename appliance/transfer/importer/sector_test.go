@@ -32,6 +32,7 @@ func TestSectors(t *testing.T) {
 			t.Errorf("%s: %+v, %v, want %d", c.name, s, err, c.want)
 		}
 	}
+
 	if s := (Sectors{Device: 4096}); s.Size() != 4096 {
 		t.Errorf("a device without a table: %d", s.Size())
 	}

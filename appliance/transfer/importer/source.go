@@ -42,14 +42,15 @@ type Extent struct {
 	Zero bool  // it reads as zeroes
 }
 
-// Source is a disk with random access. ReadAt may be called concurrently, and Extents from only one goroutine.
+// Source is a disk with random access. ReadAt may be called concurrently, and Extents from only one
+// goroutine.
 type Source interface {
 	// Size is in bytes and does not change.
 	Size() int64
 	// ReadAt fills p with the content at off. The whole range must lie within the source.
 	ReadAt(p []byte, off int64) error
-	// Extents describes which of the n bytes at off are zero. It may cover only a prefix, but returns at least one
-	// extent.
+	// Extents describes which of the n bytes at off are zero. It may cover only a prefix, but
+	// returns at least one extent.
 	Extents(off, n int64) ([]Extent, error)
 	Close() error
 }
@@ -66,27 +67,32 @@ type Options struct {
 	window int64 // largest decompression window in bytes, which a Budget has reserved; 0: smallWindow
 }
 
-// Open opens place, which is an NBD URI or the absolute path of a local image, archive or block device. A place of the form
-// ARCHIVE/NAME selects one of several disks in an archive. Open may read a whole archive before it returns. The Source is usable
-// until ctx ends. Errors include ErrSource, ErrBusy and ErrTool.
+// Open opens place, which is an NBD URI or the absolute path of a local image, archive or block
+// device. A place of the form ARCHIVE/NAME selects one of several disks in an archive. Open may
+// read a whole archive before it returns. The Source is usable until ctx ends. Errors include
+// ErrSource, ErrBusy and ErrTool.
 func (o Options) Open(ctx context.Context, place string) (Source, error) {
 	format := o.Format
 	if !slices.Contains(Formats, format) {
 		return nil, fmt.Errorf("%w: format %q is none of%s", ErrSource, format, strings.Join(Formats, " "))
 	}
+
 	if strings.Contains(place, "://") || strings.HasPrefix(place, "nbd") {
 		if format != "" && format != "raw" {
 			return nil, fmt.Errorf("%w: an NBD export is always raw, not %s", ErrSource, format)
 		}
 		return openNBD(ctx, place)
 	}
+
 	if !filepath.IsAbs(place) {
 		return nil, fmt.Errorf("%w: %q is neither an NBD URI nor an absolute path", ErrSource, place)
 	}
+
 	place, member := Split(place)
 	if flatPart.MatchString(cmp.Or(member, place)) && format == "" {
 		return nil, fmt.Errorf("%w: %w", ErrSource, partOf(cmp.Or(member, place)))
 	}
+
 	at, err := whole(place)
 	if err != nil {
 		return nil, err
@@ -94,6 +100,7 @@ func (o Options) Open(ctx context.Context, place string) (Source, error) {
 	if err := (vfs.OS{}).CheckNoWriter(place); errors.Is(err, vfs.ErrLocked) {
 		return nil, fmt.Errorf("%w: %w", ErrBusy, err)
 	}
+
 	found, err := at.format()
 	switch {
 	case err != nil:
@@ -105,10 +112,12 @@ func (o Options) Open(ctx context.Context, place string) (Source, error) {
 	case format == "raw":
 		return openFile(at)
 	}
+
 	return o.openFormat(ctx, at, found)
 }
 
-// openFormat opens a raw disk or an image, in the requested format or else in the one that was detected.
+// openFormat opens a raw disk or an image, in the requested format or else in the one that was
+// detected.
 func (o Options) openFormat(ctx context.Context, at section, found *diskimage.Format) (Source, error) {
 	format := o.Format
 	switch {
@@ -120,6 +129,7 @@ func (o Options) openFormat(ctx context.Context, at section, found *diskimage.Fo
 	case format == "":
 		format = found.QEMU
 	}
+
 	size, err := at.declaredSize(format)
 	if format == "vhdx" && err == nil {
 		var v *vhdxSource
@@ -132,9 +142,11 @@ func (o Options) openFormat(ctx context.Context, at section, found *diskimage.Fo
 			size, err = v.Size(), v.Close()
 		}
 	}
+
 	if err != nil {
 		return nil, headerError(at.path, err)
 	}
+
 	info, err := inspect(ctx, at, format)
 	if err != nil {
 		return nil, err
@@ -148,7 +160,8 @@ func (o Options) openFormat(ctx context.Context, at section, found *diskimage.Fo
 	return openImage(ctx, at, format, size)
 }
 
-// openUnrecognized opens a file without a known signature as a raw disk, unless it is evidently something else.
+// openUnrecognized opens a file without a known signature as a raw disk, unless it is evidently
+// something else.
 func openUnrecognized(at section) (Source, error) {
 	head, _, err := at.readEnds()
 	switch {
@@ -181,7 +194,8 @@ func headerError(path string, err error) error {
 	return fmt.Errorf("%w: %s: %w%s", ErrSource, path, err, advice)
 }
 
-// section is the location of a disk in a local file: the whole file, or an uncompressed member of an archive.
+// section is the location of a disk in a local file: the whole file, or an uncompressed member of
+// an archive.
 type section struct {
 	path     string
 	off, len int64
@@ -246,12 +260,14 @@ func (s section) format() (*diskimage.Format, error) {
 // flatPart matches VMware's names for the raw extents of a split disk.
 var flatPart = regexp.MustCompile(`-f\d{3}\.vmdk$`)
 
-// declaredSize returns the size that an image states for its disk, or 0 if it states none. It refuses a file that is only one part of a disk.
+// declaredSize returns the size that an image states for its disk, or 0 if it states none. It
+// refuses a file that is only one part of a disk.
 func (s section) declaredSize(format string) (int64, error) {
 	head, tail, err := s.readEnds()
 	if err != nil {
 		return 0, err
 	}
+
 	if off, ok := diskimage.Descriptor(head); ok && format == "vmdk" {
 		s.off, s.len = s.off+off, max(0, s.len-off)
 		text, _, err := s.readEnds()
@@ -262,6 +278,7 @@ func (s section) declaredSize(format string) (int64, error) {
 			return 0, fmt.Errorf("%w: %w", ErrSource, partOf(s.path))
 		}
 	}
+
 	size, err := diskimage.DeclaredSize(format, head, tail)
 	if format == "vmdk" && size == 0 && err == nil {
 		return s.extentsSize()
@@ -288,21 +305,25 @@ func partOf(path string) error {
 	return fmt.Errorf("%s is one part of a disk in several files; give the small file beside it that names them, without -s001, -f001, -delta or -sesparse in its name", path)
 }
 
-// openRegular opens a regular file or block device for reading. It uses O_NONBLOCK, because opening a FIFO would block.
+// openRegular opens a regular file or block device for reading. It uses O_NONBLOCK, because opening
+// a FIFO would block.
 func openRegular(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSource, err)
 	}
+
 	st, err := f.Stat()
 	if kind := os.FileMode(0); err == nil {
 		if kind = st.Mode().Type(); kind != 0 && kind != os.ModeDevice {
 			err = fmt.Errorf("%s is neither a file nor a block device", path)
 		}
 	}
+
 	if err != nil {
 		_ = f.Close()
 		return nil, fmt.Errorf("%w: %w", ErrSource, err)
 	}
+
 	return f, nil
 }

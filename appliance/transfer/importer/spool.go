@@ -23,10 +23,10 @@ const (
 	spoolSpare = 256 << 20 // least number of bytes to leave free for the writes of hosts
 )
 
-// spool holds an image that was unpacked from an archive, because reading an image needs random access. It is an
-// unlinked file that shrinks while the volume grows, so that there need not be space for both in full. It is only a
-// cache: a read of a freed chunk unpacks the whole image again, and after that nothing more is freed. It is safe for
-// concurrent use.
+// spool holds an image that was unpacked from an archive, because reading an image needs random
+// access. It is an unlinked file that shrinks while the volume grows, so that there need not be
+// space for both in full. It is only a cache: a read of a freed chunk unpacks the whole image
+// again, and after that nothing more is freed. It is safe for concurrent use.
 type spool struct {
 	f      *os.File
 	size   int64
@@ -45,6 +45,7 @@ func newSpool(ctx context.Context, dir string, open func() (io.ReadCloser, error
 	if err != nil {
 		return nil, err
 	}
+
 	s := &spool{f: f, unpack: func() (int64, error) { return unpackInto(ctx, f, open) }}
 	if err = os.Remove(f.Name()); err == nil {
 		s.size, err = s.unpack()
@@ -62,6 +63,7 @@ func unpackInto(ctx context.Context, f *os.File, open func() (io.ReadCloser, err
 		return 0, err
 	}
 	defer r.Close()
+
 	buf := make([]byte, spoolChunk)
 	for ctx.Err() == nil {
 		n, end := fill(r, buf)
@@ -74,16 +76,19 @@ func unpackInto(ctx context.Context, f *os.File, open func() (io.ReadCloser, err
 				return 0, err
 			}
 		}
+
 		if size += int64(n); end == io.EOF {
 			return size, f.Truncate(size)
 		} else if end != nil {
 			return 0, end
 		}
 	}
+
 	return 0, context.Cause(ctx)
 }
 
-// shrink starts freeing chunks after they are read. Call it when the copy begins, which reads each chunk of data once.
+// shrink starts freeing chunks after they are read. Call it when the copy begins, which reads each
+// chunk of data once.
 func (s *spool) shrink() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,6 +99,7 @@ func (s *spool) shrink() {
 func (s *spool) ReadAt(p []byte, off int64) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	from, to := uint64(off), uint64(off)+uint64(len(p))
 	for c := from / spoolChunk; c*spoolChunk < to; c++ {
 		if s.gone.Contains(c) {
@@ -104,19 +110,23 @@ func (s *spool) ReadAt(p []byte, off int64) (int, error) {
 			s.shrinks = false
 		}
 	}
+
 	n, err := s.f.ReadAt(p, off)
 	if s.shrinks {
 		s.releaseLocked(from, to)
 	} else {
 		s.tables.AddRange(from/spoolChunk, (to+spoolChunk-1)/spoolChunk)
 	}
+
 	return n, err
 }
 
-// releaseLocked records that [from, to) was read, and frees all but the newest spoolLag completely read chunks.
+// releaseLocked records that [from, to) was read, and frees all but the newest spoolLag completely
+// read chunks.
 func (s *spool) releaseLocked(from, to uint64) {
 	const sectors = spoolChunk / diskimage.Sector
 	s.read.AddRange(from/diskimage.Sector, to/diskimage.Sector)
+
 	for c := from / spoolChunk; c*spoolChunk < to; c++ {
 		whole := !s.tables.Contains(c)
 		for i := c * sectors; whole && i < (c+1)*sectors; i++ {
@@ -127,6 +137,7 @@ func (s *spool) releaseLocked(from, to uint64) {
 			s.done = append(s.done, c)
 		}
 	}
+
 	for ; len(s.done) > spoolLag; s.done = s.done[1:] {
 		s.gone.Add(s.done[0])
 		// A file system that cannot punch holes keeps the chunk. Copy checks the free space itself.

@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// spooledSource reads an image from a spool. QEMU's tools access the spool over NBD, so that it can track their reads.
+// spooledSource reads an image from a spool. QEMU's tools access the spool over NBD, so that it can
+// track their reads.
 type spooledSource struct {
 	Source
 	spool   *spool
@@ -29,20 +30,24 @@ func (o Options) openSpooled(ctx context.Context, path string, format *diskimage
 	if s.spool, err = newSpool(ctx, o.Scratch, open); err != nil {
 		return nil, unpackError(ctx, path, err)
 	}
+
 	s.server = nbd.NewServer(spoolExport{s.spool}, nbd.Options{Logger: slog.New(slog.DiscardHandler)})
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.release())
 		}
 	}()
+
 	if s.dir, err = os.MkdirTemp("", "weir-import-"); err != nil {
 		return nil, err
 	}
+
 	at := section{path: path, len: s.spool.size, spool: s.spool, socket: filepath.Join(s.dir, "image")}
 	l, err := net.Listen("unix", at.socket)
 	if err != nil {
 		return nil, err
 	}
+
 	s.serving.Go(func() { _ = s.server.Serve(l) }) // a failure shows up in the clients
 	if s.Source, err = o.openFormat(ctx, at, format); err != nil {
 		return nil, err

@@ -28,19 +28,22 @@ type TrimResult struct {
 // trimmable lists the file systems that Trim can read, for messages.
 const trimmable = "only ext4, XFS and NTFS can be trimmed"
 
-// Trim discards the free space of the file systems on c, as fstrim would, and reports why it leaves anything else unchanged. The result
-// is never empty. Trim works on the copy because the source may be a stream, or may change between two reads.
+// Trim discards the free space of the file systems on c, as fstrim would, and reports why it leaves
+// anything else unchanged. The result is never empty. Trim works on the copy because the source may
+// be a stream, or may change between two reads.
 func Trim(ctx context.Context, c Copied) ([]TrimResult, error) {
 	found, err := layout.Survey(c, c.Size())
 	if err != nil {
 		return nil, err
 	}
+
 	var all []TrimResult
 	for _, s := range found.Systems {
 		unused, doubt, err := s.Unused(ctx)
 		if err != nil {
 			return nil, err
 		}
+
 		t := TrimResult{Kind: s.Kind(), Place: s.Label, Doubt: doubt}
 		for _, r := range unused {
 			if err := ctx.Err(); err != nil {
@@ -51,11 +54,14 @@ func Trim(ctx context.Context, c Copied) ([]TrimResult, error) {
 			}
 			t.Bytes += r.Len
 		}
+
 		all = append(all, t)
 	}
+
 	for _, u := range found.Unread {
 		all = append(all, TrimResult{Kind: u.Kind, Place: u.Label, Doubt: cmp.Or(u.Why, trimmable), Unread: true})
 	}
+
 	if len(all) == 0 {
 		all = append(all, TrimResult{Kind: "unknown content", Doubt: trimmable, Unread: true})
 	}

@@ -27,7 +27,8 @@ func (c *countedDiscards) Discard(r target.Range) error {
 	return nil
 }
 
-// layoutShell defines the steps from which the cases build the image "disk". Each file system is made in "fs" and holds /file.
+// layoutShell defines the steps from which the cases build the image "disk". Each file system is
+// made in "fs" and holds /file.
 const layoutShell = `
 ntfs() { truncate -s 8M fs; mkntfs -qFQ fs; ntfscp fs root/file file; }
 ext4() { mkfs.ext4 -qF -b 1024 -g 2048 -d root "$@" fs 8M; }
@@ -40,7 +41,8 @@ split() { head -c $1M fs | put $2; tail -c +$(($1 * 1048576 + 1)) fs | put $(($1
 md() { mv fs disk; truncate -s 9M disk; poke "$1" "\374\116\053\251$2"; }
 `
 
-// TestOnlyConfirmedLayoutsAreUsed checks that a file system is either trimmed and read correctly, or neither, with the reason.
+// TestOnlyConfirmedLayoutsAreUsed checks that a file system is either trimmed and read correctly,
+// or neither, with the reason.
 func TestOnlyConfirmedLayoutsAreUsed(t *testing.T) {
 	const ldm, basic = "AF9B60A0-1431-4F62-BC68-3311714A69AD", "EBD0A0A2-B9E5-4433-87C0-68B6B72699C7"
 	for _, c := range []struct{ name, script, why string }{
@@ -98,14 +100,16 @@ func TestTrimExplainsWhatItSkips(t *testing.T) {
 	}
 }
 
-// TestInvalidBlockPointersAreNotHoles checks that a file is refused if a part of its block map points outside the file system.
+// TestInvalidBlockPointersAreNotHoles checks that a file is refused if a part of its block map
+// points outside the file system.
 func TestInvalidBlockPointersAreNotHoles(t *testing.T) {
 	for name, script := range map[string]string{
 		"ext4 extent":    "ext4; debugfs -w -R 'sif file block[5] 9999999' fs",
 		"ext4 block map": "ext4 -O ^extent,^64bit; debugfs -w -R 'sif file block[3] 9999999' fs",
 		"XFS tree": `xfs; xfs_db -x -c 'path /file' -c 'write -d core.format 3' -c 'write -d u3.bmbt.level 1' -c 'write -d u3.bmbt.numrecs 1' \
 			-c 'write -d u3.bmbt.ptrs[1] 99999999' fs`,
-		// The script finds the file's data attribute by its three sizes, sets the sparse flag, and moves the run beyond the end.
+		// The script finds the file's data attribute by its three sizes, sets the sparse flag, and
+		// moves the run beyond the end.
 		"sparse NTFS file": `ntfs; mv fs disk; at=$(LC_ALL=C grep -obUaP '(\x00\x00\x01\x00{5}){3}\x21\x10' disk | tail -n 1 | cut -d: -f1)
 			poke $at-27 '\200'; poke $at+26 '\377\177'; mv disk fs`,
 	} {
@@ -118,18 +122,21 @@ func TestInvalidBlockPointersAreNotHoles(t *testing.T) {
 	}
 }
 
-// buildLayout runs a script with the functions of layoutShell. It returns the image and the content of /file.
+// buildLayout runs a script with the functions of layoutShell. It returns the image and the content
+// of /file.
 func buildLayout(t *testing.T, script string) (*countedDiscards, []byte) {
 	t.Helper()
 	fstest.Tool(t, "fdisk", "sfdisk", "--version")
 	for name, debian := range map[string]string{"mkntfs": "ntfs-3g", "mkfs.ext4": "e2fsprogs", "mkfs.xfs": "xfsprogs"} {
 		fstest.Tool(t, debian, name, "-V")
 	}
+
 	dir, content := t.TempDir(), make([]byte, 64<<10)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(content)
 	if err := errors.Join(os.Mkdir(filepath.Join(dir, "root"), 0o700), os.WriteFile(filepath.Join(dir, "root", "file"), content, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	fstest.Tool(t, "dash", "sh", "-ec", `cd "$0"; `+layoutShell+script, dir)
 	view := fstest.Open(t, filepath.Join(dir, "disk"))
 	st, err := view.File.Stat()
@@ -158,14 +165,17 @@ func readGuestFile(t *testing.T, disk Copied) ([]byte, error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := files.Find(t.Context(), "/file")
 	if f == nil {
 		return nil, errors.Join(err, errors.New("not found: "+files.PathWarning("/file")))
 	}
+
 	content, err := f.Content()
 	if err != nil {
 		return nil, err
 	}
+
 	b := make([]byte, content.Size())
 	return b, content.ReadAt(b, 0)
 }

@@ -22,7 +22,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// layersMax limits the nesting of archives and compression. A compressed disk in a compressed OVA has three layers.
+// layersMax limits the nesting of archives and compression. A compressed disk in a compressed OVA
+// has three layers.
 const layersMax = 4
 
 // stream is the unpacked content of nested archives.
@@ -40,22 +41,32 @@ func (s *stream) Close() error {
 	return nil
 }
 
-// unpack returns the content of a file with all layers of archives and compression removed. c.member names a file in the outermost archive
-// that has files. Reading fails with errWindow if the outermost zstd or xz layer needs more than window bytes, or an inner one more than
+// unpack returns the content of a file with all layers of archives and compression removed.
+// c.member names a file in the outermost archive that has files. Reading fails with errWindow if
+// the outermost zstd or xz layer needs more than window bytes, or an inner one more than
 // smallWindow.
 func unpack(ctx context.Context, at section, found *diskimage.Format, c choice, window int64) (*stream, error) {
 	f, err := at.open()
 	if err != nil {
 		return nil, err
 	}
-	s := &stream{Reader: f, name: at.path, window: window, ends: []func(){func() { _ = f.Close() }}} // the file is read-only
+
+	s := &stream{
+		Reader: f,
+		name:   at.path,
+		window: window,
+		ends:   []func(){func() { _ = f.Close() }},
+	} // the file is read-only
+
 	if found.Name == diskimage.Zip {
 		s.Reader, s.name, err = inZip(f, c)
 		c.member = ""
 	}
+
 	for n, more := 0, true; err == nil && more && n < layersMax; n++ {
 		more, err = s.unwrapLayer(ctx, &c)
 	}
+
 	if err == nil && c.member != "" {
 		err = c.err()
 	}
@@ -65,26 +76,31 @@ func unpack(ctx context.Context, at section, found *diskimage.Format, c choice, 
 	return s, nil
 }
 
-// unwrapLayer removes one layer of archive or compression from the stream, and reports whether there was one.
+// unwrapLayer removes one layer of archive or compression from the stream, and reports whether
+// there was one.
 func (s *stream) unwrapLayer(ctx context.Context, c *choice) (bool, error) {
 	outerTar, _ := s.Reader.(*tarDisk)
 	in := bufio.NewReaderSize(s.Reader, 1<<20)
 	s.Reader = in
+
 	first, err := in.Peek(diskimage.Sector)
 	if err == io.EOF {
 		err = nil
 	} else if err != nil {
 		return false, err
 	}
+
 	if outerTar != nil { // Peek has advanced it to the disk.
 		s.name = outerTar.found[0]
 	}
+
 	head := make([]byte, diskimage.Sector)
 	copy(head, first)
 	found := diskimage.Of(head, make([]byte, diskimage.Sector))
 	if found == nil {
 		return false, nil
 	}
+
 	switch found.Name {
 	case diskimage.Tar:
 		s.Reader = &tarDisk{choice: *c, from: in, t: tar.NewReader(in)}
@@ -102,6 +118,7 @@ func (s *stream) unwrapLayer(ctx context.Context, c *choice) (bool, error) {
 	default:
 		return false, nil
 	}
+
 	s.name = decompressedName(s.name)
 	return true, err
 }
@@ -135,16 +152,19 @@ func (s *stream) decompressXZ(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: xz archives are read with xz; %s", ErrTool, shell.Step("install it with", "apt install xz-utils"))
 	}
+
 	ctx, kill := context.WithCancel(ctx)
 	s.ends = append(s.ends, kill)
 	x := &xzProcess{cmd: exec.CommandContext(ctx, tool, "--decompress", "--stdout", fmt.Sprint("--memlimit-decompress=", s.takeWindow()+xzOverhead))}
 	x.cmd.Stdin, x.cmd.Stderr, x.cmd.Env = s.Reader, &x.stderr, append(os.Environ(), "LC_ALL=C")
+
 	if x.stdout, err = x.cmd.StdoutPipe(); err == nil {
 		err = x.cmd.Start()
 	}
 	if err != nil {
 		return err
 	}
+
 	s.Reader, s.ends = x, append(s.ends, func() { kill(); x.wait() })
 	return nil
 }

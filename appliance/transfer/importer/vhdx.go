@@ -44,6 +44,7 @@ func (s *vhdxSource) ReadAt(p []byte, off int64) error {
 		}
 		p, off = p[n:], off+n
 	}
+
 	return nil
 }
 

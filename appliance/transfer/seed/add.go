@@ -12,8 +12,9 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// Add reads an image, and makes it a seed in place of any with the same source. It does not read a file again that is unchanged.
-// The errors include those of package importer. After an error, nothing remains.
+// Add reads an image, and makes it a seed in place of any with the same source. It does not read a
+// file again that is unchanged. The errors include those of package importer. After an error,
+// nothing remains.
 func (s *Set) Add(ctx context.Context, in api.SeedAdd, report func(api.Progress)) (api.Seed, error) {
 	stamp := stampOf(in.Source)
 	for _, d := range s.all() {
@@ -25,10 +26,12 @@ func (s *Set) Add(ctx context.Context, in api.SeedAdd, report func(api.Progress)
 			d.image.closeIfIdle(0)
 		}
 	}
+
 	s.mu.Lock()
 	s.lastID++
 	d := s.newSeed(s.lastID)
 	s.mu.Unlock()
+
 	d.SeedAdd, d.Stamp = in, stamp
 	if err := s.create(ctx, d, report); err != nil {
 		return api.Seed{}, errors.Join(err, os.RemoveAll(d.dir))
@@ -41,6 +44,7 @@ func (s *Set) create(ctx context.Context, d *seed, report func(api.Progress)) er
 	if err := (durable.Files{}).MkdirAll(d.dir); err != nil {
 		return err
 	}
+
 	report(api.Progress{What: "examining " + d.Source})
 	opt := importer.Options{Format: d.Format, Others: d.Others, Scratch: d.dir, InPlace: s.opt.Encrypted}
 	src, release, err := s.budget.Open(ctx, opt, d.Source, func(bool) {})
@@ -49,11 +53,13 @@ func (s *Set) create(ctx context.Context, d *seed, report func(api.Progress)) er
 	}
 	defer release()
 	defer src.Close()
+
 	d.Unpacked = importer.IsPacked(src)
 	w, err := newWriter(d, src.Size())
 	if err != nil {
 		return err
 	}
+
 	err = importer.Copy(ctx, w, src, func(done, total int64) {
 		report(api.Progress{What: "reading " + d.Source, Done: done, Total: total, Unit: "bytes"})
 	})
@@ -63,6 +69,7 @@ func (s *Set) create(ctx context.Context, d *seed, report func(api.Progress)) er
 	if d.Blocks == 0 {
 		return fmt.Errorf("%w: %s holds only zeroes, which never cross the link", api.ErrInvalid, d.Source)
 	}
+
 	d.LastUse = s.opt.Now()
 	return d.save()
 }
@@ -79,7 +86,8 @@ func (s *Set) insert(d *seed) (err error) {
 	return err
 }
 
-// stampOf returns a text that changes when the file of a source is written. It is empty if the source is not a regular file.
+// stampOf returns a text that changes when the file of a source is written. It is empty if the
+// source is not a regular file.
 func stampOf(source string) string {
 	file, _ := importer.Split(source)
 	if st, err := os.Stat(file); err == nil && st.Mode().IsRegular() {

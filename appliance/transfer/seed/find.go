@@ -31,14 +31,17 @@ func (s *Set) serves(d *seed, gateway string) bool {
 	return d.Gateway == gateway
 }
 
-// Find implements blockref.Seeds. It offers only a seed that is open, because a pack whose references fail is sent uncompressed.
+// Find implements blockref.Seeds. It offers only a seed that is open, because a pack whose
+// references fail is sent uncompressed.
 func (s *Set) Find(ctx context.Context, q blockref.SeedQuery) (uint64, []int) {
 	ctx, cancel := context.WithTimeout(ctx, openWait)
 	defer cancel()
+
 	type match struct {
 		*seed
 		hits []int
 	}
+
 	var found []match
 	for _, d := range s.all() {
 		if !s.serves(d, q.Gateway) || ctx.Err() != nil {
@@ -49,12 +52,14 @@ func (s *Set) Find(ctx context.Context, q blockref.SeedQuery) (uint64, []int) {
 			found = append(found, match{d, hits})
 		}
 	}
+
 	slices.SortStableFunc(found, func(a, b match) int { return len(b.hits) - len(a.hits) })
 	for _, m := range found {
 		if _, err := m.image.acquire(ctx); err == nil {
 			return m.id, m.hits
 		}
 	}
+
 	return 0, nil
 }
 

@@ -23,8 +23,8 @@ var (
 	errStuck  = errors.New("its disk does not answer")
 )
 
-// image opens a carried image on demand. A disk that hangs must not stop replication, so all I/O runs in goroutines that the callers
-// can abandon. It is safe for concurrent use.
+// image opens a carried image on demand. A disk that hangs must not stop replication, so all I/O
+// runs in goroutines that the callers can abandon. It is safe for concurrent use.
 type image struct {
 	open   func(context.Context) (importer.Source, error)
 	report func(error) // gets the first failure after a success
@@ -62,11 +62,14 @@ func (m *image) acquire(ctx context.Context) (*handle, error) {
 	return h, context.Cause(h.ctx)
 }
 
-// begin returns the current handle. It starts a new one once the previous one is done, so a disk that hangs collects no goroutines.
+// begin returns the current handle. It starts a new one once the previous one is done, so a disk
+// that hangs collects no goroutines.
 func (m *image) begin() (*handle, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.lastUse = time.Now()
+
 	switch {
 	case m.closed:
 		return nil, errClosed
@@ -76,6 +79,7 @@ func (m *image) begin() (*handle, error) {
 		m.current = h
 		go m.serve(h)
 	}
+
 	return m.current, nil
 }
 
@@ -97,6 +101,7 @@ func (m *image) serve(h *handle) {
 		m.fail(h, err)
 		return
 	}
+
 	h.source = source
 	close(h.opened)
 	<-h.ctx.Done()
@@ -118,12 +123,14 @@ func (m *image) fail(h *handle, err error) {
 	h.end(err)
 }
 
-// readAt fills p, with zeroes beyond the end of the image. An error from check counts as a failure of the image.
+// readAt fills p, with zeroes beyond the end of the image. An error from check counts as a failure
+// of the image.
 func (m *image) readAt(ctx context.Context, p []byte, off int64, check func([]byte) error) error {
 	h, err := m.acquire(ctx)
 	if err != nil {
 		return err
 	}
+
 	data, read := make([]byte, len(p)), make(chan struct{})
 	go func() {
 		defer time.AfterFunc(readTimeout, func() { m.fail(h, errStuck) }).Stop()
@@ -137,6 +144,7 @@ func (m *image) readAt(ctx context.Context, p []byte, off int64, check func([]by
 		}
 		close(read)
 	}()
+
 	select {
 	case <-read:
 	case <-h.ctx.Done():
@@ -144,9 +152,11 @@ func (m *image) readAt(ctx context.Context, p []byte, off int64, check func([]by
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	copy(p, data)
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if h.ctx.Err() == nil {
 		m.failure = nil
 	}
@@ -159,12 +169,14 @@ func (h *handle) readAt(p []byte, off int64) error {
 		return err
 	}
 	defer h.reading.Release(1)
+
 	end := min(int64(len(p)), h.source.Size()-off)
 	for at := int64(0); at < end && h.ctx.Err() == nil; at += step {
 		if err := h.source.ReadAt(p[at:min(end, at+step)], off+at); err != nil {
 			return err
 		}
 	}
+
 	return h.ctx.Err()
 }
 
@@ -180,9 +192,11 @@ func (m *image) closeIfIdle(idle time.Duration) {
 	h := m.current
 	unused := h != nil && h.ctx.Err() == nil && time.Since(m.lastUse) >= idle
 	m.mu.Unlock()
+
 	if !unused {
 		return
 	}
+
 	h.end(nil)
 	select {
 	case <-h.done:

@@ -18,7 +18,8 @@ const (
 	samplesMax = 256
 )
 
-// writer is the importer.Sink that writes the leaves of a seed, and its content if that has to be unpacked.
+// writer is the importer.Sink that writes the leaves of a seed, and its content if that has to be
+// unpacked.
 type writer struct {
 	leaves   *os.File
 	unpacked *os.File // may be nil
@@ -51,16 +52,19 @@ func (w *writer) CheckSpace(n int64) error {
 	return reserve.Measure(w.seed.dir).Check("the seed "+w.seed.Source, need)
 }
 
-// WriteAt implements importer.Sink. It takes the rest of a partly written block for zeroes. If that is wrong, the block is never found.
+// WriteAt implements importer.Sink. It takes the rest of a partly written block for zeroes. If that
+// is wrong, the block is never found.
 func (w *writer) WriteAt(p []byte, off int64) error {
 	if w.unpacked != nil {
 		if _, err := w.unpacked.WriteAt(p, off); err != nil {
 			return err
 		}
 	}
+
 	if head := off % blockSize; head != 0 {
 		p = append(make([]byte, head), p...)
 	}
+
 	var entries []byte
 	number := off / blockSize
 	for block := range slices.Chunk(p, blockSize) {
@@ -70,6 +74,7 @@ func (w *writer) WriteAt(p []byte, off int64) error {
 		}
 		entries, number = binary.LittleEndian.AppendUint64(entries, uint64(l)), number+1
 	}
+
 	_, err := w.leaves.WriteAt(entries, off/blockSize*leaf.EntryBytes)
 	return err
 }
@@ -98,13 +103,15 @@ func (w *writer) each(do func(*os.File) error) error {
 	return errors.Join(do(w.leaves), do(w.unpacked))
 }
 
-// matches returns the indexes of the leaves that d has at their blocks. An unreadable part of its table counts as zeroes.
+// matches returns the indexes of the leaves that d has at their blocks. An unreadable part of its
+// table counts as zeroes.
 func (d *seed) matches(blocks []uint64, leaves []leaf.Leaf) (hits []int) {
 	f, err := os.Open(d.path(leavesFile))
 	if err != nil {
 		return nil
 	}
 	defer f.Close()
+
 	page, loaded := make([]byte, pageLeaves*leaf.EntryBytes), int64(-1)
 	for i, block := range blocks {
 		if number := int64(block / pageLeaves); number != loaded {
@@ -116,5 +123,6 @@ func (d *seed) matches(blocks []uint64, leaves []leaf.Leaf) (hits []int) {
 			hits = append(hits, i)
 		}
 	}
+
 	return hits
 }

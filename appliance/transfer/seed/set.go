@@ -75,10 +75,12 @@ func NewSet(opt Options) *Set {
 	return &Set{opt: opt, budget: importer.NewBudget(opt.Memory), seeds: map[uint64]*seed{}}
 }
 
-// Load reads the records, and removes the seeds that are unfinished or damaged. It must precede Add.
+// Load reads the records, and removes the seeds that are unfinished or damaged. It must precede
+// Add.
 func (s *Set) Load() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	entries, _ := os.ReadDir(s.opt.Dir) // Add creates the directory, and reports its errors
 	for _, entry := range entries {
 		id, err := strconv.ParseUint(entry.Name(), 10, 64)
@@ -97,9 +99,12 @@ func (s *Set) Load() {
 
 func (s *Set) newSeed(id uint64) *seed {
 	d := &seed{id: id, dir: filepath.Join(s.opt.Dir, strconv.FormatUint(id, 10))}
-	d.image = &image{open: d.open, report: func(err error) {
-		s.opt.Event("warning", "seed.unreadable", fmt.Sprintf("seed %d cannot be read, so its data crosses the link: %v", id, err))
-	}}
+	d.image = &image{
+		open: d.open,
+		report: func(err error) {
+			s.opt.Event("warning", "seed.unreadable", fmt.Sprintf("seed %d cannot be read, so its data crosses the link: %v", id, err))
+		},
+	}
 	return d
 }
 
@@ -136,15 +141,25 @@ func (s *Set) List() []api.Seed {
 func (s *Set) describe(d *seed) api.Seed {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := api.Seed{ID: strconv.FormatUint(d.id, 10), Source: d.Source, Gateway: d.Gateway, DataBytes: d.Blocks * blockSize, UsedBytes: d.UsedBytes,
-		Unpacked: d.Unpacked, Expires: d.LastUse.Add(lifetime)}
+
+	out := api.Seed{
+		ID:        strconv.FormatUint(d.id, 10),
+		Source:    d.Source,
+		Gateway:   d.Gateway,
+		DataBytes: d.Blocks * blockSize,
+		UsedBytes: d.UsedBytes,
+		Unpacked:  d.Unpacked,
+		Expires:   d.LastUse.Add(lifetime),
+	}
+
 	if err := d.image.problem(); err != nil {
 		out.Problem = err.Error()
 	}
 	return out
 }
 
-// CheckNotSeed refuses the source of a seed as a standby disk, whose lock would keep the seed from being read.
+// CheckNotSeed refuses the source of a seed as a standby disk, whose lock would keep the seed from
+// being read.
 func (s *Set) CheckNotSeed(path string) error {
 	for _, d := range s.all() {
 		if filepath.Clean(path) == filepath.Clean(d.Source) || sameDevice(path, d.Source) {

@@ -31,7 +31,12 @@ type rig struct {
 
 func newRig(t *testing.T) *rig {
 	r := &rig{t: t, now: time.Now()}
-	r.Set = NewSet(Options{Dir: t.TempDir(), Shared: true, Now: func() time.Time { return r.now }, Event: func(_, _, text string) { t.Log(text) }})
+	r.Set = NewSet(Options{
+		Dir:    t.TempDir(),
+		Shared: true,
+		Now:    func() time.Time { return r.now },
+		Event:  func(_, _, text string) { t.Log(text) },
+	})
 	t.Cleanup(func() { r.must(r.Close()) })
 	return r
 }
@@ -80,13 +85,15 @@ func (r *rig) add(source string) api.Seed {
 
 func volume(n byte) ident.VolumeID { return ident.VolumeID{UUID: ident.UUID{n}} }
 
-// copied returns how many blocks of content the gateway gw gets from the seeds. It fails the test if one is wrong.
+// copied returns how many blocks of content the gateway gw gets from the seeds. It fails the test
+// if one is wrong.
 func (r *rig) copied(v byte, content []byte, off int64) (n int) {
 	r.t.Helper()
 	q := blockref.SeedQuery{Gateway: "gw", Volume: volume(v)}
 	for block := range slices.Chunk(content, blockSize) {
 		q.Blocks, q.Leaves = append(q.Blocks, uint64(off/blockSize)+uint64(len(q.Blocks))), append(q.Leaves, leaf.Of(block))
 	}
+
 	id, hits := r.Find(r.t.Context(), q)
 	for _, i := range hits {
 		p := make([]byte, blockSize)
@@ -97,6 +104,7 @@ func (r *rig) copied(v byte, content []byte, off int64) (n int) {
 			r.t.Fatalf("block %d is wrong", i)
 		}
 	}
+
 	return n
 }
 
@@ -115,6 +123,7 @@ func TestFormats(t *testing.T) {
 	r.must(exec.Command("qemu-img", "convert", "-O", "qcow2", raw, raw+".qcow2").Run())
 	qcow2, err := os.ReadFile(raw + ".qcow2")
 	r.must(err)
+
 	for i, source := range []string{raw, raw + ".qcow2", r.file(zipped(content), 0), r.file(zipped(qcow2), 0)} {
 		added := r.add(source)
 		r.restart()
@@ -141,23 +150,32 @@ func TestEveryUnchangedBlockIsFoundAtTwoTerabytes(t *testing.T) {
 func TestRefusedAndRepeatedAdds(t *testing.T) {
 	r, content := newRig(t), random(1, 8)
 	r.opt.Encrypted = true
-	for text, source := range map[string]string{"only zeroes": r.file(make([]byte, blockSize), 0), "no such file": r.opt.Dir + "/missing",
-		"unpack it first": r.file(zipped(content), 0), "neither a file": t.TempDir()} {
+
+	for text, source := range map[string]string{
+		"only zeroes":     r.file(make([]byte, blockSize), 0),
+		"no such file":    r.opt.Dir + "/missing",
+		"unpack it first": r.file(zipped(content), 0),
+		"neither a file":  t.TempDir(),
+	} {
 		if _, err := r.Add(t.Context(), api.SeedAdd{Source: source}, func(api.Progress) {}); err == nil || !strings.Contains(err.Error(), text) {
 			t.Errorf("got %v, want %q", err, text)
 		}
 	}
+
 	source := r.file(content, 0)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	if _, err := r.Add(ctx, api.SeedAdd{Source: source}, func(api.Progress) { cancel() }); !errors.Is(err, context.Canceled) {
 		t.Errorf("an interrupted call has returned %v", err)
 	}
+
 	r.wantSeeds()
 	first := r.add(source)
 	r.add(source)
 	r.wantSeeds(first.ID)
 	r.must(os.WriteFile(source, random(2, 9), 0o600))
+
 	if r.copied(1, content, 0) != 0 || !strings.Contains(r.List()[0].Problem, "has changed") {
 		t.Errorf("the change is not reported: %+v", r.List())
 	}
@@ -175,7 +193,13 @@ func TestSeedServesOnlyItsGateway(t *testing.T) {
 		r.opt.Shared = c.shared
 		_, err := r.Add(t.Context(), api.SeedAdd{Source: r.file(content, 0), Gateway: c.gateway}, func(api.Progress) {})
 		r.must(err)
-		_, hits := r.Find(t.Context(), blockref.SeedQuery{Gateway: "gw", Blocks: []uint64{0}, Leaves: []leaf.Leaf{leaf.Of(content)}})
+
+		_, hits := r.Find(t.Context(), blockref.SeedQuery{
+			Gateway: "gw",
+			Blocks:  []uint64{0},
+			Leaves:  []leaf.Leaf{leaf.Of(content)},
+		})
+
 		if err := r.Read(t.Context(), "gw", 1, 0, content); (err == nil) != c.serves || (len(hits) > 0) != c.serves {
 			t.Errorf("%+v: hits %v, error %v", c, hits, err)
 		}
@@ -186,6 +210,7 @@ func TestMachinesFromOneTemplateKeepTheirOwnSeeds(t *testing.T) {
 	r, a, b := newRig(t), append(random(1, 36), random(2, 4)...), append(random(1, 36), random(3, 4)...)
 	r.add(r.file(a, 0))
 	r.add(r.file(b, 0))
+
 	closest, err := r.Closest(t.Context(), volume(2), int64(len(b)), func(blocks []int64) (leaves []leaf.Leaf, _ error) {
 		for _, block := range blocks {
 			leaves = append(leaves, leaf.Of(b[block*blockSize:][:blockSize]))
@@ -193,6 +218,7 @@ func TestMachinesFromOneTemplateKeepTheirOwnSeeds(t *testing.T) {
 		return leaves, nil
 	})
 	r.must(err)
+
 	got := make([]byte, len(b)+blockSize)
 	if r.must(closest.ReadAt(got, 0)); !bytes.HasPrefix(got, b) {
 		t.Error("a restore would use the other machine's seed")
@@ -203,10 +229,12 @@ func TestMachinesFromOneTemplateKeepTheirOwnSeeds(t *testing.T) {
 	r.must(r.Sweep([]Volume{{ID: volume(2), Partial: true}, {ID: volume(3)}}))
 	r.restart()
 	r.wantSeeds("1", "2")
+
 	for range 2 {
 		r.must(r.Sweep([]Volume{{ID: volume(2)}}))
 		r.wantSeeds("1")
 	}
+
 	r.now = r.now.Add(lifetime + time.Hour)
 	r.must(r.Sweep(nil))
 	r.wantSeeds()
@@ -229,11 +257,13 @@ func TestSeedDamageSweep(t *testing.T) {
 			if r.must(errors.Join(err, os.Remove(path))); damage != nil {
 				r.must(os.WriteFile(path, damage(b), 0o600))
 			}
+
 			r.restart()
 			r.copied(1, content, 0)
 			for _, s := range r.List() {
 				r.must(r.Delete(s.ID))
 			}
+
 			if r.wantSeeds(r.add(source).ID); r.copied(1, content, 0) != 8 {
 				t.Errorf("the seed does not work after damage to %s", name)
 			}
@@ -263,15 +293,18 @@ func TestHangingDiskBlocksNobody(t *testing.T) {
 		disk, opens := make(hangingDisk), 0
 		m := &image{report: func(error) {}, open: func(context.Context) (importer.Source, error) { opens++; return disk, nil }}
 		defer m.close()
+
 		read := func() error {
 			return m.readAt(t.Context(), make([]byte, blockSize), 0, func([]byte) error { return nil })
 		}
+
 		for range 2 {
 			if err := read(); !errors.Is(err, errStuck) || opens != 1 {
 				t.Errorf("%v after %d opens", err, opens)
 			}
 			time.Sleep(retryAfter)
 		}
+
 		close(disk)
 		synctest.Wait()
 		if err := errors.Join(read(), m.problem()); err != nil {

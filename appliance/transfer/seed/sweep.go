@@ -21,19 +21,23 @@ type Volume struct {
 	Partial bool // its first copy is incomplete
 }
 
-// Sweep removes the seeds that have served their purpose or expired, and saves the records of the others.
+// Sweep removes the seeds that have served their purpose or expired, and saves the records of the
+// others.
 //
-// Machines from one template match each other's seeds. A complete volume therefore ends only the seed that it has matched best, only if
-// it has matched about half of that seed, and only once no incomplete volume prefers the same seed.
+// Machines from one template match each other's seeds. A complete volume therefore ends only the
+// seed that it has matched best, only if it has matched about half of that seed, and only once no
+// incomplete volume prefers the same seed.
 func (s *Set) Sweep(volumes []Volume) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	all, needed, ended := s.allLocked(), map[*seed]bool{}, map[*seed]string{}
 	for _, v := range volumes {
 		if v.Partial {
 			needed[bestFor(all, v)] = true
 		}
 	}
+
 	for _, v := range volumes {
 		best := bestFor(all, v)
 		if best == nil || needed[best] {
@@ -47,6 +51,7 @@ func (s *Set) Sweep(volumes []Volume) (err error) {
 			delete(d.Hits, v.ID.String())
 		}
 	}
+
 	for _, d := range all {
 		if s.opt.Now().Sub(d.LastUse) > lifetime {
 			ended[d] = fmt.Sprintf("it was not used for %d days", lifetimeDays)
@@ -60,6 +65,7 @@ func (s *Set) Sweep(volumes []Volume) (err error) {
 			err, d.unsaved = errors.Join(err, d.save()), false
 		}
 	}
+
 	return err
 }
 

@@ -13,8 +13,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Baseline is a recovery point that a round has taken of the images as they are. It is not older than the point that is restored, and
-// only the blocks that differ between the two need to be compared.
+// Baseline is a recovery point that a round has taken of the images as they are. It is not older
+// than the point that is restored, and only the blocks that differ between the two need to be
+// compared.
 type Baseline struct {
 	Point
 	Halted bool // the round was that of Halt
@@ -35,7 +36,8 @@ func (p Point) continues(d Disk) bool {
 	return bytes.Equal(v.GetVolume(), d.Volume.GetVolume()) && v.GetSize() == d.Volume.GetSize()
 }
 
-// changesSince returns the blocks in which a disk that p continues has changed since an older point, and its state hash at p.
+// changesSince returns the blocks in which a disk that p continues has changed since an older
+// point, and its state hash at p.
 func (p Point) changesSince(ctx context.Context, older Point, name string) (*blocksync.Changes, error) {
 	source, err := blocksync.NewSource(p.Conn, p.ID, p.volumeOf(name), nil)
 	if err != nil {
@@ -48,7 +50,8 @@ func (p Point) changesSince(ctx context.Context, older Point, name string) (*blo
 	return changes, err
 }
 
-// evidence is what decides whether a restore may skip the blocks of an image in which no change was tracked.
+// evidence is what decides whether a restore may skip the blocks of an image in which no change was
+// tracked.
 type evidence struct {
 	covered  bool // the baseline has the disk, with the same image and size
 	local    bool // see vm.ShowsAllChanges
@@ -57,8 +60,9 @@ type evidence struct {
 	starts   bool
 }
 
-// gap returns why the image must be compared in full, or "". The tracking must have lasted until the restore. It must also last beyond
-// it, because the later comparison could otherwise not tell damage from the guest's writes.
+// gap returns why the image must be compared in full, or "". The tracking must have lasted until
+// the restore. It must also last beyond it, because the later comparison could otherwise not tell
+// damage from the guest's writes.
 func (e evidence) gap() string {
 	switch {
 	case !e.covered:
@@ -81,10 +85,17 @@ func (p Point) covers(d *disk) bool {
 // gap returns why b does not prove the content of a disk's image, or "".
 func (b *Baseline) gap(d *disk) string {
 	readable := d.direct && stampOf(d.chain) != ""
-	return evidence{covered: b.covers(d), local: showsAllChanges(d.chain), readable: readable, halted: b.Halted, starts: b.Starts}.gap()
+	return evidence{
+		covered:  b.covers(d),
+		local:    showsAllChanges(d.chain),
+		readable: readable,
+		halted:   b.Halted,
+		starts:   b.Starts,
+	}.gap()
 }
 
-// contradicts reports whether the full comparison of an image has found other content than that of b, which may be nil.
+// contradicts reports whether the full comparison of an image has found other content than that of
+// b, which may be nil.
 func (b *Baseline) contradicts(d *disk) bool {
 	if b == nil || !b.covers(d) {
 		return false
@@ -93,11 +104,12 @@ func (b *Baseline) contradicts(d *disk) bool {
 	return err == nil && source.State() != d.difference.Found
 }
 
-// proves reports whether b, which may be nil, limits the comparison of a disk. The UEFI variables are too small to need that.
+// proves reports whether b, which may be nil, limits the comparison of a disk. The UEFI variables
+// are too small to need that.
 func (b *Baseline) proves(d *disk) bool { return b != nil && d.Name != vm.NVRAMDisk && b.gap(d) == "" }
 
-// Besides the changes, a restore compares the partition tables and a sample of each disk. That notices an image that another program has
-// wiped, encrypted or overwritten behind QEMU's back.
+// Besides the changes, a restore compares the partition tables and a sample of each disk. That
+// notices an image that another program has wiped, encrypted or overwritten behind QEMU's back.
 const (
 	sampleEdgeBytes = 64 << 10
 	sampleBlocks    = 64
@@ -109,19 +121,25 @@ func (b *Baseline) compare(ctx context.Context, p Point, d *disk, image *Image) 
 	if err != nil {
 		return err
 	}
+
 	size := d.Volume.GetSize()
-	// The next round copies the changes in whole chunks, which would hide a wrong block beside them from the later comparison.
+
+	// The next round copies the changes in whole chunks, which would hide a wrong block beside them
+	// from the later comparison.
 	const chunk = protect.ChunkBytes
 	for _, r := range changes.Ranges(size) {
 		off := r.Off / chunk * chunk
 		changes.Include(off, min((r.End()+chunk-1)/chunk*chunk, size)-off)
 	}
+
 	edge := min(size, sampleEdgeBytes)
 	changes.Include(0, edge)
 	changes.Include(size-edge, edge)
+
 	for off := int64(0); off < size; off += max(size/sampleBlocks, leaf.BlockSize) {
 		changes.Include(off, 1)
 	}
+
 	d.difference, err = d.source.CompareChanges(ctx, image, changes)
 	d.assumed = err == nil
 	return err
@@ -134,7 +152,8 @@ type Reading struct {
 	Gap   string // why Sync does so even with the Baseline, or ""
 }
 
-// Readings describes the images that the plan overwrites. The newest point can stand in for that of b.
+// Readings describes the images that the plan overwrites. The newest point can stand in for that of
+// b.
 func (p Plan) Readings(b Baseline) (list []Reading) {
 	for _, d := range p.examined {
 		if d.action != api.RestoreCreate && d.Name != vm.NVRAMDisk {

@@ -11,8 +11,9 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// blockCache keeps blocks of a disk at their own offsets in a sparse file. The file has no name, so a crash frees its space. It is
-// encrypted with a key that is never stored, because the disk may be encrypted. Its readers check the hash of each block.
+// blockCache keeps blocks of a disk at their own offsets in a sparse file. The file has no name, so
+// a crash frees its space. It is encrypted with a key that is never stored, because the disk may be
+// encrypted. Its readers check the hash of each block.
 type blockCache struct {
 	file *os.File
 	key  cipher.Block
@@ -25,18 +26,22 @@ func newBlockCache(dir string) (*blockCache, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	file, err := os.CreateTemp(dir, "restore-")
 	if err != nil {
 		return nil, err
 	}
+
 	if err := os.Remove(file.Name()); err != nil {
 		file.Close()
 		return nil, err
 	}
+
 	return &blockCache{file, key}, nil
 }
 
-// crypt encrypts or decrypts blocks in place. Zeroes stay as they are, because they stand for a hole.
+// crypt encrypts or decrypts blocks in place. Zeroes stay as they are, because they stand for a
+// hole.
 func (c *blockCache) crypt(p []byte, off int64) {
 	for block := range slices.Chunk(p, leaf.BlockSize) {
 		if !leaf.IsZero(block) {

@@ -51,6 +51,7 @@ func (b *blockLog) append(key cipher.AEAD, disk blocksync.Reader, set ranges.Set
 		return err
 	}
 	defer f.Close()
+
 	w, buf := bufio.NewWriterSize(io.NewOffsetWriter(f, b.Bytes), logRangeMax), make([]byte, logRangeMax)
 	space, added, left := reserve.Measure(b.Path), int64(0), set.Len()
 	for _, r := range set {
@@ -59,18 +60,22 @@ func (b *blockLog) append(key cipher.AEAD, disk blocksync.Reader, set ranges.Set
 			if err := disk.ReadAt(data, off); err != nil {
 				return err
 			}
+
 			record := sealRange(key, off, data)
 			if added += int64(len(record)); added > space.Available() {
 				_ = f.Truncate(b.Bytes) // this only frees the space
 				return errNoSpaceToSave(space.Check("saving the blocks that are overwritten", added+left))
 			}
+
 			if _, err := w.Write(record); err != nil {
 				return err
 			}
+
 			left -= int64(len(data))
 			progress(int64(len(data)))
 		}
 	}
+
 	if err = w.Flush(); err == nil {
 		err = f.Sync()
 	}
@@ -98,11 +103,13 @@ func (b *blockLog) read(key cipher.AEAD, visit func(r target.Range, data []byte)
 	if b.Bytes == 0 {
 		return nil
 	}
+
 	f, err := os.Open(b.Path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	in, header, buf := bufio.NewReader(f), make([]byte, logHeaderBytes), make([]byte, logRangeMax+key.Overhead())
 	for at := int64(0); at < b.Bytes; {
 		_, err := io.ReadFull(in, header)
@@ -110,6 +117,7 @@ func (b *blockLog) read(key cipher.AEAD, visit func(r target.Range, data []byte)
 		if err == nil {
 			_, err = io.ReadFull(in, sealed)
 		}
+
 		var data []byte
 		if err == nil {
 			data, err = key.Open(sealed[:0], nil, sealed, header)
@@ -120,7 +128,9 @@ func (b *blockLog) read(key cipher.AEAD, visit func(r target.Range, data []byte)
 		if err := visit(target.Range{Off: int64(binary.LittleEndian.Uint64(header)), Len: int64(binary.LittleEndian.Uint32(header[8:]))}, data); err != nil {
 			return err
 		}
+
 		at += int64(logHeaderBytes + len(sealed))
 	}
+
 	return nil
 }

@@ -59,39 +59,46 @@ func (j *job) checkCreatable(ctx context.Context, d *disk) error {
 			return api.Advise(j.refuse(d.storage, fmt.Errorf("the gateway cannot write to %s: %w", dir, err)), "name another directory for its new image with --dir")
 		}
 	}
+
 	secret := vm.Encryption(d.element).Find("secret")
 	if secret == nil {
 		return nil
 	}
+
 	return j.target.withLibvirt(ctx, func(l *libvirt.Libvirt) (err error) {
 		if id, noUUID := virt.ParseUUID(strings.ReplaceAll(secret.Attr("uuid"), "-", "")); noUUID == nil {
 			_, err = l.SecretLookupByUUID(id)
 		} else {
 			_, err = l.SecretLookupByUsage(int32(libvirt.SecretUsageTypeVolume), secret.Attr("usage"))
 		}
+
 		if virt.HasCode(err, libvirt.ErrNoSecret) {
 			return api.WithAdvice(j.refuse(d.storage, fmt.Errorf("its new image must be encrypted: %w", err)),
 				api.Steps(
 					api.Step("create that secret, which may have a new passphrase", "virsh secret-define FILE", "virsh secret-set-value UUID --interactive"),
 					"then try again"))
 		}
+
 		return err
 	})
 }
 
-// create creates the empty image of d. libvirt does that if it needs a pool, a secret, or the rights of another user.
+// create creates the empty image of d. libvirt does that if it needs a pool, a secret, or the
+// rights of another user.
 func (j *job) create(ctx context.Context, d *disk) error {
 	if d.setAside != "" {
 		if err := durable.Rename(d.storage.Path, d.setAside); err != nil {
 			return err
 		}
 	}
+
 	if err := virt.CreateDirectory(filepath.Dir(d.storage.Path)); err != nil {
 		return err
 	}
 	if d.isPlainFile() && d.element.Attr("type") != "volume" && vm.Encryption(d.element) == nil {
 		return createImage(ctx, d.storage, d.newSize, func(vm.Storage) error { return nil })
 	}
+
 	err := j.target.withLibvirt(context.WithoutCancel(ctx), d.createVolume)
 	if err == nil && d.isFile() {
 		err = syncFile(filepath.Dir(d.storage.Path))
@@ -104,12 +111,14 @@ func (d *disk) createVolume(l *libvirt.Libvirt) error {
 	if err != nil {
 		return err
 	}
+
 	dir, name := filepath.Dir(d.storage.Path), cmp.Or(x.Find("source").Attr("volume"), filepath.Base(d.storage.Path))
 	p, release, err := openPool(l, x.Find("source").Attr("pool"), dir)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	var allocation, target string
 	if d.isFile() {
 		allocation, target = "<allocation>0</allocation>", fmt.Sprintf("<format type='%s'/>", d.storage.Format)
@@ -121,25 +130,29 @@ func (d *disk) createVolume(l *libvirt.Libvirt) error {
 			target += fmt.Sprintf("<permissions><mode>0600</mode><owner>%d</owner><group>%d</group></permissions>", st.Uid, st.Gid)
 		}
 	}
+
 	if encryption := vm.Encryption(x); encryption != nil {
 		target += encryption.String()
 	}
+
 	volume, err := l.StorageVolCreateXML(p, fmt.Sprintf("<volume><name>%s</name><capacity>%d</capacity>%s<target>%s</target></volume>",
 		html.EscapeString(name), d.newSize, allocation, target), 0)
 	if err == nil && d.storage.Path == "" {
 		d.storage.Path, err = l.StorageVolGetPath(volume)
 		d.chain.Own = []string{d.storage.Path}
 	}
+
 	return err
 }
 
-// openPool returns the pool with a name, or else one for a directory, with a current list of volumes. release removes a pool that it had
-// to create, but not its files.
+// openPool returns the pool with a name, or else one for a directory, with a current list of
+// volumes. release removes a pool that it had to create, but not its files.
 func openPool(l *libvirt.Libvirt, name, dir string) (_ libvirt.StoragePool, release func(), _ error) {
 	handles, _, err := l.ConnectListAllStoragePools(1, 0)
 	if err != nil {
 		return libvirt.StoragePool{}, nil, err
 	}
+
 	for _, h := range handles {
 		switch p, _ := readPool(l, h.Name); { // a pool may have been removed meanwhile
 		case h.Name != name && (name != "" || p.dir != dir):
@@ -149,6 +162,7 @@ func openPool(l *libvirt.Libvirt, name, dir string) (_ libvirt.StoragePool, rele
 			return h, func() {}, l.StoragePoolCreate(h, 0)
 		}
 	}
+
 	h, err := l.StoragePoolCreateXML(fmt.Sprintf("<pool type='dir'><name>weir-%s</name><target><path>%s</path></target></pool>", diskid.Derive(dir), html.EscapeString(dir)), 0)
 	return h, func() { _ = l.StoragePoolDestroy(h) }, err // a transient pool that remains does no harm
 }

@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/appliance/protect/vm"
 )
 
-// Parts of a qcow2 header, as specified in QEMU's docs/interop/qcow2.rst. The offsets are those of the lowest byte of each number.
+// Parts of a qcow2 header, as specified in QEMU's docs/interop/qcow2.rst. The offsets are those of
+// the lowest byte of each number.
 const (
 	qcow2Magic      = "QFI\xfb"
 	cryptoExtension = "\x05\x37\xbe\x77\x00\x00\x00\x10" // its type and length
@@ -39,8 +40,8 @@ type container struct {
 	header  []byte
 }
 
-// findDamage returns what is wrong with the metadata of a qcow2 image, or "". A write to such an image may destroy any other cluster,
-// which reading it back does not show.
+// findDamage returns what is wrong with the metadata of a qcow2 image, or "". A write to such an
+// image may destroy any other cluster, which reading it back does not show.
 func (j *job) findDamage(ctx context.Context, d *disk) (string, error) {
 	c := container{header: make([]byte, headerBytes)}
 	if d.element.Find("source", "slices") == nil && c.readFile(d.storage.Path) == nil {
@@ -49,23 +50,32 @@ func (j *job) findDamage(ctx context.Context, d *disk) (string, error) {
 	if j.preview {
 		return "", nil
 	}
+
 	raw := d.storage
 	x, err := virt.ParseXML(raw.XML)
 	if err != nil {
 		return "", err
 	}
+
 	x.Remove(x.Find("backingStore"))
 	for _, parent := range append(x.All("source"), x) {
 		parent.Remove(parent.Find("encryption"))
 	}
+
 	raw.XML, raw.Format = x.String(), "raw"
 	image, err := j.target.openImage(ctx, raw, vm.Reading, 0)
 	if err != nil {
 		return "", err
 	}
 	defer image.Close()
+
 	at := image.server.Place
-	c.size, c.options = image.size, qmp.Args{"driver": "nbd", "export": at.Export, "server": qmp.Args{"type": "unix", "path": at.Address}}
+	c.size, c.options = image.size, qmp.Args{
+		"driver": "nbd",
+		"export": at.Export,
+		"server": qmp.Args{"type": "unix", "path": at.Address},
+	}
+
 	if err := image.ReadAt(c.header, 0); err != nil {
 		return "", err
 	}
@@ -104,10 +114,12 @@ func (c container) check(ctx context.Context) (damage string, _ error) {
 			return "", err
 		}
 	}
+
 	image, err := json.Marshal(qmp.Args{"driver": "qcow2", "backing": nil, "file": c.options})
 	if err != nil {
 		return "", err
 	}
+
 	const corrupt, leaked = 2, 3 // exit codes
 	_, err = exec.CommandContext(ctx, "qemu-img", "check", "--force-share", "json:"+string(image)).Output()
 	exit, failed := errors.AsType[*exec.ExitError](err)
@@ -119,6 +131,7 @@ func (c container) check(ctx context.Context) (damage string, _ error) {
 	case exit.ExitCode() == corrupt:
 		return "qemu-img check finds errors", nil
 	}
+
 	message := strings.TrimSpace(string(exit.Stderr))
 	external := []string{"Permission denied", "No such file", "Failed to connect", "Cannot allocate memory"}
 	if slices.ContainsFunc(external, func(cause string) bool { return strings.Contains(message, cause) }) {
@@ -127,8 +140,9 @@ func (c container) check(ctx context.Context) (damage string, _ error) {
 	return "its check fails:" + message[strings.LastIndex(message, ":")+1:], nil
 }
 
-// hideEncryption covers the container with an overlay at path, in which the header mentions no encryption. The metadata is not encrypted,
-// but qemu-img would ask for the key, which only libvirt has. The clusters of the LUKS header then count as leaked.
+// hideEncryption covers the container with an overlay at path, in which the header mentions no
+// encryption. The metadata is not encrypted, but qemu-img would ask for the key, which only libvirt
+// has. The clusters of the LUKS header then count as leaked.
 func (c *container) hideEncryption(ctx context.Context, path string) error {
 	header := bytes.Replace(c.header, []byte(cryptoExtension), []byte("weir"+cryptoExtension[4:]), 1)
 	header[encryptionAt] = 0

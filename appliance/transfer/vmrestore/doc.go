@@ -1,4 +1,5 @@
-// Package vmrestore writes a recovery point into the images of a libvirt domain that is shut off. A restore and a failback both use it.
+// Package vmrestore writes a recovery point into the images of a libvirt domain that is shut off. A
+// restore and a failback both use it.
 //
 // Sync has these steps:
 //
@@ -10,9 +11,11 @@
 //     VM then cannot start, even after a reboot without Weir.
 //  4. The images are resized and written through a vm.DiskServer, so they keep their format, encryption, snapshots and backing files.
 //
-// Step 2 reads only the changes between two points if the images are known to hold the other one: after an earlier Sync, or after a round
-// (baseline.go). For a running VM, Prefetch gets these blocks, and Halt stops it so that its last round is incremental.
+// Step 2 reads only the changes between two points if the images are known to hold the other one:
+// after an earlier Sync, or after a round (baseline.go). For a running VM, Prefetch gets these
+// blocks, and Halt stops it so that its last round is incremental.
 //
-// Release removes the guard. The package keeps no other durable state, so each function can be repeated after a crash, also with another point.
-// The caller pins the points, and runs only one function at a time for a domain. docs/formats/restore.md specifies the guard.
+// Release removes the guard. The package keeps no other durable state, so each function can be
+// repeated after a crash, also with another point. The caller pins the points, and runs only one
+// function at a time for a domain. docs/formats/restore.md specifies the guard.
 package vmrestore

@@ -51,16 +51,19 @@ func readDomain(l *libvirt.Libvirt, uuid string) (domain, error) {
 	if err != nil {
 		return domain{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
+
 	handle, err := l.DomainLookupByUUID(id)
 	if virt.HasCode(err, libvirt.ErrNoDomain) {
 		return domain{state: libvirt.DomainShutoff}, nil
 	} else if err != nil {
 		return domain{}, err
 	}
+
 	state, reason, err := l.DomainGetState(handle, 0)
 	if err != nil {
 		return domain{}, err
 	}
+
 	d, err := readDefinition(l, handle, libvirt.DomainXMLInactive|libvirt.DomainXMLSecure) // with the passwords of its displays
 	d.state, d.reason = libvirt.DomainState(state), reason
 	return d, err
@@ -109,21 +112,24 @@ func setGuard(disk *virt.Node, suffix string) (had bool) {
 		if source.Attr("protocol") != "" && source.Attr("name") == "" { // the default export of an NBD server
 			source.Set("name", "")
 		}
+
 		for i, a := range source.Attrs {
 			if slices.Contains([]string{"file", "dev", "volume", "name"}, a.Name) {
 				plain, found := strings.CutSuffix(a.Value, vm.GuardSuffix)
 				source.Attrs[i].Value, had = plain+suffix, had || found
 			}
 		}
+
 		if source.Attr("name") == "" {
 			source.Unset("name")
 		}
 	}
+
 	return had
 }
 
-// define stores a definition durably. libvirt syncs the file, but not the rename that publishes it. On a journaling file system, the
-// sync of a second definition commits the rename of the first.
+// define stores a definition durably. libvirt syncs the file, but not the rename that publishes it.
+// On a journaling file system, the sync of a second definition commits the rename of the first.
 func define(l *libvirt.Libvirt, text string) error {
 	for range 2 {
 		if _, err := l.DomainDefineXMLFlags(text, 0); err != nil {
@@ -142,7 +148,8 @@ func Guarded(ctx context.Context, t Target) (guarded bool, err error) {
 	return guarded, err
 }
 
-// Release removes the guard, if there is one, and closes the disks. The latest Sync must have succeeded.
+// Release removes the guard, if there is one, and closes the disks. The latest Sync must have
+// succeeded.
 func Release(ctx context.Context, t Target) error {
 	return t.withDomain(ctx, func(l *libvirt.Libvirt, d domain) error {
 		if len(d.guarded) == 0 {
@@ -162,11 +169,15 @@ func (t Target) config() vm.Config {
 // Expose is vm.Expose for the domain.
 func Expose(ctx context.Context, t Target) (done func(), _ error) { return vm.Expose(ctx, t.config()) }
 
-// Stop asks the guest to shut down, and powers the VM off if it has not done so after patience. A paused VM is powered off at once.
+// Stop asks the guest to shut down, and powers the VM off if it has not done so after patience. A
+// paused VM is powered off at once.
 func Stop(ctx context.Context, t Target, patience time.Duration) error {
 	const poll = 250 * time.Millisecond
-	// Only the running QEMU shows a block copy since the last round. After a failure, the copy may count as another disk, and is kept.
+
+	// Only the running QEMU shows a block copy since the last round. After a failure, the copy may
+	// count as another disk, and is kept.
 	_ = vm.RecordDisks(ctx, t.config())
+
 	for giveUp, asked, off := time.Now().Add(patience), false, false; ; asked = true {
 		err := t.withDomain(ctx, func(l *libvirt.Libvirt, d domain) error {
 			switch {

@@ -27,8 +27,10 @@ func (j *job) examineDisks(ctx context.Context) error {
 		if err := j.examine(ctx, d); err != nil {
 			return err
 		}
+
 		s, size := d.storage, d.Volume.GetSize()
 		d.newSize = size
+
 		switch {
 		case d.action == api.RestoreCreate || d.chain.Size == size:
 		case d.Name == vm.NVRAMDisk:
@@ -44,21 +46,31 @@ func (j *job) examineDisks(ctx context.Context) error {
 		default:
 			return api.Advise(j.refuse(s, fmt.Errorf("%s has %d bytes, but needs %d", s.Place(), d.chain.Size, size)), "enlarge it, and try again")
 		}
+
 		if d.action == api.RestoreCreate && d.oldName != "" && d.Name != vm.NVRAMDisk {
 			j.Replaced = append(j.Replaced, d.oldName)
 		}
 		if d.clone != "" {
 			j.note("%s is a backing file of VM %s, so it is not written; if it differs from the point, disk %s gets a new image", s.Place(), d.clone, s.Name)
 		}
+
 		planned = append(planned, d.describe())
 	}
+
 	j.Disks = append(planned, j.Disks...)
 	return nil
 }
 
 func (d *disk) describe() api.RestoredDisk {
 	s := d.storage
-	return api.RestoredDisk{Name: s.Name, Action: d.action, Image: s.Place(), Format: s.Format, Size: d.newSize, SizeBefore: d.chain.Size}
+	return api.RestoredDisk{
+		Name:       s.Name,
+		Action:     d.action,
+		Image:      s.Place(),
+		Format:     s.Format,
+		Size:       d.newSize,
+		SizeBefore: d.chain.Size,
+	}
 }
 
 func (d *disk) resizable() bool {
@@ -98,11 +110,13 @@ func (j *job) examine(ctx context.Context, d *disk) error {
 	case j.Missing: // the storage belongs to somebody else
 		return j.planNewFile(ctx, d)
 	}
+
 	h := j.chainOf(ctx, s)
 	if i := slices.IndexFunc(localFiles(h.Chain), isMissing); i >= 0 {
 		return api.Advise(j.refuse(s, fmt.Errorf("it depends on %s, which is missing", localFiles(h.Chain)[i])),
 			"put that file back, or rename %s and try again; the restore then creates a new image", s.Path)
 	}
+
 	d.chain, d.direct = h.Chain, h.unusable == nil && s.Opaque == "" && filepath.IsAbs(s.Path)
 	inUse := j.Running || j.preview && j.Guarded
 	if !inUse {
@@ -111,6 +125,7 @@ func (j *job) examine(ctx context.Context, d *disk) error {
 		}
 		d.stamp = stampOf(d.chain)
 	}
+
 	if !inUse && s.Format == "qcow2" && !d.holds(j.since) && !j.fetched.sound[identify(s.Path)] {
 		if damage, err := j.findDamage(ctx, d); err != nil {
 			return j.cannotOpen(ctx, d, err)
@@ -118,13 +133,15 @@ func (j *job) examine(ctx context.Context, d *disk) error {
 			return j.planReplacement(ctx, d, damage)
 		}
 	}
+
 	if d.direct {
 		return nil
 	}
 	return j.measure(ctx, d, inUse)
 }
 
-// measure sets the size of a disk that only libvirt can open. A preview must not lock a local image, and may have to assume the point's size.
+// measure sets the size of a disk that only libvirt can open. A preview must not lock a local
+// image, and may have to assume the point's size.
 func (j *job) measure(ctx context.Context, d *disk, inUse bool) error {
 	if !inUse && (!j.preview || d.storage.Path == "") {
 		image, err := j.read(ctx, d)
@@ -134,9 +151,11 @@ func (j *job) measure(ctx context.Context, d *disk, inUse bool) error {
 		d.chain.Size = image.size
 		return nil
 	}
+
 	if d.chain.Size = d.Volume.GetSize(); !j.Running {
 		return nil
 	}
+
 	return j.target.withLibvirt(ctx, func(l *libvirt.Libvirt) error {
 		was, _ := j.record.ByID(d.id)
 		if _, size, _, err := l.DomainGetBlockInfo(j.domain.handle, was.Name, 0); err == nil { // the running VM may lack the disk
@@ -146,7 +165,8 @@ func (j *job) measure(ctx context.Context, d *disk, inUse bool) error {
 	})
 }
 
-// cannotOpen handles an error of a disk server. Only its text shows that a network disk, or a file in a private directory, is missing.
+// cannotOpen handles an error of a disk server. Only its text shows that a network disk, or a file
+// in a private directory, is missing.
 func (j *job) cannotOpen(ctx context.Context, d *disk, err error) error {
 	_, refused := errors.AsType[libvirt.Error](err)
 	switch {

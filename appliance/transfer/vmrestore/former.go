@@ -17,8 +17,8 @@ import (
 
 // This file handles a disk whose place another image has taken, while its own image still exists.
 
-// storageAtPoint returns the storage that a disk has in the point's domain, or the zero value. It comes from the cluster, so it must
-// not select a file that is written.
+// storageAtPoint returns the storage that a disk has in the point's domain, or the zero value. It
+// comes from the cluster, so it must not select a file that is written.
 func (j *job) storageAtPoint(d *disk) vm.Storage {
 	root, _ := storeddomain.Unpack(j.point.Domain) // a point need not have one
 	for _, x := range diskid.Elements(root) {
@@ -29,10 +29,12 @@ func (j *job) storageAtPoint(d *disk) vm.Storage {
 	return vm.Storage{}
 }
 
-// hasOtherImage reports whether the image that d had at the point still exists, and is not part of a drive.
+// hasOtherImage reports whether the image that d had at the point still exists, and is not part of
+// a drive.
 func (j *job) hasOtherImage(v *drive, d *disk) bool {
 	own := j.storageAtPoint(d).Path
-	// The points of a failback name the paths of another site, except for the point of the failover, which selects the images to save.
+	// The points of a failback name the paths of another site, except for the point of the
+	// failover, which selects the images to save.
 	fromHome := !j.target.Failback && d.hardware.ID == diskid.Derive(own)
 	if j.target.ForFailback && !fromHome {
 		return false
@@ -43,26 +45,31 @@ func (j *job) hasOtherImage(v *drive, d *disk) bool {
 	return !slices.ContainsFunc(append([]string{v.storage.Path}, v.Sources...), func(path string) bool { return identify(path) == identify(own) })
 }
 
-// formerImage returns an element for the image in which this host last saw a disk, or nil if the disk needs a new image.
+// formerImage returns an element for the image in which this host last saw a disk, or nil if the
+// disk needs a new image.
 func (j *job) formerImage(ctx context.Context, l *libvirt.Libvirt, d *disk) *virt.Node {
 	was, known := j.record.ByID(d.id)
 	displaced := slices.ContainsFunc(j.record, func(other diskid.Disk) bool { return other.Name == d.Name })
 	if !known || was.Name != "" || !displaced || j.Missing || j.target.ForFailback || j.target.Directory != "" || d.hardware.Encrypted {
 		return nil
 	}
+
 	path, at := was.Sources[0], j.storageAtPoint(d)
 	plain := at.Opaque == "" && (at.Format == "raw" || at.Format == "qcow2")
 	if at.Path != path || !plain || !filepath.IsAbs(path) || vm.IsDevice(path) || mayWrite(filepath.Dir(path)) != nil {
 		return nil
 	}
+
 	x := j.newElement(d)
 	x.Set("type", "file")
 	x.Ensure("driver").Set("type", at.Format)
 	x.Ensure("source").Set("file", path)
+
 	chain, err := vm.StorageOf(x).Chain(ctx)
 	if err != nil || !slices.Equal(slices.Concat(chain.Own, chain.Backing), was.Sources) || j.isUsed(ctx, l, path) {
 		return nil
 	}
+
 	j.note("disk %s returns to its own image, %s; the blocks that are overwritten there are saved in a file beside it", d.Name, path)
 	return x
 }

@@ -15,9 +15,17 @@ import (
 
 //weir:extra
 func TestDisksAreMatchedByIdentity(t *testing.T) {
-	runCases(t, map[string]func(*rig){"exchanged": exchangedDisks, "replaced": replacedDisk, "unsent": unsentDisk, "excluded": excludedName,
-		"bus": excludedNameOnAnotherBus, "only": onlyOneDisk, "edited": editedPath, "edited-at-home": editedPathInAFailback,
-		"redefined-at-home": redefinedInAFailback})
+	runCases(t, map[string]func(*rig){
+		"exchanged":         exchangedDisks,
+		"replaced":          replacedDisk,
+		"unsent":            unsentDisk,
+		"excluded":          excludedName,
+		"bus":               excludedNameOnAnotherBus,
+		"only":              onlyOneDisk,
+		"edited":            editedPath,
+		"edited-at-home":    editedPathInAFailback,
+		"redefined-at-home": redefinedInAFailback,
+	})
 }
 
 // newID is the ID of a disk that was added at the standby site.
@@ -89,13 +97,16 @@ func replacedDisk(r *rig) {
 	r.syncTo(r.commitAs(c, old...), Options{})
 	r.release(c)
 	r.wantImage(other, undo["hdb"])
+
 	if result := r.syncTo(r.commitAs(undo, present...), Options{}); result.Written != 0 {
 		r.t.Errorf("the undo wrote %d bytes", result.Written)
 	}
+
 	r.release(undo)
 }
 
-// replacePath gives hdb another, larger image by a search and replace in the whole definition, which includes the record of the IDs.
+// replacePath gives hdb another, larger image by a search and replace in the whole definition,
+// which includes the record of the IDs.
 func (r *rig) replacePath() (other string, data []byte) {
 	data = random(5, 2*diskBytes)
 	other = r.file("other", data)
@@ -123,7 +134,8 @@ func editedPathInAFailback(r *rig) {
 	r.wantImage(other, data)
 }
 
-// The definition has lost the record, and both disks have other images, so only the point shows that these are not its disks.
+// The definition has lost the record, and both disks have other images, so only the point shows
+// that these are not its disks.
 func redefinedInAFailback(r *rig) {
 	c, plain, ids := twoDisks(1), r.definition(), r.identify()
 	base := r.commitAs(c, ids...)
@@ -131,6 +143,7 @@ func redefinedInAFailback(r *rig) {
 		base.Domain, err = storeddomain.Read(l, d.handle)
 		return err
 	}))
+
 	r.Libvirt.Define(r.t, plain)
 	r.edit(r.Images[0], r.file("copy.qcow2", r.read(r.Images[0])))
 	other, data := r.replacePath()
@@ -148,7 +161,8 @@ func unsentDisk(r *rig) {
 	r.must(os.WriteFile(r.Images[1], unsent, 0o600))
 	base := r.commitAs(disks{"hda": c["hda"]}, ids...)
 	opt := r.beginFailback(base)
-	// The two images may have the same path, and so the same ID. A standby site of release 0.4.0 records none.
+	// The two images may have the same path, and so the same ID. A standby site of release 0.4.0
+	// records none.
 	for _, p := range []Point{r.commitAs(c, ids...), base, r.commit(c)} {
 		opt.Since = r.syncTo(p, opt)
 	}
@@ -162,9 +176,11 @@ func excludedName(r *rig) {
 	opt := r.beginFailback(r.commitAs(disks{"hda": c["hda"]}, ids...))
 	opt.Since = r.syncTo(r.commitAs(c, ids[0], newID), opt)
 	c["hdb"][0]++
+
 	if result := r.syncTo(r.commitAs(c, ids[0], newID), opt); result.Compared != 4096 {
 		r.t.Errorf("compared %d bytes for one block", result.Compared)
 	}
+
 	r.release(disks{"hda": c["hda"], "hdb": make([]byte, diskBytes), "hdc": c["hdb"]})
 	if got := r.identify(); !slices.Equal(got, append(ids, newID)) {
 		r.t.Errorf("the disks have the IDs %v", got)

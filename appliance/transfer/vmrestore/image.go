@@ -19,8 +19,8 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// Image is an image that qemu-nbd or libvirt has opened. It reads as zeroes beyond its end, so the zero value stands for a missing image. All
-// methods except Close are safe for concurrent use.
+// Image is an image that qemu-nbd or libvirt has opened. It reads as zeroes beyond its end, so the
+// zero value stands for a missing image. All methods except Close are safe for concurrent use.
 type Image struct {
 	nbd    *client.Client
 	size   int64
@@ -61,7 +61,8 @@ func serveImage(ctx context.Context, s vm.Storage, opt qemunbd.Options) (*Image,
 	return &Image{nbd: c, size: c.Size, stop: stop}, nil
 }
 
-// openImage has libvirt open a disk of the domain. Unless size is 0, it resizes the disk. ctx limits only the opening.
+// openImage has libvirt open a disk of the domain. Unless size is 0, it resizes the disk. ctx
+// limits only the opening.
 func (t Target) openImage(ctx context.Context, s vm.Storage, access vm.Access, size int64) (*Image, error) {
 	server, err := vm.ServeDisk(ctx, t.config(), s, access, size)
 	if err != nil {
@@ -75,8 +76,8 @@ func (t Target) openImage(ctx context.Context, s vm.Storage, access vm.Access, s
 	return &Image{nbd: c, size: c.Size, stop: server.Close, server: server}, nil
 }
 
-// OpenDisk opens a disk of a domain for reading, until ctx ends. If the VM runs, the content may be outdated or wrong, so it is only
-// for use as a blocksync.Reader.
+// OpenDisk opens a disk of a domain for reading, until ctx ends. If the VM runs, the content may be
+// outdated or wrong, so it is only for use as a blocksync.Reader.
 func OpenDisk(ctx context.Context, t Target, name string) (*Image, error) {
 	var found vm.Storage
 	err := t.withDomain(ctx, func(l *libvirt.Libvirt, d domain) error {
@@ -125,6 +126,7 @@ func (m *Image) DataFrom(off, end int64) int64 {
 			off += x.Len
 		}
 	}
+
 	return end
 }
 
@@ -148,16 +150,19 @@ func (m *Image) Zero(off, n int64) error { return m.nbd.WriteZeroes(off, n, fals
 // Flush implements blocksync.Disk.
 func (m *Image) Flush() error { return m.nbd.Flush() }
 
-// createImage creates an image under another name, calls fill with it, and then gives it the path of s, which must be free.
+// createImage creates an image under another name, calls fill with it, and then gives it the path
+// of s, which must be free.
 func createImage(ctx context.Context, s vm.Storage, size int64, fill func(vm.Storage) error, options ...string) error {
 	temp := vm.Storage{Path: s.Path + ".weir-new", Format: s.Format}
 	_ = os.Remove(temp.Path) // a crash may have left it
 	defer os.Remove(temp.Path)
+
 	f, err := os.OpenFile(temp.Path, os.O_CREATE|os.O_EXCL, 0o600) // qemu-img would let everybody read it
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	if _, err := vm.QEMUImg(ctx, slices.Concat([]string{"create", "-f", s.Format}, options, []string{temp.Path, strconv.FormatInt(size, 10)})...); err != nil {
 		return err
 	}

@@ -22,12 +22,13 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// Journal makes Sync save all that it overwrites, so that Rollback needs no cluster. A nil Journal saves nothing.
+// Journal makes Sync save all that it overwrites, so that Rollback needs no cluster. A nil Journal
+// saves nothing.
 type Journal struct {
 	*Checkpoints
 	Saving
-	// Commit stores the checkpoints durably. After a successful Sync, the caller commits them with the result, and deletes the earlier
-	// Latest. After an error, it loads them again.
+	// Commit stores the checkpoints durably. After a successful Sync, the caller commits them with
+	// the result, and deletes the earlier Latest. After an error, it loads them again.
 	Commit func() error
 }
 
@@ -45,7 +46,8 @@ type Checkpoint struct {
 	TPMState   []byte                 `json:"tpm_state,omitempty"` // encrypted; empty if the file did not exist
 }
 
-// savedImage is the content of an image at a Checkpoint: the blocks in its logs, and the image's own blocks elsewhere.
+// savedImage is the content of an image at a Checkpoint: the blocks in its logs, and the image's
+// own blocks elsewhere.
 type savedImage struct {
 	Size   int64       `json:"size"`
 	Stamp  string      `json:"stamp,omitempty"`
@@ -79,7 +81,13 @@ func (c *Checkpoint) has(d *disk) (found bool) {
 }
 
 func (c *Checkpoint) add(d *disk, size int64, state leaf.State) {
-	c.Images[d.storage.Source] = &savedImage{Size: size, Stamp: stampOf(d.chain), Volume: ident.UUID(d.Volume.GetVolume()), Hashed: d.Volume.GetSize(), State: state}
+	c.Images[d.storage.Source] = &savedImage{
+		Size:   size,
+		Stamp:  stampOf(d.chain),
+		Volume: ident.UUID(d.Volume.GetVolume()),
+		Hashed: d.Volume.GetSize(),
+		State:  state,
+	}
 }
 
 // Delete removes the files of c, which may be nil.
@@ -102,6 +110,7 @@ func (u *Journal) begin(j *job) (err error) {
 	if u == nil {
 		return nil
 	}
+
 	before := *u.Checkpoints
 	if !j.Guarded {
 		u.Original.Delete()
@@ -110,6 +119,7 @@ func (u *Journal) begin(j *job) (err error) {
 			u.Original, err = newCheckpoint(j.domain.text)
 		}
 	}
+
 	u.Original, u.Latest = u.Original.unlessLost(j), u.Latest.unlessLost(j)
 	if err != nil || before == *u.Checkpoints {
 		return err
@@ -117,7 +127,8 @@ func (u *Journal) begin(j *job) (err error) {
 	return u.Commit()
 }
 
-// unlessLost returns c, or deletes it if the job replaces one of its disks, which is missing or damaged.
+// unlessLost returns c, or deletes it if the job replaces one of its disks, which is missing or
+// damaged.
 func (c *Checkpoint) unlessLost(j *job) *Checkpoint {
 	if slices.ContainsFunc(j.disks, func(d *disk) bool { return d.action == api.RestoreCreate && d.Name != vm.NVRAMDisk && c.has(d) }) {
 		c.Delete()
@@ -126,19 +137,23 @@ func (c *Checkpoint) unlessLost(j *job) *Checkpoint {
 	return c
 }
 
-// preserve durably saves the TPM's state, and the blocks that writing the compared disks would change.
+// preserve durably saves the TPM's state, and the blocks that writing the compared disks would
+// change.
 func (u *Journal) preserve(ctx context.Context, j *job, disks []*disk, progress progressFunc) error {
 	if u == nil {
 		return nil
 	}
+
 	key, err := logCipher(u.KeyFile)
 	if err != nil {
 		return err
 	}
+
 	for _, c := range []*Checkpoint{u.Original, u.Latest} {
 		if err := c.preserveTPM(j, key); err != nil {
 			return fmt.Errorf("saving the state of the TPM: %w", err)
 		}
+
 		for _, d := range disks {
 			if !c.has(d) || d.action == api.RestoreCreate {
 				continue
@@ -151,6 +166,7 @@ func (u *Journal) preserve(ctx context.Context, j *job, disks []*disk, progress 
 			}
 		}
 	}
+
 	return u.Commit()
 }
 
@@ -172,30 +188,37 @@ func (u *Journal) preserveDisk(ctx context.Context, j *job, d *disk, saved *save
 	if saved.blocks == nil {
 		_ = saved.read(key, func(target.Range, []byte) error { return nil }) // a damaged log prevents only a Rollback
 	}
+
 	blocks := roaring64.New()
 	for r := range d.difference.Ranges() {
 		addBlocks(blocks, r)
 	}
+
 	if d.newSize < d.chain.Size {
 		addBlocks(blocks, target.Range{Off: d.newSize, Len: d.chain.Size - d.newSize})
 	}
+
 	blocks.AndNot(saved.blocks)
 	var set ranges.Set
 	for i := blocks.Iterator(); i.HasNext(); {
 		off := int64(i.Next()) * leaf.BlockSize
 		set.Add(off, min(leaf.BlockSize, saved.Size-off))
 	}
+
 	if len(set) == 0 {
 		return nil
 	}
+
 	image, err := j.read(ctx, d)
 	if err != nil {
 		return err
 	}
+
 	log, err := u.logOf(ctx, j, d, saved)
 	if err != nil {
 		return err
 	}
+
 	done, total := int64(0), set.Len()
 	saved.blocks.Or(blocks)
 	return log.append(key, image, set, func(n int64) {
@@ -204,7 +227,8 @@ func (u *Journal) preserveDisk(ctx context.Context, j *job, d *disk, saved *save
 	})
 }
 
-// logOf returns the log that gets the next blocks. A new one is committed first, so that a crash leaves no unknown file.
+// logOf returns the log that gets the next blocks. A new one is committed first, so that a crash
+// leaves no unknown file.
 func (u *Journal) logOf(ctx context.Context, j *job, d *disk, saved *savedImage) (*blockLog, error) {
 	dir, err := u.directory(ctx, j, d)
 	if err != nil {

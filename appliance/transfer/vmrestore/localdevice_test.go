@@ -14,6 +14,7 @@ func TestLocalDevice(t *testing.T) {
 		sata  = "pci0/ata1/host0/target0:0:0/0:0:0:0/block/sda"
 		iscsi = "platform/host3/session1/target3:0:0/3:0:0:0/block/sdb"
 	)
+
 	sysfs := t.TempDir()
 	for name, content := range map[string]string{
 		"pci0/ata1/host0/scsi_host/host0/proc_name": "ahci", sata + "/sda2/partition": "2",
@@ -39,10 +40,22 @@ func TestLocalDevice(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for device, want := range map[string]bool{
-		sata: true, sata + "/sda2": true, "subsys0/nvme0n2": true, "dm-0": true,
-		iscsi: false, "subsys1/nvme1n1": false, "dm-1": false, "dm-2": false, "drbd0": false, "rbd0": false, "zd16": false,
-		"pci0/virtio1/block/vda": false, "loop0": false, "missing": false,
+		sata:                     true,
+		sata + "/sda2":           true,
+		"subsys0/nvme0n2":        true,
+		"dm-0":                   true,
+		iscsi:                    false,
+		"subsys1/nvme1n1":        false,
+		"dm-1":                   false,
+		"dm-2":                   false,
+		"drbd0":                  false,
+		"rbd0":                   false,
+		"zd16":                   false,
+		"pci0/virtio1/block/vda": false,
+		"loop0":                  false,
+		"missing":                false,
 	} {
 		if _, got := localDevice(filepath.Join(sysfs, device)); got != want {
 			t.Errorf("%s: local is %t, want %t", device, got, want)
@@ -50,19 +63,23 @@ func TestLocalDevice(t *testing.T) {
 	}
 }
 
-// The comparison before the shutdown skips a local device that has stayed open, whether or not the first copy has written to it.
+// The comparison before the shutdown skips a local device that has stayed open, whether or not the
+// first copy has written to it.
 //
 //weir:extra
 func TestRecheckOfALocalDevice(t *testing.T) {
 	testenv.NeedRoot(t, "for a loop device")
+
 	runCases(t, map[string]func(*rig){"device": func(r *rig) {
 		defer r.Tool("losetup", "--detach", r.useLoopDevice())
 		r.target.Exclude = []string{"hda"}
 		c := disks{"hda": random(1, diskBytes), "hdb": make([]byte, diskBytes)}
 		opt := r.beginFailback(r.commit(c))
 		defer opt.Session.Close()
+
 		opt.Since = r.sync(c, opt)
 		opt.Recheck = true
+
 		recheck := func(after string, compared int64) {
 			r.t.Helper()
 			c["hdb"][0]++
@@ -71,6 +88,7 @@ func TestRecheckOfALocalDevice(t *testing.T) {
 			}
 			r.wantImage(r.Images[1], c["hdb"])
 		}
+
 		recheck("the first copy", 4096)
 		recheck("a later copy", 4096)
 		r.Libvirt.Virsh(r.t, "destroy", r.diskServers()[0])

@@ -46,12 +46,14 @@ func (j *job) listDrives(ctx context.Context, l *libvirt.Libvirt) (drives []*dri
 
 // listDisks returns the disks of the point.
 //
-// The domain may know none of their IDs, because the point is from a release before 0.5.0, or because one of the machine's domains was
-// defined by hand. The disks are then matched by name, and one that is added is known by its volume.
+// The domain may know none of their IDs, because the point is from a release before 0.5.0, or
+// because one of the machine's domains was defined by hand. The disks are then matched by name, and
+// one that is added is known by its volume.
 func (j *job) listDisks() (disks []*disk, _ error) {
 	var names []string
 	hardware := j.point.Definition.Disks
 	j.byName = j.Missing || !slices.ContainsFunc(hardware, func(h api.MachineDisk) bool { return j.record.Has(h.ID) })
+
 	for _, p := range j.point.Disks {
 		d := &disk{Disk: p}
 		if i := slices.IndexFunc(hardware, func(h api.MachineDisk) bool { return h.Volume == p.Volume.GetName() }); i >= 0 {
@@ -62,11 +64,13 @@ func (j *job) listDisks() (disks []*disk, _ error) {
 		}
 		disks, names = append(disks, d), append(names, d.Name)
 	}
+
 	for _, name := range j.target.Only {
 		if !slices.Contains(names, name) {
 			return nil, api.At("only", fmt.Errorf("%w: the recovery point has no disk %q; its disks are %s", api.ErrInvalid, name, strings.Join(names, ", ")))
 		}
 	}
+
 	return disks, nil
 }
 
@@ -88,10 +92,12 @@ func (j *job) pair(drives []*drive, disks []*disk) []*disk {
 			}
 		}
 	}
+
 	return disks
 }
 
-// matchesByName reports whether a drive has the name of a disk whose ID is unknown, and nothing shows that it is another disk.
+// matchesByName reports whether a drive has the name of a disk whose ID is unknown, and nothing
+// shows that it is another disk.
 func (j *job) matchesByName(v *drive, d *disk) bool {
 	otherSerial := v.Serial != "" && d.hardware.Serial != "" && v.Serial != d.hardware.Serial
 	return j.byName && v.Name == d.Name && !otherSerial && !j.hasOtherImage(v, d)
@@ -104,14 +110,17 @@ func (j *job) mayOverwrite(v *drive) bool {
 		t.protects(v.storage) && (j.Missing || slices.Contains(t.Saved, v.storage.Source) || slices.Contains(j.domain.guarded, v.element))
 }
 
-// matchDisks decides what happens to each disk of the domain and of the point, and changes the definition accordingly.
+// matchDisks decides what happens to each disk of the domain and of the point, and changes the
+// definition accordingly.
 func (j *job) matchDisks(ctx context.Context, l *libvirt.Libvirt) error {
 	drives := j.listDrives(ctx, l)
 	disks, err := j.listDisks()
 	if err != nil {
 		return err
 	}
+
 	unpaired := j.pair(drives, disks)
+
 	for _, v := range drives {
 		switch d := v.partner; {
 		case !j.target.protects(v.storage):
@@ -129,10 +138,12 @@ func (j *job) matchDisks(ctx context.Context, l *libvirt.Libvirt) error {
 			}
 			j.disks, j.Images = append(j.disks, d), append(j.Images, v.storage.Source)
 		}
+
 		if err != nil {
 			return err
 		}
 	}
+
 	for _, d := range unpaired {
 		switch {
 		case !j.target.selects(d):
@@ -144,10 +155,12 @@ func (j *job) matchDisks(ctx context.Context, l *libvirt.Libvirt) error {
 			j.attach(ctx, l, d)
 		}
 	}
+
 	j.nameDisks(drives)
 	for _, d := range j.disks {
 		d.storage = storageOf(l, d.element)
 	}
+
 	return nil
 }
 
@@ -155,7 +168,12 @@ func (j *job) keep(x *virt.Node, s vm.Storage, why string) error {
 	if slices.Contains(j.domain.guarded, x) {
 		return j.refuse(s, fmt.Errorf("an earlier restore may have left it half-written, but %s", why))
 	}
-	j.Disks = append(j.Disks, api.RestoredDisk{Name: s.Name, Action: api.RestoreKeep, Image: s.Place(), Format: s.Format})
+	j.Disks = append(j.Disks, api.RestoredDisk{
+		Name:   s.Name,
+		Action: api.RestoreKeep,
+		Image:  s.Place(),
+		Format: s.Format,
+	})
 	j.note("disk %s keeps its present content, because %s", s.Name, why)
 	return nil
 }
@@ -180,6 +198,7 @@ func (j *job) recordIdentities() {
 		}
 		present = append(present, now)
 	}
+
 	if changed {
 		j.record.Update(present, func(_, _ string) bool { return false }).Write(j.domain.root)
 	}

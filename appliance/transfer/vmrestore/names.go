@@ -15,8 +15,9 @@ func nameOf(disk *virt.Node) string { return disk.Find("target").Attr("dev") }
 // prefixOf returns the part of a disk's name that depends on its bus, such as vd.
 func prefixOf(name string) string { return name[:min(len(name), 2)] }
 
-// nameDisks gives each disk the name that it has at the point, because the restored guest expects it there. If a drive that stays has
-// that name, or rounds exclude it, the disk gets a free one on the same bus. before lists the drives of the domain.
+// nameDisks gives each disk the name that it has at the point, because the restored guest expects
+// it there. If a drive that stays has that name, or rounds exclude it, the disk gets a free one on
+// the same bus. before lists the drives of the domain.
 func (j *job) nameDisks(before []*drive) {
 	taken := slices.Clone(j.target.Exclude)
 	for _, x := range j.domain.root.All("devices", "disk") {
@@ -24,6 +25,7 @@ func (j *job) nameDisks(before []*drive) {
 			taken = append(taken, nameOf(x))
 		}
 	}
+
 	names := map[*disk]string{}
 	for _, choose := range []func(*disk) string{
 		func(d *disk) string { return d.Name },
@@ -36,17 +38,20 @@ func (j *job) nameDisks(before []*drive) {
 			}
 		}
 	}
+
 	var moved []*disk
 	for _, d := range j.disks {
 		old, name := nameOf(d.element), names[d]
 		if d.Name == vm.NVRAMDisk {
 			continue
 		}
+
 		if name != d.Name {
 			j.note("disk %s of the recovery point is attached as %s, because its name is in use or excluded", d.Name, name)
 		} else if old != "" && old != name {
 			j.note("the VM's disk %s gets the name %s, which it has at the recovery point", old, name)
 		}
+
 		if old != name {
 			j.rename(d, name, before)
 		}
@@ -54,12 +59,14 @@ func (j *job) nameDisks(before []*drive) {
 			moved = append(moved, d)
 		}
 	}
+
 	for _, d := range moved {
 		j.dropIfTaken(d.element, "address")
 	}
 }
 
-// presentName returns the disk's name in the domain, or "" if that is on another bus, for which the restored guest may have no driver.
+// presentName returns the disk's name in the domain, or "" if that is on another bus, for which the
+// restored guest may have no driver.
 func (d *disk) presentName() string {
 	if name := nameOf(d.element); prefixOf(name) == prefixOf(d.Name) {
 		return name
@@ -79,7 +86,8 @@ func freeName(prefix string, taken []string) string {
 	}
 }
 
-// rename changes the target of a disk. A guest orders its disks by their addresses, so the disk takes that of the drive that had the name.
+// rename changes the target of a disk. A guest orders its disks by their addresses, so the disk
+// takes that of the drive that had the name.
 func (j *job) rename(d *disk, name string, before []*drive) {
 	x, bus := d.element, string(d.hardware.Bus)
 	if bus == "" || prefixOf(name) != prefixOf(d.Name) {
@@ -88,8 +96,10 @@ func (j *job) rename(d *disk, name string, before []*drive) {
 	if x.Find("target").Attr("bus") != bus {
 		j.changeBus(x, bus)
 	}
+
 	x.Find("target").Set("dev", name)
 	x.Remove(x.Find("address"))
+
 	for _, v := range before {
 		if was, _ := virt.ParseXML(v.storage.XML); v.Name == name && was.Find("target").Attr("bus") == bus {
 			x.Children = append(x.Children, was.All("address")...)
@@ -105,12 +115,15 @@ func (j *job) changeBus(x *virt.Node, bus string) {
 	for _, name := range []string{"iothread", "ioeventfd", "event_idx", "queues", "queue_size", "iommu", "ats", "packed", "page_per_vq"} {
 		driver.Unset(name)
 	}
+
 	driver.Remove(driver.Find("iothreads"))
 	x.Remove(x.Find("vendor"))
 	x.Remove(x.Find("product"))
+
 	if bus != "scsi" && bus != "ide" {
 		x.Remove(x.Find("wwn"))
 	}
+
 	devices := j.domain.root.Find("devices")
 	if bus == "scsi" && !slices.ContainsFunc(devices.All("controller"), func(c *virt.Node) bool { return c.Attr("type") == "scsi" }) {
 		// libvirt would add a model that few guests can drive.

@@ -30,10 +30,12 @@ type Plan struct {
 	Space   map[string]int64 // by directory, the bytes by which the images grow at least; only from Inspect
 	Notes   []string
 
-	// Confirmation is set if the Notes list resources of the host that a domain from the cluster names. Sync needs it as Target.Confirmed.
+	// Confirmation is set if the Notes list resources of the host that a domain from the cluster
+	// names. Sync needs it as Target.Confirmed.
 	Confirmation string
 
-	// StartError says why the VM would not start afterwards, which a note also does. Only Inspect sets it.
+	// StartError says why the VM would not start afterwards, which a note also does. Only Inspect
+	// sets it.
 	StartError error
 	memory     uint64 // bytes that the start would take
 	// Replaced has the present names of the disks whose images are missing or damaged.
@@ -105,7 +107,8 @@ type disk struct {
 	stayedOpen bool   // the device is local, and is as a comparison in full and the later Syncs have left it
 }
 
-// Inspect returns what Sync would do, or why it would refuse. It changes nothing, locks no image, and works while the VM runs.
+// Inspect returns what Sync would do, or why it would refuse. It changes nothing, locks no image,
+// and works while the VM runs.
 func Inspect(ctx context.Context, t Target, p Point) (Plan, error) {
 	j := &job{target: t, point: p, preview: true}
 	defer j.close()
@@ -117,6 +120,7 @@ func (j *job) inspect(ctx context.Context) error {
 	if err := j.plan(ctx); err != nil {
 		return err
 	}
+
 	err := j.checkWritable(ctx, slices.DeleteFunc(slices.Clone(j.disks), (*disk).mayBeShared))
 	if err == nil {
 		err = j.estimateSpace(ctx)
@@ -124,6 +128,7 @@ func (j *job) inspect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	j.examined, j.Paused = j.disks, j.domain.paused()
 	if j.Running {
 		j.HaltError = j.target.withDomain(ctx, j.target.checkHaltable)
@@ -140,13 +145,21 @@ func newJob(ctx context.Context, t Target, p Point) (*job, error) {
 func (j *job) plan(ctx context.Context) error {
 	writes := j.session != nil
 	j.session, j.headers = cmp.Or(j.session, &Session{}), map[string]headers{}
+
 	err := j.target.withDomain(ctx, func(l *libvirt.Libvirt, d domain) error {
-		j.domain, j.Plan = d, Plan{Domain: cmp.Or(d.handle.Name, j.target.Name), Missing: d.root == nil, Running: d.running(), Guarded: len(d.guarded) > 0}
+		j.domain, j.Plan = d, Plan{
+			Domain:  cmp.Or(d.handle.Name, j.target.Name),
+			Missing: d.root == nil,
+			Running: d.running(),
+			Guarded: len(d.guarded) > 0,
+		}
+
 		if writes {
 			if err := j.resumeSession(ctx, l); err != nil {
 				return err
 			}
 		}
+
 		j.Stamp = j.stampDomain(ctx, l)
 		j.findModels(l)
 		prepare := j.checkDomain
@@ -187,19 +200,23 @@ func (j *job) checkDomain(l *libvirt.Libvirt) error {
 	if !d.running() && !j.target.Returned && libvirt.DomainShutoffReason(d.reason) == libvirt.DomainShutoffMigrated {
 		return api.Advise(fmt.Errorf("%w: VM %s has migrated to another host, which may be using its images", api.ErrConflict, j.Domain), "restore it at that host")
 	}
+
 	if persistent, err := l.DomainIsPersistent(d.handle); err != nil {
 		return err
 	} else if persistent == 0 {
 		return api.WithAdvice(fmt.Errorf("%w: VM %s is transient, so libvirt forgets it when it stops", api.ErrConflict, j.Domain),
 			api.Steps(api.Step("store its definition with", "virsh define FILE"), "then try again"))
 	}
+
 	saved, err := l.DomainHasManagedSaveImage(d.handle, 0)
 	if saved != 0 {
 		j.note("the VM's saved memory does not fit the restored disks, and is deleted; an undo does not bring it back")
 	}
+
 	for _, id := range d.root.All("genid") {
 		id.Children = nil // a domain controller learns from a new generation ID that it was restored
 	}
+
 	return err
 }
 

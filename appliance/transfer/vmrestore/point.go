@@ -23,8 +23,8 @@ type Point struct {
 	Definition api.MachineDefinition
 	Disks      []Disk
 
-	// Two stored domains, either of which may be empty. A missing VM gets Domain, which comes from the cluster, or else Known, which is
-	// the gateway's own copy.
+	// Two stored domains, either of which may be empty. A missing VM gets Domain, which comes from
+	// the cluster, or else Known, which is the gateway's own copy.
 	Domain, Known string
 
 	volumes []*rpc.VolumeState
@@ -47,7 +47,8 @@ type Disk struct {
 	Near   blocksync.Reader // optional local content, which is used where its hashes match
 }
 
-// NewPoint returns the machine at the point that info describes. definition is the stored form of its hardware, and may be empty.
+// NewPoint returns the machine at the point that info describes. definition is the stored form of
+// its hardware, and may be empty.
 func NewPoint(conn grpc.ClientConnInterface, info *rpc.PointInfo, machine string, definition []byte) (p Point, err error) {
 	p.Conn, p.ID = conn, info.GetPoint()
 	if len(definition) > 0 {
@@ -55,7 +56,9 @@ func NewPoint(conn grpc.ClientConnInterface, info *rpc.PointInfo, machine string
 			return p, err
 		}
 	}
+
 	p.Domain, p.volumes = p.Definition.Domain, info.GetVolumes()
+
 	for _, v := range info.GetVolumes() {
 		name := strings.TrimPrefix(v.GetName(), api.MachineVolume(machine, ""))
 		// The volume of a disk that was removed from the machine stays in later points.
@@ -69,6 +72,7 @@ func NewPoint(conn grpc.ClientConnInterface, info *rpc.PointInfo, machine string
 			p.Disks = append(p.Disks, Disk{Name: name, Volume: v})
 		}
 	}
+
 	return p, nil
 }
 
@@ -86,7 +90,8 @@ type Target struct {
 	Autostart   bool `json:"-"` // a domain that must be created starts with its host
 	ForFailback bool `json:"-"` // unlike Failback, it is also set before the images are saved
 
-	// In a failback, every disk of the point gets a place, and only the Saved images and those that have the guard are overwritten.
+	// In a failback, every disk of the point gets a place, and only the Saved images and those that
+	// have the guard are overwritten.
 	Failback bool     `json:"-"`
 	Saved    []string `json:"-"` // Plan.Images for the point that was passed to SaveDifferences
 

@@ -44,6 +44,7 @@ func deafGuest(r *rig) {
 	r.Start()
 	fetched, err := r.prefetch(r.target, p, base.Point)
 	r.must(err)
+
 	stored := make([]byte, 4096)
 	if _, err := fetched.caches["hda"].file.ReadAt(stored, 0); err != nil || bytes.HasPrefix(good["hda"], stored) {
 		r.t.Errorf("the fetched blocks are not encrypted: %v", err)
@@ -54,14 +55,17 @@ func deafGuest(r *rig) {
 	if _, err := Halt(r.t.Context(), r.target, 0, func() error { return r.target.Power().Resume(r.t.Context()) }); err == nil {
 		r.t.Fatal("a VM that was resumed during its last round counts as saved")
 	}
+
 	stamp, err := Halt(r.t.Context(), r.target, 0, func() error { return nil })
 	r.must(err)
 	before := r.provider.Bytes.Load()
 	result, err := Sync(r.t.Context(), r.target, p, Options{Stamp: stamp, Baseline: base, Fetched: fetched})
 	r.must(err)
+
 	if n := r.provider.Bytes.Load() - before; n > changed/8 || result.Written != changed || result.Compared >= diskBytes {
 		r.t.Errorf("%d bytes were exchanged for %+v", n, result)
 	}
+
 	r.release(good)
 	r.wantRefusal(good, Options{Stamp: stamp, Baseline: base}, "was started or changed")
 }
@@ -70,21 +74,26 @@ func earlyRefusals(r *rig, small string) {
 	p, newest := r.commit(content(1)), r.commit(disks{"hda": make([]byte, diskBytes), "hdb": make([]byte, diskBytes)})
 	r.Start()
 	defer r.Stop()
+
 	cramped := r.target
 	cramped.Scratch = small
 	if f, err := r.prefetch(cramped, p, newest); err != nil || f.received > diskBytes/4 {
 		r.t.Errorf("%d bytes were fetched into a small scratch directory: %v", f.received, err)
 	}
+
 	r.provider.Damaged = ranges.Set{{Off: 8192, Len: 4096}} // no scrub has found it
 	if _, err := r.prefetch(r.target, p, newest); !errors.Is(err, api.ErrDiffers) {
 		r.t.Errorf("with a damaged block: %v", err)
 	}
+
 	image := filepath.Join(small, "hdb")
 	r.Tool("cp", "--sparse=always", r.Images[1], image)
 	r.edit(r.Images[1], image)
+
 	if _, err := r.prefetch(r.target, p, newest); !errors.Is(err, target.ErrNoSpace) {
 		r.t.Errorf("with a full file system: %v", err)
 	}
+
 	// A round of this QEMU would not save the image that the restore overwrites.
 	if _, err := Halt(r.t.Context(), r.target, 0, func() error { return nil }); err == nil || !strings.Contains(err.Error(), "other disks") {
 		r.t.Errorf("with another image in the definition: %v", err)

@@ -29,23 +29,27 @@ type preflight struct {
 	causes, advice []string
 }
 
-// checkHost checks what the job needs besides its images. A restore is useful even if the VM cannot start, so that only sets Plan.StartError.
+// checkHost checks what the job needs besides its images. A restore is useful even if the VM cannot
+// start, so that only sets Plan.StartError.
 func (j *job) checkHost(l *libvirt.Libvirt) error {
 	scratch := cmp.Or(j.target.Scratch, vm.DefaultScratch)
 	if err := mayWrite(scratch); err != nil {
 		return api.Advise(fmt.Errorf("%w: the gateway cannot use the scratch directory %s: %w", api.ErrConflict, scratch, err), "create it, with access for the gateway and for QEMU")
 	}
+
 	p := &preflight{job: j, l: l}
 	p.checkFiles()
 	for _, x := range j.domain.root.All("devices", "interface") {
 		p.checkInterface(x)
 	}
+
 	err := p.checkMemory()
 	if len(p.causes) > 0 {
 		text := "VM " + j.Domain + " cannot start on this host, because " + strings.Join(p.causes, ", and ")
 		j.StartError = api.WithAdvice(fmt.Errorf("%w: %s", api.ErrConflict, text), api.Steps(p.advice...))
 		j.note("%s", text)
 	}
+
 	return err
 }
 
@@ -75,13 +79,16 @@ func (p *preflight) checkFiles() {
 			p.checkDrive(x)
 		}
 	}
+
 	paths := []string{root.Find("devices", "emulator").Content(), root.Find("os", "kernel").Content(), root.Find("os", "initrd").Content()}
 	if loader := root.Find("os", "loader").Content(); strings.Contains(p.domain.text, ">"+loader+"<") { // the job writes any other loader
 		paths = append(paths, loader)
 	}
+
 	for _, x := range root.All("devices", "filesystem", "source") {
 		paths = append(paths, x.Attr("dir"))
 	}
+
 	for _, path := range paths {
 		if isMissing(path) {
 			p.fail(path+" is missing", "provide "+path)
@@ -97,6 +104,7 @@ func (p *preflight) checkDrive(x *virt.Node) {
 		found, err := virt.VolumePath(p.l, pool, volume)
 		path, absent = "volume "+volume+" in pool "+pool, err != nil || isMissing(found)
 	}
+
 	switch cause := path + " for its drive " + name + " is missing"; {
 	case !absent || source.Attr("startupPolicy") == "optional":
 	case isRemovable(x):
@@ -136,7 +144,8 @@ func (p *preflight) checkLink(name string) {
 	}
 }
 
-// checkMemory applies the limits of Linux, which overcommits ordinary memory, but refuses a single mapping that could never fit.
+// checkMemory applies the limits of Linux, which overcommits ordinary memory, but refuses a single
+// mapping that could never fit.
 func (p *preflight) checkMemory() error {
 	x := p.domain.root.Find("memory")
 	need, err := humanize.ParseBytes(x.Content() + strings.TrimSuffix(cmp.Or(x.Attr("unit"), "KiB"), "ytes"))
@@ -146,23 +155,27 @@ func (p *preflight) checkMemory() error {
 	if p.Running { // it has its memory
 		return nil
 	}
+
 	var info unix.Sysinfo_t
 	if err := unix.Sysinfo(&info); err != nil {
 		return err
 	}
+
 	limit, kind := (uint64(info.Totalram)+uint64(info.Totalswap))*uint64(info.Unit), "memory"
 	if p.domain.root.Find("memoryBacking", "hugepages") != nil {
 		limit, kind = freeHugePages(), "free huge pages"
 	} else {
 		p.memory = need
 	}
+
 	if need > limit {
 		p.fail(fmt.Sprintf("it needs %s of %s, and the host has %s", humanize.IBytes(need), kind, humanize.IBytes(limit)), "give the VM less memory, or the host more")
 	}
 	return nil
 }
 
-// freeHugePages returns the bytes in the unused huge pages of all sizes, including those that the kernel may add on demand.
+// freeHugePages returns the bytes in the unused huge pages of all sizes, including those that the
+// kernel may add on demand.
 func freeHugePages() (bytes uint64) {
 	for _, counter := range []string{"free_hugepages", "nr_overcommit_hugepages"} {
 		files, _ := filepath.Glob("/sys/kernel/mm/hugepages/*/" + counter) // the pattern is valid
@@ -182,7 +195,8 @@ func numberAfter(text, label string) uint64 {
 	return n
 }
 
-// CheckTogether returns an error unless this host has the space for all plans. It returns a warning if their VMs would overcommit its memory.
+// CheckTogether returns an error unless this host has the space for all plans. It returns a warning
+// if their VMs would overcommit its memory.
 func CheckTogether(plans ...Plan) (warning string, _ error) {
 	space, memory := map[uint64]int64{}, uint64(0)
 	for _, p := range plans {
@@ -195,6 +209,7 @@ func CheckTogether(plans ...Plan) (warning string, _ error) {
 			}
 		}
 	}
+
 	text, err := os.ReadFile("/proc/meminfo")
 	if available := numberAfter(string(text), "MemAvailable:") << 10; err == nil && memory > available {
 		warning = fmt.Sprintf("The VMs have %s of memory, and only %s are available on this host.", humanize.IBytes(memory), humanize.IBytes(available))

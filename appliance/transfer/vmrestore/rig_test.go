@@ -36,8 +36,23 @@ func runCases(t *testing.T, cases map[string]func(*rig)) {
 	daemon := virttest.Start(t)
 	for name, run := range cases {
 		t.Run(name, func(t *testing.T) {
-			r := &rig{t: t, VM: vmtest.New(t, vmtest.Options{Name: name, Libvirt: daemon, Formats: []string{"qcow2", "raw"}, Size: diskBytes, UEFI: true})}
-			r.target = Target{Libvirt: daemon.URI, Scratch: r.Scratch, Name: name, UUID: strings.ReplaceAll(r.virsh("domuuid"), "-", "")}
+			r := &rig{
+				t: t,
+				VM: vmtest.New(t, vmtest.Options{
+					Name:    name,
+					Libvirt: daemon,
+					Formats: []string{"qcow2", "raw"},
+					Size:    diskBytes,
+					UEFI:    true,
+				}),
+			}
+
+			r.target = Target{
+				Libvirt: daemon.URI,
+				Scratch: r.Scratch,
+				Name:    name,
+				UUID:    strings.ReplaceAll(r.virsh("domuuid"), "-", ""),
+			}
 			defer daemon.TryVirsh("undefine", name, "--keep-nvram", "--managed-save")
 			run(r)
 		})
@@ -51,7 +66,11 @@ func random(seed byte, n int) []byte {
 }
 
 func content(seed byte) disks {
-	return disks{"hda": random(seed, diskBytes), "hdb": random(seed+100, diskBytes), "nvram": random(seed+200, machinedef.VariablesBytes)}
+	return disks{
+		"hda":   random(seed, diskBytes),
+		"hdb":   random(seed+100, diskBytes),
+		"nvram": random(seed+200, machinedef.VariablesBytes),
+	}
 }
 
 func (r *rig) must(err error) {
@@ -89,6 +108,7 @@ func (r *rig) read(path string) []byte {
 func (r *rig) commit(c disks) Point {
 	def, volumes := machinedef.Default(api.FirmwareBIOS), map[string][]byte{}
 	def.MemoryBytes, def.NICs[0].Network = 64<<20, "lan"
+
 	for _, name := range []string{"hda", "hdb", "hdd", "vda", "nvram"} {
 		if c[name] != nil {
 			volumes["m-"+name] = c[name]
@@ -97,6 +117,7 @@ func (r *rig) commit(c disks) Point {
 			def.Disks = append(def.Disks, machinedef.Disk{Volume: "m-" + name, Bus: api.BusIDE})
 		}
 	}
+
 	volumes["m-removed"] = random(0, 512)
 	stored, err := machinedef.Encode(def)
 	r.must(err)
@@ -120,7 +141,8 @@ func (r *rig) restore(c disks) Result {
 	return result
 }
 
-// release removes the guard, and has virsh and qemu-img confirm that the VM has exactly the disks c.
+// release removes the guard, and has virsh and qemu-img confirm that the VM has exactly the disks
+// c.
 func (r *rig) release(c disks) {
 	r.t.Helper()
 	r.must(Release(r.t.Context(), r.target))
@@ -128,12 +150,14 @@ func (r *rig) release(c disks) {
 	for line := range strings.Lines(r.virsh("domblklist")) {
 		images[strings.Fields(line)[0]] = strings.Fields(line)[1]
 	}
+
 	if c["nvram"] != nil {
 		images["nvram"] = r.NVRAM
 	}
 	if len(images) != len(c) {
 		r.t.Fatalf("the VM has the disks %v, want %d", images, len(c))
 	}
+
 	for name, want := range c {
 		r.wantImage(images[name], want)
 	}

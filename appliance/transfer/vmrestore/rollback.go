@@ -28,30 +28,35 @@ type revertedImage struct {
 	resize    int64 // the size that it needs, or 0
 }
 
-// Rollback returns a guarded domain to one of the checkpoints, and removes the guard. It changes nothing unless all images will have
-// their hashes, and it can be repeated after an interruption.
+// Rollback returns a guarded domain to one of the checkpoints, and removes the guard. It changes
+// nothing unless all images will have their hashes, and it can be repeated after an interruption.
 func (u *Journal) Rollback(ctx context.Context, t Target, c *Checkpoint) error {
 	key, err := logCipher(u.KeyFile)
 	if err != nil {
 		return err
 	}
+
 	images, err := c.doubtfulImages(ctx, t)
 	if err != nil {
 		return err
 	}
+
 	for _, image := range images {
 		if err := image.verify(ctx, t, key); err != nil {
 			return fmt.Errorf("the VM was left unchanged, because %s cannot be rolled back: %w", image.storage.Place(), err)
 		}
 	}
+
 	if err := u.Commit(); err != nil {
 		return err
 	}
+
 	for _, image := range images {
 		if err := image.revert(ctx, t, key); err != nil {
 			return fmt.Errorf("rolling %s back: %w", image.storage.Place(), err)
 		}
 	}
+
 	if err := c.revertTPM(key); err != nil {
 		return fmt.Errorf("rolling the TPM back: %w", err)
 	}
@@ -64,6 +69,7 @@ func (c *Checkpoint) doubtfulImages(ctx context.Context, t Target) (images []*re
 	if err != nil {
 		return nil, err
 	}
+
 	err = t.withDomain(ctx, func(l *libvirt.Libvirt, now domain) error {
 		if now.running() || len(now.guarded) == 0 {
 			return fmt.Errorf("%w: VM %s may have run since its blocks were saved", api.ErrConflict, t.Name)
@@ -92,9 +98,11 @@ func (m *revertedImage) verify(ctx context.Context, t Target, key cipher.AEAD) e
 		return err
 	}
 	defer image.Close()
+
 	if image.size != m.Size && m.resizable {
 		m.resize = m.Size
 	}
+
 	var state leaf.State
 	end := min(m.Size, m.Hashed)
 	add := func(off int64, data []byte, saved bool) {
@@ -105,16 +113,19 @@ func (m *revertedImage) verify(ctx context.Context, t Target, key cipher.AEAD) e
 			off += leaf.BlockSize
 		}
 	}
+
 	err = m.read(key, func(r target.Range, data []byte) error {
 		add(r.Off, data, true)
 		return ctx.Err()
 	})
+
 	buf := make([]byte, logRangeMax)
 	for off := image.DataFrom(0, end); off < end && err == nil; off = image.DataFrom(off+logRangeMax, end) {
 		off -= off % leaf.BlockSize
 		err = cmp.Or(image.ReadAt(buf, off), ctx.Err())
 		add(off, buf, false)
 	}
+
 	if err == nil && state != m.State {
 		err = fmt.Errorf("%w: another program or host has written to it, or a rollback to the other state was interrupted", api.ErrDiffers)
 	}
@@ -125,11 +136,13 @@ func (m *revertedImage) revert(ctx context.Context, t Target, key cipher.AEAD) e
 	if m.blocks.IsEmpty() && m.resize == 0 {
 		return nil
 	}
+
 	image, err := t.openImage(ctx, m.storage, vm.Writing, m.resize)
 	if err != nil {
 		return err
 	}
 	defer image.Close()
+
 	err = m.read(key, func(r target.Range, data []byte) error {
 		if len(data) == 0 {
 			return image.Zero(r.Off, r.Len)
@@ -143,12 +156,14 @@ func (c *Checkpoint) revertTPM(key cipher.AEAD) error {
 	if c.TPM == "" {
 		return nil
 	}
+
 	if len(c.TPMState) == 0 {
 		if err := os.Remove(c.TPM); !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 		return nil
 	}
+
 	state, err := key.Open(nil, nil, c.TPMState, nil)
 	if err != nil {
 		return err
@@ -156,13 +171,15 @@ func (c *Checkpoint) revertTPM(key cipher.AEAD) error {
 	return platform.TPM(c.TPM).Write(state)
 }
 
-// Retract reverses Release for a VM that is off. If an image may have been written since the checkpoint c, the domain stays without
-// the guard, so that the next failback saves its differences. c may be nil.
+// Retract reverses Release for a VM that is off. If an image may have been written since the
+// checkpoint c, the domain stays without the guard, so that the next failback saves its
+// differences. c may be nil.
 func Retract(ctx context.Context, t Target, c *Checkpoint) (running bool, _ error) {
 	err := t.withDomain(ctx, func(l *libvirt.Libvirt, d domain) error {
 		if running = d.running(); running || c == nil || d.root == nil || len(d.guarded) > 0 {
 			return nil
 		}
+
 		for _, x := range d.root.All("devices", "disk") {
 			s := storageOf(l, x)
 			if saved := c.Images[s.Source]; saved != nil && !saved.unwritten(ctx, s) {
@@ -171,9 +188,11 @@ func Retract(ctx context.Context, t Target, c *Checkpoint) (running bool, _ erro
 				setGuard(x, vm.GuardSuffix)
 			}
 		}
+
 		if err := define(l, d.root.String()); err != nil {
 			return err
 		}
+
 		after, err := readDomain(l, t.UUID) // an earlier start may have been in progress
 		running = after.running()
 		return err

@@ -74,10 +74,12 @@ func undoChanges(r *rig) {
 		r.wantImage(r.Images[0], c["hda"])
 		r.must(os.WriteFile(path, intact, 0o600))
 	}
+
 	r.must(u.Rollback(r.t.Context(), r.target, u.Original))
 	if now := r.definition(); now != definition {
 		r.t.Errorf("the definition was\n%s\nand is\n%s", definition, now)
 	}
+
 	r.release(original)
 	if err := u.Rollback(r.t.Context(), r.target, u.Latest); !errors.Is(err, api.ErrConflict) {
 		r.t.Errorf("rolling back a VM without the guard: %v", err)
@@ -89,13 +91,19 @@ func releaseHalfWritten(r *rig) {
 	first := r.syncSaving(content(1), load(), Result{})
 	ctx, cancel := context.WithCancel(r.t.Context())
 	defer cancel()
-	if _, err := Sync(ctx, r.target, r.commit(content(2)), Options{Journal: load(), Since: first, Progress: func(p api.Progress) {
-		if p.What == "restoring disk hdb" && p.Done > 0 {
-			cancel()
-		}
-	}}); err == nil {
+
+	if _, err := Sync(ctx, r.target, r.commit(content(2)), Options{
+		Journal: load(),
+		Since:   first,
+		Progress: func(p api.Progress) {
+			if p.What == "restoring disk hdb" && p.Done > 0 {
+				cancel()
+			}
+		},
+	}); err == nil {
 		r.t.Fatal("the copy was not interrupted")
 	}
+
 	u := load()
 	r.must(u.Rollback(r.t.Context(), r.target, u.Latest))
 	r.release(content(1))
@@ -114,14 +122,17 @@ func saveEncrypted(r *rig) {
 	saved, err := SaveDifferences(r.t.Context(), r.target, r.commit(content(1)), u.Saving, nil)
 	r.must(err)
 	r.syncSaving(content(1), u, Result{})
+
 	for _, path := range []string{saved[0].File, u.Original.Images[r.Images[1]].Logs[0].Path} {
 		if bytes.Contains(r.read(path), []byte("confidential")) {
 			r.t.Errorf("%s is not encrypted", path)
 		}
 	}
+
 	if !bytes.Contains(r.read(saved[0].File), []byte("sha512\x00")) {
 		r.t.Error("the LUKS header does not name SHA-512, so creating the file fails at random on a fast processor")
 	}
+
 	r.must(os.WriteFile(saved[0].Base, content(1)["hdb"], 0o600))
 	r.Tool("qemu-img", "convert", "--object", "secret,id=key,file="+u.KeyFile, "--image-opts", "driver=qcow2,encrypt.key-secret=key,file.filename="+saved[0].File, plain)
 	r.wantImage(plain, unsent["hdb"])
@@ -156,14 +167,18 @@ func noSpaceToSave(r *rig) {
 	r.restore(content(1))
 	base, head, u := r.commit(content(1)), r.commit(content(2)), r.journals()()
 	r.target.Directory = filepath.Join(u.KeyFile, "below a file")
+
 	if _, err := InspectFailback(r.t.Context(), r.target, head, base.ID, u.Saving); !errors.Is(err, api.ErrConflict) {
 		r.t.Errorf("the dry run with an unusable directory: %v", err)
 	}
+
 	r.target.Directory = r.t.TempDir()
 	r.Tool("mount", "-t", "tmpfs", "-o", "size=4m", "tmpfs", r.target.Directory)
 	defer r.Tool("umount", r.target.Directory)
+
 	if _, err := InspectFailback(r.t.Context(), r.target, head, base.ID, u.Saving); !errors.Is(err, target.ErrNoSpace) {
 		r.t.Errorf("the dry run with a small directory: %v", err)
 	}
+
 	r.wantRefusal(content(2), Options{Journal: u}, "saving the blocks")
 }

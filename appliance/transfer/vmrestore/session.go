@@ -11,8 +11,9 @@ import (
 	"github.com/weirstor/weir/appliance/protect/vm"
 )
 
-// Session keeps the disks of one domain open from one Sync to the next. That saves the starts of QEMU, and it is the only sign that a
-// disk without a stamp is as the last Sync has left it. The zero value is ready for use, and so is a Session after Close.
+// Session keeps the disks of one domain open from one Sync to the next. That saves the starts of
+// QEMU, and it is the only sign that a disk without a stamp is as the last Sync has left it. The
+// zero value is ready for use, and so is a Session after Close.
 type Session struct {
 	mu      sync.Mutex         // held during a Sync
 	writers map[string]*writer // by vm.Storage.Source
@@ -37,8 +38,8 @@ func (s *Session) Close() {
 	}
 }
 
-// Intact reports whether all disks that the last Sync has left open still are, and have not been written since. A restart of libvirt
-// can close them.
+// Intact reports whether all disks that the last Sync has left open still are, and have not been
+// written since. A restart of libvirt can close them.
 func (s *Session) Intact(ctx context.Context) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -64,7 +65,8 @@ func (s *Session) drop(source string) {
 	}
 }
 
-// resumeSession closes the disks that may have changed since the last Sync, and ends the servers that a crash has left.
+// resumeSession closes the disks that may have changed since the last Sync, and ends the servers
+// that a crash has left.
 func (j *job) resumeSession(ctx context.Context, l *libvirt.Libvirt) error {
 	var keep []*vm.DiskServer
 	for source, w := range j.session.writers {
@@ -98,10 +100,12 @@ func (j *job) read(ctx context.Context, d *disk) (_ *Image, err error) {
 	default:
 		d.reader, err = j.target.openImage(ctx, d.storage, vm.Reading, 0)
 	}
+
 	if err == nil {
 		j.interruptWith(ctx, d.reader)
 		j.cleanups = append(j.cleanups, d.closeReader)
 	}
+
 	return d.reader, err
 }
 
@@ -117,23 +121,27 @@ func (j *job) openWriter(ctx context.Context, d *disk, size int64) error {
 	if d.writer != nil && size == 0 {
 		return nil
 	}
+
 	d.closeReader()
 	j.session.drop(d.storage.Source) // QEMU does not resize a disk that it exports
 	image, err := j.target.openImage(ctx, d.storage, vm.Writing, size)
 	if err != nil {
 		return err
 	}
+
 	j.interruptWith(ctx, image)
 	if j.session.writers == nil {
 		j.session.writers = map[string]*writer{}
 	}
+
 	d.writer = &writer{Image: image}
 	j.session.writers[d.storage.Source] = d.writer
 	return nil
 }
 
-// openWriters opens the existing images that change before the guard is set, so that the VM stays usable if libvirt refuses one.
-// A failback also keeps each local device open, so that LVM cannot merge a snapshot into it.
+// openWriters opens the existing images that change before the guard is set, so that the VM stays
+// usable if libvirt refuses one. A failback also keeps each local device open, so that LVM cannot
+// merge a snapshot into it.
 func (j *job) openWriters(ctx context.Context, changing []*disk) error {
 	for _, d := range j.disks {
 		keptOpen := j.target.Failback && !d.mayBeShared() && localStamp(d.chain) != ""
@@ -151,6 +159,7 @@ func (j *job) openWriters(ctx context.Context, changing []*disk) error {
 			d.stamp = stampOf(d.chain)
 		}
 	}
+
 	return nil
 }
 

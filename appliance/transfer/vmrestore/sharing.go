@@ -22,11 +22,13 @@ type user struct {
 	vm.Storage
 }
 
-// checkWritable returns an error unless the images of the disks can be written, and no other drive depends on them.
+// checkWritable returns an error unless the images of the disks can be written, and no other drive
+// depends on them.
 func (j *job) checkWritable(ctx context.Context, disks []*disk) error {
 	if len(disks) == 0 {
 		return nil
 	}
+
 	written := map[fileID]*disk{}
 	for _, d := range disks {
 		for _, path := range append([]string{d.storage.Place()}, d.chain.Own...) {
@@ -35,21 +37,25 @@ func (j *job) checkWritable(ctx context.Context, disks []*disk) error {
 				return err
 			}
 		}
+
 		for _, x := range j.domain.storageElements() {
 			if s := vm.StorageOf(x); x != d.element && s.Source == d.storage.Source {
 				return j.refuseInPlace(d.storage, fmt.Errorf("its disk %s also depends on %s", s.Name, s.Place()))
 			}
 		}
+
 		if d.action == api.RestoreCreate {
 			if err := j.checkCreatable(ctx, d); err != nil {
 				return err
 			}
 		}
 	}
+
 	users, err := j.users(ctx)
 	if err != nil {
 		return fmt.Errorf("listing the disks of the other VMs: %w", err)
 	}
+
 	for _, u := range users {
 		for _, path := range j.filesOf(ctx, u) {
 			if d := written[identify(path)]; d != nil && (u.domain != j.Domain || u.Source != d.storage.Source) {
@@ -57,10 +63,12 @@ func (j *job) checkWritable(ctx context.Context, disks []*disk) error {
 			}
 		}
 	}
+
 	return ctx.Err()
 }
 
-// checkUnmounted returns an error for a device that this host's kernel uses. QEMU would open it regardless.
+// checkUnmounted returns an error for a device that this host's kernel uses. QEMU would open it
+// regardless.
 func (j *job) checkUnmounted(d *disk, path string) error {
 	if !vm.IsDevice(path) {
 		return nil
@@ -101,19 +109,23 @@ func listUsers(l *libvirt.Libvirt) (users []user, _ error) {
 			}
 		}
 	}
+
 	return users, err
 }
 
-// filesOf returns the files on which a drive depends. Behind an image that cannot be read, only those in its definition count.
+// filesOf returns the files on which a drive depends. Behind an image that cannot be read, only
+// those in its definition count.
 func (j *job) filesOf(ctx context.Context, u user) []string {
 	if u.Format == "raw" {
 		return []string{u.Place()}
 	}
+
 	h := j.chainOf(ctx, u.Storage)
 	files := slices.Concat([]string{u.Place()}, h.Own, h.Backing)
 	denied := func(path string) bool {
 		return errors.Is(unix.Faccessat(unix.AT_FDCWD, path, unix.R_OK, unix.AT_EACCESS), os.ErrPermission)
 	}
+
 	if i := slices.IndexFunc(files, denied); i >= 0 && u.domain != j.Domain {
 		j.note("the gateway may not read %s; make sure that VM %s is not a linked clone of VM %s", files[i], u.domain, j.Domain)
 	}

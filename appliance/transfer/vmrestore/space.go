@@ -15,38 +15,47 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// estimateSpace sets Plan.Space without comparing the disks, and returns an error if that does not fit. It errs towards too little.
+// estimateSpace sets Plan.Space without comparing the disks, and returns an error if that does not
+// fit. It errs towards too little.
 func (j *job) estimateSpace(ctx context.Context) error {
 	least := map[*disk]int64{}
 	j.Space = map[string]int64{}
+
 	for _, d := range j.disks {
 		if !d.isFile() || !d.direct && d.action != api.RestoreCreate {
 			continue
 		}
+
 		image, err := j.read(ctx, d)
 		if err != nil {
 			continue // the VM may be changing its metadata
 		}
+
 		used := image.allocated().Len()
 		d.holes = image.size - used
 		if used >= d.newSize {
 			continue
 		}
+
 		source, err := blocksync.NewSource(j.point.Conn, j.point.ID, d.Volume, nil)
 		if err != nil {
 			return err
 		}
+
 		data, err := source.DataBytes(ctx)
 		if err != nil {
 			return err
 		}
+
 		least[d] = max(0, data-used)
 		j.Space[filepath.Dir(d.storage.Path)] += least[d]
 	}
+
 	return j.checkGrowth(j.disks, func(d *disk) int64 { return least[d] })
 }
 
-// checkSpace returns an error unless the differences fit. It reads the images' allocation only if that decides the answer.
+// checkSpace returns an error unless the differences fit. It reads the images' allocation only if
+// that decides the answer.
 func (j *job) checkSpace(ctx context.Context, disks []*disk) error {
 	if j.checkGrowth(disks, func(d *disk) int64 { return d.growth(nil) }) == nil {
 		return nil
@@ -60,6 +69,7 @@ func (j *job) checkGrowth(disks []*disk, growth func(*disk) int64) error {
 		if !d.isFile() {
 			continue
 		}
+
 		path, n := d.storage.Path, growth(d)
 		if d.action == api.RestoreCreate {
 			path = existingParent(path)
@@ -67,12 +77,14 @@ func (j *job) checkGrowth(disks []*disk, growth func(*disk) int64) error {
 				n = d.newSize
 			}
 		}
+
 		device := identify(path).device
 		needed[device] += n
 		if err := reserve.Measure(path).Check("the restore of VM "+j.Domain, needed[device]); err != nil && needed[device] > 0 {
 			return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "free some space, and try again")
 		}
 	}
+
 	return nil
 }
 
@@ -95,26 +107,31 @@ func (j *job) allocated(ctx context.Context, d *disk) (set ranges.Set) {
 	if d.action == api.RestoreCreate || d.chain.Snapshots {
 		return nil
 	}
+
 	if !d.direct { // NBD does not say which image of a chain has the data
 		if image, err := j.read(ctx, d); err == nil && len(d.chain.Backing) == 0 {
 			return image.allocated()
 		}
 		return nil
 	}
+
 	var extents []struct {
 		Start, Length, Depth int64
 		Data                 bool
 		Offset               *int64 // absent for a compressed cluster
 	}
+
 	out, err := vm.QEMUImg(ctx, "map", "--force-share", "--output=json", "-f", d.storage.Format, d.storage.Path)
 	if err != nil || json.Unmarshal(out, &extents) != nil {
 		return nil
 	}
+
 	for _, x := range extents {
 		if x.Depth == 0 && x.Data && x.Offset != nil {
 			set.Add(x.Start, x.Length)
 		}
 	}
+
 	return set
 }
 
@@ -132,5 +149,6 @@ func (m *Image) allocated() (set ranges.Set) {
 			off += x.Len
 		}
 	}
+
 	return set
 }

@@ -39,12 +39,13 @@ func localFiles(c vm.Chain) []string {
 
 func showsAllChanges(c vm.Chain) bool { return vm.ShowsAllChanges(slices.Concat(c.Own, c.Backing)...) }
 
-// stampOf returns a text that changes when a file of the chain is written. It returns "" for a network disk, and if a file is missing or
-// hidden from this process.
+// stampOf returns a text that changes when a file of the chain is written. It returns "" for a
+// network disk, and if a file is missing or hidden from this process.
 func stampOf(c vm.Chain) string {
 	if len(c.Own) == 0 {
 		return ""
 	}
+
 	all := sha256.New()
 	for _, path := range localFiles(c) {
 		stamp, err := vm.WriteStamp(path)
@@ -53,6 +54,7 @@ func stampOf(c vm.Chain) string {
 		}
 		fmt.Fprintln(all, stamp)
 	}
+
 	return fmt.Sprintf("%.16x", all.Sum(nil))
 }
 
@@ -67,8 +69,9 @@ func (j *job) stampDomain(ctx context.Context, l *libvirt.Libvirt) string {
 	return fmt.Sprintf("%.16x", all.Sum(nil))
 }
 
-// checkNoWriter returns an error if a program has a file of the chain open for writing. It waits briefly, because that may be the disk
-// server of a gateway that was killed. For a file that this process cannot open, QEMU's own locks have to do.
+// checkNoWriter returns an error if a program has a file of the chain open for writing. It waits
+// briefly, because that may be the disk server of a gateway that was killed. For a file that this
+// process cannot open, QEMU's own locks have to do.
 func checkNoWriter(ctx context.Context, c vm.Chain) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -92,8 +95,9 @@ func (j *job) checkUnwritten(ctx context.Context) error {
 	return nil
 }
 
-// checkOtherWrites returns an error if another program has written an image since the job was planned. The job calls it before it
-// writes the image itself, or else at its end. The stamps of the Result would otherwise hide that write from the next Sync.
+// checkOtherWrites returns an error if another program has written an image since the job was
+// planned. The job calls it before it writes the image itself, or else at its end. The stamps of
+// the Result would otherwise hide that write from the next Sync.
 func (j *job) checkOtherWrites(d *disk) error {
 	if localStamp(d.chain) != d.local { // this is no error, because the file behind a loop device may hold other volumes too
 		d.local = ""

@@ -26,8 +26,14 @@ import (
 
 //weir:extra
 func TestKindsOfStorage(t *testing.T) {
-	runCases(t, map[string]func(*rig){"network": networkDisk, "damaged": damagedImage, "thin": thinImages, "lostStorage": lostStorage,
-		"noSecret": noSecret, "noSocket": noSocket})
+	runCases(t, map[string]func(*rig){
+		"network":     networkDisk,
+		"damaged":     damagedImage,
+		"thin":        thinImages,
+		"lostStorage": lostStorage,
+		"noSecret":    noSecret,
+		"noSocket":    noSocket,
+	})
 }
 
 // libvirt spends seconds on the key of each new image.
@@ -48,12 +54,15 @@ func (r *rig) serveOverNBD(i int) {
 	server := exec.CommandContext(r.t.Context(), "qemu-nbd", "--persistent", "--shared=4", "--socket="+at.Address, "--image-opts", "driver=file,locking=off,filename="+r.Images[i])
 	r.must(server.Start())
 	r.t.Cleanup(func() { _ = server.Wait() })
+
 	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
 	defer cancel()
+
 	c, err := client.Open(ctx, at)
 	for ; err != nil; c, err = client.Open(ctx, at) {
 		r.must(backoff.Sleep(ctx, 10*time.Millisecond))
 	}
+
 	r.must(errors.Join(c.Close(), os.Chmod(at.Address, 0o777)))
 	r.virsh("detach-disk", name, "--config")
 	r.edit("</devices>", fmt.Sprintf(`<disk type='network'><driver type='%s'/><source protocol='nbd'><host transport='unix' socket='%s'/></source>
@@ -71,6 +80,7 @@ func networkDisk(r *rig) {
 
 	opt := Options{Session: &Session{}}
 	defer opt.Session.Close()
+
 	step := func(compared int64) {
 		r.t.Helper()
 		c["hdb"][0]++
@@ -79,14 +89,17 @@ func networkDisk(r *rig) {
 		}
 		r.wantImage(r.Images[1], c["hdb"])
 	}
+
 	step(diskBytes)
 	r.wantNoStart()
 	servers := r.diskServers()
 	step(4096)
+
 	domains, err := vm.Domains(r.t.Context(), r.target.Libvirt)
 	if len(servers) != 1 || !slices.Equal(servers, r.diskServers()) || len(domains) != 1 || err != nil {
 		r.t.Fatalf("the servers were %v, and are %v; the VMs are %v, %v", servers, r.diskServers(), domains, err)
 	}
+
 	for _, event := range []func(){
 		func() { r.Libvirt.Virsh(r.t, "destroy", servers[0]) },
 		func() { opt.Recheck = true },
@@ -95,6 +108,7 @@ func networkDisk(r *rig) {
 		event()
 		step(diskBytes)
 	}
+
 	r.must(Release(r.t.Context(), r.target))
 	if r.definition() != before || len(r.diskServers()) > 0 {
 		r.t.Errorf("the servers %v remain, or the definition has changed:\n%s", r.diskServers(), r.definition())
@@ -114,15 +128,18 @@ func damagedImage(r *rig) {
 	c := disks{"hda": random(1, diskBytes), "hdb": make([]byte, diskBytes)}
 	r.Tool("qemu-img", "convert", "-O", "qcow2", r.file("content", c["hda"]), r.Images[0])
 	damaged := r.damageFirstImage()
+
 	if result := r.restore(c); result.Received != 0 {
 		r.t.Errorf("received %d bytes that the damaged image has", result.Received)
 	}
+
 	r.wantImage(r.Images[0]+".damaged", damaged)
 
 	r.t.Log("only libvirt can read the image")
 	damaged = r.damageFirstImage()
 	r.serveOverNBD(0)
 	r.restore(c)
+
 	if !bytes.Equal(r.read(r.Images[0]), damaged) {
 		r.t.Error("the damaged image was written")
 	}
@@ -146,9 +163,11 @@ func lostStorage(r *rig) {
 	r.Libvirt.Virsh(r.t, "pool-define-as", "lost", "dir", "--target", pool)
 	r.replaceSecondDisk("volume", "pool='lost' volume='data'")
 	r.edit(r.Images[0], filepath.Join(gone, "hda.qcow2"))
+
 	if plan, err := Inspect(r.t.Context(), r.target, r.commit(c)); err != nil || plan.Space[gone] != diskBytes || !isMissing(gone) {
 		r.t.Fatalf("got %+v, %v", plan, err)
 	}
+
 	r.sync(c, Options{})
 	r.must(Release(r.t.Context(), r.target))
 	r.wantImage(filepath.Join(gone, "hda.qcow2"), c["hda"])
@@ -161,6 +180,7 @@ func lostStorage(r *rig) {
 	r.wantRefusal(c, Options{}, "not a directory")
 	r.target.Directory = filepath.Join(r.Scratch, "spare")
 	r.restore(c)
+
 	if list := r.virsh("domblklist"); strings.Count(list, r.target.Directory) != 2 {
 		r.t.Errorf("the new images are not in the named directory:\n%s", list)
 	}
@@ -198,6 +218,7 @@ func encryptedDisks(r *rig) {
 	r.edit(r.Images[0]+"'/>", r.Images[0]+"'/>"+encryption, r.Images[1]+"'/>", r.Images[1]+"'>"+encryption+"</source>")
 	c := twoDisks(1)
 	clear(c["hdb"][8192:][:1<<20])
+
 	restore := func() {
 		r.t.Helper()
 		r.sync(c, Options{})
@@ -208,16 +229,19 @@ func encryptedDisks(r *rig) {
 			r.wantImage(plain, c[vmtest.DiskNames[i]])
 		}
 	}
+
 	if restore(); !isMissing(r.Images[0] + ".damaged") {
 		r.t.Fatal("an intact image was set aside")
 	}
+
 	damaged := r.damageFirstImage()
 	r.must(os.Remove(r.Images[1]))
 	restore()
 	r.wantImage(r.Images[0]+".damaged", damaged)
 }
 
-// writeAfter returns a function for Options.Progress that changes a byte in the middle of a file once, at the end of a step.
+// writeAfter returns a function for Options.Progress that changes a byte in the middle of a file
+// once, at the end of a step.
 func (r *rig) writeAfter(step, path string) func(api.Progress) {
 	done := false
 	return func(p api.Progress) {
@@ -232,7 +256,8 @@ func (r *rig) writeAfter(step, path string) func(api.Progress) {
 	}
 }
 
-// A failback's copy must not take another program's write for its own, whether or not it has to write the image too.
+// A failback's copy must not take another program's write for its own, whether or not it has to
+// write the image too.
 //
 //weir:extra
 func TestWriteByAnotherProgramDuringACopy(t *testing.T) {
@@ -245,13 +270,16 @@ func TestWriteByAnotherProgramDuringACopy(t *testing.T) {
 			c["hdb"][diskBytes-1] += ownChange
 			point := r.commit(c)
 			opt.Progress = r.writeAfter("restoring disk hda", r.Images[1])
+
 			_, err := Sync(r.t.Context(), r.target, point, opt)
 			if !errors.Is(err, api.ErrConflict) || !strings.Contains(err.Error(), "another program has written to "+r.Images[1]) {
 				r.t.Errorf("the copy has returned %v", err)
 			}
+
 			r.syncTo(point, opt)
 			r.wantImage(r.Images[1], c["hdb"])
 		}
 	}
+
 	runCases(t, map[string]func(*rig){"unchanged": test(0), "changed": test(1)})
 }

@@ -13,17 +13,19 @@ import (
 	"github.com/weirstor/weir/appliance/machine/virt"
 )
 
-// storedDomain returns the complete domain with which a missing VM is defined again, or nil if there is none. A copy never gets it,
-// because it would share the original's resources.
+// storedDomain returns the complete domain with which a missing VM is defined again, or nil if
+// there is none. A copy never gets it, because it would share the original's resources.
 func (j *job) storedDomain(l *libvirt.Libvirt) *virt.Node {
 	if j.target.CopyOf != "" {
 		return nil
 	}
+
 	known, _ := storeddomain.Unpack(j.point.Known) // without it, no resource is known
 	for _, stored := range []string{j.point.Domain, j.point.Known} {
 		if stored == "" {
 			continue
 		}
+
 		root, err := storeddomain.Unpack(stored)
 		if err != nil {
 			j.note("%v, so it is not used", err)
@@ -36,10 +38,12 @@ func (j *job) storedDomain(l *libvirt.Libvirt) *virt.Node {
 			return root
 		}
 	}
+
 	return nil
 }
 
-// listResources shows what a domain uses of the host, unless the gateway's own copy has it too, and asks for a confirmation of that.
+// listResources shows what a domain uses of the host, unless the gateway's own copy has it too, and
+// asks for a confirmation of that.
 func (j *job) listResources(root, known *virt.Node) {
 	trusted := storeddomain.Resources(known)
 	for _, resource := range storeddomain.Resources(root) {
@@ -58,14 +62,17 @@ func (j *job) checkConfirmed() error {
 		"repeat the command, and check the resources that it lists")
 }
 
-// fitToHost replaces what another or a reinstalled host may lack, and what would keep the domain from being defined or started.
+// fitToHost replaces what another or a reinstalled host may lack, and what would keep the domain
+// from being defined or started.
 func (j *job) fitToHost(l *libvirt.Libvirt, root *virt.Node) {
 	devices, board := root.Find("devices"), root.Find("os", "type")
 	if x := devices.Find("emulator"); isMissing(x.Content()) {
 		devices.Remove(x)
 		j.note("this host has no %q, so the VM gets its default emulator", x.Content())
 	}
-	// libvirt would run an emulator to examine it, so that of an unconfirmed domain must not be passed.
+
+	// libvirt would run an emulator to examine it, so that of an unconfirmed domain must not be
+	// passed.
 	if was := board.Attr("machine"); was != "" {
 		if _, err := l.ConnectGetDomainCapabilities(nil, libvirt.OptString{"x86_64"}, libvirt.OptString{was}, nil, 0); virt.HasCode(err, libvirt.ErrInvalidArg) {
 			if board.Set("machine", "pc"); strings.Contains(was, "q35") {
@@ -74,6 +81,7 @@ func (j *job) fitToHost(l *libvirt.Libvirt, root *virt.Node) {
 			j.note("this host has no machine type %q, so the VM gets %s", was, board.Attr("machine"))
 		}
 	}
+
 	for _, x := range devices.All("disk") {
 		name, path := x.Find("target").Attr("dev"), x.Find("source").Attr("file")
 		switch {

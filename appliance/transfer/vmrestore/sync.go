@@ -21,16 +21,20 @@ import (
 
 // Options are the optional inputs of Sync.
 type Options struct {
-	// Since is the result of the previous Sync, for an older point that is still pinned. The work then depends only on the changes
-	// between the points. An image that was written in between is compared in full.
+	// Since is the result of the previous Sync, for an older point that is still pinned. The work
+	// then depends only on the changes between the points. An image that was written in between is
+	// compared in full.
 	Since Result
-	// Stamp is a Plan.Stamp. Sync refuses a domain without the guard whose images were written since.
+	// Stamp is a Plan.Stamp. Sync refuses a domain without the guard whose images were written
+	// since.
 	Stamp string
-	// Baseline is the content of the images that have Stamp. It may be nil, and is ignored for a domain with the guard.
+	// Baseline is the content of the images that have Stamp. It may be nil, and is ignored for a
+	// domain with the guard.
 	Baseline *Baseline
 	// Fetched is the result of Prefetch.
 	Fetched Prefetched
-	// Session keeps the disks open for the next Sync. Without it, a network disk is compared in full each time.
+	// Session keeps the disks open for the next Sync. Without it, a network disk is compared in
+	// full each time.
 	Session *Session
 	// Recheck compares those disks in full that can change without a trace on this host.
 	Recheck bool
@@ -75,17 +79,20 @@ func (f progressFunc) report(verb string, d *disk, done, total int64) {
 	}
 }
 
-// Sync makes the disks of a domain equal to a point. On success they are on stable storage, and the domain has the guard.
-// After an error, the domain either has the guard or is unchanged.
+// Sync makes the disks of a domain equal to a point. On success they are on stable storage, and the
+// domain has the guard. After an error, the domain either has the guard or is unchanged.
 func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	if opt.Session == nil {
 		opt.Session = &Session{}
 		defer opt.Session.Close()
 	}
+
 	opt.Session.mu.Lock()
 	defer opt.Session.mu.Unlock()
+
 	j := &job{target: t, point: p, session: opt.Session, since: opt.Since, journal: opt.Journal, fetched: opt.Fetched}
 	defer j.close()
+
 	if err := j.plan(ctx); err != nil {
 		return Result{}, err
 	}
@@ -95,6 +102,7 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	if j.Guarded || opt.Stamp == "" {
 		opt.Baseline = nil
 	}
+
 	j.kept = j.stampKept(opt.Baseline)
 	if err := j.checkConfirmed(); err != nil {
 		return Result{}, err
@@ -102,10 +110,12 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	if err := j.journal.begin(j); err != nil {
 		return Result{}, err
 	}
+
 	unguard, err := j.guardUnstamped(ctx)
 	if err != nil {
 		return Result{}, err
 	}
+
 	changing, err := j.compareDisks(ctx, opt)
 	if err == nil {
 		err = j.check(ctx, changing, opt)
@@ -125,14 +135,17 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	if err == nil {
 		err = noreturn.Pass(ctx)
 	}
+
 	if err != nil {
 		j.unlockUnguarded()
 		return Result{}, cmp.Or(unguard(), err)
 	}
+
 	if err := j.guard(ctx); err != nil {
 		j.unlockUnguarded()
 		return Result{}, err
 	}
+
 	for _, d := range changing {
 		if err := j.checkOtherWrites(d); err != nil {
 			return Result{}, err
@@ -141,6 +154,7 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 			return Result{}, fmt.Errorf("restoring disk %s to %s: %w", d.Name, d.storage.Place(), cmp.Or(ctx.Err(), err))
 		}
 	}
+
 	if err := j.writeTPM(); err != nil {
 		return Result{}, fmt.Errorf("restoring the TPM: %w", err)
 	}
@@ -159,7 +173,9 @@ func (j *job) compareDisks(ctx context.Context, opt Options) (changing []*disk, 
 			return nil, fmt.Errorf("comparing disk %s: %w", d.Name, cmp.Or(ctx.Err(), err))
 		}
 	}
-	// If no change was tracked, the reason for the restore can only be one that the tracking has missed.
+
+	// If no change was tracked, the reason for the restore can only be one that the tracking has
+	// missed.
 	idle := !slices.ContainsFunc(j.disks, func(d *disk) bool { return d.Name != vm.NVRAMDisk && d.differs() })
 	for _, d := range j.disks {
 		if idle && d.assumed {
@@ -167,20 +183,25 @@ func (j *job) compareDisks(ctx context.Context, opt Options) (changing []*disk, 
 				return nil, fmt.Errorf("comparing disk %s: %w", d.Name, cmp.Or(ctx.Err(), err))
 			}
 		}
+
 		if !d.differs() {
 			continue
 		}
+
 		if d.clone != "" {
 			if err := j.leaveTemplate(ctx, d, opt); err != nil {
 				return nil, err
 			}
 		}
+
 		if d.action == api.RestoreAttach && !d.former && !showsAllChanges(d.chain) && !j.target.Failback {
 			return nil, api.Advise(j.refuse(d.storage, fmt.Errorf("%s differs from the point, and may have been put to another use since a restore detached it", d.storage.Place())),
 				"to have it saved and overwritten, attach it to the VM, and try again")
 		}
+
 		changing = append(changing, d)
 	}
+
 	return changing, nil
 }
 
@@ -193,7 +214,8 @@ func (j *job) changedError() error {
 	return api.Advise(fmt.Errorf("%w: VM %s is running, or was started or changed after the restore had begun", api.ErrConflict, j.Domain), "shut it down, and try again")
 }
 
-// nearOf returns the local content for a disk, or nil. That includes the image of a copy's original, and an image that is replaced.
+// nearOf returns the local content for a disk, or nil. That includes the image of a copy's
+// original, and an image that is replaced.
 func (j *job) nearOf(ctx context.Context, d *disk) blocksync.Reader {
 	var other *Image // nil after an error, because the provider has the content too
 	switch {
@@ -202,11 +224,13 @@ func (j *job) nearOf(ctx context.Context, d *disk) blocksync.Reader {
 	case j.target.CopyOf != "":
 		other, _ = OpenDisk(ctx, Target{Libvirt: j.target.Libvirt, UUID: j.target.CopyOf}, d.Name)
 	}
+
 	if cache := j.fetched.caches[d.Name]; cache != nil && other == nil {
 		return cache
 	} else if other == nil {
 		return d.Near
 	}
+
 	j.cleanups = append(j.cleanups, other.Close)
 	return Fallback{d.Near, other}
 }
@@ -231,7 +255,8 @@ func (d *disk) holds(r Result) bool {
 	return stamp != "" && r.Images[d.Name].Stamp == stamp
 }
 
-// mayHaveChangedUnnoticed reports whether another host or the storage itself could have changed the image since the last Sync.
+// mayHaveChangedUnnoticed reports whether another host or the storage itself could have changed the
+// image since the last Sync.
 func (d *disk) mayHaveChangedUnnoticed() bool {
 	return !d.stayedOpen && !showsAllChanges(d.chain)
 }
@@ -242,6 +267,7 @@ func (j *job) compare(ctx context.Context, d *disk, near blocksync.Reader, opt O
 	if err != nil {
 		return err
 	}
+
 	d.local = localStamp(d.chain)
 	d.stayedOpen = d.local != "" && d.writer != nil && d.writer.local == d.local
 	image, err := j.read(ctx, d)
@@ -254,15 +280,18 @@ func (j *job) compare(ctx context.Context, d *disk, near blocksync.Reader, opt O
 	if !d.holds(opt.Since) || (opt.Recheck && d.mayHaveChangedUnnoticed()) {
 		return j.compareWhole(ctx, d, opt)
 	}
+
 	d.difference, err = d.source.CompareSince(ctx, image, rpc.FromPoint(opt.Since.Point), opt.Since.Images[d.Name].State)
 	if errors.Is(err, rpc.ErrUnknown) || errors.Is(err, rpc.ErrBadRequest) { // that point is deleted, or is not older
 		return d.compareAll(ctx, image, opt.Progress)
 	}
+
 	for _, r := range opt.Since.Lost { // if one of these blocks has changed, the state hash makes write compare everything
 		if r.Volume == d.Volume.GetName() {
 			d.lost.Add(r.Off, r.Len)
 		}
 	}
+
 	return err
 }
 
@@ -293,6 +322,7 @@ func (j *job) check(ctx context.Context, changing []*disk, opt Options) error {
 		}
 		lost = d.appendRanges(lost, known)
 	}
+
 	var unchecked []*disk
 	for _, d := range j.disks {
 		needed := !d.mayBeShared() || slices.Contains(changing, d)
@@ -300,6 +330,7 @@ func (j *job) check(ctx context.Context, changing []*disk, opt Options) error {
 			unchecked = append(unchecked, d)
 		}
 	}
+
 	return cmp.Or(opt.checkLost(lost), j.checkWritable(ctx, unchecked), j.checkSpace(ctx, changing))
 }
 
@@ -333,14 +364,17 @@ func (j *job) write(ctx context.Context, d *disk, progress progressFunc) (err er
 	if err != nil {
 		return err
 	}
+
 	d.writer.mark = ""
 	image := d.writer.Image
+
 	// The comparison has taken the added part for zeroes, and may have relied on an earlier Sync.
 	if image.isZero(d.chain.Size, d.newSize) {
 		if err := d.apply(ctx, image, d.isNewFile(), progress); !errors.Is(err, blocksync.ErrMismatch) {
 			return err
 		}
 	}
+
 	d.untracked = d.untracked || d.assumed
 	if err := d.compareAll(ctx, image, progress); err != nil {
 		return err
@@ -360,44 +394,61 @@ func (d *disk) apply(ctx context.Context, image *Image, newFile bool, progress p
 	if newFile {
 		write = d.source.Fill
 	}
+
 	done, total := int64(0), d.difference.Bytes()
 	progress.report("restoring", d, 0, total)
 	lost, err := write(ctx, image, d.difference, func(n int64) {
 		done += n
 		progress.report("restoring", d, done, total)
 	})
+
 	d.lost, d.written = ranges.Union(d.lost, lost), d.written+total
 	return cmp.Or(ctx.Err(), err)
 }
 
-// finish syncs all images, because an interrupted Sync may have left equal content in the page cache, and describes them.
+// finish syncs all images, because an interrupted Sync may have left equal content in the page
+// cache, and describes them.
 func (j *job) finish(ctx context.Context, changed []*disk, opt Options) (Result, error) {
 	point, err := rpc.ToPoint(j.point.ID)
 	if err != nil {
 		return Result{}, err
 	}
-	r := Result{Point: point, Images: map[string]ImageState{}, Received: j.fetched.received, paths: j.restoredPaths(), kept: j.kept,
-		Disks: j.Disks, Saved: j.saved, unshared: map[string]bool{}}
+
+	r := Result{
+		Point:    point,
+		Images:   map[string]ImageState{},
+		Received: j.fetched.received,
+		paths:    j.restoredPaths(),
+		kept:     j.kept,
+		Disks:    j.Disks,
+		Saved:    j.saved,
+		unshared: map[string]bool{},
+	}
+
 	for _, d := range j.disks {
 		if !slices.Contains(changed, d) {
 			if err := j.checkOtherWrites(d); err != nil {
 				return Result{}, err
 			}
 		}
+
 		for _, path := range d.chain.Own {
 			if err := syncFile(path); err != nil {
 				return Result{}, err
 			}
 		}
+
 		stamp := stampOf(d.chain)
 		if w := d.writer; w != nil {
 			w.chain, w.stamp, w.mark = d.chain, stamp, cmp.Or(stamp, rand.Text())
 			w.chain.Size, stamp = w.size, w.mark
 			w.local = d.localAtEnd()
 		}
+
 		r.Images[d.Name], r.Lost = ImageState{stamp, d.source.State()}, d.appendRanges(r.Lost, d.lost)
 		r.Compared, r.Written, r.Received = r.Compared+d.difference.Compared, r.Written+d.written, r.Received+d.source.Received()
 		r.unshared[d.storage.Source] = !d.mayBeShared()
+
 		if d.assumed {
 			r.Assumed = append(r.Assumed, d.Name)
 		}
@@ -405,18 +456,22 @@ func (j *job) finish(ctx context.Context, changed []*disk, opt Options) (Result,
 			r.Untracked = append(r.Untracked, d.Name)
 		}
 	}
-	// A revert to a libvirt snapshot replaces the definition, and so does a tool that manages the host.
+
+	// A revert to a libvirt snapshot replaces the definition, and so does a tool that manages the
+	// host.
 	if guarded, err := Guarded(ctx, j.target); err != nil || !guarded {
 		return Result{}, cmp.Or(err, api.Advise(fmt.Errorf("%w: another program has replaced the definition of VM %s during the restore, so its disks may be inconsistent",
 			api.ErrConflict, j.Domain), "restore it again"))
 	}
+
 	if err := opt.checkLost(r.Lost); err != nil {
 		return r, err
 	}
 	return r, j.journal.advance(j)
 }
 
-// syncFile syncs a file or a directory. It skips one that a file server denies to this process, because closing it there has synced it.
+// syncFile syncs a file or a directory. It skips one that a file server denies to this process,
+// because closing it there has synced it.
 func syncFile(path string) error {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrPermission) {

@@ -28,8 +28,16 @@ func TestRestoreIsSafe(t *testing.T) {
 
 //weir:full-only
 func TestRestoreOfChangedVMs(t *testing.T) {
-	runCases(t, map[string]func(*rig){"advance": advance, "layout": changedLayout, "missing": missingVM, "used": usedMeanwhile, "lost": lostBlocks,
-		"saved": savedDifferences, "device": blockDevice, "pool": poolVolume})
+	runCases(t, map[string]func(*rig){
+		"advance": advance,
+		"layout":  changedLayout,
+		"missing": missingVM,
+		"used":    usedMeanwhile,
+		"lost":    lostBlocks,
+		"saved":   savedDifferences,
+		"device":  blockDevice,
+		"pool":    poolVolume,
+	})
 }
 
 func inPlace(r *rig) {
@@ -43,6 +51,7 @@ func inPlace(r *rig) {
 	clear(c["hda"][4096:200000])
 	r.restore(c)
 	r.wantImage(base, content(1)["hda"])
+
 	if info := r.Tool("qemu-img", "info", r.Images[0]); !strings.Contains(info, " own ") || !strings.Contains(info, base) || r.definition() != before {
 		r.t.Errorf("the image or the definition has changed:\n%s\n%s\n%s", info, before, r.definition())
 	}
@@ -55,6 +64,7 @@ func interrupted(r *rig) {
 	r.virsh("autostart")
 	ctx, cancel := context.WithCancel(r.t.Context())
 	defer cancel()
+
 	_, err := Sync(ctx, r.target, r.commit(content(1)), Options{Progress: func(p api.Progress) {
 		if p.What == "restoring disk hdb" {
 			cancel()
@@ -63,16 +73,20 @@ func interrupted(r *rig) {
 	if !errors.Is(err, context.Canceled) {
 		r.t.Fatal(err)
 	}
+
 	r.must(os.Remove(filepath.Join(r.Libvirt.Dir, "libvirt", "qemu", "run", "autostarted"))) // as a reboot does
 	r.Libvirt.Restart(r.t)
 	r.wantNoStart()
+
 	if result := r.restore(content(1)); result.Written >= 2*diskBytes {
 		r.t.Errorf("the second attempt wrote %d bytes", result.Written)
 	}
+
 	r.Start()
 	if state, list := r.virsh("domstate", "--reason"), r.Libvirt.Virsh(r.t, "list", "--autostart"); state != "running (booted)" || !strings.Contains(list, r.Name) {
 		r.t.Errorf("the VM is %s, and these start with the host: %s", state, list)
 	}
+
 	r.must(Stop(r.t.Context(), r.target, time.Millisecond))
 }
 
@@ -117,6 +131,7 @@ func advance(r *rig) {
 			r.t.Errorf("compared %d bytes, want %d", result.Compared, compared)
 		}
 	}
+
 	step(4096)
 	c["hda"] = append(c["hda"], random(9, 8192)...)
 	step(3 * 4096)
@@ -134,9 +149,11 @@ func changedLayout(r *rig) {
 	r.restore(c)
 	r.restore(disks{"hda": random(2, diskBytes/2+512), "hdd": random(3, diskBytes)})
 	r.wantImage(r.Images[1], c["hdb"])
+
 	if result := r.restore(c); result.Written > diskBytes || !strings.HasSuffix(r.definition(), before[strings.Index(before, "<devices>"):]) {
 		r.t.Errorf("the undo wrote %d bytes, and left:\n%s", result.Written, r.definition())
 	}
+
 	r.restore(disks{"hda": c["hda"]})
 	r.must(os.WriteFile(r.Images[1], []byte("used for something else"), 0o600))
 	r.restore(c)
@@ -161,9 +178,11 @@ func missingVM(r *rig) {
 	r.target.UUID, r.target.CopyOf = strings.Repeat("ab", 16), original.UUID
 	r.wantRefusal(c, Options{}, "another VM with the name")
 	r.Name, r.target.Name = "copy", "copy"
+
 	if result := r.restore(c); result.Received != 0 || !strings.Contains(r.definition(), "<link state='down'/>") {
 		r.t.Errorf("the copy received %d bytes:\n%s", result.Received, r.definition())
 	}
+
 	r.virsh("undefine")
 
 	r.Name, r.target = original.Name, original
@@ -173,6 +192,7 @@ func missingVM(r *rig) {
 	r.restore(disks{"hda": c["hda"], "hdd": c["hdb"]})
 	r.virsh("start", "--paused")
 	r.must(Stop(r.t.Context(), r.target, time.Hour))
+
 	if string(r.read(namesake)) != "keep" {
 		r.t.Error("an existing file was overwritten")
 	}
@@ -196,13 +216,20 @@ func lostBlocks(r *rig) {
 	r.provider.Damaged, r.provider.Scrubbed = ranges.Set{{Off: 8192, Len: 4096}}, true
 	r.wantRefusal(c, Options{}, "4096 bytes at 8192 of volume m-hda")
 	r.provider.Scrubbed = false
+
 	if _, err := Sync(r.t.Context(), r.target, r.commit(c), Options{}); !errors.Is(err, api.ErrDiffers) {
 		r.t.Fatal(err)
 	}
+
 	r.wantNoStart()
-	if result := r.sync(c, Options{Salvage: true, Since: r.sync(c, Options{Salvage: true})}); !slices.Equal(result.Lost, api.VolumeRanges{{Volume: "m-hda", Off: 8192, Len: 4096}}) {
+	if result := r.sync(c, Options{Salvage: true, Since: r.sync(c, Options{Salvage: true})}); !slices.Equal(result.Lost, api.VolumeRanges{{
+		Volume: "m-hda",
+		Off:    8192,
+		Len:    4096,
+	}}) {
 		r.t.Errorf("lost: %v", result.Lost)
 	}
+
 	clear(c["hda"][8192:][:4096])
 	r.release(c)
 }
@@ -257,6 +284,7 @@ func (r *rig) useLoopDevice() string {
 func blockDevice(r *rig) {
 	device := r.useLoopDevice()
 	defer r.Tool("losetup", "--detach", device)
+
 	c := content(1)
 	r.wantRefusal(disks{"hda": c["hda"], "hdb": random(1, 2*diskBytes)}, Options{}, "but needs")
 	mounted, err := os.OpenFile(device, os.O_EXCL, 0)

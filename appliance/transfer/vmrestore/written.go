@@ -20,7 +20,8 @@ func (j *job) restoredPaths() map[string]string {
 	return paths
 }
 
-// stampKept describes the images that have the content of b, which may be nil, and that the job leaves as they are.
+// stampKept describes the images that have the content of b, which may be nil, and that the job
+// leaves as they are.
 func (j *job) stampKept(b *Baseline) map[string]vm.Written {
 	paths := map[string]string{}
 	for _, d := range j.Disks {
@@ -42,19 +43,22 @@ func stampPaths(paths map[string]string) map[string]vm.Written {
 	return disks
 }
 
-// ReliesOnTracking reports whether a disk, restored or not, is taken to be unchanged in places that were not read.
+// ReliesOnTracking reports whether a disk, restored or not, is taken to be unchanged in places that
+// were not read.
 func (r Result) ReliesOnTracking() bool { return len(r.Assumed) > 0 || len(r.kept) > 0 }
 
-// Stamps describes the known images for their protector, without any changed range. It must be called as soon as the images are closed,
-// which may write to them, and before Release. It is empty for a Result that was loaded from a record.
+// Stamps describes the known images for their protector, without any changed range. It must be
+// called as soon as the images are closed, which may write to them, and before Release. It is empty
+// for a Result that was loaded from a record.
 func (r Result) Stamps() map[string]vm.Written {
 	disks := stampPaths(r.paths)
 	maps.Copy(disks, r.kept)
 	return disks
 }
 
-// WrittenSince is like Stamps, with the ranges in which the images differ from a newer point than the restored one, p. If Sync had a
-// Baseline, it must be that point. A disk whose ranges cannot be listed is left out.
+// WrittenSince is like Stamps, with the ranges in which the images differ from a newer point than
+// the restored one, p. If Sync had a Baseline, it must be that point. A disk whose ranges cannot be
+// listed is left out.
 func (r Result) WrittenSince(ctx context.Context, p, newer Point) map[string]vm.Written {
 	disks := r.Stamps()
 	for _, d := range p.Disks {
@@ -65,17 +69,21 @@ func (r Result) WrittenSince(ctx context.Context, p, newer Point) map[string]vm.
 		if delete(disks, d.Name); !newer.continues(d) {
 			continue
 		}
+
 		changes, err := newer.changesSince(ctx, p, d.Name)
 		if err != nil {
 			continue
 		}
+
 		for _, lost := range r.Lost {
 			if lost.Volume == d.Volume.GetName() {
 				changes.Include(lost.Off, lost.Len)
 			}
 		}
+
 		w.Ranges = changes.Ranges(d.Volume.GetSize())
 		disks[d.Name] = w
 	}
+
 	return disks
 }

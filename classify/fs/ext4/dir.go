@@ -9,8 +9,8 @@ import (
 // maxDirBytes limits the bytes read from one directory.
 const maxDirBytes = 256 << 20
 
-// ReadDir implements fs.FileSystem ("Directory Entries"). The inner blocks of a hashed directory look like unused
-// entries, so hashed and linear ones are read alike.
+// ReadDir implements fs.FileSystem ("Directory Entries"). The inner blocks of a hashed directory
+// look like unused entries, so hashed and linear ones are read alike.
 func (f *FileSystem) ReadDir(dir *fs.Inode, visit func(name []byte, child uint64) bool) error {
 	if dir.Type != fs.Dir {
 		return nil
@@ -18,6 +18,7 @@ func (f *FileSystem) ReadDir(dir *fs.Inode, visit func(name []byte, child uint64
 	if n := min(len(dir.Inline), 60); n > 4 && (!f.entries(dir, dir.Inline[4:n], visit) || !f.entries(dir, dir.Inline[n:], visit)) {
 		return nil
 	}
+
 	block := make([]byte, f.block)
 	left := int64(maxDirBytes)
 	for _, run := range dir.Runs {
@@ -34,6 +35,7 @@ func (f *FileSystem) ReadDir(dir *fs.Inode, visit func(name []byte, child uint64
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -47,10 +49,12 @@ func (f *FileSystem) entries(dir *fs.Inode, b []byte, visit func(name []byte, ch
 		if !f.filetype {
 			name = int(le16(b, 6))
 		}
+
 		if length < 8 || length%4 != 0 || length > len(b) {
 			dir.Partial = true
 			return true
 		}
+
 		switch child := uint64(le32(b, 0)); {
 		case child == 0: // unused
 		case name == 0 || name > length-8 || child > f.groups*f.inodesPerGroup:
@@ -58,8 +62,10 @@ func (f *FileSystem) entries(dir *fs.Inode, b []byte, visit func(name []byte, ch
 		case !isDot(b[8:8+name]) && !visit(b[8:8+name], child):
 			return false
 		}
+
 		b = b[length:]
 	}
+
 	return true
 }
 

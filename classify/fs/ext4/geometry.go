@@ -38,8 +38,9 @@ const (
 	roCompatGroupCsum    = 0x10
 	roCompatMetadataCsum = 0x400
 
-	// incompatKnown are the incompatible features that this package can read. Besides those named above, they are extent,
-	// mmp, flex_bg, ea_inode, metadata_csum_seed, large_dir, inline_data, encrypt and casefold.
+	// incompatKnown are the incompatible features that this package can read. Besides those named
+	// above, they are extent, mmp, flex_bg, ea_inode, metadata_csum_seed, large_dir, inline_data,
+	// encrypt and casefold.
 	incompatKnown = incompatFiletype | incompatRecover | incompatMetaBG | incompat64Bit |
 		0x40 | 0x100 | 0x200 | 0x400 | 0x2000 | 0x4000 | 0x8000 | 0x10000 | 0x20000
 )
@@ -72,7 +73,8 @@ type FileSystem struct {
 
 var _ fs.FileSystem = (*FileSystem)(nil)
 
-// Open looks for a file system at the start of r, which has size bytes. It returns nil without error if there is none.
+// Open looks for a file system at the start of r, which has size bytes. It returns nil without
+// error if there is none.
 func Open(r fs.View, size int64) (*FileSystem, error) {
 	if size < 4096 {
 		return nil, nil
@@ -98,15 +100,18 @@ func (f *FileSystem) Identity() (uuid, name string) {
 // Size implements fs.FileSystem.
 func (f *FileSystem) Size() int64 { return min(f.size, int64(f.blocks)*f.block) }
 
-// BackupInPlace implements fs.FileSystem. It compares only the magic number and the UUID, because the copies are rarely updated.
+// BackupInPlace implements fs.FileSystem. It compares only the magic number and the UUID, because
+// the copies are rarely updated.
 func (f *FileSystem) BackupInPlace() (bool, error) {
 	g := f.groups - 1
 	for !f.hasSuper(g) {
 		g--
 	}
+
 	if g == 0 {
 		return true, nil
 	}
+
 	var backup [1024]byte
 	if err := f.r.ReadAt(backup[:], int64(f.groupStart(g))*f.block); err != nil {
 		return false, fmt.Errorf("ext4 backup superblock in group %d: %w", g, err)
@@ -117,7 +122,8 @@ func (f *FileSystem) BackupInPlace() (bool, error) {
 // Root implements fs.FileSystem.
 func (f *FileSystem) Root() uint64 { return rootInode }
 
-// Reserved implements fs.FileSystem. Inodes 1 to 10 except the root are reserved, as are the journal and the orphan file.
+// Reserved implements fs.FileSystem. Inodes 1 to 10 except the root are reserved, as are the
+// journal and the orphan file.
 func (f *FileSystem) Reserved(number uint64) bool {
 	return number < firstInode && number != rootInode || number == f.journalInode ||
 		le32(f.sb[:], 0x5c)&compatOrphanFile != 0 && number == uint64(le32(f.sb[:], 0x280))
@@ -128,6 +134,7 @@ func (f *FileSystem) parse(sb []byte) bool {
 	if le16(sb, 0x38) != 0xef53 || le32(sb, 0x18) > 6 {
 		return false
 	}
+
 	f.block = 1024 << le32(sb, 0x18)
 	f.blocks = uint64(le32(sb, 0x4))
 	f.firstData = uint64(le32(sb, 0x14))
@@ -135,13 +142,16 @@ func (f *FileSystem) parse(sb []byte) bool {
 	f.inodesPerGroup = uint64(le32(sb, 0x28))
 	f.inodeSize, f.descSize = 128, 32
 	compat, incompat, roCompat := le32(sb, 0x5c), le32(sb, 0x60), le32(sb, 0x64)
+
 	if le32(sb, 0x4c) > 0 {
 		f.inodeSize = int64(le16(sb, 0x58))
 	}
+
 	if incompat&incompat64Bit != 0 {
 		f.blocks |= uint64(le32(sb, 0x150)) << 32
 		f.descSize = int64(le16(sb, 0xfe))
 	}
+
 	f.metaBG = incompat&incompatMetaBG != 0
 	f.filetype = incompat&incompatFiletype != 0
 	f.firstMetaBG = uint64(le32(sb, 0x104))
@@ -149,15 +159,18 @@ func (f *FileSystem) parse(sb []byte) bool {
 	f.sparse2 = compat&compatSparseSuper2 != 0
 	f.unused = roCompat&(roCompatGroupCsum|roCompatMetadataCsum) != 0
 	f.backups = [2]uint32{le32(sb, 0x24c), le32(sb, 0x250)}
+
 	if compat&compatResizeInode != 0 {
 		f.reservedGDT = uint64(le16(sb, 0xce))
 	}
+
 	f.journalInode = uint64(le32(sb, 0xe0))
 	f.recover = incompat&incompatRecover != 0
 	return incompat&^incompatKnown == 0 && f.checkGeometry()
 }
 
-// checkGeometry checks the geometry against the size of the device, which bounds every later loop and allocation.
+// checkGeometry checks the geometry against the size of the device, which bounds every later loop
+// and allocation.
 func (f *FileSystem) checkGeometry() bool {
 	room := uint64(f.size / f.block)
 	switch {
@@ -172,6 +185,7 @@ func (f *FileSystem) checkGeometry() bool {
 	case f.descSize < 32, f.descSize > f.block, bits.OnesCount64(uint64(f.descSize)) != 1:
 		return false
 	}
+
 	f.groups = min(maxGroups, (f.blocks-f.firstData+f.blocksPerGroup-1)/f.blocksPerGroup)
 	return true
 }
@@ -179,7 +193,8 @@ func (f *FileSystem) checkGeometry() bool {
 // inTree reports whether block is a valid target for a block pointer.
 func (f *FileSystem) inTree(block uint64) bool { return block > f.firstData && block < f.blocks }
 
-// span returns the byte range of n blocks starting at first, clipped to the file system. The range can be empty.
+// span returns the byte range of n blocks starting at first, clipped to the file system. The range
+// can be empty.
 func (f *FileSystem) span(first, n uint64) target.Range {
 	if first >= f.blocks || n == 0 {
 		return target.Range{}

@@ -35,6 +35,7 @@ func (f *FileSystem) visitGroups(visit func(g uint64, d group) error) error {
 		}
 		g += n
 	}
+
 	return nil
 }
 
@@ -48,12 +49,18 @@ func (f *FileSystem) readGroup(g uint64) (group, error) {
 
 func (f *FileSystem) parseDesc(d []byte) group {
 	g := group{
-		blockBitmap: f.descField(d, 0x0, 0x20), inodeBitmap: f.descField(d, 0x4, 0x24), inodeTable: f.descField(d, 0x8, 0x28),
-		used: f.inodesPerGroup, freeBlocks: f.descCount(d, 0xc, 0x2c), freeInodes: f.descCount(d, 0xe, 0x2e),
+		blockBitmap: f.descField(d, 0x0, 0x20),
+		inodeBitmap: f.descField(d, 0x4, 0x24),
+		inodeTable:  f.descField(d, 0x8, 0x28),
+		used:        f.inodesPerGroup,
+		freeBlocks:  f.descCount(d, 0xc, 0x2c),
+		freeInodes:  f.descCount(d, 0xe, 0x2e),
 	}
+
 	if !f.unused {
 		return g
 	}
+
 	g.untouched, g.noInodes = le16(d, 0x12)&groupBlocksUninit != 0, le16(d, 0x12)&groupInodesUninit != 0
 	g.used -= min(f.descCount(d, 0x1c, 0x32), g.used)
 	if g.noInodes {
@@ -81,8 +88,8 @@ func (f *FileSystem) descCount(d []byte, lo, hi int) uint64 {
 // descPerBlock is the number of group descriptors in a block, the size of a meta block group.
 func (f *FileSystem) descPerBlock() uint64 { return uint64(f.block / f.descSize) }
 
-// readDescs reads descriptors into buf, starting at group g, and returns their number. It stays within one meta block
-// group.
+// readDescs reads descriptors into buf, starting at group g, and returns their number. It stays
+// within one meta block group.
 func (f *FileSystem) readDescs(g uint64, buf []byte) (uint64, error) {
 	n := min(uint64(len(buf))/uint64(f.descSize), f.groups-g)
 	per := f.descPerBlock()
@@ -93,6 +100,7 @@ func (f *FileSystem) readDescs(g uint64, buf []byte) (uint64, error) {
 	} else if f.metaBG {
 		n = min(n, f.firstMetaBG*per-g)
 	}
+
 	if err := f.r.ReadAt(buf[:int64(n)*f.descSize], at); err != nil {
 		return 0, fmt.Errorf("ext4 group descriptors from %d on: %w", g, err)
 	}

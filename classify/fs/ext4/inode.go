@@ -19,8 +19,8 @@ const (
 	flagEAInode    = 0x200000
 	flagInlineData = 0x10000000
 
-	// flagsKnown are the flags that do not change how the content is stored: all except compressed blocks (0x200), the
-	// three snapshot flags and the highest bit.
+	// flagsKnown are the flags that do not change how the content is stored: all except compressed
+	// blocks (0x200), the three snapshot flags and the highest bit.
 	flagsKnown = 0x72fffdff
 )
 
@@ -35,7 +35,8 @@ func (f *FileSystem) Inode(number uint64) (*fs.Inode, error) {
 	return ino, err
 }
 
-// visitInodes reads the inode tables. With nodesOnly, it fills Runs only for directories; other inodes get only Nodes.
+// visitInodes reads the inode tables. With nodesOnly, it fills Runs only for directories; other
+// inodes get only Nodes.
 func (f *FileSystem) visitInodes(visit func(*fs.Inode) bool, fuel *fs.ReadBudget, nodesOnly bool) error {
 	t := f.newTables(fuel, visit)
 	t.nodesOnly = nodesOnly
@@ -56,7 +57,14 @@ type tables struct {
 }
 
 func (f *FileSystem) newTables(fuel *fs.ReadBudget, visit func(*fs.Inode) bool) *tables {
-	return &tables{FileSystem: f, fuel: fuel, visit: visit, only: ranges.Set{{Len: f.Size()}}, table: make([]byte, step), bitmap: make([]byte, f.block)}
+	return &tables{
+		FileSystem: f,
+		fuel:       fuel,
+		visit:      visit,
+		only:       ranges.Set{{Len: f.Size()}},
+		table:      make([]byte, step),
+		bitmap:     make([]byte, f.block),
+	}
 }
 
 // all visits the inodes of all groups.
@@ -72,6 +80,7 @@ func (t *tables) group(g uint64, d group) error {
 	if d.used == 0 || !t.inTree(d.inodeTable) || !t.inTree(d.inodeBitmap) || d.inodeTable+t.inodeTableBlocks() > t.blocks {
 		return nil
 	}
+
 	asked := t.only.Units(int64(d.inodeTable)*t.block, t.inodeSize, int64(d.used))
 	if len(asked) == 0 {
 		return nil
@@ -79,6 +88,7 @@ func (t *tables) group(g uint64, d group) error {
 	if err := t.r.ReadAt(t.bitmap, int64(d.inodeBitmap)*t.block); err != nil {
 		return fmt.Errorf("ext4 inode bitmap of group %d: %w", g, err)
 	}
+
 	per := uint64(int64(len(t.table)) / t.inodeSize)
 	for _, r := range asked {
 		for first, end := uint64(r.Off), uint64(r.End()); first < end; first += per {
@@ -87,6 +97,7 @@ func (t *tables) group(g uint64, d group) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -95,10 +106,12 @@ func (t *tables) part(g uint64, d group, first, n uint64) error {
 	if !t.fuel.Use(1 + int64(n)*t.inodeSize/t.block) {
 		return errStopWalk
 	}
+
 	at := int64(d.inodeTable)*t.block + int64(first)*t.inodeSize
 	if err := t.r.ReadAt(t.table[:int64(n)*t.inodeSize], at); err != nil {
 		return fmt.Errorf("ext4 inode table of group %d: %w", g, err)
 	}
+
 	for i := range n {
 		if j := first + i; t.bitmap[j/8]>>(j%8)&1 == 0 {
 			continue
@@ -112,6 +125,7 @@ func (t *tables) part(g uint64, d group, first, n uint64) error {
 			return errStopWalk
 		}
 	}
+
 	return nil
 }
 
@@ -120,6 +134,7 @@ func (f *FileSystem) readInode(number uint64, fuel *fs.ReadBudget) (*fs.Inode, [
 	if number == 0 || number > f.groups*f.inodesPerGroup {
 		return nil, nil, nil
 	}
+
 	g, i := (number-1)/f.inodesPerGroup, (number-1)%f.inodesPerGroup
 	d, err := f.readGroup(g)
 	if err != nil {
@@ -128,11 +143,13 @@ func (f *FileSystem) readInode(number uint64, fuel *fs.ReadBudget) (*fs.Inode, [
 	if d.inodeTable <= f.firstData || d.inodeTable+f.inodeTableBlocks() > f.blocks {
 		return nil, nil, nil
 	}
+
 	at := int64(d.inodeTable)*f.block + int64(i)*f.inodeSize
 	raw := make([]byte, f.inodeSize)
 	if err := f.r.ReadAt(raw, at); err != nil {
 		return nil, nil, fmt.Errorf("ext4 inode %d: %w", number, err)
 	}
+
 	ino, err := f.parseInode(number, raw, target.Range{Off: at, Len: f.inodeSize}, fuel, false)
 	return ino, raw, err
 }
@@ -143,12 +160,22 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 	if mode == 0 || links == 0 || number == resizeInode {
 		return nil, nil
 	}
-	ino := &fs.Inode{Number: number, Generation: uint64(le32(raw, 0x64)), Links: uint32(links), Record: record, Digest: xxh3.Hash(raw),
-		Size:     int64(uint64(le32(raw, 0x4)) | uint64(le32(raw, 0x6c))<<32),
-		Modified: timeAt(raw, 0x10, 0x88), Accessed: timeAt(raw, 0x8, 0x8c), Unix: unixOf(raw)}
+
+	ino := &fs.Inode{
+		Number:     number,
+		Generation: uint64(le32(raw, 0x64)),
+		Links:      uint32(links),
+		Record:     record,
+		Digest:     xxh3.Hash(raw),
+		Size:       int64(uint64(le32(raw, 0x4)) | uint64(le32(raw, 0x6c))<<32),
+		Modified:   timeAt(raw, 0x10, 0x88),
+		Accessed:   timeAt(raw, 0x8, 0x8c),
+		Unix:       unixOf(raw),
+	}
 	if ino.Size < 0 {
 		ino.Size = 0
 	}
+
 	switch mode >> 12 {
 	case 0x8:
 		ino.Type = fs.File
@@ -157,17 +184,20 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 	case 0xa:
 		ino.Type = fs.Symlink
 	}
+
 	if block := f.attributeBlock(raw); f.inTree(block) {
 		ino.Extra = []target.Range{f.span(block, 1)}
 	} else {
 		ino.ExtraPartial = block != 0
 	}
+
 	flags, iblock := le32(raw, 0x20), raw[0x28:0x28+60]
 	if flags&flagEncrypted != 0 {
 		ino.Opaque = "encrypted"
 	} else if flags&^flagsKnown != 0 {
 		ino.Opaque = "stored in an unknown way"
 	}
+
 	switch {
 	case flags&flagInlineData != 0:
 		ino.Inline = append(append(make([]byte, 0, len(raw)), iblock...), inlineRest(raw)...)
@@ -180,10 +210,12 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 		w := &walk{f: f, ino: ino, fuel: fuel, skipLeaves: nodesOnly && ino.Type != fs.Dir}
 		return ino, w.file(iblock, flags)
 	}
+
 	return ino, nil
 }
 
-// attributeBlock returns i_file_acl, the block for extended attributes that do not fit in the inode, or 0.
+// attributeBlock returns i_file_acl, the block for extended attributes that do not fit in the
+// inode, or 0.
 func (f *FileSystem) attributeBlock(raw []byte) uint64 {
 	block := uint64(le32(raw, 0x68))
 	if le32(f.sb[:], 0x60)&incompat64Bit != 0 {
@@ -192,8 +224,8 @@ func (f *FileSystem) attributeBlock(raw []byte) uint64 {
 	return block
 }
 
-// timeAt returns the timestamp at offset at. The field at offset extra adds nanoseconds and later epochs, if the inode is large
-// enough to have it.
+// timeAt returns the timestamp at offset at. The field at offset extra adds nanoseconds and later
+// epochs, if the inode is large enough to have it.
 func timeAt(raw []byte, at, extra int) time.Time {
 	sec, nsec := int64(int32(le32(raw, at))), int64(0)
 	if len(raw) >= extra+4 && 0x80+int(le16(raw, 0x80)) >= extra+4 {
@@ -204,10 +236,15 @@ func timeAt(raw []byte, at, extra int) time.Time {
 	return time.Unix(sec, nsec)
 }
 
-// unixOf returns an inode's owner and mode. A device has its number in i_block, in the old 16-bit or the new 32-bit encoding.
+// unixOf returns an inode's owner and mode. A device has its number in i_block, in the old 16-bit
+// or the new 32-bit encoding.
 func unixOf(raw []byte) fs.Unix {
-	u := fs.Unix{Mode: le16(raw, 0x0),
-		UID: uint32(le16(raw, 0x2)) | uint32(le16(raw, 0x78))<<16, GID: uint32(le16(raw, 0x18)) | uint32(le16(raw, 0x7a))<<16}
+	u := fs.Unix{
+		Mode: le16(raw, 0x0),
+		UID:  uint32(le16(raw, 0x2)) | uint32(le16(raw, 0x78))<<16,
+		GID:  uint32(le16(raw, 0x18)) | uint32(le16(raw, 0x7a))<<16,
+	}
+
 	switch short, long := le32(raw, 0x28), le32(raw, 0x2c); {
 	case !u.IsDevice():
 	case short != 0:
@@ -215,6 +252,7 @@ func unixOf(raw []byte) fs.Unix {
 	default:
 		u.Major, u.Minor = long>>8&0xfff, long&0xff|long>>12&0xfff00
 	}
+
 	return u
 }
 
@@ -235,6 +273,7 @@ func (f *FileSystem) readAll(ino *fs.Inode, size int64) ([]byte, error) {
 	if ino.Inline != nil {
 		return ino.Inline, nil
 	}
+
 	b := make([]byte, size)
 	covered, err := fs.ReadRuns(f.r, ino.Runs, b, 0)
 	if err == nil && !covered {
@@ -243,12 +282,13 @@ func (f *FileSystem) readAll(ino *fs.Inode, size int64) ([]byte, error) {
 	return b, err
 }
 
-// journalFile returns the journal's inode, or nil. If the inode maps no blocks, it uses the backup of the block map in
-// the superblock.
+// journalFile returns the journal's inode, or nil. If the inode maps no blocks, it uses the backup
+// of the block map in the superblock.
 func (f *FileSystem) journalFile(fuel *fs.ReadBudget) (*fs.Inode, error) {
 	if f.journalInode == 0 {
 		return nil, nil
 	}
+
 	ino, raw, err := f.readInode(f.journalInode, fuel)
 	if err != nil || raw == nil {
 		return nil, err
@@ -256,6 +296,7 @@ func (f *FileSystem) journalFile(fuel *fs.ReadBudget) (*fs.Inode, error) {
 	if ino != nil && len(ino.Runs) > 0 {
 		return ino, nil
 	}
+
 	backup := f.sb[0x10c : 0x10c+60]
 	ino = &fs.Inode{Number: f.journalInode, Type: fs.File, Size: int64(le32(f.sb[:], 0x10c+64))}
 	flags := uint32(0)

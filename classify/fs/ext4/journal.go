@@ -38,15 +38,17 @@ const (
 	maxJournalBytes = 4 << 30
 )
 
-// Replayed returns a View of the file system as a mount would see it, with the journal's committed transactions overlaid
-// in memory. The Replay lists the replaced blocks or explains why the journal cannot be read. If the journal is missing
-// or empty, the View is the original one. As in kernel recovery, the scan ends at the first block that is out of sequence,
-// and a last transaction that was not written completely does not count.
+// Replayed returns a View of the file system as a mount would see it, with the journal's committed
+// transactions overlaid in memory. The Replay lists the replaced blocks or explains why the journal
+// cannot be read. If the journal is missing or empty, the View is the original one. As in kernel
+// recovery, the scan ends at the first block that is out of sequence, and a last transaction that
+// was not written completely does not count.
 func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	ino, err := f.journalFile(fs.NewReadBudget(maxNodes))
 	if err != nil || ino == nil {
 		return f.r, f.unreplayed("its journal is on another device"), err
 	}
+
 	j := &journal{f: f, runs: ino.Runs, newest: map[uint64]journaled{}}
 	ok, err := j.open()
 	switch {
@@ -57,9 +59,11 @@ func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	case !ok:
 		return f.r, f.unreplayed("its journal is damaged or too large"), nil
 	}
+
 	if err := j.scan(); err != nil {
 		return f.r, fs.Replay{}, err
 	}
+
 	cut := ""
 	if j.damaged {
 		cut = "its journal is damaged"
@@ -67,14 +71,17 @@ func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	if len(j.newest) == 0 {
 		return f.r, fs.Replay{Cut: cut}, nil
 	}
+
 	var over []target.Range
 	for block := range j.newest {
 		over = append(over, target.Range{Off: int64(block) * f.block, Len: f.block})
 	}
+
 	return newOverlay(f, j.newest), fs.Replay{Blocks: len(over), Over: ranges.Union(over), Cut: cut}, nil
 }
 
-// unreplayed returns the result for an unreadable journal. It gives the reason only if the file system needs recovery.
+// unreplayed returns the result for an unreadable journal. It gives the reason only if the file
+// system needs recovery.
 func (f *FileSystem) unreplayed(why string) fs.Replay {
 	if !f.recover {
 		return fs.Replay{}
@@ -125,21 +132,25 @@ func (j *journal) open() (bool, error) {
 	if err != nil || b == nil {
 		return false, err
 	}
+
 	kind := be32(b, 4)
 	if be32(b, 0) != jbdMagic || kind != jbdSuperV1 && kind != jbdSuperV2 || int64(be32(b, 12)) != j.f.block {
 		return false, nil
 	}
+
 	j.end, j.first = uint64(be32(b, 16)), uint64(be32(b, 20))
 	j.sequence, j.start = be32(b, 24), uint64(be32(b, 28))
 	if kind == jbdSuperV2 {
 		j.compat, j.incompat, j.seed = be32(b, 36), be32(b, 40), crc32c.Sum(b[48:64])
 	}
+
 	j.empty = j.start == 0
 	ok := j.start >= j.first && j.start < j.end && j.first > 0 && j.end*uint64(j.f.block) <= maxJournalBytes
 	return ok, nil
 }
 
-// scan follows the ring from the oldest transaction to the first block that is invalid or out of sequence.
+// scan follows the ring from the oldest transaction to the first block that is invalid or out of
+// sequence.
 func (j *journal) scan() error {
 	at, t := j.start, newTransaction(j.sequence)
 	torn := false // an earlier transaction looks unfinished, which only the last one can be
@@ -151,6 +162,7 @@ func (j *journal) scan() error {
 		if b == nil || be32(b, 0) != jbdMagic || be32(b, 8) != t.sequence {
 			return nil
 		}
+
 		blocks := uint64(1)
 		switch be32(b, 4) {
 		case jbdDescriptor:
@@ -176,17 +188,21 @@ func (j *journal) scan() error {
 		default:
 			return nil
 		}
+
 		at, left = j.after(at, blocks), left-int64(blocks)
 	}
+
 	return nil
 }
 
-// descriptor adds the data blocks that follow a descriptor block to t, and returns their number. data is the first of them.
+// descriptor adds the data blocks that follow a descriptor block to t, and returns their number.
+// data is the first of them.
 func (j *journal) descriptor(t *transaction, b []byte, data uint64) (n uint64, err error) {
 	j.checkDescriptor(t, b)
 	if j.hasBlockSums() {
 		b = b[:len(b)-4] // the tail holds a checksum
 	}
+
 	for at, last := 12, false; !last && at+j.tagBytes() <= len(b); n++ {
 		tag := j.tag(b[at:])
 		off, ok := j.offset(j.after(data, n))
@@ -195,14 +211,17 @@ func (j *journal) descriptor(t *transaction, b []byte, data uint64) (n uint64, e
 		} else {
 			t.invalid = true
 		}
+
 		if err := j.checkData(t, j.after(data, n), tag.sum); err != nil {
 			return 0, err
 		}
 		if at += j.tagBytes(); tag.flags&tagSameID == 0 {
 			at += 16
 		}
+
 		last = tag.flags&tagLast != 0
 	}
+
 	return n, nil
 }
 
@@ -242,6 +261,7 @@ func (j *journal) revokes(b []byte, to []uint64) []uint64 {
 	if j.incompat&jbdIncompat64Bit != 0 {
 		size = 8
 	}
+
 	for at := 16; at+size <= end; at += size {
 		if size == 8 {
 			to = append(to, binary.BigEndian.Uint64(b[at:]))
@@ -249,11 +269,12 @@ func (j *journal) revokes(b []byte, to []uint64) []uint64 {
 			to = append(to, uint64(be32(b, at)))
 		}
 	}
+
 	return to
 }
 
-// commit applies a transaction to j.newest. A revoke record cancels the copies of a block from this transaction and
-// earlier ones; a later transaction may log the block again.
+// commit applies a transaction to j.newest. A revoke record cancels the copies of a block from this
+// transaction and earlier ones; a later transaction may log the block again.
 func (j *journal) commit(t *transaction) {
 	maps.Copy(j.newest, t.blocks)
 	for _, block := range t.revokes {

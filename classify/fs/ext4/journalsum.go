@@ -6,11 +6,12 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// The journal's checksums (fs/jbd2/recovery.c). Version 1 has one for each transaction. Versions 2 and 3 have one for each block:
-// a CRC-32C that starts with the journal's UUID and omits the final inversion.
+// The journal's checksums (fs/jbd2/recovery.c). Version 1 has one for each transaction. Versions 2
+// and 3 have one for each block: a CRC-32C that starts with the journal's UUID and omits the final
+// inversion.
 //
-// Data blocks are verified only if commits are asynchronous. Otherwise the commit block proves that they were written, and reading
-// them would transfer the whole journal.
+// Data blocks are verified only if commits are asynchronous. Otherwise the commit block proves that
+// they were written, and reading them would transfer the whole journal.
 
 // commitSum is the offset of the checksum in a commit block.
 const commitSum = 16
@@ -50,6 +51,7 @@ func (j *journal) checkData(t *transaction, n uint64, want uint32) error {
 	if !j.async() {
 		return nil
 	}
+
 	b, err := j.read(n)
 	switch {
 	case err != nil:
@@ -63,6 +65,7 @@ func (j *journal) checkData(t *transaction, n uint64, want uint32) error {
 	case j.checksTransactionSums():
 		t.sum = crc32BE(t.sum, b)
 	}
+
 	return nil
 }
 

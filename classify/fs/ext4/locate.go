@@ -12,8 +12,8 @@ import (
 // flexGroups is mke2fs's default number of block groups in a flex group ("Flexible Block Groups").
 const flexGroups = 16
 
-// InodesNear implements fs.Locator. It visits the inodes of the flex group that contains off, and then those of the
-// previous flex group, whose files can overflow into it.
+// InodesNear implements fs.Locator. It visits the inodes of the flex group that contains off, and
+// then those of the previous flex group, whose files can overflow into it.
 func (f *FileSystem) InodesNear(off int64, visit func(*fs.Inode) bool) error {
 	t := f.newTables(fs.NewReadBudget(int64(f.blocks)), visit)
 	own := off / f.block / int64(f.blocksPerGroup) / flexGroups * flexGroups
@@ -31,11 +31,12 @@ func (f *FileSystem) InodesNear(off int64, visit func(*fs.Inode) bool) error {
 			}
 		}
 	}
+
 	return nil
 }
 
-// Parent implements fs.Locator. ".." is the second entry of a directory. An inline directory instead starts with the
-// parent's inode number ("Inline Directories").
+// Parent implements fs.Locator. ".." is the second entry of a directory. An inline directory
+// instead starts with the parent's inode number ("Inline Directories").
 func (f *FileSystem) Parent(dir *fs.Inode) (uint64, error) {
 	if dir.Type != fs.Dir {
 		return 0, nil
@@ -46,6 +47,7 @@ func (f *FileSystem) Parent(dir *fs.Inode) (uint64, error) {
 	if len(dir.Runs) == 0 {
 		return 0, nil
 	}
+
 	b := make([]byte, 16)
 	if err := f.r.ReadAt(b, dir.Runs[0].Off); err != nil {
 		return 0, fmt.Errorf("ext4 directory %d: %w", dir.Number, err)
@@ -85,6 +87,7 @@ func (f *FileSystem) Free(in ranges.Set) (ranges.Set, error) {
 	if f.clustered() {
 		return nil, nil
 	}
+
 	var out []target.Range
 	bitmap, size := make([]byte, f.blocksPerGroup/8), int64(f.blocksPerGroup)*f.block
 	err := f.visitGroups(func(g uint64, d group) error {
@@ -103,7 +106,8 @@ func (f *FileSystem) Free(in ranges.Set) (ranges.Set, error) {
 	return ranges.Union(out), err
 }
 
-// FreeSpaceWarning implements fs.Locator. A frozen file system, as in a snapshot, has the same s_state as an unmounted one.
+// FreeSpaceWarning implements fs.Locator. A frozen file system, as in a snapshot, has the same
+// s_state as an unmounted one.
 func (f *FileSystem) FreeSpaceWarning() (string, error) {
 	const unmounted = 1 // s_state: cleanly unmounted and without errors
 	if f.recover || le16(f.sb[:], 0x3a) != unmounted {

@@ -27,6 +27,7 @@ func (o *overlay) ReadAt(p []byte, off int64) error {
 	if err := o.r.ReadAt(p, off); err != nil {
 		return err
 	}
+
 	for done := int64(0); done < int64(len(p)); {
 		at := off + done
 		block, in := uint64(at/o.block), at%o.block
@@ -34,14 +35,17 @@ func (o *overlay) ReadAt(p []byte, off int64) error {
 			done += int64(block/64+1)*64*o.block - at
 			continue
 		}
+
 		n := min(o.block-in, int64(len(p))-done)
 		if pl, ok := o.newest[block]; ok {
 			if err := o.fill(p[done:done+n], pl, in); err != nil {
 				return err
 			}
 		}
+
 		done += n
 	}
+
 	return nil
 }
 

@@ -15,6 +15,7 @@ func (f *FileSystem) Regions(fuel *fs.ReadBudget, add func(off, n int64, kind fs
 	for g := range f.groups {
 		r.head(g)
 	}
+
 	if err := r.tables(); err != nil {
 		return err
 	}
@@ -40,6 +41,7 @@ func (r regions) head(g uint64) {
 	if g == 0 && r.firstData == 1 {
 		r.report(0, 1, fs.Superblock) // the boot block
 	}
+
 	per := r.descPerBlock()
 	if meta := g / per; r.metaBG && meta >= r.firstMetaBG {
 		if in := g % per; in == 0 || in == 1 || in == per-1 {
@@ -47,6 +49,7 @@ func (r regions) head(g uint64) {
 		}
 		return
 	}
+
 	if super {
 		n := (r.groups + per - 1) / per
 		if r.metaBG {
@@ -56,7 +59,8 @@ func (r regions) head(g uint64) {
 	}
 }
 
-// tables reports the bitmaps and inode tables one kind at a time, so that adjacent ones (flex_bg) merge into one range.
+// tables reports the bitmaps and inode tables one kind at a time, so that adjacent ones (flex_bg)
+// merge into one range.
 func (r regions) tables() error {
 	var bitmaps, inodeMaps, inodeTables []uint64
 	err := r.visitGroups(func(_ uint64, d group) error {

@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// Datastore is an LVM volume group whose logical volumes are the disks of VMs. It is made by LVM's tools, without the device mapper.
+// Datastore is an LVM volume group whose logical volumes are the disks of VMs. It is made by LVM's
+// tools, without the device mapper.
 type Datastore struct {
 	Disks []string // paths of the images of its physical volumes
 
@@ -19,11 +20,13 @@ type Datastore struct {
 	loops []string
 }
 
-// NewDatastore creates the volume group "san" on the given number of disks, each with 127 extents of 1 MiB. It needs root.
+// NewDatastore creates the volume group "san" on the given number of disks, each with 127 extents
+// of 1 MiB. It needs root.
 func NewDatastore(t testing.TB, disks int) *Datastore {
 	t.Helper()
 	testenv.NeedRoot(t, "use loop devices")
 	testenv.Need(t, "lvm")
+
 	d := &Datastore{t: t}
 	for range disks {
 		path := Empty(t, 128<<20)
@@ -32,6 +35,7 @@ func NewDatastore(t testing.TB, disks int) *Datastore {
 		d.Disks = append(d.Disks, path)
 		d.loops = append(d.loops, loop)
 	}
+
 	d.LVM(append([]string{"vgcreate", "--physicalextentsize", "1M", "san"}, d.loops...)...)
 	return d
 }
@@ -58,7 +62,8 @@ func (d *Datastore) LVM(args ...string) string {
 // Extents is a range of physical extents on one disk.
 type Extents struct{ Disk, First, Count int }
 
-// Add creates a logical volume from the pieces, and copies the file content to the places that LVM reports for it.
+// Add creates a logical volume from the pieces, and copies the file content to the places that LVM
+// reports for it.
 func (d *Datastore) Add(name, content string, pieces ...Extents) {
 	d.t.Helper()
 	for i, p := range pieces {
@@ -69,6 +74,7 @@ func (d *Datastore) Add(name, content string, pieces ...Extents) {
 			d.LVM("lvextend", "-l", fmt.Sprint("+", p.Count), "san/"+name, place)
 		}
 	}
+
 	report := d.LVM("pvs", "--segments", "--noheadings", "--nosuffix", "--units", "b", "--select", "lv_name="+name,
 		"-o", "pv_name,pe_start,pvseg_start,seg_start,seg_size")
 	for line := range strings.Lines(report) {
@@ -81,7 +87,8 @@ func (d *Datastore) Add(name, content string, pieces ...Extents) {
 	}
 }
 
-// InPartition returns the path of a disk whose only partition starts at 1 MiB, and has the content of the given file.
+// InPartition returns the path of a disk whose only partition starts at 1 MiB, and has the content
+// of the given file.
 func InPartition(t testing.TB, content string) string {
 	t.Helper()
 	testenv.Need(t, "sfdisk")
@@ -89,12 +96,15 @@ func InPartition(t testing.TB, content string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	disk := Empty(t, 1<<20+info.Size())
 	cmd := exec.Command("sfdisk", "--no-reread", "--no-tell-kernel", disk)
 	cmd.Stdin = strings.NewReader("2048,\n")
+
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("sfdisk: %v\n%s", err, out)
 	}
+
 	copyPart(t, disk, content, 0, 1<<20, info.Size())
 	return disk
 }

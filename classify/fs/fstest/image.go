@@ -48,14 +48,15 @@ func Empty(t testing.TB, size int64) string {
 	return path
 }
 
-// Tool runs a program from the named Debian package and returns its output. It calls testenv.Missing if the program is
-// not installed.
+// Tool runs a program from the named Debian package and returns its output. It calls
+// testenv.Missing if the program is not installed.
 func Tool(t testing.TB, debian, name string, args ...string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
 	if err != nil {
 		testenv.Missing(t, "needs %s of the Debian package %s", name, debian)
 	}
+
 	out, err := exec.Command(path, args...).CombinedOutput()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
@@ -63,5 +64,6 @@ func Tool(t testing.TB, debian, name string, args ...string) string {
 	} else if err != nil {
 		t.Fatalf("%s %v: %v\n%s", name, args, err, out)
 	}
+
 	return string(out)
 }

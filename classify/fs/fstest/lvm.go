@@ -17,9 +17,10 @@ const (
 	lvmExtent = 4 << 20
 )
 
-// LVM creates a physical volume with LVM's tools, without using the device mapper. The logical volume "first" holds the
-// image at the path content and has two segments, with the logical volume "second" between them. LVM returns the new
-// image's path and the volume group's name. It needs root and loop devices, and skips the test without them.
+// LVM creates a physical volume with LVM's tools, without using the device mapper. The logical
+// volume "first" holds the image at the path content and has two segments, with the logical volume
+// "second" between them. LVM returns the new image's path and the volume group's name. It needs
+// root and loop devices, and skips the test without them.
 func LVM(t testing.TB, content string) (path, group string) {
 	t.Helper()
 	testenv.NeedRoot(t, "use loop devices")
@@ -27,6 +28,7 @@ func LVM(t testing.TB, content string) (path, group string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	extents := (st.Size() + lvmExtent - 1) / lvmExtent
 	head := extents/2 + 1
 	const between = 6
@@ -36,9 +38,11 @@ func LVM(t testing.TB, content string) (path, group string) {
 	lvm := lvmOn(t, loop)
 	lvm("pvcreate", "-y", loop)
 	lvm("vgcreate", group, loop)
+
 	create := func(name string, extents int64) {
 		lvm("lvcreate", "-an", "-Zn", "-Wn", "-y", group, "-n", name, "-l", strconv.FormatInt(extents, 10))
 	}
+
 	create("first", head)
 	create("second", between)
 	lvm("lvextend", "-l", "+"+strconv.FormatInt(extents-head, 10), group+"/first")
@@ -47,8 +51,9 @@ func LVM(t testing.TB, content string) (path, group string) {
 	return path, group
 }
 
-// SpanningLVM returns three images of 4 MiB that form the volume group "vg". Its logical volume "root" was extended from the first
-// onto the second, and "swap" lies on the third. It has the same needs as LVM.
+// SpanningLVM returns three images of 4 MiB that form the volume group "vg". Its logical volume
+// "root" was extended from the first onto the second, and "swap" lies on the third. It has the same
+// needs as LVM.
 func SpanningLVM(t testing.TB) (paths []string) {
 	t.Helper()
 	testenv.NeedRoot(t, "use loop devices")
@@ -57,6 +62,7 @@ func SpanningLVM(t testing.TB) (paths []string) {
 		paths = append(paths, Empty(t, 4<<20))
 		loops = append(loops, attachLoop(t, paths[i]))
 	}
+
 	lvm := lvmOn(t, loops...)
 	lvm("vgcreate", append([]string{"-s", "1m", "vg"}, loops...)...)
 	lvm("lvcreate", "-an", "-Zn", "-Wn", "-n", "root", "-l", "2", "vg", loops[0])
@@ -94,11 +100,13 @@ func copyPart(t testing.TB, dst, src string, from, to, n int64) {
 		t.Fatal(err)
 	}
 	defer in.Close()
+
 	out, err := os.OpenFile(dst, os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer out.Close()
+
 	if _, err := io.Copy(io.NewOffsetWriter(out, to), io.NewSectionReader(in, from, n)); err != nil {
 		t.Fatal(err)
 	}

@@ -19,8 +19,8 @@ type Entry struct {
 	Sum   [32]byte // SHA-256 of the content of a regular file
 }
 
-// Populate creates a few hundred files, including nested and large directories, fragmented files, sparse files and links.
-// It deletes some files to leave gaps.
+// Populate creates a few hundred files, including nested and large directories, fragmented files,
+// sparse files and links. It deletes some files to leave gaps.
 func Populate(t testing.TB, dir string, seed uint64) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 7))
@@ -28,17 +28,21 @@ func Populate(t testing.TB, dir string, seed uint64) {
 	for i := range 300 {
 		p.write(fmt.Sprintf("many/file-with-a-rather-long-name-%04d", i), rng.IntN(9000))
 	}
+
 	deep := "deep"
 	for i := range 12 {
 		deep += fmt.Sprintf("/level%d", i)
 		p.write(deep+"/leaf", rng.IntN(50000))
 	}
+
 	p.interleave("pieces", 6, 20)
 	p.sparse("sparse", 3<<20)
 	p.write("big", 3<<20)
+
 	for i := 0; i < 300; i += 3 {
 		p.do(os.Remove(filepath.Join(dir, fmt.Sprintf("many/file-with-a-rather-long-name-%04d", i))))
 	}
+
 	p.write("after", 1<<20)
 	p.do(os.Link(filepath.Join(dir, "big"), filepath.Join(dir, "deep/hard")))
 	p.do(os.Symlink("big", filepath.Join(dir, "soft")))
@@ -75,10 +79,12 @@ func (p *populate) write(name string, n int) {
 	p.do(os.WriteFile(path, p.bytes(n), 0o644))
 }
 
-// interleave appends to several files in turn and syncs after each write, so that their blocks alternate on disk.
+// interleave appends to several files in turn and syncs after each write, so that their blocks
+// alternate on disk.
 func (p *populate) interleave(dir string, files, rounds int) {
 	p.t.Helper()
 	p.do(os.MkdirAll(filepath.Join(p.dir, dir), 0o755))
+
 	for range rounds {
 		for i := range files {
 			f, err := os.OpenFile(filepath.Join(p.dir, dir, fmt.Sprint(i)), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
@@ -112,14 +118,17 @@ func Walk(t testing.TB, dir string) map[string]Entry {
 		if err != nil {
 			return err
 		}
+
 		info, err := d.Info()
 		if err != nil {
 			return err
 		}
+
 		rel, err := filepath.Rel(dir, path)
 		if err != nil {
 			return err
 		}
+
 		e := Entry{Inode: info.Sys().(*syscall.Stat_t).Ino, Mode: info.Mode(), Size: info.Size()}
 		if info.Mode().IsRegular() {
 			b, err := os.ReadFile(path)
@@ -128,6 +137,7 @@ func Walk(t testing.TB, dir string) map[string]Entry {
 			}
 			e.Sum = sha256.Sum256(b)
 		}
+
 		out[filepath.Join("/", rel)] = e
 		return nil
 	})

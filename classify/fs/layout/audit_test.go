@@ -55,12 +55,14 @@ func TestAuditOfExt4(t *testing.T) {
 	}
 }
 
-// The inode bitmaps of all groups but the first are zeroes, and hide the files whose blocks a zeroed block bitmap calls free.
+// The inode bitmaps of all groups but the first are zeroes, and hide the files whose blocks a
+// zeroed block bitmap calls free.
 func TestZeroedBitmapsOfExt4(t *testing.T) {
 	dir, _ := oneFile(t)
 	for i := range 40 {
 		must(t, os.WriteFile(filepath.Join(dir, fmt.Sprint(i)), noise(400<<10), 0o600))
 	}
+
 	for _, mkfs := range []string{"mkfs.ext4", "mkfs.ext2"} {
 		path := maker{"ext4", "e2fsprogs", 32 << 20, mkfs + " -q -F -b 1024 -N 64 -d " + dir, ""}.image(t)
 		wantTrimmed(t, path)
@@ -104,10 +106,12 @@ func TestAuditOfXFS(t *testing.T) {
 			m.mkfs += " -p " + proto
 			path := m.image(t)
 			wantTrimmed(t, path)
+
 			args := []string{"-x", path}
 			for _, command := range strings.Split(script, ";") {
 				args = append(args, "-c", command)
 			}
+
 			fstest.Tool(t, m.debian, "xfs_db", args...)
 			wantDamaged(t, path)
 		})
@@ -129,7 +133,11 @@ func freeInNTFS(t *testing.T, path string, r target.Range) {
 }
 
 func TestAuditOfNTFS(t *testing.T) {
-	for name, at := range map[string]int64{"a record has no signature": 0, "a record is torn": 510, "a record says that it is free": 0x16} {
+	for name, at := range map[string]int64{
+		"a record has no signature":     0,
+		"a record is torn":              510,
+		"a record says that it is free": 0x16,
+	} {
 		t.Run(name, func(t *testing.T) {
 			_, file := oneFile(t)
 			path := ntfsMaker.image(t)
@@ -141,6 +149,7 @@ func TestAuditOfNTFS(t *testing.T) {
 			wantDamaged(t, path)
 		})
 	}
+
 	t.Run("a list of attributes is lost", func(t *testing.T) {
 		path := withStreams(t)
 		before := inodeSized(t, path, 70_000)

@@ -10,15 +10,18 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// selfHolding returns an LVM2 physical volume in which each logical volume maps the whole physical volume.
+// selfHolding returns an LVM2 physical volume in which each logical volume maps the whole physical
+// volume.
 func selfHolding(volumes int) []byte {
 	var text strings.Builder
 	uuid := strings.Repeat("w", 32)
 	const size = 256 << 10
 	fmt.Fprintf(&text, "evil { extent_size = 8 physical_volumes { pv0 { id = %q pe_start = 0 } } logical_volumes {", uuid)
+
 	for i := range volumes {
 		fmt.Fprintf(&text, "lv%d { s { start_extent = 0 extent_count = %d type = \"striped\" stripe_count = 1 stripes = [\"pv0\", 0] } }\n", i, size/4096)
 	}
+
 	text.WriteString("} }")
 	b := make([]byte, size)
 	le, label := binary.LittleEndian, b[512:]
@@ -51,7 +54,8 @@ func (v *countedView) ReadAt(p []byte, off int64) error {
 	return v.View.ReadAt(p, off)
 }
 
-// TestLayersThatHoldThemselves probes a recursive volume that would take eight million probes without a limit.
+// TestLayersThatHoldThemselves probes a recursive volume that would take eight million probes
+// without a limit.
 //
 //weir:extra
 func TestLayersThatHoldThemselves(t *testing.T) {
@@ -72,6 +76,7 @@ func TestPiecesOfPieces(t *testing.T) {
 		outer = append(outer, segment{2 * i, 1, i})
 		inner = append(inner, segment{4000 * i, 2000, 0})
 	}
+
 	l := (&layer{r: bytesView(make([]byte, 1000)), segs: outer}).within(inner)
 	if len(l.segs) != maxSegments {
 		t.Errorf("%d pieces", len(l.segs))

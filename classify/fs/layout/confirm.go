@@ -2,8 +2,9 @@ package layout
 
 import "github.com/weirstor/weir/classify/fs"
 
-// unconfirmed explains why the file system may not be stored the way its first sectors suggest. It returns "" if the layout is confirmed.
-// Without that confirmation, its block numbers may point into another volume, so it must be neither trimmed nor read.
+// unconfirmed explains why the file system may not be stored the way its first sectors suggest. It
+// returns "" if the layout is confirmed. Without that confirmation, its block numbers may point
+// into another volume, so it must be neither trimmed nor read.
 func (s Found) unconfirmed() (string, error) {
 	if why, err := s.checkConflicts(); why != "" || err != nil {
 		return why, err
@@ -33,18 +34,21 @@ func (s Found) misplaced() (string, error) {
 	return "", nil
 }
 
-// overlaid names another format whose signature is on the same device. Not every program wipes the superblock of the previous content.
+// overlaid names another format whose signature is on the same device. Not every program wipes the
+// superblock of the previous content.
 func (s Found) overlaid() (string, error) {
 	for _, sig := range signatures {
 		if is, err := sig.on(s.on); is && sig.kind != s.Kind() || err != nil {
 			return sig.kind, err
 		}
 	}
+
 	other := &Layout{add: func(int64, int64, fs.Region) {}}
 	for _, into := range []func(*layer, string, int) (bool, error){other.physical, other.partitions} {
 		if found, err := into(s.on, "", maxDepth); found || err != nil {
 			return other.Name(), err
 		}
 	}
+
 	return "", nil
 }

@@ -5,7 +5,8 @@ import (
 	"fmt"
 )
 
-// contentIDs says where partition tables, volume managers and file systems keep their magic bytes and their unique IDs.
+// contentIDs says where partition tables, volume managers and file systems keep their magic bytes
+// and their unique IDs.
 var contentIDs = []struct {
 	kind, magic          string
 	magicAt, idAt, idLen int
@@ -24,7 +25,8 @@ var contentIDs = []struct {
 // ContentIDBytes is the number of bytes at the start of a disk that ContentID needs.
 const ContentIDBytes = 68 << 10
 
-// ContentID returns the ID in the start of a disk as KIND:HEX, or "" if it has none. A copy of the disk has the same ID.
+// ContentID returns the ID in the start of a disk as KIND:HEX, or "" if it has none. A copy of the
+// disk has the same ID.
 func ContentID(start []byte) string {
 	for _, s := range contentIDs {
 		id := start[s.idAt:][:s.idLen]

@@ -15,13 +15,15 @@ type Disk struct {
 	Size int64
 }
 
-// FindOnDisks is Find with replay for the disks of a machine. It also opens linear logical volumes that span disks. Labels start with the
-// disk's name, except on the first disk. Volume offsets count through all disks. Only a failed read of the first disk is an error.
+// FindOnDisks is Find with replay for the disks of a machine. It also opens linear logical volumes
+// that span disks. Labels start with the disk's name, except on the first disk. Volume offsets
+// count through all disks. Only a failed read of the first disk is an error.
 func FindOnDisks(disks []Disk) (*Layout, error) {
 	l := &Layout{add: func(int64, int64, fs.Region) {}, replay: true, listUnread: true, split: map[string]*splitLV{}}
 	if err := l.probe(whole(concatenation(disks), 0, disks[0].Size), "", 0); err != nil {
 		return nil, err
 	}
+
 	names, start := slices.Clone(l.names), disks[0].Size
 	for i, d := range disks[1:] {
 		l.disk = i + 1
@@ -30,6 +32,7 @@ func FindOnDisks(disks []Disk) (*Layout, error) {
 		}
 		start += d.Size
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(l.split)) {
 		lv := l.split[id]
 		l.disk = lv.image.Disk
@@ -39,11 +42,13 @@ func FindOnDisks(disks []Disk) (*Layout, error) {
 			l.addUnreadable(Unreadable{LogicalVolume, lv.image.Label, err.Error()})
 		}
 	}
+
 	l.names = names
 	return l, nil
 }
 
-// concatenation is a View of several disks, one after another. A read must not cross from one disk to the next.
+// concatenation is a View of several disks, one after another. A read must not cross from one disk
+// to the next.
 type concatenation []Disk
 
 func (c concatenation) ReadAt(p []byte, off int64) error {

@@ -29,7 +29,8 @@ func inodeOf(t *testing.T, l *Layout, number uint64) *fs.Inode {
 	return ino
 }
 
-// eachBit sets each of the 32 bits at an offset in turn. Exactly the unknown bits must cause a refusal.
+// eachBit sets each of the 32 bits at an offset in turn. Exactly the unknown bits must cause a
+// refusal.
 func eachBit(t *testing.T, v fs.View, at int64, order binary.AppendByteOrder, known uint32, refused func(*Layout) bool) {
 	t.Helper()
 	for bit := uint32(1); bit != 0; bit <<= 1 {
@@ -85,11 +86,13 @@ func TestNamed(t *testing.T) {
 	}
 }
 
-// TestRareExt4 uses options that move the descriptors by one block, and one that adds an internal file.
+// TestRareExt4 uses options that move the descriptors by one block, and one that adds an internal
+// file.
 func TestRareExt4(t *testing.T) {
 	for _, options := range []string{"bigalloc", "bigalloc,meta_bg,^resize_inode", "orphan_file"} {
 		path := fstest.Empty(t, flagsImageBytes)
 		fstest.Tool(t, "e2fsprogs", "mkfs.ext4", "-q", "-F", "-b", "1024", "-O", options, path)
+
 		s, files := replayed(t, fstest.Open(t, path)).Systems[0], 0
 		err := s.Inodes(func(ino *fs.Inode) bool {
 			if !s.Reserved(ino.Number) {

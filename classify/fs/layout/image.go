@@ -13,7 +13,8 @@ type Image struct {
 	Name  string // GROUP/VOLUME
 	Label string // location, as in Found.Label
 	Disk  int    // as in Found
-	// Why explains to the user why the content cannot be read. If it is set, Size, ReadAt and OnVolume must not be used.
+	// Why explains to the user why the content cannot be read. If it is set, Size, ReadAt and
+	// OnVolume must not be used.
 	Why string
 	// Partitioned reports that the content has a partition table of its own.
 	Partitioned bool

@@ -11,9 +11,9 @@ import (
 	"github.com/weirstor/weir/classify/fs/xfs"
 )
 
-// These limits stop the search in layers that are crafted to contain themselves. They bound the nesting depth (volume, partition,
-// a VM's logical volume, its partition, its own logical volume), the number of layers examined, and the segments of one layer.
-// Anything beyond them is ignored.
+// These limits stop the search in layers that are crafted to contain themselves. They bound the
+// nesting depth (volume, partition, a VM's logical volume, its partition, its own logical volume),
+// the number of layers examined, and the segments of one layer. Anything beyond them is ignored.
 const (
 	maxDepth    = 5
 	maxLayers   = 1024
@@ -47,11 +47,12 @@ type Found struct {
 	beside   bool // its volume group has logical volumes that are not linear
 }
 
-// DeviceLinks returns the paths below /dev/disk that Linux gives to the file system's partition or logical volume.
+// DeviceLinks returns the paths below /dev/disk that Linux gives to the file system's partition or
+// logical volume.
 func (s Found) DeviceLinks() []string { return []string{s.on.alias, s.on.id} }
 
-// OnVolume maps the n bytes at offset off of the file system to the volume. It calls f with the file system offset,
-// volume offset and length of each piece.
+// OnVolume maps the n bytes at offset off of the file system to the volume. It calls f with the
+// file system offset, volume offset and length of each piece.
 func (s Found) OnVolume(off, n int64, f func(in, out, n int64)) {
 	s.on.each(off, n, func(in, out, n int64) bool {
 		f(in, out, n)
@@ -66,17 +67,20 @@ func (s Found) Regions(fuel *fs.ReadBudget, add func(off, n int64, kind fs.Regio
 	})
 }
 
-// Find locates the file systems on a volume of size bytes. add, which may be nil, is called for partition tables and the metadata of volume
-// managers. Invalid structures only reduce what is found; an error always comes from reading r.
+// Find locates the file systems on a volume of size bytes. add, which may be nil, is called for
+// partition tables and the metadata of volume managers. Invalid structures only reduce what is
+// found; an error always comes from reading r.
 //
-// With replay, the result is fit for reading files: the journals of ext4 and XFS are applied, and only file systems with a confirmed layout
-// are opened. Without it, the result is a cheap guess for classifying writes.
+// With replay, the result is fit for reading files: the journals of ext4 and XFS are applied, and
+// only file systems with a confirmed layout are opened. Without it, the result is a cheap guess for
+// classifying writes.
 func Find(r fs.View, size int64, replay bool, add func(off, n int64, kind fs.Region)) (*Layout, error) {
 	return (&Layout{add: add, replay: replay, listUnread: replay}).find(r, size)
 }
 
-// Survey is Find without replay, but it lists in Unreadable everything that is recognized and cannot be opened. Systems also has the file
-// systems whose layout is not confirmed, and their Unused method gives the reason.
+// Survey is Find without replay, but it lists in Unreadable everything that is recognized and
+// cannot be opened. Systems also has the file systems whose layout is not confirmed, and their
+// Unused method gives the reason.
 func Survey(r fs.View, size int64) (*Layout, error) {
 	return (&Layout{listUnread: true}).find(r, size)
 }
@@ -91,7 +95,8 @@ func (l *Layout) find(r fs.View, size int64) (*Layout, error) {
 	return l, nil
 }
 
-// Name summarizes the layout for the user, such as "ext4" or "gpt: ext4, xfs". It returns "" if nothing was found.
+// Name summarizes the layout for the user, such as "ext4" or "gpt: ext4, xfs". It returns "" if
+// nothing was found.
 func (l *Layout) Name() string { return strings.Join(l.names, ", ") }
 
 // unreadMark follows the name of content that Weir cannot read.
@@ -100,21 +105,25 @@ const unreadMark = " (not read)"
 // PlainName is Name without the marks of unread content.
 func (l *Layout) PlainName() string { return strings.ReplaceAll(l.Name(), unreadMark, "") }
 
-// probe searches one device for a file system, an array member, a physical volume or a partition table, in that order.
+// probe searches one device for a file system, an array member, a physical volume or a partition
+// table, in that order.
 func (l *Layout) probe(on *layer, label string, depth int) error {
 	if depth >= maxDepth || l.layers == maxLayers {
 		return nil
 	}
+
 	l.layers++
 	found, err := l.system(on, label)
 	if found || err != nil {
 		return err
 	}
+
 	for _, into := range []func(*layer, string, int) (bool, error){l.array, l.physical, l.partitions} {
 		if found, err := into(on, label, depth); found || err != nil {
 			return err
 		}
 	}
+
 	return l.identify(on, label)
 }
 
@@ -126,10 +135,12 @@ func (l *Layout) system(on *layer, label string) (bool, error) {
 		if f == nil && err == nil {
 			continue
 		}
+
 		s, why := Found{FileSystem: f, Label: label, Disk: l.disk, Replayed: replayed, View: view, on: on}, ""
 		if err == nil && l.replay {
 			why, err = s.unconfirmed()
 		}
+
 		switch {
 		case err != nil:
 			return false, wrap(err, "file system", label)
@@ -138,8 +149,10 @@ func (l *Layout) system(on *layer, label string) (bool, error) {
 		default:
 			l.Systems, l.names = append(l.Systems, s), append(l.names, f.Kind())
 		}
+
 		return true, nil
 	}
+
 	return false, nil
 }
 
@@ -148,6 +161,7 @@ func (l *Layout) openExt4(r fs.View, size int64) (fs.FileSystem, fs.View, fs.Rep
 	if f == nil || err != nil || !l.replay {
 		return orNil(f), r, fs.Replay{}, err
 	}
+
 	over, replay, err := f.Replayed()
 	if err != nil || replay.Blocks == 0 {
 		return f, r, replay, err
@@ -163,6 +177,7 @@ func (l *Layout) openXFS(r fs.View, size int64) (fs.FileSystem, fs.View, fs.Repl
 	if f == nil || err != nil || !l.replay {
 		return orNil(f), r, fs.Replay{}, err
 	}
+
 	over, replay, err := f.Replayed()
 	if err != nil || replay.Blocks == 0 {
 		return f, r, replay, err
@@ -199,8 +214,10 @@ func (l *Layout) partitions(on *layer, label string, depth int) (bool, error) {
 	if err != nil || table == "" {
 		return false, wrap(err, "partition table", label)
 	}
+
 	on.partitioned = true
 	before := len(l.names)
+
 	for _, p := range parts {
 		in, name, known := on.within([]segment{{0, p.len, p.off}}), join(label, fmt.Sprintf("partition %d", p.number)), len(l.names)
 		in.doubt, in.alias, in.id = cmp.Or(in.doubt, p.whyUntrusted(parts)), "by-partlabel/"+p.name, "by-partuuid/"+p.uuid
@@ -211,11 +228,13 @@ func (l *Layout) partitions(on *layer, label string, depth int) (bool, error) {
 			l.addUnreadable(Unreadable{"container", name, in.doubt})
 		}
 	}
+
 	l.prefix(table, before)
 	return true, nil
 }
 
-// prefix puts the container's name in front of the names from index before onward, or appends it if there are none.
+// prefix puts the container's name in front of the names from index before onward, or appends it if
+// there are none.
 func (l *Layout) prefix(container string, before int) {
 	if before == len(l.names) {
 		l.names = append(l.names, container)

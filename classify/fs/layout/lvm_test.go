@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-// TestLVM finds a file system in a logical volume in two pieces, which LVM's own tools have laid out.
+// TestLVM finds a file system in a logical volume in two pieces, which LVM's own tools have laid
+// out.
 func TestLVM(t *testing.T) {
 	ext4 := fstest.Empty(t, 36<<20)
 	fstest.Tool(t, "e2fsprogs", "mkfs.ext4", "-q", "-F", "-b", "4096", ext4)
@@ -16,16 +17,19 @@ func TestLVM(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	path, vg := fstest.LVM(t, ext4)
 	image, err := os.Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer image.Close()
+
 	st, err := image.Stat()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	kinds := map[fs.Region]int64{}
 	l, err := Find(fstest.FileView{File: image}, st.Size(), false, func(_, n int64, kind fs.Region) { kinds[kind] += n })
 	if err != nil {
@@ -37,6 +41,7 @@ func TestLVM(t *testing.T) {
 	if kinds[fs.GroupDesc] < 1<<19 {
 		t.Errorf("only %d bytes are taken for LVM's metadata", kinds[fs.GroupDesc])
 	}
+
 	checkSame(t, l.Systems[0], content)
 }
 
@@ -54,6 +59,7 @@ func checkSame(t *testing.T, s Found, content []byte) {
 			t.Fatalf("the file system reads differently from %d on", off)
 		}
 	}
+
 	moved := false
 	s.OnVolume(0, s.on.size(), func(in, out, n int64) { moved = moved || out-in > 4<<20 })
 	if !moved {

@@ -51,8 +51,9 @@ func (vg *lvmVG) deviceOf(lv lvmLV, pv *layer) *layer {
 	return d
 }
 
-// parseVG parses the text metadata of a volume group. The result's volumes are the linear logical volumes that lie
-// entirely on the physical volume with this UUID. Invalid text yields an empty group.
+// parseVG parses the text metadata of a volume group. The result's volumes are the linear logical
+// volumes that lie entirely on the physical volume with this UUID. Invalid text yields an empty
+// group.
 func parseVG(text []byte, uuid string) *lvmVG {
 	root := parseLVM(string(text))
 	vg := &lvmVG{}
@@ -60,16 +61,20 @@ func parseVG(text []byte, uuid string) *lvmVG {
 		if n.section("physical_volumes") == nil {
 			continue
 		}
+
 		vg.name, vg.id, vg.version = n.name, n.text("id"), n.number("seqno")
 		vg.extent = n.number("extent_size") * 512
+
 		for _, pv := range n.section("physical_volumes").sections {
 			if strings.ReplaceAll(pv.text("id"), "-", "") == uuid {
 				vg.self, vg.peStart = pv.name, pv.number("pe_start")*512
 			}
 		}
+
 		if vg.self == "" || vg.extent <= 0 || vg.extent > 1<<40 || vg.peStart < 0 {
 			return vg
 		}
+
 		if lvs := n.section("logical_volumes"); lvs != nil {
 			vg.merging = mergeTargets(lvs)
 			vg.snapshots = snapshotStores(lvs)
@@ -78,11 +83,12 @@ func parseVG(text []byte, uuid string) *lvmVG {
 			}
 		}
 	}
+
 	return vg
 }
 
-// mergeTargets returns the origins of the snapshots that are being merged (lib/snapshot/snapshot.c). Until the merge ends, part of
-// an origin's content is in its snapshot.
+// mergeTargets returns the origins of the snapshots that are being merged
+// (lib/snapshot/snapshot.c). Until the merge ends, part of an origin's content is in its snapshot.
 func mergeTargets(lvs *lvmNode) (origins []string) {
 	for _, lv := range lvs.sections {
 		for _, s := range lv.sections {
@@ -94,7 +100,8 @@ func mergeTargets(lvs *lvmNode) (origins []string) {
 	return origins
 }
 
-// snapshotStores returns the logical volumes in which snapshots keep their blocks. Their own segments look linear.
+// snapshotStores returns the logical volumes in which snapshots keep their blocks. Their own
+// segments look linear.
 func snapshotStores(lvs *lvmNode) (stores []string) {
 	for _, lv := range lvs.sections {
 		for _, s := range lv.sections {
@@ -107,7 +114,8 @@ func snapshotStores(lvs *lvmNode) (stores []string) {
 }
 
 // addLV adds a visible logical volume to vg.volumes, vg.split or vg.others. A hidden one is skipped
-// because it is part of another: the data of a thin pool, or the origin of a cache that holds newer blocks.
+// because it is part of another: the data of a thin pool, or the origin of a cache that holds newer
+// blocks.
 func (vg *lvmVG) addLV(n *lvmNode) {
 	if status := n.lists["status"]; status != nil && !slices.Contains(status, "VISIBLE") || slices.Contains(vg.merging, n.name) {
 		return
@@ -122,7 +130,8 @@ func (vg *lvmVG) addLV(n *lvmNode) {
 	}
 }
 
-// lvmStatusKnown lists the status flags with which a logical volume's segments still describe its content.
+// lvmStatusKnown lists the status flags with which a logical volume's segments still describe its
+// content.
 var lvmStatusKnown = []string{"READ", "WRITE", "WRITE_LOCKED", "VISIBLE", "FIXED_MINOR"}
 
 func (vg *lvmVG) linear(n *lvmNode) (lvmLV, bool) {
@@ -133,17 +142,20 @@ func (vg *lvmVG) linear(n *lvmNode) (lvmLV, bool) {
 		if s.text("type") != "striped" || s.number("stripe_count") != 1 || len(list) != 2 || vg.segments > maxLVMSegments {
 			return lv, false
 		}
+
 		out, err := strconv.ParseInt(list[1], 10, 64)
 		seg := lvmSegment{s.number("start_extent"), s.number("extent_count"), out}
 		room := int64(1<<61) / vg.extent
 		if err != nil || out < 0 || seg.in < 0 || seg.n <= 0 || out > room || seg.in > room || seg.n > room {
 			return lv, false
 		}
+
 		lv.extents = max(lv.extents, seg.in+seg.n)
 		if list[0] == vg.self {
 			lv.segs = append(lv.segs, seg)
 		}
 	}
+
 	unknown := slices.ContainsFunc(n.lists["status"], func(word string) bool { return !slices.Contains(lvmStatusKnown, word) })
 	return lv, lv.extents > 0 && !unknown
 }
@@ -191,12 +203,14 @@ type lvmTokens struct {
 	at   int
 }
 
-// next returns the next token, or "" at the end. For a quoted string, it removes the quotes and sets quoted.
+// next returns the next token, or "" at the end. For a quoted string, it removes the quotes and
+// sets quoted.
 func (t *lvmTokens) next() (token string, quoted bool) {
 	t.skip()
 	if t.at >= len(t.text) {
 		return "", false
 	}
+
 	switch c := t.text[t.at]; {
 	case c == '"':
 		return t.quoted(), true
@@ -204,14 +218,17 @@ func (t *lvmTokens) next() (token string, quoted bool) {
 		t.at++
 		return string(c), false
 	}
+
 	start := t.at
 	for t.at < len(t.text) && strings.IndexByte("{}[]=,#\" \t\r\n\x00", t.text[t.at]) < 0 {
 		t.at++
 	}
+
 	if t.at == start {
 		t.at = len(t.text) // an unexpected byte ends the text
 		return "", false
 	}
+
 	return t.text[start:t.at], false
 }
 
@@ -256,6 +273,7 @@ func (t *lvmTokens) section(name string, depth int) *lvmNode {
 		if key == "" && !quoted || key == "}" || depth > maxLVMDepth {
 			return n
 		}
+
 		switch sign, _ := t.next(); sign {
 		case "{":
 			n.sections = append(n.sections, t.section(key, depth+1))

@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-// mdMember returns an array member with a version 1 superblock at offset at, and content at offset data.
+// mdMember returns an array member with a version 1 superblock at offset at, and content at offset
+// data.
 func mdMember(size, at, data int64, level int32, content []byte) []byte {
 	b := make([]byte, size)
 	sb, le := b[at:], binary.LittleEndian
@@ -41,6 +42,7 @@ func TestMD(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const size = 10 << 20
 	for _, c := range []struct {
 		name     string

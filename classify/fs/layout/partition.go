@@ -27,9 +27,10 @@ type partition struct {
 	badChecksum bool   // the GPT's entries do not match their CRC
 }
 
-// readPartitions reads a GPT (UEFI specification 2.10, section 5.3) or an MBR (section 5.2) and returns the name of the table, or "" if
-// there is neither. Like Linux, it ignores a GPT without a protective MBR, which is left over from an earlier layout, and an MBR with
-// invalid boot flags, which is the boot sector of a file system.
+// readPartitions reads a GPT (UEFI specification 2.10, section 5.3) or an MBR (section 5.2) and
+// returns the name of the table, or "" if there is neither. Like Linux, it ignores a GPT without a
+// protective MBR, which is left over from an earlier layout, and an MBR with invalid boot flags,
+// which is the boot sector of a file system.
 func readPartitions(r fs.View, size int64, add func(off, n int64, kind fs.Region)) (string, []partition, error) {
 	var mbr [512]byte
 	if err := r.ReadAt(mbr[:], 0); err != nil {
@@ -38,31 +39,38 @@ func readPartitions(r fs.View, size int64, add func(off, n int64, kind fs.Region
 	if mbr[510] != 0x55 || mbr[511] != 0xaa {
 		return "", nil, nil
 	}
+
 	protective, valid := false, true
 	for i := range 4 {
 		kind, _, _ := mbrEntry(mbr[:], i)
 		protective, valid = protective || kind == 0xee, valid && mbr[446+16*i]&0x7f == 0
 	}
+
 	for sector := int64(512); protective && sector <= 4096; sector *= 8 {
 		parts, err := readGPT(r, size, sector, add)
 		if err != nil || parts != nil {
 			return "gpt", parts, err
 		}
 	}
+
 	if !valid {
 		return "", nil, nil
 	}
+
 	parts, err := readMBR(r, size, mbr[:], add)
 	if err != nil || parts == nil {
 		return "", nil, err
 	}
+
 	for i, p := range parts {
 		parts[i].uuid = fmt.Sprintf("%08x-%02x", le32(mbr[:], 440), p.number)
 	}
+
 	return "mbr", parts, nil
 }
 
-// readGPT reads the primary table for the given sector size. It returns nil if the header is not valid.
+// readGPT reads the primary table for the given sector size. It returns nil if the header is not
+// valid.
 func readGPT(r fs.View, size, sector int64, add func(off, n int64, kind fs.Region)) ([]partition, error) {
 	var h [gptHeaderBytes]byte
 	if err := r.ReadAt(h[:], sector); err != nil {
@@ -71,30 +79,42 @@ func readGPT(r fs.View, size, sector int64, add func(off, n int64, kind fs.Regio
 	if string(h[:8]) != "EFI PART" || le32(h[:], 12) != gptHeaderBytes {
 		return nil, nil
 	}
+
 	sum := le32(h[:], 16)
 	copy(h[16:20], []byte{0, 0, 0, 0})
 	if crc32.ChecksumIEEE(h[:]) != sum {
 		return nil, nil
 	}
+
 	at, n, each := le64(h[:], 72), int64(le32(h[:], 80)), int64(le32(h[:], 84))
 	if at > uint64(size/sector) || each < 128 || each > maxGPTEntry || n > maxGPTEntries {
 		return nil, nil
 	}
+
 	entries := make([]byte, n*each)
 	if err := r.ReadAt(entries, int64(at)*sector); err != nil {
 		return nil, err
 	}
+
 	add(0, 2*sector, fs.PartitionTable)
 	add(int64(at)*sector, n*each, fs.PartitionTable)
 	add((size/sector-1)*sector, sector, fs.PartitionTable)
+
 	parts, badChecksum := []partition{}, crc32.ChecksumIEEE(entries) != le32(h[:], 88)
 	for number := 1; len(entries) > 0; entries, number = entries[each:], number+1 {
 		first, last := le64(entries, 32), le64(entries, 40)
 		if [16]byte(entries[:16]) != ([16]byte{}) && first > 0 && first <= last {
-			p := partition{number: number, kind: gptType(entries), uuid: strings.ToLower(gptType(entries[16:])), name: gptName(entries), badChecksum: badChecksum}
+			p := partition{
+				number:      number,
+				kind:        gptType(entries),
+				uuid:        strings.ToLower(gptType(entries[16:])),
+				name:        gptName(entries),
+				badChecksum: badChecksum,
+			}
 			parts = appendPartition(parts, p, first, last-first+1, sector, size)
 		}
 	}
+
 	return parts, nil
 }
 
@@ -114,15 +134,18 @@ func readMBR(r fs.View, size int64, mbr []byte, add func(off, n int64, kind fs.R
 		if kind == 0 || first == 0 || n == 0 {
 			continue
 		}
+
 		if !isExtended(kind) {
 			parts = appendPartition(parts, partition{number: i + 1, kind: mbrType(kind)}, first, n, 512, size)
 			continue
 		}
+
 		var err error
 		if parts, err = readLogical(r, size, first, parts, add); err != nil {
 			return nil, err
 		}
 	}
+
 	if parts != nil {
 		add(0, 512, fs.PartitionTable)
 	}
@@ -139,16 +162,20 @@ func readLogical(r fs.View, size int64, base uint64, parts []partition, add func
 		if ebr[510] != 0x55 || ebr[511] != 0xaa {
 			break
 		}
+
 		add(int64(at)*512, 512, fs.PartitionTable)
 		if kind, first, n := mbrEntry(ebr[:], 0); kind != 0 && n != 0 {
 			parts = appendPartition(parts, partition{number: 5 + i, kind: mbrType(kind)}, at+first, n, 512, size)
 		}
+
 		kind, next, _ := mbrEntry(ebr[:], 1)
 		if !isExtended(kind) || next == 0 || base+next <= at {
 			break
 		}
+
 		at = base + next
 	}
+
 	return parts, nil
 }
 

@@ -5,8 +5,9 @@ import (
 	"fmt"
 )
 
-// containerTypes are partition types that are known to hold pieces of several volumes. Such a partition can begin with the boot sector of
-// a file system whose remaining pieces lie behind other volumes or on other disks.
+// containerTypes are partition types that are known to hold pieces of several volumes. Such a
+// partition can begin with the boot sector of a file system whose remaining pieces lie behind other
+// volumes or on other disks.
 var containerTypes = map[string]string{
 	"0x42":                                 "a Windows dynamic disk",
 	"0x86":                                 "a Windows NT volume set",
@@ -16,8 +17,8 @@ var containerTypes = map[string]string{
 	"E75CAF8F-F680-4CEE-AFA3-B001E56EFC2D": "Windows Storage Spaces",
 }
 
-// plainTypes are the partition types that hold one file system in one piece, or an LVM or MD header that describes the layout.
-// The names in the comments are those of "sfdisk --list-types".
+// plainTypes are the partition types that hold one file system in one piece, or an LVM or MD header
+// that describes the layout. The names in the comments are those of "sfdisk --list-types".
 var plainTypes = map[string]bool{
 	"0x01": true, "0x04": true, "0x06": true, "0x07": true, "0x0B": true, "0x0C": true, "0x0E": true, // FAT and NTFS
 	"0x11": true, "0x14": true, "0x16": true, "0x17": true, "0x1B": true, "0x1C": true, "0x1E": true, // the same, hidden
@@ -78,13 +79,15 @@ var plainTypes = map[string]bool{
 // mbrType formats an MBR partition type as a key of the tables above.
 func mbrType(kind byte) string { return fmt.Sprintf("0x%02X", kind) }
 
-// gptType formats a GPT partition type as a key of the tables above. The first three fields of a GUID are little-endian.
+// gptType formats a GPT partition type as a key of the tables above. The first three fields of a
+// GUID are little-endian.
 func gptType(b []byte) string {
 	le := binary.LittleEndian
 	return fmt.Sprintf("%08X-%04X-%04X-%X-%X", le.Uint32(b), le.Uint16(b[4:]), le.Uint16(b[6:]), b[8:10], b[10:16])
 }
 
-// whyUntrusted explains why p cannot be trusted to hold its content in one piece. It returns "" if the table confirms that it does.
+// whyUntrusted explains why p cannot be trusted to hold its content in one piece. It returns "" if
+// the table confirms that it does.
 func (p partition) whyUntrusted(table []partition) string {
 	switch {
 	case p.badChecksum:
@@ -94,10 +97,12 @@ func (p partition) whyUntrusted(table []partition) string {
 	case !plainTypes[p.kind]:
 		return "partition type " + p.kind + " is not known to hold a file system in one piece"
 	}
+
 	for _, other := range table {
 		if other != p && other.off < p.off+p.len && p.off < other.off+other.len {
 			return fmt.Sprintf("the partition overlaps partition %d", other.number)
 		}
 	}
+
 	return ""
 }

@@ -92,7 +92,8 @@ func TestPlacesOfXFS(t *testing.T) {
 	}
 }
 
-// withStreams makes an NTFS whose file "file" has so many named streams that they need an attribute list outside its record.
+// withStreams makes an NTFS whose file "file" has so many named streams that they need an attribute
+// list outside its record.
 func withStreams(t *testing.T) string {
 	t.Helper()
 	path, file := ntfsMaker.image(t), filepath.Join(t.TempDir(), "file")
@@ -112,6 +113,7 @@ func TestPlacesOfNTFS(t *testing.T) {
 	all := ranges.Set{{Len: s.Size() / 4096 * 4096}}
 	free, err := s.Free(all)
 	must(t, err)
+
 	for _, r := range all.Without(free) {
 		for off := r.Off; off < r.End(); off += 4096 {
 			if wantNeeded(t, path, "a cluster in use", off); t.Failed() {

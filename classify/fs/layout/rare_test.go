@@ -36,6 +36,7 @@ func TestXFSInodeOfVersion1(t *testing.T) {
 		overwrite(t, path, at+16, make([]byte, 4))
 		return path
 	}
+
 	t.Run("is a file in version 4", func(t *testing.T) {
 		path := image(t, " -m crc=0")
 		xfsMaker.run(t, xfsMaker.check, path)
@@ -48,20 +49,23 @@ func TestXFSInodeOfVersion1(t *testing.T) {
 		overwrite(t, path, ino.Record.Off+108, binary.BigEndian.AppendUint64(nil, extent))
 		wantDamaged(t, path)
 	})
+
 	t.Run("is damage in version 5", func(t *testing.T) { wantDamaged(t, image(t, "")) })
 }
 
-// splitMFT relocates the end of a single-run MFT with 512-byte clusters, starting at volume offset from. It returns the new offset of that
-// part.
+// splitMFT relocates the end of a single-run MFT with 512-byte clusters, starting at volume offset
+// from. It returns the new offset of that part.
 func splitMFT(t *testing.T, path string, from int64) int64 {
 	t.Helper()
 	const cluster = 512
+
 	le, s := binary.LittleEndian, onlySystem(t, path)
 	read := func(off, n int64) []byte {
 		b := make([]byte, n)
 		must(t, s.View.ReadAt(b, off))
 		return b
 	}
+
 	runOf := func(record uint64) fs.Run {
 		ino, err := s.Inode(record)
 		if err != nil || len(ino.Runs) != 1 {
@@ -69,17 +73,20 @@ func splitMFT(t *testing.T, path string, from int64) int64 {
 		}
 		return ino.Runs[0]
 	}
+
 	mft, mirror, bitmap := runOf(0), runOf(1), runOf(6)
 	unused, _ := unusedOf(t, path)
 	to, n := unused[len(unused)-1].Off, mft.Off+mft.Len-from
 	overwrite(t, path, to, read(from, n))
 	overwrite(t, path, from, make([]byte, n))
+
 	bits := read(bitmap.Off, bitmap.Len)
 	for i := range n / cluster {
 		for _, c := range []int64{from/cluster + i, to/cluster + i} {
 			bits[c/8] ^= 1 << (c % 8)
 		}
 	}
+
 	overwrite(t, path, bitmap.Off, bits)
 
 	runs := make([]byte, 16)
@@ -88,11 +95,13 @@ func splitMFT(t *testing.T, path string, from int64) int64 {
 		le.PutUint16(runs[7*i+1:], uint16(r.Len/cluster))
 		le.PutUint32(runs[7*i+3:], uint32(r.Off/cluster))
 	}
+
 	record := read(mft.Off, 510) // all its content lies before its first fixup
 	at := uint32(le.Uint16(record[0x14:]))
 	for le.Uint32(record[at:]) != 0x80 {
 		at += le.Uint32(record[at+4:])
 	}
+
 	was := le.Uint32(record[at+4:])
 	record = slices.Concat(record[:at+64], runs, record[at+was:])[:510]
 	le.PutUint32(record[at+4:], 80)
@@ -110,6 +119,7 @@ func TestNTFSRecordInTwoRuns(t *testing.T) {
 	fstest.Tool(t, m.debian, "ntfscp", path, file, "file")
 	half := splitMFT(t, path, inodeSized(t, path, 1<<20).Record.Off+512)
 	m.run(t, m.check, path)
+
 	if fstest.Tool(t, m.debian, "ntfscat", path, "file") != string(noise(1<<20)) {
 		t.Fatal("ntfscat reads another file")
 	}
@@ -119,6 +129,7 @@ func TestNTFSRecordInTwoRuns(t *testing.T) {
 	if unused, _ := unusedOf(t, path); unused.Touches(target.Range{Off: half, Len: 512}) {
 		t.Error("the second half of the record is unused")
 	}
+
 	overwrite(t, path, half+510, []byte{0, 0}) // torn
 	wantDamaged(t, path)
 }

@@ -14,13 +14,15 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-// rootNames returns the names in the root of the only file system of an image, and why its replay is incomplete.
+// rootNames returns the names in the root of the only file system of an image, and why its replay
+// is incomplete.
 func rootNames(t *testing.T, v fs.View, size int) (names, cut string) {
 	t.Helper()
 	l, err := Find(v, int64(size), true, nil)
 	if err != nil || len(l.Systems) != 1 {
 		t.Fatalf("found %+v, %v", l, err)
 	}
+
 	s, list := l.Systems[0], []string{}
 	err = s.ReadDir(inodeOf(t, l, s.Root()), func(name []byte, _ uint64) bool {
 		list = append(list, string(name))
@@ -29,6 +31,7 @@ func rootNames(t *testing.T, v fs.View, size int) (names, cut string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	slices.Sort(list)
 	return strings.TrimSuffix(strings.Join(list, " "), " lost+found"), s.Replayed.Cut
 }
@@ -43,8 +46,9 @@ func journalBlocks(image []byte, kind byte) (offsets []int64) {
 	return offsets
 }
 
-// TestJournalChecksums lets the kernel commit two files, and then changes one block of the journal. A last transaction that was not
-// written completely must be left out, and any other mismatch reported.
+// TestJournalChecksums lets the kernel commit two files, and then changes one block of the journal.
+// A last transaction that was not written completely must be left out, and any other mismatch
+// reported.
 func TestJournalChecksums(t *testing.T) {
 	const size, descriptor, commit = 24 << 20, 1, 2
 	for _, c := range []struct {
@@ -57,6 +61,7 @@ func TestJournalChecksums(t *testing.T) {
 			if c.async {
 				fstest.Tool(t, "e2fsprogs", "tune2fs", "-o", "journal_data_writeback", "-E", "mount_opts=journal_async_commit", path)
 			}
+
 			dir, _ := fstest.Mount(t, path, "ext4")
 			for _, name := range []string{"a", "b"} {
 				f, err := os.Create(filepath.Join(dir, name))
@@ -64,10 +69,12 @@ func TestJournalChecksums(t *testing.T) {
 					t.Fatalf("creating %s: %v", name, err)
 				}
 			}
+
 			image, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			check := func(what string, off int64, wantCut bool) string {
 				names, cut := rootNames(t, patched{bytesView(image), off, []byte{^image[off]}}, size)
 				if (cut != "") != wantCut {
@@ -75,13 +82,16 @@ func TestJournalChecksums(t *testing.T) {
 				}
 				return names
 			}
+
 			descriptors, commits := journalBlocks(image, descriptor), journalBlocks(image, commit)
 			if names := check("intact", 0, false); names != "a b" || len(commits) < 2 {
 				t.Fatalf("%d transactions show %q", len(commits), names)
 			}
+
 			last := len(commits) - 1
 			check("checksum of an earlier commit", commits[last-1]+16, true)
 			check("last descriptor", descriptors[len(descriptors)-1]+4000, !c.async)
+
 			if c.async {
 				check("data of an earlier transaction", commits[last-1]-1, true)
 				check("data of the last transaction", commits[last]-1, false)
@@ -109,16 +119,19 @@ func sameContent(t *testing.T, a, b Found) bool {
 	return slices.Equal(a.Replayed.Over, b.Replayed.Over)
 }
 
-// TestNTFSLogInUse gives $LogFile the restart page that Windows writes while it has the file system mounted, and after unmounting it.
+// TestNTFSLogInUse gives $LogFile the restart page that Windows writes while it has the file system
+// mounted, and after unmounting it.
 func TestNTFSLogInUse(t *testing.T) {
 	const size, logFile, area = 16 << 20, 2, 48
 	path := fstest.Empty(t, size)
 	fstest.Tool(t, "ntfs-3g", "mkntfs", "-Q", "-q", "-F", path)
+
 	v := fstest.Open(t, path)
 	l, err := Find(v, size, true, nil)
 	if err != nil || l.Systems[0].Replayed.Cut != "" {
 		t.Fatalf("a new file system: %+v, %v", l, err)
 	}
+
 	for flags, inUse := range map[uint16]bool{0: true, 2: false} {
 		page := append([]byte("RSTR"), make([]byte, 508)...)
 		binary.LittleEndian.PutUint16(page[24:], area)
@@ -130,7 +143,8 @@ func TestNTFSLogInUse(t *testing.T) {
 	}
 }
 
-// The origin of a snapshot holds its own content, except while the snapshot is being merged into it.
+// The origin of a snapshot holds its own content, except while the snapshot is being merged into
+// it.
 func TestMergingSnapshot(t *testing.T) {
 	const text = `vg0 {
 extent_size = 8192
@@ -140,6 +154,7 @@ root { status = ["READ", "WRITE", "VISIBLE"] segment1 { start_extent = 0 extent_
 snap { status = ["READ", "WRITE"] segment1 { start_extent = 0 extent_count = 4 type = "striped" stripe_count = 1 stripes = [ "pv0", 4 ] } }
 snapshot0 { status = ["READ", "WRITE", "VISIBLE"] segment1 { start_extent = 0 extent_count = 4 type = "snapshot" chunk_size = 8 origin = "root" cow_store = "snap" } }
 } }`
+
 	if vg := parseVG([]byte(text), "abc"); len(vg.volumes) != 1 || len(vg.merging) != 0 {
 		t.Errorf("with a snapshot: %+v", vg)
 	}

@@ -18,9 +18,10 @@ type Set struct {
 	Degraded bool     // it is a mirror that lacks a member, but no data
 }
 
-// FindSets lists the sets that have members on the disks of a machine, in their partitions, or in their mirrors. It reads only the
-// headers. It cannot see into encrypted, cached or striped devices, so it reports nothing as broken that one of them could complete.
-// An error comes from reading a disk.
+// FindSets lists the sets that have members on the disks of a machine, in their partitions, or in
+// their mirrors. It reads only the headers. It cannot see into encrypted, cached or striped
+// devices, so it reports nothing as broken that one of them could complete. An error comes from
+// reading a disk.
 func FindSets(disks []Disk) ([]Set, error) {
 	f := setFinder{lvm: Layout{add: func(int64, int64, fs.Region) {}}}
 	for _, d := range disks {
@@ -29,6 +30,7 @@ func FindSets(disks []Disk) ([]Set, error) {
 			return nil, fmt.Errorf("reading the layout of %s: %w", d.Name, err)
 		}
 	}
+
 	var sets []Set
 	for _, s := range f.sets {
 		if s.vg != nil {
@@ -36,14 +38,17 @@ func FindSets(disks []Disk) ([]Set, error) {
 		} else if uint64(len(s.members)) < s.needed {
 			s.Broken = []string{s.Title}
 		}
+
 		if (f.opaque && !s.array) || f.layers == maxLayers {
 			s.Broken = nil
 		}
+
 		s.Degraded = uint64(len(s.members)) < s.mirrors
 		slices.Sort(s.Disks)
 		s.Disks = slices.Compact(s.Disks)
 		sets = append(sets, s.Set)
 	}
+
 	return sets, nil
 }
 
@@ -96,20 +101,24 @@ func (f *setFinder) probe(on *layer, depth int) error {
 	if depth == maxDepth || f.layers == maxLayers {
 		return nil
 	}
+
 	f.layers++
 	on, err := f.arrayData(on)
 	if on == nil || err != nil {
 		return err
 	}
+
 	for _, s := range opaqueSignatures {
 		if is, err := s.on(on); is || err != nil {
 			f.opaque = true
 			return err
 		}
 	}
+
 	if found, err := f.physicalVolume(on); found || err != nil {
 		return err
 	}
+
 	_, parts, err := readPartitions(on, on.size(), f.lvm.add)
 	if err != nil {
 		return err
@@ -117,11 +126,13 @@ func (f *setFinder) probe(on *layer, depth int) error {
 	if len(parts) == 0 {
 		return f.btrfs(on)
 	}
+
 	for _, p := range parts {
 		if err := f.probe(on.within([]segment{{0, p.len, p.off}}), depth+1); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -142,22 +153,37 @@ func readMDHeader(on *layer) (*mdHeader, error) {
 		if at < 0 {
 			continue
 		}
+
 		sb := make([]byte, 4096)
 		if err := on.ReadAt(sb, at); err != nil {
 			return nil, err
 		}
+
 		word := func(off int) uint64 { return uint64(le.Uint32(sb[off:])) }
 		switch {
 		case word(0) != mdMagic:
 		case word(4) == 1 && le.Uint64(sb[144:])*512 == uint64(at):
 			off, n, _ := parseMD(sb, at, size)
-			return &mdHeader{uuid: sb[16:32], level: int32(word(72)), disks: word(92), member: word(160), events: le.Uint64(sb[200:]),
-				data: segment{0, n, off}, trailing: at > 4096}, nil
+			return &mdHeader{
+				uuid:     sb[16:32],
+				level:    int32(word(72)),
+				disks:    word(92),
+				member:   word(160),
+				events:   le.Uint64(sb[200:]),
+				data:     segment{0, n, off},
+				trailing: at > 4096,
+			}, nil
 		case word(4) == 0 && at == oldPlace:
-			return &mdHeader{uuid: slices.Concat(sb[20:24], sb[52:64]), level: int32(word(28)), disks: word(40), member: word(3968),
-				trailing: true}, nil
+			return &mdHeader{
+				uuid:     slices.Concat(sb[20:24], sb[52:64]),
+				level:    int32(word(28)),
+				disks:    word(40),
+				member:   word(3968),
+				trailing: true,
+			}, nil
 		}
 	}
+
 	return nil, nil
 }
 
@@ -176,12 +202,14 @@ func (h *mdHeader) needed() uint64 {
 	return h.disks
 }
 
-// arrayData notes a member of an MD array. It returns the part of the device that can be searched further, or nil.
+// arrayData notes a member of an MD array. It returns the part of the device that can be searched
+// further, or nil.
 func (f *setFinder) arrayData(on *layer) (*layer, error) {
 	h, err := readMDHeader(on)
 	if h == nil {
 		return on, err
 	}
+
 	if s, newest := f.note("md"+string(h.uuid), h.member, h.events); newest {
 		s.Title = fmt.Sprintf("RAID array %x", h.uuid[:4])
 		s.array = true
@@ -192,6 +220,7 @@ func (f *setFinder) arrayData(on *layer) (*layer, error) {
 			s.needed = h.needed()
 		}
 	}
+
 	f.opaque = f.opaque || h.level != 1
 	switch {
 	case h.trailing:
@@ -200,11 +229,12 @@ func (f *setFinder) arrayData(on *layer) (*layer, error) {
 		f.opaque = true
 		return nil, nil
 	}
+
 	return on.within([]segment{h.data}), nil
 }
 
-// btrfs notes a device of a Btrfs file system (include/uapi/linux/btrfs_tree.h, struct btrfs_super_block). Even a mirrored one is
-// not mounted by default while a device is missing.
+// btrfs notes a device of a Btrfs file system (include/uapi/linux/btrfs_tree.h, struct
+// btrfs_super_block). Even a mirrored one is not mounted by default while a device is missing.
 func (f *setFinder) btrfs(on *layer) error {
 	var sb [512]byte
 	if err := on.ReadAt(sb[:], 64<<10); err != nil || string(sb[64:72]) != "_BHRfS_M" {
@@ -218,13 +248,16 @@ func (f *setFinder) btrfs(on *layer) error {
 	return nil
 }
 
-// physicalVolume notes a physical volume, and reports whether the device is one. It need not have a copy of its group's metadata.
+// physicalVolume notes a physical volume, and reports whether the device is one. It need not have a
+// copy of its group's metadata.
 func (f *setFinder) physicalVolume(on *layer) (bool, error) {
 	pv, err := findPV(on)
 	if pv == nil {
 		return false, err
 	}
+
 	f.pvs = append(f.pvs, foundPV{pv.uuid, f.disk})
+
 	text, err := f.lvm.metadata(on, pv)
 	for _, vg := range parseLVM(string(text)).sections {
 		if vg.section("physical_volumes") == nil {
@@ -236,6 +269,7 @@ func (f *setFinder) physicalVolume(on *layer) (bool, error) {
 		}
 		break
 	}
+
 	return true, err
 }
 
@@ -247,14 +281,17 @@ const (
 	someMissing
 )
 
-// completeVG finds the disks and the broken logical volumes of a group. One that lies wholly on other disks was left out on purpose.
+// completeVG finds the disks and the broken logical volumes of a group. One that lies wholly on
+// other disks was left out on purpose.
 func (f *setFinder) completeVG(s *foundSet) {
 	w := lvWalk{pvs: map[string]presence{}, lvs: map[string]*lvmNode{}, known: map[string]presence{}}
 	disksOf := map[string][]string{}
 	for _, pv := range f.pvs {
 		disksOf[pv.uuid] = append(disksOf[pv.uuid], pv.disk)
 	}
+
 	s.Disks = nil
+
 	for _, pv := range s.vg.section("physical_volumes").sections {
 		uuid := strings.ReplaceAll(pv.text("id"), "-", "")
 		w.pvs[pv.name] = someMissing
@@ -264,11 +301,13 @@ func (f *setFinder) completeVG(s *foundSet) {
 			delete(disksOf, uuid)
 		}
 	}
+
 	if all := s.vg.section("logical_volumes"); all != nil {
 		for _, lv := range all.sections {
 			w.lvs[lv.name] = lv
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(w.lvs)) {
 		if slices.Contains(w.lvs[name].lists["status"], "VISIBLE") && w.volume(name, 0) == someHere|someMissing {
 			s.Broken = append(s.Broken, fmt.Sprintf("logical volume %q", fmt.Sprintf("%.64s/%.64s", s.vg.name, name)))
@@ -282,7 +321,8 @@ type lvWalk struct {
 	lvs        map[string]*lvmNode
 }
 
-// lvmReferences are the keys with which the segments of thin, cached and VDO volumes name the logical volumes below them.
+// lvmReferences are the keys with which the segments of thin, cached and VDO volumes name the
+// logical volumes below them.
 var lvmReferences = []string{"thin_pool", "pool", "metadata", "data", "cache_pool", "writecache", "origin", "vdo_pool"}
 
 func (w lvWalk) volume(name string, depth int) presence {
@@ -290,12 +330,14 @@ func (w lvWalk) volume(name string, depth int) presence {
 	if seen || w.lvs[name] == nil || depth > maxLVMDepth {
 		return p
 	}
+
 	w.known[name] = 0 // ends a cycle
 	for _, s := range w.lvs[name].sections {
 		if s.text("type") != "snapshot" { // its origin does not depend on it
 			p |= w.segment(s, depth+1)
 		}
 	}
+
 	w.known[name] = p
 	return p
 }
@@ -304,9 +346,11 @@ func (w lvWalk) segment(s *lvmNode, depth int) (p presence) {
 	for _, name := range s.lists["stripes"] {
 		p |= w.pvs[name]
 	}
+
 	for _, key := range lvmReferences {
 		p |= w.volume(s.text(key), depth)
 	}
+
 	mirrored := s.text("type") == "raid1" || s.text("type") == "mirror"
 	for _, name := range slices.Concat(s.lists["raids"], s.lists["raid0_lvs"], s.lists["mirrors"]) {
 		leg := w.volume(name, depth)
@@ -315,5 +359,6 @@ func (w lvWalk) segment(s *lvmNode, depth int) (p presence) {
 		}
 		p |= leg
 	}
+
 	return p
 }

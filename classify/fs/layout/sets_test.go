@@ -78,11 +78,13 @@ func TestArraySets(t *testing.T) {
 	expectSets(t, "[{RAID array [a] [RAID array] false}]", arrayMember(0, 2, 0, nil))
 	expectSets(t, "[{RAID array [a] [RAID array] false}]", arrayMember(5, 3, 0, nil))
 	expectSets(t, "[{RAID array [a b] [] false}]", arrayMember(5, 3, 0, nil), arrayMember(5, 3, 2, nil))
+
 	d, err := zstd.NewReader(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer d.Close()
+
 	for _, version := range strings.Fields("0.90 1.0 1.1 1.2") {
 		member, err := d.DecodeAll(contentOf(t, "testdata/md-"+version+".img.zst"), nil)
 		if err != nil {

@@ -15,7 +15,8 @@ type Table struct {
 	End        int64 // the offset after the last partition, or after a GPT's backup header
 }
 
-// ReadTable reads the partition table of a disk of the given size. A disk without one gives no error.
+// ReadTable reads the partition table of a disk of the given size. A disk without one gives no
+// error.
 func ReadTable(r fs.View, size int64) (t Table, err error) {
 	var first [512]byte
 	if size < 8192 { // too small for the places at which a table is searched
@@ -24,20 +25,24 @@ func ReadTable(r fs.View, size int64) (t Table, err error) {
 	if err := r.ReadAt(first[:], 0); err != nil {
 		return t, err
 	}
+
 	t.BootCode = first[510] == 0x55 && first[511] == 0xaa && slices.Max(first[:440]) != 0
 	name, parts, err := readPartitions(r, size, func(off, n int64, _ fs.Region) {
 		if off == 0 { // the MBR, or the MBR and the GPT header
 			t.SectorSize = max(int(n/2), 512)
 		}
 	})
+
 	t.GPT = name == "gpt"
 	for _, p := range parts {
 		t.Types = append(t.Types, p.kind)
 		t.End = max(t.End, p.off+p.len)
 	}
+
 	if err != nil || !t.GPT {
 		return t, err
 	}
+
 	const alternateLBA = 32
 	var header [gptHeaderBytes]byte
 	sector := int64(t.SectorSize)

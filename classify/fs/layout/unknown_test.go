@@ -29,7 +29,8 @@ func (p patched) ReadAt(b []byte, off int64) error {
 	return err
 }
 
-// TestUnknownFeatures sets each feature bit that changes where files are: a file system with an unknown one must not be opened.
+// TestUnknownFeatures sets each feature bit that changes where files are: a file system with an
+// unknown one must not be opened.
 func TestUnknownFeatures(t *testing.T) {
 	for _, c := range []struct {
 		kind, debian, tool string
@@ -45,11 +46,13 @@ func TestUnknownFeatures(t *testing.T) {
 			const size = 320 << 20
 			path := fstest.Empty(t, size)
 			fstest.Tool(t, c.debian, c.tool, append(c.args, path)...)
+
 			view := fstest.Open(t, path)
 			var raw [4]byte
 			if err := view.ReadAt(raw[:], c.at); err != nil {
 				t.Fatal(err)
 			}
+
 			set := c.order.Uint32(raw[:])
 			for bit := uint32(1); bit != 0; bit <<= 1 {
 				b := make([]byte, 4)
@@ -66,7 +69,8 @@ func TestUnknownFeatures(t *testing.T) {
 	}
 }
 
-// TestJournalThatIsNotReplayed checks that fast commits, and a journal or log on another device, are reported as not replayed.
+// TestJournalThatIsNotReplayed checks that fast commits, and a journal or log on another device,
+// are reported as not replayed.
 func TestJournalThatIsNotReplayed(t *testing.T) {
 	const size = 320 << 20
 	why := func(t *testing.T, v fs.View) string {
@@ -77,6 +81,7 @@ func TestJournalThatIsNotReplayed(t *testing.T) {
 		}
 		return l.Systems[0].Replayed.Cut
 	}
+
 	t.Run("fast commits", func(t *testing.T) {
 		path := fstest.Empty(t, size)
 		fstest.Tool(t, "e2fsprogs", "mkfs.ext4", "-q", "-F", "-O", "fast_commit", path)
@@ -85,6 +90,7 @@ func TestJournalThatIsNotReplayed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for i := range 8 {
 			if _, err := fmt.Fprintln(f, i); err != nil {
 				t.Fatal(err)
@@ -93,17 +99,20 @@ func TestJournalThatIsNotReplayed(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if err := f.Close(); err != nil {
 			t.Fatal(err)
 		}
 		if got := why(t, fstest.Open(t, path)); !strings.Contains(got, "newer kind") {
 			t.Errorf("mounted: %q", got)
 		}
+
 		unmount()
 		if got := why(t, fstest.Open(t, path)); got != "" {
 			t.Errorf("unmounted: %q", got)
 		}
 	})
+
 	t.Run("journal elsewhere", func(t *testing.T) {
 		path := fstest.Empty(t, size)
 		fstest.Tool(t, "e2fsprogs", "mkfs.ext4", "-q", "-F", path)
@@ -112,12 +121,14 @@ func TestJournalThatIsNotReplayed(t *testing.T) {
 		if err := v.ReadAt(features[:], 1024+0x60); err != nil {
 			t.Fatal(err)
 		}
+
 		features[0] |= 4 // wants recovery
 		elsewhere := patched{patched{v, 1024 + 0x60, features[:]}, 1024 + 0xe0, make([]byte, 4)}
 		if got := why(t, elsewhere); !strings.Contains(got, "another device") {
 			t.Errorf("told: %q", got)
 		}
 	})
+
 	t.Run("log elsewhere", func(t *testing.T) {
 		path, log := fstest.Empty(t, size), fstest.Empty(t, 64<<20)
 		fstest.Tool(t, "xfsprogs", "mkfs.xfs", "-q", "-f", "-l", "logdev="+log, path)
@@ -127,7 +138,8 @@ func TestJournalThatIsNotReplayed(t *testing.T) {
 	})
 }
 
-// TestHiddenVolumes reads the metadata of a group with a thin pool: its data looks like a linear volume, and is none.
+// TestHiddenVolumes reads the metadata of a group with a thin pool: its data looks like a linear
+// volume, and is none.
 func TestHiddenVolumes(t *testing.T) {
 	const text = `vg0 {
 extent_size = 8192

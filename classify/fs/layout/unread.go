@@ -56,6 +56,7 @@ func (l *Layout) identify(on *layer, label string) error {
 	if !l.listUnread {
 		return nil
 	}
+
 	for _, s := range signatures {
 		is, err := s.on(on)
 		if err != nil {
@@ -69,6 +70,7 @@ func (l *Layout) identify(on *layer, label string) error {
 			break
 		}
 	}
+
 	return nil
 }
 

@@ -83,7 +83,8 @@ func noise(n int) []byte {
 	return b
 }
 
-// Destroying the unused ranges harms nothing that the file system's checker or driver needs. A deleted file's blocks count as unused.
+// Destroying the unused ranges harms nothing that the file system's checker or driver needs. A
+// deleted file's blocks count as unused.
 //
 //weir:extra
 func TestUnusedCanBeDestroyed(t *testing.T) {
@@ -94,15 +95,18 @@ func TestUnusedCanBeDestroyed(t *testing.T) {
 			path := m.image(t)
 			dir, unmount := fstest.Mount(t, path, m.kind)
 			fstest.Populate(t, dir, 3)
+
 			if err := os.WriteFile(filepath.Join(dir, "deleted"), noise(8<<20), 0o600); err != nil {
 				t.Fatal(err)
 			}
+
 			unmount()
 			before, _ := unusedOf(t, path)
 			dir, unmount = fstest.Mount(t, path, m.kind)
 			if err := os.Remove(filepath.Join(dir, "deleted")); err != nil {
 				t.Fatal(err)
 			}
+
 			want := fstest.Walk(t, dir)
 			unmount()
 
@@ -111,9 +115,11 @@ func TestUnusedCanBeDestroyed(t *testing.T) {
 			for _, r := range unused.Without(before) {
 				freed += r.Len
 			}
+
 			if doubt != "" || freed < 7<<20 {
 				t.Fatalf("%d bytes more are unused without a file of 8 MiB; doubt %q", freed, doubt)
 			}
+
 			var structures []target.Range
 			err := onlySystem(t, path).Regions(fs.NewReadBudget(1<<20), func(off, n int64, kind fs.Region) {
 				if kind.IsMetadata() {
@@ -123,12 +129,14 @@ func TestUnusedCanBeDestroyed(t *testing.T) {
 			if err != nil || len(structures) > 0 { // copies of the superblock, which the checker does not read
 				t.Fatalf("structures in what is unused: %v, %v", structures, err)
 			}
+
 			junk := bytes.Repeat([]byte{0xa5}, 1<<20)
 			for _, r := range unused {
 				for off := r.Off; off < r.End(); off += int64(len(junk)) {
 					overwrite(t, path, off, junk[:min(int64(len(junk)), r.End()-off)])
 				}
 			}
+
 			m.run(t, m.check, path)
 			dir, _ = fstest.Mount(t, path, m.kind)
 			if got := fstest.Walk(t, dir); !maps.Equal(got, want) {
@@ -144,14 +152,17 @@ func TestUnusedInLVM(t *testing.T) {
 	disk, _ := fstest.LVM(t, content)
 	inner, _ := unusedOf(t, content)
 	outer, doubt := unusedOf(t, disk)
+
 	const start, head, between = 1 << 20, 36 << 20, 24 << 20
 	var want []target.Range
 	for _, r := range inner.Within(0, head) {
 		want = append(want, target.Range{Off: start + r.Off, Len: r.Len})
 	}
+
 	for _, r := range inner.Within(head, 64<<20) {
 		want = append(want, target.Range{Off: start + between + r.Off, Len: r.Len})
 	}
+
 	if len(want) == 0 || len(outer.Without(want))+len(ranges.Set(want).Without(outer)) > 0 {
 		t.Errorf("%v, doubt %q; want %v", outer, doubt, want)
 	}
@@ -160,6 +171,7 @@ func TestUnusedInLVM(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	overwrite(t, disk, int64(bytes.LastIndex(text[:start], []byte(`"striped"`))), []byte(`"snapsho"`)) // of the other logical volume
 	if unused, doubt := unusedOf(t, disk); len(unused) > 0 || !strings.Contains(doubt, "snapshot") {
 		t.Errorf("beside a logical volume that is not linear: %v, doubt %q", unused, doubt)
@@ -178,6 +190,7 @@ func TestNothingIsUnusedInDoubt(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	put := func(t *testing.T, p []byte) string {
 		file := filepath.Join(t.TempDir(), "file")
 		if err := os.WriteFile(file, p, 0o600); err != nil {
@@ -185,6 +198,7 @@ func TestNothingIsUnusedInDoubt(t *testing.T) {
 		}
 		return file
 	}
+
 	restartPages := func(version, flags uint16) func(*testing.T, maker, string) {
 		return func(t *testing.T, _ maker, path string) {
 			log, err := onlySystem(t, path).Inode(2)
@@ -197,6 +211,7 @@ func TestNothingIsUnusedInDoubt(t *testing.T) {
 			overwrite(t, path, log.Runs[0].Off+4096, page)
 		}
 	}
+
 	for _, c := range []struct {
 		name string
 		maker

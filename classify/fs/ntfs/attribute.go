@@ -20,7 +20,8 @@ const (
 	attrEnd      = 0xffffffff
 )
 
-// maxFileBytes limits the file offset and length of a run, so that their sum still fits in an int64.
+// maxFileBytes limits the file offset and length of a run, so that their sum still fits in an
+// int64.
 const maxFileBytes = 1 << 61
 
 // file collects the attributes of a file from its records.
@@ -60,7 +61,8 @@ const (
 	flagsKnown     = flagCompressed | flagEncrypted | flagSparse
 )
 
-// Reparse tags of files whose content Windows stores outside the data stream, which then reads as zeroes (winnt.h).
+// Reparse tags of files whose content Windows stores outside the data stream, which then reads as
+// zeroes (winnt.h).
 const (
 	tagWOF       = 0x80000017 // compressed by CompactOS into a separate stream
 	tagDedup     = 0x80000013 // deduplicated into the volume's chunk store
@@ -99,10 +101,12 @@ func (s stream) describe(ino *fs.Inode) {
 	case s.flags&^flagsKnown != 0:
 		ino.Opaque = "stored in an unknown way"
 	}
+
 	covered := int64(0)
 	for _, r := range s.runs {
 		covered += r.Len
 	}
+
 	ino.Partial = ino.Partial || s.broken || s.flags&(flagSparse|flagCompressed) == 0 && covered < min(s.size, s.written)
 	ino.Unwritten = max(s.size-s.written, 0)
 }
@@ -125,6 +129,7 @@ func (w *file) attribute(kind uint32, a []byte) {
 	if isContent := w.ino.Type == fs.Dir && kind == attrIndex || w.ino.Type == fs.File && kind == attrData && !named; !isContent {
 		w.f.content(a, &w.extra)
 	}
+
 	switch kind {
 	case attrStandard:
 		if v := resident(a); len(v) >= 32 {
@@ -175,7 +180,8 @@ func (w *file) reparse(a []byte) {
 	w.elsewhere, w.isLink = reparsed(tag), tag&tagSurrogate != 0
 }
 
-// resident returns the value of a resident attribute, or nil if the attribute is non-resident or invalid.
+// resident returns the value of a resident attribute, or nil if the attribute is non-resident or
+// invalid.
 func resident(a []byte) []byte {
 	n, at := int64(le32(a, 16)), int64(le16(a, 20))
 	if a[8] != 0 || n < 0 || at+n > int64(len(a)) {
@@ -184,29 +190,34 @@ func resident(a []byte) []byte {
 	return a[at : at+n]
 }
 
-// content adds an attribute's value or runs to s. A fragmented stream is spread over several attributes.
+// content adds an attribute's value or runs to s. A fragmented stream is spread over several
+// attributes.
 func (f *FileSystem) content(a []byte, s *stream) {
 	if a[8] == 0 {
 		s.inline = resident(a)
 		s.size = int64(len(s.inline))
 		return
 	}
+
 	if len(a) < 64 {
 		return
 	}
+
 	first := le64(a, 16)
 	if first == 0 {
 		s.size = int64(min(le64(a, 48), 1<<62))
 		s.written = int64(min(le64(a, 56), 1<<62))
 		s.flags = le16(a, 12)
 	}
+
 	if at := int(le16(a, 32)); at >= 64 && at < len(a) {
 		f.runs(a[at:], first, s)
 	}
 }
 
-// runs decodes a run list. Each run has a byte with the widths of its length and offset, followed by both values. The offset is relative
-// to the previous run, and a run without an offset is a hole. Invalid runs are left out and mark the stream as broken.
+// runs decodes a run list. Each run has a byte with the widths of its length and offset, followed
+// by both values. The offset is relative to the previous run, and a run without an offset is a
+// hole. Invalid runs are left out and mark the stream as broken.
 func (f *FileSystem) runs(b []byte, vcn uint64, s *stream) {
 	lcn, limit := int64(0), uint64(maxFileBytes/f.cluster)
 	for len(b) > 0 && b[0] != 0 {
@@ -215,11 +226,13 @@ func (f *FileSystem) runs(b []byte, vcn uint64, s *stream) {
 			s.broken = true
 			return
 		}
+
 		n := number(b[1:1+wide], false)
 		if n <= 0 || uint64(n) > limit || vcn > limit {
 			s.broken = true
 			return
 		}
+
 		if offset > 0 {
 			lcn += number(b[1+wide:1+wide+offset], true)
 			if span := f.span(uint64(lcn), uint64(n)); span.Len > 0 {
@@ -228,6 +241,7 @@ func (f *FileSystem) runs(b []byte, vcn uint64, s *stream) {
 				s.broken = true
 			}
 		}
+
 		vcn += uint64(n)
 		b = b[1+wide+offset:]
 	}
@@ -250,6 +264,7 @@ func (f *FileSystem) readAll(s stream) []byte {
 	if s.size <= 0 || s.size > maxListBytes {
 		return nil
 	}
+
 	b := make([]byte, s.size)
 	for _, r := range s.runs {
 		if r.File >= s.size {
@@ -259,10 +274,12 @@ func (f *FileSystem) readAll(s stream) []byte {
 			return nil
 		}
 	}
+
 	return b
 }
 
-// extensions reads the extension records in the attribute list of file n. If it cannot read them all, it marks the inode as partial.
+// extensions reads the extension records in the attribute list of file n. If it cannot read them
+// all, it marks the inode as partial.
 func (w *file) extensions(n uint64) error {
 	list, seen := w.list, map[uint64]bool{n: true}
 	for len(list) >= 24 {
@@ -271,25 +288,31 @@ func (w *file) extensions(n uint64) error {
 			w.ino.Partial = true
 			return nil
 		}
+
 		other := le64(list, 16) & (1<<48 - 1)
 		list = list[size:]
 		if seen[other] {
 			continue
 		}
+
 		if len(seen) >= maxExtensions || !w.fuel.Use(1) {
 			w.ino.Partial = true
 			return nil
 		}
+
 		seen[other] = true
 		raw, err := w.f.readRecord(other)
 		if err != nil {
 			return fmt.Errorf("extension of file %d: %w", n, err)
 		}
+
 		if raw == nil || le64(raw, 0x20)&(1<<48-1) != n {
 			w.ino.Partial = true
 			continue
 		}
+
 		w.attributes(raw)
 	}
+
 	return nil
 }

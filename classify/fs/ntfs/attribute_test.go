@@ -11,7 +11,8 @@ func (zeroView) ReadAt(p []byte, _ int64) error {
 	return nil
 }
 
-// TestRunBeyondFile reads a stream whose second run follows a hole so large that its byte offset overflows 63 bits.
+// TestRunBeyondFile reads a stream whose second run follows a hole so large that its byte offset
+// overflows 63 bits.
 func TestRunBeyondFile(t *testing.T) {
 	for _, cluster := range []int64{512, 4096, 64 << 10, 2 << 20} {
 		f := &FileSystem{r: zeroView{}, cluster: cluster, total: 8 * cluster}

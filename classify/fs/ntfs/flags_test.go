@@ -6,7 +6,8 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// TestUnknownFlags sets each flag of an attribute. Only the sparse flag leaves the content readable as stored.
+// TestUnknownFlags sets each flag of an attribute. Only the sparse flag leaves the content readable
+// as stored.
 func TestUnknownFlags(t *testing.T) {
 	for bit := uint16(1); bit != 0; bit <<= 1 {
 		var ino fs.Inode

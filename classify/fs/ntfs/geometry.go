@@ -39,20 +39,24 @@ type FileSystem struct {
 
 var _ fs.FileSystem = (*FileSystem)(nil)
 
-// Open looks for a file system at the start of r, which has size bytes. It returns nil without error if there is none.
+// Open looks for a file system at the start of r, which has size bytes. It returns nil without
+// error if there is none.
 func Open(r fs.View, size int64) (*FileSystem, error) {
 	if size < 1<<20 {
 		return nil, nil
 	}
+
 	var boot [512]byte
 	if err := r.ReadAt(boot[:], 0); err != nil {
 		return nil, fmt.Errorf("ntfs boot sector: %w", err)
 	}
+
 	f := &FileSystem{r: r, size: size}
 	lcn, ok := f.parse(boot[:])
 	if !ok {
 		return nil, nil
 	}
+
 	ok, err := f.findMFT(lcn)
 	if err != nil || !ok {
 		return nil, err
@@ -66,8 +70,9 @@ func (f *FileSystem) Kind() string { return "ntfs" }
 // Size implements fs.FileSystem.
 func (f *FileSystem) Size() int64 { return f.total }
 
-// BackupInPlace implements fs.FileSystem. The backup boot sector follows the last sector of the file system. Resizing rounds the size down
-// to whole clusters, so the backup can lie up to one cluster further.
+// BackupInPlace implements fs.FileSystem. The backup boot sector follows the last sector of the
+// file system. Resizing rounds the size down to whole clusters, so the backup can lie up to one
+// cluster further.
 func (f *FileSystem) BackupInPlace() (bool, error) {
 	boot, behind := make([]byte, 512), make([]byte, min(f.cluster+512, f.size-f.total))
 	if err := cmp.Or(f.r.ReadAt(boot, 0), f.r.ReadAt(behind, f.total)); err != nil {
@@ -90,12 +95,14 @@ func (f *FileSystem) Reserved(number uint64) bool {
 	return number < recordFirst && number != recordRoot
 }
 
-// parse reads the geometry from the boot sector. It returns the first cluster of $MFT and whether the geometry is valid.
+// parse reads the geometry from the boot sector. It returns the first cluster of $MFT and whether
+// the geometry is valid.
 func (f *FileSystem) parse(boot []byte) (uint64, bool) {
 	sector := int64(le16(boot, 0x0b))
 	if string(boot[3:11]) != "NTFS    " || sector < 256 || sector > 4096 || bits.OnesCount64(uint64(sector)) != 1 {
 		return 0, false
 	}
+
 	per := int64(boot[0x0d])
 	if per > 0x80 {
 		if per < 0xf0 {
@@ -103,8 +110,10 @@ func (f *FileSystem) parse(boot []byte) (uint64, bool) {
 		}
 		per = 1 << (256 - per)
 	}
+
 	f.cluster = sector * per
 	f.record, f.index = f.unit(int8(boot[0x40])), f.unit(int8(boot[0x44]))
+
 	sectors := le64(boot, 0x28)
 	switch {
 	case f.cluster == 0 || f.cluster > 2<<20 || bits.OnesCount64(uint64(f.cluster)) != 1:
@@ -116,6 +125,7 @@ func (f *FileSystem) parse(boot []byte) (uint64, bool) {
 	case sectors == 0 || sectors > uint64(f.size/sector):
 		return 0, false
 	}
+
 	f.total = int64(sectors) * sector
 	return le64(boot, 0x30), true
 }
@@ -131,7 +141,8 @@ func (f *FileSystem) unit(n int8) int64 {
 	return 1 << -n
 }
 
-// span returns the byte range of n clusters starting at lcn. The range is empty if they are out of bounds.
+// span returns the byte range of n clusters starting at lcn. The range is empty if they are out of
+// bounds.
 func (f *FileSystem) span(lcn, n uint64) target.Range {
 	clusters := uint64(f.total / f.cluster)
 	if n == 0 || lcn >= clusters || n > clusters-lcn {
@@ -146,24 +157,29 @@ func (f *FileSystem) findMFT(lcn uint64) (bool, error) {
 	if s.Len == 0 {
 		return false, nil
 	}
+
 	f.mft, f.records = []fs.Run{{File: 0, Off: s.Off, Len: max(s.Len, f.record)}}, 1
 	raw, err := f.readRecord(recordMFT)
 	if err != nil || raw == nil {
 		return false, err
 	}
+
 	rec := &file{f: f, fuel: fs.NewReadBudget(maxExtensions), ino: &fs.Inode{}}
 	rec.attributes(raw)
 	if len(rec.data.runs) == 0 {
 		return false, nil
 	}
+
 	f.learnMFT(rec.data)
 	if rec.list == nil {
 		return true, nil
 	}
+
 	// $MFT is so fragmented that its remaining runs are in extension records.
 	if err := rec.extensions(recordMFT); err != nil {
 		return false, err
 	}
+
 	f.learnMFT(rec.data)
 	return true, nil
 }

@@ -25,6 +25,7 @@ func (f *FileSystem) InodesAt(in ranges.Set, visit func(*fs.Inode)) error {
 			inTable = append(inTable, target.Range{Off: run.File + r.Off - run.Off, Len: r.Len})
 		}
 	}
+
 	fuel := fs.NewReadBudget(2 * f.records)
 	for _, numbers := range ranges.Union(inTable).Units(0, f.record, f.records) {
 		for n := numbers.Off; n < numbers.End(); n++ {
@@ -37,6 +38,7 @@ func (f *FileSystem) InodesAt(in ranges.Set, visit func(*fs.Inode)) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -49,6 +51,7 @@ func (f *FileSystem) Free(in ranges.Set) (ranges.Set, error) {
 	if err != nil || ino == nil {
 		return nil, err
 	}
+
 	const step = 256 // bytes of the bitmap; no cluster is smaller
 	var out []target.Range
 	bitmap, covers := make([]byte, step), 8*step*f.cluster
@@ -64,6 +67,7 @@ func (f *FileSystem) Free(in ranges.Set) (ranges.Set, error) {
 			out = append(out, fs.ClearBits(bitmap, i*covers, f.cluster)...)
 		}
 	}
+
 	return ranges.Union(out), nil
 }
 

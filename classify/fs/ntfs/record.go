@@ -41,21 +41,33 @@ func (f *FileSystem) inode(n uint64, fuel *fs.ReadBudget) (*fs.Inode, error) {
 	if err != nil || raw == nil {
 		return nil, err
 	}
+
 	flags := le16(raw, 0x16)
 	if flags&flagInUse == 0 || le64(raw, 0x20)&(1<<48-1) != 0 {
 		return nil, nil
 	}
-	ino := &fs.Inode{Number: n, Generation: uint64(le16(raw, 0x10)), Links: uint32(le16(raw, 0x12)), Type: fs.File, Digest: xxh3.Hash(raw)}
+
+	ino := &fs.Inode{
+		Number:     n,
+		Generation: uint64(le16(raw, 0x10)),
+		Links:      uint32(le16(raw, 0x12)),
+		Type:       fs.File,
+		Digest:     xxh3.Hash(raw),
+	}
+
 	if flags&flagDirectory != 0 {
 		ino.Type = fs.Dir
 	}
+
 	off, left := offsetOf(f.mft, int64(n)*f.record)
 	ino.Record = target.Range{Off: off, Len: min(left, f.record)} // a remainder in another run counts as content of $MFT
 	rec := &file{f: f, ino: ino, fuel: fuel}
 	rec.attributes(raw)
+
 	if err := rec.extensions(n); err != nil {
 		return nil, err
 	}
+
 	content := rec.data
 	if ino.Type == fs.Dir {
 		content = rec.entries
@@ -70,18 +82,22 @@ func (f *FileSystem) inode(n uint64, fuel *fs.ReadBudget) (*fs.Inode, error) {
 			ino.Opaque = rec.elsewhere
 		}
 	}
+
 	ino.Runs, ino.Size = content.runs, content.size
 	ino.Extra, ino.ExtraPartial = fs.Places(rec.extra.runs), len(rec.extra.runs) >= fs.MaxRuns
 	return ino, nil
 }
 
-// Readlink implements fs.FileSystem. Links are reparse points, which this package reports as opaque files or directories.
+// Readlink implements fs.FileSystem. Links are reparse points, which this package reports as opaque
+// files or directories.
 func (f *FileSystem) Readlink(*fs.Inode) (string, error) { return "", fs.ErrDamaged }
 
-// Xattrs implements fs.FileSystem. Named streams and security descriptors are not presented as extended attributes.
+// Xattrs implements fs.FileSystem. Named streams and security descriptors are not presented as
+// extended attributes.
 func (f *FileSystem) Xattrs(*fs.Inode) ([]fs.Xattr, error) { return nil, nil }
 
-// offsetOf maps file offset at to a disk offset, and returns the number of contiguous bytes there. n is 0 in a hole.
+// offsetOf maps file offset at to a disk offset, and returns the number of contiguous bytes there.
+// n is 0 in a hole.
 func offsetOf(runs []fs.Run, at int64) (off, n int64) {
 	for _, r := range runs {
 		if at >= r.File && at < r.File+r.Len {
@@ -96,6 +112,7 @@ func (f *FileSystem) readRecord(n uint64) ([]byte, error) {
 	if int64(n) >= f.records || int64(n) < 0 {
 		return nil, nil
 	}
+
 	raw := make([]byte, f.record)
 	for at := int64(0); at < f.record; { // where clusters are smaller than records, a run may end within one
 		off, left := offsetOf(f.mft, int64(n)*f.record+at)
@@ -108,23 +125,26 @@ func (f *FileSystem) readRecord(n uint64) ([]byte, error) {
 		}
 		at += int64(len(piece))
 	}
+
 	if !fixup(raw, "FILE") {
 		return nil, nil
 	}
 	return raw, nil
 }
 
-// fixup restores the last two bytes of each sector from the update sequence array. It returns false if the record does
-// not start with magic or is torn.
+// fixup restores the last two bytes of each sector from the update sequence array. It returns false
+// if the record does not start with magic or is torn.
 func fixup(b []byte, magic string) bool {
 	const sector = 512
 	if string(b[:4]) != magic {
 		return false
 	}
+
 	at, n := int(le16(b, 4)), int(le16(b, 6))
 	if n < 1 || at < 0x20 || at+2*n > len(b) || n-1 > len(b)/sector {
 		return false
 	}
+
 	mark := le16(b, at)
 	for i := 1; i < n; i++ {
 		end := i*sector - 2
@@ -133,6 +153,7 @@ func fixup(b []byte, magic string) bool {
 		}
 		b[end], b[end+1] = b[at+2*i], b[at+2*i+1]
 	}
+
 	return true
 }
 

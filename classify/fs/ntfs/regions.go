@@ -10,6 +10,7 @@ func (f *FileSystem) Regions(fuel *fs.ReadBudget, add func(off, n int64, kind fs
 			add(r.Off, r.Len, kind)
 		}
 	}
+
 	for _, system := range []struct {
 		record       uint64
 		data, bitmap fs.Region
@@ -27,20 +28,24 @@ func (f *FileSystem) Regions(fuel *fs.ReadBudget, add func(off, n int64, kind fs
 		if raw == nil {
 			continue
 		}
+
 		w := &file{f: f, fuel: fuel, ino: &fs.Inode{}}
 		w.attributes(raw)
 		if err := w.extensions(system.record); err != nil {
 			return err
 		}
+
 		report(w.data, system.data)
 		if system.record == recordSecure { // security descriptors and their two indexes
 			report(w.named, system.data)
 			report(w.entries, system.data)
 		}
+
 		if system.bitmap != fs.Unknown {
 			report(w.bitmap, system.bitmap)
 		}
 	}
+
 	add(0, min(bootBytes, f.total), fs.Superblock)
 	return f.directories(fuel, add)
 }
@@ -59,5 +64,6 @@ func (f *FileSystem) directories(fuel *fs.ReadBudget, add func(off, n int64, kin
 			add(r.Off, r.Len, fs.Directory)
 		}
 	}
+
 	return nil
 }

@@ -14,8 +14,8 @@ const (
 	shadowMagic  = "\x6b\x87\x08\x38\x76\xc1\x48\x4e\xb7\xae\x04\x04\x6e\x6c\xc7\x52"
 )
 
-// FreeSpaceWarning implements fs.Locator. Shadow copies matter because they read a deleted file from its old clusters, which
-// are listed as free, until those are overwritten.
+// FreeSpaceWarning implements fs.Locator. Shadow copies matter because they read a deleted file
+// from its old clusters, which are listed as free, until those are overwritten.
 func (f *FileSystem) FreeSpaceWarning() (string, error) {
 	for _, check := range []struct {
 		is  func() (bool, error)
@@ -30,11 +30,12 @@ func (f *FileSystem) FreeSpaceWarning() (string, error) {
 			return check.why, err
 		}
 	}
+
 	return "", nil
 }
 
-// Replay reports whether the log may hold changes that are missing from the rest of the file system. This package does not replay
-// the log.
+// Replay reports whether the log may hold changes that are missing from the rest of the file
+// system. This package does not replay the log.
 func (f *FileSystem) Replay() (fs.Replay, error) {
 	if inUse, err := f.logInUse(); !inUse || err != nil {
 		return fs.Replay{}, err
@@ -54,8 +55,9 @@ func (f *FileSystem) flagged() (bool, error) {
 	return len(w.volume) < 12 || le16(w.volume, 10)&(dirty|checking) != 0, nil
 }
 
-// logInUse reports whether one of the two restart pages of $LogFile is neither wiped nor closed. Windows writes version 2 while it runs
-// or keeps metadata for a fast startup, and version 1 when it unmounts.
+// logInUse reports whether one of the two restart pages of $LogFile is neither wiped nor closed.
+// Windows writes version 2 while it runs or keeps metadata for a fast startup, and version 1 when
+// it unmounts.
 func (f *FileSystem) logInUse() (bool, error) {
 	const page, noClient, closed = 4096, 0xffff, 0x0002
 	for _, at := range []int64{0, page} {
@@ -71,6 +73,7 @@ func (f *FileSystem) logInUse() (bool, error) {
 			return true, nil
 		}
 	}
+
 	return false, nil
 }
 
@@ -79,6 +82,7 @@ func (f *FileSystem) hibernated() (bool, error) {
 	if err != nil || root == nil {
 		return false, err
 	}
+
 	var memory uint64
 	err = f.ReadDir(root, func(name []byte, child uint64) bool {
 		if strings.EqualFold(string(name), "hiberfil.sys") {
@@ -89,6 +93,7 @@ func (f *FileSystem) hibernated() (bool, error) {
 	if err != nil || memory == 0 {
 		return false, err
 	}
+
 	b, err := f.sectorOf(memory, 0)
 	return b != nil && bytes.EqualFold(b[:4], []byte("hibr")), err
 }
@@ -108,6 +113,7 @@ func (f *FileSystem) sectorOf(record uint64, at int64) ([]byte, error) {
 	if err != nil || ino == nil {
 		return nil, err
 	}
+
 	b := make([]byte, 512)
 	off, n := offsetOf(ino.Runs, at)
 	if n < int64(len(b)) {

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// Audit implements fs.Locator. Inodes trusts the inode B+trees and skips their damaged blocks, but xfs_repair can recover
-// the files that such damage hides.
+// Audit implements fs.Locator. Inodes trusts the inode B+trees and skips their damaged blocks, but
+// xfs_repair can recover the files that such damage hides.
 func (f *FileSystem) Audit(ctx context.Context, _ ranges.Set) (bool, error) {
 	fuel := fs.NewReadBudget(int64(f.blocks))
 	for ag := range f.ags {
@@ -29,6 +29,7 @@ func (f *FileSystem) auditFree(ag uint64, fuel *fs.ReadBudget) (bool, error) {
 	if err != nil || agf == nil {
 		return false, err
 	}
+
 	free := uint64(0)
 	t := &tree{f: f, ag: ag, magic: freeByBlock.magic, key: freeByBlock.key, fuel: fuel}
 	t.leaf = func(b []byte, n int) (bool, error) {
@@ -37,6 +38,7 @@ func (f *FileSystem) auditFree(ag uint64, fuel *fs.ReadBudget) (bool, error) {
 		}
 		return true, nil
 	}
+
 	_, err = t.walk(uint64(be32(agf, freeByBlock.root)), int(be32(agf, freeByBlock.levels))-1)
 	return free == uint64(be32(agf, 52)), err
 }
@@ -47,6 +49,7 @@ func (f *FileSystem) auditInodes(ctx context.Context, ag uint64, fuel *fs.ReadBu
 	if err != nil || agi == nil {
 		return false, err
 	}
+
 	var all, free uint64
 	raw := make([]byte, f.inodeSize)
 	sound, err := f.visitAG(ag, fuel, func(c chunk) (bool, error) {
@@ -63,6 +66,7 @@ func (f *FileSystem) auditInodes(ctx context.Context, ag uint64, fuel *fs.ReadBu
 			}
 			all, free = all+1, free+c.free>>i&1
 		}
+
 		return fuel.Use(1 + chunkInodes*f.inodeSize/f.block), ctx.Err()
 	})
 	return sound && all == uint64(be32(agi, 16)) && free == uint64(be32(agi, 28)), err

@@ -14,7 +14,8 @@ func intentItem(kind uint16, id uint64) [][]byte {
 	return [][]byte{h}
 }
 
-// TestIncompleteReplayIsReported distinguishes the logs that a crash leaves from those with changes that replay cannot apply.
+// TestIncompleteReplayIsReported distinguishes the logs that a crash leaves from those with changes
+// that replay cannot apply.
 func TestIncompleteReplayIsReported(t *testing.T) {
 	const block = 40 * 8
 	good := func(r *ring, n int) {
@@ -22,6 +23,7 @@ func TestIncompleteReplayIsReported(t *testing.T) {
 			r.add(transactionOf(bufferItem(block, 0, 1)))
 		}
 	}
+
 	flip := func(r *ring) { r.m[testLog*4096+r.at*logSector-1] ^= 1 } // in the latest record
 	for name, c := range map[string]struct {
 		write func(*ring)

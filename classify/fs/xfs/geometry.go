@@ -22,13 +22,14 @@ const (
 	incompatFtype    = 0x1
 	incompatSparse   = 0x2
 	incompatMetaUUID = 0x4
-	// incompatKnown are the incompatible features that this package can read. Besides those named above, they are
-	// timestamps beyond 2038, 64-bit extent counters, range exchange and parent pointers. NEEDSREPAIR (0x10) is
-	// deliberately left out.
+	// incompatKnown are the incompatible features that this package can read. Besides those named
+	// above, they are timestamps beyond 2038, 64-bit extent counters, range exchange and parent
+	// pointers. NEEDSREPAIR (0x10) is deliberately left out.
 	incompatKnown = incompatFtype | incompatSparse | incompatMetaUUID | 0x8 | 0x20 | 0x40 | 0x80
 
-	// features2Known are the supported features of version 4: ftype, lazy counters, version 2 attributes, parent
-	// pointers, 32-bit project IDs and checksums. Version 1 directories have another format and are not supported.
+	// features2Known are the supported features of version 4: ftype, lazy counters, version 2
+	// attributes, parent pointers, 32-bit project IDs and checksums. Version 1 directories have
+	// another format and are not supported.
 	features2Known  = features2Ftype | 0x2 | 0x8 | 0x10 | 0x80 | 0x100
 	versionDir2     = 0x2000
 	versionFeature2 = 0x8000
@@ -72,15 +73,18 @@ type FileSystem struct {
 
 var _ fs.FileSystem = (*FileSystem)(nil)
 
-// Open looks for a file system at the start of r, which has size bytes. It returns nil without error if there is none.
+// Open looks for a file system at the start of r, which has size bytes. It returns nil without
+// error if there is none.
 func Open(r fs.View, size int64) (*FileSystem, error) {
 	if size < 1<<20 {
 		return nil, nil
 	}
+
 	var sb [512]byte
 	if err := r.ReadAt(sb[:], 0); err != nil {
 		return nil, fmt.Errorf("xfs superblock: %w", err)
 	}
+
 	f := &FileSystem{r: r, size: size}
 	if !f.parse(sb[:]) {
 		return nil, nil
@@ -97,7 +101,8 @@ func (f *FileSystem) Identity() (uuid, name string) { return fs.UUID(f.logUUID[:
 // Size implements fs.FileSystem.
 func (f *FileSystem) Size() int64 { return int64(f.blocks) * f.block }
 
-// BackupInPlace implements fs.FileSystem. Every allocation group begins with a copy of the superblock.
+// BackupInPlace implements fs.FileSystem. Every allocation group begins with a copy of the
+// superblock.
 func (f *FileSystem) BackupInPlace() (bool, error) {
 	backup, err := f.read(f.agSpan(f.ags-1, 0, 1))
 	return err == nil && string(backup[:4]) == "XFSB" && [16]byte(backup[32:]) == f.logUUID, err
@@ -106,15 +111,18 @@ func (f *FileSystem) BackupInPlace() (bool, error) {
 // Root implements fs.FileSystem.
 func (f *FileSystem) Root() uint64 { return f.root }
 
-// Reserved implements fs.FileSystem. It always returns false, because XFS's internal inodes have no names.
+// Reserved implements fs.FileSystem. It always returns false, because XFS's internal inodes have no
+// names.
 func (f *FileSystem) Reserved(uint64) bool { return false }
 
-// parse reads the geometry from the superblock (struct xfs_dsb) and reports whether it is valid and supported.
+// parse reads the geometry from the superblock (struct xfs_dsb) and reports whether it is valid and
+// supported.
 func (f *FileSystem) parse(sb []byte) bool {
 	version := be16(sb, 100) & 0xf
 	if string(sb[:4]) != "XFSB" || version < 4 || version > 5 {
 		return false
 	}
+
 	f.block, f.blocks = int64(be32(sb, 4)), be64(sb, 8)
 	f.logStart, f.root = be64(sb, 48), be64(sb, 56)
 	f.agBlocks, f.ags = uint64(be32(sb, 84)), uint64(be32(sb, 88))
@@ -124,6 +132,7 @@ func (f *FileSystem) parse(sb []byte) bool {
 	f.inopLog, f.agBlkLog = uint(sb[123]), uint(sb[124])
 	f.name = string(bytes.TrimRight(sb[108:120], "\x00"))
 	f.v5 = version == 5
+
 	if f.v5 {
 		ro, in := be32(sb, 212), be32(sb, 216)
 		if in&^incompatKnown != 0 {
@@ -142,14 +151,17 @@ func (f *FileSystem) parse(sb []byte) bool {
 		}
 		f.ftype = more&features2Ftype != 0
 	}
+
 	if sb[192] > 8 {
 		return false
 	}
+
 	f.dirBlock = f.block << sb[192]
 	return f.checkGeometry()
 }
 
-// checkGeometry checks the geometry against the size of the device, which bounds every later loop and allocation.
+// checkGeometry checks the geometry against the size of the device, which bounds every later loop
+// and allocation.
 func (f *FileSystem) checkGeometry() bool {
 	switch {
 	case f.block < 512 || f.block > 64<<10 || bits.OnesCount64(uint64(f.block)) != 1:
@@ -165,14 +177,15 @@ func (f *FileSystem) checkGeometry() bool {
 	case f.inopLog > 8 || f.inodeSize<<f.inopLog != f.block:
 		return false
 	}
+
 	return f.agBlocks*(f.ags-1) < f.blocks && f.agBlocks*f.ags >= f.blocks
 }
 
 // agSize is the number of blocks of an allocation group.
 func (f *FileSystem) agSize(ag uint64) uint64 { return min(f.agBlocks, f.blocks-ag*f.agBlocks) }
 
-// agSpan returns the byte range of n blocks starting at block of an allocation group. The range is empty if they are out
-// of bounds.
+// agSpan returns the byte range of n blocks starting at block of an allocation group. The range is
+// empty if they are out of bounds.
 func (f *FileSystem) agSpan(ag, block, n uint64) target.Range {
 	if ag >= f.ags || block >= f.agSize(ag) || n == 0 || n > f.agSize(ag)-block {
 		return target.Range{}

@@ -38,6 +38,7 @@ func (f *FileSystem) Inode(number uint64) (*fs.Inode, error) {
 	if record.Len == 0 {
 		return nil, nil
 	}
+
 	raw := make([]byte, f.inodeSize)
 	if err := f.r.ReadAt(raw, record.Off); err != nil {
 		return nil, fmt.Errorf("xfs inode %d: %w", number, err)
@@ -76,6 +77,7 @@ func (f *FileSystem) visitAG(ag uint64, fuel *fs.ReadBudget, visit func(chunk) (
 	if err != nil || agi == nil {
 		return true, err
 	}
+
 	t := &tree{f: f, ag: ag, magic: [2]string{"IAB3", "IABT"}, key: 4, fuel: fuel}
 	t.leaf = func(b []byte, n int) (bool, error) {
 		for i := range min(n, len(b)/16) {
@@ -90,10 +92,12 @@ func (f *FileSystem) visitAG(ag uint64, fuel *fs.ReadBudget, visit func(chunk) (
 		}
 		return true, nil
 	}
+
 	return t.walk(uint64(be32(agi, 20)), int(be32(agi, 24))-1)
 }
 
-// header reads sector n of an allocation group. It returns nil if the magic number or the group number is wrong.
+// header reads sector n of an allocation group. It returns nil if the magic number or the group
+// number is wrong.
 func (f *FileSystem) header(ag uint64, n int64, magic string) ([]byte, error) {
 	b := make([]byte, f.sector)
 	if err := f.r.ReadAt(b, int64(ag*f.agBlocks)*f.block+n*f.sector); err != nil {
@@ -105,7 +109,8 @@ func (f *FileSystem) header(ag uint64, n int64, magic string) ([]byte, error) {
 	return b, nil
 }
 
-// record returns the location of inode i of a chunk, or an empty range if it is in a hole or out of bounds.
+// record returns the location of inode i of a chunk, or an empty range if it is in a hole or out of
+// bounds.
 func (f *FileSystem) record(c chunk, i uint64) target.Range {
 	n := c.first + i
 	s := f.agSpan(c.ag, n>>f.inopLog, 1)
@@ -130,6 +135,7 @@ func (f *FileSystem) visitChunk(c chunk, fuel *fs.ReadBudget, visit func(*fs.Ino
 	if !fuel.Use(1 + chunkInodes*f.inodeSize/f.block) {
 		return false, nil
 	}
+
 	raw := make([]byte, f.inodeSize)
 	for i := range uint64(chunkInodes) {
 		record := f.record(c, i)
@@ -139,6 +145,7 @@ func (f *FileSystem) visitChunk(c chunk, fuel *fs.ReadBudget, visit func(*fs.Ino
 		if err := f.r.ReadAt(raw, record.Off); err != nil {
 			return false, fmt.Errorf("xfs inode at %d: %w", record.Off, err)
 		}
+
 		number := c.ag<<(f.agBlkLog+f.inopLog) | (c.first + i)
 		ino, err := f.parseInode(number, raw, record, fuel)
 		if err != nil {
@@ -148,10 +155,12 @@ func (f *FileSystem) visitChunk(c chunk, fuel *fs.ReadBudget, visit func(*fs.Ino
 			return false, nil
 		}
 	}
+
 	return true, nil
 }
 
-// inUse reports whether a record is an inode of a known version that has a mode. Only a file system of version 4 has inodes of version 1.
+// inUse reports whether a record is an inode of a known version that has a mode. Only a file system
+// of version 4 has inodes of version 1.
 func (f *FileSystem) inUse(raw []byte) bool {
 	known := raw[4] == 2 || raw[4] == 3 || raw[4] == 1 && !f.v5
 	return string(raw[:2]) == "IN" && be16(raw, 2) != 0 && known
@@ -162,12 +171,25 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 	if !f.inUse(raw) {
 		return nil, nil
 	}
+
 	flags2 := flags2Of(raw)
-	ino := &fs.Inode{Number: number, Generation: uint64(be32(raw, 92)), Links: be32(raw, 16), Record: record, Digest: digest(raw),
-		Size: int64(be64(raw, 56) &^ (1 << 63)), Modified: timeAt(raw, 40), Accessed: timeAt(raw, 32), Unix: unixOf(raw)}
+
+	ino := &fs.Inode{
+		Number:     number,
+		Generation: uint64(be32(raw, 92)),
+		Links:      be32(raw, 16),
+		Record:     record,
+		Digest:     digest(raw),
+		Size:       int64(be64(raw, 56) &^ (1 << 63)),
+		Modified:   timeAt(raw, 40),
+		Accessed:   timeAt(raw, 32),
+		Unix:       unixOf(raw),
+	}
+
 	if raw[4] == 1 {
 		ino.Links = uint32(be16(raw, 6)) // di_onlink
 	}
+
 	switch be16(raw, 2) >> 12 {
 	case 0x8:
 		ino.Type = fs.File
@@ -176,11 +198,13 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 	case 0xa:
 		ino.Type = fs.Symlink
 	}
+
 	if be16(raw, 90)&flagRealtime != 0 {
 		ino.Opaque = "on the real-time device"
 	} else if flags2&^flags2Known != 0 {
 		ino.Opaque = "stored in an unknown way"
 	}
+
 	data, attributes := forksOf(raw)
 	if ino.Unix.IsDevice() && len(data.bytes) >= 4 {
 		ino.Unix.Major, ino.Unix.Minor = be32(data.bytes, 0)>>18, be32(data.bytes, 0)&(1<<18-1) // xfs_dev_t
@@ -188,6 +212,7 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 	if err := f.fork(ino, data, fuel); err != nil || raw[82] == 0 {
 		return ino, err
 	}
+
 	mapped := fs.Inode{Type: fs.File}
 	err := f.fork(&mapped, attributes, fuel)
 	ino.Extra, ino.ExtraPartial = append(mapped.Nodes, fs.Places(mapped.Runs)...), mapped.Partial
@@ -244,6 +269,7 @@ func (f *FileSystem) fork(ino *fs.Inode, stored storedFork, fuel *fs.ReadBudget)
 	default:
 		ino.Partial = ino.Type != fs.Other
 	}
+
 	return nil
 }
 
@@ -256,8 +282,8 @@ func timeAt(raw []byte, at int) time.Time {
 	return time.Unix(int64(int32(be32(raw, at))), int64(be32(raw, at+4)))
 }
 
-// digest hashes an inode without the fields that depend on when it was flushed, so that the copies on disk and in the log
-// have the same digest.
+// digest hashes an inode without the fields that depend on when it was flushed, so that the copies
+// on disk and in the log have the same digest.
 func digest(raw []byte) uint64 {
 	b := append([]byte(nil), raw...)
 	clear(b[nextUnlinked:][:8]) // and the checksum

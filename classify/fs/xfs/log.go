@@ -10,9 +10,10 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// The log is a ring of 512-byte sectors. A record consists of a header (struct xlog_rec_header) and a payload. The first
-// four bytes of each payload sector are replaced by the cycle number, which counts the passes around the ring, and the
-// original bytes are saved in the header (XFS Algorithms & Data Structures, "Journaling Log").
+// The log is a ring of 512-byte sectors. A record consists of a header (struct xlog_rec_header) and
+// a payload. The first four bytes of each payload sector are replaced by the cycle number, which
+// counts the passes around the ring, and the original bytes are saved in the header (XFS Algorithms
+// & Data Structures, "Journaling Log").
 const (
 	logSector = 512
 	logMagic  = 0xfeedbabe
@@ -31,10 +32,11 @@ const (
 	readBytes       = 32 << 30  // limit on the bytes read to apply items; a tiny item can require a 64 KiB read
 )
 
-// Replayed returns a View of the file system as a mount would see it, with the log's committed transactions overlaid in
-// memory. The Replay lists the replaced sectors and says why the replay is incomplete, if it is. After a clean
-// unmount, the View is the original one. As in kernel recovery, the log ends at a torn record among the last ones.
-// Intent items are not completed, and quotas are not replayed.
+// Replayed returns a View of the file system as a mount would see it, with the log's committed
+// transactions overlaid in memory. The Replay lists the replaced sectors and says why the replay is
+// incomplete, if it is. After a clean unmount, the View is the original one. As in kernel recovery,
+// the log ends at a torn record among the last ones. Intent items are not completed, and quotas are
+// not replayed.
 func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	span := f.fsSpan(f.logStart, f.logBlocks)
 	switch {
@@ -45,24 +47,29 @@ func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	case span.Len == 0 || span.Len > maxLogBytes:
 		return f.r, fs.Replay{Cut: "its log is damaged or too large"}, nil
 	}
+
 	l := &logRing{f: f, off: span.Off, sectors: span.Len / logSector}
 	tail, to, err := l.live()
 	p := newReplay(f)
 	if err == nil && tail != 0 {
 		err = l.walk(tail, to, p.record)
 	}
+
 	if errors.Is(err, errLogDamaged) {
 		p.damaged = true
 	} else if err != nil {
 		return f.r, fs.Replay{}, err
 	}
+
 	if len(p.over.sectors) == 0 {
 		return f.r, fs.Replay{Cut: p.incomplete()}, nil
 	}
+
 	var over []target.Range
 	for sector := range p.over.sectors {
 		over = append(over, target.Range{Off: sector * logSector, Len: logSector})
 	}
+
 	return p.over, fs.Replay{Blocks: len(over), Over: ranges.Union(over), Cut: p.incomplete()}, nil
 }
 
@@ -117,12 +124,14 @@ func cycleOf(sector []byte) uint32 {
 	return be32(sector, 4)
 }
 
-// head returns the sector after the most recently written one, which is the first sector still from the previous cycle.
+// head returns the sector after the most recently written one, which is the first sector still from
+// the previous cycle.
 func (l *logRing) head() (int64, error) {
 	first, err := l.cycle(0)
 	if err != nil {
 		return 0, err
 	}
+
 	lo, hi := int64(0), l.sectors // invariant: lo has cycle number first, and hi does not
 	for hi-lo > 1 {
 		mid := (lo + hi) / 2
@@ -136,10 +145,12 @@ func (l *logRing) head() (int64, error) {
 			hi = mid
 		}
 	}
+
 	return hi % l.sectors, nil
 }
 
-// live returns the LSN at which replay starts and the sector at which it ends. tail is 0 if there is nothing to replay.
+// live returns the LSN at which replay starts and the sector at which it ends. tail is 0 if there
+// is nothing to replay.
 func (l *logRing) live() (tail uint64, to int64, err error) {
 	if l.sectors < 64 {
 		return 0, 0, errLogDamaged
@@ -147,10 +158,12 @@ func (l *logRing) live() (tail uint64, to int64, err error) {
 	if first, err := l.cycle(0); err != nil || first == 0 { // a zeroed log is empty
 		return 0, 0, err
 	}
+
 	head, err := l.head()
 	if err != nil {
 		return 0, 0, err
 	}
+
 	last, err := l.last(head)
 	if err != nil || last != nil && last.unmount() {
 		return 0, 0, err
@@ -168,6 +181,7 @@ func (l *logRing) last(head int64) (*record, error) {
 	if err := l.read(b, head+l.sectors-n); err != nil {
 		return nil, err
 	}
+
 	tries := 0
 	for i := n - 1; i >= 0 && tries < lastTries; i-- {
 		if be32(b, int(i*logSector)) != logMagic {
@@ -179,6 +193,7 @@ func (l *logRing) last(head int64) (*record, error) {
 			return r, err
 		}
 	}
+
 	return nil, nil
 }
 
@@ -187,12 +202,14 @@ func (r *record) unmount() bool {
 	return r.ops == 1 && len(r.payload) >= opHeader && r.payload[9]&opUnmount != 0
 }
 
-// record reads the record whose header is at sector at. It returns nil if the record is invalid or torn.
+// record reads the record whose header is at sector at. It returns nil if the record is invalid or
+// torn.
 func (l *logRing) record(at int64) (*record, error) {
 	h := make([]byte, logSector)
 	if err := l.read(h, at); err != nil {
 		return nil, err
 	}
+
 	payload := int64(be32(h, 12))
 	r := &record{at: at, lsn: be64(h, 16), tail: be64(h, 24), ops: be32(h, 40)}
 	version, size := be32(h, 8), int64(be32(h, 320))
@@ -204,14 +221,17 @@ func (l *logRing) record(at int64) (*record, error) {
 	case [16]byte(h[304:]) != l.f.logUUID:
 		return nil, nil
 	}
+
 	headers := int64(1)
 	if version == 2 && size > cycleSectors*logSector && size <= recordMax {
 		headers = (size + cycleSectors*logSector - 1) / (cycleSectors * logSector)
 	}
+
 	body := (payload + logSector - 1) / logSector
 	if r.sectors = headers + body; body > headers*cycleSectors || r.sectors > l.sectors {
 		return nil, nil
 	}
+
 	b := make([]byte, r.sectors*logSector)
 	if err := l.read(b, at); err != nil {
 		return nil, err
@@ -219,29 +239,35 @@ func (l *logRing) record(at int64) (*record, error) {
 	if !l.verifyChecksum(b[:headers*logSector], b[headers*logSector:][:payload]) {
 		return nil, nil
 	}
+
 	r.payload = b[headers*logSector:][:payload]
 	restoreCycles(b[:headers*logSector], r.payload)
 	return r, nil
 }
 
-// verifyChecksum verifies a record's checksum: the CRC-32C of the headers, with the checksum field zeroed, and of the payload as
-// stored on disk. Version 4 may omit the checksum, and mkfs omits it for the unmount record.
+// verifyChecksum verifies a record's checksum: the CRC-32C of the headers, with the checksum field
+// zeroed, and of the payload as stored on disk. Version 4 may omit the checksum, and mkfs omits it
+// for the unmount record.
 func (l *logRing) verifyChecksum(headers, payload []byte) bool {
 	want := le32(headers, 32)
 	if want == 0 && (!l.f.v5 || (&record{ops: be32(headers, 40), payload: payload}).unmount()) {
 		return true
 	}
+
 	var first [headerSums]byte
 	copy(first[:], headers)
 	clear(first[32:36])
+
 	sum := crc32c.Sum(first[:])
 	for i := 1; i < (len(payload)+cycleSectors*logSector-1)/(cycleSectors*logSector); i++ {
 		sum = crc32c.Update(sum, headers[i*logSector:][:extendedSums])
 	}
+
 	return crc32c.Update(sum, payload) == want
 }
 
-// restoreCycles replaces the cycle number in each payload sector with the original bytes saved in the headers.
+// restoreCycles replaces the cycle number in each payload sector with the original bytes saved in
+// the headers.
 func restoreCycles(headers, payload []byte) {
 	for i := 0; i*logSector+4 <= len(payload); i++ {
 		kept := headers[44+4*i:]
@@ -252,8 +278,9 @@ func restoreCycles(headers, payload []byte) {
 	}
 }
 
-// walk calls visit for each record from LSN tail up to sector to. It stops early when visit returns false, or at a
-// record that is torn or out of sequence. It returns errLogDamaged if a crash cannot explain that record.
+// walk calls visit for each record from LSN tail up to sector to. It stops early when visit returns
+// false, or at a record that is torn or out of sequence. It returns errLogDamaged if a crash cannot
+// explain that record.
 func (l *logRing) walk(tail uint64, to int64, visit func(*record) (bool, error)) error {
 	before := tail - 1
 	at := int64(uint32(tail))
@@ -268,21 +295,25 @@ func (l *logRing) walk(tail uint64, to int64, visit func(*record) (bool, error))
 		if more, err := visit(r); !more || err != nil {
 			return err
 		}
+
 		before, left = r.lsn, left-r.sectors
 		if at = (at + r.sectors) % l.sectors; at == to {
 			return nil
 		}
 	}
+
 	return nil
 }
 
-// checkTorn returns errLogDamaged unless the invalid record at sector at may have been in flight together with the one that ends
-// at sector to. The changes in such records were not yet durable, so a mount discards them too (xlog_verify_head).
+// checkTorn returns errLogDamaged unless the invalid record at sector at may have been in flight
+// together with the one that ends at sector to. The changes in such records were not yet durable,
+// so a mount discards them too (xlog_verify_head).
 func (l *logRing) checkTorn(at, to int64) error {
 	n := (to - at + l.sectors) % l.sectors
 	if n > inFlight*recordMax/logSector {
 		return errLogDamaged
 	}
+
 	later := 0
 	for i := int64(1); i < n; i++ {
 		r, err := l.record((at + i) % l.sectors)
@@ -296,5 +327,6 @@ func (l *logRing) checkTorn(at, to int64) error {
 			return errLogDamaged
 		}
 	}
+
 	return nil
 }

@@ -77,6 +77,7 @@ func (r *ring) add(payload []byte, ops uint32) {
 	be.PutUint32(h[300:], linuxLittle)
 	copy(h[304:], r.m[32:48])
 	be.PutUint32(h[320:], 32<<10)
+
 	for i := 0; i < len(payload)/logSector; i++ {
 		copy(h[44+4*i:], payload[i*logSector:][:4])
 		c := r.cycle
@@ -85,8 +86,10 @@ func (r *ring) add(payload []byte, ops uint32) {
 		}
 		be.PutUint32(payload[i*logSector:], c)
 	}
+
 	sum := crc32c.Update(crc32c.Sum(h[:headerSums]), payload)
 	binary.LittleEndian.PutUint32(h[32:], sum)
+
 	for b := append(h, payload...); len(b) > 0; b = b[logSector:] {
 		copy(r.m[testLog*4096+r.at*logSector:], b[:logSector])
 		if r.at++; r.at == testRing {
@@ -116,11 +119,13 @@ func bufferItem(sector int64, flags uint16, pieces ...int) [][]byte {
 	le.PutUint16(h[6:], 8)
 	le.PutUint64(h[8:], uint64(sector))
 	le.PutUint32(h[16:], 1)
+
 	out := [][]byte{h}
 	for _, p := range pieces {
 		h[bufferMap+p/8] |= 1 << (p % 8)
 		out = append(out, bytes.Repeat([]byte{byte('a' + p)}, bufferPiece))
 	}
+
 	return out
 }
 
@@ -155,6 +160,7 @@ func TestReplay(t *testing.T) {
 	change := func(pieces ...int) func(*ring) {
 		return func(r *ring) { r.add(transactionOf(bufferItem(block, 0, pieces...))) }
 	}
+
 	for _, c := range []struct {
 		name string
 		at   int64 // where the log begins
@@ -199,6 +205,7 @@ func TestReplay(t *testing.T) {
 			for i := range 4096 {
 				m[block*logSector+i] = '.'
 			}
+
 			r := &ring{m: m, at: c.at, cycle: 3, tail: lsnAt(3, c.at)}
 			for i := range int64(testRing) { // the rounds before
 				cycle := uint32(3)
@@ -207,18 +214,22 @@ func TestReplay(t *testing.T) {
 				}
 				binary.BigEndian.PutUint32(m[testLog*4096+i*logSector:], cycle)
 			}
+
 			for _, do := range c.log {
 				do(r)
 			}
+
 			view, _ := replayed(t, m)
 			b := make([]byte, 4096)
 			if err := view.ReadAt(b, block*logSector); err != nil {
 				t.Fatal(err)
 			}
+
 			got := ""
 			for i := range 8 {
 				got += string(b[i*bufferPiece])
 			}
+
 			if got != c.want {
 				t.Errorf("the block is %s, want %s", got, c.want)
 			}
@@ -234,9 +245,11 @@ func TestReplayIsBounded(t *testing.T) {
 	be.PutUint32(m[84:], blocks)
 	m[124] = 22
 	r := &ring{m: m, cycle: 3, tail: lsnAt(3, 0)}
+
 	for i := range int64(testRing) {
 		be.PutUint32(m[testLog*4096+i*logSector:], 2)
 	}
+
 	payload, n := append(operation(opStart, nil), operation(0, append(transHead(), make([]byte, 12)...))...), uint32(2)
 	for i := range int64(5000) {
 		x := bufferItem(1<<20+i*bufferSectors, 0)[0]
@@ -246,11 +259,13 @@ func TestReplayIsBounded(t *testing.T) {
 			payload, n = nil, 0
 		}
 	}
+
 	r.add(append(payload, operation(opCommit, nil)...), n+1)
 	f, err := Open(m, blocks*4096)
 	if err != nil || f == nil {
 		t.Fatalf("no file system: %v", err)
 	}
+
 	_, told, err := f.Replayed()
 	if err != nil || int64(told.Blocks)*logSector > overlayBytesMax || told.Cut == "" {
 		t.Errorf("%d MiB lie over the file system, cut short %q, %v", told.Blocks*logSector>>20, told.Cut, err)
@@ -264,6 +279,7 @@ func TestReplayReadsNoMoreThan(t *testing.T) {
 	if err != nil || f == nil {
 		t.Fatalf("no file system: %v", err)
 	}
+
 	for n := range int64(4) {
 		x, p := &transaction{}, newReplay(f)
 		for range 3 {
@@ -295,17 +311,20 @@ func FuzzReplayed(f *testing.F) {
 		b, n := transactionOf(x)
 		f.Add(b, byte(n))
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte, ops byte) {
 		m := small()
 		r := &ring{m: m, cycle: 3, tail: lsnAt(3, 0)}
 		for ; len(b) > 16<<10; b = b[16<<10:] {
 			r.add(b[:16<<10], uint32(ops))
 		}
+
 		r.add(b, uint32(ops))
 		view, n := replayed(t, m)
 		if n > testBlocks*8 {
 			t.Fatalf("%d sectors", n)
 		}
+
 		again, err := Open(view, int64(len(m)))
 		if err != nil || again == nil {
 			return // its superblock was logged
@@ -326,40 +345,48 @@ func inodeCore() []byte {
 
 var printed = regexp.MustCompile(`tail: (\d+) head: (\d+) state: <(\w+)>`)
 
-// TestLogEnds compares where the log of a real file system begins and ends with what xfs_logprint says.
+// TestLogEnds compares where the log of a real file system begins and ends with what xfs_logprint
+// says.
 func TestLogEnds(t *testing.T) {
 	path := fstest.Empty(t, 320<<20)
 	fstest.Tool(t, "xfsprogs", "mkfs.xfs", "-q", "-f", "-l", "su=64k", path)
 	dir, unmount := fstest.Mount(t, path, "xfs")
+
 	check := func(state string) {
 		t.Helper()
 		copied := filepath.Join(t.TempDir(), "copy")
 		if out, err := exec.Command("cp", "--sparse=always", path, copied).CombinedOutput(); err != nil {
 			t.Fatalf("cp: %v: %s", err, out)
 		}
+
 		out := printed.FindStringSubmatch(fstest.Tool(t, "xfsprogs", "xfs_logprint", "-t", copied))
 		if out == nil || out[3] != state {
 			t.Fatalf("xfs_logprint says %q, want %s", out, state)
 		}
+
 		f, err := Open(fstest.Open(t, copied), 320<<20)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		span := f.fsSpan(f.logStart, f.logBlocks)
 		tail, to, err := (&logRing{f: f, off: span.Off, sectors: span.Len / logSector}).live()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if state == "CLEAN" {
 			if tail != 0 {
 				t.Errorf("a clean log is replayed from %d on", tail)
 			}
 			return
 		}
+
 		if got := []string{strconv.Itoa(int(uint32(tail))), strconv.Itoa(int(to))}; got[0] != out[1] || got[1] != out[2] {
 			t.Errorf("from %s to %s, xfs_logprint says from %s to %s", got[0], got[1], out[1], out[2])
 		}
 	}
+
 	name := filepath.Join(dir, strings.Repeat("n", 200))
 	for range 3 {
 		if err := os.WriteFile(name, nil, 0o600); err != nil {
@@ -372,6 +399,7 @@ func TestLogEnds(t *testing.T) {
 		fstest.Tool(t, "coreutils", "sync", "-f", dir)
 		check("DIRTY")
 	}
+
 	unmount()
 	check("CLEAN")
 }

@@ -2,8 +2,8 @@ package xfs
 
 import "encoding/binary"
 
-// An inode item (struct xfs_inode_log_format) has the inode core in host byte order (struct xfs_log_dinode), followed by
-// the forks that changed.
+// An inode item (struct xfs_inode_log_format) has the inode core in host byte order (struct
+// xfs_log_dinode), followed by the forks that changed.
 const (
 	dataRoot         = 0x8 // the region holds a B+tree root in its in-memory format
 	fieldsData       = 0x2 | 0x4 | dataRoot
@@ -19,7 +19,8 @@ const (
 	inodeLSN     = 112
 )
 
-// coreNumbers lists the offset and size of each integer field of an inode core, except the timestamps.
+// coreNumbers lists the offset and size of each integer field of an inode core, except the
+// timestamps.
 var coreNumbers = [...]struct{ at, n int }{
 	{0, 2}, {2, 2}, {6, 2}, {8, 4}, {12, 4}, {16, 4}, {20, 2}, {22, 2}, {56, 8}, {64, 8}, {72, 4}, {76, 4}, {80, 2}, {84, 4},
 	{88, 2}, {90, 2}, {92, 4},
@@ -35,31 +36,37 @@ func (p *replay) inode(x *item, lsn uint64) error {
 		p.damaged = true
 		return nil
 	}
+
 	at := 16 // offset of the inode number
 	if len(h) == inodeFormat {
 		at = 12
 	}
+
 	fields, blkno, in := le32(h, 4), int64(le64(h, at+24)), int64(le32(h, at+36))
 	sector, sectors := blkno+in/logSector, max(1, p.f.inodeSize/logSector)
 	if in > 1<<16 || in%p.f.inodeSize != 0 || blkno < 0 || blkno > p.f.size/logSector || !p.within(sector, sectors) {
 		p.damaged = true
 		return nil
 	}
+
 	b := make([]byte, sectors*logSector)
 	if err := p.over.ReadAt(b, sector*logSector); err != nil {
 		return err
 	}
+
 	raw := b[in%logSector:][:p.f.inodeSize]
 	if string(raw[:2]) == "IN" && raw[4] == 3 && !p.over.holds(sector) {
 		if have := be64(raw, inodeLSN); have != 1<<64-1 && have > lsn {
 			return nil
 		}
 	}
+
 	if p.patchInode(raw, x.regions[1:], fields, lsn) {
 		p.over.put(sector, b)
 	} else {
 		p.damaged = true
 	}
+
 	return nil
 }
 
@@ -73,20 +80,25 @@ func (p *replay) patchInode(raw []byte, regions [][]byte, fields uint32, lsn uin
 	if len(core) < n || le16(core, 0) != 'I'<<8|'N' || (core[4] == 3) != v3 {
 		return false
 	}
+
 	unlinked := [4]byte{0xff, 0xff, 0xff, 0xff}
 	if string(raw[:2]) == "IN" {
 		unlinked = [4]byte(raw[nextUnlinked:])
 	}
+
 	copy(raw, core[:n])
 	swapCore(raw, v3)
 	copy(raw[nextUnlinked:], unlinked[:])
+
 	if v3 {
 		binary.BigEndian.PutUint64(raw[inodeLSN:], lsn)
 	}
+
 	data, attributes := raw[fork:], []byte(nil)
 	if n := int(raw[82]) * 8; n > 0 && n <= len(data) {
 		data, attributes = data[:n], data[n:]
 	}
+
 	regions = regions[1:]
 	if fields&fieldsData != 0 {
 		if len(regions) == 0 || !p.patchFork(data, regions[0], fields&dataRoot != 0) {
@@ -94,6 +106,7 @@ func (p *replay) patchInode(raw []byte, regions [][]byte, fields uint32, lsn uin
 		}
 		regions = regions[1:]
 	}
+
 	if fields&fieldsAttributes != 0 {
 		return len(regions) > 0 && p.patchFork(attributes, regions[0], fields&attributesRoot != 0)
 	}
@@ -109,8 +122,8 @@ func (p *replay) patchFork(fork, region []byte, root bool) bool {
 	return len(region) <= len(fork)+3 // inline data is padded to a multiple of four bytes
 }
 
-// patchRoot converts the root of an extent tree from its in-memory format (struct xfs_btree_block) to its format in the
-// inode (struct xfs_bmdr_block).
+// patchRoot converts the root of an extent tree from its in-memory format (struct xfs_btree_block)
+// to its format in the inode (struct xfs_bmdr_block).
 func (p *replay) patchRoot(fork, root []byte) bool {
 	head := 24
 	if p.f.v5 {
@@ -119,11 +132,13 @@ func (p *replay) patchRoot(fork, root []byte) bool {
 	if len(root) < head || len(fork) < 4 {
 		return false
 	}
+
 	n := int(be16(root, 6))
 	from, to := (len(root)-head)/16, (len(fork)-4)/16
 	if n > from || n > to {
 		return false
 	}
+
 	copy(fork[:4], root[4:8])
 	copy(fork[4:][:8*n], root[head:])
 	copy(fork[4+8*to:][:8*n], root[head+8*from:])
@@ -136,6 +151,7 @@ func swapCore(b []byte, v3 bool) {
 	for _, f := range coreNumbers {
 		reverse(b[f.at:][:f.n])
 	}
+
 	if v3 {
 		bigTime = le64(b, 120)&flag2BigTime != 0
 		times = append(times, 144)
@@ -145,6 +161,7 @@ func swapCore(b []byte, v3 bool) {
 	} else {
 		reverse(b[flushCount:][:2])
 	}
+
 	for _, at := range times {
 		if bigTime {
 			reverse(b[at:][:8])

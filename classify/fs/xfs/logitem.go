@@ -33,7 +33,8 @@ const (
 	itemRegions = 1 << 12 // limit on the regions of one item; XFS writes at most a few hundred
 )
 
-// item is one change in a transaction. Its first region is a format header, and the others hold the new bytes.
+// item is one change in a transaction. Its first region is a format header, and the others hold the
+// new bytes.
 type item struct {
 	regions [][]byte
 }
@@ -61,6 +62,7 @@ type transaction struct {
 // add appends the data of one log operation to the transaction.
 func (t *transaction) add(b []byte, flags byte) {
 	t.bytes += int64(len(b)) + 64
+
 	switch {
 	case len(b) == 0 || t.damaged: // a damaged transaction is never replayed
 	case flags&opContinued != 0 && len(t.items) == 0:

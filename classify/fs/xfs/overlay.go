@@ -51,6 +51,7 @@ func (o *overlay) ReadAt(p []byte, off int64) error {
 	if err := o.r.ReadAt(p, off); err != nil {
 		return err
 	}
+
 	for done := int64(0); done < int64(len(p)); {
 		at := off + done
 		sector, in := at/logSector, at%logSector
@@ -64,5 +65,6 @@ func (o *overlay) ReadAt(p []byte, off int64) error {
 		}
 		done += n
 	}
+
 	return nil
 }

@@ -24,12 +24,14 @@ func (f *FileSystem) agRegions(ag uint64, fuel *fs.ReadBudget, add func(off, n i
 	at := int64(ag*f.agBlocks) * f.block
 	add(at, f.sector, fs.Superblock)
 	add(at+f.sector, 3*f.sector, fs.GroupDesc)
+
 	if err := f.freeTrees(ag, fuel, add); err != nil {
 		return err
 	}
 	if err := f.inodeTrees(ag, fuel, add); err != nil {
 		return err
 	}
+
 	_, err := f.visitAG(ag, fuel, func(c chunk) (bool, error) {
 		for _, r := range f.records(c) {
 			add(r.Off, r.Len, fs.InodeTable)
@@ -70,7 +72,8 @@ func (f *FileSystem) inodeTrees(ag uint64, fuel *fs.ReadBudget, add func(off, n 
 	return f.reportTrees(ag, agi, trees, fuel, fs.InodeBitmap, add)
 }
 
-// agTree describes a B+tree of an allocation group: the header fields that locate it and the format of its blocks.
+// agTree describes a B+tree of an allocation group: the header fields that locate it and the format
+// of its blocks.
 type agTree struct {
 	root, levels int // offsets in the header
 	magic        [2]string
@@ -83,11 +86,21 @@ func (f *FileSystem) reportTrees(ag uint64, header []byte, trees []agTree, fuel 
 		if !at.there {
 			continue
 		}
-		t := &tree{f: f, ag: ag, magic: at.magic, key: at.key, fuel: fuel, block: func(s target.Range) { add(s.Off, s.Len, kind) }}
+
+		t := &tree{
+			f:     f,
+			ag:    ag,
+			magic: at.magic,
+			key:   at.key,
+			fuel:  fuel,
+			block: func(s target.Range) { add(s.Off, s.Len, kind) },
+		}
+
 		if _, err := t.walk(uint64(be32(header, at.root)), int(be32(header, at.levels))-1); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 

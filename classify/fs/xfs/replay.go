@@ -23,13 +23,20 @@ type replay struct {
 const openMax = 1 << 12
 
 func newReplay(f *FileSystem) *replay {
-	return &replay{f: f, over: newOverlay(f.r), open: map[uint32]*transaction{}, left: readBytes, intents: map[uint64]bool{}}
+	return &replay{
+		f:       f,
+		over:    newOverlay(f.r),
+		open:    map[uint32]*transaction{},
+		left:    readBytes,
+		intents: map[uint64]bool{},
+	}
 }
 
 // logDamaged is the value of fs.Replay.Cut for a log with invalid records.
 const logDamaged = "its log is damaged"
 
-// incomplete explains why the overlay may differ from what a mount would show. It returns "" if it does not.
+// incomplete explains why the overlay may differ from what a mount would show. It returns "" if it
+// does not.
 func (p *replay) incomplete() string {
 	switch {
 	case p.damaged:
@@ -42,7 +49,8 @@ func (p *replay) incomplete() string {
 	return ""
 }
 
-// record processes the operations of a log record. It returns false if damage or a limit ends the replay.
+// record processes the operations of a log record. It returns false if damage or a limit ends the
+// replay.
 func (p *replay) record(r *record) (bool, error) {
 	b := r.payload
 	for range r.ops {
@@ -50,18 +58,22 @@ func (p *replay) record(r *record) (bool, error) {
 			p.damaged = true
 			return false, nil
 		}
+
 		id, n, client, flags := be32(b, 0), int64(be32(b, 4)), b[8], b[9]
 		b = b[opHeader:]
 		if n > int64(len(b)) || client != opClient && flags&opUnmount == 0 {
 			p.damaged = true
 			return false, nil
 		}
+
 		more, err := p.operation(id, r.lsn, b[:n:n], flags)
 		if !more || err != nil {
 			return false, err
 		}
+
 		b = b[n:]
 	}
+
 	return true, nil
 }
 
@@ -89,6 +101,7 @@ func (p *replay) operation(id uint32, lsn uint64, b []byte, flags byte) (bool, e
 		}
 		return p.commit(t)
 	}
+
 	before := t.bytes
 	t.add(b, flags)
 	p.pending += t.bytes - before
@@ -103,7 +116,8 @@ func (p *replay) drop(id uint32) {
 	}
 }
 
-// order returns an item's rank in the replay of a transaction: buffers first, then inodes, then cancelled buffers.
+// order returns an item's rank in the replay of a transaction: buffers first, then inodes, then
+// cancelled buffers.
 func order(i *item) int {
 	switch i.kind() {
 	case itemBuffer, itemCreate:
@@ -115,7 +129,8 @@ func order(i *item) int {
 	return 1
 }
 
-// cost returns upper bounds, in bytes, on the overlay memory and the disk reads needed to replay an item.
+// cost returns upper bounds, in bytes, on the overlay memory and the disk reads needed to replay an
+// item.
 func (p *replay) cost(i *item) (memory, read int64) {
 	h, n := i.regions[0], int64(0)
 	switch kind := i.kind(); {
@@ -133,10 +148,12 @@ func (p *replay) cost(i *item) (memory, read int64) {
 		n = max(1, p.f.inodeSize/logSector)
 		read = n * logSector
 	}
+
 	return n * (logSector + overlayEntry), read
 }
 
-// commit replays a whole transaction. If that would exceed a limit, it applies nothing and ends the replay.
+// commit replays a whole transaction. If that would exceed a limit, it applies nothing and ends the
+// replay.
 func (p *replay) commit(t *transaction) (bool, error) {
 	room := overlayBytesMax - p.over.bytes()
 	for i := range t.items {
@@ -146,13 +163,16 @@ func (p *replay) commit(t *transaction) (bool, error) {
 			return false, nil
 		}
 	}
+
 	slices.SortStableFunc(t.items, func(a, b item) int { return cmp.Compare(order(&a), order(&b)) })
+
 	for i := range t.items {
 		x := &t.items[i]
 		if !x.whole() {
 			p.damaged = true
 			continue
 		}
+
 		var err error
 		switch x.kind() {
 		case itemBuffer:
@@ -164,14 +184,17 @@ func (p *replay) commit(t *transaction) (bool, error) {
 		case itemRemap, itemRemapDone, itemExchange, itemExchangeDone:
 			p.intent(x)
 		}
+
 		if err != nil {
 			return false, err
 		}
 	}
+
 	return true, nil
 }
 
-// intent tracks the operations that change a file's block map in several transactions. Between them, the map is wrong.
+// intent tracks the operations that change a file's block map in several transactions. Between
+// them, the map is wrong.
 func (p *replay) intent(x *item) {
 	switch h := x.regions[0]; {
 	case len(h) < 16:

@@ -6,7 +6,8 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 )
 
-// Flags of an extended attribute, and the magic numbers of the blocks that hold them (libxfs/xfs_da_format.h).
+// Flags of an extended attribute, and the magic numbers of the blocks that hold them
+// (libxfs/xfs_da_format.h).
 const (
 	attrLocal      = 1 << 0 // the value is in the leaf block
 	attrTrusted    = 1 << 1
@@ -29,6 +30,7 @@ func (f *FileSystem) Xattrs(ino *fs.Inode) ([]fs.Xattr, error) {
 	if raw[82] == 0 {
 		return nil, nil
 	}
+
 	_, fork := forksOf(raw)
 	x := &xattrReader{f: f, owner: ino.Number, fuel: fs.NewReadBudget(maxAttrBlocks)}
 	var err error
@@ -37,6 +39,7 @@ func (f *FileSystem) Xattrs(ino *fs.Inode) ([]fs.Xattr, error) {
 	} else {
 		err = x.tree(fork)
 	}
+
 	return x.found, err
 }
 
@@ -55,6 +58,7 @@ func (x *xattrReader) shortForm(b []byte) error {
 	if len(b) < 4 {
 		return fs.ErrDamaged
 	}
+
 	count := b[2]
 	for b = b[4:]; count > 0; count-- {
 		if len(b) < 3 || 3+int(b[0])+int(b[1]) > len(b) {
@@ -66,6 +70,7 @@ func (x *xattrReader) shortForm(b []byte) error {
 		}
 		b = b[3+name+value:]
 	}
+
 	return nil
 }
 
@@ -97,16 +102,19 @@ func (x *xattrReader) block(n int64) ([]byte, error) {
 	return b, nil
 }
 
-// node reads the attributes in or below block n (struct xfs_da3_intnode, struct xfs_attr3_leafblock).
+// node reads the attributes in or below block n (struct xfs_da3_intnode, struct
+// xfs_attr3_leafblock).
 func (x *xattrReader) node(n int64, depth int) error {
 	b, err := x.block(n)
 	if err != nil {
 		return err
 	}
+
 	info, nodeHeader, leafHeader := 12, 16, 32
 	if x.f.v5 {
 		info, nodeHeader, leafHeader = 56, 64, 80
 	}
+
 	magic, count := be16(b, 8), int(be16(b, info))
 	switch {
 	case (magic == attrLeaf4 || magic == attrLeaf5) && leafHeader+8*count <= len(b):
@@ -121,10 +129,12 @@ func (x *xattrReader) node(n int64, depth int) error {
 	default:
 		return fs.ErrDamaged
 	}
+
 	return err
 }
 
-// leafEntry reads the attribute at the start of b (struct xfs_attr_leaf_name_local or xfs_attr_leaf_name_remote).
+// leafEntry reads the attribute at the start of b (struct xfs_attr_leaf_name_local or
+// xfs_attr_leaf_name_remote).
 func (x *xattrReader) leafEntry(flags byte, b []byte) error {
 	switch {
 	case flags&attrIncomplete != 0:
@@ -139,6 +149,7 @@ func (x *xattrReader) leafEntry(flags byte, b []byte) error {
 		}
 		return x.add(flags, b[9:][:b[8]], value)
 	}
+
 	return fs.ErrDamaged
 }
 
@@ -155,6 +166,7 @@ func (x *xattrReader) remoteValue(n int64, size int) (value []byte, err error) {
 		}
 		value = append(value, b...)
 	}
+
 	return value[:size], nil
 }
 
@@ -171,13 +183,16 @@ func (x *xattrReader) add(flags byte, name, value []byte) (err error) {
 	case flags&attrSecurity != 0:
 		a.Name = "security." + string(name)
 	}
+
 	if x.bytes += len(a.Name) + len(value); x.bytes > fs.MaxXattrsBytes {
 		return fs.ErrDamaged
 	}
+
 	if acl, ok := aclNames[a.Name]; ok {
 		a.Name = acl
 		a.Value, err = convertACL(value)
 	}
+
 	x.found = append(x.found, a)
 	return err
 }

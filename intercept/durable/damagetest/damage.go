@@ -37,8 +37,8 @@ const PageBytes = 4096
 // Files holds the content of a directory's files by their relative paths.
 type Files map[string][]byte
 
-// Read returns the regular files below dir. It reads at most limit bytes of each, which cuts off preallocated space. A file that a
-// running daemon removes meanwhile is left out.
+// Read returns the regular files below dir. It reads at most limit bytes of each, which cuts off
+// preallocated space. A file that a running daemon removes meanwhile is left out.
 func Read(t testing.TB, dir string, limit int64) Files {
 	t.Helper()
 	files := Files{}
@@ -63,10 +63,12 @@ func Read(t testing.TB, dir string, limit int64) Files {
 
 var serialParts = regexp.MustCompile(`\b[0-9a-f][0-9a-f-]{7,}|\b[0-9a-f]{2}\b|[0-9]+`)
 
-// linkedPack matches the name of a store pack that a gateway has built, which serialParts would not tell from the others.
+// linkedPack matches the name of a store pack that a gateway has built, which serialParts would not
+// tell from the others.
 var linkedPack = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{8}-[0-9a-f]{16}\.pack$`)
 
-// KindOf returns the path of a file without the parts that differ from run to run. The result can be part of a subtest's name.
+// KindOf returns the path of a file without the parts that differ from run to run. The result can
+// be part of a subtest's name.
 func KindOf(path string) string {
 	path = linkedPack.ReplaceAllString(path, "linked.pack")
 	return strings.ReplaceAll(serialParts.ReplaceAllString(path, "N"), "/", ":")
@@ -82,7 +84,8 @@ func (f Files) Kinds() []string {
 	return slices.Compact(kinds)
 }
 
-// Victims returns the sorted paths of the files that are of the kind, and that the damage would affect.
+// Victims returns the sorted paths of the files that are of the kind, and that the damage would
+// affect.
 func (f Files) Victims(kind string, how Damage, older Files) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(f)), func(path string) bool {
 		was, existed := older[path]
@@ -92,7 +95,8 @@ func (f Files) Victims(kind string, how Damage, older Files) []string {
 
 func nonZero(b []byte) int { return len(b) - bytes.Count(b, []byte{0}) }
 
-// Apply damages one of the victims in dir at a random byte that is not zero, and returns the offset of that byte.
+// Apply damages one of the victims in dir at a random byte that is not zero, and returns the offset
+// of that byte.
 func (f Files) Apply(t testing.TB, dir, victim string, how Damage, older Files, rng *rand.Rand) (at int64) {
 	t.Helper()
 	path, b := filepath.Join(dir, victim), f[victim]
@@ -103,11 +107,13 @@ func (f Files) Apply(t testing.TB, dir, victim string, how Damage, older Files, 
 		}
 		return skip < 0
 	})))
+
 	t.Logf("%s %s at %d", how, victim, at)
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	switch how {
 	case Flip:
 		_, err = file.WriteAt([]byte{b[at] ^ 1<<rng.IntN(8)}, at)
@@ -123,6 +129,7 @@ func (f Files) Apply(t testing.TB, dir, victim string, how Damage, older Files, 
 			_, err = file.Write(older[victim])
 		}
 	}
+
 	if err := errors.Join(err, file.Close()); err != nil {
 		t.Fatal(err)
 	}

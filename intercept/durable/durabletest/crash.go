@@ -34,7 +34,8 @@ type Recorder struct {
 	on      bool
 }
 
-// New returns a Recorder that takes no copies before Start. The seed decides what of the unsynced data survives.
+// New returns a Recorder that takes no copies before Start. The seed decides what of the unsynced
+// data survives.
 func New(tb testing.TB, seed uint64) *Recorder {
 	r := &Recorder{mem: vfs.NewCrashableMem(), tb: tb, rng: rand.New(rand.NewPCG(seed, 7))}
 	r.FS = errorfs.Wrap(r.mem, errorfs.InjectorFunc(func(op errorfs.Op) error {

@@ -14,12 +14,14 @@ import (
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
-// Disk is a file system of the store on a simulated disk with a page cache, which keeps what a failed sync did not write.
+// Disk is a file system of the store on a simulated disk with a page cache, which keeps what a
+// failed sync did not write.
 type Disk struct {
 	Mem *vfstest.Mem
 
-	// Syncing, if set, is called before each sync of a file. Mem.IfSyncFailed then says what is left if that sync fails and the
-	// process ends. The sync itself is done: a database ends its process, and so a test, when it cannot write.
+	// Syncing, if set, is called before each sync of a file. Mem.IfSyncFailed then says what is
+	// left if that sync fails and the process ends. The sync itself is done: a database ends its
+	// process, and so a test, when it cannot write.
 	Syncing func(name string)
 }
 

@@ -1,3 +1,3 @@
-// Package durabletest crashes file systems in tests: it takes a copy of what a power loss would leave before each
-// operation that changes something.
+// Package durabletest crashes file systems in tests: it takes a copy of what a power loss would
+// leave before each operation that changes something.
 package durabletest

@@ -6,7 +6,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Drops is a file system that notes which files are dropped from the page cache after they were opened for reading.
+// Drops is a file system that notes which files are dropped from the page cache after they were
+// opened for reading.
 type Drops struct {
 	vfs.FS // in memory
 

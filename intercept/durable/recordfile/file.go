@@ -23,7 +23,8 @@ const bytesMax = 256 << 20
 // ErrDamaged means that a record exists, but that neither of its files is valid.
 var ErrDamaged = errors.New("is damaged")
 
-// File is the path of a record. Read may be called at any time. The caller must serialize the other methods.
+// File is the path of a record. Read may be called at any time. The caller must serialize the other
+// methods.
 type File string
 
 func (f File) backup() string { return string(f) + BackupSuffix }
@@ -35,7 +36,8 @@ type version struct {
 	err        error
 }
 
-// header matches the first two members of a record. The checksum covers everything after its own line.
+// header matches the first two members of a record. The checksum covers everything after its own
+// line.
 var header = regexp.MustCompile(`\A\{\n  "checksum": "([0-9a-f]{8})",\n(  "generation": ([1-9][0-9]{0,17}),?)`)
 
 func encode(object []byte, generation uint64) []byte {
@@ -55,6 +57,7 @@ func decode(b []byte) version {
 		generation, err := strconv.ParseUint(string(b[at[6]:at[7]]), 10, 64)
 		return version{append([]byte("{"), b[at[5]:]...), generation, err}
 	}
+
 	var members struct{ Checksum, Generation json.RawMessage }
 	if err := json.Unmarshal(b, &members); err != nil {
 		return version{err: err}
@@ -65,7 +68,8 @@ func decode(b []byte) version {
 	return version{object: b}
 }
 
-// readVersion returns an error only if the failure says nothing about the file's content, as with a missing permission.
+// readVersion returns an error only if the failure says nothing about the file's content, as with a
+// missing permission.
 func readVersion(path string) (version, error) {
 	var b []byte
 	f, err := os.Open(path)
@@ -73,12 +77,14 @@ func readVersion(path string) (version, error) {
 		defer f.Close()
 		b, err = io.ReadAll(io.LimitReader(f, bytesMax))
 	}
+
 	switch {
 	case err == nil:
 		return decode(b), nil
 	case durable.MeansDamage(err):
 		return version{err: err}, nil
 	}
+
 	return version{}, err
 }
 
@@ -107,8 +113,8 @@ func (f File) choose(main, backup version) (version, error) {
 	return version{}, fmt.Errorf("%s %w: %v; %s cannot replace it", f, ErrDamaged, main.err, f.backup())
 }
 
-// Read returns the stored object, and changes no file. The error is os.ErrNotExist if the record was never written, and ErrDamaged if
-// it is lost.
+// Read returns the stored object, and changes no file. The error is os.ErrNotExist if the record
+// was never written, and ErrDamaged if it is lost.
 func (f File) Read() ([]byte, error) {
 	main, backup, err := f.versions()
 	if err != nil {
@@ -118,17 +124,20 @@ func (f File) Read() ([]byte, error) {
 	return v.object, err
 }
 
-// Load is like Read, but also rewrites a file that is not up to date. If a file was damaged, it passes a message for the operator to
-// report. A failed repair is only reported, so that a daemon can start on a full disk.
+// Load is like Read, but also rewrites a file that is not up to date. If a file was damaged, it
+// passes a message for the operator to report. A failed repair is only reported, so that a daemon
+// can start on a full disk.
 func (f File) Load(files durable.Files, report func(text string)) ([]byte, error) {
 	main, backup, err := f.versions()
 	if err != nil {
 		return nil, err
 	}
+
 	v, err := f.choose(main, backup)
 	if err != nil {
 		return nil, err
 	}
+
 	switch {
 	case v.generation == 0:
 		_ = f.store(files, v.object, backup.generation+1) // the next Load or Write tries again
@@ -140,6 +149,7 @@ func (f File) Load(files durable.Files, report func(text string)) ([]byte, error
 			report(describeRepair(f.backup(), backup.err, err))
 		}
 	}
+
 	return v.object, nil
 }
 
@@ -150,8 +160,9 @@ func describeRepair(path string, damage, failure error) string {
 	return fmt.Sprintf("%s was damaged (%v), and is repaired from its second copy. Nothing is lost. Check the disk", path, damage)
 }
 
-// Write replaces the record with v, which must encode as a JSON object without the members "checksum" and "generation". It is on stable
-// storage on return. After an error or a crash, the record has either its previous content or v.
+// Write replaces the record with v, which must encode as a JSON object without the members
+// "checksum" and "generation". It is on stable storage on return. After an error or a crash, the
+// record has either its previous content or v.
 func (f File) Write(files durable.Files, v any) error {
 	object, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
@@ -160,6 +171,7 @@ func (f File) Write(files durable.Files, v any) error {
 	if object[0] != '{' {
 		return fmt.Errorf("%s: a %T is not a JSON object", f, v)
 	}
+
 	main, backup, err := f.versions()
 	if err != nil {
 		return err
@@ -180,7 +192,8 @@ func (f File) store(files durable.Files, object []byte, generation uint64) error
 
 func (f File) storeBackup(files durable.Files, b []byte) error { return files.Replace(f.backup(), b) }
 
-// WritePlain is like Write, but stores neither a checksum nor a backup, so that earlier releases can read the file.
+// WritePlain is like Write, but stores neither a checksum nor a backup, so that earlier releases
+// can read the file.
 func (f File) WritePlain(files durable.Files, v any) error {
 	if err := files.Remove(f.backup()); err != nil {
 		return err
@@ -188,7 +201,8 @@ func (f File) WritePlain(files durable.Files, v any) error {
 	return files.ReplaceJSON(string(f), v)
 }
 
-// Remove durably removes the record, if there is one. After an error or a crash, the record is either unchanged or removed.
+// Remove durably removes the record, if there is one. After an error or a crash, the record is
+// either unchanged or removed.
 func (f File) Remove(files durable.Files) error {
 	if err := files.Remove(f.backup()); err != nil {
 		return err
@@ -196,8 +210,8 @@ func (f File) Remove(files durable.Files) error {
 	return files.Remove(string(f))
 }
 
-// Decode decodes an object that Read or Load has returned. An unknown member is an error, because it means that a later version wrote
-// the record and that rewriting it would lose the member.
+// Decode decodes an object that Read or Load has returned. An unknown member is an error, because
+// it means that a later version wrote the record and that rewriting it would lose the member.
 func (f File) Decode(object []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(object))
 	d.DisallowUnknownFields()

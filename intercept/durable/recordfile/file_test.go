@@ -30,7 +30,8 @@ func content(t *testing.T, path string) []byte {
 	return b
 }
 
-// written returns a record of generation 2 with the value want, and the content that its files had before.
+// written returns a record of generation 2 with the value want, and the content that its files had
+// before.
 func written(t *testing.T) (f File, want settings, older []byte) {
 	f, want = File(filepath.Join(t.TempDir(), "record.json")), settings{"web", 120}
 	must(t, f.Write(durable.Files{}, settings{}))
@@ -113,7 +114,8 @@ func TestLostRecordIsNotAbsent(t *testing.T) {
 	}
 }
 
-// An earlier release or an operator rewrites only the main file. Its content counts, and is protected from then on.
+// An earlier release or an operator rewrites only the main file. Its content counts, and is
+// protected from then on.
 func TestFileWithoutChecksumTakesPrecedence(t *testing.T) {
 	for text, want := range map[string]settings{"{}": {}, " { }\n": {}, `{"end":7}`: {End: 7}} {
 		f, _, _ := written(t)

@@ -1,2 +1,3 @@
-// Package spec reads the tables of a format specification, for the tests that hold them against the code.
+// Package spec reads the tables of a format specification, for the tests that hold them against the
+// code.
 package spec

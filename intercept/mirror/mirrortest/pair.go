@@ -9,8 +9,9 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// Pair is the file system of a primary that is paired with a simulated disk. The primary dies when its link breaks: from then on, each
-// of its operations fails with vfstest.ErrPowerLost, including the syncs that were waiting.
+// Pair is the file system of a primary that is paired with a simulated disk. The primary dies when
+// its link breaks: from then on, each of its operations fails with vfstest.ErrPowerLost, including
+// the syncs that were waiting.
 type Pair struct {
 	*mirror.FS
 	link      *mirror.Link
@@ -19,24 +20,32 @@ type Pair struct {
 	dead      chan struct{}
 }
 
-// NewPair pairs the directory root of primary with a new disk, on which it has the same path. The caller must call TakeOver.
+// NewPair pairs the directory root of primary with a new disk, on which it has the same path. The
+// caller must call TakeOver.
 func NewPair(tb testing.TB, primary *vfstest.Mem, root string, seed uint64) *Pair {
 	tb.Helper()
-	p := &Pair{FS: mirror.New(primary, root, mirror.Options{Timeout: testenv.WaitLimit, HangTimeout: testenv.WaitLimit}),
-		disk: vfstest.NewMem(seed), dead: make(chan struct{})}
+	p := &Pair{
+		FS:   mirror.New(primary, root, mirror.Options{Timeout: testenv.WaitLimit, HangTimeout: testenv.WaitLimit}),
+		disk: vfstest.NewMem(seed),
+		dead: make(chan struct{}),
+	}
+
 	if err := p.Enable(false); err != nil {
 		tb.Fatal(err)
 	}
+
 	p.link, p.secondary = Attach(tb, p.FS, p.disk, root, mirror.ServeOptions{})
 	if err := p.link.Resync(tb.Context(), mirror.ResyncOptions{}); err != nil {
 		tb.Fatal(err)
 	}
+
 	go func() {
 		<-p.link.Done()
 		primary.PowerOff()
 		close(p.dead)
 		p.ContinueAlone()
 	}()
+
 	return p
 }
 
@@ -46,7 +55,8 @@ func (p *Pair) Kill() { p.link.Close() }
 // Dead returns a channel that is closed when the primary has died.
 func (p *Pair) Dead() <-chan struct{} { return p.dead }
 
-// TakeOver kills the primary and returns the secondary's disk. If powerLost is true, the secondary has lost power too.
+// TakeOver kills the primary and returns the secondary's disk. If powerLost is true, the secondary
+// has lost power too.
 func (p *Pair) TakeOver(powerLost bool) *vfstest.Mem {
 	_ = p.secondary.Stop() // the reason is the broken link
 	<-p.dead

@@ -15,7 +15,8 @@ type Secondary struct {
 	err    error
 }
 
-// Start runs serve on one end of new in-memory connections, and returns the other end. The secondary stops with the test.
+// Start runs serve on one end of new in-memory connections, and returns the other end. The
+// secondary stops with the test.
 func Start(tb testing.TB, serve func(context.Context, [mirror.Conns]net.Conn) error) (*Secondary, [mirror.Conns]net.Conn) {
 	var near, far [mirror.Conns]net.Conn
 	for i := range near {

@@ -18,13 +18,14 @@ type Space struct {
 	Size, Free int64  // in bytes; Size is 0 if they are unknown
 }
 
-// Measure returns the space of the file system that holds path, or that will hold it once it is created. The space of a device is
-// unknown, because writing to it uses no file system.
+// Measure returns the space of the file system that holds path, or that will hold it once it is
+// created. The space of a device is unknown, because writing to it uses no file system.
 func Measure(path string) Space {
 	var st unix.Stat_t
 	if unix.Stat(path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFBLK {
 		return Space{Path: path}
 	}
+
 	for dir := path; ; dir = filepath.Dir(dir) {
 		var fs unix.Statfs_t
 		err := unix.Statfs(dir, &fs)
@@ -39,8 +40,8 @@ func Measure(path string) Space {
 	}
 }
 
-// Reserve returns the bytes that repeatable work leaves free: 2% of the file system, at least 1 GiB and at most 64 GiB. On a file
-// system below 3 GiB, it is a third.
+// Reserve returns the bytes that repeatable work leaves free: 2% of the file system, at least 1 GiB
+// and at most 64 GiB. On a file system below 3 GiB, it is a third.
 func (s Space) Reserve() int64 { return min(max(s.Size/50, 1<<30), 64<<30, s.Size/3) }
 
 // Available returns the bytes that repeatable work may still use. Unknown space is unlimited.
@@ -51,8 +52,9 @@ func (s Space) Available() int64 {
 	return max(s.Free-s.Reserve(), 0)
 }
 
-// Check returns an error that matches target.ErrNoSpace if need more bytes are not available. The message begins with work, such as
-// "the first copy of web". The caller adds what the shortage means for the data.
+// Check returns an error that matches target.ErrNoSpace if need more bytes are not available. The
+// message begins with work, such as "the first copy of web". The caller adds what the shortage
+// means for the data.
 func (s Space) Check(work string, need int64) error {
 	if need <= s.Available() {
 		return nil

@@ -10,7 +10,12 @@ import (
 )
 
 func TestWorkStopsAtTheReserve(t *testing.T) {
-	for size, reserve := range map[int64]int64{300 << 20: 100 << 20, 20 << 30: 1 << 30, 500 << 30: 10 << 30, 100e12: 64 << 30} {
+	for size, reserve := range map[int64]int64{
+		300 << 20: 100 << 20,
+		20 << 30:  1 << 30,
+		500 << 30: 10 << 30,
+		100e12:    64 << 30,
+	} {
 		s := Space{Path: "/data", Size: size, Free: reserve + 1<<20}
 		if err := s.Check("the fill", 1<<20); err != nil {
 			t.Errorf("size %d: %v", size, err)
@@ -19,6 +24,7 @@ func TestWorkStopsAtTheReserve(t *testing.T) {
 			t.Errorf("size %d, one byte too many: %v", size, err)
 		}
 	}
+
 	if err := (Space{}).Check("the fill", 1<<50); err != nil {
 		t.Errorf("unknown space: %v", err)
 	}

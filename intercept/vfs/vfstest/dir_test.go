@@ -42,6 +42,7 @@ func TestDirectories(t *testing.T) {
 		if err := fsys.Rename(dir+"/a", dir+"/ab"); !errors.Is(err, fs.ErrExist) {
 			t.Errorf("renaming onto a directory: %v", err)
 		}
+
 		must(t, fsys.Rename(dir+"/a", dir+"/b"))
 		if got := listing(t, fsys, dir) + ", " + listing(t, fsys, dir+"/b"); got != "ab b, deep x" {
 			t.Errorf("after renaming: %s", got)
@@ -49,11 +50,18 @@ func TestDirectories(t *testing.T) {
 
 		must(t, fsys.Link(dir+"/ab/z", dir+"/b/link"))
 		must(t, fsys.MkdirAll(dir+"/b/empty"))
-		for name, want := range map[string]fs.FileMode{"x": 0, "link": fs.ModeSymlink, "deep": fs.ModeDir, "empty": fs.ModeDir} {
+
+		for name, want := range map[string]fs.FileMode{
+			"x":     0,
+			"link":  fs.ModeSymlink,
+			"deep":  fs.ModeDir,
+			"empty": fs.ModeDir,
+		} {
 			if st, err := fsys.Stat(dir + "/b/" + name); err != nil || st.Mode().Type() != want {
 				t.Errorf("%s: %v, %v", name, st, err)
 			}
 		}
+
 		must(t, vfs.RemoveAll(fsys, dir+"/b"))
 		must(t, vfs.RemoveAll(fsys, dir+"/missing"))
 		if got := listing(t, fsys, dir) + ", " + listing(t, fsys, dir+"/ab"); got != "ab, z" {
@@ -62,12 +70,14 @@ func TestDirectories(t *testing.T) {
 	})
 }
 
-// A loss of power leaves a swap of directories at one of its steps, and undoes none that was synced.
+// A loss of power leaves a swap of directories at one of its steps, and undoes none that was
+// synced.
 func TestDirectorySwapAndPowerLoss(t *testing.T) {
 	m := NewMem(1)
 	createAll(t, m, "/d", "group/old1", "group/old2", "filled/new")
 	must(t, m.Rename("/d/group", "/d/aside"))
 	must(t, m.Rename("/d/filled", "/d/group"))
+
 	outcomes := func() (seen []string) {
 		for range 64 {
 			after := m.IfPowerLost()
@@ -76,9 +86,11 @@ func TestDirectorySwapAndPowerLoss(t *testing.T) {
 		slices.Sort(seen)
 		return slices.Compact(seen)
 	}
+
 	if got, want := outcomes(), []string{"aside filled: ", "aside group: new", "filled group: old1 old2"}; !slices.Equal(got, want) {
 		t.Errorf("before the sync: %q, want %q", got, want)
 	}
+
 	must(t, m.SyncDir("/d"))
 	if got, want := outcomes(), []string{"aside group: new"}; !slices.Equal(got, want) {
 		t.Errorf("after the sync: %q, want %q", got, want)

@@ -24,10 +24,11 @@ var ErrPowerLost = errors.New("power lost")
 
 // Mem is an in-memory file system that can simulate a loss of power.
 //
-// Written data reaches the simulated disk when it is synced, but any sector may get there earlier, in any order.
-// Likewise, a directory entry reaches the disk when its directory is synced, or earlier. As on Linux, a failed sync
-// leaves the unwritten data in the cache and marks it clean, so a later sync does not write it. Files opened with
-// OpenDirect read from the disk. Creating a file also creates its directory, and directories are durable at once.
+// Written data reaches the simulated disk when it is synced, but any sector may get there earlier,
+// in any order. Likewise, a directory entry reaches the disk when its directory is synced, or
+// earlier. As on Linux, a failed sync leaves the unwritten data in the cache and marks it clean, so
+// a later sync does not write it. Files opened with OpenDirect read from the disk. Creating a file
+// also creates its directory, and directories are durable at once.
 type Mem struct {
 	mu      sync.Mutex
 	rng     *rand.Rand
@@ -51,21 +52,28 @@ type Op struct {
 	Off, N int64 // the range of a write, allocate or punch
 }
 
-// memNode is a file. cache is the content that reads see, disk is the content that survives a loss of power, and dirty
-// is the set of sectors that the next sync will write.
+// memNode is a file. cache is the content that reads see, disk is the content that survives a loss
+// of power, and dirty is the set of sectors that the next sync will write.
 type memNode struct {
 	cache, disk []byte
 	dirty       map[int64]bool
 }
 
-// NewMem returns an empty file system. seed initializes the random choice of which unsynced data is lost.
+// NewMem returns an empty file system. seed initializes the random choice of which unsynced data is
+// lost.
 func NewMem(seed uint64) *Mem {
-	return &Mem{rng: rand.New(rand.NewPCG(seed, 0)), names: make(map[string]*memNode), durable: make(map[string]*memNode),
-		dirs: make(map[string]bool), locks: make(map[string]bool), links: make(map[string]string)}
+	return &Mem{
+		rng:     rand.New(rand.NewPCG(seed, 0)),
+		names:   make(map[string]*memNode),
+		durable: make(map[string]*memNode),
+		dirs:    make(map[string]bool),
+		locks:   make(map[string]bool),
+		links:   make(map[string]string),
+	}
 }
 
-// SetHook installs fn to run before each operation. If fn returns an error, the operation fails with it, and
-// ErrPowerLost also turns the power off. fn must not call m.
+// SetHook installs fn to run before each operation. If fn returns an error, the operation fails
+// with it, and ErrPowerLost also turns the power off. fn must not call m.
 func (m *Mem) SetHook(fn func(op Op) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -86,8 +94,9 @@ func (m *Mem) PowerOff() {
 	m.off = true
 }
 
-// AfterPowerLoss turns off the power of m and returns the file system as a rebooted machine would find it. Each
-// unsynced sector and directory entry has one of the values that it has had since it was last synced.
+// AfterPowerLoss turns off the power of m and returns the file system as a rebooted machine would
+// find it. Each unsynced sector and directory entry has one of the values that it has had since it
+// was last synced.
 func (m *Mem) AfterPowerLoss() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -108,6 +117,7 @@ func (m *Mem) lostLocked() *Mem {
 	for name, f := range m.durable {
 		n.durable[name] = clone(f)
 	}
+
 	for name := range m.changedNames() {
 		if m.rng.IntN(2) == 0 {
 			continue
@@ -118,12 +128,14 @@ func (m *Mem) lostLocked() *Mem {
 			delete(n.durable, name)
 		}
 	}
+
 	n.links, n.dirs = maps.Clone(m.links), maps.Clone(m.dirs)
 	for i := len(m.moves) - 1; i >= 0 && m.rng.IntN(2) == 0; i-- {
 		moveTree(n.durable, m.moves[i].to, m.moves[i].from)
 		moveTree(n.dirs, m.moves[i].to, m.moves[i].from)
 		moveTree(n.links, m.moves[i].to, m.moves[i].from)
 	}
+
 	n.names = maps.Clone(n.durable)
 	return n
 }
@@ -139,8 +151,8 @@ func cloner(clone func(*memNode) *memNode) func(*memNode) *memNode {
 	}
 }
 
-// AfterKill stops m and returns the file system as the next process would find it after a process crash, which loses no
-// data. The result shares no state with m.
+// AfterKill stops m and returns the file system as the next process would find it after a process
+// crash, which loses no data. The result shares no state with m.
 func (m *Mem) AfterKill() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -148,8 +160,8 @@ func (m *Mem) AfterKill() *Mem {
 	return m.killedLocked()
 }
 
-// IfSyncFailed returns the file system as the next process would find it if a sync of the named file failed now and the
-// process exited. Unlike AfterKill, it leaves m running.
+// IfSyncFailed returns the file system as the next process would find it if a sync of the named
+// file failed now and the process exited. Unlike AfterKill, it leaves m running.
 func (m *Mem) IfSyncFailed(name string) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -181,15 +193,18 @@ func (m *Mem) changedNames() map[string]bool {
 			changed[name] = true
 		}
 	}
+
 	for name, f := range m.durable {
 		if m.names[name] != f {
 			changed[name] = true
 		}
 	}
+
 	return changed
 }
 
-// afterLoss returns a copy of f after a loss of power, in which each dirty sector is randomly written or lost.
+// afterLoss returns a copy of f after a loss of power, in which each dirty sector is randomly
+// written or lost.
 func (f *memNode) afterLoss(rng *rand.Rand) *memNode {
 	disk := append([]byte(nil), f.disk...)
 	if rng.IntN(2) == 0 { // the new file length may or may not have reached the disk
@@ -228,10 +243,12 @@ func (m *Mem) begin(name, path string, off, n int64) error {
 	if m.off {
 		return ErrPowerLost
 	}
+
 	m.ops++
 	if m.hook == nil {
 		return nil
 	}
+
 	err := m.hook(Op{Number: m.ops, Name: name, Path: path, Off: off, N: n})
 	if errors.Is(err, ErrPowerLost) {
 		m.off = true
@@ -275,13 +292,16 @@ func (m *Mem) open(name string, direct bool) (*memFile, error) {
 func (m *Mem) Rename(from, to string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if err := m.begin("rename", to, 0, 0); err != nil {
 		return err
 	}
+
 	f := m.names[from]
 	if f == nil {
 		return m.renameDir(from, to)
 	}
+
 	delete(m.names, from)
 	m.names[to] = f
 	return nil
@@ -316,10 +336,13 @@ func (m *Mem) List(dir string) ([]string, error) {
 func (m *Mem) SyncDir(dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if err := m.begin("syncdir", dir, 0, 0); err != nil {
 		return err
 	}
+
 	m.syncMoves(filepath.Clean(dir))
+
 	for name := range m.changedNames() {
 		if !m.syncedWith(name, filepath.Clean(dir)) {
 			continue
@@ -330,6 +353,7 @@ func (m *Mem) SyncDir(dir string) error {
 			delete(m.durable, name)
 		}
 	}
+
 	return nil
 }
 
@@ -358,7 +382,8 @@ func (l *memLock) Close() error {
 	return nil
 }
 
-// Corrupt changes the byte at off of a file by xor, in the cache and on the disk, as a failing disk would.
+// Corrupt changes the byte at off of a file by xor, in the cache and on the disk, as a failing disk
+// would.
 func (m *Mem) Corrupt(name string, off int64, xor byte) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -373,7 +398,8 @@ func (m *Mem) Corrupt(name string, off int64, xor byte) error {
 	return nil
 }
 
-// opened converts the result of open so that an error comes with a nil File rather than a typed nil pointer.
+// opened converts the result of open so that an error comes with a nil File rather than a typed nil
+// pointer.
 func opened(f *memFile, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err

@@ -12,15 +12,18 @@ import (
 func (m *Mem) Link(path, name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if err := m.begin("link", name, 0, 0); err != nil {
 		return err
 	}
+
 	switch {
 	case m.names[name] != nil:
 		return &fs.PathError{Op: "link", Path: name, Err: fs.ErrExist}
 	case m.names[path] == nil:
 		return &fs.PathError{Op: "link", Path: path, Err: fs.ErrNotExist}
 	}
+
 	m.names[name], m.links[name] = m.names[path], path
 	return nil
 }
@@ -45,10 +48,12 @@ func (m *Mem) Claim(name string) (vfs.File, error) {
 	} else if path != "" {
 		name = path
 	}
+
 	f, err := m.open(name, false)
 	if err != nil {
 		return nil, err
 	}
+
 	lock, err := m.Lock("claim of " + name)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, vfs.ErrLocked)

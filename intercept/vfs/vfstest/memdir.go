@@ -45,6 +45,7 @@ func (m *Mem) isDir(dir string) bool { return m.dirs[filepath.Clean(dir)] || len
 func (m *Mem) Stat(name string) (fs.FileInfo, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	switch f := m.names[name]; {
 	case m.off:
 		return nil, ErrPowerLost
@@ -55,6 +56,7 @@ func (m *Mem) Stat(name string) (fs.FileInfo, error) {
 	case m.isDir(name):
 		return memInfo{name: name, mode: fs.ModeDir}, nil
 	}
+
 	return nil, &fs.PathError{Op: "stat", Path: name, Err: fs.ErrNotExist}
 }
 
@@ -92,6 +94,7 @@ func (m *Mem) renameDir(from, to string) error {
 	case m.isDir(to) || m.names[to] != nil:
 		return &fs.PathError{Op: "rename", Path: to, Err: fs.ErrExist}
 	}
+
 	moveTree(m.names, from, to)
 	moveTree(m.durable, from, to)
 	moveTree(m.dirs, from, to)
@@ -121,8 +124,8 @@ func (m *Mem) syncMoves(dir string) {
 	}
 }
 
-// syncedWith reports whether a sync of dir makes the entry name durable, because it is in dir or in a subdirectory that
-// was removed. m.mu must be held.
+// syncedWith reports whether a sync of dir makes the entry name durable, because it is in dir or in
+// a subdirectory that was removed. m.mu must be held.
 func (m *Mem) syncedWith(name, dir string) bool {
 	rest, below := strings.CutPrefix(name, dir+"/")
 	first, _, _ := strings.Cut(rest, "/")

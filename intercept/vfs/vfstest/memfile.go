@@ -26,9 +26,11 @@ var (
 func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
+
 	if f.fs.off {
 		return 0, ErrPowerLost
 	}
+
 	content := f.node.cache
 	if f.direct {
 		content = f.node.direct()
@@ -36,6 +38,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	if off >= int64(len(content)) {
 		return 0, io.EOF
 	}
+
 	n := copy(p, content[off:])
 	if n < len(p) {
 		return n, io.EOF
@@ -43,8 +46,8 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// direct returns the content that a direct read sees: the disk plus the dirty sectors, which such a read first pushes
-// to the disk's volatile cache.
+// direct returns the content that a direct read sees: the disk plus the dirty sectors, which such a
+// read first pushes to the disk's volatile cache.
 func (n *memNode) direct() []byte {
 	b := resize(n.disk, int64(len(n.cache)))
 	if len(n.dirty) > 0 {
@@ -84,23 +87,27 @@ func (f *memFile) WritevAt(bufs [][]byte, off int64) error {
 	for _, b := range bufs {
 		all = append(all, b...)
 	}
+
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
+
 	wasOff := f.fs.off
 	err := f.fs.begin("write", f.name, off, int64(len(all)))
 	if wasOff {
 		return err
 	}
+
 	if err != nil {
 		end := (off + f.fs.rng.Int64N(int64(len(all))+1)) / SectorBytes * SectorBytes
 		all = all[:max(0, end-off)]
 	}
+
 	f.node.write(all, off, func() bool { return f.fs.rng.IntN(8) == 0 })
 	return err
 }
 
-// write copies p into the cache. For each dirty sector that is overwritten, early decides whether the previous content
-// has already reached the disk.
+// write copies p into the cache. For each dirty sector that is overwritten, early decides whether
+// the previous content has already reached the disk.
 func (n *memNode) write(p []byte, off int64, early func() bool) {
 	end := off + int64(len(p))
 	if end > int64(len(n.cache)) {
@@ -161,7 +168,8 @@ func (f *memFile) Writeback() error {
 	return f.beginWriting("writeback")
 }
 
-// beginWriting starts an operation that writes dirty sectors. If the operation fails, a random subset of them is lost.
+// beginWriting starts an operation that writes dirty sectors. If the operation fails, a random
+// subset of them is lost.
 func (f *memFile) beginWriting(op string) error {
 	err := f.fs.begin(op, f.name, 0, 0)
 	if err != nil && !f.fs.off {
@@ -170,7 +178,8 @@ func (f *memFile) beginWriting(op string) error {
 	return err
 }
 
-// lose simulates a failed sync: all dirty sectors become clean, but only those chosen by written reach the disk.
+// lose simulates a failed sync: all dirty sectors become clean, but only those chosen by written
+// reach the disk.
 func (n *memNode) lose(written func() bool) {
 	for s := range n.dirty {
 		if written() {
@@ -204,15 +213,18 @@ func (f *memFile) Size() (int64, error) {
 func (f *memFile) NextData(off int64) (int64, error) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
+
 	if f.fs.off {
 		return 0, ErrPowerLost
 	}
+
 	for ; off < int64(len(f.node.cache)); off = (off/SectorBytes + 1) * SectorBytes {
 		end := min((off/SectorBytes+1)*SectorBytes, int64(len(f.node.cache)))
 		if !bytes.Equal(f.node.cache[off:end], zeroes[:end-off]) {
 			return off, nil
 		}
 	}
+
 	return 0, io.EOF
 }
 
@@ -220,9 +232,11 @@ func (f *memFile) NextData(off int64) (int64, error) {
 func (f *memFile) NextHole(off int64) (int64, error) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
+
 	if f.fs.off {
 		return 0, ErrPowerLost
 	}
+
 	size := int64(len(f.node.cache))
 	for ; off < size; off = (off/SectorBytes + 1) * SectorBytes {
 		end := min((off/SectorBytes+1)*SectorBytes, size)
@@ -230,6 +244,7 @@ func (f *memFile) NextHole(off int64) (int64, error) {
 			return off, nil
 		}
 	}
+
 	return size, nil
 }
 
@@ -269,8 +284,8 @@ func (f *memFile) Drop(off, n int64) {
 	}
 }
 
-// drop reloads the clean sectors that lie wholly in [off, off+size), or from off on if size is 0. The file length does
-// not change.
+// drop reloads the clean sectors that lie wholly in [off, off+size), or from off on if size is 0.
+// The file length does not change.
 func (n *memNode) drop(off, size int64) {
 	end := int64(len(n.cache))
 	if size > 0 {

@@ -22,14 +22,15 @@ func replace(m *Mem, content byte) error {
 	return f.Close()
 }
 
-// Whichever operation fails, by an error or a power loss, the file has the complete old or new content after a power loss. Once Put has
-// returned, it has the new content.
+// Whichever operation fails, by an error or a power loss, the file has the complete old or new
+// content after a power loss. Once Put has returned, it has the new content.
 func TestPutAtEveryOperation(t *testing.T) {
 	for _, fault := range []error{ErrPowerLost, syscall.EIO} {
 		for seed := range uint64(30) {
 			for k, fired := 1, true; fired; k++ {
 				m := NewMem(seed)
 				must(t, replace(m, 1))
+
 				k, first := k, m.Ops()
 				fired = false
 				m.SetHook(func(op Op) error {
@@ -39,15 +40,18 @@ func TestPutAtEveryOperation(t *testing.T) {
 					fired = true
 					return fault
 				})
+
 				err := replace(m, 2)
 				if !errors.Is(err, fault) && fired && err != nil {
 					t.Fatalf("operation %d fails: %v, want %v", k, err, fault)
 				}
+
 				after := m.AfterPowerLoss()
 				f, openErr := after.Open("/d/f")
 				if openErr != nil {
 					t.Fatalf("seed %d, %v at operation %d: %v", seed, fault, k, openErr)
 				}
+
 				p := make([]byte, 5*SectorBytes)
 				_, readErr := f.ReadAt(p, 0)
 				isNew := bytes.Equal(p, bytes.Repeat([]byte{2}, len(p)))
@@ -57,6 +61,7 @@ func TestPutAtEveryOperation(t *testing.T) {
 				if err == nil && !isNew {
 					t.Fatalf("seed %d: replaced, and the old content is back", seed)
 				}
+
 				must(t, replace(after, 3))
 			}
 		}

@@ -31,23 +31,28 @@ func TestFileOperations(t *testing.T) {
 		f, err := fsys.Create(name)
 		must(t, err)
 		defer f.Close()
+
 		if _, err := fsys.Create(name); !errors.Is(err, fs.ErrExist) {
 			t.Errorf("creating twice: %v", err)
 		}
 		if f, err := fsys.Open(name + "x"); f != nil || !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("opening what is not there: %v, %v", f, err)
 		}
+
 		must(t, f.Allocate(0, 8192))
 		must(t, f.WritevAt([][]byte{[]byte("ab"), nil, []byte("cde")}, 4094))
 		must(t, f.Datasync())
 		got := [][]byte{make([]byte, 3), make([]byte, 4)}
 		must(t, f.ReadvAt(got, 4093))
+
 		if want := "\x00ab" + "cde\x00"; string(got[0])+string(got[1]) != want {
 			t.Errorf("read %q, want %q", got, want)
 		}
+
 		must(t, f.Punch(4095, 2))
 		f.StartWriteback(0, 8192)
 		f.Drop(0, 0)
+
 		p := make([]byte, 5)
 		if _, err := f.ReadAt(p, 4094); err != nil || string(p) != "a\x00\x00de" {
 			t.Errorf("after punching: %q, %v", p, err)
@@ -55,6 +60,7 @@ func TestFileOperations(t *testing.T) {
 		if off, err := f.NextData(4094); err != nil || off != 4094 {
 			t.Errorf("data from 4094 on: %d, %v", off, err)
 		}
+
 		must(t, f.Truncate(10_000))
 		if n, err := f.Size(); err != nil || n != 10_000 {
 			t.Errorf("size %d, %v", n, err)
@@ -65,9 +71,11 @@ func TestFileOperations(t *testing.T) {
 		if n, err := f.ReadAt(make([]byte, 10), 9995); n != 5 || err != io.EOF {
 			t.Errorf("read beyond the end: %d, %v", n, err)
 		}
+
 		r, err := fsys.OpenDirect(name)
 		must(t, err)
 		defer r.Close()
+
 		b := vfs.AlignedBuffer(vfs.DirectAlign)
 		if _, err := r.ReadAt(b, 4096); err != nil || !bytes.Equal(b[:3], []byte("\x00de")) {
 			t.Errorf("direct read: %q, %v", b[:3], err)
@@ -81,12 +89,14 @@ func TestLongVector(t *testing.T) {
 		f, err := fsys.Create(filepath.Join(dir, "f"))
 		must(t, err)
 		defer f.Close()
+
 		var bufs [][]byte
 		var want []byte
 		for i := range 2500 {
 			bufs = append(bufs, []byte{byte(i), byte(i >> 8)})
 			want = append(want, byte(i), byte(i>>8))
 		}
+
 		must(t, f.WritevAt(bufs, 3))
 		got := make([]byte, len(want))
 		if _, err := f.ReadAt(got, 3); err != nil || !bytes.Equal(got, want) {
@@ -103,19 +113,23 @@ func TestNames(t *testing.T) {
 		f.Close()
 		must(t, fsys.Rename(filepath.Join(dir, "a"), filepath.Join(dir, "b")))
 		must(t, fsys.SyncDir(dir))
+
 		names, err := fsys.List(dir)
 		if err != nil || len(names) != 1 || names[0] != "b" {
 			t.Errorf("names %v, %v", names, err)
 		}
+
 		must(t, fsys.Remove(filepath.Join(dir, "b")))
 		if err := fsys.Remove(filepath.Join(dir, "b")); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("removing twice: %v", err)
 		}
+
 		l, err := fsys.Lock(filepath.Join(dir, "LOCK"))
 		must(t, err)
 		if _, err := fsys.Lock(filepath.Join(dir, "LOCK")); !errors.Is(err, vfs.ErrLocked) {
 			t.Errorf("locking twice: %v", err)
 		}
+
 		must(t, l.Close())
 		l, err = fsys.Lock(filepath.Join(dir, "LOCK"))
 		must(t, err)
@@ -139,9 +153,11 @@ func TestMemPowerLoss(t *testing.T) {
 		must(t, err)
 		must(t, g.Datasync())
 		after := m.AfterPowerLoss()
+
 		if _, err := f.WriteAt([]byte{1}, 0); !errors.Is(err, ErrPowerLost) {
 			t.Fatalf("write without power: %v", err)
 		}
+
 		h, err := after.Open("/d/f")
 		must(t, err)
 		p := make([]byte, 1536)
@@ -151,6 +167,7 @@ func TestMemPowerLoss(t *testing.T) {
 		if !bytes.Equal(p[:512], bytes.Repeat([]byte{1}, 512)) {
 			t.Fatal("a synced sector that was not written again is lost")
 		}
+
 		switch a, b := p[512], p[1024]; {
 		case a == 2 && b == 2:
 			kept++
@@ -160,6 +177,7 @@ func TestMemPowerLoss(t *testing.T) {
 			torn++
 		}
 	}
+
 	if kept == 0 || lost == 0 || torn == 0 {
 		t.Errorf("%d kept, %d lost, %d torn: each should happen", kept, lost, torn)
 	}
@@ -178,9 +196,11 @@ func TestMemFailedSync(t *testing.T) {
 		_, err = f.WriteAt([]byte{7}, 0)
 		must(t, err)
 		m.SetHook(func(Op) error { return syscall.EIO })
+
 		if err := f.Datasync(); !errors.Is(err, syscall.EIO) {
 			t.Fatal(err)
 		}
+
 		m.SetHook(nil)
 		must(t, f.Datasync())
 		p, d := []byte{0}, []byte{0}
@@ -188,6 +208,7 @@ func TestMemFailedSync(t *testing.T) {
 		must(t, err)
 		_, _ = f.ReadAt(p, 0)
 		_, _ = r.ReadAt(d, 0)
+
 		if p[0] != 7 {
 			t.Fatal("the cache has lost it too")
 		}
@@ -195,6 +216,7 @@ func TestMemFailedSync(t *testing.T) {
 			lost++
 		}
 	}
+
 	if lost == 0 || lost == 50 {
 		t.Errorf("lost %d times of 50", lost)
 	}
@@ -209,17 +231,24 @@ func TestClosedFile(t *testing.T) {
 	other, err := vfs.OS{}.Create(filepath.Join(dir, "new"))
 	must(t, err)
 	defer other.Close()
+
 	want := []byte("untouched")
 	must(t, other.WritevAt([][]byte{want}, 0))
+
 	_, data := f.NextData(0)
 	for name, err := range map[string]error{
-		"write": f.WritevAt([][]byte{[]byte("x")}, 0), "punch": f.Punch(0, 4), "allocate": f.Allocate(0, 1<<20),
-		"sync": f.Datasync(), "write-back": vfs.Writeback(f), "next data": data,
+		"write":      f.WritevAt([][]byte{[]byte("x")}, 0),
+		"punch":      f.Punch(0, 4),
+		"allocate":   f.Allocate(0, 1<<20),
+		"sync":       f.Datasync(),
+		"write-back": vfs.Writeback(f),
+		"next data":  data,
 	} {
 		if err == nil {
 			t.Errorf("%s: no error", name)
 		}
 	}
+
 	got := make([]byte, len(want))
 	if _, err := other.ReadAt(got, 0); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the other file holds %q, %v", got, err)

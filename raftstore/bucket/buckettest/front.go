@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// Front puts a proxy before the server, on loopback, and returns the address of the bucket through it. answer sees each request first,
-// and reports whether it has answered it itself.
+// Front puts a proxy before the server, on loopback, and returns the address of the bucket through
+// it. answer sees each request first, and reports whether it has answered it itself.
 func (s *Server) Front(answer func(http.ResponseWriter, *http.Request) bool) string {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.Address})
 	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }

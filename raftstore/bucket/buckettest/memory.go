@@ -35,8 +35,8 @@ var _ bucket.Client = (*Memory)(nil)
 // New returns an empty bucket.
 func New() *Memory { return &Memory{objects: map[string]object{}, counts: map[string]int{}} }
 
-// Fault has each call ask f first, with put, get, stat, delete or list; nil: none fails. A put whose f fails with an error
-// that is ErrLost is carried out all the same.
+// Fault has each call ask f first, with put, get, stat, delete or list; nil: none fails. A put
+// whose f fails with an error that is ErrLost is carried out all the same.
 func (m *Memory) Fault(f func(call, name string) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -113,12 +113,14 @@ func (m *Memory) begin(ctx context.Context, call, name string) (lost bool, err e
 	m.counts[call]++
 	fault := m.fault
 	m.mu.Unlock()
+
 	if err := ctx.Err(); err != nil {
 		return false, err
 	}
 	if fault == nil {
 		return false, nil
 	}
+
 	err = fault(call, name)
 	return errors.Is(err, ErrLost), err
 }
@@ -143,8 +145,10 @@ func (m *Memory) Get(ctx context.Context, name string, off, n int64) ([]byte, er
 	if _, err := m.begin(ctx, "get", name); err != nil {
 		return nil, err
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	o, there := m.objects[name]
 	if !there {
 		return nil, bucket.ErrNotFound
@@ -187,6 +191,7 @@ func (m *Memory) List(ctx context.Context, prefix string, f func(bucket.Info) er
 	if _, err := m.begin(ctx, "list", prefix); err != nil {
 		return err
 	}
+
 	for _, name := range m.Names("") {
 		m.mu.Lock()
 		o, there := m.objects[name]
@@ -197,5 +202,6 @@ func (m *Memory) List(ctx context.Context, prefix string, f func(bucket.Info) er
 			}
 		}
 	}
+
 	return nil
 }

@@ -27,7 +27,8 @@ const (
 	Name      = "weir-test"
 )
 
-// Server is a real S3 server, versitygw, in a process of its own, with one bucket whose objects are files of a folder.
+// Server is a real S3 server, versitygw, in a process of its own, with one bucket whose objects are
+// files of a folder.
 type Server struct {
 	Address string // HOST:PORT on loopback
 
@@ -46,19 +47,22 @@ func (s *Server) Write(b []byte) (int, error) {
 	return s.log.Write(b)
 }
 
-// StartServer starts a server with an empty bucket, which ends with the test. WEIR_S3_SERVER names the executable.
+// StartServer starts a server with an empty bucket, which ends with the test. WEIR_S3_SERVER names
+// the executable.
 func StartServer(t testing.TB) *Server {
 	t.Helper()
 	binary := os.Getenv("WEIR_S3_SERVER")
 	if binary == "" {
 		testenv.Missing(t, "needs an S3 server in WEIR_S3_SERVER; `go run ./tests/runner -extra` builds one for the tests that are marked //weir:extra")
 	}
+
 	s := &Server{t: t, binary: binary, dir: t.TempDir()}
 	for _, d := range []string{s.folder(), s.path("meta")} {
 		if err := os.MkdirAll(d, 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	s.Address = testenv.Address(t)
 	t.Cleanup(s.Stop)
 	s.Start()
@@ -93,11 +97,14 @@ func (s *Server) Start() {
 	s.cmd = exec.Command(s.binary, "--port", s.Address, "--access", AccessKey, "--secret", SecretKey, "--quiet",
 		"posix", "--sidecar", s.path("meta"), s.path("data"))
 	s.cmd.Stdout, s.cmd.Stderr = s, s
+
 	if err := s.cmd.Start(); err != nil {
 		s.t.Fatalf("start the S3 server: %v", err)
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
+
 	for {
 		c, err := net.Dial("tcp", s.Address)
 		if err == nil {
@@ -106,6 +113,7 @@ func (s *Server) Start() {
 			}
 			return
 		}
+
 		if backoff.Sleep(ctx, 10*time.Millisecond) != nil {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -143,6 +151,7 @@ func (s *Server) Objects(part string) []string {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	slices.Sort(out)
 	return out
 }

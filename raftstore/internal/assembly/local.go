@@ -18,21 +18,35 @@ func (l local) find(_ context.Context, r *rpc.JournalRequest) (*rpc.FindInJourna
 	if err != nil {
 		return nil, err
 	}
-	p, deleted, err := l.journals.FindInJournal(group, replica.JournalQuery{Time: r.GetTime(), Above: r.GetAbove(), Exclude: r.GetExclude()})
+
+	p, deleted, err := l.journals.FindInJournal(group, replica.JournalQuery{
+		Time:    r.GetTime(),
+		Above:   r.GetAbove(),
+		Exclude: r.GetExclude(),
+	})
+
 	reply := &rpc.FindInJournalReply{Deleted: deleted}
 	if p.Number != 0 {
-		reply.Point = &rpc.JournalPoint{Number: p.Number, Time: p.Time, ChangedBytes: uint64(p.Bytes), EstimateMs: p.Estimate.Milliseconds(),
-			Assembling: p.Assembling}
+		reply.Point = &rpc.JournalPoint{
+			Number:       p.Number,
+			Time:         p.Time,
+			ChangedBytes: uint64(p.Bytes),
+			EstimateMs:   p.Estimate.Milliseconds(),
+			Assembling:   p.Assembling,
+		}
 	}
+
 	return reply, err
 }
 
-// assemble returns an empty reply if the journal turns out not to have the point, so that the leader searches again.
+// assemble returns an empty reply if the journal turns out not to have the point, so that the
+// leader searches again.
 func (l local) assemble(ctx context.Context, r *rpc.JournalRequest) (*rpc.AssemblePointReply, error) {
 	group, err := rpc.ToGroup(r.GetGroup())
 	if err != nil {
 		return nil, err
 	}
+
 	p, progress, err := l.journals.Assemble(ctx, group, r.GetNumber())
 	if errors.Is(err, replica.ErrJournalDamaged) || errors.Is(err, replica.ErrNotInJournal) {
 		return &rpc.AssemblePointReply{}, nil
@@ -40,11 +54,18 @@ func (l local) assemble(ctx context.Context, r *rpc.JournalRequest) (*rpc.Assemb
 	if err != nil {
 		return nil, err
 	}
-	reply := &rpc.AssemblePointReply{Point: &rpc.JournalPoint{Number: r.GetNumber()}, Storing: progress.Storing,
-		Done: uint64(progress.Done), Total: uint64(progress.Total)}
+
+	reply := &rpc.AssemblePointReply{
+		Point:   &rpc.JournalPoint{Number: r.GetNumber()},
+		Storing: progress.Storing,
+		Done:    uint64(progress.Done),
+		Total:   uint64(progress.Total),
+	}
+
 	if p == nil {
 		return reply, nil
 	}
+
 	reply.Commit = p.Commit
 	if p.HasMachine {
 		reply.Machine = append([]byte{}, p.Machine...)
@@ -57,6 +78,7 @@ func (l local) activity(_ context.Context, r *rpc.JournalActivityRequest) (*rpc.
 	if err != nil {
 		return nil, err
 	}
+
 	steps, err := l.journals.JournalActivity(group, r.GetFrom(), time.Duration(r.GetStep()), int(r.GetSteps()))
 	reply := &rpc.JournalActivityReply{}
 	for _, step := range steps {
@@ -66,5 +88,6 @@ func (l local) activity(_ context.Context, r *rpc.JournalActivityRequest) (*rpc.
 		}
 		reply.Steps = append(reply.Steps, m)
 	}
+
 	return reply, err
 }

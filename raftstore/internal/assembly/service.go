@@ -26,7 +26,8 @@ const askTimeout = 3 * time.Second
 // stepMax is the longest step of a JournalActivityRequest.
 const stepMax = 24 * time.Hour
 
-// searchesMax limits how often one call searches again because a node has found its journal damaged.
+// searchesMax limits how often one call searches again because a node has found its journal
+// damaged.
 const searchesMax = 16
 
 // Selections keeps the points that a time has selected from retention for a moment.
@@ -69,10 +70,12 @@ func (m method[Req, Rep]) ask(ctx context.Context, s *Service, node meta.Node, r
 	})
 }
 
-// askAll makes the call at all nodes at once. The reply of a node that has not answered is nil, because the others have the journal too.
+// askAll makes the call at all nodes at once. The reply of a node that has not answered is nil,
+// because the others have the journal too.
 func (m method[Req, Rep]) askAll(ctx context.Context, s *Service, nodes []meta.Node, r Req) ([]Rep, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
+
 	replies, errs := make([]Rep, len(nodes)), make([]error, len(nodes))
 	var asking sync.WaitGroup
 	for i, node := range nodes {
@@ -83,6 +86,7 @@ func (m method[Req, Rep]) askAll(ctx context.Context, s *Service, nodes []meta.N
 			}
 		})
 	}
+
 	asking.Wait()
 	if len(nodes) > 0 && !slices.Contains(errs, nil) {
 		return nil, fmt.Errorf("%w: no node that stores the group has answered about its journal: %s", rpc.ErrNoQuorum, errors.Join(errs...).Error())
@@ -111,7 +115,8 @@ type offer struct {
 	point *rpc.JournalPoint // nil if there is no offer
 }
 
-// beats reports whether o is better than another offer: it has a later point, has begun the same one, or needs less time for it.
+// beats reports whether o is better than another offer: it has a later point, has begun the same
+// one, or needs less time for it.
 func (o offer) beats(other offer) bool {
 	a, b := o.point, other.point
 	switch {
@@ -123,7 +128,8 @@ func (o offer) beats(other offer) bool {
 	return a.GetEstimateMs() < b.GetEstimateMs()
 }
 
-// search returns the best offer of the nodes. A node may have missed a deletion, so a point counts as deleted if any node says so.
+// search returns the best offer of the nodes. A node may have missed a deletion, so a point counts
+// as deleted if any node says so.
 func (s *Service) search(ctx context.Context, nodes []meta.Node, r *rpc.JournalRequest) (offer, error) {
 	find := method[*rpc.JournalRequest, *rpc.FindInJournalReply]{s.local.find, rpc.JournalClient.FindInJournal}
 	q := &rpc.JournalRequest{Group: r.GetGroup(), Time: r.GetTime(), Above: r.GetAbove()}
@@ -132,6 +138,7 @@ func (s *Service) search(ctx context.Context, nodes []meta.Node, r *rpc.JournalR
 		if err != nil {
 			return offer{}, err
 		}
+
 		var best offer
 		var deleted []uint64
 		for i, reply := range replies {
@@ -140,9 +147,11 @@ func (s *Service) search(ctx context.Context, nodes []meta.Node, r *rpc.JournalR
 				best = o
 			}
 		}
+
 		if best.point == nil || !slices.Contains(deleted, best.point.GetNumber()) {
 			return best, nil
 		}
+
 		q.Exclude = slices.Compact(slices.Sorted(slices.Values(append(deleted, q.Exclude...))))
 	}
 }
@@ -152,6 +161,7 @@ func (s *Service) FindInJournal(ctx context.Context, r *rpc.JournalRequest) (*rp
 	if port.Forwarded(ctx) {
 		return s.local.find(ctx, r)
 	}
+
 	group, nodes, err := s.nodesOf(ctx, r.GetGroup())
 	if err != nil {
 		return nil, err
@@ -159,6 +169,7 @@ func (s *Service) FindInJournal(ctx context.Context, r *rpc.JournalRequest) (*rp
 	if err := s.selectStored(group, r.GetAbove()); err != nil {
 		return nil, err
 	}
+
 	best, err := s.search(ctx, nodes, r)
 	if unusable := s.levels.CheckJournal(ctx); unusable != nil { // the search fails if all nodes of the group are older ones
 		return &rpc.FindInJournalReply{Point: best.point, Unusable: unusable.Error()}, nil
@@ -166,12 +177,14 @@ func (s *Service) FindInJournal(ctx context.Context, r *rpc.JournalRequest) (*rp
 	return &rpc.FindInJournalReply{Point: best.point}, err
 }
 
-// selectStored keeps the caller's nearest stored point from retention for a moment. It returns rpc.ErrUnknown if the point is already
-// gone. The number 0 means that the caller has no such point.
+// selectStored keeps the caller's nearest stored point from retention for a moment. It returns
+// rpc.ErrUnknown if the point is already gone. The number 0 means that the caller has no such
+// point.
 func (s *Service) selectStored(group ident.GroupID, number uint64) error {
 	if number == 0 {
 		return nil
 	}
+
 	s.selections.Add(group, number)
 	var kept bool
 	s.raft.Read(func(st *meta.State) {
@@ -180,6 +193,7 @@ func (s *Service) selectStored(group ident.GroupID, number uint64) error {
 			return false
 		})
 	})
+
 	if !kept {
 		return fmt.Errorf("%w: point number %d has just been deleted", rpc.ErrUnknown, number)
 	}
@@ -191,6 +205,7 @@ func (s *Service) AssemblePoint(ctx context.Context, r *rpc.JournalRequest) (*rp
 	if port.Forwarded(ctx) {
 		return s.local.assemble(ctx, r)
 	}
+
 	group, nodes, err := s.nodesOf(ctx, r.GetGroup())
 	if err != nil {
 		return nil, err
@@ -198,6 +213,7 @@ func (s *Service) AssemblePoint(ctx context.Context, r *rpc.JournalRequest) (*rp
 	if err := s.levels.CheckJournal(ctx); err != nil {
 		return nil, err
 	}
+
 	assemble := method[*rpc.JournalRequest, *rpc.AssemblePointReply]{s.local.assemble, rpc.JournalClient.AssemblePoint}
 	for range searchesMax {
 		best, err := s.search(ctx, nodes, r)
@@ -207,6 +223,7 @@ func (s *Service) AssemblePoint(ctx context.Context, r *rpc.JournalRequest) (*rp
 		if err := consensus.View(s.raft, func(st *meta.State) error { return st.PointsOf(group).CheckAssembledLimit() }); err != nil {
 			return nil, err
 		}
+
 		reply, err := assemble.ask(ctx, s, best.node, &rpc.JournalRequest{Group: r.GetGroup(), Number: best.point.GetNumber()})
 		switch {
 		case err != nil:
@@ -214,12 +231,14 @@ func (s *Service) AssemblePoint(ctx context.Context, r *rpc.JournalRequest) (*rp
 		case reply.GetPoint() == nil:
 			continue
 		}
+
 		reply.Point = best.point
 		if len(reply.GetCommit()) == 0 {
 			return reply, nil
 		}
 		return s.insert(ctx, group, reply)
 	}
+
 	return nil, fmt.Errorf("%w: the journal is damaged in many places; try again, or choose a stored point", rpc.ErrDamaged)
 }
 
@@ -228,22 +247,31 @@ func (s *Service) insert(ctx context.Context, group ident.GroupID, done *rpc.Ass
 	if err := s.levels.EnableJournal(ctx); err != nil {
 		return nil, err
 	}
+
 	result, err := s.raft.Propose(&meta.InsertPoint{
-		Group: group, Number: done.GetPoint().GetNumber(), Time: done.GetPoint().GetTime(), Now: s.now().UnixNano(), Data: done.GetCommit(),
-		HasMachine: done.Machine != nil, Machine: string(done.GetMachine()),
+		Group:      group,
+		Number:     done.GetPoint().GetNumber(),
+		Time:       done.GetPoint().GetTime(),
+		Now:        s.now().UnixNano(),
+		Data:       done.GetCommit(),
+		HasMachine: done.Machine != nil,
+		Machine:    string(done.GetMachine()),
 	})
 	if err != nil {
 		return nil, err
 	}
+
 	info, err := convert.FromEntry(result.Point)
 	if err != nil {
 		return nil, err
 	}
+
 	info.Verified = true
 	return &rpc.AssemblePointReply{Point: done.GetPoint(), Assembled: info, Changed: !result.Repeat}, nil
 }
 
-// JournalActivity implements rpc.JournalServer. For each step, it takes the answer of the node that knows the most about it.
+// JournalActivity implements rpc.JournalServer. For each step, it takes the answer of the node that
+// knows the most about it.
 func (s *Service) JournalActivity(ctx context.Context, r *rpc.JournalActivityRequest) (*rpc.JournalActivityReply, error) {
 	step := time.Duration(r.GetStep())
 	validStep := step >= time.Second && step <= stepMax
@@ -254,15 +282,18 @@ func (s *Service) JournalActivity(ctx context.Context, r *rpc.JournalActivityReq
 	if port.Forwarded(ctx) {
 		return s.local.activity(ctx, r)
 	}
+
 	_, nodes, err := s.nodesOf(ctx, r.GetGroup())
 	if err != nil {
 		return nil, err
 	}
+
 	activity := method[*rpc.JournalActivityRequest, *rpc.JournalActivityReply]{s.local.activity, rpc.JournalClient.JournalActivity}
 	replies, err := activity.askAll(ctx, s, nodes, r)
 	if err != nil {
 		return nil, err
 	}
+
 	out := &rpc.JournalActivityReply{}
 	for i := range int(r.GetSteps()) {
 		merged := &rpc.JournalStep{}
@@ -276,8 +307,10 @@ func (s *Service) JournalActivity(ctx context.Context, r *rpc.JournalActivityReq
 				merged.ClassBytes = known.GetClassBytes()
 			}
 		}
+
 		out.Steps = append(out.Steps, merged)
 	}
+
 	return out, nil
 }
 

@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Service forwards each call about a clone to the node that the call names, and there to the Server.
+// Service forwards each call about a clone to the node that the call names, and there to the
+// Server.
 type Service struct {
 	rpc.UnsafeClonesServer
 	raft   *consensus.Server
@@ -68,15 +69,18 @@ func (s *Service) ServeClone(ctx context.Context, r *rpc.ServeCloneRequest) (*rp
 	return atNode(ctx, s, r, s.serveHere, rpc.ClonesClient.ServeClone)
 }
 
-// serveHere serves a clone unless one of its places belongs to another gateway, and claims the places.
+// serveHere serves a clone unless one of its places belongs to another gateway, and claims the
+// places.
 func (s *Service) serveHere(server Server, ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.Clone, error) {
 	if r.GetPoint() == nil { // a dry run, which names no group
 		return server.ServeClone(ctx, r)
 	}
+
 	group, err := rpc.ToGroup(r.GetPoint().GetGroup())
 	if err != nil {
 		return nil, err
 	}
+
 	eachPlace := func(do func(disk.Spec) error) (err error) {
 		for _, place := range r.GetPlaces() {
 			if place != "" {
@@ -85,9 +89,11 @@ func (s *Service) serveHere(server Server, ctx context.Context, r *rpc.ServeClon
 		}
 		return err
 	}
+
 	if err := eachPlace(s.claims.Check); err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
 	}
+
 	clone, err := server.ServeClone(ctx, r)
 	if err != nil || r.GetCheck() {
 		return clone, err
@@ -110,7 +116,8 @@ func (s *Service) DeleteClone(ctx context.Context, r *rpc.FindCloneRequest) (*rp
 	return atNode(ctx, s, r, Server.DeleteClone, rpc.ClonesClient.DeleteClone)
 }
 
-// atNode runs here if the request names this node or none, and otherwise forwards the call with there.
+// atNode runs here if the request names this node or none, and otherwise forwards the call with
+// there.
 func atNode[Req interface{ GetNode() string }, Rep any](ctx context.Context, s *Service, r Req,
 	here func(Server, context.Context, Req) (Rep, error),
 	there func(rpc.ClonesClient, context.Context, Req, ...grpc.CallOption) (Rep, error)) (Rep, error) {
@@ -122,13 +129,16 @@ func atNode[Req interface{ GetNode() string }, Rep any](ctx context.Context, s *
 		}
 		return here(s.server, ctx, r)
 	}
+
 	if port.Forwarded(ctx) {
 		return none, fmt.Errorf("%w: node %s was asked for a clone of node %s", rpc.ErrUnknown, s.raft.Name(), name)
 	}
+
 	node, err := s.raft.Node(name)
 	if err != nil {
 		return none, err
 	}
+
 	return port.Call(ctx, s.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (Rep, error) {
 		return there(rpc.NewClonesClient(cc), ctx, r)
 	})

@@ -31,7 +31,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Config configures the S3 bucket in which the nodes keep their store packs. All nodes of a cluster use the same bucket.
+// Config configures the S3 bucket in which the nodes keep their store packs. All nodes of a cluster
+// use the same bucket.
 type Config struct {
 	Address      string        // http[s]://HOST[:PORT]/BUCKET[/PREFIX]; "": none
 	Region       string        // default: the one that the server names
@@ -73,8 +74,9 @@ func (b *Config) SetDefaults() {
 	}
 }
 
-// Bucket is this node's access to the cluster's bucket. It checks that the configured bucket is the cluster's before it
-// trusts an answer or changes anything, and registers uploaded objects with the leader.
+// Bucket is this node's access to the cluster's bucket. It checks that the configured bucket is the
+// cluster's before it trusts an answer or changes anything, and registers uploaded objects with the
+// leader.
 type Bucket struct {
 	remote *bucket.Bucket
 
@@ -91,8 +93,8 @@ type Bucket struct {
 // registerTimeout limits the call that asks the leader to register an object.
 const registerTimeout = 60 * time.Second
 
-// Open prepares the bucket for use, with a cache in the data directory, and makes collector its Collector. It sends no request,
-// so a node can start while the bucket is unreachable.
+// Open prepares the bucket for use, with a cache in the data directory, and makes collector its
+// Collector. It sends no request, so a node can start while the bucket is unreachable.
 func Open(c Config, dir *consensus.DataDir, peers *port.Peers, collector *Collector) (_ *Bucket, err error) {
 	var cache *bucket.Cache
 	if c.CacheBytes > 0 {
@@ -100,11 +102,21 @@ func Open(c Config, dir *consensus.DataDir, peers *port.Peers, collector *Collec
 			return nil, err
 		}
 	}
+
 	remote, err := c.Connect(dir.Identity, cache, collector.log)
 	if err != nil {
 		return nil, err
 	}
-	collector.bucket = &Bucket{remote: remote, raft: collector.raft, peers: peers, fault: collector.fault, config: c, register: collector.Share}
+
+	collector.bucket = &Bucket{
+		remote:   remote,
+		raft:     collector.raft,
+		peers:    peers,
+		fault:    collector.fault,
+		config:   c,
+		register: collector.Share,
+	}
+
 	return collector.bucket, nil
 }
 
@@ -142,7 +154,8 @@ func (p *Bucket) Manifests(ctx context.Context, prefix string) ([]string, error)
 
 var _ replica.Bucket = (*Bucket)(nil)
 
-// Connect returns the part of the bucket that belongs to the cluster of a node's data directory. It sends no request.
+// Connect returns the part of the bucket that belongs to the cluster of a node's data directory. It
+// sends no request.
 func (b *Config) Connect(f consensus.DirIdentity, cache *bucket.Cache, log *slog.Logger) (*bucket.Bucket, error) {
 	client, name, prefix := b.Client, "", ""
 	if client == nil {
@@ -150,28 +163,47 @@ func (b *Config) Connect(f consensus.DirIdentity, cache *bucket.Cache, log *slog
 		if err != nil {
 			return nil, err
 		}
+
 		account, err := bucket.Account{File: b.Credentials, Role: b.Role, RoleEndpoint: b.RoleEndpoint}.Credentials()
 		if err != nil {
 			return nil, err
 		}
-		if client, err = bucket.NewS3(bucket.S3Options{Address: a, Keys: account, Region: b.Region, CAFile: b.CAFile}); err != nil {
+
+		if client, err = bucket.NewS3(bucket.S3Options{
+			Address: a,
+			Keys:    account,
+			Region:  b.Region,
+			CAFile:  b.CAFile,
+		}); err != nil {
 			return nil, err
 		}
+
 		name, prefix = a.Bucket, a.Prefix
 	}
-	return bucket.New(bucket.Options{Client: client, Cluster: f.Cluster, Node: f.Name, Name: name, Prefix: prefix, Cache: cache, Logger: log})
+
+	return bucket.New(bucket.Options{
+		Client:  client,
+		Cluster: f.Cluster,
+		Node:    f.Name,
+		Name:    name,
+		Prefix:  prefix,
+		Cache:   cache,
+		Logger:  log,
+	})
 }
 
-// identify returns the bucket's identity, and fails if it differs from the one in the State. Only a cluster that has no
-// objects yet assigns an identity to a bucket.
+// identify returns the bucket's identity, and fails if it differs from the one in the State. Only a
+// cluster that has no objects yet assigns an identity to a bucket.
 func (p *Bucket) identify(ctx context.Context) (ident.UUID, error) {
 	if consensus.View(p.raft, (*meta.State).Cluster).IsZero() {
 		return ident.UUID{}, fmt.Errorf("%w: this node has not caught up with the cluster yet", rpc.ErrNoQuorum)
 	}
+
 	agreed := consensus.View(p.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() })
 	p.mu.Lock()
 	id := p.id
 	p.mu.Unlock()
+
 	if id.IsZero() || !agreed.IsZero() && id != agreed {
 		var err error
 		if agreed.IsZero() {
@@ -179,24 +211,28 @@ func (p *Bucket) identify(ctx context.Context) (ident.UUID, error) {
 		} else {
 			id, err = p.remote.Identity(ctx, false)
 		}
+
 		if errors.Is(err, bucket.ErrNotFound) {
 			return id, fmt.Errorf("%w: it has no identity, the store packs of this cluster are in bucket %s", ErrOtherBucket, agreed)
 		}
 		if err != nil {
 			return id, err
 		}
+
 		p.mu.Lock()
 		p.id = id
 		p.mu.Unlock()
 	}
+
 	if !agreed.IsZero() && id != agreed {
 		return id, fmt.Errorf("%w: it is %s, the store packs of this cluster are in %s", ErrOtherBucket, id, agreed)
 	}
 	return id, nil
 }
 
-// refreshIdentity is identify without the cached identity, because the bucket may have been given to another cluster since.
-// It is called before anything is deleted and before a manifest is written.
+// refreshIdentity is identify without the cached identity, because the bucket may have been given
+// to another cluster since. It is called before anything is deleted and before a manifest is
+// written.
 func (p *Bucket) refreshIdentity(ctx context.Context) (ident.UUID, error) {
 	p.mu.Lock()
 	p.id = ident.UUID{}
@@ -204,8 +240,8 @@ func (p *Bucket) refreshIdentity(ctx context.Context) (ident.UUID, error) {
 	return p.identify(ctx)
 }
 
-// errUnknownGroups means that the bucket holds groups that this cluster does not know. Their objects would be mistaken for
-// orphans.
+// errUnknownGroups means that the bucket holds groups that this cluster does not know. Their
+// objects would be mistaken for orphans.
 var errUnknownGroups = fmt.Errorf("%w: it lists groups of this cluster that the cluster no longer knows; %s", bucket.ErrRefused,
 	shell.Step("to restore them, run", "weir provider recover"))
 
@@ -218,22 +254,25 @@ const (
 // errNoIdentity means that the cluster's leader has not used this bucket.
 var errNoIdentity = fmt.Errorf("%w: the leader of the cluster has not used it yet; give all nodes the same s3 settings", bucket.ErrUnavailable)
 
-// assignIdentity gives the bucket an identity if the State has none yet. Only the leader does this, so a node that is
-// configured with a different bucket finds no identity there. Registering the first object records the identity in the
-// State.
+// assignIdentity gives the bucket an identity if the State has none yet. Only the leader does this,
+// so a node that is configured with a different bucket finds no identity there. Registering the
+// first object records the identity in the State.
 func (p *Bucket) assignIdentity(ctx context.Context) error {
 	p.mu.Lock()
 	known := !p.id.IsZero()
 	p.mu.Unlock()
+
 	if known || !consensus.View(p.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() }).IsZero() {
 		return nil
 	}
 	if err := errors.Join(p.checkGroupsKnown(ctx), p.raft.Consistent(ctx)); err != nil {
 		return err
 	}
+
 	id, err := p.remote.Identity(ctx, consensus.View(p.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() }).IsZero())
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.id = id
 	return err
 }
@@ -243,6 +282,7 @@ func (p *Bucket) awaitIdentity(ctx context.Context) (ident.UUID, error) {
 	if err := p.checkGroupsKnown(ctx); err != nil {
 		return ident.UUID{}, err
 	}
+
 	for range identityWait / identityPoll {
 		if id, err := p.remote.Identity(ctx, false); !errors.Is(err, bucket.ErrNotFound) {
 			return id, err
@@ -251,10 +291,12 @@ func (p *Bucket) awaitIdentity(ctx context.Context) (ident.UUID, error) {
 			return ident.UUID{}, err
 		}
 	}
+
 	return ident.UUID{}, errNoIdentity
 }
 
-// checkGroupsKnown returns errUnknownGroups if the bucket has a manifest of a group that this cluster does not know.
+// checkGroupsKnown returns errUnknownGroups if the bucket has a manifest of a group that this
+// cluster does not know.
 func (p *Bucket) checkGroupsKnown(ctx context.Context) error {
 	groups, err := manifest.Groups(ctx, p.remote)
 	for _, g := range groups {
@@ -265,12 +307,12 @@ func (p *Bucket) checkGroupsKnown(ctx context.Context) error {
 	return err
 }
 
-// ErrOtherBucket means that the configured bucket is not the one with the cluster's store packs. An object that it lacks is
-// not lost.
+// ErrOtherBucket means that the configured bucket is not the one with the cluster's store packs. An
+// object that it lacks is not lost.
 var ErrOtherBucket = fmt.Errorf("%w: this is not the bucket of the cluster", bucket.ErrRefused)
 
-// Fetch implements replica.Bucket. It checks the identity first, so that an object missing from the wrong bucket is not
-// reported as lost.
+// Fetch implements replica.Bucket. It checks the identity first, so that an object missing from the
+// wrong bucket is not reported as lost.
 func (p *Bucket) Fetch(ctx context.Context, id pack.ID, off, n uint32) ([]byte, error) {
 	if _, err := p.identify(ctx); err != nil {
 		return nil, err
@@ -358,14 +400,17 @@ func (p *Bucket) GroupMetadata(g ident.GroupID, foreign []uint32) ([]byte, error
 	if !p.raft.Running() {
 		return nil, fmt.Errorf("%w: this node has not caught up with the cluster yet", rpc.ErrNoQuorum)
 	}
+
 	numbers := make([]uint32, len(foreign))
 	for i, no := range foreign {
 		numbers[i] = no &^ storepack.Shared
 	}
+
 	s, err := consensus.Try(p.raft, func(s *meta.State) (*meta.State, error) { return s.ExtractGroup(g, numbers...) })
 	if err != nil {
 		return nil, err
 	}
+
 	var b bytes.Buffer
 	_, err = s.WriteTo(&b)
 	return b.Bytes(), err
@@ -400,9 +445,19 @@ func (p *Bucket) Add(ctx context.Context, g ident.GroupID, o storepack.Object) (
 	if err != nil {
 		return 0, err
 	}
-	req := &peer.ShareRequest{Bucket: id[:], Group: g.UUID[:], Id: o.ID[:], Size: o.Size, Catalogue: o.Catalogue, Newest: o.Newest}
+
+	req := &peer.ShareRequest{
+		Bucket:    id[:],
+		Group:     g.UUID[:],
+		Id:        o.ID[:],
+		Size:      o.Size,
+		Catalogue: o.Catalogue,
+		Newest:    o.Newest,
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
+
 	var r *peer.ShareReply
 	switch addr := p.raft.LeaderAddress(); addr {
 	case "":
@@ -414,6 +469,7 @@ func (p *Bucket) Add(ctx context.Context, g ident.GroupID, o storepack.Object) (
 			return peer.NewPeerClient(cc).Share(ctx, req)
 		})
 	}
+
 	if err == nil {
 		err = p.fault(fault.ObjectRegistered)
 	}
@@ -432,12 +488,14 @@ func (p *Bucket) Rank(g ident.GroupID) int {
 	if err != nil {
 		return -1
 	}
+
 	rank := func(name string) uint64 {
 		h := fnv.New64a()
 		_, _ = h.Write(g.UUID[:]) // a hash never fails
 		_, _ = h.Write([]byte(name))
 		return h.Sum64()
 	}
+
 	names := slices.Clone(info.Replicas)
 	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a, b)) })
 	return slices.Index(names, p.raft.Name())
@@ -464,15 +522,17 @@ func Advice(err error) string {
 	case errors.Is(err, bucket.ErrRefused):
 		return shell.Step("give the node keys that may read, write, list and delete in the bucket, and restart it; to test them, run", "weir doctor --config FILE")
 	}
+
 	return "check the S3 server and the network" + meanwhile
 }
 
-// checkObject verifies that id is the identity of this node's bucket, and that the bucket has the object in its full size. p
-// may be nil.
+// checkObject verifies that id is the identity of this node's bucket, and that the bucket has the
+// object in its full size. p may be nil.
 func (p *Bucket) checkObject(ctx context.Context, id ident.UUID, o meta.Object) error {
 	if p == nil {
 		return fmt.Errorf("%w: no bucket is configured here; all nodes need the same", rpc.ErrBadRequest)
 	}
+
 	own, err := p.identify(ctx)
 	if err != nil {
 		return err
@@ -480,6 +540,7 @@ func (p *Bucket) checkObject(ctx context.Context, id ident.UUID, o meta.Object) 
 	if own != id {
 		return fmt.Errorf("%w: bucket %s, here %s is configured; all nodes need the same", rpc.ErrForeign, id, own)
 	}
+
 	size, err := p.remote.Stat(ctx, o.ID)
 	if errors.Is(err, bucket.ErrNotFound) {
 		return fmt.Errorf("%w: object %s is not in the bucket", rpc.ErrMissing, o.ID)
@@ -490,7 +551,8 @@ func (p *Bucket) checkObject(ctx context.Context, id ident.UUID, o meta.Object) 
 	return err
 }
 
-// encrypted reports whether an object is encrypted. Nodes of older versions would treat such an object as damaged.
+// encrypted reports whether an object is encrypted. Nodes of older versions would treat such an
+// object as damaged.
 func (p *Bucket) encrypted(ctx context.Context, o meta.Object) (bool, error) {
 	n := uint32(storepack.FrameTypeBytes)
 	if o.Catalogue > o.Size || o.Size-o.Catalogue < n {

@@ -27,8 +27,8 @@ const (
 	bucketInterval  = time.Second
 )
 
-// Collector runs on the leader. It registers uploaded objects in the State and deletes those that nobody needs. An object
-// moves through these states:
+// Collector runs on the leader. It registers uploaded objects in the State and deletes those that
+// nobody needs. An object moves through these states:
 //
 //	uploaded -Share-> registered <-MarkObjects-> condemned -deleteObjects-> deleted
 //	uploaded -deleteOrphans-> banned, deleted
@@ -41,16 +41,19 @@ type Collector struct {
 	log     *slog.Logger
 }
 
-// NewCollector returns a Collector without a bucket, which refuses objects and deletes nothing. Open gives it one.
+// NewCollector returns a Collector without a bucket, which refuses objects and deletes nothing.
+// Open gives it one.
 func NewCollector(raft *consensus.Server, reports *members.Reports, levels *members.Levels, hook fault.Hook, log *slog.Logger) *Collector {
 	return &Collector{raft: raft, reports: reports, levels: levels, fault: hook, log: log}
 }
 
-// Share implements peer.PeerServer. It registers an object after checking that it is in the leader's bucket.
+// Share implements peer.PeerServer. It registers an object after checking that it is in the
+// leader's bucket.
 func (k *Collector) Share(ctx context.Context, r *peer.ShareRequest) (*peer.ShareReply, error) {
 	if err := k.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
+
 	o := meta.Object{Size: r.GetSize(), Catalogue: r.GetCatalogue(), Newest: r.GetNewest()}
 	id, err := rpc.ToUUID(r.GetBucket())
 	if err == nil {
@@ -65,6 +68,7 @@ func (k *Collector) Share(ctx context.Context, r *peer.ShareRequest) (*peer.Shar
 	if err := k.levels.RequireLevel(ctx, members.LevelObjects); err != nil {
 		return nil, err
 	}
+
 	err = k.bucket.checkObject(ctx, id, o)
 	var encrypted bool
 	if err == nil {
@@ -73,11 +77,13 @@ func (k *Collector) Share(ctx context.Context, r *peer.ShareRequest) (*peer.Shar
 	if err != nil {
 		return nil, fmt.Errorf("leader %s: %w", k.raft.Name(), err)
 	}
+
 	if encrypted {
 		if err := k.levels.RequireLevel(ctx, members.LevelEncrypted); err != nil {
 			return nil, err
 		}
 	}
+
 	made, err := k.raft.Propose(&meta.AddObject{Bucket: id, Object: o})
 	if err != nil {
 		return nil, err
@@ -90,8 +96,9 @@ func contains(l []uint32, no uint32) bool {
 	return ok
 }
 
-// unanimous returns the objects that satisfy fits and that every node following their group has listed in a recent report. With
-// everyNode, the other members must have listed them too. pick selects the list.
+// unanimous returns the objects that satisfy fits and that every node following their group has
+// listed in a recent report. With everyNode, the other members must have listed them too. pick
+// selects the list.
 func (k *Collector) unanimous(s *meta.State, everyNode bool, pick func(members.ObjectReport) []uint32, fits func(meta.Object) bool) []meta.Object {
 	listed, by := k.reports.ReportedObjects(pick)
 	var out []meta.Object
@@ -106,11 +113,12 @@ func (k *Collector) unanimous(s *meta.State, everyNode bool, pick func(members.O
 	return out
 }
 
-// groupsShare reports whether a group may refer to the objects of another. Any member may then need an object.
+// groupsShare reports whether a group may refer to the objects of another. Any member may then need
+// an object.
 func groupsShare(s *meta.State) bool { return s.Level() >= meta.LevelReferences }
 
-// MarkObjects returns the commands that condemn objects that no node references, and that spare condemned objects that a
-// node does reference.
+// MarkObjects returns the commands that condemn objects that no node references, and that spare
+// condemned objects that a node does reference.
 func (k *Collector) MarkObjects() []meta.Command {
 	condemn, spare := &meta.MarkObjects{Mark: meta.Condemn}, &meta.MarkObjects{Mark: meta.Spare}
 	k.raft.Read(func(s *meta.State) {
@@ -125,21 +133,24 @@ func (k *Collector) MarkObjects() []meta.Command {
 			}
 		}
 	})
+
 	var cmds []meta.Command
 	for _, m := range []*meta.MarkObjects{condemn, spare} {
 		if len(m.Numbers) > 0 {
 			cmds = append(cmds, m)
 		}
 	}
+
 	return cmds
 }
 
-// Start deletes unneeded objects in the background until ctx ends, which it must when this node stops leading. The returned
-// function waits for the goroutine to exit.
+// Start deletes unneeded objects in the background until ctx ends, which it must when this node
+// stops leading. The returned function waits for the goroutine to exit.
 func (k *Collector) Start(ctx context.Context) (wait func()) {
 	if k.bucket == nil {
 		return func() {}
 	}
+
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		looked, purged := time.Now(), map[ident.GroupID]bool{}
@@ -147,23 +158,27 @@ func (k *Collector) Start(ctx context.Context) (wait func()) {
 			if err := k.bucket.assignIdentity(ctx); err != nil { // failed requests are reported by Store.BucketErr
 				k.log.Debug("naming the bucket", "err", err)
 			}
+
 			err := errors.Join(k.purgeGroups(ctx, purged), k.deleteObjects(ctx, purged))
 			if err == nil && time.Since(looked) >= k.bucket.config.OrphanInterval {
 				err = k.deleteOrphans(ctx)
 				looked = time.Now()
 				clear(purged) // a lagging node may have uploaded a deleted group's manifest again
 			}
+
 			if err != nil && ctx.Err() == nil {
 				k.log.Warn("cannot delete unreferenced objects from the bucket", "err", err)
 			}
 		}
 	})
+
 	return wg.Wait
 }
 
-// deleteObjects deletes the condemned objects that all nodes have confirmed, and removes them from the State. The next
-// leader can safely repeat this after a crash: no node references them, and their names are never used again. The objects of a
-// deleted group wait until it is purged, so that a recovery never finds a point without its content.
+// deleteObjects deletes the condemned objects that all nodes have confirmed, and removes them from
+// the State. The next leader can safely repeat this after a crash: no node references them, and
+// their names are never used again. The objects of a deleted group wait until it is purged, so that
+// a recovery never finds a point without its content.
 func (k *Collector) deleteObjects(ctx context.Context, purged map[ident.GroupID]bool) error {
 	var todo []meta.Object
 	k.raft.Read(func(s *meta.State) {
@@ -175,8 +190,8 @@ func (k *Collector) deleteObjects(ctx context.Context, purged map[ident.GroupID]
 	return k.drop(ctx, todo)
 }
 
-// drop deletes up to objectsPerRound condemned objects, and removes them from the State. Those that a hold preserves stay in the
-// bucket, and are deleted as orphans when it has ended.
+// drop deletes up to objectsPerRound condemned objects, and removes them from the State. Those that
+// a hold preserves stay in the bucket, and are deleted as orphans when it has ended.
 func (k *Collector) drop(ctx context.Context, todo []meta.Object) error {
 	todo = todo[:min(len(todo), objectsPerRound)]
 	if len(todo) == 0 {
@@ -185,10 +200,12 @@ func (k *Collector) drop(ctx context.Context, todo []meta.Object) error {
 	if _, err := k.bucket.refreshIdentity(ctx); err != nil {
 		return err
 	}
+
 	held, _, err := bucket.Hold{Bucket: k.bucket.remote}.LastObject(ctx)
 	if err != nil {
 		return err
 	}
+
 	drop := &meta.MarkObjects{Mark: meta.Drop}
 	var failed error
 	for _, o := range todo {
@@ -203,9 +220,11 @@ func (k *Collector) drop(ctx context.Context, todo []meta.Object) error {
 		}
 		drop.Numbers = append(drop.Numbers, o.Number)
 	}
+
 	if len(drop.Numbers) == 0 {
 		return failed
 	}
+
 	_, err = k.raft.Propose(drop)
 	return errors.Join(failed, err)
 }
@@ -213,8 +232,8 @@ func (k *Collector) drop(ctx context.Context, todo []meta.Object) error {
 // errListFull ends a listing.
 var errListFull = errors.New("enough objects were found")
 
-// deleteOrphans deletes objects that were uploaded but never registered. It bans them first, so that they cannot be
-// registered in the meantime.
+// deleteOrphans deletes objects that were uploaded but never registered. It bans them first, so
+// that they cannot be registered in the meantime.
 func (k *Collector) deleteOrphans(ctx context.Context) error {
 	if _, err := k.bucket.refreshIdentity(ctx); err != nil {
 		return err
@@ -225,6 +244,7 @@ func (k *Collector) deleteOrphans(ctx context.Context) error {
 	if _, held, err := (bucket.Hold{Bucket: k.bucket.remote}).LastObject(ctx); err != nil || held { // or of dropped points
 		return err
 	}
+
 	ban := &meta.BanObjects{}
 	err := k.bucket.remote.List(ctx, func(f bucket.ListedObject) error {
 		if f.Age < k.bucket.config.OrphanAge || consensus.View(k.raft, func(s *meta.State) bool { return s.Objects.Has(f.ID) }) {
@@ -241,6 +261,7 @@ func (k *Collector) deleteOrphans(ctx context.Context) error {
 	if err := k.levels.RequireLevel(ctx, members.LevelObjects); err != nil {
 		return err
 	}
+
 	r, err := k.raft.Propose(ban)
 	if err != nil {
 		return err
@@ -258,35 +279,42 @@ func (k *Collector) deleteBanned(ctx context.Context, ids []pack.ID) error {
 	return nil
 }
 
-// purgeGroups removes the manifests of deleted groups from the bucket, and adds those groups to purged. In a cluster whose groups
-// cannot share objects, it also deletes their objects, because older nodes do not report on a deleted group.
+// purgeGroups removes the manifests of deleted groups from the bucket, and adds those groups to
+// purged. In a cluster whose groups cannot share objects, it also deletes their objects, because
+// older nodes do not report on a deleted group.
 func (k *Collector) purgeGroups(ctx context.Context, purged map[ident.GroupID]bool) error {
 	deleted := slices.DeleteFunc(consensus.View(k.raft, (*meta.State).DeletedGroups), func(g ident.GroupID) bool { return purged[g] })
 	if len(deleted) == 0 {
 		return nil
 	}
+
 	withManifest, err := manifest.Groups(ctx, k.bucket)
 	if err != nil {
 		return err
 	}
+
 	for _, g := range deleted {
 		if slices.Contains(withManifest, g) {
 			if err := manifest.Delete(ctx, k.bucket, g); err != nil {
 				return err
 			}
 		}
+
 		var objects []meta.Object
 		k.raft.Read(func(s *meta.State) {
 			if !groupsShare(s) {
 				objects = s.Objects.Of(g)
 			}
 		})
+
 		for some := range slices.Chunk(objects, objectsPerRound) {
 			if err := k.drop(ctx, some); err != nil {
 				return err
 			}
 		}
+
 		purged[g] = true
 	}
+
 	return nil
 }

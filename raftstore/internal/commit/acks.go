@@ -10,8 +10,9 @@ import (
 // ackCacheMax bounds the packs whose acknowledgements are remembered.
 const ackCacheMax = 1 << 16
 
-// ackCache remembers which nodes acknowledged packs that are not committed yet. It is only an optimization: the replicas are
-// asked about a pack that is not in it. It is safe for concurrent use.
+// ackCache remembers which nodes acknowledged packs that are not committed yet. It is only an
+// optimization: the replicas are asked about a pack that is not in it. It is safe for concurrent
+// use.
 type ackCache struct {
 	mu    sync.Mutex
 	packs map[pack.ID]ackList
@@ -48,6 +49,7 @@ next:
 		}
 		out = append(out, a)
 	}
+
 	return out
 }
 

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// acksRounds limits how often acknowledgements are collected again because packs were deleted in the meantime.
+// acksRounds limits how often acknowledgements are collected again because packs were deleted in
+// the meantime.
 const acksRounds = 4
 
 // Commit implements rpc.ProviderServer.
@@ -27,6 +28,7 @@ func (s *SessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
+
 	head := consensus.View(s.raft, func(st *meta.State) meta.Entry { return st.PointsOf(group).Head() })
 	c, whole, err := head.Next(r.GetCommit())
 	if err != nil {
@@ -38,15 +40,18 @@ func (s *SessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 	if err := s.fault(fault.Received); err != nil {
 		return nil, err
 	}
+
 	made, repeat, err := s.CheckCommit(r.GetTerm(), c)
 	if err != nil {
 		return nil, err
 	}
+
 	if !repeat {
 		p, err := consensus.Try(s.raft, func(st *meta.State) (meta.Replicas, error) { return st.ReplicasOf(c.Group) })
 		if err != nil {
 			return nil, err
 		}
+
 		spent, err := s.putInline(ctx, p, c, r)
 		if err != nil {
 			return nil, err
@@ -54,6 +59,7 @@ func (s *SessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 		if err := s.fault(fault.Put); err != nil {
 			return nil, err
 		}
+
 		began := time.Now()
 		shift := consensus.View(s.raft, func(st *meta.State) int64 { return st.ShiftFor(c.Group, c.Time, r.GetClock(), arrived) })
 		made, err = s.commit(ctx, r.GetTerm(), c, whole, shift)
@@ -63,15 +69,23 @@ func (s *SessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 		if err != nil {
 			return nil, err
 		}
+
 		spent.Add(s.raftWait(time.Since(began)))
 		rpc.SetServerTiming(ctx, spent)
 		s.packs.ForgetAcks(c.Packs)
 	}
+
 	if err := s.fault(fault.Committed); err != nil {
 		return nil, err
 	}
-	return &rpc.CommitReply{Point: rpc.FromPoint(made.Point), Number: made.Number, TakesDeltas: true, Stuck: s.packs.stuck(group),
-		HandoverWanted: s.packs.handovers.wanted(group, r.GetTerm())}, nil
+
+	return &rpc.CommitReply{
+		Point:          rpc.FromPoint(made.Point),
+		Number:         made.Number,
+		TakesDeltas:    true,
+		Stuck:          s.packs.stuck(group),
+		HandoverWanted: s.packs.handovers.wanted(group, r.GetTerm()),
+	}, nil
 }
 
 // CheckCommit validates a commit against the State. See meta.State.Check.
@@ -84,9 +98,10 @@ func (s *SessionService) CheckCommit(term uint64, c *chain.Commit) (made meta.En
 	return made, repeat, s.raft.ConfirmRefusal(err)
 }
 
-// findCommitted returns the point if an earlier attempt has committed c after all, and otherwise missing, which is an
-// rpc.ErrMissing. A gateway that receives that error builds a new commit, so no earlier attempt whose reply was lost may
-// still be in flight. It could be applied instead of the new one, and the group's history would diverge from the gateway's.
+// findCommitted returns the point if an earlier attempt has committed c after all, and otherwise
+// missing, which is an rpc.ErrMissing. A gateway that receives that error builds a new commit, so
+// no earlier attempt whose reply was lost may still be in flight. It could be applied instead of
+// the new one, and the group's history would diverge from the gateway's.
 func (s *SessionService) findCommitted(term uint64, c *chain.Commit, missing error) (meta.Entry, error) {
 	if err := s.raft.Barrier(); err != nil {
 		s.log.Info("a commit lacks packs, and it is not known whether an earlier attempt has committed it", "point", c.Point(), "err", err)
@@ -99,7 +114,8 @@ func (s *SessionService) findCommitted(term uint64, c *chain.Commit, missing err
 	return made, err
 }
 
-// raftWait attributes the duration of a Raft proposal to the quorum or, in a cluster of one node, to the disk.
+// raftWait attributes the duration of a Raft proposal to the quorum or, in a cluster of one node,
+// to the disk.
 func (s *SessionService) raftWait(took time.Duration) rpc.ServerTiming {
 	alone := false
 	s.raft.Read(func(st *meta.State) { alone = len(st.Members.All()) == 1 })
@@ -115,24 +131,33 @@ func (s *SessionService) putInline(ctx context.Context, p meta.Replicas, c *chai
 	for _, ref := range c.Packs {
 		named[ref.ID] = true
 	}
+
 	ids := make([]pack.ID, len(r.GetPacks()))
 	for i, b := range r.GetPacks() {
 		if ids[i] = pack.Sum(b); !named[ids[i]] {
 			return rpc.ServerTiming{}, fmt.Errorf("%w: pack %s came with a commit that does not name it", rpc.ErrBadRequest, ids[i])
 		}
 	}
+
 	type put struct {
 		spent rpc.ServerTiming
 		err   error
 	}
+
 	puts := make(chan put, len(ids))
 	for i, id := range ids {
 		b := r.GetPacks()[i]
 		go func() {
-			_, spent, err := s.packs.replicate(ctx, p, &rpc.PutPackRequest{Group: c.Group, Term: r.GetTerm(), ID: id, Data: b})
+			_, spent, err := s.packs.replicate(ctx, p, &rpc.PutPackRequest{
+				Group: c.Group,
+				Term:  r.GetTerm(),
+				ID:    id,
+				Data:  b,
+			})
 			puts <- put{spent, err}
 		}()
 	}
+
 	var err error
 	var longest rpc.ServerTiming // the transfers run concurrently
 	for range ids {
@@ -142,6 +167,7 @@ func (s *SessionService) putInline(ctx context.Context, p meta.Replicas, c *chai
 			longest = one.spent
 		}
 	}
+
 	return longest, err
 }
 
@@ -155,6 +181,7 @@ func (s *SessionService) commit(ctx context.Context, term uint64, c *chain.Commi
 		if err := s.fault(fault.Counted); err != nil {
 			return meta.Entry{}, err
 		}
+
 		acks, masks := t.Proof()
 		r, err := s.propose(c, meta.Commit{Group: c.Group, Term: term, Data: data, Acks: acks, Masks: masks}, shift)
 		if errors.Is(err, meta.ErrOldAcks) && round < acksRounds {
@@ -164,8 +191,8 @@ func (s *SessionService) commit(ctx context.Context, term uint64, c *chain.Commi
 	}
 }
 
-// propose proposes cmd, which holds the full encoding of c, in the shortest form that all members support. shift is the
-// correction of the commit's time, in nanoseconds.
+// propose proposes cmd, which holds the full encoding of c, in the shortest form that all members
+// support. shift is the correction of the commit's time, in nanoseconds.
 func (s *SessionService) propose(c *chain.Commit, cmd meta.Commit, shift int64) (meta.Result, error) {
 	head, level := consensus.Try(s.raft, func(st *meta.State) (meta.Entry, uint32) { return st.PointsOf(c.Group).Head(), st.Level() })
 	shifted := meta.ShiftedCommit{Commit: cmd, Shift: shift}
@@ -177,6 +204,7 @@ func (s *SessionService) propose(c *chain.Commit, cmd meta.Commit, shift int64) 
 			}
 		}
 	}
+
 	if shift == 0 {
 		return s.raft.Propose(&cmd)
 	}

@@ -18,10 +18,11 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// A gateway that is online has acknowledged writes that it has not sent yet. The leader therefore delays a session that would take its
-// group, and asks for a handover in its replies. The gateway holds further writes, commits the others, and reports that it has drained.
-// A restore also waits until a node has stored that last point, and is refused if none can.
-// The state is only in memory: both gateways repeat their calls, so a new leader starts again.
+// A gateway that is online has acknowledged writes that it has not sent yet. The leader therefore
+// delays a session that would take its group, and asks for a handover in its replies. The gateway
+// holds further writes, commits the others, and reports that it has drained. A restore also waits
+// until a node has stored that last point, and is refused if none can. The state is only in memory:
+// both gateways repeat their calls, so a new leader starts again.
 
 const (
 	requestLife = 15 * time.Second // a request ends unless it is repeated
@@ -49,7 +50,8 @@ type handover struct {
 	drained   bool      // according to that answer
 }
 
-// handovers holds the requests at the leader. The zero value is ready, and it is safe for concurrent use.
+// handovers holds the requests at the leader. The zero value is ready, and it is safe for
+// concurrent use.
 type handovers struct {
 	mu      sync.Mutex
 	byGroup map[ident.GroupID]*handover
@@ -88,10 +90,12 @@ func (hs *handovers) withdraw(group ident.GroupID) {
 	delete(hs.byGroup, group)
 }
 
-// request returns nil if the term may end now, and otherwise errDraining or errNoAnswer. holder is the contact with its gateway.
+// request returns nil if the term may end now, and otherwise errDraining or errNoAnswer. holder is
+// the contact with its gateway.
 func (hs *handovers) request(group ident.GroupID, term uint64, holder contact.Contact) error {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
+
 	h := hs.findLocked(group, term)
 	if h == nil {
 		if hs.byGroup == nil {
@@ -101,7 +105,9 @@ func (hs *handovers) request(group ident.GroupID, term uint64, holder contact.Co
 		h = &handover{term: term, answered: time.Now()}
 		hs.byGroup[group] = h
 	}
+
 	h.requested = time.Now()
+
 	silence := time.Since(h.answered)
 	report, _ := holder.Report.Of(group.UUID)
 	policy, _ := holder.Report.PolicyOf(group.UUID)
@@ -117,15 +123,18 @@ func (hs *handovers) request(group ident.GroupID, term uint64, holder contact.Co
 	case silence > busyAnswer:
 		return errNoAnswer
 	}
+
 	return errDraining
 }
 
-// checkDrained delays a session that takes attached volumes from another gateway. The copy of a protected machine needs no handover,
-// because the machine keeps its writes, and a failover makes its own checks.
+// checkDrained delays a session that takes attached volumes from another gateway. The copy of a
+// protected machine needs no handover, because the machine keeps its writes, and a failover makes
+// its own checks.
 func (s *SessionService) checkDrained(ctx context.Context, cmd *meta.OpenSession, r *rpc.OpenSessionRequest) error {
 	if !cmd.Takeover || r.GetForce() || cmd.Gateway == chain.FailedOver(cmd.Group) {
 		return nil
 	}
+
 	g, written := consensus.Try(s.raft, func(st *meta.State) (meta.Group, bool) {
 		g, err := st.Group(cmd.Group)
 		return g, err == nil && !st.HasNoWriter(g.ID) && st.MachineRecord(g.ID).GetKind() == ""
@@ -133,6 +142,7 @@ func (s *SessionService) checkDrained(ctx context.Context, cmd *meta.OpenSession
 	if !written || g.Gateway == cmd.Gateway || g.GatewayName == cmd.GatewayName {
 		return nil
 	}
+
 	holder := s.reports.Contact(ctx, g.GatewayName)
 	restore := r.GetReplace() && !r.GetApart()
 	err := s.packs.handovers.request(g.ID, g.Term, holder)
@@ -143,6 +153,7 @@ func (s *SessionService) checkDrained(ctx context.Context, cmd *meta.OpenSession
 	if !errors.Is(err, errNoAnswer) {
 		return err
 	}
+
 	final := rpc.ErrOwned // ends a takeover or an overwrite
 	if restore {
 		final = rpc.ErrBadRequest // ends a restore
@@ -150,8 +161,8 @@ func (s *SessionService) checkDrained(ctx context.Context, cmd *meta.OpenSession
 	return fmt.Errorf("%w: gateway %s %w", final, g.GatewayName, err)
 }
 
-// checkHeadReadable keeps a group with its running gateway until the next one can fetch the newest point. A full node commits points
-// that it cannot ingest.
+// checkHeadReadable keeps a group with its running gateway until the next one can fetch the newest
+// point. A full node commits points that it cannot ingest.
 func (s *SessionService) checkHeadReadable(ctx context.Context, g meta.Group) error {
 	var head uint64
 	var replicas members.Readability
@@ -159,26 +170,31 @@ func (s *SessionService) checkHeadReadable(ctx context.Context, g meta.Group) er
 		head = st.PointsOf(g.ID).Head().Number
 		replicas = s.reports.Readability(st, g.ID)
 	})
+
 	if !replicas.Verified(head) {
 		replicas = s.reports.AskReadability(ctx, g)
 	}
 	if replicas.Verified(head) {
 		return nil
 	}
+
 	status := &rpc.GroupStatus{Number: head, Stalled: replicas.Stalled(), Stuck: replicas.Stuck()}
 	if status.Obstacle() == nil {
 		return errDraining
 	}
+
 	s.packs.handovers.withdraw(g.ID)
 	cause := "data at the provider is damaged"
 	if status.Stalled != nil {
 		cause = status.Stalled.StallCause()
 	}
+
 	return fmt.Errorf("%w: gateway %s keeps the group, because its newest recovery point cannot be read: %s. "+
 		"Remove that cause, or add --force to continue from an earlier point", rpc.ErrBadRequest, g.GatewayName, cause)
 }
 
-// grantAfterHandover is grant, but waits a little for a handover, so that the caller's delay between attempts rarely adds to the downtime.
+// grantAfterHandover is grant, but waits a little for a handover, so that the caller's delay
+// between attempts rarely adds to the downtime.
 func (s *SessionService) grantAfterHandover(ctx context.Context, cmd *meta.OpenSession, r *rpc.OpenSessionRequest) (meta.Result, error) {
 	for polls := 0; ; polls++ {
 		granted, err := s.grant(ctx, cmd, r)
@@ -188,8 +204,9 @@ func (s *SessionService) grantAfterHandover(ctx context.Context, cmd *meta.OpenS
 	}
 }
 
-// answerHandover serves the report of a gateway. If the reply says that no handover is wanted, the gateway acknowledges writes again, so
-// the term is checked against all that an earlier leader may have granted.
+// answerHandover serves the report of a gateway. If the reply says that no handover is wanted, the
+// gateway acknowledges writes again, so the term is checked against all that an earlier leader may
+// have granted.
 func (s *PackService) answerHandover(ctx context.Context, group ident.GroupID, r *rpc.HavePacksRequest) (*rpc.HavePacksReply, error) {
 	if err := s.raft.Consistent(ctx); err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ func TestWaitForAHandoverIsBounded(t *testing.T) {
 	holder := func(state contact.State, lag time.Duration) contact.Contact {
 		return contact.Contact{State: state, Call: contact.Call{Report: &contact.Report{Group: id.UUID, Lag: lag}}}
 	}
+
 	for name, c := range map[string]struct {
 		holder  contact.Contact
 		answers int // for this many seconds
@@ -22,9 +23,24 @@ func TestWaitForAHandoverIsBounded(t *testing.T) {
 		seconds int
 		want    error
 	}{
-		"it drains slowly":          {holder: holder(contact.Online, time.Hour), answers: 100, drains: true, seconds: 100},
-		"it stops answering":        {holder: holder(contact.Online, time.Hour), answers: 10, seconds: 55, want: errNoAnswer},
-		"the node has just started": {holder: contact.Contact{State: contact.Unknown}, answers: 3, drains: true, seconds: 3},
+		"it drains slowly": {
+			holder:  holder(contact.Online, time.Hour),
+			answers: 100,
+			drains:  true,
+			seconds: 100,
+		},
+		"it stops answering": {
+			holder:  holder(contact.Online, time.Hour),
+			answers: 10,
+			seconds: 55,
+			want:    errNoAnswer,
+		},
+		"the node has just started": {
+			holder:  contact.Contact{State: contact.Unknown},
+			answers: 3,
+			drains:  true,
+			seconds: 3,
+		},
 		"it has never reported":     {holder: contact.Contact{State: contact.Unknown}, seconds: 13},
 		"it is unreachable":         {holder: holder(contact.Unreachable, time.Hour)},
 		"an earlier release idles":  {holder: holder(contact.Online, 0), seconds: 13},
@@ -42,9 +58,11 @@ func TestWaitForAHandoverIsBounded(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 			}
+
 			if err := hs.request(id, 7, c.holder); !errors.Is(err, c.want) || seconds != c.seconds {
 				t.Errorf("%s: %v after %d s", name, err, seconds)
 			}
+
 			time.Sleep(requestLife)
 			if hs.wanted(id, 7) {
 				t.Errorf("%s: a request that is not repeated keeps the hosts waiting", name)

@@ -28,18 +28,22 @@ func (s *SessionService) ChangeMachine(ctx context.Context, r *rpc.ChangeMachine
 		return nil, err
 	}
 	defer s.LockGroup(id)()
+
 	read := func(st *meta.State) (*rpc.MachineRecord, error) {
 		_, err := st.Group(id)
 		return cmp.Or(st.MachineRecord(id), &rpc.MachineRecord{}), err
 	}
+
 	old, err := consensus.Try(s.raft, read)
 	if err != nil || r.GetRecord() == nil {
 		return &rpc.ChangeMachineReply{Record: old}, err
 	}
+
 	if old.GetVersion() == 0 {
 		s.naming.Lock()
 		defer s.naming.Unlock()
 	}
+
 	cmd, err := consensus.Try(s.raft, func(st *meta.State) (*meta.ChangeMachine, error) {
 		return inventory.Change(st, id, r.GetRecord(), s.now())
 	})
@@ -49,6 +53,7 @@ func (s *SessionService) ChangeMachine(ctx context.Context, r *rpc.ChangeMachine
 	if err != nil {
 		return nil, err
 	}
+
 	now, err := consensus.Try(s.raft, read)
 	moved := old.GetHome().GetGateway() != now.GetHome().GetGateway() || !inventory.SamePlace(old.GetLive(), now.GetLive())
 	return &rpc.ChangeMachineReply{Record: now, Changed: moved}, err
@@ -59,6 +64,7 @@ func (s *SessionService) ChangeHost(ctx context.Context, r *rpc.ChangeHostReques
 	if err := s.requireInventory(ctx); err != nil {
 		return nil, err
 	}
+
 	host := meta.Subject{Role: r.GetRole(), Name: r.GetName()}
 	read := func(st *meta.State) *rpc.HostRecord { return cmp.Or(st.HostRecord(host), &rpc.HostRecord{}) }
 	old, next := consensus.View(s.raft, read), proto.CloneOf(r.GetRecord())
@@ -68,11 +74,13 @@ func (s *SessionService) ChangeHost(ctx context.Context, r *rpc.ChangeHostReques
 	if next.GetVersion() != old.GetVersion() {
 		return nil, fmt.Errorf("%w: another version of the record of %s", rpc.ErrExists, host)
 	}
+
 	if len(next.GetOrders()) > 0 { // an older node does not show them to the gateway
 		if err := s.levels.RequireEnabled(ctx, meta.LevelServing); err != nil {
 			return nil, err
 		}
 	}
+
 	next.Role, next.Name = host.Role, host.Name
 	data, err := inventory.Encode(next, meta.MaxInventoryBytes)
 	if err == nil {
@@ -88,7 +96,8 @@ func (s *SessionService) requireInventory(ctx context.Context) error {
 	return s.levels.RequireEnabled(ctx, meta.LevelInventory)
 }
 
-// proposeChecked authorizes the call again, because the first check may have seen another version of the record than cmd replaces.
+// proposeChecked authorizes the call again, because the first check may have seen another version
+// of the record than cmd replaces.
 func (s *SessionService) proposeChecked(ctx context.Context, cmd meta.Command) error {
 	if err := interceptor.Recheck(ctx); err != nil {
 		return err
@@ -97,7 +106,8 @@ func (s *SessionService) proposeChecked(ctx context.Context, cmd meta.Command) e
 	return err
 }
 
-// proposeSession grants a session, together with the change that it makes to the record of the group's machine.
+// proposeSession grants a session, together with the change that it makes to the record of the
+// group's machine.
 func (s *SessionService) proposeSession(ctx context.Context, cmd *meta.OpenSession, r *rpc.OpenSessionRequest) (meta.Result, error) {
 	if cmd.Takeover { // it may create a record
 		s.naming.Lock()

@@ -37,8 +37,8 @@ const (
 	bytesPerPeer  = 64 << 20     // limit of the packs in flight to one replica
 )
 
-// PackService replicates wire packs to a quorum of their group's replicas. It tracks the acknowledgements and limits the
-// bytes in flight.
+// PackService replicates wire packs to a quorum of their group's replicas. It tracks the
+// acknowledgements and limits the bytes in flight.
 type PackService struct {
 	ctx     context.Context // ends with the node
 	wg      *sync.WaitGroup // the node waits for it
@@ -61,17 +61,28 @@ func NewPackService(ctx context.Context, wg *sync.WaitGroup, raft *consensus.Ser
 	reports *members.Reports, hook fault.Hook, log *slog.Logger,
 ) *PackService {
 	return &PackService{
-		ctx: ctx, wg: wg, raft: raft, peers: peers, fault: hook, log: log,
-		packs: st.Packs, deleter: st.Deleter, copies: st.Copies, reports: reports, acks: newAckCache(), limiter: newSendLimiter(),
+		ctx:     ctx,
+		wg:      wg,
+		raft:    raft,
+		peers:   peers,
+		fault:   hook,
+		log:     log,
+		packs:   st.Packs,
+		deleter: st.Deleter,
+		copies:  st.Copies,
+		reports: reports,
+		acks:    newAckCache(),
+		limiter: newSendLimiter(),
 	}
 }
 
-// ReplicasFor checks a session term and returns the group's replicas. A lagging node waits until it knows the term. A leader
-// that does not know the term was restored to an earlier state, and returns rpc.ErrUnknown so that the gateway does not
-// retry forever.
+// ReplicasFor checks a session term and returns the group's replicas. A lagging node waits until it
+// knows the term. A leader that does not know the term was restored to an earlier state, and
+// returns rpc.ErrUnknown so that the gateway does not retry forever.
 func (s *PackService) ReplicasFor(ctx context.Context, group ident.GroupID, term uint64) (meta.Replicas, error) {
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
+
 	known := consensus.View(s.raft, func(st *meta.State) bool { return !errors.Is(st.CheckTerm(group, term), rpc.ErrUnknown) })
 	mayLag := known || s.raft.Consistent(ctx) != nil
 	var p meta.Replicas
@@ -94,10 +105,12 @@ func (s *PackService) ReplicasFor(ctx context.Context, group ident.GroupID, term
 // PutPack implements rpc.BulkServer.
 func (s *PackService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.PutPackReply, error) {
 	defer r.Release()
+
 	if r.Forwarded {
 		if err := port.RequireNode(ctx); err != nil {
 			return nil, err
 		}
+
 		began := time.Now()
 		freed, err := s.deleter.Put(r.Group, r.ID, r.Data)
 		if err == nil {
@@ -106,14 +119,17 @@ func (s *PackService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.
 		if err != nil {
 			return nil, err
 		}
+
 		rpc.SetServerTiming(ctx, rpc.ServerTiming{Disk: time.Since(began)})
 		return &rpc.PutPackReply{Nodes: []string{s.raft.Name()}},
 			grpc.SetTrailer(ctx, metadata.Pairs(freedKey, strconv.FormatUint(freed, 10)))
 	}
+
 	p, err := s.ReplicasFor(ctx, r.Group, r.Term)
 	if err != nil {
 		return nil, err
 	}
+
 	check := pack.Open
 	if len(p) == 1 && p[0].ID == s.raft.ID() { // storing the pack verifies its content anyway
 		check = func(b []byte, _ pack.ID) (pack.Kind, error) { return pack.KindOf(b) }
@@ -121,16 +137,19 @@ func (s *PackService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.
 	if _, err := check(r.Data, r.ID); err != nil {
 		return nil, err
 	}
+
 	acks, spent, err := s.replicate(ctx, p, r)
 	if err != nil {
 		return nil, err
 	}
+
 	rpc.SetServerTiming(ctx, spent)
 	reply := &rpc.PutPackReply{}
 	for _, a := range acks {
 		i := slices.IndexFunc(p, func(at meta.Node) bool { return at.ID == a.Node })
 		reply.Nodes = append(reply.Nodes, p[i].Name)
 	}
+
 	return reply, nil
 }
 
@@ -140,12 +159,14 @@ type sendResult struct {
 	err  error
 }
 
-// replicate sends a pack to a group's replicas. When a quorum has it on stable storage, it returns their acknowledgements
-// and the time spent. Transfers to the other replicas that have already started continue.
+// replicate sends a pack to a group's replicas. When a quorum has it on stable storage, it returns
+// their acknowledgements and the time spent. Transfers to the other replicas that have already
+// started continue.
 func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.PutPackRequest) (ackList, rpc.ServerTiming, error) {
 	began := time.Now()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	results := make(chan sendResult, len(p))
 	for _, to := range p {
 		s.wg.Add(1)
@@ -160,6 +181,7 @@ func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.Put
 			results <- sendResult{meta.Ack{Node: to.ID, Freed: freed}, disk, err}
 		}()
 	}
+
 	var acks ackList
 	var errs []error
 	var last time.Duration  // disk time of the replica that answered last
@@ -176,6 +198,7 @@ func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.Put
 		case <-ctx.Done():
 			return nil, rpc.ServerTiming{}, ctx.Err()
 		}
+
 		if p.IsQuorum(have) {
 			return acks, splitWait(time.Since(began), last), nil
 		}
@@ -183,17 +206,19 @@ func (s *PackService) replicate(ctx context.Context, p meta.Replicas, r *rpc.Put
 			break
 		}
 	}
+
 	return nil, rpc.ServerTiming{}, quorumError(errs)
 }
 
-// splitWait divides the time of a transfer between the disk of the slowest replica in the quorum and the network.
+// splitWait divides the time of a transfer between the disk of the slowest replica in the quorum
+// and the network.
 func splitWait(took, disk time.Duration) rpc.ServerTiming {
 	disk = min(disk, took)
 	return rpc.ServerTiming{Disk: disk, Quorum: took - disk}
 }
 
-// quorumError explains why no quorum was reached. A full replica, an exceeded quota, a stale term and a corrupt pack must
-// reach the gateway as such, and not look like unreachable replicas.
+// quorumError explains why no quorum was reached. A full replica, an exceeded quota, a stale term
+// and a corrupt pack must reach the gateway as such, and not look like unreachable replicas.
 func quorumError(errs []error) error {
 	err := errors.Join(errs...)
 	for _, kind := range []error{packs.ErrFull, rpc.ErrFull, rpc.ErrQuota, rpc.ErrStaleTerm, pack.ErrCorrupt} {
@@ -204,21 +229,24 @@ func quorumError(errs []error) error {
 	return fmt.Errorf("%w: %w", rpc.ErrNoQuorum, err)
 }
 
-// send stores a pack on one replica, and returns the time that the replica's disk took. ctx cancels it only until the
-// transfer starts. After that, only a timeout or closing the node does.
+// send stores a pack on one replica, and returns the time that the replica's disk took. ctx cancels
+// it only until the transfer starts. After that, only a timeout or closing the node does.
 func (s *PackService) send(ctx context.Context, to meta.Node, r *rpc.PutPackRequest) (freed uint64, disk time.Duration, err error) {
 	if to.ID == s.raft.ID() {
 		began := time.Now()
 		freed, err = s.deleter.Put(r.Group, r.ID, r.Data)
 		return freed, time.Since(began), err
 	}
+
 	release, err := s.limiter.acquire(ctx, to.ID, int64(len(r.Data)))
 	if err != nil {
 		return 0, 0, err
 	}
 	defer release()
+
 	ctx, cancel := context.WithTimeout(s.ctx, store.TransferTimeout)
 	defer cancel()
+
 	var trailer metadata.MD
 	_, err = port.Call(ctx, s.peers, to.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.PutPackReply, error) {
 		out := new(rpc.PutPackReply)
@@ -238,10 +266,12 @@ func (s *PackService) FetchPack(ctx context.Context, r *rpc.FetchPackRequest) (*
 	if err := port.RequireNode(ctx); err != nil {
 		return nil, err
 	}
+
 	id, err := rpc.ToPackID(r.GetId())
 	if err != nil {
 		return nil, err
 	}
+
 	b, err := s.packs.Get(id)
 	if err != nil {
 		return nil, err
@@ -254,6 +284,7 @@ func (s *PackService) Has(ctx context.Context, r *peer.HasRequest) (*peer.HasRep
 	if len(r.GetPacks()) > packsPerQuery {
 		return nil, fmt.Errorf("%w: %d packs asked for at once, at most %d", rpc.ErrBadRequest, len(r.GetPacks()), packsPerQuery)
 	}
+
 	ids := make([]pack.ID, len(r.GetPacks()))
 	for i, b := range r.GetPacks() {
 		id, err := rpc.ToPackID(b)
@@ -262,12 +293,13 @@ func (s *PackService) Has(ctx context.Context, r *peer.HasRequest) (*peer.HasRep
 		}
 		ids[i] = id
 	}
+
 	have, freed, err := s.deleter.Has(ctx, ids, r.GetFreed())
 	return &peer.HasReply{Have: have, Freed: freed}, err
 }
 
-// queryReplicas asks the replicas for the packs that are missing in t, and records their answers in t. It returns as soon as
-// every pack is on a quorum, or all nodes have answered or failed.
+// queryReplicas asks the replicas for the packs that are missing in t, and records their answers in
+// t. It returns as soon as every pack is on a quorum, or all nodes have answered or failed.
 func (s *PackService) queryReplicas(ctx context.Context, refs []pack.Ref, t *meta.Tally) {
 	type answer struct {
 		node  meta.Node
@@ -275,8 +307,10 @@ func (s *PackService) queryReplicas(ctx context.Context, refs []pack.Ref, t *met
 		freed uint64
 		err   error
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
+
 	want := t.Missing()
 	answers := make(chan answer, len(t.Replicas))
 	for _, node := range t.Replicas {
@@ -287,25 +321,28 @@ func (s *PackService) queryReplicas(ctx context.Context, refs []pack.Ref, t *met
 			answers <- answer{node, have, freed, err}
 		}()
 	}
+
 	for range t.Replicas {
 		a := <-answers
 		if a.err != nil {
 			s.log.Debug("asking for packs", "at", a.node.Name, "err", a.err)
 			continue
 		}
+
 		for i, have := range a.have {
 			if have {
 				t.Count(want[i], meta.Ack{Node: a.node.ID, Freed: a.freed})
 			}
 		}
+
 		if len(t.Missing()) == 0 {
 			return
 		}
 	}
 }
 
-// queryNode asks one node whether it has the packs of refs that want selects. The node first executes deletions up to the
-// log index floor.
+// queryNode asks one node whether it has the packs of refs that want selects. The node first
+// executes deletions up to the log index floor.
 func (s *PackService) queryNode(ctx context.Context, node meta.Node, refs []pack.Ref, want []int, floor uint64) (have []bool, freed uint64, err error) {
 	freed = 1<<64 - 1
 	for part := range slices.Chunk(want, packsPerQuery) {
@@ -315,6 +352,7 @@ func (s *PackService) queryNode(ctx context.Context, node meta.Node, refs []pack
 			ids[i] = refs[w].ID
 			raw[i] = refs[w].ID[:]
 		}
+
 		var got []bool
 		var at uint64
 		if node.ID == s.raft.ID() {
@@ -330,11 +368,14 @@ func (s *PackService) queryNode(ctx context.Context, node meta.Node, refs []pack
 			}
 			got, at = r.GetHave(), r.GetFreed()
 		}
+
 		if len(got) != len(part) {
 			return nil, 0, fmt.Errorf("%s answered for %d packs of %d", node.Name, len(got), len(part))
 		}
+
 		have, freed = append(have, got...), min(freed, at)
 	}
+
 	return have, freed, nil
 }
 
@@ -350,6 +391,7 @@ func (s *PackService) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*
 	if len(r.GetPacks()) > chain.MaxPacks {
 		return nil, fmt.Errorf("%w: %d packs", rpc.ErrBadRequest, len(r.GetPacks()))
 	}
+
 	refs := make([]pack.Ref, len(r.GetPacks()))
 	for i, m := range r.GetPacks() {
 		if refs[i].ID, err = rpc.ToPackID(m.GetId()); err != nil {
@@ -357,10 +399,12 @@ func (s *PackService) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*
 		}
 		refs[i].Size = m.GetSize()
 	}
+
 	replicas, err := s.ReplicasFor(ctx, group, r.GetTerm())
 	if err != nil {
 		return nil, err
 	}
+
 	if len(refs) == 0 {
 		if err := s.checkHead(ctx, group, r.GetKnownHead()); err != nil {
 			return nil, err
@@ -370,20 +414,23 @@ func (s *PackService) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*
 		}
 		return s.idleReply(ctx, group, replicas)
 	}
+
 	t, err := consensus.Try(s.raft, func(st *meta.State) (*meta.Tally, error) { return st.Tally(group, refs) })
 	if err != nil {
 		return nil, err
 	}
+
 	s.queryReplicas(ctx, refs, t)
 	reply := &rpc.HavePacksReply{}
 	for _, i := range t.Missing() {
 		reply.Missing = append(reply.Missing, uint32(i))
 	}
+
 	return reply, nil
 }
 
-// idleReply tells an idle gateway whether its group is stuck. Only the leader knows that, so a follower answers only if its
-// own replica shows that the group is not.
+// idleReply tells an idle gateway whether its group is stuck. Only the leader knows that, so a
+// follower answers only if its own replica shows that the group is not.
 func (s *PackService) idleReply(ctx context.Context, group ident.GroupID, replicas meta.Replicas) (*rpc.HavePacksReply, error) {
 	if replicas.Bit(s.raft.ID()) != 0 && s.copies.MissingPoints(group).Stuck == nil {
 		return &rpc.HavePacksReply{}, nil
@@ -399,16 +446,19 @@ func (s *PackService) stuck(group ident.GroupID) *rpc.Stuck {
 	return consensus.View(s.raft, func(st *meta.State) *rpc.Stuck { return s.reports.Readability(st, group).Stuck() })
 }
 
-// checkHead returns rpc.ErrUnknown if the gateway of an idle session knows a later point than the cluster. The term does not
-// reveal this, because a cluster that was restored to an earlier state of the same session still has it.
+// checkHead returns rpc.ErrUnknown if the gateway of an idle session knows a later point than the
+// cluster. The term does not reveal this, because a cluster that was restored to an earlier state
+// of the same session still has it.
 func (s *PackService) checkHead(ctx context.Context, group ident.GroupID, m *rpc.Point) error {
 	known, err := rpc.ToPoint(m)
 	if err != nil {
 		return fmt.Errorf("known head: %w", err)
 	}
+
 	behind := func() bool {
 		return consensus.View(s.raft, func(st *meta.State) bool { return st.PointsOf(group).Head().Point.Behind(known) })
 	}
+
 	if !behind() {
 		return nil
 	}
@@ -418,15 +468,18 @@ func (s *PackService) checkHead(ctx context.Context, group ident.GroupID, m *rpc
 	return fmt.Errorf("%w: point %s", rpc.ErrUnknown, known)
 }
 
-// collectAcks finds out which replicas have the packs of a commit. It returns rpc.ErrMissing if a pack is not on a quorum.
+// collectAcks finds out which replicas have the packs of a commit. It returns rpc.ErrMissing if a
+// pack is not on a quorum.
 func (s *PackService) collectAcks(ctx context.Context, c *chain.Commit) (*meta.Tally, error) {
 	t, err := consensus.Try(s.raft, func(st *meta.State) (*meta.Tally, error) { return st.Tally(c.Group, c.Packs) })
 	if err != nil {
 		return nil, err
 	}
+
 	for i, ref := range c.Packs {
 		t.Count(i, s.acks.get(ref.ID)...)
 	}
+
 	if len(t.Missing()) > 0 {
 		s.queryReplicas(ctx, c.Packs, t)
 	}
@@ -447,8 +500,8 @@ type sendLimiter struct {
 
 func newSendLimiter() *sendLimiter { return &sendLimiter{peers: make(map[string]*semaphore.Weighted)} }
 
-// acquire waits until the given number of bytes may be sent to a node, or until ctx ends. The caller calls release after the
-// transfer.
+// acquire waits until the given number of bytes may be sent to a node, or until ctx ends. The
+// caller calls release after the transfer.
 func (s *sendLimiter) acquire(ctx context.Context, node string, bytes int64) (release func(), err error) {
 	s.mu.Lock()
 	w := s.peers[node]

@@ -21,8 +21,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// SessionService grants session terms to gateways, turns their commits into points, and deletes groups. It is also the witness of
-// gateway pairs.
+// SessionService grants session terms to gateways, turns their commits into points, and deletes
+// groups. It is also the witness of gateway pairs.
 type SessionService struct {
 	raft    *consensus.Server
 	reports *members.Reports
@@ -43,7 +43,8 @@ func NewSessionService(raft *consensus.Server, reports *members.Reports, levels 
 	return &SessionService{raft: raft, reports: reports, levels: levels, packs: packs, now: now, fault: hook, log: log}
 }
 
-// LockGroup waits until no other call is changing the owner of the group, and blocks such calls until unlock is called.
+// LockGroup waits until no other call is changing the owner of the group, and blocks such calls
+// until unlock is called.
 func (s *SessionService) LockGroup(g ident.GroupID) (unlock func()) { return s.ownership.lock(g) }
 
 // OpenSession implements rpc.ProviderServer.
@@ -55,16 +56,22 @@ func (s *SessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequ
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
+
 	granted, err := s.grantAfterHandover(ctx, cmd, r)
 	if err != nil {
 		return nil, err
 	}
+
 	head := consensus.View(s.raft, func(st *meta.State) meta.Entry { return st.PointsOf(cmd.Group).Head() })
 	cluster := s.raft.Cluster()
 	reply := &rpc.OpenSessionReply{
-		Cluster: cluster.UUID[:], Term: granted.Term, Head: rpc.FromPoint(head.Point), FormatMax: s.levels.GroupFormat(ctx),
-		Stuck: s.packs.stuck(cmd.Group),
+		Cluster:   cluster.UUID[:],
+		Term:      granted.Term,
+		Head:      rpc.FromPoint(head.Point),
+		FormatMax: s.levels.GroupFormat(ctx),
+		Stuck:     s.packs.stuck(cmd.Group),
 	}
+
 	if !head.Point.IsZero() {
 		c, err := head.Commit()
 		if err != nil {
@@ -72,13 +79,14 @@ func (s *SessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequ
 		}
 		reply.Volumes = convert.FromAllVolumes(c.Volumes)
 	}
+
 	s.log.Info("session opened", "group", cmd.Group, "gateway", cmd.GatewayName, "term", granted.Term,
 		"head", head.Point, "takeover", cmd.Takeover)
 	return reply, nil
 }
 
-// grant grants a new term to a gateway if it is entitled to one. It runs on the leader under the group's lock, so that
-// nobody can take the group between the checks and the grant.
+// grant grants a new term to a gateway if it is entitled to one. It runs on the leader under the
+// group's lock, so that nobody can take the group between the checks and the grant.
 func (s *SessionService) grant(ctx context.Context, cmd *meta.OpenSession, r *rpc.OpenSessionRequest) (meta.Result, error) {
 	defer s.LockGroup(cmd.Group)()
 	if err := s.checkBallot(ctx, r); err != nil { // first, because the other refusals make a gateway read-only
@@ -105,12 +113,13 @@ func (s *SessionService) grant(ctx context.Context, cmd *meta.OpenSession, r *rp
 	return s.proposeSession(ctx, cmd, r)
 }
 
-// checkOwner returns rpc.ErrOwned if the group belongs to a different gateway than the one that the caller wants to take it
-// from.
+// checkOwner returns rpc.ErrOwned if the group belongs to a different gateway than the one that the
+// caller wants to take it from.
 func (s *SessionService) checkOwner(cmd *meta.OpenSession, r *rpc.OpenSessionRequest) error {
 	if len(r.GetHolder()) == 0 {
 		return nil
 	}
+
 	want, err := rpc.ToUUID(r.GetHolder())
 	if err != nil {
 		return fmt.Errorf("holder: %w", err)
@@ -118,6 +127,7 @@ func (s *SessionService) checkOwner(cmd *meta.OpenSession, r *rpc.OpenSessionReq
 	if err := s.raft.Barrier(); err != nil { // a grant with an unknown outcome may still be applied
 		return s.raft.NotLeader()
 	}
+
 	have, name := consensus.Try(s.raft, func(st *meta.State) (ident.UUID, string) { return st.Owner(cmd.Group) })
 	if !have.IsZero() && have != want && have != cmd.Gateway { // the caller owns it already if an earlier reply was lost
 		return fmt.Errorf("%w: group %s now belongs to %s (%s), not to %s", rpc.ErrOwned, cmd.Group, name, have, want)
@@ -125,17 +135,19 @@ func (s *SessionService) checkOwner(cmd *meta.OpenSession, r *rpc.OpenSessionReq
 	return nil
 }
 
-// CheckHistory refuses a gateway whose history differs from the group's. It runs before a term is granted, so that the
-// current owner is not fenced.
+// CheckHistory refuses a gateway whose history differs from the group's. It runs before a term is
+// granted, so that the current owner is not fenced.
 func (s *SessionService) CheckHistory(cmd *meta.OpenSession, r *rpc.OpenSessionRequest) error {
 	known, err := rpc.ToPoint(r.GetKnownHead())
 	if err != nil {
 		return fmt.Errorf("known head: %w", err)
 	}
+
 	sent, err := rpc.ToPoint(r.GetSent())
 	if err != nil {
 		return fmt.Errorf("sent point: %w", err)
 	}
+
 	s.raft.Read(func(st *meta.State) {
 		if err = st.MayOpen(cmd); err == nil && !r.GetReplace() {
 			err = st.MayContinue(cmd, known, sent, r.GetApart(), r.GetTerm())
@@ -147,6 +159,7 @@ func (s *SessionService) CheckHistory(cmd *meta.OpenSession, r *rpc.OpenSessionR
 			err = fmt.Errorf("%w: this gateway had session %d; now %v", rpc.ErrForgotten, r.GetTerm(), err)
 		}
 	})
+
 	return s.raft.ConfirmRefusal(err)
 }
 
@@ -159,6 +172,7 @@ func openCommand(r *rpc.OpenSessionRequest) (*meta.OpenSession, error) {
 	if cmd.Gateway, err = rpc.ToUUID(r.GetGateway()); err != nil {
 		return nil, fmt.Errorf("gateway: %w", err)
 	}
+
 	if len(r.GetCluster()) > 0 {
 		u, err := rpc.ToUUID(r.GetCluster())
 		if err != nil {
@@ -166,6 +180,7 @@ func openCommand(r *rpc.OpenSessionRequest) (*meta.OpenSession, error) {
 		}
 		cmd.Cluster = ident.ClusterID{UUID: u}
 	}
+
 	if err := meta.CheckText("group name", cmd.GroupName); err != nil {
 		return nil, err
 	}
@@ -195,6 +210,7 @@ func (s *SessionService) DeleteGroup(ctx context.Context, r *rpc.DeleteGroupRequ
 		return nil, err
 	}
 	defer s.LockGroup(id)()
+
 	var g meta.Group
 	var deleted, served bool
 	cmd := &meta.DeleteGroup{Group: id}
@@ -206,22 +222,26 @@ func (s *SessionService) DeleteGroup(ctx context.Context, r *rpc.DeleteGroupRequ
 			err = fmt.Errorf("%w: another version of the record of group %s", rpc.ErrExists, g.Name)
 		}
 	})
+
 	if deleted {
 		return &rpc.DeleteGroupReply{}, nil
 	}
 	if err := cmp.Or(interceptor.Recheck(ctx), err); err != nil {
 		return nil, err
 	}
+
 	if served && port.Caller(ctx).Role != rights.Gateway && !s.reports.Contact(ctx, g.GatewayName).IsDown() {
 		return nil, fmt.Errorf("%w: group %s has volumes, and its gateway may be running; delete it there, or stop the gateway first",
 			rpc.ErrInUse, rights.Title(g))
 	}
+
 	if !r.GetDryRun() {
 		if _, err := s.raft.Propose(cmd); err != nil {
 			return nil, err
 		}
 		s.log.Warn("group deleted", "group", id, "name", rights.Title(g), "points", g.Points, "by", port.Owner(port.Caller(ctx)))
 	}
+
 	return &rpc.DeleteGroupReply{Points: uint64(g.Points), Named: uint64(g.Named)}, nil
 }
 
@@ -242,13 +262,16 @@ func (l *groupLocks) lock(g ident.GroupID) (unlock func()) {
 	if l.locks == nil {
 		l.locks = map[ident.GroupID]*groupLock{}
 	}
+
 	one := l.locks[g]
 	if one == nil {
 		one = &groupLock{}
 		l.locks[g] = one
 	}
+
 	one.users++
 	l.mu.Unlock()
+
 	one.Lock()
 	return func() {
 		one.Unlock()

@@ -17,19 +17,23 @@ func TestGroupsOfAGatewayAreLimited(t *testing.T) {
 			t.Fatalf("%T: %v", cmd, r.Err)
 		}
 	}
+
 	want := func(gateway string, want error) {
 		t.Helper()
 		if err := checkGroupLimit(s, gateway); !errors.Is(err, want) {
 			t.Fatalf("gateway %s: %v, want %v", gateway, err, want)
 		}
 	}
+
 	apply(&meta.Init{Cluster: ident.ClusterID{UUID: ident.NewUUID()}, Replicas: 1})
 	apply(&meta.SetNode{Node: meta.Node{Name: "n1", ID: "n1/1", Address: "n1:1"}})
 	apply(&meta.OpenSession{Group: ident.GroupID{UUID: ident.NewUUID()}, Gateway: ident.NewUUID()})
+
 	for range rpc.MaxGatewayGroups {
 		want("gw", nil)
 		apply(&meta.OpenSession{Group: ident.GroupID{UUID: ident.NewUUID()}, Gateway: ident.UUID{1}, GatewayName: "gw"})
 	}
+
 	want("gw", rpc.ErrFull)
 	want("other", nil)
 }

@@ -43,16 +43,26 @@ func FromAllVolumes(volumes []chain.VolumeState) []*rpc.VolumeState {
 	for i, v := range volumes {
 		state := v.State.Bytes()
 		m := &rpc.VolumeState{
-			Volume: v.Volume.UUID[:], Name: v.Name, Size: v.Size, BlockSize: uint32(v.BlockSize), StateHash: state[:],
-			Partial: v.Partial,
+			Volume:    v.Volume.UUID[:],
+			Name:      v.Name,
+			Size:      v.Size,
+			BlockSize: uint32(v.BlockSize),
+			StateHash: state[:],
+			Partial:   v.Partial,
 		}
+
 		for _, c := range v.Counts {
 			m.Classes = append(m.Classes, &rpc.ClassCount{
-				Chunks: c.Chunks, HostBytes: c.HostBytes, WireBytes: c.WireBytes, ShareBytes: c.ShareBytes,
+				Chunks:     c.Chunks,
+				HostBytes:  c.HostBytes,
+				WireBytes:  c.WireBytes,
+				ShareBytes: c.ShareBytes,
 			})
 		}
+
 		out[i] = m
 	}
+
 	return out
 }
 
@@ -77,14 +87,27 @@ func ToExtents(extents []*rpc.Extent) []target.Extent {
 // DiskSpec converts a standby disk in the State to the form that package replica takes.
 func DiskSpec(d meta.Disk) replica.DiskSpec {
 	return replica.DiskSpec{
-		ID: d.ID, Group: d.Group, Volume: d.Volume, Kind: disk.Kind(d.Kind), Place: d.Place, Policy: disk.Policy(d.Policy),
+		ID:     d.ID,
+		Group:  d.Group,
+		Volume: d.Volume,
+		Kind:   disk.Kind(d.Kind),
+		Place:  d.Place,
+		Policy: disk.Policy(d.Policy),
 	}
 }
 
 // FromRetention encodes a retention rule.
 func FromRetention(r meta.Rule, journal time.Duration) *rpc.RetentionRule {
-	return &rpc.RetentionRule{Last: r.Last, Minutely: r.Minutely, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, Yearly: r.Yearly,
-		JournalSeconds: uint32(journal / time.Second)}
+	return &rpc.RetentionRule{
+		Last:           r.Last,
+		Minutely:       r.Minutely,
+		Hourly:         r.Hourly,
+		Daily:          r.Daily,
+		Weekly:         r.Weekly,
+		Monthly:        r.Monthly,
+		Yearly:         r.Yearly,
+		JournalSeconds: uint32(journal / time.Second),
+	}
 }
 
 // FromEntry describes a kept point, as far as the State knows it.
@@ -93,8 +116,13 @@ func FromEntry(e meta.Entry) (*rpc.PointInfo, error) {
 	if err != nil {
 		return nil, fmt.Errorf("point %s: %w", e.Point, err)
 	}
+
 	return &rpc.PointInfo{
-		Point: rpc.FromPoint(e.Point), Number: e.Number, Name: e.Name, Time: e.Time,
-		Volumes: FromVolumes(c.Volumes), PackBytes: uint64(c.PackBytes()),
+		Point:     rpc.FromPoint(e.Point),
+		Number:    e.Number,
+		Name:      e.Name,
+		Time:      e.Time,
+		Volumes:   FromVolumes(c.Volumes),
+		PackBytes: uint64(c.PackBytes()),
 	}, nil
 }

@@ -11,11 +11,13 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Translate wraps err in the rpc error that represents its kind on the wire, unless err already matches it.
+// Translate wraps err in the rpc error that represents its kind on the wire, unless err already
+// matches it.
 func Translate(err error) error {
 	if errors.Is(err, storepack.ErrUnreachable) && !errors.Is(err, packs.ErrFull) && !errors.Is(err, rpc.ErrBucketUnavailable) {
 		err = fmt.Errorf("%w: %w", rpc.ErrBucketUnavailable, err)
 	}
+
 	var medium *target.MediumError // stored data is damaged, even if the cause is an invalid pack
 	if errors.As(err, &medium) {
 		if errors.Is(err, rpc.ErrDamaged) { // another replica has answered the same
@@ -23,6 +25,7 @@ func Translate(err error) error {
 		}
 		return fmt.Errorf("%w: %w", rpc.ErrDamaged, err)
 	}
+
 	for _, t := range []struct{ from, to error }{
 		{errkind.Full, rpc.ErrFull},
 		{errkind.NotFound, rpc.ErrUnknown},
@@ -34,5 +37,6 @@ func Translate(err error) error {
 			return fmt.Errorf("%w: %w", t.to, err)
 		}
 	}
+
 	return err
 }

@@ -34,8 +34,8 @@ type Packs interface {
 	PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.PutPackReply, error)
 }
 
-// Service lets a gateway reference content that the cluster already has instead of sending it. It owns the indexes of that
-// content.
+// Service lets a gateway reference content that the cluster already has instead of sending it. It
+// owns the indexes of that content.
 type Service struct {
 	rpc.UnsafeLendingServer
 	*SeedService
@@ -49,7 +49,15 @@ type Service struct {
 
 // New returns a Service. encrypted says whether the node has a key ring.
 func New(raft *consensus.Server, copies Copies, packs Packs, seeds *SeedService, scope Scope, encrypted bool) *Service {
-	return &Service{SeedService: seeds, raft: raft, copies: copies, packs: packs, scope: scope, encrypted: encrypted, lenders: newLenders()}
+	return &Service{
+		SeedService: seeds,
+		raft:        raft,
+		copies:      copies,
+		packs:       packs,
+		scope:       scope,
+		encrypted:   encrypted,
+		lenders:     newLenders(),
+	}
 }
 
 // Scope says which groups may deduplicate against the content of which others.
@@ -108,7 +116,8 @@ func newLenders() *lenders {
 	return l
 }
 
-// challenge returns the key for a session's proofs of possession. It differs between sessions and between runs of the node.
+// challenge returns the key for a session's proofs of possession. It differs between sessions and
+// between runs of the node.
 func (l *lenders) challenge(group ident.GroupID, term uint64) []byte {
 	h := hmac.New(sha256.New, l.secret[:])
 	h.Write(group.UUID[:])
@@ -120,6 +129,7 @@ func (l *lenders) challenge(group ident.GroupID, term uint64) []byte {
 func (l *lenders) of(domain string, c Copies) *replica.BlockFinder {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.by[domain] == nil {
 		lender := c.NewBlockFinder()
 		if lender == nil {
@@ -130,17 +140,20 @@ func (l *lenders) of(domain string, c Copies) *replica.BlockFinder {
 			o.Share(len(l.by))
 		}
 	}
+
 	return l.by[domain]
 }
 
-// domain returns the name of a group's deduplication domain and the groups in it. The name is empty if deduplication is off.
-// A node with a key ring encrypts each group with its own key, so there each group is its own domain.
+// domain returns the name of a group's deduplication domain and the groups in it. The name is empty
+// if deduplication is off. A node with a key ring encrypts each group with its own key, so there
+// each group is its own domain.
 func (s *Service) domain(ctx context.Context, group ident.GroupID) (name string, groups []ident.GroupID, err error) {
 	s.raft.Read(func(st *meta.State) {
 		var g meta.Group
 		if g, err = st.Group(group); err != nil {
 			return
 		}
+
 		switch {
 		case s.scope == ScopeOff:
 		case s.encrypted, s.scope == ScopeGateway && (g.GatewayName == "" || g.GatewayName != port.Caller(ctx).Name):
@@ -157,6 +170,7 @@ func (s *Service) domain(ctx context.Context, group ident.GroupID) (name string,
 			}
 		}
 	})
+
 	return name, groups, err
 }
 
@@ -166,6 +180,7 @@ func (s *Service) Find(ctx context.Context, r *rpc.FindRequest) (*rpc.FindReply,
 	if err != nil {
 		return nil, err
 	}
+
 	leaves, blocks, err := parseQuery(r)
 	if err != nil {
 		return nil, err
@@ -173,14 +188,17 @@ func (s *Service) Find(ctx context.Context, r *rpc.FindRequest) (*rpc.FindReply,
 	if _, err := s.packs.ReplicasFor(ctx, group, r.GetTerm()); err != nil {
 		return nil, err
 	}
+
 	name, groups, err := s.domain(ctx, group)
 	if err != nil || name == "" {
 		return &rpc.FindReply{}, err
 	}
+
 	lender := s.lenders.of(name, s.copies)
 	if lender == nil {
 		return &rpc.FindReply{}, nil
 	}
+
 	reply, places := &rpc.FindReply{Lends: true, Challenge: s.lenders.challenge(group, r.GetTerm())}, make([]pack.Location, len(leaves))
 	if r.GetPoint() != 0 {
 		places, err = lender.FindAt(group, r.GetPoint(), blocks, leaves)
@@ -188,14 +206,17 @@ func (s *Service) Find(ctx context.Context, r *rpc.FindRequest) (*rpc.FindReply,
 		reply.Seeded = len(r.GetVolume()) > 0 && s.SeedService.find(ctx, r, blocks, places)
 		err = findRest(ctx, lender, group, groups, leaves, places)
 	}
+
 	if err != nil {
 		return nil, err
 	}
+
 	reply.Runs = blockref.AppendFound(nil, places)
 	return reply, nil
 }
 
-// findRest looks in the store for the leaves that have no place yet. It overwrites the other leaves.
+// findRest looks in the store for the leaves that have no place yet. It overwrites the other
+// leaves.
 func findRest(ctx context.Context, finder *replica.BlockFinder, own ident.GroupID, groups []ident.GroupID, leaves []leaf.Leaf, places []pack.Location) error {
 	for i := range places {
 		if !places[i].IsZero() {
@@ -216,28 +237,32 @@ func parseQuery(r *rpc.FindRequest) (leaves []leaf.Leaf, blocks []uint64, _ erro
 	if len(b)%8 != 0 || len(b)/8 > blockref.LeavesMax {
 		return nil, nil, fmt.Errorf("%w: %d bytes of leaves, at most %d", rpc.ErrBadRequest, len(b), 8*blockref.LeavesMax)
 	}
+
 	leaves = blockdiff.Decode(b)
 	if r.GetPoint() == 0 && len(r.GetVolume()) == 0 {
 		return leaves, nil, nil
 	}
+
 	var at uint64
 	for _, step := range r.GetSteps() {
 		at = min(at+min(step, blocksMax), blocksMax)
 		blocks = append(blocks, at)
 	}
+
 	if len(blocks) != len(leaves) || at == blocksMax {
 		return nil, nil, fmt.Errorf("%w: %d blocks up to %d for %d leaves", rpc.ErrBadRequest, len(blocks), at, len(leaves))
 	}
 	return leaves, blocks, nil
 }
 
-// PutBorrowed implements rpc.LendingServer. When the pack is acknowledged, it is complete, verified and on a quorum of
-// replicas, and no longer depends on the content that it referenced.
+// PutBorrowed implements rpc.LendingServer. When the pack is acknowledged, it is complete, verified
+// and on a quorum of replicas, and no longer depends on the content that it referenced.
 func (s *Service) PutBorrowed(ctx context.Context, r *rpc.PutBorrowedRequest) (*rpc.PutBorrowedReply, error) {
 	group, err := rpc.ToGroup(r.GetGroup())
 	if err != nil {
 		return nil, err
 	}
+
 	id, err := rpc.ToPackID(r.GetId())
 	if err != nil {
 		return nil, err
@@ -245,10 +270,12 @@ func (s *Service) PutBorrowed(ctx context.Context, r *rpc.PutBorrowedRequest) (*
 	if _, err := s.packs.ReplicasFor(ctx, group, r.GetTerm()); err != nil {
 		return nil, err
 	}
+
 	b, err := s.assemble(ctx, group, r)
 	if err != nil {
 		return nil, err
 	}
+
 	reply, err := s.packs.PutPack(ctx, &rpc.PutPackRequest{Group: group, Term: r.GetTerm(), ID: id, Data: b})
 	if err != nil && pack.Sum(b) != id { // PutPack checks the ID, and hashing is most of the work
 		return nil, fmt.Errorf("%w: the deduplicated blocks of pack %s do not match the gateway's data", rpc.ErrMissing, id)
@@ -256,17 +283,19 @@ func (s *Service) PutBorrowed(ctx context.Context, r *rpc.PutBorrowedRequest) (*
 	return &rpc.PutBorrowedReply{Nodes: reply.GetNodes()}, err
 }
 
-// assemble builds a pack from literals and references. It returns rpc.ErrMissing if referenced content is not here. The
-// gateway then sends the whole pack.
+// assemble builds a pack from literals and references. It returns rpc.ErrMissing if referenced
+// content is not here. The gateway then sends the whole pack.
 func (s *Service) assemble(ctx context.Context, group ident.GroupID, r *rpc.PutBorrowedRequest) ([]byte, error) {
 	name, groups, err := s.domain(ctx, group)
 	if err != nil {
 		return nil, err
 	}
+
 	lender := s.lenders.of(name, s.copies)
 	if name == "" || lender == nil || !hmac.Equal(r.GetChallenge(), s.lenders.challenge(group, r.GetTerm())) {
 		return nil, fmt.Errorf("%w: node %s cannot use deduplication matches from another node, or from before its restart", rpc.ErrMissing, s.raft.Name())
 	}
+
 	proof := blockref.Proof(s.raft.Cluster(), group, r.GetChallenge())
 	b, err := blockref.Join(int(r.GetSize()), r.GetLiterals(), r.GetParts(), proof, func(from pack.Location, b []byte) error {
 		if from.Volume < seedVolume {

@@ -20,8 +20,9 @@ import (
 )
 
 const (
-	// seedVolume marks a location in a seed. Its volume number is seedVolume plus the position of the seed's node among the members. After
-	// a change of the members, such a location fails the proof like any other outdated one.
+	// seedVolume marks a location in a seed. Its volume number is seedVolume plus the position of
+	// the seed's node among the members. After a change of the members, such a location fails the
+	// proof like any other outdated one.
 	seedVolume = 1 << 31
 
 	seedReadBlocks  = 256 // in one call of ReadSeed
@@ -31,7 +32,8 @@ const (
 	surveyTimeout   = time.Second / 2 // queries wait for the survey
 )
 
-// SeedService finds and reads blocks in the seeds of all nodes. Gateways call the leader, which need not be the node to which a disk was carried.
+// SeedService finds and reads blocks in the seeds of all nodes. Gateways call the leader, which
+// need not be the node to which a disk was carried.
 type SeedService struct {
 	raft  *consensus.Server
 	peers *port.Peers
@@ -53,19 +55,29 @@ func (s *SeedService) FindInSeeds(ctx context.Context, r *rpc.FindInSeedsRequest
 	if !reply.Seeded || r.GetQuery() == nil {
 		return reply, nil
 	}
+
 	leaves, blocks, err := parseQuery(r.GetQuery())
 	if err != nil {
 		return nil, err
 	}
+
 	volume, err := rpc.ToUUID(r.GetQuery().GetVolume())
 	if err != nil {
 		return nil, err
 	}
-	seed, hits := s.local.Find(ctx, blockref.SeedQuery{Gateway: r.GetGateway(), Volume: ident.VolumeID{UUID: volume}, Blocks: blocks, Leaves: leaves})
+
+	seed, hits := s.local.Find(ctx, blockref.SeedQuery{
+		Gateway: r.GetGateway(),
+		Volume:  ident.VolumeID{UUID: volume},
+		Blocks:  blocks,
+		Leaves:  leaves,
+	})
+
 	reply.Seed = seed
 	for _, i := range hits {
 		reply.Hits = append(reply.Hits, uint32(i))
 	}
+
 	return reply, nil
 }
 
@@ -78,23 +90,32 @@ func (s *SeedService) ReadSeed(ctx context.Context, r *rpc.ReadSeedRequest) (*rp
 	return &rpc.ReadSeedReply{Data: data}, s.local.Read(ctx, r.GetGateway(), r.GetSeed(), r.GetFirst(), data)
 }
 
-// find sets the places of the blocks that a seed has, and reports whether any node has seeds. A node that fails has no blocks.
+// find sets the places of the blocks that a seed has, and reports whether any node has seeds. A
+// node that fails has no blocks.
 func (s *SeedService) find(ctx context.Context, r *rpc.FindRequest, blocks []uint64, places []pack.Location) (seeded bool) {
 	q, holders := &rpc.FindInSeedsRequest{Gateway: port.Caller(ctx).Name, Query: r}, s.survey(ctx)
 	ctx, cancel := context.WithTimeout(ctx, seedFindTimeout)
 	defer cancel()
+
 	for position, node := range s.raft.Nodes() {
 		if node.Name != s.raft.Name() && !slices.Contains(holders, node.Name) {
 			continue
 		}
+
 		reply, _ := s.findAt(ctx, node, q)
 		seeded = seeded || reply.GetSeeded()
+
 		for _, i := range reply.GetHits() {
 			if int(i) < len(places) {
-				places[i] = pack.Location{Volume: seedVolume + uint32(position), Number: reply.GetSeed(), Block: blocks[i]}
+				places[i] = pack.Location{
+					Volume: seedVolume + uint32(position),
+					Number: reply.GetSeed(),
+					Block:  blocks[i],
+				}
 			}
 		}
 	}
+
 	return seeded
 }
 
@@ -102,9 +123,11 @@ func (s *SeedService) find(ctx context.Context, r *rpc.FindRequest, blocks []uin
 func (s *SeedService) survey(ctx context.Context) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if time.Since(s.surveyed) < surveyInterval {
 		return s.holders
 	}
+
 	var holders []string
 	for _, node := range s.raft.Nodes() {
 		limit := surveyTimeout
@@ -117,6 +140,7 @@ func (s *SeedService) survey(ctx context.Context) []string {
 		}
 		cancel()
 	}
+
 	s.holders, s.surveyed = holders, time.Now()
 	return holders
 }
@@ -130,7 +154,8 @@ func (s *SeedService) findAt(ctx context.Context, node meta.Node, r *rpc.FindInS
 	})
 }
 
-// read fills p with the blocks that start at a location from find. The caller must check the content.
+// read fills p with the blocks that start at a location from find. The caller must check the
+// content.
 func (s *SeedService) read(ctx context.Context, from pack.Location, p []byte) error {
 	nodes, position, gateway := s.raft.Nodes(), int(from.Volume-seedVolume), port.Caller(ctx).Name
 	if position >= len(nodes) {
@@ -139,18 +164,28 @@ func (s *SeedService) read(ctx context.Context, from pack.Location, p []byte) er
 	if nodes[position].Name == s.raft.Name() && s.local != nil {
 		return s.local.Read(ctx, gateway, from.Number, from.Block, p)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, seedReadTimeout)
 	defer cancel()
+
 	for part := range slices.Chunk(p, seedReadBlocks*leaf.BlockSize) {
-		r := &rpc.ReadSeedRequest{Gateway: gateway, Seed: from.Number, First: from.Block, Count: uint32(len(part) / leaf.BlockSize)}
+		r := &rpc.ReadSeedRequest{
+			Gateway: gateway,
+			Seed:    from.Number,
+			First:   from.Block,
+			Count:   uint32(len(part) / leaf.BlockSize),
+		}
+
 		reply, err := port.Call(ctx, s.peers, nodes[position].Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.ReadSeedReply, error) {
 			return rpc.NewLendingClient(cc).ReadSeed(ctx, r)
 		})
 		if err != nil {
 			return err
 		}
+
 		copy(part, reply.GetData())
 		from.Block += seedReadBlocks
 	}
+
 	return nil
 }

@@ -1,2 +1,3 @@
-// Package fault names the steps of a commit and of the requests to the bucket at which tests make a node fail.
+// Package fault names the steps of a commit and of the requests to the bucket at which tests make a
+// node fail.
 package fault

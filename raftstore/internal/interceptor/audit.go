@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// audited handles a call, and writes it to the audit log if its entry in the table of rights requires that.
+// audited handles a call, and writes it to the audit log if its entry in the table of rights
+// requires that.
 func (g *Gate) audited(ctx context.Context, method string, when rights.Audit, c rights.Call, handle grpc.UnaryHandler) (any, error) {
 	switch when {
 	case rights.Never:
@@ -36,10 +37,12 @@ func (g *Gate) audited(ctx context.Context, method string, when rights.Audit, c 
 			return nil, err
 		}
 	}
+
 	end, err := g.audit.Begin(ctx, g.change(ctx, method, c))
 	if err != nil {
 		return nil, err
 	}
+
 	reply, err := handle(ctx, c.Request)
 	end(convert.Translate(err))
 	return reply, err
@@ -47,8 +50,13 @@ func (g *Gate) audited(ctx context.Context, method string, when rights.Audit, c 
 
 func (g *Gate) change(ctx context.Context, method string, c rights.Call) port.Change {
 	name := path.Base(method)
-	ch := port.Change{Role: c.Caller.Role, Name: c.Caller.Name, Action: strings.ToLower(name[:1]) + name[1:],
-		Target: consensus.View(g.raft, func(s *meta.State) string { return rights.Target(s, c) })}
+	ch := port.Change{
+		Role:   c.Caller.Role,
+		Name:   c.Caller.Name,
+		Action: strings.ToLower(name[:1]) + name[1:],
+		Target: consensus.View(g.raft, func(s *meta.State) string { return rights.Target(s, c) }),
+	}
+
 	if p, ok := grpcpeer.FromContext(ctx); ok {
 		ch.From = p.Addr.String()
 	}
@@ -85,9 +93,11 @@ func auditFields(m protoreflect.Message) map[string]any {
 			out[f.TextName()] = auditValue(f, v)
 			return true
 		}
+
 		out[f.TextName()] = items
 		return true
 	})
+
 	return out
 }
 
@@ -105,5 +115,6 @@ func auditValue(f protoreflect.FieldDescriptor, v protoreflect.Value) any {
 		}
 		return fmt.Sprintf("%d bytes", len(v.Bytes()))
 	}
+
 	return v.Interface()
 }

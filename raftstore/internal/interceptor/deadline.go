@@ -12,7 +12,8 @@ const (
 	waitTimeout = 10 * time.Minute // the same for WaitPoint, which callers repeat
 )
 
-// withDefaultDeadline limits a call whose caller has not. A call that reads a whole disk ends only with its caller's connection.
+// withDefaultDeadline limits a call whose caller has not. A call that reads a whole disk ends only
+// with its caller's connection.
 func withDefaultDeadline(ctx context.Context, method string) (context.Context, context.CancelFunc) {
 	switch _, limited := ctx.Deadline(); {
 	case limited, method == rpc.Provider_VerifyDisk_FullMethodName, method == rpc.Points_RepairDisk_FullMethodName:

@@ -1,3 +1,3 @@
-// Package interceptor intercepts every gRPC call to a node. It authorizes the caller, writes the audit log, limits the duration of
-// the call and translates its error.
+// Package interceptor intercepts every gRPC call to a node. It authorizes the caller, writes the
+// audit log, limits the duration of the call and translates its error.
 package interceptor

@@ -26,8 +26,8 @@ import (
 
 const (
 	ownerPoll = 250 * time.Millisecond
-	// ownerAliveAfter is how long after a takeover request the owner must still call to count as running. Its last calls may be
-	// in flight when it dies.
+	// ownerAliveAfter is how long after a takeover request the owner must still call to count as
+	// running. Its last calls may be in flight when it dies.
 	ownerAliveAfter = 3 * time.Second
 )
 
@@ -36,7 +36,8 @@ type CloneFinder interface {
 	FindClone(ctx context.Context, r *rpc.FindCloneRequest) (*rpc.Clone, error)
 }
 
-// Gate authorizes each call by the table in package rights, and writes changes and refusals to the audit log.
+// Gate authorizes each call by the table in package rights, and writes changes and refusals to the
+// audit log.
 type Gate struct {
 	ctx       context.Context // ends with the node
 	raft      *consensus.Server
@@ -52,7 +53,15 @@ type Gate struct {
 // New returns a Gate. All calls are canceled when ctx ends.
 func New(ctx context.Context, raft *consensus.Server, m *members.Parts, clones CloneFinder, audit port.Audit, now func() time.Time, log *slog.Logger) *Gate {
 	return &Gate{
-		ctx: ctx, raft: raft, clones: clones, audit: audit, now: now, log: log, admission: m.Admission, reports: m.Reports, levels: m.Levels,
+		ctx:       ctx,
+		raft:      raft,
+		clones:    clones,
+		audit:     audit,
+		now:       now,
+		log:       log,
+		admission: m.Admission,
+		reports:   m.Reports,
+		levels:    m.Levels,
 	}
 }
 
@@ -67,13 +76,16 @@ func (g *Gate) handle(ctx context.Context, method string, req any, handle grpc.U
 		}
 		return nil, err
 	}
+
 	if m.Audit == rights.AtLeader {
 		handle = g.withMinimum(c, handle)
 	}
+
 	reply, err := g.audited(context.WithValue(ctx, recheckKey{}, func() error { return g.decide(m, c) }), method, m.AuditOf(req), c, handle)
 	if errors.Is(err, rpc.ErrRevoked) && c.Caller != g.raft.Identity().Key.Subject {
 		return nil, &rpc.NotLeader{} // this node was revoked and forwarded the call; the caller must ask a member
 	}
+
 	points, _ := req.(*rpc.PointsRequest) // if it names a group, the caller may see all of the reply
 	if err == nil && c.Caller.Role == rights.Gateway && len(points.GetGroup()) == 0 {
 		g.raft.Read(func(s *meta.State) { rights.FilterReply(s, c.Caller, reply) })
@@ -89,6 +101,7 @@ func (g *Gate) allow(ctx context.Context, method string, c *rights.Call) (err er
 			return err
 		}
 	}
+
 	if port.Forwarded(ctx) && who.Role != rights.Node {
 		return fmt.Errorf("%w: only nodes may forward calls", rpc.ErrDenied)
 	}
@@ -101,10 +114,13 @@ func (g *Gate) allow(ctx context.Context, method string, c *rights.Call) (err er
 	if consensus.View(g.raft, func(s *meta.State) error { return m.Allow(s, *c) }) == nil {
 		return nil
 	}
-	// A follower may not know a group's owner yet, and gateways treat a refusal as final, so only the leader refuses.
+
+	// A follower may not know a group's owner yet, and gateways treat a refusal as final, so only
+	// the leader refuses.
 	if err := g.raft.Consistent(ctx); err != nil {
 		return err
 	}
+
 	err = g.decide(m, *c)
 	if taken := (*rights.Taken)(nil); errors.As(err, &taken) {
 		if err := g.awaitGone(ctx, taken); err != nil {
@@ -113,6 +129,7 @@ func (g *Gate) allow(ctx context.Context, method string, c *rights.Call) (err er
 		c.Gone = taken.Owner
 		return g.decide(m, *c)
 	}
+
 	return err
 }
 
@@ -124,8 +141,9 @@ func (g *Gate) decide(m rights.Method, c rights.Call) error {
 	return nil
 }
 
-// awaitGone returns nil if the owner has stopped or is unreachable, and taken if it is running. It waits up to
-// contact.UnreachableAfter, so that a restore started right after an outage succeeds on the first attempt.
+// awaitGone returns nil if the owner has stopped or is unreachable, and taken if it is running. It
+// waits up to contact.UnreachableAfter, so that a restore started right after an outage succeeds on
+// the first attempt.
 func (g *Gate) awaitGone(ctx context.Context, taken *rights.Taken) error {
 	for asked := time.Now(); ; {
 		switch c := g.reports.Contact(ctx, taken.Owner); {
@@ -142,7 +160,8 @@ func (g *Gate) awaitGone(ctx context.Context, taken *rights.Taken) error {
 	}
 }
 
-// clone looks up the clone that a request names, at the clone's node. It returns nil if there is none.
+// clone looks up the clone that a request names, at the clone's node. It returns nil if there is
+// none.
 func (g *Gate) clone(ctx context.Context, req any) (*rpc.Clone, error) {
 	find, _ := req.(*rpc.FindCloneRequest)
 	if r, ok := req.(*rpc.ServeCloneRequest); ok && r.GetName() != "" {
@@ -151,6 +170,7 @@ func (g *Gate) clone(ctx context.Context, req any) (*rpc.Clone, error) {
 	if find == nil {
 		return nil, nil
 	}
+
 	c, err := g.clones.FindClone(ctx, find)
 	if errors.Is(err, rpc.ErrUnknown) && req != any(find) {
 		return nil, nil
@@ -158,8 +178,8 @@ func (g *Gate) clone(ctx context.Context, req any) (*rpc.Clone, error) {
 	return c, err
 }
 
-// Recheck authorizes the call in ctx again. Use it after waiting for a group's lock, because another gateway may have taken
-// the group in the meantime.
+// Recheck authorizes the call in ctx again. Use it after waiting for a group's lock, because
+// another gateway may have taken the group in the meantime.
 func Recheck(ctx context.Context) error {
 	if judge, ok := ctx.Value(recheckKey{}).(func() error); ok {
 		return judge()
@@ -167,8 +187,8 @@ func Recheck(ctx context.Context) error {
 	return nil // a call from within this node
 }
 
-// Intercept is the gRPC interceptor for every call. It identifies and authorizes the caller, sets a default deadline,
-// translates the error and recovers from panics.
+// Intercept is the gRPC interceptor for every call. It identifies and authorizes the caller, sets a
+// default deadline, translates the error and recovers from panics.
 func (g *Gate) Intercept(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (reply any, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -176,13 +196,16 @@ func (g *Gate) Intercept(ctx context.Context, req any, info *grpc.UnaryServerInf
 			reply, err = nil, rpc.ToStatus(fmt.Errorf("%s failed inside node %s", info.FullMethod, g.raft.Name()))
 		}
 	}()
+
 	ctx, err = port.Identify(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(fmt.Errorf("%w: %w", rpc.ErrBadRequest, err))
 	}
+
 	ctx, cancel := withDefaultDeadline(ctx, info.FullMethod)
 	defer cancel()
 	defer context.AfterFunc(g.ctx, cancel)()
+
 	reply, err = g.handle(ctx, info.FullMethod, req, handle)
 	rpc.SendAddressBook(ctx, g.raft.Addresses)
 	if err != nil {
@@ -191,8 +214,8 @@ func (g *Gate) Intercept(ctx context.Context, req any, info *grpc.UnaryServerInf
 	return reply, nil
 }
 
-// statusOf converts a call's error to a gRPC status. It also handles calls that end because the node closes or the caller
-// gives up.
+// statusOf converts a call's error to a gRPC status. It also handles calls that end because the
+// node closes or the caller gives up.
 func (g *Gate) statusOf(err error) error {
 	if g.ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return status.Errorf(codes.Unavailable, "node %s is closing", g.raft.Name())

@@ -11,10 +11,12 @@ import (
 	"github.com/weirstor/weir/raftstore/rights"
 )
 
-// refusalInterval limits how often a gateway can cause a Raft entry and an event with the refused calls for one group.
+// refusalInterval limits how often a gateway can cause a Raft entry and an event with the refused
+// calls for one group.
 const refusalInterval = time.Minute
 
-// withMinimum returns a handler that refuses what the minimum retention forbids, and passes other calls to next.
+// withMinimum returns a handler that refuses what the minimum retention forbids, and passes other
+// calls to next.
 func (g *Gate) withMinimum(c rights.Call, next grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, req any) (any, error) {
 		retained := consensus.View(g.raft, func(s *meta.State) *rights.Retained { return rights.CheckMinimum(s, c) })

@@ -16,12 +16,14 @@ const (
 	formerMax = 4
 	noteMax   = 4 << 10
 
-	// reportedMax limits the part of a record that gateways write, so that they cannot leave a failover without space for its place.
+	// reportedMax limits the part of a record that gateways write, so that they cannot leave a
+	// failover without space for its place.
 	reportedMax = meta.MaxInventoryBytes / 4
 )
 
-// Change returns the command that replaces the record of a group's machine. It adds the fields that the cluster maintains, and does not
-// modify next. The error is rpc.ErrExists if next is based on an outdated version.
+// Change returns the command that replaces the record of a group's machine. It adds the fields that
+// the cluster maintains, and does not modify next. The error is rpc.ErrExists if next is based on
+// an outdated version.
 func Change(s *meta.State, id ident.GroupID, next *rpc.MachineRecord, now time.Time) (*meta.ChangeMachine, error) {
 	g, err := s.Group(id)
 	if err != nil {
@@ -39,6 +41,7 @@ func change(s *meta.State, g meta.Group, next *rpc.MachineRecord, keepFormer boo
 	if !slices.Contains([]string{"", "vm", "server", "other"}, next.GetKind()) {
 		return nil, fmt.Errorf("%w: kind of machine %.32q", rpc.ErrBadRequest, next.GetKind())
 	}
+
 	next = proto.CloneOf(next)
 	next.Name = old.GetName()
 	if old == nil {
@@ -50,16 +53,25 @@ func change(s *meta.State, g meta.Group, next *rpc.MachineRecord, keepFormer boo
 	if was := old.GetLive(); keepFormer && !SamePlace(was, next.Live) && (len(was.GetDisks()) > 0 || was.GetClone() != "") {
 		next.Former = append(next.Former, was)
 	}
+
 	for len(next.Former) > formerMax {
 		i := max(slices.IndexFunc(next.Former, func(p *rpc.MachinePlace) bool { return !p.GetRunning() }), 0)
 		next.Former = slices.Delete(next.Former, i, i+1)
 	}
+
 	if err := dateSightings(old, next, now); err != nil {
 		return nil, err
 	}
-	if _, err := Encode(&rpc.MachineRecord{Identity: next.Identity, Home: next.Home, Sightings: next.Sightings, Writer: next.Writer}, reportedMax); err != nil {
+
+	if _, err := Encode(&rpc.MachineRecord{
+		Identity:  next.Identity,
+		Home:      next.Home,
+		Sightings: next.Sightings,
+		Writer:    next.Writer,
+	}, reportedMax); err != nil {
 		return nil, err
 	}
+
 	data, err := Encode(next, meta.MaxInventoryBytes)
 	return &meta.ChangeMachine{Group: g.ID, Term: g.Term, Version: old.GetVersion(), Record: data}, err
 }
@@ -84,8 +96,8 @@ func dateSightings(old, next *rpc.MachineRecord, now time.Time) error {
 	return nil
 }
 
-// chooseName returns the name of a group's machine. That is the group's name unless another machine has it, or every gateway has such
-// a group.
+// chooseName returns the name of a group's machine. That is the group's name unless another machine
+// has it, or every gateway has such a group.
 func chooseName(s *meta.State, g meta.Group) string {
 	taken := map[string]bool{"": true, "main": true}
 	for _, other := range s.Groups() {
@@ -94,17 +106,21 @@ func chooseName(s *meta.State, g meta.Group) string {
 			taken[m.GetName()] = true
 		}
 	}
+
 	name := g.Name
 	if taken[name] {
 		name = g.GatewayName + "-" + g.Name
 	}
+
 	for n := 2; taken[name]; n++ {
 		name = fmt.Sprint(g.GatewayName, "-", g.Name, "-", n)
 	}
+
 	return name
 }
 
-// Encode returns the stored form of a record, or rpc.ErrBadRequest if that has more than limit bytes.
+// Encode returns the stored form of a record, or rpc.ErrBadRequest if that has more than limit
+// bytes.
 func Encode(record proto.Message, limit int) (string, error) {
 	data, err := proto.Marshal(record)
 	if err != nil {

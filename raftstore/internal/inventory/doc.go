@@ -1,4 +1,5 @@
-// Package inventory has the rules by which the leader changes the record of a machine. Package rights decides who may ask for a change.
+// Package inventory has the rules by which the leader changes the record of a machine. Package
+// rights decides who may ask for a change.
 //
 // # Invariants
 //

@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// leader authorizes and applies requests as a node does. Gateway a protects the VM web, and b is in the same site.
+// leader authorizes and applies requests as a node does. Gateway a protects the VM web, and b is in
+// the same site.
 type leader struct {
 	*meta.State
 	t   *testing.T
@@ -85,7 +86,13 @@ func (l *leader) take(who meta.Subject, owner ident.UUID, r *rpc.OpenSessionRequ
 	if err := rights.Methods["Provider/OpenSession"].Allow(l.State, rights.Call{Caller: who, Request: r}); err != nil {
 		return err
 	}
-	return l.apply(WithSession(l.State, &meta.OpenSession{Group: l.web, Gateway: owner, GatewayName: r.GatewayName, Takeover: true}, r, who, time.Now()))
+
+	return l.apply(WithSession(l.State, &meta.OpenSession{
+		Group:       l.web,
+		Gateway:     owner,
+		GatewayName: r.GatewayName,
+		Takeover:    true,
+	}, r, who, time.Now()))
 }
 
 func (l *leader) restore(name string) error {
@@ -105,14 +112,17 @@ func TestOneLivePlace(t *testing.T) {
 	l.want(l.take(gateway("a"), idOf("a"), &rpc.OpenSessionRequest{}), rpc.ErrOwned)
 	l.want(l.take(gateway("a"), idOf("a"), &rpc.OpenSessionRequest{Replace: true, Apart: true}), rpc.ErrOwned)
 	l.want(l.restore("dr"), nil)
+
 	if m := l.record(); m.Live.GetNode() != "p1" || m.Home.Gateway != "a" || m.Protector != "" || len(m.Former) > 0 {
 		t.Fatalf("after a second fence and a restore at the standby site: %v", m)
 	}
+
 	l.want(l.change(p1, func(m *rpc.MachineRecord) { m.Live.Running = false }), nil)
 	l.want(l.take(gateway("a"), idOf("a"), &rpc.OpenSessionRequest{}), nil)
 	if m := l.record(); m.Live != nil || len(m.Former) != 1 || m.Former[0].Clone != "c" {
 		t.Fatalf("after the takeover: %v", m)
 	}
+
 	holder := idOf("a")
 	l.want(l.take(gateway("a"), idOf("move"), &rpc.OpenSessionRequest{Holder: holder[:]}), nil)
 	if !l.record().Live.GetCutover() {
@@ -159,13 +169,24 @@ func TestOnlyTheSiteFollowsAVM(t *testing.T) {
 	l.want(rights.Methods["Provider/ChangeHost"].Allow(l.State, rights.Call{Caller: gateway("c"), Request: join}), rpc.ErrDenied)
 	l.want(l.restore("c"), rpc.ErrDenied)
 	l.want(l.restore("b"), rpc.ErrDenied) // a protects the VM, and has yet to report a sighting
+
 	report := func(state string) {
 		l.want(l.change(gateway("a"), func(m *rpc.MachineRecord) { m.SetSighting("a", state, nil) }), nil)
 	}
+
 	report(rpc.SightingProtected)
 	l.want(l.restore("b"), rpc.ErrDenied)
+
 	holder := idOf("a")
-	asHolder := rights.Call{Caller: gateway("b"), Request: &rpc.OpenSessionRequest{Group: l.web.UUID[:], Gateway: holder[:], GatewayName: "b"}}
+	asHolder := rights.Call{
+		Caller: gateway("b"),
+		Request: &rpc.OpenSessionRequest{
+			Group:       l.web.UUID[:],
+			Gateway:     holder[:],
+			GatewayName: "b",
+		},
+	}
+
 	l.want(rights.Methods["Provider/OpenSession"].Allow(l.State, asHolder), rpc.ErrOwned)
 	asHolder.Gone = "a"
 	l.want(rights.Methods["Provider/OpenSession"].Allow(l.State, asHolder), nil)
@@ -181,7 +202,11 @@ func TestOnlyTheSiteFollowsAVM(t *testing.T) {
 func TestPeerListsPointsOnlyWhenTheHolderIsGone(t *testing.T) {
 	l := newLeader(t)
 	list := func(who, gone string) error {
-		return rights.Methods["Provider/Points"].Allow(l.State, rights.Call{Caller: gateway(who), Request: &rpc.PointsRequest{Group: l.web.UUID[:]}, Gone: gone})
+		return rights.Methods["Provider/Points"].Allow(l.State, rights.Call{
+			Caller:  gateway(who),
+			Request: &rpc.PointsRequest{Group: l.web.UUID[:]},
+			Gone:    gone,
+		})
 	}
 	l.want(list("b", ""), rpc.ErrDenied)
 	l.want(list("b", "a"), nil)
@@ -210,8 +235,10 @@ func TestRecordSurvivesTheLossOfRaft(t *testing.T) {
 		l.want(err, nil)
 		return []*meta.State{s}
 	}
+
 	outdated := stored(l.GroupMetadata(), nil)
 	l.failOver()
+
 	commit := &chain.Commit{Group: l.web, Timeline: ident.Timeline{UUID: idOf("t")}, First: 1, End: 1}
 	for name, in := range map[string]meta.RecoveryInput{
 		"the node's notes": {Saved: stored(l.GroupMetadata(), nil)},

@@ -14,9 +14,10 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// WithSession returns the command that grants a session and records what that means for the group's machine. It recognizes each case by
-// the shape of the request r, so the rules also hold for gateways of earlier releases. The error is rpc.ErrOwned if the session would
-// make a second live copy.
+// WithSession returns the command that grants a session and records what that means for the group's
+// machine. It recognizes each case by the shape of the request r, so the rules also hold for
+// gateways of earlier releases. The error is rpc.ErrOwned if the session would make a second live
+// copy.
 func WithSession(s *meta.State, open *meta.OpenSession, r *rpc.OpenSessionRequest, caller meta.Subject, now time.Time) (meta.Command, error) {
 	g, err := s.Group(open.Group)
 	if s.Retired(open.Group) && (open.Takeover || r.GetReplace()) {
@@ -25,9 +26,11 @@ func WithSession(s *meta.State, open *meta.OpenSession, r *rpc.OpenSessionReques
 	if err != nil || s.Level() < meta.LevelInventory || g.Gateway == open.Gateway || !open.Takeover {
 		return open, nil
 	}
+
 	old, next := s.MachineRecord(g.ID), new(rpc.MachineRecord)
 	proto.Merge(next, old)
 	next.Protector = ""
+
 	place := &rpc.MachinePlace{Since: max(now.UnixNano(), old.GetLive().GetSince()+1), Term: g.Term + 1}
 	undoes := rights.SameSite(s, next.GetHome().GetGateway(), open.GatewayName) || open.GatewayName == g.GatewayName && s.HasNoWriter(g.ID)
 	switch restore := r.GetReplace() && !r.GetApart(); {
@@ -66,10 +69,12 @@ func WithSession(s *meta.State, open *meta.OpenSession, r *rpc.OpenSessionReques
 	default:
 		next.Live = nil
 	}
+
 	cmd, err := change(s, g, next, len(r.GetImages()) == 0, now)
 	if err != nil {
 		return nil, err
 	}
+
 	cmd.Session = open
 	return cmd, nil
 }
@@ -77,12 +82,24 @@ func WithSession(s *meta.State, open *meta.OpenSession, r *rpc.OpenSessionReques
 // cutoverPlace completes the place of a cutover with the standby disks that it is about to detach.
 func cutoverPlace(s *meta.State, g meta.Group, place *rpc.MachinePlace) *rpc.MachinePlace {
 	place.Cutover = true
-	place.Point = &rpc.StartPoint{Timeline: g.Head.Timeline.String(), End: uint64(g.Head.End), Digest: g.Head.Digest.String(), Time: s.PointsOf(g.ID).Head().Time}
+	place.Point = &rpc.StartPoint{
+		Timeline: g.Head.Timeline.String(),
+		End:      uint64(g.Head.End),
+		Digest:   g.Head.Digest.String(),
+		Time:     s.PointsOf(g.ID).Head().Time,
+	}
+
 	for _, d := range s.Disks.All() {
 		if d.Group == g.ID {
 			place.Node = d.Node
-			place.Disks = append(place.Disks, &rpc.MachineDisk{Volume: d.VolumeName, Kind: d.Kind, Path: d.Place, Node: d.Node})
+			place.Disks = append(place.Disks, &rpc.MachineDisk{
+				Volume: d.VolumeName,
+				Kind:   d.Kind,
+				Path:   d.Place,
+				Node:   d.Node,
+			})
 		}
 	}
+
 	return place
 }

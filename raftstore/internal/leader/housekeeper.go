@@ -17,8 +17,8 @@ const (
 	RoundInterval   = time.Second
 	deletesPerEntry = 4096
 	prunesPerRound  = 8 // used when more points are due for deletion than fit in one entry
-	// lagMax is how many points a replica may lag before wire packs are released without it. It then copies the content from
-	// another replica.
+	// lagMax is how many points a replica may lag before wire packs are released without it. It
+	// then copies the content from another replica.
 	lagMax = 1024
 	// promotionLag is how many points a node that joins a group may lag when it becomes a replica.
 	promotionLag = 2
@@ -32,8 +32,9 @@ type Objects interface {
 	MarkObjects() []meta.Command
 }
 
-// Housekeeper runs a round each second while the node leads. A round applies retention rules, releases wire packs, advances
-// the clocks of retention locks and moves replicas. It keeps no state from one leadership to the next.
+// Housekeeper runs a round each second while the node leads. A round applies retention rules,
+// releases wire packs, advances the clocks of retention locks and moves replicas. It keeps no state
+// from one leadership to the next.
 type Housekeeper struct {
 	raft       *consensus.Server
 	membership *members.Membership
@@ -46,11 +47,19 @@ type Housekeeper struct {
 // New returns a new Housekeeper.
 func New(raft *consensus.Server, membership *members.Membership, reports *members.Reports, objects Objects, selections *Selections,
 	log *slog.Logger) *Housekeeper {
-	return &Housekeeper{raft: raft, membership: membership, reports: reports, objects: objects, selections: selections, log: log}
+	return &Housekeeper{
+		raft:       raft,
+		membership: membership,
+		reports:    reports,
+		objects:    objects,
+		selections: selections,
+		log:        log,
+	}
 }
 
-// releasable returns the point number up to which a group's wire packs are no longer needed. Either all current and joining
-// replicas have verified that point, or a quorum has and the others lag by more than lagMax.
+// releasable returns the point number up to which a group's wire packs are no longer needed. Either
+// all current and joining replicas have verified that point, or a quorum has and the others lag by
+// more than lagMax.
 func (h *Housekeeper) releasable(g meta.Group, nodes map[string]string) uint64 {
 	quorum := h.reports.QuorumVerified(g.ID, g.Replicas, nodes)
 	all := quorum
@@ -66,6 +75,7 @@ func (h *Housekeeper) releasable(g meta.Group, nodes map[string]string) uint64 {
 // Run runs rounds until ctx ends, which it must when this node stops leading.
 func (h *Housekeeper) Run(ctx context.Context) {
 	defer h.objects.Start(ctx)()
+
 	locks, walks := &lockClock{}, retentionScans{}
 	space := spaceBalancer{report: h.currentReport, moving: time.Now()} // the previous leader may just have ended a move
 	for backoff.Sleep(ctx, RoundInterval) == nil {
@@ -74,18 +84,22 @@ func (h *Housekeeper) Run(ctx context.Context) {
 		if err != nil {
 			h.log.Info("cannot apply the retention rules", "err", err)
 		}
+
 		cmds := consensus.View(h.raft, func(s *meta.State) []meta.Command {
 			return append(locks.tick(s, time.Now(), h.reports.Stored), defaultRuleUpgrades(s, h.reports.Last)...)
 		})
+
 		cmds = append(cmds, h.moves()...)
 		if p := consensus.View(h.raft, func(s *meta.State) *meta.Prefer { return space.plan(s, time.Now()) }); p != nil {
 			h.log.Info("moving a replica off a node that is short of space", "group", p.Group, "nodes", p.Nodes)
 			cmds = append(cmds, p)
 		}
+
 		cmds = append(cmds, h.objects.MarkObjects()...)
 		if drop := h.reports.TakeOrphans(); len(drop.Packs) > 0 {
 			cmds = append(cmds, drop)
 		}
+
 		for _, cmd := range cmds {
 			if ctx.Err() != nil {
 				return
@@ -105,7 +119,8 @@ func (h *Housekeeper) currentReport(nodeID string) members.Report {
 	return h.reports.Last(nodeID)
 }
 
-// prune deletes expired and lost points and releases wire packs, in at most prunesPerRound Raft entries.
+// prune deletes expired and lost points and releases wire packs, in at most prunesPerRound Raft
+// entries.
 func (h *Housekeeper) prune(ctx context.Context, walks retentionScans, selected pointFilter) error {
 	for range prunesPerRound {
 		cmd, more := h.planPrune(walks, selected)
@@ -119,9 +134,10 @@ func (h *Housekeeper) prune(ctx context.Context, walks retentionScans, selected 
 	return nil
 }
 
-// moves returns the commands that move groups towards their intended nodes. A joining node that has ingested a group becomes
-// a replica, and a surplus replica leaves once the others have its content. A new replica may lack the newest points,
-// because their wire packs are on a quorum of the others.
+// moves returns the commands that move groups towards their intended nodes. A joining node that has
+// ingested a group becomes a replica, and a surplus replica leaves once the others have its
+// content. A new replica may lack the newest points, because their wire packs are on a quorum of
+// the others.
 func (h *Housekeeper) moves() []meta.Command {
 	var cmds []meta.Command
 	h.raft.Read(func(s *meta.State) {
@@ -135,6 +151,7 @@ func (h *Housekeeper) moves() []meta.Command {
 			}
 		}
 	})
+
 	return cmds
 }
 
@@ -145,11 +162,13 @@ func (h *Housekeeper) move(s *meta.State, g meta.Group, nodes map[string]string)
 		}
 		return p
 	}
+
 	for _, name := range g.Joining {
 		if at := h.reports.Verified(nodes[name], g.ID); at >= g.Released && at+promotionLag >= g.Number {
 			return s.Promotion(g.ID, name)
 		}
 	}
+
 	return nil
 }
 
@@ -164,16 +183,19 @@ func (h *Housekeeper) planPrune(walks retentionScans, selected pointFilter) (cmd
 			if r := h.releasable(g, nodes); r > g.Released {
 				t.Release = r
 			}
+
 			t.Delete = walks.excess(s, g, budget, func(number uint64) bool { return selected(g.ID, number) || h.reports.PointInUse(g.ID, number) })
 			if len(t.Delete) == 0 { // a point that every replica has skipped can never be read
 				skipped := s.Prunable(g.ID, h.reports.Readability(s, g.ID).SkippedPoints(s.PointsOf(g.ID)))
 				t.Delete = skipped[:min(len(skipped), budget)]
 			}
+
 			budget -= len(t.Delete)
 			if t.Release > 0 || len(t.Delete) > 0 {
 				cmd.Groups = append(cmd.Groups, t)
 			}
 		}
 	})
+
 	return cmd, budget == 0
 }

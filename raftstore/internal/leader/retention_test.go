@@ -26,12 +26,23 @@ type testGroup struct {
 func (g *testGroup) next() *chain.Commit {
 	end := g.head.End + 10
 	return &chain.Commit{
-		Group: g.group, Timeline: g.timeline, Previous: g.head, First: end - 9, End: end,
-		Volumes: []chain.VolumeState{{Volume: g.volume, Name: "v", Size: 1 << 20, BlockSize: 4096, State: leaf.State{Lo: uint64(end)}}},
+		Group:    g.group,
+		Timeline: g.timeline,
+		Previous: g.head,
+		First:    end - 9,
+		End:      end,
+		Volumes: []chain.VolumeState{{
+			Volume:    g.volume,
+			Name:      "v",
+			Size:      1 << 20,
+			BlockSize: 4096,
+			State:     leaf.State{Lo: uint64(end)},
+		}},
 	}
 }
 
-// stateModel is the State of a node n1 with one group, as an earlier version left it. It runs without Raft.
+// stateModel is the State of a node n1 with one group, as an earlier version left it. It runs
+// without Raft.
 type stateModel struct {
 	t     testing.TB
 	s     *meta.State
@@ -40,10 +51,20 @@ type stateModel struct {
 }
 
 func newStateModel(t testing.TB) *stateModel {
-	g := &testGroup{group: ident.GroupID{UUID: ident.NewUUID()}, volume: ident.VolumeID{UUID: ident.NewUUID()}, timeline: ident.Timeline{UUID: ident.NewUUID()}}
+	g := &testGroup{
+		group:    ident.GroupID{UUID: ident.NewUUID()},
+		volume:   ident.VolumeID{UUID: ident.NewUUID()},
+		timeline: ident.Timeline{UUID: ident.NewUUID()},
+	}
+
 	m := &stateModel{t: t, s: meta.New(), g: g, turns: retentionScans{}}
 	m.apply(&meta.Init{Cluster: ident.ClusterID{UUID: ident.NewUUID()}, Replicas: 1, KeepLast: members.OldKeepLast},
-		&meta.SetNode{Node: meta.Node{Name: "n1", ID: "n1/1", Address: "n1:1"}}, &meta.OpenSession{Group: g.group, Gateway: ident.NewUUID()})
+		&meta.SetNode{Node: meta.Node{
+			Name:    "n1",
+			ID:      "n1/1",
+			Address: "n1:1",
+		}}, &meta.OpenSession{Group: g.group, Gateway: ident.NewUUID()})
+
 	return m
 }
 
@@ -116,12 +137,14 @@ func TestManyPointsAreWalkedSeldom(t *testing.T) {
 	const points, rounds = 20 * scannedPerRound, 105
 	m, now := newStateModel(t), time.Now()
 	m.fill(points, now)
+
 	walks, gone := 0, 0
 	for range rounds {
 		m.commit(now)
 		n := m.round()
 		walks, gone = walks+min(n, 1), gone+n
 	}
+
 	if walks*points > rounds*scannedPerRound || gone != rounds {
 		t.Errorf("%d walks in %d rounds deleted %d points", walks, rounds, gone)
 	}
@@ -153,14 +176,17 @@ func TestLockClockCountsOnlyWhatItSaw(t *testing.T) {
 			m.apply(clock.tick(m.s, now, func(ident.GroupID) uint64 { return 0 })...)
 		}
 	}
+
 	m.commit(now)
 	if pass(time.Hour); len(clock.tick(m.s, now.Add(time.Hour), nil)) > 0 {
 		t.Error("a tick without a lock")
 	}
+
 	m.apply(&meta.SetLock{Group: m.g.group, Days: 3, Quota: 1})
 	pass(5 * time.Hour)
 	clock, now = lockClock{}, now.Add(100*time.Hour) // a new leader, after the cluster was down
 	pass(5 * time.Hour)
+
 	if left := m.s.PointsOf(m.g.group).LockedFor(1); left < 62*time.Hour || left > 62*time.Hour+2*tickInterval {
 		t.Errorf("after 10 of 72 hours %v are left", left)
 	}
@@ -173,11 +199,13 @@ func TestIdleGroupIsNotWalked(t *testing.T) {
 	pin := meta.Pin{ID: ident.NewUUID(), Point: m.g.head, Owner: "node/n1"}
 	m.apply(&meta.AddPin{Pin: pin})
 	m.fill(100, now)
+
 	g := m.s.Groups()[0]
 	shown := func() { m.turns.excess(m.s, g, deletesPerEntry, func(uint64) bool { return true }) }
 	if allocs := testing.AllocsPerRun(10, shown); allocs > 10 {
 		t.Errorf("%v allocations in a round", allocs)
 	}
+
 	m.apply(&meta.RemovePin{ID: pin.ID})
 	shown()
 	if gone := m.round(); gone != 1 {

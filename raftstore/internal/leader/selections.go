@@ -8,10 +8,12 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// selectionLifetime is how long retention spares a point that a time has selected. The caller opens, pins or names the point meanwhile.
+// selectionLifetime is how long retention spares a point that a time has selected. The caller
+// opens, pins or names the point meanwhile.
 const selectionLifetime = 10 * time.Second
 
-// Selections holds the stored points that have just been selected by a time. The zero value is ready for use.
+// Selections holds the stored points that have just been selected by a time. The zero value is
+// ready for use.
 type Selections struct {
 	mu    sync.Mutex // also held while a deletion is planned and committed
 	until map[selectedPoint]time.Time
@@ -22,8 +24,8 @@ type selectedPoint struct {
 	number uint64
 }
 
-// Add keeps retention from deleting a point for selectionLifetime. A deletion that was planned before has ended when Add returns, so the
-// caller must then check that the point still exists.
+// Add keeps retention from deleting a point for selectionLifetime. A deletion that was planned
+// before has ended when Add returns, so the caller must then check that the point still exists.
 func (s *Selections) Add(group ident.GroupID, number uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -33,7 +35,8 @@ func (s *Selections) Add(group ident.GroupID, number uint64) {
 	s.until[selectedPoint{group, number}] = time.Now().Add(selectionLifetime)
 }
 
-// during calls prune with a function that reports whether a point is selected at the given time. Add waits until prune has returned.
+// during calls prune with a function that reports whether a point is selected at the given time.
+// Add waits until prune has returned.
 func (s *Selections) during(now time.Time, prune func(selected pointFilter) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,6 +12,7 @@ func TestSelectionExpires(t *testing.T) {
 	group := ident.GroupID{UUID: ident.NewUUID()}
 	before := time.Now()
 	s.Add(group, 7)
+
 	for _, c := range []struct {
 		now  time.Time
 		want bool

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// A replica leaves a node with less than freeLow of its disk free, for a node that keeps freeHigh. The gap keeps it from returning.
+	// A replica leaves a node with less than freeLow of its disk free, for a node that keeps
+	// freeHigh. The gap keeps it from returning.
 	freeLow, freeHigh = 0.2, 0.3
 
 	// settleTime lets compaction free the space of one move before the next is chosen.
@@ -23,24 +24,27 @@ type spaceBalancer struct {
 	moving time.Time                          // when a move was last seen
 }
 
-// plan returns the command for the next move, or nil. A group without points moves at once, because nothing has to be copied.
-// Otherwise, plan chooses the largest group that fits elsewhere.
+// plan returns the command for the next move, or nil. A group without points moves at once, because
+// nothing has to be copied. Otherwise, plan chooses the largest group that fits elsewhere.
 func (b *spaceBalancer) plan(s *meta.State, now time.Time) (best *meta.Prefer) {
 	nodes, replicas := s.Members.All(), int(s.Members.Replicas())
 	if s.Level() < meta.LevelInventory || len(nodes) <= replicas {
 		return nil
 	}
+
 	groups := s.Groups()
 	moves := func(g meta.Group) bool { return len(g.Joining) > 0 || len(g.Replicas) != replicas }
 	if slices.ContainsFunc(groups, moves) {
 		b.moving = now
 	}
+
 	var largest uint64
 	for _, from := range nodes {
 		r := b.report(from.ID)
 		if float64(r.FreeBytes) >= freeLow*float64(r.DiskBytes) {
 			continue
 		}
+
 		for _, g := range movable(s, groups, from.Name) {
 			cmd := b.replace(g, from.Name, nodes, r.Stored[g.ID])
 			switch {
@@ -52,10 +56,12 @@ func (b *spaceBalancer) plan(s *meta.State, now time.Time) (best *meta.Prefer) {
 			}
 		}
 	}
+
 	return best
 }
 
-// movable returns the groups whose departure would free space on a node. A node always stores the groups of its standby disks.
+// movable returns the groups whose departure would free space on a node. A node always stores the
+// groups of its standby disks.
 func movable(s *meta.State, groups []meta.Group, node string) []meta.Group {
 	stays := map[ident.GroupID]bool{}
 	for _, d := range s.Disks.All() {
@@ -64,7 +70,8 @@ func movable(s *meta.State, groups []meta.Group, node string) []meta.Group {
 	return slices.DeleteFunc(slices.Clone(groups), func(g meta.Group) bool { return stays[g.ID] || !slices.Contains(g.Replicas, node) })
 }
 
-// replace returns the command that moves a replica of size bytes to the node with the most free space, or nil if it fits nowhere.
+// replace returns the command that moves a replica of size bytes to the node with the most free
+// space, or nil if it fits nowhere.
 func (b *spaceBalancer) replace(g meta.Group, from string, nodes []meta.Node, size uint64) (cmd *meta.Prefer) {
 	var most uint64
 	for _, to := range nodes {

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Mover starts the machines of a plan at this node after a gateway has cut their groups over, and coordinates their return.
+// Mover starts the machines of a plan at this node after a gateway has cut their groups over, and
+// coordinates their return.
 type Mover interface {
 	MovePlan(ctx context.Context, r *rpc.MovePlanRequest) (*rpc.MovePlanReply, error)
 	ExchangeFailbacks(ctx context.Context, r *rpc.ExchangeFailbacksRequest) (*rpc.ExchangeFailbacksReply, error)
@@ -64,17 +65,25 @@ func toCommand(changes []*rpc.DocumentChange) (*meta.ChangePlans, error) {
 	if len(changes) > meta.MaxPlanDocuments {
 		return nil, fmt.Errorf("%w: %d changes, at most %d", rpc.ErrBadRequest, len(changes), meta.MaxPlanDocuments)
 	}
+
 	cmd := &meta.ChangePlans{}
 	for _, c := range changes {
 		if err := meta.CheckText("key", c.GetKey()); err != nil {
 			return nil, err
 		}
+
 		if len(c.GetBefore()) != sha256.Size || len(c.GetData()) > meta.MaxDocumentBytes {
 			return nil, fmt.Errorf("%w: document %s of %d bytes with a hash of %d; want at most %d and exactly %d",
 				rpc.ErrBadRequest, c.GetKey(), len(c.GetData()), len(c.GetBefore()), meta.MaxDocumentBytes, sha256.Size)
 		}
-		cmd.Changes = append(cmd.Changes, meta.DocumentChange{Key: c.GetKey(), Before: [sha256.Size]byte(c.GetBefore()), Data: string(c.GetData())})
+
+		cmd.Changes = append(cmd.Changes, meta.DocumentChange{
+			Key:    c.GetKey(),
+			Before: [sha256.Size]byte(c.GetBefore()),
+			Data:   string(c.GetData()),
+		})
 	}
+
 	return cmd, nil
 }
 
@@ -86,13 +95,16 @@ func (s *Service) MovePlan(ctx context.Context, r *rpc.MovePlanRequest) (*rpc.Mo
 		}
 		return s.mover.MovePlan(ctx, r)
 	}
+
 	if port.Forwarded(ctx) {
 		return nil, fmt.Errorf("%w: node %s was asked for a plan of node %s", rpc.ErrUnknown, s.raft.Name(), r.GetNode())
 	}
+
 	node, err := s.raft.Node(r.GetNode())
 	if err != nil {
 		return nil, err
 	}
+
 	return port.Call(ctx, s.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.MovePlanReply, error) {
 		return rpc.NewPlansClient(cc).MovePlan(ctx, r)
 	})

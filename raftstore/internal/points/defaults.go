@@ -11,8 +11,14 @@ import (
 
 // SetDefaults implements rpc.PointsServer.
 func (s *PointService) SetDefaults(ctx context.Context, r *rpc.SetDefaultsRequest) (*rpc.SetDefaultsReply, error) {
-	d := meta.Defaults{HasRule: r.GetRule() != nil, Rule: meta.ToRule(r.GetRule()),
-		HasStandby: r.GetStandby() != nil, StandbyDirectory: r.GetStandby().GetDirectory(), StandbyNode: r.GetStandby().GetNode()}
+	d := meta.Defaults{
+		HasRule:          r.GetRule() != nil,
+		Rule:             meta.ToRule(r.GetRule()),
+		HasStandby:       r.GetStandby() != nil,
+		StandbyDirectory: r.GetStandby().GetDirectory(),
+		StandbyNode:      r.GetStandby().GetNode(),
+	}
+
 	if err := cmp.Or(meta.CheckText("directory", d.StandbyDirectory), meta.CheckText("node", d.StandbyNode)); err != nil {
 		return nil, err
 	}
@@ -22,10 +28,12 @@ func (s *PointService) SetDefaults(ctx context.Context, r *rpc.SetDefaultsReques
 	if err := s.levels.RequireEnabled(ctx, meta.LevelHistory); err != nil {
 		return nil, err
 	}
+
 	seconds := r.GetRule().GetJournalSeconds()
 	if err := meta.CheckJournalLength(seconds); err != nil {
 		return nil, err
 	}
+
 	reply := &rpc.SetDefaultsReply{}
 	s.raft.Read(func(st *meta.State) {
 		for _, g := range st.Groups() {
@@ -34,9 +42,11 @@ func (s *PointService) SetDefaults(ctx context.Context, r *rpc.SetDefaultsReques
 			}
 		}
 	})
+
 	if r.GetDryRun() {
 		return reply, nil
 	}
+
 	var cmd meta.Command = &meta.SetDefaults{Defaults: d}
 	if seconds > 0 {
 		if err := s.levels.EnableJournal(ctx); err != nil {
@@ -44,6 +54,7 @@ func (s *PointService) SetDefaults(ctx context.Context, r *rpc.SetDefaultsReques
 		}
 		cmd = &meta.SetJournalDefaults{SetDefaults: meta.SetDefaults{Defaults: d}, Seconds: seconds}
 	}
+
 	_, err := s.raft.Propose(cmd)
 	return reply, err
 }

@@ -12,10 +12,12 @@ func (s *ReadService) StoredFrames(point *rpc.Point, volume []byte, list ranges.
 	if err != nil {
 		return err
 	}
+
 	v, err := convert.ToVolume(volume)
 	if err != nil {
 		return err
 	}
+
 	rd, err := s.copies.Point(p)
 	if err != nil {
 		return err

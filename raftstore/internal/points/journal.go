@@ -11,10 +11,11 @@ import (
 	"github.com/weirstor/weir/raftstore/rights"
 )
 
-// grantedJournal returns the length of the journal that a group gets if the caller asks for the given seconds.
+// grantedJournal returns the length of the journal that a group gets if the caller asks for the
+// given seconds.
 //
-// A gateway cannot shorten the journal within the minimum retention. Its rule keeps that part instead of being refused, because the
-// programs for earlier releases set rules without a journal.
+// A gateway cannot shorten the journal within the minimum retention. Its rule keeps that part
+// instead of being refused, because the programs for earlier releases set rules without a journal.
 func (s *PointService) grantedJournal(ctx context.Context, group ident.GroupID, seconds uint32) time.Duration {
 	asked := time.Duration(seconds) * time.Second
 	if port.Caller(ctx).Role != rights.Gateway {

@@ -32,7 +32,8 @@ type LockService struct {
 	mu sync.Mutex // held while a lock is set, so that two locks do not count on the same free space
 }
 
-// NewLockService returns a LockService. inBucket says whether the cluster keeps its store packs in a bucket.
+// NewLockService returns a LockService. inBucket says whether the cluster keeps its store packs in
+// a bucket.
 func NewLockService(raft *consensus.Server, reports *members.Reports, levels *members.Levels, reads *ReadService, inBucket bool) *LockService {
 	return &LockService{raft: raft, reports: reports, levels: levels, reads: reads, inBucket: inBucket}
 }
@@ -50,18 +51,22 @@ func (s *LockService) SetLock(ctx context.Context, r *rpc.SetLockRequest) (*rpc.
 	case r.GetDays() > meta.MaxLockDays:
 		return nil, fmt.Errorf("%w: a lock of %d days, at most %d", rpc.ErrBadRequest, r.GetDays(), meta.MaxLockDays)
 	}
+
 	if err := s.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
 	if err := s.levels.RequireEnabled(ctx, members.LevelLocks); err != nil {
 		return nil, err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	g, err := consensus.Try(s.raft, func(st *meta.State) (meta.Group, error) { return st.Group(id) })
 	if err != nil {
 		return nil, err
 	}
+
 	before := consensus.View(s.raft, func(st *meta.State) uint64 { return st.QuotaOf(id) })
 	reply := &rpc.SetLockReply{QuotaBytes: cmp.Or(r.GetQuotaBytes(), before), DaysBefore: g.LockDays}
 	if r.GetDays() > 0 {
@@ -69,14 +74,21 @@ func (s *LockService) SetLock(ctx context.Context, r *rpc.SetLockRequest) (*rpc.
 		reply.Room = lockSizer{s, g}.measure(ctx, r.GetDays())
 		reply.Refusal = quotaRefusal(reply.Room, g.LockDays > 0, before, reply.QuotaBytes)
 	}
+
 	if !r.GetDryRun() {
 		if reply.Refusal != "" {
 			return nil, fmt.Errorf("%w: %s", rpc.ErrBadRequest, reply.Refusal)
 		}
-		if _, err := s.raft.Propose(&meta.SetLock{Group: id, Days: r.GetDays(), Quota: reply.QuotaBytes, Shorten: r.GetShorten()}); err != nil {
+		if _, err := s.raft.Propose(&meta.SetLock{
+			Group:   id,
+			Days:    r.GetDays(),
+			Quota:   reply.QuotaBytes,
+			Shorten: r.GetShorten(),
+		}); err != nil {
 			return nil, err
 		}
 	}
+
 	reply.LockedPoints = consensus.View(s.raft, func(st *meta.State) uint32 { return uint32(len(st.PointsOf(id).Locked())) })
 	return reply, nil
 }
@@ -111,10 +123,12 @@ func (s *LockService) SetQuota(ctx context.Context, r *rpc.SetQuotaRequest) (*rp
 	if err := s.levels.RequireLevel(ctx, members.LevelQuotas); err != nil {
 		return nil, err
 	}
+
 	if days := lockDays(s.raft, group); days > 0 && r.GetBytes() > 0 {
 		_, err = s.SetLock(ctx, &rpc.SetLockRequest{Group: r.GetGroup(), Days: days, QuotaBytes: r.GetBytes()})
 		return &rpc.SetQuotaReply{}, err
 	}
+
 	_, err = s.raft.Propose(&meta.SetQuota{Group: group, Bytes: r.GetBytes()})
 	return &rpc.SetQuotaReply{}, err
 }
@@ -126,7 +140,8 @@ const (
 	day             = 24 * time.Hour
 )
 
-// lockSizer estimates, on the leader, how much space a group's retention lock needs and how much is available.
+// lockSizer estimates, on the leader, how much space a group's retention lock needs and how much is
+// available.
 type lockSizer struct {
 	s *LockService
 	g meta.Group
@@ -136,25 +151,30 @@ type lockSizer struct {
 func (l lockSizer) measure(ctx context.Context, days uint32) *rpc.LockRoom {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
+
 	newest, earlier := consensus.Try(l.s.raft, l.samples)
 	r := &rpc.LockRoom{Held: l.s.reports.Stored(l.g.ID)}
 	r.Content, _ = l.bytes(ctx, newest, nil)
+
 	if r.Held == 0 { // the nodes are still counting
 		r.Held = r.Content
 	}
+
 	if span := time.Duration(newest.Time - earlier.Time); span >= time.Hour && r.Content > 0 {
 		if changed, exact := l.bytes(ctx, newest, rpc.FromPoint(earlier.Point)); exact {
 			share := min(1, float64(changed)/float64(r.Content)*float64(day)/float64(min(span, day)))
 			r.Daily, r.DailyKnown = uint64(share*float64(min(r.Held, r.Content))), true
 		}
 	}
+
 	usual := r.Held + uint64(days)*r.Daily
 	r.Least, r.Advised = roundUp(r.Held+r.Content), roundUp(max(usual+r.Content, uint64(float64(usual)/advisedFraction)))
 	l.s.raft.Read(func(s *meta.State) { r.Most = l.maxQuota(s) })
 	return r
 }
 
-// roundUp returns the next size above n that prints without rounding, so that a user can type the figure that was shown.
+// roundUp returns the next size above n that prints without rounding, so that a user can type the
+// figure that was shown.
 func roundUp(n uint64) uint64 {
 	unit := uint64(1 << 20)
 	for n/unit >= 1<<10 {
@@ -166,15 +186,18 @@ func roundUp(n uint64) uint64 {
 	return (n/unit + 1) * unit
 }
 
-// samples returns the newest point that can be read, and one that is about a day older, or the oldest one.
+// samples returns the newest point that can be read, and one that is about a day older, or the
+// oldest one.
 func (l lockSizer) samples(s *meta.State) (newest, earlier meta.Entry) {
 	before := func(number uint64) (found meta.Entry) {
 		s.PointsOf(l.g.ID).Descend(number, func(e meta.Entry) bool { found = e; return false })
 		return found
 	}
+
 	if newest = before(l.s.reports.QuorumVerified(l.g.ID, l.g.Replicas, members.NodeIDs(s)) + 1); newest.Number == 0 {
 		newest = before(0)
 	}
+
 	earlier = newest
 	for earlier.Number > 0 && newest.Time-earlier.Time < int64(day) {
 		step := (newest.Number - earlier.Number) / 16 // the step grows, for groups that keep every point
@@ -184,16 +207,19 @@ func (l lockSizer) samples(s *meta.State) (newest, earlier meta.Entry) {
 		}
 		earlier = e
 	}
+
 	return newest, earlier
 }
 
-// bytes returns how many bytes of a point's volumes have changed since another point or, if since is nil, are not zero. A
-// volume that cannot be read or is only partly replicated counts with its full size, and exact is then false.
+// bytes returns how many bytes of a point's volumes have changed since another point or, if since
+// is nil, are not zero. A volume that cannot be read or is only partly replicated counts with its
+// full size, and exact is then false.
 func (l lockSizer) bytes(ctx context.Context, e meta.Entry, since *rpc.Point) (sum uint64, exact bool) {
 	c, err := e.Commit()
 	if err != nil {
 		return 0, false // there is no point yet
 	}
+
 	exact = true
 	for _, v := range c.Volumes {
 		n, err := l.volumeBytes(ctx, rpc.FromPoint(e.Point), since, v)
@@ -202,20 +228,31 @@ func (l lockSizer) bytes(ctx context.Context, e meta.Entry, since *rpc.Point) (s
 		}
 		sum += n
 	}
+
 	return sum, exact
 }
 
 func (l lockSizer) volumeBytes(ctx context.Context, p, since *rpc.Point, v chain.VolumeState) (sum uint64, err error) {
 	for off := int64(0); off < v.Size && ctx.Err() == nil; {
-		r, err := l.s.reads.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: p, Volume: v.Volume.UUID[:], Offset: off, Limit: 1, Since: since, Content: since == nil})
+		r, err := l.s.reads.ExplainPoint(ctx, &rpc.ExplainPointRequest{
+			Point:   p,
+			Volume:  v.Volume.UUID[:],
+			Offset:  off,
+			Limit:   1,
+			Since:   since,
+			Content: since == nil,
+		})
 		if err != nil {
 			return 0, err
 		}
+
 		for _, t := range r.GetTotals() {
 			sum += t.GetBytes()
 		}
+
 		off = r.GetEnd()
 	}
+
 	return sum, ctx.Err()
 }
 
@@ -225,11 +262,13 @@ func (l lockSizer) maxQuota(s *meta.State) uint64 {
 	if l.s.inBucket {
 		return most
 	}
+
 	for _, name := range l.g.Replicas {
 		r := l.s.reports.Last(nodes[name])
 		if r.DiskBytes == 0 {
 			continue
 		}
+
 		share, free := uint64(lockedFraction*float64(r.DiskBytes)), r.FreeBytes
 		for _, o := range s.Groups() {
 			if quota := s.QuotaOf(o.ID); o.ID != l.g.ID && o.LockDays > 0 && slices.Contains(o.Replicas, name) {
@@ -237,14 +276,16 @@ func (l lockSizer) maxQuota(s *meta.State) uint64 {
 				free -= min(free, quota-min(quota, r.Stored[o.ID]))
 			}
 		}
+
 		most = min(most, share, free+r.Stored[l.g.ID])
 	}
+
 	return most
 }
 
-// quotaRefusal explains why a quota is not acceptable for a lock, or returns "" if it is. For a group that is already
-// locked, it refuses only a change for the worse: after an attack space is short, and that is exactly when the lock must be
-// extended.
+// quotaRefusal explains why a quota is not acceptable for a lock, or returns "" if it is. For a
+// group that is already locked, it refuses only a change for the worse: after an attack space is
+// short, and that is exactly when the lock must be extended.
 func quotaRefusal(r *rpc.LockRoom, locked bool, before, quota uint64) string {
 	size := humanize.IBytes
 	switch {

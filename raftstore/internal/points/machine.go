@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// SetMachine implements rpc.PointsServer. The definition is stored unread, because everything that uses it must validate it anyway.
+// SetMachine implements rpc.PointsServer. The definition is stored unread, because everything that
+// uses it must validate it anyway.
 func (s *PointService) SetMachine(ctx context.Context, r *rpc.SetMachineRequest) (*rpc.SetMachineReply, error) {
 	group, err := rpc.ToGroup(r.GetGroup())
 	if err != nil {
@@ -24,6 +25,7 @@ func (s *PointService) SetMachine(ctx context.Context, r *rpc.SetMachineRequest)
 	if err := s.levels.RequireEnabled(ctx, meta.LevelProtection); err != nil {
 		return nil, err
 	}
+
 	_, err = s.raft.Propose(&meta.SetMachine{Group: group, Term: r.GetTerm(), Definition: string(r.GetDefinition())})
 	return &rpc.SetMachineReply{}, err
 }

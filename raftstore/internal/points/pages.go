@@ -17,15 +17,15 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Limits of the points in a reply, in bytes: for clients that request pages, and for older clients that expect all points at
-// once.
+// Limits of the points in a reply, in bytes: for clients that request pages, and for older clients
+// that expect all points at once.
 const (
 	pageBytesMax  = 1<<20 - 1<<12
 	wholeBytesMax = 8 << 20
 )
 
-// pagePointsMax limits the number of points in a page, however small they are. No Raft entry can be applied while they are
-// decoded.
+// pagePointsMax limits the number of points in a page, however small they are. No Raft entry can be
+// applied while they are decoded.
 const pagePointsMax = 1000
 
 // The numbers of points and of snapshots in an outline.
@@ -45,12 +45,14 @@ func (s *PointService) Points(ctx context.Context, r *rpc.PointsRequest) (*rpc.P
 	} else if r.GetBefore() != 0 || r.GetCalled() != "" {
 		return nil, fmt.Errorf("%w: a group is required to list points before a number, or by name or end", rpc.ErrBadRequest)
 	}
+
 	if len(r.GetCalled()) > chain.MaxNameSize {
 		return nil, fmt.Errorf("%w: name of %d bytes, at most %d", rpc.ErrBadRequest, len(r.GetCalled()), chain.MaxNameSize)
 	}
 	if err := s.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
+
 	groups := []ident.GroupID{only}
 	if len(r.GetGroup()) == 0 {
 		groups = groups[:0]
@@ -58,6 +60,7 @@ func (s *PointService) Points(ctx context.Context, r *rpc.PointsRequest) (*rpc.P
 			groups = append(groups, g.ID)
 		}
 	}
+
 	p := newPage(r)
 	for _, g := range groups {
 		verified := s.local.Verified(g)
@@ -69,6 +72,7 @@ func (s *PointService) Points(ctx context.Context, r *rpc.PointsRequest) (*rpc.P
 			return nil, err
 		}
 	}
+
 	p.reply.Now = s.Now().UnixNano()
 	return p.reply, nil
 }
@@ -101,7 +105,9 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 	if err != nil {
 		return err
 	}
+
 	p.reply.Newest = g.Number
+
 	if p.request.GetCalled() != "" {
 		e, err := st.PointsOf(id).FindByLabel(p.request.GetCalled())
 		if errors.Is(err, rpc.ErrUnknown) {
@@ -112,6 +118,7 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 		}
 		return err
 	}
+
 	if p.request.GetOutline() {
 		points, named := st.PointsOf(id).Outline(outlinePoints, outlineNames)
 		p.reply.Kept, p.reply.Named = uint64(g.Points), uint64(named)
@@ -120,6 +127,7 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 		}
 		return err
 	}
+
 	first := len(p.reply.Points)
 	var failed error
 	st.PointsOf(id).Descend(p.request.GetBefore(), func(e meta.Entry) bool {
@@ -131,11 +139,13 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 		fits, failed = p.put(st, e, verified)
 		return fits && failed == nil
 	})
+
 	slices.Reverse(p.reply.Points[first:])
 	return failed
 }
 
-// put adds a point if it fits. The first one always does, because a point has at most a few thousand volumes.
+// put adds a point if it fits. The first one always does, because a point has at most a few
+// thousand volumes.
 func (p *page) put(st *meta.State, e meta.Entry, verified uint64) (fits bool, err error) {
 	info, err := convert.FromEntry(e)
 	if err != nil {
@@ -144,19 +154,23 @@ func (p *page) put(st *meta.State, e meta.Entry, verified uint64) (fits bool, er
 	if p.request.GetOutline() && rpc.AllPartial(info.Volumes) { // the caller cannot see that in a brief point
 		return true, nil
 	}
+
 	info.Lost, info.Damaged = p.readable.Lost(e.Number), p.readable.Damaged(e)
 	info.Verified = e.Number <= verified && !info.Lost
 	info.Stalled = p.stalled != nil && e.Number > max(p.stalled.GetNumber(), verified)
 	info.LockedSeconds = uint64(st.PointsOf(e.Point.Group).LockedFor(e.Number).Seconds())
 	info.MinimumOnly = info.LockedSeconds > 0 && st.PointsOf(e.Point.Group).MinimumOnly()
+
 	if p.request.GetBrief() {
 		info.Volumes = nil
 	}
+
 	size := proto.Size(info) + 8 // with its tag and length
 	if size > p.left && len(p.reply.Points) > 0 {
 		p.reply.More = true
 		return false, nil
 	}
+
 	p.left -= size
 	p.reply.Points = append(p.reply.Points, info)
 	return true, nil

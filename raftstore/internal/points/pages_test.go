@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// manyPoints returns a State whose group has the given numbers of volumes and kept points. Every hundredth point has a name.
+// manyPoints returns a State whose group has the given numbers of volumes and kept points. Every
+// hundredth point has a name.
 func manyPoints(t *testing.T, volumes, points int) (*meta.State, ident.GroupID) {
 	t.Helper()
 	st, index := meta.New(), uint64(0)
@@ -26,28 +27,54 @@ func manyPoints(t *testing.T, volumes, points int) (*meta.State, ident.GroupID) 
 		}
 		return r
 	}
+
 	g, id := ident.GroupID{UUID: ident.UUID{1}}, ident.UUID{2}
 	apply(&meta.Init{Cluster: ident.ClusterID{UUID: ident.UUID{3}}, Replicas: 1})
 	apply(&meta.SetNode{Node: meta.Node{Name: "a", ID: "a/1", Address: "a:1"}})
 	term := apply(&meta.OpenSession{Group: g, Gateway: id, GatewayName: "gw"}).Term
 	apply(&meta.SetRetention{Group: g})
+
 	states := make([]chain.VolumeState, volumes)
 	for i := range states {
-		states[i] = chain.VolumeState{Volume: ident.VolumeID{UUID: ident.UUID{4, byte(i >> 8), byte(i)}}, Name: fmt.Sprintf("volume-%d", i), Size: 1 << 40, BlockSize: 512}
+		states[i] = chain.VolumeState{
+			Volume:    ident.VolumeID{UUID: ident.UUID{4, byte(i >> 8), byte(i)}},
+			Name:      fmt.Sprintf("volume-%d", i),
+			Size:      1 << 40,
+			BlockSize: 512,
+		}
 	}
+
 	var head ident.Point
 	for i := 1; i <= points; i++ {
 		states[i%volumes].State = leaf.State{Lo: uint64(i)}
-		c := &chain.Commit{Group: g, Timeline: ident.Timeline{UUID: ident.UUID{5}}, Previous: head, First: head.End + 1, End: ident.Seq(10 * i), Time: int64(i), Volumes: states}
+
+		c := &chain.Commit{
+			Group:    g,
+			Timeline: ident.Timeline{UUID: ident.UUID{5}},
+			Previous: head,
+			First:    head.End + 1,
+			End:      ident.Seq(10 * i),
+			Time:     int64(i),
+			Volumes:  states,
+		}
+
 		if i%100 == 0 {
 			c.Name = fmt.Sprintf("point-%d", i)
 		}
-		head = apply(&meta.Commit{Group: g, Term: term, Data: c.Encode(), Acks: []meta.Ack{{Node: "a/1", Freed: st.Packs.Freed()}}}).Point.Point
+
+		head = apply(&meta.Commit{
+			Group: g,
+			Term:  term,
+			Data:  c.Encode(),
+			Acks:  []meta.Ack{{Node: "a/1", Freed: st.Packs.Freed()}},
+		}).Point.Point
 	}
+
 	return st, g
 }
 
-// TestPointsComeInPages lists groups with many points. Each page must be bounded, and the pages together must hold all points.
+// TestPointsComeInPages lists groups with many points. Each page must be bounded, and the pages
+// together must hold all points.
 //
 //weir:extra
 func TestPointsComeInPages(t *testing.T) {
@@ -68,9 +95,11 @@ func TestPointsComeInPages(t *testing.T) {
 			}
 			return p.reply
 		}
+
 		if whole := ask(&rpc.PointsRequest{}, wholeBytesMax+1<<10); whole.GetPoints()[len(whole.GetPoints())-1].GetNumber() != uint64(c.points) {
 			t.Error("who takes an answer for all points does not get the newest")
 		}
+
 		for _, brief := range []bool{false, true} {
 			next, pages := uint64(c.points), 0
 			for more := true; more; pages++ {
@@ -84,16 +113,20 @@ func TestPointsComeInPages(t *testing.T) {
 				}
 				more = r.GetMore()
 			}
+
 			if next != 0 {
 				t.Errorf("after %d pages %d points are missing", pages, next)
 			}
+
 			testenv.Progress(t, "%d volumes, %d points, brief %v: %d pages", c.volumes, c.points, brief, pages)
 		}
+
 		o := ask(&rpc.PointsRequest{Paged: true, Brief: true, Outline: true}, 1<<17)
 		if l := o.GetPoints(); int(o.GetKept()) != c.points || int(o.GetNamed()) != c.points/100 || len(l) < outlinePoints || len(l) > outlinePoints+outlineNames ||
 			l[0].GetNumber() != 1 || l[len(l)-1].GetNumber() != o.GetNewest() {
 			t.Errorf("an outline has %d of %d points, of which %d have a name", len(l), o.GetKept(), o.GetNamed())
 		}
+
 		for called, want := range map[string]uint64{"point-700": 700, "7010": 701, "nobody": 0, "7011": 0} {
 			r := ask(&rpc.PointsRequest{Paged: true, Called: called}, 1<<16)
 			if want == 0 && len(r.GetPoints()) == 0 {

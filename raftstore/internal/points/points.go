@@ -22,7 +22,8 @@ type Verifier interface {
 	Verified(group ident.GroupID) uint64
 }
 
-// PointService lists, names, pins and deletes points, and sets retention rules. All of these are kept in the State.
+// PointService lists, names, pins and deletes points, and sets retention rules. All of these are
+// kept in the State.
 type PointService struct {
 	Now func() time.Time // the node's wall clock; may be replaced before the first call
 
@@ -52,6 +53,7 @@ func (s *PointService) NamePoint(ctx context.Context, r *rpc.NamePointRequest) (
 	if err := consensus.View(s.raft, func(st *meta.State) error { return st.PointsOf(p.Group).CheckLimits(r.GetName(), p.Timeline) }); err != nil {
 		return nil, err
 	}
+
 	_, err = s.raft.Propose(&meta.NamePoint{Point: p, Name: r.GetName()})
 	return &rpc.NamePointReply{}, err
 }
@@ -61,6 +63,7 @@ func (s *PointService) DeletePoints(ctx context.Context, r *rpc.DeletePointsRequ
 	if len(r.GetPoints()) > deletesMax {
 		return nil, fmt.Errorf("%w: %d points, at most %d at once", rpc.ErrBadRequest, len(r.GetPoints()), deletesMax)
 	}
+
 	cmd := &meta.DeletePoints{}
 	for _, m := range r.GetPoints() {
 		p, err := convert.ToPoint(m)
@@ -69,9 +72,11 @@ func (s *PointService) DeletePoints(ctx context.Context, r *rpc.DeletePointsRequ
 		}
 		cmd.Points = append(cmd.Points, p)
 	}
+
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
+
 	prune := &meta.Prune{}
 	for _, p := range cmd.Points {
 		number := consensus.View(s.raft, func(st *meta.State) uint64 { return st.Number(p) })
@@ -80,6 +85,7 @@ func (s *PointService) DeletePoints(ctx context.Context, r *rpc.DeletePointsRequ
 		}
 		prune.Groups = append(prune.Groups, meta.PruneGroup{Group: p.Group, Delete: []uint64{number}})
 	}
+
 	var deletion meta.Command = cmd
 	switch {
 	case r.GetExpired():
@@ -87,6 +93,7 @@ func (s *PointService) DeletePoints(ctx context.Context, r *rpc.DeletePointsRequ
 	case r.GetOverride() && port.Caller(ctx).Role == rights.Node && consensus.View(s.raft, (*meta.State).MinimumDays) > 0:
 		deletion = &meta.ForceDeletePoints{DeletePoints: *cmd}
 	}
+
 	done, err := s.raft.Propose(deletion)
 	return &rpc.DeletePointsReply{Deleted: uint64(len(done.Forgotten))}, err
 }
@@ -103,6 +110,7 @@ func (s *PointService) SetRetention(ctx context.Context, r *rpc.SetRetentionRequ
 	if journal := s.grantedJournal(ctx, group, 0); journal > 0 {
 		return &rpc.SetRetentionReply{}, s.setJournalRule(ctx, meta.SetRule{Group: group, Rule: meta.Rule{Last: r.GetKeepLast()}}, journal)
 	}
+
 	_, err = s.raft.Propose(&meta.SetRetention{Group: group, KeepLast: r.GetKeepLast()})
 	return &rpc.SetRetentionReply{}, err
 }
@@ -116,11 +124,13 @@ func (s *PointService) SetRule(ctx context.Context, r *rpc.SetRuleRequest) (*rpc
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
+
 	cmd := meta.SetRule{Group: group, Rule: meta.ToRule(r.GetRule())}
 	least := s.grantedJournal(ctx, group, 0)
 	isDefault := func(st *meta.State) bool {
 		return st.Level() >= meta.LevelHistory && st.DefaultRule() == cmd.Rule && st.DefaultJournalLength() >= least
 	}
+
 	if r.GetFollowDefault() && consensus.View(s.raft, isDefault) {
 		_, err = s.raft.Propose(&meta.FollowDefault{Group: group})
 	} else if journal := s.grantedJournal(ctx, group, r.GetRule().GetJournalSeconds()); journal > 0 {
@@ -130,6 +140,7 @@ func (s *PointService) SetRule(ctx context.Context, r *rpc.SetRuleRequest) (*rpc
 	} else if err = s.levels.RequireEnabled(ctx, members.LevelLocks); err == nil {
 		_, err = s.raft.Propose(&meta.SetMinuteRule{SetRule: cmd})
 	}
+
 	return &rpc.SetRuleReply{}, err
 }
 
@@ -142,6 +153,7 @@ func (s *PointService) Rule(ctx context.Context, r *rpc.RuleRequest) (*rpc.RuleR
 	if err := s.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
+
 	rule, drops := consensus.Try(s.raft, func(st *meta.State) (meta.Rule, []uint64) {
 		rule := st.RuleOf(group)
 		if r.GetInstead() != nil {
@@ -149,12 +161,19 @@ func (s *PointService) Rule(ctx context.Context, r *rpc.RuleRequest) (*rpc.RuleR
 		}
 		return rule, st.ExcessBy(group, rule, math.MaxInt, s.diskShows(group))
 	})
+
 	journal := consensus.View(s.raft, func(st *meta.State) time.Duration { return st.JournalOf(group) })
 	if r.GetInstead() != nil {
 		journal = s.grantedJournal(ctx, group, r.GetInstead().GetJournalSeconds())
 	}
+
 	listed := min(len(drops), deletesMax)
-	reply := &rpc.RuleReply{Rule: convert.FromRetention(rule, journal), Drops: drops[:listed], Unlisted: uint64(len(drops) - listed)}
+	reply := &rpc.RuleReply{
+		Rule:     convert.FromRetention(rule, journal),
+		Drops:    drops[:listed],
+		Unlisted: uint64(len(drops) - listed),
+	}
+
 	set := rights.Call{Caller: port.Caller(ctx).Key.Subject, Request: &rpc.SetRuleRequest{Group: r.GetGroup(), Rule: reply.Rule}}
 	if retained := consensus.View(s.raft, func(st *meta.State) *rights.Retained { return rights.CheckMinimum(st, set) }); retained != nil {
 		reply.Refusal = retained.Reason
@@ -162,7 +181,8 @@ func (s *PointService) Rule(ctx context.Context, r *rpc.RuleRequest) (*rpc.RuleR
 	return reply, nil
 }
 
-// diskShows returns a function that reports whether a standby disk is known to be at a given point of the group.
+// diskShows returns a function that reports whether a standby disk is known to be at a given point
+// of the group.
 func (s *PointService) diskShows(group ident.GroupID) func(number uint64) bool {
 	return func(number uint64) bool { return s.reports.PointInUse(group, number) }
 }
@@ -180,21 +200,25 @@ func (s *PointService) Together(ctx context.Context, r *rpc.TogetherRequest) (*r
 	return &rpc.TogetherReply{Groups: groups}, err
 }
 
-// together lists the other groups that have a snapshot with the same name and commit time as p. Gateways choose both values,
-// so a group counts only if one gateway has owned both it and p's group.
+// together lists the other groups that have a snapshot with the same name and commit time as p.
+// Gateways choose both values, so a group counts only if one gateway has owned both it and p's
+// group.
 func together(st *meta.State, p ident.Point) (groups [][]byte, err error) {
 	own, err := st.Group(p.Group)
 	if err != nil {
 		return nil, err
 	}
+
 	e, err := st.Find(p)
 	if err != nil || e.Name == "" {
 		return nil, err
 	}
+
 	sealed, err := e.Commit()
 	if err != nil {
 		return nil, err
 	}
+
 	for _, g := range st.Groups() {
 		if g.ID == own.ID || g.GatewayName != own.GatewayName && !st.HasOwned(g.ID, own.GatewayName) && !st.HasOwned(own.ID, g.GatewayName) {
 			continue
@@ -205,6 +229,7 @@ func together(st *meta.State, p ident.Point) (groups [][]byte, err error) {
 			}
 		}
 	}
+
 	return groups, nil
 }
 
@@ -217,6 +242,7 @@ func (s *PointService) AddPin(ctx context.Context, r *rpc.AddPinRequest) (*rpc.A
 	if err != nil {
 		return nil, fmt.Errorf("pin: %w", err)
 	}
+
 	p, err := convert.ToPoint(r.GetPin().GetPoint())
 	if err != nil {
 		return nil, err
@@ -227,7 +253,13 @@ func (s *PointService) AddPin(ctx context.Context, r *rpc.AddPinRequest) (*rpc.A
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
-	_, err = s.raft.Propose(&meta.AddPin{Pin: meta.Pin{ID: id, Point: p, Owner: port.Owner(port.Caller(ctx)), Note: r.GetPin().GetNote()}})
+
+	_, err = s.raft.Propose(&meta.AddPin{Pin: meta.Pin{
+		ID:    id,
+		Point: p,
+		Owner: port.Owner(port.Caller(ctx)),
+		Note:  r.GetPin().GetNote(),
+	}})
 	return &rpc.AddPinReply{}, err
 }
 
@@ -240,12 +272,14 @@ func (s *PointService) RemovePin(ctx context.Context, r *rpc.RemovePinRequest) (
 	if err := s.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
+
 	me := port.Owner(port.Caller(ctx))
 	for _, p := range consensus.View(s.raft, func(st *meta.State) []meta.Pin { return st.Pins.All() }) {
 		if p.ID == id && p.Owner != me && !r.GetForce() {
 			return nil, fmt.Errorf("%w: pin %s belongs to %s", rpc.ErrInUse, id, p.Owner)
 		}
 	}
+
 	_, err = s.raft.Propose(&meta.RemovePin{ID: id})
 	return &rpc.RemovePinReply{}, err
 }
@@ -255,13 +289,20 @@ func (s *PointService) Pins(ctx context.Context, r *rpc.PinsRequest) (*rpc.PinsR
 	if err := s.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
+
 	me := port.Owner(port.Caller(ctx))
 	reply := &rpc.PinsReply{}
 	for _, p := range consensus.View(s.raft, func(st *meta.State) []meta.Pin { return st.Pins.All() }) {
 		if r.GetOwn() && p.Owner != me {
 			continue
 		}
-		reply.Pins = append(reply.Pins, &rpc.Pin{Id: p.ID[:], Point: rpc.FromPoint(p.Point), Owner: p.Owner, Note: p.Note})
+		reply.Pins = append(reply.Pins, &rpc.Pin{
+			Id:    p.ID[:],
+			Point: rpc.FromPoint(p.Point),
+			Owner: p.Owner,
+			Note:  p.Note,
+		})
 	}
+
 	return reply, nil
 }

@@ -37,7 +37,8 @@ type Copies interface {
 	MissingPoints(group ident.GroupID) replica.MissingPoints
 }
 
-// ReadService reads points from this node's copies, or else from another replica. It changes nothing.
+// ReadService reads points from this node's copies, or else from another replica. It changes
+// nothing.
 type ReadService struct {
 	raft    *consensus.Server
 	copies  Copies
@@ -63,6 +64,7 @@ func (s *ReadService) ReadPoint(ctx context.Context, r *rpc.ReadPointRequest) (*
 	if r.GetOffset() < 0 || r.GetLength() > readBytesMax {
 		return nil, fmt.Errorf("%w: %d bytes at %d, at most %d", rpc.ErrBadRequest, r.GetLength(), r.GetOffset(), readBytesMax)
 	}
+
 	return serveAt(ctx, s, r.GetPoint(), func(rd store.PointReader) (*rpc.ReadPointReply, error) {
 		b := make([]byte, r.GetLength())
 		err := rd.ReadAt(v, b, r.GetOffset())
@@ -81,6 +83,7 @@ func (s *ReadService) PointExtents(ctx context.Context, r *rpc.PointExtentsReque
 	if r.GetOffset() < 0 || r.GetLength() < 0 || r.GetLength() > extentBytesMax {
 		return nil, fmt.Errorf("%w: %d bytes at %d", rpc.ErrBadRequest, r.GetLength(), r.GetOffset())
 	}
+
 	return serveAt(ctx, s, r.GetPoint(), func(rd store.PointReader) (*rpc.PointExtentsReply, error) {
 		l, err := extentsOf(rd, v, r.GetOffset(), r.GetLength(), int(r.GetLimit()))
 		reply := &rpc.PointExtentsReply{Extents: convert.FromExtents(l)}
@@ -93,28 +96,32 @@ func (s *ReadService) PointExtents(ctx context.Context, r *rpc.PointExtentsReque
 	})
 }
 
-// extentsOf describes a range with at most limit extents. If there would be more, the last one covers the rest and is
-// reported as data. It stops scanning once the limit is reached.
+// extentsOf describes a range with at most limit extents. If there would be more, the last one
+// covers the rest and is reported as data. It stops scanning once the limit is reached.
 func extentsOf(rd store.PointReader, v ident.VolumeID, off, n int64, limit int) ([]target.Extent, error) {
 	if limit <= 0 || limit > extentsMax {
 		limit = extentsMax
 	}
+
 	var out []target.Extent
 	for end := off + n; off < end && len(out) <= limit; off += extentsStep {
 		list, err := rd.Extents(v, off, min(extentsStep, end-off))
 		if err != nil {
 			return nil, err
 		}
+
 		if last := len(out) - 1; last >= 0 && len(list) > 0 && out[last].Kind == list[0].Kind {
 			out[last].Len += list[0].Len
 			list = list[1:]
 		}
+
 		if out = append(out, list...); len(out) > limit || len(out) == limit && off+extentsStep < end {
 			last := &out[limit-1]
 			last.Len, last.Kind = end-last.Off, target.Data
 			return out[:limit], nil
 		}
 	}
+
 	return out, nil
 }
 
@@ -127,6 +134,7 @@ func (s *ReadService) Leaves(ctx context.Context, r *rpc.LeavesRequest) (*rpc.Le
 	if r.GetCount() > leavesMax || r.GetFirst() > 1<<50 {
 		return nil, fmt.Errorf("%w: %d leaves at %d, at most %d", rpc.ErrBadRequest, r.GetCount(), r.GetFirst(), leavesMax)
 	}
+
 	var failed error // a local read error, which another replica's answer must not hide
 	return serveAt(ctx, s, r.GetPoint(), func(rd store.PointReader) (*rpc.LeavesReply, error) {
 		leavesOf := rd.Leaves
@@ -140,14 +148,17 @@ func (s *ReadService) Leaves(ctx context.Context, r *rpc.LeavesRequest) (*rpc.Le
 				return rd.ReadableLeaves(ctx, v, first, count)
 			}
 		}
+
 		l, err := leavesOf(v, r.GetFirst(), int(r.GetCount()))
 		if r.GetRead() {
 			failed = err
 		}
+
 		b := make([]byte, 0, 8*len(l))
 		for _, x := range l {
 			b = binary.LittleEndian.AppendUint64(b, uint64(x))
 		}
+
 		return &rpc.LeavesReply{Leaves: b}, err
 	}, func(ctx context.Context, c rpc.ProviderClient) (*rpc.LeavesReply, error) {
 		if failed != nil {
@@ -166,10 +177,12 @@ func readLeaves(ctx context.Context, rd store.PointReader, v ident.VolumeID, fir
 	if err != nil {
 		return nil, err
 	}
+
 	off, size := int64(first)*leaf.BlockSize, d.Size()
 	if err := target.CheckRange(off, max(0, min(int64(count)*leaf.BlockSize, size-off)), size); err != nil {
 		return nil, err
 	}
+
 	out := make([]leaf.Leaf, 0, count)
 	buf := make([]byte, min(count, readStep)*leaf.BlockSize)
 	for len(out) < count && off < size {
@@ -185,11 +198,12 @@ func readLeaves(ctx context.Context, rd store.PointReader, v ident.VolumeID, fir
 			out = append(out, leaf.Of(p[:min(leaf.BlockSize, len(p))]))
 		}
 	}
+
 	return out, nil
 }
 
-// serveAt answers a call about a point from this node's copy, or forwards it to the group's replicas one after the other. A
-// forwarded call is not forwarded again.
+// serveAt answers a call about a point from this node's copy, or forwards it to the group's
+// replicas one after the other. A forwarded call is not forwarded again.
 func serveAt[Rep any](ctx context.Context, s *ReadService, m *rpc.Point, here func(store.PointReader) (Rep, error),
 	there func(context.Context, rpc.ProviderClient) (Rep, error),
 ) (Rep, error) {
@@ -198,6 +212,7 @@ func serveAt[Rep any](ctx context.Context, s *ReadService, m *rpc.Point, here fu
 	if err != nil {
 		return none, err
 	}
+
 	rd, err := s.copies.Point(p)
 	if err == nil {
 		var rep Rep
@@ -211,6 +226,7 @@ func serveAt[Rep any](ctx context.Context, s *ReadService, m *rpc.Point, here fu
 	} else if port.Forwarded(ctx) {
 		return none, err
 	}
+
 	rep, err := store.AskReplicas(ctx, s.remote, p, err, there)
 	if errors.Is(err, replica.ErrNotIngested) { // the caller would retry for ever
 		return none, s.explainMissing(ctx, p, err)
@@ -218,19 +234,21 @@ func serveAt[Rep any](ctx context.Context, s *ReadService, m *rpc.Point, here fu
 	return rep, err
 }
 
-// explainMissing replaces the error of a read if no replica is about to store the point p. It asks the other nodes only if this one
-// is not.
+// explainMissing replaces the error of a read if no replica is about to store the point p. It asks
+// the other nodes only if this one is not.
 func (s *ReadService) explainMissing(ctx context.Context, p ident.Point, missing error) error {
 	g, err := consensus.Try(s.raft, func(st *meta.State) (meta.Group, error) { return st.Group(p.Group) })
 	number := consensus.View(s.raft, func(st *meta.State) uint64 { return st.Number(p) })
 	if err != nil || number == 0 {
 		return missing
 	}
+
 	own := s.copies.MissingPoints(p.Group)
 	advancing := own.Stuck == nil && own.Stalled == nil && len(own.Gaps) == 0
 	if advancing && slices.Contains(g.Replicas, s.raft.Name()) {
 		return missing
 	}
+
 	replicas := s.reports.AskReadability(ctx, g)
 	if errors.Is(missing, replica.ErrNoReplica) && replicas.Lost(number) {
 		return fmt.Errorf("%w: point %d was committed, but no node could store it; use an earlier or a later point", rpc.ErrLost, p.End)
@@ -250,10 +268,12 @@ func (s *ReadService) ExplainPoint(ctx context.Context, r *rpc.ExplainPointReque
 	if err != nil {
 		return nil, err
 	}
+
 	e, err := consensus.Try(s.raft, func(st *meta.State) (meta.Entry, error) { return st.Find(p) })
 	if err != nil {
 		return nil, err
 	}
+
 	c, err := e.Commit()
 	if err != nil {
 		return nil, err
@@ -261,6 +281,7 @@ func (s *ReadService) ExplainPoint(ctx context.Context, r *rpc.ExplainPointReque
 	if len(r.GetVolume()) == 0 {
 		return &rpc.ExplainPointReply{Volumes: convert.FromVolumes(c.Volumes)}, nil
 	}
+
 	v, err := convert.ToVolume(r.GetVolume())
 	if err != nil {
 		return nil, err
@@ -268,14 +289,17 @@ func (s *ReadService) ExplainPoint(ctx context.Context, r *rpc.ExplainPointReque
 	if r.GetOffset() < 0 || r.GetLength() < 0 {
 		return nil, fmt.Errorf("%w: %d bytes at %d", rpc.ErrBadRequest, r.GetLength(), r.GetOffset())
 	}
+
 	limit := int(r.GetLimit())
 	if limit == 0 || limit > explainMax {
 		limit = explainMax
 	}
+
 	since, err := rpc.ToPoint(r.GetSince())
 	if err != nil {
 		return nil, fmt.Errorf("%w: since: %w", rpc.ErrBadRequest, err)
 	}
+
 	return serveAt(ctx, s, r.GetPoint(), func(rd store.PointReader) (*rpc.ExplainPointReply, error) {
 		list := rd.Explain
 		switch {
@@ -286,10 +310,12 @@ func (s *ReadService) ExplainPoint(ctx context.Context, r *rpc.ExplainPointReque
 				return rd.ExplainSince(ctx, v, since, off, n, limit)
 			}
 		}
+
 		x, err := list(ctx, v, r.GetOffset(), r.GetLength(), limit)
 		if err != nil {
 			return nil, err
 		}
+
 		m := fromExplanation(r.GetVolume(), x)
 		m.Volumes = convert.FromVolumes(c.Volumes)
 		return m, nil
@@ -302,13 +328,19 @@ func fromExplanation(volume []byte, x replica.Explanation) *rpc.ExplainPointRepl
 	m := &rpc.ExplainPointReply{Omitted: x.Omitted, Complete: x.Complete, End: x.End, Since: rpc.FromPoint(x.Since)}
 	for _, c := range x.Changes {
 		m.Chunks = append(m.Chunks, &rpc.ExplainedChunk{
-			Volume: volume, Offset: c.Off, Length: c.Len, Class: uint32(c.Class), Zero: c.Zero,
+			Volume: volume,
+			Offset: c.Off,
+			Length: c.Len,
+			Class:  uint32(c.Class),
+			Zero:   c.Zero,
 		})
 	}
+
 	for class, t := range x.Totals {
 		if t.Chunks > 0 {
 			m.Totals = append(m.Totals, &rpc.ExplainedTotal{Class: uint32(class), Chunks: t.Chunks, Bytes: t.Bytes})
 		}
 	}
+
 	return m
 }

@@ -62,24 +62,29 @@ func (e *evidence) retained() pointSet {
 	points, newestIndexed := pointsOf(e.intact)
 	saved, latest := meta.RetainedPoints(e.saved), meta.RetainedPoints(slices.Concat(e.manifests.states, e.saved))
 	add := func(g ident.GroupID, number uint64) {
-		// The states may be older than an intact index, which lacks the points that have expired since.
+		// The states may be older than an intact index, which lacks the points that have expired
+		// since.
 		if name := latest[g].Points[number]; name != "" || number > newestIndexed[g] {
 			points.add(g, number, name)
 		}
 	}
+
 	for g, r := range saved {
 		for number := range r.Points {
 			add(g, number)
 		}
 	}
+
 	if e.rebuild == nil {
 		return points
 	}
+
 	for _, p := range e.rebuild.Contents.Points {
 		if e.manifests.retain(p.Point) {
 			add(p.Group, p.Number)
 		}
 	}
+
 	_, newestRebuilt := pointsOf(e.rebuild.Contents)
 	for _, p := range e.rebuild.Left {
 		g := p.Point.Group
@@ -88,10 +93,12 @@ func (e *evidence) retained() pointSet {
 			add(g, p.Number)
 		}
 	}
+
 	return points
 }
 
-// droppedBy returns the retained points that an index lacks, and a count by which two such results can be compared.
+// droppedBy returns the retained points that an index lacks, and a count by which two such results
+// can be compared.
 func (e *evidence) droppedBy(c *index.Contents) (list []Dropped, count int) {
 	have, _ := pointsOf(c)
 	byGroup := e.withoutManifest(have)
@@ -108,6 +115,7 @@ func (e *evidence) droppedBy(c *index.Contents) (list []Dropped, count int) {
 			byGroup[g] = d
 		}
 	}
+
 	for g, d := range byGroup {
 		if e.purged(g) {
 			continue
@@ -119,11 +127,13 @@ func (e *evidence) droppedBy(c *index.Contents) (list []Dropped, count int) {
 		slices.Sort(d.Snapshots)
 		list, count = append(list, d), count+max(d.Points, 1)
 	}
+
 	slices.SortFunc(list, func(a, b Dropped) int { return slices.Compare(a.Group.UUID[:], b.Group.UUID[:]) })
 	return list, count
 }
 
-// withoutManifest returns the groups of which the bucket has objects or parts of a manifest, although no point is left.
+// withoutManifest returns the groups of which the bucket has objects or parts of a manifest,
+// although no point is left.
 func (e *evidence) withoutManifest(have pointSet) map[ident.GroupID]Dropped {
 	groups := map[ident.GroupID]Dropped{}
 	for g := range e.manifests.unreadable {

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
-// earlierPrefix starts the names of the files that hold the groups' metadata from before a recovery that has dropped points.
+// earlierPrefix starts the names of the files that hold the groups' metadata from before a recovery
+// that has dropped points.
 const earlierPrefix = "groups.before."
 
 func saveEarlier(dir string, states []*meta.State) error {
@@ -43,5 +44,6 @@ func readEarlier(dir string, log *slog.Logger) (states []*meta.State) {
 			log.Warn("the names of dropped snapshots cannot be read", "file", f.Name(), "err", cmp.Or(readErr, err))
 		}
 	}
+
 	return states
 }

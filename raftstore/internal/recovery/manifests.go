@@ -23,8 +23,8 @@ import (
 // catalogueReaders is the number of catalogues that are read from the bucket concurrently.
 const catalogueReaders = 16
 
-// manifests are the groups' lists of recovery points in the bucket (package manifest). They replace metadata that the nodes have
-// lost.
+// manifests are the groups' lists of recovery points in the bucket (package manifest). They replace
+// metadata that the nodes have lost.
 type manifests struct {
 	bucket     *bucket.Bucket
 	spool      *spool
@@ -38,8 +38,9 @@ type manifests struct {
 	sizes      map[pack.ID]bucket.Sizes
 }
 
-// openManifests opens the manifests of all groups. It imports the bucket's data keys into ring, unless that is nil. With
-// withHeld, it includes the manifests that a hold preserves. It keeps a temporary copy of the manifests in dir.
+// openManifests opens the manifests of all groups. It imports the bucket's data keys into ring,
+// unless that is nil. With withHeld, it includes the manifests that a hold preserves. It keeps a
+// temporary copy of the manifests in dir.
 func openManifests(ctx context.Context, b *bucket.Bucket, dir string, ring *keys.Ring, withHeld bool, log *slog.Logger) (*manifests, error) {
 	p := &manifests{bucket: b, ring: ring, log: log, unreadable: map[ident.GroupID]error{}}
 	if ring != nil {
@@ -47,14 +48,17 @@ func openManifests(ctx context.Context, b *bucket.Bucket, dir string, ring *keys
 			return nil, err
 		}
 	}
+
 	_, held, err := bucket.Hold{Bucket: b}.LastObject(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("reading the bucket's manifests: %w", err)
 	}
+
 	var from manifest.Bucket = b
 	if held = held && withHeld; held {
 		from = bucket.Hold{Bucket: b}
 	}
+
 	p.spool = newSpool(from, dir, log)
 	groups, err := manifest.Groups(ctx, from)
 	for _, g := range groups {
@@ -63,13 +67,16 @@ func openManifests(ctx context.Context, b *bucket.Bucket, dir string, ring *keys
 		}
 		err = p.add(ctx, g, held)
 	}
+
 	if err == nil {
 		p.sizes, err = b.Sizes(ctx)
 	}
+
 	if err != nil {
 		p.close()
 		return nil, fmt.Errorf("reading the bucket's manifests: %w", err)
 	}
+
 	return p, nil
 }
 
@@ -84,29 +91,33 @@ func importKeys(ctx context.Context, b *bucket.Bucket, ring *keys.Ring) error {
 			_, err = ring.Import(ctx, wrapped)
 		}
 	}
+
 	if err != nil {
 		return fmt.Errorf("data keys of the bucket: %w", err)
 	}
 	return nil
 }
 
-// isLost reports whether the error of opening a manifest means that it is incomplete or damaged, rather than out of reach.
+// isLost reports whether the error of opening a manifest means that it is incomplete or damaged,
+// rather than out of reach.
 func isLost(ctx context.Context, err error) bool {
 	return err != nil && ctx.Err() == nil && !errors.Is(err, bucket.ErrUnavailable) && !errors.Is(err, bucket.ErrRefused) &&
 		!errors.Is(err, keys.ErrKey) && !errors.Is(err, keys.ErrVersion)
 }
 
-// open adds the group's newest complete manifest to p.readers or, with all, every complete one. If there is none, it returns
-// manifest.ErrNone.
+// open adds the group's newest complete manifest to p.readers or, with all, every complete one. If
+// there is none, it returns manifest.ErrNone.
 func (p *manifests) open(ctx context.Context, g ident.GroupID, all bool) error {
 	r, err := p.openNewest(ctx, g)
 	if err != nil {
 		return err
 	}
+
 	if !all {
 		p.readers = append(p.readers, r)
 		return nil
 	}
+
 	r.Close()
 	refs, err := manifest.All(ctx, p.spool, g)
 	for _, ref := range refs {
@@ -116,10 +127,12 @@ func (p *manifests) open(ctx context.Context, g ident.GroupID, all bool) error {
 			return err
 		}
 	}
+
 	return err
 }
 
-// openNewest is like manifest.Open, but tries again if a running node has replaced the manifest meanwhile.
+// openNewest is like manifest.Open, but tries again if a running node has replaced the manifest
+// meanwhile.
 func (p *manifests) openNewest(ctx context.Context, g ident.GroupID) (*manifest.Reader, error) {
 	var tried []manifest.Ref
 	for {
@@ -135,7 +148,8 @@ func (p *manifests) openNewest(ctx context.Context, g ident.GroupID) (*manifest.
 	}
 }
 
-// add reads the descriptions in a group's manifests. A group without a complete manifest does not prevent the recovery of the others.
+// add reads the descriptions in a group's manifests. A group without a complete manifest does not
+// prevent the recovery of the others.
 func (p *manifests) add(ctx context.Context, g ident.GroupID, all bool) error {
 	first := len(p.readers)
 	err := p.open(ctx, g, all)
@@ -143,29 +157,39 @@ func (p *manifests) add(ctx context.Context, g ident.GroupID, all bool) error {
 		p.unreadable[g] = err
 		return nil
 	}
+
 	if err != nil {
 		return err
 	}
+
 	readers, states := p.readers[first:], map[*manifest.Reader]*meta.State{}
 	for _, r := range readers {
 		if states[r], err = meta.Restore(bytes.NewReader(r.About)); err != nil {
 			return fmt.Errorf("group %s: %w", g, err)
 		}
 	}
+
 	// The names do not give the order if a manifest was missing while its successor was written.
 	slices.SortStableFunc(readers, func(a, b *manifest.Reader) int {
 		return cmp.Compare(groupIn(states[b], g).Number, groupIn(states[a], g).Number)
 	})
+
 	for i, r := range readers {
 		if i == 0 {
 			p.states = append(p.states, states[r])
 		} else {
 			p.earlier = append(p.earlier, states[r])
 		}
-		p.index = append(p.index, index.Manifest{Group: g, In: r, Catalogues: func(f func(uint32, *storepack.Catalogue) error) error {
-			return p.catalogues(ctx, states[r].Objects.All(), func(o meta.Object, c *storepack.Catalogue) error { return f(o.Number|storepack.Shared, c) })
-		}})
+
+		p.index = append(p.index, index.Manifest{
+			Group: g,
+			In:    r,
+			Catalogues: func(f func(uint32, *storepack.Catalogue) error) error {
+				return p.catalogues(ctx, states[r].Objects.All(), func(o meta.Object, c *storepack.Catalogue) error { return f(o.Number|storepack.Shared, c) })
+			},
+		})
 	}
+
 	return nil
 }
 
@@ -192,11 +216,12 @@ func (p *manifests) close() {
 	}
 }
 
-// catalogues calls f with the catalogue of each object, in any order but never concurrently. It skips the objects whose
-// catalogue is lost.
+// catalogues calls f with the catalogue of each object, in any order but never concurrently. It
+// skips the objects whose catalogue is lost.
 func (p *manifests) catalogues(ctx context.Context, objects []meta.Object, f func(meta.Object, *storepack.Catalogue) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	todo := make(chan meta.Object)
 	var mu sync.Mutex // locked while f runs
 	var wg sync.WaitGroup
@@ -215,12 +240,14 @@ func (p *manifests) catalogues(ctx context.Context, objects []meta.Object, f fun
 			}
 		})
 	}
+
 	for _, o := range objects {
 		if ctx.Err() != nil {
 			break
 		}
 		todo <- o
 	}
+
 	close(todo)
 	wg.Wait()
 	return context.Cause(ctx)
@@ -234,14 +261,17 @@ func (p *manifests) catalogue(ctx context.Context, o meta.Object) (*storepack.Ca
 		}
 		return storepack.ParseCatalogue(b, o.Catalogue, p.ring)
 	}
+
 	c, err := parse(p.bucket.Fetch(ctx, o.ID, o.Catalogue, o.Size-o.Catalogue))
 	if isDamage(err) {
 		c, err = parse(p.bucket.Catalogue(ctx, o.ID))
 	}
+
 	if isDamage(err) {
 		p.log.Warn("an object in the bucket and the copy of its catalogue are missing or damaged", "object", o.ID, "err", err)
 		return nil, nil
 	}
+
 	if err != nil {
 		return nil, fmt.Errorf("object %s: %w", o.ID, err)
 	}

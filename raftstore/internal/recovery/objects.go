@@ -29,19 +29,21 @@ func newObjectTable(states []*meta.State) *objectTable {
 	return t
 }
 
-// addUnlisted reads the catalogues of the other objects in the bucket, which were mostly uploaded after their group's last manifest.
-// The size of a catalogue's copy gives its offset.
+// addUnlisted reads the catalogues of the other objects in the bucket, which were mostly uploaded
+// after their group's last manifest. The size of a catalogue's copy gives its offset.
 func (t *objectTable) addUnlisted(ctx context.Context, p *manifests) error {
 	sizes := maps.Clone(p.sizes)
 	for _, o := range t.byNumber {
 		delete(sizes, o.ID)
 	}
+
 	var objects []meta.Object
 	for id, size := range sizes {
 		if size.Catalogue > 0 && size.Object > size.Catalogue {
 			objects = append(objects, meta.Object{ID: id, Size: size.Object, Catalogue: size.Object - size.Catalogue})
 		}
 	}
+
 	return p.catalogues(ctx, objects, func(o meta.Object, c *storepack.Catalogue) error {
 		o.Group = c.Group
 		for _, r := range c.Contents(0) {
@@ -52,7 +54,8 @@ func (t *objectTable) addUnlisted(ctx context.Context, p *manifests) error {
 	})
 }
 
-// neededBy returns the objects in which an index has live blocks, and whether all of them are known.
+// neededBy returns the objects in which an index has live blocks, and whether all of them are
+// known.
 func (t *objectTable) neededBy(c *index.Contents) (objects []meta.Object, known bool) {
 	for no, nonce := range c.Objects {
 		o, ok := t.byNumber[no]

@@ -17,20 +17,26 @@ import (
 	"github.com/weirstor/weir/raftstore/replica"
 )
 
-// Source is the data that a stopped node is recovered from: its store packs and the manifests in the bucket.
+// Source is the data that a stopped node is recovered from: its store packs and the manifests in
+// the bucket.
 type Source struct {
 	opt       replica.Options
 	manifests *manifests // empty if there is no bucket
 }
 
-// Open opens the key ring in dataDir, and reads the manifests if b is enabled. The caller must hold the lock of dataDir. withHeld
-// includes the manifests from before a recovery that has dropped points.
+// Open opens the key ring in dataDir, and reads the manifests if b is enabled. The caller must hold
+// the lock of dataDir. withHeld includes the manifests from before a recovery that has dropped
+// points.
 func Open(ctx context.Context, dataDir string, f consensus.DirIdentity, e store.Encryption, b cloud.Config, withHeld bool, log *slog.Logger) (*Source, error) {
 	ring, err := store.OpenKeys(ctx, filepath.Join(dataDir, "keys"), e, log)
 	if err != nil {
 		return nil, err
 	}
-	return OpenWith(ctx, replica.Options{Dir: filepath.Join(dataDir, "replica"), Keys: ring, Logger: log}, f, b, withHeld)
+	return OpenWith(ctx, replica.Options{
+		Dir:    filepath.Join(dataDir, "replica"),
+		Keys:   ring,
+		Logger: log,
+	}, f, b, withHeld)
 }
 
 // OpenWith is like Open for a caller that has opened the key ring.
@@ -61,8 +67,9 @@ type Result struct {
 	Held        string              // the directory in the bucket that preserves the old manifests, if this call has written it
 }
 
-// RebuildIndex rebuilds the index. See replica.RebuildIndex for the parameter again. If it leaves out points of a manifest, it preserves
-// the manifests and their objects, which the node would otherwise delete.
+// RebuildIndex rebuilds the index. See replica.RebuildIndex for the parameter again. If it leaves
+// out points of a manifest, it preserves the manifests and their objects, which the node would
+// otherwise delete.
 func (r *Source) RebuildIndex(ctx context.Context, again bool, report func(done, of int64)) (out Result, err error) {
 	if out.Rebuilt, err = replica.RebuildIndex(ctx, r.opt, r.manifests.index, again, report); err != nil {
 		return out, err
@@ -77,7 +84,8 @@ func (r *Source) RebuildIndex(ctx context.Context, again bool, report func(done,
 	return out, err
 }
 
-// hold preserves the manifests and the objects up to the number last, and returns the hold's directory.
+// hold preserves the manifests and the objects up to the number last, and returns the hold's
+// directory.
 func (r *Source) hold(ctx context.Context, last uint32) (string, error) {
 	hold := bucket.Hold{Bucket: r.manifests.bucket}
 	if err := hold.Begin(ctx, last); err != nil {

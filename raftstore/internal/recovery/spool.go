@@ -9,9 +9,10 @@ import (
 	"github.com/weirstor/weir/raftstore/manifest"
 )
 
-// spool keeps the parts of manifests that were read, because a running node may replace a manifest between its verification and its use
-// in a rebuild. Manifests can take gigabytes, so the parts are kept in an unlinked file. A full disk must not stop a recovery, so a part
-// that cannot be kept is read from the bucket again. A spool is not safe for concurrent use.
+// spool keeps the parts of manifests that were read, because a running node may replace a manifest
+// between its verification and its use in a rebuild. Manifests can take gigabytes, so the parts are
+// kept in an unlinked file. A full disk must not stop a recovery, so a part that cannot be kept is
+// read from the bucket again. A spool is not safe for concurrent use.
 type spool struct {
 	manifest.Bucket
 	log    *slog.Logger
@@ -45,15 +46,18 @@ func (s *spool) Manifest(ctx context.Context, name string) ([]byte, error) {
 			return content, nil
 		}
 	}
+
 	content, err := s.Bucket.Manifest(ctx, name)
 	if err != nil || s.failed {
 		return content, err
 	}
+
 	n, err := s.file.WriteAt(content, s.size)
 	if err != nil {
 		s.fail(err)
 		return content, nil
 	}
+
 	s.parts[name] = io.NewSectionReader(s.file, s.size, int64(n))
 	s.size += int64(n)
 	return content, nil

@@ -77,7 +77,8 @@ func openPoints(t *testing.T, b *bucket.Bucket, dir string, log *slog.Logger) io
 	return p.index[0].In
 }
 
-// Another node replaces a manifest before its first or second part is read, and again before the rebuild uses it.
+// Another node replaces a manifest before its first or second part is read, and again before the
+// rebuild uses it.
 func TestManifestIsReplacedDuringARebuild(t *testing.T) {
 	for replacedAt := 1; replacedAt <= 2; replacedAt++ {
 		client, dir := buckettest.New(), t.TempDir()

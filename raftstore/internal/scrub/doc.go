@@ -1,3 +1,3 @@
-// Package scrub runs scheduled and requested checks of a node's stored content, and repairs damage with content from the
-// gateway.
+// Package scrub runs scheduled and requested checks of a node's stored content, and repairs damage
+// with content from the gateway.
 package scrub

@@ -26,8 +26,8 @@ const (
 	checkIntervalMin = 100 * time.Millisecond
 )
 
-// schedule holds the time of the next scheduled scrub, its position, and the result of the last scrub. They survive restarts.
-// It is safe for concurrent use.
+// schedule holds the time of the next scheduled scrub, its position, and the result of the last
+// scrub. They survive restarts. It is safe for concurrent use.
 type schedule struct {
 	path  string
 	every time.Duration // 0: no scheduled scrubs
@@ -51,8 +51,8 @@ type scrubRecord struct {
 	Failure  string                `json:"failure,omitempty"`
 }
 
-// openSchedule loads the schedule from path. An unreadable file is ignored, because the next scrub finds the same damage
-// again.
+// openSchedule loads the schedule from path. An unreadable file is ignored, because the next scrub
+// finds the same damage again.
 func openSchedule(path string, every time.Duration, now func() time.Time, log *slog.Logger) *schedule {
 	s := &schedule{path: path, every: every, now: now, log: log}
 	var r scrubRecord
@@ -60,21 +60,26 @@ func openSchedule(path string, every time.Duration, now func() time.Time, log *s
 	if err == nil {
 		err = json.Unmarshal(b, &r)
 	}
+
 	if err == nil && len(r.Last) > 0 {
 		s.lastResult = &rpc.NodeScrub{}
 		err = proto.Unmarshal(r.Last, s.lastResult)
 	}
+
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("the results of the last scrub cannot be read", "file", path, "err", err)
 		r, s.lastResult = scrubRecord{}, nil
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.position, s.failure = r.Position, r.Failure
 	if s.due = time.Unix(0, r.Due); r.Due == 0 && every > 0 {
 		s.due = s.now().Add(rand.N(every)) // nodes that start together do not scrub together
 		s.saveLocked()
 	}
+
 	return s
 }
 
@@ -85,6 +90,7 @@ func (s *schedule) saveLocked() {
 	if s.lastResult != nil {
 		r.Last, err = proto.Marshal(s.lastResult)
 	}
+
 	var b []byte
 	if err == nil {
 		b, err = json.Marshal(r)
@@ -97,8 +103,8 @@ func (s *schedule) saveLocked() {
 	}
 }
 
-// isDue reports whether a scheduled scrub should start now. A clock that was set back postpones a scrub by one period at
-// most.
+// isDue reports whether a scheduled scrub should start now. A clock that was set back postpones a
+// scrub by one period at most.
 func (s *schedule) isDue() bool {
 	if s.every <= 0 {
 		return false
@@ -138,6 +144,7 @@ func (s *schedule) advance(to replica.ScrubPosition) {
 func (s *schedule) overdue(caughtUp bool) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	switch {
 	case s.every <= 0:
 		return ""
@@ -150,11 +157,13 @@ func (s *schedule) overdue(caughtUp bool) string {
 	case s.position.Disk.IsZero():
 		return "it is still reading the store; the disk is too slow or too busy, or the node was off"
 	}
+
 	return "it is still reading standby disk " + s.position.Disk.String() + "; the disks are too slow or too busy, or the node was off"
 }
 
-// record stores the result of a scheduled or requested scrub. A scrub that failed without finding damage does not replace
-// the last result, but it does move the due time, so it is not retried at once.
+// record stores the result of a scheduled or requested scrub. A scrub that failed without finding
+// damage does not replace the last result, but it does move the due time, so it is not retried at
+// once.
 func (s *schedule) record(n *rpc.NodeScrub) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,28 +187,30 @@ func (s *schedule) last() *rpc.NodeScrub {
 // preemptPoll is how often a requested scrub checks whether the scheduled one has ended.
 const preemptPoll = 20 * time.Millisecond
 
-// slot admits one scrub at a time. A requested scrub preempts a scheduled one, which can take hours. It is safe for
-// concurrent use.
+// slot admits one scrub at a time. A requested scrub preempts a scheduled one, which can take
+// hours. It is safe for concurrent use.
 type slot struct {
 	mu      sync.Mutex
 	taken   bool
 	preempt context.CancelFunc // cancels the scheduled scrub that holds the slot; otherwise nil
 }
 
-// acquire takes the slot for a requested scrub, and preempts a scheduled one. It returns false if another requested scrub
-// holds the slot, or if ctx ends.
+// acquire takes the slot for a requested scrub, and preempts a scheduled one. It returns false if
+// another requested scrub holds the slot, or if ctx ends.
 func (t *slot) acquire(ctx context.Context) bool {
 	for {
 		t.mu.Lock()
 		free, yield := !t.taken, t.preempt
 		t.taken = true
 		t.mu.Unlock()
+
 		if free {
 			return true
 		}
 		if yield == nil {
 			return false
 		}
+
 		yield()
 		if backoff.Sleep(ctx, preemptPoll) != nil {
 			return false

@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// candidates lists the places for standby disks at all nodes that answer. A forwarded call lists only those of this node.
+// candidates lists the places for standby disks at all nodes that answer. A forwarded call lists
+// only those of this node.
 func (s *DiskService) candidates(ctx context.Context, gateway string) *rpc.DisksReply {
 	if who := port.Caller(ctx); who.Role == rights.Gateway {
 		gateway = who.Name
@@ -23,12 +24,14 @@ func (s *DiskService) candidates(ctx context.Context, gateway string) *rpc.Disks
 	if port.Forwarded(ctx) {
 		return &rpc.DisksReply{Candidates: s.ownCandidates(gateway)}
 	}
+
 	nodes := consensus.View(s.raft, func(st *meta.State) []meta.Node { return st.Members.All() })
 	lists := make([][]*rpc.DiskCandidate, len(nodes))
 	var asking sync.WaitGroup
 	for i, node := range nodes {
 		asking.Go(func() { lists[i] = s.candidatesAt(ctx, node, gateway) })
 	}
+
 	asking.Wait()
 	return &rpc.DisksReply{Candidates: slices.Concat(lists...)}
 }
@@ -37,8 +40,10 @@ func (s *DiskService) candidatesAt(ctx context.Context, node meta.Node, gateway 
 	if node.Name == s.raft.Name() {
 		return s.ownCandidates(gateway)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, port.PeerStatusTimeout)
 	defer cancel()
+
 	reply, err := port.Call(ctx, s.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.DisksReply, error) {
 		return rpc.NewProviderClient(cc).Disks(ctx, &rpc.DisksRequest{Candidates: true, ForGateway: gateway})
 	})
@@ -55,13 +60,15 @@ func (s *DiskService) ownCandidates(gateway string) (out []*rpc.DiskCandidate) {
 	return out
 }
 
-// takenDevices returns this node's devices that are standby disks, or that hold a machine after its failover or cutover.
+// takenDevices returns this node's devices that are standby disks, or that hold a machine after its
+// failover or cutover.
 func (s *DiskService) takenDevices(st *meta.State) (paths []string) {
 	for _, d := range st.Disks.All() {
 		if d.Node == s.raft.Name() && d.Kind == string(disk.Block) {
 			paths = append(paths, d.Place)
 		}
 	}
+
 	for _, g := range st.Groups() {
 		for _, d := range st.MachineRecord(g.ID).GetLive().GetDisks() {
 			if d.GetNode() == s.raft.Name() {
@@ -69,5 +76,6 @@ func (s *DiskService) takenDevices(st *meta.State) (paths []string) {
 			}
 		}
 	}
+
 	return paths
 }

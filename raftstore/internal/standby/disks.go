@@ -34,7 +34,8 @@ type Copies interface {
 	RepairDisk(ctx context.Context, id ident.UUID) (disk.Repair, error)
 }
 
-// DiskService answers calls about standby disks. The State lists the disks, but only the node of a disk knows its status.
+// DiskService answers calls about standby disks. The State lists the disks, but only the node of a
+// disk knows its status.
 type DiskService struct {
 	levels *members.Levels
 	raft   *consensus.Server
@@ -76,12 +77,14 @@ func (s *DiskService) AddDisk(ctx context.Context, r *rpc.AddDiskRequest) (*rpc.
 	if err := errors.Join(convert.DiskSpec(d).Valid(), disk.CheckName(d.Place)); err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
 	}
+
 	_, err = s.raft.Propose(&meta.AddDisk{Disk: d})
 	return &rpc.AddDiskReply{Disk: fromDisk(d)}, err
 }
 
-// Disks implements rpc.ProviderServer. It takes the list of disks from the State and asks their nodes for their status. A
-// forwarded call returns only this node's disks. While there is no leader, it uses the list that this node knows.
+// Disks implements rpc.ProviderServer. It takes the list of disks from the State and asks their
+// nodes for their status. A forwarded call returns only this node's disks. While there is no
+// leader, it uses the list that this node knows.
 func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.DisksReply, error) {
 	if r.GetCandidates() {
 		return s.candidates(ctx, r.GetForGateway()), nil
@@ -89,6 +92,7 @@ func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.Disk
 	if r.GetInspect() != nil {
 		return s.inspect(ctx, r)
 	}
+
 	var group ident.GroupID
 	if len(r.GetGroup()) > 0 {
 		var err error
@@ -96,12 +100,14 @@ func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.Disk
 			return nil, err
 		}
 	}
+
 	if !port.Forwarded(ctx) {
 		var elsewhere *rpc.NotLeader
 		if err := s.raft.Consistent(ctx); err != nil && (!errors.As(err, &elsewhere) || elsewhere.Address != "") {
 			return nil, err
 		}
 	}
+
 	var disks []meta.Disk
 	others := make(map[string]bool)
 	for _, d := range consensus.View(s.raft, func(st *meta.State) []meta.Disk { return st.Disks.All() }) {
@@ -113,6 +119,7 @@ func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.Disk
 			others[d.Node] = true
 		}
 	}
+
 	var known diskReports
 	ask := func() (diskReports, bool) { return s.askNodes(ctx, others, group), ctx.Err() == nil }
 	if r.GetWatch() && group.IsZero() && !port.Forwarded(ctx) {
@@ -120,10 +127,12 @@ func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.Disk
 	} else {
 		known, _ = ask()
 	}
+
 	reply := &rpc.DisksReply{}
 	if port.Forwarded(ctx) {
 		reply.Disks = s.detachingDisks(disks, known.own)
 	}
+
 	for _, d := range disks {
 		if d.Node == s.raft.Name() {
 			reply.Disks = append(reply.Disks, diskStatus(d, known.own))
@@ -131,13 +140,15 @@ func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.Disk
 			reply.Disks = append(reply.Disks, known.remote[d.Node].status(d))
 		}
 	}
+
 	if r.GetWatch() {
 		s.keepChanged(port.Caller(ctx).Key.Subject, r.GetSince(), reply)
 	}
 	return reply, nil
 }
 
-// askNodes returns the status of this node's disks, and of the group's disks at the other nodes. A zero group stands for all.
+// askNodes returns the status of this node's disks, and of the group's disks at the other nodes. A
+// zero group stands for all.
 func (s *DiskService) askNodes(ctx context.Context, others map[string]bool, group ident.GroupID) diskReports {
 	own := make(map[ident.UUID]replica.DiskStatus)
 	for _, d := range s.copies.Disks() {
@@ -164,14 +175,17 @@ func diskStatus(d meta.Disk, own map[ident.UUID]replica.DiskStatus) *rpc.DiskSta
 		m.ChangeBytes, m.ChangedBytes = uint64(max(0, st.ChangeBytes)), uint64(max(0, st.ChangedBytes))
 		m.LastChangeMs, m.Doubted = uint64(st.LastChange.Milliseconds()), st.Doubted
 		m.Opened, m.Lost = st.Opened, convert.FromExtents(st.Lost)
+
 		if !st.Compared.IsZero() {
 			m.ComparedTime = st.Compared.UnixNano()
 		}
+
 		if st.Err != nil {
 			m.Error = st.Err.Error()
 			m.PlaceRefused = errors.Is(st.Err, disk.ErrPlace)
 		}
 	}
+
 	return m
 }
 
@@ -184,8 +198,8 @@ type nodeDisks struct {
 	err   error
 }
 
-// status returns the status of a disk. A disk that its node does not know yet is fresh, and one whose node does not answer
-// is failed.
+// status returns the status of a disk. A disk that its node does not know yet is fresh, and one
+// whose node does not answer is failed.
 func (n nodeDisks) status(d meta.Disk) *rpc.DiskStatus {
 	if errors.Is(n.err, errNoMember) {
 		n.err = fmt.Errorf("its node %s was removed; %s", d.Node,
@@ -213,6 +227,7 @@ func (s *DiskService) remoteDisks(ctx context.Context, names map[string]bool, gr
 			out[name] = nodeDisks{l, err}
 		})
 	}
+
 	wg.Wait()
 	return out
 }
@@ -222,15 +237,19 @@ func (s *DiskService) disksAt(ctx context.Context, name string, group ident.Grou
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoMember, err)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, port.PeerStatusTimeout)
 	defer cancel()
+
 	q := &rpc.DisksRequest{}
 	if !group.IsZero() {
 		q.Group = group.UUID[:]
 	}
+
 	r, err := port.Call(ctx, s.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.DisksReply, error) {
 		return rpc.NewProviderClient(cc).Disks(ctx, q)
 	})
+
 	out := make(map[ident.UUID]*rpc.DiskStatus)
 	for _, m := range r.GetDisks() {
 		id, bad := rpc.ToUUID(m.GetDisk().GetId())
@@ -239,6 +258,7 @@ func (s *DiskService) disksAt(ctx context.Context, name string, group ident.Grou
 		}
 		out[id] = m
 	}
+
 	return out, err
 }
 
@@ -251,14 +271,15 @@ func (s *DiskService) VerifyDisk(ctx context.Context, r *rpc.VerifyDiskRequest) 
 	})
 }
 
-// atDisk calls own if the disk is on this node, and otherwise forwards the call to the disk's node with ask. A forwarded
-// call is not forwarded again.
+// atDisk calls own if the disk is on this node, and otherwise forwards the call to the disk's node
+// with ask. A forwarded call is not forwarded again.
 func atDisk[Rep any](ctx context.Context, s *DiskService, id []byte, ask func(context.Context, grpc.ClientConnInterface) (*Rep, error),
 	own func(context.Context, meta.Disk) (*Rep, error)) (*Rep, error) {
 	uuid, err := rpc.ToUUID(id)
 	if err != nil {
 		return nil, fmt.Errorf("disk: %w", err)
 	}
+
 	d, ok := consensus.Try(s.raft, func(st *meta.State) (meta.Disk, bool) { return st.Disks.Get(uuid) })
 	switch {
 	case !ok:
@@ -268,6 +289,7 @@ func atDisk[Rep any](ctx context.Context, s *DiskService, id []byte, ask func(co
 	case port.Forwarded(ctx):
 		return nil, fmt.Errorf("%w: disk %s is at node %s", rpc.ErrUnknown, uuid, d.Node)
 	}
+
 	node, err := s.raft.Node(d.Node)
 	if err != nil {
 		return nil, err
@@ -284,9 +306,11 @@ func (s *DiskService) verifyDisk(ctx context.Context, d meta.Disk, unlessKnown b
 	} else {
 		rep, err = s.copies.VerifyDisk(ctx, d.ID)
 	}
+
 	if err != nil && !errors.Is(err, replica.ErrMismatch) {
 		return nil, err
 	}
+
 	m := fromReport(rep)
 	m.Known = known
 	return m, nil
@@ -295,8 +319,11 @@ func (s *DiskService) verifyDisk(ctx context.Context, d meta.Disk, unlessKnown b
 func fromReport(rep replica.VerifyReport) *rpc.VerifyDiskReply {
 	want, got := rep.StateWant.Bytes(), rep.StateGot.Bytes()
 	return &rpc.VerifyDiskReply{
-		Point: rpc.FromPoint(rep.Point), Blocks: rep.Blocks, Differences: convert.FromExtents(rep.Differences),
-		StateHashWant: want[:], StateHashGot: got[:],
+		Point:         rpc.FromPoint(rep.Point),
+		Blocks:        rep.Blocks,
+		Differences:   convert.FromExtents(rep.Differences),
+		StateHashWant: want[:],
+		StateHashGot:  got[:],
 	}
 }
 
@@ -312,6 +339,7 @@ func (s *DiskService) repairDisk(ctx context.Context, d meta.Disk) (*rpc.RepairD
 	if err != nil {
 		return nil, err
 	}
+
 	out := &rpc.RepairDiskReply{Found: fromReport(rep.Found), Saved: rep.Saved}
 	if rep.After.Blocks > 0 {
 		out.After = fromReport(rep.After)
@@ -324,21 +352,33 @@ func (s *DiskService) repairDisk(ctx context.Context, d meta.Disk) (*rpc.RepairD
 
 func fromDisk(d meta.Disk) *rpc.Disk {
 	return &rpc.Disk{
-		Id: d.ID[:], Group: d.Group.UUID[:], Volume: d.Volume.UUID[:], VolumeName: d.VolumeName, Node: d.Node,
-		Kind: d.Kind, Place: d.Place, Policy: d.Policy,
+		Id:         d.ID[:],
+		Group:      d.Group.UUID[:],
+		Volume:     d.Volume.UUID[:],
+		VolumeName: d.VolumeName,
+		Node:       d.Node,
+		Kind:       d.Kind,
+		Place:      d.Place,
+		Policy:     d.Policy,
 	}
 }
 
 // toDisk decodes a disk. Its ID and node are optional.
 func toDisk(m *rpc.Disk) (meta.Disk, error) {
 	d := meta.Disk{
-		VolumeName: m.GetVolumeName(), Node: m.GetNode(), Kind: m.GetKind(), Place: m.GetPlace(), Policy: m.GetPolicy(),
+		VolumeName: m.GetVolumeName(),
+		Node:       m.GetNode(),
+		Kind:       m.GetKind(),
+		Place:      m.GetPlace(),
+		Policy:     m.GetPolicy(),
 	}
+
 	for _, s := range []string{d.VolumeName, d.Node, d.Kind, d.Place, d.Policy} {
 		if err := meta.CheckText("field of a disk", s); err != nil {
 			return d, err
 		}
 	}
+
 	var err error
 	if d.Group, err = rpc.ToGroup(m.GetGroup()); err != nil {
 		return d, err
@@ -346,10 +386,12 @@ func toDisk(m *rpc.Disk) (meta.Disk, error) {
 	if d.Volume, err = convert.ToVolume(m.GetVolume()); err != nil {
 		return d, err
 	}
+
 	if len(m.GetId()) > 0 {
 		if d.ID, err = rpc.ToUUID(m.GetId()); err != nil {
 			return d, fmt.Errorf("disk: %w", err)
 		}
 	}
+
 	return d, nil
 }

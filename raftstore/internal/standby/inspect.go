@@ -27,23 +27,28 @@ func (s *DiskService) inspect(ctx context.Context, r *rpc.DisksRequest) (*rpc.Di
 	if err != nil {
 		return nil, err
 	}
+
 	if !port.Forwarded(ctx) {
 		if err := s.raft.RequireLeader(ctx); err != nil {
 			return nil, err
 		}
 	}
+
 	if who := port.Caller(ctx); who.Role == rights.Gateway && !consensus.View(s.raft, func(st *meta.State) bool { return st.HasOwned(d.Group, who.Name) }) {
 		return nil, fmt.Errorf("%w: group %s of gateway %s", rpc.ErrUnknown, d.Group, who.Name)
 	}
 	if d.Node == "" || d.Node == s.raft.Name() || port.Forwarded(ctx) {
 		return &rpc.DisksReply{Place: s.places.InspectPlace(convert.DiskSpec(d))}, nil
 	}
+
 	node, err := s.raft.Node(d.Node)
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, port.PeerStatusTimeout)
 	defer cancel()
+
 	reply, err := port.Call(ctx, s.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.DisksReply, error) {
 		return rpc.NewProviderClient(cc).Disks(ctx, r)
 	})

@@ -19,7 +19,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// WaitPoint implements rpc.ProviderServer. A forwarded call waits only for the disks of this node that it names.
+// WaitPoint implements rpc.ProviderServer. A forwarded call waits only for the disks of this node
+// that it names.
 func (s *DiskService) WaitPoint(ctx context.Context, r *rpc.WaitPointRequest) (*rpc.WaitPointReply, error) {
 	p, err := convert.ToPoint(r.GetPoint())
 	if err != nil {
@@ -28,6 +29,7 @@ func (s *DiskService) WaitPoint(ctx context.Context, r *rpc.WaitPointRequest) (*
 	if port.Forwarded(ctx) {
 		return s.waitOwnDisks(ctx, p, r.GetDiskIds())
 	}
+
 	// Only the leader is certain to know a disk that was added before the call.
 	may := s.raft.RequireLeader
 	if r.GetDisks() {
@@ -36,6 +38,7 @@ func (s *DiskService) WaitPoint(ctx context.Context, r *rpc.WaitPointRequest) (*
 	if err := may(ctx); err != nil {
 		return nil, err
 	}
+
 	err = s.raft.Wait(ctx, func(st *meta.State) (bool, error) { return st.Reached(p) })
 	if err == nil && r.GetVerified() {
 		err = s.waitVerified(ctx, p)
@@ -46,6 +49,7 @@ func (s *DiskService) WaitPoint(ctx context.Context, r *rpc.WaitPointRequest) (*
 	if err != nil {
 		return nil, err
 	}
+
 	g, err := consensus.Try(s.raft, func(st *meta.State) (meta.Group, error) { return st.Group(p.Group) })
 	return &rpc.WaitPointReply{Head: rpc.FromPoint(g.Head)}, err
 }
@@ -56,8 +60,10 @@ func (s *DiskService) waitVerified(ctx context.Context, p ident.Point) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	errs := make([]error, len(replicas))
 	var waits sync.WaitGroup
 	for i, node := range replicas {
@@ -67,6 +73,7 @@ func (s *DiskService) waitVerified(ctx context.Context, p ident.Point) error {
 			}
 		})
 	}
+
 	waits.Wait()
 	if slices.Contains(errs, nil) {
 		return nil
@@ -88,8 +95,8 @@ func (s *DiskService) waitOwnDisks(ctx context.Context, p ident.Point, disks [][
 	return &rpc.WaitPointReply{}, s.copies.WaitApplied(ctx, p, ids...)
 }
 
-// waitDisks returns when every disk of p's group is at p or a later point. It takes the disks from the State, even if their
-// nodes do not know of them yet.
+// waitDisks returns when every disk of p's group is at p or a later point. It takes the disks from
+// the State, even if their nodes do not know of them yet.
 func (s *DiskService) waitDisks(ctx context.Context, p ident.Point) error {
 	for {
 		var disks []meta.Disk
@@ -111,6 +118,7 @@ func (s *DiskService) waitListed(ctx context.Context, p ident.Point, disks []met
 	for _, d := range disks {
 		nodes[d.Node] = append(nodes[d.Node], d.ID)
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	var gone atomic.Bool
 	var watch sync.WaitGroup
@@ -128,29 +136,35 @@ func (s *DiskService) waitListed(ctx context.Context, p ident.Point, disks []met
 			cancel()
 		}
 	})
+
 	waits, waiting := errgroup.WithContext(ctx)
 	for name, ids := range nodes {
 		waits.Go(func() error { return s.waitDisksAt(waiting, name, ids, p) })
 	}
+
 	err = waits.Wait()
 	cancel()
 	watch.Wait()
 	return gone.Load(), err
 }
 
-// waitDisksAt waits until the node called name has ingested p, and its disks with the given IDs have reached it.
+// waitDisksAt waits until the node called name has ingested p, and its disks with the given IDs
+// have reached it.
 func (s *DiskService) waitDisksAt(ctx context.Context, name string, ids []ident.UUID, p ident.Point) error {
 	if name == s.raft.Name() {
 		return s.copies.WaitApplied(ctx, p, ids...)
 	}
+
 	node, err := s.raft.Node(name)
 	if err != nil {
 		return fmt.Errorf("disks of a node that was removed: %w", err)
 	}
+
 	q := &rpc.WaitPointRequest{Point: rpc.FromPoint(p), Disks: true}
 	for _, id := range ids {
 		q.DiskIds = append(q.DiskIds, id[:])
 	}
+
 	_, err = port.Call(ctx, s.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.WaitPointReply, error) {
 		return rpc.NewProviderClient(cc).WaitPoint(ctx, q)
 	})

@@ -18,15 +18,16 @@ const (
 	lostPause = 20 // after a search, WatchLost pauses this many times as long, to spare a failing disk
 )
 
-// lostRanges are the lost ranges of a group, as peer.GroupReport encodes them, with the point and the scrub result that they are from.
+// lostRanges are the lost ranges of a group, as peer.GroupReport encodes them, with the point and
+// the scrub result that they are from.
 type lostRanges struct {
 	point   ident.Point
 	damages []*rpc.Damage
 	encoded [][]byte
 }
 
-// WatchLost keeps the lost ranges of each group's newest point up to date until ctx ends. Reports cannot search for them, because
-// that reads damaged packs, which can take long.
+// WatchLost keeps the lost ranges of each group's newest point up to date until ctx ends. Reports
+// cannot search for them, because that reads damaged packs, which can take long.
 func (rp *Reporter) WatchLost(ctx context.Context) {
 	for pause := lostPoll; backoff.Sleep(ctx, pause) == nil; {
 		began, damages := time.Now(), rp.opt.Damages()
@@ -42,6 +43,7 @@ func (rp *Reporter) WatchLost(ctx context.Context) {
 				}
 			}
 		}
+
 		rp.lost.Store(&next)
 		pause = min(max(lostPoll, lostPause*time.Since(began)), time.Minute)
 	}
@@ -59,15 +61,22 @@ func (rp *Reporter) searchLost(p ident.Point, damages []*rpc.Damage) (encoded []
 	if err != nil {
 		return nil, err
 	}
+
 	for _, v := range rd.Volumes() {
 		lost, err := rd.Lost(v.Volume, convert.DamagedRanges(damages, v.Volume), rpc.StatusLostMax-len(encoded))
 		if err != nil {
 			return nil, err
 		}
+
 		for _, r := range lost {
-			b, _ := proto.Marshal(&rpc.LostRange{Volume: v.Volume.UUID[:], Offset: r.Off, Length: r.Len}) // its types cannot fail
+			b, _ := proto.Marshal(&rpc.LostRange{
+				Volume: v.Volume.UUID[:],
+				Offset: r.Off,
+				Length: r.Len,
+			}) // its types cannot fail
 			encoded = append(encoded, b)
 		}
 	}
+
 	return encoded, nil
 }

@@ -40,8 +40,8 @@ type ReporterOptions struct {
 	Damages func() []*rpc.Damage // returns the ranges that the node's last scrub could not repair
 }
 
-// Reporter reports what this node stores, to the leader and to nodes that build a status. It also tracks orphaned wire
-// packs.
+// Reporter reports what this node stores, to the leader and to nodes that build a status. It also
+// tracks orphaned wire packs.
 type Reporter struct {
 	raft     *consensus.Server
 	store    *store.Store
@@ -61,38 +61,59 @@ func NewReporter(raft *consensus.Server, st *store.Store, contacts *contact.Trac
 func (rp *Reporter) Local() *peer.ReportReply {
 	used := rp.store.Usage()
 	index, _ := rp.raft.Applied()
-	r := &peer.ReportReply{AppliedIndex: index, Packs: uint64(used.WirePacks + used.Packs), PackBytes: uint64(used.WirePackBytes + used.PackBytes),
-		Level: members.Level, WireFormat: members.FormatMax, KeepLastSet: rp.opt.KeepLastSet}
+	r := &peer.ReportReply{
+		AppliedIndex: index,
+		Packs:        uint64(used.WirePacks + used.Packs),
+		PackBytes:    uint64(used.WirePackBytes + used.PackBytes),
+		Level:        members.Level,
+		WireFormat:   members.FormatMax,
+		KeepLastSet:  rp.opt.KeepLastSet,
+	}
+
 	r.DiskBytes, r.FreeBytes = store.DiskSpace(rp.opt.DataDir)
 	for _, id := range rp.orphanPacks() {
 		r.Strays = append(r.Strays, id[:])
 	}
+
 	rp.reportObjects(r)
 	rp.reportFaults(r)
 	r.Calls, r.ListenedMs = members.FromCalls(rp.contacts.Calls()), proto.Int64(rp.contacts.ListeningTime().Milliseconds())
+
 	pins := make(map[ident.GroupID][]uint64)
 	for _, d := range rp.store.Copies.Disks() {
 		if d.Number > 0 {
 			pins[d.Spec.Group] = append(pins[d.Spec.Group], d.Number)
 		}
 	}
+
 	damaged := damagedEnds(rp.opt.Damages())
 	for _, g := range rp.store.LocalGroups() {
-		m := &peer.GroupReport{Group: g.UUID[:], Verified: rp.store.Verified(g), Pinned: pins[g], Held: rp.store.StoredBytes(g), Damaged: damaged[g]}
+		m := &peer.GroupReport{
+			Group:    g.UUID[:],
+			Verified: rp.store.Verified(g),
+			Pinned:   pins[g],
+			Held:     rp.store.StoredBytes(g),
+			Damaged:  damaged[g],
+		}
+
 		m.Lost = rp.lostOf(g).encoded
 		journal := rp.store.Copies.JournalUsage(g)
 		m.JournalSince, m.JournalBytes = journal.Since, uint64(journal.Bytes)
 		missing := rp.store.Copies.MissingPoints(g)
 		addLack(m, missing)
+
 		if missing.Stalled != nil && errors.Is(missing.Stalled.Err, storepack.ErrFull) { // a large point fails while space is still free
 			r.Full = true
 		}
+
 		r.Groups = append(r.Groups, m)
 	}
+
 	return r
 }
 
-// reportedErrorMax limits the length of a group's error in characters, because a report must fit in one message.
+// reportedErrorMax limits the length of a group's error in characters, because a report must fit in
+// one message.
 const reportedErrorMax = 500
 
 func addLack(m *peer.GroupReport, l replica.MissingPoints) {
@@ -106,9 +127,11 @@ func addLack(m *peer.GroupReport, l replica.MissingPoints) {
 	if l.Stalled != nil {
 		m.Stalled = encodeStuck(l.Stalled)
 	}
+
 	for _, r := range l.Poisoned {
 		m.Damaged = append(m.Damaged, &peer.Gap{First: uint64(r.First), Last: uint64(r.Last)})
 	}
+
 	for _, gap := range l.Gaps {
 		m.Gaps = append(m.Gaps, &peer.Gap{First: gap.First, Last: gap.Last})
 	}
@@ -127,7 +150,8 @@ func encodeStuck(s *replica.Stuck) []byte {
 	return b
 }
 
-// damagedEnds returns, for each group, the distinct ranges of ends of the points that contain damage.
+// damagedEnds returns, for each group, the distinct ranges of ends of the points that contain
+// damage.
 func damagedEnds(damages []*rpc.Damage) map[ident.GroupID][]*peer.Gap {
 	out := map[ident.GroupID][]*peer.Gap{}
 	for _, d := range damages {
@@ -140,6 +164,7 @@ func damagedEnds(damages []*rpc.Damage) map[ident.GroupID][]*peer.Gap {
 			out[g] = append(out[g], ends)
 		}
 	}
+
 	return out
 }
 
@@ -149,10 +174,11 @@ func (rp *Reporter) Report(_ context.Context, r *peer.ReportRequest) (*peer.Repo
 	return rp.Local(), nil
 }
 
-// reportFaults adds the problems that keep this node from storing points. r must already hold the disk's size and free
-// space.
+// reportFaults adds the problems that keep this node from storing points. r must already hold the
+// disk's size and free space.
 func (rp *Reporter) reportFaults(r *peer.ReportReply) {
-	// Packs that would use the reserve are refused, so a disk that Weir has filled stops up to one pack short of it.
+	// Packs that would use the reserve are refused, so a disk that Weir has filled stops up to one
+	// pack short of it.
 	reserve := uint64(max(rp.opt.ReserveBytes, 0))
 	margin := max(reserve/16, min(pack.MaxBytes, reserve))
 	r.Full = r.DiskBytes > 0 && r.FreeBytes <= reserve+margin
@@ -161,20 +187,24 @@ func (rp *Reporter) reportFaults(r *peer.ReportReply) {
 	}
 }
 
-// reportObjects adds which objects of the bucket this node no longer references, and which condemned ones it still needs.
+// reportObjects adds which objects of the bucket this node no longer references, and which
+// condemned ones it still needs.
 func (rp *Reporter) reportObjects(r *peer.ReportReply) {
 	if !rp.store.HasBucket() {
 		return
 	}
+
 	follows := map[ident.GroupID]bool{}
 	for _, g := range rp.store.LocalGroups() {
 		follows[g] = true
 	}
+
 	u, err := rp.store.Copies.ObjectUse(func(g ident.GroupID) bool { return follows[g] }, members.ObjectsPerReport)
 	if err != nil {
 		rp.log.Error("cannot determine which objects in the bucket are in use", "err", err)
 		return
 	}
+
 	r.DeadObjects, r.ConfirmedObjects, r.NeededObjects = numbers(u.Dead), numbers(u.Confirmed), numbers(u.Needed)
 }
 
@@ -187,13 +217,13 @@ func numbers(packs []uint32) []uint32 {
 }
 
 const (
-	// packOrphanAge is how long an unreferenced pack is kept, because a gateway may be about to commit it. A gateway that takes
-	// longer is asked to send the pack again.
+	// packOrphanAge is how long an unreferenced pack is kept, because a gateway may be about to
+	// commit it. A gateway that takes longer is asked to send the pack again.
 	packOrphanAge = time.Hour
 )
 
-// orphanTracker finds wire packs that no point references: they were never committed, or their deletion was skipped. It is
-// safe for concurrent use.
+// orphanTracker finds wire packs that no point references: they were never committed, or their
+// deletion was skipped. It is safe for concurrent use.
 type orphanTracker struct {
 	mu   sync.Mutex
 	seen map[pack.ID]time.Time // unreferenced packs, and when each was first seen unreferenced
@@ -205,6 +235,7 @@ func newOrphanTracker() *orphanTracker { return &orphanTracker{seen: make(map[pa
 func (s *orphanTracker) find(have []pack.Ref, needed func(pack.ID) bool, now time.Time, age time.Duration, limit int) []pack.ID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	next := make(map[pack.ID]time.Time)
 	var old []pack.ID
 	for _, ref := range have {
@@ -220,6 +251,7 @@ func (s *orphanTracker) find(have []pack.Ref, needed func(pack.ID) bool, now tim
 			old = append(old, ref.ID)
 		}
 	}
+
 	s.seen = next
 	return old
 }

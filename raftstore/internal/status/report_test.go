@@ -15,6 +15,7 @@ func TestStraysAreOldAndUnneeded(t *testing.T) {
 		id := pack.ID{pack.AlgSHA256, byte(i)}
 		ids, refs = append(ids, id), append(refs, pack.Ref{ID: id})
 	}
+
 	needed := map[pack.ID]bool{ids[0]: true}
 	isNeeded := func(id pack.ID) bool { return needed[id] }
 	s := newOrphanTracker()
@@ -22,10 +23,12 @@ func TestStraysAreOldAndUnneeded(t *testing.T) {
 	if got := s.find(refs[:3], isNeeded, now, time.Hour, 10); len(got) > 0 {
 		t.Errorf("strays at first sight: %v", got)
 	}
+
 	needed[ids[1]] = true
 	if got := s.find(refs, isNeeded, now.Add(time.Hour), time.Hour, 10); !slices.Equal(got, ids[2:3]) {
 		t.Errorf("after an hour %v, want the third alone", got)
 	}
+
 	needed[ids[1]] = false // it was needed in between, so its hour starts again
 	if got := s.find(refs, isNeeded, now.Add(time.Hour), 0, 1); len(got) != 1 {
 		t.Errorf("limited to one: %v", got)

@@ -33,7 +33,8 @@ type Copies interface {
 	Err(group ident.GroupID) error
 }
 
-// Service describes the cluster, and records the reports that gateways send with their status calls.
+// Service describes the cluster, and records the reports that gateways send with their status
+// calls.
 type Service struct {
 	raft     *consensus.Server
 	reports  *members.Reports
@@ -83,32 +84,41 @@ func checkReport(m *rpc.GatewayReport) error {
 	return nil
 }
 
-// Describe describes the cluster as this node knows it, as far as who may see it. It asks the other nodes for their reports.
-// A node that does not answer within two seconds counts as unreachable.
+// Describe describes the cluster as this node knows it, as far as who may see it. It asks the other
+// nodes for their reports. A node that does not answer within two seconds counts as unreachable.
 func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusRequest) (*rpc.StatusReply, error) {
 	cluster := s.raft.Cluster()
 	index, err := s.raft.Applied()
 	if err != nil {
 		return nil, err
 	}
+
 	addr, leader := s.raft.Core().LeaderWithID()
 	r := &rpc.StatusReply{
-		Cluster: cluster.UUID[:], Node: s.raft.Name(), Leader: port.NodeName(raft.Server{ID: leader}), LeaderAddress: string(addr),
-		AppliedIndex: index, MinimumDays: consensus.View(s.raft, (*meta.State).MinimumDays), Level: consensus.View(s.raft, (*meta.State).Level),
-		Defaults: consensus.View(s.raft, defaultsOf),
+		Cluster:       cluster.UUID[:],
+		Node:          s.raft.Name(),
+		Leader:        port.NodeName(raft.Server{ID: leader}),
+		LeaderAddress: string(addr),
+		AppliedIndex:  index,
+		MinimumDays:   consensus.View(s.raft, (*meta.State).MinimumDays),
+		Level:         consensus.View(s.raft, (*meta.State).Level),
+		Defaults:      consensus.View(s.raft, defaultsOf),
 	}
+
 	var reports []*peer.ReportReply
 	if q.GetWatch() {
 		r.Nodes, reports = s.recentNodeStatus(ctx, r.Leader)
 	} else {
 		r.Nodes, reports = s.reports.NodeStatus(ctx, r.Leader)
 	}
+
 	if q.GetNoGroups() {
 		return r, nil
 	}
 	if who.Role != rights.Gateway {
 		r.Hosts = consensus.View(s.raft, (*meta.State).HostRecords)
 	}
+
 	groups := s.groups(who, q, reports)
 	readability := members.ReadabilityIn(r.Nodes, reports)
 	for _, g := range groups {
@@ -118,9 +128,11 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 		g.status.StalledReplicas = of.StalledReplicas(g.status.GetReplicas())
 		g.status.Lost = of.LostRanges()
 	}
+
 	if q.GetWatch() {
 		groups, r.Edition, r.Changes = s.editions.Next(who, q.GetSince(), groups, describedGroup.content)
 	}
+
 	for _, g := range groups {
 		if !g.head.Point.IsZero() {
 			c, err := g.head.Commit()
@@ -134,6 +146,7 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 		}
 		r.Groups = append(r.Groups, g.status)
 	}
+
 	return r, nil
 }
 
@@ -151,20 +164,23 @@ func (s *Service) recentNodeStatus(ctx context.Context, leader string) (nodes []
 	return nodes, shared.reports
 }
 
-// describedGroup is the status of a group without its volumes, which are decoded only if the group is sent.
+// describedGroup is the status of a group without its volumes, which are decoded only if the group
+// is sent.
 type describedGroup struct {
 	id     ident.GroupID
 	status *rpc.GroupStatus
 	head   meta.Entry // zero: there is none, or the caller may not see its volumes
 }
 
-// content returns the key and the content for watch.Versions. The head in the status stands for the volumes. The key changes
-// when the volumes or the machine's record become visible, so that the group is sent again.
+// content returns the key and the content for watch.Versions. The head in the status stands for the
+// volumes. The key changes when the volumes or the machine's record become visible, so that the
+// group is sent again.
 func (g describedGroup) content() (key []byte, m proto.Message) {
 	return strconv.AppendBool(strconv.AppendBool(g.id.UUID[:], g.head.Point.IsZero()), g.status.Machine == nil), g.status
 }
 
-// recentContact is the age up to which a watching caller sees a gateway's last call as current. Gateways call once a second.
+// recentContact is the age up to which a watching caller sees a gateway's last call as current.
+// Gateways call once a second.
 const recentContact = 1500 * time.Millisecond
 
 // groups describes the groups that q asks for.
@@ -177,11 +193,13 @@ func (s *Service) groups(who meta.Subject, q *rpc.StatusRequest, reports []*peer
 		if len(q.GetOnly()) == 0 {
 			out = make([]describedGroup, 0, len(groups))
 		}
+
 		for _, g := range groups {
 			foreign := who.Role == rights.Gateway && !st.HasOwned(g.ID, who.Name)
 			if foreign && q.GetOwn() || len(q.GetOnly()) > 0 && !bytes.Equal(q.GetOnly(), g.ID.UUID[:]) {
 				continue
 			}
+
 			heard, known := contacts[g.GatewayName]
 			if !known {
 				heard = s.contacts.Of(g.GatewayName, listened)
@@ -190,12 +208,29 @@ func (s *Service) groups(who meta.Subject, q *rpc.StatusRequest, reports []*peer
 				}
 				contacts[g.GatewayName] = heard
 			}
+
 			head := st.PointsOf(g.ID).Head()
-			d := describedGroup{id: g.ID, status: &rpc.GroupStatus{
-				Group: g.ID.UUID[:], Name: g.Name, Head: rpc.FromPoint(g.Head), HeadTime: head.Time, Number: g.Number, Term: g.Term,
-				Gateway: g.Gateway[:], GatewayName: g.GatewayName, KeepLast: g.KeepLast, Points: uint64(g.Points), Replicas: g.Replicas,
-				QuotaBytes: st.QuotaOf(g.ID), HeldBytes: stored[g.ID], Contact: GroupContact(st, g, heard), Kept: keptOf(st, g, stored[g.ID]),
-			}}
+			d := describedGroup{
+				id: g.ID,
+				status: &rpc.GroupStatus{
+					Group:       g.ID.UUID[:],
+					Name:        g.Name,
+					Head:        rpc.FromPoint(g.Head),
+					HeadTime:    head.Time,
+					Number:      g.Number,
+					Term:        g.Term,
+					Gateway:     g.Gateway[:],
+					GatewayName: g.GatewayName,
+					KeepLast:    g.KeepLast,
+					Points:      uint64(g.Points),
+					Replicas:    g.Replicas,
+					QuotaBytes:  st.QuotaOf(g.ID),
+					HeldBytes:   stored[g.ID],
+					Contact:     GroupContact(st, g, heard),
+					Kept:        keptOf(st, g, stored[g.ID]),
+				},
+			}
+
 			d.status.Kept.JournalSince = journals[g.ID].Since
 			d.status.Kept.JournalBytes = uint64(journals[g.ID].Bytes)
 			if !foreign {
@@ -204,15 +239,18 @@ func (s *Service) groups(who meta.Subject, q *rpc.StatusRequest, reports []*peer
 			if !foreign || rights.SeesMachine(st, g, who.Name) {
 				d.status.Machine = st.MachineRecord(g.ID)
 			}
+
 			out = append(out, d)
 		}
 	})
+
 	for _, g := range out {
 		g.status.Verified = rpc.FromPoint(s.copies.Verified(g.id))
 		if err := s.copies.Err(g.id); err != nil {
 			g.status.IngestError = err.Error()
 		}
 	}
+
 	return out
 }
 
@@ -222,6 +260,7 @@ func GroupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 	if c.Stamp != 0 {
 		m.AgeMs = proto.Int64(c.Age.Milliseconds())
 	}
+
 	said, reported := c.Report.Of(g.ID.UUID)
 	if policy, ok := c.Report.PolicyOf(g.ID.UUID); ok {
 		m.Policy, reported = members.FromPolicy(policy), reported && !policy.Retired
@@ -229,20 +268,23 @@ func GroupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 	if s.Retired(g.ID) { // as if the gateway had already given the group up
 		m.Policy, reported = &rpc.GroupPolicy{Retired: true, Standby: "none"}, false
 	}
-	// Sessions only suggest a cutover, so the gateway's own report takes precedence. A group that was recovered without its
-	// owner had no cutover.
+
+	// Sessions only suggest a cutover, so the gateway's own report takes precedence. A group that
+	// was recovered without its owner had no cutover.
 	cutOver := said.Moved
 	if reported {
 		m.LagMs = proto.Int64(said.Lag.Milliseconds())
 	} else {
 		cutOver = s.HasNoWriter(g.ID) && !g.Gateway.IsZero()
 	}
+
 	switch {
 	case cutOver || chain.MayBeSyntheticOwner(g.Gateway) && g.Gateway == chain.FailedOver(g.ID) || chain.HandedOver(g.Head, g.Gateway):
 		m.State = string(contact.Moved)
 	case s.Roster().Banned(meta.Subject{Role: rights.Gateway, Name: g.GatewayName}):
 		m.State = string(contact.Revoked)
 	}
+
 	return m
 }
 
@@ -257,14 +299,24 @@ func recordGatewayCall(book *contact.Tracker, who port.Identity, r *rpc.StatusRe
 	}
 }
 
-// keptOf describes how far back a group's points reach, and its retention lock. stored is the group's size in bytes.
+// keptOf describes how far back a group's points reach, and its retention lock. stored is the
+// group's size in bytes.
 func keptOf(s *meta.State, g meta.Group, stored uint64) *rpc.Kept {
-	k := &rpc.Kept{Oldest: s.PointsOf(g.ID).Oldest(), LockDays: g.LockDays, LockedPoints: uint32(len(s.PointsOf(g.ID).Locked())),
-		OldDefault: g.Origin == meta.RuleOutdated, Adopted: g.Origin == meta.RuleAdopted, Rule: convert.FromRetention(s.RuleOf(g.ID), s.JournalOf(g.ID)),
-		MinimumDays: s.MinimumDays(), DefaultRule: s.FollowsDefault(g.ID)}
+	k := &rpc.Kept{
+		Oldest:       s.PointsOf(g.ID).Oldest(),
+		LockDays:     g.LockDays,
+		LockedPoints: uint32(len(s.PointsOf(g.ID).Locked())),
+		OldDefault:   g.Origin == meta.RuleOutdated,
+		Adopted:      g.Origin == meta.RuleAdopted,
+		Rule:         convert.FromRetention(s.RuleOf(g.ID), s.JournalOf(g.ID)),
+		MinimumDays:  s.MinimumDays(),
+		DefaultRule:  s.FollowsDefault(g.ID),
+	}
+
 	if r, ok := s.PointsOf(g.ID).Refusal(); ok {
 		k.Refused = &rpc.RefusedDeletion{Gateway: r.Gateway, Action: r.Action, Time: r.Time}
 	}
+
 	k.Growth, _ = s.PointsOf(g.ID).Growth(stored)
 	return k
 }
@@ -283,11 +335,15 @@ func journalsIn(reports []*peer.ReportReply) map[ident.GroupID]replica.JournalUs
 			journals[id] = replica.JournalUsage{Since: since, Bytes: max(known.Bytes, int64(g.GetJournalBytes()))}
 		}
 	}
+
 	return journals
 }
 
 func defaultsOf(s *meta.State) *rpc.Defaults {
 	d := s.Defaults()
-	return &rpc.Defaults{Rule: convert.FromRetention(s.DefaultRule(), s.DefaultJournalLength()), RuleChosen: d.HasRule,
-		Standby: &rpc.StandbyDefault{Directory: d.StandbyDirectory, Node: d.StandbyNode}}
+	return &rpc.Defaults{
+		Rule:       convert.FromRetention(s.DefaultRule(), s.DefaultJournalLength()),
+		RuleChosen: d.HasRule,
+		Standby:    &rpc.StandbyDefault{Directory: d.StandbyDirectory, Node: d.StandbyNode},
+	}
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/weirstor/weir/raftstore/disk"
 )
 
-// DiskCandidates is like disk.Allowlist.Candidates, without the places that this machine uses for something else. Unless gateway is
-// empty, it also leaves out the disks that other gateways have used.
+// DiskCandidates is like disk.Allowlist.Candidates, without the places that this machine uses for
+// something else. Unless gateway is empty, it also leaves out the disks that other gateways have
+// used.
 func (s *Store) DiskCandidates(gateway string, taken []string) []disk.Candidate {
 	return slices.DeleteFunc(s.opt.DiskPlaces.Candidates(taken), func(c disk.Candidate) bool {
 		reserved := s.opt.DiskPlace != nil && s.opt.DiskPlace(c.Place) != nil

@@ -20,8 +20,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Claims records which gateway has used each file, device and NBD export for a standby disk or a clone, and keeps other gateways
-// out. A claim outlasts the disk, because after a cutover the place holds a machine's only copy. Claims is safe for concurrent use.
+// Claims records which gateway has used each file, device and NBD export for a standby disk or a
+// clone, and keeps other gateways out. A claim outlasts the disk, because after a cutover the place
+// holds a machine's only copy. Claims is safe for concurrent use.
 type Claims struct {
 	dir  string
 	read func(func(*meta.State))
@@ -36,7 +37,8 @@ type claim struct {
 	Gateway string        `json:"gateway"`
 }
 
-// Check returns disk.ErrPlace if the place of s belongs to a gateway that has no connection with the group of s.
+// Check returns disk.ErrPlace if the place of s belongs to a gateway that has no connection with
+// the group of s.
 func (c *Claims) Check(s disk.Spec) error {
 	place, empty := identify(s)
 	var old claim
@@ -44,15 +46,18 @@ func (c *Claims) Check(s disk.Spec) error {
 	if empty || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+
 	release := shell.Step("If its content is no longer needed, run on the node", shell.Join("rm", c.path(place)))
 	if err != nil {
 		return fmt.Errorf("%w: the record of who uses %s is unreadable: %w. %s", disk.ErrPlace, s.Place, err, release)
 	}
+
 	related := old.Group == s.Group
 	c.read(func(st *meta.State) {
 		_, owner := st.Owner(s.Group)
 		related = related || owner != "" && (owner == old.Gateway || st.HasOwned(old.Group, owner))
 	})
+
 	if !related {
 		return fmt.Errorf("%w: %s holds data of another gateway, and was left unchanged. %s", disk.ErrPlace, s.Place, release)
 	}
@@ -79,8 +84,8 @@ func (c *Claims) path(place string) string {
 	return filepath.Join(c.dir, fmt.Sprintf("%x.json", sum[:16]))
 }
 
-// identify returns a name for the place of s that is the same however the place is spelled. empty reports a missing file or one
-// of length zero, where a claim has nothing to protect.
+// identify returns a name for the place of s that is the same however the place is spelled. empty
+// reports a missing file or one of length zero, where a claim has nothing to protect.
 func identify(s disk.Spec) (place string, empty bool) {
 	if s.Kind == disk.NBD {
 		server, _ := client.ParseURI(s.Place) // opening the disk reports a bad URI

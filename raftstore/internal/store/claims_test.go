@@ -16,6 +16,7 @@ func TestClaimsKeepOtherGatewaysOut(t *testing.T) {
 	open := func(n byte, gateway string) meta.Command {
 		return &meta.OpenSession{Group: group(n), Gateway: ident.UUID{gateway[0]}, GatewayName: gateway, Takeover: true}
 	}
+
 	state := meta.New()
 	apply := func(commands ...meta.Command) {
 		for _, cmd := range commands {
@@ -24,26 +25,35 @@ func TestClaimsKeepOtherGatewaysOut(t *testing.T) {
 			}
 		}
 	}
-	apply(&meta.Init{Cluster: ident.ClusterID{UUID: ident.UUID{1}}, Replicas: 1}, &meta.SetNode{Node: meta.Node{Name: "n", ID: "n/1", Address: "n:1"}},
+
+	apply(&meta.Init{Cluster: ident.ClusterID{UUID: ident.UUID{1}}, Replicas: 1}, &meta.SetNode{Node: meta.Node{
+		Name:    "n",
+		ID:      "n/1",
+		Address: "n:1",
+	}},
 		open(1, "a"), open(2, "a"), open(3, "b"), open(4, "c"), open(5, "a"))
 
 	dir := t.TempDir()
 	claims := &Claims{dir: filepath.Join(dir, "claims"), read: func(look func(*meta.State)) { look(state) }}
+
 	spec := func(n byte, place string) disk.Spec {
 		if filepath.IsAbs(place) {
 			return disk.Spec{Group: group(n), Kind: disk.Raw, Place: place}
 		}
 		return disk.Spec{Group: group(n), Kind: disk.NBD, Place: place}
 	}
+
 	image, purged, removed := dir+"/a.img", dir+"/purged.img", dir+"/removed.img"
 	for place, n := range map[string]byte{image: 1, purged: 5, removed: 1} {
 		if err := errors.Join(os.WriteFile(place, []byte("data"), 0o600), claims.Record(spec(n, place))); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := errors.Join(claims.Record(spec(1, "nbd://san.example/a")), os.Remove(removed), os.Symlink(dir, dir+"/alias")); err != nil {
 		t.Fatal(err)
 	}
+
 	apply(open(1, "c"), &meta.DeleteGroup{Group: group(5), Term: 1})
 
 	for _, c := range []struct {

@@ -23,12 +23,13 @@ import (
 
 var _ packStore = (*packs.Store)(nil)
 
-// workerNice is the niceness of the threads that ingest points. They yield only a little to Raft, clones and a gateway's hosts,
-// because on a busy machine everything that waits for a group's work lock waits as long as they do.
+// workerNice is the niceness of the threads that ingest points. They yield only a little to Raft,
+// clones and a gateway's hosts, because on a busy machine everything that waits for a group's work
+// lock waits as long as they do.
 const workerNice = 3
 
-// lingerDivisor limits the packs that are kept only because their points are not in the bucket's manifest yet. They may take
-// Config.LocalMax divided by this number.
+// lingerDivisor limits the packs that are kept only because their points are not in the bucket's
+// manifest yet. They may take Config.LocalMax divided by this number.
 const lingerDivisor = 8
 
 // localCopies adapts a replica.Set to Copies. Only the result type of Point differs.
@@ -42,17 +43,34 @@ type RebuildHooks struct {
 	Done     func(text string)    // a message for the operator
 }
 
-// OpenCopies opens the copies that package replica keeps in the data directory. It rebuilds a damaged index.
+// OpenCopies opens the copies that package replica keeps in the data directory. It rebuilds a
+// damaged index.
 func (s *Store) OpenCopies(ctx context.Context, hooks RebuildHooks) (Copies, error) {
 	opt := replica.Options{
-		Dir: s.folder.Path("replica"), Packs: s.Packs, Keys: s.Keys, ReserveBytes: s.opt.ReserveBytes, Fetch: s.remote.FetchPack, Peer: s.remote,
-		Node: s.raft.Name(), Logger: s.opt.Logger, MemoryBytes: s.opt.MemoryBytes / 3 * 2, Nice: workerNice, OpenBacking: s.openDisk,
-		HasQuota: s.hasQuota, Locked: s.mayBeLocked, HasLock: s.hasLock, Journal: s.journalPolicy,
-		FS: s.opt.Writeback.FS(), Domain: s.opt.Domain, ColdAfter: s.opt.ColdAfter,
+		Dir:          s.folder.Path("replica"),
+		Packs:        s.Packs,
+		Keys:         s.Keys,
+		ReserveBytes: s.opt.ReserveBytes,
+		Fetch:        s.remote.FetchPack,
+		Peer:         s.remote,
+		Node:         s.raft.Name(),
+		Logger:       s.opt.Logger,
+		MemoryBytes:  s.opt.MemoryBytes / 3 * 2,
+		Nice:         workerNice,
+		OpenBacking:  s.openDisk,
+		HasQuota:     s.hasQuota,
+		Locked:       s.mayBeLocked,
+		HasLock:      s.hasLock,
+		Journal:      s.journalPolicy,
+		FS:           s.opt.Writeback.FS(),
+		Domain:       s.opt.Domain,
+		ColdAfter:    s.opt.ColdAfter,
 	}
+
 	if s.bucket != nil {
 		opt.Bucket, opt.LiftAfter, opt.LingerBytes = s.bucket, s.bucket.Config().LiftAfter, s.bucket.Config().LocalMax/lingerDivisor
 	}
+
 	set, err := replica.Open(opt)
 	if errors.Is(err, index.ErrDamaged) || err == nil && set.IndexErr() != nil {
 		set, err = s.rebuildIndex(ctx, opt, hooks, set, err)
@@ -66,14 +84,15 @@ func (s *Store) OpenCopies(ctx context.Context, hooks RebuildHooks) (Copies, err
 	return localCopies{set}, nil
 }
 
-// rebuildIndex takes the result of replica.Open with a damaged index, and opens the copies with a rebuilt one. It returns the
-// original result if the rebuild fails.
+// rebuildIndex takes the result of replica.Open with a damaged index, and opens the copies with a
+// rebuilt one. It returns the original result if the rebuild fails.
 func (s *Store) rebuildIndex(ctx context.Context, opt replica.Options, hooks RebuildHooks, set *replica.Set, damage error) (*replica.Set, error) {
 	if set != nil {
 		if damage = set.IndexErr(); set.Close() != nil {
 			return nil, damage
 		}
 	}
+
 	s.opt.Logger.Error("rebuilding the snapshot index", "reason", damage)
 	out, err := s.opt.RebuildIndex(ctx, opt, func(done, of int64) {
 		if hooks.Progress != nil {
@@ -87,22 +106,25 @@ func (s *Store) rebuildIndex(ctx context.Context, opt replica.Options, hooks Reb
 		}
 		return nil, errors.Join(damage, err)
 	}
+
 	text := fmt.Sprintf("The snapshot index was damaged, and was rebuilt with %d recovery points from %d store packs.", out.Points, out.Packs)
 	if len(out.Damaged) > 0 {
 		text += " Stored data is damaged too; weir scrub lists the ranges that cannot be repaired."
 	}
+
 	if out.Kept {
 		text += fmt.Sprintf(" %d deleted or incomplete points were left out, so the packs are also kept in %s. Remove that directory if no point is missing.",
 			len(out.Left), filepath.Join(opt.Dir, replica.OldStoreDir))
 	}
+
 	if hooks.Done != nil {
 		hooks.Done(text)
 	}
 	return replica.Open(opt)
 }
 
-// openDisk opens a standby disk, unless this machine uses its path for something else or does not allow it. Gateways choose
-// the path, and know nothing about this machine.
+// openDisk opens a standby disk, unless this machine uses its path for something else or does not
+// allow it. Gateways choose the path, and know nothing about this machine.
 func (s *Store) openDisk(ctx context.Context, st disk.Spec, isNew bool) (b disk.Backing, created bool, err error) {
 	if err := s.allowPlace(st); err != nil {
 		return nil, false, err
@@ -129,7 +151,8 @@ func (s *Store) allowPlace(st disk.Spec) error {
 	return s.Claims.Check(st)
 }
 
-// InspectPlace describes the place of a disk that has not been added. It reveals nothing about a place that openDisk would refuse.
+// InspectPlace describes the place of a disk that has not been added. It reveals nothing about a
+// place that openDisk would refuse.
 func (s *Store) InspectPlace(st disk.Spec) *rpc.Place {
 	if s.allowPlace(st) != nil {
 		return nil
@@ -161,7 +184,8 @@ type packStore interface {
 	Usage() (count int, bytes int64)
 }
 
-// updateReceiver is the part of Copies that the ApplyNotifier drives, in log order. None of its methods blocks.
+// updateReceiver is the part of Copies that the ApplyNotifier drives, in log order. None of its
+// methods blocks.
 type updateReceiver interface {
 	Advance(e replica.Entry)
 	Reconcile(group ident.GroupID, kept []replica.Entry)
@@ -174,8 +198,9 @@ type updateReceiver interface {
 	Verified(group ident.GroupID) ident.Point
 }
 
-// Copies is the node's local copy of its groups. replica.Set documents the methods. It is an interface so that tests can run
-// a cluster without decoding packs. Other packages declare the few methods that they need.
+// Copies is the node's local copy of its groups. replica.Set documents the methods. It is an
+// interface so that tests can run a cluster without decoding packs. Other packages declare the few
+// methods that they need.
 type Copies interface {
 	updateReceiver
 	Journals

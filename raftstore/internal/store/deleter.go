@@ -17,21 +17,22 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// PackDeleter deletes wire packs in log order, and stores and looks up packs consistently with those deletions. See the
-// package comment.
+// PackDeleter deletes wire packs in log order, and stores and looks up packs consistently with
+// those deletions. See the package comment.
 type PackDeleter struct {
 	store packStore
 	path  string // the file that stores recorded, as 8 bytes in little-endian order
 	log   *slog.Logger
 
-	// packsMu is read-locked from before a pack is stored or looked up until done has been read for the acknowledgement. It is
-	// write-locked while packs are deleted and while done advances.
+	// packsMu is read-locked from before a pack is stored or looked up until done has been read for
+	// the acknowledgement. It is write-locked while packs are deleted and while done advances.
 	packsMu  sync.RWMutex
 	done     uint64        // log index up to which deletions have been executed
 	advanced chan struct{} // closed when done advances
 
-	// A restarted node repeats the deletions after the recorded index. That is harmless unless a deleted pack was stored again,
-	// so the index is written only before such a pack is acknowledged, and otherwise seldom.
+	// A restarted node repeats the deletions after the recorded index. That is harmless unless a
+	// deleted pack was stored again, so the index is written only before such a pack is
+	// acknowledged, and otherwise seldom.
 	recordMu   sync.Mutex
 	recorded   uint64
 	unrecorded map[pack.ID]uint64 // packs that were deleted after recorded, each with the log index of its last deletion
@@ -53,13 +54,21 @@ const (
 	deletionsPerLock = 64
 	// unrecordedMax is the number of deleted packs from which their deletion is recorded.
 	unrecordedMax = 1024
-	// deletionRetry is the delay before retrying to record deletions as done. The likely cause of a failure is a full disk.
+	// deletionRetry is the delay before retrying to record deletions as done. The likely cause of a
+	// failure is a full disk.
 	deletionRetry = time.Second
 )
 
 func openPackDeleter(path string, store packStore, log *slog.Logger) (*PackDeleter, error) {
-	r := &PackDeleter{store: store, path: path, log: log, wake: make(chan struct{}, 1), advanced: make(chan struct{}),
-		unrecorded: map[pack.ID]uint64{}}
+	r := &PackDeleter{
+		store:      store,
+		path:       path,
+		log:        log,
+		wake:       make(chan struct{}, 1),
+		advanced:   make(chan struct{}),
+		unrecorded: map[pack.ID]uint64{},
+	}
+
 	b, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -71,12 +80,14 @@ func openPackDeleter(path string, store packStore, log *slog.Logger) (*PackDelet
 		r.done = binary.LittleEndian.Uint64(b)
 		r.recorded = r.done
 	}
+
 	r.wg.Add(1)
 	go r.run()
 	return r, nil
 }
 
-// delete queues the deletion in the log entry at index. A deletion that was already executed is ignored.
+// delete queues the deletion in the log entry at index. A deletion that was already executed is
+// ignored.
 func (r *PackDeleter) delete(index uint64, packs []pack.ID) {
 	r.mu.Lock()
 	r.queue = append(r.queue, deletion{index, packs})
@@ -84,8 +95,8 @@ func (r *PackDeleter) delete(index uint64, packs []pack.ID) {
 	r.signal()
 }
 
-// skip marks all deletions up to index as done, because the State was restored from a snapshot. The packs that they named
-// may still be here. They are intact, and are collected later as orphans.
+// skip marks all deletions up to index as done, because the State was restored from a snapshot. The
+// packs that they named may still be here. They are intact, and are collected later as orphans.
 func (r *PackDeleter) skip(index uint64) { r.delete(index, nil) }
 
 func (r *PackDeleter) signal() {
@@ -108,17 +119,20 @@ func (r *PackDeleter) close() {
 
 func (r *PackDeleter) run() {
 	defer r.wg.Done()
+
 	for range r.wake {
 		r.mu.Lock()
 		queue, closed := r.queue, r.closed
 		r.queue = nil
 		r.mu.Unlock()
+
 		if closed {
 			return
 		}
 		if len(queue) == 0 {
 			continue
 		}
+
 		if last := queue[len(queue)-1].index; !r.execute(queue) {
 			r.mu.Lock()
 			r.queue = slices.Insert(r.queue, 0, deletion{index: last})
@@ -128,8 +142,8 @@ func (r *PackDeleter) run() {
 	}
 }
 
-// execute deletes the packs, and reports whether done has advanced. Until it has, acknowledgements carry the old index, so they
-// do not count for any pack that may have been deleted.
+// execute deletes the packs, and reports whether done has advanced. Until it has, acknowledgements
+// carry the old index, so they do not count for any pack that may have been deleted.
 func (r *PackDeleter) execute(queue []deletion) bool {
 	mustRecord := false
 	for _, d := range queue {
@@ -143,16 +157,19 @@ func (r *PackDeleter) execute(queue []deletion) bool {
 			r.deleteSome(some)
 		}
 	}
+
 	last := queue[len(queue)-1].index
 	if last <= r.done {
 		return true
 	}
+
 	if mustRecord {
 		if err := r.record(last); err != nil {
 			r.log.Warn("cannot record the completed deletions of packs", "index", last, "err", err)
 			return false
 		}
 	}
+
 	r.packsMu.Lock()
 	r.done = last
 	close(r.advanced)
@@ -171,8 +188,9 @@ func (r *PackDeleter) noteDeletion(d deletion) int {
 	return len(r.unrecorded)
 }
 
-// record durably notes that the deletions up to index must not be repeated. No directory of packs is synced first: a deleted file
-// that reappears after a power loss is an intact pack, which is collected as an orphan.
+// record durably notes that the deletions up to index must not be repeated. No directory of packs
+// is synced first: a deleted file that reappears after a power loss is an intact pack, which is
+// collected as an orphan.
 func (r *PackDeleter) record(index uint64) error {
 	r.recordMu.Lock()
 	defer r.recordMu.Unlock()
@@ -187,8 +205,8 @@ func (r *PackDeleter) record(index uint64) error {
 	return nil
 }
 
-// protect makes sure that a restart does not delete a pack that is about to be acknowledged with done. packsMu must be
-// read-locked.
+// protect makes sure that a restart does not delete a pack that is about to be acknowledged with
+// done. packsMu must be read-locked.
 func (r *PackDeleter) protect(id pack.ID) error {
 	r.recordMu.Lock()
 	_, deleted := r.unrecorded[id]
@@ -219,8 +237,8 @@ func (r *PackDeleter) Put(group ident.GroupID, id pack.ID, b []byte) (freed uint
 	return r.done, r.protect(id)
 }
 
-// Has waits until deletions up to the log index atLeast are executed. It then reports which packs are here, and returns the
-// log index for the acknowledgement.
+// Has waits until deletions up to the log index atLeast are executed. It then reports which packs
+// are here, and returns the log index for the acknowledgement.
 func (r *PackDeleter) Has(ctx context.Context, ids []pack.ID, atLeast uint64) (have []bool, freed uint64, err error) {
 	r.packsMu.RLock()
 	for r.done < atLeast {
@@ -234,6 +252,7 @@ func (r *PackDeleter) Has(ctx context.Context, ids []pack.ID, atLeast uint64) (h
 		r.packsMu.RLock()
 	}
 	defer r.packsMu.RUnlock()
+
 	have = make([]bool, len(ids))
 	for i, id := range ids {
 		if have[i] = r.store.Has(id); !have[i] {
@@ -243,5 +262,6 @@ func (r *PackDeleter) Has(ctx context.Context, ids []pack.ID, atLeast uint64) (h
 			return nil, 0, err
 		}
 	}
+
 	return have, r.done, nil
 }

@@ -35,8 +35,9 @@ func (f onWrite) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// While the disk rejects writes, deletions are not recorded as done. They must be recorded once it recovers, without waiting for another
-// deletion: acknowledgements from before a deletion do not count, so no commit could cause one.
+// While the disk rejects writes, deletions are not recorded as done. They must be recorded once it
+// recovers, without waiting for another deletion: acknowledgements from before a deletion do not
+// count, so no commit could cause one.
 func TestDeletionsAreRecordedLater(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "later")
 	warned := make(chan struct{}, 100)
@@ -46,13 +47,16 @@ func TestDeletionsAreRecordedLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.close()
+
 	r.skip(7)
 	<-warned
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	if _, freed, err := r.Has(ctx, nil, 7); err != nil || freed != 7 {
 		t.Errorf("carried out up to %d, want 7: %v", freed, err)
 	}
@@ -79,8 +83,9 @@ func (s *packSet) Delete(id pack.ID) error {
 	return nil
 }
 
-// TestAcknowledgedPackSurvivesReplay checks G4. A deletion alone writes no file. But once a deleted pack was stored again and
-// acknowledged, a node that crashes and replays the deletion keeps the pack.
+// TestAcknowledgedPackSurvivesReplay checks G4. A deletion alone writes no file. But once a deleted
+// pack was stored again and acknowledged, a node that crashes and replays the deletion keeps the
+// pack.
 func TestAcknowledgedPackSurvivesReplay(t *testing.T) {
 	ids := []pack.ID{{pack.AlgSHA256}}
 	for name, acknowledge := range map[string]func(*PackDeleter, *packSet) (uint64, error){
@@ -104,6 +109,7 @@ func TestAcknowledgedPackSurvivesReplay(t *testing.T) {
 			}
 			return r
 		}
+
 		r := startAndDelete()
 		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s: a deletion was recorded without need: %v", name, err)

@@ -16,8 +16,9 @@ import (
 	"github.com/weirstor/weir/raftstore/replica"
 )
 
-// Encryption configures how a node encrypts its packs at rest, with data keys that a key file or a command wraps. At most
-// one of KeyFile and Command is set. Packs that were stored earlier stay unencrypted and readable.
+// Encryption configures how a node encrypts its packs at rest, with data keys that a key file or a
+// command wraps. At most one of KeyFile and Command is set. Packs that were stored earlier stay
+// unencrypted and readable.
 type Encryption struct {
 	KeyFile       string   // 64 hexadecimal digits, or 32 bytes
 	Command       []string // program and arguments; see keys.Command
@@ -50,6 +51,7 @@ func (e Encryption) older() ([]keys.Wrapper, error) {
 		}
 		out = append(out, w)
 	}
+
 	if len(e.OlderCommand) > 0 {
 		w, err := keys.NewCommand(e.OlderCommand)
 		if err != nil {
@@ -57,6 +59,7 @@ func (e Encryption) older() ([]keys.Wrapper, error) {
 		}
 		out = append(out, w)
 	}
+
 	return out, nil
 }
 
@@ -73,11 +76,13 @@ func (e Encryption) Open(ctx context.Context, dir string, rewrap bool, log *slog
 	if opt.Older, err = e.older(); err != nil {
 		return nil, fmt.Errorf("encryption: %w", err)
 	}
+
 	for _, w := range append([]keys.Wrapper{opt.Wrapper}, opt.Older...) {
 		if c, ok := w.(*keys.Command); ok {
 			c.Logger = log
 		}
 	}
+
 	return keys.Open(ctx, dir, opt)
 }
 
@@ -89,25 +94,30 @@ func OpenKeys(ctx context.Context, dir string, e Encryption, log *slog.Logger) (
 	return e.Open(ctx, dir, false, log)
 }
 
-// checkStorePackKeys fails if store packs are encrypted with keys that the ring lacks. The node must not continue with a new
-// ring or an older copy: restoring the right ring later would lose the keys of everything encrypted in between.
+// checkStorePackKeys fails if store packs are encrypted with keys that the ring lacks. The node
+// must not continue with a new ring or an older copy: restoring the right ring later would lose the
+// keys of everything encrypted in between.
 func (s *Store) checkStorePackKeys(set *replica.Set) error {
 	if s.Keys == nil || !s.Keys.Encrypting() && len(s.Keys.List()) == 0 {
 		return nil
 	}
+
 	err, state := set.MissingKey(), "an older copy"
 	if len(s.Keys.List()) == 0 {
 		state = "gone"
 	}
+
 	if err != nil {
 		return fmt.Errorf("the key ring %s is %s, and packs here are encrypted: restore the newest copy, or empty the directory of the node "+
 			"and let it join again: %w", s.folder.Path("keys"), state, err)
 	}
+
 	return nil
 }
 
-// checkWirePackKeys fails if wire packs are encrypted with keys that the ring lacks, as happens when an older copy of the
-// ring was restored. Such packs would count as stored although they cannot be read.
+// checkWirePackKeys fails if wire packs are encrypted with keys that the ring lacks, as happens
+// when an older copy of the ring was restored. Such packs would count as stored although they
+// cannot be read.
 func (s *Store) checkWirePackKeys() error {
 	if s.Keys == nil {
 		return nil
@@ -126,17 +136,19 @@ type KeyRing struct {
 	lock *os.File
 }
 
-// OpenKeyRing opens the key ring in a node's data directory, and locks the directory until Close. With rewrap, every data
-// key is wrapped again. It returns keys.ErrKey if a key cannot be unwrapped, and fs.ErrNotExist if the directory is not a
-// node's.
+// OpenKeyRing opens the key ring in a node's data directory, and locks the directory until Close.
+// With rewrap, every data key is wrapped again. It returns keys.ErrKey if a key cannot be
+// unwrapped, and fs.ErrNotExist if the directory is not a node's.
 func OpenKeyRing(ctx context.Context, dataDir string, e Encryption, rewrap bool, log *slog.Logger) (*KeyRing, error) {
 	if _, err := os.Stat(filepath.Join(dataDir, consensus.IdentityFile)); err != nil {
 		return nil, fmt.Errorf("%s is not the directory of a provider node: %w", dataDir, err)
 	}
+
 	lock, err := consensus.LockDataDir(dataDir)
 	if err != nil {
 		return nil, err
 	}
+
 	ring, err := e.Open(ctx, filepath.Join(dataDir, "keys"), rewrap, log)
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
@@ -147,7 +159,8 @@ func OpenKeyRing(ctx context.Context, dataDir string, e Encryption, rewrap bool,
 // List describes the data keys in the ring.
 func (r *KeyRing) List() []keys.Info { return r.ring.List() }
 
-// RotateAll creates a new data key for new packs, for every group in the ring or, if only is not zero, for that group.
+// RotateAll creates a new data key for new packs, for every group in the ring or, if only is not
+// zero, for that group.
 func (r *KeyRing) RotateAll(ctx context.Context, only ident.GroupID) error {
 	done := map[ident.GroupID]bool{}
 	for _, k := range r.ring.List() {
@@ -159,6 +172,7 @@ func (r *KeyRing) RotateAll(ctx context.Context, only ident.GroupID) error {
 			return err
 		}
 	}
+
 	if !only.IsZero() && !done[only] {
 		return fmt.Errorf("%w: group %s has none in this ring", keys.ErrKey, only)
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// backlogPacks refuses wire packs while too much content is waiting for upload to the bucket. The gateways then keep their
-// data.
+// backlogPacks refuses wire packs while too much content is waiting for upload to the bucket. The
+// gateways then keep their data.
 type backlogPacks struct {
 	packStore
 	store *Store
@@ -34,17 +34,19 @@ func (s backlogPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
 	return s.packStore.Put(group, id, b)
 }
 
-// CheckBacklog returns packs.ErrFull while too much content is waiting for upload to the bucket. The content from before the switch
-// to the bucket does not count.
+// CheckBacklog returns packs.ErrFull while too much content is waiting for upload to the bucket.
+// The content from before the switch to the bucket does not count.
 func (s *Store) CheckBacklog() error {
 	if s.bucket == nil {
 		return nil
 	}
+
 	_, wire := s.Packs.Usage()
 	stored, limit := s.Copies.BacklogBytes(), s.bucket.Config().LocalMax
 	if stored+wire <= limit || stored <= limit && !s.ingestBlocked() {
 		return nil
 	}
+
 	stored += wire
 	err := s.BucketErr()
 	if err == nil {
@@ -53,14 +55,15 @@ func (s *Store) CheckBacklog() error {
 	return fmt.Errorf("%w: %d bytes of packs are waiting for the bucket, and the limit is %d: %w", packs.ErrFull, stored, limit, err)
 }
 
-// ingestBlocked reports whether a point cannot be ingested because the bucket is unreachable. Only then do wire packs count
-// as backlog. Otherwise they are waiting for their commit: the packs of merged epochs can exceed LocalMax, and cannot be
-// released before it.
+// ingestBlocked reports whether a point cannot be ingested because the bucket is unreachable. Only
+// then do wire packs count as backlog. Otherwise they are waiting for their commit: the packs of
+// merged epochs can exceed LocalMax, and cannot be released before it.
 func (s *Store) ingestBlocked() bool {
 	return slices.ContainsFunc(s.LocalGroups(), func(g ident.GroupID) bool { return errors.Is(s.Copies.Err(g), storepack.ErrUnreachable) })
 }
 
-// BucketErr returns the error that keeps this node from using the bucket. It is nil if no bucket is configured.
+// BucketErr returns the error that keeps this node from using the bucket. It is nil if no bucket is
+// configured.
 func (s *Store) BucketErr() error {
 	if s.bucket == nil {
 		return nil
@@ -83,7 +86,8 @@ type BucketUse struct {
 	BucketErr error // the error that keeps the node from using the bucket, if any
 }
 
-// BucketUse returns this node's use of the bucket, or nil if none is configured. It sends no request.
+// BucketUse returns this node's use of the bucket, or nil if none is configured. It sends no
+// request.
 func (s *Store) BucketUse() *BucketUse {
 	if s.bucket == nil {
 		return nil
@@ -105,9 +109,9 @@ func (s *Store) ProbeBucket(ctx context.Context) error {
 // HasBucket reports whether a bucket is configured.
 func (s *Store) HasBucket() bool { return s.bucket != nil }
 
-// quotaPacks refuses wire packs of a group that has reached its quota on this node. Each replica decides by its own usage,
-// so a group stops when a quorum of its replicas is at the quota. Packs that are already stored but not yet ingested can
-// exceed the quota.
+// quotaPacks refuses wire packs of a group that has reached its quota on this node. Each replica
+// decides by its own usage, so a group stops when a quorum of its replicas is at the quota. Packs
+// that are already stored but not yet ingested can exceed the quota.
 type quotaPacks struct {
 	packStore
 	store *Store
@@ -121,7 +125,8 @@ func (s quotaPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
 	return s.packStore.Put(group, id, b)
 }
 
-// StoredBytes returns how many bytes of store packs a group's points take on this node, or 0 while that is unknown.
+// StoredBytes returns how many bytes of store packs a group's points take on this node, or 0 while
+// that is unknown.
 func (s *Store) StoredBytes(group ident.GroupID) uint64 {
 	if bytes, known := s.Copies.StoredBytes(group); known {
 		return uint64(max(bytes, 0))
@@ -133,8 +138,8 @@ func (s *Store) hasQuota(group ident.GroupID) bool {
 	return consensus.View(s.raft, func(st *meta.State) bool { return st.QuotaOf(group) > 0 })
 }
 
-// journalPolicy returns what the State demands of a group's journal. The points that only the journal keeps count toward a quota, so it
-// gives them up from nine tenths of the quota on.
+// journalPolicy returns what the State demands of a group's journal. The points that only the
+// journal keeps count toward a quota, so it gives them up from nine tenths of the quota on.
 func (s *Store) journalPolicy(group ident.GroupID) replica.JournalPolicy {
 	policy := replica.JournalPolicy{Known: s.raft.CaughtUp()}
 	var quota uint64
@@ -148,7 +153,8 @@ func (s *Store) journalPolicy(group ident.GroupID) replica.JournalPolicy {
 	return policy
 }
 
-// mayBeLocked reports whether a group has a retention lock, or the node has not applied enough of the log to know.
+// mayBeLocked reports whether a group has a retention lock, or the node has not applied enough of
+// the log to know.
 func (s *Store) mayBeLocked(group ident.GroupID) bool {
 	return !s.raft.CaughtUp() || s.hasLock(group)
 }
@@ -173,15 +179,18 @@ func (s *Store) checkQuota(group ident.GroupID) error {
 	if quota == 0 {
 		return nil
 	}
+
 	stored := s.StoredBytes(group)
 	if stored < quota {
 		return nil
 	}
+
 	return fmt.Errorf("%w: points of group %s hold %d bytes on node %s, %d are allowed; raise the quota, delete snapshots or shorten retention",
 		rpc.ErrQuota, name, stored, s.raft.Name(), quota)
 }
 
-// DiskSpace returns the size and the free space of the file system of dir, in bytes. Both are 0 if they are unknown.
+// DiskSpace returns the size and the free space of the file system of dir, in bytes. Both are 0 if
+// they are unknown.
 func DiskSpace(dir string) (size, free uint64) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {

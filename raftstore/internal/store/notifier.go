@@ -13,12 +13,13 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// ApplyNotifier passes the commands that Raft has applied to this node's copies. Committed and Restored collect changes while
-// the State is locked, and the function that Take returns delivers them afterwards.
+// ApplyNotifier passes the commands that Raft has applied to this node's copies. Committed and
+// Restored collect changes while the State is locked, and the function that Take returns delivers
+// them afterwards.
 //
-// A restarted or lagging node replays the Raft log. Until it has caught up, the copies only learn about the objects in the
-// bucket. Otherwise the node would write to a standby disk that has since been detached, and would treat points that are
-// newer than the State as deleted.
+// A restarted or lagging node replays the Raft log. Until it has caught up, the copies only learn
+// about the objects in the bucket. Otherwise the node would write to a standby disk that has since
+// been detached, and would treat points that are newer than the State as deleted.
 type ApplyNotifier struct {
 	node    string
 	log     *slog.Logger
@@ -36,8 +37,8 @@ type ApplyNotifier struct {
 	swept           bool                          // copies of groups that this node left before startup were dropped
 }
 
-// update is one batch of changes for the copies. It is delivered in the order of the fields, so that a disk is detached
-// before newer points arrive for it.
+// update is one batch of changes for the copies. It is delivered in the order of the fields, so
+// that a disk is detached before newer points arrive for it.
 type update struct {
 	objects   objectUpdate
 	disks     []replica.DiskSpec
@@ -53,9 +54,17 @@ func NewApplyNotifier(node string, r *PackDeleter, c Copies, log *slog.Logger) *
 	for _, g := range c.Groups() {
 		had[g] = c.Verified(g)
 	}
+
 	return &ApplyNotifier{
-		node: node, log: log, deleter: r, copies: c, verifiedAtStart: had, state: meta.New(),
-		changed: make(map[ident.GroupID]bool), following: make(map[ident.GroupID]bool), disks: true,
+		node:            node,
+		log:             log,
+		deleter:         r,
+		copies:          c,
+		verifiedAtStart: had,
+		state:           meta.New(),
+		changed:         make(map[ident.GroupID]bool),
+		following:       make(map[ident.GroupID]bool),
+		disks:           true,
 	}
 }
 
@@ -65,17 +74,20 @@ func (l *ApplyNotifier) Committed(s *meta.State, index uint64, r meta.Result) {
 	if r.Commit != nil && l.following[r.Commit.Group] && !l.verifiedBeforeStart(r.Point.Point) {
 		l.entries = append(l.entries, l.entry(r.Point, r.Commit))
 	}
+
 	for _, g := range r.Changed {
 		l.changed[g] = true
 		if l.follows(g) && !l.following[g] {
 			l.start(g)
 		}
 	}
+
 	for _, f := range r.Forgotten {
 		if l.following[f.Group] {
 			l.forgotten = append(l.forgotten, f)
 		}
 	}
+
 	l.disks = l.disks || r.Disks
 	l.objects.agreed(s, r)
 	if len(r.Freed) > 0 {
@@ -98,14 +110,17 @@ func (l *ApplyNotifier) Restored(s *meta.State) {
 	l.deleter.skip(s.Packs.Freed())
 	l.objects.restored(s)
 	l.entries, l.forgotten = nil, nil
+
 	for g := range l.following {
 		l.changed[g] = true
 	}
+
 	for _, g := range s.Groups() {
 		if l.follows(g.ID) {
 			l.start(g.ID)
 		}
 	}
+
 	l.disks = true
 }
 
@@ -127,7 +142,8 @@ func (l *ApplyNotifier) entry(e meta.Entry, c *chain.Commit) replica.Entry {
 	return replica.Entry{Number: e.Number, Commit: c, Time: e.Time, Machine: l.state.NewMachine(c.Group, e.Number)}
 }
 
-// take returns the changes that may be delivered now. present says whether the node has caught up with the log.
+// take returns the changes that may be delivered now. present says whether the node has caught up
+// with the log.
 func (l *ApplyNotifier) take(present bool) update {
 	n := update{objects: l.objects}
 	l.objects = objectUpdate{}
@@ -137,10 +153,12 @@ func (l *ApplyNotifier) take(present bool) update {
 	if n.setDisks = l.disks; l.disks {
 		n.disks = l.ownDisks()
 	}
+
 	n.entries, n.forgotten, n.kept = l.entries, l.forgotten, make(map[ident.GroupID][]replica.Entry, len(l.changed))
 	for g := range l.changed {
 		l.reconcile(g, n.kept)
 	}
+
 	l.sweep(n.kept)
 	n.forgotten = l.stillDeleted(n.forgotten)
 	l.disks, l.entries, l.forgotten = false, nil, nil
@@ -154,6 +172,7 @@ func (l *ApplyNotifier) deliver(n update) {
 	if n.setDisks {
 		l.copies.SetDisks(n.disks)
 	}
+
 	begun := map[ident.GroupID]bool{}
 	for _, e := range n.entries {
 		if g := e.Commit.Group; !begun[g] {
@@ -162,9 +181,11 @@ func (l *ApplyNotifier) deliver(n update) {
 		}
 		l.copies.Advance(e)
 	}
+
 	for g, kept := range n.kept {
 		l.copies.Reconcile(g, kept)
 	}
+
 	for _, f := range n.forgotten {
 		if f.ByRequest {
 			l.copies.Delete(f.Group, f.Numbers...)
@@ -174,7 +195,8 @@ func (l *ApplyNotifier) deliver(n update) {
 	}
 }
 
-// stillDeleted leaves out the points that have been assembled since retention deleted them, as happens while the log is replayed.
+// stillDeleted leaves out the points that have been assembled since retention deleted them, as
+// happens while the log is replayed.
 func (l *ApplyNotifier) stillDeleted(forgotten []meta.Forgotten) []meta.Forgotten {
 	for i, f := range forgotten {
 		forgotten[i].Numbers = slices.DeleteFunc(slices.Clone(f.Numbers), l.state.PointsOf(f.Group).IsAssembled)
@@ -182,15 +204,16 @@ func (l *ApplyNotifier) stillDeleted(forgotten []meta.Forgotten) []meta.Forgotte
 	return forgotten
 }
 
-// deliverOlder delivers the kept points before the given number. They must come first, because the copies do not ingest a
-// point that is older than one they know.
+// deliverOlder delivers the kept points before the given number. They must come first, because the
+// copies do not ingest a point that is older than one they know.
 func (l *ApplyNotifier) deliverOlder(g ident.GroupID, kept []replica.Entry, number uint64) {
 	if n := sort.Search(len(kept), func(i int) bool { return kept[i].Number >= number }); n > 0 {
 		l.copies.Reconcile(g, kept[:n])
 	}
 }
 
-// reconcile lists the kept points of a group in kept. The list is empty for a group that this node no longer follows.
+// reconcile lists the kept points of a group in kept. The list is empty for a group that this node
+// no longer follows.
 func (l *ApplyNotifier) reconcile(g ident.GroupID, kept map[ident.GroupID][]replica.Entry) {
 	if !l.follows(g) {
 		if l.following[g] {
@@ -199,16 +222,18 @@ func (l *ApplyNotifier) reconcile(g ident.GroupID, kept map[ident.GroupID][]repl
 		}
 		return
 	}
+
 	history := l.state.PointsOf(g).History()
 	numbers := history.Numbers()
 	kept[g] = make([]replica.Entry, len(numbers))
+
 	for i, n := range numbers {
 		kept[g][i] = replica.Entry{Number: n, From: history}
 	}
 }
 
-// sweep runs once, and drops the copies of groups that this node left without the copies being notified before it stopped.
-// Groups that the State does not know are kept.
+// sweep runs once, and drops the copies of groups that this node left without the copies being
+// notified before it stopped. Groups that the State does not know are kept.
 func (l *ApplyNotifier) sweep(kept map[ident.GroupID][]replica.Entry) {
 	if l.swept {
 		return
@@ -245,8 +270,17 @@ type objectUpdate struct {
 }
 
 func bucketObject(o meta.Object) replica.BucketObject {
-	return replica.BucketObject{Group: o.Group, Condemned: o.Condemned, Object: storepack.Object{
-		Pack: o.Number | storepack.Shared, ID: o.ID, Size: o.Size, Catalogue: o.Catalogue, Newest: o.Newest}}
+	return replica.BucketObject{
+		Group:     o.Group,
+		Condemned: o.Condemned,
+		Object: storepack.Object{
+			Pack:      o.Number | storepack.Shared,
+			ID:        o.ID,
+			Size:      o.Size,
+			Catalogue: o.Catalogue,
+			Newest:    o.Newest,
+		},
+	}
 }
 
 func (w *objectUpdate) agreed(s *meta.State, r meta.Result) {
@@ -279,8 +313,8 @@ func (w *objectUpdate) deliver(c updateReceiver) {
 	*w = objectUpdate{}
 }
 
-// verifiedBeforeStart reports whether the copies already had a point at startup. A replayed log has thousands of such
-// points, too many to keep decoded until the replay ends.
+// verifiedBeforeStart reports whether the copies already had a point at startup. A replayed log has
+// thousands of such points, too many to keep decoded until the replay ends.
 func (l *ApplyNotifier) verifiedBeforeStart(p ident.Point) bool {
 	had := l.verifiedAtStart[p.Group]
 	return had.Timeline == p.Timeline && p.End <= had.End

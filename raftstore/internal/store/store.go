@@ -20,7 +20,8 @@ import (
 
 // Options configure a Store. The fields are those of raftstore.Options with the same names.
 type Options struct {
-	// RebuildIndex rebuilds a damaged index from the store packs and the bucket. It reports the bytes of packs that it has read.
+	// RebuildIndex rebuilds a damaged index from the store packs and the bucket. It reports the
+	// bytes of packs that it has read.
 	RebuildIndex func(ctx context.Context, opt replica.Options, report func(done, of int64)) (index.Rebuilt, error)
 
 	// Domain and ColdAfter are those of replica.Options.
@@ -37,8 +38,9 @@ type Options struct {
 	Logger       *slog.Logger
 }
 
-// Store owns the content in a node's data directory, and decides whether there is space for more. It reads the State and
-// never proposes a change. The exported fields are set by Open and do not change afterwards.
+// Store owns the content in a node's data directory, and decides whether there is space for more.
+// It reads the State and never proposes a change. The exported fields are set by Open and do not
+// change afterwards.
 type Store struct {
 	raft   *consensus.Server
 	remote *RemoteReplicas
@@ -55,7 +57,13 @@ type Store struct {
 
 // New returns a Store that is not open yet.
 func New(raft *consensus.Server, dir *consensus.DataDir, remote *RemoteReplicas, opt Options) *Store {
-	return &Store{raft: raft, folder: dir, remote: remote, opt: opt, Claims: &Claims{dir: dir.Path("claims"), read: raft.Read}}
+	return &Store{
+		raft:   raft,
+		folder: dir,
+		remote: remote,
+		opt:    opt,
+		Claims: &Claims{dir: dir.Path("claims"), read: raft.Read},
+	}
 }
 
 // Usage describes the packs in a node's data directory.
@@ -75,7 +83,8 @@ func (s *Store) Usage() Usage {
 	return u
 }
 
-// Verified returns the number of the newest point of a group that this node has ingested and verified.
+// Verified returns the number of the newest point of a group that this node has ingested and
+// verified.
 func (s *Store) Verified(group ident.GroupID) uint64 {
 	p := s.Copies.Verified(group)
 	if p.IsZero() {
@@ -89,15 +98,20 @@ func (s *Store) LocalGroups() []ident.GroupID {
 	return consensus.View(s.raft, func(st *meta.State) []ident.GroupID { return st.FollowedBy(s.raft.Name()) })
 }
 
-// Open opens the key ring and the wire packs, and then calls openCopies, which is OpenCopies except in tests. b is nil if no bucket is
-// configured. Close must be called even if Open fails.
+// Open opens the key ring and the wire packs, and then calls openCopies, which is OpenCopies except
+// in tests. b is nil if no bucket is configured. Close must be called even if Open fails.
 func (s *Store) Open(ctx context.Context, b *cloud.Bucket, openCopies func() (Copies, error), log *slog.Logger) (err error) {
 	s.bucket = b
 	if s.Keys, err = OpenKeys(ctx, s.folder.Path("keys"), s.opt.Encryption, log); err != nil {
 		return err
 	}
+
 	s.Packs, err = packs.Open(s.folder.Path("packs"), packs.Options{
-		BytesMax: s.opt.PackBytesMax, ReserveBytes: s.opt.ReserveBytes, Keys: s.Keys, FS: s.opt.Writeback.FS(), Logger: log,
+		BytesMax:     s.opt.PackBytesMax,
+		ReserveBytes: s.opt.ReserveBytes,
+		Keys:         s.Keys,
+		FS:           s.opt.Writeback.FS(),
+		Logger:       log,
 	})
 	if err != nil {
 		return err
@@ -108,12 +122,14 @@ func (s *Store) Open(ctx context.Context, b *cloud.Bucket, openCopies func() (Co
 	if s.Deleter, err = openPackDeleter(s.folder.Path("freed"), quotaPacks{backlogPacks{s.Packs, s}, s}, log); err != nil {
 		return err
 	}
+
 	s.Copies, err = openCopies()
 	return err
 }
 
-// StopWaitingForSpace fails the operations that are waiting for free space for the snapshot index. Otherwise they would
-// block running calls, and with them the node's shutdown. It has no effect while the disk has space.
+// StopWaitingForSpace fails the operations that are waiting for free space for the snapshot index.
+// Otherwise they would block running calls, and with them the node's shutdown. It has no effect
+// while the disk has space.
 func (s *Store) StopWaitingForSpace() {
 	if s.Copies != nil {
 		s.Copies.PrepareClose()

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
-// Versions remembers the version of a list that each watching caller last received. rpc.StatusWatch is the client side. The
-// zero value is ready and safe for concurrent use.
+// Versions remembers the version of a list that each watching caller last received. rpc.StatusWatch
+// is the client side. The zero value is ready and safe for concurrent use.
 type Versions[T any] struct {
 	last sync.Map // edition by meta.Subject
 }
@@ -21,8 +21,9 @@ type edition struct {
 	sums   map[string]uint64 // of the items, by key
 }
 
-// Next records items as the caller's next edition. If since is the caller's last edition and the keys are the same, send has
-// only the changed items and changes is true. Otherwise send has all items. of returns an item's key and content.
+// Next records items as the caller's next edition. If since is the caller's last edition and the
+// keys are the same, send has only the changed items and changes is true. Otherwise send has all
+// items. of returns an item's key and content.
 func (e *Versions[T]) Next(who meta.Subject, since uint64, items []T, of func(T) (key []byte, m proto.Message)) (send []T, number uint64, changes bool) {
 	was, _ := e.last.Load(who)
 	last, _ := was.(edition)
@@ -40,6 +41,7 @@ func (e *Versions[T]) Next(who meta.Subject, since uint64, items []T, of func(T)
 		}
 		now.sums[string(key)], changes = sum, changes && known && err == nil
 	}
+
 	e.last.Store(who, now)
 	if !changes {
 		send = items

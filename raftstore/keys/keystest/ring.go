@@ -58,8 +58,8 @@ func Holds(tb testing.TB, fsys vfs.FS, dir, text string) bool {
 	return false
 }
 
-// files reads every file below dir; there must be one. A node may be at work there: what it removes or renames
-// meanwhile is left out.
+// files reads every file below dir; there must be one. A node may be at work there: what it removes
+// or renames meanwhile is left out.
 func files(tb testing.TB, fsys vfs.FS, dir string) map[string]string {
 	tb.Helper()
 	out := map[string]string{}
@@ -76,6 +76,7 @@ func readBelow(tb testing.TB, fsys vfs.FS, dir string, out map[string]string) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		tb.Fatal(err)
 	}
+
 	for _, name := range names {
 		path := fsys.PathJoin(dir, name)
 		info, err := fsys.Stat(path)
@@ -85,10 +86,12 @@ func readBelow(tb testing.TB, fsys vfs.FS, dir string, out map[string]string) {
 		if err != nil {
 			tb.Fatal(err)
 		}
+
 		if info.IsDir() {
 			readBelow(tb, fsys, path, out)
 			continue
 		}
+
 		f, err := fsys.Open(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -96,10 +99,12 @@ func readBelow(tb testing.TB, fsys vfs.FS, dir string, out map[string]string) {
 		if err != nil {
 			tb.Fatal(err)
 		}
+
 		b, err := io.ReadAll(f)
 		if err := errors.Join(err, f.Close()); err != nil {
 			tb.Fatalf("%s: %v", path, err)
 		}
+
 		out[path] = string(b)
 	}
 }

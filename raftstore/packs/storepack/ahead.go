@@ -16,8 +16,9 @@ const (
 	aheadStreams = 4
 )
 
-// ahead implements read-ahead for objects in the bucket. When it detects sequential reads of frames, it fetches longer
-// ranges, the next one while the current one is in use. The data bypasses the caches, which a long read would flush.
+// ahead implements read-ahead for objects in the bucket. When it detects sequential reads of
+// frames, it fetches longer ranges, the next one while the current one is in use. The data bypasses
+// the caches, which a long read would flush.
 type ahead struct {
 	remote Remote
 
@@ -42,8 +43,8 @@ type span struct {
 	b        []byte // valid once done is closed; nil if the fetch failed
 }
 
-// get returns the bytes of a frame from read-ahead, waiting for the fetch if necessary. If it returns nil, the caller
-// must fetch the frame itself.
+// get returns the bytes of a frame from read-ahead, waiting for the fetch if necessary. If it
+// returns nil, the caller must fetch the frame itself.
 func (a *ahead) get(ref Ref) []byte {
 	a.mu.Lock()
 	s := a.streamLocked(ref)
@@ -51,29 +52,35 @@ func (a *ahead) get(ref Ref) []byte {
 		a.mu.Unlock()
 		return nil
 	}
+
 	a.extendLocked(s, ref)
 	spans := slices.Clone(s.have)
 	a.mu.Unlock()
+
 	out := make([]byte, 0, ref.Len)
 	for at := ref.At; at < ref.At+ref.Len; {
 		i := slices.IndexFunc(spans, func(p *span) bool { return p.off <= at && at < p.end })
 		if i < 0 {
 			return nil
 		}
+
 		p := spans[i]
 		<-p.done
 		if p.b == nil {
 			a.drop(s)
 			return nil
 		}
+
 		end := min(ref.At+ref.Len, p.end)
 		out = append(out, p.b[at-p.off:end-p.off]...)
 		at = end
 	}
+
 	return out
 }
 
-// streamLocked records a read of ref and returns its stream, or nil if there have been too few sequential reads.
+// streamLocked records a read of ref and returns its stream, or nil if there have been too few
+// sequential reads.
 func (a *ahead) streamLocked(ref Ref) *stream {
 	i := slices.IndexFunc(a.streams, func(s *stream) bool { return s.no == ref.Pack && s.fits(ref) })
 	if i < 0 {
@@ -87,10 +94,12 @@ func (a *ahead) streamLocked(ref Ref) *stream {
 		}
 		return nil
 	}
+
 	s := a.streams[i]
 	a.streams = append([]*stream{s}, slices.Delete(a.streams, i, i+1)...)
 	s.run++
 	s.next = max(s.next, ref.At+ref.Len)
+
 	if s.run <= aheadAfter {
 		return nil
 	}
@@ -110,11 +119,13 @@ func (a *ahead) extendLocked(s *stream, ref Ref) {
 	for len(s.have) > 2 && s.have[0].end <= ref.At {
 		s.have = s.have[1:]
 	}
+
 	limit := a.remote.End(s.no)
 	from := ref.At
 	if n := len(s.have); n > 0 {
 		from = s.have[n-1].end
 	}
+
 	for len(s.have) == 0 || from < limit && from < ref.At+ref.Len+s.size/2 {
 		end := min(from+max(s.size, ref.Len), limit)
 		if end <= from {
@@ -136,7 +147,8 @@ func (a *ahead) fetchLocked(no, off, end uint32) *span {
 	return p
 }
 
-// drop removes a stream whose fetch failed. The reader then fetches the frame itself and gets the error from that.
+// drop removes a stream whose fetch failed. The reader then fetches the frame itself and gets the
+// error from that.
 func (a *ahead) drop(s *stream) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

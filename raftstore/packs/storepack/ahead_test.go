@@ -31,6 +31,7 @@ func (r *slowRemote) SetCached(uint32, uint32, []byte)     {}
 func (r *slowRemote) Fetch(_ uint32, off, n uint32) ([]byte, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	r.calls++
 	r.bytes += int64(n)
 	if n >= aheadMin/2 {
@@ -51,6 +52,7 @@ func longObject(t *testing.T, rng *rand.Rand) ([]byte, uint32, *Catalogue) {
 	var b Builder
 	c := &Catalogue{Group: ident.GroupID{UUID: ident.UUID{1}}, Volumes: make([]ident.VolumeID, 1)}
 	b.Start(0, 1)
+
 	for slot := range uint64(64) {
 		var blocks []Block
 		for i := range SlotBlocks {
@@ -62,6 +64,7 @@ func longObject(t *testing.T, rng *rand.Rand) ([]byte, uint32, *Catalogue) {
 		}
 		b.Add(slot, blocks)
 	}
+
 	content, at, err := b.Object(c)
 	if err != nil {
 		t.Fatal(err)
@@ -83,8 +86,9 @@ func openAhead(t *testing.T, r Remote) *Store {
 	return s
 }
 
-// TestReadAhead reads an object's frames sequentially, with concurrent readers at different positions, and out of order. The data must be
-// correct, sequential reads must need few fetches that stay within the frames, and little extra may be fetched.
+// TestReadAhead reads an object's frames sequentially, with concurrent readers at different
+// positions, and out of order. The data must be correct, sequential reads must need few fetches
+// that stay within the frames, and little extra may be fetched.
 func TestReadAhead(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -99,12 +103,15 @@ func TestReadAhead(t *testing.T) {
 			t.Errorf("frame at %d: %v", f.At, err)
 		}
 	}
+
 	for i := range c.Frames {
 		read(1, &c.Frames[i])
 	}
+
 	if remote.calls > len(c.Frames)/4 || remote.longer == 0 || remote.bytes > int64(len(content))*5/4 {
 		t.Errorf("%d frames of %d bytes in order: %d calls, %d of them long, %d bytes", len(c.Frames), len(content), remote.calls, remote.longer, remote.bytes)
 	}
+
 	remote.calls, remote.longer = 0, 0
 	for range 200 {
 		read(2, &c.Frames[rng.IntN(len(c.Frames)/4)*4])
@@ -112,6 +119,7 @@ func TestReadAhead(t *testing.T) {
 			s.Forget(2 | Shared)
 		}
 	}
+
 	var wg sync.WaitGroup
 	for no := range uint32(6) {
 		wg.Go(func() {
@@ -122,10 +130,12 @@ func TestReadAhead(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 }
 
-// TestReadAheadFails fails or corrupts the long fetches. Frames are then fetched singly, and failures of those fetches are reported.
+// TestReadAheadFails fails or corrupts the long fetches. Frames are then fetched singly, and
+// failures of those fetches are reported.
 func TestReadAheadFails(t *testing.T) {
 	content, at, c := longObject(t, rand.New(rand.NewPCG(1, 1)))
 	remote := &slowRemote{memoryRemote: memoryRemote{content: content, end: at}, fail: func(n uint32) bool { return n >= aheadMin/2 }}
@@ -135,9 +145,11 @@ func TestReadAheadFails(t *testing.T) {
 			t.Fatalf("frame at %d: %v", f.At, err)
 		}
 	}
+
 	remote.mu.Lock() // a read-ahead may still be running
 	remote.fail = func(n uint32) bool { return n < aheadMin/2 }
 	remote.mu.Unlock()
+
 	failed := 0
 	for _, f := range c.Frames {
 		if _, err := s.Read(Ref{Pack: 2 | Shared, At: f.At, Len: f.Len}); errors.Is(err, errFetch) {
@@ -146,13 +158,16 @@ func TestReadAheadFails(t *testing.T) {
 			t.Fatalf("frame at %d: %v", f.At, err)
 		}
 	}
+
 	if failed > aheadAfter {
 		t.Errorf("%d frames were read by themselves, want at most %d", failed, aheadAfter)
 	}
+
 	remote.mu.Lock()
 	remote.fail = nil
 	content[c.Frames[20].At+50] ^= 1
 	remote.mu.Unlock()
+
 	for i, f := range c.Frames {
 		if _, err := s.Read(Ref{Pack: 3 | Shared, At: f.At, Len: f.Len}); errors.Is(err, ErrDamaged) != (i == 20) {
 			t.Errorf("frame %d: %v", i, err)

@@ -24,27 +24,32 @@ type Block struct {
 	Base  leaf.Leaf // with Builder.Deltas, Data is a delta against the block with this leaf
 }
 
-// Position is the location of a slot's data blocks: in frame number Frame of the batch, in order, starting at block
-// First.
+// Position is the location of a slot's data blocks: in frame number Frame of the batch, in order,
+// starting at block First.
 type Position struct {
 	Frame int
 	First uint8
 }
 
-// Builder encodes the changed blocks of one volume at one point as frames, for Store.Append. The blocks of a slot stay
-// together, and as many neighbouring slots share a frame as fit. Not safe for concurrent use.
+// Builder encodes the changed blocks of one volume at one point as frames, for Store.Append. The
+// blocks of a slot stay together, and as many neighbouring slots share a frame as fit. Not safe for
+// concurrent use.
 type Builder struct {
-	// Encrypter encrypts the frames that are completed while it is set. If it is nil, frames are not encrypted.
+	// Encrypter encrypts the frames that are completed while it is set. If it is nil, frames are
+	// not encrypted.
 	Encrypter *keys.Encrypter
-	// Bound is the nonce of the object being built, to which encrypted frames are bound. It is nil for local packs.
+	// Bound is the nonce of the object being built, to which encrypted frames are bound. It is nil
+	// for local packs.
 	Bound *Nonce
-	// Frees means that the frames replace others so that a pack can be deleted. They may use part of the reserve.
+	// Frees means that the frames replace others so that a pack can be deleted. They may use part
+	// of the reserve.
 	Frees bool
-	// Reclaims means that the frames are the live part of a pack that is mostly dead. They may use nearly all free space, because
-	// nothing else can free that pack once other writers have used up the reserve.
+	// Reclaims means that the frames are the live part of a pack that is mostly dead. They may use
+	// nearly all free space, because nothing else can free that pack once other writers have used
+	// up the reserve.
 	Reclaims bool
-	// Bulk means that the frames are part of a large transfer. They bypass the cache, and their writeback starts at
-	// once.
+	// Bulk means that the frames are part of a large transfer. They bypass the cache, and their
+	// writeback starts at once.
 	Bulk bool
 	// Hurry selects fast, weaker compression (TypeLoose).
 	Hurry bool
@@ -52,7 +57,8 @@ type Builder struct {
 	Cold bool
 	// Deltas means that all blocks are deltas, which have their own packs. It excludes Compressors.
 	Deltas bool
-	// Compressors, unless nil, compress the frames in the background if Cold and Bulk are set. The other fields must not change then.
+	// Compressors, unless nil, compress the frames in the background if Cold and Bulk are set. The
+	// other fields must not change then.
 	Compressors *Compressors
 
 	queued []*queuedFrame // with the Compressors; they follow the frames in out
@@ -69,14 +75,15 @@ type Builder struct {
 	saved     int      // bytes saved by fast compression
 }
 
-// Start begins the frames for a volume at a point. Earlier content must have been appended to a store or discarded with
-// Reset.
+// Start begins the frames for a volume at a point. Earlier content must have been appended to a
+// store or discarded with Reset.
 func (b *Builder) Start(volume uint32, point uint64) {
 	b.cutInBackground()
 	b.head.Volume, b.head.Point = volume, point
 }
 
-// Add adds the changed blocks of a slot, in order of Index. Slots are added in ascending order. The data is copied.
+// Add adds the changed blocks of a slot, in order of Index. Slots are added in ascending order. The
+// data is copied.
 func (b *Builder) Add(slot uint64, blocks []Block) Position {
 	n := 0
 	for i := range blocks {
@@ -84,25 +91,31 @@ func (b *Builder) Add(slot uint64, blocks []Block) Position {
 			n++
 		}
 	}
+
 	if len(b.head.Blocks)+n > FrameBlocksMax || len(b.head.Slots) == FrameSlotsMax {
 		b.cutInBackground()
 	}
+
 	c := SlotChange{Slot: slot}
 	p := Position{Frame: len(b.frames), First: uint8(len(b.head.Blocks))}
+
 	for _, k := range blocks {
 		if k.Data == nil {
 			c.Zero |= 1 << k.Index
 			continue
 		}
+
 		c.Data |= 1 << k.Index
 		b.head.Blocks = append(b.head.Blocks, BlockHead{Class: k.Class, Leaf: k.Leaf})
 		b.data = append(b.data, k.Data...)
+
 		if b.Deltas {
 			b.head.Deltas = append(b.head.Deltas, DeltaHead{Base: k.Base, Len: uint16(len(k.Data))})
 		} else {
 			b.data = append(b.data, leaf.ZeroPage[len(k.Data):]...)
 		}
 	}
+
 	b.head.Slots = append(b.head.Slots, c)
 	return p
 }
@@ -126,8 +139,8 @@ func (b *Builder) Record(payload []byte) {
 	b.frames = append(b.frames, nil)
 }
 
-// Len returns the size in bytes of the completed frames. The frame being filled adds at most FrameBytesMax, and so does
-// each that is with the Compressors.
+// Len returns the size in bytes of the completed frames. The frame being filled adds at most
+// FrameBytesMax, and so does each that is with the Compressors.
 func (b *Builder) Len() int { return len(b.out) }
 
 // Empty reports whether nothing was added since Reset.
@@ -144,9 +157,11 @@ func (b *Builder) cut() {
 	if len(b.head.Slots) == 0 {
 		return
 	}
+
 	b.buf = b.head.append(b.buf[:0])
 	at := len(b.buf)
 	b.heads = append(b.heads, slices.Clone(b.buf))
+
 	typ, packed := uint8(TypeZstd), false
 	switch {
 	case len(b.data) == 0:
@@ -159,16 +174,19 @@ func (b *Builder) cut() {
 	default:
 		b.buf, packed = compress(b.buf, b.data)
 	}
+
 	if !packed {
 		typ = TypeRaw
 		b.buf = append(b.buf[:at], b.data...)
 	}
+
 	b.append(typ, b.buf)
 	var f *Frame
 	if !b.Bulk {
 		f = &Frame{Head: b.head, Data: slices.Clone(b.data)}
 		b.head.Slots, b.head.Blocks = nil, nil
 	}
+
 	b.frames = append(b.frames, f)
 	b.head.Deltas = nil
 	b.head.Slots, b.head.Blocks, b.data = b.head.Slots[:0], b.head.Blocks[:0], b.data[:0]
@@ -181,10 +199,12 @@ func (b *Builder) append(typ uint8, payload []byte) {
 		b.refs = append(b.refs, Ref{At: uint32(at), Len: uint32(len(b.out) - at)})
 		return
 	}
+
 	if b.Encrypter != nil {
 		b.encrypted = b.Encrypter.Encrypt(append(b.encrypted[:0], typ), payload, encryptedWith(typ))
 		typ, payload = TypeEncrypted, b.encrypted
 	}
+
 	b.out = pack.AppendFrame(b.out, typ, payload)
 	b.refs = append(b.refs, Ref{At: uint32(at), Len: uint32(len(b.out) - at)})
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Bulk is a parsed bulk pack: frames that a gateway has built, each with one whole slot. It aliases the bytes of the pack.
+// Bulk is a parsed bulk pack: frames that a gateway has built, each with one whole slot. It aliases
+// the bytes of the pack.
 type Bulk struct {
 	Volume pack.BulkVolume
 	Frames []BulkFrame // in ascending order of their slots; never empty
@@ -29,8 +30,8 @@ type BulkFrame struct {
 	payload, body []byte // body is the end of payload
 }
 
-// ParseBulk checks the checksums and the heads of the frames of a bulk pack, but not their content. It fails with
-// pack.ErrCorrupt.
+// ParseBulk checks the checksums and the heads of the frames of a bulk pack, but not their content.
+// It fails with pack.ErrCorrupt.
 func ParseBulk(b []byte) (*Bulk, error) {
 	k := &Bulk{}
 	var h Head
@@ -65,25 +66,39 @@ func (k *Bulk) add(fr pack.Frame, h *Head, body []byte) error {
 	case n > 0 && (volume != k.Volume || h.Slots[0].Slot <= k.Frames[n-1].Slot):
 		return fmt.Errorf("slot %d of volume %x follows slot %d of volume %x", h.Slots[0].Slot, volume, k.Frames[n-1].Slot, k.Volume)
 	}
+
 	k.Volume, k.Loose = volume, k.Loose || fr.Type == TypeLoose
-	k.Frames = append(k.Frames, BulkFrame{At: fr.At, Len: uint32(pack.FrameHeadBytes + len(fr.Payload)), Slot: h.Slots[0].Slot,
-		Blocks: [SlotBlocks]BlockHead(h.Blocks), typ: fr.Type, payload: fr.Payload, body: body})
+
+	k.Frames = append(k.Frames, BulkFrame{
+		At:      fr.At,
+		Len:     uint32(pack.FrameHeadBytes + len(fr.Payload)),
+		Slot:    h.Slots[0].Slot,
+		Blocks:  [SlotBlocks]BlockHead(h.Blocks),
+		typ:     fr.Type,
+		payload: fr.Payload,
+		body:    body,
+	})
+
 	return nil
 }
 
-// VerifyBulk is ParseBulk, and also decompresses every frame and compares its blocks with their leaves.
+// VerifyBulk is ParseBulk, and also decompresses every frame and compares its blocks with their
+// leaves.
 func VerifyBulk(b []byte) error {
 	k, err := ParseBulk(b)
 	if err != nil {
 		return err
 	}
+
 	buf := frameBuffers.Get().(*[FrameBytesMax]byte)
 	defer frameBuffers.Put(buf)
+
 	for i := range k.Frames {
 		if err := k.Frames[i].verify(buf[:SlotBytes]); err != nil {
 			return fmt.Errorf("%w: bulk pack: frame at %d: %v", pack.ErrCorrupt, k.Frames[i].At, err)
 		}
 	}
+
 	return nil
 }
 
@@ -101,8 +116,9 @@ func (f *BulkFrame) verify(buf []byte) error {
 	return nil
 }
 
-// Owner is the volume and the point of all frames of a linked pack, by their numbers in the index. A gateway does not know these
-// numbers, so they are in the name of the file. The zero Owner stands for a pack that this node has written.
+// Owner is the volume and the point of all frames of a linked pack, by their numbers in the index.
+// A gateway does not know these numbers, so they are in the name of the file. The zero Owner stands
+// for a pack that this node has written.
 type Owner struct {
 	Volume uint32
 	Point  uint64
@@ -123,30 +139,43 @@ func (f *BulkFrame) head(o Owner) []byte {
 	return b
 }
 
-// Link adds a verified bulk pack to the store without writing its content. link must create a hard link with the given path to a
-// durable file with that content. The name is not durable until Batch.Sync.
+// Link adds a verified bulk pack to the store without writing its content. link must create a hard
+// link with the given path to a durable file with that content. The name is not durable until
+// Batch.Sync.
 func (s *Store) Link(k *Bulk, o Owner, link func(path string) error) (Batch, error) {
 	s.mu.Lock()
 	no, closed := s.next, s.closed
 	s.next++
 	s.mu.Unlock()
+
 	if closed {
 		return Batch{}, ErrClosed
 	}
+
 	path := s.pathOf(no, o)
 	if err := link(path); err != nil {
 		return Batch{}, errors.Join(fmt.Errorf("link store pack %d: %w", no, err), durable.Remove(s.opt.FS, path))
 	}
+
 	last := &k.Frames[len(k.Frames)-1]
 	s.mu.Lock()
-	s.packs[no] = &info{bytes: int64(last.At + last.Len), pending: 1, finished: true, owner: o, created: time.Since(s.opened)}
+	s.packs[no] = &info{
+		bytes:    int64(last.At + last.Len),
+		pending:  1,
+		finished: true,
+		owner:    o,
+		created:  time.Since(s.opened),
+	}
+
 	s.bytes.add(no, s.packs[no].bytes)
 	s.mu.Unlock()
 	s.passing.wrote(no)
+
 	var summary []byte
 	for i := range k.Frames {
 		summary = appendHeadFrame(summary, k.Frames[i].At, k.Frames[i].Len, k.Frames[i].head(o))
 	}
+
 	s.Summaries.append(no, summary)
 	return Batch{s: s, no: no, Loose: k.Loose}, nil
 }

@@ -43,13 +43,16 @@ func TestInvalidBulkPacks(t *testing.T) {
 	if err := VerifyBulk(bulkPack(good(0, 1), bulkFrame(TypeRaw, 0, 2, text, text))); err != nil {
 		t.Fatal(err)
 	}
+
 	var many [][]byte
 	for slot := range uint64(pack.BulkFramesMax + 1) {
 		many = append(many, good(0, slot))
 	}
+
 	var part Builder
 	part.Add(1, []Block{{Leaf: leaf.Of(text[:leaf.BlockSize]), Data: text[:leaf.BlockSize]}})
 	part.cut()
+
 	for name, b := range map[string][]byte{
 		"empty":             bulkPack(),
 		"truncated":         bulkPack(good(0, 1)[:100]),
@@ -70,8 +73,8 @@ func TestInvalidBulkPacks(t *testing.T) {
 	}
 }
 
-// linkedFixture is a linked pack as release 0.3.0 stores it: pack 5 with the slots 1, 2 and 300 of volume 7 at point 9, in frames of the
-// types 7, 2 and 1.
+// linkedFixture is a linked pack as release 0.3.0 stores it: pack 5 with the slots 1, 2 and 300 of
+// volume 7 at point 9, in frames of the types 7, 2 and 1.
 const linkedFixture = "testdata/linked/00000005-00000007-0000000000000009.pack"
 
 func TestLinkedFixture(t *testing.T) {
@@ -79,11 +82,13 @@ func TestLinkedFixture(t *testing.T) {
 	if err := errors.Join(err, VerifyBulk(b)); err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := Open("testdata/linked", Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer closeStore(t, s)
+
 	var got []string
 	err = s.Survey(5, func(ref Ref, typ uint8, payload []byte) error {
 		f, err := DecodeFrame(typ, payload)
@@ -97,12 +102,14 @@ func TestLinkedFixture(t *testing.T) {
 	}
 }
 
-// FuzzBulk checks that every frame that VerifyBulk accepts is readable, and has the content that its leaves describe.
+// FuzzBulk checks that every frame that VerifyBulk accepts is readable, and has the content that
+// its leaves describe.
 func FuzzBulk(f *testing.F) {
 	b, err := os.ReadFile(linkedFixture)
 	if err := errors.Join(err, pack.Frames(b, func(fr pack.Frame) error { f.Add(fr.Type, fr.Payload); return nil })); err != nil {
 		f.Fatal(err)
 	}
+
 	f.Fuzz(func(t *testing.T, typ uint8, payload []byte) {
 		if err := VerifyBulk(bulkPack(pack.AppendFrame(nil, typ, payload))); err != nil {
 			if !errors.Is(err, pack.ErrCorrupt) {
@@ -110,6 +117,7 @@ func FuzzBulk(f *testing.F) {
 			}
 			return
 		}
+
 		frame, err := DecodeFrame(typ, payload)
 		if err == nil {
 			err = checkLeaves(frame)

@@ -77,8 +77,8 @@ func (c *cache) drop(no uint32) {
 	}
 }
 
-// files is an LRU cache of packs that are open for reading. It holds at most countMax, not counting evicted ones that
-// are still in use.
+// files is an LRU cache of packs that are open for reading. It holds at most countMax, not counting
+// evicted ones that are still in use.
 type files struct {
 	openFile func(no uint32) (vfs.File, error)
 	countMax int
@@ -104,26 +104,32 @@ func newFiles(countMax int, open func(no uint32) (vfs.File, error)) *files {
 func (t *files) get(no uint32) (*handle, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if t.closed {
 		return nil, ErrClosed
 	}
+
 	if e := t.byNo[no]; e != nil {
 		t.order.MoveToFront(e)
 		h := e.Value.(*handle)
 		h.refs++
 		return h, nil
 	}
+
 	f, err := t.openFile(no)
 	if err != nil {
 		return nil, err
 	}
+
 	h := &handle{f: f, no: no, refs: 2, t: t}
 	t.byNo[no] = t.order.PushFront(h)
+
 	for t.order.Len() > t.countMax {
 		if err := t.removeLocked(t.order.Back()); err != nil {
 			return nil, errors.Join(err, h.releaseLocked())
 		}
 	}
+
 	return h, nil
 }
 
@@ -140,7 +146,8 @@ func (h *handle) releaseLocked() error {
 	return nil
 }
 
-// release drops a reference to h. It ignores errors from Close, because closing a read-only file cannot lose data.
+// release drops a reference to h. It ignores errors from Close, because closing a read-only file
+// cannot lose data.
 func (h *handle) release() {
 	h.t.mu.Lock()
 	defer h.t.mu.Unlock()

@@ -41,15 +41,17 @@ const Shared = 1 << 31
 // IsShared reports whether no is the number of an object in the bucket.
 func IsShared(no uint32) bool { return no&Shared != 0 }
 
-// Catalogue lists the contents of an object, so that nodes can find its blocks without reading them. The frames of an
-// object identify a volume by its position in Volumes, not by its number in a node's index.
+// Catalogue lists the contents of an object, so that nodes can find its blocks without reading
+// them. The frames of an object identify a volume by its position in Volumes, not by its number in
+// a node's index.
 type Catalogue struct {
 	Group   ident.GroupID
 	Nonce   Nonce // random, so that objects with the same content have different IDs
 	Volumes []ident.VolumeID
 	Frames  []FrameAt // in order of At
 
-	// References point to frames of older objects of the group, or with the pack number 0 to Frames.
+	// References point to frames of older objects of the group, or with the pack number 0 to
+	// Frames.
 	References References
 }
 
@@ -59,14 +61,22 @@ func (c *Catalogue) Contents(no uint32) References {
 	for i := range inOrder {
 		inOrder[i] = uint8(i)
 	}
+
 	var all References
 	for _, f := range c.Frames {
-		all = append(all, Reference{Ref: Ref{Pack: no, At: f.At, Len: f.Len}, Head: f.Head, Positions: inOrder[:len(f.Blocks)], Bytes: f.Len})
+		all = append(all, Reference{
+			Ref:       Ref{Pack: no, At: f.At, Len: f.Len},
+			Head:      f.Head,
+			Positions: inOrder[:len(f.Blocks)],
+			Bytes:     f.Len,
+		})
 	}
+
 	for _, r := range c.References {
 		r.Ref.Pack = cmp.Or(r.Ref.Pack, no)
 		all = append(all, r)
 	}
+
 	return all
 }
 
@@ -76,12 +86,14 @@ type FrameAt struct {
 	Head
 }
 
-// Full reports whether the Builder has enough frames for an object, and should be emptied before more are added.
+// Full reports whether the Builder has enough frames for an object, and should be emptied before
+// more are added.
 func (b *Builder) Full() bool {
 	return len(b.out) >= objectFramesFull || len(b.refs) >= ObjectFramesMax-1
 }
 
-// ObjectFrames returns the locations that the added frames get in an object. Their pack number is 0.
+// ObjectFrames returns the locations that the added frames get in an object. Their pack number is
+// 0.
 func (b *Builder) ObjectFrames() []Ref {
 	b.cut()
 	refs := make([]Ref, len(b.refs))
@@ -91,16 +103,18 @@ func (b *Builder) ObjectFrames() []Ref {
 	return refs
 }
 
-// Object returns the added frames as an object, with the offset of its catalogue, and resets b. The volumes passed to
-// Start must be positions in c.Volumes. Object fills in c.Frames. If Encrypter is set, the catalogue is encrypted too,
-// and Bound must have been c.Nonce since the first frame.
+// Object returns the added frames as an object, with the offset of its catalogue, and resets b. The
+// volumes passed to Start must be positions in c.Volumes. Object fills in c.Frames. If Encrypter is
+// set, the catalogue is encrypted too, and Bound must have been c.Nonce since the first frame.
 func (b *Builder) Object(c *Catalogue) (content []byte, catalogue uint32, err error) {
 	b.cut()
 	content = append(pack.AppendHeader(nil, pack.Store), b.out...)
 	c.Frames = make([]FrameAt, len(b.refs))
+
 	for i, r := range b.ObjectFrames() {
 		c.Frames[i] = FrameAt{At: r.At, Len: r.Len, Head: b.frames[i].Head}
 	}
+
 	b.Reset()
 	catalogue = uint32(len(content))
 	payload := c.append(nil)
@@ -118,6 +132,7 @@ func (c *Catalogue) append(b []byte) []byte {
 	if len(c.References) > 0 {
 		version = catalogueVersionReferences
 	}
+
 	b = append(b, version)
 	b = append(b, c.Group.UUID[:]...)
 	b = append(b, c.Nonce[:]...)
@@ -125,6 +140,7 @@ func (c *Catalogue) append(b []byte) []byte {
 	for _, v := range c.Volumes {
 		b = append(b, v.UUID[:]...)
 	}
+
 	b = binary.AppendUvarint(b, uint64(len(c.Frames)))
 	at := uint32(pack.HeaderBytes)
 	for i := range c.Frames {
@@ -134,20 +150,23 @@ func (c *Catalogue) append(b []byte) []byte {
 		b = f.Head.append(b)
 		at = f.At + f.Len
 	}
+
 	for i := range c.References {
 		b = c.References[i].append(b)
 	}
+
 	return b
 }
 
-// ParseCatalogue decodes an object's catalogue. b holds the bytes from the catalogue's offset at to the end of the
-// object. o decrypts an encrypted catalogue and may be nil. ParseCatalogue returns ErrDamaged, or o's error if the key
-// is unavailable.
+// ParseCatalogue decodes an object's catalogue. b holds the bytes from the catalogue's offset at to
+// the end of the object. o decrypts an encrypted catalogue and may be nil. ParseCatalogue returns
+// ErrDamaged, or o's error if the key is unavailable.
 func ParseCatalogue(b []byte, at uint32, o Opener) (*Catalogue, error) {
 	fr, err := pack.ParseFrame(b, at)
 	if err != nil {
 		return nil, fmt.Errorf("%w: catalogue: %w", ErrDamaged, err)
 	}
+
 	typ, payload, err := openBound(o, fr, at, func() (Nonce, error) { return Nonce{}, ErrFrame })
 	if err := opened("catalogue", err); err != nil {
 		return nil, err
@@ -163,27 +182,33 @@ func decodeCatalogue(b []byte, end uint32) (*Catalogue, error) {
 	if len(b) < catalogueFixed {
 		return nil, fmt.Errorf("%w: catalogue of %d bytes", ErrFrame, len(b))
 	}
+
 	version := b[0]
 	if version != catalogueVersion && version != catalogueVersionReferences {
 		return nil, unsupported("catalogue %d, this build reads up to %d", version, catalogueVersionReferences)
 	}
+
 	c := &Catalogue{}
 	copy(c.Group.UUID[:], b[1:])
 	copy(c.Nonce[:], b[17:])
+
 	b = b[catalogueFixed:]
 	n, k := binary.Uvarint(b)
 	if k <= 0 || n > uint64(len(b)-k)/16 {
 		return nil, fmt.Errorf("%w: catalogue with %d volumes", ErrFrame, n)
 	}
+
 	b = b[k:]
 	for range n {
 		c.Volumes = append(c.Volumes, ident.VolumeID{UUID: ident.UUID(b[:16])})
 		b = b[16:]
 	}
+
 	n, k = binary.Uvarint(b)
 	if k <= 0 || n > ObjectFramesMax {
 		return nil, fmt.Errorf("%w: catalogue with %d frames, at most %d", ErrFrame, n, ObjectFramesMax)
 	}
+
 	b = b[k:]
 	at := uint32(pack.HeaderBytes)
 	for i := range n {
@@ -198,9 +223,11 @@ func decodeCatalogue(b []byte, end uint32) (*Catalogue, error) {
 		if int(f.Volume) >= len(c.Volumes) {
 			return nil, fmt.Errorf("%w: frame %d of a catalogue is of volume %d of %d", ErrFrame, i, f.Volume, len(c.Volumes))
 		}
+
 		at = f.At + f.Len
 		c.Frames = append(c.Frames, f)
 	}
+
 	if (len(b) > 0) != (version == catalogueVersionReferences) {
 		return nil, fmt.Errorf("%w: %d bytes after the frames of a catalogue of version %d", ErrFrame, len(b), version)
 	}
@@ -224,7 +251,8 @@ func (c *Catalogue) parseReferences(b []byte) (err error) {
 	return nil
 }
 
-// parse decodes one frame's location and head from b and returns the rest. The frame must lie between at and end.
+// parse decodes one frame's location and head from b and returns the rest. The frame must lie
+// between at and end.
 func (p *FrameAt) parse(b []byte, at, end uint32) ([]byte, error) {
 	gap, k := binary.Uvarint(b)
 	if k <= 0 {

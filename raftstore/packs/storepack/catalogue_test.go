@@ -23,11 +23,16 @@ func object(tb testing.TB) ([]byte, uint32, *Catalogue) {
 
 func objectOf(tb testing.TB, b *Builder, nonce Nonce, rng *rand.Rand) ([]byte, uint32, *Catalogue) {
 	tb.Helper()
-	c := &Catalogue{Group: ident.GroupID{UUID: ident.UUID{1}}, Nonce: nonce,
-		Volumes: []ident.VolumeID{{UUID: ident.UUID{2}}, {UUID: ident.UUID{3}}}}
+	c := &Catalogue{
+		Group:   ident.GroupID{UUID: ident.UUID{1}},
+		Nonce:   nonce,
+		Volumes: []ident.VolumeID{{UUID: ident.UUID{2}}, {UUID: ident.UUID{3}}},
+	}
+
 	for volume := range uint32(2) {
 		for point := range uint64(2) {
 			b.Start(volume, point+5)
+
 			for slot := range uint64(9) {
 				blocks := []Block{{Index: 1}}
 				for i := range 3 {
@@ -35,12 +40,19 @@ func objectOf(tb testing.TB, b *Builder, nonce Nonce, rng *rand.Rand) ([]byte, u
 					for j := range 100 {
 						data[j] = byte(rng.Uint32())
 					}
-					blocks = append(blocks, Block{Index: uint8(3 + i), Class: classify.SmallData, Leaf: leaf.Of(data), Data: data})
+					blocks = append(blocks, Block{
+						Index: uint8(3 + i),
+						Class: classify.SmallData,
+						Leaf:  leaf.Of(data),
+						Data:  data,
+					})
 				}
+
 				b.Add(slot*3, blocks)
 			}
 		}
 	}
+
 	content, at, err := b.Object(c)
 	if err != nil {
 		tb.Fatal(err)
@@ -74,7 +86,8 @@ func (m *memoryRemote) SetCached(_ uint32, off uint32, b []byte) {
 	}
 }
 
-// TestObject reads an object back by its catalogue. The reader of a frame detects every flipped bit in it.
+// TestObject reads an object back by its catalogue. The reader of a frame detects every flipped bit
+// in it.
 func TestObject(t *testing.T) {
 	content, at, want := object(t)
 	got, err := ParseCatalogue(content[at:], at, nil)
@@ -84,29 +97,35 @@ func TestObject(t *testing.T) {
 	if kind, err := pack.Open(content, pack.Sum(content)); err != nil || kind != pack.Store {
 		t.Fatalf("object is a pack of kind %v, %v", kind, err)
 	}
+
 	remote := &memoryRemote{content: content, cache: map[uint32][]byte{}}
 	s, err := Open(t.TempDir(), Options{Remote: remote, CacheBytes: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	for _, f := range got.Frames {
 		frame, err := s.Read(Ref{Pack: 1 | Shared, At: f.At, Len: f.Len})
 		if err != nil || !reflect.DeepEqual(frame.Head, f.Head) {
 			t.Fatalf("frame at %d: %v", f.At, err)
 		}
 	}
+
 	f := got.Frames[1]
 	ref, fetched := Ref{Pack: 1 | Shared, At: f.At, Len: f.Len}, remote.fetches
 	s.cache.drop(ref.Pack)
+
 	if _, err := s.Read(ref); err != nil || remote.fetches != fetched {
 		t.Errorf("a cached frame: %v, fetched %d times", err, remote.fetches-fetched)
 	}
+
 	s.cache.drop(ref.Pack)
 	remote.cache[f.At][20] ^= 1
 	if _, err := s.Read(ref); err != nil || remote.fetches != fetched+1 {
 		t.Errorf("a frame that the cache has damaged: %v, fetched %d times", err, remote.fetches-fetched)
 	}
+
 	for i := f.At; i < f.At+f.Len; i++ {
 		content[i] ^= 0x10
 		if _, err := s.ReadUncached(ref); !errors.Is(err, ErrDamaged) {
@@ -137,6 +156,7 @@ func FuzzCatalogue(f *testing.F) {
 	f.Add(c.append(nil), uint32(1<<20))
 	f.Add((&Catalogue{}).append(nil), uint32(pack.HeaderBytes))
 	f.Add(unhex(f, catalogueFixture), uint32(pack.HeaderBytes))
+
 	f.Fuzz(func(t *testing.T, b []byte, end uint32) {
 		if end < pack.HeaderBytes || end > pack.MaxBytes {
 			return

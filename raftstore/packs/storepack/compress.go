@@ -13,8 +13,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// coders returns the zstd encoder and decoder that all stores in the process share. Their EncodeAll and DecodeAll
-// methods are safe for concurrent use.
+// coders returns the zstd encoder and decoder that all stores in the process share. Their EncodeAll
+// and DecodeAll methods are safe for concurrent use.
 var coders = sync.OnceValue(func() (c struct {
 	enc *zstd.Encoder
 	dec *zstd.Decoder
@@ -39,7 +39,8 @@ func compress(b, data []byte) ([]byte, bool) {
 	return b, len(b)-at <= len(data)-len(data)/8
 }
 
-// coldEncoders holds an encoder for each goroutine that compresses cold frames. The tables of one take 4 MiB.
+// coldEncoders holds an encoder for each goroutine that compresses cold frames. The tables of one
+// take 4 MiB.
 var coldEncoders = sync.Pool{New: func() any {
 	enc, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedBetterCompression), zstd.WithEncoderCRC(false),
 		zstd.WithWindowSize(SlotBytes), zstd.WithLowerEncoderMem(true), zstd.WithEncoderConcurrency(1))
@@ -49,8 +50,8 @@ var coldEncoders = sync.Pool{New: func() any {
 	return enc
 }}
 
-// compressCold is like compress, but takes three times the CPU time for a smaller result. It decodes the result again, because
-// that will replace the only copy.
+// compressCold is like compress, but takes three times the CPU time for a smaller result. It
+// decodes the result again, because that will replace the only copy.
 func compressCold(b, data []byte) ([]byte, bool) {
 	at := len(b)
 	enc := coldEncoders.Get().(*zstd.Encoder)
@@ -62,12 +63,14 @@ func compressCold(b, data []byte) ([]byte, bool) {
 	return b, len(b)-at <= len(data)-len(data)/8 && expand(decoded, TypeZstd, b[at:]) == nil && bytes.Equal(decoded, data)
 }
 
-// ColdGain returns the bytes that Builder.Cold would save for a local frame, or 0 if the frame cannot be read.
+// ColdGain returns the bytes that Builder.Cold would save for a local frame, or 0 if the frame
+// cannot be read.
 func (s *Store) ColdGain(ref Ref) int {
 	typ, payload, err := s.ReadRaw(ref)
 	if err != nil {
 		return 0
 	}
+
 	f, err := DecodeFrame(typ, payload)
 	if err != nil {
 		return 0
@@ -78,15 +81,16 @@ func (s *Store) ColdGain(ref Ref) int {
 	return 0
 }
 
-// compressLoosely is like compress, but takes a third of the CPU time and produces a quarter more bytes.
+// compressLoosely is like compress, but takes a third of the CPU time and produces a quarter more
+// bytes.
 func compressLoosely(b, data []byte) ([]byte, bool) {
 	b = slices.Grow(b, s2.MaxEncodedLen(len(data)))
 	n := len(s2.Encode(b[len(b):cap(b)], data))
 	return b[:len(b)+n], n <= len(data)-len(data)/8
 }
 
-// expand decodes the body of a frame of type typ into p. p must have exactly the size of the frame's blocks, which is
-// at most SlotBytes.
+// expand decodes the body of a frame of type typ into p. p must have exactly the size of the
+// frame's blocks, which is at most SlotBytes.
 func expand(p []byte, typ uint8, body []byte) (err error) {
 	p = slices.Clip(p)
 	switch typ {
@@ -101,12 +105,14 @@ func expand(p []byte, typ uint8, body []byte) (err error) {
 	default:
 		return unsupported("type %d has no blocks", typ)
 	}
+
 	if err != nil {
 		return fmt.Errorf("%w: decompress to %d bytes: %w", ErrFrame, len(p), err)
 	}
 	if len(body) != len(p) {
 		return fmt.Errorf("%w: %d bytes of content for %d blocks", ErrFrame, len(body), len(p)/leaf.BlockSize)
 	}
+
 	copy(p, body) // a no-op if the decoder wrote into p
 	return nil
 }

@@ -15,7 +15,8 @@ const (
 	deltaHead          = 10 // leaf of the base, length
 )
 
-// DeltaHead describes a block that is stored as its difference from a base, which is an earlier, whole version at the same address.
+// DeltaHead describes a block that is stored as its difference from a base, which is an earlier,
+// whole version at the same address.
 type DeltaHead struct {
 	Base leaf.Leaf
 	Len  uint16
@@ -24,7 +25,8 @@ type DeltaHead struct {
 // HasDeltas reports whether the frame has deltas. It then has no whole blocks.
 func (h *Head) HasDeltas() bool { return len(h.Deltas) > 0 }
 
-// offset returns the position of block i in the frame's decoded content. For i == len(h.Blocks), that is the content's length.
+// offset returns the position of block i in the frame's decoded content. For i == len(h.Blocks),
+// that is the content's length.
 func (h *Head) offset(i int) (at int) {
 	if !h.HasDeltas() {
 		return i * leaf.BlockSize
@@ -47,6 +49,7 @@ func (h *Head) parseDeltas(b []byte) ([]byte, error) {
 	if len(h.Blocks) == 0 || len(b) < len(h.Blocks)*deltaHead {
 		return nil, fmt.Errorf("%w: %d deltas with heads of %d bytes", ErrFrame, len(h.Blocks), len(b))
 	}
+
 	for range h.Blocks {
 		d := DeltaHead{Base: leaf.Leaf(binary.LittleEndian.Uint64(b)), Len: binary.LittleEndian.Uint16(b[8:])}
 		if d.Base == 0 || d.Len > leaf.BlockSize {
@@ -55,14 +58,17 @@ func (h *Head) parseDeltas(b []byte) ([]byte, error) {
 		h.Deltas = append(h.Deltas, d)
 		b = b[deltaHead:]
 	}
+
 	return b, nil
 }
 
-// EncodeDelta returns the delta from base to block, or nil if it takes more than one part in divisor of the compressed block. It applies
-// the result again, because that will replace the only copy.
+// EncodeDelta returns the delta from base to block, or nil if it takes more than one part in
+// divisor of the compressed block. It applies the result again, because that will replace the only
+// copy.
 func EncodeDelta(base, block []byte, want leaf.Leaf, divisor int) []byte {
 	buf := frameBuffers.Get().(*[FrameBytesMax]byte)
 	defer frameBuffers.Put(buf)
+
 	wholeBytes := len(s2.Encode(buf[:], block))
 	decoded := buf[:leaf.BlockSize]
 	delta := s2.MakeDictManual(base, 0).Encode(buf[leaf.BlockSize:], block)
@@ -75,7 +81,8 @@ func EncodeDelta(base, block []byte, want leaf.Leaf, divisor int) []byte {
 	return bytes.Clone(delta)
 }
 
-// ApplyDelta fills the block p from a base and a delta. It returns ErrDamaged unless the result has the leaf want.
+// ApplyDelta fills the block p from a base and a delta. It returns ErrDamaged unless the result has
+// the leaf want.
 func ApplyDelta(p, base, delta []byte, want leaf.Leaf) error {
 	if n, err := s2.DecodedLen(delta); err != nil || n != len(p) {
 		return fmt.Errorf("%w: a delta does not begin with the length of a block", ErrDamaged)

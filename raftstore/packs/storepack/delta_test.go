@@ -39,6 +39,7 @@ func TestStoredDelta(t *testing.T) {
 	if err != nil || f.Deltas[0].Base != leaf.Of(base) {
 		t.Fatalf("got %+v, %v", f, err)
 	}
+
 	got := make([]byte, leaf.BlockSize)
 	if err := ApplyDelta(got, base, f.Block(0), f.Blocks[0].Leaf); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the block differs: %v", err)
@@ -54,6 +55,7 @@ func TestStoredDelta(t *testing.T) {
 func FuzzDelta(f *testing.F) {
 	base, _ := versions()
 	f.Add(storedDeltaFrame(f).Payload)
+
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		frame, err := DecodeFrame(TypeRaw, payload)
 		if err != nil {

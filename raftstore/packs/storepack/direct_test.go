@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// frameOf appends one frame of count blocks made from seed, and returns it with the blocks' leaves and content.
+// frameOf appends one frame of count blocks made from seed, and returns it with the blocks' leaves
+// and content.
 func frameOf(t *testing.T, s *Store, count int, seed uint64) (Ref, []leaf.Leaf, []byte) {
 	t.Helper()
 	var b Builder
@@ -20,6 +21,7 @@ func frameOf(t *testing.T, s *Store, count int, seed uint64) (Ref, []leaf.Leaf, 
 		k := block(uint8(i), seed+uint64(i)*2, leaf.BlockSize)
 		blocks, leaves, content = append(blocks, k), append(leaves, k.Leaf), append(content, k.Data...)
 	}
+
 	b.Start(1, 1)
 	b.Add(0, blocks)
 	refs, batch, err := s.Append(&b)
@@ -27,23 +29,27 @@ func frameOf(t *testing.T, s *Store, count int, seed uint64) (Ref, []leaf.Leaf, 
 		t.Fatal(err)
 	}
 	defer batch.Release()
+
 	if err := batch.Sync(); err != nil {
 		t.Fatal(err)
 	}
 	return refs[0], leaves, content
 }
 
-// TestReadBlocks reads all ranges of frames without decoding them. It must get the content that matches the leaves, and nothing from frames
-// whose blocks are not stored verbatim or are not the requested ones.
+// TestReadBlocks reads all ranges of frames without decoding them. It must get the content that
+// matches the leaves, and nothing from frames whose blocks are not stored verbatim or are not the
+// requested ones.
 func TestReadBlocks(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs, Options{})
+
 	type frame struct {
 		ref     Ref
 		leaves  []leaf.Leaf
 		content []byte
 		direct  bool
 	}
+
 	var frames []frame
 	for i, c := range []struct {
 		count  int
@@ -56,9 +62,11 @@ func TestReadBlocks(t *testing.T) {
 			t.Errorf("frame %d is in memory, and was read", i)
 		}
 	}
+
 	closeStore(t, s)
 	s = open(t, fs, Options{})
 	defer closeStore(t, s)
+
 	buf := make([]byte, SlotBytes)
 	for i, f := range frames {
 		for first := range f.leaves {
@@ -71,10 +79,12 @@ func TestReadBlocks(t *testing.T) {
 			}
 		}
 	}
+
 	f := frames[0]
 	if s.ReadBlocks(f.ref, 1, f.leaves[:1], buf) || s.ReadBlocks(f.ref, 15, f.leaves[:2], buf) {
 		t.Error("a block with another leaf, or beyond the frame, was read")
 	}
+
 	damage(t, fs, s, f.ref, int64(f.ref.Len)-1)
 	if s.ReadBlocks(f.ref, 15, f.leaves[15:], buf) || !s.ReadBlocks(f.ref, 14, f.leaves[14:15], buf) {
 		t.Error("a damaged block was read, or one beside it was not")
@@ -89,21 +99,25 @@ func damage(t *testing.T, fs vfs.FS, s *Store, ref Ref, at int64) {
 		t.Fatal(err)
 	}
 	defer closeStore(t, w)
+
 	var b [1]byte
 	if _, err := w.ReadAt(b[:], int64(ref.At)+at); err != nil {
 		t.Fatal(err)
 	}
+
 	b[0] ^= 1
 	if _, err := w.WriteAt(b[:], int64(ref.At)+at); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// ReadWhole decodes a frame without caching it, and fails if the frame is damaged or has other blocks than requested.
+// ReadWhole decodes a frame without caching it, and fails if the frame is damaged or has other
+// blocks than requested.
 func TestReadWhole(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs, Options{})
 	defer closeStore(t, s)
+
 	ref, leaves, content := frameOf(t, s, 16, 300)
 	s.Forget(ref.Pack)
 	buf := make([]byte, SlotBytes)

@@ -11,9 +11,10 @@ const (
 	failuresMax  = 1024
 )
 
-// failures remembers the frames that were missing or damaged in the bucket twice in a row. A repair reads each block of such a frame
-// separately, at each replica and for each point, and would otherwise download the frame hundreds of times. The zero value is ready and
-// safe for concurrent use.
+// failures remembers the frames that were missing or damaged in the bucket twice in a row. A repair
+// reads each block of such a frame separately, at each replica and for each point, and would
+// otherwise download the frame hundreds of times. The zero value is ready and safe for concurrent
+// use.
 type failures struct {
 	mu sync.Mutex
 	of map[Ref]failure
@@ -25,7 +26,8 @@ type failure struct {
 	repeated bool
 }
 
-// recent returns the error with which a download of the frame would fail again, or nil if it should be tried.
+// recent returns the error with which a download of the frame would fail again, or nil if it should
+// be tried.
 func (f *failures) recent(ref Ref, now time.Time) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

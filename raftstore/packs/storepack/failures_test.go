@@ -23,6 +23,7 @@ func TestOnlyRepeatedDamageIsRemembered(t *testing.T) {
 			t.Errorf("after read %d: %v, want %v", i, got, c.want)
 		}
 	}
+
 	if err := errors.Join(f.recent(ref, now.Add(failureLasts)), f.recent(Ref{Pack: ref.Pack}, now)); err != nil {
 		t.Errorf("a later read, or one of another frame: %v", err)
 	}

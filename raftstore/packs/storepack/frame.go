@@ -34,7 +34,8 @@ const (
 	TypeLoose     = pack.BulkS2   // blocks compressed together with the fast codec; never in an object
 )
 
-// ErrFrame means that a frame is damaged. For a newer format the decoder returns errkind.Version instead.
+// ErrFrame means that a frame is damaged. For a newer format the decoder returns errkind.Version
+// instead.
 var ErrFrame = errors.New("store frame is damaged")
 
 func unsupported(format string, args ...any) error {
@@ -44,8 +45,8 @@ func unsupported(format string, args ...any) error {
 // encryptedWith returns the associated data that is authenticated with an encrypted frame.
 func encryptedWith(typ uint8) []byte { return append([]byte("store frame "), typ) }
 
-// decrypt returns the type and payload of a frame, decrypting it if necessary. It returns keys.ErrKey if the key is
-// unavailable.
+// decrypt returns the type and payload of a frame, decrypting it if necessary. It returns
+// keys.ErrKey if the key is unavailable.
 func decrypt(ring *keys.Ring, typ uint8, payload []byte) (uint8, []byte, error) {
 	if typ != TypeEncrypted {
 		return typ, payload, nil
@@ -85,6 +86,7 @@ func (h *Head) append(b []byte) []byte {
 	if h.HasDeltas() {
 		version = frameVersionDeltas
 	}
+
 	b = append(b, version)
 	b = binary.LittleEndian.AppendUint32(b, h.Volume)
 	b = binary.LittleEndian.AppendUint64(b, h.Point)
@@ -96,10 +98,12 @@ func (h *Head) append(b []byte) []byte {
 		b = binary.LittleEndian.AppendUint16(b, s.Zero)
 		last = s.Slot
 	}
+
 	for _, k := range h.Blocks {
 		b = append(b, byte(k.Class))
 		b = binary.LittleEndian.AppendUint64(b, uint64(k.Leaf))
 	}
+
 	return h.appendDeltas(b)
 }
 
@@ -115,27 +119,33 @@ func (h *Head) parse(b []byte) ([]byte, error) {
 	return rest, err
 }
 
-// parseLocal decodes a Head from b and returns the rest of b. It reuses the memory of Slots and Blocks.
+// parseLocal decodes a Head from b and returns the rest of b. It reuses the memory of Slots and
+// Blocks.
 func (h *Head) parseLocal(b []byte) ([]byte, error) {
 	if len(b) < frameFixed {
 		return nil, fmt.Errorf("%w: head of %d bytes, want %d", ErrFrame, len(b), frameFixed)
 	}
+
 	version := b[0]
 	if version != frameVersion && version != frameVersionDeltas {
 		return nil, unsupported("%d, this build reads %d and %d", version, frameVersion, frameVersionDeltas)
 	}
+
 	h.Deltas = nil
 	h.Volume = binary.LittleEndian.Uint32(b[1:])
 	h.Point = binary.LittleEndian.Uint64(b[5:])
+
 	b = b[frameFixed:]
 	n, k := binary.Uvarint(b)
 	if k <= 0 || n == 0 || n > FrameSlotsMax {
 		return nil, fmt.Errorf("%w: %d slots, at most %d", ErrFrame, n, FrameSlotsMax)
 	}
+
 	b, err := h.parseSlots(b[k:], int(n))
 	if err != nil {
 		return nil, err
 	}
+
 	b, err = h.parseBlocks(b)
 	if err != nil || version == frameVersion {
 		return b, err
@@ -145,24 +155,29 @@ func (h *Head) parseLocal(b []byte) ([]byte, error) {
 
 func (h *Head) parseSlots(b []byte, n int) ([]byte, error) {
 	h.Slots = h.Slots[:0]
+
 	last := uint64(0)
 	for i := range n {
 		delta, k := binary.Uvarint(b)
 		if k <= 0 || len(b) < k+4 {
 			return nil, fmt.Errorf("%w: slot %d of %d is truncated", ErrFrame, i, n)
 		}
+
 		s := SlotChange{
 			Slot: last + delta,
 			Data: binary.LittleEndian.Uint16(b[k:]),
 			Zero: binary.LittleEndian.Uint16(b[k+2:]),
 		}
+
 		if (i > 0 && s.Slot <= last) || s.Data&s.Zero != 0 || s.Data|s.Zero == 0 {
 			return nil, fmt.Errorf("%w: slot %d after %d with data %04x, zero %04x", ErrFrame, s.Slot, last, s.Data, s.Zero)
 		}
+
 		last = s.Slot
 		h.Slots = append(h.Slots, s)
 		b = b[k+4:]
 	}
+
 	return b, nil
 }
 
@@ -171,10 +186,13 @@ func (h *Head) parseBlocks(b []byte) ([]byte, error) {
 	for _, s := range h.Slots {
 		n += bits.OnesCount16(s.Data)
 	}
+
 	if n > FrameBlocksMax || len(b) < n*blockHead {
 		return nil, fmt.Errorf("%w: %d blocks, at most %d, heads of %d bytes", ErrFrame, n, FrameBlocksMax, len(b))
 	}
+
 	h.Blocks = h.Blocks[:0]
+
 	for range n {
 		k := BlockHead{Class: classify.Class(b[0]), Leaf: leaf.Leaf(binary.LittleEndian.Uint64(b[1:]))}
 		if k.Class >= classify.NumClasses {
@@ -183,6 +201,7 @@ func (h *Head) parseBlocks(b []byte) ([]byte, error) {
 		h.Blocks = append(h.Blocks, k)
 		b = b[blockHead:]
 	}
+
 	return b, nil
 }
 
@@ -195,8 +214,8 @@ type Frame struct {
 // Block returns block i of the frame or its delta, not to be changed.
 func (f *Frame) Block(i int) []byte { return f.Data[f.offset(i):f.offset(i+1)] }
 
-// DecodeFrame decodes the payload of a frame of type typ. The result does not alias payload. It allocates at most 64
-// KiB for content, even if the payload is corrupt.
+// DecodeFrame decodes the payload of a frame of type typ. The result does not alias payload. It
+// allocates at most 64 KiB for content, even if the payload is corrupt.
 func DecodeFrame(typ uint8, payload []byte) (*Frame, error) {
 	f := &Frame{}
 	body, err := f.parseLocal(payload)

@@ -40,6 +40,7 @@ func drawSlots(t *rapid.T) []slotBlocks {
 	for range rapid.IntRange(1, 12).Draw(t, "slots") {
 		s := slotBlocks{slot: slot + rapid.Uint64Range(0, 1<<40).Draw(t, "gap")}
 		slot = s.slot + 1
+
 		mask := rapid.Uint16Range(1, 1<<16-1).Draw(t, "mask")
 		for i := range uint8(SlotBlocks) {
 			if mask>>i&1 == 0 {
@@ -51,22 +52,28 @@ func drawSlots(t *rapid.T) []slotBlocks {
 			}
 			s.blocks = append(s.blocks, k)
 		}
+
 		out = append(out, s)
 	}
+
 	return out
 }
 
-// TestFramesReadBack builds frames of random slots and finds every block where the Builder said it would be.
+// TestFramesReadBack builds frames of random slots and finds every block where the Builder said it
+// would be.
 func TestFramesReadBack(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		slots := drawSlots(t)
 		var b Builder
 		b.Start(7, 9)
+
 		var position []Position
 		for _, s := range slots {
 			position = append(position, b.Add(s.slot, s.blocks))
 		}
+
 		b.cut()
+
 		for i, s := range slots {
 			r := b.refs[position[i].Frame]
 			fr, err := pack.ParseFrame(b.out[r.At:r.At+r.Len], r.At)
@@ -76,6 +83,7 @@ func TestFramesReadBack(t *testing.T) {
 			if len(fr.Payload) > FrameBytesMax {
 				t.Fatalf("frame of %d bytes", len(fr.Payload))
 			}
+
 			f, err := DecodeFrame(fr.Type, fr.Payload)
 			if err != nil {
 				t.Fatal(err)
@@ -86,6 +94,7 @@ func TestFramesReadBack(t *testing.T) {
 			if !bytes.Equal(f.Data, b.frames[position[i].Frame].Data) {
 				t.Fatal("the frame given to the cache is not the one that was written")
 			}
+
 			checkSlot(t, f, s, int(position[i].First))
 		}
 	})
@@ -98,9 +107,11 @@ func checkSlot(t *rapid.T, f *Frame, s slotBlocks, next int) {
 			c = &f.Slots[i]
 		}
 	}
+
 	if c == nil {
 		t.Fatalf("slot %d is not in its frame", s.slot)
 	}
+
 	for _, k := range s.blocks {
 		if k.Data == nil {
 			if c.Zero>>k.Index&1 == 0 {
@@ -148,16 +159,19 @@ func TestBadFrames(t *testing.T) {
 	b.Start(1, 1)
 	b.Add(5, []Block{block(0, 4, leaf.BlockSize), {Index: 2}})
 	b.cut()
+
 	fr, err := pack.ParseFrame(b.out, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	good := fr.Payload
 	change := func(at int, v byte) []byte {
 		p := bytes.Clone(good)
 		p[at] = v
 		return p
 	}
+
 	for name, c := range map[string]struct {
 		typ     uint8
 		payload []byte
@@ -190,6 +204,7 @@ func FuzzDecodeFrame(f *testing.F) {
 	b.Hurry = true
 	b.Add(71, []Block{block(0, 4, leaf.BlockSize)})
 	b.cut()
+
 	for _, r := range b.refs {
 		fr, err := pack.ParseFrame(b.out[r.At:], r.At)
 		if err != nil {
@@ -197,6 +212,7 @@ func FuzzDecodeFrame(f *testing.F) {
 		}
 		f.Add(fr.Type, fr.Payload)
 	}
+
 	f.Fuzz(func(t *testing.T, typ uint8, payload []byte) {
 		fr, err := DecodeFrame(typ, payload)
 		if err != nil {
@@ -205,6 +221,7 @@ func FuzzDecodeFrame(f *testing.F) {
 		if len(fr.Data) != len(fr.Blocks)*leaf.BlockSize || len(fr.Blocks) > FrameBlocksMax {
 			t.Fatalf("%d bytes for %d blocks", len(fr.Data), len(fr.Blocks))
 		}
+
 		var h Head
 		again := fr.Head.append(nil)
 		if rest, err := h.parse(again); err != nil || len(rest) != 0 {

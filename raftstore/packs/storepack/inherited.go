@@ -18,7 +18,8 @@ func (c *byteCount) add(no uint32, n int64) {
 	}
 }
 
-// SetInherited declares the packs up to the number last as inherited from the time before the node had a bucket.
+// SetInherited declares the packs up to the number last as inherited from the time before the node
+// had a bucket.
 func (s *Store) SetInherited(last uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -31,7 +32,8 @@ func (s *Store) SetInherited(last uint32) {
 	}
 }
 
-// Inherited returns the number that SetInherited was given, and the size of the remaining packs up to it.
+// Inherited returns the number that SetInherited was given, and the size of the remaining packs up
+// to it.
 func (s *Store) Inherited() (last uint32, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -5,7 +5,8 @@ import (
 	"sync"
 )
 
-// queuedPerWorker is the number of frames by which a Builder may be ahead of each of its Compressors.
+// queuedPerWorker is the number of frames by which a Builder may be ahead of each of its
+// Compressors.
 const queuedPerWorker = 3
 
 // Compressors is a pool of goroutines that compress cold frames.
@@ -56,6 +57,7 @@ func (b *Builder) cutInBackground() {
 		b.cut()
 		return
 	}
+
 	b.collect(cap(b.Compressors.queue) - 1)
 	f := queuedFrames.Get().(*queuedFrame)
 	f.payload = b.head.append(f.payload[:0])

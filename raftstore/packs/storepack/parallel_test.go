@@ -26,11 +26,14 @@ func TestCompressorsBuildTheSameFrames(t *testing.T) {
 				positions = append(positions, b.Add(slot, []Block{{Leaf: leaf.Of(data), Data: data}}))
 			}
 		}
+
 		b.Record([]byte("end"))
 		return b, positions
 	}
+
 	c := StartCompressors(2, func(work func()) { work() })
 	defer c.Close()
+
 	want, wantPositions := build(nil)
 	got, positions := build(c)
 	if !bytes.Equal(got.out, want.out) || !slices.Equal(got.refs, want.refs) || !reflect.DeepEqual(got.heads, want.heads) || !slices.Equal(positions, wantPositions) {

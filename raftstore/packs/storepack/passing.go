@@ -7,12 +7,13 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// passingPacks is how many bulk-written packs stay in the page cache for standby disks to read. It covers several
-// epochs of a write burst.
+// passingPacks is how many bulk-written packs stay in the page cache for standby disks to read. It
+// covers several epochs of a write burst.
 const passingPacks = 48
 
-// passing evicts bulk-written packs from the page cache. Otherwise a first sync would push out everything else, and
-// allocating new pages costs several times as much CPU time as reusing pages. It is safe for concurrent use.
+// passing evicts bulk-written packs from the page cache. Otherwise a first sync would push out
+// everything else, and allocating new pages costs several times as much CPU time as reusing pages.
+// It is safe for concurrent use.
 type passing struct {
 	drop func(no uint32)
 
@@ -31,14 +32,14 @@ func (p *passing) wrote(no uint32) {
 	p.pass(passage{no: no}, func() bool { return !slices.Contains(p.cached, passage{no: no}) })
 }
 
-// read records a bulk read of pack no. A lagging standby disk reads packs that were already evicted, so they are queued
-// for eviction again.
+// read records a bulk read of pack no. A lagging standby disk reads packs that were already
+// evicted, so they are queued for eviction again.
 func (p *passing) read(no uint32) {
 	p.pass(passage{no, true}, func() bool { return p.dropped[no] })
 }
 
-// pass queues n if due returns true, and evicts the oldest pack if the queue is full. due is called with the mutex
-// held.
+// pass queues n if due returns true, and evicts the oldest pack if the queue is full. due is called
+// with the mutex held.
 func (p *passing) pass(n passage, due func() bool) {
 	var old passage
 	p.mu.Lock()
@@ -46,12 +47,14 @@ func (p *passing) pass(n passage, due func() bool) {
 		delete(p.dropped, n.no)
 		p.cached = append(p.cached, n)
 	}
+
 	if len(p.cached) > passingPacks {
 		if old, p.cached = p.cached[0], p.cached[1:]; !old.again {
 			p.dropped[old.no] = true
 		}
 	}
 	p.mu.Unlock()
+
 	if old.no != 0 {
 		p.drop(old.no)
 	}

@@ -10,12 +10,13 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// Of packs written in bulk, only the last stay in the page cache, even if a disk reads them all later. Packs read again after that stay
-// cached, as do those of small points.
+// Of packs written in bulk, only the last stay in the page cache, even if a disk reads them all
+// later. Packs read again after that stay cached, as do those of small points.
 func TestBulkPassesThroughTheCache(t *testing.T) {
 	fs := &durabletest.Drops{FS: vfs.NewMem()}
 	s := open(t, fs, Options{BytesMax: 6 << 10}) // one frame per pack
 	defer closeStore(t, s)
+
 	content := block(0, 1, leaf.BlockSize)
 	write := func(bulk bool) (refs []Ref, paths []string) {
 		for range 3 * passingPacks {
@@ -29,8 +30,10 @@ func TestBulkPassesThroughTheCache(t *testing.T) {
 			batch.Release()
 			refs, paths = append(refs, made[0]), append(paths, s.path(made[0].Pack))
 		}
+
 		return refs, paths
 	}
+
 	read := func(refs []Ref) {
 		for _, ref := range refs {
 			if !s.cache.has(ref) && !s.ReadWhole(ref, []leaf.Leaf{content.Leaf}, make([]byte, leaf.BlockSize)) {
@@ -38,12 +41,14 @@ func TestBulkPassesThroughTheCache(t *testing.T) {
 			}
 		}
 	}
+
 	expect := func(what string, want []string) {
 		t.Helper()
 		if got := fs.Take(); !slices.Equal(got, want) {
 			t.Errorf("%s drops %v, want %v", what, got, want)
 		}
 	}
+
 	small, _ := write(false)
 	read(small)
 	expect("small points", nil)

@@ -3,8 +3,9 @@ package storepack
 // readerCacheBytes is the memory for the decoded frames of a Reader.
 const readerCacheBytes = 2 << 20
 
-// Reader reads frames for one short task. It has its own cache and read-ahead, so it returns only what the disk or the bucket has
-// delivered during that task, and does not displace the frames of other readers.
+// Reader reads frames for one short task. It has its own cache and read-ahead, so it returns only
+// what the disk or the bucket has delivered during that task, and does not displace the frames of
+// other readers.
 type Reader struct {
 	s     *Store
 	cache *cache

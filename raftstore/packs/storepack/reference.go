@@ -7,7 +7,8 @@ import (
 	"math/bits"
 )
 
-// Reference gives blocks of an existing frame a further address. It takes the place of a frame with the same content.
+// Reference gives blocks of an existing frame a further address. It takes the place of a frame with
+// the same content.
 type Reference struct {
 	Ref       Ref     // the frame with the content
 	Head      Head    // zeroed blocks cannot be encoded
@@ -25,7 +26,8 @@ type Address struct {
 // References is a list of references.
 type References []Reference
 
-// Add records that the block at a has its content at a position of the frame ref. It extends the last Reference if it can.
+// Add records that the block at a has its content at a position of the frame ref. It extends the
+// last Reference if it can.
 func (l *References) Add(a Address, k BlockHead, ref Ref, position uint8, bytes uint32) {
 	if n := len(*l); n == 0 || !(*l)[n-1].accepts(a, ref) {
 		*l = append(*l, Reference{Ref: ref, Head: Head{Volume: a.Volume, Point: a.Point}})
@@ -68,6 +70,7 @@ func (r *Reference) Runs() (runs []Run) {
 			run.Blocks = r.Head.Blocks[next-bits.OnesCount16(run.Data) : next]
 		}
 	}
+
 	return runs
 }
 
@@ -85,11 +88,13 @@ func (r *Reference) parse(b []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, c := range r.Head.Slots {
 		if c.Zero != 0 {
 			return nil, fmt.Errorf("%w: a reference has zeroed blocks in slot %d", ErrFrame, c.Slot)
 		}
 	}
+
 	for _, field := range []*uint32{&r.Ref.Pack, &r.Ref.At, &r.Ref.Len, &r.Bytes} {
 		v, n := binary.Uvarint(b)
 		if n <= 0 || v > math.MaxUint32 {
@@ -97,11 +102,13 @@ func (r *Reference) parse(b []byte) ([]byte, error) {
 		}
 		*field, b = uint32(v), b[n:]
 	}
+
 	for i := range r.Head.Blocks {
 		if i == len(b) || b[i] >= FrameBlocksMax {
 			return nil, fmt.Errorf("%w: block %d of a reference has no valid position", ErrFrame, i)
 		}
 		r.Positions = append(r.Positions, b[i])
 	}
+
 	return b[len(r.Positions):], nil
 }

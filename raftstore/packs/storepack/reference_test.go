@@ -66,7 +66,8 @@ func TestReferencesAfterDamage(t *testing.T) {
 	}
 }
 
-// Releases up to 0.3.0 take the guard for a pack, and pass its frames to ParseHead when they rebuild the index.
+// Releases up to 0.3.0 take the guard for a pack, and pass its frames to ParseHead when they
+// rebuild the index.
 func TestGuardIsRefusedAsAPack(t *testing.T) {
 	fs := vfs.NewMem()
 	s, err := Open("store", Options{FS: fs})
@@ -74,9 +75,11 @@ func TestGuardIsRefusedAsAPack(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	if _, err := s.AppendReferences(7, 0, fixtureReferences(7)); err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := durable.ReadFile(fs, "store/"+FileName(Shared-1), pack.MaxBytes)
 	if err == nil {
 		err = pack.Frames(b, func(f pack.Frame) error {
@@ -84,31 +87,38 @@ func TestGuardIsRefusedAsAPack(t *testing.T) {
 			return err
 		})
 	}
+
 	if !errors.Is(err, errkind.Version) {
 		t.Errorf("reading the guard: %v", err)
 	}
 }
 
-// FuzzReference checks that every reference that the decoder accepts survives a round trip, and that its runs cover its blocks.
+// FuzzReference checks that every reference that the decoder accepts survives a round trip, and
+// that its runs cover its blocks.
 func FuzzReference(f *testing.F) {
 	f.Add(unhex(f, referenceFixture))
 	f.Add(fixtureReferences(7).encode())
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if file, valid, _ := decodeReferences(7, b); valid > file.End || file.End > int64(len(b)) {
 			t.Fatalf("%d valid bytes up to %d of %d", valid, file.End, len(b))
 		}
+
 		var r Reference
 		if _, err := r.parse(b); err != nil {
 			return
 		}
+
 		again, _, err := decodeReferences(r.Ref.Pack, References{r}.encode())
 		if err != nil || !reflect.DeepEqual(again.References, References{r}) {
 			t.Fatalf("written and read again: %+v, %v; want %+v", again, err, r)
 		}
+
 		var blocks []BlockHead
 		for _, run := range r.Runs() {
 			blocks = append(blocks, run.Blocks...)
 		}
+
 		if !reflect.DeepEqual(blocks, r.Head.Blocks) {
 			t.Fatalf("the runs of %+v have %v", r, blocks)
 		}

@@ -41,7 +41,8 @@ type Options struct {
 	Remote     Remote     // the bucket; nil if there is none
 	Logger     *slog.Logger
 
-	// ReserveBytes is the file system's reserve. Append uses it as reserve.Ingestion, unless the Builder has Frees or Reclaims set.
+	// ReserveBytes is the file system's reserve. Append uses it as reserve.Ingestion, unless the
+	// Builder has Frees or Reclaims set.
 	ReserveBytes int64
 }
 
@@ -63,7 +64,8 @@ func (o *Options) fill() {
 	}
 }
 
-// Store is a directory of store packs. Safe for concurrent use. Only one Store may be open on a directory.
+// Store is a directory of store packs. Safe for concurrent use. Only one Store may be open on a
+// directory.
 type Store struct {
 	Summaries Summaries
 	Missing   []uint32 // the packs of which Open found only the summary or the reference file
@@ -87,8 +89,8 @@ type Store struct {
 	closed     bool
 }
 
-// temperature selects one of the packs that are appended to. Cold frames have their own, so that they are not rewritten
-// whenever short-lived frames die.
+// temperature selects one of the packs that are appended to. Cold frames have their own, so that
+// they are not rewritten whenever short-lived frames die.
 type temperature int
 
 const (
@@ -119,28 +121,43 @@ type info struct {
 	owner    Owner
 }
 
-// Open opens the store in dir, which it creates durably if absent. Packs of earlier runs are never appended to.
+// Open opens the store in dir, which it creates durably if absent. Packs of earlier runs are never
+// appended to.
 func Open(dir string, opt Options) (*Store, error) {
 	opt.fill()
-	s := &Store{dir: dir, opt: opt, packs: map[uint32]*info{}, references: map[uint32]int64{}, next: 1, opened: time.Now(), cache: newCache(opt.CacheBytes)}
+
+	s := &Store{
+		dir:        dir,
+		opt:        opt,
+		packs:      map[uint32]*info{},
+		references: map[uint32]int64{},
+		next:       1,
+		opened:     time.Now(),
+		cache:      newCache(opt.CacheBytes),
+	}
+
 	s.Summaries = Summaries{fs: opt.FS, dir: dir, log: opt.Logger}
 	s.files = newFiles(opt.FilesMax, s.open)
 	s.passing.drop, s.passing.dropped = s.uncache, map[uint32]bool{}
+
 	if opt.Remote != nil {
 		s.ahead = &ahead{remote: opt.Remote}
 	}
 	if err := durable.MkdirAll(opt.FS, dir); err != nil {
 		return nil, fmt.Errorf("store packs: %w", err)
 	}
+
 	names, err := opt.FS.List(dir)
 	if err != nil {
 		return nil, fmt.Errorf("store packs: %w", err)
 	}
+
 	for _, name := range names {
 		if err := s.load(name); err != nil {
 			return nil, fmt.Errorf("store packs: %w", err)
 		}
 	}
+
 	missing := slices.DeleteFunc(s.Missing, func(no uint32) bool { return s.packs[no] != nil })
 	s.Missing = slices.Compact(slices.Sorted(slices.Values(missing)))
 	return s, nil
@@ -151,12 +168,14 @@ func (s *Store) load(name string) error {
 	if name == guardName || name == tempName {
 		return nil
 	}
+
 	path := s.opt.FS.PathJoin(s.dir, name)
 	no, owner, err := parseName(name)
 	if err != nil {
 		s.opt.Logger.Warn("store packs: ignoring a file that is not a pack", "file", path)
 		return nil
 	}
+
 	s.next = max(s.next, no+1)
 	if !strings.HasSuffix(name, suffix) {
 		s.Missing = append(s.Missing, no) // Open removes those that exist
@@ -164,28 +183,34 @@ func (s *Store) load(name string) error {
 	if name == summaryFileName(no) {
 		return nil
 	}
+
 	stat, err := s.opt.FS.Stat(path)
 	if err != nil {
 		return err
 	}
+
 	if strings.HasSuffix(name, suffix) {
 		s.packs[no] = &info{bytes: stat.Size(), finished: true, owner: owner}
 	} else {
 		s.references[no] = stat.Size()
 	}
+
 	s.bytes.add(no, stat.Size())
 	return nil
 }
 
-// SyncFound syncs all existing packs and reference files, because a killed process may have left some that are not durable.
+// SyncFound syncs all existing packs and reference files, because a killed process may have left
+// some that are not durable.
 func (s *Store) SyncFound() error {
 	var paths []string
 	for no := range s.Packs() {
 		paths = append(paths, s.path(no))
 	}
+
 	for no := range s.ReferenceFiles() {
 		paths = append(paths, s.referencePath(no))
 	}
+
 	for _, path := range paths {
 		f, err := s.opt.FS.Open(path)
 		if err == nil {
@@ -195,6 +220,7 @@ func (s *Store) SyncFound() error {
 			return fmt.Errorf("sync %s: %w", path, err)
 		}
 	}
+
 	return durable.SyncDir(s.opt.FS, s.dir)
 }
 
@@ -237,7 +263,8 @@ func (s *Store) Skip(no uint32) {
 	s.next = max(s.next, no+1)
 }
 
-// NewMissing returns a number that no pack will get. Blocks whose content is lost are given a location in such a pack.
+// NewMissing returns a number that no pack will get. Blocks whose content is lost are given a
+// location in such a pack.
 func (s *Store) NewMissing() uint32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -256,7 +283,8 @@ func (s *Store) Packs() map[uint32]int64 {
 	return m
 }
 
-// After returns the lowest number of a pack above no, or 0, and the time when that pack was created or found by Open.
+// After returns the lowest number of a pack above no, or 0, and the time when that pack was created
+// or found by Open.
 func (s *Store) After(no uint32) (uint32, time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -285,7 +313,8 @@ func (s *Store) Usage() (count int, bytes int64) {
 	return len(s.packs), s.bytes.total
 }
 
-// Closed reports whether a pack is there, is not appended to any more, and no Append to it awaits Release.
+// Closed reports whether a pack is there, is not appended to any more, and no Append to it awaits
+// Release.
 func (s *Store) Closed(no uint32) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -293,8 +322,9 @@ func (s *Store) Closed(no uint32) bool {
 	return i != nil && i.finished && i.pending == 0
 }
 
-// Delete removes a pack if it is Closed, and reports whether the pack is gone. Nothing may refer to the pack any more.
-// The deletion is durable on return, because a pack that reappeared would look like one that the index has lost.
+// Delete removes a pack if it is Closed, and reports whether the pack is gone. Nothing may refer to
+// the pack any more. The deletion is durable on return, because a pack that reappeared would look
+// like one that the index has lost.
 func (s *Store) Delete(no uint32) (bool, error) {
 	s.mu.Lock()
 	i := s.packs[no]
@@ -302,24 +332,29 @@ func (s *Store) Delete(no uint32) (bool, error) {
 		s.mu.Unlock()
 		return false, nil
 	}
+
 	if i != nil {
 		s.bytes.add(no, -i.bytes)
 	}
+
 	delete(s.packs, no)
 	s.mu.Unlock()
 	err := errors.Join(durable.Remove(s.opt.FS, s.Summaries.path(no)), s.deleteReferences(no))
 	if i == nil {
 		return err == nil, err
 	}
+
 	s.files.drop(no)
 	s.cache.drop(no)
 	s.passing.forget(no)
+
 	if err == nil {
 		err = s.opt.FS.Remove(s.pathOf(no, i.owner))
 	}
 	if err == nil || errors.Is(err, fs.ErrNotExist) { // an earlier attempt may not have been durable
 		err = durable.SyncDir(s.opt.FS, s.dir)
 	}
+
 	if err != nil {
 		s.mu.Lock()
 		s.packs[no] = i // a later call retries the deletion
@@ -327,10 +362,12 @@ func (s *Store) Delete(no uint32) (bool, error) {
 		s.mu.Unlock()
 		return false, fmt.Errorf("delete store pack %d: %w", no, err)
 	}
+
 	return true, nil
 }
 
-// FinishPack closes the pack that receives new points, so that it can be deleted. The next Append begins another.
+// FinishPack closes the pack that receives new points, so that it can be deleted. The next Append
+// begins another.
 func (s *Store) FinishPack() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

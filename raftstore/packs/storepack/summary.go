@@ -15,13 +15,15 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TypeHead is the type of the frames in a summary that hold the location and the Head of a frame of the pack.
+// TypeHead is the type of the frames in a summary that hold the location and the Head of a frame of
+// the pack.
 const TypeHead = 9
 
 func summaryFileName(no uint32) string { return fmt.Sprintf("%08x.heads", no) }
 
-// Summary is a second copy of everything in a pack and its reference file, except the content of the blocks. With it, a rebuild of
-// the index knows which blocks a damaged or missing file had, and can keep their points.
+// Summary is a second copy of everything in a pack and its reference file, except the content of
+// the blocks. With it, a rebuild of the index knows which blocks a damaged or missing file had, and
+// can keep their points.
 type Summary struct {
 	Frames     []FrameAt
 	Records    [][]byte // payloads of TypePoint
@@ -60,11 +62,12 @@ func (m *Summary) add(no uint32, frame pack.Frame) (err error) {
 			m.References = append(m.References, r)
 		}
 	}
+
 	return err
 }
 
-// newFrames calls f with the frames of b that are not in seen, and adds them to it. It stops at the first invalid frame, and returns
-// the length of the valid part.
+// newFrames calls f with the frames of b that are not in seen, and adds them to it. It stops at the
+// first invalid frame, and returns the length of the valid part.
 func newFrames(b []byte, seen map[string]bool, f func(frame pack.Frame, encoded []byte)) (valid int) {
 	for valid < len(b) {
 		frame, err := pack.ParseFrame(b[valid:], uint32(valid))
@@ -78,11 +81,13 @@ func newFrames(b []byte, seen map[string]bool, f func(frame pack.Frame, encoded 
 		}
 		valid += len(encoded)
 	}
+
 	return valid
 }
 
-// Summaries keeps the Summary of each pack in a file beside it. A summary is needed only if the pack and the index are both damaged,
-// so it is not synced, and a failure to write it is left to the next scrub. It is safe for concurrent use.
+// Summaries keeps the Summary of each pack in a file beside it. A summary is needed only if the
+// pack and the index are both damaged, so it is not synced, and a failure to write it is left to
+// the next scrub. It is safe for concurrent use.
 type Summaries struct {
 	fs  vfs.FS
 	dir string
@@ -92,7 +97,8 @@ type Summaries struct {
 
 func (s *Summaries) path(no uint32) string { return s.fs.PathJoin(s.dir, summaryFileName(no)) }
 
-// append adds encoded frames to the summary of a pack. The caller keeps the pack from being deleted.
+// append adds encoded frames to the summary of a pack. The caller keeps the pack from being
+// deleted.
 func (s *Summaries) append(no uint32, b []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,10 +111,12 @@ func (s *Summaries) appendLocked(no uint32, b []byte) error {
 	if len(b) == 0 {
 		return nil
 	}
+
 	f, err := s.fs.OpenReadWrite(s.path(no), durable.Category)
 	if err != nil {
 		return err
 	}
+
 	stat, err := f.Stat()
 	if err == nil {
 		_, err = f.WriteAt(b, stat.Size())
@@ -137,18 +145,22 @@ func (s *Summaries) Read(no uint32, known References) (m Summary, err error) {
 	return m, nil
 }
 
-// Repair adds the parts of found that a pack's summary lacks, and removes a damaged end. The caller must have pinned the pack.
+// Repair adds the parts of found that a pack's summary lacks, and removes a damaged end. The caller
+// must have pinned the pack.
 func (s *Summaries) Repair(no uint32, found *Summary) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	b, err := s.readFile(no)
 	if err != nil {
 		return err
 	}
+
 	seen := map[string]bool{}
 	valid := newFrames(b, seen, func(pack.Frame, []byte) {})
 	var missing []byte
 	newFrames(found.encode(), seen, func(_ pack.Frame, encoded []byte) { missing = append(missing, encoded...) })
+
 	if valid > 0 && valid == len(b) {
 		return s.appendLocked(no, missing)
 	}

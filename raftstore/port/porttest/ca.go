@@ -29,10 +29,17 @@ func NewCA(t testing.TB) *CA {
 	t.Helper()
 	ca := &CA{t: t, Cluster: ident.ClusterID{UUID: ident.NewUUID()}}
 	ca.key = ca.NewKey()
+
 	ca.Cert = ca.sign(&x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test"}, NotBefore: time.Now().Add(-time.Hour),
-		NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+		SerialNumber:          big.NewInt(1),
+		Subject:               pkix.Name{CommonName: "test"},
+		NotBefore:             time.Now().Add(-time.Hour),
+		NotAfter:              time.Now().Add(time.Hour),
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+		KeyUsage:              x509.KeyUsageCertSign,
 	}, nil, &ca.key.PublicKey)
+
 	return ca
 }
 
@@ -49,10 +56,12 @@ func (ca *CA) sign(c, parent *x509.Certificate, public *ecdsa.PublicKey) *x509.C
 	if parent == nil {
 		parent = c
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, c, parent, public, ca.key)
 	if err != nil {
 		ca.t.Fatal(err)
 	}
+
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		ca.t.Fatal(err)
@@ -69,23 +78,31 @@ func (ca *CA) Issue(r, name string) *tls.Config {
 	cert := ca.leaf(r, name, &key.PublicKey)
 	pool := x509.NewCertPool()
 	pool.AddCert(ca.Cert)
+
 	return &tls.Config{
 		Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}},
-		RootCAs:      pool, ClientCAs: pool, ServerName: ca.serverName(), ClientAuth: tls.RequireAndVerifyClientCert,
+		RootCAs:      pool,
+		ClientCAs:    pool,
+		ServerName:   ca.serverName(),
+		ClientAuth:   tls.RequireAndVerifyClientCert,
 	}
 }
 
 // leaf issues a certificate for a public key.
 func (ca *CA) leaf(r, name string, public *ecdsa.PublicKey) *x509.Certificate {
 	c := &x509.Certificate{
-		SerialNumber: big.NewInt(2), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		URIs:        []*url.URL{{Scheme: "weir", Host: ca.Cluster.String(), Path: "/" + r + "/" + name}},
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		SerialNumber: big.NewInt(2),
+		NotBefore:    time.Now().Add(-time.Hour),
+		NotAfter:     time.Now().Add(time.Hour),
+		URIs:         []*url.URL{{Scheme: "weir", Host: ca.Cluster.String(), Path: "/" + r + "/" + name}},
+		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
+
 	if r == rights.Node {
 		c.DNSNames = []string{ca.serverName()}
 		c.ExtKeyUsage = append(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 	}
+
 	return ca.sign(c, ca.Cert, public)
 }
 

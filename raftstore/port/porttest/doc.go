@@ -1,2 +1,3 @@
-// Package porttest has what the tests of a node's parts share: a certificate authority, and patience.
+// Package porttest has what the tests of a node's parts share: a certificate authority, and
+// patience.
 package porttest

@@ -1,2 +1,3 @@
-// Package pointtest serves recovery points from memory, for the tests of code that reads them through package blocksync.
+// Package pointtest serves recovery points from memory, for the tests of code that reads them
+// through package blocksync.
 package pointtest

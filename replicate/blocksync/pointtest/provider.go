@@ -38,10 +38,12 @@ type Provider struct {
 // VolumeID returns the ID of the volume with a name.
 func VolumeID(name string) ident.VolumeID { return ident.VolumeID{UUID: md5.Sum([]byte(name))} }
 
-// Commit creates a point from copies of the volumes. A test may increase the sizes in the result, which appends a hole.
+// Commit creates a point from copies of the volumes. A test may increase the sizes in the result,
+// which appends a hole.
 func (p *Provider) Commit(volumes map[string][]byte) *rpc.PointInfo {
 	stored := map[ident.UUID][]byte{}
 	p.points = append(p.points, stored)
+
 	info := &rpc.PointInfo{Point: rpc.FromPoint(ident.Point{Group: ident.GroupID{UUID: ident.UUID{1}}, End: ident.Seq(len(p.points))})}
 	for _, name := range slices.Sorted(maps.Keys(volumes)) {
 		id, data := VolumeID(name), bytes.Clone(volumes[name])
@@ -49,10 +51,19 @@ func (p *Provider) Commit(volumes map[string][]byte) *rpc.PointInfo {
 		for b := uint64(0); b*leaf.BlockSize < uint64(len(data)); b++ {
 			state = state.Replace(id, b, 0, leafAt(data, b))
 		}
+
 		hash := state.Bytes()
 		stored[id.UUID] = data
-		info.Volumes = append(info.Volumes, &rpc.VolumeState{Volume: id.UUID[:], Name: name, Size: int64(len(data)), BlockSize: 512, StateHash: hash[:]})
+
+		info.Volumes = append(info.Volumes, &rpc.VolumeState{
+			Volume:    id.UUID[:],
+			Name:      name,
+			Size:      int64(len(data)),
+			BlockSize: 512,
+			StateHash: hash[:],
+		})
 	}
+
 	return info
 }
 
@@ -73,6 +84,7 @@ func (p *Provider) Invoke(ctx context.Context, method string, request, reply any
 	if p.Old && strings.Contains(method, ".Blocks/") {
 		return status.Error(codes.Unimplemented, method)
 	}
+
 	var result proto.Message
 	switch blocks := (blocksync.Server{Points: p}); r := request.(type) {
 	case *rpc.CompareBlocksRequest:
@@ -92,10 +104,12 @@ func (p *Provider) Invoke(ctx context.Context, method string, request, reply any
 	case *rpc.PointExtentsRequest:
 		result = p.extents(r)
 	}
+
 	if err == nil {
 		p.Bytes.Add(int64(proto.Size(request.(proto.Message)) + proto.Size(result)))
 		proto.Merge(reply.(proto.Message), result)
 	}
+
 	return err
 }
 
@@ -116,7 +130,8 @@ func (p *Provider) ReadPoint(_ context.Context, r *rpc.ReadPointRequest) (*rpc.R
 	return &rpc.ReadPointReply{Data: p.volume(r.Point, r.Volume)[r.Offset:][:r.Length]}, nil
 }
 
-// ExplainPoint implements blocksync.Points. Its pages are short, so that callers must ask several times.
+// ExplainPoint implements blocksync.Points. Its pages are short, so that callers must ask several
+// times.
 func (p *Provider) ExplainPoint(_ context.Context, r *rpc.ExplainPointRequest) (*rpc.ExplainPointReply, error) {
 	reply := &rpc.ExplainPointReply{}
 	if p.points[r.Point.End-1] == nil {
@@ -126,8 +141,10 @@ func (p *Provider) ExplainPoint(_ context.Context, r *rpc.ExplainPointRequest) (
 	} else if r.Since.End > r.Point.End {
 		return nil, rpc.ErrBadRequest
 	}
+
 	now, before := p.volume(r.Point, r.Volume), p.volume(r.Since, r.Volume)
 	reply.End = int64(len(now))
+
 	for off := r.Offset; off < reply.End && reply.Omitted == 0; off += leaf.BlockSize {
 		switch b := uint64(off / leaf.BlockSize); {
 		case leafAt(now, b) == leafAt(before, b):
@@ -137,6 +154,7 @@ func (p *Provider) ExplainPoint(_ context.Context, r *rpc.ExplainPointRequest) (
 			reply.Chunks = append(reply.Chunks, &rpc.ExplainedChunk{Offset: off, Length: min(leaf.BlockSize, reply.End-off)})
 		}
 	}
+
 	return reply, nil
 }
 

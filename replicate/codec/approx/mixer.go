@@ -10,8 +10,9 @@ const (
 	weightMax   = 8 << arith.PointBits
 )
 
-// counter estimates the probability of a set bit. Its upper 24 bits hold that probability minus a half, as a signed
-// number, and its low byte counts the observed bits. The zero value knows nothing.
+// counter estimates the probability of a set bit. Its upper 24 bits hold that probability minus a
+// half, as a signed number, and its low byte counts the observed bits. The zero value knows
+// nothing.
 type counter int32
 
 // steps holds the share of its error by which a counter moves, by its count.
@@ -30,13 +31,15 @@ func (c *counter) learn(bit int) {
 	*c = counter(p<<8) | min(n+1, countMax)
 }
 
-// weights combine the predictions of the contexts. They are stored minus initialWeight, so the zero value is ready for use.
+// weights combine the predictions of the contexts. They are stored minus initialWeight, so the zero
+// value is ready for use.
 type weights [contexts + 1]int32
 
 const initialWeight = 3 << arith.PointBits / 10
 
-// coder writes or reads bits, and learns from them. Its methods take the bit to write, which is ignored when reading, and
-// return the bit that was written or read. The model thus has one code path for both directions.
+// coder writes or reads bits, and learns from them. Its methods take the bit to write, which is
+// ignored when reading, and return the bit that was written or read. The model thus has one code
+// path for both directions.
 type coder struct {
 	writing  bool
 	out      arith.Encoder
@@ -59,8 +62,8 @@ func (c *coder) plain(bit int, k *counter) int {
 	return bit
 }
 
-// mixed codes a bit with the combined predictions of several contexts. kind distinguishes the decisions that use equal
-// contexts.
+// mixed codes a bit with the combined predictions of several contexts. kind distinguishes the
+// decisions that use equal contexts.
 func (c *coder) mixed(bit int, w *weights, kind uint32, x *[contexts]uint32) int {
 	var used [contexts]*counter
 	var signals [contexts]int32
@@ -70,18 +73,22 @@ func (c *coder) mixed(bit int, w *weights, kind uint32, x *[contexts]uint32) int
 		used[i], signals[i] = k, arith.Stretch(k.probability())
 		sum += int64(w[i]+initialWeight) * int64(signals[i])
 	}
+
 	p := arith.Squash(sum >> arith.PointBits)
 	bit = c.code(bit, uint32(p))
 	miss := (int32(bit)<<arith.PointBits - p) >> 4
+
 	for _, k := range used {
 		k.learn(bit)
 	}
+
 	if miss > 2 || miss < -3 { // most bits are predicted too well to change the weights
 		for i, s := range signals {
 			w[i] = min(max(w[i]+(s*miss+1<<(mixerRate-1))>>mixerRate, -weightMax), weightMax)
 		}
 		w[contexts] = min(max(w[contexts]+(256*miss+1<<(mixerRate-1))>>mixerRate, -weightMax), weightMax)
 	}
+
 	return bit
 }
 

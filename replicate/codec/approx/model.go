@@ -23,7 +23,8 @@ const (
 	gapMax     = 255
 	digitBits  = 14
 
-	// The candidates for a difference, in the order in which they are offered. A difference that is none of them is spelled out.
+	// The candidates for a difference, in the order in which they are offered. A difference that is
+	// none of them is spelled out.
 	byRelative = 0
 	byAbsolute = 1
 	byRecent   = 2
@@ -39,9 +40,9 @@ const (
 	kindLength    = kindCandidate + spelled
 )
 
-// Model writes and reads corrections. It learns from each stream, so a reader must see the same streams in the same order
-// as the writer. The zero value is ready for use. A Model takes about 1.2 MiB plus twice the longest
-// content, and is not safe for concurrent use.
+// Model writes and reads corrections. It learns from each stream, so a reader must see the same
+// streams in the same order as the writer. The zero value is ready for use. A Model takes about 1.2
+// MiB plus twice the longest content, and is not safe for concurrent use.
 type Model struct {
 	coder
 	relative, absolute moves
@@ -62,8 +63,9 @@ type Model struct {
 	content, wanted []byte // with wordBytes of zeroes on both sides
 }
 
-// Append appends to dst the corrections that turn content into wanted. The two may differ only within copies, which must be
-// sorted and must not overlap. address is the new address of the content.
+// Append appends to dst the corrections that turn content into wanted. The two may differ only
+// within copies, which must be sorted and must not overlap. address is the new address of the
+// content.
 func (m *Model) Append(dst, content, wanted []byte, address int64, copies []Copy) []byte {
 	m.writing, m.out, m.wanted = true, arith.NewEncoder(dst), padded(m.wanted, wanted)
 	m.run(content, address, copies)
@@ -72,8 +74,9 @@ func (m *Model) Append(dst, content, wanted []byte, address int64, copies []Copy
 	return dst
 }
 
-// Correct applies the output of Append to content. The other arguments must be those of Append. A damaged stream may yield
-// arbitrary content without an error. The time is linear in the length of the content.
+// Correct applies the output of Append to content. The other arguments must be those of Append. A
+// damaged stream may yield arbitrary content without an error. The time is linear in the length of
+// the content.
 func (m *Model) Correct(content, stream []byte, address int64, copies []Copy) error {
 	m.writing, m.in = false, arith.NewDecoder(stream)
 	m.run(content, address, copies)
@@ -96,6 +99,7 @@ func (m *Model) run(content []byte, address int64, copies []Copy) {
 	for _, c := range copies {
 		m.relative.addRange(uint32(c.Source), c.N, uint32(address+int64(c.At)-c.Source))
 	}
+
 	at := 0
 	for _, c := range copies {
 		begin := c.At + wordBytes

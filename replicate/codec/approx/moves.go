@@ -39,6 +39,7 @@ func (t *moves) find(address uint32) (distance, known uint32) {
 	if far.key != ^(address >> farShift) {
 		return 0, unknown
 	}
+
 	near := &t.near[address>>nearShift%(1<<nearBits)]
 	if near.key != ^(address >> nearShift) {
 		return far.distance, knownFar

@@ -15,31 +15,43 @@ type site struct {
 	state        uint32 // how well the first two candidates are known, and whether they are zero
 }
 
-// block codes the corrections that begin in [at, end), and returns the next position. source is the old address of position 0,
-// and moved is the new address minus the old one.
+// block codes the corrections that begin in [at, end), and returns the next position. source is the
+// old address of position 0, and moved is the new address minus the old one.
 func (m *Model) block(at, end int, source, moved uint32) int {
 	for at < end {
 		around := binary.LittleEndian.Uint64(m.content[at-wordBytes:])
-		s := site{word: uint32(around >> 32), before: uint32(around), source: source + uint32(at), moved: moved, gap: uint32(min(at-m.last, gapMax))}
+		s := site{
+			word:   uint32(around >> 32),
+			before: uint32(around),
+			source: source + uint32(at),
+			moved:  moved,
+			gap:    uint32(min(at-m.last, gapMax)),
+		}
+
 		if IsAddress(s.word) {
 			m.lookUp(&s)
 		}
+
 		var difference uint32
 		if m.writing {
 			difference = binary.LittleEndian.Uint32(m.wanted[at:]) - s.word
 		}
+
 		if m.place(&s, bitOf(difference != 0 && m.begins(&s, at, difference))) == 0 {
 			at++
 			continue
 		}
+
 		m.gaps, m.last = m.gaps<<8|s.gap, at
 		binary.LittleEndian.PutUint32(m.content[at:], s.word+m.difference(&s, difference))
 		at += wordBytes
 	}
+
 	return at
 }
 
-// place codes whether the word of s is corrected. Most words have no candidate, and get a faster prediction.
+// place codes whether the word of s is corrected. Most words have no candidate, and get a faster
+// prediction.
 func (m *Model) place(s *site, corrected int) int {
 	if s.candidates[byRelative]|s.candidates[byAbsolute] != 0 {
 		return m.mixed(corrected, &m.placeWeights[s.state], kindPlace, &[contexts]uint32{
@@ -50,10 +62,12 @@ func (m *Model) place(s *site, corrected int) int {
 			s.gap<<16 | s.source&7<<8 | s.state,
 		})
 	}
+
 	gap := uint32(min(bits.Len32(s.gap-wordBytes), 6))
 	if s.gap == m.gaps&0xff && s.gap < gapMax {
 		gap = 7
 	}
+
 	kind := uint32(bitOf(s.word == 0))
 	if IsAddress(s.word) {
 		kind = 2 + uint32(bitOf(s.state>>4 >= knownNear))
@@ -75,8 +89,9 @@ func (m *Model) lookUp(s *site) {
 	s.state = relative<<4 | uint32(bitOf(s.candidates[byRelative] != 0))<<3 | absolute<<1 | uint32(bitOf(distance != 0))
 }
 
-// begins reports whether the writer corrects the word of s, which is wrong by difference. If the first byte is right, a later
-// word could be corrected instead, but the model learns only from words that are whole addresses.
+// begins reports whether the writer corrects the word of s, which is wrong by difference. If the
+// first byte is right, a later word could be corrected instead, but the model learns only from
+// words that are whole addresses.
 func (m *Model) begins(s *site, at int, difference uint32) bool {
 	switch {
 	case byte(difference) != 0 || difference == s.candidates[byRelative] || difference == s.candidates[byAbsolute]:

@@ -28,11 +28,12 @@ func (e *Encoder) Encode(bit int, p uint32) {
 	}
 }
 
-// Len returns the length of the output so far, including the initial dst. Finish may add up to four bytes.
+// Len returns the length of the output so far, including the initial dst. Finish may add up to four
+// bytes.
 func (e *Encoder) Len() int { return len(e.out) }
 
-// Finish returns dst with the stream appended. It ends the stream with the fewest bytes that, padded with zeroes, lie in
-// the current range.
+// Finish returns dst with the stream appended. It ends the stream with the fewest bytes that,
+// padded with zeroes, lie in the current range.
 func (e *Encoder) Finish() []byte {
 	for n := range 5 {
 		step := uint64(1) << (32 - 8*n)
@@ -70,7 +71,8 @@ func (d *Decoder) shift() {
 	}
 }
 
-// Decode reads a bit that was written with the probability p. A damaged stream yields arbitrary bits.
+// Decode reads a bit that was written with the probability p. A damaged stream yields arbitrary
+// bits.
 func (d *Decoder) Decode(p uint32) (bit int) {
 	if mid := middle(d.lo, d.hi, p); d.v <= mid {
 		bit, d.hi = 1, mid

@@ -13,6 +13,7 @@ func curves() (stretch, squash [4096]int32) {
 		k, f := i>>7, int32(i&127)
 		squash[i] = (knots[k]*(128-f) + knots[k+1]*f) >> 7
 	}
+
 	at := 0
 	for p := range stretch {
 		for at < len(squash)-1 && squash[at] < int32(p<<4) {
@@ -20,6 +21,7 @@ func curves() (stretch, squash [4096]int32) {
 		}
 		stretch[p] = int32(at) - 2048
 	}
+
 	return stretch, squash
 }
 

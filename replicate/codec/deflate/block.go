@@ -12,7 +12,8 @@ type blocks struct {
 	syms          []symbol
 }
 
-// symbol is a literal byte if dist is 0. Otherwise it is a match at that distance, and lit is its length minus minMatch.
+// symbol is a literal byte if dist is 0. Otherwise it is a match at that distance, and lit is its
+// length minus minMatch.
 type symbol struct {
 	dist uint16
 	lit  uint8
@@ -92,10 +93,12 @@ func (b *blocks) flush(raw []byte, last bool) {
 	top := b.header(&s)
 	dynamic, fixed := (s.dynamic+3+7)>>3, (s.fixed+3+7)>>3
 	best := min(dynamic, fixed)
+
 	head := uint64(0)
 	if last {
 		head = 1
 	}
+
 	switch {
 	case raw != nil && len(raw)+4 <= best:
 		b.put(typeStored<<1|head, 3)
@@ -110,6 +113,7 @@ func (b *blocks) flush(raw []byte, last bool) {
 		b.symbols(b.lit.codes, b.dist.codes)
 		b.code(b.lit.codes[endOfBlock])
 	}
+
 	b.startBlock()
 	if last {
 		b.align()
@@ -123,7 +127,8 @@ func (b *blocks) stored(raw []byte) {
 	b.out = append(b.out, raw...)
 }
 
-// header builds the Huffman code for the code lengths, and returns the index of the last entry of blOrder to send.
+// header builds the Huffman code for the code lengths, and returns the index of the last entry of
+// blOrder to send.
 func (b *blocks) header(s *sizes) int {
 	count := func(code uint8, _ int) { b.bl.freq[code]++ }
 	b.lit.runs(count)
@@ -142,13 +147,16 @@ func (b *blocks) trees(top int) {
 	b.put(uint64(b.lit.maxCode+1-257), 5)
 	b.put(uint64(b.dist.maxCode+1-1), 5)
 	b.put(uint64(top+1-4), 4)
+
 	for _, i := range blOrder[:top+1] {
 		b.put(uint64(b.bl.codes[i].len), 3)
 	}
+
 	send := func(code uint8, count int) {
 		b.code(b.bl.codes[code])
 		b.put(uint64(count), uint(extraBL[code]))
 	}
+
 	b.lit.runs(send)
 	b.dist.runs(send)
 }
@@ -160,11 +168,13 @@ func (b *blocks) symbols(lit, dist []symbolCode) {
 			b.code(lit[s.lit])
 			continue
 		}
+
 		l := lengthCode[s.lit]
 		b.code(lit[literals+1+int(l)])
 		if n := extraLength[l]; n != 0 {
 			b.put(uint64(s.lit)-uint64(baseLength[l]), uint(n))
 		}
+
 		d := codeOfDist(s.dist - 1)
 		b.code(dist[d])
 		if n := extraDist[d]; n != 0 {

@@ -41,8 +41,8 @@ type alphabet struct {
 	sorted [litCodes + 2]uint16   // symbols in the order of their codes
 }
 
-// set builds the code from the code lengths (RFC 1951, section 3.2.2). It reports whether the code is complete or has at
-// most one symbol.
+// set builds the code from the code lengths (RFC 1951, section 3.2.2). It reports whether the code
+// is complete or has at most one symbol.
 func (a *alphabet) set(lengths []symbolCode) bool {
 	space, used := 0, 0
 	for _, c := range lengths {
@@ -51,15 +51,18 @@ func (a *alphabet) set(lengths []symbolCode) bool {
 			space, used = space+1<<(maxBits-c.len), used+1
 		}
 	}
+
 	if space != 1<<maxBits && used > 1 {
 		return false
 	}
+
 	codes := a.codes[:copy(a.codes[:], lengths)]
 	assign(codes, a.count)
 	var next [maxBits + 1]uint16
 	for l := 1; l < maxBits; l++ {
 		next[l+1] = next[l] + a.count[l]
 	}
+
 	for s, c := range codes {
 		if c.len == 0 {
 			continue
@@ -70,6 +73,7 @@ func (a *alphabet) set(lengths []symbolCode) bool {
 			a.quick[i] = uint16(s)<<4 | c.len
 		}
 	}
+
 	return true
 }
 
@@ -107,22 +111,25 @@ var fixedCodes = sync.OnceValue(func() *codes {
 	return c
 })
 
-// readCodes reads the header of a dynamic block after its first three bits (RFC 1951, section 3.2.7). It returns nil if
-// the header is invalid.
+// readCodes reads the header of a dynamic block after its first three bits (RFC 1951, section
+// 3.2.7). It returns nil if the header is invalid.
 func readCodes(b *bitReader) *codes {
 	lits, dists, told := b.take(5)+literals+1, b.take(5)+1, b.take(4)+4
 	var short [blCodes]symbolCode
 	for _, s := range blOrder[:told] {
 		short[s].len = uint16(b.take(3))
 	}
+
 	var bl alphabet
 	if lits > litCodes || dists > distCodes || !bl.set(short[:]) {
 		return nil
 	}
+
 	var lengths [litCodes + distCodes]symbolCode
 	for i := 0; i < lits+dists; {
 		e := bl.decode(b.peek())
 		b.at += int(e & 15)
+
 		l, times := e>>4, 1
 		switch {
 		case l < repeat3to6:
@@ -135,14 +142,17 @@ func readCodes(b *bitReader) *codes {
 		default:
 			return nil
 		}
+
 		if i+times > lits+dists {
 			return nil
 		}
+
 		for range times {
 			lengths[i].len = l
 			i++
 		}
 	}
+
 	c := new(codes)
 	if lengths[endOfBlock].len == 0 || !c.lit.set(lengths[:lits]) || !c.dist.set(lengths[lits:lits+dists]) {
 		return nil

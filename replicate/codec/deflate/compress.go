@@ -35,7 +35,8 @@ var levels = [10]level{
 	9: {32, 258, 258, 4096, true},
 }
 
-// Compressor compresses one stream at a time. It occupies about 320 KiB and is not safe for concurrent use.
+// Compressor compresses one stream at a time. It occupies about 320 KiB and is not safe for
+// concurrent use.
 type Compressor struct {
 	window [2*windowSize + maxMatch]byte // the last maxMatch bytes are padding and never part of a match
 	head   [hashSize]uint16
@@ -72,12 +73,14 @@ func (c *Compressor) run(dst, src, want []byte, level int) bool {
 	c.lookahead, c.start, c.blockStart, c.matchStart = 0, 0, 0, 0
 	clear(c.head[:])
 	c.blocks.start(dst)
+
 	ok := false
 	if c.slow {
 		ok = c.lazyMatch()
 	} else {
 		ok = c.greedyMatch()
 	}
+
 	c.in, c.want = nil, nil
 	return ok
 }
@@ -109,6 +112,7 @@ func (c *Compressor) fill() {
 		slide(c.prev[:])
 		free += windowSize
 	}
+
 	n := copy(c.window[c.start+c.lookahead:][:free], c.in)
 	c.in = c.in[n:]
 	c.lookahead += n
@@ -120,8 +124,8 @@ func slide(table []uint16) {
 	}
 }
 
-// insert adds the string at position p to its hash chain, and returns the previous head of the chain, or 0 if it was
-// empty.
+// insert adds the string at position p to its hash chain, and returns the previous head of the
+// chain, or 0 if it was empty.
 func (c *Compressor) insert(p int) int {
 	w := c.window[p : p+3]
 	h := (uint(w[0])<<10 ^ uint(w[1])<<5 ^ uint(w[2])) & (hashSize - 1)
@@ -131,12 +135,14 @@ func (c *Compressor) insert(p int) int {
 	return int(head)
 }
 
-// longest finds the longest match for the string at start that is longer than best, along the chain from cur.
+// longest finds the longest match for the string at start that is longer than best, along the chain
+// from cur.
 func (c *Compressor) longest(cur, best int) int {
 	chain, nice := c.chain, min(c.nice, c.lookahead)
 	if best >= c.good {
 		chain >>= 2
 	}
+
 	limit := max(0, c.start-maxDist)
 	scan := c.window[c.start : c.start+maxMatch]
 	end := binary.LittleEndian.Uint16(scan[best-1:])
@@ -151,11 +157,13 @@ func (c *Compressor) longest(cur, best int) int {
 				end = binary.LittleEndian.Uint16(scan[best-1:])
 			}
 		}
+
 		cur = int(c.prev[cur&windowMask])
 		if chain--; cur <= limit || chain == 0 {
 			break
 		}
 	}
+
 	return min(best, c.lookahead)
 }
 
@@ -182,6 +190,7 @@ func (c *Compressor) greedyMatch() bool {
 				break
 			}
 		}
+
 		head, n := 0, 0
 		if c.lookahead >= minMatch {
 			head = c.insert(c.start)
@@ -189,6 +198,7 @@ func (c *Compressor) greedyMatch() bool {
 		if head != 0 && c.start-head <= maxDist {
 			n = c.longest(head, minMatch-1)
 		}
+
 		full := false
 		if n >= minMatch {
 			full = c.match(c.start-c.matchStart, n)
@@ -204,10 +214,12 @@ func (c *Compressor) greedyMatch() bool {
 			c.lookahead--
 			c.start++
 		}
+
 		if full && !c.flushBlock(false) {
 			return false
 		}
 	}
+
 	return c.flushBlock(true)
 }
 
@@ -220,10 +232,12 @@ func (c *Compressor) lazyMatch() bool {
 				break
 			}
 		}
+
 		head := 0
 		if c.lookahead >= minMatch {
 			head = c.insert(c.start)
 		}
+
 		before, beforeStart := n, c.matchStart
 		n = minMatch - 1
 		if head != 0 && before < c.lazy && c.start-head <= maxDist {
@@ -232,6 +246,7 @@ func (c *Compressor) lazyMatch() bool {
 				n = minMatch - 1
 			}
 		}
+
 		full := false
 		switch {
 		case before >= minMatch && n <= before:
@@ -249,17 +264,20 @@ func (c *Compressor) lazyMatch() bool {
 			c.start++
 			c.lookahead--
 		}
+
 		if full && !c.flushBlock(false) {
 			return false
 		}
 	}
+
 	if available {
 		c.literal(c.window[c.start-1])
 	}
 	return c.flushBlock(true)
 }
 
-// skip inserts the remaining n strings of a match into the hash chains, and advances by n+1 positions.
+// skip inserts the remaining n strings of a match into the hash chains, and advances by n+1
+// positions.
 func (c *Compressor) skip(n int) {
 	last := c.start + c.lookahead - minMatch
 	c.lookahead -= n + 1

@@ -19,7 +19,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// inputs returns data of different kinds and lengths. It must never change, because the golden digests depend on it.
+// inputs returns data of different kinds and lengths. It must never change, because the golden
+// digests depend on it.
 func inputs() map[string][]byte {
 	rnd := rand.New(rand.NewPCG(11, 12))
 	words := make([][]byte, 400)
@@ -30,6 +31,7 @@ func inputs() map[string][]byte {
 		}
 		words[i] = w
 	}
+
 	prose := func(n int) []byte {
 		b := make([]byte, 0, n+20)
 		for len(b) < n {
@@ -38,6 +40,7 @@ func inputs() map[string][]byte {
 		}
 		return b[:n]
 	}
+
 	random := func(n, span int) []byte {
 		b := make([]byte, n)
 		for i := range b {
@@ -45,18 +48,29 @@ func inputs() map[string][]byte {
 		}
 		return b
 	}
-	in := map[string][]byte{"empty": {}, "zeroes": make([]byte, 70000), "one": {7}, "two": {7, 7}, "four": []byte("abca")}
+
+	in := map[string][]byte{
+		"empty":  {},
+		"zeroes": make([]byte, 70000),
+		"one":    {7},
+		"two":    {7, 7},
+		"four":   []byte("abca"),
+	}
+
 	for _, n := range []int{3, 100, 32767, 65800, 140000} {
 		in[fmt.Sprintf("prose %d", n)] = prose(n)
 	}
+
 	for _, n := range []int{300, 66000} {
 		in[fmt.Sprintf("bytes %d", n)] = random(n, 256)
 		in[fmt.Sprintf("digits %d", n)] = random(n, 10)
 		in[fmt.Sprintf("bits %d", n)] = random(n, 2)
 	}
+
 	mixed := append(prose(20000), random(20000, 256)...)
 	mixed = append(append(mixed, make([]byte, 10000)...), mixed[5000:30000]...)
 	in["mixed"] = mixed
+
 	skew := make([]byte, 90000) // code lengths beyond 15 bits
 	for i, k := 0, 0; i < len(skew); k++ {
 		for n := 1 << min(k, 16); n > 0 && i < len(skew); n-- {
@@ -64,13 +78,14 @@ func inputs() map[string][]byte {
 			i++
 		}
 	}
+
 	rnd.Shuffle(len(skew), func(i, j int) { skew[i], skew[j] = skew[j], skew[i] })
 	in["skewed"] = skew
 	return in
 }
 
-// golden holds for each level the SHA-256 of zlib 1.2.13's concatenated output for all inputs in name order, with windowBits -15 and
-// memLevel 8.
+// golden holds for each level the SHA-256 of zlib 1.2.13's concatenated output for all inputs in
+// name order, with windowBits -15 and memLevel 8.
 var golden = [10]string{
 	1: "069297f21728a668246807de6bc6965369c6b5aea8d6464a03e05749e59bf317",
 	2: "912a395cab0cb0a9c4399d0ed20d1d1943dae7612140619e1470ab320bc38c45",
@@ -98,7 +113,8 @@ func TestLikeZlib(t *testing.T) {
 	}
 }
 
-// TestRoundTrip checks that the standard library decompresses our output, and that our Inflater finds its end.
+// TestRoundTrip checks that the standard library decompresses our output, and that our Inflater
+// finds its end.
 func TestRoundTrip(t *testing.T) {
 	c, f := NewCompressor(), NewInflater()
 	for name, b := range inputs() {
@@ -130,6 +146,7 @@ func TestNotEqual(t *testing.T) {
 			t.Errorf("byte %d changed: still equal", at)
 		}
 	}
+
 	if c.Equal(b, z[:len(z)-1], nil, 6) || c.Equal(b, append(z, 0), nil, 6) || c.Equal(b, z, nil, 5) {
 		t.Error("another stream is equal")
 	}
@@ -151,6 +168,7 @@ func TestInflateLimits(t *testing.T) {
 // TestGitObject compares with a loose object that git has written.
 func TestGitObject(t *testing.T) {
 	testenv.Need(t, "git")
+
 	dir := t.TempDir()
 	git := func(in []byte, args ...string) string {
 		cmd := exec.Command("git", append([]string{"-C", dir}, args...)...)
@@ -161,6 +179,7 @@ func TestGitObject(t *testing.T) {
 		}
 		return strings.TrimSpace(string(out))
 	}
+
 	git(nil, "init", "-q")
 	body := inputs()["prose 140000"]
 	id := git(body, "hash-object", "-w", "--stdin")
@@ -168,8 +187,10 @@ func TestGitObject(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	content := append(fmt.Appendf(nil, "blob %d\x00", len(body)), body...)
-	// git's default for loose objects is level 1 (core.looseCompression); 2 bytes of zlib header, 4 of trailer.
+	// git's default for loose objects is level 1 (core.looseCompression); 2 bytes of zlib header, 4
+	// of trailer.
 	if !NewCompressor().Equal(content, z[2:len(z)-4], nil, 1) {
 		t.Error("git's object is not what level 1 makes")
 	}
@@ -188,9 +209,11 @@ func FuzzCompress(f *testing.F) {
 	})
 }
 
-// FuzzInflate decompresses any input without a panic or exceeding the limit. The standard library must accept every stream that we accept.
+// FuzzInflate decompresses any input without a panic or exceeding the limit. The standard library
+// must accept every stream that we accept.
 func FuzzInflate(f *testing.F) {
 	f.Add(NewCompressor().Append(nil, []byte("abcabcabcabcdabcd"), 6))
+
 	inf := NewInflater()
 	f.Fuzz(func(t *testing.T, b []byte) {
 		out, used, err := inf.Append(nil, b, 1<<16)

@@ -18,18 +18,20 @@ type Inflater struct {
 // NewInflater returns an Inflater.
 func NewInflater() *Inflater { return &Inflater{r: flate.NewReader(bytes.NewReader(nil))} }
 
-// Append decompresses the raw deflate stream at the start of src and appends the result to dst. used is the compressed
-// length of the stream. Append fails if the result exceeds limit bytes.
+// Append decompresses the raw deflate stream at the start of src and appends the result to dst.
+// used is the compressed length of the stream. Append fails if the result exceeds limit bytes.
 func (f *Inflater) Append(dst, src []byte, limit int) (out []byte, used int, err error) {
 	f.in.Reset(src)
 	if err := f.r.(flate.Resetter).Reset(&f.in, nil); err != nil {
 		return dst, 0, fmt.Errorf("deflate stream: %w", err)
 	}
+
 	from := len(dst)
 	for {
 		if len(dst) == cap(dst) {
 			dst = append(dst, 0)[:len(dst)]
 		}
+
 		n, err := f.r.Read(dst[len(dst):cap(dst)])
 		dst = dst[:len(dst)+n]
 		if len(dst)-from > limit {

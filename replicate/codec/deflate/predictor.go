@@ -2,12 +2,13 @@ package deflate
 
 import "encoding/binary"
 
-// MaxSteps bounds the work for a slice. It is the number of match candidates that may be compared per byte of content.
+// MaxSteps bounds the work for a slice. It is the number of match candidates that may be compared
+// per byte of content.
 const MaxSteps = 256
 
-// predictor predicts the next symbol that a zlib-like compressor writes, from the content and the preceding symbols.
-// Unlike a Compressor, it can start anywhere in a stream, and it continues from the symbol that was actually written.
-// docs/formats/pack.md specifies it.
+// predictor predicts the next symbol that a zlib-like compressor writes, from the content and the
+// preceding symbols. Unlike a Compressor, it can start anywhere in a stream, and it continues from
+// the symbol that was actually written. docs/formats/pack.md specifies it.
 type predictor struct {
 	level
 	content []byte
@@ -38,8 +39,8 @@ func (p *predictor) start(content []byte, history, level int) {
 	p.pass(history)
 }
 
-// pass skips n bytes whose symbols are unknown. Greedy levels omit long matches from their hash chains, so for those
-// levels pass guesses the symbols.
+// pass skips n bytes whose symbols are unknown. Greedy levels omit long matches from their hash
+// chains, so for those levels pass guesses the symbols.
 func (p *predictor) pass(n int) {
 	end := p.at + n
 	for !p.slow && p.at < end {
@@ -58,11 +59,13 @@ func (p *predictor) next() symbol {
 	if p.laterAt != p.at {
 		s = p.search(p.at, minMatch-1)
 	}
+
 	if s.dist != 0 && p.slow && s.length() < p.lazy {
 		if p.later = p.search(p.at+1, s.length()); p.later.dist != 0 {
 			s, p.laterAt = symbol{}, p.at+1
 		}
 	}
+
 	if s.dist == 0 {
 		s.lit = p.content[p.at]
 	}
@@ -77,26 +80,31 @@ func (p *predictor) take(s symbol) {
 	}
 }
 
-// search returns the longest match at position at that is longer than best, or a symbol with distance 0 if there is none.
+// search returns the longest match at position at that is longer than best, or a symbol with
+// distance 0 if there is none.
 func (p *predictor) search(at, best int) (s symbol) {
 	c := p.content
 	most := min(maxMatch, len(c)-at)
 	if most <= best {
 		return s
 	}
+
 	for i := p.chained; i <= at; i++ {
 		h := (uint(c[i])<<10 ^ uint(c[i+1])<<5 ^ uint(c[i+2])) % hashSize
 		p.prev[i&windowMask], p.head[h] = p.head[h], int32(i)
 	}
+
 	p.chained = max(p.chained, at+1)
 	cur, limit := int(p.prev[at&windowMask]), max(0, at-maxDist)
 	if cur == 0 || cur < limit {
 		return s
 	}
+
 	chain := p.chain
 	if best >= p.good {
 		chain >>= 2
 	}
+
 	left, end := chain, binary.LittleEndian.Uint16(c[at+best-1:])
 	for {
 		if left--; binary.LittleEndian.Uint16(c[cur+best-1:]) == end {
@@ -111,6 +119,7 @@ func (p *predictor) search(at, best int) (s symbol) {
 			break
 		}
 	}
+
 	p.steps -= chain - left
 	if p.slow && best == minMatch && s.dist > tooFar {
 		return symbol{}

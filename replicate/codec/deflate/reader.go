@@ -14,13 +14,13 @@ const (
 	Broken               // the bytes do not continue the stream
 )
 
-// Reader parses a deflate stream incrementally and keeps the current slice, which is everything since the last Cut. The
-// zero Reader is at the start of a stream. Feed only appends, so assigning a copy of the Reader taken since the last Cut
-// undoes the later Feeds.
+// Reader parses a deflate stream incrementally and keeps the current slice, which is everything
+// since the last Cut. The zero Reader is at the start of a stream. Feed only appends, so assigning
+// a copy of the Reader taken since the last Cut undoes the later Feeds.
 //
-// Almost any bytes decode to something. Compressors never end a match that could be longer, however, while unrelated
-// bytes soon decode to such a match. The Reader reports that as Broken, which lets callers find where a file's extent
-// ends and which extent follows.
+// Almost any bytes decode to something. Compressors never end a match that could be longer,
+// however, while unrelated bytes soon decode to such a match. The Reader reports that as Broken,
+// which lets callers find where a file's extent ends and which extent follows.
 type Reader struct {
 	content []byte // history, followed by the slice's uncompressed content
 	history int
@@ -59,12 +59,12 @@ const (
 
 func (p *part) blockType() byte { return p.form >> 1 & 3 }
 
-// Content returns the uncompressed content of the slice, preceded by history bytes (at most 32 KiB) from before the
-// slice. The result is valid until Cut.
+// Content returns the uncompressed content of the slice, preceded by history bytes (at most 32 KiB)
+// from before the slice. The result is valid until Cut.
 func (r *Reader) Content() (content []byte, history int) { return r.content, r.history }
 
-// Matches returns the number of matches decoded so far. Each makes it less likely that the bytes are unrelated to the
-// stream.
+// Matches returns the number of matches decoded so far. Each makes it less likely that the bytes
+// are unrelated to the stream.
 func (r *Reader) Matches() int { return r.matches }
 
 // Pending returns the number of trailing fed bytes that are not yet fully part of the slice.
@@ -82,8 +82,8 @@ func (r *Reader) Resume(from *Reader) {
 	r.open.form, r.open.bytes, r.open.syms = r.open.form|formNoHead, 0, 0
 }
 
-// Feed decodes the next bytes of the stream, and returns how many of them belong to it. The content grows by at most 1032
-// bytes per input byte. Feed may be called again only if it returned Open.
+// Feed decodes the next bytes of the stream, and returns how many of them belong to it. The content
+// grows by at most 1032 bytes per input byte. Feed may be called again only if it returned Open.
 func (r *Reader) Feed(in []byte) (int, Status) {
 	b := bitReader{slices.Concat(r.rest, in), r.bit}
 	for {
@@ -94,6 +94,7 @@ func (r *Reader) Feed(in []byte) (int, Status) {
 		if s == Ended {
 			s = r.body(&b)
 		}
+
 		switch s {
 		case Broken:
 			return 0, Broken
@@ -101,6 +102,7 @@ func (r *Reader) Feed(in []byte) (int, Status) {
 			r.rest, r.bit = bytes.Clone(b.in[b.at>>3:]), b.at&7
 			return len(in), Open
 		}
+
 		r.parts, r.inBlock = append(r.parts, r.open), false
 		if r.open.form&formLast != 0 {
 			used := (b.at+7)>>3 - len(r.rest)
@@ -110,10 +112,11 @@ func (r *Reader) Feed(in []byte) (int, Status) {
 	}
 }
 
-// head reads a block header, or consumes nothing if the header is incomplete. The Status refers to the header, not the
-// stream.
+// head reads a block header, or consumes nothing if the header is incomplete. The Status refers to
+// the header, not the stream.
 func (r *Reader) head(b *bitReader) Status {
 	from := b.at
+
 	p, sound := part{form: byte(b.take(3))}, false
 	switch p.blockType() {
 	case typeStored:
@@ -129,13 +132,16 @@ func (r *Reader) head(b *bitReader) Status {
 			p.header = append(p.header, byte(again.take(min(8, b.at-again.at))))
 		}
 	}
+
 	if b.overrun() {
 		b.at = from
 		return Open
 	}
+
 	if !sound {
 		return Broken
 	}
+
 	r.open, r.inBlock, r.stored, r.ended = p, true, p.size, 0
 	return Ended
 }
@@ -143,6 +149,7 @@ func (r *Reader) head(b *bitReader) Status {
 // body continues decoding the open block. The Status refers to the block, not the stream.
 func (r *Reader) body(b *bitReader) (s Status) {
 	content, syms := len(r.content), len(r.syms)
+
 	if r.open.blockType() == typeStored {
 		n := min(r.stored, len(b.in)-b.at>>3)
 		r.content = append(r.content, b.in[b.at>>3:][:n]...)
@@ -152,6 +159,7 @@ func (r *Reader) body(b *bitReader) (s Status) {
 	} else {
 		s = r.symbols(b)
 	}
+
 	r.open.bytes += len(r.content) - content
 	r.open.syms += len(r.syms) - syms
 	return s
@@ -176,10 +184,13 @@ func (r *Reader) symbols(b *bitReader) Status {
 				n += extraDist[d]
 			}
 		}
+
 		if b.at+int(n) > 8*len(b.in) {
 			return Open
 		}
+
 		b.at += int(n)
+
 		at := len(r.content)
 		switch {
 		case s < literals:
@@ -196,6 +207,7 @@ func (r *Reader) symbols(b *bitReader) Status {
 			r.syms = append(r.syms, matchOf(dist, length))
 			r.matches++
 		}
+
 		if r.ended > 0 && r.content[at] == r.content[at-r.ended] {
 			return Broken
 		}

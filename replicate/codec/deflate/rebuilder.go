@@ -15,8 +15,8 @@ const (
 
 var errRecipe = errors.New("the recipe is truncated, or has a number out of range")
 
-// Rebuilder rebuilds slices of deflate streams from their content and a recipe, and computes such recipes. It is not safe for
-// concurrent use.
+// Rebuilder rebuilds slices of deflate streams from their content and a recipe, and computes such
+// recipes. It is not safe for concurrent use.
 type Rebuilder struct {
 	predictor predictor
 	blocks    *blocks
@@ -53,27 +53,32 @@ func (f *fields) bytes(n int) (b []byte) {
 	return b
 }
 
-// Rebuild rebuilds n compressed bytes from a recipe and the uncompressed content. The result is valid until the Rebuilder is
-// used again. For any input, time and memory are bounded by n and the lengths of recipe and content.
+// Rebuild rebuilds n compressed bytes from a recipe and the uncompressed content. The result is
+// valid until the Rebuilder is used again. For any input, time and memory are bounded by n and the
+// lengths of recipe and content.
 func (m *Rebuilder) Rebuild(recipe, content []byte, n int) ([]byte, error) {
 	defer func() { m.predictor.content, m.parts, m.missed = nil, fields{}, fields{} }()
 	m.parts = fields{b: recipe}
 	f, b := &m.parts, m.blocks
 	first, skip, history := f.number(math.MaxInt8), f.number(MaxMargin), f.number(min(windowSize, len(content)))
 	m.missed = fields{b: f.bytes(f.number(len(recipe)))}
+
 	level := first & 15
 	if f.fault || level < 1 || level >= len(levels) {
 		return nil, errRecipe
 	}
+
 	m.nextRun()
 	m.predictor.start(content, history, level)
 	b.start(b.out[:0])
 	b.put(0, uint(first>>4))
+
 	for i := 0; len(f.b) > 0 && len(b.out) <= skip+n+MaxMargin; i++ {
 		if err := m.part(i == 0); err != nil {
 			return nil, fmt.Errorf("block %d: %w", i, err)
 		}
 	}
+
 	if b.align(); len(b.out) < skip+n || len(b.out) > skip+n+MaxMargin {
 		return nil, fmt.Errorf("the blocks have %d bytes, want %d", len(b.out), skip+n)
 	}
@@ -94,6 +99,7 @@ func (m *Rebuilder) part(first bool) error {
 	if p.blockType() == typeStored {
 		p.size = f.number(math.MaxUint16)
 	}
+
 	head := p.form&formNoHead == 0
 	if f.fault || !head && !first || p.blockType() > typeDynamic {
 		return errRecipe
@@ -107,6 +113,7 @@ func (m *Rebuilder) part(first bool) error {
 	if b.align(); head {
 		b.put(uint64(p.size)|uint64(p.size^0xffff)<<16, 32)
 	}
+
 	b.out = append(b.out, left[:p.bytes]...)
 	m.predictor.pass(p.bytes)
 	return nil
@@ -117,6 +124,7 @@ func (m *Rebuilder) coded(p *part, head bool) error {
 	if err := m.parse(p.bytes); err != nil {
 		return err
 	}
+
 	b := m.blocks
 	lit, dist := fixedLit[:], fixedDist[:]
 	switch {
@@ -140,6 +148,7 @@ func (m *Rebuilder) coded(p *part, head bool) error {
 		}
 		lit, dist = c.lit.codes[:], c.dist.codes[:]
 	}
+
 	if b.symbols(lit, dist); p.form&formNoEnd == 0 {
 		b.code(lit[endOfBlock])
 	}
@@ -150,6 +159,7 @@ func (m *Rebuilder) coded(p *part, head bool) error {
 func (m *Rebuilder) parse(n int) error {
 	p := &m.predictor
 	m.blocks.startBlock()
+
 	for end := p.at + n; p.at < end; {
 		s := p.next()
 		if m.run == 0 {
@@ -160,14 +170,17 @@ func (m *Rebuilder) parse(n int) error {
 		} else {
 			m.run--
 		}
+
 		if p.take(s); p.at > end {
 			return errors.New("a match continues after its end")
 		}
 		if p.steps < 0 {
 			return fmt.Errorf("the search for matches takes more than %d steps a byte", MaxSteps)
 		}
+
 		m.add(s)
 	}
+
 	return nil
 }
 

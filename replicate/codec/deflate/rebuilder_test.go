@@ -25,8 +25,8 @@ func gzipped(t *testing.T, b []byte, level int) []byte {
 	return out[10 : len(out)-8]
 }
 
-// eachSlice cuts the stream z into slices with the sizes that next returns, and rebuilds each with a second Rebuilder. It returns the
-// recipes.
+// eachSlice cuts the stream z into slices with the sizes that next returns, and rebuilds each with
+// a second Rebuilder. It returns the recipes.
 func eachSlice(t *testing.T, z, content []byte, next func() int) (recipes [][]byte) {
 	t.Helper()
 	var r Reader
@@ -36,21 +36,26 @@ func eachSlice(t *testing.T, z, content []byte, next func() int) (recipes [][]by
 		in := z[:min(len(z), next())]
 		z = z[len(in):]
 		r.Cut()
+
 		if n, s := r.Feed(in); n != len(in) || s == Broken || (s == Ended) != (len(z) == 0) {
 			t.Fatalf("%d bytes before the end: status %d after %d of %d", len(z), s, n, len(in))
 		}
+
 		b, history := r.Content()
 		if all = append(all, b[history:]...); r.Pending() >= len(in) {
 			continue
 		}
+
 		var recipe []byte
 		want := in[:len(in)-r.Pending()]
 		recipe, level = ours.Describe(&r, want, level)
 		if got, err := theirs.Rebuild(recipe, b, len(want)); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("%d bytes before the end: a recipe of %d bytes does not make the %d: %v", len(z), len(recipe), len(want), err)
 		}
+
 		recipes = append(recipes, recipe)
 	}
+
 	if !bytes.Equal(all, content) {
 		t.Fatal("the content differs")
 	}
@@ -83,7 +88,8 @@ func TestEveryCut(t *testing.T) {
 	}
 }
 
-// TestRecipesStay pins the meaning of recipes with history, a stored block and a correction, because stored packs depend on it.
+// TestRecipesStay pins the meaning of recipes with history, a stored block and a correction,
+// because stored packs depend on it.
 func TestRecipesStay(t *testing.T) {
 	content, m, h := inputs()["prose 65800"], NewRebuilder(), sha256.New()
 	for level := byte(1); level <= 9; level++ {
@@ -95,6 +101,7 @@ func TestRecipesStay(t *testing.T) {
 		}
 		h.Write(out)
 	}
+
 	if got := fmt.Sprintf("%x", h.Sum(nil)); got != "0defa218095992705a5c0efba4c8eda0ad0ea1a66a542cdd5b5efc20ca7e1536" {
 		t.Errorf("digest is %s", got)
 	}
@@ -121,7 +128,8 @@ func TestStepsAreBounded(t *testing.T) {
 	}
 }
 
-// FuzzMake runs arbitrary recipes. There must be no panic, and earlier calls must not affect the result.
+// FuzzMake runs arbitrary recipes. There must be no panic, and earlier calls must not affect the
+// result.
 func FuzzMake(f *testing.F) {
 	content := inputs()["digits 300"]
 	z, m := NewCompressor().Append(nil, content, 1), NewRebuilder()
@@ -131,6 +139,7 @@ func FuzzMake(f *testing.F) {
 		recipe, _ := m.Describe(&r, z[:n-r.Pending()], 9)
 		f.Add(recipe, r.content, uint16(n-r.Pending()))
 	}
+
 	f.Fuzz(func(t *testing.T, recipe, content []byte, n uint16) {
 		got, err := m.Rebuild(recipe, content, int(n))
 		if err != nil {
@@ -142,13 +151,15 @@ func FuzzMake(f *testing.F) {
 	})
 }
 
-// FuzzReader reads arbitrary input in two slices. There must be no panic, and the content must match the standard library's.
+// FuzzReader reads arbitrary input in two slices. There must be no panic, and the content must
+// match the standard library's.
 func FuzzReader(f *testing.F) {
 	for _, b := range inputs() {
 		if len(b) <= 300 {
 			f.Add(NewCompressor().Append(nil, b, 6), uint16(30))
 		}
 	}
+
 	m := NewRebuilder()
 	f.Fuzz(func(t *testing.T, z []byte, cut uint16) {
 		var r Reader
@@ -164,6 +175,7 @@ func FuzzReader(f *testing.F) {
 				break
 			}
 		}
+
 		if want, err := io.ReadAll(flate.NewReader(bytes.NewReader(z))); err == nil && !bytes.Equal(got, want) {
 			t.Fatalf("%d bytes, the standard library has %d others", len(got), len(want))
 		}

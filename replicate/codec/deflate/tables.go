@@ -57,6 +57,7 @@ func init() {
 			at++
 		}
 	}
+
 	lengthCode[maxMatch-minMatch] = lengthCodes - 1
 	at = 0
 	for code := range 16 {
@@ -66,6 +67,7 @@ func init() {
 			at++
 		}
 	}
+
 	at >>= 7
 	for code := 16; code < distCodes; code++ {
 		baseDist[code] = uint16(at << 7)
@@ -74,6 +76,7 @@ func init() {
 			at++
 		}
 	}
+
 	fixed()
 }
 
@@ -91,6 +94,7 @@ func fixed() {
 		fixedLit[n].len = l
 		count[l]++
 	}
+
 	assign(fixedLit[:], count)
 	for n := range fixedDist {
 		fixedDist[n] = symbolCode{reverse(uint16(n), 5), 5}
@@ -105,6 +109,7 @@ func assign(codes []symbolCode, count [maxBits + 1]uint16) {
 		code = (code + count[l-1]) << 1
 		next[l] = code
 	}
+
 	for n := range codes {
 		if l := codes[n].len; l != 0 {
 			codes[n].code = reverse(next[l], l)

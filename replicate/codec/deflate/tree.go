@@ -1,6 +1,7 @@
 package deflate
 
-// tree builds the Huffman code of one alphabet exactly as zlib's trees.c does, including how it breaks ties.
+// tree builds the Huffman code of one alphabet exactly as zlib's trees.c does, including how it
+// breaks ties.
 type tree struct {
 	codes   []symbolCode // by symbol, and one more as a guard
 	freq    []uint16     // by node: symbols, then inner nodes
@@ -16,8 +17,17 @@ type tree struct {
 
 func newTree(elems, base, maxBits int, extra []uint8, fixed []symbolCode) *tree {
 	n := 2*elems + 1
-	return &tree{codes: make([]symbolCode, elems+1), freq: make([]uint16, n), dad: make([]uint16, n), len: make([]uint16, n),
-		fixed: fixed, extra: extra, base: base, elems: elems, maxBits: maxBits}
+	return &tree{
+		codes:   make([]symbolCode, elems+1),
+		freq:    make([]uint16, n),
+		dad:     make([]uint16, n),
+		len:     make([]uint16, n),
+		fixed:   fixed,
+		extra:   extra,
+		base:    base,
+		elems:   elems,
+		maxBits: maxBits,
+	}
 }
 
 // sizes holds the length in bits of a block with dynamic and with fixed codes.
@@ -25,8 +35,8 @@ type sizes struct {
 	dynamic, fixed int
 }
 
-// heap is the priority queue for building a tree. node[1] to node[n] are the nodes without a parent. node[max:] holds all
-// others, ordered by frequency.
+// heap is the priority queue for building a tree. node[1] to node[n] are the nodes without a
+// parent. node[max:] holds all others, ordered by frequency.
 type heap struct {
 	node  [heapSize]uint16
 	depth [heapSize]uint8
@@ -38,6 +48,7 @@ type heap struct {
 func (t *tree) build(s *sizes) {
 	h := heap{max: heapSize}
 	t.maxCode = -1
+
 	for n := range t.elems {
 		if t.freq[n] != 0 {
 			h.n++
@@ -46,23 +57,28 @@ func (t *tree) build(s *sizes) {
 		}
 		t.len[n] = 0
 	}
+
 	for h.n < 2 { // at least two codes, so that each has a bit
 		n := 0
 		if t.maxCode < 2 {
 			t.maxCode++
 			n = t.maxCode
 		}
+
 		h.n++
 		h.node[h.n] = uint16(n)
 		t.freq[n] = 1
 		s.dynamic--
+
 		if t.fixed != nil {
 			s.fixed -= int(t.fixed[n].len)
 		}
 	}
+
 	for n := h.n / 2; n >= 1; n-- {
 		t.sink(&h, n)
 	}
+
 	t.join(&h)
 	t.lengths(&h, s)
 }
@@ -85,10 +101,12 @@ func (t *tree) sink(h *heap, k int) {
 		h.node[k] = h.node[j]
 		k = j
 	}
+
 	h.node[k] = v
 }
 
-// join repeatedly merges the two least frequent nodes into an inner node, until only the root is left.
+// join repeatedly merges the two least frequent nodes into an inner node, until only the root is
+// left.
 func (t *tree) join(h *heap) {
 	for node := uint16(t.elems); ; node++ {
 		n := h.node[1]
@@ -103,10 +121,12 @@ func (t *tree) join(h *heap) {
 		t.dad[n], t.dad[m] = node, node
 		h.node[1] = node
 		t.sink(h, 1)
+
 		if h.n < 2 {
 			break
 		}
 	}
+
 	h.max--
 	h.node[h.max] = h.node[1]
 }
@@ -116,6 +136,7 @@ func (t *tree) lengths(h *heap, s *sizes) {
 	var count [maxBits + 1]uint16
 	overflow := 0
 	t.len[h.node[h.max]] = 0
+
 	at := h.max + 1
 	for ; at < heapSize; at++ {
 		n := int(h.node[at])
@@ -124,30 +145,37 @@ func (t *tree) lengths(h *heap, s *sizes) {
 			l = uint16(t.maxBits)
 			overflow++
 		}
+
 		t.len[n] = l
 		if n > t.maxCode {
 			continue // an inner node
 		}
+
 		count[l]++
 		x := 0
 		if n >= t.base {
 			x = int(t.extra[n-t.base])
 		}
+
 		s.dynamic += int(t.freq[n]) * (int(l) + x)
 		if t.fixed != nil {
 			s.fixed += int(t.freq[n]) * (int(t.fixed[n].len) + x)
 		}
 	}
+
 	if overflow > 0 {
 		t.shorten(h, s, &count, overflow)
 	}
+
 	for n := range t.elems {
 		t.codes[n] = symbolCode{len: t.len[n]}
 	}
+
 	assign(t.codes[:t.maxCode+1], count)
 }
 
-// shorten moves leaves up until no code is longer than maxBits, and then reassigns the lengths by frequency.
+// shorten moves leaves up until no code is longer than maxBits, and then reassigns the lengths by
+// frequency.
 func (t *tree) shorten(h *heap, s *sizes, count *[maxBits + 1]uint16, overflow int) {
 	for ; overflow > 0; overflow -= 2 {
 		l := t.maxBits - 1
@@ -158,6 +186,7 @@ func (t *tree) shorten(h *heap, s *sizes, count *[maxBits + 1]uint16, overflow i
 		count[l+1] += 2
 		count[t.maxBits]--
 	}
+
 	at := heapSize
 	for l := t.maxBits; l != 0; l-- {
 		for n := count[l]; n != 0; {
@@ -175,14 +204,15 @@ func (t *tree) shorten(h *heap, s *sizes, count *[maxBits + 1]uint16, overflow i
 	}
 }
 
-// runs run-length encodes the code lengths up to maxCode for the header of a dynamic block. It calls f with each length,
-// or with a repeat code and its count.
+// runs run-length encodes the code lengths up to maxCode for the header of a dynamic block. It
+// calls f with each length, or with a repeat code and its count.
 func (t *tree) runs(f func(code uint8, count int)) {
 	prev, next := -1, int(t.codes[0].len)
 	count, most, least := 0, 7, 4
 	if next == 0 {
 		most, least = 138, 3
 	}
+
 	for n := 0; n <= t.maxCode; n++ {
 		cur := next
 		next = 0xffff // the guard
@@ -192,6 +222,7 @@ func (t *tree) runs(f func(code uint8, count int)) {
 		if count++; count < most && cur == next {
 			continue
 		}
+
 		switch {
 		case count < least:
 			for range count {
@@ -208,7 +239,9 @@ func (t *tree) runs(f func(code uint8, count int)) {
 		default:
 			f(repeatZero11, count-11)
 		}
+
 		count, prev = 0, cur
+
 		switch {
 		case next == 0:
 			most, least = 138, 3

@@ -6,7 +6,8 @@ import (
 	"math/bits"
 )
 
-// PickBytes is the number of bytes that a pick spans. PickGroup is the number of positions in one group of PickMaxes.
+// PickBytes is the number of bytes that a pick spans. PickGroup is the number of positions in one
+// group of PickMaxes.
 const (
 	PickBytes = 32
 	PickGroup = 16
@@ -27,8 +28,8 @@ func Pick(b []byte, i int) uint32 {
 	return x * pickFactor
 }
 
-// PickMaxes sets dst[g] to the largest Pick among the PickGroup positions of b that start at g*PickGroup. b must have at
-// least len(dst)*PickGroup+PickBytes-1 bytes.
+// PickMaxes sets dst[g] to the largest Pick among the PickGroup positions of b that start at
+// g*PickGroup. b must have at least len(dst)*PickGroup+PickBytes-1 bytes.
 func PickMaxes(dst []uint32, b []byte) {
 	done := pickMaxesFast(dst, b)
 	for g := done; g < len(dst); g++ {
@@ -40,8 +41,8 @@ func PickMaxes(dst []uint32, b []byte) {
 	}
 }
 
-// Picks fills picks with the Pick of each position of b, and fills maxes as PickMaxes does. b must have
-// len(picks)+PickBytes-1 bytes, and maxes one entry for each whole group of picks.
+// Picks fills picks with the Pick of each position of b, and fills maxes as PickMaxes does. b must
+// have len(picks)+PickBytes-1 bytes, and maxes one entry for each whole group of picks.
 func Picks(picks, maxes []uint32, b []byte) {
 	i := picksFast(picks, maxes, b) * PickGroup
 	for ; i < len(picks); i++ {
@@ -67,16 +68,18 @@ func Changed(a, b []byte) int {
 			n += bits.OnesCount64(x & 0x0101010101010101)
 		}
 	}
+
 	for ; i < len(a); i++ {
 		if a[i] != b[i] {
 			n++
 		}
 	}
+
 	return n
 }
 
-// SameWord returns the first position at which the next eight bytes of b are zero or equal those of a. It returns max(0,
-// len(b)-7) if there is none. a and b must have the same length.
+// SameWord returns the first position at which the next eight bytes of b are zero or equal those of
+// a. It returns max(0, len(b)-7) if there is none. a and b must have the same length.
 func SameWord(a, b []byte) int {
 	for i := sameWordFast(a, b); i+8 <= len(b); {
 		// If byte i+7 differs and is not zero, no word that contains it can qualify.
@@ -90,11 +93,12 @@ func SameWord(a, b []byte) int {
 		}
 		i++
 	}
+
 	return max(0, len(b)-7)
 }
 
-// ZlibHead returns the position of the first zlib header in b, or len(b) if there is none. It recognises only streams
-// with a 32 KiB window and no dictionary (RFC 1950, section 2.2).
+// ZlibHead returns the position of the first zlib header in b, or len(b) if there is none. It
+// recognises only streams with a 32 KiB window and no dictionary (RFC 1950, section 2.2).
 func ZlibHead(b []byte) int {
 	for i := zlibHeadFast(b); i+1 < len(b); i++ {
 		k := bytes.IndexByte(b[i:len(b)-1], zlibMethod)
@@ -109,10 +113,12 @@ func ZlibHead(b []byte) int {
 	return len(b)
 }
 
-// zlibMethod is the first byte of a zlib stream with a window of 32 KiB (RFC 1950, section 2.2, CMF).
+// zlibMethod is the first byte of a zlib stream with a window of 32 KiB (RFC 1950, section 2.2,
+// CMF).
 const zlibMethod = 0x78
 
-// IsZlibHead reports whether two bytes are the header of a zlib stream with a 32 KiB window and no dictionary.
+// IsZlibHead reports whether two bytes are the header of a zlib stream with a 32 KiB window and no
+// dictionary.
 func IsZlibHead(method, flags byte) bool {
 	return method == zlibMethod && (int(method)<<8|int(flags))%31 == 0 && flags&0x20 == 0
 }

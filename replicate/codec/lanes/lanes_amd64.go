@@ -12,7 +12,8 @@ const (
 	zlibStep     = 32
 )
 
-// pickMaxesAVX2 implements PickMaxes for n > 0 groups. It reads pickRead bytes from the start of the last group.
+// pickMaxesAVX2 implements PickMaxes for n > 0 groups. It reads pickRead bytes from the start of
+// the last group.
 //
 //go:noescape
 func pickMaxesAVX2(dst *uint32, b *byte, n int)
@@ -27,14 +28,15 @@ func picksAVX2(picks, maxes *uint32, b *byte, n int)
 //go:noescape
 func changedAVX2(a, b *byte, n int) int
 
-// sameWordAVX2 scans n > 0 steps of sameWordStep bytes, and reads sameWordRead bytes from the start of the last step. It
-// returns the result of SameWord, or an earlier step boundary from which to continue the search.
+// sameWordAVX2 scans n > 0 steps of sameWordStep bytes, and reads sameWordRead bytes from the start
+// of the last step. It returns the result of SameWord, or an earlier step boundary from which to
+// continue the search.
 //
 //go:noescape
 func sameWordAVX2(a, b *byte, n int) int
 
-// zlibHeadAVX2 scans n > 0 steps of zlibStep positions, and reads one byte beyond them. It returns the result of
-// ZlibHead, or the end of the last step if it found nothing.
+// zlibHeadAVX2 scans n > 0 steps of zlibStep positions, and reads one byte beyond them. It returns
+// the result of ZlibHead, or the end of the last step if it found nothing.
 //
 //go:noescape
 func zlibHeadAVX2(b *byte, n int) int
@@ -49,7 +51,8 @@ func pickMaxesFast(dst []uint32, b []byte) int {
 	return n
 }
 
-// picksFast fills a prefix of maxes and the corresponding picks using AVX2, and returns the number of groups filled.
+// picksFast fills a prefix of maxes and the corresponding picks using AVX2, and returns the number
+// of groups filled.
 func picksFast(picks, maxes []uint32, b []byte) int {
 	n := min(len(maxes), (len(b)-pickRead)/PickGroup+1)
 	if !avx2 || n <= 0 || len(b) < pickRead {

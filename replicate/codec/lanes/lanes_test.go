@@ -8,7 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// like returns two slices of n bytes that often match. They use few distinct values, so that equal bytes, zeroes and runs are frequent.
+// like returns two slices of n bytes that often match. They use few distinct values, so that equal
+// bytes, zeroes and runs are frequent.
 func like(rnd *rand.Rand, n int) (a, b []byte) {
 	a, b = make([]byte, n), make([]byte, n)
 	kinds, copied := 1+rnd.IntN(256), rnd.IntN(20)
@@ -59,19 +60,23 @@ func check(t interface{ Fatalf(string, ...any) }, a, b []byte) {
 	if got, want := ZlibHead(b), zlibHead(b); got != want {
 		t.Fatalf("%x\na header at %d, want %d", b, got, want)
 	}
+
 	n := max(0, len(b)-PickBytes+1) / PickGroup
 	got := make([]uint32, n)
 	PickMaxes(got, b)
 	picks, maxes := make([]uint32, max(0, len(b)-PickBytes+1)), make([]uint32, n)
 	Picks(picks, maxes, b)
+
 	for i, p := range picks {
 		if p != Pick(b, i) {
 			t.Fatalf("%x\nposition %d: %d, want %d", b, i, p, Pick(b, i))
 		}
 	}
+
 	if !slices.Equal(got, maxes) {
 		t.Fatalf("%x\ngroups have %d, or %d", b, got, maxes)
 	}
+
 	for g := range got {
 		want := uint32(0)
 		for i := range PickGroup {
@@ -83,7 +88,8 @@ func check(t interface{ Fatalf(string, ...any) }, a, b []byte) {
 	}
 }
 
-// TestDefinitions compares each function with its reference implementation, for all lengths and alignments.
+// TestDefinitions compares each function with its reference implementation, for all lengths and
+// alignments.
 func TestDefinitions(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.OneOf(rapid.IntRange(0, 300), rapid.IntRange(0, 20000)).Draw(t, "bytes")
@@ -118,6 +124,7 @@ func BenchmarkLanes(b *testing.B) {
 	for i := range x {
 		x[i], y[i] = byte(rnd.Uint32()), byte(rnd.Uint32())
 	}
+
 	picks := make([]uint32, len(x)/PickGroup-2)
 	for _, c := range []struct {
 		name string

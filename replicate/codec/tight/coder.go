@@ -20,8 +20,8 @@ const (
 // ErrCorrupt means that a stream is not valid Writer output.
 var ErrCorrupt = errors.New("tight stream is damaged")
 
-// trainingData is the model's training data: the runs of sample small frames, with a newStream byte before each frame. A run
-// consists of its kind, a two-byte little-endian length, and its content.
+// trainingData is the model's training data: the runs of sample small frames, with a newStream byte
+// before each frame. A run consists of its kind, a two-byte little-endian length, and its content.
 //
 //go:embed learned.bin
 var trainingData []byte
@@ -32,22 +32,27 @@ var trainedModel = sync.OnceValue(func() *model { return train(trainingData) })
 func train(runs []byte) *model {
 	m := &model{}
 	m.start()
+
 	for len(runs) >= 3 {
 		if runs[0] == newStream {
 			m.stream()
 			runs = runs[1:]
 			continue
 		}
+
 		kind, n := int(runs[0]), int(runs[1])|int(runs[2])<<8
 		m.begin(kind)
+
 		for _, b := range runs[3 : 3+n] {
 			for i := 7; i >= 0; i-- {
 				m.predict()
 				m.learn(int(b >> i & 1))
 			}
 		}
+
 		runs = runs[3+n:]
 	}
+
 	return m
 }
 
@@ -71,7 +76,8 @@ type Writer struct {
 // NewWriter returns a Writer that appends to dst. The caller must call Finish.
 func NewWriter(dst []byte) *Writer { return &Writer{m: fresh(), out: arith.NewEncoder(dst)} }
 
-// Write encodes a run of bytes. kind must be below Kinds. Write panics if all runs together exceed BytesMax bytes.
+// Write encodes a run of bytes. kind must be below Kinds. Write panics if all runs together exceed
+// BytesMax bytes.
 func (w *Writer) Write(kind int, run []byte) {
 	if w.n += len(run); w.n > BytesMax {
 		panic(fmt.Sprintf("tight: %d bytes, at most %d", w.n, BytesMax))
@@ -86,7 +92,8 @@ func (w *Writer) Write(kind int, run []byte) {
 	}
 }
 
-// Len returns the length of the output so far, including the initial dst. Finish may add up to four bytes.
+// Len returns the length of the output so far, including the initial dst. Finish may add up to four
+// bytes.
 func (w *Writer) Len() int { return w.out.Len() }
 
 // Finish returns dst with the stream appended. The Writer must not be used afterwards.
@@ -106,12 +113,13 @@ type Reader struct {
 // NewReader returns a Reader for the stream in. The caller must call Close.
 func NewReader(in []byte) *Reader { return &Reader{m: fresh(), in: arith.NewDecoder(in)} }
 
-// Read fills run with the next run, which must be of the given kind. A damaged stream yields arbitrary bytes. Read
-// returns ErrCorrupt if more than BytesMax bytes are requested in total.
+// Read fills run with the next run, which must be of the given kind. A damaged stream yields
+// arbitrary bytes. Read returns ErrCorrupt if more than BytesMax bytes are requested in total.
 func (r *Reader) Read(kind int, run []byte) error {
 	if r.n += len(run); r.n > BytesMax {
 		return fmt.Errorf("%w: %d bytes, at most %d", ErrCorrupt, r.n, BytesMax)
 	}
+
 	r.m.begin(kind)
 	for k := range run {
 		for range 8 {
@@ -120,6 +128,7 @@ func (r *Reader) Read(kind int, run []byte) error {
 			run[k] = run[k]<<1 | byte(bit)
 		}
 	}
+
 	return nil
 }
 

@@ -30,9 +30,9 @@ func (s *slot) learn(bit int) {
 	s.n = min(s.n+1, countMax)
 }
 
-// model predicts bits. Each context yields a probability from the bits seen in that context before. A mixer, a single
-// neuron that learns which contexts to trust, combines them into one probability. All arithmetic uses integers, so the
-// result is the same on every machine.
+// model predicts bits. Each context yields a probability from the bits seen in that context before.
+// A mixer, a single neuron that learns which contexts to trust, combines them into one probability.
+// All arithmetic uses integers, so the result is the same on every machine.
 type model struct {
 	slots   [orders][1 << slotBits]slot
 	matches [matchMax + 1]slot                   // probability that a match predicts correctly, by match length
@@ -68,8 +68,9 @@ func (m *model) begin(kind int) {
 // pair returns the entry of m.after for the last two bytes.
 func (m *model) pair() *byte { return &m.after[uint16(m.recent)*0x9e37>>(16-pairBits)] }
 
-// next computes the contexts for the next byte: the previous byte, the previous three bytes, the position in the run, the
-// two bytes before the previous two, and the byte that last followed the previous two.
+// next computes the contexts for the next byte: the previous byte, the previous three bytes, the
+// position in the run, the two bytes before the previous two, and the byte that last followed the
+// previous two.
 func (m *model) next() {
 	m.partial = 1
 	kind, r := uint64(m.kind), m.recent
@@ -91,13 +92,15 @@ func (m *model) predict() uint32 {
 		m.used[i], m.signals[i] = k, x
 		sum += int64(w[i]) * int64(x)
 	}
+
 	m.signals[orders], m.signals[orders+1] = m.matching(), 256
 	sum += int64(w[orders])*int64(m.signals[orders]) + int64(w[orders+1])*256
 	m.mixed = max(32, min(1<<pointBits-32, arith.Squash(sum>>pointBits)))
 	return uint32(m.mixed)
 }
 
-// matching returns the mixer input from the match. It is 0 once the current byte differs from the predicted one.
+// matching returns the mixer input from the match. It is 0 once the current byte differs from the
+// predicted one.
 func (m *model) matching() int32 {
 	m.matched = -1
 	next := uint32(m.seen[m.match]) | 1<<8
@@ -105,9 +108,11 @@ func (m *model) matching() int32 {
 	for v := m.partial; v > 1; v >>= 1 {
 		bits++
 	}
+
 	if m.match == 0 || next>>(8-bits) != m.partial {
 		return 0
 	}
+
 	m.matched = int(next >> (7 - bits) & 1)
 	x := arith.Stretch(m.matches[min(m.agreed, matchMax)].p)
 	if m.matched == 0 {
@@ -123,9 +128,11 @@ func (m *model) learn(bit int) {
 	for i, x := range m.signals {
 		w[i] += (x*(off>>4) + 1<<(learnBits-1)) >> learnBits
 	}
+
 	for i, k := range m.used {
 		m.slots[i][k].learn(bit)
 	}
+
 	if m.matched >= 0 {
 		m.matches[min(m.agreed, matchMax)].learn(1 ^ bit ^ m.matched)
 	}
@@ -141,13 +148,16 @@ func (m *model) end(b byte) {
 	} else {
 		m.match, m.agreed = 0, 0
 	}
+
 	if m.at > 0 {
 		*m.pair() = b
 	}
+
 	m.n++
 	m.seen[m.n] = b
 	m.at++
 	m.recent = m.recent<<8 | uint64(b)
+
 	if m.at >= matchMin {
 		last := &m.last[uint32(m.recent&0xffffff)*0x9e3779b1>>(32-lastBits)]
 		if m.match == 0 && *last > 0 {
@@ -155,10 +165,12 @@ func (m *model) end(b byte) {
 		}
 		*last = uint16(m.n)
 	}
+
 	m.next()
 }
 
-// follow starts a match that predicts seen[p+1], if the bytes up to p match at least the last matchMin bytes.
+// follow starts a match that predicts seen[p+1], if the bytes up to p match at least the last
+// matchMin bytes.
 func (m *model) follow(p int) {
 	n := 0
 	for n < min(p, m.at, matchMax) && m.seen[p-n] == m.seen[m.n-n] {
@@ -176,9 +188,11 @@ func (m *model) start() {
 			m.slots[i][k].p = 1 << (pointBits - 1)
 		}
 	}
+
 	for i := range m.matches {
 		m.matches[i] = slot{uint16(1<<pointBits - 1 - 1<<pointBits/(i+2)), 4}
 	}
+
 	for i := range m.weights {
 		for k := range orders + 1 {
 			m.weights[i][k] = 3 << pointBits / 10

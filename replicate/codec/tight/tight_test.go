@@ -53,7 +53,8 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// TestSmall checks the model's purpose: data that it was trained on costs almost nothing, and other data hardly more than its size.
+// TestSmall checks the model's purpose: data that it was trained on costs almost nothing, and other
+// data hardly more than its size.
 func TestSmall(t *testing.T) {
 	for at := 0; at < len(trainingData); {
 		if trainingData[at] == newStream {
@@ -67,16 +68,19 @@ func TestSmall(t *testing.T) {
 		}
 		at += 3 + n
 	}
+
 	rnd, random := rand.New(rand.NewPCG(1, 1)), make([]byte, BytesMax)
 	for i := range random {
 		random[i] = byte(rnd.Uint32())
 	}
+
 	if got := len(written([]run{{7, random}})); got > BytesMax*21/20 {
 		t.Errorf("%d random bytes became %d", BytesMax, got)
 	}
 }
 
-// TestModelStays pins the model as of the introduction of its frame type, because other builds on other machines decode the packs.
+// TestModelStays pins the model as of the introduction of its frame type, because other builds on
+// other machines decode the packs.
 func TestModelStays(t *testing.T) {
 	b := written([]run{{0, []byte("\x00\x03digests.")}, {7, []byte("some content, and some content again")}, {7, []byte{1, 2, 3, 4, 5, 250, 251}}})
 	if got, want := hex.EncodeToString(b), "f7a1acd1d96ab1d4fdd3dc569dbf81156509755156e7a02cdc19cb89deba2380c18c98e455cadd6180b8db"; got != want {
@@ -105,6 +109,7 @@ func TestLimit(t *testing.T) {
 func FuzzReader(f *testing.F) {
 	f.Add(written([]run{{0, []byte("one")}, {7, []byte("two and two")}}), uint16(3), byte(7))
 	f.Add([]byte{}, uint16(900), byte(1))
+
 	f.Fuzz(func(t *testing.T, b []byte, n uint16, kind byte) {
 		r := NewReader(b)
 		out := make([]byte, n%BytesMax)

@@ -33,8 +33,8 @@ func (w *Writer) Empty() bool { return len(w.buf) == pack.HeaderBytes }
 // Fits reports whether a frame with n bytes of payload can be appended.
 func (w *Writer) Fits(n int) bool { return n >= 0 && n <= pack.MaxBytes-len(w.buf)-pack.FrameHeadBytes }
 
-// Append adds a frame with a copy of payload, and returns its offset for ReadFrame. The caller defines the meaning of
-// typ.
+// Append adds a frame with a copy of payload, and returns its offset for ReadFrame. The caller
+// defines the meaning of typ.
 func (w *Writer) Append(typ uint8, payload []byte) (uint32, error) {
 	if !w.Fits(len(payload)) {
 		return 0, fmt.Errorf("%w: frame of %d bytes at %d of %d", pack.ErrFull, len(payload), len(w.buf), pack.MaxBytes)

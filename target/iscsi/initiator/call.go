@@ -41,32 +41,38 @@ func (s *Session) newCall() *call {
 	return c
 }
 
-// end completes the call with err. The reader calls it once, after it has removed the call from the session's table.
+// end completes the call with err. The reader calls it once, after it has removed the call from the
+// session's table.
 func (c *call) end(err error) {
 	c.outcome = err
 	c.done <- struct{}{}
 }
 
-// begin assigns c a task tag and fills in the sequence numbers of h. It returns false if h is not immediate and the
-// command window is closed. The caller holds the write lock, so that commands are sent in the order of their numbers.
+// begin assigns c a task tag and fills in the sequence numbers of h. It returns false if h is not
+// immediate and the command window is closed. The caller holds the write lock, so that commands are
+// sent in the order of their numbers.
 func (s *Session) begin(c *call, h *wire.Header) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.err != nil {
 		return false, s.err
 	}
 	if !h.Immediate() && s.shutLocked() {
 		return false, nil
 	}
+
 	s.nextITT++
 	if s.nextITT == wire.NoTag {
 		s.nextITT = 1
 	}
+
 	c.itt = s.nextITT
 	s.calls[c.itt] = c
 	h.SetITT(c.itt)
 	h.SetWord(wire.OffCmdSN, s.cmdSN)
 	h.SetWord(wire.OffExpStatSN, s.expStatSN)
+
 	if !h.Immediate() {
 		s.cmdSN++
 	}
@@ -75,8 +81,8 @@ func (s *Session) begin(c *call, h *wire.Header) (bool, error) {
 
 func (s *Session) shutLocked() bool { return wire.SNLess(s.maxCmdSN, s.cmdSN) }
 
-// awaitWindow blocks until the command window opens or the session ends. The caller must not hold the write lock,
-// because the window opens only after other commands have answered their R2Ts.
+// awaitWindow blocks until the command window opens or the session ends. The caller must not hold
+// the write lock, because the window opens only after other commands have answered their R2Ts.
 func (s *Session) awaitWindow() {
 	s.mu.Lock()
 	for s.err == nil && s.shutLocked() {
@@ -100,11 +106,13 @@ func (s *Session) find(itt uint32) *call {
 	return s.calls[itt]
 }
 
-// exchange sends h with data, answers the target's R2Ts, and returns when the response has been stored in c.
+// exchange sends h with data, answers the target's R2Ts, and returns when the response has been
+// stored in c.
 func (s *Session) exchange(c *call, h *wire.Header, data []byte) error {
 	if err := s.submit(c, h, data); err != nil {
 		return err
 	}
+
 	for {
 		select {
 		case <-c.done:
@@ -137,10 +145,12 @@ func (s *Session) submit(c *call, h *wire.Header, data []byte) error {
 		s.awaitWindow()
 		s.write.Lock()
 	}
+
 	s.put(h, data)
 	if end := min(len(c.out), s.neg.firstBurst); !s.neg.initialR2T && len(data) < end {
 		s.putData(c, wire.NoTag, len(data), end)
 	}
+
 	err := s.writeOut()
 	s.write.Unlock()
 	if err != nil {
@@ -168,6 +178,7 @@ func (s *Session) put(h *wire.Header, data []byte) {
 	start := len(w.head)
 	w.head = wire.AppendHeader(w.head, h, s.neg.headerDigest)
 	w.vecs = append(w.vecs, w.head[start:])
+
 	if len(data) > 0 {
 		w.vecs = append(w.vecs, data)
 		start = len(w.head)
@@ -201,11 +212,13 @@ func (s *Session) onAnswer(h *wire.Header) error {
 	if cap(c.data) < n {
 		c.data = make([]byte, n)
 	}
+
 	c.data, c.answer = c.data[:n], *h
 	if err := s.rd.Data(c.data, n); err != nil {
 		c.end(err)
 		return err
 	}
+
 	c.end(nil)
 	return nil
 }
@@ -223,6 +236,7 @@ func (s *Session) onDataIn(h *wire.Header) error {
 	if err := s.rd.Data(c.in[off:off+n], n); err != nil {
 		return err
 	}
+
 	c.got += n
 	if h.Flags()&wire.DataStatus != 0 {
 		if c := s.take(h.ITT()); c != nil {
@@ -230,14 +244,17 @@ func (s *Session) onDataIn(h *wire.Header) error {
 			c.end(nil)
 		}
 	}
+
 	return nil
 }
 
-// onR2T passes an R2T to the goroutine that issued the command, which sends the data (RFC 7143, section 11.8).
+// onR2T passes an R2T to the goroutine that issued the command, which sends the data (RFC 7143,
+// section 11.8).
 func (s *Session) onR2T(h *wire.Header) error {
 	off, n := int(h.Word(wire.OffBufferOff)), int(h.Word(wire.OffLength))
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	c := s.calls[h.ITT()]
 	if c == nil {
 		return nil // aborted
@@ -245,6 +262,7 @@ func (s *Session) onR2T(h *wire.Header) error {
 	if n <= 0 || off < 0 || n > len(c.out)-off {
 		return fmt.Errorf("%w: R2T for %d+%d of %d bytes", ErrProtocol, off, n, len(c.out))
 	}
+
 	select {
 	case c.asked <- burst{h.Word(wire.OffTTT), off, off + n}:
 		return nil
@@ -258,13 +276,16 @@ func (s *Session) putData(c *call, ttt uint32, from, to int) {
 	s.mu.Lock()
 	exp := s.expStatSN
 	s.mu.Unlock()
+
 	for sn := uint32(0); from < to; sn++ {
 		n := min(to-from, s.neg.maxSend)
 		var h wire.Header
 		h.SetOpcode(wire.DataOut)
+
 		if from+n == to {
 			h.SetFlags(wire.Final)
 		}
+
 		h.SetITT(c.itt)
 		h.SetWord(wire.OffTTT, ttt)
 		h.SetWord(wire.OffExpStatSN, exp)
@@ -291,9 +312,10 @@ func (r Result) Err() error {
 	return &StatusError{r.Status, r.Sense}
 }
 
-// Command sends a CDB of at most 16 bytes to the session's LUN. out is the data-out and in receives the data-in; at
-// least one of them must be empty. The caller must not touch either until Command returns. The error reports only
-// session failures. A status other than GOOD is returned in the Result.
+// Command sends a CDB of at most 16 bytes to the session's LUN. out is the data-out and in receives
+// the data-in; at least one of them must be empty. The caller must not touch either until Command
+// returns. The error reports only session failures. A status other than GOOD is returned in the
+// Result.
 func (s *Session) Command(cdb, out, in []byte) (Result, error) {
 	return s.CommandTo(s.lun(), cdb, out, in)
 }
@@ -317,6 +339,7 @@ func (s *Session) command(c *call, lun uint64, cdb, out, in []byte) error {
 	h.SetLUN(lun)
 	copy(h[wire.OffCDB:], cdb)
 	c.in, c.out = in, out
+
 	flags, immediate := byte(0x01), 0 // simple task
 	switch {
 	case len(out) > 0:
@@ -329,9 +352,11 @@ func (s *Session) command(c *call, lun uint64, cdb, out, in []byte) error {
 		flags |= wire.CommandRead
 		h.SetWord(wire.OffEDTL, uint32(len(in)))
 	}
+
 	if len(out) == 0 || s.neg.initialR2T || immediate == min(len(out), s.neg.firstBurst) {
 		flags |= wire.Final // no unsolicited data follows
 	}
+
 	h.SetFlags(flags)
 	return s.exchange(c, &h, out[:immediate])
 }
@@ -344,9 +369,11 @@ func (c *call) result() Result {
 	case c.answer.Flags()&wire.ResidualOver != 0:
 		r.Residual = -int(c.answer.Word(wire.OffLength))
 	}
+
 	if len(c.data) >= 2 && c.answer.Opcode() == wire.SCSIResponse {
 		n := int(c.data[0])<<8 | int(c.data[1])
 		r.Sense = append([]byte(nil), c.data[2:min(2+n, len(c.data))]...)
 	}
+
 	return r
 }

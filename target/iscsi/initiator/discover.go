@@ -21,14 +21,17 @@ func Discover(ctx context.Context, addr string, opt Options) ([]Target, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	text, err := s.Text(wire.AppendText(nil, wire.Pair{Key: "SendTargets", Value: "All"}))
 	if err = errors.Join(err, s.Logout()); err != nil {
 		return nil, err
 	}
+
 	pairs, err := wire.ParseText(text)
 	if err != nil {
 		return nil, err
 	}
+
 	var found []Target
 	for _, p := range pairs {
 		switch {
@@ -40,10 +43,12 @@ func Discover(ctx context.Context, addr string, opt Options) ([]Target, error) {
 			last.Portals = append(last.Portals, portal)
 		}
 	}
+
 	return found, nil
 }
 
-// Text sends a text request and returns the whole answer, which may come in parts (RFC 7143, section 11.10).
+// Text sends a text request and returns the whole answer, which may come in parts (RFC 7143,
+// section 11.10).
 func (s *Session) Text(request []byte) ([]byte, error) {
 	var answer []byte
 	ttt := uint32(wire.NoTag)
@@ -53,16 +58,19 @@ func (s *Session) Text(request []byte) ([]byte, error) {
 		h.SetImmediate()
 		h.SetFlags(wire.Final)
 		h.SetWord(wire.OffTTT, ttt)
+
 		c := s.newCall()
 		if err := s.exchange(c, &h, request); err != nil {
 			return nil, err
 		}
+
 		answer = append(answer, c.data...)
 		ttt, request = c.answer.Word(wire.OffTTT), nil
 		if c.answer.Flags()&wire.Final != 0 {
 			return answer, nil
 		}
 	}
+
 	return nil, fmt.Errorf("%w: endless text", ErrProtocol)
 }
 
@@ -89,8 +97,8 @@ const (
 	TargetColdReset = 7
 )
 
-// Manage sends a task management function and returns its response code, 0 for complete. ref is the tag of the task
-// to abort, for AbortTask.
+// Manage sends a task management function and returns its response code, 0 for complete. ref is the
+// tag of the task to abort, for AbortTask.
 func (s *Session) Manage(function byte, ref uint32) (byte, error) {
 	var h wire.Header
 	h.SetOpcode(wire.TaskRequest)

@@ -26,6 +26,7 @@ func (s *Session) ready() error {
 			return e
 		}
 	}
+
 	return fmt.Errorf("%w: more than %d unit attentions", ErrProtocol, attentionsMax)
 }
 
@@ -36,7 +37,8 @@ func (s *Session) readCapacity() error {
 	return err
 }
 
-// Capacity asks for the size in bytes and the logical block size: READ CAPACITY (16) (SBC-3, section 5.16).
+// Capacity asks for the size in bytes and the logical block size: READ CAPACITY (16) (SBC-3,
+// section 5.16).
 func (s *Session) Capacity() (size int64, blockSize int, err error) {
 	var in [32]byte
 	r, err := s.Command([]byte{0: 0x9e, 1: 0x10, 13: 32, 15: 0}, nil, in[:])
@@ -46,6 +48,7 @@ func (s *Session) Capacity() (size int64, blockSize int, err error) {
 	if err != nil {
 		return 0, 0, fmt.Errorf("reading the capacity: %w", err)
 	}
+
 	blocks := binary.BigEndian.Uint64(in[:]) + 1
 	blockSize = int(binary.BigEndian.Uint32(in[8:]))
 	if blockSize < 512 || blockSize > 1<<16 || blocks > 1<<62/uint64(blockSize) {
@@ -54,11 +57,12 @@ func (s *Session) Capacity() (size int64, blockSize int, err error) {
 	return int64(blocks) * int64(blockSize), blockSize, nil
 }
 
-// transferMax is the longest single READ or WRITE, in bytes. Longer calls are split into several commands.
+// transferMax is the longest single READ or WRITE, in bytes. Longer calls are split into several
+// commands.
 const transferMax = 1 << 20
 
-// ReadAt fills p from offset off. len(p) and off must be multiples of the block size. After an error the content of p
-// is unspecified.
+// ReadAt fills p from offset off. len(p) and off must be multiples of the block size. After an
+// error the content of p is unspecified.
 func (s *Session) ReadAt(p []byte, off int64) error {
 	return s.pieces(p, off, func(part []byte, at int64) error {
 		cdb := s.cdb16(0x88, 0, at, len(part))
@@ -66,8 +70,8 @@ func (s *Session) ReadAt(p []byte, off int64) error {
 	})
 }
 
-// WriteAt stores p at off. len(p) and off must be multiples of the block size. With fua the write is on stable storage
-// on return.
+// WriteAt stores p at off. len(p) and off must be multiples of the block size. With fua the write
+// is on stable storage on return.
 func (s *Session) WriteAt(p []byte, off int64, fua bool) error {
 	var flags byte
 	if fua {
@@ -79,7 +83,8 @@ func (s *Session) WriteAt(p []byte, off int64, fua bool) error {
 	})
 }
 
-// Sync sends SYNCHRONIZE CACHE (16), which returns once all previously acknowledged writes are on stable storage.
+// Sync sends SYNCHRONIZE CACHE (16), which returns once all previously acknowledged writes are on
+// stable storage.
 func (s *Session) Sync() error {
 	r, err := s.Command([]byte{0: 0x91, 15: 0}, nil, nil)
 	if err == nil {
@@ -96,6 +101,7 @@ func (s *Session) pieces(p []byte, off int64, f func(part []byte, at int64) erro
 	if off%bs != 0 || int64(len(p))%bs != 0 {
 		return fmt.Errorf("%d+%d is not aligned to blocks of %d bytes", off, len(p), bs)
 	}
+
 	for len(p) > 0 {
 		part := p[:min(len(p), transferMax)]
 		if err := f(part, off); err != nil {
@@ -103,6 +109,7 @@ func (s *Session) pieces(p []byte, off int64, f func(part []byte, at int64) erro
 		}
 		p, off = p[len(part):], off+int64(len(part))
 	}
+
 	return nil
 }
 
@@ -116,6 +123,7 @@ func (s *Session) cdb16(op, flags byte, off int64, n int) [16]byte {
 func (s *Session) move(what string, cdb [16]byte, out, in []byte, at int64) error {
 	c := s.newCall()
 	defer callPool.Put(c)
+
 	err := s.command(c, s.lun(), cdb[:], out, in)
 	if err == nil && scsi.Status(c.answer[3]) != scsi.Good {
 		err = c.result().Err()

@@ -24,6 +24,7 @@ func target(t *testing.T, play func(nc net.Conn, rd *wire.Reader)) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -125,16 +126,19 @@ func TestLoginFails(t *testing.T) {
 		h.SetWord(wire.OffLoginState, 0x02010000)
 		_, _ = nc.Write(wire.AppendPDU(nil, h, nil, false, false))
 	})
+
 	var e *initiator.LoginError
 	_, err := initiator.Dial(context.Background(), addr, "iqn.x", initiator.Options{})
 	if !errors.As(err, &e) || e.Status != 0x0201 || !errors.Is(err, initiator.ErrLogin) {
 		t.Errorf("%v, want login status 0x0201", err)
 	}
+
 	silent := target(t, func(nc net.Conn, _ *wire.Reader) { _, _ = io.Copy(io.Discard, nc) })
 	begin := initiator.Options{LoginTimeout: 50 * time.Millisecond}
 	if _, err := initiator.Dial(context.Background(), silent, "iqn.x", begin); err == nil {
 		t.Error("a session with a target that says nothing")
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if _, err := initiator.Dial(ctx, addr, "iqn.x", initiator.Options{}); !errors.Is(err, context.Canceled) {

@@ -41,6 +41,7 @@ func (s *Session) login() error {
 	if err := s.nc.SetDeadline(time.Now().Add(s.opt.LoginTimeout)); err != nil {
 		return err
 	}
+
 	l := &loginState{s: s, neg: s.neg}
 	s.rd.MaxData = 64 << 10
 	if err := l.security(); err != nil {
@@ -49,6 +50,7 @@ func (s *Session) login() error {
 	if err := l.operational(); err != nil {
 		return err
 	}
+
 	s.neg = l.neg
 	s.rd.HeaderDigest, s.rd.DataDigest = l.neg.headerDigest, l.neg.dataDigest
 	s.rd.MaxData = max(s.opt.MaxRecv, 64<<10)
@@ -63,10 +65,12 @@ func (l *loginState) security() error {
 	} else {
 		pairs = append(pairs, wire.Pair{Key: "SessionType", Value: "Normal"}, wire.Pair{Key: "TargetName", Value: l.s.iqn})
 	}
+
 	if o.User == "" {
 		_, err := l.exchange(append(pairs, wire.Pair{Key: "AuthMethod", Value: "None"}), stageOperational)
 		return err
 	}
+
 	answer, err := l.exchange(append(pairs, wire.Pair{Key: "AuthMethod", Value: "CHAP"}), stageSecurity)
 	if err != nil {
 		return err
@@ -84,17 +88,20 @@ func (l *loginState) chap() error {
 	if err != nil {
 		return err
 	}
+
 	algorithm, _ := wire.Lookup(answer, "CHAP_A")
 	idText, _ := wire.Lookup(answer, "CHAP_I")
 	id, err := wire.ParseNumber(idText, 0, 255)
 	if err != nil {
 		return fmt.Errorf("CHAP_I: %w", err)
 	}
+
 	text, _ := wire.Lookup(answer, "CHAP_C")
 	challenge, err := wire.ParseBinary(text, 1024)
 	if err != nil {
 		return fmt.Errorf("CHAP_C: %w", err)
 	}
+
 	response := wire.CHAPResponse(algorithm, byte(id), []byte(o.Secret), challenge)
 	pairs := []wire.Pair{{Key: "CHAP_N", Value: o.User}, {Key: "CHAP_R", Value: wire.FormatBinary(response)}}
 	ours, ourID := []byte(nil), byte(0)
@@ -103,15 +110,18 @@ func (l *loginState) chap() error {
 		pairs = append(pairs, wire.Pair{Key: "CHAP_I", Value: strconv.Itoa(int(ourID))},
 			wire.Pair{Key: "CHAP_C", Value: wire.FormatBinary(ours)})
 	}
+
 	if answer, err = l.exchange(pairs, stageOperational); err != nil || o.MutualUser == "" {
 		return err
 	}
+
 	name, _ := wire.Lookup(answer, "CHAP_N")
 	text, _ = wire.Lookup(answer, "CHAP_R")
 	got, err := wire.ParseBinary(text, 1024)
 	if err != nil {
 		return fmt.Errorf("CHAP_R: %w", err)
 	}
+
 	want := wire.CHAPResponse(algorithm, ourID, []byte(o.MutualSecret), ours)
 	if name != o.MutualUser || !wire.CHAPEqual(got, want) {
 		return fmt.Errorf("%w: the target is not %s", ErrLogin, o.MutualUser)
@@ -127,6 +137,7 @@ func (l *loginState) operational() error {
 		}
 		return "None"
 	}
+
 	answer, err := l.exchange([]wire.Pair{
 		{Key: "HeaderDigest", Value: digests(o.HeaderDigest)},
 		{Key: "DataDigest", Value: digests(o.DataDigest)},
@@ -146,11 +157,13 @@ func (l *loginState) operational() error {
 	if err != nil {
 		return err
 	}
+
 	for _, p := range answer {
 		if err := l.note(p); err != nil {
 			return fmt.Errorf("%s: %w", p.Key, err)
 		}
 	}
+
 	return nil
 }
 
@@ -162,6 +175,7 @@ func (l *loginState) note(p wire.Pair) error {
 		n, err = wire.ParseNumber(p.Value, lo, hi)
 		*to = int(n)
 	}
+
 	switch p.Key {
 	case "HeaderDigest":
 		l.neg.headerDigest = p.Value == "CRC32C"
@@ -176,11 +190,12 @@ func (l *loginState) note(p wire.Pair) error {
 	case "FirstBurstLength":
 		number(&l.neg.firstBurst, 512, 1<<24-1)
 	}
+
 	return err
 }
 
-// exchange sends pairs and requests a transition to stage next, unless that is the current stage. It repeats the request
-// until the target agrees, and returns all keys that the target has sent.
+// exchange sends pairs and requests a transition to stage next, unless that is the current stage.
+// It repeats the request until the target agrees, and returns all keys that the target has sent.
 func (l *loginState) exchange(pairs []wire.Pair, next byte) ([]wire.Pair, error) {
 	var answers []wire.Pair
 	text := wire.AppendText(nil, pairs...)
@@ -189,11 +204,13 @@ func (l *loginState) exchange(pairs []wire.Pair, next byte) ([]wire.Pair, error)
 		if err != nil {
 			return nil, err
 		}
+
 		text = nil
 		got, err := wire.ParseText(data)
 		if err != nil {
 			return nil, err
 		}
+
 		answers = append(answers, got...)
 		if r.Flags()&wire.Continue != 0 {
 			continue
@@ -201,6 +218,7 @@ func (l *loginState) exchange(pairs []wire.Pair, next byte) ([]wire.Pair, error)
 		if next == l.stage {
 			return answers, nil
 		}
+
 		if r.Flags()&wire.Transit != 0 {
 			if got := r.Flags() & 3; got != next {
 				return nil, fmt.Errorf("%w: stage %d, want %d", ErrProtocol, got, next)
@@ -209,6 +227,7 @@ func (l *loginState) exchange(pairs []wire.Pair, next byte) ([]wire.Pair, error)
 			return answers, nil
 		}
 	}
+
 	return nil, fmt.Errorf("%w: login takes more than %d requests", ErrLogin, loginRounds)
 }
 
@@ -219,21 +238,26 @@ func (l *loginState) round(text []byte, next byte) (wire.Header, []byte, error) 
 	h.SetOpcode(wire.LoginReq)
 	h.SetImmediate()
 	h.SetFlags(l.stage << 2)
+
 	if next != l.stage {
 		h.SetFlags(wire.Transit | l.stage<<2 | next)
 	}
+
 	copy(h[wire.OffISID:], s.opt.ISID[:])
 	h[wire.OffTSIH], h[wire.OffTSIH+1] = byte(l.tsih>>8), byte(l.tsih)
 	h.SetITT(1)
 	h.SetWord(wire.OffCmdSN, 1)
 	h.SetWord(wire.OffExpStatSN, s.expStatSN)
+
 	if _, err := s.nc.Write(wire.AppendPDU(nil, &h, text, false, false)); err != nil {
 		return h, nil, err
 	}
+
 	var r wire.Header
 	if _, err := s.rd.Next(&r); err != nil {
 		return r, nil, err
 	}
+
 	data := make([]byte, r.DataLen())
 	if err := s.rd.Data(data, len(data)); err != nil {
 		return r, nil, err
@@ -244,6 +268,7 @@ func (l *loginState) round(text []byte, next byte) (wire.Header, []byte, error) 
 	if status := uint16(r.Word(wire.OffLoginState) >> 16); status != 0 {
 		return r, nil, &LoginError{status}
 	}
+
 	s.expStatSN = r.Word(wire.OffStatSN) + 1
 	s.cmdSN, s.maxCmdSN = r.Word(wire.OffExpCmdSN), r.Word(wire.OffMaxCmdSN)
 	return r, data, nil

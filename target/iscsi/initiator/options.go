@@ -50,11 +50,13 @@ func (o Options) withDefaults() Options {
 	if o.ISID == [6]byte{} {
 		o.ISID = [6]byte{0x80, 0x57, 0x45, 0x49, 0, 1} // random format (RFC 7143, section 11.12.5)
 	}
+
 	orElse(&o.MaxRecv, 256<<10)
 	orElse(&o.MaxBurst, 1<<20)
 	orElse(&o.FirstBurst, 256<<10)
 	orElse(&o.MaxR2T, 8)
 	o.MaxR2T = min(o.MaxR2T, burstsMax)
+
 	if o.LoginTimeout <= 0 {
 		o.LoginTimeout = defaultTimeout
 	}

@@ -61,23 +61,35 @@ func connect(ctx context.Context, addr, iqn string, opt Options) (*Session, erro
 	opt = opt.withDefaults()
 	ctx, cancel := context.WithTimeout(ctx, opt.LoginTimeout)
 	defer cancel()
+
 	var d net.Dialer
 	nc, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("connecting to %s: %w", addr, err)
 	}
-	s := &Session{opt: opt, iqn: iqn, nc: nc, rd: wire.NewReader(nc, 128<<10), calls: make(map[uint32]*call),
-		neg: defaultNegotiated(), asides: make(chan struct{}, asyncWritesMax)}
+
+	s := &Session{
+		opt:    opt,
+		iqn:    iqn,
+		nc:     nc,
+		rd:     wire.NewReader(nc, 128<<10),
+		calls:  make(map[uint32]*call),
+		neg:    defaultNegotiated(),
+		asides: make(chan struct{}, asyncWritesMax),
+	}
+
 	s.room = sync.NewCond(&s.mu)
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	err = s.login()
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
+
 	if err != nil {
 		_ = nc.Close()
 		return nil, fmt.Errorf("logging in to %s at %s: %w", iqn, addr, err)
 	}
+
 	s.wg.Go(s.read)
 	return s, nil
 }
@@ -117,7 +129,8 @@ func (s *Session) requestLogout(c *call) error {
 	return s.submit(c, &h, nil)
 }
 
-// fail records why the session ended, and closes the connection, which stops the reader. Only the first call has an effect.
+// fail records why the session ended, and closes the connection, which stops the reader. Only the
+// first call has an effect.
 func (s *Session) fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,9 +141,10 @@ func (s *Session) fail(err error) {
 	}
 }
 
-// read processes PDUs until the connection ends, and then ends all pending calls. Only the reader ends calls, because it
-// may be writing to a call's buffer at any time. It never writes to the connection: a target stops reading when its
-// responses are not consumed, so a blocked write here would deadlock both sides.
+// read processes PDUs until the connection ends, and then ends all pending calls. Only the reader
+// ends calls, because it may be writing to a call's buffer at any time. It never writes to the
+// connection: a target stops reading when its responses are not consumed, so a blocked write here
+// would deadlock both sides.
 func (s *Session) read() {
 	s.fail(s.handleAll())
 	s.mu.Lock()
@@ -158,6 +172,7 @@ func (s *Session) handleAll() error {
 func (s *Session) handle(h *wire.Header) error {
 	n := h.DataLen()
 	s.noteWindow(h)
+
 	switch h.Opcode() {
 	case wire.DataIn:
 		return s.onDataIn(h)
@@ -180,10 +195,12 @@ func (s *Session) handle(h *wire.Header) error {
 	case wire.SCSIResponse, wire.TaskResponse, wire.TextResp, wire.LogoutResp:
 		return s.onAnswer(h)
 	}
+
 	return fmt.Errorf("%w: opcode %#x", ErrProtocol, h.Opcode())
 }
 
-// noteWindow updates the sequence numbers from a PDU that the target sent (RFC 7143, section 4.2.2).
+// noteWindow updates the sequence numbers from a PDU that the target sent (RFC 7143, section
+// 4.2.2).
 func (s *Session) noteWindow(h *wire.Header) {
 	s.mu.Lock()
 	if last := h.Word(wire.OffMaxCmdSN); wire.SNLess(s.maxCmdSN, last) {
@@ -209,6 +226,7 @@ func (s *Session) onNopIn(h *wire.Header) error {
 	if h.Word(wire.OffTTT) == wire.NoTag {
 		return nil
 	}
+
 	var r wire.Header
 	r.SetOpcode(wire.NopOut)
 	r.SetImmediate()
@@ -234,8 +252,8 @@ func (s *Session) writeAsync(write func() error) {
 	})
 }
 
-// onAsync logs out when the target asks for it (RFC 7143, section 11.9.1); the session then ends when the target
-// closes the connection. Other events change nothing here.
+// onAsync logs out when the target asks for it (RFC 7143, section 11.9.1); the session then ends
+// when the target closes the connection. Other events change nothing here.
 func (s *Session) onAsync(h *wire.Header) {
 	if h[36] == 1 {
 		s.writeAsync(func() error { return s.requestLogout(s.newCall()) })

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// stalledConn delivers a header, and then holds the read of the data until resume is closed, even if it is closed itself.
+// stalledConn delivers a header, and then holds the read of the data until resume is closed, even
+// if it is closed itself.
 type stalledConn struct {
 	net.Conn
 	header          []byte
@@ -43,9 +44,11 @@ func TestCallOutlivesItsDataIn(t *testing.T) {
 	s.wg.Go(s.read)
 	<-nc.reading
 	s.fail(ErrClosed)
+
 	if len(c.done) > 0 {
 		t.Error("the call ended while its data was being read")
 	}
+
 	close(nc.resume)
 	s.wg.Wait()
 	if len(c.done) != 1 || !errors.Is(c.outcome, ErrClosed) {

@@ -18,6 +18,7 @@ func runReportGroups(op *Op, _ []byte) {
 	if op.cdb[1]>>5 == 1 { // extended header
 		b = append(b, 0x10, 0, 0, 0)
 	}
+
 	d := [12]byte{0: 0x00, 1: 0x01} // state: active/optimized; AO_SUP
 	binary.BigEndian.PutUint16(d[2:], group)
 	d[7] = 1 // one port

@@ -5,15 +5,17 @@ import (
 	"sync"
 )
 
-// This file holds the atomic commands. COMPARE AND WRITE and ORWRITE hold an exclusive range lock while they read and
-// write, which makes them atomic with respect to every other command that modifies the unit through this package.
+// This file holds the atomic commands. COMPARE AND WRITE and ORWRITE hold an exclusive range lock
+// while they read and write, which makes them atomic with respect to every other command that
+// modifies the unit through this package.
 
-// parseWriteAtomic parses WRITE ATOMIC (SBC-4, section 5.48). Atomic boundaries are not supported. The command runs as
-// an ordinary write, because the device guarantees atomicity up to AtomicMax.
+// parseWriteAtomic parses WRITE ATOMIC (SBC-4, section 5.48). Atomic boundaries are not supported.
+// The command runs as an ordinary write, because the device guarantees atomicity up to AtomicMax.
 func parseWriteAtomic(op *Op) bool {
 	u := op.nexus.unit
 	blocks := uint64(op.u16(12))
 	op.fua = op.cdb[1]&bitFUA != 0
+
 	switch {
 	case !op.unprotected():
 		return false
@@ -24,13 +26,14 @@ func parseWriteAtomic(op *Op) bool {
 	case op.n > int64(u.id.AtomicMax):
 		return op.badField(12)
 	}
+
 	op.asWrite()
 	op.OutLess = false
 	return true
 }
 
-// parseCompareAndWrite parses COMPARE AND WRITE (SBC-3, section 5.3). The data-out holds the data to compare, followed
-// by the data to write.
+// parseCompareAndWrite parses COMPARE AND WRITE (SBC-3, section 5.3). The data-out holds the data
+// to compare, followed by the data to write.
 func parseCompareAndWrite(op *Op) bool {
 	op.fua = op.cdb[1]&bitFUA != 0
 	if !op.unprotected() || !op.place(op.u64(2), uint64(op.cdb[13])) {
@@ -63,24 +66,30 @@ func parseOrWrite16(op *Op) bool {
 // orBuffers hold the old content for ORWRITE.
 var orBuffers = sync.Pool{New: func() any { return new([MaxTransfer]byte) }}
 
-// runOrWrite implements ORWRITE (SBC-3, section 5.12). The 16-byte form always combines the old and new data with OR.
+// runOrWrite implements ORWRITE (SBC-3, section 5.12). The 16-byte form always combines the old and
+// new data with OR.
 func runOrWrite(op *Op, out []byte) {
 	if len(out) == 0 {
 		return
 	}
+
 	u := op.nexus.unit
 	buf := orBuffers.Get().(*[MaxTransfer]byte)
 	defer orBuffers.Put(buf)
+
 	u.ranges.lock(&op.span, op.off, op.n, true)
 	defer u.ranges.unlock(&op.span)
+
 	result := buf[:op.n]
 	if !op.load(result, op.off) {
 		return
 	}
+
 	for i := 0; i < len(result); i += 8 { // a block is a multiple of 8 bytes
 		w := binary.NativeEndian.Uint64(result[i:]) | binary.NativeEndian.Uint64(out[i:])
 		binary.NativeEndian.PutUint64(result[i:], w)
 	}
+
 	if !op.aborted.Load() {
 		op.store(result, op.off)
 	}

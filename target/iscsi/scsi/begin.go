@@ -1,10 +1,11 @@
 package scsi
 
-// flatZero is LUN 0 in flat space addressing; peripheral device addressing has all zeroes (SAM-5, section 4.7.7).
+// flatZero is LUN 0 in flat space addressing; peripheral device addressing has all zeroes (SAM-5,
+// section 4.7.7).
 const flatZero = 0x4000 << 48
 
-// access determines which reservations held by other nexuses conflict with a command (SPC-4, table 66; SBC-3, table
-// 16).
+// access determines which reservations held by other nexuses conflict with a command (SPC-4, table
+// 66; SBC-3, table 16).
 type access uint8
 
 const (
@@ -15,9 +16,10 @@ const (
 	accessAdmin               // conflicts like accessWrite, but is allowed on a write-protected unit
 )
 
-// Begin parses and validates a command. lun is the LUN field as received. cdb must have at least 16 bytes, even for a
-// shorter command. If Begin returns false, the command is already complete, and Status, Sense and In are set. If it
-// returns true, the transport must receive OutLen bytes of data-out and call Run.
+// Begin parses and validates a command. lun is the LUN field as received. cdb must have at least 16
+// bytes, even for a shorter command. If Begin returns false, the command is already complete, and
+// Status, Sense and In are set. If it returns true, the transport must receive OutLen bytes of
+// data-out and call Run.
 func (n *Nexus) Begin(op *Op, lun uint64, cdb []byte) bool {
 	op.reset(n, cdb)
 	op.cmd = lookup(n.unit, cdb)
@@ -39,8 +41,8 @@ func (n *Nexus) Begin(op *Op, lun uint64, cdb []byte) bool {
 	return op.parse()
 }
 
-// reportAttention fails op with the oldest pending unit attention, unless the command is exempt (SPC-4, section 5.14). It
-// returns true if the command may proceed.
+// reportAttention fails op with the oldest pending unit attention, unless the command is exempt
+// (SPC-4, section 5.14). It returns true if the command may proceed.
 func (n *Nexus) reportAttention(op *Op) bool {
 	if n.size.Load() != n.unit.dev.Size() {
 		n.noticeSize()
@@ -54,7 +56,8 @@ func (n *Nexus) reportAttention(op *Op) bool {
 	return true
 }
 
-// admit checks that the unit is current, that no reservation blocks op, and that a medium is present if op needs one.
+// admit checks that the unit is current, that no reservation blocks op, and that a medium is
+// present if op needs one.
 func (n *Nexus) admit(op *Op) bool {
 	u := n.unit
 	if u.outdated() {
@@ -63,17 +66,21 @@ func (n *Nexus) admit(op *Op) bool {
 	if u.gate.Load() == 0 {
 		return true
 	}
+
 	u.mu.Lock()
 	defer u.mu.Unlock()
+
 	a := op.cmd.access
 	if a != accessFree && u.mu.reserver != nil && u.mu.reserver != n {
 		op.Status = ReservationConflict
 		return false
 	}
+
 	if u.mu.pr.conflicts(n.port, a) {
 		op.Status = ReservationConflict
 		return false
 	}
+
 	if u.mu.ejected && op.cmd.medium {
 		return op.fail(MediumNotPresent)
 	}
@@ -93,7 +100,8 @@ func (op *Op) parse() bool {
 	return true
 }
 
-// writable fails op if the device or the nexus is read-only, or if software write protection (SWP) is on.
+// writable fails op if the device or the nexus is read-only, or if software write protection (SWP)
+// is on.
 func (op *Op) writable() bool {
 	u := op.nexus.unit
 	if u.dev.ReadOnly() || op.nexus.reader {
@@ -102,15 +110,17 @@ func (op *Op) writable() bool {
 	if u.gate.Load()&gateProtect != 0 {
 		return op.fail(SoftwareWriteProtected)
 	}
+
 	if !op.nexus.claimWrite() {
 		op.Status = ReservationConflict
 		return false
 	}
+
 	return true
 }
 
-// unknown fails a CDB that is not in the table. An unknown service action is reported as an invalid field (SPC-4,
-// section 4.2.5.2).
+// unknown fails a CDB that is not in the table. An unknown service action is reported as an invalid
+// field (SPC-4, section 4.2.5.2).
 func (op *Op) unknown() bool {
 	if len(table[op.cdb[0]].actions) > 0 {
 		return op.badField(1)
@@ -123,6 +133,7 @@ func (op *Op) beginUnknownLUN() bool {
 	if op.cmd == nil {
 		return op.fail(LUNotSupported)
 	}
+
 	switch op.cmd.opcode {
 	case opReportLUNs:
 		return op.parse()
@@ -137,5 +148,6 @@ func (op *Op) beginUnknownLUN() bool {
 		op.reply(Sense{Code: LUNotSupported}.Append(nil, op.cdb[1]&1 != 0))
 		return false
 	}
+
 	return op.fail(LUNotSupported)
 }

@@ -28,9 +28,10 @@ func parseAlloc32At10(op *Op) bool {
 	return true
 }
 
-// runReadCapacity16 implements READ CAPACITY (16) (SBC-3, section 5.16.2). It reports thin provisioning, that unmapped
-// blocks read as zeroes, and no protection information. The physical block size equals the logical one, because the
-// write path stores exactly the written blocks and a loss of power cannot damage adjacent ones.
+// runReadCapacity16 implements READ CAPACITY (16) (SBC-3, section 5.16.2). It reports thin
+// provisioning, that unmapped blocks read as zeroes, and no protection information. The physical
+// block size equals the logical one, because the write path stores exactly the written blocks and a
+// loss of power cannot damage adjacent ones.
 func runReadCapacity16(op *Op, _ []byte) {
 	u := op.nexus.unit
 	var b [32]byte
@@ -40,7 +41,8 @@ func runReadCapacity16(op *Op, _ []byte) {
 	op.reply(b[:])
 }
 
-// Limits of one GET LBA STATUS: the number of descriptors returned, and the number of bytes examined.
+// Limits of one GET LBA STATUS: the number of descriptors returned, and the number of bytes
+// examined.
 const (
 	statusExtents = 1024
 	statusRange   = 64 << 20
@@ -58,8 +60,8 @@ func parseGetLBAStatus(op *Op) bool {
 	return op.place(lba, min(left, uint64(u.inBlocks(statusRange))))
 }
 
-// runGetLBAStatus implements GET LBA STATUS (SBC-3, section 5.6). Blocks that lie wholly in a hole of the device are
-// reported as deallocated, and all others as mapped.
+// runGetLBAStatus implements GET LBA STATUS (SBC-3, section 5.6). Blocks that lie wholly in a hole
+// of the device are reported as deallocated, and all others as mapped.
 func runGetLBAStatus(op *Op, _ []byte) {
 	u := op.nexus.unit
 	extents, err := u.dev.Extents(op.off, op.n)
@@ -67,18 +69,22 @@ func runGetLBAStatus(op *Op, _ []byte) {
 		op.fault(err, UnrecoveredReadError, op.off)
 		return
 	}
+
 	runs := u.lbaRuns(extents)
 	room := max(1, (op.alloc-8)/16)
 	if len(runs) > min(room, statusExtents) {
 		runs = runs[:min(room, statusExtents)]
 	}
+
 	b := make([]byte, 8, 8+16*len(runs))
 	binary.BigEndian.PutUint32(b, uint32(4+16*len(runs)))
+
 	for _, r := range runs {
 		b = binary.BigEndian.AppendUint64(b, r.lba)
 		b = binary.BigEndian.AppendUint32(b, uint32(r.blocks))
 		b = append(b, r.status, 0, 0, 0)
 	}
+
 	op.reply(b)
 }
 
@@ -87,9 +93,11 @@ type lbaRun struct {
 	status      byte // provisioning status: 0 mapped, 1 deallocated
 }
 
-// lbaRuns turns extents, which cover a range of whole blocks, into runs of blocks with one status each.
+// lbaRuns turns extents, which cover a range of whole blocks, into runs of blocks with one status
+// each.
 func (u *Unit) lbaRuns(extents []target.Extent) []lbaRun {
 	bs := int64(u.blockSize)
+
 	var runs []lbaRun
 	add := func(from, to int64, status byte) {
 		if from >= to {
@@ -101,9 +109,11 @@ func (u *Unit) lbaRuns(extents []target.Extent) []lbaRun {
 		}
 		runs = append(runs, lbaRun{uint64(from), uint64(to - from), status})
 	}
+
 	if len(extents) == 0 {
 		return nil
 	}
+
 	first := extents[0].Off / bs
 	done := first
 	for _, e := range extents {
@@ -117,6 +127,7 @@ func (u *Unit) lbaRuns(extents []target.Extent) []lbaRun {
 			done = to
 		}
 	}
+
 	last := extents[len(extents)-1]
 	add(done, (last.Off+last.Len)/bs, 0)
 	return runs
@@ -149,8 +160,8 @@ func parseRequestSense(op *Op) bool {
 	return true
 }
 
-// runRequestSense returns and clears a waiting unit attention (SPC-4, section 6.39); with autosense there is no other
-// sense data to return.
+// runRequestSense returns and clears a waiting unit attention (SPC-4, section 6.39); with autosense
+// there is no other sense data to return.
 func runRequestSense(op *Op, _ []byte) {
 	c, _ := op.nexus.takeAttention()
 	if c == NoSense && op.nexus.unit.gate.Load()&gateNoMedium != 0 {
@@ -161,8 +172,8 @@ func runRequestSense(op *Op, _ []byte) {
 
 func runTestUnitReady(*Op, []byte) {}
 
-// parseReadDefects10 parses READ DEFECT DATA (10). Both forms of the command return empty lists in short block format
-// (SBC-3, sections 5.18 and 5.19).
+// parseReadDefects10 parses READ DEFECT DATA (10). Both forms of the command return empty lists in
+// short block format (SBC-3, sections 5.18 and 5.19).
 func parseReadDefects10(op *Op) bool {
 	op.alloc = int(op.u16(7))
 	return true

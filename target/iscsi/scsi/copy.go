@@ -28,13 +28,15 @@ type copyStatus struct {
 	bytes    int64
 }
 
-// segment is a decoded block-to-block segment descriptor (SPC-4, section 6.4.6.2). Offsets and size are in bytes.
+// segment is a decoded block-to-block segment descriptor (SPC-4, section 6.4.6.2). Offsets and size
+// are in bytes.
 type segment struct {
 	from, to       *Nexus
 	src, dst, size int64
 }
 
-// parseExtendedCopy parses EXTENDED COPY, the third-party copy with a one-byte list identifier (SPC-4, section 6.3).
+// parseExtendedCopy parses EXTENDED COPY, the third-party copy with a one-byte list identifier
+// (SPC-4, section 6.3).
 func parseExtendedCopy(op *Op) bool {
 	n := op.u32(10)
 	if n > copyHeader+copyDescriptors+4096 {
@@ -48,10 +50,12 @@ func runExtendedCopy(op *Op, out []byte) {
 	if len(out) == 0 {
 		return
 	}
+
 	targets, segments, ok := op.copyLists(out)
 	if !ok {
 		return
 	}
+
 	status := copyStatus{id: out[0]}
 	for at := 0; at < len(segments) && op.Status == Good && !op.aborted.Load(); at += copySegmentLen {
 		if s, ok := op.segment(segments[at:], targets); ok && op.copySegment(s) {
@@ -59,17 +63,20 @@ func runExtendedCopy(op *Op, out []byte) {
 			status.bytes += s.size
 		}
 	}
+
 	status.failed = op.Status != Good
 	if out[1]>>3&3 < 2 { // LIST ID USAGE: the identifier is held
 		op.nexus.saveCopyStatus(status)
 	}
 }
 
-// copyLists checks the parameter list (SPC-4, section 6.4) and returns target and segment descriptors.
+// copyLists checks the parameter list (SPC-4, section 6.4) and returns target and segment
+// descriptors.
 func (op *Op) copyLists(out []byte) (targets, segments []byte, ok bool) {
 	if len(out) < copyHeader {
 		return nil, nil, op.fail(ParameterListLength)
 	}
+
 	nt, ns := int(binary.BigEndian.Uint16(out[2:])), int64(binary.BigEndian.Uint32(out[8:]))
 	inline := binary.BigEndian.Uint32(out[12:])
 	rest := int64(len(out) - copyHeader)
@@ -83,12 +90,14 @@ func (op *Op) copyLists(out []byte) (targets, segments []byte, ok bool) {
 	case nt > copyTargets*copyTargetLen:
 		return nil, nil, op.fail(TooManyTargetDescriptors)
 	}
+
 	targets, segments = out[copyHeader:][:nt], out[copyHeader+nt:][:ns]
 	for at := 0; at < nt; at += copyTargetLen {
 		if targets[at] != copyTypeIdentity {
 			return nil, nil, op.badParam(UnsupportedTargetType, copyHeader+at)
 		}
 	}
+
 	for at := 0; at < len(segments); at += copySegmentLen {
 		switch {
 		case segments[at] != copyTypeBlockBlock:
@@ -99,29 +108,34 @@ func (op *Op) copyLists(out []byte) (targets, segments []byte, ok bool) {
 			return nil, nil, op.fail(TooManySegments)
 		}
 	}
+
 	return targets, segments, true
 }
 
-// segment decodes a segment descriptor. It aborts the copy if the source or destination is unknown, inaccessible or out
-// of range.
+// segment decodes a segment descriptor. It aborts the copy if the source or destination is unknown,
+// inaccessible or out of range.
 func (op *Op) segment(b, targets []byte) (segment, bool) {
 	s := segment{
 		from: op.copyNexus(targets, binary.BigEndian.Uint16(b[4:]), accessRead),
 		to:   op.copyNexus(targets, binary.BigEndian.Uint16(b[6:]), accessWrite),
 	}
+
 	if s.from == nil || s.to == nil {
 		return s, op.fail(CopyTargetNotReachable)
 	}
+
 	from, to := s.from.unit, s.to.unit
 	count := from // the DC bit selects whose block size the length is counted in
 	if b[1]&0x02 != 0 {
 		count = to
 	}
+
 	src, dst := binary.BigEndian.Uint64(b[12:]), binary.BigEndian.Uint64(b[20:])
 	s.size = int64(binary.BigEndian.Uint16(b[10:])) * int64(count.blockSize)
 	if !from.holds(src, s.size) || !to.holds(dst, s.size) {
 		return s, op.fail(CopyTargetNotReachable)
 	}
+
 	s.src, s.dst = int64(src)*int64(from.blockSize), int64(dst)*int64(to.blockSize)
 	return s, true
 }
@@ -132,11 +146,12 @@ func (u *Unit) holds(lba uint64, n int64) bool {
 	return n%int64(u.blockSize) == 0 && lba <= blocks && uint64(n/int64(u.blockSize)) <= blocks-lba
 }
 
-// copySegment copies s in chunks. Within one unit it copies backward if the destination lies after the source, so that
-// no chunk overwrites data that has not been read yet.
+// copySegment copies s in chunks. Within one unit it copies backward if the destination lies after
+// the source, so that no chunk overwrites data that has not been read yet.
 func (op *Op) copySegment(s segment) bool {
 	buf := scratch.Get().(*[step]byte)
 	defer scratch.Put(buf)
+
 	backward := s.from.unit == s.to.unit && s.src < s.dst
 	for done := int64(0); done < s.size; done += step {
 		n := min(step, s.size-done)
@@ -148,6 +163,7 @@ func (op *Op) copySegment(s segment) bool {
 			return false
 		}
 	}
+
 	return true
 }
 
@@ -176,8 +192,9 @@ func (op *Op) copyWrite(to *Nexus, buf []byte, off int64) bool {
 	return true
 }
 
-// copyFault fails op after an error of the device of u, and returns false. The error of another unit aborts the copy, because the
-// initiator would attribute its sense data to the unit that received the command.
+// copyFault fails op after an error of the device of u, and returns false. The error of another
+// unit aborts the copy, because the initiator would attribute its sense data to the unit that
+// received the command.
 func (op *Op) copyFault(u *Unit, err error, code Code, off int64) bool {
 	if u != op.nexus.unit {
 		return op.fail(CopyTargetFailure)
@@ -186,7 +203,8 @@ func (op *Op) copyFault(u *Unit, err error, code Code, off int64) bool {
 	return false
 }
 
-// saveCopyStatus stores the status of a finished copy. Beyond copyStatusKept entries it evicts the oldest.
+// saveCopyStatus stores the status of a finished copy. Beyond copyStatusKept entries it evicts the
+// oldest.
 func (n *Nexus) saveCopyStatus(s copyStatus) {
 	n.unit.mu.Lock()
 	defer n.unit.mu.Unlock()
@@ -207,19 +225,23 @@ func runCopyStatus(op *Op, _ []byte) {
 	n := op.nexus
 	n.unit.mu.Lock()
 	defer n.unit.mu.Unlock()
+
 	i := slices.IndexFunc(n.copies, func(s copyStatus) bool { return s.id == op.cdb[2] })
 	if i < 0 {
 		op.badField(2)
 		return
 	}
+
 	s := n.copies[i]
 	n.copies = slices.Delete(n.copies, i, i+1)
 	b := make([]byte, 12)
 	b[3] = 8
 	b[4] = 1 // ended without errors
+
 	if s.failed {
 		b[4] = 2
 	}
+
 	binary.BigEndian.PutUint16(b[5:], uint16(s.segments))
 	b[7] = 1 // the count is in KiB
 	binary.BigEndian.PutUint32(b[8:], uint32(s.bytes>>10))

@@ -2,21 +2,23 @@ package scsi
 
 import "slices"
 
-// This file decides which units an EXTENDED COPY may read and write. A copy reaches each unit through a nexus of the same host, and has
-// exactly the rights of that nexus.
+// This file decides which units an EXTENDED COPY may read and write. A copy reaches each unit
+// through a nexus of the same host, and has exactly the rights of that nexus.
 
-// SetPeers sets the function that lists the other nexuses whose rights the copies of n may use. Without it, copies stay within the unit.
-// It must be called before the first command.
+// SetPeers sets the function that lists the other nexuses whose rights the copies of n may use.
+// Without it, copies stay within the unit. It must be called before the first command.
 func (n *Nexus) SetPeers(peers func() []*Nexus) { n.peers = peers }
 
-// EndCopies makes the copies that use n fail, and waits for their reads and writes of its unit. It is called before Detach.
+// EndCopies makes the copies that use n fail, and waits for their reads and writes of its unit. It
+// is called before Detach.
 func (n *Nexus) EndCopies() {
 	n.copySteps.Lock()
 	defer n.copySteps.Unlock()
 	n.copySteps.ended = true
 }
 
-// beginCopyStep reports whether a copy may still have access a through n. If so, the caller must call endCopyStep.
+// beginCopyStep reports whether a copy may still have access a through n. If so, the caller must
+// call endCopyStep.
 func (n *Nexus) beginCopyStep(a access) bool {
 	n.copySteps.RLock()
 	if n.copySteps.ended || !n.allows(a) {
@@ -28,7 +30,8 @@ func (n *Nexus) beginCopyStep(a access) bool {
 
 func (n *Nexus) endCopyStep() { n.copySteps.RUnlock() }
 
-// allows reports whether n may have access a to its unit. It considers reservations, an ejected medium, and write protection.
+// allows reports whether n may have access a to its unit. It considers reservations, an ejected
+// medium, and write protection.
 func (n *Nexus) allows(a access) bool {
 	u := n.unit
 	u.mu.Lock()
@@ -41,25 +44,30 @@ func (n *Nexus) allows(a access) bool {
 	return a != accessWrite || !protected
 }
 
-// copyNexus returns a nexus that has access a to the unit that a target descriptor names (SPC-4, section 6.4.5.3), or nil.
+// copyNexus returns a nexus that has access a to the unit that a target descriptor names (SPC-4,
+// section 6.4.5.3), or nil.
 func (op *Op) copyNexus(targets []byte, index uint16, a access) *Nexus {
 	if int(index) >= len(targets)/copyTargetLen {
 		return nil
 	}
+
 	d := targets[int(index)*copyTargetLen+4:][:24]
 	if d[3] > 20 {
 		return nil
 	}
+
 	name := shortName{kind: d[1] & 0x0f, name: d[4 : 4+d[3]]}
 	candidates := []*Nexus{op.nexus}
 	if !op.nexus.unit.hasName(name) && op.nexus.peers != nil {
 		candidates = op.nexus.peers()
 	}
+
 	for _, n := range candidates {
 		if n.unit.hasName(name) && n.allows(a) {
 			return n
 		}
 	}
+
 	return nil
 }
 

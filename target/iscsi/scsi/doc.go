@@ -1,12 +1,13 @@
-// Package scsi implements a direct-access SCSI logical unit (SPC-4, SBC-3) on top of a target.Device. It is independent
-// of the transport.
+// Package scsi implements a direct-access SCSI logical unit (SPC-4, SBC-3) on top of a
+// target.Device. It is independent of the transport.
 //
-// A Unit is one logical unit, shared by all initiators. A Nexus is one initiator's connection to it (the I_T_L nexus of
-// SAM-5). The nexus holds that initiator's unit attentions and represents it in reservations.
+// A Unit is one logical unit, shared by all initiators. A Nexus is one initiator's connection to it
+// (the I_T_L nexus of SAM-5). The nexus holds that initiator's unit attentions and represents it in
+// reservations.
 //
-// A command runs in two steps. Nexus.Begin parses the command descriptor block (CDB), performs all checks that need no
-// data, and reports how much data the command transfers. Op.Run then executes the command with that data. The transport
-// may run any number of commands concurrently.
+// A command runs in two steps. Nexus.Begin parses the command descriptor block (CDB), performs all
+// checks that need no data, and reports how much data the command transfers. Op.Run then executes
+// the command with that data. The transport may run any number of commands concurrently.
 //
 // The package also maps the errors of package target to sense data (fault.go).
 //

@@ -6,8 +6,9 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// fault fails op with the sense data for a device error. code, either UnrecoveredReadError or WriteError, is used for
-// errors that have no more specific code. off is the byte offset at which the failed call began.
+// fault fails op with the sense data for a device error. code, either UnrecoveredReadError or
+// WriteError, is used for errors that have no more specific code. off is the byte offset at which
+// the failed call began.
 func (op *Op) fault(err error, code Code, off int64) {
 	bs := int64(op.nexus.unit.blockSize)
 	var damage *target.MediumError

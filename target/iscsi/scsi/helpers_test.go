@@ -39,13 +39,16 @@ func do(n *scsi.Nexus, cdb, out []byte) *scsi.Op {
 	op := new(scsi.Op)
 	full := make([]byte, 16)
 	copy(full, cdb)
+
 	if !n.Begin(op, 0, full) {
 		return op
 	}
+
 	if op.OutLen != len(out) && (op.OutExact || len(out) < op.OutLen) {
 		op.Mismatch()
 		return op
 	}
+
 	op.Run(out[:op.OutLen], make([]byte, op.InLen))
 	return op
 }

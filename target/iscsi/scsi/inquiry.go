@@ -51,6 +51,7 @@ func (u *Unit) standardInquiry() []byte {
 	if u.id.Removable {
 		b[1] = 0x80
 	}
+
 	b[2] = 6 // SPC-4
 	b[3] = 2 // response data format
 	b[4] = byte(len(b) - 5)
@@ -59,6 +60,7 @@ func (u *Unit) standardInquiry() []byte {
 	copy(b[8:], vendor)
 	copy(b[16:], product)
 	copy(b[32:36], u.id.Revision+"    ")
+
 	for i, v := range []uint16{
 		0x00a0, // SAM-5
 		0x0960, // iSCSI
@@ -67,6 +69,7 @@ func (u *Unit) standardInquiry() []byte {
 	} {
 		binary.BigEndian.PutUint16(b[58+2*i:], v)
 	}
+
 	return b
 }
 
@@ -89,12 +92,13 @@ func (u *Unit) vitalPage(page byte, n *Nexus) ([]byte, bool) {
 		body = make([]byte, 60)
 		binary.BigEndian.PutUint16(body, 1) // non-rotating medium
 	case vpdProvisioning:
-		// Supports unmapping by UNMAP and by WRITE SAME (16) and (10). Unmapped blocks read as zeroes, and the unit is
-		// thin provisioned (SBC-3, section 6.6.6).
+		// Supports unmapping by UNMAP and by WRITE SAME (16) and (10). Unmapped blocks read as
+		// zeroes, and the unit is thin provisioned (SBC-3, section 6.6.6).
 		body = []byte{0, 0x80 | 0x40 | 0x20 | 0x04, 0x02, 0}
 	default:
 		return nil, false
 	}
+
 	b := make([]byte, 4, 4+len(body))
 	b[1] = page
 	binary.BigEndian.PutUint16(b[2:], uint16(len(body)))
@@ -118,9 +122,9 @@ func (u *Unit) blockLimits() []byte {
 	return b
 }
 
-// designators returns the body of VPD page 83 (SPC-4, section 7.8.6). The unit is identified by a locally assigned NAA
-// name, a vendor name, a UUID and a SCSI name string. The port is identified by its relative number, its group and its
-// name.
+// designators returns the body of VPD page 83 (SPC-4, section 7.8.6). The unit is identified by a
+// locally assigned NAA name, a vendor name, a UUID and a SCSI name string. The port is identified
+// by its relative number, its group and its name.
 func (u *Unit) designators() []byte {
 	names := u.shortNames()
 	port := []byte{0, 0, byte(u.id.PortGroup >> 8), byte(u.id.PortGroup)}
@@ -135,13 +139,15 @@ func (u *Unit) designators() []byte {
 	return appendDesignator(b, 0x53, 0x98, nameString(u.id.Name+",t,0x"+hex.EncodeToString(port[2:])))
 }
 
-// appendDesignator appends one descriptor: code set with the iSCSI protocol identifier, PIV, association and type.
+// appendDesignator appends one descriptor: code set with the iSCSI protocol identifier, PIV,
+// association and type.
 func appendDesignator(b []byte, codeSet, kind byte, v []byte) []byte {
 	v = v[:min(len(v), 252)]
 	return append(append(b, codeSet, kind, 0, byte(len(v))), v...)
 }
 
-// nameString ends a SCSI name string with a zero byte and pads it to a multiple of four (SPC-4, section 7.8.6.11).
+// nameString ends a SCSI name string with a zero byte and pads it to a multiple of four (SPC-4,
+// section 7.8.6.11).
 func nameString(s string) []byte {
 	b := append([]byte(s), 0)
 	for len(b)%4 != 0 {

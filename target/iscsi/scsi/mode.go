@@ -25,21 +25,23 @@ const (
 	valuesSaved
 )
 
-// modeState holds the settings that MODE SELECT can change. They are atomic so that the hot path can read them without
-// a lock.
+// modeState holds the settings that MODE SELECT can change. They are atomic so that the hot path
+// can read them without a lock.
 type modeState struct {
 	cache   atomic.Bool // WCE: a write is stable only after SYNCHRONIZE CACHE
 	protect atomic.Bool // SWP: the unit is write-protected
 	dSense  atomic.Bool // D_SENSE: sense data in descriptor format
 }
 
-// reset restores the defaults after a unit reset. The write cache setting is preserved; see keptModes.
+// reset restores the defaults after a unit reset. The write cache setting is preserved; see
+// keptModes.
 func (m *modeState) reset() {
 	m.protect.Store(false)
 	m.dSense.Store(false)
 }
 
-// modePage returns the current, changeable or default values of a mode page, or nil if there is no such page.
+// modePage returns the current, changeable or default values of a mode page, or nil if there is no
+// such page.
 func (u *Unit) modePage(page byte, values int) []byte {
 	bit := func(current *atomic.Bool, def bool, mask byte) byte {
 		if values == valuesChangeable || values == valuesDefault && def || values == valuesCurrent && current.Load() {
@@ -47,6 +49,7 @@ func (u *Unit) modePage(page byte, values int) []byte {
 		}
 		return 0
 	}
+
 	changeable := values == valuesChangeable
 	var b []byte
 	switch page {
@@ -71,6 +74,7 @@ func (u *Unit) modePage(page byte, values int) []byte {
 	case pageExceptions:
 		b = []byte{page, 10, 11: 0}
 	}
+
 	return b
 }
 
@@ -89,9 +93,11 @@ func (op *Op) pages(page, subpage byte, values int) ([]byte, bool) {
 		}
 		return all, true
 	}
+
 	if subpage != 0 && subpage != 0xff {
 		return nil, false
 	}
+
 	b := u.modePage(page, values)
 	return b, b != nil
 }
@@ -113,7 +119,8 @@ func (op *Op) modeValues() bool {
 	return true
 }
 
-// deviceSpecific returns the device-specific parameter byte, with the WP and DPOFUA bits (SBC-3, section 6.5.1).
+// deviceSpecific returns the device-specific parameter byte, with the WP and DPOFUA bits (SBC-3,
+// section 6.5.1).
 func (n *Nexus) deviceSpecific() byte {
 	b, u := byte(0x10), n.unit
 	if n.WriteProtected() || u.modes.protect.Load() {
@@ -144,11 +151,13 @@ func runModeSense6(op *Op, _ []byte) {
 		op.badField(2)
 		return
 	}
+
 	b := []byte{0, 0, op.nexus.deviceSpecific(), 0}
 	if op.cdb[1]&0x08 == 0 { // DBD
 		b[3] = 8
 		b = append(b, u.blockDescriptor(false)...)
 	}
+
 	b = append(b, pages...)
 	b[0] = byte(len(b) - 1)
 	op.reply(b)
@@ -161,6 +170,7 @@ func runModeSense10(op *Op, _ []byte) {
 		op.badField(2)
 		return
 	}
+
 	b := []byte{0, 0, 0, op.nexus.deviceSpecific(), 0, 0, 0, 0}
 	if op.cdb[1]&0x08 == 0 {
 		long := op.cdb[1]&0x10 != 0 // LLBAA
@@ -171,6 +181,7 @@ func runModeSense10(op *Op, _ []byte) {
 		b[7] = byte(len(d))
 		b = append(b, d...)
 	}
+
 	b = append(b, pages...)
 	binary.BigEndian.PutUint16(b, uint16(len(b)-2))
 	op.reply(b)
@@ -179,8 +190,8 @@ func runModeSense10(op *Op, _ []byte) {
 func parseModeSelect6(op *Op) bool  { return op.modeList(int(op.cdb[4])) }
 func parseModeSelect10(op *Op) bool { return op.modeList(int(op.u16(7))) }
 
-// modeList validates the PF and SP bits of MODE SELECT: pages must be in the standard format, and saving them is not
-// supported (SPC-4, section 6.9).
+// modeList validates the PF and SP bits of MODE SELECT: pages must be in the standard format, and
+// saving them is not supported (SPC-4, section 6.9).
 func (op *Op) modeList(n int) bool {
 	if op.cdb[1]&0x10 == 0 || op.cdb[1]&0x01 != 0 {
 		return op.badField(1)
@@ -204,29 +215,35 @@ func runModeSelect10(op *Op, out []byte) {
 	if len(out) == 0 {
 		return
 	}
+
 	if len(out) < 8 {
 		op.fail(ParameterListLength)
 		return
 	}
+
 	descriptor := 8
 	if out[4]&1 != 0 {
 		descriptor = 16
 	}
+
 	op.selectPages(out, 8, int(binary.BigEndian.Uint16(out[6:])), descriptor)
 }
 
-// selectPages validates the whole parameter list before it applies any page (SPC-4, section 6.9.1). A block descriptor
-// must equal the one that MODE SENSE returns, because the format of the medium cannot change.
+// selectPages validates the whole parameter list before it applies any page (SPC-4, section 6.9.1).
+// A block descriptor must equal the one that MODE SENSE returns, because the format of the medium
+// cannot change.
 func (op *Op) selectPages(list []byte, at, descLen, descSize int) {
 	u := op.nexus.unit
 	if at+descLen > len(list) {
 		op.fail(ParameterListLength)
 		return
 	}
+
 	if descLen != 0 && (descLen != descSize || !bytes.Equal(list[at:at+descLen], u.blockDescriptor(descSize == 16))) {
 		op.badParam(InvalidFieldInParams, at)
 		return
 	}
+
 	first := at + descLen
 	for at = first; at < len(list); {
 		n := op.checkPage(list, at)
@@ -235,14 +252,17 @@ func (op *Op) selectPages(list []byte, at, descLen, descSize int) {
 		}
 		at += n
 	}
+
 	if first == len(list) {
 		return
 	}
+
 	cached := u.modes.cache.Load()
 	if err := u.applyPages(op.nexus, list[first:]); err != nil {
 		op.fail(InternalTargetFailure)
 		return
 	}
+
 	if cached && !u.modes.cache.Load() {
 		op.flush() // with the cache off, every acknowledged write must be stable
 	}
@@ -262,27 +282,31 @@ func (u *Unit) applyPages(by *Nexus, list []byte) error {
 	return nil
 }
 
-// checkPage verifies that the page at list[at:] modifies only changeable bits. It returns the length of the page, or
-// fails op and returns 0.
+// checkPage verifies that the page at list[at:] modifies only changeable bits. It returns the
+// length of the page, or fails op and returns 0.
 func (op *Op) checkPage(list []byte, at int) int {
 	u := op.nexus.unit
 	if len(list)-at < 2 || len(list)-at < 2+int(list[at+1]) {
 		op.fail(ParameterListLength)
 		return 0
 	}
+
 	n := 2 + int(list[at+1])
 	current := u.modePage(list[at]&0x3f, valuesCurrent)
 	mask := u.modePage(list[at]&0x3f, valuesChangeable)
+
 	if current == nil || len(current) != n || list[at]&0x40 != 0 {
 		op.badParam(InvalidFieldInParams, at)
 		return 0
 	}
+
 	for i := 2; i < n; i++ {
 		if (list[at+i]^current[i])&^mask[i] != 0 {
 			op.badParam(InvalidFieldInParams, at+i)
 			return 0
 		}
 	}
+
 	return n
 }
 

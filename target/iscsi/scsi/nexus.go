@@ -45,12 +45,12 @@ func (n *Nexus) ReadOnly() {
 	n.reader = true
 }
 
-// WatchInitiator sets the function that reports whether the initiator has disconnected (see target.Queuer). It must be
-// called before the first command.
+// WatchInitiator sets the function that reports whether the initiator has disconnected (see
+// target.Queuer). It must be called before the first command.
 func (n *Nexus) WatchInitiator(hungUp func() bool) { n.hungUp = hungUp }
 
-// SetWriteClaim sets the function that is asked before each write through this nexus. If it returns false, the command ends with
-// RESERVATION CONFLICT. It must be set before the first command.
+// SetWriteClaim sets the function that is asked before each write through this nexus. If it returns
+// false, the command ends with RESERVATION CONFLICT. It must be set before the first command.
 func (n *Nexus) SetWriteClaim(claim func() bool) { n.claim = claim }
 
 func (n *Nexus) claimWrite() bool { return n.claim == nil || n.claim() }
@@ -63,21 +63,24 @@ func (n *Nexus) WriteProtected() bool {
 	return n.reader || n.unit.dev.ReadOnly()
 }
 
-// fenceable is implemented by devices that know in advance whether writes fail with target.ErrFenced.
+// fenceable is implemented by devices that know in advance whether writes fail with
+// target.ErrFenced.
 type fenceable interface{ Fenced() bool }
 
-// outdatable is implemented by devices whose content another target can supersede under the same identifiers.
+// outdatable is implemented by devices whose content another target can supersede under the same
+// identifiers.
 type outdatable interface{ Outdated() bool }
 
-// outdated reports whether the unit must not be used as a path. It then answers NOT READY, which makes multipath software fail the
-// path. The ALUA state "unavailable" would not do: both targets have the same port group, so Linux would apply it to both.
+// outdated reports whether the unit must not be used as a path. It then answers NOT READY, which
+// makes multipath software fail the path. The ALUA state "unavailable" would not do: both targets
+// have the same port group, so Linux would apply it to both.
 func (u *Unit) outdated() bool {
 	dev, ok := u.dev.(outdatable)
 	return ok && dev.Outdated()
 }
 
-// Detach ends the nexus and releases its RESERVE(6) reservation and its prevention of medium removal (SPC-2, section
-// 5.5.1; SAM-5, section 6.3.4). Persistent reservations remain.
+// Detach ends the nexus and releases its RESERVE(6) reservation and its prevention of medium
+// removal (SPC-2, section 5.5.1; SAM-5, section 6.3.4). Persistent reservations remain.
 func (n *Nexus) Detach() {
 	u := n.unit
 	u.mu.Lock()
@@ -111,8 +114,8 @@ func (n *Nexus) takeAttention() (Code, bool) {
 	return c, true
 }
 
-// noticeSize queues a unit attention if the device's size has changed since the initiator last learned it (SBC-3,
-// section 4.2.3).
+// noticeSize queues a unit attention if the device's size has changed since the initiator last
+// learned it (SBC-3, section 4.2.3).
 func (n *Nexus) noticeSize() {
 	now := n.unit.dev.Size()
 	if n.size.Swap(now) != now {

@@ -15,8 +15,8 @@ const (
 	Other                // anything else: flushes, zeroes, commands of several steps
 )
 
-// Op is one command, from Begin until its response is sent, after which the Op can be reused. The zero value is ready
-// for Begin. Only Abort is safe to call concurrently with other methods.
+// Op is one command, from Begin until its response is sent, after which the Op can be reused. The
+// zero value is ready for Begin. Only Abort is safe to call concurrently with other methods.
 type Op struct {
 	// Set by Begin.
 	Class    Class
@@ -25,13 +25,14 @@ type Op struct {
 	OutLess  bool // short data-out is written as far as it goes (SAM-5, section 5.4.2) rather than failing
 	InLen    int  // for Class Read: bytes of data-in that the command returns
 
-	// The result, valid after Run or after Begin has returned false. In holds the data-in. For Class Read it is the
-	// slice that was passed to Run.
+	// The result, valid after Run or after Begin has returned false. In holds the data-in. For
+	// Class Read it is the slice that was passed to Run.
 	Status Status
 	Sense  Sense
 	In     []byte
 
-	// Preempted lists the nexuses whose commands the transport must abort before it responds (PREEMPT AND ABORT).
+	// Preempted lists the nexuses whose commands the transport must abort before it responds
+	// (PREEMPT AND ABORT).
 	Preempted []*Nexus
 
 	nexus   *Nexus
@@ -69,9 +70,9 @@ func (op *Op) Mismatch() {
 	op.fail(InvalidFieldInCommandIU)
 }
 
-// Run executes the command. out is the data-out: OutLen bytes, or fewer if OutLess is set. For Class Read, in receives
-// the data-in. It has InLen bytes, or fewer if the initiator expects less. The caller owns both slices. Run does not
-// retain them, except that op.In aliases in.
+// Run executes the command. out is the data-out: OutLen bytes, or fewer if OutLess is set. For
+// Class Read, in receives the data-in. It has InLen bytes, or fewer if the initiator expects less.
+// The caller owns both slices. Run does not retain them, except that op.In aliases in.
 func (op *Op) Run(out, in []byte) {
 	if op.cmd.run == nil {
 		return
@@ -82,7 +83,8 @@ func (op *Op) Run(out, in []byte) {
 	op.cmd.run(op, out)
 }
 
-// Descriptor reports whether sense data is to be sent in descriptor format (D_SENSE of the control mode page).
+// Descriptor reports whether sense data is to be sent in descriptor format (D_SENSE of the control
+// mode page).
 func (op *Op) Descriptor() bool { return op.nexus.unit.modes.dSense.Load() }
 
 func (op *Op) reset(n *Nexus, cdb []byte) {
@@ -95,7 +97,8 @@ func (op *Op) reset(n *Nexus, cdb []byte) {
 	op.cdbLen = copy(op.cdb[:], cdb)
 }
 
-// fail sets CHECK CONDITION with code. It returns false so that a parse function can return its result.
+// fail sets CHECK CONDITION with code. It returns false so that a parse function can return its
+// result.
 func (op *Op) fail(code Code) bool {
 	op.Status, op.Sense, op.In = CheckCondition, Sense{Code: code}, nil
 	return false

@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// Store keeps a unit's persistent reservations across restarts (APTPL, SPC-4 section 5.13.5). Save returns when the
-// record is on stable storage; a nil record removes it. Load returns nil if there is none.
+// Store keeps a unit's persistent reservations across restarts (APTPL, SPC-4 section 5.13.5). Save
+// returns when the record is on stable storage; a nil record removes it. Load returns nil if there
+// is none.
 type Store interface {
 	Load(id [16]byte) ([]byte, error)
 	Save(id [16]byte, record []byte) error
@@ -37,11 +38,11 @@ type registration struct {
 	Key  uint64 `json:"key"`
 }
 
-// persistent is the persistent reservation state of one unit (SPC-4, section 5.13). The target has a single port, so an
-// initiator port identifies an I_T nexus.
+// persistent is the persistent reservation state of one unit (SPC-4, section 5.13). The target has
+// a single port, so an initiator port identifies an I_T nexus.
 //
-// Invariant: Type is 0 if and only if there is no reservation. Holder is empty if Type is 0 or an All Registrants type,
-// and is otherwise a registered port.
+// Invariant: Type is 0 if and only if there is no reservation. Holder is empty if Type is 0 or an
+// All Registrants type, and is otherwise a registered port.
 type persistent struct {
 	Generation uint32         `json:"-"`
 	Regs       []registration `json:"registrations"`
@@ -79,7 +80,8 @@ func (p *persistent) holds(port string) bool {
 	return p.held() && p.Holder == port
 }
 
-// conflicts reports whether a command of port with access a conflicts with the reservation (SPC-4, table 66).
+// conflicts reports whether a command of port with access a conflicts with the reservation (SPC-4,
+// table 66).
 func (p *persistent) conflicts(port string, a access) bool {
 	if !p.held() || a == accessFree || a == accessReady || p.holds(port) {
 		return false
@@ -112,8 +114,8 @@ func (p *persistent) reserve(port string, t byte) {
 
 func (p *persistent) release() { p.Type, p.Holder = 0, "" }
 
-// drop removes the matching registrations and returns their ports. It releases the reservation if its holder, or the
-// last registrant, was removed.
+// drop removes the matching registrations and returns their ports. It releases the reservation if
+// its holder, or the last registrant, was removed.
 func (p *persistent) drop(match func(registration) bool) []string {
 	var ports []string
 	p.Regs = slices.DeleteFunc(p.Regs, func(r registration) bool {
@@ -123,6 +125,7 @@ func (p *persistent) drop(match func(registration) bool) []string {
 		}
 		return false
 	})
+
 	if p.held() && (len(p.Regs) == 0 || (!p.forAll() && slices.Contains(ports, p.Holder))) {
 		p.release()
 	}
@@ -145,8 +148,8 @@ type savedReservations struct {
 
 func (u *Unit) savesAll() bool { return u.id.SaveAll != nil && u.id.SaveAll() }
 
-// commitLocked updates the Store if necessary, and installs next as the reservation state. After an error nothing has
-// changed.
+// commitLocked updates the Store if necessary, and installs next as the reservation state. After an
+// error nothing has changed.
 func (u *Unit) commitLocked(next persistent) error {
 	all := u.savesAll()
 	save := next.Keep || all && next.registrants() > 0
@@ -162,11 +165,14 @@ func (u *Unit) commitLocked(next persistent) error {
 				return fmt.Errorf("encoding reservations: %w", err)
 			}
 		}
+
 		if err := u.id.Persistent.Save(u.id.ID, record); err != nil {
 			return fmt.Errorf("saving reservations: %w", err)
 		}
+
 		u.mu.saved = save
 	}
+
 	u.mu.pr = next
 	u.setGateLocked()
 	return nil
@@ -193,6 +199,7 @@ func (u *Unit) loadReservations() error {
 	if u.id.Persistent == nil {
 		return nil
 	}
+
 	record, err := u.id.Persistent.Load(u.id.ID)
 	if err != nil {
 		return fmt.Errorf("loading reservations: %w", err)
@@ -200,23 +207,28 @@ func (u *Unit) loadReservations() error {
 	if record == nil {
 		return nil
 	}
+
 	var saved savedReservations
 	if err := json.Unmarshal(record, &saved); err != nil {
 		return fmt.Errorf("reading reservations: %w", err)
 	}
+
 	p := saved.persistent
 	if p.Type != 0 && (!validType(p.Type) || (!p.forAll() && p.find(p.Holder) < 0)) {
 		return fmt.Errorf("reading reservations: type %d held by %q among %d registrations", p.Type, p.Holder, len(p.Regs))
 	}
+
 	p.Keep = !saved.NoAPTPL
 	u.mu.Lock()
 	defer u.mu.Unlock()
+
 	u.mu.saved = true
 	if u.savesAll() {
 		p.Generation = saved.PRGeneration
 	} else if !p.Keep {
 		return u.commitLocked(persistent{})
 	}
+
 	u.mu.pr = p
 	u.setGateLocked()
 	return nil

@@ -53,10 +53,15 @@ func TestPersistentAccess(t *testing.T) {
 		want(t, "register a", prout(a, register, 0, 0, 0xa, false), 0)
 		want(t, "register b", prout(b, register, 0, 0, 0xb, false), 0)
 		want(t, "reserve", prout(a, reserve, kind, 0xa, 0, false), 0)
+
 		for name, c := range map[string]struct {
 			n *scsi.Nexus
 			w rights
-		}{"holder": {a, rights{true, true}}, "registrant": {b, w.registered}, "stranger": {stranger, w.stranger}} {
+		}{
+			"holder":     {a, rights{true, true}},
+			"registrant": {b, w.registered},
+			"stranger":   {stranger, w.stranger},
+		} {
 			read := do(c.n, cdb10(0x28, 0, 1), nil).Status == scsi.Good
 			write := do(c.n, cdb10(0x2a, 0, 1), make([]byte, 512)).Status == scsi.Good
 			if (rights{read, write}) != c.w {
@@ -77,9 +82,11 @@ func TestPersistentKeys(t *testing.T) {
 	conflict(t, "change with the wrong key", prout(a, register, 0, 0xb, 0xc, false))
 	want(t, "change", prout(a, register, 0, 0xa, 0xc, false), 0)
 	want(t, "ignore the key", prout(b, registerIgnore, 0, 0x99, 0xb, false), 0)
+
 	if got := keys(t, a); got != "c b " {
 		t.Errorf("keys %s", got)
 	}
+
 	conflict(t, "reserve with the wrong key", prout(a, reserve, 1, 0xa, 0, false))
 	want(t, "scope", prout(a, reserve, 0x21, 0xc, 0, false), scsi.InvalidFieldInCDB)
 	want(t, "type", prout(a, reserve, 2, 0xc, 0, false), scsi.InvalidFieldInCDB)
@@ -91,9 +98,11 @@ func TestPersistentKeys(t *testing.T) {
 	want(t, "release with another type", prout(a, release, 3, 0xc, 0, false), scsi.InvalidRelease)
 	want(t, "release", prout(a, release, 1, 0xc, 0, false), 0)
 	want(t, "clear", prout(b, clearAll, 0, 0xb, 0, false), 0)
+
 	if got := keys(t, b); got != "" {
 		t.Errorf("keys %s after clear", got)
 	}
+
 	want(t, "the other hears of it", do(a, testUnitReady, nil), scsi.ReservationsPreempted)
 	want(t, "APTPL without a store", prout(a, register, 0, 0, 1, true), scsi.InvalidFieldInParams)
 }
@@ -107,18 +116,22 @@ func TestPreempt(t *testing.T) {
 	want(t, "preempt nobody", prout(b, preempt, 1, 0xb, 0, false), scsi.InvalidFieldInParams)
 	op := prout(b, preemptAbort, 1, 0xb, 0xa, false)
 	want(t, "preempt", op, 0)
+
 	if len(op.Preempted) != 1 || op.Preempted[0] != a {
 		t.Errorf("commands of %v are to be ended, want those of a", op.Preempted)
 	}
+
 	want(t, "the preempted hears of it", do(a, testUnitReady, nil), scsi.RegistrationsPreempted)
 	conflict(t, "and may not write", do(a, cdb10(0x2a, 0, 1), make([]byte, 512)))
 	want(t, "but read", do(a, cdb10(0x28, 0, 1), nil), 0)
+
 	if got := keys(t, b); got != "b " {
 		t.Errorf("keys %s, want b", got)
 	}
 }
 
-// When the holder of a shared reservation unregisters, the other registrants are notified of its release.
+// When the holder of a shared reservation unregisters, the other registrants are notified of its
+// release.
 func TestReleaseIsTold(t *testing.T) {
 	for _, kind := range []byte{5, 6} {
 		_, a, b := unit(t, disk(), scsi.Identity{})
@@ -146,6 +159,7 @@ func TestRegisterAndMove(t *testing.T) {
 	want(t, "move", do(a, []byte{0: 0x5f, 1: registerMove, 8: byte(len(p))}, p), 0)
 	want(t, "the new holder writes", do(b, cdb10(0x2a, 0, 1), make([]byte, 512)), 0)
 	conflict(t, "the old one does not", do(a, cdb10(0x28, 0, 1), nil))
+
 	if got := keys(t, b); got != "b " {
 		t.Errorf("keys %s, want b", got)
 	}
@@ -187,6 +201,7 @@ func TestReservationsSurvive(t *testing.T) {
 	conflict(t, "so it still holds", do(b, cdb10(0x2a, 0, 1), make([]byte, 512)))
 	k.err = nil
 	want(t, "register without APTPL", prout(a, registerIgnore, 0, 0, 0xa, false), 0)
+
 	if k.record != nil {
 		t.Errorf("%s is kept without APTPL", k.record)
 	}
@@ -206,6 +221,7 @@ func TestSaveAll(t *testing.T) {
 	want(t, "register a", prout(a, register, 0, 0, 0xa, false), 0)
 	want(t, "reserve", prout(b, reserve, 5, 0xb, 0, false), 0)
 	want(t, "fence b", prout(a, preempt, 5, 0xa, 0xb, false), 0)
+
 	const record = `{"registrations":[{"port":"iqn.a,i,0x1","key":10}],"type":5,"holder":"iqn.a,i,0x1","no_aptpl":true,"generation":3}`
 	if string(k.record) != record {
 		t.Errorf("the record is %s", k.record)
@@ -214,17 +230,20 @@ func TestSaveAll(t *testing.T) {
 	k.record = []byte(record)
 	u, a, b := unit(t, disk(), id)
 	conflict(t, "write of the fenced initiator", do(b, cdb10(0x2a, 0, 1), make([]byte, 512)))
+
 	if in := do(a, []byte{0: 0x5e, 1: 0, 7: 1}, nil).In; binary.BigEndian.Uint32(in) != 3 {
 		t.Errorf("the generation is %x, want 3", in[:4])
 	}
 	if in := do(a, []byte{0: 0x5e, 1: 2, 8: 8}, nil).In; in[3]&1 != 0 {
 		t.Error("PTPL_A is set")
 	}
+
 	for _, all = range []bool{false, true} {
 		if err := u.SaveReservations(); err != nil || (k.record != nil) != all {
 			t.Errorf("SaveAll is %v, and the record is %s: %v", all, k.record, err)
 		}
 	}
+
 	if err := u.DropReservations(); err != nil || k.record != nil {
 		t.Errorf("%s is left of dropped reservations: %v", k.record, err)
 	}
@@ -252,7 +271,8 @@ func TestReserve6(t *testing.T) {
 	conflict(t, "reserve beside registrations", do(c, []byte{0x16}, nil))
 }
 
-// FuzzReservations checks that a stored reservation record is either rejected, or accepted and can be queried.
+// FuzzReservations checks that a stored reservation record is either rejected, or accepted and can
+// be queried.
 func FuzzReservations(f *testing.F) {
 	k := new(keeper)
 	_, a, b := unit(f, disk(), scsi.Identity{Persistent: k})
@@ -262,6 +282,7 @@ func FuzzReservations(f *testing.F) {
 	f.Add(k.record)
 	f.Add([]byte(`{"type":1,"holder":"x"}`))
 	f.Add([]byte("{"))
+
 	f.Fuzz(func(t *testing.T, record []byte) {
 		u, err := scsi.NewUnit(disk(), scsi.Identity{Persistent: &keeper{record: record}})
 		if err != nil {

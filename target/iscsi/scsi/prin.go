@@ -22,6 +22,7 @@ func runPersistIn(op *Op, _ []byte) {
 	u := op.nexus.unit
 	u.mu.Lock()
 	defer u.mu.Unlock()
+
 	switch op.cdb[1] & 0x1f {
 	case prinReadKeys:
 		op.reply(u.mu.pr.readKeys())
@@ -89,6 +90,7 @@ func (u *Unit) fullStatusLocked() []byte {
 		binary.BigEndian.PutUint32(d[20:], uint32(len(id)))
 		body = append(append(body, d...), id...)
 	}
+
 	return p.list(body)
 }
 

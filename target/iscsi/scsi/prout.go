@@ -24,8 +24,8 @@ const (
 	proutKeep      = 0x01 // APTPL
 )
 
-// proutParams is the decoded parameter list of PERSISTENT RESERVE OUT. REGISTER AND MOVE has a different layout, and is
-// the only action that sets unregister and port.
+// proutParams is the decoded parameter list of PERSISTENT RESERVE OUT. REGISTER AND MOVE has a
+// different layout, and is the only action that sets unregister and port.
 type proutParams struct {
 	key, newKey uint64
 	keep        bool
@@ -45,12 +45,14 @@ func parsePersistOut(op *Op) bool {
 	if n < 24 || n > 4096 {
 		return op.fail(ParameterListLength)
 	}
+
 	switch action {
 	case proutReserve, proutRelease, proutPreempt, proutPreemptAbort:
 		if op.cdb[2]>>4 != 0 || !validType(op.cdb[2]&0x0f) {
 			return op.badField(2)
 		}
 	}
+
 	op.Class, op.OutLen, op.OutExact = Other, n, true
 	return true
 }
@@ -61,17 +63,21 @@ func runPersistOut(op *Op, out []byte) {
 	if !ok {
 		return
 	}
+
 	u.mu.Lock()
 	defer u.mu.Unlock()
+
 	next := u.mu.pr.clone()
 	t := transaction{op: op, pr: &next, was: &u.mu.pr, q: q}
 	if !t.run() {
 		return
 	}
+
 	if err := u.commitLocked(next); err != nil {
 		op.fail(InternalTargetFailure)
 		return
 	}
+
 	for _, a := range t.attentions {
 		for n := range u.mu.nexuses {
 			if n.port == a.port {
@@ -79,6 +85,7 @@ func runPersistOut(op *Op, out []byte) {
 			}
 		}
 	}
+
 	if t.abort {
 		for n := range u.mu.nexuses {
 			if n != op.nexus && slices.Contains(t.preempted, n.port) {
@@ -94,6 +101,7 @@ func (op *Op) persistParams(out []byte) (proutParams, bool) {
 		newKey: binary.BigEndian.Uint64(out[8:]),
 		keep:   out[20]&proutKeep != 0,
 	}
+
 	canKeep := op.nexus.unit.id.Persistent != nil
 	switch op.cdb[1] & 0x1f {
 	case proutRegister, proutRegisterIgnore:
@@ -114,10 +122,12 @@ func (op *Op) persistParams(out []byte) (proutParams, bool) {
 		}
 		q.port = port
 	}
+
 	return q, true
 }
 
-// parseTransportID returns the iSCSI initiator port name in a TransportID of n bytes (SPC-4, section 7.6.4.6).
+// parseTransportID returns the iSCSI initiator port name in a TransportID of n bytes (SPC-4,
+// section 7.6.4.6).
 func parseTransportID(b []byte, n int) (string, bool) {
 	if n < 24 || n > len(b) || b[0] != 0x45 || int(binary.BigEndian.Uint16(b[2:])) != n-4 {
 		return "", false
@@ -143,8 +153,8 @@ type transaction struct {
 	abort      bool
 }
 
-// run applies the service action to t.pr and reports whether the result should be committed. If not, t.op holds the
-// failure.
+// run applies the service action to t.pr and reports whether the result should be committed. If
+// not, t.op holds the failure.
 func (t *transaction) run() bool {
 	port, action := t.op.nexus.port, t.op.cdb[1]&0x1f
 	key, registered := t.pr.key(port)
@@ -157,9 +167,11 @@ func (t *transaction) run() bool {
 		}
 		return t.register(registered)
 	}
+
 	if !registered || key != t.q.key {
 		return t.conflict()
 	}
+
 	switch action {
 	case proutReserve:
 		return t.reserve()
@@ -174,6 +186,7 @@ func (t *transaction) run() bool {
 	case proutRegisterMove:
 		return t.move()
 	}
+
 	t.abort = action == proutPreemptAbort
 	return t.preempt()
 }
@@ -183,7 +196,8 @@ func (t *transaction) conflict() bool {
 	return false
 }
 
-// notifyOthers schedules the unit attention code for all registrants except the one that sent the command.
+// notifyOthers schedules the unit attention code for all registrants except the one that sent the
+// command.
 func (t *transaction) notifyOthers(code Code) {
 	for _, r := range t.pr.Regs {
 		if r.Port != t.op.nexus.port {
@@ -200,18 +214,20 @@ func (t *transaction) register(registered bool) bool {
 	if t.q.newKey == 0 && !registered {
 		return true
 	}
+
 	t.pr.Generation++
 	t.pr.Keep = t.q.keep
 	if t.q.newKey != 0 {
 		t.pr.set(port, t.q.newKey)
 		return true
 	}
+
 	t.unregister(port)
 	return true
 }
 
-// unregister removes the registration of port. If that releases a reservation which other registrants shared, they get
-// a unit attention (SPC-4, section 5.13.11.3).
+// unregister removes the registration of port. If that releases a reservation which other
+// registrants shared, they get a unit attention (SPC-4, section 5.13.11.3).
 func (t *transaction) unregister(port string) {
 	shared := t.pr.held() && t.pr.forRegs()
 	t.pr.drop(func(r registration) bool { return r.Port == port })
@@ -243,6 +259,7 @@ func (t *transaction) release() bool {
 	if t.pr.forRegs() {
 		t.notifyOthers(ReservationsReleased)
 	}
+
 	t.pr.release()
 	return true
 }
@@ -256,29 +273,35 @@ func (t *transaction) preempt() bool {
 	if victim == 0 && !takes {
 		return t.op.badParam(InvalidFieldInParams, 8)
 	}
+
 	before := t.pr.Type
 	t.preempted = t.pr.drop(func(r registration) bool {
 		return r.Port != port && (victim == 0 || r.Key == victim)
 	})
+
 	if len(t.preempted) == 0 && !takes {
 		if key, _ := t.pr.key(port); key != victim {
 			return t.conflict()
 		}
 	}
+
 	for _, p := range t.preempted {
 		t.attentions = append(t.attentions, attention{p, RegistrationsPreempted})
 	}
+
 	if takes {
 		t.pr.reserve(port, kind)
 		if before != kind {
 			t.notifyOthers(ReservationsReleased)
 		}
 	}
+
 	t.pr.Generation++
 	return true
 }
 
-// move implements REGISTER AND MOVE, which transfers the reservation to another initiator port (SPC-4, section 5.13.8).
+// move implements REGISTER AND MOVE, which transfers the reservation to another initiator port
+// (SPC-4, section 5.13.8).
 func (t *transaction) move() bool {
 	port := t.op.nexus.port
 	switch {
@@ -289,10 +312,12 @@ func (t *transaction) move() bool {
 	case t.q.port == port:
 		return t.op.badParam(InvalidFieldInParams, 24)
 	}
+
 	t.pr.set(t.q.port, t.q.newKey)
 	t.pr.reserve(t.q.port, t.pr.Type)
 	t.pr.Keep = t.q.keep
 	t.pr.Generation++
+
 	if t.q.unregister {
 		t.unregister(port)
 	}

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// span is a byte range [off, end) that a command has locked. An exclusive span conflicts with any overlapping span. The
-// shared spans of ordinary writes may overlap each other.
+// span is a byte range [off, end) that a command has locked. An exclusive span conflicts with any
+// overlapping span. The shared spans of ordinary writes may overlap each other.
 type span struct {
 	off, end  int64
 	exclusive bool
@@ -17,14 +17,15 @@ func (s *span) conflicts(o *span) bool {
 	return (s.exclusive || o.exclusive) && o.off < s.end && s.off < o.end
 }
 
-// rangeLock serializes atomic commands (COMPARE AND WRITE, ORWRITE) with all other commands that modify the same range.
-// Conflicting spans are granted in arrival order.
+// rangeLock serializes atomic commands (COMPARE AND WRITE, ORWRITE) with all other commands that
+// modify the same range. Conflicting spans are granted in arrival order.
 type rangeLock struct {
 	mu    sync.Mutex
 	spans []*span // held and waiting, in order of arrival
 }
 
-// lock blocks until it has locked [off, off+n). The caller provides s, which must remain valid until unlock.
+// lock blocks until it has locked [off, off+n). The caller provides s, which must remain valid
+// until unlock.
 func (l *rangeLock) lock(s *span, off, n int64, exclusive bool) {
 	*s = span{off: off, end: off + n, exclusive: exclusive}
 	l.mu.Lock()
@@ -36,8 +37,9 @@ func (l *rangeLock) lock(s *span, off, n int64, exclusive bool) {
 	}
 }
 
-// lockWrites blocks until it has locked the ranges of all ops. It queues them in one step to avoid deadlock: an atomic
-// command queued between two of them could wait for the first while the second waits for the atomic command.
+// lockWrites blocks until it has locked the ranges of all ops. It queues them in one step to avoid
+// deadlock: an atomic command queued between two of them could wait for the first while the second
+// waits for the atomic command.
 func (l *rangeLock) lockWrites(ops []*Op) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

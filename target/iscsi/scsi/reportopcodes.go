@@ -48,27 +48,31 @@ func allCommands(u *Unit, timeouts bool) []byte {
 		if !c.offeredBy(u) {
 			continue
 		}
+
 		d := make([]byte, 8)
 		d[0] = c.opcode
 		if c.action >= 0 {
 			binary.BigEndian.PutUint16(d[2:], uint16(c.action))
 			d[5] |= 0x01 // SERVACTV
 		}
+
 		if timeouts {
 			d[5] |= 0x02 // CTDP
 		}
+
 		binary.BigEndian.PutUint16(d[6:], uint16(c.length))
 		b = append(b, d...)
 		if timeouts {
 			b = append(b, noTimeout[:]...)
 		}
 	}
+
 	binary.BigEndian.PutUint32(b, uint32(len(b)-4))
 	return b
 }
 
-// describe returns the one-command parameter data for c: whether the command is supported and, if so, its CDB usage
-// data.
+// describe returns the one-command parameter data for c: whether the command is supported and, if
+// so, its CDB usage data.
 func describe(u *Unit, c *command, timeouts bool) []byte {
 	if c == nil || !c.offeredBy(u) {
 		return []byte{0, 1, 0, 0}
@@ -90,8 +94,8 @@ func parseReportTasks(op *Op) bool {
 	return true
 }
 
-// runReportTasks is REPORT SUPPORTED TASK MANAGEMENT FUNCTIONS (SPC-4, section 6.36): abort task, abort task set,
-// clear task set, logical unit reset, target reset.
+// runReportTasks is REPORT SUPPORTED TASK MANAGEMENT FUNCTIONS (SPC-4, section 6.36): abort task,
+// abort task set, clear task set, logical unit reset, target reset.
 func runReportTasks(op *Op, _ []byte) {
 	b := []byte{0x80 | 0x40 | 0x10 | 0x08 | 0x02, 0, 0, 0}
 	if op.cdb[2]&0x80 != 0 { // REPD

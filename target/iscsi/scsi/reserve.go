@@ -1,7 +1,7 @@
 package scsi
 
-// RESERVE(6) and RELEASE(6) (SPC-2, sections 5.5 and 7.21) reserve the whole unit for one nexus. They are refused while
-// any persistent reservation key is registered (SPC-3, table 10).
+// RESERVE(6) and RELEASE(6) (SPC-2, sections 5.5 and 7.21) reserve the whole unit for one nexus.
+// They are refused while any persistent reservation key is registered (SPC-3, table 10).
 
 func parseReserve6(op *Op) bool {
 	if op.cdb[1]&0x1f != 0 { // third party, extents: obsolete

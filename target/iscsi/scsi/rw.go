@@ -13,8 +13,8 @@ const (
 	bitFUA      = 0x08
 )
 
-// place sets the byte range of op and checks it against the capacity. An address beyond the end fails with LOGICAL
-// BLOCK ADDRESS OUT OF RANGE even if the length is zero (SBC-3, section 4.21).
+// place sets the byte range of op and checks it against the capacity. An address beyond the end
+// fails with LOGICAL BLOCK ADDRESS OUT OF RANGE even if the length is zero (SBC-3, section 4.21).
 func (op *Op) place(lba, blocks uint64) bool {
 	u := op.nexus.unit
 	capacity := u.lastLBA() + 1
@@ -27,8 +27,8 @@ func (op *Op) place(lba, blocks uint64) bool {
 	return true
 }
 
-// transfer is like place, but also enforces the maximum transfer length, for commands that transfer the blocks. at is
-// the offset of the length field in the CDB.
+// transfer is like place, but also enforces the maximum transfer length, for commands that transfer
+// the blocks. at is the offset of the length field in the CDB.
 func (op *Op) transfer(lba, blocks uint64, at int) bool {
 	if !op.place(lba, blocks) {
 		return false
@@ -39,8 +39,8 @@ func (op *Op) transfer(lba, blocks uint64, at int) bool {
 	return true
 }
 
-// unprotected fails op if RDPROTECT or a similar field is set, because units have no protection information (SBC-3,
-// section 5.8).
+// unprotected fails op if RDPROTECT or a similar field is set, because units have no protection
+// information (SBC-3, section 5.8).
 func (op *Op) unprotected() bool {
 	if op.cdb[1]&protectBits != 0 {
 		return op.badField(1)
@@ -120,8 +120,8 @@ func runWrite(op *Op, out []byte) {
 	}
 }
 
-// writeThrough reports whether a write must be on stable storage before it is acknowledged, because FUA is set or the write
-// cache is disabled.
+// writeThrough reports whether a write must be on stable storage before it is acknowledged, because
+// FUA is set or the write cache is disabled.
 func (op *Op) writeThrough() bool { return op.fua || !op.nexus.unit.modes.cache.Load() }
 
 // flush makes all earlier writes stable.
@@ -133,15 +133,15 @@ func (op *Op) flush() bool {
 	return true
 }
 
-// Batch runs several commands of Class Write of one unit together. The zero Batch is ready; it is not for concurrent
-// use and may be used again after Run.
+// Batch runs several commands of Class Write of one unit together. The zero Batch is ready; it is
+// not for concurrent use and may be used again after Run.
 type Batch struct {
 	ops  []*Op
 	reqs []target.WriteOp
 }
 
-// Add appends op, which Begin must have accepted with Class Write, and its data-out of OutLen bytes. Neither may be
-// modified until Run has returned.
+// Add appends op, which Begin must have accepted with Class Write, and its data-out of OutLen
+// bytes. Neither may be modified until Run has returned.
 func (b *Batch) Add(op *Op, out []byte) {
 	b.ops = append(b.ops, op)
 	b.reqs = append(b.reqs, target.WriteOp{Data: out, Off: op.off, FUA: op.writeThrough()})
@@ -155,6 +155,7 @@ func (b *Batch) Run() {
 	if len(b.ops) == 0 {
 		return
 	}
+
 	u := b.ops[0].nexus.unit
 	u.ranges.lockWrites(b.ops)
 	fua := slices.ContainsFunc(b.reqs, func(r target.WriteOp) bool { return r.FUA })
@@ -162,12 +163,14 @@ func (b *Batch) Run() {
 		target.WriteBatch(dev, b.reqs)
 		return nil
 	})
+
 	for i, op := range b.ops {
 		u.ranges.unlock(&op.span)
 		if err := cmp.Or(b.reqs[i].Err, failed); err != nil {
 			op.fault(err, WriteError, op.off)
 		}
 	}
+
 	b.Drop()
 }
 

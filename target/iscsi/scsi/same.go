@@ -31,9 +31,11 @@ func (op *Op) parseWriteSame(lba, blocks uint64, at int) bool {
 	case blocks == 0, blocks > uint64(u.inBlocks(maxWriteSame)): // WSNZ is set
 		return op.badField(at)
 	}
+
 	if !op.place(lba, blocks) {
 		return false
 	}
+
 	op.Class = Other
 	if op.cdb[1]&bitNDOB == 0 {
 		op.OutLen, op.OutExact = u.blockSize, true
@@ -41,16 +43,18 @@ func (op *Op) parseWriteSame(lba, blocks uint64, at int) bool {
 	return true
 }
 
-// runWriteSame fills the range with copies of block. A block of zeroes becomes a single WriteZeroes call, or a Trim if
-// the UNMAP bit is set, since unmapped blocks read as zeroes (LBPRZ).
+// runWriteSame fills the range with copies of block. A block of zeroes becomes a single WriteZeroes
+// call, or a Trim if the UNMAP bit is set, since unmapped blocks read as zeroes (LBPRZ).
 func runWriteSame(op *Op, block []byte) {
 	u := op.nexus.unit
 	u.ranges.lock(&op.span, op.off, op.n, false)
 	defer u.ranges.unlock(&op.span)
+
 	if !isZero(block) {
 		op.repeat(block)
 		return
 	}
+
 	err := op.withSharedTurn(func(dev target.Device) error {
 		if op.cdb[1]&bitUnmap != 0 {
 			return dev.Trim(op.off, op.n, op.writeThrough())
@@ -70,10 +74,12 @@ func runWriteSame(op *Op, block []byte) {
 func (op *Op) repeat(block []byte) {
 	buf := scratch.Get().(*[step]byte)
 	defer scratch.Put(buf)
+
 	n := min(op.n, step)
 	for at := copy(buf[:n], block); at < int(n); at *= 2 {
 		copy(buf[at:n], buf[:at])
 	}
+
 	err := op.withSharedTurn(func(dev target.Device) (err error) {
 		op.eachStep(step, func(off, n int64) bool {
 			err = dev.WriteAt(buf[:n], off, op.writeThrough())

@@ -32,7 +32,8 @@ const (
 	KeyMiscompare     = 0xe
 )
 
-// Code is a sense key with its additional sense code and qualifier: key<<16 | ASC<<8 | ASCQ (SPC-4, annex D.2).
+// Code is a sense key with its additional sense code and qualifier: key<<16 | ASC<<8 | ASCQ (SPC-4,
+// annex D.2).
 type Code uint32
 
 // The codes that are used here, by their names in SPC-4.
@@ -100,21 +101,25 @@ type Sense struct {
 // SenseMax is the most bytes that Append adds.
 const SenseMax = 28
 
-// Append appends s as sense data, in descriptor format if descriptor is set and otherwise in fixed format (SPC-4,
-// section 4.5). Fixed format omits an INFORMATION value that does not fit in 32 bits.
+// Append appends s as sense data, in descriptor format if descriptor is set and otherwise in fixed
+// format (SPC-4, section 4.5). Fixed format omits an INFORMATION value that does not fit in 32
+// bits.
 func (s Sense) Append(dst []byte, descriptor bool) []byte {
 	if descriptor {
 		return s.appendDescriptor(dst)
 	}
+
 	var b [18]byte
 	b[0] = 0x70
 	if s.HasInfo && s.Info <= math.MaxUint32 {
 		b[0] |= 0x80
 		binary.BigEndian.PutUint32(b[3:], uint32(s.Info))
 	}
+
 	b[2] = s.Code.Key()
 	b[7] = byte(len(b) - 8)
 	b[12], b[13] = byte(s.Code>>8), byte(s.Code)
+
 	if s.HasField {
 		s.putField(b[15:])
 	}
@@ -128,11 +133,13 @@ func (s Sense) appendDescriptor(dst []byte) []byte {
 		dst = append(dst, 0x00, 0x0a, 0x80, 0x00)
 		dst = binary.BigEndian.AppendUint64(dst, s.Info)
 	}
+
 	if s.HasField {
 		d := [8]byte{0: 0x02, 1: 0x06}
 		s.putField(d[4:])
 		dst = append(dst, d[:]...)
 	}
+
 	dst[start+7] = byte(len(dst) - start - 8)
 	return dst
 }

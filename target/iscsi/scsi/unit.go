@@ -31,17 +31,17 @@ type Identity struct {
 	Persistent Store    // keeps reservations across restarts; nil: APTPL is refused
 	Modes      Store    // keeps the write cache setting across restarts; nil: a restart enables the cache
 
-	// SaveAll reports whether reservations are saved and loaded even without APTPL, because a restart of the target must
-	// be invisible to initiators. nil means never.
+	// SaveAll reports whether reservations are saved and loaded even without APTPL, because a
+	// restart of the target must be invisible to initiators. nil means never.
 	SaveAll func() bool
 
-	// AtomicMax is the largest WriteAt, in bytes, that the device keeps atomic across a loss of power. If it is 0,
-	// WRITE ATOMIC is not offered.
+	// AtomicMax is the largest WriteAt, in bytes, that the device keeps atomic across a loss of
+	// power. If it is 0, WRITE ATOMIC is not offered.
 	AtomicMax int
 }
 
-// Bits of Unit.gate, one for each condition that can block a command. If none is set, commands are admitted without
-// taking the lock.
+// Bits of Unit.gate, one for each condition that can block a command. If none is set, commands are
+// admitted without taking the lock.
 const (
 	gateReserve6 = 1 << iota // RESERVE(6) is held
 	gatePersist              // a persistent reservation is held
@@ -68,8 +68,8 @@ type Unit struct {
 	}
 }
 
-// NewUnit returns a logical unit backed by dev. It loads the saved reservations and modes from id.Persistent and
-// id.Modes.
+// NewUnit returns a logical unit backed by dev. It loads the saved reservations and modes from
+// id.Persistent and id.Modes.
 func NewUnit(dev target.Device, id Identity) (*Unit, error) {
 	if id.Serial == "" {
 		id.Serial = hex.EncodeToString(id.ID[:])
@@ -77,9 +77,11 @@ func NewUnit(dev target.Device, id Identity) (*Unit, error) {
 	if id.Unit == "" {
 		id.Unit = id.Name
 	}
+
 	u := &Unit{dev: dev, id: id, blockSize: dev.BlockSize()}
 	u.modes.cache.Store(true) // make initiators flush: on a flush, a device may guarantee more than stable storage
 	u.mu.nexuses = make(map[*Nexus]struct{})
+
 	if err := errors.Join(u.loadReservations(), u.loadModes()); err != nil {
 		return nil, err
 	}
@@ -89,8 +91,8 @@ func NewUnit(dev target.Device, id Identity) (*Unit, error) {
 // Device returns the device behind the unit.
 func (u *Unit) Device() target.Device { return u.dev }
 
-// Attach makes a nexus for an initiator port, named as in RFC 7143 section 4.4.1 (iSCSI name, ",i,0x", ISID). Its
-// first command is answered with the unit attention of a new nexus.
+// Attach makes a nexus for an initiator port, named as in RFC 7143 section 4.4.1 (iSCSI name,
+// ",i,0x", ISID). Its first command is answered with the unit attention of a new nexus.
 func (u *Unit) Attach(initiatorPort string) *Nexus {
 	n := &Nexus{unit: u, port: initiatorPort}
 	n.size.Store(u.dev.Size())
@@ -101,17 +103,17 @@ func (u *Unit) Attach(initiatorPort string) *Nexus {
 	return n
 }
 
-// Idle reports whether the unit can be discarded and recreated without losing state: it has no nexus and no
-// registration.
+// Idle reports whether the unit can be discarded and recreated without losing state: it has no
+// nexus and no registration.
 func (u *Unit) Idle() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return len(u.mu.nexuses) == 0 && u.mu.pr.registrants() == 0
 }
 
-// Reset performs a logical unit reset (SAM-5, section 6.3.3). All state except persistent reservations and the write
-// cache setting returns to its power-on value, and each nexus gets a unit attention. The caller must have aborted all
-// commands.
+// Reset performs a logical unit reset (SAM-5, section 6.3.3). All state except persistent
+// reservations and the write cache setting returns to its power-on value, and each nexus gets a
+// unit attention. The caller must have aborted all commands.
 func (u *Unit) Reset() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -124,8 +126,8 @@ func (u *Unit) Reset() {
 	u.setGateLocked()
 }
 
-// ClearedByOther queues the unit attention that tells n that the nexus by has cleared its commands (SPC-4, section
-// 5.14). It does nothing if the two are the same.
+// ClearedByOther queues the unit attention that tells n that the nexus by has cleared its commands
+// (SPC-4, section 5.14). It does nothing if the two are the same.
 func (u *Unit) ClearedByOther(by *Nexus, n *Nexus) {
 	if by != n {
 		u.mu.Lock()
@@ -148,6 +150,7 @@ func (u *Unit) setGateLocked() {
 	if u.modes.protect.Load() {
 		g |= gateProtect
 	}
+
 	u.gate.Store(g)
 }
 

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// With WCE set, a plain write is durable only after SYNCHRONIZE CACHE. With WCE cleared, every write is.
+// With WCE set, a plain write is durable only after SYNCHRONIZE CACHE. With WCE cleared, every
+// write is.
 func TestCachingPage(t *testing.T) {
 	dev := &recorder{Device: disk()}
 	_, a, b := unit(t, dev, scsi.Identity{})
@@ -22,22 +23,27 @@ func TestCachingPage(t *testing.T) {
 		want(t, "mode sense", op, 0)
 		return op.In[4+2] & 0x04
 	}
+
 	if caching() == 0 {
 		t.Error("WCE is off, though a write is durable against power loss only after a sync")
 	}
+
 	do(a, cdb10(0x2a, 0, 1), make([]byte, 512))
 	do(a, append(cdb10(0x2a, 0, 1)[:1], 0x08, 0, 0, 0, 0, 0, 0, 1), make([]byte, 512))
 	page := do(a, []byte{0x1a, 0x08, 0x08, 0, 255}, nil).In
 	list := append([]byte{0, 0, 0, 0}, page[4:]...)
 	list[4+2] &^= 0x04
 	want(t, "switch the cache off", do(a, []byte{0x15, 0x10, 0, 0, byte(len(list))}, list), 0)
+
 	if caching() != 0 {
 		t.Error("WCE is still on")
 	}
+
 	do(a, cdb10(0x2a, 0, 1), make([]byte, 512))
 	if got := strings.Join(dev.calls, " "); got != "write write+fua flush write+fua" {
 		t.Errorf("the device saw %s", got)
 	}
+
 	want(t, "the other hears of it", do(b, testUnitReady, nil), scsi.ModeParametersChanged)
 	list[4+2] |= 0x01 // RCD cannot be changed
 	want(t, "a bit that cannot be changed", do(a, []byte{0x15, 0x10, 0, 0, byte(len(list))}, list), scsi.InvalidFieldInParams)
@@ -75,9 +81,11 @@ func TestWriteProtection(t *testing.T) {
 	} {
 		want(t, name, op, scsi.WriteProtected)
 	}
+
 	want(t, "read", do(a, cdb10(0x28, 0, 1), nil), 0)
 	want(t, "sync", do(a, cdb10(0x35, 0, 0), nil), 0)
 	want(t, "sync", do(a, cdb16(0x91, 0, 0), nil), 0)
+
 	if op := do(a, []byte{0x1a, 0, 0x3f, 0, 255}, nil); op.In[2]&0x80 == 0 {
 		t.Error("WP is not set")
 	}
@@ -130,6 +138,7 @@ func TestAtomicCommands(t *testing.T) {
 			}
 		})
 	}
+
 	for i := range 8 {
 		wg.Go(func() { // sets its own bit in block 1
 			p := make([]byte, 512)
@@ -137,6 +146,7 @@ func TestAtomicCommands(t *testing.T) {
 			want(t, "orwrite", do(a, cdb16(0x8b, 1, 1), p), 0)
 		})
 	}
+
 	wg.Wait()
 	p := make([]byte, 1024)
 	if err := dev.ReadAt(p, 0); err != nil {
@@ -165,25 +175,30 @@ func TestMiscompareTellsWhere(t *testing.T) {
 	}
 }
 
-// EXTENDED COPY within a unit, also where the ranges overlap, and to a unit that the initiator has a session to.
+// EXTENDED COPY within a unit, also where the ranges overlap, and to a unit that the initiator has
+// a session to.
 func TestExtendedCopy(t *testing.T) {
 	src, dst := disk(), disk()
 	other, err := scsi.NewUnit(dst, scsi.Identity{ID: [16]byte{9}})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, a, b := unit(t, src, scsi.Identity{ID: [16]byte{8}})
 	peer := other.Attach("iqn.a,i,0x2")
 	a.SetPeers(func() []*scsi.Nexus { return []*scsi.Nexus{peer} })
+
 	content := make([]byte, mib)
 	for i := range content {
 		content[i] = byte(i >> 9)
 	}
+
 	reset := func() {
 		if err := src.WriteAt(content, 0, false); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for _, at := range [][3]uint16{{0, 100, 50}, {0, 600, 1000}, {600, 0, 1000}, {0, 0, 0}, {5, 5, 5}} {
 		reset()
 		want(t, "copy", do(a, []byte{0: 0x83, 13: 76}, copyList(8, 8, at)), 0)
@@ -194,36 +209,43 @@ func TestExtendedCopy(t *testing.T) {
 			t.Errorf("copy %v went wrong (%v)", at, err)
 		}
 	}
+
 	reset()
 	want(t, "to the other", do(a, []byte{0: 0x83, 13: 108}, copyList(8, 9, [3]uint16{10, 20, 30})), 0)
 	got := make([]byte, 30*512)
 	if err := dst.ReadAt(got, 20*512); err != nil || !bytes.Equal(got, content[10*512:40*512]) {
 		t.Errorf("the other unit holds something else (%v)", err)
 	}
+
 	want(t, "without a session", do(b, []byte{0: 0x83, 13: 108}, copyList(8, 9, [3]uint16{10, 20, 30})), scsi.CopyTargetNotReachable)
 	peer.EndCopies()
 	want(t, "after the session", do(a, []byte{0: 0x83, 13: 108}, copyList(8, 9, [3]uint16{0, 20, 30})), scsi.CopyTargetNotReachable)
 	peer = other.Attach("iqn.a,i,0x3")
 	peer.ReadOnly()
 	want(t, "to one that it may only read", do(a, []byte{0: 0x83, 13: 108}, copyList(8, 9, [3]uint16{0, 20, 30})), scsi.CopyTargetNotReachable)
+
 	if err := dst.ReadAt(got, 20*512); err != nil || !bytes.Equal(got, content[10*512:40*512]) {
 		t.Errorf("a unit that the initiator may only read was written to (%v)", err)
 	}
+
 	want(t, "beyond the end", do(a, []byte{0: 0x83, 13: 76}, copyList(8, 8, [3]uint16{2000, 0, 100})), scsi.CopyTargetNotReachable)
 }
 
-// copyList is an EXTENDED COPY parameter list with one segment; at is source, destination and length in blocks.
+// copyList is an EXTENDED COPY parameter list with one segment; at is source, destination and
+// length in blocks.
 func copyList(from, to byte, at [3]uint16) []byte {
 	p := make([]byte, 16)
 	ids := []byte{from}
 	if to != from {
 		ids = append(ids, to)
 	}
+
 	for _, id := range ids {
 		d := make([]byte, 32)
 		d[0], d[4], d[5], d[7], d[8], d[10] = 0xe4, 1, 0x0a, 18, 0x10, id
 		p = append(p, d...)
 	}
+
 	binary.BigEndian.PutUint16(p[2:], uint16(len(p)-16))
 	binary.BigEndian.PutUint32(p[8:], 28)
 	s := make([]byte, 28)
@@ -246,6 +268,7 @@ func TestOtherLUNs(t *testing.T) {
 		}
 		return op
 	}
+
 	want(t, "read", begin(1<<48, 0x28, 0, 0, 0, 0, 0, 0, 0, 1), scsi.LUNotSupported)
 	want(t, "unknown", begin(1<<48, 0xff), scsi.LUNotSupported)
 	if op := begin(1<<48, 0x12, 0, 0, 0, 36); op.Status != scsi.Good || op.In[0] != 0x7f {
@@ -254,11 +277,13 @@ func TestOtherLUNs(t *testing.T) {
 	if op := begin(1<<48, 0xa0, 0, 0, 0, 0, 0, 0, 0, 0, 255); op.Status != scsi.Good || len(op.In) != 16 || op.In[3] != 8 {
 		t.Errorf("report luns: %#x %x", op.Status, op.In)
 	}
+
 	for field, op := range map[uint16]*scsi.Op{2: begin(0, 0xa0, 0, 3, 0, 0, 0, 0, 0, 0, 16), 6: begin(0, 0xa0, 0, 0, 0, 0, 0, 0, 0, 0, 15)} {
 		if s := op.Sense; s.Code != scsi.InvalidFieldInCDB || s.Field != field {
 			t.Errorf("report luns: sense %+v, want an invalid field at byte %d", s, field)
 		}
 	}
+
 	want(t, "flat addressing", begin(0x4000<<48, 0x28, 0, 0, 0, 0, 0, 0, 0, 1), 0)
 }
 
@@ -267,31 +292,44 @@ func TestSenseFormats(t *testing.T) {
 	if b := s.Append(nil, false); len(b) != 18 || b[0] != 0x70 || b[2] != 3 || b[12] != 0x11 {
 		t.Errorf("fixed, with an LBA that does not fit: %x", b)
 	}
+
 	b := s.Append(nil, true)
 	if len(b) != 20 || b[0] != 0x72 || b[7] != 12 || binary.BigEndian.Uint64(b[12:]) != 0x123456789 {
 		t.Errorf("descriptor: %x", b)
 	}
+
 	s = scsi.Sense{Code: scsi.InvalidFieldInCDB, Field: 7, HasField: true, InCDB: true}
 	if b := s.Append(nil, false); b[15] != 0xc0 || b[17] != 7 {
 		t.Errorf("field pointer: %x", b)
 	}
+
 	s.HasInfo = true
 	if b := s.Append(nil, true); len(b) > scsi.SenseMax {
 		t.Errorf("%d bytes, more than SenseMax", len(b))
 	}
 }
 
-// FuzzCommand checks that any CDB with any data ends with a consistent status, and stays within its limits.
+// FuzzCommand checks that any CDB with any data ends with a consistent status, and stays within its
+// limits.
 func FuzzCommand(f *testing.F) {
 	for op := range 256 {
 		f.Add(append(cdb16(byte(op), 1, 2), 0, 0), bytes.Repeat([]byte{1}, 64), uint64(0))
 	}
+
 	f.Add(copyList(8, 8, [3]uint16{1, 2, 3}), copyList(8, 8, [3]uint16{1, 2, 3}), uint64(0))
+
 	f.Fuzz(func(t *testing.T, cdb, out []byte, lun uint64) {
 		dev := memory.New(128<<10, 512)
-		u, a, _ := unit(t, dev, scsi.Identity{ID: [16]byte{8}, Removable: true, AtomicMax: 65536, Persistent: new(keeper)})
+		u, a, _ := unit(t, dev, scsi.Identity{
+			ID:         [16]byte{8},
+			Removable:  true,
+			AtomicMax:  65536,
+			Persistent: new(keeper),
+		})
+
 		full := make([]byte, 16)
 		copy(full, cdb)
+
 		var op scsi.Op
 		if a.Begin(&op, lun, full) {
 			if op.OutLen > 2*scsi.MaxTransfer || op.InLen > scsi.MaxTransfer {
@@ -301,12 +339,14 @@ func FuzzCommand(f *testing.F) {
 			copy(data, out)
 			op.Run(data, make([]byte, op.InLen))
 		}
+
 		if op.Status == scsi.CheckCondition && op.Sense.Code == 0 {
 			t.Fatalf("%s: CHECK CONDITION without sense", op.Name())
 		}
 		if b := op.Sense.Append(nil, true); len(b) > scsi.SenseMax {
 			t.Fatalf("%d bytes of sense", len(b))
 		}
+
 		u.Reset()
 		quiet(a)
 		if op := do(a, testUnitReady, nil); op.Status == scsi.CheckCondition {

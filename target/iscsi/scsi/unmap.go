@@ -18,29 +18,34 @@ func parseUnmap(op *Op) bool {
 	return true
 }
 
-// runUnmap implements UNMAP (SBC-3, section 5.28). It validates all descriptors before it executes the first.
+// runUnmap implements UNMAP (SBC-3, section 5.28). It validates all descriptors before it executes
+// the first.
 func runUnmap(op *Op, out []byte) {
 	if len(out) == 0 {
 		return
 	}
+
 	if len(out) < 8 {
 		op.fail(ParameterListLength)
 		return
 	}
+
 	size := int(binary.BigEndian.Uint16(out[2:]))
 	if size > len(out)-8 {
 		op.fail(ParameterListLength)
 		return
 	}
+
 	list := out[8 : 8+size/16*16]
 	if !op.checkUnmap(list) {
 		return
 	}
+
 	op.unmapAll(list)
 }
 
-// unmapAll executes validated descriptors. It locks one range that spans all of them, so that it never has to wait for
-// a lock between two descriptors.
+// unmapAll executes validated descriptors. It locks one range that spans all of them, so that it
+// never has to wait for a lock between two descriptors.
 func (op *Op) unmapAll(list []byte) {
 	u := op.nexus.unit
 	from, to := int64(math.MaxInt64), int64(0)
@@ -48,11 +53,14 @@ func (op *Op) unmapAll(list []byte) {
 		off, n := u.extent(list[at:])
 		from, to = min(from, off), max(to, off+n)
 	}
+
 	if from >= to {
 		return
 	}
+
 	u.ranges.lock(&op.span, from, to-from, false)
 	defer u.ranges.unlock(&op.span)
+
 	off := from
 	err := op.withSharedTurn(func(dev target.Device) error {
 		for ; len(list) > 0 && !op.aborted.Load(); list = list[16:] {
@@ -81,6 +89,7 @@ func (op *Op) checkUnmap(list []byte) bool {
 	if len(list) > unmapDescriptors*16 {
 		return op.badParam(InvalidFieldInParams, 2)
 	}
+
 	var total uint64
 	for at := 0; at < len(list); at += 16 {
 		lba, blocks := binary.BigEndian.Uint64(list[at:]), uint64(binary.BigEndian.Uint32(list[at+8:]))
@@ -89,6 +98,7 @@ func (op *Op) checkUnmap(list []byte) bool {
 		}
 		total += blocks
 	}
+
 	if total > uint64(op.nexus.unit.inBlocks(maxUnmap)) {
 		return op.badParam(InvalidFieldInParams, 16)
 	}

@@ -19,7 +19,9 @@ func (op *Op) parseVerify(lba, blocks uint64, at int) bool {
 	if !op.unprotected() {
 		return false
 	}
+
 	op.Class = Other
+
 	switch op.byteCheck() {
 	case checkMedium:
 		return op.place(lba, blocks)
@@ -38,6 +40,7 @@ func (op *Op) parseVerify(lba, blocks uint64, at int) bool {
 		}
 		return true
 	}
+
 	return op.badField(1)
 }
 
@@ -80,8 +83,8 @@ func (op *Op) store(p []byte, off int64) bool {
 	return true
 }
 
-// compare reports whether the range holds want. On a mismatch, the sense data gives the offset of the first differing
-// byte in the data-out (SBC-3, section 5.31).
+// compare reports whether the range holds want. On a mismatch, the sense data gives the offset of
+// the first differing byte in the data-out (SBC-3, section 5.31).
 func (op *Op) compare(want []byte) bool {
 	buf := scratch.Get().(*[step]byte)
 	defer scratch.Put(buf)
@@ -97,6 +100,7 @@ func (op *Op) compare(want []byte) bool {
 func (op *Op) compareSame(block []byte) {
 	buf := scratch.Get().(*[step]byte)
 	defer scratch.Put(buf)
+
 	op.eachStep(step, func(off, n int64) bool {
 		if !op.load(buf[:n], off) {
 			return false
@@ -115,14 +119,17 @@ func (op *Op) equal(got, want []byte, at int64) bool {
 	if bytes.Equal(got, want) {
 		return true
 	}
+
 	const stride = 64
 	i := 0
 	for i+stride <= len(want) && bytes.Equal(got[i:i+stride], want[i:i+stride]) {
 		i += stride
 	}
+
 	for got[i] == want[i] {
 		i++
 	}
+
 	op.fail(MiscompareDuringVerify)
 	op.Sense.Info, op.Sense.HasInfo = uint64(at)+uint64(i), true
 	return false
@@ -146,22 +153,27 @@ func (op *Op) parseWriteVerify(lba, blocks uint64, at int) bool {
 	return true
 }
 
-// runWriteVerify writes the blocks, makes them stable and reads them back, because the verification applies to the
-// medium (SBC-3, section 5.45). It locks the range exclusively, so that it reads back its own data.
+// runWriteVerify writes the blocks, makes them stable and reads them back, because the verification
+// applies to the medium (SBC-3, section 5.45). It locks the range exclusively, so that it reads
+// back its own data.
 func runWriteVerify(op *Op, out []byte) {
 	if len(out) == 0 {
 		return
 	}
+
 	u := op.nexus.unit
 	u.ranges.lock(&op.span, op.off, op.n, true)
 	defer u.ranges.unlock(&op.span)
+
 	op.fua, op.n = true, int64(len(out))
 	if !op.store(out, op.off) || op.aborted.Load() {
 		return
 	}
+
 	if op.byteCheck() == checkMedium {
 		op.readThrough()
 		return
 	}
+
 	op.compare(out)
 }

@@ -22,19 +22,21 @@ type AHS struct {
 	HasBidi     bool
 }
 
-// ParseAHS reads the segments in b, which is a multiple of four bytes long (RFC 7143, section 11.2.2). The result
-// aliases b.
+// ParseAHS reads the segments in b, which is a multiple of four bytes long (RFC 7143, section
+// 11.2.2). The result aliases b.
 func ParseAHS(b []byte) (AHS, error) {
 	var a AHS
 	for len(b) > 0 {
 		if len(b) < 4 {
 			return AHS{}, fmt.Errorf("%w: %d bytes left, want at least 4", ErrAHS, len(b))
 		}
+
 		n := int(binary.BigEndian.Uint16(b)) // counts the bytes after the type, the reserved byte included
 		size := 3 + n
 		if n < 1 || size+Pad(size) > len(b) {
 			return AHS{}, fmt.Errorf("%w: length %d in %d bytes", ErrAHS, n, len(b))
 		}
+
 		switch b[2] & 0x3f {
 		case ahsExtendedCDB:
 			a.ExtendedCDB = b[4:size]
@@ -46,7 +48,9 @@ func ParseAHS(b []byte) (AHS, error) {
 		default:
 			return AHS{}, fmt.Errorf("%w: type %#x", ErrAHS, b[2])
 		}
+
 		b = b[size+Pad(size):]
 	}
+
 	return a, nil
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// AppendHeader appends h, and its digest if asked, to dst. The data length in h must be set already; h must carry no
-// additional header segment.
+// AppendHeader appends h, and its digest if asked, to dst. The data length in h must be set
+// already; h must carry no additional header segment.
 func AppendHeader(dst []byte, h *Header, digest bool) []byte {
 	dst = append(dst, h[:]...)
 	if digest { // checksum the copy, so that h does not escape to the heap
@@ -18,8 +18,8 @@ func AppendHeader(dst []byte, h *Header, digest bool) []byte {
 
 var padding [3]byte
 
-// AppendTail appends the padding of a data segment and, if digest is set, its digest. It appends nothing for an empty
-// segment.
+// AppendTail appends the padding of a data segment and, if digest is set, its digest. It appends
+// nothing for an empty segment.
 func AppendTail(dst, data []byte, digest bool) []byte {
 	if len(data) == 0 {
 		return dst
@@ -33,7 +33,8 @@ func AppendTail(dst, data []byte, digest bool) []byte {
 	return dst
 }
 
-// AppendPDU appends a whole PDU: h with its data length set to len(data), data, padding and digests.
+// AppendPDU appends a whole PDU: h with its data length set to len(data), data, padding and
+// digests.
 func AppendPDU(dst []byte, h *Header, data []byte, headerDigest, dataDigest bool) []byte {
 	h.SetDataLen(len(data))
 	dst = AppendHeader(dst, h, headerDigest)

@@ -9,7 +9,8 @@ import (
 	"crypto/subtle"
 )
 
-// The CHAP algorithms by their number in CHAP_A (RFC 7143, section 12.1.3; IANA PPP authentication algorithms).
+// The CHAP algorithms by their number in CHAP_A (RFC 7143, section 12.1.3; IANA PPP authentication
+// algorithms).
 const (
 	CHAPMD5     = "5"
 	CHAPSHA1    = "6"
@@ -20,7 +21,8 @@ const (
 // CHAPAlgorithms lists the algorithms that CHAPResponse supports, strongest first.
 var CHAPAlgorithms = []string{CHAPSHA3256, CHAPSHA256, CHAPSHA1, CHAPMD5}
 
-// CHAPResponse is the hash of id, secret and challenge (RFC 1994, section 4.1), nil for an unknown algorithm.
+// CHAPResponse is the hash of id, secret and challenge (RFC 1994, section 4.1), nil for an unknown
+// algorithm.
 func CHAPResponse(algorithm string, id byte, secret, challenge []byte) []byte {
 	m := make([]byte, 0, 1+len(secret)+len(challenge))
 	m = append(m, id)
@@ -40,6 +42,7 @@ func CHAPResponse(algorithm string, id byte, secret, challenge []byte) []byte {
 		s := sha3.Sum256(m)
 		return s[:]
 	}
+
 	return nil
 }
 

@@ -48,8 +48,8 @@ const (
 	ResidualOver = 0x04 // data-in, response: residual overflow
 )
 
-// Header is a basic header segment. The accessors name the fields by the offsets of RFC 7143, section 11; which of
-// them a PDU has depends on its opcode.
+// Header is a basic header segment. The accessors name the fields by the offsets of RFC 7143,
+// section 11; which of them a PDU has depends on its opcode.
 type Header [HeaderLen]byte
 
 // Opcode returns the type of the PDU.

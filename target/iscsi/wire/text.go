@@ -9,8 +9,9 @@ import (
 // ErrText is a data segment that is not a list of key=value pairs.
 var ErrText = errors.New("malformed text")
 
-// Limits on text (RFC 7143, sections 6.1 and 6.2). A key has at most 63 bytes. A value has at most 255 unless its key
-// specifies otherwise, so valueMax is large enough for CHAP binary values and SendTargets.
+// Limits on text (RFC 7143, sections 6.1 and 6.2). A key has at most 63 bytes. A value has at most
+// 255 unless its key specifies otherwise, so valueMax is large enough for CHAP binary values and
+// SendTargets.
 const (
 	keyMax   = 63
 	valueMax = 8192
@@ -19,8 +20,8 @@ const (
 // Pair is one key and its value.
 type Pair struct{ Key, Value string }
 
-// ParseText reads key=value pairs, each ended by a zero byte (RFC 7143, section 6.1). The last zero byte may be
-// missing; more than one in a row is tolerated.
+// ParseText reads key=value pairs, each ended by a zero byte (RFC 7143, section 6.1). The last zero
+// byte may be missing; more than one in a row is tolerated.
 func ParseText(b []byte) ([]Pair, error) {
 	var pairs []Pair
 	for len(b) > 0 {
@@ -29,6 +30,7 @@ func ParseText(b []byte) ([]Pair, error) {
 		if len(item) == 0 {
 			continue
 		}
+
 		key, value, ok := bytes.Cut(item, []byte{'='})
 		switch {
 		case !ok:
@@ -38,8 +40,10 @@ func ParseText(b []byte) ([]Pair, error) {
 		case len(value) > valueMax:
 			return nil, fmt.Errorf("%w: value of %s has %d bytes, limit %d", ErrText, key, len(value), valueMax)
 		}
+
 		pairs = append(pairs, Pair{string(key), string(value)})
 	}
+
 	return pairs, nil
 }
 

@@ -21,6 +21,7 @@ func ParseNumber(s string, lo, hi uint64) (uint64, error) {
 	if digits == "" || digits[0] == '+' || digits[0] == '_' {
 		return 0, fmt.Errorf("%w: %.20q is not a number", ErrValue, s)
 	}
+
 	n, err := strconv.ParseUint(digits, base, 64)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %.20q is not a number", ErrValue, s)
@@ -50,12 +51,13 @@ func FormatBool(b bool) string {
 	return "No"
 }
 
-// ParseBinary reads a large binary value of at most limit bytes: hexadecimal after 0x, base64 after 0b (RFC 7143,
-// section 6.1).
+// ParseBinary reads a large binary value of at most limit bytes: hexadecimal after 0x, base64 after
+// 0b (RFC 7143, section 6.1).
 func ParseBinary(s string, limit int) ([]byte, error) {
 	if len(s) < 2 || s[0] != '0' {
 		return nil, fmt.Errorf("%w: binary value without 0x or 0b", ErrValue)
 	}
+
 	var b []byte
 	var err error
 	digits := s[2:]
@@ -70,6 +72,7 @@ func ParseBinary(s string, limit int) ([]byte, error) {
 	default:
 		return nil, fmt.Errorf("%w: binary value starts with %q", ErrValue, s[:2])
 	}
+
 	if err != nil || len(b) == 0 || len(b) > limit {
 		return nil, fmt.Errorf("%w: %d binary bytes, limit %d", ErrValue, len(b), limit)
 	}
@@ -79,8 +82,8 @@ func ParseBinary(s string, limit int) ([]byte, error) {
 // FormatBinary returns b in the 0x form.
 func FormatBinary(b []byte) string { return "0x" + hex.EncodeToString(b) }
 
-// Choose returns the first of the comma-separated offers that is also in have. The sender lists its offers in order of
-// preference (RFC 7143, section 6.2.1).
+// Choose returns the first of the comma-separated offers that is also in have. The sender lists its
+// offers in order of preference (RFC 7143, section 6.2.1).
 func Choose(offers string, have ...string) (string, bool) {
 	for offer := range strings.SplitSeq(offers, ",") {
 		for _, h := range have {

@@ -26,12 +26,15 @@ func TestReaderTakesWhatIsAppended(t *testing.T) {
 			h.SetITT(uint32(i))
 			stream = wire.AppendPDU(stream, &h, d, hd, dd)
 		}
+
 		var src io.Reader = bytes.NewReader(stream)
 		if rapid.Bool().Draw(t, "byte by byte") {
 			src = iotest.OneByteReader(src)
 		}
+
 		rd := wire.NewReader(src, rapid.IntRange(0, 70_000).Draw(t, "buffer"))
 		rd.HeaderDigest, rd.DataDigest, rd.MaxData = hd, dd, 1<<20
+
 		for i, d := range datas {
 			var h wire.Header
 			if _, err := rd.Next(&h); err != nil {
@@ -45,6 +48,7 @@ func TestReaderTakesWhatIsAppended(t *testing.T) {
 				t.Fatalf("PDU %d: %v", i, err)
 			}
 		}
+
 		var h wire.Header
 		if _, err := rd.Next(&h); err != io.EOF {
 			t.Fatalf("after the last PDU: %v, want EOF", err)
@@ -56,16 +60,19 @@ func TestReaderTakesWhatIsAppended(t *testing.T) {
 func TestDigests(t *testing.T) {
 	var h wire.Header
 	h.SetOpcode(wire.DataOut)
+
 	data := []byte("some data, not a multiple of four")
 	good := wire.AppendPDU(nil, &h, data, true, true)
 	for i := range good {
 		if i >= 4 && i <= 7 {
 			continue // a changed length shifts everything after it
 		}
+
 		bad := bytes.Clone(good)
 		bad[i] ^= 0x10
 		rd := wire.NewReader(bytes.NewReader(bad), 64)
 		rd.HeaderDigest, rd.DataDigest = true, true
+
 		var g wire.Header
 		_, err := rd.Next(&g)
 		want := wire.ErrHeaderDigest
@@ -75,6 +82,7 @@ func TestDigests(t *testing.T) {
 			}
 			err, want = rd.Data(make([]byte, len(data)), len(data)), wire.ErrDataDigest
 		}
+
 		if !errors.Is(err, want) {
 			t.Errorf("byte %d: %v, want %v", i, err, want)
 		}
@@ -90,10 +98,12 @@ func TestTooLong(t *testing.T) {
 	}
 }
 
-// The digest of RFC 7143, appendix A (32 bytes of zeroes, of ones, ascending) through a whole header.
+// The digest of RFC 7143, appendix A (32 bytes of zeroes, of ones, ascending) through a whole
+// header.
 func TestCRCVectors(t *testing.T) {
 	for want, b := range map[string][]byte{
-		"aa36918a": make([]byte, 32), "43aba862": bytes.Repeat([]byte{0xff}, 32),
+		"aa36918a": make([]byte, 32),
+		"43aba862": bytes.Repeat([]byte{0xff}, 32),
 	} {
 		if got := hex.EncodeToString(wire.AppendTail(nil, b, true)); got != want {
 			t.Errorf("digest %s, want %s", got, want)
@@ -116,6 +126,7 @@ func TestParseAHS(t *testing.T) {
 		{"00000100", false, "", 0}, {"ffff0100", false, "", 0}, {"0001", false, "", 0}, {"00010900", false, "", 0},
 		{"00040200000010", false, "", 0},
 	}
+
 	for _, tc := range cases {
 		b, _ := hex.DecodeString(tc.hex)
 		a, err := wire.ParseAHS(b)
@@ -134,14 +145,17 @@ func TestText(t *testing.T) {
 	if err != nil || len(pairs) != len(want) {
 		t.Fatalf("%v, %v", pairs, err)
 	}
+
 	for i := range want {
 		if pairs[i] != want[i] {
 			t.Errorf("%v, want %v", pairs[i], want[i])
 		}
 	}
+
 	if v, ok := wire.Lookup(pairs, "C"); !ok || v != "x=y" {
 		t.Errorf("C is %q", v)
 	}
+
 	for _, bad := range []string{"A\x00", "=1", string(bytes.Repeat([]byte("k"), 64)) + "=1",
 		"A=" + string(bytes.Repeat([]byte("v"), 8193))} {
 		if _, err := wire.ParseText([]byte(bad)); !errors.Is(err, wire.ErrText) {
@@ -151,20 +165,44 @@ func TestText(t *testing.T) {
 }
 
 func TestValues(t *testing.T) {
-	for s, want := range map[string]int64{"0": 0, "512": 512, "0x200": 512, "0X1f": 31, "": -1, "-1": -1, "+1": -1,
-		"1025": -1, "0x": -1, "1_0": -1, "99999999999999999999": -1, " 1": -1} {
+	for s, want := range map[string]int64{
+		"0":                    0,
+		"512":                  512,
+		"0x200":                512,
+		"0X1f":                 31,
+		"":                     -1,
+		"-1":                   -1,
+		"+1":                   -1,
+		"1025":                 -1,
+		"0x":                   -1,
+		"1_0":                  -1,
+		"99999999999999999999": -1,
+		" 1":                   -1,
+	} {
 		n, err := wire.ParseNumber(s, 0, 1024)
 		if (err == nil) != (want >= 0) || (err == nil && int64(n) != want) {
 			t.Errorf("ParseNumber(%q) = %d, %v", s, n, err)
 		}
 	}
-	for s, want := range map[string]string{"0x0102": "0102", "0X102": "0102", "0bAQI=": "0102", "0BAQI": "0102", "0x": "",
-		"0102": "", "0xzz": "", "0b!": "", "": "", "0x0102030405": ""} {
+
+	for s, want := range map[string]string{
+		"0x0102":       "0102",
+		"0X102":        "0102",
+		"0bAQI=":       "0102",
+		"0BAQI":        "0102",
+		"0x":           "",
+		"0102":         "",
+		"0xzz":         "",
+		"0b!":          "",
+		"":             "",
+		"0x0102030405": "",
+	} {
 		b, err := wire.ParseBinary(s, 4)
 		if (err == nil) != (want != "") || hex.EncodeToString(b) != want {
 			t.Errorf("ParseBinary(%q) = %x, %v", s, b, err)
 		}
 	}
+
 	if v, ok := wire.Choose("CHAP,None", "None", "CHAP"); !ok || v != "CHAP" {
 		t.Errorf("Choose takes %q, want what the sender prefers", v)
 	}
@@ -187,6 +225,7 @@ func TestCHAPResponse(t *testing.T) {
 			t.Errorf("algorithm %s: %s, want %s", alg, got, want)
 		}
 	}
+
 	if wire.CHAPEqual(nil, nil) {
 		t.Error("nothing equals nothing")
 	}
@@ -195,6 +234,7 @@ func TestCHAPResponse(t *testing.T) {
 func FuzzParseText(f *testing.F) {
 	f.Add([]byte("InitiatorName=iqn.x\x00SessionType=Normal\x00"))
 	f.Add([]byte("A=\x00=\x00"))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		pairs, err := wire.ParseText(b)
 		if err != nil {
@@ -221,9 +261,11 @@ func FuzzReader(f *testing.F) {
 	var h wire.Header
 	f.Add(wire.AppendPDU(nil, &h, []byte("abc"), true, true), true, true)
 	f.Add(wire.AppendPDU(nil, &h, nil, false, false), false, false)
+
 	f.Fuzz(func(t *testing.T, b []byte, hd, dd bool) {
 		rd := wire.NewReader(bytes.NewReader(b), 100)
 		rd.HeaderDigest, rd.DataDigest = hd, dd
+
 		for taken := 0; ; {
 			var h wire.Header
 			if _, err := rd.Next(&h); err != nil {
@@ -243,6 +285,7 @@ func FuzzValues(f *testing.F) {
 	for _, s := range []string{"0x1f", "42", "0b", "0bAAEC", "0x", "Yes", "99999999999999999999", "0XAB"} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, s string) {
 		if b, err := wire.ParseBinary(s, 16); err == nil {
 			if len(b) > 16 {

@@ -13,6 +13,7 @@ import (
 
 func TestReadDirtyBitmap(t *testing.T) {
 	testenv.Need(t, "qemu-img", "qemu-io", "qemu-nbd")
+
 	dir := t.TempDir()
 	image := filepath.Join(dir, "disk.qcow2")
 	for _, args := range [][]string{
@@ -25,6 +26,7 @@ func TestReadDirtyBitmap(t *testing.T) {
 			t.Fatalf("%v: %v\n%s", args, err, out)
 		}
 	}
+
 	place := client.Place{Network: "unix", Address: filepath.Join(dir, "nbd")}
 	server := exec.CommandContext(t.Context(), "qemu-nbd", "--read-only", "--persistent", "--bitmap=changes", "--socket="+place.Address, image)
 	if err := server.Start(); err != nil {
@@ -37,6 +39,7 @@ func TestReadDirtyBitmap(t *testing.T) {
 		got = append(got, [2]int64{off, n})
 		return nil
 	}
+
 	testenv.Eventually(t, "qemu-nbd serves the bitmap", func() error { return client.ReadDirtyBitmap(t.Context(), place, "changes", collect) })
 	if want := [][2]int64{{1 << 20, 64 << 10}, {9 << 30, 128 << 10}}; !slices.Equal(got, want) {
 		t.Errorf("dirty ranges %v, want %v", got, want)

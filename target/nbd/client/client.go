@@ -33,12 +33,12 @@ const (
 	FlagMultiConn = 1 << 8
 )
 
-// ErrDisconnected is returned for a request whose connection ended before the reply arrived. The server may or may not
-// have executed the request.
+// ErrDisconnected is returned for a request whose connection ended before the reply arrived. The
+// server may or may not have executed the request.
 var ErrDisconnected = errors.New("connection ended before the answer")
 
-// Client is one connection to one export. Its methods are safe for concurrent use, and the requests of concurrent calls
-// are in flight together.
+// Client is one connection to one export. Its methods are safe for concurrent use, and the requests
+// of concurrent calls are in flight together.
 type Client struct {
 	Info
 	conn   net.Conn
@@ -67,8 +67,8 @@ const (
 	disconnectTimeout = time.Second      // timeout for sending the disconnect request
 	greetingMax       = 30 * time.Second // handshake timeout of Dial and List, which take no context
 
-	// rangeMax is the most bytes that one request discards or zeroes. It fits the 32-bit length field and is a multiple
-	// of every block size.
+	// rangeMax is the most bytes that one request discards or zeroes. It fits the 32-bit length
+	// field and is a multiple of every block size.
 	rangeMax = 1 << 30
 )
 
@@ -81,22 +81,26 @@ func Dial(addr, export string) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := &Client{conn: conn, joined: make(chan struct{})}
 	c.mu.pending = map[uint64]*call{}
 	if err = errors.Join(conn.SetDeadline(time.Now().Add(greetingMax)), greet(conn)); err == nil {
 		c.Info, err = goExport(conn, export)
 	}
+
 	err = errors.Join(err, conn.SetDeadline(time.Time{}))
 	if err != nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("nbd://%s/%s: %w", addr, export, err)
 	}
+
 	go c.receive()
 	return c, nil
 }
 
-// Close sends a disconnect request, closes the connection and waits for the receive goroutine. Unanswered requests fail
-// with ErrDisconnected. It is not an error if the connection has already ended.
+// Close sends a disconnect request, closes the connection and waits for the receive goroutine.
+// Unanswered requests fail with ErrDisconnected. It is not an error if the connection has already
+// ended.
 func (c *Client) Close() error {
 	_ = c.conn.SetWriteDeadline(time.Now().Add(disconnectTimeout)) // do not block on a server that has stopped reading
 	_ = c.write(0, cmdDisconnect, 0, 0, 0, nil)
@@ -126,8 +130,8 @@ func (c *Client) Trim(off, n int64, fua bool) error {
 	return c.ranges(cmdTrim, fuaFlag(fua), off, n)
 }
 
-// WriteZeroes makes n bytes at off read as zeroes. A long range is split into several requests. If keep is set, the
-// range stays allocated.
+// WriteZeroes makes n bytes at off read as zeroes. A long range is split into several requests. If
+// keep is set, the range stays allocated.
 func (c *Client) WriteZeroes(off, n int64, fua, keep bool) error {
 	flags := fuaFlag(fua)
 	if keep {
@@ -164,15 +168,18 @@ func (c *Client) request(p *call, cmd, flags uint16, off int64, n int, payload [
 	if n < 0 || n > math.MaxUint32 {
 		return fmt.Errorf("%w: %d bytes at %d", ErrTooLong, n, off)
 	}
+
 	c.mu.Lock()
 	if err := c.mu.broken; err != nil {
 		c.mu.Unlock()
 		return err
 	}
+
 	c.mu.last++
 	cookie := c.mu.last
 	c.mu.pending[cookie] = p
 	c.mu.Unlock()
+
 	if err := c.write(cookie, cmd, flags, off, n, payload); err != nil {
 		c.fail(err)
 	}
@@ -189,10 +196,12 @@ func (c *Client) write(cookie uint64, cmd, flags uint16, off int64, n int, paylo
 	binary.BigEndian.PutUint32(b[24:], uint32(n))
 	c.send.Lock()
 	defer c.send.Unlock()
+
 	bufs := net.Buffers{b[:]}
 	if len(payload) > 0 {
 		bufs = append(bufs, payload)
 	}
+
 	_, err := bufs.WriteTo(c.conn)
 	return err
 }
@@ -213,28 +222,34 @@ func (c *Client) receiveOne() error {
 	if _, err := io.ReadFull(c.conn, b[:]); err != nil {
 		return err
 	}
+
 	switch m := binary.BigEndian.Uint32(b[:]); {
 	case m == magicStructured:
 		return c.receiveChunk(b[:])
 	case m != magicSimple:
 		return fmt.Errorf("reply starts with %#x, want %#x", m, uint32(magicSimple))
 	}
+
 	cookie := binary.BigEndian.Uint64(b[8:])
 	c.mu.Lock()
 	p := c.mu.pending[cookie]
 	delete(c.mu.pending, cookie)
 	c.mu.Unlock()
+
 	if p == nil {
 		return fmt.Errorf("reply to request %d, which is not in flight", cookie)
 	}
+
 	if errno := binary.BigEndian.Uint32(b[4:]); errno != 0 {
 		p.done <- syscall.Errno(errno)
 		return nil
 	}
+
 	if _, err := io.ReadFull(c.conn, p.read); err != nil {
 		p.done <- fmt.Errorf("%w: %w", ErrDisconnected, err)
 		return err
 	}
+
 	p.done <- nil
 	return nil
 }

@@ -43,12 +43,14 @@ func serve(t *testing.T, e exports) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := nbd.NewServer(e, nbd.Options{})
 	joined := make(chan struct{})
 	go func() {
 		defer close(joined)
 		_ = s.Serve(l)
 	}()
+
 	t.Cleanup(func() {
 		_ = s.Close()
 		<-joined
@@ -71,6 +73,7 @@ func TestReadsWhatWasWritten(t *testing.T) {
 	if c.Size != 64<<20 || c.Flags&FlagFlush == 0 || c.Flags&FlagFUA == 0 {
 		t.Fatalf("info %+v", c.Info)
 	}
+
 	var wg sync.WaitGroup
 	for i := range 200 {
 		wg.Go(func() {
@@ -83,6 +86,7 @@ func TestReadsWhatWasWritten(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	got := make([]byte, 8192)
 	err := errors.Join(c.Trim(0, 4096, false), c.WriteZeroes(4096, 4096, true, true), c.ReadAt(got, 0))
@@ -120,15 +124,18 @@ func TestServerGoesAway(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := nbd.NewServer(exports{"v": memory.New(1<<20, 512)}, nbd.Options{})
 	joined := make(chan struct{})
 	go func() {
 		defer close(joined)
 		_ = s.Serve(l)
 	}()
+
 	c := dial(t, l.Addr().String(), "v")
 	_ = s.Close()
 	<-joined
+
 	if err := c.Flush(); !errors.Is(err, ErrDisconnected) {
 		t.Errorf("request after the server's end: %v, want ErrDisconnected", err)
 	}

@@ -21,15 +21,18 @@ func Example() {
 		log.Fatal(err)
 	}
 	defer c.Close()
+
 	block := make([]byte, 512)
 	copy(block, "hello")
 	if err := c.WriteAt(block, 0, true); err != nil {
 		log.Fatal(err)
 	}
+
 	read := make([]byte, 512)
 	if err := c.ReadAt(read, 0); err != nil {
 		log.Fatal(err)
 	}
+
 	fmt.Printf("%s\n", read[:5])
 	// Output: hello
 }

@@ -13,9 +13,9 @@ var ErrTLSRequired = errors.New("the server requires TLS")
 
 const repErrTLSRequired = repError | 5 // NBD_REP_ERR_TLS_REQD
 
-// Handshake connects to a server over "tcp" or "unix" and enters the transmission phase of an export. The caller owns
-// the returned connection. Nothing has been sent or read on it since the handshake, so it can be handed to the kernel's
-// NBD client.
+// Handshake connects to a server over "tcp" or "unix" and enters the transmission phase of an
+// export. The caller owns the returned connection. Nothing has been sent or read on it since the
+// handshake, so it can be handed to the kernel's NBD client.
 func Handshake(ctx context.Context, network, addr, export string) (net.Conn, Info, error) {
 	return handshake(ctx, network, addr, export, optGo)
 }
@@ -36,6 +36,7 @@ func handshake(ctx context.Context, network, addr, export string, option uint32)
 	if err != nil {
 		return nil, Info{}, err
 	}
+
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	info, err := enter(conn, export, option)
 	if !stop() && err == nil {

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// Constants from proto.md, sections "Newstyle negotiation", "Option types" and "Option reply types".
+// Constants from proto.md, sections "Newstyle negotiation", "Option types" and "Option reply
+// types".
 const (
 	magicServer  = 0x4e42444d41474943 // "NBDMAGIC"
 	magicOption  = 0x49484156454f5054 // "IHAVEOPT"
@@ -53,6 +54,7 @@ func greet(conn net.Conn) error {
 	if m := binary.BigEndian.Uint64(b[8:]); m != magicOption {
 		return fmt.Errorf("greeting: style %#x, want newstyle %#x", m, uint64(magicOption))
 	}
+
 	flags := binary.BigEndian.Uint16(b[16:])
 	if flags&flagFixed == 0 {
 		return fmt.Errorf("server flags %#x: no fixed newstyle", flags)
@@ -80,14 +82,17 @@ func readReply(conn net.Conn, option uint32) (typ uint32, data []byte, err error
 	if o := binary.BigEndian.Uint32(b[8:]); o != option {
 		return 0, nil, fmt.Errorf("reply to option %d, want %d", o, option)
 	}
+
 	n := binary.BigEndian.Uint32(b[16:])
 	if n > optionReplyMax {
 		return 0, nil, fmt.Errorf("option reply of %d bytes, at most %d expected", n, optionReplyMax)
 	}
+
 	data = make([]byte, n)
 	if _, err := io.ReadFull(conn, data); err != nil {
 		return 0, nil, fmt.Errorf("option reply: %w", err)
 	}
+
 	typ = binary.BigEndian.Uint32(b[12:])
 	if typ&repError != 0 {
 		return typ, data, &OptionError{Type: typ, Message: string(data)}
@@ -123,6 +128,7 @@ func requestExport(conn net.Conn, option uint32, name string) (Info, error) {
 	if err := sendOption(conn, option, goRequest(name)); err != nil {
 		return Info{}, err
 	}
+
 	var info Info
 	seen := false
 	for {
@@ -154,6 +160,7 @@ func (i *Info) parse(data []byte) bool {
 		i.BlockPref = binary.BigEndian.Uint32(data[6:])
 		i.BlockMax = binary.BigEndian.Uint32(data[10:])
 	}
+
 	return false
 }
 
@@ -164,12 +171,14 @@ func List(addr string) ([]string, error) {
 		return nil, err
 	}
 	defer func() { _ = conn.Close() }()
+
 	if err := errors.Join(conn.SetDeadline(time.Now().Add(greetingMax)), greet(conn)); err != nil {
 		return nil, err
 	}
 	if err := sendOption(conn, optList, nil); err != nil {
 		return nil, err
 	}
+
 	var names []string
 	for {
 		typ, data, err := readReply(conn, optList)

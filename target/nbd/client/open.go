@@ -25,22 +25,26 @@ const (
 	allocationContext = "base:allocation"
 )
 
-// Open connects to p and enters the transmission phase of its export. It negotiates structured replies and the
-// base:allocation context if the server supports them. ctx applies only to connecting and to the handshake.
+// Open connects to p and enters the transmission phase of its export. It negotiates structured
+// replies and the base:allocation context if the server supports them. ctx applies only to
+// connecting and to the handshake.
 func Open(ctx context.Context, p Place) (*Client, error) {
 	return open(ctx, p, allocationContext)
 }
 
-// open connects to p and selects one metadata context for block status requests, if the server offers it.
+// open connects to p and selects one metadata context for block status requests, if the server
+// offers it.
 func open(ctx context.Context, p Place, metaContext string) (*Client, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, p.Network, p.Address)
 	if err != nil {
 		return nil, err
 	}
+
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	c := &Client{conn: conn, joined: make(chan struct{})}
 	c.mu.pending = map[uint64]*call{}
+
 	err = c.enter(ctx, p, metaContext)
 	if !stop() && err == nil {
 		err = context.Cause(ctx)
@@ -48,6 +52,7 @@ func open(ctx context.Context, p Place, metaContext string) (*Client, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("export %q at %s: %w", p.Export, p.Address, err), conn.Close())
 	}
+
 	go c.receive()
 	return c, nil
 }
@@ -61,14 +66,17 @@ func (c *Client) enter(ctx context.Context, p Place, metaContext string) error {
 		c.conn = repliesOnly{conn}
 		defer func() { c.conn = conn }()
 	}
+
 	if err := greet(c.conn); err != nil {
 		return err
 	}
+
 	if p.TLS {
 		if err := c.startTLS(ctx, p); err != nil {
 			return err
 		}
 	}
+
 	structured, err := offered(askStructured(c.conn))
 	if err == nil && structured {
 		c.allocation, c.hasAllocation, err = askContext(c.conn, p.Export, metaContext)
@@ -76,6 +84,7 @@ func (c *Client) enter(ctx context.Context, p Place, metaContext string) error {
 	if err != nil {
 		return err
 	}
+
 	c.Info, err = goExport(c.conn, p.Export)
 	var refused *OptionError
 	if errors.As(err, &refused) && refused.Type == repErrTLSRequired {
@@ -84,8 +93,8 @@ func (c *Client) enter(ctx context.Context, p Place, metaContext string) error {
 	return err
 }
 
-// offered interprets the result of an optional negotiation step. A refusal by the server yields false and no error, and
-// any other error is returned.
+// offered interprets the result of an optional negotiation step. A refusal by the server yields
+// false and no error, and any other error is returned.
 func offered(err error) (bool, error) {
 	var refused *OptionError
 	if errors.As(err, &refused) {
@@ -114,17 +123,19 @@ func contextRequest(export, name string) []byte {
 	return append(data, name...)
 }
 
-// askContext selects a metadata context and returns the ID that the server assigns to it. ok is false if the server
-// does not offer the context.
+// askContext selects a metadata context and returns the ID that the server assigns to it. ok is
+// false if the server does not offer the context.
 func askContext(conn net.Conn, export, name string) (id uint32, ok bool, err error) {
 	if err := sendOption(conn, optSetMetaContext, contextRequest(export, name)); err != nil {
 		return 0, false, err
 	}
+
 	for {
 		typ, reply, err := readReply(conn, optSetMetaContext)
 		if known, err := offered(err); !known {
 			return 0, false, err
 		}
+
 		switch {
 		case typ == repAck:
 			return id, ok, nil
@@ -136,8 +147,8 @@ func askContext(conn net.Conn, export, name string) (id uint32, ok bool, err err
 	}
 }
 
-// startTLS upgrades the connection to TLS (proto.md, section "TLS support"). The certificate is verified against the
-// host name in the URI.
+// startTLS upgrades the connection to TLS (proto.md, section "TLS support"). The certificate is
+// verified against the host name in the URI.
 func (c *Client) startTLS(ctx context.Context, p Place) error {
 	config, err := p.tlsConfig()
 	if err != nil {
@@ -146,6 +157,7 @@ func (c *Client) startTLS(ctx context.Context, p Place) error {
 	if err := sendOption(c.conn, optStartTLS, nil); err != nil {
 		return err
 	}
+
 	typ, _, err := readReply(c.conn, optStartTLS)
 	if err == nil && typ != repAck {
 		err = fmt.Errorf("reply %#x to STARTTLS, want ACK", typ)
@@ -153,10 +165,12 @@ func (c *Client) startTLS(ctx context.Context, p Place) error {
 	if err != nil {
 		return fmt.Errorf("TLS: %w", err)
 	}
+
 	t := tls.Client(c.conn, config)
 	if err := t.HandshakeContext(ctx); err != nil {
 		return fmt.Errorf("TLS: %w", err)
 	}
+
 	c.conn = t
 	return nil
 }
@@ -169,6 +183,7 @@ func (p Place) tlsConfig() (*tls.Config, error) {
 	if p.Certs == "" {
 		return config, nil
 	}
+
 	switch ca, err := textfile.Read(filepath.Join(p.Certs, "ca-cert.pem")); {
 	case err == nil:
 		config.RootCAs = x509.NewCertPool()
@@ -178,14 +193,17 @@ func (p Place) tlsConfig() (*tls.Config, error) {
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}
+
 	cert, certErr := textfile.Read(filepath.Join(p.Certs, "client-cert.pem"))
 	if errors.Is(certErr, fs.ErrNotExist) {
 		return config, nil
 	}
+
 	key, err := textfile.Read(filepath.Join(p.Certs, "client-key.pem"))
 	if err = errors.Join(certErr, err); err != nil {
 		return nil, err
 	}
+
 	pair, err := tls.X509KeyPair(cert, key)
 	config.Certificates = []tls.Certificate{pair}
 	return config, err

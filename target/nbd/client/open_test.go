@@ -20,13 +20,20 @@ func TestParseURI(t *testing.T) {
 		"nbd://host/a":      {Network: "tcp", Address: "host:10809", Export: "a"},
 		"nbd://host":        {Network: "tcp", Address: "host:10809"},
 		"nbd://[::1]:7/a/b": {Network: "tcp", Address: "[::1]:7", Export: "a/b"},
-		"nbds://host/a%20b?tls-certificates=/etc/pki": {Network: "tcp", Address: "host:10809", Export: "a b", TLS: true, Certs: "/etc/pki"},
-		"nbd+unix:///a?socket=/run/s":                 {Network: "unix", Address: "/run/s", Export: "a"},
+		"nbds://host/a%20b?tls-certificates=/etc/pki": {
+			Network: "tcp",
+			Address: "host:10809",
+			Export:  "a b",
+			TLS:     true,
+			Certs:   "/etc/pki",
+		},
+		"nbd+unix:///a?socket=/run/s": {Network: "unix", Address: "/run/s", Export: "a"},
 	} {
 		if got, err := ParseURI(uri); err != nil || got != want {
 			t.Errorf("%s: %+v, %v, want %+v", uri, got, err, want)
 		}
 	}
+
 	for _, uri := range []string{"", "host", "nbd:host:1", "http://host/a", "nbd:///a", "nbd+unix:///a", "nbd://h/a?socket=/s", "nbd://u:p@h/a",
 		"nbd://h/a?tls-certificates=/x", "nbds://h/a?tls-psk-file=/x", "nbd://h/a#b", "nbd://%zz"} {
 		if got, err := ParseURI(uri); !errors.Is(err, ErrURI) {
@@ -48,21 +55,25 @@ func TestOpen(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	addr := serve(t, exports{"v": d})
 	c, err := Open(context.Background(), Place{Network: "tcp", Address: addr, Export: "v"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
+
 	got := make([]byte, size)
 	for off := 0; off < size; off += 1 << 20 {
 		if err := c.ReadAt(got[off:off+1<<20], int64(off)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if !bytes.Equal(got, want) {
 		t.Error("content differs")
 	}
+
 	for off := int64(0); off < size; {
 		list, err := c.BlockStatus(off, size-off)
 		if err != nil {
@@ -75,12 +86,14 @@ func TestOpen(t *testing.T) {
 			off += e.Len
 		}
 	}
+
 	if err := c.ReadAt(got[:512], size); !errors.Is(err, syscall.EINVAL) {
 		t.Errorf("beyond the end: %v", err)
 	}
 	if err := c.WriteAt(want[:512], 0, true); err != nil {
 		t.Error(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if _, err := Open(ctx, Place{Network: "tcp", Address: addr, Export: "v"}); err == nil {
@@ -108,12 +121,14 @@ func readFrom(answer []byte) ([]byte, error) {
 	c := &Client{conn: conn, joined: make(chan struct{}), hasAllocation: true}
 	c.mu.pending = map[uint64]*call{}
 	go c.receive()
+
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		_, _ = io.ReadFull(server, make([]byte, 28))
 		_, _ = server.Write(answer)
 		_ = server.Close()
 	})
+
 	p := []byte{9, 9, 9, 9}
 	err := c.ReadAt(p, 8)
 	_ = c.Close()
@@ -127,6 +142,7 @@ func TestChunks(t *testing.T) {
 	hole := func(flags uint16, off uint64, n byte) []byte {
 		return chunk(flags, chunkHole, be64(off, 0, 0, 0, n)...)
 	}
+
 	for name, tc := range map[string]struct {
 		answer []byte
 		want   []byte // nil: an error
@@ -161,7 +177,8 @@ func TestChunks(t *testing.T) {
 	}
 }
 
-// FuzzChunks checks that for any server response a read ends, and succeeds only if the reply is complete.
+// FuzzChunks checks that for any server response a read ends, and succeeds only if the reply is
+// complete.
 func FuzzChunks(f *testing.F) {
 	f.Add(chunk(1, chunkData, be64(8, 1, 2, 3, 4)...))
 	f.Add(append(chunk(0, chunkHole, be64(8, 0, 0, 0, 2)...), chunk(1, chunkData, be64(10, 1, 2)...)...))
@@ -182,9 +199,11 @@ func TestAnswersAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if _, err := p.part(partsMax, 1); err == nil {
 		t.Error("a read was answered in too many parts")
 	}
+
 	p = &call{chunks: chunkOf{status: true, extents: make([]Extent, extentsMax-1)}}
 	one := []byte{0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0}
 	if err := p.takeExtents(bytes.NewReader(one), 1, 0); err != nil {

@@ -20,7 +20,8 @@ func sendHandshake(conn net.Conn, p Place, metaContext string) error {
 	return err
 }
 
-// repliesOnly discards writes. It lets the steps of a handshake that has already been sent read their replies.
+// repliesOnly discards writes. It lets the steps of a handshake that has already been sent read
+// their replies.
 type repliesOnly struct{ net.Conn }
 
 func (repliesOnly) Write(p []byte) (int, error) { return len(p), nil }

@@ -37,6 +37,7 @@ func TestLongRanges(t *testing.T) {
 			}
 		}
 	})
+
 	for _, n := range []int64{512, rangeMax, 4 << 30, 8<<30 + 512} {
 		for name, f := range map[string]func() error{
 			"trim":   func() error { return c.Trim(4096, n, false) },
@@ -45,6 +46,7 @@ func TestLongRanges(t *testing.T) {
 			if err := f(); err != nil {
 				t.Fatalf("%s of %d: %v", name, n, err)
 			}
+
 			at := int64(4096)
 			for len(asked) > 0 {
 				r := <-asked
@@ -53,14 +55,17 @@ func TestLongRanges(t *testing.T) {
 				}
 				at += r[1]
 			}
+
 			if at != 4096+n {
 				t.Errorf("%s of %d: %d bytes were asked for", name, n, at-4096)
 			}
 		}
 	}
+
 	if err := c.Trim(0, -512, false); !errors.Is(err, ErrTooLong) {
 		t.Errorf("trim of less than nothing: %v", err)
 	}
+
 	_ = c.Close()
 	wg.Wait()
 }
@@ -72,6 +77,7 @@ func silent(t *testing.T, greeting []byte) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for {
@@ -86,6 +92,7 @@ func silent(t *testing.T, greeting []byte) string {
 			})
 		}
 	})
+
 	t.Cleanup(func() {
 		_ = l.Close()
 		wg.Wait()
@@ -93,7 +100,8 @@ func silent(t *testing.T, greeting []byte) string {
 	return l.Addr().String()
 }
 
-// A client can be cancelled or closed while its server never responds, both during and after the handshake.
+// A client can be cancelled or closed while its server never responds, both during and after the
+// handshake.
 func TestSilentServer(t *testing.T) {
 	for _, greeting := range []string{"", "NBDMAGICIHAVEOPT\x00\x03"} {
 		ctx, cancel := context.WithCancel(context.Background())
@@ -108,6 +116,7 @@ func TestSilentServer(t *testing.T) {
 			t.Error("a server that says nothing was opened")
 		}
 	}
+
 	c, server := piped()
 	taken := make(chan struct{})
 	go func() {
@@ -118,20 +127,25 @@ func TestSilentServer(t *testing.T) {
 		}
 		_, _ = io.Copy(io.Discard, server)
 	}()
+
 	failed := make(chan error, 3)
 	go func() { failed <- c.ReadAt(make([]byte, 512), 0) }()
 	go func() { failed <- c.Flush() }()
 	go func() { failed <- c.Trim(0, 512, false) }()
+
 	for range 3 {
 		<-taken
 	}
+
 	if err := c.Close(); err != nil {
 		t.Error(err)
 	}
+
 	for range 3 {
 		if err := <-failed; !errors.Is(err, ErrDisconnected) {
 			t.Errorf("request that was never answered: %v", err)
 		}
 	}
+
 	<-taken
 }

@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// Constants from proto.md, sections "Structured reply message", "Structured reply types" and "base:allocation metadata
-// context".
+// Constants from proto.md, sections "Structured reply message", "Structured reply types" and
+// "base:allocation metadata context".
 const (
 	magicStructured = 0x668e33ef
 
@@ -50,8 +50,8 @@ type chunkOf struct {
 	err     error    // the error from an error chunk
 }
 
-// BlockStatus returns the allocation state of the n bytes at off. The result may cover only a prefix of the range. It
-// returns ErrNoAllocation if the server does not support the query.
+// BlockStatus returns the allocation state of the n bytes at off. The result may cover only a
+// prefix of the range. It returns ErrNoAllocation if the server does not support the query.
 func (c *Client) BlockStatus(off, n int64) ([]Extent, error) {
 	if !c.hasAllocation {
 		return nil, ErrNoAllocation
@@ -65,6 +65,7 @@ func (c *Client) blockStatus(off, n int64) ([]Extent, error) {
 	if err := c.request(p, cmdBlockStatus, 0, off, int(n), nil); err != nil {
 		return nil, err
 	}
+
 	out := p.chunks.extents
 	for i, e := range out {
 		if e.Len > n {
@@ -74,6 +75,7 @@ func (c *Client) blockStatus(off, n int64) ([]Extent, error) {
 			return out[:i+1], nil
 		}
 	}
+
 	if len(out) == 0 {
 		return nil, fmt.Errorf("block status at %d: the answer is empty", off)
 	}
@@ -86,6 +88,7 @@ func (c *Client) receiveChunk(b []byte) error {
 	if _, err := io.ReadFull(c.conn, l[:]); err != nil {
 		return err
 	}
+
 	last := binary.BigEndian.Uint16(b[4:])&chunkDone != 0
 	cookie := binary.BigEndian.Uint64(b[8:])
 	c.mu.Lock()
@@ -94,9 +97,11 @@ func (c *Client) receiveChunk(b []byte) error {
 		delete(c.mu.pending, cookie)
 	}
 	c.mu.Unlock()
+
 	if p == nil {
 		return fmt.Errorf("reply to request %d, which is not in flight", cookie)
 	}
+
 	err := p.take(c.conn, binary.BigEndian.Uint16(b[6:]), binary.BigEndian.Uint32(l[:]), c.allocation)
 	switch {
 	case err != nil && last:
@@ -104,6 +109,7 @@ func (c *Client) receiveChunk(b []byte) error {
 	case last:
 		p.done <- p.outcome()
 	}
+
 	return err
 }
 
@@ -129,11 +135,12 @@ func (p *call) take(r io.Reader, typ uint16, n uint32, context uint32) error {
 	case typ == chunkNone && n == 0:
 		return nil
 	}
+
 	return fmt.Errorf("chunk of type %#x with %d bytes", typ, n)
 }
 
-// part returns the n bytes of the read buffer that correspond to export offset off, and marks them as filled. It fails
-// if they lie outside the request or overlap an earlier chunk.
+// part returns the n bytes of the read buffer that correspond to export offset off, and marks them
+// as filled. It fails if they lie outside the request or overlap an earlier chunk.
 func (p *call) part(off uint64, n int) ([]byte, error) {
 	at := int64(off) - p.chunks.off
 	if at < 0 || n <= 0 || at > int64(len(p.read))-int64(n) {
@@ -142,12 +149,14 @@ func (p *call) part(off uint64, n int) ([]byte, error) {
 	if len(p.chunks.covered) == partsMax {
 		return nil, fmt.Errorf("a read of %d bytes is answered in more than %d parts", len(p.read), partsMax)
 	}
+
 	from, to := int(at), int(at)+n
 	for _, c := range p.chunks.covered {
 		if from < c[1] && c[0] < to {
 			return nil, fmt.Errorf("chunk of %d bytes at %d: part of it came before", n, off)
 		}
 	}
+
 	p.chunks.covered = append(p.chunks.covered, [2]int{from, to})
 	p.chunks.filled += n
 	return p.read[from:to], nil
@@ -179,6 +188,7 @@ func (p *call) takeExtents(r io.Reader, n int, context uint32) error {
 	if have := len(p.chunks.extents); n > extentsMax-have {
 		return fmt.Errorf("block status of %d extents", have+n)
 	}
+
 	b := make([]byte, 4+8*n)
 	if _, err := io.ReadFull(r, b); err != nil {
 		return err
@@ -186,6 +196,7 @@ func (p *call) takeExtents(r io.Reader, n int, context uint32) error {
 	if id := binary.BigEndian.Uint32(b); id != context {
 		return fmt.Errorf("block status of context %d, %d was asked for", id, context)
 	}
+
 	for b = b[4:]; len(b) > 0; b = b[8:] {
 		e := Extent{Len: int64(binary.BigEndian.Uint32(b)), Flags: binary.BigEndian.Uint32(b[4:])}
 		if e.Len == 0 {
@@ -193,6 +204,7 @@ func (p *call) takeExtents(r io.Reader, n int, context uint32) error {
 		}
 		p.chunks.extents = append(p.chunks.extents, e)
 	}
+
 	return nil
 }
 
@@ -201,14 +213,17 @@ func (p *call) takeError(r io.Reader, n int) error {
 	if _, err := io.ReadFull(r, b); err != nil {
 		return err
 	}
+
 	errno := syscall.Errno(binary.BigEndian.Uint32(b))
 	if errno == 0 {
 		return errors.New("error chunk without an error")
 	}
+
 	text := b[6:]
 	if want := int(binary.BigEndian.Uint16(b[4:])); want <= len(text) {
 		text = text[:want]
 	}
+
 	p.chunks.err = errno
 	if len(text) > 0 {
 		p.chunks.err = fmt.Errorf("%w: %q", errno, text)

@@ -21,14 +21,14 @@ type Place struct {
 	TLS     bool
 	Certs   string // directory with optional ca-cert.pem, client-cert.pem, client-key.pem; "" uses the system's roots
 
-	// Pipelined sends the whole handshake in one write, before the server's greeting. The server must support structured
-	// replies and NBD_FLAG_NO_ZEROES. It cannot be combined with TLS.
+	// Pipelined sends the whole handshake in one write, before the server's greeting. The server
+	// must support structured replies and NBD_FLAG_NO_ZEROES. It cannot be combined with TLS.
 	Pipelined bool
 }
 
-// ParseURI parses an NBD URI as specified in the NetworkBlockDevice project's uri.md. It supports the schemes nbd,
-// nbds, nbd+unix and nbds+unix and the parameters socket and tls-certificates. Other parameters and user names yield
-// ErrURI, so that none is silently ignored.
+// ParseURI parses an NBD URI as specified in the NetworkBlockDevice project's uri.md. It supports
+// the schemes nbd, nbds, nbd+unix and nbds+unix and the parameters socket and tls-certificates.
+// Other parameters and user names yield ErrURI, so that none is silently ignored.
 func ParseURI(uri string) (Place, error) {
 	u, err := url.Parse(uri)
 	if err != nil {
@@ -37,13 +37,16 @@ func ParseURI(uri string) (Place, error) {
 	if u.User != nil || u.Fragment != "" || u.Opaque != "" {
 		return Place{}, fmt.Errorf("%w: %q has a user name or a fragment", ErrURI, u.Redacted())
 	}
+
 	p := Place{Network: "tcp", Export: strings.TrimPrefix(u.Path, "/"), Certs: u.Query().Get("tls-certificates")}
 	socket := u.Query().Get("socket")
+
 	for name := range u.Query() {
 		if name != "socket" && name != "tls-certificates" {
 			return Place{}, fmt.Errorf("%w: parameter %q of %q is not known", ErrURI, name, uri)
 		}
 	}
+
 	switch u.Scheme {
 	case "nbd", "nbds":
 		port := u.Port()
@@ -62,6 +65,7 @@ func ParseURI(uri string) (Place, error) {
 	default:
 		return Place{}, fmt.Errorf("%w: %q has none of the schemes nbd, nbds, nbd+unix and nbds+unix", ErrURI, uri)
 	}
+
 	p.TLS = strings.HasPrefix(u.Scheme, "nbds")
 	if p.Certs != "" && !p.TLS {
 		return Place{}, fmt.Errorf("%w: %q has certificates and no TLS: write nbds instead of nbd", ErrURI, uri)

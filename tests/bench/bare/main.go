@@ -23,14 +23,17 @@ func run(args []string) error {
 	if len(args) != 3 {
 		return fmt.Errorf("want: nbd|iscsi ADDR BYTES; got %q", args)
 	}
+
 	size, err := strconv.ParseInt(args[2], 10, 64)
 	if err != nil || size < 4096 || size%4096 != 0 {
 		return fmt.Errorf("size is %q, want a multiple of 4096", args[2])
 	}
+
 	l, err := net.Listen("tcp", args[1])
 	if err != nil {
 		return err
 	}
+
 	v := volume{memory.New(size, 512)}
 	switch args[0] {
 	case "nbd":
@@ -42,6 +45,7 @@ func run(args []string) error {
 		defer s.Close()
 		return s.Serve(l)
 	}
+
 	return fmt.Errorf("there is no frontend called %q", args[0])
 }
 

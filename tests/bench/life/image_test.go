@@ -9,8 +9,9 @@ import (
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
 )
 
-// createImage creates the VM's disk, fills its first half with this computer's programs and libraries, and returns the checksum of that half.
-// Each repetition of the programs maps their bytes differently, so that it compresses alike and shares nothing with the others.
+// createImage creates the VM's disk, fills its first half with this computer's programs and
+// libraries, and returns the checksum of that half. Each repetition of the programs maps their
+// bytes differently, so that it compresses alike and shares nothing with the others.
 func (s *site) createImage() uint32 {
 	programs := []byte(s.run("sh", "-c", "tar -cf - --sort=name /usr/lib/*-linux-gnu /usr/bin /usr/share 2>/dev/null | head -c 512M"))
 	copy(programs, vmtest.BootSector())
@@ -18,6 +19,7 @@ func (s *site) createImage() uint32 {
 	s.must(err)
 	defer os.Remove(raw.Name())
 	defer raw.Close()
+
 	sum, rng := crc32.NewIEEE(), rand.New(rand.NewPCG(1, 1))
 	for left := s.size; left > 0; left -= int64(len(programs)) {
 		_, err := io.MultiWriter(raw, sum).Write(programs[:min(left, int64(len(programs)))])
@@ -30,6 +32,7 @@ func (s *site) createImage() uint32 {
 			programs[i] = table[b]
 		}
 	}
+
 	s.must(raw.Truncate(2 * s.size))
 	s.run("qemu-img", "convert", "-f", "raw", "-O", "qcow2", raw.Name(), s.path("web.qcow2"))
 	return sum.Sum32()

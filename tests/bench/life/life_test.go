@@ -17,7 +17,8 @@ var (
 	slowLink = flag.Bool("slow-link", false, "connect the sites at 100 Mbit/s with a round trip of 40 ms")
 )
 
-// newSite creates the VM's disk, and begins the table. It returns the node's address and the checksum of the data.
+// newSite creates the VM's disk, and begins the table. It returns the node's address and the
+// checksum of the data.
 func newSite(b *testing.B) (s *site, address string, checksum uint32) {
 	testenv.NeedRoot(b, "count the bytes on the link")
 	s = &site{b: b, size: *dataMiB << 20, dir: virttest.Dir(b)}
@@ -49,9 +50,11 @@ func BenchmarkLife(b *testing.B) {
 	s.measure("Restore that undoes 48 MiB", func() {
 		down = s.downtime(func() { s.weir(s.gateway, "restore", "web", "--at", "good", "--stop", "--start", "--yes") })
 	})
+
 	fmt.Printf("| The VM is off during that restore | %.2f | – | – |\n", down.Seconds())
 	s.measure("First point after that restore", func() { s.snapshot("restored") })
 	s.compareWithStandby()
+
 	if s.standbyChecksum() != original {
 		b.Fatal("the restored disk differs from the original")
 	}
@@ -86,7 +89,8 @@ func (s *site) measure(name string, step func()) {
 	fmt.Printf("| %s | %.2f | %.1f | %.3f |\n", name, time.Since(start).Seconds(), s.processorSeconds()-busy, (s.linkBytes()-sent)/(1<<20))
 }
 
-// processorSeconds returns the time for which the computer's processors have been busy (proc_stat(5)).
+// processorSeconds returns the time for which the computer's processors have been busy
+// (proc_stat(5)).
 func (s *site) processorSeconds() float64 {
 	stat, err := os.ReadFile("/proc/stat")
 	s.must(err)

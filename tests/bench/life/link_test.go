@@ -24,17 +24,21 @@ const (
 func (s *site) connect(slow bool) string {
 	interfaces, err := net.Interfaces()
 	s.must(err)
+
 	for _, i := range interfaces {
 		if i.Flags&net.FlagUp != 0 {
 			s.b.Skip("needs an empty network namespace; run it with unshare --net")
 		}
 	}
+
 	s.run("ip", "link", "set", "lo", "up")
 	s.run("nft", "add table ip link; add chain ip link out { type filter hook output priority 0; };"+
 		"add rule ip link out tcp dport "+nodePort+" counter; add rule ip link out tcp sport "+nodePort+" counter")
+
 	if !slow {
 		return "127.0.0.1:" + nodePort
 	}
+
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	s.must(err)
 	request, err := unix.NewIfreq("wan")
@@ -43,6 +47,7 @@ func (s *site) connect(slow bool) string {
 	s.must(unix.IoctlIfreq(fd, unix.TUNSETIFF, request))
 	device := os.NewFile(uintptr(fd), "wan")
 	s.b.Cleanup(func() { device.Close() })
+
 	s.run("ip", "address", "add", "10.77.0.1/24", "dev", "wan")
 	s.run("ip", "link", "set", "wan", "mtu", strconv.Itoa(slowMTU), "up")
 	go returnPackets(device)
@@ -61,24 +66,28 @@ func (s *site) linkBytes() (sum float64) {
 	return sum
 }
 
-// returnPackets writes each TCP packet back to the device with its addresses swapped, which keeps its checksums valid. TCP thus sees a real
-// delay, also on a kernel without netem.
+// returnPackets writes each TCP packet back to the device with its addresses swapped, which keeps
+// its checksums valid. TCP thus sees a real delay, also on a kernel without netem.
 func returnPackets(device *os.File) {
 	up, down := newLine(device), newLine(device)
 	defer close(up.queue)
 	defer close(down.queue)
+
 	for buf := make([]byte, slowMTU); ; {
 		n, err := device.Read(buf)
 		if err != nil {
 			return
 		}
+
 		const plainIPv4 = 0x45
 		if buf[0] != plainIPv4 || buf[9] != unix.IPPROTO_TCP {
 			continue
 		}
+
 		p := bytes.Clone(buf[:n])
 		copy(p[12:16], buf[16:20])
 		copy(p[16:20], buf[12:16])
+
 		if port := int(p[22])<<8 | int(p[23]); strconv.Itoa(port) == nodePort {
 			up.send(p)
 		} else {

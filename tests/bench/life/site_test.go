@@ -58,9 +58,16 @@ func (s *site) startDaemons(address string) {
 	s.binary, err = harness.Build(s.b.Context())
 	s.must(err)
 	s.run(s.binary, "cluster", "init", "--out", s.path("certs"), "--nodes", "p1", "--gateways", "gw")
+
 	spec := func(name string, args ...string) harness.Spec {
-		return harness.Spec{Binary: s.binary, Data: s.path(name), Log: s.path(name + ".log"), Args: append(args, "--certs", s.path("certs/"+name), "--admin", "127.0.0.1:0")}
+		return harness.Spec{
+			Binary: s.binary,
+			Data:   s.path(name),
+			Log:    s.path(name + ".log"),
+			Args:   append(args, "--certs", s.path("certs/"+name), "--admin", "127.0.0.1:0"),
+		}
 	}
+
 	s.node = s.start(spec("p1", "provider", "--listen", "0.0.0.0:"+nodePort, "--advertise", address, "--bootstrap", "--replicas", "1"))
 	s.gateway = s.start(spec("gw", "gateway", "--providers", address, "--nbd", "off", "--iscsi", "off"))
 }
@@ -93,6 +100,7 @@ func (s *site) protect() {
 	s.must(os.Mkdir(s.path("standby"), 0o700))
 	s.weir(s.gateway, "protect", "vm", "web", "--libvirt", s.libvirt.URI, "--scratch", s.dir+":256M", "--every", "1h", "--compare-every", "8000h",
 		"--standby", s.path("standby"), "--local-copy", api.LocalCopyNone)
+
 	for {
 		p, err := client.Do(s.b.Context(), s.gateway.Client, calls.GetProtection, calls.OfMachine{Machine: "web"})
 		s.must(err)
@@ -143,9 +151,11 @@ func (s *site) downtime(f func()) (down time.Duration) {
 					down += time.Since(last)
 				}
 			}
+
 			return err
 		})
 	}()
+
 	f()
 	close(done)
 	s.must(<-result)

@@ -22,11 +22,13 @@ const (
 	editBytes     = 16
 )
 
-// writeEditedImages writes an image of hexadecimal text, and one more after each series of edits to distinct blocks.
+// writeEditedImages writes an image of hexadecimal text, and one more after each series of edits to
+// distinct blocks.
 func writeEditedImages(dir string, mib int) (paths []string, _ error) {
 	source := rand.NewChaCha8([32]byte{})
 	rng, random := rand.New(source), make([]byte, mib<<19)
 	_, _ = source.Read(random) // it cannot fail
+
 	content := hex.AppendEncode(nil, random)
 	for point := range editPoints + 1 {
 		paths = append(paths, filepath.Join(dir, fmt.Sprint(point, ".img")))
@@ -38,6 +40,7 @@ func writeEditedImages(dir string, mib int) (paths []string, _ error) {
 			_, _ = source.Read(content[block*leaf.BlockSize+rng.IntN(leaf.BlockSize-editBytes):][:editBytes])
 		}
 	}
+
 	return paths, nil
 }
 
@@ -47,33 +50,39 @@ type coldStore struct {
 	pass                    time.Duration // processor time
 }
 
-// measureHistory prints what the images after the first add to the store, and to the repositories of the peers.
+// measureHistory prints what the images after the first add to the store, and to the repositories
+// of the peers.
 func measureHistory(ctx context.Context, dir string, paths []string, withPeers bool) (err error) {
 	n, err := newNode(dir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, n.opt.Packs.Close()) }()
+
 	g := n.newGroup()
 	before, err := g.addCold(ctx, paths[:1])
 	if err != nil {
 		return err
 	}
+
 	oldest := g.head
 	after, err := g.addCold(ctx, paths[1:])
 	if err != nil {
 		return err
 	}
+
 	fmt.Printf("history: %d bytes of packs, %d of index\n", after.packs-before.packs, after.index-before.index)
 	fmt.Printf("cold pass: %d bytes rewritten in %.2f processor seconds\n", after.rewritten, after.pass.Seconds())
 	err = errors.Join(n.timeReads("newest", g.head), n.timeReads("oldest", oldest), n.with(never, n.compare))
 	if err != nil || !withPeers {
 		return err
 	}
+
 	first, err := backUp(ctx, dir, paths, 0, 1)
 	if err != nil {
 		return err
 	}
+
 	all, err := backUp(ctx, dir, paths, 1, len(paths))
 	if err == nil {
 		fmt.Printf("history: %d bytes with restic, %d with borg\n", all.restic-first.restic, all.borg-first.borg)
@@ -87,12 +96,14 @@ func (g *group) addCold(ctx context.Context, paths []string) (s coldStore, _ err
 	if err := n.with(never, func(set *replica.Set) error { return g.ingest(ctx, set, paths) }); err != nil {
 		return s, err
 	}
+
 	passErr := n.with(time.Second, func(set *replica.Set) error {
 		began := processorTime()
 		err := awaitIdle(ctx)
 		s.pass, s.rewritten = processorTime()-began, set.Usage().RewrittenBytes
 		return err
 	})
+
 	flushErr := n.with(never, func(*replica.Set) error { return awaitIdle(ctx) }) // opening moves the index's log into its tables
 	var packsErr, indexErr error
 	s.packs, packsErr = treeBytes(n.opt.Dir + "/store")
@@ -100,7 +111,8 @@ func (g *group) addCold(ctx context.Context, paths []string) (s coldStore, _ err
 	return s, errors.Join(passErr, flushErr, packsErr, indexErr)
 }
 
-// timeReads prints the median processor time for reading a whole point from a store that has just been opened.
+// timeReads prints the median processor time for reading a whole point from a store that has just
+// been opened.
 func (n *node) timeReads(name string, p ident.Point) error {
 	times, buf := make([]time.Duration, 5), make([]byte, 1<<20)
 	for i := range times {
@@ -120,6 +132,7 @@ func (n *node) timeReads(name string, p ident.Point) error {
 			return err
 		}
 	}
+
 	slices.Sort(times)
 	fmt.Printf("reading the %s point: %.3f processor seconds\n", name, times[len(times)/2].Seconds())
 	return nil

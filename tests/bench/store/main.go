@@ -40,9 +40,11 @@ func run(ctx context.Context, copyMiB int, args []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	if *history != "" {
 		return measureHistory(ctx, dir, strings.Split(*history, ","), *withPeers)
 	}
+
 	if *editsMiB > 0 {
 		paths, err := writeEditedImages(dir, *editsMiB)
 		if err != nil {
@@ -50,21 +52,25 @@ func run(ctx context.Context, copyMiB int, args []string) (err error) {
 		}
 		return measureHistory(ctx, dir, paths, *withPeers)
 	}
+
 	one, copies := make([]byte, copyMiB<<20+leaf.BlockSize), filepath.Join(dir, "copies.img")
 	rand.Read(one[leaf.BlockSize:]) // the gap gives each copy another position in its slots
 	if err := os.WriteFile(copies, slices.Repeat(one, 4), 0o600); err != nil {
 		return err
 	}
+
 	fmt.Println("| MiB | Content | Packs at first | Packs when idle | Index | restic | borg | Packs and index ÷ the better |")
 	fmt.Println("|---|---:|---:|---:|---:|---:|---:|---:|")
 	err = measure(ctx, dir, fmt.Sprintf("4 copies of %d MiB", copyMiB), [][]string{{copies}})
 	if err != nil || len(args) == 0 {
 		return err
 	}
+
 	var machines [][]string
 	for _, arg := range args {
 		machines = append(machines, strings.Split(arg, ","))
 	}
+
 	err = measure(ctx, dir, "1 machine", [][]string{machines[0][:1]})
 	if images := len(slices.Concat(machines...)); err == nil && images > 1 {
 		err = measure(ctx, dir, fmt.Sprintf("%d machines, %d images", len(machines), images), machines)
@@ -79,15 +85,18 @@ func measure(ctx context.Context, dir, name string, machines [][]string) error {
 	if err != nil {
 		return err
 	}
+
 	images := slices.Concat(machines...)
 	peers, err := backUp(ctx, dir, images, 0, len(images))
 	if err != nil {
 		return err
 	}
+
 	fmt.Printf("| %s |", name)
 	for _, bytes := range []int64{w.content, w.first, w.idle, w.index, peers.restic, peers.borg} {
 		fmt.Printf(" %.2f |", float64(bytes)/(1<<20))
 	}
+
 	fmt.Printf(" %.2f |\n", float64(w.idle+w.index)/float64(min(peers.restic, peers.borg)))
 	return nil
 }
@@ -100,10 +109,12 @@ func backUp(ctx context.Context, dir string, images []string, from, to int) (pee
 	if from == 0 {
 		commands = [][]string{{"restic", "init", "--repository-version=2"}, {"borg", "init", "--encryption=none"}}
 	}
+
 	for i, image := range images[from:to] {
 		commands = append(commands, []string{"restic", "--no-cache", "backup", image},
 			[]string{"borg", "create", "--compression=zstd", fmt.Sprint("::", from+i), image})
 	}
+
 	for _, argv := range commands {
 		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 		cmd.Env = append(os.Environ(), "RESTIC_REPOSITORY="+dir+"/restic", "RESTIC_PASSWORD=bench", "BORG_REPO="+dir+"/borg", "BORG_BASE_DIR="+dir)
@@ -111,6 +122,7 @@ func backUp(ctx context.Context, dir string, images []string, from, to int) (pee
 			return peerSizes{}, fmt.Errorf("%s: %w\n%s", cmd, err, out)
 		}
 	}
+
 	restic, resticErr := treeBytes(dir + "/restic")
 	borg, borgErr := treeBytes(dir + "/borg")
 	return peerSizes{restic, borg}, errors.Join(resticErr, borgErr)

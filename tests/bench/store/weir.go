@@ -33,11 +33,13 @@ func (m image) ReadAt(p []byte, off int64) error {
 	if clear(p); m.path == "" {
 		return nil
 	}
+
 	f, err := os.Open(m.path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	if _, err := f.ReadAt(p, off); !errors.Is(err, io.EOF) {
 		return err
 	}
@@ -77,6 +79,7 @@ func measureWeir(ctx context.Context, dir string, machines [][]string) (s sizes,
 		return s, err
 	}
 	defer func() { err = errors.Join(err, n.opt.Packs.Close()) }()
+
 	err = n.with(never, func(set *replica.Set) (err error) {
 		for _, paths := range machines {
 			err = errors.Join(err, n.newGroup().ingest(ctx, set, paths))
@@ -87,12 +90,14 @@ func measureWeir(ctx context.Context, dir string, machines [][]string) (s sizes,
 	if err == nil {
 		err = n.with(time.Second, func(set *replica.Set) error { return timed("shrinking", func() error { return awaitIdle(ctx) }) })
 	}
+
 	if err == nil { // opening also moves the index's log into its tables
 		err = n.with(never, func(set *replica.Set) error {
 			s.idle = set.Usage().PackBytes
 			return timed("reading when idle", func() error { return n.compare(set) })
 		})
 	}
+
 	if err == nil {
 		s.index, err = treeBytes(n.opt.Dir + "/index")
 	}
@@ -109,8 +114,12 @@ type group struct {
 }
 
 func (n *node) newGroup() *group {
-	return &group{node: n, id: ident.GroupID{UUID: ident.NewUUID()}, timeline: ident.Timeline{UUID: ident.NewUUID()},
-		change: codec.VolumeChange{Volume: ident.VolumeID{UUID: ident.NewUUID()}, New: image{}}}
+	return &group{
+		node:     n,
+		id:       ident.GroupID{UUID: ident.NewUUID()},
+		timeline: ident.Timeline{UUID: ident.NewUUID()},
+		change:   codec.VolumeChange{Volume: ident.VolumeID{UUID: ident.NewUUID()}, New: image{}},
+	}
 }
 
 // ingest stores the images as further points, in bulk packs like a first sync on a fast link.
@@ -122,23 +131,42 @@ func (g *group) ingest(ctx context.Context, set *replica.Set, paths []string) er
 		if err != nil {
 			return err
 		}
+
 		change.Size, change.Old, change.New = info.Size(), change.New, image{path}
 		change.Extents = []codec.Extent{{Len: info.Size(), Tag: classify.MakeTag(classify.LargeData, classify.Unknown, true)}}
 		sum, err := encoder.Encode(ctx, []codec.VolumeChange{*change}, func(p pack.Pack) error { return n.opt.Packs.Put(g.id, p.ID, p.Bytes) })
 		if err != nil {
 			return err
 		}
+
 		encoder.Accept()
 		change.State = sum.Volumes[0].State
-		c := &chain.Commit{Group: g.id, Timeline: g.timeline, Previous: g.head, First: g.head.End + 1, End: g.head.End + 1, Packs: sum.Packs,
-			Volumes: []chain.VolumeState{{Volume: change.Volume, Name: "disk", Size: change.Size, BlockSize: 512, State: change.State}}}
+
+		c := &chain.Commit{
+			Group:    g.id,
+			Timeline: g.timeline,
+			Previous: g.head,
+			First:    g.head.End + 1,
+			End:      g.head.End + 1,
+			Packs:    sum.Packs,
+			Volumes: []chain.VolumeState{{
+				Volume:    change.Volume,
+				Name:      "disk",
+				Size:      change.Size,
+				BlockSize: 512,
+				State:     change.State,
+			}},
+		}
+
 		g.head = c.Point()
 		n.images[g.head] = image{path}
 		set.Advance(replica.Entry{Number: uint64(c.End), Commit: c})
+
 		if err := set.WaitApplied(ctx, g.head); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -151,6 +179,7 @@ func (n *node) compare(set *replica.Set) error {
 		if err != nil {
 			return err
 		}
+
 		v := r.Volumes()[0]
 		for off := int64(0); off < v.Size; off += step {
 			length := min(step, v.Size-off)
@@ -162,6 +191,7 @@ func (n *node) compare(set *replica.Set) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -185,7 +215,8 @@ func timed(what string, f func() error) error {
 	return errors.Join(err, resetErr, readErr, scanErr)
 }
 
-// awaitIdle waits until the process has used almost no processor time for six seconds, which is longer than any pause of the store.
+// awaitIdle waits until the process has used almost no processor time for six seconds, which is
+// longer than any pause of the store.
 func awaitIdle(ctx context.Context) error {
 	for {
 		before := processorTime()

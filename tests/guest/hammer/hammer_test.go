@@ -50,6 +50,7 @@ func TestHammerKnowsWhatTheDeviceHolds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, w := range workers {
 		for range 100 {
 			if err := w.any(w.slots[w.rnd.IntN(len(w.slots))], 1, 5); err != nil {
@@ -57,14 +58,17 @@ func TestHammerKnowsWhatTheDeviceHolds(t *testing.T) {
 			}
 		}
 	}
+
 	content, err := os.ReadFile(d.Name())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	line := report(workers, diskBytes)
 	if want := fmt.Sprintf("sum=%x", sha256.Sum256(content)); !strings.HasSuffix(line, want) {
 		t.Errorf("report %q, want %q at its end", line, want)
 	}
+
 	for _, what := range []string{"write=", "read=", "zero=", "discard=", "flush="} {
 		if !strings.Contains(line, what) {
 			t.Errorf("report %q has no %s", line, what)

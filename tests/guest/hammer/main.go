@@ -46,6 +46,7 @@ func hammer(dev device, size int64, d time.Duration, writers int, seed uint64) (
 			return nil, err
 		}
 	}
+
 	var deadline time.Time
 	work := func(w *worker) error { return w.run(deadline) }
 	for _, step := range []func(*worker) error{(*worker).fillAll, work, (*worker).checkAll} {
@@ -57,6 +58,7 @@ func hammer(dev device, size int64, d time.Duration, writers int, seed uint64) (
 			return nil, fmt.Errorf("flush: %w", err)
 		}
 	}
+
 	return workers, nil
 }
 
@@ -70,7 +72,8 @@ func together(workers []*worker, step func(*worker) error) error {
 	return errors.Join(errs...)
 }
 
-// report returns one line with the request counts, the highest latency and the SHA-256 sum of the expected content.
+// report returns one line with the request counts, the highest latency and the SHA-256 sum of the
+// expected content.
 func report(workers []*worker, size int64) string {
 	total, slowest := map[string]int{}, time.Duration(0)
 	slots := make([]*slot, size/slotBytes)
@@ -83,6 +86,7 @@ func report(workers []*worker, size int64) string {
 			slots[s.index] = s
 		}
 	}
+
 	sum, block := sha256.New(), make([]byte, blockBytes)
 	for _, s := range slots {
 		for i, stamp := range s.stamp {
@@ -90,9 +94,11 @@ func report(workers []*worker, size int64) string {
 			sum.Write(block)
 		}
 	}
+
 	var line []byte
 	for _, what := range slices.Sorted(maps.Keys(total)) {
 		line = fmt.Appendf(line, "%s=%d ", what, total[what])
 	}
+
 	return fmt.Sprintf("%sslowest=%dms sum=%x", line, slowest.Milliseconds(), sum.Sum(nil))
 }

@@ -8,13 +8,15 @@ const (
 	slotBlocks = slotBytes / blockBytes
 )
 
-// slot is the expected content of 64 KiB of the device: for each block, the number of the last write, or 0 for zeroes.
+// slot is the expected content of 64 KiB of the device: for each block, the number of the last
+// write, or 0 for zeroes.
 type slot struct {
 	index int64
 	stamp [slotBlocks]uint64
 }
 
-// fillBlock fills p with the content that write number stamp puts at offset off. Number 0 means zeroes.
+// fillBlock fills p with the content that write number stamp puts at offset off. Number 0 means
+// zeroes.
 func fillBlock(p []byte, off int64, stamp uint64) {
 	if stamp == 0 {
 		clear(p)

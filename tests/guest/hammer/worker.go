@@ -19,11 +19,18 @@ type worker struct {
 }
 
 func newWorker(dev device, i, n int, seed uint64, size int64) (*worker, error) {
-	w := &worker{dev: dev, rnd: rand.New(rand.NewPCG(seed, uint64(i))), number: uint64(i), step: uint64(n),
-		done: make(map[string]int)}
+	w := &worker{
+		dev:    dev,
+		rnd:    rand.New(rand.NewPCG(seed, uint64(i))),
+		number: uint64(i),
+		step:   uint64(n),
+		done:   make(map[string]int),
+	}
+
 	for index := int64(i); index < size/slotBytes; index += int64(n) {
 		w.slots = append(w.slots, &slot{index: index})
 	}
+
 	var err error
 	w.buf, err = aligned(slotBytes)
 	return w, err
@@ -104,11 +111,13 @@ func (w *worker) check(s *slot) error {
 	if err != nil {
 		return err
 	}
+
 	for i, stamp := range s.stamp {
 		if b := p[i*blockBytes:][:blockBytes]; !holds(b, s.off(i), stamp) {
 			return fmt.Errorf("block at %d is not of write %d; it begins with %x", s.off(i), stamp, b[:16])
 		}
 	}
+
 	return nil
 }
 

@@ -4,5 +4,6 @@
 //	measure scatter DEVICE SEED             makes 200 writes of 4 KiB at random places of the first 32 MiB
 //	measure adopt ROUND SIZE DISKSEQ        makes the pinned change tracking of one disk continue from a sealed round
 //
-// With adopt, a test can skip the first copy of a large, empty disk, which takes too long under emulation.
+// With adopt, a test can skip the first copy of a large, empty disk, which takes too long under
+// emulation.
 package main

@@ -42,6 +42,7 @@ func copyDisk(device, uri string) {
 			return err
 		})
 	}
+
 	must(0, g.Wait())
 	must(0, to.Flush())
 	must(0, to.Close())

@@ -1,5 +1,5 @@
-// Command numbers makes the writes of package numbered to files in a guest, until it is killed. It continues after the writes that
-// the files already hold.
+// Command numbers makes the writes of package numbered to files in a guest, until it is killed. It
+// continues after the writes that the files already hold.
 //
 //	numbers SLOTS STRIDE PROGRESS FILE...
 //

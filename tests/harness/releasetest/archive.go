@@ -18,7 +18,8 @@ func archive(version, name string) string {
 	return filepath.Join("testdata", "released", version+"-"+name+".tar.zst")
 }
 
-// Store archives the members of dir if the flag -write-released names the version. The members may include options of tar.
+// Store archives the members of dir if the flag -write-released names the version. The members may
+// include options of tar.
 func Store(t *testing.T, version, name, dir string, members ...string) {
 	t.Helper()
 	if *writeReleased == version {
@@ -38,7 +39,8 @@ func Unpack(t *testing.T, version, name, dir string) {
 	must(t, err)
 }
 
-// Renew makes unpacked certificates and their authority valid now, whenever the archive was made. All paths are below dir.
+// Renew makes unpacked certificates and their authority valid now, whenever the archive was made.
+// All paths are below dir.
 func Renew(t *testing.T, dir, authority string, identities ...string) {
 	t.Helper()
 	own := certs.Own{Authority: filepath.Join(dir, authority)}

@@ -19,10 +19,12 @@ const (
 	manifest = root + "/manifest.json"
 )
 
-// Fixture is an archive of all temporary directories of a test that ran a released binary. The stored files name absolute paths, so
-// they are unpacked where they were written, in a mount namespace of the test's own.
+// Fixture is an archive of all temporary directories of a test that ran a released binary. The
+// stored files name absolute paths, so they are unpacked where they were written, in a mount
+// namespace of the test's own.
 //
-// M is the manifest, which holds the paths and hashes that the test needs. It is stored as JSON, so its fields must keep their names.
+// M is the manifest, which holds the paths and hashes that the test needs. It is stored as JSON, so
+// its fields must keep their names.
 type Fixture[M any] struct {
 	Name  string
 	Since string // the first release that has it
@@ -37,24 +39,29 @@ func (f Fixture[M]) releases() []harness.Release {
 	return all[:len(all)-len(Since(f.Until))+1]
 }
 
-// Record creates the archive of the release that the flag -write-released names, and does nothing without that flag. Within write,
-// harness.Build returns the released binary. write must end all processes that could still change the files.
+// Record creates the archive of the release that the flag -write-released names, and does nothing
+// without that flag. Within write, harness.Build returns the released binary. write must end all
+// processes that could still change the files.
 func (f Fixture[M]) Record(t *testing.T, write func(*testing.T) M) {
 	for _, release := range f.releases() {
 		if release.Version != *writeReleased {
 			continue
 		}
+
 		t.Run("record", func(t *testing.T) {
 			if !Isolate(t, Binary(t, release), root) {
 				return
 			}
+
 			t.Setenv("TMPDIR", root)
 			t.Setenv("GOTMPDIR", root)
 			text, err := json.MarshalIndent(write(t), "", "\t")
 			if must(t, errors.Join(err, os.WriteFile(manifest, text, 0o600))); t.Failed() {
 				return
 			}
-			// The daemons' output, and libvirt's cache and runtime state, describe the computer that made the archive.
+
+			// The daemons' output, and libvirt's cache and runtime state, describe the computer
+			// that made the archive.
 			Store(t, release.Version, f.Name, root, "--anchored", "--no-wildcards-match-slash",
 				"--exclude=./*/*log", "--exclude=./*/*/*log", "--exclude=./*/cache", "--exclude=./*/libvirt", ".")
 		})
@@ -66,6 +73,7 @@ func (f Fixture[M]) Open(t *testing.T, check func(*testing.T, M)) {
 	testenv.Need(t, "tar", "zstd")
 	binary, err := harness.Build(t.Context())
 	must(t, err)
+
 	for _, release := range f.releases() {
 		t.Run(release.Version, func(t *testing.T) {
 			if !Isolate(t, binary, root) {
@@ -80,19 +88,23 @@ func (f Fixture[M]) Open(t *testing.T, check func(*testing.T, M)) {
 	}
 }
 
-// Isolate runs the calling test again in its own mount and network namespaces, and returns false when that run has ended. In that run,
-// it returns true, dir is an empty directory that no other test sees, and harness.Build returns binary.
+// Isolate runs the calling test again in its own mount and network namespaces, and returns false
+// when that run has ended. In that run, it returns true, dir is an empty directory that no other
+// test sees, and harness.Build returns binary.
 func Isolate(t *testing.T, binary, dir string) bool {
 	t.Helper()
 	testenv.Need(t, "ip")
 	testenv.NeedRoot(t, "create namespaces")
+
 	if harness.InHub() == nil {
 		hubtest.Rerun(t, t.Context(), binary)
 		return false
 	}
+
 	private, err := os.MkdirTemp("", "released") // t.TempDir would fix the place of the test's later directories
 	must(t, err)
 	t.Cleanup(func() { must(t, os.RemoveAll(private)) })
+
 	// The mount point stays, because removing it would detach the mounts of parallel tests.
 	must(t, os.MkdirAll(dir, 0o755))
 	must(t, syscall.Mount(private, dir, "", syscall.MS_BIND, ""))

@@ -23,23 +23,28 @@ func Since(version string) []harness.Release {
 // buildLimit is far longer than the build of a release takes with an empty cache on a busy machine.
 const buildLimit = 45 * time.Minute
 
-// Binary returns the program of a release. The first call may download modules, so it must be made outside a test network.
+// Binary returns the program of a release. The first call may download modules, so it must be made
+// outside a test network.
 func Binary(t *testing.T, release harness.Release) string {
 	t.Helper()
 	testenv.Need(t, "git", "tar")
 	var reporter sync.WaitGroup
 	defer reporter.Wait()
+
 	ctx, cancel := context.WithTimeout(t.Context(), buildLimit)
 	defer cancel()
+
 	reporter.Go(func() { // on a busy machine, one large package can keep the go command silent for minutes
 		for backoff.Sleep(ctx, time.Minute) == nil {
 			testenv.Progress(t, "still building release %s", release.Version)
 		}
 	})
+
 	binary, err := release.Build(ctx, buildLog{t})
 	if errors.Is(err, harness.ErrNoHistory) {
 		t.Skip(err) // no package can supply the history to a source archive
 	}
+
 	must(t, err)
 	return binary
 }

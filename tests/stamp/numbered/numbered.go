@@ -13,7 +13,8 @@ const BlockBytes = 4096
 
 const magic = "weir numbered\x00\x00\x00"
 
-// Layout says where the writes go. Each disk has Slots places, Stride bytes apart from Off on. They must read as zeroes at first.
+// Layout says where the writes go. Each disk has Slots places, Stride bytes apart from Off on. They
+// must read as zeroes at first.
 type Layout struct {
 	Off    int64 // a multiple of BlockBytes
 	Stride int64 // a multiple of BlockBytes; 64 KiB or more puts each place in a chunk of its own
@@ -23,7 +24,8 @@ type Layout struct {
 // Bytes returns the smallest size of a disk.
 func (l Layout) Bytes() int64 { return l.Off + l.Slots*l.Stride }
 
-// slotStep scatters consecutive writes. It is a prime above any number of slots, so every slot is visited once in each cycle.
+// slotStep scatters consecutive writes. It is a prime above any number of slots, so every slot is
+// visited once in each cycle.
 const slotStep = 1_000_003
 
 // Place returns the disk and the offset of write n, which counts from 1.
@@ -43,7 +45,8 @@ func Fill(p []byte, n uint64) {
 	}
 }
 
-// Writer makes the numbered writes. A write must have reached its disk when WriteAt returns, as it has with O_DIRECT or O_DSYNC.
+// Writer makes the numbered writes. A write must have reached its disk when WriteAt returns, as it
+// has with O_DIRECT or O_DSYNC.
 type Writer struct {
 	Layout Layout
 	Disks  []io.WriterAt
@@ -73,12 +76,14 @@ func (w *Writer) Write() error {
 	return nil
 }
 
-// Check returns n if the disks hold exactly the first n writes, and otherwise an error that names a wrong place.
+// Check returns n if the disks hold exactly the first n writes, and otherwise an error that names a
+// wrong place.
 func Check(l Layout, disks ...io.ReaderAt) (n uint64, err error) {
 	type place struct {
 		disk int
 		off  int64
 	}
+
 	cycle := uint64(l.Slots) * uint64(len(disks))
 	found := make(map[place]uint64, cycle)
 	block, want := make([]byte, BlockBytes), make([]byte, BlockBytes)
@@ -93,6 +98,7 @@ func Check(l Layout, disks ...io.ReaderAt) (n uint64, err error) {
 		}
 		found[place{disk, off}], n = number, max(n, number)
 	}
+
 	for first := uint64(1); first <= cycle; first++ {
 		var last uint64
 		if n >= first {
@@ -102,5 +108,6 @@ func Check(l Layout, disks ...io.ReaderAt) (n uint64, err error) {
 			return 0, fmt.Errorf("the disks hold write %d, so disk %d at %d must hold write %d, but it holds write %d", n, disk, off, last, found[place{disk, off}])
 		}
 	}
+
 	return n, nil
 }

@@ -23,6 +23,7 @@ func TestCheckAcceptsOnlyPrefixes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for i := range as {
 		for j := range bs {
 			onA, onB := (i+1)/2, j/2
@@ -32,6 +33,7 @@ func TestCheckAcceptsOnlyPrefixes(t *testing.T) {
 			}
 		}
 	}
+
 	a[l.Off+BlockBytes-1] ^= 1
 	if _, err := Check(l, bytes.NewReader(a), bytes.NewReader(b)); err == nil {
 		t.Error("Check accepted a torn block")

@@ -23,10 +23,12 @@ func made(t *testing.T, kind, binary string) []byte {
 	if err := os.WriteFile(packages, []byte("libc6\t2.36-9+deb12u10\tamd64\tglibc\nudev\t252.39-1~deb12u1\tamd64\tsystemd\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	notices := filepath.Join(dir, "NOTICES.txt")
 	if err := os.WriteFile(notices, []byte("its licences"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	var files [2][]byte
 	for i := range files {
 		out := filepath.Join(dir, fmt.Sprint("out", i))
@@ -39,6 +41,7 @@ func made(t *testing.T, kind, binary string) []byte {
 		}
 		files[i] = b
 	}
+
 	if !bytes.Equal(files[0], files[1]) {
 		t.Errorf("%s: the same input gives other bytes", kind)
 	}
@@ -51,14 +54,17 @@ func TestList(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var d document
 	if err := json.Unmarshal(made(t, "sbom", binary), &d); err != nil {
 		t.Fatal(err)
 	}
+
 	contained, ids := map[string]bool{}, map[string]bool{"SPDXRef-DOCUMENT": true}
 	for _, r := range d.Relationships {
 		contained[r.To] = true
 	}
+
 	locators := map[string]bool{}
 	for _, p := range d.Packages {
 		if ids[p.ID] || !contained[p.ID] {
@@ -69,11 +75,13 @@ func TestList(t *testing.T) {
 			locators[r.Locator] = true
 		}
 	}
+
 	want := []string{"pkg:deb/debian/libc6@2.36-9%2Bdeb12u10?arch=amd64", "pkg:deb/debian/udev@252.39-1~deb12u1?arch=amd64"}
 	info, _ := debug.ReadBuildInfo()
 	for _, m := range info.Deps {
 		want = append(want, "pkg:golang/"+m.Path+"@"+m.Version)
 	}
+
 	for _, w := range want {
 		if !locators[w] {
 			t.Errorf("%s is not in the list", w)
@@ -81,7 +89,8 @@ func TestList(t *testing.T) {
 	}
 }
 
-// umoci, which checks each digest, unpacks the container image into the binary and its supporting files.
+// umoci, which checks each digest, unpacks the container image into the binary and its supporting
+// files.
 func TestContainer(t *testing.T) {
 	testenv.Need(t, "umoci")
 	dir := t.TempDir()
@@ -90,11 +99,13 @@ func TestContainer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, args := range [][]string{{"tar", "-C", layout, "-xf", archive}, {"umoci", "unpack", "--rootless", "--image", layout + ":1.2", bundle}} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%q: %v\n%s", args, err, out)
 		}
 	}
+
 	if b, err := os.ReadFile(filepath.Join(bundle, "rootfs/usr/bin/weir")); err != nil || string(b) != "a binary" {
 		t.Errorf("the binary is %q, %v", b, err)
 	}

@@ -41,12 +41,14 @@ type layout struct {
 	time time.Time
 }
 
-// oci writes an image that contains only the binary and its licence notices, as a tar archive of its layout.
+// oci writes an image that contains only the binary and its licence notices, as a tar archive of
+// its layout.
 func (in *inputs) oci() (err error) {
 	layer, diff, err := in.layer()
 	if err != nil {
 		return err
 	}
+
 	f, err := os.Create(in.out)
 	if err != nil {
 		return err
@@ -56,6 +58,7 @@ func (in *inputs) oci() (err error) {
 			err = cerr
 		}
 	}()
+
 	l := &layout{tar: tar.NewWriter(f), time: in.time}
 	if err := l.write(in, layer, diff); err != nil {
 		return fmt.Errorf("%s: %w", in.out, err)
@@ -68,16 +71,24 @@ func (l *layout) write(in *inputs, layer []byte, diff string) error {
 	if err := l.file("oci-layout", []byte(`{"imageLayoutVersion":"1.0.0"}`)); err != nil {
 		return err
 	}
+
 	below, err := l.blob(typeLayer, layer)
 	if err != nil {
 		return err
 	}
+
 	config, err := l.json(typeConfig, map[string]any{
-		"created": in.time.Format(time.RFC3339), "architecture": at.Architecture, "os": at.OS,
+		"created":      in.time.Format(time.RFC3339),
+		"architecture": at.Architecture,
+		"os":           at.OS,
 		"config": map[string]any{
-			"User": fmt.Sprintf("%d:%d", user, user), "Entrypoint": []string{"/usr/bin/weir"}, "Cmd": []string{"--help"},
-			"WorkingDir": "/var/lib/weir", "Volumes": map[string]any{"/var/lib/weir": struct{}{}}, "Env": []string{"PATH=/usr/bin"},
-			"Labels": map[string]string{"org.opencontainers.image.title": "weir", "org.opencontainers.image.version": in.version},
+			"User":       fmt.Sprintf("%d:%d", user, user),
+			"Entrypoint": []string{"/usr/bin/weir"},
+			"Cmd":        []string{"--help"},
+			"WorkingDir": "/var/lib/weir",
+			"Volumes":    map[string]any{"/var/lib/weir": struct{}{}},
+			"Env":        []string{"PATH=/usr/bin"},
+			"Labels":     map[string]string{"org.opencontainers.image.title": "weir", "org.opencontainers.image.version": in.version},
 		},
 		"rootfs":  map[string]any{"type": "layers", "diff_ids": []string{diff}},
 		"history": []map[string]any{{"created": in.time.Format(time.RFC3339), "created_by": "weir " + in.version}},
@@ -85,12 +96,23 @@ func (l *layout) write(in *inputs, layer []byte, diff string) error {
 	if err != nil {
 		return err
 	}
-	manifest, err := l.json(typeManifest, map[string]any{"schemaVersion": 2, "mediaType": typeManifest, "config": config, "layers": []descriptor{below}})
+
+	manifest, err := l.json(typeManifest, map[string]any{
+		"schemaVersion": 2,
+		"mediaType":     typeManifest,
+		"config":        config,
+		"layers":        []descriptor{below},
+	})
 	if err != nil {
 		return err
 	}
+
 	manifest.Platform, manifest.Annotations = &at, map[string]string{"org.opencontainers.image.ref.name": in.version}
-	index, err := json.Marshal(map[string]any{"schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": []descriptor{manifest}})
+	index, err := json.Marshal(map[string]any{
+		"schemaVersion": 2,
+		"mediaType":     "application/vnd.oci.image.index.v1+json",
+		"manifests":     []descriptor{manifest},
+	})
 	if err != nil {
 		return err
 	}
@@ -111,7 +133,13 @@ func (l *layout) blob(kind string, b []byte) (descriptor, error) {
 }
 
 func (l *layout) file(name string, b []byte) error {
-	if err := l.tar.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(len(b)), ModTime: l.time, Format: tar.FormatUSTAR}); err != nil {
+	if err := l.tar.WriteHeader(&tar.Header{
+		Name:    name,
+		Mode:    0o644,
+		Size:    int64(len(b)),
+		ModTime: l.time,
+		Format:  tar.FormatUSTAR,
+	}); err != nil {
 		return err
 	}
 	_, err := l.tar.Write(b)
@@ -124,10 +152,12 @@ func (in *inputs) layer() (compressed []byte, diff string, err error) {
 	if err != nil {
 		return nil, "", err
 	}
+
 	notices, err := os.ReadFile(in.notices)
 	if err != nil {
 		return nil, "", fmt.Errorf("-notices: %w", err)
 	}
+
 	var out bytes.Buffer
 	z := gzip.NewWriter(&out)
 	sum := sha256.New()
@@ -144,7 +174,17 @@ func (in *inputs) layer() (compressed []byte, diff string, err error) {
 		{"usr/share/doc/weir/", 0o755, 0, nil}, {"usr/share/doc/weir/NOTICES.txt", 0o644, 0, notices},
 		{"var/", 0o755, 0, nil}, {"var/lib/", 0o755, 0, nil}, {"var/lib/weir/", 0o750, user, nil},
 	} {
-		head := tar.Header{Name: h.name, Mode: h.mode, Uid: h.owner, Gid: h.owner, Size: int64(len(h.data)), ModTime: in.time, Typeflag: tar.TypeReg, Format: tar.FormatUSTAR}
+		head := tar.Header{
+			Name:     h.name,
+			Mode:     h.mode,
+			Uid:      h.owner,
+			Gid:      h.owner,
+			Size:     int64(len(h.data)),
+			ModTime:  in.time,
+			Typeflag: tar.TypeReg,
+			Format:   tar.FormatUSTAR,
+		}
+
 		if h.data == nil {
 			head.Typeflag = tar.TypeDir
 		}
@@ -155,6 +195,7 @@ func (in *inputs) layer() (compressed []byte, diff string, err error) {
 			return nil, "", err
 		}
 	}
+
 	if err := w.Close(); err != nil {
 		return nil, "", err
 	}

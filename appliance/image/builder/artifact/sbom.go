@@ -63,9 +63,16 @@ const none = "NOASSERTION"
 var notID = regexp.MustCompile(`[^A-Za-z0-9.-]+`)
 
 func packageOf(kind, name, version, locator string) software {
-	return software{Name: name, ID: "SPDXRef-" + kind + "-" + notID.ReplaceAllString(name+"-"+version, "-"), Version: version,
-		Download: none, Concluded: none, Declared: none, Copyright: none,
-		Refs: []external{{"PACKAGE-MANAGER", "purl", locator}}}
+	return software{
+		Name:      name,
+		ID:        "SPDXRef-" + kind + "-" + notID.ReplaceAllString(name+"-"+version, "-"),
+		Version:   version,
+		Download:  none,
+		Concluded: none,
+		Declared:  none,
+		Copyright: none,
+		Refs:      []external{{"PACKAGE-MANAGER", "purl", locator}},
+	}
 }
 
 // sbom writes the software bill of materials.
@@ -74,24 +81,44 @@ func (in *inputs) sbom() error {
 	if err != nil {
 		return err
 	}
+
 	debian, err := in.debian()
 	if err != nil {
 		return err
 	}
+
 	packages = append(packages, debian...)
 	slices.SortFunc(packages, func(a, b software) int { return cmp.Compare(a.ID, b.ID) })
-	root := software{Name: "weir-appliance", ID: "SPDXRef-appliance", Version: in.version, Download: none, Concluded: none, Declared: none, Copyright: none}
-	d := document{Version: "SPDX-2.3", License: "CC0-1.0", ID: "SPDXRef-DOCUMENT", Name: "weir-appliance-" + in.version,
+
+	root := software{
+		Name:      "weir-appliance",
+		ID:        "SPDXRef-appliance",
+		Version:   in.version,
+		Download:  none,
+		Concluded: none,
+		Declared:  none,
+		Copyright: none,
+	}
+
+	d := document{
+		Version:       "SPDX-2.3",
+		License:       "CC0-1.0",
+		ID:            "SPDXRef-DOCUMENT",
+		Name:          "weir-appliance-" + in.version,
 		Creation:      creation{in.time.Format(time.RFC3339), []string{"Tool: weir-artifact"}},
 		Packages:      append([]software{root}, packages...),
-		Relationships: []relationship{{"SPDXRef-DOCUMENT", "DESCRIBES", root.ID}}}
+		Relationships: []relationship{{"SPDXRef-DOCUMENT", "DESCRIBES", root.ID}},
+	}
+
 	for _, p := range packages {
 		d.Relationships = append(d.Relationships, relationship{root.ID, "CONTAINS", p.ID})
 	}
+
 	content, err := json.Marshal(d.Packages)
 	if err != nil {
 		return err
 	}
+
 	d.Namespace = fmt.Sprintf("https://github.com/weirstor/weir/spdx/%s-%x", in.version, sha256.Sum256(content))
 	b, err := json.MarshalIndent(d, "", "  ")
 	if err != nil {
@@ -106,16 +133,19 @@ func (in *inputs) modules() ([]software, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", in.binary, err)
 	}
+
 	out := []software{
 		packageOf("go", "stdlib", strings.TrimPrefix(info.GoVersion, "go"), "pkg:golang/stdlib@"+strings.TrimPrefix(info.GoVersion, "go")),
 		packageOf("go", info.Main.Path, in.version, "pkg:golang/"+info.Main.Path+"@"+in.version),
 	}
+
 	for _, m := range info.Deps {
 		if m.Replace != nil {
 			m = m.Replace
 		}
 		out = append(out, packageOf("go", m.Path, m.Version, "pkg:golang/"+m.Path+"@"+m.Version))
 	}
+
 	return out, nil
 }
 
@@ -124,10 +154,12 @@ func (in *inputs) debian() ([]software, error) {
 	if in.packages == "" {
 		return nil, nil
 	}
+
 	b, err := os.ReadFile(in.packages)
 	if err != nil {
 		return nil, err
 	}
+
 	var out []software
 	s := bufio.NewScanner(bytes.NewReader(b))
 	for s.Scan() {
@@ -139,5 +171,6 @@ func (in *inputs) debian() ([]software, error) {
 		p.Source = "source package " + field[3]
 		out = append(out, p)
 	}
+
 	return out, s.Err()
 }

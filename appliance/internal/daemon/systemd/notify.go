@@ -22,20 +22,23 @@ func Notify(state string) error {
 	return nil
 }
 
-// WatchdogInterval returns half the service manager's watchdog timeout, or 0 if the watchdog is off.
+// WatchdogInterval returns half the service manager's watchdog timeout, or 0 if the watchdog is
+// off.
 func WatchdogInterval() time.Duration {
 	timeout, _ := daemon.SdWatchdogEnabled(false) // a malformed setting counts as off
 	return timeout / 2
 }
 
-// Watch sends a keep-alive to the service manager every interval until ctx ends. The service manager restarts a process
-// whose keep-alives stop. If interval is 0, Watch returns at once.
+// Watch sends a keep-alive to the service manager every interval until ctx ends. The service
+// manager restarts a process whose keep-alives stop. If interval is 0, Watch returns at once.
 func Watch(ctx context.Context, interval time.Duration, failed func(error)) {
 	if interval <= 0 {
 		return
 	}
+
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
+
 	for {
 		if err := Notify(daemon.SdNotifyWatchdog); err != nil {
 			failed(err)

@@ -17,8 +17,9 @@ const (
 	socketsMax = 64
 )
 
-// Take returns the listening sockets that the service manager passed to this process, by their FileDescriptorName=. Each
-// name must be in known. A second call returns no sockets. After an error, all sockets are closed.
+// Take returns the listening sockets that the service manager passed to this process, by their
+// FileDescriptorName=. Each name must be in known. A second call returns no sockets. After an
+// error, all sockets are closed.
 func Take(known ...string) (map[string][]net.Listener, error) {
 	fds := os.Getenv("LISTEN_FDS")
 	if os.Getenv("LISTEN_PID") != strconv.Itoa(os.Getpid()) || fds == "" {
@@ -27,6 +28,7 @@ func Take(known ...string) (map[string][]net.Listener, error) {
 	if n, err := strconv.Atoi(fds); err != nil || n < 0 || n > socketsMax { // activation.Files would not report this
 		return nil, fmt.Errorf("socket activation: LISTEN_FDS is %q, want 0 to %d", fds, socketsMax)
 	}
+
 	out := make(map[string][]net.Listener)
 	var errs []error
 	for i, f := range activation.Files(true) {
@@ -42,6 +44,7 @@ func Take(known ...string) (map[string][]net.Listener, error) {
 			out[name] = append(out[name], l)
 		}
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		for _, list := range out {
 			for _, l := range list {
@@ -50,5 +53,6 @@ func Take(known ...string) (map[string][]net.Listener, error) {
 		}
 		return nil, err
 	}
+
 	return out, nil
 }

@@ -21,11 +21,13 @@ func TestWatchdog(t *testing.T) {
 			t.Errorf("%q for process %q: %v, want %v", x.usec, x.pid, got, x.want)
 		}
 	}
+
 	manager, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(t.TempDir(), "notify"), Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer manager.Close()
+
 	t.Setenv("NOTIFY_SOCKET", manager.LocalAddr().String())
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
@@ -33,12 +35,14 @@ func TestWatchdog(t *testing.T) {
 		defer close(ended)
 		Watch(ctx, time.Millisecond, func(err error) { t.Error(err) })
 	}()
+
 	for range 3 {
 		b := make([]byte, 64)
 		if n, err := manager.Read(b); err != nil || string(b[:n]) != "WATCHDOG=1" {
 			t.Errorf("told %q, %v", b[:n], err)
 		}
 	}
+
 	cancel()
 	<-ended
 }

@@ -15,8 +15,8 @@ const Variable = "WEIR_TEST_CLOCK"
 // readEvery is how long the offset from the file is cached.
 const readEvery = 20 * time.Millisecond
 
-// Clock is the wall clock with an optional offset for tests. A nil Clock is the system clock. It is safe for concurrent
-// use.
+// Clock is the wall clock with an optional offset for tests. A nil Clock is the system clock. It is
+// safe for concurrent use.
 type Clock struct {
 	file string // file that contains the offset; "": no offset
 	log  *slog.Logger
@@ -26,7 +26,8 @@ type Clock struct {
 	read time.Time // when off was read
 }
 
-// FromEnvironment returns the system clock, shifted by the offset in the file that Variable names, if it is set.
+// FromEnvironment returns the system clock, shifted by the offset in the file that Variable names,
+// if it is set.
 func FromEnvironment(log *slog.Logger) (*Clock, error) { return open(os.Getenv(Variable), log) }
 
 func open(file string, log *slog.Logger) (*Clock, error) {
@@ -46,7 +47,8 @@ func open(file string, log *slog.Logger) (*Clock, error) {
 // Shifted reports whether the clock has an offset file.
 func (c *Clock) Shifted() bool { return c != nil && c.file != "" }
 
-// Now returns the current time. Unless the clock is Shifted, the result is time.Now with its monotonic reading.
+// Now returns the current time. Unless the clock is Shifted, the result is time.Now with its
+// monotonic reading.
 func (c *Clock) Now() time.Time {
 	now := time.Now()
 	if !c.Shifted() {
@@ -58,19 +60,23 @@ func (c *Clock) Now() time.Time {
 func (c *Clock) offset(now time.Time) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if now.Sub(c.read) < readEvery {
 		return c.off
 	}
+
 	c.read = now
 	off, err := readOffset(c.file)
 	if err != nil {
 		c.log.Warn("cannot read the test clock's offset; the clock is unchanged", "err", err)
 		return c.off
 	}
+
 	if off != c.off {
 		c.log.Warn("the clock jumps, for a test", "from", c.off, "to", off)
 		c.off = off
 	}
+
 	return c.off
 }
 

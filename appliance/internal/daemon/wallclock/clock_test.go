@@ -34,20 +34,24 @@ func TestJumps(t *testing.T) {
 	if err != nil || !c.Shifted() {
 		t.Fatal(c, err)
 	}
+
 	isOff := func(want time.Duration) bool {
 		before := time.Now().Round(0)
 		off := c.Now().Sub(before)
 		return off >= want && off < want+time.Minute
 	}
+
 	if !isOff(-25 * time.Minute) {
 		t.Errorf("%v", c.Now())
 	}
+
 	write(t, file, "4000h")
 	for until := time.Now().Add(time.Minute); !isOff(4000 * time.Hour); {
 		if time.Now().After(until) {
 			t.Fatalf("%v a minute after it was set", c.Now())
 		}
 	}
+
 	write(t, file, "soon")
 	c.read = time.Time{}
 	if !isOff(4000 * time.Hour) {

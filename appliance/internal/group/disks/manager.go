@@ -38,33 +38,45 @@ func NewManager(opt Options) *Manager { return &Manager{opt} }
 
 // Add adds a standby disk to a volume, unless it already exists, and returns the disk's ID.
 //
-// It returns ErrRefused if the use of the place is above accept. Only an operator who names the disk may accept disk.Written.
+// It returns ErrRefused if the use of the place is above accept. Only an operator who names the
+// disk may accept disk.Written.
 func (m *Manager) Add(ctx context.Context, d config.Disk, accept disk.Use) (string, error) {
 	v, err := m.opt.Volume(d.Volume)
 	if err != nil {
 		return "", err
 	}
+
 	calls := m.opt.Cluster.Calls
 	volume, group := v.ID(), m.opt.Path.ID()
 	r, err := calls.Disks(ctx, &rpc.DisksRequest{Group: group.UUID[:]})
 	if err != nil {
 		r = &rpc.DisksReply{} // a group that the cluster does not know yet has no disks
 	}
+
 	for _, have := range r.GetDisks() {
 		s := have.GetDisk()
 		if string(s.GetVolume()) == string(volume.UUID[:]) && s.GetKind() == d.Kind && s.GetPlace() == d.Place && (d.Node == "" || d.Node == s.GetNode()) {
 			return describe.UUID(s.GetId()), nil
 		}
 	}
+
 	q := &rpc.AddDiskRequest{Disk: &rpc.Disk{
-		Group: group.UUID[:], Volume: volume.UUID[:], VolumeName: v.Name(), Node: d.Node, Kind: d.Kind, Place: d.Place, Policy: d.Policy,
+		Group:      group.UUID[:],
+		Volume:     volume.UUID[:],
+		VolumeName: v.Name(),
+		Node:       d.Node,
+		Kind:       d.Kind,
+		Place:      d.Place,
+		Policy:     d.Policy,
 	}}
+
 	add := func() (*rpc.AddDiskReply, error) {
 		if err := m.checkPlace(ctx, v, q.GetDisk(), accept); err != nil {
 			return nil, err
 		}
 		return calls.AddDisk(ctx, q)
 	}
+
 	added, err := add()
 	if errors.Is(err, rpc.ErrUnknown) && m.opt.Path.Ledger().Committed.IsZero() {
 		// The cluster learns of a group with its first term.
@@ -73,6 +85,7 @@ func (m *Manager) Add(ctx context.Context, d config.Disk, accept disk.Use) (stri
 		}
 		added, err = add()
 	}
+
 	if errors.Is(err, api.ErrConflict) || errors.Is(err, api.ErrUnavailable) {
 		return "", err
 	}

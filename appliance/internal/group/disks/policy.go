@@ -31,8 +31,8 @@ type PolicyStore interface {
 	Change(func(*Policy)) error
 }
 
-// ExemptMax bounds the exempt volumes of a group, so that the report of a gateway with the most groups stays within
-// rpc.MaxPolicyEntries.
+// ExemptMax bounds the exempt volumes of a group, so that the report of a gateway with the most
+// groups stays within rpc.MaxPolicyEntries.
 const ExemptMax = 6
 
 // ChangePolicy stores the group's standby policy.
@@ -45,10 +45,12 @@ func (m *Manager) ChangePolicy(in api.StandbyPolicy) error {
 	default:
 		return fmt.Errorf("%w: standby mode %q: want auto, required or none", api.ErrInvalid, in.Mode)
 	}
+
 	if len(in.Except) > ExemptMax {
 		return api.Advise(fmt.Errorf("%w: %d exempt volumes: a group may have %d", api.ErrInvalid, len(in.Except), ExemptMax),
 			"move the volumes that need no standby disk to a group of their own")
 	}
+
 	for _, name := range in.Except {
 		v, err := m.opt.Volume(name)
 		if err != nil {
@@ -56,9 +58,11 @@ func (m *Manager) ChangePolicy(in api.StandbyPolicy) error {
 		}
 		p.Exempt = append(p.Exempt, v.ID().UUID)
 	}
+
 	if err := m.opt.Policy.Change(func(stored *Policy) { *stored = p }); err != nil {
 		return err
 	}
+
 	m.opt.Event("info", "group.standby", fmt.Sprintf("group %s: standby disks: %s", m.opt.Name, in.Mode))
 	return nil
 }
@@ -69,8 +73,8 @@ func (m *Manager) Wanted(v *intercept.Volume) bool {
 	return p.Mode != api.StandbyNone && !slices.Contains(p.Exempt, v.ID().UUID)
 }
 
-// RememberDisk records it if the group has a standby disk, so that the group still requires one after the disk is detached, as it is
-// by a cutover or failover.
+// RememberDisk records it if the group has a standby disk, so that the group still requires one
+// after the disk is detached, as it is by a cutover or failover.
 func (m *Manager) RememberDisk() {
 	if m.opt.Policy.Get().HadDisk {
 		return

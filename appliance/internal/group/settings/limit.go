@@ -88,10 +88,18 @@ func (l *limiter) applyLocked(now time.Time) {
 func (l *limiter) describe() *api.Limit {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.schedule == nil {
 		return nil
 	}
-	return &api.Limit{Schedule: l.schedule.String(), Zone: l.schedule.Zone(time.Now()), BitsPerSecond: int64(l.rate), InForce: l.rate.String(), Until: l.until}
+
+	return &api.Limit{
+		Schedule:      l.schedule.String(),
+		Zone:          l.schedule.Zone(time.Now()),
+		BitsPerSecond: int64(l.rate),
+		InForce:       l.rate.String(),
+		Until:         l.until,
+	}
 }
 
 // ApplyLimitSchedule applies the bandwidth limit that the schedule has for the current time.
@@ -109,6 +117,7 @@ func (m *Manager) ChangeLimit(change *api.LimitChange) error {
 	} else if change.Schedule == "" {
 		return fmt.Errorf("%w: the schedule is empty; for no limit, give unlimited", api.ErrInvalid)
 	}
+
 	schedule, err := effective.Parse()
 	if err != nil {
 		return err
@@ -122,10 +131,12 @@ func (m *Manager) ChangeLimit(change *api.LimitChange) error {
 	if err := m.limiter.set(effective); err != nil {
 		return err
 	}
+
 	text := "none"
 	if d := m.limiter.describe(); d != nil {
 		text = fmt.Sprintf("%s by the clock of %s; %s now", d.Schedule, d.Zone, d.InForce)
 	}
+
 	m.g.Event("info", "group.limit", fmt.Sprintf("group %s: bandwidth limit: %s", m.g.Name, text))
 	return nil
 }

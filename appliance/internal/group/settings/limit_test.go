@@ -13,6 +13,7 @@ func TestLimitFollowsSchedule(t *testing.T) {
 	if err := l.set(Limit{Schedule: schedule, Zone: "Europe/Vienna"}); err != nil {
 		t.Fatal(err)
 	}
+
 	noon := time.Date(2026, 11, 24, 11, 0, 0, 0, time.UTC) // a Tuesday
 	for _, tc := range []struct {
 		at   time.Time

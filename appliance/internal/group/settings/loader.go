@@ -39,7 +39,8 @@ type LoaderOptions struct {
 	HadVolume      func(id string) bool       // reports whether the volume is or was in the group
 	NamesElsewhere func() []string            // returns the names of the volumes of the gateway's other groups
 
-	// Loaded records the end of the loading: the volumes whose rules have arrived, and those that stay closed for lack of rules.
+	// Loaded records the end of the loading: the volumes whose rules have arrived, and those that
+	// stay closed for lack of rules.
 	Loaded func(received []access.Volume, lost []ident.UUID) error
 }
 
@@ -53,19 +54,23 @@ type Loader struct {
 // NewLoader returns a loader. After Start, the group's Sender repeats a failed attempt.
 func NewLoader(g Group, opt LoaderOptions) *Loader { return &Loader{g: g, opt: opt} }
 
-// Start is called before a group serves hosts. After a restore, it loads the group's settings, or closes its volumes until
-// that succeeds. After a takeover or an overwrite, which need no cluster, the gateway's own settings apply until then.
+// Start is called before a group serves hosts. After a restore, it loads the group's settings, or
+// closes its volumes until that succeeds. After a takeover or an overwrite, which need no cluster,
+// the gateway's own settings apply until then.
 func (l *Loader) Start(ctx context.Context) {
 	a := l.opt.Arrival()
 	for _, id := range a.RulesLost {
 		l.g.Access.CloseUntilSet(id)
 	}
+
 	if !a.Restored {
 		return
 	}
+
 	for _, id := range l.g.volumeIDs() {
 		l.g.Access.Withhold(id, true)
 	}
+
 	if l.g.Proc.Config.Replication {
 		l.loadIfDue(ctx)
 	}
@@ -88,43 +93,54 @@ func (l *Loader) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	volumes, err := l.adoptRules(ctx, stored.GetVolumes())
 	if err != nil {
 		return err
 	}
+
 	a := l.opt.Arrival()
 	ownAreNewer := bytes.Equal(stored.GetGateway(), l.g.Gateway[:]) && !a.First
-	// The settings of a protected machine arrive with its adoption. The nodes have only what an earlier gateway sent before it began
-	// to protect the machine, such as the standby mode none of the standby site.
+
+	// The settings of a protected machine arrive with its adoption. The nodes have only what an
+	// earlier gateway sent before it began to protect the machine, such as the standby mode none of
+	// the standby site.
 	seen, _, _ := l.g.Cluster.LatestOf(l.g.Path.ID())
 	if len(stored.GetSettings()) > 0 && !ownAreNewer && !describe.HasProtector(seen) {
 		if err := l.opt.Adopt(stored.GetSettings()); err != nil {
 			return err
 		}
 	}
+
 	lost := l.closeWithoutRules(a, volumes)
 	if err := l.opt.Loaded(volumes, lost); err != nil {
 		return err
 	}
+
 	for _, id := range l.g.volumeIDs() {
 		l.g.Access.Withhold(id, false)
 	}
+
 	return nil
 }
 
-// fetch returns the newest copy that the nodes have, or nil. A majority must answer, because one has received the last change.
+// fetch returns the newest copy that the nodes have, or nil. A majority must answer, because one
+// has received the last change.
 func (l *Loader) fetch(ctx context.Context) (newest *rpc.SetAccessRequest, err error) {
 	st, err := l.g.Cluster.Refresh(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	nodes := st.GetNodes()
 	copies, errs := make([]*rpc.SetAccessRequest, len(nodes)), make([]error, len(nodes))
 	var asking sync.WaitGroup
 	for i, n := range nodes {
 		asking.Go(func() { copies[i], errs[i] = l.fetchFrom(ctx, n) })
 	}
+
 	asking.Wait()
+
 	var voters, answered int
 	for i, n := range nodes {
 		if n.GetVoter() {
@@ -137,6 +153,7 @@ func (l *Loader) fetch(ctx context.Context) (newest *rpc.SetAccessRequest, err e
 			newest = copies[i]
 		}
 	}
+
 	if answered <= voters/2 {
 		return nil, fmt.Errorf("%d of %d nodes have answered: %w", answered, voters, cmp.Or(errs...))
 	}
@@ -152,12 +169,15 @@ func (l *Loader) fetchFrom(ctx context.Context, n *rpc.NodeStatus) (*rpc.SetAcce
 		stored, _ := l.g.Access.LoadGroup(id.UUID, nil) // without them, the gateway keeps its own
 		return stored, nil
 	}
+
 	q := &rpc.GroupSettingsRequest{Node: n.GetName(), Group: id.UUID[:]}
 	for _, volume := range l.g.volumeIDs() {
 		q.Volumes = append(q.Volumes, volume[:])
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	reply, err := rpc.NewClonesClient(l.g.Cluster.Conn).GroupSettings(ctx, q)
 	if status.Code(err) == codes.Unimplemented { // an older node keeps nothing for gateways
 		return nil, nil
@@ -165,8 +185,8 @@ func (l *Loader) fetchFrom(ctx context.Context, n *rpc.NodeStatus) (*rpc.SetAcce
 	return reply.GetStored(), err
 }
 
-// adoptRules stores the received rules, and returns their volumes. A volume that has left the group may now be in another group of this
-// gateway, so rules that it has here stay.
+// adoptRules stores the received rules, and returns their volumes. A volume that has left the group
+// may now be in another group of this gateway, so rules that it has here stay.
 func (l *Loader) adoptRules(ctx context.Context, received []*rpc.VolumeAccess) (volumes []access.Volume, err error) {
 	present := l.g.volumeIDs()
 	elsewhere := l.opt.NamesElsewhere()
@@ -180,11 +200,13 @@ func (l *Loader) adoptRules(ctx context.Context, received []*rpc.VolumeAccess) (
 			volumes = append(volumes, v)
 		}
 	}
+
 	return volumes, l.g.Access.Adopt(ctx, l.g.Path.ID().UUID, l.g.Gateway, volumes)
 }
 
-// closeWithoutRules closes and returns the restored volumes whose rules neither the nodes nor this gateway know. In role all, the
-// gateway's own rules are complete for a group that it has held, because its node would have any later ones.
+// closeWithoutRules closes and returns the restored volumes whose rules neither the nodes nor this
+// gateway know. In role all, the gateway's own rules are complete for a group that it has held,
+// because its node would have any later ones.
 func (l *Loader) closeWithoutRules(a Arrival, received []access.Volume) (lost []ident.UUID) {
 	table := l.g.Access
 	ownComplete := l.g.Proc.Role == api.RoleAll && !a.First
@@ -199,9 +221,11 @@ func (l *Loader) closeWithoutRules(a Arrival, received []access.Volume) (lost []
 		if seen, _, _ := l.g.Cluster.LatestOf(l.g.Path.ID()); seen.GetMachine().GetKind() == "" {
 			l.g.Event("warning", "access.lost", access.RulesLostText(v.Name()))
 		}
+
 		table.CloseUntilSet(id)
 		lost = append(lost, id)
 	}
+
 	return lost
 }
 
@@ -211,8 +235,10 @@ func (l *Loader) Health() api.Health {
 	if err == nil || !l.opt.Arrival().Restored {
 		return api.Health{State: api.HealthOK}
 	}
-	return api.Health{State: api.HealthDegraded,
+	return api.Health{
+		State:  api.HealthDegraded,
 		Reason: fmt.Sprintf("hosts cannot attach the volumes, because their access rules have not been loaded from the provider: %v", *err),
 		Action: api.Step("check the provider nodes and the link; the gateway retries automatically. To open a volume now, enter its rules",
-			"weir volume access set VOLUME --host ADDRESS")}
+			"weir volume access set VOLUME --host ADDRESS"),
+	}
 }

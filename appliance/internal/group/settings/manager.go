@@ -51,7 +51,8 @@ func (m *Manager) Apply() error {
 	return m.limiter.set(*cmp.Or(stored.Limit, &m.opt.ConfiguredLimit))
 }
 
-// ChangeObjective stores a recovery point objective, against which the lag is measured from now on. Zero means none.
+// ChangeObjective stores a recovery point objective, against which the lag is measured from now on.
+// Zero means none.
 func (m *Manager) ChangeObjective(seconds float64) error {
 	d := time.Duration(seconds * float64(time.Second))
 	outOfRange := d < time.Second || d > 30*24*time.Hour

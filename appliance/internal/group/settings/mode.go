@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/intercept"
 )
 
-// DegradeMax is the longest configurable wait of a flush before its group degrades to asynchronous mode.
+// DegradeMax is the longest configurable wait of a flush before its group degrades to asynchronous
+// mode.
 const DegradeMax = 24 * time.Hour
 
 // SyncMode is a group's replication mode as its record stores it.
@@ -38,13 +39,15 @@ func (m *Manager) RefreshMode() {
 // servedWait limits the wait of a flush while the standby site catches up after a failover.
 const servedWait = 5 * time.Second
 
-// effectiveMode limits the wait for commits that are known to take long. A group that is served on standby disks commits nothing
-// until it has read them, and its hosts must not hang for those hours, nor for the backlog that follows.
+// effectiveMode limits the wait for commits that are known to take long. A group that is served on
+// standby disks commits nothing until it has read them, and its hosts must not hang for those
+// hours, nor for the backlog that follows.
 func (m *Manager) effectiveMode(stored SyncMode) intercept.SyncMode {
 	mode := intercept.SyncMode{On: stored.On, DegradeAfter: stored.DegradeAfter}
 	if !stored.On || stored.DegradeAfter != 0 {
 		return mode
 	}
+
 	seen, _, _ := m.g.Cluster.LatestOf(m.g.Path.ID())
 	now := m.g.Path.SyncStatus()
 	catchingUp := now.Degraded && now.DegradeAfter == servedWait
@@ -53,14 +56,19 @@ func (m *Manager) effectiveMode(stored SyncMode) intercept.SyncMode {
 	} else if describe.Served(seen) && (m.opt.Comparing() || catchingUp) {
 		mode.DegradeAfter = servedWait
 	}
+
 	return mode
 }
 
 // Mode describes the group's mode.
 func (m *Manager) Mode() api.GroupMode {
 	st := m.g.Path.SyncStatus()
-	mode := api.GroupMode{Mode: api.ModeAsync, DegradeAfter: st.DegradeAfter.Seconds(), Waiting: st.Waiting,
-		Degraded: st.Degraded || (st.On && !bool(m.g.Proc.Config.Replication))}
+	mode := api.GroupMode{
+		Mode:         api.ModeAsync,
+		DegradeAfter: st.DegradeAfter.Seconds(),
+		Waiting:      st.Waiting,
+		Degraded:     st.Degraded || (st.On && !bool(m.g.Proc.Config.Replication)),
+	}
 	if st.On {
 		mode.Mode = api.ModeSync
 	}

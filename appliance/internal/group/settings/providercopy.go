@@ -49,19 +49,20 @@ type ProviderCopy struct {
 // NewProviderCopy returns a ProviderCopy, which works only when Sync is called.
 func NewProviderCopy(g Group, opt ProviderCopyOptions) *ProviderCopy { return &ProviderCopy{g, opt} }
 
-// NoteEmpty implements replicate.Options.OnEmpty. A cluster that was only rolled back keeps its settings, because the rollback
-// may be meant to undo a change of them.
+// NoteEmpty implements replicate.Options.OnEmpty. A cluster that was only rolled back keeps its
+// settings, because the rollback may be meant to undo a change of them.
 func (c *ProviderCopy) NoteEmpty() error {
 	return c.opt.Store.Change(func(f *AtProvider) { f.Lost = true })
 }
 
-// Sync copies the group's retention rule and standby disks from the cluster, or to a cluster that has lost them. It is
-// called periodically, which also repeats a failed attempt.
+// Sync copies the group's retention rule and standby disks from the cluster, or to a cluster that
+// has lost them. It is called periodically, which also repeats a failed attempt.
 func (c *ProviderCopy) Sync(ctx context.Context) {
 	seen, disks, err := c.g.Cluster.LatestOf(c.g.Path.ID())
 	if seen == nil || err != nil || c.opt.Paused() {
 		return
 	}
+
 	switch saved := c.opt.Store.Get(); {
 	case saved.Lost:
 		err = c.restore(ctx, saved)
@@ -70,6 +71,7 @@ func (c *ProviderCopy) Sync(ctx context.Context) {
 			err = c.save(now)
 		}
 	}
+
 	if err != nil {
 		c.g.Proc.Log.Debug("the settings of a group were not copied; retrying", "group", c.g.Name, "error", err)
 	}
@@ -106,6 +108,7 @@ func (c *ProviderCopy) restore(ctx context.Context, saved AtProvider) error {
 	if err != nil || cluster.GroupByID(st, c.g.Path.ID().String()) == nil {
 		return err
 	}
+
 	attempt := func(what string, set func(context.Context) error) error {
 		ctx, cancel := context.WithTimeout(ctx, cluster.AddDiskTimeout)
 		defer cancel()
@@ -116,6 +119,7 @@ func (c *ProviderCopy) restore(ctx context.Context, saved AtProvider) error {
 		c.g.Event("warning", "group.setting_lost", fmt.Sprintf("the provider has not accepted the former %s of group %s: %v", what, c.g.Name, err))
 		return nil
 	}
+
 	if r := saved.Retention; r != nil {
 		if err := attempt("retention rule", func(ctx context.Context) error { return c.restoreRetention(ctx, *r, st) }); err != nil {
 			return err
@@ -125,15 +129,18 @@ func (c *ProviderCopy) restore(ctx context.Context, saved AtProvider) error {
 			return err
 		}
 	}
+
 	for _, d := range saved.Disks {
 		if err := attempt("standby disk "+d.Place, func(ctx context.Context) error { return c.restoreDisk(ctx, d, st) }); err != nil {
 			return err
 		}
 	}
+
 	return c.opt.Store.Change(func(f *AtProvider) { f.Lost, f.Retention = false, saved.Retention })
 }
 
-// restoreRetention extends a rule to the cluster's minimum retention, because a gateway may not set a shorter one.
+// restoreRetention extends a rule to the cluster's minimum retention, because a gateway may not set
+// a shorter one.
 func (c *ProviderCopy) restoreRetention(ctx context.Context, r api.Retention, st *rpc.StatusReply) error {
 	if days := st.GetMinimumDays(); !r.KeepsAll() && r.Hourly/24 < days {
 		r.Daily = max(r.Daily, days)
@@ -143,7 +150,8 @@ func (c *ProviderCopy) restoreRetention(ctx context.Context, r api.Retention, st
 	return apierr.FromCluster(err)
 }
 
-// restoreDisk refuses a place that holds data, which may be the only copy that has survived at the standby site.
+// restoreDisk refuses a place that holds data, which may be the only copy that has survived at the
+// standby site.
 func (c *ProviderCopy) restoreDisk(ctx context.Context, d standbyDisk, st *rpc.StatusReply) error {
 	if !slices.ContainsFunc(c.g.volumeIDs(), func(id ident.UUID) bool { return id.String() == d.Volume }) {
 		return nil

@@ -32,7 +32,8 @@ const (
 	commitPatience = time.Second
 )
 
-// Snapshot is one version of a group's settings, apart from the access rules. Versions are compared with reflect.DeepEqual.
+// Snapshot is one version of a group's settings, apart from the access rules. Versions are compared
+// with reflect.DeepEqual.
 type Snapshot interface {
 	Encode() ([]byte, error)
 }
@@ -48,8 +49,9 @@ type SenderOptions struct {
 	Protected func() bool                   // reports whether the group is the copy of a machine
 }
 
-// Sender sends the access rules and the other settings of a group to the cluster's nodes. A node needs the rules for its clones,
-// and passes everything on to the group's next gateway. They do not go through Raft, because its log would retain every secret forever.
+// Sender sends the access rules and the other settings of a group to the cluster's nodes. A node
+// needs the rules for its clones, and passes everything on to the group's next gateway. They do not
+// go through Raft, because its log would retain every secret forever.
 type Sender struct {
 	g      Group
 	loader *Loader
@@ -65,7 +67,8 @@ type Sender struct {
 	latest outgoing
 }
 
-// NewSender returns a sender, which sends only when one of its methods is called. loader belongs to the same group.
+// NewSender returns a sender, which sends only when one of its methods is called. loader belongs to
+// the same group.
 func NewSender(g Group, loader *Loader, opt SenderOptions) *Sender {
 	return &Sender{g: g, loader: loader, opt: opt, syncing: make(chan struct{}, 1)}
 }
@@ -94,7 +97,8 @@ type sentAccess struct {
 	failed  bool
 }
 
-// rules returns the known rules of all volumes that the group's points may contain, and a hash that changes when they must be sent again.
+// rules returns the known rules of all volumes that the group's points may contain, and a hash that
+// changes when they must be sent again.
 func (r *Sender) rules() (volumes []access.Volume, hash uint64) {
 	table := r.g.Access
 	present := make(map[ident.UUID]bool)
@@ -104,6 +108,7 @@ func (r *Sender) rules() (volumes []access.Volume, hash uint64) {
 			volumes = append(volumes, x)
 		}
 	}
+
 	for id, name := range r.opt.Recorded {
 		if present[id] {
 			continue
@@ -112,27 +117,33 @@ func (r *Sender) rules() (volumes []access.Volume, hash uint64) {
 			volumes = append(volumes, x)
 		}
 	}
+
 	h := fnv.New64a()
 	for _, v := range volumes {
 		h.Write(binary.BigEndian.AppendUint64(v.ID[:], v.Rules.Revision))
 	}
+
 	return volumes, h.Sum64() + r.aside.Load()
 }
 
-// current returns what the nodes should have. Its version is a time, so that it also grows across a restart within one term.
+// current returns what the nodes should have. Its version is a time, so that it also grows across a
+// restart within one term.
 func (r *Sender) current() outgoing {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	volumes, hash := r.rules()
 	source := settingsSource{hash, r.opt.Term(), r.opt.Changes(), r.opt.Protected()}
 	if source == r.source {
 		return r.latest
 	}
+
 	settings := r.opt.Snapshot()
 	if hash != r.source.rules || source.term != r.source.term || !reflect.DeepEqual(settings, r.latest.settings) {
 		version := max(r.latest.version+1, uint64(time.Now().UnixNano()))
 		r.latest = outgoing{volumes: volumes, settings: settings, term: source.term, version: version}
 	}
+
 	r.source = source
 	return r.latest
 }
@@ -149,26 +160,31 @@ func (r *Sender) nodes() []*rpc.NodeStatus {
 	return slices.DeleteFunc(slices.Clone(st.GetNodes()), func(n *rpc.NodeStatus) bool { return !n.GetReachable() })
 }
 
-// BeforeCommit lets changed settings reach the nodes before the next recovery point. A slow node delays one commit by commitPatience.
+// BeforeCommit lets changed settings reach the nodes before the next recovery point. A slow node
+// delays one commit by commitPatience.
 func (r *Sender) BeforeCommit(ctx context.Context) {
 	if r.opt.Protected() {
 		return
 	}
+
 	version := r.current().version
 	if version == r.awaited {
 		return
 	}
+
 	r.awaited = version
 	ctx, cancel := context.WithTimeout(ctx, commitPatience)
 	defer cancel()
+
 	if len(r.nodes()) == 0 {
 		_, _ = r.g.Cluster.Refresh(ctx) // after a failure, the periodic Sync sends them
 	}
+
 	r.Sync(ctx)
 }
 
-// Sync sends the settings to each reachable node that may lack them. A node that was unreachable gets them again. A gateway that has
-// taken the group first loads the settings of the previous one.
+// Sync sends the settings to each reachable node that may lack them. A node that was unreachable
+// gets them again. A gateway that has taken the group first loads the settings of the previous one.
 func (r *Sender) Sync(ctx context.Context) {
 	select {
 	case r.syncing <- struct{}{}:
@@ -176,15 +192,18 @@ func (r *Sender) Sync(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
+
 	nodes := r.nodes()
 	if len(nodes) == 0 || !r.loader.loadIfDue(ctx) {
 		r.sent = nil
 		return
 	}
+
 	out := r.current()
 	if out.term == 0 {
 		out.lastTerm = new(r.opt.LastTerm())
 	}
+
 	volumes, version := out.volumes, out.version
 	sent := make([]sentAccess, len(nodes))
 	var sending sync.WaitGroup
@@ -192,27 +211,34 @@ func (r *Sender) Sync(ctx context.Context) {
 		if sent[i] = r.sent[n.GetId()]; len(volumes) == 0 || sent[i].version == version && time.Now().Before(sent[i].next) {
 			continue
 		}
+
 		sending.Go(func() {
 			call, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 			defer cancel()
+
 			_, err := r.send(call, n.GetName(), out)
 			if ctx.Err() != nil { // the caller has stopped waiting, which is not the node's failure
 				return
 			}
+
 			if err == nil {
 				sent[i] = sentAccess{version, time.Now().Add(accessAgain), false}
 				return
 			}
+
 			if !sent[i].failed && anyAccessRules(volumes) {
 				r.g.Proc.Log.Warn("a node has not accepted the access rules yet", "node", n.GetName(), "error", err)
 			}
+
 			sent[i] = sentAccess{version, time.Now().Add(accessRetry), true}
 		})
 	}
+
 	sending.Wait()
 	if r.sent == nil {
 		r.sent = make(map[string]sentAccess)
 	}
+
 	clear(r.sent)
 	for i, n := range nodes {
 		r.sent[n.GetId()] = sent[i]
@@ -234,14 +260,17 @@ func (r *Sender) send(ctx context.Context, node string, out outgoing) (shut []st
 			return nil, err
 		}
 	}
+
 	for _, v := range out.volumes {
 		q.Volumes = append(q.Volumes, v.ToWire())
 	}
+
 	reply, err := rpc.NewClonesClient(r.g.Cluster.Conn).SetAccess(ctx, q)
 	return reply.GetShut(), err
 }
 
-// Prepare ensures that the node of an instant cutover has the rules, and that some host can attach under them.
+// Prepare ensures that the node of an instant cutover has the rules, and that some host can attach
+// under them.
 func (r *Sender) Prepare(ctx context.Context, node string) error {
 	volumes, _ := r.rules()
 	present := r.g.volumeIDs()
@@ -249,9 +278,12 @@ func (r *Sender) Prepare(ctx context.Context, node string) error {
 	if !anyAccessRules(volumes) {
 		return nil
 	}
-	// Writes may be held, so this does not wait for a running Sync. If the two race, the next Sync corrects the result.
+
+	// Writes may be held, so this does not wait for a running Sync. If the two race, the next Sync
+	// corrects the result.
 	shut, err := r.send(ctx, node, outgoing{volumes: volumes})
 	r.aside.Add(1)
+
 	switch {
 	case status.Code(err) == codes.Unimplemented:
 		r.g.Event("warning", "access.open", fmt.Sprintf("node %s may serve the volumes to anyone who can reach it: "+
@@ -262,5 +294,6 @@ func (r *Sender) Prepare(ctx context.Context, node string) error {
 			api.Step("start the node with --serve-iscsi for rules of initiators and users, with --serve-nbd, --nbd-tls and --nbd-tls-clients "+
 				"for those of certificates; or change them", "weir volume access set "+shell.Word(shut[0])))
 	}
+
 	return apierr.FromCluster(err)
 }

@@ -9,13 +9,15 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// Receivers, silences and configurations written for 0.1.0 know a failed disk as disk_conflict; those for 0.2.0 as disk_failed.
+// Receivers, silences and configurations written for 0.1.0 know a failed disk as disk_conflict;
+// those for 0.2.0 as disk_failed.
 func TestFailedDiskHasBothNames(t *testing.T) {
 	t.Parallel()
 	const (
 		failed   = "firing disk_failed, firing disk_conflict for disk_failed"
 		repaired = "resolved disk_failed, resolved disk_conflict for disk_failed"
 	)
+
 	type rules = map[config.RuleName]config.AlertRule
 	for name, c := range map[string]struct {
 		rules   rules
@@ -29,8 +31,11 @@ func TestFailedDiskHasBothNames(t *testing.T) {
 		"silenced by the old name": {silence: api.RuleConflict, steps: [][2]string{{"failed", ""}, {"clean", ""}}},
 		"silenced by the new name": {silence: api.RuleDiskFailed, steps: [][2]string{{"failed", ""}, {"conflict", "firing disk_conflict"}}},
 		"off by the old name":      {rules: rules{api.RuleConflict: {Off: true}}, steps: [][2]string{{"failed", ""}}},
-		"configured by the new name": {rules: rules{api.RuleDiskFailed: {}}, silence: api.RuleConflict,
-			steps: [][2]string{{"failed", "firing disk_failed"}, {"clean", "resolved disk_failed"}}},
+		"configured by the new name": {
+			rules:   rules{api.RuleDiskFailed: {}},
+			silence: api.RuleConflict,
+			steps:   [][2]string{{"failed", "firing disk_failed"}, {"clean", "resolved disk_failed"}},
+		},
 	} {
 		e, now := NewEngine(mustRules(t, config.Alerts{Rules: c.rules}, 0)), start
 		if c.silence != "" {
@@ -38,6 +43,7 @@ func TestFailedDiskHasBothNames(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		for _, step := range c.steps {
 			var sent []string
 			for range 10 {

@@ -97,11 +97,13 @@ func NewEngine(rules []Rule) *Engine {
 	return e
 }
 
-// SetOwnRules sets a rule per subject that overrides the general rule of the same name, from the next Step on.
+// SetOwnRules sets a rule per subject that overrides the general rule of the same name, from the
+// next Step on.
 func (e *Engine) SetOwnRules(bySubject map[string]Rule) { e.own = bySubject }
 
-// Step processes all observations of one moment and returns the alerts that fired or resolved. A subject without an
-// observation counts as healthy, unless it is marked as unknown (see unknownValue).
+// Step processes all observations of one moment and returns the alerts that fired or resolved. A
+// subject without an observation counts as healthy, unless it is marked as unknown (see
+// unknownValue).
 func (e *Engine) Step(now time.Time, seen []Observation) (out []Change) {
 	at, blind := make(map[key]bool), make(map[key]bool)
 	relayed := make(map[key]bool)
@@ -114,16 +116,19 @@ func (e *Engine) Step(now time.Time, seen []Observation) (out []Change) {
 		if own := e.own[o.Subject]; own.Name == r.Name {
 			r = own
 		}
+
 		k := key{o.Rule, o.Subject}
 		if math.IsNaN(o.Value) {
 			blind[k] = true
 			continue
 		}
+
 		at[k] = true
 		if c := e.observe(now, r, k, o); c != nil {
 			out = append(out, *c)
 		}
 	}
+
 	for k, a := range e.open {
 		if kept := a.Firing() && (blind[k] || blind[key{rule: k.rule}]); !at[k] && !relayed[k] && !kept {
 			if c := e.observeHealthy(now, k, a); c != nil {
@@ -131,6 +136,7 @@ func (e *Engine) Step(now time.Time, seen []Observation) (out []Change) {
 			}
 		}
 	}
+
 	sortChanges(out)
 	return out
 }
@@ -154,33 +160,40 @@ func (e *Engine) observe(now time.Time, r Rule, k key, o Observation) *Change {
 		a.Value = o.Value
 		return e.observeHealthy(now, k, a)
 	}
+
 	a.Rule, a.Value, a.Text, a.Action, a.fine = r, o.Value, o.Text, o.Action, time.Time{}
 	a.Failback = o.Failback
 	a.observed, a.Host = now, ""
+
 	if a.Fired.IsZero() && now.Sub(a.Since) >= r.For {
 		a.Fired = now
 		return &Change{*a, StatusFiring}
 	}
+
 	return nil
 }
 
-// observeHealthy handles an alert whose value is healthy. A pending alert is dropped, and a firing one resolves after ClearFor.
+// observeHealthy handles an alert whose value is healthy. A pending alert is dropped, and a firing
+// one resolves after ClearFor.
 func (e *Engine) observeHealthy(now time.Time, k key, a *Alert) *Change {
 	if a.Fired.IsZero() {
 		delete(e.open, k)
 		return nil
 	}
+
 	if a.fine.IsZero() {
 		a.fine = now
 	}
 	if now.Sub(a.fine) < ClearFor {
 		return nil
 	}
+
 	delete(e.open, k)
 	a.Ended = now
 	if len(e.ended) == resolvedMax {
 		e.ended = append(e.ended[:0], e.ended[1:]...)
 	}
+
 	e.ended = append(e.ended, *a)
 	return &Change{*a, StatusResolved}
 }
@@ -193,11 +206,14 @@ func (e *Engine) Alerts() []Alert {
 			out = append(out, *a)
 		}
 	}
+
 	slices.SortFunc(out, func(a, b Alert) int {
 		return cmp.Or(b.Fired.Compare(a.Fired), cmp.Compare(a.Rule.Name, b.Rule.Name), cmp.Compare(a.Subject, b.Subject))
 	})
+
 	for _, a := range slices.Backward(e.ended) {
 		out = append(out, a)
 	}
+
 	return out
 }

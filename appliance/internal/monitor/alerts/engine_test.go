@@ -26,11 +26,16 @@ func TestAlertLife(t *testing.T) {
 	e := NewEngine([]Rule{{Rule: rules.Rule{Name: "r", Limit: 10, For: 30 * time.Second}, Clear: 9}})
 	at := func(seconds int, value float64) string {
 		var out []string
-		for _, c := range e.Step(start.Add(time.Duration(seconds)*time.Second), []Observation{{Rule: "r", Subject: "s", Value: value}}) {
+		for _, c := range e.Step(start.Add(time.Duration(seconds)*time.Second), []Observation{{
+			Rule:    "r",
+			Subject: "s",
+			Value:   value,
+		}}) {
 			out = append(out, c.Status)
 		}
 		return strings.Join(out, ",")
 	}
+
 	for _, step := range []struct {
 		at    int
 		value float64
@@ -46,6 +51,7 @@ func TestAlertLife(t *testing.T) {
 			t.Errorf("at %d s with %v: %q, want %q", step.at, step.value, got, step.want)
 		}
 	}
+
 	if got := e.Alerts(); len(got) != 2 || !got[0].Firing() || got[1].Firing() || !got[1].Ended.Equal(start.Add(360*time.Second)) {
 		t.Errorf("%+v", got)
 	}
@@ -57,8 +63,8 @@ func TestAlertLife(t *testing.T) {
 	}
 }
 
-// TestChangesAlternate: whatever values come, each subject's changes are firing, resolved, firing, … and nothing fires
-// before its time.
+// TestChangesAlternate: whatever values come, each subject's changes are firing, resolved, firing,
+// … and nothing fires before its time.
 func TestChangesAlternate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		e := NewEngine([]Rule{{Rule: rules.Rule{Name: "r", Limit: 10, For: 20 * time.Second}, Clear: 9}})
@@ -72,6 +78,7 @@ func TestChangesAlternate(t *testing.T) {
 			case above.IsZero():
 				above = now
 			}
+
 			for _, c := range e.Step(now, []Observation{{Rule: "r", Subject: "s", Value: v}}) {
 				if c.Status == last || last == "" && c.Status == StatusResolved {
 					t.Fatalf("%s after %q", c.Status, last)
@@ -91,6 +98,7 @@ func TestRules(t *testing.T) {
 	if len(got) != len(rules.All)-1 {
 		t.Errorf("%d rules", len(got))
 	}
+
 	for _, r := range got {
 		switch r.Name {
 		case api.RuleLag:
@@ -105,6 +113,7 @@ func TestRules(t *testing.T) {
 			t.Error("a rule that is off is there")
 		}
 	}
+
 	if _, err := Rules(config.Alerts{Rules: map[config.RuleName]config.AlertRule{"lagg": {}}}, 0); err == nil || !strings.Contains(err.Error(), "lagg") {
 		t.Errorf("an unknown rule: %v", err)
 	}
@@ -113,26 +122,51 @@ func TestRules(t *testing.T) {
 // TestEachRule makes one thing wrong at a time and sees its rule, and no other, fire.
 func TestEachRule(t *testing.T) {
 	healthy := func() *Facts {
-		return &Facts{Now: start, Status: api.Status{
-			Groups: []api.Group{{Name: "main", Replication: "on", Log: api.Log{UsedBytes: 1, BudgetBytes: 100},
-				Quota: &api.Quota{Bytes: 100, Held: 90}}},
-			Disks:   []api.Disk{{Volume: "v", Place: "/d", State: "clean"}},
-			Cluster: &api.Cluster{Nodes: []api.Node{{Name: "n1", Reachable: true}}},
-			Space:   []api.Space{{Path: "/data", SizeBytes: 100, FreeBytes: 50}},
-		}, Lag: map[string]api.Lag{"main": {LagSeconds: 2, Bottleneck: api.LagSource}},
-			Certificates: map[string]time.Time{"node.crt": start.AddDate(0, 1, 0)}}
+		return &Facts{
+			Now: start,
+			Status: api.Status{
+				Groups: []api.Group{{
+					Name:        "main",
+					Replication: "on",
+					Log:         api.Log{UsedBytes: 1, BudgetBytes: 100},
+					Quota:       &api.Quota{Bytes: 100, Held: 90},
+				}},
+				Disks:   []api.Disk{{Volume: "v", Place: "/d", State: "clean"}},
+				Cluster: &api.Cluster{Nodes: []api.Node{{Name: "n1", Reachable: true}}},
+				Space:   []api.Space{{Path: "/data", SizeBytes: 100, FreeBytes: 50}},
+			},
+			Lag:          map[string]api.Lag{"main": {LagSeconds: 2, Bottleneck: api.LagSource}},
+			Certificates: map[string]time.Time{"node.crt": start.AddDate(0, 1, 0)},
+		}
 	}
+
 	for want, spoil := range map[string]func(f *Facts){
 		"":          func(f *Facts) { f.Status.Groups[0].Replication, f.Status.Groups[0].Moved = "fenced", true }, // as it is to be
 		api.RuleLag: func(f *Facts) { f.Lag["main"] = api.Lag{LagSeconds: 301, Bottleneck: api.LagLink} },
 		api.RuleStandbyMissing: func(f *Facts) {
-			f.Status.Groups[0].Recovery = api.Recovery{State: api.RecoveryStandbyMissing, Rule: api.RuleStandbyMissing,
-				Problems: []api.RecoveryProblem{{Severity: api.SeverityRisk, Rule: api.RuleStandbyMissing, Text: "no disk", Action: "add one"}}}
+			f.Status.Groups[0].Recovery = api.Recovery{
+				State: api.RecoveryStandbyMissing,
+				Rule:  api.RuleStandbyMissing,
+				Problems: []api.RecoveryProblem{{
+					Severity: api.SeverityRisk,
+					Rule:     api.RuleStandbyMissing,
+					Text:     "no disk",
+					Action:   "add one",
+				}},
+			}
 			f.Status.Health = api.Health{State: api.HealthDegraded, Rule: api.RuleStandbyMissing}
 		},
 		api.RuleUnprotected: func(f *Facts) {
-			f.Status.Groups[0].Recovery = api.Recovery{State: api.RecoveryUnprotected, Rule: api.RuleUnprotected,
-				Problems: []api.RecoveryProblem{{Severity: api.SeverityRisk, Rule: api.RuleUnprotected, Text: "cut over", Action: "restore it"}}}
+			f.Status.Groups[0].Recovery = api.Recovery{
+				State: api.RecoveryUnprotected,
+				Rule:  api.RuleUnprotected,
+				Problems: []api.RecoveryProblem{{
+					Severity: api.SeverityRisk,
+					Rule:     api.RuleUnprotected,
+					Text:     "cut over",
+					Action:   "restore it",
+				}},
+			}
 			f.Status.Health = api.Health{State: api.HealthDegraded, Rule: api.RuleUnprotected}
 		},
 		api.RuleProviders: func(f *Facts) { // an expired certificate does not make the group read-only
@@ -152,13 +186,19 @@ func TestEachRule(t *testing.T) {
 			f.Scrambled = map[string]Rise{"v": {Scrambled: 100 << 20, Changed: 110 << 20, Before: Sample{Point: 4711}}}
 		},
 		api.FaultNodeLacks: func(f *Facts) {
-			f.Status.Cluster.Faults = []api.ClusterFault{{Kind: api.FaultNodeLacks, Node: "p1", Reason: "it lacks points", Action: "wait"}}
+			f.Status.Cluster.Faults = []api.ClusterFault{{
+				Kind:   api.FaultNodeLacks,
+				Node:   "p1",
+				Reason: "it lacks points",
+				Action: "wait",
+			}}
 		},
 	} {
 		e := NewEngine(mustRules(t, config.Alerts{}, 0))
 		f := healthy()
 		spoil(f)
 		e.Step(start, Evaluate(f))
+
 		got := ""
 		for _, a := range e.open {
 			got += a.Rule.Name
@@ -166,6 +206,7 @@ func TestEachRule(t *testing.T) {
 				t.Errorf("%s: text %q, action %q", a.Rule.Name, a.Text, a.Action)
 			}
 		}
+
 		if got != want {
 			t.Errorf("fires %q, want %q", got, want)
 		}
@@ -180,11 +221,13 @@ func TestRise(t *testing.T) {
 		s.At, s.Point, s.Scrambled, s.Changed = at, s.Point+10, s.Scrambled+scrambled, s.Changed+changed
 		return h.Add(s)
 	}
+
 	for range 1000 { // everyday: a little of it always
 		if r := step(10<<10, 1<<20); r.bytes() > 64<<20 {
 			t.Fatalf("everyday work: %+v", r)
 		}
 	}
+
 	before := s.Point
 	fired := Rise{}
 	for range 20 {
@@ -193,19 +236,22 @@ func TestRise(t *testing.T) {
 			break
 		}
 	}
+
 	if fired.Before.Point > before || fired.Before.Point < before-10*uint64(riseWindow/(5*time.Second)) || fired.Scrambled <= 64<<20 {
 		t.Errorf("%+v; it began after point %d", fired, before)
 	}
 	if !strings.Contains(fired.text("v"), "v@") || !strings.Contains(fired.action("v"), "weir snapshot") {
 		t.Error(fired.text("v"))
 	}
+
 	s.Scrambled, s.Changed = 0, 0 // the counters are reset
 	if r := step(0, 0); r.Scrambled != 0 {
 		t.Errorf("after a restart: %+v", r)
 	}
 }
 
-// TestRiseFromNothing: on a volume that never had any of it, the last point before is the one right before it.
+// TestRiseFromNothing: on a volume that never had any of it, the last point before is the one right
+// before it.
 func TestRiseFromNothing(t *testing.T) {
 	var h History
 	for i := range 30 {
@@ -226,7 +272,12 @@ func TestAlertSaysThatItsCauseHasEnded(t *testing.T) {
 		value float64
 		noted bool
 	}{{1, false}, {0, true}, {1, false}, {0, true}, {0, false}} {
-		e.Step(start.Add(time.Duration(i)*ClearFor), []Observation{{Rule: "r", Subject: "s", Value: step.value, Text: "the link is down"}})
+		e.Step(start.Add(time.Duration(i)*ClearFor), []Observation{{
+			Rule:    "r",
+			Subject: "s",
+			Value:   step.value,
+			Text:    "the link is down",
+		}})
 		if got := e.Alerts()[0].CurrentText(); strings.Contains(got, "no longer observed") != step.noted {
 			t.Errorf("step %d: %q", i, got)
 		}

@@ -33,10 +33,12 @@ func Evaluate(f *Facts) (out []Observation) {
 	see := func(rule, subject string, value float64, action, format string, args ...any) {
 		out = append(out, newObservation(rule, subject, value, fmt.Sprintf(format, args...), action))
 	}
+
 	for _, g := range f.Status.Groups {
 		observeGroup(f, g, see)
 		out = append(out, slices.Concat(observeLock(g), observeRecovery(g))...)
 	}
+
 	for _, d := range f.Status.Disks {
 		if h := d.Health(); h.State != api.HealthOK {
 			see(h.Rule, d.Place, 1, h.Action, "%s", h.Reason)
@@ -44,12 +46,15 @@ func Evaluate(f *Facts) (out []Observation) {
 			out = append(out, unknownValue(api.RuleConflict, d.Place), unknownValue(api.RuleDiskFailed, d.Place))
 		}
 	}
+
 	if c := f.Status.Cluster; c != nil {
 		out = append(out, observeNodes(c)...)
 	}
+
 	for _, s := range f.Status.Space {
 		out = append(out, observeSpace(s, f.StoreAction))
 	}
+
 	for file, end := range f.Certificates {
 		verb := "expires"
 		if end.Before(f.Now) {
@@ -58,31 +63,38 @@ func Evaluate(f *Facts) (out []Observation) {
 		see(api.RuleCertificate, file, f.Now.Sub(end).Hours()/24, api.Step("to renew it", "weir cert renew"), "certificate %s %s at %s", file, verb,
 			api.TimeText(end))
 	}
+
 	for what, text := range f.Mismatch {
 		see(api.RuleMismatch, what, 1, api.Steps(api.Step("to list the ranges that differ", "weir verify"), api.Step("to repair the provider's copies", "weir scrub")), "%s", text)
 	}
+
 	for what, text := range f.Twins {
 		see(api.RuleDuplicateInitiator, what, 1, "give each host its own initiator name, then log in again; on Linux the name is in /etc/iscsi/initiatorname.iscsi", "%s", text)
 	}
+
 	for volume, r := range f.Scrambled {
 		see(api.RuleScrambled, volume, r.bytes(), r.action(volume), "%s", r.text(volume))
 	}
+
 	out = slices.Concat(out, observeProviders(&f.Status), observeGateways(f.Status.Groups, f.Status.Plans), observePair(f.Status.Pair))
 	if h := f.Status.SiteRisk; h != nil {
 		see(h.Rule, "cluster", 1, h.Action, "%s", h.Reason)
 	}
+
 	health := observeGroupHealth(&f.Status, out)
 	if len(health) == 0 {
 		health = append(health, observeHealth(&f.Status, out))
 	}
+
 	for what, why := range f.Scrubs { // they explain no degraded health
 		see(api.RuleScrubOverdue, what, 1, "remove the cause, or raise the setting scrub_every", "the scrub of %s is overdue, so damage may go unnoticed: %s", what, why)
 	}
+
 	return slices.Concat(out, health, ObservePlans(&f.Status)) // a plan's alert explains no degraded health
 }
 
-// MarkClearing marks the alerts of st whose cause has ended, because an alert outlasts its cause by ClearFor. f supplies the facts
-// that a status lacks.
+// MarkClearing marks the alerts of st whose cause has ended, because an alert outlasts its cause by
+// ClearFor. f supplies the facts that a status lacks.
 func MarkClearing(st *api.Status, f Facts) {
 	f.Status = *st
 	seen := Evaluate(&f)
@@ -100,29 +112,37 @@ func observeGroup(f *Facts, g api.Group, see func(rule, subject string, value fl
 	if l, ok := f.Lag[g.Name]; ok && l.Bottleneck != api.LagOff {
 		see(api.RuleLag, g.Name, l.LagSeconds, l.Action, "group %s is %s behind: %s", g.Name, api.Age(l.LagSeconds), l.Reason)
 	}
+
 	if b := g.Log.BudgetBytes; b > 0 {
 		see(api.RuleLogBudget, g.Name, float64(g.Log.UsedBytes)/float64(b),
 			api.Step("a larger --log-budget gives more time; to see what slows replication down", "weir group lag "+shell.Word(g.Name)),
 			"the write log of group %s holds %s of %s", g.Name, humanize.IBytes(uint64(g.Log.UsedBytes)), humanize.IBytes(uint64(b)))
 	}
+
 	if q := g.Quota; q != nil && q.Bytes > 0 {
 		see(api.RuleQuota, g.Name, float64(q.Held)/float64(q.Bytes), api.QuotaAction(g.FullName()),
 			"group %s uses %s of its quota of %s", g.Name, humanize.IBytes(uint64(q.Held)), humanize.IBytes(uint64(q.Bytes)))
 	}
+
 	if failing := g.FailingSchedules; len(failing) > 0 {
 		see(api.RuleSchedule, g.Name, 1, api.Step("remove the cause; the gateway retries automatically. To see all schedules of the group", "weir snapshot schedule list --group "+shell.Word(g.Name)),
 			"schedule %s of group %s cannot create its snapshot: %s", failing[0].Name, g.Name, failing[0].Error)
 	}
-	// A group whose certificate is invalid is stopped and cut off, but accepts writes. api.RuleProviders reports it.
+
+	// A group whose certificate is invalid is stopped and cut off, but accepts writes.
+	// api.RuleProviders reports it.
 	stopped := g.Replication == "blocked" || g.Replication == "fenced" || g.Replication == "stopped" && !g.CutOff
-	// After a live migration, the old gateway deletes its fenced copy within seconds. api.RuleHealth reports one that stays.
+
+	// After a live migration, the old gateway deletes its fenced copy within seconds.
+	// api.RuleHealth reports one that stays.
 	migrated := g.Protection != nil && g.Protection.Kind == api.SourceVM && g.Protection.State == api.ProtectionPromoted && g.Elsewhere == nil
 	see(api.RuleReadOnly, g.Name, boolValue((stopped || len(g.Choices) > 0) && !g.Moved && !migrated),
 		cmp.Or(g.Health.Action, api.Step("to see what you can decide", "weir group show "+shell.Word(g.Name))),
 		"group %s: %s", g.Name, cmp.Or(g.Health.Reason, g.Error, "replication is "+g.Replication))
 }
 
-// observeRecovery observes the problems of a group and its machine, with one observation for each rule.
+// observeRecovery observes the problems of a group and its machine, with one observation for each
+// rule.
 func observeRecovery(g api.Group) (out []Observation) {
 	r, subject := g.Recovery, g.FullName()
 	for _, p := range r.Problems {
@@ -135,9 +155,11 @@ func observeRecovery(g api.Group) (out []Observation) {
 			out = append(out, newObservation(p.Rule, subject, 1, p.Text, p.Action))
 		}
 	}
+
 	if r.State == api.RecoveryUnknown || r.State == "" || r.StandbyUnknown || r.Rule == api.RuleReadOnly { // these two could not be checked
 		out = append(out, unknownValue(api.RuleUnprotected, subject), unknownValue(api.RuleStandbyMissing, subject))
 	}
+
 	switch {
 	case !g.Awaited():
 	case g.LagUnknown:
@@ -146,6 +168,7 @@ func observeRecovery(g api.Group) (out []Observation) {
 		out = append(out, newObservation(api.RuleLag, subject, g.LagSeconds, fmt.Sprintf("group %s is %s behind", subject, api.Age(g.LagSeconds)),
 			api.Step("to see what slows it down, run on gateway "+g.Gateway.Name, "weir group lag "+shell.Word(g.Name))))
 	}
+
 	return out
 }
 

@@ -14,14 +14,33 @@ func TestAlertsOfSeveralGroups(t *testing.T) {
 		status api.Status
 		want   []string
 	}{
-		"one group's trouble hides no other's": {api.Status{Health: degraded("read-only"), Groups: []api.Group{
-			{Name: "a", Replication: "fenced", Health: degraded("read-only")}, {Name: "b", Health: degraded("a revert has stopped")}}},
+		"one group's trouble hides no other's": {api.Status{
+			Health: degraded("read-only"),
+			Groups: []api.Group{
+				{
+					Name:        "a",
+					Replication: "fenced",
+					Health:      degraded("read-only"),
+				}, {Name: "b", Health: degraded("a revert has stopped")}},
+		},
 			[]string{api.RuleReadOnly + " a", api.RuleHealth + " b"}},
-		"one link": {api.Status{Health: degraded("cut"), Outage: &api.Outage{}, Groups: []api.Group{
-			{Name: "a", CutOff: true, Health: degraded("cut")}, {Name: "b", CutOff: true, Health: degraded("cut")}}},
+		"one link": {api.Status{
+			Health: degraded("cut"),
+			Outage: &api.Outage{},
+			Groups: []api.Group{
+				{Name: "a", CutOff: true, Health: degraded("cut")}, {Name: "b", CutOff: true, Health: degraded("cut")}},
+		},
 			[]string{api.RuleProviders + " " + allGroups}},
 		"one gateway": {api.Status{Groups: []api.Group{
-			{Name: "a", Gateway: silent, Volumes: []string{"v"}}, {Name: "b", Gateway: silent, Volumes: []string{"w"}}}},
+			{
+				Name:    "a",
+				Gateway: silent,
+				Volumes: []string{"v"},
+			}, {
+				Name:    "b",
+				Gateway: silent,
+				Volumes: []string{"w"},
+			}}},
 			[]string{api.RuleGatewaySilent + " gw"}},
 	} {
 		var got []string

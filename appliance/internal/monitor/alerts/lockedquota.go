@@ -9,8 +9,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// observeLock observes the quota usage of a locked group. Its rule fires earlier than api.RuleQuota, because a locked group
-// cannot free space by deleting recovery points, and getting larger disks takes time.
+// observeLock observes the quota usage of a locked group. Its rule fires earlier than
+// api.RuleQuota, because a locked group cannot free space by deleting recovery points, and getting
+// larger disks takes time.
 func observeLock(g api.Group) []Observation {
 	q := g.Quota
 	if g.Kept == nil || g.Kept.LockDays == 0 || q == nil || q.Bytes == 0 {

@@ -41,26 +41,28 @@ func (s *mailer) Name() string {
 	return "mail server " + s.conf.Server
 }
 
-// Send implements Receiver (RFC 5321; STARTTLS: RFC 3207; implicit TLS: RFC 8314, section 3.3). Each recipient gets m
-// once, regardless of retries and of failures for other recipients.
+// Send implements Receiver (RFC 5321; STARTTLS: RFC 3207; implicit TLS: RFC 8314, section 3.3).
+// Each recipient gets m once, regardless of retries and of failures for other recipients.
 func (s *mailer) Send(ctx context.Context, m Message) error {
 	done := s.recipientResults(m)
 	err := s.deliver(ctx, m, done)
 	if err != nil && !permanent(err) {
 		return fmt.Errorf("%s: %w", s.Name(), err)
 	}
+
 	for _, to := range s.conf.To {
 		err = errors.Join(err, done[to])
 	}
+
 	if err != nil {
 		return fmt.Errorf("%w: %s: %w", errFinal, s.Name(), err)
 	}
 	return nil
 }
 
-// recipientResults returns the results per recipient of earlier attempts to send m, for the caller to extend. One map is
-// enough, because alerts are sent sequentially. Test messages run concurrently and are not retried, so they get a new
-// map.
+// recipientResults returns the results per recipient of earlier attempts to send m, for the caller
+// to extend. One map is enough, because alerts are sent sequentially. Test messages run
+// concurrently and are not retried, so they get a new map.
 func (s *mailer) recipientResults(m Message) map[string]error {
 	if m.Status == StatusTest {
 		return map[string]error{}
@@ -73,7 +75,8 @@ func (s *mailer) recipientResults(m Message) map[string]error {
 	return s.mu.done
 }
 
-// permanent reports whether err is a permanent SMTP failure, which must not be retried (RFC 5321, section 4.2.1).
+// permanent reports whether err is a permanent SMTP failure, which must not be retried (RFC 5321,
+// section 4.2.1).
 func permanent(err error) bool {
 	var answer *textproto.Error
 	return errors.As(err, &answer) && answer.Code >= 500
@@ -84,47 +87,56 @@ func (s *mailer) deliver(ctx context.Context, m Message, done map[string]error) 
 	if err != nil {
 		return err
 	}
+
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", s.conf.Server)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
+
 	plain := conn
 	stop := context.AfterFunc(ctx, func() { _ = plain.SetDeadline(time.Unix(1, 0)) }) // interrupts pending I/O
 	defer stop()
+
 	conf, err := trust(s.conf.CAFile)
 	if err != nil {
 		return err
 	}
+
 	conf.ServerName = host
 	if s.conf.TLS == "tls" {
 		conn = tls.Client(conn, conf)
 	}
+
 	c, err := smtp.NewClient(conn, host)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+
 	name, _ := os.Hostname() // without a host name, greeting uses the address
 	if err := c.Hello(cmp.Or(s.conf.Hello, greeting(name, conn.LocalAddr().(*net.TCPAddr).IP))); err != nil {
 		return fmt.Errorf("greeting (the setting hello gives it another name): %w", err)
 	}
+
 	if s.conf.TLS == "starttls" {
 		if err := c.StartTLS(conf); err != nil {
 			return fmt.Errorf("STARTTLS: %w", err)
 		}
 	}
+
 	if err := s.login(ctx, c, host); err != nil {
 		return fmt.Errorf("login as %s: %w", s.conf.User, err)
 	}
+
 	err = s.write(c, m, done)
 	_ = conn.SetDeadline(time.Now().Add(quitTimeout))
 	_ = c.Quit() // the server accepted the mail when it acknowledged the end of the data (RFC 5321, section 4.1.1.4)
 	return err
 }
 
-// greeting returns the name for EHLO: the fully qualified host name, or else an address literal (RFC 5321, section
-// 4.1.4). Relays close the connection on "localhost".
+// greeting returns the name for EHLO: the fully qualified host name, or else an address literal
+// (RFC 5321, section 4.1.4). Relays close the connection on "localhost".
 func greeting(name string, address net.IP) string {
 	switch {
 	case strings.Contains(name, ".") && !strings.HasPrefix(name, "localhost."):
@@ -135,12 +147,13 @@ func greeting(name string, address net.IP) string {
 	return "[" + address.String() + "]"
 }
 
-// write sends m to the recipients that are not in done, and records their results there. The server accepts or rejects
-// each recipient separately (RFC 5321, section 3.3).
+// write sends m to the recipients that are not in done, and records their results there. The server
+// accepts or rejects each recipient separately (RFC 5321, section 3.3).
 func (s *mailer) write(c *smtp.Client, m Message, done map[string]error) error {
 	if err := withAddress(s.conf.From, c.Mail); err != nil {
 		return err
 	}
+
 	var taken []string
 	var later error
 	for _, to := range s.conf.To {
@@ -156,9 +169,11 @@ func (s *mailer) write(c *smtp.Client, m Message, done map[string]error) error {
 			later = err
 		}
 	}
+
 	if len(taken) == 0 {
 		return later
 	}
+
 	w, err := c.Data()
 	if err != nil {
 		return err
@@ -169,9 +184,11 @@ func (s *mailer) write(c *smtp.Client, m Message, done map[string]error) error {
 	if err := w.Close(); err != nil {
 		return err
 	}
+
 	for _, to := range taken {
 		done[to] = nil
 	}
+
 	return later
 }
 

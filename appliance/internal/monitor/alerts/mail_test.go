@@ -28,7 +28,8 @@ type mailServer struct {
 	got      chan received
 }
 
-// habit returns a server's special reply to a line, or "" for the usual one. The server disconnects after a 421.
+// habit returns a server's special reply to a line, or "" for the usual one. The server disconnects
+// after a 421.
 type habit func(line string, r *received) string
 
 type received struct {
@@ -43,11 +44,13 @@ func startMail(t *testing.T, mode string, own habit) (m *mailServer, ca string) 
 	t.Helper()
 	web := httptest.NewTLSServer(nil)
 	t.Cleanup(web.Close)
+
 	ca = keep(t, "ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw})))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m = &mailServer{l, &tls.Config{Certificates: web.TLS.Certificates}, mode, own, make(chan received, sendTries)}
 	done := make(chan struct{})
 	go func() {
@@ -60,6 +63,7 @@ func startMail(t *testing.T, mode string, own habit) (m *mailServer, ca string) 
 			m.got <- m.serve(c)
 		}
 	}()
+
 	t.Cleanup(func() {
 		_ = l.Close()
 		<-done
@@ -72,20 +76,24 @@ func (m *mailServer) serve(c net.Conn) (r received) {
 	if m.mode == "tls" {
 		c, r.secure = tls.Server(c, m.conf), true
 	}
+
 	in := bufio.NewReader(c)
 	say := func(s string) { fmt.Fprintf(c, "%s\r\n", s) }
 	say("220 test ESMTP")
+
 	for {
 		line, err := in.ReadString('\n')
 		if err != nil {
 			return r
 		}
+
 		line = strings.TrimRight(line, "\r\n")
 		word, rest, _ := strings.Cut(line, " ")
 		own := ""
 		if m.own != nil {
 			own = m.own(line, &r)
 		}
+
 		switch {
 		case own != "":
 			say(own)
@@ -132,13 +140,21 @@ func TestMail(t *testing.T) {
 	for _, mode := range config.SMTPModes {
 		t.Run(mode, func(t *testing.T) {
 			server, ca := startMail(t, mode, nil)
-			conf := config.SMTP{Server: server.listener.Addr().String(), TLS: mode, CAFile: ca, From: "Weir <weir@example.com>", To: []string{"a@example.com", "b@example.com"}}
+			conf := config.SMTP{
+				Server: server.listener.Addr().String(),
+				TLS:    mode,
+				CAFile: ca,
+				From:   "Weir <weir@example.com>",
+				To:     []string{"a@example.com", "b@example.com"},
+			}
+
 			if mode != "off" {
 				conf.User, conf.PasswordFile = "u", keep(t, "password", "p w\n")
 			}
 			if err := Receivers(config.Alerts{SMTP: []config.SMTP{conf}})[0].Send(t.Context(), message); err != nil {
 				t.Fatal(err)
 			}
+
 			got := <-server.got
 			if got.secure != (mode != "off") || len(got.to) != 2 || !strings.Contains(got.from, "<weir@example.com>") {
 				t.Errorf("%+v", got)
@@ -146,6 +162,7 @@ func TestMail(t *testing.T) {
 			if want := map[bool]string{true: "\x00u\x00p w"}[mode != "off"]; got.auth != want {
 				t.Errorf("logged in with %q, want %q", got.auth, want)
 			}
+
 			checkMail(t, got.text)
 		})
 	}
@@ -155,19 +172,27 @@ func TestMail(t *testing.T) {
 // A receiver that was added through the API has its password in memory instead of in a file.
 func TestMailOfAddedReceiver(t *testing.T) {
 	server, ca := startMail(t, "starttls", nil)
-	to, err := NewReceiver(api.ReceiverCreate{MailServer: server.listener.Addr().String(), User: "u", Password: "p w", From: "Weir <weir@example.com>",
-		To: []string{"a@example.com", "b@example.com"}})
+	to, err := NewReceiver(api.ReceiverCreate{
+		MailServer: server.listener.Addr().String(),
+		User:       "u",
+		Password:   "p w",
+		From:       "Weir <weir@example.com>",
+		To:         []string{"a@example.com", "b@example.com"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	to.(*mailer).conf.CAFile = ca
 	if err := SendOnce(t.Context(), to, message); err != nil {
 		t.Fatal(err)
 	}
+
 	got := <-server.got
 	if !got.secure || got.auth != "\x00u\x00p w" || len(got.to) != 2 {
 		t.Errorf("%+v", got)
 	}
+
 	checkMail(t, got.text)
 }
 
@@ -177,10 +202,12 @@ func checkMail(t *testing.T, text string) {
 	if err != nil {
 		t.Fatalf("%v:\n%s", err, text)
 	}
+
 	subject, err := new(mime.WordDecoder).DecodeHeader(m.Header.Get("Subject"))
 	if err != nil || !strings.Contains(subject, "firing: lag main") || m.Header.Get("Bcc") != "" {
 		t.Errorf("subject %q, headers %v, %v", subject, m.Header, err)
 	}
+
 	b, err := mailText(m)
 	if err != nil || !strings.Contains(string(b), "grüße\r\n.\r\nend\r\n") || !strings.Contains(string(b), "do: look") {
 		t.Errorf("body %q, %v", b, err)
@@ -189,7 +216,12 @@ func checkMail(t *testing.T, text string) {
 
 func TestMailRefused(t *testing.T) {
 	server, _ := startMail(t, "off", answers("RCPT", "550 no"))
-	conf := config.SMTP{Server: server.listener.Addr().String(), TLS: "off", From: "a@example.com", To: []string{"b@example.com"}}
+	conf := config.SMTP{
+		Server: server.listener.Addr().String(),
+		TLS:    "off",
+		From:   "a@example.com",
+		To:     []string{"b@example.com"},
+	}
 	if err := (&mailer{conf: conf}).Send(t.Context(), message); !errors.Is(err, errFinal) {
 		t.Errorf("%v, want it to be final", err)
 	}
@@ -198,14 +230,23 @@ func TestMailRefused(t *testing.T) {
 // TestMailWithoutTLS checks that a server without STARTTLS gets neither the password nor the mail.
 func TestMailWithoutTLS(t *testing.T) {
 	server, ca := startMail(t, "off", nil)
-	conf := config.SMTP{Server: server.listener.Addr().String(), TLS: "starttls", CAFile: ca, User: "u", PasswordFile: keep(t, "p", "p"),
-		From: "a@example.com", To: []string{"b@example.com"}}
+	conf := config.SMTP{
+		Server:       server.listener.Addr().String(),
+		TLS:          "starttls",
+		CAFile:       ca,
+		User:         "u",
+		PasswordFile: keep(t, "p", "p"),
+		From:         "a@example.com",
+		To:           []string{"b@example.com"},
+	}
+
 	if err := (&mailer{conf: conf}).Send(t.Context(), message); err == nil {
 		t.Error("it was sent")
 	}
 	if got := <-server.got; got.auth != "" || got.text != "" {
 		t.Errorf("the server got %+v", got)
 	}
+
 	strange, _ := startMail(t, "tls", nil)
 	conf.Server, conf.TLS, conf.CAFile = strange.listener.Addr().String(), "tls", ""
 	if err := (&mailer{conf: conf}).Send(t.Context(), message); err == nil || !strings.Contains(err.Error(), "certificate") {

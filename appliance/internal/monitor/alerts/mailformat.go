@@ -23,8 +23,9 @@ var (
 	notInMessageID = regexp.MustCompile(`[^\w.-]`)
 )
 
-// compose formats m as a mail (RFC 5322). It encodes names, subject and text as ASCII, because a server without SMTPUTF8 and 8BITMIME
-// may reject anything else. Dot-stuffing is left to the SMTP client.
+// compose formats m as a mail (RFC 5322). It encodes names, subject and text as ASCII, because a
+// server without SMTPUTF8 and 8BITMIME may reject anything else. Dot-stuffing is left to the SMTP
+// client.
 func (s *mailer) compose(m Message) []byte {
 	var b bytes.Buffer
 	head := func(name, value string) { b.WriteString(foldHeader(name + ": " + value)) }
@@ -32,17 +33,20 @@ func (s *mailer) compose(m Message) []byte {
 	head("To", mailboxes(s.conf.To...))
 	head("Subject", mime.QEncoding.Encode("utf-8", oneLine(m.subject())))
 	head("Date", m.At.Format(time.RFC1123Z))
-	// Mail services deduplicate by Message-ID, so the ID is the same for each retry and differs between the subjects of
-	// one rule.
+
+	// Mail services deduplicate by Message-ID, so the ID is the same for each retry and differs
+	// between the subjects of one rule.
 	head("Message-ID", fmt.Sprintf("<%d.%s.%.8x.weir@%s>", m.At.UnixNano(), m.Rule, sha256.Sum256([]byte(m.Subject)), notInMessageID.ReplaceAllString(m.System, "-")))
 	head("Auto-Submitted", "auto-generated")
 	head("MIME-Version", "1.0")
 	head("Content-Type", "text/plain; charset=utf-8")
+
 	body := strings.ReplaceAll(m.body(), "\r\n", "\n")
 	if !needsEncoding.MatchString(body) {
 		b.WriteString("\r\n" + strings.ReplaceAll(body, "\n", "\r\n"))
 		return b.Bytes()
 	}
+
 	head("Content-Transfer-Encoding", "quoted-printable")
 	b.WriteString("\r\n")
 	w := quotedprintable.NewWriter(&b)
@@ -63,7 +67,8 @@ func mailboxes(list ...string) string {
 	return strings.Join(out, ", ")
 }
 
-// foldHeader ends a header line with CRLF, and breaks it at spaces if it is too long (RFC 5322, section 2.2.3).
+// foldHeader ends a header line with CRLF, and breaks it at spaces if it is too long (RFC 5322,
+// section 2.2.3).
 func foldHeader(line string) string {
 	var b strings.Builder
 	for len(line) > mailLineMax {

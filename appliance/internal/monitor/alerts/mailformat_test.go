@@ -23,7 +23,12 @@ func mailText(m *mail.Message) ([]byte, error) {
 // Every server must accept the mail, and a reader must get back the names and the text.
 func TestMailIsShortLinesOfASCII(t *testing.T) {
 	s := &mailer{conf: config.SMTP{From: "Überwachung <weir@example.com>", To: []string{`"Müller, Jörg" <a@example.com>`, "b@example.com"}}}
-	for name, text := range map[string]string{"plain": "a=b", "not ASCII": "/srv/größe.img", "long": strings.Repeat("disk ", 300) + "end", "both": strings.Repeat("größe", 300)} {
+	for name, text := range map[string]string{
+		"plain":     "a=b",
+		"not ASCII": "/srv/größe.img",
+		"long":      strings.Repeat("disk ", 300) + "end",
+		"both":      strings.Repeat("größe", 300),
+	} {
 		t.Run(name, func(t *testing.T) {
 			m := Message{System: "office 1", Status: "firing", Rule: "lag", Subject: text, Text: text}
 			raw := s.compose(m)
@@ -32,10 +37,12 @@ func TestMailIsShortLinesOfASCII(t *testing.T) {
 					t.Errorf("invalid line %q", line)
 				}
 			}
+
 			got, err := mail.ReadMessage(bytes.NewReader(raw))
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			from, _ := got.Header.AddressList("From")
 			to, _ := got.Header.AddressList("To")
 			if len(from) != 1 || from[0].Name != "Überwachung" || len(to) != 2 || to[0].Name != "Müller, Jörg" || to[1].Address != "b@example.com" {

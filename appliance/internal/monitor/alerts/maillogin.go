@@ -21,16 +21,19 @@ func (s *mailer) login(ctx context.Context, c *smtp.Client, host string) (err er
 	if conf.User == "" {
 		return nil
 	}
+
 	read := textfile.ReadPassword
 	if conf.OAuth != (config.OAuth{}) {
 		read = textfile.ReadToken
 	}
+
 	secret := s.password
 	if conf.PasswordFile != "" {
 		if secret, err = read(conf.PasswordFile); err != nil {
 			return fmt.Errorf("password: %w", err)
 		}
 	}
+
 	_, list := c.Extension("AUTH")
 	offered := strings.Fields(strings.ToUpper(list))
 	switch {
@@ -39,14 +42,19 @@ func (s *mailer) login(ctx context.Context, c *smtp.Client, host string) (err er
 		if err != nil {
 			return fmt.Errorf("token: %w", err)
 		}
-		// A server that rejects the token sends the reason as a challenge, and expects an empty line before its final
-		// reply.
-		return c.Auth(&mechanism{name: "XOAUTH2", first: "user=" + conf.User + "\x01auth=Bearer " + token + "\x01\x01", answers: []string{""}})
+		// A server that rejects the token sends the reason as a challenge, and expects an empty
+		// line before its final reply.
+		return c.Auth(&mechanism{
+			name:    "XOAUTH2",
+			first:   "user=" + conf.User + "\x01auth=Bearer " + token + "\x01\x01",
+			answers: []string{""},
+		})
 	case slices.Contains(offered, "LOGIN") && !slices.Contains(offered, "PLAIN"):
 		err = c.Auth(&mechanism{name: "LOGIN", answers: []string{conf.User, secret}})
 	default:
 		err = c.Auth(smtp.PlainAuth("", conf.User, secret, host))
 	}
+
 	if caveat := textfile.Caveat(secret); permanent(err) && caveat != "" && conf.PasswordFile != "" {
 		return fmt.Errorf("%w; in %s, %s", err, conf.PasswordFile, caveat)
 	}
@@ -56,14 +64,22 @@ func (s *mailer) login(ctx context.Context, c *smtp.Client, host string) (err er
 	return err
 }
 
-// accessToken fetches a token for one login (RFC 6749, section 4.4). Alerts are too rare to make caching worthwhile.
+// accessToken fetches a token for one login (RFC 6749, section 4.4). Alerts are too rare to make
+// caching worthwhile.
 func accessToken(ctx context.Context, conf config.SMTP, secret string) (string, error) {
 	trusted, err := trust(conf.CAFile)
 	if err != nil {
 		return "", err
 	}
-	client := clientcredentials.Config{TokenURL: conf.OAuth.TokenURL, ClientID: conf.OAuth.ClientID, ClientSecret: secret,
-		Scopes: strings.Fields(conf.OAuth.Scope), AuthStyle: oauth2.AuthStyleInParams}
+
+	client := clientcredentials.Config{
+		TokenURL:     conf.OAuth.TokenURL,
+		ClientID:     conf.OAuth.ClientID,
+		ClientSecret: secret,
+		Scopes:       strings.Fields(conf.OAuth.Scope),
+		AuthStyle:    oauth2.AuthStyleInParams,
+	}
+
 	token, err := client.Token(context.WithValue(ctx, oauth2.HTTPClient, httpClient(trusted)))
 	if err != nil {
 		return "", err

@@ -46,6 +46,7 @@ func microsoft(passwords bool) habit {
 		case strings.HasPrefix(line, "MAIL") && r.auth == "":
 			return "530 5.7.57 log in first"
 		}
+
 		return ""
 	}
 }
@@ -72,6 +73,7 @@ func TestMailServices(t *testing.T) {
 		}
 	}))
 	defer tokens.Close()
+
 	a, b := "TO:<a@example.com>", "TO:<b@example.com>"
 	for name, tc := range map[string]struct {
 		habit habit
@@ -83,14 +85,31 @@ func TestMailServices(t *testing.T) {
 		"hangs up at the end":       {habit: answers("QUIT", "421 gone"), want: []string{a, b}},
 		"login":                     {habit: microsoft(true), want: []string{a, b}},
 		"does not accept passwords": {habit: microsoft(false), told: "set oauth"},
-		"token":                     {habit: microsoft(false), oauth: config.OAuth{TokenURL: tokens.URL, ClientID: "app", Scope: "mail"}, want: []string{a, b}},
-		"somebody has left":         {habit: answers("RCPT "+a, "550 5.1.1 unknown"), want: []string{b}, told: "a@example.com: 550"},
-		"greylist":                  {habit: greylist(), want: []string{a, b}},
+		"token": {
+			habit: microsoft(false),
+			oauth: config.OAuth{TokenURL: tokens.URL, ClientID: "app", Scope: "mail"},
+			want:  []string{a, b},
+		},
+		"somebody has left": {
+			habit: answers("RCPT "+a, "550 5.1.1 unknown"),
+			want:  []string{b},
+			told:  "a@example.com: 550",
+		},
+		"greylist": {habit: greylist(), want: []string{a, b}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server, ca := startMail(t, "starttls", tc.habit)
-			to := &mailer{conf: config.SMTP{Server: server.listener.Addr().String(), TLS: "starttls", CAFile: ca, User: "u", OAuth: tc.oauth,
-				PasswordFile: keep(t, "password", "secret"), From: "weir@example.com", To: []string{"a@example.com", "b@example.com"}}}
+			to := &mailer{conf: config.SMTP{
+				Server:       server.listener.Addr().String(),
+				TLS:          "starttls",
+				CAFile:       ca,
+				User:         "u",
+				OAuth:        tc.oauth,
+				PasswordFile: keep(t, "password", "secret"),
+				From:         "weir@example.com",
+				To:           []string{"a@example.com", "b@example.com"},
+			}}
+
 			var got []string
 			var err error
 			for range sendTries {
@@ -102,6 +121,7 @@ func TestMailServices(t *testing.T) {
 					break
 				}
 			}
+
 			if !slices.Equal(got, tc.want) || (err == nil) != (tc.told == "") || !strings.Contains(fmt.Sprint(err), tc.told) {
 				t.Errorf("mails for %v and error %v, want %v and %q", got, err, tc.want, tc.told)
 			}
@@ -118,7 +138,8 @@ func TestGreeting(t *testing.T) {
 	}
 }
 
-// Alerts for two nodes in the same second need different IDs, because mail services deduplicate by ID.
+// Alerts for two nodes in the same second need different IDs, because mail services deduplicate by
+// ID.
 func TestMailsHaveIDsOfTheirOwn(t *testing.T) {
 	id := func(subject string) string {
 		m := message
@@ -129,6 +150,7 @@ func TestMailsHaveIDsOfTheirOwn(t *testing.T) {
 		}
 		return read.Header.Get("Message-ID")
 	}
+
 	if first := id("p1"); first == id("p2") || first != id("p1") {
 		t.Errorf("%s, then %s and %s", first, id("p2"), id("p1"))
 	}

@@ -25,10 +25,12 @@ type Message struct {
 	Action  string    `json:"action,omitempty"`
 	Runbook string    `json:"runbook,omitempty"` // the page of the manual; see api.RunbookOf
 
-	// AliasOf is set in the copy of a message that is sent under a rule's alias. It is the name of that rule.
+	// AliasOf is set in the copy of a message that is sent under a rule's alias. It is the name of
+	// that rule.
 	AliasOf string `json:"alias_of,omitempty"`
 
-	// Only mails have these fields. Mails of different nodes say the same if their Topic and State are equal.
+	// Only mails have these fields. Mails of different nodes say the same if their Topic and State
+	// are equal.
 	Topic string `json:"topic,omitempty"`
 	State string `json:"state,omitempty"`
 }
@@ -43,16 +45,35 @@ const StatusTest = "test"
 func MessageOf(system string, now time.Time, c Change) Message {
 	a := c.Alert
 	return Message{
-		Version: messageVersion, Status: c.Status, System: system, Rule: a.Rule.Name, Level: a.Rule.Level, Subject: a.Subject,
-		Since: a.Since, At: now, Value: a.Value, Limit: a.Rule.Limit, Unit: a.Rule.Unit, Text: a.Text, Action: a.Action,
+		Version: messageVersion,
+		Status:  c.Status,
+		System:  system,
+		Rule:    a.Rule.Name,
+		Level:   a.Rule.Level,
+		Subject: a.Subject,
+		Since:   a.Since,
+		At:      now,
+		Value:   a.Value,
+		Limit:   a.Rule.Limit,
+		Unit:    a.Rule.Unit,
+		Text:    a.Text,
+		Action:  a.Action,
 		Runbook: api.RunbookOf(a.Rule.Name),
 	}
 }
 
 // TestMessage returns a message for testing delivery to a receiver.
 func TestMessage(system string, now time.Time) Message {
-	return Message{Version: messageVersion, Status: StatusTest, System: system, Rule: "test", Level: "info", Since: now, At: now,
-		Text: "this is a test of the alerts of " + system + ": nothing is wrong"}
+	return Message{
+		Version: messageVersion,
+		Status:  StatusTest,
+		System:  system,
+		Rule:    "test",
+		Level:   "info",
+		Since:   now,
+		At:      now,
+		Text:    "this is a test of the alerts of " + system + ": nothing is wrong",
+	}
 }
 
 // statusLetter marks a mail that is not about an alert. Its Subject and Text are sent as they are.
@@ -60,8 +81,19 @@ const statusLetter = "letter"
 
 // Letter returns a mail about an incident, or a report.
 func Letter(system string, now time.Time, topic, state, subject, text string) Message {
-	return Message{Version: messageVersion, Status: statusLetter, System: system, Rule: topic, Level: "info", Since: now, At: now,
-		Subject: strings.TrimSuffix(subject, "."), Text: text, Topic: topic, State: state}
+	return Message{
+		Version: messageVersion,
+		Status:  statusLetter,
+		System:  system,
+		Rule:    topic,
+		Level:   "info",
+		Since:   now,
+		At:      now,
+		Subject: strings.TrimSuffix(subject, "."),
+		Text:    text,
+		Topic:   topic,
+		State:   state,
+	}
 }
 
 // subject returns the subject line of the mail for m.
@@ -86,6 +118,7 @@ func (m *Message) body() string {
 	if m.Status == StatusResolved {
 		return fmt.Sprintf("This problem is resolved: %s\n\n%s", m.Text, m.footer())
 	}
+
 	s := m.Text + "\n"
 	if m.Action != "" {
 		s += "\ndo: " + m.Action + "\n"

@@ -18,6 +18,7 @@ func observeNodes(c *api.Cluster) (out []Observation) {
 		out = append(out, newObservation(api.FaultNodeDown, n.Name, boolValue(!n.Reachable),
 			"provider node "+n.Name+" at "+n.Address+" is unreachable: "+n.Error, action))
 	}
+
 	for _, f := range c.Faults {
 		switch f.Kind {
 		case api.FaultMajority:
@@ -30,5 +31,6 @@ func observeNodes(c *api.Cluster) (out []Observation) {
 			}
 		}
 	}
+
 	return out
 }

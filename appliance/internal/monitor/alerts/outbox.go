@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// turnEvery is the time that each node has to deliver a mail and to publish that, before the next node sends it.
+	// turnEvery is the time that each node has to deliver a mail and to publish that, before the
+	// next node sends it.
 	turnEvery = 45 * time.Second
 	sentFor   = 24 * time.Hour
 	sentMax   = 256
@@ -30,8 +31,9 @@ type Peer struct {
 	Sent      []SentMail
 }
 
-// Outbox keeps nodes with the same recipients from sending the same mail. They take turns, and a node drops a mail only if another
-// has delivered it, so a fault causes a duplicate and not a loss. The zero value is ready, and safe for concurrent use.
+// Outbox keeps nodes with the same recipients from sending the same mail. They take turns, and a
+// node drops a mail only if another has delivered it, so a fault causes a duplicate and not a loss.
+// The zero value is ready, and safe for concurrent use.
 type Outbox struct {
 	mu    sync.Mutex
 	sent  []SentMail // oldest first
@@ -72,10 +74,12 @@ func (o *Outbox) delay(mailbox string) (d time.Duration) {
 	return d
 }
 
-// sentByPeer reports whether another node has said the same as m, either since m was due or as the last word on its topic.
+// sentByPeer reports whether another node has said the same as m, either since m was due or as the
+// last word on its topic.
 func (o *Outbox) sentByPeer(m SentMail) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	last := SentMail{At: m.At.Add(-sentFor)}
 	for _, p := range o.peers {
 		for _, s := range p.Sent {
@@ -86,6 +90,7 @@ func (o *Outbox) sentByPeer(m SentMail) bool {
 			}
 		}
 	}
+
 	return last.State == m.State && !slices.ContainsFunc(o.sent, func(s SentMail) bool { return s.Topic == m.Topic && s.At.After(last.At) })
 }
 

@@ -10,6 +10,7 @@ func TestNodeDropsOnlyMailsThatAnotherHasDelivered(t *testing.T) {
 	said := func(state string, minutes time.Duration) SentMail {
 		return SentMail{"site", state, now.Add(minutes * time.Minute)}
 	}
+
 	for name, c := range map[string]struct {
 		peer, own []SentMail
 		dropped   bool

@@ -14,12 +14,14 @@ func TestPairProblems(t *testing.T) {
 		{State: api.HealthDegraded, Rule: api.RulePairSettings, Reason: "first"},
 		{State: api.HealthDegraded, Rule: api.RulePairSettings, Reason: "second"},
 	}}
+
 	got := map[string]string{}
 	for _, o := range Evaluate(&Facts{Status: api.Status{Health: pair.Health(), Pair: pair}}) {
 		if o.Value > 0 {
 			got[o.Rule] += o.Text
 		}
 	}
+
 	if want := map[string]string{api.RuleWitness: "no witness", api.RulePairSettings: "first"}; !maps.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -14,6 +14,7 @@ func ObservePlans(st *api.Status) (out []Observation) {
 	if st.Outage != nil { // the node's copy of the plans may be outdated, or not loaded yet
 		return []Observation{unknownValue(api.RulePlanNotReady, ""), unknownValue(api.RuleDrillFailed, ""), unknownValue(api.RuleDrillOverdue, "")}
 	}
+
 	for _, p := range st.Plans {
 		quotedName := shell.Word(p.Name)
 		if problems := p.Readiness.Problems; len(problems) > 0 {
@@ -21,6 +22,7 @@ func ObservePlans(st *api.Status) (out []Observation) {
 			out = append(out, newObservation(api.RulePlanNotReady, p.Name, 1, fmt.Sprintf("recovery plan %s is %s: %s", p.Name, p.Readiness.Text(), cause),
 				api.Step("remove the cause, then run on node "+p.Node, "weir recovery check "+quotedName)))
 		}
+
 		if d := p.LastDrill; d != nil && (d.Result == api.ResultFailed || d.Late()) {
 			what := "failed"
 			if d.Result != api.ResultFailed {
@@ -30,11 +32,13 @@ func ObservePlans(st *api.Status) (out []Observation) {
 				fmt.Sprintf("the drill of plan %s at %s %s", p.Name, api.TimeText(d.Started), what),
 				api.Step("to see why", "weir recovery report "+quotedName+" "+shell.Word(d.ID))))
 		}
+
 		if late := st.Now.Sub(p.NextDrill); !p.NextDrill.IsZero() && late > 0 {
 			out = append(out, newObservation(api.RuleDrillOverdue, p.Name, late.Seconds(),
 				fmt.Sprintf("the drill of plan %s was due at %s, and has not started", p.Name, api.TimeText(p.NextDrill)),
 				api.Step("check that node "+p.Node+" is running, and that no earlier run is unfinished", "weir recovery show "+quotedName)))
 		}
 	}
+
 	return out
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// NewReceiver returns the receiver that a request describes. An error is api.ErrInvalid, names the field, and contains no secret.
+// NewReceiver returns the receiver that a request describes. An error is api.ErrInvalid, names the
+// field, and contains no secret.
 func NewReceiver(in api.ReceiverCreate) (Receiver, error) {
 	switch isMail := in.MailServer+in.User+in.Password+in.From != "" || len(in.To) > 0; {
 	case isMail == (in.WebhookURL+in.Token != ""):
@@ -27,11 +28,20 @@ func NewReceiver(in api.ReceiverCreate) (Receiver, error) {
 }
 
 func newMailer(in api.ReceiverCreate) (Receiver, error) {
-	conf := config.SMTP{Server: in.MailServer, TLS: cmp.Or(in.TLS, config.SMTPModes[0]), User: in.User, From: in.From, To: in.To, Report: in.Report}
+	conf := config.SMTP{
+		Server: in.MailServer,
+		TLS:    cmp.Or(in.TLS, config.SMTPModes[0]),
+		User:   in.User,
+		From:   in.From,
+		To:     in.To,
+		Report: in.Report,
+	}
+
 	notAddress := func(s string) bool {
 		_, err := mail.ParseAddress(s)
 		return err != nil
 	}
+
 	switch host, port, err := net.SplitHostPort(conf.Server); {
 	case err != nil || host == "" || port == "":
 		return nil, invalid("mail_server", "give the mail server as HOST:PORT, such as mail.example.com:587")
@@ -48,6 +58,7 @@ func newMailer(in api.ReceiverCreate) (Receiver, error) {
 	case len(in.To) == 0 || slices.ContainsFunc(in.To, notAddress):
 		return nil, invalid("to", "give one or more mail addresses of recipients")
 	}
+
 	return &mailer{conf: conf, password: in.Password}, nil
 }
 

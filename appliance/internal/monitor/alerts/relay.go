@@ -12,8 +12,9 @@ type Relayed struct {
 	Limit float64
 }
 
-// SetRelayed sets the alerts of other daemons, from the next Step on. Each replaces this daemon's observation of the same rule and
-// subject. Until the first call, restored alerts of other daemons keep firing.
+// SetRelayed sets the alerts of other daemons, from the next Step on. Each replaces this daemon's
+// observation of the same rule and subject. Until the first call, restored alerts of other daemons
+// keep firing.
 func (e *Engine) SetRelayed(all []Relayed) {
 	e.relayed = make(map[key]Relayed, len(all))
 	for _, r := range all {
@@ -21,11 +22,13 @@ func (e *Engine) SetRelayed(all []Relayed) {
 	}
 }
 
-// stepRelayed fires the relayed alerts at once, because their daemons have applied the limit and the delay. It marks them in handled.
+// stepRelayed fires the relayed alerts at once, because their daemons have applied the limit and
+// the delay. It marks them in handled.
 func (e *Engine) stepRelayed(now time.Time, handled map[key]bool) (out []Change) {
 	for k, a := range e.open {
 		handled[k] = e.relayed == nil && a.Host != ""
 	}
+
 	for k, o := range e.relayed {
 		r, enabled := e.rules[k.rule]
 		if !enabled {
@@ -38,5 +41,6 @@ func (e *Engine) stepRelayed(now time.Time, handled map[key]bool) (out []Change)
 			out = append(out, Change{*a, StatusFiring})
 		}
 	}
+
 	return out
 }

@@ -13,34 +13,40 @@ type Rule struct {
 	rules.Rule
 	Clear float64 // a firing alert can resolve at or below this value
 
-	// Alias is a second name under which the rule's alerts reach receivers and metrics, and by which they can be silenced.
+	// Alias is a second name under which the rule's alerts reach receivers and metrics, and by
+	// which they can be silenced.
 	Alias string
 }
 
-// clearFraction is the fraction of its limit to which a value must fall to resolve an alert. The gap prevents flapping.
+// clearFraction is the fraction of its limit to which a value must fall to resolve an alert. The
+// gap prevents flapping.
 const clearFraction = 0.9
 
 func clearLevel(limit float64) float64 { return min(limit, limit*clearFraction) }
 
-// Rules returns the default rules with the configuration applied. A positive rpo is the limit of api.RuleLag, unless the
-// configuration sets one.
+// Rules returns the default rules with the configuration applied. A positive rpo is the limit of
+// api.RuleLag, unless the configuration sets one.
 func Rules(c config.Alerts, rpo time.Duration) ([]Rule, error) {
 	for name := range c.Rules {
 		if err := name.Check(); err != nil {
 			return nil, err
 		}
 	}
+
 	var out []Rule
 	for _, row := range rules.All {
 		r := Rule{Rule: row}
 		if r.Name == api.RuleLag && rpo > 0 {
 			r.Limit = rpo.Seconds()
 		}
+
 		set, own := c.Rules[config.RuleName(r.Name)]
 		if !own && r.Name == api.RuleDiskFailed {
-			// A configuration that does not name this rule may be written for 0.1.0, where disk_conflict covers failed disks too.
+			// A configuration that does not name this rule may be written for 0.1.0, where
+			// disk_conflict covers failed disks too.
 			set, r.Alias = c.Rules[api.RuleConflict], api.RuleConflict
 		}
+
 		if set.Off {
 			continue
 		}
@@ -50,8 +56,10 @@ func Rules(c config.Alerts, rpo time.Duration) ([]Rule, error) {
 		if set.For != nil {
 			r.For = time.Duration(*set.For)
 		}
+
 		r.Clear = clearLevel(r.Limit)
 		out = append(out, r)
 	}
+
 	return out, nil
 }

@@ -34,12 +34,14 @@ type Rise struct {
 	Before    Sample // the last sample before the rise began
 }
 
-// isSpike reports whether the scrambled bytes are a large part of all changes and far above the usual maximum.
+// isSpike reports whether the scrambled bytes are a large part of all changes and far above the
+// usual maximum.
 func (r Rise) isSpike() bool {
 	return float64(r.Scrambled) >= riseFraction*float64(r.Changed) && r.Scrambled >= riseTimes*r.Usual
 }
 
-// bytes returns the value for api.RuleScrambled: the scrambled bytes if the rise is sudden, and otherwise 0.
+// bytes returns the value for api.RuleScrambled: the scrambled bytes if the rise is sudden, and
+// otherwise 0.
 func (r Rise) bytes() float64 {
 	if !r.isSpike() {
 		return 0
@@ -70,26 +72,35 @@ type peak struct {
 	bytes uint64
 }
 
-// Add records a sample and returns the rise within the window that ends with it. Samples without newly scrambled bytes
-// at the start of the window only advance Rise.Before.
+// Add records a sample and returns the rise within the window that ends with it. Samples without
+// newly scrambled bytes at the start of the window only advance Rise.Before.
 func (h *History) Add(s Sample) Rise {
 	if n := len(h.recent); n > 0 && s.Scrambled < h.recent[n-1].Scrambled {
 		h.recent, h.usual = nil, nil // the counters were reset
 	}
+
 	h.recent = append(h.recent, s)
 	for len(h.recent) > 1 && s.At.Sub(h.recent[1].At) >= riseWindow {
 		gone := h.recent[0]
 		h.recent = h.recent[1:]
 		h.addPast(s.At, h.recent[0].At, h.recent[0].Scrambled-gone.Scrambled)
 	}
+
 	first := h.recent[0]
-	r := Rise{Scrambled: s.Scrambled - first.Scrambled, Changed: s.Changed - first.Changed, Usual: h.maxPast(), Before: first}
+	r := Rise{
+		Scrambled: s.Scrambled - first.Scrambled,
+		Changed:   s.Changed - first.Changed,
+		Usual:     h.maxPast(),
+		Before:    first,
+	}
+
 	for _, x := range h.recent {
 		if x.Scrambled != first.Scrambled {
 			break
 		}
 		r.Before = x
 	}
+
 	return r
 }
 

@@ -33,10 +33,11 @@ func Receivers(c config.Alerts) (out []Receiver) {
 	return out
 }
 
-// Sender delivers messages in order, with one goroutine per receiver. It is safe for concurrent use.
+// Sender delivers messages in order, with one goroutine per receiver. It is safe for concurrent
+// use.
 //
-// A message stays queued until it is delivered, is rejected or runs out of retries. The caller can persist the result
-// of Waiting across a restart, so that each message is sent at least once.
+// A message stays queued until it is delivered, is rejected or runs out of retries. The caller can
+// persist the result of Waiting across a restart, so that each message is sent at least once.
 type Sender struct {
 	Outbox Outbox
 
@@ -63,8 +64,8 @@ type line struct {
 	last    error     // error of the latest attempt; nil after success or before any attempt
 }
 
-// NewSender starts a goroutine for each receiver, and Close stops them. These goroutines call changed whenever they
-// have removed a message from a queue.
+// NewSender starts a goroutine for each receiver, and Close stops them. These goroutines call
+// changed whenever they have removed a message from a queue.
 func NewSender(to []Receiver, changed func(), log *slog.Logger) *Sender {
 	return newSender(to, changed, log, pause)
 }
@@ -125,8 +126,8 @@ func (s *Sender) Close() {
 	s.wg.Wait()
 }
 
-// Send queues m for the mail receivers if it has a Topic, and otherwise for the webhooks. A full queue drops its oldest alert, other
-// than the one being sent.
+// Send queues m for the mail receivers if it has a Topic, and otherwise for the webhooks. A full
+// queue drops its oldest alert, other than the one being sent.
 func (s *Sender) Send(m Message) {
 	for _, l := range s.all() {
 		if _, isMail := l.to.(*mailer); isMail == (m.Topic != "") {
@@ -165,11 +166,13 @@ func (s *Sender) Mailboxes() (out []string) {
 func (s *Sender) queue(l *line, m Message) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if len(l.waiting) == queueMax {
 		i := 1 + max(0, slices.IndexFunc(l.waiting[1:], func(m Message) bool { return m.Status != statusLetter }))
 		s.log.Error("an alert was not sent, because too many are queued", "to", l.to.Name(), "rule", l.waiting[i].Rule, "subject", l.waiting[i].Subject)
 		l.waiting = slices.Delete(l.waiting, i, i+1)
 	}
+
 	l.waiting = append(l.waiting, m)
 	select {
 	case l.more <- struct{}{}:
@@ -189,7 +192,8 @@ func (s *Sender) Waiting() (out []Queue) {
 	return out
 }
 
-// Resume queues the messages that were waiting before a restart. It drops those whose receiver is no longer configured.
+// Resume queues the messages that were waiting before a restart. It drops those whose receiver is
+// no longer configured.
 func (s *Sender) Resume(waited []Queue) {
 	for _, l := range s.all() {
 		i := slices.IndexFunc(waited, func(q Queue) bool { return q.Receiver == l.to.Name() })
@@ -214,6 +218,7 @@ func (s *Sender) run(ctx context.Context, l *line) {
 			}
 			continue
 		}
+
 		err := s.deliver(ctx, l, m)
 		if err != nil && ctx.Err() != nil {
 			return // the message stays queued
@@ -221,6 +226,7 @@ func (s *Sender) run(ctx context.Context, l *line) {
 		if err != nil {
 			s.log.Error("an alert was not sent", "to", l.to.Name(), "rule", m.Rule, "subject", m.Subject, "error", err)
 		}
+
 		l.done()
 		s.changed()
 	}
@@ -250,10 +256,12 @@ func (s *Sender) deliver(ctx context.Context, l *line, m Message) error {
 	if delay := s.Outbox.delay(to.mailbox()); delay > 0 {
 		s.pause(ctx, min(delay, time.Until(m.At.Add(delay))))
 	}
+
 	mail := SentMail{Digest(to.mailbox(), m.Topic), m.State, m.At}
 	if s.Outbox.sentByPeer(mail) {
 		return nil
 	}
+
 	err := s.try(ctx, l, m)
 	if err == nil {
 		s.Outbox.Record(mail)
@@ -269,12 +277,14 @@ func (s *Sender) try(ctx context.Context, l *line, m Message) error {
 		l.mu.Lock()
 		l.last = err
 		l.mu.Unlock()
+
 		if err == nil || errors.Is(err, errFinal) || ctx.Err() != nil {
 			return err
 		}
 		if n == sendTries {
 			return fmt.Errorf("failed after %d attempts: %w", n, err)
 		}
+
 		s.pause(ctx, delay)
 		delay = backoff.Policy{First: sendDelayMin, Max: sendDelayMax}.Next(delay)
 	}

@@ -24,8 +24,21 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-var message = Message{Version: 1, Status: StatusFiring, System: "gw", Rule: "lag", Level: "warning", Subject: "main\r\nBcc: a@b", At: start,
-	Since: start, Value: 301, Limit: 300, Unit: "seconds", Text: "grüße\n.\nend", Action: "look"}
+var message = Message{
+	Version: 1,
+	Status:  StatusFiring,
+	System:  "gw",
+	Rule:    "lag",
+	Level:   "warning",
+	Subject: "main\r\nBcc: a@b",
+	At:      start,
+	Since:   start,
+	Value:   301,
+	Limit:   300,
+	Unit:    "seconds",
+	Text:    "grüße\n.\nend",
+	Action:  "look",
+}
 
 func keep(t *testing.T, name, text string) string {
 	t.Helper()
@@ -46,19 +59,24 @@ func TestWebhook(t *testing.T) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return
 		}
+
 		if r.Header.Get("Authorization") != "Bearer token" || r.Method != http.MethodPost || r.Header.Get("Content-Type") != "application/json" {
 			t.Errorf("%s %v", r.Method, r.Header)
 		}
+
 		var m Message
 		if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
 			t.Error(err)
 		}
+
 		got <- m
 	}))
 	defer server.Close()
+
 	to := Receivers(config.Alerts{Webhooks: []config.Webhook{{URL: server.URL + "/secret", TokenFile: keep(t, "token", "token\n")}}})
 	s := newSender(to, func() {}, slog.New(slog.DiscardHandler), noPause)
 	defer s.Close()
+
 	s.Send(message)
 	if m := <-got; m != message {
 		t.Errorf("got %+v, want %+v", m, message)
@@ -68,7 +86,8 @@ func TestWebhook(t *testing.T) {
 	}
 }
 
-// Delivery to an unavailable receiver is abandoned after sendTries attempts, and after one attempt if the receiver rejects the message.
+// Delivery to an unavailable receiver is abandoned after sendTries attempts, and after one attempt
+// if the receiver rejects the message.
 func TestTriesAreBounded(t *testing.T) {
 	for status, want := range map[int]int32{500: sendTries, 429: sendTries, 404: 1, 302: 1} {
 		var tries atomic.Int32
@@ -77,15 +96,18 @@ func TestTriesAreBounded(t *testing.T) {
 			w.Header().Set("Location", "http://192.0.2.1/")
 			w.WriteHeader(status)
 		}))
+
 		s := newSender(Receivers(config.Alerts{Webhooks: []config.Webhook{{URL: server.URL}}}), func() {}, slog.New(slog.DiscardHandler), noPause)
 		s.Send(message)
 		testenv.Until(t, "the end of the tries", func() bool { return len(s.Waiting()) == 0 })
+
 		if s.Outcomes()[0].Err == nil {
 			t.Errorf("%d: the receiver has no error", status)
 		}
 		if got := tries.Load(); got != want {
 			t.Errorf("%d: %d tries, want %d", status, got, want)
 		}
+
 		s.Close()
 		server.Close()
 	}
@@ -110,18 +132,22 @@ func TestStuckReceiver(t *testing.T) {
 	var got atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { got.Add(1) }))
 	defer server.Close()
+
 	bad := stuck{make(chan struct{}, 1)}
 	s := newSender(append(Receivers(config.Alerts{Webhooks: []config.Webhook{{URL: server.URL}}}), bad), func() {}, slog.New(slog.DiscardHandler), noPause)
 	s.Send(message)
 	<-bad.begun
+
 	for i := range int32(queueMax + 10) {
 		s.Send(message)
 		testenv.Until(t, "a message", func() bool { return got.Load() > i })
 	}
+
 	s.Close()
 }
 
-// Messages that were undelivered or in flight when the sender closed are sent in order by the next sender. Delivered ones are not repeated.
+// Messages that were undelivered or in flight when the sender closed are sent in order by the next
+// sender. Delivered ones are not repeated.
 func TestWaitingOverRestart(t *testing.T) {
 	var got []string
 	taken := make(chan struct{}, 8)
@@ -134,6 +160,7 @@ func TestWaitingOverRestart(t *testing.T) {
 		taken <- struct{}{}
 	}))
 	defer server.Close()
+
 	bad := stuck{make(chan struct{}, 1)}
 	hook := Receivers(config.Alerts{Webhooks: []config.Webhook{{URL: server.URL}}})[0]
 	s := newSender([]Receiver{hook, bad, bad}, func() {}, slog.New(slog.DiscardHandler), noPause)
@@ -141,6 +168,7 @@ func TestWaitingOverRestart(t *testing.T) {
 		s.Send(Message{Subject: subject})
 		<-taken
 	}
+
 	testenv.Until(t, "an empty queue", func() bool { return len(s.Waiting()) == 2 })
 	s.Close()
 	waited := s.Waiting()
@@ -151,10 +179,12 @@ func TestWaitingOverRestart(t *testing.T) {
 	waited[0].Receiver = hook.Name()
 	s = newSender([]Receiver{hook}, func() { taken <- struct{}{} }, slog.New(slog.DiscardHandler), noPause)
 	defer s.Close()
+
 	s.Resume(waited)
 	for range 4 { // received and recorded as delivered
 		<-taken
 	}
+
 	if !slices.Equal(got, []string{"a", "b", "a", "b"}) || len(s.Waiting()) != 0 {
 		t.Errorf("sent %q, waits %+v", got, s.Waiting())
 	}

@@ -22,8 +22,8 @@ const (
 // ErrSilence means that a silence is invalid.
 var ErrSilence = errors.New("silence not valid")
 
-// Silence suppresses notifications for matching alerts for a while. The alerts still appear in events, lists and
-// metrics.
+// Silence suppresses notifications for matching alerts for a while. The alerts still appear in
+// events, lists and metrics.
 type Silence struct {
 	ID      string    `json:"id"`
 	Rule    string    `json:"rule,omitempty"`    // empty: every rule
@@ -38,9 +38,11 @@ func (s *Silence) covers(a *Alert) bool {
 	return (s.Rule == "" || s.Rule == a.Rule.Name || s.Rule == a.Rule.Alias) && (s.Subject == "" || s.Subject == a.Subject)
 }
 
-// Silence adds a silence and assigns its ID. The caller sets all other fields. An invalid silence yields ErrSilence.
+// Silence adds a silence and assigns its ID. The caller sets all other fields. An invalid silence
+// yields ErrSilence.
 func (e *Engine) Silence(s Silence) (Silence, error) {
 	e.endSilences(s.Made)
+
 	_, known := e.rules[s.Rule]
 	switch long := s.Until.Sub(s.Made); {
 	case s.Rule != "" && !known:
@@ -52,6 +54,7 @@ func (e *Engine) Silence(s Silence) (Silence, error) {
 	case len(e.silences) >= silencesMax:
 		return s, fmt.Errorf("%w: there are %d already", ErrSilence, silencesMax)
 	}
+
 	s.ID = strings.ToLower(rand.Text()[:8])
 	e.silences = append(e.silences, s)
 	return s, nil
@@ -96,21 +99,23 @@ func (e *Engine) SilencedUntil(now time.Time, a *Alert) (until time.Time) {
 	return until
 }
 
-// Notifications returns the changes to send to receivers, given the result of Step. It returns each firing alert once, when no
-// silence covers it, and a resolution only if the firing was sent. An alert that outlasts its silence is sent when the
-// silence ends.
+// Notifications returns the changes to send to receivers, given the result of Step. It returns each
+// firing alert once, when no silence covers it, and a resolution only if the firing was sent. An
+// alert that outlasts its silence is sent when the silence ends.
 func (e *Engine) Notifications(now time.Time, changes []Change) (out []Change) {
 	for _, c := range changes {
 		if c.Status == StatusResolved && c.Alert.Told {
 			out = append(out, c)
 		}
 	}
+
 	for _, a := range e.open {
 		if a.Firing() && !a.Told && e.SilencedUntil(now, a).IsZero() {
 			a.Told = true
 			out = append(out, Change{*a, StatusFiring})
 		}
 	}
+
 	sortChanges(out)
 	return out
 }

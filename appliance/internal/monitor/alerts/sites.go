@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/admin/rules"
 )
 
-// unknownValue returns an observation that marks a rule's value as unknown for a subject, or for all subjects if subject is
-// empty. Such an observation neither fires nor resolves an alert.
+// unknownValue returns an observation that marks a rule's value as unknown for a subject, or for
+// all subjects if subject is empty. Such an observation neither fires nor resolves an alert.
 func unknownValue(rule, subject string) Observation {
 	return Observation{Rule: rule, Subject: subject, Value: math.NaN()}
 }
@@ -21,18 +21,22 @@ func observeProviders(st *api.Status) (out []Observation) {
 	if st.Outage == nil {
 		return nil
 	}
+
 	for _, r := range rules.All {
 		if r.NeedsCluster {
 			out = append(out, unknownValue(r.Name, ""))
 		}
 	}
+
 	if st.Role == api.RoleProvider { // it learns about the groups from the cluster
 		out = append(out, unknownValue(api.RuleLag, ""), unknownValue(api.RuleUnprotected, ""))
 	}
+
 	cut := slices.DeleteFunc(slices.Clone(st.Groups), func(g api.Group) bool { return !g.CutOff })
 	if len(cut) == 0 {
 		return out
 	}
+
 	g, cause, action := cut[0], st.Outage.Text(), api.ReconnectAction
 	if g.Replication == "stopped" { // the cluster does not accept the gateway's certificate
 		cause, action = g.Error, g.Health.Action
@@ -43,8 +47,9 @@ func observeProviders(st *api.Status) (out []Observation) {
 	return append(out, newObservation(api.RuleProviders, g.Name, 1, cause+"; "+g.ExposureText(), action))
 }
 
-// observeGateways observes, at a provider, whether the gateways are in contact. If there are several and all are
-// unreachable, it raises a single alert, because the fault is then probably at the provider's site.
+// observeGateways observes, at a provider, whether the gateways are in contact. If there are
+// several and all are unreachable, it raises a single alert, because the fault is then probably at
+// the provider's site.
 func observeGateways(groups []api.Group, plans []api.PlanSummary) (out []Observation) {
 	count := make(map[string]int) // of the groups with volumes, by gateway
 	for _, g := range groups {
@@ -52,6 +57,7 @@ func observeGateways(groups []api.Group, plans []api.PlanSummary) (out []Observa
 			count[g.Gateway.Name]++
 		}
 	}
+
 	// The subject must not change when one of the gateway's groups is failed over.
 	subject := func(g api.Group) string {
 		if count[g.Gateway.Name] > 1 {
@@ -59,6 +65,7 @@ func observeGateways(groups []api.Group, plans []api.PlanSummary) (out []Observa
 		}
 		return g.FullName()
 	}
+
 	gateways, allSilent := make(map[string]bool), true
 	for _, g := range groups {
 		if !g.Awaited() {
@@ -69,21 +76,25 @@ func observeGateways(groups []api.Group, plans []api.PlanSummary) (out []Observa
 			out = append(out, unknownValue(api.RuleGatewaySilent, subject(g)), unknownValue(api.RuleGatewaySilent, api.AllGateways))
 		}
 	}
+
 	var texts []string
 	for _, m := range api.MissedGateways(groups) {
 		texts = append(texts, m[0].Gateway.Text())
 		out = append(out, newObservation(api.RuleGatewaySilent, subject(m[0]), 1, m.Text(), m.Action(plans)))
 	}
+
 	if len(gateways) < 2 || !allSilent {
 		return out
 	}
 	if len(texts) > gatewayNamesMax {
 		texts = append(texts[:gatewayNamesMax], fmt.Sprintf("and %d more", len(texts)-gatewayNamesMax))
 	}
+
 	action := api.Step("check this site's link first; then, for each site that is lost", "weir failover GATEWAY")
 	if commands := api.FailoverCommands(plans, slices.Concat(api.MissedGateways(groups)...)); len(commands) > 0 {
 		action = api.Step("check this site's link first; if the hosts are lost, fail over their recovery plans, which starts their machines", commands...)
 	}
+
 	return []Observation{unknownValue(api.RuleGatewaySilent, ""),
 		newObservation(api.RuleGatewaySilent, api.AllGateways, 1, "no gateway is online: "+strings.Join(texts, "; "), action)}
 }
@@ -93,8 +104,8 @@ const (
 	gatewayNamesMax = 5 // maximum number of gateways in the combined alert's text
 )
 
-// observeHealth observes a degraded or failed state that no other rule explains, so that each problem is reported
-// exactly once.
+// observeHealth observes a degraded or failed state that no other rule explains, so that each
+// problem is reported exactly once.
 func observeHealth(st *api.Status, others []Observation) Observation {
 	const subject = "system"
 	h := st.Health
@@ -105,11 +116,19 @@ func observeHealth(st *api.Status, others []Observation) Observation {
 	if isExplained(h, others) {
 		return unknownValue(api.RuleHealth, subject)
 	}
-	return Observation{Rule: api.RuleHealth, Subject: subject, Value: 1,
-		Text: h.State + ": " + h.Reason, Action: h.Action, Failback: h.Failback}
+
+	return Observation{
+		Rule:     api.RuleHealth,
+		Subject:  subject,
+		Value:    1,
+		Text:     h.State + ": " + h.Reason,
+		Action:   h.Action,
+		Failback: h.Failback,
+	}
 }
 
-// isExplained reports whether one of the other observations may already explain the degraded state h.
+// isExplained reports whether one of the other observations may already explain the degraded state
+// h.
 func isExplained(h api.Health, others []Observation) bool {
 	return h.State == api.HealthDegraded && slices.ContainsFunc(rules.All, func(r rules.Rule) bool {
 		wrong := func(o Observation) bool { return o.Rule == r.Name && o.Value >= 1 }

@@ -15,26 +15,39 @@ func TestSites(t *testing.T) {
 		status api.Status
 		want   string
 	}
+
 	degraded := api.Health{State: api.HealthDegraded, Reason: "something"}
+
 	gateways := func(unheard time.Duration, states ...string) (st api.Status) {
 		for i, state := range states {
-			st.Groups = append(st.Groups, api.Group{Name: "main", Volumes: []string{"web"},
-				Gateway: &api.GatewayContact{Name: "abc"[i : i+1], State: state, UnheardSeconds: unheard.Seconds()}})
+			st.Groups = append(st.Groups, api.Group{
+				Name:    "main",
+				Volumes: []string{"web"},
+				Gateway: &api.GatewayContact{Name: "abc"[i : i+1], State: state, UnheardSeconds: unheard.Seconds()},
+			})
 		}
 		return st
 	}
+
 	outage := func(g api.Group) api.Status {
 		return api.Status{Health: degraded, Outage: &api.Outage{Reason: "refused"}, Groups: []api.Group{g}}
 	}
+
 	twoGroups := func(first string) api.Status {
 		st := gateways(0, first, "silent")
 		st.Groups[1].Name, st.Groups[1].Gateway.Name = "shop", "a"
 		return st
 	}
+
 	behind, noDisk := gateways(0, "heard"), gateways(0, "heard")
 	behind.Groups[0].LagSeconds = 301
-	noDisk.Groups[0].Recovery = api.Recovery{State: api.RecoveryStandbyMissing, Rule: api.RuleStandbyMissing,
-		Problems: []api.RecoveryProblem{{Severity: api.SeverityRisk, Rule: api.RuleStandbyMissing}}}
+
+	noDisk.Groups[0].Recovery = api.Recovery{
+		State:    api.RecoveryStandbyMissing,
+		Rule:     api.RuleStandbyMissing,
+		Problems: []api.RecoveryProblem{{Severity: api.SeverityRisk, Rule: api.RuleStandbyMissing}},
+	}
+
 	for name, steps := range map[string][]step{
 		"silent over a restart of the cluster": {
 			{gateways(0, "unknown"), ""}, {gateways(0, "silent"), "firing gateway_silent a/main"},

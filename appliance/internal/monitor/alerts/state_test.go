@@ -19,7 +19,14 @@ type watched struct {
 }
 
 func watchedRules() []Rule {
-	return []Rule{{Rule: rules.Rule{Name: "r", Limit: 10, For: 30 * time.Second}, Clear: 9}, {Rule: rules.Rule{Name: "q", Limit: 10}, Clear: 9}}
+	return []Rule{{
+		Rule: rules.Rule{
+			Name:  "r",
+			Limit: 10,
+			For:   30 * time.Second,
+		},
+		Clear: 9,
+	}, {Rule: rules.Rule{Name: "q", Limit: 10}, Clear: 9}}
 }
 
 // step returns the alert changes and the notifications, each formatted as "subject status".
@@ -29,6 +36,7 @@ func (w *watched) step(seconds int, values map[string]float64) (happened, told s
 	for s, v := range values {
 		seen = append(seen, Observation{Rule: s[:1], Subject: s[1:], Value: v, Text: "bad " + s})
 	}
+
 	text := func(list []Change) string {
 		var out []string
 		for _, c := range list {
@@ -36,6 +44,7 @@ func (w *watched) step(seconds int, values map[string]float64) (happened, told s
 		}
 		return strings.Join(out, ", ")
 	}
+
 	changes := w.e.Step(now, seen)
 	return text(changes), text(w.e.Notifications(now, changes))
 }
@@ -46,24 +55,32 @@ func (w *watched) again(rules []Rule) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
+
 	var s State
 	if err := json.Unmarshal(b, &s); err != nil {
 		w.t.Fatal(err)
 	}
+
 	w.e = NewEngine(rules)
 	if err := w.e.Restore(s); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-// A firing alert survives a restart with its start time and is not notified twice. One that cleared during the downtime is notified as
-// resolved.
+// A firing alert survives a restart with its start time and is not notified twice. One that cleared
+// during the downtime is notified as resolved.
 func TestRestart(t *testing.T) {
 	w := &watched{t, NewEngine(watchedRules())}
 	w.step(0, map[string]float64{"ra": 11, "qb": 11, "rc": 8})
-	if got, told := w.step(30, map[string]float64{"ra": 11, "qb": 8, "rc": 11}); got != "ra firing" || told != "ra firing" {
+
+	if got, told := w.step(30, map[string]float64{
+		"ra": 11,
+		"qb": 8,
+		"rc": 11,
+	}); got != "ra firing" || told != "ra firing" {
 		t.Errorf("%q, told %q", got, told)
 	}
+
 	w.step(91, map[string]float64{"ra": 11, "qb": 8})
 	w.again(watchedRules())
 	list := w.e.Alerts()
@@ -71,13 +88,16 @@ func TestRestart(t *testing.T) {
 		list[0].Text != "bad ra" || list[1].Subject != "b" || list[1].Firing() {
 		t.Fatalf("after a restart: %+v", list)
 	}
+
 	if got, told := w.step(200, map[string]float64{"ra": 12, "rc": 11}); got+told != "" {
 		t.Errorf("reported again: %q, %q; an alert that had not fired must start its delay again", got, told)
 	}
+
 	w.step(205, nil)
 	if got, told := w.step(265, nil); got != "ra resolved" || told != got {
 		t.Errorf("%q, told %q", got, told)
 	}
+
 	w.again(watchedRules()[1:])
 	if list := w.e.Alerts(); len(list) != 1 {
 		t.Errorf("of rules that are not watched: %+v", list)
@@ -87,7 +107,8 @@ func TestRestart(t *testing.T) {
 	}
 }
 
-// A silence only suppresses notifications. An alert that still fires when the silence ends is notified then.
+// A silence only suppresses notifications. An alert that still fires when the silence ends is
+// notified then.
 func TestSilence(t *testing.T) {
 	w := &watched{t, NewEngine(watchedRules())}
 	s, err := w.e.Silence(Silence{Rule: "q", Subject: "a", By: "ann", Made: start, Until: start.Add(5 * time.Minute)})
@@ -100,6 +121,7 @@ func TestSilence(t *testing.T) {
 	if until := w.e.SilencedUntil(start, w.e.open[key{"q", "a"}]); !until.Equal(s.Until) {
 		t.Errorf("silenced until %v", until)
 	}
+
 	w.again(watchedRules())
 	if got, told := w.step(299, map[string]float64{"qa": 11, "qb": 11}); got+told != "" {
 		t.Errorf("%q, told %q", got, told)
@@ -107,10 +129,12 @@ func TestSilence(t *testing.T) {
 	if _, told := w.step(300, map[string]float64{"qa": 11, "qb": 11}); told != "qa firing" {
 		t.Errorf("when the silence has ended, told %q", told)
 	}
+
 	all, err := w.e.Silence(Silence{By: "ann", Made: start.Add(301 * time.Second), Until: start.Add(time.Hour)})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	w.step(302, map[string]float64{"qc": 11})
 	if got, told := w.step(362, nil); got != "qa resolved, qb resolved" || told != got {
 		t.Errorf("%q, told %q", got, told)
@@ -145,17 +169,23 @@ func TestSilenceRefused(t *testing.T) {
 	e := NewEngine(watchedRules())
 	for _, s := range []Silence{
 		{Rule: "x", Made: start, Until: start.Add(time.Hour)}, {Made: start, Until: start.Add(time.Second)},
-		{Made: start, Until: start.Add(SilenceMax + 1)}, {Made: start, Until: start.Add(time.Hour), Reason: strings.Repeat("x", reasonMax+1)},
+		{Made: start, Until: start.Add(SilenceMax + 1)}, {
+			Made:   start,
+			Until:  start.Add(time.Hour),
+			Reason: strings.Repeat("x", reasonMax+1),
+		},
 	} {
 		if _, err := e.Silence(s); !errors.Is(err, ErrSilence) {
 			t.Errorf("%+v: %v", s, err)
 		}
 	}
+
 	for i := range silencesMax {
 		if _, err := e.Silence(Silence{Subject: fmt.Sprint(i), Made: start, Until: start.Add(time.Hour)}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if _, err := e.Silence(Silence{Made: start, Until: start.Add(time.Hour)}); !errors.Is(err, ErrSilence) {
 		t.Errorf("one too many: %v", err)
 	}

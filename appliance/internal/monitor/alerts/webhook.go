@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/target/textfile"
 )
 
-// Receiver is a destination for messages. Send may be retried after an error, and returns when ctx ends.
+// Receiver is a destination for messages. Send may be retried after an error, and returns when ctx
+// ends.
 type Receiver interface {
 	// Name identifies the destination without revealing secrets.
 	Name() string
@@ -33,7 +34,8 @@ type webhook struct {
 
 var _ Receiver = (*webhook)(nil)
 
-// Name implements Receiver. It shows only scheme and host, because a webhook's path and query often contain secrets.
+// Name implements Receiver. It shows only scheme and host, because a webhook's path and query often
+// contain secrets.
 func (w *webhook) Name() string {
 	u, err := url.Parse(w.conf.URL)
 	if err != nil {
@@ -42,36 +44,44 @@ func (w *webhook) Name() string {
 	return "webhook " + u.Scheme + "://" + u.Host
 }
 
-// Send implements Receiver. It reads the token and CA files on every call, so that they can be replaced at run time.
+// Send implements Receiver. It reads the token and CA files on every call, so that they can be
+// replaced at run time.
 func (w *webhook) Send(ctx context.Context, m Message) error {
 	b, err := json.Marshal(m)
 	if err != nil {
 		return err
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, w.conf.URL, bytes.NewReader(b))
 	if err != nil {
 		return fmt.Errorf("%s: %w", w.Name(), errFinal)
 	}
+
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "weir")
+
 	token := w.token
 	if w.conf.TokenFile != "" {
 		if token, err = textfile.ReadToken(w.conf.TokenFile); err != nil {
 			return fmt.Errorf("%s: token: %w", w.Name(), err)
 		}
 	}
+
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
+
 	conf, err := trust(w.conf.CAFile)
 	if err != nil {
 		return fmt.Errorf("%s: %w", w.Name(), err)
 	}
+
 	resp, err := httpClient(conf).Do(req)
 	if err != nil {
 		return fmt.Errorf("%s: %w", w.Name(), withoutURL(err))
 	}
 	defer resp.Body.Close()
+
 	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 1<<16)) // the response body is ignored
 	return w.statusError(resp.StatusCode)
 }
@@ -79,7 +89,11 @@ func (w *webhook) Send(ctx context.Context, m Message) error {
 // httpClient returns a client that does not follow redirects, because its requests contain secrets.
 func httpClient(conf *tls.Config) *http.Client {
 	return &http.Client{
-		Transport:     &http.Transport{TLSClientConfig: conf, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
+		Transport: &http.Transport{
+			TLSClientConfig:   conf,
+			Proxy:             http.ProxyFromEnvironment,
+			DisableKeepAlives: true,
+		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }
@@ -104,12 +118,14 @@ func withoutURL(err error) error {
 	return err
 }
 
-// trust returns a TLS client configuration that trusts the system's CAs and those in file, if one is given.
+// trust returns a TLS client configuration that trusts the system's CAs and those in file, if one
+// is given.
 func trust(file string) (*tls.Config, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
 	if file == "" {
 		return conf, nil
 	}
+
 	b, err := textfile.Read(file)
 	if err != nil {
 		return nil, fmt.Errorf("authorities: %w", err)

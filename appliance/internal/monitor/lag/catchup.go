@@ -6,16 +6,17 @@ const (
 	never    = -1
 )
 
-// similarFactor is the largest factor by which the previous epoch may be smaller than the current one and still predict its
-// rate. The time of a small epoch is dominated by round trips.
+// similarFactor is the largest factor by which the previous epoch may be smaller than the current
+// one and still predict its rate. The time of a small epoch is dominated by round trips.
 const similarFactor = 8
 
-// catchUp estimates the seconds until the group has caught up. It returns notKnown without enough data, and never if
-// the group cannot catch up at the current rates.
+// catchUp estimates the seconds until the group has caught up. It returns notKnown without enough
+// data, and never if the group cannot catch up at the current rates.
 func (f *Facts) catchUp() float64 {
 	if f.unreachable() || f.quorumLost() {
 		return never
 	}
+
 	rate, done := f.replicationRate()
 	current := f.Stages.UnderWay.HostBytes
 	queued := max(f.Waiting-current, 0)
@@ -27,17 +28,20 @@ func (f *Facts) catchUp() float64 {
 	case rate <= dirtying:
 		return never
 	}
+
 	return left / (rate - dirtying)
 }
 
-// relativeCost returns the time that a host byte behind the current epoch will take, as a multiple of its time at the given rate.
-// The time on the link depends on the expected pack bytes. Future writes are assumed to resemble the queued ones.
+// relativeCost returns the time that a host byte behind the current epoch will take, as a multiple
+// of its time at the given rate. The time on the link depends on the expected pack bytes. Future
+// writes are assumed to resemble the queued ones.
 func (f *Facts) relativeCost(queued int64, rate float64) float64 {
 	u, last := &f.Stages.UnderWay, &f.Stages.Last
 	expected := f.Expected - u.Expected
 	if queued == 0 || expected <= 0 || rate <= 0 {
 		return 1
 	}
+
 	var seconds float64
 	switch {
 	case f.sending():
@@ -48,6 +52,7 @@ func (f *Facts) relativeCost(queued int64, rate float64) float64 {
 	default:
 		return 1
 	}
+
 	return seconds * rate / float64(queued)
 }
 
@@ -57,17 +62,19 @@ func (f *Facts) sending() bool {
 	return u.LinkRate > 0 && u.Carried < u.Made
 }
 
-// replicationRate returns the replication rate in host bytes per second (0 if unknown), and the host bytes of the current epoch
-// that have been transferred.
+// replicationRate returns the replication rate in host bytes per second (0 if unknown), and the
+// host bytes of the current epoch that have been transferred.
 func (f *Facts) replicationRate() (rate, done float64) {
 	u, last := &f.Stages.UnderWay, &f.Stages.Last
 	if f.sending() {
 		worth := float64(u.HostBytes) * u.Packaged / float64(u.Made) // host bytes per byte on the link
 		return u.LinkRate * worth, float64(u.Carried) * worth
 	}
+
 	if last.Times.Busy() <= 0 || last.HostBytes < u.HostBytes/similarFactor {
 		return 0, 0
 	}
+
 	rate = float64(last.HostBytes) / last.Times.Busy().Seconds()
 	if done = rate * u.For.Seconds(); done > float64(u.HostBytes) { // at that rate the epoch would be finished
 		return 0, 0

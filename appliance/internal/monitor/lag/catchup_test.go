@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// A fast link slows to 256 KiB/s. Throughout one long epoch, the estimated time left is either correct or unknown.
+// A fast link slows to 256 KiB/s. Throughout one long epoch, the estimated time left is either
+// correct or unknown.
 func TestSlowLink(t *testing.T) {
 	const host, packs, link = 80 << 20, 20 << 20, 256 << 10
 	now, carried := time.Unix(1e9, 0), int64(0)
@@ -24,12 +25,14 @@ func TestSlowLink(t *testing.T) {
 	m.PackQueued(packs / 2)
 	m.Enter(stages.Sending)
 	m.RecordReply(stages.CallTimes{Wall: time.Millisecond, Disk: time.Millisecond})
+
 	for second := 1; second < packs/link; second++ {
 		now, carried = now.Add(time.Second), carried+link
 		if second == 20 {
 			m.PackFinished(packs/2, 1)
 			m.PackQueued(packs / 2)
 		}
+
 		f := behind(nil)
 		f.Waiting, f.Dirtying, f.Draining, f.Stages = host, 0, 100<<20, m.Reading()
 		got, want := Explain(f), float64(packs/link-second)
@@ -42,11 +45,24 @@ func TestSlowLink(t *testing.T) {
 	}
 }
 
-// A link of 1 MB/s carries incompressible data. Behind that data wait 4 GB that are expected to take 90 MB.
+// A link of 1 MB/s carries incompressible data. Behind that data wait 4 GB that are expected to
+// take 90 MB.
 func TestCatchUpUsesExpectedBytes(t *testing.T) {
-	sending := stages.Reading{UnderWay: stages.Progress{HostBytes: 20e6, Expected: 5e6, Packaged: 1, Made: 20e6, Carried: 10e6, LinkRate: 1e6}}
-	between := stages.Reading{Last: stages.Epoch{HostBytes: 100e6, PackBytes: 100e6,
-		Times: stages.Times{stages.Link: 100 * time.Second, stages.Packaging: time.Second}}}
+	sending := stages.Reading{UnderWay: stages.Progress{
+		HostBytes: 20e6,
+		Expected:  5e6,
+		Packaged:  1,
+		Made:      20e6,
+		Carried:   10e6,
+		LinkRate:  1e6,
+	}}
+
+	between := stages.Reading{Last: stages.Epoch{
+		HostBytes: 100e6,
+		PackBytes: 100e6,
+		Times:     stages.Times{stages.Link: 100 * time.Second, stages.Packaging: time.Second},
+	}}
+
 	for name, c := range map[string]struct {
 		stages         stages.Reading
 		dirtying, want float64

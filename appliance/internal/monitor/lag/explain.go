@@ -21,18 +21,35 @@ var bottlenecks = []struct {
 func Explain(f Facts) api.Lag {
 	t := f.times()
 	out := api.Lag{
-		Group: f.Group, At: f.Now, LagSeconds: f.Lag.Seconds(), Behind: f.lags(),
-		ObjectiveSeconds: f.Objective.Seconds(), ObjectiveMet: f.Objective <= 0 || f.Lag <= f.Objective,
-		WindowSeconds: t.Sum().Seconds(), Epochs: f.Stages.Epochs, HostBytes: f.Stages.Recent.HostBytes, PackBytes: f.Stages.Recent.PackBytes,
-		WaitingBytes: f.Waiting, ExpectedBytes: f.Expected, Overflow: f.Overflow, DirtyingBytes: f.Dirtying, DrainingBytes: f.Draining,
-		Stage: f.Stages.Stage.String(), StageSeconds: f.Stages.For.Seconds(), PackagingCPU: f.Stages.Recent.CPU.Seconds(),
-		QueuedBytes: f.Queued, NodesReachable: f.Reachable, Nodes: f.Nodes,
+		Group:            f.Group,
+		At:               f.Now,
+		LagSeconds:       f.Lag.Seconds(),
+		Behind:           f.lags(),
+		ObjectiveSeconds: f.Objective.Seconds(),
+		ObjectiveMet:     f.Objective <= 0 || f.Lag <= f.Objective,
+		WindowSeconds:    t.Sum().Seconds(),
+		Epochs:           f.Stages.Epochs,
+		HostBytes:        f.Stages.Recent.HostBytes,
+		PackBytes:        f.Stages.Recent.PackBytes,
+		WaitingBytes:     f.Waiting,
+		ExpectedBytes:    f.Expected,
+		Overflow:         f.Overflow,
+		DirtyingBytes:    f.Dirtying,
+		DrainingBytes:    f.Draining,
+		Stage:            f.Stages.Stage.String(),
+		StageSeconds:     f.Stages.For.Seconds(),
+		PackagingCPU:     f.Stages.Recent.CPU.Seconds(),
+		QueuedBytes:      f.Queued,
+		NodesReachable:   f.Reachable,
+		Nodes:            f.Nodes,
 	}
+
 	out.Stages = describe(t, f.Stages.Recent.HostBytes)
 	out.Bottleneck = f.bottleneck(t)
 	if out.Behind && out.Bottleneck != api.LagOff {
 		out.CatchUp = f.catchUp()
 	}
+
 	out.Reason, out.Action = f.describeBottleneck(out.Bottleneck, t)
 	return out
 }
@@ -55,16 +72,19 @@ func (f *Facts) bottleneck(t stages.Times) string {
 	case f.Stages.Stage == stages.Sending && f.Stages.For > 2*slack && f.Stages.UnderWay.OnLink():
 		return api.LagLink // regardless of what delayed earlier epochs
 	}
+
 	name, most := api.LagSource, time.Duration(0)
 	for _, b := range bottlenecks {
 		if t[b.stage] > most {
 			name, most = b.name, t[b.stage]
 		}
 	}
+
 	return name
 }
 
-// describe lists each stage with its share of the time, and the host bytes per second that it could handle alone.
+// describe lists each stage with its share of the time, and the host bytes per second that it could
+// handle alone.
 func describe(t stages.Times, hostBytes int64) []api.LagStage {
 	all := t.Sum().Seconds()
 	var out []api.LagStage
@@ -78,5 +98,6 @@ func describe(t stages.Times, hostBytes int64) []api.LagStage {
 		}
 		out = append(out, x)
 	}
+
 	return out
 }

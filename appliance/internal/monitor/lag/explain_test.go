@@ -14,21 +14,42 @@ import (
 
 // behind is a group that is a minute behind, with seconds spent in stages.
 func behind(seconds map[stages.Stage]float64) Facts {
-	f := Facts{Now: time.Unix(1e9, 0), Group: "main", Shipping: true, State: replicate.Following, Lag: time.Minute, Interval: time.Second,
-		Waiting: 600 << 20, Dirtying: 10 << 20, Draining: 5 << 20, Nodes: 3, Reachable: 3}
+	f := Facts{
+		Now:       time.Unix(1e9, 0),
+		Group:     "main",
+		Shipping:  true,
+		State:     replicate.Following,
+		Lag:       time.Minute,
+		Interval:  time.Second,
+		Waiting:   600 << 20,
+		Dirtying:  10 << 20,
+		Draining:  5 << 20,
+		Nodes:     3,
+		Reachable: 3,
+	}
+
 	f.Stages.Epochs, f.Stages.Recent.HostBytes, f.Stages.Recent.PackBytes = 4, 300<<20, 60<<20
 	for s, d := range seconds {
 		f.Stages.Recent.Times[s] = time.Duration(d * float64(time.Second))
 	}
+
 	return f
 }
 
 func TestBottleneck(t *testing.T) {
 	busy := func(s stages.Stage) Facts {
-		f := behind(map[stages.Stage]float64{stages.Idle: 50, stages.Packaging: 2, stages.Log: 2, stages.Link: 2, stages.ProviderDisk: 2, stages.Quorum: 2})
+		f := behind(map[stages.Stage]float64{
+			stages.Idle:         50,
+			stages.Packaging:    2,
+			stages.Log:          2,
+			stages.Link:         2,
+			stages.ProviderDisk: 2,
+			stages.Quorum:       2,
+		})
 		f.Stages.Recent.Times[s] += 20 * time.Second
 		return f
 	}
+
 	with := func(f Facts, change func(*Facts)) Facts { change(&f); return f }
 	noQuorum := rpc.RetryReason{Err: rpc.ErrNoQuorum, Quorum: true, Since: time.Unix(1e9, 0)}
 	refused := rpc.RetryReason{Err: errors.New("connection refused"), Since: time.Unix(1e9, 0)}
@@ -80,6 +101,7 @@ func TestFigures(t *testing.T) {
 	if got.WindowSeconds != 60 || !got.Behind || got.CatchUp != -1 || !got.ObjectiveMet {
 		t.Errorf("%+v", got)
 	}
+
 	sum := 0.0
 	for _, s := range got.Stages {
 		sum += s.Share
@@ -88,9 +110,11 @@ func TestFigures(t *testing.T) {
 			t.Errorf("%s could carry %v, want %v", s.Stage, s.Capacity, want)
 		}
 	}
+
 	if sum < 0.999 || sum > 1.001 {
 		t.Errorf("shares add up to %v", sum)
 	}
+
 	f.Stages.Last.HostBytes, f.Objective = 16<<20, 30*time.Second
 	if got = Explain(f); got.CatchUp != 100 || got.ObjectiveMet {
 		t.Errorf("catches up in %v s, want 600 MiB / 6 MiB/s; objective met: %v", got.CatchUp, got.ObjectiveMet)

@@ -42,7 +42,8 @@ type Facts struct {
 	Faults  []api.ClusterFault // of the provider nodes
 }
 
-// slack is the time allowed for a commit. A group is behind when its lag exceeds two intervals plus slack.
+// slack is the time allowed for a commit. A group is behind when its lag exceeds two intervals plus
+// slack.
 const slack = time.Second
 
 // lags reports whether the lag is longer than it takes to seal and transfer one epoch.
@@ -53,7 +54,8 @@ func (f *Facts) quorumLost() bool {
 	return f.Trouble.Err != nil && f.Trouble.Quorum || f.Nodes > 0 && f.Reachable > 0 && f.Reachable <= f.Nodes/2
 }
 
-// outOfSpace reports whether replication is waiting for space on the nodes' disks or in the group's quota.
+// outOfSpace reports whether replication is waiting for space on the nodes' disks or in the group's
+// quota.
 func (f *Facts) outOfSpace() bool {
 	refused := errors.Is(f.Refused, rpc.ErrFull) || errors.Is(f.Refused, rpc.ErrQuota)
 	return refused && f.Trouble.Err == nil || 2*len(f.faults(api.FaultNodeFull)) > f.Nodes // a full majority cannot elect a leader either
@@ -69,12 +71,13 @@ func (f *Facts) unreachable() bool {
 	return !f.quorumLost() && (f.Trouble.Err != nil || f.State == replicate.Connecting)
 }
 
-// times returns the time per stage in the window, and assigns the time of an unfinished transfer to its most likely
-// stage.
+// times returns the time per stage in the window, and assigns the time of an unfinished transfer to
+// its most likely stage.
 func (f *Facts) times() stages.Times {
 	t := f.Stages.Recent.Times
 	open := t[stages.Sending]
 	t[stages.Sending] = 0
+
 	switch {
 	case f.quorumLost():
 		t[stages.Quorum] += open
@@ -85,5 +88,6 @@ func (f *Facts) times() stages.Times {
 	default:
 		t[stages.ProviderDisk] += open // the provider has all the data but has not replied
 	}
+
 	return t
 }

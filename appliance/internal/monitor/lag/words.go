@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// lowUtilization is the processor utilization below which packaging counts as waiting for the disk or for a processor.
+// lowUtilization is the processor utilization below which packaging counts as waiting for the disk
+// or for a processor.
 const lowUtilization = 0.6
 
 // describeBottleneck returns a description of the bottleneck, with figures, and a suggested action.
@@ -43,6 +44,7 @@ func (f *Facts) describeBottleneck(bottleneck string, t stages.Times) (reason, a
 		return fmt.Sprintf("the provider's disk: syncing the data that was sent took %s of the time", percentOf(t, stages.ProviderDisk)) + f.rates(),
 			api.Step("find out what else uses that disk, or replace it with a faster one; to measure it, run on the provider node", "weir doctor")
 	}
+
 	return f.quorum(t)
 }
 
@@ -72,6 +74,7 @@ func (f *Facts) link(t stages.Times) (reason, action string) {
 	if f.Trouble.LeaderUnreachable() {
 		return f.Trouble.Err.Error(), api.LeaderUnreachableAction
 	}
+
 	if f.unreachable() {
 		reason = "no provider is reachable"
 		if err := f.Trouble.Err; err != nil {
@@ -81,9 +84,11 @@ func (f *Facts) link(t stages.Times) (reason, action string) {
 		}
 		return reason, api.Steps(api.ReconnectAction, "if all nodes have moved, start the gateway with --providers HOST:PORT of one that is running")
 	}
+
 	if f.Limit != nil {
 		return f.limited()
 	}
+
 	reason = fmt.Sprintf("the link to the provider: sending took %s of the time", percentOf(t, stages.Link))
 	if d := t[stages.Link].Seconds(); d > 0 && f.Stages.Recent.PackBytes > 0 {
 		reason += fmt.Sprintf(", it carried %s/s", size(float64(f.Stages.Recent.PackBytes)/d))
@@ -91,6 +96,7 @@ func (f *Facts) link(t stages.Times) (reason, action string) {
 	if host := f.Stages.Recent.HostBytes; host > 0 && f.Dirtying > 0 {
 		reason += fmt.Sprintf("; the hosts' current writes need %s/s after packaging", size(f.Dirtying*float64(f.Stages.Recent.PackBytes)/float64(host)))
 	}
+
 	return reason + f.rates(), api.Steps(api.Step("to send fewer bytes", "weir volume sensitivity VOLUME thorough"),
 		api.Step("to estimate the effect of a faster link", "weir plan"))
 }
@@ -111,11 +117,13 @@ func (f *Facts) describeSpace() (reason, action string) {
 	if errors.Is(f.Refused, rpc.ErrQuota) {
 		return "the provider accepts no new points: " + f.Refused.Error(), api.QuotaAction(f.Group)
 	}
+
 	var reasons []string
 	action = api.FullNodeAction
 	for _, x := range f.faults(api.FaultNodeFull) {
 		reasons = append(reasons, x.Reason)
 	}
+
 	if len(reasons) > 0 {
 		return strings.Join(reasons, "; "), action
 	}
@@ -130,6 +138,7 @@ func (f *Facts) quorum(t stages.Times) (reason, action string) {
 	if lost := f.faults(api.FaultMajority); len(lost) > 0 {
 		action = lost[0].Action
 	}
+
 	if f.quorumLost() {
 		reason = "the provider cluster has no quorum"
 		if f.Nodes > 0 {
@@ -140,6 +149,7 @@ func (f *Facts) quorum(t stages.Times) (reason, action string) {
 		}
 		return reason, action
 	}
+
 	reason = fmt.Sprintf("the provider cluster's quorum: waiting for other nodes took %s of the time", percentOf(t, stages.Quorum)) + f.rates()
 	if f.Nodes > 0 && f.Reachable < f.Nodes {
 		reason += fmt.Sprintf("; %d of %d nodes are online", f.Reachable, f.Nodes)

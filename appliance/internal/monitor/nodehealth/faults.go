@@ -19,34 +19,49 @@ func Faults(st *rpc.StatusReply) []api.ClusterFault {
 	for _, n := range st.GetNodes() {
 		name := n.GetName()
 		if n.GetFull() {
-			full = append(full, api.ClusterFault{Kind: api.FaultNodeFull, Node: name,
+			full = append(full, api.ClusterFault{
+				Kind: api.FaultNodeFull,
+				Node: name,
 				Reason: fmt.Sprintf("the disk of provider node %s is full (%s free of %s): it stores no new points", name,
 					humanize.IBytes(n.GetFreeBytes()), humanize.IBytes(n.GetDiskBytes())),
-				Action: SpaceAction(st, name)})
+				Action: SpaceAction(st, name),
+			})
 		}
+
 		if text := n.GetBucketError(); text != "" {
-			buckets = append(buckets, api.ClusterFault{Kind: api.FaultBucket, Node: name,
-				Reason: fmt.Sprintf("provider node %s cannot use the bucket: %s", name, text), Action: n.GetBucketAdvice()})
+			buckets = append(buckets, api.ClusterFault{
+				Kind:   api.FaultBucket,
+				Node:   name,
+				Reason: fmt.Sprintf("provider node %s cannot use the bucket: %s", name, text),
+				Action: n.GetBucketAdvice(),
+			})
 		}
+
 		for _, s := range n.GetShortfalls() {
 			f := shortfall(name, s)
 			if !slices.ContainsFunc(lacks, func(o api.ClusterFault) bool { return o.Reason == f.Reason }) { // every node reports the same lost points
 				lacks = append(lacks, f)
 			}
 		}
+
 		if !n.GetReachable() && !lost {
-			down = append(down, api.ClusterFault{Kind: api.FaultNodeDown, Node: name, Reason: "provider node " + name + " is unreachable",
-				Action: api.Step("start it again; if its machine is lost, run on a provider node", "weir cluster replace "+shell.Word(name))})
+			down = append(down, api.ClusterFault{
+				Kind:   api.FaultNodeDown,
+				Node:   name,
+				Reason: "provider node " + name + " is unreachable",
+				Action: api.Step("start it again; if its machine is lost, run on a provider node", "weir cluster replace "+shell.Word(name)),
+			})
 		}
 	}
+
 	if lost {
 		return slices.Concat([]api.ClusterFault{majority}, full, buckets, lacks)
 	}
 	return slices.Concat(down, full, buckets, lacks)
 }
 
-// Majority reports whether the cluster has lost its quorum, and describes that fault. Without a quorum, the cluster
-// cannot even remove the unreachable nodes.
+// Majority reports whether the cluster has lost its quorum, and describes that fault. Without a
+// quorum, the cluster cannot even remove the unreachable nodes.
 func Majority(st *rpc.StatusReply) (fault api.ClusterFault, lost bool) {
 	var unreachable []string
 	voters := 0
@@ -58,26 +73,40 @@ func Majority(st *rpc.StatusReply) (fault api.ClusterFault, lost bool) {
 			}
 		}
 	}
+
 	if len(unreachable) == 0 || voters-len(unreachable) > voters/2 || st.GetLeader() != "" {
 		return fault, false
 	}
+
 	reason := fmt.Sprintf("the provider cluster has lost its majority and accepts no new points: node %s cannot reach %s",
 		st.GetNode(), strings.Join(unreachable, ", "))
 	if slices.ContainsFunc(st.GetGroups(), func(g *rpc.GroupStatus) bool { return g.GetVerified().GetEnd() != g.GetHead().GetEnd() }) {
 		reason += "; it has not stored all committed points yet, and a recovery now would leave those out"
 	}
-	return api.ClusterFault{Kind: api.FaultMajority, Node: st.GetNode(), Reason: reason,
-		Action: api.Step("start the unreachable nodes; only if they are permanently lost, stop "+st.GetNode()+" and run there", "weir provider recover --force")}, true
+
+	return api.ClusterFault{
+		Kind:   api.FaultMajority,
+		Node:   st.GetNode(),
+		Reason: reason,
+		Action: api.Step("start the unreachable nodes; only if they are permanently lost, stop "+st.GetNode()+" and run there", "weir provider recover --force"),
+	}, true
 }
 
 // Removed returns the health of a process whose node was removed from its cluster.
 func Removed(role api.Role, node string) api.Health {
 	reason := "node " + node + " was removed from its cluster: it receives no new points, and its data is out of date"
 	if role == api.RoleAll {
-		return api.Health{State: api.HealthDegraded, Reason: reason,
-			Action: api.Step("stop this daemon, and start a gateway on the same data directory", "weir gateway --data DIR")}
+		return api.Health{
+			State:  api.HealthDegraded,
+			Reason: reason,
+			Action: api.Step("stop this daemon, and start a gateway on the same data directory", "weir gateway --data DIR"),
+		}
 	}
-	return api.Health{State: api.HealthFailed, Reason: reason,
+
+	return api.Health{
+		State:  api.HealthFailed,
+		Reason: reason,
 		Action: api.Steps(api.Step("stop it; to use the machine again, empty its data directory and create a token on a member", "weir cluster token"),
-			api.Step("then join from this machine", "weir cluster join TOKEN"))}
+			api.Step("then join from this machine", "weir cluster join TOKEN")),
+	}
 }

@@ -28,10 +28,12 @@ func TestFaults(t *testing.T) {
 			}
 			st.Nodes = append(st.Nodes, n)
 		}
+
 		var got []string
 		for _, f := range Faults(st) {
 			got = append(got, f.Kind+" "+f.Node)
 		}
+
 		if strings.Join(got, ", ") != tc.want {
 			t.Errorf("%s led by %q: %q, want %s", tc.nodes, tc.leader, got, tc.want)
 		}
@@ -42,19 +44,27 @@ func TestShortfalls(t *testing.T) {
 	for want, s := range map[string]*rpc.Shortfall{
 		"provider node p1 cannot ingest 3 points of group g: why; provider node p2 cannot ingest 3 points of group g: why": {Behind: 3, Error: "why"},
 		"provider node p1 still has to copy 1 point of group g from other nodes; provider node p2 still has to copy 1 point of group g from other nodes": {
-			Behind: 1, Passed: 2},
+			Behind: 1,
+			Passed: 2,
+		},
 		"provider node p1 lacks 2 points of group g, which therefore have one copy fewer; provider node p2 lacks 2 points of group g, which therefore have one copy fewer": {Passed: 2},
-		"no provider node stores 2 points of group g; the oldest is monday":                                                                                                {Passed: 1, Lost: 2, OldestLost: "monday"},
+		"no provider node stores 2 points of group g; the oldest is monday": {
+			Passed:     1,
+			Lost:       2,
+			OldestLost: "monday",
+		},
 	} {
 		s.GroupName = "g"
 		st := &rpc.StatusReply{}
 		for _, name := range []string{"p1", "p2"} {
 			st.Nodes = append(st.Nodes, &rpc.NodeStatus{Name: name, Reachable: true, Shortfalls: []*rpc.Shortfall{s}})
 		}
+
 		var got []string
 		for _, f := range Faults(st) {
 			got = append(got, f.Reason)
 		}
+
 		if strings.Join(got, "; ") != want {
 			t.Errorf("%q, want %s", got, want)
 		}
@@ -63,8 +73,10 @@ func TestShortfalls(t *testing.T) {
 
 func TestMajorityWarnsOfANodeThatIsBehind(t *testing.T) {
 	for stored, warns := range map[uint64]bool{7: true, 9: false} {
-		f, _ := Majority(&rpc.StatusReply{Nodes: []*rpc.NodeStatus{{Voter: true, Reachable: true}, {Voter: true}},
-			Groups: []*rpc.GroupStatus{{Head: &rpc.Point{End: 9}, Verified: &rpc.Point{End: stored}}}})
+		f, _ := Majority(&rpc.StatusReply{
+			Nodes:  []*rpc.NodeStatus{{Voter: true, Reachable: true}, {Voter: true}},
+			Groups: []*rpc.GroupStatus{{Head: &rpc.Point{End: 9}, Verified: &rpc.Point{End: stored}}},
+		})
 		if strings.Contains(f.Reason, "has not stored") != warns {
 			t.Errorf("with point %d of 9: %s", stored, f.Reason)
 		}

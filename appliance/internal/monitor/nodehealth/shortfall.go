@@ -16,6 +16,7 @@ func shortfall(node string, s *rpc.Shortfall) api.ClusterFault {
 	of := func(points uint64) string {
 		return english.Plural(int(points), "point", "") + " of group " + s.GetGroupName()
 	}
+
 	switch {
 	case s.GetError() != "":
 		f.Reason = fmt.Sprintf("provider node %s cannot ingest %s: %s", node, of(s.GetBehind()), s.GetError())
@@ -30,5 +31,6 @@ func shortfall(node string, s *rpc.Shortfall) api.ClusterFault {
 		f.Reason = fmt.Sprintf("provider node %s lacks %s, which therefore have one copy fewer", node, of(s.GetPassed()))
 		f.Action = api.Step("the node copies them if the other nodes are running; if it cannot, add a new node, and then remove this one", "weir cluster remove "+shell.Word(node))
 	}
+
 	return f
 }

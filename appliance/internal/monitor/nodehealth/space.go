@@ -15,7 +15,8 @@ import (
 // largestListed is the number of machines that SpaceAction names.
 const largestListed = 3
 
-// SpaceAction returns the advice for a node that is short of space. The status of a gateway has the sizes of only its own groups.
+// SpaceAction returns the advice for a node that is short of space. The status of a gateway has the
+// sizes of only its own groups.
 func SpaceAction(st *rpc.StatusReply, node string) string {
 	action := "free space on " + node + ", or enlarge its disk"
 	groups := slices.DeleteFunc(slices.Clone(st.GetGroups()), func(g *rpc.GroupStatus) bool {
@@ -24,12 +25,14 @@ func SpaceAction(st *rpc.StatusReply, node string) string {
 	if len(groups) == 0 {
 		return action
 	}
+
 	slices.SortStableFunc(groups, func(a, b *rpc.GroupStatus) int { return cmp.Compare(b.GetHeldBytes(), a.GetHeldBytes()) })
 	nameOf := func(g *rpc.GroupStatus) string { return g.GetGatewayName() + "/" + g.GetName() }
 	var sizes []string
 	for _, g := range groups[:min(len(groups), largestListed)] {
 		sizes = append(sizes, nameOf(g)+" ("+humanize.IBytes(g.GetHeldBytes())+")")
 	}
+
 	return api.Steps(action+"; the largest machines known here are "+strings.Join(sizes, ", "),
 		api.Step("to keep only one recovery point per day of a machine, run as root on a provider node",
 			"weir snapshot thin "+shell.Word(nameOf(groups[0]))))

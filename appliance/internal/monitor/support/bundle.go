@@ -48,6 +48,7 @@ func Write(w io.Writer, folder string, at time.Time, files []File) error {
 			return fmt.Errorf("support bundle: %w", err)
 		}
 	}
+
 	if err := t.Close(); err != nil {
 		return fmt.Errorf("support bundle: %w", err)
 	}

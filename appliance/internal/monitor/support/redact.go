@@ -11,8 +11,8 @@ import (
 // hidden replaces redacted text.
 const hidden = "(left out)"
 
-// Redact returns a copy of c without possible secrets: the paths and queries of webhooks, passwords in URLs, and the
-// arguments of commands. It keeps the names of files that hold secrets.
+// Redact returns a copy of c without possible secrets: the paths and queries of webhooks, passwords
+// in URLs, and the arguments of commands. It keeps the names of files that hold secrets.
 func Redact(c config.Config) config.Config {
 	c.Alerts.Webhooks = slices.Clone(c.Alerts.Webhooks)
 	for i := range c.Alerts.Webhooks {

@@ -31,7 +31,8 @@ type proposal struct {
 // failbackID matches the IDs that may become part of a file's name.
 var failbackID = regexp.MustCompile(`^[0-9a-f-]{1,32}$`)
 
-// authorize serves a request at a gateway. The cluster chooses the machines, so the confirmation covers exactly the listed effects.
+// authorize serves a request at a gateway. The cluster chooses the machines, so the confirmation
+// covers exactly the listed effects.
 func (s *Manager) authorize(ctx context.Context, in api.FailbackRequest) (api.FailbackRun, error) {
 	if len(in.To) > 0 || in.Hold {
 		return api.FailbackRun{}, fmt.Errorf("%w: give --to and --hold at the provider node", api.ErrInvalid)
@@ -39,14 +40,17 @@ func (s *Manager) authorize(ctx context.Context, in api.FailbackRequest) (api.Fa
 	if in.Dir != "" && !filepath.IsAbs(in.Dir) {
 		return api.FailbackRun{}, api.At("dir", fmt.Errorf("%w: %q is not an absolute path", api.ErrInvalid, in.Dir))
 	}
+
 	run, orders, err := s.find(ctx, in.FailbackScope, failback.Report{})
 	if err != nil {
 		return run, err
 	}
+
 	if !unfinished(run) {
 		return run, api.Advise(fmt.Errorf("%w: the latest failback of %s is %s, so there is nothing to authorize", api.ErrConflict, run.Title(), run.Stage), "%s",
 			api.Step("to start another one, first run at a provider node", run.Command()))
 	}
+
 	proposals, err := s.proposeAll(ctx, &run, orders, in)
 	if err != nil || len(proposals) == 0 {
 		return run, err
@@ -54,29 +58,46 @@ func (s *Manager) authorize(ctx context.Context, in api.FailbackRequest) (api.Fa
 	if ok, err := confirmed(&run, in, failback.Digest(proposals)); !ok {
 		return run, err
 	}
+
 	s.agent.Retry() // the agent may not know this failback yet, and the gate must not take it for an ended one
+
 	var report failback.Report
 	for _, p := range proposals {
 		if p.refusal != nil {
 			s.gateway.Refuse(p.order, p.refusal)
-			report.Updates = append(report.Updates, failback.Update{Failback: run.ID, Group: p.Group, Task: p.order.Task, Activity: failback.Activity{Error: p.refusal.Error()}})
+			report.Updates = append(report.Updates, failback.Update{
+				Failback: run.ID,
+				Group:    p.Group,
+				Task:     p.order.Task,
+				Activity: failback.Activity{Error: p.refusal.Error()},
+			})
 			continue
 		}
+
 		if err := s.gateway.Permit(p.order, p.Domain); err != nil {
 			return run, err
 		}
+
 		s.c.Proc.Event("warning", "failback.authorized", fmt.Sprintf("failback %s was authorized: %s", run.ID, p.Effect))
-		update := failback.Update{Failback: run.ID, Group: p.Group, Task: p.order.Task} // so that the reply no longer asks for this command
+		update := failback.Update{
+			Failback: run.ID,
+			Group:    p.Group,
+			Task:     p.order.Task,
+		} // so that the reply no longer asks for this command
+
 		if update.Task == failback.Authorize {
 			update.Result = &failback.Result{}
 		}
+
 		report.Updates = append(report.Updates, update)
 	}
+
 	run, _, err = s.find(ctx, in.FailbackScope, report)
 	return run, err
 }
 
-// confirmed reports whether a request accepts the effects that have a digest. A request for the effects gets the confirmation in run.
+// confirmed reports whether a request accepts the effects that have a digest. A request for the
+// effects gets the confirmation in run.
 func confirmed(run *api.FailbackRun, in api.FailbackRequest, digest string) (bool, error) {
 	switch confirmation := run.ID + "/" + digest; in.Authorize {
 	case confirmation:
@@ -88,10 +109,12 @@ func confirmed(run *api.FailbackRun, in api.FailbackRequest, digest string) (boo
 	return false, api.Advise(fmt.Errorf("%w: nothing was authorized, because the effects of the failback have changed", api.ErrConflict), "repeat the command")
 }
 
-// proposeAll returns the permits that are missing or that the request changes, and lists their effects in run. A machine that cannot
-// return is an error only if there is nothing else to authorize.
+// proposeAll returns the permits that are missing or that the request changes, and lists their
+// effects in run. A machine that cannot return is an error only if there is nothing else to
+// authorize.
 func (s *Manager) proposeAll(ctx context.Context, run *api.FailbackRun, orders []failback.Order, in api.FailbackRequest) (proposals []proposal, _ error) {
 	run.Effects, run.Confirmation = nil, ""
+
 	var plans []vmrestore.Plan
 	var refusals error
 	for _, o := range orders {
@@ -100,22 +123,29 @@ func (s *Manager) proposeAll(ctx context.Context, run *api.FailbackRun, orders [
 		if needed {
 			p, err = s.propose(ctx, o, in)
 		}
+
 		switch {
 		case err != nil && (!needed || s.gateway.Permitted(o) || errors.Is(err, api.ErrUnavailable) || errors.Is(err, errStillProtected)):
 			return nil, fmt.Errorf("machine %s: %w", o.Name, err)
 		case err != nil:
 			refusals = errors.Join(refusals, fmt.Errorf("machine %s: %w", o.Name, err))
 			cause := strings.TrimSuffix(err.Error()+"; "+api.ProblemOf(err).Action, "; ")
-			proposals = append(proposals, proposal{order: o, Group: o.Group, refusal: fmt.Errorf("%s; afterwards, authorize the failback again", cause)})
+			proposals = append(proposals, proposal{
+				order:   o,
+				Group:   o.Group,
+				refusal: fmt.Errorf("%s; afterwards, authorize the failback again", cause),
+			})
 			run.Effects = append(run.Effects, "Machine "+o.Name+" is not authorized, so it stays at the standby site with the machines that depend on it: "+cause)
 		case needed:
 			proposals, plans = append(proposals, p), append(plans, p.plan)
 			run.Effects = append(run.Effects, strings.TrimSpace(p.Effect+" "+p.warning))
 		}
 	}
+
 	if refusals != nil && len(plans) == 0 {
 		return nil, refusals
 	}
+
 	warning, err := vmrestore.CheckTogether(plans...)
 	if warning != "" {
 		run.Effects = append(run.Effects, warning)
@@ -123,7 +153,8 @@ func (s *Manager) proposeAll(ctx context.Context, run *api.FailbackRun, orders [
 	return proposals, err
 }
 
-// needsPermit reports whether an order has no permit with the arguments of a request. It refuses arguments that can have no effect.
+// needsPermit reports whether an order has no permit with the arguments of a request. It refuses
+// arguments that can have no effect.
 func (s *Manager) needsPermit(o failback.Order, in api.FailbackRequest) (bool, error) {
 	if o.Served {
 		return !o.Canceled && o.Role == failback.AtHome && !s.gateway.Permitted(o), nil
@@ -131,6 +162,7 @@ func (s *Manager) needsPermit(o failback.Order, in api.FailbackRequest) (bool, e
 	if o.Canceled || !s.gateway.Permitted(o) {
 		return !o.Canceled, nil
 	}
+
 	switch p, err := s.gateway.Permits.Load(o.Group); {
 	case err != nil:
 		return false, err
@@ -142,6 +174,7 @@ func (s *Manager) needsPermit(o failback.Order, in api.FailbackRequest) (bool, e
 	case !p.Writes():
 		return false, api.Advise(fmt.Errorf("%w: this gateway has no more files to create for the failback", api.ErrConflict), "leave out --dir")
 	}
+
 	return true, nil
 }
 
@@ -153,11 +186,13 @@ func (s *Manager) propose(ctx context.Context, o failback.Order, in api.Failback
 	if o.Served {
 		return homeVolumes{s.c}.propose(ctx, o)
 	}
+
 	if o.Role != failback.AtHome {
 		p.Domain, _, err = s.gateway.Guests.Find(ctx, o)
 		p.Effect = "The VM of machine " + o.GroupName + " is shut down on this host, and its domain is removed."
 		return p, err
 	}
+
 	m, err := s.c.record(ctx, o.Group)
 	if err == nil {
 		p.Domain, err = s.homeDomain(o, m, in)
@@ -165,30 +200,44 @@ func (s *Manager) propose(ctx context.Context, o failback.Order, in api.Failback
 	if err != nil {
 		return p, err
 	}
+
 	permit := failback.Permit{Failback: o.Failback, Group: o.Group, Machine: o.GroupName, Domain: p.Domain}
 	if p.plan, err = s.images.inspect(ctx, permit, cmp.Or(o.Base, fmt.Sprint(m.GetLive().GetPoint().GetEnd()))); err != nil {
 		return p, err
 	}
+
 	p.Domain.Create, p.Domain.Confirmed, p.Effect = p.Domain.Create || p.plan.Missing, p.plan.Confirmation, effectOf(p.plan)
 	_, err = s.c.checkStale(ctx, o.Group, p.Domain)
 	return p, err
 }
 
-// homeDomain returns the VM to which a machine returns. This gateway's own records take precedence over the cluster's.
+// homeDomain returns the VM to which a machine returns. This gateway's own records take precedence
+// over the cluster's.
 func (s *Manager) homeDomain(o failback.Order, m *rpc.MachineRecord, in api.FailbackRequest) (d failback.Domain, _ error) {
 	if entry := s.c.Groups.Named(o.GroupName); entry != nil && entry.Current().ID.String() != o.Group {
 		return d, api.Advise(fmt.Errorf("%w: this gateway has another group with the name %s", api.ErrConflict, o.GroupName), "delete that group, or choose another host with --to")
 	}
+
 	earlier, _ := s.gateway.Permits.Load(o.Group) // a damaged permit is replaced
 	if s.gateway.Permitted(o) {
 		earlier.Domain.Dir = in.Dir
 		return earlier.Domain, nil
 	}
+
 	source, _ := s.c.VMs.Source(o.GroupName)
 	if source.QMP != "" {
 		return d, fmt.Errorf("%w: it is not a VM of libvirt, so a failback cannot start it", api.ErrUnsupported)
 	}
-	d = failback.Domain{Libvirt: cmp.Or(source.Libvirt, in.Libvirt, virt.SystemURI), UUID: cmp.Or(source.UUID, m.GetIdentity()), Exclude: source.Exclude,
-		Name: cmp.Or(m.GetHome().GetDomain(), o.GroupName), Autostart: m.GetHome().GetAutostart(), Dir: in.Dir, Create: earlier.Domain.Create}
+
+	d = failback.Domain{
+		Libvirt:   cmp.Or(source.Libvirt, in.Libvirt, virt.SystemURI),
+		UUID:      cmp.Or(source.UUID, m.GetIdentity()),
+		Exclude:   source.Exclude,
+		Name:      cmp.Or(m.GetHome().GetDomain(), o.GroupName),
+		Autostart: m.GetHome().GetAutostart(),
+		Dir:       in.Dir,
+		Create:    earlier.Domain.Create,
+	}
+
 	return d, nil
 }

@@ -26,28 +26,34 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 	if in.Authorize != "" || in.Dir != "" || in.Libvirt != "" {
 		return api.FailbackRun{}, fmt.Errorf("%w: a provider node cannot authorize a failback; give --dir and --libvirt at the home gateway", api.ErrInvalid)
 	}
+
 	scope, err := s.resolve(ctx, in.FailbackScope)
 	if err != nil {
 		return api.FailbackRun{}, err
 	}
+
 	in.FailbackScope = scope
 	if err := noreturn.Pass(ctx); err != nil { // a stored failback needs the steps below
 		return api.FailbackRun{}, err
 	}
+
 	var notes []string
 	err = s.coordinator.Begin(ctx, in, func() (*failback.Record, error) {
 		st, err := s.c.Cluster.Refresh(ctx)
 		if err != nil {
 			return nil, err
 		}
+
 		order, err := s.startOrder(ctx, st, in)
 		if err != nil {
 			return nil, err
 		}
+
 		r := &failback.Record{ID: fmt.Sprintf("%s-%04x", time.Now().UTC().Format("20060102-150405"), rand.N(1<<16)), Node: s.c.Proc.CertName}
 		if notes, err = s.c.addMachines(r, st, order, in.FailbackScope); err != nil {
 			return nil, err
 		}
+
 		returning := s.unfinishedAtNode()
 		for _, m := range r.Machines {
 			if slices.ContainsFunc(returning, func(op gate.Op) bool { return op.Subject == m.Group }) {
@@ -57,11 +63,13 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 				return nil, err
 			}
 		}
+
 		return r, replaceHomes(r, st, in.To)
 	})
 	if err != nil {
 		return api.FailbackRun{}, err
 	}
+
 	run, _, err := s.find(ctx, in.FailbackScope, failback.Report{})
 	for _, m := range run.Machines {
 		if len(in.To) > 0 && err == nil { // the command at the replacement host may follow at once
@@ -71,21 +79,25 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 			err = s.forgetFormerHosts(ctx, m)
 		}
 	}
+
 	run.Notes = notes
 	return run, err
 }
 
-// forgetFormerHosts ends the sightings of a machine at gateways outside the site of its home. Those of a lost host would hold up the
-// failback forever, and a gateway that is online reports its VM again.
+// forgetFormerHosts ends the sightings of a machine at gateways outside the site of its home. Those
+// of a lost host would hold up the failback forever, and a gateway that is online reports its VM
+// again.
 func (s *Manager) forgetFormerHosts(ctx context.Context, m api.FailbackMachine) error {
 	id, err := groupID(m.GroupID)
 	if err != nil {
 		return err
 	}
+
 	st, err := s.c.Cluster.Refresh(ctx)
 	if err != nil {
 		return err
 	}
+
 	site := hostOf(st, rights.Gateway, m.Home).GetSite()
 	_, err = s.c.Cluster.ChangeMachine(ctx, id, func(record *rpc.MachineRecord) error {
 		for _, seen := range record.GetSightings() {
@@ -110,7 +122,8 @@ func (s *Manager) startOrder(ctx context.Context, st *rpc.StatusReply, in api.Fa
 	return []api.RunMachine{{GroupID: describe.UUID(g.GetGroup())}}, nil
 }
 
-// addMachines adds the VMs and the attached volumes that are at the standby site. It returns a note for each other machine that runs there.
+// addMachines adds the VMs and the attached volumes that are at the standby site. It returns a note
+// for each other machine that runs there.
 func (c Components) addMachines(r *failback.Record, st *rpc.StatusReply, order []api.RunMachine,
 	scope api.FailbackScope) (notes []string, _ error) {
 	for _, planned := range order {
@@ -137,23 +150,36 @@ func (c Components) addMachines(r *failback.Record, st *rpc.StatusReply, order [
 		case live.GetClone() != "" && live.GetNode() != r.Node:
 			return nil, api.WithAdvice(fmt.Errorf("%w: machine %s runs on a clone at node %s", api.ErrConflict, name, live.GetNode()), api.Step("run at that node", scope.Command()))
 		default:
-			m.Facts = failback.Facts{Name: name, Group: planned.GroupID, GroupName: g.GetName(), Home: record.GetHome().GetGateway(),
-				Place: placeOf(live), Aliases: served.Aliases}
+			m.Facts = failback.Facts{
+				Name:      name,
+				Group:     planned.GroupID,
+				GroupName: g.GetName(),
+				Home:      record.GetHome().GetGateway(),
+				Place:     placeOf(live),
+				Aliases:   served.Aliases,
+			}
 			r.Machines = append(r.Machines, m)
 		}
 	}
+
 	if len(r.Machines) == 0 {
 		return nil, api.WithAdvice(fmt.Errorf("%w: for %s, no protected VM runs at the standby site, and no volume is served there",
 			api.ErrConflict, scope.Title()),
 			api.Steps(append(notes, api.Step("to see where the machines run", "weir machine list"))...))
 	}
+
 	return notes, nil
 }
 
 func placeOf(live *rpc.MachinePlace) failback.Place {
 	p := failback.Place{Term: live.GetTerm(), Clone: live.GetClone()}
 	for _, d := range live.GetDisks() {
-		p.Disks = append(p.Disks, failback.Disk{Volume: d.GetVolume(), Node: cmp.Or(d.GetNode(), live.GetNode()), Kind: d.GetKind(), Path: d.GetPath()})
+		p.Disks = append(p.Disks, failback.Disk{
+			Volume: d.GetVolume(),
+			Node:   cmp.Or(d.GetNode(), live.GetNode()),
+			Kind:   d.GetKind(),
+			Path:   d.GetPath(),
+		})
 	}
 	return p
 }
@@ -173,6 +199,7 @@ func replaceHomes(r *failback.Record, st *rpc.StatusReply, to []string) error {
 		}
 		homes[old] = gateway
 	}
+
 	for _, m := range r.Machines {
 		if home := cmp.Or(homes[m.Home], homes[""], m.Home); home != m.Home {
 			m.Home, m.Replaces = home, m.Home
@@ -182,6 +209,7 @@ func replaceHomes(r *failback.Record, st *rpc.StatusReply, to []string) error {
 			return api.Advise(fmt.Errorf("%w: machine %s has no home other than the host on which it runs", api.ErrConflict, m.Name), "name the gateway of its home host with --to")
 		}
 	}
+
 	return nil
 }
 

@@ -20,9 +20,20 @@ func TestChoiceOfMachinesAndHomes(t *testing.T) {
 	add := func(name, kind, home string, live *rpc.MachinePlace) {
 		id := ident.NewUUID()
 		order = append(order, api.RunMachine{GroupID: id.String()})
-		st.Groups = append(st.Groups, &rpc.GroupStatus{Group: id[:], GatewayName: "dr",
-			Machine: &rpc.MachineRecord{Name: name, Kind: kind, Home: &rpc.MachineHome{Gateway: home}, Live: live, Protector: "dr"}})
+
+		st.Groups = append(st.Groups, &rpc.GroupStatus{
+			Group:       id[:],
+			GatewayName: "dr",
+			Machine: &rpc.MachineRecord{
+				Name:      name,
+				Kind:      kind,
+				Home:      &rpc.MachineHome{Gateway: home},
+				Live:      live,
+				Protector: "dr",
+			},
+		})
 	}
+
 	add("db", api.SourceVM, "gw1", &rpc.MachinePlace{Node: "p1", Clone: "c"})
 	add("web", api.SourceVM, "gw2", &rpc.MachinePlace{Node: "p1"})
 	add("wiki", api.SourceVM, "gw1", nil)
@@ -45,10 +56,12 @@ func TestChoiceOfMachinesAndHomes(t *testing.T) {
 		if err == nil {
 			err = replaceHomes(r, st, strings.Fields(c.to))
 		}
+
 		var homes []string
 		for _, m := range r.Machines {
 			homes = append(homes, m.Home)
 		}
+
 		if !errors.Is(err, c.err) || err == nil && (fmt.Sprint(homes) != c.homes || len(notes) != 1 || !strings.Contains(notes[0], "erp is left out")) {
 			t.Errorf("%+v: homes %s, notes %q, %v", c, homes, notes, err)
 		}
@@ -59,7 +72,15 @@ func TestVolumesNeedUpgradedNodes(t *testing.T) {
 	id := ident.NewUUID()
 	record := &rpc.MachineRecord{Home: &rpc.MachineHome{Gateway: "gw1"}, Live: &rpc.MachinePlace{Gateway: "gw2"}}
 	for level, want := range map[uint32]error{meta.LevelServing - 1: api.ErrConflict, meta.LevelServing: nil} {
-		st := &rpc.StatusReply{Level: level, Groups: []*rpc.GroupStatus{{Group: id[:], GatewayName: "gw2", Machine: record}}}
+		st := &rpc.StatusReply{
+			Level: level,
+			Groups: []*rpc.GroupStatus{{
+				Group:       id[:],
+				GatewayName: "gw2",
+				Machine:     record,
+			}},
+		}
+
 		_, err := Components{}.addMachines(&failback.Record{}, st, []api.RunMachine{{GroupID: id.String()}}, api.FailbackScope{Machine: "v"})
 		if !errors.Is(err, want) {
 			t.Errorf("level %d: %v", level, err)

@@ -54,6 +54,7 @@ func TestNewDiskAvoidsTheFileOfAnEarlierVolume(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "gw1-vm-sdd.raw"), []byte("earlier volume"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	id, otherID := ident.NewUUID(), ident.NewUUID().String()
 	unique := "." + id.String()[:8] + ".raw"
 	for name, c := range map[string]struct{ other, volume, failure, want string }{
@@ -63,7 +64,12 @@ func TestNewDiskAvoidsTheFileOfAnEarlierVolume(t *testing.T) {
 		"beside a replacement": {"gw1-vm-vda." + otherID[:8] + ".raw", "vm-sdb", "", "gw1-vm-sdb.raw"},
 		"beside any file":      {"system.img", "vm-sdb", "", "vm-sdb.raw"},
 	} {
-		other := api.Disk{Volume: "vm-vda", VolumeID: otherID, Kind: string(disk.Raw), Place: filepath.Join(dir, c.other)}
+		other := api.Disk{
+			Volume:   "vm-vda",
+			VolumeID: otherID,
+			Kind:     string(disk.Raw),
+			Place:    filepath.Join(dir, c.other),
+		}
 		got, err := diskBeside(t.Context(), placeInspector{failure: c.failure}, other, nil, &rpc.VolumeState{Volume: id[:], Name: c.volume})
 		if err != nil || got.GetPlace() != filepath.Join(dir, c.want) {
 			t.Errorf("%s: got %s, %v; want %s", name, got.GetPlace(), err, c.want)

@@ -27,18 +27,21 @@ func (s *Manager) unfinishedAtNode() (ops []gate.Op) {
 	return ops
 }
 
-// Permitted reports to the gate of g the failback that may change its VM. A failback that was given up can leave its permit open, so
-// the permit counts only until the cluster reports the end. An unreadable permit may belong to any failback of the machine.
+// Permitted reports to the gate of g the failback that may change its VM. A failback that was given
+// up can leave its permit open, so the permit counts only until the cluster reports the end. An
+// unreadable permit may belong to any failback of the machine.
 func (s *Manager) Permitted(g *group.Group) []gate.Op {
 	groupID, machine := g.Path.ID().String(), g.Name
 	p, damage := s.gateway.Permits.Load(groupID)
 	run, over := s.agent.Find(func(r api.FailbackRun) bool {
 		return r.ID == p.Failback || damage != nil && slices.ContainsFunc(r.Machines, func(m api.FailbackMachine) bool { return m.GroupID == groupID })
 	})
+
 	handsOver := p.Served && p.Role == failback.AtStandby // its migration passes the gate
 	if (damage == nil && !p.Open()) || over || handsOver {
 		return nil
 	}
+
 	scope := cmp.Or(run.FailbackScope, api.FailbackScope{Machine: machine})
 	advice := failback.HowToEnd(scope, run.Stage)
 	if _, _, unreachable := s.c.Cluster.Latest(); unreachable != nil && damage != nil {
@@ -46,5 +49,6 @@ func (s *Manager) Permitted(g *group.Group) []gate.Op {
 	} else if unreachable != nil && p.Role == failback.AtHome {
 		advice = reclaimAdvice(api.FailbackScope{Machine: machine})
 	}
+
 	return []gate.Op{operation(groupID, machine, advice)}
 }

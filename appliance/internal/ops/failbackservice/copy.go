@@ -43,7 +43,8 @@ func recordOf(plan vmrestore.Plan, base vmrestore.Point) imageRecord {
 	return imageRecord{Stamp: plan.Stamp, Saved: append([]string{}, plan.Images...)}
 }
 
-// loadRecord replaces a damaged record with one that allows only a full comparison of the images that have the guard.
+// loadRecord replaces a damaged record with one that allows only a full comparison of the images
+// that have the guard.
 func (c Components) loadRecord(p failback.Permit) (imageRecord, error) {
 	r, err := load[imageRecord](c.Proc, p.Group, imagesFile)
 	if !errors.Is(err, recordfile.ErrDamaged) {
@@ -59,8 +60,8 @@ func (r imageRecord) limit(t vmrestore.Target) vmrestore.Target {
 	return t
 }
 
-// isCurrent reports whether the images need no work for the newest point. Images that were closed may have to be compared in full,
-// which must not be left to the last copy, while the VM is down.
+// isCurrent reports whether the images need no work for the newest point. Images that were closed
+// may have to be compared in full, which must not be left to the last copy, while the VM is down.
 func (r imageRecord) isCurrent(newest api.Point, sighted int64, stillOpen bool) bool {
 	return r.Latest != nil && sighted == r.Sighted && newest == describe.Point(r.Synced.Point) && stillOpen
 }
@@ -94,7 +95,8 @@ func (c *copyState) close() {
 	c.record = nil
 }
 
-// finish closes the images, and describes those whose content is known. After a restart of the gateway, none is.
+// finish closes the images, and describes those whose content is known. After a restart of the
+// gateway, none is.
 func (c *copyState) finish() (disks map[string]vm.Written, states map[string]leaf.State) {
 	r := c.record
 	if c.close(); r == nil {
@@ -117,10 +119,15 @@ func (c *copyState) replacePin(unpin func()) {
 
 func (c Components) savingOf(p failback.Permit) vmrestore.Saving {
 	key, _ := fileOf(c.Proc, p.Group, keyFile) // the group's ID is valid in a permit
-	return vmrestore.Saving{ID: p.Failback, KeyFile: string(key), Fallback: filepath.Join(c.Proc.Config.Data, daemon.SavedBlocksDir)}
+	return vmrestore.Saving{
+		ID:       p.Failback,
+		KeyFile:  string(key),
+		Fallback: filepath.Join(c.Proc.Config.Data, daemon.SavedBlocksDir),
+	}
 }
 
-// ensureKey creates the passphrase of a machine's saved blocks. It is never replaced, because earlier files may need it.
+// ensureKey creates the passphrase of a machine's saved blocks. It is never replaced, because
+// earlier files may need it.
 func (c Components) ensureKey(p failback.Permit) error {
 	path := c.savingOf(p).KeyFile
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
@@ -130,7 +137,11 @@ func (c Components) ensureKey(p failback.Permit) error {
 }
 
 func (c Components) journalOf(p failback.Permit, r *imageRecord) *vmrestore.Journal {
-	return &vmrestore.Journal{Checkpoints: &r.Checkpoints, Saving: c.savingOf(p), Commit: func() error { return store(c.Proc, p.Group, imagesFile, *r) }}
+	return &vmrestore.Journal{
+		Checkpoints: &r.Checkpoints,
+		Saving:      c.savingOf(p),
+		Commit:      func() error { return store(c.Proc, p.Group, imagesFile, *r) },
+	}
 }
 
 // forget deletes the saved blocks of a VM that may have run since.
@@ -149,10 +160,12 @@ func (s *images) Save(ctx context.Context, p failback.Permit, snapshot string, r
 	if _, err := s.checkStale(ctx, p.Group, p.Domain); err != nil {
 		return unsent, err
 	}
+
 	base, err := s.contentAt(ctx, p, snapshot)
 	if err != nil {
 		return unsent, err
 	}
+
 	target := s.targetOf(p)
 	plan, err := vmrestore.Inspect(ctx, target, base)
 	if err == nil && plan.Running {
@@ -160,6 +173,7 @@ func (s *images) Save(ctx context.Context, p failback.Permit, snapshot string, r
 			plan, err = vmrestore.Inspect(ctx, target, base)
 		}
 	}
+
 	if err != nil || plan.Guarded {
 		return p.Unsent, err
 	}
@@ -172,10 +186,16 @@ func (s *images) Save(ctx context.Context, p failback.Permit, snapshot string, r
 	if err := store(s.Proc, p.Group, imagesFile, recordOf(plan, base)); err != nil || plan.Missing {
 		return unsent, err
 	}
+
 	saved, err := vmrestore.SaveDifferences(ctx, target, base, s.savingOf(p), report)
 	for _, overlay := range saved {
-		unsent = api.UnsentWrites{Bytes: unsent.Bytes + overlay.Bytes, Files: append(unsent.Files, overlay.File), Snapshot: snapshot}
+		unsent = api.UnsentWrites{
+			Bytes:    unsent.Bytes + overlay.Bytes,
+			Files:    append(unsent.Files, overlay.File),
+			Snapshot: snapshot,
+		}
 	}
+
 	return unsent, err
 }
 
@@ -196,36 +216,44 @@ func (s *images) sync(ctx context.Context, p failback.Permit, point api.Point, o
 		}
 		state.record = &r
 	}
+
 	r, name := state.record, api.LatestPoint
 	if point.Digest != "" {
 		name = fmt.Sprint(point.End)
 	}
+
 	info, err := s.point(ctx, p.Group, name, point.Digest)
 	if err != nil {
 		return err
 	}
+
 	sighted, err := s.checkStale(ctx, p.Group, p.Domain)
 	if err != nil {
 		return err
 	}
+
 	optional := point.Digest == "" && !opt.Recheck
 	if optional && r.isCurrent(describe.RPCPoint(info.GetPoint()), sighted, state.session.Intact(ctx)) {
 		return nil
 	}
+
 	if !p.Domain.Create || !r.Synced.Point.IsZero() { // Sync would create it, for example on the other host of a pair
 		if _, err := domainOf(p.Domain).Describe(ctx); err != nil {
 			return err
 		}
 	}
+
 	unpin, err := s.Pins.Pin(ctx, "the failback of "+p.Machine, info.GetPoint())
 	if err != nil {
 		return err
 	}
+
 	if err := s.write(ctx, p, info, sighted, opt); err != nil {
 		state.record = nil // it may have changes that were not stored
 		unpin()
 		return err
 	}
+
 	state.replacePin(unpin)
 	if now, err := s.checkStale(ctx, p.Group, p.Domain); err != nil || now == sighted {
 		return err
@@ -245,29 +273,36 @@ func (s *images) write(ctx context.Context, p failback.Permit, info *rpc.PointIn
 	if err := s.mark(ctx, p); err != nil {
 		return err
 	}
+
 	state := s.copyOf(p.Group)
 	r, superseded := state.record, state.record.Latest
 	content.Domain = cmp.Or(r.Domain, content.Domain)
+
 	if opt.Stamp, opt.Session, opt.Journal = r.Stamp, &state.session, s.journalOf(p, r); sighted == r.Sighted {
 		opt.Since = r.Synced
 	} else {
 		state.session.Close() // QEMU has cached the metadata of the images
 	}
+
 	ctx, stop := s.whileAlone(ctx, p)
 	defer stop()
+
 	result, err := vmrestore.Sync(ctx, r.limit(s.targetOf(p)), s.Seeds.Offer(ctx, content), opt)
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), s.checkSaved(ctx, p, content, r.Stamp), err)
 	}
+
 	r.Synced, r.Time, r.Sighted = result, describe.Time(info.GetTime()), sighted
 	if err := opt.Journal.Commit(); err != nil {
 		return err
 	}
+
 	superseded.Delete()
 	return nil
 }
 
-// checkSaved returns an error if the images are known to have writes that Save has not seen. No retry can get past that.
+// checkSaved returns an error if the images are known to have writes that Save has not seen. No
+// retry can get past that.
 func (s *images) checkSaved(ctx context.Context, p failback.Permit, content vmrestore.Point, stamp string) error {
 	if guarded, err := vmrestore.Guarded(ctx, s.targetOf(p)); err != nil || guarded {
 		return nil
@@ -292,6 +327,7 @@ func (s *images) whileAlone(ctx context.Context, p failback.Permit) (_ context.C
 			}
 		}
 	})
+
 	return ctx, func() {
 		cancel(nil)
 		watcher.Wait()

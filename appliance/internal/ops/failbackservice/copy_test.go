@@ -12,6 +12,7 @@ func TestWhenACopyIsSkipped(t *testing.T) {
 	synced := imageRecord{Synced: vmrestore.Result{Point: ident.Point{End: 7}}, Sighted: 1}
 	withoutCheckpoint := synced
 	synced.Latest = &vmrestore.Checkpoint{}
+
 	for name, c := range map[string]struct {
 		record     imageRecord
 		newest     ident.Seq

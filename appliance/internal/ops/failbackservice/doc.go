@@ -1,4 +1,5 @@
-// Package failbackservice is the service behind weir failback. Package recovery/failback decides what is due, and this package does it:
+// Package failbackservice is the service behind weir failback. Package recovery/failback decides
+// what is due, and this package does it:
 //
 //	begin.go      a node checks a request, and chooses the machines and their homes
 //	node.go       a node's tasks, and the grants with which the standby site protects failed-over VMs
@@ -15,5 +16,6 @@
 //	observer.go   a node finds the obstacles that no task reports
 //	conflicts.go  reports unfinished failbacks to the gates
 //
-// For attached volumes, servednode.go, servedhome.go and servedstandby.go have the parts of the three roles.
+// For attached volumes, servednode.go, servedhome.go and servedstandby.go have the parts of the
+// three roles.
 package failbackservice

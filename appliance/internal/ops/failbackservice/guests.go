@@ -65,13 +65,16 @@ func (c Components) newPoint(ctx context.Context, p failback.Permit) (api.Point,
 	if err != nil {
 		return api.Point{}, err
 	}
+
 	waiting, stop := g.WithRoundLimit(ctx)
 	defer stop()
+
 	release, err := g.Protector().HoldNewRound(waiting)
 	if err != nil {
 		return api.Point{}, err
 	}
 	defer release()
+
 	point, err := g.SealAndCommit(ctx)
 	return describe.Point(point), err
 }

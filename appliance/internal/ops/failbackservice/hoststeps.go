@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// withDetachSteps adds the commands for the hosts that a failback waits for. The daemon that answers a request writes them, because
-// no other daemon may choose commands for its operator.
+// withDetachSteps adds the commands for the hosts that a failback waits for. The daemon that
+// answers a request writes them, because no other daemon may choose commands for its operator.
 func (s *Manager) withDetachSteps(run api.FailbackRun) api.FailbackRun {
 	run.Machines = slices.Clone(run.Machines) // the agent keeps the original
 	for i, m := range run.Machines {
@@ -29,6 +29,7 @@ func (s *Manager) detachSteps(group string) (steps []api.HostSteps) {
 	if err != nil {
 		return nil
 	}
+
 	seen, _, _ := s.c.Cluster.LatestOf(id)
 	for _, v := range seen.GetVolumes() {
 		volume, err := rpc.ToUUID(v.GetVolume())
@@ -36,5 +37,6 @@ func (s *Manager) detachSteps(group string) (steps []api.HostSteps) {
 			steps = append(steps, hostconfig.DetachVolume(v.GetName(), targetname.IQN(v.GetName(), volume))...)
 		}
 	}
+
 	return steps
 }

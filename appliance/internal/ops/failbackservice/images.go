@@ -26,8 +26,16 @@ type images struct {
 
 func (c Components) targetOf(p failback.Permit) vmrestore.Target {
 	d := p.Domain
-	return vmrestore.Target{Libvirt: d.Libvirt, UUID: d.UUID, Name: d.Name, Directory: d.Dir, Exclude: d.Exclude, Confirmed: d.Confirmed,
-		Scratch: c.VMs.ScratchFor(p.Machine, d.Libvirt), ForFailback: true}
+	return vmrestore.Target{
+		Libvirt:     d.Libvirt,
+		UUID:        d.UUID,
+		Name:        d.Name,
+		Directory:   d.Dir,
+		Exclude:     d.Exclude,
+		Confirmed:   d.Confirmed,
+		Scratch:     c.VMs.ScratchFor(p.Machine, d.Libvirt),
+		ForFailback: true,
+	}
 }
 
 func (c Components) contentAt(ctx context.Context, p failback.Permit, point string) (vmrestore.Point, error) {
@@ -51,8 +59,8 @@ func (c Components) content(ctx context.Context, machine string, info *rpc.Point
 // errStillProtected usually means that the gateway has not learned of the failover yet.
 var errStillProtected = fmt.Errorf("%w: this gateway still protects the VM", api.ErrConflict)
 
-// checkStale returns an error unless the machine lives at the standby site, and this gateway does not protect the domain. Otherwise it
-// returns the result of checkAlone.
+// checkStale returns an error unless the machine lives at the standby site, and this gateway does
+// not protect the domain. Otherwise it returns the result of checkAlone.
 func (c Components) checkStale(ctx context.Context, group string, d failback.Domain) (sighted int64, _ error) {
 	for name, identity := range c.Protections.Identities() {
 		if identity != d.UUID {
@@ -64,6 +72,7 @@ func (c Components) checkStale(ctx context.Context, group string, d failback.Dom
 			return 0, fmt.Errorf("%w as machine %s, so it is not overwritten", errStillProtected, name)
 		}
 	}
+
 	m, err := c.record(ctx, group)
 	if err != nil {
 		return 0, err
@@ -74,7 +83,8 @@ func (c Components) checkStale(ctx context.Context, group string, d failback.Dom
 	return c.checkAlone(m, d)
 }
 
-// checkAlone returns an error while another host may be using the images of a domain. sighted changes whenever one has used them.
+// checkAlone returns an error while another host may be using the images of a domain. sighted
+// changes whenever one has used them.
 func (c Components) checkAlone(m *rpc.MachineRecord, d failback.Domain) (sighted int64, _ error) {
 	if d.Create {
 		return 0, nil
@@ -93,6 +103,7 @@ func (s *images) Release(ctx context.Context, p failback.Permit, run bool) error
 	if err := s.checkAtHome(ctx, p.Group, s.Proc.CertName); err != nil {
 		return err
 	}
+
 	disks, states := s.copyOf(p.Group).finish()
 	if err := s.clearMark(ctx, p); err != nil {
 		return err
@@ -100,15 +111,22 @@ func (s *images) Release(ctx context.Context, p failback.Permit, run bool) error
 	if err := vmrestore.Release(ctx, s.targetOf(p)); err != nil {
 		return err
 	}
+
 	if p.Domain.Create && p.Domain.Autostart {
 		if err := domainOf(p.Domain).SetAutostart(ctx, true); err != nil {
 			return err
 		}
 	}
+
 	if err := s.VMs.AllowStart(ctx, p.Machine); err != nil || !run {
 		return err
 	}
-	return s.VMs.StartReturned(ctx, vm.Config{Libvirt: p.Domain.Libvirt, UUID: p.Domain.UUID, Exclude: p.Domain.Exclude}, disks, states)
+
+	return s.VMs.StartReturned(ctx, vm.Config{
+		Libvirt: p.Domain.Libvirt,
+		UUID:    p.Domain.UUID,
+		Exclude: p.Domain.Exclude,
+	}, disks, states)
 }
 
 func (s *images) Retract(ctx context.Context, p failback.Permit) (running bool, _ error) {
@@ -122,21 +140,31 @@ func (s *images) Adopt(ctx context.Context, p failback.Permit, report func(api.P
 	if err := cmp.Or(s.forget(p), s.checkAtHome(ctx, p.Group, s.Proc.CertName)); err != nil {
 		return err
 	}
+
 	id, err := groupID(p.Group)
 	if err != nil {
 		return err
 	}
+
 	domain, err := domainOf(p.Domain).Describe(ctx)
 	if err != nil {
 		return err
 	}
+
 	done, err := vmrestore.Expose(ctx, s.targetOf(p))
 	if err != nil {
 		return err
 	}
 	defer done()
-	// If the images were lost, the gateway's old copy is the only place that may have unsent writes.
-	adoption := vms.Adoption{Group: id, VM: api.VMProtect{Name: domain.Name, Libvirt: p.Domain.Libvirt}, Discard: !p.Domain.Create}
+
+	// If the images were lost, the gateway's old copy is the only place that may have unsent
+	// writes.
+	adoption := vms.Adoption{
+		Group:   id,
+		VM:      api.VMProtect{Name: domain.Name, Libvirt: p.Domain.Libvirt},
+		Discard: !p.Domain.Create,
+	}
+
 	if _, err = s.VMs.Adopt(ctx, adoption, report); err == nil {
 		_, err = s.newPoint(ctx, p)
 	}

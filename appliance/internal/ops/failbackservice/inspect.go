@@ -12,12 +12,14 @@ import (
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
 )
 
-// inspect is the dry run of a machine's failback at home. base names the point against which unsent writes are saved, and may be empty.
+// inspect is the dry run of a machine's failback at home. base names the point against which unsent
+// writes are saved, and may be empty.
 func (s *images) inspect(ctx context.Context, p failback.Permit, base string) (plan vmrestore.Plan, _ error) {
 	head, err := s.contentAt(ctx, p, api.LatestPoint)
 	if err != nil {
 		return plan, err
 	}
+
 	target, from := s.targetOf(p), head
 	guarded, err := vmrestore.Guarded(ctx, target)
 	switch {
@@ -36,6 +38,7 @@ func (s *images) inspect(ctx context.Context, p failback.Permit, base string) (p
 		r := recordOf(plan, from)
 		target, head.Domain = r.limit(target), cmp.Or(r.Domain, head.Domain)
 	}
+
 	if err == nil {
 		plan, err = vmrestore.InspectFailback(ctx, target, head, from.ID, s.savingOf(p))
 	}
@@ -61,6 +64,7 @@ func effectOf(plan vmrestore.Plan) string {
 			overwritten = append(overwritten, d.Image)
 		}
 	}
+
 	state := "has its unsent writes saved"
 	switch {
 	case plan.Missing:
@@ -70,17 +74,21 @@ func effectOf(plan vmrestore.Plan) string {
 	case plan.Running:
 		state = "is powered off, and " + state
 	}
+
 	sentences := []string{fmt.Sprintf("VM %s %s.", plan.Domain, state)}
 	list := func(what string, images []string) {
 		if len(images) > 0 {
 			sentences = append(sentences, fmt.Sprintf("These images are %s: %s.", what, strings.Join(images, ", ")))
 		}
 	}
+
 	list("overwritten", overwritten)
 	list("created", created)
 	list("detached and left unchanged, because the newest recovery point lacks their disks", detached)
+
 	for _, note := range plan.Notes {
 		sentences = append(sentences, strings.ToUpper(note[:1])+strings.TrimSuffix(note[1:], ".")+".")
 	}
+
 	return strings.Join(sentences, " ")
 }

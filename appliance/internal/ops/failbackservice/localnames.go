@@ -19,7 +19,8 @@ func (c Components) useLocalNames(orders []failback.Order) {
 	}
 }
 
-// localName returns the name of a group at a gateway whose groups have the given IDs. name is the one that it has at any gateway.
+// localName returns the name of a group at a gateway whose groups have the given IDs. name is the
+// one that it has at any gateway.
 func localName(name, id string, ids map[string]string) string {
 	plain, qualified := api.UnqualifiedName(name), api.QualifiedName(name, id)
 	holder, exists := ids[plain]

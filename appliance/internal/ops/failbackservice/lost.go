@@ -24,37 +24,58 @@ type stranded struct {
 
 func (g stranded) id() string { return g.Path.ID().String() }
 
-// takeFromLost serves a request with Lost. It returns once this gateway takes the groups back by itself, as in weir migrate failback.
-// The standby disks are left as they are, because they may hold the lost gateway's unsent writes.
+// takeFromLost serves a request with Lost. It returns once this gateway takes the groups back by
+// itself, as in weir migrate failback. The standby disks are left as they are, because they may
+// hold the lost gateway's unsent writes.
 func (s *Manager) takeFromLost(ctx context.Context, in api.FailbackRequest) (api.FailbackRun, error) {
 	otherFlags := len(in.To) > 0 || in.Hold || in.Dir != "" || in.Libvirt != "" || in.Reclaim != ""
 	if s.atNode() || otherFlags {
 		return api.FailbackRun{}, fmt.Errorf("%w: give --lost at the home gateway, without --to, --hold, --dir, --libvirt, --release or --undo", api.ErrInvalid)
 	}
+
 	state, err := s.exchange(ctx, failback.Report{})
 	if err != nil {
 		return api.FailbackRun{}, s.adviseAlone(err)
 	}
+
 	groups, err := s.findStranded(ctx, in.FailbackScope, state.Runs)
 	if err != nil {
 		return api.FailbackRun{}, err
 	}
-	run := api.FailbackRun{ID: "lost", FailbackScope: in.FailbackScope, Stage: api.StageWaiting, Started: time.Now().UTC()}
+
+	run := api.FailbackRun{
+		ID:            "lost",
+		FailbackScope: in.FailbackScope,
+		Stage:         api.StageWaiting,
+		Started:       time.Now().UTC(),
+	}
+
 	var points []string // the effects contain times that are only estimates
 	for _, g := range groups {
 		effect, err := s.checkStranded(ctx, g)
 		if err != nil {
 			return api.FailbackRun{}, err
 		}
+
 		points = append(points, fmt.Sprint(g.id(), g.seen.GetGatewayName(), g.seen.GetHead().GetEnd(), g.seen.Obstacle() != nil))
 		run.Effects = append(run.Effects, effect)
-		run.Machines = append(run.Machines, api.FailbackMachine{Name: g.Name, GroupID: g.id(), Home: s.c.Proc.CertName, Served: true, Lost: true})
+
+		run.Machines = append(run.Machines, api.FailbackMachine{
+			Name:    g.Name,
+			GroupID: g.id(),
+			Home:    s.c.Proc.CertName,
+			Served:  true,
+			Lost:    true,
+		})
 	}
+
 	if ok, err := confirmed(&run, in, failback.Digest(points)); !ok {
 		return run, err
 	}
+
 	ctx = context.WithoutCancel(ctx) // the cancellation alone would leave the volumes at neither site
 	defer s.agent.Retry()
+
 	for i, g := range groups {
 		if err := s.takeStranded(ctx, g, state.Runs); err != nil {
 			return run, fmt.Errorf("group %s: %w", g.Name, err)
@@ -62,37 +83,44 @@ func (s *Manager) takeFromLost(ctx context.Context, in api.FailbackRequest) (api
 		g.Event("warning", "failback.authorized", "a failback without the serving gateway was authorized: "+run.Effects[i])
 		run.Notes = append(run.Notes, g.nextSteps())
 	}
+
 	run.Stage, run.Effects = api.StageStarting, nil
 	return run, nil
 }
 
-// findStranded returns the read-only groups of this gateway that a scope names. A gateway knows a plan only from its failback.
+// findStranded returns the read-only groups of this gateway that a scope names. A gateway knows a
+// plan only from its failback.
 func (s *Manager) findStranded(ctx context.Context, scope api.FailbackScope, runs []api.FailbackRun) (found []stranded, _ error) {
 	st, err := s.c.Cluster.Refresh(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	run, _ := scope.Find(runs) // there need not be one
 	for _, g := range s.c.Groups.Serving() {
 		seen := cluster.GroupByID(st, g.Path.ID().String())
 		if seen == nil {
 			continue
 		}
+
 		names := []string{g.Name, g.Path.ID().String(), s.c.Proc.CertName + "/" + g.Name, describe.GroupName(seen), seen.GetMachine().GetName()}
 		for _, v := range g.Path.Volumes() {
 			names = append(names, v.Name())
 		}
+
 		named := scope.Machine != "" && slices.Contains(names, scope.Machine)
 		inRun := slices.ContainsFunc(run.Machines, func(m api.FailbackMachine) bool { return m.Served && m.GroupID == g.Path.ID().String() })
 		if (named || inRun) && seen.GetGatewayName() != s.c.Proc.CertName {
 			found = append(found, stranded{g, seen})
 		}
 	}
+
 	if len(found) == 0 {
 		return nil, api.WithAdvice(fmt.Errorf("%w: this gateway has no outdated volumes of %s", api.ErrNotFound, scope.Title()),
 			api.Steps(api.Step("give the name of a volume or a group that is read-only here; to list the groups", "weir group list"),
 				api.Step("to fetch a group that this gateway does not have", "weir group restore --from GATEWAY/GROUP")))
 	}
+
 	return found, nil
 }
 
@@ -112,6 +140,7 @@ func (s *Manager) checkStranded(ctx context.Context, g stranded) (effect string,
 			api.Steps("a gateway counts as lost once it has been unreachable for 15 seconds",
 				api.Step("to bring the volumes home with all their writes, run at a provider node and then here", command)))
 	}
+
 	h, err := homeVolumes{s.c}.check(ctx, g.Group, g.Path.ID())
 	if err != nil {
 		return "", err
@@ -119,10 +148,12 @@ func (s *Manager) checkStranded(ctx context.Context, g stranded) (effect string,
 	if remote.Elsewhere != nil && !h.HandedOver() { // a machine writes to the disks of its cutover
 		return "", errNotServed(g.seen)
 	}
+
 	release, err := g.Shared.Access.Guard(ctx, "is being failed back", g.VolumeIDs()...)
 	if err != nil {
 		return "", err
 	}
+
 	release()
 	loss := fmt.Sprintf("The writes that gateway %s has not sent are lost. They amount to %s, plus any later writes.", h.Name, describe.Loss(remote).Text())
 	point := fmt.Sprintf("recovery point %d of %s", h.Point.End, api.TimeText(h.Time))
@@ -132,11 +163,13 @@ func (s *Manager) checkStranded(ctx context.Context, g stranded) (effect string,
 		loss = fmt.Sprintf("All writes after point %d are lost, because the provider cannot read the later points.", readable.End)
 		point = fmt.Sprintf("recovery point %d", readable.End)
 	}
+
 	return fmt.Sprintf("%s Group %s returns at its %s. Make sure that no host still uses it at gateway %s.\n%s",
 		loss, g.Name, point, h.Name, volumeEffects(g.Group, h)), nil
 }
 
-// takeStranded ends the part of a group in any failback of the cluster, and starts to take it back. It can be repeated.
+// takeStranded ends the part of a group in any failback of the cluster, and starts to take it back.
+// It can be repeated.
 func (s *Manager) takeStranded(ctx context.Context, g stranded, runs []api.FailbackRun) error {
 	for _, r := range runs {
 		if !unfinished(r) || !slices.ContainsFunc(r.Machines, func(m api.FailbackMachine) bool { return m.GroupID == g.id() && m.LeftOut == "" }) {
@@ -146,15 +179,18 @@ func (s *Manager) takeStranded(ctx context.Context, g stranded, runs []api.Failb
 			return err
 		}
 	}
+
 	p, err := s.gateway.Permits.Load(g.id())
 	if err != nil {
 		return err
 	}
+
 	if p.Open() { // the data that it has fetched is used
 		if err := s.gateway.Reclaim(ctx, p, func(context.Context) error { return nil }); err != nil {
 			return err
 		}
 	}
+
 	if _, err = s.c.Returns.StartFailback(ctx, g.Name, api.FailbackStart{Lost: true}); err != nil {
 		homeVolumes{s.c}.Unpin(p)
 	}
@@ -166,11 +202,13 @@ func (g stranded) nextSteps() string {
 	lost, live := g.seen.GetGatewayName(), g.seen.GetMachine().GetLive()
 	steps := []string{api.Step("if gateway "+lost+" returns, its volumes are outdated; copy any unsent writes that you need from them, and then run there",
 		"weir group delete "+shell.Word(g.seen.GetName()))}
+
 	var commands []string
 	for _, d := range live.GetDisks() {
 		commands = append(commands, shell.Join("weir", "disk", "add", d.GetVolume(), d.GetKind(), d.GetPath(),
 			"--node", cmp.Or(d.GetNode(), live.GetNode()), "--policy", "overwrite"))
 	}
+
 	if len(commands) > 0 {
 		steps = append(steps, api.Step("its volumes were the standby disks; after that deletion, or if it is gone for good, reuse them by running here", commands...))
 	}

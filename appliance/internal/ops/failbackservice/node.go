@@ -40,10 +40,12 @@ func (n nodeTasks) execute(ctx context.Context, o failback.Order, report func(ap
 	default:
 		err = fmt.Errorf("a node has no task %q", o.Task)
 	}
+
 	return result, err
 }
 
-// grantFailedOver lets the gateways of this node's site take the VMs that it has failed over. The gateway on a VM's host then protects it.
+// grantFailedOver lets the gateways of this node's site take the VMs that it has failed over. The
+// gateway on a VM's host then protects it.
 func (n nodeTasks) grantFailedOver(ctx context.Context) {
 	type grant struct{ group, gateway string }
 	granted := map[grant]uint64{} // the term of the failover
@@ -67,9 +69,15 @@ func (n nodeTasks) grant(ctx context.Context, group, gateway string, allow bool)
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
-	_, err = rpc.NewRightsClient(n.Cluster.Conn).Grant(ctx, &rpc.GrantRequest{Group: id.UUID[:], Gateway: gateway, Withdraw: !allow})
+
+	_, err = rpc.NewRightsClient(n.Cluster.Conn).Grant(ctx, &rpc.GrantRequest{
+		Group:    id.UUID[:],
+		Gateway:  gateway,
+		Withdraw: !allow,
+	})
 	if !allow && errors.Is(err, rpc.ErrUnknown) || allow && errors.Is(err, rpc.ErrInUse) { // it has no right, or still counts as the owner
 		return nil
 	}
@@ -80,10 +88,12 @@ func (n nodeTasks) prepare(ctx context.Context, o failback.Order) (result failba
 	if err := n.grant(ctx, o.Group, o.Home, true); err != nil {
 		return result, err
 	}
+
 	g, err := n.awaitProtector(ctx, o)
 	if err != nil {
 		return result, err
 	}
+
 	base, err := n.basePoint(ctx, o, g.GetMachine().GetLive())
 	if err != nil {
 		return result, err
@@ -94,6 +104,7 @@ func (n nodeTasks) prepare(ctx context.Context, o failback.Order) (result failba
 	if result.Protector, result.Base = g.GetGatewayName(), base.GetName(); result.Base != "" {
 		return result, n.pinBase(ctx, o, base) // that snapshot may expire
 	}
+
 	result.Base = baseName(o)
 	return result, n.namePoint(ctx, base, result.Base)
 }
@@ -129,6 +140,7 @@ func (n nodeTasks) awaitProtector(ctx context.Context, o failback.Order) (*rpc.G
 				n.Proc.Log.Warn("cannot give a domain the disks that its clone has filled", "machine", o.Name, "error", err)
 			}
 		}
+
 		if err := backoff.Sleep(ctx, statusPoll); err != nil {
 			return nil, err
 		}
@@ -141,7 +153,8 @@ func errMoved(o failback.Order) error {
 
 func baseName(o failback.Order) string { return "failback-" + o.Failback }
 
-// basePoint returns the point of the failover. If retention has deleted it, any other point serves, but more blocks are saved.
+// basePoint returns the point of the failover. If retention has deleted it, any other point serves,
+// but more blocks are saved.
 func (n nodeTasks) basePoint(ctx context.Context, o failback.Order, live *rpc.MachinePlace) (*rpc.PointInfo, error) {
 	p, err := n.point(ctx, o.Group, baseName(o), "")
 	if start := live.GetPoint(); errors.Is(err, api.ErrNotFound) && start != nil {
@@ -189,6 +202,7 @@ func (n nodeTasks) releaseBase(ctx context.Context, o failback.Order) error {
 	if err := n.Pins.ForClones().Unpin(ctx, derivedID(o, "base")); err != nil || needed {
 		return apierr.FromCluster(err)
 	}
+
 	base, err := n.point(ctx, o.Group, baseName(o), "")
 	if err == nil {
 		err = n.namePoint(ctx, base, "")
@@ -204,6 +218,7 @@ func (n nodeTasks) handOver(ctx context.Context, o failback.Order) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = n.Cluster.ChangeMachine(ctx, id, func(m *rpc.MachineRecord) error {
 		if live := m.GetLive(); live != nil && (live.GetTerm() != o.Place.Term || live.GetClone() != "" && live.GetClone() != o.Place.Clone) {
 			return errMoved(o)
@@ -223,6 +238,7 @@ func (n nodeTasks) takeBack(ctx context.Context, o failback.Order) error {
 	if err != nil {
 		return err
 	}
+
 	st, err := n.Cluster.Refresh(ctx)
 	if err != nil {
 		return err
@@ -230,6 +246,7 @@ func (n nodeTasks) takeBack(ctx context.Context, o failback.Order) error {
 	if cluster.GroupByID(st, o.Group).GetGatewayName() != o.Protector {
 		return errMoved(o)
 	}
+
 	_, err = n.Cluster.ChangeMachine(ctx, id, func(m *rpc.MachineRecord) error {
 		switch i := slices.IndexFunc(m.Former, func(p *rpc.MachinePlace) bool {
 			return p.GetTerm() == o.Place.Term && (p.GetClone() == "" || p.GetClone() == o.Place.Clone)
@@ -242,37 +259,44 @@ func (n nodeTasks) takeBack(ctx context.Context, o failback.Order) error {
 			m.Live = m.Former[i]
 			m.Former = slices.Delete(m.Former, i, i+1)
 		}
+
 		return nil
 	})
 	return err
 }
 
-// tidy removes the name and the rights that only the failback has needed, and completes the standby disks.
+// tidy removes the name and the rights that only the failback has needed, and completes the standby
+// disks.
 func (n nodeTasks) tidy(ctx context.Context, o failback.Order) error {
 	if err := n.releaseBase(ctx, o); err != nil {
 		return err
 	}
+
 	st, err := n.Cluster.Refresh(ctx)
 	g := cluster.GroupByID(st, o.Group)
 	if err != nil || g == nil {
 		return err
 	}
+
 	if o.Served {
 		if err := n.removeSnapshots(ctx, o); err != nil {
 			return err
 		}
 	}
+
 	others := append(describe.StandbyGateways(st, n.Proc.CertName), o.Protector)
 	if o.Canceled {
 		others = []string{o.Home}
 	} else if err := n.addNewDisks(ctx, o, g); err != nil {
 		return err
 	}
+
 	for _, gateway := range others {
 		if gateway != g.GetGatewayName() && gateway != g.GetMachine().GetHome().GetGateway() && gateway != n.homeOf(g) {
 			err = errors.Join(err, n.grant(ctx, o.Group, gateway, false))
 		}
 	}
+
 	if o.Plan != "" && !o.Canceled {
 		_, _ = n.Plans.CheckPlan(ctx, o.Plan) // otherwise the next periodic check renews its readiness
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// observer is the failback.Observer of a node. Its texts contain no ages, because each change is sent to the gateways.
+// observer is the failback.Observer of a node. Its texts contain no ages, because each change is
+// sent to the gateways.
 type observer struct{ cluster *cluster.Client }
 
 func (o observer) Absence(daemon failback.Caller) string {
@@ -22,12 +23,14 @@ func (o observer) Absence(daemon failback.Caller) string {
 		}
 		return ""
 	}
+
 	switch o.cluster.LocalNode.KnownContact(daemon.Name).State {
 	case contact.Unreachable:
 		return "is unreachable"
 	case contact.Stopped:
 		return "was stopped"
 	}
+
 	return ""
 }
 
@@ -59,5 +62,6 @@ func (o observer) Refusal(group string) string {
 		return api.Obstacle("the newest recovery points cannot be read, because data at the provider is damaged",
 			api.Step("check the disks of the provider nodes; to repair the data from other nodes", "weir scrub"))
 	}
+
 	return ""
 }

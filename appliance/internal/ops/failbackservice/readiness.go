@@ -23,7 +23,8 @@ const (
 	readinessTimeout = 2 * time.Minute
 )
 
-// readiness makes a dry run of a failback for each VM that is protected at its home, and for each group of attached volumes there.
+// readiness makes a dry run of a failback for each VM that is protected at its home, and for each
+// group of attached volumes there.
 type readiness struct {
 	images *images
 
@@ -39,7 +40,8 @@ type dryRun struct {
 	obstacle string
 }
 
-// Home returns the place of a protected VM for its record in the cluster, with the reason why it could not fail back there.
+// Home returns the place of a protected VM for its record in the cluster, with the reason why it
+// could not fail back there.
 func (s *Manager) Home(machine string) *rpc.MachineHome {
 	home := s.c.VMs.Home(machine)
 	if home != nil {
@@ -74,12 +76,14 @@ func (r *readiness) refresh(ctx context.Context, g *group.Group, seen *rpc.Group
 	if m.GetKind() != api.SourceVM || m.GetLive() != nil || protectorOf(seen) != s.Proc.CertName || m.GetHome().GetGateway() != s.Proc.CertName {
 		return dryRun{}
 	}
+
 	source, _ := s.VMs.Source(g.Name)
 	protection, _ := s.Protections.Protection(g.Name)
 	_, busy := g.Gate.InProgress(gate.RestoreMachine, gate.UnfinishedRestore, gate.MachineFailback, gate.Adoption, gate.Cutover)
 	if busy || source.Libvirt == "" || protection.Point == nil || m.SightingBy(s.Proc.CertName).GetState() == rpc.SightingLeft {
 		return dryRun{}
 	}
+
 	inputs := fmt.Sprint(g.Path.ID(), m.GetHome().GetDisks(), source.Exclude)
 	for _, v := range seen.GetVolumes() {
 		if v.GetPartial() {
@@ -87,13 +91,26 @@ func (r *readiness) refresh(ctx context.Context, g *group.Group, seen *rpc.Group
 		}
 		inputs += fmt.Sprint(v.GetName(), v.GetSize())
 	}
+
 	last, began := r.result(g.Name), s.Proc.Clock.Now()
 	if last.inputs == inputs && began.Before(last.next) {
 		return last
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, readinessTimeout)
 	defer cancel()
-	p := failback.Permit{Group: g.Path.ID().String(), Machine: g.Name, Domain: failback.Domain{Libvirt: source.Libvirt, UUID: source.UUID, Exclude: source.Exclude, Name: m.GetHome().GetDomain()}}
+
+	p := failback.Permit{
+		Group:   g.Path.ID().String(),
+		Machine: g.Name,
+		Domain: failback.Domain{
+			Libvirt: source.Libvirt,
+			UUID:    source.UUID,
+			Exclude: source.Exclude,
+			Name:    m.GetHome().GetDomain(),
+		},
+	}
+
 	plan, err := s.inspect(ctx, p, "")
 	if err == nil {
 		if !plan.Guarded {
@@ -101,6 +118,7 @@ func (r *readiness) refresh(ctx context.Context, g *group.Group, seen *rpc.Group
 		}
 		return dryRun{inputs: inputs, next: began.Add(readinessEvery)}
 	}
+
 	next := dryRun{inputs: inputs, failed: true, obstacle: last.obstacle}
 	if last.failed { // a single failure may come from a VM that is just being changed
 		next.next = began.Add(max(readinessRetry, 20*s.Proc.Clock.Now().Sub(began)))
@@ -109,16 +127,18 @@ func (r *readiness) refresh(ctx context.Context, g *group.Group, seen *rpc.Group
 			next.obstacle = fmt.Sprintf("%.600s\n%.600s", strings.Join(strings.Fields(problem.Cause()), " "), problem.Action)
 		}
 	}
+
 	return next
 }
 
-// refreshVolumes is refresh for attached volumes. It also stores the result, because nothing else writes their record
-// while they are at home.
+// refreshVolumes is refresh for attached volumes. It also stores the result, because nothing else
+// writes their record while they are at home.
 func (r *readiness) refreshVolumes(ctx context.Context, g *group.Group, seen *rpc.GroupStatus) dryRun {
 	self := g.Proc.CertName
 	if seen.GetGatewayName() != self || seen.GetMachine().GetLive() != nil || g.Diverged.Get() != nil || len(g.Path.Volumes()) == 0 {
 		return dryRun{}
 	}
+
 	result := r.result(g.Name)
 	if now := g.Proc.Clock.Now(); !now.Before(result.next) {
 		result = dryRun{next: now.Add(readinessRetry)} // the check only lists a directory
@@ -126,14 +146,17 @@ func (r *readiness) refreshVolumes(ctx context.Context, g *group.Group, seen *rp
 			result.obstacle = fmt.Sprintf("%.600s\nfree space in the gateway's data directory", err)
 		}
 	}
+
 	if recorded := seen.GetMachine().GetHome().GetFailbackObstacle(); (recorded == "") == (result.obstacle == "") {
 		return result
 	}
+
 	_, _ = g.Cluster.ChangeMachine(ctx, g.Path.ID(), func(m *rpc.MachineRecord) error { // the next poll tries again
 		if m.Live == nil && m.Kind == "" {
 			m.Home = &rpc.MachineHome{Gateway: self, FailbackObstacle: result.obstacle}
 		}
 		return nil
 	})
+
 	return result
 }

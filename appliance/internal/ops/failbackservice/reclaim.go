@@ -19,7 +19,8 @@ const reclaimWait = 3 * time.Second
 
 // reclaimer ends the failback of a VM or of attached volumes at home.
 type reclaimer interface {
-	// fetched reports whether the failback of a permit has left data that a reclaim would use or remove.
+	// fetched reports whether the failback of a permit has left data that a reclaim would use or
+	// remove.
 	fetched(ctx context.Context, p failback.Permit) (bool, error)
 	reclaimEffect(ctx context.Context, p failback.Permit, kind string) (string, error)
 	reclaim(ctx context.Context, p failback.Permit, kind string, online bool) error
@@ -39,7 +40,8 @@ func reclaimAdvice(scope api.FailbackScope) string {
 		api.Step("or return the images to their state before the failback", scope.Command()+" --undo"))
 }
 
-// adviseAlone adds reclaimAdvice to the error of an exchange, if the cluster is unreachable and a VM of this host depends on it.
+// adviseAlone adds reclaimAdvice to the error of an exchange, if the cluster is unreachable and a
+// VM of this host depends on it.
 func (s *Manager) adviseAlone(err error) error {
 	if err == nil || errors.Is(err, api.ErrConflict) || s.up() != nil {
 		return err
@@ -58,22 +60,37 @@ func (s *Manager) reclaim(ctx context.Context, in api.FailbackRequest) (run api.
 	case s.atNode() || len(in.To) > 0 || in.Hold || in.Dir != "" || in.Libvirt != "":
 		return run, fmt.Errorf("%w: give --%s at the home gateway, without --to, --hold, --dir or --libvirt", api.ErrInvalid, in.Reclaim)
 	}
+
 	permits, online, err := s.reclaimable(ctx, in.FailbackScope)
 	if err != nil {
 		return run, err
 	}
-	run = api.FailbackRun{ID: permits[0].Failback, FailbackScope: in.FailbackScope, Stage: api.StageCanceling, Reason: "this host continues without the standby site"}
+
+	run = api.FailbackRun{
+		ID:            permits[0].Failback,
+		FailbackScope: in.FailbackScope,
+		Stage:         api.StageCanceling,
+		Reason:        "this host continues without the standby site",
+	}
+
 	for _, p := range permits {
 		effect, err := s.reclaimerOf(p).reclaimEffect(ctx, p, in.Reclaim)
 		if err != nil {
 			return run, err
 		}
 		run.Effects = append(run.Effects, effect)
-		run.Machines = append(run.Machines, api.FailbackMachine{Name: p.Machine, GroupID: p.Group, Home: s.c.Proc.CertName, Served: p.Served})
+		run.Machines = append(run.Machines, api.FailbackMachine{
+			Name:    p.Machine,
+			GroupID: p.Group,
+			Home:    s.c.Proc.CertName,
+			Served:  p.Served,
+		})
 	}
+
 	if ok, err := confirmed(&run, in, failback.Digest(run.Effects)); !ok {
 		return run, err
 	}
+
 	for i, p := range permits {
 		reclaim := func(ctx context.Context) error { return s.reclaimerOf(p).reclaim(ctx, p, in.Reclaim, online) }
 		if err := s.gateway.Reclaim(ctx, p, reclaim); err != nil {
@@ -82,11 +99,13 @@ func (s *Manager) reclaim(ctx context.Context, in api.FailbackRequest) (run api.
 		s.c.Proc.Event("warning", "failback.reclaimed", fmt.Sprintf("failback %s was ended at this host: %s", p.Failback, run.Effects[i]))
 		run.Notes = append(run.Notes, s.reclaimerOf(p).nextAfterReclaim(ctx, p, online))
 	}
+
 	run.Stage, run.Ended, run.Effects = api.StageCanceled, time.Now().UTC(), nil
 	return run, nil
 }
 
-// reclaimable returns the permits of a scope, unless the cluster answers that their failback continues.
+// reclaimable returns the permits of a scope, unless the cluster answers that their failback
+// continues.
 func (s *Manager) reclaimable(ctx context.Context, scope api.FailbackScope) (permits []failback.Permit, online bool, _ error) {
 	all, damage := permitFiles{s.c}.all()
 	asPlan := api.FailbackScope{Plan: scope.Machine}
@@ -94,8 +113,10 @@ func (s *Manager) reclaimable(ctx context.Context, scope api.FailbackScope) (per
 		slices.ContainsFunc(all, func(p failback.Permit) bool { return p.In(asPlan) }) {
 		scope = asPlan
 	}
+
 	asking, cancel := context.WithTimeout(ctx, reclaimWait)
 	defer cancel()
+
 	state, unreachable := s.exchange(asking, failback.Report{})
 	for _, p := range all {
 		// A permit of release 0.4.0 does not name its plan.
@@ -103,11 +124,13 @@ func (s *Manager) reclaimable(ctx context.Context, scope api.FailbackScope) (per
 		if p.Role != failback.AtHome || !p.In(scope) && known.FailbackScope != scope {
 			continue
 		}
+
 		if i := slices.IndexFunc(state.Runs, func(r api.FailbackRun) bool { return r.ID == p.Failback && unfinished(r) }); i >= 0 {
 			r := state.Runs[i]
 			return nil, true, api.Advise(fmt.Errorf("%w: the standby site is reachable, and the failback of %s continues", api.ErrConflict, r.Title()),
 				"%s", failback.HowToEnd(r.FailbackScope, r.Stage))
 		}
+
 		guarded, err := s.reclaimerOf(p).fetched(ctx, p)
 		if g, closed := s.c.Groups.Find(p.Group); closed == nil {
 			if op, restoring := g.Gate.InProgress(gate.RestoreMachine, gate.UnfinishedRestore); restoring {
@@ -115,6 +138,7 @@ func (s *Manager) reclaimable(ctx context.Context, scope api.FailbackScope) (per
 				err = api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, text), "%s", advice)
 			}
 		}
+
 		if err != nil {
 			return nil, false, err
 		}
@@ -122,10 +146,12 @@ func (s *Manager) reclaimable(ctx context.Context, scope api.FailbackScope) (per
 			permits = append(permits, p)
 		}
 	}
+
 	if len(permits) == 0 {
 		return nil, false, errors.Join(fmt.Errorf("%w: no failback of %s keeps a VM on this host from starting, or has overwritten a volume",
 			api.ErrNotFound, scope.Title()), damage)
 	}
+
 	return permits, unreachable == nil, nil
 }
 
@@ -145,11 +171,13 @@ func (*images) nextAfterReclaim(ctx context.Context, p failback.Permit, online b
 		shell.Join("virsh", "-c", p.Domain.Libvirt, "start", domain.Name))
 }
 
-// checkpoint returns the state that a reclaim of the given kind restores, or nil if the images were not written.
+// checkpoint returns the state that a reclaim of the given kind restores, or nil if the images were
+// not written.
 func (s *images) checkpoint(ctx context.Context, p failback.Permit, kind string) (*vmrestore.Checkpoint, imageRecord, error) {
 	if guarded, err := vmrestore.Guarded(ctx, s.targetOf(p)); err != nil || !guarded {
 		return nil, imageRecord{}, err
 	}
+
 	r, err := load[imageRecord](s.Proc, p.Group, imagesFile)
 	wanted, other, flag, why := r.Latest, r.Original, " --undo", "no recovery point has arrived completely"
 	if kind == api.ReclaimUndo {
@@ -158,6 +186,7 @@ func (s *images) checkpoint(ctx context.Context, p failback.Permit, kind string)
 	if err != nil || wanted != nil {
 		return wanted, r, err
 	}
+
 	err = fmt.Errorf("%w: machine %s was left unchanged, because %s", api.ErrConflict, p.Machine, why)
 	if other != nil {
 		err = api.Advise(err, "%s", api.Step("run instead", api.FailbackScope{Machine: p.Machine}.Command()+flag))
@@ -177,17 +206,20 @@ func (s *images) reclaimEffect(ctx context.Context, p failback.Permit, kind stri
 	}
 }
 
-// reclaim returns the VM to a checkpoint, and lets it start. It can be repeated after an interruption.
+// reclaim returns the VM to a checkpoint, and lets it start. It can be repeated after an
+// interruption.
 func (s *images) reclaim(ctx context.Context, p failback.Permit, kind string, online bool) error {
 	s.copyOf(p.Group).close()
 	c, r, err := s.checkpoint(ctx, p, kind)
 	if err == nil {
 		err = s.VMs.AllowStart(ctx, p.Machine)
 	}
+
 	if err == nil && c != nil {
 		r.Synced = vmrestore.Result{}
 		err = s.journalOf(p, &r).Rollback(ctx, s.targetOf(p), c)
 	}
+
 	if err == nil && online {
 		err = s.clearMark(ctx, p)
 	}

@@ -29,7 +29,8 @@ import (
 // homeVolumes implements failback.Images for a group of attached volumes.
 type homeVolumes struct{ Components }
 
-// find returns the local group that a permit overwrites, and the ID of the cluster's group. They differ at a replacement gateway.
+// find returns the local group that a permit overwrites, and the ID of the cluster's group. They
+// differ at a replacement gateway.
 func (s homeVolumes) find(p failback.Permit) (*group.Group, ident.GroupID, error) {
 	from, err := groupID(p.Group)
 	if err != nil {
@@ -57,15 +58,18 @@ func (s homeVolumes) propose(ctx context.Context, o failback.Order) (proposal, e
 		p.Effect = "Group " + o.GroupName + " is created on this gateway, and all of its data is fetched."
 		return p, nil
 	}
+
 	p.order.GroupName = entry.Name
 	g, from, err := s.find(failback.Permit{Group: o.Group, Machine: entry.Name})
 	if err != nil {
 		return p, err
 	}
+
 	h, err := s.check(ctx, g, from)
 	if err != nil {
 		return p, err
 	}
+
 	p.Effect = volumeEffects(g, h)
 	if hosts := hostsOf(g); hosts != "" {
 		p.warning = "The failback waits until the outdated volumes are unmounted and detached: " + hosts + "."
@@ -87,17 +91,20 @@ func (s homeVolumes) check(ctx context.Context, g *group.Group, from ident.Group
 		return h, api.Advise(fmt.Errorf("%w: this gateway has another group with the name %s", api.ErrConflict, g.Name),
 			"delete its volumes or move them to another group, or choose another gateway with --to")
 	}
+
 	if op, moving := g.Gate.InProgress(gate.Cutover, gate.StoppedCutover); moving {
 		text, advice := op.Describe(g.Name)
 		return h, api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, text), "%s", advice)
 	}
+
 	if err := g.Shared.Owner.CheckRestorable(ctx, g.Home, from); err != nil {
 		return h, err
 	}
 	return h, restoregroup.CheckFits(ctx, g, h)
 }
 
-// awaitReadOnly gives a gateway that has just started or reconnected the time to learn that it has lost a group.
+// awaitReadOnly gives a gateway that has just started or reconnected the time to learn that it has
+// lost a group.
 func awaitReadOnly(ctx context.Context, g *group.Group) error {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
@@ -113,11 +120,13 @@ func volumeEffects(g *group.Group, h replicate.Head) string {
 	if !restoregroup.WritesInPlace(g, h.Point.Group) {
 		return "Group " + g.Name + " is replaced, and all of its data is fetched. Its present volumes, if it has any, are kept as a branch."
 	}
+
 	effects := []string{"Group " + g.Name + " gets the content that it has at the standby site."}
 	var names []string
 	for _, v := range h.Volumes {
 		names = append(names, v.Name)
 	}
+
 	for _, v := range g.Path.Volumes() {
 		i := slices.IndexFunc(h.Volumes, func(x chain.VolumeState) bool { return x.Volume == v.ID() })
 		returns := i >= 0 && !h.Volumes[i].Partial
@@ -135,11 +144,13 @@ func volumeEffects(g *group.Group, h replicate.Head) string {
 			effects = append(effects, "Volume "+v.Name()+" is overwritten.")
 		}
 	}
+
 	for _, v := range h.Volumes {
 		if group.VolumeIn(g.Path, v.Volume.String()) == nil && !ident.IsIncoming(v.Name) {
 			effects = append(effects, "Volume "+v.Name+" is created.")
 		}
 	}
+
 	return strings.Join(append(effects, "Unsent writes are first saved in "+restoregroup.UnsentDir(g.Proc)+"."), " ")
 }
 
@@ -154,6 +165,7 @@ func (s homeVolumes) Save(ctx context.Context, p failback.Permit, snapshot strin
 			return api.UnsentWrites{}, err
 		}
 	}
+
 	g, from, err := s.find(p)
 	if err == nil {
 		_, err = s.check(ctx, g, from)
@@ -169,11 +181,14 @@ func (s homeVolumes) Sync(ctx context.Context, p failback.Permit, last api.Point
 	if err != nil {
 		return err
 	}
+
 	h, err := s.head(ctx, from)
 	if err != nil {
 		return err
 	}
+
 	follower := restoregroup.FollowerOf(g)
+
 	if last != (api.Point{}) {
 		if !h.HandedOver() || uint64(h.Point.End) != last.End {
 			return errNotHandedOver(p)
@@ -182,6 +197,7 @@ func (s homeVolumes) Sync(ctx context.Context, p failback.Permit, last api.Point
 			return err
 		}
 	}
+
 	_, err = follower.Advance(ctx, h, report)
 	return err
 }
@@ -213,7 +229,8 @@ func keepHostsOut(ctx context.Context, g *group.Group) error {
 	return err
 }
 
-// Retract counts the group as running once this gateway has taken it, because the standby site cannot simply resume then.
+// Retract counts the group as running once this gateway has taken it, because the standby site
+// cannot simply resume then.
 func (s homeVolumes) Retract(ctx context.Context, p failback.Permit) (running bool, _ error) {
 	from, err := groupID(p.Group)
 	if err != nil {
@@ -228,6 +245,7 @@ func (s homeVolumes) Release(ctx context.Context, p failback.Permit, _ bool) err
 	if err != nil {
 		return err
 	}
+
 	if g.Path.ID() != from || g.Diverged.Get() != nil {
 		h, err := s.head(ctx, from)
 		if err != nil {
@@ -240,6 +258,7 @@ func (s homeVolumes) Release(ctx context.Context, p failback.Permit, _ bool) err
 			return err
 		}
 	}
+
 	if g, err = s.awaitDecided(ctx, p.Machine); err != nil {
 		return err
 	}
@@ -293,6 +312,7 @@ func (s homeVolumes) reclaimEffect(ctx context.Context, p failback.Permit, kind 
 	if err != nil {
 		return "", err
 	}
+
 	kept := g.Record.Get().KeptPoint().Point
 	switch fetched, err := s.fetched(ctx, p); {
 	case !fetched:
@@ -303,6 +323,7 @@ func (s homeVolumes) reclaimEffect(ctx context.Context, p failback.Permit, kind 
 		return "", api.Advise(fmt.Errorf("%w: group %s was left unchanged, because it has no complete recovery point", api.ErrConflict, g.Name),
 			"%s", api.Step("run instead", api.FailbackScope{Machine: g.Name}.Command()+" --undo"))
 	}
+
 	return fmt.Sprintf("Group %s gets its recovery point %d. That lacks its later writes, and any unsent writes from before the failover. "+
 		"The access rules and secrets from before the failover apply, and newer volumes are closed until you set their rules. "+
 		"You cannot use --undo afterwards.", g.Name, kept.End), nil
@@ -319,6 +340,7 @@ func (s homeVolumes) reclaim(ctx context.Context, p failback.Permit, kind string
 	if err := restoregroup.FollowerOf(g).Release(ctx); err != nil {
 		return err
 	}
+
 	_, err = s.awaitDecided(ctx, p.Machine)
 	return err
 }

@@ -17,8 +17,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// homeOf returns the gateway to which a group of attached volumes returns. If the record has never seen the group leave, because it was
-// handed over or moved by an earlier release, that is the gateway that created it.
+// homeOf returns the gateway to which a group of attached volumes returns. If the record has never
+// seen the group leave, because it was handed over or moved by an earlier release, that is the
+// gateway that created it.
 func (c Components) homeOf(g *rpc.GroupStatus) string {
 	m := g.GetMachine()
 	if m.GetKind() != "" || m.GetLive() != nil || len(m.GetFormer()) > 0 {
@@ -35,16 +36,20 @@ func (c Components) servedFacts(g *rpc.GroupStatus) (f failback.Facts, away bool
 	if m.GetLive().GetGateway() == "" { // a machine may have written to disks that the gateway did not adopt
 		f.Place.Disks = nil
 	}
+
 	f.GroupName = cmp.Or(m.GetHome().GetGroup(), g.GetName())
 	f.Name = cmp.Or(m.GetName(), f.Home+"/"+f.GroupName)
 	f.Aliases = []string{f.Group, f.GroupName, f.Home + "/" + f.GroupName, describe.GroupName(g)}
+
 	for _, v := range g.GetVolumes() {
 		f.Aliases = append(f.Aliases, v.GetName())
 	}
+
 	return f, m.GetLive() != nil || (f.Home != "" && f.Home != g.GetGatewayName())
 }
 
-// serverOf returns the gateway that serves a group away from its home, or has handed it over there. Otherwise it returns "".
+// serverOf returns the gateway that serves a group away from its home, or has handed it over there.
+// Otherwise it returns "".
 func serverOf(g *rpc.GroupStatus, home string) string {
 	if g.GetGatewayName() == home || describe.FailedOver(g) {
 		return ""
@@ -58,11 +63,13 @@ func errNotServed(g *rpc.GroupStatus) error {
 		"%s", describe.Relocation(g).Action())
 }
 
-// findGroup returns the group of a machine, or else the only one that has the name or such a volume. It prefers groups that are away.
+// findGroup returns the group of a machine, or else the only one that has the name or such a
+// volume. It prefers groups that are away.
 func (c Components) findGroup(st *rpc.StatusReply, name string) (*rpc.GroupStatus, error) {
 	if g := describe.FindMachine(st.GetGroups(), name); g != nil {
 		return g, nil
 	}
+
 	var found *rpc.GroupStatus
 	var commands []string
 	for _, g := range st.GetGroups() {
@@ -75,29 +82,36 @@ func (c Components) findGroup(st *rpc.StatusReply, name string) (*rpc.GroupStatu
 			found = g
 		}
 	}
+
 	if len(commands) > 1 {
 		return nil, api.Advise(fmt.Errorf("%w: %q is ambiguous", api.ErrConflict, name), "%s", api.Step("run one of these commands", commands...))
 	}
+
 	if found == nil {
 		return nil, api.Advise(fmt.Errorf("%w: machine %q; no plan, group or volume has that name either", api.ErrNotFound, name),
 			"%s", api.Step("to list the machines", "weir machine list"))
 	}
+
 	return found, nil
 }
 
-// resolve turns any name of a machine, a group, a volume or a plan into the scope under which its failback is recorded.
+// resolve turns any name of a machine, a group, a volume or a plan into the scope under which its
+// failback is recorded.
 func (s *Manager) resolve(ctx context.Context, scope api.FailbackScope) (api.FailbackScope, error) {
 	if scope.Plan != "" {
 		return scope, nil
 	}
+
 	st, err := s.c.Cluster.Refresh(ctx)
 	if err != nil {
 		return scope, err
 	}
+
 	continues := slices.ContainsFunc(s.coordinator.Runs(), func(r api.FailbackRun) bool { return r.FailbackScope == scope && unfinished(r) })
 	if continues || describe.FindMachine(st.GetGroups(), scope.Machine).GetMachine().GetKind() != "" {
 		return scope, nil
 	}
+
 	plan := api.FailbackScope{Plan: scope.Machine}
 	_, err = s.c.Plans.StartOrder(ctx, plan.Plan, api.Selection{})
 	isPlan := !errors.Is(err, api.ErrNotFound) && !errors.Is(err, api.ErrInvalid)
@@ -108,6 +122,7 @@ func (s *Manager) resolve(ctx context.Context, scope api.FailbackScope) (api.Fai
 	if err != nil {
 		return scope, err
 	}
+
 	f, away := s.c.servedFacts(g)
 	switch {
 	case isPlan && away:
@@ -117,28 +132,38 @@ func (s *Manager) resolve(ctx context.Context, scope api.FailbackScope) (api.Fai
 	case isPlan:
 		return plan, nil
 	}
+
 	return api.FailbackScope{Machine: f.Name}, nil
 }
 
-// disksOf returns the disks of the failover. If the cluster has no record of them, these are the files that the gateway at the standby
-// site had adopted. A gateway must not choose what a node overwrites, so each needs a sidecar that names one of the group's volumes.
+// disksOf returns the disks of the failover. If the cluster has no record of them, these are the
+// files that the gateway at the standby site had adopted. A gateway must not choose what a node
+// overwrites, so each needs a sidecar that names one of the group's volumes.
 func (n nodeTasks) disksOf(o failback.Order, volumes map[string]failback.Volume) []failback.Disk {
 	if len(o.Place.Disks) > 0 {
 		return o.Place.Disks
 	}
+
 	var disks []failback.Disk
 	for _, path := range o.Adopted {
 		id, _ := disk.RecordedVolume(path) // the status reports a volume without a standby disk
 		for name, v := range volumes {
 			if v.ID == id.String() {
-				disks = append(disks, failback.Disk{Volume: name, Node: n.Proc.CertName, Kind: string(disk.Raw), Path: path})
+				disks = append(disks, failback.Disk{
+					Volume: name,
+					Node:   n.Proc.CertName,
+					Kind:   string(disk.Raw),
+					Path:   path,
+				})
 			}
 		}
 	}
+
 	return disks
 }
 
-// replacedPoint returns the point from which a restore onto disks has continued, for a group whose record does not name it.
+// replacedPoint returns the point from which a restore onto disks has continued, for a group whose
+// record does not name it.
 func (n nodeTasks) replacedPoint(ctx context.Context, o failback.Order) (*rpc.PointInfo, error) {
 	first, err := n.point(ctx, o.Group, "overwrite", "")
 	if err != nil {
@@ -152,14 +177,15 @@ func (n nodeTasks) replacedPoint(ctx context.Context, o failback.Order) (*rpc.Po
 	return before.Points[0], nil
 }
 
-// removeSnapshots removes the names that serving the group at the standby site and its handover have given to points. The points stay
-// until retention deletes them.
+// removeSnapshots removes the names that serving the group at the standby site and its handover
+// have given to points. The points stay until retention deletes them.
 func (n nodeTasks) removeSnapshots(ctx context.Context, o failback.Order) error {
 	automatic := map[string]string{fmt.Sprint(o.Last.End): "cutover-"} // by point, the start of its name
 	if !o.Canceled && len(o.Adopted) > 0 {
 		automatic["overwrite"] = "overwrite"
 		automatic[o.Base] = "replaced-"
 	}
+
 	for label, prefix := range automatic {
 		p, err := n.point(ctx, o.Group, label, "")
 		earlierOverwrite := label == "overwrite" && describe.RPCPoint(p.GetPoint()).Timeline != o.Last.Timeline // unwritten disks need none
@@ -170,5 +196,6 @@ func (n nodeTasks) removeSnapshots(ctx context.Context, o failback.Order) error 
 			return err
 		}
 	}
+
 	return nil
 }

@@ -15,11 +15,12 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// standbyVolumes implements failback.Guests for a group of attached volumes. It finds the group by its UUID, because the name may
-// differ from that at home.
+// standbyVolumes implements failback.Guests for a group of attached volumes. It finds the group by
+// its UUID, because the name may differ from that at home.
 type standbyVolumes struct{ Components }
 
-// Find needs no authorization: a node can fence any group, and the handover disconnects no host and loses no write.
+// Find needs no authorization: a node can fence any group, and the handover disconnects no host and
+// loses no write.
 func (s standbyVolumes) Find(ctx context.Context, o failback.Order) (_ failback.Domain, planned bool, _ error) {
 	g, err := s.awaitDecided(ctx, o.Group)
 	if err == nil {
@@ -69,8 +70,10 @@ func (s standbyVolumes) Stop(ctx context.Context, p failback.Permit, report func
 	if err != nil {
 		return err
 	}
+
 	unguard := func() {}
 	defer func() { unguard() }()
+
 	awaitHosts := func(ctx context.Context) error {
 		for {
 			release, err := g.Shared.Access.Guard(ctx, "is returning to its home gateway", g.VolumeIDs()...)
@@ -85,6 +88,7 @@ func (s standbyVolumes) Stop(ctx context.Context, p failback.Permit, report func
 			}
 		}
 	}
+
 	return migration.HandOver(ctx, g, awaitHosts, func(api.Progress) {})
 }
 
@@ -109,6 +113,7 @@ func (s standbyVolumes) Resume(ctx context.Context, p failback.Permit) error {
 	if err := migration.AbortHandover(ctx, g); err != nil || g.Diverged.Get() == nil {
 		return err
 	}
+
 	h, err := s.head(ctx, g.Path.ID())
 	free := h.Gateway == g.Shared.GatewayID || (h.HandedOver() && h.Name == s.Proc.CertName)
 	if err != nil || !free {
@@ -131,6 +136,7 @@ func (s standbyVolumes) Undefine(ctx context.Context, p failback.Permit) error {
 	if s.Groups.Named(p.Group) == nil {
 		return nil
 	}
+
 	g, err := s.Groups.Find(p.Group)
 	if err != nil {
 		return err
@@ -138,10 +144,12 @@ func (s standbyVolumes) Undefine(ctx context.Context, p failback.Permit) error {
 	if !g.Moved() || uint64(g.Path.Ledger().Committed.End) > p.Last.End {
 		return fmt.Errorf("%w: group %s is kept, because this gateway has taken it again since its handover", api.ErrConflict, g.Name)
 	}
+
 	moved, err := intercept.MoveRepairFiles(g.Proc.Files.FS(), g.Home.Dir(), restoregroup.UnsentDir(g.Proc))
 	for _, path := range moved {
 		g.Event("warning", "failback.unsent", "the blocks that a repair of group "+g.Name+" has saved are now in "+path)
 	}
+
 	if err != nil {
 		return err
 	}

@@ -40,7 +40,14 @@ func TestOnlyAStoppedCopyLeavesItsClone(t *testing.T) {
 		{Node: "p2", Clone: "c"}:                    false,
 		{Node: "p1"}:                                false,
 	} {
-		g := &rpc.GroupStatus{GatewayName: "dr", Machine: &rpc.MachineRecord{Kind: api.SourceServer, Protector: "dr", Live: live}}
+		g := &rpc.GroupStatus{
+			GatewayName: "dr",
+			Machine: &rpc.MachineRecord{
+				Kind:      api.SourceServer,
+				Protector: "dr",
+				Live:      live,
+			},
+		}
 		if isOffOnClone(g, "p1") != want {
 			t.Errorf("%v: want %t", live, want)
 		}

@@ -93,15 +93,30 @@ type Manager struct {
 // New returns a Manager that does no task until Start.
 func New(c Components) *Manager {
 	home := &images{Components: c, copies: map[string]*copyState{}}
-	s := &Manager{c: c, images: home, readiness: &readiness{images: home, results: map[string]dryRun{}},
-		coordinator: &failback.Coordinator{Store: raftStore{c.Cluster}, Observer: observer{c.Cluster}, Event: c.Proc.Event},
-		gateway: &failback.Gateway{Permits: permitFiles{c}, Images: home, Guests: guests{c},
-			HomeVolumes: homeVolumes{c}, StandbyVolumes: standbyVolumes{c}}}
+	s := &Manager{
+		c:         c,
+		images:    home,
+		readiness: &readiness{images: home, results: map[string]dryRun{}},
+		coordinator: &failback.Coordinator{
+			Store:    raftStore{c.Cluster},
+			Observer: observer{c.Cluster},
+			Event:    c.Proc.Event,
+		},
+		gateway: &failback.Gateway{
+			Permits:        permitFiles{c},
+			Images:         home,
+			Guests:         guests{c},
+			HomeVolumes:    homeVolumes{c},
+			StandbyVolumes: standbyVolumes{c},
+		},
+	}
+
 	execute := s.gateway.Execute
 	if s.atNode() {
 		execute = nodeTasks{c}.execute
 		c.Gate.Watch(s.unfinishedAtNode)
 	}
+
 	s.agent = failback.NewAgent(s.exchange, func(ctx context.Context, o failback.Order, report func(api.Progress)) (failback.Result, error) {
 		result, err := execute(ctx, o, report)
 		if o.Served && o.Role == failback.AtStandby {
@@ -112,6 +127,7 @@ func New(c Components) *Manager {
 		}
 		return result, err
 	})
+
 	return s
 }
 
@@ -122,10 +138,12 @@ func (s *Manager) Start() {
 	if s.c.Proc.Role == api.RoleAll {
 		return
 	}
+
 	s.c.Proc.Closers.Run("failbacks", func(ctx context.Context) {
 		s.agent.Run(ctx)
 		s.images.closeAll()
 	})
+
 	if s.atNode() {
 		s.c.Proc.Closers.Run("grants of failed-over VMs", nodeTasks{s.c}.grantFailedOver)
 		s.c.Proc.Closers.Run("returns of servers", nodeTasks{s.c}.assistServers)
@@ -146,26 +164,33 @@ func (s *Manager) exchange(ctx context.Context, in failback.Report) (state failb
 	if err := s.up(); err != nil {
 		return state, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.ElectionGrace)
 	defer cancel()
+
 	if s.atNode() {
 		return s.coordinator.Exchange(ctx, failback.Caller{Name: s.c.Proc.CertName, Node: true}, in)
 	}
+
 	in.Volumes = true
 	report, err := json.Marshal(in)
 	if err != nil {
 		return state, err
 	}
+
 	reply, err := rpc.NewPlansClient(s.c.Cluster.Conn).ExchangeFailbacks(ctx, &rpc.ExchangeFailbacksRequest{Gateway: s.c.Proc.CertName, Report: report})
 	if status.Code(err) == codes.Unimplemented {
 		err = fmt.Errorf("%w: the provider node does not support weir failback", rpc.ErrTooOld)
 	}
+
 	for _, plan := range reply.GetMoves() {
 		s.c.AnnounceMove(plan)
 	}
+
 	if err != nil || len(reply.GetState()) == 0 {
 		return state, apierr.FromCluster(err)
 	}
+
 	err = json.Unmarshal(reply.GetState(), &state)
 	s.c.useLocalNames(state.Orders)
 	return state, err
@@ -179,10 +204,12 @@ func (s *Manager) ExchangeFailbacks(ctx context.Context, in *rpc.ExchangeFailbac
 	if err := s.up(); err != nil {
 		return nil, apierr.ToRPC(err)
 	}
+
 	var report failback.Report
 	if err := json.Unmarshal(in.GetReport(), &report); err != nil {
 		return nil, fmt.Errorf("%w: the report of a failback: %w", rpc.ErrBadRequest, err)
 	}
+
 	caller := failback.Caller{Name: in.GetGateway()}
 	state, err := s.coordinator.Exchange(ctx, caller, report)
 	if err == nil && !report.Volumes {
@@ -191,6 +218,7 @@ func (s *Manager) ExchangeFailbacks(ctx context.Context, in *rpc.ExchangeFailbac
 	if err != nil {
 		return nil, apierr.ToRPC(err)
 	}
+
 	text, err := json.Marshal(state)
 	return &rpc.ExchangeFailbacksReply{State: text, Moves: s.c.Plans.MovesOf(in.GetGateway())}, err
 }
@@ -247,10 +275,12 @@ func (s *Manager) RequestFailback(ctx context.Context, in api.FailbackRequest) (
 		return s.reclaim(ctx, in)
 	}
 	defer s.agent.Retry()
+
 	request := s.authorize
 	if s.atNode() {
 		request = s.begin
 	}
+
 	run, err := request(ctx, in)
 	return s.withDetachSteps(run), err
 }
@@ -264,6 +294,7 @@ func (s *Manager) CancelFailback(ctx context.Context, in api.FailbackCancel) (ap
 		return api.FailbackRun{}, fmt.Errorf("%w: only a provider node can give up a failback with --force", api.ErrInvalid)
 	}
 	defer s.agent.Retry()
+
 	run, _, err := s.find(ctx, in.FailbackScope, failback.Report{})
 	if err == nil && in.Force {
 		err = s.coordinator.Abandon(ctx, run.ID)
@@ -279,7 +310,8 @@ func groupID(text string) (ident.GroupID, error) {
 	return ident.GroupID{UUID: id}, err
 }
 
-// point returns a group's point by its name or number, or its head for api.LatestPoint, even if a snapshot has that name. digest may be empty.
+// point returns a group's point by its name or number, or its head for api.LatestPoint, even if a
+// snapshot has that name. digest may be empty.
 func (c Components) point(ctx context.Context, group, name, digest string) (*rpc.PointInfo, error) {
 	id, err := groupID(group)
 	if err != nil {
@@ -302,7 +334,8 @@ func (c Components) record(ctx context.Context, group string) (*rpc.MachineRecor
 	return c.Cluster.MachineRecord(ctx, id)
 }
 
-// checkAtHome returns an error unless a machine lives on the host of a gateway. A forced failover may have followed the switch.
+// checkAtHome returns an error unless a machine lives on the host of a gateway. A forced failover
+// may have followed the switch.
 func (c Components) checkAtHome(ctx context.Context, group, gateway string) error {
 	m, err := c.record(ctx, group)
 	otherHome := m.GetHome() != nil && m.GetHome().GetGateway() != gateway // attached volumes need not have a record

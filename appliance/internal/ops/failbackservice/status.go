@@ -25,30 +25,48 @@ func (s *Manager) fromPermits() (runs []api.FailbackRun) {
 		if !p.Open() || p.Role != failback.AtHome || slices.ContainsFunc(runs, same) {
 			continue
 		}
+
 		r, over := s.agent.Find(same)
 		if r.ID == "" {
-			r = api.FailbackRun{ID: p.Failback, FailbackScope: p.Scope(), Stage: api.StageWaiting, Machines: []api.FailbackMachine{}}
+			r = api.FailbackRun{
+				ID:            p.Failback,
+				FailbackScope: p.Scope(),
+				Stage:         api.StageWaiting,
+				Machines:      []api.FailbackMachine{},
+			}
 		}
+
 		if r.Action = reclaimAdvice(r.FailbackScope); !over {
 			runs = append(runs, s.withOutage(r, p))
 		}
 	}
+
 	return runs
 }
 
-// withOutage replaces the outdated errors of a failback with the outage of the cluster, if there is one.
+// withOutage replaces the outdated errors of a failback with the outage of the cluster, if there is
+// one.
 func (s *Manager) withOutage(r api.FailbackRun, p failback.Permit) api.FailbackRun {
 	if !s.c.Cluster.Outage().Unreached() {
 		return r
 	}
+
 	r.Machines = slices.Clone(r.Machines)
+
 	if len(r.Machines) == 0 {
-		r.Machines = append(r.Machines, api.FailbackMachine{Name: p.Machine, GroupID: p.Group, Home: s.c.Proc.CertName, Served: p.Served})
+		r.Machines = append(r.Machines, api.FailbackMachine{
+			Name:    p.Machine,
+			GroupID: p.Group,
+			Home:    s.c.Proc.CertName,
+			Served:  p.Served,
+		})
 	}
+
 	for i := range r.Machines {
 		r.Machines[i].Error = api.Obstacle("the provider cluster is unreachable", r.Action)
 		r.Machines[i].Waits = false
 	}
+
 	return r
 }
 
@@ -62,13 +80,15 @@ func (s *Manager) Health() api.Health {
 	return api.Health{State: api.HealthOK}
 }
 
-// OfMachine describes the failback of a group's machine, with the next command and its place. The reason is empty if there is none.
+// OfMachine describes the failback of a group's machine, with the next command and its place. The
+// reason is empty if there is none.
 func (s *Manager) OfMachine(groupID string) (reason, next, at string) {
 	for _, r := range s.Unfinished() {
 		i := slices.IndexFunc(r.Machines, func(m api.FailbackMachine) bool { return m.GroupID == groupID && m.LeftOut == "" })
 		if i < 0 {
 			continue
 		}
+
 		m := r.Machines[i]
 		reason = "it is returning to gateway " + m.Home + ": " + cmp.Or(m.Cause(), m.Progress.What, r.Text())
 		switch {
@@ -79,7 +99,9 @@ func (s *Manager) OfMachine(groupID string) (reason, next, at string) {
 		case r.Stage == api.StageHeld:
 			return reason, r.Command(), "node " + r.Node
 		}
+
 		return reason, r.Command() + " --status", "either site"
 	}
+
 	return "", "", ""
 }

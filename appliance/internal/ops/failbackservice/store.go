@@ -64,6 +64,7 @@ func load[R failback.Permit | imageRecord](p *daemon.Process, group, name string
 	if err != nil {
 		return zero, err
 	}
+
 	var r R
 	object, err := file.Read()
 	if err == nil {
@@ -108,7 +109,8 @@ func (f permitFiles) all() (permits []failback.Permit, damage error) {
 	return permits, damage
 }
 
-// Store passes the group's gate with the first permit of a failback. A replacement host has no group yet.
+// Store passes the group's gate with the first permit of a failback. A replacement host has no
+// group yet.
 func (f permitFiles) Store(p failback.Permit) error {
 	earlier, _ := f.Load(p.Group) // a damaged permit is replaced
 	if g, err := f.Groups.Find(p.Group); err == nil && earlier.Failback != p.Failback {

@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// parallelGroups is the number of groups whose disks are prepared at a time, so that a slow disk does not hold up all other machines.
+// parallelGroups is the number of groups whose disks are prepared at a time, so that a slow disk
+// does not hold up all other machines.
 const parallelGroups = 8
 
 // Failover implements admin.Failovers.
@@ -29,11 +30,19 @@ func (s *Coordinator) Failover(ctx context.Context, in api.FailoverRequest, repo
 	if err != nil {
 		return api.Failover{}, err
 	}
+
 	g, err := site.group(in.Group)
 	if err != nil {
 		return api.Failover{}, err
 	}
-	options := api.FailoverGroupsRequest{Disks: in.Disks, Without: in.Without, Force: in.Force, SkipCompare: in.SkipCompare}
+
+	options := api.FailoverGroupsRequest{
+		Disks:       in.Disks,
+		Without:     in.Without,
+		Force:       in.Force,
+		SkipCompare: in.SkipCompare,
+	}
+
 	done, err := s.run(ctx, site, []*rpc.GroupStatus{g}, batchRequest{FailoverGroupsRequest: options}, report)
 	if err != nil {
 		return api.Failover{}, err
@@ -46,7 +55,8 @@ func (s *Coordinator) FailoverGroups(ctx context.Context, in api.FailoverGroupsR
 	return s.failOver(ctx, batchRequest{FailoverGroupsRequest: in}, report)
 }
 
-// FenceToServe is the first half of FailoverGroups with in.Serve. It chooses the gateways and fences the groups, but serves nothing yet.
+// FenceToServe is the first half of FailoverGroups with in.Serve. It chooses the gateways and
+// fences the groups, but serves nothing yet.
 func (s *Coordinator) FenceToServe(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error) {
 	in.Serve = true
 	return s.failOver(ctx, batchRequest{FailoverGroupsRequest: in, onlyFence: true}, report)
@@ -72,6 +82,7 @@ func (s *Coordinator) failOver(ctx context.Context, in batchRequest, report func
 	if in.Serve && len(in.Without) > 0 {
 		return nil, fmt.Errorf("%w: a gateway serves all volumes of a group, so --without cannot be combined with --serve", api.ErrInvalid)
 	}
+
 	site, err := readSite(ctx, s.proc, s.cluster, s.clones)
 	if err != nil {
 		return nil, err
@@ -82,6 +93,7 @@ func (s *Coordinator) failOver(ctx context.Context, in batchRequest, report func
 	if in.At != "" || !in.Time.IsZero() || len(in.Points) > 0 {
 		site = site.withEmptied(in.Groups)
 	}
+
 	groups, err := site.selectGroups(in.Groups, in.Serve)
 	if err != nil {
 		return nil, err
@@ -102,13 +114,14 @@ func (s *Coordinator) isSnapshot(ctx context.Context, site standbySite, in api.F
 // batch is the failovers of one request.
 type batch []*failover
 
-// run checks all groups before it changes anything, and fences all before it prepares a disk, so that the machines of an application
-// stop replicating at nearly the same time.
+// run checks all groups before it changes anything, and fences all before it prepares a disk, so
+// that the machines of an application stop replicating at nearly the same time.
 func (s *Coordinator) run(ctx context.Context, site standbySite, groups []*rpc.GroupStatus, in batchRequest, report func(api.Progress)) ([]api.Failover, error) {
 	b, err := s.newBatch(ctx, site, groups, in.FailoverGroupsRequest, report)
 	if err != nil {
 		return nil, err
 	}
+
 	if !in.DryRun {
 		for _, f := range b {
 			op := gate.Op{Kind: gate.Failover, Subject: f.plan.ID}
@@ -121,15 +134,18 @@ func (s *Coordinator) run(ctx context.Context, site standbySite, groups []*rpc.G
 			}
 			defer end()
 		}
+
 		if site, err = readSite(ctx, s.proc, s.cluster, s.clones); err != nil { // another failover may have ended before the gate was passed
 			return nil, err
 		}
+
 		for _, f := range b {
 			if err := f.load(site); err != nil {
 				return nil, err
 			}
 		}
 	}
+
 	if in.Serve {
 		return s.serve(ctx, b, in)
 	}
@@ -153,7 +169,8 @@ func (s *Coordinator) checkAndExecute(ctx context.Context, b batch, in api.Failo
 	return pending.execute(ctx)
 }
 
-// newBatch returns a failover for each group, with the disks and exclusions that concern its volumes.
+// newBatch returns a failover for each group, with the disks and exclusions that concern its
+// volumes.
 func (s *Coordinator) newBatch(ctx context.Context, site standbySite, groups []*rpc.GroupStatus, in api.FailoverGroupsRequest, report func(api.Progress)) (batch, error) {
 	var b batch
 	var reporting sync.Mutex
@@ -162,8 +179,19 @@ func (s *Coordinator) newBatch(ctx context.Context, site standbySite, groups []*
 		if err := describe.CheckNotRetired(g); err != nil {
 			return nil, err
 		}
-		f := &failover{proc: s.proc, cluster: s.cluster, in: api.FailoverRequest{Group: describe.UUID(g.GetGroup()), Disks: map[string]string{},
-			Force: in.Force, SkipCompare: in.SkipCompare}, serve: in.Serve}
+
+		f := &failover{
+			proc:    s.proc,
+			cluster: s.cluster,
+			in: api.FailoverRequest{
+				Group:       describe.UUID(g.GetGroup()),
+				Disks:       map[string]string{},
+				Force:       in.Force,
+				SkipCompare: in.SkipCompare,
+			},
+			serve: in.Serve,
+		}
+
 		name := describe.GroupName(g)
 		f.report = func(p api.Progress) {
 			reporting.Lock()
@@ -173,12 +201,14 @@ func (s *Coordinator) newBatch(ctx context.Context, site standbySite, groups []*
 			}
 			report(p)
 		}
+
 		if err := f.load(site); err != nil {
 			return nil, err
 		}
 		if err := f.choosePoint(ctx, in); err != nil {
 			return nil, err
 		}
+
 		for _, v := range f.volumes() {
 			volume := v.GetName()
 			owners[volume] = append(owners[volume], name)
@@ -189,16 +219,20 @@ func (s *Coordinator) newBatch(ctx context.Context, site standbySite, groups []*
 				f.in.Without = append(f.in.Without, volume)
 			}
 		}
+
 		if err := f.load(site); err != nil { // with the disks and exclusions
 			return nil, err
 		}
+
 		b = append(b, f)
 	}
+
 	for id := range in.Points {
 		if !slices.ContainsFunc(b, func(f *failover) bool { return f.plan.ID == id }) {
 			return nil, fmt.Errorf("%w: a point is given for %q, which is not the UUID of one of the groups", api.ErrInvalid, id)
 		}
 	}
+
 	for _, volume := range slices.AppendSeq(slices.Clone(in.Without), maps.Keys(in.Disks)) {
 		switch names := owners[volume]; {
 		case len(names) == 0:
@@ -208,6 +242,7 @@ func (s *Coordinator) newBatch(ctx context.Context, site standbySite, groups []*
 				"fail them over with separate commands")
 		}
 	}
+
 	return b, nil
 }
 
@@ -228,6 +263,7 @@ func (s *Coordinator) check(ctx context.Context, b batch, in api.FailoverGroupsR
 		if err := f.checkOneCopy(); err != nil {
 			errs = []error{err}
 		}
+
 		for _, err := range errs {
 			first = cmp.Or(first, err)
 			p := api.ProblemOf(err)
@@ -239,12 +275,14 @@ func (s *Coordinator) check(ctx context.Context, b batch, in api.FailoverGroupsR
 			}
 		}
 	}
+
 	switch len(problems) {
 	case 0:
 		return s.checkSpace(ctx, b)
 	case 1:
 		return first
 	}
+
 	return api.Advise(&refusals{problems}, "%s", api.Steps(advice...))
 }
 
@@ -274,8 +312,10 @@ func (b batch) execute(ctx context.Context) error {
 	for i, f := range b {
 		errs[i] = f.fence(ctx)
 	}
+
 	var work errgroup.Group
 	work.SetLimit(parallelGroups)
+
 	for i, f := range b {
 		if errs[i] == nil {
 			work.Go(func() error {
@@ -284,6 +324,7 @@ func (b batch) execute(ctx context.Context) error {
 			})
 		}
 	}
+
 	_ = work.Wait() // the results are in errs
 	var done batch
 	for i, f := range b {
@@ -291,6 +332,7 @@ func (b batch) execute(ctx context.Context) error {
 			done = append(done, f)
 		}
 	}
+
 	err := errors.Join(errs...)
 	if err != nil && len(done) > 0 {
 		return fmt.Errorf("%w\nthe failover of %s is complete; repeat the command for only those groups to list their disks", err, done.names())

@@ -45,8 +45,8 @@ func keepFilling(files durable.Files, clones Clones, dir, name string) {
 	}
 }
 
-// ResumeFills repairs the records of failovers after a restart, and continues to fill their disks. The clones must be open, and no
-// failover may be running.
+// ResumeFills repairs the records of failovers after a restart, and continues to fill their disks.
+// The clones must be open, and no failover may be running.
 func (s *Coordinator) ResumeFills() {
 	dirs, _ := os.ReadDir(recordsDir(s.proc.Config.Data)) // it does not exist before the first failover
 	for _, entry := range dirs {
@@ -63,8 +63,8 @@ func (s *Coordinator) ResumeFills() {
 	}
 }
 
-// describeClone returns the state of a recorded or planned clone. present is false if it has not been created, or was deleted before
-// it had filled its disks.
+// describeClone returns the state of a recorded or planned clone. present is false if it has not
+// been created, or was deleted before it had filled its disks.
 func (s standbySite) describeClone(g *rpc.GroupStatus, rec *cloneRecord) (c *api.MigrationClone, present bool) {
 	if c = s.clones.Destination(rec.Name); c != nil {
 		c.Filled = c.Filled && isFilled(s.recordDir(g), rec.Name) // only then may the operator delete the clone
@@ -82,12 +82,15 @@ func startable(c *api.MigrationClone) bool {
 	return c.Filled || len(c.Volumes) > 0 && c.Volumes[0].Attach.NBD != ""
 }
 
-// addClone changes a plan that uses only standby disks into one that uses the clone of rec, which may be nil.
+// addClone changes a plan that uses only standby disks into one that uses the clone of rec, which
+// may be nil.
 func (s standbySite) addClone(plan *api.Failover, g *rpc.GroupStatus, rec *cloneRecord) {
 	if rec == nil {
 		return
 	}
+
 	plan.Clone, _ = s.describeClone(g, rec)
+
 	if rec.Chosen {
 		if rec.Point.Digest != plan.Point.Digest {
 			plan.Newest = plan.Point
@@ -103,6 +106,7 @@ func (s standbySite) addClone(plan *api.Failover, g *rpc.GroupStatus, rec *clone
 			plan.Point = rec.Point
 		}
 	}
+
 	switch {
 	case s.fenceTerm(g) == 0:
 	case !startable(plan.Clone):
@@ -116,21 +120,28 @@ func (s standbySite) addClone(plan *api.Failover, g *rpc.GroupStatus, rec *clone
 func (f *failover) choosePoint(ctx context.Context, in api.FailoverGroupsRequest) (err error) {
 	lookup, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	if own := in.Points[f.plan.ID]; own != "" {
 		in.At, in.Time = own, time.Time{}
 	}
 	if in.At != "" {
 		f.point, err = f.cluster.FindPoint(lookup, f.id, in.At)
 	}
+
 	if named := f.point; !in.Time.IsZero() && (errors.Is(err, api.ErrNotFound) || err == nil && named.GetName() == in.At) {
 		var selected cluster.Selected
-		selected, err = f.cluster.PointAt(ctx, f.id, cluster.TimeQuery{Time: in.Time, Preview: in.DryRun, Report: f.report})
+		selected, err = f.cluster.PointAt(ctx, f.id, cluster.TimeQuery{
+			Time:    in.Time,
+			Preview: in.DryRun,
+			Report:  f.report,
+		})
 		f.point, f.journal = selected.Point, selected.Journal
 		differs := named.GetNumber() != f.point.GetNumber() || f.journal.Usable()
 		if named != nil && differs { // whoever controls the gateway can choose such a name
 			err = api.Advise(fmt.Errorf("%w: %q is a time, and also the name of point %d", api.ErrConflict, in.At, named.GetPoint().GetEnd()), "give the number of a point instead")
 		}
 	}
+
 	if err == nil {
 		return nil
 	}
@@ -151,13 +162,14 @@ func (f *failover) volumes() []*rpc.VolumeState {
 	return f.point.GetVolumes()
 }
 
-// planClone decides whether the failover needs a new clone, and checks that it can be created. The clone of an earlier attempt is
-// kept unless another point is requested.
+// planClone decides whether the failover needs a new clone, and checks that it can be created. The
+// clone of an earlier attempt is kept unless another point is requested.
 func (f *failover) planClone(ctx context.Context, in api.FailoverGroupsRequest) error {
 	stored, err := f.site.storedClone(f.group)
 	if err != nil {
 		return err
 	}
+
 	if stored != nil {
 		_, present := f.site.describeClone(f.group, stored)
 		same := f.point == nil || stored.Chosen && describePoint(f.point).Digest == stored.Point.Digest
@@ -174,6 +186,7 @@ func (f *failover) planClone(ctx context.Context, in api.FailoverGroupsRequest) 
 				return err
 			}
 		}
+
 		in.Instant = true
 	} else if err := f.checkUnrecordedDisks(); err != nil {
 		return err
@@ -182,13 +195,16 @@ func (f *failover) planClone(ctx context.Context, in api.FailoverGroupsRequest) 
 			return err
 		}
 	}
+
 	if f.point == nil && !in.Instant {
 		return nil
 	}
+
 	rec, err := f.newClone(in.Dir)
 	if err != nil || rec == nil {
 		return err
 	}
+
 	point, err := f.clonePoint(ctx)
 	if err != nil {
 		return err
@@ -196,14 +212,16 @@ func (f *failover) planClone(ctx context.Context, in api.FailoverGroupsRequest) 
 	if err := f.site.clones.CheckDestination(ctx, point, f.cloneRequest(rec)); err != nil {
 		return fmt.Errorf("group %s: %w", f.plan.Name, err)
 	}
+
 	rec.Point, f.planned, f.onlyClone = describePoint(point), rec, rec.Chosen
 	return f.load(f.site)
 }
 
 func (f *failover) firstCloneName() string { return "failover-" + f.plan.ID[:8] }
 
-// checkUnrecordedDisks refuses a fenced group that has the disks of a failover at this node, but no record for its term. The records may be
-// lost, or the cluster may have been recovered before it kept records of machines.
+// checkUnrecordedDisks refuses a fenced group that has the disks of a failover at this node, but no
+// record for its term. The records may be lost, or the cluster may have been recovered before it
+// kept records of machines.
 func (f *failover) checkUnrecordedDisks() error {
 	live := f.group.GetMachine().GetLive()
 	if name := live.GetClone(); name != "" && describe.FailedOver(f.group) && !f.in.Force {
@@ -211,9 +229,11 @@ func (f *failover) checkUnrecordedDisks() error {
 			return f.secondCopy(live)
 		}
 	}
+
 	if _, recorded := f.site.recordedLoss(f.group); recorded || f.in.Force || f.plan.State != api.FailoverFenced {
 		return nil
 	}
+
 	if live != nil {
 		rec, err := f.site.released(f.group)
 		if len(rec.Disks) == 0 && slices.ContainsFunc(live.GetDisks(), func(d *rpc.MachineDisk) bool { return !f.site.isStandby(d) }) {
@@ -221,32 +241,39 @@ func (f *failover) checkUnrecordedDisks() error {
 		}
 		return err
 	}
+
 	earlier, err := readRecord[cloneRecord](f.site.recordDir(f.group), cloneFile)
 	name := cmp.Or(earlier.Name, f.firstCloneName())
 	standby, standbyErr := readRecord[released](f.site.recordDir(f.group), releasedFile)
 	if err := cmp.Or(err, standbyErr); err != nil || standby.Term == f.group.GetTerm() { // release 0.2.0 records no loss
 		return err
 	}
+
 	places, keep := slices.Sorted(maps.Values(earlier.Places)), "keep the machine on those disks"
 	if f.site.clones.Destination(name) != nil {
 		places, keep = []string{"clone " + name}, api.Step(keep+"; to list the exports of the clone", "weir clone list")
 	}
+
 	for _, d := range standby.Disks {
 		places = append(places, d.Place)
 	}
+
 	if len(places) == 0 {
 		return nil
 	}
+
 	return api.WithAdvice(fmt.Errorf("%w: group %s was already failed over to %s, and other disks would lack what its machine has written there", api.ErrConflict, f.plan.Name, strings.Join(places, ", ")),
 		api.Steps(keep, "to start without those writes, add --force; the earlier disks are kept"))
 }
 
-// newClone chooses the volumes, the name and the paths of a clone. It returns nil if standby disks cover all volumes.
+// newClone chooses the volumes, the name and the paths of a clone. It returns nil if standby disks
+// cover all volumes.
 func (f *failover) newClone(dir string) (*cloneRecord, error) {
 	plain, err := f.site.standbyPlan(f.group, f.in)
 	if err != nil {
 		return nil, err
 	}
+
 	rec := &cloneRecord{Chosen: f.point != nil, Places: map[string]string{}}
 	var volumes []*rpc.VolumeState
 	for _, v := range f.volumes() {
@@ -262,18 +289,21 @@ func (f *failover) newClone(dir string) (*cloneRecord, error) {
 			volumes = append(volumes, v)
 		}
 	}
+
 	rec.Changed = changedVolumes(f.volumes(), f.group.GetVolumes())
 	if len(volumes) == 0 && rec.Chosen {
 		return nil, fmt.Errorf("%w: point %d of group %s has no volume to start from", api.ErrConflict, f.point.GetPoint().GetEnd(), f.plan.Name)
 	} else if len(volumes) == 0 {
 		return nil, nil
 	}
+
 	// An earlier clone and its files may hold a machine's writes, so their names are never reused.
 	for n, taken := 1, true; taken; n++ {
 		rec.Name = f.firstCloneName()
 		if n > 1 {
 			rec.Name += fmt.Sprint("-", n)
 		}
+
 		_, taken = f.site.describeClone(f.group, rec)
 		for _, v := range volumes {
 			place := f.in.Disks[v.GetName()]
@@ -286,10 +316,12 @@ func (f *failover) newClone(dir string) (*cloneRecord, error) {
 			rec.Places[v.GetName()] = place
 		}
 	}
+
 	return rec, nil
 }
 
-// changedVolumes returns the sorted names of the volumes that two points do not both have with the same size.
+// changedVolumes returns the sorted names of the volumes that two points do not both have with the
+// same size.
 func changedVolumes(a, b []*rpc.VolumeState) (names []string) {
 	sizes := map[string]int64{}
 	for _, v := range a {
@@ -303,38 +335,44 @@ func changedVolumes(a, b []*rpc.VolumeState) (names []string) {
 	return slices.Sorted(maps.Keys(sizes))
 }
 
-// defaultPlace returns the path of a volume's new disk: in dir, or else beside a standby file at this node, or else in the first
-// directory of the setting disk_places.
+// defaultPlace returns the path of a volume's new disk: in dir, or else beside a standby file at
+// this node, or else in the first directory of the setting disk_places.
 func (f *failover) defaultPlace(dir string, v *rpc.VolumeState, clone string) (string, error) {
 	id := describe.UUID(v.GetVolume())
 	name := v.GetName()
 	if config.CheckVolumeName(name) != nil { // the gateway must not choose the directory
 		name = id
 	}
+
 	rec, err := f.site.released(f.group)
 	if err != nil {
 		return "", err
 	}
+
 	files := slices.DeleteFunc(slices.Concat(rec.Disks, f.site.disks), func(d api.Disk) bool { return d.Node != f.site.node || d.Kind != "raw" })
 	for _, d := range f.group.GetMachine().GetLive().GetDisks() { // the standby files may have become the volumes of a gateway
 		if f.serve && d.GetNode() == f.site.node && d.GetKind() == "raw" {
 			files = append(files, api.Disk{GroupID: f.plan.ID, Place: d.GetPath()})
 		}
 	}
+
 	for _, fits := range []func(api.Disk) bool{func(d api.Disk) bool { return d.VolumeID == id }, func(d api.Disk) bool { return d.GroupID == f.plan.ID }} {
 		if i := slices.IndexFunc(files, fits); dir == "" && i >= 0 {
 			dir = filepath.Dir(files[i].Place)
 		}
 	}
+
 	for _, place := range f.proc.Config.DiskPlaces {
 		if dir == "" && holdsFiles(place) {
 			dir = place
 		}
 	}
+
 	if dir == "" {
 		return "", api.Advise(fmt.Errorf("%w: volume %s of group %s needs a new disk, and this node has no directory for it", api.ErrConflict, v.GetName(), f.plan.Name),
 			"add --dir /path/to/directory, or --disk %s=/path/to/new.img", shell.Word(v.GetName()))
 	}
+
 	return filepath.Join(dir, name+"."+clone+".img"), nil
 }
 
@@ -362,21 +400,30 @@ func describePoint(p *rpc.PointInfo) api.Point {
 }
 
 func (f *failover) cloneRequest(rec *cloneRecord) api.CloneCreate {
-	return api.CloneCreate{Group: f.group.GetName(), Point: fmt.Sprint(rec.Point.End), Name: rec.Name, Volumes: slices.Collect(maps.Keys(rec.Places)), Places: rec.Places}
+	return api.CloneCreate{
+		Group:   f.group.GetName(),
+		Point:   fmt.Sprint(rec.Point.End),
+		Name:    rec.Name,
+		Volumes: slices.Collect(maps.Keys(rec.Places)),
+		Places:  rec.Places,
+	}
 }
 
-// serveClone creates the planned clone of a fenced group, and starts to fill its disks. If the node has no NBD server, the machine
-// cannot start on the clone, so serveClone waits for the disks.
+// serveClone creates the planned clone of a fenced group, and starts to fill its disks. If the node
+// has no NBD server, the machine cannot start on the clone, so serveClone waits for the disks.
 func (f *failover) serveClone(ctx context.Context) error {
 	if f.planned != nil {
 		if err := f.createClone(ctx); err != nil {
 			return err
 		}
 	}
+
 	if f.plan.Clone == nil {
 		return nil
 	}
+
 	keepFilling(f.proc.Files, f.site.clones, f.site.recordDir(f.group), f.plan.Clone.Name)
+
 	return f.until(ctx, func() (bool, error) {
 		switch c := f.plan.Clone; {
 		case c == nil:
@@ -403,27 +450,33 @@ func (f *failover) createClone(ctx context.Context) error {
 	if !describe.FailedOver(f.group) {
 		return f.takenError()
 	}
+
 	point, err := f.clonePoint(ctx) // the newest point may have changed until the fence
 	if err != nil {
 		return err
 	}
+
 	rec := f.planned
 	rec.Term, rec.Point = f.site.fenceTerm(f.group), describePoint(point)
 	if err := writeRecord(f.proc.Files, f.site.recordDir(f.group), cloneFile, *rec); err != nil {
 		return err
 	}
+
 	f.reserveClone(rec, point)
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	if rec.Chosen { // the group's future points will continue from the content of this one
 		if err := f.cluster.ContinueDefinition(ctx, f.group, point); err != nil {
 			f.proc.Log.Warn("cannot carry the machine definition of the chosen point forward", "group", f.plan.Name, "error", err,
 				"to_set_it_again", "weir group machine GROUP --from FILE")
 		}
 	}
+
 	if err := f.site.clones.ServeDestination(ctx, point, f.cloneRequest(rec)); err != nil {
 		return err
 	}
+
 	f.planned = nil
 	if rec.Chosen {
 		f.proc.Event("warning", "failover.done", fmt.Sprintf("the machine of group %s can start from point %d on clone %s; nothing protects it yet", f.plan.Name, rec.Point.End, rec.Name))

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Cluster is the part of the provider cluster that a failover uses. Its methods return API errors, and are called concurrently.
+// Cluster is the part of the provider cluster that a failover uses. Its methods return API errors,
+// and are called concurrently.
 type Cluster interface {
 	Groups
 	Points
@@ -28,7 +29,8 @@ type Groups interface {
 	Up() error
 	// Status returns the state of the groups as this node knows it, which may be behind the leader.
 	Status(ctx context.Context) (*rpc.StatusReply, error)
-	// Cached returns the recent state of the groups and the standby disks without a call, or nothing.
+	// Cached returns the recent state of the groups and the standby disks without a call, or
+	// nothing.
 	Cached() ([]*rpc.GroupStatus, []api.Disk)
 	// ChangeMachine changes the record of a group's machine, as cluster.Client.ChangeMachine does.
 	ChangeMachine(ctx context.Context, group ident.GroupID, change func(*rpc.MachineRecord) error) (*rpc.MachineRecord, error)
@@ -61,7 +63,8 @@ type StandbyDisks interface {
 	AddDisk(ctx context.Context, group ident.GroupID, d *rpc.Disk) error
 	// CompareDisk returns api.ErrDiffers if another program has written to the disk.
 	CompareDisk(ctx context.Context, d api.Disk, report func(api.Progress)) error
-	// DetachDisk returns when the disk's node has closed it, and can be repeated. After rpc.ErrInUse, the disk is still attached.
+	// DetachDisk returns when the disk's node has closed it, and can be repeated. After
+	// rpc.ErrInUse, the disk is still attached.
 	DetachDisk(ctx context.Context, d api.Disk) error
 }
 
@@ -90,7 +93,11 @@ func (c clusterAdapter) ContinueDefinition(ctx context.Context, g *rpc.GroupStat
 	if err != nil || len(definition) == 0 {
 		return err
 	}
-	_, err = rpc.NewPointsClient(c.client.Conn).SetMachine(ctx, &rpc.SetMachineRequest{Group: g.GetGroup(), Term: g.GetTerm(), Definition: definition})
+	_, err = rpc.NewPointsClient(c.client.Conn).SetMachine(ctx, &rpc.SetMachineRequest{
+		Group:      g.GetGroup(),
+		Term:       g.GetTerm(),
+		Definition: definition,
+	})
 	return apierr.FromCluster(err)
 }
 

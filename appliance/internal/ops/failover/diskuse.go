@@ -10,10 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// qemuWriteLock is the byte of an image that QEMU locks while it may write to it (RAW_LOCK_PERM_BASE + 1 in block/file-posix.c).
+// qemuWriteLock is the byte of an image that QEMU locks while it may write to it
+// (RAW_LOCK_PERM_BASE + 1 in block/file-posix.c).
 const qemuWriteLock = 101
 
-// qemuWrites reports whether a QEMU process has the file or device open for writing. It takes no lock itself.
+// qemuWrites reports whether a QEMU process has the file or device open for writing. It takes no
+// lock itself.
 func qemuWrites(path string) bool {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrPermission) { // libvirt gives the images of a running machine to QEMU's user
@@ -33,6 +35,7 @@ func listedAsLocked(path string) bool {
 	if err != nil || unix.Stat(path, &st) != nil {
 		return false
 	}
+
 	file := fmt.Sprintf(" %02x:%02x:%d ", unix.Major(st.Dev), unix.Minor(st.Dev), st.Ino)
 	for line := range strings.Lines(string(locks)) {
 		var first, last int64
@@ -41,6 +44,7 @@ func listedAsLocked(path string) bool {
 			return true
 		}
 	}
+
 	return false
 }
 

@@ -55,8 +55,8 @@ func New(p *daemon.Process, c Cluster, clones Clones, rules AccessRules, operati
 	return &Coordinator{proc: p, cluster: c, clones: clones, rules: rules, gate: operations, space: reserve.Measure}
 }
 
-// failover is one attempt to fail a group over to its standby disks. Every step can be repeated, so the next attempt finishes an
-// interrupted one.
+// failover is one attempt to fail a group over to its standby disks. Every step can be repeated, so
+// the next attempt finishes an interrupted one.
 type failover struct {
 	proc    *daemon.Process
 	cluster Cluster
@@ -96,6 +96,7 @@ func (f *failover) load(site standbySite) error {
 	if err != nil {
 		return err
 	}
+
 	id, err := rpc.ToGroup(g.GetGroup())
 	if err != nil {
 		return err
@@ -103,13 +104,16 @@ func (f *failover) load(site standbySite) error {
 	if f.serve {
 		g, f.partial = describe.WithoutPartial(g)
 	}
+
 	otherPoint := f.point != nil && describePoint(f.point).Digest != g.GetMachine().GetLive().GetPoint().GetDigest()
 	site.again = describe.Adopted(g) && otherPoint
 	f.site, f.group, f.id = site, g, id
+
 	if f.planned == nil {
 		f.plan, err = site.plan(g, f.in)
 		return err
 	}
+
 	f.plan, err = site.standbyPlan(g, f.in)
 	if err == nil {
 		site.addClone(&f.plan, g, f.planned)
@@ -117,7 +121,8 @@ func (f *failover) load(site standbySite) error {
 	return err
 }
 
-// settled reports whether the machine was failed over at this node and is protected there, so that only its disks are left to report.
+// settled reports whether the machine was failed over at this node and is protected there, so that
+// only its disks are left to report.
 func (f *failover) settled() bool {
 	return describe.Adopted(f.group) && f.plan.State == api.FailoverDone
 }
@@ -127,6 +132,7 @@ func (f *failover) allowed() error {
 	if f.in.Force || !f.plan.NeedsForce() {
 		return nil
 	}
+
 	switch contact.State(f.plan.Contact) {
 	case contact.Moved:
 		return api.Advise(fmt.Errorf("%w: group %s was cut over, so its machines have already left gateway %s", api.ErrConflict, f.plan.Name, f.plan.Gateway),
@@ -135,6 +141,7 @@ func (f *failover) allowed() error {
 		return api.Advise(fmt.Errorf("%w: gateway %s was online within the last %s, and a failover loses the writes that it has not sent", api.ErrConflict, f.plan.Gateway, contact.UnreachableAfter),
 			"a migration at the gateway loses nothing; to fail over anyway, add --force")
 	}
+
 	return api.Advise(fmt.Errorf("%w: it is not known whether gateway %s is running, because nodes have just started, are unreachable, or run an older version", api.ErrConflict, f.plan.Gateway),
 		"%s", api.Step("if you know that it is gone, add --force; otherwise check the nodes and try again", "weir cluster status"))
 }
@@ -153,7 +160,8 @@ func (f *failover) prepare(ctx context.Context) error {
 	return f.complete()
 }
 
-// finish serves the clone of a fenced group, if it needs one. It brings the standby disks to the newest point, and releases them.
+// finish serves the clone of a fenced group, if it needs one. It brings the standby disks to the
+// newest point, and releases them.
 func (f *failover) finish(ctx context.Context) error {
 	steps := []func(context.Context) error{f.endReservation, f.recordPlace, f.serveClone}
 	if !f.onlyClone {
@@ -181,30 +189,41 @@ func (f *failover) handOutDisks(ctx context.Context) error {
 	return nil
 }
 
-// addDisks adds the requested paths as standby disks at this node, unless they already are standby disks.
+// addDisks adds the requested paths as standby disks at this node, unless they already are standby
+// disks.
 func (f *failover) addDisks(ctx context.Context) error {
 	for _, v := range f.group.GetVolumes() {
-		d := &rpc.Disk{Group: f.group.GetGroup(), Volume: v.GetVolume(), VolumeName: v.GetName(), Node: f.site.node,
-			Place: f.in.Disks[v.GetName()], Policy: config.DiskPolicies[0]}
+		d := &rpc.Disk{
+			Group:      f.group.GetGroup(),
+			Volume:     v.GetVolume(),
+			VolumeName: v.GetName(),
+			Node:       f.site.node,
+			Place:      f.in.Disks[v.GetName()],
+			Policy:     config.DiskPolicies[0],
+		}
 		if d.Place == "" || v.GetPartial() || !slices.Contains(f.plan.Lacking, v.GetName()) {
 			continue
 		}
+
 		d.Kind = kindOf(d.Place)
 		if err := f.cluster.AddDisk(ctx, f.id, d); err != nil {
 			return err
 		}
 	}
+
 	return f.refresh(ctx)
 }
 
 // complete returns an error if a required volume has no disk.
 func (f *failover) complete() error { return cmp.Or(f.missingDisks(false)...) }
 
-// missingDisks returns an error for each required volume that has no disk. With adding, a path in the request counts as a disk.
+// missingDisks returns an error for each required volume that has no disk. With adding, a path in
+// the request counts as a disk.
 func (f *failover) missingDisks(adding bool) (errs []error) {
 	if f.onlyClone {
 		return nil
 	}
+
 	for _, v := range f.group.GetVolumes() {
 		name, place := v.GetName(), f.in.Disks[v.GetName()]
 		optional := place == "" && !f.serve && (f.plan.State == api.FailoverDone || slices.Contains(f.plan.Exempt, name))
@@ -218,15 +237,18 @@ func (f *failover) missingDisks(adding bool) (errs []error) {
 			errs = append(errs, f.site.missingDiskError(f.group, v))
 		}
 	}
+
 	return errs
 }
 
-// fence takes the group from its gateway. The gateway cannot commit from then on, and refuses writes once it learns of this. It is the
-// point of no return, also for the other groups of the request.
+// fence takes the group from its gateway. The gateway cannot commit from then on, and refuses
+// writes once it learns of this. It is the point of no return, also for the other groups of the
+// request.
 func (f *failover) fence(ctx context.Context) error {
 	if describe.FailedOver(f.group) {
 		return noreturn.Pass(ctx)
 	}
+
 	f.report(api.Progress{What: stepFence})
 	if err := f.refresh(ctx); err != nil { // adding disks may have taken long, and the loss must be that at the fence
 		return err
@@ -237,22 +259,33 @@ func (f *failover) fence(ctx context.Context) error {
 	if err := noreturn.Pass(ctx); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	nobody := chain.FailedOver(f.id)
-	r, err := f.cluster.OpenSession(ctx, &rpc.OpenSessionRequest{Group: f.group.GetGroup(), Gateway: nobody[:],
-		GatewayName: f.plan.Gateway, Takeover: true, Replace: true, Holder: f.group.GetGateway()})
+	r, err := f.cluster.OpenSession(ctx, &rpc.OpenSessionRequest{
+		Group:       f.group.GetGroup(),
+		Gateway:     nobody[:],
+		GatewayName: f.plan.Gateway,
+		Takeover:    true,
+		Replace:     true,
+		Holder:      f.group.GetGateway(),
+	})
 	if err != nil {
 		return api.Advise(fmt.Errorf("fencing group %s: %w", f.plan.Name, err),
 			"%s", api.Step("a failover needs a majority of the nodes; to check them", "weir cluster status"))
 	}
+
 	if loss := &f.plan.Loss; loss.Known && loss.AsOf.IsZero() { // the gateway accepts writes until it learns of the fence
 		loss.AsOf = describe.Group(f.group, f.site.now).Gateway.Heard
 	}
+
 	end := r.GetHead().GetEnd()
 	if f.plan.Unreadable > 0 {
 		end = f.group.GetHead().GetEnd()
 	}
+
 	f.proc.Event("warning", "failover.fenced", fmt.Sprintf("group %s is failed over at point %d, and fenced on gateway %s; lost: %s",
 		f.plan.Name, end, f.plan.Gateway, f.plan.Loss.Text()))
 	f.recordLoss(r.GetTerm(), f.plan.Loss)
@@ -295,17 +328,21 @@ func (f *failover) ready(ctx context.Context) error {
 		if f.plan.Point.Time.Before(f.fencedAt.Time) {
 			f.recordLoss(f.site.fenceTerm(f.group), lossAt(f.plan.Loss, f.fencedAt, f.plan.Point))
 		}
+
 		waiting, err := f.awaitedDisk()
 		if err != nil {
 			return false, err
 		}
+
 		p := api.Progress{What: stepReady, Unit: "bytes"}
 		for _, d := range f.plan.Disks {
 			p.Done, p.Total = p.Done+int64(d.Changed), p.Total+int64(d.Change)
 		}
+
 		if time.Since(began) >= diskPatience {
 			p.Waiting = waiting
 		}
+
 		f.report(p)
 		return waiting == "", f.complete()
 	})
@@ -321,6 +358,7 @@ func (f *failover) awaitedDisk() (string, error) {
 			set.released = append(set.released, d)
 		}
 	}
+
 	clone, err := f.site.storedClone(f.group)
 	if err != nil {
 		return "", err
@@ -328,6 +366,7 @@ func (f *failover) awaitedDisk() (string, error) {
 	if clone != nil {
 		set.clone = clone.Point
 	}
+
 	readable, err := rpc.ToPoint(f.group.GetHead())
 	if err != nil {
 		return "", err
@@ -335,7 +374,8 @@ func (f *failover) awaitedDisk() (string, error) {
 	return set.await(readable)
 }
 
-// refreshAtSamePoint is refresh, but returns errPointChanged if the disks of a fenced group may have advanced since the last one.
+// refreshAtSamePoint is refresh, but returns errPointChanged if the disks of a fenced group may
+// have advanced since the last one.
 func (f *failover) refreshAtSamePoint(ctx context.Context) error {
 	before := describe.RPCPoint(f.group.GetHead())
 	if err := f.refresh(ctx); err != nil {
@@ -360,12 +400,14 @@ func (f *failover) compare(ctx context.Context) error {
 	return nil
 }
 
-// release detaches the chosen disks. The group's other standby disks stay attached for the gateway that takes the group next.
+// release detaches the chosen disks. The group's other standby disks stay attached for the gateway
+// that takes the group next.
 func (f *failover) release(ctx context.Context) error {
 	term, disks := f.site.fenceTerm(f.group), f.plan.Disks
 	if f.plan.State == api.FailoverDone && !slices.ContainsFunc(disks, f.site.follows) {
 		return nil
 	}
+
 	rec := released{Term: term, Disks: slices.DeleteFunc(slices.Clone(disks), f.site.follows)}
 	for _, d := range disks {
 		f.report(api.Progress{What: stepRelease})
@@ -373,23 +415,28 @@ func (f *failover) release(ctx context.Context) error {
 			return fmt.Errorf("disk %s: %w", d.Place, err)
 		}
 	}
+
 	if f.plan.Unreadable > 0 {
 		if err := f.refreshAtSamePoint(ctx); err != nil {
 			return err
 		}
 	}
+
 	rec.Done = true
 	f.proc.Event("warning", "failover.done", fmt.Sprintf("the disks of group %s are ready for use; nothing protects them yet", f.plan.Name))
 	return f.save(rec)
 }
 
-// releaseDisk detaches one disk and adds it to rec. A disk that is recorded and detached is trusted by later attempts. It is
-// therefore recorded just before it is detached, so that a crash cannot hide it, and the record is reverted if the cluster refuses.
+// releaseDisk detaches one disk and adds it to rec. A disk that is recorded and detached is trusted
+// by later attempts. It is therefore recorded just before it is detached, so that a crash cannot
+// hide it, and the record is reverted if the cluster refuses.
 func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) error {
 	if err := f.refreshAtSamePoint(ctx); err != nil { // comparing may have taken hours
 		return err
 	}
+
 	before := *rec
+
 	switch {
 	case !describe.FailedOver(f.group) || f.site.fenceTerm(f.group) != rec.Term:
 		return f.takenError()
@@ -405,6 +452,7 @@ func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) e
 		}
 		f.reserveStandby(d)
 	}
+
 	err := f.cluster.DetachDisk(ctx, d)
 	if errors.Is(err, rpc.ErrInUse) {
 		return errors.Join(err, f.save(before))
@@ -412,7 +460,8 @@ func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) e
 	return err
 }
 
-// forgetUndetached removes from the record any disk that an earlier attempt recorded but did not detach.
+// forgetUndetached removes from the record any disk that an earlier attempt recorded but did not
+// detach.
 func (f *failover) forgetUndetached() error {
 	rec, err := f.site.released(f.group)
 	if err != nil || rec.Done || !slices.ContainsFunc(rec.Disks, f.site.follows) {

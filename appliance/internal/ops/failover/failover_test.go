@@ -72,21 +72,25 @@ func TestFence(t *testing.T) {
 		}
 		s.succeeds(request{Force: true}, "fence shop", "detach db", "detach log")
 	})
+
 	scenario(t, "repeated", func(s *fakeSite) {
 		s.succeeds(request{})
 		if got := s.succeeds(request{}); s.changes != nil || len(got.Disks) != 2 {
 			s.t.Error(got, s.changes)
 		}
 	})
+
 	scenario(t, "all groups before any disk", func(s *fakeSite) {
 		s.addGroup("web", "x")
 		s.fail("compare db", errInjected)
 		s.refuses(request{Groups: []string{"gw"}}, "gw/web is complete", "fence shop", "fence web", "detach x")
 	})
+
 	scenario(t, "new disk has foreign data", func(s *fakeSite) {
 		s.at("open db", func() { s.disks[2].State = api.DiskConflict })
 		s.refuses(request{Disks: map[string]string{"db": "/new"}}, "no usable standby disk", "add db refuse")
 	})
+
 	scenario(t, "one failover at a time", func(s *fakeSite) {
 		var second error
 		_, err := s.Failover(s.t.Context(), api.FailoverRequest{Group: "gw/shop"}, func(p api.Progress) {
@@ -98,6 +102,7 @@ func TestFence(t *testing.T) {
 			s.t.Error(err, second, s.changes)
 		}
 	})
+
 	scenario(t, "another failover ends first", func(s *fakeSite) {
 		s.at("find point", func() {
 			s.mu.Unlock()
@@ -117,41 +122,50 @@ func TestRelease(t *testing.T) {
 		s.fail("compare log", errInjected)
 		s.succeeds(request{SkipCompare: true}, "detach db", "detach log")
 	})
+
 	scenario(t, "disk is behind", func(s *fakeSite) {
 		s.at("fence shop", func() { s.commit(s.shop) })
 		s.refuses(request{}, "not ready", "fence shop")
 	})
+
 	scenario(t, "disk fails after the fence", func(s *fakeSite) {
 		s.at("fence shop", func() { s.disks[0].State = "failed" })
 		s.refuses(request{}, "no usable standby disk", "fence shop")
 	})
+
 	scenario(t, "taken back after the fence", func(s *fakeSite) {
 		s.at("fence shop", func() { s.at("status", s.takeBack) })
 		s.refuses(request{}, "has taken the group", "fence shop")
 	})
+
 	scenario(t, "taken back during the comparison", func(s *fakeSite) {
 		s.at("compare log", s.takeBack)
 		s.refuses(request{}, "has taken the group", "fence shop")
 	})
+
 	scenario(t, "detached during the comparison", func(s *fakeSite) {
 		s.at("compare log", func() { s.disks = s.disks[1:] })
 		s.refuses(request{}, "detached in the meantime", "fence shop")
 	})
+
 	scenario(t, "written during the comparison", func(s *fakeSite) {
 		s.at("compare log", func() { s.disks[0].State = api.DiskConflict })
 		s.refuses(request{}, "another program", "fence shop")
 	})
+
 	scenario(t, "reply is lost", func(s *fakeSite) {
 		s.fail("detached db", errInjected)
 		s.refuses(request{}, "injected", "fence shop", "detach db")
 		s.succeeds(request{}, "detach log")
 	})
+
 	scenario(t, "refused and detached by hand", func(s *fakeSite) {
 		s.fail("detach db", rpc.ErrInUse)
 		s.refuses(request{}, rpc.ErrInUse.Error(), "fence shop")
 		s.disks = s.disks[1:]
 		s.refuses(request{}, "no usable standby disk")
 	})
+
 	scenario(t, "recorded, found different and detached by hand", func(s *fakeSite) {
 		s.fail("detach db", errInjected)
 		s.refuses(request{}, "injected", "fence shop")
@@ -160,6 +174,7 @@ func TestRelease(t *testing.T) {
 		s.disks = s.disks[1:]
 		s.refuses(request{}, "no usable standby disk")
 	})
+
 	scenario(t, "disks of an earlier failover", func(s *fakeSite) {
 		s.tooOld = true
 		s.succeeds(request{})
@@ -179,6 +194,7 @@ func TestClone(t *testing.T) {
 			}
 		}
 	})
+
 	scenario(t, "machine is running", func(s *fakeSite) {
 		first := s.succeeds(good)
 		s.host = "kvm1"
@@ -188,6 +204,7 @@ func TestClone(t *testing.T) {
 			s.t.Error("the clone's name is used again")
 		}
 	})
+
 	scenario(t, "deleted before it was filled", func(s *fakeSite) {
 		place := s.succeeds(good).Clone.Volumes[0].Place
 		s.must(os.WriteFile(place, []byte("writes"), 0o600))
@@ -199,6 +216,7 @@ func TestClone(t *testing.T) {
 			s.t.Error("the file is used again")
 		}
 	})
+
 	scenario(t, "interrupted", func(s *fakeSite) {
 		s.fail("cloned", errInjected)
 		s.refuses(good, "injected", "fence shop", "clone 10")
@@ -208,6 +226,7 @@ func TestClone(t *testing.T) {
 			s.t.Error(c)
 		}
 	})
+
 	scenario(t, "complete only once that is recorded", func(s *fakeSite) {
 		s.served[s.succeeds(good).Clone.Name].Filled = true
 		if s.listed().Clone.Filled {
@@ -219,21 +238,25 @@ func TestClone(t *testing.T) {
 			s.t.Error(got, s.changes)
 		}
 	})
+
 	scenario(t, "taken back", func(s *fakeSite) {
 		s.at("fence shop", func() { s.at("status", s.takeBack) })
 		s.refuses(good, "has taken the group", "fence shop")
 	})
+
 	scenario(t, "point arrives before the fence", func(s *fakeSite) {
 		s.disks = nil
 		s.at("fence shop", func() { s.commit(s.shop) })
 		s.succeeds(request{Instant: true, Dir: s.dir}, "fence shop", "clone 40")
 	})
+
 	scenario(t, "volume name is a path", func(s *fakeSite) {
 		s.shop.Volumes[0].Name = "../db"
 		if place := s.succeeds(good).Clone.Volumes[0].Place; filepath.Dir(place) != s.dir {
 			s.t.Error(place)
 		}
 	})
+
 	scenario(t, "no NBD server", func(s *fakeSite) {
 		s.noNBD = true
 		s.refuses(good, "not ready", "fence shop", "clone 10")
@@ -244,8 +267,15 @@ func TestClone(t *testing.T) {
 
 func TestNewDisksMustFit(t *testing.T) {
 	available := func(s *fakeSite, n int64) {
-		s.space = func(path string) reserve.Space { return reserve.Space{Path: path, Size: 300 << 20, Free: 100<<20 + n} }
+		s.space = func(path string) reserve.Space {
+			return reserve.Space{
+				Path: path,
+				Size: 300 << 20,
+				Free: 100<<20 + n,
+			}
+		}
 	}
+
 	scenario(t, "clones of two groups", func(s *fakeSite) {
 		s.addGroup("web", "x")
 		available(s, 1<<20)
@@ -256,6 +286,7 @@ func TestNewDisksMustFit(t *testing.T) {
 		available(s, 0)
 		s.succeeds(request{At: "good"})
 	})
+
 	scenario(t, "standby disk", func(s *fakeSite) {
 		available(s, 0)
 		s.refuses(request{Disks: map[string]string{"db": filepath.Join(s.dir, "new")}}, "needs 512 KiB")
@@ -271,6 +302,7 @@ func TestLostRangesAreNamed(t *testing.T) {
 			s.t.Errorf("lost: %v, want %v", f.LostRanges, want)
 		}
 	}
+
 	scenario(t, "clone", func(s *fakeSite) {
 		s.lostAtPoints = api.VolumeRanges{known}
 		dry, err := s.try(request{At: "good", DryRun: true})
@@ -283,6 +315,7 @@ func TestLostRangesAreNamed(t *testing.T) {
 		s.served, s.lostInFill, s.points = nil, nil, nil
 		expect(s, s.listed(), known, found)
 	})
+
 	scenario(t, "standby disk", func(s *fakeSite) {
 		s.disks[0].Lost = []api.Range{{Off: known.Off, Len: known.Len}}
 		expect(s, s.succeeds(request{}), known)

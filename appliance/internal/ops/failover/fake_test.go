@@ -31,8 +31,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// fakeSite is the Cluster and the Clones of a Coordinator at node p1. Its group gw/shop has the volumes db and log with a standby disk
-// each, and the points 10 ("good"), 20 and 30. The gateway is gone.
+// fakeSite is the Cluster and the Clones of a Coordinator at node p1. Its group gw/shop has the
+// volumes db and log with a standby disk each, and the points 10 ("good"), 20 and 30. The gateway
+// is gone.
 type fakeSite struct {
 	*Coordinator
 	Gateways // nil, because package tests/serve has real ones
@@ -61,9 +62,23 @@ type fakeSite struct {
 func scenario(t *testing.T, name string, test func(*fakeSite)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			s := &fakeSite{t: t, dir: t.TempDir(), leader: "p1", served: map[string]*api.MigrationClone{}, filling: map[string]func() error{}, before: map[string]func() error{}}
-			s.Coordinator = New(&daemon.Process{Role: api.RoleProvider, CertName: "p1", Config: config.Config{Data: t.TempDir()},
-				Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}, s, s, nil, gate.New(""))
+			s := &fakeSite{
+				t:       t,
+				dir:     t.TempDir(),
+				leader:  "p1",
+				served:  map[string]*api.MigrationClone{},
+				filling: map[string]func() error{},
+				before:  map[string]func() error{},
+			}
+
+			s.Coordinator = New(&daemon.Process{
+				Role:     api.RoleProvider,
+				CertName: "p1",
+				Config:   config.Config{Data: t.TempDir()},
+				Log:      slog.New(slog.DiscardHandler),
+				Journal:  admin.NewJournal(),
+			}, s, s, nil, gate.New(""))
+
 			s.space = func(string) reserve.Space { return reserve.Space{} }
 			s.shop = s.addGroup("shop", "db", "log")
 			test(s)
@@ -77,16 +92,27 @@ func idOf(name string) []byte {
 }
 
 func (s *fakeSite) addGroup(name string, volumes ...string) *rpc.GroupStatus {
-	g := &rpc.GroupStatus{Group: idOf(name), Name: name, GatewayName: "gw", Gateway: idOf("gw"), Term: 1, Contact: &rpc.Contact{State: api.GatewaySilent}}
+	g := &rpc.GroupStatus{
+		Group:       idOf(name),
+		Name:        name,
+		GatewayName: "gw",
+		Gateway:     idOf("gw"),
+		Term:        1,
+		Contact:     &rpc.Contact{State: api.GatewaySilent},
+	}
+
 	for _, v := range volumes {
 		g.Volumes = append(g.Volumes, &rpc.VolumeState{Volume: idOf(name + v), Name: v, Size: 1 << 20})
 	}
+
 	s.commit(g).Name = "good"
 	s.commit(g)
 	s.commit(g)
+
 	for _, v := range volumes {
 		s.attach(g, idOf(name+v), v, filepath.Join(s.dir, v))
 	}
+
 	s.groups = append(s.groups, g)
 	return g
 }
@@ -94,15 +120,29 @@ func (s *fakeSite) addGroup(name string, volumes ...string) *rpc.GroupStatus {
 // commit adds a point, whose time is its end in seconds. The standby disks stay behind.
 func (s *fakeSite) commit(g *rpc.GroupStatus) *rpc.PointInfo {
 	end := g.GetHead().GetEnd() + 10
-	g.Head, g.HeadTime = &rpc.Point{Group: g.Group, Timeline: g.Group, End: end, Digest: bytes.Repeat([]byte{byte(end)}, 32)}, int64(end)*1e9
+	g.Head, g.HeadTime = &rpc.Point{
+		Group:    g.Group,
+		Timeline: g.Group,
+		End:      end,
+		Digest:   bytes.Repeat([]byte{byte(end)}, 32),
+	}, int64(end)*1e9
 	p := &rpc.PointInfo{Point: g.Head, Number: end / 10, Time: g.HeadTime, Volumes: g.Volumes}
 	s.points = append(s.points, p)
 	return p
 }
 
 func (s *fakeSite) attach(g *rpc.GroupStatus, volume []byte, name, place string) {
-	s.disks = append(s.disks, api.Disk{ID: g.Name + place, Volume: name, VolumeID: describe.UUID(volume), GroupID: describe.UUID(g.Group), Kind: "raw",
-		Place: place, Node: "p1", State: "clean", Point: describe.RPCPoint(g.Head)})
+	s.disks = append(s.disks, api.Disk{
+		ID:       g.Name + place,
+		Volume:   name,
+		VolumeID: describe.UUID(volume),
+		GroupID:  describe.UUID(g.Group),
+		Kind:     "raw",
+		Place:    place,
+		Node:     "p1",
+		State:    "clean",
+		Point:    describe.RPCPoint(g.Head),
+	})
 }
 
 // takeBack gives gw/shop to a gateway again.
@@ -198,6 +238,7 @@ func (s *fakeSite) OpenSession(_ context.Context, in *rpc.OpenSessionRequest) (*
 	if in.Holder != nil && !bytes.Equal(in.Holder, g.Gateway) {
 		return nil, errors.New("the group has another holder")
 	}
+
 	g.Gateway, g.Term, s.changes = in.Gateway, g.Term+1, append(s.changes, "fence "+g.Name)
 	if !s.tooOld {
 		g.Machine = &rpc.MachineRecord{Name: g.Name, Live: &rpc.MachinePlace{Node: s.proc.CertName, Term: g.Term}}

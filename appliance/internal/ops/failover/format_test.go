@@ -15,14 +15,21 @@ type noClones struct{ Clones }
 
 func (noClones) Destination(string) *api.MigrationClone { return nil }
 
-// The fixture is what release 0.3.0 stores for a failover to an earlier point (docs/formats/recovery.md). It applies only to its own term.
+// The fixture is what release 0.3.0 stores for a failover to an earlier point
+// (docs/formats/recovery.md). It applies only to its own term.
 func TestStoredFailover(t *testing.T) {
 	id, err := ident.ParseUUID("01010101-0101-0101-0101-010101010101")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	nobody := chain.FailedOver(ident.GroupID{UUID: id})
-	site, g := standbySite{data: "testdata/0.3.0", clones: noClones{}}, &rpc.GroupStatus{Group: id[:], Gateway: nobody[:], Term: 2}
+	site, g := standbySite{data: "testdata/0.3.0", clones: noClones{}}, &rpc.GroupStatus{
+		Group:   id[:],
+		Gateway: nobody[:],
+		Term:    2,
+	}
+
 	got, err := site.plan(g, api.FailoverRequest{})
 	if err != nil || got.State != api.FailoverDone || got.Point.End != 4711 || got.Loss.Seconds != 3 || !slices.Equal(got.Lacking, []string{"swap"}) || !slices.Equal(got.Changed, []string{"log"}) {
 		t.Fatalf("%+v, %v", got, err)
@@ -30,6 +37,7 @@ func TestStoredFailover(t *testing.T) {
 	if c := got.Clone; !c.Filled || len(c.Volumes) != 1 || c.Volumes[0].Volume != "db" || c.Volumes[0].Place != "/srv/standby/db.failover-01010101.img" {
 		t.Errorf("%+v", c)
 	}
+
 	g.Term++
 	if got, err := site.plan(g, api.FailoverRequest{}); err != nil || got.State != api.FailoverFenced || got.Clone != nil || got.Loss.Known {
 		t.Errorf("a later failover: %+v, %v", got, err)

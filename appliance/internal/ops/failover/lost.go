@@ -11,12 +11,14 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// lostRanges returns the known lost ranges of the disks from which the machine of p starts. A standby disk and a filled clone know
-// their own. For the other volumes the point is asked, and a failure of that is only logged, because the machine must start anyway.
+// lostRanges returns the known lost ranges of the disks from which the machine of p starts. A
+// standby disk and a filled clone know their own. For the other volumes the point is asked, and a
+// failure of that is only logged, because the machine must start anyway.
 func (s *Coordinator) lostRanges(ctx context.Context, site standbySite, g *rpc.GroupStatus, p api.Failover) (lost api.VolumeRanges) {
 	for _, d := range p.Disks {
 		lost = lost.Append(d.Volume, d.Lost...)
 	}
+
 	var unfilled []string
 	switch c := p.Clone; {
 	case c == nil && p.State == api.FailoverStandby:
@@ -33,14 +35,17 @@ func (s *Coordinator) lostRanges(ctx context.Context, site standbySite, g *rpc.G
 			unfilled = append(unfilled, v.Volume)
 		}
 	}
+
 	atPoint, err := s.lostAtPoint(ctx, g, p.Point, unfilled)
 	if err != nil {
 		s.proc.Log.Warn("cannot list the lost ranges of a recovery point", "group", p.Name, "error", err)
 	}
+
 	lost = append(lost, atPoint...)
 	slices.SortFunc(lost, func(a, b api.VolumeRange) int {
 		return cmp.Or(strings.Compare(a.Volume, b.Volume), cmp.Compare(a.Off, b.Off))
 	})
+
 	return slices.Compact(lost)
 }
 
@@ -49,12 +54,15 @@ func (s *Coordinator) lostAtPoint(ctx context.Context, g *rpc.GroupStatus, p api
 	if err != nil || len(volumes) == 0 {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	point, err := s.cluster.ExactPoint(ctx, id, p)
 	if err != nil {
 		return nil, err
 	}
+
 	lost, err := s.cluster.LostRanges(ctx, point)
 	return slices.DeleteFunc(lost, func(r api.VolumeRange) bool { return !slices.Contains(volumes, r.Volume) }), err
 }

@@ -29,7 +29,8 @@ var errNoReply = api.Advise(errors.New("it does not answer"), "check that it is 
 
 // Gateways reaches the gateways of the standby site.
 type Gateways interface {
-	// Ask gives a gateway an order, and waits for the reply. The error is errNoReply after replyTimeout.
+	// Ask gives a gateway an order, and waits for the reply. The error is errNoReply after
+	// replyTimeout.
 	Ask(ctx context.Context, gateway string, in serveorder.Request) (serveorder.Reply, error)
 	// Grant allows a gateway to read and take a group.
 	Grant(ctx context.Context, group ident.GroupID, gateway string) error
@@ -40,10 +41,12 @@ func (c clusterAdapter) Ask(ctx context.Context, gateway string, in serveorder.R
 	if err != nil {
 		return reply, err
 	}
+
 	id := ident.NewUUID()
 	began := time.Now()
 	isOwn := func(o *rpc.ServeOrder) bool { return bytes.Equal(o.GetId(), id[:]) }
 	defer c.removeOrders(ctx, gateway, func(o *rpc.ServeOrder) bool { return isOwn(o) || began.Sub(time.Unix(0, o.GetTime())) > orderLife })
+
 	for time.Since(began) < replyTimeout {
 		host, err := c.client.ChangeHost(ctx, rights.Gateway, gateway, func(h *rpc.HostRecord) error {
 			if h.GetVersion() == 0 {
@@ -64,6 +67,7 @@ func (c clusterAdapter) Ask(ctx context.Context, gateway string, in serveorder.R
 			return reply, err
 		}
 	}
+
 	return reply, errNoReply
 }
 
@@ -77,7 +81,8 @@ func decodeReply(text []byte) (reply serveorder.Reply, _ error) {
 	return reply, nil
 }
 
-// removeOrders also works after ctx has ended. If it fails, a later call removes the orders by their age.
+// removeOrders also works after ctx has ended. If it fails, a later call removes the orders by
+// their age.
 func (c clusterAdapter) removeOrders(ctx context.Context, gateway string, matches func(*rpc.ServeOrder) bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cluster.CallTimeout)
 	defer cancel()

@@ -12,9 +12,10 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// fenceTerm returns the term that identifies this node's records of the group's failover, or 0 if the group has yet to be fenced. A
-// machine that is protected again at this node's site has still been failed over, unless this node has new standby disks for it. Any
-// other node can fail it over once more, and every node a group whose disks have become a gateway's volumes.
+// fenceTerm returns the term that identifies this node's records of the group's failover, or 0 if
+// the group has yet to be fenced. A machine that is protected again at this node's site has still
+// been failed over, unless this node has new standby disks for it. Any other node can fail it over
+// once more, and every node a group whose disks have become a gateway's volumes.
 func (s standbySite) fenceTerm(g *rpc.GroupStatus) uint64 {
 	if describe.Served(g) {
 		return 0
@@ -31,16 +32,19 @@ func (s standbySite) hasStandby(g *rpc.GroupStatus) bool {
 	return !g.GetMachine().GetLive().GetPoint().GetChosen() && slices.ContainsFunc(s.disks, func(d api.Disk) bool { return d.GroupID == id && d.Node == s.node })
 }
 
-// handedOut reports whether a machine may have been started at a place. A place gets its disks before they are released.
+// handedOut reports whether a machine may have been started at a place. A place gets its disks
+// before they are released.
 func handedOut(p *rpc.MachinePlace) bool { return len(p.GetDisks()) > 0 }
 
-// elsewhere reports whether another node has handed out disks for the machine of a group that is failed over.
+// elsewhere reports whether another node has handed out disks for the machine of a group that is
+// failed over.
 func (s standbySite) elsewhere(g *rpc.GroupStatus) bool {
 	live := g.GetMachine().GetLive()
 	return describe.FailedOver(g) && handedOut(live) && live.GetNode() != s.node
 }
 
-// checkOneCopy refuses a failover that would give the machine a second set of disks, while it may be running on the first.
+// checkOneCopy refuses a failover that would give the machine a second set of disks, while it may
+// be running on the first.
 func (f *failover) checkOneCopy() error {
 	live := f.group.GetMachine().GetLive()
 	switch {
@@ -53,6 +57,7 @@ func (f *failover) checkOneCopy() error {
 		return api.Advise(fmt.Errorf("%w: the machine of group %s is running at %s", api.ErrConflict, f.plan.Name, describe.Place(live).Text()),
 			"shut it down before you fail it over again; if that host is lost, add --force")
 	}
+
 	return nil
 }
 
@@ -63,13 +68,15 @@ func (f *failover) secondCopy(live *rpc.MachinePlace) error {
 			"if they are lost, make sure that the machine is off, and add --force"))
 }
 
-// recordPlace makes the disks of the plan the machine's live place in the cluster. Of two nodes that fail a group over at the same time,
-// only one gets past this step. It does not refresh the plan, which would silently drop a disk that has become unusable.
+// recordPlace makes the disks of the plan the machine's live place in the cluster. Of two nodes
+// that fail a group over at the same time, only one gets past this step. It does not refresh the
+// plan, which would silently drop a disk that has become unusable.
 func (f *failover) recordPlace(ctx context.Context) error {
 	term := f.site.fenceTerm(f.group)
 	if term == 0 {
 		return f.takenError()
 	}
+
 	stored, err := f.cluster.ChangeMachine(ctx, f.id, func(m *rpc.MachineRecord) error {
 		live := m.GetLive()
 		switch {
@@ -84,11 +91,13 @@ func (f *failover) recordPlace(ctx context.Context) error {
 	if errors.Is(err, rpc.ErrTooOld) { // the watcher records the place after the upgrade
 		return nil
 	}
+
 	f.recorded = stored.GetVersion()
 	return err
 }
 
-// awaitRecord refreshes the state until it has the result of recordPlace. The node that answers may be behind.
+// awaitRecord refreshes the state until it has the result of recordPlace. The node that answers may
+// be behind.
 func (f *failover) awaitRecord(ctx context.Context) error {
 	return f.until(ctx, func() (bool, error) { return f.group.GetMachine().GetVersion() >= f.recorded, nil })
 }
@@ -97,26 +106,43 @@ func (f *failover) takenError() error {
 	return fmt.Errorf("%w: gateway %s has taken the group in the meantime", api.ErrConflict, f.plan.Gateway)
 }
 
-// placeOf returns the live place of a machine that starts as plan says. It updates was, if that describes the same copy.
+// placeOf returns the live place of a machine that starts as plan says. It updates was, if that
+// describes the same copy.
 func (s standbySite) placeOf(plan api.Failover, chosen bool, term uint64, was *rpc.MachinePlace) *rpc.MachinePlace {
 	var disks []*rpc.MachineDisk
 	var clone string
 	for _, d := range plan.Disks {
 		disks = append(disks, &rpc.MachineDisk{Volume: d.Volume, Kind: d.Kind, Path: d.Place, Node: d.Node})
 	}
+
 	if plan.Clone != nil {
 		clone = plan.Clone.Name
 		for _, v := range plan.Clone.Volumes {
-			disks = append(disks, &rpc.MachineDisk{Volume: v.Volume, Kind: kindOf(v.Place), Path: v.Place, Node: s.node})
+			disks = append(disks, &rpc.MachineDisk{
+				Volume: v.Volume,
+				Kind:   kindOf(v.Place),
+				Path:   v.Place,
+				Node:   s.node,
+			})
 		}
 	}
+
 	place := was
 	if was.GetNode() != s.node || handedOut(was) && !shareDisk(was.GetDisks(), disks) {
 		place = &rpc.MachinePlace{Node: s.node, Term: term, Since: max(s.now.UnixNano(), was.GetSince()+1)}
 	}
+
 	p := plan.Point
 	place.Disks, place.Clone = disks, clone
-	place.Point = &rpc.StartPoint{Timeline: p.Timeline, End: p.End, Digest: p.Digest, Time: p.Time.UnixNano(), Chosen: chosen}
+
+	place.Point = &rpc.StartPoint{
+		Timeline: p.Timeline,
+		End:      p.End,
+		Digest:   p.Digest,
+		Time:     p.Time.UnixNano(),
+		Chosen:   chosen,
+	}
+
 	return place
 }
 
@@ -131,7 +157,8 @@ func (s standbySite) isStandby(d *rpc.MachineDisk) bool {
 	return slices.ContainsFunc(s.disks, func(x api.Disk) bool { return x.Node == d.GetNode() && x.Place == d.GetPath() })
 }
 
-// inUse reports whether a host has attached the clone of a place at this node, or QEMU has one of its disks open for writing.
+// inUse reports whether a host has attached the clone of a place at this node, or QEMU has one of
+// its disks open for writing.
 func (s standbySite) inUse(p *rpc.MachinePlace) bool {
 	return p.GetClone() != "" && s.clones.AttachedTo(p.GetClone()) != "" ||
 		slices.ContainsFunc(p.GetDisks(), func(d *rpc.MachineDisk) bool {

@@ -34,22 +34,26 @@ func TestOneLiveCopy(t *testing.T) {
 		s.refuses(request{Groups: []string{"gw"}}, "already left")
 		s.succeeds(request{Force: true, Dir: s.dir}, "clone 10") // and not the rejected newest point
 	})
+
 	scenario(t, "two nodes at once", func(s *fakeSite) {
 		s.at("record shop", func() { s.shop.Machine.Live.Node, s.shop.Machine.Live.Disks = "p2", []*rpc.MachineDisk{{Path: "/x"}} })
 		s.refuses(request{}, "at node p2", "fence shop")
 	})
+
 	scenario(t, "another node finishes a bare fence", func(s *fakeSite) {
 		s.fail("record shop", errInjected)
 		s.refuses(request{}, "injected", "fence shop")
 		s.moveTo("p2")
 		s.succeeds(request{}, "detach db", "detach log")
 	})
+
 	scenario(t, "another point while it runs", func(s *fakeSite) {
 		qemu := s.runOn(s.succeeds(request{}).Disks[0].Place)
 		s.refuses(good, "is running at node p1")
 		s.must(qemu.Close())
 		s.succeeds(good, "clone 10")
 	})
+
 	scenario(t, "protected again with new standby disks", func(s *fakeSite) {
 		s.succeeds(request{})
 		s.takeBack()
@@ -57,6 +61,7 @@ func TestOneLiveCopy(t *testing.T) {
 		s.attach(s.shop, idOf("shopdb"), "db", "/new")
 		s.succeeds(request{Without: []string{"log"}}, "fence shop", "detach db")
 	})
+
 	scenario(t, "during a failback", func(s *fakeSite) {
 		failback := gate.Op{Kind: gate.MachineFailback, Subject: describe.UUID(s.shop.GetGroup()), Target: "shop"}
 		s.gate.Watch(func() []gate.Op { return []gate.Op{failback} })
@@ -93,19 +98,23 @@ func TestWatch(t *testing.T) {
 			s.t.Error(live)
 		}
 	})
+
 	scenario(t, "a former place", func(s *fakeSite) {
 		s.succeeds(request{})
 		s.takeBack()
 		m, path := s.shop.Machine, filepath.Join(s.dir, "db")
 		m.Live, m.Former = nil, []*rpc.MachinePlace{m.Live}
 		qemu := s.runOn(path)
+
 		if s.watch(s.t.Context(), nil, autostarter{}); !m.Former[0].Running {
 			s.t.Error("the second copy is not reported")
 		}
+
 		s.must(qemu.Close())
 		if s.watch(s.t.Context(), nil, autostarter{}); m.Former[0].Running {
 			s.t.Error("the second copy is still reported")
 		}
+
 		s.attach(s.shop, idOf("shopdb"), "db", path)
 		if s.watch(s.t.Context(), nil, autostarter{}); len(m.Former) > 0 {
 			s.t.Error("a standby disk is still a place")

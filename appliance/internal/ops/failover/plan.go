@@ -39,8 +39,10 @@ func readSite(ctx context.Context, s *daemon.Process, c Cluster, clones Clones) 
 		return site, api.Advise(fmt.Errorf("%w: a failover runs on a provider node, for a gateway that is gone", api.ErrUnsupported),
 			"run it on a provider node; while the gateway is running, a migration moves its machines and loses nothing")
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	err := c.Up()
 	if err == nil {
 		err = awaitLeader(ctx, c)
@@ -48,13 +50,16 @@ func readSite(ctx context.Context, s *daemon.Process, c Cluster, clones Clones) 
 	if err != nil {
 		return site, err
 	}
+
 	site.disks, err = c.Disks(ctx)
 	if err != nil {
 		return site, err
 	}
+
 	st, err := c.Status(ctx)
 	site.all = st.GetGroups()
 	site.gateways = describe.StandbyGateways(st, site.node)
+
 	for _, g := range st.GetGroups() {
 		g = describe.AtReadablePoint(g)
 		failStalledDisks(site.disks, g)
@@ -64,11 +69,12 @@ func readSite(ctx context.Context, s *daemon.Process, c Cluster, clones Clones) 
 			site.emptied = append(site.emptied, g)
 		}
 	}
+
 	return site, err
 }
 
-// awaitLeader waits for an election to finish. Without a leader a node answers from its own state, which is empty just after its
-// start.
+// awaitLeader waits for an election to finish. Without a leader a node answers from its own state,
+// which is empty just after its start.
 func awaitLeader(ctx context.Context, c Groups) error {
 	ctx, cancel := context.WithTimeout(ctx, cluster.ElectionGrace)
 	defer cancel()
@@ -89,6 +95,7 @@ func (s *Coordinator) Failovers(ctx context.Context) ([]api.Failover, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := make([]api.Failover, len(site.groups))
 	for i, g := range site.groups {
 		p, err := site.plan(g, api.FailoverRequest{})
@@ -99,23 +106,27 @@ func (s *Coordinator) Failovers(ctx context.Context) ([]api.Failover, error) {
 		} else if p.Clone != nil || len(g.GetLost()) > 0 { // the other groups need no call
 			p.LostRanges = s.lostRanges(ctx, site, g, p)
 		}
+
 		if live := g.GetMachine().GetLive(); live.GetNode() == site.node { // a plan must not act on the watcher's last look
 			if p.Live.Power = ""; site.inUse(live) {
 				p.Live.Power = rpc.SightingRunning
 			}
 		}
+
 		p.Served = s.served.get(g)
 		out[i] = p
 	}
+
 	slices.SortFunc(out, func(a, b api.Failover) int { return strings.Compare(a.Name+a.ID, b.Name+b.ID) })
 	return out, nil
 }
 
 var listAdvice = api.Step("to list the groups", "weir failover")
 
-// selectGroups returns the named groups, each once. A name without a slash that is no group's UUID selects a gateway's groups, except
-// those that have left it for good: by a cutover, by deletion, or by a failover at another node. With serve, it selects only attached
-// volumes, including those that another gateway already serves.
+// selectGroups returns the named groups, each once. A name without a slash that is no group's UUID
+// selects a gateway's groups, except those that have left it for good: by a cutover, by deletion,
+// or by a failover at another node. With serve, it selects only attached volumes, including those
+// that another gateway already serves.
 func (s standbySite) selectGroups(names []string, serve bool) (out []*rpc.GroupStatus, _ error) {
 	for _, name := range names {
 		g, err := s.group(name)
@@ -123,13 +134,16 @@ func (s standbySite) selectGroups(names []string, serve bool) (out []*rpc.GroupS
 		if i := slices.IndexFunc(s.groups, cameFrom); serve && i >= 0 && errors.Is(err, api.ErrNotFound) {
 			g, err = s.groups[i], nil
 		}
+
 		if err == nil {
 			out = append(out, g)
 			continue
 		}
+
 		if strings.Contains(name, "/") {
 			return nil, err
 		}
+
 		before, known := len(out), false
 		var damage error
 		for _, g := range s.groups {
@@ -137,23 +151,28 @@ func (s standbySite) selectGroups(names []string, serve bool) (out []*rpc.GroupS
 				out = append(out, g)
 				known = true
 			}
+
 			if g.GetGatewayName() != name {
 				continue
 			}
+
 			known = true
 			if serve && g.GetMachine().GetKind() != "" {
 				continue
 			}
+
 			p, err := s.plan(g, api.FailoverRequest{})
 			if err != nil { // it is already fenced, and must not hold up the others
 				damage = err
 				continue
 			}
+
 			_, here := s.recordedLoss(g)
 			if p.State != api.FailoverMoved && !p.Retired && !s.elsewhere(g) && (p.State != api.FailoverFenced || len(p.Disks) > 0 || here) {
 				out = append(out, g)
 			}
 		}
+
 		switch {
 		case !known:
 			return nil, err
@@ -165,13 +184,16 @@ func (s standbySite) selectGroups(names []string, serve bool) (out []*rpc.GroupS
 			return nil, api.Advise(fmt.Errorf("%w: all groups have already left gateway %s", api.ErrConflict, name), "%s", listAdvice)
 		}
 	}
+
 	slices.SortFunc(out, func(a, b *rpc.GroupStatus) int {
 		return cmp.Or(strings.Compare(describe.GroupName(a), describe.GroupName(b)), bytes.Compare(a.GetGroup(), b.GetGroup()))
 	})
+
 	return slices.Compact(out), nil
 }
 
-// group finds a group by GATEWAY/GROUP, by UUID, or by the name of its machine unless a gateway has that name.
+// group finds a group by GATEWAY/GROUP, by UUID, or by the name of its machine unless a gateway has
+// that name.
 func (s standbySite) group(name string) (*rpc.GroupStatus, error) {
 	var found []*rpc.GroupStatus
 	var ids []string
@@ -180,20 +202,24 @@ func (s standbySite) group(name string) (*rpc.GroupStatus, error) {
 			found, ids = append(found, g), append(ids, id+" with a point of "+api.TimeText(time.Unix(0, g.GetHeadTime())))
 		}
 	}
+
 	isGateway := func(g *rpc.GroupStatus) bool { return g.GetGatewayName() == name }
 	if g := describe.FindMachine(s.groups, name); g != nil && len(found) == 0 && !slices.ContainsFunc(s.groups, isGateway) {
 		return g, nil
 	}
+
 	switch len(found) {
 	case 0:
 		return nil, api.Advise(fmt.Errorf("%w: the cluster has no recovery point of %q", api.ErrNotFound, name), "%s", listAdvice)
 	case 1:
 		return found[0], nil
 	}
+
 	return nil, api.Advise(fmt.Errorf("%w: %d groups are called %s", api.ErrConflict, len(found), name), "give the UUID: %s", strings.Join(ids, ", or "))
 }
 
-// withEmptied returns a site in which the named groups are found even if their newest point has no volume.
+// withEmptied returns a site in which the named groups are found even if their newest point has no
+// volume.
 func (s standbySite) withEmptied(names []string) standbySite {
 	for _, g := range s.emptied {
 		name := describe.GroupName(g)
@@ -207,7 +233,8 @@ func (s standbySite) withEmptied(names []string) standbySite {
 	return s
 }
 
-// loss returns what a failover of the group would lose, or has lost. That is not known if another node has fenced the group.
+// loss returns what a failover of the group would lose, or has lost. That is not known if another
+// node has fenced the group.
 func (s standbySite) loss(g *rpc.GroupStatus) api.Loss {
 	if s.fenceTerm(g) == 0 {
 		return describe.Loss(describe.Group(g, s.now))
@@ -216,8 +243,9 @@ func (s standbySite) loss(g *rpc.GroupStatus) api.Loss {
 	return loss
 }
 
-// givenUp reports whether an operator has removed the group from its gateway. A group that the gateway has lost with its data
-// directory is also reported as retired, but still needs its failover.
+// givenUp reports whether an operator has removed the group from its gateway. A group that the
+// gateway has lost with its data directory is also reported as retired, but still needs its
+// failover.
 func givenUp(g *rpc.GroupStatus) bool {
 	policy := g.GetContact().GetPolicy()
 	return policy.GetRetired() && policy.GetStandby() == api.StandbyNone
@@ -238,13 +266,23 @@ func (s standbySite) plan(g *rpc.GroupStatus, in api.FailoverRequest) (api.Failo
 
 // standbyPlan is like plan, but ignores a clone.
 func (s standbySite) standbyPlan(g *rpc.GroupStatus, in api.FailoverRequest) (api.Failover, error) {
-	out := api.Failover{Name: describe.GroupName(g), ID: describe.UUID(g.GetGroup()), Gateway: g.GetGatewayName(), State: api.FailoverStandby,
-		Contact: cmp.Or(g.GetContact().GetState(), string(contact.Unknown)), Point: describe.RPCPoint(g.GetHead()), Disks: []api.Disk{},
-		Loss: s.loss(g), Retired: givenUp(g)}
+	out := api.Failover{
+		Name:    describe.GroupName(g),
+		ID:      describe.UUID(g.GetGroup()),
+		Gateway: g.GetGatewayName(),
+		State:   api.FailoverStandby,
+		Contact: cmp.Or(g.GetContact().GetState(), string(contact.Unknown)),
+		Point:   describe.RPCPoint(g.GetHead()),
+		Disks:   []api.Disk{},
+		Loss:    s.loss(g),
+		Retired: givenUp(g),
+	}
+
 	if t := g.GetHeadTime(); t != 0 {
 		out.Point.Time = time.Unix(0, t)
 		out.Age = max(s.now.Sub(out.Point.Time).Seconds(), 0)
 	}
+
 	out.Machine, out.Kind = g.GetMachine().GetName(), g.GetMachine().GetKind()
 	if live := g.GetMachine().GetLive(); live != nil {
 		out.Live = new(describe.Place(live))
@@ -252,7 +290,9 @@ func (s standbySite) standbyPlan(g *rpc.GroupStatus, in api.FailoverRequest) (ap
 			out.Point = out.Live.Point
 		}
 	}
+
 	out.Unreadable = describe.Unreadable(g)
+
 	rec, err := s.released(g)
 	switch {
 	case err != nil:
@@ -267,8 +307,10 @@ func (s standbySite) standbyPlan(g *rpc.GroupStatus, in api.FailoverRequest) (ap
 	case describe.HasLeft(g):
 		out.State = api.FailoverMoved
 	}
+
 	// At the end of a move, two groups have the volume but only one has its disks.
 	s.disks = slices.DeleteFunc(slices.Clone(s.disks), func(d api.Disk) bool { return d.GroupID != out.ID })
+
 	for _, v := range g.GetVolumes() {
 		if d, ok := s.diskFor(v, in, rec); ok {
 			out.Disks = append(out.Disks, d)
@@ -279,28 +321,32 @@ func (s standbySite) standbyPlan(g *rpc.GroupStatus, in api.FailoverRequest) (ap
 			}
 		}
 	}
+
 	return out, nil
 }
 
-// diskFor chooses the disk of a volume, in this order: the requested one, one that was already released, one at this node, any
-// other.
+// diskFor chooses the disk of a volume, in this order: the requested one, one that was already
+// released, one at this node, any other.
 func (s standbySite) diskFor(v *rpc.VolumeState, in api.FailoverRequest, rec released) (api.Disk, bool) {
 	place := in.Disks[v.GetName()]
 	fits := func(d api.Disk) bool {
 		return d.VolumeID == describe.UUID(v.GetVolume()) && (place == "" || place == d.Place)
 	}
+
 	if i := slices.IndexFunc(rec.Disks, fits); i >= 0 && !s.follows(rec.Disks[i]) {
 		return rec.Disks[i], true
 	}
 	if v.GetPartial() || slices.Contains(in.Without, v.GetName()) || rec.Done && place == "" {
 		return api.Disk{}, false
 	}
+
 	var found api.Disk
 	for _, d := range s.disks {
 		if fits(d) && describe.UsableDisk(d.State) && (found.ID == "" || d.Node == s.node && found.Node != s.node) {
 			found = d
 		}
 	}
+
 	return found, found.ID != ""
 }
 
@@ -315,12 +361,14 @@ func (s standbySite) missingDiskError(g *rpc.GroupStatus, v *rpc.VolumeState) er
 		return api.Advise(fmt.Errorf("%w: the first sync of volume %s of group %s is not complete, so only its gateway has all of it", api.ErrConflict, name, describe.GroupName(g)),
 			"to continue without it, add --without %s", shell.Word(name))
 	}
+
 	why := ""
 	for _, d := range s.disks {
 		if d.VolumeID == describe.UUID(v.GetVolume()) {
 			why += fmt.Sprintf("; %s at %s is in state %s: %s", d.Place, d.Node, d.State, d.Error)
 		}
 	}
+
 	return api.Advise(fmt.Errorf("%w: volume %s of group %s has no usable standby disk%s", api.ErrConflict, name, describe.GroupName(g), strings.TrimSuffix(why, ": ")),
 		"to write one on this node, add --disk %s=/path/to/new.img; to continue without it, add --without %[1]s", shell.Word(name))
 }

@@ -26,23 +26,24 @@ const (
 // termFiles are the records that apply to one term.
 var termFiles = []string{releasedFile, lossFile, cloneFile, reservedFile}
 
-// released is a node's record of a failover, in DATA/failovers/GROUP/released.json. It is needed because the cluster forgets
-// detached disks.
+// released is a node's record of a failover, in DATA/failovers/GROUP/released.json. It is needed
+// because the cluster forgets detached disks.
 type released struct {
 	Term  uint64     `json:"term"` // the term of the fence; the record applies to no other failover
 	Disks []api.Disk `json:"disks"`
 	Done  bool       `json:"done"` // all disks have been released by their nodes
 }
 
-// recordedLoss is what a failover has lost, in DATA/failovers/GROUP/loss.json. It is recorded at the fence, because later reports of
-// the gateway describe a later time.
+// recordedLoss is what a failover has lost, in DATA/failovers/GROUP/loss.json. It is recorded at
+// the fence, because later reports of the gateway describe a later time.
 type recordedLoss struct {
 	Term uint64   `json:"term"` // as in released
 	Loss api.Loss `json:"loss"`
 }
 
-// cloneRecord is the clone on which a failover starts a machine, in DATA/failovers/GROUP/clone.json. It is stored before the clone
-// is created. The files of a failover are specified in docs/formats/recovery.md.
+// cloneRecord is the clone on which a failover starts a machine, in
+// DATA/failovers/GROUP/clone.json. It is stored before the clone is created. The files of a
+// failover are specified in docs/formats/recovery.md.
 type cloneRecord struct {
 	Term    uint64            `json:"term"` // as in released
 	Name    string            `json:"name"`
@@ -53,7 +54,8 @@ type cloneRecord struct {
 	Changed []string          `json:"changed,omitempty"` // see api.Failover
 }
 
-// filledRecord shows by its existence that a clone has filled its disks. The clone itself may be deleted then.
+// filledRecord shows by its existence that a clone has filled its disks. The clone itself may be
+// deleted then.
 type filledRecord struct {
 	Lost api.VolumeRanges `json:"lost,omitempty"`
 }
@@ -87,10 +89,12 @@ func readRecord[T record](dir, name string) (rec T, _ error) {
 	if err == nil {
 		err = file.Decode(object, &rec)
 	}
+
 	if err != nil {
 		return rec, api.Advise(fmt.Errorf("%w: the group is fenced, but its record does not show on which disks its machine runs: %w", api.ErrConflict, err),
 			"%s", api.Step("its disks are unchanged; keep using them, because a new failover would lack what the machine has written. To find its clone, if it has one", "weir clone list"))
 	}
+
 	return rec, nil
 }
 
@@ -107,13 +111,14 @@ func (s *Coordinator) repairRecord(dir, name string) error {
 	return err
 }
 
-// prepareRecords creates the group's directory. Before the fence, all records in it belong to earlier failovers, so it removes the
-// damaged ones, which would block this failover.
+// prepareRecords creates the group's directory. Before the fence, all records in it belong to
+// earlier failovers, so it removes the damaged ones, which would block this failover.
 func (f *failover) prepareRecords() error {
 	dir := f.site.recordDir(f.group)
 	if err := f.proc.Files.MkdirAll(dir); err != nil || describe.FailedOver(f.group) {
 		return err
 	}
+
 	for _, name := range termFiles {
 		if _, err := recordAt(dir, name).Read(); errors.Is(err, recordfile.ErrDamaged) {
 			if err := recordAt(dir, name).Remove(f.proc.Files); err != nil {
@@ -121,6 +126,7 @@ func (f *failover) prepareRecords() error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -129,7 +135,8 @@ func isFilled(dir, clone string) bool {
 	return exists(path) || exists(path+recordfile.BackupSuffix)
 }
 
-// recordedLoss returns the loss that this node has recorded for the group's current failover, if it has fenced the group.
+// recordedLoss returns the loss that this node has recorded for the group's current failover, if it
+// has fenced the group.
 func (s standbySite) recordedLoss(g *rpc.GroupStatus) (loss api.Loss, fencedHere bool) {
 	rec, err := readRecord[recordedLoss](s.recordDir(g), lossFile)
 	if err != nil || rec.Term == 0 || rec.Term != s.fenceTerm(g) {

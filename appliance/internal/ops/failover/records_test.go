@@ -21,7 +21,8 @@ func (s *fakeSite) records() string {
 	return filepath.Join(recordsDir(s.proc.Config.Data), describe.UUID(s.shop.Group))
 }
 
-// After damage to one file, a repeated failover returns the same disks. A restart repairs the file, so that the other one may fail next.
+// After damage to one file, a repeated failover returns the same disks. A restart repairs the file,
+// so that the other one may fail next.
 func TestRecordsSurviveDamage(t *testing.T) {
 	for _, how := range damagetest.Changes {
 		scenario(t, string(how), func(s *fakeSite) {
@@ -33,6 +34,7 @@ func TestRecordsSurviveDamage(t *testing.T) {
 			clear(s.served)
 			want, err := json.Marshal(s.succeeds(request{}))
 			s.must(err)
+
 			files, rng := damagetest.Read(s.t, s.records(), 1<<20), rand.New(rand.NewPCG(testenv.Seed(t), 0))
 			for _, kind := range files.Kinds() {
 				for _, victim := range files.Victims(kind, how, older) {
@@ -53,9 +55,11 @@ func TestLostRecordAffectsOnlyItsFailover(t *testing.T) {
 			s.succeeds(in)
 			path := filepath.Join(s.records(), file)
 			s.must(errors.Join(os.Truncate(path, 0), os.Remove(path+recordfile.BackupSuffix)))
+
 			if got := s.listed(); got.State != api.FailoverFenced || !strings.Contains(got.Error, path) || len(got.Disks) > 0 {
 				s.t.Error(got)
 			}
+
 			s.refuses(request{Force: true}, path)
 			s.refuses(request{Groups: []string{"gw"}}, path)
 			s.addGroup("web", "x")

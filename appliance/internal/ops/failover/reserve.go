@@ -16,10 +16,12 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// A failover that serves a group reserves its disks for the gateway. The reservation outlasts interruptions and restarts, and ends when a
-// failover without serving hands the disks out for a machine. Without it, a gateway has to accept whatever the disks hold.
+// A failover that serves a group reserves its disks for the gateway. The reservation outlasts
+// interruptions and restarts, and ends when a failover without serving hands the disks out for a
+// machine. Without it, a gateway has to accept whatever the disks hold.
 
-// reservation returns the record of the failover or cutover with the given term. A damaged record reserves nothing.
+// reservation returns the record of the failover or cutover with the given term. A damaged record
+// reserves nothing.
 func (f *failover) reservation(term uint64) reservation {
 	rec, err := readRecord[reservation](f.site.recordDir(f.group), reservedFile)
 	if err != nil || rec.Term != term {
@@ -64,7 +66,8 @@ func contentAt(at *rpc.Point, volumes []*rpc.VolumeState, name string) (serveord
 	return serveorder.Reserved{Point: point, Volume: volumeID(v), Size: v.GetSize(), State: leaf.StateOf(state)}, true
 }
 
-// add reserves a disk that the node has finished writing. It leaves out a disk that it cannot examine, which no gateway could use either.
+// add reserves a disk that the node has finished writing. It leaves out a disk that it cannot
+// examine, which no gateway could use either.
 func (rec reservation) add(path string, content serveorder.Reserved) {
 	mark, err := vm.WriteMark(path)
 	if err != nil {
@@ -74,7 +77,8 @@ func (rec reservation) add(path string, content serveorder.Reserved) {
 	rec.Disks[path] = content
 }
 
-// reserveStandby reserves a standby disk that is about to be detached at the group's newest readable point.
+// reserveStandby reserves a standby disk that is about to be detached at the group's newest
+// readable point.
 func (f *failover) reserveStandby(d api.Disk) {
 	content, found := contentAt(f.group.GetHead(), f.group.GetVolumes(), d.Volume)
 	current := found && d.Point.Digest == describe.Point(content.Point).Digest
@@ -86,26 +90,33 @@ func (f *failover) reserveStandby(d api.Disk) {
 	f.saveReservation(rec)
 }
 
-// reserveClone notes the content that a new clone will write to its disks. deleteClone completes their reservation.
+// reserveClone notes the content that a new clone will write to its disks. deleteClone completes
+// their reservation.
 func (f *failover) reserveClone(clone *cloneRecord, point *rpc.PointInfo) {
 	if !f.serve {
 		return
 	}
+
 	rec := f.reservation(clone.Term)
 	rec.Filling = serveorder.Reservations{}
+
 	for volume, path := range clone.Places {
 		delete(rec.Disks, path)
 		if content, found := contentAt(point.GetPoint(), point.GetVolumes(), volume); found {
 			rec.Filling[path] = content
 		}
 	}
+
 	f.saveReservation(rec)
 }
 
-// deleteClone deletes the clone that has filled its disks. Those stay reserved unless a host has written to the clone.
+// deleteClone deletes the clone that has filled its disks. Those stay reserved unless a host has
+// written to the clone.
 func (f *failover) deleteClone(ctx context.Context, name string) error {
 	rec := f.reservation(f.site.fenceTerm(f.group))
-	// The gateway must send the blocks in which a chosen point differs from the newest one, and could not read the lost ones.
+
+	// The gateway must send the blocks in which a chosen point differs from the newest one, and
+	// could not read the lost ones.
 	incomplete := f.onlyClone && len(f.site.clones.LostBlocks(name)) > 0
 	if len(rec.Filling) > 0 && !incomplete {
 		for path, content := range rec.Filling {
@@ -116,6 +127,7 @@ func (f *failover) deleteClone(ctx context.Context, name string) error {
 			f.saveReservation(rec)
 		}
 	}
+
 	err := f.site.clones.DeleteClone(ctx, name, false)
 	if errors.Is(err, api.ErrNotFound) {
 		return nil
@@ -123,15 +135,18 @@ func (f *failover) deleteClone(ctx context.Context, name string) error {
 	return err
 }
 
-// reserveMoved reserves the disks that the cutover of a plan has just detached. A file must show that it is unchanged since then.
+// reserveMoved reserves the disks that the cutover of a plan has just detached. A file must show
+// that it is unchanged since then.
 func (v *serving) reserveMoved() {
 	if v.stage != stageMoved || !v.request.unwritten {
 		return
 	}
+
 	rec := v.reservation(v.placeTerm())
 	if len(rec.Disks) > 0 { // the marks of the first attempt apply
 		return
 	}
+
 	for _, d := range v.disks {
 		content, found := contentAt(v.group.GetHead(), v.group.GetVolumes(), d.GetVolume())
 		volume := chain.VolumeState{Volume: content.Volume, Size: content.Size, State: content.State}
@@ -140,10 +155,12 @@ func (v *serving) reserveMoved() {
 			rec.add(d.GetPath(), content)
 		}
 	}
+
 	v.saveReservation(rec)
 }
 
-// placeTerm returns the term of the group's live place, which stays the same when the gateway takes the group.
+// placeTerm returns the term of the group's live place, which stays the same when the gateway takes
+// the group.
 func (v *serving) placeTerm() uint64 {
 	return cmp.Or(v.group.GetMachine().GetLive().GetTerm(), v.group.GetTerm())
 }

@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// gatewayPatience is how long the gateway of a fenced group may stay silent, for example while it restarts.
+// gatewayPatience is how long the gateway of a fenced group may stay silent, for example while it
+// restarts.
 const gatewayPatience = 2 * time.Minute
 
 // servingStage is the state in which a request to serve a group finds it.
@@ -32,7 +33,8 @@ const (
 	stageServed                       // the gateway has taken it
 )
 
-// serving is one attempt to have a gateway of the standby site serve a group. Its only state is the group's live place in the cluster.
+// serving is one attempt to have a gateway of the standby site serve a group. Its only state is the
+// group's live place in the cluster.
 type serving struct {
 	*failover
 	coordinator *Coordinator
@@ -54,21 +56,25 @@ func (s *Coordinator) serve(ctx context.Context, b batch, in batchRequest) ([]ap
 		all[i].warnOfPartial()
 		all[i].reserveMoved() // also if no gateway qualifies yet, so that a later attempt notices any writes
 	})
+
 	if err := cmp.Or(cmp.Or(errs...), checkNames(all)); err != nil {
 		return nil, err
 	}
+
 	var pending batch
 	for _, v := range all {
 		if v.stage == stageFailover {
 			pending = append(pending, v.failover)
 		}
 	}
+
 	if err := s.checkAndExecute(ctx, pending, in.FailoverGroupsRequest); err != nil {
 		if errors.Is(err, api.ErrConflict) && servedMeanwhile(ctx, all) {
 			return s.serve(ctx, b, in)
 		}
 		return nil, err
 	}
+
 	out := s.results(ctx, b)
 	daemon.InParallel(len(all), func(i int) {
 		v := all[i]
@@ -79,16 +85,18 @@ func (s *Coordinator) serve(ctx context.Context, b batch, in batchRequest) ([]ap
 		if err := v.handOver(ctx); err != nil {
 			errs[i] = fmt.Errorf("group %s is not served yet, and the same command continues: %w", v.result.Home, err)
 		}
+
 		out[i].State = api.FailoverDone
 		out[i].Clone = nil
 		out[i].Lacking, out[i].Exempt = nil, nil
 		out[i].Live = new(describe.Place(v.group.GetMachine().GetLive()))
 	})
+
 	return out, errors.Join(errs...)
 }
 
-// servedMeanwhile reads the groups again, and reports whether a gateway has just carried out the order of an interrupted attempt, while
-// the others are still fenced.
+// servedMeanwhile reads the groups again, and reports whether a gateway has just carried out the
+// order of an interrupted attempt, while the others are still fenced.
 func servedMeanwhile(ctx context.Context, all []*serving) (served bool) {
 	for _, v := range all {
 		if v.stage != stageFailover {
@@ -102,11 +110,13 @@ func servedMeanwhile(ctx context.Context, all []*serving) (served bool) {
 	return served
 }
 
-// handOver gives a group that has left its home to the chosen gateway, and returns when hosts can attach its volumes.
+// handOver gives a group that has left its home to the chosen gateway, and returns when hosts can
+// attach its volumes.
 func (v *serving) handOver(ctx context.Context) error {
 	if err := noreturn.Pass(ctx); err != nil {
 		return err
 	}
+
 	if v.result.Copied {
 		v.disks = nil
 	} else if v.stage == stageFailover {
@@ -114,14 +124,17 @@ func (v *serving) handOver(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if v.stage != stageServed {
 		if err := v.assign(ctx); err != nil {
 			return err
 		}
 	}
+
 	if err := v.awaitGateway(ctx); err != nil {
 		return fmt.Errorf("%w: gateway %s: %w", api.ErrConflict, v.result.Gateway, err)
 	}
+
 	v.result.Steps = hostSteps(v.result.Volumes)
 	v.coordinator.served.put(v.group, v.result)
 	if v.stage != stageServed {
@@ -130,12 +143,14 @@ func (v *serving) handOver(ctx context.Context) error {
 	return nil
 }
 
-// completeDisks waits until the failover's clone has filled its disks, and deletes it, because only one program may write to them.
+// completeDisks waits until the failover's clone has filled its disks, and deletes it, because only
+// one program may write to them.
 func (v *serving) completeDisks(ctx context.Context) error {
 	v.disks = v.plannedDisks()
 	if v.plan.Clone == nil {
 		return nil
 	}
+
 	err := v.until(ctx, func() (bool, error) {
 		switch c := v.plan.Clone; {
 		case c == nil:
@@ -161,14 +176,17 @@ func (v *serving) completeDisks(ctx context.Context) error {
 	return v.fitToNewest()
 }
 
-// fitToNewest adapts the disks of an earlier point to the volumes of the newest one, from which the gateway continues.
+// fitToNewest adapts the disks of an earlier point to the volumes of the newest one, from which the
+// gateway continues.
 func (v *serving) fitToNewest() error {
 	unused := v.disks
 	dir := v.request.Dir
 	if first := unused[0]; dir == "" && first.GetKind() == "raw" {
 		dir = filepath.Dir(first.GetPath())
 	}
+
 	v.disks = nil
+
 	for _, volume := range v.group.GetVolumes() {
 		name := volume.GetName()
 		disk := &rpc.MachineDisk{Volume: name, Kind: "raw", Node: v.site.node}
@@ -185,18 +203,22 @@ func (v *serving) fitToNewest() error {
 			disk.Path = path
 			v.warn("Volume %s did not exist at that point, or was in its first sync, so it is empty. Its data is in the later recovery points.", name)
 		}
+
 		if disk.Kind == "raw" {
 			if err := extendFile(disk.Path, volume.GetSize()); err != nil {
 				return err
 			}
 		}
+
 		v.disks = append(v.disks, disk)
 	}
+
 	for _, d := range unused {
 		v.warn("Volume %s was deleted after that point, and is not served. %s", d.GetVolume(),
 			api.Step("To serve it as a new volume, run on gateway "+v.result.Gateway,
 				shell.Join("weir", "volume", "create", d.GetVolume(), "--adopt", d.GetPath(), "--group", v.plan.ID)))
 	}
+
 	return nil
 }
 
@@ -234,10 +256,12 @@ func (v *serving) assign(ctx context.Context) error {
 		if was := g.GetMachine().GetLive(); was != nil && was.GetSince() != m.GetLive().GetSince() {
 			return v.takenError()
 		}
+
 		if m.Live == nil {
 			m.Live = v.site.placeOf(v.plan, false, g.GetTerm(), nil)
 			m.Live.Cutover = v.stage == stageMoved
 		}
+
 		m.Home = &rpc.MachineHome{Gateway: describe.HomeGateway(g), Group: describe.HomeGroup(g)}
 		m.Live.Node = v.site.node
 		m.Live.Gateway = v.result.Gateway
@@ -247,6 +271,7 @@ func (v *serving) assign(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	v.recorded = stored.GetVersion()
 	if err := v.awaitRecord(ctx); err != nil {
 		return err
@@ -259,6 +284,7 @@ func (v *serving) awaitGateway(ctx context.Context) error {
 	live := v.group.GetMachine().GetLive()
 	in := serveorder.Request{Action: serveorder.Follow, Group: v.id, Since: live.GetSince()}
 	v.disks = live.GetDisks()
+
 	if disks, err := v.provenDisks(); err == nil {
 		in.Action = serveorder.Take
 		in.Disks = disks
@@ -266,7 +292,9 @@ func (v *serving) awaitGateway(ctx context.Context) error {
 	} else if v.stage != stageServed { // any node can report on a group that is served
 		return err
 	}
+
 	v.report(api.Progress{What: "waiting for gateway " + v.result.Gateway})
+
 	answered := time.Now()
 	return v.until(ctx, func() (bool, error) {
 		if now := v.group.GetMachine().GetLive(); now.GetSince() != in.Since || now.GetGateway() != v.result.Gateway {
@@ -275,6 +303,7 @@ func (v *serving) awaitGateway(ctx context.Context) error {
 		if v.result.Group != "" {
 			return describe.Served(v.group), nil
 		}
+
 		switch reply, err := v.cluster.Ask(ctx, v.result.Gateway, in); {
 		case err != nil && !errors.Is(err, errNoReply):
 			return false, err
@@ -289,9 +318,12 @@ func (v *serving) awaitGateway(ctx context.Context) error {
 		case time.Since(answered) > gatewayPatience:
 			return false, errNoReply
 		case errors.Is(err, errNoReply):
-			v.report(api.Progress{What: "waiting for gateway " + v.result.Gateway,
-				Waiting: "it does not answer; start it, or interrupt this command and repeat it with --gateway and another gateway"})
+			v.report(api.Progress{
+				What:    "waiting for gateway " + v.result.Gateway,
+				Waiting: "it does not answer; start it, or interrupt this command and repeat it with --gateway and another gateway",
+			})
 		}
+
 		return false, nil
 	})
 }

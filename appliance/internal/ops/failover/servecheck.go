@@ -25,6 +25,7 @@ func (v *serving) check(ctx context.Context) error {
 		return api.Advise(fmt.Errorf("%w: %s is a protected machine, and no host attaches its volumes", api.ErrConflict, v.plan.Machine),
 			"fail it over without --serve")
 	}
+
 	if live := g.GetMachine().GetLive(); v.staysServed() {
 		v.stage = stageServed
 		v.result.Gateway = live.GetGateway()
@@ -32,9 +33,11 @@ func (v *serving) check(ctx context.Context) error {
 		v.describeEarlierFailover(live)
 		return nil
 	}
+
 	if err := v.checkVolumes(); err != nil {
 		return err
 	}
+
 	if v.plan.State == api.FailoverMoved && v.point == nil {
 		v.stage = stageMoved
 		if err := v.coordinator.checkIdle(v.failover); err != nil {
@@ -45,12 +48,14 @@ func (v *serving) check(ctx context.Context) error {
 		}
 		return v.chooseGateway(ctx, nil)
 	}
+
 	dryRun := v.request.FailoverGroupsRequest
 	dryRun.DryRun = true
 	noDisks := v.coordinator.check(ctx, batch{v.failover}, dryRun)
 	if noDisks != nil && (!v.mayCopy() || errors.Is(noDisks, api.ErrUnavailable)) {
 		return noDisks
 	}
+
 	v.disks = v.plannedDisks()
 	if err := v.chooseGateway(ctx, noDisks); err != nil {
 		return err
@@ -58,11 +63,13 @@ func (v *serving) check(ctx context.Context) error {
 	if v.result.Copied {
 		v.in.Without = volumeNames(g)
 	}
+
 	v.planned = nil // the check of the whole batch plans the clone again
 	return v.load(v.site)
 }
 
-// describeEarlierFailover replaces the plan of another failover by the result of the one that has led to live.
+// describeEarlierFailover replaces the plan of another failover by the result of the one that has
+// led to live.
 func (v *serving) describeEarlierFailover(live *rpc.MachinePlace) {
 	v.plan.State = api.FailoverDone
 	v.plan.Point = describe.Place(live).Point
@@ -73,8 +80,9 @@ func (v *serving) describeEarlierFailover(live *rpc.MachinePlace) {
 	}
 }
 
-// staysServed reports whether the group is already served as the request wants it. Another failover would lose unsent writes, so an
-// unreachable gateway of this site is replaced only if the request names another one.
+// staysServed reports whether the group is already served as the request wants it. Another failover
+// would lose unsent writes, so an unreachable gateway of this site is replaced only if the request
+// names another one.
 func (v *serving) staysServed() bool {
 	live := v.group.GetMachine().GetLive()
 	otherPoint := v.point != nil && describePoint(v.point).End != live.GetPoint().GetEnd()
@@ -83,19 +91,22 @@ func (v *serving) staysServed() bool {
 	return describe.Served(v.group) && !otherPoint && !otherGateway && !siteLost
 }
 
-// checkVolumes refuses a group that no gateway could take. A gateway continues from the volumes of the newest point.
+// checkVolumes refuses a group that no gateway could take. A gateway continues from the volumes of
+// the newest point.
 func (v *serving) checkVolumes() error {
 	refuse := func(format string, args ...any) error {
 		return api.WithAdvice(fmt.Errorf("%w: group %s cannot be served, because %s", api.ErrConflict, v.plan.Name, fmt.Sprintf(format, args...)),
 			api.Step("fail it over without --serve, and give each disk to a gateway as a new volume. "+
 				"It then has another target name and no access rules, and cannot be failed back", "weir volume create NAME --adopt PATH"))
 	}
+
 	if len(v.group.GetVolumes()) == 0 && len(v.partial) > 0 {
 		return fmt.Errorf("%w: group %s cannot be served, because none of its volumes has finished its first sync", api.ErrConflict, v.plan.Name)
 	}
 	if len(v.group.GetVolumes()) == 0 {
 		return refuse("all its volumes have been deleted")
 	}
+
 	for _, now := range v.group.GetVolumes() {
 		for _, then := range v.point.GetVolumes() {
 			same := volumeID(then).SameLineage(volumeID(now)) && then.GetSize() <= now.GetSize()
@@ -104,6 +115,7 @@ func (v *serving) checkVolumes() error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -119,7 +131,8 @@ func volumeNames(g *rpc.GroupStatus) (names []string) {
 	return names
 }
 
-// findMovedDisks sets the disks that a cutover has detached. The cluster knows them only for a group that has a record.
+// findMovedDisks sets the disks that a cutover has detached. The cluster knows them only for a
+// group that has a record.
 func (v *serving) findMovedDisks() error {
 	live := v.group.GetMachine().GetLive()
 	for _, name := range volumeNames(v.group) {
@@ -134,6 +147,7 @@ func (v *serving) findMovedDisks() error {
 		}
 		v.disks = append(v.disks, &rpc.MachineDisk{Volume: name, Kind: kindOf(path), Path: path, Node: v.site.node})
 	}
+
 	return nil
 }
 
@@ -141,13 +155,15 @@ func (v *serving) plannedDisks() []*rpc.MachineDisk {
 	return v.site.placeOf(v.plan, v.onlyClone, 0, nil).GetDisks()
 }
 
-// mayCopy reports whether a copy of the newest point is as good as the disks. Disks that were handed out may have newer data.
+// mayCopy reports whether a copy of the newest point is as good as the disks. Disks that were
+// handed out may have newer data.
 func (v *serving) mayCopy() bool {
 	written := describe.HasLeft(v.group) && handedOut(v.group.GetMachine().GetLive())
 	return v.request.unwritten || (v.point == nil && len(v.in.Disks) == 0 && !written)
 }
 
-// candidates returns the gateways that may serve the group. One that was chosen earlier may have begun to take it.
+// candidates returns the gateways that may serve the group. One that was chosen earlier may have
+// begun to take it.
 func (v *serving) candidates() []string {
 	if chosen := cmp.Or(v.request.Gateway, v.assigned()); chosen != "" {
 		return []string{chosen}
@@ -163,18 +179,21 @@ func (v *serving) assigned() string {
 	return ""
 }
 
-// chooseGateway prefers a gateway that can use the disks to one that has to copy the group. noDisks is why there are none, or nil.
+// chooseGateway prefers a gateway that can use the disks to one that has to copy the group. noDisks
+// is why there are none, or nil.
 func (v *serving) chooseGateway(ctx context.Context, noDisks error) error {
 	in := serveorder.Request{Action: serveorder.Check, Group: v.id, Volumes: volumeNames(v.group)}
 	for _, volume := range v.group.GetVolumes() {
 		in.VolumeIDs = append(in.VolumeIDs, volumeID(volume).UUID)
 	}
+
 	if v.assigned() != "" && !handedOut(v.group.GetMachine().GetLive()) && v.mayCopy() {
 		noDisks = errors.New("the failover has released no disks")
 	}
 	if noDisks == nil {
 		in.Disks, noDisks = v.provenDisks()
 	}
+
 	var refusal error
 	for _, gateway := range v.candidates() {
 		offer, err := v.askForOffer(ctx, gateway, in, noDisks)
@@ -190,9 +209,11 @@ func (v *serving) chooseGateway(ctx context.Context, noDisks error) error {
 			v.result = offer
 		}
 	}
+
 	if v.result.Gateway != "" {
 		return nil
 	}
+
 	return cmp.Or(refusal, api.WithAdvice(fmt.Errorf("%w: the site of node %s has no gateway that could serve group %s", api.ErrConflict, v.site.node, v.plan.Name),
 		api.Step("run a gateway there, and put it into that site with", "weir cluster site standby GATEWAY --node "+shell.Word(v.site.node))))
 }
@@ -210,31 +231,37 @@ func (v *serving) askForOffer(ctx context.Context, gateway string, in serveorder
 	if describe.GatewayGone(v.site.all, gateway) {
 		return offer, api.Advise(errors.New("it is stopped or unreachable"), "start it")
 	}
+
 	v.report(api.Progress{What: "asking gateway " + gateway})
 	reply, err := v.cluster.Ask(ctx, gateway, in)
 	if err != nil {
 		return offer, err
 	}
+
 	for _, volume := range v.group.GetVolumes() {
 		if !v.coordinator.rules.AttachableAt(v.id.UUID, volumeID(volume).UUID, reply.Addresses) {
 			return offer, api.Advise(fmt.Errorf("the access rules of volume %s admit none of its protocols", volume.GetName()),
 				"give it the setting iscsi, or nbd with nbd_tls, as the home gateway has")
 		}
 	}
+
 	if len(reply.Addresses.OpenToOthers()) == 0 && !reply.Addresses.NBDCertified {
 		offer.Warnings = append(offer.Warnings, "Gateway "+gateway+" accepts only hosts on its own computer. For others, change its setting iscsi.")
 	}
+
 	why := reply.NoDisks
 	if noDisks != nil {
 		p := api.ProblemOf(noDisks)
 		why = p.Cause()
 	}
+
 	if why == "" {
 		return offer, nil
 	}
 	if !v.mayCopy() {
 		return offer, api.Advise(errors.New(why), "use a single gateway on the computer of node %s that may write to the disks", v.site.node)
 	}
+
 	offer.Copied = true
 	offer.Warnings = append(offer.Warnings, fmt.Sprintf("Gateway %s needs its own copy of %s, because %s.", gateway, offer.Home, why))
 	if gateway == v.assigned() { // a part of the copy may already use the space
@@ -263,13 +290,16 @@ func (v *serving) checkCopyFits(ctx context.Context, available int64) error {
 	for _, volume := range v.group.GetVolumes() {
 		sizes += volume.GetSize()
 	}
+
 	if sizes <= available { // counting the data takes longer
 		return nil
 	}
+
 	point, err := v.clonePoint(ctx)
 	if err != nil {
 		return err
 	}
+
 	for _, name := range volumeNames(v.group) {
 		data, err := v.cluster.DataBytes(ctx, point, name)
 		if err != nil {
@@ -277,10 +307,12 @@ func (v *serving) checkCopyFits(ctx context.Context, available int64) error {
 		}
 		need += data
 	}
+
 	if need > available {
 		return fmt.Errorf("it cannot use standby disks, and its data directory has %s free for a copy of %s",
 			humanize.IBytes(uint64(max(available, 0))), humanize.IBytes(uint64(need)))
 	}
+
 	return nil
 }
 
@@ -298,5 +330,6 @@ func checkNames(all []*serving) error {
 			groups[key] = v.result.Home
 		}
 	}
+
 	return nil
 }

@@ -44,10 +44,12 @@ func (b batch) newFiles() map[uint64][]newFile {
 			files[dir.Dev] = append(files[dir.Dev], newFile{f, v, path, file.Blocks * 512})
 		}
 	}
+
 	return files
 }
 
-// checkSpace refuses new disks that would take the space of running machines. The error matches target.ErrNoSpace.
+// checkSpace refuses new disks that would take the space of running machines. The error matches
+// target.ErrNoSpace.
 func (s *Coordinator) checkSpace(ctx context.Context, b batch) error {
 	for _, files := range b.newFiles() {
 		space := s.space(filepath.Dir(files[0].path))
@@ -55,9 +57,11 @@ func (s *Coordinator) checkSpace(ctx context.Context, b batch) error {
 		for _, file := range files {
 			sizes += file.volume.GetSize()
 		}
+
 		if sizes <= space.Available() { // counting the data takes longer
 			continue
 		}
+
 		for _, file := range files {
 			point, err := file.owner.clonePoint(ctx)
 			if err != nil {
@@ -69,9 +73,11 @@ func (s *Coordinator) checkSpace(ctx context.Context, b batch) error {
 			}
 			need += max(data-file.allocated, 0)
 		}
+
 		if err := space.Check("writing the new disks", need); err != nil {
 			return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "nothing was changed; free that space, or choose another file system with --dir or --disk")
 		}
 	}
+
 	return nil
 }

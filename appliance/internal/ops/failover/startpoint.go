@@ -12,8 +12,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// The head of a fenced group is fixed, but its newest readable point is not: it advances when a full node gets space, and the
-// attached standby disks advance with it. The functions in this file keep all disks of a machine at one point.
+// The head of a fenced group is fixed, but its newest readable point is not: it advances when a
+// full node gets space, and the attached standby disks advance with it. The functions in this file
+// keep all disks of a machine at one point.
 
 // errPointChanged makes a failover wait for its disks again.
 var errPointChanged = errors.New("the newest readable point has changed")
@@ -26,8 +27,8 @@ type diskSet struct {
 	done     bool      // the machine may have been started
 }
 
-// await returns what the disks must wait for until they are at the readable point, or "". It returns an error if they would end up
-// at different points.
+// await returns what the disks must wait for until they are at the readable point, or "". It
+// returns an error if they would end up at different points.
 func (d diskSet) await(readable ident.Point) (waiting string, _ error) {
 	if d.done && len(d.attached) == 0 {
 		return "", nil
@@ -42,7 +43,8 @@ func (d diskSet) await(readable ident.Point) (waiting string, _ error) {
 	return cluster.LaggingDisk(d.attached, readable), nil
 }
 
-// failStalledDisks marks the standby disks that cannot reach their group's newest readable point, because only other nodes have it.
+// failStalledDisks marks the standby disks that cannot reach their group's newest readable point,
+// because only other nodes have it.
 func failStalledDisks(disks []api.Disk, g *rpc.GroupStatus) {
 	if len(g.GetStalledReplicas()) == 0 {
 		return
@@ -55,7 +57,8 @@ func failStalledDisks(disks []api.Disk, g *rpc.GroupStatus) {
 	}
 }
 
-// startPoint returns the point of a finished failover, which may have become older than the newest readable one.
+// startPoint returns the point of a finished failover, which may have become older than the newest
+// readable one.
 func startPoint(readable api.Point, live *api.MachinePlace, node string) api.Point {
 	if live == nil || live.Node != node || live.Point.Digest == "" {
 		return readable
@@ -63,7 +66,8 @@ func startPoint(readable api.Point, live *api.MachinePlace, node string) api.Poi
 	return live.Point
 }
 
-// lossAt returns the loss of a failover that was fenced with one point as the newest readable one, and starts from another.
+// lossAt returns the loss of a failover that was fenced with one point as the newest readable one,
+// and starts from another.
 func lossAt(loss api.Loss, fenced, start api.Point) api.Loss {
 	if loss.Known && start.Time.Before(fenced.Time) {
 		loss.Seconds += fenced.Time.Sub(start.Time).Seconds()

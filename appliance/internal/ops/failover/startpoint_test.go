@@ -13,8 +13,14 @@ import (
 
 func TestDisksEndAtOnePoint(t *testing.T) {
 	point := func(end byte) *rpc.Point {
-		return &rpc.Point{Group: idOf("g"), Timeline: idOf("t"), End: uint64(end), Digest: bytes.Repeat([]byte{end}, 32)}
+		return &rpc.Point{
+			Group:    idOf("g"),
+			Timeline: idOf("t"),
+			End:      uint64(end),
+			Digest:   bytes.Repeat([]byte{end}, 32),
+		}
 	}
+
 	at := func(end byte) api.Point { return describe.RPCPoint(point(end)) }
 	disk := func(end byte) []api.Disk { return []api.Disk{{State: "clean", Point: at(end)}} }
 	readable, _ := rpc.ToPoint(point(2))
@@ -60,12 +66,14 @@ func TestFullNode(t *testing.T) {
 		}
 		return f
 	}
+
 	scenario(t, "the point stays when space is freed", func(s *fakeSite) {
 		s.commitUnreadable()()
 		startsAt(s, 30)
 		s.freeSpace()
 		startsAt(s, 30)
 	})
+
 	scenario(t, "reported after the fence", func(s *fakeSite) {
 		s.shop.Contact.LagMs = proto.Int64(1000)
 		s.at("record shop", s.commitUnreadable())
@@ -73,11 +81,13 @@ func TestFullNode(t *testing.T) {
 			s.t.Errorf("loss %+v, want the lag and the 10 s between the points", loss)
 		}
 	})
+
 	scenario(t, "freed before the first release", func(s *fakeSite) {
 		s.commitUnreadable()()
 		s.at("compare log", s.freeSpace)
 		startsAt(s, 40)
 	})
+
 	scenario(t, "freed during the last release", func(s *fakeSite) {
 		s.commitUnreadable()()
 		s.at("detach log", s.freeSpace)
@@ -85,6 +95,7 @@ func TestFullNode(t *testing.T) {
 		s.refuses(request{}, "has changed to 40")
 		s.succeeds(request{At: "40"}, "clone 40")
 	})
+
 	scenario(t, "another node has the point", func(s *fakeSite) {
 		s.commitUnreadable()
 		s.shop.StalledReplicas = []string{"p1"}

@@ -25,14 +25,17 @@ func (x *migration) close() error {
 	moved := x.g.Moved() // this takes the lock of the gate, which calls unfinished
 	x.mu.Lock()
 	defer x.mu.Unlock()
+
 	if !moved || x.m == nil || x.m.State != migrate.Done {
 		return fmt.Errorf("%w: group %s has no finished migration to close", api.ErrConflict, x.g.Name)
 	}
+
 	m := *x.m
 	m.Closed = true
 	if err := x.store.Save(&m); err != nil {
 		return err
 	}
+
 	x.setLocked(&m)
 	return nil
 }

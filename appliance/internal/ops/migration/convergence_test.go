@@ -11,6 +11,7 @@ func TestConvergence(t *testing.T) {
 		seconds float64
 		mib     uint64 // written by hosts during the round
 	}
+
 	for name, rounds := range map[string][]round{ // draining must end with the last round
 		"no backlog":                          {{0.2, 1}},
 		"hosts are throttled from the start":  {{4.8, 22}, {1.2, 4}, {0.2, 1}},

@@ -38,7 +38,8 @@ type cutover struct {
 	resumeSource func() // undoes the stop of a protected machine; nil if there was none
 }
 
-// NewCutover returns the steps of the cutover of migration m, which run on g and send their progress to report.
+// NewCutover returns the steps of the cutover of migration m, which run on g and send their
+// progress to report.
 func NewCutover(g *group.Group, m *migrate.Migration, report func(api.Progress)) migrate.System {
 	return &cutover{g: g, to: m.Clone, handover: m.Handover, report: report}
 }
@@ -48,29 +49,35 @@ const (
 	drainPoints = 64               // number of recent points that are searched for an ingested one
 )
 
-// Drain replicates the backlog in rounds while hosts keep writing. Each round sends what was written during the previous one, like
-// the pre-copy phase of a VM migration. Hosts that write faster than the link are throttled, until the cutover ends or the quiesce
-// hook runs.
+// Drain replicates the backlog in rounds while hosts keep writing. Each round sends what was
+// written during the previous one, like the pre-copy phase of a VM migration. Hosts that write
+// faster than the link are throttled, until the cutover ends or the quiesce hook runs.
 //
-// First, each disk is verified in full, unless its node knows that no other program can have written to it. Writes do not wait for
-// that. The copy of a protected machine is also compared with the machine.
+// First, each disk is verified in full, unless its node knows that no other program can have
+// written to it. Writes do not wait for that. The copy of a protected machine is also compared with
+// the machine.
 func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 	if err := cmp.Or(c.checkOneCopy(), c.g.CheckAccepted(ctx), c.checkDestinations(ctx, disks)); err != nil {
 		return err
 	}
+
 	c.g.AccessSender.Sync(ctx)
 	if err := c.compare(ctx, disks); err != nil {
 		return err
 	}
+
 	if p := c.g.Protector(); p != nil {
 		if err := p.PrepareCutover(ctx, c.report); err != nil {
 			return err
 		}
 	}
+
 	whole := ctx
 	ctx, timer := stall.WithLimit(whole, drainMax)
 	defer timer.Stop()
+
 	c.throttle(c.g.Path.Pending().Epochs > 1) // one epoch is always in flight
+
 	var rounds convergence
 	for {
 		began, before := time.Now(), c.written()
@@ -86,7 +93,8 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 	}
 }
 
-// checkOneCopy refuses to move a machine of which another copy is running, because the cutover would stop only this one.
+// checkOneCopy refuses to move a machine of which another copy is running, because the cutover
+// would stop only this one.
 func (c *cutover) checkOneCopy() error {
 	seen, _, _ := c.g.Cluster.LatestOf(c.g.Path.ID())
 	if text := describe.TwoCopies(seen.GetMachine()); text != "" {
@@ -95,7 +103,8 @@ func (c *cutover) checkOneCopy() error {
 	return nil
 }
 
-// written returns the number of bytes that hosts have written to the group's volumes since it was opened.
+// written returns the number of bytes that hosts have written to the group's volumes since it was
+// opened.
 func (c *cutover) written() (bytes uint64) {
 	for _, v := range c.g.Path.Volumes() {
 		bytes += v.Stats().Writes.Bytes
@@ -103,8 +112,8 @@ func (c *cutover) written() (bytes uint64) {
 	return bytes
 }
 
-// throttle slows the hosts down. It never slows the protector of a machine: the machine would write as fast as before, and its last
-// round would take longer.
+// throttle slows the hosts down. It never slows the protector of a machine: the machine would write
+// as fast as before, and its last round would take longer.
 func (c *cutover) throttle(on bool) { c.g.Path.SetHardThrottle(on && c.g.Protector() == nil) }
 
 var errUncovered = errors.New("has no destination in this migration: the volume was created, or its standby disk was detached, after the migration started")
@@ -114,20 +123,23 @@ func (c *cutover) covers(ctx context.Context, disks []migrate.Disk) error {
 	return cmp.Or(c.checkDestinations(ctx, disks), c.g.CheckFirstSync(c.g.Path.Volumes()...))
 }
 
-// checkDestinations returns an error unless every volume has a destination. Disks are matched by the IDs that the cluster records,
-// because a volume may have been replaced by another one of the same name.
+// checkDestinations returns an error unless every volume has a destination. Disks are matched by
+// the IDs that the cluster records, because a volume may have been replaced by another one of the
+// same name.
 func (c *cutover) checkDestinations(ctx context.Context, disks []migrate.Disk) (err error) {
 	volumes := c.g.Path.Volumes()
 	if len(volumes) == 0 {
 		return api.WithAdvice(fmt.Errorf("%w: the group has no volume", api.ErrConflict),
 			api.Step("end the migration with", "weir migrate abort"+api.GroupArgument(c.g.Name)))
 	}
+
 	var have []api.Disk
 	if len(disks) > 0 {
 		if have, err = c.g.Disks.List(ctx); err != nil {
 			return err
 		}
 	}
+
 	for _, v := range volumes {
 		covered := c.handover || c.to != nil && c.to.Places[v.Name()] != ""
 		for _, d := range disks {
@@ -138,16 +150,19 @@ func (c *cutover) checkDestinations(ctx context.Context, disks []migrate.Disk) (
 				break
 			}
 		}
+
 		if !covered {
 			return api.WithAdvice(fmt.Errorf("%w: volume %s %w", api.ErrConflict, v.Name(), errUncovered),
 				api.Step("cancel the migration with", "weir migrate abort"+api.GroupArgument(c.g.Name)),
 				"then give the volume a standby disk or a path, and start it again")
 		}
 	}
+
 	return nil
 }
 
-// drainRound waits until everything written so far is on the disks or, if there are none, has been ingested by the provider.
+// drainRound waits until everything written so far is on the disks or, if there are none, has been
+// ingested by the provider.
 func (c *cutover) drainRound(ctx context.Context, disks []migrate.Disk) error {
 	if p := c.g.Protector(); p != nil {
 		c.report(api.Progress{What: "copying the machine's changes while it still runs"})
@@ -157,10 +172,12 @@ func (c *cutover) drainRound(ctx context.Context, disks []migrate.Disk) error {
 			return err
 		}
 	}
+
 	end, err := c.g.Path.Seal(ctx, "")
 	if err != nil {
 		return fmt.Errorf("sealing: %w", err)
 	}
+
 	point, err := c.g.AwaitCommit(ctx, end, c.report)
 	if err != nil {
 		return err
@@ -168,11 +185,13 @@ func (c *cutover) drainRound(ctx context.Context, disks []migrate.Disk) error {
 	if len(disks) == 0 {
 		return c.awaitIngest(ctx, point)
 	}
+
 	for _, v := range c.g.Path.Volumes() {
 		if _, err := c.g.AwaitDisks(ctx, point, v.ID(), c.report); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -184,6 +203,7 @@ func (c *cutover) awaitIngest(ctx context.Context, point ident.Point) error {
 		if err != nil {
 			return apierr.FromCluster(err)
 		}
+
 		var newest uint64
 		for _, p := range r.GetPoints() {
 			if end := p.GetPoint().GetEnd(); p.GetVerified() && end >= uint64(point.End) {
@@ -192,6 +212,7 @@ func (c *cutover) awaitIngest(ctx context.Context, point ident.Point) error {
 				newest = max(newest, end)
 			}
 		}
+
 		verified.Update(ctx, newest)
 		if stalled := c.g.StallText(); stalled != "" {
 			c.report(api.Progress{What: "storing the point", Waiting: stalled})
@@ -230,7 +251,8 @@ func (c *cutover) Hold(context.Context) error {
 	return c.g.Path.Err()
 }
 
-// Commit seals the writes before the hold as a named point, and waits until that point is committed and on every disk.
+// Commit seals the writes before the hold as a named point, and waits until that point is committed
+// and on every disk.
 func (c *cutover) Commit(ctx context.Context, disks []migrate.Disk) (string, error) {
 	ctx, cancel := c.withHoldLimit(ctx)
 	defer cancel()
@@ -256,12 +278,14 @@ func explainTimeout(ctx context.Context, group string, err error) error {
 		api.Step("cut over when the estimated pause is shorter; to see the estimate, run", "weir migrate status"+api.GroupArgument(group)))
 }
 
-// holdMax is how long writes are held for the last point. Hosts give up on disks that do not answer.
+// holdMax is how long writes are held for the last point. Hosts give up on disks that do not
+// answer.
 const holdMax = 5 * time.Minute
 
 var errHeld = fmt.Errorf("writes have waited for %s", holdMax)
 
-// withHoldLimit applies holdMax. A protected machine has no host that waits, so only the time without progress counts.
+// withHoldLimit applies holdMax. A protected machine has no host that waits, so only the time
+// without progress counts.
 func (c *cutover) withHoldLimit(ctx context.Context) (context.Context, context.CancelFunc) {
 	if c.g.Protector() == nil {
 		return context.WithTimeoutCause(ctx, holdMax, errHeld)
@@ -274,11 +298,14 @@ func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, err
 	if err := c.covers(ctx, disks); err != nil { // the gate keeps volumes from being added
 		return "", err
 	}
-	// A snapshot after this point would change the cluster's newest point, against which the group is fenced.
+
+	// A snapshot after this point would change the cluster's newest point, against which the group
+	// is fenced.
 	end, err := c.g.Path.SealLast(ctx, time.Now().UTC().Format("cutover-20060102-150405"))
 	if err != nil {
 		return "", fmt.Errorf("sealing: %w", err)
 	}
+
 	c.sealed = true
 	point, err := c.g.AwaitCommit(ctx, end, c.report)
 	if err != nil {
@@ -290,6 +317,7 @@ func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, err
 	if len(disks) == 0 { // a full node may commit a point that it cannot read
 		return fmt.Sprint(end), c.awaitIngest(ctx, point)
 	}
+
 	for _, v := range c.g.Path.Volumes() {
 		have, err := c.g.AwaitDisks(ctx, point, v.ID(), c.report)
 		if err != nil {
@@ -299,6 +327,7 @@ func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, err
 			return "", err
 		}
 	}
+
 	return fmt.Sprint(end), nil
 }
 
@@ -316,17 +345,19 @@ func allShow(have []api.Disk, disks []migrate.Disk, volume string, point ident.P
 			return fmt.Errorf("%w: disk %s of volume %s is %s at %d, not clean at %d", api.ErrConflict, d.Place, volume, h.State, h.Point.End, point.End)
 		}
 	}
+
 	return nil
 }
 
-// Verify compares the state hashes of gateway and provider. For an instant cutover it also checks again that the node can serve the
-// clone, because serving begins only after the fence.
+// Verify compares the state hashes of gateway and provider. For an instant cutover it also checks
+// again that the node can serve the clone, because serving begins only after the fence.
 func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) error {
 	id := c.g.Path.ID()
 	p, err := c.verifiedPoint(ctx, id, point)
 	if err != nil {
 		return err
 	}
+
 	ledger := c.g.Path.Ledger()
 	for _, v := range p.GetVolumes() {
 		u, err := rpc.ToUUID(v.GetVolume())
@@ -340,51 +371,74 @@ func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) er
 			return fmt.Errorf("%w: volume %s at point %s: the provider has state %x, the gateway %x", api.ErrDiffers, v.GetName(), point, v.GetStateHash(), want)
 		}
 	}
+
 	if err := c.checkWhole(ctx, p); err != nil {
 		return err
 	}
 	if c.to == nil {
 		return c.g.CheckDisksWhole(ctx)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
-	_, err = Of(c.g).clones().ServeClone(ctx, &rpc.ServeCloneRequest{Node: c.to.Node, Point: p.GetPoint(), Name: c.to.Name, Places: c.to.Places,
-		Check: true})
+
+	_, err = Of(c.g).clones().ServeClone(ctx, &rpc.ServeCloneRequest{
+		Node:   c.to.Node,
+		Point:  p.GetPoint(),
+		Name:   c.to.Name,
+		Places: c.to.Places,
+		Check:  true,
+	})
 	if err != nil {
 		return apierr.FromCluster(err)
 	}
 	return c.g.AccessSender.Prepare(ctx, c.to.Node)
 }
 
-// Fence first stops local writes. It then takes the group in the cluster under the migration's own ID, so that no gateway can commit
-// to it without an operator's takeover.
+// Fence first stops local writes. It then takes the group in the cluster under the migration's own
+// ID, so that no gateway can commit to it without an operator's takeover.
 func (c *cutover) Fence(ctx context.Context, id, point string) error {
 	why := fmt.Errorf("%w at point %s", group.ErrMoved, point)
 	c.g.Diverge(why)
 	if err := c.g.RecordReadOnly(why); err != nil {
 		return err
 	}
+
 	if c.handover {
 		if err := c.g.MarkOutdated(); err != nil {
 			return err
 		}
 	}
+
 	owner, err := ident.ParseUUID(id)
 	if err != nil {
 		return fmt.Errorf("migration %q: %w", id, err)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	head, err := c.pointOf(ctx, point)
 	if err != nil {
 		return err
 	}
+
 	file := c.g.Record.Get()
-	q := replicate.SessionRequest{Group: c.g.Path.ID(), GroupName: c.g.Name, Gateway: owner, GatewayName: c.g.Proc.CertName,
-		Cluster: file.Cluster, KnownHead: head, Takeover: true, Holder: c.g.Shared.GatewayID}
+	q := replicate.SessionRequest{
+		Group:       c.g.Path.ID(),
+		GroupName:   c.g.Name,
+		Gateway:     owner,
+		GatewayName: c.g.Proc.CertName,
+		Cluster:     file.Cluster,
+		KnownHead:   head,
+		Takeover:    true,
+		Holder:      c.g.Shared.GatewayID,
+	}
+
 	if c.handover {
 		q.Gateway = chain.Successor(head)
 	}
+
 	_, err = c.g.Remote.OpenSession(ctx, q)
 	if c.handover && errors.Is(err, rpc.ErrOwned) { // an earlier attempt released the group, and another gateway has taken it
 		return nil
@@ -392,7 +446,8 @@ func (c *cutover) Fence(ctx context.Context, id, point string) error {
 	return err
 }
 
-// pointOf asks the cluster for the cutover's point, because the gateway's own ledger may be older after a crash.
+// pointOf asks the cluster for the cutover's point, because the gateway's own ledger may be older
+// after a crash.
 func (c *cutover) pointOf(ctx context.Context, point string) (ident.Point, error) {
 	id := c.g.Path.ID()
 	p, err := cluster.FindPoint(ctx, c.g.Cluster.Calls, id.UUID[:], cluster.NewestAt(point))
@@ -402,23 +457,26 @@ func (c *cutover) pointOf(ctx context.Context, point string) (ident.Point, error
 	return rpc.ToPoint(p.GetPoint())
 }
 
-// Promote detaches the disks, so that each stays at its current point. If another program has just written to one, nothing is
-// detached until an operator resolves the conflict.
+// Promote detaches the disks, so that each stays at its current point. If another program has just
+// written to one, nothing is detached until an operator resolves the conflict.
 func (c *cutover) Promote(ctx context.Context, disks []migrate.Disk) error {
 	have, err := c.g.Disks.List(ctx)
 	if err != nil {
 		return err
 	}
+
 	for _, d := range have {
 		if d.State == api.DiskConflict && slices.ContainsFunc(disks, func(m migrate.Disk) bool { return m.ID == d.ID }) {
 			return api.Advise(fmt.Errorf("%w: disk %s: %s", api.ErrConflict, d.Place, d.Error), "%s", d.WayOut())
 		}
 	}
+
 	for _, d := range disks {
 		if err := cluster.PromoteDisk(ctx, c.g.Cluster, d); err != nil {
 			return fmt.Errorf("disk %s: %w", d.Place, err)
 		}
 	}
+
 	return nil
 }
 
@@ -427,27 +485,33 @@ func (c *cutover) Start(ctx context.Context, m *migrate.Migration) error {
 	for _, d := range m.Disks {
 		places = append(places, group.HookLine(d.Volume, d.Place))
 	}
+
 	if to := m.Clone; to != nil {
 		for _, v := range slices.Sorted(maps.Keys(to.Places)) {
 			places, nbd, iscsi = append(places, group.HookLine(v, to.Places[v])), append(nbd, group.HookLine(v, to.NBD[v])), append(iscsi, group.HookLine(v, to.ISCSI[v]))
 		}
 	}
+
 	var blockSizes []string
 	for _, v := range c.g.Path.Volumes() {
 		blockSizes = append(blockSizes, group.HookLine(v.Name(), fmt.Sprint(v.BlockSize())))
 	}
+
 	return c.g.Hooks.Run(ctx, group.HookStart, "WEIR_POINT="+m.Point, "WEIR_DISKS="+strings.Join(places, "\n"),
 		"WEIR_NBD="+strings.Join(nbd, "\n"), "WEIR_ISCSI="+strings.Join(iscsi, "\n"), "WEIR_BLOCK_SIZES="+strings.Join(blockSizes, "\n"))
 }
 
-// compare has the nodes verify the migration's disks against their points. It fails as soon as a disk differs or stays unreachable.
+// compare has the nodes verify the migration's disks against their points. It fails as soon as a
+// disk differs or stays unreachable.
 func (c *cutover) compare(ctx context.Context, disks []migrate.Disk) error {
 	have, err := c.g.Disks.List(ctx)
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	var comparing sync.WaitGroup
 	for _, d := range disks {
 		if slices.ContainsFunc(have, func(h api.Disk) bool { return h.ID == d.ID && h.Point == api.Point{} }) {
@@ -459,13 +523,16 @@ func (c *cutover) compare(ctx context.Context, disks []migrate.Disk) error {
 			}
 		})
 	}
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		comparing.Wait()
 	}()
+
 	tick := time.NewTicker(group.DiskWait)
 	defer tick.Stop()
+
 	var failing time.Time
 	for {
 		select {

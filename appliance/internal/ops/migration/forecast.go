@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// forecast estimates how long a migration will take, from samples taken at each poll of the cluster. It is safe for concurrent use.
+// forecast estimates how long a migration will take, from samples taken at each poll of the
+// cluster. It is safe for concurrent use.
 type forecast struct {
 	g *group.Group
 
@@ -49,6 +50,7 @@ func (f *forecast) sample() {
 	_, disks, err := f.g.Cluster.LatestOf(f.g.Path.ID())
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	f.sending.Note(now, left)
 	if f.g.Shipper != nil {
 		if last := f.g.Shipper.Stages().Last; !last.Ended.Equal(f.epoch) {
@@ -57,9 +59,11 @@ func (f *forecast) sample() {
 		}
 		f.syncing = total > 0
 	}
+
 	if err != nil {
 		return
 	}
+
 	f.calls.Note(f.g.Cluster.ResponseTime(), 0)
 	seen := map[string]*diskForecast{}
 	for _, d := range disks {
@@ -69,6 +73,7 @@ func (f *forecast) sample() {
 		}
 		seen[id].sample(now, d)
 	}
+
 	f.disks = seen
 }
 
@@ -88,6 +93,7 @@ func (d *diskForecast) sample(now time.Time, st *rpc.DiskStatus) {
 	if d.total > 0 {
 		d.change.Note(now, d.left)
 	}
+
 	point := ""
 	if p, err := rpc.ToPoint(st.GetPoint()); err == nil && !p.IsZero() {
 		point = p.String()
@@ -95,6 +101,7 @@ func (d *diskForecast) sample(now time.Time, st *rpc.DiskStatus) {
 	if d.point != "" && point != d.point && st.GetLastChangeMs() > 0 {
 		d.took.Note(time.Duration(st.GetLastChangeMs())*time.Millisecond, 0)
 	}
+
 	d.point = point
 }
 
@@ -108,7 +115,8 @@ func (f *forecast) firstSyncs() (total, left int64) {
 	return total, left
 }
 
-// sendingTime estimates the rest of the first syncs. The meter alone would count empty space like data. f.mu must be held.
+// sendingTime estimates the rest of the first syncs. The meter alone would count empty space like
+// data. f.mu must be held.
 func (f *forecast) sendingTime(now time.Time) migrate.Span {
 	metered := f.sending.Remaining(now)
 	var seconds float64
@@ -119,34 +127,45 @@ func (f *forecast) sendingTime(now time.Time) migrate.Span {
 		}
 		seconds += s.SecondsLeft
 	}
+
 	if !metered.Known { // the sync has stalled
 		return metered
 	}
+
 	likely := time.Duration(seconds * float64(time.Second))
 	return migrate.Span{Known: true, Low: likely * 2 / 3, High: likely * 3 / 2}
 }
 
-// plans estimates the time until the destination is in sync or, once it is, the duration of a cutover.
+// plans estimates the time until the destination is in sync or, once it is, the duration of a
+// cutover.
 func (f *forecast) plans(m *migrate.Migration, disks []api.MigrationDisk) (sync, cutover *api.MigrationPlan) {
 	total, left := f.firstSyncs()
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	now := time.Now()
 	if total > 0 {
 		f.sending.Note(now, left) // the first sync may have started since the latest sample
-		sync = planOf(api.MigrationPart{Part: "sending", Done: total - left, Total: total, Time: estimateOf(f.sendingTime(now))})
+		sync = planOf(api.MigrationPart{
+			Part:  "sending",
+			Done:  total - left,
+			Total: total,
+			Time:  estimateOf(f.sendingTime(now)),
+		})
 		if len(m.Disks) > 0 {
 			add(sync, api.MigrationPart{Part: "disks"})
 		}
 		return sync, nil
 	}
+
 	if first, ok := f.firstWrites(now, disks); ok {
 		return planOf(first), nil
 	}
 	return nil, f.cutover(now, m)
 }
 
-// firstWrites returns the progress of the disks that have no point yet. ok is false if all disks have one.
+// firstWrites returns the progress of the disks that have no point yet. ok is false if all disks
+// have one.
 func (f *forecast) firstWrites(now time.Time, disks []api.MigrationDisk) (out api.MigrationPart, ok bool) {
 	out = api.MigrationPart{Part: "disks"}
 	left := migrate.Span{Known: true}
@@ -161,12 +180,14 @@ func (f *forecast) firstWrites(now time.Time, disks []api.MigrationDisk) (out ap
 			out.Done, out.Total = out.Done+have.total-have.left, out.Total+have.total
 		}
 	}
+
 	out.Time = estimateOf(left)
 	return out, ok
 }
 
-// The numbers of sequential cluster calls in a cutover: for verifying and fencing, and for each disk or volume that it detaches or
-// serves. Until an epoch or a disk update has been measured, a nearly empty one is estimated as callsOfEpoch calls.
+// The numbers of sequential cluster calls in a cutover: for verifying and fencing, and for each
+// disk or volume that it detaches or serves. Until an epoch or a disk update has been measured, a
+// nearly empty one is estimated as callsOfEpoch calls.
 const (
 	cutoverCalls = 4
 	callsForEach = 2
@@ -176,8 +197,8 @@ const (
 // changeBytes is roughly how much a standby disk writes at a time.
 const changeBytes = 64 << 20
 
-// cutover estimates how long writes would be held, by part. It also lists the drain and the hooks, which are not included in the
-// total.
+// cutover estimates how long writes would be held, by part. It also lists the drain and the hooks,
+// which are not included in the total.
 func (f *forecast) cutover(now time.Time, m *migrate.Migration) *api.MigrationPlan {
 	disks, each := migrate.Span{Known: true}, len(m.Disks)
 	for _, d := range m.Disks {
@@ -185,24 +206,34 @@ func (f *forecast) cutover(now time.Time, m *migrate.Migration) *api.MigrationPl
 			disks = disks.Concurrent(f.follow(now, have))
 		}
 	}
+
 	if m.Clone != nil {
 		each = len(m.Clone.Places)
 	}
+
 	waiting := Of(f.g).waiting()
 	commit := f.commit(waiting)
 	draining := commit.Add(disks)
+
 	last := max(drained, f.epochs.Span().Low) // the drain step leaves a backlog of at most this duration
 	commit, disks = commit.AtMost(last), disks.AtMost(last)
 	out := planOf(api.MigrationPart{Part: "commit", Time: estimateOf(commit)})
 	if len(m.Disks) > 0 {
 		add(out, api.MigrationPart{Part: "disks", Time: estimateOf(disks)})
 	}
+
 	agreeing := f.calls.Span().Times(cutoverCalls + callsForEach*each)
 	if len(m.Disks) == 0 { // without disks, the cutover waits for the last epoch to be ingested, which takes about as long as sending it
 		agreeing = agreeing.Add(commit)
 	}
+
 	add(out, api.MigrationPart{Part: "cluster", Time: estimateOf(agreeing)})
-	out.Parts = slices.Insert(out.Parts, 0, api.MigrationPart{Part: "drain", Total: waiting.Bytes, Time: estimateOf(draining)})
+	out.Parts = slices.Insert(out.Parts, 0, api.MigrationPart{
+		Part:  "drain",
+		Total: waiting.Bytes,
+		Time:  estimateOf(draining),
+	})
+
 	for _, hook := range []struct {
 		name string
 		step migrate.Step
@@ -211,6 +242,7 @@ func (f *forecast) cutover(now time.Time, m *migrate.Migration) *api.MigrationPl
 			out.Parts = append(out.Parts, api.MigrationPart{Part: hook.name, Time: estimateOf(m.StepDuration(hook.step))})
 		}
 	}
+
 	return out
 }
 
@@ -229,13 +261,14 @@ func (f *forecast) follow(now time.Time, d *diskForecast) migrate.Span {
 	return out
 }
 
-// commit estimates how long committing the backlog and the last epoch takes. The estimate is unknown if there is a backlog and no
-// host bytes have been committed yet.
+// commit estimates how long committing the backlog and the last epoch takes. The estimate is
+// unknown if there is a backlog and no host bytes have been committed yet.
 func (f *forecast) commit(waiting api.MigrationLag) migrate.Span {
 	backlog, known := f.work.For(waiting.Bytes)
 	if sending, measured := f.link.For(waiting.ExpectedBytes); measured {
 		backlog += sending
 	}
+
 	out := f.epochs.Span()
 	switch {
 	case !known:
@@ -243,6 +276,7 @@ func (f *forecast) commit(waiting api.MigrationLag) migrate.Span {
 	case !out.Known:
 		out = f.calls.Span().Times(callsOfEpoch)
 	}
+
 	out.Low, out.High = max(out.Low, backlog/2), out.High+backlog
 	return out
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// HandOver gives a group up for another gateway, with all of its writes. After the quiesce hook it calls stopHosts, which returns when
-// no host uses the volumes. An error before the fence rolls the handover back. A repeated call finishes an interrupted one.
+// HandOver gives a group up for another gateway, with all of its writes. After the quiesce hook it
+// calls stopHosts, which returns when no host uses the volumes. An error before the fence rolls the
+// handover back. A repeated call finishes an interrupted one.
 func HandOver(ctx context.Context, g *group.Group, stopHosts func(context.Context) error, report func(api.Progress)) error {
 	x := Of(g)
 	switch m := x.current(); {
@@ -33,10 +34,17 @@ func (x *migration) startHandover(ctx context.Context) error {
 		return err
 	}
 	defer done()
+
 	if err := x.g.CheckReplicating(); err != nil {
 		return err
 	}
-	return x.start(&migrate.Migration{ID: ident.NewUUID().String(), State: migrate.Following, Started: time.Now(), Handover: true})
+
+	return x.start(&migrate.Migration{
+		ID:       ident.NewUUID().String(),
+		State:    migrate.Following,
+		Started:  time.Now(),
+		Handover: true,
+	})
 }
 
 // AbortHandover ends a handover that has not reached its fence, if there is one.

@@ -20,12 +20,13 @@ import (
 
 const fillPoll = 200 * time.Millisecond
 
-// checkInstant returns the destination of an instant cutover, after checking that each volume has a destination path and that the
-// node can serve it.
+// checkInstant returns the destination of an instant cutover, after checking that each volume has a
+// destination path and that the node can serve it.
 func (x *migration) checkInstant(ctx context.Context, in api.MigrationStart) (*migrate.Clone, error) {
 	if err := x.g.CheckReplicating(); err != nil {
 		return nil, err
 	}
+
 	volumes := x.g.Path.Volumes()
 	left := maps.Clone(in.Places)
 	for _, v := range volumes {
@@ -35,14 +36,17 @@ func (x *migration) checkInstant(ctx context.Context, in api.MigrationStart) (*m
 		}
 		delete(left, v.Name())
 	}
+
 	switch {
 	case len(volumes) == 0:
 		return nil, fmt.Errorf("%w: the group has no volume", api.ErrConflict)
 	case len(left) > 0:
 		return nil, fmt.Errorf("%w: a path is given for volume %q, which does not exist", api.ErrInvalid, slices.Sorted(maps.Keys(left))[0])
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	c, err := x.clones().ServeClone(ctx, &rpc.ServeCloneRequest{Node: in.Node, Places: in.Places, Check: true})
 	if err != nil {
 		return nil, apierr.FromCluster(err)
@@ -59,19 +63,28 @@ func (x *migration) clones() rpc.ClonesClient { return rpc.NewClonesClient(x.g.C
 func (c *cutover) Serve(ctx context.Context, to *migrate.Clone, point string) error {
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	id := c.g.Path.ID()
 	p, err := cluster.FindPoint(ctx, c.g.Cluster.Calls, id.UUID[:], cluster.NewestAt(point))
 	if err != nil {
 		return err
 	}
-	served, err := Of(c.g).clones().ServeClone(ctx, &rpc.ServeCloneRequest{Node: to.Node, Point: p.GetPoint(), Name: to.Name, Places: to.Places})
+
+	served, err := Of(c.g).clones().ServeClone(ctx, &rpc.ServeCloneRequest{
+		Node:   to.Node,
+		Point:  p.GetPoint(),
+		Name:   to.Name,
+		Places: to.Places,
+	})
 	if err != nil {
 		return apierr.FromCluster(err)
 	}
+
 	to.NBD, to.ISCSI = make(map[string]string), make(map[string]string)
 	for _, v := range served.GetVolumes() {
 		to.NBD[v.GetName()], to.ISCSI[v.GetName()] = v.GetNbd(), v.GetIscsi()
 	}
+
 	return nil
 }
 
@@ -88,15 +101,18 @@ func (x *migration) unserve(to *migrate.Clone) error {
 	return apierr.FromCluster(err)
 }
 
-// WithdrawClone deletes the clone of an instant cutover before an operator takes the group back, because otherwise both sides would
-// be writable. It fails if the clone is in use. If the node does not answer, it only publishes an event.
+// WithdrawClone deletes the clone of an instant cutover before an operator takes the group back,
+// because otherwise both sides would be writable. It fails if the clone is in use. If the node does
+// not answer, it only publishes an event.
 func (x *migration) WithdrawClone(ctx context.Context) error {
 	m := x.current()
 	if m == nil || m.Clone == nil || m.Clone.NBD == nil || m.State == migrate.Aborted {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	_, err := x.clones().DeleteClone(ctx, &rpc.FindCloneRequest{Node: m.Clone.Node, Name: m.Clone.Name})
 	switch {
 	case err == nil:
@@ -111,6 +127,7 @@ func (x *migration) WithdrawClone(ctx context.Context) error {
 			m.Clone.Node, m.Clone.Name, x.g.Name, apierr.FromCluster(err))
 		x.g.Event("error", "migration.withdrawn", api.Step(cause+"; delete it there", "weir clone delete "+shell.Word(m.Clone.Name)))
 	}
+
 	return nil
 }
 
@@ -123,14 +140,17 @@ func (c *cutover) Fill(ctx context.Context, to *migrate.Clone) error {
 		if err != nil {
 			return apierr.FromCluster(err)
 		}
+
 		ask = calls.FindClone
 		c.report(api.Progress{What: "filling", Done: st.GetDone(), Total: st.GetTotal(), Unit: "bytes"})
+
 		switch {
 		case st.GetFilled():
 			return nil
 		case !st.GetFilling():
 			return fmt.Errorf("%w: node %s stopped filling: %s", api.ErrUnavailable, to.Node, st.GetError())
 		}
+
 		if backoff.Sleep(ctx, fillPoll) != nil {
 			return fmt.Errorf("%w: node %s continues to fill the disks: %w", api.ErrUnavailable, to.Node, ctx.Err())
 		}
@@ -152,23 +172,31 @@ func (c *cutover) verifiedPoint(ctx context.Context, id ident.GroupID, point str
 	}
 }
 
-// describeClone describes the destination of an instant cutover, including its progress if its node answers.
+// describeClone describes the destination of an instant cutover, including its progress if its node
+// answers.
 func (x *migration) describeClone(ctx context.Context, to *migrate.Clone) *api.MigrationClone {
 	out := &api.MigrationClone{Name: to.Name, Node: to.Node}
 	for _, name := range slices.Sorted(maps.Keys(to.Places)) {
-		out.Volumes = append(out.Volumes, api.MigrationCloneVolume{Volume: name, Place: to.Places[name],
-			Attach: api.Attach{NBD: to.NBD[name], ISCSI: to.ISCSI[name]}})
+		out.Volumes = append(out.Volumes, api.MigrationCloneVolume{
+			Volume: name,
+			Place:  to.Places[name],
+			Attach: api.Attach{NBD: to.NBD[name], ISCSI: to.ISCSI[name]},
+		})
 	}
+
 	if to.NBD == nil {
 		return out
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	st, err := x.clones().FindClone(ctx, &rpc.FindCloneRequest{Node: to.Node, Name: to.Name})
 	if err != nil {
 		out.Error = apierr.FromCluster(err).Error()
 		return out
 	}
+
 	out.Filled, out.Done, out.Total, out.Error = st.GetFilled(), st.GetDone(), st.GetTotal(), st.GetError()
 	return out
 }

@@ -12,8 +12,9 @@ import (
 
 var errOtherGroup = errors.New("the cutover of another group of the plan has failed")
 
-// lockstep coordinates the concurrent cutovers of a plan's groups. No source stops before all groups are drained, the sources stop in
-// the reverse order of the plan's steps, and no group is fenced before all are verified. It is safe for concurrent use.
+// lockstep coordinates the concurrent cutovers of a plan's groups. No source stops before all
+// groups are drained, the sources stop in the reverse order of the plan's steps, and no group is
+// fenced before all are verified. It is safe for concurrent use.
 type lockstep struct {
 	mu      sync.Mutex
 	members []*member
@@ -40,8 +41,8 @@ type member struct {
 	reached stage
 }
 
-// newLockstep returns a lockstep with a member for each of the plan's steps that is given, and the context for their cutovers.
-// The caller sets each member's System.
+// newLockstep returns a lockstep with a member for each of the plan's steps that is given, and the
+// context for their cutovers. The caller sets each member's System.
 //
 // The context ends if ctx does or a member fails, but only until all
 // are verified: from then on, every group must be fenced. The caller calls release at the end.
@@ -78,22 +79,26 @@ func (l *lockstep) abortLocked(cause error) {
 	l.changed.Broadcast()
 }
 
-// arrive records that m has reached a stage, and waits until no member is behind. Its result is the same for all members at
-// stageVerified, because the last one to arrive there decides for all, and abort does nothing afterwards.
+// arrive records that m has reached a stage, and waits until no member is behind. Its result is the
+// same for all members at stageVerified, because the last one to arrive there decides for all, and
+// abort does nothing afterwards.
 func (m *member) arrive(reached stage, behind func(*member) bool) error {
 	l := m.all
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	m.reached = reached
 	if !l.aborted && l.verifiedLocked() {
 		if err := l.pass(); err != nil {
 			l.abortLocked(err)
 		}
 	}
+
 	l.changed.Broadcast()
 	for !l.aborted && slices.ContainsFunc(l.members, behind) {
 		l.changed.Wait()
 	}
+
 	if l.aborted {
 		return errOtherGroup
 	}

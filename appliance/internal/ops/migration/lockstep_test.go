@@ -40,7 +40,9 @@ func TestLockstep(t *testing.T) {
 				}
 				return nil
 			}
+
 			m.System = recordedSteps{do: do}
+
 			work.Go(func() {
 				if m.Drain(ctx, nil) != nil || m.Quiesce(ctx) != nil || m.Verify(ctx, nil, "") != nil {
 					all.abort(errOtherGroup)
@@ -51,10 +53,12 @@ func TestLockstep(t *testing.T) {
 				_ = do("fence")
 			})
 		}
+
 		work.Wait()
 		only := func(step string) []string {
 			return slices.DeleteFunc(slices.Clone(log), func(s string) bool { return !strings.HasPrefix(s, step) })
 		}
+
 		switch {
 		case failAt == "" && (ctx.Err() != nil || !slices.Equal(only("quiesce"), []string{"quiesce 3", "quiesce 2", "quiesce 1"}) ||
 			len(only("fence")) != 3 || !strings.HasPrefix(log[3], "quiesce") || !strings.HasPrefix(log[9], "fence")):
@@ -62,6 +66,7 @@ func TestLockstep(t *testing.T) {
 		case failAt != "" && (len(only("fence")) > 0 || ctx.Err() == nil), failAt == "drain 1" && len(only("quiesce")) > 0:
 			t.Errorf("after a failure of %s: steps %q, context %v", failAt, log, ctx.Err())
 		}
+
 		interrupt()
 		release()
 	}

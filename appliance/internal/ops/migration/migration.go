@@ -84,8 +84,9 @@ func (x *migration) Describe(out *api.Group) {
 	}
 }
 
-// Stop implements group.Operation. A cutover that was interrupted after its point of no return may not have fenced the group yet.
-// stop fails the writes that it holds, because closing the frontends would wait for them.
+// Stop implements group.Operation. A cutover that was interrupted after its point of no return may
+// not have fenced the group yet. stop fails the writes that it holds, because closing the frontends
+// would wait for them.
 func (x *migration) Stop() error {
 	if m := x.current(); m != nil && m.State == migrate.Fenced {
 		x.g.Path.Fence(fmt.Errorf("the cutover of migration %s is past its point of no return", m.ID))
@@ -93,29 +94,35 @@ func (x *migration) Stop() error {
 	return nil
 }
 
-// begin starts a cutover. It returns a copy of the migration for the cutover to modify, and end, which publishes that copy.
+// begin starts a cutover. It returns a copy of the migration for the cutover to modify, and end,
+// which publishes that copy.
 func (x *migration) begin(ctx context.Context) (_ context.Context, _ *migrate.Migration, end func(), err error) {
 	inactive := api.WithAdvice(fmt.Errorf("%w: no migration is active", api.ErrConflict),
 		api.Step("start one with", "weir migrate start"+api.GroupArgument(x.g.Name)))
 	if !x.current().Active() {
 		return nil, nil, nil, inactive
 	}
+
 	ctx, leave, err := x.g.Gate.Begin(ctx, gate.Op{Kind: gate.Cutover})
 	if err != nil {
 		return nil, nil, nil, err
 	}
+
 	m := *x.current()
 	if !m.Active() { // it has ended since the check above
 		leave()
 		return nil, nil, nil, inactive
 	}
+
 	if m.Clone != nil {
 		c := *m.Clone
 		m.Clone = &c
 	}
+
 	if m.State != migrate.Fenced {
 		m.DropVolumes(func(name string) bool { return group.VolumeIn(x.g.Path, name) == nil })
 	}
+
 	return ctx, &m, func() {
 		x.mu.Lock()
 		x.setLocked(&m)
@@ -145,14 +152,16 @@ func (x *migration) state() migrate.State {
 	return ""
 }
 
-// openMigration loads the state that an earlier process left. A cutover that was interrupted before its point of no return is rolled
-// back, because writes are no longer held. After that point, the source stays fenced.
+// openMigration loads the state that an earlier process left. A cutover that was interrupted before
+// its point of no return is rolled back, because writes are no longer held. After that point, the
+// source stays fenced.
 func openMigration(g *group.Group, dir string) (*migration, error) {
 	x := &migration{g: g, store: migrate.NewStore(g.Proc.Files, dir), forecast: newForecast(g)}
 	var err error
 	if x.m, err = x.store.Load(g.Home.ReportRepair); err != nil || x.m == nil {
 		return x, err
 	}
+
 	switch x.m.State {
 	case migrate.Cutting:
 		there, err := daemon.Exists(g.Hooks.Path(group.HookResume))
@@ -169,6 +178,7 @@ func openMigration(g *group.Group, dir string) (*migration, error) {
 		g.Diverge(err)
 		g.Event("error", "migration.fenced", api.Step(fmt.Sprintf("group %s is read-only: %v; continue with", g.Name, err), "weir migrate cutover"+api.GroupArgument(g.Name)))
 	}
+
 	return x, nil
 }
 
@@ -209,11 +219,13 @@ func (s *Migrator) StartMigration(ctx context.Context, group string, in api.Migr
 	if err != nil {
 		return api.Migration{}, err
 	}
+
 	ctx, done, err := x.g.Gate.Begin(ctx, gate.Op{Kind: gate.StartMigration})
 	if err != nil {
 		return api.Migration{}, err
 	}
 	defer done()
+
 	m := &migrate.Migration{ID: ident.NewUUID().String(), State: migrate.Following, Started: time.Now()}
 	to := "a clone at "
 	switch {
@@ -235,12 +247,14 @@ func (s *Migrator) StartMigration(ctx context.Context, group string, in api.Migr
 		m.Disks, err = x.check(ctx)
 		to = english.Plural(len(m.Disks), "disk", "")
 	}
+
 	if err != nil {
 		return api.Migration{}, err
 	}
 	if err := x.start(m); err != nil {
 		return api.Migration{}, err
 	}
+
 	x.g.Event("info", "migration.started", fmt.Sprintf("group %s is being migrated to %s", x.g.Name, to))
 	return x.show(ctx)
 }
@@ -259,18 +273,22 @@ func (x *migration) start(m *migrate.Migration) error {
 	return nil
 }
 
-// check returns the destination disks, after checking that each volume has one and that none has failed or is in conflict.
+// check returns the destination disks, after checking that each volume has one and that none has
+// failed or is in conflict.
 func (x *migration) check(ctx context.Context) ([]migrate.Disk, error) {
 	if err := x.g.CheckReplicating(); err != nil {
 		return nil, err
 	}
+
 	all, err := x.g.Disks.List(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	var out []migrate.Disk
 	for _, v := range x.g.Path.Volumes() {
 		n := len(out)
+
 		for _, d := range all {
 			if d.VolumeID != v.ID().String() {
 				continue
@@ -281,11 +299,13 @@ func (x *migration) check(ctx context.Context) ([]migrate.Disk, error) {
 			}
 			out = append(out, migrate.Disk{ID: d.ID, Volume: d.Volume, Kind: d.Kind, Place: d.Place, Node: d.Node})
 		}
+
 		if len(out) == n {
 			return nil, api.WithAdvice(fmt.Errorf("%w: volume %s has no standby disk to move to", api.ErrConflict, v.Name()),
 				api.Step("add one", "weir disk add "+shell.Word(v.Name())+" raw /path/to/disk.img"))
 		}
 	}
+
 	if len(out) == 0 {
 		return nil, fmt.Errorf("%w: the group has no volume", api.ErrConflict)
 	}
@@ -301,6 +321,7 @@ func (s *Migrator) AbortMigration(ctx context.Context, group string) (api.Migrat
 	if err := x.abort(ctx); err != nil {
 		return api.Migration{}, err
 	}
+
 	x.g.Event("info", "migration.aborted", "the migration of group "+x.g.Name+" was aborted; its standby disks are still updated")
 	out, err := x.show(ctx)
 	if err == nil && out.Clone != nil {
@@ -315,33 +336,41 @@ func (x *migration) abort(ctx context.Context) error {
 		return err
 	}
 	defer end()
+
 	x.mu.Lock()
 	defer x.mu.Unlock()
+
 	if !x.m.Active() {
 		return fmt.Errorf("%w: no migration is active", api.ErrConflict)
 	}
+
 	m := *x.m
 	m.State, m.Ended = migrate.Aborted, time.Now()
 	if err := x.store.Save(&m); err != nil {
 		return err
 	}
+
 	x.setLocked(&m)
 	return nil
 }
 
-// AbortForDecision aborts a migration that is past its point of no return, because an operator has decided to take the group back.
-// The destination is abandoned, and the gateway may become writable again.
+// AbortForDecision aborts a migration that is past its point of no return, because an operator has
+// decided to take the group back. The destination is abandoned, and the gateway may become writable
+// again.
 func (x *migration) AbortForDecision(act string) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+
 	if x.m == nil || x.m.State != migrate.Fenced {
 		return nil
 	}
+
 	m := *x.m
 	m.State, m.Ended, m.Error = migrate.Aborted, time.Now(), "an operator decided to "+act+" the group beyond the point of no return"
 	if err := x.store.Save(&m); err != nil {
 		return err
 	}
+
 	x.setLocked(&m)
 	return nil
 }
@@ -352,6 +381,7 @@ func (s *Migrator) Cutover(ctx context.Context, group string, report func(api.Pr
 	if err != nil {
 		return api.Migration{}, err
 	}
+
 	awaited, err := x.g.Gate.Supersede(ctx, gate.Op{Kind: gate.Cutover})
 	if err != nil {
 		return api.Migration{}, err
@@ -371,7 +401,9 @@ func (x *migration) cutOver(ctx context.Context, wrap func(migrate.System) migra
 	if err != nil {
 		return err
 	}
+
 	x.g.Event("warning", "migration.cutover", "cutover of group "+x.g.Name+" has started")
+
 	err = func() error {
 		defer end()
 		defer x.g.Path.SetHardThrottle(false)
@@ -387,6 +419,7 @@ func (x *migration) cutOver(ctx context.Context, wrap func(migrate.System) migra
 		x.g.Event("error", "migration.cutover", fmt.Sprintf("cutover of group %s: %v", x.g.Name, err))
 		return cutoverError(x.g.Name, m, err)
 	}
+
 	x.g.Event("info", "migration.done", fmt.Sprintf("group %s was cut over at point %s, %.1f s after its writes were first held", x.g.Name, m.Point, m.Downtime))
 	if hosts := x.hosts(m); len(hosts) > 0 {
 		x.g.Event("warning", "migration.attached", api.DescribeHosts(hosts)+". Data that a host had only in its cache is not at the destination")
@@ -394,8 +427,8 @@ func (x *migration) cutOver(ctx context.Context, wrap func(migrate.System) migra
 	return nil
 }
 
-// hosts returns the hosts whose cached data the cutover of m does not move. After the fence, the current sessions do not show
-// them, because a host may detach at its first write error.
+// hosts returns the hosts whose cached data the cutover of m does not move. After the fence, the
+// current sessions do not show them, because a host may detach at its first write error.
 func (x *migration) hosts(m *migrate.Migration) []api.AttachedHost {
 	fenced := m.State == migrate.Fenced || m.State == migrate.Done
 	if held := x.heldHosts.Load(); held != nil && fenced {
@@ -426,21 +459,45 @@ func (x *migration) show(ctx context.Context) (api.Migration, error) {
 		return api.Migration{}, api.WithAdvice(fmt.Errorf("%w: the group has no migration", api.ErrNotFound),
 			api.Step("start one with", "weir migrate start"+api.GroupArgument(x.g.Name)))
 	}
-	out := api.Migration{ID: m.ID, Group: x.g.Name, State: string(m.State), Started: m.Started, Ended: m.Ended, Point: m.Point, Handover: m.Handover,
-		Downtime: m.Downtime, Error: m.Error, Waiting: x.waiting(), Hosts: x.hosts(m), Closed: m.Closed}
+
+	out := api.Migration{
+		ID:       m.ID,
+		Group:    x.g.Name,
+		State:    string(m.State),
+		Started:  m.Started,
+		Ended:    m.Ended,
+		Point:    m.Point,
+		Handover: m.Handover,
+		Downtime: m.Downtime,
+		Error:    m.Error,
+		Waiting:  x.waiting(),
+		Hosts:    x.hosts(m),
+		Closed:   m.Closed,
+	}
+
 	if running {
 		out.State = string(migrate.Cutting)
 	}
+
 	for _, r := range m.Steps {
-		out.Steps = append(out.Steps, api.MigrationStep{Step: string(r.Step), Began: r.Began, Seconds: r.Seconds, Done: r.Done, Error: r.Error})
+		out.Steps = append(out.Steps, api.MigrationStep{
+			Step:    string(r.Step),
+			Began:   r.Began,
+			Seconds: r.Seconds,
+			Done:    r.Done,
+			Error:   r.Error,
+		})
 	}
+
 	if m.Clone != nil {
 		out.Clone = x.describeClone(ctx, m.Clone)
 	}
+
 	now, err := x.g.Disks.List(ctx)
 	if err != nil && !errors.Is(err, api.ErrUnavailable) {
 		return out, err
 	}
+
 	for _, d := range m.Disks {
 		disk := api.MigrationDisk{ID: d.ID, Volume: d.Volume, Kind: d.Kind, Place: d.Place, Node: d.Node}
 		for _, n := range now {
@@ -450,10 +507,12 @@ func (x *migration) show(ctx context.Context) (api.Migration, error) {
 		}
 		out.Disks = append(out.Disks, disk)
 	}
+
 	if e := x.g.DescribeRelocation(); e != nil && e.Holder == "" && x.g.Moved() && !m.Handover {
 		out.Protect = api.ProtectCommand(e.From, out)
 		out.Return = e.ReturnCommand()
 	}
+
 	if m.State == migrate.Following && !running && x.g.Shipper != nil {
 		out.Sync, out.Cutover = x.forecast.plans(m, out.Disks)
 	}

@@ -16,28 +16,39 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Writes held by a cutover that has not reached its fence fail on shutdown, so that the frontends can close.
+// Writes held by a cutover that has not reached its fence fail on shutdown, so that the frontends
+// can close.
 func TestHeldWritesEndAtStop(t *testing.T) {
 	c := config.Default()
 	c.Data, c.LogBudget = t.TempDir(), 256<<20
-	shared := group.NewShared(&daemon.Process{Config: c, Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}, nil, nil, nil, nil, nil)
+
+	shared := group.NewShared(&daemon.Process{
+		Config:  c,
+		Log:     slog.New(slog.DiscardHandler),
+		Journal: admin.NewJournal(),
+	}, nil, nil, nil, nil, nil)
+
 	if err := shared.Open(); err != nil {
 		t.Fatal(err)
 	}
+
 	g, err := group.Recover(group.NewEntry(shared, api.DefaultGroup, time.Now()).Home, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer g.Close()
+
 	v, err := g.Path.CreateVolume(intercept.VolumeSpec{Name: "v", Size: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	g.Path.Hold()
 	x := &migration{g: g, m: &migrate.Migration{ID: "m", State: migrate.Fenced}}
 	written := make(chan error, 1)
 	go func() { written <- v.WriteAt(make([]byte, 4096), 0, false) }()
 	g.Attach("migration", x)
+
 	if err := g.Release(); err != nil {
 		t.Fatal(err)
 	}

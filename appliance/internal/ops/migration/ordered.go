@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Announce reports that a move, which was started at a node, waits for this gateway. It does not block, and is repeated with each poll.
+// Announce reports that a move, which was started at a node, waits for this gateway. It does not
+// block, and is repeated with each poll.
 func (s *PlanMover) Announce(plan string) {
 	select {
 	case s.announced <- plan:
@@ -26,6 +27,7 @@ func (s *PlanMover) Announce(plan string) {
 func (s *PlanMover) Serve(ctx context.Context) {
 	var moves sync.WaitGroup
 	defer moves.Wait()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -49,10 +51,17 @@ func (s *PlanMover) exchange(ctx context.Context, plan string, in planmove.Repor
 	if err != nil {
 		return orders, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.ElectionGrace)
 	defer cancel()
+
 	set := s.migrations.groups
-	reply, err := rpc.NewPlansClient(set.Cluster.Conn).MovePlan(ctx, &rpc.MovePlanRequest{Gateway: set.Proc.CertName, Plan: plan, Action: rpc.MoveExchange, Report: report})
+	reply, err := rpc.NewPlansClient(set.Cluster.Conn).MovePlan(ctx, &rpc.MovePlanRequest{
+		Gateway: set.Proc.CertName,
+		Plan:    plan,
+		Action:  rpc.MoveExchange,
+		Report:  report,
+	})
 	if err == nil {
 		err = json.Unmarshal(reply.GetOrders(), &orders)
 	}
@@ -65,6 +74,7 @@ func (s *PlanMover) cutOverOnOrder(ctx context.Context, c *planmove.Cutover) err
 	if err != nil {
 		return err
 	}
+
 	if !x.pastFence() {
 		if c.Interrupted {
 			return fmt.Errorf("%w: its gateway has restarted or lost its connection, and has rolled the cutover back", api.ErrUnavailable)
@@ -73,6 +83,7 @@ func (s *PlanMover) cutOverOnOrder(ctx context.Context, c *planmove.Cutover) err
 			return err
 		}
 	}
+
 	disks, started, err := s.migrateToDisks(ctx, x)
 	if err == nil && x.pastFence() {
 		err = c.Reach(planmove.Verified, disks)

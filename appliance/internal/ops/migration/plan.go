@@ -62,6 +62,7 @@ func (s *PlanMover) CutoverPlan(ctx context.Context, in api.PlanCutoverRequest, 
 	if _, err := set.Cluster.Up(); err != nil {
 		return api.Run{}, err
 	}
+
 	p := &planMove{PlanMover: s, in: in, report: report}
 	if err := p.move(ctx); err != nil {
 		return api.Run{}, err
@@ -90,18 +91,22 @@ func (p *planMove) move(ctx context.Context) error {
 func (p *planMove) call(ctx context.Context, r *rpc.MovePlanRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
 	defer cancel()
+
 	set := p.migrations.groups
 	r.Node, r.Gateway, r.Plan = p.run.Node, set.Proc.CertName, p.in.Plan
 	r.Machines, r.Hosts = p.in.Machines, p.in.Hosts
+
 	reply, err := rpc.NewPlansClient(set.Cluster.Conn).MovePlan(ctx, r)
 	if status.Code(err) == codes.Unimplemented {
 		err = fmt.Errorf("%w: it does not support recovery plans", rpc.ErrTooOld)
 	} else if err == nil && !p.in.All() && !reply.GetSelected() {
 		err = fmt.Errorf("%w: it can move only a whole plan", rpc.ErrTooOld)
 	}
+
 	if err != nil {
 		return apierr.FromCluster(err)
 	}
+
 	p.run = api.Run{}
 	return json.Unmarshal(reply.GetRun(), &p.run)
 }
@@ -111,11 +116,13 @@ func (p *planMove) find(ctx context.Context) error {
 	if err := p.call(ctx, &rpc.MovePlanRequest{Check: true}); err != nil {
 		return err
 	}
+
 	for _, name := range p.in.Skip {
 		if !slices.ContainsFunc(p.run.Machines, func(m api.RunMachine) bool { return m.Group == name }) {
 			return api.Advise(fmt.Errorf("%w: group %q in plan %s", api.ErrNotFound, name, p.in.Plan), "give it as GATEWAY/GROUP, as the plan does")
 		}
 	}
+
 	for _, m := range p.run.Machines {
 		x, err := p.migrations.find(m.GroupID)
 		if err != nil {
@@ -123,6 +130,7 @@ func (p *planMove) find(ctx context.Context) error {
 		}
 		p.groups = append(p.groups, x)
 	}
+
 	return nil
 }
 
@@ -131,11 +139,13 @@ func (x *migration) pastFence() bool {
 	return x.state() == migrate.Fenced || x.state() == migrate.Done && x.g.Moved()
 }
 
-// cutOver cuts over the groups that are not cut over yet, after the node has agreed to start the machines.
+// cutOver cuts over the groups that are not cut over yet, after the node has agreed to start the
+// machines.
 func (p *planMove) cutOver(ctx context.Context) error {
 	if p.run.State != api.RunWaiting {
 		return nil
 	}
+
 	var disks, started []string
 	var err error
 	for _, x := range p.groups {
@@ -143,6 +153,7 @@ func (p *planMove) cutOver(ctx context.Context) error {
 			err = errors.Join(err, p.checkSourceStops(x.g))
 		}
 	}
+
 	for _, x := range p.groups {
 		if err != nil {
 			break
@@ -152,10 +163,12 @@ func (p *planMove) cutOver(ctx context.Context) error {
 			started = append(started, x.g.Name)
 		}
 	}
+
 	if err == nil {
 		p.report(api.Progress{What: "checking the standby site"})
 		err = p.call(ctx, &rpc.MovePlanRequest{Action: rpc.MovePrepare, Disks: disks})
 	}
+
 	if err == nil {
 		err = p.cutOverTogether(ctx)
 	}
@@ -165,21 +178,25 @@ func (p *planMove) cutOver(ctx context.Context) error {
 	return err
 }
 
-// migrateToDisks returns the IDs of the standby disks to which a group migrates. It starts that migration if there is none.
+// migrateToDisks returns the IDs of the standby disks to which a group migrates. It starts that
+// migration if there is none.
 func (s *PlanMover) migrateToDisks(ctx context.Context, x *migration) (disks []string, started bool, _ error) {
 	if started = !x.pastFence() && !x.current().Active(); started {
 		if _, err := s.migrations.StartMigration(ctx, x.g.Name, api.MigrationStart{}); err != nil {
 			return nil, false, err
 		}
 	}
+
 	m := x.current()
 	if m.Clone != nil || m.Handover {
 		return nil, false, api.Advise(fmt.Errorf("%w: group %s has a migration that does not go to its standby disks", api.ErrConflict, x.g.Name),
 			"%s", api.Step("to cancel that migration", "weir migrate abort "+shell.Word(x.g.Name)))
 	}
+
 	for _, d := range m.Disks {
 		disks = append(disks, d.ID)
 	}
+
 	return disks, started, nil
 }
 
@@ -189,28 +206,34 @@ func (s *PlanMover) checkSourceStops(g *group.Group) error {
 	if there, err := daemon.Exists(hook); there || err != nil {
 		return err
 	}
+
 	if m := g.Summary().Protection; m != nil && !m.Ended() && m.Kind != api.SourceVM { // a cutover pauses a VM, but only copies other machines
 		return api.Advise(fmt.Errorf("%w: Weir cannot stop machine %s before its copy starts", api.ErrConflict, g.Name),
 			"install a hook as %s that stops its applications and frees its addresses", hook)
 	}
+
 	for _, v := range g.Path.Volumes() {
 		if host := s.hosts.AttachedTo(v.Name()); host != "" {
 			return api.Advise(fmt.Errorf("%w: volume %s is attached by %s, and nothing would stop that machine before its copy starts", api.ErrConflict, v.Name(), host),
 				"shut the machine down, or install a hook that does so as %s", hook)
 		}
 	}
+
 	return nil
 }
 
-// undo ends the waiting move and the migrations that this attempt has started, after a failure that left every group unfenced.
+// undo ends the waiting move and the migrations that this attempt has started, after a failure that
+// left every group unfenced.
 func (p *planMove) undo(ctx context.Context, started []string) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.ElectionGrace)
 	defer cancel()
+
 	var errs []error
 	for _, name := range started {
 		_, err := p.migrations.AbortMigration(ctx, name)
 		errs = append(errs, err)
 	}
+
 	if p.run.ID != "" {
 		errs = append(errs, p.call(ctx, &rpc.MovePlanRequest{Action: rpc.MoveCancel}))
 	}
@@ -224,13 +247,15 @@ type withoutStart struct{ migrate.System }
 
 func (withoutStart) Start(context.Context, *migrate.Migration) error { return nil }
 
-// cutOverTogether runs the cutovers in lockstep, and finishes those that an earlier attempt has left fenced.
+// cutOverTogether runs the cutovers in lockstep, and finishes those that an earlier attempt has
+// left fenced.
 func (p *planMove) cutOverTogether(ctx context.Context) error {
 	if slices.ContainsFunc(p.groups, (*migration).pastFence) {
 		if err := noreturn.Pass(ctx); err != nil {
 			return err
 		}
 	}
+
 	var steps []int
 	joins := make([]bool, len(p.groups))
 	for i, x := range p.groups {
@@ -238,8 +263,10 @@ func (p *planMove) cutOverTogether(ctx context.Context) error {
 			steps = append(steps, p.run.Machines[i].Step)
 		}
 	}
+
 	all, ctx, release := newLockstep(ctx, steps)
 	defer release()
+
 	members, errs := all.members, make([]error, len(p.groups))
 	var work sync.WaitGroup
 	var reporting sync.Mutex
@@ -255,6 +282,7 @@ func (p *planMove) cutOverTogether(ctx context.Context) error {
 		} else if x.state() == migrate.Done {
 			continue
 		}
+
 		work.Go(func() {
 			errs[i] = x.cutOver(ctx, wrap, func(step api.Progress) {
 				reporting.Lock()
@@ -267,11 +295,13 @@ func (p *planMove) cutOverTogether(ctx context.Context) error {
 			}
 		})
 	}
+
 	work.Wait()
 	return p.explain(errs)
 }
 
-// explain returns the errors that caused the cutovers to fail, and says in which state the groups are.
+// explain returns the errors that caused the cutovers to fail, and says in which state the groups
+// are.
 func (p *planMove) explain(errs []error) error {
 	var causes []error
 	var fenced []string
@@ -284,6 +314,7 @@ func (p *planMove) explain(errs []error) error {
 			fenced = append(fenced, p.groups[i].g.Name)
 		}
 	}
+
 	err := cmp.Or(errors.Join(causes...), cmp.Or(errs...))
 	switch {
 	case err == nil:
@@ -293,6 +324,7 @@ func (p *planMove) explain(errs []error) error {
 	case errors.Is(err, migrate.ErrResume):
 		return api.Advise(err, "no group was fenced, but applications on the source may still be stopped; start them, remove the cause and try again")
 	}
+
 	return api.Advise(err, "no group was fenced, and all cutovers were rolled back; remove the cause and try again")
 }
 
@@ -313,12 +345,15 @@ func (p *planMove) closeServed() {
 	}
 }
 
-// start has the node start the machines. The node learns of the cutover with the gateway's next status report.
+// start has the node start the machines. The node learns of the cutover with the gateway's next
+// status report.
 func (p *planMove) start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	p.closeServed()
 	p.report(api.Progress{What: "starting the machines"})
+
 	for {
 		err := p.call(ctx, &rpc.MovePlanRequest{Action: rpc.MoveStart, Skip: p.in.Skip})
 		if err == nil {
@@ -337,6 +372,7 @@ func (p *planMove) follow(ctx context.Context) error {
 		if backoff.Sleep(ctx, daemon.ProgressInterval) != nil {
 			return apierr.Timeout(ctx, "node "+p.run.Node+" continues to start the machines")
 		}
+
 		id := p.run.ID
 		if err := p.call(ctx, &rpc.MovePlanRequest{Check: true}); errors.Is(err, api.ErrUnavailable) {
 			progress.Waiting = "the cluster or node " + p.run.Node + " does not answer; check it and the link, because the move continues only there"
@@ -345,7 +381,9 @@ func (p *planMove) follow(ctx context.Context) error {
 		} else if p.run.ID != id {
 			return fmt.Errorf("%w: move %s was replaced by another run at the standby site", api.ErrConflict, id)
 		}
+
 		p.report(progress)
 	}
+
 	return nil
 }

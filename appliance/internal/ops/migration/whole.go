@@ -25,22 +25,27 @@ func (c *cutover) checkNewestWhole(ctx context.Context) error {
 	return c.checkWhole(ctx, p)
 }
 
-// checkWhole refuses a point of a protected machine whose storage continues on a disk that is not protected.
+// checkWhole refuses a point of a protected machine whose storage continues on a disk that is not
+// protected.
 func (c *cutover) checkWhole(ctx context.Context, p *rpc.PointInfo) error {
 	if c.g.Protector() == nil {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	stored, err := c.g.Cluster.Machine(ctx, p.GetPoint().GetGroup(), p.GetNumber())
 	if err != nil {
 		return err
 	}
+
 	broken, err := pointdev.Incomplete(ctx, c.g.Cluster.Calls, p, c.g.Summary().Protection.Kind, stored)
 	if len(broken) > 0 {
 		return api.Advise(fmt.Errorf("%w: the protected disks of machine %s hold only a part of %s, so the destination could not use it",
 			api.ErrConflict, c.g.Name, strings.Join(broken, " and ")), pointdev.IncompleteAdvice)
 	}
+
 	if errors.As(err, new(*target.MediumError)) { // damage to a node's store does not affect the standby disks
 		return nil
 	}

@@ -1,2 +1,3 @@
-// Package move moves a volume between two groups of one gateway, and finishes moves that were interrupted.
+// Package move moves a volume between two groups of one gateway, and finishes moves that were
+// interrupted.
 package move

@@ -52,15 +52,18 @@ func (m *volumeMove) begin(ctx context.Context, op gate.Op) (_ context.Context, 
 	if serving := m.groups.Serving(); !slices.Contains(serving, m.from) || !slices.Contains(serving, m.to) {
 		return nil, nil, fmt.Errorf("%w: group %s or %s has just been closed", api.ErrConflict, m.from.Name, m.to.Name)
 	}
+
 	ctx, endFrom, err := m.from.Gate.Begin(ctx, op)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	ctx, endTo, err := m.to.Gate.Begin(ctx, op)
 	if err != nil {
 		endFrom()
 		return nil, nil, err
 	}
+
 	return ctx, func() {
 		endFrom()
 		endTo()
@@ -73,6 +76,7 @@ func (m *volumeMove) move(ctx context.Context, v *intercept.Volume, copyImage bo
 	if err == nil { // the copy skips what the leaf table calls a hole
 		err = m.from.CheckReplicated(ctx, v)
 	}
+
 	var moved intercept.MoveStats
 	if err == nil {
 		moved, err = m.copy(ctx, v)
@@ -80,10 +84,12 @@ func (m *volumeMove) move(ctx context.Context, v *intercept.Volume, copyImage bo
 	if err != nil {
 		return fmt.Errorf("moving volume %s: %w", m.name, err)
 	}
+
 	_ = noreturn.Pass(ctx) // if the caller has just gone, FinishAll does the rest
 	out.From, out.Copied, out.Held, out.Warnings = m.from.Name, moved.Copied, moved.Held.Seconds(), m.warnings(v)
 	m.from.Event("info", "volume.left", fmt.Sprintf("volume %s has moved to group %s; its points stay", m.name, m.to.Name))
 	m.to.Event("info", "volume.moved", fmt.Sprintf("volume %s was moved here from group %s; its writes were held for %d ms", m.name, m.from.Name, moved.Held.Milliseconds()))
+
 	if err := cmp.Or(m.arrived(), m.finish(ctx)); err != nil {
 		return fmt.Errorf("volume %s is in group %s, and the rest of its move finishes in the background: %w", m.name, m.to.Name, err)
 	}
@@ -93,28 +99,35 @@ func (m *volumeMove) move(ctx context.Context, v *intercept.Volume, copyImage bo
 func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage bool) error {
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	for _, g := range []*group.Group{m.from, m.to} {
 		if err := g.CheckReplicating(); err != nil {
 			return fmt.Errorf("group %s: %w", g.Name, err)
 		}
 	}
+
 	if err := cmp.Or(m.to.CheckAccepted(ctx), m.from.CheckFirstSync(v)); err != nil {
 		return err
 	}
+
 	if v.Image() != "" && !copyImage {
 		return api.Advise(fmt.Errorf("%w: it is the adopted image %s; a move copies it into the data directory, and the image gets no later writes",
 			api.ErrConflict, v.Image()), "accept that with --copy-image")
 	}
+
 	if m.from.Purged() { // the cluster has no disks of the group, and can add none
 		return m.moveDisks(ctx, true)
 	}
+
 	if m.from.ConfiguredDisks.Pending(m.name) {
 		return api.WithAdvice(fmt.Errorf("%w: a configured standby disk is not added yet", api.ErrConflict),
 			api.Step("to see why, run", "weir wait "+shell.Word(m.name)))
 	}
+
 	if err := m.moveDisks(ctx, true); err != nil {
 		return err
 	}
+
 	disks, err := m.from.DisksOf(ctx, m.id)
 	for _, d := range disks {
 		if d.State == api.DiskConflict || d.State == "failed" || d.Point.Timeline != m.from.Path.Timeline().String() {
@@ -122,6 +135,7 @@ func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage b
 				api.Step("to wait for it, or to see why, run", "weir wait "+shell.Word(m.name)))
 		}
 	}
+
 	if err == nil {
 		_, err = m.from.Cluster.Refresh(ctx) // fetch the current quotas and locks
 	}
@@ -147,7 +161,8 @@ func (p *copyProgress) advance(copied, left int64) {
 	p.reportLocked("")
 }
 
-// reportWait names the obstacle if the copy has stopped, because it waits for the commits of the destination.
+// reportWait names the obstacle if the copy has stopped, because it waits for the commits of the
+// destination.
 func (p *copyProgress) reportWait(to *group.Group) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -169,11 +184,14 @@ func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.M
 			}
 		}
 	}
+
 	progress := &copyProgress{report: m.report, advanced: time.Now()}
 	var watching sync.WaitGroup
 	defer watching.Wait()
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	watching.Go(func() {
 		for backoff.Sleep(ctx, daemon.ProgressInterval) == nil {
 			if err := cmp.Or(m.from.CheckCommitting(), m.to.CheckCommitting(), m.checkQuota(0), m.to.CheckAccepted(ctx)); err != nil {
@@ -182,6 +200,7 @@ func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.M
 			progress.reportWait(m.to)
 		}
 	})
+
 	var told time.Time
 	moved, err := m.groups.MoveVolume(ctx, v, m.to, func(copied, left int64) {
 		if err := m.checkQuota(left); err != nil && told.IsZero() {
@@ -201,11 +220,12 @@ func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.M
 	default:
 		err = apierr.FromVolume(err)
 	}
+
 	return moved, err
 }
 
-// checkQuota refuses n more bytes if they could exhaust the new group's quota, which would also block the points of its other
-// volumes.
+// checkQuota refuses n more bytes if they could exhaust the new group's quota, which would also
+// block the points of its other volumes.
 func (m *volumeMove) checkQuota(n int64) error {
 	if q := m.to.Quota(); q.Bytes > 0 && (q.Full || q.Held+n > q.Bytes) {
 		return api.WithAdvice(fmt.Errorf("%w: the quota of group %s, %s, may have no space for it", api.ErrConflict, m.to.Name, config.Size(q.Bytes)),
@@ -230,6 +250,7 @@ func (m *volumeMove) warnings(v *intercept.Volume) (list []string) {
 		seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
 		return seen.GetKept().GetLockDays()
 	}
+
 	if was, now := lockDays(m.from), lockDays(m.to); now < was {
 		list = append(list, fmt.Sprintf("its new points are locked for %d days, not %d", now, was))
 	}
@@ -242,19 +263,23 @@ func (m *volumeMove) warnings(v *intercept.Volume) (list []string) {
 	return list
 }
 
-// finish drops the volume from its old group, after the new group has committed a point that contains it. Every step can be
-// repeated.
+// finish drops the volume from its old group, after the new group has committed a point that
+// contains it. Every step can be repeated.
 func (m *volumeMove) finish(ctx context.Context) error {
 	left := m.from.LeftCopies()
 	i := slices.IndexFunc(left, func(c group.LeftCopy) bool { return c.ID == m.id })
 	if i < 0 || group.VolumeIn(m.to.Path, m.id.String()) == nil {
 		return m.from.Path.Err()
 	}
+
 	m.report(api.Progress{What: "committing"})
-	// A purged group has no standby disks and never commits again. The move must end without it, or it would block the other group.
+
+	// A purged group has no standby disks and never commits again. The move must end without it, or
+	// it would block the other group.
 	if _, err := m.commit(ctx, m.to); err != nil && !m.to.Purged() {
 		return err
 	}
+
 	m.report(api.Progress{What: "handing over standby disks"})
 	if err := m.moveDisks(ctx, false); err != nil && !m.from.Purged() && !m.to.Purged() {
 		return err
@@ -268,7 +293,8 @@ func (m *volumeMove) finish(ctx context.Context) error {
 	return nil
 }
 
-// commit returns a committed point of g that contains everything written before the call, or group.ErrRefused.
+// commit returns a committed point of g that contains everything written before the call, or
+// group.ErrRefused.
 func (m *volumeMove) commit(ctx context.Context, g *group.Group) (point ident.Point, err error) {
 	err = g.UnlessRefused(ctx, func(ctx context.Context) error {
 		end, err := g.Path.Seal(ctx, "")
@@ -281,7 +307,8 @@ func (m *volumeMove) commit(ctx context.Context, g *group.Group) (point ident.Po
 	return point, err
 }
 
-// moveDisks assigns the volume's standby disks to the new group. If check is set, it only tests whether the cluster supports moves.
+// moveDisks assigns the volume's standby disks to the new group. If check is set, it only tests
+// whether the cluster supports moves.
 func (m *volumeMove) moveDisks(ctx context.Context, check bool) error {
 	from, to := m.from.Path.ID(), m.to.Path.ID()
 	_, err := rpc.NewPointsClient(m.to.Cluster.Conn).MoveDisks(ctx,
@@ -292,7 +319,8 @@ func (m *volumeMove) moveDisks(ctx context.Context, check bool) error {
 	return apierr.FromCluster(err)
 }
 
-// followed waits until the volume's standby disks have reached a point of the new group, and returns them.
+// followed waits until the volume's standby disks have reached a point of the new group, and
+// returns them.
 func (m *volumeMove) followed(ctx context.Context) ([]api.Disk, error) {
 	point, err := m.commit(ctx, m.to)
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 
 const finishTime = 30 * time.Second // bounds one background attempt to finish a move
 
-// Mover moves volumes between groups, and finishes moves that a crash or a cancellation interrupted. It stores nothing, because the
-// groups' volume tables show the state of each move.
+// Mover moves volumes between groups, and finishes moves that a crash or a cancellation
+// interrupted. It stores nothing, because the groups' volume tables show the state of each move.
 type Mover struct {
 	groups *group.Set
 }
@@ -38,22 +38,27 @@ func (s *Mover) MoveVolume(ctx context.Context, name string, in api.VolumeMove, 
 	if out.Warnings, err = s.takeBack(name, to); err != nil {
 		return out, err
 	}
+
 	from, v, err := s.awaitEarlier(ctx, name, report)
 	if err != nil {
 		return out, err
 	}
+
 	m := &volumeMove{groups: s.groups, id: v.ID(), name: v.Name(), from: from, to: to, report: report}
 	if from == to {
 		err = from.Gate.Check(gate.Op{Kind: gate.ChangeVolume, Subject: m.name}) // another move may be taking it away
 	} else {
 		err = m.run(ctx, gate.Move, func(ctx context.Context) error { return m.move(ctx, v, in.CopyImage, &out) })
 	}
+
 	if err != nil {
 		return out, err
 	}
+
 	out.Volume = to.Describe(v.Handle().Volume())
 	waiting, stop := noreturn.WhileAttended(ctx)
 	defer stop()
+
 	out.Disks, err = m.followed(waiting)
 	if err != nil && !noreturn.Unattended(ctx) {
 		return out, fmt.Errorf("volume %s is in group %s, but the standby site does not have the move yet: %w", m.name, to.Name, err)
@@ -61,7 +66,8 @@ func (s *Mover) MoveVolume(ctx context.Context, name string, in api.VolumeMove, 
 	return out, nil
 }
 
-// awaitEarlier looks up a volume. If an earlier move of it is being finished, it waits for that first.
+// awaitEarlier looks up a volume. If an earlier move of it is being finished, it waits for that
+// first.
 func (s *Mover) awaitEarlier(ctx context.Context, name string, report func(api.Progress)) (*group.Group, *intercept.Volume, error) {
 	var shown *api.Progress
 	for {
@@ -75,38 +81,45 @@ func (s *Mover) awaitEarlier(ctx context.Context, name string, report func(api.P
 		if err := g.CheckAccepted(ctx); err != nil && !g.Purged() {
 			return nil, nil, fmt.Errorf("the earlier move of volume %s cannot finish: %w", v.Name(), err)
 		}
+
 		if now := (api.Progress{What: "finishing its earlier move", Waiting: g.CommitObstacleWithAdvice()}); shown == nil || now != *shown {
 			shown = &now
 			report(now)
 		}
+
 		if backoff.Sleep(ctx, group.MovePoll) != nil {
 			return nil, nil, apierr.Timeout(ctx, "its earlier move is not finished")
 		}
 	}
 }
 
-// takeBack turns the copy that a volume left in a group back into the volume, if no other group can have it.
+// takeBack turns the copy that a volume left in a group back into the volume, if no other group can
+// have it.
 func (s *Mover) takeBack(name string, to *group.Group) (warnings []string, err error) {
 	defer s.groups.BeginChange()()
 	c := s.groups.LeftCopyOf(name)
 	if _, v, _ := s.groups.LookUp(name); v != nil || c == nil || c.In != to {
 		return nil, nil
 	}
+
 	for _, entry := range s.groups.All() {
 		if _, err := entry.Serving(); err != nil {
 			return nil, fmt.Errorf("group %s may have volume %s: %w", entry.Name, c.Name, err)
 		}
 	}
+
 	if err := c.Unhide(); err != nil {
 		return nil, apierr.FromVolume(err)
 	}
+
 	to.RecordVolumes()
 	text := fmt.Sprintf("volume %s is back in group %s in the state in which it left: it lacks the later writes", c.Name, to.Name)
 	to.Event("warning", "volume.taken_back", text)
 	return []string{text}, to.ApplyWrites()
 }
 
-// FinishAll makes one attempt to finish each interrupted move whose volume has reached its new group.
+// FinishAll makes one attempt to finish each interrupted move whose volume has reached its new
+// group.
 func (s *Mover) FinishAll(ctx context.Context) {
 	var finishing sync.WaitGroup
 	for _, c := range s.groups.LeftCopies() {
@@ -114,6 +127,7 @@ func (s *Mover) FinishAll(ctx context.Context) {
 		if err != nil || to == c.In || to.CheckReplicating() != nil {
 			continue
 		}
+
 		m := &volumeMove{groups: s.groups, id: c.ID, name: c.Name, from: c.In, to: to, report: func(api.Progress) {}}
 		finishing.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, finishTime)
@@ -124,5 +138,6 @@ func (s *Mover) FinishAll(ctx context.Context) {
 			}
 		})
 	}
+
 	finishing.Wait()
 }

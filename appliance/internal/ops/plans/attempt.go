@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// attempt works out what one request for a failover has to do. It changes only its copy of the plan.
+// attempt works out what one request for a failover has to do. It changes only its copy of the
+// plan.
 type attempt struct {
 	*Service
 	plan   *plan
@@ -31,7 +32,8 @@ type attempt struct {
 	tried    []api.Failover // the dry run of the groups that will be fenced
 }
 
-// prepareFailover returns an error only if the request is refused as a whole. A machine that cannot proceed fails in the run.
+// prepareFailover returns an error only if the request is refused as a whole. A machine that cannot
+// proceed fails in the run.
 func (s *Service) prepareFailover(ctx context.Context, p *plan, groups groupSet, in api.PlanFailoverRequest, preview bool) (*attempt, error) {
 	a := &attempt{Service: s, plan: p, groups: groups, in: in}
 	if err := a.readNames(); err != nil {
@@ -43,25 +45,31 @@ func (s *Service) prepareFailover(ctx context.Context, p *plan, groups groupSet,
 	if err := s.checkHypervisors(p.only(a.wanted)); err != nil {
 		return nil, err
 	}
+
 	repeats := a.run != nil
 	if !repeats {
 		a.run = s.newRun(p, api.RunFailover)
 		a.run.At = pointsText(in.PlanPoints)
 	}
+
 	if err := a.chooseMachines(ctx, repeats); err != nil {
 		return nil, err
 	}
+
 	r := a.run
 	r.Fenced, r.Force, r.SkipCompare, r.Dir = false, in.Force, in.SkipCompare, cmp.Or(in.Dir, r.Dir)
+
 	if r.At == pointsText(in.PlanPoints) {
 		var err error
 		if a.obstacle, err = s.choosePoints(ctx, p, r, groups, in.PlanPoints, preview); err != nil {
 			return nil, err
 		}
 	}
+
 	if !repeats {
 		s.resumeLostRun(p, r, groups)
 	}
+
 	a.choosePower()
 	return a, a.tryGroups(ctx)
 }
@@ -72,22 +80,26 @@ func (a *attempt) readNames() error {
 	a.skipped, errs[1] = a.plan.idsOf(a.groups, a.in.Skip)
 	a.start, errs[2] = a.plan.idsOf(a.groups, a.in.Start)
 	a.leaveOff, errs[3] = a.plan.idsOf(a.groups, a.in.LeaveOff)
+
 	if err := cmp.Or(errs[:]...); err != nil {
 		return err
 	}
 	if maps.DeleteFunc(a.wanted, func(id string, _ bool) bool { return a.skipped[id] }); len(a.wanted) == 0 {
 		return fmt.Errorf("%w: every group of the plan is skipped or retired", api.ErrInvalid)
 	}
+
 	for name, id := range a.plan.GroupIDs {
 		if a.start[id] && (a.leaveOff[id] || !a.wanted[id]) {
 			return fmt.Errorf("%w: --start names %s, which is also left off, skipped, retired or not selected", api.ErrInvalid, name)
 		}
 	}
+
 	return nil
 }
 
-// findRun sets the run that the request continues, if there is one. That is the one which has failed over some of the wanted machines,
-// or else one that has failed over others to the same time.
+// findRun sets the run that the request continues, if there is one. That is the one which has
+// failed over some of the wanted machines, or else one that has failed over others to the same
+// time.
 func (a *attempt) findRun() error {
 	p, at := a.plan, pointsText(a.in.PlanPoints)
 	own := func(r *runRecord) bool { return r.Kind == api.RunFailover && r.Node == a.node() }
@@ -95,6 +107,7 @@ func (a *attempt) findRun() error {
 	for id := range a.wanted {
 		holders = append(holders, p.holder(a.groups, id))
 	}
+
 	last := p.lastRecovery()
 	if last == nil || !last.unfinished() {
 		last = p.newest(func(r *runRecord) bool { return r.Kind == api.RunFailover && slices.Contains(holders, r) })
@@ -102,6 +115,7 @@ func (a *attempt) findRun() error {
 	if last == nil && !slices.Contains(holders, nil) { // all have been moved
 		last = holders[0]
 	}
+
 	switch {
 	case last == nil:
 		a.run = p.newest(func(r *runRecord) bool { return own(r) && isDone(r) && r.At == at && r.current(a.groups) })
@@ -118,6 +132,7 @@ func (a *attempt) findRun() error {
 				"to fail over other machines once it has finished, select them with --host or --machine",
 				"to start them again, make sure that they are off, remove their libvirt domains, and add --force"))
 	}
+
 	return nil
 }
 
@@ -126,8 +141,9 @@ func (a *attempt) wantsOff(r *runRecord) bool {
 	return slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return a.leaveOff[m.GroupID] && !m.Off && m.Result != api.ResultSkipped })
 }
 
-// wantsMore reports whether the request asks for a machine that the run which it joins does not start. Without a selection, it does not
-// ask for those of working hosts, so that the plain command follows any run.
+// wantsMore reports whether the request asks for a machine that the run which it joins does not
+// start. Without a selection, it does not ask for those of working hosts, so that the plain command
+// follows any run.
 func (a *attempt) wantsMore() bool {
 	for id := range a.wanted {
 		m := machineOf(a.run, id)
@@ -140,6 +156,7 @@ func (a *attempt) wantsMore() bool {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -150,6 +167,7 @@ func (a *attempt) chooseMachines(ctx context.Context, repeats bool) error {
 		h := a.plan.holder(a.groups, id)
 		return h != nil && h.Kind == api.RunMove
 	}
+
 	allMoved := !slices.ContainsFunc(slices.Collect(maps.Keys(a.wanted)), func(id string) bool { return !moved(id) })
 	for id := range a.wanted {
 		if h := a.plan.holder(a.groups, id); h != nil && h != r && (repeats || moved(id) && !allMoved) {
@@ -157,6 +175,7 @@ func (a *attempt) chooseMachines(ctx context.Context, repeats bool) error {
 			delete(a.wanted, id)
 		}
 	}
+
 	if repeats {
 		if err := a.withdrawResults(ctx); err != nil {
 			return err
@@ -164,6 +183,7 @@ func (a *attempt) chooseMachines(ctx context.Context, repeats bool) error {
 		r.addMembers(a.plan)
 		r.reopenOnly(a.plan, a.wanted)
 	}
+
 	for i := range r.Machines {
 		switch m := &r.Machines[i]; {
 		case a.wanted[m.GroupID] || succeeded(m.Result):
@@ -176,16 +196,19 @@ func (a *attempt) chooseMachines(ctx context.Context, repeats bool) error {
 			leaveOut(m, notSelected)
 		}
 	}
+
 	return nil
 }
 
-// isDown reports whether a machine that has failed in the run is still needed, and does not run elsewhere.
+// isDown reports whether a machine that has failed in the run is still needed, and does not run
+// elsewhere.
 func (a *attempt) isDown(id string) bool {
 	h := a.plan.holder(a.groups, id)
 	return a.plan.memberIDs()[id] && (h == a.run || h == nil && isGone(a.groups[id]))
 }
 
-// choosePower decides which pending machines stay off. A decision stands once the group is fenced, because the host may have returned.
+// choosePower decides which pending machines stay off. A decision stands once the group is fenced,
+// because the host may have returned.
 func (a *attempt) choosePower() {
 	for m := range a.run.pending() {
 		switch {
@@ -206,12 +229,16 @@ func (a *attempt) tryGroups(ctx context.Context) error {
 			a.obstacle = cmp.Or(a.obstacle, block(m, err))
 		}
 	}
+
 	in, obstacle := a.failoverRequest(ctx, a.run, a.groups)
 	if errors.Is(obstacle, api.ErrUnavailable) {
 		return obstacle
 	}
+
 	in.DryRun, a.obstacle = true, cmp.Or(a.obstacle, obstacle)
-	// The groups compete for free space, so each part is tried together with those that have passed, in the order of the steps.
+
+	// The groups compete for free space, so each part is tried together with those that have
+	// passed, in the order of the steps.
 	var passed []string
 	var try func(ids []string) error
 	try = func(ids []string) error {
@@ -226,8 +253,10 @@ func (a *attempt) tryGroups(ctx context.Context) error {
 		default:
 			return cmp.Or(try(ids[:len(ids)/2]), try(ids[len(ids)/2:]))
 		}
+
 		return nil
 	}
+
 	if len(in.Groups) == 0 {
 		return nil
 	}
@@ -245,18 +274,21 @@ func (a *attempt) needsForce() (gateways []string) {
 	return slices.Compact(gateways)
 }
 
-// checkForce refuses to fence a gateway that may be working, and offers the failover of the lost hosts instead.
+// checkForce refuses to fence a gateway that may be working, and offers the failover of the lost
+// hosts instead.
 func (a *attempt) checkForce() error {
 	i := slices.IndexFunc(a.tried, api.Failover.NeedsForce)
 	if i < 0 || a.in.Force {
 		return nil
 	}
+
 	var lost, steps []string
 	for _, f := range a.tried {
 		if flag := "--host " + shell.Word(describe.HomeGateway(a.groups[f.ID])); isGone(a.groups[f.ID]) && !slices.Contains(lost, flag) {
 			lost = append(lost, flag)
 		}
 	}
+
 	if quoted := strings.Join(lost, " "); quoted != "" && a.in.Machines == "" && a.run.At == "" && len(a.skipped)+len(a.start)+len(a.leaveOff) == 0 {
 		steps = append(steps, api.Step("to fail over only the machines of the lost hosts", "weir failover --plan "+shell.Word(a.in.Plan)+" "+quoted))
 	} else if quoted != "" { // a whole command would drop the other options
@@ -264,12 +296,14 @@ func (a *attempt) checkForce() error {
 	} else {
 		steps = append(steps, api.Step("to move the machines without losing writes", "weir migrate cutover --plan "+shell.Word(a.in.Plan)+a.in.Flags()))
 	}
+
 	return api.Advise(fmt.Errorf("%w: gateway %s is not known to be gone, so the machine of %s may still be running; nothing was fenced", api.ErrConflict, a.tried[i].Gateway, a.tried[i].Name),
 		"%s", api.Steps(append(steps, "to fail over anyway, add --force")...))
 }
 
-// withdrawResults takes the success from the wanted machines of a finished failover that have to be started: those that have gone off
-// since, those that were left off and are requested, and those that have returned to a site that is lost once more.
+// withdrawResults takes the success from the wanted machines of a finished failover that have to be
+// started: those that have gone off since, those that were left off and are requested, and those
+// that have returned to a site that is lost once more.
 func (a *attempt) withdrawResults(ctx context.Context) error {
 	r := a.run
 	off := a.hypervisors.NotRunning(ctx, r.Run)
@@ -288,6 +322,7 @@ func (a *attempt) withdrawResults(ctx context.Context) error {
 				r.Restarted = append(r.Restarted, id)
 			}
 		}
+
 		ran := m.Served != nil || (m.Domain != "" && describe.HasProtector(g))
 		returned := ran && g.GetMachine().GetLive() == nil && r.Terms[id] != leftAt(g)
 		if a.wanted[id] && returned && (!succeeded(m.Result) || a.in.Force || !a.in.All() || g.GetContact().GetState() != api.GatewayHeard) {
@@ -295,5 +330,6 @@ func (a *attempt) withdrawResults(ctx context.Context) error {
 			r.Restarted = slices.DeleteFunc(r.Restarted, func(other string) bool { return other == id })
 		}
 	}
+
 	return nil
 }

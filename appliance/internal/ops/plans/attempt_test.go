@@ -19,18 +19,26 @@ func (s *fakeSite) expectFailover(in api.PlanFailoverRequest, want string) {
 	version, before := s.state.Plans.Version(), groupsOf(s.CachedStatus())
 	review, err := s.service.ReviewFailover(s.t.Context(), in)
 	s.must(err)
+
 	var got []string
 	for _, m := range review.Machines {
 		got = append(got, path.Base(m.Name)+":"+m.Action)
 	}
+
 	if strings.Join(got, " ") != want || s.state.Plans.Version() != version {
 		s.t.Fatalf("the review is %s, want %s: %+v", got, want, review)
 	}
+
 	s.must(s.failoverWith(in))
 	s.finish(api.ResultPassed)
+
 	r, after := s.plan().runs[0], groupsOf(s.CachedStatus())
 	for _, m := range review.Machines {
-		result := map[string]string{api.ReviewStart: api.ResultPassed, api.ReviewDefine: api.ResultDefined, api.ReviewBlocked: api.ResultFailed}[m.Action]
+		result := map[string]string{
+			api.ReviewStart:   api.ResultPassed,
+			api.ReviewDefine:  api.ResultDefined,
+			api.ReviewBlocked: api.ResultFailed,
+		}[m.Action]
 		ran, fenced := machineOf(r, m.GroupID), describe.HasLeft(after[m.GroupID])
 		if result != "" && (ran.Result != result || succeeded(result) && ran.Point.Digest != m.Point.Digest) || fenced != (succeeded(result) || describe.HasLeft(before[m.GroupID])) {
 			s.t.Fatalf("reviewed as %+v, but ran as %+v; fenced: %v", m, ran, fenced)
@@ -51,12 +59,14 @@ func TestFailoverOfASelection(t *testing.T) {
 			test(s, g)
 		})
 	}
+
 	twoHosts("one host after the other", func(s *fakeSite, erp *rpc.GroupStatus) {
 		erp.Contact.State = api.GatewayHeard
 		const advice = "weir failover --plan shop --host gw"
 		if err := s.failover(); err == nil || !strings.Contains(api.ProblemOf(err).Action, advice+"\n") || s.service.Summaries()[0].FailoverCommand("gw") != advice {
 			s.t.Fatal(err)
 		}
+
 		s.refuses(`no machine of host "gw3"`, func() error { return s.failoverWith(ofHost("gw,gw3")) })
 		s.expectFailover(ofHost("gw"), "db:start web:start erp:skip")
 		s.refuses("not known to be gone", s.failover)
@@ -65,6 +75,7 @@ func TestFailoverOfASelection(t *testing.T) {
 		s.addVM("gw2", "new")
 		s.expectFailover(all, "db:keep web:keep erp:keep new:start")
 	})
+
 	twoHosts("each to its own time", func(s *fakeSite, _ *rpc.GroupStatus) {
 		s.expectFailover(ofHost("gw"), "db:start web:start erp:skip")
 		in := failoverAt("good")
@@ -76,6 +87,7 @@ func TestFailoverOfASelection(t *testing.T) {
 			s.t.Error(s.failedOver)
 		}
 	})
+
 	twoHosts("a second host is lost during the run", func(s *fakeSite, erp *rpc.GroupStatus) {
 		s.must(s.failoverWith(ofHost("gw")))
 		in := ofHost("gw2")
@@ -84,6 +96,7 @@ func TestFailoverOfASelection(t *testing.T) {
 			s.t.Error("the request has only followed the first run", err)
 		}
 	})
+
 	scenario(t, "after another host was moved", func(s *fakeSite) {
 		s.must(s.move(rpc.MovePrepare))
 		s.db.Contact.State, s.web.Contact.State, s.disks = api.GatewayMoved, api.GatewayMoved, nil
@@ -94,6 +107,7 @@ func TestFailoverOfASelection(t *testing.T) {
 		s.must(s.set("shop", siteFile))
 		s.expectFailover(all, "db:skip web:skip erp:start")
 	})
+
 	twoHosts("a drill of a part proves nothing about the rest", func(s *fakeSite, _ *rpc.GroupStatus) {
 		s.must(s.drill())
 		s.finish(api.ResultFailed)
@@ -112,6 +126,7 @@ func TestOneMachineHoldsUpNoOther(t *testing.T) {
 		s.groups = s.groups[1:]
 		s.expectFailover(all, "db:blocked web:start")
 	})
+
 	scenario(t, "its disks are refused", func(s *fakeSite) {
 		s.broken = describe.UUID(s.db.Group)
 		s.expectFailover(all, "db:blocked web:start")
@@ -119,6 +134,7 @@ func TestOneMachineHoldsUpNoOther(t *testing.T) {
 		s.broken = ""
 		s.expectFailover(all, "db:start web:keep")
 	})
+
 	scenario(t, "its disks fail after the dry run", func(s *fakeSite) {
 		s.must(s.failover())
 		s.broken = describe.UUID(s.db.Group)
@@ -126,6 +142,7 @@ func TestOneMachineHoldsUpNoOther(t *testing.T) {
 			s.t.Error(m)
 		}
 	})
+
 	scenario(t, "it is newer than the drill", func(s *fakeSite) {
 		s.must(s.set("shop", siteFile))
 		s.must(s.drill())
@@ -139,18 +156,25 @@ func TestOneMachineHoldsUpNoOther(t *testing.T) {
 
 func TestFailoverStartsWhatWasRunning(t *testing.T) {
 	type request = api.PlanFailoverRequest
+
 	site := func(name string, test func(*fakeSite)) {
 		scenario(t, name, func(s *fakeSite) {
-			for name, stopped := range map[string]int64{"old": time.Now().Add(-31 * time.Minute).UnixNano(), "template": 0, "ups": time.Now().Add(-29 * time.Minute).UnixNano()} {
+			for name, stopped := range map[string]int64{
+				"old":      time.Now().Add(-31 * time.Minute).UnixNano(),
+				"template": 0,
+				"ups":      time.Now().Add(-29 * time.Minute).UnixNano(),
+			} {
 				home := s.addVM("gw", name).Machine.Home
 				home.Power, home.Stopped = api.PowerOff, stopped
 			}
+
 			s.addVM("gw", "erp")
 			s.must(s.set("shop", "{name: shop, steps: [{others: all}]}"))
 			time.Sleep(8 * time.Hour) // the rule does not depend on when somebody reacts
 			test(s)
 		})
 	}
+
 	site("by the rule, and then on request", func(s *fakeSite) {
 		s.expectFailover(request{}, "erp:start old:define template:define ups:start")
 		for _, g := range s.groups[2:] {
@@ -161,14 +185,17 @@ func TestFailoverStartsWhatWasRunning(t *testing.T) {
 		}
 		s.expectFailover(request{Start: []string{"old"}}, "erp:start old:start template:keep ups:start")
 	})
+
 	site("overridden", func(s *fakeSite) {
 		s.must(s.set("shop", "{name: shop, steps: [{machine: erp, start: never}, {machine: old, start: always}, {others: all}]}"))
 		s.refuses("also left off", func() error { return s.failoverWith(request{Start: []string{"ups"}, LeaveOff: []string{"gw/ups"}}) })
 		s.expectFailover(request{Start: []string{"template"}, LeaveOff: []string{"ups"}}, "erp:define old:start template:start ups:define")
 	})
+
 	site("at an earlier time", func(s *fakeSite) {
 		s.expectFailover(request{PlanPoints: api.PlanPoints{Time: time.Now().Add(-24 * time.Hour)}}, "erp:start old:start template:define ups:start")
 	})
+
 	site("in a drill", func(s *fakeSite) {
 		s.must(s.drillWith(api.DrillRequest{Selection: api.Selection{Hosts: "gw", Machines: "old"}}))
 		for _, m := range s.plan().runs[0].Machines {

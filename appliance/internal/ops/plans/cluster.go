@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Cluster is the part of the provider cluster that recovery plans use. Its methods are called concurrently.
+// Cluster is the part of the provider cluster that recovery plans use. Its methods are called
+// concurrently.
 type Cluster interface {
 	Documents
 	Groups
@@ -29,7 +30,8 @@ type Documents interface {
 	LocalPlans() meta.Plans
 	// AwaitPlans returns this node's copy once it has reached the version.
 	AwaitPlans(ctx context.Context, version uint64) (meta.Plans, error)
-	// ChangePlans makes all changes or none, and returns the leader's version. rpc.ErrExists means that a document was not as expected.
+	// ChangePlans makes all changes or none, and returns the leader's version. rpc.ErrExists means
+	// that a document was not as expected.
 	ChangePlans(ctx context.Context, changes []*rpc.DocumentChange) (version uint64, _ error)
 }
 

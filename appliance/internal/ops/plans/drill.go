@@ -25,18 +25,22 @@ func (s *Service) Drill(ctx context.Context, in api.DrillRequest, report func(ap
 	if in.Keep < 0 || in.Keep > keepMax {
 		return api.Run{}, api.At("keep", fmt.Errorf("%w: a drill can be kept for at most 7 days", api.ErrInvalid))
 	}
+
 	p, groups, err := s.viewOne(ctx, in.Plan)
 	if err != nil {
 		return api.Run{}, err
 	}
+
 	selected, _ := p.selected(groups, in.Selection) // newDrill reports the error
 	if err := s.assemblePoints(ctx, groups, selected, in.Time, report); err != nil {
 		return api.Run{}, err
 	}
+
 	r, err := s.newDrill(ctx, p, groups, in)
 	if err != nil {
 		return api.Run{}, err
 	}
+
 	id := r.ID
 	_, err = s.store.update(ctx, in.Plan, func(p *plan) error {
 		switch other := p.active(s.node()); {
@@ -50,11 +54,13 @@ func (s *Service) Drill(ctx context.Context, in api.DrillRequest, report func(ap
 		default:
 			return api.Advise(busy(other), "%s", stopAdvice(other))
 		}
+
 		return nil
 	})
 	if err != nil {
 		return api.Run{}, err
 	}
+
 	_ = noreturn.Pass(ctx) // the run is stored, and continues even if the caller has just gone
 	return s.follow(ctx, in.Plan, id, func(r *runRecord) bool { return isDone(r) || r.State == api.RunKept }, report)
 }
@@ -66,8 +72,8 @@ func sameMachines(a, b *runRecord) bool {
 var errAllOff = api.Advise(fmt.Errorf("%w: a failover would start none of these machines, because they are off or retired", api.ErrConflict),
 	"to boot a machine that is off in a drill, name it with --machine")
 
-// newDrill returns a drill of the selected machines that a failover would start, and of those that are selected by name. With an
-// error, the run is only good for a report.
+// newDrill returns a drill of the selected machines that a failover would start, and of those that
+// are selected by name. With an error, the run is only good for a report.
 func (s *Service) newDrill(ctx context.Context, p *plan, groups groupSet, in api.DrillRequest) (*runRecord, error) {
 	r := s.newRun(p, api.RunDrill)
 	r.At, r.KeepSeconds, r.DrillSpace = pointsText(in.PlanPoints), in.Keep.Seconds(), p.Plan.DrillSpace
@@ -76,12 +82,14 @@ func (s *Service) newDrill(ctx context.Context, p *plan, groups groupSet, in api
 	if err := cmp.Or(err, unknown, s.checkHypervisors(p.only(selected))); err != nil {
 		return r, err
 	}
+
 	r.Partial = len(selected) < len(r.Machines)
 	r.Machines = slices.DeleteFunc(r.Machines, func(m api.RunMachine) bool { return !selected[m.GroupID] })
 	obstacle, err := s.choosePoints(ctx, p, r, groups, in.PlanPoints, false)
 	if err != nil {
 		return r, err
 	}
+
 	for m := range r.pending() {
 		if !byName[m.GroupID] {
 			s.decidePower(p, m, groups, in.PlanPoints)
@@ -90,6 +98,7 @@ func (s *Service) newDrill(ctx context.Context, p *plan, groups groupSet, in api
 			leaveOut(m, "A failover would leave it off.")
 		}
 	}
+
 	if !r.hasWork() {
 		return r, cmp.Or(obstacle, errAllOff)
 	}
@@ -110,8 +119,9 @@ func (s *Service) checkHypervisors(p *planRecord) error {
 // errNotDue abandons a scheduled drill because the cluster's state is newer than this node's.
 var errNotDue = errors.New("the drill is not due")
 
-// runSchedules starts one drill that is due, however many of its times have passed. It starts none while this node executes another
-// run, because drills of several plans at once would compete for the hypervisors' memory.
+// runSchedules starts one drill that is due, however many of its times have passed. It starts none
+// while this node executes another run, because drills of several plans at once would compete for
+// the hypervisors' memory.
 func (s *Service) runSchedules(ctx context.Context) {
 	all, _ := s.store.cached()
 	if s.proc.Phase() != api.HealthOK || slices.ContainsFunc(all, func(p *plan) bool {
@@ -119,6 +129,7 @@ func (s *Service) runSchedules(ctx context.Context) {
 	}) {
 		return
 	}
+
 	for _, p := range all {
 		if !s.drillDue(p) {
 			continue
@@ -140,10 +151,12 @@ func (s *Service) startScheduled(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = s.updatePlan(ctx, name, groups, func(p *plan) error {
 		if !s.drillDue(p) {
 			return errNotDue
 		}
+
 		p.DrillsSince = s.proc.Clock.Now()
 		r, err := s.newDrill(ctx, p, groups, api.DrillRequest{})
 		if errors.Is(err, errAllOff) {
@@ -152,13 +165,16 @@ func (s *Service) startScheduled(ctx context.Context, name string) error {
 		if slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return describe.HasLeft(groups[m.GroupID]) }) {
 			return nil // the real machines run here now, and the readiness check reports that
 		}
+
 		r.Scheduled = true
 		if err := cmp.Or(err, s.checkDrillSpace()); err != nil {
 			r.end(stop{api.ResultFailed, clip(err.Error())}, time.Now())
 		}
+
 		p.start(r)
 		return nil
 	})
+
 	s.wakeUp()
 	return err
 }
@@ -166,7 +182,8 @@ func (s *Service) startScheduled(ctx context.Context, name string) error {
 // clonePrefix begins the names of a drill's clones.
 func clonePrefix(runID string) string { return "drill-" + runID + "-" }
 
-// drillHeadroom is the space above the reserve that a drill needs at any moment, because its writes are checked only once per tick.
+// drillHeadroom is the space above the reserve that a drill needs at any moment, because its writes
+// are checked only once per tick.
 const drillHeadroom = 16 << 20
 
 func (s *Service) cloneSpace() reserve.Space {
@@ -175,24 +192,28 @@ func (s *Service) cloneSpace() reserve.Space {
 
 func (s *Service) checkDrillSpace() error { return s.cloneSpace().Check("a drill", drillHeadroom) }
 
-// limitSpace ends a drill whose machines have written more than the plan allows, or whose file system has reached its reserve.
+// limitSpace ends a drill whose machines have written more than the plan allows, or whose file
+// system has reached its reserve.
 func (s *Service) limitSpace(ctx context.Context, r *runRecord) error {
 	clones, err := s.clones.Clones(ctx)
 	if err != nil {
 		return err
 	}
+
 	var written int64
 	for _, c := range clones {
 		if strings.HasPrefix(c.Name, clonePrefix(r.ID)) {
 			written += c.OwnBytes
 		}
 	}
+
 	reason := fmt.Sprintf("The machines wrote more than %s. If they need more, raise drill_space in the plan.", humanize.IBytes(uint64(r.DrillSpace)))
 	if err := s.checkDrillSpace(); err != nil {
 		reason = clip(fmt.Sprintf("The node is short of space: %v.", err))
 	} else if written <= r.DrillSpace {
 		return nil
 	}
+
 	s.proc.Event("warning", "drill.full", fmt.Sprintf("drill %s of plan %s is ended. %s", r.ID, r.Plan, reason))
 	return s.stopRun(ctx, r, stop{api.ResultFailed, reason})
 }
@@ -211,10 +232,12 @@ func (s *Service) stopRun(ctx context.Context, r *runRecord, why stop) error {
 // drillGrace is how long a failover or move waits for drills to release the hypervisors' memory.
 const drillGrace = 30 * time.Second
 
-// endDrills stops all drills at this node for the recovery r, and waits a limited time for their clean-up.
+// endDrills stops all drills at this node for the recovery r, and waits a limited time for their
+// clean-up.
 func (s *Service) endDrills(ctx context.Context, r *runRecord) {
 	ctx, cancel := context.WithTimeout(ctx, drillGrace)
 	defer cancel()
+
 	all, _ := s.store.cached()
 	var drills []*runRecord
 	for _, p := range all {
@@ -222,6 +245,7 @@ func (s *Service) endDrills(ctx context.Context, r *runRecord) {
 			drills = append(drills, d)
 		}
 	}
+
 	for _, d := range drills {
 		if _, err := s.follow(ctx, d.Plan, d.ID, isDone, func(api.Progress) {}); err != nil {
 			s.proc.Log.Warn("a recovery starts although a drill is not cleaned up", "drill", d.ID, "error", err)

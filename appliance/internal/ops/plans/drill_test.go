@@ -21,6 +21,7 @@ func TestDrillRun(t *testing.T) {
 		s.service.proc.Config.Hypervisors = nil
 		s.refuses("no hypervisor", s.drill)
 	})
+
 	scenario(t, "runs on a clone", func(s *fakeSite) {
 		s.must(s.drill())
 		s.begin()
@@ -32,11 +33,13 @@ func TestDrillRun(t *testing.T) {
 		s.service.proc.SetAddresses(func(a *api.Addresses) { a.NBDListeners = "" })
 		s.refuses("serves no clones", s.prepareErr)
 	})
+
 	scenario(t, "point is replaced", func(s *fakeSite) {
 		s.must(s.drill())
 		s.db.Head.Digest[0]++
 		s.refuses("has been replaced", s.prepareErr)
 	})
+
 	scenario(t, "stop overtakes a record", func(s *fakeSite) {
 		s.must(s.drill())
 		w := s.worker()
@@ -45,6 +48,7 @@ func TestDrillRun(t *testing.T) {
 			s.t.Error(err)
 		}
 	})
+
 	scenario(t, "space limit", func(s *fakeSite) {
 		s.must(errors.Join(s.drill(), s.prepareErr()))
 		r := s.plan().runs[0]
@@ -55,13 +59,24 @@ func TestDrillRun(t *testing.T) {
 			}
 		}
 	})
+
 	scenario(t, "pins", func(s *fakeSite) {
-		s.pins = []*rpc.Pin{{Id: s.db.Group, Owner: "node/p1", Note: "clone c"}, {Id: s.web.Group, Owner: "gateway/gw", Note: pinNote}}
+		s.pins = []*rpc.Pin{{
+			Id:    s.db.Group,
+			Owner: "node/p1",
+			Note:  "clone c",
+		}, {
+			Id:    s.web.Group,
+			Owner: "gateway/gw",
+			Note:  pinNote,
+		}}
+
 		s.must(s.drill())
 		s.finish(api.ResultPassed)
 		s.must(s.drill())
 		s.begin()
 		s.service.tidy(s.t.Context())
+
 		during := len(s.pins)
 		if s.finish(api.ResultFailed); during != 6 || len(s.pins) != 4 {
 			s.t.Errorf("%d pins during the second drill, and %d after it", during, len(s.pins))
@@ -104,6 +119,7 @@ func TestDrillStopsAtTheReserve(t *testing.T) {
 			s.t.Error(r)
 		}
 	})
+
 	scenario(t, "during", func(s *fakeSite) {
 		s.must(s.drill())
 		s.space = full

@@ -70,6 +70,7 @@ func TestFailoverRun(t *testing.T) {
 			s.t.Error(s.failedOver, s.pins)
 		}
 	})
+
 	scenario(t, "repeated", func(s *fakeSite) {
 		s.must(s.failover())
 		s.must(s.failover())
@@ -79,6 +80,7 @@ func TestFailoverRun(t *testing.T) {
 			s.t.Errorf("%d starts", p.Starts)
 		}
 	})
+
 	scenario(t, "second disaster", func(s *fakeSite) {
 		s.must(s.failover())
 		s.finish(api.ResultPassed)
@@ -88,6 +90,7 @@ func TestFailoverRun(t *testing.T) {
 			s.t.Error("the report of the first failover is returned")
 		}
 	})
+
 	scenario(t, "skipped group is fenced later", func(s *fakeSite) {
 		s.must(s.failoverWith(api.PlanFailoverRequest{Skip: []string{"gw/web"}}))
 		s.finish(api.ResultPassed)
@@ -97,6 +100,7 @@ func TestFailoverRun(t *testing.T) {
 			s.t.Error(early, s.web)
 		}
 	})
+
 	scenario(t, "gateway returns", func(s *fakeSite) {
 		s.must(s.failover())
 		s.db.Contact.State = api.GatewayHeard
@@ -104,6 +108,7 @@ func TestFailoverRun(t *testing.T) {
 			s.t.Error(r)
 		}
 	})
+
 	scenario(t, "restart between two fences", func(s *fakeSite) {
 		s.must(s.failover())
 		s.fence(s.db, s.db.Head)
@@ -112,11 +117,13 @@ func TestFailoverRun(t *testing.T) {
 			s.t.Error("half of the application is failed over")
 		}
 	})
+
 	scenario(t, "election", func(s *fakeSite) {
 		s.must(s.failover())
 		s.failoverErr = api.ErrUnavailable
 		s.refuses(api.ErrUnavailable.Error(), func() error { return s.worker().begin(s.t.Context()) })
 	})
+
 	scenario(t, "group is at another point", func(s *fakeSite) {
 		s.must(s.failoverWith(failoverAt("good")))
 		s.fence(s.db, s.db.Head)
@@ -124,6 +131,7 @@ func TestFailoverRun(t *testing.T) {
 			s.t.Error(m)
 		}
 	})
+
 	scenario(t, "disks are not released", func(s *fakeSite) {
 		s.must(s.failover())
 		s.fence(s.db, s.db.Head)
@@ -132,18 +140,21 @@ func TestFailoverRun(t *testing.T) {
 			s.t.Error(m)
 		}
 	})
+
 	scenario(t, "taken back before the start", func(s *fakeSite) {
 		s.must(s.failover())
 		s.begin()
 		s.failedOver[0].State = api.FailoverStandby
 		s.refuses("no longer failed over", s.prepareErr)
 	})
+
 	scenario(t, "disk on another node", func(s *fakeSite) {
 		s.must(s.failover())
 		s.begin()
 		s.failedOver[0].Disks = []api.Disk{{Kind: "raw", Node: "p2"}}
 		s.refuses("is on node p2", s.prepareErr)
 	})
+
 	scenario(t, "ends drills", func(s *fakeSite) {
 		s.addGroup("mail")
 		s.must(s.set("mail", "name: mail\non: kvm1\nsteps:\n  - - {group: gw/mail}\n"))
@@ -154,6 +165,7 @@ func TestFailoverRun(t *testing.T) {
 			s.t.Error(own, mail.Stops)
 		}
 	})
+
 	scenario(t, "ends only with force", func(s *fakeSite) {
 		s.must(s.failover())
 		s.refuses("has not finished", s.stop)
@@ -162,6 +174,7 @@ func TestFailoverRun(t *testing.T) {
 		s.must(s.service.DeletePlan(s.t.Context(), "shop", true))
 		s.refuses(errStopped.Error(), func() error { return w.Save(s.t.Context(), w.record.Run) })
 	})
+
 	scenario(t, "only its own node executes it", func(s *fakeSite) {
 		s.must(s.failover())
 		s.service.proc.CertName = "p2"

@@ -31,8 +31,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// fakeSite is everything around a Service at node p1. The plan shop has the groups gw/db and gw/web. Each has one volume with a standby
-// disk, and the points 10 ("good") and 20. The gateway is gone. No worker runs unless a test starts one.
+// fakeSite is everything around a Service at node p1. The plan shop has the groups gw/db and
+// gw/web. Each has one volume with a standby disk, and the points 10 ("good") and 20. The gateway
+// is gone. No worker runs unless a test starts one.
 type fakeSite struct {
 	t       *testing.T
 	service *Service
@@ -68,8 +69,14 @@ func scenario(t *testing.T, name string, test func(*fakeSite)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s, dir := &fakeSite{t: t, state: meta.New()}, t.TempDir()
-			proc := &daemon.Process{Role: api.RoleProvider, CertName: "p1", Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal(),
-				Config: config.Config{Data: dir, Hypervisors: map[string]config.Hypervisor{"kvm1": {Libvirt: "qemu:///session?socket=" + filepath.Join(dir, "none")}}}}
+			proc := &daemon.Process{
+				Role:     api.RoleProvider,
+				CertName: "p1",
+				Log:      slog.New(slog.DiscardHandler),
+				Journal:  admin.NewJournal(),
+				Config:   config.Config{Data: dir, Hypervisors: map[string]config.Hypervisor{"kvm1": {Libvirt: "qemu:///session?socket=" + filepath.Join(dir, "none")}}},
+			}
+
 			proc.SetPhase(api.HealthOK)
 			proc.SetAddresses(func(a *api.Addresses) { a.NBDListeners = "listening" })
 			s.service = New(proc, s, s, s, s, gate.New(""))
@@ -83,15 +90,45 @@ func scenario(t *testing.T, name string, test func(*fakeSite)) {
 
 func (s *fakeSite) addGroup(name string) *rpc.GroupStatus {
 	id := ident.NewUUID()
-	g := &rpc.GroupStatus{Group: id[:], Name: name, GatewayName: "gw", Term: 1, Contact: &rpc.Contact{State: api.GatewaySilent},
-		Volumes: []*rpc.VolumeState{{Volume: id[:], Name: name, Size: 1 << 20}}}
+	g := &rpc.GroupStatus{
+		Group:       id[:],
+		Name:        name,
+		GatewayName: "gw",
+		Term:        1,
+		Contact:     &rpc.Contact{State: api.GatewaySilent},
+		Volumes:     []*rpc.VolumeState{{Volume: id[:], Name: name, Size: 1 << 20}},
+	}
+
 	for i, name := range []string{"good", ""} {
 		end := 10 * uint64(i+1)
-		g.Head, g.HeadTime = &rpc.Point{Group: id[:], Timeline: id[:], End: end, Digest: bytes.Repeat([]byte{byte(end)}, 32)}, int64(end)*1e9
-		s.points = append(s.points, &rpc.PointInfo{Point: g.Head, Number: end, Name: name, Time: g.HeadTime, Volumes: g.Volumes})
+		g.Head, g.HeadTime = &rpc.Point{
+			Group:    id[:],
+			Timeline: id[:],
+			End:      end,
+			Digest:   bytes.Repeat([]byte{byte(end)}, 32),
+		}, int64(end)*1e9
+
+		s.points = append(s.points, &rpc.PointInfo{
+			Point:   g.Head,
+			Number:  end,
+			Name:    name,
+			Time:    g.HeadTime,
+			Volumes: g.Volumes,
+		})
 	}
-	s.disks = append(s.disks, api.Disk{ID: name, Volume: name, VolumeID: id.String(), GroupID: id.String(), Kind: "raw", Place: "/standby/" + name,
-		Node: "p1", State: "clean", Point: describe.RPCPoint(g.Head)})
+
+	s.disks = append(s.disks, api.Disk{
+		ID:       name,
+		Volume:   name,
+		VolumeID: id.String(),
+		GroupID:  id.String(),
+		Kind:     "raw",
+		Place:    "/standby/" + name,
+		Node:     "p1",
+		State:    "clean",
+		Point:    describe.RPCPoint(g.Head),
+	})
+
 	s.groups = append(s.groups, g)
 	return g
 }
@@ -152,7 +189,12 @@ func (s *fakeSite) stop() error {
 }
 
 func (s *fakeSite) move(action string) error {
-	_, err := s.service.MovePlan(s.t.Context(), &rpc.MovePlanRequest{Plan: "shop", Gateway: "gw", Action: action, Disks: []string{"db", "web"}})
+	_, err := s.service.MovePlan(s.t.Context(), &rpc.MovePlanRequest{
+		Plan:    "shop",
+		Gateway: "gw",
+		Action:  action,
+		Disks:   []string{"db", "web"},
+	})
 	return err
 }
 
@@ -182,6 +224,7 @@ func (s *fakeSite) finish(result string) {
 	w := s.begin()
 	run := w.record.Run
 	run.State, run.Result = api.RunCleaning, result
+
 	for i := range run.Machines {
 		if m := &run.Machines[i]; m.Result == "" && m.Off {
 			m.Phase, m.Result, m.Domain = api.MachineDone, api.ResultDefined, m.Group
@@ -189,6 +232,7 @@ func (s *fakeSite) finish(result string) {
 			m.Phase, m.Result, m.Domain, m.Started = api.MachineDone, result, m.Group, time.Now()
 		}
 	}
+
 	s.must(w.Save(s.t.Context(), run))
 	run.State = api.RunDone
 	s.must(w.Save(s.t.Context(), run))
@@ -211,7 +255,11 @@ func (s *fakeSite) fence(g *rpc.GroupStatus, p *rpc.Point) {
 	if g.Machine != nil {
 		g.Machine.Live = &rpc.MachinePlace{Node: "p1", Term: g.Term}
 	}
-	s.failedOver = append(s.failedOver, api.Failover{ID: describe.UUID(g.Group), State: api.FailoverDone, Point: describe.RPCPoint(p)})
+	s.failedOver = append(s.failedOver, api.Failover{
+		ID:    describe.UUID(g.Group),
+		State: api.FailoverDone,
+		Point: describe.RPCPoint(p),
+	})
 }
 
 func (s *fakeSite) LocalPlans() meta.Plans { return s.state.Plans }
@@ -300,6 +348,7 @@ func (s *fakeSite) FailoverGroups(ctx context.Context, in api.FailoverGroupsRequ
 	if len(in.Points) > 0 && s.chosenErr != nil {
 		return nil, s.chosenErr
 	}
+
 	for _, g := range s.groups {
 		f := api.Failover{ID: describe.UUID(g.Group), Contact: g.Contact.State}
 		if in.Serve {
@@ -308,6 +357,7 @@ func (s *fakeSite) FailoverGroups(ctx context.Context, in api.FailoverGroupsRequ
 		if s.failoverErr != nil || !slices.Contains(in.Groups, f.ID) || describe.FailedOver(g) {
 			continue
 		}
+
 		p, err := s.FindPoint(ctx, ident.GroupID{UUID: ident.UUID(g.Group)}, cmp.Or(in.Points[f.ID], "20"))
 		switch list = append(list, f); {
 		case err != nil:
@@ -319,6 +369,7 @@ func (s *fakeSite) FailoverGroups(ctx context.Context, in api.FailoverGroupsRequ
 			s.fence(g, p.Point)
 		}
 	}
+
 	return list, s.failoverErr
 }
 

@@ -45,7 +45,8 @@ func isGone(g *rpc.GroupStatus) bool {
 	return !api.Failover{Contact: g.GetContact().GetState()}.NeedsForce()
 }
 
-// byName returns the ID for each GATEWAY/GROUP. Of several groups with one name, it prefers the one in use, and then the newer point.
+// byName returns the ID for each GATEWAY/GROUP. Of several groups with one name, it prefers the one
+// in use, and then the newer point.
 func (set groupSet) byName() map[string]string {
 	ids := map[string]string{}
 	for id, g := range set {
@@ -57,8 +58,9 @@ func (set groupSet) byName() map[string]string {
 	return ids
 }
 
-// aliases is like byName, and adds the names that stay valid when a machine changes its gateway: its own name, the name of its group at
-// home, and the names in earlier, which maps them to IDs. The present name of a renamed VM counts last.
+// aliases is like byName, and adds the names that stay valid when a machine changes its gateway:
+// its own name, the name of its group at home, and the names in earlier, which maps them to IDs.
+// The present name of a renamed VM counts last.
 func (set groupSet) aliases(earlier map[string]string) map[string]string {
 	ids := map[string]string{}
 	for id, g := range set {
@@ -70,11 +72,13 @@ func (set groupSet) aliases(earlier map[string]string) map[string]string {
 			}
 		}
 	}
+
 	for name, id := range earlier {
 		if ids[name] == "" && set[id] != nil {
 			ids[name] = id
 		}
 	}
+
 	maps.Copy(ids, set.byName())
 	all := slices.Collect(maps.Values(set))
 	for id, g := range set {
@@ -82,10 +86,12 @@ func (set groupSet) aliases(earlier map[string]string) map[string]string {
 			ids[name] = id
 		}
 	}
+
 	return ids
 }
 
-// unplanned returns the sorted names of the groups in use that are in none of the plans, and need one. gateway may be empty.
+// unplanned returns the sorted names of the groups in use that are in none of the plans, and need
+// one. gateway may be empty.
 func (set groupSet) unplanned(plans []*plan, gateway string) (names []string) {
 	planned, excluded := planOfGroups(plans), claimsOf(plans).excluded
 	for id, g := range set {
@@ -112,24 +118,28 @@ func missingGroup(name string) error {
 	return fmt.Errorf("%w: the cluster no longer has the group that was called %s when the plan was set", api.ErrNotFound, name)
 }
 
-// choosePoint returns the point of g that in selects. It ignores in.Drilled. A preview gets the nearest stored point instead of one
-// from the journal.
+// choosePoint returns the point of g that in selects. It ignores in.Drilled. A preview gets the
+// nearest stored point instead of one from the journal.
 func (s *Service) choosePoint(ctx context.Context, g *rpc.GroupStatus, in api.PlanPoints, preview bool) (api.Point, error) {
 	if in.At == "" && in.Time.IsZero() {
 		p := describe.RPCPoint(g.GetHead())
 		p.Time = time.Unix(0, g.GetHeadTime())
 		return p, nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	id, err := rpc.ToGroup(g.GetGroup())
 	if err != nil {
 		return api.Point{}, err
 	}
+
 	var info *rpc.PointInfo
 	if in.At != "" {
 		info, err = s.cluster.FindPoint(ctx, id, in.At)
 	}
+
 	if named := info; !in.Time.IsZero() && (in.At == "" || errors.Is(err, api.ErrNotFound) || named.GetName() == in.At) {
 		var selected cluster.Selected
 		selected, err = s.cluster.PointAt(ctx, id, cluster.TimeQuery{Time: in.Time, Preview: preview})
@@ -139,45 +149,56 @@ func (s *Service) choosePoint(ctx context.Context, g *rpc.GroupStatus, in api.Pl
 			err = api.Advise(fmt.Errorf("%w: %q is a time, and also the name of a snapshot", api.ErrConflict, in.At), "give the time with its date, hours and minutes")
 		}
 	}
+
 	if err != nil {
 		return api.Point{}, err
 	}
+
 	p := describe.RPCPoint(info.GetPoint())
 	p.Time = time.Unix(0, info.GetTime())
 	return p, nil
 }
 
-// assemblePoints has the points of a time assembled for the groups with the IDs, one after the other. It comes before a run is prepared,
-// which then finds them stored.
+// assemblePoints has the points of a time assembled for the groups with the IDs, one after the
+// other. It comes before a run is prepared, which then finds them stored.
 func (s *Service) assemblePoints(ctx context.Context, groups groupSet, ids map[string]bool, t time.Time, report func(api.Progress)) error {
 	if t.IsZero() {
 		return nil
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(ids)) {
 		group, err := rpc.ToGroup(groups[id].GetGroup())
 		if err != nil {
 			continue // choosePoints reports a missing group
 		}
+
 		name := describe.GroupName(groups[id])
-		_, err = s.cluster.PointAt(ctx, group, cluster.TimeQuery{Time: t, Report: func(p api.Progress) {
-			p.What, p.Note = name+": "+p.What, name+": "+p.Note
-			report(p)
-		}})
+		_, err = s.cluster.PointAt(ctx, group, cluster.TimeQuery{
+			Time: t,
+			Report: func(p api.Progress) {
+				p.What, p.Note = name+": "+p.What, name+": "+p.Note
+				report(p)
+			},
+		})
 		if err != nil && !errors.Is(err, api.ErrNotFound) {
 			return fmt.Errorf("group %s: %w", name, err)
 		}
 	}
+
 	return nil
 }
 
-// findPoint returns a machine's point, and the text that selects exactly this point in other services.
+// findPoint returns a machine's point, and the text that selects exactly this point in other
+// services.
 func (s *Service) findPoint(ctx context.Context, m api.RunMachine) (_ *rpc.PointInfo, selector string, _ error) {
 	id, err := ident.ParseUUID(m.GroupID)
 	if err != nil || m.Point.Digest == "" {
 		return nil, "", missingGroup(m.Group)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	end := strconv.FormatUint(m.Point.End, 10)
 	for _, selector := range []string{end, cluster.NewestAt(end)} {
 		info, err := s.cluster.FindPoint(ctx, ident.GroupID{UUID: id}, selector)
@@ -188,5 +209,6 @@ func (s *Service) findPoint(ctx context.Context, m api.RunMachine) (_ *rpc.Point
 			return info, selector, nil
 		}
 	}
+
 	return nil, "", fmt.Errorf("%w: point %s of group %s has been replaced by a later one with the same end", api.ErrNotFound, end, m.Group)
 }

@@ -17,12 +17,15 @@ func TestNumberOfPlansIsLimited(t *testing.T) {
 			name := fmt.Sprint("plan", n)
 			return s.set(name, fmt.Sprintf("name: %s\non: kvm1\nsteps: [[{group: gw/%[1]s}]]\n", name))
 		}
+
 		for n := range plansMax {
 			s.addGroup(fmt.Sprint("plan", n+1))
 		}
+
 		for n := 1; n < plansMax; n++ {
 			s.must(add(n))
 		}
+
 		s.refuses("which is the limit", func() error { return add(plansMax) })
 		s.must(add(1))
 	})
@@ -37,6 +40,7 @@ func TestDamagedScreenshotIsNotReturned(t *testing.T) {
 		run := w.record.Run
 		run.Machines[0].Screenshot = true
 		s.must(w.Save(ctx, run))
+
 		for _, want := range []error{nil, api.ErrNotFound} {
 			s.must(w.SaveScreenshot(ctx, run.ID, run.Machines[0].Group, picture.Bytes()))
 			if _, err := s.service.Screenshot(ctx, "shop", run.ID, run.Machines[0].GroupID); !errors.Is(err, want) {

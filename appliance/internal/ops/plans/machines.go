@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// replacement returns the group to which the machine of g is copied now, or nil if that is still g or there is none.
+// replacement returns the group to which the machine of g is copied now, or nil if that is still g
+// or there is none.
 func (set groupSet) replacement(g *rpc.GroupStatus) *rpc.GroupStatus {
 	m := g.GetMachine()
 	if g == nil || describe.HasLeft(g) || inUse(g) && (m.GetKind() == "" || describe.HasProtector(g)) {
@@ -30,8 +31,8 @@ func (set groupSet) replacement(g *rpc.GroupStatus) *rpc.GroupStatus {
 	return nil
 }
 
-// currentProblems returns what the cluster's status says against a failover of p now. Unlike the findings of a readiness check, these
-// are never stored, so they begin and end with their causes.
+// currentProblems returns what the cluster's status says against a failover of p now. Unlike the
+// findings of a readiness check, these are never stored, so they begin and end with their causes.
 func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now time.Time) api.Readiness {
 	var f findings
 	var gateways []string
@@ -40,6 +41,7 @@ func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now t
 		if g == nil {
 			continue
 		}
+
 		verdict := judge.Machine(judge.FromCluster(g, now))
 		switch other := groups.replacement(g); {
 		case isAway(g, p.Node) && (verdict.Kind == api.SourceVM || describe.Served(g)) && describe.FailoverTerm(g) != 0:
@@ -62,27 +64,33 @@ func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now t
 			f.AddProblem(strings.ToUpper(verdict.Unready[:1])+verdict.Unready[1:],
 				api.Step("For details, run", "weir machine show "+shell.Word(verdict.Name)))
 		}
+
 		if !verdict.Away {
 			gateways = append(gateways, g.GetGatewayName())
 		}
 	}
+
 	if risk := describe.SiteRisk(st, gateways); risk != nil {
 		f.AddProblem(fmt.Sprintf("The plan depends on the source site: %s", risk.Reason),
 			fmt.Sprintf("See the runbook of the alert %s.", risk.Rule))
 	}
+
 	return api.Readiness{Problems: bounded(f.Problems), Cause: f.Cause}
 }
 
-// isAway reports whether a plan at the node has nothing to fail over for the group, because its machine has already left.
+// isAway reports whether a plan at the node has nothing to fail over for the group, because its
+// machine has already left.
 func isAway(g *rpc.GroupStatus, node string) bool {
 	return describe.HasLeft(g) || describe.Adopted(g) && g.GetMachine().GetLive().GetNode() == node
 }
 
-// leftAt returns the term that identifies the failover or cutover of a group, if it has left its gateway.
+// leftAt returns the term that identifies the failover or cutover of a group, if it has left its
+// gateway.
 func leftAt(g *rpc.GroupStatus) uint64 { return cmp.Or(describe.FailoverTerm(g), g.GetTerm()) }
 
-// recordDomains adds the domains that a failover or a move has started to the records of their machines.
-// A domain is recorded as soon as it starts, so that resumeLostRun finds it, and once more with its result when the run is ending.
+// recordDomains adds the domains that a failover or a move has started to the records of their
+// machines. A domain is recorded as soon as it starts, so that resumeLostRun finds it, and once
+// more with its result when the run is ending.
 func (s *Service) recordDomains(ctx context.Context, r *runRecord, groups groupSet, ending bool) {
 	for _, m := range r.Machines {
 		g := groups[m.GroupID]
@@ -91,6 +99,7 @@ func (s *Service) recordDomains(ctx context.Context, r *runRecord, groups groupS
 		if err != nil || !hasDomain(m) || r.Terms[m.GroupID] != leftAt(g) || seen.GetNode() != s.node() || seen.GetRun() == r.ID && !ending || !startedFrom(g, m) {
 			continue
 		}
+
 		_, err = s.cluster.ChangeMachine(ctx, id, func(record *rpc.MachineRecord) error {
 			if live := record.GetLive(); live != nil && live.GetSince() == seen.GetSince() {
 				live.Hypervisor, live.Domain, live.Run = m.Hypervisor, m.Domain, r.ID
@@ -121,14 +130,16 @@ func countStarted(run api.Run) (n int) {
 	return n
 }
 
-// startedFrom reports whether the live place of a group has the point of m, as far as the cluster knows.
+// startedFrom reports whether the live place of a group has the point of m, as far as the cluster
+// knows.
 func startedFrom(g *rpc.GroupStatus, m api.RunMachine) bool {
 	point := g.GetMachine().GetLive().GetPoint()
 	return point == nil || point.GetDigest() == m.Point.Digest
 }
 
-// resumeLostRun makes the new run r continue the failover that has started its machines at this node, if the record of that run was
-// lost with Raft's state or with the plan. The domains have the ID of that run as their mark.
+// resumeLostRun makes the new run r continue the failover that has started its machines at this
+// node, if the record of that run was lost with Raft's state or with the plan. The domains have the
+// ID of that run as their mark.
 func (s *Service) resumeLostRun(p *plan, r *runRecord, groups groupSet) {
 	for i := range r.Machines {
 		m := &r.Machines[i]

@@ -11,7 +11,14 @@ import (
 
 // protect makes g the copy of a VM whose last round is a second old.
 func protect(g *rpc.GroupStatus) {
-	g.Machine = &rpc.MachineRecord{Name: g.Name, Kind: api.SourceVM, Identity: g.Name, Protector: "gw", EveryMs: 30e3, Home: &rpc.MachineHome{Gateway: "gw"}}
+	g.Machine = &rpc.MachineRecord{
+		Name:      g.Name,
+		Kind:      api.SourceVM,
+		Identity:  g.Name,
+		Protector: "gw",
+		EveryMs:   30e3,
+		Home:      &rpc.MachineHome{Gateway: "gw"},
+	}
 	g.Contact.LagMs = new(int64(1000))
 }
 
@@ -61,6 +68,7 @@ func TestRepeatedFailoverStartsWhatIsOff(t *testing.T) {
 		s.finish(api.ResultPassed)
 		return s.plan().runs[0]
 	}
+
 	scenario(t, "power loss", func(s *fakeSite) {
 		s.off = []string{failOver(s).Machines[0].GroupID}
 		s.db.Gateway, s.db.Term = nil, 9 // a gateway protects it at the standby site
@@ -69,6 +77,7 @@ func TestRepeatedFailoverStartsWhatIsOff(t *testing.T) {
 			s.t.Errorf("%+v", r)
 		}
 	})
+
 	scenario(t, "the run is lost", func(s *fakeSite) {
 		first := failOver(s)
 		s.must(s.service.DeletePlan(s.t.Context(), "shop", false))
@@ -78,6 +87,7 @@ func TestRepeatedFailoverStartsWhatIsOff(t *testing.T) {
 			s.t.Errorf("%+v", r)
 		}
 	})
+
 	scenario(t, "one machine had returned", func(s *fakeSite) {
 		failOver(s)
 		s.db.Gateway, s.db.Term = nil, 9

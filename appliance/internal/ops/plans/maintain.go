@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// maintain checks the readiness of this node's plans and removes what no run needs any more, until ctx ends.
+// maintain checks the readiness of this node's plans and removes what no run needs any more, until
+// ctx ends.
 func (s *Service) maintain(ctx context.Context) {
 	var tidied time.Time
 	watches := map[string]*planWatch{}
@@ -30,11 +31,13 @@ func (s *Service) maintain(ctx context.Context) {
 			if p.Node != s.node() || !s.checkDue(ctx, p, groups, watches[p.name()]) {
 				continue
 			}
+
 			clear(watches[p.name()].nics)
 			if _, err := s.renewReadiness(ctx, p.name()); err != nil && ctx.Err() == nil {
 				s.proc.Log.Warn("cannot check the readiness of a recovery plan", "plan", p.name(), "error", err)
 			}
 		}
+
 		if time.Since(tidied) > checkEvery && s.cluster.LocalPlans().Version() > 0 {
 			tidied = time.Now()
 			s.tidy(ctx)
@@ -48,8 +51,8 @@ type planWatch struct {
 	changed time.Time // when the plan was last ready, or its basis last changed
 }
 
-// checkDue reports whether the stored readiness of p is outdated. A new problem is often part of a change that is still going on, so
-// it is checked again soon, and then at growing intervals.
+// checkDue reports whether the stored readiness of p is outdated. A new problem is often part of a
+// change that is still going on, so it is checked again soon, and then at growing intervals.
 func (s *Service) checkDue(ctx context.Context, p *plan, groups groupSet, w *planWatch) bool {
 	age := s.proc.Clock.Now().Sub(p.Readiness.Checked).Abs()
 	switch {
@@ -62,6 +65,7 @@ func (s *Service) checkDue(ctx context.Context, p *plan, groups groupSet, w *pla
 		w.changed = time.Now()
 		return age >= checkEvery
 	}
+
 	return age >= min(time.Since(w.changed)/2, recheckEvery)
 }
 
@@ -75,10 +79,12 @@ type cachedNICs struct {
 	unusable bool // checkUsable has an objection
 }
 
-// basis returns a digest of those inputs of a readiness check that are cheap to watch: the machines to start, and their networks.
+// basis returns a digest of those inputs of a readiness check that are cheap to watch: the machines
+// to start, and their networks.
 func (s *Service) basis(ctx context.Context, p *planRecord, groups groupSet, cache nicCache) string {
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+
 	digest, toStart, definitions := sha256.New(), s.toStart(p, groups), map[string]api.MachineDefinition{}
 	for _, m := range toStart.Machines {
 		id := p.GroupIDs[m.Group]
@@ -86,15 +92,18 @@ func (s *Service) basis(ctx context.Context, p *planRecord, groups groupSet, cac
 		if g == nil {
 			continue
 		}
+
 		// Attached volumes get new points all the time, and no round changes their definition.
 		if c, known := cache[id]; !known || c.head != g.GetHeadTime() && g.GetMachine().GetKind() != "" {
 			if machine, err := s.newestMachine(ctx, g); err == nil { // the check reports an error
 				cache[id] = cachedNICs{g.GetHeadTime(), machine.Definition.NICs, len(machine.Incomplete) > 0 || machine.Definition.Unbootable}
 			}
 		}
+
 		definitions[m.Group] = api.MachineDefinition{NICs: cache[id].nics}
 		fmt.Fprintln(digest, id, m.Start, cache[id].unusable, slices.ContainsFunc(g.GetVolumes(), (*rpc.VolumeState).GetPartial))
 	}
+
 	fmt.Fprintln(digest, len(p.Plan.Machines), s.hypervisors.CheckNetworks(ctx, toStart, definitions))
 	if slices.ContainsFunc(toStart.Machines, isServed) {
 		fmt.Fprintln(digest, s.gatewayStates())

@@ -13,15 +13,16 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// claims says which plan a machine belongs to. A name counts first, then an exclusion, then the entry others that lists the machine's
-// gateway, and last the one that lists none.
+// claims says which plan a machine belongs to. A name counts first, then an exclusion, then the
+// entry others that lists the machine's gateway, and last the one that lists none.
 type claims struct {
 	named    map[string]string // plans by group ID
 	excluded map[string]bool   // by group ID
 	others   map[string]string // plans by gateway; "" stands for all other gateways
 }
 
-// claimsOf lets the first plan win if two nodes have accepted conflicting entries at the same moment.
+// claimsOf lets the first plan win if two nodes have accepted conflicting entries at the same
+// moment.
 func claimsOf(all []*plan) claims {
 	c := claims{map[string]string{}, map[string]bool{}, map[string]string{}}
 	for _, p := range slices.Backward(all) {
@@ -30,9 +31,11 @@ func claimsOf(all []*plan) claims {
 				c.named[p.GroupIDs[m.Group]] = p.name()
 			}
 		}
+
 		for _, id := range p.ExcludedIDs {
 			c.excluded[id] = true
 		}
+
 		if o := p.Plan.Others; o != nil && len(o.Hosts) == 0 {
 			c.others[""] = p.name()
 		} else if o != nil {
@@ -41,6 +44,7 @@ func claimsOf(all []*plan) claims {
 			}
 		}
 	}
+
 	return c
 }
 
@@ -58,17 +62,20 @@ func (p *plan) hasAsOther(c claims, groups groupSet, id string) bool {
 	return groups.replacement(g) == nil
 }
 
-// isRetired reports whether an operator has given up the machine of a group. A gateway that has merely lost the group has not.
+// isRetired reports whether an operator has given up the machine of a group. A gateway that has
+// merely lost the group has not.
 func isRetired(g *rpc.GroupStatus) bool {
 	policy := g.GetContact().GetPolicy()
 	return describe.Retired(g) || policy.GetRetired() && policy.GetStandby() == api.StandbyNone
 }
 
-// resolve brings the members of p up to date. It replaces the slices and maps that it changes, so p may be a shallow copy.
+// resolve brings the members of p up to date. It replaces the slices and maps that it changes, so p
+// may be a shallow copy.
 func (s *Service) resolve(p *plan, c claims, groups groupSet) {
 	if len(groups) == 0 && s.cluster.CachedStatus().GetLeader() == "" { // the groups are not known yet
 		return
 	}
+
 	stored, ids := slices.Collect(maps.Values(p.GroupIDs)), map[string]string{}
 	machines := slices.DeleteFunc(slices.Clone(p.Plan.Machines), func(m api.PlanMachine) bool { return m.Other })
 	var retired, others []string
@@ -78,14 +85,17 @@ func (s *Service) resolve(p *plan, c claims, groups groupSet) {
 			retired = append(retired, id)
 		}
 	}
+
 	for id := range groups {
 		if p.Plan.Others != nil && p.hasAsOther(c, groups, id) {
 			others = append(others, id)
 		}
 	}
+
 	nameOf := func(id string) string { return describe.HomeName(groups[id]) }
 	slices.SortFunc(others, func(a, b string) int { return cmp.Or(cmp.Compare(nameOf(a), nameOf(b)), cmp.Compare(a, b)) })
 	p.unchecked = nil
+
 	for _, id := range others[:min(len(others), max(0, recoveryplan.MachinesMax-len(machines)))] { // the rest are reported as in no plan
 		m := p.Plan.Others.PlanMachine
 		if m.Group, m.Other = nameOf(id), true; ids[m.Group] != "" {
@@ -95,6 +105,7 @@ func (s *Service) resolve(p *plan, c claims, groups groupSet) {
 			p.unchecked = append(p.unchecked, id)
 		}
 	}
+
 	slices.SortStableFunc(machines, func(a, b api.PlanMachine) int { return a.Step - b.Step })
 	p.Plan.Machines, p.GroupIDs, p.retired = machines, ids, retired
 }
@@ -165,7 +176,8 @@ func (p *planRecord) selected(groups groupSet, in api.Selection) (map[string]boo
 	return describe.Select(own, in, "plan "+p.Plan.Name)
 }
 
-// idsOf returns the IDs of the plan's groups with the given names. Unlike a selection, it finds those that are retired or gone.
+// idsOf returns the IDs of the plan's groups with the given names. Unlike a selection, it finds
+// those that are retired or gone.
 func (p *planRecord) idsOf(groups groupSet, names []string) (map[string]bool, error) {
 	ids := map[string]bool{}
 	for _, name := range names {
@@ -180,6 +192,7 @@ func (p *planRecord) idsOf(groups groupSet, names []string) (map[string]bool, er
 		}
 		maps.Copy(ids, found)
 	}
+
 	return ids, nil
 }
 

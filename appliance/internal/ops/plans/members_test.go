@@ -64,6 +64,7 @@ func TestPlanFollowsTheSite(t *testing.T) {
 			s.t.Errorf("%q, and then %q", before, s.planProblem(g))
 		}
 	})
+
 	scenario(t, "the draft takes later machines", func(s *fakeSite) {
 		s.addVM("gw", "old")
 		draft, err := s.service.DraftPlan(s.t.Context(), "shop", "")
@@ -73,19 +74,23 @@ func TestPlanFollowsTheSite(t *testing.T) {
 		g := s.addVM("gw2", "new")
 		s.addGroup("volumes")
 		s.expectMembers("shop:[gw/db gw/web gw/old gw2/new]")
+
 		before := s.planProblem(g)
 		if s.maintainOnce(); !strings.Contains(before, "not been checked") || s.planProblem(g) != "" || s.plan().Source != draft.Source {
 			s.t.Errorf("%q, and then %q", before, s.planProblem(g))
 		}
+
 		var released struct { // what a node of release 0.4.0 reads
 			Plan     struct{ Machines []struct{ Group string } }
 			GroupIDs map[string]string `json:"group_ids"`
 		}
+
 		s.must(json.Unmarshal([]byte(s.state.Plans.Get("plan/shop")), &released))
 		if len(released.Plan.Machines) != 4 || released.GroupIDs["gw2/new"] == "" {
 			s.t.Errorf("%+v", released)
 		}
 	})
+
 	scenario(t, "two plans", func(s *fakeSite) {
 		a := s.addVM("gw", "a")
 		s.addVM("gw2", "b")
@@ -97,16 +102,19 @@ func TestPlanFollowsTheSite(t *testing.T) {
 		s.must(s.set("shop", siteFile+"  - b\n"))
 		s.expectMembers("east:[gw2/a] shop:[gw/db gw/web b]")
 	})
+
 	scenario(t, "a gateway that has lost its data", func(s *fakeSite) {
 		s.addVM("gw", "a").Contact.Policy = &rpc.GroupPolicy{Retired: true}
 		s.must(s.set("shop", siteFile))
 		s.expectMembers("shop:[gw/db gw/web gw/a]")
 	})
+
 	scenario(t, "retired machines", func(s *fakeSite) {
 		other := s.addVM("gw", "other")
 		s.must(s.set("shop", siteFile))
 		protect(s.db)
 		s.db.Machine.Retirement, other.Machine.Retirement = &rpc.Retirement{}, &rpc.Retirement{}
+
 		for _, s.groups = range [][]*rpc.GroupStatus{s.groups, {s.web}} { // before and after their groups are deleted
 			s.must(s.set("shop", siteFile))
 			if p := s.service.Summaries()[0]; !p.Readiness.Ready() {
@@ -114,13 +122,16 @@ func TestPlanFollowsTheSite(t *testing.T) {
 			}
 			s.hosts = []*rpc.HostRecord{{Retired: []string{s.plan().GroupIDs["gw/db"]}}}
 		}
+
 		s.expectFailover(api.PlanFailoverRequest{}, "db:skip web:start")
 	})
+
 	scenario(t, "a renamed VM", func(s *fakeSite) {
 		s.addVM("gw", "a").Machine.Home.Domain = "b"
 		s.must(s.set("shop", shopFile+"  - b\n"))
 		s.expectFailover(api.PlanFailoverRequest{Selection: api.Selection{Machines: "b"}}, "db:skip web:skip a:start")
 	})
+
 	scenario(t, "a bridge disappears", func(s *fakeSite) {
 		version := s.state.Plans.Version()
 		if s.maintainOnce(); s.state.Plans.Version() != version {

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// moveDraft is the run that would serve a request for a planned move. It continues the plan's latest move, as long as machines of
-// that move are at the standby site.
+// moveDraft is the run that would serve a request for a planned move. It continues the plan's
+// latest move, as long as machines of that move are at the standby site.
 type moveDraft struct {
 	*runRecord
 	last     *runRecord      // the move that it continues, or nil
@@ -43,7 +43,8 @@ func (r *runRecord) hasMoved(m api.RunMachine, g *rpc.GroupStatus) bool {
 	return r.State == api.RunWaiting || r.Cutover != nil && !r.Cutover.Switched.IsZero()
 }
 
-// moveTerms returns the terms at which the machines of the move r have left. A gateway that adopts one begins another term.
+// moveTerms returns the terms at which the machines of the move r have left. A gateway that adopts
+// one begins another term.
 func (r *runRecord) moveTerms(groups groupSet) map[string]uint64 {
 	terms := map[string]uint64{}
 	for _, m := range r.Machines {
@@ -59,9 +60,11 @@ func (s *Service) draftMove(p *plan, groups groupSet, in api.Selection) (d moveD
 	if d.selected, err = p.selected(groups, in); err != nil {
 		return d, err
 	}
+
 	d.runRecord, d.added = s.newRun(p, api.RunMove), map[string]bool{}
 	planned := d.Machines
 	d.Machines = nil
+
 	if last := p.newest(func(r *runRecord) bool { return r.Kind == api.RunMove }); last != nil {
 		d.Machines = slices.DeleteFunc(slices.Clone(last.Machines), func(m api.RunMachine) bool { return !last.hasMoved(m, groups[m.GroupID]) })
 		if len(d.Machines) > 0 || last.unfinished() {
@@ -74,12 +77,14 @@ func (s *Service) draftMove(p *plan, groups groupSet, in api.Selection) (d moveD
 		d.reopenOnly(p, retry)
 		d.Terms = last.moveTerms(groups)
 	}
+
 	for _, m := range planned {
 		if g := groups[m.GroupID]; d.selected[m.GroupID] && !leftHome(g) {
 			keepPower(&m, g)
 			d.Machines, d.added[m.GroupID] = append(d.Machines, m), true
 		}
 	}
+
 	slices.SortStableFunc(d.Machines, func(a, b api.RunMachine) int { return cmp.Compare(a.Step, b.Step) })
 	d.State = api.RunWaiting
 	return d, nil
@@ -97,7 +102,8 @@ func keepPower(m *api.RunMachine, g *rpc.GroupStatus) {
 
 func isPending(m api.RunMachine) bool { return m.Phase != api.MachineDone }
 
-// served reports whether the latest move is already starting, or has started, all that the draft would.
+// served reports whether the latest move is already starting, or has started, all that the draft
+// would.
 func (d moveDraft) served() bool {
 	return d.last != nil && len(d.added) == 0 && (d.last.State == api.RunRunning || succeeded(d.last.Result) && !d.hasWork())
 }
@@ -116,7 +122,8 @@ func (s *Service) checkMove(p *plan, d moveDraft) error {
 	return nil
 }
 
-// obstacles returns the problems that keep the given groups from starting at this node together, or "".
+// obstacles returns the problems that keep the given groups from starting at this node together, or
+// "".
 func (s *Service) obstacles(ctx context.Context, p *plan, groups groupSet, ids map[string]bool) (string, error) {
 	if len(ids) == 0 {
 		return "", nil
@@ -125,8 +132,8 @@ func (s *Service) obstacles(ctx context.Context, p *plan, groups groupSet, ids m
 	return strings.Join(found.Problems, " "), err
 }
 
-// standbyDisks returns a filled disk for each volume of a machine. A move records them, because the cluster forgets a disk when the
-// cutover detaches it.
+// standbyDisks returns a filled disk for each volume of a machine. A move records them, because the
+// cluster forgets a disk when the cutover detaches it.
 func standbyDisks(m api.RunMachine, g *rpc.GroupStatus, disks []api.Disk, node string) (out []api.RunDisk, _ error) {
 	for _, v := range g.GetVolumes() {
 		i := slices.IndexFunc(disks, func(d api.Disk) bool {
@@ -144,7 +151,8 @@ func withIDs(disks []api.Disk, ids []string) []api.Disk {
 	return slices.DeleteFunc(slices.Clone(disks), func(d api.Disk) bool { return !slices.Contains(ids, d.ID) })
 }
 
-// isCutOver reports whether the cluster confirms that nothing else writes to the disks of a machine in the waiting move r.
+// isCutOver reports whether the cluster confirms that nothing else writes to the disks of a machine
+// in the waiting move r.
 func (r *runRecord) isCutOver(m api.RunMachine, g *rpc.GroupStatus, disks []api.Disk) bool {
 	return r.hasMoved(m, g) && !slices.ContainsFunc(m.Disks, func(own api.RunDisk) bool {
 		return slices.ContainsFunc(disks, func(d api.Disk) bool { return d.ID == own.ID })

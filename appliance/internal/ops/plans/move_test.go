@@ -40,6 +40,7 @@ func TestStartMove(t *testing.T) {
 		s.must(s.move(rpc.MovePrepare))
 		s.db.Contact.State, s.web.Contact.State, s.disks = api.GatewayMoved, api.GatewayMoved, nil
 	}
+
 	for _, c := range []struct {
 		name  string
 		setUp func(*fakeSite)
@@ -57,6 +58,7 @@ func TestStartMove(t *testing.T) {
 			s.refuses(c.want, func() error { return s.move(rpc.MoveStart) })
 		})
 	}
+
 	scenario(t, "repeated cutover", func(s *fakeSite) {
 		cutOver(s)
 		s.must(errors.Join(s.move(rpc.MovePrepare), s.move(rpc.MoveStart), s.move(rpc.MoveCancel)))

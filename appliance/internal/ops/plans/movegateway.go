@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// MovePlan implements raftstore.PlanMover. The gateway decides only when its own machines start. What starts, and on which disks, comes
-// from the plan and from the cluster's state.
+// MovePlan implements raftstore.PlanMover. The gateway decides only when its own machines start.
+// What starts, and on which disks, comes from the plan and from the cluster's state.
 func (s *Service) MovePlan(ctx context.Context, in *rpc.MovePlanRequest) (_ *rpc.MovePlanReply, err error) {
 	reply := &rpc.MovePlanReply{Selected: true}
 	switch {
@@ -27,6 +27,7 @@ func (s *Service) MovePlan(ctx context.Context, in *rpc.MovePlanRequest) (_ *rpc
 	default:
 		reply.Run, err = (&gatewayMove{Service: s, in: in}).serve(ctx)
 	}
+
 	if err != nil {
 		return nil, apierr.ToRPC(err)
 	}
@@ -51,6 +52,7 @@ func (v *gatewayMove) serve(ctx context.Context) (_ []byte, err error) {
 	if all, v.groups, err = v.view(ctx); err != nil {
 		return nil, err
 	}
+
 	p := named(all, v.in.GetPlan())
 	d, err := v.draft(p)
 	r := d.runRecord
@@ -67,17 +69,28 @@ func (v *gatewayMove) serve(ctx context.Context) (_ []byte, err error) {
 	case len(d.added) == 0 || v.interrupted(d.last):
 		r = d.last
 	}
+
 	if err != nil {
 		return nil, err
 	}
+
 	visible := api.Run{RunSummary: r.RunSummary}
 	for _, m := range r.Machines {
 		moved := m.Domain != "" || m.Served != nil || describe.Served(v.groups[m.GroupID])
 		if v.owns(m.GroupID) && (r.State != api.RunWaiting || !moved) { // the gateway cuts over all that a waiting move shows
-			visible.Machines = append(visible.Machines, api.RunMachine{PlanMachine: api.PlanMachine{Group: m.Group, Step: m.Step, Optional: m.Optional, Serve: m.Serve},
-				GroupID: m.GroupID, Point: m.Point, Phase: m.Phase, Result: m.Result, Started: m.Started, Ended: m.Ended, Served: m.Served})
+			visible.Machines = append(visible.Machines, api.RunMachine{
+				PlanMachine: api.PlanMachine{Group: m.Group, Step: m.Step, Optional: m.Optional, Serve: m.Serve},
+				GroupID:     m.GroupID,
+				Point:       m.Point,
+				Phase:       m.Phase,
+				Result:      m.Result,
+				Started:     m.Started,
+				Ended:       m.Ended,
+				Served:      m.Served,
+			})
 		}
 	}
+
 	return json.Marshal(visible)
 }
 
@@ -87,10 +100,12 @@ func (v *gatewayMove) draft(p *plan) (moveDraft, error) {
 	if p == nil || !slices.ContainsFunc(p.Plan.Machines, func(m api.PlanMachine) bool { return v.owns(p.GroupIDs[m.Group]) }) {
 		return moveDraft{}, foreign
 	}
+
 	d, err := v.draftMove(p, v.groups, api.Selection{Machines: v.in.GetMachines(), Hosts: v.in.GetHosts()})
 	if err != nil {
 		return d, err
 	}
+
 	for id := range d.added {
 		if !v.owns(id) {
 			return d, fmt.Errorf("%w: these machines do not all belong to gateway %s; %s", api.ErrConflict, v.in.GetGateway(),
@@ -98,6 +113,7 @@ func (v *gatewayMove) draft(p *plan) (moveDraft, error) {
 					moveCommand(p.name())+" --host "+shell.Word(v.in.GetGateway())))
 		}
 	}
+
 	if r := d.last; r != nil && r.State == api.RunWaiting && (r.Cutover != nil || slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return r.adds(m) && !v.owns(m.GroupID) })) {
 		return d, busy(r)
 	}
@@ -107,7 +123,8 @@ func (v *gatewayMove) draft(p *plan) (moveDraft, error) {
 // adds reports whether m was still at home when the move r began to wait.
 func (r *runRecord) adds(m api.RunMachine) bool { return m.Domain == "" && r.Terms[m.GroupID] == 0 }
 
-// interrupted reports whether a cutover has fenced a group of r without starting the machines. Such a move is finished as it was prepared.
+// interrupted reports whether a cutover has fenced a group of r without starting the machines. Such
+// a move is finished as it was prepared.
 func (v *gatewayMove) interrupted(r *runRecord) bool {
 	return r.State == api.RunWaiting && slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return r.adds(m) && describe.HasLeft(v.groups[m.GroupID]) })
 }
@@ -128,6 +145,7 @@ func (v *gatewayMove) act(ctx context.Context, p *plan) (*runRecord, error) {
 	case action == rpc.MoveStart && isDone(d.last) && !d.served():
 		return d.runRecord, v.start(ctx, p, d.runRecord)
 	}
+
 	return d.last, nil
 }
 
@@ -136,18 +154,21 @@ func (v *gatewayMove) prepare(ctx context.Context, p *plan, d moveDraft) error {
 	if err := v.checkMove(p, d); err != nil {
 		return err
 	}
+
 	if problems, err := v.obstacles(ctx, p, v.groups, d.added); err != nil {
 		return err
 	} else if problems != "" { // they may name hypervisors and paths
 		return fmt.Errorf("%w: plan %s is not ready; %s", api.ErrConflict, p.name(),
 			api.Step(fmt.Sprintf("to see why, on node %s, run", v.node()), "weir recovery check "+shell.Word(p.name())))
 	}
+
 	disks, err := v.cluster.Disks(ctx)
 	for i, m := range d.Machines {
 		if d.added[m.GroupID] && err == nil {
 			d.Machines[i].Disks, err = standbyDisks(m, v.groups[m.GroupID], withIDs(disks, v.in.GetDisks()), v.node())
 		}
 	}
+
 	p.start(d.runRecord)
 	return err
 }
@@ -157,6 +178,7 @@ func (v *gatewayMove) start(ctx context.Context, p *plan, r *runRecord) error {
 	if err != nil {
 		return err
 	}
+
 	var pending, skip []string
 	for _, m := range r.Machines {
 		if isPending(m) && !r.isCutOver(m, v.groups[m.GroupID], disks) {
@@ -166,9 +188,11 @@ func (v *gatewayMove) start(ctx context.Context, p *plan, r *runRecord) error {
 			skip = append(skip, m.Group)
 		}
 	}
+
 	if len(pending) > 0 {
 		return fmt.Errorf("%w: the cluster does not show the cutover of %s yet", api.ErrUnavailable, strings.Join(pending, ", "))
 	}
+
 	v.startMove(ctx, p, r, v.groups)
 	return r.skip(skip, v.groups)
 }

@@ -32,7 +32,12 @@ func (s *fakeSite) moveAtNode() error {
 func (s *fakeSite) reportStage(gateway string, g *rpc.GroupStatus, stage planmove.Stage) planmove.Stage {
 	id := describe.UUID(g.Group)
 	report, _ := json.Marshal(planmove.Report{Attempt: s.plan().runs[0].Cutover.Attempt, Groups: map[string]planmove.Update{id: {Stage: stage, Disks: []string{g.Name}}}})
-	reply, err := s.service.MovePlan(s.t.Context(), &rpc.MovePlanRequest{Plan: "shop", Gateway: gateway, Action: rpc.MoveExchange, Report: report})
+	reply, err := s.service.MovePlan(s.t.Context(), &rpc.MovePlanRequest{
+		Plan:    "shop",
+		Gateway: gateway,
+		Action:  rpc.MoveExchange,
+		Report:  report,
+	})
 	s.must(err)
 	var orders planmove.Orders
 	s.must(json.Unmarshal(reply.Orders, &orders))
@@ -52,21 +57,31 @@ func TestMoveAtNode(t *testing.T) {
 		s.disks = s.disks[1:]
 		s.refuses("it starts after gw/db", s.moveAtNode)
 	})
+
 	twoHosts(t, "not ready", func(s *fakeSite) {
 		s.hostProblems = []string{"no memory"}
 		s.refuses("no memory", s.moveAtNode)
 	})
+
 	twoHosts(t, "a gateway acts only for its own machines", func(s *fakeSite) {
 		s.must(s.moveAtNode())
 		if s.reportStage("gw", s.web, planmove.Verified) != planmove.Requested || s.reportStage("gw", s.db, planmove.Drained) != planmove.Drained || s.service.MovesOf("stranger") != nil {
 			s.t.Error(s.plan().runs[0].Cutover)
 		}
+
 		s.refuses("has not finished", func() error {
-			_, err := s.service.MovePlan(s.t.Context(), &rpc.MovePlanRequest{Plan: "shop", Gateway: "gw", Hosts: "gw", Action: rpc.MoveCancel})
+			_, err := s.service.MovePlan(s.t.Context(), &rpc.MovePlanRequest{
+				Plan:    "shop",
+				Gateway: "gw",
+				Hosts:   "gw",
+				Action:  rpc.MoveCancel,
+			})
 			return err
 		})
+
 		s.must(s.moveAtNode())
 	})
+
 	twoHosts(t, "a gateway of an earlier release", func(s *fakeSite) {
 		s.must(s.moveAtNode())
 		s.reportStage("gw", s.db, planmove.Drained)
@@ -77,6 +92,7 @@ func TestMoveAtNode(t *testing.T) {
 		s.reportStage("gw", s.db, planmove.Ended)
 		s.expectOnlyDBToStart("has not answered")
 	})
+
 	twoHosts(t, "a cutover that the cluster does not show", func(s *fakeSite) {
 		s.must(s.moveAtNode())
 		for _, stage := range []planmove.Stage{planmove.Verified, planmove.Ended} {

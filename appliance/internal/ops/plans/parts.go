@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// partReader returns planrun.Prepared.Read for a point. It waits through an election, because an error costs the machine its TPM.
+// partReader returns planrun.Prepared.Read for a point. It waits through an election, because an
+// error costs the machine its TPM.
 func (w *worker) partReader(point *rpc.PointInfo) func(context.Context, string) ([]byte, error) {
 	return func(ctx context.Context, volume string) ([]byte, error) {
 		for giveUp := time.Now().Add(cluster.LongTimeout); ; {

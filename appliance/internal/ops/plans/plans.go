@@ -17,7 +17,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// view returns the current plans with their present members, which the caller must not modify, and the cluster's groups.
+// view returns the current plans with their present members, which the caller must not modify, and
+// the cluster's groups.
 func (s *Service) view(ctx context.Context) ([]*plan, groupSet, error) {
 	if err := s.up(); err != nil {
 		return nil, nil, err
@@ -71,7 +72,8 @@ func (s *Service) Plan(ctx context.Context, name string) (api.PlanStatus, error)
 	return s.status(p, groups), nil
 }
 
-// Summaries describes the plans from this node's own copy, without asking the cluster. Call it only after the start.
+// Summaries describes the plans from this node's own copy, without asking the cluster. Call it only
+// after the start.
 func (s *Service) Summaries() (out []api.PlanSummary) {
 	if s.proc.Role != api.RoleProvider {
 		return nil
@@ -91,24 +93,34 @@ func (s *Service) summary(p *plan, groups groupSet) api.PlanSummary {
 	for i, g := range out.Groups {
 		out.Groups[i].Host = describe.HomeGateway(groups[g.ID])
 	}
+
 	if out.Active != nil {
 		active := *out.Active
 		_, failure := s.workers.state(active.ID)
 		active.Obstacle = obstacleOf(active, failure, s.cluster.CachedStatus())
 		out.Active = &active
 	}
+
 	out.CheckProblems = len(out.Readiness.Problems)
 	current := p.currentProblems(s.cluster.CachedStatus(), groups, now)
 	if out.CheckProblems == 0 {
 		out.Readiness.Cause = current.Cause
 	}
+
 	out.Readiness.Problems = slices.Concat(out.Readiness.Problems, current.Problems)
 	return out
 }
 
 func (s *Service) status(p *plan, groups groupSet) api.PlanStatus {
 	now := s.proc.Clock.Now()
-	out := api.PlanStatus{PlanSummary: s.summary(p, groups), Plan: p.Plan, Source: p.Source, Changed: p.Changed, Loss: api.Loss{Known: true}}
+	out := api.PlanStatus{
+		PlanSummary: s.summary(p, groups),
+		Plan:        p.Plan,
+		Source:      p.Source,
+		Changed:     p.Changed,
+		Loss:        api.Loss{Known: true},
+	}
+
 	for id := range p.memberIDs() {
 		var loss api.Loss
 		if g := groups[id]; g != nil {
@@ -119,36 +131,51 @@ func (s *Service) status(p *plan, groups groupSet) api.PlanStatus {
 			out.Loss.AsOf = loss.AsOf
 		}
 	}
+
 	return out
 }
 
 func (p *plan) summary(now time.Time) api.PlanSummary {
 	drill, passed := p.lastDrill(), p.lastPassed()
-	out := api.PlanSummary{Name: p.name(), Node: p.Node, Readiness: p.Readiness, Excluded: slices.Sorted(maps.Values(p.ExcludedIDs)),
-		Active: summaryOf(p.newest((*runRecord).unfinished)), LastDrill: summaryOf(drill), LastPassed: summaryOf(passed)}
+	out := api.PlanSummary{
+		Name:       p.name(),
+		Node:       p.Node,
+		Readiness:  p.Readiness,
+		Excluded:   slices.Sorted(maps.Values(p.ExcludedIDs)),
+		Active:     summaryOf(p.newest((*runRecord).unfinished)),
+		LastDrill:  summaryOf(drill),
+		LastPassed: summaryOf(passed),
+	}
+
 	if checked := p.Readiness.Checked; now.Sub(checked) > checkStale {
 		out.Readiness.AddProblem(fmt.Sprintf("Node %s has not checked the plan since %s", p.Node, api.TimeText(checked)),
 			"If that node is gone, set the plan again on another node.")
 	}
+
 	if times, ok := p.drillTimes(); ok {
 		out.NextDrill = times.Next(p.DrillsSince)
 	}
+
 	for _, m := range p.Plan.Machines {
 		g := api.PlanGroup{Name: m.Group, ID: p.GroupIDs[m.Group], Serve: m.Serve}
 		g.Unchecked = slices.Contains(p.unchecked, g.ID)
 		if r := p.newest(func(r *runRecord) bool { return isDrillWithResult(r) && machineOf(r, g.ID) != nil }); r != nil {
 			g.LastDrill, g.Drilled = cmp.Or(machineOf(r, g.ID).Result, api.ResultSkipped), r.Started
 		}
+
 		for _, r := range slices.Backward(p.runs) {
 			if m := machineOf(r, g.ID); r.Kind == api.RunFailover && m != nil && (m.Result != api.ResultSkipped || g.LastFailover == "") {
 				g.LastFailover = m.Result
 			}
 		}
+
 		if m := machineOf(passed, g.ID); m != nil {
 			g.Passed = m.Point
 		}
+
 		out.Groups = append(out.Groups, g)
 	}
+
 	return out
 }
 
@@ -183,6 +210,7 @@ func machineOf(r *runRecord, groupID string) *api.RunMachine {
 func (s *Service) SetPlan(ctx context.Context, name string, in api.PlanSet) (api.PlanStatus, error) {
 	s.setting.Lock()
 	defer s.setting.Unlock()
+
 	all, groups, err := s.view(ctx)
 	if err != nil {
 		return api.PlanStatus{}, err
@@ -190,14 +218,17 @@ func (s *Service) SetPlan(ctx context.Context, name string, in api.PlanSet) (api
 	if in.Source == "" && in.Plan != nil {
 		in.Source = recoveryplan.Format(*in.Plan)
 	}
+
 	next, err := s.parse(name, in.Source, all, groups)
 	if err != nil {
 		return api.PlanStatus{}, err
 	}
+
 	next.Basis = s.basis(ctx, &next, groups, nicCache{})
 	if next.Readiness, err = s.checkReadiness(ctx, &next, groups); err != nil {
 		return api.PlanStatus{}, err
 	}
+
 	now := s.proc.Clock.Now()
 	p, err := s.store.replace(ctx, name, func(p *plan, docs meta.Plans) (*plan, error) {
 		if p == nil && len(docs.Keys(meta.PlanKeyPrefix)) >= plansMax {
@@ -214,6 +245,7 @@ func (s *Service) SetPlan(ctx context.Context, name string, in api.PlanSet) (api
 	if err != nil {
 		return api.PlanStatus{}, err
 	}
+
 	s.proc.Event("info", "plan.set", fmt.Sprintf("recovery plan %s is set, and is %s", name, s.summary(p, groups).Readiness.Text()))
 	return s.status(p, groups), nil
 }
@@ -227,25 +259,37 @@ func (s *Service) parse(name, source string, all []*plan, groups groupSet) (plan
 			ids[group] = cmp.Or(ids[group], id)
 		}
 	}
+
 	for group, id := range earlier.ExcludedIDs {
 		ids[group] = cmp.Or(ids[group], id)
 	}
-	site := recoveryplan.Site{Groups: slices.Sorted(maps.Keys(ids)), IDs: ids, Planned: map[string]string{}, Others: claimed.others,
-		Hypervisors: slices.Sorted(maps.Keys(s.proc.Config.Hypervisors)), Hooks: slices.Sorted(maps.Keys(s.proc.Config.CheckHooks))}
+
+	site := recoveryplan.Site{
+		Groups:      slices.Sorted(maps.Keys(ids)),
+		IDs:         ids,
+		Planned:     map[string]string{},
+		Others:      claimed.others,
+		Hypervisors: slices.Sorted(maps.Keys(s.proc.Config.Hypervisors)),
+		Hooks:       slices.Sorted(maps.Keys(s.proc.Config.CheckHooks)),
+	}
+
 	site.Protected = map[string]bool{}
 	for group, id := range ids {
 		site.Protected[group] = groups[id].GetMachine().GetKind() != ""
 		site.Planned[group] = claimed.named[id]
 	}
+
 	for _, g := range groups {
 		site.Hosts = append(site.Hosts, describe.HomeGateway(g))
 	}
+
 	slices.Sort(site.Hosts)
 	site.Hosts = slices.Compact(site.Hosts)
 	parsed, err := recoveryplan.Parse([]byte(source), site)
 	if err == nil && parsed.Name != name {
 		err = fmt.Errorf("the file is that of plan %s, not %s", parsed.Name, name)
 	}
+
 	if err != nil {
 		outcome := "no plan was stored"
 		if named(all, name) != nil {
@@ -253,13 +297,23 @@ func (s *Service) parse(name, source string, all []*plan, groups groupSet) (plan
 		}
 		return planRecord{}, api.At("source", api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "%s; correct the file and set it again", outcome))
 	}
-	record := planRecord{Plan: parsed, Source: source, Node: s.node(), GroupIDs: map[string]string{}, ExcludedIDs: map[string]string{}}
+
+	record := planRecord{
+		Plan:        parsed,
+		Source:      source,
+		Node:        s.node(),
+		GroupIDs:    map[string]string{},
+		ExcludedIDs: map[string]string{},
+	}
+
 	for _, m := range parsed.Machines {
 		record.GroupIDs[m.Group] = ids[m.Group]
 	}
+
 	for _, group := range parsed.Exclude {
 		record.ExcludedIDs[group] = ids[group]
 	}
+
 	p := &plan{planRecord: record, runs: earlier.runs}
 	s.resolve(p, claimsOf(append(without(all, name), p)), groups)
 	return p.planRecord, nil
@@ -270,6 +324,7 @@ func (s *Service) DeletePlan(ctx context.Context, name string, force bool) error
 	if err := s.up(); err != nil {
 		return err
 	}
+
 	_, err := s.store.replace(ctx, name, func(p *plan, _ meta.Plans) (*plan, error) {
 		if p == nil {
 			return nil, noPlan(name)
@@ -283,6 +338,7 @@ func (s *Service) DeletePlan(ctx context.Context, name string, force bool) error
 	if err != nil {
 		return err
 	}
+
 	s.proc.Event("info", "plan.deleted", "recovery plan "+name+" is deleted with its reports")
 	s.tidy(ctx)
 	return nil

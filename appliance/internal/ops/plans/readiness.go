@@ -39,12 +39,14 @@ func (s *Service) CheckPlan(ctx context.Context, name string) (api.PlanStatus, e
 	return s.renewReadiness(ctx, name)
 }
 
-// renewReadiness checks a plan. The result is stored only at the plan's own node, because other nodes have other hypervisors.
+// renewReadiness checks a plan. The result is stored only at the plan's own node, because other
+// nodes have other hypervisors.
 func (s *Service) renewReadiness(ctx context.Context, name string) (api.PlanStatus, error) {
 	p, groups, err := s.viewOne(ctx, name)
 	if err != nil {
 		return api.PlanStatus{}, err
 	}
+
 	basis := s.basis(ctx, &p.planRecord, groups, nicCache{})
 	found, err := s.checkReadiness(ctx, &p.planRecord, groups)
 	if err == nil && p.Node == s.node() {
@@ -55,19 +57,23 @@ func (s *Service) renewReadiness(ctx context.Context, name string) (api.PlanStat
 			return nil
 		})
 	}
+
 	checked := *p
 	checked.Readiness, checked.unchecked = found, nil
 	return s.status(&checked, groups), err
 }
 
-// checkReadiness finds what would make a run of p fail at this node. An error means that the cluster could not be asked.
+// checkReadiness finds what would make a run of p fail at this node. An error means that the
+// cluster could not be asked.
 func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups groupSet) (api.Readiness, error) {
 	limited, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
+
 	disks, err := s.cluster.Disks(limited)
 	if err != nil {
 		return api.Readiness{}, err
 	}
+
 	p = p.only(p.memberIDs())
 	machines, errs := make([]api.Machine, len(p.Plan.Machines)), make([]error, len(p.Plan.Machines))
 	daemon.InParallel(len(machines), func(i int) {
@@ -75,6 +81,7 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 			machines[i], errs[i] = s.newestMachine(limited, g)
 		}
 	})
+
 	var f findings
 	var served []string
 	booted := p.memberIDs()
@@ -98,40 +105,51 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 			f.warn("%s has no stored machine definition, so its hardware is guessed. %s", m.Group,
 				api.Step("To store one, run on its gateway", "weir group machine "+shell.Word(g.GetName())+" --from FILE"))
 		}
+
 		if holdsOnlyData(g, machines[i]) {
 			f.warn("%s has no boot loader. If hosts attach its volumes, change its entry to {group: %[1]s, serve: true}.", m.Group)
 		}
 		if home := g.GetMachine().GetHome(); g.GetMachine().GetKind() == api.SourceVM && len(home.GetDisks()) > 0 && home.GetLibvirt() == "" {
 			f.warn("%s cannot fail back to its host, because it is not a VM of libvirt.", m.Group)
 		}
+
 		f.checkUsable(m, machines[i])
 		definitions[m.Group] = machines[i].Definition
 		f.checkVolumes(m.Group, g, disks, s.node())
 		s.checkAccess(&f, m.Group, g)
 		f.checkChecks(m, s.proc.Config.CheckHooks)
 	}
+
 	s.checkNode(&f, p.Plan)
 	if len(f.Problems) == 0 {
 		s.tryFailovers(limited, &f, p.only(booted), groups)
 	}
+
 	s.checkServing(limited, &f, served)
 	hosts := s.hypervisors.Check(limited, s.toStart(p, groups), definitions)
 	if len(f.Problems)+len(hosts.Problems) == 0 {
 		f.Warnings = append(f.Warnings, hosts.Warnings...)
 		hosts = s.trials.check(limited, s.hypervisors, s.standbyFiles(p, definitions, disks))
 	}
-	return api.Readiness{Checked: s.proc.Clock.Now(), Cause: fmt.Sprintf("%.*s", causeMax, cmp.Or(f.Cause, hosts.Cause)),
-		Problems: bounded(f.Problems, hosts.Problems), Warnings: bounded(f.Warnings, hosts.Warnings)}, ctx.Err()
+
+	return api.Readiness{
+		Checked:  s.proc.Clock.Now(),
+		Cause:    fmt.Sprintf("%.*s", causeMax, cmp.Or(f.Cause, hosts.Cause)),
+		Problems: bounded(f.Problems, hosts.Problems),
+		Warnings: bounded(f.Warnings, hosts.Warnings),
+	}, ctx.Err()
 }
 
-// needsNoCheck reports whether a machine is away, which currentProblems reports, or a move has started it at this node. The points of
-// a moved machine name the bridges of this site, and its domain would count as a conflict.
+// needsNoCheck reports whether a machine is away, which currentProblems reports, or a move has
+// started it at this node. The points of a moved machine name the bridges of this site, and its
+// domain would count as a conflict.
 func (s *Service) needsNoCheck(g *rpc.GroupStatus) bool {
 	live := g.GetMachine().GetLive()
 	return isAway(g, s.node()) || live.GetDomain() != "" && live.GetNode() == s.node()
 }
 
-// toStart returns the plan with the machines that a failover would define now. Those that would stay off have api.StartNever.
+// toStart returns the plan with the machines that a failover would define now. Those that would
+// stay off have api.StartNever.
 func (s *Service) toStart(p *planRecord, groups groupSet) api.RecoveryPlan {
 	out := p.Plan // the domain of a machine that has left is not an obstacle, but the machine itself
 	out.Machines = slices.DeleteFunc(p.members(), func(m api.PlanMachine) bool { return s.needsNoCheck(groups[p.GroupIDs[m.Group]]) })
@@ -143,12 +161,20 @@ func (s *Service) toStart(p *planRecord, groups groupSet) api.RecoveryPlan {
 	return out
 }
 
-// tryFailovers makes dry runs of a plain failover, and of one to a chosen point, which needs a new disk for every volume.
+// tryFailovers makes dry runs of a plain failover, and of one to a chosen point, which needs a new
+// disk for every volume.
 func (s *Service) tryFailovers(ctx context.Context, f *findings, p *planRecord, groups groupSet) {
-	in := api.FailoverGroupsRequest{Groups: slices.Collect(maps.Values(p.GroupIDs)), Instant: true, DryRun: true, Points: map[string]string{}}
+	in := api.FailoverGroupsRequest{
+		Groups:  slices.Collect(maps.Values(p.GroupIDs)),
+		Instant: true,
+		DryRun:  true,
+		Points:  map[string]string{},
+	}
+
 	if in.Groups = slices.DeleteFunc(in.Groups, func(id string) bool { return s.needsNoCheck(groups[id]) }); len(in.Groups) == 0 {
 		return
 	}
+
 	if _, err := s.failovers.FailoverGroups(ctx, in, func(api.Progress) {}); err != nil {
 		const intro = "A failover without further options would be refused"
 		r := refusalOf(err)
@@ -159,9 +185,11 @@ func (s *Service) tryFailovers(ctx context.Context, f *findings, p *planRecord, 
 		}
 		return
 	}
+
 	for _, id := range in.Groups {
 		in.Points[id] = cluster.NewestAt(fmt.Sprint(groups[id].GetHead().GetEnd()))
 	}
+
 	if _, err := s.failovers.FailoverGroups(ctx, in, func(api.Progress) {}); errors.Is(err, target.ErrNoSpace) {
 		f.warn("%s", refusalOf(err).after("A failover to an earlier point would be refused"))
 	}
@@ -203,25 +231,30 @@ func (f *findings) checkVolumes(group string, g *rpc.GroupStatus, disks []api.Di
 			compared += v.GetSize()
 		}
 	}
+
 	if compared > 0 {
 		f.warn("A failover reads the block devices and NBD exports of %s in full before it starts the machine, which takes %s. "+
 			"If nothing else can have written to them, the failover's option --skip-compare saves that time.", group, describe.ReadTime(compared))
 	}
+
 	if len(without) > 0 {
 		f.warn("%s has no usable standby disk for %s. A failover uses a clone instead, but a move needs the disk.", group, strings.Join(without, ", "))
 	}
 }
 
-// checkAccess warns of access rules that keep the hypervisor from the clones of a group. Standby disks do not depend on them.
+// checkAccess warns of access rules that keep the hypervisor from the clones of a group. Standby
+// disks do not depend on them.
 func (s *Service) checkAccess(f *findings, group string, g *rpc.GroupStatus) {
 	if s.MissingRule == nil {
 		return
 	}
+
 	id, _ := rpc.ToUUID(g.GetGroup()) // the cluster's IDs are valid
 	for _, v := range g.GetVolumes() {
 		volume, _ := rpc.ToUUID(v.GetVolume())
 		if host := s.MissingRule(id, volume, g.GetMachine().GetKind() != ""); host != "" {
-			// No command is given for the change, because a new list of hosts disconnects those that it leaves out.
+			// No command is given for the change, because a new list of hosts disconnects those
+			// that it leaves out.
 			f.warn("The access rules of volume %s of %s keep the hypervisor from writing to its clones, so a drill or a failover to an "+
 				"earlier point would fail. They must also admit the host %s over NBD. %s", v.GetName(), group, host,
 				api.Step("To see them, run on its gateway", "weir volume access show "+shell.Word(v.GetName())))
@@ -229,7 +262,8 @@ func (s *Service) checkAccess(f *findings, group string, g *rpc.GroupStatus) {
 	}
 }
 
-// reachable reports whether a hypervisor of node can open a standby disk. A path of another node may exist here too, with other content.
+// reachable reports whether a hypervisor of node can open a standby disk. A path of another node
+// may exist here too, with other content.
 func reachable(kind, diskNode, node string) bool {
 	return diskNode == node || hostconfig.DiskKind(kind) == hostconfig.NBD
 }

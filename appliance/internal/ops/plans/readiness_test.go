@@ -55,6 +55,7 @@ func TestReadinessProblems(t *testing.T) {
 			}
 		})
 	}
+
 	scenario(t, "space for drills and earlier points", func(s *fakeSite) {
 		s.chosenErr, s.space = target.ErrNoSpace, reserve.Space{Size: 20 << 30, Free: 10 << 30}
 		got, err := s.service.CheckPlan(s.t.Context(), "shop")
@@ -62,6 +63,7 @@ func TestReadinessProblems(t *testing.T) {
 			s.t.Error(got.Readiness, err)
 		}
 	})
+
 	scenario(t, "time to read block devices", func(s *fakeSite) {
 		s.db.Volumes[0].Size = 2 << 40
 		for kind, want := range map[string]bool{"raw": false, "block": true, "nbd": true} {
@@ -72,6 +74,7 @@ func TestReadinessProblems(t *testing.T) {
 			}
 		}
 	})
+
 	scenario(t, "access rules", func(s *fakeSite) {
 		s.service.MissingRule = func(group, _ ident.UUID, _ bool) string {
 			if bytes.Equal(group[:], s.db.Group) {
@@ -85,6 +88,7 @@ func TestReadinessProblems(t *testing.T) {
 			s.t.Error(got.Readiness, err)
 		}
 	})
+
 	scenario(t, "only another node has checked", func(s *fakeSite) {
 		time.Sleep(checkStale + time.Second)
 		s.service.proc.CertName, s.disks = "p2", nil

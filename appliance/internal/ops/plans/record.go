@@ -12,14 +12,16 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
-// Limits of what Raft holds. A plan keeps the runs that are still needed, and further reports within both limits.
+// Limits of what Raft holds. A plan keeps the runs that are still needed, and further reports
+// within both limits.
 const (
 	plansMax       = 64
 	reportsMax     = 30
 	reportBytesMax = 512 << 10
 )
 
-// planRecord is the document plan/NAME. Both kinds of document are specified in docs/formats/recovery.md.
+// planRecord is the document plan/NAME. Both kinds of document are specified in
+// docs/formats/recovery.md.
 type planRecord struct {
 	Plan     api.RecoveryPlan  `json:"plan"`
 	Source   string            `json:"source"`
@@ -80,10 +82,12 @@ func decodePlan(docs meta.Plans, name string) (*plan, error) {
 	if text == "" {
 		return nil, nil
 	}
+
 	p := &plan{}
 	if err := json.Unmarshal([]byte(text), &p.planRecord); err != nil {
 		return nil, fmt.Errorf("the record of plan %s: %w", name, err)
 	}
+
 	for _, key := range docs.Keys(runKey(name, "")) {
 		r := &runRecord{}
 		if err := json.Unmarshal([]byte(docs.Get(key)), r); err != nil {
@@ -91,6 +95,7 @@ func decodePlan(docs meta.Plans, name string) (*plan, error) {
 		}
 		p.runs = append(p.runs, r)
 	}
+
 	slices.SortFunc(p.runs, func(a, b *runRecord) int { return int(int64(b.Number - a.Number)) })
 	return p, nil
 }
@@ -122,8 +127,8 @@ func (p *plan) run(id string) *runRecord {
 
 func (p *plan) stopping(r *runRecord) bool { return p.Stops[r.ID] != stop{} }
 
-// active returns the unfinished run that prevents another one at node. A run that another node has been asked to stop does not, because
-// that node may be gone.
+// active returns the unfinished run that prevents another one at node. A run that another node has
+// been asked to stop does not, because that node may be gone.
 func (p *plan) active(node string) *runRecord {
 	return p.newest(func(r *runRecord) bool { return r.unfinished() && (r.Node == node || !p.stopping(r)) })
 }
@@ -132,7 +137,8 @@ func isDrillWithResult(r *runRecord) bool {
 	return r.Kind == api.RunDrill && r.Result != "" && r.Result != api.ResultCancelled
 }
 
-// lastDrill ignores the drills of a selection, whose success must not hide the failure of another machine.
+// lastDrill ignores the drills of a selection, whose success must not hide the failure of another
+// machine.
 func (p *plan) lastDrill() *runRecord {
 	return p.newest(func(r *runRecord) bool { return isDrillWithResult(r) && !r.Partial })
 }
@@ -142,7 +148,8 @@ func (p *plan) lastRecovery() *runRecord {
 	return p.newest(func(r *runRecord) bool { return r.Kind != api.RunDrill && (r.unfinished() || len(r.Terms) > 0) })
 }
 
-// lastPassed returns the passed drill with the newest points. A later drill of older points does not replace it.
+// lastPassed returns the passed drill with the newest points. A later drill of older points does
+// not replace it.
 func (p *plan) lastPassed() (best *runRecord) {
 	for _, r := range p.runs {
 		if r.Kind == api.RunDrill && r.Result == api.ResultPassed && !r.Partial && (best == nil || newestPoint(r).After(newestPoint(best))) {
@@ -194,17 +201,20 @@ func (r *runRecord) end(why stop, now time.Time) {
 	}
 }
 
-// prune drops the oldest reports that exceed the limits, and the stop requests that have been served. size returns a run's bytes.
+// prune drops the oldest reports that exceed the limits, and the stop requests that have been
+// served. size returns a run's bytes.
 func (p *plan) prune(size func(*runRecord) int) {
 	needed := []*runRecord{p.lastDrill(), p.lastPassed(), p.lastRecovery()}
 	for _, id := range p.GroupIDs { // the run by which a machine has last left is needed to start it again
 		needed = append(needed, p.newest(func(r *runRecord) bool { return r.Terms[id] != 0 }))
 	}
+
 	count, bytes := 0, 0
 	p.runs = slices.DeleteFunc(p.runs, func(r *runRecord) bool {
 		count, bytes = count+1, bytes+size(r)
 		return count > 1 && (count > reportsMax || bytes > reportBytesMax) && !r.unfinished() && !slices.Contains(needed, r)
 	})
+
 	for id := range p.Stops {
 		if r := p.run(id); r == nil || !r.unfinished() {
 			delete(p.Stops, id)

@@ -24,16 +24,19 @@ func refusalOf(err error) refusal {
 		causes := several.Causes()
 		r.cause = fmt.Sprintf("%s (the first of %d causes)", causes[0], len(causes))
 	}
+
 	switch first, _, _ := strings.Cut(p.Action, "\n"); {
 	case shell.HasCommand(p.Action):
 		r.advice = strings.ToUpper(p.Action[:1]) + p.Action[1:]
 	case first != "":
 		r.cause += "; " + first
 	}
+
 	return r
 }
 
-// after returns the sentence that begins with intro and ends with the cause, followed by the advice.
+// after returns the sentence that begins with intro and ends with the cause, followed by the
+// advice.
 func (r refusal) after(intro string) string {
 	return strings.TrimSpace(clip(intro+": "+r.cause+".") + " " + r.advice)
 }

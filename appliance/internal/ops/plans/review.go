@@ -13,42 +13,62 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// ReviewFailover implements admin.Runs. It prepares the failover on a copy of the plan, so that it cannot differ from the real one.
+// ReviewFailover implements admin.Runs. It prepares the failover on a copy of the plan, so that it
+// cannot differ from the real one.
 func (s *Service) ReviewFailover(ctx context.Context, in api.PlanFailoverRequest) (api.PlanReview, error) {
 	all, groups, err := s.view(ctx)
 	if err != nil {
 		return api.PlanReview{}, err
 	}
+
 	p, err := s.store.get(ctx, in.Plan)
 	if err != nil {
 		return api.PlanReview{}, err
 	}
+
 	s.resolve(p, claimsOf(all), groups)
 	a, err := s.prepareFailover(ctx, p, groups, in, true)
 	if err != nil {
 		return api.PlanReview{}, err
 	}
-	out := api.PlanReview{Plan: in.Plan, NeedsForce: a.needsForce(), Machines: make([]api.ReviewMachine, len(p.Plan.Machines))}
+
+	out := api.PlanReview{
+		Plan:       in.Plan,
+		NeedsForce: a.needsForce(),
+		Machines:   make([]api.ReviewMachine, len(p.Plan.Machines)),
+	}
+
 	hardware := make([]api.MachineDefinition, len(out.Machines))
 	daemon.InParallel(len(hardware), func(i int) { out.Machines[i], hardware[i] = a.review(ctx, p.Plan.Machines[i]) })
 	toStart, definitions := p.Plan, map[string]api.MachineDefinition{}
 	toStart.Machines = nil
+
 	for i, m := range p.Plan.Machines {
 		if r := out.Machines[i]; r.Action == api.ReviewStart && machineOf(a.run, r.GroupID).Domain == "" {
 			m.Start = api.StartAlways
 			toStart.Machines, definitions[m.Group] = append(toStart.Machines, m), hardware[i]
 		}
 	}
+
 	out.Problems = bounded(s.hypervisors.Check(ctx, toStart, definitions).Problems)
 	return out, ctx.Err()
 }
 
-// review describes what the attempt does with a machine, and returns the hardware of one that it starts or defines.
+// review describes what the attempt does with a machine, and returns the hardware of one that it
+// starts or defines.
 func (a *attempt) review(ctx context.Context, entry api.PlanMachine) (out api.ReviewMachine, _ api.MachineDefinition) {
 	id := a.plan.GroupIDs[entry.Group]
 	g, m := a.groups[id], machineOf(a.run, id)
-	out = api.ReviewMachine{Name: cmp.Or(g.GetMachine().GetName(), entry.Group), GroupID: id, Host: describe.HomeGateway(g), Step: entry.Step, Action: api.ReviewSkip}
+	out = api.ReviewMachine{
+		Name:    cmp.Or(g.GetMachine().GetName(), entry.Group),
+		GroupID: id,
+		Host:    describe.HomeGateway(g),
+		Step:    entry.Step,
+		Action:  api.ReviewSkip,
+	}
+
 	out.Serve = entry.Serve
+
 	switch {
 	case slices.Contains(a.plan.retired, id):
 		out.Reason = "It is retired."
@@ -72,6 +92,7 @@ func (a *attempt) review(ctx context.Context, entry api.PlanMachine) (out api.Re
 		hardware := a.reviewPoint(ctx, *m, &out)
 		return out, hardware
 	}
+
 	return out, api.MachineDefinition{}
 }
 
@@ -100,9 +121,11 @@ func (a *attempt) reviewPoint(ctx context.Context, m api.RunMachine, out *api.Re
 			m.Point, out.Point = a.tried[i].Point, a.tried[i].Point
 		}
 	}
+
 	if m.Serve {
 		return api.MachineDefinition{}
 	}
+
 	var machine api.Machine
 	info, _, err := a.findPoint(ctx, m)
 	if err == nil {
@@ -111,9 +134,11 @@ func (a *attempt) reviewPoint(ctx context.Context, m api.RunMachine, out *api.Re
 	if out.Warnings = append(out.Warnings, machine.Notes...); err != nil {
 		out.Warnings = append(out.Warnings, refusalOf(err).after("Its definition cannot be read"))
 	}
+
 	networks := recoveryplan.NetworkMap{Bridges: a.run.Networks, Same: a.run.SameNetworks}
 	for _, nic := range machine.Definition.NICs {
 		out.Networks = append(out.Networks, api.ReviewNetwork{Name: recoveryplan.NetworkOf(nic), Bridge: networks.Bridge(nic)})
 	}
+
 	return machine.Definition
 }

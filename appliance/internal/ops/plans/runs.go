@@ -18,8 +18,19 @@ import (
 
 // newRun returns a run of the plan at this node. Its machines have no points yet.
 func (s *Service) newRun(p *plan, kind string) *runRecord {
-	r := &runRecord{Run: api.Run{Networks: p.Plan.Networks, SameNetworks: p.Plan.SameNetworks, RunSummary: api.RunSummary{Plan: p.name(), Kind: kind, Node: s.node(),
-		State: api.RunRunning, Started: time.Now(), ObjectiveSeconds: p.Plan.ObjectiveSeconds}}}
+	r := &runRecord{Run: api.Run{
+		Networks:     p.Plan.Networks,
+		SameNetworks: p.Plan.SameNetworks,
+		RunSummary: api.RunSummary{
+			Plan:             p.name(),
+			Kind:             kind,
+			Node:             s.node(),
+			State:            api.RunRunning,
+			Started:          time.Now(),
+			ObjectiveSeconds: p.Plan.ObjectiveSeconds,
+		},
+	}}
+
 	id := ident.NewUUID()
 	r.ID = fmt.Sprintf("%x", id[len(id)-4:])
 	r.addMembers(p)
@@ -73,8 +84,9 @@ func block(m *api.RunMachine, cause error) error {
 	return fmt.Errorf("group %s: %w", m.Group, cause)
 }
 
-// choosePoints gives the pending machines of r the points that in selects, unless r has already fenced them. It blocks a machine that
-// has no such point, and returns the first such cause as obstacle.
+// choosePoints gives the pending machines of r the points that in selects, unless r has already
+// fenced them. It blocks a machine that has no such point, and returns the first such cause as
+// obstacle.
 func (s *Service) choosePoints(ctx context.Context, p *plan, r *runRecord, groups groupSet, in api.PlanPoints, preview bool) (obstacle, _ error) {
 	passed := p.lastPassed()
 	switch {
@@ -83,6 +95,7 @@ func (s *Service) choosePoints(ctx context.Context, p *plan, r *runRecord, group
 	case in.Drilled && passed == nil:
 		return nil, fmt.Errorf("%w: no drill of plan %s has passed", api.ErrNotFound, p.name())
 	}
+
 	machines := slices.Collect(r.pending())
 	errs := make([]error, len(machines))
 	daemon.InParallel(len(errs), func(i int) {
@@ -99,6 +112,7 @@ func (s *Service) choosePoints(ctx context.Context, p *plan, r *runRecord, group
 			m.Point, errs[i] = s.choosePoint(ctx, g, in, preview)
 		}
 	})
+
 	for i, err := range errs {
 		if errors.Is(err, api.ErrNotFound) {
 			obstacle = cmp.Or(obstacle, block(machines[i], err))
@@ -106,6 +120,7 @@ func (s *Service) choosePoints(ctx context.Context, p *plan, r *runRecord, group
 			return nil, fmt.Errorf("group %s: %w", machines[i].Group, err)
 		}
 	}
+
 	return obstacle, nil
 }
 
@@ -139,14 +154,16 @@ func succeeded(result string) bool {
 	return result == api.ResultPassed || result == api.ResultStarted || result == api.ResultDefined
 }
 
-// reopenOnly prepares a finished failover or move for another attempt at those of the groups with the IDs whose machines have not
-// succeeded, with the plan as it is now.
+// reopenOnly prepares a finished failover or move for another attempt at those of the groups with
+// the IDs whose machines have not succeeded, with the plan as it is now.
 func (r *runRecord) reopenOnly(p *plan, ids map[string]bool) {
 	if !slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return ids[m.GroupID] && !succeeded(m.Result) }) {
 		return
 	}
+
 	r.State, r.Result, r.Error, r.Ended = api.RunRunning, "", "", time.Time{}
 	r.Networks, r.SameNetworks = p.Plan.Networks, p.Plan.SameNetworks
+
 	for i := range r.Machines {
 		m := &r.Machines[i]
 		if !ids[m.GroupID] || m.Phase != api.MachineDone || succeeded(m.Result) {
@@ -160,6 +177,7 @@ func (r *runRecord) reopenOnly(p *plan, ids map[string]bool) {
 			m.PlanMachine = now
 		}
 	}
+
 	slices.SortStableFunc(r.Machines, func(a, b api.RunMachine) int { return a.Step - b.Step })
 }
 
@@ -182,7 +200,8 @@ func (p *plan) holder(groups groupSet, id string) *runRecord {
 	})
 }
 
-// current reports whether the failover or move r is the one by which its groups have left their gateways. r may be nil.
+// current reports whether the failover or move r is the one by which its groups have left their
+// gateways. r may be nil.
 func (r *runRecord) current(groups groupSet) bool {
 	if r == nil {
 		return false
@@ -219,42 +238,51 @@ func stopAdvice(r *runRecord) string {
 	return api.Step("to end it and leave its machines as they are, run on a provider node", "weir recovery stop "+shell.Word(r.Plan)+" --force")
 }
 
-// follow reports the progress of a run, and returns it once until is true. It gives up if the clean-up of a drill fails.
+// follow reports the progress of a run, and returns it once until is true. It gives up if the
+// clean-up of a drill fails.
 func (s *Service) follow(ctx context.Context, name, id string, until func(*runRecord) bool, report func(api.Progress)) (api.Run, error) {
 	s.wakeUp()
+
 	for {
 		version := s.cluster.LocalPlans().Version()
 		all, err := s.store.cached()
 		if err != nil {
 			return api.Run{}, err
 		}
+
 		p := named(all, name)
 		if p == nil || p.run(id) == nil {
 			return api.Run{}, noPlan(name)
 		}
+
 		r := p.run(id)
 		step, failure := s.workers.state(id)
 		if until(r) {
 			return r.Run, nil
 		}
+
 		if r.State == api.RunCleaning && failure != nil {
 			return api.Run{}, api.Advise(fmt.Errorf("drill %s has the result %q, but could not be cleaned up: %w", id, r.Result, failure),
 				"%s", api.Step("the node keeps trying; to see the report", "weir recovery report "+shell.Word(name)))
 		}
+
 		progress := r.Progress()
 		if step.What != "" {
 			progress = step
 		}
+
 		if obstacle := obstacleOf(r.RunSummary, failure, s.cluster.CachedStatus()); obstacle != "" {
 			progress.Waiting = obstacle
 		} else if r.Node != s.node() {
 			progress.Waiting = "node " + r.Node
 		}
+
 		report(progress)
 		wait, cancel := context.WithTimeout(ctx, daemon.ProgressInterval)
 		_, err = s.cluster.AwaitPlans(wait, version+1)
 		timedOut := wait.Err() != nil
 		cancel()
+
 		if ctx.Err() != nil {
 			return api.Run{}, apierr.Timeout(ctx, fmt.Sprintf("%s %s continues on node %s", r.Kind, id, r.Node))
 		}
@@ -271,6 +299,7 @@ func (s *Service) StopRun(ctx context.Context, name string, force bool, report f
 	if err := s.up(); err != nil {
 		return api.Run{}, err
 	}
+
 	var r *runRecord
 	_, err := s.store.update(ctx, name, func(p *plan) error {
 		switch r = p.newest((*runRecord).unfinished); {
@@ -293,17 +322,21 @@ func (s *Service) Runs(ctx context.Context, name string) (out []api.Run, _ error
 	if err := s.up(); err != nil {
 		return nil, err
 	}
+
 	all, err := s.store.all(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	p := named(all, name)
 	if p == nil {
 		return nil, noPlan(name)
 	}
+
 	for _, r := range p.runs {
 		out = append(out, r.Run)
 	}
+
 	return out, nil
 }
 

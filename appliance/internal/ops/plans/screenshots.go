@@ -16,7 +16,8 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// screenshotDir returns the directory of a run's screenshots. They stay on the run's node, because they are too large for Raft.
+// screenshotDir returns the directory of a run's screenshots. They stay on the run's node, because
+// they are too large for Raft.
 func (s *Service) screenshotDir(runID string) string {
 	return filepath.Join(s.proc.Config.Data, "screenshots", runID)
 }
@@ -41,10 +42,12 @@ func (s *Service) Screenshot(ctx context.Context, name, id, groupID string) ([]b
 	if err != nil {
 		return nil, err
 	}
+
 	i := slices.IndexFunc(r.Machines, func(m api.RunMachine) bool { return m.GroupID == groupID && m.Screenshot })
 	if i < 0 {
 		return nil, fmt.Errorf("%w: run %s has no screenshot of group %q", api.ErrNotFound, r.ID, groupID)
 	}
+
 	image, err := os.ReadFile(s.screenshotPath(r.ID, r.Machines[i].Group))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: the screenshots of run %s were stored on node %s", api.ErrNotFound, r.ID, r.Node)

@@ -19,13 +19,15 @@ import (
 
 func isServed(m api.PlanMachine) bool { return m.Serve }
 
-// holdsOnlyData reports whether a group of attached volumes has neither a machine definition nor a boot loader.
+// holdsOnlyData reports whether a group of attached volumes has neither a machine definition nor a
+// boot loader.
 func holdsOnlyData(g *rpc.GroupStatus, m api.Machine) bool {
 	boots := slices.ContainsFunc(m.Definition.Disks, func(d api.MachineDisk) bool { return d.Boot > 0 })
 	return g.GetMachine().GetKind() == "" && m.Source == api.MachineDetected && !boots
 }
 
-// fenceGroups fails over the groups of a request. Those that r serves are fenced at the same time, but served only in their steps.
+// fenceGroups fails over the groups of a request. Those that r serves are fenced at the same time,
+// but served only in their steps.
 func (s *Service) fenceGroups(ctx context.Context, r *runRecord, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error) {
 	var toBoot, toServe []string
 	for _, id := range in.Groups {
@@ -35,6 +37,7 @@ func (s *Service) fenceGroups(ctx context.Context, r *runRecord, in api.Failover
 			toBoot = append(toBoot, id)
 		}
 	}
+
 	var booted, served []api.Failover
 	var bootErr, serveErr error
 	var both sync.WaitGroup
@@ -44,11 +47,13 @@ func (s *Service) fenceGroups(ctx context.Context, r *runRecord, in api.Failover
 	if len(toServe) > 0 {
 		both.Go(func() { served, serveErr = s.failovers.FenceToServe(ctx, limitedTo(in, toServe), report) })
 	}
+
 	both.Wait()
 	return append(booted, served...), errors.Join(bootErr, serveErr)
 }
 
-// throughElection repeats work for a limited time while the cluster is unavailable, because its error fails a machine.
+// throughElection repeats work for a limited time while the cluster is unavailable, because its
+// error fails a machine.
 func throughElection[T planrun.Prepared | planrun.VolumeResult](ctx context.Context, work func() (T, error)) (T, error) {
 	result, err := work()
 	giveUp := time.Now().Add(cluster.LongTimeout)
@@ -78,22 +83,27 @@ func (w *worker) serve(ctx context.Context, run api.Run, m api.RunMachine) (out 
 	if g := groups[m.GroupID]; !leftHome(g) {
 		return out, fmt.Errorf("gateway %s has taken the group in the meantime", g.GetGatewayName())
 	}
+
 	in := api.FailoverGroupsRequest{Groups: []string{m.GroupID}, Serve: true, Disks: map[string]string{}}
 	for _, d := range m.Disks {
 		in.Disks[d.Volume] = d.Place
 	}
+
 	call := w.failovers.FailoverGroups
 	if run.Kind == api.RunMove {
 		call = w.failovers.ServeMoved
 	}
+
 	list, err := call(ctx, in, w.report)
 	if err != nil {
 		return out, err
 	}
+
 	f := list[0]
 	out.Served = f.Served
 	out.Warnings = bounded(lostWarning(f.LostRanges), f.Served.Warnings)
 	out.Served.Warnings, out.Served.Steps = nil, nil // they would only enlarge the record
+
 	if run.Kind == api.RunFailover {
 		out.Warnings = append(out.Warnings, lossWarning(f)...)
 	}
@@ -110,6 +120,7 @@ func (w *worker) checkPoint(ctx context.Context, m api.RunMachine) (out planrun.
 	if err != nil {
 		return out, err
 	}
+
 	lost, err := w.cluster.LostRanges(ctx, point)
 	if err != nil {
 		return out, err
@@ -120,6 +131,7 @@ func (w *worker) checkPoint(ctx context.Context, m api.RunMachine) (out planrun.
 	if rpc.AllPartial(point.GetVolumes()) {
 		return out, errors.New("none of its volumes had finished its first sync")
 	}
+
 	var f findings
 	for _, v := range point.GetVolumes() {
 		if v.GetPartial() {
@@ -132,6 +144,7 @@ func (w *worker) checkPoint(ctx context.Context, m api.RunMachine) (out planrun.
 			return out, fmt.Errorf("volume %s: %w", v.GetName(), err)
 		}
 	}
+
 	unchecked := f.Warnings
 	w.checkServing(ctx, &f, []string{m.GroupID})
 	out.Warnings = bounded(f.Problems, unchecked)
@@ -143,12 +156,18 @@ func (s *Service) checkServing(ctx context.Context, f *findings, ids []string) {
 	if len(ids) == 0 {
 		return
 	}
-	list, err := s.failovers.FailoverGroups(ctx, api.FailoverGroupsRequest{Groups: ids, Serve: true, DryRun: true}, func(api.Progress) {})
+
+	list, err := s.failovers.FailoverGroups(ctx, api.FailoverGroupsRequest{
+		Groups: ids,
+		Serve:  true,
+		DryRun: true,
+	}, func(api.Progress) {})
 	if err != nil {
 		r := refusalOf(err)
 		f.AddProblem("A failover could not serve the volumes: "+r.cause, r.advice)
 		return
 	}
+
 	for _, one := range list {
 		f.Warnings = append(f.Warnings, one.Served.Warnings...)
 		if one.Served.Copied {
@@ -159,7 +178,8 @@ func (s *Service) checkServing(ctx context.Context, f *findings, ids []string) {
 	}
 }
 
-// gatewayStates describes the gateways of this site, so that readiness is checked again when one of them comes or goes.
+// gatewayStates describes the gateways of this site, so that readiness is checked again when one of
+// them comes or goes.
 func (s *Service) gatewayStates() (states []string) {
 	st := s.cluster.CachedStatus()
 	for _, name := range describe.StandbyGateways(st, s.node()) {

@@ -43,7 +43,8 @@ type hypervisorChecker interface {
 	NotRunning(ctx context.Context, run api.Run) (groupIDs []string)
 }
 
-// Service implements admin.Plans, admin.Runs, admin.PlanCutovers and raftstore.PlanMover. It is safe for concurrent use.
+// Service implements admin.Plans, admin.Runs, admin.PlanCutovers and raftstore.PlanMover. It is
+// safe for concurrent use.
 type Service struct {
 	proc        *daemon.Process
 	cluster     Cluster
@@ -55,7 +56,8 @@ type Service struct {
 	hypervisors hypervisorChecker
 	space       func(path string) reserve.Space
 
-	// MissingRule returns the host that the access rules of a volume must admit for a drill, or "". It is set before Start, and may be nil.
+	// MissingRule returns the host that the access rules of a volume must admit for a drill, or "".
+	// It is set before Start, and may be nil.
 	MissingRule func(group, volume ident.UUID, machine bool) string
 
 	setting sync.Mutex // serializes SetPlan, which compares a plan with the others
@@ -66,13 +68,23 @@ type Service struct {
 
 // New returns a Service that executes no run until Start.
 func New(p *daemon.Process, c Cluster, clones Clones, failovers Failovers, machines Machines, operations *gate.Gate) *Service {
-	s := &Service{proc: p, cluster: c, clones: clones, failovers: failovers, machines: machines, gate: operations, store: store{cluster: c}, wake: make(chan struct{}, 1)}
+	s := &Service{
+		proc:      p,
+		cluster:   c,
+		clones:    clones,
+		failovers: failovers,
+		machines:  machines,
+		gate:      operations,
+		store:     store{cluster: c},
+		wake:      make(chan struct{}, 1),
+	}
+
 	s.hypervisors, s.space = s.engine(nil), reserve.Measure
 	return s
 }
 
-// Start resumes this node's runs, and starts its schedules. Call it after the NBD server has started, so that runs are interrupted before
-// their disks disappear.
+// Start resumes this node's runs, and starts its schedules. Call it after the NBD server has
+// started, so that runs are interrupted before their disks disappear.
 func (s *Service) Start() {
 	if s.proc.Role == api.RoleProvider {
 		s.proc.Closers.Run("runs of recovery plans", s.supervise)

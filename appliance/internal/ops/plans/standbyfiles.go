@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/appliance/recovery/planrun"
 )
 
-// fileTrials remembers the standby files that have passed a trial, so that not every change of a plan starts a QEMU.
+// fileTrials remembers the standby files that have passed a trial, so that not every change of a
+// plan starts a QEMU.
 type fileTrials struct {
 	mu     sync.Mutex
 	passed map[planrun.StandbyFile]bool
@@ -25,7 +26,8 @@ func (t *fileTrials) forget() {
 	t.passed = nil
 }
 
-// check tries the files that have not passed recently. Each periodic check of a plan tries them all.
+// check tries the files that have not passed recently. Each periodic check of a plan tries them
+// all.
 func (t *fileTrials) check(ctx context.Context, hypervisors hypervisorChecker, files []planrun.StandbyFile) api.Readiness {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -40,7 +42,8 @@ func (t *fileTrials) check(ctx context.Context, hypervisors hypervisorChecker, f
 	return found
 }
 
-// standbyFiles returns the files of this node that a failover would attach to the machines with the given definitions.
+// standbyFiles returns the files of this node that a failover would attach to the machines with the
+// given definitions.
 func (s *Service) standbyFiles(p *planRecord, definitions map[string]api.MachineDefinition, disks []api.Disk) (files []planrun.StandbyFile) {
 	type volumeKey struct{ groupID, name string }
 	paths := map[volumeKey][]string{}
@@ -50,6 +53,7 @@ func (s *Service) standbyFiles(p *planRecord, definitions map[string]api.Machine
 			paths[key] = append(paths[key], d.Place)
 		}
 	}
+
 	for _, m := range p.Plan.Machines {
 		for _, d := range definitions[m.Group].Disks {
 			for _, path := range paths[volumeKey{p.GroupIDs[m.Group], d.Volume}] {
@@ -57,5 +61,6 @@ func (s *Service) standbyFiles(p *planRecord, definitions map[string]api.Machine
 			}
 		}
 	}
+
 	return files
 }

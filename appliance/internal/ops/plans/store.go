@@ -25,7 +25,8 @@ type store struct {
 	decoded []*plan // of that version; never modified
 }
 
-// cached returns the plans in this node's copy of Raft's state, which may be outdated. The caller must not modify them.
+// cached returns the plans in this node's copy of Raft's state, which may be outdated. The caller
+// must not modify them.
 func (s *store) cached() ([]*plan, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,7 +40,8 @@ func (s *store) cached() ([]*plan, error) {
 	return s.decoded, nil
 }
 
-// commit makes the changes, and returns documents that include them and every earlier change. It waits through an election.
+// commit makes the changes, and returns documents that include them and every earlier change. It
+// waits through an election.
 func (s *store) commit(ctx context.Context, changes ...*rpc.DocumentChange) (meta.Plans, error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
@@ -83,7 +85,8 @@ func noPlan(name string) error {
 	return api.Advise(fmt.Errorf("%w: recovery plan %q", api.ErrNotFound, name), "%s", api.Step("to list the plans, run on a provider node", "weir recovery list"))
 }
 
-// update applies change to an existing plan, and returns the result. change is called again if somebody else was faster.
+// update applies change to an existing plan, and returns the result. change is called again if
+// somebody else was faster.
 func (s *store) update(ctx context.Context, name string, change func(*plan) error) (*plan, error) {
 	return s.replace(ctx, name, func(p *plan, _ meta.Plans) (*plan, error) {
 		if p == nil {
@@ -100,6 +103,7 @@ func (s *store) replace(ctx context.Context, name string, change func(*plan, met
 		if err != nil {
 			return nil, err
 		}
+
 		p, err := decodePlan(docs, name)
 		if err == nil {
 			p, err = change(p, docs)
@@ -107,6 +111,7 @@ func (s *store) replace(ctx context.Context, name string, change func(*plan, met
 		if err != nil {
 			return nil, err
 		}
+
 		changes, err := changesOf(docs, name, p)
 		if err == nil {
 			_, err = s.commit(ctx, changes...)
@@ -122,6 +127,7 @@ func changesOf(docs meta.Plans, name string, p *plan) (changes []*rpc.DocumentCh
 	var text []byte
 	if p != nil {
 		p.prune(func(r *runRecord) int { return len(docs.Get(runKey(name, r.ID))) })
+
 		for _, r := range p.changed {
 			text, err := json.Marshal(r)
 			if err != nil {
@@ -131,16 +137,19 @@ func changesOf(docs meta.Plans, name string, p *plan) (changes []*rpc.DocumentCh
 				changes = append(changes, changeOf(docs, runKey(name, r.ID), text))
 			}
 		}
+
 		var err error
 		if text, err = json.Marshal(p.planRecord); err != nil {
 			return nil, err
 		}
 	}
+
 	for _, key := range docs.Keys(runKey(name, "")) {
 		if p == nil || p.run(strings.TrimPrefix(key, runKey(name, ""))) == nil {
 			changes = append(changes, changeOf(docs, key, nil))
 		}
 	}
+
 	return append(changes, changeOf(docs, planKey(name), text)), nil
 }
 
@@ -152,19 +161,22 @@ func changeOf(docs meta.Plans, key string, data []byte) *rpc.DocumentChange {
 // errStopped is the error of a worker whose run has been asked to stop, or has been deleted.
 var errStopped = errors.New("the run was stopped")
 
-// saveRun replaces the record of a run that this node executes. It returns errStopped instead of recording further work after a stop
-// request. The plan's record is part of the change, so that no request can be overlooked.
+// saveRun replaces the record of a run that this node executes. It returns errStopped instead of
+// recording further work after a stop request. The plan's record is part of the change, so that no
+// request can be overlooked.
 func (s *store) saveRun(ctx context.Context, r *runRecord) error {
 	text, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
+
 	docs := s.cluster.LocalPlans()
 	for {
 		key, planText := runKey(r.Plan, r.ID), []byte(docs.Get(planKey(r.Plan)))
 		var p struct {
 			Stops map[string]stop `json:"stops"`
 		}
+
 		if docs.Get(key) == "" {
 			return errStopped
 		}

@@ -15,7 +15,8 @@ const (
 	retryDelay = 5 * time.Second // before a worker repeats what has failed
 )
 
-// workerSet has the goroutines that execute this node's runs. The zero value is ready, and it is safe for concurrent use.
+// workerSet has the goroutines that execute this node's runs. The zero value is ready, and it is
+// safe for concurrent use.
 type workerSet struct {
 	running sync.WaitGroup
 
@@ -46,16 +47,19 @@ func (ws *workerSet) change(id string, change func(*workerState)) {
 	change(ws.byID[id])
 }
 
-// match starts a worker for each wanted run that has none, and interrupts those whose run is gone or has a new stop request. wanted
-// says for each ID whether the run is stopping. exited is called after a worker has left the set.
+// match starts a worker for each wanted run that has none, and interrupts those whose run is gone
+// or has a new stop request. wanted says for each ID whether the run is stopping. exited is called
+// after a worker has left the set.
 func (ws *workerSet) match(ctx context.Context, wanted map[string]bool, work func(ctx context.Context, id string), exited func()) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
+
 	for id, w := range ws.byID {
 		if stopping, ok := wanted[id]; !ok || stopping && !w.stopping {
 			w.cancel()
 		}
 	}
+
 	for id, stopping := range wanted {
 		if ws.byID[id] != nil {
 			continue
@@ -63,8 +67,10 @@ func (ws *workerSet) match(ctx context.Context, wanted map[string]bool, work fun
 		if ws.byID == nil {
 			ws.byID = map[string]*workerState{}
 		}
+
 		ctx, cancel := context.WithCancel(ctx)
 		ws.byID[id] = &workerState{cancel: cancel, stopping: stopping}
+
 		ws.running.Go(func() {
 			defer exited()
 			defer cancel()
@@ -84,12 +90,13 @@ func (s *Service) wakeUp() {
 	}
 }
 
-// supervise keeps a worker for each unfinished run of this node, and limits the space of drills. It returns when ctx has ended and the
-// workers have stopped.
+// supervise keeps a worker for each unfinished run of this node, and limits the space of drills. It
+// returns when ctx has ended and the workers have stopped.
 func (s *Service) supervise(ctx context.Context) {
 	defer s.workers.running.Wait()
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -97,10 +104,12 @@ func (s *Service) supervise(ctx context.Context) {
 		case <-ticker.C:
 		case <-s.wake:
 		}
+
 		all, err := s.store.cached()
 		if err != nil || s.proc.Phase() != api.HealthOK {
 			continue
 		}
+
 		wanted, planOf := map[string]bool{}, map[string]string{}
 		for _, p := range all {
 			for _, r := range p.runs {
@@ -115,6 +124,7 @@ func (s *Service) supervise(ctx context.Context) {
 				}
 			}
 		}
+
 		s.workers.match(ctx, wanted, func(ctx context.Context, id string) { s.work(ctx, planOf[id], id) }, s.wakeUp)
 	}
 }

@@ -53,8 +53,8 @@ func nobodyHoldsAction(group string) string {
 		api.Step("or return to the state at the cutover", "weir group takeover"+api.GroupArgument(group)))
 }
 
-// failback drives the Follower of a group for weir migrate failback. It keeps up with the newest point, and takes the group once that is
-// handed over. It is safe for concurrent use.
+// failback drives the Follower of a group for weir migrate failback. It keeps up with the newest
+// point, and takes the group once that is handed over. It is safe for concurrent use.
 type failback struct {
 	g        *group.Group
 	follower *Follower
@@ -79,8 +79,8 @@ type failbacks struct {
 	closed  bool
 }
 
-// ResumeFailback attaches the failback state to a group that is being started, and resumes an unfinished failback if the group is
-// still read-only.
+// ResumeFailback attaches the failback state to a group that is being started, and resumes an
+// unfinished failback if the group is still read-only.
 func ResumeFailback(g *group.Group) error {
 	g.Attach("failback", &failbacks{})
 	g.Attach("data of a failback", newFollower(g, g.Shared.Pins))
@@ -94,6 +94,7 @@ func ResumeFailback(g *group.Group) error {
 	if g.Shipper == nil { // replication may be on again at the next start
 		return nil
 	}
+
 	_, err := failbacksOf(g).begin(g, *from)
 	return err
 }
@@ -102,20 +103,31 @@ func ResumeFailback(g *group.Group) error {
 func (x *failbacks) begin(g *group.Group, from ident.GroupID) (*failback, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+
 	if x.closed {
 		return nil, fmt.Errorf("%w: weir is stopping", api.ErrUnavailable)
 	}
 	if x.current != nil && x.current.state() != api.FailbackFailed {
 		return x.current, nil
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
-	f := &failback{g: g, follower: FollowerOf(g), from: from, cancel: cancel, joined: make(chan struct{}), wake: make(chan struct{}, 1)}
+	f := &failback{
+		g:        g,
+		follower: FollowerOf(g),
+		from:     from,
+		cancel:   cancel,
+		joined:   make(chan struct{}),
+		wake:     make(chan struct{}, 1),
+	}
+
 	f.st = api.Failback{Group: from.String(), State: api.FailbackFilling, Began: time.Now()}
 	x.current = f
 	go func() {
 		defer close(f.joined)
 		f.run(ctx)
 	}()
+
 	return f, nil
 }
 
@@ -147,6 +159,7 @@ func (x *failbacks) Waiting() string {
 	if f == nil {
 		return ""
 	}
+
 	st := f.describe()
 	cause, advice := api.SplitObstacle(st.Error)
 	if cause == "" || st.State == api.FailbackFailed {
@@ -177,6 +190,7 @@ func (s *FailbackService) StartFailback(ctx context.Context, groupName string, i
 	if err != nil {
 		return api.Failback{}, err
 	}
+
 	if f := failbacksOf(g).get(); f != nil && f.state() != api.FailbackFailed {
 		if err := checkNoHosts(ctx, g); err != nil {
 			return api.Failback{}, err
@@ -184,14 +198,17 @@ func (s *FailbackService) StartFailback(ctx context.Context, groupName string, i
 		f.wakeUp(in.Lost)
 		return f.describe(), nil
 	}
+
 	if err := checkFailback(g); err != nil {
 		return api.Failback{}, err
 	}
+
 	ctx, end, err := g.Gate.Begin(ctx, gate.Op{Kind: gate.Failback})
 	if err != nil {
 		return api.Failback{}, err
 	}
 	defer end()
+
 	from, err := g.Home.FindRestoreSource(ctx, "", g.Path.ID())
 	if err == nil {
 		err = g.Shared.Owner.CheckRestorable(ctx, g.Home, from)
@@ -199,8 +216,10 @@ func (s *FailbackService) StartFailback(ctx context.Context, groupName string, i
 	if err != nil {
 		return api.Failback{}, err
 	}
+
 	asking, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	h, err := g.Remote.Head(asking, from)
 	if err != nil {
 		return api.Failback{}, apierr.FromCluster(err)
@@ -217,16 +236,19 @@ func (s *FailbackService) StartFailback(ctx context.Context, groupName string, i
 	if err := g.Record.Change(func(f *group.Record) { f.Failback = &from }); err != nil {
 		return api.Failback{}, err
 	}
+
 	f, err := failbacksOf(g).begin(g, from)
 	if err != nil {
 		return api.Failback{}, err
 	}
+
 	f.wakeUp(in.Lost)
 	g.Event("info", "failback.started", "group "+g.Name+" is failing back: its newest point is compared with this gateway's content")
 	return f.describe(), nil
 }
 
-// checkNoHosts refuses a command that would wait for hosts without a limit. Until the handover, they may attach again and read.
+// checkNoHosts refuses a command that would wait for hosts without a limit. Until the handover,
+// they may attach again and read.
 func checkNoHosts(ctx context.Context, g *group.Group) error {
 	release, err := g.Shared.Access.Guard(ctx, "is being failed back", g.VolumeIDs()...)
 	if err == nil {
@@ -271,15 +293,18 @@ func (s *FailbackService) StopFailback(ctx context.Context, groupName string) er
 	if st := f.describe(); st.State == api.FailbackReturning && st.Error == "" {
 		return fmt.Errorf("%w: the group was handed over, and is being taken over", api.ErrConflict)
 	}
+
 	f.cancel()
 	<-f.joined
 	if f.g.Record.Get().Act == group.ActRestore {
 		return fmt.Errorf("%w: the group was handed over, and is being taken over", api.ErrConflict)
 	}
+
 	failbacksOf(f.g).forget()
 	if err := f.g.Record.Change(func(f *group.Record) { f.Failback = nil }); err != nil {
 		return err
 	}
+
 	f.g.Event("info", "failback.stopped", "the failback of group "+f.g.Name+" was stopped; its volumes here are unchanged")
 	return f.follower.Undo(context.WithoutCancel(ctx))
 }
@@ -338,14 +363,17 @@ func (f *failback) run(ctx context.Context) {
 			f.change(func(st *api.Failback) { st.Error = api.CauseAndAdvice(err) })
 			err = nil
 		}
+
 		if err == nil {
 			f.pause(ctx)
 		}
 	}
+
 	f.fail(ctx, err)
 }
 
-// prepare saves the unsent writes before the first round. A separate copy that an earlier release has begun is continued instead.
+// prepare saves the unsent writes before the first round. A separate copy that an earlier release
+// has begun is continued instead.
 func (f *failback) prepare(ctx context.Context) error {
 	begun, err := daemon.Exists(f.g.Home.RestoringDir())
 	if err == nil && (!begun || Overwritten(f.g.Home)) {
@@ -366,20 +394,24 @@ func (f *failback) pause(ctx context.Context) {
 	}
 }
 
-// poll acts on the group's newest point. taken reports that the group has been taken over and is being reopened.
+// poll acts on the group's newest point. taken reports that the group has been taken over and is
+// being reopened.
 func (f *failback) poll(ctx context.Context) (taken bool, err error) {
 	asking, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	h, err := f.g.Remote.Head(asking, f.from)
 	cancel()
+
 	if err == nil {
 		err = f.prepare(ctx)
 	}
 	if err != nil {
 		return false, err
 	}
+
 	attached := f.g.Shared.Access.CheckNoHosts(f.g.VolumeIDs()...)
 	f.mu.Lock()
 	f.st.Holder, f.st.HandedOver, f.st.Head, f.st.Error = h.Name, h.HandedOver(), describe.Point(h.Point), ""
+
 	if attached != nil { // the command does not ask for the handover meanwhile
 		f.st.Error = api.CauseAndAdvice(attached)
 	}
@@ -392,9 +424,11 @@ func (f *failback) poll(ctx context.Context) (taken bool, err error) {
 	if !f.holder.IsZero() && f.holder != h.Gateway { // the operator's declaration was about the previous gateway
 		f.lost = false
 	}
+
 	f.holder = h.Gateway
 	lost := f.lost
 	f.mu.Unlock()
+
 	own := h.Gateway == f.g.Shared.GatewayID // an earlier attempt has already taken the group
 	switch {
 	case lost || own || h.HandedOver():
@@ -403,10 +437,12 @@ func (f *failback) poll(ctx context.Context) (taken bool, err error) {
 	case h.Point == f.at || !h.Readable.Point.IsZero() || time.Since(f.began) < failbackRound:
 		return false, nil
 	}
+
 	return false, f.round(ctx, h)
 }
 
-// holderDown returns why no handover can come from the gateway that has the group, with advice, or "".
+// holderDown returns why no handover can come from the gateway that has the group, with advice, or
+// "".
 func (f *failback) holderDown() string {
 	seen, _, _ := f.g.Cluster.LatestOf(f.from)
 	switch seen.GetContact().GetState() {
@@ -427,16 +463,18 @@ func (f *failback) round(ctx context.Context, h replicate.Head) error {
 	if err != nil {
 		return err
 	}
+
 	f.at = h.Point
 	f.change(func(st *api.Failback) {
 		st.State, st.Held, st.Fetched, st.Near = api.FailbackFollowing, describe.Point(h.Point), filled.Fetched, filled.Near
 		st.Rounds, st.Round = st.Rounds+1, time.Since(f.began).Seconds()
 	})
+
 	return nil
 }
 
-// take takes the group from holder, and reopens it from the filled directory. If another gateway took the group first, the failback
-// tracks that one from now on, and does not consider it lost.
+// take takes the group from holder, and reopens it from the filled directory. If another gateway
+// took the group first, the failback tracks that one from now on, and does not consider it lost.
 func (f *failback) take(ctx context.Context, holder ident.UUID) error {
 	before := f.state()
 	f.change(func(st *api.Failback) { st.State = api.FailbackReturning })
@@ -449,8 +487,8 @@ func (f *failback) take(ctx context.Context, holder ident.UUID) error {
 	return err
 }
 
-// fail abandons the failback, and leaves the group's own data unchanged. It sets the failed state last, because that lets another
-// failback start in the same directory.
+// fail abandons the failback, and leaves the group's own data unchanged. It sets the failed state
+// last, because that lets another failback start in the same directory.
 func (f *failback) fail(ctx context.Context, err error) {
 	g := f.g
 	defer f.change(func(st *api.Failback) { st.State, st.Error = api.FailbackFailed, err.Error() })

@@ -16,9 +16,10 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Follower brings a group back while another gateway still serves it. It keeps the restore directory at a recent point, and finally
-// has the group reopened from that directory. It writes in place if the gateway has an outdated copy of the same attached volumes.
-// Every open group has one Follower. It is safe for concurrent use, and runs one call at a time.
+// Follower brings a group back while another gateway still serves it. It keeps the restore
+// directory at a recent point, and finally has the group reopened from that directory. It writes in
+// place if the gateway has an outdated copy of the same attached volumes. Every open group has one
+// Follower. It is safe for concurrent use, and runs one call at a time.
 type Follower struct {
 	g    *group.Group
 	pins pinKeeper
@@ -56,7 +57,8 @@ func (f *Follower) Stop() error {
 	return nil
 }
 
-// Pause releases all that f holds, and leaves the files as they are. A later round reads them again.
+// Pause releases all that f holds, and leaves the files as they are. A later round reads them
+// again.
 func (f *Follower) Pause() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -96,19 +98,22 @@ func (f *Follower) do(ctx context.Context, work func(context.Context) error) err
 	return work(ctx)
 }
 
-// WritesInPlace reports whether a failback of the cluster's group from overwrites the volumes of g. Otherwise it fills a separate copy.
+// WritesInPlace reports whether a failback of the cluster's group from overwrites the volumes of g.
+// Otherwise it fills a separate copy.
 func WritesInPlace(g *group.Group, from ident.GroupID) bool {
 	return g.Path.ID() == from && g.Protector() == nil && g.Path.LocalCopy() == intercept.FullCopy
 }
 
-// Stays reports whether a failback of the cluster's group from keeps the volume v of g, if the cluster does not have all of it.
+// Stays reports whether a failback of the cluster's group from keeps the volume v of g, if the
+// cluster does not have all of it.
 func Stays(g *group.Group, from ident.GroupID, v *intercept.Volume) bool {
 	_, inFirstSync := v.FirstSync()
 	return inFirstSync && WritesInPlace(g, from)
 }
 
-// SaveUnsent saves the writes that the cluster lacks, and thereby lets later rounds write in place. snapshot may be empty. It is the
-// base of the overlays if the cluster no longer has the group's last commit.
+// SaveUnsent saves the writes that the cluster lacks, and thereby lets later rounds write in place.
+// snapshot may be empty. It is the base of the overlays if the cluster no longer has the group's
+// last commit.
 func (f *Follower) SaveUnsent(ctx context.Context, from ident.GroupID, snapshot string) (unsent api.UnsentWrites, err error) {
 	g := f.g
 	err = f.do(ctx, func(ctx context.Context) error {
@@ -116,6 +121,7 @@ func (f *Follower) SaveUnsent(ctx context.Context, from ident.GroupID, snapshot 
 			unsent = begun.Unsent
 			return nil
 		}
+
 		if !WritesInPlace(g, from) {
 			return nil
 		}
@@ -125,6 +131,7 @@ func (f *Follower) SaveUnsent(ctx context.Context, from ident.GroupID, snapshot 
 		if unsent, err = saveUnsent(ctx, g, snapshot); err != nil {
 			return err
 		}
+
 		f.closeFilesLocked()
 		if err := g.Proc.Files.RemoveAll(g.Home.RestoringDir()); err != nil {
 			return err
@@ -134,24 +141,34 @@ func (f *Follower) SaveUnsent(ctx context.Context, from ident.GroupID, snapshot 
 	return unsent, err
 }
 
-// openLocked also makes the restore directory fillable again, in case an earlier attempt has completed it.
+// openLocked also makes the restore directory fillable again, in case an earlier attempt has
+// completed it.
 func (f *Follower) openLocked(from ident.GroupID, report func(api.Progress)) error {
 	f.report = report
 	if f.restore != nil {
 		return nil
 	}
+
 	g, record := f.g, f.g.Record.Get()
 	if err := prepareDir(g.Proc.Files, g.Home.RestoringDir(), group.Record{}); err != nil {
 		return err
 	}
+
 	opt := replicate.RestoreOptions{
-		Group: from, Provider: g.Remote, Content: g.Remote, CheckSpace: spaceCheck(g.Home),
-		Gateway: g.Shared.GatewayID, GatewayName: g.Proc.CertName, Cluster: record.Cluster,
-		Dir: g.Home.RestoringDir(), Intercept: g.Home.PathOptions(),
+		Group:       from,
+		Provider:    g.Remote,
+		Content:     g.Remote,
+		CheckSpace:  spaceCheck(g.Home),
+		Gateway:     g.Shared.GatewayID,
+		GatewayName: g.Proc.CertName,
+		Cluster:     record.Cluster,
+		Dir:         g.Home.RestoringDir(),
+		Intercept:   g.Home.PathOptions(),
 		Report: func(step string, done, total int64) {
 			f.report(api.Progress{What: step, Done: done, Total: total, Unit: "bytes"})
 		},
 	}
+
 	if begun := record.InPlace; begun != nil {
 		opt.InPlace = intercept.InPlace{Over: g.Path, Kept: begun.Kept.Point}
 		opt.Keep = func(o intercept.Origin) error {
@@ -161,12 +178,13 @@ func (f *Follower) openLocked(from ident.GroupID, report func(api.Progress)) err
 		f.old = intercept.OpenOldContent(g.Proc.Files.FS(), g.Home.Dir())
 		opt.Near = f.old.ReadAt
 	}
+
 	f.restore = replicate.NewIncrementalRestore(opt)
 	return nil
 }
 
-// Advance updates the directory to the point of h, and returns the totals of all rounds. The error is rpc.ErrUnknown if retention has
-// deleted that point.
+// Advance updates the directory to the point of h, and returns the totals of all rounds. The error
+// is rpc.ErrUnknown if retention has deleted that point.
 func (f *Follower) Advance(ctx context.Context, h replicate.Head, report func(api.Progress)) (filled replicate.Filled, err error) {
 	err = f.do(ctx, func(ctx context.Context) error {
 		if f.restore == nil || f.restore.At() != h.Point {
@@ -197,8 +215,8 @@ func (f *Follower) advanceLocked(ctx context.Context, h replicate.Head, report f
 	return err
 }
 
-// KeepHostsOut returns an error that names the hosts which may have cached the outdated content. If there are none, no host can attach
-// until the group is back, or until Pause.
+// KeepHostsOut returns an error that names the hosts which may have cached the outdated content. If
+// there are none, no host can attach until the group is back, or until Pause.
 func (f *Follower) KeepHostsOut(ctx context.Context) error { return f.do(ctx, f.guardLocked) }
 
 func (f *Follower) guardLocked(ctx context.Context) (err error) {
@@ -208,8 +226,8 @@ func (f *Follower) guardLocked(ctx context.Context) (err error) {
 	return err
 }
 
-// Take takes the cluster's group from holder, fetches its last changes, and has the group reopened. The error is rpc.ErrOwned if
-// another gateway has taken it first.
+// Take takes the cluster's group from holder, fetches its last changes, and has the group reopened.
+// The error is rpc.ErrOwned if another gateway has taken it first.
 func (f *Follower) Take(ctx context.Context, from ident.GroupID, holder ident.UUID, report func(api.Progress)) error {
 	g := f.g
 	return f.do(ctx, func(ctx context.Context) error {
@@ -225,20 +243,24 @@ func (f *Follower) Take(ctx context.Context, from ident.GroupID, holder ident.UU
 		if err := recordDeletedVolumes(g, from); err != nil {
 			return err
 		}
+
 		lossAccepted, err := decideLoss(ctx, g.Home, g.Cluster.Calls, from)
 		if err != nil {
 			return err
 		}
+
 		f.restore.AcceptLoss(lossAccepted)
 		filled, err := f.restore.Finish(ctx, holder)
 		if err != nil {
 			return errors.Join(err, prepareDir(g.Proc.Files, g.Home.RestoringDir(), group.Record{}))
 		}
+
 		reportLoss(g.Home, filled)
 		hasHook, err := daemon.Exists(g.Hooks.Path(group.HookReturned))
 		if err != nil {
 			g.Proc.Log.Warn("the hook of a failback could not be checked", "error", err)
 		}
+
 		return f.reopenLocked(from, filledText(filled), func(r *group.Record) {
 			if hasHook && !slices.Contains(r.Owed, group.HookReturned) {
 				r.Owed = append(slices.Clone(r.Owed), group.HookReturned) // only now is it certain that the group comes back
@@ -247,7 +269,8 @@ func (f *Follower) Take(ctx context.Context, from ident.GroupID, holder ident.UU
 	})
 }
 
-// recordDeletedVolumes keeps the configuration from creating the volumes again that the cluster's group no longer has.
+// recordDeletedVolumes keeps the configuration from creating the volumes again that the cluster's
+// group no longer has.
 func recordDeletedVolumes(g *group.Group, from ident.GroupID) error {
 	seen, _, err := g.Cluster.LatestOf(from)
 	for _, v := range g.Path.Volumes() {
@@ -258,10 +281,12 @@ func recordDeletedVolumes(g *group.Group, from ident.GroupID) error {
 	return err
 }
 
-// reopenLocked is the point of no return. It records that the finished directory replaces the group's, together with a further change.
+// reopenLocked is the point of no return. It records that the finished directory replaces the
+// group's, together with a further change.
 func (f *Follower) reopenLocked(from ident.GroupID, summary string, change func(*group.Record)) error {
 	g := f.g
 	f.closeFilesLocked()
+
 	err := g.Record.Change(func(r *group.Record) {
 		r.Decide(group.ActRestore, from, nil)
 		r.Filled, r.Failback = summary, nil
@@ -270,6 +295,7 @@ func (f *Follower) reopenLocked(from ident.GroupID, summary string, change func(
 	if err != nil {
 		return err
 	}
+
 	f.stop()
 	g.Home.AfterOpening(f.unguard)
 	f.unguard = nil
@@ -278,7 +304,8 @@ func (f *Follower) reopenLocked(from ident.GroupID, summary string, change func(
 	return nil
 }
 
-// Release has the group reopened with the last point that has arrived completely. It needs no cluster, and the group stays read-only.
+// Release has the group reopened with the last point that has arrived completely. It needs no
+// cluster, and the group stays read-only.
 func (f *Follower) Release(ctx context.Context) error {
 	g := f.g
 	return f.do(ctx, func(ctx context.Context) error {
@@ -290,21 +317,25 @@ func (f *Follower) Release(ctx context.Context) error {
 		if err := prepareDir(g.Proc.Files, g.Home.RestoringDir(), group.Record{}); err != nil {
 			return err
 		}
+
 		inPlace := intercept.InPlace{Over: g.Path, Kept: kept.Point}
 		r, err := inPlace.BeginRestore(ctx, g.Home.RestoringDir(), g.Home.PathOptions(), kept, nil)
 		if err == nil {
 			err = r.Finish()
 		}
+
 		if err != nil {
 			f.pauseLocked()
 			return err
 		}
+
 		var added []ident.UUID // their access rules are only at the standby site
 		for _, v := range kept.Volumes {
 			if group.VolumeIn(g.Path, v.ID.String()) == nil {
 				added = append(added, v.ID.UUID)
 			}
 		}
+
 		return f.reopenLocked(kept.Point.Group, fmt.Sprintf("was released at point %s", kept.Point), func(r *group.Record) {
 			r.InPlace = &group.InPlace{Released: true}
 			r.Arrival.RulesLost = slices.Concat(r.Arrival.RulesLost, added)
@@ -312,7 +343,8 @@ func (f *Follower) Release(ctx context.Context) error {
 	})
 }
 
-// Undo removes all that was fetched, and writes the saved blocks back. Hosts see no change, because they have read the old content.
+// Undo removes all that was fetched, and writes the saved blocks back. Hosts see no change, because
+// they have read the old content.
 func (f *Follower) Undo(ctx context.Context) error {
 	return f.do(ctx, func(ctx context.Context) error {
 		f.pauseLocked()
@@ -330,30 +362,37 @@ func discardFetched(home *group.Home) error {
 	return home.Record.Change(func(r *group.Record) { r.InPlace = nil })
 }
 
-// Overwritten reports whether a failback has begun to write in place, and has been neither finished nor undone.
+// Overwritten reports whether a failback has begun to write in place, and has been neither finished
+// nor undone.
 func Overwritten(home *group.Home) bool {
 	return home.Record.Get().InPlace != nil || intercept.HasSavedBlocks(home.Proc.Files.FS(), home.Dir())
 }
 
-// undoForDecision undoes the failback of a closed group about which an operator has decided otherwise.
+// undoForDecision undoes the failback of a closed group about which an operator has decided
+// otherwise.
 func (r *restorer) undoForDecision(ctx context.Context) error {
 	f := r.home.Record.Get()
 	if f.Act == group.ActNone || f.Filled != "" || !Overwritten(r.home) {
 		return nil
 	}
+
 	r.report("undoing the failback of group "+r.home.Name, nil)
 	defer r.report("", nil)
+
 	if err := discardFetched(r.home); err != nil {
 		return err
 	}
+
 	path, err := intercept.Open(r.home.Dir(), r.home.PathOptions())
 	if err == nil {
 		err = path.UndoInPlace(ctx)
 		_ = path.Close() // it is fenced
 	}
+
 	if err != nil && f.Act == group.ActRestore && ctx.Err() == nil { // the restore does not need the old content
 		r.home.Event("warning", "failback.failed", fmt.Sprintf("the failback of group %s cannot be undone: %v", r.home.Name, err))
 		return nil
 	}
+
 	return err
 }

@@ -11,9 +11,11 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// InspectImages describes the disks on which a restore is to continue. paths maps volume names to disks. It changes nothing, and
-// returns intercept.ErrImage or intercept.ErrInUse for a disk that cannot become a volume. The images of the volumes in own may be in
-// use, because the restore closes them. Only a trusted device may be larger than its volume, because a machine may have used all of it.
+// InspectImages describes the disks on which a restore is to continue. paths maps volume names to
+// disks. It changes nothing, and returns intercept.ErrImage or intercept.ErrInUse for a disk that
+// cannot become a volume. The images of the volumes in own may be in use, because the restore
+// closes them. Only a trusted device may be larger than its volume, because a machine may have used
+// all of it.
 func InspectImages(paths map[string]string, own []*intercept.Volume, trusted bool) ([]chain.Image, error) {
 	var images []chain.Image
 	for _, name := range slices.Sorted(maps.Keys(paths)) {
@@ -28,6 +30,7 @@ func InspectImages(paths map[string]string, own []*intercept.Volume, trusted boo
 		image.MayBeLarger = trusted && isBlockDevice(paths[name])
 		images = append(images, image)
 	}
+
 	return images, nil
 }
 

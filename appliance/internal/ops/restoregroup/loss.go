@@ -16,16 +16,18 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// A restore may give up unreadable points, and volumes that are in their first sync, only by force or if the gateway that has them is
-// down. That is recorded before the group is taken, because this gateway is its holder afterwards.
+// A restore may give up unreadable points, and volumes that are in their first sync, only by force
+// or if the gateway that has them is down. That is recorded before the group is taken, because this
+// gateway is its holder afterwards.
 
 // heldBy reports whether the named gateway has a group, and has not given it up.
 func heldBy(g *rpc.GroupStatus, gateway string) bool {
 	return g.GetGatewayName() == gateway && !describe.HasLeft(g)
 }
 
-// OwnHead returns the newest point of a cluster's group that this gateway holds, so that its restore is no move. It returns zero for any
-// other group, and for one that an abandoned restore may have taken.
+// OwnHead returns the newest point of a cluster's group that this gateway holds, so that its
+// restore is no move. It returns zero for any other group, and for one that an abandoned restore
+// may have taken.
 func OwnHead(home *group.Home, from ident.GroupID) ident.Point {
 	seen, _, _ := home.Cluster.LatestOf(from)
 	if !heldBy(seen, home.Proc.CertName) || slices.Contains(home.Shared.File.Get().Unrestored, from) {
@@ -35,16 +37,19 @@ func OwnHead(home *group.Home, from ident.GroupID) ident.Point {
 	return head
 }
 
-// decideLoss durably sets Record.LossAccepted for a group that another gateway holds, and returns it.
+// decideLoss durably sets Record.LossAccepted for a group that another gateway holds, and returns
+// it.
 func decideLoss(ctx context.Context, home *group.Home, calls rpc.ProviderClient, from ident.GroupID) (ident.Point, error) {
 	st, err := calls.Status(ctx, &rpc.StatusRequest{Only: from.UUID[:]})
 	if err != nil {
 		return ident.Point{}, fmt.Errorf("asking for group %s: %w", from, err)
 	}
+
 	seen, recorded := cluster.GroupByID(st, from.String()), home.Record.Get().LossAccepted
 	if heldBy(seen, home.Proc.CertName) {
 		return recorded, nil
 	}
+
 	var accepted ident.Point
 	holderDown := !api.Failover{Contact: seen.GetContact().GetState()}.NeedsForce()
 	if holderDown || describe.FailedOver(seen) {
@@ -68,9 +73,11 @@ func reportLoss(home *group.Home, f replicate.Filled) {
 		loss = append(loss, fmt.Sprintf("the group continues from point %d. The later points up to %d cannot be read at the provider, so their writes are lost",
 			f.Point.End, f.Unreadable.End))
 	}
+
 	for _, name := range f.LeftOut {
 		loss = append(loss, "volume "+name+" is left out, because its first sync was not complete. Only the group's former gateway has all of it")
 	}
+
 	home.RestoreLoss.Store(&loss)
 	for _, text := range loss {
 		home.Event("warning", "group.restore_loss", "restoring group "+home.Name+": "+text)

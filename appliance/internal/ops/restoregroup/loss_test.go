@@ -26,14 +26,15 @@ func (c oneGroup) Status(context.Context, *rpc.StatusRequest, ...grpc.CallOption
 	return &rpc.StatusReply{Groups: []*rpc.GroupStatus{c.status}}, nil
 }
 
-// The decision depends on the gateway from which the group is taken, and stands after a restart. testdata/loss-accepted.json is a record of
-// release 0.7.0.
+// The decision depends on the gateway from which the group is taken, and stands after a restart.
+// testdata/loss-accepted.json is a record of release 0.7.0.
 func TestLossIsDecidedBeforeTheGroupIsTaken(t *testing.T) {
 	var record group.Record
 	fixture, err := os.ReadFile("testdata/loss-accepted.json")
 	if err := errors.Join(err, json.Unmarshal(fixture, &record)); err != nil || record.LossAccepted.End != 124 {
 		t.Fatalf("%+v, %v", record, err)
 	}
+
 	head, other := record.LossAccepted, ident.NewUUID()
 	for name, c := range map[string]struct {
 		holder  ident.UUID

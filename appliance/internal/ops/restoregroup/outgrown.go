@@ -44,17 +44,20 @@ func checkNotOutgrown(volumes []chain.VolumeState, images []chain.Image, paths m
 		if i < 0 || image.Size <= volumes[i].Size {
 			continue
 		}
+
 		path := paths[image.Name]
 		end, err := contentEnd(path, volumes[i].Size, image.Size)
 		if err != nil {
 			return fmt.Errorf("%w: reading the layout of %s: %w", intercept.ErrImage, path, err)
 		}
+
 		if end > volumes[i].Size {
 			return fmt.Errorf("%w: the partitions or file systems on %s take %d bytes, but volume %s has only %d. The disk is unchanged. Keep the "+
 				"machine running on it; %s", intercept.ErrImage, path, end, image.Name, volumes[i].Size,
 				api.Step("or, to serve all of it as a new volume, run", "weir volume create NAME --adopt "+shell.Word(path)))
 		}
 	}
+
 	return nil
 }
 
@@ -70,14 +73,15 @@ func (d diskView) ReadAt(p []byte, off int64) error {
 	return err
 }
 
-// contentEnd returns the offset at which the partitions, file systems and logical volumes of a disk end, or 0 if it has none that
-// Weir knows.
+// contentEnd returns the offset at which the partitions, file systems and logical volumes of a disk
+// end, or 0 if it has none that Weir knows.
 func contentEnd(path string, volumeSize, size int64) (int64, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return 0, err
 	}
 	defer file.Close()
+
 	disk := diskView{file}
 	if table, err := layout.ReadTable(disk, size); err != nil || len(table.Types) > 0 {
 		return table.End, err
@@ -85,18 +89,22 @@ func contentEnd(path string, volumeSize, size int64) (int64, error) {
 	if end, err := luksEnd(disk, volumeSize, size); err != nil || end > 0 {
 		return end, err
 	}
+
 	end, err := btrfsEnd(disk)
 	if err != nil || end > 0 {
 		return end, err
 	}
+
 	for _, replay := range []bool{false, true} { // only the first lists doubtful file systems, and only the second logical volumes
 		found, err := layout.Find(disk, size, replay, nil)
 		if err != nil {
 			return 0, err
 		}
+
 		for _, system := range found.Systems {
 			system.OnVolume(0, system.Size(), func(_, off, n int64) { end = max(end, off+n) })
 		}
+
 		for _, volume := range found.Images {
 			if volume.Why != "" {
 				continue
@@ -106,6 +114,7 @@ func contentEnd(path string, volumeSize, size int64) (int64, error) {
 			}
 		}
 	}
+
 	return end, nil
 }
 
@@ -123,7 +132,8 @@ func btrfsEnd(disk diskView) (int64, error) {
 	return int64(binary.LittleEndian.Uint64(b[deviceBytes:])), nil
 }
 
-// luksEnd returns size if the device is encrypted with LUKS and has data beyond volumeSize, and otherwise 0. LUKS records no size.
+// luksEnd returns size if the device is encrypted with LUKS and has data beyond volumeSize, and
+// otherwise 0. LUKS records no size.
 func luksEnd(disk diskView, volumeSize, size int64) (int64, error) {
 	b := make([]byte, 1<<20)
 	if err := disk.ReadAt(b, 0); err != nil || !bytes.HasPrefix(b, []byte("LUKS\xba\xbe")) {

@@ -15,6 +15,7 @@ import (
 // A volume of 8 MiB is on a disk of 12 MiB. The content was laid out for either size.
 func TestOutgrownDiskIsRefused(t *testing.T) {
 	testenv.Need(t, "sfdisk", "mkfs.ext4", "mkfs.btrfs", "cryptsetup")
+
 	volumes := []chain.VolumeState{{Name: "v", Size: 20 << 20}}
 	images := []chain.Image{{Name: "v", Size: 24 << 20}}
 	for _, format := range []string{

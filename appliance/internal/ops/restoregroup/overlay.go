@@ -9,8 +9,9 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// overlay is a qcow2 image that holds some ranges of a volume, as specified in QEMU's docs/interop/qcow2.rst. Weir writes it itself,
-// because a gateway need not have QEMU, and because a pair mirrors only the gateway's own writes.
+// overlay is a qcow2 image that holds some ranges of a volume, as specified in QEMU's
+// docs/interop/qcow2.rst. Weir writes it itself, because a gateway need not have QEMU, and because
+// a pair mirrors only the gateway's own writes.
 type overlay struct {
 	size    int64  // of the volume
 	backing string // the name of the raw file with the other content; empty: zeroes
@@ -36,7 +37,8 @@ func (o overlay) clusterBits() int {
 	return bits
 }
 
-// writeTo writes the header, the L1 table, each L2 table followed by its data, and the reference counts.
+// writeTo writes the header, the L1 table, each L2 table followed by its data, and the reference
+// counts.
 func (o overlay) writeTo(f io.WriterAt) error {
 	be := binary.BigEndian
 	cluster := int64(1) << o.clusterBits()
@@ -48,6 +50,7 @@ func (o overlay) writeTo(f io.WriterAt) error {
 		end += cluster
 		return err
 	}
+
 	var next, table, tableEnd int64
 	buf := make([]byte, cluster)
 	for _, r := range o.ranges {
@@ -58,6 +61,7 @@ func (o overlay) writeTo(f io.WriterAt) error {
 					return err
 				}
 			}
+
 			data := buf[:min(cluster, o.size-next)]
 			err := o.read(data, next)
 			if err == nil && !leaf.IsZero(data) {
@@ -68,17 +72,21 @@ func (o overlay) writeTo(f io.WriterAt) error {
 			}
 		}
 	}
+
 	tableClusters, err := writeRefcounts(f, end/cluster, cluster)
 	if err != nil {
 		return err
 	}
+
 	header := append(make([]byte, qcow2BackingAt), o.backing...)
 	copy(header, "QFI\xfb\x00\x00\x00\x03")
+
 	if o.backing != "" {
 		be.PutUint64(header[8:], qcow2BackingAt)
 		be.PutUint32(header[16:], uint32(len(o.backing)))
 		copy(header[qcow2HeaderBytes:], "\xe2\x79\x2a\xca\x00\x00\x00\x03raw") // the extension with the backing file's format
 	}
+
 	be.PutUint32(header[20:], uint32(o.clusterBits()))
 	be.PutUint64(header[24:], uint64(o.size))
 	be.PutUint32(header[36:], uint32(l1Entries))
@@ -91,7 +99,8 @@ func (o overlay) writeTo(f io.WriterAt) error {
 	return err
 }
 
-// writeRefcounts appends the refcount table and its blocks to an image of used clusters. They also count themselves.
+// writeRefcounts appends the refcount table and its blocks to an image of used clusters. They also
+// count themselves.
 func writeRefcounts(f io.WriterAt, used, cluster int64) (tableClusters int64, _ error) {
 	perBlock := cluster / 2
 	var blocks int64
@@ -99,6 +108,7 @@ func writeRefcounts(f io.WriterAt, used, cluster int64) (tableClusters int64, _ 
 		blocks++
 		tableClusters = divideUp(8*blocks, cluster)
 	}
+
 	var table []byte
 	for i := range blocks {
 		counts := make([]byte, cluster)
@@ -111,6 +121,7 @@ func writeRefcounts(f io.WriterAt, used, cluster int64) (tableClusters int64, _ 
 		}
 		table = binary.BigEndian.AppendUint64(table, uint64(at))
 	}
+
 	_, err := f.WriteAt(table, used*cluster)
 	return tableClusters, err
 }

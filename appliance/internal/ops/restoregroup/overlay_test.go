@@ -12,14 +12,20 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// QEMU accepts the overlays, and reads the saved ranges from them. The largest volume needs larger clusters.
+// QEMU accepts the overlays, and reads the saved ranges from them. The largest volume needs larger
+// clusters.
 func TestOverlay(t *testing.T) {
 	testenv.Need(t, "qemu-img", "qemu-io")
+
 	for _, size := range []int64{16<<20 + 512, 9 << 40} {
-		o := overlay{size: size, read: func(p []byte, _ int64) error {
-			copy(p, bytes.Repeat([]byte{7}, len(p)))
-			return nil
-		}}
+		o := overlay{
+			size: size,
+			read: func(p []byte, _ int64) error {
+				copy(p, bytes.Repeat([]byte{7}, len(p)))
+				return nil
+			},
+		}
+
 		o.ranges.Add(8192, 9<<20)
 		o.ranges.Add(size-512, 512)
 		f, err := os.Create(filepath.Join(t.TempDir(), "overlay"))
@@ -29,6 +35,7 @@ func TestOverlay(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, command := range [][]string{
 			{"qemu-img", "check"},
 			{"qemu-io", "-c", "read -P 0 0 8k", "-c", "read -P 7 8k 9M", "-c", "read -P 0 10M 1M", "-c", fmt.Sprintf("read -P 7 %d 512", size-512)},

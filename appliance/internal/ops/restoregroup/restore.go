@@ -32,9 +32,10 @@ import (
 
 const restoreRetry = 2 * time.Second
 
-// restorer replaces the directory of a closed group with one that it fills from the cluster. It fills NAME.restoring, renames NAME
-// to a branch, renames the new directory to NAME, and updates the record. The directories and the record are its only state, so an
-// interrupted restore resumes at any step.
+// restorer replaces the directory of a closed group with one that it fills from the cluster. It
+// fills NAME.restoring, renames NAME to a branch, renames the new directory to NAME, and updates
+// the record. The directories and the record are its only state, so an interrupted restore resumes
+// at any step.
 type restorer struct {
 	home   *group.Home
 	proc   *daemon.Process
@@ -57,8 +58,8 @@ func (r takingRemote) OpenSession(ctx context.Context, q replicate.SessionReques
 	return s, err
 }
 
-// RestoreIfDecided carries out a restore that the record of a closed group asks for. It is called before the group is opened.
-// The caller passes the lost blocks to ReportLost.
+// RestoreIfDecided carries out a restore that the record of a closed group asks for. It is called
+// before the group is opened. The caller passes the lost blocks to ReportLost.
 func RestoreIfDecided(ctx context.Context, home *group.Home, report func(what string, p *api.Progress)) ([]replicate.LostBlocks, error) {
 	r := &restorer{home: home, proc: home.Proc, report: report}
 	if err := r.undoForDecision(ctx); err != nil {
@@ -69,25 +70,29 @@ func RestoreIfDecided(ctx context.Context, home *group.Home, report func(what st
 	return r.lost, err
 }
 
-// run retries the restore until it succeeds, an operator cancels it, or ctx ends. After a permanent error the group stays as it was,
-// and an event gives the reason.
+// run retries the restore until it succeeds, an operator cancels it, or ctx ends. After a permanent
+// error the group stays as it was, and an event gives the reason.
 func (r *restorer) run(ctx context.Context) error {
 	f := r.home.Record.Get()
 	if f.Act != group.ActRestore && f.Act != group.ActCancel {
 		return nil
 	}
+
 	attempt, stop := r.untilCanceled(ctx)
 	defer stop()
+
 	if done, err := r.finishRestore(); err != nil || done {
 		return err
 	}
 	if done, err := r.useFilled(ctx); err != nil || done {
 		return err
 	}
+
 	for {
 		if done, err := r.finishRestore(); err != nil || done {
 			return err
 		}
+
 		if r.canceled() {
 			r.report("", nil)
 			r.home.Event("warning", "group.restore_failed", CanceledText(r.home.Name, f.From))
@@ -96,9 +101,11 @@ func (r *restorer) run(ctx context.Context) error {
 			}
 			return Abandon(r.home)
 		}
+
 		stopWatching := r.watchOutage(attempt)
 		done, err := r.restore(attempt)
 		stopWatching()
+
 		switch {
 		case err == nil:
 			r.home.Event("info", "group.restored", fmt.Sprintf("group %s %s", r.home.Name, done))
@@ -125,6 +132,7 @@ func (r *restorer) run(ctx context.Context) error {
 			r.home.Event("error", "group.restore_failed", text)
 			return Abandon(r.home)
 		}
+
 		r.home.Event("warning", "group.restoring", fmt.Sprintf("restoring group %s: %v; trying again", r.home.Name, err))
 		r.reportObstacle(obstacleText(err))
 		_ = backoff.Sleep(attempt, restoreRetry) // the loop checks for both causes
@@ -138,7 +146,8 @@ func (r *restorer) reportObstacle(obstacle string) {
 	r.report(what+" is held up: "+obstacle, &api.Progress{What: what, Waiting: obstacle})
 }
 
-// watchOutage reports an unreachable cluster until stop is called, because the calls of an attempt wait for the cluster instead of failing.
+// watchOutage reports an unreachable cluster until stop is called, because the calls of an attempt
+// wait for the cluster instead of failing.
 func (r *restorer) watchOutage(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
@@ -149,6 +158,7 @@ func (r *restorer) watchOutage(ctx context.Context) (stop func()) {
 			}
 		}
 	})
+
 	return func() {
 		cancel()
 		watching.Wait()
@@ -169,7 +179,8 @@ func obstacleText(err error) string {
 
 func (r *restorer) canceled() bool { return r.home.Record.Get().Act == group.ActCancel }
 
-// untilCanceled returns a context that also ends when an operator cancels the restore. The caller must call stop.
+// untilCanceled returns a context that also ends when an operator cancels the restore. The caller
+// must call stop.
 func (r *restorer) untilCanceled(ctx context.Context) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
@@ -184,7 +195,8 @@ func (r *restorer) untilCanceled(ctx context.Context) (_ context.Context, stop f
 	}
 }
 
-// Abandon removes the decision to restore a closed group, and what the restore has fetched. The group's own directory is unchanged.
+// Abandon removes the decision to restore a closed group, and what the restore has fetched. The
+// group's own directory is unchanged.
 func Abandon(home *group.Home) error {
 	from := home.Record.Get().From
 	if own, _ := intercept.GroupIn(home.Dir()); own != from { // a directory that cannot be read does not have the group either
@@ -199,7 +211,8 @@ func Abandon(home *group.Home) error {
 	})
 }
 
-// CanceledText says what it means that the restore of the cluster's group from into the named group was canceled.
+// CanceledText says what it means that the restore of the cluster's group from into the named group
+// was canceled.
 func CanceledText(name string, from ident.GroupID) string {
 	return api.Step("the restore of group "+name+" was canceled, and its volumes here are unchanged. If the restore had already taken the group from another gateway, "+
 		"nothing protects it now; restore again with --from "+from.String()+", or run at that gateway", "weir group takeover GROUP")
@@ -215,7 +228,8 @@ func (r *restorer) failureText(err error) string {
 	return fmt.Sprintf("group %s was not restored, and its volumes are unchanged: %v", r.home.Name, err)
 }
 
-// isPermanent reports whether a retry cannot succeed, or would fetch everything again only to fill the disk.
+// isPermanent reports whether a retry cannot succeed, or would fetch everything again only to fill
+// the disk.
 func isPermanent(err error) bool {
 	if vfs.IsNoSpace(err) {
 		return true
@@ -229,37 +243,55 @@ func isPermanent(err error) bool {
 	return false
 }
 
-// restore fills a new directory, sets the old one aside as a branch, and puts the new one in its place. It returns a summary for
-// users.
+// restore fills a new directory, sets the old one aside as a branch, and puts the new one in its
+// place. It returns a summary for users.
 func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	f := r.home.Record.Get()
 	dir := r.home.RestoringDir()
 	if err := prepareDir(r.proc.Files, dir, f); err != nil {
 		return "", err
 	}
+
 	client, hangUp, err := r.home.Cluster.Dial(&r.home.Traffic)
 	if err != nil {
 		return "", err
 	}
 	defer hangUp()
+
 	remote := replicate.NewRemote(client)
 	remote.Ballot = r.proc.HeldBallot
 	lossAccepted, err := decideLoss(ctx, r.home, rpc.NewProviderClient(client), f.From)
 	if err != nil {
 		return "", err
 	}
+
 	adoption := !f.Holder.IsZero() && len(f.Disks) == 0 // it loses nothing, because the machine's disks have all data
 	taking := takingRemote{remote, &r.taken, f.Holder}
 	opt := replicate.RestoreOptions{
-		Group: f.From, Provider: taking, Content: remote,
-		Gateway: r.home.Shared.GatewayID, GatewayName: r.proc.CertName, Cluster: f.Cluster, Dir: dir, Intercept: r.home.PathOptions(),
-		NamesInUse: r.home.Shared.Owner.NamesInUse(r.home), TrustImages: f.TrustDisks, CheckSpace: spaceCheck(r.home),
-		Force: f.Force || adoption, LossAccepted: lossAccepted,
+		Group:        f.From,
+		Provider:     taking,
+		Content:      remote,
+		Gateway:      r.home.Shared.GatewayID,
+		GatewayName:  r.proc.CertName,
+		Cluster:      f.Cluster,
+		Dir:          dir,
+		Intercept:    r.home.PathOptions(),
+		NamesInUse:   r.home.Shared.Owner.NamesInUse(r.home),
+		TrustImages:  f.TrustDisks,
+		CheckSpace:   spaceCheck(r.home),
+		Force:        f.Force || adoption,
+		LossAccepted: lossAccepted,
 		Report: func(step string, done, total int64) {
 			step = "restoring group " + r.home.Name + ": " + step
-			r.report(fmt.Sprintf("%s, %d of %d MiB", step, done>>20, total>>20), &api.Progress{What: step, Done: done, Total: total, Unit: "bytes"})
+			r.report(fmt.Sprintf("%s, %d of %d MiB", step, done>>20, total>>20), &api.Progress{
+				What:  step,
+				Done:  done,
+				Total: total,
+				Unit:  "bytes",
+			})
 		},
 	}
+
 	var filled replicate.Filled
 	if len(f.Disks) > 0 {
 		opt.Provider = fittingRemote{taking, f.Disks}
@@ -272,9 +304,11 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 		filled, err = replicate.Restore(ctx, opt)
 		done = filledText(filled)
 	}
+
 	if err != nil {
 		return "", err
 	}
+
 	r.lost = filled.Lost
 	if !adoption {
 		reportLoss(r.home, filled)
@@ -285,16 +319,19 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	if err := r.putInPlace(); err != nil {
 		return "", err
 	}
+
 	r.purgeReplaced(ctx, f.From)
 	return done, nil
 }
 
-// continueOnDisks makes the disks, which it gets by volume, the group's volumes. It also returns a summary for users.
+// continueOnDisks makes the disks, which it gets by volume, the group's volumes. It also returns a
+// summary for users.
 func (r *restorer) continueOnDisks(ctx context.Context, opt replicate.RestoreOptions, disks map[string]string) (_ replicate.Filled, summary string, err error) {
 	opt.Images, err = InspectImages(disks, nil, opt.TrustImages)
 	if err != nil {
 		return replicate.Filled{}, "", err
 	}
+
 	reserved := r.home.Record.Get().Reserved
 	opt.Holds = func(p ident.Point, v chain.VolumeState) (replicate.Held, bool) {
 		if content, ok := reserved.Unwritten(disks[v.Name], v); ok {
@@ -302,22 +339,27 @@ func (r *restorer) continueOnDisks(ctx context.Context, opt replicate.RestoreOpt
 		}
 		return replicate.Held{Point: p, State: v.State}, disk.Unwritten(disks[v.Name], p, v)
 	}
+
 	done, err := replicate.Continue(ctx, opt, disks)
 	if err != nil {
 		return replicate.Filled{}, "", err
 	}
+
 	if done.NoHashes != nil {
 		r.home.Event("warning", "group.unverified", fmt.Sprintf("the disks of group %s cannot be checked against their recovery point, "+
 			"so any damage in them will be replicated: %v", r.home.Name, done.NoHashes))
 	}
+
 	if len(done.Unverified) == 0 {
 		return done.Filled, fmt.Sprintf("continues on its disks after point %s; reads are checked against the hashes of the point that they hold", done.Point), nil
 	}
+
 	return done.Filled, fmt.Sprintf("continues with the content of its disks, because a machine may have written to those of %s; the differences from point %s are sent next",
 		strings.Join(done.Unverified, ", "), done.Point), nil
 }
 
-// spaceCheck returns the check that keeps a restore out of the reserve of the gateway's file system.
+// spaceCheck returns the check that keeps a restore out of the reserve of the gateway's file
+// system.
 func spaceCheck(home *group.Home) func(n int64) error {
 	return func(n int64) error { return freeSpace(home).Check("the restore", n) }
 }
@@ -330,8 +372,9 @@ func freeSpace(home *group.Home) reserve.Space {
 	return space
 }
 
-// prepareDir makes the restore directory fillable. Blocks from an earlier attempt are reused by hash, so only the checkpoint, which
-// makes the directory a group, is removed. A restore that continues on existing disks cannot reuse them, and removes everything.
+// prepareDir makes the restore directory fillable. Blocks from an earlier attempt are reused by
+// hash, so only the checkpoint, which makes the directory a group, is removed. A restore that
+// continues on existing disks cannot reuse them, and removes everything.
 func prepareDir(files durable.Files, dir string, f group.Record) error {
 	if len(f.Disks) > 0 {
 		return files.RemoveAll(dir)
@@ -351,33 +394,39 @@ func (r *restorer) useFilled(ctx context.Context) (done bool, err error) {
 	if filled, err := intercept.GroupIn(r.home.RestoringDir()); err != nil || filled != f.From {
 		return false, r.home.Record.Change(func(f *group.Record) { f.Filled, f.InPlace = "", nil })
 	}
+
 	if f.InPlace != nil {
 		err = r.takeBases()
 	} else {
 		err = r.putAside()
 	}
+
 	if err != nil {
 		return false, err
 	}
 	if err := r.putInPlace(); err != nil {
 		return false, err
 	}
+
 	r.home.Event("info", "group.restored", fmt.Sprintf("group %s %s", r.home.Name, f.Filled))
 	if f.InPlace == nil {
 		r.purgeReplaced(ctx, f.From)
 		err = r.home.RemoveEmptyBranches()
 	}
+
 	return true, err
 }
 
-// purgeReplaced deletes the cluster's record of another group that a restore has set aside, if that group was empty.
+// purgeReplaced deletes the cluster's record of another group that a restore has set aside, if that
+// group was empty.
 func (r *restorer) purgeReplaced(ctx context.Context, restored ident.GroupID) {
 	if b := r.home.Record.Get().Branches; len(b) > 0 && b[len(b)-1].Group != restored {
 		r.home.PurgeIfEmpty(ctx, b[len(b)-1].Group)
 	}
 }
 
-// takeBases completes a directory that was filled in place, and moves the rest of the outdated group out of the way.
+// takeBases completes a directory that was filled in place, and moves the rest of the outdated
+// group out of the way.
 func (r *restorer) takeBases() error {
 	files := r.proc.Files
 	if err := intercept.MoveBases(files.FS(), r.home.Dir(), r.home.RestoringDir()); err != nil {
@@ -416,10 +465,12 @@ func (r *restorer) recordRestored() error {
 		f.LossAccepted = ident.Point{}
 		f.Reserved = nil
 		f.Holder, f.Placing = ident.UUID{}, false
+
 		if released { // the group stays read-only
 			f.Act, f.From = group.ActNone, ident.GroupID{}
 			return
 		}
+
 		f.Act, f.ReadOnly = group.ActRestored, nil
 		if len(f.Disks) > 0 && committed.IsZero() {
 			f.Act = group.ActOverwrite
@@ -427,13 +478,15 @@ func (r *restorer) recordRestored() error {
 	})
 }
 
-// finishRestore completes a restore that was interrupted after it had set the old directory aside. The new directory is complete at
-// that stage. Starting over instead could fail and leave no group at all, or would set the new directory aside as a second branch.
+// finishRestore completes a restore that was interrupted after it had set the old directory aside.
+// The new directory is complete at that stage. Starting over instead could fail and leave no group
+// at all, or would set the new directory aside as a second branch.
 func (r *restorer) finishRestore() (done bool, err error) {
 	there, err := daemon.Exists(r.home.Dir())
 	if err != nil || there && !r.home.Record.Get().Placing {
 		return false, err
 	}
+
 	if !there {
 		if filled, err := intercept.GroupIn(r.home.RestoringDir()); err != nil || filled != r.home.Record.Get().From {
 			return false, nil // there never was a group
@@ -442,20 +495,23 @@ func (r *restorer) finishRestore() (done bool, err error) {
 			return false, err
 		}
 	}
+
 	if err := r.recordRestored(); err != nil {
 		return false, err
 	}
+
 	r.home.Event("info", "group.restored", fmt.Sprintf("group %s was restored; the gateway had stopped before it could put the data in place", r.home.Name))
 	return true, nil
 }
 
-// putAside renames the group's directory, if it exists, to preserve uncommitted writes. It records the new name first, so that a
-// crash cannot lose it.
+// putAside renames the group's directory, if it exists, to preserve uncommitted writes. It records
+// the new name first, so that a crash cannot lose it.
 func (r *restorer) putAside() error {
 	there, err := daemon.Exists(r.home.Dir())
 	if err != nil || !there {
 		return err
 	}
+
 	now := time.Now().UTC()
 	b := group.Branch{Name: group.BranchName(r.home.Name, now), At: now}
 	if r := r.home.Record.Get().ReadOnly; r != nil {
@@ -464,6 +520,7 @@ func (r *restorer) putAside() error {
 	if b.Group, err = intercept.GroupIn(r.home.Dir()); err != nil {
 		r.proc.Log.Warn("the group that was moved aside cannot be read", "reason", err)
 	}
+
 	err = r.home.Record.Change(func(f *group.Record) { f.Branches = append(slices.Clone(f.Branches), b) })
 	if err != nil {
 		return err

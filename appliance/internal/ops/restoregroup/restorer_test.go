@@ -40,7 +40,8 @@ func TestFailbackOutlivesAPoint(t *testing.T) {
 	}
 }
 
-// A restore that was interrupted after setting the old group aside resumes with the data it had fetched, and remembers the old group.
+// A restore that was interrupted after setting the old group aside resumes with the data it had
+// fetched, and remembers the old group.
 func TestRestoreCutOff(t *testing.T) {
 	t.Run("between the renames", func(t *testing.T) { testRestoreCutOff(t, (*restorer).putAside) })
 	t.Run("after both renames", func(t *testing.T) {
@@ -57,6 +58,7 @@ func testRestoreCutOff(t *testing.T, untilCrash func(*restorer) error) {
 	if err := g.Record.Change(func(f *group.Record) { f.Act, f.From = group.ActRestore, filled.ID() }); err != nil {
 		t.Fatal(err)
 	}
+
 	r := &restorer{home: g, proc: g.Proc}
 	if done, err := r.finishRestore(); done || err != nil {
 		t.Fatalf("with the group in its place: %v, %v", done, err)
@@ -64,10 +66,12 @@ func testRestoreCutOff(t *testing.T, untilCrash func(*restorer) error) {
 	if err := untilCrash(r); err != nil {
 		t.Fatal(err)
 	}
+
 	next := mainHome(t, g.Proc.Config.Data) // the state that the next process finds
 	if _, err := RestoreIfDecided(t.Context(), next, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	path, err := g.OpenPath()
 	if err != nil {
 		t.Fatal(err)
@@ -106,7 +110,13 @@ func mainHome(t *testing.T, dir string) *group.Home {
 	t.Helper()
 	c := config.Default()
 	c.Data, c.LogBudget = dir, 256<<20
-	shared := group.NewShared(&daemon.Process{Config: c, Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}, nil, nil, nil, nil, nil)
+
+	shared := group.NewShared(&daemon.Process{
+		Config:  c,
+		Log:     slog.New(slog.DiscardHandler),
+		Journal: admin.NewJournal(),
+	}, nil, nil, nil, nil, nil)
+
 	if err := shared.Open(); err != nil {
 		t.Fatal(err)
 	}
@@ -119,6 +129,7 @@ func createPath(t *testing.T, home *group.Home, dir, volume string) *intercept.G
 	if err := os.MkdirAll(home.Shared.GroupDir(""), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	path, err := intercept.Create(home.Shared.GroupDir(dir), home.PathOptions())
 	if err != nil {
 		t.Fatal(err)

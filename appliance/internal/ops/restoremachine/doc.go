@@ -1,5 +1,5 @@
-// Package restoremachine puts a protected machine back to a recovery point, on request at a gateway of its site. No call of the cluster
-// leads here, so no other site can overwrite a machine.
+// Package restoremachine puts a protected machine back to a recovery point, on request at a gateway
+// of its site. No call of the cluster leads here, so no other site can overwrite a machine.
 //
 // The restore of a VM has these steps:
 //
@@ -11,11 +11,15 @@
 //  5. A round copies the written ranges, without sending them again or raising the ransomware alert. Then the record is removed.
 //  6. Package protection compares the blocks that step 3 has skipped. The point stays pinned until they are found equal.
 //
-// Until the guard is removed, the group's gate refuses the operations after which the restore could not be finished.
+// Until the guard is removed, the group's gate refuses the operations after which the restore could
+// not be finished.
 //
-// A rescue system writes the disks of a server itself, so the gateway only names the undo snapshot and does step 5.
+// A rescue system writes the disks of a server itself, so the gateway only names the undo snapshot
+// and does step 5.
 //
-// A worker continues from the record after an interruption or a restart. It writes only to a VM that has the guard, or whose images are
-// still those of the undo snapshot. The safety of a half-restored VM depends on the guard alone: if the record is lost, repeating the
-// request finishes the restore. A worker always compares the images in full. docs/formats/restore.md specifies the record.
+// A worker continues from the record after an interruption or a restart. It writes only to a VM
+// that has the guard, or whose images are still those of the undo snapshot. The safety of a
+// half-restored VM depends on the guard alone: if the record is lost, repeating the request
+// finishes the restore. A worker always compares the images in full. docs/formats/restore.md
+// specifies the record.
 package restoremachine

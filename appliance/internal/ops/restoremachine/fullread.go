@@ -21,11 +21,20 @@ type situation struct {
 }
 
 func (q *request) situation() situation {
-	return situation{compareFirst: q.CompareFirst, incomplete: q.plan.Guarded || q.record.Torn, damaged: len(q.damaged) > 0, saves: q.save,
-		running: q.plan.Running, takenOver: q.record.Target.Returned, haltError: q.plan.HaltError, serverCopy: len(q.machine.source.Names) > 0}
+	return situation{
+		compareFirst: q.CompareFirst,
+		incomplete:   q.plan.Guarded || q.record.Torn,
+		damaged:      len(q.damaged) > 0,
+		saves:        q.save,
+		running:      q.plan.Running,
+		takenOver:    q.record.Target.Returned,
+		haltError:    q.plan.HaltError,
+		serverCopy:   len(q.machine.source.Names) > 0,
+	}
 }
 
-// whyNoBaseline returns why the restore cannot rely on its undo snapshot for the content of the images, or "".
+// whyNoBaseline returns why the restore cannot rely on its undo snapshot for the content of the
+// images, or "".
 func (s situation) whyNoBaseline() string {
 	switch {
 	case s.damaged:
@@ -39,19 +48,23 @@ func (s situation) whyNoBaseline() string {
 	case !s.saves:
 		return "without an undo snapshot, their content is not known"
 	}
+
 	return ""
 }
 
-// verifiesRunning reports whether the VM is compared with its copy before it stops. Known damage is not worth saving.
+// verifiesRunning reports whether the VM is compared with its copy before it stops. Known damage is
+// not worth saving.
 func (s situation) verifiesRunning() bool { return s.running && s.compareFirst && !s.damaged }
 
-// fullReadNotes describes each pass over whole disks, with its reason and its duration. untracked says why the next round needs one.
+// fullReadNotes describes each pass over whole disks, with its reason and its duration. untracked
+// says why the next round needs one.
 func (s situation) fullReadNotes(readings []vmrestore.Reading, untracked string) (notes []string) {
 	note := func(what, state string, bytes int64, reason string) {
 		if reason != "" && bytes > 0 {
 			notes = append(notes, fmt.Sprintf("%s in full while the VM %s, which takes %s: %s", what, state, describe.ReadTime(bytes), reason))
 		}
 	}
+
 	var total, skipped int64
 	for _, r := range readings {
 		total += r.Bytes
@@ -63,7 +76,9 @@ func (s situation) fullReadNotes(readings []vmrestore.Reading, untracked string)
 			note("disk "+r.Disk+" is compared", "is off", r.Bytes, r.Gap)
 		}
 	}
+
 	note("the disks are compared", "is off", total, s.whyNoBaseline())
+
 	const saving = "the undo snapshot reads the disks"
 	switch {
 	case !s.saves:
@@ -78,10 +93,12 @@ func (s situation) fullReadNotes(readings []vmrestore.Reading, untracked string)
 	default:
 		note(saving, "is off", total, untracked)
 	}
+
 	if skipped > 0 {
 		notes = append(notes, "if the storage itself may have damaged the disks, use --compare-first. With it, or if nothing has changed since the point, "+
 			"the whole disks are compared before the VM may start, which takes "+describe.ReadTime(skipped))
 	}
+
 	return notes
 }
 

@@ -16,16 +16,29 @@ func TestFullReadsAreAnnounced(t *testing.T) {
 		gap, untracked string
 		want           []string // a part of each note
 	}{
-		"tracked":       {situation{saves: true, running: true}, "", "", []string{hint}},
-		"a device":      {situation{saves: true}, "no trace", "", []string{"disk vda is compared in full"}},
-		"restarted":     {situation{saves: true, running: true}, "", "no bitmap", []string{"still runs", hint}},
-		"cannot halt":   {situation{saves: true, running: true, haltError: errors.New("on_reboot")}, "", "", []string{"on_reboot", hint}},
-		"taken over":    {situation{saves: true, takenOver: true}, "", "", []string{"not read them yet", hint}},
-		"no undo":       {situation{}, "no trace", "no bitmap", []string{"without an undo"}},
-		"incomplete":    {situation{incomplete: true}, "", "", []string{"not complete"}},
-		"compare first": {situation{saves: true, running: true, compareFirst: true}, "", "", []string{"is off", "still runs"}},
-		"damaged":       {situation{saves: true, running: true, damaged: true}, "", "", []string{"missed damage"}},
-		"as advised":    {situation{saves: true, running: true, damaged: true, compareFirst: true}, "", "", []string{"missed damage"}},
+		"tracked":   {situation{saves: true, running: true}, "", "", []string{hint}},
+		"a device":  {situation{saves: true}, "no trace", "", []string{"disk vda is compared in full"}},
+		"restarted": {situation{saves: true, running: true}, "", "no bitmap", []string{"still runs", hint}},
+		"cannot halt": {situation{
+			saves:     true,
+			running:   true,
+			haltError: errors.New("on_reboot"),
+		}, "", "", []string{"on_reboot", hint}},
+		"taken over": {situation{saves: true, takenOver: true}, "", "", []string{"not read them yet", hint}},
+		"no undo":    {situation{}, "no trace", "no bitmap", []string{"without an undo"}},
+		"incomplete": {situation{incomplete: true}, "", "", []string{"not complete"}},
+		"compare first": {situation{
+			saves:        true,
+			running:      true,
+			compareFirst: true,
+		}, "", "", []string{"is off", "still runs"}},
+		"damaged": {situation{saves: true, running: true, damaged: true}, "", "", []string{"missed damage"}},
+		"as advised": {situation{
+			saves:        true,
+			running:      true,
+			damaged:      true,
+			compareFirst: true,
+		}, "", "", []string{"missed damage"}},
 	} {
 		got := c.fullReadNotes([]vmrestore.Reading{{Disk: "vda", Bytes: 1 << 40, Gap: c.gap}}, c.untracked)
 		if !slices.EqualFunc(got, c.want, strings.Contains) {

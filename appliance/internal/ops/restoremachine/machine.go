@@ -54,6 +54,7 @@ func (s *Service) find(ctx context.Context, name, point, digest string) (m machi
 	if m, err = s.findProtected(name); err != nil {
 		return m, err
 	}
+
 	err = m.load(ctx, point, digest)
 	m.point.Known = s.vms.KnownDomain(m.name)
 	return m, err
@@ -68,12 +69,14 @@ func (s *Service) findProtected(name string) (m machine, err error) {
 			err = nil // its group has been fetched for its return
 		}
 	}
+
 	if errors.Is(err, api.ErrNotFound) {
 		return m, api.WithAdvice(fmt.Errorf("%w: this gateway does not protect a machine %q", api.ErrNotFound, name),
 			api.Step("run the command at the machine's own gateway; for volumes that hosts attach, use", "weir restore GROUP/VOLUME --at POINT"))
 	} else if err != nil {
 		return m, err
 	}
+
 	m.name, m.id, m.proc, m.cluster = m.group.Name, m.group.Path.ID(), s.proc, m.group.Cluster
 	m.source, _ = s.vms.Source(m.name)
 	return m, nil
@@ -88,6 +91,7 @@ func (s *Service) findRecorded(ctx context.Context, r record) (machine, error) {
 func (m *machine) load(ctx context.Context, point, digest string) error {
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
+
 	c, err := m.cluster.Up()
 	if err == nil {
 		err = m.refresh(ctx)
@@ -119,8 +123,8 @@ func (m *machine) refresh(ctx context.Context) error {
 	return err
 }
 
-// checkHere returns an error unless the machine's live place is at this gateway. A restore elsewhere would prepare a second copy, and
-// overwrite the writes that a failback must save.
+// checkHere returns an error unless the machine's live place is at this gateway. A restore
+// elsewhere would prepare a second copy, and overwrite the writes that a failback must save.
 func (m machine) checkHere() error {
 	g, record, self := m.group, m.seen.GetMachine(), m.proc.CertName
 	switch {
@@ -136,6 +140,7 @@ func (m machine) checkHere() error {
 	case m.seen.GetGatewayName() != self:
 		return api.Advise(fmt.Errorf("%w: machine %s now belongs to gateway %s", api.ErrConflict, g.Name, m.seen.GetGatewayName()), "run the command there")
 	}
+
 	_, err := m.checkOtherHosts()
 	return err
 }
@@ -155,13 +160,14 @@ func (m machine) notes() (notes []string) {
 	return notes
 }
 
-// target returns the domain that a request restores. foreign reports that only the cluster vouches for its UUID, or that it is a copy.
-// Such a domain must not exist yet.
+// target returns the domain that a request restores. foreign reports that only the cluster vouches
+// for its UUID, or that it is a copy. Such a domain must not exist yet.
 func (s *Service) target(ctx context.Context, m machine, in api.MachineRestore) (t vmrestore.Target, foreign bool, err error) {
 	name, c, home := m.name, m.source, m.seen.GetMachine().GetHome()
 	if home.GetGateway() != s.proc.CertName {
 		home = &rpc.MachineHome{Domain: home.GetDomain()} // its paths are those of another host
 	}
+
 	switch {
 	case m.status.Kind != api.SourceVM:
 		return t, false, api.Advise(fmt.Errorf("%w: machine %s is not a VM on this host", api.ErrInvalid, name), "boot it from a rescue system, and run this command there with --disk")
@@ -171,23 +177,35 @@ func (s *Service) target(ctx context.Context, m machine, in api.MachineRestore) 
 	case in.Libvirt != "" && c.Libvirt != "" && in.Libvirt != c.Libvirt:
 		return t, false, api.At("libvirt", api.Advise(fmt.Errorf("%w: machine %s is protected at %s", api.ErrInvalid, name, c.Libvirt), "leave out --libvirt"))
 	}
+
 	own := cmp.Or(c.UUID, s.protections.Identities()[name])
-	t = vmrestore.Target{Libvirt: cmp.Or(c.Libvirt, in.Libvirt, home.GetLibvirt(), virt.SystemURI), UUID: cmp.Or(own, strings.ReplaceAll(m.point.Definition.UUID, "-", "")),
-		Name: cmp.Or(home.GetDomain(), name), Directory: in.Directory, Exclude: c.Exclude, Only: in.OnlyDisks(), Confirmed: in.Confirm,
-		Returned: in.As == "" && (m.group == nil || s.vms.AwaitsRestore(name))}
+	t = vmrestore.Target{
+		Libvirt:   cmp.Or(c.Libvirt, in.Libvirt, home.GetLibvirt(), virt.SystemURI),
+		UUID:      cmp.Or(own, strings.ReplaceAll(m.point.Definition.UUID, "-", "")),
+		Name:      cmp.Or(home.GetDomain(), name),
+		Directory: in.Directory,
+		Exclude:   c.Exclude,
+		Only:      in.OnlyDisks(),
+		Confirmed: in.Confirm,
+		Returned:  in.As == "" && (m.group == nil || s.vms.AwaitsRestore(name)),
+	}
+
 	t.Scratch = cmp.Or(c.Scratch, s.vms.ScratchFor(name, t.Libvirt))
 	if in.As != "" { // the same request finds the same copy again
 		t.UUID, t.CopyOf, t.Name, t.Exclude = fmt.Sprintf("%.16x", sha256.Sum256([]byte(t.UUID+in.As))), cmp.Or(t.UUID, name), in.As, nil
 	}
+
 	if t.Directory == "" && (in.As != "" || len(m.point.Definition.Domain) == 0) { // a complete domain names its own images
 		if d, err := vm.Look(ctx, vm.Config{Libvirt: t.Libvirt, UUID: t.UUID}); err == nil && d.State == vm.Missing { // the plan reports an error
 			t.Directory = imageDirectory(home)
 		}
 	}
+
 	return t, own == "" || in.As != "", s.checkTarget(t)
 }
 
-// imageDirectory returns the directory of the first image that a machine had at home, if that still exists.
+// imageDirectory returns the directory of the first image that a machine had at home, if that still
+// exists.
 func imageDirectory(home *rpc.MachineHome) string {
 	for _, d := range home.GetDisks() {
 		dir := filepath.Dir(d.GetPath())
@@ -212,7 +230,13 @@ func (s *Service) checkTarget(t vmrestore.Target) error {
 
 // describe returns the part of a result that depends only on the point.
 func (m machine) describe(ctx context.Context, dryRun bool) (out api.MachineRestored, err error) {
-	out = api.MachineRestored{Machine: m.name, Point: describe.RPCPoint(m.point.ID), Time: time.Unix(0, m.info.GetTime()).UTC(), DryRun: dryRun}
+	out = api.MachineRestored{
+		Machine: m.name,
+		Point:   describe.RPCPoint(m.point.ID),
+		Time:    time.Unix(0, m.info.GetTime()).UTC(),
+		DryRun:  dryRun,
+	}
+
 	suspect := m.status.Suspect
 	if m.group == nil {
 		suspect = m.cluster.SuspectPoints(ctx, m.id.UUID[:])
@@ -220,6 +244,7 @@ func (m machine) describe(ctx context.Context, dryRun bool) (out api.MachineRest
 	if api.IsSuspect(suspect, out.Time) {
 		out.Notes = append(out.Notes, "a later comparison has found an untracked change, so this point may differ from what the machine had")
 	}
+
 	out.Lost, err = pointdev.LostInVolumes(ctx, m.cluster.Calls, m.info)
 	return out, err
 }

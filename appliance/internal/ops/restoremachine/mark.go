@@ -17,7 +17,8 @@ func (m machine) mark(ctx context.Context, r record) error {
 	return m.cluster.MarkWriting(ctx, m.id, api.OperationRestore, r.end(), r.Target.Only...)
 }
 
-// foreignRuns returns a value that changes when the VM starts or stops on another host of its home site.
+// foreignRuns returns a value that changes when the VM starts or stops on another host of its home
+// site.
 func (m machine) foreignRuns() (changed int64) {
 	if record := m.seen.GetMachine(); record.GetLive() == nil {
 		_, changed = describe.RanElsewhere(record, m.proc.CertName)
@@ -25,8 +26,9 @@ func (m machine) foreignRuns() (changed int64) {
 	return changed
 }
 
-// checkOtherHosts returns an error if the VM is running on another host of its home site. Nothing is known about the host of a gateway
-// that is down, so it returns the gateways of that kind that last had the VM.
+// checkOtherHosts returns an error if the VM is running on another host of its home site. Nothing
+// is known about the host of a gateway that is down, so it returns the gateways of that kind that
+// last had the VM.
 func (m machine) checkOtherHosts() (unknown []string, _ error) {
 	record := m.seen.GetMachine()
 	st, _, _ := m.cluster.Latest()
@@ -41,5 +43,6 @@ func (m machine) checkOtherHosts() (unknown []string, _ error) {
 				"power it off there first")
 		}
 	}
+
 	return unknown, nil
 }

@@ -71,6 +71,7 @@ func (s *Service) releasePins(ctx context.Context) (settled bool) {
 	if err != nil || c.Outage() != nil {
 		return false
 	}
+
 	calls := rpc.NewPointsClient(c.Conn)
 	list, err := calls.Pins(ctx, &rpc.PinsRequest{})
 	settled = err == nil
@@ -86,11 +87,13 @@ func (s *Service) releasePins(ctx context.Context) (settled bool) {
 			settled = false
 		}
 	}
+
 	return settled
 }
 
-// mayRelease decides about a pin that no readable record names. It stays while a damaged record or the machine's mark may need it. The
-// holder of a group also releases the pins of a gateway that is down.
+// mayRelease decides about a pin that no readable record names. It stays while a damaged record or
+// the machine's mark may need it. The holder of a group also releases the pins of a gateway that is
+// down.
 func (s *Service) mayRelease(ctx context.Context, id ident.UUID, p *rpc.Pin) bool {
 	point, _ := rpc.ToPoint(p.GetPoint())
 	for _, uuid := range s.unfinished.all() {
@@ -98,6 +101,7 @@ func (s *Service) mayRelease(ctx context.Context, id ident.UUID, p *rpc.Pin) boo
 			return false
 		}
 	}
+
 	self := s.proc.CertName
 	if _, owner, _ := strings.Cut(p.GetOwner(), "/"); owner != self {
 		st, _, _ := s.groups.Cluster.Latest()
@@ -105,6 +109,7 @@ func (s *Service) mayRelease(ctx context.Context, id ident.UUID, p *rpc.Pin) boo
 			return false
 		}
 	}
+
 	m, err := s.groups.Cluster.MachineRecord(ctx, point.Group)
 	if err != nil {
 		return errors.Is(err, rpc.ErrTooOld) || errors.Is(err, api.ErrNotFound)

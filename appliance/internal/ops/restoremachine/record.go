@@ -32,7 +32,8 @@ type record struct {
 	Resume   bool `json:"resume,omitempty"`   // with Canceled or Written: the restore may have paused the VM
 }
 
-// ofServer reports that a rescue system writes the disks. The UUID of the target is then that of the group.
+// ofServer reports that a rescue system writes the disks. The UUID of the target is then that of
+// the group.
 func (r record) ofServer() bool { return r.Target.Libvirt == "" }
 
 func (r record) inPlace() bool { return r.Target.CopyOf == "" }

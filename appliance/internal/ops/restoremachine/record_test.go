@@ -21,6 +21,7 @@ func TestRecordFormat(t *testing.T) {
 	if again, err := json.Marshal(r); err != nil || !bytes.Equal(again, bytes.TrimSpace(stored)) {
 		t.Errorf("the record becomes %s: %v", again, err)
 	}
+
 	page, _ := os.ReadFile("../../../../docs/formats/restore.md")
 	for _, member := range regexp.MustCompile(`"(\w+)":`).FindAllStringSubmatch(string(stored), -1) {
 		if !bytes.Contains(page, []byte("`"+member[1]+"`")) {

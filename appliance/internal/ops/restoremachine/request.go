@@ -48,6 +48,7 @@ func (s *Service) RestoreVM(ctx context.Context, name string, in api.MachineRest
 	if q.machine.group == nil {
 		q.adoptedFrom = q.machine.seen.GetGatewayName()
 	}
+
 	q.record = record{Machine: q.machine.name, Number: q.machine.info.GetNumber(), Salvage: in.Salvage, Start: in.Start}
 	q.record.Point, err = rpc.ToPoint(q.machine.point.ID)
 	if err == nil {
@@ -62,6 +63,7 @@ func (s *Service) RestoreVM(ctx context.Context, name string, in api.MachineRest
 	if g := q.machine.group; err == nil && g != nil {
 		err = g.Gate.Check(q.record.op())
 	}
+
 	switch {
 	case err != nil:
 	case in.DryRun:
@@ -76,6 +78,7 @@ func (s *Service) RestoreVM(ctx context.Context, name string, in api.MachineRest
 	default:
 		err = s.carryOut(ctx, q, report)
 	}
+
 	return q.result, err
 }
 
@@ -87,16 +90,19 @@ func (s *Service) plan(ctx context.Context, q *request) (err error) {
 		q.damaged = s.protections.DamagedDisks(m.name)
 		err = m.checkHere()
 	}
+
 	if err == nil {
 		q.plan, err = vmrestore.Inspect(ctx, r.Target, m.point)
 	}
 	if err == nil && q.Start {
 		err = q.plan.StartError
 	}
+
 	if err == nil && q.plan.Missing && len(q.OnlyDisks()) > 0 {
 		err = api.WithAdvice(fmt.Errorf("%w: VM %s must be created, so it needs all of its disks", api.ErrInvalid, q.plan.Domain),
 			api.Step("leave out --only, or write one disk to a file with", "weir snapshot export VOLUME@POINT FILE"))
 	}
+
 	if err == nil {
 		q.result, err = m.describe(ctx, q.DryRun)
 	}
@@ -106,25 +112,30 @@ func (s *Service) plan(ctx context.Context, q *request) (err error) {
 	if err != nil {
 		return err
 	}
+
 	p, out := q.plan, &q.result
 	r.Target.Name, r.Stamp = p.Domain, p.Stamp
 	if r.inPlace() {
 		out.Notes = append(out.Notes, m.notes()...)
 	}
+
 	out.Domain, out.Libvirt, out.Running, out.Created, out.AdoptedFrom = p.Domain, r.Target.Libvirt, p.Running, p.Missing, q.adoptedFrom
 	out.Disks, out.Undo, out.Notes, out.Confirmation = p.Disks, r.Undo, append(out.Notes, p.Notes...), p.Confirmation
 	return nil
 }
 
-// planUndo decides whether the present state is saved, and refuses a request that would lose it unnoticed.
+// planUndo decides whether the present state is saved, and refuses a request that would lose it
+// unnoticed.
 func (s *Service) planUndo(ctx context.Context, q *request) error {
 	m, r, p, known := q.machine, &q.record, q.plan, q.machine.seen.GetMachine()
 	writer := describe.Writer(known)
 	r.Undo, q.save = "", false
 	r.Torn = r.inPlace() && (p.Guarded || writer != "" && (writer != s.proc.CertName || r.Target.Returned))
+
 	if only := known.GetWriter().GetOnly(); r.Torn && writer != "" && !covers(q.OnlyDisks(), only) {
 		return api.Advise(fmt.Errorf("%w: %s, and --only leaves some of them out", api.ErrConflict, describe.HalfWritten(known)), "%s", describe.HalfWrittenAction(known))
 	}
+
 	switch {
 	case p.Guarded || r.Torn:
 		earlier, err := s.read(r.Target.UUID) // without it, the snapshot is still in the list
@@ -142,10 +153,12 @@ func (s *Service) planUndo(ctx context.Context, q *request) error {
 	case q.NoUndo || !slices.ContainsFunc(p.Disks, overwritesDisk):
 		return nil
 	}
+
 	r.Undo, q.save = m.undoName(ctx), true
 	for _, disk := range p.Replaced {
 		q.result.Notes = append(q.result.Notes, "disk "+disk+" cannot be read, so the undo snapshot has its content of the last round")
 	}
+
 	return s.checkSavable(m)
 }
 
@@ -167,10 +180,12 @@ func (q *request) checkRepetition(earlier record) error {
 		return api.Advise(fmt.Errorf("%w: the unfinished restore of VM %s already has its images, so --dir cannot place them", api.ErrConflict, q.plan.Domain),
 			"leave out --dir")
 	}
+
 	return nil
 }
 
-// estimate returns the bytes that would be written if the VM were equal to its newest readable point.
+// estimate returns the bytes that would be written if the VM were equal to its newest readable
+// point.
 func (q *request) estimate(ctx context.Context) (total int64, _ error) {
 	m := q.machine
 	newest, err := m.newest(ctx)
@@ -195,6 +210,7 @@ func (m machine) bytesToWrite(ctx context.Context, v *rpc.VolumeState, newest *r
 			return source.BytesChangedSince(ctx, m.point.ID)
 		}
 	}
+
 	whole, err := pointdev.At(m.cluster.Calls, m.info, v.GetName(), fmt.Sprint(m.point.ID.GetEnd()))
 	if err != nil {
 		return 0, err
@@ -208,11 +224,13 @@ func (s *Service) carryOut(ctx context.Context, q *request, report func(api.Prog
 			return err
 		}
 	}
+
 	ctx, end, err := s.begin(ctx, q.machine.group, q.record)
 	if err != nil {
 		return err
 	}
 	defer end()
+
 	pin := s.pinID(q.record.Target.UUID, q.record.Point)
 	s.requested.Store(pin, true)
 	defer func() {
@@ -220,6 +238,7 @@ func (s *Service) carryOut(ctx context.Context, q *request, report func(api.Prog
 		s.sweepDue.Store(true)
 		s.sweepPins(ctx)
 	}()
+
 	if err := s.pin(ctx, q.record); err != nil {
 		return err
 	}
@@ -227,13 +246,16 @@ func (s *Service) carryOut(ctx context.Context, q *request, report func(api.Prog
 		q.allowRounds()
 		q.known.Fetched.Close()
 	}()
+
 	if err := s.prepareUnlessRefused(ctx, q, report); err != nil {
 		return q.offerStart(ctx, err)
 	}
+
 	written, err := s.write(ctx, q.machine, q.record, q.known, report)
 	if err != nil {
 		return q.offerStart(ctx, s.explainFailure(ctx, q.record, err))
 	}
+
 	q.result.Written, q.result.Received, q.result.Lost = written.Written, written.Received, written.Lost
 	q.result.Compared, q.result.CompareLater = written.Compared, len(written.Assumed) > 0
 	q.result.Disks, q.result.Untracked = written.Disks, written.Untracked
@@ -242,7 +264,8 @@ func (s *Service) carryOut(ctx context.Context, q *request, report func(api.Prog
 	return err
 }
 
-// offerStart adds advice to the failure of a restore that has stopped the VM, unless its disks are half-written.
+// offerStart adds advice to the failure of a restore that has stopped the VM, unless its disks are
+// half-written.
 func (q *request) offerStart(ctx context.Context, failure error) error {
 	t := q.record.Target
 	if guarded, err := vmrestore.Guarded(ctx, t); !q.stopped || q.record.Torn || guarded || err != nil {

@@ -13,11 +13,13 @@ import (
 type rounds interface {
 	// request asks the protector for a round, and waits until one is sealed.
 	request(ctx context.Context) error
-	// last returns the latest sealed round, which may be nil, and whether further rounds can follow.
+	// last returns the latest sealed round, which may be nil, and whether further rounds can
+	// follow.
 	last() (round *api.SealedRound, continues bool)
 }
 
-// awaitRound returns the first round whose moment is not before since, or nil if the rounds end first.
+// awaitRound returns the first round whose moment is not before since, or nil if the rounds end
+// first.
 func awaitRound(ctx context.Context, r rounds, since time.Time, request bool) *api.SealedRound {
 	const poll = 250 * time.Millisecond
 	const requestsMax = 2 // the first request may be served by a round that began too early to count
@@ -35,7 +37,8 @@ func awaitRound(ctx context.Context, r rounds, since time.Time, request bool) *a
 	}
 }
 
-// groupRounds are the rounds of an open group. They end with the protection, or when the group is closed.
+// groupRounds are the rounds of an open group. They end with the protection, or when the group is
+// closed.
 type groupRounds struct {
 	service *Service
 	group   *group.Group

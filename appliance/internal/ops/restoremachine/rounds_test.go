@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// hourlyRounds has a regular round an hour after the restore, and serves each request with the next of its prepared rounds.
+// hourlyRounds has a regular round an hour after the restore, and serves each request with the next
+// of its prepared rounds.
 type hourlyRounds struct {
 	restored time.Time
 	prepared []time.Duration // the moments of the requested rounds, relative to the restore; further requests fail

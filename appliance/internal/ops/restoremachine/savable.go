@@ -40,11 +40,13 @@ func undoRefusal(name string, protected bool, st *rpc.StatusReply, g *rpc.GroupS
 	default:
 		return nil
 	}
+
 	return api.Advise(fmt.Errorf("%w: machine %s %s, so its present state cannot be saved", api.ErrConflict, name, cause),
 		"%s, or %s", remedy, noUndoAdvice)
 }
 
-// prepareUnlessRefused is prepare, but gives up if the undo snapshot itself fills the provider or the quota.
+// prepareUnlessRefused is prepare, but gives up if the undo snapshot itself fills the provider or
+// the quota.
 func (s *Service) prepareUnlessRefused(ctx context.Context, q *request, report func(api.Progress)) error {
 	if !q.save {
 		return s.prepare(ctx, q, report)

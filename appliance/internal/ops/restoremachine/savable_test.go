@@ -29,11 +29,16 @@ func TestUndoRefusal(t *testing.T) {
 		st := &rpc.StatusReply{}
 		g := &rpc.GroupStatus{Stalled: c.stalled, QuotaBytes: c.quota, HeldBytes: 10}
 		for i, state := range c.nodes {
-			st.Nodes = append(st.Nodes, &rpc.NodeStatus{Name: fmt.Sprint(i), Full: state == 'f' || state == 'x', Reachable: state != 'd'})
+			st.Nodes = append(st.Nodes, &rpc.NodeStatus{
+				Name:      fmt.Sprint(i),
+				Full:      state == 'f' || state == 'x',
+				Reachable: state != 'd',
+			})
 			if state != 'x' {
 				g.Replicas = append(g.Replicas, fmt.Sprint(i))
 			}
 		}
+
 		if got := fmt.Sprint(undoRefusal("web", !c.stopped, st, g)); !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s, want %q", name, got, c.want)
 		}

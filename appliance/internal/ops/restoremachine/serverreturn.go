@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// absentServer holds the facts that decide whether a restore may bring a physical server back from the standby site.
+// absentServer holds the facts that decide whether a restore may bring a physical server back from
+// the standby site.
 type absentServer struct {
 	name, place  string
 	group        string // its name at the gateway that has it
@@ -24,7 +25,8 @@ type absentServer struct {
 	originalRuns bool // its agent calls
 }
 
-// isAbsentServer reports whether a group is that of a physical server which was failed over or cut over.
+// isAbsentServer reports whether a group is that of a physical server which was failed over or cut
+// over.
 func isAbsentServer(g *rpc.GroupStatus) bool {
 	return g.GetMachine().GetKind() == api.SourceServer && g.GetMachine().GetLive() != nil
 }
@@ -32,8 +34,15 @@ func isAbsentServer(g *rpc.GroupStatus) bool {
 // absentServerOf collects the facts as the gateway self sees them.
 func absentServerOf(st *rpc.StatusReply, g *rpc.GroupStatus, self string) absentServer {
 	m := g.GetMachine()
-	a := absentServer{name: m.GetName(), group: g.GetName(), place: describe.Place(m.GetLive()).Text(),
-		copyRuns: m.GetLive().GetRunning(), originalRuns: m.SightingBy(self).GetState() == rpc.SightingRunning, unreadable: describe.Unreadable(g) > 0}
+	a := absentServer{
+		name:         m.GetName(),
+		group:        g.GetName(),
+		place:        describe.Place(m.GetLive()).Text(),
+		copyRuns:     m.GetLive().GetRunning(),
+		originalRuns: m.SightingBy(self).GetState() == rpc.SightingRunning,
+		unreadable:   describe.Unreadable(g) > 0,
+	}
+
 	switch holder := g.GetGatewayName(); {
 	case describe.HasLeft(g):
 	case holder == self: // an earlier attempt or an operator has fetched the group
@@ -44,14 +53,17 @@ func absentServerOf(st *rpc.StatusReply, g *rpc.GroupStatus, self string) absent
 		a.hostLost = describe.GatewayIsDown(st, holder)
 		a.copySent = !a.hostLost && m.SightingBy(holder).GetState() == rpc.SightingLeft
 	}
+
 	return a
 }
 
-// check returns why the server cannot return yet. acceptLoss gives up the writes of the copy that are in no recovery point.
+// check returns why the server cannot return yet. acceptLoss gives up the writes of the copy that
+// are in no recovery point.
 func (a absentServer) check(acceptLoss bool) error {
 	refuse := func(why string, steps ...string) error {
 		return api.WithAdvice(fmt.Errorf("%w: machine %s was not restored, because %s", api.ErrConflict, a.name, why), api.Steps(steps...))
 	}
+
 	const giveUp = "to return without the writes that are in no recovery point, add --no-undo"
 	switch {
 	case a.copyRuns && !a.hostLost:
@@ -68,6 +80,7 @@ func (a absentServer) check(acceptLoss bool) error {
 	case a.hostLost:
 		return refuse("gateway "+a.protector+", which protects its copy, is unreachable", "start that gateway, or make sure that the copy is off", giveUp)
 	}
+
 	return refuse("gateway "+a.protector+" has not yet sent the last writes of its copy",
 		api.Step("repeat the command in a moment; to see the progress, run at that gateway", "weir protect show "+shell.Word(a.group)), giveUp)
 }
@@ -93,7 +106,8 @@ func (m machine) returnNotes() (notes []string) {
 	return notes
 }
 
-// bringHome takes an absent server back, and looks it up again. The copy may have been started while the group was fetched.
+// bringHome takes an absent server back, and looks it up again. The copy may have been started
+// while the group was fetched.
 func (s *Service) bringHome(ctx context.Context, m machine, in api.MachineRestore, report func(api.Progress)) (machine, error) {
 	if err := s.vms.FetchServer(ctx, m.seen, in.NoUndo, report); err != nil {
 		return m, err

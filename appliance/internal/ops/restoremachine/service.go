@@ -78,8 +78,15 @@ type Service struct {
 
 // New returns a service that refuses to restore until Start.
 func New(p *daemon.Process, groups *group.Set, pins *cluster.Pinner, protections Protections, vms VMs, names PointNames) *Service {
-	return &Service{proc: p, groups: groups, pins: pins, protections: protections, vms: vms, names: names,
-		unfinished: index{byGroup: map[ident.GroupID][]string{}}}
+	return &Service{
+		proc:        p,
+		groups:      groups,
+		pins:        pins,
+		protections: protections,
+		vms:         vms,
+		names:       names,
+		unfinished:  index{byGroup: map[ident.GroupID][]string{}},
+	}
 }
 
 // Start continues the recorded restores. The protectors of the VMs must have started.
@@ -116,31 +123,37 @@ func (s *Service) startWorkerLocked(uuid string) {
 	}
 }
 
-// begin admits a request at the gate of g, and stops the worker of its domain. Its end starts another worker, which does whatever the
-// record still requires.
+// begin admits a request at the gate of g, and stops the worker of its domain. Its end starts
+// another worker, which does whatever the record still requires.
 func (s *Service) begin(ctx context.Context, g *group.Group, r record) (_ context.Context, end func(), err error) {
 	uuid := r.Target.UUID
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.workers == nil {
 		return nil, nil, apierr.ErrStopping
 	}
+
 	for _, other := range s.groups.Serving() { // a VM that was protected again under another name has two groups
 		if op, running := other.Gate.Running(uuid, gate.RestoreMachine, gate.RestoreCopy); running {
 			return nil, nil, op.Refusal(other.Name)
 		}
 	}
+
 	ctx, leave, err := g.Gate.Begin(ctx, r.op())
 	if err != nil {
 		return nil, nil, err
 	}
+
 	if now, _ := s.groups.Find(g.Name); now != g {
 		leave()
 		return nil, nil, fmt.Errorf("%w: group %s has just been deleted or reopened", api.ErrConflict, g.Name)
 	}
+
 	if stop := s.workers[uuid]; stop != nil {
 		stop()
 	}
+
 	return ctx, func() {
 		defer leave()
 		s.mu.Lock()

@@ -25,12 +25,14 @@ func (s *Service) prepare(ctx context.Context, q *request, report func(api.Progr
 	if len(q.damaged) > 0 && covers(q.OnlyDisks(), q.damaged) {
 		defer s.protections.AllowDamage(q.record.Machine)()
 	}
+
 	if q.plan.Running {
 		if err := s.prefetch(ctx, q, report); err != nil {
 			return fmt.Errorf("VM %s was neither stopped nor changed: %w", q.plan.Domain, fromCluster(err))
 		}
 		report(api.Progress{What: "shutting down VM " + q.plan.Domain})
 	}
+
 	if q.halts() {
 		err := s.halt(ctx, q, report)
 		if err == nil {
@@ -40,6 +42,7 @@ func (s *Service) prepare(ctx context.Context, q *request, report func(api.Progr
 		}
 		q.machine.group.Event("warning", "machine.restore_slow", fmt.Sprintf("the restore of VM %s must read its whole disks while it is off: %v", q.plan.Domain, err))
 	}
+
 	if err := s.stopAndSave(ctx, q, report); err != nil {
 		return err
 	}
@@ -54,7 +57,8 @@ func fromCluster(err error) error {
 	return err
 }
 
-// prefetch does all work for which the VM need not stop. That may take long, so it plans the restore again afterwards.
+// prefetch does all work for which the VM need not stop. That may take long, so it plans the
+// restore again afterwards.
 func (s *Service) prefetch(ctx context.Context, q *request, report func(api.Progress)) error {
 	if q.halts() {
 		report(api.Progress{What: "copying the latest changes of VM " + q.plan.Domain})
@@ -62,6 +66,7 @@ func (s *Service) prefetch(ctx context.Context, q *request, report func(api.Prog
 			return err
 		}
 	}
+
 	newest, err := q.machine.newestPoint(ctx)
 	if err == nil {
 		q.known.Fetched, err = vmrestore.Prefetch(ctx, q.record.Target, s.Seeds.Offer(ctx, q.machine.point), newest, vmrestore.Options{Salvage: q.Salvage, Progress: report})
@@ -75,13 +80,14 @@ func (s *Service) prefetch(ctx context.Context, q *request, report func(api.Prog
 	return s.plan(ctx, q)
 }
 
-// catchUp has a round committed, so that little is left for that of the undo snapshot. A round that fails is not an error, because that
-// of a stopped VM may still succeed.
+// catchUp has a round committed, so that little is left for that of the undo snapshot. A round that
+// fails is not an error, because that of a stopped VM may still succeed.
 func (s *Service) catchUp(ctx context.Context, q *request, report func(api.Progress)) error {
 	g := q.machine.group
 	ctx, stop := g.WithRoundLimit(ctx)
 	defer stop()
 	defer s.expectEarlier(g, q.record)()
+
 	s.pause(ctx, q.record, 0)
 	if q.situation().verifiesRunning() { // the undo snapshot must not rely on the tracking either
 		result := g.Protector().Verify(ctx, g.Path.Volumes(), report)
@@ -89,10 +95,12 @@ func (s *Service) catchUp(ctx context.Context, q *request, report func(api.Progr
 	} else if err := g.Protector().CatchUp(ctx); err != nil {
 		return err
 	}
+
 	return s.awaitLastRound(ctx, g)
 }
 
-// halt stops the VM, and saves its state with an incremental round. If it is interrupted, the worker resumes the VM.
+// halt stops the VM, and saves its state with an incremental round. If it is interrupted, the
+// worker resumes the VM.
 func (s *Service) halt(ctx context.Context, q *request, report func(api.Progress)) (err error) {
 	if r := q.record; !q.plan.Paused {
 		r.Canceled, r.Resume = true, true
@@ -100,6 +108,7 @@ func (s *Service) halt(ctx context.Context, q *request, report func(api.Progress
 			return err
 		}
 	}
+
 	q.record.Stamp, err = vmrestore.Halt(ctx, q.record.Target, shutdownPatience, func() error {
 		if err := s.saveState(ctx, q, report); err != nil {
 			return err
@@ -123,21 +132,25 @@ func (s *Service) stopAndSave(ctx context.Context, q *request, report func(api.P
 		}
 		q.stopped = true
 	}
+
 	if q.record.Target.Returned {
 		if err := vmrestore.ForgetMigration(ctx, q.record.Target); err != nil {
 			return err
 		}
 	}
+
 	if err := s.plan(ctx, q); err != nil { // the VM has stopped, or a worker may have changed it
 		return err
 	}
 	if q.result.Running = q.stopped; !q.save {
 		return nil
 	}
+
 	if err := s.saveState(ctx, q, report); err != nil {
 		return api.Advise(fmt.Errorf("VM %s is shut off and unchanged, because its present state cannot be saved: %w", q.plan.Domain, err),
 			"remove the cause, or "+noUndoAdvice)
 	}
+
 	return nil
 }
 

@@ -10,12 +10,14 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// findVM is like find, but also finds a VM that this gateway must take over first. The result then has no group.
+// findVM is like find, but also finds a VM that this gateway must take over first. The result then
+// has no group.
 func (s *Service) findVM(ctx context.Context, name string, in api.MachineRestore) (machine, error) {
 	m, err := s.find(ctx, name, in.Point, in.Digest)
 	if errors.Is(err, api.ErrUnsupported) || errors.Is(err, api.ErrInvalid) || err == nil && in.As != "" || !s.needsTakeOver(m) {
 		return m, err
 	}
+
 	seen, notAbandoned := s.groups.FindAbandoned(ctx, name)
 	switch {
 	case notAbandoned != nil:
@@ -24,17 +26,21 @@ func (s *Service) findVM(ctx context.Context, name string, in api.MachineRestore
 		return m, api.Advise(fmt.Errorf("%w: this gateway does not protect machine %s, so it cannot restore a copy of it", api.ErrConflict, name), "%s",
 			api.Step("to restore the machine itself on this host", shell.Join("weir", "restore", name, "--at", in.Point)))
 	}
+
 	m = machine{name: seen.GetName(), proc: s.proc, cluster: s.groups.Cluster}
 	m.status.Kind = api.SourceVM
 	m.id.UUID = [16]byte(seen.GetGroup())
+
 	if m.source, err = s.vms.PlanTakeOver(seen, in.Libvirt); err != nil {
 		return m, err
 	}
+
 	err = m.load(ctx, in.Point, in.Digest)
 	return m, err
 }
 
-// needsTakeOver reports whether the gateway lacks a current copy of a machine, or a protector for it.
+// needsTakeOver reports whether the gateway lacks a current copy of a machine, or a protector for
+// it.
 func (s *Service) needsTakeOver(m machine) bool {
 	if m.group == nil || m.status.Kind == "" || m.seen != nil && m.seen.GetGatewayName() != s.proc.CertName {
 		return true

@@ -19,8 +19,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// index lists the UUIDs of the domains that may be half-written, so that a gate reads only the records of its own group. A damaged
-// record of an unknown machine is listed under the zero ID. Its mutex is never held during I/O.
+// index lists the UUIDs of the domains that may be half-written, so that a gate reads only the
+// records of its own group. A damaged record of an unknown machine is listed under the zero ID. Its
+// mutex is never held during I/O.
 type index struct {
 	mu      sync.Mutex
 	byGroup map[ident.GroupID][]string
@@ -78,14 +79,23 @@ func (s *Service) Unfinished(g *group.Group) (ops []gate.Op) {
 	if g.Diverged.Get() != nil { // a read-only group cannot finish a restore, and a failback must be able to replace it
 		return nil
 	}
+
 	s.loadIndex()
+
 	own := s.unfinished.of(g.Path.ID())
 	for i, uuid := range append(own, s.unfinished.of(ident.GroupID{})...) {
 		r, err := s.read(uuid)
-		op := gate.Op{Kind: gate.UnfinishedRestore, Subject: uuid, Target: r.Target.Name, Advice: r.advice("to finish the restore")}
+		op := gate.Op{
+			Kind:    gate.UnfinishedRestore,
+			Subject: uuid,
+			Target:  r.Target.Name,
+			Advice:  r.advice("to finish the restore"),
+		}
+
 		if cause, failed := s.causes.Load(uuid); failed {
 			op.Cause = cause.(string)
 		}
+
 		switch {
 		case errors.Is(err, os.ErrNotExist):
 			s.sweepDue.Store(true) // an operator has deleted it
@@ -99,8 +109,10 @@ func (s *Service) Unfinished(g *group.Group) (ops []gate.Op) {
 		case !r.inPlace():
 			op.Kind = gate.UnfinishedCopy
 		}
+
 		ops = append(ops, op)
 	}
+
 	return ops
 }
 
@@ -110,10 +122,12 @@ func (s *Service) damageAdvice(uuid string) string {
 		shell.Join("rm", "-f", path, path+recordfile.BackupSuffix))
 }
 
-// workDamaged finds the machine of a record that cannot be read, and removes the record once its VM is known to be whole.
+// workDamaged finds the machine of a record that cannot be read, and removes the record once its VM
+// is known to be whole.
 func (s *Service) workDamaged(ctx context.Context, uuid string, cause error) {
 	s.proc.Event("error", "machine.restore_failed", fmt.Sprintf("the record of a restore cannot be read: %v. If the VM with the UUID %s is half-restored, "+
 		"it cannot start; repeat the restore", cause, uuid))
+
 	for _, g := range s.groups.Serving() {
 		id := g.Path.ID()
 		switch c, _ := s.vms.Source(g.Name); uuid {

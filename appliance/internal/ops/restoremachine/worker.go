@@ -25,6 +25,7 @@ func isFinal(err error) bool {
 // work carries out the record of a domain, if there is one.
 func (s *Service) work(ctx context.Context, uuid string) {
 	defer s.causes.Delete(uuid)
+
 	for delay := time.Duration(0); backoff.Sleep(ctx, delay) == nil; delay = retryDelays.Next(delay) {
 		r, err := s.read(uuid)
 		if errors.Is(err, os.ErrNotExist) {
@@ -33,12 +34,14 @@ func (s *Service) work(ctx context.Context, uuid string) {
 			s.workDamaged(ctx, uuid, err)
 			return
 		}
+
 		if r.Canceled {
 			err = s.cancel(ctx, r)
 		} else if err = s.resume(ctx, r); err == nil {
 			s.noteEnded(uuid)
 			err = s.copyRestored(ctx, r)
 		}
+
 		switch {
 		case err == nil, r.Canceled && isFinal(err):
 			s.remove(uuid)
@@ -46,8 +49,10 @@ func (s *Service) work(ctx context.Context, uuid string) {
 		case ctx.Err() != nil:
 			return
 		}
+
 		s.causes.Store(uuid, api.ProblemOf(err).Cause())
 		s.pause(ctx, r, 0) // the failing rounds then raise an alert
+
 		if isFinal(err) {
 			problem := api.ProblemOf(s.explainFailure(ctx, r, err))
 			s.proc.EventsOf(r.Machine)("error", "machine.restore_failed", api.Steps(problem.Detail, problem.Action))
@@ -57,12 +62,14 @@ func (s *Service) work(ctx context.Context, uuid string) {
 			s.removeWhenUnguarded(ctx, r)
 			return
 		}
+
 		s.proc.Log.Warn("a restore is not complete; retrying", "machine", r.Machine, "reason", err)
 	}
 }
 
-// removeWhenUnguarded ends a failed restore once an operator has deleted the VM, or a failback has written it. It also ends it
-// when another gateway has taken the machine, because the record would overwrite newer data if the machine came back.
+// removeWhenUnguarded ends a failed restore once an operator has deleted the VM, or a failback has
+// written it. It also ends it when another gateway has taken the machine, because the record would
+// overwrite newer data if the machine came back.
 func (s *Service) removeWhenUnguarded(ctx context.Context, r record) {
 	const poll = 2 * time.Second
 	for backoff.Sleep(ctx, poll) == nil {
@@ -75,21 +82,25 @@ func (s *Service) removeWhenUnguarded(ctx context.Context, r record) {
 	}
 }
 
-// resume returns nil once the VM is restored and may start. It compares a guarded VM again even if the record says that it was written,
-// because the guard may be that of a later restore or of a failback.
+// resume returns nil once the VM is restored and may start. It compares a guarded VM again even if
+// the record says that it was written, because the guard may be that of a later restore or of a
+// failback.
 func (s *Service) resume(ctx context.Context, r record) error {
 	if r.ofServer() {
 		return nil
 	}
+
 	guarded, err := vmrestore.Guarded(ctx, r.Target)
 	if err == nil && r.Resume && !guarded {
 		if err = s.unpause(ctx, r); err == nil {
 			err = s.noteStarted(r)
 		}
 	}
+
 	if err != nil || r.Written && !guarded {
 		return err
 	}
+
 	m, err := s.findRecorded(ctx, r)
 	if err == nil && r.inPlace() {
 		err = m.checkHere()
@@ -100,11 +111,13 @@ func (s *Service) resume(ctx context.Context, r record) error {
 	if err := s.pin(ctx, r); err != nil {
 		return err
 	}
+
 	if plan, err := vmrestore.Inspect(ctx, r.Target, m.point); err != nil {
 		return err
 	} else if plan.Missing { // an operator may have deleted it, or this is the other host of a pair
 		return api.Advise(fmt.Errorf("%w: the restore was interrupted, and libvirt has no such VM", api.ErrNotFound), "%s", api.Step("to create it", r.repetition()))
 	}
+
 	if _, err = s.write(ctx, m, r, vmrestore.Options{}, func(api.Progress) {}); err == nil {
 		_ = s.start(ctx, r) // it reports a failure as an event
 	}
@@ -120,6 +133,7 @@ func (s *Service) copyRestored(ctx context.Context, r record) error {
 		return err
 	}
 	defer g.ExpectRestored(r.Number)()
+
 	restored := s.proc.Clock.Now() // a round begins as soon as the pause ends, and must count
 	s.pause(ctx, r, 0)
 	source, _ := s.vms.Source(r.Machine)
@@ -130,7 +144,8 @@ func (s *Service) copyRestored(ctx context.Context, r record) error {
 	return ctx.Err()
 }
 
-// awaitCounted waits until the point with an end is committed, and is included in the shipper's counters.
+// awaitCounted waits until the point with an end is committed, and is included in the shipper's
+// counters.
 func awaitCounted(ctx context.Context, g *group.Group, end ident.Seq) error {
 	_, err := g.AwaitCommit(ctx, end, func(api.Progress) {})
 	for err == nil && g.Shipper.Status().Head.End < end {

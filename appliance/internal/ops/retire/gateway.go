@@ -23,7 +23,8 @@ func (s *Service) dropCopies(ctx context.Context) {
 	}
 }
 
-// isRetired asks the leader before it returns true, because the cached status may precede a cancellation.
+// isRetired asks the leader before it returns true, because the cached status may precede a
+// cancellation.
 func (s *Service) isRetired(ctx context.Context, g *group.Group) bool {
 	id := g.Path.ID()
 	switch seen, _, err := s.Cluster.LatestOf(id); {

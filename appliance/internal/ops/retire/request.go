@@ -55,7 +55,8 @@ func (s *Service) Start() {
 	}
 }
 
-// machine is the group of a machine, with a connection that has the rights of a node even in a daemon that is also a gateway.
+// machine is the group of a machine, with a connection that has the rights of a node even in a
+// daemon that is also a gateway.
 type machine struct {
 	*rpc.GroupStatus
 	cluster.Records
@@ -67,11 +68,13 @@ func (s *Service) asNode(ctx context.Context, g *rpc.GroupStatus, do func(contex
 	if err != nil {
 		return err
 	}
+
 	conn, err := raftstore.DialAs(s.Cluster.LocalNode)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
+
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
 	return do(ctx, machine{g, cluster.Records{Calls: rpc.NewProviderClient(conn)}, id})
@@ -82,10 +85,12 @@ func (s *Service) request(ctx context.Context, name string, do func(context.Cont
 	if _, err := s.Cluster.Up(); err != nil {
 		return err
 	}
+
 	if s.Cluster.LocalNode == nil {
 		return api.Advise(fmt.Errorf("%w: a gateway cannot decide when the recovery points of a machine are deleted", api.ErrForbidden),
 			"run the command at a provider node")
 	}
+
 	st, err := s.Cluster.Refresh(ctx)
 	if err != nil {
 		return err
@@ -93,19 +98,23 @@ func (s *Service) request(ctx context.Context, name string, do func(context.Cont
 	if st.GetLevel() < meta.LevelHistory {
 		return apierr.FromCluster(fmt.Errorf("%w: all nodes need release 0.5.0 to retire a machine", rpc.ErrTooOld))
 	}
+
 	found, err := s.Machines.MachineStatus(name)
 	if err != nil {
 		return err
 	}
+
 	g := cluster.GroupByID(st, found.GroupID)
 	if g.GetMachine().GetKind() == "" && !describe.Retired(g) {
 		return fmt.Errorf("%w: the cluster does not know %s as a protected machine", api.ErrConflict, name)
 	}
+
 	ctx, end, err := s.Gate.Begin(ctx, gate.Op{Kind: gate.Retire, Subject: found.GroupID, Target: found.Name})
 	if err != nil {
 		return err
 	}
 	defer end()
+
 	err = s.asNode(ctx, g, do)
 	_, _ = s.Cluster.Refresh(ctx) // after a failure, the status shows the change with the next poll
 	return err
@@ -119,6 +128,7 @@ func (s *Service) RetireMachine(ctx context.Context, name string, in api.Machine
 		if err := mark(record); err != nil {
 			return err
 		}
+
 		disks, err := m.standbyDisks(ctx)
 		if out = m.describe(record, disks); err != nil || in.DryRun {
 			return err
@@ -129,6 +139,7 @@ func (s *Service) RetireMachine(ctx context.Context, name string, in api.Machine
 		if _, err := m.ChangeMachine(ctx, m.id, mark); err != nil {
 			return err
 		}
+
 		s.Proc.EventsOf(m.GetName())("info", "machine.retired", fmt.Sprintf("machine %s was retired; its recovery points are kept until %s",
 			out.Machine, api.TimeText(out.FreeAt)))
 		return m.noteAtHosts(ctx, true)
@@ -143,12 +154,14 @@ func (s *Service) CancelRetirement(ctx context.Context, name string) error {
 			return api.Advise(fmt.Errorf("%w: machine %s is not retired", api.ErrConflict, name), "%s",
 				api.Step("if a retired machine has the same name, give its group_id from", "weir machine list --json"))
 		}
+
 		if err := noreturn.Pass(ctx); err != nil {
 			return err
 		}
 		if err := m.noteAtHosts(ctx, false); err != nil {
 			return err
 		}
+
 		_, err := m.ChangeMachine(ctx, m.id, func(r *rpc.MachineRecord) error {
 			if disks := r.GetRetirement().GetDisks(); len(disks) > 0 {
 				return api.Advise(fmt.Errorf("%w: node %s is deleting the standby disks of machine %s", api.ErrConflict, disks[0].GetNode(), name), "try again in a moment")
@@ -172,6 +185,7 @@ func (m machine) mark(r *rpc.MachineRecord, keepDays *uint32, now time.Time) err
 		}
 		r.Retirement = &rpc.Retirement{Since: now.UnixNano(), KeepDays: max(locked, api.RetiredDays)}
 	}
+
 	switch {
 	case keepDays == nil:
 	case *keepDays > meta.MaxLockDays:
@@ -182,11 +196,12 @@ func (m machine) mark(r *rpc.MachineRecord, keepDays *uint32, now time.Time) err
 	default:
 		r.Retirement.KeepDays = *keepDays
 	}
+
 	return nil
 }
 
-// checkIdle refuses a machine that depends on the standby site. The operations of a gateway count only while it is online, because
-// the machines of a lost host must be retirable.
+// checkIdle refuses a machine that depends on the standby site. The operations of a gateway count
+// only while it is online, because the machines of a lost host must be retirable.
 func (m machine) checkIdle(r *rpc.MachineRecord) error {
 	online := m.GetContact().GetState() == string(contact.Online)
 	switch {
@@ -199,6 +214,7 @@ func (m machine) checkIdle(r *rpc.MachineRecord) error {
 		return api.Advise(fmt.Errorf("%w: machine %s is being moved", api.ErrConflict, r.GetName()), "%s",
 			api.Step("to cancel that, run on gateway "+m.GetGatewayName(), "weir migrate abort --group "+shell.Word(m.GetName())))
 	}
+
 	return nil
 }
 
@@ -217,6 +233,7 @@ func (m machine) noteAtHosts(ctx context.Context, retired bool) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -228,14 +245,24 @@ func (m machine) standbyDisks(ctx context.Context) (disks []*rpc.Disk, _ error) 
 	return disks, apierr.FromCluster(err)
 }
 
-// deletes reports whether the file of a standby disk is deleted. After a fence, a failover or a cutover may hand it out at any time.
+// deletes reports whether the file of a standby disk is deleted. After a fence, a failover or a
+// cutover may hand it out at any time.
 func (m machine) deletes(r *rpc.MachineRecord, d *rpc.Disk) bool {
 	return d.GetKind() == string(disk.Raw) && r.GetLive() == nil && !describe.HasLeft(m.GroupStatus)
 }
 
 func (m machine) describe(r *rpc.MachineRecord, disks []*rpc.Disk) api.Retirement {
-	out := api.Retirement{Machine: r.GetName(), VMName: describe.VMName(r), GroupID: m.id.String(), Gateway: m.GetGatewayName(), Points: m.GetPoints(),
-		Bytes: int64(m.GetHeldBytes()), KeepDays: r.Retirement.KeepDays, FreeAt: describe.FreeAt(r.Retirement)}
+	out := api.Retirement{
+		Machine:  r.GetName(),
+		VMName:   describe.VMName(r),
+		GroupID:  m.id.String(),
+		Gateway:  m.GetGatewayName(),
+		Points:   m.GetPoints(),
+		Bytes:    int64(m.GetHeldBytes()),
+		KeepDays: r.Retirement.KeepDays,
+		FreeAt:   describe.FreeAt(r.Retirement),
+	}
+
 	for _, d := range disks {
 		if place := d.GetNode() + ":" + d.GetPlace(); m.deletes(r, d) {
 			out.DeletedDisks = append(out.DeletedDisks, place)
@@ -243,6 +270,7 @@ func (m machine) describe(r *rpc.MachineRecord, disks []*rpc.Disk) api.Retiremen
 			out.KeptDisks = append(out.KeptDisks, place)
 		}
 	}
+
 	for _, p := range append([]*rpc.MachinePlace{r.GetLive()}, r.GetFormer()...) {
 		for _, d := range p.GetDisks() {
 			if place := d.GetNode() + ":" + d.GetPath(); !slices.Contains(out.DeletedDisks, place) && !slices.Contains(out.KeptDisks, place) {
@@ -250,6 +278,7 @@ func (m machine) describe(r *rpc.MachineRecord, disks []*rpc.Disk) api.Retiremen
 			}
 		}
 	}
+
 	slices.Sort(out.DeletedDisks)
 	return out
 }

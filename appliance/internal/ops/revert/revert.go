@@ -51,6 +51,7 @@ func (s *Handler) Revert(ctx context.Context, group string, in api.RevertRequest
 	if err != nil {
 		return api.Revert{}, err
 	}
+
 	x := revertRun{g: named, report: report}
 	if g, v, err := s.groups.LookUp(in.Volume); err == nil && named.Home.Had(v.ID().String()) { // the volume may have moved to another group
 		x.g = g
@@ -58,24 +59,29 @@ func (s *Handler) Revert(ctx context.Context, group string, in api.RevertRequest
 	if err := x.g.CheckReplicating(); err != nil {
 		return api.Revert{}, err
 	}
+
 	if !in.DryRun && !in.Time.IsZero() { // an assembly can take minutes, and must not hold up other operations
 		if _, err := s.revertPoint(ctx, named, in, report); err != nil {
 			return api.Revert{}, err
 		}
 	}
+
 	op, do := gate.Op{Kind: gate.Revert}, revertRun.run
 	if in.DryRun {
 		op.Kind, do = gate.PreviewRevert, revertRun.dryRun
 	}
+
 	ctx, done, err := x.g.Gate.Begin(ctx, op)
 	if err != nil {
 		return api.Revert{}, err
 	}
 	defer done()
+
 	to, err := s.revertPoint(ctx, named, in, report)
 	if err != nil {
 		return api.Revert{}, err
 	}
+
 	x.to = to.Point
 	backlog := x.backlog(ctx)
 	kept, release, err := x.pin(ctx, to.Point)
@@ -84,20 +90,30 @@ func (s *Handler) Revert(ctx context.Context, group string, in api.RevertRequest
 	}
 	defer release()
 
-	out, err := do(x, ctx, reverter.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: x.g.Remote, Report: report, KeepPresent: x.keepPresent,
-		DiscardUnsent: in.DiscardUnsent, Requeue: x.g.Shipper.Requeue,
-		Elsewhere: func(volume string) error { return s.groups.CheckNameFree(volume, nil) },
+	out, err := do(x, ctx, reverter.Request{
+		To:            kept,
+		Volume:        in.Volume,
+		Yes:           in.Yes,
+		Provider:      x.g.Remote,
+		Report:        report,
+		KeepPresent:   x.keepPresent,
+		DiscardUnsent: in.DiscardUnsent,
+		Requeue:       x.g.Shipper.Requeue,
+		Elsewhere:     func(volume string) error { return s.groups.CheckNameFree(volume, nil) },
 		Making: func(create func() error) error {
 			defer s.groups.BeginChange()()
 			defer x.g.RecordVolumes()
 			return create()
-		}})
+		},
+	})
+
 	out.To, out.Backlog = describe.Snapshot(to.group, to.Point, false), backlog
 	out.To.Journal = to.Journal
 	if out.Uncommitted && x.g.Quota().Full {
 		out.Warnings = append(out.Warnings, api.Step("the group is at its quota, so nothing is replicated until you delete snapshots or raise the quota with",
 			"weir group quota "+shell.Word(x.g.Name)+" SIZE"))
 	}
+
 	return out, err
 }
 
@@ -107,8 +123,8 @@ type foundPoint struct {
 	cluster.Selected
 }
 
-// revertPoint finds the requested point in g. If that point lacks the volume, it returns the newest matching point from the volume's
-// former groups.
+// revertPoint finds the requested point in g. If that point lacks the volume, it returns the newest
+// matching point from the volume's former groups.
 func (s *Handler) revertPoint(ctx context.Context, g *group.Group, in api.RevertRequest, report func(api.Progress)) (foundPoint, error) {
 	p, err := revertRun{g: g, report: report}.choose(ctx, in)
 	v := group.VolumeIn(g.Path, in.Volume)
@@ -116,10 +132,12 @@ func (s *Handler) revertPoint(ctx context.Context, g *group.Group, in api.Revert
 		id, err := rpc.ToUUID(x.GetVolume())
 		return err == nil && v.ID().SameLineage(ident.VolumeID{UUID: id})
 	}
+
 	failed := err != nil && !errors.Is(err, api.ErrNotFound)
 	if v == nil || slices.ContainsFunc(p.Point.GetVolumes(), same) || failed {
 		return foundPoint{g.Name, p}, err
 	}
+
 	var newest foundPoint
 	for _, former := range s.groups.Serving() {
 		if former == g || !former.Home.Had(v.ID().String()) {
@@ -133,6 +151,7 @@ func (s *Handler) revertPoint(ctx context.Context, g *group.Group, in api.Revert
 			newest = foundPoint{former.Name, old}
 		}
 	}
+
 	if newest.Point == nil {
 		return foundPoint{g.Name, p}, err
 	}
@@ -165,7 +184,12 @@ func (x revertRun) choose(ctx context.Context, in api.RevertRequest) (cluster.Se
 				api.Step(fmt.Sprintf("give a name, a number or a time: %s; to see the points, run", pointtime.Forms), "weir snapshot list"))
 		}
 	}
-	return x.g.Cluster.PointAt(ctx, x.g.Path.ID(), cluster.TimeQuery{Time: in.Time, Preview: in.DryRun, Report: x.report})
+
+	return x.g.Cluster.PointAt(ctx, x.g.Path.ID(), cluster.TimeQuery{
+		Time:    in.Time,
+		Preview: in.DryRun,
+		Report:  x.report,
+	})
 }
 
 // pin pins a point until release is called, and waits until the provider can read it.
@@ -185,6 +209,7 @@ func (x revertRun) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Re
 	if err != nil || len(kept.Volumes) == 0 {
 		return kept, err
 	}
+
 	for {
 		if _, err := x.g.Remote.Leaves(ctx, kept.Point, kept.Volumes[0].Volume, 0, 1); !errors.Is(err, rpc.ErrNotIngested) {
 			return kept, apierr.FromCluster(err)
@@ -207,8 +232,8 @@ func (x revertRun) backlog(ctx context.Context) *api.RevertBacklog {
 	return out
 }
 
-// keepPresent implements reverter.Request.KeepPresent. It waits for the backlog before it names a point, so that an attempt that is
-// interrupted or refused meanwhile leaves no snapshot.
+// keepPresent implements reverter.Request.KeepPresent. It waits for the backlog before it names a
+// point, so that an attempt that is interrupted or refused meanwhile leaves no snapshot.
 func (x revertRun) keepPresent(ctx context.Context) (name string, kept replicate.RetainedPoint, err error) {
 	if err = x.g.CheckAccepted(ctx); err == nil {
 		err = x.g.UnlessRefused(ctx, func(ctx context.Context) error {
@@ -219,29 +244,36 @@ func (x revertRun) keepPresent(ctx context.Context) (name string, kept replicate
 					x.report(p)
 				})
 			}
+
 			if err != nil {
 				return fmt.Errorf("nothing was reverted: %s: %w", reverter.StepKeep, err)
 			}
+
 			name, kept, err = x.snapshotPresent(ctx)
 			return err
 		})
 	}
+
 	if errors.Is(err, group.ErrRefused) {
 		err = api.Advise(fmt.Errorf("nothing was reverted, because the present state cannot be kept: %w", err),
 			"add --no-undo to revert now and lose the unsent writes to these volumes; or %s", api.ProblemOf(err).Action)
 	}
+
 	return name, kept, err
 }
 
-// snapshotPresent commits the present state as a snapshot, and waits until the provider can read it.
+// snapshotPresent commits the present state as a snapshot, and waits until the provider can read
+// it.
 func (x revertRun) snapshotPresent(ctx context.Context) (name string, kept replicate.RetainedPoint, err error) {
 	for at := x.g.Proc.Clock.Now().UTC(); err == nil; at = at.Add(time.Second) { // until a name is free
 		name = at.Format("before-revert-20060102-150405")
 		_, err = x.find(ctx, name)
 	}
+
 	if _, err := x.g.MakeSafetyPoint(ctx, name); err != nil {
 		return "", kept, fmt.Errorf("nothing was reverted: keeping the present state: %w", err)
 	}
+
 	p, err := x.find(ctx, name)
 	if err == nil {
 		kept, err = x.readable(ctx, p)
@@ -262,32 +294,38 @@ func (x revertRun) dryRun(ctx context.Context, q reverter.Request) (api.Revert, 
 	return x.g.Reverter.DryRun(ctx, q, newest)
 }
 
-// run reverts the volumes, and waits for the standby disks unless unsent writes are discarded. The revert stays in effect even if
-// that wait fails.
+// run reverts the volumes, and waits for the standby disks unless unsent writes are discarded. The
+// revert stays in effect even if that wait fails.
 func (x revertRun) run(ctx context.Context, q reverter.Request) (api.Revert, error) {
 	if err := x.g.CheckFirstSync(x.g.Path.Volumes()...); err != nil {
 		return api.Revert{}, err
 	}
+
 	var number uint64 // of the point whose blocks the revert references, instead of sending them back
 	if q.To.Point.Group == x.g.Path.ID() {
 		number = x.to.GetNumber()
 	}
+
 	q.Writing = func() { x.g.Shipper.ExpectPoint(number) }
 	out, end, err := x.g.Reverter.Run(ctx, q)
 	x.g.Shipper.ExpectPointUntil(number, end)
+
 	if err != nil {
 		return out, err
 	}
 	if len(out.Others) == 0 {
 		out.Warnings = append(out.Warnings, x.revertMachine(ctx)...)
 	}
+
 	if q.DiscardUnsent {
 		out.Uncommitted = true
 		return out, nil
 	}
+
 	x.report(api.Progress{What: reverter.StepCommit})
 	waiting, stop := noreturn.WhileAttended(ctx)
 	defer stop()
+
 	err = x.g.UnlessRefused(waiting, func(ctx context.Context) (err error) {
 		out.Disks, err = x.followed(ctx, end, out.Volumes)
 		return err
@@ -298,16 +336,19 @@ func (x revertRun) run(ctx context.Context, q reverter.Request) (api.Revert, err
 	case err != nil:
 		return out, fmt.Errorf("the revert is done, and the earlier state is kept as %s, but it has not reached the standby site: %w", out.Before, err)
 	}
+
 	return out, nil
 }
 
-// revertMachine gives a group whose volumes were all reverted the machine definition of that point too, because the old content may
-// not boot with the present hardware. It returns notes for the operator.
+// revertMachine gives a group whose volumes were all reverted the machine definition of that point
+// too, because the old content may not boot with the present hardware. It returns notes for the
+// operator.
 func (x revertRun) revertMachine(ctx context.Context) []string {
 	id := x.g.Path.ID()
 	if !bytes.Equal(x.to.GetPoint().GetGroup(), id.UUID[:]) { // the point is of a volume's former group
 		return nil
 	}
+
 	old, err := x.g.Cluster.Machine(ctx, id.UUID[:], x.to.GetNumber())
 	if err == nil {
 		if now, _, _ := x.g.Machine(ctx); len(old) == 0 || bytes.Equal(old, now) {
@@ -318,6 +359,7 @@ func (x revertRun) revertMachine(ctx context.Context) []string {
 			_, err = x.g.SealMachine(ctx, def)
 		}
 	}
+
 	if err != nil {
 		return []string{fmt.Sprintf("the machine definition was not reverted: %v", err)}
 	}
@@ -329,6 +371,7 @@ func (x revertRun) followed(ctx context.Context, end ident.Seq, volumes []api.Re
 	if err != nil {
 		return nil, err
 	}
+
 	for _, told := range volumes {
 		v, err := x.g.Volume(told.Name)
 		if err != nil {
@@ -340,5 +383,6 @@ func (x revertRun) followed(ctx context.Context, end ident.Seq, volumes []api.Re
 		}
 		all = append(all, disks...)
 	}
+
 	return all, nil
 }

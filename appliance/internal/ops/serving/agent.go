@@ -25,7 +25,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// replyDelay is how long a reply waits for the group to open and commit, which saves the node further orders.
+// replyDelay is how long a reply waits for the group to open and commit, which saves the node
+// further orders.
 const replyDelay = 2 * time.Second
 
 // Agent answers the orders for one gateway.
@@ -67,14 +68,17 @@ func (a *Agent) poll(ctx context.Context) {
 			orders = slices.DeleteFunc(slices.Clone(h.GetOrders()), func(o *rpc.ServeOrder) bool { return len(o.GetReply()) > 0 })
 		}
 	}
+
 	if len(orders) == 0 {
 		return
 	}
+
 	daemon.InParallel(len(orders), func(i int) {
 		if err := a.answer(ctx, orders[i]); err != nil && ctx.Err() == nil {
 			a.Proc.Log.Warn("cannot answer a node's order to serve a group; retrying", "error", err)
 		}
 	})
+
 	_, _ = a.Cluster.Refresh(ctx) // at worst, an order is executed again
 }
 
@@ -83,14 +87,17 @@ func (a *Agent) answer(ctx context.Context, order *rpc.ServeOrder) error {
 	if errors.Is(err, api.ErrUnavailable) {
 		return err
 	}
+
 	if err != nil {
 		p := api.ProblemOf(err)
 		reply = serveorder.Reply{Error: p.Cause(), Advice: p.Action}
 	}
+
 	text, err := json.Marshal(reply)
 	if err != nil {
 		return err
 	}
+
 	_, err = a.Cluster.ChangeHost(ctx, rights.Gateway, a.Proc.CertName, func(h *rpc.HostRecord) error {
 		for _, o := range h.Orders {
 			if bytes.Equal(o.Id, order.GetId()) && len(o.Reply) == 0 {
@@ -132,12 +139,14 @@ func (a *Agent) check(in serveorder.Request) (reply serveorder.Reply, _ error) {
 		return reply, api.WithAdvice(errors.New("its iSCSI target and its NBD server are off"),
 			api.Step("give it the setting iscsi and restart it, or run on its host", "weir setup standby"))
 	}
+
 	if !a.Proc.Config.Replication {
 		return reply, api.Advise(errors.New("its replication is off"), "start it with --replication on")
 	}
 	if err := a.Proc.CheckSpaceForGroup(); err != nil {
 		return reply, err
 	}
+
 	var home *group.Home
 	if entry := a.entryOf(in.Group); entry != nil {
 		home = entry.Home
@@ -147,14 +156,17 @@ func (a *Agent) check(in serveorder.Request) (reply serveorder.Reply, _ error) {
 	} else if len(a.Groups.All()) >= config.GroupsMax {
 		return reply, fmt.Errorf("it has %d groups, which is the limit", config.GroupsMax)
 	}
+
 	if err := a.Shared.Access.CheckNoHosts(in.VolumeIDs...); err != nil { // the hosts of a deleted copy count too
 		return reply, err
 	}
+
 	for _, name := range in.Volumes {
 		if err := a.Groups.CheckNameFree(name, home); err != nil {
 			return reply, api.Advise(err, "volume names must be unique on a gateway, so use another gateway")
 		}
 	}
+
 	reply = serveorder.Reply{Addresses: at, Available: reserve.Measure(a.Proc.Config.Data).Available()}
 	if _, err := a.pathsOf(in); err != nil {
 		reply.NoDisks = err.Error()
@@ -177,34 +189,41 @@ func (a *Agent) pathsOf(in serveorder.Request) (map[string]string, error) {
 	return paths, nil
 }
 
-// serve returns an empty reply while the gateway's view is behind that of the node, which then asks again.
+// serve returns an empty reply while the gateway's view is behind that of the node, which then asks
+// again.
 func (a *Agent) serve(ctx context.Context, in serveorder.Request) (reply serveorder.Reply, _ error) {
 	st, err := a.Cluster.Refresh(ctx)
 	seen := cluster.GroupByID(st, in.Group.String())
 	if live := seen.GetMachine().GetLive(); err != nil || live.GetGateway() != a.Proc.CertName || live.GetSince() != in.Since {
 		return reply, err
 	}
+
 	if in.Action == serveorder.Take {
 		if begun, err := a.take(ctx, in, seen); err != nil || !begun {
 			return reply, err
 		}
 	}
+
 	entry := a.entryOf(in.Group)
 	if entry == nil {
 		return reply, api.WithAdvice(errors.New("it no longer has the group"),
 			api.Step("to fetch the newest recovery point, run on that gateway", "weir group restore --from "+shell.Word(in.Group.String())))
 	}
+
 	waiting, cancel := context.WithTimeout(ctx, replyDelay)
 	defer cancel()
+
 	for entry.Record.Get().Act != group.ActNone && backoff.Sleep(waiting, daemon.StartPoll) == nil {
 	}
 	return a.describe(ctx, entry)
 }
 
-// take starts the restore of the group unless that has happened. It never replaces a copy that accepts writes.
+// take starts the restore of the group unless that has happened. It never replaces a copy that
+// accepts writes.
 func (a *Agent) take(ctx context.Context, in serveorder.Request, seen *rpc.GroupStatus) (begun bool, _ error) {
 	a.taking.Lock()
 	defer a.taking.Unlock()
+
 	needed := describe.HasLeft(seen)
 	entry := a.entryOf(in.Group)
 	if entry != nil {
@@ -217,20 +236,29 @@ func (a *Agent) take(ctx context.Context, in serveorder.Request, seen *rpc.Group
 			return false, nil
 		}
 	}
+
 	if !needed {
 		return true, nil
 	}
+
 	disks, err := a.pathsOf(in)
 	if err != nil {
 		return false, err
 	}
+
 	if entry != nil {
 		if err := entry.Record.Change(func(f *group.Record) { f.Reserved = in.Reserved }); err != nil {
 			return false, err
 		}
-		_, err = a.Gateway.DecideGroup(ctx, entry.Name, api.GroupAct{Act: api.ActRestore, From: in.Group.String(), Disks: disks, TrustDisks: true})
+		_, err = a.Gateway.DecideGroup(ctx, entry.Name, api.GroupAct{
+			Act:        api.ActRestore,
+			From:       in.Group.String(),
+			Disks:      disks,
+			TrustDisks: true,
+		})
 		return true, err
 	}
+
 	holder, err := rpc.ToUUID(seen.GetGateway())
 	if err != nil {
 		return false, err
@@ -238,7 +266,8 @@ func (a *Agent) take(ctx context.Context, in serveorder.Request, seen *rpc.Group
 	return true, a.Gateway.ServeGroup(a.unusedName(seen), in.Group, holder, disks, in.Reserved)
 }
 
-// unusedName returns the name that a group has at home, with the name of that gateway in front if necessary.
+// unusedName returns the name that a group has at home, with the name of that gateway in front if
+// necessary.
 func (a *Agent) unusedName(g *rpc.GroupStatus) string {
 	name := describe.HomeGroup(g)
 	qualified := fmt.Sprintf("%.60s", describe.HomeGateway(g)+"-"+name)

@@ -13,7 +13,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// describe returns the progress of a group that is being opened, or else how hosts attach its volumes.
+// describe returns the progress of a group that is being opened, or else how hosts attach its
+// volumes.
 func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveorder.Reply, _ error) {
 	state := entry.Current()
 	status, _ := entry.Describe()
@@ -28,11 +29,13 @@ func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveor
 	case entry.Record.Get().Arrival.Restored:
 		return serveorder.Reply{Progress: &api.Progress{What: "loading the access rules from the nodes"}}, nil
 	}
+
 	g.Settings.RefreshMode()
 	served := &api.Served{Group: g.Name}
 	warn := func(format string, args ...any) {
 		served.Warnings = append(served.Warnings, fmt.Sprintf(format, args...))
 	}
+
 	there := "run on gateway " + a.Proc.CertName + ": "
 	at := targetname.ForHosts(a.Proc.Addresses(), "")
 	for _, v := range g.Path.Volumes() {
@@ -43,6 +46,7 @@ func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveor
 		if text, action := api.Exposure(v.Name(), access, at); text != "" {
 			warn("Note that %s. To restrict it, %s", text, there+action)
 		}
+
 		if access.LocalOnly {
 			warn("The access rules of volume %s are not known, so other computers are refused. To set them, %s",
 				v.Name(), there+"weir volume access set "+shell.Word(v.Name())+" --host ADDRESS")
@@ -50,9 +54,16 @@ func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveor
 			warn("Volume %s admits only the hosts that it admitted at home. To see them, %s",
 				v.Name(), there+"weir volume access show "+shell.Word(v.Name()))
 		}
-		served.Volumes = append(served.Volumes, api.ServedVolume{Name: v.Name(), ID: v.ID().String(), BlockSize: v.BlockSize(),
-			Attach: targetname.Attach(at, v.Name(), v.ID().UUID), Access: abridged(access)})
+
+		served.Volumes = append(served.Volumes, api.ServedVolume{
+			Name:      v.Name(),
+			ID:        v.ID().String(),
+			BlockSize: v.BlockSize(),
+			Attach:    targetname.Attach(at, v.Name(), v.ID().UUID),
+			Access:    abridged(access),
+		})
 	}
+
 	if entry.Record.Get().Act == group.ActOverwrite {
 		warn("The next recovery point follows when the gateway has read the disks once. To see the progress, %s",
 			there+"weir group show "+shell.Word(g.Name))
@@ -60,6 +71,7 @@ func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveor
 			warn("Until then, mode sync is degraded: flushes are acknowledged before the provider has their data.")
 		}
 	}
+
 	return serveorder.Reply{Served: served}, nil
 }
 

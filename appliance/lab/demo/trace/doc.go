@@ -1,7 +1,9 @@
-// Package trace stores a sequence of writes to a block device in one small compressed file. The writes are grouped in
-// steps: the content of a real file system image, followed by the changes from later work on it.
+// Package trace stores a sequence of writes to a block device in one small compressed file. The
+// writes are grouped in steps: the content of a real file system image, followed by the changes
+// from later work on it.
 //
-// A trace is one zstd stream with a 64 MiB window, so that a slightly changed block takes little space. It contains:
+// A trace is one zstd stream with a 64 MiB window, so that a slightly changed block takes little
+// space. It contains:
 //
 //	magic    8 bytes "weirtrc1"
 //	size     8 bytes, little-endian: size of the device in bytes

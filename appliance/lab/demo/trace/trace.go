@@ -82,17 +82,20 @@ func NewReader(r io.Reader) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	t := &Reader{z: z, r: bufio.NewReaderSize(z, 256<<10)}
 	var b [len(magic) + 8]byte
 	if _, err := io.ReadFull(t.r, b[:]); err != nil || string(b[:len(magic)]) != magic {
 		z.Close()
 		return nil, fmt.Errorf("%w: begins with %q, %w", ErrFormat, b[:len(magic)], errors.Join(err))
 	}
+
 	size := binary.LittleEndian.Uint64(b[len(magic):])
 	if size > deviceMax {
 		z.Close()
 		return nil, fmt.Errorf("%w: device of %d bytes", ErrFormat, size)
 	}
+
 	t.size = int64(size)
 	return t, nil
 }
@@ -109,6 +112,7 @@ func (t *Reader) Next() (Record, error) {
 		}
 		return Record{}, fmt.Errorf("%w: record: %w", ErrFormat, err)
 	}
+
 	off, n := binary.LittleEndian.Uint64(h[1:]), binary.LittleEndian.Uint32(h[9:])
 	if n == 0 || n > payloadMax {
 		return Record{}, fmt.Errorf("%w: record of %d bytes", ErrFormat, n)
@@ -116,16 +120,19 @@ func (t *Reader) Next() (Record, error) {
 	if cap(t.buf) < int(n) {
 		t.buf = make([]byte, n)
 	}
+
 	t.buf = t.buf[:n]
 	if _, err := io.ReadFull(t.r, t.buf); err != nil {
 		return Record{}, fmt.Errorf("%w: record of %d bytes: %w", ErrFormat, n, err)
 	}
+
 	switch {
 	case h[0] == kindStep:
 		return Record{Step: string(t.buf)}, nil
 	case h[0] == kindWrite && off <= uint64(t.size) && uint64(n) <= uint64(t.size)-off:
 		return Record{Off: int64(off), Data: t.buf}, nil
 	}
+
 	return Record{}, fmt.Errorf("%w: record of kind %q at %d+%d of %d bytes", ErrFormat, h[0], off, n, t.size)
 }
 

@@ -26,6 +26,7 @@ func TestRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
+
 	for i, want := range []Record{
 		{Step: "one"}, {Off: 0, Data: []byte("abc")}, {Off: 1<<20 - 1, Data: []byte{7}}, {Step: "two"},
 		{Off: 4096, Data: bytes.Repeat([]byte{1}, payloadMax/2)},
@@ -35,6 +36,7 @@ func TestRoundTrip(t *testing.T) {
 			t.Fatalf("record %d: %q at %d, %d bytes, %v", i, got.Step, got.Off, len(got.Data), err)
 		}
 	}
+
 	if _, err := r.Next(); !errors.Is(err, io.EOF) || r.Size() != 1<<20 {
 		t.Errorf("end: %v, size %d", err, r.Size())
 	}
@@ -48,6 +50,7 @@ func TestRefusals(t *testing.T) {
 	if w.Write(0, make([]byte, payloadMax+1)) == nil || w.Write(0, nil) == nil {
 		t.Error("a record of a forbidden length was written")
 	}
+
 	var b bytes.Buffer
 	w, err = NewWriter(&b, 10)
 	if err == nil {
@@ -56,14 +59,17 @@ func TestRefusals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r, err := NewReader(&b)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
+
 	if _, err := r.Next(); !errors.Is(err, ErrFormat) {
 		t.Errorf("write beyond the device: %v, want %v", err, ErrFormat)
 	}
+
 	whole := sample(t)
 	for n := 0; n < len(whole); n += 1 + n/8 {
 		if err := drain(whole[:n]); err == nil {
@@ -78,6 +84,7 @@ func drain(b []byte) error {
 		return err
 	}
 	defer r.Close()
+
 	for {
 		if _, err := r.Next(); err != nil {
 			if errors.Is(err, io.EOF) {

@@ -54,8 +54,9 @@ func (r Reply) Decode(result any) error {
 	return json.Unmarshal(r.Return, result)
 }
 
-// Conn is a connection to a monitor or an agent, either of which serves one connection at a time. It is safe for
-// concurrent use. After a command has been interrupted by its context, all later ones fail.
+// Conn is a connection to a monitor or an agent, either of which serves one connection at a time.
+// It is safe for concurrent use. After a command has been interrupted by its context, all later
+// ones fail.
 type Conn struct {
 	conn *net.UnixConn
 
@@ -81,19 +82,23 @@ func dial(ctx context.Context, socket, preamble string, first Command) (*Conn, e
 		time.Sleep(5 * time.Millisecond)
 		conn, err = new(net.Dialer).DialContext(ctx, "unix", socket)
 	}
+
 	if err != nil {
 		return nil, err
 	}
+
 	// The first ID is random, because replies to an earlier client may still arrive.
 	c := &Conn{conn: conn.(*net.UnixConn), lines: bufio.NewScanner(conn), nextID: 1 + rand.Uint32N(1<<30)}
 	c.lines.Buffer(nil, messageMax)
 	if _, err = io.WriteString(conn, preamble); err == nil {
 		err = c.Run(ctx, first.Name, nil, nil)
 	}
+
 	if err != nil {
 		c.Close()
 		return nil, err
 	}
+
 	return c, nil
 }
 
@@ -102,6 +107,7 @@ func (c *Conn) Run(ctx context.Context, name string, args Args, result any) erro
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer context.AfterFunc(ctx, func() { c.conn.SetDeadline(time.Unix(1, 0)) })()
+
 	c.nextID++
 	reply, err := c.exchange(Command{Name: name, Args: args, ID: c.nextID})
 	if err != nil {
@@ -113,11 +119,13 @@ func (c *Conn) Run(ctx context.Context, name string, args Args, result any) erro
 	return nil
 }
 
-// exchange sends a command and skips all messages before its reply: the greeting, events, and replies to others.
+// exchange sends a command and skips all messages before its reply: the greeting, events, and
+// replies to others.
 func (c *Conn) exchange(command Command) (Reply, error) {
 	if err := json.NewEncoder(c.conn).Encode(command); err != nil {
 		return Reply{}, err
 	}
+
 	for c.lines.Scan() {
 		var message struct {
 			Reply
@@ -127,6 +135,7 @@ func (c *Conn) exchange(command Command) (Reply, error) {
 			return message.Reply, nil
 		}
 	}
+
 	return Reply{}, cmp.Or(c.lines.Err(), io.ErrUnexpectedEOF)
 }
 

@@ -15,11 +15,13 @@ import (
 //go:embed bridge-helper.py
 var bridgeHelper []byte
 
-// Bridges creates Linux bridges for the duration of the test, each with a number of ports for guests. It returns the setting for Start
-// with which guests can use them. The test must run as root, in a network namespace of its own.
+// Bridges creates Linux bridges for the duration of the test, each with a number of ports for
+// guests. It returns the setting for Start with which guests can use them. The test must run as
+// root, in a network namespace of its own.
 func Bridges(t testing.TB, ports int, names ...string) (setting string) {
 	t.Helper()
 	testenv.Need(t, "ip", "/usr/bin/python3")
+
 	const group = 1 // deleting a group of devices is much faster than deleting each
 	var commands strings.Builder
 	for _, name := range names {
@@ -28,6 +30,7 @@ func Bridges(t testing.TB, ports int, names ...string) (setting string) {
 			fmt.Fprintf(&commands, "tuntap add %s-%d mode tap user 0\nlink set %[1]s-%[2]d group %[3]d master %[1]s up\n", name, n, group)
 		}
 	}
+
 	runIP(t, commands.String())
 	t.Cleanup(func() { runIP(t, fmt.Sprintln("link delete group", group)) })
 	helper := filepath.Join(Dir(t), "bridge-helper")

@@ -29,7 +29,8 @@ type Daemon struct {
 	supervisor io.Writer
 }
 
-// Dir returns a temporary directory whose path is short enough for Unix sockets, which those of t.TempDir are not.
+// Dir returns a temporary directory whose path is short enough for Unix sockets, which those of
+// t.TempDir are not.
 func Dir(t testing.TB) string {
 	t.Helper()
 	const parentMax = 16 // bytes
@@ -37,6 +38,7 @@ func Dir(t testing.TB) string {
 	if len(parent) > parentMax {
 		parent = "/tmp"
 	}
+
 	dir, err := os.MkdirTemp(parent, "v")
 	if err != nil {
 		t.Fatal(err)
@@ -45,9 +47,10 @@ func Dir(t testing.TB) string {
 	return dir
 }
 
-// supervisor runs libvirtd until its standard input closes, and then kills the daemon and its guests. QEMU detaches
-// from libvirtd, so a test that is killed would otherwise leave it running. A line of input restarts the daemon. It names
-// a file, which is removed once the old process has ended.
+// supervisor runs libvirtd until its standard input closes, and then kills the daemon and its
+// guests. QEMU detaches from libvirtd, so a test that is killed would otherwise leave it running. A
+// line of input restarts the daemon. It names a file, which is removed once the old process has
+// ended.
 const supervisor = `
 again=true
 while $again; do
@@ -63,8 +66,8 @@ for file in "$XDG_RUNTIME_DIR"/libvirt/qemu/run/*.pid; do
 done
 `
 
-// asNobody runs a command for root in a user namespace, and without KVM. Guests are emulated, as in all other tests, because
-// nested KVM can be present and yet be much slower.
+// asNobody runs a command for root in a user namespace, and without KVM. Guests are emulated, as in
+// all other tests, because nested KVM can be present and yet be much slower.
 const asNobody = `
 if [ -e /dev/kvm ]; then
 	install -m 0 /dev/null "$HOME/no-kvm"
@@ -73,21 +76,23 @@ fi
 exec unshare --map-user=65534 --map-group=65534 "$@"
 `
 
-// qemuConfig sends the output of QEMU directly to files, because there is no virtlogd. The filter makes libvirt read the features of a
-// new guest's processor with two monitor commands instead of several hundred, which take most of the processor time of a start.
+// qemuConfig sends the output of QEMU directly to files, because there is no virtlogd. The filter
+// makes libvirt read the features of a new guest's processor with two monitor commands instead of
+// several hundred, which take most of the processor time of a start.
 const qemuConfig = `stdio_handler = "file"
 security_driver = "none"
 capability_filters = ["cpu-unavailable-features"]
 `
 
-// Start starts a daemon. At the end of the test, the daemon and its guests are killed and its files are deleted.
-// The settings are further lines for its qemu.conf.
+// Start starts a daemon. At the end of the test, the daemon and its guests are killed and its files
+// are deleted. The settings are further lines for its qemu.conf.
 func Start(t testing.TB, settings ...string) *Daemon {
 	t.Helper()
 	return StartIn(t, Dir(t), settings...)
 }
 
-// StartIn is like Start, but uses an existing directory, which may hold the domains of an earlier daemon. It does not delete it.
+// StartIn is like Start, but uses an existing directory, which may hold the domains of an earlier
+// daemon. It does not delete it.
 func StartIn(t testing.TB, dir string, settings ...string) *Daemon {
 	t.Helper()
 	testenv.Need(t, libvirtd, "virsh", "qemu-system-x86_64")
@@ -95,6 +100,7 @@ func StartIn(t testing.TB, dir string, settings ...string) *Daemon {
 	config := filepath.Join(dir, "c", "libvirt")
 	must(t, os.MkdirAll(config, 0o700))
 	must(t, os.WriteFile(filepath.Join(config, "qemu.conf"), []byte(qemuConfig+strings.Join(settings, "\n")+"\n"), 0o600))
+
 	// libvirt migrates VMs only between hosts with different UUIDs.
 	var host [16]byte
 	rand.Read(host[:])
@@ -107,14 +113,17 @@ func StartIn(t testing.TB, dir string, settings ...string) *Daemon {
 	if os.Getuid() == 0 {
 		cmd = exec.Command("unshare", append([]string{"--mount", "--propagation", "private", "sh", "-ec", asNobody, "sh"}, cmd.Args...)...)
 	}
+
 	cmd.Env = append(d.environment(), "LIBVIRT_LOG_OUTPUTS=3:stderr")
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	lifeline, err := cmd.StdinPipe()
 	must(t, err)
+
 	if err := cmd.Start(); err != nil {
 		testenv.Missing(t, "cannot start libvirtd, which as root needs a user namespace: %v", err)
 	}
+
 	t.Cleanup(func() {
 		lifeline.Close()
 		cmd.Wait()
@@ -122,6 +131,7 @@ func StartIn(t testing.TB, dir string, settings ...string) *Daemon {
 			d.logFiles(t)
 		}
 	})
+
 	d.supervisor = lifeline
 	d.awaitStart(t)
 	return d
@@ -179,8 +189,9 @@ func (d *Daemon) Connect(t testing.TB) *virt.Conn {
 	return conn
 }
 
-// Virsh runs virsh against the daemon and returns its output without surrounding white space. The test fails if virsh does.
-// A list of domains is repeated while it has the short-lived domain of a readiness check, which a node may start at any time.
+// Virsh runs virsh against the daemon and returns its output without surrounding white space. The
+// test fails if virsh does. A list of domains is repeated while it has the short-lived domain of a
+// readiness check, which a node may start at any time.
 func (d *Daemon) Virsh(t testing.TB, args ...string) string {
 	t.Helper()
 	var out string

@@ -25,16 +25,19 @@ type Request struct {
 // grace is how long the agent waits beyond the limit before it kills the freezer.
 const grace = 2 * time.Second
 
-// Run starts command, which must call Serve, and returns after the thaw. The freeze ends early when ctx is done.
+// Run starts command, which must call Serve, and returns after the thaw. The freeze ends early when
+// ctx is done.
 func Run(ctx context.Context, command []string, r Request) error {
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that a signal to the agent's process group does not reach it
 	var complaint bytes.Buffer
 	cmd.Stderr = &complaint
+
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return err
 	}
+
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return err
@@ -42,8 +45,10 @@ func Run(ctx context.Context, command []string, r Request) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("starting the freezer: %w", err)
 	}
+
 	_ = json.NewEncoder(in).Encode(r) // if the freezer has ended, Wait says why
 	defer context.AfterFunc(ctx, func() { _ = in.Close() })()
+
 	if _, err := bufio.NewReader(out).ReadString('\n'); err == nil { // the freeze begins
 		defer time.AfterFunc(r.Limit+grace, func() { _ = cmd.Process.Kill() }).Stop()
 	}
@@ -55,7 +60,8 @@ func Run(ctx context.Context, command []string, r Request) error {
 
 const recordPrefix = "frozen-"
 
-// Thaw thaws the file systems that a freezer has left frozen, and no others. Call it only while no freezer runs.
+// Thaw thaws the file systems that a freezer has left frozen, and no others. Call it only while no
+// freezer runs.
 func Thaw(records string) error { return thawRecorded(kernel{}, records) }
 
 func thawRecorded(k system, records string) error {
@@ -71,5 +77,6 @@ func thawRecorded(k system, records string) error {
 		}
 		errs = append(errs, err)
 	}
+
 	return errors.Join(errs...)
 }

@@ -4,6 +4,6 @@
 //   - The freezer records each file system before it freezes it. If the freezer dies or hangs, the agent thaws what is recorded.
 //   - If both die, the service manager calls Thaw.
 //
-// The kernel's freeze call itself cannot be interrupted, and first writes all dirty pages. The freezer therefore syncs beforehand,
-// and declines while much dirty data remains.
+// The kernel's freeze call itself cannot be interrupted, and first writes all dirty pages. The
+// freezer therefore syncs beforehand, and declines while much dirty data remains.
 package freeze

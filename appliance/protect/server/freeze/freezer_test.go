@@ -15,7 +15,8 @@ import (
 	"time"
 )
 
-// fakeKernel freezes nothing. The name of a mount says how its freeze behaves. The guests of tests/system freeze real file systems.
+// fakeKernel freezes nothing. The name of a mount says how its freeze behaves. The guests of
+// tests/system freeze real file systems.
 type fakeKernel struct {
 	start time.Time
 	dirty int64
@@ -36,12 +37,18 @@ func (k *fakeKernel) dirtyBytes() (int64, error) { return k.dirty, nil }
 func (k *fakeKernel) thaw(mount string) error    { k.note("thaw", mount); return nil }
 
 func (k *fakeKernel) freeze(mount string) error {
-	if err, fails := map[string]error{"busy": syscall.EBUSY, "vfat": syscall.EOPNOTSUPP, "broken": syscall.EIO}[mount]; fails {
+	if err, fails := map[string]error{
+		"busy":   syscall.EBUSY,
+		"vfat":   syscall.EOPNOTSUPP,
+		"broken": syscall.EIO,
+	}[mount]; fails {
 		return err
 	}
+
 	if mount == "slow" {
 		time.Sleep(5 * time.Second)
 	}
+
 	k.note("freeze", mount)
 	return nil
 }
@@ -65,7 +72,12 @@ func TestFreezeAlwaysEnds(t *testing.T) {
 				k, records := &fakeKernel{start: time.Now(), dirty: c.dirty}, t.TempDir()
 				ctx, cancel := context.WithTimeout(t.Context(), c.release)
 				defer cancel()
-				err := hold(ctx, k, Request{Mounts: strings.Fields(c.mounts), Limit: 2 * time.Second, Records: records}, io.Discard)
+
+				err := hold(ctx, k, Request{
+					Mounts:  strings.Fields(c.mounts),
+					Limit:   2 * time.Second,
+					Records: records,
+				}, io.Discard)
 				if (err == nil) != (c.err == "") || !strings.Contains(fmt.Sprint(err), c.err) {
 					t.Errorf("error %v, want %q", err, c.err)
 				}
@@ -86,21 +98,28 @@ func TestRecordsNameWhatIsFrozen(t *testing.T) {
 		records, left := t.TempDir(), filepath.Join(t.TempDir(), "records")
 		var freezer sync.WaitGroup
 		freezer.Go(func() {
-			if err := hold(t.Context(), &fakeKernel{}, Request{Mounts: []string{"a", "busy", "slow", "b"}, Limit: time.Second, Records: records}, io.Discard); err != nil {
+			if err := hold(t.Context(), &fakeKernel{}, Request{
+				Mounts:  []string{"a", "busy", "slow", "b"},
+				Limit:   time.Second,
+				Records: records,
+			}, io.Discard); err != nil {
 				t.Error(err)
 			}
 		})
 		defer freezer.Wait()
+
 		synctest.Wait()
 		if err := os.CopyFS(left, os.DirFS(records)); err != nil {
 			t.Fatal(err)
 		}
+
 		k := &fakeKernel{start: time.Now()}
 		for range 2 {
 			if err := thawRecorded(k, left); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		if want := []string{"0s thaw a", "0s thaw slow"}; !slices.Equal(k.calls, want) {
 			t.Errorf("got %q, want %q", k.calls, want)
 		}

@@ -10,7 +10,8 @@ import (
 )
 
 var (
-	// hardwareName matches device paths that depend on the controller or on the disk's serial number.
+	// hardwareName matches device paths that depend on the controller or on the disk's serial
+	// number.
 	hardwareName = regexp.MustCompile(`/dev/((sd|vd|hd|xvd)[a-z]+\d*\b|nvme\d+n\d+\w*|mmcblk\d+\w*|disk/by-path/\S+|disk/by-id/(ata|scsi|wwn|nvme|virtio|usb|google)-\S+)`)
 	// cardName matches interface names that depend on the position of the network card.
 	cardName = regexp.MustCompile(`\b(en[opsPX]\d\w*|em\d+|eth\d+|p\d+p\d+)\b`)
@@ -25,7 +26,8 @@ var networkFiles = []string{
 
 func (h Host) settings(path string) string { return comment.ReplaceAllString(h.text(path), "") }
 
-// Mention is the name of a disk or of a network interface in the server's configuration, which depends on the hardware.
+// Mention is the name of a disk or of a network interface in the server's configuration, which
+// depends on the hardware.
 type Mention struct {
 	File, Name string
 	Early      bool // the initramfs may need the name
@@ -46,7 +48,8 @@ func (h Host) DiskMentions() (mentions []Mention) {
 	return mentions
 }
 
-// CardMentions returns the names of the server's cards in network settings that do not match MAC addresses.
+// CardMentions returns the names of the server's cards in network settings that do not match MAC
+// addresses.
 func (h Host) CardMentions() (mentions []Mention) {
 	for _, pattern := range networkFiles {
 		for _, file := range h.glob(pattern) {
@@ -61,6 +64,7 @@ func (h Host) CardMentions() (mentions []Mention) {
 			}
 		}
 	}
+
 	return mentions
 }
 
@@ -88,14 +92,17 @@ func (h Host) BootWarnings() (warnings []string) {
 	if h.unlocksWithTPM() {
 		warn("An encrypted volume may be unlocked by the TPM, which is not copied. Make sure that you have its passphrase or recovery key.")
 	}
+
 	if h.has("/etc/cloud/cloud.cfg") && !h.has("/etc/cloud/cloud-init.disabled") {
 		warn("cloud-init may treat the copy as a new instance, and replace its network settings and SSH host keys. To prevent that, run:\n" +
 			"  touch /etc/cloud/cloud-init.disabled")
 	}
+
 	if h.firmware() != api.FirmwareBIOS && !h.hasFallbackLoader() {
 		warn("The EFI system partition has no fallback loader EFI/BOOT/BOOTX64.EFI, and the firmware's boot entries are not copied. " +
 			"On Debian, run the following; elsewhere, reinstall the package shim.\n  grub-install --force-extra-removable")
 	}
+
 	return warnings
 }
 

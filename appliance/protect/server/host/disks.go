@@ -26,8 +26,8 @@ type Disk struct {
 	Caution string // why it is protected only if the operator names it
 }
 
-// detectionOrder matches the numbers in a path of sysfs that the kernel assigns as it finds controllers, including the first number
-// of a SCSI address.
+// detectionOrder matches the numbers in a path of sysfs that the kernel assigns as it finds
+// controllers, including the first number of a SCSI address.
 var detectionOrder = regexp.MustCompile(`(/(?:virtio|host|target|ata|nvme|session))\d+|/\d+(:\d+:\d+:\d+)`)
 
 // Disks lists the disks, without partitions, stacked devices and empty drives.
@@ -36,6 +36,7 @@ func (h Host) Disks() ([]Disk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listing the disks: %w", err)
 	}
+
 	var disks []Disk
 	ids := map[string]int{}
 	for _, e := range entries {
@@ -43,18 +44,27 @@ func (h Host) Disks() ([]Disk, error) {
 		if !h.has(dir, "device") || h.number(dir, "hidden") == 1 || h.number(dir, "size") == 0 || strings.HasPrefix(name, "sr") || strings.HasPrefix(name, "fd") {
 			continue
 		}
-		d := Disk{Device: name, Size: h.number(dir, "size") * 512, BlockSize: int(h.number(dir, "queue/logical_block_size")),
-			ID: cmp.Or(h.text(dir, "wwid"), h.text(dir, "device/wwid"), h.text(dir, "serial")), Sequences: []int64{h.number(dir, "diskseq")}}
+
+		d := Disk{
+			Device:    name,
+			Size:      h.number(dir, "size") * 512,
+			BlockSize: int(h.number(dir, "queue/logical_block_size")),
+			ID:        cmp.Or(h.text(dir, "wwid"), h.text(dir, "device/wwid"), h.text(dir, "serial")),
+			Sequences: []int64{h.number(dir, "diskseq")},
+		}
+
 		var subsystem, namespace int
 		if n, _ := fmt.Sscanf(name, "nvme%dn%d", &subsystem, &namespace); n == 2 {
 			for _, path := range h.glob(fmt.Sprintf("/sys/block/nvme%dc*n%d", subsystem, namespace)) {
 				d.Sequences = append(d.Sequences, h.number(path, "diskseq"))
 			}
 		}
+
 		d.Refusal, d.Caution = h.refusal(d), h.caution(d)
 		disks = append(disks, d)
 		ids[d.ID]++
 	}
+
 	for i, d := range disks {
 		if d.ID == "" || ids[d.ID] > 1 {
 			disks[i].ID = ""
@@ -62,6 +72,7 @@ func (h Host) Disks() ([]Disk, error) {
 			disks[i].Port = detectionOrder.ReplaceAllString(filepath.Dir(h.resolve("/sys/block", d.Device)), "$1$2")
 		}
 	}
+
 	return disks, nil
 }
 
@@ -77,6 +88,7 @@ func (h Host) refusal(d Disk) string {
 	case slices.ContainsFunc(h.glob(dir, "holders/*/dm/uuid"), func(p string) bool { return strings.HasPrefix(h.text(p), "mpath-") }):
 		return "it is one path of a dm-multipath device"
 	}
+
 	return ""
 }
 
@@ -86,6 +98,7 @@ func (h Host) caution(d Disk) string {
 	on := func(parts ...string) bool {
 		return slices.ContainsFunc(parts, func(p string) bool { return strings.Contains(bus, p) })
 	}
+
 	fabric := slices.ContainsFunc(h.glob(dir, "device/nvme*/transport"), func(p string) bool { return h.text(p) != "pcie" })
 	switch {
 	case fabric || on("/session", "/rport-", "/nvme-fabrics/", "/rbd/"):
@@ -95,10 +108,12 @@ func (h Host) caution(d Disk) string {
 	case h.number(dir, "ro") == 1:
 		return "it is read-only"
 	}
+
 	return ""
 }
 
-// DeviceName returns the kernel's name for a path such as /dev/sda or /dev/disk/by-id/..., or "" if there is no such block device.
+// DeviceName returns the kernel's name for a path such as /dev/sda or /dev/disk/by-id/..., or "" if
+// there is no such block device.
 func (h Host) DeviceName(path string) string {
 	if !strings.Contains(path, "/") {
 		path = "/dev/" + path
@@ -109,33 +124,40 @@ func (h Host) DeviceName(path string) string {
 	return ""
 }
 
-// DisksBelow returns the devices at the bottom of the stack under a block device, sorted. For a disk, that is the disk itself.
+// DisksBelow returns the devices at the bottom of the stack under a block device, sorted. For a
+// disk, that is the disk itself.
 func (h Host) DisksBelow(device string) []string {
 	dir := "/sys/class/block/" + device
 	if h.has(dir, "partition") {
 		return h.DisksBelow(filepath.Base(filepath.Dir(h.resolve(dir))))
 	}
+
 	var disks []string
 	for _, slave := range h.glob(dir, "slaves/*") {
 		disks = append(disks, h.DisksBelow(filepath.Base(slave))...)
 	}
+
 	if len(disks) == 0 {
 		return []string{device}
 	}
+
 	slices.Sort(disks)
 	return slices.Compact(disks)
 }
 
-// HeldBy reports whether the given disks have all the data of a block device. One current member of a RAID 1 is enough.
+// HeldBy reports whether the given disks have all the data of a block device. One current member of
+// a RAID 1 is enough.
 func (h Host) HeldBy(device string, disks []string) bool {
 	dir := "/sys/class/block/" + device
 	if h.has(dir, "partition") {
 		return h.HeldBy(filepath.Base(filepath.Dir(h.resolve(dir))), disks)
 	}
+
 	slaves := h.glob(dir, "slaves/*")
 	if len(slaves) == 0 {
 		return slices.Contains(disks, device)
 	}
+
 	var held, lacking int
 	for _, slave := range slaves {
 		name := filepath.Base(slave)
@@ -147,5 +169,6 @@ func (h Host) HeldBy(device string, disks []string) bool {
 			lacking++
 		}
 	}
+
 	return held > 0 && (lacking == 0 || h.text(dir, "md/level") == "raid1")
 }

@@ -8,23 +8,27 @@ import (
 	"github.com/weirstor/weir/appliance/machine/machinedef"
 )
 
-// memoryStep is the size to which the memory is rounded up, because the kernel reports less than is installed.
+// memoryStep is the size to which the memory is rounded up, because the kernel reports less than is
+// installed.
 const memoryStep = 256 << 20
 
-// Hardware returns the definition of a virtual machine like this server, without disks. It leaves out the system UUID, by which the
-// agent in a copy knows that it is not on the protected server.
+// Hardware returns the definition of a virtual machine like this server, without disks. It leaves
+// out the system UUID, by which the agent in a copy knows that it is not on the protected server.
 func (h Host) Hardware() api.MachineDefinition {
 	var kib int64
 	_, _ = fmt.Sscanf(h.text("/proc/meminfo"), "MemTotal: %d", &kib) // if it fails, the minimum applies
+
 	d := api.MachineDefinition{
 		CPUs:        min(max(len(h.glob("/sys/devices/system/cpu/cpu[0-9]*")), 1), machinedef.CPUsMax),
 		MemoryBytes: min((kib<<10/memoryStep+1)*memoryStep, machinedef.MemoryBytesMax),
 		Firmware:    h.firmware(),
 		OS:          api.GuestLinux,
 	}
+
 	for _, c := range h.Cards() {
 		d.NICs = append(d.NICs, api.MachineNIC{MAC: c.MAC, Model: api.NICVirtio, Network: c.Name})
 	}
+
 	return d
 }
 

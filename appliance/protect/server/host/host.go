@@ -46,8 +46,8 @@ func (h Host) resolve(parts ...string) string {
 	return strings.TrimPrefix(path, h.Root)
 }
 
-// Identity returns a value that differs between this server and a copy of its disks that runs elsewhere. If the firmware has no
-// system UUID, it only distinguishes installations.
+// Identity returns a value that differs between this server and a copy of its disks that runs
+// elsewhere. If the firmware has no system UUID, it only distinguishes installations.
 func (h Host) Identity() string {
 	return strings.ToLower(cmp.Or(h.SystemUUID(), h.text("/etc/machine-id"), "unknown"))
 }

@@ -17,7 +17,8 @@ import (
 // Image is the initramfs of an installed kernel.
 type Image struct{ Release, Path string }
 
-// Images returns the initramfs of the running kernel and that of the newest one, because a copy may boot either.
+// Images returns the initramfs of the running kernel and that of the newest one, because a copy may
+// boot either.
 func (h Host) Images() []Image {
 	var images []Image
 	for _, dir := range h.glob("/lib/modules/*") {
@@ -28,9 +29,11 @@ func (h Host) Images() []Image {
 			}
 		}
 	}
+
 	if len(images) == 0 {
 		return nil
 	}
+
 	newest := slices.MaxFunc(images, func(a, b Image) int { return compareReleases(a.Release, b.Release) })
 	return slices.DeleteFunc(images, func(i Image) bool { return i.Release != newest.Release && i.Release != h.release() })
 }
@@ -86,6 +89,7 @@ func (h Host) List(ctx context.Context, image Image) (Listing, error) {
 		}
 		err = fmt.Errorf("%s: %w", name, err)
 	}
+
 	return Listing{}, fmt.Errorf("%s could not be listed: %w", image.Path, err)
 }
 
@@ -116,13 +120,14 @@ func (l Listing) Supports(bus api.DiskBus) bool {
 	return !slices.ContainsFunc(busDrivers[bus], func(m string) bool { return !l.Modules[m] })
 }
 
-// KnownToSupport reports whether the running kernel can boot from a bus, as far as that is known without listing its initramfs.
+// KnownToSupport reports whether the running kernel can boot from a bus, as far as that is known
+// without listing its initramfs.
 func (h Host) KnownToSupport(bus api.DiskBus, bootDisk string) bool {
 	return bus == api.BusVirtio && h.driver("/sys/block", bootDisk) == "virtio_blk" || h.parseListing(h.release(), "").Supports(bus)
 }
 
-// RebuildHazard returns why the server might not boot, or not use the new file, if only the file of an image were replaced.
-// It returns "" if there is no such reason.
+// RebuildHazard returns why the server might not boot, or not use the new file, if only the file of
+// an image were replaced. It returns "" if there is no such reason.
 func (h Host) RebuildHazard(image Image) string {
 	switch {
 	case h.unlocksWithTPM():

@@ -25,6 +25,7 @@ func (h Host) Cards() (cards []Card) {
 	for _, device := range h.glob("/sys/class/net/*/device") {
 		names = append(names, filepath.Base(filepath.Dir(device)))
 	}
+
 	for _, name := range Arrange(names) {
 		dir := "/sys/class/net/" + name
 		mac, err := net.ParseMAC(cmp.Or(h.text(dir, "bonding_slave/perm_hwaddr"), h.text(dir, "address")))
@@ -34,6 +35,7 @@ func (h Host) Cards() (cards []Card) {
 		}
 		cards = append(cards, Card{name, mac.String(), h.driver("/sys/class/net", name) == "virtio_net"})
 	}
+
 	return cards
 }
 
@@ -43,20 +45,23 @@ func (h Host) driver(class, device string) string {
 
 var numberedName = regexp.MustCompile(`^(?:eth(\d{1,4})|vd([a-z]{1,3})\d*)$`)
 
-// Position returns the position, from 0, at which the kernel gives a virtio device a name such as eth1, vdb or vdb1. For other names
-// it returns -1.
+// Position returns the position, from 0, at which the kernel gives a virtio device a name such as
+// eth1, vdb or vdb1. For other names it returns -1.
 func Position(name string) int {
 	m := numberedName.FindStringSubmatch(name)
 	if m == nil {
 		return -1
 	}
+
 	n, err := strconv.Atoi(m[1])
 	if err == nil {
 		return n
 	}
+
 	for _, letter := range m[2] {
 		n = n*26 + int(letter-'a') + 1
 	}
+
 	return n - 1
 }
 
@@ -71,13 +76,16 @@ func Arrange(names []string) []string {
 			others = append(others, name)
 		}
 	}
+
 	for _, name := range others {
 		arranged[slices.Index(arranged, "")] = name
 	}
+
 	return arranged
 }
 
-// HardwareLinks returns, for each block device, its links below /dev that depend on the hardware, without the prefix /dev/.
+// HardwareLinks returns, for each block device, its links below /dev that depend on the hardware,
+// without the prefix /dev/.
 func (h Host) HardwareLinks() map[string][]string {
 	links := map[string][]string{}
 	for _, link := range slices.Concat(h.glob("/dev/disk/by-id/*"), h.glob("/dev/disk/by-path/*")) {

@@ -6,9 +6,10 @@ import (
 	"sync/atomic"
 )
 
-// Bitmap is a set of chunk numbers. Its summary has one bit for each word, so that the cost of a scan depends on the number of
-// marks and hardly on the size of the disks. A writer sets the word before the summary, and Drain clears the summary before the
-// word. Set and Has may run concurrently with any method.
+// Bitmap is a set of chunk numbers. Its summary has one bit for each word, so that the cost of a
+// scan depends on the number of marks and hardly on the size of the disks. A writer sets the word
+// before the summary, and Drain clears the summary before the word. Set and Has may run
+// concurrently with any method.
 type Bitmap struct {
 	words, summary []atomic.Uint64
 }
@@ -49,7 +50,8 @@ func ones(v uint64, base int64) iter.Seq[int64] {
 	}
 }
 
-// usedWords yields the numbers of the words that the summary lists. With take, it clears the summary as it proceeds.
+// usedWords yields the numbers of the words that the summary lists. With take, it clears the
+// summary as it proceeds.
 func (b Bitmap) usedWords(take bool) iter.Seq[int64] {
 	return func(yield func(int64) bool) {
 		for i := range b.summary {
@@ -60,6 +62,7 @@ func (b Bitmap) usedWords(take bool) iter.Seq[int64] {
 			if take {
 				v = b.summary[i].Swap(0)
 			}
+
 			for word := range ones(v, int64(i)*64) {
 				if !yield(word) {
 					return
@@ -97,7 +100,8 @@ func (b Bitmap) AddTo(other Bitmap) {
 	}
 }
 
-// Drain removes every chunk whose Set had returned before the call. It adds each chunk to the other bitmaps first.
+// Drain removes every chunk whose Set had returned before the call. It adds each chunk to the other
+// bitmaps first.
 func (b Bitmap) Drain(into ...Bitmap) {
 	for word := range b.usedWords(true) {
 		v := b.words[word].Load()

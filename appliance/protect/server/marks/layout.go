@@ -2,10 +2,12 @@ package marks
 
 import "sort"
 
-// ChunkBytes is the amount of a disk that one bit stands for. The last chunk of a disk may be shorter.
+// ChunkBytes is the amount of a disk that one bit stands for. The last chunk of a disk may be
+// shorter.
 const ChunkBytes = 64 << 10
 
-// Layout numbers the chunks of all disks consecutively, and places the bitmaps in the shared memory.
+// Layout numbers the chunks of all disks consecutively, and places the bitmaps in the shared
+// memory.
 type Layout struct {
 	sizes []int64
 	first []int64 // of each disk, and then the number of chunks
@@ -26,7 +28,8 @@ func (l Layout) Chunks() int64 { return l.first[len(l.sizes)] }
 // Span returns the first chunk of a disk, and the one after its last.
 func (l Layout) Span(disk int) (first, end int64) { return l.first[disk], l.first[disk+1] }
 
-// Locate returns the byte range of up to n chunks that start at chunk. The range stops at the end of the disk.
+// Locate returns the byte range of up to n chunks that start at chunk. The range stops at the end
+// of the disk.
 func (l Layout) Locate(chunk, n int64) (disk int, off, size int64) {
 	disk = sort.Search(len(l.sizes), func(i int) bool { return l.first[i+1] > chunk })
 	off = (chunk - l.first[disk]) * ChunkBytes

@@ -5,7 +5,8 @@ import (
 	"unsafe"
 )
 
-// Version identifies the layout of the shared memory and the meaning of its content. An agent discards memory of another version.
+// Version identifies the layout of the shared memory and the meaning of its content. An agent
+// discards memory of another version.
 const Version = 1
 
 // UnlocatedWord is the position of Header.Unlocated in the shared memory.
@@ -38,7 +39,8 @@ type Marks struct {
 	Dirty, Issued, Pending Bitmap
 }
 
-// Open returns the view of memory, which has l.Words words. It is either zeroed or was left by an earlier agent.
+// Open returns the view of memory, which has l.Words words. It is either zeroed or was left by an
+// earlier agent.
 func Open(memory []atomic.Uint64, l Layout) *Marks {
 	m := &Marks{Header: (*Header)(unsafe.Pointer(&memory[0])), Layout: l}
 	for i, b := range []*Bitmap{&m.Dirty, &m.Issued, &m.Pending} {
@@ -78,10 +80,12 @@ func (l Loss) String() string {
 	case UnmarkedChange:
 		return "the periodic comparison found a change that was not tracked"
 	}
+
 	return "the copy does not descend from the server's last round"
 }
 
-// Invalidate records that changes may be unmarked. Covers is false for every round until the next one is sealed.
+// Invalidate records that changes may be unmarked. Covers is false for every round until the next
+// one is sealed.
 func (m *Marks) Invalidate(why Loss) {
 	m.offered.Store(0)
 	m.sealed.Store(0)
@@ -89,7 +93,8 @@ func (m *Marks) Invalidate(why Loss) {
 	m.losses.Add(1)
 }
 
-// Loss returns the reason of the latest Invalidate since the last sealed round, and the number of all calls of Invalidate.
+// Loss returns the reason of the latest Invalidate since the last sealed round, and the number of
+// all calls of Invalidate.
 func (m *Marks) Loss() (why Loss, count uint64) { return Loss(m.loss.Load()), m.losses.Load() }
 
 // Offer records that a round has been copied completely, and is about to be sealed.

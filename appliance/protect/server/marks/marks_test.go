@@ -24,7 +24,8 @@ func TestLayout(t *testing.T) {
 	}
 }
 
-// The kernel writes to the positions that the layout states, and a killed agent may leave a word out of the summary.
+// The kernel writes to the positions that the layout states, and a killed agent may leave a word
+// out of the summary.
 func TestMarksSurviveTheAgent(t *testing.T) {
 	l := NewLayout([]int64{1 << 30})
 	memory := make([]atomic.Uint64, l.Words())
@@ -33,6 +34,7 @@ func TestMarksSurviveTheAgent(t *testing.T) {
 	memory[l.Issued().Words+255].Store(1 << 63)
 	m := Open(memory, l)
 	m.Dirty.Drain(m.Pending)
+
 	m = Open(memory, l)
 	got := fmt.Sprint(m.Unlocated.Load(), slices.Collect(m.Dirty.All()), slices.Collect(m.Issued.All()), slices.Collect(m.Pending.All()))
 	if want := "7 [] [16383] [4480 4482]"; got != want || memory[l.Issued().Summary+3].Load() != 1<<63 {
@@ -53,9 +55,11 @@ func TestDrainLosesNoConcurrentMark(t *testing.T) {
 			done.Add(1)
 		})
 	}
+
 	for last := false; !last; from.Drain(to) {
 		last = done.Load() == writers
 	}
+
 	if running.Wait(); to.Count() != chunks || from.Count() != 0 {
 		t.Errorf("%d chunks were drained and %d are left, want %d and 0", to.Count(), from.Count(), chunks)
 	}

@@ -43,6 +43,7 @@ func (b *buffer) runs(chunks []int64) []run {
 			slot = int64(len(b.slots))
 			b.slots[chunk] = slot
 		}
+
 		disk, off, size := b.layout.Locate(chunk, 1)
 		if len(runs) > 0 {
 			r := &runs[len(runs)-1]
@@ -51,8 +52,16 @@ func (b *buffer) runs(chunks []int64) []run {
 				continue
 			}
 		}
-		runs = append(runs, run{first: chunk, n: 1, disk: disk, off: off, data: b.memory[slot*marks.ChunkBytes:][:size]})
+
+		runs = append(runs, run{
+			first: chunk,
+			n:     1,
+			disk:  disk,
+			off:   off,
+			data:  b.memory[slot*marks.ChunkBytes:][:size],
+		})
 	}
+
 	return runs
 }
 
@@ -71,7 +80,9 @@ func each(ctx context.Context, runs []run, workers int, do func(context.Context,
 	for _, r := range runs {
 		queue <- r
 	}
+
 	close(queue)
+
 	g, ctx := errgroup.WithContext(ctx)
 	for range min(workers, len(runs)) {
 		g.Go(func() error {
@@ -86,6 +97,7 @@ func each(ctx context.Context, runs []run, workers int, do func(context.Context,
 			return nil
 		})
 	}
+
 	return g.Wait()
 }
 

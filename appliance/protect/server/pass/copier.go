@@ -18,8 +18,8 @@ import (
 type Tracker interface {
 	// MissedIssues returns a counter of the writes that may have been issued without a mark.
 	MissedIssues() (uint64, error)
-	// Audit calls Marks.Invalidate if a write may have completed without a mark since the last call. It fails if the disks no
-	// longer match the marks.
+	// Audit calls Marks.Invalidate if a write may have completed without a mark since the last
+	// call. It fails if the disks no longer match the marks.
 	Audit() error
 }
 
@@ -30,8 +30,8 @@ type Options struct {
 	Workers int // concurrent reads, and concurrent writes to the copy
 	Logger  *slog.Logger
 
-	// Freeze freezes the file systems, and returns after the thaw, which is due when ctx is done or the permitted pause is over. It
-	// is nil if no pause is permitted.
+	// Freeze freezes the file systems, and returns after the thaw, which is due when ctx is done or
+	// the permitted pause is over. It is nil if no pause is permitted.
 	Freeze func(ctx context.Context) error
 }
 
@@ -54,17 +54,20 @@ const (
 
 var attemptDelays = backoff.Policy{First: 2 * time.Second, Max: 30 * time.Second}
 
-// Copy writes to r until the copy shows one moment, which it returns. If the server is too busy, it reports that through r and keeps
-// trying, because a new round would have to send everything again. disks are in the order of the layout, and must bypass the
-// page cache. memory is the buffer, which holds at least four chunks.
+// Copy writes to r until the copy shows one moment, which it returns. If the server is too busy, it
+// reports that through r and keeps trying, because a new round would have to send everything again.
+// disks are in the order of the layout, and must bypass the page cache. memory is the buffer, which
+// holds at least four chunks.
 func (c *Copier) Copy(ctx context.Context, r *protect.Round, disks []io.ReaderAt, memory []byte) (moment time.Time, err error) {
 	for _, d := range r.Disks {
 		c.Sealed(d.Since) // in case the reply to the seal was lost
 	}
+
 	c.Marks.Offer(0)
 	if err := c.Tracker.Audit(); err != nil {
 		return time.Time{}, err
 	}
+
 	why, losses := c.Marks.Loss()
 	audit := func() error {
 		if err := c.Tracker.Audit(); err != nil {
@@ -75,6 +78,7 @@ func (c *Copier) Copy(ctx context.Context, r *protect.Round, disks []io.ReaderAt
 		}
 		return nil
 	}
+
 	for i, d := range r.Disks {
 		if !c.Marks.Covers(roundNumber(d.Since)) {
 			c.Logger.Info("comparing a whole disk with its copy", "disk", d.Name, "reason", cmp.Or(d.Reason, why.String()))
@@ -89,8 +93,15 @@ func (c *Copier) Copy(ctx context.Context, r *protect.Round, disks []io.ReaderAt
 
 	c.unread.Drain()
 	c.Marks.Pending.AddTo(c.unread)
-	p := &passes{Copier: c, round: r, disks: disks, conflicts: map[int64]int{},
-		buffer: buffer{layout: c.Marks.Layout, memory: memory, slots: map[int64]int64{}}}
+
+	p := &passes{
+		Copier:    c,
+		round:     r,
+		disks:     disks,
+		conflicts: map[int64]int{},
+		buffer:    buffer{layout: c.Marks.Layout, memory: memory, slots: map[int64]int64{}},
+	}
+
 	for delay := time.Duration(0); ; {
 		obstacle, err := p.attempt(ctx)
 		if err == nil {
@@ -108,11 +119,13 @@ func (c *Copier) Copy(ctx context.Context, r *protect.Round, disks []io.ReaderAt
 		if delay == 0 {
 			c.Logger.Warn("no new recovery point; retrying", "reason", obstacle)
 		}
+
 		delay = attemptDelays.Next(delay)
 		if err := backoff.Sleep(ctx, delay); err != nil {
 			return time.Time{}, err
 		}
 	}
+
 	c.Logger.Debug("the copy is consistent", "round", r.ID, "passes", p.count)
 	c.Marks.Offer(roundNumber(r.ID))
 	return p.moment, nil
@@ -130,16 +143,19 @@ func roundNumber(id string) uint64 {
 	return n
 }
 
-// attempt makes passes for a limited time. If none was consistent, obstacle explains that to the operator.
+// attempt makes passes for a limited time. If none was consistent, obstacle explains that to the
+// operator.
 func (p *passes) attempt(ctx context.Context) (obstacle string, err error) {
 	const busy = "the server writes too continuously for a consistent copy"
 	if ok, err := p.pass(ctx); ok || err != nil { // it may be long, so it does not count against the patience
 		return "", err
 	}
+
 	limit := patience
 	if p.Freeze != nil {
 		limit = patienceWithFreeze
 	}
+
 	start := time.Now()
 	if ok, err := p.repeat(ctx, func() bool { return time.Since(start) < limit }); ok || err != nil {
 		return "", err
@@ -154,17 +170,20 @@ func (p *passes) attempt(ctx context.Context) (obstacle string, err error) {
 			return "", err
 		}
 	}
+
 	freezing, thaw := context.WithCancel(ctx)
 	thawed := make(chan error, 1)
 	go func() { thawed <- p.Freeze(freezing) }()
 	ok, err := p.repeat(ctx, func() bool { return len(thawed) == 0 })
 	thaw()
+
 	switch failure := <-thawed; {
 	case ok || err != nil:
 		return "", err
 	case failure != nil:
 		return fmt.Sprintf("%s, and its file systems were not frozen: %v", busy, failure), nil
 	}
+
 	return busy + ", even with its file systems frozen; raise --max-pause, and look for programs that write to a raw device", nil
 }
 

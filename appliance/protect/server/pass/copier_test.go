@@ -15,26 +15,32 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// explore runs rounds with faults until n are sealed, and returns what is wrong with the sealed ones.
+// explore runs rounds with faults until n are sealed, and returns what is wrong with the sealed
+// ones.
 func explore(t *testing.T, n int, ignoreRule bool) (wrong []error) {
 	m := newModel(testenv.Seed(t))
 	m.faults, m.latency = true, time.Millisecond
+
 	var c *Copier
 	for sealed := 0; sealed < n; {
 		if m.fault(40) {
 			m.reboot()
 			c = nil
 		}
+
 		if c == nil || m.fault(10) { // the agent was killed
 			c = m.newCopier()
 			c.ignoreRule = ignoreRule
 		}
+
 		if m.fault(10) { // the gateway has lost what was not sealed, or its volumes were reverted
 			m.restore(m.rand.IntN(2))
 		}
+
 		m.checking = m.fault(10) // all writes are tracked, so a check must never fail
 		m.steps(m.rand.IntN(60))
 		began := m.now
+
 		id, err := m.copy(t.Context(), c)
 		if err != nil && !errors.Is(err, errLink) && !errors.Is(err, context.Canceled) && !strings.Contains(err.Error(), marks.UnlocatedWrite.String()) && !ignoreRule {
 			t.Fatalf("round %s: %v", id, err)
@@ -42,6 +48,7 @@ func explore(t *testing.T, n int, ignoreRule bool) (wrong []error) {
 		if err != nil || m.fault(10) { // or the request to seal is lost
 			continue
 		}
+
 		m.seal(id)
 		if sealed++; sealed%100 == 0 {
 			testenv.Progress(t, "%d rounds", sealed)
@@ -53,6 +60,7 @@ func explore(t *testing.T, n int, ignoreRule bool) (wrong []error) {
 			c.Sealed(id)
 		}
 	}
+
 	t.Logf("%d of %d sealed rounds are inconsistent; %d rounds, %d writes", len(wrong), n, m.rounds, len(m.writes))
 	return wrong
 }
@@ -94,7 +102,8 @@ func mustSeal(t *testing.T, m *model, c *Copier) {
 	c.Sealed(id)
 }
 
-// quietServer returns a model whose first copy is sealed, and whose server writes only when the test says so.
+// quietServer returns a model whose first copy is sealed, and whose server writes only when the
+// test says so.
 func quietServer(t *testing.T) (*model, *Copier) {
 	m := newModel(1)
 	m.steps(500)
@@ -109,12 +118,14 @@ func TestRoundsCopyOnlyChanges(t *testing.T) {
 	if marks.ChunkBytes != protect.ChunkBytes {
 		t.Fatal("the bitmaps and the hashes have different chunks")
 	}
+
 	m, c := quietServer(t)
 	whole := (modelCells[0] + modelCells[1]) * cellBytes
 	change := func() {
 		m.issue(1, 5, 1)
 		m.settle()
 	}
+
 	for _, step := range []struct {
 		name          string
 		do            func()
@@ -144,6 +155,7 @@ func TestBusyServerNeedsTheFreeze(t *testing.T) {
 		m.hot, m.latency = true, 100*time.Millisecond
 		m.issue(0, 0, 1)
 		m.settle()
+
 		for name, freeze := range map[string]func(context.Context) error{
 			"no freeze":             nil,
 			"a declined freeze":     func(context.Context) error { return errors.New("declined") },
@@ -156,17 +168,20 @@ func TestBusyServerNeedsTheFreeze(t *testing.T) {
 			}
 			cancel()
 		}
+
 		setFrozen := func(frozen bool) {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			m.frozen = frozen
 		}
+
 		c.Freeze = func(ctx context.Context) error {
 			setFrozen(true)
 			defer setFrozen(false)
 			<-ctx.Done()
 			return nil
 		}
+
 		if mustSeal(t, m, c); m.frozen {
 			t.Error("the server is still frozen")
 		}
@@ -183,11 +198,13 @@ func TestPeriodicComparisonFindsAnUntrackedChange(t *testing.T) {
 		m.issue(1, 2, 1) // this one is tracked
 		m.settle()
 		m.checking = true
+
 		var found *protect.DifferenceError
 		want := []api.Range{{Off: 5 * marks.ChunkBytes, Len: marks.ChunkBytes}}
 		if _, err := m.copy(t.Context(), c); !errors.As(err, &found) || found.Disk != "1" || !slices.Equal(found.Chunks, want) {
 			t.Fatalf("got %v, want only the untracked change", err)
 		}
+
 		clear(m.since) // as the gateway does
 		mustSeal(t, m, c)
 	})

@@ -19,11 +19,12 @@ import (
 	"github.com/weirstor/weir/appliance/protect/server/marks"
 )
 
-// The model's disks consist of cells. A cell holds the number of the last write to it in its first bytes, and zeroes otherwise.
+// The model's disks consist of cells. A cell holds the number of the last write to it in its first
+// bytes, and zeroes otherwise.
 const cellBytes = marks.ChunkBytes / 4
 
-// Each disk is small enough to be compared in one piece, so that a seed determines the order of all events. The first one ends with
-// a short chunk.
+// Each disk is small enough to be compared in one piece, so that a seed determines the order of all
+// events. The first one ends with a short chunk.
 var modelCells = []int{33, 24}
 
 // write is a write of the simulated server. Times are counts of the model's steps.
@@ -35,7 +36,8 @@ type write struct {
 	issued, acknowledged int
 }
 
-// model simulates a server's disks, its kernel and its gateway. The server's writes advance whenever the Copier calls the model.
+// model simulates a server's disks, its kernel and its gateway. The server's writes advance
+// whenever the Copier calls the model.
 type model struct {
 	mu      sync.Mutex
 	rand    *rand.Rand
@@ -76,10 +78,18 @@ func cloneDisks(disks [][]uint64) (out [][]uint64) {
 }
 
 func newModel(seed uint64) *model {
-	m := &model{rand: rand.New(rand.NewPCG(seed, 0)), writers: 3, buffer: make([]byte, 8*marks.ChunkBytes), writes: []*write{{}}, since: make([]string, len(modelCells))}
+	m := &model{
+		rand:    rand.New(rand.NewPCG(seed, 0)),
+		writers: 3,
+		buffer:  make([]byte, 8*marks.ChunkBytes),
+		writes:  []*write{{}},
+		since:   make([]string, len(modelCells)),
+	}
+
 	for _, n := range modelCells {
 		m.disks, m.history = append(m.disks, make([]uint64, n)), append(m.history, make([][]uint64, n))
 	}
+
 	m.copies = cloneDisks(m.disks)
 	m.reboot()
 	return m
@@ -112,13 +122,25 @@ func (m *model) issue(disk, first, n int) {
 	if m.frozen || slices.ContainsFunc(m.inFlight, func(w *write) bool { return w.disk == disk && w.first < first+n && first < w.first+w.n }) {
 		return
 	}
+
 	m.now++
-	w := &write{number: uint64(len(m.writes)), disk: disk, first: first, n: n, landed: make([]bool, n), unlocated: m.fault(500),
-		issued: m.now, acknowledged: math.MaxInt}
+
+	w := &write{
+		number:       uint64(len(m.writes)),
+		disk:         disk,
+		first:        first,
+		n:            n,
+		landed:       make([]bool, n),
+		unlocated:    m.fault(500),
+		issued:       m.now,
+		acknowledged: math.MaxInt,
+	}
+
 	m.writes, m.inFlight = append(m.writes, w), append(m.inFlight, w)
 	for cell := first; cell < first+n; cell++ {
 		m.history[disk][cell] = append(m.history[disk][cell], w.number)
 	}
+
 	if w.unlocated || m.fault(8) {
 		m.missed++
 	} else {
@@ -137,11 +159,13 @@ func (m *model) advance(i int) {
 		w.landed[k], m.disks[w.disk][w.first+k] = true, w.number
 		return
 	}
+
 	if w.unlocated {
 		m.unlocated = true
 	} else {
 		m.mark(m.marks.Dirty, w)
 	}
+
 	w.acknowledged, m.inFlight = m.now, slices.Delete(m.inFlight, i, i+1)
 }
 
@@ -202,14 +226,17 @@ func (d modelDisk) ReadAt(p []byte, off int64) (int, error) {
 	time.Sleep(d.latency)
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if d.hot {
 		d.issue(d.disk, int(off/cellBytes), 1)
 		d.settle()
 	}
+
 	for at := 0; at < len(p); at += cellBytes {
 		d.interleave()
 		binary.LittleEndian.PutUint64(p[at:], d.disks[d.disk][(int(off)+at)/cellBytes])
 	}
+
 	d.bytesRead += len(p)
 	return len(p), nil
 }
@@ -267,8 +294,10 @@ func (m *model) newCopier() *Copier {
 func (m *model) copy(ctx context.Context, c *Copier) (id string, err error) {
 	ctx, m.kill = context.WithCancel(ctx)
 	defer m.kill()
+
 	m.rounds++
 	m.bytesRead, m.bytesWritten = 0, 0
+
 	begun := api.Round{ID: fmt.Sprintf("%016x", m.rounds)}
 	var disks []io.ReaderAt
 	for i, d := range m.disks {
@@ -279,6 +308,7 @@ func (m *model) copy(ctx context.Context, c *Copier) (id string, err error) {
 		}
 		disks = append(disks, modelDisk{m, i})
 	}
+
 	_, err = c.Copy(ctx, protect.NewRound(gateway{m: m}, "server", begun), disks, m.buffer)
 	return begun.ID, err
 }
@@ -303,8 +333,8 @@ func (m *model) restore(age int) {
 	}
 }
 
-// check returns an error unless the copies show a moment at or after began. At such a moment, every write that they hold had been
-// issued, and no write that they lack had been acknowledged.
+// check returns an error unless the copies show a moment at or after began. At such a moment, every
+// write that they hold had been issued, and no write that they lack had been acknowledged.
 func (m *model) check(began int) error {
 	newest, oldestLacking := &write{issued: began}, &write{acknowledged: math.MaxInt}
 	for disk, cells := range m.copies {
@@ -316,6 +346,7 @@ func (m *model) check(began int) error {
 			} else if number != 0 {
 				return fmt.Errorf("cell %d of disk %d holds write %d, which went elsewhere", cell, disk, number)
 			}
+
 			if w := m.writes[number]; w.issued > newest.issued {
 				newest = w
 			}
@@ -324,6 +355,7 @@ func (m *model) check(began int) error {
 			}
 		}
 	}
+
 	if oldestLacking.acknowledged <= newest.issued {
 		return fmt.Errorf("the copy lacks write %+v, but is not older than %+v", *oldestLacking, *newest)
 	}

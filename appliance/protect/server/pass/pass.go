@@ -36,6 +36,7 @@ func (p *passes) pass(ctx context.Context) (consistent bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	p.moment = time.Now()
 	p.count++
 	p.Marks.Issued.Drain()
@@ -49,6 +50,7 @@ func (p *passes) pass(ctx context.Context) (consistent bool, err error) {
 		consistent, batch = consistent && clean, batch[:0]
 		return err
 	}
+
 	for _, chunks := range []iter.Seq[int64]{slices.Values(p.hotChunks()), p.unread.All()} {
 		for chunk := range chunks {
 			if !p.unread.Has(chunk) {
@@ -62,34 +64,39 @@ func (p *passes) pass(ctx context.Context) (consistent bool, err error) {
 			}
 		}
 	}
+
 	if err := read(); err != nil {
 		return false, err
 	}
+
 	missedNow, err := p.Tracker.MissedIssues()
 	p.unread.Drain() // only its summary is left
 	return p.ignoreRule || consistent && missedNow == missed, cmp.Or(err, ctx.Err())
 }
 
-// hotChunks returns the chunks that conflicted before, those with the most conflicts first. The sooner after T0 such a chunk is
-// read, the less likely it is to conflict again.
+// hotChunks returns the chunks that conflicted before, those with the most conflicts first. The
+// sooner after T0 such a chunk is read, the less likely it is to conflict again.
 func (p *passes) hotChunks() []int64 {
 	return slices.SortedFunc(maps.Keys(p.conflicts), func(a, b int64) int {
 		return cmp.Or(cmp.Compare(p.conflicts[b], p.conflicts[a]), cmp.Compare(a, b))
 	})
 }
 
-// read reads chunks into the buffer. It reports whether none of them had a write issued between T0 and the end of its read.
+// read reads chunks into the buffer. It reports whether none of them had a write issued between T0
+// and the end of its read.
 func (p *passes) read(ctx context.Context, chunks []int64) (clean bool, err error) {
 	if len(p.buffer.slots)+len(chunks) > p.buffer.capacity() {
 		if err := p.send(ctx); err != nil {
 			return false, err
 		}
 	}
+
 	clean = true
 	err = each(ctx, p.buffer.runs(chunks), p.Workers, func(_ context.Context, r run) error {
 		if err := readFull(p.disks[r.disk], p.round.Disks[r.disk].Name, r.data, r.off); err != nil {
 			return err
 		}
+
 		for chunk := r.first; chunk < r.first+r.n; chunk++ {
 			if p.Marks.Issued.Has(chunk) {
 				p.mu.Lock()
@@ -100,6 +107,7 @@ func (p *passes) read(ctx context.Context, chunks []int64) (clean bool, err erro
 				p.mu.Unlock()
 			}
 		}
+
 		p.round.Advance(r.n * marks.ChunkBytes)
 		return nil
 	})

@@ -1,5 +1,6 @@
-// Package prepare adds files to a Linux server so that a copy of it boots on virtio devices, and finds its disks and network
-// interfaces under their old names. The files are udev rules, a hook for the generator of the initramfs, and a systemd unit.
+// Package prepare adds files to a Linux server so that a copy of it boots on virtio devices, and
+// finds its disks and network interfaces under their old names. The files are udev rules, a hook
+// for the generator of the initramfs, and a systemd unit.
 //
 // The server must stay bootable, whenever this package is interrupted:
 //

@@ -31,7 +31,8 @@ type file struct {
 	text    string
 }
 
-// files returns the files in the order of installation. The rules come last, because they mark the server as prepared.
+// files returns the files in the order of installation. The rules come last, because they mark the
+// server as prepared.
 func (s State) files() []file {
 	return []file{
 		{"/etc/systemd/system/" + unit, 0o644, "", unitText},
@@ -41,7 +42,8 @@ func (s State) files() []file {
 	}
 }
 
-// unitText is never enabled. The rule for a copy's disks starts it. The scan covers disks that LVM has ignored until then.
+// unitText is never enabled. The rule for a copy's disks starts it. The scan covers disks that LVM
+// has ignored until then.
 const unitText = notice + `[Unit]
 Description=Let LVM use the disks of this copy
 DefaultDependencies=no
@@ -65,8 +67,8 @@ const hookText = "#!/bin/sh\n" + notice + `[ "$1" = prereqs ] && exit 0
 exit 0
 `
 
-// dracutText names only drivers that the kernel has. After a missing one, dracut skips the rest of add_drivers and still succeeds, so the
-// server could lose the driver of its own disk.
+// dracutText names only drivers that the kernel has. After a missing one, dracut skips the rest of
+// add_drivers and still succeeds, so the server could lose the driver of its own disk.
 const dracutText = notice + `for weir_driver in virtio_pci virtio_blk; do
 	if PATH=$PATH:/usr/sbin:/sbin modinfo -k "${kernel:-$(uname -r)}" $weir_driver >/dev/null 2>&1; then
 		add_drivers+=" $weir_driver "
@@ -82,6 +84,7 @@ func (f file) write(h host.Host) (created bool, err error) {
 	if err == nil && string(old) == f.text {
 		return false, nil
 	}
+
 	created = errors.Is(err, os.ErrNotExist)
 	if err = os.MkdirAll(filepath.Dir(path), 0o755); err == nil {
 		err = durable.ReplaceWith(path, f.mode, func(w io.Writer) error { _, err := io.WriteString(w, f.text); return err })
@@ -100,6 +103,7 @@ func lock(h host.Host) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: only a server with udev can be prepared: %v", host.ErrUnsupported, err)
 	}
+
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		_ = f.Close() // it was only read
 		if errors.Is(err, unix.EWOULDBLOCK) {
@@ -107,5 +111,6 @@ func lock(h host.Host) (*os.File, error) {
 		}
 		return nil, fmt.Errorf("locking /etc/udev: %w", err)
 	}
+
 	return f, nil
 }

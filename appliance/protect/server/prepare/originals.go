@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// recordSuffix names the file beside an original that lists the SHA-256 of each image that has replaced it, one in a line.
+// recordSuffix names the file beside an original that lists the SHA-256 of each image that has
+// replaced it, one in a line.
 const recordSuffix = ".replaced-by"
 
 func originalOf(image string) string { return filepath.Join(bootDir, filepath.Base(image)) }
@@ -34,16 +35,19 @@ func syncedDigest(path string) (string, error) {
 	return fmt.Sprintf("%x\n", sum.Sum(nil)), f.Sync()
 }
 
-// recordOf returns the record of an image that Apply has built and whose original exists, or else "".
+// recordOf returns the record of an image that Apply has built and whose original exists, or else
+// "".
 func recordOf(h host.Host, image string) (string, error) {
 	original := h.Path(originalOf(image))
 	if !exists(original) || !exists(original+recordSuffix) || !exists(h.Path(image)) {
 		return "", nil
 	}
+
 	record, err := os.ReadFile(original + recordSuffix)
 	if err != nil {
 		return "", err
 	}
+
 	digest, err := syncedDigest(h.Path(image))
 	if err != nil || !strings.Contains(string(record), digest) {
 		return "", err
@@ -51,18 +55,21 @@ func recordOf(h host.Host, image string) (string, error) {
 	return string(record), nil
 }
 
-// keepOriginal saves the last image that the system itself has built, and records that built replaces it.
+// keepOriginal saves the last image that the system itself has built, and records that built
+// replaces it.
 func keepOriginal(h host.Host, image, built string) error {
 	original := h.Path(originalOf(image))
 	record, err := recordOf(h, image)
 	if err != nil {
 		return err
 	}
+
 	if record == "" {
 		if err := linkOrCopy(h.Path(image), original); err != nil {
 			return err
 		}
 	}
+
 	digest, err := syncedDigest(h.Path(built))
 	if err != nil {
 		return err
@@ -82,8 +89,8 @@ func linkOrCopy(from, to string) error {
 	return durable.ReplaceWith(to, 0o600, func(w io.Writer) error { _, err := io.Copy(w, f); return err })
 }
 
-// restoreOriginals leaves the images that the system has rebuilt, because their originals may not suit the server any more. It also
-// leaves those that have been signed or measured since.
+// restoreOriginals leaves the images that the system has rebuilt, because their originals may not
+// suit the server any more. It also leaves those that have been signed or measured since.
 func restoreOriginals(h host.Host) (restored []string, err error) {
 	records, _ := filepath.Glob(h.Path(bootDir, "*"+recordSuffix)) // the pattern is valid
 	for _, path := range records {
@@ -101,8 +108,10 @@ func restoreOriginals(h host.Host) (restored []string, err error) {
 		if err := syncBoot(h); err != nil {
 			return restored, err
 		}
+
 		restored = append(restored, image)
 	}
+
 	return restored, nil
 }
 
@@ -134,18 +143,21 @@ const (
 	ioctlThaw   = 0xc0045878
 )
 
-// syncBoot makes the changes in /boot visible to a boot loader, which does not replay journals. XFS empties its journal only when it
-// is frozen. Like dracut, syncBoot never freezes the root file system.
+// syncBoot makes the changes in /boot visible to a boot loader, which does not replay journals. XFS
+// empties its journal only when it is frozen. Like dracut, syncBoot never freezes the root file
+// system.
 func syncBoot(h host.Host) error {
 	dir, err := os.Open(h.Path("/boot"))
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
+
 	fd := int(dir.Fd())
 	if err := unix.Syncfs(fd); err != nil {
 		return fmt.Errorf("syncing /boot: %w", err)
 	}
+
 	var fs unix.Statfs_t
 	var boot, root unix.Stat_t
 	separate := unix.Fstat(fd, &boot) == nil && unix.Stat(h.Path("/"), &root) == nil && boot.Dev != root.Dev

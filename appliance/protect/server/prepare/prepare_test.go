@@ -20,7 +20,8 @@ const (
 	additions  = "lib/virtio_pci.ko\nlib/virtio_blk.ko\nlib/61-weir-copy.rules\n"
 )
 
-// fakeServer is a file tree in which an initramfs is the list of its files. Its generator runs /hook, and then copies /next.
+// fakeServer is a file tree in which an initramfs is the list of its files. Its generator runs
+// /hook, and then copies /next.
 type fakeServer struct {
 	host.Host
 	t     *testing.T
@@ -112,6 +113,7 @@ func TestRunningAndNewestKernelAreRebuilt(t *testing.T) {
 	for _, release := range []string{"6.1.0-8", "6.1.0-10"} {
 		s.put("/lib/modules/"+release+"/x", "", "/boot/initrd.img-"+release, firstImage)
 	}
+
 	s.must(s.apply())
 	s.expect("/boot/initrd.img-6.1.0-8", firstImage)
 	s.expect("/boot/initrd.img-6.1.0-10", firstImage+additions)
@@ -146,12 +148,15 @@ func TestCopyKeepsItsRules(t *testing.T) {
 		if virtioSource {
 			s.useVirtioCard()
 		}
+
 		s.must(errors.Join(s.apply(), s.apply()))
 		rules, serial := s.read(rulesFile), Inspect(s.Host, s.disks).Serial("nvme0n1")
 		s.put("/sys/class/dmi/id/product_uuid", "copy")
+
 		if !virtioSource {
 			s.disks = []host.Disk{{Device: "vda", ID: serial}}
 		}
+
 		state, device := Inspect(s.Host, s.disks), s.disks[0].Device
 		s.must(state.Refresh())
 		if applied, undone := s.apply(), s.undo(); !errors.Is(applied, api.ErrConflict) || !errors.Is(undone, api.ErrConflict) {
@@ -160,6 +165,7 @@ func TestCopyKeepsItsRules(t *testing.T) {
 		if state.Serial(device) != serial || !state.Links("/dev/nvme0n1p2", []string{device}) || !state.Names("eno1") {
 			t.Error("a copy of the copy would lose its names")
 		}
+
 		s.expect(rulesFile, rules)
 		s.expect(image, firstImage+additions)
 	}

@@ -50,6 +50,7 @@ func planRebuilds(ctx context.Context, h host.Host) (rebuilds []*rebuild, err er
 	if err != nil {
 		return nil, err
 	}
+
 	for _, image := range h.Images() {
 		info, err := os.Stat(h.Path(image.Path))
 		if err != nil {
@@ -63,6 +64,7 @@ func planRebuilds(ctx context.Context, h host.Host) (rebuilds []*rebuild, err er
 			rebuilds = append(rebuilds, &rebuild{Image: image, host: h, old: l, oldInfo: info})
 		}
 	}
+
 	return rebuilds, nil
 }
 
@@ -84,25 +86,31 @@ func (r *rebuild) build(ctx context.Context) error {
 	if err := r.requireSpace(2 * r.oldInfo.Size()); err != nil {
 		return err
 	}
+
 	unchanged := func(err error) error {
 		return api.Advise(fmt.Errorf("rebuilding %s: %w", r.Path, err), "the server keeps its present initramfs; remove the cause, and repeat this command")
 	}
+
 	if err := r.generate(ctx); err != nil {
 		return unchanged(err)
 	}
+
 	l, err := r.host.List(ctx, host.Image{Release: r.Release, Path: r.built})
 	if err != nil {
 		return unchanged(err)
 	}
+
 	if lost := lostParts(r.old, l); len(lost) > 0 {
 		return api.WithAdvice(fmt.Errorf("%w: %s was not replaced, because a new one would lack %d of its parts, such as %s", api.ErrConflict,
 			r.Path, len(lost), strings.Join(lost[:min(len(lost), 5)], ", ")),
 			api.Step("the server's configuration has changed since that file was built; if the server boots without these parts, first run",
 				shell.Join(r.usualCommand()...)))
 	}
+
 	if !Suffices(r.host, l) {
 		return unchanged(errors.New("the new file lacks virtio_pci, virtio_blk or Weir's udev rules; check that this kernel's modules are all installed"))
 	}
+
 	info, err := os.Stat(r.host.Path(r.built))
 	if err != nil {
 		return unchanged(err)
@@ -130,11 +138,13 @@ func (r *rebuild) generate(ctx context.Context) error {
 	if err := os.MkdirAll(r.host.Path(bootDir), 0o700); err != nil {
 		return err
 	}
+
 	// The name is unique, because the generator of a killed command may still be writing.
 	dir, err := os.MkdirTemp(r.host.Path(bootDir), ".new-")
 	if err != nil {
 		return err
 	}
+
 	r.built = filepath.Join(bootDir, filepath.Base(dir), "initramfs")
 	name, option := "dracut", "--quiet"
 	if r.fromInitramfsTools() {
@@ -143,10 +153,12 @@ func (r *rebuild) generate(ctx context.Context) error {
 	if r.host.Program(name) == "" {
 		return fmt.Errorf("%w: %s is not installed; Weir supports initramfs-tools and dracut", host.ErrUnsupported, name)
 	}
+
 	cmd := exec.CommandContext(ctx, r.host.Program(name), option, r.host.Path(r.built), r.Release)
 	cmd.Env = append(os.Environ(), "LC_ALL=C") // for failureText
 	cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setpgid: true}, 10*time.Second
 	cmd.Cancel = func() error { return unix.Kill(-cmd.Process.Pid, unix.SIGTERM) } // lets it delete its temporary files
+
 	out, err := cmd.CombinedOutput()
 	if err == nil && failureText.Match(out) {
 		err = errors.New("a step has failed")
@@ -158,9 +170,11 @@ func (r *rebuild) generate(ctx context.Context) error {
 }
 
 var (
-	// failureText matches problems after which a generator succeeds, although files in the image are truncated or incomplete.
+	// failureText matches problems after which a generator succeeds, although files in the image
+	// are truncated or incomplete.
 	failureText = regexp.MustCompile(`No space left on device|Input/output error|cryptsetup: (ERROR|WARNING: target .* not found)`)
-	// essential matches the files on which a boot can depend. Libraries and firmware change their names with their versions.
+	// essential matches the files on which a boot can depend. Libraries and firmware change their
+	// names with their versions.
 	essential = regexp.MustCompile(`^(init$|s?bin/|scripts/|cryptroot/|(var/)?lib/dracut/hooks/|etc/(crypttab$|cmdline\.d/|mdadm|multipath))|\.(rules|key)$`)
 )
 
@@ -171,11 +185,13 @@ func lostParts(old, built host.Listing) (lost []string) {
 			lost = append(lost, module+".ko")
 		}
 	}
+
 	for _, path := range old.Files {
 		if essential.MatchString(path) && !slices.Contains(built.Files, path) {
 			lost = append(lost, path)
 		}
 	}
+
 	slices.Sort(lost)
 	return lost
 }
@@ -189,6 +205,7 @@ func (r *rebuild) install() error {
 	if err := syncBoot(h); err != nil {
 		return err
 	}
+
 	now, err := os.Stat(h.Path(r.Path))
 	if err != nil || now.Size() != r.oldInfo.Size() || !now.ModTime().Equal(r.oldInfo.ModTime()) {
 		return fmt.Errorf("%w: another program has changed the file meanwhile", api.ErrConflict)

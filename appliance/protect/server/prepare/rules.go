@@ -47,6 +47,7 @@ func Inspect(h host.Host, disks []host.Disk) State {
 		s.disks = append(s.disks, Disk{d.Device, serialOf(d), linksOf(d, links[d.Device])})
 		s.isCopy = s.isCopy || s.Installed && copySerial.MatchString(d.ID)
 	}
+
 	inForce, _, _ := strings.Cut(s.stored, s.sourceGuard())
 	for _, c := range h.Cards() {
 		if plainName.MatchString(c.Name) {
@@ -54,10 +55,12 @@ func Inspect(h host.Host, disks []host.Disk) State {
 		}
 		s.isCopy = s.isCopy || c.Virtio && strings.Contains(inForce, c.MAC)
 	}
+
 	return s
 }
 
-// serialOf prefers the disk's ID, because the rules in an initramfs must stay right when the kernel's names change.
+// serialOf prefers the disk's ID, because the rules in an initramfs must stay right when the
+// kernel's names change.
 func serialOf(d host.Disk) string {
 	if copySerial.MatchString(d.ID) {
 		return d.ID // the copy of a copy uses the same rules
@@ -69,7 +72,8 @@ func serialOf(d host.Disk) string {
 	return fmt.Sprintf("%s%x", serialPrefix, sha256.Sum256([]byte(key)))[:20]
 }
 
-// linksOf leaves out the kernel's name and the PCI path of a virtio disk, because in the copy they may belong to another disk.
+// linksOf leaves out the kernel's name and the PCI path of a virtio disk, because in the copy they
+// may belong to another disk.
 func linksOf(d host.Disk, links []string) []string {
 	virtio := host.Position(d.Device) >= 0
 	return slices.DeleteFunc(append([]string{d.Device}, links...), func(link string) bool {
@@ -90,7 +94,8 @@ func partitionPrefix(link string) string {
 
 func withoutNumber(name string) string { return strings.TrimRight(name, "0123456789") }
 
-// Serial returns the serial number that the copy of a disk needs, or "" if the server is not prepared.
+// Serial returns the serial number that the copy of a disk needs, or "" if the server is not
+// prepared.
 func (s State) Serial(device string) string {
 	if i := slices.IndexFunc(s.disks, func(d Disk) bool { return d.Name == device }); i >= 0 && s.Installed {
 		return s.disks[i].Serial
@@ -122,8 +127,8 @@ func (s State) effective() string {
 	return s.rules()
 }
 
-// sourceGuard skips the remaining rules on this machine. They are those for cards that are virtio cards here too, and would override
-// a name that the administrator sets later.
+// sourceGuard skips the remaining rules on this machine. They are those for cards that are virtio
+// cards here too, and would override a name that the administrator sets later.
 func (s State) sourceGuard() string {
 	if uuid := s.host.SystemUUID(); uuid != "" {
 		return `ATTR{[dmi/id]product_uuid}=="` + uuid + `", GOTO="weir_end"` + "\n"
@@ -131,7 +136,8 @@ func (s State) sourceGuard() string {
 	return `TEST!="/sys/class/dmi/id/product_uuid", GOTO="weir_end"` + "\n"
 }
 
-// lvmRules disable LVM's devices file in a copy. The initramfs may have its own, which must be gone before LVM's rule scans the disk.
+// lvmRules disable LVM's devices file in a copy. The initramfs may have its own, which must be gone
+// before LVM's rule scans the disk.
 const lvmRules = `KERNEL=="vd*", ATTRS{serial}=="` + serialPrefix + `???????????????", ENV{.WEIR_COPY}="1"
 ENV{.WEIR_COPY}=="1", ENV{DEVTYPE}=="disk", TEST=="/etc/systemd/system/` + unit + `", ENV{SYSTEMD_WANTS}+="` + unit + `"
 ENV{.WEIR_COPY}=="1", TEST!="/etc/systemd/system/` + unit + `", TEST=="` + host.LVMDevicesFile + `", PROGRAM="` + disableDevicesFile + `"
@@ -140,6 +146,7 @@ ENV{.WEIR_COPY}=="1", TEST!="/etc/systemd/system/` + unit + `", TEST=="` + host.
 func (s State) rules() string {
 	var b strings.Builder
 	b.WriteString(notice + `ACTION=="remove", GOTO="weir_end"` + "\n" + `SUBSYSTEM!="block|net", GOTO="weir_end"` + "\n" + lvmRules)
+
 	for _, d := range s.disks {
 		var partitions []string
 		for _, link := range d.links {
@@ -151,6 +158,7 @@ func (s State) rules() string {
 			fmt.Fprintf(&b, rule, d.Serial, "partition", strings.Join(partitions, " "))
 		}
 	}
+
 	return b.String() + s.cardRules(false) + s.sourceGuard() + s.cardRules(true) + `LABEL="weir_end"` + "\n"
 }
 

@@ -1,6 +1,7 @@
-// Package tracker marks the writes to a server's disks with eBPF programs, in the shared memory of package marks. The programs are
-// assembled at run time with the structure offsets of the running kernel, so the server needs no compiler and no kernel module.
-// They attach to the BTF tracepoints block_rq_issue and block_rq_complete, below partitions, LVM, RAID and encryption.
+// Package tracker marks the writes to a server's disks with eBPF programs, in the shared memory of
+// package marks. The programs are assembled at run time with the structure offsets of the running
+// kernel, so the server needs no compiler and no kernel module. They attach to the BTF tracepoints
+// block_rq_issue and block_rq_complete, below partitions, LVM, RAID and encryption.
 //
 // The map and the links are pinned, so marking continues while no agent runs.
 //
@@ -15,6 +16,7 @@
 //
 // # Licence
 //
-// The kernel lets only programs with a GPL-compatible licence read its structures. The BPF instructions that program.go generates
-// are therefore also offered under "Dual BSD/GPL": at your choice, the 2-clause BSD licence or version 2 of the GNU GPL.
+// The kernel lets only programs with a GPL-compatible licence read its structures. The BPF
+// instructions that program.go generates are therefore also offered under "Dual BSD/GPL": at your
+// choice, the 2-clause BSD licence or version 2 of the GNU GPL.
 package tracker

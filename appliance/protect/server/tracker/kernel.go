@@ -20,7 +20,8 @@ type offsets struct {
 	bioNext, bioSector, bioBytes                                                         int16
 }
 
-// readOffsets looks the members up by name, because distributions backport features to kernels with older version numbers.
+// readOffsets looks the members up by name, because distributions backport features to kernels with
+// older version numbers.
 func readOffsets(spec *btf.Spec) (offsets, error) {
 	var o offsets
 	for _, m := range []struct {
@@ -43,18 +44,22 @@ func readOffsets(spec *btf.Spec) (offsets, error) {
 				break
 			}
 		}
+
 		if !found {
 			return offsets{}, fmt.Errorf("%w: it has no %s of %d bytes", ErrUnsupported, m.path, m.size)
 		}
 	}
+
 	return o, nil
 }
 
-// member returns the offset and the type of a nested member, or a nil type. It searches anonymous structures and unions too.
+// member returns the offset and the type of a nested member, or a nil type. It searches anonymous
+// structures and unions too.
 func member(t btf.Type, path []string) (uint32, btf.Type) {
 	if len(path) == 0 {
 		return 0, t
 	}
+
 	var members []btf.Member
 	switch t := btf.UnderlyingType(t).(type) {
 	case *btf.Struct:
@@ -62,6 +67,7 @@ func member(t btf.Type, path []string) (uint32, btf.Type) {
 	case *btf.Union:
 		members = t.Members
 	}
+
 	for _, m := range members {
 		rest := path
 		if m.Name == path[0] {
@@ -73,6 +79,7 @@ func member(t btf.Type, path []string) (uint32, btf.Type) {
 			return m.Offset.Bytes() + off, found
 		}
 	}
+
 	return 0, nil
 }
 
@@ -91,8 +98,8 @@ func Release() string {
 	return unix.ByteSliceToString(u.Release[:])
 }
 
-// NestingVerified reports whether a kernel release is known to run tracepoints with preemption off, so that one of the three copies
-// of the completion program always runs.
+// NestingVerified reports whether a kernel release is known to run tracepoints with preemption off,
+// so that one of the three copies of the completion program always runs.
 func NestingVerified(release string) bool {
 	var major, minor int
 	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err != nil {

@@ -26,7 +26,8 @@ const (
 	biosPerDiscard  = 512                             // NVMe and virtio allow 256 ranges
 )
 
-// Names of the functions of a program. They are global functions, which the verifier checks once instead of at each call.
+// Names of the functions of a program. They are global functions, which the verifier checks once
+// instead of at each call.
 const (
 	markRange      = "mark_range"
 	markWord       = "mark_word"
@@ -46,7 +47,8 @@ func (a assembler) program() asm.Instructions {
 	return slices.Concat(a.main(), a.markRange(), a.markWord(), a.countUnlocated())
 }
 
-// main finds the disk and the ranges of a request. R6 is the request, R7 its bytes, R8 the disk's sectors, and R9 its first chunk.
+// main finds the disk and the ranges of a request. R6 is the request, R7 its bytes, R8 the disk's
+// sectors, and R9 its first chunk.
 func (a assembler) main() asm.Instructions {
 	p := asm.Instructions{asm.LoadMem(asm.R6, asm.R1, 0, asm.DWord)}
 	if a.issue {
@@ -54,6 +56,7 @@ func (a assembler) main() asm.Instructions {
 	} else { // a request may complete in parts, and the third argument is the size of this part
 		p = append(p, asm.LoadMem(asm.R7, asm.R1, 16, asm.DWord), asm.Mov.Reg32(asm.R7, asm.R7))
 	}
+
 	p = append(p,
 		asm.LoadMem(asm.R4, asm.R6, a.requestFlags, asm.Word),
 		asm.And.Imm(asm.R4, opMask),
@@ -64,11 +67,13 @@ func (a assembler) main() asm.Instructions {
 		asm.LoadMem(asm.R3, asm.R3, a.queueDisk, asm.DWord),
 		asm.LoadMem(asm.R3, asm.R3, a.diskSequence, asm.DWord),
 	)
+
 	for i, d := range a.disks {
 		for _, sequence := range d.Sequences {
 			p = append(p, asm.LoadImm(asm.R2, sequence, asm.DWord), asm.JEq.Reg(asm.R3, asm.R2, fmt.Sprint("disk", i)))
 		}
 	}
+
 	p = append(p, asm.Ja.Label("return"))
 	for i, d := range a.disks {
 		first, _ := a.layout.Span(i)
@@ -78,6 +83,7 @@ func (a assembler) main() asm.Instructions {
 			asm.Ja.Label("found"),
 		)
 	}
+
 	call := asm.Instructions{asm.Mov.Reg(asm.R3, asm.R8), asm.Mov.Reg(asm.R4, asm.R9), asm.Call.Label(markRange)}
 	return function("mark_request", []string{"context"}, p,
 		asm.Instructions{
@@ -108,7 +114,8 @@ func (a assembler) main() asm.Instructions {
 		exit("return"))
 }
 
-// markRange marks the chunks of a range of a disk. R6 is the next chunk, R7 the last one, and R8 counts the words.
+// markRange marks the chunks of a range of a disk. R6 is the next chunk, R7 the last one, and R8
+// counts the words.
 func (a assembler) markRange() asm.Instructions {
 	sectorsToChunks := int32(bits.TrailingZeros(marks.ChunkBytes) - sectorShift)
 	return function(markRange, []string{"sector", "bytes", "disk_sectors", "disk_chunk"},
@@ -138,13 +145,14 @@ func (a assembler) markRange() asm.Instructions {
 		exit("range marked"))
 }
 
-// markWord marks those chunks from first to last that lie in the word of first, and then that word in the summary. R6 is the
-// number of the word, and R7 the bits to set.
+// markWord marks those chunks from first to last that lie in the word of first, and then that word
+// in the summary. R6 is the number of the word, and R7 the bits to set.
 func (a assembler) markWord() asm.Instructions {
 	at := a.layout.Dirty()
 	if a.issue {
 		at = a.layout.Issued()
 	}
+
 	return function(markWord, []string{"first", "last"},
 		asm.Instructions{
 			asm.Mov.Reg(asm.R6, asm.R1),
@@ -189,7 +197,8 @@ func (a assembler) countUnlocated() asm.Instructions {
 		exit("counted"))
 }
 
-// lookup replaces R1 with the address of word base+R1 of the shared memory. The verifier demands the label for a failed lookup.
+// lookup replaces R1 with the address of word base+R1 of the shared memory. The verifier demands
+// the label for a failed lookup.
 func (a assembler) lookup(base int64, failed string) asm.Instructions {
 	return asm.Instructions{
 		asm.Add.Imm(asm.R1, int32(base)),
@@ -203,7 +212,8 @@ func (a assembler) lookup(base int64, failed string) asm.Instructions {
 	}
 }
 
-// atomicOp applies an atomic operation to the word at address. cilium/ebpf v0.22.0 emits an addition unless the constant is set.
+// atomicOp applies an atomic operation to the word at address. cilium/ebpf v0.22.0 emits an
+// addition unless the constant is set.
 func atomicOp(op asm.AtomicOp, address, value asm.Register) asm.Instruction {
 	ins := op.Mem(address, value, asm.DWord, 0)
 	ins.Constant = int64(op >> 8)
@@ -223,6 +233,10 @@ func function(name string, parameters []string, parts ...asm.Instructions) asm.I
 		prototype.Params = append(prototype.Params, btf.FuncParam{Name: p, Type: word})
 	}
 	body := slices.Concat(parts...)
-	body[0] = btf.WithFuncMetadata(body[0].WithSymbol(name), &btf.Func{Name: name, Type: prototype, Linkage: btf.GlobalFunc})
+	body[0] = btf.WithFuncMetadata(body[0].WithSymbol(name), &btf.Func{
+		Name:    name,
+		Type:    prototype,
+		Linkage: btf.GlobalFunc,
+	})
 	return body
 }

@@ -66,42 +66,63 @@ func Attach(disks []Disk) (_ *Tracker, err error) {
 			t.Close()
 		}
 	}()
+
 	offsets, err := kernelOffsets()
 	if err != nil {
 		return nil, err
 	}
-	t.array, err = ebpf.NewMap(&ebpf.MapSpec{Name: "weir_marks", Type: ebpf.Array, KeySize: 4, ValueSize: 8,
-		MaxEntries: uint32(layout.Words()), Flags: unix.BPF_F_MMAPABLE})
+
+	t.array, err = ebpf.NewMap(&ebpf.MapSpec{
+		Name:       "weir_marks",
+		Type:       ebpf.Array,
+		KeySize:    4,
+		ValueSize:  8,
+		MaxEntries: uint32(layout.Words()),
+		Flags:      unix.BPF_F_MMAPABLE,
+	})
 	if err != nil {
 		return nil, err
 	}
 	if err := t.mapMarks(layout); err != nil {
 		return nil, err
 	}
+
 	slept, err := sleepTime()
 	if err != nil {
 		return nil, err
 	}
+
 	t.Marks.Identity.Store(identityOf(disks))
 	t.Marks.SeenSleep.Store(slept)
+
 	for i := range programs {
 		a := assembler{offsets: offsets, disks: disks, layout: layout, mapFD: t.array.FD(), issue: i == 0}
 		name, tracepoint := "weir_complete", "block_rq_complete"
 		if a.issue {
 			name, tracepoint = "weir_issue", "block_rq_issue"
 		}
-		p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: name, Type: ebpf.Tracing, AttachType: ebpf.AttachTraceRawTp, AttachTo: tracepoint,
-			License: licence, Instructions: a.program()})
+
+		p, err := ebpf.NewProgram(&ebpf.ProgramSpec{
+			Name:         name,
+			Type:         ebpf.Tracing,
+			AttachType:   ebpf.AttachTraceRawTp,
+			AttachTo:     tracepoint,
+			License:      licence,
+			Instructions: a.program(),
+		})
 		if err != nil {
 			return nil, fmt.Errorf("loading the program for %s: %w", tracepoint, err)
 		}
+
 		t.programs = append(t.programs, p)
 		l, err := link.AttachTracing(link.TracingOptions{Program: p})
 		if err != nil {
 			return nil, fmt.Errorf("attaching to %s: %w", tracepoint, err)
 		}
+
 		t.links = append(t.links, l)
 	}
+
 	return t, nil
 }
 
@@ -136,30 +157,36 @@ func (t *Tracker) Pin(dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
+
 	for i := range programs {
 		if err := errors.Join(t.programs[i].Pin(programPin(dir, i)), t.links[i].Pin(linkPin(dir, i))); err != nil {
 			return fmt.Errorf("pinning the tracking programs in %s: %w", dir, err)
 		}
 	}
+
 	return t.array.Pin(filepath.Join(dir, mapPin)) // last, so that a pinned map implies attached programs
 }
 
-// Resume takes over the tracker that is pinned in dir. If there is none for these disks, it returns nil and the reason.
+// Resume takes over the tracker that is pinned in dir. If there is none for these disks, it returns
+// nil and the reason.
 func Resume(dir string, disks []Disk) (*Tracker, marks.Loss) {
 	t, layout := &Tracker{}, layoutOf(disks)
 	fail := func(why marks.Loss) (*Tracker, marks.Loss) {
 		t.Close()
 		return nil, why
 	}
+
 	var err error
 	if t.array, err = ebpf.LoadPinnedMap(filepath.Join(dir, mapPin), nil); err != nil {
 		return fail(marks.Restarted)
 	}
+
 	var identity uint64
 	if int64(t.array.MaxEntries()) != layout.Words() || t.array.Lookup(uint32(unsafe.Offsetof(marks.Header{}.Identity)/8), &identity) != nil ||
 		identity != identityOf(disks) {
 		return fail(marks.DisksChanged)
 	}
+
 	for i := range programs {
 		p, err := ebpf.LoadPinnedProgram(programPin(dir, i), nil)
 		if err != nil {
@@ -172,6 +199,7 @@ func Resume(dir string, disks []Disk) (*Tracker, marks.Loss) {
 		}
 		t.links = append(t.links, l)
 	}
+
 	if t.mapMarks(layout) != nil {
 		return fail(marks.Restarted)
 	}
@@ -209,7 +237,8 @@ func (t *Tracker) misses(program int) (uint64, error) {
 	return stats.RecursionMisses, nil
 }
 
-// MissedIssues returns the number of issue events that the kernel has skipped, or whose range is unknown.
+// MissedIssues returns the number of issue events that the kernel has skipped, or whose range is
+// unknown.
 func (t *Tracker) MissedIssues() (uint64, error) {
 	n, err := t.misses(0)
 	return n + t.Marks.Unlocated.Load(), err
@@ -222,17 +251,21 @@ func (t *Tracker) Audit() error {
 		m.Invalidate(marks.UnlocatedWrite)
 		m.SeenUnlocated.Store(n)
 	}
+
 	slept, err := sleepTime()
 	if err != nil {
 		return err
 	}
+
 	if slept-m.SeenSleep.Load() > int64(time.Second) { // the hibernation image, and other systems, write unseen
 		m.Invalidate(marks.Suspended)
 		m.SeenSleep.Store(slept)
 	}
+
 	if NestingVerified(Release()) {
 		return nil
 	}
+
 	var misses [len(m.SeenMisses)]uint64
 	all := true
 	for i := range misses {
@@ -241,11 +274,14 @@ func (t *Tracker) Audit() error {
 		}
 		all = all && misses[i] != m.SeenMisses[i].Load()
 	}
+
 	if all {
 		m.Invalidate(marks.MissedEvents)
 	}
+
 	for i, n := range misses {
 		m.SeenMisses[i].Store(n)
 	}
+
 	return nil
 }

@@ -3,8 +3,8 @@ package vmtest
 // ShutdownCounter is the offset of the byte that BootSector increments on its disk.
 const ShutdownCounter = 512
 
-// BootSector returns the smallest guest that shuts down cleanly, for SeaBIOS. When the ACPI power button is pressed, it increments the
-// first byte of the second sector, and powers off.
+// BootSector returns the smallest guest that shuts down cleanly, for SeaBIOS. When the ACPI power
+// button is pressed, it increments the first byte of the second sector, and powers off.
 func BootSector() []byte {
 	sector := make([]byte, 512)
 	copy(sector, []byte{
@@ -19,6 +19,7 @@ func BootSector() []byte {
 		0xba, 0x04, 0x06, 0xb8, 0x00, 0x20, 0xef, // enter the state S5 through PM1_CNT
 		0xf4, 0xeb, 0xfd,
 	})
+
 	sector[510], sector[511] = 0x55, 0xaa
 	return sector
 }

@@ -14,10 +14,12 @@ func CheckSpecified(t testing.TB, fixture, spec string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	page, err := os.ReadFile(spec)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, field := range regexp.MustCompile(`"(\w+)":`).FindAllSubmatch(stored, -1) {
 		if !bytes.Contains(page, []byte("`"+string(field[1])+"`")) {
 			t.Errorf("%s lacks the field %s of %s", spec, field[1], fixture)

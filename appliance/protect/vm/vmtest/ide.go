@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// The registers of the PIIX3 IDE controller's first channel (ATA/ATAPI-6 and Intel's bus master specification).
+// The registers of the PIIX3 IDE controller's first channel (ATA/ATAPI-6 and Intel's bus master
+// specification).
 const (
 	portCount, portLBA, portDevice, portCommand = 0x1f2, 0x1f3, 0x1f6, 0x1f7
 	portDMACommand, portDMAStatus, portDMATable = 0xc000, 0xc002, 0xc004
@@ -74,6 +75,7 @@ func (c *controller) run(script string) (value uint64, err error) {
 	if _, err := io.WriteString(c.conn, script); err != nil {
 		return 0, err
 	}
+
 	for range strings.Count(script, "\n") {
 		if !c.replies.Scan() {
 			return 0, io.ErrUnexpectedEOF
@@ -84,12 +86,14 @@ func (c *controller) run(script string) (value uint64, err error) {
 		}
 		value, _ = strconv.ParseUint(strings.TrimSpace(text), 0, 64) // most replies have none
 	}
+
 	return value, nil
 }
 
 func (c *controller) write(unit int, p []byte, off int64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	var script strings.Builder
 	out := func(port int, value int64) { fmt.Fprintf(&script, "outb %d %d\n", port, byte(value)) }
 	fmt.Fprintf(&script, "b64write %d %d %s\n", bufferAddress, len(p), base64.StdEncoding.EncodeToString(p))
@@ -100,18 +104,22 @@ func (c *controller) write(unit int, p []byte, off int64) error {
 	out(portDevice, 0x40|int64(unit)<<4)
 	out(portCount, 0)
 	out(portCount, int64(len(p)/sectorBytes))
+
 	for i := range 3 {
 		out(portLBA+i, off/sectorBytes>>(24+8*i))
 		out(portLBA+i, off/sectorBytes>>(8*i))
 	}
+
 	out(portCommand, commandWriteDMAExt)
 	out(portDMACommand, 1)
 	began := time.Now()
+
 	status, err := c.run(script.String())
 	for err == nil && status&dmaDone == 0 {
 		time.Sleep(100 * time.Microsecond)
 		status, err = c.run(fmt.Sprintf("inb %d\n", portDMAStatus))
 	}
+
 	c.longest = max(c.longest, time.Since(began))
 	if err == nil {
 		status, err = c.run(fmt.Sprintf("inb %d\n", portCommand))

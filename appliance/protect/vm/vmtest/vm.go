@@ -55,15 +55,18 @@ func New(t testing.TB, opt Options) *VM {
 	const halt = 0xf4
 	v.must(os.WriteFile(v.path("firmware"), bytes.Repeat([]byte{halt}, 128<<10), 0o600))
 	v.must(os.WriteFile(v.NVRAM, bytes.Repeat([]byte("vars"), 540672/4), 0o600))
+
 	for i, format := range opt.Formats {
 		v.Images = append(v.Images, v.path(DiskNames[i]+"."+format))
 		v.Tool("qemu-img", "create", "-f", format, v.Images[i], strconv.FormatInt(opt.Size, 10))
 	}
+
 	if opt.Libvirt != nil {
 		opt.Libvirt.Define(t, v.domainXML())
 	} else {
 		v.QMP = v.path("qmp")
 	}
+
 	t.Cleanup(func() {
 		v.controller.close()
 		if v.process != nil {
@@ -104,13 +107,16 @@ func (v *VM) domainXML() string {
 		fmt.Fprintf(&disks, `<disk type='file' device='disk'><driver name='qemu' type='%s' error_policy='report' discard='unmap'/>`+
 			`<source file='%s'/><target dev='%s' bus='ide'/></disk>`, format, v.Images[i], DiskNames[i])
 	}
+
 	for _, arg := range v.testSockets() {
 		fmt.Fprintf(&args, "<qemu:arg value='%s'/>", arg)
 	}
+
 	firmware := fmt.Sprintf("<loader type='rom'>%s</loader>", v.path("firmware"))
 	if v.UEFI {
 		firmware = fmt.Sprintf("<loader type='pflash' readonly='yes'>%s</loader><nvram>%s</nvram>", v.path("firmware"), v.NVRAM)
 	}
+
 	return fmt.Sprintf(`<domain type='qemu' xmlns:qemu='http://libvirt.org/schemas/domain/qemu/1.0'>
 <name>%s</name><memory unit='MiB'>64</memory><os><type arch='x86_64' machine='pc'>hvm</type>%s</os><features><acpi/></features>
 <devices>%s<controller type='usb' model='none'/><memballoon model='none'/></devices><qemu:commandline>%s</qemu:commandline></domain>`,
@@ -178,7 +184,8 @@ func (v *VM) end(signal syscall.Signal) {
 // Disk returns the guest's access to a disk. Offsets and lengths must be multiples of 512.
 func (v *VM) Disk(i int) io.WriterAt { return ideDisk{v, i} }
 
-// LongestWrite returns the longest time that one of the guest's writes has taken since the previous call.
+// LongestWrite returns the longest time that one of the guest's writes has taken since the previous
+// call.
 func (v *VM) LongestWrite() time.Duration {
 	c := &v.controller
 	c.mu.Lock()
@@ -213,12 +220,14 @@ func (v *VM) Node(i int) string {
 		Name      string `json:"node-name"`
 		File, Drv string
 	}
+
 	v.Monitor("query-named-block-nodes", qmp.Args{"flat": true}, &nodes)
 	for _, n := range nodes {
 		if n.Drv == v.Formats[i] && filepath.Base(n.File) == filepath.Base(v.Images[i]) {
 			return n.Name
 		}
 	}
+
 	v.t.Fatalf("no node has image %s: %+v", v.Images[i], nodes)
 	return ""
 }
@@ -231,7 +240,8 @@ func (v *VM) Paused() bool {
 	return !status.Running
 }
 
-// KillBackupProcess sends a signal to the process that holds a backup for the process parent. It reports whether there was one.
+// KillBackupProcess sends a signal to the process that holds a backup for the process parent. It
+// reports whether there was one.
 func KillBackupProcess(parent int, signal syscall.Signal) bool {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", parent))
 	for _, list := range lists {
@@ -267,6 +277,7 @@ func (v *VM) Bitmaps() (names []string) {
 	var nodes []struct {
 		Bitmaps []struct{ Name string } `json:"dirty-bitmaps"`
 	}
+
 	v.Monitor("query-named-block-nodes", qmp.Args{"flat": true}, &nodes)
 	for _, n := range nodes {
 		for _, b := range n.Bitmaps {
@@ -275,5 +286,6 @@ func (v *VM) Bitmaps() (names []string) {
 			}
 		}
 	}
+
 	return names
 }

@@ -1,3 +1,3 @@
-// Package analyze implements the commands that explain and estimate what replication sends: weir explain, trace, bench, plan,
-// train and dump.
+// Package analyze implements the commands that explain and estimate what replication sends: weir
+// explain, trace, bench, plan, train and dump.
 package analyze

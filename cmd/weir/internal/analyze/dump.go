@@ -19,20 +19,24 @@ func DumpCommand() *cobra.Command {
 	c := &cobra.Command{Use: "dump", Short: "Print the content of a write log, a pack or an epoch"}
 	for _, k := range lab.DumpKinds {
 		c.AddCommand(&cobra.Command{
-			Use: k.Name + " PATH", Short: k.About, Args: cobra.ExactArgs(1),
-			RunE: func(c *cobra.Command, args []string) error { return k.Dump(c.OutOrStdout(), args[0]) },
+			Use:   k.Name + " PATH",
+			Short: k.About,
+			Args:  cobra.ExactArgs(1),
+			RunE:  func(c *cobra.Command, args []string) error { return k.Dump(c.OutOrStdout(), args[0]) },
 		})
 	}
 	c.AddCommand(dumpEpoch())
 	return c
 }
 
-// dumpEpoch returns weir dump epoch. Unlike the other dumps it asks a daemon, because an epoch's changes are stored with its
-// recovery point.
+// dumpEpoch returns weir dump epoch. Unlike the other dumps it asks a daemon, because an epoch's
+// changes are stored with its recovery point.
 func dumpEpoch() *cobra.Command {
 	r := &cli.Remote{}
 	return cli.WithRemoteFlags(r, &cobra.Command{
-		Use: "epoch VOLUME@POINT", Short: "Show the changes of a point's epoch to each volume of the group, by class", Args: cobra.ExactArgs(1),
+		Use:   "epoch VOLUME@POINT",
+		Short: "Show the changes of a point's epoch to each volume of the group, by class",
+		Args:  cobra.ExactArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Snapshot, error) {
 			at, err := lookup.Read(c, d, args[0])
 			if err != nil {
@@ -50,6 +54,7 @@ func showEpoch(p *output.Printer, s api.Snapshot) {
 	p.Row("time", output.Time(s.Time))
 	p.Row("packs", output.USize(s.PackBytes))
 	p.Row("verified", s.Verified)
+
 	for _, v := range s.Volumes {
 		p.Line("\nvolume %s, %s, state hash %s", v.Name, output.Size(v.Size), v.State)
 		if len(v.Chunks) == 0 {

@@ -29,7 +29,9 @@ func ExplainCommand() *cobra.Command {
 	var details bool
 	ranged, topped := explainRange(r, &part, &file), explainTop(r, &top)
 	c := &cobra.Command{
-		Use: "explain VOLUME[@POINT]", Short: "Show how the changes of a volume were classified, and what each class has sent", Args: cobra.ExactArgs(1),
+		Use:   "explain VOLUME[@POINT]",
+		Short: "Show how the changes of a volume were classified, and what each class has sent",
+		Args:  cobra.ExactArgs(1),
 		Long: "Shows for each class of change how much hosts have changed during the last day, and how much was sent. With @POINT, it\n" +
 			"shows how much that recovery point changed in each class.\n\n" +
 			"--details, --range, --file and --json show the file system structures, the blocks that a recovery point changed with\n" +
@@ -44,6 +46,7 @@ func ExplainCommand() *cobra.Command {
 			return r.Do(func(d *client.Client) error { return explainBriefly(c, d, args[0]) })
 		},
 	}
+
 	r.AddFlags(c)
 	c.Flags().StringVar(&part, "range", "", "bytes to examine, as `OFF+LEN`, for example 1G+64K (default: the whole volume)")
 	c.Flags().StringVar(&file, "file", "", "`PATH` of a file on the volume to examine instead")
@@ -60,6 +63,7 @@ func explainBriefly(c *cobra.Command, d *client.Client, name string) error {
 	if err != nil {
 		return err
 	}
+
 	out := c.OutOrStdout()
 	more := api.Step("for the blocks and the packaging decisions, run", shell.Join("weir", "explain", name, "--details"))
 	if strings.Contains(volume, "@") {
@@ -67,6 +71,7 @@ func explainBriefly(c *cobra.Command, d *client.Client, name string) error {
 		if err != nil {
 			return err
 		}
+
 		return output.Text(out, func(p *output.Printer) {
 			if e.Changes == nil { // the notes say why
 				showHeading(p, e)
@@ -78,6 +83,7 @@ func explainBriefly(c *cobra.Command, d *client.Client, name string) error {
 			render.Advice(p, "", more)
 		})
 	}
+
 	table, period, err := classesOf(c.Context(), d, volume)
 	if err != nil {
 		return err
@@ -88,26 +94,31 @@ func explainBriefly(c *cobra.Command, d *client.Client, name string) error {
 	if err := table.Print(out); err != nil {
 		return err
 	}
+
 	return output.Text(out, func(p *output.Printer) {
 		p.Line("")
 		render.Advice(p, "", api.Steps(api.Step("for the files that cost the most, run at its gateway", shell.Join("weir", "explain", name, "--top", "10")), more))
 	})
 }
 
-// classesOf returns the classes of a volume, and the period that they cover. Nodes and earlier releases keep no figures by day.
+// classesOf returns the classes of a volume, and the period that they cover. Nodes and earlier
+// releases keep no figures by day.
 func classesOf(ctx context.Context, d *client.Client, volume string) (_ classes.Table, period string, _ error) {
 	traffic, err := client.Do(ctx, d, calls.GetVolumeTraffic, calls.OfVolume{Volume: volume})
 	if !errors.Is(err, api.ErrUnsupported) && !errors.Is(err, api.ErrNotFound) {
 		return classes.OfTraffic(traffic.Classes), "the last day (since " + output.Time(traffic.Since) + ")", err
 	}
+
 	status, err := d.Status(ctx)
 	if err != nil {
 		return classes.Table{}, "", err
 	}
+
 	period = "since the gateway's start"
 	if status.Role == api.RoleProvider {
 		period = "only the newest recovery point; its gateway shows the last day"
 	}
+
 	v, err := client.Do(ctx, d, calls.GetVolume, calls.OfVolume{Volume: volume})
 	return classes.OfChunks(v.Chunks), period, err
 }
@@ -136,6 +147,7 @@ func explainRange(r *cli.Remote, part, file *string) func(*cobra.Command, []stri
 		if *file != "" {
 			return workflow.ExplainFile(c.Context(), d, volume, *file)
 		}
+
 		off, n, err := parseRange(*part)
 		if err != nil {
 			return api.Explanation{}, err
@@ -149,6 +161,7 @@ func parseRange(s string) (off, n int64, err error) {
 	if s == "" {
 		return 0, 0, nil
 	}
+
 	first, length, ok := strings.Cut(s, "+")
 	if !ok {
 		return 0, 0, fmt.Errorf("%w: range %q is not OFF+LEN", exit.ErrUsage, s)
@@ -178,10 +191,13 @@ func showExplanation(p *output.Printer, e api.Explanation) {
 			p.Row(x.Range.Off, x.Range.Len, x.Region, output.OrDash(x.Path))
 		}
 	}
+
 	if e.Changes != nil {
 		showChanges(p, e.Changes)
 	}
+
 	showDecisions(p, e.Decisions)
+
 	for _, x := range e.Epochs {
 		name := ""
 		if x.Name != "" {
@@ -193,6 +209,7 @@ func showExplanation(p *output.Printer, e api.Explanation) {
 			render.Chunks(p, x.Chunks)
 		}
 	}
+
 	if len(e.Chunks) > 0 {
 		p.Line("\nsince the start:")
 		render.Chunks(p, e.Chunks)
@@ -207,10 +224,12 @@ func showChangeTotals(p *output.Printer, c *api.ExplainChanges) {
 	case !c.Complete:
 		p.Line("  no earlier point is retained, so the volume's whole content is listed")
 	}
+
 	if len(c.Totals) == 0 {
 		p.Line("  nothing in the range")
 		return
 	}
+
 	p.Row("CLASS", "CHUNKS", "CONTENT")
 	for _, t := range c.Totals {
 		p.Row(classes.Name(t.Class), t.Chunks, output.USize(t.Bytes))
@@ -223,8 +242,10 @@ func showChanges(p *output.Printer, c *api.ExplainChanges) {
 	if len(c.Totals) == 0 {
 		return
 	}
+
 	p.Line("")
 	p.Row("FROM", "BYTES", "CLASS", "")
+
 	for _, x := range c.Chunks[:min(shown, len(c.Chunks))] {
 		zero := ""
 		if x.Zero {
@@ -232,12 +253,14 @@ func showChanges(p *output.Printer, c *api.ExplainChanges) {
 		}
 		p.Row(x.Offset, x.Length, classes.Name(x.Class), zero)
 	}
+
 	if more := uint64(max(len(c.Chunks)-shown, 0)) + c.Omitted; more > 0 {
 		p.Line("  and %d more; --range narrows it, --json lists up to %d", more, len(c.Chunks))
 	}
 }
 
-// explainTop runs explain with --top, which lists the files that cause the most replication traffic.
+// explainTop runs explain with --top, which lists the files that cause the most replication
+// traffic.
 func explainTop(r *cli.Remote, limit *int) func(*cobra.Command, []string) error {
 	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.TopFiles, error) {
 		switch {
@@ -255,14 +278,17 @@ func showTopFiles(p *output.Printer, t api.TopFiles) {
 	for _, n := range t.Notes {
 		p.Line("  %s", n)
 	}
+
 	p.Line("")
 	p.Row("WIRE", "CHANGED", "CLASSES", "INODE", "FILE")
 	for _, f := range t.Files {
 		p.Row(output.Size(f.Wire), output.Size(f.Changed), classMix(f.Classes), f.Inode, f.Path)
 	}
+
 	for _, r := range t.Elsewhere {
 		p.Row(output.Size(r.Wire), output.Size(r.Changed), classMix(r.Classes), "-", "("+r.Region+")")
 	}
+
 	if t.Omitted > 0 {
 		p.Row("", "", "", "", fmt.Sprintf("and %d files more", t.Omitted))
 	}

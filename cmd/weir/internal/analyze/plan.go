@@ -20,7 +20,9 @@ func PlanCommand() *cobra.Command {
 	var asJSON bool
 	opt := plan.Options{}
 	c := &cobra.Command{
-		Use: "plan --trace FILE --link SPEED,...", Short: "Estimate the replication lag of a recorded workload at several link speeds", Args: cobra.NoArgs,
+		Use:   "plan --trace FILE --link SPEED,...",
+		Short: "Estimate the replication lag of a recorded workload at several link speeds",
+		Args:  cobra.NoArgs,
 		Long: "Reads a trace from weir trace record, and estimates the lag for each link: the age of an epoch's oldest write when the\n" +
 			"epoch is committed. A lagging gateway merges epochs and this estimate does not, so a link that is too slow looks worse\n" +
 			"than it is. WHOLE BLOCKS is the longest lag if the written blocks were sent unchanged. FIRST COPY is the time to send\n" +
@@ -38,6 +40,7 @@ func PlanCommand() *cobra.Command {
 			return output.Print(c, asJSON, answers, func(p *output.Printer) { showPlan(p, answers, opt) })
 		},
 	}
+
 	f := c.Flags()
 	f.StringVar(&file, "trace", "", "trace `FILE` from weir trace record")
 	f.StringSliceVar(&links, "link", []string{"10mbit", "100mbit", "1gbit"}, "link speeds to compare")
@@ -49,7 +52,8 @@ func PlanCommand() *cobra.Command {
 	return c
 }
 
-// savingText describes the fraction of the bytes that is not sent. It is negative if the packs' overhead outweighs the savings.
+// savingText describes the fraction of the bytes that is not sent. It is negative if the packs'
+// overhead outweighs the savings.
 func savingText(saved float64) string {
 	percent := int(math.Round(100 * saved))
 	if percent < 0 {
@@ -66,7 +70,9 @@ func showPlan(p *output.Printer, answers []plan.Answer, opt plan.Options) {
 		}
 		p.Line("hosts wrote %s in blocks, %s are sent (%s)\n", output.Size(a.Host), output.Size(a.Wire), savingText(a.Saved))
 	}
+
 	p.Row("LINK", "LAG p50", "p95", "MAX", "RPO", "BUSY", "LEFT AT END", "WHOLE BLOCKS", "FIRST COPY")
+
 	for _, a := range answers {
 		met := "-"
 		if opt.Objective > 0 {

@@ -27,7 +27,9 @@ func TraceCommand() *cobra.Command {
 	var limit time.Duration
 	bytes := config.Size(16 << 20)
 	record := &cobra.Command{
-		Use: "record", Short: "Record packaging decisions in a file on the gateway", Args: cobra.NoArgs,
+		Use:   "record",
+		Short: "Record packaging decisions in a file on the gateway",
+		Args:  cobra.NoArgs,
 		Long: "Records the features of each changed run and column, and the size of every possible encoding. The file contains only\n" +
 			"numbers: no content, names or addresses. During the recording, packaging needs several times its usual processor time.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.TraceRecorded, error) {
@@ -41,6 +43,7 @@ func TraceCommand() *cobra.Command {
 			}
 		}),
 	}
+
 	r.AddFlags(record)
 	record.Flags().DurationVar(&limit, "for", time.Minute, "how long")
 	record.Flags().Var(&bytes, "max-bytes", "maximum size of the file")
@@ -68,7 +71,9 @@ func replayCommand() *cobra.Command {
 	var asJSON bool
 	var model string
 	c := &cobra.Command{
-		Use: "replay TRACE...", Short: "Compare the bytes that a trace sent with whole blocks and with other decisions", Args: cobra.MinimumNArgs(1),
+		Use:   "replay TRACE...",
+		Short: "Compare the bytes that a trace sent with whole blocks and with other decisions",
+		Args:  cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			r, err := lab.Replay(model, args)
 			if err != nil {
@@ -77,6 +82,7 @@ func replayCommand() *cobra.Command {
 			return output.Print(c, asJSON, r, func(p *output.Printer) { showReplayed(p, r) })
 		},
 	}
+
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	c.Flags().StringVar(&model, "model", "", "evaluate the model in this `FILE` (default: the built-in model)")
 	return c
@@ -110,7 +116,10 @@ func BenchCommand() *cobra.Command {
 	var asJSON bool
 	var images, model string
 	wire := &cobra.Command{
-		Use: "wire --images OLD NEW", ValidArgsFunction: cli.Complete(cli.FileNames), Short: "Compare several ways to send the difference between two images of a volume", Args: cobra.ExactArgs(1),
+		Use:               "wire --images OLD NEW",
+		ValidArgsFunction: cli.Complete(cli.FileNames),
+		Short:             "Compare several ways to send the difference between two images of a volume",
+		Args:              cobra.ExactArgs(1),
 		Long: "Shows how many bytes are needed to send the difference between two image files or devices: as whole blocks of 4 KiB, 64\n" +
 			"KiB and 1 MiB, with and without zstd, and with Weir's packaging at each sensitivity. If zstd is installed, it also runs\n" +
 			"zstd --patch-from, which needs the old image in memory. The images are not changed.",
@@ -128,6 +137,7 @@ func BenchCommand() *cobra.Command {
 			})
 		},
 	}
+
 	f := wire.Flags()
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	f.StringVar(&images, "images", "", "the `OLD` image; the new one is the argument")
@@ -144,7 +154,8 @@ func TrainCommand() *cobra.Command {
 	var asJSON bool
 	var out, model string
 	c := &cobra.Command{
-		Use: "train [TRACE...]", Short: "Train and evaluate the model that chooses the packaging effort",
+		Use:   "train [TRACE...]",
+		Short: "Train and evaluate the model that chooses the packaging effort",
 		Long: "Trains a model on traces from weir trace record. Without traces it uses generated workloads, as the built-in model does.\n" +
 			"It then compares the model with an exhaustive search and with fixed rules, on other generated workloads. To use the\n" +
 			"model, start the gateway with --model FILE.",
@@ -155,10 +166,12 @@ func TrainCommand() *cobra.Command {
 				defer b.Close()
 				o.Report = b.Report
 			}
+
 			m, e, err := lab.Train(c.Context(), o, model)
 			if err != nil {
 				return err
 			}
+
 			if out != "" {
 				b, err := json.Marshal(m)
 				if err != nil {
@@ -168,6 +181,7 @@ func TrainCommand() *cobra.Command {
 					return err
 				}
 			}
+
 			if e == nil {
 				return nil
 			}
@@ -177,6 +191,7 @@ func TrainCommand() *cobra.Command {
 			return errors.Join(e.Print(c.OutOrStdout()), printWritten(c, out))
 		},
 	}
+
 	f := c.Flags()
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	f.StringVar(&out, "out", "", "write the model to this `FILE`")

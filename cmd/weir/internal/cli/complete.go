@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/admin/client"
 )
 
-// completionTimeout limits how long completion waits for the daemon. After it, no names are offered.
+// completionTimeout limits how long completion waits for the daemon. After it, no names are
+// offered.
 const completionTimeout = 1500 * time.Millisecond
 
 // completionBudget is the budget for listing points during completion, in points times volumes.
@@ -26,7 +27,8 @@ type Candidates struct {
 	fetch fetchFunc
 }
 
-// fetchFunc gets names from the daemon, each as "NAME\tDESCRIPTION". more is true if the shell must not add a space after a name.
+// fetchFunc gets names from the daemon, each as "NAME\tDESCRIPTION". more is true if the shell must
+// not add a space after a name.
 type fetchFunc func(ctx context.Context, d *client.Client, typed string) (names []string, more bool, err error)
 
 func fixedWords(list ...string) Candidates { return Candidates{fixed: list} }
@@ -48,8 +50,8 @@ var usageWords = map[string]Candidates{
 	"RECEIVER": FreeText, "NAME": FreeText, "SIZE": FreeText, "SUBJECT": FreeText, "OF": FreeText, "WEIGHT": FreeText,
 }
 
-// candidatesFor returns the completions for a word of a usage line. The word is either in usageWords or a list of alternatives, of
-// which the lower-case ones are offered.
+// candidatesFor returns the completions for a word of a usage line. The word is either in
+// usageWords or a list of alternatives, of which the lower-case ones are offered.
 func candidatesFor(word string) (o Candidates, known bool) {
 	if o, known = usageWords[word]; known {
 		return o, true
@@ -79,15 +81,18 @@ func addCompletions(c *cobra.Command) {
 		o, _ := candidatesFor(w) // a test checks that every word is known
 		offers = append(offers, o)
 	}
+
 	if c.ValidArgsFunction == nil && len(offers) > 0 {
 		c.ValidArgsFunction = Complete(offers...)
 	}
+
 	flag := func(f *pflag.Flag) {
 		name, _ := pflag.UnquoteUsage(f)
 		if o, known := candidatesFor(name); known {
 			_ = c.RegisterFlagCompletionFunc(f.Name, completeFlag(o)) // fails for an inherited flag, which is already registered
 		}
 	}
+
 	c.Flags().VisitAll(flag)
 	c.PersistentFlags().VisitAll(flag)
 }
@@ -114,6 +119,7 @@ func Complete(offers ...Candidates) cobra.CompletionFunc {
 		case o.fetch == nil:
 			return o.fixed, cobra.ShellCompDirectiveNoFileComp
 		}
+
 		names, more := o.names(c, typed)
 		if more {
 			return names, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
@@ -122,7 +128,8 @@ func Complete(offers ...Candidates) cobra.CompletionFunc {
 	}
 }
 
-// names fetches the candidates from the daemon that the command line selects. On any error it returns none.
+// names fetches the candidates from the daemon that the command line selects. On any error it
+// returns none.
 func (o Candidates) names(c *cobra.Command, typed string) (names []string, more bool) {
 	value := func(flag string) string {
 		if f := c.Flag(flag); f != nil {
@@ -130,14 +137,25 @@ func (o Candidates) names(c *cobra.Command, typed string) (names []string, more 
 		}
 		return ""
 	}
-	r := &Remote{context: value("context"), admin: value("admin"), data: value("data"), token: value("token-file"), ca: value("ca"), fingerprint: value("fingerprint")}
+
+	r := &Remote{
+		context:     value("context"),
+		admin:       value("admin"),
+		data:        value("data"),
+		token:       value("token-file"),
+		ca:          value("ca"),
+		fingerprint: value("fingerprint"),
+	}
+
 	d, err := r.Connect()
 	if err != nil {
 		return nil, false
 	}
 	defer d.Close()
+
 	ctx, cancel := context.WithTimeout(c.Context(), completionTimeout)
 	defer cancel()
+
 	names, more, err = o.fetch(ctx, d, typed)
 	if err != nil {
 		return nil, false
@@ -145,7 +163,8 @@ func (o Candidates) names(c *cobra.Command, typed string) (names []string, more 
 	return slices.DeleteFunc(names, func(n string) bool { return !strings.HasPrefix(n, typed) }), more
 }
 
-// UnknownUsageWords returns the arguments in the usage line of c that have no completion. A test requires that there are none.
+// UnknownUsageWords returns the arguments in the usage line of c that have no completion. A test
+// requires that there are none.
 func UnknownUsageWords(c *cobra.Command) []string {
 	return slices.DeleteFunc(argumentsOf(c), func(word string) bool {
 		_, known := candidatesFor(word)

@@ -96,16 +96,19 @@ func fetchVolumePrefixes(ctx context.Context, d *client.Client, _ string) ([]str
 	return out, true, err
 }
 
-// fetchPoints offers VOLUME@ and, after the @, the volume's recovery points. A point without a name is offered by its end position.
+// fetchPoints offers VOLUME@ and, after the @, the volume's recovery points. A point without a name
+// is offered by its end position.
 func fetchPoints(ctx context.Context, d *client.Client, typed string) ([]string, bool, error) {
 	volume, _, hasPoint := strings.Cut(typed, "@")
 	if !hasPoint {
 		return fetchVolumePrefixes(ctx, d, typed)
 	}
+
 	group, err := lookup.GroupOfVolume(ctx, d, volume, "")
 	if err != nil {
 		return nil, false, err
 	}
+
 	points, _, err := lookup.PointQuery{Budget: completionBudget}.Fetch(ctx, d, group)
 	var out []string
 	for _, p := range points {
@@ -115,6 +118,7 @@ func fetchPoints(ctx context.Context, d *client.Client, typed string) ([]string,
 		}
 		out = append(out, cobra.CompletionWithDesc(volume+"@"+name, output.Time(p.Time)))
 	}
+
 	return out, false, err
 }
 
@@ -132,13 +136,16 @@ var contextNames = Candidates{local: func() (out []string) {
 	if err != nil {
 		return nil
 	}
+
 	s, err := contexts.Read(path)
 	if err != nil {
 		return nil
 	}
+
 	for _, c := range s.Contexts {
 		out = append(out, cobra.CompletionWithDesc(c.Name, c.Admin))
 	}
+
 	return out
 }}
 

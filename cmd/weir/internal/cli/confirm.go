@@ -10,17 +10,20 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Confirmed asks a question at a terminal. Without a terminal it reports true, because scripts cannot answer.
+// Confirmed asks a question at a terminal. Without a terminal it reports true, because scripts
+// cannot answer.
 func Confirmed(c *cobra.Command, question string) bool {
 	if !AtTerminal(c) {
 		return true
 	}
+
 	fmt.Fprintf(c.ErrOrStderr(), "%s [y/N] ", question)
 	answers := make(chan string, 1)
 	go func() { // a read from a terminal cannot be cancelled, and ends with the process
 		line, _ := bufio.NewReader(c.InOrStdin()).ReadString('\n')
 		answers <- strings.ToLower(strings.TrimSpace(line))
 	}()
+
 	select {
 	case answer := <-answers:
 		return answer == "y" || answer == "yes"

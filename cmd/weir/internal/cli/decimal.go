@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/admin/strict"
 )
 
-// decimalFlag is an integer flag that reads 010 as ten, like the configuration file. pflag would read it as octal.
+// decimalFlag is an integer flag that reads 010 as ten, like the configuration file. pflag would
+// read it as octal.
 type decimalFlag struct{ pflag.Value }
 
 func (f decimalFlag) Set(s string) error { return f.Value.Set(strict.Decimal(s)) }

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
-// guessHint returns the command that a user probably wanted who misused or made up the given one, or "".
+// guessHint returns the command that a user probably wanted who misused or made up the given one,
+// or "".
 func guessHint(command string) string {
 	switch command {
 	case "weir plan", "weir plans":
@@ -25,10 +26,12 @@ func guessHint(command string) string {
 	case "weir init", "weir install":
 		return api.Step("to prepare this host", "weir setup --help")
 	}
+
 	return ""
 }
 
-// usageError returns err as a usage error with advice. If the command is easily mistaken for another, the advice also names that one.
+// usageError returns err as a usage error with advice. If the command is easily mistaken for
+// another, the advice also names that one.
 func usageError(c *cobra.Command, err error, advice string) error {
 	if hint := guessHint(c.CommandPath()); hint != "" {
 		advice = api.Steps(advice, hint)
@@ -36,7 +39,8 @@ func usageError(c *cobra.Command, err error, advice string) error {
 	return api.Advise(fmt.Errorf("%w: %w", exit.ErrUsage, err), "%s", advice)
 }
 
-// FlagError turns an error in a command's flags into a usage error. If the command itself is unknown, it reports that instead.
+// FlagError turns an error in a command's flags into a usage error. If the command itself is
+// unknown, it reports that instead.
 func FlagError(c *cobra.Command, err error) error {
 	if args := c.Flags().Args(); len(args) > 0 && guessHint(c.CommandPath()+" "+args[0]) != "" {
 		return unknownCommand(c, args)

@@ -33,8 +33,8 @@ var AfterInterrupt = map[string]string{
 	"weir job wait":        api.Step("The job continues. To check, run", "weir job list"),
 }
 
-// Interrupted returns exit.ErrInterrupted, with advice, if c failed with err because a signal canceled ctx. Otherwise it returns err.
-// Advice in err takes precedence over AfterInterrupt.
+// Interrupted returns exit.ErrInterrupted, with advice, if c failed with err because a signal
+// canceled ctx. Otherwise it returns err. Advice in err takes precedence over AfterInterrupt.
 func Interrupted(ctx context.Context, c *cobra.Command, err error) error {
 	if ctx.Err() == nil || !errors.Is(err, context.Canceled) && !errors.Is(err, context.Cause(ctx)) {
 		return err

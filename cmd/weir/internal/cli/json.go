@@ -13,13 +13,14 @@ func WantsJSON(c *cobra.Command) bool {
 	return f != nil && f.Value.String() == "true"
 }
 
-// addEmptyResult makes a command that has no result print an empty object with --json, so that a script can parse the output of every
-// command that succeeds.
+// addEmptyResult makes a command that has no result print an empty object with --json, so that a
+// script can parse the output of every command that succeeds.
 func addEmptyResult(c *cobra.Command) {
 	run := c.RunE
 	if run == nil || c.Flag("json") == nil {
 		return
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if !WantsJSON(c) || writesFileToStdout(c, args) {
 			return run(c, args)

@@ -15,10 +15,12 @@ import (
 	"github.com/weirstor/weir/appliance/setup/service"
 )
 
-// gatewayCommands are the top-level commands that go to the gateway of a computer that also runs a node.
+// gatewayCommands are the top-level commands that go to the gateway of a computer that also runs a
+// node.
 var gatewayCommands = []string{"protect", "restore", "pair"}
 
-// visibleServices returns the packaged services that the user can see, unless they run a daemon of their own at the default address.
+// visibleServices returns the packaged services that the user can see, unless they run a daemon of
+// their own at the default address.
 func visibleServices() []service.Role {
 	if _, err := runfile.At(client.DefaultAddress); err == nil {
 		return nil
@@ -26,20 +28,25 @@ func visibleServices() []service.Role {
 	return service.Configured()
 }
 
-// serviceData returns the data directory of the packaged service that c should use, or "" if there are no visibleServices.
+// serviceData returns the data directory of the packaged service that c should use, or "" if there
+// are no visibleServices.
 func serviceData(c *cobra.Command) (string, error) {
 	roles := visibleServices()
 	if len(roles) == 0 {
 		return "", nil
 	}
+
 	for c != nil && c.HasParent() && c.Parent().HasParent() {
 		c = c.Parent()
 	}
+
 	preferred := []service.Role{service.Provider, service.Gateway, service.Up}
 	if c != nil && slices.Contains(gatewayCommands, c.Name()) {
 		preferred = []service.Role{service.Gateway, service.Up, service.Provider}
 	}
-	// A service that is down is not replaced by another, for which the command would mean something else.
+
+	// A service that is down is not replaced by another, for which the command would mean something
+	// else.
 	role := preferred[slices.IndexFunc(preferred, func(r service.Role) bool { return slices.Contains(roles, r) })]
 	if c != nil && slices.Contains(roles, service.Provider) && slices.Contains(roles, service.SecondGateway) {
 		var err error
@@ -47,6 +54,7 @@ func serviceData(c *cobra.Command) (string, error) {
 			return "", err
 		}
 	}
+
 	if _, err := runfile.InDir(role.Data()); err != nil {
 		return "", api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err), "%s", api.Step("to see whether the service is running", "systemctl status "+role.Unit()))
 	}
@@ -56,7 +64,8 @@ func serviceData(c *cobra.Command) (string, error) {
 // homeFlags are the flags of weir failback that only a gateway uses.
 var homeFlags = []string{"yes", "dry-run", "dir", "libvirt", "release", "undo", "lost"}
 
-// chooseDirection returns the service for a top-level command on a host that is both a source host and a standby host.
+// chooseDirection returns the service for a top-level command on a host that is both a source host
+// and a standby host.
 func chooseDirection(c *cobra.Command) (service.Role, error) {
 	switch source := service.SourceGateway(); {
 	case source == "":

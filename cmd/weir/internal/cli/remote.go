@@ -44,35 +44,41 @@ func (r *Remote) AddFlags(c *cobra.Command) {
 	p.BoolVar(&r.JSON, "json", false, "print JSON")
 }
 
-// Connect returns a client for the daemon. The flags take precedence, then the environment, the current context, the packaged
-// services and the default address.
+// Connect returns a client for the daemon. The flags take precedence, then the environment, the
+// current context, the packaged services and the default address.
 func (r *Remote) Connect() (*client.Client, error) {
 	known, err := r.selectedContext()
 	if err != nil {
 		return nil, err
 	}
+
 	opt := client.Options{Address: r.admin, Data: r.data, Fingerprint: r.fingerprint}
 	if known.Name != "" {
 		opt.Address = known.Admin
 	} else if opt.Address == "" && opt.Data == "" {
 		opt.Address, opt.Data = os.Getenv("WEIR_ADMIN"), os.Getenv("WEIR_DATA")
 	}
+
 	if opt.Token, err = r.readToken(known.TokenFile); err != nil {
 		return nil, err
 	}
+
 	if opt.Address == "" && opt.Data == "" && opt.Token == "" {
 		if opt.Data, err = serviceData(r.command); err != nil {
 			return nil, err
 		}
 	}
+
 	if opt.Fingerprint == "" && r.ca == "" {
 		opt.Fingerprint = known.Fingerprint
 	}
+
 	if file := cmp.Or(r.ca, known.CAFile); file != "" && opt.Fingerprint == "" {
 		if opt.Certificate, err = textfile.Read(file); err != nil {
 			return nil, fmt.Errorf("%w: certificate: %w", exit.ErrUsage, err)
 		}
 	}
+
 	if opt.Fingerprint == "" && len(opt.Certificate) == 0 && known.Name == "" {
 		opt.Fingerprint = os.Getenv("WEIR_FINGERPRINT")
 	}
@@ -89,8 +95,9 @@ func (r *Remote) UsesServices() bool {
 // UseData makes Connect choose the daemon with this data directory.
 func (r *Remote) UseData(dir string) { r.data = dir }
 
-// readToken returns the token from --token-file, the context's token file or the environment, in that order, or "" if there is none.
-// The environment's token is therefore never sent to a context that has its own.
+// readToken returns the token from --token-file, the context's token file or the environment, in
+// that order, or "" if there is none. The environment's token is therefore never sent to a context
+// that has its own.
 func (r *Remote) readToken(ofContext string) (string, error) {
 	file := cmp.Or(r.token, ofContext)
 	if file == "" {
@@ -103,8 +110,8 @@ func (r *Remote) readToken(ofContext string) (string, error) {
 	return token, nil
 }
 
-// Call returns a command body that connects, runs call and prints the result, as JSON or through show. If show is nil, it prints
-// nothing.
+// Call returns a command body that connects, runs call and prints the result, as JSON or through
+// show. If show is nil, it prints nothing.
 //
 //go:noinline
 func Call[T any](r *Remote, call func(c *cobra.Command, d *client.Client, args []string) (T, error), show func(p *output.Printer, v T)) func(*cobra.Command, []string) error {
@@ -138,8 +145,9 @@ func (r *Remote) body(prints bool, call func(*cobra.Command, *client.Client, []s
 	}
 }
 
-// PrintPartial is like Print for a result that came with err, which it returns. If only some parts have failed, it shows the
-// others. With --json it does not, so that a script cannot take that for the complete result.
+// PrintPartial is like Print for a result that came with err, which it returns. If only some parts
+// have failed, it shows the others. With --json it does not, so that a script cannot take that for
+// the complete result.
 func (r *Remote) PrintPartial(c *cobra.Command, v any, err error, show func(*output.Printer)) error {
 	if err != nil && (r.JSON || !partial.Is(err) || reflect.ValueOf(v).IsZero()) {
 		return err
@@ -152,7 +160,8 @@ func (r *Remote) Print(c *cobra.Command, v any, show func(*output.Printer)) erro
 	return output.Print(c, r.JSON, v, show)
 }
 
-// Warn prints a line to standard error, unless --json is set, because scripts may read both streams as JSON.
+// Warn prints a line to standard error, unless --json is set, because scripts may read both streams
+// as JSON.
 func (r *Remote) Warn(c *cobra.Command, line string) {
 	if !r.JSON {
 		fmt.Fprintln(c.ErrOrStderr(), line)
@@ -175,7 +184,8 @@ func WithRemoteFlags(r *Remote, c *cobra.Command) *cobra.Command {
 	return c
 }
 
-// Other returns the settings for a second daemon, given as a context or an address, with the same credentials flags.
+// Other returns the settings for a second daemon, given as a context or an address, with the same
+// credentials flags.
 func (r *Remote) Other(daemon string) *Remote {
 	o := &Remote{token: r.token, ca: r.ca, fingerprint: r.fingerprint, context: daemon}
 	if strings.Contains(daemon, ":") {
@@ -184,8 +194,8 @@ func (r *Remote) Other(daemon string) *Remote {
 	return o
 }
 
-// selectedContext returns the context named by the command line or the environment, or else the current one. It returns the zero
-// Context if the daemon is selected in another way or not at all.
+// selectedContext returns the context named by the command line or the environment, or else the
+// current one. It returns the zero Context if the daemon is selected in another way or not at all.
 func (r *Remote) selectedContext() (contexts.Context, error) {
 	name, current := r.context, false
 	switch {
@@ -201,6 +211,7 @@ func (r *Remote) selectedContext() (contexts.Context, error) {
 	default:
 		current = true
 	}
+
 	path, err := contexts.Path()
 	if err != nil {
 		if current {
@@ -208,6 +219,7 @@ func (r *Remote) selectedContext() (contexts.Context, error) {
 		}
 		return contexts.Context{}, err
 	}
+
 	s, err := contexts.Read(path)
 	if err != nil {
 		return contexts.Context{}, ContextError(err)
@@ -215,6 +227,7 @@ func (r *Remote) selectedContext() (contexts.Context, error) {
 	if name = cmp.Or(name, s.Current); name == "" {
 		return contexts.Context{}, nil
 	}
+
 	c, err := s.Get(name)
 	return c, ContextError(err)
 }
@@ -234,9 +247,10 @@ func ContextError(err error) error {
 	return err
 }
 
-// FromCall completes c as a command that makes a single API call. The call's path parameters become the arguments, a long call shows
-// progress, and a GET call gets --watch. c.Use must be only the command's name. in is the input that the command's flags fill, or
-// nil. show is nil for a call without a result.
+// FromCall completes c as a command that makes a single API call. The call's path parameters become
+// the arguments, a long call shows progress, and a GET call gets --watch. c.Use must be only the
+// command's name. in is the input that the command's flags fill, or nil. show is nil for a call
+// without a result.
 func FromCall[In, Out any](r *Remote, call calls.Call[In, Out], in *In, show func(*output.Printer, Out), c *cobra.Command) *cobra.Command {
 	params := call.PathParams()
 	ofGroup := slices.Equal(params, []string{"group"})
@@ -245,7 +259,9 @@ func FromCall[In, Out any](r *Remote, call calls.Call[In, Out], in *In, show fun
 	} else if len(params) > 0 {
 		c.Use += " " + strings.ToUpper(strings.Join(params, " "))
 	}
+
 	c.Short = cmp.Or(c.Short, call.Summary)
+
 	c.RunE = Call(r, func(c *cobra.Command, d *client.Client, args []string) (out Out, err error) {
 		if ofGroup {
 			group, err := lookup.Group(c, d, args)
@@ -258,6 +274,7 @@ func FromCall[In, Out any](r *Remote, call calls.Call[In, Out], in *In, show fun
 		defer b.Close()
 		return client.Follow(c.Context(), d, call, call.At(*cmp.Or(in, new(In)), args), b.Report)
 	}, show)
+
 	if call.Method == http.MethodGet {
 		AddWatch(c)
 	}

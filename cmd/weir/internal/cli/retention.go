@@ -27,19 +27,22 @@ func AddKeepFlags(c *cobra.Command, k *api.Retention) {
 // HasKeepFlag reports whether the command line has one of the flags of AddKeepFlags.
 func HasKeepFlag(c *cobra.Command) bool { return hasCountFlag(c) || c.Flags().Changed("keep-journal") }
 
-// KeepRule returns the rule that the flags of AddKeepFlags ask for. counts is the value that AddKeepFlags was given. If --keep-journal is
-// the only one of them, the counts of the present rule stay.
+// KeepRule returns the rule that the flags of AddKeepFlags ask for. counts is the value that
+// AddKeepFlags was given. If --keep-journal is the only one of them, the counts of the present rule
+// stay.
 func KeepRule(c *cobra.Command, counts api.Retention, present func() (api.Retention, error)) (rule api.Retention, err error) {
 	journal, _ := c.Flags().GetDuration("keep-journal") // AddKeepFlags has defined it
 	if journal < 0 || journal > api.JournalMax {
 		return rule, fmt.Errorf("%w: --keep-journal must lie between 0 and 30d", exit.ErrUsage)
 	}
+
 	rule = counts
 	if !hasCountFlag(c) {
 		if rule, err = present(); err != nil {
 			return rule, err
 		}
 	}
+
 	rule.JournalSeconds = uint32((journal + time.Second - 1) / time.Second)
 	return rule, nil
 }

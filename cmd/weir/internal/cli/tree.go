@@ -14,8 +14,9 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// FinishTree gives every command at or below root the behaviour that its name, usage line and flags imply: --group, --watch,
-// JSON without a result, shell completion, usage errors, and durations in days. Call it once, after all commands are added.
+// FinishTree gives every command at or below root the behaviour that its name, usage line and flags
+// imply: --group, --watch, JSON without a result, shell completion, usage errors, and durations in
+// days. Call it once, after all commands are added.
 func FinishTree(root *cobra.Command) {
 	for _, c := range allCommands(root) {
 		addGroupFlag(c)
@@ -24,6 +25,7 @@ func FinishTree(root *cobra.Command) {
 		addCompletions(c)
 		wrapArgErrors(c)
 	}
+
 	wrapDurationFlags(root)
 	for _, c := range allCommands(root) {
 		c.Flags().VisitAll(makeDecimal)
@@ -55,7 +57,8 @@ func wrapArgErrors(c *cobra.Command) {
 	}
 }
 
-// The annotations with which Cobra marks the members of a group of flags. Each value lists a group's names, separated by spaces.
+// The annotations with which Cobra marks the members of a group of flags. Each value lists a
+// group's names, separated by spaces.
 const (
 	exclusiveFlags = "cobra_annotation_mutually_exclusive"
 	jointFlags     = "cobra_annotation_required_if_others_set"
@@ -83,6 +86,7 @@ func checkFlagGroup(c *cobra.Command, kind string, names []string) error {
 			absent = append(absent, "--"+name)
 		}
 	}
+
 	switch {
 	case kind == exclusiveFlags && len(given) > 1:
 		return fmt.Errorf("%s cannot be used together", english.WordSeries(given, "and"))
@@ -91,6 +95,7 @@ func checkFlagGroup(c *cobra.Command, kind string, names []string) error {
 	case kind == oneOfFlags && len(given) == 0:
 		return fmt.Errorf("%s is required", english.WordSeries(absent, "or"))
 	}
+
 	return nil
 }
 
@@ -99,10 +104,12 @@ func unknownCommand(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return c.Help()
 	}
+
 	err := fmt.Errorf("%s has no command %q", c.CommandPath(), args[0])
 	if hint := guessHint(c.CommandPath() + " " + args[0]); hint != "" {
 		return usageError(c, err, hint)
 	}
+
 	c.SuggestionsMinimumDistance = 2
 	if like := c.SuggestionsFor(args[0]); len(like) > 0 {
 		var commands []string
@@ -111,6 +118,7 @@ func unknownCommand(c *cobra.Command, args []string) error {
 		}
 		return usageError(c, err, api.Step("did you mean", commands...))
 	}
+
 	return usageError(c, err, api.Step("see", c.CommandPath()+" --help"))
 }
 
@@ -124,7 +132,8 @@ func addGroupFlag(c *cobra.Command) {
 // GroupHelp describes the flag --group where it replaces an argument.
 const GroupHelp = "the `GROUP`, instead of the argument"
 
-// durationFlag is a duration flag that also accepts the units of the configuration file, such as 7d.
+// durationFlag is a duration flag that also accepts the units of the configuration file, such as
+// 7d.
 type durationFlag struct{ pflag.Value }
 
 func (f durationFlag) Set(s string) error {
@@ -149,6 +158,7 @@ func wrapDurationFlags(c *cobra.Command) {
 			f.DefValue = "0" // for a type that it does not know, pflag hides the default only if it is "0"
 		}
 	}
+
 	c.Flags().VisitAll(wrap)
 	c.PersistentFlags().VisitAll(wrap)
 	for _, sub := range c.Commands() {

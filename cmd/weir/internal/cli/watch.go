@@ -53,8 +53,8 @@ type watcher struct {
 	shown       bool
 }
 
-// run runs the command once or, with --watch, until its context ends. An error in the first run is returned. Later runs tolerate an
-// unreachable daemon, which may be restarting.
+// run runs the command once or, with --watch, until its context ends. An error in the first run is
+// returned. Later runs tolerate an unreachable daemon, which may be restarting.
 func (w *watcher) run(c *cobra.Command, args []string) error {
 	if !c.Flags().Changed("watch") {
 		return w.command(c, args)
@@ -62,11 +62,14 @@ func (w *watcher) run(c *cobra.Command, args []string) error {
 	if w.every < watchFastest {
 		return api.Advise(fmt.Errorf("%w: --watch %v", exit.ErrUsage, w.every), "the shortest time is %v, as in --watch=%v", watchFastest, watchDefault)
 	}
+
 	w.out, w.json = c.OutOrStdout(), c.Flag("json") != nil && c.Flag("json").Value.String() == "true"
 	ctx := c.Context()
 	defer func() { c.SetOut(w.out); c.SetContext(ctx) }()
+
 	tick := time.NewTicker(w.every)
 	defer tick.Stop()
+
 	for {
 		if err := w.once(ctx, c, args); err != nil || ctx.Err() != nil {
 			return err
@@ -83,10 +86,12 @@ func (w *watcher) run(c *cobra.Command, args []string) error {
 func (w *watcher) once(ctx context.Context, c *cobra.Command, args []string) error {
 	look, cancel := context.WithTimeout(ctx, watchCallTimeout)
 	defer cancel()
+
 	s := &screen{}
 	s.width, s.height, s.terminal = TerminalSize(w.out)
 	c.SetOut(s)
 	c.SetContext(look)
+
 	err := w.command(c, args)
 	gone := errors.Is(err, api.ErrUnavailable) || errors.Is(err, api.ErrTimeout)
 	switch {
@@ -97,12 +102,13 @@ func (w *watcher) once(ctx context.Context, c *cobra.Command, args []string) err
 	case err != nil:
 		return w.showUnreachable(c, s, err)
 	}
+
 	w.unreachable = false
 	return w.show(s)
 }
 
-// showUnreachable reports that the daemon does not answer. On a terminal the message replaces the output; elsewhere it is printed
-// once.
+// showUnreachable reports that the daemon does not answer. On a terminal the message replaces the
+// output; elsewhere it is printed once.
 func (w *watcher) showUnreachable(c *cobra.Command, s *screen, err error) error {
 	if s.terminal && !w.json {
 		s.Reset()
@@ -120,6 +126,7 @@ func (w *watcher) showUnreachable(c *cobra.Command, s *screen, err error) error 
 func (w *watcher) show(s *screen) error {
 	first := !w.shown
 	w.shown = true
+
 	var out bytes.Buffer
 	switch {
 	case w.json:
@@ -135,6 +142,7 @@ func (w *watcher) show(s *screen) error {
 		}
 		out.Write(s.Bytes())
 	}
+
 	_, err := w.out.Write(out.Bytes())
 	return err
 }
@@ -169,12 +177,13 @@ const (
 	clearToRight = "\x1b[K"
 )
 
-// draw replaces the previous screen. It overwrites lines instead of clearing first, to avoid flicker, and truncates the output to
-// avoid scrolling.
+// draw replaces the previous screen. It overwrites lines instead of clearing first, to avoid
+// flicker, and truncates the output to avoid scrolling.
 func (s *screen) draw(out *bytes.Buffer, first bool) {
 	if first {
 		out.WriteString(clearScreen)
 	}
+
 	out.WriteString(cursorHome)
 	lines := strings.Split(strings.TrimRight(s.String(), "\n"), "\n")
 	room := max(s.height-1, 1)
@@ -182,9 +191,11 @@ func (s *screen) draw(out *bytes.Buffer, first bool) {
 		more := len(lines) - room + 1
 		lines = append(lines[:room-1:room-1], fmt.Sprintf("and %d more lines", more))
 	}
+
 	for _, l := range lines {
 		out.WriteString(output.Truncate(l, s.width))
 		out.WriteString(clearToRight + "\n")
 	}
+
 	out.WriteString(clearBelow)
 }

@@ -19,18 +19,24 @@ func watching(t *testing.T, asJSON bool, out *bytes.Buffer, looks ...any) (stder
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
+
 	var errOut bytes.Buffer
+
 	n := 0
-	w := &watcher{every: watchFastest, command: func(c *cobra.Command, _ []string) error {
-		if n++; n > len(looks) {
-			stop()
-			return c.Context().Err()
-		}
-		if err, ok := looks[n-1].(error); ok {
-			return err
-		}
-		return output.Print(c, asJSON, looks[n-1], func(p *output.Printer) { p.Line("look %v", looks[n-1]) })
-	}}
+	w := &watcher{
+		every: watchFastest,
+		command: func(c *cobra.Command, _ []string) error {
+			if n++; n > len(looks) {
+				stop()
+				return c.Context().Err()
+			}
+			if err, ok := looks[n-1].(error); ok {
+				return err
+			}
+			return output.Print(c, asJSON, looks[n-1], func(p *output.Printer) { p.Line("look %v", looks[n-1]) })
+		},
+	}
+
 	c := &cobra.Command{Use: "x", SilenceUsage: true, SilenceErrors: true, Args: cobra.NoArgs, RunE: w.run}
 	c.Flags().DurationVar(&w.every, "watch", watchFastest, "")
 	c.Flags().Bool("json", asJSON, "")
@@ -48,17 +54,20 @@ func TestWatchJSON(t *testing.T) {
 		A int      `json:"a"`
 		B []string `json:"b"`
 	}
+
 	stderr, err := watching(t, true, &out, v{A: 1, B: []string{"x  y"}}, api.ErrUnavailable, api.ErrUnavailable, v{A: 2})
 	if err != nil || strings.Count(stderr, "\n") != 1 {
 		t.Errorf("%v, stderr %q: an interruption is said once", err, stderr)
 	}
+
 	lines := strings.Split(strings.TrimSuffix(out.String(), "\n"), "\n")
 	if len(lines) != 2 || lines[0] != `{"a":1,"b":["x  y"]}` || !json.Valid([]byte(lines[1])) {
 		t.Errorf("%q", lines)
 	}
 }
 
-// Any error on the first refresh ends the watch with its exit code. Later, only errors other than an interruption do.
+// Any error on the first refresh ends the watch with its exit code. Later, only errors other than
+// an interruption do.
 func TestWatchEnds(t *testing.T) {
 	for what, looks := range map[string][]any{"first": {api.ErrUnavailable}, "later": {1, api.ErrUnavailable, 2, api.ErrNotFound}} {
 		var out bytes.Buffer

@@ -28,16 +28,20 @@ func certIssue() *cobra.Command {
 	var ca, out, role, name string
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "issue --ca DIR --out DIR --role node|gateway|operator --name NAME", Short: "Issue a certificate for a node, gateway or operator", Args: cobra.NoArgs,
+		Use:   "issue --ca DIR --out DIR --role node|gateway|operator --name NAME",
+		Short: "Issue a certificate for a node, gateway or operator",
+		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			a, err := certs.OpenAuthority(ca)
 			if err != nil {
 				return err
 			}
+
 			m := issued{Cluster: a.Cluster.String(), Authority: ca}
 			back := cli.ActAsOwner(out)
 			err = m.issue(a, out, certs.Role(role), name)
 			back()
+
 			if err != nil {
 				return err
 			}
@@ -47,15 +51,18 @@ func certIssue() *cobra.Command {
 			return output.Print(c, asJSON, m, func(p *output.Printer) { showIssued(p, m) })
 		},
 	}
+
 	p := c.Flags()
 	p.StringVar(&ca, "ca", "", "`DIR` of the authority")
 	p.StringVar(&out, "out", "", "`DIR` for the certificate")
 	p.StringVar(&role, "role", "", "node, gateway or operator")
 	p.StringVar(&name, "name", "", "name of the node, gateway or operator")
 	p.BoolVar(&asJSON, "json", false, "print JSON")
+
 	for _, f := range []string{"ca", "out", "role", "name"} {
 		_ = c.MarkFlagRequired(f)
 	}
+
 	return c
 }
 
@@ -63,7 +70,9 @@ func certRenew() *cobra.Command {
 	var ca string
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "renew DIR --ca DIR", Short: "Renew the certificate in a directory for two years", Args: cobra.ExactArgs(1),
+		Use:   "renew DIR --ca DIR",
+		Short: "Renew the certificate in a directory for two years",
+		Args:  cobra.ExactArgs(1),
 		Long: "Replaces node.crt in DIR. The key stays the same and does not have to be present. A running daemon loads the new file\n" +
 			"automatically. You need this only with an offline authority; if a node has the authority's key, renewal is automatic.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -78,6 +87,7 @@ func certRenew() *cobra.Command {
 			return output.Print(c, asJSON, info, func(p *output.Printer) { showCert(p, info, time.Now()) })
 		},
 	}
+
 	c.Flags().StringVar(&ca, "ca", "", "`DIR` of the authority")
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	_ = c.MarkFlagRequired("ca")
@@ -89,7 +99,9 @@ func certAuthority() *cobra.Command {
 	var nodes, gateways []string
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "authority --replace DIR --out DIR --nodes a,b,c --gateways d,e", Short: "Replace the authority and all certificates of an existing cluster", Args: cobra.NoArgs,
+		Use:   "authority --replace DIR --out DIR --nodes a,b,c --gateways d,e",
+		Short: "Replace the authority and all certificates of an existing cluster",
+		Args:  cobra.NoArgs,
 		Long: "Use this when the authority expires, or its key is lost or stolen. It writes the same files as weir cluster init --out,\n" +
 			"and changes nothing else. Daemons with old and new certificates cannot connect to each other, so switch all nodes at once.",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -104,22 +116,27 @@ func certAuthority() *cobra.Command {
 			return issueAll(c, a, out, nodes, gateways, asJSON)
 		},
 	}
+
 	p := c.Flags()
 	p.StringVar(&old, "replace", "", "`DIR` with the current certificates of any node or gateway")
 	p.StringVar(&out, "out", "", "`DIR` for authority and certificates")
 	p.StringSliceVar(&nodes, "nodes", nil, "names of the cluster nodes")
 	p.StringSliceVar(&gateways, "gateways", nil, "names of the gateways")
 	p.BoolVar(&asJSON, "json", false, "print JSON")
+
 	for _, f := range []string{"replace", "out", "nodes"} {
 		_ = c.MarkFlagRequired(f)
 	}
+
 	return c
 }
 
 func certShow() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "show FILE|DIR", Short: "Show a certificate's identity and expiry date", Args: cobra.ExactArgs(1),
+		Use:   "show FILE|DIR",
+		Short: "Show a certificate's identity and expiry date",
+		Args:  cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			infos, err := certs.Show(args[0])
 			if err != nil {
@@ -132,6 +149,7 @@ func certShow() *cobra.Command {
 			})
 		},
 	}
+
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return c
 }
@@ -139,6 +157,7 @@ func certShow() *cobra.Command {
 func showCert(p *output.Printer, i certs.Info, now time.Time) {
 	const renewCommand = "weir cert renew DIR --ca DIR"
 	p.Row(i.File, output.OrDash(i.Identity))
+
 	left := i.NotAfter.Sub(now)
 	note := fmt.Sprintf("%d days left", int(left.Hours()/24))
 	switch {
@@ -147,13 +166,17 @@ func showCert(p *output.Printer, i certs.Info, now time.Time) {
 	case left < expiryWarning:
 		note = api.Step(note+": renew it with", renewCommand)
 	}
+
 	p.Message("  valid", fmt.Sprintf("%s to %s, %s", i.NotBefore.Format(time.DateOnly), i.NotAfter.Format(time.DateOnly), note))
 	p.Row("  sha256", i.Fingerprint)
 }
 
 func clusterCertificates() *cobra.Command {
 	r := &cli.Remote{}
-	return cli.WithRemoteFlags(r, &cobra.Command{Use: "certificates", Short: "List the certificates that are registered in the cluster", Args: cobra.NoArgs,
+	return cli.WithRemoteFlags(r, &cobra.Command{
+		Use:   "certificates",
+		Short: "List the certificates that are registered in the cluster",
+		Args:  cobra.NoArgs,
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.CertificateList, error) {
 			return d.Certificates(c.Context())
 		}, func(p *output.Printer, l api.CertificateList) {
@@ -165,7 +188,8 @@ func clusterCertificates() *cobra.Command {
 				p.Row(c.Name, c.Role, fmt.Sprintf("%.8s", c.Key), output.Time(c.Issued), c.State)
 			}
 			showClosed(p, l)
-		})})
+		}),
+	})
 }
 
 func showClosed(p *output.Printer, l api.CertificateList) {
@@ -177,7 +201,10 @@ func showClosed(p *output.Printer, l api.CertificateList) {
 func clusterRevoke() *cobra.Command {
 	r := &cli.Remote{}
 	var in api.Revocation
-	c := cli.WithRemoteFlags(r, &cobra.Command{Use: "revoke MACHINE", Short: "Permanently revoke the certificates of a node, gateway or operator", Args: cobra.ExactArgs(1),
+	c := cli.WithRemoteFlags(r, &cobra.Command{
+		Use:   "revoke MACHINE",
+		Short: "Permanently revoke the certificates of a node, gateway or operator",
+		Args:  cobra.ExactArgs(1),
 		Long: "Run this on a node. It revokes all certificates issued for the name so far, also on open connections. A gateway keeps\n" +
 			"its recovery points and continues to serve its hosts. A node is first removed, as by weir cluster remove.\n" +
 			"The name can join again with a new key, through a token or weir cert issue.",
@@ -187,7 +214,9 @@ func clusterRevoke() *cobra.Command {
 		}, func(p *output.Printer, l api.CertificateList) {
 			p.Line("all certificates issued for %s so far are revoked", in.Name)
 			showClosed(p, l)
-		})})
+		}),
+	})
+
 	c.Flags().StringVar(&in.Role, "role", "", "node, gateway or operator, if the cluster does not know the name or knows it in two roles")
 	return c
 }

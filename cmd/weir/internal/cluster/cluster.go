@@ -35,10 +35,13 @@ func Command() *cobra.Command {
 
 func clusterRemove(r *cli.Remote) *cobra.Command {
 	var in calls.RemoveNodeIn
-	c := cli.WithRemoteFlags(r, cli.FromCall(r, calls.RemoveNode, &in, showCluster, &cobra.Command{Use: "remove", Short: "Remove a node from the cluster",
+	c := cli.WithRemoteFlags(r, cli.FromCall(r, calls.RemoveNode, &in, showCluster, &cobra.Command{
+		Use:   "remove",
+		Short: "Remove a node from the cluster",
 		Long: "The command is refused until enough other nodes have ingested all committed data. With --force, recovery points that\n" +
 			"they lack can be lost when the next node fails.\n\n" +
-			"The node's certificate is revoked, but it can still be used to rejoin for an hour. To prevent that, use weir cluster revoke."}))
+			"The node's certificate is revoked, but it can still be used to rejoin for an hour. To prevent that, use weir cluster revoke.",
+	}))
 	c.Flags().BoolVar(&in.Force, "force", false, "remove the node even if too few other nodes have its data")
 	return c
 }
@@ -56,7 +59,9 @@ func clusterInit() *cobra.Command {
 	var nodes, gateways []string
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "init --data DIR --name NAME | --out DIR --nodes a,b,c", Short: "Create the authority and the first certificates of a new cluster", Args: cobra.NoArgs,
+		Use:   "init --data DIR --name NAME | --out DIR --nodes a,b,c",
+		Short: "Create the authority and the first certificates of a new cluster",
+		Args:  cobra.NoArgs,
 		Long: "With --data, the command creates DIR/certs for the first node, including the authority. Start that node with\n" +
 			"weir provider --bootstrap. Other nodes and gateways join through weir cluster token and weir cluster join.\n\n" +
 			"With --out, it creates the authority in DIR/ca, and a certificate in DIR/NAME for each node and gateway. Copy each\n" +
@@ -68,6 +73,7 @@ func clusterInit() *cobra.Command {
 			if out == "" || len(nodes) == 0 {
 				return fmt.Errorf("%w: give --data and --name for the first node, or --out and --nodes", exit.ErrUsage)
 			}
+
 			ca := filepath.Join(out, "ca")
 			if there, err := certs.OpenAuthority(ca); err == nil {
 				return api.WithAdvice(fmt.Errorf("%w: %s has the authority of cluster %s", api.ErrConflict, ca, there.Cluster),
@@ -75,6 +81,7 @@ func clusterInit() *cobra.Command {
 						"weir cert issue --ca "+shell.Word(ca)+" --out "+shell.Word(filepath.Join(out, "NAME"))+" --role node --name NAME"),
 					"for another cluster give another --out")
 			}
+
 			a, err := certs.NewAuthority(ca, time.Now())
 			if err != nil {
 				return err
@@ -82,6 +89,7 @@ func clusterInit() *cobra.Command {
 			return issueAll(c, a, out, nodes, gateways, asJSON)
 		},
 	}
+
 	p := c.Flags()
 	p.StringVar(&data, "data", "", "data `DIR` of the first node; its certificates are created in DIR/certs")
 	p.StringVar(&name, "name", "", "name of the first node")
@@ -94,7 +102,8 @@ func clusterInit() *cobra.Command {
 	return c
 }
 
-// issueAll issues a certificate for each machine, in a directory of its own next to the authority's.
+// issueAll issues a certificate for each machine, in a directory of its own next to the
+// authority's.
 func issueAll(c *cobra.Command, a *certs.Authority, out string, nodes, gateways []string, asJSON bool) error {
 	m := issued{Cluster: a.Cluster.String(), Authority: filepath.Join(out, "ca")}
 	names := map[certs.Role][]string{certs.Node: nodes, certs.Gateway: gateways}
@@ -152,7 +161,10 @@ func showCluster(p *output.Printer, c api.Cluster) {
 
 // bucketCommand returns weir cluster bucket.
 func bucketCommand(r *cli.Remote) *cobra.Command {
-	return cli.WithRemoteFlags(r, &cobra.Command{Use: "bucket", Short: "Show a node's S3 bucket, with its usage and errors", Args: cobra.NoArgs,
+	return cli.WithRemoteFlags(r, &cobra.Command{
+		Use:   "bucket",
+		Short: "Show a node's S3 bucket, with its usage and errors",
+		Args:  cobra.NoArgs,
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (*api.Bucket, error) {
 			st, err := d.Status(c.Context())
 			if err != nil {
@@ -162,22 +174,27 @@ func bucketCommand(r *cli.Remote) *cobra.Command {
 				return nil, errors.New("this daemon keeps store packs on its own disk: it was started without the flag --s3, which names a bucket")
 			}
 			return st.Store.Bucket, nil
-		}, showBucket)})
+		}, showBucket),
+	})
 }
 
 func showBucket(p *output.Printer, b *api.Bucket) {
 	p.Row("bucket", b.Address)
 	p.Row("objects", strconv.FormatUint(b.Objects, 10)+", "+output.USize(b.Bytes))
 	p.Row("waiting", output.USize(b.WaitingBytes))
+
 	if b.UntoldGroups > 0 {
 		p.Row("untold", strconv.FormatUint(b.UntoldGroups, 10)+" groups have a newer point than the bucket lists")
 	}
+
 	p.Row("cache", output.USize(b.CacheBytes)+", "+strconv.FormatUint(b.CacheHits, 10)+" reads answered")
 	p.Row("written", output.USize(b.WrittenBytes))
 	p.Row("read", output.USize(b.ReadBytes))
+
 	for _, c := range b.Calls {
 		p.Row(c.Kind, strconv.FormatUint(c.Count, 10)+" calls, "+strconv.FormatUint(c.Errors, 10)+" failed")
 	}
+
 	if b.Error != "" {
 		p.Message("fails", b.Error)
 	}

@@ -19,7 +19,10 @@ func clusterDefaults() *cobra.Command {
 	var in api.DefaultsSet
 	var counts api.Retention
 	var directory string
-	c := cli.WithRemoteFlags(r, &cobra.Command{Use: "defaults", Short: "Show or set the retention rule and the standby directory of all machines", Args: cobra.NoArgs,
+	c := cli.WithRemoteFlags(r, &cobra.Command{
+		Use:   "defaults",
+		Short: "Show or set the retention rule and the standby directory of all machines",
+		Args:  cobra.NoArgs,
 		Long: "The defaults apply to all present and future machines that have no setting of their own. Set them on a provider node.\n" +
 			"The --keep flags replace the whole rule, and the recovery points that it does not keep are deleted within seconds.\n" +
 			"Only --keep-journal, given alone, leaves the counts as they are.",
@@ -35,6 +38,7 @@ func clusterDefaults() *cobra.Command {
 				}
 				in.Retention = &rule
 			}
+
 			switch {
 			case directory == "none":
 				in.StandbyDirectory = new("")
@@ -45,8 +49,11 @@ func clusterDefaults() *cobra.Command {
 			case in.Retention == nil:
 				return client.Do(c.Context(), d, calls.GetDefaults, calls.None{})
 			}
+
 			return client.Do(c.Context(), d, calls.SetDefaults, calls.With[api.DefaultsSet]{Body: in})
-		}, func(p *output.Printer, d api.Defaults) { showDefaults(p, d, in.DryRun) })})
+		}, func(p *output.Printer, d api.Defaults) { showDefaults(p, d, in.DryRun) }),
+	})
+
 	cli.AddKeepFlags(c, &counts)
 	c.Flags().StringVar(&directory, "standby", "", "the `DIR` for standby disks, or none; existing disks stay where they are")
 	c.Flags().StringVar(&in.StandbyNode, "node", "", "the `NODE` that has that directory (default: this one)")
@@ -61,9 +68,11 @@ func showDefaults(p *output.Printer, d api.Defaults, dryRun bool) {
 	} else {
 		p.Row("standby disks", d.StandbyDirectory+" at node "+d.StandbyNode)
 	}
+
 	if len(d.OwnRetention) > 0 {
 		p.Row("own retention", strings.Join(d.OwnRetention, ", "))
 	}
+
 	if dryRun {
 		p.Line("Nothing was changed. Recovery points that would be deleted: %d", d.Drops)
 	} else if d.Drops > 0 {

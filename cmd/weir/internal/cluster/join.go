@@ -24,12 +24,18 @@ func clusterToken() *cobra.Command {
 	var role, name string
 	var life time.Duration
 	c := &cobra.Command{
-		Use: "token", Short: "Create a single-use token that admits a node or gateway to the cluster", Args: cobra.NoArgs,
+		Use:   "token",
+		Short: "Create a single-use token that admits a node or gateway to the cluster",
+		Args:  cobra.NoArgs,
 		Long: "Prints a token for weir cluster join. Run it on a provider node, or give --admin of one. The token contains the\n" +
 			"cluster's addresses, the fingerprint of its certificate authority, and a secret. Anyone who has it can join once, until\n" +
 			"it expires.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.JoinToken, error) {
-			t, err := d.CreateJoinToken(c.Context(), api.JoinTokenCreate{Role: role, Name: name, Seconds: int64(life / time.Second)})
+			t, err := d.CreateJoinToken(c.Context(), api.JoinTokenCreate{
+				Role:    role,
+				Name:    name,
+				Seconds: int64(life / time.Second),
+			})
 			if err == nil && !r.JSON { // to standard error, so that a script can capture the token
 				intro := fmt.Sprintf("the token is valid until %s; on the new %s, run", t.Expires.Local().Format(time.DateTime), t.Role)
 				fmt.Fprintln(c.ErrOrStderr(), api.Step(intro, "weir cluster join TOKEN --data DIR --name NAME"))
@@ -39,20 +45,31 @@ func clusterToken() *cobra.Command {
 			p.Line("%s", t.Token)
 		}),
 	}
+
 	r.AddFlags(c)
 	f := c.Flags()
 	f.StringVar(&role, "role", "node", "role of the new member: `node|gateway|operator`")
 	f.StringVar(&name, "name", "", "name that the new member must have (default: any); '*' admits any number of new gateways")
 	f.DurationVar(&life, "ttl", time.Hour, "how long the token is valid")
+
 	c.AddCommand(
-		&cobra.Command{Use: "list", Short: "List the join tokens", Args: cobra.NoArgs,
+		&cobra.Command{
+			Use:   "list",
+			Short: "List the join tokens",
+			Args:  cobra.NoArgs,
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.JoinToken, error) {
 				return d.JoinTokens(c.Context())
-			}, func(p *output.Printer, list []api.JoinToken) { showTokens(p, list, time.Now()) })},
-		&cobra.Command{Use: "revoke JOIN-TOKEN", Short: "Revoke a token", Args: cobra.ExactArgs(1),
+			}, func(p *output.Printer, list []api.JoinToken) { showTokens(p, list, time.Now()) }),
+		},
+		&cobra.Command{
+			Use:   "revoke JOIN-TOKEN",
+			Short: "Revoke a token",
+			Args:  cobra.ExactArgs(1),
 			RunE: func(c *cobra.Command, args []string) error {
 				return r.Do(func(d *client.Client) error { return d.RevokeJoinToken(c.Context(), args[0]) })
-			}})
+			},
+		})
+
 	return c
 }
 
@@ -61,7 +78,9 @@ func showTokens(p *output.Printer, list []api.JoinToken, now time.Time) {
 		p.Line("no tokens")
 		return
 	}
+
 	p.Row("TOKEN", "FOR", "NAME", "BY", "STATE")
+
 	for _, t := range list {
 		state := "valid until " + t.Expires.Local().Format(time.DateTime)
 		switch {
@@ -86,8 +105,10 @@ func clusterJoin() *cobra.Command {
 	var via []string
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "join TOKEN --data DIR", ValidArgsFunction: cli.Complete(cli.FreeText), Short: "Join a cluster with a token, and get a certificate for this computer",
-		Args: cli.TokenArgs(cobra.ExactArgs(1)),
+		Use:               "join TOKEN --data DIR",
+		ValidArgsFunction: cli.Complete(cli.FreeText),
+		Short:             "Join a cluster with a token, and get a certificate for this computer",
+		Args:              cli.TokenArgs(cobra.ExactArgs(1)),
 		Long: "Creates a key, presents the token to the cluster, and stores the issued certificate in DIR/certs. If TOKEN is -, it is\n" +
 			"read from the standard input, which keeps it out of the process list.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -100,15 +121,18 @@ func clusterJoin() *cobra.Command {
 			if dir == "" {
 				dir = filepath.Join(data, "certs")
 			}
+
 			token, err := cli.TokenArgument(c.InOrStdin(), args)
 			if err != nil {
 				return err
 			}
 			defer cli.ActAsOwner(dir)()
+
 			id, members, err := appliance.Join(c.Context(), dir, token, name, via)
 			if err != nil {
 				return err
 			}
+
 			j := joinResult{Identity: id.String(), Folder: dir, Members: members}
 			return output.Print(c, asJSON, j, func(p *output.Printer) {
 				p.Line("this machine is %s, certificate in %s", j.Identity, j.Folder)
@@ -118,6 +142,7 @@ func clusterJoin() *cobra.Command {
 			})
 		},
 	}
+
 	p := c.Flags()
 	p.StringVar(&data, "data", "", "`DIR` of the daemon's data (WEIR_DATA)")
 	p.StringVar(&dir, "certs", "", "`DIR` for the certificate (default DATA/certs)")
@@ -127,7 +152,8 @@ func clusterJoin() *cobra.Command {
 	return c
 }
 
-// startCommand returns the command that starts a daemon of the given role, which reaches the cluster at the addresses in via.
+// startCommand returns the command that starts a daemon of the given role, which reaches the
+// cluster at the addresses in via.
 func startCommand(role, data string, via []string) string {
 	words := []string{"weir", role, "--data", data}
 	if role == "node" {

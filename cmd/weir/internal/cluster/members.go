@@ -18,18 +18,23 @@ import (
 
 func clusterTransfer() *cobra.Command {
 	r := &cli.Remote{}
-	return cli.WithRemoteFlags(r, &cobra.Command{Use: "transfer [NODE]", Short: "Make another node the leader, for example before maintenance",
-		Args: cobra.MaximumNArgs(1),
+	return cli.WithRemoteFlags(r, &cobra.Command{
+		Use:   "transfer [NODE]",
+		Short: "Make another node the leader, for example before maintenance",
+		Args:  cobra.MaximumNArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Cluster, error) {
 			return d.TransferLead(c.Context(), strings.Join(args, ""))
-		}, showCluster)})
+		}, showCluster),
+	})
 }
 
 func clusterReplace() *cobra.Command {
 	r := &cli.Remote{}
 	var force, wait bool
 	c := &cobra.Command{
-		Use: "replace NODE", Short: "Remove a failed node, and copy its replicas to other nodes", Args: cobra.ExactArgs(1),
+		Use:   "replace NODE",
+		Short: "Remove a failed node, and copy its replicas to other nodes",
+		Args:  cobra.ExactArgs(1),
 		Long: "Removes an unreachable node from the cluster. Its groups move to other nodes, if there are enough. A replacement joins\n" +
 			"through weir cluster token and weir cluster join, under the same name or a new one.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -49,6 +54,7 @@ func clusterReplace() *cobra.Command {
 			return r.Print(c, p, func(out *output.Printer) { showPlacement(out, p) })
 		},
 	}
+
 	r.AddFlags(c)
 	c.Flags().BoolVar(&force, "force", false, "remove the node even if it is online, or too few other nodes have its data")
 	c.Flags().BoolVar(&wait, "wait", false, "wait until all groups have their replicas")
@@ -77,24 +83,29 @@ func clusterAutopilot() *cobra.Command {
 	var cleanup string
 	var grace time.Duration
 	var keep int64
+
 	c := &cobra.Command{
-		Use: "autopilot [--cleanup on|off] [--grace 1h] [--keep N]", Args: cobra.NoArgs,
+		Use:   "autopilot [--cleanup on|off] [--grace 1h] [--keep N]",
+		Args:  cobra.NoArgs,
 		Short: "Show or set the automatic removal of unreachable nodes",
 		Long: "With cleanup on, the leader removes a node that has been unreachable for the grace period, as weir cluster replace does,\n" +
 			"provided that enough online nodes remain. Cleanup is off by default.",
 	}
+
 	c.RunE = cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Autopilot, error) {
 		now, err := d.Autopilot(c.Context(), nil)
 		given := c.Flags().Changed
 		if err != nil || !given("cleanup") && !given("grace") && !given("keep") {
 			return now, err
 		}
+
 		if given("cleanup") {
 			if cleanup != "on" && cleanup != "off" {
 				return now, fmt.Errorf("%w: --cleanup is on or off, not %q", exit.ErrUsage, cleanup)
 			}
 			now.Cleanup = cleanup == "on"
 		}
+
 		if given("grace") {
 			now.GraceSeconds = int64(grace / time.Second)
 		}
@@ -111,6 +122,7 @@ func clusterAutopilot() *cobra.Command {
 		p.Row("grace", time.Duration(a.GraceSeconds)*time.Second)
 		p.Row("keep", fmt.Sprintf("%d nodes at least", a.Keep))
 	})
+
 	r.AddFlags(c)
 	c.Flags().StringVar(&cleanup, "cleanup", "", "remove unreachable nodes automatically: on or off")
 	c.Flags().DurationVar(&grace, "grace", 0, "how long a node must be unreachable before it is removed")

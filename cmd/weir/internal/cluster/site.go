@@ -18,10 +18,14 @@ import (
 func clusterSite() *cobra.Command {
 	r := &cli.Remote{}
 	var in api.SiteChange
-	c := cli.WithRemoteFlags(r, &cobra.Command{Use: "site [NAME] [GATEWAY...]", Short: "Put gateways and nodes into a site, or list the sites", Args: cobra.ArbitraryArgs,
+	c := cli.WithRemoteFlags(r, &cobra.Command{
+		Use:   "site [NAME] [GATEWAY...]",
+		Short: "Put gateways and nodes into a site, or list the sites",
+		Args:  cobra.ArbitraryArgs,
 		Long: "Run this on a node. When a VM moves between the hosts of a site, its protection follows it. For that, each gateway of the site\n" +
 			"may take over the VMs of the others, and read their recovery points. A gateway or node belongs to at most one site.",
-		Example: "  weir cluster site home gw1 gw2 gw3\n  weir cluster site home gw3 --remove\n  weir cluster site", ValidArgsFunction: cobra.NoFileCompletions,
+		Example:           "  weir cluster site home gw1 gw2 gw3\n  weir cluster site home gw3 --remove\n  weir cluster site",
+		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.SiteList, error) {
 			if len(args) > 0 {
 				in.Name, in.Gateways = args[0], args[1:]
@@ -31,7 +35,9 @@ func clusterSite() *cobra.Command {
 				return api.SiteList{}, fmt.Errorf("%w: --node and --remove need the name of a site", exit.ErrUsage)
 			}
 			return client.Do(c.Context(), d, calls.ListSites, calls.None{})
-		}, showSites)})
+		}, showSites),
+	})
+
 	c.Flags().StringSliceVar(&in.Nodes, "node", nil, "a provider `NODE` that is at this site; may be repeated")
 	c.Flags().BoolVar(&in.Remove, "remove", false, "remove the gateways and nodes from the site")
 	return c

@@ -71,6 +71,7 @@ func (f *daemonFlags) config(c *cobra.Command) (config.Config, error) {
 			return cfg, fmt.Errorf("%w: %w", exit.ErrUsage, err)
 		}
 	}
+
 	given := func(name string) bool { return c.Flags().Changed(name) }
 	for name, set := range map[string]func(){
 		"data":      func() { cfg.Data = f.flags.Data },
@@ -109,10 +110,12 @@ func (f *daemonFlags) config(c *cobra.Command) (config.Config, error) {
 			set()
 		}
 	}
+
 	c.Flags().Visit(func(flag *pflag.Flag) { cfg.SetByFlag(configKey(flag.Name)) })
 	f.frontendSettings(&cfg, given)
 	f.packagingSettings(&cfg, given)
 	f.bucketSettings(&cfg, given)
+
 	if cfg.Data == "" {
 		cfg.Data = os.Getenv("WEIR_DATA")
 	}
@@ -136,6 +139,7 @@ func (f *daemonFlags) addVolumesAndDisks(cfg *config.Config) error {
 		}
 		cfg.Volumes = append(cfg.Volumes, v)
 	}
+
 	for _, s := range f.disks {
 		d, err := config.ParseDisk(s)
 		if err != nil {
@@ -143,10 +147,12 @@ func (f *daemonFlags) addVolumesAndDisks(cfg *config.Config) error {
 		}
 		cfg.Disks = append(cfg.Disks, d)
 	}
+
 	return nil
 }
 
-// run runs a daemon and prints its addresses. It shuts down cleanly when the context ends or a component fails.
+// run runs a daemon and prints its addresses. It shuts down cleanly when the context ends or a
+// component fails.
 func (f *daemonFlags) run(c *cobra.Command, role api.Role) error {
 	cfg, err := f.config(c)
 	if err != nil {
@@ -155,10 +161,12 @@ func (f *daemonFlags) run(c *cobra.Command, role api.Role) error {
 	if err := f.joinFirst(c, cfg); err != nil {
 		return err
 	}
+
 	level := slog.LevelInfo
 	if f.verbose {
 		level = slog.LevelDebug
 	}
+
 	log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: level}))
 	ready := func(r appliance.Ready) { announce(c.OutOrStdout(), role, cfg, r) }
 	return appliance.Run(c.Context(), role, cfg, log, ready)
@@ -170,10 +178,12 @@ func announce(out io.Writer, role api.Role, cfg config.Config, r appliance.Ready
 	if a.NBD != "" {
 		a.NBD = a.NBDScheme() + "://" + a.NBD + "/"
 	}
+
 	words := role.Words()
 	if r.Secondary {
 		words = "secondary gateway"
 	}
+
 	fmt.Fprintf(out, "weir (%s) is ready, data in %s\n", words, cfg.Data)
 	for _, l := range append(render.Addresses(a), render.Address{Label: "sha256", Value: r.Fingerprint}, render.Address{Label: "set up", Value: r.Setup}) {
 		if l.Value != "" {
@@ -192,6 +202,7 @@ func UpCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(c *cobra.Command, _ []string) error { return f.run(c, api.RoleAll) },
 	}
+
 	f.common(c)
 	f.gateway(c)
 	f.lendingFlag(c)
@@ -214,6 +225,7 @@ func GatewayCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(c *cobra.Command, _ []string) error { return f.run(c, api.RoleGateway) },
 	}
+
 	f.common(c)
 	f.gateway(c)
 	f.tokenFlag(c)
@@ -233,6 +245,7 @@ func ProviderCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(c *cobra.Command, _ []string) error { return f.run(c, api.RoleProvider) },
 	}
+
 	f.common(c)
 	f.tokenFlag(c)
 	f.lendingFlag(c)
@@ -288,6 +301,7 @@ func DemoCommand() *cobra.Command {
 			return output.Print(c, true, report, nil)
 		},
 	}
+
 	p := c.Flags()
 	p.BoolVar(&asJSON, "json", false, "print JSON")
 	p.StringVar(&opt.Folder, "keep", "", "keep the files in this `DIR` (default: a temporary directory that is removed)")

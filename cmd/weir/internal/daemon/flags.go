@@ -95,6 +95,7 @@ func (f *daemonFlags) joinFirst(c *cobra.Command, cfg config.Config) error {
 	if token == "" && c.Flags().Lookup("token") != nil {
 		token = os.Getenv("WEIR_JOIN_TOKEN")
 	}
+
 	fromFile := token == "" && cfg.TokenFile != "" && c.Flags().Lookup("token") != nil
 	if token == "" && !fromFile || cfg.Pair.Join != "" || appliance.InPair(cfg.Data) { // a secondary gets the primary's certificate
 		return nil
@@ -102,10 +103,12 @@ func (f *daemonFlags) joinFirst(c *cobra.Command, cfg config.Config) error {
 	if cfg.Data == "" && cfg.Certs == "" {
 		return fmt.Errorf("%w: a data directory is needed, give --data", exit.ErrUsage)
 	}
+
 	dir := appliance.CertsDir(cfg)
 	if _, err := os.Stat(filepath.Join(dir, "node.crt")); !errors.Is(err, os.ErrNotExist) {
 		return err // nil if it has already joined
 	}
+
 	token, err := textfile.Token([]byte(token))
 	if fromFile {
 		token, err = textfile.ReadToken(cfg.TokenFile)
@@ -113,10 +116,12 @@ func (f *daemonFlags) joinFirst(c *cobra.Command, cfg config.Config) error {
 	if err != nil {
 		return fmt.Errorf("%w: token: %w", exit.ErrUsage, err)
 	}
+
 	via := cfg.Providers
 	if cfg.Join != "" {
 		via = []string{cfg.Join}
 	}
+
 	id, _, err := appliance.Join(c.Context(), dir, token, cfg.Name, via)
 	if err == nil {
 		fmt.Fprintf(c.OutOrStdout(), "joined the cluster as %s\n", id)

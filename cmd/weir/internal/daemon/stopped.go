@@ -41,6 +41,7 @@ func (n *stoppedNode) config() (config.Config, error) {
 			return cfg, fmt.Errorf("%w: %w", exit.ErrUsage, err)
 		}
 	}
+
 	for _, set := range []struct {
 		to   *string
 		flag string
@@ -49,6 +50,7 @@ func (n *stoppedNode) config() (config.Config, error) {
 			*set.to = set.flag
 		}
 	}
+
 	if cfg.Data == "" {
 		cfg.Data = os.Getenv("WEIR_DATA")
 	}
@@ -63,9 +65,12 @@ func (n *stoppedNode) config() (config.Config, error) {
 
 // keysCommand returns weir provider keys.
 func keysCommand() *cobra.Command {
-	c := &cobra.Command{Use: "keys", Short: "Manage the encryption keys of a stopped node",
+	c := &cobra.Command{
+		Use:   "keys",
+		Short: "Manage the encryption keys of a stopped node",
 		Long: "These commands manage the data keys that encrypt a node's packs. The node must be stopped. The wrapping key comes from\n" +
-			"the section encryption of the configuration file, or from --key-file."}
+			"the section encryption of the configuration file, or from --key-file.",
+	}
 	c.AddCommand(
 		keysSubcommand("list", "List the data keys, and check that they can be unwrapped", false, false),
 		keysSubcommand("rotate", "Give each group a new data key for new packs", true, false),
@@ -77,7 +82,10 @@ func keysSubcommand(use, short string, rotate, rewrap bool) *cobra.Command {
 	var file, data, keyFile, group string
 	var older []string
 	var asJSON bool
-	c := &cobra.Command{Use: use + " --data DIR", Short: short, Args: cobra.NoArgs,
+	c := &cobra.Command{
+		Use:   use + " --data DIR",
+		Short: short,
+		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg := config.Default()
 			if file != "" {
@@ -85,6 +93,7 @@ func keysSubcommand(use, short string, rotate, rewrap bool) *cobra.Command {
 					return fmt.Errorf("%w: %w", exit.ErrUsage, err)
 				}
 			}
+
 			if data != "" {
 				cfg.Data = data
 			}
@@ -94,18 +103,22 @@ func keysSubcommand(use, short string, rotate, rewrap bool) *cobra.Command {
 			if keyFile != "" {
 				cfg.Encryption.KeyFile, cfg.Encryption.Command = keyFile, nil
 			}
+
 			cfg.Encryption.Older.KeyFiles = append(cfg.Encryption.Older.KeyFiles, older...)
 			if err := cfg.CheckKeys(); err != nil {
 				return fmt.Errorf("%w: %w", exit.ErrUsage, err)
 			}
 			defer cli.ActAsDaemonUser(cfg.Data)()
+
 			log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
 			list, err := appliance.Keys(c.Context(), cfg, rotate, rewrap, group, log)
 			if err != nil {
 				return err
 			}
 			return output.Print(c, asJSON, list, func(p *output.Printer) { showKeys(p, list) })
-		}}
+		},
+	}
+
 	p := c.Flags()
 	p.StringVar(&file, "config", "", "YAML `FILE` of the provider")
 	p.StringVar(&data, "data", "", "`DIR` of the provider (WEIR_DATA)")
@@ -140,7 +153,10 @@ func indexCommand() *cobra.Command {
 func indexRebuild() *cobra.Command {
 	var node stoppedNode
 	var asJSON bool
-	c := &cobra.Command{Use: "rebuild --data DIR", Short: "Rebuild the snapshot index from the store packs", Args: cobra.NoArgs,
+	c := &cobra.Command{
+		Use:   "rebuild --data DIR",
+		Short: "Rebuild the snapshot index from the store packs",
+		Args:  cobra.NoArgs,
 		Long: "The index locates the data of each recovery point in a node's store packs. A node rebuilds a damaged index when it\n" +
 			"starts. Use this command if that fails.\n\n" +
 			"It reads all store packs, or their manifests if there is a bucket, rebuilds the index, and checks each\n" +
@@ -155,6 +171,7 @@ func indexRebuild() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			if asked, err := rebuildRunning(c.Context(), cfg.Data); err != nil {
 				return err
 			} else if asked {
@@ -163,20 +180,25 @@ func indexRebuild() *cobra.Command {
 				})
 			}
 			defer cli.ActAsDaemonUser(cfg.Data)()
+
 			b := output.NewBar(c.ErrOrStderr(), asJSON)
 			r, err := appliance.RebuildIndex(c.Context(), cfg, slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil)), b.Report)
 			b.Close()
+
 			if err != nil {
 				return err
 			}
 			return output.Print(c, asJSON, r, func(p *output.Printer) { showRebuilt(p, r) })
-		}}
+		},
+	}
+
 	node.add(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return c
 }
 
-// rebuildRunning asks the daemon that uses the data directory to rebuild its index. asked is false if no daemon is running.
+// rebuildRunning asks the daemon that uses the data directory to rebuild its index. asked is false
+// if no daemon is running.
 func rebuildRunning(ctx context.Context, data string) (asked bool, err error) {
 	d, err := client.New(client.Options{Data: data})
 	if err == nil {
@@ -197,19 +219,24 @@ func showMissing(p *output.Printer, r appliance.IndexRebuilt) {
 	for _, d := range r.Damaged {
 		p.Line("damaged: %s", d)
 	}
+
 	for _, l := range r.Left {
 		p.Line("left out: %s", l)
 	}
+
 	for _, l := range r.Lost {
 		p.Line("lost: volume %s: %d bytes at %d, in the points %v: %s", l.Volume, l.Length, l.Offset, l.Points, l.Error)
 	}
+
 	if r.LostOmitted > 0 {
 		p.Line("lost: %d more ranges", r.LostOmitted)
 	}
+
 	if len(r.Lost) > 0 {
 		p.Line("these points are kept, but reads of the lost ranges fail; to repair them from other copies once the node is running, run:")
 		p.Line("  weir scrub")
 	}
+
 	if r.Held != "" {
 		p.Line("the bucket keeps the omitted data until you delete its directory %s", r.Held)
 	}
@@ -223,7 +250,10 @@ func recoverCommand() *cobra.Command {
 	var node stoppedNode
 	var how appliance.Recovery
 	var asJSON bool
-	c := &cobra.Command{Use: "recover --data DIR", Short: "Recover a lost cluster as a single node, from its packs and its bucket", Args: cobra.NoArgs,
+	c := &cobra.Command{
+		Use:   "recover --data DIR",
+		Short: "Recover a lost cluster as a single node, from its packs and its bucket",
+		Args:  cobra.NoArgs,
 		Long: "Use this when the cluster's Raft state is lost: with the majority of the nodes, with the Raft directory of the only node,\n" +
 			"or with all nodes. After the loss of a majority, run it with --force on a remaining node, which keeps its recovery points\n" +
 			"and snapshot names.\n\n" +
@@ -239,14 +269,18 @@ func recoverCommand() *cobra.Command {
 				return err
 			}
 			defer cli.ActAsDaemonUser(cfg.Data)()
+
 			b := output.NewBar(c.ErrOrStderr(), asJSON)
 			r, err := appliance.Recover(c.Context(), cfg, how, slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil)), b.Report)
 			b.Close()
+
 			if err != nil {
 				return err
 			}
 			return output.Print(c, asJSON, r, func(p *output.Printer) { showRecovered(p, r) })
-		}}
+		},
+	}
+
 	node.add(c)
 	p := c.Flags()
 	p.StringVar(&how.Cluster, "cluster", "", "`UUID` of the cluster, if the data directory has no certificates")
@@ -266,11 +300,13 @@ func showRecovered(p *output.Printer, r appliance.Recovered) {
 		}
 		p.Row(g.ID, name, fmt.Sprintf("%d points", g.Points), fmt.Sprintf("newest at %d", g.Newest.End))
 	}
+
 	for _, g := range r.Groups {
 		if g.LockDays > 0 {
 			p.Line("group %s keeps its %d-day lock; the locked points have their full time again", g.ID, g.LockDays)
 		}
 	}
+
 	for _, g := range r.Groups {
 		if g.KeepsAll {
 			p.Line("a group whose retention rule was lost keeps every point; to set a rule and to check the group's lock, see:")
@@ -279,12 +315,15 @@ func showRecovered(p *output.Printer, r appliance.Recovered) {
 			break
 		}
 	}
+
 	if len(r.Groups) == 0 {
 		p.Line("no point is left")
 	}
+
 	for _, d := range r.Dropped {
 		p.Line("dropped: %s", d)
 	}
+
 	showMissing(p, r.IndexRebuilt)
 	p.Line("other nodes of the old cluster can still join; once this node is running, revoke each one that is lost:")
 	p.Line("  weir cluster revoke NAME --role node")

@@ -46,6 +46,7 @@ func Code(err error) int {
 			return c.code
 		}
 	}
+
 	return Failed
 }
 

@@ -26,8 +26,10 @@ func groupRestore(r *cli.Remote) *cobra.Command {
 		places, err := cli.ParsePlaces(disks)
 		return api.GroupAct{Act: api.ActRestore, From: from, Disks: places, TrustDisks: trust}, err
 	})
+
 	c.Long = "With --from, a group that this gateway lacks is created, under its name in the cluster unless GROUP is given.\n" +
 		"The restore continues in the gateway if the command is interrupted, and after a restart, until it succeeds or is canceled."
+
 	restore := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if cancel {
@@ -35,13 +37,16 @@ func groupRestore(r *cli.Remote) *cobra.Command {
 		}
 		return restore(c, args)
 	}
+
 	c.Flags().BoolVar(&cancel, "cancel", false, "end the restore that is in progress; the group's volumes stay as they were")
 	c.Flags().BoolVar(&trust, "trust-disks", false, "accept the disks although their content suggests that they are swapped")
 	c.Flags().StringArrayVar(&disks, "disk", nil, "`VOLUME=PATH` of a disk that becomes the volume, such as a standby disk after a cutover; only its differences are sent")
 	c.Flags().StringVar(&from, "from", "", "`GROUP` of the cluster to restore, as UUID or GATEWAY/NAME (default: the one that belongs here)")
+
 	for _, other := range []string{"from", "disk", "trust-disks"} {
 		c.MarkFlagsMutuallyExclusive("cancel", other)
 	}
+
 	return c
 }
 
@@ -64,7 +69,10 @@ func groupAct(r *cli.Remote, act, short string) *cobra.Command {
 func decisionCommand(r *cli.Remote, use, short string, act func() (api.GroupAct, error)) *cobra.Command {
 	var limit time.Duration
 	var force bool
-	c := &cobra.Command{Use: use, Short: short, Args: cobra.MaximumNArgs(1),
+	c := &cobra.Command{
+		Use:   use,
+		Short: short,
+		Args:  cobra.MaximumNArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
 			ctx := c.Context()
 			if limit > 0 {
@@ -72,17 +80,21 @@ func decisionCommand(r *cli.Remote, use, short string, act func() (api.GroupAct,
 				ctx, cancel = context.WithTimeout(ctx, limit)
 				defer cancel()
 			}
+
 			in, err := act()
 			if err != nil {
 				return api.Group{}, err
 			}
+
 			in.Force = force
 			decision, err := sendDecision(ctx, c, d, args, in)
 			if err != nil {
 				return api.Group{}, err
 			}
+
 			b, told := output.NewBar(c.ErrOrStderr(), r.JSON), ""
 			defer b.Close()
+
 			return decision.Wait(ctx, func(s workflow.Stage) {
 				switch {
 				case s.Progress != nil && b.Visible():
@@ -93,7 +105,9 @@ func decisionCommand(r *cli.Remote, use, short string, act func() (api.GroupAct,
 					told = s.Text
 				}
 			})
-		}, render.GroupDetails)}
+		}, render.GroupDetails),
+	}
+
 	c.Flags().BoolVar(&force, "force", false, "continue although the group's machine is running at the standby site, "+
 		"and without the data that only the group's present gateway has")
 	c.Flags().DurationVar(&limit, "timeout", 0, "stop waiting after this time; the gateway continues (default: never)")
@@ -106,6 +120,7 @@ func sendDecision(ctx context.Context, c *cobra.Command, d *client.Client, args 
 	if err != nil {
 		return nil, err
 	}
+
 	name, err := lookup.NamedGroup(c, args)
 	if name = cmp.Or(name, workflow.RestoreTarget(st, in.From)); err == nil && name == "" {
 		name, err = lookup.Group(c, d, nil)

@@ -21,8 +21,10 @@ import (
 // Command returns weir group.
 func Command() *cobra.Command {
 	r := &cli.Remote{}
+
 	c := &cobra.Command{
-		Use: "group", Short: "Manage groups of volumes, their settings, and recovery from a read-only state",
+		Use:   "group",
+		Short: "Manage groups of volumes, their settings, and recovery from a read-only state",
 		Long: "A group holds the volumes of one machine, or of several that belong together. They share the order of writes, the\n" +
 			"recovery points and the settings, and they move together. If there are several groups, a command must name one.\n\n" +
 			"A group becomes read-only when its history has diverged from the cluster's: another gateway has taken it over, the\n" +
@@ -34,10 +36,15 @@ func Command() *cobra.Command {
 			"             as a snapshot\n\n" +
 			"The group is then reopened, which disconnects its hosts. Other groups are not affected.",
 	}
+
 	r.AddFlags(c)
+
 	c.AddCommand(
 		groupMachine(r),
-		&cobra.Command{Use: "show [GROUP]", Short: "Show a group's state, your choices if it is read-only, and its branches", Args: cobra.MaximumNArgs(1),
+		&cobra.Command{
+			Use:   "show [GROUP]",
+			Short: "Show a group's state, your choices if it is read-only, and its branches",
+			Args:  cobra.MaximumNArgs(1),
 			RunE: cli.Call(r, fetchGroups, func(p *output.Printer, l []api.Group) {
 				for i, g := range l {
 					if i > 0 {
@@ -45,7 +52,8 @@ func Command() *cobra.Command {
 					}
 					render.GroupDetails(p, g)
 				}
-			})},
+			}),
+		},
 		groupCreate(r), groupList(r), groupDelete(r), groupPurge(r), groupWeight(r),
 		groupMode(r),
 		groupThrottle(r),
@@ -60,6 +68,7 @@ func Command() *cobra.Command {
 		groupAct(r, api.ActTakeover, "Take the group from the gateway that has it; the histories must be the same"),
 		groupAct(r, api.ActOverwrite, "Make this gateway's content the cluster's next point"),
 	)
+
 	return c
 }
 
@@ -68,10 +77,12 @@ func fetchGroups(c *cobra.Command, d *client.Client, args []string) ([]api.Group
 	if err != nil {
 		return nil, err
 	}
+
 	st, err := d.Status(c.Context())
 	if err != nil || name == "" {
 		return st.Groups, err
 	}
+
 	l := st.Matching(name)
 	if len(l) == 0 {
 		err = api.WithAdvice(fmt.Errorf("%w: group %q", api.ErrNotFound, name), api.Step("to see the groups, run", "weir group list"))
@@ -83,7 +94,10 @@ const weightHelp = "Busy groups share the processor, disk, link and write log in
 
 func groupCreate(r *cli.Remote) *cobra.Command {
 	var in calls.With[api.GroupCreate]
-	c := &cobra.Command{Use: "create NAME", Short: calls.CreateGroup.Summary, Args: cobra.ExactArgs(1),
+	c := &cobra.Command{
+		Use:     "create NAME",
+		Short:   calls.CreateGroup.Summary,
+		Args:    cobra.ExactArgs(1),
 		Example: "  weir group create shop\n  weir volume create web 20G --group shop",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
 			if in.Body.Name = args[0]; in.Body.Weight == 0 { // the API would treat 0 as unset
@@ -92,14 +106,19 @@ func groupCreate(r *cli.Remote) *cobra.Command {
 			return client.Do(c.Context(), d, calls.CreateGroup, in)
 		}, func(p *output.Printer, g api.Group) {
 			render.Advice(p, "", api.Step(fmt.Sprintf("created group %s; to add a volume, run", g.Name), "weir volume create NAME 10G --group "+shell.Word(g.Name)))
-		})}
+		}),
+	}
+
 	c.Flags().IntVar(&in.Body.Weight, "weight", api.WeightDefault, "its share among busy groups, 1 to 1000")
 	return c
 }
 
 func groupDelete(r *cli.Remote) *cobra.Command {
 	var yes bool
-	c := &cobra.Command{Use: "delete GROUP", Short: "Remove a group from the gateway; its points stay at the provider", Args: cobra.ExactArgs(1),
+	c := &cobra.Command{
+		Use:   "delete GROUP",
+		Short: "Remove a group from the gateway; its points stay at the provider",
+		Args:  cobra.ExactArgs(1),
 		Long: "Delete or move its volumes first. A read-only group, such as one that was cut over, is removed with its volumes. Its\n" +
 			"directory is then moved aside on the gateway, and weir events shows where. The group main cannot be deleted.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (calls.None, error) {
@@ -113,20 +132,27 @@ func groupDelete(r *cli.Remote) *cobra.Command {
 					"delete or move them first; if the group is read-only, --yes removes it with them")
 			}
 			return client.Do(c.Context(), d, calls.DeleteGroup, in)
-		}, nil)}
+		}, nil),
+	}
+
 	c.Flags().BoolVar(&yes, "yes", false, "remove a read-only group with its volumes")
 	return c
 }
 
 func groupWeight(r *cli.Remote) *cobra.Command {
-	return &cobra.Command{Use: "weight WEIGHT [GROUP]", Short: "Set a group's share among busy groups", Long: weightHelp, Args: cobra.RangeArgs(1, 2),
+	return &cobra.Command{
+		Use:   "weight WEIGHT [GROUP]",
+		Short: "Set a group's share among busy groups",
+		Long:  weightHelp,
+		Args:  cobra.RangeArgs(1, 2),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
 			w, err := strconv.Atoi(args[0])
 			if err != nil {
 				return api.Group{}, api.Advise(fmt.Errorf("%w: the weight %q is not a number", exit.ErrUsage, args[0]), "usage: %s", c.UseLine())
 			}
 			return changeGroup(c, d, args[1:], api.GroupChange{Weight: &w})
-		}, func(p *output.Printer, g api.Group) { p.Line("group %s: weight %d", g.Name, g.Weight) })}
+		}, func(p *output.Printer, g api.Group) { p.Line("group %s: weight %d", g.Name, g.Weight) }),
+	}
 }
 
 // changeGroup applies a change to the group that the command line selects.
@@ -140,17 +166,24 @@ func changeGroup(c *cobra.Command, d *client.Client, args []string, change api.G
 
 func groupList(r *cli.Remote) *cobra.Command {
 	var st api.Status
-	return &cobra.Command{Use: "list", Short: "List the groups, starting with those that need attention", Args: cobra.NoArgs,
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List the groups, starting with those that need attention",
+		Args:  cobra.NoArgs,
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (_ []api.Group, err error) {
 			st, err = d.Status(c.Context())
 			return st.Groups, err
-		}, func(p *output.Printer, _ []api.Group) { render.GroupTable(p, st.Glances()) })}
+		}, func(p *output.Printer, _ []api.Group) { render.GroupTable(p, st.Glances()) }),
+	}
 }
 
 func groupPurge(r *cli.Remote) *cobra.Command {
 	var yes bool
-	c := &cobra.Command{Use: "purge GROUP", Short: calls.PurgeGroup.Summary, Args: cobra.ExactArgs(1),
-		Long: "Run it at the gateway after weir group delete; or, if that gateway is gone, at a provider with GATEWAY/NAME.",
+	c := &cobra.Command{
+		Use:   "purge GROUP",
+		Short: calls.PurgeGroup.Summary,
+		Args:  cobra.ExactArgs(1),
+		Long:  "Run it at the gateway after weir group delete; or, if that gateway is gone, at a provider with GATEWAY/NAME.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.GroupPurged, error) {
 			g, err := client.Do(c.Context(), d, calls.PurgeGroup, calls.With[api.GroupPurge]{Body: api.GroupPurge{Group: args[0], DryRun: !yes}})
 			if err == nil && !yes {
@@ -159,14 +192,19 @@ func groupPurge(r *cli.Remote) *cobra.Command {
 			return g, err
 		}, func(p *output.Printer, g api.GroupPurged) {
 			p.Line("group %s is purged; points: %d, named: %d", g.Name, g.Points, g.Named)
-		})}
+		}),
+	}
+
 	c.Flags().BoolVar(&yes, "yes", false, "delete the points; without this flag, the command only counts them")
 	return c
 }
 
 func groupGrant(r *cli.Remote) *cobra.Command {
 	var in api.Grant
-	c := &cobra.Command{Use: "grant GATEWAY/GROUP --to GATEWAY", Short: "Allow another gateway to read and take over a group", Args: cobra.ExactArgs(1),
+	c := &cobra.Command{
+		Use:   "grant GATEWAY/GROUP --to GATEWAY",
+		Short: "Allow another gateway to read and take over a group",
+		Args:  cobra.ExactArgs(1),
 		Long: "Run this on a provider node. The gateway may then read the group's recovery points, and take the group over at any time.\n" +
 			"A gateway without volumes needs no grant for a group whose own gateway is gone or has cut it over.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Granted, error) {
@@ -174,7 +212,9 @@ func groupGrant(r *cli.Remote) *cobra.Command {
 			return d.Grant(c.Context(), in)
 		}, func(p *output.Printer, g api.Granted) {
 			p.Line("group %s is open to %s", g.Group, strings.Join(g.Gateways, ", "))
-		})}
+		}),
+	}
+
 	c.Flags().StringVar(&in.Gateway, "to", "", "name of the `GATEWAY`")
 	c.Flags().BoolVar(&in.Withdraw, "withdraw", false, "revoke the right, even from a gateway that has owned the group")
 	_ = c.MarkFlagRequired("to")

@@ -36,7 +36,9 @@ type machineResult struct {
 func groupMachine(r *cli.Remote) *cobra.Command {
 	var o machineOptions
 	c := &cobra.Command{
-		Use: "machine [GROUP]", Short: "Show or set the hardware of a group's machine", Args: cobra.MaximumNArgs(1),
+		Use:   "machine [GROUP]",
+		Short: "Show or set the hardware of a group's machine",
+		Args:  cobra.MaximumNArgs(1),
 		Long: "The definition is stored with the group's recovery points, so each point boots with the hardware that it had. The command\n" +
 			"prints YAML, which you can edit and give to --from. That flag also reads libvirt XML, OVF, VMX and a Proxmox VE .conf,\n" +
 			"and lists what it cannot keep. If a file is refused, the previous definition stays in force.",
@@ -45,6 +47,7 @@ func groupMachine(r *cli.Remote) *cobra.Command {
 			if o.from == "" && (o.dryRun || len(o.disks) > 0) {
 				return fmt.Errorf("%w: --disk and --dry-run need --from", exit.ErrUsage)
 			}
+
 			return r.Do(func(d *client.Client) error {
 				result, err := o.run(c, d, args)
 				if err != nil {
@@ -57,6 +60,7 @@ func groupMachine(r *cli.Remote) *cobra.Command {
 			})
 		},
 	}
+
 	f := c.Flags()
 	f.StringVar(&o.from, "from", "", "set the definition from `FILE`, or from the standard input with -")
 	f.StringArrayVar(&o.disks, "disk", nil, "`DEVICE=VOLUME`: the volume that holds a disk of the file, or none; the device nvram is the UEFI variables")
@@ -71,30 +75,37 @@ func (o *machineOptions) run(c *cobra.Command, d *client.Client, args []string) 
 	if err != nil {
 		return out, err
 	}
+
 	if o.from == "" {
 		out.Machine, err = d.Machine(c.Context(), api.MachineRequest{Group: group, Point: o.point})
 		return out, err
 	}
+
 	im, err := o.read(c)
 	if err != nil {
 		return out, err
 	}
+
 	volumes, err := lookup.Volumes(c, d, []string{group})
 	if err != nil {
 		return out, err
 	}
+
 	def, err := o.bind(im, volumes)
 	if err != nil {
 		return out, err
 	}
+
 	def.Warnings, out.Dropped = im.Warnings(), im.Dropped
 	if im.VariablesFile != "" && def.UEFIVariables == "" {
 		out.Dropped = append(out.Dropped, fmt.Sprintf("the UEFI variables in %q; to keep them, import that file as a volume and add --disk nvram=VOLUME", im.VariablesFile))
 	}
+
 	if o.dryRun {
 		out.Machine = api.Machine{Group: group, Source: api.MachineStored, Definition: def}
 		return out, nil
 	}
+
 	out.Machine, err = d.SetMachine(c.Context(), group, def)
 	return out, err
 }
@@ -109,10 +120,12 @@ func (o *machineOptions) read(c *cobra.Command) (machinedef.Imported, error) {
 		defer f.Close()
 		in, name = f, o.from
 	}
+
 	text, err := io.ReadAll(io.LimitReader(in, machinedef.FileBytesMax+1))
 	if err != nil {
 		return machinedef.Imported{}, fmt.Errorf("%w: %w", exit.ErrUsage, err)
 	}
+
 	im, err := machinedef.Parse(text)
 	if errors.Is(err, api.ErrInvalid) {
 		err = fmt.Errorf("%w: %s: %s", api.ErrInvalid, name, api.ProblemOf(err).Cause())
@@ -125,6 +138,7 @@ func (o *machineOptions) bind(im machinedef.Imported, volumes []api.Volume) (api
 	for _, v := range volumes {
 		names = append(names, v.Name)
 	}
+
 	chosen := map[string]string{}
 	for _, flag := range o.disks {
 		device, volume, _ := strings.Cut(flag, "=")
@@ -135,6 +149,7 @@ func (o *machineOptions) bind(im machinedef.Imported, volumes []api.Volume) (api
 			chosen[device] = ""
 		}
 	}
+
 	return im.Bind(names, chosen)
 }
 
@@ -144,13 +159,16 @@ func (o *machineOptions) show(w io.Writer, m machineResult) error {
 	if err != nil {
 		return err
 	}
+
 	comments := slices.Clone(m.Notes)
 	if o.from == "" {
 		comments = append(comments, m.Definition.Warnings...)
 	}
+
 	for _, dropped := range m.Dropped {
 		comments = append(comments, "dropped: "+dropped)
 	}
+
 	switch {
 	case o.dryRun:
 		comments = append(comments, "nothing was changed")
@@ -159,9 +177,11 @@ func (o *machineOptions) show(w io.Writer, m machineResult) error {
 	case o.from != "":
 		comments = append(comments, "stored with the recovery points of group "+m.Group+" from now on")
 	}
+
 	for _, comment := range comments {
 		text += "# " + output.OneLine(comment) + "\n"
 	}
+
 	_, err = io.WriteString(w, text)
 	return err
 }

@@ -27,7 +27,9 @@ func groupLock(r *cli.Remote) *cobra.Command {
 	var in api.LockSet
 	var quota string
 	c := &cobra.Command{
-		Use: "lock GROUP [DAYS|none]", Short: "Show or set for how many days points are locked against deletion", Args: cobra.RangeArgs(1, 2),
+		Use:   "lock GROUP [DAYS|none]",
+		Short: "Show or set for how many days points are locked against deletion",
+		Args:  cobra.RangeArgs(1, 2),
 		Long: "Once an hour the cluster locks the group's newest point for two days, and once a day it locks one for DAYS. No command,\n" +
 			"retention rule or clock at the gateway can delete a locked point. Set the lock on a provider node. It needs a quota, and\n" +
 			"--dry-run shows how large that must be. Only root on a provider node can shorten or remove a lock, with --shorten.",
@@ -35,6 +37,7 @@ func groupLock(r *cli.Remote) *cobra.Command {
 			if len(args) == 1 && (quota != "" || in != api.LockSet{}) {
 				return l, fmt.Errorf("%w: give the number of days; %s", exit.ErrUsage, api.Step("for example, run", "weir group lock "+shell.Word(args[0])+" 30"))
 			}
+
 			lookup.WarnOfLockedNamesakes(c, d, args[0], args[0])
 			if len(args) == 1 {
 				return d.Lock(c.Context(), args[0])
@@ -52,6 +55,7 @@ func groupLock(r *cli.Remote) *cobra.Command {
 			}
 		}),
 	}
+
 	f := c.Flags()
 	f.StringVar(&quota, "quota", "", "set the group's quota with it: `BYTES`, such as 500G")
 	f.BoolVar(&in.DryRun, "dry-run", false, "only show the space that the lock needs")
@@ -63,7 +67,9 @@ func groupLock(r *cli.Remote) *cobra.Command {
 func groupQuota(r *cli.Remote) *cobra.Command {
 	var former []formerVolume
 	return &cobra.Command{
-		Use: "quota GROUP [BYTES|none]", Short: "Show or set the space that a group's points may use at the provider", Args: cobra.RangeArgs(1, 2),
+		Use:   "quota GROUP [BYTES|none]",
+		Short: "Show or set the space that a group's points may use at the provider",
+		Args:  cobra.RangeArgs(1, 2),
 		Long: "The quota applies on each provider node that stores the group. It counts the compressed data that the kept points need.\n" +
 			"At the quota, replication of the group pauses, and hosts continue while the gateway's disk has space. Replication\n" +
 			"resumes when you raise the quota or retention frees space. A quota never deletes a point. BYTES takes units, such as\n" +
@@ -76,6 +82,7 @@ func groupQuota(r *cli.Remote) *cobra.Command {
 				}
 				return d.Quota(c.Context(), args[0])
 			}
+
 			in := api.QuotaSet{}
 			if args[1] != "none" {
 				n, err := cli.ParseSize(args[1])
@@ -87,6 +94,7 @@ func groupQuota(r *cli.Remote) *cobra.Command {
 				}
 				in.Bytes = n
 			}
+
 			return d.SetQuota(c.Context(), args[0], in)
 		}, func(p *output.Printer, q api.Quota) {
 			p.Line("group %s: %s", q.Group, render.QuotaText(q))
@@ -101,16 +109,19 @@ func groupQuota(r *cli.Remote) *cobra.Command {
 // formerVolume is a volume that a group no longer has, and whose recovery points still take space.
 type formerVolume struct{ name, text string }
 
-// formerVolumes lists the deletions that a gateway has recorded, and the other volumes that only earlier points contain. A provider node
-// has only the latter. It ignores errors, because the list is an addition to the quota.
+// formerVolumes lists the deletions that a gateway has recorded, and the other volumes that only
+// earlier points contain. A provider node has only the latter. It ignores errors, because the list
+// is an addition to the quota.
 func formerVolumes(ctx context.Context, d *client.Client, group string) (out []formerVolume) {
 	g, err := client.Do(ctx, d, calls.GetGroup, calls.OfGroup{Group: group})
 	if err != nil {
 		return nil
 	}
+
 	for _, v := range g.DeletedVolumes {
 		out = append(out, formerVolume{g.FullName() + "/" + v.Name, v.Text()})
 	}
+
 	absent, _ := lookup.AbsentVolumes(ctx, d, g.ID)
 	for _, v := range absent {
 		if !slices.ContainsFunc(g.DeletedVolumes, func(x api.DeletedVolume) bool { return appliance.SameVolume(x.ID, v.ID) }) {
@@ -118,6 +129,7 @@ func formerVolumes(ctx context.Context, d *client.Client, group string) (out []f
 			out = append(out, formerVolume{g.FullName() + "/" + v.Name, "moved or " + text})
 		}
 	}
+
 	return out
 }
 
@@ -125,7 +137,9 @@ func formerVolumes(ctx context.Context, d *client.Client, group string) (out []f
 func groupLimit(r *cli.Remote) *cobra.Command {
 	var zone string
 	c := &cobra.Command{
-		Use: "limit [SCHEDULE] [GROUP]", Short: "Show or set a group's bandwidth limit, which can follow a schedule", Args: cobra.MaximumNArgs(2),
+		Use:   "limit [SCHEDULE] [GROUP]",
+		Short: "Show or set a group's bandwidth limit, which can follow a schedule",
+		Args:  cobra.MaximumNArgs(2),
 		Long: "A schedule is a list of rules, separated by semicolons. Each rule has an optional time of day, optional days, and a\n" +
 			"rate. The first matching rule applies. If none matches, there is no limit.\n\n" +
 			"  weir group limit \"08:00-18:00 mon-fri 20Mbit; 22:00-06:00 unlimited; else 100Mbit\" --zone Europe/Vienna\n\n" +
@@ -143,6 +157,7 @@ func groupLimit(r *cli.Remote) *cobra.Command {
 			return client.Do(c.Context(), d, calls.GetGroup, calls.OfGroup{Group: group})
 		}, showLimit),
 	}
+
 	c.Flags().StringVar(&zone, "zone", "", "time zone, such as Europe/Vienna (default: the gateway's)")
 	return c
 }
@@ -159,7 +174,9 @@ func showLimit(p *output.Printer, g api.Group) {
 func groupMode(r *cli.Remote) *cobra.Command {
 	var after time.Duration
 	c := &cobra.Command{
-		Use: "mode async|sync [GROUP]", Short: "Set whether a flush waits until the provider has committed it", Args: cobra.RangeArgs(1, 2),
+		Use:   "mode async|sync [GROUP]",
+		Short: "Set whether a flush waits until the provider has committed it",
+		Args:  cobra.RangeArgs(1, 2),
 		Long: "async: a flush is acknowledged when the data is on stable storage at the gateway. A slow or broken link delays no host.\n" +
 			"sync: it is acknowledged when the provider has committed the data too. Hosts wait while the link is down. With\n" +
 			"--degrade-after they wait at most that long, and the group then behaves as in async until replication keeps up again.",
@@ -171,6 +188,7 @@ func groupMode(r *cli.Remote) *cobra.Command {
 			return d.SetGroupMode(c.Context(), group, api.GroupMode{Mode: args[0], DegradeAfter: after.Seconds()})
 		}, render.Mode),
 	}
+
 	c.Flags().DurationVar(&after, "degrade-after", 0, "continue without the provider after this time (default: wait as long as it takes)")
 	return c
 }
@@ -178,7 +196,9 @@ func groupMode(r *cli.Remote) *cobra.Command {
 // groupObjective sets the recovery point objective.
 func groupObjective(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "objective DURATION|off [GROUP]", Short: "Set the recovery point objective (RPO), which is the acceptable lag", Args: cobra.RangeArgs(1, 2),
+		Use:   "objective DURATION|off [GROUP]",
+		Short: "Set the recovery point objective (RPO), which is the acceptable lag",
+		Args:  cobra.RangeArgs(1, 2),
 		Long: "When the oldest uncommitted write is older than this, the status is degraded on both sites, and the alert \"lag\" fires.\n" +
 			"It replaces the setting rpo for this group, and survives a restart. Without an objective, the limit is 5 minutes.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
@@ -204,7 +224,9 @@ func groupObjective(r *cli.Remote) *cobra.Command {
 // groupThrottle turns the throttling of host writes on or off.
 func groupThrottle(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "throttle on|off [GROUP]", Short: "Set whether hosts are throttled while the group lags", Args: cobra.RangeArgs(1, 2),
+		Use:   "throttle on|off [GROUP]",
+		Short: "Set whether hosts are throttled while the group lags",
+		Args:  cobra.RangeArgs(1, 2),
 		Long: "A lagging group catches up only while hosts write less than can be committed; weir status shows both rates. With\n" +
 			"throttle on, hosts are limited to 80 % of the commit rate, but at least 1 MiB/s, while the write log is half full or has\n" +
 			"overflowed. The setting survives a restart.",

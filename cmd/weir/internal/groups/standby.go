@@ -15,7 +15,9 @@ import (
 func groupStandby(r *cli.Remote) *cobra.Command {
 	var except []string
 	c := &cobra.Command{
-		Use: "standby auto|required|none [GROUP]", Short: "Set whether a group's volumes must have standby disks", Args: cobra.RangeArgs(1, 2),
+		Use:   "standby auto|required|none [GROUP]",
+		Short: "Set whether a group's volumes must have standby disks",
+		Args:  cobra.RangeArgs(1, 2),
 		Long: "A volume that lacks a required standby disk makes the status degraded on both sites. Run this on the gateway.\n\n" +
 			"  auto      required if the group has had a standby disk, or any group of the gateway has one (the default)\n" +
 			"  required  always required\n" +
@@ -26,6 +28,7 @@ func groupStandby(r *cli.Remote) *cobra.Command {
 			return changeGroup(c, d, args[1:], api.GroupChange{Standby: &api.StandbyPolicy{Mode: args[0], Except: except}})
 		}, showStandby),
 	}
+
 	c.Flags().StringArrayVar(&except, "except", nil, "`VOLUME` needs no standby disk; may be repeated")
 	return c
 }

@@ -21,25 +21,36 @@ import (
 )
 
 const (
-	// diskWait is how long the boot waits for boot settings or a data disk. diskQuiet is how long the set of disks must be stable before one
-	// counts as the only empty disk.
+	// diskWait is how long the boot waits for boot settings or a data disk. diskQuiet is how long
+	// the set of disks must be stable before one counts as the only empty disk.
 	diskWait, diskQuiet = 10 * time.Second, time.Second
 	// bootDir is where the boot partition is mounted.
 	bootDir = "/boot/weir"
 	// loaderFile is this version's boot loader for UEFI.
 	loaderFile = "/usr/lib/weir/bootx64.efi"
-	// A version on trial passes if its services are up in trialChecks consecutive checks within trialTime.
+	// A version on trial passes if its services are up in trialChecks consecutive checks within
+	// trialTime.
 	trialTime, trialChecks, trialEvery = 10 * time.Minute, 3, 3 * time.Second
 )
 
 // Command returns weir appliance.
 func Command() *cobra.Command {
-	c := &cobra.Command{Use: "appliance", Short: "Set up and update the appliance image",
-		Long: "The appliance image runs these commands at boot and on its console. Only key and sign are useful on other systems."}
-	add := func(use, short, long string, args cobra.PositionalArgs, run func(ctx context.Context, c *cobra.Command, args []string) error) {
-		c.AddCommand(&cobra.Command{Use: use, Short: short, Long: long, Args: args,
-			RunE: func(c *cobra.Command, args []string) error { return run(c.Context(), c, args) }})
+	c := &cobra.Command{
+		Use:   "appliance",
+		Short: "Set up and update the appliance image",
+		Long:  "The appliance image runs these commands at boot and on its console. Only key and sign are useful on other systems.",
 	}
+
+	add := func(use, short, long string, args cobra.PositionalArgs, run func(ctx context.Context, c *cobra.Command, args []string) error) {
+		c.AddCommand(&cobra.Command{
+			Use:   use,
+			Short: short,
+			Long:  long,
+			Args:  args,
+			RunE:  func(c *cobra.Command, args []string) error { return run(c.Context(), c, args) },
+		})
+	}
+
 	add("setup", "Mount the data disk and install the settings", "Reads the boot settings, mounts the disk labelled weir-data below /var/lib/weir (or formats an empty one, if the\n"+
 		"boot settings allow it), and installs the settings for the services.", cobra.NoArgs, setUp)
 	add("welcome", "Serve the web page for the first setup", "Serves the setup page on port 8480, and prints its address. If the boot settings have changed, it instead waits for the\n"+
@@ -57,9 +68,20 @@ func logger(c *cobra.Command) func(format string, args ...any) {
 }
 
 func thisMachine(c *cobra.Command) *firstboot.Machine {
-	return &firstboot.Machine{Root: "/", Dev: "/dev", Sys: "/sys", Run: service.Run, Own: service.Own, Say: logger(c),
-		Memory: &slots.Boot{Dir: bootDir, Run: service.Run}, Wait: diskWait, Quiet: diskQuiet,
-		Ports: firstboot.DefaultPorts, Addresses: firstboot.InterfaceAddresses, Output: recentOutput}
+	return &firstboot.Machine{
+		Root:      "/",
+		Dev:       "/dev",
+		Sys:       "/sys",
+		Run:       service.Run,
+		Own:       service.Own,
+		Say:       logger(c),
+		Memory:    &slots.Boot{Dir: bootDir, Run: service.Run},
+		Wait:      diskWait,
+		Quiet:     diskQuiet,
+		Ports:     firstboot.DefaultPorts,
+		Addresses: firstboot.InterfaceAddresses,
+		Output:    recentOutput,
+	}
 }
 
 // recentOutput returns the last lines of a service in the journal, without those of systemd.
@@ -70,7 +92,13 @@ func recentOutput(ctx context.Context, unit string) string {
 
 func bootPartition() (*slots.Boot, error) {
 	cmdline, err := os.ReadFile("/proc/cmdline")
-	return &slots.Boot{Dir: bootDir, Cmdline: string(cmdline), Keys: updateKeys, Run: service.Run, Oldest: appliance.OldestReleaseBelow("/var/lib/weir")}, err
+	return &slots.Boot{
+		Dir:     bootDir,
+		Cmdline: string(cmdline),
+		Keys:    updateKeys,
+		Run:     service.Run,
+		Oldest:  appliance.OldestReleaseBelow("/var/lib/weir"),
+	}, err
 }
 
 func setUp(ctx context.Context, c *cobra.Command, _ []string) error {
@@ -98,12 +126,15 @@ func confirmVersion(ctx context.Context, c *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
+
 	trial, cancel := context.WithTimeout(ctx, trialTime)
 	defer cancel()
+
 	if err := b.Trial(trial, append([]string{"weir-setup.service"}, roleUnits()...), trialChecks, trialEvery); err != nil {
 		logger(c)("%v; starting the previous version again", err)
 		return service.Run(ctx, "systemctl", "reboot")
 	}
+
 	logger(c)("version %s has started and is now the current one", b.Running())
 	repairLoader(ctx, c, b)
 	return nil
@@ -144,18 +175,29 @@ func welcomePage(ctx context.Context, c *cobra.Command, _ []string) error {
 	})
 }
 
-// serveConsole runs the console on the current terminal. On a serial port that does not exist, it exits without an error.
+// serveConsole runs the console on the current terminal. On a serial port that does not exist, it
+// exits without an error.
 func serveConsole(ctx context.Context, c *cobra.Command, _ []string) error {
 	if _, err := unix.IoctlGetTermios(int(os.Stdin.Fd()), unix.TCGETS); err != nil {
 		return nil
 	}
+
 	b, err := bootPartition()
 	if err != nil {
 		return err
 	}
+
 	m := thisMachine(c)
-	return (&console.Console{In: os.Stdin, Out: os.Stdout, Machine: m, Versions: b, IsScreen: isScreen(), HideInput: hideInput,
-		Update: func() (io.ReadCloser, error) { return updateFile(m) }, Run: service.Run}).Serve(ctx)
+	return (&console.Console{
+		In:        os.Stdin,
+		Out:       os.Stdout,
+		Machine:   m,
+		Versions:  b,
+		IsScreen:  isScreen(),
+		HideInput: hideInput,
+		Update:    func() (io.ReadCloser, error) { return updateFile(m) },
+		Run:       service.Run,
+	}).Serve(ctx)
 }
 
 // isScreen reports whether the terminal is a virtual console, as opposed to a serial port.

@@ -9,15 +9,15 @@ import (
 	"github.com/weirstor/weir/appliance"
 )
 
-// AbsentVolume is a volume that earlier recovery points of a group contain, and the newest one does not. It was deleted, or moved to
-// another group.
+// AbsentVolume is a volume that earlier recovery points of a group contain, and the newest one does
+// not. It was deleted, or moved to another group.
 type AbsentVolume struct {
 	api.SnapshotVolume     // as in the newest point that contains it
 	Points, Snapshots  int // the points that contain it, and those of them that have a name
 }
 
-// AbsentVolumes finds the absent volumes of a group in its recovery points, so it needs no record of the deletions. It searches the
-// newest points, up to DefaultBudget.
+// AbsentVolumes finds the absent volumes of a group in its recovery points, so it needs no record
+// of the deletions. It searches the newest points, up to DefaultBudget.
 func AbsentVolumes(ctx context.Context, d *client.Client, group string) (found []AbsentVolume, err error) {
 	points, _, err := PointQuery{Budget: DefaultBudget}.Fetch(ctx, d, group)
 	index := map[string]int{} // by volume ID: the position in found, or -1 for a volume of the newest point
@@ -31,6 +31,7 @@ func AbsentVolumes(ctx context.Context, d *client.Client, group string) (found [
 				}
 				index[v.ID] = i
 			}
+
 			if i < 0 {
 				continue
 			}
@@ -39,5 +40,6 @@ func AbsentVolumes(ctx context.Context, d *client.Client, group string) (found [
 			}
 		}
 	}
+
 	return found, err
 }

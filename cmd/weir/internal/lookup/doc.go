@@ -1,2 +1,3 @@
-// Package lookup resolves the groups, volumes and recovery points that a command line names, by asking the daemon.
+// Package lookup resolves the groups, volumes and recovery points that a command line names, by
+// asking the daemon.
 package lookup

@@ -14,13 +14,14 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Group returns the group that a command applies to: the one in args (at most one) or --group, or else the daemon's only group. With
-// several groups it never guesses, not even main, because a script written for a single group could stop or overwrite the wrong
-// machines.
+// Group returns the group that a command applies to: the one in args (at most one) or --group, or
+// else the daemon's only group. With several groups it never guesses, not even main, because a
+// script written for a single group could stop or overwrite the wrong machines.
 func Group(c *cobra.Command, d *client.Client, args []string) (string, error) {
 	if name, err := NamedGroup(c, args); err != nil || name != "" {
 		return name, err
 	}
+
 	st, err := d.Status(c.Context())
 	switch {
 	case err != nil:
@@ -32,10 +33,12 @@ func Group(c *cobra.Command, d *client.Client, args []string) (string, error) {
 	case len(st.Groups) == 0:
 		return "", fmt.Errorf("%w: there is no group", api.ErrNotFound)
 	}
+
 	var names []string
 	for _, g := range st.Groups {
 		names = append(names, g.FullName())
 	}
+
 	return "", api.Advise(fmt.Errorf("%w: there are %d groups: %s", exit.ErrUsage, len(names), api.ShortList(names, 8)), "choose one with --group GROUP")
 }
 
@@ -44,6 +47,7 @@ func NamedGroup(c *cobra.Command, args []string) (string, error) {
 	if f := c.Flag("group"); f != nil && f.Changed {
 		args = append(slices.Clip(args), f.Value.String())
 	}
+
 	switch {
 	case len(args) == 0:
 		return "", nil
@@ -52,6 +56,7 @@ func NamedGroup(c *cobra.Command, args []string) (string, error) {
 	case args[0] != args[len(args)-1]:
 		return "", fmt.Errorf("%w: two groups are named, %q and %q", exit.ErrUsage, args[0], args[1])
 	}
+
 	return args[0], nil
 }
 
@@ -73,7 +78,8 @@ func GroupByVolume(c *cobra.Command, d *client.Client, args []string) (string, e
 	return group, err
 }
 
-// Volumes returns the volumes of the group that the command line names, or all volumes if it names none.
+// Volumes returns the volumes of the group that the command line names, or all volumes if it names
+// none.
 func Volumes(c *cobra.Command, d *client.Client, args []string) ([]api.Volume, error) {
 	name, err := NamedGroup(c, args)
 	if err != nil {
@@ -82,10 +88,12 @@ func Volumes(c *cobra.Command, d *client.Client, args []string) ([]api.Volume, e
 	if name == "" {
 		return d.Volumes(c.Context())
 	}
+
 	st, err := d.Status(c.Context())
 	if err != nil {
 		return nil, err
 	}
+
 	g, err := st.Group(name)
 	list := slices.DeleteFunc(st.Volumes, func(v api.Volume) bool { return !g.Has(v) })
 	if err == nil && len(list) == 0 && g.Health.Reason != "" && (len(g.Volumes) > 0 || g.Health.State != api.HealthDegraded) {

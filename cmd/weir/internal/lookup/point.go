@@ -37,8 +37,9 @@ func (f Found) Label() string {
 	return cmp.Or(f.Snapshot.Name, strconv.FormatUint(f.Snapshot.Point.End, 10))
 }
 
-// Read resolves VOLUME@POINT for a command that only reads the point. It also searches the groups that the volume has left. It says
-// on the standard error which point a time has selected, and warns if the point contains an earlier volume with the name.
+// Read resolves VOLUME@POINT for a command that only reads the point. It also searches the groups
+// that the volume has left. It says on the standard error which point a time has selected, and
+// warns if the point contains an earlier volume with the name.
 func Read(c *cobra.Command, d *client.Client, s string) (Found, error) {
 	s, others := BootDisk(c.Context(), d, s)
 	f, err := resolve(c, d, s, toRead)
@@ -48,6 +49,7 @@ func Read(c *cobra.Command, d *client.Client, s string) (Found, error) {
 	if len(others) > 0 {
 		fmt.Fprintf(c.ErrOrStderr(), "using the boot disk %s; the machine also has %s\n", output.Escape(f.Volume, ""), output.Escape(api.ShortList(others, 8), ""))
 	}
+
 	f.ReportChoice(c)
 	if f.Earlier {
 		fmt.Fprintf(c.ErrOrStderr(), "warning: point %s contains an earlier volume that was also called %s, not the present one\n", f.Label(), f.Volume)
@@ -55,13 +57,14 @@ func Read(c *cobra.Command, d *client.Client, s string) (Found, error) {
 	return f, nil
 }
 
-// Change resolves VOLUME@POINT for a command that changes the point. The point must be in the volume's present group, and
-// must contain the volume. The caller must deal with Earlier.
+// Change resolves VOLUME@POINT for a command that changes the point. The point must be in the
+// volume's present group, and must contain the volume. The caller must deal with Earlier.
 func Change(c *cobra.Command, d *client.Client, s string) (Found, error) {
 	return resolveOwn(c, d, s, toChange)
 }
 
-// Delete is like Change, but assembles nothing. It refuses a time that selects a point of the journal.
+// Delete is like Change, but assembles nothing. It refuses a time that selects a point of the
+// journal.
 func Delete(c *cobra.Command, d *client.Client, s string) (Found, error) {
 	return resolveOwn(c, d, s, toDelete)
 }
@@ -92,13 +95,15 @@ func (f Found) ReportChoice(c *cobra.Command) {
 	}
 }
 
-// Time reads a POINT as a time in this machine's zone. Relative times count from the daemon's clock.
+// Time reads a POINT as a time in this machine's zone. Relative times count from the daemon's
+// clock.
 func Time(st api.Status, point string) (time.Time, error) {
 	return pointtime.Parse(point, st.Now.Local())
 }
 
-// SnapshotOrLatest finds a point by its name or end. api.LatestPoint selects the newest readable point, unless a snapshot has that name. A
-// command that renames or deletes the point must not use it, because running it twice would affect two points.
+// SnapshotOrLatest finds a point by its name or end. api.LatestPoint selects the newest readable
+// point, unless a snapshot has that name. A command that renames or deletes the point must not use
+// it, because running it twice would affect two points.
 func SnapshotOrLatest(ctx context.Context, d *client.Client, group, point string) (api.Snapshot, error) {
 	p, notFound := d.Snapshot(ctx, group, point)
 	if !errors.Is(notFound, api.ErrNotFound) || point != api.LatestPoint {
@@ -123,6 +128,7 @@ func resolve(c *cobra.Command, d *client.Client, s string, use purpose) (f Found
 			return SnapshotOrLatest(ctx, d, group, point)
 		}
 	}
+
 	if f.VolumePoint, err = byLabel(ctx, d, s); err == nil {
 		f.Snapshot, err = find(ctx, f.Group, f.Point)
 	}
@@ -132,11 +138,13 @@ func resolve(c *cobra.Command, d *client.Client, s string, use purpose) (f Found
 	if err != nil && !errors.Is(err, api.ErrNotFound) {
 		return f, err
 	}
+
 	notFound := err
 	st, err := d.Status(ctx)
 	if err != nil {
 		return f, err
 	}
+
 	if notFound != nil {
 		volume, point, _ := strings.Cut(s, "@")
 		switch f.Asked, err = Time(st, point); {
@@ -149,6 +157,7 @@ func resolve(c *cobra.Command, d *client.Client, s string, use purpose) (f Found
 			err = api.WithAdvice(notFound, api.Step(fmt.Sprintf("give a name, a number or a time: %s; to see the points, run", pointtime.Forms), "weir snapshot list"))
 		}
 	}
+
 	if err == nil && (formerGroups || !f.Asked.IsZero()) {
 		err = refuseIfTimeMayBeLocked(ctx, d, st, s, f)
 	}
@@ -165,14 +174,17 @@ func (f *Found) chooseByTime(c *cobra.Command, d *client.Client, st api.Status, 
 	if f.Group, err = GroupOfVolume(ctx, d, volume, ""); err != nil {
 		return err
 	}
+
 	if use == toDelete {
 		f.Snapshot, err = storedAt(ctx, d, f.Group, f.Asked)
 	} else {
 		f.Snapshot, err = PointAt(c, d, f.Group, f.Asked)
 	}
+
 	if err == nil && VolumeIn(f.Snapshot, f.Volume) == nil {
 		err = fmt.Errorf("%w: point %s of %s, the last one before that time, does not contain volume %s", api.ErrNotFound, f.Label(), output.Time(f.Snapshot.Time), f.Volume)
 	}
+
 	if errors.Is(err, api.ErrNotFound) && use == toRead && volume == f.Volume {
 		if p, failed := newestElsewhere(c, d, st, *f); p != nil {
 			f.Group, f.Snapshot, err = p.GroupID, *p, nil
@@ -180,18 +192,21 @@ func (f *Found) chooseByTime(c *cobra.Command, d *client.Client, st api.Status, 
 			err = cmp.Or(failed, err)
 		}
 	}
+
 	if err == nil {
 		f.Point, err = ExactLabel(ctx, d, f.Group, f.Snapshot)
 	}
 	return err
 }
 
-// newestElsewhere searches the gateway's other groups for the point that f asks for. It returns nil if none contains the volume.
+// newestElsewhere searches the gateway's other groups for the point that f asks for. It returns nil
+// if none contains the volume.
 func newestElsewhere(c *cobra.Command, d *client.Client, st api.Status, f Found) (newest *api.Snapshot, err error) {
 	present, err := st.Group(f.Group)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, g := range st.Groups {
 		if g.ID == present.ID || !sameGateway(g, present) {
 			continue
@@ -204,9 +219,11 @@ func newestElsewhere(c *cobra.Command, d *client.Client, st api.Status, f Found)
 			newest = &p
 		}
 	}
+
 	if newest == nil || newest.Journal == nil {
 		return newest, nil
 	}
+
 	assembled, err := PointAt(c, d, newest.GroupID, f.Asked)
 	if err != nil {
 		return nil, err
@@ -214,11 +231,13 @@ func newestElsewhere(c *cobra.Command, d *client.Client, st api.Status, f Found)
 	if VolumeIn(assembled, f.Volume) != nil { // otherwise the volume had left the group by then
 		return &assembled, nil
 	}
+
 	newest.Journal = nil
 	return newest, nil
 }
 
-// ExactLabel returns the text under which the API finds exactly p. Points of different timelines can have the same end.
+// ExactLabel returns the text under which the API finds exactly p. Points of different timelines
+// can have the same end.
 func ExactLabel(ctx context.Context, d *client.Client, group string, p api.Snapshot) (string, error) {
 	end := strconv.FormatUint(p.Point.End, 10)
 	for _, label := range []string{end, "0" + end, cmp.Or(p.Name, end)} {
@@ -252,12 +271,14 @@ func MarkEarlier(st api.Status, points []api.Snapshot) {
 	}
 }
 
-// isEarlier reports whether the name of v, a volume in p, now belongs to another volume of the same gateway.
+// isEarlier reports whether the name of v, a volume in p, now belongs to another volume of the same
+// gateway.
 func isEarlier(st api.Status, p api.Snapshot, v api.SnapshotVolume) (earlier bool) {
 	own, err := st.Group(p.GroupID)
 	if err != nil {
 		return false
 	}
+
 	for _, present := range st.Volumes {
 		if present.Name != v.Name || !slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.Has(present) && sameGateway(g, own) }) {
 			continue
@@ -267,6 +288,7 @@ func isEarlier(st api.Status, p api.Snapshot, v api.SnapshotVolume) (earlier boo
 		}
 		earlier = true
 	}
+
 	return earlier
 }
 

@@ -17,13 +17,14 @@ type Target struct {
 	Volume string // set if the name is that of one of the group's attached volumes
 }
 
-// Resolve finds the machine, group, attached volume or plan with a name. A volume may be given as GROUP/VOLUME. The name of a protected
-// machine takes precedence, as does a UUID. Any other name that has several meanings is api.ErrConflict, and one without any is
-// api.ErrNotFound.
+// Resolve finds the machine, group, attached volume or plan with a name. A volume may be given as
+// GROUP/VOLUME. The name of a protected machine takes precedence, as does a UUID. Any other name
+// that has several meanings is api.ErrConflict, and one without any is api.ErrNotFound.
 func Resolve(st api.Status, name string) (Target, error) {
 	if g, err := st.Group(name); err == nil && (!g.Attached() || g.ID == name) {
 		return Target{Group: g}, nil
 	}
+
 	found := Meanings(st, name)
 	switch len(found) {
 	case 0:
@@ -32,15 +33,18 @@ func Resolve(st api.Status, name string) (Target, error) {
 	case 1:
 		return found[0], nil
 	}
+
 	var choices []string
 	for _, t := range found {
 		choices = append(choices, t.Choice(st))
 	}
+
 	return Target{}, api.Advise(fmt.Errorf("%w: %q is ambiguous, so nothing was changed", api.ErrConflict, name),
 		"write %s", english.OxfordWordSeries(choices, "or"))
 }
 
-// Meanings returns all that a name may stand for. A group and its volume of the same name count as one.
+// Meanings returns all that a name may stand for. A group and its volume of the same name count as
+// one.
 func Meanings(st api.Status, name string) (found []Target) {
 	called := st.Matching(name)
 	prefix, volume := SplitVolume(name)
@@ -52,6 +56,7 @@ func Meanings(st api.Status, name string) (found []Target) {
 			found = append(found, Target{Group: g})
 		}
 	}
+
 	if slices.ContainsFunc(st.Plans, func(p api.PlanSummary) bool { return p.Name == name }) {
 		found = append(found, Target{Plan: name})
 	}

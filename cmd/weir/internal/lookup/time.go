@@ -15,28 +15,32 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// PreviewAt returns the point that a time selects, and assembles nothing. If the result has a usable Journal, it is only the nearest
-// stored point, which may be after the time.
+// PreviewAt returns the point that a time selects, and assembles nothing. If the result has a
+// usable Journal, it is only the nearest stored point, which may be after the time.
 func PreviewAt(ctx context.Context, d *client.Client, group string, t time.Time) (api.Snapshot, error) {
 	return client.Do(ctx, d, calls.GetSnapshotAt, calls.GetSnapshotAtIn{Group: group, Time: t, OrLater: true})
 }
 
-// PointAt returns the newest point that is not after t. If that point is only in the journal, PointAt has it assembled, and shows the
-// cost and the progress on the standard error. The result has no Journal.
+// PointAt returns the newest point that is not after t. If that point is only in the journal,
+// PointAt has it assembled, and shows the cost and the progress on the standard error. The result
+// has no Journal.
 func PointAt(c *cobra.Command, d *client.Client, group string, t time.Time) (api.Snapshot, error) {
 	stored, err := PreviewAt(c.Context(), d, group, t)
 	journal := stored.Journal
 	if err != nil || journal == nil {
 		return stored, err
 	}
+
 	stored.Journal = nil
 	fmt.Fprintln(c.ErrOrStderr(), output.Escape(journal.Text(time.Local), ""))
 	if !journal.Usable() {
 		return stored, nil
 	}
+
 	quiet, _ := c.Flags().GetBool("json") // false for a command without that flag
 	bar := output.NewBar(c.ErrOrStderr(), quiet)
 	defer bar.Close()
+
 	p, err := client.Follow(c.Context(), d, calls.AssembleSnapshot, calls.AssembleSnapshotIn{Group: group, Time: t}, func(at api.Progress) {
 		at.Note = "" // it is printed above
 		bar.Report(at)
@@ -45,6 +49,7 @@ func PointAt(c *cobra.Command, d *client.Client, group string, t time.Time) (api
 		fmt.Fprintln(c.ErrOrStderr(), "warning: you may not have a point assembled, so the stored point is used")
 		return stored, nil
 	}
+
 	p.Journal = nil
 	return p, err
 }

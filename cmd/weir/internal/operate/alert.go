@@ -18,17 +18,26 @@ import (
 // AlertCommand returns weir alert.
 func AlertCommand() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "alert", Short: "Alerts and their receivers: list, rules, add, remove, silence, test",
+	c := &cobra.Command{
+		Use:   "alert",
+		Short: "Alerts and their receivers: list, rules, add, remove, silence, test",
 		Long: "The rules apply with their defaults, unless the configuration file changes them below \"alerts\". Without a receiver, alerts\n" +
-			"appear only here, in weir status, in events and in metrics. Add one with weir alert add, or in the configuration file."}
+			"appear only here, in weir status, in events and in metrics. Add one with weir alert add, or in the configuration file.",
+	}
+
 	r.AddFlags(c)
-	test := &cobra.Command{Use: "test", Short: "Send a test message to each receiver", Args: cobra.NoArgs,
+
+	test := &cobra.Command{
+		Use:   "test",
+		Short: "Send a test message to each receiver",
+		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			d, err := r.Connect()
 			if err != nil {
 				return err
 			}
 			defer d.Close()
+
 			v, err := d.TestAlerts(c.Context())
 			if err != nil {
 				return err
@@ -36,21 +45,29 @@ func AlertCommand() *cobra.Command {
 			if err := r.Print(c, v, func(p *output.Printer) { showReceivers(p, v.Receivers, "reached") }); err != nil {
 				return err
 			}
+
 			for _, x := range v.Receivers {
 				if x.Error != "" {
 					return fmt.Errorf("the test message was not delivered: %s", x.Name)
 				}
 			}
+
 			return nil
-		}}
+		},
+	}
+
 	c.AddCommand(
 		cli.FromCall(r, calls.ListAlerts, nil, showAlerts, &cobra.Command{Use: "list", Short: "List the firing alerts, and then the resolved ones"}),
 		cli.FromCall(r, calls.ListAlerts, nil, showRules, &cobra.Command{Use: "rules", Short: "List the alert rules"}),
 		addReceiverCommand(r),
-		cli.FromCall(r, calls.RemoveAlertReceiver, nil, nil, &cobra.Command{Use: "remove", Short: "Remove a receiver by the ID that weir alert list shows",
-			Example: "  weir alert remove g5xj3yc4"}),
+		cli.FromCall(r, calls.RemoveAlertReceiver, nil, nil, &cobra.Command{
+			Use:     "remove",
+			Short:   "Remove a receiver by the ID that weir alert list shows",
+			Example: "  weir alert remove g5xj3yc4",
+		}),
 		test, silenceCommand(r), unsilenceCommand(r),
 	)
+
 	return c
 }
 
@@ -61,16 +78,19 @@ func showAlerts(p *output.Printer, a api.Alerts) {
 	} else if len(a.Items) == 0 {
 		p.Line("nothing is wrong")
 	}
+
 	for _, x := range a.Items {
 		state := strings.ToUpper(x.Level)
 		if x.State == "resolved" {
 			state = "resolved at " + output.Time(x.Ended)
 		}
+
 		p.Line("%s  %s %s, since %s", state, x.Rule, x.Subject, output.Time(x.Since))
 		p.Line("  %s", x.Text)
 		if !x.SilencedUntil.IsZero() && x.State != "resolved" {
 			p.Line("  silenced until %s", output.Time(x.SilencedUntil))
 		}
+
 		if x.State != "resolved" {
 			render.Advice(p, "  do: ", x.Action)
 			if x.Runbook != "" {
@@ -78,9 +98,11 @@ func showAlerts(p *output.Printer, a api.Alerts) {
 			}
 		}
 	}
+
 	if firing {
 		p.Line("\n%s", api.ManualHint)
 	}
+
 	showSilences(p, a.Silences)
 	p.Line("")
 	showReceivers(p, a.Receivers, "latest message delivered, or none yet")
@@ -90,6 +112,7 @@ func showReceivers(p *output.Printer, l []api.AlertReceiver, fine string) {
 	if len(l) == 0 {
 		render.Advice(p, "", api.Step("nobody is notified; to add a webhook or a mail server, see", "weir alert add --help"))
 	}
+
 	for _, x := range l {
 		state := fine
 		if x.Error != "" {
@@ -112,7 +135,10 @@ func showRules(p *output.Printer, a api.Alerts) {
 func silenceCommand(r *cli.Remote) *cobra.Command {
 	var in api.SilenceCreate
 	var long time.Duration
-	c := &cobra.Command{Use: "silence [RULE [SUBJECT]]", Short: "Pause the notifications of some alerts", Args: cobra.MaximumNArgs(2),
+	c := &cobra.Command{
+		Use:   "silence [RULE [SUBJECT]]",
+		Short: "Pause the notifications of some alerts",
+		Args:  cobra.MaximumNArgs(2),
 		Long: "Stops notifying receivers for a time: of all alerts, of those of one rule, or of one subject of a rule. The alerts still\n" +
 			"appear in weir alert list, in events and in metrics. An alert that is still firing when the silence ends is sent then.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Silence, error) {
@@ -125,7 +151,9 @@ func silenceCommand(r *cli.Remote) *cobra.Command {
 			return d.SilenceAlerts(c.Context(), in)
 		}, func(p *output.Printer, s api.Silence) {
 			p.Line("silence %s: %s, until %s", s.ID, render.SilenceText(s), output.Time(s.Until))
-		})}
+		}),
+	}
+
 	c.Flags().DurationVar(&long, "for", 2*time.Hour, "duration of the silence, 1m to 720h")
 	c.Flags().StringVar(&in.Reason, "reason", "", "reason, shown to other operators")
 	return c

@@ -22,7 +22,10 @@ func AuditCommand() *cobra.Command {
 	var since time.Duration
 	var failed bool
 	limit := 50
-	c := &cobra.Command{Use: "audit", Short: "Show the audit log of changes, newest first", Args: cobra.NoArgs,
+	c := &cobra.Command{
+		Use:   "audit",
+		Short: "Show the audit log of changes, newest first",
+		Args:  cobra.NoArgs,
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.AuditEntry, error) {
 			q := url.Values{}
 			for name, v := range map[string]string{"who": who, "action": action, "target": target} {
@@ -30,6 +33,7 @@ func AuditCommand() *cobra.Command {
 					q.Set(name, v)
 				}
 			}
+
 			if since > 0 {
 				q.Set("since", time.Now().Add(-since).UTC().Format(time.RFC3339))
 			}
@@ -37,7 +41,9 @@ func AuditCommand() *cobra.Command {
 				q.Set("failed", strconv.FormatBool(failed))
 			}
 			return d.Audit(c.Context(), q, limit)
-		}, showAudit)}
+		}, showAudit),
+	}
+
 	r.AddFlags(c)
 	cli.AddWatch(c)
 	p := c.Flags()
@@ -55,7 +61,9 @@ func showAudit(p *output.Printer, list []api.AuditEntry) {
 		p.Line("nothing")
 		return
 	}
+
 	p.Row("NUMBER", "TIME", "WHO", "FROM", "WHAT", "TARGET", "OUTCOME")
+
 	for _, e := range list {
 		outcome := strconv.Itoa(e.Status)
 		switch {
@@ -82,6 +90,7 @@ func EventsCommand() *cobra.Command {
 				return err
 			}
 			defer d.Close()
+
 			if group != "" {
 				g, err := client.Do(c.Context(), d, calls.GetGroup, calls.OfGroup{Group: group})
 				if err != nil {
@@ -89,6 +98,7 @@ func EventsCommand() *cobra.Command {
 				}
 				group = g.Name
 			}
+
 			var printErr error
 			err = d.Events(c.Context(), func(e api.Event) {
 				if group != "" && e.Group != group {
@@ -98,12 +108,14 @@ func EventsCommand() *cobra.Command {
 					p.Line("%s %s %s: %s", output.Time(e.Time), strings.ToUpper(e.Level), e.Kind, e.Text)
 				})
 			}, nil)
+
 			if c.Context().Err() != nil {
 				return printErr
 			}
 			return err
 		},
 	}
+
 	r.AddFlags(c)
 	c.Flags().StringVar(&group, "group", "", "show only the events of this `GROUP`")
 	return c

@@ -18,14 +18,22 @@ import (
 
 // BackupCommand returns weir backup.
 func BackupCommand() *cobra.Command {
-	c := &cobra.Command{Use: "backup", Short: "Save and restore a daemon's configuration",
+	c := &cobra.Command{
+		Use:   "backup",
+		Short: "Save and restore a daemon's configuration",
 		Long: "A backup contains the identity, certificates, users, access rules and hooks of a gateway or node, but no volume data.\n" +
 			"That of a node also contains the recovery plans, the sites and the minimum retention.\n" +
 			"It includes private keys and secrets, so store it as securely as you store those.\n\n" +
-			"To keep recovery points of a VM, see weir protect vm --help."}
+			"To keep recovery points of a VM, see weir protect vm --help.",
+	}
+
 	c.AddCommand(fetchBackupCommand())
+
 	var data string
-	save := &cobra.Command{Use: "config FILE", Short: "Save the configuration in a data directory, even while the daemon runs", Args: cobra.ExactArgs(1),
+	save := &cobra.Command{
+		Use:   "config FILE",
+		Short: "Save the configuration in a data directory, even while the daemon runs",
+		Args:  cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			f, err := os.OpenFile(args[0], os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 			if err != nil {
@@ -35,8 +43,13 @@ func BackupCommand() *cobra.Command {
 				return errors.Join(err, os.Remove(args[0]))
 			}
 			return nil
-		}}
-	load := &cobra.Command{Use: "restore FILE", Short: "Restore a saved configuration into an empty data directory", Args: cobra.ExactArgs(1),
+		},
+	}
+
+	load := &cobra.Command{
+		Use:   "restore FILE",
+		Short: "Restore a saved configuration into an empty data directory",
+		Args:  cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			f, err := os.Open(args[0])
 			if err != nil {
@@ -44,10 +57,12 @@ func BackupCommand() *cobra.Command {
 			}
 			defer f.Close()
 			defer cli.ActAsOwner(data)()
+
 			names, err := backup.Load(f, data)
 			if errors.Is(err, backup.ErrInUse) {
 				err = fmt.Errorf("%w: %w", api.ErrConflict, err)
 			}
+
 			next := api.Step("a gateway fetches its volumes with", "weir group restore")
 			if slices.Contains(names, backup.RestoredClusterFile) {
 				next = api.Step("to replace a lost standby host, continue with", "weir setup standby")
@@ -56,18 +71,24 @@ func BackupCommand() *cobra.Command {
 				_, err = fmt.Fprintf(c.OutOrStdout(), "%d files restored; %s\n", len(names), next)
 			}
 			return err
-		}}
+		},
+	}
+
 	for _, sub := range []*cobra.Command{save, load} {
 		sub.Flags().StringVar(&data, "data", "", "data `DIR` of the daemon")
 		_ = sub.MarkFlagRequired("data") // the flag exists
 		c.AddCommand(sub)
 	}
+
 	return c
 }
 
 func fetchBackupCommand() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "fetch FILE", Short: "Download the configuration of a running daemon", Args: cobra.ExactArgs(1),
+	c := &cobra.Command{
+		Use:   "fetch FILE",
+		Short: "Download the configuration of a running daemon",
+		Args:  cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			d, err := r.Connect()
 			if err != nil {
@@ -78,7 +99,9 @@ func fetchBackupCommand() *cobra.Command {
 				return err
 			}
 			return r.Print(c, map[string]string{"path": args[0]}, func(*output.Printer) {})
-		}}
+		},
+	}
+
 	r.AddFlags(c)
 	return c
 }

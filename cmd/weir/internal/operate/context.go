@@ -17,11 +17,14 @@ import (
 
 // ContextCommand returns weir context.
 func ContextCommand() *cobra.Command {
-	c := &cobra.Command{Use: "context", Short: "Manage saved connections to daemons",
+	c := &cobra.Command{
+		Use:   "context",
+		Short: "Manage saved connections to daemons",
 		Long: "A context holds a daemon's address, its certificate or fingerprint, and the path of your token file. Contexts are stored in\n" +
 			"weir/contexts.yaml in your configuration directory.\n\n" +
 			"A command uses the first of these that is set: --context; --admin or --data; WEIR_CONTEXT; WEIR_ADMIN or WEIR_DATA;\n" +
-			"the current context; the daemon on this computer."}
+			"the current context; the daemon on this computer.",
+	}
 	c.AddCommand(contextList(), contextUse(), contextAdd(), contextRemove())
 	return c
 }
@@ -34,7 +37,10 @@ type listedContext struct {
 
 func contextList() *cobra.Command {
 	var asJSON bool
-	c := &cobra.Command{Use: "list", Short: "List the contexts", Args: cobra.NoArgs,
+	c := &cobra.Command{
+		Use:   "list",
+		Short: "List the contexts",
+		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			list := []listedContext{}
 			err := withContexts(false, func(s *contexts.Set) error {
@@ -47,7 +53,9 @@ func contextList() *cobra.Command {
 				return err
 			}
 			return output.Print(c, asJSON, list, func(p *output.Printer) { showContexts(p, list) })
-		}}
+		},
+	}
+
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return c
 }
@@ -57,7 +65,9 @@ func showContexts(p *output.Printer, list []listedContext) {
 		render.Advice(p, "", api.Step("no contexts; to add one, run", "weir context add NAME --admin https://HOST:8480 --fingerprint SHA256 --token-file FILE"))
 		return
 	}
+
 	p.Row("", "NAME", "ADMIN", "KNOWN BY", "TOKEN")
+
 	for _, c := range list {
 		mark, by := "", cmp.Or(c.CAFile, "the machine's authorities")
 		if c.Current {
@@ -72,7 +82,10 @@ func showContexts(p *output.Printer, list []listedContext) {
 
 func contextUse() *cobra.Command {
 	var none bool
-	c := &cobra.Command{Use: "use CONTEXT", Short: "Make a context the current one", Args: cobra.MaximumNArgs(1),
+	c := &cobra.Command{
+		Use:   "use CONTEXT",
+		Short: "Make a context the current one",
+		Args:  cobra.MaximumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			name := ""
 			if len(args) > 0 {
@@ -82,7 +95,9 @@ func contextUse() *cobra.Command {
 				return fmt.Errorf("%w: give a name, or --none", exit.ErrUsage)
 			}
 			return withContexts(true, func(s *contexts.Set) error { return s.Use(name) })
-		}}
+		},
+	}
+
 	c.Flags().BoolVar(&none, "none", false, "unset the current context")
 	return c
 }
@@ -90,12 +105,15 @@ func contextUse() *cobra.Command {
 func contextAdd() *cobra.Command {
 	var in contexts.Context
 	var replace, use bool
-	c := &cobra.Command{Use: "add NAME --admin ADDRESS [--fingerprint SHA256 | --ca FILE] [--token-file FILE]",
-		Short: "Save a daemon's address and credentials under a name", Args: cobra.ExactArgs(1),
+	c := &cobra.Command{
+		Use:   "add NAME --admin ADDRESS [--fingerprint SHA256 | --ca FILE] [--token-file FILE]",
+		Short: "Save a daemon's address and credentials under a name",
+		Args:  cobra.ExactArgs(1),
 		Long: "Saves a daemon's address and credentials under a name. The first context that you add becomes the current one.\n" +
 			"The command does not contact the daemon. To test the context, run: weir status --context NAME",
 		RunE: func(_ *cobra.Command, args []string) error {
 			in.Name = args[0]
+
 			for _, file := range []*string{&in.CAFile, &in.TokenFile} {
 				if *file == "" {
 					continue
@@ -106,9 +124,11 @@ func contextAdd() *cobra.Command {
 				}
 				*file = abs
 			}
+
 			if err := in.Check(); err != nil {
 				return fmt.Errorf("%w: %w", exit.ErrUsage, err)
 			}
+
 			return withContexts(true, func(s *contexts.Set) error {
 				first := len(s.Contexts) == 0
 				err := s.Add(in, replace)
@@ -117,7 +137,9 @@ func contextAdd() *cobra.Command {
 				}
 				return err
 			})
-		}}
+		},
+	}
+
 	f := c.Flags()
 	f.StringVar(&in.Admin, "admin", "", "`ADDRESS` of the daemon: HOST:PORT or a URL")
 	f.StringVar(&in.Fingerprint, "fingerprint", "", "`SHA256` fingerprint of the daemon's certificate, which it prints at startup")
@@ -130,18 +152,24 @@ func contextAdd() *cobra.Command {
 }
 
 func contextRemove() *cobra.Command {
-	return &cobra.Command{Use: "remove CONTEXT", Short: "Remove a context, but not its token file", Args: cobra.ExactArgs(1),
+	return &cobra.Command{
+		Use:   "remove CONTEXT",
+		Short: "Remove a context, but not its token file",
+		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return withContexts(true, func(s *contexts.Set) error { return s.Remove(args[0]) })
-		}}
+		},
+	}
 }
 
-// withContexts loads the contexts file and calls f. If change is true and f succeeds, it saves the file.
+// withContexts loads the contexts file and calls f. If change is true and f succeeds, it saves the
+// file.
 func withContexts(change bool, f func(*contexts.Set) error) error {
 	path, err := contexts.Path()
 	if err != nil {
 		return err
 	}
+
 	s, err := contexts.Read(path)
 	if err != nil {
 		return cli.ContextError(err)

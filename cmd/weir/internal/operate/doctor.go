@@ -24,7 +24,9 @@ func DoctorCommand() *cobra.Command {
 	var asJSON, strict bool
 	opt := doctor.Options{}
 	c := &cobra.Command{
-		Use: "doctor", Short: "Check this computer's kernel, limits, ports, clock, disk, certificates and permissions", Args: cobra.NoArgs,
+		Use:   "doctor",
+		Short: "Check this computer's kernel, limits, ports, clock, disk, certificates and permissions",
+		Args:  cobra.NoArgs,
 		Long: "With the package, run it as root, without --data or --config. It then checks each service as its user and in its sandbox,\n" +
 			"including everything that weir setup arranges, for which it briefly starts a paused VM.\n\n" +
 			"Otherwise, run it as the daemon's user. The daemon does not have to be running. To measure how fast the disk syncs, the\n" +
@@ -35,24 +37,28 @@ func DoctorCommand() *cobra.Command {
 			if sandbox != "" {
 				return output.Print(c, true, doctor.ExamineInSandbox(c.Context(), service.Role(sandbox)), nil)
 			}
+
 			opt.Config = config.Default()
 			if file != "" {
 				if err := opt.Config.ReadFile(file); err != nil {
 					return fmt.Errorf("%w: %w", exit.ErrUsage, err)
 				}
 			}
+
 			if data != "" || opt.Config.Data == "" {
 				opt.Config.Data = data
 			}
 			if opt.Config.Data == "" {
 				opt.Config.Data = os.Getenv("WEIR_DATA")
 			}
+
 			var found []doctor.Finding
 			if file == "" && opt.Config.Data == "" && service.Manageable() && len(service.Configured()) > 0 {
 				found = doctor.ExamineServices(c.Context(), opt.Peers)
 			} else {
 				found = doctor.Examine(c.Context(), opt)
 			}
+
 			if err := output.Print(c, asJSON, found, func(p *output.Printer) { render.Findings(p, found) }); err != nil {
 				return err
 			}
@@ -62,6 +68,7 @@ func DoctorCommand() *cobra.Command {
 			return nil
 		},
 	}
+
 	f := c.Flags()
 	f.StringVar(&file, "config", "", "`FILE` with the daemon's settings")
 	f.StringVar(&data, "data", "", "data `DIR` of the daemon (WEIR_DATA)")
@@ -78,18 +85,23 @@ func SupportCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var to string
 	c := &cobra.Command{
-		Use: "support-bundle", Short: "Collect status, configuration, events, metrics and stack traces in an archive without secrets", Args: cobra.NoArgs,
+		Use:   "support-bundle",
+		Short: "Collect status, configuration, events, metrics and stack traces in an archive without secrets",
+		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			d, err := r.Connect()
 			if err != nil {
 				return err
 			}
 			defer d.Close()
+
 			if to == "" {
 				to = "weir-support-" + time.Now().UTC().Format("20060102T150405Z") + ".tar.gz"
 			}
+
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer b.Close()
+
 			watch := func(in io.Reader) io.Reader { return b.Reader("gathering", 0, in) }
 			if to == "-" {
 				return d.SupportBundle(c.Context(), c.OutOrStdout(), watch)
@@ -97,11 +109,13 @@ func SupportCommand() *cobra.Command {
 			if err := writeNewFile(to, func(w io.Writer) error { return d.SupportBundle(c.Context(), w, watch) }); err != nil {
 				return err
 			}
+
 			return r.Print(c, map[string]string{"path": to}, func(p *output.Printer) {
 				p.Line("%s: it contains names of volumes, hosts and files, but no secrets; review it before you send it", to)
 			})
 		},
 	}
+
 	r.AddFlags(c)
 	c.Flags().StringVar(&to, "out", "", "`FILE` to write; - is the standard output (default: weir-support-TIME.tar.gz here)")
 	return c

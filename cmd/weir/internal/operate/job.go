@@ -20,16 +20,27 @@ func JobCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{Use: "job", Short: "Manage long operations that run in the daemon"}
 	r.AddFlags(c)
+
 	c.AddCommand(jobStart(r), jobWait(r),
-		&cobra.Command{Use: "list", Short: "List jobs, the newest first", Args: cobra.NoArgs,
+		&cobra.Command{
+			Use:   "list",
+			Short: "List jobs, the newest first",
+			Args:  cobra.NoArgs,
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Job, error) {
 				return d.Jobs(c.Context())
-			}, showJobs)},
+			}, showJobs),
+		},
 		cli.FromCall(r, calls.GetJob, nil, showJob, &cobra.Command{Use: "show", Short: "Show a job with its log"}),
-		&cobra.Command{Use: "cancel JOB", ValidArgsFunction: cli.Complete(cli.RunningJobs), Short: "Cancel a job", Args: cobra.ExactArgs(1),
+		&cobra.Command{
+			Use:               "cancel JOB",
+			ValidArgsFunction: cli.Complete(cli.RunningJobs),
+			Short:             "Cancel a job",
+			Args:              cobra.ExactArgs(1),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Job, error) {
 				return d.CancelJob(c.Context(), args[0])
-			}, showCancellation)})
+			}, showCancellation),
+		})
+
 	return c
 }
 
@@ -43,8 +54,10 @@ func showCancellation(p *output.Printer, j api.Job) {
 
 func jobStart(r *cli.Remote) *cobra.Command {
 	query := map[string]*string{}
-	c := &cobra.Command{Use: "start verify|scrub|verify-disk|fill|diff|import|cutover [OF]",
-		Short: "Start a job and print its ID; OF is a volume, disk, clone or group", Args: cobra.RangeArgs(1, 2),
+	c := &cobra.Command{
+		Use:   "start verify|scrub|verify-disk|fill|diff|import|cutover [OF]",
+		Short: "Start a job and print its ID; OF is a volume, disk, clone or group",
+		Args:  cobra.RangeArgs(1, 2),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Job, error) {
 			of := ""
 			if len(args) > 1 {
@@ -53,26 +66,40 @@ func jobStart(r *cli.Remote) *cobra.Command {
 			if of == "" && args[0] != "verify" && args[0] != "scrub" {
 				return api.Job{}, fmt.Errorf("%w: %s of what?", exit.ErrUsage, args[0])
 			}
+
 			q := url.Values{}
 			for name, v := range query {
 				if *v != "" {
 					q.Set(name, *v)
 				}
 			}
+
 			if args[0] == "verify" && of != "" {
 				q.Set("volume", of)
 			}
 			return d.Background(c.Context(), args[0], of, q)
-		}, func(p *output.Printer, j api.Job) { p.Line("%s", j.ID) })}
-	for name, doc := range map[string]string{"from": "diff: the earlier recovery point", "to": "diff: the later recovery point (default: now)", "rate": "scrub: bytes per second",
-		"source": "import: NBD URI, or path on the gateway", "group": "import: `GROUP` of the volume"} {
+		}, func(p *output.Printer, j api.Job) { p.Line("%s", j.ID) }),
+	}
+
+	for name, doc := range map[string]string{
+		"from":   "diff: the earlier recovery point",
+		"to":     "diff: the later recovery point (default: now)",
+		"rate":   "scrub: bytes per second",
+		"source": "import: NBD URI, or path on the gateway",
+		"group":  "import: `GROUP` of the volume",
+	} {
 		query[name] = c.Flags().String(name, "", doc)
 	}
+
 	return c
 }
 
 func jobWait(r *cli.Remote) *cobra.Command {
-	return &cobra.Command{Use: "wait JOB", ValidArgsFunction: cli.Complete(cli.RunningJobs), Short: "Wait for a job, and exit with the code of its result", Args: cobra.ExactArgs(1),
+	return &cobra.Command{
+		Use:               "wait JOB",
+		ValidArgsFunction: cli.Complete(cli.RunningJobs),
+		Short:             "Wait for a job, and exit with the code of its result",
+		Args:              cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			var j api.Job
@@ -92,7 +119,8 @@ func jobWait(r *cli.Remote) *cobra.Command {
 				return err
 			}
 			return exit.JobError(j)
-		}}
+		},
+	}
 }
 
 func showJobs(p *output.Printer, list []api.Job) {

@@ -18,7 +18,10 @@ import (
 func addReceiverCommand(r *cli.Remote) *cobra.Command {
 	var in api.ReceiverCreate
 	var secretFile string
-	c := &cobra.Command{Use: "add", Short: "Add a webhook or a mail server as a receiver, and send it a test message", Args: cobra.NoArgs,
+	c := &cobra.Command{
+		Use:   "add",
+		Short: "Add a webhook or a mail server as a receiver, and send it a test message",
+		Args:  cobra.NoArgs,
 		Long: "The receiver is added only if it accepts the test message. It needs no restart, and is stored in the daemon's data directory.\n" +
 			"For a private certificate authority or OAuth, use the configuration file instead.",
 		Example: "  weir alert add --webhook https://chat.example.com/hooks/weir\n" +
@@ -37,7 +40,9 @@ func addReceiverCommand(r *cli.Remote) *cobra.Command {
 			return client.Do(c.Context(), d, calls.AddAlertReceiver, calls.With[api.ReceiverCreate]{Body: in})
 		}, func(p *output.Printer, x api.AlertReceiver) {
 			p.Line("%s has accepted a test message, and gets alerts from now on (ID %s)", x.Name, x.ID)
-		})}
+		}),
+	}
+
 	f := c.Flags()
 	f.StringVar(&in.WebhookURL, "webhook", "", "`URL` that gets each alert as JSON")
 	f.StringVar(&in.MailServer, "mail-server", "", "`HOST:PORT` of a mail server")

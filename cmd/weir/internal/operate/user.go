@@ -31,7 +31,10 @@ func UserCommand() *cobra.Command {
 }
 
 func userList(r *cli.Remote) *cobra.Command {
-	return &cobra.Command{Use: "list", Short: "List the users", Args: cobra.NoArgs,
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List the users",
+		Args:  cobra.NoArgs,
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.User, error) {
 			return d.Users(c.Context())
 		}, func(p *output.Printer, list []api.User) {
@@ -43,47 +46,61 @@ func userList(r *cli.Remote) *cobra.Command {
 			for _, u := range list {
 				p.Row(u.Name, u.Role, output.Time(u.Created), output.Time(u.PasswordChanged))
 			}
-		})}
+		}),
+	}
 }
 
 func userAdd(r *cli.Remote) *cobra.Command {
 	var role string
-	c := &cobra.Command{Use: "add NAME --role viewer|operator|admin", Short: "Add a user; asks for the password, or reads it from standard input",
-		Args: cobra.ExactArgs(1),
+	c := &cobra.Command{
+		Use:   "add NAME --role viewer|operator|admin",
+		Short: "Add a user; asks for the password, or reads it from standard input",
+		Args:  cobra.ExactArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.User, error) {
 			password, err := askPassword(c, "password of "+args[0])
 			if err != nil {
 				return api.User{}, err
 			}
 			return d.CreateUser(c.Context(), api.UserCreate{Name: args[0], Role: role, Password: password})
-		}, showUser)}
+		}, showUser),
+	}
+
 	c.Flags().StringVar(&role, "role", "viewer", "`viewer|operator|admin`")
 	return c
 }
 
 func userPasswd(r *cli.Remote) *cobra.Command {
-	return &cobra.Command{Use: "passwd USER", Short: "Replace a user's password; their sessions end", Args: cobra.ExactArgs(1),
+	return &cobra.Command{
+		Use:   "passwd USER",
+		Short: "Replace a user's password; their sessions end",
+		Args:  cobra.ExactArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.User, error) {
 			password, err := askPassword(c, "new password of "+args[0])
 			if err != nil {
 				return api.User{}, err
 			}
 			return d.ChangeUser(c.Context(), args[0], api.UserChange{Password: password})
-		}, showUser)}
+		}, showUser),
+	}
 }
 
 func userRole(r *cli.Remote) *cobra.Command {
-	return &cobra.Command{Use: "role USER viewer|operator|admin", Short: "Change a user's role, with immediate effect", Args: cobra.ExactArgs(2),
+	return &cobra.Command{
+		Use:   "role USER viewer|operator|admin",
+		Short: "Change a user's role, with immediate effect",
+		Args:  cobra.ExactArgs(2),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.User, error) {
 			return d.ChangeUser(c.Context(), args[0], api.UserChange{Role: args[1]})
-		}, showUser)}
+		}, showUser),
+	}
 }
 
 func showUser(p *output.Printer, u api.User) { p.Line("%s is %s", u.Name, u.Role) }
 
 const passwordBytesMax = 4 << 10
 
-// askPassword prompts twice on a terminal, without echo. Otherwise it reads one line from standard input.
+// askPassword prompts twice on a terminal, without echo. Otherwise it reads one line from standard
+// input.
 func askPassword(c *cobra.Command, what string) (string, error) {
 	in, ok := c.InOrStdin().(*os.File)
 	if !ok || !isatty.IsTerminal(in.Fd()) {
@@ -96,16 +113,19 @@ func askPassword(c *cobra.Command, what string) (string, error) {
 		}
 		return password, nil
 	}
+
 	ask := func(text string) (string, error) {
 		fmt.Fprintf(c.ErrOrStderr(), "%s: ", text)
 		b, err := term.ReadPassword(int(in.Fd()))
 		fmt.Fprintln(c.ErrOrStderr())
 		return string(b), err
 	}
+
 	first, err := ask(what)
 	if err != nil {
 		return "", err
 	}
+
 	second, err := ask("again")
 	if err == nil && first != second {
 		err = fmt.Errorf("%w: the two passwords differ", exit.ErrUsage)
@@ -124,7 +144,10 @@ func TokenCommand() *cobra.Command {
 }
 
 func tokenList(r *cli.Remote) *cobra.Command {
-	return &cobra.Command{Use: "list", Short: "List the tokens, without their secrets", Args: cobra.NoArgs,
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List the tokens, without their secrets",
+		Args:  cobra.NoArgs,
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Token, error) {
 			return d.Tokens(c.Context())
 		}, func(p *output.Printer, list []api.Token) {
@@ -136,7 +159,8 @@ func tokenList(r *cli.Remote) *cobra.Command {
 			for _, t := range list {
 				p.Row(t.ID, t.Name, t.Role, t.By, output.Time(t.Created), timeOr(t.Expires, "never"), timeOr(t.LastUsed, "-"))
 			}
-		})}
+		}),
+	}
 }
 
 func timeOr(t time.Time, never string) string {
@@ -148,12 +172,16 @@ func timeOr(t time.Time, never string) string {
 
 func tokenCreate(r *cli.Remote) *cobra.Command {
 	var in api.TokenCreate
-	c := &cobra.Command{Use: "create NAME --role viewer|operator|admin [--days N]", Short: "Create a token and print its secret, which is shown only once",
-		Args: cobra.ExactArgs(1),
+	c := &cobra.Command{
+		Use:   "create NAME --role viewer|operator|admin [--days N]",
+		Short: "Create a token and print its secret, which is shown only once",
+		Args:  cobra.ExactArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.TokenCreated, error) {
 			in.Name = args[0]
 			return d.CreateToken(c.Context(), in)
-		}, func(p *output.Printer, t api.TokenCreated) { p.Line("%s", t.Secret) })}
+		}, func(p *output.Printer, t api.TokenCreated) { p.Line("%s", t.Secret) }),
+	}
+
 	c.Flags().StringVar(&in.Role, "role", "viewer", "`viewer|operator|admin`")
 	c.Flags().IntVar(&in.Days, "days", 0, "days for which it is valid; 0 means until it is revoked")
 	return c

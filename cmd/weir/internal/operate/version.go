@@ -13,7 +13,9 @@ import (
 func VersionCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "version", Short: "Print the version and the commit that it was built from", Args: cobra.NoArgs,
+		Use:   "version",
+		Short: "Print the version and the commit that it was built from",
+		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			v := struct {
 				Version string `json:"version"`
@@ -27,6 +29,7 @@ func VersionCommand() *cobra.Command {
 			})
 		},
 	}
+
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return c
 }

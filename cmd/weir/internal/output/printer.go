@@ -40,8 +40,8 @@ type Printer struct {
 	w *tabwriter.Writer
 }
 
-// Line writes a formatted line. Tabs in it separate columns. If the line is a message with commands, all of its lines are indented
-// like the first.
+// Line writes a formatted line. Tabs in it separate columns. If the line is a message with
+// commands, all of its lines are indented like the first.
 func (p *Printer) Line(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if shell.HasCommand(text) {
@@ -51,7 +51,8 @@ func (p *Printer) Line(format string, args ...any) {
 	fmt.Fprintln(p.w, Escape(text, "\t\n"))
 }
 
-// Message writes a row of a table with two columns. Each command in the message gets a row of its own.
+// Message writes a row of a table with two columns. Each command in the message gets a row of its
+// own.
 func (p *Printer) Message(label, message string) {
 	if !shell.HasCommand(message) {
 		p.Row(label, message)
@@ -118,12 +119,13 @@ func Truncate(line string, width int) string {
 	return string(r[:max(width-1, 0)]) + "…"
 }
 
-// Escape makes untrusted text, such as a file name from a host, safe for a terminal. It escapes control characters and the
-// formatting characters of bidirectional text, except for those in keep.
+// Escape makes untrusted text, such as a file name from a host, safe for a terminal. It escapes
+// control characters and the formatting characters of bidirectional text, except for those in keep.
 func Escape(s, keep string) string {
 	if !strings.ContainsFunc(s, func(r rune) bool { return isControl(r) }) {
 		return s
 	}
+
 	var b strings.Builder
 	for _, r := range s {
 		switch {
@@ -135,6 +137,7 @@ func Escape(s, keep string) string {
 			fmt.Fprintf(&b, `\u%04x`, r)
 		}
 	}
+
 	return b.String()
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Bar is a progress bar. It is shown only on a terminal, but notes and the reasons why an operation waits are also printed to a file or pipe.
+// Bar is a progress bar. It is shown only on a terminal, but notes and the reasons why an operation
+// waits are also printed to a file or pipe.
 type Bar struct {
 	out     io.Writer // nil if no bar is shown
 	reasons io.Writer // nil if nothing at all is printed
@@ -62,24 +63,29 @@ func (c *progressReader) Read(p []byte) (int, error) {
 func (b *Bar) Report(p api.Progress) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if b.reasons != nil && p.Note != "" && p.Note != b.mu.note {
 		b.finishLocked()
 		b.mu.note = p.Note
 		fmt.Fprintln(b.reasons, Escape(p.Note, ""))
 	}
+
 	if b.reasons != nil && p.Waiting != "" && p.Waiting != b.mu.waiting {
 		b.finishLocked()
 		b.mu.waiting = p.Waiting
 		fmt.Fprintln(b.reasons, Escape(p.What+": waiting: "+p.Waiting, "\n"))
 	}
+
 	if b.out == nil {
 		return
 	}
+
 	if b.mu.pb == nil || b.mu.what != p.What {
 		b.finishLocked()
 		b.mu.what = p.What
 		b.mu.pb = pb.New64(p.Total).SetWriter(b.out).Set("prefix", p.What+" ").Set(pb.Bytes, p.Unit == "bytes").Start()
 	}
+
 	b.mu.pb.SetTotal(p.Total).SetCurrent(p.Done)
 }
 

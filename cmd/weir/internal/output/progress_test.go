@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// A bar counts the bytes that are read without changing them. Without a terminal, it prints nothing.
+// A bar counts the bytes that are read without changing them. Without a terminal, it prints
+// nothing.
 func TestCounting(t *testing.T) {
 	content := strings.Repeat("x", 300_000)
 	var out bytes.Buffer

@@ -15,11 +15,12 @@ const (
 	pollTimeout  = 2 * time.Second // a request to the service address gets no answer while the address moves
 )
 
-// awaitStatus polls until the gateway has a pair and done is true. It connects again each time, because the admin port closes when a
-// gateway changes its role.
+// awaitStatus polls until the gateway has a pair and done is true. It connects again each time,
+// because the admin port closes when a gateway changes its role.
 func awaitStatus(ctx context.Context, r *cli.Remote, done func(api.Status) bool) (st api.Status, err error) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
+
 	for {
 		err = r.Do(func(d *client.Client) (err error) {
 			ctx, cancel := context.WithTimeout(ctx, pollTimeout)
@@ -33,6 +34,7 @@ func awaitStatus(ctx context.Context, r *cli.Remote, done func(api.Status) bool)
 		if errors.Is(err, api.ErrUnauthorized) {
 			return st, err
 		}
+
 		select {
 		case <-ctx.Done():
 			return st, errors.Join(api.ErrTimeout, err)

@@ -20,7 +20,9 @@ func joinCommand() *cobra.Command {
 	var data, link string
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "join TOKEN --data DIR", Short: "Make an empty gateway the secondary of a pair", Args: cli.TokenArgs(cobra.ExactArgs(1)),
+		Use:               "join TOKEN --data DIR",
+		Short:             "Make an empty gateway the secondary of a pair",
+		Args:              cli.TokenArgs(cobra.ExactArgs(1)),
 		ValidArgsFunction: cli.Complete(cli.FreeText),
 		Long: "Run it on the second machine, before its gateway has started for the first time. The data directory must be empty.\n" +
 			"The secondary gets the primary's identity and certificate, so it does not join the provider cluster itself.\n" +
@@ -29,15 +31,18 @@ func joinCommand() *cobra.Command {
 			if data = cmp.Or(data, os.Getenv("WEIR_DATA")); data == "" {
 				return fmt.Errorf("%w: give --data, the data directory of the second gateway", exit.ErrUsage)
 			}
+
 			token, err := cli.TokenArgument(c.InOrStdin(), args)
 			if err != nil {
 				return err
 			}
 			defer cli.ActAsOwner(data)()
+
 			joined, err := appliance.JoinPair(c.Context(), data, token, link)
 			if err != nil {
 				return err
 			}
+
 			return output.Print(c, asJSON, joined, func(p *output.Printer) {
 				p.Line("This machine is now the secondary of %s, for the service address %s.", joined.Primary, joined.Address)
 				render.Advice(p, "", api.Step("Start its gateway with the same settings as the primary. It then copies the primary's data",
@@ -45,6 +50,7 @@ func joinCommand() *cobra.Command {
 			})
 		},
 	}
+
 	f := c.Flags()
 	f.StringVar(&data, "data", "", "data `DIR` of the second gateway (WEIR_DATA)")
 	f.StringVar(&link, "link", "", "`IP[:PORT]` of this gateway's end of the mirror link (default: the address from which it reaches the primary, and the primary's port)")

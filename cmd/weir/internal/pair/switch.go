@@ -18,7 +18,9 @@ func switchCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var limit time.Duration
 	c := &cobra.Command{
-		Use: "switch", Short: "Make the secondary the primary", Args: cobra.NoArgs,
+		Use:   "switch",
+		Short: "Make the secondary the primary",
+		Args:  cobra.NoArgs,
 		Long: "Run it on the primary. Hosts pause briefly and reconnect, and no write is lost. The command returns when the\n" +
 			"gateways have exchanged their roles and are in sync again. It is refused while they are not in sync, while a job is\n" +
 			"running, and if the secondary could not start or runs an older release.",
@@ -32,6 +34,7 @@ func switchCommand() *cobra.Command {
 			return awaitSwitch(ctx, r, before)
 		}, show),
 	}
+
 	c.Flags().DurationVar(&limit, "timeout", startTimeout, "how long to wait for the end of the switch, which continues without this command")
 	return cli.WithRemoteFlags(r, c)
 }

@@ -26,7 +26,9 @@ func serveCommand(r *cli.Remote) *cobra.Command {
 	var all bool
 	var places []string
 	c := &cobra.Command{
-		Use: "serve VOLUME@POINT", Short: "Serve a point over NBD and iSCSI, read-only or as a writable clone", Args: cobra.ExactArgs(1),
+		Use:   "serve VOLUME@POINT",
+		Short: "Serve a point over NBD and iSCSI, read-only or as a writable clone",
+		Args:  cobra.ExactArgs(1),
 		Long: "Serves a recovery point as VOLUME@NAME immediately, without copying it. The point is kept until you run weir clone\n" +
 			"delete. With --writable, writes are stored in the clone, and the point does not change. With --all-volumes, all volumes\n" +
 			"of the group are served from the same point.\n\n" + lookup.PointHelp + "\n\n" + uuidWarning,
@@ -35,6 +37,7 @@ func serveCommand(r *cli.Remote) *cobra.Command {
 			if err != nil {
 				return api.Clone{}, err
 			}
+
 			in.Group, in.Point = at.Group, at.Point
 			if !all {
 				in.Volumes = []string{at.Volume}
@@ -48,6 +51,7 @@ func serveCommand(r *cli.Remote) *cobra.Command {
 			p.Line("%s", uuidWarning)
 		}),
 	}
+
 	f := c.Flags()
 	f.StringVar(&in.Name, "name", "", "`NAME` of the clone (default: clone-1, clone-2, …)")
 	f.BoolVar(&in.Writable, "writable", false, "take writes")
@@ -60,21 +64,29 @@ func serveCommand(r *cli.Remote) *cobra.Command {
 func CloneCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{
-		Use: "clone", Short: "Manage clones, which serve recovery points as disks: list, fill, delete",
-		Long: "A clone is a recovery point that is served as a read-only or writable disk. Create one with weir snapshot serve.",
+		Use:   "clone",
+		Short: "Manage clones, which serve recovery points as disks: list, fill, delete",
+		Long:  "A clone is a recovery point that is served as a read-only or writable disk. Create one with weir snapshot serve.",
 	}
+
 	r.AddFlags(c)
 	var in calls.DeleteCloneIn
 	del := cli.FromCall(r, calls.DeleteClone, &in, nil, &cobra.Command{Use: "delete", Short: "Stop serving a clone, and discard what was written to it"})
 	del.Flags().BoolVar(&in.Force, "force", false, "delete the clone even if a host is attached, or if it is incomplete or damaged")
+
 	c.AddCommand(
-		&cobra.Command{Use: "list", Short: "List the clones, with the amount of data that each stores", Args: cobra.NoArgs,
+		&cobra.Command{
+			Use:   "list",
+			Short: "List the clones, with the amount of data that each stores",
+			Args:  cobra.NoArgs,
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Clone, error) {
 				return d.Clones(c.Context())
-			}, showClones)},
+			}, showClones),
+		},
 		cli.FromCall(r, calls.FillClone, nil, func(p *output.Printer, x api.Clone) { showClones(p, []api.Clone{x}) }, &cobra.Command{Use: "fill", Short: "Copy the point's data into a clone while it is in use, so that it becomes a plain disk"}),
 		del,
 	)
+
 	return c
 }
 
@@ -83,7 +95,9 @@ func showClones(p *output.Printer, list []api.Clone) {
 		render.Advice(p, "", api.Step("no clones; to create one, run", "weir snapshot serve VOLUME@POINT --writable"))
 		return
 	}
+
 	p.Row("CLONE", "OF", "MODE", "OWN", "CREATED", "EXPORTS")
+
 	for _, c := range list {
 		mode := "writable"
 		switch {
@@ -92,24 +106,29 @@ func showClones(p *output.Printer, list []api.Clone) {
 		case c.Filled:
 			mode = "writable, filled"
 		}
+
 		of := c.PointName
 		if of == "" {
 			of = fmt.Sprint(c.Point.End)
 		}
+
 		var exports []string
 		for _, v := range c.Volumes {
 			exports = append(exports, v.Export)
 		}
+
 		p.Row(c.Name, c.Group+"@"+of, mode, output.Size(c.OwnBytes), output.Time(c.Created), strings.Join(exports, ", "))
 		if len(c.LostRanges) > 0 {
 			p.Line("  lost: %s", c.LostRanges.Text())
 		}
+
 		if c.Error != "" {
 			p.Line("  not served: %s", c.Error)
 		} else if !c.Filled && !slices.ContainsFunc(c.Volumes, func(v api.CloneVolume) bool { return v.Attach.NBD+v.Attach.ISCSI != "" }) {
 			p.Line("  no host can attach it yet: %s", workflow.ServeAdvice)
 		}
 	}
+
 	for _, c := range list {
 		for _, v := range c.Volumes {
 			for _, at := range []string{v.Attach.NBD, v.Attach.ISCSI} {
@@ -124,16 +143,28 @@ func showClones(p *output.Printer, list []api.Clone) {
 // PinCommand returns weir pin.
 func PinCommand() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "pin", Short: "Manage pins, which keep points from being deleted: list, release",
+	c := &cobra.Command{
+		Use:   "pin",
+		Short: "Manage pins, which keep points from being deleted: list, release",
 		Long: "A clone pins its recovery point, even while its directory is not mounted. So does a job that reads a point. If a clone's\n" +
-			"directory is lost, release its pin with weir pin release."}
+			"directory is lost, release its pin with weir pin release.",
+	}
+
 	r.AddFlags(c)
+
 	c.AddCommand(
-		&cobra.Command{Use: "list", Short: "List the pins and their owners", Args: cobra.NoArgs,
+		&cobra.Command{
+			Use:   "list",
+			Short: "List the pins and their owners",
+			Args:  cobra.NoArgs,
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Pin, error) {
 				return d.Pins(c.Context())
-			}, showPins)},
-		&cobra.Command{Use: "release PIN...", Short: "Release pins; retention may delete their points", Args: cobra.MinimumNArgs(1),
+			}, showPins),
+		},
+		&cobra.Command{
+			Use:   "release PIN...",
+			Short: "Release pins; retention may delete their points",
+			Args:  cobra.MinimumNArgs(1),
 			RunE: func(c *cobra.Command, args []string) error {
 				return r.Do(func(d *client.Client) error {
 					for _, id := range args {
@@ -143,8 +174,10 @@ func PinCommand() *cobra.Command {
 					}
 					return nil
 				})
-			}},
+			},
+		},
 	)
+
 	return c
 }
 

@@ -16,12 +16,17 @@ import (
 
 func deleteSnapshotCommand(r *cli.Remote) *cobra.Command {
 	var yes bool
-	c := &cobra.Command{Use: "delete VOLUME@POINT", Short: "Delete a recovery point, by name or number", Args: cobra.ExactArgs(1),
+	c := &cobra.Command{
+		Use:   "delete VOLUME@POINT",
+		Short: "Delete a recovery point, by name or number",
+		Args:  cobra.ExactArgs(1),
 		Long: "A point belongs to the whole group, so it is deleted for all volumes in it. The command names the others, and at a\n" +
 			"terminal it asks first. It refuses a point that does not contain VOLUME.",
 		RunE: func(c *cobra.Command, args []string) error {
 			return r.Do(func(d *client.Client) error { return deleteSnapshot(c, d, args[0], yes) })
-		}}
+		},
+	}
+
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask, and also delete the point of an earlier volume with this name")
 	return withMomentForm(c, "with a NAME instead of VOLUME@POINT: delete the common snapshot of these `GROUPS`, such as shop,billing", deleteMoment(r))
 }
@@ -31,20 +36,24 @@ func deleteSnapshot(c *cobra.Command, d *client.Client, what string, yes bool) e
 	if err != nil {
 		return err
 	}
+
 	if !at.Asked.IsZero() { // run twice, the command would delete two points
 		volume, _, _ := strings.Cut(what, "@")
 		return api.WithAdvice(fmt.Errorf("%w: a point is not deleted by its time", exit.ErrUsage),
 			api.Step("to delete the last point before that time, run", "weir snapshot delete "+shell.Word(volume+"@"+at.Point)))
 	}
+
 	if err := refuseEarlier(at, yes); err != nil {
 		return err
 	}
+
 	var others []string
 	for _, v := range at.Snapshot.Volumes {
 		if v.Name != at.Volume && v.ID != at.Volume {
 			others = append(others, v.Name)
 		}
 	}
+
 	list := api.ShortList(others, 20)
 	if len(others) > 0 && !yes && !cli.Confirmed(c, fmt.Sprintf("Point %s also contains %s. Delete it for all volumes?", at.Label(), list)) {
 		return fmt.Errorf("%w: the point was not deleted", api.ErrConflict)
@@ -58,7 +67,8 @@ func deleteSnapshot(c *cobra.Command, d *client.Client, what string, yes bool) e
 	return nil
 }
 
-// refuseEarlier refuses to change the point of an earlier volume with the same name, unless the user has confirmed it.
+// refuseEarlier refuses to change the point of an earlier volume with the same name, unless the
+// user has confirmed it.
 func refuseEarlier(at lookup.Found, yes bool) error {
 	if !at.Earlier || yes {
 		return nil

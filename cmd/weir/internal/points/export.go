@@ -21,7 +21,9 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 	var format string
 	var job, salvage bool
 	c := &cobra.Command{
-		Use: "export VOLUME@POINT FILE", Short: "Export a volume at a recovery point to an image file, or to the standard output", Args: cobra.ExactArgs(2),
+		Use:   "export VOLUME@POINT FILE",
+		Short: "Export a volume at a recovery point to an image file, or to the standard output",
+		Args:  cobra.ExactArgs(2),
 		Long: "Writes a sparse raw image, or a qcow2 image if FILE ends in .qcow2, which needs qemu-img. If FILE is -, the raw image goes\n" +
 			"to the standard output. The content is checked against the point's state hash; if it differs, the command fails and\n" +
 			"leaves no file. The point cannot be deleted during the export.\n\n" +
@@ -33,9 +35,11 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 				return err
 			}
 			defer d.Close()
+
 			if job && salvage {
 				return fmt.Errorf("%w: --salvage cannot be combined with --job", exit.ErrUsage)
 			}
+
 			if !c.Flag("format").Changed {
 				var misleading bool
 				format, misleading = export.FormatOf(args[1])
@@ -43,21 +47,26 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 					fmt.Fprintln(c.ErrOrStderr(), "warning: the file will be a raw image despite its name; convert it with qemu-img if you need another format")
 				}
 			}
+
 			if job {
 				return exportJob(c, r, d, args, format)
 			}
+
 			sink, err := newSink(c, args[1], format)
 			if err != nil {
 				return err
 			}
+
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer b.Close()
+
 			if salvage {
 				return errors.Join(salvagePoint(c, d, args[0], sink, b), sink.Close())
 			}
 			return errors.Join(exportPoint(c, d, args[0], sink, b), sink.Close())
 		},
 	}
+
 	c.Flags().BoolVar(&salvage, "salvage", false, "write zeroes in place of lost blocks of one volume, list them, and keep the image")
 	c.Flags().StringVar(&format, "format", "raw", "`raw|qcow2`, whatever the name of FILE")
 	c.Flags().BoolVar(&job, "job", false, "have the daemon write FILE on its own computer, as a job; needs the role admin")
@@ -93,23 +102,28 @@ func newSink(c *cobra.Command, file, format string) (export.SinkCloser, error) {
 		}
 		return s, existsError(err)
 	}
+
 	return nil, fmt.Errorf("%w: format %q is neither raw nor qcow2", exit.ErrUsage, format)
 }
 
-// salvagePoint is like exportPoint, but continues after lost blocks. It then lists them in its error.
+// salvagePoint is like exportPoint, but continues after lost blocks. It then lists them in its
+// error.
 func salvagePoint(c *cobra.Command, d *client.Client, what string, to export.Sink, b *output.Bar) error {
 	at, err := lookup.Read(c, d, what)
 	if err != nil {
 		return err
 	}
+
 	lost, err := export.SalvagePoint(c.Context(), d, at.Group, at.Point, at.Volume, to, b.Report)
 	if err != nil || len(lost) == 0 {
 		return err
 	}
+
 	var list []byte
 	for _, r := range lost {
 		list = fmt.Appendf(list, "\n  %d bytes at %d", r.Len, r.Off)
 	}
+
 	return fmt.Errorf("%w: the image was written, but has zeroes in place of these lost ranges:%s", api.ErrDiffers, list)
 }
 

@@ -16,7 +16,9 @@ func listFilesCommand(r *cli.Remote) *cobra.Command {
 	var limit int
 	var long bool
 	c := &cobra.Command{
-		Use: "ls VOLUME@POINT [PATH]", ValidArgsFunction: cli.Complete(cli.PointNames, cli.FreeText), Short: "List a directory of a volume as it was at a point",
+		Use:               "ls VOLUME@POINT [PATH]",
+		ValidArgsFunction: cli.Complete(cli.PointNames, cli.FreeText),
+		Short:             "List a directory of a volume as it was at a point",
 		Long: "Reads ext4, XFS and NTFS without mounting them. Paths are those of the machine itself. A file system that its /etc/fstab\n" +
 			"does not list appears under its location, as in \"partition 2:/etc\". If the volume holds several systems, all of them\n" +
 			"appear in that way, and logical volumes are listed as files. A byte that is not UTF-8 is shown as \\xNN, and is\n" +
@@ -34,6 +36,7 @@ func listFilesCommand(r *cli.Remote) *cobra.Command {
 			return d.PointFiles(c.Context(), at.Group, at.Point, at.Volume, dir, limit)
 		}, func(p *output.Printer, d api.PointFiles) { showPointFiles(p, d, long) }),
 	}
+
 	c.Flags().IntVar(&limit, "limit", 1000, "maximum number of entries to list")
 	c.Flags().BoolVarP(&long, "long", "l", false, "also show mode, links, owner, the size in bytes and the targets of symbolic links")
 	return c
@@ -43,6 +46,7 @@ func showPointFiles(p *output.Printer, d api.PointFiles, long bool) {
 	for _, n := range d.Notes {
 		p.Line("%s", n)
 	}
+
 	switch {
 	case d.FileSystem == "":
 		return
@@ -54,6 +58,7 @@ func showPointFiles(p *output.Printer, d api.PointFiles, long bool) {
 			p.Row(f.Type, output.Size(f.Size), output.Time(f.Modified), f.Name)
 		}
 	}
+
 	if d.Omitted > 0 {
 		p.Line("%d more entries: give a larger --limit", d.Omitted)
 	}
@@ -64,6 +69,7 @@ func showPointFiles(p *output.Printer, d api.PointFiles, long bool) {
 
 func showLong(p *output.Printer, files []api.PointFile) {
 	p.Row("MODE", "LINKS", "UID", "GID", "BYTES", "CHANGED", "NAME")
+
 	for _, f := range files {
 		name := f.Name
 		if f.Target != "" {

@@ -16,8 +16,14 @@ func TestNamesOfHostsSteerNothing(t *testing.T) {
 	var out bytes.Buffer
 	c := &cobra.Command{}
 	c.SetOut(&out)
-	list := api.PointFiles{FileSystem: "ext4", Complete: true, Items: []api.PointFile{
-		{Name: "\x1b[2Ja\nfile  1 B  today\tb\v\f", Type: "file", Modified: time.Unix(0, 0)}}}
+
+	list := api.PointFiles{
+		FileSystem: "ext4",
+		Complete:   true,
+		Items: []api.PointFile{
+			{Name: "\x1b[2Ja\nfile  1 B  today\tb\v\f", Type: "file", Modified: time.Unix(0, 0)}},
+	}
+
 	if err := output.Print(c, false, list, func(p *output.Printer) { showPointFiles(p, list, false) }); err != nil {
 		t.Fatal(err)
 	}

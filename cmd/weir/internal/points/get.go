@@ -41,7 +41,9 @@ type restored struct {
 func getFileCommand(r *cli.Remote) *cobra.Command {
 	g := &getFlags{remote: r}
 	c := &cobra.Command{
-		Use: "get VOLUME@POINT PATH", ValidArgsFunction: cli.Complete(cli.PointNames, cli.FreeText), Short: "Restore a file, a directory or a logical volume from a point",
+		Use:               "get VOLUME@POINT PATH",
+		ValidArgsFunction: cli.Complete(cli.PointNames, cli.FreeText),
+		Short:             "Restore a file, a directory or a logical volume from a point",
 		Long: "Restores a file or a directory tree to --out, which must not exist yet. The files belong to you, and only you can read them.\n" +
 			"With --preserve they get their original owners, modes, times, ACLs and extended attributes; owners and devices need root.\n" +
 			"From NTFS, only the times are preserved. A tar archive always has all metadata.\n\n" +
@@ -55,6 +57,7 @@ func getFileCommand(r *cli.Remote) *cobra.Command {
 			return r.Do(func(d *client.Client) error { return g.run(c, d, args) })
 		},
 	}
+
 	f := c.Flags()
 	f.StringVarP(&g.out, "out", "o", "", "`FILE|DIR` to create, or - for the standard output (default: the same name in the current directory)")
 	f.BoolVar(&g.tar, "tar", false, "write a tar archive")
@@ -68,27 +71,49 @@ func (g *getFlags) run(c *cobra.Command, d *client.Client, args []string) error 
 	if err != nil {
 		return err
 	}
+
 	out := cmp.Or(g.out, g.defaultOut(at.Volume, args[1]))
 	if _, err := os.Lstat(out); err == nil && out != "-" {
-		return api.Advise(&os.PathError{Op: "create", Path: out, Err: os.ErrExist}, "give --out a name that does not exist yet")
+		return api.Advise(&os.PathError{
+			Op:   "create",
+			Path: out,
+			Err:  os.ErrExist,
+		}, "give --out a name that does not exist yet")
 	}
+
 	b := output.NewBar(c.ErrOrStderr(), g.remote.JSON)
 	defer b.Close()
+
 	what := "copying " + output.Escape(path.Base(args[1]), "")
 	if out == "-" && !g.tar {
 		content, size, err := client.Open(c.Context(), d, calls.ReadPointFile,
-			calls.ReadPointFileIn{Group: at.Group, Point: at.Point, Volume: at.Volume, Path: args[1], IgnoreJournal: g.ignoreJournal})
+			calls.ReadPointFileIn{
+				Group:         at.Group,
+				Point:         at.Point,
+				Volume:        at.Volume,
+				Path:          args[1],
+				IgnoreJournal: g.ignoreJournal,
+			})
 		if err != nil {
 			return err
 		}
+
 		_, err = io.Copy(c.OutOrStdout(), b.Reader(what, max(size, 0), content))
 		return errors.Join(err, content.Close())
 	}
+
 	archive, _, err := client.Open(c.Context(), d, calls.ReadPointArchive,
-		calls.ReadPointArchiveIn{Group: at.Group, Point: at.Point, Volume: at.Volume, Path: args[1], IgnoreJournal: g.ignoreJournal})
+		calls.ReadPointArchiveIn{
+			Group:         at.Group,
+			Point:         at.Point,
+			Volume:        at.Volume,
+			Path:          args[1],
+			IgnoreJournal: g.ignoreJournal,
+		})
 	if err != nil {
 		return err
 	}
+
 	result, err := g.save(c, b.Reader(what, 0, archive), out)
 	b.Close()
 	if err = errors.Join(err, archive.Close()); err != nil {
@@ -97,7 +122,8 @@ func (g *getFlags) run(c *cobra.Command, d *client.Client, args []string) error 
 	return g.report(c, args[0], out, result)
 }
 
-// defaultOut derives a name in the current directory from the command line, and never from the guest's data.
+// defaultOut derives a name in the current directory from the command line, and never from the
+// guest's data.
 func (g *getFlags) defaultOut(volume, file string) string {
 	name := path.Base(api.UnescapePath(file))
 	if name == "/" || name == "." || name == ".." || strings.HasSuffix(file, ":/") {
@@ -119,10 +145,12 @@ func (g *getFlags) save(c *cobra.Command, archive io.Reader, out string) (filetr
 	case out == "-":
 		return filetree.Copy(c.OutOrStdout(), archive)
 	}
+
 	f, err := os.OpenFile(out, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return filetree.Result{}, err
 	}
+
 	result, err := filetree.Copy(f, archive)
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		err = errors.Join(err, os.Remove(out))

@@ -19,11 +19,12 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// withMomentForm adds a second form to a command that takes VOLUME@POINT: --group A,B NAME, for a snapshot taken across several
-// groups at one moment. run implements that form.
+// withMomentForm adds a second form to a command that takes VOLUME@POINT: --group A,B NAME, for a
+// snapshot taken across several groups at one moment. run implements that form.
 func withMomentForm(c *cobra.Command, help string, run func(*cobra.Command, []string) error) *cobra.Command {
 	ofVolume := c.RunE
 	c.Flags().String("group", "", help)
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		switch {
 		case !c.Flag("group").Changed:
@@ -35,6 +36,7 @@ func withMomentForm(c *cobra.Command, help string, run func(*cobra.Command, []st
 		}
 		return run(c, args)
 	}
+
 	return c
 }
 
@@ -60,7 +62,13 @@ func createMoment(r *cli.Remote, consistent *bool) func(*cobra.Command, []string
 		defer b.Close()
 		defer showCommitProgress(c.Context(), d, momentGroups(c), b)()
 		return client.Do(c.Context(), d, calls.CreateMoment, calls.With[api.MomentCreate]{
-			Body: api.MomentCreate{Name: args[0], Groups: momentGroups(c), Consistent: *consistent, ExpireSeconds: expireSeconds(c)}})
+			Body: api.MomentCreate{
+				Name:          args[0],
+				Groups:        momentGroups(c),
+				Consistent:    *consistent,
+				ExpireSeconds: expireSeconds(c),
+			},
+		})
 	}, func(p *output.Printer, m api.Moment) {
 		showSnapshots(p, m.Points)
 		p.Line("writes waited %.1f ms", m.Held*1000)
@@ -101,15 +109,22 @@ func serveMoment(r *cli.Remote, in *api.CloneCreate) func(*cobra.Command, []stri
 		if c.Flag("place").Changed {
 			return nil, fmt.Errorf("%w: --place is for the point of one group, VOLUME@POINT", exit.ErrUsage)
 		}
+
 		m, _, err := findMoment(c, d, args[0])
 		if err != nil {
 			return nil, err
 		}
-		return workflow.CloneMoment(c.Context(), d, m, api.CloneCreate{Point: args[0], Name: in.Name, Writable: in.Writable})
+
+		return workflow.CloneMoment(c.Context(), d, m, api.CloneCreate{
+			Point:    args[0],
+			Name:     in.Name,
+			Writable: in.Writable,
+		})
 	}, showClones)
 }
 
-// exportMoment writes an image of each volume into a directory. If one export fails, no image remains.
+// exportMoment writes an image of each volume into a directory. If one export fails, no image
+// remains.
 func exportMoment(r *cli.Remote, format *string) func(*cobra.Command, []string) error {
 	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) ([]string, error) {
 		if info, err := os.Stat(args[1]); err != nil || !info.IsDir() || c.Flag("job").Changed {

@@ -17,7 +17,11 @@ import (
 
 func nameSnapshotCommand(r *cli.Remote) *cobra.Command {
 	var yes bool
-	c := &cobra.Command{Use: "name VOLUME@POINT NAME", Aliases: []string{"rename"}, Short: "Name or rename an existing point, so that it is kept", Args: cobra.ExactArgs(2),
+	c := &cobra.Command{
+		Use:     "name VOLUME@POINT NAME",
+		Aliases: []string{"rename"},
+		Short:   "Name or rename an existing point, so that it is kept",
+		Args:    cobra.ExactArgs(2),
 		Long: "The point becomes a snapshot, which retention does not delete. It does not expire unless you give --expire, even if it\n" +
 			"had an expiry before. To change only the expiry, give the same name again.\n\n" + lookup.PointHelp,
 		Example: "  weir snapshot name web@14:00 last-good\n  weir snapshot rename web@monday before-upgrade --expire 30d",
@@ -25,6 +29,7 @@ func nameSnapshotCommand(r *cli.Remote) *cobra.Command {
 			if args[1] == "" { // probably an unset variable in a script; the API would remove the name
 				return api.Snapshot{}, fmt.Errorf("%w: the name is empty", exit.ErrUsage)
 			}
+
 			at, err := lookup.Change(c, d, args[0])
 			if err == nil {
 				err = refuseEarlier(at, yes)
@@ -32,10 +37,16 @@ func nameSnapshotCommand(r *cli.Remote) *cobra.Command {
 			if err != nil {
 				return api.Snapshot{}, err
 			}
+
 			at.ReportChoice(c)
-			return client.Do(c.Context(), d, calls.NameSnapshot, calls.ToPoint[api.SnapshotName]{Group: at.Group, Point: at.Point,
-				Body: api.SnapshotName{Name: args[1], ExpireSeconds: expireSeconds(c)}})
-		}, func(p *output.Printer, s api.Snapshot) { showSnapshots(p, []api.Snapshot{s}) })}
+			return client.Do(c.Context(), d, calls.NameSnapshot, calls.ToPoint[api.SnapshotName]{
+				Group: at.Group,
+				Point: at.Point,
+				Body:  api.SnapshotName{Name: args[1], ExpireSeconds: expireSeconds(c)},
+			})
+		}, func(p *output.Printer, s api.Snapshot) { showSnapshots(p, []api.Snapshot{s}) }),
+	}
+
 	addExpireFlag(c, "delete the snapshot after this time, such as 30d (default: never)")
 	c.Flags().BoolVar(&yes, "yes", false, "also name the point of an earlier volume with this name")
 	return c

@@ -21,7 +21,9 @@ import (
 func retentionCommand(r *cli.Remote) *cobra.Command {
 	var in api.RetentionSet
 	c := &cobra.Command{
-		Use: "retention [VOLUME]", Short: "Show the retention rule of a volume's group, or set it", Args: cobra.MaximumNArgs(1),
+		Use:   "retention [VOLUME]",
+		Short: "Show the retention rule of a volume's group, or set it",
+		Args:  cobra.MaximumNArgs(1),
 		Long: "Without a --keep flag, the command shows the rule. With one, it replaces the whole rule, and the other counts become 0.\n" +
 			"If all are 0, every recovery point is kept. Only --keep-journal, given alone, leaves the counts as they are.\n" +
 			"A new rule without --keep-journal deletes the journal, unless you set it at a gateway under a minimum retention.\n\n" +
@@ -33,7 +35,9 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 			if err != nil {
 				return api.RetentionPlan{}, err
 			}
+
 			lookup.WarnOfLockedNamesakes(c, d, append(args, group)[0], group)
+
 			switch set := cli.HasKeepFlag(c); {
 			case in.Default && set:
 				return api.RetentionPlan{}, fmt.Errorf("%w: give --default or --keep flags, not both", exit.ErrUsage)
@@ -53,9 +57,11 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 					return api.RetentionPlan{}, err
 				}
 			}
+
 			return d.SetRetention(c.Context(), group, in)
 		}, func(p *output.Printer, plan api.RetentionPlan) { showRetention(p, plan, in.DryRun) }),
 	}
+
 	f := c.Flags()
 	f.String("group", "", cli.GroupHelp)
 	cli.AddKeepFlags(c, &in.Retention)
@@ -72,10 +78,12 @@ func showRetention(p *output.Printer, plan api.RetentionPlan, dry bool) {
 	if len(plan.Drops)+plan.Unlisted == 0 {
 		return
 	}
+
 	verb := "points to be deleted"
 	if dry {
 		verb = "points that would be deleted"
 	}
+
 	p.Line("%s:", verb)
 	showSnapshots(p, plan.Drops)
 	if plan.Unlisted > 0 {

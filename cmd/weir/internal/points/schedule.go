@@ -20,21 +20,35 @@ import (
 
 // scheduleCommand is weir snapshot schedule.
 func scheduleCommand(r *cli.Remote) *cobra.Command {
-	c := &cobra.Command{Use: "schedule", Short: "Create snapshots at regular times: set, list, delete",
+	c := &cobra.Command{
+		Use:   "schedule",
+		Short: "Create snapshots at regular times: set, list, delete",
 		Long: "The gateway creates a snapshot of the group at each scheduled time, and deletes it when it expires. The newest snapshot of a\n" +
-			"schedule stays until there is a newer one. After downtime, the gateway creates one snapshot for all the times that it missed."}
-	del := &cobra.Command{Use: "delete NAME", Short: "Delete a schedule; its snapshots stay until they expire", Args: cobra.ExactArgs(1),
+			"schedule stays until there is a newer one. After downtime, the gateway creates one snapshot for all the times that it missed.",
+	}
+
+	del := &cobra.Command{
+		Use:   "delete NAME",
+		Short: "Delete a schedule; its snapshots stay until they expire",
+		Args:  cobra.ExactArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (calls.None, error) {
 			group, err := lookup.Group(c, d, nil)
 			if err != nil {
 				return calls.None{}, err
 			}
 			return client.Do(c.Context(), d, calls.DeleteSchedule, calls.OfSchedule{Group: group, Schedule: args[0]})
-		}, nil)}
+		}, nil),
+	}
+
 	del.Flags().String("group", "", scheduleGroupHelp)
 	c.AddCommand(setScheduleCommand(r), del,
-		&cobra.Command{Use: "list [GROUP]", Short: "List schedules, with their next snapshot and their latest failure", Args: cobra.MaximumNArgs(1),
-			RunE: cli.Call(r, listSchedules, showSchedules)})
+		&cobra.Command{
+			Use:   "list [GROUP]",
+			Short: "List schedules, with their next snapshot and their latest failure",
+			Args:  cobra.MaximumNArgs(1),
+			RunE:  cli.Call(r, listSchedules, showSchedules),
+		})
+
 	return c
 }
 
@@ -43,8 +57,11 @@ const scheduleGroupHelp = "the `GROUP`; needed if there are several"
 func setScheduleCommand(r *cli.Remote) *cobra.Command {
 	var in api.ScheduleSet
 	var every time.Duration
-	c := &cobra.Command{Use: "set NAME", Short: "Create or replace a schedule", Args: cobra.ExactArgs(1),
-		Long: "The snapshots are called NAME-DATE-TIME, in UTC. The flags replace the whole schedule. Existing snapshots keep their expiry.",
+	c := &cobra.Command{
+		Use:   "set NAME",
+		Short: "Create or replace a schedule",
+		Args:  cobra.ExactArgs(1),
+		Long:  "The snapshots are called NAME-DATE-TIME, in UTC. The flags replace the whole schedule. Existing snapshots keep their expiry.",
 		Example: "  weir snapshot schedule set nightly --at 02:00 --expire 14d --consistent\n  weir snapshot schedule set hourly --every 1h --expire 2d --group shop\n" +
 			"  weir snapshot schedule set weekly --on sun --at 03:00 --expire 90d",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Schedule, error) {
@@ -57,7 +74,9 @@ func setScheduleCommand(r *cli.Remote) *cobra.Command {
 			}
 			in.EverySeconds, in.ExpireSeconds = int64(every/time.Second), expireSeconds(c)
 			return client.Do(c.Context(), d, calls.SetSchedule, calls.SetScheduleIn{OfSchedule: calls.OfSchedule{Group: group, Schedule: args[0]}, Body: in})
-		}, func(p *output.Printer, s api.Schedule) { showSchedules(p, []api.Schedule{s}) })}
+		}, func(p *output.Printer, s api.Schedule) { showSchedules(p, []api.Schedule{s}) }),
+	}
+
 	f := c.Flags()
 	f.String("group", "", scheduleGroupHelp)
 	f.DurationVar(&every, "every", 24*time.Hour, "the interval, which must divide a day")
@@ -88,7 +107,9 @@ func showSchedules(p *output.Printer, list []api.Schedule) {
 		render.Advice(p, "", api.Step("There is no schedule. To create one, run", "weir snapshot schedule set nightly --at 02:00 --expire 14d"))
 		return
 	}
+
 	p.Row("GROUP", "SCHEDULE", "WHEN", "EXPIRE", "HOOKS", "NEXT", "LATEST")
+
 	for _, s := range list {
 		when := "daily at " + cmp.Or(s.At, "00:00")
 		if every := durationText(s.EverySeconds); s.EverySeconds != 0 && every != "1d" {
@@ -97,12 +118,15 @@ func showSchedules(p *output.Printer, list []api.Schedule) {
 		if len(s.Days) > 0 {
 			when = strings.Join(s.Days, ",") + " " + strings.TrimPrefix(when, "daily ")
 		}
+
 		hooks := "no"
 		if s.Consistent {
 			hooks = "yes"
 		}
+
 		p.Row(s.Group, s.Name, strings.TrimSpace(when+" "+s.Zone), durationText(s.ExpireSeconds), hooks, output.Time(s.Next), output.OrDash(s.Last))
 	}
+
 	for _, s := range list {
 		if s.Error != "" {
 			p.Line("schedule %s of group %s has failed: %s", s.Name, s.Group, s.Error)

@@ -19,14 +19,18 @@ import (
 // SnapshotCommand returns weir snapshot.
 func SnapshotCommand() *cobra.Command {
 	r := &cli.Remote{}
+
 	c := &cobra.Command{
-		Use: "snapshot", Short: "Manage recovery points and snapshots, and restore files from them",
+		Use:   "snapshot",
+		Short: "Manage recovery points and snapshots, and restore files from them",
 		Long: "A snapshot is a named recovery point of the whole group that the volume belongs to. Hosts can attach it read-only, as\n" +
 			"the NBD export or iSCSI target VOLUME@NAME. For an unnamed point, use its number from the column END: VOLUME@END.\n\n" +
 			"If several gateways have a volume with the same name, write GATEWAY/VOLUME. For a point of a group that the volume has\n" +
 			"left, write GROUP/VOLUME.",
 	}
+
 	r.AddFlags(c)
+
 	c.AddCommand(diffCommand(r), listFilesCommand(r), getFileCommand(r),
 		createSnapshotCommand(r),
 		listSnapshotsCommand(r),
@@ -38,12 +42,16 @@ func SnapshotCommand() *cobra.Command {
 		scheduleCommand(r),
 		deleteSnapshotCommand(r),
 	)
+
 	return c
 }
 
 func createSnapshotCommand(r *cli.Remote) *cobra.Command {
 	consistent := false
-	c := &cobra.Command{Use: "create VOLUME@NAME", Short: "Create a snapshot of the present content, and wait until it is committed", Args: cobra.ExactArgs(1),
+	c := &cobra.Command{
+		Use:   "create VOLUME@NAME",
+		Short: "Create a snapshot of the present content, and wait until it is committed",
+		Args:  cobra.ExactArgs(1),
 		Long: "With --consistent, the gateway runs DATA/hooks/freeze before it takes the snapshot and DATA/hooks/thaw afterwards. These\n" +
 			"programs pause and resume the applications that write to the volumes.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Snapshot, error) {
@@ -54,9 +62,13 @@ func createSnapshotCommand(r *cli.Remote) *cobra.Command {
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer b.Close()
 			defer showCommitProgress(c.Context(), d, []string{at.Group}, b)()
-			return client.Do(c.Context(), d, calls.CreateSnapshot, calls.ToGroup[api.SnapshotCreate]{Group: at.Group,
-				Body: api.SnapshotCreate{Name: at.Point, Consistent: consistent, ExpireSeconds: expireSeconds(c)}})
-		}, func(p *output.Printer, s api.Snapshot) { showSnapshots(p, []api.Snapshot{s}) })}
+			return client.Do(c.Context(), d, calls.CreateSnapshot, calls.ToGroup[api.SnapshotCreate]{
+				Group: at.Group,
+				Body:  api.SnapshotCreate{Name: at.Point, Consistent: consistent, ExpireSeconds: expireSeconds(c)},
+			})
+		}, func(p *output.Printer, s api.Snapshot) { showSnapshots(p, []api.Snapshot{s}) }),
+	}
+
 	c.Flags().BoolVar(&consistent, "consistent", false, "pause the applications with the hooks freeze and thaw")
 	addExpireFlag(c, "delete the snapshot after this time, such as 30d (default: never)")
 	c.Example = "  weir snapshot create web@noon\n  weir snapshot create --group shop,billing noon"
@@ -68,12 +80,15 @@ func showSnapshots(p *output.Printer, list []api.Snapshot) {
 		p.Line("no point yet; points appear as epochs are committed")
 		return
 	}
+
 	p.Row("GROUP", "NAME", "END", "TIME", "KEPT BY", "VOLUMES")
+
 	for _, s := range list {
 		name := s.Name
 		if name == "" {
 			name = "-"
 		}
+
 		switch {
 		case s.Lost:
 			name += " (lost)"
@@ -84,6 +99,7 @@ func showSnapshots(p *output.Printer, list []api.Snapshot) {
 		case s.Suspect:
 			name += " (suspect)"
 		}
+
 		var volumes []string
 		for _, v := range s.Volumes {
 			if v.Earlier {
@@ -91,6 +107,7 @@ func showSnapshots(p *output.Printer, list []api.Snapshot) {
 			}
 			volumes = append(volumes, v.Name)
 		}
+
 		p.Row(s.Group, name, s.Point.End, output.Time(s.Time), keptBy(s), strings.Join(volumes, ", "))
 	}
 }
@@ -116,9 +133,15 @@ type listFlags struct {
 
 func listSnapshotsCommand(r *cli.Remote) *cobra.Command {
 	l := &listFlags{}
-	c := &cobra.Command{Use: "list [VOLUME]", Short: "List points, newest first", Args: cobra.MaximumNArgs(1), RunE: cli.Call(r, l.run, showSnapshots),
+	c := &cobra.Command{
+		Use:   "list [VOLUME]",
+		Short: "List points, newest first",
+		Args:  cobra.MaximumNArgs(1),
+		RunE:  cli.Call(r, l.run, showSnapshots),
 		Long: "With VOLUME, lists only the points that contain a volume with this name. Without --limit, the list of a group ends at about\n" +
-			"250,000 points times volumes. The standard error then says how to continue."}
+			"250,000 points times volumes. The standard error then says how to continue.",
+	}
+
 	c.Flags().Uint32Var(&l.limit, "limit", 0, "at most `N` points of a group")
 	c.Flags().Uint64Var(&l.before, "before", 0, "continue with the points before the one with this `NUMBER`")
 	return withMomentForm(c, "list the points of these `GROUPS`; with a NAME instead of VOLUME, the parts of that common snapshot", listMoment(r, l))
@@ -142,9 +165,15 @@ func (l *listFlags) ofGroups(c *cobra.Command, d *client.Client, groups []string
 	if err != nil {
 		return nil, err
 	}
+
 	var errs []error
 	for _, group := range groups {
-		list, more, err := lookup.PointQuery{Limit: l.limit, Before: l.before, Budget: lookup.DefaultBudget, Volume: l.volume}.Fetch(c.Context(), d, group)
+		list, more, err := lookup.PointQuery{
+			Limit:  l.limit,
+			Before: l.before,
+			Budget: lookup.DefaultBudget,
+			Volume: l.volume,
+		}.Fetch(c.Context(), d, group)
 		if err != nil {
 			g, _ := st.Group(group)
 			if len(groups) == 1 || g.CutOff || c.Context().Err() != nil { // no other group would succeed
@@ -153,11 +182,13 @@ func (l *listFlags) ofGroups(c *cobra.Command, d *client.Client, groups []string
 			errs = append(errs, fmt.Errorf("group %s: %w", cmp.Or(g.Name, group), err))
 			continue
 		}
+
 		if all = append(all, list...); more {
 			last := list[len(list)-1]
 			fmt.Fprintf(c.ErrOrStderr(), "group %s has older points: continue with --before %d\n", last.Group, last.Number)
 		}
 	}
+
 	lookup.MarkEarlier(st, all)
 	return all, partial.Join(errs...)
 }
@@ -170,9 +201,11 @@ func groupsToList(c *cobra.Command, d *client.Client, args []string) (groups []s
 		}
 		return lookup.GroupsToList(c.Context(), d, args[0], group)
 	}
+
 	st, err := d.Status(c.Context())
 	for _, g := range st.Groups {
 		groups = append(groups, g.ID)
 	}
+
 	return groups, err
 }

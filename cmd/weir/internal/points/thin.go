@@ -19,7 +19,9 @@ func thinCommand(r *cli.Remote) *cobra.Command {
 	var in api.ThinRequest
 	var yes bool
 	c := &cobra.Command{
-		Use: "thin MACHINE", Short: "Free space on the nodes by keeping only one recovery point per day of a machine", Args: cobra.ExactArgs(1),
+		Use:   "thin MACHINE",
+		Short: "Free space on the nodes by keeping only one recovery point per day of a machine",
+		Args:  cobra.ExactArgs(1),
 		Long: "Run it as root on a provider node. MACHINE can also be GATEWAY/GROUP. The command deletes points once, even if the minimum\n" +
 			"retention has locked them. It changes neither the retention rule nor the points of other machines.\n\n" +
 			"Snapshots, the newest readable point, points in use, and those that weir group lock has locked stay. Days are in UTC.",
@@ -36,6 +38,7 @@ func thinCommand(r *cli.Remote) *cobra.Command {
 			return d.ThinPoints(c.Context(), args[0], in)
 		}, func(p *output.Printer, t api.Thinned) { showThinned(p, t, in.DryRun) }),
 	}
+
 	f := c.Flags()
 	f.Uint32Var(&in.Days, "days", 0, "keep a point of only the newest `N` days that have points (default: of every day)")
 	f.BoolVar(&in.DryRun, "dry-run", false, "only show which recovery points would stay")
@@ -60,6 +63,7 @@ func showThinned(p *output.Printer, t api.Thinned, preview bool) {
 	default:
 		p.Line("%d recovery points of %s were deleted; the nodes free their space in the background", t.Deleted, t.Group)
 	}
+
 	if t.OwnLock > 0 {
 		render.Advice(p, "", api.Step(fmt.Sprintf("its own lock keeps %d more; to remove that lock, run", t.OwnLock),
 			"weir group lock "+shell.Word(t.Group)+" none --shorten"))

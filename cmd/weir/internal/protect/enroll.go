@@ -15,7 +15,10 @@ func enrollCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var in api.EnrollmentRequest
 	var settings startFlags
-	c := &cobra.Command{Use: "enroll NAME", Short: "Print the command that protects a Linux server", Args: cobra.ExactArgs(1),
+	c := &cobra.Command{
+		Use:   "enroll NAME",
+		Short: "Print the command that protects a Linux server",
+		Args:  cobra.ExactArgs(1),
 		Long: "The command contains a token that permits only copying the disks of machine NAME, and the fingerprint by which the server\n" +
 			"recognizes this gateway. Enrolling a machine again revokes its earlier token.",
 		Example: "  weir protect enroll db\n  weir protect enroll db --gateway 192.0.2.10:8480 --standby /srv/standby",
@@ -33,7 +36,9 @@ func enrollCommand() *cobra.Command {
 			return e, err
 		}, func(p *output.Printer, e api.Enrollment) {
 			p.Line("Copy this program to server %s, and run this there. It contains a secret, and is not shown again.\n  %s", e.Machine, e.Command)
-		})}
+		}),
+	}
+
 	c.Flags().StringVar(&in.Gateway, "gateway", "", "`HOST:PORT` or https URL at which the server reaches the admin port; by default the port's own address")
 	settings.AddFlags(c)
 	return cli.WithRemoteFlags(r, c)

@@ -43,7 +43,8 @@ func (s *startFlags) Check() error {
 	return nil
 }
 
-// AddStandby asks for the standby disks of a protected machine if --standby is set, and returns its status.
+// AddStandby asks for the standby disks of a protected machine if --standby is set, and returns its
+// status.
 func (s *startFlags) AddStandby(ctx context.Context, d *client.Client, p api.Protection) (api.Protection, error) {
 	if s.Standby.Directory == "" {
 		return p, nil

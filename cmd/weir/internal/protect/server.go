@@ -28,14 +28,20 @@ type serverFlags struct {
 // serverCommand returns weir protect server.
 func serverCommand() *cobra.Command {
 	var f serverFlags
-	c := &cobra.Command{Use: "server NAME", Short: "Protect the Linux server on which this command runs", Args: f.checkArgs, RunE: f.execute,
+	c := &cobra.Command{
+		Use:   "server NAME",
+		Short: "Protect the Linux server on which this command runs",
+		Args:  f.checkArgs,
+		RunE:  f.execute,
 		Long: "Run this as root on the server. It installs an agent that copies the server's disks to a gateway while the server keeps running.\n" +
 			"To get the complete command, run weir protect enroll NAME at the gateway. Run it again to change a setting or to add a disk;\n" +
 			"the settings that you leave out are kept.",
 		Example: "  weir protect server --check\n  weir protect server --prepare\n" +
 			"  weir protect server db --gateway https://gateway:8480 --token-file token --ca ca.crt\n" +
 			"  weir protect server db --max-pause 1s\n  weir protect server --remove",
-		ValidArgsFunction: cobra.NoFileCompletions}
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+
 	s := c.Flags()
 	s.StringVar(&f.given.Gateway, "gateway", "", "https `URL` of the gateway's admin port")
 	s.StringVar(&f.tokenFile, "token-file", "", "`FILE` with the token from weir protect enroll, or - for the standard input (or WEIR_TOKEN)")
@@ -75,6 +81,7 @@ func (f *serverFlags) checkArgs(c *cobra.Command, args []string) error {
 		}
 		return nil
 	}
+
 	return cobra.ExactArgs(1)(c, args)
 }
 
@@ -119,10 +126,12 @@ func (f *serverFlags) execute(c *cobra.Command, args []string) error {
 			p.Line("\nThis server can be protected.")
 		})
 	}
+
 	settings, err := f.settings(c, args[0])
 	if err != nil {
 		return err
 	}
+
 	installed, err := server.Install(ctx, settings, f.disks)
 	if err != nil {
 		return f.refused(c, installed.Report, err)
@@ -144,16 +153,20 @@ func (f *serverFlags) settings(c *cobra.Command, machine string) (server.Setting
 	if err != nil {
 		return s, err
 	}
+
 	given := c.Flags().Changed
 	s.Machine, s.Every = machine, f.given.Every
+
 	if given("gateway") {
 		if s.Gateway, s.Fingerprint, s.Certificate = f.given.Gateway, "", ""; !strings.Contains(s.Gateway, "://") {
 			s.Gateway = "https://" + s.Gateway
 		}
 	}
+
 	if given("fingerprint") {
 		s.Fingerprint, s.Certificate = f.given.Fingerprint, ""
 	}
+
 	if given("ca") {
 		pem, err := textfile.Read(f.ca)
 		if err != nil {
@@ -161,12 +174,14 @@ func (f *serverFlags) settings(c *cobra.Command, machine string) (server.Setting
 		}
 		s.Fingerprint, s.Certificate = "", string(pem)
 	}
+
 	if given("max-pause") {
 		s.MaxPause = f.given.MaxPause
 	}
 	if given("compare-every") {
 		s.CompareEvery = f.given.CompareEvery
 	}
+
 	switch f.tokenFile {
 	case "":
 		s.Token = cmp.Or(s.Token, textfile.EnvToken("WEIR_TOKEN"))
@@ -178,6 +193,7 @@ func (f *serverFlags) settings(c *cobra.Command, machine string) (server.Setting
 	default:
 		s.Token, err = textfile.ReadToken(f.tokenFile)
 	}
+
 	if err != nil {
 		return s, fmt.Errorf("%w: --token-file: %w", exit.ErrUsage, err)
 	}

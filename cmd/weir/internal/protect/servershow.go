@@ -21,8 +21,10 @@ func showReport(p *output.Printer, r server.Report) {
 	if r.Prepared {
 		p.Row("prepared", "yes")
 	}
+
 	p.Line("")
 	p.Row("DISK", "SIZE", "MOUNTS", "PROTECTED")
+
 	for _, d := range r.Disks {
 		state := "-"
 		if d.Protected {
@@ -32,6 +34,7 @@ func showReport(p *output.Printer, r server.Report) {
 		}
 		p.Row(d.Device, output.Size(d.Size), output.OrDash(strings.Join(d.Mounts, " ")), state)
 	}
+
 	for _, w := range r.Warnings {
 		p.Line("\nWarning: %s", w)
 	}
@@ -59,6 +62,7 @@ func showRemoved(p *output.Printer, r server.Removed) {
 	default:
 		p.Line("The agent is removed, and machine %s is no longer protected. Its recovery points and standby disks are kept.", r.Machine)
 	}
+
 	if r.Prepared && !r.Copy {
 		p.Line("The files that let a copy boot remain. To remove them too, run:\n  weir protect server --unprepare")
 	}
@@ -68,20 +72,25 @@ func showPrepared(p *output.Printer, r server.Prepared) {
 	for _, path := range r.Files {
 		p.Row("installed", path)
 	}
+
 	for _, image := range r.Rebuilt {
 		p.Line("rebuilt\t%s; the original is %s", image.Path, image.Original)
 	}
+
 	p.Line("")
 	p.Row("NAME", "IN THE COPY")
 	for _, d := range r.Disks {
 		p.Row(d.Name, "the virtio disk with the serial number "+d.Serial)
 	}
+
 	for _, c := range r.Cards {
 		p.Row(c.Name, "the virtio card with the address "+c.MAC)
 	}
+
 	for _, w := range r.Warnings {
 		p.Line("\nWarning: %s", w)
 	}
+
 	p.Line("\nThis server is prepared. Recovery points from before now are not. To undo it, run:\n  weir protect server --unprepare")
 }
 

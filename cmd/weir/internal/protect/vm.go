@@ -31,12 +31,17 @@ type vmOptions struct {
 func vmCommand() *cobra.Command {
 	var o vmOptions
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "vm [NAME]", Short: "Protect a QEMU virtual machine on the gateway's host while it runs", Args: cobra.MaximumNArgs(1),
+
+	c := &cobra.Command{
+		Use:   "vm [NAME]",
+		Short: "Protect a QEMU virtual machine on the gateway's host while it runs",
+		Args:  cobra.MaximumNArgs(1),
 		Long: "The gateway copies the VM's disks, and then sends what has changed at every interval. The VM keeps running on its own\n" +
 			"disks. Protection continues across restarts of the gateway and of the VM, until weir protect stop.\n\n" +
 			"To change the settings, run the command again with all the flags that you want. All paths are on the gateway's host.",
 		Example: "  weir protect vm web\n  weir protect vm --all --every 5m --standby /srv/standby\n  weir protect vm db --qmp /run/db/weir.qmp",
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := o.complete(args); err != nil {
 			return err
@@ -44,6 +49,7 @@ func vmCommand() *cobra.Command {
 		if o.request.Adopt && !c.Flags().Changed("every") {
 			o.request.Every = 0
 		}
+
 		return r.Do(func(d *client.Client) error {
 			result, err := o.protect(c, d)
 			if err == nil {
@@ -57,6 +63,7 @@ func vmCommand() *cobra.Command {
 			return err
 		})
 	}
+
 	f := c.Flags()
 	f.BoolVar(&o.request.All, "all", false, "protect every VM that libvirt knows now or later, except those that are or were protected")
 	f.BoolVar(&o.request.Adopt, "adopt", false, "continue the machine that the cluster has for this VM, with its recovery points and settings")
@@ -82,15 +89,18 @@ func (o *vmOptions) complete(args []string) (err error) {
 	case len(args) == 1:
 		o.request.Name = args[0]
 	}
+
 	if err := o.common.Check(); err != nil {
 		return err
 	}
+
 	o.request.Every, o.request.Reuse, o.request.Scratch = o.common.Every.Seconds(), o.common.Reuse, o.scratch
 	o.request.Exclude, o.request.CompareEvery = strings.Join(o.exclude, ","), o.compareEvery.Seconds()
 	if i := strings.LastIndex(o.scratch, ":"); i > strings.LastIndex(o.scratch, "/") {
 		o.request.Scratch = o.scratch[:i]
 		o.request.ScratchLimit, err = cli.ParseSize(o.scratch[i+1:])
 	}
+
 	return err
 }
 
@@ -103,10 +113,12 @@ func (o *vmOptions) protect(c *cobra.Command, d *client.Client) (api.VMProtectRe
 			return result, err
 		}
 	}
+
 	result, err := client.Do(c.Context(), d, calls.ProtectVMs, calls.With[api.VMProtect]{Body: o.request})
 	for i := 0; i < len(result.Items) && err == nil; i++ {
 		result.Items[i], err = o.common.AddStandby(c.Context(), d, result.Items[i])
 	}
+
 	return result, err
 }
 
@@ -122,14 +134,17 @@ func (o *vmOptions) show(p *output.Printer, result api.VMProtectResult) {
 			p.Line("Local copy: %s.", render.LocalCopy(m.LocalCopy))
 		}
 	}
+
 	for _, s := range result.Skipped {
 		p.Line("Skipped VM %s: %s", s.Name, s.Reason)
 	}
+
 	if o.request.Freeze {
 		p.Line("On Windows, each freeze counts as a full backup, which breaks the differential backups of SQL Server.")
 		p.Line("To prevent that, run this in each Windows guest, and again after each update of its agent:")
 		p.Line(`  reg add "HKLM\SYSTEM\CurrentControlSet\Services\QEMU Guest Agent VSS Provider" /v VssOption /t REG_DWORD /d 5 /f`)
 	}
+
 	switch {
 	case len(result.Items) == 1:
 		render.Advice(p, "", api.Step("To follow its progress", "weir protect show "+shell.Word(result.Items[0].Machine)+" --watch"))

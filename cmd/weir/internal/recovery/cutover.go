@@ -15,8 +15,10 @@ import (
 
 func cutoverCommand(r *cli.Remote) *cobra.Command {
 	var yes bool
-	c := &cobra.Command{Use: "cutover [GROUP]", Short: "Fence the group at the source, and release its disks to the destination",
-		Args: cobra.MaximumNArgs(1),
+	c := &cobra.Command{
+		Use:   "cutover [GROUP]",
+		Short: "Fence the group at the source, and release its disks to the destination",
+		Args:  cobra.MaximumNArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Migration, error) {
 			group, err := lookup.Group(c, d, args)
 			if err != nil {
@@ -25,19 +27,24 @@ func cutoverCommand(r *cli.Remote) *cobra.Command {
 			if !yes && !confirmHosts(c, d, group) {
 				return api.Migration{}, errors.New("the cutover was not started")
 			}
+
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			m, err := d.Cutover(c.Context(), group, b.Report)
 			b.Close()
+
 			if len(m.Hosts) > 0 {
 				r.Warn(c, "warning: "+api.DescribeHosts(m.Hosts)+". Data that a host had only in its cache is not at the destination.")
 			}
 			return m, err
-		}, showMigration)}
+		}, showMigration),
+	}
+
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask if hosts are still attached")
 	return c
 }
 
-// confirmHosts names the attached hosts at a terminal, and reports whether the cutover should start.
+// confirmHosts names the attached hosts at a terminal, and reports whether the cutover should
+// start.
 func confirmHosts(c *cobra.Command, d *client.Client, group string) bool {
 	if !cli.AtTerminal(c) {
 		return true

@@ -42,7 +42,10 @@ type machineText struct {
 
 func domainCommand(r *cli.Remote) *cobra.Command {
 	var o domainOptions
-	c := &cobra.Command{Use: "domain [GROUP]", Short: "Print the machine for the destination, for libvirt, QEMU or Proxmox VE", Args: cobra.MaximumNArgs(1),
+	c := &cobra.Command{
+		Use:   "domain [GROUP]",
+		Short: "Print the machine for the destination, for libvirt, QEMU or Proxmox VE",
+		Args:  cobra.MaximumNArgs(1),
 		Long: "The machine has the hardware that weir group machine shows, and the standby disks of the migration. After an instant\n" +
 			"cutover, it gets the served volumes until their disks are complete. With --clone, it gets the volumes of a clone that\n" +
 			"this daemon serves, for example for a drill. Paths are those on the node that has the disk.\n\n" +
@@ -55,6 +58,7 @@ func domainCommand(r *cli.Remote) *cobra.Command {
 				if err != nil {
 					return err
 				}
+
 				text, err := o.describe(c, to)
 				if err != nil {
 					return err
@@ -62,16 +66,21 @@ func domainCommand(r *cli.Remote) *cobra.Command {
 				if r.JSON {
 					return r.Print(c, text, nil)
 				}
+
 				for _, note := range text.Notes {
 					fmt.Fprintln(c.ErrOrStderr(), "# note: "+output.OneLine(note))
 				}
+
 				for _, command := range text.OverlayCommands {
 					fmt.Fprintln(c.ErrOrStderr(), command)
 				}
+
 				_, err = fmt.Fprintln(c.OutOrStdout(), text.XML+text.CommandLine+text.Proxmox)
 				return err
 			})
-		}}
+		},
+	}
+
 	f := c.Flags()
 	f.StringVar(&o.name, "name", "weir", "`NAME` of the machine")
 	f.Var(&o.memory, "memory", "memory of the machine, instead of that in its definition")
@@ -86,15 +95,24 @@ func domainCommand(r *cli.Remote) *cobra.Command {
 	f.StringVar(&o.failover, "failover", "", "on a node: use the disks of `GATEWAY/GROUP`, which was failed over")
 	f.StringVar(&o.overlay, "overlay", "", "write to qcow2 overlays in `DIR`, so that the disks stay as they were at the cutover")
 	c.MarkFlagsMutuallyExclusive("clone", "failover")
+
 	for _, other := range []string{"qemu", "overlay", "network", "no-kvm"} {
 		c.MarkFlagsMutuallyExclusive("proxmox", other)
 	}
+
 	return c
 }
 
 // describe returns the machine in the requested form.
 func (o *domainOptions) describe(c *cobra.Command, to destination) (out machineText, err error) {
-	m := hostconfig.Machine{Name: o.name, Definition: to.definition, Disks: to.disks, Emulated: o.emulated, OverlayDir: o.overlay}
+	m := hostconfig.Machine{
+		Name:       o.name,
+		Definition: to.definition,
+		Disks:      to.disks,
+		Emulated:   o.emulated,
+		OverlayDir: o.overlay,
+	}
+
 	if c.Flags().Changed("memory") {
 		m.Definition.MemoryBytes = int64(o.memory)
 	}
@@ -107,7 +125,9 @@ func (o *domainOptions) describe(c *cobra.Command, to destination) (out machineT
 	if m.Networks, out.Notes, err = o.connect(m.Definition.NICs); err != nil {
 		return out, err
 	}
+
 	out.Notes, out.OverlayCommands = append(to.notes, out.Notes...), m.OverlayCommands()
+
 	switch {
 	case o.qemu:
 		out.CommandLine, err = m.CommandLine()
@@ -120,13 +140,15 @@ func (o *domainOptions) describe(c *cobra.Command, to destination) (out machineT
 	default:
 		out.XML, err = m.DomainXML()
 	}
+
 	if errors.Is(err, hostconfig.ErrRelativePath) {
 		err = fmt.Errorf("%w: %w", exit.ErrUsage, err)
 	}
 	return out, err
 }
 
-// connect chooses the network of each interface. Only the flags do that, and never the name in the definition.
+// connect chooses the network of each interface. Only the flags do that, and never the name in the
+// definition.
 func (o *domainOptions) connect(nics []api.MachineNIC) (networks []hostconfig.Network, notes []string, err error) {
 	mapped := map[string]hostconfig.Network{} // the empty name stands for all other networks
 	for i, flag := range slices.Concat(o.bridges, o.networks) {
@@ -144,6 +166,7 @@ func (o *domainOptions) connect(nics []api.MachineNIC) (networks []hostconfig.Ne
 			mapped[source] = hostconfig.Network{Libvirt: target}
 		}
 	}
+
 	for i, nic := range nics {
 		name := machinedef.NetworkName(nic)
 		n := cmp.Or(mapped[name], mapped[nic.Network], mapped[""])
@@ -154,13 +177,16 @@ func (o *domainOptions) connect(nics []api.MachineNIC) (networks []hostconfig.Ne
 			}
 			n.Unplugged = o.clone != "" && nic.MAC != ""
 		}
+
 		switch flag := "--bridge " + shell.Word(strings.TrimPrefix(name+"=BRIDGE", "=")); {
 		case n.Unplugged:
 			notes = append(notes, fmt.Sprintf("interface %d has the MAC address of the original, and is disconnected; to connect it, add %s", i+1, flag))
 		case !ok && name != "" && name != n.Libvirt+n.Bridge:
 			notes = append(notes, fmt.Sprintf("interface %d was on the network %q, and is connected to %s; to change that, add %s", i+1, name, n.Libvirt+n.Bridge, flag))
 		}
+
 		networks = append(networks, n)
 	}
+
 	return networks, notes, nil
 }

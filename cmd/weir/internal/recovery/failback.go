@@ -27,7 +27,9 @@ type failbackFlags struct {
 func failbackCommand(r *cli.Remote) *cobra.Command {
 	var in failbackFlags
 	c := &cobra.Command{
-		Use: "failback [GROUP]", Short: "Bring back a group that has moved away, with everything that was written there", Args: cobra.MaximumNArgs(1),
+		Use:   "failback [GROUP]",
+		Short: "Bring back a group that has moved away, with everything that was written there",
+		Args:  cobra.MaximumNArgs(1),
 		Long: "Run this on the gateway that the group came from. While the other gateway keeps serving the group, this one fetches the\n" +
 			"blocks that differ from the newest recovery point, and then keeps itself up to date.\n\n" +
 			"With --from, the command then has the other gateway hand the group over. Otherwise, run weir migrate start --handover\n" +
@@ -44,6 +46,7 @@ func failbackCommand(r *cli.Remote) *cobra.Command {
 			return in.run(c, r, d, group)
 		}, showFailback),
 	}
+
 	f := c.Flags()
 	f.StringVar(&in.from, "from", "", "`CONTEXT` or address of the gateway that has the group; it hands the group over when this one has caught up")
 	f.BoolVar(&in.lost, "lost", false, "the gateway that has the group is gone: use the newest recovery point, and lose its unsent writes")
@@ -63,6 +66,7 @@ func (in failbackFlags) run(c *cobra.Command, r *cli.Remote, d *client.Client, g
 	case in.stop:
 		return workflow.FailbackResult{}, d.StopFailback(ctx, group)
 	}
+
 	opt := workflow.FailbackOptions{Lost: in.lost}
 	if in.from != "" {
 		source, err := connectSource(ctx, r, in.from)
@@ -71,18 +75,22 @@ func (in failbackFlags) run(c *cobra.Command, r *cli.Remote, d *client.Client, g
 		}
 		opt.Source = source
 	}
+
 	failback, err := workflow.StartFailback(ctx, d, group, opt)
 	if err != nil {
 		return workflow.FailbackResult{}, err
 	}
+
 	if in.background {
 		state := failback.State()
 		return workflow.FailbackResult{Failback: &state}, nil
 	}
+
 	return awaitFailback(c, r, failback)
 }
 
-// awaitFailback shows the progress of a failback that the gateway drives, and returns when its group is back.
+// awaitFailback shows the progress of a failback that the gateway drives, and returns when its
+// group is back.
 func awaitFailback(c *cobra.Command, r *cli.Remote, failback *workflow.Failback) (workflow.FailbackResult, error) {
 	b := output.NewBar(c.ErrOrStderr(), r.JSON)
 	defer b.Close()
@@ -103,6 +111,7 @@ func connectSource(ctx context.Context, r *cli.Remote, from string) (*client.Cli
 	if err != nil {
 		return nil, err
 	}
+
 	if _, err := d.Status(ctx); err != nil {
 		if p := (*api.Problem)(nil); errors.As(err, &p) && errors.Is(p, api.ErrUnauthorized) {
 			p.Action = loginAdvice
@@ -111,6 +120,7 @@ func connectSource(ctx context.Context, r *cli.Remote, from string) (*client.Cli
 		}
 		return nil, fmt.Errorf("gateway %s, which is to hand the group over: %w", from, err)
 	}
+
 	return d, nil
 }
 
@@ -129,6 +139,7 @@ func showFailback(p *output.Printer, d workflow.FailbackResult) {
 			p.Line("  the latest of %d rounds took %.1f s; the handover would take about as long, plus the hooks", f.Rounds, f.Round)
 		}
 	}
+
 	if d.Group != nil {
 		render.GroupDetails(p, *d.Group)
 	}

@@ -12,16 +12,19 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// takeFromLost is weir failback --lost. After the confirmation, the gateway takes the groups back by itself, and the command only waits.
+// takeFromLost is weir failback --lost. After the confirmation, the gateway takes the groups back
+// by itself, and the command only waits.
 func (b *vmFailback) takeFromLost(c *cobra.Command, d *client.Client) error {
 	before, err := d.Status(c.Context())
 	if err != nil {
 		return err
 	}
+
 	run, err := b.request(c, d)
 	if err != nil {
 		return err
 	}
+
 	if !b.dryRun {
 		for i, m := range run.Machines {
 			failback, err := workflow.JoinFailback(d, before, m.Name)
@@ -35,6 +38,7 @@ func (b *vmFailback) takeFromLost(c *cobra.Command, d *client.Client) error {
 		}
 		run.Stage, run.Ended = api.StageDone, time.Now().UTC()
 	}
+
 	return b.remote.Print(c, run, func(p *output.Printer) {
 		if !b.dryRun {
 			showFailbackRun(p, run)

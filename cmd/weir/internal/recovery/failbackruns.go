@@ -31,7 +31,10 @@ type vmFailback struct {
 // FailbackCommand returns weir failback.
 func FailbackCommand() *cobra.Command {
 	var b vmFailback
-	c := &cobra.Command{Use: "failback [MACHINE]", Short: "Return failed-over VMs and attached volumes to their home site", Args: cobra.MaximumNArgs(1),
+	c := &cobra.Command{
+		Use:   "failback [MACHINE]",
+		Short: "Return failed-over VMs and attached volumes to their home site",
+		Args:  cobra.MaximumNArgs(1),
 		Long: "Run this on a provider node, and then on the gateway of each home host, where it authorizes overwriting the VMs. Weir copies\n" +
 			"the differences while the machines run, shuts them down, and starts them at home. The command returns when the failback has\n" +
 			"ended or needs another command. If it is interrupted, the failback continues. Without a machine or a plan, it lists the failbacks.\n\n" +
@@ -44,7 +47,9 @@ func FailbackCommand() *cobra.Command {
 				return err
 			}
 			return b.remote.Do(func(d *client.Client) error { return b.run(c, d) })
-		}}
+		},
+	}
+
 	b.remote.AddFlags(c)
 	f := c.Flags()
 	f.StringVar(&b.in.Plan, "plan", "", "all VMs and volumes of the recovery `PLAN` that are at the standby site")
@@ -80,6 +85,7 @@ func (b *vmFailback) check(c *cobra.Command) error {
 	case b.undo:
 		b.in.Reclaim = api.ReclaimUndo
 	}
+
 	return nil
 }
 
@@ -87,6 +93,7 @@ func (b *vmFailback) run(c *cobra.Command, d *client.Client) (err error) {
 	if b.in.Machine != "" {
 		b.in.Machine = lookup.RecordedMachine(c.Context(), d, b.in.Machine)
 	}
+
 	var run api.FailbackRun
 	switch {
 	case b.in.FailbackScope == api.FailbackScope{}:
@@ -100,14 +107,17 @@ func (b *vmFailback) run(c *cobra.Command, d *client.Client) (err error) {
 	default:
 		run, err = b.request(c, d)
 	}
+
 	follows := !b.status && !b.dryRun
 	if err == nil && follows {
 		b.in.FailbackScope = run.FailbackScope
 		run, err = b.follow(c, d, run)
 	}
+
 	if err == nil {
 		err = b.remote.Print(c, run, func(p *output.Printer) { showFailbackRun(p, run) })
 	}
+
 	switch {
 	case err != nil || !follows:
 		return err
@@ -125,6 +135,7 @@ func (b *vmFailback) run(c *cobra.Command, d *client.Client) (err error) {
 	case len(run.LeftOut()) > 0 && !b.cancel:
 		return api.Advise(errors.New("some machines are still at the standby site"), "%s", api.Step("remove the cause, and run at node "+run.Node, run.Command()))
 	}
+
 	return nil
 }
 
@@ -133,6 +144,7 @@ func (b *vmFailback) list(c *cobra.Command, d *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	return b.remote.Print(c, list, func(p *output.Printer) {
 		if len(list.Items) == 0 {
 			render.Advice(p, "", api.Step("there is no failback; to start one, run at a provider node", "weir failback --plan PLAN"))
@@ -159,11 +171,13 @@ func (b *vmFailback) request(c *cobra.Command, d *client.Client) (api.FailbackRu
 			return api.FailbackRun{}, cmp.Or(err, fmt.Errorf("%w: --dry-run is for a gateway; the command at a node changes no machine by itself", exit.ErrUsage))
 		}
 	}
+
 	in := calls.With[api.FailbackRequest]{Body: b.in}
 	run, err := client.Do(c.Context(), d, calls.RequestFailback, in)
 	if err != nil || run.Confirmation == "" || b.dryRun {
 		return run, err
 	}
+
 	if !b.remote.JSON || !b.yes {
 		for _, effect := range run.Effects {
 			for line := range strings.SplitSeq(effect, "\n") {
@@ -171,9 +185,11 @@ func (b *vmFailback) request(c *cobra.Command, d *client.Client) (api.FailbackRu
 			}
 		}
 	}
+
 	if !b.yes && !(cli.AtTerminal(c) && cli.Confirmed(c, "Authorize this?")) {
 		return run, api.Advise(fmt.Errorf("%w: the failback was not authorized, and nothing was changed", exit.ErrUsage), "to authorize it, add --yes")
 	}
+
 	in.Body.Authorize = run.Confirmation
 	return client.Do(c.Context(), d, calls.RequestFailback, in)
 }
@@ -187,6 +203,7 @@ const (
 func (b *vmFailback) follow(c *cobra.Command, d *client.Client, run api.FailbackRun) (api.FailbackRun, error) {
 	bar := output.NewBar(c.ErrOrStderr(), b.remote.JSON)
 	defer bar.Close()
+
 	var err error
 	var shown bool // the reason for the present wait
 	for healthy := time.Now(); run.Ended.IsZero() && run.Action == "" && time.Since(healthy) < failbackPatience; {
@@ -200,20 +217,24 @@ func (b *vmFailback) follow(c *cobra.Command, d *client.Client, run api.Failback
 			shown = true
 			fmt.Fprintln(c.ErrOrStderr(), output.Escape(headline(run), "\n"))
 		}
+
 		if err == nil && progress.Waiting == "" {
 			healthy = time.Now()
 		}
+
 		select {
 		case <-c.Context().Done():
 			return run, c.Context().Err()
 		case <-time.After(failbackPoll):
 		}
+
 		var next api.FailbackRun
 		if next, err = b.latest(c, d); err == nil {
 			next.Notes = run.Notes
 			run = next
 		}
 	}
+
 	return run, err
 }
 
@@ -227,6 +248,7 @@ func showFailbackRun(p *output.Printer, run api.FailbackRun) {
 	render.Advice(p, "  do: ", run.Advice())
 	p.Line("")
 	p.Row("MACHINE", "HOME", "TASK")
+
 	for _, m := range run.Machines {
 		task := cmp.Or(m.Progress.What, "-")
 		if m.Progress.Total > 0 {
@@ -234,6 +256,7 @@ func showFailbackRun(p *output.Printer, run api.FailbackRun) {
 		}
 		p.Row(m.Name, m.Home, task)
 	}
+
 	notes := slices.Concat(run.Notes, run.Effects, run.HostSteps())
 	for _, m := range run.Machines {
 		if u := m.Unsent; len(u.Files) > 0 {
@@ -246,14 +269,17 @@ func showFailbackRun(p *output.Printer, run api.FailbackRun) {
 			notes = append(notes, m.Name+": "+m.Error)
 		}
 	}
+
 	if run.Downtime > 0 && run.OnlyVolumes() {
 		notes = append(notes, fmt.Sprintf("%.1f s passed between the handover and the opening at home", run.Downtime))
 	} else if run.Downtime > 0 {
 		notes = append(notes, fmt.Sprintf("%.1f s passed between the last shutdown and the first start", run.Downtime))
 	}
+
 	if run.Action != run.Advice() {
 		notes = append(notes, run.Action)
 	}
+
 	for _, note := range notes {
 		if note != "" {
 			p.Line("")

@@ -29,13 +29,16 @@ func FailoverCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var in api.FailoverGroupsRequest
 	var disks []string
+
 	list := cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Failover, error) {
 		return d.Failovers(c.Context())
 	}, showFailovers)
+
 	// One group has its own call, which nodes of earlier releases offer too, and its own JSON.
 	one := cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Failover, error) {
 		b := output.NewBar(c.ErrOrStderr(), r.JSON)
 		defer b.Close()
+
 		if in.At != "" || in.Instant || in.Dir != "" || in.Serve || in.Gateway != "" {
 			done, err := failOver(c, d, in, b.Report)
 			if err != nil {
@@ -43,8 +46,16 @@ func FailoverCommand() *cobra.Command {
 			}
 			return done[0], nil
 		}
-		return d.Failover(c.Context(), api.FailoverRequest{Group: args[0], Disks: in.Disks, Without: in.Without, Force: in.Force, SkipCompare: in.SkipCompare}, b.Report)
+
+		return d.Failover(c.Context(), api.FailoverRequest{
+			Group:       args[0],
+			Disks:       in.Disks,
+			Without:     in.Without,
+			Force:       in.Force,
+			SkipCompare: in.SkipCompare,
+		}, b.Report)
 	}, func(p *output.Printer, f api.Failover) { showFailedOver(p, []api.Failover{f}) })
+
 	several := cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Failover, error) {
 		b := output.NewBar(c.ErrOrStderr(), r.JSON)
 		defer b.Close()
@@ -56,8 +67,11 @@ func FailoverCommand() *cobra.Command {
 			showFailedOver(p, l)
 		}
 	})
+
 	c := &cobra.Command{
-		Use: "failover [GATEWAY/GROUP...]", Short: "Fail over after the source site is lost: start a plan, serve volumes, or prepare standby disks", Args: cobra.ArbitraryArgs,
+		Use:   "failover [GATEWAY/GROUP...]",
+		Short: "Fail over after the source site is lost: start a plan, serve volumes, or prepare standby disks",
+		Args:  cobra.ArbitraryArgs,
 		Long: "Run this on a provider node. Name a recovery plan to start its machines and serve its volumes.\n\n" +
 			"Name a volume, a group or a gateway, and add --serve, to have a gateway of the standby site serve attached volumes.\n" +
 			"The command then prints what each host must do.\n\n" +
@@ -73,11 +87,13 @@ func FailoverCommand() *cobra.Command {
 			if in.Disks, err = cli.ParsePlaces(disks); err != nil {
 				return err
 			}
+
 			if len(args) == 1 && strings.Contains(args[0], "@") {
 				if args[0], in.At, _ = strings.Cut(args[0], "@"); in.At == "" || c.Flags().Changed("at") {
 					return fmt.Errorf("%w: give one point, either as MACHINE@POINT or with --at", exit.ErrUsage)
 				}
 			}
+
 			switch in.Groups = args; {
 			case c.Flags().Changed("at") && in.At == "": // probably an unset variable in a script
 				return fmt.Errorf("%w: --at is empty", exit.ErrUsage)
@@ -88,9 +104,11 @@ func FailoverCommand() *cobra.Command {
 			case len(args) == 1 && !in.DryRun && (strings.Contains(args[0], "/") || uuid.MatchString(args[0])):
 				return one(c, args)
 			}
+
 			return several(c, args)
 		},
 	}
+
 	r.AddFlags(c)
 	f := c.Flags()
 	f.BoolVar(&in.Serve, "serve", false, "have a gateway of the standby site serve the attached volumes, protected again")
@@ -106,7 +124,8 @@ func FailoverCommand() *cobra.Command {
 	return withNames(r, withPlanFailover(r, c, &in), &in)
 }
 
-// failOver makes the request for several groups. Its At may be a time, which is read in this machine's zone.
+// failOver makes the request for several groups. Its At may be a time, which is read in this
+// machine's zone.
 func failOver(c *cobra.Command, d *client.Client, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error) {
 	var badTime error // matters only if no point has this name
 	if in.At != "" {
@@ -116,22 +135,27 @@ func failOver(c *cobra.Command, d *client.Client, in api.FailoverGroupsRequest, 
 		}
 		in.Time, badTime = lookup.Time(st, in.At)
 	}
+
 	if in.Serve && !in.DryRun {
 		if err := requireServing(c, d, in); err != nil {
 			return nil, err
 		}
 	}
+
 	done, err := client.Follow(c.Context(), d, calls.FailoverGroups, in, report)
 	if errors.Is(err, api.ErrNotFound) && badTime != nil && !errors.Is(badTime, pointtime.ErrNoTime) {
 		err = badTime
 	}
+
 	for _, f := range done.Items {
 		reportChoice(c, f.Name, f.Point, f.Journal, in.Time)
 	}
+
 	return done.Items, err
 }
 
-// reportChoice says on the standard error how far a group's point is from the time that has selected it, if there is one.
+// reportChoice says on the standard error how far a group's point is from the time that has
+// selected it, if there is one.
 func reportChoice(c *cobra.Command, group string, p api.Point, journal *api.JournalPoint, asked time.Time) {
 	if asked.IsZero() || p.Time.IsZero() {
 		return
@@ -145,7 +169,8 @@ func reportChoice(c *cobra.Command, group string, p api.Point, journal *api.Jour
 	}
 }
 
-// requireServing refuses a node of an earlier release, which would ignore in.Serve, and fail over the gateway's machines too.
+// requireServing refuses a node of an earlier release, which would ignore in.Serve, and fail over
+// the gateway's machines too.
 func requireServing(c *cobra.Command, d *client.Client, in api.FailoverGroupsRequest) error {
 	in.DryRun = true
 	tried, _ := client.Follow(c.Context(), d, calls.FailoverGroups, in, nil) // the real request reports a refusal
@@ -163,6 +188,7 @@ func showFailovers(p *output.Printer, list []api.Failover) {
 		p.Line("no group has a recovery point yet")
 		return
 	}
+
 	p.Row("GROUP", "GATEWAY", "FAILOVER", "NEWEST POINT", "WITHOUT DISK", "LOST")
 	for _, f := range list {
 		lost := lossText(f)
@@ -171,6 +197,7 @@ func showFailovers(p *output.Printer, list []api.Failover) {
 		}
 		p.Row(f.Name, api.ContactLabel(f.Contact), f.State, pointText(cmp.Or(f.Newest, f.Point)), output.OrDash(strings.Join(f.Lacking, ", ")), lost)
 	}
+
 	for _, f := range list {
 		showUnreadable(p, f)
 		if f.State == api.FailoverFenced && f.Live != nil && len(f.Live.Disks) > 0 {
@@ -215,6 +242,7 @@ func showUnreadable(p *output.Printer, f api.Failover) {
 	if f.Unreadable > 0 {
 		p.Line("  %s has %s, which no provider node could store", f.Name, english.Plural(int(f.Unreadable), "later point", ""))
 	}
+
 	for _, d := range f.Disks {
 		if len(d.Lost) > 0 {
 			p.Line("  WARNING: disk %s of volume %s has wrong data in place of lost blocks:", d.Place, d.Volume)
@@ -223,6 +251,7 @@ func showUnreadable(p *output.Printer, f api.Failover) {
 			p.Line("    lost: %d bytes at %d", r.Len, r.Off)
 		}
 	}
+
 	volume := ""
 	for _, r := range f.LostRanges {
 		if slices.ContainsFunc(f.Disks, func(d api.Disk) bool { return d.Volume == r.Volume }) {
@@ -248,7 +277,9 @@ func showDryRun(p *output.Printer, list []api.Failover) {
 	for i := range plain {
 		plain[i].Clone = nil
 	}
+
 	showFailovers(p, plain)
+
 	for _, f := range list {
 		if f.Served != nil {
 			p.Line("\ngateway %s would serve %s", f.Served.Gateway, f.Served.Home)
@@ -259,6 +290,7 @@ func showDryRun(p *output.Printer, list []api.Failover) {
 			showCloneDisks(p, f.Clone)
 		}
 	}
+
 	p.Line("\nnothing was changed; a failover would fence %s, and no other group", groupsText(list))
 	for _, gateway := range gatewaysOf(slices.DeleteFunc(slices.Clone(list), func(f api.Failover) bool { return !f.NeedsForce() })) {
 		p.Line("gateway %s is not known to be gone, so the failover needs --force", gateway)
@@ -293,28 +325,35 @@ func showReleased(p *output.Printer, list []api.Failover) {
 		if f.Newest.Digest != "" {
 			p.Line("  left out: the points up to %s, which stay at the provider", pointText(f.Newest))
 		}
+
 		p.Line("  lost: %s", lossText(f))
 		showUnreadable(p, f)
 		for _, d := range f.Disks {
 			p.Row("  "+d.Volume, d.Node, d.Place)
 		}
+
 		if f.Clone != nil {
 			showCloneDisks(p, f.Clone)
 		}
+
 		for _, name := range f.Lacking {
 			p.Row("  "+name, "-", "no disk")
 		}
+
 		if len(f.Changed) > 0 {
 			p.Line("  created, deleted or resized since that point: %s; read \"Fail over to an earlier point\" in the manual before you protect the machine again",
 				strings.Join(f.Changed, ", "))
 		}
+
 		if f.Clone != nil {
 			p.Line("  %s", cloneText(f.Clone))
 		}
 		if f.Clone != nil && f.Clone.Total > 0 { // the clone exists
 			release = append(release, "weir clone delete "+shell.Word(f.Clone.Name))
 		}
+
 		start = append(start, f.StartCommand())
+
 		switch f.Kind {
 		case "":
 			serve = append(serve, api.ServeCommand(f.Name))
@@ -325,9 +364,11 @@ func showReleased(p *output.Printer, list []api.Failover) {
 			protect = append(protect, api.Elsewhere{Machine: f.Machine}.Command())
 		}
 	}
+
 	for _, gateway := range gatewaysOf(list) {
 		revoke = append(revoke, "weir cluster revoke "+shell.Word(gateway))
 	}
+
 	p.Line("\nfenced: %s, and no other group\n", groupsText(list))
 	steps := []string{api.Step("make sure that the old machines are off; then print a libvirt definition for each, review it, and start it", start...)}
 	if len(serve) > 0 {
@@ -342,6 +383,7 @@ func showReleased(p *output.Printer, list []api.Failover) {
 	if len(protect) > 0 {
 		steps = append(steps, api.Step("nothing protects the machines now; to protect them again, run this on a gateway that can reach the disks", protect...))
 	}
+
 	render.Advice(p, "", api.Steps(append(steps,
 		api.Step("after a break-in, revoke the old gateway, or it can take its groups back", revoke...))...))
 }

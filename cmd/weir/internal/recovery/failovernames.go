@@ -26,44 +26,54 @@ func withNames(r *cli.Remote, c *cobra.Command, in *api.FailoverGroupsRequest) *
 		if len(args) == 0 || c.Flags().Changed("plan") {
 			return run(c, args)
 		}
+
 		var st api.Status
 		_ = r.Do(func(d *client.Client) (err error) { // the failover's own request reports a failure
 			st, err = d.Status(c.Context())
 			return err
 		})
+
 		if st.Role != api.RoleProvider {
 			return run(c, args)
 		}
+
 		names, err := resolveNames(st, args, in.Serve)
 		if err != nil {
 			return err
 		}
+
 		for _, note := range names.notes {
 			r.Warn(c, "note: "+output.Escape(note, "\n"))
 		}
+
 		if names.plan != "" {
 			if err := c.Flags().Set("plan", names.plan); err != nil {
 				return err
 			}
 			return run(c, nil)
 		}
+
 		if err := run(c, names.args); err != nil || r.JSON || in.Serve {
 			return err
 		}
+
 		commands := planCommands(st.Plans, names.groups)
 		if len(commands) == 0 {
 			return nil
 		}
+
 		for i := range commands {
 			if in.At != "" {
 				commands[i] += " --at " + shell.Word(in.At)
 			}
 		}
+
 		return output.Text(c.OutOrStdout(), func(p *output.Printer) {
 			p.Line("")
 			render.Advice(p, "", api.Step("this command starts nothing; to have the recovery plan start the machines and serve the volumes, run", commands...))
 		})
 	}
+
 	return c
 }
 
@@ -75,8 +85,8 @@ type failoverNames struct {
 	notes  []string // other meanings of the names
 }
 
-// resolveNames replaces the names of volumes and plans. The name of a gateway, a machine or a group keeps that meaning, because scripts
-// depend on it.
+// resolveNames replaces the names of volumes and plans. The name of a gateway, a machine or a group
+// keeps that meaning, because scripts depend on it.
 func resolveNames(st api.Status, args []string, serve bool) (out failoverNames, _ error) {
 	for _, arg := range args {
 		name, _, hasPoint := strings.Cut(arg, "@")
@@ -90,6 +100,7 @@ func resolveNames(st api.Status, args []string, serve bool) (out failoverNames, 
 			}
 			continue
 		}
+
 		target, err := lookup.Resolve(st, name)
 		switch {
 		case errors.Is(err, api.ErrNotFound): // the node may know more than its last status
@@ -111,6 +122,7 @@ func resolveNames(st api.Status, args []string, serve bool) (out failoverNames, 
 			}
 		}
 	}
+
 	return out, nil
 }
 
@@ -127,7 +139,8 @@ func selectedAtNode(st api.Status, name string) []api.Group {
 	})
 }
 
-// planCommands returns the failovers of the plans that have one of the groups, each limited to those groups.
+// planCommands returns the failovers of the plans that have one of the groups, each limited to
+// those groups.
 func planCommands(plans []api.PlanSummary, groups []api.Group) (commands []string) {
 	for _, plan := range plans {
 		var names []string
@@ -136,6 +149,7 @@ func planCommands(plans []api.PlanSummary, groups []api.Group) (commands []strin
 				names = append(names, cmp.Or(g.Machine, g.FullName()))
 			}
 		}
+
 		switch len(names) {
 		case 0:
 		case len(plan.Groups):
@@ -144,5 +158,6 @@ func planCommands(plans []api.PlanSummary, groups []api.Group) (commands []strin
 			commands = append(commands, plan.FailoverCommand()+api.Selection{Machines: strings.Join(names, ",")}.Flags())
 		}
 	}
+
 	return commands
 }

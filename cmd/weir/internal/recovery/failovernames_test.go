@@ -11,13 +11,16 @@ import (
 
 func TestNamesOfAFailover(t *testing.T) {
 	gw1, gw2 := &api.GatewayContact{Name: "gw1"}, &api.GatewayContact{Name: "gw2"}
-	st := api.Status{Role: api.RoleProvider,
+	st := api.Status{
+		Role: api.RoleProvider,
 		Groups: []api.Group{
 			{ID: "id1", Name: "main", Gateway: gw1, Volumes: []string{"ds", "data", "shop"}},
 			{ID: "id2", Name: "main", Gateway: gw2, Volumes: []string{"data", "db"}},
 			{ID: "id3", Name: "db", Machine: "db", RoundSeconds: 30, Gateway: gw1, Volumes: []string{"db-vda"}},
 		},
-		Plans: []api.PlanSummary{{Name: "shop"}, {Name: "site", Groups: []api.PlanGroup{{ID: "id1"}, {ID: "id3"}}}}}
+		Plans: []api.PlanSummary{{Name: "shop"}, {Name: "site", Groups: []api.PlanGroup{{ID: "id1"}, {ID: "id3"}}}},
+	}
+
 	for args, want := range map[string]string{
 		"site":          "plan site,",
 		"ds@14:00":      "[id1@14:00], [all volumes of group gw1/main",
@@ -34,6 +37,7 @@ func TestNamesOfAFailover(t *testing.T) {
 			t.Errorf("%s: %s; want %s", args, got, want)
 		}
 	}
+
 	if got := planCommands(st.Plans, st.Groups[1:]); !slices.Equal(got, []string{"weir failover --plan site --machine db"}) {
 		t.Errorf("the plan's command is %q", got)
 	}

@@ -19,8 +19,10 @@ import (
 // MigrateCommand returns weir migrate.
 func MigrateCommand() *cobra.Command {
 	r := &cli.Remote{}
+
 	c := &cobra.Command{
-		Use: "migrate", Short: "Move a group's machines to their standby disks without losing data",
+		Use:   "migrate",
+		Short: "Move a group's machines to their standby disks without losing data",
 		Long: "A migration moves the machines of a group from their volumes on this gateway to their standby disks. First give each\n" +
 			"volume a standby disk: weir disk add VOLUME raw /path/to/disk.img. Then use:\n\n" +
 			"  start     checks that every volume has a usable standby disk; with --instant, that a node can serve the volumes\n" +
@@ -34,8 +36,10 @@ func MigrateCommand() *cobra.Command {
 			"other than main. If a cutover fails or is interrupted before the source is fenced, it is rolled back and the source\n" +
 			"keeps running. After that point, repeat the command to finish it.",
 	}
+
 	r.AddFlags(c)
 	c.PersistentFlags().String("group", "", cli.GroupHelp)
+
 	c.AddCommand(
 		startMigrationCommand(r),
 		cli.FromCall(r, calls.GetMigration, nil, showMigration, &cobra.Command{Use: "status", Short: "Show the state of the migration"}),
@@ -45,6 +49,7 @@ func MigrateCommand() *cobra.Command {
 		failbackCommand(r),
 		domainCommand(r),
 	)
+
 	return c
 }
 
@@ -52,11 +57,15 @@ func startMigrationCommand(r *cli.Remote) *cobra.Command {
 	var in api.MigrationStart
 	var places []string
 	var wait bool
-	c := &cobra.Command{Use: "start [GROUP]", Short: "Check both sites, and start a migration", Args: cobra.MaximumNArgs(1),
+	c := &cobra.Command{
+		Use:   "start [GROUP]",
+		Short: "Check both sites, and start a migration",
+		Args:  cobra.MaximumNArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (m api.Migration, err error) {
 			if in.Places, err = cli.ParsePlaces(places); err != nil {
 				return m, err
 			}
+
 			group, err := lookup.Group(c, d, args)
 			if err != nil {
 				return m, err
@@ -64,10 +73,13 @@ func startMigrationCommand(r *cli.Remote) *cobra.Command {
 			if m, err = d.StartMigration(c.Context(), group, in); err != nil || !wait {
 				return m, err
 			}
+
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer b.Close()
 			return workflow.WaitForFirstSync(c.Context(), d, m, b.Report)
-		}, showMigration)}
+		}, showMigration),
+	}
+
 	f := c.Flags()
 	f.BoolVar(&wait, "wait", false, "wait until the destination has caught up; if the command is interrupted, the migration continues")
 	f.BoolVar(&in.Instant, "instant", false, "start the machine at the destination on a clone, which fills its disks in the background")
@@ -83,17 +95,21 @@ func showMigration(p *output.Printer, m api.Migration) {
 	if m.Error != "" {
 		p.Line("  %s", m.Error)
 	}
+
 	if m.Sync != nil {
 		p.Line("  the destination has not caught up yet; time left: %s", m.Sync.Time.Text())
 		showMigrationPlan(p, m.Sync)
 	}
+
 	if m.Cutover != nil {
 		p.Line("  a cutover now would pause writes for: %s", m.Cutover.Time.Text())
 		showMigrationPlan(p, m.Cutover)
 	}
+
 	if len(m.Disks) > 0 {
 		p.Line("  destination:")
 	}
+
 	for _, d := range m.Disks {
 		state := d.State
 		if d.Behind {
@@ -101,12 +117,14 @@ func showMigration(p *output.Printer, m api.Migration) {
 		}
 		p.Row("    "+d.Volume, d.Kind, d.Place, d.Node, state)
 	}
+
 	if m.Clone != nil {
 		showMigrationClone(p, m.Clone)
 	}
 	if len(m.Steps) > 0 {
 		p.Line("  cutover:")
 	}
+
 	for _, s := range m.Steps {
 		verdict := "done"
 		if !s.Done {
@@ -114,19 +132,23 @@ func showMigration(p *output.Printer, m api.Migration) {
 		}
 		p.Row("    "+s.Step, fmt.Sprintf("%.2f s", s.Seconds), verdict)
 	}
+
 	if len(m.Hosts) > 0 && m.State == "following" {
 		p.Line("  %s", api.DescribeHosts(m.Hosts))
 	}
+
 	if m.Cutover != nil {
 		showTrial(p, m)
 		render.Advice(p, "  ", api.Step("to move the machines, run", "weir migrate cutover"+group))
 	}
+
 	if m.State == "done" {
 		p.Line("  writes waited %.2f s; the destination has everything up to point %s", m.Downtime, m.Point)
 		if !m.Handover {
 			render.Advice(p, "  ", api.Step("start the machine there; to print its definition, run", "weir migrate domain"+group))
 		}
 	}
+
 	if m.Protect != "" {
 		p.Line("  nothing protects it there; to protect it again, run this on a gateway that can reach the disks:")
 		p.Line("    %s", m.Protect)
@@ -177,10 +199,12 @@ func showMigrationClone(p *output.Printer, c *api.MigrationClone) {
 	case c.Total > 0:
 		state = fmt.Sprintf("served, %s of %s on the disks", output.Size(c.Done), output.Size(c.Total))
 	}
+
 	p.Line("  clone %s at %s: %s", c.Name, c.Node, state)
 	for _, v := range c.Volumes {
 		p.Row("    "+v.Volume, v.Place, v.Attach.NBD, v.Attach.ISCSI)
 	}
+
 	if c.Total == 0 {
 		render.Advice(p, "  ", api.Step("access rules apply at "+c.Node+" too, and must admit the new host; to see them, run", "weir volume access show VOLUME"))
 	}

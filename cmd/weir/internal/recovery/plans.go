@@ -23,9 +23,13 @@ import (
 // PlansCommand returns weir recovery.
 func PlansCommand() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "recovery", Short: "Recovery plans, which start an application's machines in order: new, set, list, report",
+	c := &cobra.Command{
+		Use:   "recovery",
+		Short: "Recovery plans, which start an application's machines in order: new, set, list, report",
 		Long: "A recovery plan lists machines in steps, with the checks that show that each works. Run these commands on a provider node.\n" +
-			"One plan serves weir drill, weir migrate cutover --plan and weir failover --plan."}
+			"One plan serves weir drill, weir migrate cutover --plan and weir failover --plan.",
+	}
+
 	r.AddFlags(c)
 
 	var deletion calls.DeletePlanIn
@@ -36,11 +40,13 @@ func PlansCommand() *cobra.Command {
 	stop := cli.FromCall(r, calls.StopRun, &stopping, func(p *output.Printer, run api.Run) {
 		p.Line("%s %s of plan %s has ended; its result is %s", run.Kind, run.ID, run.Plan, run.Text())
 	}, &cobra.Command{Use: "stop", Short: "End a plan's drill, and remove its machines"})
+
 	stop.Flags().BoolVar(&stopping.Force, "force", false, "also end a failover or move; the machines that it has started keep running")
 
 	c.AddCommand(draftCommand(r), setPlanCommand(r),
 		cli.FromCall(r, calls.ListPlans, nil, showPlans, &cobra.Command{Use: "list", Short: "List the plans with their readiness, possible loss and last drill"}),
 		showPlanCommand(r), checkPlanCommand(r), reportCommand(r), stop, remove)
+
 	return c
 }
 
@@ -52,7 +58,10 @@ func printLines(p *output.Printer, text string) {
 }
 
 func setPlanCommand(r *cli.Remote) *cobra.Command {
-	return &cobra.Command{Use: "set FILE", Short: "Create or replace a plan, and check its readiness", Args: cobra.ExactArgs(1),
+	return &cobra.Command{
+		Use:   "set FILE",
+		Short: "Create or replace a plan, and check its readiness",
+		Args:  cobra.ExactArgs(1),
 		Long: "FILE is YAML, or - for the standard input. A bad plan is refused, and the earlier one stays in force. A valid plan is stored\n" +
 			"even if it is not ready. The node on which you run this checks the plan every hour, and runs its scheduled drills.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.PlanStatus, error) {
@@ -70,7 +79,8 @@ func setPlanCommand(r *cli.Remote) *cobra.Command {
 			if s.Readiness.Ready() && s.LastDrill == nil {
 				render.Advice(p, "", api.Step("only a drill shows that the machines work; to run one", "weir drill "+shell.Word(s.Name)))
 			}
-		})}
+		}),
+	}
 }
 
 func readPlan(c *cobra.Command, path string) ([]byte, error) {
@@ -88,7 +98,10 @@ func readPlan(c *cobra.Command, path string) ([]byte, error) {
 }
 
 func checkPlanCommand(r *cli.Remote) *cobra.Command {
-	return &cobra.Command{Use: "check PLAN", Short: "Check a plan's readiness now; exit with 9 if it is not ready", Args: cobra.ExactArgs(1),
+	return &cobra.Command{
+		Use:   "check PLAN",
+		Short: "Check a plan's readiness now; exit with 9 if it is not ready",
+		Args:  cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return r.Do(func(d *client.Client) error {
 				s, err := client.Do(c.Context(), d, calls.CheckPlan, calls.OfPlan{Plan: args[0]})
@@ -100,7 +113,8 @@ func checkPlanCommand(r *cli.Remote) *cobra.Command {
 				}
 				return err
 			})
-		}}
+		},
+	}
 }
 
 func showReadiness(p *output.Printer, s api.PlanStatus) {
@@ -119,6 +133,7 @@ func showPlans(p *output.Printer, list api.PlanList) {
 	} else {
 		p.Row("PLAN", "MACHINES", "READINESS", "WOULD LOSE", "LAST DRILL", "NEXT DRILL", "NOW")
 	}
+
 	for _, s := range list.Items {
 		now := "-"
 		if s.Active != nil {
@@ -126,6 +141,7 @@ func showPlans(p *output.Printer, list api.PlanList) {
 		}
 		p.Row(s.Name, len(s.Groups), s.Readiness.Text(), s.Loss.Text(), drillText(s.LastDrill), output.Time(s.NextDrill), now)
 	}
+
 	if len(list.Unplanned) > 0 {
 		p.Line("in no plan: %s", strings.Join(list.Unplanned, ", "))
 	}
@@ -146,7 +162,10 @@ type planWithRuns struct {
 
 func showPlanCommand(r *cli.Remote) *cobra.Command {
 	var asFile bool
-	c := &cobra.Command{Use: "show PLAN", Short: "Show a plan's readiness, machines and runs", Args: cobra.ExactArgs(1),
+	c := &cobra.Command{
+		Use:   "show PLAN",
+		Short: "Show a plan's readiness, machines and runs",
+		Args:  cobra.ExactArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (out planWithRuns, err error) {
 			if out.PlanStatus, err = client.Do(c.Context(), d, calls.GetPlan, calls.OfPlan{Plan: args[0]}); err != nil {
 				return out, err
@@ -162,7 +181,9 @@ func showPlanCommand(r *cli.Remote) *cobra.Command {
 			} else {
 				showPlan(p, s)
 			}
-		})}
+		}),
+	}
+
 	c.Flags().BoolVar(&asFile, "yaml", false, "print only the plan file, to edit it and set it again")
 	return c
 }
@@ -171,11 +192,14 @@ func showPlan(p *output.Printer, s planWithRuns) {
 	showReadiness(p, s.PlanStatus)
 	p.Line("checked at %s by node %s", output.Time(s.Readiness.Checked), s.Node)
 	p.Line("a failover would lose: %s", s.Loss.Text())
+
 	if !s.NextDrill.IsZero() {
 		p.Line("next drill: %s", output.Time(s.NextDrill))
 	}
+
 	p.Line("")
 	p.Row("STEP", "GROUP", "HYPERVISOR", "LAST DRILL", "CHECKS")
+
 	for i, m := range s.Plan.Machines {
 		var checks []string
 		for _, c := range m.Checks {
@@ -187,10 +211,12 @@ func showPlan(p *output.Printer, s planWithRuns) {
 		}
 		p.Row(m.Step, m.Group, on, output.OrDash(s.Groups[i].LastDrill), output.OrDash(strings.Join(checks, ", ")))
 	}
+
 	if len(s.Runs) > 0 {
 		p.Line("")
 		p.Row("RUN", "KIND", "STARTED", "RESULT", "TOOK", "NODE")
 	}
+
 	for _, r := range s.Runs {
 		took := "-"
 		if !r.Ended.IsZero() {
@@ -198,6 +224,7 @@ func showPlan(p *output.Printer, s planWithRuns) {
 		}
 		p.Row(r.ID, r.Kind, output.Time(r.Started), r.Text(), took, r.Node)
 	}
+
 	if advice := drilledAdvice(s.PlanSummary, api.Selection{}); advice != "" {
 		p.Line("")
 		render.Advice(p, "", advice)

@@ -27,7 +27,10 @@ type retirement struct {
 
 func retireCommand() *cobra.Command {
 	r := &retirement{}
-	c := &cobra.Command{Use: "retire NAME", Short: "End the protection of a machine for good, and free its space", Args: cobra.ExactArgs(1),
+	c := &cobra.Command{
+		Use:   "retire NAME",
+		Short: "End the protection of a machine for good, and free its space",
+		Args:  cobra.ExactArgs(1),
 		Long: "Run it on a provider node. The machine's host need not be online. The machine leaves its plan, and its standby disks are\n" +
 			"deleted. Its recovery points and snapshots are deleted after 7 days, or when their locks have expired. The machine itself\n" +
 			"and its own disks are not changed.",
@@ -38,7 +41,9 @@ func retireCommand() *cobra.Command {
 				return cli.Call(&r.remote, r.undo, showCanceledRetirement)(c, args)
 			}
 			return cli.Call(&r.remote, r.run, r.show)(c, args)
-		}}
+		},
+	}
+
 	f := c.Flags()
 	f.StringVar(&r.keep, "keep", "", "keep the recovery points for this many `DAYS` after the retirement, or none")
 	f.BoolVar(&r.dryRun, "dry-run", false, "only show what would be deleted")
@@ -56,20 +61,24 @@ func (r *retirement) run(c *cobra.Command, d *client.Client, args []string) (out
 		}
 		in.Body.KeepDays = &days
 	}
+
 	if _, err := lookup.MachineToChange(c.Context(), d, args[0]); err != nil {
 		return out, err
 	}
 	if out, err = client.Do(c.Context(), d, calls.RetireMachine, in); err != nil || r.dryRun {
 		return out, err
 	}
+
 	if !r.yes && !r.remote.JSON {
 		if err := output.Text(c.ErrOrStderr(), func(p *output.Printer) { showRetirement(p, out) }); err != nil {
 			return out, err
 		}
 	}
+
 	if !r.yes && (!cli.AtTerminal(c) || !cli.Confirmed(c, "Retire this machine?")) {
 		return out, api.Advise(fmt.Errorf("%w: nothing was changed", exit.ErrUsage), "to retire the machine, add --yes")
 	}
+
 	in.Machine, in.Body.DryRun = out.GroupID, false
 	return client.Do(c.Context(), d, calls.RetireMachine, in)
 }

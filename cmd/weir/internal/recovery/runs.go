@@ -30,7 +30,10 @@ const drilledHelp = "start from the recovery points of the last passed drill"
 func DrillCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var in api.DrillRequest
-	c := &cobra.Command{Use: "drill PLAN", Short: "Boot a recovery plan's machines from clones on an isolated network, and check them", Args: cobra.ExactArgs(1),
+	c := &cobra.Command{
+		Use:   "drill PLAN",
+		Short: "Boot a recovery plan's machines from clones on an isolated network, and check them",
+		Args:  cobra.ExactArgs(1),
 		Long: "Run this on a provider node. The source, replication and the standby disks are not affected. The command prints the report,\n" +
 			"and exits with 1 if the drill failed. If it is interrupted, the drill continues, and the same command follows it again.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -39,11 +42,13 @@ func DrillCommand() *cobra.Command {
 				if err := resolveTime(c, d, &in.PlanPoints); err != nil {
 					return err
 				}
+
 				if !in.All() {
 					if err := requireSelections(c, d, in.Plan); err != nil {
 						return err
 					}
 				}
+
 				return followRun(c, r, d, calls.Drill, in, in.Time, func(run api.Run) string {
 					if run.State != api.RunKept {
 						return ""
@@ -51,7 +56,9 @@ func DrillCommand() *cobra.Command {
 					return api.Step("to remove the drill's machines before "+output.Time(run.KeepUntil), "weir recovery stop "+shell.Word(run.Plan))
 				})
 			})
-		}}
+		},
+	}
+
 	r.AddFlags(c)
 	f := c.Flags()
 	f.StringVar(&in.At, "at", "", "start from the newest points that are not after this `TIME`, or from the snapshots of this name")
@@ -69,6 +76,7 @@ func resolveTime(c *cobra.Command, d *client.Client, in *api.PlanPoints) error {
 	if in.At == "" {
 		return nil
 	}
+
 	st, err := d.Status(c.Context())
 	if err != nil {
 		return err
@@ -79,21 +87,24 @@ func resolveTime(c *cobra.Command, d *client.Client, in *api.PlanPoints) error {
 	return fmt.Errorf("%w: %w", exit.ErrUsage, err)
 }
 
-// followRun makes a call that executes a run, and prints the report and then the advice. It returns an error unless the run succeeded.
-// asked is the time that selects the points, or zero.
+// followRun makes a call that executes a run, and prints the report and then the advice. It returns
+// an error unless the run succeeded. asked is the time that selects the points, or zero.
 func followRun[In any](c *cobra.Command, r *cli.Remote, d *client.Client, call calls.Call[In, api.Run], in In, asked time.Time, advice func(api.Run) string) error {
 	b := output.NewBar(c.ErrOrStderr(), r.JSON)
 	run, err := client.Follow(c.Context(), d, call, in, b.Report)
 	b.Close()
+
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
 		return api.Advise(fmt.Errorf("%w: the connection to the daemon was lost before the run had a result", api.ErrUnavailable),
 			"no step is lost; when the daemon is running again, repeat the command to continue the run")
 	} else if err != nil {
 		return err
 	}
+
 	for _, m := range run.Machines {
 		reportChoice(c, m.Group, m.Point, nil, asked)
 	}
+
 	if err := r.Print(c, run, func(p *output.Printer) {
 		showRun(p, run)
 		if text := advice(run); text != "" {
@@ -103,12 +114,14 @@ func followRun[In any](c *cobra.Command, r *cli.Remote, d *client.Client, call c
 	}); err != nil {
 		return err
 	}
+
 	switch run.Result {
 	case api.ResultFailed:
 		return fmt.Errorf("%s %s of plan %s failed", run.Kind, run.ID, run.Plan)
 	case api.ResultCancelled:
 		return fmt.Errorf("%s %s of plan %s was cancelled", run.Kind, run.ID, run.Plan)
 	}
+
 	return nil
 }
 
@@ -116,12 +129,14 @@ func showRun(p *output.Printer, run api.Run) {
 	var text strings.Builder
 	_ = runreport.Text(&text, run) // writing to memory cannot fail
 	printLines(p, text.String())
+
 	var volumes []api.ServedVolume
 	for _, m := range run.Machines {
 		if m.Served != nil {
 			volumes = append(volumes, m.Served.Volumes...)
 		}
 	}
+
 	if len(volumes) > 0 {
 		p.Line("")
 		showHostSteps(p, volumes)
@@ -131,16 +146,21 @@ func showRun(p *output.Printer, run api.Run) {
 
 func reportCommand(r *cli.Remote) *cobra.Command {
 	var html bool
-	c := &cobra.Command{Use: "report PLAN [RUN]", Short: "Show the report of a plan's newest run, or of another one", Args: cobra.RangeArgs(1, 2),
+	c := &cobra.Command{
+		Use:   "report PLAN [RUN]",
+		Short: "Show the report of a plan's newest run, or of another one",
+		Args:  cobra.RangeArgs(1, 2),
 		RunE: func(c *cobra.Command, args []string) error {
 			if html && r.JSON {
 				return fmt.Errorf("%w: give either --html or --json", exit.ErrUsage)
 			}
+
 			return r.Do(func(d *client.Client) error {
 				which := calls.OfRun{Plan: args[0], Run: "latest"}
 				if len(args) > 1 {
 					which.Run = args[1]
 				}
+
 				run, err := client.Do(c.Context(), d, calls.GetRun, which)
 				if err != nil {
 					return err
@@ -148,6 +168,7 @@ func reportCommand(r *cli.Remote) *cobra.Command {
 				if !html {
 					return r.Print(c, run, func(p *output.Printer) { showRun(p, run) })
 				}
+
 				return runreport.HTML(c.OutOrStdout(), run, func(group string) []byte {
 					png, err := screenshot(c, d, run, group)
 					if err != nil {
@@ -156,7 +177,9 @@ func reportCommand(r *cli.Remote) *cobra.Command {
 					return png
 				})
 			})
-		}}
+		},
+	}
+
 	c.Flags().BoolVar(&html, "html", false, "print one HTML page with the screenshots, which the run's node has")
 	return c
 }
@@ -171,11 +194,12 @@ func screenshot(c *cobra.Command, d *client.Client, run api.Run, group string) (
 	return io.ReadAll(content)
 }
 
-// withPlan gives c the flags --plan and --skip. With --plan, run replaces the body of c, which then takes no arguments and none of the
-// flags in others. The flags in own are only for a plan.
+// withPlan gives c the flags --plan and --skip. With --plan, run replaces the body of c, which then
+// takes no arguments and none of the flags in others. The flags in own are only for a plan.
 func withPlan(c *cobra.Command, plan *string, skip *[]string, own, others []string, run func(*cobra.Command) error) *cobra.Command {
 	c.Flags().StringVar(plan, "plan", "", "all groups of the recovery `PLAN`; their machines are then started in order")
 	c.Flags().StringArrayVar(skip, "skip", nil, "with --plan: do not start the machine of `GATEWAY/GROUP`")
+
 	withoutPlan := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if !c.Flags().Changed("plan") {
@@ -184,6 +208,7 @@ func withPlan(c *cobra.Command, plan *string, skip *[]string, own, others []stri
 			}
 			return withoutPlan(c, args)
 		}
+
 		if i := slices.IndexFunc(others, c.Flags().Changed); i >= 0 {
 			return fmt.Errorf("%w: --%s cannot be combined with --plan", exit.ErrUsage, others[i])
 		}
@@ -192,6 +217,7 @@ func withPlan(c *cobra.Command, plan *string, skip *[]string, own, others []stri
 		}
 		return run(c)
 	}
+
 	return c
 }
 
@@ -199,11 +225,13 @@ func withPlan(c *cobra.Command, plan *string, skip *[]string, own, others []stri
 func withPlanCutover(r *cli.Remote, c *cobra.Command) *cobra.Command {
 	var in api.PlanCutoverRequest
 	addSelection(c, &in.Selection)
+
 	return withPlan(c, &in.Plan, &in.Skip, []string{"skip", "host", "machine"}, []string{"group"}, func(c *cobra.Command) error {
 		return r.Do(func(d *client.Client) error {
 			if err := checkSelectable(c, d, in.Selection); err != nil {
 				return err
 			}
+
 			return followRun(c, r, d, calls.CutoverPlan, in, time.Time{}, func(run api.Run) string {
 				details := api.Step("for the checks and screenshots, run on node "+run.Node, "weir recovery report "+shell.Word(run.Plan))
 				repeat := "weir migrate cutover --plan " + shell.Word(run.Plan) + in.Flags()
@@ -229,16 +257,19 @@ func withPlanFailover(r *cli.Remote, c *cobra.Command, flags *api.FailoverGroups
 		}
 		return cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Status, error) { return d.Status(c.Context()) }, offerPlans)(c, args)
 	}
+
 	c.Flags().BoolVar(&in.Drilled, "drilled", false, "with --plan: "+drilledHelp)
 	c.Flags().StringArrayVar(&in.Start, "start", nil, "with --plan: start `MACHINE` although it was off")
 	c.Flags().StringArrayVar(&in.LeaveOff, "leave-off", nil, "with --plan: fail over and define `MACHINE`, but do not start it")
 	addSelection(c, &in.Selection)
+
 	return withPlan(c, &in.Plan, &in.Skip, []string{"skip", "drilled", "host", "machine", "start", "leave-off"}, []string{"disk", "without", "serve", "gateway"}, func(c *cobra.Command) error {
 		return r.Do(func(d *client.Client) error {
 			in.At, in.Force, in.SkipCompare, in.Dir = flags.At, flags.Force, flags.SkipCompare, flags.Dir
 			if err := resolveTime(c, d, &in.PlanPoints); err != nil {
 				return err
 			}
+
 			if flags.DryRun {
 				review, err := client.Do(c.Context(), d, calls.ReviewFailover, in)
 				if err != nil {
@@ -249,22 +280,26 @@ func withPlanFailover(r *cli.Remote, c *cobra.Command, flags *api.FailoverGroups
 				}
 				return r.Print(c, review, func(p *output.Printer) { showReview(p, review) })
 			}
+
 			if !in.All() || len(in.Start)+len(in.LeaveOff) > 0 {
 				if err := requireSelections(c, d, in.Plan); err != nil {
 					return err
 				}
 			}
+
 			return followRun(c, r, d, calls.FailoverPlan, in, in.Time, func(run api.Run) string { return failoverAdvice(c, d, in, run) })
 		})
 	})
 }
 
-// failoverAdvice follows the report of a failover. Its commands concern no more machines than the request did.
+// failoverAdvice follows the report of a failover. Its commands concern no more machines than the
+// request did.
 func failoverAdvice(c *cobra.Command, d *client.Client, in api.PlanFailoverRequest, run api.Run) string {
 	again := "weir failover --plan " + shell.Word(run.Plan) + in.Flags()
 	for _, name := range in.Skip {
 		again += " --skip " + shell.Word(name)
 	}
+
 	var steps []string
 	if slices.ContainsFunc(run.Machines, func(m api.RunMachine) bool { return m.Result == api.ResultDefined }) {
 		steps = append(steps, api.Step("to start a machine that was left off", again+" --start MACHINE"))
@@ -272,17 +307,21 @@ func failoverAdvice(c *cobra.Command, d *client.Client, in api.PlanFailoverReque
 	if run.Result != api.ResultFailed {
 		return api.Steps(append(steps, api.Step("to see whether the machines are protected again, and how they return", "weir machine list"))...)
 	}
+
 	if in.Drilled {
 		again += " --drilled"
 	} else if in.At != "" {
 		again += " --at " + shell.Word(in.At)
 	}
+
 	for _, name := range in.Start {
 		again += " --start " + shell.Word(name)
 	}
+
 	for _, name := range in.LeaveOff {
 		again += " --leave-off " + shell.Word(name)
 	}
+
 	steps = append(steps, api.Step("the machines that have started keep running. Remove the cause, and repeat the command to retry the others", again))
 	if s, err := client.Do(c.Context(), d, calls.GetPlan, calls.OfPlan{Plan: run.Plan}); err == nil && !in.Drilled && s.LastPassed != nil {
 		steps = append(steps, drilledAdvice(s.PlanSummary, in.Selection))

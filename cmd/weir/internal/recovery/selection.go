@@ -19,8 +19,8 @@ func addSelection(c *cobra.Command, in *api.Selection) {
 	c.Flags().Var((*nameList)(&in.Hosts), "host", "only the plan's machines on the host of this `GATEWAY`; may be repeated")
 }
 
-// checkSelectable refuses a selection for a daemon of release 0.4.0 or earlier, which would ignore it and run the whole plan. Such a
-// daemon is recognized by a call that it lacks.
+// checkSelectable refuses a selection for a daemon of release 0.4.0 or earlier, which would ignore
+// it and run the whole plan. Such a daemon is recognized by a call that it lacks.
 func checkSelectable(c *cobra.Command, d *client.Client, in api.Selection) error {
 	if in.All() {
 		return nil

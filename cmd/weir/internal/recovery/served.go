@@ -17,6 +17,7 @@ func showServed(p *output.Printer, f api.Failover) {
 	if f.Live == nil || !f.Live.Planned {
 		p.Line("  lost: %s", lossText(f))
 	}
+
 	showUnreadable(p, f)
 	showServedWarnings(p, s)
 	p.Line("")
@@ -35,11 +36,13 @@ func showHostSteps(p *output.Printer, volumes []api.ServedVolume) {
 	if len(volumes) > 0 {
 		p.Line("%s\n", api.DetachFirstAdvice)
 	}
+
 	for _, v := range volumes {
 		p.Line("to remove the old attachment of volume %s:", v.Name)
 		for _, old := range hostconfig.DetachOutdatedVolume(v) {
 			showRecipe(p, old.On, old.Detach)
 		}
+
 		p.Line("\nto attach volume %s:", v.Name)
 		for _, recipe := range hostconfig.AttachServedVolume(v).Steps {
 			showRecipe(p, recipe.On, recipe.Lines)
@@ -47,16 +50,19 @@ func showHostSteps(p *output.Printer, volumes []api.ServedVolume) {
 				showRecipe(p, "  To mount its file system:", recipe.Mount)
 			}
 		}
+
 		if len(v.Access.Users) > 0 {
 			render.Advice(p, "  ", api.Step("if the CHAP secret was lost, write a new one of 12 to 16 characters into its file, and run this at the gateway "+
 				"that serves the volume; it removes any other CHAP users",
 				newSecretCommand(v)))
 		}
+
 		p.Line("")
 	}
 }
 
-// newSecretCommand returns the command that replaces the CHAP users of a volume with the one that the instructions name.
+// newSecretCommand returns the command that replaces the CHAP users of a volume with the one that
+// the instructions name.
 func newSecretCommand(v api.ServedVolume) string {
 	user := v.Access.Users[0]
 	entry := user.Name

@@ -5,8 +5,8 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// Advice prints advice after a label such as "  do: ". Its further sentences are aligned with the first, and its commands are indented
-// below them.
+// Advice prints advice after a label such as " do: ". Its further sentences are aligned with the
+// first, and its commands are indented below them.
 func Advice(p *output.Printer, label, advice string) {
 	for i, l := range api.AdviceLines(advice) {
 		switch {

@@ -16,11 +16,14 @@ func Findings(p *output.Printer, all []doctor.Finding) {
 			service = f.Service
 			p.Line("%s:", service)
 		}
+
 		level := f.Level
 		if level == doctor.Warning || level == doctor.Error {
 			level = strings.ToUpper(level)
 		}
+
 		p.Row(level, f.Check, f.Text)
+
 		for i, l := range api.AdviceLines(f.Action) {
 			prefix := "    "
 			if i == 0 {

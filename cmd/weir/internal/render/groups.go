@@ -15,6 +15,7 @@ import (
 // GroupStatus prints a group's replication state for weir status.
 func GroupStatus(p *output.Printer, g api.Group) {
 	p.Line("\ngroup %s: replication %s, point %d, lag %s", g.FullName(), g.Replication, g.Committed.End, groupLagText(g))
+
 	if g.Gateway != nil {
 		p.Line("  %s", g.ContactText())
 	} else {
@@ -23,35 +24,43 @@ func GroupStatus(p *output.Printer, g api.Group) {
 			p.Line("  %s", Backlog(w.Bytes+w.ActiveBytes, w.ExpectedBytes, false))
 		}
 	}
+
 	if g.Elsewhere != nil {
 		p.Line("  %s", g.Elsewhere.Text())
 	}
+
 	for _, fact := range recoveryFacts(g) {
 		p.Line("  %s: %s", fact[0], fact[1])
 	}
+
 	if text := catchUpText(g); text != "" {
 		p.Line("  %s", text)
 	}
 	if g.Limit != nil {
 		p.Line("  %s", LimitText(g.Limit))
 	}
+
 	showRetained(p, g.Kept)
 	if g.Quota != nil && g.Quota.Bytes > 0 {
 		p.Line("  quota: %s", QuotaText(*g.Quota))
 	}
+
 	for _, v := range g.DeletedVolumes {
 		p.Line("  %s", v.Text())
 	}
+
 	if g.CutOff {
 		p.Line("  %s", g.ExposureText())
 	} else if g.Bottleneck != "" {
 		p.Line("  lags because of %s: %s", g.Bottleneck, g.BottleneckText)
 		Advice(p, "  do: ", g.BottleneckAction)
 	}
+
 	if w := g.Wire; w.CommittedBytes > 0 && w.PackBytes > 0 {
 		p.Line("  %s of committed writes were sent as %s (%.1f : 1)", output.USize(w.CommittedBytes), output.USize(w.PackBytes),
 			float64(w.CommittedBytes)/float64(w.PackBytes))
 	}
+
 	if len(g.Choices) > 0 && g.Elsewhere == nil && g.Health.Reason != "" {
 		p.Line("  %s", g.Health.Reason)
 	} else if g.Error != "" && !g.CutOff && g.Elsewhere == nil {
@@ -59,12 +68,14 @@ func GroupStatus(p *output.Printer, g api.Group) {
 	}
 }
 
-// recoveryFacts returns, with their labels, to which time a group can be recovered and whether its standby disks are ready.
+// recoveryFacts returns, with their labels, to which time a group can be recovered and whether its
+// standby disks are ready.
 func recoveryFacts(g api.Group) [][2]string {
 	r := g.Recovery
 	if r.State == "" || g.Elsewhere != nil || len(g.Volumes) == 0 {
 		return nil
 	}
+
 	point := "no recovery point yet"
 	switch {
 	case r.State == api.RecoveryFirstSync && len(r.Unsynced) == 0:
@@ -74,9 +85,11 @@ func recoveryFacts(g api.Group) [][2]string {
 	case g.Committed.End > 0:
 		point = fmt.Sprintf("to point %d; would lose %s", g.Committed.End, r.Loss.Text())
 	}
+
 	if len(r.Unsynced) > 0 {
 		point += "; without " + strings.Join(r.Unsynced, ", ") + ", whose first sync is not complete"
 	}
+
 	standby := r.StandbyText()
 	switch {
 	case len(r.Lacking) > 0 && r.StandbyRequired:
@@ -84,10 +97,12 @@ func recoveryFacts(g api.Group) [][2]string {
 	case len(r.Lacking) > 0:
 		standby = "none for " + api.ShortList(r.Lacking, 8) + ", and none required"
 	}
+
 	return [][2]string{{"recovery", point}, {"standby disks", standby}}
 }
 
-// catchUpText describes a group's write and commit rates, overflow and throttling. It returns "" if there is nothing to report.
+// catchUpText describes a group's write and commit rates, overflow and throttling. It returns "" if
+// there is nothing to report.
 func catchUpText(g api.Group) string {
 	r := g.Rates
 	var out []string
@@ -109,7 +124,8 @@ func catchUpText(g api.Group) string {
 	return strings.Join(out, ", ")
 }
 
-// groupLagText formats a group's lag, and mentions stalled standby disks, which the lag does not include.
+// groupLagText formats a group's lag, and mentions stalled standby disks, which the lag does not
+// include.
 func groupLagText(g api.Group) string {
 	switch {
 	case g.LagUnknown:
@@ -120,8 +136,9 @@ func groupLagText(g api.Group) string {
 	return output.Lag(g.LagSeconds)
 }
 
-// Backlog describes the bytes that wait at a gateway, and the bytes that are expected on the link for them. Writes that have
-// overflowed from the log have no estimate, and a gateway of an earlier release reports none.
+// Backlog describes the bytes that wait at a gateway, and the bytes that are expected on the link
+// for them. Writes that have overflowed from the log have no estimate, and a gateway of an earlier
+// release reports none.
 func Backlog(waiting, expected int64, overflow bool) string {
 	switch text := output.Size(waiting) + " waiting"; {
 	case overflow:
@@ -133,7 +150,8 @@ func Backlog(waiting, expected int64, overflow bool) string {
 	}
 }
 
-// waitingText formats the bytes that wait at the gateway. After a log overflow the figure is a lower bound.
+// waitingText formats the bytes that wait at the gateway. After a log overflow the figure is a
+// lower bound.
 func waitingText(g api.Group) string {
 	switch {
 	case g.Gateway != nil:
@@ -149,17 +167,21 @@ func GroupDetails(p *output.Printer, g api.Group) {
 	p.Row("group", g.FullName(), g.ID)
 	p.Row("replication", g.Replication, g.Error)
 	p.Row("committed", g.Committed.End, g.Committed.Timeline)
+
 	if g.Gateway != nil {
 		p.Row("contact", g.ContactText())
 	} else {
 		Mode(p, g.Mode)
 	}
+
 	for _, fact := range recoveryFacts(g) {
 		p.Row(fact[0], fact[1])
 	}
+
 	if g.Quota != nil {
 		p.Row("quota", QuotaText(*g.Quota))
 	}
+
 	if g.Kept != nil {
 		p.Row("points", "back to "+output.Time(g.Kept.Oldest), g.Kept.LockText())
 		if !g.Kept.JournalSince.IsZero() {
@@ -169,33 +191,42 @@ func GroupDetails(p *output.Printer, g api.Group) {
 			p.Message("retention", g.Kept.Note)
 		}
 	}
+
 	for _, v := range g.DeletedVolumes {
 		p.Row("deleted", v.Text())
 	}
+
 	for _, s := range g.FailingSchedules {
 		p.Row("schedule", s.Name+" fails: "+s.Error)
 	}
+
 	if g.Weight != 0 && g.Weight != api.WeightDefault {
 		p.Row("weight", g.Weight)
 	}
+
 	for _, x := range [][2]string{{"volumes", strings.Join(g.Volumes, ", ")}, {"migration", g.Migration}, {"failback", g.Failback}} {
 		if x[1] != "" {
 			p.Row(x[0], x[1])
 		}
 	}
+
 	if len(g.Choices) > 0 {
 		p.Row("to decide", "weir group "+strings.Join(g.Choices, " | ")+api.GroupArgument(g.Name))
 	}
+
 	for _, b := range g.Branches {
 		p.Row("branch", output.Time(b.At), b.Path, b.Reason)
 	}
+
 	for _, text := range g.RestoreLoss {
 		p.Row("lost", text)
 	}
+
 	h := g.Health
 	if h.Reason == "" {
 		h = g.Recovery.Health()
 	}
+
 	if h.Reason != "" {
 		p.Line("%s: %s", h.State, h.Reason)
 		Advice(p, "do: ", h.Action)
@@ -208,18 +239,22 @@ func GroupTable(p *output.Printer, all []api.Glance) {
 		p.Line("no groups yet; they appear when a gateway connects")
 		return
 	}
+
 	count := map[api.Standing]int{}
 	for _, g := range all {
 		count[g.Standing]++
 	}
+
 	var sums []string
 	for _, s := range api.Standings() {
 		if count[s] > 0 {
 			sums = append(sums, fmt.Sprintf("%s: %d", s.Label(), count[s]))
 		}
 	}
+
 	p.Line("%s; %s", english.Plural(len(all), "group", ""), strings.Join(sums, ", "))
 	p.Row("GROUP", "STATE", "LAG", "VOLUMES", "OLDEST", "STANDBY", "WHY")
+
 	for _, g := range all {
 		late := output.Lag(g.LagSeconds)
 		if g.LagUnknown {

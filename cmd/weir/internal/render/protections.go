@@ -7,7 +7,8 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// LeftoversText describes a machine whose protection has ended, but whose source may not be clean yet.
+// LeftoversText describes a machine whose protection has ended, but whose source may not be clean
+// yet.
 const LeftoversText = "The protector has not yet confirmed that the source is clean. It removes its change tracking as soon as it can."
 
 // Protections prints one row for each protected machine, and then what needs attention.
@@ -33,15 +34,18 @@ func Protection(p *output.Printer, m api.Protection) {
 	if m.Source != "" {
 		p.Row("source", m.Source)
 	}
+
 	p.Row("interval", seconds(m.Every))
 	if m.Point != nil {
 		p.Row("newest point", output.Time(m.Point.Time)+", "+m.PointText())
 	} else {
 		p.Row("newest point", m.PointText())
 	}
+
 	if r := m.Round; r != nil {
 		p.Line("open round\tsince %s: %s of %s read, %s sent", output.Time(r.Began), output.Size(r.Done), output.Size(r.Total), output.Size(r.Written))
 	}
+
 	if r := m.Last; r != nil {
 		consistency := "crash-consistent"
 		if r.Application {
@@ -49,32 +53,40 @@ func Protection(p *output.Printer, m api.Protection) {
 		}
 		p.Line("last round\t%s sent in %s, %s", output.Size(r.Written), seconds(r.Seconds), consistency)
 	}
+
 	if m.Kind == api.SourceVM && m.LocalCopy != "" {
 		p.Row("local copy", LocalCopy(m.LocalCopy))
 	}
+
 	if !m.Compared.IsZero() {
 		p.Line("compared\tevery block since %s; repeated within %s", output.Time(m.Compared), api.Age(m.CompareEvery))
 	} else if m.CompareEvery > 0 {
 		p.Row("compared", "not yet in full")
 	}
+
 	for _, s := range m.Suspect {
 		p.Line("suspect points\t%s", s.Text())
 	}
+
 	p.Row("standby disks", m.StandbyState)
 	for _, w := range m.Warnings {
 		p.Line("warning\t%s", w)
 	}
+
 	for _, w := range m.CopyWarnings {
 		p.Line("note\t%s", w)
 	}
+
 	if m.Leftovers {
 		p.Line("warning\t%s", LeftoversText)
 	}
 	if len(m.Disks) == 0 {
 		return
 	}
+
 	p.Line("")
 	p.Row("DISK", "SIZE", "VOLUME", "STANDBY DISK")
+
 	for _, d := range m.Disks {
 		if d.Removed {
 			d.Name += " (removed)"

@@ -21,10 +21,12 @@ func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time
 	if v.DryRun {
 		did, differ = "would revert", "differ"
 	}
+
 	age := fmt.Sprintf("%s ago", now.Sub(v.To.Time).Round(time.Second))
 	if !in.Time.IsZero() && v.To.Name != in.Point {
 		age += ", " + pointtime.Gap(v.To.Time, in.Time)
 	}
+
 	p.Line("%s to point %s of %s, %s", did, cmp.Or(v.To.Name, fmt.Sprint(v.To.Point.End)), output.Time(v.To.Time), age)
 	for _, x := range v.Volumes {
 		p.Line("  %s: %s %s", x.Name, output.Size(x.Bytes), differ)
@@ -32,6 +34,7 @@ func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time
 			p.Line("  %s was deleted: it is created again, with its access rules and without a standby disk", x.Name)
 		}
 	}
+
 	if len(v.Others) > 0 {
 		p.Line("  not reverted: %s", strings.Join(v.Others, ", "))
 	}
@@ -41,18 +44,23 @@ func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time
 	if len(v.Discarded) > 0 {
 		p.Line("  unsent snapshots to be discarded: %s", strings.Join(v.Discarded, ", "))
 	}
+
 	for _, d := range v.Disks {
 		p.Line("  standby disk %s is up to date", d.Place)
 	}
+
 	if v.To.Journal != nil {
 		p.Line("note: %s", JournalNote(*v.To.Journal))
 	}
+
 	for _, w := range v.Warnings {
 		p.Line("note: %s", w)
 	}
+
 	if v.Uncommitted && len(v.Volumes) > 0 {
 		Advice(p, "", api.Step("hosts may attach now; the standby site does not have the revert yet; to wait for it", "weir wait "+shell.Word(v.Volumes[0].Name)))
 	}
+
 	for _, x := range v.Volumes {
 		if v.Before == "" || x.Deleted {
 			continue
@@ -65,7 +73,8 @@ func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time
 	}
 }
 
-// JournalNote describes a point of the journal that was not assembled, in the output of a dry run or for an unusable point.
+// JournalNote describes a point of the journal that was not assembled, in the output of a dry run
+// or for an unusable point.
 func JournalNote(j api.JournalPoint) string {
 	if !j.Usable() {
 		return j.Text(time.Local)
@@ -73,7 +82,8 @@ func JournalNote(j api.JournalPoint) string {
 	return "this preview shows a stored point; without --dry-run, " + j.Text(time.Local)
 }
 
-// showBacklog prints what a revert must send before it can keep the present state, and whether the quota allows that.
+// showBacklog prints what a revert must send before it can keep the present state, and whether the
+// quota allows that.
 func showBacklog(p *output.Printer, b *api.RevertBacklog) {
 	unsent, quota := output.Size(b.Bytes), "none"
 	took := time.Duration(b.Seconds) * time.Second
@@ -86,8 +96,10 @@ func showBacklog(p *output.Printer, b *api.RevertBacklog) {
 	if b.Quota.Bytes > 0 {
 		quota = fmt.Sprintf("%s of %s used", output.Size(b.Quota.Held), output.Size(b.Quota.Bytes))
 	}
+
 	p.Line("  unsent writes of the group: %s", unsent)
 	p.Line("  quota: %s", quota)
+
 	switch {
 	case b.Quota.Full:
 		p.Line("note: the quota is full, so unsent writes cannot be kept; raise the quota, or revert with --no-undo")

@@ -17,6 +17,7 @@ func Volumes(p *output.Printer, list []api.Volume) {
 		Advice(p, "", api.Step("no volumes yet; to create one, run", "weir volume create NAME 10G"))
 		return
 	}
+
 	grouped := slices.ContainsFunc(list, func(v api.Volume) bool { return v.Group != api.DefaultGroup })
 	row := func(cells ...any) {
 		if !grouped {
@@ -24,6 +25,7 @@ func Volumes(p *output.Printer, list []api.Volume) {
 		}
 		p.Row(cells...)
 	}
+
 	row("VOLUME", "GROUP", "SIZE", "WRITTEN", "READ", "CLASSES")
 	for _, v := range list {
 		written, read := output.USize(v.Host.WrittenBytes), output.USize(v.Host.ReadBytes)
@@ -71,7 +73,9 @@ func Disks(p *output.Printer, list []api.Disk) {
 		Advice(p, "", api.Step("no standby disks; to add one, run", "weir disk add VOLUME raw /path/to/disk.img"))
 		return
 	}
+
 	p.Row("DISK", "VOLUME", "PLACE", "STATE", "POINT", "ID")
+
 	for _, d := range list {
 		state := d.State
 		if d.Behind {
@@ -90,6 +94,7 @@ func Disks(p *output.Printer, list []api.Disk) {
 // Nodes prints a table of the nodes of a cluster.
 func Nodes(p *output.Printer, c api.Cluster) {
 	p.Row("NODE", "ADDRESS", "PART", "ANSWERS", "PACKS")
+
 	for _, n := range c.Nodes {
 		part := "learner"
 		switch {
@@ -98,10 +103,12 @@ func Nodes(p *output.Printer, c api.Cluster) {
 		case n.Voter:
 			part = "voter"
 		}
+
 		answers := "no"
 		if n.Reachable {
 			answers = "yes"
 		}
+
 		p.Row(n.Name, n.Address, part, answers, fmt.Sprintf("%d (%s)", n.Packs, output.USize(n.PackBytes)))
 	}
 }
@@ -114,7 +121,8 @@ func SilenceText(s api.Silence) string {
 // Address is a labelled address of a daemon.
 type Address struct{ Label, Value string }
 
-// Addresses lists the addresses that a daemon listens on. For an NBD server without a TCP port, it lists the Unix sockets.
+// Addresses lists the addresses that a daemon listens on. For an NBD server without a TCP port, it
+// lists the Unix sockets.
 func Addresses(a api.Addresses) []Address {
 	all := []Address{{"NBD", cmp.Or(a.NBD, a.NBDListeners)}, {"iSCSI", a.ISCSI}, {"provider", a.Provider}, {"page", a.Page}}
 	return slices.DeleteFunc(all, func(l Address) bool { return l.Value == "" })

@@ -12,8 +12,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// identifyDevices notes in the plan what each device holds. It refuses a device that holds a disk of the server which is not restored,
-// because neither the restore nor its undo would bring that disk back.
+// identifyDevices notes in the plan what each device holds. It refuses a device that holds a disk
+// of the server which is not restored, because neither the restore nor its undo would bring that
+// disk back.
 func identifyDevices(ctx context.Context, d *client.Client, group, point string, devices []*export.Disk, plan *api.MachineRestored) error {
 	var volumes, ids []string
 	for _, disk := range plan.Disks {
@@ -24,6 +25,7 @@ func identifyDevices(ctx context.Context, d *client.Client, group, point string,
 		}
 		volumes, ids = append(volumes, volume), append(ids, id)
 	}
+
 	for _, device := range devices {
 		own := slices.Index(volumes, device.Volume)
 		disk := plan.Disks[own]
@@ -44,11 +46,13 @@ func identifyDevices(ctx context.Context, d *client.Client, group, point string,
 			return api.WithAdvice(fmt.Errorf("%w: %s holds this server's disk %s (%s), and not %s; nothing was changed", api.ErrConflict, disk.Image, plan.Disks[other].Name, summary, disk.Name),
 				api.Step("Name another device. If its data is not needed, erase it, and try again", shell.Join("wipefs", "--all", "--force", disk.Image)))
 		}
+
 		plan.Notes = append(plan.Notes, disk.Image+" holds "+holds)
 		if device.Size > disk.Size && strings.HasPrefix(ids[own], "gpt:") {
 			plan.Notes = append(plan.Notes, api.Step("after the restore, move the backup partition table to the end of the larger device with",
 				shell.Join("sfdisk", "--relocate", "gpt-bak-std", disk.Image)))
 		}
 	}
+
 	return nil
 }

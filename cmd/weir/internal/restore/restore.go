@@ -36,8 +36,11 @@ type command struct {
 // Command returns weir restore.
 func Command() *cobra.Command {
 	r := &command{}
+
 	c := &cobra.Command{
-		Use: "restore MACHINE --at POINT", Short: "Put a protected machine or an attached volume back to a recovery point or a time", Args: cobra.ExactArgs(1),
+		Use:   "restore MACHINE --at POINT",
+		Short: "Put a protected machine or an attached volume back to a recovery point or a time",
+		Args:  cobra.ExactArgs(1),
 		Long: "Run it at the machine's own gateway. It shows what it will do, and asks first. It saves the VM's present state as a snapshot\n" +
 			"for 30 days, and then writes the differences into the VM's own images. A deleted VM is created again. The VM cannot start\n" +
 			"until the restore is complete, and stays shut off afterwards unless --start is given. Its protection continues.\n\n" +
@@ -51,6 +54,7 @@ func Command() *cobra.Command {
 			"  weir restore db --at latest --disk sda=/dev/sda\n  weir restore datastore --at 14:00",
 		ValidArgsFunction: cli.Complete(cli.ProtectedNames),
 	}
+
 	c.RunE = r.orVolumes(cli.Call(&r.remote, r.run, r.show))
 	f, in := c.Flags(), &r.request
 	f.StringVar(&r.at, "at", "", "the recovery `POINT`")
@@ -79,14 +83,22 @@ func (r *command) run(c *cobra.Command, d *client.Client, args []string) (out ap
 	if _, err := lookup.MachineToChange(c.Context(), d, args[0]); err != nil {
 		return out, err
 	}
+
 	point, err := r.findPoint(c, d, args[0])
 	if err != nil {
 		return out, err
 	}
-	in := calls.RestoreMachineIn{OfMachine: calls.OfMachine{Machine: args[0]}, Rescue: len(r.disks) > 0, Body: r.request}
+
+	in := calls.RestoreMachineIn{
+		OfMachine: calls.OfMachine{Machine: args[0]},
+		Rescue:    len(r.disks) > 0,
+		Body:      r.request,
+	}
+
 	in.Body.Point, in.Body.Digest = strconv.FormatUint(point.Point.End, 10), point.Point.Digest
 	preview := in
 	preview.Body.DryRun = true
+
 	plan, err := client.Follow(c.Context(), d, calls.RestoreMachine, preview, nil)
 	if err != nil {
 		return out, err
@@ -100,29 +112,35 @@ func (r *command) run(c *cobra.Command, d *client.Client, args []string) (out ap
 	if err := r.confirm(c, plan); err != nil || r.request.DryRun {
 		return plan, err
 	}
+
 	in.Body.Confirm = plan.Confirmation
 	bar := output.NewBar(c.ErrOrStderr(), r.remote.JSON)
 	defer bar.Close()
+
 	out, err = client.Follow(c.Context(), d, calls.RestoreMachine, in, bar.Report)
 	if err != nil && !errors.As(err, new(*api.Problem)) { // the gateway has not answered
 		err = api.WithAdvice(err,
 			api.Step(fmt.Sprintf("the gateway finishes a restore that has begun to write, and the VM cannot start until then. To follow it, repeat the "+
 				"command with --at %s; to see the outcome, run", in.Body.Point), "weir events"))
 	}
+
 	return out, err
 }
 
-// findPoint tries --at as a name or an end, and then as a time. A dry run assembles nothing, as in lookup.PreviewAt.
+// findPoint tries --at as a name or an end, and then as a time. A dry run assembles nothing, as in
+// lookup.PreviewAt.
 func (r *command) findPoint(c *cobra.Command, d *client.Client, machine string) (api.Snapshot, error) {
 	ctx := c.Context()
 	point, notFound := lookup.SnapshotOrLatest(ctx, d, machine, r.at)
 	if !errors.Is(notFound, api.ErrNotFound) {
 		return point, notFound
 	}
+
 	st, err := d.Status(ctx)
 	if err != nil {
 		return point, err
 	}
+
 	r.asked, err = lookup.Time(st, r.at)
 	if errors.Is(err, pointtime.ErrNoTime) {
 		list := api.Step("to see the machines of this gateway and their points, run", "weir snapshot list")
@@ -130,22 +148,26 @@ func (r *command) findPoint(c *cobra.Command, d *client.Client, machine string) 
 	} else if err != nil {
 		return point, err
 	}
+
 	if r.request.DryRun {
 		return lookup.PreviewAt(ctx, d, machine, r.asked)
 	}
 	return lookup.PointAt(c, d, machine, r.asked)
 }
 
-// confirm shows the plan, and returns nil if the user agrees. A dry run shows it as its result instead.
+// confirm shows the plan, and returns nil if the user agrees. A dry run shows it as its result
+// instead.
 func (r *command) confirm(c *cobra.Command, plan api.MachineRestored) error {
 	if r.request.DryRun {
 		return nil
 	}
+
 	if !r.remote.JSON {
 		if err := output.Text(c.OutOrStdout(), func(p *output.Printer) { r.show(p, plan) }); err != nil {
 			return err
 		}
 	}
+
 	if plan.Running && !r.request.Stop {
 		return api.Advise(fmt.Errorf("%w: VM %s is running, and was not changed", api.ErrConflict, plan.Domain), "shut it down, or add --stop")
 	}

@@ -29,11 +29,14 @@ func (r *command) showPlan(p *output.Printer, v api.MachineRestored) {
 	if v.Domain != v.Machine && r.request.As == "" {
 		title = api.MachineTitle(v.Machine, v.Domain)
 	}
+
 	when := output.Time(v.Time)
 	if !r.asked.IsZero() {
 		when += ", " + pointtime.Gap(v.Time, r.asked)
 	}
+
 	p.Line("Machine %s will be restored to point %d of %s.", title, v.Point.End, when)
+
 	overwrites := false
 	for _, d := range v.Disks {
 		text := actionTexts[d.Action]
@@ -43,11 +46,13 @@ func (r *command) showPlan(p *output.Printer, v api.MachineRestored) {
 		p.Row("  "+d.Name, output.OrDash(d.Image), text)
 		overwrites = overwrites || d.Action == api.RestoreOverwrite
 	}
+
 	if v.Domain != "" && overwrites {
 		p.Line("About %s will be written, plus whatever has changed since the last round.", output.Size(v.Written))
 	} else if v.Domain != "" {
 		p.Line("About %s will be written.", output.Size(v.Written))
 	}
+
 	switch {
 	case r.request.As != "":
 		p.Line("The new VM %s will have its network unplugged. The original is not changed.", v.Domain)
@@ -58,22 +63,27 @@ func (r *command) showPlan(p *output.Printer, v api.MachineRestored) {
 	case v.Running:
 		p.Line("VM %s is running, so the restore needs --stop.", v.Domain)
 	}
+
 	if v.AdoptedFrom != "" && v.Domain == "" {
 		p.Line("The server returns from the standby site, and this gateway will protect it again.")
 	} else if v.AdoptedFrom != "" {
 		p.Line("This gateway will take the machine over from gateway %s, and protect it as VM %s.", v.AdoptedFrom, v.Domain)
 	}
+
 	if r.request.Start {
 		p.Line("The VM will be started afterwards.")
 	}
+
 	if v.Undo != "" {
 		p.Line("A snapshot will keep the state before the restore.")
 	} else if overwrites && r.request.As == "" {
 		p.Line("The present state will not be saved.")
 	}
+
 	if len(v.Lost) > 0 {
 		p.Line("warning: the point has no good copy of %s", v.Lost.Text())
 	}
+
 	for _, note := range v.Notes {
 		p.Line("note: %s", note)
 	}
@@ -90,26 +100,32 @@ func (r *command) showResult(p *output.Printer, v api.MachineRestored) {
 		if v.Libvirt == virt.SystemURI {
 			start = shell.Join("virsh", "start", v.Domain)
 		}
+
 		state := "restored and verified"
 		if v.CompareLater {
 			state = "restored"
 		}
+
 		p.Line("VM %s is %s: %s written, %s received.", v.Domain, state, output.Size(v.Written), output.Size(v.Received))
 		if v.Started {
 			p.Line("It has been started.")
 		} else {
 			p.Line("%s", api.Step("To start it", start))
 		}
+
 		if v.CompareLater {
 			p.Line("Only the changed blocks were read. The rest is compared in the background, and a difference raises an alert.")
 		}
 	}
+
 	for _, disk := range v.Untracked {
 		p.Line("warning: the storage or another program had changed disk %s. The restore has removed those changes, and the undo snapshot lacks them.", disk)
 	}
+
 	for _, x := range v.Lost {
 		p.Line("warning: %s are lost, and now read as zeroes", api.VolumeRanges{x}.Text())
 	}
+
 	if v.Undo != "" {
 		undo := []string{"weir", "restore", v.Machine, "--at", v.Undo}
 		for _, disk := range r.disks {

@@ -21,13 +21,15 @@ import (
 // machineFlags do not apply to attached volumes.
 var machineFlags = []string{"stop", "start", "only", "libvirt", "as", "dir", "disk", "compare-first", "salvage"}
 
-// orVolumes returns the body of the command, which leaves every name to restoreMachine that is not one of attached volumes or of a plan.
+// orVolumes returns the body of the command, which leaves every name to restoreMachine that is not
+// one of attached volumes or of a plan.
 func (r *command) orVolumes(restoreMachine func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		if r.at == "" {
 			return api.WithAdvice(fmt.Errorf("%w: give a time, a point or a snapshot with --at", exit.ErrUsage),
 				api.Step("to see the points, run", "weir snapshot list"))
 		}
+
 		var forMachine bool
 		err := r.remote.Do(func(d *client.Client) error {
 			st, _ := d.Status(c.Context()) // restoreMachine reports a failure
@@ -41,8 +43,10 @@ func (r *command) orVolumes(restoreMachine func(*cobra.Command, []string) error)
 			case st.Role == api.RoleProvider:
 				return r.referToGateways(st, target)
 			}
+
 			return r.revert(c, d, st, args[0], target)
 		})
+
 		if forMachine {
 			return restoreMachine(c, args)
 		}
@@ -50,7 +54,8 @@ func (r *command) orVolumes(restoreMachine func(*cobra.Command, []string) error)
 	}
 }
 
-// resolve is lookup.Resolve, but also accepts a deleted volume as GROUP/VOLUME. The gateway checks that the point contains it.
+// resolve is lookup.Resolve, but also accepts a deleted volume as GROUP/VOLUME. The gateway checks
+// that the point contains it.
 func resolve(st api.Status, name string) (lookup.Target, error) {
 	target, err := lookup.Resolve(st, name)
 	group, volume := lookup.SplitVolume(name)
@@ -62,13 +67,15 @@ func resolve(st api.Status, name string) (lookup.Target, error) {
 	return target, err
 }
 
-// isMachine also finds a machine whose group this gateway does not have, such as the VM of a lost host.
+// isMachine also finds a machine whose group this gateway does not have, such as the VM of a lost
+// host.
 func isMachine(c *cobra.Command, d *client.Client, name string) bool {
 	m, err := client.Do(c.Context(), d, calls.GetMachineStatus, calls.OfMachine{Machine: name})
 	return err == nil && m.Kind != ""
 }
 
-// referToGateways returns the commands that restore a target. A node may not overwrite the data at a gateway.
+// referToGateways returns the commands that restore a target. A node may not overwrite the data at
+// a gateway.
 func (r *command) referToGateways(st api.Status, target lookup.Target) error {
 	var steps []string
 	for _, g := range st.Groups {
@@ -78,10 +85,12 @@ func (r *command) referToGateways(st api.Status, target lookup.Target) error {
 			steps = append(steps, api.Step("run on gateway "+g.Gateway.Name, command))
 		}
 	}
+
 	if target.Plan != "" {
 		steps = append(steps, api.Step("or, to start the plan from that point at the standby site",
 			shell.Join("weir", "failover", "--plan", target.Plan, "--at", r.at)))
 	}
+
 	return api.WithAdvice(fmt.Errorf("%w: a restore runs at the gateway that has the data, so nothing was changed", api.ErrUnsupported), api.Steps(steps...))
 }
 
@@ -91,24 +100,35 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 	if i := slices.IndexFunc(machineFlags, c.Flags().Changed); i >= 0 {
 		return fmt.Errorf("%w: --%s applies only to protected machines, and hosts attach %s", exit.ErrUsage, machineFlags[i], name)
 	}
+
 	if target.Volume != "" && g.Called(name) && len(g.Volumes) > 1 {
 		return api.Advise(fmt.Errorf("%w: %q is both a group and one of its volumes, so nothing was changed", api.ErrConflict, name),
 			"write %s, or %s for all volumes of that group", target.Choice(st), g.ID)
 	}
+
 	point, err := r.findPoint(c, d, g.Name)
 	if err != nil {
 		return err
 	}
-	in := api.RevertRequest{Volume: target.Volume, Point: cmp.Or(point.Name, fmt.Sprint(point.Point.End)), DiscardUnsent: r.request.NoUndo, Yes: r.yes}
+
+	in := api.RevertRequest{
+		Volume:        target.Volume,
+		Point:         cmp.Or(point.Name, fmt.Sprint(point.Point.End)),
+		DiscardUnsent: r.request.NoUndo,
+		Yes:           r.yes,
+	}
+
 	asked := in // the output says how much older the point is than a requested time
 	asked.Point = r.at
 	asked.Time = r.asked
+
 	undo := func(volume, point string, all bool) string {
 		if all {
 			return shell.Join("weir", "restore", name, "--at", point)
 		}
 		return shell.Join("weir", "restore", g.Name+"/"+volume, "--at", point)
 	}
+
 	run := func(dryRun bool) error {
 		in.DryRun = dryRun
 		bar := output.NewBar(c.ErrOrStderr(), r.remote.JSON)
@@ -120,14 +140,17 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 		out.To.Journal = point.Journal
 		return r.remote.Print(c, out, func(p *output.Printer) { render.Revert(p, asked, out, st.Now.Local(), undo) })
 	}
+
 	if r.request.DryRun || r.yes {
 		return run(r.request.DryRun)
 	}
+
 	if !r.remote.JSON {
 		if err := run(true); err != nil {
 			return err
 		}
 	}
+
 	if err := r.ask(c); err != nil {
 		return err
 	}

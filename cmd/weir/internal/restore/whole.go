@@ -19,12 +19,14 @@ func checkWhole(ctx context.Context, d *client.Client, group, point string, plan
 			kept = append(kept, disk.Name)
 		}
 	}
+
 	if len(kept) == 0 {
 		return nil
 	}
 	if plan.AdoptedFrom != "" {
 		return errPartial("a server returns from the standby site only with all its disks", kept)
 	}
+
 	sets, err := export.FindSets(ctx, d, group, point, *plan)
 	if err != nil {
 		plan.Notes = append(plan.Notes, fmt.Sprintf("check that no array or volume group continues on the other disks, because Weir cannot: %v", err))

@@ -29,20 +29,40 @@ func Command() *cobra.Command {
 	const common = "\n\nRun it as root, after installing the package. It lists its changes first, and asks if it runs at a terminal. It keeps your\n" +
 		"own settings, and can be repeated at any time. A host can have both roles, so that two sites protect each other.\n" +
 		"Only VMs need libvirt. If you install it later, repeat the command."
-	standby := &cobra.Command{Use: "standby", Short: "Prepare this computer to keep the copies of volumes and VMs", Args: cobra.NoArgs, RunE: o.standby,
+
+	standby := &cobra.Command{
+		Use:   "standby",
+		Short: "Prepare this computer to keep the copies of volumes and VMs",
+		Args:  cobra.NoArgs,
+		RunE:  o.standby,
 		Long: "Starts a provider node, and a gateway for volumes and machines that have failed over. Prints the line to run on each\n" +
 			"source host." + common,
-		Example: "  weir setup standby\n  weir setup standby --address dr.example.com --standby /data/standby"}
+		Example: "  weir setup standby\n  weir setup standby --address dr.example.com --standby /data/standby",
+	}
+
 	standby.Flags().StringVar(&o.Address, "address", "", "`HOST[:PORT]` at which source hosts reach port 8481 of this host (default: its address on the default route)")
 	standby.Flags().StringVar(&o.Standby, "standby", "", "new or empty `DIR` for standby disks (default "+setup.DefaultStandby+")")
 	standby.Flags().BoolVar(&o.NBD, "nbd", false, "serve volumes that have failed over also over NBD, which has no secrets")
-	source := &cobra.Command{Use: "source [TOKEN]", Short: "Prepare this computer to serve volumes, and to protect its VMs", Args: cli.TokenArgs(cobra.MaximumNArgs(1)), RunE: o.source,
-		Long:    "Starts a gateway. TOKEN comes from weir setup standby, and is needed only the first time. - reads it from the standard input." + common,
-		Example: "  weir setup source TOKEN\n  weir setup source --dry-run", ValidArgsFunction: cli.Complete(cli.FreeText)}
+
+	source := &cobra.Command{
+		Use:               "source [TOKEN]",
+		Short:             "Prepare this computer to serve volumes, and to protect its VMs",
+		Args:              cli.TokenArgs(cobra.MaximumNArgs(1)),
+		RunE:              o.source,
+		Long:              "Starts a gateway. TOKEN comes from weir setup standby, and is needed only the first time. - reads it from the standard input." + common,
+		Example:           "  weir setup source TOKEN\n  weir setup source --dry-run",
+		ValidArgsFunction: cli.Complete(cli.FreeText),
+	}
+
 	source.Flags().StringVar(&o.Address, "address", "", "`HOST[:PORT]` at which this host reaches the standby host (default: the address in the token)")
 	source.Flags().BoolVar(&o.ReplaceStandby, "replace-standby", false, "give up a lost standby host, and send all data to that of TOKEN; protections and settings are kept")
 
-	c := &cobra.Command{Use: "setup", Short: "Prepare a computer at the standby site or the source site", Example: "  weir setup standby\n  weir setup source TOKEN"}
+	c := &cobra.Command{
+		Use:     "setup",
+		Short:   "Prepare a computer at the standby site or the source site",
+		Example: "  weir setup standby\n  weir setup source TOKEN",
+	}
+
 	f := c.PersistentFlags()
 	f.StringVar(&o.Name, "name", "", "`NAME` of this host in the cluster (default: its host name)")
 	f.StringVar(&o.Scratch, "scratch", "", "new or empty `DIR` for the data that guests overwrite during a round (default "+setup.DefaultScratch+")")
@@ -74,10 +94,12 @@ func (o *options) standby(c *cobra.Command, _ []string) error {
 	if err := o.apply(c, changes); err != nil || o.dryRun {
 		return err
 	}
+
 	token, addresses, err := setup.SourceToken(c.Context())
 	if err != nil {
 		return err
 	}
+
 	return output.Print(c, false, nil, func(p *output.Printer) {
 		showConsoles(p, c.CommandPath(), setup.StandbyConsoles(c.Context()))
 		p.Line("This standby host is ready. Firewalls must let the source hosts connect to %s.", strings.Join(addresses, " and "))
@@ -93,6 +115,7 @@ func (o *options) source(c *cobra.Command, args []string) (err error) {
 			return err
 		}
 	}
+
 	changes, err := setup.Source(c.Context(), o.Options, token)
 	if err != nil {
 		return err
@@ -100,6 +123,7 @@ func (o *options) source(c *cobra.Command, args []string) (err error) {
 	if err := o.apply(c, changes); err != nil || o.dryRun {
 		return err
 	}
+
 	return output.Print(c, false, nil, func(p *output.Printer) {
 		showConsoles(p, c.CommandPath(), setup.SourceConsoles(c.Context()))
 		if o.ReplaceStandby {
@@ -107,6 +131,7 @@ func (o *options) source(c *cobra.Command, args []string) (err error) {
 			p.Line("  weir protect list")
 			return
 		}
+
 		switch {
 		case !setup.HasLibvirt():
 			p.Line("This source host is ready. It has no libvirt, so it serves volumes, but cannot protect VMs.")
@@ -117,6 +142,7 @@ func (o *options) source(c *cobra.Command, args []string) (err error) {
 			p.Line("This source host is ready. To protect its VMs, name the standby host's directory:")
 			p.Line("  weir protect vm --all --standby %s", shell.Word(setup.DefaultStandby))
 		}
+
 		p.Line("To create a protected volume for another computer:")
 		p.Line("  weir volume create NAME SIZE --protect")
 	})
@@ -128,6 +154,7 @@ func (o *options) apply(c *cobra.Command, changes []setup.Change) error {
 	if len(changes) == 0 {
 		fmt.Fprintln(out, "Nothing needs to be changed.")
 	}
+
 	cli.ListChanges(out, changes)
 	if o.dryRun {
 		return nil
@@ -135,6 +162,7 @@ func (o *options) apply(c *cobra.Command, changes []setup.Change) error {
 	if err := cli.ApplyChanges(c, changes, o.yes); err != nil {
 		return err
 	}
+
 	problems := slices.DeleteFunc(doctor.ExamineServices(c.Context(), nil), func(f doctor.Finding) bool { return f.Level == doctor.OK || f.Level == doctor.Note })
 	err := output.Print(c, false, nil, func(p *output.Printer) { render.Findings(p, problems) })
 	if doctor.Worst(problems) == doctor.Error {

@@ -23,9 +23,12 @@ func DiskCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{Use: "disk", Short: "Manage standby disks"}
 	r.AddFlags(c)
+
 	var in api.DiskAdd
 	add := &cobra.Command{
-		Use: "add VOLUME KIND PLACE", Short: "Add a standby disk for a volume; KIND is raw, block or nbd", Args: cobra.ExactArgs(3),
+		Use:   "add VOLUME KIND PLACE",
+		Short: "Add a standby disk for a volume; KIND is raw, block or nbd",
+		Args:  cobra.ExactArgs(3),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Disk, error) {
 			volume, err := lookup.VolumeID(c.Context(), d, args[0])
 			if err != nil {
@@ -35,19 +38,30 @@ func DiskCommand() *cobra.Command {
 			return d.AddDisk(c.Context(), in)
 		}, func(p *output.Printer, d api.Disk) { render.Disks(p, []api.Disk{d}) }),
 	}
+
 	add.Flags().StringVar(&in.Node, "node", "", "provider `NODE` that writes the disk (default: the node that receives the request)")
 	add.Flags().StringVar(&in.Policy, "policy", "", "what to do if the disk holds other data: `refuse|resync|overwrite|erase` (default: refuse)")
+
 	c.AddCommand(add,
-		&cobra.Command{Use: "list", Short: "List the standby disks", Args: cobra.NoArgs,
+		&cobra.Command{
+			Use:   "list",
+			Short: "List the standby disks",
+			Args:  cobra.NoArgs,
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Disk, error) {
 				return d.Disks(c.Context())
-			}, render.Disks)},
-		acceptDiskPath(r, &cobra.Command{Use: "verify DISK", Short: "Read a standby disk and compare it with its recovery point", Args: cobra.ExactArgs(1),
-			RunE: func(c *cobra.Command, args []string) error { return verifyDisk(c, r, args[0]) }}),
+			}, render.Disks),
+		},
+		acceptDiskPath(r, &cobra.Command{
+			Use:   "verify DISK",
+			Short: "Read a standby disk and compare it with its recovery point",
+			Args:  cobra.ExactArgs(1),
+			RunE:  func(c *cobra.Command, args []string) error { return verifyDisk(c, r, args[0]) },
+		}),
 		acceptDiskPath(r, cli.FromCall(r, calls.RepairDisk, nil, func(p *output.Printer, x api.DiskRepair) { showRepairs(p, []api.DiskRepair{x}) }, &cobra.Command{Use: "repair", Short: "Rewrite the blocks that differ from the recovery point, and save their old content"})),
 		acceptDiskPath(r, detachDiskCommand(r)),
 		conflictCommand(r),
 	)
+
 	return c
 }
 
@@ -67,6 +81,7 @@ func acceptDiskPath(r *cli.Remote, c *cobra.Command) *cobra.Command {
 		}
 		return run(c, []string{id})
 	}
+
 	return c
 }
 
@@ -74,6 +89,7 @@ func detachDiskCommand(r *cli.Remote) *cobra.Command {
 	var in calls.DetachDiskIn
 	c := cli.FromCall(r, calls.DetachDisk, &in, nil, &cobra.Command{Use: "detach", Short: "Stop updating a standby disk, which keeps its current recovery point"})
 	c.Flags().BoolVar(&in.Force, "force", false, "detach the disk even if another program may have changed it")
+
 	detach := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		var changed []api.Disk
@@ -81,14 +97,18 @@ func detachDiskCommand(r *cli.Remote) *cobra.Command {
 			changed, err = workflow.DiskConflicts(c.Context(), d, args[0])
 			return err
 		})
+
 		if err := detach(c, args); err != nil {
 			return err
 		}
+
 		for _, x := range changed {
 			fmt.Fprintf(c.ErrOrStderr(), "weir: disk %q was in conflict: its content differs from the volume's\n", x.Place)
 		}
+
 		return nil
 	}
+
 	return c
 }
 
@@ -103,6 +123,7 @@ func verifyDisk(c *cobra.Command, r *cli.Remote, id string) error {
 	if err != nil {
 		return err
 	}
+
 	err = r.Print(c, rep, func(p *output.Printer) { showDiskReport(p, rep) })
 	if !rep.Equal {
 		err = errors.Join(err, fmt.Errorf("%w: disk %s differs from its recovery point", api.ErrDiffers, rep.Disk.Place))
@@ -136,6 +157,7 @@ func showRanges(p *output.Printer, list []api.Range) {
 func showRepairs(p *output.Printer, list []api.DiskRepair) {
 	for _, r := range list {
 		showDiskReport(p, r.Found)
+
 		switch {
 		case r.After == nil:
 			p.Line("  nothing to repair")
@@ -146,6 +168,7 @@ func showRepairs(p *output.Printer, list []api.DiskRepair) {
 			p.Line("  STILL DIFFERS after it was written")
 			showRanges(p, r.After.Differ)
 		}
+
 		if r.Saved != "" {
 			p.Line("  the disk's old content is saved in %s on node %s", r.Saved, r.Found.Disk.Node)
 		}
@@ -155,24 +178,35 @@ func showRepairs(p *output.Printer, list []api.DiskRepair) {
 // conflictCommand returns weir disk conflict, for standby disks that another writer has changed.
 func conflictCommand(r *cli.Remote) *cobra.Command {
 	c := &cobra.Command{
-		Use: "conflict", Short: "Show and resolve changes that another program made to a standby disk",
-		Long: "Weir stops updating a standby disk that another program has changed, until you decide which content to keep.",
+		Use:   "conflict",
+		Short: "Show and resolve changes that another program made to a standby disk",
+		Long:  "Weir stops updating a standby disk that another program has changed, until you decide which content to keep.",
 	}
+
 	var keep string
 	resolve := &cobra.Command{
-		Use: "resolve DISK --keep ours|theirs", Short: "Choose which content a standby disk in conflict keeps", Args: cobra.ExactArgs(1),
+		Use:   "resolve DISK --keep ours|theirs",
+		Short: "Choose which content a standby disk in conflict keeps",
+		Args:  cobra.ExactArgs(1),
 		Long: "With --keep ours, Weir reads the whole disk, saves the changed blocks beside its state file, rewrites them from the\n" +
 			"recovery point, and resumes updating the disk. With --keep theirs, the disk stays as it is and is detached.",
 		RunE: func(c *cobra.Command, args []string) error { return resolveConflict(c, r, args[0], keep) },
 	}
+
 	resolve.Flags().StringVar(&keep, "keep", "", "ours: the recovery point; theirs: the disk's current content")
+
 	c.AddCommand(
-		acceptDiskPath(r, &cobra.Command{Use: "show [DISK]", Short: "List the standby disks in conflict, with the changed ranges", Args: cobra.MaximumNArgs(1),
+		acceptDiskPath(r, &cobra.Command{
+			Use:   "show [DISK]",
+			Short: "List the standby disks in conflict, with the changed ranges",
+			Args:  cobra.MaximumNArgs(1),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) ([]api.Disk, error) {
 				return workflow.DiskConflicts(c.Context(), d, strings.Join(args, ""))
-			}, showConflicts)}),
+			}, showConflicts),
+		}),
 		acceptDiskPath(r, resolve),
 	)
+
 	return c
 }
 
@@ -191,6 +225,7 @@ func resolveConflict(c *cobra.Command, r *cli.Remote, id, keep string) error {
 	if keep != workflow.KeepOurs && keep != workflow.KeepTheirs {
 		return fmt.Errorf("%w: --keep is %q, want ours or theirs", api.ErrInvalid, cmp.Or(keep, "missing"))
 	}
+
 	b := output.NewBar(c.ErrOrStderr(), r.JSON)
 	var done workflow.Resolution
 	err := r.Do(func(d *client.Client) (err error) {

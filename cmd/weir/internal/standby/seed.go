@@ -16,25 +16,34 @@ import (
 // SeedCommand returns weir seed.
 func SeedCommand() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "seed", Short: "Use carried disk images instead of the link: add, list, delete",
+	c := &cobra.Command{
+		Use:   "seed",
+		Short: "Use carried disk images instead of the link: add, list, delete",
 		Long: "A seed is an outdated image of a machine's disk. With a seed at a provider node, the first copy sends only the differences.\n" +
-			"With a seed at a gateway, the restore or failback of a VM fetches only the differences."}
+			"With a seed at a gateway, the restore or failback of a VM fetches only the differences.",
+	}
+
 	r.AddFlags(c)
 	c.AddCommand(addSeeds(r),
 		cli.FromCall(r, calls.ListSeeds, nil, showSeeds, &cobra.Command{Use: "list", Short: "List the seeds, and how much of each was used"}),
 		cli.FromCall(r, calls.DeleteSeed, nil, nil, &cobra.Command{Use: "delete"}))
+
 	return c
 }
 
 func addSeeds(r *cli.Remote) *cobra.Command {
 	var in api.SeedAdd
-	c := &cobra.Command{Use: "add SOURCE...", Short: "Read carried images, so that their blocks need not cross the link", Args: cobra.MinimumNArgs(1),
+	c := &cobra.Command{
+		Use:   "add SOURCE...",
+		Short: "Read carried images, so that their blocks need not cross the link",
+		Args:  cobra.MinimumNArgs(1),
 		Long: "SOURCE is the path of a disk image, archive or block device on the daemon's computer, or an NBD URI. Weir finds the machine\n" +
 			"by the content. It never changes the source, which must stay in place until the machine is copied.\n\n" +
 			"If the command is interrupted, repeat it. Files that were added and have not changed are not read again.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, sources []string) (added api.SeedList, err error) {
 			bar := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer bar.Close()
+
 			for _, in.Source = range sources {
 				if !strings.Contains(in.Source, "://") {
 					if in.Source, err = filepath.Abs(in.Source); err != nil {
@@ -47,8 +56,11 @@ func addSeeds(r *cli.Remote) *cobra.Command {
 				}
 				added.Items = append(added.Items, seed)
 			}
+
 			return added, nil
-		}, showAddedSeeds)}
+		}, showAddedSeeds),
+	}
+
 	c.Flags().StringVar(&in.Format, "format", "", "QEMU's name for the image format, such as raw, qcow2 or vmdk (default: detected)")
 	c.Flags().BoolVar(&in.Others, "with-backing", false, "also read the files that an image refers to, such as a backing file; use it only for images that you trust")
 	c.Flags().StringVar(&in.Gateway, "gateway", "", "the only `GATEWAY` that may use the seeds (default: all)")
@@ -68,10 +80,12 @@ func showSeeds(p *output.Printer, list api.SeedList) {
 		p.Line("There are no seeds.")
 		return
 	}
+
 	p.Row("SEED", "SOURCE", "DATA", "USED", "GATEWAY", "EXPIRES")
 	for _, s := range list.Items {
 		p.Row(s.ID, s.Source, output.Size(s.DataBytes), output.Size(s.UsedBytes), output.OrDash(s.Gateway), output.Time(s.Expires))
 	}
+
 	for _, s := range list.Items {
 		if s.Unpacked {
 			p.Line("note: seed %s is compressed, so the data directory holds an unpacked copy until the seed is removed", s.ID)

@@ -23,7 +23,9 @@ func VerifyCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var repair bool
 	c := &cobra.Command{
-		Use: "verify [VOLUME]", Short: "Check that the gateway, the provider and the standby disks hold the same data", Args: cobra.MaximumNArgs(1),
+		Use:   "verify [VOLUME]",
+		Short: "Check that the gateway, the provider and the standby disks hold the same data",
+		Args:  cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			var v workflow.Verification
@@ -35,17 +37,20 @@ func VerifyCommand() *cobra.Command {
 				}
 				return partial.Join(err, v.RepairVolumes(c.Context(), d, b.Report), v.Repair(c.Context(), d, b.Report))
 			})
+
 			err = r.PrintPartial(c, v, err, func(p *output.Printer) {
 				showVerify(p, v.VerifyResult)
 				showVolumeRepairs(p, v.VolumeRepairs)
 				showRepairs(p, v.Repairs)
 			})
+
 			if !v.Equal {
 				err = cmp.Or(err, fmt.Errorf("%w: see above", api.ErrDiffers))
 			}
 			return err
 		},
 	}
+
 	r.AddFlags(c)
 	c.Flags().String("group", "", "compare the volumes of this `GROUP`")
 	c.Flags().BoolVar(&repair, "repair", false, "copy the blocks that differ from the side that is right, and save the content that they replace")
@@ -60,11 +65,14 @@ func verifyChosen(c *cobra.Command, d *client.Client, args []string, report func
 	if len(args) > 0 {
 		return all, lookup.ErrVolumeOrGroup
 	}
+
 	volumes, err := lookup.Volumes(c, d, nil)
 	if err != nil {
 		return all, err
 	}
+
 	all.Equal = true
+
 	var errs []error
 	for _, v := range volumes {
 		one, err := d.Verify(c.Context(), v.Name, report)
@@ -74,9 +82,15 @@ func verifyChosen(c *cobra.Command, d *client.Client, args []string, report func
 		if c.Context().Err() != nil {
 			return all, cmp.Or(err, c.Context().Err())
 		}
-		all = api.VerifyResult{Equal: all.Equal && one.Equal, Volumes: append(all.Volumes, one.Volumes...), Disks: append(all.Disks, one.Disks...),
-			Machines: append(all.Machines, one.Machines...)}
+
+		all = api.VerifyResult{
+			Equal:    all.Equal && one.Equal,
+			Volumes:  append(all.Volumes, one.Volumes...),
+			Disks:    append(all.Disks, one.Disks...),
+			Machines: append(all.Machines, one.Machines...),
+		}
 	}
+
 	return all, partial.Join(errs...)
 }
 
@@ -84,11 +98,13 @@ func showVerify(p *output.Printer, r api.VerifyResult) {
 	for _, m := range slices.Compact(slices.Clone(r.Machines)) {
 		showMachine(p, m)
 	}
+
 	for _, v := range r.Volumes {
 		verdict := "equal on both sides"
 		if !v.Equal {
 			verdict = "DIFFERS"
 		}
+
 		p.Row("volume "+v.Volume, "point", v.Point.End, verdict, v.Gateway)
 		if v.Error != "" {
 			p.Line("  %s", v.Error)
@@ -96,9 +112,11 @@ func showVerify(p *output.Printer, r api.VerifyResult) {
 		if !v.Equal {
 			p.Line("  provider: %s", strings.Join(v.Provider, ", "))
 		}
+
 		showRanges(p, v.Differ)
 		showRightSide(p, v.Right)
 	}
+
 	for _, d := range r.Disks {
 		showDiskReport(p, d)
 	}
@@ -115,6 +133,7 @@ func showMachine(p *output.Printer, m api.VerifyMachine) {
 	default:
 		p.Line("machine %s DIFFERED from its copy, which is repaired now", m.Machine)
 	}
+
 	if m.Suspect != nil {
 		p.Line("  %s", m.Suspect.Text())
 	}
@@ -130,6 +149,7 @@ func showRightSide(p *output.Printer, r *api.RightSide) {
 	if r.Provider > 0 {
 		p.Line("  the provider is right for %d bytes; --repair copies them to the gateway", r.Provider)
 	}
+
 	if r.Neither > 0 {
 		render.Advice(p, "  ", api.Step(fmt.Sprintf("%d bytes are lost on both sides, and cannot be read until they are overwritten; to list them, run", r.Neither),
 			"weir scrub"))
@@ -144,6 +164,7 @@ func showVolumeRepairs(p *output.Printer, list []api.VolumeRepair) {
 			p.Line("volume %s STILL DIFFERS after the repair", r.After.Volume)
 			showRanges(p, r.After.Differ)
 		}
+
 		if r.Snapshot != "" {
 			p.Line("  the provider's earlier content is in the snapshot %s", r.Snapshot)
 		}
@@ -158,7 +179,9 @@ func ScrubCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var rate string
 	c := &cobra.Command{
-		Use: "scrub", Short: "Read all stored data, repair damage, and list what is lost", Args: cobra.NoArgs,
+		Use:   "scrub",
+		Short: "Read all stored data, repair damage, and list what is lost",
+		Args:  cobra.NoArgs,
 		Long: "The gateway reads its volumes and repairs damaged blocks from the provider. Then every provider node reads its packs and its index,\n" +
 			"and repairs damage from another replica or from the gateway. Damage that cannot be repaired is listed by volume and range.\n\n" +
 			"The exit code is 6 if damage remains, and otherwise 3 if a node or the bucket could not be read.",
@@ -170,6 +193,7 @@ func ScrubCommand() *cobra.Command {
 					return err
 				}
 			}
+
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			var v api.ScrubResult
 			err := r.Do(func(d *client.Client) (err error) {
@@ -180,12 +204,14 @@ func ScrubCommand() *cobra.Command {
 			return cmp.Or(r.PrintPartial(c, v, err, func(p *output.Printer) { showScrub(p, v) }), scrubError(v))
 		},
 	}
+
 	r.AddFlags(c)
 	c.Flags().StringVar(&rate, "rate", "", "bytes per second that each node may read, for example `50M` (default: no limit)")
 	return c
 }
 
-// scrubError returns the error that gives a scrub its exit code. A node that could not be read is no evidence of damage.
+// scrubError returns the error that gives a scrub its exit code. A node that could not be read is
+// no evidence of damage.
 func scrubError(r api.ScrubResult) error {
 	switch {
 	case r.Sound:
@@ -210,9 +236,11 @@ func showScrub(p *output.Printer, r api.ScrubResult) {
 			p.Line("  affected file: %s", path)
 		}
 	}
+
 	for _, fault := range r.Clones {
 		p.Line("%s", fault)
 	}
+
 	for _, n := range r.Nodes {
 		verdict := "sound"
 		switch {
@@ -221,6 +249,7 @@ func showScrub(p *output.Printer, r api.ScrubResult) {
 		case len(n.Damages) > 0 || n.DisksFailed > 0:
 			verdict = "DAMAGED"
 		}
+
 		p.Row("node "+n.Node, fmt.Sprintf("%d packs", n.Packs), output.USize(n.Bytes), verdict)
 		if n.Repaired > 0 {
 			p.Line("  %s were damaged and are repaired from another copy at the provider", output.USize(n.Repaired))
@@ -231,19 +260,23 @@ func showScrub(p *output.Printer, r api.ScrubResult) {
 		if n.JournalDamaged > 0 {
 			p.Line("  damaged points that were removed from its journal: %d; the stored points are not affected", n.JournalDamaged)
 		}
+
 		if n.DisksFailed > 0 {
 			render.Advice(p, "  ", api.Step(fmt.Sprintf("standby disks that cannot be read or differ from their points: %d; for details, run", n.DisksFailed),
 				"weir disk list"))
 		}
+
 		if n.Mended > 0 {
 			p.Line("  %s were damaged and are repaired from the gateway's own content", output.USize(n.Mended))
 		}
 		if n.Error != "" {
 			p.Line("  %s", n.Error)
 		}
+
 		for _, d := range n.Damages {
 			p.Line("  volume %s: %d bytes at %d, in the points %v: %s", d.Volume, d.Range.Len, d.Range.Off, d.Points, d.Error)
 		}
+
 		if n.Omitted > 0 {
 			p.Line("  and %d more", n.Omitted)
 		}

@@ -22,6 +22,7 @@ func WaitCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var limit time.Duration
 	var all bool
+
 	one := cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.WaitResult, error) {
 		volume, err := lookup.VolumeID(c.Context(), d, args[0])
 		if err != nil {
@@ -31,6 +32,7 @@ func WaitCommand() *cobra.Command {
 		defer b.Close()
 		return workflow.WaitForVolume(c.Context(), d, volume, limit, b.Report)
 	}, showWaited)
+
 	many := cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.WaitResult, error) {
 		volumes, unknown := volumesToWaitFor(c, d)
 		b := output.NewBar(c.ErrOrStderr(), r.JSON)
@@ -42,8 +44,11 @@ func WaitCommand() *cobra.Command {
 			showWaited(p, w)
 		}
 	})
+
 	c := &cobra.Command{
-		Use: "wait VOLUME | wait --group GROUP | wait --all", Short: "Wait until all earlier writes are committed and on every standby disk", Args: cobra.MaximumNArgs(1),
+		Use:   "wait VOLUME | wait --group GROUP | wait --all",
+		Short: "Wait until all earlier writes are committed and on every standby disk",
+		Args:  cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			switch group := c.Flags().Changed("group"); {
 			case len(args) == 1 && !all && !group:
@@ -54,6 +59,7 @@ func WaitCommand() *cobra.Command {
 			return api.Advise(fmt.Errorf("%w: give one of VOLUME, --group and --all", exit.ErrUsage), "usage: %s", c.UseLine())
 		},
 	}
+
 	r.AddFlags(c)
 	c.Flags().DurationVar(&limit, "timeout", 0, "stop waiting after this time (default: never)")
 	c.Flags().String("group", "", "wait for all volumes of this `GROUP`")
@@ -61,24 +67,28 @@ func WaitCommand() *cobra.Command {
 	return c
 }
 
-// volumesToWaitFor returns the volumes selected by --group or --all. A group that is not open is an error, because its writes are
-// unknown, but the volumes of the other groups are still returned.
+// volumesToWaitFor returns the volumes selected by --group or --all. A group that is not open is an
+// error, because its writes are unknown, but the volumes of the other groups are still returned.
 func volumesToWaitFor(c *cobra.Command, d *client.Client) (volumes []string, err error) {
 	name, err := lookup.NamedGroup(c, nil)
 	if err != nil {
 		return nil, err
 	}
+
 	st, err := d.Status(c.Context())
 	if err == nil && st.Health.State == api.HealthStarting {
 		err = fmt.Errorf("%w: the daemon is starting", api.ErrUnavailable)
 	}
+
 	if err == nil && name != "" {
 		_, err = st.Group(name)
 		st.Groups = st.Matching(name)
 	}
+
 	if err != nil {
 		return nil, err
 	}
+
 	for _, g := range st.Groups {
 		switch {
 		case name == "" && g.Moved:
@@ -88,6 +98,7 @@ func volumesToWaitFor(c *cobra.Command, d *client.Client) (volumes []string, err
 			volumes = append(volumes, g.Volumes...)
 		}
 	}
+
 	return volumes, err
 }
 

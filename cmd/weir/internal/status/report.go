@@ -19,9 +19,14 @@ func ReportCommand() *cobra.Command {
 		for line := range strings.Lines(sitereport.Text(report)) {
 			p.Line("%s", strings.TrimSuffix(line, "\n"))
 		}
-	}, &cobra.Command{Use: "report", Short: "Show each machine's possible loss, last drill and space", Example: "  weir report",
+	}, &cobra.Command{
+		Use:     "report",
+		Short:   "Show each machine's possible loss, last drill and space",
+		Example: "  weir report",
 		Long: "At a node, the report covers all hosts. It also lists the unprotected VMs, and says when storage will be full.\n" +
-			"To get it by mail, see the flag --report of weir alert add."})
+			"To get it by mail, see the flag --report of weir alert add.",
+	})
+
 	r.AddFlags(c)
 	return c
 }

@@ -44,7 +44,8 @@ func (p *section) shrink() bool {
 	return true
 }
 
-// showStatusWithin fits the status into width columns and height lines. Problems come first, and lists are shortened.
+// showStatusWithin fits the status into width columns and height lines. Problems come first, and
+// lists are shortened.
 func showStatusWithin(p *output.Printer, s api.Status, width, height int) {
 	parts := statusSections(withoutConsequences(s), width)
 	total := func() (n int) {
@@ -53,27 +54,32 @@ func showStatusWithin(p *output.Printer, s api.Status, width, height int) {
 		}
 		return n
 	}
+
 	for total() > height {
 		i := tallest(parts)
 		if i < 0 || !parts[i].shrink() {
 			break
 		}
 	}
+
 	gaps := height - total()
 	for i := range parts {
 		if len(parts[i].lines) == 0 {
 			continue
 		}
+
 		if i > 0 && gaps > 0 {
 			p.Line("")
 			gaps--
 		}
+
 		for _, l := range parts[i].lines {
 			if !parts[i].whole {
 				l = output.Truncate(l, width)
 			}
 			p.Line("%s", l)
 		}
+
 		if parts[i].omitted > 0 {
 			p.Line("%s", output.Truncate("  "+footer(fmt.Sprintf("and %d more", parts[i].omitted), parts[i].moreCommand), width))
 		}
@@ -97,29 +103,39 @@ func statusSections(s api.Status, width int) []section {
 	if s.Cluster != nil && len(s.Cluster.Nodes) > 1 {
 		nodes = sortedBy(s.Cluster.Nodes, func(n api.Node) bool { return !n.Reachable })
 	}
+
 	headline, others := notices(s)
 	parts := []section{
 		fixed(healthLines(s, headline, width)),
-		{lines: renderLines(func(p *output.Printer) {
-			for _, n := range others {
-				p.Line("%s", noticeText(n))
-			}
-		}), minLines: 1, moreCommand: "weir alert list"},
+		{
+			lines: renderLines(func(p *output.Printer) {
+				for _, n := range others {
+					p.Line("%s", noticeText(n))
+				}
+			}),
+			minLines:    1,
+			moreCommand: "weir alert list",
+		},
 		{lines: renderLines(func(p *output.Printer) { showSpace(p, s.Space) }), moreCommand: "weir doctor"},
 		groupSection(s),
-		{lines: renderLines(func(p *output.Printer) {
-			for _, v := range s.Volumes {
-				if v.FirstSync != nil {
-					p.Line("first sync of %s: %s", v.Name, render.FirstSyncText(v.FirstSync))
+		{
+			lines: renderLines(func(p *output.Printer) {
+				for _, v := range s.Volumes {
+					if v.FirstSync != nil {
+						p.Line("first sync of %s: %s", v.Name, render.FirstSyncText(v.FirstSync))
+					}
 				}
-			}
-		}), minLines: 0, moreCommand: "weir volume list"},
+			}),
+			minLines:    0,
+			moreCommand: "weir volume list",
+		},
 		deletedSection(s),
 		volumeSection(s),
 		table(len(s.Disks), "weir disk list", func(p *output.Printer) { listDisks(p, s.Disks) }),
 		table(len(nodes), "weir cluster status", func(p *output.Printer) { render.Nodes(p, api.Cluster{Nodes: nodes}) }),
 		versionSection(s),
 	}
+
 	return append(parts, fixed(adviceLines("next: ", nextAction(s), width)))
 }
 
@@ -131,18 +147,24 @@ func versionSection(s api.Status) section {
 	return section{lines: []string{fmt.Sprintf("version %s; the data allows going back to release %s", s.Version, s.OldestRelease)}}
 }
 
-// deletedSection lists the deleted volumes that still take space at the provider. groupSection does that for a single group.
+// deletedSection lists the deleted volumes that still take space at the provider. groupSection does
+// that for a single group.
 func deletedSection(s api.Status) section {
 	if len(s.Groups) < 2 {
 		return section{}
 	}
-	return section{moreCommand: "weir group show GROUP", lines: renderLines(func(p *output.Printer) {
-		for _, g := range s.Groups {
-			for _, v := range g.DeletedVolumes {
-				p.Line("group %s: %s", g.Name, v.Text())
+
+	return section{
+		moreCommand: "weir group show GROUP",
+		lines: renderLines(func(p *output.Printer) {
+			for _, g := range s.Groups {
+				for _, v := range g.DeletedVolumes {
+					p.Line("group %s: %s", g.Name, v.Text())
+				}
 			}
-		}
-	}), minLines: 1}
+		}),
+		minLines: 1,
+	}
 }
 
 // volumeSection lists the volumes, or only counts them if several groups need the space.
@@ -153,7 +175,8 @@ func volumeSection(s api.Status) section {
 	return table(len(s.Volumes), "weir volume list", func(p *output.Printer) { listVolumes(p, s) })
 }
 
-// footer returns a count of omitted items and the command that lists them. It takes one line, so that the status fits on a screen.
+// footer returns a count of omitted items and the command that lists them. It takes one line, so
+// that the status fits on a screen.
 func footer(count, command string) string { return shell.OneLine(api.Step(count, command)) }
 
 // fixed returns a section that is never shortened.
@@ -179,18 +202,21 @@ func table(rows int, rest string, show func(*output.Printer)) section {
 	return section{lines: renderLines(show), head: 1, minLines: 1, moreCommand: rest}
 }
 
-// healthLines returns the lines that are always shown: the state, its reason, the advice and the addresses.
+// healthLines returns the lines that are always shown: the state, its reason, the advice and the
+// addresses.
 func healthLines(s api.Status, headline api.Notice, width int) []string {
 	out := []string{fmt.Sprintf("weir %s (%s): %s", s.Node, s.Role.Words(), s.Health.State)}
 	out = append(out, situationLines(s, width)...)
 	if s.Health.Reason != "" {
 		out = append(out, wrap("  "+s.Health.Reason, width, 2)...)
 	}
+
 	out = slices.Concat(out, adviceLines("  do: ", s.Health.Action, width), headlineNotes(s, headline), operationLines(s, width))
 	var where []string
 	for _, l := range render.Addresses(s.Addresses) {
 		where = append(where, l.Label+" "+l.Value)
 	}
+
 	out = append(out, wrap("  "+strings.Join(where, ", "), width, 2)...)
 	if s.Pair != nil {
 		out = append(out, wrap("  pair: "+s.Pair.Role+"; "+s.Pair.Summary(), width, 2)...)
@@ -198,7 +224,8 @@ func healthLines(s api.Status, headline api.Notice, width int) []string {
 	return out
 }
 
-// groupSection shows a single group in detail, or several groups with one line each and problems first.
+// groupSection shows a single group in detail, or several groups with one line each and problems
+// first.
 func groupSection(s api.Status) section {
 	all := s.Groups
 	if len(all) == 1 {
@@ -207,12 +234,25 @@ func groupSection(s api.Status) section {
 			return strings.HasPrefix(l, "  error:") || strings.HasPrefix(l, "  lags") || strings.HasPrefix(l, "  do:") ||
 				strings.HasPrefix(l, "    ") || strings.HasPrefix(l, "  recovery:")
 		}
-		return section{lines: append(lines[:1:1], sortedBy(lines[1:], problem)...), head: 1, minLines: 1, moreCommand: "weir group show"}
+		return section{
+			lines:       append(lines[:1:1], sortedBy(lines[1:], problem)...),
+			head:        1,
+			minLines:    1,
+			moreCommand: "weir group show",
+		}
 	}
+
 	if len(all) == 0 {
 		return section{}
 	}
-	return section{lines: renderLines(func(p *output.Printer) { render.GroupTable(p, s.Glances()) }), head: 2, minLines: 1, moreCommand: "weir group list", weight: 3}
+
+	return section{
+		lines:       renderLines(func(p *output.Printer) { render.GroupTable(p, s.Glances()) }),
+		head:        2,
+		minLines:    1,
+		moreCommand: "weir group list",
+		weight:      3,
+	}
 }
 
 // listDisks shows one line per disk, those with a problem first.
@@ -242,24 +282,29 @@ func sortedBy[T any](list []T, first func(T) bool) []T {
 	return out
 }
 
-// nextAction returns the most urgent action for the operator, unless the health or the situation already shows one.
+// nextAction returns the most urgent action for the operator, unless the health or the situation
+// already shows one.
 func nextAction(s api.Status) string {
 	if s.Health.Action != "" || hasSiteStep(s) {
 		return ""
 	}
+
 	for _, a := range s.Alerts {
 		if a.Action != "" && !a.Clearing {
 			return a.Action
 		}
 	}
+
 	if all := s.Glances(); len(all) > 1 && all[0].Standing == api.NeedsPerson {
 		return api.Step(all[0].Why+"; for details", "weir group show "+shell.Word(s.NameOf(all[0].Group)))
 	}
+
 	for _, g := range s.Groups {
 		if g.BottleneckAction != "" {
 			return g.BottleneckAction
 		}
 	}
+
 	return cmp.Or(nextStep(s), "nothing needs attention")
 }
 
@@ -280,12 +325,15 @@ func wrap(text string, width, lines int) []string {
 		}
 		empty = false
 	}
+
 	if empty {
 		return nil
 	}
+
 	for i := range out {
 		out[i] = output.Truncate(out[i], width)
 	}
+
 	return out
 }
 

@@ -52,6 +52,7 @@ func Command() *cobra.Command {
 			return err
 		},
 	}
+
 	r.AddFlags(c)
 	c.Flags().BoolVar(&check, "check", false, "exit with 9 unless the state is ok")
 	return c
@@ -63,14 +64,17 @@ func showStatus(p *output.Printer, s api.Status) {
 	for _, l := range situationLines(s, math.MaxInt) {
 		p.Line("%s", l)
 	}
+
 	headline, others := notices(s)
 	if s.Health.Reason != "" {
 		p.Line("  %s", s.Health.Reason)
 	}
+
 	render.Advice(p, "  do: ", s.Health.Action)
 	for _, l := range headlineNotes(s, headline) {
 		p.Line("%s", l)
 	}
+
 	for i, n := range others {
 		if i == firingShown {
 			p.Line("  %s", footer(fmt.Sprintf("and %d more", len(others)-i), "weir alert list"))
@@ -78,6 +82,7 @@ func showStatus(p *output.Printer, s api.Status) {
 		}
 		p.Line("  %s", noticeText(n))
 	}
+
 	for _, g := range s.Groups {
 		for _, problem := range g.Recovery.Problems {
 			if problem.Severity == api.SeverityNotice { // neither the health nor an alert reports it
@@ -88,27 +93,34 @@ func showStatus(p *output.Printer, s api.Status) {
 			}
 		}
 	}
+
 	for _, l := range operationLines(s, math.MaxInt) {
 		p.Line("%s", l)
 	}
+
 	for _, l := range render.Addresses(s.Addresses) {
 		p.Row("  "+l.Label, l.Value)
 	}
+
 	if s.Pair != nil {
 		p.Row("  pair", s.Pair.Role+"; "+s.Pair.Summary())
 	}
+
 	showStore(p, s.Store)
 	showSpace(p, s.Space)
 	for _, l := range versionSection(s).lines {
 		p.Line("  %s", l)
 	}
+
 	if machines := s.Protections(); len(machines) > 0 {
 		p.Line("")
 		render.Protections(p, machines)
 	}
+
 	for _, u := range s.UnprotectedVMs {
 		p.Line("  %s", u.Text())
 	}
+
 	if len(s.Groups) > groupsInFull {
 		p.Line("")
 		render.GroupTable(p, s.Glances())
@@ -117,6 +129,7 @@ func showStatus(p *output.Printer, s api.Status) {
 			render.GroupStatus(p, g)
 		}
 	}
+
 	if len(s.Volumes) > 0 {
 		p.Line("")
 		listVolumes(p, s)
@@ -126,29 +139,34 @@ func showStatus(p *output.Printer, s api.Status) {
 			}
 		}
 	}
+
 	if len(s.Disks) > 0 {
 		p.Line("")
 		render.Disks(p, s.Disks)
 	} else if s.Outage != nil {
 		p.Line("\ndisks: not known while the cluster is unreachable")
 	}
+
 	if s.Cluster != nil && len(s.Cluster.Nodes) > 1 {
 		p.Line("")
 		render.Nodes(p, *s.Cluster)
 	}
+
 	if next := nextStep(s); next != "" {
 		p.Line("")
 		render.Advice(p, "next: ", next)
 	}
 }
 
-// groupsInFull is the largest number of groups that the status shows in detail. More groups get one row each.
+// groupsInFull is the largest number of groups that the status shows in detail. More groups get one
+// row each.
 const groupsInFull = 3
 
 // firingShown bounds the alerts of a status, so that it stays on one screen.
 const firingShown = 3
 
-// notices returns the notice that the health reports, which is zero if there is none, and the notices with other causes.
+// notices returns the notice that the health reports, which is zero if there is none, and the
+// notices with other causes.
 func notices(s api.Status) (headline api.Notice, others []api.Notice) {
 	all := api.Notices(s.Health, s.Alerts)
 	if s.Health.State == api.HealthDegraded || s.Health.State == api.HealthFailed {
@@ -157,7 +175,8 @@ func notices(s api.Status) (headline api.Notice, others []api.Notice) {
 	return headline, all
 }
 
-// headlineNotes returns the lines that follow the advice: the address of its runbook, and the number of related alerts.
+// headlineNotes returns the lines that follow the advice: the address of its runbook, and the
+// number of related alerts.
 func headlineNotes(s api.Status, n api.Notice) (lines []string) {
 	if n.Runbook != "" {
 		lines = append(lines, "  runbook: "+strings.TrimSuffix(s.Addresses.Page, "/")+api.ManualPath+n.Runbook)
@@ -182,10 +201,12 @@ func listVolumes(p *output.Printer, s api.Status) {
 	for _, d := range s.Disks {
 		standby[d.VolumeID] = append(standby[d.VolumeID], d.State)
 	}
+
 	none := "none"
 	if s.Outage != nil {
 		none = api.DiskUnknown
 	}
+
 	p.Row("VOLUME", "GROUP", "SIZE", "WRITTEN", "READ", "STANDBY")
 	for _, v := range s.Volumes {
 		written, read := output.USize(v.Host.WrittenBytes), output.USize(v.Host.ReadBytes)
@@ -196,7 +217,8 @@ func listVolumes(p *output.Printer, s api.Status) {
 	}
 }
 
-// nextStep suggests the next step of a setup or a move. It returns "" if there is none, or if the health has more urgent advice.
+// nextStep suggests the next step of a setup or a move. It returns "" if there is none, or if the
+// health has more urgent advice.
 func nextStep(s api.Status) string {
 	switch {
 	case s.Health.Action != "", hasSiteStep(s), s.Role == api.RoleProvider, s.Pair != nil && s.Pair.Role == api.PairSecondary:
@@ -212,12 +234,14 @@ func nextStep(s api.Status) string {
 	case s.Outage != nil:
 		return ""
 	}
+
 	if machines := s.Protections(); len(machines) > 0 { // hosts do not attach their volumes
 		if m := machines[0]; len(s.Disks) == 0 && m.Standby == nil && !m.Ended() {
 			return api.Step("add standby disks, from which the machine can start after a failover", "weir protect standby "+shell.Word(m.Machine)+" /path/to/directory")
 		}
 		return ""
 	}
+
 	v := s.Volumes[0]
 	optedOut := slices.ContainsFunc(s.Groups, func(g api.Group) bool { return g.Has(v) && g.Standby.Mode == api.StandbyNone })
 	switch {
@@ -226,6 +250,7 @@ func nextStep(s api.Status) string {
 	case !slices.ContainsFunc(s.Volumes, func(v api.Volume) bool { return v.Host != (api.HostCounters{}) }):
 		return api.Step("no host has used a volume since the start; to see how to attach one", "weir volume attach "+shell.Word(v.Name))
 	}
+
 	return ""
 }
 

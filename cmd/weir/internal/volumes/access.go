@@ -32,7 +32,9 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 	c := &cobra.Command{Use: "access", Short: "Manage the rules that say which hosts may attach a volume: show, set, clear"}
 	f := &accessFlags{}
 	set := &cobra.Command{
-		Use: "set VOLUME [flags]", Short: "Change the access rules of a volume; hosts that no longer match are disconnected", Args: cobra.ExactArgs(1),
+		Use:   "set VOLUME [flags]",
+		Short: "Change the access rules of a volume; hosts that no longer match are disconnected",
+		Args:  cobra.ExactArgs(1),
 		Long: "Each flag replaces all entries of its kind, and '' removes them. Other kinds stay unchanged. An entry that ends with ,ro\n" +
 			"may only read. A host must match every kind that is set and that its protocol can check. If a protocol can check none of\n" +
 			"them, it is closed for the volume. Without any entries, every host may attach the volume.\n\n" +
@@ -50,12 +52,14 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 			if err := f.apply(c, &a); err != nil {
 				return a, err
 			}
+
 			a.Protocols, a.Warning = nil, ""
 			a, err = d.SetAccess(c.Context(), args[0], a)
 			warnOfBypass(c, r, args[0], a)
 			return a, err
 		}, showAccess),
 	}
+
 	p := set.Flags()
 	p.StringArrayVar(&f.hosts, "host", nil, "`ADDRESS[,ro]`, network, or unix for the Unix sockets; may be repeated")
 	p.StringArrayVar(&f.initiators, "initiator", nil, "iSCSI `NAME[,ro]` of an initiator; may be repeated")
@@ -65,19 +69,26 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 	p.Var(&f.readOnly, "read-only", "on: hosts may only read")
 	p.Var(&f.sharing, "sharing", "on: several clients may write at a time")
 	p.Var(&f.requireAuth, "require-auth", "on: with --user or --tls, close the protocol that can check neither, even for the listed hosts")
+
 	c.AddCommand(set,
 		showAccessCommand(r),
 		cli.FromCall(r, calls.SetAccess, nil, showAccess, &cobra.Command{Use: "clear", Short: "Remove all access rules, so that every host may attach the volume"}))
+
 	return c
 }
 
 func showAccessCommand(r *cli.Remote) *cobra.Command {
-	c := &cobra.Command{Use: "show VOLUME", Short: "Show the access rules of a volume", Args: cobra.ExactArgs(1),
+	c := &cobra.Command{
+		Use:   "show VOLUME",
+		Short: "Show the access rules of a volume",
+		Args:  cobra.ExactArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Access, error) {
 			a, err := d.Access(c.Context(), args[0])
 			warnOfBypass(c, r, args[0], a)
 			return a, err
-		}, showAccess)}
+		}, showAccess),
+	}
+
 	cli.AddWatch(c)
 	return c
 }
@@ -109,6 +120,7 @@ func (f *accessFlags) apply(c *cobra.Command, a *api.Access) error {
 	if given("require-auth") {
 		a.RequireAuth = new(bool(f.requireAuth))
 	}
+
 	var errs []error
 	if given("user") {
 		a.Users = nil
@@ -117,6 +129,7 @@ func (f *accessFlags) apply(c *cobra.Command, a *api.Access) error {
 			errs, a.Users = append(errs, err), append(a.Users, u)
 		}
 	}
+
 	if given("mutual") {
 		a.Mutual = nil
 		if f.mutual != "" {
@@ -124,6 +137,7 @@ func (f *accessFlags) apply(c *cobra.Command, a *api.Access) error {
 			errs, a.Mutual = append(errs, err), &u
 		}
 	}
+
 	return errors.Join(errs...)
 }
 
@@ -135,6 +149,7 @@ func (f *accessFlags) user(s string) (api.AccessUser, error) {
 	if !hasFile {
 		return u, nil
 	}
+
 	secret, err := f.secret(file)
 	if err != nil {
 		return u, fmt.Errorf("%w: secret of user %s: %w", exit.ErrUsage, u.Name, err)
@@ -142,6 +157,7 @@ func (f *accessFlags) user(s string) (api.AccessUser, error) {
 	if caveat := textfile.Caveat(secret); caveat != "" {
 		fmt.Fprintf(f.stderr, "secret of user %s: %s\n", u.Name, caveat)
 	}
+
 	u.Secret = secret
 	return u, nil
 }
@@ -149,7 +165,8 @@ func (f *accessFlags) user(s string) (api.AccessUser, error) {
 // secretFileMax limits the size of a secret's file, in bytes.
 const secretFileMax = 4096
 
-// secret reads a one-line secret from a file, or from standard input for "-". Standard input can supply only one secret.
+// secret reads a one-line secret from a file, or from standard input for "-". Standard input can
+// supply only one secret.
 func (f *accessFlags) secret(file string) (string, error) {
 	in := f.stdin
 	if file == "-" {
@@ -165,6 +182,7 @@ func (f *accessFlags) secret(file string) (string, error) {
 		defer h.Close()
 		in = h
 	}
+
 	b, err := io.ReadAll(io.LimitReader(in, secretFileMax))
 	if err != nil {
 		return "", err
@@ -202,25 +220,30 @@ func showAccess(p *output.Printer, a api.Access) {
 			p.Row(kind, e.Name, permissionText(e.ReadOnly || a.ReadOnly))
 		}
 	}
+
 	if a.LocalOnly {
 		p.Row("privileged clients", "on this computer", permissionText(a.ReadOnly))
 	} else if len(a.Hosts)+len(a.Initiators)+len(a.Users)+len(a.TLS) == 0 {
 		p.Row("everybody", "-", permissionText(a.ReadOnly))
 	}
+
 	entries("host", a.Hosts)
 	entries("initiator", a.Initiators)
 	for _, u := range a.Users {
 		p.Row("user", u.Name, permissionText(u.ReadOnly || a.ReadOnly))
 	}
+
 	entries("tls", a.TLS)
 	if a.Mutual != nil {
 		p.Row("target answers as", a.Mutual.Name)
 	}
+
 	if a.Sharing {
 		p.Line("several clients may write at a time")
 	} else {
 		p.Line("one client may write at a time")
 	}
+
 	for _, x := range a.Protocols {
 		p.Line("%s is %s", x.Title(), x.Text)
 	}

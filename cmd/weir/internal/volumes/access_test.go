@@ -26,38 +26,54 @@ func applyFlags(t *testing.T, a *api.Access, stdin string, args ...string) error
 	p.StringVar(&f.mutual, "mutual", "", "")
 	p.Var(&f.readOnly, "read-only", "")
 	p.Var(&f.sharing, "sharing", "")
+
 	if err := p.Parse(args); err != nil {
 		t.Fatal(err)
 	}
 	return f.apply(c, a)
 }
 
-// A flag replaces the rules of its kind and keeps the others. Secrets are read as one line from a file or standard input.
+// A flag replaces the rules of its kind and keeps the others. Secrets are read as one line from a
+// file or standard input.
 func TestAccessFlags(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(file, []byte("from a file 123\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	a := api.Access{Hosts: []api.AccessEntry{{Name: "10.0.0.1"}}, TLS: []api.AccessEntry{{Name: "web"}}, ReadOnly: true}
 	err := applyFlags(t, &a, "from stdin 1234\n", "--tls", "", "--initiator", "iqn.2026-11.io:a,ro", "--user", "alice=-", "--user", "bob,ro="+file,
 		"--user", "carol", "--read-only", "off", "--mutual", "gw="+file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := api.Access{Hosts: []api.AccessEntry{{Name: "10.0.0.1"}}, TLS: []api.AccessEntry{},
+
+	want := api.Access{
+		Hosts:      []api.AccessEntry{{Name: "10.0.0.1"}},
+		TLS:        []api.AccessEntry{},
 		Initiators: []api.AccessEntry{{Name: "iqn.2026-11.io:a", ReadOnly: true}},
-		Users:      []api.AccessUser{{Name: "alice", Secret: "from stdin 1234"}, {Name: "bob", ReadOnly: true, Secret: "from a file 123"}, {Name: "carol"}},
-		Mutual:     &api.AccessUser{Name: "gw", Secret: "from a file 123"}}
+		Users: []api.AccessUser{{Name: "alice", Secret: "from stdin 1234"}, {
+			Name:     "bob",
+			ReadOnly: true,
+			Secret:   "from a file 123",
+		}, {Name: "carol"}},
+		Mutual: &api.AccessUser{Name: "gw", Secret: "from a file 123"},
+	}
+
 	if !reflect.DeepEqual(a, want) {
 		t.Error("flags are not read as they should be")
 	}
+
 	for what, args := range map[string][]string{
-		"no file": {"--user", "alice=" + file + ".not"}, "stdin twice": {"--user", "a=-", "--user", "b=-"}, "empty": {"--user", "a=/dev/null"},
+		"no file":     {"--user", "alice=" + file + ".not"},
+		"stdin twice": {"--user", "a=-", "--user", "b=-"},
+		"empty":       {"--user", "a=/dev/null"},
 	} {
 		if err := applyFlags(t, &api.Access{}, "a secret of stdin", args...); exit.Code(err) != exit.Usage {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	if err := applyFlags(t, &api.Access{}, "two\nlines\n", "--user", "a=-"); exit.Code(err) != exit.Usage {
 		t.Errorf("two lines: %v", err)
 	}

@@ -34,7 +34,9 @@ type attachFlags struct {
 func attachCommand(r *cli.Remote) *cobra.Command {
 	f := &attachFlags{}
 	c := &cobra.Command{
-		Use: "attach VOLUME|VOLUME@POINT [--device /dev/nbdN|auto]", Short: "Attach a volume to this host, or print how other hosts attach it", Args: cobra.ExactArgs(1),
+		Use:   "attach VOLUME|VOLUME@POINT [--device /dev/nbdN|auto]",
+		Short: "Attach a volume to this host, or print how other hosts attach it",
+		Args:  cobra.ExactArgs(1),
 		Long: "Without --device, the command prints how to attach the volume from Linux, QEMU, Windows and ESXi.\n\n" +
 			"With --device, it attaches the volume through the NBD client of the Linux kernel, which needs root and the module nbd.\n" +
 			"The device remains after the command ends. With --stay, the command keeps running: it waits for the gateway,\n" +
@@ -47,6 +49,7 @@ func attachCommand(r *cli.Remote) *cobra.Command {
 			return f.run(c, r, args[0])
 		},
 	}
+
 	p := c.Flags()
 	p.StringVar(&f.Device, "device", "", "`/dev/nbdN`, or auto for the first free device")
 	p.StringVar(&f.address, "nbd", "", "`ADDRESS` of the NBD server: HOST:PORT or unix:/PATH (default: ask the daemon)")
@@ -64,7 +67,9 @@ func (f *attachFlags) run(c *cobra.Command, r *cli.Remote, volume string) error 
 	if err := f.locate(c, r, volume); err != nil {
 		return err
 	}
+
 	loadModule(c)
+
 	ready := func(d attach.Device) error {
 		if f.link != "" {
 			if err := d.Link(f.link); err != nil {
@@ -73,6 +78,7 @@ func (f *attachFlags) run(c *cobra.Command, r *cli.Remote, volume string) error 
 		}
 		return r.Print(c, d, func(p *output.Printer) { p.Line("%s", d.Path) })
 	}
+
 	if !f.stay {
 		d, err := attach.Attach(c.Context(), f.Options)
 		if err != nil {
@@ -80,6 +86,7 @@ func (f *attachFlags) run(c *cobra.Command, r *cli.Remote, volume string) error 
 		}
 		return ready(d)
 	}
+
 	log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
 	return attachError(attach.Stay(c.Context(), f.Options, log, func(d attach.Device) error {
 		if err := ready(d); err != nil {
@@ -107,13 +114,15 @@ func (f *attachFlags) locate(c *cobra.Command, r *cli.Remote, volume string) (er
 			return err
 		}
 	}
+
 	if f.Network, f.Address, err = attach.Network(f.address); err != nil {
 		return fmt.Errorf("%w: --nbd: %w", exit.ErrUsage, err)
 	}
 	return nil
 }
 
-// loadModule tries to load the nbd kernel module. If that fails, the attach reports the missing module.
+// loadModule tries to load the nbd kernel module. If that fails, the attach reports the missing
+// module.
 func loadModule(c *cobra.Command) {
 	if _, err := os.Stat("/sys/module/nbd"); err == nil {
 		return
@@ -138,14 +147,17 @@ func attachError(err error) error {
 	case errors.Is(err, os.ErrNotExist):
 		return fmt.Errorf("%w: %w", api.ErrNotFound, err)
 	}
+
 	return err
 }
 
 func detachCommand() *cobra.Command {
 	var force, whenUnused bool
 	c := &cobra.Command{
-		Use: "detach /dev/nbdN", Short: "Remove a block device that weir volume attach created on this host", Args: cobra.ExactArgs(1),
-		Long: "The command flushes all writes to the device first. It refuses a device that is mounted.",
+		Use:   "detach /dev/nbdN",
+		Short: "Remove a block device that weir volume attach created on this host",
+		Args:  cobra.ExactArgs(1),
+		Long:  "The command flushes all writes to the device first. It refuses a device that is mounted.",
 		RunE: func(_ *cobra.Command, args []string) error {
 			switch {
 			case whenUnused && force:
@@ -156,6 +168,7 @@ func detachCommand() *cobra.Command {
 			return attachError(attach.Detach(args[0], force))
 		},
 	}
+
 	c.Flags().BoolVar(&force, "force", false, "detach the device even if it is mounted; unwritten data is lost")
 	c.Flags().BoolVar(&whenUnused, "when-unused", false, "return at once, and let the kernel detach the device when it is neither mounted nor open")
 	return c
@@ -168,10 +181,12 @@ func attachInstructions(c *cobra.Command, d *client.Client, args []string) (api.
 	if stepsErr == nil && !isPoint {
 		return steps, nil
 	}
+
 	v, err := d.Volume(c.Context(), volume)
 	if err != nil {
 		return api.AttachSteps{}, err
 	}
+
 	access, err := d.Access(c.Context(), volume)
 	if err != nil {
 		return api.AttachSteps{}, err

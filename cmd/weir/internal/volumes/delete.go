@@ -38,7 +38,9 @@ type deletion struct {
 func deleteCommand(r *cli.Remote) *cobra.Command {
 	var yes, drop bool
 	c := &cobra.Command{
-		Use: "delete VOLUME", Short: "Remove a volume with its content on the gateway; points that contain it stay", Args: cobra.ExactArgs(1),
+		Use:   "delete VOLUME",
+		Short: "Remove a volume with its content on the gateway; points that contain it stay",
+		Args:  cobra.ExactArgs(1),
 		Long: "The volume's standby disks are detached and keep their content. The provider keeps the recovery points that contain the\n" +
 			"volume until they expire or are deleted, and weir restore GROUP/VOLUME can bring the volume back from one of them.",
 		PreRunE: func(_ *cobra.Command, args []string) error {
@@ -53,6 +55,7 @@ func deleteCommand(r *cli.Remote) *cobra.Command {
 			return deleteVolume(c.Context(), d, args[0], drop)
 		}, showDeletion),
 	}
+
 	c.Flags().BoolVar(&yes, "yes", false, "confirm the deletion")
 	c.Flags().BoolVar(&drop, "drop-sessions", false, "end the sessions of clients that are attached")
 	return c
@@ -63,16 +66,19 @@ func deleteVolume(ctx context.Context, d *client.Client, name string, drop bool)
 	if err != nil { // the deletion gives a more precise reason, such as a group that is closed
 		return deletion{Volume: name, Unknown: err.Error()}, d.DeleteVolume(ctx, name, drop)
 	}
+
 	out := deletion{Volume: v.Name, ID: v.ID, Group: v.Group, Configured: v.Configured}
 	disks, listErr := d.Disks(ctx)
 	if err := d.DeleteVolume(ctx, name, drop); err != nil {
 		return out, err
 	}
+
 	for _, disk := range disks {
 		if disk.VolumeID == v.ID {
 			out.Disks = append(out.Disks, disk.Place)
 		}
 	}
+
 	if listErr == nil {
 		listErr = out.countPoints(ctx, d)
 	}
@@ -86,6 +92,7 @@ func deleteVolume(ctx context.Context, d *client.Client, name string, drop bool)
 func (x *deletion) countPoints(ctx context.Context, d *client.Client) error {
 	points, more, err := lookup.PointQuery{Budget: lookup.DefaultBudget}.Fetch(ctx, d, x.Group)
 	x.MorePoints = more
+
 	for _, p := range points {
 		if !slices.ContainsFunc(p.Volumes, func(v api.SnapshotVolume) bool { return appliance.SameVolume(v.ID, x.ID) }) {
 			continue
@@ -97,9 +104,11 @@ func (x *deletion) countPoints(ctx context.Context, d *client.Client) error {
 			x.LockedTo = p.LockedUntil
 		}
 	}
+
 	if err != nil {
 		return err
 	}
+
 	plan, err := d.Retention(ctx, x.Group)
 	if lifetime := plan.Retention.DeletedVolumeLifetime(); lifetime > 0 {
 		x.Expires = time.Now().Add(lifetime).Truncate(time.Second)
@@ -112,9 +121,11 @@ func showDeletion(p *output.Printer, x deletion) {
 	for _, place := range x.Disks {
 		p.Line("standby disk %s is detached with the deletion, and keeps its content; remove the file if you no longer need it", place)
 	}
+
 	if x.Configured {
 		p.Line("the configuration still names %s: remove it there; a restart does not create it again", x.Volume)
 	}
+
 	switch {
 	case x.Unknown != "":
 		p.Line("the provider may still hold its content; its recovery points could not be listed: %s", x.Unknown)
@@ -125,21 +136,25 @@ func showDeletion(p *output.Printer, x deletion) {
 	default:
 		return
 	}
+
 	if len(x.Snapshots) > 0 {
 		p.Line("  snapshots among them: %s", api.ShortList(x.Snapshots, 8))
 	}
 	if !x.LockedTo.IsZero() {
 		p.Line("  some are locked until %s, and cannot be deleted before", output.Time(x.LockedTo))
 	}
+
 	p.Line("the unnamed ones expire as newer points replace them under the group's retention rule")
 	if x.Unknown != "" {
 		render.Advice(p, "  ", api.Step("in a group that stays idle for a week or more, they may expire by time; for the date, run", "weir group show"))
 	} else if !x.Expires.IsZero() {
 		p.Line("  if the group gets no new points, they expire at %s, together with the other volumes' state at those points", output.Time(x.Expires))
 	}
+
 	render.Advice(p, "", api.Steps(
 		api.Step("until then, this command can bring the volume back", "weir restore GROUP/VOLUME --at POINT"),
 		api.Step("to keep a point for longer, name it with", "weir snapshot name GROUP/VOLUME@POINT NAME")))
+
 	p.Line("to free the space now, delete them, which also deletes the other volumes' state at those times:")
 	p.Line("  weir snapshot list %s", shell.Word(x.Group+"/"+x.Volume))
 	p.Line("  weir snapshot delete %s@POINT", shell.Word(x.Group+"/"+x.Volume))

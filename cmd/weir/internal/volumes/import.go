@@ -40,13 +40,16 @@ func (i *importFlags) flags(c *cobra.Command) {
 func importCommand(r *cli.Remote) *cobra.Command {
 	i := &importFlags{}
 	c := &cobra.Command{
-		Use: "import NAME SOURCE", Short: "Create a volume by copying a disk image, an archive, a device or an NBD export", Args: cobra.ExactArgs(2),
+		Use:   "import NAME SOURCE",
+		Short: "Create a volume by copying a disk image, an archive, a device or an NBD export",
+		Args:  cobra.ExactArgs(2),
 		Long: "SOURCE is the path of a disk image, archive or block device on the gateway, or an NBD URI such as nbd://HOST/EXPORT,\n" +
 			"nbds://HOST/EXPORT or nbd+unix:///EXPORT?socket=PATH. Nothing may write to it during the import.\n\n" +
 			"The volume appears when the copy is complete. Holes and zeroes are not copied. The import runs as a job, and continues\n" +
 			"if you interrupt this command. If the daemon stops, the partial copy is removed and you must run the command again.",
 		RunE: func(c *cobra.Command, args []string) error { return i.run(c, r, args[0], args[1]) },
 	}
+
 	i.flags(c)
 	c.Flags().IntVar(&i.blockSize, "block-size", 0, blockSizeHelp)
 	return c
@@ -60,11 +63,24 @@ func (i *importFlags) run(c *cobra.Command, r *cli.Remote, name, source string) 
 			return err
 		}
 	}
+
 	group, name, err := parseNewVolume(c, name)
 	if err != nil {
 		return err
 	}
-	in := calls.ImportVolumeIn{Volume: name, VolumeImport: api.VolumeImport{Source: source, Format: i.format, Others: i.others, Trim: i.trim, BlockSize: i.blockSize, Group: group}}
+
+	in := calls.ImportVolumeIn{
+		Volume: name,
+		VolumeImport: api.VolumeImport{
+			Source:    source,
+			Format:    i.format,
+			Others:    i.others,
+			Trim:      i.trim,
+			BlockSize: i.blockSize,
+			Group:     group,
+		},
+	}
+
 	var j api.Job
 	err = r.Do(func(d *client.Client) (err error) {
 		if group != "" { // a daemon that predates groups would ignore the parameter
@@ -86,10 +102,12 @@ func (i *importFlags) run(c *cobra.Command, r *cli.Remote, name, source string) 
 	if j.State != api.JobDone {
 		return exit.JobError(j)
 	}
+
 	var v api.Volume
 	if err := json.Unmarshal(j.Result, &v); err != nil {
 		return fmt.Errorf("job %s: %w", j.ID, err)
 	}
+
 	return r.Print(c, v, func(p *output.Printer) {
 		showVolume(p, v)
 		if i.trim {
@@ -115,6 +133,7 @@ func showTrims(p *output.Printer, trims []api.Trim, untrimmed []api.Untrimmed) {
 func (i *importFlags) wait(c *cobra.Command, r *cli.Remote, d *client.Client, j *api.Job) error {
 	b := output.NewBar(c.ErrOrStderr(), r.JSON)
 	defer b.Close()
+
 	id := j.ID
 	var err error
 	*j, err = d.WaitJob(c.Context(), id, func(now api.Job) {
@@ -122,10 +141,12 @@ func (i *importFlags) wait(c *cobra.Command, r *cli.Remote, d *client.Client, j 
 			b.Report(*now.Progress)
 		}
 	})
+
 	if errors.Is(c.Context().Err(), context.Canceled) {
 		return api.WithAdvice(fmt.Errorf("interrupted: %w", err),
 			api.Step("the import continues; to wait for it, run", "weir job wait "+shell.Word(id)),
 			api.Step("to cancel it, run", "weir job cancel "+shell.Word(id)))
 	}
+
 	return err
 }

@@ -66,7 +66,9 @@ func (f *protectFlags) run(c *cobra.Command, r *cli.Remote, in api.VolumeCreate)
 	if err := f.prepareService(c, r, in.Adopt != ""); err != nil {
 		return err
 	}
+
 	in.Access = &api.VolumeAccess{CHAP: !f.nbd, Hosts: accessEntries(f.hosts)}
+
 	return r.Do(func(d *client.Client) error {
 		if err := f.checkServed(c.Context(), d); err != nil {
 			return err
@@ -79,7 +81,8 @@ func (f *protectFlags) run(c *cobra.Command, r *cli.Remote, in api.VolumeCreate)
 	})
 }
 
-// prepareService makes the changes that the packaged gateway of this computer needs for the volume, and selects that gateway.
+// prepareService makes the changes that the packaged gateway of this computer needs for the volume,
+// and selects that gateway.
 func (f *protectFlags) prepareService(c *cobra.Command, r *cli.Remote, adopt bool) error {
 	if !r.UsesServices() || !service.Manageable() || !slices.ContainsFunc(service.Configured(), service.Role.IsGateway) {
 		return nil
@@ -102,14 +105,17 @@ func (f *protectFlags) checkServed(ctx context.Context, d *client.Client) error 
 	if status.Role == api.RoleProvider {
 		return api.Advise(fmt.Errorf("%w: a provider node has no volumes of its own", api.ErrUnsupported), "run the command on the gateway of the source site")
 	}
+
 	listeners := status.Addresses.ISCSI + status.Addresses.ISCSIListeners
 	if f.nbd {
 		listeners = status.Addresses.NBD + status.Addresses.NBDListeners
 	}
+
 	if listeners == "" {
 		return api.Advise(fmt.Errorf("%w: the gateway runs with %s off, so no host could attach the volume; nothing was created", api.ErrConflict, f.protocol()),
 			"give its setting %s an address, and restart it", f.protocol())
 	}
+
 	return nil
 }
 
@@ -117,6 +123,7 @@ func showProtected(p *output.Printer, v workflow.ProtectedVolume) {
 	p.Row("volume", v.Name)
 	p.Row("group", v.Group)
 	p.Row("size", output.Size(v.Size))
+
 	if v.Image != "" {
 		p.Row("image", v.Image)
 	}
@@ -126,18 +133,22 @@ func showProtected(p *output.Printer, v workflow.ProtectedVolume) {
 	if v.Warning != "" {
 		p.Row("warning", v.Warning)
 	}
+
 	for _, note := range v.Notes {
 		p.Row("note", note)
 	}
+
 	if v.CHAPSecret != "" {
 		p.Row("CHAP user", v.Name)
 		p.Row("CHAP secret", v.CHAPSecret)
 		p.Line("")
 		p.Line("Keep the secret, because Weir cannot show it again.")
 	}
+
 	if v.FirstSync != nil {
 		p.Line("Hosts can attach the volume now, but it is protected only when its first sync has ended.")
 	}
+
 	p.Line("")
 	showInstructions(p, api.AttachSteps{Steps: withSecret(v.Steps, v.CHAPSecret)})
 }

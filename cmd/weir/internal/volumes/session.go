@@ -28,13 +28,19 @@ func listSessionsCommand(r *cli.Remote) *cobra.Command {
 	sessions := cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Session, error) {
 		return d.Sessions(c.Context())
 	}, func(p *output.Printer, list []api.Session) { showSessions(p, list, time.Now()) })
-	c := &cobra.Command{Use: "list", Short: "List the attached hosts", Args: cobra.NoArgs,
+
+	c := &cobra.Command{
+		Use:   "list",
+		Short: "List the attached hosts",
+		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if disconnected {
 				return cli.Call(r, disconnectedHosts, showDisconnected)(c, args)
 			}
 			return sessions(c, args)
-		}}
+		},
+	}
+
 	c.Flags().BoolVar(&disconnected, "disconnected", false, "list the hosts that were disconnected without a logout, and may still have a volume mounted")
 	return c
 }
@@ -61,10 +67,12 @@ func showDisconnected(p *output.Printer, hosts []api.AttachedHost) {
 
 func forgetHostsCommand(r *cli.Remote) *cobra.Command {
 	var in api.ForgetHostsRequest
-	c := cli.FromCall(r, calls.ForgetHosts, &in, showForgotten, &cobra.Command{Use: "forget",
+	c := cli.FromCall(r, calls.ForgetHosts, &in, showForgotten, &cobra.Command{
+		Use: "forget",
 		Long: "A host that was disconnected without a logout can reconnect by itself, with its cached data. Weir therefore refuses to\n" +
 			"revert, restore or fail back its volume. Run this command only when the host is off, has been restarted, or has unmounted\n" +
-			"the volume. Otherwise the host can damage the new content."})
+			"the volume. Otherwise the host can damage the new content.",
+	})
 	c.Flags().StringVar(&in.Host, "host", "", "forget only the host with this `NAME` in weir session list --disconnected")
 	return c
 }
@@ -83,22 +91,28 @@ func showSessions(p *output.Printer, list []api.Session, now time.Time) {
 		p.Line("no host is attached")
 		return
 	}
+
 	p.Row("SESSION", "VOLUME", "PROTOCOL", "FROM", "WHO", "RIGHTS", "FOR", "READ", "WRITTEN", "COMMANDS", "IN FLIGHT")
+
 	for _, s := range list {
 		protocol := s.Door
 		if s.TLS {
 			protocol += "+tls"
 		}
+
 		who := output.OrDash(s.Name)
 		if s.User != "" {
 			who += " as " + s.User
 		}
+
 		right := "rw"
 		if s.ReadOnly {
 			right = "ro"
 		}
+
 		p.Row(s.ID, s.Volume, protocol, s.Remote, who, right, now.Sub(s.Since).Round(time.Second), output.USize(s.ReadBytes), output.USize(s.WrittenBytes), s.Commands, s.InFlight)
 	}
+
 	for _, s := range list {
 		if s.Warning != "" {
 			p.Line("warning: %s", s.Warning)

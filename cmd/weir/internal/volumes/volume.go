@@ -30,6 +30,7 @@ func Command() *cobra.Command {
 	var image, from string
 	source := &importFlags{}
 	protection := &protectFlags{}
+
 	request := func(c *cobra.Command, args []string) (api.VolumeCreate, error) {
 		in, err := volumeCreate(args, image, blockSize)
 		if err != nil {
@@ -42,6 +43,7 @@ func Command() *cobra.Command {
 		in.Group, in.Name = group, name
 		return in, nil
 	}
+
 	zeroed := cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Volume, error) {
 		in, err := request(c, args)
 		if err != nil {
@@ -49,8 +51,10 @@ func Command() *cobra.Command {
 		}
 		return d.CreateVolume(c.Context(), in)
 	}, showVolume)
+
 	create := &cobra.Command{
-		Use: "create NAME SIZE | create NAME --adopt PATH | create NAME --from SOURCE", Short: "Create an empty volume, or one from an existing image",
+		Use:   "create NAME SIZE | create NAME --adopt PATH | create NAME --from SOURCE",
+		Short: "Create an empty volume, or one from an existing image",
 		Long: "Creates an empty volume. With --adopt, an existing raw image or block device on the gateway becomes the volume. It stays\n" +
 			"where it is, and no other program may use it. Hosts can read and write while its content is replicated; weir volume show\n" +
 			"reports the progress, and weir wait waits for the end.\n\n" +
@@ -60,6 +64,7 @@ func Command() *cobra.Command {
 			if err := protection.check(); err != nil {
 				return err
 			}
+
 			switch {
 			case from == "" && source.trim:
 				return api.Advise(fmt.Errorf("%w: --trim is for a copy, made with --from", exit.ErrUsage), "to trim an adopted volume, run fstrim on its host")
@@ -77,29 +82,46 @@ func Command() *cobra.Command {
 			case len(args) > 1:
 				return fmt.Errorf("%w: the size is that of the source", exit.ErrUsage)
 			}
+
 			source.blockSize = blockSize
 			return source.run(c, r, args[0], from)
 		},
 	}
+
 	create.Flags().StringVar(&image, "adopt", "", "raw image or block device that becomes the volume")
 	source.flags(create)
 	create.Flags().StringVar(&from, "from", "", "NBD URI, image or block device whose content is copied into the volume")
 	protection.flags(create)
 	create.MarkFlagsMutuallyExclusive("adopt", "from")
 	create.Flags().IntVar(&blockSize, "block-size", 0, blockSizeHelp)
+
 	c.AddCommand(sensitivityCommand(r), writesCommand(r), create, importCommand(r), revertCommand(r), moveCommand(r), deleteCommand(r), accessCommand(r), attachCommand(r), detachCommand(),
-		&cobra.Command{Use: "list [GROUP]", Short: "List volumes", Args: cobra.MaximumNArgs(1), RunE: cli.Call(r, lookup.Volumes, render.Volumes)},
-		&cobra.Command{Use: "show VOLUME", Short: "Show one volume and how to attach it", Args: cobra.ExactArgs(1),
+		&cobra.Command{
+			Use:   "list [GROUP]",
+			Short: "List volumes",
+			Args:  cobra.MaximumNArgs(1),
+			RunE:  cli.Call(r, lookup.Volumes, render.Volumes),
+		},
+		&cobra.Command{
+			Use:   "show VOLUME",
+			Short: "Show one volume and how to attach it",
+			Args:  cobra.ExactArgs(1),
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Volume, error) {
 				volume, err := lookup.VolumeID(c.Context(), d, args[0])
 				if err != nil {
 					return api.Volume{}, err
 				}
 				return d.Volume(c.Context(), volume)
-			}, showVolume)},
-		&cobra.Command{Use: "resize VOLUME SIZE | resize VOLUME +MORE", Short: "Grow a volume to a size, or by an amount", Args: cobra.ExactArgs(2),
-			RunE: cli.Call(r, resizeVolume, showVolume)},
+			}, showVolume),
+		},
+		&cobra.Command{
+			Use:   "resize VOLUME SIZE | resize VOLUME +MORE",
+			Short: "Grow a volume to a size, or by an amount",
+			Args:  cobra.ExactArgs(2),
+			RunE:  cli.Call(r, resizeVolume, showVolume),
+		},
 	)
+
 	return c
 }
 
@@ -110,6 +132,7 @@ func resizeVolume(c *cobra.Command, d *client.Client, args []string) (api.Volume
 	if err != nil {
 		return api.Volume{}, err
 	}
+
 	if by {
 		v, err := d.Volume(c.Context(), args[0])
 		if err != nil {
@@ -117,6 +140,7 @@ func resizeVolume(c *cobra.Command, d *client.Client, args []string) (api.Volume
 		}
 		n += v.Size
 	}
+
 	return d.ResizeVolume(c.Context(), args[0], n)
 }
 
@@ -134,13 +158,15 @@ func volumeCreate(args []string, image string, blockSize int) (api.VolumeCreate,
 		err = fmt.Errorf("%w: the size is missing; %s", exit.ErrUsage,
 			api.Steps(api.Step("run", "weir volume create NAME SIZE"), api.Step("or, to adopt an image, run", "weir volume create NAME --adopt PATH")))
 	}
+
 	if err == nil && image != "" {
 		in.Adopt, err = filepath.Abs(image)
 	}
 	return in, err
 }
 
-// parseNewVolume returns the group and the name of a new volume, from GROUP/NAME or --group. An empty group means main.
+// parseNewVolume returns the group and the name of a new volume, from GROUP/NAME or --group. An
+// empty group means main.
 func parseNewVolume(c *cobra.Command, arg string) (group, name string, err error) {
 	var given []string
 	group, name = lookup.SplitVolume(arg)
@@ -155,13 +181,16 @@ func showVolume(p *output.Printer, v api.Volume) {
 	p.Row("volume", v.Name)
 	p.Row("id", v.ID)
 	p.Row("group", v.Group)
+
 	if v.MovingTo != "" {
 		p.Row("moving to", v.MovingTo)
 	}
+
 	p.Row("size", fmt.Sprintf("%s (%d bytes, blocks of %d)", output.Size(v.Size), v.Size, v.BlockSize))
 	if v.Writes != "" {
 		p.Row("writes", writesText(v.Writes))
 	}
+
 	p.Row("written", fmt.Sprintf("%s in %d writes", output.USize(v.Host.WrittenBytes), v.Host.WriteOps))
 	p.Row("read", fmt.Sprintf("%s in %d reads", output.USize(v.Host.ReadBytes), v.Host.ReadOps))
 	if v.Image != "" {
@@ -179,9 +208,11 @@ func showVolume(p *output.Printer, v api.Volume) {
 	if v.Warning != "" {
 		p.Message("warning", v.Warning)
 	}
+
 	for _, note := range v.Notes {
 		p.Message("note", note)
 	}
+
 	if len(v.Chunks) > 0 {
 		p.Line("")
 		render.Chunks(p, v.Chunks)
@@ -191,7 +222,9 @@ func showVolume(p *output.Printer, v api.Volume) {
 // sensitivityCommand shows or sets how much effort the encoder spends on a volume.
 func sensitivityCommand(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "sensitivity VOLUME [fast|balanced|thorough]", Short: "Show or set how much processor time packaging spends to send fewer bytes", Args: cobra.RangeArgs(1, 2),
+		Use:   "sensitivity VOLUME [fast|balanced|thorough]",
+		Short: "Show or set how much processor time packaging spends to send fewer bytes",
+		Args:  cobra.RangeArgs(1, 2),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Packaging, error) {
 			if len(args) == 1 {
 				return d.Packaging(c.Context(), args[0])
@@ -204,7 +237,9 @@ func sensitivityCommand(r *cli.Remote) *cobra.Command {
 // writesCommand shows or sets when writes are acknowledged.
 func writesCommand(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "writes VOLUME [stable|cached]", Short: "Show or set when a write is acknowledged: stable (safe) or cached (fast)", Args: cobra.RangeArgs(1, 2),
+		Use:   "writes VOLUME [stable|cached]",
+		Short: "Show or set when a write is acknowledged: stable (safe) or cached (fast)",
+		Args:  cobra.RangeArgs(1, 2),
 		Long: "stable: a write is acknowledged when it is on the gateway's stable storage. Hosts lose nothing if the gateway loses\n" +
 			"power.\n" +
 			"cached: a write is acknowledged from memory, which is faster. If the gateway loses power, the writes since the last\n" +
@@ -230,7 +265,8 @@ func writesText(w string) string {
 func moveCommand(r *cli.Remote) *cobra.Command {
 	var in calls.ToVolume[api.VolumeMove]
 	c := cli.FromCall(r, calls.MoveVolume, &in, showMoved, &cobra.Command{
-		Use: "move", Short: "Move a volume to another group while hosts use it",
+		Use:   "move",
+		Short: "Move a volume to another group while hosts use it",
 		Long: "The volume is copied within the data directory, which needs enough free space. Replication continues meanwhile. The\n" +
 			"volume keeps its identity, access rules and standby disks. Its earlier points stay with the old group, where VOLUME@NAME\n" +
 			"finds them.\n\n" +
@@ -241,7 +277,9 @@ func moveCommand(r *cli.Remote) *cobra.Command {
 				return fmt.Errorf("%w: name the new group with --group GROUP", exit.ErrUsage)
 			}
 			return nil
-		}})
+		},
+	})
+
 	c.Flags().StringVar(&in.Body.Group, "group", "", "the `GROUP` that it moves to")
 	c.Flags().BoolVar(&in.Body.CopyImage, "copy-image", false, "for an adopted image: copy it into the data directory, and stop writing to it")
 	return c

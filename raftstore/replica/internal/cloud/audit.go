@@ -7,13 +7,14 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// Audit returns those of the given objects that the bucket does not list with their size. It also restores the copies of catalogues
-// that are missing or, with readCopies, damaged.
+// Audit returns those of the given objects that the bucket does not list with their size. It also
+// restores the copies of catalogues that are missing or, with readCopies, damaged.
 func (h *Objects) Audit(ctx context.Context, numbers []uint32, readCopies bool) (unlisted map[uint32]bool, err error) {
 	sizes, err := h.bucket.Sizes(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	unlisted = map[uint32]bool{}
 	for _, no := range numbers {
 		o, unknown := h.Find(no)
@@ -30,6 +31,7 @@ func (h *Objects) Audit(ctx context.Context, numbers []uint32, readCopies bool) 
 			}
 		}
 	}
+
 	return unlisted, err
 }
 
@@ -42,14 +44,17 @@ func restoreCatalogueCopy(ctx context.Context, h *Objects, o BucketObject) error
 	if err == nil {
 		return h.bucket.PutCatalogue(ctx, o.ID, b)
 	}
+
 	if err = objectError(o, err); store.IsDamage(err) {
 		h.s.DamagedPacks.Note(o.Pack, err)
 		return nil
 	}
+
 	return err
 }
 
-// catalogueCopy reads the second copy of an object's catalogue. It says nothing about whether the object exists.
+// catalogueCopy reads the second copy of an object's catalogue. It says nothing about whether the
+// object exists.
 func catalogueCopy(ctx context.Context, h *Objects, o BucketObject) (c *storepack.Catalogue, err error) {
 	b, err := h.bucket.Catalogue(ctx, o.ID)
 	if err == nil {

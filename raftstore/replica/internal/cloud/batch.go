@@ -15,13 +15,15 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// A batch is full at this size of its packs, which bounds its duration, or at this number of frames, which bounds its memory.
+// A batch is full at this size of its packs, which bounds its duration, or at this number of
+// frames, which bounds its memory.
 const (
 	batchBytes  = 64 << 20
 	batchFrames = 1 << 14
 )
 
-// batch collects the frames of a few packs, so that small packs share objects. It is empty again after upload.
+// batch collects the frames of a few packs, so that small packs share objects. It is empty again
+// after upload.
 type batch struct {
 	u   *Uploader
 	now time.Time
@@ -35,12 +37,14 @@ type batch struct {
 
 func (b *batch) full() bool { return b.bytes >= batchBytes || b.count >= batchFrames }
 
-// add adds those frames of a closed pack that it is this node's turn to upload. The pack has waited since the given time.
+// add adds those frames of a closed pack that it is this node's turn to upload. The pack has waited
+// since the given time.
 func (b *batch) add(no uint32, since time.Time) {
 	u, s := b.u, b.u.objects.s
 	if !s.PackStore.Closed(no) || s.Index.Packs.Usage(no).Live == 0 {
 		return
 	}
+
 	if b.owners == nil {
 		owners, err := s.Owners()
 		if err != nil {
@@ -49,15 +53,18 @@ func (b *batch) add(no uint32, since time.Time) {
 		}
 		b.owners, b.frames = owners, map[ident.GroupID][]store.Frame{}
 	}
+
 	b.bytes += s.PackStore.Size(no)
 	frames, bad, err := b.owners.Survey(no)
 	s.DamagedPacks.Note(no, bad)
+
 	if b.err = errors.Join(b.err, bad, err); err != nil {
 		return
 	}
 	if _, recent := u.seen[no]; recent {
 		u.groupsIn[no] = slices.Collect(maps.Keys(frames))
 	}
+
 	for id, list := range frames {
 		if u.isDue(id, b.now.Sub(since)) {
 			b.frames[id] = append(b.frames[id], list...)
@@ -66,7 +73,8 @@ func (b *batch) add(no uint32, since time.Time) {
 	}
 }
 
-// upload uploads the frames. It returns false if further uploads would only run into the same timeout.
+// upload uploads the frames. It returns false if further uploads would only run into the same
+// timeout.
 func (b *batch) upload(ctx context.Context) bool {
 	groups := b.frames
 	*b = batch{u: b.u, now: b.now, err: b.err}

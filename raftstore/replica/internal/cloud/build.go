@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// objectBlocksMax is the number of written and shared blocks at which an object is closed. It bounds the size of the catalogue.
+// objectBlocksMax is the number of written and shared blocks at which an object is closed. It
+// bounds the size of the catalogue.
 const objectBlocksMax = 2 * storepack.ObjectFramesMax * storepack.FrameBlocksMax
 
 // newObject is an object that has been built but not uploaded.
@@ -26,7 +27,8 @@ type newObject struct {
 	encrypted bool
 }
 
-// objectBuilder collects the blocks of one object. It does not take the group's work lock, because it may wait for the bucket.
+// objectBuilder collects the blocks of one object. It does not take the group's work lock, because
+// it may wait for the bucket.
 type objectBuilder struct {
 	objects   *Objects
 	s         *store.Store
@@ -39,7 +41,13 @@ type objectBuilder struct {
 }
 
 func (h *Objects) newBuilder(id ident.GroupID) *objectBuilder {
-	b := &objectBuilder{objects: h, s: h.s, w: h.s.NewWriter(), catalogue: &storepack.Catalogue{Group: id}, numbers: map[uint32][]uint32{}}
+	b := &objectBuilder{
+		objects:   h,
+		s:         h.s,
+		w:         h.s.NewWriter(),
+		catalogue: &storepack.Catalogue{Group: id},
+		numbers:   map[uint32][]uint32{},
+	}
 	rand.Read(b.catalogue.Nonce[:])
 	return b
 }
@@ -52,27 +60,36 @@ func (b *objectBuilder) close() {
 	}
 }
 
-// build builds an object from the live blocks of as many frames as fit, and returns the number of frames consumed. The object is
-// nil if none of their blocks is live.
+// build builds an object from the live blocks of as many frames as fit, and returns the number of
+// frames consumed. The object is nil if none of their blocks is live.
 func (b *objectBuilder) build(ctx context.Context, frames []store.Frame) (o *newObject, n int, err error) {
 	volumes, numbers, err := b.s.VolumesOf(b.catalogue.Group)
 	if err != nil {
 		return nil, 0, err
 	}
+
 	b.volumes = volumes
 	for number, id := range volumes {
 		b.numbers[number] = numbers[id]
 	}
+
 	encrypter, err := b.s.Opt.Keys.Encrypter(ctx, b.catalogue.Group)
 	if err != nil {
 		return nil, 0, err
 	}
+
 	// A first upload has to keep up with ingestion. Blocks that have outlived an object are cold.
-	b.w.Builder = storepack.Builder{Encrypter: encrypter, Bound: &b.catalogue.Nonce, Cold: storepack.IsShared(frames[0].Ref.Pack)}
+	b.w.Builder = storepack.Builder{
+		Encrypter: encrypter,
+		Bound:     &b.catalogue.Nonce,
+		Cold:      storepack.IsShared(frames[0].Ref.Pack),
+	}
+
 	m, err := b.s.Index.NewMover()
 	if err != nil {
 		return nil, 0, err
 	}
+
 	for ; n < len(frames) && !b.w.Builder.Full() && len(b.w.Placed) < objectBlocksMax && err == nil; n++ {
 		if n%storepack.ObjectFramesMax == 0 {
 			err = b.findCopies(ctx, frames[n:min(n+storepack.ObjectFramesMax, len(frames))])
@@ -81,9 +98,11 @@ func (b *objectBuilder) build(ctx context.Context, frames []store.Frame) (o *new
 			err = b.add(m, &frames[n])
 		}
 	}
+
 	if err = errors.Join(err, m.Close()); err != nil || b.w.Builder.Empty() && len(b.w.Placed) == 0 {
 		return nil, n, err
 	}
+
 	o, err = b.finish()
 	return o, n, err
 }
@@ -99,13 +118,16 @@ func (b *objectBuilder) findCopies(ctx context.Context, frames []store.Frame) er
 	if b.s.Opt.Domain == nil || !h.bucket.AllowsReferences() {
 		return nil
 	}
+
 	b.w.Copies = store.NewCopies(frames)
+
 	similar, err := b.s.SimilarPacks(h.hints(b.catalogue.Group), b.w.Copies)
 	for _, no := range similar {
 		o, ok := h.pinLive(b.catalogue.Group, no)
 		if !ok {
 			continue
 		}
+
 		b.pinned = append(b.pinned, no)
 		c, err := h.catalogue(ctx, o)
 		if errors.Is(err, storepack.ErrUnreachable) {
@@ -114,10 +136,12 @@ func (b *objectBuilder) findCopies(ctx context.Context, frames []store.Frame) er
 		if err != nil {
 			continue // the blocks are uploaded again
 		}
+
 		for _, f := range c.Frames {
 			b.w.Copies.Offer(storepack.Ref{Pack: no, At: f.At, Len: f.Len}, f.Blocks)
 		}
 	}
+
 	return err
 }
 
@@ -129,20 +153,24 @@ func (b *objectBuilder) add(m *index.Mover, f *store.Frame) error {
 		}
 		defer b.s.PackStore.Unpin(no)
 	}
+
 	for _, part := range f.AppendParts(nil) {
 		blocks, err := store.LiveBlocks(m, b.numbers, part)
 		if err != nil {
 			return err
 		}
+
 		blocks = slices.DeleteFunc(blocks, func(k store.Block) bool { return k.OnlyBase }) // the bucket gets whole blocks
 		for i := range blocks {
 			blocks[i].Volume = b.position(b.volumes[f.Head.Volume])
 			b.newest = max(b.newest, f.Head.Point)
 		}
+
 		if err := b.w.Add(blocks); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -167,7 +195,13 @@ func (b *objectBuilder) finish() (*newObject, error) {
 	if err := storepack.CheckObject(content, at, b.s.Opt.Keys); err != nil {
 		return nil, fmt.Errorf("an object failed verification before its upload to the bucket: %w", err)
 	}
-	o := &newObject{Object: storepack.Object{Size: uint32(len(content)), Catalogue: at, Newest: b.newest}, content: content, catalogue: b.catalogue}
+
+	o := &newObject{
+		Object:    storepack.Object{Size: uint32(len(content)), Catalogue: at, Newest: b.newest},
+		content:   content,
+		catalogue: b.catalogue,
+	}
+
 	if e := b.w.Builder.Encrypter; e != nil {
 		o.key, o.encrypted = e.Key(), true
 	}

@@ -24,8 +24,9 @@ const indexRetry = 2 * time.Second
 // indexBatch is the number of slots that are updated while the group's work lock is held once.
 const indexBatch = 1024
 
-// Indexer redirects index entries from local store packs to the objects that the cluster has agreed on. It then triggers
-// compaction and deletion of those packs. It writes entries with the work lock of their group held.
+// Indexer redirects index entries from local store packs to the objects that the cluster has agreed
+// on. It then triggers compaction and deletion of those packs. It writes entries with the work lock
+// of their group held.
 type Indexer struct {
 	s       *store.Store
 	objects *Objects
@@ -44,6 +45,7 @@ func (x *Indexer) Run() {
 	x.s.LowerPriority()
 	timer := time.NewTimer(indexRetry)
 	defer timer.Stop()
+
 	for {
 		select {
 		case <-x.s.Ctx.Done():
@@ -51,16 +53,19 @@ func (x *Indexer) Run() {
 		case <-x.objects.wake:
 		case <-timer.C:
 		}
+
 		err := x.round(x.s.Ctx)
 		if x.s.Ctx.Err() != nil {
 			return
 		}
+
 		x.objects.setError("reading catalogues of the bucket", err)
 		timer.Reset(indexRetry)
 	}
 }
 
-// round indexes every object whose points this node has ingested. A damaged catalogue does not hold up the other objects.
+// round indexes every object whose points this node has ingested. A damaged catalogue does not hold
+// up the other objects.
 func (x *Indexer) round(ctx context.Context) error {
 	todo := x.objects.Unindexed()
 	did := false
@@ -70,21 +75,26 @@ func (x *Indexer) round(ctx context.Context) error {
 		if err != nil || o.Condemned {
 			continue
 		}
+
 		g, ready := x.groups.IngestedUpTo(o.Group, o.Newest)
 		if !ready {
 			continue
 		}
+
 		if err := x.index(ctx, g, o); err != nil {
 			if failed = err; errors.Is(err, storepack.ErrUnreachable) {
 				break
 			}
 			continue
 		}
+
 		did = true
 	}
+
 	if !did {
 		return failed
 	}
+
 	x.compact()
 	return errors.Join(failed, x.deleter.DeleteDead())
 }
@@ -105,31 +115,41 @@ type slotOf struct {
 	slot   uint64
 }
 
-// candidatesOf returns the blocks that an object lists, as far as their content is in pinned objects.
+// candidatesOf returns the blocks that an object lists, as far as their content is in pinned
+// objects.
 func candidatesOf(o BucketObject, c *storepack.Catalogue, pinned map[uint32]bool) map[slotOf]*candidates {
 	out := map[slotOf]*candidates{}
 	for _, r := range c.Contents(o.Pack) {
 		if !pinned[r.Ref.Pack] {
 			continue
 		}
+
 		f, next := &r.Head, 0
 		for _, change := range f.Slots {
 			at := slotOf{c.Volumes[f.Volume], change.Slot}
 			if change.Data != 0 && out[at] == nil {
 				out[at] = &candidates{}
 			}
+
 			for m := change.Data; m != 0; m &= m - 1 {
 				i := bits.TrailingZeros16(m)
-				out[at][i] = append(out[at][i], candidate{object: o.Pack, point: f.Point, block: f.Blocks[next], loc: index.Loc{Ref: r.Ref, Block: r.Positions[next]}})
+				out[at][i] = append(out[at][i], candidate{
+					object: o.Pack,
+					point:  f.Point,
+					block:  f.Blocks[next],
+					loc:    index.Loc{Ref: r.Ref, Block: r.Positions[next]},
+				})
 				next++
 			}
 		}
 	}
+
 	for _, slot := range out {
 		for i := range slot {
 			slices.SortStableFunc(slot[i], func(a, b candidate) int { return int(int64(b.point) - int64(a.point)) })
 		}
 	}
+
 	return out
 }
 
@@ -142,6 +162,7 @@ func (x *Indexer) index(ctx context.Context, g *group.Group, o BucketObject) err
 			return x.finish(o, second.Nonce)
 		}
 	}
+
 	if err != nil {
 		return err
 	}
@@ -149,6 +170,7 @@ func (x *Indexer) index(ctx context.Context, g *group.Group, o BucketObject) err
 		return nil // condemned meanwhile
 	}
 	defer x.objects.unpin(o.Pack)
+
 	// A block whose reference cannot be followed stays in its local pack, and this node uploads it.
 	pinned := map[uint32]bool{o.Pack: true}
 	for _, r := range c.References {
@@ -159,11 +181,13 @@ func (x *Indexer) index(ctx context.Context, g *group.Group, o BucketObject) err
 			}
 		}
 	}
+
 	if len(c.References) > 0 {
 		if err := x.s.Index.AllowReferences(); err != nil {
 			return err
 		}
 	}
+
 	if err := x.move(ctx, g, candidatesOf(o, c, pinned)); err != nil {
 		return fmt.Errorf("object %d of the bucket: %w", o.Pack&^storepack.Shared, err)
 	}
@@ -181,7 +205,8 @@ func (x *Indexer) finish(o BucketObject, nonce storepack.Nonce) error {
 	return nil
 }
 
-// account records the hints to an object, and the space that its references to the pinned objects have saved.
+// account records the hints to an object, and the space that its references to the pinned objects
+// have saved.
 func (x *Indexer) account(o BucketObject, c *storepack.Catalogue, pinned map[uint32]bool) error {
 	var leaves []leaf.Leaf
 	for _, f := range c.Frames {
@@ -189,16 +214,19 @@ func (x *Indexer) account(o BucketObject, c *storepack.Catalogue, pinned map[uin
 			leaves = append(leaves, k.Leaf)
 		}
 	}
+
 	err := x.objects.hints(o.Group).Add(o.Pack, leaves)
 	saved := map[uint32]int64{}
 	for _, r := range c.References {
 		saved[cmp.Or(r.Ref.Pack, o.Pack)] += int64(r.Bytes)
 	}
+
 	for no, bytes := range saved {
 		if pinned[no] && err == nil {
 			err = x.s.Index.Packs.UpdateState(no, func(s *index.PackState) { s.SavedBytes += bytes })
 		}
 	}
+
 	return err
 }
 
@@ -217,6 +245,7 @@ func (x *Indexer) move(ctx context.Context, g *group.Group, all map[slotOf]*cand
 		}
 		slots = slots[n:]
 	}
+
 	return nil
 }
 
@@ -225,10 +254,12 @@ func (x *Indexer) moveSome(g *group.Group, slots []slotOf, all map[slotOf]*candi
 	if err != nil {
 		return err
 	}
+
 	m, err := x.s.Index.NewMover()
 	if err != nil {
 		return err
 	}
+
 	locked := x.s.Locked(g.ID())
 	for _, at := range slots {
 		for _, volume := range numbers[at.volume] {
@@ -237,6 +268,7 @@ func (x *Indexer) moveSome(g *group.Group, slots []slotOf, all map[slotOf]*candi
 			}
 		}
 	}
+
 	return errors.Join(m.Commit(), m.Close())
 }
 
@@ -245,9 +277,11 @@ func moveSlot(m *index.Mover, volume uint32, slot uint64, have *candidates, lock
 	if err != nil {
 		return err
 	}
+
 	to := map[index.Loc]index.Loc{}
-	// All entries with one location move together, so the oldest one decides. A later block with a forged leaf then cannot take
-	// the place of a block that an earlier point has in the bucket.
+
+	// All entries with one location move together, so the oldest one decides. A later block with a
+	// forged leaf then cannot take the place of a block that an earlier point has in the bucket.
 	oldest := map[index.Loc]uint64{}
 	for k := len(entries) - 1; k >= 0; k-- {
 		e := &entries[k]
@@ -262,15 +296,17 @@ func moveSlot(m *index.Mover, volume uint32, slot uint64, have *candidates, lock
 			}
 		}
 	}
+
 	if len(to) == 0 {
 		return nil
 	}
 	return m.Move(volume, slot, to)
 }
 
-// betterLocation returns the location in an object that an entry should use for block b. It prefers the copy from the newest
-// point up to the entry's number. If the block is only stored locally, a copy from any point will do, unless the group is
-// locked: a later point may have other content with a forged leaf. Of two objects, the one that was agreed on later wins.
+// betterLocation returns the location in an object that an entry should use for block b. It prefers
+// the copy from the newest point up to the entry's number. If the block is only stored locally, a
+// copy from any point will do, unless the group is locked: a later point may have other content
+// with a forged leaf. Of two objects, the one that was agreed on later wins.
 func betterLocation(b *index.Block, number uint64, have []candidate, locked bool) (index.Loc, bool) {
 	var fallback index.Loc
 	for _, o := range have {

@@ -13,14 +13,16 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
 )
 
-// The pause after a manifest was written, and after a failed attempt, as multiples of the time that the attempt took.
+// The pause after a manifest was written, and after a failed attempt, as multiples of the time that
+// the attempt took.
 const (
 	manifestPause      = 100
 	manifestRetryPause = 10
 )
 
-// manifestPauseMax bounds the pause, as a multiple of the upload delay. Without a bound, one slow reply of the bucket would keep newer
-// recovery points out of the manifest for a hundred times as long.
+// manifestPauseMax bounds the pause, as a multiple of the upload delay. Without a bound, one slow
+// reply of the bucket would keep newer recovery points out of the manifest for a hundred times as
+// long.
 const manifestPauseMax = 60
 
 // pauseAfter returns the pause after an attempt that took the given time.
@@ -32,13 +34,15 @@ func (t *ManifestWriter) pauseAfter(took time.Duration, failed bool) time.Durati
 	return min(pause, manifestPauseMax*t.objects.uploadAfter)
 }
 
-// manifestPin owns the pin on the point whose manifest is pending. The other pins are owned by standby disks.
+// manifestPin owns the pin on the point whose manifest is pending. The other pins are owned by
+// standby disks.
 var manifestPin = ident.UUID{'p', 'a', 's', 't'}
 
-// ManifestWriter uploads each group's list of recovery points to the bucket, so that a lost cluster can be rebuilt from it.
-// Package manifest defines the format. The writer pins the group's newest point until all its blocks are in the bucket, and then
-// lists that point and the retained points before it. The objects that a manifest refers to are kept until the next manifest is
-// stored. It is not safe for concurrent use.
+// ManifestWriter uploads each group's list of recovery points to the bucket, so that a lost cluster
+// can be rebuilt from it. Package manifest defines the format. The writer pins the group's newest
+// point until all its blocks are in the bucket, and then lists that point and the retained points
+// before it. The objects that a manifest refers to are kept until the next manifest is stored. It
+// is not safe for concurrent use.
 type ManifestWriter struct {
 	objects    *Objects
 	groups     *group.Table
@@ -60,8 +64,14 @@ type manifestState struct {
 
 // NewManifestWriter returns a ManifestWriter that has not written anything yet.
 func NewManifestWriter(h *Objects, groups *group.Table, deleter PackDeleter) *ManifestWriter {
-	return &ManifestWriter{objects: h, groups: groups, deleter: deleter,
-		state: map[ident.GroupID]*manifestState{}, byOthers: map[ident.GroupID]bool{}, oldestSeen: map[ident.GroupID]string{}}
+	return &ManifestWriter{
+		objects:    h,
+		groups:     groups,
+		deleter:    deleter,
+		state:      map[ident.GroupID]*manifestState{},
+		byOthers:   map[ident.GroupID]bool{},
+		oldestSeen: map[ident.GroupID]string{},
+	}
 }
 
 // round writes the manifests that are due.
@@ -73,16 +83,19 @@ func (t *ManifestWriter) round(ctx context.Context, now time.Time) error {
 		if t.byOthers[g.ID()] = rank > 0; rank > 0 {
 			errs = append(errs, t.handOver(ctx, g))
 		}
+
 		if rank != 0 { // a negative rank may only mean that the cluster's state is not known yet
 			t.dropPick(g)
 			continue
 		}
+
 		delete(t.oldestSeen, g.ID())
 		k := t.state[g.ID()]
 		if k == nil {
 			k = &manifestState{}
 			t.state[g.ID()] = k
 		}
+
 		if now.Before(k.notBefore) || k.next == 0 && !t.pick(g, k, now) {
 			continue
 		}
@@ -93,11 +106,13 @@ func (t *ManifestWriter) round(ctx context.Context, now time.Time) error {
 			break
 		}
 	}
+
 	t.deleter.EndLingering(t.writtenUpTo(groups, now))
 	return errors.Join(append(errs, t.releaseFormerGroups())...)
 }
 
-// releaseFormerGroups stops protecting objects for the groups that were deleted, or that have moved to other nodes.
+// releaseFormerGroups stops protecting objects for the groups that were deleted, or that have moved
+// to other nodes.
 func (t *ManifestWriter) releaseFormerGroups() error {
 	for _, id := range t.objects.groupsWithManifest() {
 		g, err := t.groups.Get(id)
@@ -111,7 +126,8 @@ func (t *ManifestWriter) releaseFormerGroups() error {
 	return nil
 }
 
-// WriteNow writes all pending manifests without the usual pause between two of them. Tests use it in place of the Uploader's loop.
+// WriteNow writes all pending manifests without the usual pause between two of them. Tests use it
+// in place of the Uploader's loop.
 func (t *ManifestWriter) WriteNow(ctx context.Context) error {
 	for _, k := range t.state {
 		k.notBefore = time.Time{}
@@ -119,8 +135,8 @@ func (t *ManifestWriter) WriteNow(ctx context.Context) error {
 	return t.round(ctx, time.Now())
 }
 
-// handOver stops writing the manifest of a group that another node is now responsible for. The objects of this node's last
-// manifest are kept until the other node's manifest has replaced it.
+// handOver stops writing the manifest of a group that another node is now responsible for. The
+// objects of this node's last manifest are kept until the other node's manifest has replaced it.
 func (t *ManifestWriter) handOver(ctx context.Context, g *group.Group) error {
 	t.dropPick(g)
 	delete(t.state, g.ID())
@@ -135,7 +151,8 @@ func (t *ManifestWriter) handOver(ctx context.Context, g *group.Group) error {
 	return t.objects.dropManifestObjects(g.ID())
 }
 
-// dropPick releases the point whose manifest is pending, so that a node can remove a group that it no longer stores.
+// dropPick releases the point whose manifest is pending, so that a node can remove a group that it
+// no longer stores.
 func (t *ManifestWriter) dropPick(g *group.Group) {
 	if k := t.state[g.ID()]; k != nil && k.next != 0 {
 		k.next = 0
@@ -144,8 +161,9 @@ func (t *ManifestWriter) dropPick(g *group.Group) {
 	}
 }
 
-// mayBeOurs reports whether any of the group's manifests in the bucket may be this node's. A manifest from an older release does
-// not name its writer, and counts as this node's until it disappears.
+// mayBeOurs reports whether any of the group's manifests in the bucket may be this node's. A
+// manifest from an older release does not name its writer, and counts as this node's until it
+// disappears.
 func (t *ManifestWriter) mayBeOurs(g ident.GroupID, all []manifest.Ref) bool {
 	nameless := false
 	for _, p := range all {
@@ -154,16 +172,19 @@ func (t *ManifestWriter) mayBeOurs(g ident.GroupID, all []manifest.Ref) bool {
 		}
 		nameless = nameless || p.By.IsZero()
 	}
+
 	if !nameless {
 		return false
 	}
+
 	oldest := all[len(all)-1].Name
 	was, known := t.oldestSeen[g]
 	t.oldestSeen[g] = oldest
 	return !known || was == oldest
 }
 
-// writtenUpTo returns a time up to which all points that this node is responsible for are in manifests.
+// writtenUpTo returns a time up to which all points that this node is responsible for are in
+// manifests.
 func (t *ManifestWriter) writtenUpTo(groups []*group.Group, now time.Time) time.Time {
 	for _, g := range groups {
 		if t.byOthers[g.ID()] {
@@ -177,6 +198,7 @@ func (t *ManifestWriter) writtenUpTo(groups []*group.Group, now time.Time) time.
 			now = k.upTo
 		}
 	}
+
 	return now
 }
 
@@ -197,7 +219,8 @@ func (t *ManifestWriter) sameAbout(id ident.GroupID, k *manifestState) bool {
 	return err == nil && sha256.Sum256(about) == k.about
 }
 
-// writePicked writes the manifest up to the picked point. It returns index.ErrLocal if some blocks are not in the bucket yet.
+// writePicked writes the manifest up to the picked point. It returns index.ErrLocal if some blocks
+// are not in the bucket yet.
 func (t *ManifestWriter) writePicked(ctx context.Context, g *group.Group, k *manifestState, now time.Time) error {
 	began := time.Now()
 	about, err := t.write(ctx, g, k.next)
@@ -226,15 +249,18 @@ func (t *ManifestWriter) write(ctx context.Context, g *group.Group, upTo uint64)
 	if err != nil {
 		return nil, err
 	}
+
 	if encrypter != nil {
 		if err := h.publishKey(ctx, encrypter.Key()); err != nil {
 			return nil, err
 		}
 	}
+
 	w, err := manifest.NewWriter(ctx, h.bucket, g.ID(), h.bucket.Self(), encrypter)
 	if err != nil {
 		return nil, err
 	}
+
 	objects, err := h.s.Index.WriteManifest(w, g.ID(), upTo, h.s.DamagedPacks.IsLost)
 	if err == nil {
 		err = h.addManifestObjects(g.ID(), objects)

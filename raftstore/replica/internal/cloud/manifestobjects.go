@@ -10,22 +10,26 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// addManifestObjects protects the objects of a new manifest from deletion, in addition to those of the previous one.
+// addManifestObjects protects the objects of a new manifest from deletion, in addition to those of
+// the previous one.
 func (h *Objects) addManifestObjects(id ident.GroupID, objects *roaring64.Bitmap) error {
 	h.mu.Lock()
 	both := objects.Clone()
 	if h.manifests[id] != nil {
 		both.Or(h.manifests[id])
 	}
+
 	gone := false
 	for it := objects.Iterator(); it.HasNext(); {
 		o := h.byNumber[uint32(it.Next())]
 		gone = gone || o == nil || o.Condemned && !h.usedLocked(o) // the node has not confirmed the deletion of an object in use
 	}
+
 	if !gone {
 		h.manifests[id] = both
 	}
 	h.mu.Unlock()
+
 	if gone {
 		return errors.New("an object that a manifest needs is being deleted; the manifest is written again")
 	}
@@ -69,7 +73,8 @@ func (h *Objects) setManifestPoint(id ident.GroupID, number uint64) {
 	h.manifestPoint[id] = number
 }
 
-// manifestHasDead reports whether the group's manifest protects an object that no index entry refers to.
+// manifestHasDead reports whether the group's manifest protects an object that no index entry
+// refers to.
 func (h *Objects) manifestHasDead(id ident.GroupID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -84,7 +89,8 @@ func (h *Objects) manifestHasDead(id ident.GroupID) bool {
 	return false
 }
 
-// ManifestPoint returns the number of the newest point in a manifest that this node has written for the group since Open, or 0.
+// ManifestPoint returns the number of the newest point in a manifest that this node has written for
+// the group since Open, or 0.
 func (h *Objects) ManifestPoint(id ident.GroupID) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -97,7 +103,8 @@ func (h *Objects) groupsWithManifest() []ident.GroupID {
 	return slices.Collect(maps.Keys(h.manifests))
 }
 
-// manifestObjects returns the objects that are protected for the group's manifest. The result must not be modified.
+// manifestObjects returns the objects that are protected for the group's manifest. The result must
+// not be modified.
 func (h *Objects) manifestObjects(id ident.GroupID) *roaring64.Bitmap {
 	h.mu.Lock()
 	defer h.mu.Unlock()

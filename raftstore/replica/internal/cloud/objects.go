@@ -20,8 +20,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Bucket is the object store that the nodes of a cluster share, together with the cluster's agreement on its contents. Its errors
-// are those of package bucket.
+// Bucket is the object store that the nodes of a cluster share, together with the cluster's
+// agreement on its contents. Its errors are those of package bucket.
 type Bucket interface {
 	// Put stores an object. The object is durable on return.
 	Put(ctx context.Context, content []byte) (pack.ID, error)
@@ -37,22 +37,23 @@ type Bucket interface {
 	Catalogue(ctx context.Context, id pack.ID) ([]byte, error)
 	// Sizes lists the objects and the copies of their catalogues.
 	Sizes(ctx context.Context) (map[pack.ID]bucket.Sizes, error)
-	// Keys, Key and PutKey list, read and write the wrapped data keys that encrypt the objects. With fresh, PutKey does not
-	// overwrite an existing key.
+	// Keys, Key and PutKey list, read and write the wrapped data keys that encrypt the objects.
+	// With fresh, PutKey does not overwrite an existing key.
 	Keys(ctx context.Context) ([]keys.ID, error)
 	Key(ctx context.Context, id keys.ID) ([]byte, error)
 	PutKey(ctx context.Context, id keys.ID, wrapped []byte, fresh bool) error
-	// Add makes the cluster agree on an uploaded object, whose o.Pack is not set yet. It returns the object's number with
-	// storepack.Shared set. All nodes learn the number through replica.Set.ChangeObjects.
+	// Add makes the cluster agree on an uploaded object, whose o.Pack is not set yet. It returns
+	// the object's number with storepack.Shared set. All nodes learn the number through
+	// replica.Set.ChangeObjects.
 	Add(ctx context.Context, g ident.GroupID, o storepack.Object) (no uint32, err error)
-	// GroupMetadata returns a description from which the group can be recreated with the points in its manifest. foreign lists the
-	// objects of other groups that those points refer to.
+	// GroupMetadata returns a description from which the group can be recreated with the points in
+	// its manifest. foreign lists the objects of other groups that those points refer to.
 	GroupMetadata(g ident.GroupID, foreign []uint32) ([]byte, error)
 	manifest.Bucket
 	// Self returns the identity of this node's data directory.
 	Self() ident.UUID
-	// Rank returns how many other replicas come before this node for uploading the group's blocks. It is negative if this node
-	// should not upload them.
+	// Rank returns how many other replicas come before this node for uploading the group's blocks.
+	// It is negative if this node should not upload them.
 	Rank(g ident.GroupID) int
 	// AllowsReferences reports whether all members can read catalogues with references.
 	AllowsReferences() bool
@@ -65,8 +66,8 @@ type BucketObject struct {
 	Condemned bool // marked for deletion; no new entry may refer to it
 }
 
-// Objects is the node's table of the objects in the bucket. It reads objects for the store, tracks which of them are in use, and
-// exchanges data keys with the bucket. It is safe for concurrent use.
+// Objects is the node's table of the objects in the bucket. It reads objects for the store, tracks
+// which of them are in use, and exchanges data keys with the bucket. It is safe for concurrent use.
 type Objects struct {
 	s           *store.Store
 	bucket      Bucket
@@ -107,10 +108,20 @@ var _ storepack.Remote = (*Objects)(nil)
 
 // NewObjects returns an empty table of the objects in the bucket via.
 func NewObjects(s *store.Store, via Bucket, uploadAfter time.Duration) *Objects {
-	return &Objects{s: s, bucket: via, uploadAfter: uploadAfter, wake: make(chan struct{}, 1),
-		byNumber: map[uint32]*object{}, toBeIndexed: map[uint32]bool{},
-		catalogues: map[pack.ID]*storepack.Catalogue{}, indexedOne: make(chan struct{}), err: map[string]error{}, published: map[keys.ID]bool{},
-		manifests: map[ident.GroupID]*roaring64.Bitmap{}, manifestPoint: map[ident.GroupID]uint64{}}
+	return &Objects{
+		s:             s,
+		bucket:        via,
+		uploadAfter:   uploadAfter,
+		wake:          make(chan struct{}, 1),
+		byNumber:      map[uint32]*object{},
+		toBeIndexed:   map[uint32]bool{},
+		catalogues:    map[pack.ID]*storepack.Catalogue{},
+		indexedOne:    make(chan struct{}),
+		err:           map[string]error{},
+		published:     map[keys.ID]bool{},
+		manifests:     map[ident.GroupID]*roaring64.Bitmap{},
+		manifestPoint: map[ident.GroupID]uint64{},
+	}
 }
 
 func (h *Objects) signal() {
@@ -178,6 +189,7 @@ func objectError(o BucketObject, err error) error {
 	case errors.Is(err, keys.ErrKey), errors.Is(err, keys.ErrVersion), errors.Is(err, keys.ErrRing):
 		return fmt.Errorf("object %d (%s): %w", o.Pack&^storepack.Shared, o.ID, err)
 	}
+
 	return fmt.Errorf("%w: object %d (%s): %w", kind, o.Pack&^storepack.Shared, o.ID, err)
 }
 
@@ -187,6 +199,7 @@ func (h *Objects) Set(all []BucketObject) {
 	for _, o := range all {
 		there[o.Pack] = true
 	}
+
 	h.mu.Lock()
 	var gone []uint32
 	for no := range h.byNumber {
@@ -207,18 +220,22 @@ func (h *Objects) Change(changed []BucketObject, gone []uint32) {
 		if c.Condemned {
 			h.condemned.Add(uint64(c.Pack))
 		}
+
 		if o := h.byNumber[c.Pack]; o != nil {
 			o.BucketObject, o.synced = c, false
 			o.touched++
 			continue
 		}
+
 		o := &object{BucketObject: c}
 		o.nonce, o.indexed = h.atOpen[c.Pack]
 		h.byNumber[c.Pack] = o
+
 		if !o.indexed {
 			h.toBeIndexed[c.Pack] = true
 		}
 	}
+
 	for _, no := range gone {
 		h.all.Remove(uint64(no))
 		h.condemned.Remove(uint64(no))
@@ -226,17 +243,19 @@ func (h *Objects) Change(changed []BucketObject, gone []uint32) {
 		delete(h.toBeIndexed, no)
 	}
 	h.mu.Unlock()
+
 	for _, no := range gone {
 		h.s.PackStore.Forget(no)
 		if err := h.s.Index.ForgetObject(no); err != nil {
 			h.s.Opt.Logger.Error("replica: cannot remove a bucket object from the index", "object", no&^storepack.Shared, "err", err)
 		}
 	}
+
 	h.signal()
 }
 
-// Pin protects an object from deletion while entries that refer to it are written. It returns false if the object is condemned or
-// deleted.
+// Pin protects an object from deletion while entries that refer to it are written. It returns false
+// if the object is condemned or deleted.
 func (h *Objects) Pin(no uint32) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -250,9 +269,10 @@ func (h *Objects) Pin(no uint32) bool {
 	return true
 }
 
-// pinLive is like Pin, but also requires that the group may refer to the object, and that the object has no known damage and
-// has live blocks. The node then cannot have confirmed the object's deletion, even if it is replaying the Raft log and
-// does not know yet that the object is condemned.
+// pinLive is like Pin, but also requires that the group may refer to the object, and that the
+// object has no known damage and has live blocks. The node then cannot have confirmed the object's
+// deletion, even if it is replaying the Raft log and does not know yet that the object is
+// condemned.
 func (h *Objects) pinLive(g ident.GroupID, no uint32) (BucketObject, bool) {
 	o, err := h.Find(no)
 	return o, err == nil && h.mayShare(g, o.Group) && h.s.Index.Packs.Usage(no).Live > 0 && !h.s.DamagedPacks.Has(no) && h.Pin(no)
@@ -279,7 +299,8 @@ type Unused struct {
 	Past      int      // number of objects that only a current manifest references
 }
 
-// Unused reports which objects this node no longer references. replica.Set.ObjectUse documents the contract.
+// Unused reports which objects this node no longer references. replica.Set.ObjectUse documents the
+// contract.
 func (h *Objects) Unused(follows func(ident.GroupID) bool, limit int) (Unused, error) {
 	u, fresh := h.use(follows, limit)
 	if len(fresh) == 0 {
@@ -288,33 +309,38 @@ func (h *Objects) Unused(follows func(ident.GroupID) bool, limit int) (Unused, e
 	if h.s.Index.Full() != nil {
 		return u, nil
 	}
-	// Record the objects as indexed, so that the node does not refer to them again when it replays the Raft log. No lock is held
-	// here, because a disk that fills up now must not block readers.
+
+	// Record the objects as indexed, so that the node does not refer to them again when it replays
+	// the Raft log. No lock is held here, because a disk that fills up now must not block readers.
 	for _, f := range fresh {
 		if err := h.s.Index.Objects.PutIndexed(f.no, f.nonce); err != nil {
 			return Unused{}, err
 		}
 	}
+
 	if err := h.s.Index.Sync(); err != nil {
 		return Unused{}, err
 	}
+
 	u.Confirmed = append(u.Confirmed, h.confirm(fresh)...)
 	slices.Sort(u.Confirmed)
 	return u, nil
 }
 
-// unreferenced is a condemned object without references in the index, which may not have been synced since.
+// unreferenced is a condemned object without references in the index, which may not have been
+// synced since.
 type unreferenced struct {
 	no      uint32
 	touched uint64
 	nonce   storepack.Nonce
 }
 
-// use classifies the objects for Unused. Condemned objects whose lack of references is not known to be durable are returned in
-// fresh.
+// use classifies the objects for Unused. Condemned objects whose lack of references is not known to
+// be durable are returned in fresh.
 func (h *Objects) use(follows func(ident.GroupID) bool, limit int) (u Unused, fresh []unreferenced) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	for _, number := range roaring64.Or(h.s.Index.Packs.Unreferenced(&h.all), &h.condemned).ToArray() {
 		no := uint32(number)
 		o := h.byNumber[no]
@@ -322,10 +348,12 @@ func (h *Objects) use(follows func(ident.GroupID) bool, limit int) (u Unused, fr
 		if !own && !o.Condemned {
 			continue
 		}
+
 		used := h.usedLocked(o)
 		if used && o.pins == 0 && h.s.Index.Packs.Usage(no).Live == 0 {
 			u.Past++
 		}
+
 		switch {
 		case !o.Condemned && !used && o.indexed && len(u.Dead) < limit:
 			u.Dead = append(u.Dead, no)
@@ -339,6 +367,7 @@ func (h *Objects) use(follows func(ident.GroupID) bool, limit int) (u Unused, fr
 			}
 		}
 	}
+
 	return u, fresh
 }
 
@@ -354,11 +383,12 @@ func (h *Objects) usedLocked(o *object) bool {
 	return false
 }
 
-// confirm is called after the index was synced. It marks and returns the objects that were neither spared nor referenced
-// meanwhile.
+// confirm is called after the index was synced. It marks and returns the objects that were neither
+// spared nor referenced meanwhile.
 func (h *Objects) confirm(fresh []unreferenced) []uint32 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	var out []uint32
 	for _, f := range fresh {
 		o := h.byNumber[f.no]
@@ -369,6 +399,7 @@ func (h *Objects) confirm(fresh []unreferenced) []uint32 {
 		delete(h.toBeIndexed, f.no)
 		out = append(out, f.no)
 	}
+
 	return out
 }
 
@@ -391,9 +422,11 @@ func (h *Objects) catalogue(ctx context.Context, o BucketObject) (*storepack.Cat
 	h.mu.Lock()
 	c := h.catalogues[o.ID]
 	h.mu.Unlock()
+
 	if c != nil {
 		return c, nil
 	}
+
 	b, err := h.bucket.Fetch(ctx, o.ID, o.Catalogue, o.Size-o.Catalogue)
 	if err == nil {
 		c, err = storepack.ParseCatalogue(b, o.Catalogue, h)
@@ -407,10 +440,12 @@ func (h *Objects) catalogue(ctx context.Context, o BucketObject) (*storepack.Cat
 	return c, nil
 }
 
-// waitIndexed waits until this node has indexed the object or the object is deleted. It fails after indexWait.
+// waitIndexed waits until this node has indexed the object or the object is deleted. It fails after
+// indexWait.
 func (h *Objects) waitIndexed(ctx context.Context, no uint32) error {
 	timer := time.NewTimer(indexWait)
 	defer timer.Stop()
+
 	known := false
 	for {
 		h.mu.Lock()
@@ -418,9 +453,11 @@ func (h *Objects) waitIndexed(ctx context.Context, no uint32) error {
 		done := known && o == nil || o != nil && o.indexed
 		known = known || o != nil
 		h.mu.Unlock()
+
 		if done {
 			return nil
 		}
+
 		select {
 		case <-news:
 		case <-time.After(100 * time.Millisecond): // this node may not have applied the agreement yet
@@ -432,7 +469,8 @@ func (h *Objects) waitIndexed(ctx context.Context, no uint32) error {
 	}
 }
 
-// Load reads the indexed objects and the manifests' objects from the index. It must be called before the table is used.
+// Load reads the indexed objects and the manifests' objects from the index. It must be called
+// before the table is used.
 func (h *Objects) Load() (err error) {
 	if h.atOpen, err = h.s.Index.Objects.Indexed(); err == nil {
 		h.manifests, err = h.s.Index.Objects.Manifests()
@@ -478,7 +516,8 @@ func (h *Objects) Numbers() []uint32 {
 	return slices.Sorted(maps.Keys(h.byNumber))
 }
 
-// cacheCatalogue keeps the catalogue of an uploaded object until the object is indexed, which saves downloading it.
+// cacheCatalogue keeps the catalogue of an uploaded object until the object is indexed, which saves
+// downloading it.
 func (h *Objects) cacheCatalogue(id pack.ID, c *storepack.Catalogue) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -491,7 +530,8 @@ func (h *Objects) dropCatalogue(id pack.ID) {
 	delete(h.catalogues, id)
 }
 
-// mostlyDead lists the objects that are worth rewriting. It skips an object whose live block count still equals the one in tried.
+// mostlyDead lists the objects that are worth rewriting. It skips an object whose live block count
+// still equals the one in tried.
 func (h *Objects) mostlyDead(tried map[uint32]int64) []BucketObject {
 	usage := h.s.Index.Packs.Sparse()
 	h.mu.Lock()
@@ -513,22 +553,26 @@ func (h *Objects) Verify(ctx context.Context, o BucketObject) error {
 	return h.bucket.Check(ctx, o.ID, o.Size)
 }
 
-// CheckFrames downloads frames of one object, which must be in ascending order, with one request, and verifies their checksums.
+// CheckFrames downloads frames of one object, which must be in ascending order, with one request,
+// and verifies their checksums.
 func (h *Objects) CheckFrames(ctx context.Context, frames []storepack.Ref) error {
 	first, last := frames[0], frames[len(frames)-1]
 	o, err := h.Find(first.Pack)
 	if err != nil {
 		return err
 	}
+
 	b, err := h.bucket.Fetch(ctx, o.ID, first.At, last.At+last.Len-first.At)
 	if err != nil {
 		return objectError(o, err)
 	}
+
 	for _, f := range frames {
 		if _, err := pack.ParseFrame(b[f.At-first.At:], f.At); err != nil {
 			return fmt.Errorf("%w: object %s: %w", storepack.ErrDamaged, o.ID, err)
 		}
 	}
+
 	return nil
 }
 
@@ -536,6 +580,7 @@ func (h *Objects) CheckFrames(ctx context.Context, frames []storepack.Ref) error
 type PackDeleter interface {
 	// DeleteDead deletes the packs that have no live block.
 	DeleteDead() error
-	// EndLingering deletes the dead packs that were kept only for points which are in a manifest as of the given time.
+	// EndLingering deletes the dead packs that were kept only for points which are in a manifest as
+	// of the given time.
 	EndLingering(time.Time)
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// RewriteSparse copies the live blocks of mostly dead objects, and of the objects of deleted groups, into new objects.
+// RewriteSparse copies the live blocks of mostly dead objects, and of the objects of deleted
+// groups, into new objects.
 func (u *Uploader) RewriteSparse(ctx context.Context) error {
 	h := u.objects
 	var bad error
@@ -25,10 +26,12 @@ func (u *Uploader) RewriteSparse(ctx context.Context) error {
 		if !h.Pin(o.Pack) {
 			continue
 		}
+
 		frames, err := u.framesOf(ctx, o)
 		if err == nil {
 			err = u.uploadFrames(ctx, o.Group, frames)
 		}
+
 		h.unpin(o.Pack)
 		if err != nil {
 			err = fmt.Errorf("empty object %d of the bucket: %w", o.Pack&^storepack.Shared, err)
@@ -36,12 +39,14 @@ func (u *Uploader) RewriteSparse(ctx context.Context) error {
 		if err != nil && !store.IsDamage(err) {
 			return err
 		}
+
 		bad = cmp.Or(bad, err)
 		u.tried[o.Pack] = h.s.Index.Packs.Usage(o.Pack).Live
 		if u.tried[o.Pack] > 0 && h.s.Index.HasReferences() {
 			u.queueSearch(reference{o.Group, o.Pack})
 		}
 	}
+
 	u.queueForeign()
 	return errors.Join(bad, u.rewriteReferenced(ctx))
 }
@@ -59,8 +64,9 @@ func (u *Uploader) queueSearch(r reference) {
 	u.referenced[r.group][r.object] = true
 }
 
-// queueForeign queues the searches that move each group's blocks out of the objects of other groups that are mostly dead or condemned.
-// An object does not name the groups that refer to it, but their manifests name the object.
+// queueForeign queues the searches that move each group's blocks out of the objects of other groups
+// that are mostly dead or condemned. An object does not name the groups that refer to it, but their
+// manifests name the object.
 func (u *Uploader) queueForeign() {
 	h := u.objects
 	victims, tried := h.sparseOrCondemned(), map[reference]int64{}
@@ -75,6 +81,7 @@ func (u *Uploader) queueForeign() {
 			}
 		}
 	}
+
 	u.triedForeign = tried
 }
 
@@ -94,9 +101,9 @@ const (
 	searchLimit = 1 << 15 // references that one search returns
 )
 
-// rewriteReferenced empties the queued objects of the blocks that their own catalogues do not name. Finding those blocks needs a
-// pass over the group's entries, so it handles all such objects of a group together. Objects that are queued during a pass wait for
-// the next one.
+// rewriteReferenced empties the queued objects of the blocks that their own catalogues do not name.
+// Finding those blocks needs a pass over the group's entries, so it handles all such objects of a
+// group together. Objects that are queued during a pass wait for the next one.
 func (u *Uploader) rewriteReferenced(ctx context.Context) error {
 	for id, objects := range u.referenced {
 		if u.passes[id] == nil {
@@ -104,6 +111,7 @@ func (u *Uploader) rewriteReferenced(ctx context.Context) error {
 			delete(u.referenced, id)
 		}
 	}
+
 	for id, pass := range u.passes {
 		if time.Now().Before(u.nextSearch) {
 			break
@@ -112,18 +120,22 @@ func (u *Uploader) rewriteReferenced(ctx context.Context) error {
 			return fmt.Errorf("empty objects of group %s in the bucket: %w", id, err)
 		}
 	}
+
 	return nil
 }
 
-// continuePass uploads the blocks that the next search of a pass finds. That search is repeated after any error except damage.
+// continuePass uploads the blocks that the next search of a pass finds. That search is repeated
+// after any error except damage.
 func (u *Uploader) continuePass(ctx context.Context, pass *store.Search) error {
 	began := time.Now()
 	found, next, err := u.objects.s.SearchEntries(ctx, *pass)
 	u.nextSearch = began.Add(searchPause * time.Since(began))
+
 	frames := make([]store.Frame, len(found))
 	for i := range found {
 		frames[i] = store.Frame(found[i])
 	}
+
 	if err = cmp.Or(err, u.uploadFrames(ctx, pass.Group, frames)); err != nil && !store.IsDamage(err) {
 		return err
 	}
@@ -139,10 +151,12 @@ func (u *Uploader) framesOf(ctx context.Context, o BucketObject) ([]store.Frame,
 	if err != nil {
 		return nil, err
 	}
+
 	_, numbers, err := u.objects.s.VolumesOf(o.Group)
 	if err != nil {
 		return nil, err
 	}
+
 	var out []store.Frame
 	for _, r := range c.Contents(o.Pack) {
 		if same := numbers[c.Volumes[r.Head.Volume]]; len(same) > 0 && r.Ref.Pack == o.Pack {
@@ -150,5 +164,6 @@ func (u *Uploader) framesOf(ctx context.Context, o BucketObject) ([]store.Frame,
 			out = append(out, store.Frame(r))
 		}
 	}
+
 	return out, nil
 }

@@ -21,9 +21,10 @@ const (
 	rankPatience  = 2               // upload delays that a replica waits for each replica ranked before it
 )
 
-// Uploader copies live blocks from local store packs into objects in the bucket, and makes the cluster agree on the objects. Each
-// object holds blocks of one group. The local copies stay until the object is indexed. A crash before the agreement leaves an
-// orphaned object, which the cluster deletes later. An Uploader is not safe for concurrent use.
+// Uploader copies live blocks from local store packs into objects in the bucket, and makes the
+// cluster agree on the objects. Each object holds blocks of one group. The local copies stay until
+// the object is indexed. A crash before the agreement leaves an orphaned object, which the cluster
+// deletes later. An Uploader is not safe for concurrent use.
 type Uploader struct {
 	SearchLimit int // references that one search returns; tests lower it
 
@@ -45,15 +46,24 @@ type Uploader struct {
 
 // NewUploader returns an Uploader for the groups in the table.
 func NewUploader(h *Objects, groups *group.Table, deleter PackDeleter) *Uploader {
-	return &Uploader{objects: h, groups: groups, deleter: deleter, referenced: map[ident.GroupID]map[uint32]bool{},
-		SearchLimit: searchLimit, passes: map[ident.GroupID]*store.Search{},
-		seen: map[uint32]time.Time{}, groupsIn: map[uint32][]ident.GroupID{}, tried: map[uint32]int64{}}
+	return &Uploader{
+		objects:     h,
+		groups:      groups,
+		deleter:     deleter,
+		referenced:  map[ident.GroupID]map[uint32]bool{},
+		SearchLimit: searchLimit,
+		passes:      map[ident.GroupID]*store.Search{},
+		seen:        map[uint32]time.Time{},
+		groupsIn:    map[uint32][]ident.GroupID{},
+		tried:       map[uint32]int64{},
+	}
 }
 
 // Run uploads blocks and writes manifests until the store is closed.
 func (u *Uploader) Run() {
 	s := u.objects.s
 	s.LowerPriority()
+
 	t := NewManifestWriter(u.objects, u.groups, u.deleter)
 	for u.converting || backoff.Sleep(s.Ctx, min(u.objects.uploadAfter/2, uploadPollMax)) == nil {
 		err := errors.Join(u.Round(s.Ctx, time.Now()), u.RewriteSparse(s.Ctx))
@@ -66,13 +76,15 @@ func (u *Uploader) Run() {
 	}
 }
 
-// Round closes the packs that have waited long enough, and uploads the blocks that are due. It then uploads one batch of the packs
-// from before the node had a bucket, so that new points never wait for more than that.
+// Round closes the packs that have waited long enough, and uploads the blocks that are due. It then
+// uploads one batch of the packs from before the node had a bucket, so that new points never wait
+// for more than that.
 func (u *Uploader) Round(ctx context.Context, now time.Time) error {
 	u.converting = false
 	if err := u.objects.syncKeys(ctx); err != nil {
 		return err
 	}
+
 	recent := u.objects.s.PackStore.Recent()
 	err := u.track(recent, now)
 	b := batch{u: u, now: now}
@@ -84,16 +96,19 @@ func (u *Uploader) Round(ctx context.Context, now time.Time) error {
 			return errors.Join(err, b.err)
 		}
 	}
+
 	if b.upload(ctx) {
 		u.uploadInherited(ctx, &b)
 	}
 	return errors.Join(err, b.err)
 }
 
-// track notes when the recent packs have appeared, closes the open one if it has waited long enough, and deletes the dead ones.
+// track notes when the recent packs have appeared, closes the open one if it has waited long
+// enough, and deletes the dead ones.
 func (u *Uploader) track(recent []uint32, now time.Time) (err error) {
 	s := u.objects.s
 	u.began = cmp.Or(u.began, now)
+
 	for _, no := range recent {
 		u.seen[no] = cmp.Or(u.seen[no], now)
 		if !s.PackStore.Closed(no) && now.Sub(u.seen[no]) >= u.objects.uploadAfter {
@@ -103,23 +118,27 @@ func (u *Uploader) track(recent []uint32, now time.Time) (err error) {
 			s.Index.Packs.PutDead(no) // its blocks may have died while it was still open
 		}
 	}
+
 	for no := range u.seen {
 		if _, there := slices.BinarySearch(recent, no); !there {
 			delete(u.seen, no)
 			delete(u.groupsIn, no)
 		}
 	}
+
 	return errors.Join(err, u.deleter.DeleteDead())
 }
 
-// uploadInherited uploads one batch of inherited packs. It starts at a random one, so that the replicas share the work instead of
-// uploading the same blocks, and so that packs which cannot be emptied do not hold up the others.
+// uploadInherited uploads one batch of inherited packs. It starts at a random one, so that the
+// replicas share the work instead of uploading the same blocks, and so that packs which cannot be
+// emptied do not hold up the others.
 func (u *Uploader) uploadInherited(ctx context.Context, b *batch) {
 	s := u.objects.s
 	last, bytes := s.PackStore.Inherited()
 	if bytes == 0 {
 		return
 	}
+
 	before := map[uint32]int64{}
 	for i, start := uint32(0), rand.N(last); i < last && !b.full(); i++ {
 		no := (start+i)%last + 1
@@ -131,13 +150,15 @@ func (u *Uploader) uploadInherited(ctx context.Context, b *batch) {
 		}
 		b.add(no, u.began)
 	}
+
 	b.upload(ctx)
 	for no, live := range before {
 		u.converting = u.converting || s.Index.Packs.Usage(no).Live < live
 	}
 }
 
-// isDue reports whether it is this node's turn to upload blocks of a group that have waited for the given time.
+// isDue reports whether it is this node's turn to upload blocks of a group that have waited for the
+// given time.
 func (u *Uploader) isDue(id ident.GroupID, waited time.Duration) bool {
 	rank := u.objects.bucket.Rank(id)
 	return rank >= 0 && waited >= time.Duration(rank*rankPatience)*u.objects.uploadAfter
@@ -149,8 +170,9 @@ func (u *Uploader) anyDue(no uint32, now time.Time) bool {
 	return !known || slices.ContainsFunc(groups, func(id ident.GroupID) bool { return u.isDue(id, now.Sub(u.seen[no])) })
 }
 
-// uploadFrames uploads the live blocks of a group's frames as a series of objects. It skips unreadable frames, so that they do
-// not hold up the others, and returns the first such error at the end.
+// uploadFrames uploads the live blocks of a group's frames as a series of objects. It skips
+// unreadable frames, so that they do not hold up the others, and returns the first such error at
+// the end.
 func (u *Uploader) uploadFrames(ctx context.Context, id ident.GroupID, frames []store.Frame) error {
 	slices.SortFunc(frames, func(a, b store.Frame) int {
 		for _, d := range []int64{int64(a.Head.Volume) - int64(b.Head.Volume), int64(a.Head.Point) - int64(b.Head.Point),
@@ -161,6 +183,7 @@ func (u *Uploader) uploadFrames(ctx context.Context, id ident.GroupID, frames []
 		}
 		return 0
 	})
+
 	var bad error
 	for len(frames) > 0 {
 		b := u.objects.newBuilder(id)
@@ -174,10 +197,12 @@ func (u *Uploader) uploadFrames(ctx context.Context, id ident.GroupID, frames []
 		}
 		frames, bad = frames[n:], cmp.Or(bad, b.w.Damage)
 	}
+
 	return bad
 }
 
-// upload stores an object in the bucket, makes the cluster agree on it, and waits until this node has indexed it.
+// upload stores an object in the bucket, makes the cluster agree on it, and waits until this node
+// has indexed it.
 func (u *Uploader) upload(ctx context.Context, id ident.GroupID, o *newObject) (err error) {
 	h := u.objects
 	if o.encrypted {
@@ -185,21 +210,25 @@ func (u *Uploader) upload(ctx context.Context, id ident.GroupID, o *newObject) (
 			return err
 		}
 	}
+
 	if o.ID, err = h.bucket.Put(ctx, o.content); err != nil {
 		return err
 	}
 	if err := h.bucket.PutCatalogue(ctx, o.ID, o.content[o.Catalogue:]); err != nil {
 		return err
 	}
+
 	h.cacheCatalogue(o.ID, o.catalogue)
 	for i := range o.catalogue.Frames {
 		f := &o.catalogue.Frames[i]
 		h.bucket.SetCached(o.ID, f.At, o.content[f.At:f.At+f.Len])
 	}
+
 	no, err := h.bucket.Add(ctx, id, o.Object)
 	if err != nil {
 		h.dropCatalogue(o.ID)
 		return err
 	}
+
 	return h.waitIndexed(ctx, no)
 }

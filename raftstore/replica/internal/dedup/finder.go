@@ -26,12 +26,13 @@ const (
 	learnCheckSlots = 256         // slots between two checks of the clock
 )
 
-// Finder finds blocks that this node already stores for the groups of one domain. A domain is a set of groups that are allowed to
-// deduplicate against each other.
+// Finder finds blocks that this node already stores for the groups of one domain. A domain is a set
+// of groups that are allowed to deduplicate against each other.
 //
-// There is no index of all blocks. The Finder remembers a sample of leaves, the anchors, which are selected by their value. When
-// a query matches an anchor, the leaves around it are read from the snapshot index. The anchors are held only in memory, are
-// limited in number, and are collected from the index during queries. A Finder is safe for concurrent use.
+// There is no index of all blocks. The Finder remembers a sample of leaves, the anchors, which are
+// selected by their value. When a query matches an anchor, the leaves around it are read from the
+// snapshot index. The anchors are held only in memory, are limited in number, and are collected
+// from the index during queries. A Finder is safe for concurrent use.
 type Finder struct {
 	s      *store.Store
 	groups *group.Table
@@ -49,8 +50,8 @@ type anchor struct {
 	slot, number uint64
 }
 
-// progress records that a volume has been scanned up to the point number, and that the scan for a later point resumes at slot
-// next.
+// progress records that a volume has been scanned up to the point number, and that the scan for a
+// later point resumes at slot next.
 type progress struct {
 	number uint64
 	next   uint64
@@ -58,7 +59,14 @@ type progress struct {
 
 // NewFinder returns a Finder without anchors.
 func NewFinder(s *store.Store, groups *group.Table) *Finder {
-	return &Finder{s: s, groups: groups, max: anchorsMax, mask: anchorMask, anchors: map[leaf.Leaf]anchor{}, seen: map[uint32]*progress{}}
+	return &Finder{
+		s:       s,
+		groups:  groups,
+		max:     anchorsMax,
+		mask:    anchorMask,
+		anchors: map[leaf.Leaf]anchor{},
+		seen:    map[uint32]*progress{},
+	}
 }
 
 // Share limits l to its share of the memory that n Finders have together.
@@ -71,26 +79,31 @@ func (l *Finder) Share(n int) {
 // isAnchor reports whether a leaf belongs to the sample that a gateway asks for first.
 func isAnchor(l leaf.Leaf) bool { return l != 0 && l&anchorMask == 0 }
 
-// Find returns, for each leaf, the location of such a block in one of groups, or the zero Location. own is the requesting group.
-// Blocks that are unchanged in its newest point on this node are omitted, because its gateway has them too.
+// Find returns, for each leaf, the location of such a block in one of groups, or the zero Location.
+// own is the requesting group. Blocks that are unchanged in its newest point on this node are
+// omitted, because its gateway has them too.
 func (l *Finder) Find(ctx context.Context, own ident.GroupID, groups []ident.GroupID, leaves []leaf.Leaf) ([]pack.Location, error) {
 	heads := l.groups.NewestOf(groups)
 	l.mu.Lock()
 	err := l.learn(ctx, heads)
 	segments := l.segmentsLocked(heads, leaves)
 	l.mu.Unlock()
+
 	if err != nil {
 		return nil, err
 	}
+
 	b, err := newCandidates(l.s, own, heads)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, g := range segments {
 		if err == nil {
 			err = b.load(g)
 		}
 	}
+
 	if err := b.close(err); err != nil {
 		return nil, err
 	}
@@ -105,6 +118,7 @@ func (l *Finder) segmentsLocked(heads []*store.Point, leaves []leaf.Leaf) []anch
 			allowed[v.Number] = h.Number
 		}
 	}
+
 	seen := map[anchor]bool{}
 	var out []anchor
 	for _, f := range leaves {
@@ -118,10 +132,12 @@ func (l *Finder) segmentsLocked(heads []*store.Point, leaves []leaf.Leaf) []anch
 			out = append(out, h)
 		}
 	}
+
 	return out
 }
 
-// learn collects anchors from the parts of heads that have not been scanned, for at most learnTimeMax.
+// learn collects anchors from the parts of heads that have not been scanned, for at most
+// learnTimeMax.
 func (l *Finder) learn(ctx context.Context, heads []*store.Point) error {
 	end := time.Now().Add(learnTimeMax)
 	for _, h := range heads {
@@ -135,19 +151,23 @@ func (l *Finder) learn(ctx context.Context, heads []*store.Point) error {
 			}
 		}
 	}
+
 	return nil
 }
 
-// learnVolume collects the anchors of a volume up to a point. done is false if the deadline end came first.
+// learnVolume collects the anchors of a volume up to a point. done is false if the deadline end
+// came first.
 func (l *Finder) learnVolume(ctx context.Context, volume uint32, number uint64, end time.Time) (done bool, err error) {
 	p := l.seen[volume]
 	if p == nil {
 		p = &progress{}
 		l.seen[volume] = p
 	}
+
 	if p.number >= number {
 		return true, nil
 	}
+
 	n, done := 0, true
 	each := func(slot, at uint64, s *index.Slot) bool {
 		if n++; n%learnCheckSlots == 0 && (time.Now().After(end) || ctx.Err() != nil) {
@@ -159,27 +179,32 @@ func (l *Finder) learnVolume(ctx context.Context, volume uint32, number uint64, 
 		}
 		return true
 	}
+
 	if p.number == 0 {
 		err = l.s.Index.Each(volume, p.next, each)
 	} else {
 		err = eachChanged(l.s, volume, p.number, number, p.next, each)
 	}
+
 	if err == nil && done {
 		*p = progress{number: number}
 	}
 	return done, err
 }
 
-// eachChanged calls f with the slots of a volume that changed between two points, as they are at the later one.
+// eachChanged calls f with the slots of a volume that changed between two points, as they are at
+// the later one.
 func eachChanged(s *store.Store, volume uint32, from, to, next uint64, f func(slot, number uint64, s *index.Slot) bool) error {
 	changed, err := s.Index.Changed(volume, from, to)
 	if err != nil {
 		return err
 	}
+
 	r, err := s.Index.NewReader()
 	if err != nil {
 		return err
 	}
+
 	var slot index.Slot
 	it := changed.Iterator()
 	for it.AdvanceIfNeeded(next); it.HasNext() && err == nil; {
@@ -188,20 +213,22 @@ func eachChanged(s *store.Store, volume uint32, from, to, next uint64, f func(sl
 			break
 		}
 	}
+
 	if cerr := r.Close(); err == nil {
 		err = cerr
 	}
 	return err
 }
 
-// addLocked adds the anchors of a slot. When there are too many, it halves the sampling rate and drops the anchors that no longer
-// qualify.
+// addLocked adds the anchors of a slot. When there are too many, it halves the sampling rate and
+// drops the anchors that no longer qualify.
 func (l *Finder) addLocked(volume uint32, slot, number uint64, s *index.Slot) {
 	for i := range s {
 		if f := s[i].Leaf; f != 0 && uint64(f)&l.mask == 0 {
 			l.anchors[f] = anchor{volume, slot, number}
 		}
 	}
+
 	for len(l.anchors) > l.max {
 		l.mask = l.mask<<1 | 1
 		for f := range l.anchors {
@@ -222,7 +249,13 @@ type candidates struct {
 }
 
 func newCandidates(s *store.Store, own ident.GroupID, heads []*store.Point) (*candidates, error) {
-	b := &candidates{own: map[uint32]uint64{}, at: map[leaf.Leaf]pack.Location{}, leaf: map[pack.Location]leaf.Leaf{}, taken: map[[3]uint64]bool{}}
+	b := &candidates{
+		own:   map[uint32]uint64{},
+		at:    map[leaf.Leaf]pack.Location{},
+		leaf:  map[pack.Location]leaf.Leaf{},
+		taken: map[[3]uint64]bool{},
+	}
+
 	for _, h := range heads {
 		if h.Group == own {
 			for _, v := range h.Volumes {
@@ -230,6 +263,7 @@ func newCandidates(s *store.Store, own ident.GroupID, heads []*store.Point) (*ca
 			}
 		}
 	}
+
 	var err error
 	b.r, err = s.Index.NewReader()
 	return b, err
@@ -245,15 +279,18 @@ func (c *candidates) load(h anchor) error {
 		if c.taken[key] {
 			continue
 		}
+
 		c.taken[key] = true
 		if _, err := c.r.Lookup(h.volume, slot, h.number, &s); err != nil {
 			return err
 		}
+
 		if head, ok := c.own[h.volume]; ok {
 			if _, err := c.r.Lookup(h.volume, slot, head, &now); err != nil {
 				return err
 			}
 		}
+
 		for i := range s {
 			if l := s[i].Leaf; l != 0 && l != now[i].Leaf {
 				p := pack.Location{Volume: h.volume, Number: h.number, Block: slot*index.SlotBlocks + uint64(i)}
@@ -264,10 +301,12 @@ func (c *candidates) load(h anchor) error {
 			}
 		}
 	}
+
 	return nil
 }
 
-// places returns a location for each leaf that was found. It prefers the block that follows the previous leaf's location.
+// places returns a location for each leaf that was found. It prefers the block that follows the
+// previous leaf's location.
 func (c *candidates) places(leaves []leaf.Leaf) []pack.Location {
 	out := make([]pack.Location, len(leaves))
 	for i, l := range leaves {
@@ -281,11 +320,13 @@ func (c *candidates) places(leaves []leaf.Leaf) []pack.Location {
 		}
 		out[i] = c.at[l]
 	}
+
 	return out
 }
 
-// Read fills p with the blocks that start at a location returned by Find, provided that the volume still belongs to one of
-// groups. It returns whatever is at the location now, so the caller must check the content.
+// Read fills p with the blocks that start at a location returned by Find, provided that the volume
+// still belongs to one of groups. It returns whatever is at the location now, so the caller must
+// check the content.
 func (l *Finder) Read(groups []ident.GroupID, from pack.Location, p []byte) error {
 	for _, h := range l.groups.NewestOf(groups) {
 		for _, v := range h.Volumes {

@@ -4,8 +4,9 @@ import (
 	"sync"
 )
 
-// claims admits concurrent jobs. A pack that is being rewritten must get no new reference, so a job claims its own pack exclusively,
-// and shares the packs to which it may add references. A job waits only before it holds any claim, so there is no deadlock.
+// claims admits concurrent jobs. A pack that is being rewritten must get no new reference, so a job
+// claims its own pack exclusively, and shares the packs to which it may add references. A job waits
+// only before it holds any claim, so there is no deadlock.
 type claims struct {
 	jobsMax int
 

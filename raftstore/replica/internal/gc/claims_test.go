@@ -21,10 +21,12 @@ func TestClaims(t *testing.T) {
 				t.Errorf("with pack %d, %d jobs have begun, want %d", no, begun.Load(), want)
 			}
 		}
+
 		begin(1, 1)
 		if !c.share(2) || c.share(1) {
 			t.Error("want only the pack that is not being rewritten to be shared")
 		}
+
 		begin(2, 1)
 		begin(3, 2)
 		begin(4, 2)

@@ -23,7 +23,8 @@ const (
 	openBytesMin = 256 << 10
 )
 
-// RunCold deduplicates and recompresses each pack when it has become cold, until the store is closed. It is not used with a bucket.
+// RunCold deduplicates and recompresses each pack when it has become cold, until the store is
+// closed. It is not used with a bucket.
 func (c *Compactor) RunCold() {
 	c.s.LowerPriority()
 	for wait := c.opt.ColdAfter; backoff.Sleep(c.s.Ctx, wait) == nil; {
@@ -35,8 +36,8 @@ func (c *Compactor) RunCold() {
 	}
 }
 
-// ShrinkCold examines the packs that have reached the given age, starting at the saved position. It returns the delay until the
-// next call.
+// ShrinkCold examines the packs that have reached the given age, starting at the saved position. It
+// returns the delay until the next call.
 func (c *Compactor) ShrinkCold(ctx context.Context, age time.Duration) (time.Duration, error) {
 	pace := &pacer{cores: c.opt.Workers, workers: c.opt.Compressors}
 	last, err := c.s.Index.Packs.Examined()
@@ -53,6 +54,7 @@ func (c *Compactor) ShrinkCold(ctx context.Context, age time.Duration) (time.Dur
 		}
 		last, err = no, errors.Join(c.s.Index.Packs.SetExamined(no), ctx.Err())
 	}
+
 	return age, err
 }
 
@@ -62,6 +64,7 @@ func (c *Compactor) examine(ctx context.Context, pace *pacer, no uint32) (done b
 	if err != nil || state.Cold {
 		return true, err
 	}
+
 	size, began := c.s.PackStore.Size(no), time.Now()
 	if size >= openBytesMin {
 		err = c.s.PackStore.Finish(no)
@@ -72,11 +75,14 @@ func (c *Compactor) examine(ctx context.Context, pace *pacer, no uint32) (done b
 	if c.s.Index.Packs.Usage(no).Live == 0 {
 		return true, c.deleter.DeleteDead()
 	}
+
 	o, err := c.s.Owners()
 	if err != nil {
 		return false, err
 	}
+
 	pace.observe(sampleLoad())
+
 	workers, pause := pace.plan(c.s.TransferredWithin(transferGap))
 	pace.charge(func() {
 		err = c.withJob(o, no, true, func(j *job) error {
@@ -86,17 +92,19 @@ func (c *Compactor) examine(ctx context.Context, pace *pacer, no uint32) (done b
 			return j.rewriteWith(ctx, pace, workers)
 		})
 	})
+
 	if errors.Is(err, keys.ErrKey) { // a key may be lost for good, and must not hold up the other packs
 		c.s.Opt.Logger.Warn("replica: a store pack is not deduplicated", "pack", no, "err", err)
 		err = nil
 	}
+
 	err = errors.Join(err, c.deleter.DeleteDead())
 	_ = backoff.Sleep(ctx, time.Duration(pause*float64(min(time.Since(began), pauseMax)))) // the caller checks ctx
 	return true, err
 }
 
-// rewriteWith is like rewrite, but compresses on several cores. The packs themselves are not examined concurrently, because each
-// must find the blocks of those before it.
+// rewriteWith is like rewrite, but compresses on several cores. The packs themselves are not
+// examined concurrently, because each must find the blocks of those before it.
 func (j *job) rewriteWith(ctx context.Context, pace *pacer, workers int) error {
 	if workers > 1 {
 		j.compressors = storepack.StartCompressors(workers, func(work func()) {
@@ -123,10 +131,12 @@ func (j *job) gain() (bytes int64) {
 			}
 		}
 	}
+
 	return bytes + j.compressionGain(frames)
 }
 
-// duplicateBytes returns the size of the blocks of f that probably have a copy in another pack or in seen, and adds its leaves to seen.
+// duplicateBytes returns the size of the blocks of f that probably have a copy in another pack or
+// in seen, and adds its leaves to seen.
 func (d *domain) duplicateBytes(f *store.Frame, seen map[leaf.Leaf]bool) (bytes int64) {
 	for _, k := range f.Head.Blocks {
 		at, wanted := d.copies[k.Leaf]

@@ -14,9 +14,10 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Compactor rewrites store packs that are mostly dead, that have become cold, or that are lightly compressed while space is short. It
-// updates the entries of one group at a time with the group's work lock held, so that ingesting or forgetting a point never sees a
-// block move. Readers take no lock, and look a moved block up again. Run, Round and Repack must not be called concurrently.
+// Compactor rewrites store packs that are mostly dead, that have become cold, or that are lightly
+// compressed while space is short. It updates the entries of one group at a time with the group's
+// work lock held, so that ingesting or forgetting a point never sees a block move. Readers take no
+// lock, and look a moved block up again. Run, Round and Repack must not be called concurrently.
 type Compactor struct {
 	s       *store.Store
 	opt     Options
@@ -30,8 +31,14 @@ type Compactor struct {
 
 // NewCompactor returns a Compactor that uses the options of deleter.
 func NewCompactor(s *store.Store, groups *group.Table, deleter *Deleter) *Compactor {
-	return &Compactor{s: s, opt: deleter.opt, groups: groups, deleter: deleter,
-		wake: make(chan struct{}, 1), stuck: map[uint32]int64{}}
+	return &Compactor{
+		s:       s,
+		opt:     deleter.opt,
+		groups:  groups,
+		deleter: deleter,
+		wake:    make(chan struct{}, 1),
+		stuck:   map[uint32]int64{},
+	}
 }
 
 // Signal asks the Compactor to look for work soon. It never blocks.
@@ -48,6 +55,7 @@ var fullRetry = backoff.Policy{First: time.Second, Max: 15 * time.Second}
 // Run compacts packs until the store is closed.
 func (c *Compactor) Run() {
 	c.s.LowerPriority()
+
 	var again <-chan time.Time
 	var nextRepack time.Time
 	var retry time.Duration
@@ -58,6 +66,7 @@ func (c *Compactor) Run() {
 		case <-c.wake:
 		case <-again:
 		}
+
 		err := c.Round(c.s.Ctx)
 		var repackErr error
 		began, wait := time.Now(), time.Until(nextRepack)
@@ -65,12 +74,14 @@ func (c *Compactor) Run() {
 			wait, repackErr = c.Repack(c.s.Ctx)
 			nextRepack = time.Now().Add(min(wait, repackPause*time.Since(began)))
 		}
+
 		if errors.Is(err, errkind.Full) { // nothing signals that space has become free
 			retry = fullRetry.Next(retry)
 			wait = retry
 		} else {
 			retry = 0
 		}
+
 		if again = nil; wait > 0 {
 			again = time.After(wait)
 		}
@@ -90,12 +101,15 @@ func (c *Compactor) compactAll(ctx context.Context, victims []uint32, proceed fu
 	if len(victims) == 0 {
 		return nil
 	}
+
 	o, err := c.s.Owners()
 	if err != nil {
 		return err
 	}
+
 	var mu sync.Mutex // guards victims, errs and c.stuck
 	var errs []error
+
 	next := func() (no uint32) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -104,14 +118,17 @@ func (c *Compactor) compactAll(ctx context.Context, victims []uint32, proceed fu
 		}
 		return no
 	}
+
 	work := func() {
 		c.s.LowerPriority()
+
 		for no := next(); no != 0; no = next() {
 			began := time.Now()
 			err := c.CompactPack(ctx, o, no)
 			if errors.Is(err, errNoDomain) {
 				continue
 			}
+
 			live, deleteErr := c.s.Index.Packs.Usage(no).Live, c.deleter.DeleteDead()
 			mu.Lock()
 			errs = append(errs, err, deleteErr)
@@ -119,6 +136,7 @@ func (c *Compactor) compactAll(ctx context.Context, victims []uint32, proceed fu
 				c.stuck[no] = live
 			}
 			mu.Unlock()
+
 			if errors.Is(err, errkind.Full) { // the next round begins with the pack that needs the least space
 				return
 			}
@@ -127,16 +145,18 @@ func (c *Compactor) compactAll(ctx context.Context, victims []uint32, proceed fu
 			}
 		}
 	}
+
 	var workers sync.WaitGroup
 	for range min(c.opt.Jobs, len(victims)) {
 		workers.Go(work)
 	}
+
 	workers.Wait()
 	return errors.Join(errs...)
 }
 
-// pause sleeps for as long as the work since began has taken, so that the pace follows the speed and the load of the machine. It
-// returns false if ctx ends first.
+// pause sleeps for as long as the work since began has taken, so that the pace follows the speed
+// and the load of the machine. It returns false if ctx ends first.
 func pause(ctx context.Context, began time.Time) bool {
 	return backoff.Sleep(ctx, min(time.Since(began), pauseMax)) == nil
 }
@@ -157,11 +177,13 @@ func (c *Compactor) victims() []uint32 {
 			out = append(out, no)
 		}
 	}
+
 	for no := range c.stuck {
 		if c.s.Index.Packs.Usage(no).Live == 0 {
 			delete(c.stuck, no)
 		}
 	}
+
 	slices.SortFunc(out, func(a, b uint32) int { return int(usage[a].Live - usage[b].Live) })
 	return out
 }

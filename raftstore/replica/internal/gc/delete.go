@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Options configure garbage collection. The fields have the meaning that they have in replica.Options.
+// Options configure garbage collection. The fields have the meaning that they have in
+// replica.Options.
 type Options struct {
 	Jobs        int // packs that may be rewritten at the same time
 	Workers     int
@@ -26,8 +27,8 @@ type Options struct {
 	HasQuota    func(ident.GroupID) bool
 }
 
-// Deleter deletes store packs that have no live block. Every part that frees or moves blocks calls it afterwards. It is safe for
-// concurrent use.
+// Deleter deletes store packs that have no live block. Every part that frees or moves blocks calls
+// it afterwards. It is safe for concurrent use.
 type Deleter struct {
 	s   *store.Store
 	opt Options
@@ -43,14 +44,16 @@ func NewDeleter(s *store.Store, opt Options) *Deleter {
 	return &Deleter{s: s, opt: opt, claims: newClaims(opt.Jobs)}
 }
 
-// DeleteDead deletes the store packs that have no live block. It first syncs the index, so that a crash cannot bring back a
-// reference to a deleted pack. After an error, the next call retries the remaining packs.
+// DeleteDead deletes the store packs that have no live block. It first syncs the index, so that a
+// crash cannot bring back a reference to a deleted pack. After an error, the next call retries the
+// remaining packs.
 func (d *Deleter) DeleteDead() error {
 	dead := slices.DeleteFunc(d.s.Index.Packs.TakeDead(), storepack.IsShared) // the cluster deletes objects in the bucket
 	dead = slices.DeleteFunc(dead, d.postponeIfInUse)
 	if len(dead) == 0 {
 		return nil
 	}
+
 	err := d.s.Index.Checkpoint()
 	for _, no := range dead {
 		if err != nil {
@@ -59,11 +62,12 @@ func (d *Deleter) DeleteDead() error {
 		}
 		err = d.deleteRetired(no)
 	}
+
 	return err
 }
 
-// postponeIfInUse retires a pack. If the pack is being written, is pinned or has live blocks again, it returns true and queues the
-// pack for the next call of DeleteDead.
+// postponeIfInUse retires a pack. If the pack is being written, is pinned or has live blocks again,
+// it returns true and queues the pack for the next call of DeleteDead.
 func (d *Deleter) postponeIfInUse(no uint32) bool {
 	retired := d.s.PackStore.Retire(no, func() bool { return d.s.Index.Packs.Usage(no).Live == 0 })
 	if !retired {
@@ -77,6 +81,7 @@ func (d *Deleter) deleteRetired(no uint32) error {
 	if d.s.LostNotes.Pending(no) {
 		return nil
 	}
+
 	if d.s.Opt.HasBucket {
 		if d.s.PackStore.Closed(no) && d.linger(no, d.s.PackStore.Size(no)) {
 			return nil
@@ -88,6 +93,7 @@ func (d *Deleter) deleteRetired(no uint32) error {
 			d.s.Opt.Logger.Warn("replica: cannot preserve the metadata of a store pack; the index cannot be rebuilt for all points", "pack", no, "err", err)
 		}
 	}
+
 	return d.delete(no)
 }
 
@@ -105,11 +111,12 @@ func (d *Deleter) delete(no uint32) error {
 	return nil
 }
 
-// notesEvery is the interval at which packs that contain only notes are checked. See store.Store.SaveNotes.
+// notesEvery is the interval at which packs that contain only notes are checked. See
+// store.Store.SaveNotes.
 const notesEvery = 6 * time.Hour
 
-// Run periodically calls DeleteNotes until the store is closed. Polling is needed because no block count changes when the points
-// of such packs are forgotten.
+// Run periodically calls DeleteNotes until the store is closed. Polling is needed because no block
+// count changes when the points of such packs are forgotten.
 func (d *Deleter) Run() {
 	d.s.LowerPriority()
 	for wait := time.Minute; backoff.Sleep(d.s.Ctx, wait) == nil; wait = notesEvery {
@@ -119,9 +126,11 @@ func (d *Deleter) Run() {
 	}
 }
 
-// RunRestore restores lost notes until the store is closed, and deletes the damaged packs that have waited for that.
+// RunRestore restores lost notes until the store is closed, and deletes the damaged packs that have
+// waited for that.
 func (d *Deleter) RunRestore() {
 	d.s.LowerPriority()
+
 	var again <-chan time.Time
 	for {
 		select {
@@ -137,7 +146,8 @@ func (d *Deleter) RunRestore() {
 	}
 }
 
-// DeleteNotes deletes the packs that contain only notes, unless most of their notes are still needed.
+// DeleteNotes deletes the packs that contain only notes, unless most of their notes are still
+// needed.
 func (d *Deleter) DeleteNotes() error {
 	for no := range d.s.PackStore.Packs() {
 		if !d.s.Index.Packs.NeverReferenced(no) || !d.s.PackStore.Closed(no) {
@@ -152,8 +162,9 @@ func (d *Deleter) DeleteNotes() error {
 	return nil
 }
 
-// lingering holds dead store packs whose deletion is delayed because there is a bucket. Until a manifest covers their points,
-// these packs are the only source from which a lost index could recover those points. It is guarded by Deleter.mu.
+// lingering holds dead store packs whose deletion is delayed because there is a bucket. Until a
+// manifest covers their points, these packs are the only source from which a lost index could
+// recover those points. It is guarded by Deleter.mu.
 type lingering struct {
 	since map[uint32]time.Time
 	bytes map[uint32]int64
@@ -164,6 +175,7 @@ type lingering struct {
 func (d *Deleter) linger(no uint32, bytes int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	r := &d.lingering
 	if _, known := r.since[no]; known || d.opt.LingerBytes <= 0 {
 		return known
@@ -171,13 +183,14 @@ func (d *Deleter) linger(no uint32, bytes int64) bool {
 	if r.since == nil {
 		r.since, r.bytes = map[uint32]time.Time{}, map[uint32]int64{}
 	}
+
 	r.since[no], r.bytes[no] = time.Now(), bytes
 	r.sum += bytes
 	return true
 }
 
-// EndLingering deletes the packs that began to linger before the given time. It also deletes the oldest packs while the total
-// exceeds Options.LingerBytes.
+// EndLingering deletes the packs that began to linger before the given time. It also deletes the
+// oldest packs while the total exceeds Options.LingerBytes.
 func (d *Deleter) EndLingering(before time.Time) {
 	d.mu.Lock()
 	r := &d.lingering
@@ -193,6 +206,7 @@ func (d *Deleter) EndLingering(before time.Time) {
 		out = append(out, no)
 	}
 	d.mu.Unlock()
+
 	for _, no := range out {
 		if err := d.delete(no); err != nil {
 			d.s.Opt.Logger.Warn("replica: cannot delete an unused store pack yet", "err", err)
@@ -200,7 +214,8 @@ func (d *Deleter) EndLingering(before time.Time) {
 	}
 }
 
-// LingeringBytes returns the size of the dead packs above the given number whose deletion is delayed.
+// LingeringBytes returns the size of the dead packs above the given number whose deletion is
+// delayed.
 func (d *Deleter) LingeringBytes(above uint32) (sum int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -17,7 +17,8 @@ func (j *job) newWriter() *store.Writer {
 	return w
 }
 
-// admitDelta implements store.DeltaWriter.Admit. A shared block stays whole, because a delta belongs to one address.
+// admitDelta implements store.DeltaWriter.Admit. A shared block stays whole, because a delta
+// belongs to one address.
 func (j *job) admitDelta(frame storepack.Ref, basePack uint32) bool {
 	return j.makesDeltas && !j.referenced[frame] && !j.s.DamagedPacks.Has(basePack) && j.pin(basePack)
 }
@@ -42,8 +43,10 @@ func (j *job) deltaGain() (bytes int64) {
 		return 0
 	}
 	defer m.Close()
+
 	w := j.newWriter()
 	defer w.Close()
+
 	for id, frames := range j.frames {
 		parts := partsOf(frames)
 		for some := range slices.Chunk(parts, len(parts)/sampleParts+1) {
@@ -51,5 +54,6 @@ func (j *job) deltaGain() (bytes int64) {
 			bytes += int64(len(some)) * w.DeltaGain(blocks)
 		}
 	}
+
 	return bytes
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// Forgetter removes the points that are no longer retained from the index. That frees blocks, so it then calls the Compactor and
-// the Deleter. All its state is in the groups.
+// Forgetter removes the points that are no longer retained from the index. That frees blocks, so it
+// then calls the Compactor and the Deleter. All its state is in the groups.
 type Forgetter struct {
 	s          *store.Store
 	disksKnown func(*group.Group) bool // until this is true, a standby disk may need any point
@@ -17,17 +17,20 @@ type Forgetter struct {
 	gapsFound  func()
 }
 
-// NewForgetter returns a Forgetter. disksKnown reports whether the standby disks of a group have pinned the points that they need.
-// gapsFound is called when a group lacks retained points, and must not block.
+// NewForgetter returns a Forgetter. disksKnown reports whether the standby disks of a group have
+// pinned the points that they need. gapsFound is called when a group lacks retained points, and
+// must not block.
 func NewForgetter(s *store.Store, c *Compactor, d *Deleter, disksKnown func(*group.Group) bool, gapsFound func()) *Forgetter {
 	return &Forgetter{s: s, disksKnown: disksKnown, compactor: c, deleter: d, gapsFound: gapsFound}
 }
 
-// Step forgets the group's expired points, except those that are still needed. The caller holds the group's work lock.
+// Step forgets the group's expired points, except those that are still needed. The caller holds the
+// group's work lock.
 func (f *Forgetter) Step(g *group.Group) error {
 	if !f.disksKnown(g) {
 		return nil
 	}
+
 	todo, recheck, left := g.TakeExpired()
 	var failed error
 	if recheck && left { // no later point will clean up an ingestion that a crash interrupted
@@ -35,6 +38,7 @@ func (f *Forgetter) Step(g *group.Group) error {
 			failed = f.free()
 		}
 	}
+
 	if recheck {
 		var have []uint64
 		err := f.s.Index.Points.Numbers(g.ID(), func(n uint64, forgetting bool) error {
@@ -49,16 +53,18 @@ func (f *Forgetter) Step(g *group.Group) error {
 		if err != nil {
 			return errors.Join(failed, err)
 		}
+
 		g.FindGaps(have)
 		if len(g.MissingPoints().Gaps) > 0 {
 			f.gapsFound()
 		}
 	}
+
 	return errors.Join(failed, f.forget(g, todo))
 }
 
-// forgetsMax limits the points that one step forgets. A shortened retention policy can expire very many points, and new points
-// must not wait for all of them.
+// forgetsMax limits the points that one step forgets. A shortened retention policy can expire very
+// many points, and new points must not wait for all of them.
 const forgetsMax = 64
 
 func (f *Forgetter) forget(g *group.Group, numbers []uint64) error {
@@ -76,6 +82,7 @@ func (f *Forgetter) forget(g *group.Group, numbers []uint64) error {
 		}
 		forgot++
 	}
+
 	g.ReturnExpired(append(later, numbers...))
 	if forgot == 0 || err != nil {
 		return err
@@ -98,6 +105,7 @@ func (f *Forgetter) forgetOne(g *group.Group, number uint64) error {
 			return err
 		}
 	}
+
 	forget := f.s.Index.Forget
 	if g.BeginForget(number) {
 		forget = f.s.Index.ForgetLast

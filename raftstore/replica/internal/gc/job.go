@@ -13,10 +13,12 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// referenceBytesMax is the size of a reference file from which its pack gets no further references. It bounds the memory of a job.
+// referenceBytesMax is the size of a reference file from which its pack gets no further references.
+// It bounds the memory of a job.
 const referenceBytesMax = 4 << 20
 
-// errNoDomain postpones the rewriting of a pack, which would otherwise separate blocks that may stay shared.
+// errNoDomain postpones the rewriting of a pack, which would otherwise separate blocks that may
+// stay shared.
 var errNoDomain = errors.New("the groups with which a group may share blocks are not known yet")
 
 // job is the rewriting of one pack.
@@ -46,8 +48,9 @@ type domain struct {
 	copies store.Copies // nil: no block is shared
 }
 
-// withJob surveys a closed pack, searches the store for its blocks if it is cold, and calls f. With cold, the pack is treated as cold
-// regardless of its state. The pack gets no new reference meanwhile.
+// withJob surveys a closed pack, searches the store for its blocks if it is cold, and calls f. With
+// cold, the pack is treated as cold regardless of its state. The pack gets no new reference
+// meanwhile.
 func (c *Compactor) withJob(o *store.Owners, no uint32, cold bool, f func(*job) error) error {
 	j := &job{c: c, s: c.s, owners: o, no: no, domains: map[string]*domain{}, pinned: map[uint32]bool{}}
 	c.deleter.claims.begin(no)
@@ -62,7 +65,8 @@ func (c *Compactor) withJob(o *store.Owners, no uint32, cold bool, f func(*job) 
 	return f(j)
 }
 
-// pin keeps another pack from being rewritten or deleted until the job ends, and reports whether that was still possible.
+// pin keeps another pack from being rewritten or deleted until the job ends, and reports whether
+// that was still possible.
 func (j *job) pin(no uint32) bool {
 	if !j.pinned[no] && j.c.deleter.claims.share(no) {
 		j.shared = append(j.shared, no)
@@ -88,15 +92,18 @@ func (j *job) prepare(cold bool) error {
 	if bad != nil {
 		j.s.Opt.Logger.Warn("replica: some of a store pack cannot be read", "pack", j.no, "err", bad)
 	}
+
 	state, err := j.s.Index.Packs.State(j.no)
 	if err != nil {
 		return err
 	}
+
 	j.frames, j.cold = frames, (cold || state.Cold) && !j.s.Opt.HasBucket
 	j.sparse = j.s.Index.Packs.IsSparse(j.no)
 	j.dedup = j.cold && j.s.Opt.Domain != nil
 	j.makesDeltas = cold && j.dedup
 	j.referenced = j.referencedFrames()
+
 	shares := j.dedup || state.ReferencesEnd > 0
 	for id := range frames {
 		name := j.s.DomainOf(id)
@@ -108,11 +115,13 @@ func (j *job) prepare(cold bool) error {
 		}
 		j.domains[name].groups = append(j.domains[name].groups, id)
 	}
+
 	for _, d := range j.domains {
 		if shares {
 			err = errors.Join(err, j.findCopies(d))
 		}
 	}
+
 	return err
 }
 
@@ -121,26 +130,31 @@ func (j *job) findCopies(d *domain) error {
 	for _, id := range d.groups {
 		maps.Copy(d.copies, store.NewCopies(j.frames[id]))
 	}
+
 	if !j.dedup {
 		return nil
 	}
+
 	similar, err := j.s.SimilarPacks(j.s.Index.Hints(d.name), d.copies)
 	for _, no := range similar {
 		if no != j.no && j.acceptsReferences(no) && j.pin(no) {
 			j.offer(d, no)
 		}
 	}
+
 	return err
 }
 
 // offer adds the frames of another pack to the copies of d, if they belong to the same domain.
 func (j *job) offer(d *domain, no uint32) {
 	allowed := map[uint32]bool{}
+
 	// An unreadable pack only has fewer copies to offer.
 	_ = j.s.PackStore.Survey(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
 		if typ == storepack.TypePoint {
 			return nil
 		}
+
 		h, err := storepack.ParseHead(payload)
 		if err != nil {
 			return err
@@ -192,5 +206,6 @@ func (j *job) rewrite(ctx context.Context) error {
 			}
 		}
 	}
+
 	return nil
 }

@@ -15,10 +15,12 @@ import (
 const (
 	busyDivisor = 8 // on a busy node, deduplication gets one core in this many
 
-	// transferGap is the time after a large read or write for which a restore or a first copy counts as still running.
+	// transferGap is the time after a large read or write for which a restore or a first copy
+	// counts as still running.
 	transferGap = 2 * time.Second
 
-	// loadInterval is the shortest time over which the load is measured. The kernel counts it in ticks.
+	// loadInterval is the shortest time over which the load is measured. The kernel counts it in
+	// ticks.
 	loadInterval = 500 * time.Millisecond
 	kernelTick   = 10 * time.Millisecond
 )
@@ -33,8 +35,8 @@ type pacer struct {
 	free     float64 // cores that deduplication could have used between the last two samples
 }
 
-// loadSample is a reading of the processor time that all programs on the computer have used. Waiting for a disk counts half,
-// because some of it is caused by deduplication itself.
+// loadSample is a reading of the processor time that all programs on the computer have used.
+// Waiting for a disk counts half, because some of it is caused by deduplication itself.
 type loadSample struct {
 	at    time.Time
 	busy  time.Duration
@@ -66,7 +68,8 @@ func threadTime() int64 {
 	return t.Nano()
 }
 
-// observe updates the estimate of the free cores. Other work counts twice, because it might use more if it did not have to compete.
+// observe updates the estimate of the free cores. Other work counts twice, because it might use
+// more if it did not have to compete.
 func (p *pacer) observe(s loadSample) {
 	elapsed := s.at.Sub(p.previous.at)
 	if elapsed < loadInterval {
@@ -80,8 +83,9 @@ func (p *pacer) observe(s loadSample) {
 	p.previous = s
 }
 
-// plan returns the number of workers for a pack, and the pause after it as a multiple of the time that it takes. During a transfer,
-// free cores stay unused, because the transfer may be waiting for the same disks.
+// plan returns the number of workers for a pack, and the pause after it as a multiple of the time
+// that it takes. During a transfer, free cores stay unused, because the transfer may be waiting for
+// the same disks.
 func (p *pacer) plan(transferring bool) (workers int, pause float64) {
 	share := float64(p.cores) / busyDivisor
 	if !transferring {

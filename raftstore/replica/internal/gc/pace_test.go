@@ -29,6 +29,7 @@ func TestDeduplicationUsesTheFreeCores(t *testing.T) {
 			t.Errorf("%s: %d workers and a pause of %v, want %d and %v", name, workers, pause, c.workers, c.pause)
 		}
 	}
+
 	if s := sampleLoad(); s.cores == 0 || s.busy == 0 {
 		t.Errorf("the load of this computer is %+v", s)
 	}

@@ -10,23 +10,26 @@ import (
 )
 
 const (
-	// repackPacks limits the packs that are recompressed before the Compactor checks for mostly dead packs again, which free more
-	// space.
+	// repackPacks limits the packs that are recompressed before the Compactor checks for mostly
+	// dead packs again, which free more space.
 	repackPacks = 64
 
-	// Lightly compressed packs stay as they are while they take at most one part in looseDivisor of the free space.
+	// Lightly compressed packs stay as they are while they take at most one part in looseDivisor of
+	// the free space.
 	looseDivisor = 8
 
-	// spaceCheckEvery is the interval at which the free space is checked while there are lightly compressed packs.
+	// spaceCheckEvery is the interval at which the free space is checked while there are lightly
+	// compressed packs.
 	spaceCheckEvery = time.Minute
 
-	// That check visits every such pack. A deleted point repeats it only after this multiple of the time that it took.
+	// That check visits every such pack. A deleted point repeats it only after this multiple of the
+	// time that it took.
 	repackPause = 1000
 )
 
-// Repack applies full compression to lightly compressed packs if space is short and Postpone has not been called for
-// Options.RepackAfter. It returns the delay until the next call, or 0 if nothing is left. With a bucket it does nothing, because
-// the upload recompresses the blocks.
+// Repack applies full compression to lightly compressed packs if space is short and Postpone has
+// not been called for Options.RepackAfter. It returns the delay until the next call, or 0 if
+// nothing is left. With a bucket it does nothing, because the upload recompresses the blocks.
 func (c *Compactor) Repack(ctx context.Context) (again time.Duration, err error) {
 	if c.s.Opt.HasBucket {
 		return 0, nil
@@ -34,6 +37,7 @@ func (c *Compactor) Repack(ctx context.Context) (again time.Duration, err error)
 	if wait := c.UntilIdle(); wait > 0 {
 		return wait, nil
 	}
+
 	loose, err := c.s.Index.Packs.Loose()
 	if err != nil || len(loose) == 0 {
 		return 0, err
@@ -41,6 +45,7 @@ func (c *Compactor) Repack(ctx context.Context) (again time.Duration, err error)
 	if !c.spaceIsShort(loose) {
 		return spaceCheckEvery, nil
 	}
+
 	var due []uint32
 	for _, no := range loose {
 		live := c.s.Index.Packs.Usage(no).Live
@@ -54,6 +59,7 @@ func (c *Compactor) Repack(ctx context.Context) (again time.Duration, err error)
 			due = append(due, no)
 		}
 	}
+
 	if err = errors.Join(err, c.compactAll(ctx, due, func() bool { return c.UntilIdle() <= 0 })); err != nil {
 		return c.opt.RepackAfter, err
 	}
@@ -63,8 +69,8 @@ func (c *Compactor) Repack(ctx context.Context) (again time.Duration, err error)
 	return again, nil
 }
 
-// spaceIsShort reports whether recompressing the given packs is worth the processor time. It always is if a group has a quota,
-// because the quota counts stored bytes.
+// spaceIsShort reports whether recompressing the given packs is worth the processor time. It always
+// is if a group has a quota, because the quota counts stored bytes.
 func (c *Compactor) spaceIsShort(loose []uint32) bool {
 	if c.opt.HasQuota != nil && slices.ContainsFunc(c.groups.All(), func(g *group.Group) bool { return c.opt.HasQuota(g.ID()) }) {
 		return true
@@ -77,7 +83,8 @@ func (c *Compactor) spaceIsShort(loose []uint32) bool {
 	return err != nil || bytes > (int64(min(usage.AvailBytes, 1<<62))-c.s.Opt.ReserveBytes)/looseDivisor
 }
 
-// Postpone delays recompression by Options.RepackAfter, so that it does not compete with a burst of large points.
+// Postpone delays recompression by Options.RepackAfter, so that it does not compete with a burst of
+// large points.
 func (c *Compactor) Postpone() {
 	c.postponed.Store(new(time.Now()))
 	c.s.NoteTransfer()

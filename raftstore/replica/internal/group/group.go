@@ -24,8 +24,9 @@ const (
 	diskFullRetryMax = 2 * time.Second // the longest delay when the disk is full
 )
 
-// Group is the state of one group on this node: the queue of points to ingest, the newest point, and the points that are retained
-// or pinned. It does no I/O, and notifies the Scheduler when there is work. It is safe for concurrent use.
+// Group is the state of one group on this node: the queue of points to ingest, the newest point,
+// and the points that are retained or pinned. It does no I/O, and notifies the Scheduler when there
+// is work. It is safe for concurrent use.
 type Group struct {
 	sched *Scheduler
 	log   *slog.Logger
@@ -33,7 +34,8 @@ type Group struct {
 
 	forgets atomic.Uint64 // see ForgetCount
 
-	// work is held by whoever writes index entries of the group's volumes; see Exclusive. It is acquired before mu.
+	// work is held by whoever writes index entries of the group's volumes; see Exclusive. It is
+	// acquired before mu.
 	work sync.Mutex
 
 	mu         sync.Mutex
@@ -73,7 +75,8 @@ func (g *Group) notifyLocked() {
 	g.changed = make(chan struct{})
 }
 
-// Enqueue appends a committed point to the queue. It ignores an entry that is not newer than those already known.
+// Enqueue appends a committed point to the queue. It ignores an entry that is not newer than those
+// already known.
 func (g *Group) Enqueue(e Entry) {
 	g.mu.Lock()
 	last := uint64(0)
@@ -83,16 +86,19 @@ func (g *Group) Enqueue(e Entry) {
 	if n := len(g.queue); n > 0 {
 		last = max(last, g.queue[n-1].Number)
 	}
+
 	if e.Number <= last {
 		g.mu.Unlock()
 		return
 	}
+
 	e.queued = time.Now()
 	g.queue, g.left = append(g.queue, e), false
 	if e.Commit != nil && e.Commit.IsResync() { // it may get past the point that fails, so do not wait for the retry
 		g.resync, g.retryDelay = e.Number, 0
 		g.stopTimerLocked()
 	}
+
 	if g.retained != nil {
 		g.retained[e.Number] = true // the last Reconcile may not have known this point
 	}
@@ -123,8 +129,9 @@ func (g *Group) stopTimerLocked() {
 	}
 }
 
-// MarkIngested records that p is the newest point, and removes the entries up to it from the queue. p is the point of e or a
-// later one, or nil if the point of e was already stored. It reports whether the group has more work.
+// MarkIngested records that p is the newest point, and removes the entries up to it from the queue.
+// p is the point of e or a later one, or nil if the point of e was already stored. It reports
+// whether the group has more work.
 func (g *Group) MarkIngested(e Entry, p *store.Point) (more bool) {
 	g.mu.Lock()
 	number := e.Number
@@ -134,17 +141,20 @@ func (g *Group) MarkIngested(e Entry, p *store.Point) (more bool) {
 			g.expired = append(g.expired, number)
 		}
 	}
+
 	for ; len(g.queue) > 0 && g.queue[0].Number <= number; g.queue = g.queue[1:] {
 		if passed := g.queue[0].Number; passed < number && !g.expiredLocked(passed) {
 			g.recheck = true // the skipped point is now a gap
 		}
 	}
+
 	if g.copying != number {
 		g.copying = 0
 	}
 	if len(g.queue) == 0 {
 		g.queue = nil
 	}
+
 	g.err, g.retryDelay, g.waited = nil, 0, len(g.queue) > 0
 	g.notifyLocked()
 	more = len(g.queue) > 0 || len(g.expired) > 0 || g.recheck && number > e.Number
@@ -156,23 +166,27 @@ func (g *Group) MarkIngested(e Entry, p *store.Point) (more bool) {
 func (g *Group) MarkFailed(e Entry, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	if len(g.queue) == 0 { // the node has left the group, so no later point would clear the error
 		return
 	}
 	if g.err == nil {
 		g.failedAt = time.Now()
 	}
+
 	g.err = fmt.Errorf("group %s: cannot ingest point %d: %w", g.id, e.Number, err)
 	g.retryDelay = backoff.Policy{First: retryMin, Max: retryMax}.Next(g.retryDelay)
 	if errors.Is(err, errkind.Full) {
 		g.retryDelay = min(g.retryDelay, diskFullRetryMax)
 	}
+
 	g.timer = time.AfterFunc(g.retryDelay, func() {
 		g.mu.Lock()
 		g.timer = nil
 		g.mu.Unlock()
 		g.Schedule()
 	})
+
 	g.notifyLocked()
 	g.log.Error("replica: cannot ingest a point", "group", g.id, "number", e.Number, "again_in", g.retryDelay, "err", err)
 }
@@ -212,8 +226,9 @@ func (g *Group) MarkCopying(number uint64) {
 	g.copying = number
 }
 
-// Exclusive runs f with the work lock held. Everything that writes index entries of the group's volumes runs inside it, so that no
-// writer sees a block that another one moves. f may call the group's other methods, but not this one.
+// Exclusive runs f with the work lock held. Everything that writes index entries of the group's
+// volumes runs inside it, so that no writer sees a block that another one moves. f may call the
+// group's other methods, but not this one.
 func (g *Group) Exclusive(f func()) {
 	g.work.Lock()
 	defer g.work.Unlock()
@@ -227,7 +242,8 @@ func (g *Group) Newest() *store.Point {
 	return g.newest
 }
 
-// newestIfStored returns the newest ingested point, or nil if there is none or the node no longer stores the group.
+// newestIfStored returns the newest ingested point, or nil if there is none or the node no longer
+// stores the group.
 func (g *Group) newestIfStored() *store.Point {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -237,7 +253,8 @@ func (g *Group) newestIfStored() *store.Point {
 	return g.newest
 }
 
-// Watch returns a channel that is closed at the next change of the group, and the error that currently blocks ingestion.
+// Watch returns a channel that is closed at the next change of the group, and the error that
+// currently blocks ingestion.
 func (g *Group) Watch() (changed <-chan struct{}, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -253,7 +270,8 @@ const (
 	QueueReady                        // the first entry can be ingested now
 )
 
-// Next returns the first entry of the queue and the newest point, if the state is ready. The entry stays queued.
+// Next returns the first entry of the queue and the newest point, if the state is ready. The entry
+// stays queued.
 func (g *Group) Next() (e Entry, newest *store.Point, state QueueState) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -266,8 +284,8 @@ func (g *Group) Next() (e Entry, newest *store.Point, state QueueState) {
 	return g.queue[0], g.newest, QueueReady
 }
 
-// Entry is one committed point of a group. Number increases with each commit of the group, across all timelines. Neither the
-// number nor the commit ever changes.
+// Entry is one committed point of a group. Number increases with each commit of the group, across
+// all timelines. Neither the number nor the commit ever changes.
 type Entry struct {
 	Number uint64
 	Commit *chain.Commit

@@ -15,7 +15,8 @@ func (g *Group) expiredLocked(number uint64) bool {
 	return g.retained != nil && !g.retained[number] && number <= g.knownUpTo
 }
 
-// Needed reports whether an expired point must not be forgotten yet, because it is pinned or is not older than the newest point.
+// Needed reports whether an expired point must not be forgotten yet, because it is pinned or is not
+// older than the newest point.
 func (g *Group) Needed(number uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -37,7 +38,8 @@ func (g *Group) Retains(number uint64) bool {
 	return g.retained[number]
 }
 
-// Recheck has a point that was inserted into the index forgotten unless it is retained, and has the gaps found again.
+// Recheck has a point that was inserted into the index forgotten unless it is retained, and has the
+// gaps found again.
 func (g *Group) Recheck(number uint64) {
 	g.mu.Lock()
 	if g.retained != nil && !g.retained[number] {
@@ -48,27 +50,31 @@ func (g *Group) Recheck(number uint64) {
 	g.Schedule()
 }
 
-// Reconcile replaces the set of retained points with kept, which is in ascending order, and queues those that are not ingested yet.
-// An empty list means that the node no longer stores the group.
+// Reconcile replaces the set of retained points with kept, which is in ascending order, and queues
+// those that are not ingested yet. An empty list means that the node no longer stores the group.
 func (g *Group) Reconcile(kept []Entry) {
 	numbers := make(map[uint64]bool, len(kept))
 	for _, e := range kept {
 		numbers[e.Number] = true
 	}
+
 	g.mu.Lock()
 	g.retained, g.recheck, g.knownUpTo, g.expired = numbers, true, math.MaxUint64, nil
 	if len(kept) > 0 {
 		g.knownUpTo = kept[len(kept)-1].Number
 		g.commits = kept[0].From
 	}
+
 	if g.left = len(kept) == 0; g.left {
 		g.queue, g.err = nil, nil
 		g.notifyLocked()
 	}
 	g.mu.Unlock()
+
 	for _, e := range kept {
 		g.Enqueue(e)
 	}
+
 	g.Schedule()
 }
 
@@ -83,8 +89,8 @@ func (g *Group) Forget(numbers []uint64) {
 	g.Schedule()
 }
 
-// TakeExpired hands over the points that wait to be forgotten. recheck asks the caller to search the index for more, and left reports
-// that the node no longer stores the group.
+// TakeExpired hands over the points that wait to be forgotten. recheck asks the caller to search
+// the index for more, and left reports that the node no longer stores the group.
 func (g *Group) TakeExpired() (numbers []uint64, recheck, left bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -100,16 +106,17 @@ func (g *Group) ReturnExpired(numbers []uint64) {
 	g.expired = slices.Concat(numbers, g.expired)
 }
 
-// ShouldForget reports whether a point in the index is to be forgotten. forgetting means that its removal has already begun. Such a
-// point above the newest one is excluded, because the index removes it before the next point is written.
+// ShouldForget reports whether a point in the index is to be forgotten. forgetting means that its
+// removal has already begun. Such a point above the newest one is excluded, because the index
+// removes it before the next point is written.
 func (g *Group) ShouldForget(number uint64, forgetting bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.expiredLocked(number) || forgetting && g.newest != nil && number <= g.newest.Number
 }
 
-// BeginForget must be called before a point is removed from the index. It stops serving the point as the newest one, and reports
-// whether the group has no later point.
+// BeginForget must be called before a point is removed from the index. It stops serving the point
+// as the newest one, and reports whether the group has no later point.
 func (g *Group) BeginForget(number uint64) (last bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -120,10 +127,12 @@ func (g *Group) BeginForget(number uint64) (last bool) {
 	return last
 }
 
-// CountForget must be called after a point is hidden in the index and before its entries are removed.
+// CountForget must be called after a point is hidden in the index and before its entries are
+// removed.
 func (g *Group) CountForget() { g.forgets.Add(1) }
 
-// ForgetCount returns the number of points hidden so far. A reader that sees it change must check that its point still exists.
+// ForgetCount returns the number of points hidden so far. A reader that sees it change must check
+// that its point still exists.
 func (g *Group) ForgetCount() uint64 { return g.forgets.Load() }
 
 // Pin replaces the points that the owner id, such as a standby disk, protects from being forgotten.
@@ -140,8 +149,8 @@ func (g *Group) Unpin(id ident.UUID) {
 	delete(g.pins, id)
 }
 
-// PinNewestIf pins the newest point and the points in needs for owner, and returns the newest. It returns nil and changes no pin if
-// there is no point or suits rejects it.
+// PinNewestIf pins the newest point and the points in needs for owner, and returns the newest. It
+// returns nil and changes no pin if there is no point or suits rejects it.
 func (g *Group) PinNewestIf(owner ident.UUID, needs []uint64, suits func(*store.Point) bool) *store.Point {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -152,8 +161,9 @@ func (g *Group) PinNewestIf(owner ident.UUID, needs []uint64, suits func(*store.
 	return g.newest
 }
 
-// PinNewestIfChanged pins the newest point for owner and returns its number. It does nothing if there is no point, if the node no
-// longer stores the group, or if the newest point is still the one numbered known and force is false.
+// PinNewestIfChanged pins the newest point for owner and returns its number. It does nothing if
+// there is no point, if the node no longer stores the group, or if the newest point is still the
+// one numbered known and force is false.
 func (g *Group) PinNewestIfChanged(owner ident.UUID, known uint64, force bool) (number uint64, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -164,15 +174,17 @@ func (g *Group) PinNewestIfChanged(owner ident.UUID, known uint64, force bool) (
 	return g.newest.Number, true
 }
 
-// MissingPoints describes the points of a group that a node is missing, apart from those that it is ingesting normally.
+// MissingPoints describes the points of a group that a node is missing, apart from those that it is
+// ingesting normally.
 type MissingPoints struct {
 	Behind int   // retained points that wait while the node copies from a peer or keeps failing
 	Err    error // why the node keeps failing
 	Gaps   []Gap // in ascending order
 
-	// Needs lists the points that peers should keep. One is the point being copied, because the copy may take longer than
-	// retention allows. The other is this node's newest point, from which the peers list the changes. If the next point
-	// fails, it may also be the newest one that any node can read.
+	// Needs lists the points that peers should keep. One is the point being copied, because the
+	// copy may take longer than retention allows. The other is this node's newest point, from which
+	// the peers list the changes. If the next point fails, it may also be the newest one that any
+	// node can read.
 	Needs []uint64
 
 	Waiting time.Duration // how long the next point has been queued
@@ -182,15 +194,19 @@ type MissingPoints struct {
 	Poisoned []store.EndRange // the points with blocks that the gateway lost before it sent them
 }
 
-// Gap is a range of point numbers in which a node has none of the retained points, although it has a later point. A gap
-// lasts until the node has filled it from its journal or from a peer, or until its points expire.
+// Gap is a range of point numbers in which a node has none of the retained points, although it has
+// a later point. A gap lasts until the node has filled it from its journal or from a peer, or until
+// its points expire.
 type Gap struct{ First, Last uint64 }
 
-// FindGaps recomputes the gaps from have, the ascending numbers of the points in the index. The caller holds the work lock.
+// FindGaps recomputes the gaps from have, the ascending numbers of the points in the index. The
+// caller holds the work lock.
 func (g *Group) FindGaps(have []uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	g.gaps = nil
+
 	before := -1 // index in have of the point that follows the last gap
 	for _, n := range slices.Sorted(maps.Keys(g.retained)) {
 		switch i, found := slices.BinarySearch(have, n); {
@@ -201,6 +217,7 @@ func (g *Group) FindGaps(have []uint64) {
 			g.gaps, before = append(g.gaps, Gap{n, n}), i
 		}
 	}
+
 	if len(g.gaps) == 0 && len(g.queue) == 0 && !g.recheck {
 		g.commits = nil
 	}
@@ -225,6 +242,7 @@ func (g *Group) InGaps() (missing []Entry) {
 func (g *Group) MissingPoints() MissingPoints {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	l := MissingPoints{Gaps: slices.Clone(g.gaps)}
 	if len(g.queue) == 0 {
 		return l
@@ -232,6 +250,7 @@ func (g *Group) MissingPoints() MissingPoints {
 	if g.retryDelay >= retryMax { // the node has been failing for about a minute
 		l.Err = g.err
 	}
+
 	l.Waiting, l.Stuck = time.Since(g.queue[0].queued), g.stuckLocked()
 	l.Stalled = g.stalledLocked()
 	if g.copying > 0 {

@@ -2,8 +2,8 @@ package group
 
 import "sync"
 
-// Lane is a queue of groups with its own workers. There are two, so that a small point never waits for other groups' large
-// points.
+// Lane is a queue of groups with its own workers. There are two, so that a small point never waits
+// for other groups' large points.
 type Lane int
 
 const (
@@ -12,7 +12,8 @@ const (
 	lanes
 )
 
-// Scheduler hands out groups that have work in round-robin order, each to one worker at a time. It is safe for concurrent use.
+// Scheduler hands out groups that have work in round-robin order, each to one worker at a time. It
+// is safe for concurrent use.
 type Scheduler struct {
 	mu     sync.Mutex
 	wake   [lanes]sync.Cond
@@ -55,12 +56,15 @@ func (q *Scheduler) pushLocked(g *Group, l Lane) {
 func (q *Scheduler) Next(l Lane) *Group {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	for len(q.ready[l]) == 0 && !q.closed {
 		q.wake[l].Wait()
 	}
+
 	if q.closed {
 		return nil
 	}
+
 	g := q.ready[l][0]
 	q.ready[l] = q.ready[l][1:]
 	delete(q.queued, g)
@@ -68,7 +72,8 @@ func (q *Scheduler) Next(l Lane) *Group {
 	return g
 }
 
-// Done returns g from a worker. If more is set or new work has arrived, g goes to the end of lane l.
+// Done returns g from a worker. If more is set or new work has arrived, g goes to the end of lane
+// l.
 func (q *Scheduler) Done(g *Group, more bool, l Lane) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// StuckError means that damage keeps the node from ingesting the next point, and that neither a peer nor a queued resync
-// commit has got it further.
+// StuckError means that damage keeps the node from ingesting the next point, and that neither a
+// peer nor a queued resync commit has got it further.
 type StuckError struct {
 	Tried uint64 // number of the newest entry that was queued at the time of the attempt
 	Err   error
@@ -26,8 +26,8 @@ type Stuck struct {
 	Err   error
 }
 
-// stuckLocked returns nil unless the last attempt ended with a StuckError and no resync commit has arrived since. The queue
-// must not be empty.
+// stuckLocked returns nil unless the last attempt ended with a StuckError and no resync commit has
+// arrived since. The queue must not be empty.
 func (g *Group) stuckLocked() *Stuck {
 	var stuck *StuckError
 	if !errors.As(g.err, &stuck) || stuck.Tried < g.resync {
@@ -36,15 +36,15 @@ func (g *Group) stuckLocked() *Stuck {
 	return &Stuck{Base: g.newest, Known: g.queue[len(g.queue)-1].Number, Err: g.err}
 }
 
-// A group is stalled when its next point has been failing for this long. A failover then gives up the queued points, so a short fault
-// must not count.
+// A group is stalled when its next point has been failing for this long. A failover then gives up
+// the queued points, so a short fault must not count.
 const (
 	stalledAfter     = 20 * time.Second
 	stalledFullAfter = 3 * time.Second // on a full disk
 )
 
-// stalledLocked returns nil unless the next point keeps failing for a reason that a resync commit would not remove. The queue must not
-// be empty.
+// stalledLocked returns nil unless the next point keeps failing for a reason that a resync commit
+// would not remove. The queue must not be empty.
 func (g *Group) stalledLocked() *Stuck {
 	if g.err == nil || errors.As(g.err, new(*StuckError)) {
 		return nil

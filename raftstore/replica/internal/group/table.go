@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// Table holds the groups that this node knows. Its mutex guards only the table, not the groups. It is safe for concurrent use.
+// Table holds the groups that this node knows. Its mutex guards only the table, not the groups. It
+// is safe for concurrent use.
 type Table struct {
 	s     *store.Store
 	sched *Scheduler
@@ -26,16 +27,19 @@ func NewTable(s *store.Store, sched *Scheduler) *Table {
 	return &Table{s: s, sched: sched, byID: map[ident.GroupID]*Group{}}
 }
 
-// Get returns a group, loading its newest point from the index on first use. It returns store.ErrClosed after Close.
+// Get returns a group, loading its newest point from the index on first use. It returns
+// store.ErrClosed after Close.
 func (t *Table) Get(id ident.GroupID) (*Group, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if t.closed {
 		return nil, store.ErrClosed
 	}
 	if g := t.byID[id]; g != nil {
 		return g, nil
 	}
+
 	g := newGroup(id, t.sched, t.s.Opt.Logger)
 	p, err := t.s.Index.Points.Before(id, math.MaxUint64) // skips later points that were being forgotten when the node left the group
 	if err == nil {
@@ -44,6 +48,7 @@ func (t *Table) Get(id ident.GroupID) (*Group, error) {
 	if err != nil && !errors.Is(err, index.ErrNoPoint) {
 		return nil, fmt.Errorf("group %s: %w", id, err)
 	}
+
 	t.byID[id] = g
 	return g, nil
 }
@@ -73,10 +78,12 @@ func (t *Table) NewestOf(groups []ident.GroupID) []*store.Point {
 			out = append(out, newest)
 		}
 	}
+
 	return out
 }
 
-// IngestedUpTo returns the group, and whether the node stores it and has ingested the point with the given number or a later one.
+// IngestedUpTo returns the group, and whether the node stores it and has ingested the point with
+// the given number or a later one.
 func (t *Table) IngestedUpTo(id ident.GroupID, number uint64) (*Group, bool) {
 	t.mu.Lock()
 	g := t.byID[id]

@@ -24,8 +24,9 @@ import (
 // blockPool holds buffers for changed blocks.
 var blockPool = sync.Pool{New: func() any { return new([leaf.BlockSize]byte) }}
 
-// assembly merges the chunks of one point into whole blocks. Whenever it holds Options.AssemblyBytes, it writes the blocks to the
-// store and the index and continues empty. They are invisible to readers until commit. It is not safe for concurrent use.
+// assembly merges the chunks of one point into whole blocks. Whenever it holds
+// Options.AssemblyBytes, it writes the blocks to the store and the index and continues empty. They
+// are invisible to readers until commit. It is not safe for concurrent use.
 type assembly struct {
 	s      *store.Store
 	opt    *Options
@@ -78,11 +79,21 @@ type newBlock struct {
 
 // newAssembly starts to ingest a point on top of base. newest is the group's newest point.
 func (in *ingester) newAssembly(l group.Lane, e group.Entry, p ident.Point, base, newest *store.Point) (*assembly, error) {
-	a := &assembly{s: in.s, opt: in.opt, lane: l, e: e, point: p, base: base, newest: newest,
-		volumes: map[ident.VolumeID]*newVolume{}}
+	a := &assembly{
+		s:       in.s,
+		opt:     in.opt,
+		lane:    l,
+		e:       e,
+		point:   p,
+		base:    base,
+		newest:  newest,
+		volumes: map[ident.VolumeID]*newVolume{},
+	}
+
 	if l == group.Large {
 		a.pool = in.pool
 	}
+
 	var err error
 	if a.encrypter, err = in.s.Opt.Keys.Encrypter(in.s.Ctx, p.Group); err != nil {
 		return nil, err
@@ -105,9 +116,9 @@ func (in *ingester) newAssembly(l group.Lane, e group.Entry, p ident.Point, base
 	return a, nil
 }
 
-// addVolumes sets up the volumes of the commit. A volume that exists at the base point continues from there, and any other starts
-// empty. A volume that exists at the base point but not at the newest point gets a new number, because the history of its old
-// number has ended.
+// addVolumes sets up the volumes of the commit. A volume that exists at the base point continues
+// from there, and any other starts empty. A volume that exists at the base point but not at the
+// newest point gets a new number, because the history of its old number has ended.
 func (a *assembly) addVolumes(newest *store.Point) error {
 	for i := range a.e.Commit.Volumes {
 		c := &a.e.Commit.Volumes[i]
@@ -118,10 +129,12 @@ func (a *assembly) addVolumes(newest *store.Point) error {
 				v.old = a.s.View(old, a.base.Number)
 			}
 		}
+
 		if v.size < v.oldSize {
 			return fmt.Errorf("%w: point %v: volume %s has shrunk from %d to %d bytes", store.ErrMismatch, a.point, v.id,
 				v.oldSize, v.size)
 		}
+
 		if v.old == nil || newest.Find(v.id) == nil || newest.Find(v.id).Number != v.number {
 			n, err := a.s.Index.Volumes.NewNumber()
 			if err != nil {
@@ -129,14 +142,17 @@ func (a *assembly) addVolumes(newest *store.Point) error {
 			}
 			v.number = n
 		}
+
 		a.volumes[v.id] = v
 		a.order = append(a.order, v)
 	}
+
 	slices.SortFunc(a.order, func(v, w *newVolume) int { return int(v.number) - int(w.number) })
 	return nil
 }
 
-// growTails marks the short last block of a grown volume as changed, because its leaf now covers more bytes.
+// growTails marks the short last block of a grown volume as changed, because its leaf now covers
+// more bytes.
 func (a *assembly) growTails() error {
 	for _, v := range a.order {
 		if v.size == v.oldSize || v.oldSize%leaf.BlockSize == 0 {
@@ -151,6 +167,7 @@ func (a *assembly) growTails() error {
 		}
 		b.class = classify.SmallData
 	}
+
 	return nil
 }
 
@@ -184,10 +201,12 @@ func (a *assembly) emit(c codec.Chunk) error {
 	if c.Unchanged {
 		return nil
 	}
+
 	a.changes += c.Len
 	if a.lane == group.Small && a.changes-a.announced > SmallChangeBytes {
 		return errLarge
 	}
+
 	v.touched.add(c.Off, c.Len)
 	if c.Zero {
 		return a.zero(v, c)
@@ -195,11 +214,13 @@ func (a *assembly) emit(c codec.Chunk) error {
 	if int64(len(c.Data)) != c.Len {
 		return fmt.Errorf("point %v: chunk of %d bytes has %d bytes of data", a.point, c.Len, len(c.Data))
 	}
+
 	off, data := c.Off, c.Data
 	if c.Whole != nil && !a.e.Commit.IsResync() { // the decoder has the old content already, except for a resync
 		off -= off % leaf.BlockSize
 		data = c.Whole[:min(int64(len(c.Whole)), v.size-off)]
 	}
+
 	for len(data) > 0 {
 		at := int(off % leaf.BlockSize)
 		n := min(len(data), leaf.BlockSize-at)
@@ -212,6 +233,7 @@ func (a *assembly) emit(c codec.Chunk) error {
 		b.class = max(b.class, c.Class)
 		off, data = off+int64(n), data[n:]
 	}
+
 	return a.flushIfFull()
 }
 
@@ -226,7 +248,8 @@ func (a *assembly) flushIfFull() error {
 	return a.flush()
 }
 
-// fill allocates the buffer of a zero block. If whole is set, the caller overwrites all of it, so it is not cleared.
+// fill allocates the buffer of a zero block. If whole is set, the caller overwrites all of it, so
+// it is not cleared.
 func (a *assembly) fill(b *newBlock, whole bool) {
 	if b.data == nil {
 		b.data = blockPool.Get().(*[leaf.BlockSize]byte)
@@ -237,12 +260,14 @@ func (a *assembly) fill(b *newBlock, whole bool) {
 	}
 }
 
-// block returns a block of the assembly, loading its current content if necessary. With fresh, the old content is not loaded.
+// block returns a block of the assembly, loading its current content if necessary. With fresh, the
+// old content is not loaded.
 func (a *assembly) block(v *newVolume, i uint64, fresh bool) (*newBlock, error) {
 	b := v.blocks[i]
 	if b != nil {
 		return b, nil
 	}
+
 	b = &newBlock{}
 	if !fresh {
 		var s index.Slot
@@ -256,6 +281,7 @@ func (a *assembly) block(v *newVolume, i uint64, fresh bool) (*newBlock, error) 
 			}
 		}
 	}
+
 	v.blocks[i] = b
 	a.bytes += blockCost
 	return b, nil
@@ -264,7 +290,8 @@ func (a *assembly) block(v *newVolume, i uint64, fresh bool) (*newBlock, error) 
 // blockCost is the memory overhead of one block, apart from its content.
 const blockCost = 96
 
-// zero zeroes a range. It skips blocks that are already zero, so discarding a large empty range is cheap.
+// zero zeroes a range. It skips blocks that are already zero, so discarding a large empty range is
+// cheap.
 func (a *assembly) zero(v *newVolume, c codec.Chunk) error {
 	end := c.Off + c.Len
 	first := (c.Off + leaf.BlockSize - 1) / leaf.BlockSize // the first whole block
@@ -284,7 +311,8 @@ func (a *assembly) zero(v *newVolume, c codec.Chunk) error {
 	return a.zeroBlocks(v, uint64(first), uint64(last))
 }
 
-// zeroPart zeroes the bytes from off to end, which lie in one block or on both sides of one block boundary.
+// zeroPart zeroes the bytes from off to end, which lie in one block or on both sides of one block
+// boundary.
 func (a *assembly) zeroPart(v *newVolume, off, end int64, class classify.Class) error {
 	for off < end {
 		at := off % leaf.BlockSize
@@ -299,6 +327,7 @@ func (a *assembly) zeroPart(v *newVolume, off, end int64, class classify.Class) 
 		}
 		off += n
 	}
+
 	return nil
 }
 
@@ -315,6 +344,7 @@ func (a *assembly) zeroBlocks(v *newVolume, first, last uint64) error {
 			a.clear(v.blocks[i])
 		}
 	}
+
 	var s index.Slot
 	slot, ok, err := a.reader.Next(v.number, first/index.SlotBlocks, a.e.Number, &s)
 	for ; ok && err == nil && slot*index.SlotBlocks < last; slot, ok, err = a.reader.Next(v.number, slot+1, a.e.Number, &s) {
@@ -329,6 +359,7 @@ func (a *assembly) zeroBlocks(v *newVolume, first, last uint64) error {
 			return err
 		}
 	}
+
 	if err != nil {
 		return err
 	}
@@ -357,12 +388,14 @@ func (a *assembly) flush() error {
 	return err
 }
 
-// abort removes everything that was written for the point. Packs that contain nothing else are queued for deletion. If they
-// stayed, the next start would find a complete point in them that the index does not know.
+// abort removes everything that was written for the point. Packs that contain nothing else are
+// queued for deletion. If they stayed, the next start would find a complete point in them that the
+// index does not know.
 func (a *assembly) abort() error {
 	for _, b := range a.appended {
 		a.s.Index.Packs.PutDead(b.Pack())
 	}
+
 	a.end()
 	err := a.intake.Abort()
 	if a.reader != nil {
@@ -379,7 +412,9 @@ func (a *assembly) end() {
 	for _, b := range a.appended {
 		b.Release()
 	}
+
 	a.appended = nil
+
 	for _, v := range a.order {
 		for b := range maps.Values(v.blocks) {
 			if b.data != nil {

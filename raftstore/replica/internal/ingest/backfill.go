@@ -51,15 +51,18 @@ func (b *backfill) run(ctx context.Context) (out Assembled, err error) {
 	case <-ctx.Done():
 		return out, ctx.Err()
 	}
+
 	b.g.Exclusive(func() { err = b.pinNeighbours() })
 	if err != nil {
 		return out, err
 	}
+
 	out, err = b.fromJournal(ctx)
 	notInJournal := errors.Is(err, journal.ErrAbsent) || errors.Is(err, journal.ErrDamaged)
 	if notInJournal && b.commit != nil {
 		err = b.fromPeer(ctx)
 	}
+
 	b.s.NoteDamage(err)
 	b.g.Pin(b.owner, []uint64{b.number})
 	return out, err
@@ -71,7 +74,8 @@ func (b *backfill) release() {
 	b.g.Recheck(b.number)
 }
 
-// pinNeighbours sets before and next. The caller holds the work lock, so that they cannot be forgotten before they are pinned.
+// pinNeighbours sets before and next. The caller holds the work lock, so that they cannot be
+// forgotten before they are pinned.
 func (b *backfill) pinNeighbours() error {
 	pins := []uint64{b.number}
 	before, err := b.s.Index.Points.Point(b.g.ID(), b.number)
@@ -84,10 +88,12 @@ func (b *backfill) pinNeighbours() error {
 	if b.next != nil {
 		pins = append(pins, b.next.Number)
 	}
+
 	if before != nil {
 		pins = append(pins, before.Number)
 		b.before, err = store.NewPoint(before)
 	}
+
 	b.g.Pin(b.owner, pins)
 	return err
 }
@@ -96,21 +102,25 @@ func (b *backfill) fromJournal(ctx context.Context) (out Assembled, err error) {
 	if b.before == nil {
 		return out, journal.ErrAbsent
 	}
+
 	r, err := b.journal.OpenReplay(b.before, b.number)
 	if err != nil {
 		return out, err
 	}
 	defer r.Close()
+
 	out = Assembled{Commit: b.before.Commit, Time: r.Point.Time}
 	out.Machine, out.HasMachine = r.Machine()
 	if b.next == nil {
 		return out, nil
 	}
+
 	o, err := newOverlay(b.s, b.before)
 	if err != nil {
 		return out, err
 	}
 	defer o.close()
+
 	c, err := b.replay(ctx, r, o)
 	if err != nil {
 		return out, err
@@ -118,6 +128,7 @@ func (b *backfill) fromJournal(ctx context.Context) (out Assembled, err error) {
 	if b.commit != nil && c.Point() != b.commit.Point() {
 		return out, journal.ErrAbsent
 	}
+
 	out.Commit = c.Encode()
 	return out, b.insert(ctx, o, c)
 }
@@ -141,6 +152,7 @@ func (b *backfill) replay(ctx context.Context, r *journal.Replay, o *overlay) (*
 		if err := o.begin(c); err != nil {
 			return nil, err
 		}
+
 		err = b.opt.Decode(ctx, r.Pack, o.target(c))
 		if errors.Is(err, codec.ErrCorrupt) && !errors.Is(err, journal.ErrDamaged) {
 			err = r.Reject(err)
@@ -148,6 +160,7 @@ func (b *backfill) replay(ctx context.Context, r *journal.Replay, o *overlay) (*
 		if err := errors.Join(err, ctx.Err()); err != nil {
 			return nil, err
 		}
+
 		o.finish()
 		last, previous = c, c.Point()
 		progress.Done += changed
@@ -161,30 +174,43 @@ func (b *backfill) fromPeer(ctx context.Context) error {
 	if b.opt.Peer == nil {
 		return store.ErrNoReplica
 	}
+
 	o, err := newOverlay(b.s, b.before)
 	if err != nil {
 		return err
 	}
 	defer o.close()
+
 	if err := o.begin(b.commit); err != nil {
 		return err
 	}
+
 	for _, v := range b.commit.Volumes {
-		c := &comparison{to: o, v: &newVolume{id: v.Volume, size: v.Size}, peer: b.opt.Peer, point: b.commit.Point(), log: b.s.Opt.Logger}
+		c := &comparison{
+			to:    o,
+			v:     &newVolume{id: v.Volume, size: v.Size},
+			peer:  b.opt.Peer,
+			point: b.commit.Point(),
+			log:   b.s.Opt.Logger,
+		}
+
 		if old := o.next[v.Volume].base; old != nil {
 			c.v.old, c.v.oldSize = old, old.Size()
 			c.since = b.before.Point.Point
 		}
+
 		if err := c.run(ctx); err != nil {
 			return fmt.Errorf("copy volume %s of point %v: %w", v.Volume, c.point, err)
 		}
 	}
+
 	o.finish()
 	return b.insert(ctx, o, b.commit)
 }
 
 func (b *backfill) insert(ctx context.Context, o *overlay, c *chain.Commit) error {
-	// The base of the record is the preceding number. With any other, a rebuild would derive the later points from that base.
+	// The base of the record is the preceding number. With any other, a rebuild would derive the
+	// later points from that base.
 	p := &index.Point{Point: c.Point(), Number: b.number, Base: b.number - 1, Commit: c.Encode()}
 	for _, v := range c.Volumes {
 		p.Volumes = append(p.Volumes, index.Volume{ID: v.Volume, Size: v.Size})

@@ -14,18 +14,19 @@ import (
 )
 
 const (
-	// assemblyLease is how long an assembly continues, and its result stays pinned, after the last call of Assemble. It outlasts the
-	// election of a leader.
+	// assemblyLease is how long an assembly continues, and its result stays pinned, after the last
+	// call of Assemble. It outlasts the election of a leader.
 	assemblyLease = 15 * time.Second
 	// assemblyPoll is how long Assemble waits for the result.
 	assemblyPoll = time.Second
 )
 
-// gapRetry spaces out the attempts to fill gaps, which may have to wait for a peer, or may never succeed.
+// gapRetry spaces out the attempts to fill gaps, which may have to wait for a peer, or may never
+// succeed.
 var gapRetry = backoff.Policy{First: 2 * time.Second, Max: 10 * time.Minute}
 
-// Backfiller adds points between stored ones, one at a time. It takes a group's work lock only to write entries, so ingestion
-// continues meanwhile. It is safe for concurrent use.
+// Backfiller adds points between stored ones, one at a time. It takes a group's work lock only to
+// write entries, so ingestion continues meanwhile. It is safe for concurrent use.
 type Backfiller struct {
 	s       *store.Store
 	groups  *group.Table
@@ -57,21 +58,30 @@ type assemblyJob struct {
 
 // NewBackfiller returns a Backfiller. Of the options, it uses Peer and Decode.
 func NewBackfiller(s *store.Store, groups *group.Table, j *journal.Journal, opt Options) *Backfiller {
-	return &Backfiller{s: s, groups: groups, journal: j, opt: opt, turn: make(chan struct{}, 1), gaps: make(chan struct{}, 1),
-		jobs: map[assemblyKey]*assemblyJob{}}
+	return &Backfiller{
+		s:       s,
+		groups:  groups,
+		journal: j,
+		opt:     opt,
+		turn:    make(chan struct{}, 1),
+		gaps:    make(chan struct{}, 1),
+		jobs:    map[assemblyKey]*assemblyJob{},
+	}
 }
 
-// Assemble starts or continues the assembly of a point of the journal. It returns the point, or nil and the progress after about a second.
-// The caller must call it again within assemblyLease, or the assembly is canceled. The same time remains for making the cluster retain
-// the point.
+// Assemble starts or continues the assembly of a point of the journal. It returns the point, or nil
+// and the progress after about a second. The caller must call it again within assemblyLease, or the
+// assembly is canceled. The same time remains for making the cluster retain the point.
 func (b *Backfiller) Assemble(ctx context.Context, g *group.Group, number uint64) (*Assembled, Progress, error) {
 	key := assemblyKey{g.ID(), number}
 	job := b.startOrExtend(g, key)
 	if job == nil {
 		return nil, Progress{}, store.ErrClosed
 	}
+
 	timer := time.NewTimer(assemblyPoll)
 	defer timer.Stop()
+
 	select {
 	case <-job.done:
 		if job.err != nil {
@@ -83,6 +93,7 @@ func (b *Backfiller) Assemble(ctx context.Context, g *group.Group, number uint64
 		return nil, Progress{}, ctx.Err()
 	case <-timer.C:
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return nil, job.progress, nil
@@ -99,23 +110,28 @@ func (b *Backfiller) Assembling(id ident.GroupID, number uint64) bool {
 func (b *Backfiller) startOrExtend(g *group.Group, key assemblyKey) *assemblyJob {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if b.s.Ctx.Err() != nil {
 		return nil
 	}
+
 	if job := b.jobs[key]; job != nil && job.lease.Stop() {
 		job.lease.Reset(assemblyLease)
 		return job
 	}
+
 	ctx, cancel := context.WithCancel(b.s.Ctx)
 	job := &assemblyJob{cancel: cancel, done: make(chan struct{})}
 	job.lease = time.AfterFunc(assemblyLease, cancel)
 	b.jobs[key] = job
+
 	work := &backfill{Backfiller: b, g: g, number: key.number, owner: ident.NewUUID()}
 	work.report = func(p Progress) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		job.progress = p
 	}
+
 	b.running.Go(func() {
 		job.result, job.err = work.run(ctx)
 		close(job.done)
@@ -123,6 +139,7 @@ func (b *Backfiller) startOrExtend(g *group.Group, key assemblyKey) *assemblyJob
 		b.end(key, job)
 		work.release()
 	})
+
 	return job
 }
 
@@ -136,7 +153,8 @@ func (b *Backfiller) end(key assemblyKey, job *assemblyJob) {
 	}
 }
 
-// Cancel ends the assemblies of a group's points that match, and so lets them be forgotten at once. It does not block.
+// Cancel ends the assemblies of a group's points that match, and so lets them be forgotten at once.
+// It does not block.
 func (b *Backfiller) Cancel(id ident.GroupID, matches func(number uint64) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -159,6 +177,7 @@ func (b *Backfiller) SignalGaps() {
 // Run fills gaps until the store is closed, and then waits for the assemblies to end.
 func (b *Backfiller) Run() {
 	b.s.LowerPriority()
+
 	var retry <-chan time.Time
 	var delay time.Duration
 	for {
@@ -170,6 +189,7 @@ func (b *Backfiller) Run() {
 			delay = 0
 		case <-retry:
 		}
+
 		retry = nil
 		if !b.fillGaps(b.s.Ctx) {
 			delay = gapRetry.Next(delay)
@@ -201,6 +221,7 @@ func (b *Backfiller) fillGaps(ctx context.Context) (all bool) {
 			all = all && err == nil
 		}
 	}
+
 	return all
 }
 
@@ -209,12 +230,22 @@ func (b *Backfiller) fillGap(ctx context.Context, g *group.Group, e group.Entry)
 	if err != nil {
 		return err
 	}
-	work := &backfill{Backfiller: b, g: g, number: e.Number, commit: e.Commit, owner: ident.NewUUID(), report: func(Progress) {}}
+
+	work := &backfill{
+		Backfiller: b,
+		g:          g,
+		number:     e.Number,
+		commit:     e.Commit,
+		owner:      ident.NewUUID(),
+		report:     func(Progress) {},
+	}
+
 	if _, err := work.run(ctx); err != nil {
 		g.Unpin(work.owner) // the next attempt removes what this one has written; a Recheck would start it without delay
 		g.Schedule()
 		return err
 	}
+
 	work.release()
 	return nil
 }

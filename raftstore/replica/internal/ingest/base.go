@@ -11,16 +11,19 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// branch prepares a point whose base is not the newest point. The retained points of the abandoned timeline stay readable, so the
-// new point starts with explicit entries for every slot in which the base differs from the newest point.
+// branch prepares a point whose base is not the newest point. The retained points of the abandoned
+// timeline stay readable, so the new point starts with explicit entries for every slot in which the
+// base differs from the newest point.
 func (a *assembly) branch(newest *store.Point) error {
 	if newest == nil || a.base == nil || newest.Number == a.base.Number {
 		return nil
 	}
+
 	var err error
 	if a.reader, err = a.s.Index.NewReader(); err != nil {
 		return err
 	}
+
 	for _, v := range a.order {
 		switch {
 		case v.old == nil:
@@ -34,19 +37,23 @@ func (a *assembly) branch(newest *store.Point) error {
 			return err
 		}
 	}
+
 	return a.flush()
 }
 
-// revert restores the base point's entries for the slots that later points have changed. It stores their zero blocks again for a
-// rebuild of the index, because the earlier records of them end with the base point.
+// revert restores the base point's entries for the slots that later points have changed. It stores
+// their zero blocks again for a rebuild of the index, because the earlier records of them end with
+// the base point.
 func (a *assembly) revert(v *newVolume, newest uint64) error {
 	slots, err := a.s.Index.Changed(v.number, a.base.Number, newest)
 	if err != nil {
 		return err
 	}
+
 	var older, now index.Slot
 	zeroes := storepack.Builder{Encrypter: a.encrypter, Bulk: true}
 	zeroes.Start(v.number, a.e.Number)
+
 	for it := slots.Iterator(); it.HasNext(); {
 		slot := it.Next()
 		if _, err := a.reader.Lookup(v.number, slot, newest, &older); err != nil {
@@ -61,6 +68,7 @@ func (a *assembly) revert(v *newVolume, newest uint64) error {
 		if err := a.intake.PutSlot(v.number, slot, &older, nil, &now); err != nil {
 			return err
 		}
+
 		zeroes.AddZeroes(slot, ^now.Mask())
 		if zeroes.Len() >= store.BatchBytes {
 			if err := a.appendZeroes(&zeroes); err != nil {
@@ -68,6 +76,7 @@ func (a *assembly) revert(v *newVolume, newest uint64) error {
 			}
 		}
 	}
+
 	return a.appendZeroes(&zeroes)
 }
 
@@ -98,7 +107,8 @@ func (a *assembly) adopt(v *newVolume) error {
 	return err
 }
 
-// baseView presents a volume at the assembly's base point to the decoder. It reads from a standby disk where it can.
+// baseView presents a volume at the assembly's base point to the decoder. It reads from a standby
+// disk where it can.
 type baseView struct {
 	view   *store.View
 	a      *assembly

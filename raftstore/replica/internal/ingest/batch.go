@@ -13,8 +13,8 @@ import (
 // slotsPerBatch limits the slots of a batch, because slots take memory even without content.
 const slotsPerBatch = 256
 
-// batch is a set of changed slots with about store.BatchBytes of content, which are compressed and appended together. The batches
-// of an assembly have no slot in common, and are stored in parallel.
+// batch is a set of changed slots with about store.BatchBytes of content, which are compressed and
+// appended together. The batches of an assembly have no slot in common, and are stored in parallel.
 type batch struct {
 	slots   []pendingSlot
 	blocks  []storepack.Block // of all slots, in order; the assembly owns their content
@@ -69,6 +69,7 @@ func (p *batch) store(to *storepack.Store, number uint64) {
 			w.position, rest = p.builder.Add(w.slot, rest[:w.changed]), rest[w.changed:]
 		}
 	}
+
 	if !p.builder.Empty() {
 		p.refs, p.appended, p.err = to.Append(&p.builder)
 	}

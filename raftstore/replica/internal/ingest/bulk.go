@@ -11,16 +11,18 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// addBulk adds the slots of the bulk pack b to the point. It decompresses nothing: the pack store has compared the content with
-// the leaves, and the state hash covers the leaves.
+// addBulk adds the slots of the bulk pack b to the point. It decompresses nothing: the pack store
+// has compared the content with the leaves, and the state hash covers the leaves.
 func (a *assembly) addBulk(id pack.ID, b []byte) error {
 	if a.lane == group.Small {
 		return errLarge
 	}
+
 	k, err := storepack.ParseBulk(b)
 	if err != nil {
 		return fmt.Errorf("pack %s %w: %w", id, ErrUndecodable, err)
 	}
+
 	v, err := a.volumeOfBulk(k)
 	if err != nil {
 		return err
@@ -34,19 +36,23 @@ func (a *assembly) addBulk(id pack.ID, b []byte) error {
 	if err := a.beginFast(); err != nil {
 		return err
 	}
+
 	refs, err := a.storeBulk(id, k, storepack.Owner{Volume: v.number, Point: a.e.Number})
 	if err != nil {
 		return err
 	}
+
 	for i := range k.Frames {
 		if err := a.indexBulk(v, &k.Frames[i], refs[i]); err != nil {
 			return err
 		}
 	}
+
 	return a.flush()
 }
 
-// volumeOfBulk returns the volume of a bulk pack, after checking that the pack's slots lie within it.
+// volumeOfBulk returns the volume of a bulk pack, after checking that the pack's slots lie within
+// it.
 func (a *assembly) volumeOfBulk(k *storepack.Bulk) (*newVolume, error) {
 	i := slices.IndexFunc(a.order, func(v *newVolume) bool { return pack.BulkVolumeOf(v.id) == k.Volume })
 	if i < 0 {
@@ -59,8 +65,9 @@ func (a *assembly) volumeOfBulk(k *storepack.Bulk) (*newVolume, error) {
 	return v, nil
 }
 
-// storeBulk makes the frames of a bulk pack part of the store, and returns their locations. It links the pack's file if it can. It
-// copies the frames if they must be encrypted, if the pack is in the landing log, or if the file system refuses the link.
+// storeBulk makes the frames of a bulk pack part of the store, and returns their locations. It
+// links the pack's file if it can. It copies the frames if they must be encrypted, if the pack is
+// in the landing log, or if the file system refuses the link.
 func (a *assembly) storeBulk(id pack.ID, k *storepack.Bulk, o storepack.Owner) ([]storepack.Ref, error) {
 	if a.encrypter != nil {
 		return a.copyBulk(k, o)
@@ -68,16 +75,19 @@ func (a *assembly) storeBulk(id pack.ID, k *storepack.Bulk, o storepack.Owner) (
 	if err := a.s.Index.AllowLinked(); err != nil {
 		return nil, err
 	}
+
 	linked, err := a.s.PackStore.Link(k, o, func(path string) error { return a.opt.Packs.Link(id, path) })
 	if err != nil {
 		a.s.Opt.Logger.Debug("replica: copying a bulk pack that cannot be linked", "pack", id, "err", err)
 		return a.copyBulk(k, o)
 	}
+
 	a.linked = true
 	refs := make([]storepack.Ref, len(k.Frames))
 	for i := range refs {
 		refs[i] = storepack.Ref{Pack: linked.Pack(), At: k.Frames[i].At, Len: k.Frames[i].Len}
 	}
+
 	return refs, a.keep(linked)
 }
 
@@ -85,7 +95,9 @@ func (a *assembly) storeBulk(id pack.ID, k *storepack.Bulk, o storepack.Owner) (
 func (a *assembly) copyBulk(k *storepack.Bulk, o storepack.Owner) (all []storepack.Ref, err error) {
 	p := batchPool.Get().(*batch)
 	defer p.recycle()
+
 	p.builder.Encrypter, p.builder.Bulk = a.encrypter, true
+
 	for i := range k.Frames {
 		if p.builder.AddBulk(&k.Frames[i], o); p.builder.Len() < store.BatchBytes && i < len(k.Frames)-1 {
 			continue
@@ -99,6 +111,7 @@ func (a *assembly) copyBulk(k *storepack.Bulk, o storepack.Owner) (all []storepa
 		}
 		all = append(all, refs...)
 	}
+
 	return all, nil
 }
 
@@ -116,12 +129,14 @@ func (a *assembly) indexBulk(v *newVolume, f *storepack.BulkFrame, ref storepack
 	if err := a.lookUp(&w); err != nil {
 		return err
 	}
+
 	for i, k := range f.Blocks {
 		block := f.Slot*index.SlotBlocks + uint64(i)
 		v.state = v.state.Replace(v.id, block, w.now[i].Leaf, k.Leaf)
 		a.notePoison(v, block, w.now[i].Leaf, k.Leaf, nil) // a gateway sends no poison in bulk packs, but they can overwrite some
 		w.now[i] = index.Block{Leaf: k.Leaf, Class: k.Class, Loc: index.Loc{Ref: ref, Block: uint8(i)}}
 	}
+
 	v.touched.add(int64(f.Slot)*index.SlotBytes, index.SlotBytes)
 	a.intake.RecordWritten(index.SlotBlocks, int64(ref.Len))
 	a.s.Written.Add(int64(ref.Len))

@@ -12,9 +12,9 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// catchUp copies a point from a peer when the next point cannot be decoded for the given reason. It chooses the oldest queued
-// point that is retained and that a peer stores. Earlier points are given up only after the copy has succeeded, so that a node
-// without peers can still be repaired.
+// catchUp copies a point from a peer when the next point cannot be decoded for the given reason. It
+// chooses the oldest queued point that is retained and that a peer stores. Earlier points are given
+// up only after the copy has succeeded, so that a node without peers can still be repaired.
 func (in *ingester) catchUp(ctx context.Context, g *group.Group, t *turn, newest *store.Point, reason error) (*store.Point, error) {
 	wanted := g.Pending()
 	i, err := in.firstStored(ctx, wanted)
@@ -24,10 +24,12 @@ func (in *ingester) catchUp(ctx context.Context, g *group.Group, t *turn, newest
 	if err != nil {
 		return nil, err
 	}
+
 	e, err := wanted[i].WithCommit()
 	if err != nil {
 		return nil, err
 	}
+
 	g.MarkCopying(e.Number)
 	in.s.Opt.Logger.Info("replica: copying a point from a peer", "point", e.Commit.Point(), "because", reason)
 	p, err := in.copyPoint(ctx, g, t, e, newest, errors.Is(reason, ErrUndecodable))
@@ -53,11 +55,13 @@ func (in *ingester) firstStored(ctx context.Context, entries []group.Entry) (int
 			oldest = err
 		}
 	}
+
 	return 0, errors.Join(errors.New("none of the pending points can be copied"), oldest)
 }
 
-// locators holds the open locator of each group that is being copied from a peer. The mutex guards only the map. A locator is used
-// with its group's work lock held, or after the workers have stopped.
+// locators holds the open locator of each group that is being copied from a peer. The mutex guards
+// only the map. A locator is used with its group's work lock held, or after the workers have
+// stopped.
 type locators struct {
 	mu      sync.Mutex
 	byGroup map[*group.Group]*cloud.Locator
@@ -95,8 +99,9 @@ func (b *locators) closeIfLost(g *group.Group) {
 	}
 }
 
-// locatorOf returns the group's locator, and opens one if this node has no point of the group yet. It returns nil if there is
-// none, in which case all content is fetched from the peer. The caller holds the group's work lock.
+// locatorOf returns the group's locator, and opens one if this node has no point of the group yet.
+// It returns nil if there is none, in which case all content is fetched from the peer. The caller
+// holds the group's work lock.
 func (in *ingester) locatorOf(ctx context.Context, g *group.Group, newest *store.Point) (*cloud.Locator, error) {
 	if book := in.locators.get(g); book != nil || in.bucket == nil || newest != nil {
 		return book, nil
@@ -108,13 +113,14 @@ func (in *ingester) locatorOf(ctx context.Context, g *group.Group, newest *store
 	return book, err
 }
 
-// referenceBucket references the differing blocks of a run that are in the bucket, so that they need not be fetched from the
-// peer. It returns which blocks it found.
+// referenceBucket references the differing blocks of a run that are in the bucket, so that they
+// need not be fetched from the peer. It returns which blocks it found.
 func (a *assembly) referenceBucket(v *newVolume, first uint64, theirs, mine []leaf.Leaf) ([]bool, error) {
 	found := make([]bool, len(theirs))
 	if a.locator == nil {
 		return found, nil
 	}
+
 	for i := 0; i < len(theirs); {
 		slot := (first + uint64(i)) / index.SlotBlocks
 		n := min(len(theirs)-i, int((slot+1)*index.SlotBlocks-first-uint64(i)))
@@ -125,6 +131,7 @@ func (a *assembly) referenceBucket(v *newVolume, first uint64, theirs, mine []le
 				want[(first+uint64(k))%index.SlotBlocks], any = theirs[k], any || theirs[k] != 0
 			}
 		}
+
 		if any {
 			have, err := a.locator.Find(v.id, slot, a.e.Number, &want)
 			if err != nil {
@@ -137,8 +144,10 @@ func (a *assembly) referenceBucket(v *newVolume, first uint64, theirs, mine []le
 				}
 			}
 		}
+
 		i += n
 	}
+
 	return found, a.flushIfFull()
 }
 

@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// ClassLister is a Peer that can list the classes of a point's blocks, as point.Reader.Content does.
+// ClassLister is a Peer that can list the classes of a point's blocks, as point.Reader.Content
+// does.
 type ClassLister interface {
 	Content(ctx context.Context, p ident.Point, v ident.VolumeID, off, n int64) (store.Explanation, error)
 }
@@ -18,8 +19,8 @@ type ClassLister interface {
 // classList holds the classes of a range at the peer, in address order.
 type classList []store.Change
 
-// peerClasses returns the classes of count blocks that start at first. Classes only order the work on standby disks, so the copy
-// continues without those that no peer lists.
+// peerClasses returns the classes of count blocks that start at first. Classes only order the work
+// on standby disks, so the copy continues without those that no peer lists.
 func (c *comparison) peerClasses(ctx context.Context, first uint64, count int) classList {
 	peer, ok := c.peer.(ClassLister)
 	if !ok {
@@ -43,7 +44,8 @@ func (l classList) at(off int64) classify.Class {
 	return min(l[i].Class, classify.LargeData)
 }
 
-// run returns the class of the block at off, and the length of the run of that class within the next n bytes.
+// run returns the class of the block at off, and the length of the run of that class within the
+// next n bytes.
 func (l classList) run(off, n int64) (classify.Class, int64) {
 	class, length := l.at(off), int64(leaf.BlockSize)
 	for length < n && l.at(off+length) == class {

@@ -17,8 +17,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// A copy sends several requests to the peer at once, and fetches unneeded leaves where that saves a request. Otherwise each
-// scattered block would cost two round trips.
+// A copy sends several requests to the peer at once, and fetches unneeded leaves where that saves a
+// request. Otherwise each scattered block would cost two round trips.
 const (
 	CopyCalls  = 32      // concurrent requests
 	copyLeaves = 1 << 16 // leaves requested at once, covering 256 MiB of a volume
@@ -34,7 +34,8 @@ type copyTarget interface {
 	putLost(v *newVolume, i uint64, k storepack.BlockHead) error
 }
 
-// comparison fetches the blocks of a volume that differ from a peer's. It compares the ranges that may differ in address order.
+// comparison fetches the blocks of a volume that differ from a peer's. It compares the ranges that
+// may differ in address order.
 type comparison struct {
 	to    copyTarget
 	v     *newVolume
@@ -80,16 +81,19 @@ func (c *comparison) compare(ctx context.Context, first, end uint64) error {
 		if last < 0 || first > p.calls[last].first+uint64(p.calls[last].count)+copyBridge {
 			p.calls, last = append(p.calls, call{first: first}), last+1
 		}
+
 		k := &p.calls[last]
 		from := k.first + uint64(k.count)
 		first = min(end, max(first, from)+uint64(copyLeaves-p.blocks))
 		k.count, p.blocks = k.count+int(first-from), p.blocks+int(first-from)
+
 		if p.blocks >= copyLeaves || len(p.calls) == CopyCalls {
 			if err := c.compareRanges(ctx); err != nil {
 				return err
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -111,42 +115,56 @@ func (c *comparison) compareRanges(ctx context.Context) error {
 		}
 		return err
 	})
+
 	for i := 0; i < len(calls) && err == nil; i++ {
 		err = c.differing(ctx, calls[i].first, calls[i].leaves, calls[i].classes)
 	}
+
 	return err
 }
 
-// differing queues reads for the runs of blocks whose leaves differ from this node's. Zero blocks are skipped, because add has
-// handled them.
+// differing queues reads for the runs of blocks whose leaves differ from this node's. Zero blocks
+// are skipped, because add has handled them.
 func (c *comparison) differing(ctx context.Context, first uint64, theirs []leaf.Leaf, classes classList) error {
 	mine, err := c.localLeaves(first, len(theirs))
 	if err != nil {
 		return err
 	}
+
 	there, err := c.to.referenceBucket(c.v, first, theirs, mine)
 	if err != nil {
 		return err
 	}
+
 	done := func(i int) bool { return theirs[i] == mine[i] || theirs[i] == 0 || there[i] }
 	for i := 0; i < len(theirs); {
 		if done(i) {
 			i++
 			continue
 		}
+
 		n := 1
 		for i+n < len(theirs) && !done(i+n) && n < copyBlocks {
 			n++
 		}
+
 		p := &c.runs
-		p.calls, p.blocks = append(p.calls, call{first: first + uint64(i), count: n, leaves: theirs[i : i+n], classes: classes}), p.blocks+n
+		p.calls, p.blocks = append(p.calls, call{
+			first:   first + uint64(i),
+			count:   n,
+			leaves:  theirs[i : i+n],
+			classes: classes,
+		}), p.blocks+n
+
 		if p.blocks >= copyFlight || len(p.calls) == CopyCalls {
 			if err := c.readRuns(ctx); err != nil {
 				return err
 			}
 		}
+
 		i += n
 	}
+
 	return nil
 }
 
@@ -156,6 +174,7 @@ func (c *comparison) localLeaves(first uint64, n int) ([]leaf.Leaf, error) {
 	if v.old == nil {
 		return out, nil
 	}
+
 	have := store.BlockCount(v.oldSize)
 	if v.size != v.oldSize && v.oldSize%leaf.BlockSize != 0 {
 		have-- // the leaf of the short last block no longer covers the same bytes
@@ -163,11 +182,13 @@ func (c *comparison) localLeaves(first uint64, n int) ([]leaf.Leaf, error) {
 	if first >= have {
 		return out, nil
 	}
+
 	known := make([]index.Block, min(uint64(n), have-first))
 	err := v.old.Blocks(first, known)
 	for i := range known {
 		out[i] = known[i].Leaf
 	}
+
 	return out, err
 }
 
@@ -209,12 +230,14 @@ func (c *comparison) read(ctx context.Context, k *call) error {
 	if int64(len(b)) != n {
 		return fmt.Errorf("%w: %d bytes at %d, asked for %d", target.ErrOutOfRange, len(b), off, n)
 	}
+
 	for i, want := range k.leaves {
 		at := i * leaf.BlockSize
 		if got := leaf.Of(b[at:min(at+leaf.BlockSize, len(b))]); got != want {
 			return store.ReadError(off+int64(at), leaf.BlockSize, fmt.Errorf("peer sent leaf %016x, announced %016x", uint64(got), uint64(want)))
 		}
 	}
+
 	k.content = b
 	return nil
 }

@@ -20,20 +20,24 @@ const (
 	copyHole  = 1 << 40 // the upper limit, reached after ranges without data
 )
 
-// copyPoint ingests a point by comparing the peer's copy with this node's newest point, and fetching only the blocks whose leaves
-// differ. The points in between are never stored here. If sound is set, the newest point is trusted, and only the ranges that the
-// peer lists as changed since then are compared.
+// copyPoint ingests a point by comparing the peer's copy with this node's newest point, and
+// fetching only the blocks whose leaves differ. The points in between are never stored here. If
+// sound is set, the newest point is trusted, and only the ranges that the peer lists as changed
+// since then are compared.
 func (in *ingester) copyPoint(ctx context.Context, g *group.Group, t *turn, e group.Entry, newest *store.Point, sound bool) (*store.Point, error) {
 	book, err := in.locatorOf(ctx, g, newest)
 	if err != nil {
 		return nil, err
 	}
 	defer book.Release()
+
 	a, err := in.newAssembly(t.lane, e, e.Commit.Point(), usableBase(newest, e.Commit), newest)
 	if err != nil {
 		return nil, err
 	}
+
 	a.locator = book
+
 	for _, v := range a.order {
 		c := &comparison{to: a, v: v, peer: in.opt.Peer, point: a.point, log: in.s.Opt.Logger}
 		if sound && v.old != nil {
@@ -44,6 +48,7 @@ func (in *ingester) copyPoint(ctx context.Context, g *group.Group, t *turn, e gr
 			break
 		}
 	}
+
 	if err == nil {
 		err = a.write()
 	}
@@ -56,8 +61,8 @@ func (in *ingester) copyPoint(ctx context.Context, g *group.Group, t *turn, e gr
 	return a.commit(t)
 }
 
-// usableBase returns the older point, or nil if a volume is smaller at c. That happens after a revert to a time before the
-// volume grew, and the older point then cannot serve as a base.
+// usableBase returns the older point, or nil if a volume is smaller at c. That happens after a
+// revert to a time before the volume grew, and the older point then cannot serve as a base.
 func usableBase(older *store.Point, c *chain.Commit) *store.Point {
 	if older == nil || slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool {
 		was := older.Find(v.Volume)
@@ -83,8 +88,8 @@ func (c *comparison) run(ctx context.Context) (err error) {
 	return c.flush(ctx)
 }
 
-// changes compares the ranges that the peer lists as changed, and returns the offset up to which it got a list. The peer cannot
-// give one if it no longer has this node's newest point.
+// changes compares the ranges that the peer lists as changed, and returns the offset up to which it
+// got a list. The peer cannot give one if it no longer has this node's newest point.
 func (c *comparison) changes(ctx context.Context, peer ChangeLister) (int64, error) {
 	off := int64(0)
 	for step := c.v.size; off < c.v.size; {
@@ -94,6 +99,7 @@ func (c *comparison) changes(ctx context.Context, peer ChangeLister) (int64, err
 			c.log.Info("replica: no peer lists the changes of a point; all of it is compared", "point", c.point, "err", err)
 			break
 		}
+
 		at := off
 		for _, ch := range x.Changes {
 			if ch.Off < at || ch.Len <= 0 || ch.Len > end-ch.Off {
@@ -104,16 +110,19 @@ func (c *comparison) changes(ctx context.Context, peer ChangeLister) (int64, err
 			}
 			at = ch.Off + ch.Len
 		}
+
 		if x.Omitted == 0 {
 			at = x.End
 		}
 		if at <= off || at > end {
 			return 0, fmt.Errorf("%w: changes end at %d, asked for from %d up to %d", target.ErrOutOfRange, at, off, end)
 		}
-		// The peer examines the whole range even when it omits results, so keep the next range close to the size that fitted this
-		// answer.
+
+		// The peer examines the whole range even when it omits results, so keep the next range
+		// close to the size that fitted this answer.
 		off, step = at, 2*(at-off)
 	}
+
 	return off, nil
 }
 
@@ -125,6 +134,7 @@ func (c *comparison) content(ctx context.Context, off int64) error {
 		if err != nil {
 			return err
 		}
+
 		for _, x := range extents {
 			if x.Off != off || x.Len <= 0 || x.Len > end-off {
 				return fmt.Errorf("%w: extent %d+%d, expected from %d up to %d", target.ErrOutOfRange, x.Off, x.Len, off, end)
@@ -134,6 +144,7 @@ func (c *comparison) content(ctx context.Context, off int64) error {
 			}
 			off += x.Len
 		}
+
 		if off != end {
 			return fmt.Errorf("%w: extents end at %d, not %d", target.ErrOutOfRange, off, end)
 		}
@@ -141,10 +152,12 @@ func (c *comparison) content(ctx context.Context, off int64) error {
 			step = copyRange
 		}
 	}
+
 	return nil
 }
 
-// add handles the next range that may differ. zero means that the range is known to be all zero at the peer.
+// add handles the next range that may differ. zero means that the range is known to be all zero at
+// the peer.
 func (c *comparison) add(ctx context.Context, off, n int64, zero bool) error {
 	if zero {
 		return c.to.emit(codec.Chunk{Volume: c.v.id, Off: off, Len: n, Zero: true})

@@ -1,29 +1,32 @@
 // Package ingest stores committed points.
 //
-// A worker fetches the wire packs of a point, decodes them against the base point, and writes the changed blocks to store packs
-// and their locations to the index. It computes the state hash of every volume from the stored bytes, and compares it with the
-// commit. Only then does the point become visible. After a crash, the previous point is intact and the commit is ingested again.
-// Bulk packs are not decoded: their frames become part of the store as they are, and the state hash is computed from their leaves.
+// A worker fetches the wire packs of a point, decodes them against the base point, and writes the
+// changed blocks to store packs and their locations to the index. It computes the state hash of
+// every volume from the stored bytes, and compares it with the commit. Only then does the point
+// become visible. After a crash, the previous point is intact and the commit is ingested again.
+// Bulk packs are not decoded: their frames become part of the store as they are, and the state hash
+// is computed from their leaves.
 //
-// If a point cannot be decoded, it is copied from another replica. If it is no longer retained, or no replica stores it, a later
-// point is copied instead. If no replica can help, the group is stuck until its gateway sends a resync commit, which is applied
-// to the newest stored point.
+// If a point cannot be decoded, it is copied from another replica. If it is no longer retained, or
+// no replica stores it, a later point is copied instead. If no replica can help, the group is stuck
+// until its gateway sends a resync commit, which is applied to the newest stored point.
 //
 // # A node catches up in order
 //
-// If a node has fallen behind and the wire packs are gone, it asks a peer which blocks changed from one retained recovery point
-// to the next, and reads those blocks. It copies the oldest point first, because an index entry applies to all later points until
-// the next entry.
+// If a node has fallen behind and the wire packs are gone, it asks a peer which blocks changed from
+// one retained recovery point to the next, and reads those blocks. It copies the oldest point
+// first, because an index entry applies to all later points until the next entry.
 //
-// The node skips a retained point only if all other replicas have answered that they do not have it, and at least one of them has
-// a later point.
+// The node skips a retained point only if all other replicas have answered that they do not have
+// it, and at least one of them has a later point.
 //
-// Limits: The node's standby disks advance only as far as the node has caught up. Blocks copied from a peer get the class
-// LargeData if the peer does not list their classes.
+// Limits: The node's standby disks advance only as far as the node has caught up. Blocks copied
+// from a peer get the class LargeData if the peer does not list their classes.
 //
 // # Earlier points are assembled
 //
-// The Backfiller adds a point between two stored ones: a point of the journal that a user has selected, or a retained point that the
-// node lacks. It replays the journal into an overlay on the nearest earlier point, or else copies the differences from a peer into
-// it. It checks the overlay's state hashes, and only then stores its blocks under the point's original number.
+// The Backfiller adds a point between two stored ones: a point of the journal that a user has
+// selected, or a retained point that the node lacks. It replays the journal into an overlay on the
+// nearest earlier point, or else copies the differences from a peer into it. It checks the
+// overlay's state hashes, and only then stores its blocks under the point's original number.
 package ingest

@@ -22,8 +22,9 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// ingester stores points by decoding their wire packs or, failing that, by copying them from a peer. It is called with the
-// group's work lock held. The state of a single point is in its assembly.
+// ingester stores points by decoding their wire packs or, failing that, by copying them from a
+// peer. It is called with the group's work lock held. The state of a single point is in its
+// assembly.
 type ingester struct {
 	s        *store.Store
 	opt      *Options
@@ -39,32 +40,37 @@ const (
 	SmallChangeBytes = 4 << 20
 )
 
-// A point is stored fast if its wire packs or scattered blocks reach fastWireBytes, or lagWireBytes while its group lags.
-// Full compression is half of a node's work, so these points get light compression, and the compactor
-// recompresses them if space becomes short.
+// A point is stored fast if its wire packs or scattered blocks reach fastWireBytes, or lagWireBytes
+// while its group lags. Full compression is half of a node's work, so these points get light
+// compression, and the compactor recompresses them if space becomes short.
 const (
 	lagWireBytes  = 4 << 20
 	fastWireBytes = 16 << 20
 )
 
-// errLarge aborts a point in the small lane. Nothing of the point is kept, and the large lane starts over.
+// errLarge aborts a point in the small lane. Nothing of the point is kept, and the large lane
+// starts over.
 var errLarge = errors.New("the point is large")
 
 var packBuffers = sync.Pool{New: func() any { return new([pack.MaxBytes]byte) }}
 
-// ErrUndecodable means that a point cannot be decoded, because its base point or its wire packs are no longer available.
+// ErrUndecodable means that a point cannot be decoded, because its base point or its wire packs are
+// no longer available.
 var ErrUndecodable = errors.New("can no longer be decoded on this node")
 
-// ingest stores the point of e, or else a later one, on top of the group's newest point. It returns nil, nil if the point is
-// already stored. It gives up the turn t once the point is written and only waits for the sync.
+// ingest stores the point of e, or else a later one, on top of the group's newest point. It returns
+// nil, nil if the point is already stored. It gives up the turn t once the point is written and
+// only waits for the sync.
 func (in *ingester) ingest(ctx context.Context, g *group.Group, t *turn, e group.Entry, newest *store.Point) (*store.Point, error) {
 	if newest != nil && e.Number <= newest.Number {
 		return nil, nil
 	}
+
 	e, err := e.WithCommit()
 	if err != nil {
 		return nil, err
 	}
+
 	p, err := in.decode(ctx, g, t, e, newest)
 	if in.s.NoteDamage(err); err == nil || ctx.Err() != nil || !Repairable(err) {
 		return p, err
@@ -72,6 +78,7 @@ func (in *ingester) ingest(ctx context.Context, g *group.Group, t *turn, e group
 	if t.lane == group.Small {
 		return nil, errLarge // the size of a copy is not known in advance
 	}
+
 	if in.opt.Peer != nil {
 		p, copyErr := in.catchUp(ctx, g, t, newest, err)
 		if copyErr == nil {
@@ -79,6 +86,7 @@ func (in *ingester) ingest(ctx context.Context, g *group.Group, t *turn, e group
 		}
 		err = errors.Join(err, copyErr)
 	}
+
 	return in.resync(ctx, g, t, newest, err)
 }
 
@@ -102,6 +110,7 @@ func (in *ingester) baseOf(c *chain.Commit, newest *store.Point) (*store.Point, 
 	if newest != nil && newest.Point.Point == c.Previous {
 		return newest, nil
 	}
+
 	p, err := in.s.Index.Points.Lookup(c.Previous)
 	if errors.Is(err, index.ErrNoPoint) {
 		return nil, fmt.Errorf("point %v %w: it builds on %v, which is not here", c.Point(), ErrUndecodable, c.Previous)
@@ -118,14 +127,17 @@ func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group
 	if err != nil {
 		return nil, err
 	}
+
 	p, wire := e.Commit.Point(), int64(0)
 	for _, ref := range e.Commit.Packs {
 		wire += int64(ref.Size)
 	}
+
 	estimate := workOf(e.Commit)
 	if estimate.changed > SmallChangeBytes && t.lane == group.Small {
 		return nil, errLarge
 	}
+
 	var buf []byte
 	if wire > smallWireBytes {
 		if t.lane == group.Small {
@@ -135,30 +147,35 @@ func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group
 		defer packBuffers.Put(pooled)
 		buf = pooled[:]
 	}
+
 	a, err := in.newAssembly(t.lane, e, p, base, newest)
 	if err != nil {
 		return nil, err
 	}
+
 	a.announced = estimate.blocks
 	work := max(wire, estimate.scattered)
 	a.fast = work >= cmp.Or(in.opt.FastWireBytes, fastWireBytes) || work >= lagWireBytes && g.Lagging()
 	a.outOfSpace = g.OutOfSpace()
+
 	kept := in.journal.Collect(e)
 	if err := in.decodePacks(ctx, a, buf, kept); err != nil {
 		kept.Discard()
 		return nil, errors.Join(err, a.abort())
 	}
+
 	stored, err := a.commit(t)
 	if err != nil {
 		kept.Discard()
 		return nil, err
 	}
+
 	in.journal.Append(g, e, base, kept)
 	return stored, nil
 }
 
-// decodePacks writes the changes of a commit's packs to the assembly, and verifies the result. It reads the packs into buf, and adds them
-// to kept.
+// decodePacks writes the changes of a commit's packs to the assembly, and verifies the result. It
+// reads the packs into buf, and adds them to kept.
 func (in *ingester) decodePacks(ctx context.Context, a *assembly, buf []byte, kept *journal.Packs) error {
 	c := a.e.Commit
 	left := c.Packs
@@ -170,6 +187,7 @@ func (in *ingester) decodePacks(ctx context.Context, a *assembly, buf []byte, ke
 			if err != nil {
 				return nil, err
 			}
+
 			kept.Add(b)
 			if !pack.IsBulk(b) {
 				return b, nil
@@ -178,18 +196,28 @@ func (in *ingester) decodePacks(ctx context.Context, a *assembly, buf []byte, ke
 				return nil, err
 			}
 		}
+
 		return nil, io.EOF
 	}
-	if err := in.opt.Decode(ctx, read, codec.Target{Old: a.old, Size: a.size, Volumes: c.VolumeIDs(), Emit: a.emit, Parallel: a.pool}); err != nil {
+
+	if err := in.opt.Decode(ctx, read, codec.Target{
+		Old:      a.old,
+		Size:     a.size,
+		Volumes:  c.VolumeIDs(),
+		Emit:     a.emit,
+		Parallel: a.pool,
+	}); err != nil {
 		return err
 	}
+
 	if err := a.write(); err != nil {
 		return err
 	}
 	return a.verify()
 }
 
-// wirePack reads a wire pack from the local store, or fetches it and stores it there. The result may use buf.
+// wirePack reads a wire pack from the local store, or fetches it and stores it there. The result
+// may use buf.
 func (in *ingester) wirePack(ctx context.Context, buf []byte, g ident.GroupID, id pack.ID) ([]byte, error) {
 	b, err := in.opt.Packs.Read(buf, id)
 	if err == nil {
@@ -201,6 +229,7 @@ func (in *ingester) wirePack(ctx context.Context, buf []byte, g ident.GroupID, i
 	if in.opt.Fetch == nil {
 		return nil, fmt.Errorf("wire pack %w: %w", ErrUndecodable, err)
 	}
+
 	b, fetchErr := in.opt.Fetch(ctx, g, id)
 	if errors.Is(fetchErr, packs.ErrNotFound) {
 		return nil, fmt.Errorf("wire pack %w: %w", ErrUndecodable, fetchErr)

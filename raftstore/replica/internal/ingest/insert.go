@@ -17,16 +17,19 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// An inserter syncs its frames and takes the group's work lock once for this many slots, or this much content.
+// An inserter syncs its frames and takes the group's work lock once for this many slots, or this
+// much content.
 const (
 	insertSlots = 2048
 	insertBytes = 16 * store.BatchBytes
 )
 
-// inserter stores the content of an overlay as a point between two stored ones. It is not safe for concurrent use.
+// inserter stores the content of an overlay as a point between two stored ones. It is not safe for
+// concurrent use.
 //
-// It stores every block that the overlay has changed, even one that has its earlier content again. A rebuild of the index applies the
-// frames of deleted points too, as far as they still exist, and the point's own frames must override those.
+// It stores every block that the overlay has changed, even one that has its earlier content again.
+// A rebuild of the index applies the frames of deleted points too, as far as they still exist, and
+// the point's own frames must override those.
 type inserter struct {
 	s       *store.Store
 	g       *group.Group
@@ -39,32 +42,42 @@ type inserter struct {
 	encrypter *keys.Encrypter
 }
 
-// run inserts the point between before, which is the overlay's base, and next. After an error, the point may be in the index as being
-// forgotten.
+// run inserts the point between before, which is the overlay's base, and next. After an error, the
+// point may be in the index as being forgotten.
 func (n *inserter) run(ctx context.Context, before, next *index.Point) (err error) {
 	if n.encrypter, err = n.s.Opt.Keys.Encrypter(ctx, n.g.ID()); err != nil {
 		return err
 	}
+
 	n.g.Exclusive(func() { n.insertion, err = n.s.Index.BeginInsert(n.point, before, next) })
 	if err != nil {
 		return err
 	}
+
 	volumes := make([]*insertedVolume, len(n.point.Volumes))
 	var total int64
 	for i := range volumes {
 		v := &n.point.Volumes[i]
-		volumes[i] = &insertedVolume{inserter: n, volume: v, content: n.overlay.volumes[v.ID], want: n.commit.Volumes[i].State}
+		volumes[i] = &insertedVolume{
+			inserter: n,
+			volume:   v,
+			content:  n.overlay.volumes[v.ID],
+			want:     n.commit.Volumes[i].State,
+		}
 		if err := volumes[i].findSlots(); err != nil {
 			return err
 		}
 		total += int64(volumes[i].slots.GetCardinality()) * index.SlotBytes
 	}
-	// Frames with wrong content would mislead a rebuild of the later points too, so nothing is stored before all volumes are verified.
+
+	// Frames with wrong content would mislead a rebuild of the later points too, so nothing is
+	// stored before all volumes are verified.
 	for _, v := range volumes {
 		if err := v.walk(ctx, func(*slotContent) error { return nil }); err != nil {
 			return err
 		}
 	}
+
 	var done int64
 	for _, v := range volumes {
 		err := v.store(ctx, func() {
@@ -75,15 +88,18 @@ func (n *inserter) run(ctx context.Context, before, next *index.Point) (err erro
 			return err
 		}
 	}
+
 	return n.finish()
 }
 
 // finish stores the point's record, and makes the point visible.
 func (n *inserter) finish() (err error) {
-	// At a start, a pack that the index does not know must not hold both content and the record of an earlier point.
+	// At a start, a pack that the index does not know must not hold both content and the record of
+	// an earlier point.
 	if err := n.s.Index.Sync(); err != nil {
 		return err
 	}
+
 	record := storepack.Builder{Encrypter: n.encrypter}
 	record.Record(index.EncodePoint(n.point))
 	_, batch, err := n.s.PackStore.Append(&record)
@@ -91,14 +107,17 @@ func (n *inserter) finish() (err error) {
 		return err
 	}
 	defer batch.Release()
+
 	if err := cmp.Or(batch.Sync(), n.s.Index.Packs.Register(batch.Pack())); err != nil {
 		return err
 	}
+
 	n.g.Exclusive(func() {
 		if err = n.insertion.Commit(); err == nil {
 			err = n.s.Poisoned.Search(n.g.ID())
 		}
 	})
+
 	return err
 }
 
@@ -127,28 +146,34 @@ func (v *insertedVolume) inBase() *index.Volume {
 	return v.overlay.base.Find(v.volume.ID)
 }
 
-// findSlots sets v.slots. Of a zeroed range, it includes only the slots that had content, so that a large discard is cheap.
+// findSlots sets v.slots. Of a zeroed range, it includes only the slots that had content, so that a
+// large discard is cheap.
 func (v *insertedVolume) findSlots() (err error) {
 	r, err := v.s.Index.NewReader()
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
+
 	if v.slots, err = v.insertion.Required(r, v.volume); err != nil {
 		return err
 	}
+
 	for it := v.content.stored.Iterator(); it.HasNext(); {
 		v.slots.Add(it.Next() / index.SlotBlocks)
 	}
+
 	old := v.inBase()
 	if old == nil {
 		return nil
 	}
+
 	if !v.insertion.Continues(v.volume) {
 		all, err := r.Slots(old.Number, v.overlay.base.Number)
 		v.slots.Or(all)
 		return err
 	}
+
 	var s index.Slot
 	for zero := v.content.zero.Iterator(); zero.HasNext(); {
 		slot, ok, err := r.Next(old.Number, zero.PeekNext()/index.SlotBlocks, v.overlay.base.Number, &s)
@@ -162,6 +187,7 @@ func (v *insertedVolume) findSlots() (err error) {
 		}
 		zero.AdvanceIfNeeded((slot + 1) * index.SlotBlocks)
 	}
+
 	return nil
 }
 
@@ -173,12 +199,14 @@ type slotContent struct {
 	blocks  []storepack.Block // those that must be stored; the visitor may keep them
 }
 
-// walk calls visit for each slot that needs an entry. It returns a *MismatchError if the volume does not have its state hash.
+// walk calls visit for each slot that needs an entry. It returns a *MismatchError if the volume
+// does not have its state hash.
 func (v *insertedVolume) walk(ctx context.Context, visit func(*slotContent) error) error {
 	var state leaf.State
 	if v.inBase() != nil {
 		state = v.overlay.base.State(v.volume.ID).State
 	}
+
 	it, some := v.slots.ManyIterator(), make([]uint64, insertSlots)
 	for n := it.NextMany(some); n > 0; n = it.NextMany(some) {
 		r, err := v.s.Index.NewReader()
@@ -192,13 +220,15 @@ func (v *insertedVolume) walk(ctx context.Context, visit func(*slotContent) erro
 			return err
 		}
 	}
+
 	if state != v.want {
 		return &MismatchError{Point: v.point.Point, Volume: v.volume.ID, Got: state, Want: v.want}
 	}
 	return nil
 }
 
-// visitSlot adds the changes of a slot since the base point to state, and calls visit unless the slot has the right entry already.
+// visitSlot adds the changes of a slot since the base point to state, and calls visit unless the
+// slot has the right entry already.
 func (v *insertedVolume) visitSlot(r *index.Reader, slot uint64, state *leaf.State, visit func(*slotContent) error) error {
 	var base, current index.Slot
 	if old := v.inBase(); old != nil {
@@ -206,10 +236,12 @@ func (v *insertedVolume) visitSlot(r *index.Reader, slot uint64, state *leaf.Sta
 			return err
 		}
 	}
+
 	own, err := v.insertion.Current(r, v.volume, slot, &current)
 	if err != nil {
 		return err
 	}
+
 	c := slotContent{slot: slot, r: r}
 	differs := false
 	for i := range base {
@@ -221,14 +253,17 @@ func (v *insertedVolume) visitSlot(r *index.Reader, slot uint64, state *leaf.Sta
 			}
 			c.blocks = append(c.blocks, k)
 		}
+
 		if k.Leaf != base[i].Leaf {
 			*state = state.Replace(v.volume.ID, block, base[i].Leaf, k.Leaf)
 		}
 		if k.Leaf != 0 {
 			c.nonZero |= 1 << i
 		}
+
 		differs = differs || k.Leaf != current[i].Leaf
 	}
+
 	if own && !differs {
 		return nil
 	}
@@ -242,15 +277,18 @@ func (v *insertedVolume) readBlock(block uint64, k *storepack.Block) error {
 		*k = storepack.Block{Index: k.Index}
 		return nil
 	}
+
 	data := make([]byte, min(leaf.BlockSize, v.volume.Size-off))
 	if err := v.content.ReadAt(data, off); err != nil {
 		return err
 	}
+
 	k.Leaf = leaf.Of(data)
 	if k.Leaf == 0 {
 		*k = storepack.Block{Index: k.Index}
 		return nil
 	}
+
 	k.Data = data
 	if v.content.stored.Contains(block) {
 		k.Class = v.content.classOf(block)
@@ -258,10 +296,12 @@ func (v *insertedVolume) readBlock(block uint64, k *storepack.Block) error {
 	return nil
 }
 
-// store writes the frames and the entries of the volume. It calls progress for each slot that it stores.
+// store writes the frames and the entries of the volume. It calls progress for each slot that it
+// stores.
 func (v *insertedVolume) store(ctx context.Context, progress func()) error {
 	v.filling = batchPool.Get().(*batch)
 	defer v.release()
+
 	err := v.walk(ctx, func(c *slotContent) error {
 		progress()
 		return v.add(c)
@@ -284,6 +324,7 @@ func (v *insertedVolume) add(c *slotContent) error {
 			v.poison = append(v.poison, k.Leaf)
 		}
 	}
+
 	if err := v.noteZeroes(c); err != nil {
 		return err
 	}
@@ -299,8 +340,9 @@ func (v *insertedVolume) add(c *slotContent) error {
 	return v.putEntries()
 }
 
-// noteZeroes records for a rebuild which of the slot's blocks are zero again at the next point. If the volume does not continue from the
-// previous point, it may have started empty after the inserted one, and then no frame says so.
+// noteZeroes records for a rebuild which of the slot's blocks are zero again at the next point. If
+// the volume does not continue from the previous point, it may have started empty after the
+// inserted one, and then no frame says so.
 func (v *insertedVolume) noteZeroes(c *slotContent) error {
 	if v.insertion.Continues(v.volume) {
 		return nil
@@ -314,7 +356,8 @@ func (v *insertedVolume) noteZeroes(c *slotContent) error {
 	return err
 }
 
-// appendBatch appends the frames of the batch that is being filled, after the zeroes that make them harmless to later points.
+// appendBatch appends the frames of the batch that is being filled, after the zeroes that make them
+// harmless to later points.
 func (v *insertedVolume) appendBatch() error {
 	if !v.zeroes.Empty() {
 		_, appended, err := v.s.PackStore.Append(&v.zeroes)
@@ -326,16 +369,19 @@ func (v *insertedVolume) appendBatch() error {
 			return err
 		}
 	}
+
 	p := v.filling
 	p.builder.Encrypter = v.encrypter
 	p.builder.Bulk = true
 	p.builder.Hurry = false
+
 	if p.store(v.s.PackStore, v.point.Number); p.err != nil {
 		return p.err
 	}
 	if p.refs != nil {
 		v.appended = append(v.appended, p.appended)
 	}
+
 	blocks := p.blocks
 	for i := range p.slots {
 		w := &p.slots[i]
@@ -347,6 +393,7 @@ func (v *insertedVolume) appendBatch() error {
 		blocks = blocks[w.changed:]
 		v.changes = append(v.changes, change)
 	}
+
 	v.blocks += int64(p.fresh)
 	v.bytes += p.storedBytes()
 	p.recycle()
@@ -359,15 +406,18 @@ func (v *insertedVolume) putEntries() (err error) {
 	if err := storepack.SyncAll(v.appended); err != nil {
 		return err
 	}
+
 	v.g.Exclusive(func() { err = v.insertion.Put(v.volume, v.changes, v.blocks, v.bytes) })
 	if err != nil {
 		return err
 	}
+
 	v.s.Written.Add(v.bytes)
 	for _, b := range v.appended {
 		err = errors.Join(err, v.s.Index.Packs.Register(b.Pack())) // it may have only zeroes
 		b.Release()
 	}
+
 	v.appended, v.changes = nil, nil
 	v.blocks, v.bytes = 0, 0
 	return err

@@ -9,8 +9,9 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// lostBlocks are the blocks of a copied point that no peer can read. They keep their leaves, and become references to a pack that
-// does not exist. The point thus matches its state hash, reads of the blocks fail, and a scrub repairs them if a good copy appears.
+// lostBlocks are the blocks of a copied point that no peer can read. They keep their leaves, and
+// become references to a pack that does not exist. The point thus matches its state hash, reads of
+// the blocks fail, and a scrub repairs them if a good copy appears.
 type lostBlocks struct {
 	frame      storepack.Ref // of the last slot; zero if no block is lost
 	slot       storepack.Address
@@ -22,8 +23,14 @@ func (c *comparison) copyAroundLoss(ctx context.Context, run *call) error {
 	for from := 0; from < run.count; from += CopyCalls {
 		var single pending
 		for i := from; i < min(from+CopyCalls, run.count); i++ {
-			single.calls = append(single.calls, call{first: run.first + uint64(i), count: 1, leaves: run.leaves[i : i+1], classes: run.classes})
+			single.calls = append(single.calls, call{
+				first:   run.first + uint64(i),
+				count:   1,
+				leaves:  run.leaves[i : i+1],
+				classes: run.classes,
+			})
 		}
+
 		calls, err := single.ask(ctx, c.read)
 		for i := 0; i < len(calls) && err == nil; i++ {
 			if k := &calls[i]; k.lost {
@@ -33,10 +40,12 @@ func (c *comparison) copyAroundLoss(ctx context.Context, run *call) error {
 				err = c.emit(k)
 			}
 		}
+
 		if err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -45,10 +54,12 @@ func (a *assembly) putLost(v *newVolume, i uint64, k storepack.BlockHead) error 
 	if l.frame.Pack == 0 {
 		l.frame = storepack.Ref{Pack: a.s.PackStore.NewMissing(), Len: pack.FrameHeadBytes}
 	}
+
 	if at != l.slot {
 		l.slot = at
 		l.frame.At++
 	}
+
 	at.Index = uint8(i % index.SlotBlocks)
 	l.references.Add(at, k, l.frame, at.Index, 0)
 	a.put(v, i, index.Block{Leaf: k.Leaf, Class: k.Class, Loc: index.Loc{Ref: l.frame, Block: at.Index}})

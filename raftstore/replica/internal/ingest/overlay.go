@@ -15,12 +15,14 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// regionBlocks is the number of consecutive blocks of a volume that get their places in the scratch file together.
+// regionBlocks is the number of consecutive blocks of a volume that get their places in the scratch
+// file together.
 const regionBlocks = 1024
 
-// overlay holds the changes that a series of commits makes to a stored point. Reads see the state before the current commit, as its
-// decoder needs. Each block therefore has two places in the scratch file, and a write goes to the one that is not being read. Memory
-// holds only bitmaps. It is not safe for concurrent use.
+// overlay holds the changes that a series of commits makes to a stored point. Reads see the state
+// before the current commit, as its decoder needs. Each block therefore has two places in the
+// scratch file, and a write goes to the one that is not being read. Memory holds only bitmaps. It
+// is not safe for concurrent use.
 type overlay struct {
 	scratch *scratchFile
 	places  int64 // blocks of the scratch file that are allocated
@@ -53,15 +55,18 @@ func newOverlay(s *store.Store, base *store.Point) (*overlay, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	o := &overlay{scratch: scratch, base: base, volumes: map[ident.VolumeID]*overlayVolume{}}
 	if base == nil {
 		return o, nil
 	}
+
 	for i := range base.Volumes {
 		v := &base.Volumes[i]
 		view := s.View(v, base.Number).WithStandby(base.Group, v.ID).ForIngestion().ForManyCalls()
 		o.volumes[v.ID] = &overlayVolume{o: o, base: view, size: v.Size, regions: map[uint64]int64{}}
 	}
+
 	return o, nil
 }
 
@@ -70,24 +75,29 @@ func (o *overlay) close() error { return o.scratch.file.Close() }
 // begin starts a commit.
 func (o *overlay) begin(c *chain.Commit) error {
 	o.next = make(map[ident.VolumeID]*overlayVolume, len(c.Volumes))
+
 	for i := range c.Volumes {
 		id, size := c.Volumes[i].Volume, c.Volumes[i].Size
 		v := o.volumes[id]
 		if v == nil || size < v.size {
 			v = o.emptyVolume(id, size)
 		}
+
 		o.next[id] = v
 		if size > v.size && v.size%leaf.BlockSize != 0 { // the leaf of the short last block now covers more bytes
 			if err := v.patch(v.size, nil, 0, classify.SmallData); err != nil {
 				return err
 			}
 		}
+
 		v.size = size
 	}
+
 	return nil
 }
 
-// emptyVolume returns a volume that does not continue from the base, although the base may have one with its ID.
+// emptyVolume returns a volume that does not continue from the base, although the base may have one
+// with its ID.
 func (o *overlay) emptyVolume(id ident.VolumeID, size int64) *overlayVolume {
 	v := &overlayVolume{o: o, size: size, regions: map[uint64]int64{}}
 	if o.base != nil && o.base.Find(id) != nil {
@@ -118,12 +128,14 @@ func (o *overlay) target(c *chain.Commit) codec.Target {
 		}
 		return nil
 	}
+
 	size := func(id ident.VolumeID) int64 {
 		if v := o.next[id]; v != nil {
 			return v.size
 		}
 		return 0
 	}
+
 	return codec.Target{Old: old, Size: size, Volumes: c.VolumeIDs(), Emit: o.emit}
 }
 
@@ -139,11 +151,13 @@ func (o *overlay) emit(c codec.Chunk) error {
 	if c.Zero {
 		return v.zeroRange(c.Off, c.Off+c.Len, c.Class)
 	}
+
 	off, data := c.Off, c.Data
 	if c.Whole != nil {
 		off -= off % leaf.BlockSize
 		data = c.Whole[:min(int64(len(c.Whole)), v.size-off)]
 	}
+
 	for len(data) > 0 {
 		n := min(len(data), leaf.BlockSize-int(off%leaf.BlockSize))
 		if err := v.patch(off, data[:n], n, c.Class); err != nil {
@@ -152,6 +166,7 @@ func (o *overlay) emit(c codec.Chunk) error {
 		off += int64(n)
 		data = data[n:]
 	}
+
 	return nil
 }
 
@@ -160,7 +175,8 @@ func (o *overlay) referenceBucket(_ *newVolume, _ uint64, theirs, _ []leaf.Leaf)
 	return make([]bool, len(theirs)), nil
 }
 
-// putLost implements copyTarget. A point with lost blocks stays a gap, so that a better copy can fill it later.
+// putLost implements copyTarget. A point with lost blocks stays a gap, so that a better copy can
+// fill it later.
 func (o *overlay) putLost(v *newVolume, i uint64, _ storepack.BlockHead) error {
 	return fmt.Errorf("block %d of volume %s: %w", i, v.id, store.ErrNoGoodCopy)
 }
@@ -179,8 +195,10 @@ func (v *overlayVolume) zeroRange(off, end int64, class classify.Class) error {
 			v.zeroed.AddRange(first, last)
 			v.written.RemoveRange(first, last)
 		}
+
 		off += n
 	}
+
 	return nil
 }
 
@@ -193,17 +211,20 @@ func (v *overlayVolume) patch(off int64, data []byte, n int, class classify.Clas
 			return err
 		}
 	}
+
 	clear(block[at : at+n])
 	copy(block[at:], data)
 	if err := v.o.scratch.write(v.place(i, !v.second.Contains(i)), block); err != nil {
 		return err
 	}
+
 	v.written.Add(i)
 	v.zeroed.Remove(i)
 	if class = min(class, classify.LargeData); !v.classes[class].Contains(i) {
 		v.classes[v.classOf(i)].Remove(i)
 		v.classes[class].Add(i)
 	}
+
 	return nil
 }
 
@@ -267,8 +288,10 @@ func (v *overlayVolume) ReadAt(p []byte, off int64) error {
 				return err
 			}
 		}
+
 		p = p[n:]
 		off += int64(n)
 	}
+
 	return nil
 }

@@ -18,8 +18,8 @@ type poisonChange struct {
 	whole          leaf.Leaf        // of a block that is all poison; 0 until it is needed
 }
 
-// notePoison is called when block i of v changes from the leaf before to the leaf after. data is the new content, or nil if that is
-// zero or only in the bucket.
+// notePoison is called when block i of v changes from the leaf before to the leaf after. data is
+// the new content, or nil if that is zero or only in the bucket.
 func (a *assembly) notePoison(v *newVolume, i uint64, before, after leaf.Leaf, data []byte) {
 	c := &v.poison
 	if a.s.Poisoned.Has(before) {
@@ -28,6 +28,7 @@ func (a *assembly) notePoison(v *newVolume, i uint64, before, after leaf.Leaf, d
 	if data == nil && after != 0 && c.whole == 0 {
 		c.whole = poison.BlockLeaf(v.id)
 	}
+
 	if _, n := poison.Find(v.id, data); n > 0 || after != 0 && after == c.whole {
 		if c.added.Add(i); len(c.leaves) == 0 || c.leaves[len(c.leaves)-1] != after {
 			c.leaves = append(c.leaves, after)
@@ -50,27 +51,32 @@ func (a *assembly) storePoison() error {
 	return nil
 }
 
-// publishPoison updates the list of poisoned blocks for p, which is in the index now. No standby disk may get p before that.
+// publishPoison updates the list of poisoned blocks for p, which is in the index now. No standby
+// disk may get p before that.
 func (a *assembly) publishPoison(p *index.Point) {
 	var previous *index.Point
 	if a.newest != nil {
 		previous = a.newest.Point
 	}
+
 	for _, v := range a.order {
 		if c := &v.poison; !c.added.IsEmpty() || !c.removed.IsEmpty() {
 			a.s.Poisoned.Advance(p, previous, v.id, &c.added, &c.removed)
 		}
 	}
+
 	if a.continues(a.newest) || len(a.s.Poisoned.Ends(p.Group)) == 0 {
 		return
 	}
+
 	if err := a.s.Poisoned.Search(p.Group); err != nil {
 		a.s.NoteDamage(err)
 		a.s.Opt.Logger.Warn("the list of lost blocks may be out of date", "group", p.Group, "err", err)
 	}
 }
 
-// continues reports whether the point differs from newest only in its own blocks and in new volumes.
+// continues reports whether the point differs from newest only in its own blocks and in new
+// volumes.
 func (a *assembly) continues(newest *store.Point) bool {
 	return newest != nil && a.base != nil && a.base.Number == newest.Number && newest.Timeline == a.point.Timeline &&
 		!slices.ContainsFunc(newest.Volumes, func(v index.Volume) bool { return a.volumes[v.ID] == nil })

@@ -20,10 +20,12 @@ func TestRangesJoin(t *testing.T) {
 			all = append(all, s)
 			r.add(s.off, s.n)
 		}
+
 		list := r.extents()
 		if len(list) > rangesMax {
 			t.Fatalf("%d ranges", len(list))
 		}
+
 		for _, s := range all {
 			if !slices.ContainsFunc(list, func(e target.Extent) bool { return e.Off <= s.off && s.off+s.n <= e.Off+e.Len }) {
 				t.Fatalf("%+v is lost", s)

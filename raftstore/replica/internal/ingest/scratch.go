@@ -19,8 +19,9 @@ import (
 // scratchCheckWrites is the number of writes between two checks of the free space.
 const scratchCheckWrites = 1024
 
-// scratchFile is a sparse file of blocks that has no name, and so disappears with the process. If the store is encrypted, so is the
-// file, with a key that is only in memory. It is not safe for concurrent use.
+// scratchFile is a sparse file of blocks that has no name, and so disappears with the process. If
+// the store is encrypted, so is the file, with a key that is only in memory. It is not safe for
+// concurrent use.
 type scratchFile struct {
 	s      *store.Store
 	file   vfs.File
@@ -39,9 +40,11 @@ func newScratchFile(s *store.Store) (*scratchFile, error) {
 			return nil, err
 		}
 	}
+
 	if err := s.Opt.FS.MkdirAll(s.Path(journal.Dir), 0o700); err != nil {
 		return nil, err
 	}
+
 	path := s.Path(journal.Dir, "scratch")
 	if f.file, err = s.Opt.FS.Create(path, durable.Category); err != nil {
 		return nil, err
@@ -52,7 +55,8 @@ func newScratchFile(s *store.Store) (*scratchFile, error) {
 	return f, nil
 }
 
-// write stores a whole block at a position, counted in blocks. It returns storepack.ErrFull before it would take the space that new points need.
+// write stores a whole block at a position, counted in blocks. It returns storepack.ErrFull before
+// it would take the space that new points need.
 func (f *scratchFile) write(position int64, block []byte) error {
 	if f.writes%scratchCheckWrites == 0 {
 		usage, err := f.s.Opt.FS.GetDiskUsage(f.s.Path())
@@ -61,11 +65,13 @@ func (f *scratchFile) write(position int64, block []byte) error {
 			return fmt.Errorf("%w: the assembly needs temporary space, but only %d bytes are free", storepack.ErrFull, usage.AvailBytes)
 		}
 	}
+
 	f.writes++
 	copy(f.sealed[:], block) // WriteAt may change its argument
 	if f.cipher != nil {
 		f.cipher.Encrypt(f.sealed[:], f.sealed[:], uint64(position))
 	}
+
 	_, err := f.file.WriteAt(f.sealed[:], position*leaf.BlockSize)
 	return err
 }

@@ -13,7 +13,8 @@ type pointWork struct {
 	scattered int64 // blocks, if their runs are shorter than a slot on average; otherwise 0
 }
 
-// workOf estimates the work of a point from the statistics in its commit, because small wire packs can change many blocks.
+// workOf estimates the work of a point from the statistics in its commit, because small wire packs
+// can change many blocks.
 func workOf(c *chain.Commit) (w pointWork) {
 	var runs int64
 	for i := range c.Volumes {
@@ -25,6 +26,7 @@ func workOf(c *chain.Commit) (w pointWork) {
 			}
 		}
 	}
+
 	if w.blocks/index.SlotBytes < runs {
 		w.scattered = w.blocks
 	}

@@ -17,10 +17,12 @@ const (
 	queueTasksMax = 1 << 14
 )
 
-// basesPerHourMax limits the segments that a group begins within an hour, because each keeps a point that retention might delete.
+// basesPerHourMax limits the segments that a group begins within an hour, because each keeps a
+// point that retention might delete.
 const basesPerHourMax = 60
 
-// tail is the end of a group's newest segment. The zero value means that the next point needs a new segment.
+// tail is the end of a group's newest segment. The zero value means that the next point needs a new
+// segment.
 type tail struct {
 	segment    *segment
 	number     uint64 // of the last point
@@ -28,7 +30,8 @@ type tail struct {
 	machine    string
 }
 
-// Packs collects the wire packs of a commit while it is ingested. A nil Packs collects nothing. It is not safe for concurrent use.
+// Packs collects the wire packs of a commit while it is ingested. A nil Packs collects nothing. It
+// is not safe for concurrent use.
 type Packs struct {
 	j        *Journal
 	reserved int64
@@ -36,25 +39,29 @@ type Packs struct {
 	bulk     bool
 }
 
-// Collect returns the Packs for an entry, or nil if the journal will not hold them. The caller must pass the result to Append, or call
-// its Discard.
+// Collect returns the Packs for an entry, or nil if the journal will not hold them. The caller must
+// pass the result to Append, or call its Discard.
 func (j *Journal) Collect(e group.Entry) *Packs {
 	c := e.Commit
 	inFirstSync := slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool { return v.Partial })
 	if e.Time == 0 || c.IsResync() || inFirstSync || j.opt.Policy(c.Group).Length == 0 {
 		return nil
 	}
+
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	bytes := c.PackBytes()
 	if j.short || j.reserved+bytes > j.opt.QueueBytes {
 		return nil
 	}
+
 	j.reserved += bytes
 	return &Packs{j: j, reserved: bytes}
 }
 
-// Add copies the next pack. A commit with a bulk pack is not kept, because writing a burst twice would slow its ingestion down.
+// Add copies the next pack. A commit with a bulk pack is not kept, because writing a burst twice
+// would slow its ingestion down.
 func (p *Packs) Add(b []byte) {
 	if p == nil {
 		return
@@ -75,8 +82,9 @@ func (p *Packs) Discard() {
 	p.j.reserved -= p.reserved
 }
 
-// Append records that the point of e has been ingested on top of base, which is nil for a group's first point. It takes ownership of
-// packs, and does no I/O. The caller holds the group's work lock, so that base cannot be forgotten before it is pinned.
+// Append records that the point of e has been ingested on top of base, which is nil for a group's
+// first point. It takes ownership of packs, and does no I/O. The caller holds the group's work
+// lock, so that base cannot be forgotten before it is pinned.
 func (j *Journal) Append(g *group.Group, e group.Entry, base *store.Point, packs *Packs) {
 	wanted := e.Time != 0 && base != nil && base.Number+1 == e.Number && j.opt.Policy(g.ID()).Length > 0
 	if !wanted || !j.enqueuePoint(g, e, base, packs) {
@@ -88,11 +96,14 @@ func (j *Journal) Append(g *group.Group, e group.Entry, base *store.Point, packs
 func (j *Journal) enqueuePoint(g *group.Group, e group.Entry, base *store.Point, packs *Packs) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	if j.short || len(j.tasks) >= queueTasksMax {
 		return false
 	}
+
 	h := j.historyLocked(g)
 	replayable := packs != nil && !packs.bulk
+
 	// A new hour gets a new segment, whose base is the point that an hourly rule keeps anyway.
 	continues := h.tail.accepts(e) && h.tail.replayable && hourOf(e.Time) == hourOf(h.tail.segment.last)
 	if replayable && !continues {
@@ -101,14 +112,17 @@ func (j *Journal) enqueuePoint(g *group.Group, e group.Entry, base *store.Point,
 	if !h.tail.accepts(e) {
 		return false
 	}
+
 	seg := h.tail.segment
 	seg.last = e.Time
 	h.tail.number = e.Number
 	h.tail.replayable = replayable
+
 	r := newRecord(e.Number, e.Time, e.Commit)
 	if h.deleted[e.Number] {
 		r.flags = flagDeleted
 	}
+
 	j.enqueueLocked(func() error {
 		defer packs.Discard()
 		if !replayable {
@@ -118,6 +132,7 @@ func (j *Journal) enqueuePoint(g *group.Group, e group.Entry, base *store.Point,
 		commit := chain.Delta(e.Commit.Encode(), base.Commit)
 		return j.write(seg, r, append([][]byte{commit}, packs.list...))
 	})
+
 	return true
 }
 
@@ -131,7 +146,8 @@ func (t *tail) accepts(e group.Entry) bool {
 
 func hourOf(t int64) int64 { return t / int64(time.Hour) }
 
-// beginSegmentLocked begins a segment whose first point is that of e, and reports whether that was allowed.
+// beginSegmentLocked begins a segment whose first point is that of e, and reports whether that was
+// allowed.
 func (j *Journal) beginSegmentLocked(h *history, e group.Entry) bool {
 	base, count := e.Number-1, len(h.segments)
 	outOfOrder := count > 0 && h.segments[count-1].base >= base
@@ -144,6 +160,7 @@ func (j *Journal) beginSegmentLocked(h *history, e group.Entry) bool {
 	if finished := h.tail.segment; finished != nil {
 		j.enqueueLocked(func() error { return j.sync(finished) })
 	}
+
 	seg := &segment{group: h.group.ID(), base: base, first: e.Time}
 	h.segments = append(h.segments, seg)
 	h.tail = tail{segment: seg, number: base, machine: e.Machine}
@@ -160,24 +177,30 @@ func (j *Journal) enqueueLocked(task func() error) {
 	}
 }
 
-// write appends a record and its frames to a segment. After an error, the segment gets no further record.
+// write appends a record and its frames to a segment. After an error, the segment gets no further
+// record.
 func (j *Journal) write(seg *segment, r record, payloads [][]byte) error {
 	j.files.Lock()
 	defer j.files.Unlock()
+
 	j.mu.Lock()
 	skip := seg.removed || seg.failed
 	j.mu.Unlock()
+
 	if skip {
 		return nil
 	}
+
 	err := j.writeFiles(seg, &r, payloads)
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	seg.failed = err != nil
 	if err == nil {
 		seg.bytes += int64(r.length) + recordBytes
 		seg.records++
 	}
+
 	return err
 }
 
@@ -188,10 +211,12 @@ func (j *Journal) writeFiles(seg *segment, r *record, payloads [][]byte) error {
 			return err
 		}
 	}
+
 	encrypter, err := j.s.Opt.Keys.Encrypter(j.s.Ctx, seg.group)
 	if err != nil {
 		return err
 	}
+
 	r.offset = seg.dataBytes
 	var pieces [][]byte
 	for _, payload := range payloads {
@@ -199,11 +224,13 @@ func (j *Journal) writeFiles(seg *segment, r *record, payloads [][]byte) error {
 		pieces = append(pieces, head, stored)
 		r.length += uint32(len(head) + len(stored))
 	}
+
 	if len(pieces) > 0 {
 		if err := j.writeAt(seg, dataSuffix, r.offset, pieces...); err != nil {
 			return err
 		}
 	}
+
 	seg.dataBytes += int64(r.length)
 	return j.writeAt(seg, indexSuffix, int64(r.number-seg.base)*recordBytes, r.encode())
 }

@@ -36,18 +36,21 @@ func segmentOf(segments []*segment, number uint64) *segment {
 	return nil
 }
 
-// Find returns the newest point that matches q, and the points after it and up to q.Time that were deleted by request. It reads only the
-// segments that it needs.
+// Find returns the newest point that matches q, and the points after it and up to q.Time that were
+// deleted by request. It reads only the segments that it needs.
 func (j *Journal) Find(id ident.GroupID, q Query) (found Point, deleted []uint64, err error) {
 	j.Flush()
+
 	for _, seg := range slices.Backward(j.segments(id)) {
 		if seg.first > q.Time {
 			continue
 		}
+
 		records, err := j.readRecords(seg)
 		if err != nil {
 			return Point{}, nil, err
 		}
+
 		for i := len(records) - 1; i > 0; i-- {
 			r := &records[i]
 			if r.number == 0 || r.time > q.Time {
@@ -62,18 +65,21 @@ func (j *Journal) Find(id ident.GroupID, q Query) (found Point, deleted []uint64
 			if !r.has(flagSelectable) || slices.Contains(q.Exclude, r.number) {
 				continue
 			}
+
 			found, blocked, err := j.reach(seg, records[:i+1])
 			if err != nil || found.Number != 0 {
 				return found, deleted, err
 			}
+
 			i = blocked
 		}
 	}
+
 	return Point{}, deleted, nil
 }
 
-// reach returns the point of the last record if it can be assembled. Otherwise it returns the position of the first record that is
-// in the way.
+// reach returns the point of the last record if it can be assembled. Otherwise it returns the
+// position of the first record that is in the way.
 func (j *Journal) reach(seg *segment, records []record) (p Point, blocked int, err error) {
 	last := &records[len(records)-1]
 	stored, err := j.s.Index.Points.Before(seg.group, last.number+1)
@@ -84,6 +90,7 @@ func (j *Journal) reach(seg *segment, records []record) (p Point, blocked int, e
 	if err != nil {
 		return Point{}, 0, err
 	}
+
 	p = Point{Number: last.number, Time: last.time}
 	for i := int(stored.Number-seg.base) + 1; i < len(records); i++ {
 		if !records[i].has(flagReplayable) {
@@ -92,6 +99,7 @@ func (j *Journal) reach(seg *segment, records []record) (p Point, blocked int, e
 		p.Commits++
 		p.Bytes += records[i].work()
 	}
+
 	return p, 0, nil
 }
 
@@ -101,7 +109,8 @@ type Step struct {
 	Covered bool                        // the journal reaches into the step, and has no gap in it
 }
 
-// Activity divides the time from a moment on, in Unix nanoseconds, into count steps of the given length.
+// Activity divides the time from a moment on, in Unix nanoseconds, into count steps of the given
+// length.
 func (j *Journal) Activity(id ident.GroupID, from int64, length time.Duration, count int) ([]Step, error) {
 	j.Flush()
 	t := timeline{from: from, length: int64(length), steps: make([]Step, count), gaps: make([]bool, count)}
@@ -121,12 +130,15 @@ func (j *Journal) Activity(id ident.GroupID, from int64, length time.Duration, c
 			break
 		}
 	}
+
 	if previous.number != 0 {
 		t.mark(previous.time, end, !previous.has(flagReplayable)) // the group has not changed since
 	}
+
 	for i, gap := range t.gaps {
 		t.steps[i].Covered = t.steps[i].Covered && !gap
 	}
+
 	return t.steps, nil
 }
 
@@ -149,18 +161,22 @@ func (t *timeline) add(records []record, previous record) record {
 		if previous.number != 0 {
 			t.mark(previous.time, r.time, previous.number+1 != r.number)
 		}
+
 		t.mark(r.time, r.time, !intact)
 		if step := t.stepOf(r.time); step >= 0 && step < len(t.steps) {
 			for class, units := range r.changed {
 				t.steps[step].Changed[class] += uint64(units) * classUnit
 			}
 		}
+
 		previous = r
 	}
+
 	return previous
 }
 
-// stepOf returns the index of the step that has a time. It is -1 for all times before the first step.
+// stepOf returns the index of the step that has a time. It is -1 for all times before the first
+// step.
 func (t *timeline) stepOf(at int64) int {
 	if at < t.from {
 		return -1
@@ -168,7 +184,8 @@ func (t *timeline) stepOf(at int64) int {
 	return int(min((at-t.from)/t.length, int64(len(t.steps))))
 }
 
-// mark records that the journal reaches over the time from first to last, and whether that time is a gap.
+// mark records that the journal reaches over the time from first to last, and whether that time is
+// a gap.
 func (t *timeline) mark(first, last int64, gap bool) {
 	for i := max(t.stepOf(first), 0); i <= t.stepOf(last) && i < len(t.steps); i++ {
 		t.steps[i].Covered = true

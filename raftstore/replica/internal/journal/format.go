@@ -22,7 +22,8 @@ const (
 	classUnit      = 512 // bytes
 )
 
-// ErrDamaged means that a part of the journal is unreadable. The journal does not offer that part again.
+// ErrDamaged means that a part of the journal is unreadable. The journal does not offer that part
+// again.
 var ErrDamaged = errkind.Damaged.Errorf("the journal is damaged")
 
 // The flags of a record.
@@ -55,9 +56,11 @@ func newRecord(number uint64, time int64, c *chain.Commit) record {
 			changed[class] += count.HostBytes
 		}
 	}
+
 	for class, bytes := range changed {
 		r.changed[class] = uint32(min((bytes+classUnit-1)/classUnit, math.MaxUint32))
 	}
+
 	return r
 }
 
@@ -86,11 +89,13 @@ func (r *record) encode() []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32c.Sum(b))
 }
 
-// decodeRecord returns the zero record unless b is a valid record of the point with the given number.
+// decodeRecord returns the zero record unless b is a valid record of the point with the given
+// number.
 func decodeRecord(b []byte, number uint64) record {
 	if len(b) != recordBytes || b[0] != recordVersion || crc32c.Sum(b[:recordBytes-4]) != binary.LittleEndian.Uint32(b[recordBytes-4:]) {
 		return record{}
 	}
+
 	r := record{
 		flags:  b[1],
 		length: binary.LittleEndian.Uint32(b[4:]),
@@ -98,9 +103,11 @@ func decodeRecord(b []byte, number uint64) record {
 		time:   int64(binary.LittleEndian.Uint64(b[16:])),
 		offset: int64(binary.LittleEndian.Uint64(b[24:])),
 	}
+
 	for class := range r.changed {
 		r.changed[class] = binary.LittleEndian.Uint32(b[32+4*class:])
 	}
+
 	if r.number != number || r.offset < 0 {
 		return record{}
 	}
@@ -113,7 +120,8 @@ type frame struct {
 	payload   []byte
 }
 
-// sealFrame returns the head and the stored payload of the frame at an offset of the data file. encrypter may be nil.
+// sealFrame returns the head and the stored payload of the frame at an offset of the data file.
+// encrypter may be nil.
 func sealFrame(payload []byte, offset int64, encrypter *keys.Encrypter) (head, stored []byte) {
 	head = make([]byte, frameHeadBytes)
 	if encrypter != nil {
@@ -146,15 +154,18 @@ func (r *frameReader) next() (frame, error) {
 	if r.at == r.end {
 		return frame{}, io.EOF
 	}
+
 	damage := func(cause error) error { return fmt.Errorf("%w: frame at %d: %s", ErrDamaged, r.at, cause.Error()) }
 	head := make([]byte, frameHeadBytes)
 	if n, err := r.file.ReadAt(head, r.at); n < len(head) {
 		return frame{}, damage(err)
 	}
+
 	length := int64(binary.LittleEndian.Uint32(head))
 	if length > min(r.end-r.at-frameHeadBytes, queueBytesMax) {
 		return frame{}, damage(errors.New("it is longer than its record"))
 	}
+
 	payload := make([]byte, length)
 	if n, err := r.file.ReadAt(payload, r.at+frameHeadBytes); n < len(payload) {
 		return frame{}, damage(err)
@@ -162,6 +173,7 @@ func (r *frameReader) next() (frame, error) {
 	if crc32c.Update(crc32c.Sum(head[:5]), payload) != binary.LittleEndian.Uint32(head[5:]) {
 		return frame{}, damage(errors.New("its checksum is wrong"))
 	}
+
 	r.lastFrom = r.at
 	r.at += frameHeadBytes + length
 	return frame{encrypted: head[4] != 0, payload: payload}, nil

@@ -8,28 +8,39 @@ import (
 	"testing"
 )
 
-// The fixture is a segment with one point, laid out from docs/formats/journal.md without this package. Its payloads are plain words.
+// The fixture is a segment with one point, laid out from docs/formats/journal.md without this
+// package. Its payloads are plain words.
 func TestFormatOf070(t *testing.T) {
 	index, indexErr := os.ReadFile("testdata/0.7.0.index")
 	data, dataErr := os.ReadFile("testdata/0.7.0.data")
 	if err := errors.Join(indexErr, dataErr); err != nil {
 		t.Fatal(err)
 	}
+
 	const at = 1799060400e9
 	want := []struct {
 		record   record
 		payloads []string
 	}{
 		{record{number: 16, time: at, length: 16}, []string{"machine"}},
-		{record{number: 17, time: at, offset: 16, length: 28, flags: flagReplayable | flagSelectable, changed: [5]uint32{1, 2, 3, 4, 5}},
+		{record{
+			number:  17,
+			time:    at,
+			offset:  16,
+			length:  28,
+			flags:   flagReplayable | flagSelectable,
+			changed: [5]uint32{1, 2, 3, 4, 5},
+		},
 			[]string{"commit", "pack"}},
 	}
+
 	var writtenIndex, writtenData []byte
 	for i, w := range want {
 		r := decodeRecord(index[i*recordBytes:(i+1)*recordBytes], w.record.number)
 		if r != w.record {
 			t.Fatalf("record %d is %+v, want %+v", i, r, w.record)
 		}
+
 		frames := framesOf(bytes.NewReader(data), &r)
 		for _, payload := range w.payloads {
 			if got, err := frames.open(nil); err != nil || string(got) != payload {
@@ -38,15 +49,25 @@ func TestFormatOf070(t *testing.T) {
 			head, stored := sealFrame([]byte(payload), int64(len(writtenData)), nil)
 			writtenData = append(append(writtenData, head...), stored...)
 		}
+
 		writtenIndex = append(writtenIndex, r.encode()...)
 	}
+
 	if !bytes.Equal(writtenIndex, index) || !bytes.Equal(writtenData, data) {
 		t.Errorf("this build writes the index %x and the data %x", writtenIndex, writtenData)
 	}
 }
 
 func FuzzDecodeRecord(f *testing.F) {
-	f.Add((&record{number: 7, time: 1, offset: 99, length: 5, flags: flagReplayable, changed: [5]uint32{1, 2, 3, 4, 5}}).encode())
+	f.Add((&record{
+		number:  7,
+		time:    1,
+		offset:  99,
+		length:  5,
+		flags:   flagReplayable,
+		changed: [5]uint32{1, 2, 3, 4, 5},
+	}).encode())
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if r := decodeRecord(b, 7); r.number != 0 && decodeRecord(r.encode(), 7) != r {
 			t.Errorf("%+v does not survive its encoding", r)
@@ -57,6 +78,7 @@ func FuzzDecodeRecord(f *testing.F) {
 func FuzzFrames(f *testing.F) {
 	head, payload := sealFrame([]byte("a commit"), 0, nil)
 	f.Add(append(head, payload...), uint32(len(head)+len(payload)))
+
 	f.Fuzz(func(t *testing.T, file []byte, length uint32) {
 		frames := framesOf(bytes.NewReader(file), &record{length: length % (1 << 20)})
 		for {

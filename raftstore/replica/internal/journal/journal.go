@@ -71,13 +71,14 @@ func New(s *store.Store, groups *group.Table, opt Options) *Journal {
 	return &Journal{s: s, groups: groups, opt: opt, wake: make(chan struct{}, 1), byGroup: map[ident.GroupID]*history{}}
 }
 
-// Load finds the segments, and pins their bases. It must be called before any point is forgotten. It removes what cannot be used, and
-// only logs errors, because a node works without its journal.
+// Load finds the segments, and pins their bases. It must be called before any point is forgotten.
+// It removes what cannot be used, and only logs errors, because a node works without its journal.
 func (j *Journal) Load() {
 	names, err := j.s.Opt.FS.List(j.s.Path(Dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
+
 	for _, name := range names {
 		if id, notGroup := ident.ParseUUID(name); notGroup == nil {
 			err = errors.Join(err, j.loadGroup(ident.GroupID{UUID: id}))
@@ -85,6 +86,7 @@ func (j *Journal) Load() {
 			err = errors.Join(err, j.s.Opt.FS.RemoveAll(j.s.Path(Dir, name)))
 		}
 	}
+
 	if err != nil {
 		j.s.Opt.Logger.Warn("journal: a part of it cannot be loaded", "err", err)
 	}
@@ -95,6 +97,7 @@ func (j *Journal) loadGroup(id ident.GroupID) error {
 	if err != nil {
 		return err
 	}
+
 	var bases []uint64
 	for _, name := range names {
 		digits, _, _ := strings.Cut(name, ".")
@@ -102,7 +105,9 @@ func (j *Journal) loadGroup(id ident.GroupID) error {
 			bases = append(bases, base)
 		}
 	}
+
 	slices.Sort(bases)
+
 	var segments []*segment
 	for _, base := range slices.Compact(bases) {
 		seg := &segment{group: id, base: base}
@@ -110,6 +115,7 @@ func (j *Journal) loadGroup(id ident.GroupID) error {
 		if failed == nil {
 			failed = j.measure(seg)
 		}
+
 		switch {
 		case failed == nil:
 			segments = append(segments, seg)
@@ -120,48 +126,59 @@ func (j *Journal) loadGroup(id ident.GroupID) error {
 			err = errors.Join(err, failed, j.removeFiles(seg))
 		}
 	}
+
 	if len(segments) == 0 {
 		return err
 	}
+
 	g, failed := j.groups.Get(id)
 	if failed != nil {
 		return errors.Join(err, failed)
 	}
+
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	h := j.historyLocked(g)
 	h.segments = segments
 	h.pin()
 	return err
 }
 
-// measure sets the size and the times of a segment from its files. It reads only as many records as it needs.
+// measure sets the size and the times of a segment from its files. It reads only as many records as
+// it needs.
 func (j *Journal) measure(seg *segment) error {
 	data, err := j.s.Opt.FS.Stat(j.path(seg, dataSuffix))
 	if err != nil {
 		return err
 	}
+
 	f, err := j.s.Opt.FS.Open(j.path(seg, indexSuffix))
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	index, err := f.Stat()
 	if err != nil {
 		return err
 	}
+
 	seg.bytes = data.Size() + index.Size()
 	count := min(index.Size()/recordBytes, segmentRecordsMax+1)
 	seg.records = count
+
 	timeAt := func(i int64) int64 {
 		b := make([]byte, recordBytes)
 		n, _ := f.ReadAt(b, i*recordBytes) // a record that cannot be read is missing
 		return decodeRecord(b[:n], seg.base+uint64(i)).time
 	}
+
 	for i := int64(0); i < count && (seg.first == 0 || seg.last == 0); i++ {
 		seg.first = cmp.Or(seg.first, timeAt(i))
 		seg.last = cmp.Or(seg.last, timeAt(count-1-i))
 	}
+
 	if seg.first == 0 {
 		return ErrDamaged
 	}

@@ -16,11 +16,13 @@ const (
 	dataSuffix  = ".data"
 )
 
-// segmentRecordsMax bounds the memory that reading a segment's index takes. It is above the points of an hour at the shortest usual epoch.
+// segmentRecordsMax bounds the memory that reading a segment's index takes. It is above the points
+// of an hour at the shortest usual epoch.
 const segmentRecordsMax = 1 << 17
 
-// segment is a pair of files with the points after one base. Record i of the index file describes the point with the number base+i.
-// Record 0 has the time of the first point, and its frame is the machine definition of all of them.
+// segment is a pair of files with the points after one base. Record i of the index file describes
+// the point with the number base+i. Record 0 has the time of the first point, and its frame is the
+// machine definition of all of them.
 type segment struct {
 	group ident.GroupID
 	base  uint64
@@ -55,7 +57,8 @@ func (j *Journal) readIndex(seg *segment) ([]byte, error) {
 	return b, errors.Join(err, f.Close())
 }
 
-// readRecords returns the records of a segment, indexed by their distance from its base. Damaged records are missing.
+// readRecords returns the records of a segment, indexed by their distance from its base. Damaged
+// records are missing.
 func (j *Journal) readRecords(seg *segment) ([]record, error) {
 	b, err := j.readIndex(seg)
 	records := make([]record, len(b)/recordBytes)
@@ -65,7 +68,8 @@ func (j *Journal) readRecords(seg *segment) ([]record, error) {
 	return records, err
 }
 
-// writeAt writes pieces one after the other into a file of a segment, which it creates if necessary. The caller holds j.files.
+// writeAt writes pieces one after the other into a file of a segment, which it creates if
+// necessary. The caller holds j.files.
 func (j *Journal) writeAt(seg *segment, suffix string, offset int64, pieces ...[]byte) error {
 	f, err := j.s.Opt.FS.OpenReadWrite(j.path(seg, suffix), durable.Category)
 	if err != nil {
@@ -89,33 +93,41 @@ func (j *Journal) syncFile(seg *segment, suffix string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// changeFlags durably sets and clears flags in the records of a segment that have the given numbers.
+// changeFlags durably sets and clears flags in the records of a segment that have the given
+// numbers.
 func (j *Journal) changeFlags(seg *segment, numbers []uint64, set, unset uint8) error {
 	j.files.Lock()
 	defer j.files.Unlock()
+
 	if j.isRemoved(seg) {
 		return nil
 	}
+
 	records, err := j.readRecords(seg)
 	if err != nil {
 		return err
 	}
+
 	changed := false
 	for _, number := range numbers {
 		if number < seg.base || number-seg.base >= uint64(len(records)) {
 			continue
 		}
+
 		r := &records[number-seg.base]
 		flags := r.flags&^unset | set
 		if r.number == 0 || flags == r.flags {
 			continue
 		}
+
 		r.flags = flags
 		if err := j.writeAt(seg, indexSuffix, int64(number-seg.base)*recordBytes, r.encode()); err != nil {
 			return err
 		}
+
 		changed = true
 	}
+
 	if !changed {
 		return nil
 	}
@@ -128,16 +140,19 @@ func (j *Journal) isRemoved(seg *segment) bool {
 	return seg.removed
 }
 
-// removeFiles deletes the files of a removed segment, and the group's directory if that is empty then.
+// removeFiles deletes the files of a removed segment, and the group's directory if that is empty
+// then.
 func (j *Journal) removeFiles(seg *segment) error {
 	j.files.Lock()
 	defer j.files.Unlock()
+
 	fsys := j.s.Opt.FS
 	for _, suffix := range []string{indexSuffix, dataSuffix} {
 		if err := fsys.Remove(j.path(seg, suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
+
 	if names, err := fsys.List(j.dir(seg.group)); err == nil && len(names) == 0 {
 		return fsys.Remove(j.dir(seg.group))
 	}

@@ -9,9 +9,10 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// LocalReader reads a volume at a point as far as the node's standby disks and local store packs have it. It is a shortcut for a
-// device that otherwise reads from the cluster, and so it reports no errors. It may be used before the point is ingested, and
-// after the node is closed. It is safe for concurrent use.
+// LocalReader reads a volume at a point as far as the node's standby disks and local store packs
+// have it. It is a shortcut for a device that otherwise reads from the cluster, and so it reports
+// no errors. It may be used before the point is ingested, and after the node is closed. It is safe
+// for concurrent use.
 type LocalReader struct {
 	s      *store.Store
 	groups *group.Table
@@ -30,8 +31,8 @@ func NewLocalReader(s *store.Store, t *group.Table, p ident.Point, v ident.Volum
 	return &LocalReader{s: s, groups: t, point: p, volume: v}
 }
 
-// TryRead fills b with the content at off, and reports whether it did. If not, the content of b is undefined. A nil LocalReader
-// has no content.
+// TryRead fills b with the content at off, and reports whether it did. If not, the content of b is
+// undefined. A nil LocalReader has no content.
 func (l *LocalReader) TryRead(b []byte, off int64) bool {
 	return l != nil && l.s.WhileOpen(func() error { return l.read(b, off) }) == nil
 }
@@ -50,13 +51,16 @@ func (l *LocalReader) read(b []byte, off int64) error {
 		o = &openVolume{p, w.WithStandby(l.point.Group, l.volume).ForManyCalls()}
 		l.open.Store(o)
 	}
+
 	if err := target.CheckRange(off, int64(len(b)), o.view.Size()); err != nil {
 		return err
 	}
+
 	readErr := o.view.ReadLocal(b, off)
 	if err := o.point.check(); err != nil {
 		l.open.CompareAndSwap(o, nil) // its index readers would not see the point if it were ingested again
 		return err
 	}
+
 	return readErr
 }

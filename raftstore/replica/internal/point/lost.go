@@ -9,17 +9,20 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// Lost returns at most limit ranges of a volume that are lost at this point, in address order. These are the blocks with poison,
-// and the blocks within suspects that the store cannot read. suspects are the ranges that a scrub could not repair at any point.
+// Lost returns at most limit ranges of a volume that are lost at this point, in address order.
+// These are the blocks with poison, and the blocks within suspects that the store cannot read.
+// suspects are the ranges that a scrub could not repair at any point.
 func (p *Reader) Lost(v ident.VolumeID, suspects []target.Range, limit int) ([]target.Range, error) {
 	w, err := p.view(v)
 	if err != nil {
 		return nil, err
 	}
+
 	var poisoned, damaged []target.Range
 	for _, x := range p.s.Poisoned.At(p.stored.Group, v, p.stored.Number, limit) {
 		poisoned = append(poisoned, target.Range{Off: x.Off, Len: x.Len})
 	}
+
 	for _, r := range ranges.Union(suspects).Within(0, w.Size()) {
 		for off := r.Off; off < r.End() && len(damaged) <= limit; off += index.SlotBytes {
 			blocks := make([]index.Block, store.BlockCount(min(index.SlotBytes, r.End()-off)))
@@ -29,6 +32,7 @@ func (p *Reader) Lost(v ident.VolumeID, suspects []target.Range, limit int) ([]t
 			damaged = ranges.Union(damaged, p.unreadable(blocks, off))
 		}
 	}
+
 	lost := ranges.Union(poisoned, damaged).Within(0, w.Size())
 	return lost[:min(len(lost), limit)], p.check()
 }

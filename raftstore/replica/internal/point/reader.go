@@ -15,8 +15,9 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// Reader reads a recovery point. It need not be closed. If the point is forgotten while in use, the Reader returns
-// store.ErrNotIngested from then on, and never wrong content. It is safe for concurrent use.
+// Reader reads a recovery point. It need not be closed. If the point is forgotten while in use, the
+// Reader returns store.ErrNotIngested from then on, and never wrong content. It is safe for
+// concurrent use.
 type Reader struct {
 	s      *store.Store
 	groups *group.Table
@@ -32,7 +33,9 @@ func Open(s *store.Store, t *group.Table, p ident.Point) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	forgets := g.ForgetCount()
+
 	newest := g.Newest()
 	if newest == nil || newest.Point.Point != p {
 		rec, err := s.Index.Points.Lookup(p)
@@ -43,14 +46,16 @@ func Open(s *store.Store, t *group.Table, p ident.Point) (*Reader, error) {
 			return nil, err
 		}
 	}
+
 	q := &Reader{s: s, groups: t, g: g, stored: newest}
 	q.forgets.Store(forgets)
 	return q, q.check()
 }
 
-// check is called after a read, and returns store.ErrNotIngested if the point has been forgotten. Forgetting first hides the
-// point, then increments the group's ForgetCount, and then removes the entries. A read that has met a removed entry therefore
-// finds the count changed and the point hidden.
+// check is called after a read, and returns store.ErrNotIngested if the point has been forgotten.
+// Forgetting first hides the point, then increments the group's ForgetCount, and then removes the
+// entries. A read that has met a removed entry therefore finds the count changed and the point
+// hidden.
 func (p *Reader) check() error {
 	now := p.g.ForgetCount()
 	if now == p.forgets.Load() {
@@ -72,7 +77,8 @@ func (p *Reader) Number() uint64 { return p.stored.Number }
 // Commit returns the commit that created the point. The caller must not modify it.
 func (p *Reader) Commit() *chain.Commit { return p.stored.Decoded }
 
-// Volumes returns every volume of the point with its size and state hash. The caller must not modify the result.
+// Volumes returns every volume of the point with its size and state hash. The caller must not
+// modify the result.
 func (p *Reader) Volumes() []chain.VolumeState { return p.stored.Decoded.Volumes }
 
 func (p *Reader) view(v ident.VolumeID) (*store.View, error) {
@@ -92,8 +98,8 @@ func (p *Reader) in(v ident.VolumeID, off, n int64) (*store.View, error) {
 	return w, target.CheckRange(off, n, w.Size())
 }
 
-// ReadAt fills b with the volume's content at off, from a standby disk where that has it. It reports damage as a
-// *target.MediumError.
+// ReadAt fills b with the volume's content at off, from a standby disk where that has it. It
+// reports damage as a *target.MediumError.
 func (p *Reader) ReadAt(v ident.VolumeID, b []byte, off int64) error {
 	w, err := p.in(v, off, int64(len(b)))
 	if err != nil {
@@ -117,10 +123,12 @@ func (p *Reader) Frames(v ident.VolumeID, list ranges.Set, visit func(first, cou
 	if len(list) == 0 {
 		return nil
 	}
+
 	w, err := p.in(v, (list[len(list)-1].End()-1)*leaf.BlockSize, 1)
 	if err != nil {
 		return err
 	}
+
 	p.noteRead(list.Len() * leaf.BlockSize)
 	if err := w.Frames(list, visit); err != nil {
 		return err
@@ -157,18 +165,21 @@ func (p *Reader) Leaves(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf,
 	return out, nil
 }
 
-// ReadableLeaves is like Leaves, but also reads the blocks, and inverts the leaf of each block whose frame is damaged or missing.
+// ReadableLeaves is like Leaves, but also reads the blocks, and inverts the leaf of each block
+// whose frame is damaged or missing.
 func (p *Reader) ReadableLeaves(ctx context.Context, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
 	blocks, err := p.blocks(v, first, count)
 	if err != nil {
 		return nil, err
 	}
+
 	leaves := make([]leaf.Leaf, count)
 	for i := range blocks {
 		b := &blocks[i]
 		if b.IsZero() {
 			continue
 		}
+
 		switch _, err := p.s.BlockData(b); {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
@@ -181,6 +192,7 @@ func (p *Reader) ReadableLeaves(ctx context.Context, v ident.VolumeID, first uin
 			return nil, err
 		}
 	}
+
 	return leaves, p.check()
 }
 
@@ -192,6 +204,7 @@ func (p *Reader) blocks(v ident.VolumeID, first uint64, count int) ([]index.Bloc
 	if total := store.BlockCount(w.Size()); count < 0 || first > total || uint64(count) > total-first {
 		return nil, fmt.Errorf("%w: blocks %d+%d of %d", target.ErrOutOfRange, first, count, total)
 	}
+
 	out := make([]index.Block, count)
 	if err := w.Blocks(first, out); err != nil {
 		return nil, fmt.Errorf("leaves of point %v: %w", p.stored.Point.Point, err)
@@ -199,7 +212,8 @@ func (p *Reader) blocks(v ident.VolumeID, first uint64, count int) ([]index.Bloc
 	return out, p.check()
 }
 
-// Extents describes [off, off+n) of the volume as data and holes, in address order, covering the range exactly.
+// Extents describes [off, off+n) of the volume as data and holes, in address order, covering the
+// range exactly.
 func (p *Reader) Extents(v ident.VolumeID, off, n int64) ([]target.Extent, error) {
 	w, err := p.in(v, off, n)
 	if err != nil {
@@ -226,7 +240,8 @@ func (p *Reader) Device(v ident.VolumeID) (target.Device, error) {
 
 var _ target.Device = (*device)(nil)
 
-// device presents one volume of a point as a block device. Its content never changes, and it refuses all writes.
+// device presents one volume of a point as a block device. Its content never changes, and it
+// refuses all writes.
 type device struct {
 	p         *Reader
 	volume    ident.VolumeID

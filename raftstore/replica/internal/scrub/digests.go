@@ -31,21 +31,30 @@ func (s *Scrubber) RunDigests() {
 	}
 }
 
-// Digest computes the missing digests of the locked groups from the local packs. They allow a repair from sources that the source
-// site can change, which a leaf does not, because it can be forged.
+// Digest computes the missing digests of the locked groups from the local packs. They allow a
+// repair from sources that the source site can change, which a leaf does not, because it can be
+// forged.
 func (s *Scrubber) Digest(ctx context.Context) (err error) {
 	for _, g := range s.groups.All() {
 		newest := g.Newest()
 		if newest == nil || s.s.Opt.HasLock == nil || !s.s.Opt.HasLock(g.ID()) || s.s.Index.Full() != nil {
 			continue
 		}
+
 		volumes, _, listErr := s.s.VolumesOf(g.ID())
 		err = errors.Join(err, listErr)
 		for volume := range volumes {
-			d := digester{s: s.s, group: g, volume: volume, newest: newest.Number, left: !hasVolume(newest.Point, volume)}
+			d := digester{
+				s:      s.s,
+				group:  g,
+				volume: volume,
+				newest: newest.Number,
+				left:   !hasVolume(newest.Point, volume),
+			}
 			err = errors.Join(err, d.run(ctx))
 		}
 	}
+
 	return err
 }
 
@@ -69,32 +78,38 @@ func (d *digester) run(ctx context.Context) (err error) {
 	if err != nil || d.from >= d.newest {
 		return err
 	}
+
 	slots, err := d.changedSlots(ctx)
 	if err != nil {
 		return err
 	}
+
 	it, some := slots.ManyIterator(), make([]uint64, digestSlots)
 	for n := it.NextMany(some); n > 0; n = it.NextMany(some) {
 		if err := cmp.Or(d.step(some[:n]), ctx.Err()); err != nil {
 			return err
 		}
 	}
+
 	if d.moved {
 		return nil
 	}
 	return d.s.Index.Digests.SetPosition(d.volume, d.newest)
 }
 
-// changedSlots returns the slots that have entries after d.from. The index lists them only while an older point has the volume.
+// changedSlots returns the slots that have entries after d.from. The index lists them only while an
+// older point has the volume.
 func (d *digester) changedSlots(ctx context.Context) (*roaring64.Bitmap, error) {
 	slots, err := d.s.Index.Changed(d.volume, d.from, d.newest)
 	if err != nil {
 		return nil, err
 	}
+
 	older, err := d.s.Index.Points.Before(d.group.ID(), d.from+1)
 	if err == nil && (hasVolume(older, d.volume) || d.left) {
 		return slots, nil
 	}
+
 	err = d.s.Index.Each(d.volume, 0, func(slot, number uint64, _ *index.Slot) bool {
 		if number > d.from {
 			slots.Add(slot)
@@ -109,32 +124,39 @@ func (d *digester) step(slots []uint64) error {
 	if err != nil {
 		return err
 	}
+
 	frames, found := d.s.PackStore.NewReader(), map[index.Written]index.SlotDigests{}
 	defer frames.Close()
+
 	for i := 0; i < len(slots) && err == nil; i++ {
 		err = d.slot(m, frames, slots[i], found)
 	}
+
 	if err = errors.Join(err, m.Close()); err == nil && len(found) > 0 {
 		d.group.Exclusive(func() { err = d.s.Index.Digests.Put(found) })
 	}
 	return err
 }
 
-// slot adds the new digests of a slot's entries to found. Blocks with the same location have the same content.
+// slot adds the new digests of a slot's entries to found. Blocks with the same location have the
+// same content.
 func (d *digester) slot(m *index.Mover, frames *storepack.Reader, slot uint64, found map[index.Written]index.SlotDigests) error {
 	entries, err := m.Entries(d.volume, slot)
 	if err != nil {
 		return err
 	}
+
 	known := map[index.Loc]index.Digest{}
 	for n, e := range slices.Backward(entries) {
 		if e.Number > d.newest || n > 0 && entries[n-1].Number <= d.from {
 			continue
 		}
+
 		stored, err := d.s.Index.Digests.Of(d.volume, slot, e.Number)
 		if err != nil {
 			return err
 		}
+
 		digests := stored
 		for i, b := range e.Slot {
 			digests[i] = cmp.Or(digests[i], known[b.Loc])
@@ -143,10 +165,12 @@ func (d *digester) slot(m *index.Mover, frames *storepack.Reader, slot uint64, f
 			}
 			known[b.Loc] = digests[i]
 		}
+
 		if digests != stored {
 			found[index.Written{Volume: d.volume, Slot: slot, Number: e.Number}] = digests
 		}
 	}
+
 	return nil
 }
 

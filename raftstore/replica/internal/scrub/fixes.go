@@ -27,8 +27,8 @@ func (f fix) blockRange(slot uint64) target.Range {
 	return target.Range{Off: int64(slot)*index.SlotBlocks + int64(f.block.Index), Len: 1}
 }
 
-// fixBatch collects fixes for one volume, so that they are stored together. Storing needs the group's work lock, and on a busy node
-// each acquisition waits for the ingestion of a whole point.
+// fixBatch collects fixes for one volume, so that they are stored together. Storing needs the
+// group's work lock, and on a busy node each acquisition waits for the ingestion of a whole point.
 type fixBatch struct {
 	group   ident.GroupID
 	numbers []uint32                     // of the volume in the index, ascending
@@ -42,6 +42,7 @@ func (k *pass) newBatch(g ident.GroupID, v ident.VolumeID) (*fixBatch, error) {
 	if _, err := k.groups.Get(g); err != nil {
 		return nil, err
 	}
+
 	_, all, err := k.s.VolumesOf(g)
 	if err != nil {
 		return nil, err
@@ -49,6 +50,7 @@ func (k *pass) newBatch(g ident.GroupID, v ident.VolumeID) (*fixBatch, error) {
 	if len(all[v]) == 0 {
 		return nil, fmt.Errorf("%w: %s", store.ErrNoVolume, v)
 	}
+
 	slices.Sort(all[v])
 	return &fixBatch{group: g, numbers: all[v], slots: map[uint64]map[index.Loc]fix{}}, nil
 }
@@ -60,14 +62,16 @@ func (b *fixBatch) has(slot uint64, at index.Loc) bool {
 
 func (b *fixBatch) full() bool { return b.bytes >= store.BatchBytes }
 
-// collect adds the unreadable blocks of a slot whose leaves match content, which starts at block first. It considers only the blocks
-// that among accepts. It does not hold the work lock, so reading blocks, possibly from the bucket, does not delay new points.
+// collect adds the unreadable blocks of a slot whose leaves match content, which starts at block
+// first. It considers only the blocks that among accepts. It does not hold the work lock, so
+// reading blocks, possibly from the bucket, does not delay new points.
 func (k *pass) collect(b *fixBatch, slot uint64, first int, content []byte, among func(*index.Block) bool) error {
 	return k.withMover(func(m *index.Mover) error {
 		fixes, err := k.fixes(m, b.numbers, slot, first, content, among)
 		if err != nil || len(fixes) == 0 {
 			return err
 		}
+
 		for at, f := range fixes {
 			if k.offered && !f.proven && k.s.Locked(b.group) {
 				b.unproven = append(b.unproven, f.blockRange(slot))
@@ -76,6 +80,7 @@ func (k *pass) collect(b *fixBatch, slot uint64, first int, content []byte, amon
 				b.bytes += int64(len(f.block.Data))
 			}
 		}
+
 		maps.Copy(fixes, b.slots[slot])
 		if len(fixes) > 0 {
 			b.slots[slot] = fixes
@@ -93,7 +98,8 @@ func (k *pass) withMover(f func(*index.Mover) error) error {
 	return errors.Join(f(m), m.Close())
 }
 
-// fixes finds the unreadable blocks of a slot whose leaves match content, which starts at block first.
+// fixes finds the unreadable blocks of a slot whose leaves match content, which starts at block
+// first.
 func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, content []byte, among func(*index.Block) bool) (map[index.Loc]fix, error) {
 	fixes := map[index.Loc]fix{}
 	for _, volume := range slices.Backward(numbers) { // the oldest entry comes last
@@ -101,6 +107,7 @@ func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, c
 		if err != nil {
 			return nil, err
 		}
+
 		for e := range entries {
 			for i := first; i < index.SlotBlocks && (i-first)*leaf.BlockSize < len(content); i++ {
 				b := &entries[e].Slot[i]
@@ -111,23 +118,33 @@ func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, c
 				if _, err := k.read(b); !store.IsDamage(err) {
 					continue
 				}
+
 				digests, err := k.s.Index.Digests.Of(volume, slot, entries[e].Number)
 				if err != nil {
 					return nil, err
 				}
+
 				proven := digests[i] == index.DigestOf(data)
 				if fixes[b.Loc].proven && !proven {
 					data, proven = fixes[b.Loc].block.Data, true
 				}
-				fixes[b.Loc] = fix{volume: volume, number: entries[e].Number, at: b.Loc, proven: proven,
-					block: storepack.Block{Index: uint8(i), Class: b.Class, Leaf: b.Leaf, Data: data}}
+
+				fixes[b.Loc] = fix{
+					volume: volume,
+					number: entries[e].Number,
+					at:     b.Loc,
+					proven: proven,
+					block:  storepack.Block{Index: uint8(i), Class: b.Class, Leaf: b.Leaf, Data: data},
+				}
 			}
 		}
 	}
+
 	return fixes, nil
 }
 
-// commit stores the fixes of b, and returns the number of bytes repaired. It leaves b empty, also if it fails.
+// commit stores the fixes of b, and returns the number of bytes repaired. It leaves b empty, also
+// if it fails.
 func (k *pass) commit(b *fixBatch) (int64, error) {
 	if len(b.slots) == 0 {
 		return 0, nil
@@ -136,15 +153,18 @@ func (k *pass) commit(b *fixBatch) (int64, error) {
 		clear(b.slots)
 		b.bytes = 0
 	}()
+
 	g, err := k.groups.Get(b.group)
 	if err != nil {
 		return 0, err
 	}
+
 	g.Exclusive(func() {
 		if err = k.s.Index.ForgetUnfinished(b.group); err == nil { // only committed entries may get references
 			err = k.withMover(func(m *index.Mover) error { return k.storeFixes(m, b) })
 		}
 	})
+
 	if err != nil {
 		return 0, err
 	}
@@ -157,6 +177,7 @@ func (k *pass) storeFixes(m *index.Mover, b *fixBatch) error {
 	if err != nil {
 		return err
 	}
+
 	build := storepack.Builder{Encrypter: encrypter, Frees: true}
 	positions := map[uint64]map[index.Loc]storepack.Position{}
 	for _, slot := range slices.Sorted(maps.Keys(b.slots)) {
@@ -166,20 +187,24 @@ func (k *pass) storeFixes(m *index.Mover, b *fixBatch) error {
 			positions[slot][f.at] = build.Add(slot, []storepack.Block{f.block})
 		}
 	}
+
 	refs, appended, err := k.s.PackStore.Append(&build)
 	if err != nil {
 		return err
 	}
 	defer appended.Release()
+
 	if err := appended.Sync(); err != nil {
 		return err
 	}
+
 	var references storepack.References
 	for slot, blocks := range positions {
 		to := map[index.Loc]index.Loc{}
 		for at, p := range blocks {
 			to[at] = index.Loc{Ref: refs[p.Frame], Block: p.First}
 		}
+
 		for _, volume := range b.numbers {
 			if err := k.addReferences(&references, m, b, volume, slot, to); err != nil {
 				return err
@@ -189,6 +214,7 @@ func (k *pass) storeFixes(m *index.Mover, b *fixBatch) error {
 			}
 		}
 	}
+
 	if err := k.s.AddReferences(references); err != nil {
 		return err
 	}
@@ -198,12 +224,14 @@ func (k *pass) storeFixes(m *index.Mover, b *fixBatch) error {
 	return k.s.Index.Sync()
 }
 
-// addReferences adds references for the entries of a slot that shared a damaged block, because its new frame names only one address.
+// addReferences adds references for the entries of a slot that shared a damaged block, because its
+// new frame names only one address.
 func (k *pass) addReferences(list *storepack.References, m *index.Mover, b *fixBatch, volume uint32, slot uint64, to map[index.Loc]index.Loc) error {
 	entries, err := m.Entries(volume, slot)
 	if err != nil || !k.s.Index.HasReferences() {
 		return err
 	}
+
 	var named [index.SlotBlocks]index.Loc // the last base that has got a reference
 	for _, e := range entries {
 		for i, block := range e.Slot {
@@ -213,14 +241,17 @@ func (k *pass) addReferences(list *storepack.References, m *index.Mover, b *fixB
 				list.Add(storepack.Address{Volume: volume, Point: index.BasePoint, Slot: slot, Index: uint8(i)},
 					storepack.BlockHead{Class: block.Class, Leaf: f.block.Leaf}, at.Ref, at.Block, 0)
 			}
+
 			f, fixed := b.slots[slot][block.Loc]
 			if !fixed || f.volume == volume && f.number == e.Number && int(f.block.Index) == i {
 				continue
 			}
+
 			at := to[block.Loc]
 			list.Add(storepack.Address{Volume: volume, Point: e.Number, Slot: slot, Index: uint8(i)},
 				storepack.BlockHead{Class: block.Class, Leaf: block.Leaf}, at.Ref, at.Block, 0)
 		}
 	}
+
 	return nil
 }

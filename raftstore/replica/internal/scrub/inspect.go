@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
-// Inspection selects what Inspect examines, in addition to the missing packs and those with known damage.
+// Inspection selects what Inspect examines, in addition to the missing packs and those with known
+// damage.
 type Inspection struct {
 	AllPacks    bool
 	Packs       []uint32
@@ -22,20 +23,25 @@ func Inspect(ctx context.Context, s *store.Store, q Inspection) (Report, error) 
 	if err := s.DamagedPacks.Load(s); err != nil {
 		return Report{}, err
 	}
+
 	for _, no := range q.Packs {
 		s.DamagedPacks.Add(no)
 	}
+
 	k := New(s, nil, nil).newPass(ctx, Options{})
 	k.listsOnly, k.unusable = true, q.LostObjects
+
 	for no := range s.Index.Packs.All() {
 		if storepack.IsShared(no) {
 			k.bad[no] = q.LostObjects[no] != nil
 		}
 	}
+
 	opt := Options{After: math.MaxUint32}
 	if _, total := s.PackStore.Usage(); q.AllPacks {
 		opt = Options{Progress: func(uint32) { q.Progress(k.report.Bytes, total) }}
 	}
+
 	err := k.readPacks(opt)
 	if err == nil && len(k.report.Locked) > 0 {
 		err = k.report.Locked[0]

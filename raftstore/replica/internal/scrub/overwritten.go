@@ -28,16 +28,18 @@ const (
 	outagePause   = time.Minute // after a request has failed, updates do not wait for the bucket for this long
 )
 
-// errUnconfirmed makes a block count as damaged, so that it is stored again while the standby disk still has it.
+// errUnconfirmed makes a block count as damaged, so that it is stored again while the standby disk
+// still has it.
 var errUnconfirmed = fmt.Errorf("%w, or its bucket is unreachable", storepack.ErrDamaged)
 
-// checkOverwritten reads the frames that hold the overwritten blocks, and notes the damaged packs in the store. It adds the objects
-// that cannot be reached to unusable.
+// checkOverwritten reads the frames that hold the overwritten blocks, and notes the damaged packs
+// in the store. It adds the objects that cannot be reached to unusable.
 func (s *Scrubber) checkOverwritten(ctx context.Context, o disk.Overwritten, unusable map[uint32]error) error {
 	p, err := s.s.Index.Points.Point(o.Group, o.Number)
 	if err != nil || p.Find(o.Volume) == nil {
 		return store.IgnoreNoPoint(err)
 	}
+
 	view, seen := s.s.View(p.Find(o.Volume), p.Number).ForManyCalls(), map[storepack.Ref]bool{}
 	var blocks index.Slot
 	var frames []storepack.Ref
@@ -45,6 +47,7 @@ func (s *Scrubber) checkOverwritten(ctx context.Context, o disk.Overwritten, unu
 		if err := cmp.Or(ctx.Err(), view.Blocks(first, blocks[:count])); err != nil {
 			return err
 		}
+
 		for _, b := range blocks[:count] {
 			for _, at := range b.Locs() {
 				if at != (index.Loc{}) && !seen[at.Ref] {
@@ -53,14 +56,17 @@ func (s *Scrubber) checkOverwritten(ctx context.Context, o disk.Overwritten, unu
 				}
 			}
 		}
+
 		if len(frames) >= checkFrames {
 			s.checkFrames(ctx, frames, unusable)
 			frames = frames[:0]
 		}
+
 		if len(seen) >= checkedMax {
 			clear(seen)
 		}
 	}
+
 	s.checkFrames(ctx, frames, unusable)
 	return ctx.Err()
 }
@@ -71,18 +77,21 @@ func (s *Scrubber) checkFrames(ctx context.Context, frames []storepack.Ref, unus
 	for local < len(frames) && !storepack.IsShared(frames[local].Pack) {
 		local++
 	}
+
 	s.s.PackStore.Check(frames[:local], s.s.DamagedPacks.Note)
 
 	runs := adjacentRuns(frames[local:])
 	errs := make([]error, len(runs))
 	var fetches errgroup.Group
 	fetches.SetLimit(fetchesAtOnce)
+
 	for i, run := range runs {
 		fetches.Go(func() error {
 			errs[i] = s.checkInBucket(ctx, run)
 			return nil
 		})
 	}
+
 	_ = fetches.Wait() // the results are in errs
 	for i, err := range errs {
 		s.s.DamagedPacks.Note(runs[i][0].Pack, err)
@@ -111,8 +120,10 @@ func (s *Scrubber) checkInBucket(ctx context.Context, run []storepack.Ref) error
 	if err := s.bucket.Err(); errors.Is(err, bucket.ErrUnavailable) || errors.Is(err, storepack.ErrUnreachable) {
 		return storepack.ErrUnreachable // the uploads find out when the bucket is back
 	}
+
 	limited, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
+
 	err := s.bucket.CheckFrames(limited, run)
 	if errors.Is(err, storepack.ErrUnreachable) && ctx.Err() == nil {
 		s.outage.Store(new(time.Now()))

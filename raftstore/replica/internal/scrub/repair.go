@@ -17,7 +17,8 @@ import (
 // repairBytesMax limits the content of one call to RepairFrom.
 const repairBytesMax = 4 << 20
 
-// RepairFrom repairs unreadable blocks from content that the caller supplies. replica.Set.Repair documents the contract.
+// RepairFrom repairs unreadable blocks from content that the caller supplies. replica.Set.Repair
+// documents the contract.
 func (s *Scrubber) RepairFrom(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []Damage, error) {
 	k := &pass{s: s.s, groups: s.groups, ctx: ctx, offered: true}
 	n, err := k.repairRange(id, v, off, content)
@@ -27,16 +28,18 @@ func (s *Scrubber) RepairFrom(ctx context.Context, id ident.GroupID, v ident.Vol
 	return n, k.report.Damages, err
 }
 
-// repairRange repairs the unreadable blocks of a volume from content, which starts at off. It returns the number of bytes
-// repaired.
+// repairRange repairs the unreadable blocks of a volume from content, which starts at off. It
+// returns the number of bytes repaired.
 func (k *pass) repairRange(id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, error) {
 	if off < 0 || off%leaf.BlockSize != 0 || len(content) > repairBytesMax {
 		return 0, fmt.Errorf("%w: %d bytes at %d", target.ErrOutOfRange, len(content), off)
 	}
+
 	b, err := k.newBatch(id, v)
 	if err != nil {
 		return 0, err
 	}
+
 	total := int64(0)
 	err = k.eachSlot(off, content, func(slot uint64, first int, part []byte) error {
 		if err := k.collect(b, slot, first, part, func(*index.Block) bool { return true }); err != nil || !b.full() {
@@ -49,10 +52,12 @@ func (k *pass) repairRange(id ident.GroupID, v ident.VolumeID, off int64, conten
 	if err != nil {
 		return total, err
 	}
+
 	n, err := k.commit(b)
 	if err != nil {
 		return total, err
 	}
+
 	return total + n, k.eachSlot(off, content, func(slot uint64, first int, part []byte) error {
 		return k.withMover(func(m *index.Mover) error {
 			return k.suspects(m, b.numbers, slot, first, (len(part)+leaf.BlockSize-1)/leaf.BlockSize)
@@ -60,7 +65,8 @@ func (k *pass) repairRange(id ident.GroupID, v ident.VolumeID, off int64, conten
 	})
 }
 
-// eachSlot splits content, which starts at off, into slots. first is the block of the slot at which part starts.
+// eachSlot splits content, which starts at off, into slots. first is the block of the slot at which
+// part starts.
 func (k *pass) eachSlot(off int64, content []byte, f func(slot uint64, first int, part []byte) error) error {
 	for len(content) > 0 && k.ctx.Err() == nil {
 		n := min(int64(len(content)), index.SlotBytes-off%index.SlotBytes)
@@ -79,11 +85,13 @@ func (k *pass) suspects(m *index.Mover, numbers []uint32, slot uint64, first, co
 		if err != nil {
 			return err
 		}
+
 		for e := range entries {
 			at := index.Written{Volume: volume, Slot: slot, Number: entries[e].Number}
 			if e > 0 {
 				at.Newer = entries[e-1].Number
 			}
+
 			for i := first; i < first+count; i++ {
 				b := &entries[e].Slot[i]
 				if b.IsZero() {
@@ -95,10 +103,12 @@ func (k *pass) suspects(m *index.Mover, numbers []uint32, slot uint64, first, co
 			}
 		}
 	}
+
 	return nil
 }
 
-// queuedMax limits the suspects that wait for one batch. Those that share blocks, or cannot be repaired, do not fill it.
+// queuedMax limits the suspects that wait for one batch. Those that share blocks, or cannot be
+// repaired, do not fill it.
 const queuedMax = 1024
 
 // repairQueue holds the suspects of one volume whose fixes are collected, but not stored yet.
@@ -126,6 +136,7 @@ func (k *pass) queueRepair(x suspect, unreadable []badBlock, d Damage, v *scrubV
 		}
 		q.volume = v
 	}
+
 	if slices.ContainsFunc(unreadable, func(b badBlock) bool { return !q.batch.has(x.Slot, b.at) }) {
 		var content []byte
 		content, err = k.fetch(x, v, p)
@@ -134,19 +145,23 @@ func (k *pass) queueRepair(x suspect, unreadable []badBlock, d Damage, v *scrubV
 		}
 		err = cmp.Or(k.collect(q.batch, x.Slot, x.first, content, own), err)
 	}
+
 	if q.waiting = append(q.waiting, queuedRepair{x, d, err}); q.batch.full() || len(q.waiting) == queuedMax {
 		k.finishRepairs()
 	}
 }
 
-// finishRepairs stores the queued fixes durably, reads the suspects again, and reports those that are still unreadable.
+// finishRepairs stores the queued fixes durably, reads the suspects again, and reports those that
+// are still unreadable.
 func (k *pass) finishRepairs() {
 	q := k.repairs
 	if k.repairs = (repairQueue{}); q.batch == nil {
 		return
 	}
+
 	n, storeErr := k.commit(q.batch)
 	k.report.Repaired += n
+
 	for _, r := range q.waiting {
 		if left, err := k.unreadable(r.suspect); err != nil || len(left) > 0 {
 			for _, b := range left {
@@ -182,16 +197,19 @@ func (k *pass) addUnrepaired(d Damage, why error) {
 	k.add(d)
 }
 
-// fetch returns the suspect's blocks at the point p, as far as any source has them. The error says why some are missing.
+// fetch returns the suspect's blocks at the point p, as far as any source has them. The error says
+// why some are missing.
 func (k *pass) fetch(x suspect, v *scrubVolume, p *index.Point) ([]byte, error) {
 	rec := p.Find(v.id)
 	if rec == nil {
 		return nil, fmt.Errorf("%w: %s", store.ErrNoVolume, v.id)
 	}
+
 	why := errNoCopy
 	if k.s.Locked(v.group) {
 		why = errLocked
 	}
+
 	content, complete, err := k.s.View(rec, p.Number).WithSalvage(v.group, v.id).WithReplicas(func(b []byte, off int64) bool {
 		if err := k.s.ReadPeer(k.ctx, p.Point, v.id, b, off); !errors.Is(err, store.ErrNoReplica) {
 			why = cmp.Or(err, fmt.Errorf("%w: the peer has other content for %d bytes at %d", store.ErrMismatch, len(b), off))

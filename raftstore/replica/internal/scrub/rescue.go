@@ -18,17 +18,21 @@ func (s *Scrubber) Rescue(ctx context.Context, o disk.Overwritten) (needed range
 	if err := s.checkOverwritten(ctx, o, k.unusable); err != nil {
 		return nil, err
 	}
+
 	damaged := s.s.DamagedPacks.All()
 	for no := range k.unusable {
 		damaged[no] = true
 	}
+
 	if len(damaged) == 0 {
 		return nil, nil
 	}
+
 	b, err := k.newBatch(o.Group, o.Volume)
 	if err != nil {
 		return nil, err
 	}
+
 	affected := func(b *index.Block) bool { return damaged[b.Loc.Pack] || damaged[b.Base.Pack] }
 	for first, count := range slotParts(o.Blocks) {
 		content := make([]byte, count*leaf.BlockSize)
@@ -42,29 +46,35 @@ func (s *Scrubber) Rescue(ctx context.Context, o disk.Overwritten) (needed range
 			needed = ranges.Union(needed, k.storeRescued(b))
 		}
 	}
+
 	return ranges.Union(needed, b.unproven, k.storeRescued(b)), nil
 }
 
-// storeRescued stores the fixes of b, and leaves it empty. It returns their blocks if it could not store them.
+// storeRescued stores the fixes of b, and leaves it empty. It returns their blocks if it could not
+// store them.
 func (k *pass) storeRescued(b *fixBatch) (blocks []target.Range) {
 	for slot, fixes := range b.slots {
 		for _, f := range fixes {
 			blocks = append(blocks, f.blockRange(slot))
 		}
 	}
+
 	if len(blocks) == 0 {
 		return nil
 	}
+
 	n, err := k.commit(b)
 	if err != nil {
 		k.s.Opt.Logger.Error("replica: damaged blocks cannot be stored again, and are saved with their standby disk", "group", b.group, "err", err)
 		return blocks
 	}
+
 	k.s.Opt.Logger.Warn("replica: damaged or unreachable blocks were stored again from a standby disk before it was updated", "group", b.group, "bytes", n)
 	return nil
 }
 
-// slotParts yields the first block and the length of each run of blocks, split at the boundaries of slots.
+// slotParts yields the first block and the length of each run of blocks, split at the boundaries of
+// slots.
 func slotParts(blocks ranges.Set) iter.Seq2[uint64, int] {
 	return func(yield func(uint64, int) bool) {
 		for _, r := range blocks {

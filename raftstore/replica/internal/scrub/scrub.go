@@ -51,8 +51,8 @@ type Report struct {
 
 	JournalDamaged int64 // points of the journal that were damaged, and are gaps now
 
-	// Locked lists errors about missing keys. Data encrypted with these keys was not checked. It does not count as damaged and is
-	// not repaired; the key ring must be restored.
+	// Locked lists errors about missing keys. Data encrypted with these keys was not checked. It
+	// does not count as damaged and is not repaired; the key ring must be restored.
 	Locked []error
 }
 
@@ -95,18 +95,31 @@ func (s *Scrubber) Scrub(ctx context.Context, opt Options) (Report, error) {
 	if err := s.s.LostNotes.Restore(ctx); err != nil {
 		return k.report, err
 	}
+
 	for no, bad := range k.bad {
 		if bad && !k.unresolved[no] {
 			s.s.DamagedPacks.Remove(no)
 		}
 	}
+
 	return k.report, k.incomplete
 }
 
 func (s *Scrubber) newPass(ctx context.Context, opt Options) *pass {
-	return &pass{s: s.s, groups: s.groups, bucket: s.bucket, ctx: ctx, local: opt.Local, findable: map[uint32]map[storepack.Ref]bool{},
-		limiter: ratelimit.New(opt.BytesPerSecond), bad: s.s.DamagedPacks.All(), ends: map[uint32]uint32{}, unresolved: map[uint32]bool{},
-		unusable: map[uint32]error{}, known: map[storepack.Ref]error{}}
+	return &pass{
+		s:          s.s,
+		groups:     s.groups,
+		bucket:     s.bucket,
+		ctx:        ctx,
+		local:      opt.Local,
+		findable:   map[uint32]map[storepack.Ref]bool{},
+		limiter:    ratelimit.New(opt.BytesPerSecond),
+		bad:        s.s.DamagedPacks.All(),
+		ends:       map[uint32]uint32{},
+		unresolved: map[uint32]bool{},
+		unusable:   map[uint32]error{},
+		known:      map[storepack.Ref]error{},
+	}
 }
 
 // pass is the state of one scrub or repair.
@@ -146,17 +159,20 @@ func (k *pass) readPacks(opt Options) error {
 		if k.s.Ctx.Err() != nil {
 			return store.ErrClosed
 		}
+
 		if no <= opt.After && !k.bad[no] {
 			k.bad[no], k.ends[no] = false, uint32(sizes[no])
 		} else if err := k.readPack(no, sizes[no]); err != nil {
 			return fmt.Errorf("scrub: %w", err)
 		}
+
 		k.report.Packs++
 		k.report.Bytes += sizes[no]
 		if no > opt.After && len(k.report.Locked) == 0 { // a resumed scrub must report a missing key too
 			opt.Progress(no)
 		}
 	}
+
 	return nil
 }
 
@@ -168,6 +184,7 @@ func (k *pass) readPack(no uint32, bytes int64) error {
 	if err := k.limiter.Wait(k.ctx, bytes); err != nil {
 		return err
 	}
+
 	summary := storepack.Summary{References: references}
 	err = k.s.PackStore.Scan(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
 		k.ends[no] = ref.At + ref.Len
@@ -181,15 +198,18 @@ func (k *pass) readPack(no uint32, bytes int64) error {
 		}
 		return err
 	})
+
 	if packs := k.s.PackStore; packs.Closed(no) && packs.Pin(no) {
 		if err := packs.Summaries.Repair(no, &summary); err != nil {
 			k.s.Opt.Logger.Error("scrub: cannot check or restore the summary of a pack", "pack", no, "err", err)
 		}
 		packs.Unpin(no)
 	}
+
 	if k.keyMissing(err) {
 		k.ends[no], err = math.MaxUint32, nil
 	}
+
 	k.noteRead(no, err != nil)
 	if err != nil || k.ends[no] == 0 {
 		k.survey(no, false)
@@ -197,22 +217,25 @@ func (k *pass) readPack(no uint32, bytes int64) error {
 	return nil
 }
 
-// appendWait is how long survey waits for the appends to a pack. One that is in progress looks like damage.
+// appendWait is how long survey waits for the appends to a pack. One that is in progress looks like
+// damage.
 const appendWait = time.Second
 
-// survey determines what a rebuild of the index would miss in a local pack: its lost notes, and the intact frames behind a destroyed
-// header. A rebuild cannot search for those frames, because the content of a volume may look like one. damaged says that
-// the pack is known to have lost a frame.
+// survey determines what a rebuild of the index would miss in a local pack: its lost notes, and the
+// intact frames behind a destroyed header. A rebuild cannot search for those frames, because the
+// content of a volume may look like one. damaged says that the pack is known to have lost a frame.
 func (k *pass) survey(no uint32, damaged bool) {
 	packs := k.s.PackStore
 	if !packs.Pin(no) {
 		return // it is being deleted, or was already missing at the start
 	}
 	defer packs.Unpin(no)
+
 	_ = packs.Finish(no) // even after an error, nothing more is appended behind the damage
 	for end := time.Now().Add(appendWait); !packs.Closed(no) && time.Now().Before(end); {
 		time.Sleep(appendWait / 100)
 	}
+
 	found := map[storepack.Ref]bool{}
 	err := packs.Survey(no, func(ref storepack.Ref, _ uint8, _ []byte) error {
 		found[ref] = true
@@ -224,7 +247,8 @@ func (k *pass) survey(no uint32, damaged bool) {
 	}
 }
 
-// noteRead records the result of reading a pack. Damage is published at once, because the repair may be hours away.
+// noteRead records the result of reading a pack. Damage is published at once, because the repair
+// may be hours away.
 func (k *pass) noteRead(no uint32, damaged bool) {
 	k.bad[no] = k.bad[no] || damaged
 	if damaged {
@@ -232,8 +256,8 @@ func (k *pass) noteRead(no uint32, damaged bool) {
 	}
 }
 
-// keyMissing reports whether err is about a missing key, and if so adds it to the report. Whether such a pack is also damaged is
-// unknown.
+// keyMissing reports whether err is about a missing key, and if so adds it to the report. Whether
+// such a pack is also damaged is unknown.
 func (k *pass) keyMissing(err error) bool {
 	if !errors.Is(err, keys.ErrKey) {
 		return false
@@ -262,7 +286,8 @@ func (k *pass) readIndex() error {
 	return nil
 }
 
-// check checks block i of a slot. It returns the length of the run of blocks from i that are all readable or all unreadable.
+// check checks block i of a slot. It returns the length of the run of blocks from i that are all
+// readable or all unreadable.
 func (k *pass) check(s *index.Slot, i int) (n int, err error) {
 	err = k.block(&s[i])
 	for n = 1; i+n < len(s); n++ {
@@ -288,12 +313,15 @@ func (k *pass) frame(ref storepack.Ref) error {
 	if there && !bad && (storepack.IsShared(ref.Pack) || ref.At < k.ends[ref.Pack]) { // a pack may be cut off between two frames
 		return nil
 	}
+
 	err, known := k.known[ref]
 	if !known {
 		if _, err = k.readFrame(ref); k.keyMissing(err) {
 			err = nil
 		}
+
 		k.known[ref] = err
+
 		if store.IsDamage(err) {
 			k.noteRead(ref.Pack, true)
 			if k.findable[ref.Pack] == nil {
@@ -304,6 +332,7 @@ func (k *pass) frame(ref storepack.Ref) error {
 			}
 		}
 	}
+
 	return err
 }
 
@@ -327,49 +356,65 @@ func (k *pass) readFrame(ref storepack.Ref) (*storepack.Frame, error) {
 	return f, nil
 }
 
-// resolve translates the suspects into ranges of volumes and their points, and skips those that are no longer referenced. With
-// repair, it tries to repair each range, and reports only those for which that fails.
+// resolve translates the suspects into ranges of volumes and their points, and skips those that are
+// no longer referenced. With repair, it tries to repair each range, and reports only those for
+// which that fails.
 func (k *pass) resolve(repair bool) error {
 	if len(k.found) == 0 {
 		return nil
 	}
+
 	volumes, err := scrubVolumes(k.s)
 	if err != nil {
 		return err
 	}
+
 	for _, x := range k.found {
 		unreadable, err := k.unreadable(x)
 		if err != nil {
 			return err
 		}
+
 		v := volumes[x.Volume]
 		if len(unreadable) == 0 || v == nil {
 			continue
 		}
-		d := Damage{Group: v.group, Volume: v.id, Off: int64(x.Slot)*index.SlotBytes + int64(x.first)*leaf.BlockSize,
-			Len: int64(x.count) * leaf.BlockSize, Err: x.err}
+
+		d := Damage{
+			Group:  v.group,
+			Volume: v.id,
+			Off:    int64(x.Slot)*index.SlotBytes + int64(x.first)*leaf.BlockSize,
+			Len:    int64(x.count) * leaf.BlockSize,
+			Err:    x.err,
+		}
+
 		var shows *index.Point
 		for _, p := range v.points {
 			if p.Number >= x.Number && (x.Newer == 0 || p.Number < x.Newer) {
 				d.Points, shows = append(d.Points, p.Point), p
 			}
 		}
+
 		if shows == nil {
 			continue
 		}
+
 		if n := len(d.Points); n > damagePointsMax {
 			d.Points = slices.Concat(d.Points[:damagePointsMax/2], d.Points[n-damagePointsMax/2:])
 			d.Err = fmt.Errorf("%w; also at the %d points between the oldest and the newest that are listed", d.Err, n-damagePointsMax)
 		}
+
 		if !repair {
 			k.add(d)
 			continue
 		}
+
 		k.queueRepair(x, unreadable, d, v, shows)
 		if err := k.ctx.Err(); err != nil {
 			return fmt.Errorf("scrub: %w", err)
 		}
 	}
+
 	k.finishRepairs()
 	return k.ctx.Err()
 }
@@ -382,10 +427,12 @@ func (k *pass) add(d Damage) {
 			return
 		}
 	}
+
 	if len(k.report.Damages) == damagesMax {
 		k.report.Omitted++
 		return
 	}
+
 	k.report.Damages = append(k.report.Damages, d)
 }
 
@@ -395,18 +442,20 @@ type badBlock struct {
 	at, base index.Loc
 }
 
-// unreadable returns the suspect's blocks that are still in the index and still unreadable. Each block must be
-// checked, because the repair of another entry may have covered only some of them.
+// unreadable returns the suspect's blocks that are still in the index and still unreadable. Each
+// block must be checked, because the repair of another entry may have covered only some of them.
 func (k *pass) unreadable(x suspect) (bad []badBlock, err error) {
 	r, err := k.s.Index.NewReader()
 	if err != nil {
 		return nil, err
 	}
+
 	var s index.Slot
 	number, err := r.Lookup(x.Volume, x.Slot, x.Number, &s)
 	if err = errors.Join(err, r.Close()); err != nil || number != x.Number {
 		return nil, err
 	}
+
 	frames := map[[2]storepack.Ref]error{} // each combination is read once
 	for i, b := range s[x.first : x.first+x.count] {
 		if b.IsZero() {
@@ -420,6 +469,7 @@ func (k *pass) unreadable(x suspect) (bad []badBlock, err error) {
 			bad = append(bad, badBlock{int64(x.Slot)*index.SlotBytes + int64(x.first+i)*leaf.BlockSize, b.Loc, b.Base})
 		}
 	}
+
 	return bad, nil
 }
 
@@ -435,6 +485,7 @@ func scrubVolumes(s *store.Store) (map[uint32]*scrubVolume, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := map[uint32]*scrubVolume{}
 	for _, g := range groups {
 		var before []index.Volume
@@ -442,6 +493,7 @@ func scrubVolumes(s *store.Store) (map[uint32]*scrubVolume, error) {
 			if forgetting {
 				return nil
 			}
+
 			p, err := s.Index.Points.Point(g, number)
 			if err != nil {
 				return store.IgnoreNoPoint(err)
@@ -449,6 +501,7 @@ func scrubVolumes(s *store.Store) (map[uint32]*scrubVolume, error) {
 			if slices.Equal(before, p.Volumes) { // share the slice, because there may be very many points
 				p.Volumes = before
 			}
+
 			before, p.Commit = p.Volumes, nil
 			for _, v := range p.Volumes {
 				if out[v.Number] == nil {
@@ -456,17 +509,20 @@ func scrubVolumes(s *store.Store) (map[uint32]*scrubVolume, error) {
 				}
 				out[v.Number].points = append(out[v.Number].points, p)
 			}
+
 			return nil
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
+
 	return out, nil
 }
 
-// readObjects downloads every object that this node's index refers to, and checks it against its name. A local scrub assumes that
-// an object without known damage is intact if the bucket lists it with its size.
+// readObjects downloads every object that this node's index refers to, and checks it against its
+// name. A local scrub assumes that an object without known damage is intact if the bucket lists it
+// with its size.
 func (k *pass) readObjects() error {
 	h := k.bucket
 	if h == nil {
@@ -475,16 +531,19 @@ func (k *pass) readObjects() error {
 	if err := h.RepairKeys(k.ctx); err != nil {
 		k.s.Opt.Logger.Error("scrub: the data keys in the bucket could not be checked", "err", err)
 	}
+
 	numbers := h.Numbers()
 	unlisted, err := h.Audit(k.ctx, numbers, !k.local)
 	if err != nil {
 		k.s.Opt.Logger.Error("scrub: the list of objects in the bucket could not be checked", "err", err)
 	}
+
 	for _, no := range numbers {
 		if k.local && !k.bad[no] && !unlisted[no] {
 			k.bad[no] = false
 			continue
 		}
+
 		o, err := h.Find(no)
 		if err != nil || k.s.Index.Packs.Usage(no).Live == 0 {
 			continue
@@ -492,6 +551,7 @@ func (k *pass) readObjects() error {
 		if err := k.limiter.Wait(k.ctx, int64(o.Size)); err != nil {
 			return fmt.Errorf("scrub: %w", err)
 		}
+
 		err = h.Verify(k.ctx, o)
 		switch {
 		case err == nil:
@@ -508,9 +568,11 @@ func (k *pass) readObjects() error {
 			k.bad[no] = false // the local packs must still be repaired
 			continue
 		}
+
 		k.report.Packs++
 		k.report.Bytes += int64(o.Size)
 		k.noteRead(no, err != nil)
 	}
+
 	return nil
 }

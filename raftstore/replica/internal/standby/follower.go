@@ -41,9 +41,12 @@ func (f *follower) run(ctx context.Context) {
 	if !f.begin(ctx) {
 		return
 	}
+
 	var refilling sync.WaitGroup
 	defer refilling.Wait()
+
 	refilling.Go(func() { f.refill(ctx) })
+
 	wait := followRetry.First
 	var again <-chan time.Time
 	for {
@@ -55,15 +58,18 @@ func (f *follower) run(ctx context.Context) {
 		case <-f.wake:
 		case <-again:
 		}
+
 		err := f.d.Follow(ctx, &volume{f: f})
 		f.g.Pin(f.d.Spec().ID, f.d.NeededPoints())
 		f.g.Notify()
 		f.g.Schedule() // the points that were unpinned can be forgotten now
+
 		select {
 		case <-f.leaving: // detaching has interrupted Follow, which is not a failure
 			return
 		default:
 		}
+
 		again = nil
 		switch {
 		case ctx.Err() != nil:
@@ -78,14 +84,15 @@ func (f *follower) run(ctx context.Context) {
 	}
 }
 
-// The pause between two attempts to read a disk's lost blocks is refillEvery, or refillPause times as long as the attempt took, to
-// spare a failing disk.
+// The pause between two attempts to read a disk's lost blocks is refillEvery, or refillPause times
+// as long as the attempt took, to spare a failing disk.
 const (
 	refillEvery = 10 * time.Second
 	refillPause = 20
 )
 
-// refill tries the disk's lost blocks again and again, because any repair source may become reachable.
+// refill tries the disk's lost blocks again and again, because any repair source may become
+// reachable.
 func (f *follower) refill(ctx context.Context) {
 	for pause := refillEvery; ; {
 		select {
@@ -95,6 +102,7 @@ func (f *follower) refill(ctx context.Context) {
 			return
 		case <-time.After(pause):
 		}
+
 		began, applied := time.Now(), f.d.Status().AppliedBytes
 		if len(f.d.Status().Lost) == 0 {
 			continue
@@ -102,12 +110,13 @@ func (f *follower) refill(ctx context.Context) {
 		if err := f.d.Refill(ctx, &volume{f: f}); err != nil || f.d.Status().AppliedBytes != applied {
 			f.signal() // Follow completes or reports a failed change, and notifies the waiters
 		}
+
 		pause = max(refillEvery, refillPause*time.Since(began))
 	}
 }
 
-// begin waits for the disk's earlier followers, and pins the points that the disk needs. It takes them from the sidecar file, so
-// the disk itself need not respond.
+// begin waits for the disk's earlier followers, and pins the points that the disk needs. It takes
+// them from the sidecar file, so the disk itself need not respond.
 func (f *follower) begin(ctx context.Context) bool {
 	for _, o := range f.after {
 		select {
@@ -116,6 +125,7 @@ func (f *follower) begin(ctx context.Context) bool {
 			return false
 		}
 	}
+
 	f.after = nil
 	f.g.Pin(f.d.Spec().ID, f.d.LoadNeededPoints())
 	f.pinned.Store(true)
@@ -131,8 +141,8 @@ func (f *follower) signal() {
 	}
 }
 
-// within returns a context that ends with ctx, or as soon as the disk is detached. Access must stop then, because a guest may be
-// started on a detached disk.
+// within returns a context that ends with ctx, or as soon as the disk is detached. Access must stop
+// then, because a guest may be started on a detached disk.
 func (f *follower) within(ctx context.Context) (context.Context, context.CancelFunc) {
 	both, cancel := context.WithCancel(f.ctx)
 	stop := context.AfterFunc(ctx, cancel)
@@ -142,8 +152,8 @@ func (f *follower) within(ctx context.Context) (context.Context, context.CancelF
 	}
 }
 
-// follows reports whether the group's newest point contains the whole volume of the disk. If it does not, the disk gets no new
-// point.
+// follows reports whether the group's newest point contains the whole volume of the disk. If it
+// does not, the disk gets no new point.
 func (f *follower) follows() bool {
 	newest := f.g.Newest()
 	return newest != nil && newest.Complete(f.d.Spec().Volume)
@@ -155,26 +165,31 @@ const (
 	closeMax     = 20 * time.Second // how long Close waits; I/O to a dead file server cannot be interrupted
 )
 
-// detach stops the follower and closes the disk. With final, the disk stops following for good: it is marked as detached, and an
-// update in progress is first completed unless it stalls, so that the disk is left at a point.
+// detach stops the follower and closes the disk. With final, the disk stops following for good: it
+// is marked as detached, and an update in progress is first completed unless it stalls, so that the
+// disk is left at a point.
 func (f *follower) detach(final bool) {
 	defer close(f.gone)
 	f.unlist()
 	if final {
 		f.stayAtPoint()
 	}
+
 	f.cancel()
 	<-f.done
+
 	end := f.d.Close
 	if final && f.isReplaced() {
 		end = f.d.Discard
 	} else if final {
 		end = f.d.Detach
 	}
+
 	err := end()
 	if err != nil {
 		f.s.Opt.Logger.Error("replica: cannot detach a standby disk", "disk", f.d.Spec().ID, "place", f.d.Spec().Place, "err", err)
 	}
+
 	f.g.Unpin(f.d.Spec().ID)
 	f.g.Schedule() // if the node has left the group, nothing else would forget the unpinned points
 	f.manager.detached(f, err)
@@ -187,11 +202,12 @@ func (f *follower) stayAtPoint() {
 	f.finish()
 }
 
-// finish waits until the update in progress ends or stalls. It does not wait for a disk that has never reached a point, because
-// there is no consistent state to preserve.
+// finish waits until the update in progress ends or stalls. It does not wait for a disk that has
+// never reached a point, because there is no consistent state to preserve.
 func (f *follower) finish() {
 	tick := time.NewTicker(detachPoll)
 	defer tick.Stop()
+
 	moved, last := time.Now(), int64(-1)
 	for {
 		st := f.d.Status()
@@ -201,6 +217,7 @@ func (f *follower) finish() {
 		if st.State != disk.Applying || st.Point.IsZero() || time.Since(moved) > stallMax {
 			return
 		}
+
 		select {
 		case <-f.done:
 			return

@@ -35,8 +35,16 @@ type Manager struct {
 
 // NewManager returns a Manager without disks.
 func NewManager(s *store.Store, groups *group.Table, open disk.OpenBackingFunc, rescue disk.RescueFunc) *Manager {
-	return &Manager{s: s, groups: groups, openBacking: open, rescue: rescue, specsChanged: make(chan struct{}, 1), byID: map[ident.UUID]*follower{},
-		detaching: map[*follower]bool{}, torn: map[ident.UUID]disk.Status{}}
+	return &Manager{
+		s:            s,
+		groups:       groups,
+		openBacking:  open,
+		rescue:       rescue,
+		specsChanged: make(chan struct{}, 1),
+		byID:         map[ident.UUID]*follower{},
+		detaching:    map[*follower]bool{},
+		torn:         map[ident.UUID]disk.Status{},
+	}
 }
 
 // Set records the wanted disks for Run to apply. It never blocks.
@@ -58,13 +66,16 @@ func (m *Manager) Run() {
 			return
 		case <-m.specsChanged:
 		}
+
 		m.mu.Lock()
 		specs := m.specs
 		m.mu.Unlock()
+
 		m.change(specs)
 		m.mu.Lock()
 		m.known = true
 		m.mu.Unlock()
+
 		for _, g := range m.groups.All() {
 			g.Notify()
 			g.Schedule()
@@ -84,6 +95,7 @@ func (m *Manager) change(specs []disk.Spec) {
 		}
 		wanted[spec.ID] = spec
 	}
+
 	m.detachUnwanted(wanted)
 	for _, spec := range wanted {
 		if err := m.add(spec); err != nil {
@@ -92,8 +104,8 @@ func (m *Manager) change(specs []disk.Spec) {
 	}
 }
 
-// PinsKnown reports whether all disks of a group are known and have pinned the points that they need. A nil g stands for all
-// groups.
+// PinsKnown reports whether all disks of a group are known and have pinned the points that they
+// need. A nil g stands for all groups.
 func (m *Manager) PinsKnown(g *group.Group) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -105,17 +117,21 @@ func (m *Manager) PinsKnown(g *group.Group) bool {
 	return m.known
 }
 
-// detachUnwanted starts to detach the disks that are not in wanted or whose spec has changed. It does not wait for them.
+// detachUnwanted starts to detach the disks that are not in wanted or whose spec has changed. It
+// does not wait for them.
 func (m *Manager) detachUnwanted(wanted map[ident.UUID]disk.Spec) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	for id, f := range m.byID {
 		spec, follows := wanted[id]
 		if follows && spec == f.d.Spec() {
 			continue
 		}
+
 		delete(m.byID, id)
 		m.detaching[f] = true
+
 		go func() {
 			if follows && spec.Group != f.d.Spec().Group { // a disk left between two points could not be completed from the new group
 				f.stayAtPoint()
@@ -131,23 +147,45 @@ func (m *Manager) add(spec disk.Spec) error {
 	if err != nil {
 		return err
 	}
-	d, err := disk.New(spec, disk.Options{Dir: m.s.Path("disks"), FS: m.s.Opt.FS, OpenBacking: m.openBacking,
-		Precedence: &m.precedence, Logger: m.s.Opt.Logger, Rescue: m.rescue, Successor: m.successor})
+
+	d, err := disk.New(spec, disk.Options{
+		Dir:         m.s.Path("disks"),
+		FS:          m.s.Opt.FS,
+		OpenBacking: m.openBacking,
+		Precedence:  &m.precedence,
+		Logger:      m.s.Opt.Logger,
+		Rescue:      m.rescue,
+		Successor:   m.successor,
+	})
 	if err != nil {
 		return err
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if m.s.Ctx.Err() != nil || m.byID[spec.ID] != nil {
 		return nil
 	}
-	f := &follower{s: m.s, manager: m, d: d, g: g, wake: make(chan struct{}, 1), leaving: make(chan struct{}), done: make(chan struct{}), gone: make(chan struct{})}
+
+	f := &follower{
+		s:       m.s,
+		manager: m,
+		d:       d,
+		g:       g,
+		wake:    make(chan struct{}, 1),
+		leaving: make(chan struct{}),
+		done:    make(chan struct{}),
+		gone:    make(chan struct{}),
+	}
+
 	f.ctx, f.cancel = context.WithCancel(m.s.Ctx)
 	for o := range m.detaching {
 		if was := o.d.Spec(); was.ID == spec.ID || was.Kind == spec.Kind && was.Place == spec.Place {
 			f.after = append(f.after, o)
 		}
 	}
+
 	delete(m.torn, spec.ID)
 	m.byID[spec.ID] = f
 	f.unlist = m.s.Standbys.Add(spec.Group, spec.Volume, d)
@@ -182,7 +220,8 @@ func (m *Manager) List() []disk.Status {
 	return list
 }
 
-// With calls do for a disk that has a follower. The context passed to do ends when the disk is detached.
+// With calls do for a disk that has a follower. The context passed to do ends when the disk is
+// detached.
 func (m *Manager) With(ctx context.Context, id ident.UUID, do func(context.Context, *disk.Disk, disk.Volume) error) error {
 	m.mu.Lock()
 	f := m.byID[id]
@@ -196,8 +235,8 @@ func (m *Manager) With(ctx context.Context, id ident.UUID, do func(context.Conte
 	return do(ctx, f.d, &volume{f: f})
 }
 
-// Reached reports whether each of the disks exists and is at the point with the given number or a later one. It returns the error
-// of a disk that is in conflict.
+// Reached reports whether each of the disks exists and is at the point with the given number or a
+// later one. It returns the error of a disk that is in conflict.
 func (m *Manager) Reached(g *group.Group, disks []ident.UUID, number uint64) (bool, error) {
 	list := make([]*follower, len(disks))
 	m.mu.Lock()
@@ -205,9 +244,11 @@ func (m *Manager) Reached(g *group.Group, disks []ident.UUID, number uint64) (bo
 		list[i] = m.byID[id]
 	}
 	m.mu.Unlock()
+
 	if slices.ContainsFunc(list, func(f *follower) bool { return f == nil || f.g != g }) { // point numbers are only comparable within a group
 		return false, nil
 	}
+
 	for _, f := range list {
 		st := f.d.Status()
 		if st.State == disk.Conflict {
@@ -217,13 +258,15 @@ func (m *Manager) Reached(g *group.Group, disks []ident.UUID, number uint64) (bo
 			return false, nil
 		}
 	}
+
 	return true, nil
 }
 
 // probeEvery is the interval between checks that a disk has not been changed or replaced.
 const probeEvery = 2 * time.Second
 
-// Watch probes all disks periodically until the store is closed. It is needed because an idle follower does not touch its disk.
+// Watch probes all disks periodically until the store is closed. It is needed because an idle
+// follower does not touch its disk.
 func (m *Manager) Watch() {
 	for backoff.Sleep(m.s.Ctx, probeEvery) == nil {
 		m.mu.Lock()
@@ -233,7 +276,8 @@ func (m *Manager) Watch() {
 	}
 }
 
-// probe checks the disks in parallel. It stops waiting after probeTimeout, in case a file system does not respond.
+// probe checks the disks in parallel. It stops waiting after probeTimeout, in case a file system
+// does not respond.
 func (m *Manager) probe(all []*follower) {
 	var wg sync.WaitGroup
 	for _, f := range all {
@@ -243,20 +287,24 @@ func (m *Manager) probe(all []*follower) {
 			}
 		})
 	}
+
 	looked := make(chan struct{})
 	go func() {
 		defer close(looked)
 		wg.Wait()
 	}()
+
 	enough := time.NewTimer(probeTimeout)
 	defer enough.Stop()
+
 	select {
 	case <-looked:
 	case <-enough.C:
 	}
 }
 
-// Prioritize gives the disks priority over the others, and blocks until changed is closed, ctx ends or the store is closed.
+// Prioritize gives the disks priority over the others, and blocks until changed is closed, ctx ends
+// or the store is closed.
 func (m *Manager) Prioritize(ctx context.Context, disks []ident.UUID, changed <-chan struct{}) error {
 	m.mu.Lock()
 	for _, id := range disks {
@@ -265,6 +313,7 @@ func (m *Manager) Prioritize(ctx context.Context, disks []ident.UUID, changed <-
 		}
 	}
 	m.mu.Unlock()
+
 	select {
 	case <-changed:
 		return nil
@@ -294,14 +343,17 @@ func (m *Manager) Close() error {
 		m.detaching[f] = true
 		go f.detach(false)
 	}
+
 	clear(m.byID)
 	var all []*follower
 	for f := range m.detaching {
 		all = append(all, f)
 	}
 	m.mu.Unlock()
+
 	enough := time.NewTimer(closeMax)
 	defer enough.Stop()
+
 	for _, f := range all {
 		select {
 		case <-f.gone:
@@ -309,5 +361,6 @@ func (m *Manager) Close() error {
 			return errors.New("a disk does not respond, and was not closed: " + f.d.Spec().Place)
 		}
 	}
+
 	return nil
 }

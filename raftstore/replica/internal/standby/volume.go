@@ -48,6 +48,7 @@ func (v *volume) content(h *store.Point) *content {
 		unresponsive.Store(err != nil && time.Since(began) > stallMax)
 		return true
 	}
+
 	return &content{stored: h, view: v.f.s.View(h.Find(spec.Volume), h.Number).WithSalvage(spec.Group, spec.Volume).WithReplicas(replicas).ForManyCalls()}
 }
 
@@ -59,6 +60,7 @@ func (v *volume) At(p ident.Point) (disk.Content, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	h, err := store.NewPoint(rec)
 	if err != nil {
 		return nil, err
@@ -77,7 +79,8 @@ func (v *volume) Changed(from, to disk.Content, f func(first, count uint64) erro
 	return to.(*content).view.ChangedSince(old, f)
 }
 
-// content implements disk.Content for a volume at one point. The point stays pinned while the disk needs it.
+// content implements disk.Content for a volume at one point. The point stays pinned while the disk
+// needs it.
 type content struct {
 	stored *store.Point
 	view   *store.View
@@ -121,15 +124,18 @@ func (m *Manager) successor(p ident.Point, number uint64, v ident.VolumeID, size
 	if _, err := points.Lookup(p); !store.IsNoPoint(err) {
 		return p, number, err
 	}
+
 	next, nextNumber = p, number
 	err = points.Numbers(p.Group, func(n uint64, _ bool) error {
 		if n <= number || next != p {
 			return nil
 		}
+
 		rec, err := points.Point(p.Group, n)
 		if err != nil {
 			return store.IgnoreNoPoint(err)
 		}
+
 		h, err := store.NewPoint(rec)
 		if err == nil && h.Complete(v) && h.State(v).Size == size && h.State(v).State == state {
 			next, nextNumber = rec.Point, n

@@ -13,10 +13,11 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// checkUnknown refuses an index that has lost its record of some store packs, because unknown packs are about to be deleted. A
-// crash also leaves unknown packs, but those hold only copies of old blocks and, for each group, the one point that was being
-// ingested. Anything more means that the database has opened with a part missing, which happens when the end of its log or of its
-// file list fails the checksum.
+// checkUnknown refuses an index that has lost its record of some store packs, because unknown packs
+// are about to be deleted. A crash also leaves unknown packs, but those hold only copies of old
+// blocks and, for each group, the one point that was being ingested. Anything more means that the
+// database has opened with a part missing, which happens when the end of its log or of its file
+// list fails the checksum.
 func (s *Store) checkUnknown(usage map[uint32]index.Usage) error {
 	c := census{s: s, wrote: map[written]bool{}, whole: map[ident.GroupID]uint64{}}
 	for _, no := range slices.Sorted(maps.Keys(s.PackStore.Packs())) {
@@ -52,6 +53,7 @@ func (c *census) frame(ref storepack.Ref, typ uint8, payload []byte) error {
 		}
 		return c.point(ref, p)
 	}
+
 	h, err := storepack.ParseHead(payload)
 	if err == nil && len(h.Blocks) > 0 {
 		c.wrote[written{h.Volume, h.Point}] = true
@@ -64,10 +66,12 @@ func (c *census) point(ref storepack.Ref, p *index.Point) error {
 	if !slices.ContainsFunc(p.Volumes, func(v index.Volume) bool { return c.wrote[written{v.Number, p.Number}] }) {
 		return nil
 	}
+
 	newest, err := c.s.Index.Points.Newest(p.Group)
 	if err != nil && !errors.Is(err, index.ErrNoPoint) {
 		return err
 	}
+
 	other, more := c.whole[p.Group]
 	c.whole[p.Group] = p.Number
 	if (err != nil || p.Number > newest.Number) && (!more || other == p.Number) {
@@ -76,8 +80,8 @@ func (c *census) point(ref storepack.Ref, p *index.Point) error {
 	return c.s.indexDamage(fmt.Errorf("it lacks store pack %d, which has content of point %v", ref.Pack, p.Point))
 }
 
-// indexUsed names an empty file next to the index, which records that points have been ingested. If the file exists and the index
-// is new, the index was lost.
+// indexUsed names an empty file next to the index, which records that points have been ingested. If
+// the file exists and the index is new, the index was lost.
 const indexUsed = "index.used"
 
 // MarkIndexUsed creates the indexUsed file. Only the first call has an effect.
@@ -96,7 +100,8 @@ func (s *Store) MarkIndexUsed() {
 	})
 }
 
-// CheckIndex returns an error if the index was lost. A node that continued with an empty index would delete its store packs.
+// CheckIndex returns an error if the index was lost. A node that continued with an empty index
+// would delete its store packs.
 func (s *Store) CheckIndex() error {
 	if _, err := s.Opt.FS.Stat(s.Path("index", damageMark)); err == nil {
 		s.indexErr.Store(new(s.indexDamage(errors.New("a read failed before the last restart"))))
@@ -114,7 +119,8 @@ func (s *Store) CheckIndex() error {
 // keyCheckPacks is the number of newest store packs that MissingKey examines.
 const keyCheckPacks = 16
 
-// MissingKey returns a keys.ErrKey if one of the newest store packs is encrypted with a key that the ring does not have.
+// MissingKey returns a keys.ErrKey if one of the newest store packs is encrypted with a key that
+// the ring does not have.
 func (s *Store) MissingKey() error {
 	newest := slices.Sorted(maps.Keys(s.PackStore.Packs()))
 	for _, no := range newest[max(0, len(newest)-keyCheckPacks):] {

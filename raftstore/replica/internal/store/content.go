@@ -32,7 +32,8 @@ func Content(k *index.Block, read ReadFrame) ([]byte, error) {
 	return p, applyDelta(p, k, read, read)
 }
 
-// storedBytes returns the whole block or the delta at k.Loc, after checking that the frame has the expected leaf at that position.
+// storedBytes returns the whole block or the delta at k.Loc, after checking that the frame has the
+// expected leaf at that position.
 func storedBytes(k *index.Block, read ReadFrame) ([]byte, error) {
 	f, err := read(k.Loc.Ref)
 	if err != nil {

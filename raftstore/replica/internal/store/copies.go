@@ -12,16 +12,17 @@ import (
 )
 
 const (
-	// similarPacksMax limits the packs that are searched for the blocks of one pack. It bounds the reads of that search, and the
-	// number of packs that a sequential reader needs at a time.
+	// similarPacksMax limits the packs that are searched for the blocks of one pack. It bounds the
+	// reads of that search, and the number of packs that a sequential reader needs at a time.
 	similarPacksMax = 16
 
 	// sharedBytesMin is the compressed size from which a block is worth a reference.
 	sharedBytesMin = 64
 )
 
-// DomainOf returns a name that is equal for groups that may share local blocks, or "" if that is not known yet. With a key ring,
-// each group has its own keys, and must not depend on those of another.
+// DomainOf returns a name that is equal for groups that may share local blocks, or "" if that is
+// not known yet. With a key ring, each group has its own keys, and must not depend on those of
+// another.
 func (s *Store) DomainOf(g ident.GroupID) string {
 	if s.Opt.Domain == nil || s.Opt.Keys != nil {
 		return "group/" + g.String()
@@ -29,8 +30,8 @@ func (s *Store) DomainOf(g ident.GroupID) string {
 	return s.Opt.Domain(g)
 }
 
-// Copies maps the leaves of blocks that are about to be rewritten to stored blocks with the same leaf, or to the zero Loc. The
-// content of those blocks may differ.
+// Copies maps the leaves of blocks that are about to be rewritten to stored blocks with the same
+// leaf, or to the zero Loc. The content of those blocks may differ.
 type Copies map[leaf.Leaf]index.Loc
 
 // NewCopies returns Copies for the blocks of frames, without any locations.
@@ -69,8 +70,8 @@ func (c Copies) Withdraw(no uint32) {
 	}
 }
 
-// SimilarPacks returns the packs or objects that probably have the most leaves of c, the best first. It omits those that are mostly
-// dead, because they are about to be rewritten.
+// SimilarPacks returns the packs or objects that probably have the most leaves of c, the best
+// first. It omits those that are mostly dead, because they are about to be rewritten.
 func (s *Store) SimilarPacks(hints index.Hints, c Copies) ([]uint32, error) {
 	votes := map[uint32]int{}
 	for l := range c {
@@ -80,10 +81,12 @@ func (s *Store) SimilarPacks(hints index.Hints, c Copies) ([]uint32, error) {
 		}
 		votes[no]++
 	}
+
 	maps.DeleteFunc(votes, func(no uint32, _ int) bool {
 		u := s.Index.Packs.Usage(no)
 		return u.Live*index.CompactDivisor <= u.Total
 	})
+
 	packs := slices.SortedFunc(maps.Keys(votes), func(a, b uint32) int { return cmp.Or(votes[b]-votes[a], cmp.Compare(a, b)) })
 	return packs[:min(len(packs), similarPacksMax)], nil
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// damageMark names an empty file in the index's directory, which makes the next start rebuild the index.
+// damageMark names an empty file in the index's directory, which makes the next start rebuild the
+// index.
 const damageMark = "DAMAGED"
 
 // IsIndexDamage reports whether err means that a file of the index is corrupt.
@@ -19,14 +20,15 @@ func IsIndexDamage(err error) bool {
 	return errors.Is(err, index.ErrDamaged) || pebble.IsCorruptionError(err)
 }
 
-// indexDamage returns an index.ErrDamaged that names the directory and tells the operator what to do.
+// indexDamage returns an index.ErrDamaged that names the directory and tells the operator what to
+// do.
 func (s *Store) indexDamage(cause error) error {
 	return fmt.Errorf("%w: %s: %w; the store packs still hold the recovery points; %s", index.ErrDamaged, s.Path("index"), cause,
 		shell.Step("to restore the index from them, run", "weir provider index rebuild"))
 }
 
-// NoteDamage records the damage that err reports, if any. Damaged content makes a scrub run soon, and a damaged index is rebuilt
-// at the next start.
+// NoteDamage records the damage that err reports, if any. Damaged content makes a scrub run soon,
+// and a damaged index is rebuilt at the next start.
 func (s *Store) NoteDamage(err error) {
 	if IsDamage(err) {
 		s.damaged.Store(true)
@@ -34,6 +36,7 @@ func (s *Store) NoteDamage(err error) {
 	if !IsIndexDamage(err) || !s.indexErr.CompareAndSwap(nil, new(s.indexDamage(err))) {
 		return
 	}
+
 	f, err := s.Opt.FS.Create(s.Path("index", damageMark), durable.Category)
 	if err == nil {
 		err = errors.Join(f.Close(), durable.SyncDir(s.Opt.FS, s.Path("index")))

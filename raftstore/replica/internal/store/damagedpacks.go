@@ -13,11 +13,13 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// damagedPrefix starts the name of the empty file that marks a pack as damaged. The pack's number follows.
+// damagedPrefix starts the name of the empty file that marks a pack as damaged. The pack's number
+// follows.
 const damagedPrefix = "damaged."
 
-// DamagedPacks remembers the store packs and bucket objects that are known to be damaged, also across restarts, until a scrub has
-// found all their referenced blocks readable. A wrong entry only causes reads. It is safe for concurrent use.
+// DamagedPacks remembers the store packs and bucket objects that are known to be damaged, also
+// across restarts, until a scrub has found all their referenced blocks readable. A wrong entry only
+// causes reads. It is safe for concurrent use.
 type DamagedPacks struct {
 	s *Store
 
@@ -36,6 +38,7 @@ func (d *DamagedPacks) Load(s *Store) error {
 			s.damaged.Store(true)
 		}
 	}
+
 	present := s.PackStore.Packs()
 	for no := range s.Index.Packs.All() {
 		if _, ok := present[no]; !ok && !storepack.IsShared(no) {
@@ -43,6 +46,7 @@ func (d *DamagedPacks) Load(s *Store) error {
 			s.LostNotes.Add(no, 0)
 		}
 	}
+
 	return err
 }
 
@@ -57,16 +61,20 @@ func (d *DamagedPacks) Note(no uint32, err error) {
 	}
 }
 
-// Add adds a pack, and reports whether it is new. It ignores a pack without live blocks, which compaction may just have deleted.
+// Add adds a pack, and reports whether it is new. It ignores a pack without live blocks, which
+// compaction may just have deleted.
 func (d *DamagedPacks) Add(no uint32) bool {
 	if d.s.Index.Packs.Usage(no).Live == 0 {
 		return false
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if d.packs[no] {
 		return false
 	}
+
 	d.packs[no] = true
 	f, err := d.s.Opt.FS.Create(d.path(no), durable.Category)
 	if err == nil {
@@ -102,7 +110,8 @@ func (d *DamagedPacks) Has(no uint32) bool {
 	return d.packs[no]
 }
 
-// IsLost reports whether a block or its base is in a pack with known damage, and that frame cannot be read.
+// IsLost reports whether a block or its base is in a pack with known damage, and that frame cannot
+// be read.
 func (d *DamagedPacks) IsLost(k *index.Block) bool {
 	return d.isLost(k.Loc.Ref) || d.isLost(k.Base.Ref)
 }

@@ -20,13 +20,15 @@ func findCandidates(blocks []Block, mask uint16, entries []index.Entry) {
 	}
 }
 
-// baseBefore returns the base for block i of a slot at a point: the previous version, or the base of that version.
+// baseBefore returns the base for block i of a slot at a point: the previous version, or the base
+// of that version.
 func baseBefore(entries []index.Entry, i uint8, point uint64) (base Base) {
 	var newer index.Loc
 	for e := range entries {
 		if entries[e].Number >= point {
 			continue
 		}
+
 		k := &entries[e].Slot[i]
 		if base.Loc == (index.Loc{}) {
 			base.Loc = k.Locs()[index.Whole]
@@ -37,13 +39,15 @@ func baseBefore(entries []index.Entry, i uint8, point uint64) (base Base) {
 		if k.Loc != newer {
 			base.Deltas++
 		}
+
 		newer = k.Loc
 	}
+
 	return base
 }
 
-// divisor returns by how much a delta must be smaller than the whole block. Each delta repeats the changes of those before it, so a new
-// base pays off once they add up to about a whole block.
+// divisor returns by how much a delta must be smaller than the whole block. Each delta repeats the
+// changes of those before it, so a new base pays off once they add up to about a whole block.
 func (b Base) divisor() int { return max(2, b.Deltas/2) }
 
 // DeltaWriter is the part of a Writer that copies deltas and makes new ones.
@@ -51,7 +55,8 @@ type DeltaWriter struct {
 	Builder storepack.Builder
 	Placed  []DeltaPlacement // since Writer.Reset
 
-	// Admit reports whether a block in a frame may become a delta, and keeps the pack of its base in place if so.
+	// Admit reports whether a block in a frame may become a delta, and keeps the pack of its base
+	// in place if so.
 	Admit func(frame storepack.Ref, basePack uint32) bool
 
 	converted map[index.Loc]Base // by old location, the base for the next version
@@ -78,20 +83,24 @@ func (d *DeltaWriter) keep(k Block, read ReadFrame) error {
 	return err
 }
 
-// convert adds a whole block as a delta, and returns the delta's size. It returns 0 if the block must stay whole, or would gain too little.
+// convert adds a whole block as a delta, and returns the delta's size. It returns 0 if the block
+// must stay whole, or would gain too little.
 func (d *DeltaWriter) convert(k Block, data []byte, read ReadFrame) int {
 	base := k.candidate
 	if next, isDelta := d.converted[base.Loc]; isDelta {
 		base = next
 	}
+
 	usable := base.Loc != index.Loc{} && base.Loc != k.Loc && !d.bases[k.Loc]
 	if !usable || !d.Admit(k.Loc.Ref, base.Loc.Pack) {
 		return 0
 	}
+
 	content, baseLeaf, err := readBase(base.Loc, read)
 	if err != nil {
 		return 0 // a scrub deals with the base
 	}
+
 	delta := storepack.EncodeDelta(content, data, k.Leaf, base.divisor())
 	if delta == nil {
 		return 0
@@ -99,6 +108,7 @@ func (d *DeltaWriter) convert(k Block, data []byte, read ReadFrame) int {
 	if d.converted == nil {
 		d.converted, d.bases = map[index.Loc]Base{}, map[index.Loc]bool{}
 	}
+
 	d.converted[k.Loc] = Base{base.Loc, base.Deltas + 1}
 	d.bases[base.Loc] = true
 	d.add(k, base.Loc, storepack.Block{Data: delta, Base: baseLeaf})
@@ -139,7 +149,8 @@ func (d *DeltaWriter) reset() {
 	d.converted, d.bases = nil, nil
 }
 
-// DeltaGain estimates the bytes that deltas would save for the result of one call of LiveBlocks. It adds nothing to w.
+// DeltaGain estimates the bytes that deltas would save for the result of one call of LiveBlocks. It
+// adds nothing to w.
 func (w *Writer) DeltaGain(blocks []Block) (bytes int64) {
 	trial := DeltaWriter{Admit: w.Deltas.Admit}
 	for _, k := range blocks {
@@ -154,5 +165,6 @@ func (w *Writer) DeltaGain(blocks []Block) (bytes int64) {
 			bytes += max(0, int64(k.Bytes)-int64(n))
 		}
 	}
+
 	return bytes
 }

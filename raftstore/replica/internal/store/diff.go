@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/raftstore/index"
 )
 
-// Change is a run of changed blocks of one class. It is given in bytes and clipped to the requested range.
+// Change is a run of changed blocks of one class. It is given in bytes and clipped to the requested
+// range.
 type Change struct {
 	Off, Len int64
 	Class    classify.Class // as recorded in the index; ZeroBlock if the run reads as zeroes
@@ -33,13 +34,15 @@ type Explanation struct {
 	Since   ident.Point                      // the point compared with; zero for a volume of zeroes
 	End     int64                            // the byte offset at which the comparison stopped
 
-	// Complete means that the changes are exactly those of the point's own epoch. If it is false, the epoch's base point is no
-	// longer stored, and the list combines all epochs between Since and the point.
+	// Complete means that the changes are exactly those of the point's own epoch. If it is false,
+	// the epoch's base point is no longer stored, and the list combines all epochs between Since
+	// and the point.
 	Complete bool
 }
 
-// Diff lists at most limit runs of blocks that differ between from and to in [off, end). A nil from stands for a volume of zeroes.
-// It examines at most slotsMax slots, and reports in End how far it got. The caller sets Since and Complete.
+// Diff lists at most limit runs of blocks that differ between from and to in [off, end). A nil from
+// stands for a volume of zeroes. It examines at most slotsMax slots, and reports in End how far it
+// got. The caller sets Since and Complete.
 func Diff(ctx context.Context, from, to *View, off, end int64, limit, slotsMax int) (Explanation, error) {
 	e := differ{from: from, to: to, limit: limit, slotsMax: slotsMax, out: Explanation{End: end}}
 	err := e.run(ctx, off, end)
@@ -60,6 +63,7 @@ func (e *differ) run(ctx context.Context, off, end int64) error {
 	if err != nil {
 		return err
 	}
+
 	next, err := e.slots(r)
 	looked := 0
 	for at := uint64(off / index.SlotBytes); err == nil; looked++ {
@@ -68,27 +72,32 @@ func (e *differ) run(ctx context.Context, off, end int64) error {
 		if slot, ok, err = next(at); err != nil || !ok || int64(slot)*index.SlotBytes >= end {
 			break
 		}
+
 		if looked == e.slotsMax {
 			e.out.End = max(off, int64(slot)*index.SlotBytes)
 			break
 		}
+
 		if err = e.slot(r, slot, off, end); err == nil && looked%1024 == 0 {
 			err = ctx.Err()
 		}
+
 		at = slot + 1
 	}
+
 	e.flush()
 	return errors.Join(err, r.Close())
 }
 
-// slots returns a function that finds the first slot, at or after the given one, in which the views may differ. The function must
-// be called with ascending arguments.
+// slots returns a function that finds the first slot, at or after the given one, in which the views
+// may differ. The function must be called with ascending arguments.
 func (e *differ) slots(r *index.Reader) (func(uint64) (uint64, bool, error), error) {
 	var s index.Slot
 	to := func(at uint64) (uint64, bool, error) { return r.Next(e.to.volume, at, e.to.number, &s) }
 	if e.from == nil {
 		return to, nil
 	}
+
 	if e.from.volume == e.to.volume {
 		changed, err := e.to.s.Index.Changed(e.to.volume, e.from.number, e.to.number)
 		if err != nil {
@@ -102,6 +111,7 @@ func (e *differ) slots(r *index.Reader) (func(uint64) (uint64, bool, error), err
 			return it.PeekNext(), true, nil
 		}, nil
 	}
+
 	return func(at uint64) (uint64, bool, error) {
 		a, inTo, err := to(at)
 		if err != nil {
@@ -123,9 +133,11 @@ func (e *differ) slot(r *index.Reader, slot uint64, off, end int64) error {
 			return err
 		}
 	}
+
 	if _, err := r.Lookup(e.to.volume, slot, e.to.number, &now); err != nil {
 		return err
 	}
+
 	for i := range now {
 		at := int64(slot)*index.SlotBytes + int64(i)*leaf.BlockSize
 		first, last := max(at, off), min(at+leaf.BlockSize, end)
@@ -133,6 +145,7 @@ func (e *differ) slot(r *index.Reader, slot uint64, off, end int64) error {
 			e.add(Change{Off: first, Len: last - first, Class: now[i].Class, Zero: now[i].IsZero()})
 		}
 	}
+
 	return nil
 }
 
@@ -149,26 +162,32 @@ func (e *differ) flush() {
 	if e.last.Len == 0 {
 		return
 	}
+
 	t := &e.out.Totals[e.last.Class]
 	t.Chunks++
 	t.Bytes += uint64(e.last.Len)
+
 	if len(e.out.Changes) < e.limit {
 		e.out.Changes = append(e.out.Changes, e.last)
 	} else {
 		e.out.Omitted++
 	}
+
 	e.last = Change{}
 }
 
-// ChangedSince calls f with runs of blocks outside of which w equals from. A nil from stands for a volume of zeroes.
+// ChangedSince calls f with runs of blocks outside of which w equals from. A nil from stands for a
+// volume of zeroes.
 func (w *View) ChangedSince(from *View, f func(first, count uint64) error) error {
 	if from == nil {
 		return w.runs(f)
 	}
+
 	slots, err := w.differing(from)
 	if err != nil {
 		return err
 	}
+
 	first, count := uint64(0), uint64(0)
 	for it := slots.Iterator(); it.HasNext(); {
 		slot := it.Next()
@@ -183,14 +202,16 @@ func (w *View) ChangedSince(from *View, f func(first, count uint64) error) error
 		}
 		first, count = slot, 1
 	}
+
 	if count == 0 {
 		return nil
 	}
 	return f(first*index.SlotBlocks, count*index.SlotBlocks)
 }
 
-// differing returns a set of slots outside of which w equals from. If the index has no list of changes between them, for example
-// because the volume left its group and came back, the set has every slot with content in either view.
+// differing returns a set of slots outside of which w equals from. If the index has no list of
+// changes between them, for example because the volume left its group and came back, the set has
+// every slot with content in either view.
 func (w *View) differing(from *View) (*roaring64.Bitmap, error) {
 	if from.volume == w.volume && from.number <= w.number {
 		return w.s.Index.Changed(w.volume, from.number, w.number)

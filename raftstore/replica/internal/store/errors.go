@@ -41,13 +41,15 @@ func IgnoreNoPoint(err error) error {
 	return err
 }
 
-// IsDamage reports whether err means that content is lost, rather than unreachable or locked by a missing key.
+// IsDamage reports whether err means that content is lost, rather than unreachable or locked by a
+// missing key.
 func IsDamage(err error) bool {
 	return errors.Is(err, storepack.ErrDamaged) || errors.Is(err, storepack.ErrNotFound)
 }
 
-// ReadError returns the error for n unreadable bytes at off. It is a *target.MediumError, unless a key is missing or the bucket
-// is unreachable. Those cases are not damage, and a copy from a peer would not help.
+// ReadError returns the error for n unreadable bytes at off. It is a *target.MediumError, unless a
+// key is missing or the bucket is unreachable. Those cases are not damage, and a copy from a peer
+// would not help.
 func ReadError(off, n int64, err error) error {
 	if errors.Is(err, keys.ErrKey) || errors.Is(err, storepack.ErrUnreachable) {
 		return fmt.Errorf("%d bytes at %d: %w", n, off, err)

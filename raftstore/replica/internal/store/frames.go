@@ -25,21 +25,25 @@ type volumeOf struct {
 	id    ident.VolumeID
 }
 
-// Owners returns the current mapping. A volume has several numbers if it left its group and came back.
+// Owners returns the current mapping. A volume has several numbers if it left its group and came
+// back.
 func (s *Store) Owners() (*Owners, error) {
 	o := &Owners{s: s, volumes: map[uint32]volumeOf{}, Groups: map[uint32]ident.GroupID{}}
 	same := map[volumeOf][]uint32{}
 	err := s.Index.Volumes.All(func(g ident.GroupID, v index.Volume, entries bool) {
 		o.Groups[v.Number] = g
-		// With a bucket, all blocks are uploaded. Without one, frames under a number that no point uses stay in their pack,
-		// because rebuilding the index needs the point records next to them.
+		// With a bucket, all blocks are uploaded. Without one, frames under a number that no point
+		// uses stay in their pack, because rebuilding the index needs the point records next to
+		// them.
 		if entries || s.Opt.HasBucket {
 			of := volumeOf{g, v.ID}
 			o.volumes[v.Number] = of
 			same[of] = append(same[of], v.Number)
 		}
 	})
+
 	o.Numbers = map[ident.GroupID]map[uint32][]uint32{}
+
 	for of, numbers := range same {
 		if o.Numbers[of.group] == nil {
 			o.Numbers[of.group] = map[uint32][]uint32{}
@@ -48,10 +52,12 @@ func (s *Store) Owners() (*Owners, error) {
 			o.Numbers[of.group][n] = numbers
 		}
 	}
+
 	return o, err
 }
 
-// Frame is the location and header of a frame in a pack, or a reference to such a frame. Only a reference has Positions.
+// Frame is the location and header of a frame in a pack, or a reference to such a frame. Only a
+// reference has Positions.
 type Frame storepack.Reference
 
 // IsReference reports whether f has no content of its own.
@@ -77,8 +83,9 @@ func (f *Frame) AppendParts(parts []Part) []Part {
 	return parts
 }
 
-// Survey returns the frames of a pack and the references to them by group, without those of volumes that no point contains. It skips damaged frames and
-// returns the first such error in bad. If the index refers to a skipped frame, the pack keeps live blocks and is not deleted.
+// Survey returns the frames of a pack and the references to them by group, without those of volumes
+// that no point contains. It skips damaged frames and returns the first such error in bad. If the
+// index refers to a skipped frame, the pack keeps live blocks and is not deleted.
 func (o *Owners) Survey(no uint32) (frames map[ident.GroupID][]Frame, bad, err error) {
 	frames = map[ident.GroupID][]Frame{}
 	intact := map[storepack.Ref]bool{}
@@ -86,10 +93,12 @@ func (o *Owners) Survey(no uint32) (frames map[ident.GroupID][]Frame, bad, err e
 		if typ == storepack.TypePoint {
 			return nil
 		}
+
 		h, err := storepack.ParseHead(payload)
 		if err != nil {
 			return err
 		}
+
 		intact[ref] = true
 		if of, ok := o.volumes[h.Volume]; ok {
 			frames[of.group] = append(frames[of.group], Frame{Ref: ref, Head: h, Bytes: ref.Len})
@@ -105,16 +114,19 @@ func (o *Owners) Survey(no uint32) (frames map[ident.GroupID][]Frame, bad, err e
 	if err != nil {
 		return nil, bad, err
 	}
+
 	references, err := o.s.References(o.s.Ctx, no)
 	for _, r := range references {
 		if of, ok := o.volumes[r.Head.Volume]; ok && intact[r.Ref] {
 			frames[of.group] = append(frames[of.group], Frame(r))
 		}
 	}
+
 	return frames, bad, err
 }
 
-// VolumesOf returns the group's volumes by their number in the index, and all numbers of each volume.
+// VolumesOf returns the group's volumes by their number in the index, and all numbers of each
+// volume.
 func (s *Store) VolumesOf(g ident.GroupID) (map[uint32]ident.VolumeID, map[ident.VolumeID][]uint32, error) {
 	volumes, numbers := map[uint32]ident.VolumeID{}, map[ident.VolumeID][]uint32{}
 	err := s.Index.Volumes.OfGroup(g, func(v index.Volume) {
@@ -148,7 +160,13 @@ func (p Part) blocks() []Block {
 	f, next := p.Frame, p.first
 	out := make([]Block, 0, bits.OnesCount16(p.Data|p.Zero))
 	for m := p.Data | p.Zero; m != 0; m &= m - 1 {
-		k := Block{Address: storepack.Address{Volume: f.Head.Volume, Point: f.Head.Point, Slot: p.Slot, Index: uint8(bits.TrailingZeros16(m))}}
+		k := Block{Address: storepack.Address{
+			Volume: f.Head.Volume,
+			Point:  f.Head.Point,
+			Slot:   p.Slot,
+			Index:  uint8(bits.TrailingZeros16(m)),
+		}}
+
 		if p.Data>>k.Index&1 != 0 {
 			k.Leaf, k.Class, k.Bytes = f.Head.Blocks[next].Leaf, f.Head.Blocks[next].Class, f.BlockBytes()
 			k.Loc = index.Loc{Ref: f.Ref, Block: uint8(next)}
@@ -160,12 +178,15 @@ func (p Part) blocks() []Block {
 			}
 			next++
 		}
+
 		out = append(out, k)
 	}
+
 	return out
 }
 
-// LiveBlocks returns the blocks of p that some point still needs. It searches the slot's history under all numbers of its volume.
+// LiveBlocks returns the blocks of p that some point still needs. It searches the slot's history
+// under all numbers of its volume.
 func LiveBlocks(mover *index.Mover, numbers map[uint32][]uint32, p Part) ([]Block, error) {
 	head, blocks := &p.Frame.Head, p.blocks()
 	var live, bases uint16
@@ -174,6 +195,7 @@ func LiveBlocks(mover *index.Mover, numbers map[uint32][]uint32, p Part) ([]Bloc
 		if err != nil {
 			return nil, err
 		}
+
 		for e := range entries {
 			for i := range blocks {
 				k := &blocks[i]
@@ -187,6 +209,7 @@ func LiveBlocks(mover *index.Mover, numbers map[uint32][]uint32, p Part) ([]Bloc
 				}
 			}
 		}
+
 		if volume == head.Volume {
 			live |= p.Zero &^ nonZeroBlocks(entries, head.Point)
 		}
@@ -194,14 +217,16 @@ func LiveBlocks(mover *index.Mover, numbers map[uint32][]uint32, p Part) ([]Bloc
 			findCandidates(blocks, live&p.Data&^bases, entries)
 		}
 	}
+
 	for i := range blocks {
 		blocks[i].OnlyBase = live>>blocks[i].Index&1 == 0
 	}
+
 	return slices.DeleteFunc(blocks, func(k Block) bool { return (live|bases)>>k.Index&1 == 0 }), nil
 }
 
-// nonZeroBlocks returns the mask of the blocks that are not zero in the oldest entry at or after number. If there is no such
-// entry, all bits are set.
+// nonZeroBlocks returns the mask of the blocks that are not zero in the oldest entry at or after
+// number. If there is no such entry, all bits are set.
 func nonZeroBlocks(entries []index.Entry, number uint64) uint16 {
 	mask := ^uint16(0)
 	for k := range entries {

@@ -23,12 +23,14 @@ func keepStore(fs vfs.FS, dir string) error {
 	if err == nil {
 		err = durable.MkdirAll(fs, made)
 	}
+
 	for _, name := range names {
 		if err != nil {
 			return err
 		}
 		err = fs.Link(fs.PathJoin(from, name), fs.PathJoin(made, name))
 	}
+
 	if err == nil {
 		err = durable.SyncDir(fs, made)
 	}
@@ -44,8 +46,8 @@ func keepStore(fs vfs.FS, dir string) error {
 	return durable.SyncDir(fs, dir)
 }
 
-// numberAside renames a directory, if it exists, by appending the first unused number. It must not be deleted, because the packs
-// that an earlier attempt kept may be the only copy of some points.
+// numberAside renames a directory, if it exists, by appending the first unused number. It must not
+// be deleted, because the packs that an earlier attempt kept may be the only copy of some points.
 func numberAside(fs vfs.FS, dir string) error {
 	if _, err := fs.Stat(dir); err != nil {
 		return ignoreAbsent(err)
@@ -64,10 +66,12 @@ func HasKeptPacks(opt Options) bool {
 	return err == nil
 }
 
-// missingPacksMax is how many pack numbers after the kept ones stay unused, for packs that were missing and may come back.
+// missingPacksMax is how many pack numbers after the kept ones stay unused, for packs that were
+// missing and may come back.
 const missingPacksMax = 1 << 16
 
-// lastKeptPack returns the number up to which new packs would collide with those of OldStoreDir, or 0.
+// lastKeptPack returns the number up to which new packs would collide with those of OldStoreDir, or
+// 0.
 func lastKeptPack(opt Options) (last uint32) {
 	names, _ := opt.FS.List(opt.FS.PathJoin(opt.Dir, OldStoreDir)) // it rarely exists
 	for _, name := range names {
@@ -76,24 +80,28 @@ func lastKeptPack(opt Options) (last uint32) {
 	return last
 }
 
-// linkKeptPacks links the files that earlier rebuilds have kept, and that the store lacks, back into it. It returns the new paths.
+// linkKeptPacks links the files that earlier rebuilds have kept, and that the store lacks, back
+// into it. It returns the new paths.
 func linkKeptPacks(fs vfs.FS, dir string) (linked []string, err error) {
 	dirs, err := fs.List(dir)
 	if err != nil {
 		return nil, err
 	}
+
 	dirs = slices.DeleteFunc(dirs, func(name string) bool { return name != "store" && !strings.HasPrefix(name, OldStoreDir) })
 	slices.Sort(dirs)
 	type file struct {
 		pack   uint32
 		suffix string
 	}
+
 	present := map[file]bool{}
 	for _, from := range dirs {
 		names, err := fs.List(fs.PathJoin(dir, from))
 		if err != nil {
 			return linked, err
 		}
+
 		for _, name := range names {
 			f, to := file{storepack.NumberOf(name), filepath.Ext(name)}, fs.PathJoin(dir, "store", name)
 			if from != "store" && f.pack != 0 && !present[f] {
@@ -105,5 +113,6 @@ func linkKeptPacks(fs vfs.FS, dir string) (linked []string, err error) {
 			present[f] = true
 		}
 	}
+
 	return linked, nil
 }

@@ -13,9 +13,10 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// LostNotes replaces the notes (see Store.SaveNotes) that were lost with a part of a pack. Nothing records which notes a pack had, so
-// it writes all of them again from the index, once for each new damage. The damaged pack must stay until then, so that a restart
-// cannot hide the loss. It is safe for concurrent use.
+// LostNotes replaces the notes (see Store.SaveNotes) that were lost with a part of a pack. Nothing
+// records which notes a pack had, so it writes all of them again from the index, once for each new
+// damage. The damaged pack must stay until then, so that a restart cannot hide the loss. It is safe
+// for concurrent use.
 type LostNotes struct {
 	s         *Store
 	added     chan struct{} // has a buffer of one
@@ -25,8 +26,9 @@ type LostNotes struct {
 	packs map[uint32]uint32 // the number of intact frames in each pack that waits for Restore
 }
 
-// Add records that only a number of frames of a pack are intact, and reports whether Restore must follow. With a bucket, the
-// manifests take the place of notes. A pack that the index does not know is left from a crash, and has no needed notes.
+// Add records that only a number of frames of a pack are intact, and reports whether Restore must
+// follow. With a bucket, the manifests take the place of notes. A pack that the index does not know
+// is left from a crash, and has no needed notes.
 func (l *LostNotes) Add(no, intact uint32) bool {
 	if packs := l.s.Index.Packs; l.s.Opt.HasBucket || !packs.Known(no) || packs.NotesRestored(no, intact) {
 		return false
@@ -52,19 +54,23 @@ func (l *LostNotes) Pending(no uint32) bool {
 	return pending
 }
 
-// Restore durably writes all notes if any pack waits for that, and queues the dead ones among those packs for deletion.
+// Restore durably writes all notes if any pack waits for that, and queues the dead ones among those
+// packs for deletion.
 func (l *LostNotes) Restore(ctx context.Context) error {
 	l.restoring.Lock()
 	defer l.restoring.Unlock()
+
 	l.mu.Lock()
 	packs := maps.Clone(l.packs)
 	l.mu.Unlock()
+
 	if len(packs) == 0 {
 		return nil
 	}
 	if err := l.writeAll(ctx); err != nil {
 		return fmt.Errorf("restoring the point records of damaged store packs: %w", err)
 	}
+
 	for no, intact := range packs {
 		if err := l.s.Index.Packs.SetNotesRestored(no, intact); err != nil {
 			return err
@@ -76,6 +82,7 @@ func (l *LostNotes) Restore(ctx context.Context) error {
 		l.mu.Unlock()
 		l.s.Index.Packs.PutDead(no) // ignored if it has live blocks
 	}
+
 	return nil
 }
 
@@ -91,8 +98,9 @@ func (l *LostNotes) writeAll(ctx context.Context) error {
 	return errors.Join(n.flush(), l.s.Index.Sync())
 }
 
-// addGroup adds the records of a group's points, and the zero blocks of their entries. It cannot leave out the blocks that were zero
-// in the previous entry, because a dead frame of a deleted point may have content for them.
+// addGroup adds the records of a group's points, and the zero blocks of their entries. It cannot
+// leave out the blocks that were zero in the previous entry, because a dead frame of a deleted
+// point may have content for them.
 func (n *notes) addGroup(ctx context.Context, g ident.GroupID) error {
 	newest := map[uint32]uint64{} // by volume number
 	err := n.s.Index.Points.Numbers(g, func(number uint64, _ bool) error {
@@ -105,10 +113,12 @@ func (n *notes) addGroup(ctx context.Context, g ident.GroupID) error {
 		}
 		return cmp.Or(n.addPoint(p), n.flushIfFull(ctx))
 	})
+
 	for volume, last := range newest {
 		if err != nil {
 			break
 		}
+
 		var flushErr error
 		err = n.s.Index.Each(volume, 0, func(slot, number uint64, entry *index.Slot) bool {
 			if zero := ^entry.Mask(); zero != 0 && number <= last { // later entries may be uncommitted
@@ -117,8 +127,10 @@ func (n *notes) addGroup(ctx context.Context, g ident.GroupID) error {
 			flushErr = n.flushIfFull(ctx)
 			return flushErr == nil
 		})
+
 		err = cmp.Or(err, flushErr)
 	}
+
 	return err
 }
 

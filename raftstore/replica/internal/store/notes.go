@@ -8,15 +8,17 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// SaveNotes copies the notes of a pack that is about to be deleted into another pack, and makes them durable. Notes are what
-// rebuilding the index needs apart from content: the records of retained points and of branches, and those of zeroed blocks that a point
-// still reads as zero. If the pack contains only notes and most of them are needed, SaveNotes copies nothing and returns stays.
-// A damaged pack stays too, until LostNotes has replaced its notes.
+// SaveNotes copies the notes of a pack that is about to be deleted into another pack, and makes
+// them durable. Notes are what rebuilding the index needs apart from content: the records of
+// retained points and of branches, and those of zeroed blocks that a point still reads as zero. If
+// the pack contains only notes and most of them are needed, SaveNotes copies nothing and returns
+// stays. A damaged pack stays too, until LostNotes has replaced its notes.
 func (s *Store) SaveNotes(no uint32) (stays bool, err error) {
 	if stays, err := s.saveNotes(no, false); err == nil {
 		return stays, nil
 	}
-	// The pack is deleted even after an error, to free space. A read may succeed when it is repeated, and a write goes to a new pack.
+	// The pack is deleted even after an error, to free space. A read may succeed when it is
+	// repeated, and a write goes to a new pack.
 	return s.saveNotes(no, true)
 }
 
@@ -25,6 +27,7 @@ func (s *Store) saveNotes(no uint32, skipDamage bool) (stays bool, err error) {
 	if n.m, err = s.Index.NewMover(); err != nil {
 		return false, err
 	}
+
 	var damage error
 	err = s.PackStore.Survey(no, n.frame, func(_ storepack.Ref, err error) { damage = err })
 	if (skipDamage && IsDamage(cmp.Or(err, damage)) || err == nil && damage == nil && n.frames == 0) && s.LostNotes.Add(no, n.frames) {
@@ -33,12 +36,14 @@ func (s *Store) saveNotes(no uint32, skipDamage bool) (stays bool, err error) {
 	if !skipDamage {
 		err = cmp.Or(err, damage)
 	}
+
 	if err = errors.Join(err, n.m.Close()); err != nil || n.b.Empty() {
 		if errors.Is(err, storepack.ErrNotFound) && skipDamage {
 			return false, nil
 		}
 		return false, err
 	}
+
 	if s.Index.Packs.NeverReferenced(no) && int64(n.b.Len())*index.CompactDivisor > s.PackStore.Size(no) {
 		return true, nil
 	}
@@ -74,10 +79,12 @@ func (n *notes) frame(_ storepack.Ref, typ uint8, payload []byte) error {
 	if typ == storepack.TypePoint {
 		return n.record(payload)
 	}
+
 	h, err := storepack.ParseHead(payload)
 	if err != nil {
 		return err
 	}
+
 	for _, c := range h.Slots {
 		if c.Zero == 0 {
 			continue
@@ -90,6 +97,7 @@ func (n *notes) frame(_ storepack.Ref, typ uint8, payload []byte) error {
 			n.zero(h.Volume, h.Point, c.Slot, zero)
 		}
 	}
+
 	return nil
 }
 
@@ -108,6 +116,7 @@ func (n *notes) record(payload []byte) error {
 	if err != nil {
 		return err
 	}
+
 	q, err := n.s.Index.Points.Point(p.Group, p.Number)
 	if IsNoPoint(err) && p.Base+1 != p.Number { // a rebuild of the later points must know where the history has branched
 		newest, err := n.s.Index.Points.Newest(p.Group)
@@ -116,6 +125,7 @@ func (n *notes) record(payload []byte) error {
 		}
 		return n.addPoint(p)
 	}
+
 	if err != nil || q.Point != p.Point {
 		return IgnoreNoPoint(err)
 	}

@@ -40,8 +40,8 @@ func (h *Point) Complete(v ident.VolumeID) bool {
 	return st != nil && !st.Partial && h.Find(v) != nil
 }
 
-// Reached returns the point number that a standby disk must reach to be at p or at a later point of p's timeline. newest is the
-// group's newest point. The result is 0 if p has not been ingested.
+// Reached returns the point number that a standby disk must reach to be at p or at a later point of
+// p's timeline. newest is the group's newest point. The result is 0 if p has not been ingested.
 func (s *Store) Reached(newest *Point, p ident.Point) (uint64, error) {
 	if newest == nil {
 		return 0, nil
@@ -49,6 +49,7 @@ func (s *Store) Reached(newest *Point, p ident.Point) (uint64, error) {
 	if newest.Point.Point == p {
 		return newest.Number, nil
 	}
+
 	rec, err := s.Index.Points.Lookup(p)
 	if err == nil && rec.Number > newest.Number {
 		return 0, nil // p is in the index, but disks and readers do not see it yet

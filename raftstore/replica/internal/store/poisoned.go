@@ -27,9 +27,10 @@ const (
 	poisonLeavesMax = 1 << 16 // whole blocks of poison have one leaf for each volume; only partly lost blocks add more
 )
 
-// Poisoned knows which blocks of which points contain poison (see package poison), so that those points, and the standby disks that
-// hold them, are reported as damaged. Only the leaves of such blocks are stored. The index is searched for them at the start, and
-// ingestion keeps the result up to date. It is safe for concurrent use.
+// Poisoned knows which blocks of which points contain poison (see package poison), so that those
+// points, and the standby disks that hold them, are reported as damaged. Only the leaves of such
+// blocks are stored. The index is searched for them at the start, and ingestion keeps the result up
+// to date. It is safe for concurrent use.
 type Poisoned struct {
 	s      *Store
 	known  atomic.Pointer[poisonedBlocks] // never modified
@@ -77,10 +78,12 @@ type poisonSpan struct {
 	blocks *roaring64.Bitmap
 }
 
-// stillPoisoned is the number and the end of the last point of a span that includes the newest point.
+// stillPoisoned is the number and the end of the last point of a span that includes the newest
+// point.
 const stillPoisoned = math.MaxUint64
 
-// Load reads the stored leaves and searches the index for them. It must be called before anything is ingested.
+// Load reads the stored leaves and searches the index for them. It must be called before anything
+// is ingested.
 func (p *Poisoned) Load(s *Store, groups []ident.GroupID) error {
 	p.s, p.spans = s, map[ident.GroupID][]*poisonSpan{}
 	known := new(poisonedBlocks)
@@ -88,6 +91,7 @@ func (p *Poisoned) Load(s *Store, groups []ident.GroupID) error {
 	if err == nil {
 		err = known.decode(b)
 	}
+
 	intact := err == nil
 	if !intact && (!errors.Is(err, fs.ErrNotExist) || s.Index.HasNumberedPoints()) { // the builds that number points also write the file
 		s.Opt.Logger.Warn("the list of lost blocks is missing or damaged; searching the whole index for them", "file", s.Path(poisonFile), "err", err)
@@ -95,7 +99,9 @@ func (p *Poisoned) Load(s *Store, groups []ident.GroupID) error {
 			return err
 		}
 	}
+
 	p.known.Store(known)
+
 	var volumes []ident.UUID
 	for _, g := range groups {
 		if err := p.Search(g); err != nil {
@@ -107,9 +113,11 @@ func (p *Poisoned) Load(s *Store, groups []ident.GroupID) error {
 			}
 		}
 	}
+
 	if intact && len(volumes) == len(known.Volumes) {
 		return nil
 	}
+
 	left := &poisonedBlocks{Volumes: volumes} // the other volumes need not be searched again
 	if len(volumes) > 0 {
 		left.Leaves = known.Leaves
@@ -145,10 +153,12 @@ func (p *Poisoned) Has(l leaf.Leaf) bool {
 	return found
 }
 
-// Add durably records the leaves of blocks of a volume that have poison. It must precede the commit of their point.
+// Add durably records the leaves of blocks of a volume that have poison. It must precede the commit
+// of their point.
 func (p *Poisoned) Add(v ident.VolumeID, leaves []leaf.Leaf) error {
 	p.adding.Lock()
 	defer p.adding.Unlock()
+
 	was := p.known.Load()
 	now := *was
 	if !slices.Contains(now.Volumes, v.UUID) {
@@ -157,6 +167,7 @@ func (p *Poisoned) Add(v ident.VolumeID, leaves []leaf.Leaf) error {
 	if len(now.Leaves) >= poisonLeavesMax {
 		leaves = []leaf.Leaf{poison.BlockLeaf(v)}
 	}
+
 	now.Leaves = slices.Compact(slices.Sorted(slices.Values(slices.Concat(now.Leaves, leaves))))
 	if len(now.Volumes) == len(was.Volumes) && len(now.Leaves) == len(was.Leaves) {
 		return nil
@@ -164,8 +175,9 @@ func (p *Poisoned) Add(v ident.VolumeID, leaves []leaf.Leaf) error {
 	return p.store(&now)
 }
 
-// Advance records that point, which directly follows previous, has poison in the blocks added of a volume, and has overwritten the
-// poison that the blocks removed had. previous is nil for the group's first point. Advance takes ownership of the sets.
+// Advance records that point, which directly follows previous, has poison in the blocks added of a
+// volume, and has overwritten the poison that the blocks removed had. previous is nil for the
+// group's first point. Advance takes ownership of the sets.
 func (p *Poisoned) Advance(point, previous *index.Point, v ident.VolumeID, added, removed *roaring64.Bitmap) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -192,13 +204,14 @@ func (p *Poisoned) Ends(g ident.GroupID) (ends []EndRange) {
 	return ends
 }
 
-// Since returns at most limit of the ranges of a volume that have poison at the point with the given number or at a later one. For the
-// number 0 it considers only the newest point.
+// Since returns at most limit of the ranges of a volume that have poison at the point with the
+// given number or at a later one. For the number 0 it considers only the newest point.
 func (p *Poisoned) Since(g ident.GroupID, v ident.VolumeID, number uint64, limit int) []target.Extent {
 	return p.ranges(g, v, limit, func(s *poisonSpan) bool { return s.last == stillPoisoned || number > 0 && s.last >= number })
 }
 
-// At returns at most limit of the ranges of a volume that have poison at the point with the given number.
+// At returns at most limit of the ranges of a volume that have poison at the point with the given
+// number.
 func (p *Poisoned) At(g ident.GroupID, v ident.VolumeID, number uint64, limit int) []target.Extent {
 	return p.ranges(g, v, limit, func(s *poisonSpan) bool { return s.first <= number && number <= s.last })
 }
@@ -206,12 +219,14 @@ func (p *Poisoned) At(g ident.GroupID, v ident.VolumeID, number uint64, limit in
 func (p *Poisoned) ranges(g ident.GroupID, v ident.VolumeID, limit int, include func(*poisonSpan) bool) (list []target.Extent) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	var blocks roaring64.Bitmap
 	for _, s := range p.spans[g] {
 		if s.volume == v && include(s) {
 			blocks.Or(s.blocks)
 		}
 	}
+
 	for it := blocks.Iterator(); it.HasNext(); {
 		off := int64(it.Next()) * leaf.BlockSize
 		if n := len(list); n > 0 && list[n-1].Off+list[n-1].Len == off {
@@ -222,37 +237,43 @@ func (p *Poisoned) ranges(g ident.GroupID, v ident.VolumeID, limit int, include 
 			break
 		}
 	}
+
 	return list
 }
 
-// Search finds the poison of a group in the index. No point of the group may be ingested meanwhile. It reads only the entries of volumes
-// that have had poison.
+// Search finds the poison of a group in the index. No point of the group may be ingested meanwhile.
+// It reads only the entries of volumes that have had poison.
 func (p *Poisoned) Search(g ident.GroupID) error {
 	known := p.known.Load()
 	if len(known.Volumes) == 0 {
 		return nil
 	}
+
 	var volumes []index.Volume
 	err := p.s.Index.Volumes.Names(func(of ident.GroupID, v index.Volume) {
 		if of == g && slices.Contains(known.Volumes, v.ID.UUID) {
 			volumes = append(volumes, v)
 		}
 	})
+
 	var spans []*poisonSpan
 	for i := 0; i < len(volumes) && err == nil; i++ {
 		spans, err = p.appendSpans(spans, g, volumes[i])
 	}
+
 	if err != nil {
 		return fmt.Errorf("searching for lost blocks: %w", err)
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.spans[g] = spans
 	return nil
 }
 
-// entryLife is the points that see one entry of the index: from the number first on, up to but not including end. An end of 0 means
-// all later points.
+// entryLife is the points that see one entry of the index: from the number first on, up to but not
+// including end. An end of 0 means all later points.
 type entryLife struct{ first, end uint64 }
 
 // appendSpans appends the spans of one volume.
@@ -261,6 +282,7 @@ func (p *Poisoned) appendSpans(spans []*poisonSpan, g ident.GroupID, v index.Vol
 	if err != nil || len(found) == 0 {
 		return spans, err
 	}
+
 	open := map[entryLife]*poisonSpan{} // the spans that include the previous point
 	var previous *index.Point
 	err = p.s.Index.Points.Numbers(g, func(number uint64, _ bool) error {
@@ -268,27 +290,39 @@ func (p *Poisoned) appendSpans(spans []*poisonSpan, g ident.GroupID, v index.Vol
 		if err != nil {
 			return IgnoreNoPoint(err)
 		}
+
 		has := slices.ContainsFunc(point.Volumes, func(x index.Volume) bool { return x.Number == v.Number })
 		if previous != nil && previous.Timeline != point.Timeline { // ends are ordered only within a timeline
 			clear(open)
 		}
+
 		for life, blocks := range found {
 			if !has || number < life.first || life.end != 0 && number >= life.end {
 				delete(open, life)
 				continue
 			}
+
 			if open[life] == nil {
-				open[life] = &poisonSpan{volume: v.ID, ends: EndRange{First: point.End}, first: number, blocks: blocks.Clone()}
+				open[life] = &poisonSpan{
+					volume: v.ID,
+					ends:   EndRange{First: point.End},
+					first:  number,
+					blocks: blocks.Clone(),
+				}
 				spans = append(spans, open[life])
 			}
+
 			open[life].ends.Last, open[life].last = point.End, number
 		}
+
 		previous = point
 		return nil
 	})
+
 	for _, s := range open {
 		s.ends.Last, s.last = stillPoisoned, stillPoisoned
 	}
+
 	return spans, err
 }
 
@@ -300,6 +334,7 @@ func (p *Poisoned) searchEntries(volume uint32) (map[entryLife]*roaring64.Bitmap
 		if slot != lastSlot {
 			newer = 0
 		}
+
 		life := entryLife{number, newer}
 		for i := range s {
 			if !p.Has(s[i].Leaf) {
@@ -310,6 +345,7 @@ func (p *Poisoned) searchEntries(volume uint32) (map[entryLife]*roaring64.Bitmap
 			}
 			found[life].Add(slot*index.SlotBlocks + uint64(i))
 		}
+
 		lastSlot, newer = slot, number
 		return true
 	})

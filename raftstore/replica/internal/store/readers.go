@@ -7,13 +7,14 @@ import (
 	"github.com/weirstor/weir/raftstore/index"
 )
 
-// readerKeep is how long an index reader stays open for reuse. It is short, because a reader keeps the index from freeing memory
-// and files.
+// readerKeep is how long an index reader stays open for reuse. It is short, because a reader keeps
+// the index from freeing memory and files.
 const readerKeep = 200 * time.Millisecond
 
-// keptReaders holds open index readers between the calls of a View, because opening one costs several times as much as a lookup.
-// A reader is reused only by the View that opened it, so it always sees the View's point. Its locations may be outdated. The zero
-// value is empty. It is safe for concurrent use.
+// keptReaders holds open index readers between the calls of a View, because opening one costs
+// several times as much as a lookup. A reader is reused only by the View that opened it, so it
+// always sees the View's point. Its locations may be outdated. The zero value is empty. It is safe
+// for concurrent use.
 type keptReaders struct {
 	mu    sync.Mutex
 	idle  map[*View][]*index.Reader
@@ -49,14 +50,17 @@ func (k *keptReaders) put(w *View, r *index.Reader, round uint64) error {
 func (k *keptReaders) closeIdle() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	for _, list := range k.idle {
 		for _, r := range list {
 			_ = r.Close() // it has had no error, or it would not have been kept
 		}
 	}
+
 	if k.timer != nil {
 		k.timer.Stop()
 	}
+
 	k.idle, k.timer = nil, nil
 	k.round++
 }

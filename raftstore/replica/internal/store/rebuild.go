@@ -19,9 +19,9 @@ import (
 // OldIndexDir names the directory to which RebuildIndex moves the index that it replaces.
 const OldIndexDir = "index.before"
 
-// OldStoreDir names the directory in which RebuildIndex keeps all store packs if it had to leave points out. Otherwise the node
-// would delete the packs that the new index does not refer to. The files are hard links, and take no space while the originals
-// exist.
+// OldStoreDir names the directory in which RebuildIndex keeps all store packs if it had to leave
+// points out. Otherwise the node would delete the packs that the new index does not refer to. The
+// files are hard links, and take no space while the originals exist.
 const OldStoreDir = "store.before"
 
 // RebuiltIndexDir names a rebuilt index that is durable and is about to replace the current one.
@@ -61,18 +61,22 @@ func PrepareRebuild(ctx context.Context, opt Options, pasts []index.Manifest, re
 			err = errors.Join(err, r.Discard())
 		}
 	}()
+
 	if HasKeptPacks(opt) {
 		if r.linked, err = linkKeptPacks(opt.FS, opt.Dir); err != nil {
 			return nil, err
 		}
 	}
+
 	if err := r.build(ctx, pasts, report); err != nil {
 		return nil, err
 	}
+
 	db, err := index.Open(r.path(newIndexDir), index.Options{FS: opt.FS, Logger: opt.Logger})
 	if err != nil {
 		return nil, err
 	}
+
 	r.Contents, err = db.Contents()
 	return r, errors.Join(err, db.Close())
 }
@@ -84,10 +88,12 @@ func (r *Rebuild) build(ctx context.Context, pasts []index.Manifest, report func
 	if _, err := fs.Stat(r.path("store")); err != nil && len(pasts) == 0 {
 		return fmt.Errorf("rebuild the snapshot index: no store packs: %w", err)
 	}
+
 	store, err := storepack.Open(r.path("store"), storepack.Options{FS: fs, Keys: r.opt.Keys, Logger: r.opt.Logger})
 	if err != nil {
 		return err
 	}
+
 	err = errors.Join(fs.RemoveAll(r.path(newIndexDir)), replaceIndex(fs, r.opt.Dir)) // clean up after an interrupted call
 	if err == nil {
 		err = store.SyncFound() // the new index may refer to anything in the packs
@@ -101,7 +107,8 @@ func (r *Rebuild) build(ctx context.Context, pasts []index.Manifest, report func
 	return nil
 }
 
-// Install replaces the node's index. It keeps the packs in OldStoreDir if keepPacks is set, or if anything was damaged or left out.
+// Install replaces the node's index. It keeps the packs in OldStoreDir if keepPacks is set, or if
+// anything was damaged or left out.
 func (r *Rebuild) Install(keepPacks bool) error {
 	fs, dir := r.opt.FS, r.opt.Dir
 	if keepPacks || len(r.Left)+len(r.Damaged) > 0 {
@@ -109,6 +116,7 @@ func (r *Rebuild) Install(keepPacks bool) error {
 			return fmt.Errorf("rebuild the snapshot index: keep the store packs: %w", err)
 		}
 	}
+
 	r.Kept, r.linked = HasKeptPacks(r.opt), nil
 	err := fs.Rename(r.path(newIndexDir), r.path(RebuiltIndexDir))
 	if err == nil {
@@ -133,17 +141,20 @@ func (r *Rebuild) Discard() error {
 	return err
 }
 
-// replaceIndex moves a rebuilt index into place, if there is one. After a crash at any step, the next call completes the move.
+// replaceIndex moves a rebuilt index into place, if there is one. After a crash at any step, the
+// next call completes the move.
 func replaceIndex(fs vfs.FS, dir string) error {
 	path := func(name string) string { return fs.PathJoin(dir, name) }
 	if _, err := fs.Stat(path(RebuiltIndexDir)); err != nil {
 		return ignoreAbsent(err)
 	}
+
 	if _, err := fs.Stat(path("index")); err == nil {
 		if err := errors.Join(fs.RemoveAll(path(OldIndexDir)), fs.Rename(path("index"), path(OldIndexDir)), durable.SyncDir(fs, dir)); err != nil {
 			return fmt.Errorf("put the old index aside: %w", err)
 		}
 	}
+
 	if err := errors.Join(ignoreAbsent(fs.Remove(path(indexUsed))), fs.Rename(path(RebuiltIndexDir), path("index"))); err != nil {
 		return err
 	}

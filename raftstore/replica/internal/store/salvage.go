@@ -13,9 +13,10 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// repairSources is the node's list of the sources for a block that is damaged in its store packs or in the bucket, in the order in
-// which they are asked. The gateway comes last, with its partner and the protected machine behind it. A node cannot call a gateway,
-// so the gateway offers its content after a scrub; see scrub.Scrubber.RepairFrom.
+// repairSources is the node's list of the sources for a block that is damaged in its store packs or
+// in the bucket, in the order in which they are asked. The gateway comes last, with its partner and
+// the protected machine behind it. A node cannot call a gateway, so the gateway offers its content
+// after a scrub; see scrub.Scrubber.RepairFrom.
 func (w *View) repairSources() (sources []disk.Copy) {
 	sources = slices.Concat([]disk.Copy{w.readNewestPoint}, w.attachedDisks(), w.detachedDisk())
 	if w.distrusts() {
@@ -44,6 +45,7 @@ func (w *View) proven(read disk.Copy) disk.Copy {
 		if err != nil || !read(p, off) {
 			return false
 		}
+
 		i := off % index.SlotBytes / leaf.BlockSize
 		for block := range slices.Chunk(p, leaf.BlockSize) {
 			if index.DigestOf(block) != digests[i] {
@@ -51,19 +53,22 @@ func (w *View) proven(read disk.Copy) disk.Copy {
 			}
 			i++
 		}
+
 		return true
 	}
 }
 
-// Locked reports whether a group has, or may have, a retention lock. A leaf can be forged, so it does not prove that content which
-// the source site has written later is that of a locked point.
+// Locked reports whether a group has, or may have, a retention lock. A leaf can be forged, so it
+// does not prove that content which the source site has written later is that of a locked point.
 func (s *Store) Locked(g ident.GroupID) bool { return s.Opt.Locked != nil && s.Opt.Locked(g) }
 
 // distrusts reports whether w needs more than a leaf to use a copy that the source site can change.
-// That holds for every point of a locked group, because the points share blocks, and other replicas repair theirs from any of them.
+// That holds for every point of a locked group, because the points share blocks, and other replicas
+// repair theirs from any of them.
 func (w *View) distrusts() bool { return !w.ingests && w.s.Locked(w.copies.group) }
 
-// readNewestPoint reads the newest point, which has its own copy of a block if the gateway has sent the block again.
+// readNewestPoint reads the newest point, which has its own copy of a block if the gateway has sent
+// the block again.
 func (w *View) readNewestPoint(p []byte, off int64) bool {
 	newest, err := w.s.Index.Points.Newest(w.copies.group)
 	if err != nil || newest.Number == w.number || newest.Find(w.copies.id) == nil {
@@ -100,33 +105,39 @@ type Peer interface {
 // peerTimeout limits the time for reading one range from the other replicas.
 const peerTimeout = time.Minute
 
-// ReadPeer fills b from the other replicas. If they have damage too, it reads the blocks that they still have, and returns the error.
+// ReadPeer fills b from the other replicas. If they have damage too, it reads the blocks that they
+// still have, and returns the error.
 func (s *Store) ReadPeer(ctx context.Context, p ident.Point, v ident.VolumeID, b []byte, off int64) error {
 	if s.Opt.Peer == nil {
 		return ErrNoReplica
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
+
 	got, err := s.Opt.Peer.ReadPoint(ctx, p, v, off, len(b))
 	copy(b, got)
 	for at := 0; errors.Is(err, rpc.ErrDamaged) && len(b) > leaf.BlockSize && at < len(b); at += leaf.BlockSize {
 		got, _ = s.Opt.Peer.ReadPoint(ctx, p, v, off+int64(at), min(leaf.BlockSize, len(b)-at)) // err already reports the damage
 		copy(b[at:], got)
 	}
+
 	return err
 }
 
-// ReadBlock fills p, which has leaf.BlockSize bytes, with a block. Unlike BlockData, it also reads an intact block of a damaged frame
-// that is neither compressed nor encrypted.
+// ReadBlock fills p, which has leaf.BlockSize bytes, with a block. Unlike BlockData, it also reads
+// an intact block of a damaged frame that is neither compressed nor encrypted.
 func (s *Store) ReadBlock(k index.Block, p []byte) error { return s.ReadSlot(&index.Slot{k}, p, 0, 0) }
 
-// Salvage returns count blocks of one slot, starting at block first of the volume. It takes each block from the store, or else
-// from the first repair source whose bytes match the block's leaf. If no source has a block, it is zero, and complete is false.
+// Salvage returns count blocks of one slot, starting at block first of the volume. It takes each
+// block from the store, or else from the first repair source whose bytes match the block's leaf. If
+// no source has a block, it is zero, and complete is false.
 func (w *View) Salvage(first uint64, count int) (content []byte, complete bool, err error) {
 	blocks, off := make([]index.Block, count), int64(first)*leaf.BlockSize
 	if err := w.Blocks(first, blocks); err != nil {
 		return nil, false, err
 	}
+
 	content = make([]byte, count*leaf.BlockSize)
 	var missing []int
 	for i := range blocks {
@@ -135,14 +146,17 @@ func (w *View) Salvage(first uint64, count int) (content []byte, complete bool, 
 			missing = append(missing, i)
 		}
 	}
+
 	for _, read := range w.repairSources() {
 		if len(missing) == 0 {
 			break
 		}
+
 		candidate := make([]byte, len(content))
 		if !read(candidate[:max(0, min(int64(len(candidate)), w.size-off))], off) {
 			continue
 		}
+
 		missing = slices.DeleteFunc(missing, func(i int) bool {
 			block := candidate[i*leaf.BlockSize:][:leaf.BlockSize]
 			good := leaf.Of(block) == blocks[i].Leaf
@@ -152,31 +166,33 @@ func (w *View) Salvage(first uint64, count int) (content []byte, complete bool, 
 			return good
 		})
 	}
+
 	return content, len(missing) == 0, nil
 }
 
-// WithSalvage returns a View that takes the blocks which are damaged in the store from the node's other copies of the volume v in
-// the group g.
+// WithSalvage returns a View that takes the blocks which are damaged in the store from the node's
+// other copies of the volume v in the group g.
 func (w View) WithSalvage(g ident.GroupID, v ident.VolumeID) *View {
 	w.copies = volumeOf{g, v}
 	return &w
 }
 
-// WithReplicas returns a View that also asks the other replicas, through read. It must not serve their calls, or two nodes with
-// the same damage would ask each other without end.
+// WithReplicas returns a View that also asks the other replicas, through read. It must not serve
+// their calls, or two nodes with the same damage would ask each other without end.
 func (w View) WithReplicas(read disk.Copy) *View {
 	w.replicas = read
 	return &w
 }
 
-// ForIngestion returns a View that uses standby disks even in a locked group. The source site chooses the content of a new point anyway.
+// ForIngestion returns a View that uses standby disks even in a locked group. The source site
+// chooses the content of a new point anyway.
 func (w View) ForIngestion() *View {
 	w.ingests = true
 	return &w
 }
 
-// salvage fills the part of p that lies in the slot at off, after a read has failed with cause. It returns the length of that part,
-// or 0 if it could not be filled.
+// salvage fills the part of p that lies in the slot at off, after a read has failed with cause. It
+// returns the length of that part, or 0 if it could not be filled.
 func (w *View) salvage(p []byte, off int64, cause error) int {
 	if w.copies == (volumeOf{}) || !IsDamage(cause) {
 		return 0

@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/raftstore/index"
 )
 
-// Standby is a standby disk as an untrusted, uncompressed copy of a volume at a recent point. *disk.Disk documents the methods.
+// Standby is a standby disk as an untrusted, uncompressed copy of a volume at a recent point.
+// *disk.Disk documents the methods.
 type Standby interface {
 	PeekNumber() uint64
 	Peek(p []byte, off int64) bool
@@ -18,7 +19,8 @@ type Standby interface {
 	Prefetch(off, n int64)
 }
 
-// Standbys lists the node's standby disks by volume. The zero value is empty. It is safe for concurrent use.
+// Standbys lists the node's standby disks by volume. The zero value is empty. It is safe for
+// concurrent use.
 type Standbys struct {
 	mu sync.RWMutex
 	of map[volumeOf][]Standby
@@ -28,11 +30,14 @@ type Standbys struct {
 func (t *Standbys) Add(g ident.GroupID, v ident.VolumeID, d Standby) (remove func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if t.of == nil {
 		t.of = map[volumeOf][]Standby{}
 	}
+
 	key := volumeOf{g, v}
 	t.of[key] = append(t.of[key], d)
+
 	return func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -42,7 +47,8 @@ func (t *Standbys) Add(g ident.GroupID, v ident.VolumeID, d Standby) (remove fun
 	}
 }
 
-// newest returns the readable disk of a volume that is at the newest point, and the number of that point. d is nil if there is none.
+// newest returns the readable disk of a volume that is at the newest point, and the number of that
+// point. d is nil if there is none.
 func (t *Standbys) newest(key volumeOf) (d Standby, number uint64) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -62,16 +68,19 @@ func blocksOf(at, n int) span {
 	return span{at / leaf.BlockSize, (at + n + leaf.BlockSize - 1) / leaf.BlockSize}
 }
 
-// onStandby narrows want to the part that is worth reading from a standby disk, given the slot's entry s, which the point with the
-// number written has stored. d is nil if there is no such part. A wrong answer only costs time.
+// onStandby narrows want to the part that is worth reading from a standby disk, given the slot's
+// entry s, which the point with the number written has stored. d is nil if there is no such part. A
+// wrong answer only costs time.
 func (w *View) onStandby(r *index.Reader, slot uint64, s *index.Slot, written uint64, want span) (d Standby, part span) {
 	if w.standby == (volumeOf{}) {
 		return nil, span{}
 	}
+
 	d, number := w.s.Standbys.newest(w.standby)
 	if d == nil || w.distrusts() {
 		return nil, span{}
 	}
+
 	held := s
 	if number < written || number > w.number {
 		held = new(index.Slot)
@@ -79,24 +88,29 @@ func (w *View) onStandby(r *index.Reader, slot uint64, s *index.Slot, written ui
 			return nil, span{}
 		}
 	}
+
 	if want == (span{0, index.SlotBlocks}) && needsOnlyFrame(s, held) {
 		return nil, span{}
 	}
+
 	useless := func(i int) bool { return s[i].IsZero() || s[i].Leaf != held[i].Leaf }
 	for want.first < want.end && useless(want.first) {
 		want.first++
 	}
+
 	for want.first < want.end && useless(want.end-1) {
 		want.end--
 	}
+
 	if want.first == want.end {
 		return nil, span{}
 	}
 	return d, want
 }
 
-// needsOnlyFrame reports whether all blocks of the slot s are in one frame, and a disk with the content held lacks one of them. The
-// frame then has to be read anyway, and a read of the whole slot can decode it straight into the caller's buffer.
+// needsOnlyFrame reports whether all blocks of the slot s are in one frame, and a disk with the
+// content held lacks one of them. The frame then has to be read anyway, and a read of the whole
+// slot can decode it straight into the caller's buffer.
 func needsOnlyFrame(s, held *index.Slot) (lacks bool) {
 	for i := range s {
 		if s[i].IsZero() || s[i].Loc.Ref != s[0].Loc.Ref {
@@ -109,8 +123,9 @@ func needsOnlyFrame(s, held *index.Slot) (lacks bool) {
 
 var slotBuffers = sync.Pool{New: func() any { return new([index.SlotBytes]byte) }}
 
-// peekSlot reads the blocks in part from d. p is the content of the slot s from the volume offset off on, and may begin and end
-// within blocks. peekSlot returns a bit for each block that matched its leaf. The other blocks in p are undefined.
+// peekSlot reads the blocks in part from d. p is the content of the slot s from the volume offset
+// off on, and may begin and end within blocks. peekSlot returns a bit for each block that matched
+// its leaf. The other blocks in p are undefined.
 func peekSlot(d Standby, s *index.Slot, part span, p []byte, off int64) (good uint16) {
 	at, from, to := int(off%index.SlotBytes), part.first*leaf.BlockSize, part.end*leaf.BlockSize
 	var b []byte
@@ -125,13 +140,16 @@ func peekSlot(d Standby, s *index.Slot, part span, p []byte, off int64) (good ui
 			slotBuffers.Put(buf)
 		}()
 	}
+
 	if !d.Peek(b, off+int64(from-at)) {
 		return 0
 	}
+
 	for i := part.first; i < part.end; i, b = i+1, b[leaf.BlockSize:] {
 		if leaf.Of(b[:leaf.BlockSize]) == s[i].Leaf {
 			good |= 1 << i
 		}
 	}
+
 	return good
 }

@@ -40,8 +40,8 @@ type Options struct {
 	MemTableBytes   int64
 }
 
-// Store is the snapshot index and the store packs of a node. The other packages use both directly, and each does its own locking.
-// The exported fields must not be assigned after Open.
+// Store is the snapshot index and the store packs of a node. The other packages use both directly,
+// and each does its own locking. The exported fields must not be assigned after Open.
 type Store struct {
 	Opt          Options
 	Ctx          context.Context // ends when the replica is closed
@@ -68,7 +68,8 @@ type Store struct {
 	transferred atomic.Pointer[time.Time] // see NoteTransfer
 }
 
-// New returns a Store that is not open yet, so that the reader of the bucket, which Open needs, can be built on it.
+// New returns a Store that is not open yet, so that the reader of the bucket, which Open needs, can
+// be built on it.
 func New(ctx context.Context, opt Options) *Store {
 	s := &Store{Opt: opt, Ctx: ctx}
 	s.LostNotes = LostNotes{s: s, added: make(chan struct{}, 1), packs: map[uint32]uint32{}}
@@ -80,7 +81,8 @@ func (s *Store) Path(elem ...string) string {
 	return s.Opt.FS.PathJoin(append([]string{s.Opt.Dir}, elem...)...)
 }
 
-// Open opens the store packs and the index. remote reads objects in the bucket, and is nil if there is no bucket.
+// Open opens the store packs and the index. remote reads objects in the bucket, and is nil if there
+// is no bucket.
 func (s *Store) Open(remote storepack.Remote) error {
 	if err := durable.MkdirAll(s.Opt.FS, s.Path("disks")); err != nil {
 		return err
@@ -88,26 +90,39 @@ func (s *Store) Open(remote storepack.Remote) error {
 	if err := errors.Join(s.removeLocators(), replaceIndex(s.Opt.FS, s.Opt.Dir)); err != nil {
 		return err
 	}
+
 	var err error
 	s.PackStore, err = storepack.Open(s.Path("store"), storepack.Options{
-		FS: s.Opt.FS, CacheBytes: s.Opt.FrameCacheBytes, Keys: s.Opt.Keys, ReserveBytes: s.Opt.ReserveBytes, Logger: s.Opt.Logger,
-		Remote: remote})
+		FS:           s.Opt.FS,
+		CacheBytes:   s.Opt.FrameCacheBytes,
+		Keys:         s.Opt.Keys,
+		ReserveBytes: s.Opt.ReserveBytes,
+		Logger:       s.Opt.Logger,
+		Remote:       remote,
+	})
 	if err != nil {
 		return err
 	}
+
 	s.Index, err = index.Open(s.Path("index"), index.Options{
-		FS: s.Opt.FS, CacheBytes: s.Opt.IndexCacheBytes, MemTableBytes: s.Opt.MemTableBytes,
-		SpareBytes: spareOf(s.Opt.ReserveBytes), Logger: s.Opt.Logger})
+		FS:            s.Opt.FS,
+		CacheBytes:    s.Opt.IndexCacheBytes,
+		MemTableBytes: s.Opt.MemTableBytes,
+		SpareBytes:    spareOf(s.Opt.ReserveBytes),
+		Logger:        s.Opt.Logger,
+	})
 	if err != nil {
 		if durable.MeansDamage(err) && !errors.Is(err, storepack.ErrFull) {
 			err = s.indexDamage(err)
 		}
 		return errors.Join(err, s.PackStore.Close())
 	}
+
 	return nil
 }
 
-// spareOf returns the disk space that the index sets aside for itself, given the space that new points leave free.
+// spareOf returns the disk space that the index sets aside for itself, given the space that new
+// points leave free.
 func spareOf(reserveBytes int64) int64 { return min(reserveBytes/8, 16<<20) }
 
 // Close closes the index and the store packs.
@@ -119,8 +134,8 @@ func (s *Store) Close() error {
 	return errors.Join(s.Index.Close(), s.PackStore.Close())
 }
 
-// WhileOpen calls f and keeps the store open meanwhile, or returns ErrClosed. It is for callers that the node does not stop before it
-// closes the store. Calls must not be nested.
+// WhileOpen calls f and keeps the store open meanwhile, or returns ErrClosed. It is for callers
+// that the node does not stop before it closes the store. Calls must not be nested.
 func (s *Store) WhileOpen(f func() error) error {
 	s.closeMu.RLock()
 	defer s.closeMu.RUnlock()
@@ -139,17 +154,19 @@ func (s *Store) checkStore(groups int, usage map[uint32]index.Usage) error {
 	return s.indexDamage(fmt.Errorf("it is empty, although there are %d store packs of %d bytes", count, bytes))
 }
 
-// lostIndexPacks is the number of packs that may exist next to an empty index. The first, unfinished points of a new node can
-// leave that many. Linked packs do not count, because a point links many of them at once.
+// lostIndexPacks is the number of packs that may exist next to an empty index. The first,
+// unfinished points of a new node can leave that many. Linked packs do not count, because a point
+// links many of them at once.
 const lostIndexPacks = 16
 
-// CheckAgainstPacks returns an error if the index, which contains the given number of groups, does not match the store packs.
-// Otherwise it queues the unreferenced packs for deletion.
+// CheckAgainstPacks returns an error if the index, which contains the given number of groups, does
+// not match the store packs. Otherwise it queues the unreferenced packs for deletion.
 func (s *Store) CheckAgainstPacks(groups int) error {
 	examined, err := s.Index.Packs.Examined()
 	if err != nil {
 		return err
 	}
+
 	s.PackStore.Skip(max(examined, lastKeptPack(s.Opt)))
 	usage := s.Index.Packs.All()
 	for no := range usage {
@@ -157,19 +174,23 @@ func (s *Store) CheckAgainstPacks(groups int) error {
 			s.PackStore.Skip(no)
 		}
 	}
+
 	if err := errors.Join(s.checkStore(groups, usage), s.checkUnknown(usage)); err != nil {
 		return err
 	}
+
 	for no := range s.PackStore.Packs() {
 		if usage[no].Live == 0 && !s.Index.Packs.NeverReferenced(no) { // there can be a pack of notes for each point; gc.Deleter.Run handles them
 			s.Index.Packs.PutDead(no)
 		}
 	}
+
 	for _, no := range s.PackStore.Missing {
 		if usage[no].Live == 0 {
 			s.Index.Packs.PutDead(no)
 		}
 	}
+
 	return nil
 }
 
@@ -180,14 +201,15 @@ func (s *Store) LoadInherited() error {
 	return err
 }
 
-// LowerPriority locks the calling goroutine to a thread with the configured niceness. The thread ends with the goroutine, so no
-// other goroutine inherits the priority.
+// LowerPriority locks the calling goroutine to a thread with the configured niceness. The thread
+// ends with the goroutine, so no other goroutine inherits the priority.
 func (s *Store) LowerPriority() {
 	if s.Opt.Nice <= 0 {
 		return
 	}
 	runtime.LockOSThread()
-	// The system call returns 20 minus the niceness. A process that was started with a lower priority keeps it.
+	// The system call returns 20 minus the niceness. A process that was started with a lower
+	// priority keeps it.
 	if priority, err := unix.Getpriority(unix.PRIO_PROCESS, unix.Gettid()); err == nil && 20-priority >= s.Opt.Nice {
 		return
 	}
@@ -196,7 +218,8 @@ func (s *Store) LowerPriority() {
 	}
 }
 
-// LocatorPrefix starts the name of the temporary directory that a group has while it is copied from a peer. See cloud.Locator.
+// LocatorPrefix starts the name of the temporary directory that a group has while it is copied from
+// a peer. See cloud.Locator.
 const LocatorPrefix = "book."
 
 // removeLocators removes the temporary directories that a killed process has left.

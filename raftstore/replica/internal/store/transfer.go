@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// NoteTransfer records a step of a large read or write, such as a restore or a first copy, to which deduplication yields.
+// NoteTransfer records a step of a large read or write, such as a restore or a first copy, to which
+// deduplication yields.
 func (s *Store) NoteTransfer() { s.transferred.Store(new(time.Now())) }
 
 // TransferredWithin reports whether NoteTransfer was called during the last d.
@@ -21,9 +22,10 @@ func (s *Store) TransferredWithin(d time.Duration) bool {
 // frameBlocksMin is the number of blocks from which a frame is worth a read of its own.
 const frameBlocksMin = 4
 
-// Frames calls visit for the local frames that consist of exactly count consecutive blocks of a list, from its position first on. A
-// frame with any other block is left out, because that block may belong to another group. So is a frame that cannot be read. body is
-// the compressed content, and is valid only during the call.
+// Frames calls visit for the local frames that consist of exactly count consecutive blocks of a
+// list, from its position first on. A frame with any other block is left out, because that block
+// may belong to another group. So is a frame that cannot be read. body is the compressed content,
+// and is valid only during the call.
 func (w *View) Frames(list ranges.Set, visit func(first, count int, typ uint8, body []byte)) error {
 	blocks := make([]index.Block, 0, list.Len())
 	err := w.withReader(false, func(r *index.Reader) error {
@@ -34,6 +36,7 @@ func (w *View) Frames(list ranges.Set, visit func(first, count int, typ uint8, b
 		}
 		return nil
 	})
+
 	leaves := make([]leaf.Leaf, 0, storepack.FrameBlocksMax)
 	for first := 0; first < len(blocks) && err == nil; first += max(1, len(leaves)) {
 		ref := blocks[first].Loc.Ref
@@ -48,5 +51,6 @@ func (w *View) Frames(list ranges.Set, visit func(first, count int, typ uint8, b
 			w.s.PackStore.WithBody(ref, leaves, func(typ uint8, body []byte) { visit(first, len(leaves), typ, body) })
 		}
 	}
+
 	return err
 }

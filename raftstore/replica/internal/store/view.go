@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// View reads one volume at one point. It does not notice if the point is forgotten, so the caller must pin the point or check it
-// afterwards. It is safe for concurrent use.
+// View reads one volume at one point. It does not notice if the point is forgotten, so the caller
+// must pin the point or check it afterwards. It is safe for concurrent use.
 type View struct {
 	s      *Store
 	volume uint32
@@ -33,8 +33,9 @@ func (s *Store) View(v *index.Volume, number uint64) *View {
 	return &View{s: s, volume: v.Number, number: number, size: v.Size}
 }
 
-// WithStandby returns a View that reads each block from a standby disk of the volume v in the group g if the disk has it, and from
-// the store otherwise. That saves decompressing a frame. Such a View does not notice damage to the blocks in the store.
+// WithStandby returns a View that reads each block from a standby disk of the volume v in the group
+// g if the disk has it, and from the store otherwise. That saves decompressing a frame. Such a View
+// does not notice damage to the blocks in the store.
 func (w View) WithStandby(g ident.GroupID, v ident.VolumeID) *View {
 	w.standby = volumeOf{g, v}
 	return w.WithSalvage(g, v)
@@ -53,11 +54,13 @@ func (w *View) withReader(mayReuse bool, f func(*index.Reader) error) (err error
 	if mayReuse = mayReuse && w.keeps; mayReuse {
 		r, round = w.s.readers.take(w)
 	}
+
 	if r == nil {
 		if r, err = w.s.Index.NewReader(); err != nil {
 			return err
 		}
 	}
+
 	if err := f(r); err != nil || !mayReuse {
 		return errors.Join(err, r.Close())
 	}
@@ -70,20 +73,23 @@ func (w *View) Size() int64 { return w.size }
 // Volume returns the number of the volume in the index.
 func (w *View) Volume() uint32 { return w.volume }
 
-// ReadAt fills p with the content at off. Bytes beyond the end of the volume read as zeroes. It reports damage as a
-// *target.MediumError.
+// ReadAt fills p with the content at off. Bytes beyond the end of the volume read as zeroes. It
+// reports damage as a *target.MediumError.
 func (w *View) ReadAt(p []byte, off int64) error {
 	if off < 0 {
 		return fmt.Errorf("%w: offset %d", target.ErrOutOfRange, off)
 	}
+
 	if off >= w.size {
 		clear(p)
 		return nil
 	}
+
 	if rest := w.size - off; int64(len(p)) > rest {
 		clear(p[rest:])
 		p = p[:rest]
 	}
+
 	if w.keeps {
 		n, err := w.read(p, off, readOptions{reuse: true})
 		if err == nil {
@@ -91,11 +97,13 @@ func (w *View) ReadAt(p []byte, off int64) error {
 		}
 		p, off = p[n:], off+int64(n) // the blocks may have been moved or repaired since the reader was opened
 	}
+
 	for try := 0; ; {
 		n, err := w.read(p, off, readOptions{})
 		if n > 0 {
 			try = 0
 		}
+
 		if try++; !errors.Is(err, storepack.ErrNotFound) || try == lookupsMax {
 			if w.s.NoteDamage(err); IsIndexDamage(err) { // another replica may be able to answer
 				err = ReadError(off+int64(n), int64(len(p)-n), err)
@@ -106,16 +114,17 @@ func (w *View) ReadAt(p []byte, off int64) error {
 			}
 			n, try = n+salvaged, 0
 		}
+
 		p, off = p[n:], off+int64(n)
 	}
 }
 
-// lookupsMax is the number of lookups after which a missing store pack counts as lost. A pack can be compacted and deleted
-// between a lookup and the read.
+// lookupsMax is the number of lookups after which a missing store pack counts as lost. A pack can
+// be compacted and deleted between a lookup and the read.
 const lookupsMax = 4
 
-// ReadLocal is like ReadAt for a range within the volume, but makes one attempt and never waits for the bucket. After an error,
-// the caller must use ReadAt.
+// ReadLocal is like ReadAt for a range within the volume, but makes one attempt and never waits for
+// the bucket. After an error, the caller must use ReadAt.
 func (w *View) ReadLocal(p []byte, off int64) error {
 	_, err := w.read(p, off, readOptions{reuse: true, local: true})
 	return err
@@ -143,7 +152,8 @@ func (w *View) read(p []byte, off int64, opt readOptions) (done int, err error) 
 	return done, err
 }
 
-// readInSlot fills p, which lies within one slot, from a standby disk as far as possible, and the rest from the store.
+// readInSlot fills p, which lies within one slot, from a standby disk as far as possible, and the
+// rest from the store.
 func (w *View) readInSlot(r *index.Reader, p []byte, off int64, local bool) error {
 	var s index.Slot
 	slot, at := uint64(off/index.SlotBytes), int(off%index.SlotBytes)
@@ -151,14 +161,17 @@ func (w *View) readInSlot(r *index.Reader, p []byte, off int64, local bool) erro
 	if err != nil {
 		return err
 	}
+
 	if written == 0 {
 		clear(p)
 		return nil
 	}
+
 	want, good := blocksOf(at, len(p)), uint16(0)
 	if d, part := w.onStandby(r, slot, &s, written, want); d != nil {
 		good = peekSlot(d, &s, part, p, off)
 	}
+
 	for i := want.first; i < want.end; i++ {
 		from := max(i*leaf.BlockSize, at)
 		for ; i < want.end && good&(1<<i) == 0; i++ {
@@ -172,13 +185,16 @@ func (w *View) readInSlot(r *index.Reader, p []byte, off int64, local bool) erro
 			}
 		}
 	}
+
 	return nil
 }
 
-// Prefetch hints that the n bytes at off will be read. It ignores errors, which the read will report.
+// Prefetch hints that the n bytes at off will be read. It ignores errors, which the read will
+// report.
 func (w *View) Prefetch(off, n int64) {
 	_ = w.withReader(true, func(r *index.Reader) error {
 		r.KeepRecent() // the read looks the same slots up
+
 		var s index.Slot
 		for end := off + n; off < end; off += n {
 			slot, at := uint64(off/index.SlotBytes), off%index.SlotBytes
@@ -187,11 +203,13 @@ func (w *View) Prefetch(off, n int64) {
 			if err != nil {
 				return err
 			}
+
 			want := blocksOf(int(at), int(n))
 			d, part := w.onStandby(r, slot, &s, written, want)
 			if d != nil {
 				d.Prefetch(off-at+int64(part.first)*leaf.BlockSize, int64(part.end-part.first)*leaf.BlockSize)
 			}
+
 			for i := want.first; i < want.end; i++ {
 				if k := &s[i]; !k.IsZero() && (i < part.first || i >= part.end) {
 					w.s.PackStore.Prefetch(k.Loc.Ref, int(k.Loc.Block))
@@ -201,12 +219,13 @@ func (w *View) Prefetch(off, n int64) {
 				}
 			}
 		}
+
 		return nil
 	})
 }
 
-// ReadSlot fills p with the bytes of a slot, starting at offset at within the slot. off is the corresponding offset in the
-// volume, for error messages.
+// ReadSlot fills p with the bytes of a slot, starting at offset at within the slot. off is the
+// corresponding offset in the volume, for error messages.
 func (s *Store) ReadSlot(slot *index.Slot, p []byte, at int, off int64) error {
 	r := slotReader{s: s}
 	for len(p) > 0 {
@@ -222,15 +241,17 @@ func (s *Store) ReadSlot(slot *index.Slot, p []byte, at int, off int64) error {
 		}
 		p, at, off = p[n:], at+n, off+int64(n)
 	}
+
 	return nil
 }
 
-// readRun reads whole blocks that are consecutive in one frame directly into p, and returns the number of bytes. It returns 0 if
-// the caller must read the frame, or already has it (framed).
+// readRun reads whole blocks that are consecutive in one frame directly into p, and returns the
+// number of bytes. It returns 0 if the caller must read the frame, or already has it (framed).
 func (s *Store) readRun(slot *index.Slot, p []byte, at int, framed bool) int {
 	if framed || at%leaf.BlockSize != 0 {
 		return 0
 	}
+
 	blocks := slot[at/leaf.BlockSize:]
 	var leaves [index.SlotBlocks]leaf.Leaf
 	n := 0
@@ -239,11 +260,13 @@ func (s *Store) readRun(slot *index.Slot, p []byte, at int, framed bool) int {
 		leaves[n] = blocks[n].Leaf
 		n++
 	}
+
 	loc := blocks[0].Loc
 	if n > 0 && s.PackStore.ReadBlocks(loc.Ref, int(loc.Block), leaves[:n], p) ||
 		n == storepack.FrameBlocksMax && s.PackStore.ReadWhole(loc.Ref, leaves[:n], p) {
 		return n * leaf.BlockSize
 	}
+
 	return 0
 }
 
@@ -278,6 +301,7 @@ func (w *View) Extents(off, n int64) ([]target.Extent, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	b := extentBuilder{off: off, end: off + n}
 	var s index.Slot
 	slot, ok, err := r.Next(w.volume, uint64(off/index.SlotBytes), w.number, &s)
@@ -288,6 +312,7 @@ func (w *View) Extents(off, n int64) ([]target.Extent, error) {
 			}
 		}
 	}
+
 	if err := errors.Join(err, r.Close()); err != nil {
 		return nil, err
 	}
@@ -334,6 +359,7 @@ func (w *View) runs(f func(first, count uint64) error) error {
 	if err != nil {
 		return err
 	}
+
 	var s index.Slot
 	slot, ok, err := r.Next(w.volume, 0, w.number, &s)
 	for ; ok && err == nil; slot, ok, err = r.Next(w.volume, slot+1, w.number, &s) {
@@ -344,6 +370,7 @@ func (w *View) runs(f func(first, count uint64) error) error {
 			break
 		}
 	}
+
 	return errors.Join(err, r.Close())
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// Writer copies live blocks into new frames, for compaction or for an upload. It leaves out the blocks whose content is already
-// stored. It is not safe for concurrent use.
+// Writer copies live blocks into new frames, for compaction or for an upload. It leaves out the
+// blocks whose content is already stored. It is not safe for concurrent use.
 type Writer struct {
 	Builder storepack.Builder
 	Copies  Copies       // nil: every block is written
@@ -41,8 +41,13 @@ type Placement struct {
 
 // NewWriter returns a Writer, which must be closed.
 func (s *Store) NewWriter() *Writer {
-	return &Writer{s: s, reader: s.PackStore.NewReader(), unreadable: map[storepack.Ref]error{},
-		byLoc: map[index.Loc]int{}, byLeaf: map[leaf.Leaf]int{}}
+	return &Writer{
+		s:          s,
+		reader:     s.PackStore.NewReader(),
+		unreadable: map[storepack.Ref]error{},
+		byLoc:      map[index.Loc]int{},
+		byLeaf:     map[leaf.Leaf]int{},
+	}
 }
 
 // Close releases the Writer.
@@ -52,11 +57,13 @@ func (w *Writer) Close() { w.reader.Close() }
 func (w *Writer) Add(blocks []Block) error {
 	var written []storepack.Block
 	first := len(w.Placed)
+
 	for _, k := range blocks {
 		if k.IsZero() {
 			written = append(written, storepack.Block{Index: k.Index})
 			continue
 		}
+
 		data, err := w.addBlock(k)
 		switch {
 		case IsDamage(err):
@@ -67,6 +74,7 @@ func (w *Writer) Add(blocks []Block) error {
 			written = append(written, storepack.Block{Index: k.Index, Class: k.Class, Leaf: k.Leaf, Data: data})
 		}
 	}
+
 	if len(written) > 0 {
 		w.write(blocks[0].Address, written, w.Placed[first:])
 	}
@@ -81,10 +89,12 @@ func (w *Writer) addBlock(k Block) ([]byte, error) {
 	if k.IsDelta() && w.Deltas != nil {
 		return nil, w.Deltas.keep(k, w.noting(w.reader.Read))
 	}
+
 	data, err := w.source(&k.Block)
 	if err != nil {
 		return nil, err
 	}
+
 	p, err := w.place(k, data)
 	switch {
 	case err != nil:
@@ -96,11 +106,13 @@ func (w *Writer) addBlock(k Block) ([]byte, error) {
 		delete(w.byLeaf, k.Leaf)
 		return nil, nil
 	}
+
 	w.Placed = append(w.Placed, p)
 	return data, nil
 }
 
-// addSlot adds the blocks of the slot at a to b. last is the address of the previous slot, and is updated.
+// addSlot adds the blocks of the slot at a to b. last is the address of the previous slot, and is
+// updated.
 func addSlot(b *storepack.Builder, last *storepack.Address, a storepack.Address, blocks []storepack.Block) storepack.Position {
 	if a.Volume != last.Volume || a.Point != last.Point || a.Slot <= last.Slot {
 		b.Start(a.Volume, a.Point)
@@ -119,7 +131,8 @@ func (w *Writer) write(a storepack.Address, blocks []storepack.Block, placed []P
 	}
 }
 
-// source reads a block that is being rewritten. A block of an object may come from the node's cache of the bucket.
+// source reads a block that is being rewritten. A block of an object may come from the node's cache
+// of the bucket.
 func (w *Writer) source(k *index.Block) ([]byte, error) {
 	if storepack.IsShared(k.Loc.Pack) {
 		return w.read(k, w.s.PackStore.Read)
@@ -145,11 +158,12 @@ func (w *Writer) noting(read ReadFrame) ReadFrame {
 	}
 }
 
-// Skipped reports whether a read of the frame has failed, so that some of its blocks may be missing from Placed.
+// Skipped reports whether a read of the frame has failed, so that some of its blocks may be missing
+// from Placed.
 func (w *Writer) Skipped(ref storepack.Ref) bool { return w.unreadable[ref] != nil }
 
-// place decides whether the next block of Placed is written or shared. Blocks with the same old location get the same new one,
-// because index.Mover cannot tell them apart.
+// place decides whether the next block of Placed is written or shared. Blocks with the same old
+// location get the same new one, because index.Mover cannot tell them apart.
 func (w *Writer) place(k Block, data []byte) (Placement, error) {
 	if w.Copies == nil {
 		return Placement{Block: k}, nil
@@ -157,7 +171,9 @@ func (w *Writer) place(k Block, data []byte) (Placement, error) {
 	if i, seen := w.byLoc[k.Loc]; seen {
 		return Placement{Block: k, Shared: true, original: i}, nil
 	}
+
 	w.byLoc[k.Loc] = len(w.Placed)
+
 	at, wanted := w.Copies[k.Leaf]
 	if at != (index.Loc{}) {
 		stored, err := w.read(&index.Block{Leaf: k.Leaf, Loc: at}, w.reader.Read)
@@ -170,16 +186,19 @@ func (w *Writer) place(k Block, data []byte) (Placement, error) {
 		w.s.NoteDamage(err)
 		w.Copies[k.Leaf] = index.Loc{}
 	}
+
 	if i, seen := w.byLeaf[k.Leaf]; seen && wanted {
 		if other, err := w.source(&w.Placed[i].Block.Block); err == nil && bytes.Equal(other, data) {
 			return Placement{Block: k, Shared: true, original: i}, nil
 		}
 	}
+
 	w.byLeaf[k.Leaf] = len(w.Placed)
 	return Placement{Block: k}, nil
 }
 
-// Resolve completes Placed, given the locations of the frames that were added to Builder since the previous call.
+// Resolve completes Placed, given the locations of the frames that were added to Builder since the
+// previous call.
 func (w *Writer) Resolve(frames []storepack.Ref) {
 	for ; w.resolved < len(w.Placed); w.resolved++ {
 		switch p := &w.Placed[w.resolved]; {

@@ -11,39 +11,44 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// System performs the steps of a cutover. Every method may be called again after it has failed or succeeded, even by a later
-// process.
+// System performs the steps of a cutover. Every method may be called again after it has failed or
+// succeeded, even by a later process.
 type System interface {
-	// Drain returns when the backlog is small enough to hold writes only briefly, or has stopped shrinking. The source keeps running, so
-	// nothing needs to be undone.
+	// Drain returns when the backlog is small enough to hold writes only briefly, or has stopped
+	// shrinking. The source keeps running, so nothing needs to be undone.
 	Drain(ctx context.Context, disks []Disk) error
 	Quiesce(ctx context.Context) error
-	// Resume undoes Quiesce and Hold, so that the source runs again. It takes no context, because it must run even after a cancellation.
+	// Resume undoes Quiesce and Hold, so that the source runs again. It takes no context, because
+	// it must run even after a cancellation.
 	Resume() error
 	Hold(ctx context.Context) error
-	// Commit waits until every disk has all writes that the source acknowledged, and returns that point.
+	// Commit waits until every disk has all writes that the source acknowledged, and returns that
+	// point.
 	Commit(ctx context.Context, disks []Disk) (point string, err error)
 	Verify(ctx context.Context, disks []Disk, point string) error
 	// Fence permanently takes the group away from the source.
 	Fence(ctx context.Context, id, point string) error
 	Promote(ctx context.Context, disks []Disk) error
-	// Serve exports the point at the destination of an instant cutover, and stores the URIs in c. A clone of the same point from an
-	// earlier attempt is kept, because hosts may have written to it. A clone of another point is replaced.
+	// Serve exports the point at the destination of an instant cutover, and stores the URIs in c. A
+	// clone of the same point from an earlier attempt is kept, because hosts may have written to
+	// it. A clone of another point is replaced.
 	Serve(ctx context.Context, c *Clone, point string) error
-	// Unserve undoes Serve, and succeeds if there is nothing to undo. It takes no context, because it must run even after a
-	// cancellation.
+	// Unserve undoes Serve, and succeeds if there is nothing to undo. It takes no context, because
+	// it must run even after a cancellation.
 	Unserve(c *Clone) error
 	Start(ctx context.Context, m *Migration) error
 	// Fill waits until the destination paths of c hold all data.
 	Fill(ctx context.Context, c *Clone) error
 }
 
-// ErrResume means that a cutover was rolled back, but the source's applications may still be stopped.
+// ErrResume means that a cutover was rolled back, but the source's applications may still be
+// stopped.
 var ErrResume = errors.New("resuming the source")
 
-// Cutover runs the steps of m. Before the point of no return, a failure or the end of ctx rolls the cutover back to the state
-// Following. After it, ctx no longer ends with the caller (see package noreturn). A failure then leaves the migration Fenced, and the
-// next call runs the remaining steps. report is called at the start of each step, and m is saved before and after each.
+// Cutover runs the steps of m. Before the point of no return, a failure or the end of ctx rolls the
+// cutover back to the state Following. After it, ctx no longer ends with the caller (see package
+// noreturn). A failure then leaves the migration Fenced, and the next call runs the remaining
+// steps. report is called at the start of each step, and m is saved before and after each.
 func Cutover(ctx context.Context, sys System, store Store, m *Migration, report func(Step)) error {
 	if !m.Active() {
 		return fmt.Errorf("the migration is %s", m.State)
@@ -51,13 +56,16 @@ func Cutover(ctx context.Context, sys System, store Store, m *Migration, report 
 	if m.State != Fenced {
 		m.State, m.Steps, m.Point, m.Downtime, m.Error = Following, nil, "", 0, ""
 	}
+
 	c := &cutover{System: sys, store: store, m: m, report: report}
 	err := c.steps(ctx)
 	if err == nil {
 		m.State, m.Ended, m.Error = Done, time.Now(), ""
 		return store.Save(m)
 	}
+
 	m.Error = err.Error()
+
 	if m.State == Cutting {
 		m.State = Following
 		if rerr := sys.Resume(); rerr != nil {
@@ -69,6 +77,7 @@ func Cutover(ctx context.Context, sys System, store Store, m *Migration, report 
 			}
 		}
 	}
+
 	return errors.Join(err, store.Save(m))
 }
 
@@ -95,29 +104,34 @@ func (c *cutover) steps(ctx context.Context) error {
 func (c *cutover) step(ctx context.Context, s Step) error {
 	c.report(s)
 	r := Record{Step: s, Began: time.Now()}
+
 	before := c.m.State
 	if s == Fence || before == Fenced {
 		if err := noreturn.Pass(ctx); err != nil {
 			return err
 		}
 	}
+
 	switch s { // the state is saved before the step runs
 	case Quiesce:
 		c.m.State = Cutting // from here on, a later process must resume the source
 	case Fence:
 		c.m.State = Fenced // from here on, a later process must finish the cutover
 	}
+
 	if err := c.store.Save(c.m); err != nil {
 		if vfs.IsNoSpace(err) && !errors.Is(err, durable.ErrUnsynced) { // the record is unchanged, so held writes can still be released
 			c.m.State = before
 		}
 		return err
 	}
+
 	err := c.do(ctx, s)
 	r.Seconds, r.Done = time.Since(r.Began).Seconds(), err == nil
 	if err != nil {
 		r.Error = err.Error()
 	}
+
 	c.m.Steps = append(c.m.without(s), r)
 	c.m.Downtime = c.downtime()
 	return errors.Join(err, c.store.Save(c.m))
@@ -156,10 +170,12 @@ func (c *cutover) do(ctx context.Context, s Step) (err error) {
 	case Fill:
 		return c.Fill(ctx, c.m.Clone)
 	}
+
 	return c.Start(ctx, c.m)
 }
 
-// downtime returns the seconds from holding writes to the end of the last step that the destination waits for.
+// downtime returns the seconds from holding writes to the end of the last step that the destination
+// waits for.
 func (c *cutover) downtime() float64 {
 	var held, end time.Time
 	for _, r := range c.m.Steps {
@@ -171,6 +187,7 @@ func (c *cutover) downtime() float64 {
 		}
 		end = r.Began.Add(time.Duration(r.Seconds * float64(time.Second)))
 	}
+
 	if held.IsZero() {
 		return 0
 	}

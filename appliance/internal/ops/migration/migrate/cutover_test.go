@@ -90,9 +90,11 @@ func everyStepFails(t *testing.T, steps []Step, kind *Migration) {
 				c := *kind.Clone
 				m.Clone = &c
 			}
+
 			if err := Cutover(t.Context(), w, store, m, func(Step) {}); !errors.Is(err, errInjected) {
 				t.Fatalf("error is %v", err)
 			}
+
 			beyond := slices.Index(steps, s) >= slices.Index(steps, Fence)
 			if resumed := slices.Contains(w.calls, "resume"); resumed != (!beyond && s != Drain) {
 				t.Errorf("resumed %v at %s: %v", resumed, s, w.calls)
@@ -100,15 +102,18 @@ func everyStepFails(t *testing.T, steps []Step, kind *Migration) {
 			if (w.held || w.served) && !beyond {
 				t.Error("writes are held, or the destination is served, still")
 			}
+
 			m, err := store.Load(func(text string) { t.Error(text) })
 			if err != nil || !m.Active() || (m.State == Fenced) != beyond || m.Error == "" {
 				t.Fatalf("kept: %+v, %v", m, err)
 			}
+
 			before := len(w.calls)
 			w.failAt = ""
 			if err := Cutover(t.Context(), w, store, m, func(Step) {}); err != nil {
 				t.Fatal(err)
 			}
+
 			again := w.calls[before:]
 			if beyond && (slices.Contains(again, "hold") || !slices.Equal(again, stepNames(s))) {
 				t.Errorf("beyond the point of no return %v was repeated", again)
@@ -116,6 +121,7 @@ func everyStepFails(t *testing.T, steps []Step, kind *Migration) {
 			if !beyond && !slices.Equal(again, stepNames(Drain)) {
 				t.Errorf("the second time did %v", again)
 			}
+
 			m, err = store.Load(func(text string) { t.Error(text) })
 			if err != nil || m.State != Done || m.Point != "7" || !w.fenced || len(m.Steps) != len(steps) {
 				t.Errorf("kept: %+v, %v", m, err)
@@ -138,8 +144,17 @@ func names(steps []Step) []string {
 // Filling the disk does not count as downtime, because the destination is already running.
 func TestFillIsNoDowntime(t *testing.T) {
 	began := time.Unix(1000, 0)
-	c := &cutover{m: &Migration{Steps: []Record{{Step: Hold, Began: began, Seconds: 1}, {Step: Start, Began: began.Add(time.Second), Seconds: 2},
+	c := &cutover{m: &Migration{Steps: []Record{{
+		Step:    Hold,
+		Began:   began,
+		Seconds: 1,
+	}, {
+		Step:    Start,
+		Began:   began.Add(time.Second),
+		Seconds: 2,
+	},
 		{Step: Fill, Began: began.Add(3 * time.Second), Seconds: 500}}}}
+
 	if got := c.downtime(); got != 3 {
 		t.Errorf("downtime %v s, want 3", got)
 	}

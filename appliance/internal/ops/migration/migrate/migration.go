@@ -38,8 +38,8 @@ var (
 	steps = []Step{Drain, Quiesce, Hold, Commit, Verify, Fence, Promote, Start}
 	// handoverSteps leave the group to another gateway.
 	handoverSteps = []Step{Drain, Quiesce, Hold, Commit, Verify, Fence, Start}
-	// instantSteps serve the destination only after the source is fenced. Hosts that know its address attach automatically, and their
-	// writes would be lost if the cutover were rolled back.
+	// instantSteps serve the destination only after the source is fenced. Hosts that know its
+	// address attach automatically, and their writes would be lost if the cutover were rolled back.
 	instantSteps = []Step{Drain, Quiesce, Hold, Commit, Verify, Fence, Serve, Start, Fill}
 )
 
@@ -61,8 +61,8 @@ type Disk struct {
 	Node   string `json:"node"`
 }
 
-// Clone is the destination of an instant cutover. A node serves the cutover's point as a writable clone while it copies the data to
-// the destination paths.
+// Clone is the destination of an instant cutover. A node serves the cutover's point as a writable
+// clone while it copies the data to the destination paths.
 type Clone struct {
 	Name   string            `json:"name"`
 	Node   string            `json:"node"`
@@ -90,8 +90,8 @@ type Migration struct {
 // Active reports whether the migration is neither done nor aborted.
 func (m *Migration) Active() bool { return m != nil && m.State != Done && m.State != Aborted }
 
-// DropVolumes removes the destinations of the volumes for which deleted returns true. It does not modify the slice and the map that
-// it replaces.
+// DropVolumes removes the destinations of the volumes for which deleted returns true. It does not
+// modify the slice and the map that it replaces.
 func (m *Migration) DropVolumes(deleted func(volume string) bool) {
 	m.Disks = slices.DeleteFunc(slices.Clone(m.Disks), func(d Disk) bool { return deleted(d.Volume) })
 	if m.Clone != nil {
@@ -121,7 +121,8 @@ func (m *Migration) finished(s Step) bool {
 	return false
 }
 
-// StepDuration returns how long a step took in the latest cutover. The result is unknown if the step did not finish.
+// StepDuration returns how long a step took in the latest cutover. The result is unknown if the
+// step did not finish.
 func (m *Migration) StepDuration(s Step) Span {
 	for _, r := range m.Steps {
 		if r.Step == s && r.Done {

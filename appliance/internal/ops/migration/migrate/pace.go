@@ -41,7 +41,8 @@ const (
 	stallTime        = 30 * time.Second // minimum time without progress after which the estimate is unknown
 )
 
-// RateMeter measures a rate of progress from samples of the remaining bytes. The zero value is ready. It is not safe for concurrent use.
+// RateMeter measures a rate of progress from samples of the remaining bytes. The zero value is
+// ready. It is not safe for concurrent use.
 type RateMeter struct {
 	seen  bool
 	left  int64     // remaining bytes at the latest step
@@ -55,7 +56,8 @@ type step struct {
 	took  time.Duration
 }
 
-// Note records a sample. If more remains than before, work was added, and the measured rates are kept.
+// Note records a sample. If more remains than before, work was added, and the measured rates are
+// kept.
 func (p *RateMeter) Note(now time.Time, left int64) {
 	took := now.Sub(p.at)
 	switch {
@@ -68,9 +70,9 @@ func (p *RateMeter) Note(now time.Time, left int64) {
 	}
 }
 
-// Remaining estimates the remaining time from the fastest and the slowest recent step, or from half and twice the rate of a single step.
-// The time since the last step counts as a step once it is the longest. The estimate is unknown before the first step, and after a
-// long stall.
+// Remaining estimates the remaining time from the fastest and the slowest recent step, or from half
+// and twice the rate of a single step. The time since the last step counts as a step once it is the
+// longest. The estimate is unknown before the first step, and after a long stall.
 func (p *RateMeter) Remaining(now time.Time) Span {
 	if p.seen && p.left == 0 {
 		return Span{Known: true}
@@ -78,6 +80,7 @@ func (p *RateMeter) Remaining(now time.Time) Span {
 	if len(p.steps) == 0 {
 		return Span{}
 	}
+
 	var fast, slow float64 // bytes a second
 	var longest time.Duration
 	for _, s := range p.steps {
@@ -87,9 +90,11 @@ func (p *RateMeter) Remaining(now time.Time) Span {
 			slow = rate
 		}
 	}
+
 	if len(p.steps) == 1 {
 		fast, slow = fast*singleStepFactor, slow/singleStepFactor
 	}
+
 	waited := now.Sub(p.at)
 	if waited > max(stallTime, 5*longest) {
 		return Span{}
@@ -97,14 +102,17 @@ func (p *RateMeter) Remaining(now time.Time) Span {
 	if waited > longest {
 		slow = min(slow, float64(p.steps[len(p.steps)-1].bytes)/waited.Seconds())
 	}
+
 	going := min(waited, longest) // elapsed time of the current step
 	left := func(rate float64) time.Duration {
 		return max(time.Duration(float64(p.left)/rate*float64(time.Second))-going, 0)
 	}
+
 	return Span{true, left(fast), left(slow)}
 }
 
-// RecentDurations holds the durations of the latest runs of an activity. The zero value is ready. It is not safe for concurrent use.
+// RecentDurations holds the durations of the latest runs of an activity. The zero value is ready.
+// It is not safe for concurrent use.
 type RecentDurations struct {
 	steps []step // the newest last
 }
@@ -115,7 +123,8 @@ func (s *RecentDurations) Note(took time.Duration, bytes int64) {
 	s.steps = s.steps[max(0, len(s.steps)-stepsKept):]
 }
 
-// For estimates the time for n bytes at the average rate of the recorded runs. It is unknown if they had no bytes.
+// For estimates the time for n bytes at the average rate of the recorded runs. It is unknown if
+// they had no bytes.
 func (s *RecentDurations) For(n int64) (time.Duration, bool) {
 	var all step
 	for _, x := range s.steps {

@@ -22,7 +22,8 @@ func NewStore(files durable.Files, dir string) Store {
 	return Store{files, recordfile.File(filepath.Join(dir, "migration.json"))}
 }
 
-// Load returns the migration, or nil if there never was one. repaired receives a message about each damaged file.
+// Load returns the migration, or nil if there never was one. repaired receives a message about each
+// damaged file.
 func (s Store) Load(repaired func(text string)) (*Migration, error) {
 	b, err := s.file.Load(s.files, repaired)
 	if errors.Is(err, os.ErrNotExist) {
@@ -31,6 +32,7 @@ func (s Store) Load(repaired func(text string)) (*Migration, error) {
 	if err != nil {
 		return nil, fmt.Errorf("migration: %w", err)
 	}
+
 	var m Migration
 	if err := json.Unmarshal(b, &m); err != nil {
 		return nil, fmt.Errorf("migration: %s is damaged: %w", s.file, err)

@@ -9,7 +9,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// checkConfirmed refuses a revert that would affect more than the request names, unless the operator has confirmed it.
+// checkConfirmed refuses a revert that would affect more than the request names, unless the
+// operator has confirmed it.
 func (r *Reverter) checkConfirmed(q Request, items []item) error {
 	if q.Yes {
 		return nil
@@ -17,7 +18,8 @@ func (r *Reverter) checkConfirmed(q Request, items []item) error {
 	return cmp.Or(r.checkNamesakes(items), r.checkPendingSnapshots(q), r.checkOtherVolumes(items))
 }
 
-// checkNamesakes refuses to fill a volume with the content of an earlier volume of the same name, which may belong to somebody else.
+// checkNamesakes refuses to fill a volume with the content of an earlier volume of the same name,
+// which may belong to somebody else.
 func (r *Reverter) checkNamesakes(items []item) error {
 	for _, it := range items {
 		if it.namesake() && !r.halfWritten(it.id) {
@@ -28,7 +30,8 @@ func (r *Reverter) checkNamesakes(items []item) error {
 	return nil
 }
 
-// namesakeText says what a revert of a namesake means for the access to the former volume's content.
+// namesakeText says what a revert of a namesake means for the access to the former volume's
+// content.
 func (r *Reverter) namesakeText(it item) string {
 	text := fmt.Sprintf("volume %s in this point is another volume with the same name (%s), and ", it.was.Name, it.was.Volume)
 	if r.inheritsRules(it) {
@@ -37,7 +40,8 @@ func (r *Reverter) namesakeText(it item) string {
 	return text + "every host that may attach the present volume can read its content after a revert"
 }
 
-// inheritsRules reports whether the item's volume has no access rules, and therefore gets those that protect the point's content.
+// inheritsRules reports whether the item's volume has no access rules, and therefore gets those
+// that protect the point's content.
 func (r *Reverter) inheritsRules(it item) bool {
 	return r.opt.Access.Rules(it.was.Volume.UUID).Revision != 0 && r.opt.Access.Rules(it.id.UUID).Revision == 0
 }

@@ -41,15 +41,18 @@ func (w write) encode() []byte {
 	return b
 }
 
-// readWrite reads the next entry. Its data is stored in buf, which must be large enough for any entry.
+// readWrite reads the next entry. Its data is stored in buf, which must be large enough for any
+// entry.
 func readWrite(r io.Reader, buf []byte) (write, error) {
 	if _, err := io.ReadFull(r, buf[:headerBytes]); err != nil {
 		return write{}, fmt.Errorf("%w: %w", errDamaged, err)
 	}
+
 	n, stored := binary.LittleEndian.Uint32(buf[28:]), binary.LittleEndian.Uint32(buf[32:])
 	if n > dataBytesMax || stored != 0 && stored != n {
 		return write{}, fmt.Errorf("%w: a write of %d bytes has %d", errDamaged, n, stored)
 	}
+
 	buf = buf[:headerBytes+stored]
 	if _, err := io.ReadFull(r, buf[headerBytes:]); err != nil {
 		return write{}, fmt.Errorf("%w: %w", errDamaged, err)
@@ -69,8 +72,8 @@ type patch struct {
 	covered int64 // bytes of volumes that its entries cover
 }
 
-// add appends a write, if the disk still has space to apply the whole patch. The group keeps both the old and the new content until
-// the writes are committed.
+// add appends a write, if the disk still has space to apply the whole patch. The group keeps both
+// the old and the new content until the writes are committed.
 func (p *patch) add(w write) error {
 	p.covered += w.n
 	if free, known := p.fs.Free(p.dir); known && free < p.covered+reservedBytes {
@@ -82,13 +85,15 @@ func (p *patch) add(w write) error {
 	return err
 }
 
-// readPatch calls do with each write of a patch of size bytes, and with the number of bytes read so far.
+// readPatch calls do with each write of a patch of size bytes, and with the number of bytes read so
+// far.
 func readPatch(path string, size int64, do func(w write, read int64) error) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	r, buf := bufio.NewReaderSize(f, dataBytesMax), make([]byte, headerBytes+dataBytesMax)
 	for at := int64(0); at < size; {
 		w, err := readWrite(r, buf)
@@ -100,5 +105,6 @@ func readPatch(path string, size int64, do func(w write, read int64) error) erro
 			return err
 		}
 	}
+
 	return nil
 }

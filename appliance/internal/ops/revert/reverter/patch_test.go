@@ -13,12 +13,14 @@ import (
 
 var sample = write{ident.VolumeID{UUID: ident.UUID{15: 7}}, 4096, 2, []byte("ab")}
 
-// TestEntry checks an entry against its specification, and that any changed or missing byte is detected.
+// TestEntry checks an entry against its specification, and that any changed or missing byte is
+// detected.
 func TestEntry(t *testing.T) {
 	b, buf := sample.encode(), make([]byte, headerBytes+dataBytesMax)
 	if got, want := hex.EncodeToString(b[4:]), "00000000000000000000000000000007"+"0010000000000000"+"02000000"+"02000000"+"6162"; got != want {
 		t.Errorf("entry %s, want %s", got, want)
 	}
+
 	for i := range b {
 		changed := bytes.Clone(b)
 		changed[i] ^= 2

@@ -24,8 +24,9 @@ type Request struct {
 	Provider replicate.Content
 	Report   func(api.Progress)
 
-	// DiscardUnsent skips KeepPresent, and commits the group's backlog together with the revert, so that what the revert overwrites is
-	// never sent. Requeue must then stop the upload that is in progress.
+	// DiscardUnsent skips KeepPresent, and commits the group's backlog together with the revert, so
+	// that what the revert overwrites is never sent. Requeue must then stop the upload that is in
+	// progress.
 	DiscardUnsent bool
 	Requeue       func()
 
@@ -35,21 +36,25 @@ type Request struct {
 	// Elsewhere, if set, refuses a volume name that another group has.
 	Elsewhere func(volume string) error
 
-	// Making, if set, must call create, which recreates deleted volumes, while no other volume can take a name.
+	// Making, if set, must call create, which recreates deleted volumes, while no other volume can
+	// take a name.
 	Making func(create func() error) error
 
-	// KeepPresent commits the group's present state as a named point, and waits until the provider can read it.
+	// KeepPresent commits the group's present state as a named point, and waits until the provider
+	// can read it.
 	KeepPresent func(ctx context.Context) (name string, p replicate.RetainedPoint, err error)
 }
 
-// item is one volume of a revert. Volumes are matched by name, and namesake says whether that is all they share.
+// item is one volume of a revert. Volumes are matched by name, and namesake says whether that is
+// all they share.
 type item struct {
 	was    chain.VolumeState
 	volume *intercept.Volume // nil if it was deleted
 	id     ident.VolumeID    // ID of volume, or of the volume that will be created
 }
 
-// namesake reports whether the item's volume is not the point's volume, nor one that a revert has recreated from it.
+// namesake reports whether the item's volume is not the point's volume, nor one that a revert has
+// recreated from it.
 func (it item) namesake() bool { return !it.id.SameLineage(it.was.Volume) }
 
 // destination describes the present content of the volume. A deleted volume is empty.
@@ -64,15 +69,18 @@ func (it item) destination() blocksync.Destination {
 	}
 }
 
-// plan finds the volumes of a request, and describes them in the same order. It includes the volumes of an unfinished revert.
+// plan finds the volumes of a request, and describes them in the same order. It includes the
+// volumes of an unfinished revert.
 func (r *Reverter) plan(q Request) (items []item, out api.Revert, err error) {
 	var names, there []string
 	for _, was := range q.To.Volumes {
 		there = append(there, was.Name)
 	}
+
 	if names = slices.Clone(there); q.Volume != "" {
 		names = []string{q.Volume}
 	}
+
 	for _, v := range r.opt.Group.Volumes() {
 		switch {
 		case slices.Contains(names, v.Name()):
@@ -82,11 +90,13 @@ func (r *Reverter) plan(q Request) (items []item, out api.Revert, err error) {
 			out.Others = append(out.Others, v.Name())
 		}
 	}
+
 	for _, name := range names {
 		i := slices.Index(there, name)
 		if i < 0 {
 			return nil, out, api.Advise(fmt.Errorf("%w: volume %q in point %d", api.ErrNotFound, name, q.To.Point.End), "it has: %s", strings.Join(there, ", "))
 		}
+
 		it := item{was: q.To.Volumes[i], id: q.To.Volumes[i].Volume.Recreated()}
 		if v, err := r.opt.Group.Volume(name); err == nil { // its only error is that there is none
 			it.volume, it.id = v, v.ID()
@@ -96,14 +106,22 @@ func (r *Reverter) plan(q Request) (items []item, out api.Revert, err error) {
 			out.Others = append(out.Others, name)
 			continue
 		}
+
 		if err := it.possible(); err != nil {
 			return nil, out, err
 		}
-		items, out.Volumes = append(items, it), append(out.Volumes, api.RevertVolume{Name: name, Deleted: it.volume == nil, Namesake: it.namesake()})
+
+		items, out.Volumes = append(items, it), append(out.Volumes, api.RevertVolume{
+			Name:     name,
+			Deleted:  it.volume == nil,
+			Namesake: it.namesake(),
+		})
+
 		if it.namesake() {
 			out.Warnings = append(out.Warnings, r.namesakeText(it))
 		}
 	}
+
 	if q.DiscardUnsent {
 		out.Discarded = r.opt.Group.PendingNames()
 	}
@@ -134,7 +152,8 @@ func (it item) possible() error {
 	return nil
 }
 
-// at returns the item's volume at a later point, or false if that point does not have the same volume.
+// at returns the item's volume at a later point, or false if that point does not have the same
+// volume.
 func (it item) at(p replicate.RetainedPoint) (chain.VolumeState, bool) {
 	i := slices.IndexFunc(p.Volumes, func(v chain.VolumeState) bool { return v.Volume == it.was.Volume })
 	if i < 0 || it.volume == nil || it.volume.ID() != it.was.Volume {
@@ -147,6 +166,7 @@ func (it item) at(p replicate.RetainedPoint) (chain.VolumeState, bool) {
 func (r *Reverter) DryRun(ctx context.Context, q Request, newest replicate.RetainedPoint) (api.Revert, error) {
 	items, out, err := r.plan(q)
 	out.DryRun = true
+
 	for i, it := range items {
 		now, same := it.at(newest)
 		if !same || q.To.Point.Group != newest.Point.Group {
@@ -157,5 +177,6 @@ func (r *Reverter) DryRun(ctx context.Context, q Request, newest replicate.Retai
 			return out, err
 		}
 	}
+
 	return out, err
 }

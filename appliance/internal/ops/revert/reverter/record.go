@@ -19,7 +19,8 @@ const (
 	patchPrefix = "revert-patch-"
 )
 
-// record describes the latest revert that reached its write phase. The revert is unfinished while its span is open.
+// record describes the latest revert that reached its write phase. The revert is unfinished while
+// its span is open.
 type record struct {
 	Span       intercept.Span   `json:"span"`
 	Volumes    []ident.VolumeID `json:"volumes"`
@@ -28,7 +29,8 @@ type record struct {
 	Patch      string           `json:"patch"`  // name of the file
 	PatchBytes int64            `json:"patch_bytes"`
 
-	// Recreating lists the volumes that the next revert is creating. They are empty until its record replaces this one.
+	// Recreating lists the volumes that the next revert is creating. They are empty until its
+	// record replaces this one.
 	Recreating []ident.VolumeID `json:"recreating,omitempty"`
 }
 
@@ -62,14 +64,16 @@ func marked(dir string) bool {
 	return err == nil
 }
 
-// mark creates the marker. After a failure, such as on a full disk, the next load or store tries again.
+// mark creates the marker. After a failure, such as on a full disk, the next load or store tries
+// again.
 func mark(files durable.Files, dir string) {
 	if !marked(dir) {
 		_ = files.Replace(filepath.Join(dir, markerName), []byte("This group is not opened without "+recordName+".\n"))
 	}
 }
 
-// sweep removes the patches in dir that rec does not need. A patch that cannot be removed only uses space until the next sweep.
+// sweep removes the patches in dir that rec does not need. A patch that cannot be removed only uses
+// space until the next sweep.
 func (rec record) sweep(files durable.Files, dir string) {
 	names, _ := files.FS().List(dir)
 	for _, name := range names {

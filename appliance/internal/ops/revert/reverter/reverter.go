@@ -53,14 +53,15 @@ type Reverter struct {
 	}
 }
 
-// Open returns the group's Reverter, which finishes an interrupted revert in the background. It must be called before hosts attach
-// and before anything is shipped.
+// Open returns the group's Reverter, which finishes an interrupted revert in the background. It
+// must be called before hosts attach and before anything is shipped.
 func Open(opt Options) (*Reverter, error) {
 	rec, err := loadRecord(opt.Files, opt.Dir, func(text string) { opt.Event("warning", "group.repaired", text) })
 	if err != nil {
 		return nil, api.Advise(err, "remove %s, its backup and the file %s beside it, and restart the gateway. If a revert was running, the volumes hold only part of it, "+
 			"so repeat the revert before hosts attach", recordFile(opt.Dir), markerName)
 	}
+
 	for _, v := range opt.Group.Volumes() {
 		if !slices.Contains(rec.Recreating, v.ID()) {
 			continue
@@ -69,27 +70,34 @@ func Open(opt Options) (*Reverter, error) {
 			return nil, fmt.Errorf("deleting the empty volume %s of an interrupted revert: %w", v.Name(), err)
 		}
 	}
+
 	r := &Reverter{opt: opt}
 	r.life, r.end = context.WithCancel(context.Background())
 	r.note(rec)
+
 	if !rec.Span.Open() {
 		rec.sweep(opt.Files, opt.Dir)
 		return r, nil
 	}
+
 	for _, v := range rec.Volumes {
 		opt.Access.Reserve(r.life, v.UUID, beingReverted)
 	}
+
 	opt.Event("warning", "revert.resumed", fmt.Sprintf("the revert to point %d was interrupted, and is finished before hosts can attach its volumes", rec.To))
 	r.mu.running = true
 	r.working.Add(1)
+
 	go func() {
 		defer r.release()
 		_ = r.finish(rec, func(api.Progress) {}) // an event and Health report a failure
 	}()
+
 	return r, nil
 }
 
-// Close cancels a running revert and waits for it. A revert that has reached its write phase is finished after the next Open.
+// Close cancels a running revert and waits for it. A revert that has reached its write phase is
+// finished after the next Open.
 func (r *Reverter) Close() error {
 	r.mu.Lock()
 	r.end()
@@ -112,7 +120,11 @@ func (r *Reverter) Health() api.Health {
 	if r.mu.stopped == nil {
 		return api.Health{State: api.HealthOK}
 	}
-	return api.Health{State: api.HealthDegraded, Reason: r.mu.stopped.Error(), Action: api.ProblemOf(r.mu.stopped).Action}
+	return api.Health{
+		State:  api.HealthDegraded,
+		Reason: r.mu.stopped.Error(),
+		Action: api.ProblemOf(r.mu.stopped).Action,
+	}
 }
 
 // claim reserves the Reverter for the caller until release.
@@ -152,8 +164,8 @@ func (r *Reverter) note(rec record) {
 	r.mu.record, r.mu.stopped = rec, nil
 }
 
-// finish applies a record whose span is open, and lets hosts attach again. Only Close interrupts it, because the volumes are
-// unusable until it is done.
+// finish applies a record whose span is open, and lets hosts attach again. Only Close interrupts
+// it, because the volumes are unusable until it is done.
 func (r *Reverter) finish(rec record, report func(api.Progress)) error {
 	r.note(rec) // before store, which may have taken effect even if it fails
 	err := rec.store(r.opt.Files, r.opt.Dir)
@@ -169,14 +181,17 @@ func (r *Reverter) finish(rec record, report func(api.Progress)) error {
 	if err != nil {
 		return r.stop(rec, err)
 	}
+
 	r.note(rec)
 	for _, v := range rec.Volumes {
 		r.opt.Access.Unreserve(v.UUID)
 	}
+
 	before := "the earlier state is kept as " + rec.Before
 	if rec.Before == "" {
 		before = "the unsent writes to its volumes were discarded"
 	}
+
 	r.opt.Event("warning", "revert.done", fmt.Sprintf("reverted to point %d; %s", rec.To, before))
 	return nil
 }
@@ -186,25 +201,31 @@ func (r *Reverter) stop(rec record, err error) error {
 	if r.life.Err() != nil {
 		return fmt.Errorf("%w: weir is stopping, and finishes the revert at its next start", api.ErrUnavailable)
 	}
+
 	advice := api.Step("remove the cause, then", fmt.Sprintf("weir restore VOLUME --at %d", rec.To))
 	if rec.Before != "" {
 		advice = api.Steps(advice, api.Step("or to return to the earlier state", "weir restore VOLUME --at "+shell.Word(rec.Before)))
 	}
+
 	err = api.Advise(fmt.Errorf("a revert has stopped half way, so its volumes are closed and the group creates no points: %w", err), "%s", advice)
 	r.opt.Event("error", "revert.stopped", err.Error())
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	r.mu.stopped = err
 	return err
 }
 
-// apply writes the record's patch to those of its volumes that still exist. The writes become durable with SealSpan.
+// apply writes the record's patch to those of its volumes that still exist. The writes become
+// durable with SealSpan.
 func (r *Reverter) apply(rec record, report func(api.Progress)) error {
 	turns := map[ident.VolumeID]target.Turn{}
 	for _, v := range r.opt.Group.Volumes() {
 		turns[v.ID()] = v.Turn(func() bool { return r.life.Err() != nil })
 	}
+
 	report(api.Progress{What: StepWrite, Total: rec.PatchBytes, Unit: "bytes"})
+
 	return readPatch(filepath.Join(r.opt.Dir, rec.Patch), rec.PatchBytes, func(w write, read int64) error {
 		if turns[w.volume] == nil {
 			return nil

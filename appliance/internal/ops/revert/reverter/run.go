@@ -17,13 +17,15 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Run performs a revert. It returns when the result is on the gateway's stable storage and hosts may attach; the epoch that ends at
-// end commits it. ctx can interrupt it only before the first write. Run supersedes a revert that has stopped half way.
+// Run performs a revert. It returns when the result is on the gateway's stable storage and hosts
+// may attach; the epoch that ends at end commits it. ctx can interrupt it only before the first
+// write. Run supersedes a revert that has stopped half way.
 func (r *Reverter) Run(ctx context.Context, q Request) (out api.Revert, end ident.Seq, err error) {
 	if err := r.claim(); err != nil {
 		return out, 0, err
 	}
 	defer r.release()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.life, cancel)()
@@ -36,37 +38,44 @@ func (r *Reverter) Run(ctx context.Context, q Request) (out api.Revert, end iden
 		return out, 0, err
 	}
 	defer r.unreserve(items)
+
 	if err := r.reserve(ctx, items); err != nil {
 		return out, 0, err
 	}
+
 	rec, err := r.prepare(ctx, q, items, out.Volumes)
 	if err != nil {
 		r.opt.Group.SetSpan(r.latest().Span) // prepare may have opened one
 		return out, 0, err
 	}
+
 	out.Before = rec.Before
 	if q.Writing != nil {
 		q.Writing()
 	}
+
 	err = r.finish(rec, q.Report)
 	return out, r.latest().Span.End, err
 }
 
-// reserve keeps hosts from attaching the volumes, including those that are not recreated yet. Each volume gets its own reservation,
-// which outlasts a revert that stops half way.
+// reserve keeps hosts from attaching the volumes, including those that are not recreated yet. Each
+// volume gets its own reservation, which outlasts a revert that stops half way.
 func (r *Reverter) reserve(ctx context.Context, items []item) error {
 	var volumes []ident.UUID
 	for _, it := range items {
 		volumes = append(volumes, it.id.UUID)
 	}
+
 	release, err := r.opt.Access.Guard(ctx, beingReverted, volumes...)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	for _, id := range volumes {
 		r.opt.Access.Reserve(ctx, id, beingReverted)
 	}
+
 	return nil
 }
 
@@ -78,13 +87,14 @@ func (r *Reverter) unreserve(items []item) {
 	}
 }
 
-// prepare performs all steps before the first write, and returns the record to finish. It stores the amount of differing data in
-// told.
+// prepare performs all steps before the first write, and returns the record to finish. It stores
+// the amount of differing data in told.
 func (r *Reverter) prepare(ctx context.Context, q Request, items []item, told []api.RevertVolume) (rec record, err error) {
 	var present replicate.RetainedPoint // zero if the provider does not have the volumes' present state
 	if stopped := r.latest(); stopped.Span.Open() {
 		rec.Span, rec.Before = stopped.Span, stopped.Before
 	}
+
 	switch {
 	case q.DiscardUnsent:
 		if rec.Span, err = r.opt.Group.SpanBacklog(); err != nil {
@@ -97,12 +107,14 @@ func (r *Reverter) prepare(ctx context.Context, q Request, items []item, told []
 			return rec, err
 		}
 	}
+
 	name := patchPrefix + ident.NewUUID().String()
 	f, err := r.opt.Files.FS().Create(filepath.Join(r.opt.Dir, name))
 	if err != nil {
 		return rec, err
 	}
 	defer f.Close()
+
 	p := &patch{fs: r.opt.Files.FS(), dir: r.opt.Dir, file: f}
 	for i, it := range items {
 		if told[i].Bytes, err = it.fetch(ctx, q, present, p); err != nil {
@@ -110,12 +122,14 @@ func (r *Reverter) prepare(ctx context.Context, q Request, items []item, told []
 		}
 		rec.Volumes = append(rec.Volumes, it.id)
 	}
+
 	if err := errors.Join(f.Datasync(), ctx.Err()); err != nil {
 		return rec, fmt.Errorf("nothing was reverted: %w", err)
 	}
 	if err := noreturn.Pass(ctx); err != nil {
 		return rec, fmt.Errorf("nothing was reverted: %w", err)
 	}
+
 	rec.To, rec.Patch, rec.PatchBytes = q.To.Point.End, name, p.size
 	if rec.Span, err = r.begin(ctx, q, items, rec.Span); err != nil {
 		return rec, fmt.Errorf("nothing was reverted: %w", err)
@@ -123,7 +137,8 @@ func (r *Reverter) prepare(ctx context.Context, q Request, items []item, told []
 	return rec, nil
 }
 
-// begin recreates deleted volumes, and begins a span unless span is already open. If it fails, the volumes are deleted again.
+// begin recreates deleted volumes, and begins a span unless span is already open. If it fails, the
+// volumes are deleted again.
 func (r *Reverter) begin(ctx context.Context, q Request, items []item, span intercept.Span) (intercept.Span, error) {
 	if err := r.checkConfirmed(q, items); err != nil { // the fetch may have taken hours
 		return span, err
@@ -151,46 +166,61 @@ func (r *Reverter) beginSpan(ctx context.Context, q Request, items []item, span 
 	return span, err
 }
 
-// recreate creates the volumes that were deleted, and returns the names of those that it created, even with an error. A volume
-// without access rules inherits those of the volume whose content it receives.
+// recreate creates the volumes that were deleted, and returns the names of those that it created,
+// even with an error. A volume without access rules inherits those of the volume whose content it
+// receives.
 func (r *Reverter) recreate(ctx context.Context, q Request, items []item) (made []string, err error) {
 	previous := r.latest()
 	previous.Recreating = nil
+
 	for _, it := range items {
 		if it.volume == nil {
 			previous.Recreating = append(previous.Recreating, it.id)
 		}
 	}
+
 	if previous.Recreating != nil {
 		if err := previous.store(r.opt.Files, r.opt.Dir); err != nil {
 			return nil, err
 		}
 	}
+
 	for _, it := range items {
 		if it.volume == nil {
 			if err := q.elsewhere(it.was.Name); err != nil { // the name may have been taken since the plan was made
 				return made, err
 			}
-			if _, err := r.opt.Group.CreateVolume(intercept.VolumeSpec{ID: it.id, Name: it.was.Name, Size: it.was.Size, BlockSize: it.was.BlockSize}); err != nil {
+
+			if _, err := r.opt.Group.CreateVolume(intercept.VolumeSpec{
+				ID:        it.id,
+				Name:      it.was.Name,
+				Size:      it.was.Size,
+				BlockSize: it.was.BlockSize,
+			}); err != nil {
 				return made, fmt.Errorf("recreating volume %s: %w", it.was.Name, err)
 			}
+
 			made = append(made, it.was.Name)
 		}
+
 		if !r.inheritsRules(it) {
 			continue
 		}
+
 		rules := r.opt.Access.Rules(it.was.Volume.UUID)
 		rules.Revision = 0
 		if _, err := r.opt.Access.Set(ctx, it.id.UUID, it.was.Name, rules); err != nil {
 			return made, fmt.Errorf("access rules of volume %s: %w", it.was.Name, err)
 		}
 	}
+
 	return made, nil
 }
 
-// fetch adds the volume's differences to p, and returns their size in bytes. It compares only the ranges that changed up to the
-// point present, which is the volume's current state. It compares the whole volume if those ranges are unknown or incomplete. It
-// also does so for a single volume without changes, because such a revert can only be meant to repair damage on the gateway.
+// fetch adds the volume's differences to p, and returns their size in bytes. It compares only the
+// ranges that changed up to the point present, which is the volume's current state. It compares the
+// whole volume if those ranges are unknown or incomplete. It also does so for a single volume
+// without changes, because such a revert can only be meant to repair damage on the gateway.
 func (it item) fetch(ctx context.Context, q Request, present replicate.RetainedPoint, p *patch) (differ int64, err error) {
 	source, dst := q.Provider.Source(q.To.Point, it.was, nil), it.destination()
 	var writing sync.Mutex
@@ -200,11 +230,13 @@ func (it item) fetch(ctx context.Context, q Request, present replicate.RetainedP
 		differ += n
 		return p.add(write{it.id, off, n, data})
 	}
+
 	var done, total int64
 	dst.Progress = func(n int64) {
 		done += n
 		q.Report(api.Progress{What: StepFetch, Done: done, Total: total, Unit: "bytes"})
 	}
+
 	if now, same := it.at(present); same {
 		changes, err := q.Provider.Source(present.Point, now, nil).ChangesSince(ctx, rpc.FromPoint(q.To.Point))
 		if err == nil && (changes.Bytes > 0 || q.Volume == "") {
@@ -214,6 +246,7 @@ func (it item) fetch(ctx context.Context, q Request, present replicate.RetainedP
 			}
 		}
 	}
+
 	differ, done, total = 0, 0, dst.Size
 	if err = source.Sync(ctx, dst, nil); errors.Is(err, blocksync.ErrMismatch) {
 		err = api.Advise(fmt.Errorf("%w: %w", api.ErrDiffers, err), "weir scrub finds and repairs damage at the provider")
